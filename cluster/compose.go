@@ -17,7 +17,7 @@ import (
 )
 
 // driveClaim records that a node reported a drive as attached to it.
-type claim struct {
+type driveClaim struct {
 	node   id.Node
 	status node.Status
 	local  node.Drive
@@ -25,10 +25,10 @@ type claim struct {
 
 // publish builds and stores a new snapshot, updates the routes, and wakes goroutines that are
 // waiting for a change.
-func (s *state) publish() {
-	next := s.compose()
+func (s *directoryState) publish() {
+	next := s.buildSnapshot()
 	old := s.previous
-	if !differ(old, next) {
+	if !snapshotsDiffer(old, next) {
 		next.changed = old.changed
 	}
 	s.previous = next
@@ -39,10 +39,10 @@ func (s *state) publish() {
 }
 
 // buildSnapshot returns a snapshot of the current state.
-func (s *state) compose() *snapshot {
+func (s *directoryState) buildSnapshot() *snapshot {
 	v := &View{Settings: &metapb.Settings{}}
 	if l := s.layout; l != nil {
-		v.Version, v.Level = l.Version, fsm.LevelOf(l.Cluster)
+		v.Version, v.Level = l.Version, fsm.ClusterLevel(l.Cluster)
 		v.Cluster, _ = id.FromBytes[id.Cluster](l.Cluster.GetId())
 		v.Scheme = erasure.Scheme{K: int(l.Cluster.GetK()), M: int(l.Cluster.GetM())}
 		if l.Settings != nil {
@@ -54,35 +54,35 @@ func (s *state) compose() *snapshot {
 	for i := range v.Nodes {
 		nodes[v.Nodes[i].ID] = &v.Nodes[i]
 	}
-	claims := s.claims(nodes)
+	claims := s.resolveClaims(nodes)
 	v.Drives = s.driveViews(nodes, claims)
-	next := &snapshot{view: v, changed: make(chan struct{}), elsewhere: map[id.Drive]id.Node{}}
+	next := &snapshot{view: v, changed: make(chan struct{}), remoteOwner: map[id.Drive]id.Node{}}
 	for n, p := range s.nodes {
 		if nodes[n] != nil && nodes[n].Alive {
 			for _, st := range p.Drives {
-				next.elsewhere[st.ID] = n
+				next.remoteOwner[st.ID] = n
 			}
 			if !p.Clock.IsZero() {
-				next.clocks = append(next.clocks, reading{p.Clock, p.at})
+				next.clocks = append(next.clocks, clockSample{p.Clock, p.lastResponse})
 			}
 		}
 	}
-	s.choices(next, nodes, claims)
-	s.ways(next, nodes, claims)
+	s.setCandidates(next, nodes, claims)
+	s.setAddresses(next, nodes, claims)
 	return next
 }
 
 // nodeViews merges the nodes in the layout with the gossip members and returns them sorted by ID.
-func (s *state) nodeViews() []NodeView {
+func (s *directoryState) nodeViews() []NodeView {
 	self := s.d.cfg.Self
-	all := map[id.Node]NodeView{self.ID: fromGossip(self)}
+	all := map[id.Node]NodeView{self.ID: nodeViewFromGossip(self)}
 	if s.layout != nil {
 		for _, n := range s.layout.Nodes {
 			name, err := id.FromBytes[id.Node](n.Id)
 			if err != nil {
 				continue
 			}
-			all[name] = NodeOf(name, n)
+			all[name] = NewNodeView(name, n)
 		}
 	}
 	for _, m := range s.members {
@@ -91,7 +91,7 @@ func (s *state) nodeViews() []NodeView {
 		case m.ID == self.ID, !known && !m.Alive:
 			continue
 		case !known:
-			n = fromGossip(m.Node)
+			n = nodeViewFromGossip(m.Node)
 		case m.Alive: // a live node's own addresses are the most current
 			n.PeerAddress, n.S3Address = m.PeerAddress, m.S3Address
 			n.Program.Version, n.Program.Levels = m.Version, m.Levels
@@ -100,8 +100,8 @@ func (s *state) nodeViews() []NodeView {
 		all[m.ID] = n
 	}
 	for name, p := range s.nodes { // poll results, including failures, override gossip
-		if n, ok := all[name]; ok && (p.silent || !p.at.IsZero()) {
-			n.Alive = !p.silent
+		if n, ok := all[name]; ok && (p.unreachable || !p.lastResponse.IsZero()) {
+			n.Alive = !p.unreachable
 			all[name] = n
 		}
 	}
@@ -114,27 +114,27 @@ func (s *state) nodeViews() []NodeView {
 		views = append(views, n)
 	}
 	slices.SortFunc(views, func(a, b NodeView) int { return bytes.Compare(a.ID[:], b.ID[:]) })
-	s.sinceNodes(views)
+	s.setLivenessTimes(views)
 	return views
 }
 
 // NewNodeView converts a node record from the layout to a NodeView.
-func NodeOf(name id.Node, n *metapb.Node) NodeView {
-	v := NodeView{ID: name, Name: n.Name, Zone: n.Zone, PeerAddress: n.PeerAddress, S3Address: n.S3Address, Storage: n.Storage, State: n.State, Removed: n.Removed,
-		Program: Program{Version: n.Version, Levels: fsm.LevelsOf(n)}}
+func NewNodeView(nodeID id.Node, n *metapb.Node) NodeView {
+	v := NodeView{ID: nodeID, Name: n.Name, Zone: n.Zone, PeerAddress: n.PeerAddress, S3Address: n.S3Address, Storage: n.Storage, State: n.State, Removed: n.Removed,
+		Program: Program{Version: n.Version, Levels: fsm.NodeLevels(n)}}
 	if n.ReplacedMs != 0 {
 		v.Program.Replaced = time.UnixMilli(n.ReplacedMs)
 	}
 	return v
 }
 
-func fromGossip(n gossip.Node) NodeView {
+func nodeViewFromGossip(n gossip.Node) NodeView {
 	return NodeView{ID: n.ID, Name: n.Name, Zone: n.Zone, PeerAddress: n.PeerAddress, S3Address: n.S3Address, Storage: n.Storage,
 		Program: Program{Version: n.Version, Levels: n.Levels}}
 }
 
 // setLivenessTimes sets each view's Since field to the time its Alive field last changed.
-func (s *state) sinceNodes(views []NodeView) {
+func (s *directoryState) setLivenessTimes(views []NodeView) {
 	old := map[id.Node]NodeView{}
 	if s.previous != nil {
 		for _, n := range s.previous.view.Nodes {
@@ -144,9 +144,9 @@ func (s *state) sinceNodes(views []NodeView) {
 	now := s.d.cfg.Now()
 	for i := range views {
 		n := &views[i]
-		switch was, ok := old[n.ID]; {
-		case ok && was.Alive == n.Alive:
-			n.Since = was.Since
+		switch prev, ok := old[n.ID]; {
+		case ok && prev.Alive == n.Alive:
+			n.Since = prev.Since
 		case !ok && !n.Alive: // never seen alive
 			n.Since = s.started
 		default:
@@ -158,35 +158,35 @@ func (s *state) sinceNodes(views []NodeView) {
 // resolveClaims maps each drive to the node that has it. If several nodes claim a drive, it prefers
 // the local node, then a live node, then the node recorded in the layout, then the node with the
 // most recent report.
-func (s *state) claims(nodes map[id.Node]*NodeView) map[id.Drive]claim {
-	written := map[id.Drive]id.Node{}
+func (s *directoryState) resolveClaims(nodes map[id.Node]*NodeView) map[id.Drive]driveClaim {
+	layoutOwner := map[id.Drive]id.Node{}
 	if s.layout != nil {
 		for _, d := range s.layout.Drives {
 			if drive, err := id.FromBytes[id.Drive](d.Id); err == nil {
-				written[drive], _ = id.FromBytes[id.Node](d.Node)
+				layoutOwner[drive], _ = id.FromBytes[id.Node](d.Node)
 			}
 		}
 	}
-	claims := map[id.Drive]claim{}
+	claims := map[id.Drive]driveClaim{}
 	better := func(drive id.Drive, a, b id.Node) bool {
 		if x, y := nodes[a] != nil && nodes[a].Alive, nodes[b] != nil && nodes[b].Alive; x != y {
 			return x
 		}
-		if x, y := written[drive] == a, written[drive] == b; x != y {
+		if x, y := layoutOwner[drive] == a, layoutOwner[drive] == b; x != y {
 			return x
 		}
-		return s.nodes[a].at.After(s.nodes[b].at)
+		return s.nodes[a].lastResponse.After(s.nodes[b].lastResponse)
 	}
 	for n, p := range s.nodes {
 		for _, st := range p.Drives {
 			if old, ok := claims[st.ID]; !ok || better(st.ID, n, old.node) {
-				claims[st.ID] = claim{node: n, status: st}
+				claims[st.ID] = driveClaim{node: n, status: st}
 			}
 		}
 	}
-	for _, drive := range s.d.locals() {
+	for _, drive := range s.d.localDrives() {
 		st := drive.Status()
-		claims[st.ID] = claim{node: s.d.cfg.Self.ID, status: st, local: drive}
+		claims[st.ID] = driveClaim{node: s.d.cfg.Self.ID, status: st, local: drive}
 		if s.last != nil {
 			s.last[st.ID] = st
 		}
@@ -195,7 +195,7 @@ func (s *state) claims(nodes map[id.Node]*NodeView) map[id.Drive]claim {
 }
 
 // driveViews returns the drives in the layout, sorted by ID.
-func (s *state) driveViews(nodes map[id.Node]*NodeView, claims map[id.Drive]claim) []DriveView {
+func (s *directoryState) driveViews(nodes map[id.Node]*NodeView, claims map[id.Drive]driveClaim) []DriveView {
 	if s.layout == nil {
 		return nil
 	}
@@ -229,10 +229,10 @@ func (s *state) driveViews(nodes map[id.Node]*NodeView, claims map[id.Drive]clai
 		if v.CapacityBytes == 0 { // older releases did not record the capacity
 			v.CapacityBytes = v.Status.TotalBytes
 		}
-		switch was := old[name]; {
-		case was != nil && was.Alive == v.Alive:
-			v.Since = was.Since
-		case was == nil && !v.Alive:
+		switch prev := old[name]; {
+		case prev != nil && prev.Alive == v.Alive:
+			v.Since = prev.Since
+		case prev == nil && !v.Alive:
 			v.Since = s.started
 		default:
 			v.Since = now
@@ -244,7 +244,7 @@ func (s *state) driveViews(nodes map[id.Node]*NodeView, claims map[id.Drive]clai
 }
 
 // setCandidates fills in the snapshot's placement candidates.
-func (s *state) choices(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.Drive]claim) {
+func (s *directoryState) setCandidates(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.Drive]driveClaim) {
 	next.candidates = next.view.Candidates()
 	at := 0
 	for i := range next.view.Drives {
@@ -253,16 +253,16 @@ func (s *state) choices(next *snapshot, nodes map[id.Node]*NodeView, claims map[
 		if at == len(next.candidates) || next.candidates[at].ID != d.ID {
 			continue
 		}
-		told := !d.Status.Out && !d.Status.ReadOnly
+		healthy := !d.Status.Out && !d.Status.ReadOnly
 		if n := nodes[d.Node]; d.Local && d.State == metapb.Drive_ACTIVE && n.State == metapb.Node_ACTIVE {
-			next.local = append(next.local, localCandidate{drive: claims[d.ID].local, index: at, told: told})
+			next.local = append(next.local, localCandidate{drive: claims[d.ID].local, index: at, healthy: healthy})
 		}
 		at++
 	}
 }
 
 // setAddresses fills in the snapshot's peers and drive addresses, and updates the routes.
-func (s *state) ways(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.Drive]claim) {
+func (s *directoryState) setAddresses(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.Drive]driveClaim) {
 	next.address = map[id.Drive]string{}
 	for i := range next.view.Nodes {
 		n := &next.view.Nodes[i]
@@ -272,27 +272,27 @@ func (s *state) ways(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.
 			next.peers = append(next.peers, wire.Node{ID: n.ID, Address: n.PeerAddress, Alive: n.Alive, Removed: removed})
 		}
 	}
-	lead := func(drive id.Drive, n id.Node) {
+	addAddress := func(drive id.Drive, n id.Node) {
 		if v := nodes[n]; v != nil && !v.Local && v.PeerAddress != "" {
 			next.address[drive] = v.PeerAddress
 		}
 	}
 	for i := range next.view.Drives {
 		if d := &next.view.Drives[i]; d.State != metapb.Drive_RETIRED || d.Alive {
-			lead(d.ID, d.Node)
+			addAddress(d.ID, d.Node)
 		}
 	}
 	for drive, c := range claims { // includes drives that are not in the layout
-		lead(drive, c.node)
+		addAddress(drive, c.node)
 		if c.local != nil {
 			delete(next.address, drive)
 		}
 	}
-	s.route(next, nodes, claims)
+	s.updateRoutes(next, nodes, claims)
 }
 
 // updateRoutes adds, replaces and removes routes to match the snapshot's drive addresses.
-func (s *state) route(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.Drive]claim) {
+func (s *directoryState) updateRoutes(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.Drive]driveClaim) {
 	routes := s.d.cfg.Routes
 	for drive, r := range s.routed {
 		if next.address[drive] == r.address {
@@ -327,7 +327,7 @@ func (s *state) route(next *snapshot, nodes map[id.Node]*NodeView, claims map[id
 }
 
 // snapshotsDiffer reports whether a and b differ in anything other than the free space of drives.
-func differ(a, b *snapshot) bool {
+func snapshotsDiffer(a, b *snapshot) bool {
 	x, y := a.view, b.view
 	if x.Version != y.Version || x.Cluster != y.Cluster || x.Scheme != y.Scheme || len(a.address) != len(b.address) ||
 		!slices.Equal(x.Nodes, y.Nodes) || !slices.Equal(a.peers, b.peers) || !proto.Equal(x.Settings, y.Settings) {

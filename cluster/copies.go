@@ -30,40 +30,40 @@ const (
 	maxStartFile    = 4 << 10
 	startTokenBytes = 16
 	// maxTokensPerCommand is the maximum number of tokens recorded by one command.
-	startsAtOnce = 50
+	maxTokensPerCommand = 50
 )
 
 // RestoreGuard detects data directories that were restored from different backups. On each start it
 // writes a new random token to every drive. It records the token in the system group only after a
 // delay, because some disks lose synced writes in a power failure. If the two tokens differ on a
 // later start, either the drive or the metadata was restored from another backup.
-type Copies struct {
+type RestoreGuard struct {
 	Metadata Metadata
 	FS       vfs.FS
 	Rand     io.Reader
 	Logger   *slog.Logger
 	// GracePeriod is how long a mismatch is treated as temporary. Revived metadata may accept nodes
 	// before ResetStartTokens has been called.
-	Patience time.Duration
+	GracePeriod time.Duration
 
-	since time.Time         // when a mismatch was first detected
-	drawn map[string]string // tokens for this start by path, reused on retries
-	drive map[string]id.Drive
+	firstMismatch time.Time         // when a mismatch was first detected
+	newTokens     map[string]string // tokens for this start by path, reused on retries
+	driveByPath   map[string]id.Drive
 }
 
 // tokenResetDocument names the document written by ResetStartTokens. Tokens with an older revision
 // are not checked. The name cannot collide with a drive ID.
-const forgiven = "forgiven"
+const tokenResetDocument = "forgiven"
 
 // ResetStartTokens allows every drive to start once even if it is newer than the metadata. It is
 // needed after a forced quorum recovery, which may lose recent tokens.
-func ForgiveStarts(ctx context.Context, m Metadata) error {
-	_, err := documents.Change(ctx, m, &metapb.DocumentChange{Collection: startsCollection, Name: forgiven, Value: []byte("by revive")})
+func ResetStartTokens(ctx context.Context, m Metadata) error {
+	_, err := documents.ApplyChanges(ctx, m, &metapb.DocumentChange{Collection: startsCollection, Name: tokenResetDocument, Value: []byte("by revive")})
 	return err
 }
 
 // startTokens is the content of startFile.
-type started struct {
+type startTokens struct {
 	Format int    `json:"format"`
 	Last   string `json:"last,omitempty"` // newest token confirmed in the system group
 	// Next lists the tokens generated after Last, oldest first. The system group may have any one
@@ -72,29 +72,29 @@ type started struct {
 }
 
 // maxPendingTokens is the maximum number of unconfirmed tokens kept in startFile.
-const maxNext = 100
+const maxPendingTokens = 100
 
 // matches reports whether the token recorded in the system group is valid for this drive. Any token
 // matches if there are no stored tokens, because the file was lost or the drive was written by an
 // older release.
-func (s *started) fits(known string) bool {
-	return s.Last == "" && len(s.Next) == 0 || known == s.Last || slices.Contains(s.Next, known)
+func (s *startTokens) matches(token string) bool {
+	return s.Last == "" && len(s.Next) == 0 || token == s.Last || slices.Contains(s.Next, token)
 }
 
 // confirm returns the file content to store after a matching token was found in the system group.
-func (s *started) heard(known string) started {
+func (s *startTokens) confirm(token string) startTokens {
 	next := s.Next
-	if i := slices.Index(next, known); i >= 0 {
+	if i := slices.Index(next, token); i >= 0 {
 		next = next[i+1:]
 	}
-	return started{Last: known, Next: slices.Clone(next[max(0, len(next)-maxNext):])}
+	return startTokens{Last: token, Next: slices.Clone(next[max(0, len(next)-maxPendingTokens):])}
 }
 
 // MixedBackupsError reports that some data directories and the metadata come from different
 // backups. It prevents the node from starting.
-type ErrMixedCopies struct{ Paths []string }
+type MixedBackupsError struct{ Paths []string }
 
-func (e *ErrMixedCopies) Error() string {
+func (e *MixedBackupsError) Error() string {
 	return fmt.Sprintf("%s and the cluster metadata are from different points in time, because different backups were mixed. "+
 		"Stop all nodes and restore all data directories from the same backup. If only this one was restored and the other nodes are up to date, empty the directory instead: the cluster rebuilds its data",
 		strings.Join(e.Paths, ", "))
@@ -103,40 +103,40 @@ func (e *ErrMixedCopies) Error() string {
 // Verify checks the tokens on this node's drives against the system group and generates new ones.
 // It may be retried after an error. On a mismatch it changes nothing and returns a
 // *MixedBackupsError, which has kind Unavailable until GracePeriod has passed.
-func (c *Copies) Compare(ctx context.Context, drives []node.Status) error {
-	known, err := c.known(ctx)
+func (c *RestoreGuard) Verify(ctx context.Context, drives []node.Status) error {
+	known, err := c.loadRecordedTokens(ctx)
 	if err != nil {
 		return err
 	}
-	mixed := &ErrMixedCopies{}
-	c.drive = map[string]id.Drive{}
+	mixed := &MixedBackupsError{}
+	c.driveByPath = map[string]id.Drive{}
 	for _, d := range drives {
 		if d.Path == "" || d.Out {
 			continue
 		}
-		c.drive[d.Path] = d.ID
-		if at := known[d.ID.String()]; !c.read(d.Path).fits(string(at.GetValue())) && at.GetRevision() >= known[forgiven].GetRevision() {
+		c.driveByPath[d.Path] = d.ID
+		if at := known[d.ID.String()]; !c.readStartFile(d.Path).matches(string(at.GetValue())) && at.GetRevision() >= known[tokenResetDocument].GetRevision() {
 			mixed.Paths = append(mixed.Paths, d.Path)
 		}
 	}
 	if len(mixed.Paths) > 0 {
-		if c.since.IsZero() {
-			c.since = time.Now()
+		if c.firstMismatch.IsZero() {
+			c.firstMismatch = time.Now()
 		}
-		if time.Since(c.since) < c.Patience {
+		if time.Since(c.firstMismatch) < c.GracePeriod {
 			return kind.Wrap(kind.Unavailable, mixed, "waiting for the metadata")
 		}
 		return mixed
 	}
-	for path, d := range c.drive {
-		if err := c.draw(path, c.read(path).heard(string(known[d.String()].GetValue()))); err != nil {
+	for path, d := range c.driveByPath {
+		if err := c.generateToken(path, c.readStartFile(path).confirm(string(known[d.String()].GetValue()))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *Copies) known(ctx context.Context) (map[string]*metapb.Document, error) {
+func (c *RestoreGuard) loadRecordedTokens(ctx context.Context) (map[string]*metapb.Document, error) {
 	all, _, err := documents.List(ctx, c.Metadata, startsCollection, 0)
 	known := make(map[string]*metapb.Document, len(all))
 	for _, d := range all {
@@ -146,8 +146,8 @@ func (c *Copies) known(ctx context.Context) (map[string]*metapb.Document, error)
 }
 
 // generateToken appends a new token to the drive's start file, once per process start.
-func (c *Copies) draw(path string, s started) error {
-	if c.drawn[path] != "" {
+func (c *RestoreGuard) generateToken(path string, s startTokens) error {
+	if c.newTokens[path] != "" {
 		return nil
 	}
 	random := make([]byte, startTokenBytes)
@@ -156,57 +156,57 @@ func (c *Copies) draw(path string, s started) error {
 	}
 	token := hex.EncodeToString(random)
 	s.Next = append(s.Next, token)
-	if !c.write(path, s) {
+	if !c.writeStartFile(path, s) {
 		return nil // the previous token remains valid
 	}
-	if c.drawn == nil {
-		c.drawn = map[string]string{}
+	if c.newTokens == nil {
+		c.newTokens = map[string]string{}
 	}
-	c.drawn[path] = token
+	c.newTokens[path] = token
 	return nil
 }
 
 // RecordTokens stores the tokens generated by Verify in the system group.
-func (c *Copies) Note(ctx context.Context) error {
-	known, err := c.known(ctx)
+func (c *RestoreGuard) RecordTokens(ctx context.Context) error {
+	known, err := c.loadRecordedTokens(ctx)
 	if err != nil {
 		return err
 	}
 	var changes []*metapb.DocumentChange
-	for path, token := range c.drawn {
-		name := c.drive[path].String()
+	for path, token := range c.newTokens {
+		name := c.driveByPath[path].String()
 		if old := known[name]; string(old.GetValue()) != token {
 			changes = append(changes, &metapb.DocumentChange{Collection: startsCollection, Name: name, Value: []byte(token), IfRevision: old.GetRevision(), IfAbsent: old == nil})
 		}
 	}
-	for some := range slices.Chunk(changes, startsAtOnce) {
-		if _, err := documents.Change(ctx, c.Metadata, some...); err != nil {
+	for some := range slices.Chunk(changes, maxTokensPerCommand) {
+		if _, err := documents.ApplyChanges(ctx, c.Metadata, some...); err != nil {
 			return err
 		}
 	}
-	for path, token := range c.drawn {
-		c.write(path, started{Last: token})
+	for path, token := range c.newTokens {
+		c.writeStartFile(path, startTokens{Last: token})
 	}
 	return nil
 }
 
 // readStartFile returns the tokens stored in dir. It returns no tokens if the file is missing or
 // corrupt.
-func (c *Copies) read(dir string) *started {
-	s := &started{}
+func (c *RestoreGuard) readStartFile(dir string) *startTokens {
+	s := &startTokens{}
 	text, err := vfs.ReadFile(c.FS, filepath.Join(dir, startFile), maxStartFile)
 	if err == nil {
 		err = json.Unmarshal(text, s)
 	}
 	if err != nil || s.Format != startFormat {
-		return &started{}
+		return &startTokens{}
 	}
 	return s
 }
 
 // writeStartFile stores the tokens in dir and reports whether it succeeded. Errors are only logged,
 // because drive failures are handled elsewhere.
-func (c *Copies) write(dir string, s started) bool {
+func (c *RestoreGuard) writeStartFile(dir string, s startTokens) bool {
 	s.Format = startFormat
 	text, err := json.Marshal(s)
 	if err == nil {

@@ -20,36 +20,36 @@ import (
 )
 
 // restoreFixture is a system group and two drives that a test can back up and restore.
-type site struct {
+type restoreFixture struct {
 	t      *testing.T
-	groups *group
+	groups *fakeGroup
 	drives []node.Status
 }
 
-func newSite(t *testing.T) *site {
-	s := &site{t: t, groups: newGroup()}
+func newRestoreFixture(t *testing.T) *restoreFixture {
+	s := &restoreFixture{t: t, groups: newFakeGroup()}
 	for _, name := range []string{"a", "b"} {
 		s.drives = append(s.drives, node.Status{ID: id.Drive{name[0]}, Path: filepath.Join(t.TempDir(), name)})
 	}
 	return s
 }
 
-func (s *site) start(drives ...node.Status) error {
+func (s *restoreFixture) start(drives ...node.Status) error {
 	if len(drives) == 0 {
 		drives = s.drives
 	}
-	c := s.copies()
-	if err := c.Compare(s.t.Context(), drives); err != nil {
+	c := s.newGuard()
+	if err := c.Verify(s.t.Context(), drives); err != nil {
 		return err
 	}
-	return c.Note(s.t.Context())
+	return c.RecordTokens(s.t.Context())
 }
 
-func (s *site) copies() *Copies {
-	return &Copies{Metadata: s.groups, FS: vfs.OS{}, Rand: rand.Reader, Logger: slog.New(slog.DiscardHandler)}
+func (s *restoreFixture) newGuard() *RestoreGuard {
+	return &RestoreGuard{Metadata: s.groups, FS: vfs.OS{}, Rand: rand.Reader, Logger: slog.New(slog.DiscardHandler)}
 }
 
-func (s *site) ok(err error) {
+func (s *restoreFixture) must(err error) {
 	s.t.Helper()
 	if err != nil {
 		s.t.Fatal(err)
@@ -57,10 +57,10 @@ func (s *site) ok(err error) {
 }
 
 // tokens returns the tokens recorded in the system group, by drive ID.
-func (s *site) tokens() map[string]string {
+func (s *restoreFixture) tokens() map[string]string {
 	s.t.Helper()
 	all, _, err := documents.List(s.t.Context(), s.groups, startsCollection, 0)
-	s.ok(err)
+	s.must(err)
 	out := map[string]string{}
 	for _, d := range all {
 		out[d.Name] = string(d.Value)
@@ -69,17 +69,17 @@ func (s *site) tokens() map[string]string {
 }
 
 // restore overwrites the tokens in the system group, as restoring old metadata would.
-func (s *site) restore(tokens map[string]string) {
+func (s *restoreFixture) restore(tokens map[string]string) {
 	s.t.Helper()
 	for name, value := range tokens {
-		_, err := documents.Change(s.t.Context(), s.groups, &metapb.DocumentChange{Collection: startsCollection, Name: name, Value: []byte(value)})
-		s.ok(err)
+		_, err := documents.ApplyChanges(s.t.Context(), s.groups, &metapb.DocumentChange{Collection: startsCollection, Name: name, Value: []byte(value)})
+		s.must(err)
 	}
 }
 
-func (s *site) refused(err error, paths ...string) {
+func (s *restoreFixture) wantMismatch(err error, paths ...string) {
 	s.t.Helper()
-	var mixed *ErrMixedCopies
+	var mixed *MixedBackupsError
 	if !errors.As(err, &mixed) || len(mixed.Paths) != len(paths) || mixed.Paths[0] != paths[0] {
 		s.t.Errorf("got %v, want a mismatch for %v", err, paths)
 	}
@@ -87,45 +87,45 @@ func (s *site) refused(err error, paths ...string) {
 
 // TestMixedBackupsAreRejected checks that restoring only a drive or only the metadata is detected,
 // and that restoring a complete backup works.
-func TestMixedCopiesAreRefused(t *testing.T) {
-	s := newSite(t)
-	s.ok(s.start())
+func TestMixedBackupsAreRejected(t *testing.T) {
+	s := newRestoreFixture(t)
+	s.must(s.start())
 	backup, known := t.TempDir(), s.tokens()
 	for _, d := range s.drives {
-		s.ok(os.CopyFS(filepath.Join(backup, filepath.Base(d.Path)), os.DirFS(d.Path)))
+		s.must(os.CopyFS(filepath.Join(backup, filepath.Base(d.Path)), os.DirFS(d.Path)))
 	}
 	back := func(d node.Status) {
-		s.ok(os.RemoveAll(d.Path))
-		s.ok(os.CopyFS(d.Path, os.DirFS(filepath.Join(backup, filepath.Base(d.Path)))))
+		s.must(os.RemoveAll(d.Path))
+		s.must(os.CopyFS(d.Path, os.DirFS(filepath.Join(backup, filepath.Base(d.Path)))))
 	}
-	s.ok(s.start())
+	s.must(s.start())
 	later := s.tokens()
 	if maps.Equal(known, later) {
 		t.Fatal("the second start reused the tokens of the first")
 	}
 	back(s.drives[0])
-	s.refused(s.start(), s.drives[0].Path)
+	s.wantMismatch(s.start(), s.drives[0].Path)
 	if !maps.Equal(later, s.tokens()) {
 		t.Error("a rejected start modified the tokens")
 	}
-	s.ok(s.start(s.drives[1]))
+	s.must(s.start(s.drives[1]))
 	s.restore(known)
-	s.refused(s.start(), s.drives[1].Path) // drive 0 is from the same backup as the metadata
+	s.wantMismatch(s.start(), s.drives[1].Path) // drive 0 is from the same backup as the metadata
 	back(s.drives[1])
-	s.ok(s.start())
-	s.ok(s.start())
+	s.must(s.start())
+	s.must(s.start())
 	s.restore(known)
-	s.refused(s.start(), s.drives[0].Path, s.drives[1].Path)
-	s.ok(ForgiveStarts(t.Context(), s.groups)) // as after a forced quorum recovery
-	s.ok(s.start())
+	s.wantMismatch(s.start(), s.drives[0].Path, s.drives[1].Path)
+	s.must(ResetStartTokens(t.Context(), s.groups)) // as after a forced quorum recovery
+	s.must(s.start())
 	s.restore(known)
-	s.refused(s.start(), s.drives[0].Path, s.drives[1].Path)
+	s.wantMismatch(s.start(), s.drives[0].Path, s.drives[1].Path)
 }
 
 // TestStartSucceedsAfterInterruptedStart checks that a crash at any point of a start does not cause
 // a mismatch on the next one.
-func TestInterruptedStartsAreNoMixedCopies(t *testing.T) {
-	s := newSite(t)
+func TestStartSucceedsAfterInterruptedStart(t *testing.T) {
+	s := newRestoreFixture(t)
 	for round := range 4 {
 		s.groups.down = true
 		if err := s.start(); !kind.Is(err, kind.Unavailable) {
@@ -136,7 +136,7 @@ func TestInterruptedStartsAreNoMixedCopies(t *testing.T) {
 		s.groups.before = func(cmd *metapb.Command) { // crash before or after the command is applied
 			if applied {
 				_, err := s.groups.Apply(t.Context(), meta.SystemGroup, cmd)
-				s.ok(err)
+				s.must(err)
 			}
 			panic(fs.ErrClosed)
 		}
@@ -146,38 +146,38 @@ func TestInterruptedStartsAreNoMixedCopies(t *testing.T) {
 		}()
 		s.groups.mu.TryLock()
 		s.groups.mu.Unlock()
-		s.ok(s.start())
+		s.must(s.start())
 	}
 }
 
 // TestStartSucceedsWithoutStartFile covers drives from older releases and drives whose start file
 // is missing or corrupt.
-func TestDrivesWithoutStartFileStart(t *testing.T) {
-	s := newSite(t)
-	s.ok(s.start())
-	s.ok(os.Remove(filepath.Join(s.drives[0].Path, startFile)))
-	s.ok(os.WriteFile(filepath.Join(s.drives[1].Path, startFile), []byte("{"), 0o600))
-	s.ok(s.start())
-	s.ok(s.start())
+func TestStartSucceedsWithoutStartFile(t *testing.T) {
+	s := newRestoreFixture(t)
+	s.must(s.start())
+	s.must(os.Remove(filepath.Join(s.drives[0].Path, startFile)))
+	s.must(os.WriteFile(filepath.Join(s.drives[1].Path, startFile), []byte("{"), 0o600))
+	s.must(s.start())
+	s.must(s.start())
 }
 
 // TestStartSucceedsAfterDelayedTokenCommit covers a token from a killed process that is committed
 // after the next process has read the tokens. It also covers a disk that loses a recently synced
 // write.
-func TestAStartThatTheSystemGroupHearsOfLateIsNoMixedCopy(t *testing.T) {
-	s := newSite(t)
-	s.ok(s.start())
-	killed := s.copies()
-	s.ok(killed.Compare(t.Context(), s.drives))
-	s.ok(s.copies().Compare(t.Context(), s.drives))
-	for path, token := range killed.drawn {
-		s.restore(map[string]string{killed.drive[path].String(): token})
+func TestStartSucceedsAfterDelayedTokenCommit(t *testing.T) {
+	s := newRestoreFixture(t)
+	s.must(s.start())
+	killed := s.newGuard()
+	s.must(killed.Verify(t.Context(), s.drives))
+	s.must(s.newGuard().Verify(t.Context(), s.drives))
+	for path, token := range killed.newTokens {
+		s.restore(map[string]string{killed.driveByPath[path].String(): token})
 	}
-	s.ok(s.copies().Compare(t.Context(), s.drives))
-	s.ok(s.start())
+	s.must(s.newGuard().Verify(t.Context(), s.drives))
+	s.must(s.start())
 	before, err := os.ReadFile(filepath.Join(s.drives[0].Path, startFile))
-	s.ok(err)
-	s.ok(s.copies().Compare(t.Context(), s.drives)) // simulate a power failure right after this
-	s.ok(os.WriteFile(filepath.Join(s.drives[0].Path, startFile), before, 0o600))
-	s.ok(s.start())
+	s.must(err)
+	s.must(s.newGuard().Verify(t.Context(), s.drives)) // simulate a power failure right after this
+	s.must(os.WriteFile(filepath.Join(s.drives[0].Path, startFile), before, 0o600))
+	s.must(s.start())
 }

@@ -34,7 +34,7 @@ type Gossip interface {
 	// layout change.
 	Changed() <-chan struct{}
 	// NotifyLayoutChanged announces a layout change to the other nodes.
-	Nudge()
+	NotifyLayoutChanged()
 }
 
 // DirectoryConfig configures a Directory.
@@ -47,7 +47,7 @@ type DirectoryConfig struct {
 	// Gossip is nil in single-process mode, where Poll and Remote are not used.
 	Gossip Gossip
 	// Poll fetches the status of the node at address and of its drives.
-	Ask func(ctx context.Context, address string) (client.Report, error)
+	Poll func(ctx context.Context, address string) (client.Report, error)
 	// Remote returns a client for a drive on the node at address.
 	Remote func(address string, drive id.Drive) RemoteDrive
 	// Now returns the current time. It defaults to time.Now.
@@ -67,29 +67,29 @@ const (
 	// failed polls, which take 2.5 s.
 	pollTimeout = time.Second
 	// pollRetryDelay is the delay before a failed poll is retried.
-	pollAgain = 500 * time.Millisecond
+	pollRetryDelay = 500 * time.Millisecond
 	// deadPollInterval is the time between polls of a node that responds to neither polls nor
 	// gossip.
-	lostInterval = 10 * time.Second
+	deadPollInterval = 10 * time.Second
 	// maxConcurrentPolls is the maximum number of nodes polled concurrently.
-	maxPolls = 32
+	maxConcurrentPolls = 32
 	// maxPollsPerSecond limits the cost of polling in a large cluster.
 	maxPollsPerSecond = 50
 	// maxDrivesPerNode is the maximum number of drives accepted from one poll response.
-	maxDrivesOfNode = 1024
+	maxDrivesPerNode = 1024
 	// watchTimeout is the timeout for one read of the layout. A read that fails during an election
 	// is retried at the next interval.
 	watchTimeout = 5 * time.Second
 	// minWatchInterval is the minimum time between reads of the layout, regardless of how many
 	// change notifications arrive.
-	watchPause = 50 * time.Millisecond
+	minWatchInterval = 50 * time.Millisecond
 )
 
 func (c *DirectoryConfig) validate() error {
 	if c.Self.ID == (id.Node{}) || c.Routes == nil {
 		return errors.New("cluster: DirectoryConfig requires Self.ID and Routes")
 	}
-	if c.Gossip != nil && (c.Ask == nil || c.Remote == nil) {
+	if c.Gossip != nil && (c.Poll == nil || c.Remote == nil) {
 		return errors.New("cluster: DirectoryConfig requires Poll and Remote when Gossip is set")
 	}
 	if c.Now == nil {
@@ -106,10 +106,10 @@ var _ wire.Peers = (*Directory)(nil)
 // Directory maintains the View of the cluster and the routes to its drives. It is safe for
 // concurrent use.
 type Directory struct {
-	cfg    DirectoryConfig
-	latest atomic.Pointer[snapshot]
-	nudged chan struct{} // capacity 1; requests a read of the layout
-	wake   chan struct{} // capacity 1; requests a new snapshot
+	cfg           DirectoryConfig
+	latest        atomic.Pointer[snapshot]
+	refreshLayout chan struct{} // capacity 1; requests a read of the layout
+	wake          chan struct{} // capacity 1; requests a new snapshot
 
 	mu    sync.Mutex
 	local []node.Drive
@@ -117,25 +117,25 @@ type Directory struct {
 
 // snapshot holds a View and the data derived from it.
 type snapshot struct {
-	view       *View
-	candidates []placement.Candidate // in the same order as the View's drives
-	local      []localCandidate
-	full       bool
-	address    map[id.Drive]string  // node address for each remote drive
-	elsewhere  map[id.Drive]id.Node // drives reported by other live nodes
-	peers      []wire.Node
-	clocks     []reading     // clocks of the other reachable nodes
-	changed    chan struct{} // closed when a later snapshot differs in more than free space
+	view        *View
+	candidates  []placement.Candidate // in the same order as the View's drives
+	local       []localCandidate
+	full        bool
+	address     map[id.Drive]string  // node address for each remote drive
+	remoteOwner map[id.Drive]id.Node // drives reported by other live nodes
+	peers       []wire.Node
+	clocks      []clockSample // clocks of the other reachable nodes
+	changed     chan struct{} // closed when a later snapshot differs in more than free space
 }
 
 // clockSample pairs a reading of another node's clock with the local time at which it was received.
-type reading struct{ shown, at time.Time }
+type clockSample struct{ remoteTime, localTime time.Time }
 
 // localCandidate is a placement candidate that belongs to this process.
 type localCandidate struct {
-	drive node.Drive
-	index int
-	told  bool // according to the drive's status when the snapshot was built
+	drive   node.Drive
+	index   int
+	healthy bool // according to the drive's status when the snapshot was built
 }
 
 // NewDirectory returns a Directory for the given local drives. It knows no other drives until Run
@@ -144,12 +144,12 @@ func NewDirectory(cfg DirectoryConfig, local ...node.Drive) (*Directory, error) 
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	d := &Directory{cfg: cfg, local: local, nudged: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	d := &Directory{cfg: cfg, local: local, refreshLayout: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
 	for _, drive := range local {
 		cfg.Routes.Add(drive)
 	}
-	s := &state{d: d, started: cfg.Now(), routed: map[id.Drive]route{}}
-	d.latest.Store(s.compose())
+	s := &directoryState{d: d, started: cfg.Now(), routed: map[id.Drive]route{}}
+	d.latest.Store(s.buildSnapshot())
 	return d, nil
 }
 
@@ -161,10 +161,10 @@ func (d *Directory) AddLocal(drive node.Drive) {
 	d.local = append(others, drive)
 	d.mu.Unlock()
 	d.cfg.Routes.Add(drive)
-	beat.Poke(d.wake)
+	beat.Signal(d.wake)
 }
 
-func (d *Directory) locals() []node.Drive {
+func (d *Directory) localDrives() []node.Drive {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.local
@@ -191,22 +191,22 @@ func (d *Directory) Nodes() []wire.Node { return d.latest.Load().peers }
 func (d *Directory) Clocks() []time.Time {
 	var all []time.Time
 	for _, r := range d.latest.Load().clocks {
-		all = append(all, r.shown.Add(d.cfg.Now().Sub(r.at)))
+		all = append(all, r.remoteTime.Add(d.cfg.Now().Sub(r.localTime)))
 	}
 	return all
 }
 
 // remoteOwner returns the live remote node that reports the drive, if there is one.
-func (d *Directory) elsewhere(drive id.Drive) (id.Node, bool) {
-	n, ok := d.latest.Load().elsewhere[drive]
+func (d *Directory) remoteOwner(drive id.Drive) (id.Node, bool) {
+	n, ok := d.latest.Load().remoteOwner[drive]
 	return n, ok
 }
 
 // NotifyLayoutChanged makes this node and all other nodes reload the layout immediately.
-func (d *Directory) Nudge() {
-	beat.Poke(d.nudged)
+func (d *Directory) NotifyLayoutChanged() {
+	beat.Signal(d.refreshLayout)
 	if d.cfg.Gossip != nil {
-		d.cfg.Gossip.Nudge()
+		d.cfg.Gossip.NotifyLayoutChanged()
 	}
 }
 
@@ -228,7 +228,7 @@ func (d *Directory) WaitLayout(ctx context.Context, version uint64) error {
 
 // Run keeps the View up to date until ctx is done.
 func (d *Directory) Run(ctx context.Context, metadata Metadata) {
-	s := &state{d: d, started: d.cfg.Now(), routed: map[id.Drive]route{}, previous: d.latest.Load(), nodes: map[id.Node]*polled{},
-		last: map[id.Drive]node.Status{}, answers: make(chan answer), layouts: make(chan *metapb.ClusterLayout), slots: make(chan struct{}, maxPolls)}
+	s := &directoryState{d: d, started: d.cfg.Now(), routed: map[id.Drive]route{}, previous: d.latest.Load(), nodes: map[id.Node]*polledNode{},
+		last: map[id.Drive]node.Status{}, pollResults: make(chan pollResult), layouts: make(chan *metapb.ClusterLayout), slots: make(chan struct{}, maxConcurrentPolls)}
 	s.run(ctx, metadata)
 }

@@ -13,52 +13,52 @@ import (
 )
 
 // newFourNodeCluster registers nodes a to d with one drive each, and returns node a and its drive.
-func fourNodes(t *testing.T) (*rig, *local) {
+func newFourNodeCluster(t *testing.T) (*testNode, *fakeLocalDrive) {
 	t.Helper()
-	v, g := newVillage(), newGroup()
+	v, g := newFakeGossip(), newFakeGroup()
 	for _, name := range []string{"b", "c", "d"} {
-		other := newRig(t, aNode(name, "z-"+name), nil, g, newLocal("drive-"+name))
-		if _, err := other.membership(aNode(name, "z-"+name), other.locals()...).Join(t.Context()); err != nil {
+		other := newTestNode(t, newStorageNode(name, "z-"+name), nil, g, newLocalDrive("drive-"+name))
+		if _, err := other.membership(newStorageNode(name, "z-"+name), other.localDrives()...).Join(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		other.stop()
-		v.settle(aNode(name, "z-"+name), status("drive-"+name))
+		v.addNode(newStorageNode(name, "z-"+name), driveStatus("drive-"+name))
 	}
-	mine := newLocal("drive-a")
-	r := newRig(t, aNode("a", "z-a"), v, g, mine)
-	if _, err := r.membership(aNode("a", "z-a"), mine).Join(t.Context()); err != nil {
+	mine := newLocalDrive("drive-a")
+	r := newTestNode(t, newStorageNode("a", "z-a"), v, g, mine)
+	if _, err := r.membership(newStorageNode("a", "z-a"), mine).Join(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.WaitLayout(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
-	pass(5 * time.Second)
+	advanceTime(5 * time.Second)
 	return r, mine
 }
 
 // advanceTime advances virtual time by d and waits for all goroutines to block.
-func pass(d time.Duration) {
+func advanceTime(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
 // waitFor fails the test unless ok returns true within d of virtual time. It returns the elapsed
 // time.
-func within(t *testing.T, d time.Duration, what string, ok func() bool) time.Duration {
+func waitFor(t *testing.T, d time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	began := time.Now()
 	for !ok() {
 		if time.Since(began) > d {
 			t.Fatalf("%s: not within %s", what, d)
 		}
-		pass(10 * time.Millisecond)
+		advanceTime(10 * time.Millisecond)
 	}
 	return time.Since(began)
 }
 
-func TestViewJoinsTheLayoutWithWhoIsThere(t *testing.T) {
+func TestViewCombinesLayoutAndLiveness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := fourNodes(t)
+		r, _ := newFourNodeCluster(t)
 		defer r.stop()
 		view := r.View()
 		if view.Cluster != clusterID("C") || view.Scheme.K != 2 || len(view.Nodes) != 4 || len(view.Drives) != 4 {
@@ -77,7 +77,7 @@ func TestViewJoinsTheLayoutWithWhoIsThere(t *testing.T) {
 				t.Errorf("the address for the drive of %s is %q", name, address)
 			}
 			way, ok := r.routes.Drive(d.ID)
-			if f, remote := way.(*far); !ok || remote == n.Local || remote && f.address != name+":9001" || way.Status().Out {
+			if f, remote := way.(*fakeRemoteDrive); !ok || remote == n.Local || remote && f.address != name+":9001" || way.Status().Out {
 				t.Errorf("the route to the drive of %s is %v", name, way)
 			}
 		}
@@ -91,19 +91,19 @@ func TestViewJoinsTheLayoutWithWhoIsThere(t *testing.T) {
 	})
 }
 
-func TestDeadNodeTakesNoShards(t *testing.T) {
+func TestPlacementSkipsDeadNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := fourNodes(t)
+		r, _ := newFourNodeCluster(t)
 		defer r.stop()
 		changed := r.Changed()
-		r.village.kill(nodeID("c"))
+		r.gossip.kill(nodeID("c"))
 		select {
 		case <-changed:
 		case <-time.After(600 * time.Millisecond):
 			t.Fatal("no change was signaled")
 		}
 		synctest.Wait()
-		if d := r.found(t, "drive-c"); d.Alive || time.Since(d.Since) != 0 || d.Status.FreeBytes != 50 || d.State != metapb.Drive_ACTIVE {
+		if d := r.driveView(t, "drive-c"); d.Alive || time.Since(d.Since) != 0 || d.Status.FreeBytes != 50 || d.State != metapb.Drive_ACTIVE {
 			t.Fatalf("%+v", d)
 		}
 		chosen, spares := Placer{Directory: r.Directory}.Place(id.Data{1}, 4)
@@ -114,97 +114,97 @@ func TestDeadNodeTakesNoShards(t *testing.T) {
 		if !ok || !way.Status().Out {
 			t.Fatal("the route to a dead node's drive is not marked offline")
 		}
-		pass(time.Minute)
-		since := r.found(t, "drive-c").Since
+		advanceTime(time.Minute)
+		since := r.driveView(t, "drive-c").Since
 		if time.Since(since) != time.Minute {
 			t.Fatalf("dead since %s ago", time.Since(since))
 		}
 		// The node comes back with a different address.
-		n := aNode("c", "z-c")
+		n := newStorageNode("c", "z-c")
 		n.PeerAddress = "elsewhere:1"
-		r.village.settle(n, status("drive-c"))
+		r.gossip.addNode(n, driveStatus("drive-c"))
 		synctest.Wait()
-		if d := r.found(t, "drive-c"); !d.Alive || time.Since(d.Since) != 0 {
+		if d := r.driveView(t, "drive-c"); !d.Alive || time.Since(d.Since) != 0 {
 			t.Fatalf("%+v", d)
 		}
 		way, _ = r.routes.Drive(driveID("drive-c"))
-		if address, _ := r.NodeOf(driveID("drive-c")); address != "elsewhere:1" || way.(*far).address != address || way.Status().Out {
+		if address, _ := r.NodeOf(driveID("drive-c")); address != "elsewhere:1" || way.(*fakeRemoteDrive).address != address || way.Status().Out {
 			t.Fatalf("got address %q and route %v", address, way)
 		}
 	})
 }
 
 // TestHungNodeIsMarkedDead covers a node that responds to gossip but not to polls.
-func TestNodeThatHangsIsNotAlive(t *testing.T) {
+func TestHungNodeIsMarkedDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := fourNodes(t)
+		r, _ := newFourNodeCluster(t)
 		defer r.stop()
-		r.village.quietly("b:9001", func(h *home) { h.silent = true })
-		took := within(t, 5*time.Second, "b is not alive", func() bool { return !r.node(t, "b").Alive })
-		if took < pollAgain {
+		r.gossip.updatePeer("b:9001", func(h *fakePeer) { h.hung = true })
+		took := waitFor(t, 5*time.Second, "b is not alive", func() bool { return !r.nodeView(t, "b").Alive })
+		if took < pollRetryDelay {
 			t.Errorf("the node was marked dead after a single failed poll (%s)", took)
 		}
-		if d := r.found(t, "drive-b"); d.Alive || !r.found(t, "drive-c").Alive {
+		if d := r.driveView(t, "drive-b"); d.Alive || !r.driveView(t, "drive-c").Alive {
 			t.Errorf("%+v", d)
 		}
-		r.village.quietly("b:9001", func(h *home) { h.silent = false })
-		within(t, 4*time.Second, "b is alive again", func() bool { return r.node(t, "b").Alive && r.found(t, "drive-b").Alive })
+		r.gossip.updatePeer("b:9001", func(h *fakePeer) { h.hung = false })
+		waitFor(t, 4*time.Second, "b is alive again", func() bool { return r.nodeView(t, "b").Alive && r.driveView(t, "drive-b").Alive })
 	})
 }
 
 // TestGossipAloneDoesNotMarkNodeDead covers lost gossip packets on an otherwise healthy network.
-func TestGossipAloneKillsNobody(t *testing.T) {
+func TestGossipAloneDoesNotMarkNodeDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := fourNodes(t)
+		r, _ := newFourNodeCluster(t)
 		defer r.stop()
 		changed := r.Changed()
-		r.village.edit(func() {
-			for n, m := range r.village.members {
+		r.gossip.update(func() {
+			for n, m := range r.gossip.members {
 				m.Alive = false
-				r.village.members[n] = m
+				r.gossip.members[n] = m
 			}
 		})
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		select {
 		case <-changed:
 			t.Errorf("%+v", r.View().Nodes)
 		default:
 		}
-		r.village.quietly("b:9001", func(h *home) { h.silent = true })
-		within(t, 5*time.Second, "b is not alive", func() bool { return !r.node(t, "b").Alive && !r.found(t, "drive-b").Alive })
-		r.village.quietly("b:9001", func(h *home) { h.silent = false })
-		within(t, lostInterval+3*time.Second, "b is alive again", func() bool { return r.node(t, "b").Alive && r.found(t, "drive-b").Alive })
+		r.gossip.updatePeer("b:9001", func(h *fakePeer) { h.hung = true })
+		waitFor(t, 5*time.Second, "b is not alive", func() bool { return !r.nodeView(t, "b").Alive && !r.driveView(t, "drive-b").Alive })
+		r.gossip.updatePeer("b:9001", func(h *fakePeer) { h.hung = false })
+		waitFor(t, deadPollInterval+3*time.Second, "b is alive again", func() bool { return r.nodeView(t, "b").Alive && r.driveView(t, "drive-b").Alive })
 		// A node that announces its shutdown is marked dead even though it still responds.
-		r.village.edit(func() {
-			m := r.village.members[nodeID("c")]
+		r.gossip.update(func() {
+			m := r.gossip.members[nodeID("c")]
 			m.Left, m.Since = true, time.Now()
-			r.village.members[m.ID] = m
+			r.gossip.members[m.ID] = m
 		})
 		synctest.Wait()
-		if r.node(t, "c").Alive || r.found(t, "drive-c").Alive {
+		if r.nodeView(t, "c").Alive || r.driveView(t, "drive-c").Alive {
 			t.Error("a leaving node is still considered alive")
 		}
-		pass(5 * time.Second)
-		if r.node(t, "c").Alive {
+		advanceTime(5 * time.Second)
+		if r.nodeView(t, "c").Alive {
 			t.Error("a leaving node is still considered alive")
 		}
 	})
 }
 
-func TestOneLostAnswerChangesNothing(t *testing.T) {
+func TestSingleFailedPollIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := fourNodes(t)
+		r, _ := newFourNodeCluster(t)
 		defer r.stop()
 		changed := r.Changed()
 		for range 5 {
-			r.village.quietly("b:9001", func(h *home) { h.silent = true })
-			began := r.village.asks()
-			for r.village.asks() < began+3 { // wait until each node has been polled once; b's poll hangs
-				pass(time.Millisecond)
+			r.gossip.updatePeer("b:9001", func(h *fakePeer) { h.hung = true })
+			began := r.gossip.pollCount()
+			for r.gossip.pollCount() < began+3 { // wait until each node has been polled once; b's poll hangs
+				advanceTime(time.Millisecond)
 			}
-			pass(900 * time.Millisecond)
-			r.village.quietly("b:9001", func(h *home) { h.silent = false })
-			pass(3 * time.Second)
+			advanceTime(900 * time.Millisecond)
+			r.gossip.updatePeer("b:9001", func(h *fakePeer) { h.hung = false })
+			advanceTime(3 * time.Second)
 		}
 		select {
 		case <-changed:
@@ -214,15 +214,15 @@ func TestOneLostAnswerChangesNothing(t *testing.T) {
 	})
 }
 
-func TestDriveThatIsOutOrUnpluggedIsNotAlive(t *testing.T) {
+func TestOfflineOrMissingDriveIsNotAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, mine := fourNodes(t)
+		r, mine := newFourNodeCluster(t)
 		defer r.stop()
-		r.village.quietly("b:9001", func(h *home) { h.drives[0].Out, h.drives[0].Reason = true, "broken" })
-		r.village.quietly("c:9001", func(h *home) { h.drives = nil })
-		r.village.quietly("d:9001", func(h *home) { h.drives[0].ReadOnly = true })
-		pass(2 * time.Second)
-		b, c, d := r.found(t, "drive-b"), r.found(t, "drive-c"), r.found(t, "drive-d")
+		r.gossip.updatePeer("b:9001", func(h *fakePeer) { h.drives[0].Out, h.drives[0].Reason = true, "broken" })
+		r.gossip.updatePeer("c:9001", func(h *fakePeer) { h.drives = nil })
+		r.gossip.updatePeer("d:9001", func(h *fakePeer) { h.drives[0].ReadOnly = true })
+		advanceTime(2 * time.Second)
+		b, c, d := r.driveView(t, "drive-b"), r.driveView(t, "drive-c"), r.driveView(t, "drive-d")
 		if b.Alive || b.Status.Reason != "broken" || c.Alive || !d.Alive || !d.Status.ReadOnly {
 			t.Fatalf("b: %+v\nc: %+v\nd: %+v", b, c, d)
 		}
@@ -243,23 +243,23 @@ func TestDriveThatIsOutOrUnpluggedIsNotAlive(t *testing.T) {
 
 // TestStaleOfflineReasonIsCleared checks that a drive's failure reason is cleared when its node
 // restarts without the drive.
-func TestReasonOfAnEarlierStartIsForgotten(t *testing.T) {
+func TestStaleOfflineReasonIsCleared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := fourNodes(t)
+		r, _ := newFourNodeCluster(t)
 		defer r.stop()
-		r.village.quietly("b:9001", func(h *home) { h.drives[0].Out, h.drives[0].Reason = true, "broken" })
-		pass(3 * time.Second)
-		r.village.quietly("b:9001", func(h *home) { h.drives = nil })
-		pass(3 * time.Second)
-		if b := r.found(t, "drive-b"); b.Alive || b.Status.Out || b.Status.Reason != "" || b.Status.TotalBytes != 100 {
+		r.gossip.updatePeer("b:9001", func(h *fakePeer) { h.drives[0].Out, h.drives[0].Reason = true, "broken" })
+		advanceTime(3 * time.Second)
+		r.gossip.updatePeer("b:9001", func(h *fakePeer) { h.drives = nil })
+		advanceTime(3 * time.Second)
+		if b := r.driveView(t, "drive-b"); b.Alive || b.Status.Out || b.Status.Reason != "" || b.Status.TotalBytes != 100 {
 			t.Errorf("%+v", b)
 		}
 	})
 }
 
-func TestDrainingTakesNoShards(t *testing.T) {
+func TestPlacementSkipsDrainingDrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, mine := fourNodes(t)
+		r, mine := newFourNodeCluster(t)
 		defer r.stop()
 		b := driveID("drive-b")
 		r.group.put(t, &metapb.PutDrive{Drive: &metapb.Drive{Id: b[:], State: metapb.Drive_DRAINING}, StateOnly: true})
@@ -270,16 +270,16 @@ func TestDrainingTakesNoShards(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		pass(1100 * time.Millisecond)
+		advanceTime(1100 * time.Millisecond)
 		p := Placer{Directory: r.Directory}
 		for _, out := range []bool{false, true, false} { // a local status change must not override draining
-			pass(5 * time.Second)
+			advanceTime(5 * time.Second)
 			mine.set(func(s *node.Status) { s.Out = out })
 			if chosen, _ := p.Place(id.Data{1}, 2); chosen[0] != driveID("drive-d") || chosen[1] != (id.Drive{}) {
 				t.Fatalf("placed on %v", chosen)
 			}
 		}
-		if d := r.found(t, "drive-b"); !d.Alive || d.State != metapb.Drive_DRAINING {
+		if d := r.driveView(t, "drive-b"); !d.Alive || d.State != metapb.Drive_DRAINING {
 			t.Fatalf("%+v", d)
 		}
 		if len(r.View().Candidates()) != 4 {
@@ -290,9 +290,9 @@ func TestDrainingTakesNoShards(t *testing.T) {
 
 // TestLayoutChangeIsSeenWithinInterval also checks that a change notification takes effect
 // immediately.
-func TestChangeOfLayoutIsSeenWithinTheInterval(t *testing.T) {
+func TestLayoutChangeIsSeenWithinInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := fourNodes(t)
+		r, _ := newFourNodeCluster(t)
 		defer r.stop()
 		b := driveID("drive-b")
 		set := func(state metapb.Drive_State) uint64 {
@@ -300,19 +300,19 @@ func TestChangeOfLayoutIsSeenWithinTheInterval(t *testing.T) {
 			return r.group.index
 		}
 		set(metapb.Drive_DRAINING)
-		within(t, 5100*time.Millisecond, "the state is seen", func() bool { return r.found(t, "drive-b").State == metapb.Drive_DRAINING })
-		asked := r.group.asks()
-		pass(time.Minute)
-		if n := r.group.asks() - asked; n > 13 {
+		waitFor(t, 5100*time.Millisecond, "the state is seen", func() bool { return r.driveView(t, "drive-b").State == metapb.Drive_DRAINING })
+		asked := r.group.queryCount()
+		advanceTime(time.Minute)
+		if n := r.group.queryCount() - asked; n > 13 {
 			t.Errorf("%d queries in a minute", n)
 		}
 		version := set(metapb.Drive_ACTIVE)
 		began := time.Now()
-		r.Nudge()
-		if err := r.WaitLayout(t.Context(), version); err != nil || time.Since(began) > 2*watchPause {
+		r.NotifyLayoutChanged()
+		if err := r.WaitLayout(t.Context(), version); err != nil || time.Since(began) > 2*minWatchInterval {
 			t.Errorf("a nudged change took %s: %v", time.Since(began), err)
 		}
-		if r.village.told() == 0 {
+		if r.gossip.notificationCount() == 0 {
 			t.Error("the other nodes were not notified")
 		}
 		r.group.setDown(true)
@@ -323,22 +323,22 @@ func TestChangeOfLayoutIsSeenWithinTheInterval(t *testing.T) {
 			t.Error("WaitLayout succeeded while the system group was down")
 		}
 		r.group.setDown(false)
-		within(t, 5100*time.Millisecond, "the state is seen", func() bool { return r.found(t, "drive-b").State == metapb.Drive_DRAINING })
+		waitFor(t, 5100*time.Millisecond, "the state is seen", func() bool { return r.driveView(t, "drive-b").State == metapb.Drive_DRAINING })
 	})
 }
 
 // TestRoutesWorkWithoutLayout checks that routes exist before the layout is read. The system group
 // needs them to elect a leader.
-func TestWaysNeedNoLayout(t *testing.T) {
+func TestRoutesWorkWithoutLayout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v, g := newVillage(), newGroup()
+		v, g := newFakeGossip(), newFakeGroup()
 		g.down = true
-		r := newRig(t, aNode("a", ""), v, g, newLocal("drive-a"))
+		r := newTestNode(t, newStorageNode("a", ""), v, g, newLocalDrive("drive-a"))
 		defer r.stop()
-		v.settle(aNode("b", ""), status("drive-b"), status("drive-b2"))
-		front := aNode("f", "")
+		v.addNode(newStorageNode("b", ""), driveStatus("drive-b"), driveStatus("drive-b2"))
+		front := newStorageNode("f", "")
 		front.Storage = false
-		v.settle(front)
+		v.addNode(front)
 		synctest.Wait()
 		if address, ok := r.NodeOf(driveID("drive-b2")); !ok || address != "b:9001" {
 			t.Fatalf("address = %q", address)
@@ -359,28 +359,28 @@ func TestWaysNeedNoLayout(t *testing.T) {
 
 // TestSingleProcessDoesNotPoll checks that single-process mode does not poll other nodes listed in
 // the layout.
-func TestOneProcessAsksNobody(t *testing.T) {
+func TestSingleProcessDoesNotPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := fourNodes(t)
+		r, _ := newFourNodeCluster(t)
 		r.stop()
-		alone := newRig(t, aNode("a", "z-a"), nil, r.group, r.locals()...)
+		alone := newTestNode(t, newStorageNode("a", "z-a"), nil, r.group, r.localDrives()...)
 		defer alone.stop()
-		pass(10 * time.Second)
-		if d := alone.found(t, "drive-b"); d.Alive || !alone.found(t, "drive-a").Alive {
+		advanceTime(10 * time.Second)
+		if d := alone.driveView(t, "drive-b"); d.Alive || !alone.driveView(t, "drive-a").Alive {
 			t.Fatalf("%+v", d)
 		}
 	})
 }
 
 // TestMovedDriveIsRoutedToNewNode checks that a node's drive report overrides the layout.
-func TestMovedDriveIsFoundWhereItIs(t *testing.T) {
+func TestMovedDriveIsRoutedToNewNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := fourNodes(t)
+		r, _ := newFourNodeCluster(t)
 		defer r.stop()
-		r.village.kill(nodeID("b"))
-		r.village.settle(aNode("c", "z-c"), status("drive-c"), status("drive-b"))
-		pass(3 * time.Second)
-		d := r.found(t, "drive-b")
+		r.gossip.kill(nodeID("b"))
+		r.gossip.addNode(newStorageNode("c", "z-c"), driveStatus("drive-c"), driveStatus("drive-b"))
+		advanceTime(3 * time.Second)
+		d := r.driveView(t, "drive-b")
 		if address, _ := r.NodeOf(d.ID); d.Node != nodeID("c") || d.Zone != "z-c" || !d.Alive || address != "c:9001" {
 			t.Fatalf("%+v at %q", d, address)
 		}
@@ -388,15 +388,15 @@ func TestMovedDriveIsFoundWhereItIs(t *testing.T) {
 }
 
 // TestFreeSpaceUpdateDoesNotSignalChange checks that waiters are not woken by every poll.
-func TestFreeSpaceIsNoChange(t *testing.T) {
+func TestFreeSpaceUpdateDoesNotSignalChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, mine := fourNodes(t)
+		r, mine := newFourNodeCluster(t)
 		defer r.stop()
 		changed := r.Changed()
-		r.village.quietly("b:9001", func(h *home) { h.drives[0].FreeBytes = 7 })
+		r.gossip.updatePeer("b:9001", func(h *fakePeer) { h.drives[0].FreeBytes = 7 })
 		mine.set(func(s *node.Status) { s.FreeBytes = 8 })
-		pass(5 * time.Second)
-		if r.found(t, "drive-b").Status.FreeBytes != 7 || r.found(t, "drive-a").Status.FreeBytes != 8 {
+		advanceTime(5 * time.Second)
+		if r.driveView(t, "drive-b").Status.FreeBytes != 7 || r.driveView(t, "drive-a").Status.FreeBytes != 8 {
 			t.Error("free space is not kept up to date")
 		}
 		if way, _ := r.routes.Drive(driveID("drive-b")); way.Status().FreeBytes != 7 {
@@ -411,12 +411,12 @@ func TestFreeSpaceIsNoChange(t *testing.T) {
 }
 
 // TestCandidatesDoesNotAllocate guards a call that every Put makes.
-func TestPlacingAllocatesNoMoreThanPlacement(t *testing.T) {
-	g := newGroup()
-	mine := []node.Drive{newLocal("drive-a"), newLocal("drive-b"), newLocal("drive-c")}
-	r := newRig(t, aNode("a", ""), nil, g, mine...)
+func TestCandidatesDoesNotAllocate(t *testing.T) {
+	g := newFakeGroup()
+	mine := []node.Drive{newLocalDrive("drive-a"), newLocalDrive("drive-b"), newLocalDrive("drive-c")}
+	r := newTestNode(t, newStorageNode("a", ""), nil, g, mine...)
 	defer r.stop()
-	if _, err := r.membership(aNode("a", ""), mine...).Join(t.Context()); err != nil {
+	if _, err := r.membership(newStorageNode("a", ""), mine...).Join(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.WaitLayout(t.Context(), 0); err != nil {
@@ -427,13 +427,13 @@ func TestPlacingAllocatesNoMoreThanPlacement(t *testing.T) {
 	}
 }
 
-func TestClocksOfOthersAreKnown(t *testing.T) {
+func TestClocksReportsReachableNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := fourNodes(t)
+		r, _ := newFourNodeCluster(t)
 		defer r.stop()
-		r.village.quietly("b:9001", func(h *home) { h.ahead = time.Hour })
-		r.village.kill(nodeID("d"))
-		pass(time.Minute)
+		r.gossip.updatePeer("b:9001", func(h *fakePeer) { h.clockSkew = time.Hour })
+		r.gossip.kill(nodeID("d"))
+		advanceTime(time.Minute)
 		var ahead []time.Duration
 		for _, c := range r.Clocks() {
 			ahead = append(ahead, time.Until(c))

@@ -39,7 +39,7 @@ func (s DriveState) String() string {
 }
 
 // storedStates returns the states that the layout may record for a drive in state s.
-func (s DriveState) stored() []metapb.Drive_State {
+func (s DriveState) storedStates() []metapb.Drive_State {
 	switch s {
 	case DriveActive, DriveFull:
 		return []metapb.Drive_State{metapb.Drive_ACTIVE}
@@ -56,7 +56,7 @@ func (s DriveState) stored() []metapb.Drive_State {
 }
 
 // DriveTransition is a valid change from any of the From states to the To state.
-type DriveChange struct {
+type DriveTransition struct {
 	From []DriveState
 	To   DriveState
 	// When describes the cause of the transition.
@@ -65,8 +65,8 @@ type DriveChange struct {
 
 // DriveTransitions returns all valid drive state transitions. A test keeps the table in
 // docs/cluster.md identical.
-func DriveChanges() []DriveChange {
-	return []DriveChange{
+func DriveTransitions() []DriveTransition {
+	return []DriveTransition{
 		{[]DriveState{DriveUnknown}, DriveActive, "its node registers it"},
 		{[]DriveState{DriveActive}, DriveFull, "free space on its file system falls to the reserve"},
 		{[]DriveState{DriveFull}, DriveActive, "free space exceeds the reserve by 25%"},
@@ -86,10 +86,10 @@ func DriveChanges() []DriveChange {
 
 // CheckDriveTransition returns an error unless DriveTransitions allows the stored state to change
 // from one value to the other. Writing the same state again is always allowed.
-func CheckDriveChange(from, to metapb.Drive_State) error {
-	for _, c := range DriveChanges() {
-		leads := func(s DriveState) bool { return slices.Contains(s.stored(), from) }
-		if from == to || slices.Contains(c.To.stored(), to) && slices.ContainsFunc(c.From, leads) {
+func CheckDriveTransition(from, to metapb.Drive_State) error {
+	for _, c := range DriveTransitions() {
+		leads := func(s DriveState) bool { return slices.Contains(s.storedStates(), from) }
+		if from == to || slices.Contains(c.To.storedStates(), to) && slices.ContainsFunc(c.From, leads) {
 			return nil
 		}
 	}
@@ -98,7 +98,7 @@ func CheckDriveChange(from, to metapb.Drive_State) error {
 
 // EffectiveDriveState returns the lifecycle state of d. nodeDraining indicates that the drive's
 // node is being drained.
-func StateOf(d *DriveView, nodeLeaves bool) DriveState {
+func EffectiveDriveState(d *DriveView, nodeDraining bool) DriveState {
 	switch {
 	case d.State == metapb.Drive_GONE:
 		return DriveLost
@@ -106,7 +106,7 @@ func StateOf(d *DriveView, nodeLeaves bool) DriveState {
 		return DriveRetired
 	case !d.Alive || d.Status.Out:
 		return DriveDown
-	case d.State == metapb.Drive_DRAINING || nodeLeaves:
+	case d.State == metapb.Drive_DRAINING || nodeDraining:
 		return DriveDraining
 	case d.Status.ReadOnly:
 		return DriveFull

@@ -31,8 +31,8 @@ func TestDriveStateFromView(t *testing.T) {
 		{stored: retired, alive: true, full: true, want: DriveRetired},
 	} {
 		d := &DriveView{State: c.stored, Alive: c.alive, Status: node.Status{Out: c.out, ReadOnly: c.full}}
-		got := StateOf(d, c.nodeLeaves)
-		if got != c.want || !slices.Contains(got.stored(), c.stored) {
+		got := EffectiveDriveState(d, c.nodeLeaves)
+		if got != c.want || !slices.Contains(got.storedStates(), c.stored) {
 			t.Errorf("%+v is %s", c, got)
 		}
 	}
@@ -40,12 +40,12 @@ func TestDriveStateFromView(t *testing.T) {
 
 // TestDriveTransitionsReachEveryState checks that every state is reachable from DriveUnknown and
 // can reach DriveRetired.
-func TestDriveChangesReachEveryState(t *testing.T) {
+func TestDriveTransitionsReachEveryState(t *testing.T) {
 	reach := func(from DriveState) map[DriveState]bool {
 		seen := map[DriveState]bool{from: true}
 		for before := 0; before < len(seen); {
 			before = len(seen)
-			for _, c := range DriveChanges() {
+			for _, c := range DriveTransitions() {
 				if slices.ContainsFunc(c.From, func(s DriveState) bool { return seen[s] }) {
 					seen[c.To] = true
 				}
@@ -62,14 +62,14 @@ func TestDriveChangesReachEveryState(t *testing.T) {
 
 // TestDriveTransitionsAreDocumented checks that the diagram in docs/cluster.md matches
 // DriveTransitions.
-func TestDriveChangesAreDocumented(t *testing.T) {
+func TestDriveTransitionsAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/cluster.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var want strings.Builder
 	want.WriteString("stateDiagram-v2\n")
-	for _, c := range DriveChanges() {
+	for _, c := range DriveTransitions() {
 		for _, s := range c.From {
 			want.WriteString("    " + s.String() + " --> " + c.To.String() + ": " + c.When + "\n")
 		}

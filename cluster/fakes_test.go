@@ -22,20 +22,20 @@ import (
 )
 
 // fakeGroup is a single-replica system group. Its queries fail while down is set.
-type group struct {
-	mu     sync.Mutex
-	store  *fsm.MapStore
-	index  uint64
-	down   bool
-	asked  int
-	before func(*metapb.Command) // runs once before the next command, to inject a concurrent change
+type fakeGroup struct {
+	mu      sync.Mutex
+	store   *fsm.MapStore
+	index   uint64
+	down    bool
+	queries int
+	before  func(*metapb.Command) // runs once before the next command, to inject a concurrent change
 }
 
-func newGroup() *group { return &group{store: fsm.NewMapStore()} }
+func newFakeGroup() *fakeGroup { return &fakeGroup{store: fsm.NewMapStore()} }
 
-func (g *group) Groups() uint32 { return 4 }
+func (g *fakeGroup) Groups() uint32 { return 4 }
 
-func (g *group) Apply(_ context.Context, n uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (g *fakeGroup) Apply(_ context.Context, n uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	g.mu.Lock()
 	if f := g.before; f != nil {
 		g.before = nil
@@ -52,10 +52,10 @@ func (g *group) Apply(_ context.Context, n uint32, cmd *metapb.Command) (*metapb
 	return res, err
 }
 
-func (g *group) Ask(_ context.Context, n uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (g *fakeGroup) Query(_ context.Context, n uint32, q *metapb.Query) (*metapb.Answer, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.asked++
+	g.queries++
 	if g.down {
 		return nil, kind.New(kind.Unavailable, "no leader")
 	}
@@ -67,21 +67,21 @@ func (g *group) Ask(_ context.Context, n uint32, q *metapb.Query) (*metapb.Answe
 }
 
 // queryCount returns the number of queries received.
-func (g *group) asks() int {
+func (g *fakeGroup) queryCount() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.asked
+	return g.queries
 }
 
-func (g *group) setDown(down bool) {
+func (g *fakeGroup) setDown(down bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.down = down
 }
 
-func (g *group) drive(t *testing.T, d id.Drive) *metapb.Drive {
+func (g *fakeGroup) drive(t *testing.T, d id.Drive) *metapb.Drive {
 	t.Helper()
-	a, err := g.Ask(t.Context(), 0, &metapb.Query{Op: &metapb.Query_ListDrives{ListDrives: &metapb.ListDrives{}}})
+	a, err := g.Query(t.Context(), 0, &metapb.Query{Op: &metapb.Query_ListDrives{ListDrives: &metapb.ListDrives{}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func (g *group) drive(t *testing.T, d id.Drive) *metapb.Drive {
 	return nil
 }
 
-func (g *group) put(t *testing.T, c *metapb.PutDrive) {
+func (g *fakeGroup) put(t *testing.T, c *metapb.PutDrive) {
 	t.Helper()
 	if _, err := g.Apply(t.Context(), 0, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: c}}); err != nil {
 		t.Fatal(err)
@@ -102,27 +102,27 @@ func (g *group) put(t *testing.T, c *metapb.PutDrive) {
 }
 
 // fakeGossip simulates gossip and the nodes that it reports.
-type village struct {
+type fakeGossip struct {
 	mu      sync.Mutex
 	members map[id.Node]gossip.Member
-	homes   map[string]*home // by address
+	peers   map[string]*fakePeer // by address
 	changed chan struct{}
 	nudges  int
 	polls   int
 }
 
 // fakePeer is a simulated node that responds to polls.
-type home struct {
-	drives []node.Status
-	silent bool          // polls block until they time out
-	ahead  time.Duration // how far its clock is ahead
+type fakePeer struct {
+	drives    []node.Status
+	hung      bool          // polls block until they time out
+	clockSkew time.Duration // how far its clock is ahead
 }
 
-func newVillage() *village {
-	return &village{members: map[id.Node]gossip.Member{}, homes: map[string]*home{}, changed: make(chan struct{})}
+func newFakeGossip() *fakeGossip {
+	return &fakeGossip{members: map[id.Node]gossip.Member{}, peers: map[string]*fakePeer{}, changed: make(chan struct{})}
 }
 
-func (v *village) edit(f func()) {
+func (v *fakeGossip) update(f func()) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	f()
@@ -131,43 +131,43 @@ func (v *village) edit(f func()) {
 }
 
 // addNode adds a live node with the given drives.
-func (v *village) settle(n gossip.Node, drives ...node.Status) {
-	v.edit(func() {
+func (v *fakeGossip) addNode(n gossip.Node, drives ...node.Status) {
+	v.update(func() {
 		v.members[n.ID] = gossip.Member{Node: n, Alive: true}
-		v.homes[n.PeerAddress] = &home{drives: drives}
+		v.peers[n.PeerAddress] = &fakePeer{drives: drives}
 	})
 }
 
-func (v *village) kill(n id.Node) {
-	v.edit(func() {
+func (v *fakeGossip) kill(n id.Node) {
+	v.update(func() {
 		m := v.members[n]
 		m.Alive = false
 		v.members[n] = m
-		v.homes[m.PeerAddress].silent = true
+		v.peers[m.PeerAddress].hung = true
 	})
 }
 
 // pollCount returns the total number of polls.
-func (v *village) asks() int {
+func (v *fakeGossip) pollCount() int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.polls
 }
 
-func (v *village) told() int {
+func (v *fakeGossip) notificationCount() int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.nudges
 }
 
 // updatePeer changes a node's poll response without signaling a gossip change.
-func (v *village) quietly(address string, f func(h *home)) {
+func (v *fakeGossip) updatePeer(address string, f func(h *fakePeer)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	f(v.homes[address])
+	f(v.peers[address])
 }
 
-func (v *village) Members() []gossip.Member {
+func (v *fakeGossip) Members() []gossip.Member {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var all []gossip.Member
@@ -177,21 +177,21 @@ func (v *village) Members() []gossip.Member {
 	return all
 }
 
-func (v *village) Changed() <-chan struct{} {
+func (v *fakeGossip) Changed() <-chan struct{} {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.changed
 }
 
-func (v *village) Nudge() { v.edit(func() { v.nudges++ }) }
+func (v *fakeGossip) NotifyLayoutChanged() { v.update(func() { v.nudges++ }) }
 
-func (v *village) ask(ctx context.Context, address string) (client.Report, error) {
+func (v *fakeGossip) poll(ctx context.Context, address string) (client.Report, error) {
 	v.mu.Lock()
 	v.polls++
-	h := v.homes[address]
-	if h != nil && !h.silent {
+	h := v.peers[address]
+	if h != nil && !h.hung {
 		defer v.mu.Unlock()
-		return client.Report{Drives: slices.Clone(h.drives), Clock: time.Now().Add(h.ahead)}, nil
+		return client.Report{Drives: slices.Clone(h.drives), Clock: time.Now().Add(h.clockSkew)}, nil
 	}
 	v.mu.Unlock()
 	if h == nil {
@@ -202,44 +202,44 @@ func (v *village) ask(ctx context.Context, address string) (client.Report, error
 }
 
 // fakeRemoteDrive is a RemoteDrive that only stores its status.
-type far struct {
+type fakeRemoteDrive struct {
 	node.Drive
 	address string
 	mu      sync.Mutex
 	status  node.Status
 }
 
-func (f *far) SetStatus(s node.Status) {
+func (f *fakeRemoteDrive) SetStatus(s node.Status) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.status = s
 }
 
-func (f *far) Status() node.Status {
+func (f *fakeRemoteDrive) Status() node.Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.status
 }
 
 // fakeLocalDrive is a local drive whose status the test controls.
-type local struct {
+type fakeLocalDrive struct {
 	node.Drive
 	mu     sync.Mutex
 	status node.Status
 }
 
-func newLocal(name string) *local {
+func newLocalDrive(name string) *fakeLocalDrive {
 	d := driveID(name)
-	return &local{Drive: nodetest.NewDrive(d), status: node.Status{ID: d, Path: "/" + name, TotalBytes: 100, FreeBytes: 50}}
+	return &fakeLocalDrive{Drive: nodetest.NewDrive(d), status: node.Status{ID: d, Path: "/" + name, TotalBytes: 100, FreeBytes: 50}}
 }
 
-func (l *local) Status() node.Status {
+func (l *fakeLocalDrive) Status() node.Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.status
 }
 
-func (l *local) set(f func(s *node.Status)) {
+func (l *fakeLocalDrive) set(f func(s *node.Status)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f(&l.status)
@@ -249,31 +249,31 @@ func driveID(name string) (d id.Drive)     { copy(d[:], name); return d }
 func nodeID(name string) (n id.Node)       { copy(n[:], name); return n }
 func clusterID(name string) (c id.Cluster) { copy(c[:], name); return c }
 
-func aNode(name, zone string) gossip.Node {
+func newStorageNode(name, zone string) gossip.Node {
 	return gossip.Node{Cluster: clusterID("C"), ID: nodeID(name), Name: name, Zone: zone, PeerAddress: name + ":9001", S3Address: name + ":9000", Storage: true}
 }
 
-func status(name string) node.Status {
+func driveStatus(name string) node.Status {
 	return node.Status{ID: driveID(name), Path: "/" + name, TotalBytes: 100, FreeBytes: 50}
 }
 
 // testNode is a node with a running Directory and fake dependencies.
-type rig struct {
+type testNode struct {
 	*Directory
-	village *village
-	group   *group
-	routes  *client.Drives
-	stop    func()
+	gossip *fakeGossip
+	group  *fakeGroup
+	routes *client.Drives
+	stop   func()
 }
 
-func newRig(t *testing.T, self gossip.Node, v *village, g *group, locals ...node.Drive) *rig {
+func newTestNode(t *testing.T, self gossip.Node, v *fakeGossip, g *fakeGroup, locals ...node.Drive) *testNode {
 	t.Helper()
-	r := &rig{village: v, group: g, routes: client.NewDrives()}
+	r := &testNode{gossip: v, group: g, routes: client.NewDrives()}
 	cfg := DirectoryConfig{Self: self, Routes: r.routes, Logger: slog.New(slog.DiscardHandler)}
 	if v != nil {
-		cfg.Gossip, cfg.Ask = v, v.ask
+		cfg.Gossip, cfg.Poll = v, v.poll
 		cfg.Remote = func(address string, d id.Drive) RemoteDrive {
-			return &far{address: address, status: node.Status{ID: d}}
+			return &fakeRemoteDrive{address: address, status: node.Status{ID: d}}
 		}
 	}
 	var err error
@@ -294,13 +294,13 @@ func newRig(t *testing.T, self gossip.Node, v *village, g *group, locals ...node
 }
 
 // membership returns a Membership that uses the node's Directory and system group.
-func (r *rig) membership(self gossip.Node, locals ...node.Drive) Membership {
+func (r *testNode) membership(self gossip.Node, locals ...node.Drive) Membership {
 	return Membership{Metadata: r.group, Drives: client.NewDrives(locals...), Cluster: self.Cluster, Node: self, Directory: r.Directory,
 		Scheme: erasure.Scheme{K: 2, M: 2}, Now: time.Now, Logger: slog.New(slog.DiscardHandler)}
 }
 
 // driveView returns the named drive from the current View.
-func (r *rig) found(t *testing.T, name string) DriveView {
+func (r *testNode) driveView(t *testing.T, name string) DriveView {
 	t.Helper()
 	for _, d := range r.View().Drives {
 		if d.ID == driveID(name) {
@@ -311,7 +311,7 @@ func (r *rig) found(t *testing.T, name string) DriveView {
 	return DriveView{}
 }
 
-func (r *rig) node(t *testing.T, name string) NodeView {
+func (r *testNode) nodeView(t *testing.T, name string) NodeView {
 	t.Helper()
 	for _, n := range r.View().Nodes {
 		if n.ID == nodeID(name) {

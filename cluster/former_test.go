@@ -12,22 +12,22 @@ import (
 
 // TestPollTargetsExcludeReplacedNodes covers a wiped node that restarts with a new ID at its old
 // address. Polling the old ID would attribute the new node's drives to it.
-func TestANodeAtTheAddressOfAnotherDoesNotAnswerForIt(t *testing.T) {
+func TestPollTargetsExcludeReplacedNodes(t *testing.T) {
 	record := func(n gossip.Node) *metapb.Node {
 		return &metapb.Node{Id: n.ID[:], PeerAddress: n.PeerAddress, Storage: true}
 	}
-	self, wiped := aNode("self", "z"), aNode("self before", "z")
+	self, wiped := newStorageNode("self", "z"), newStorageNode("self before", "z")
 	wiped.PeerAddress = self.PeerAddress
-	other, old, away := aNode("other", "z"), aNode("other before", "z"), aNode("away", "z")
+	other, old, away := newStorageNode("other", "z"), newStorageNode("other before", "z"), newStorageNode("away", "z")
 	old.PeerAddress = other.PeerAddress
 	ask := func(context.Context, string) (client.Report, error) { return client.Report{}, nil }
-	s := &state{
-		d:      &Directory{cfg: DirectoryConfig{Self: self, Ask: ask, Now: time.Now}},
+	s := &directoryState{
+		d:      &Directory{cfg: DirectoryConfig{Self: self, Poll: ask, Now: time.Now}},
 		layout: &metapb.ClusterLayout{Nodes: []*metapb.Node{record(self), record(wiped), record(other), record(old), record(away)}},
 		// Gossip takes a second or two to detect that this node's predecessor is dead.
 		members: []gossip.Member{{Node: other, Alive: true}, {Node: wiped, Alive: true}},
 	}
-	all := s.targets()
+	all := s.pollTargets()
 	if _, ok := all[other.ID]; !ok || len(all) != 2 {
 		t.Errorf("poll targets = %v", all)
 	}

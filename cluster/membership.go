@@ -21,7 +21,7 @@ import (
 // Metadata is the interface through which this package accesses the system group.
 type Metadata interface {
 	Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error)
-	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
+	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 	Groups() uint32
 }
 
@@ -43,7 +43,7 @@ type Membership struct {
 }
 
 // JoinResult describes the cluster and this node's drives after Join.
-type State struct {
+type JoinResult struct {
 	Scheme erasure.Scheme
 	// Version is the layout version that includes this node and its drives. It is 0 if the layout
 	// was written by a release without layout versions.
@@ -56,63 +56,63 @@ type State struct {
 
 // maxJoinAttempts is the maximum number of attempts that Join makes when it conflicts with
 // concurrent updates.
-const joinTries = 5
+const maxJoinAttempts = 5
 
 // Join registers this node and any of its drives that are new or were moved here. On the first
 // start it also creates the cluster record. A drive whose path is now used by another drive is
 // marked as lost, whereas a drive that is merely absent may return. Join is idempotent.
-func (m Membership) Join(ctx context.Context) (State, error) {
-	scheme, err := m.cluster(ctx)
+func (m Membership) Join(ctx context.Context) (JoinResult, error) {
+	scheme, err := m.ensureClusterRecord(ctx)
 	if err != nil {
-		return State{}, err
+		return JoinResult{}, err
 	}
 	for try := 1; ; try++ {
 		st, err := m.join(ctx, scheme)
-		if !kind.Is(err, kind.Conflict) || try == joinTries {
+		if !kind.Is(err, kind.Conflict) || try == maxJoinAttempts {
 			return st, err
 		}
 	}
 }
 
-func (m Membership) join(ctx context.Context, scheme erasure.Scheme) (State, error) {
-	a, err := m.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
+func (m Membership) join(ctx context.Context, scheme erasure.Scheme) (JoinResult, error) {
+	a, err := m.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
 	if err != nil {
-		return State{}, err
+		return JoinResult{}, err
 	}
-	known, err := byID(a.GetLayout().GetDrives())
+	known, err := indexDrivesByID(a.GetLayout().GetDrives())
 	if err != nil {
-		return State{}, err
+		return JoinResult{}, err
 	}
-	st := State{Scheme: scheme, Version: a.GetLayout().GetVersion()}
-	if err := m.putNode(ctx, &st, a.GetLayout().GetNodes()); err != nil {
-		return State{}, err
+	st := JoinResult{Scheme: scheme, Version: a.GetLayout().GetVersion()}
+	if err := m.registerNode(ctx, &st, a.GetLayout().GetNodes()); err != nil {
+		return JoinResult{}, err
 	}
-	taken := map[string]bool{}
+	usedPaths := map[string]bool{}
 	present := map[id.Drive]bool{}
 	for _, d := range m.Drives.All() {
 		s := d.Status()
 		if s.Path != "" {
-			taken[filepath.Clean(s.Path)] = true
+			usedPaths[filepath.Clean(s.Path)] = true
 		}
 		present[s.ID] = true
-		removed, err := m.putDrive(ctx, &st, s, known[s.ID])
+		removed, err := m.registerDrive(ctx, &st, s, known[s.ID])
 		if err != nil {
-			return State{}, err
+			return JoinResult{}, err
 		}
 		if removed {
 			st.Removed = append(st.Removed, s.ID)
 		}
 	}
-	return st, m.missing(ctx, &st, known, present, taken)
+	return st, m.classifyMissingDrives(ctx, &st, known, present, usedPaths)
 }
 
 // registerNode writes this node's record to the layout unless it is already up to date.
-func (m Membership) putNode(ctx context.Context, st *State, nodes []*metapb.Node) error {
+func (m Membership) registerNode(ctx context.Context, st *JoinResult, nodes []*metapb.Node) error {
 	if m.Node.ID == (id.Node{}) {
 		return nil
 	}
 	n := m.Node
-	if err := m.forgetFronts(ctx, st, nodes); err != nil {
+	if err := m.removeStaleFrontNodes(ctx, st, nodes); err != nil {
 		return err
 	}
 	want := &metapb.PutNode{IfAbsent: true, Node: &metapb.Node{Id: n.ID[:], Name: n.Name, Zone: n.Zone, PeerAddress: n.PeerAddress, S3Address: n.S3Address, Storage: n.Storage,
@@ -138,12 +138,12 @@ func (m Membership) putNode(ctx context.Context, st *State, nodes []*metapb.Node
 
 // removeStaleFrontNodes deletes the records left by earlier runs of this front node. A front node
 // has no drive on which to persist its ID, so the records are matched by address.
-func (m Membership) forgetFronts(ctx context.Context, st *State, nodes []*metapb.Node) error {
+func (m Membership) removeStaleFrontNodes(ctx context.Context, st *JoinResult, nodes []*metapb.Node) error {
 	for _, old := range nodes {
 		if m.Node.Storage || old.Storage || old.Removed || old.PeerAddress != m.Node.PeerAddress || string(old.Id) == string(m.Node.ID[:]) {
 			continue
 		}
-		if err := m.apply(ctx, st, ForgetFront(old.Id)); err != nil {
+		if err := m.apply(ctx, st, RemoveFrontNodeCommand(old.Id)); err != nil {
 			return err
 		}
 	}
@@ -151,7 +151,7 @@ func (m Membership) forgetFronts(ctx context.Context, st *State, nodes []*metapb
 }
 
 // RemoveFrontNodeCommand returns a command that deletes the record of a front node.
-func ForgetFront(node []byte) *metapb.Command {
+func RemoveFrontNodeCommand(node []byte) *metapb.Command {
 	return &metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: node}, Forget: true}}}
 }
 
@@ -161,18 +161,18 @@ func (m Membership) Leave(ctx context.Context) error {
 	if m.Node.Storage || m.Node.ID == (id.Node{}) {
 		return nil
 	}
-	return m.apply(ctx, &State{}, ForgetFront(m.Node.ID[:]))
+	return m.apply(ctx, &JoinResult{}, RemoveFrontNodeCommand(m.Node.ID[:]))
 }
 
 // registerDrive writes a local drive's record to the layout unless it is already up to date. It
 // reports whether an operator has removed the drive.
-func (m Membership) putDrive(ctx context.Context, st *State, s node.Status, old *metapb.Drive) (removed bool, err error) {
+func (m Membership) registerDrive(ctx context.Context, st *JoinResult, s node.Status, old *metapb.Drive) (removed bool, err error) {
 	want := &metapb.PutDrive{IfAbsent: true, Drive: &metapb.Drive{Id: s.ID[:], Path: s.Path, Zone: m.Node.Zone, CapacityBytes: uint64(max(s.TotalBytes, 0))}}
 	if m.Node.ID != (id.Node{}) {
 		want.Drive.Node = m.Node.ID[:]
 	}
 	if m.Directory != nil {
-		if other, ok := m.Directory.elsewhere(s.ID); ok {
+		if other, ok := m.Directory.remoteOwner(s.ID); ok {
 			return false, fmt.Errorf("cluster: drive %s (%s) is in use by node %s; was its directory copied? A drive can be moved, but two nodes cannot use it at the same time", s.ID, s.Path, other)
 		}
 	}
@@ -201,7 +201,7 @@ func (m Membership) putDrive(ctx context.Context, st *State, s node.Status, old 
 
 // classifyMissingDrives adds drives that are in the layout but not present locally to st.Absent or
 // st.Lost, and marks replaced drives as lost.
-func (m Membership) missing(ctx context.Context, st *State, known map[id.Drive]*metapb.Drive, present map[id.Drive]bool, taken map[string]bool) error {
+func (m Membership) classifyMissingDrives(ctx context.Context, st *JoinResult, known map[id.Drive]*metapb.Drive, present map[id.Drive]bool, usedPaths map[string]bool) error {
 	for drive, old := range known {
 		if present[drive] || old.State == metapb.Drive_RETIRED {
 			continue
@@ -210,7 +210,7 @@ func (m Membership) missing(ctx context.Context, st *State, known map[id.Drive]*
 			if m.Node.ID != (id.Node{}) && string(old.Node) != string(m.Node.ID[:]) {
 				continue // belongs to another node
 			}
-			if !taken[filepath.Clean(old.Path)] {
+			if !usedPaths[filepath.Clean(old.Path)] {
 				m.Logger.Warn("a drive is missing; mount its disk and check --data, then restart. To rebuild the data on a new disk, mount an empty one at the same path", "drive", drive, "path", old.Path)
 				st.Absent = append(st.Absent, drive)
 				continue
@@ -225,8 +225,8 @@ func (m Membership) missing(ctx context.Context, st *State, known map[id.Drive]*
 	return nil
 }
 
-func (m Membership) setState(ctx context.Context, st *State, drive id.Drive, state, from metapb.Drive_State) error {
-	if err := CheckDriveChange(from, state); err != nil {
+func (m Membership) setState(ctx context.Context, st *JoinResult, drive id.Drive, state, from metapb.Drive_State) error {
+	if err := CheckDriveTransition(from, state); err != nil {
 		return err
 	}
 	return m.apply(ctx, st, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
@@ -234,12 +234,12 @@ func (m Membership) setState(ctx context.Context, st *State, drive id.Drive, sta
 }
 
 // apply executes cmd in the system group and records the resulting layout version in st.
-func (m Membership) apply(ctx context.Context, st *State, cmd *metapb.Command) error {
+func (m Membership) apply(ctx context.Context, st *JoinResult, cmd *metapb.Command) error {
 	cmd.NowMs = m.Now().UnixMilli()
 	done, err := m.Metadata.Apply(ctx, meta.SystemGroup, cmd)
 	st.Version = max(st.Version, done.GetLayoutVersion())
 	if err == nil && m.Directory != nil {
-		m.Directory.Nudge()
+		m.Directory.NotifyLayoutChanged()
 	}
 	return err
 }
@@ -247,10 +247,10 @@ func (m Membership) apply(ctx context.Context, st *State, cmd *metapb.Command) e
 // KeepRegistered runs until ctx is done and re-registers local drives that were marked as lost
 // while this node was unreachable. This lets a node recover from a hang or a network partition
 // without a restart.
-func (m Membership) Keep(ctx context.Context) {
+func (m Membership) KeepRegistered(ctx context.Context) {
 	for {
 		changed := m.Directory.Changed()
-		if m.givenUp() {
+		if m.hasDriveMarkedLost() {
 			if _, err := m.Join(ctx); err != nil && ctx.Err() == nil {
 				m.Logger.Warn("cannot update the drives of this node in the cluster's layout; retrying", "error", err)
 			}
@@ -259,15 +259,15 @@ func (m Membership) Keep(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case <-time.After(keepInterval):
+		case <-time.After(registerRetryInterval):
 		}
 	}
 }
 
 // registerRetryInterval is the delay before KeepRegistered retries a failed registration.
-const keepInterval = 5 * time.Second
+const registerRetryInterval = 5 * time.Second
 
-func (m Membership) givenUp() bool {
+func (m Membership) hasDriveMarkedLost() bool {
 	v := m.Directory.View()
 	for i := range v.Drives {
 		d := &v.Drives[i]
@@ -280,14 +280,14 @@ func (m Membership) givenUp() bool {
 
 // ensureClusterRecord returns the erasure scheme from the cluster record, creating the record on
 // the first start.
-func (m Membership) cluster(ctx context.Context) (erasure.Scheme, error) {
-	a, err := m.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetCluster{GetCluster: &metapb.GetCluster{}}})
+func (m Membership) ensureClusterRecord(ctx context.Context) (erasure.Scheme, error) {
+	a, err := m.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetCluster{GetCluster: &metapb.GetCluster{}}})
 	if err != nil && !kind.Is(err, kind.NotFound) { // the record does not exist before the first start
 		return erasure.Scheme{}, err
 	}
 	if c := a.GetCluster(); c != nil {
 		if string(c.Id) != string(m.Cluster[:]) {
-			return erasure.Scheme{}, kind.New(kind.Damaged, "cluster ID mismatch: the drives belong to %s, but their metadata belongs to %x", m.Cluster, c.Id)
+			return erasure.Scheme{}, kind.New(kind.Corrupt, "cluster ID mismatch: the drives belong to %s, but their metadata belongs to %x", m.Cluster, c.Id)
 		}
 		s := erasure.Scheme{K: int(c.K), M: int(c.M)}
 		return s, s.Validate()
@@ -295,12 +295,12 @@ func (m Membership) cluster(ctx context.Context) (erasure.Scheme, error) {
 	if m.Scheme == (erasure.Scheme{}) { // only the founding nodes know the scheme
 		return erasure.Scheme{}, kind.New(kind.Unavailable, "the founding nodes have not written the cluster record yet")
 	}
-	return m.Scheme, m.apply(ctx, &State{}, &metapb.Command{Op: &metapb.Command_InitCluster{
+	return m.Scheme, m.apply(ctx, &JoinResult{}, &metapb.Command{Op: &metapb.Command_InitCluster{
 		InitCluster: &metapb.InitCluster{Cluster: &metapb.Cluster{Id: m.Cluster[:], Groups: m.Metadata.Groups(),
 			K: uint32(m.Scheme.K), M: uint32(m.Scheme.M), CreatedMs: m.Now().UnixMilli()}}}})
 }
 
-func byID(drives []*metapb.Drive) (map[id.Drive]*metapb.Drive, error) {
+func indexDrivesByID(drives []*metapb.Drive) (map[id.Drive]*metapb.Drive, error) {
 	known := make(map[id.Drive]*metapb.Drive, len(drives))
 	for _, d := range drives {
 		name, err := id.FromBytes[id.Drive](d.Id)

@@ -52,7 +52,7 @@ func (p Placer) Full() bool {
 
 // IsRetiredOrLost reports whether the drive is retired or marked as lost in this node's current
 // view.
-func (p Placer) Left(d id.Drive) bool {
+func (p Placer) IsRetiredOrLost(d id.Drive) bool {
 	if p.Directory == nil {
 		return false
 	}
@@ -69,12 +69,12 @@ func (d *Directory) candidates() []placement.Candidate {
 	for i := range s.local {
 		l := &s.local[i]
 		st := l.drive.Status()
-		if told := !st.Out && !st.ReadOnly; told != l.told {
+		if healthy := !st.Out && !st.ReadOnly; healthy != l.healthy {
 			if !copied {
 				all, copied = slices.Clone(all), true
-				beat.Poke(d.wake)
+				beat.Signal(d.wake)
 			}
-			all[l.index].Healthy = told
+			all[l.index].Healthy = healthy
 		}
 	}
 	return all

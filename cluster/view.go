@@ -93,7 +93,7 @@ func (v *View) Candidates() []placement.Candidate {
 		}
 		all = append(all, placement.Candidate{
 			ID: d.ID, Zone: d.Zone, Node: d.Node, Weight: float64(d.CapacityBytes),
-			Healthy: StateOf(d, !active[d.Node]) == DriveActive,
+			Healthy: EffectiveDriveState(d, !active[d.Node]) == DriveActive,
 		})
 	}
 	return all

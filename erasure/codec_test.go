@@ -10,7 +10,7 @@ import (
 // package documentation.
 
 // gfMul multiplies in GF(2^8) by shifting and reducing.
-func mul(a, b byte) byte {
+func gfMul(a, b byte) byte {
 	var sum byte
 	for ; b > 0; b >>= 1 {
 		if b&1 == 1 {
@@ -25,16 +25,16 @@ func mul(a, b byte) byte {
 	return sum
 }
 
-func inverse(a byte) byte {
+func gfInverse(a byte) byte {
 	for b := 1; b < 256; b++ {
-		if mul(a, byte(b)) == 1 {
+		if gfMul(a, byte(b)) == 1 {
 			return byte(b)
 		}
 	}
 	panic("zero has no inverse")
 }
 
-func identity(n int) [][]byte {
+func identityMatrix(n int) [][]byte {
 	m := make([][]byte, n)
 	for i := range m {
 		m[i] = make([]byte, n)
@@ -43,13 +43,13 @@ func identity(n int) [][]byte {
 	return m
 }
 
-func product(a, b [][]byte) [][]byte {
+func multiplyMatrices(a, b [][]byte) [][]byte {
 	out := make([][]byte, len(a))
 	for i := range a {
 		out[i] = make([]byte, len(b[0]))
 		for j := range out[i] {
 			for x := range b {
-				out[i][j] ^= mul(a[i][x], b[x][j])
+				out[i][j] ^= gfMul(a[i][x], b[x][j])
 			}
 		}
 	}
@@ -57,9 +57,9 @@ func product(a, b [][]byte) [][]byte {
 }
 
 // invertMatrix inverts a matrix by Gauss-Jordan elimination.
-func invert(in [][]byte) [][]byte {
+func invertMatrix(in [][]byte) [][]byte {
 	n := len(in)
-	m, out := make([][]byte, n), identity(n)
+	m, out := make([][]byte, n), identityMatrix(n)
 	for i := range in {
 		m[i] = bytes.Clone(in[i])
 	}
@@ -69,15 +69,15 @@ func invert(in [][]byte) [][]byte {
 			pivot++
 		}
 		m[c], m[pivot], out[c], out[pivot] = m[pivot], m[c], out[pivot], out[c]
-		scale := inverse(m[c][c])
+		scale := gfInverse(m[c][c])
 		for j := range n {
-			m[c][j], out[c][j] = mul(m[c][j], scale), mul(out[c][j], scale)
+			m[c][j], out[c][j] = gfMul(m[c][j], scale), gfMul(out[c][j], scale)
 		}
 		for r := range n {
 			if factor := m[r][c]; r != c && factor != 0 {
 				for j := range n {
-					m[r][j] ^= mul(factor, m[c][j])
-					out[r][j] ^= mul(factor, out[c][j])
+					m[r][j] ^= gfMul(factor, m[c][j])
+					out[r][j] ^= gfMul(factor, out[c][j])
 				}
 			}
 		}
@@ -85,17 +85,17 @@ func invert(in [][]byte) [][]byte {
 	return out
 }
 
-func generator(s Scheme) [][]byte {
+func generatorMatrix(s Scheme) [][]byte {
 	v := make([][]byte, s.Shards())
 	for r := range v {
 		v[r] = make([]byte, s.K)
 		power := byte(1)
 		for c := range v[r] {
 			v[r][c] = power
-			power = mul(power, byte(r))
+			power = gfMul(power, byte(r))
 		}
 	}
-	return product(v, invert(v[:s.K]))
+	return multiplyMatrices(v, invertMatrix(v[:s.K]))
 }
 
 func randomBlocks(s Scheme, size int, rng *rand.Rand) [][]byte {
@@ -111,17 +111,17 @@ func randomBlocks(s Scheme, size int, rng *rand.Rand) [][]byte {
 	return blocks
 }
 
-func TestParityIsThatOfTheDoc(t *testing.T) {
+func TestParityMatchesReference(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, s := range append(testSchemes, Scheme{2, 2}, Scheme{6, 2}, Scheme{12, 4}, Scheme{5, 0}) {
 		codec, err := NewCodec(s)
 		if err != nil {
 			t.Fatal(err)
 		}
-		gen := generator(s)
+		gen := generatorMatrix(s)
 		for _, size := range []int{0, 1, 31, 64, 257, 1000} {
 			blocks := randomBlocks(s, size, rng)
-			want := product(gen, blocks[:s.K])
+			want := multiplyMatrices(gen, blocks[:s.K])
 			if err := codec.Encode(blocks); err != nil {
 				t.Fatal(err)
 			}
@@ -136,7 +136,7 @@ func TestParityIsThatOfTheDoc(t *testing.T) {
 
 // forEachLossPattern calls f with every combination of up to M lost shards, or with a random sample
 // for wide schemes.
-func losses(s Scheme, rng *rand.Rand, f func(lost []bool)) {
+func forEachLossPattern(s Scheme, rng *rand.Rand, f func(lost []bool)) {
 	if s.Shards() <= 12 {
 		for mask := range 1 << s.Shards() {
 			lost, n := make([]bool, s.Shards()), 0
@@ -160,7 +160,7 @@ func losses(s Scheme, rng *rand.Rand, f func(lost []bool)) {
 	}
 }
 
-func TestAnyKBlocksGiveTheOthers(t *testing.T) {
+func TestReconstructFromAnyKBlocks(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	for _, s := range testSchemes {
 		codec, _ := NewCodec(s)
@@ -168,7 +168,7 @@ func TestAnyKBlocksGiveTheOthers(t *testing.T) {
 		if err := codec.Encode(whole); err != nil {
 			t.Fatal(err)
 		}
-		losses(s, rng, func(lost []bool) {
+		forEachLossPattern(s, rng, func(lost []bool) {
 			blocks, want := make([][]byte, len(lost)), make([]bool, len(lost))
 			room := make([]byte, 100)
 			first := -1
@@ -205,7 +205,7 @@ func TestAnyKBlocksGiveTheOthers(t *testing.T) {
 
 // TestReconstructPartialRange checks that a byte range can be reconstructed on its own, which range
 // reads rely on when a shard is lost.
-func TestAnyRangeOfOffsetsCodesAlone(t *testing.T) {
+func TestReconstructPartialRange(t *testing.T) {
 	s := Scheme{4, 2}
 	codec, _ := NewCodec(s)
 	whole := randomBlocks(s, 1000, rand.New(rand.NewPCG(5, 6)))
@@ -228,7 +228,7 @@ func TestAnyRangeOfOffsetsCodesAlone(t *testing.T) {
 	}
 }
 
-func TestTooFewBlocksAreAnError(t *testing.T) {
+func TestReconstructFailsWithTooFewBlocks(t *testing.T) {
 	for _, s := range []Scheme{{4, 2}, {1, 2}, {2, 0}, {1, 0}} {
 		codec, _ := NewCodec(s)
 		blocks, want := make([][]byte, s.Shards()), make([]bool, s.Shards())
@@ -246,8 +246,8 @@ func TestTooFewBlocksAreAnError(t *testing.T) {
 	}
 }
 
-func TestOneCodecAScheme(t *testing.T) {
-	var c Codecs
+func TestCodecCacheReusesCodecs(t *testing.T) {
+	var c CodecCache
 	a, err := c.Get(Scheme{4, 2})
 	b, _ := c.Get(Scheme{4, 2})
 	other, _ := c.Get(Scheme{6, 2})

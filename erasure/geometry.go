@@ -16,22 +16,22 @@ const SealedChunk = 64<<10 + 16
 const (
 	// targetChunksPerStripe is the preferred number of data chunks in a stripe. At 1 MiB, the
 	// per-stripe overhead is small and 96 stripes can still be in flight.
-	stripeChunks = 16
+	targetChunksPerStripe = 16
 	// minChunksPerBlock is the minimum number of chunks in a block. With 128 KiB blocks and a 6+2
 	// scheme, per-block overhead, mostly in transfers between nodes, took an eighth of the CPU time
 	// of Put and Get.
-	blockChunks = 4
+	minChunksPerBlock = 4
 	// minChunksPerLongBlock replaces minChunksPerBlock when memory is plentiful, which saves
 	// another tenth of the CPU time.
-	longBlockChunks = 8
+	minChunksPerLongBlock = 8
 )
 
 // BlockLen returns the length in bytes of a full block for a scheme with k data shards.
-func BlockLen(k int) int { return max(blockChunks, stripeChunks/k) * SealedChunk }
+func BlockLen(k int) int { return max(minChunksPerBlock, targetChunksPerStripe/k) * SealedChunk }
 
 // LongBlockLen returns a larger block length than BlockLen where possible, trading memory for less
 // CPU time per byte.
-func LongBlockLen(k int) int { return max(BlockLen(k), longBlockChunks*SealedChunk) }
+func LongBlockLen(k int) int { return max(BlockLen(k), minChunksPerLongBlock*SealedChunk) }
 
 // Layout describes how a piece of data is divided into stripes and blocks. Its methods implement
 // the formulas in the package documentation. Offsets refer to the unencoded data.

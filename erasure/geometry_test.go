@@ -12,11 +12,11 @@ import (
 var testSchemes = []Scheme{{1, 0}, {1, 2}, {4, 2}, {3, 2}, {8, 4}, {16, 16}, {31, 1}}
 
 // bytePosition is the location of one data byte in a layout.
-type place struct{ stripe, block, at int }
+type bytePosition struct{ stripe, block, at int }
 
 // layOutBytes places length bytes one at a time, following the package documentation without using
 // its formulas. It returns their positions and the block size of each stripe.
-func walk(k, blockLen, length int) (places []place, sizes []int) {
+func layOutBytes(k, blockLen, length int) (places []bytePosition, sizes []int) {
 	for done := 0; done < length; {
 		rest, size := length-done, blockLen
 		if rest < k*blockLen {
@@ -25,7 +25,7 @@ func walk(k, blockLen, length int) (places []place, sizes []int) {
 		}
 		for b := 0; b < k; b++ {
 			for at := 0; at < size && len(places) < length; at++ {
-				places = append(places, place{len(sizes), b, at})
+				places = append(places, bytePosition{len(sizes), b, at})
 			}
 		}
 		done = len(places)
@@ -35,12 +35,12 @@ func walk(k, blockLen, length int) (places []place, sizes []int) {
 }
 
 // TestLayoutMatchesReference exhaustively compares Layout with layOutBytes for small blocks.
-func TestGeometryIsThatOfTheDoc(t *testing.T) {
+func TestLayoutMatchesReference(t *testing.T) {
 	for _, s := range testSchemes {
 		for _, blockLen := range []int{1, 2, 5} {
 			for length := 0; length <= 3*s.K*blockLen+2; length++ {
 				l := Layout{Scheme: s, BlockLen: blockLen, Length: int64(length)}
-				places, sizes := walk(s.K, blockLen, length)
+				places, sizes := layOutBytes(s.K, blockLen, length)
 				checkLayout(t, l, places, sizes)
 				if length <= 2*s.K*blockLen+2 && length < 60 {
 					checkSpans(t, l, places)
@@ -50,7 +50,7 @@ func TestGeometryIsThatOfTheDoc(t *testing.T) {
 	}
 }
 
-func checkLayout(t *testing.T, l Layout, places []place, sizes []int) {
+func checkLayout(t *testing.T, l Layout, places []bytePosition, sizes []int) {
 	t.Helper()
 	if l.Stripes() != len(sizes) {
 		t.Fatalf("%+v: %d stripes, want %d", l, l.Stripes(), len(sizes))
@@ -83,7 +83,7 @@ func checkLayout(t *testing.T, l Layout, places []place, sizes []int) {
 }
 
 // checkSpans checks that the spans of every range cover exactly the bytes in that range.
-func checkSpans(t *testing.T, l Layout, places []place) {
+func checkSpans(t *testing.T, l Layout, places []bytePosition) {
 	t.Helper()
 	for off := range len(places) {
 		for end := off + 1; end <= len(places); end++ {
@@ -92,7 +92,7 @@ func checkSpans(t *testing.T, l Layout, places []place) {
 				for b := range l.K {
 					from, to := l.Span(n, b, int64(off), int64(end))
 					for i := from; i < to; i++ {
-						if at >= end || places[at] != (place{n, b, i}) {
+						if at >= end || places[at] != (bytePosition{n, b, i}) {
 							t.Fatalf("%+v: range [%d,%d): byte %d of block %d of stripe %d is not in it", l, off, end, i, b, n)
 						}
 						at++
@@ -108,7 +108,7 @@ func checkSpans(t *testing.T, l Layout, places []place) {
 
 // TestLayoutAtBoundarySizes tests data lengths around the chunk, block and stripe boundaries of the
 // production block lengths.
-func TestRealSizesFit(t *testing.T) {
+func TestLayoutAtBoundarySizes(t *testing.T) {
 	for _, s := range testSchemes {
 		b := int64(BlockLen(s.K))
 		if b%SealedChunk != 0 {
@@ -147,7 +147,7 @@ func TestRealSizesFit(t *testing.T) {
 
 // TestChunkDoesNotSpanBlocks checks that each chunk of a full stripe lies in a single block, which
 // keeps range reads cheap.
-func TestAChunkOfAFullStripeLiesInOneBlock(t *testing.T) {
+func TestChunkDoesNotSpanBlocks(t *testing.T) {
 	for _, s := range testSchemes {
 		l := Layout{Scheme: s, BlockLen: BlockLen(s.K)}
 		l.Length = 3 * l.StripeLen()
@@ -165,7 +165,7 @@ func TestAChunkOfAFullStripeLiesInOneBlock(t *testing.T) {
 	}
 }
 
-func TestImpossibleLayoutsAreRefused(t *testing.T) {
+func TestFromProtoRejectsInvalidLayouts(t *testing.T) {
 	for _, p := range []*metapb.Layout{
 		nil, {}, {K: 4, M: 2}, {K: 0, M: 2, BlockLen: 1}, {K: 30, M: 3, BlockLen: 1}, {K: 4, M: 2, BlockLen: 3 << 20},
 		{K: 4, M: 2, BlockLen: 1, Length: math.MaxUint64}, {K: 1 << 31, M: 1 << 31, BlockLen: 1},

@@ -9,34 +9,34 @@ import (
 
 // ErrInconsistentShards is returned when the blocks of a stripe are inconsistent and the corrupt
 // ones cannot be identified.
-var ErrContradiction = errors.New("shards are inconsistent, and too few remain to identify the corrupt ones")
+var ErrInconsistentShards = errors.New("shards are inconsistent, and too few remain to identify the corrupt ones")
 
 // maxCandidateSets limits how many sets of blocks are tested for being the corrupt ones. The search
 // then takes seconds at worst, even for schemes much wider than the defaults.
-const maxSuspects = 20_000
+const maxCandidateSets = 20_000
 
 // FindCorruptBlocks returns the indexes of the blocks, or shard sketches, that are inconsistent
 // with the rest of their stripe. Missing blocks must be nil. The result is the smallest set whose
 // removal leaves at least K+1 consistent blocks, since corrupt blocks are unlikely to form a
 // codeword by chance. With K or fewer blocks nothing can be compared, and the result is empty.
-func (c *Codec) Judge(blocks [][]byte) (wrong []int, err error) {
+func (c *Codec) FindCorruptBlocks(blocks [][]byte) (corrupt []int, err error) {
 	if len(blocks) != c.scheme.Shards() {
 		return nil, fmt.Errorf("erasure: check consistency %s: got %d blocks", c.scheme, len(blocks))
 	}
-	var here uint32
+	var present uint32
 	for i, b := range blocks {
 		if b != nil {
-			here |= 1 << i
+			present |= 1 << i
 		}
 	}
 	tried := 0
-	for out := 0; bits.OnesCount32(here)-out > c.scheme.K; out++ {
+	for excluded := 0; bits.OnesCount32(present)-excluded > c.scheme.K; excluded++ {
 		var found []uint32
-		for suspects := range Subsets(here, out) {
-			if tried++; tried > maxSuspects {
-				return nil, ErrContradiction
+		for suspects := range Subsets(present, excluded) {
+			if tried++; tried > maxCandidateSets {
+				return nil, ErrInconsistentShards
 			}
-			if ok, err := c.agree(blocks, here&^suspects); err != nil {
+			if ok, err := c.isConsistent(blocks, present&^suspects); err != nil {
 				return nil, err
 			} else if ok {
 				found = append(found, suspects)
@@ -47,18 +47,18 @@ func (c *Codec) Judge(blocks [][]byte) (wrong []int, err error) {
 		case 1:
 			return Members(found[0]), nil
 		default:
-			return nil, ErrContradiction
+			return nil, ErrInconsistentShards
 		}
 	}
-	if bits.OnesCount32(here) <= c.scheme.K {
+	if bits.OnesCount32(present) <= c.scheme.K {
 		return nil, nil
 	}
-	return nil, ErrContradiction
+	return nil, ErrInconsistentShards
 }
 
 // isConsistent reports whether the blocks in set belong to the same stripe. The set must contain at
 // least K blocks.
-func (c *Codec) agree(blocks [][]byte, set uint32) (bool, error) {
+func (c *Codec) isConsistent(blocks [][]byte, set uint32) (bool, error) {
 	some, want := make([][]byte, len(blocks)), make([]bool, len(blocks))
 	for n, i := range Members(set) {
 		if n < c.scheme.K {

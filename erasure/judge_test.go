@@ -13,7 +13,7 @@ import (
 
 // TestSketchesIdentifyCorruptShards checks that 4 KiB sketches identify up to M/2 corrupt shards,
 // regardless of which blocks are affected.
-func TestSketchesNameWrongShards(t *testing.T) {
+func TestSketchesIdentifyCorruptShards(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := Scheme{K: rapid.IntRange(1, 12).Draw(t, "k"), M: rapid.IntRange(2, 4).Draw(t, "m")}
 		sizes := rapid.SliceOfN(rapid.SampledFrom([]int{1, 100, sketch.Len, 3*sketch.Len + 17, SealedChunk}), 1, 3).Draw(t, "blocks")
@@ -45,7 +45,7 @@ func TestSketchesNameWrongShards(t *testing.T) {
 			all[i] = sketches[i].Bytes()
 		}
 		slices.Sort(wrong)
-		if got, err := codec.Judge(all); err != nil || !slices.Equal(got, wrong) {
+		if got, err := codec.FindCorruptBlocks(all); err != nil || !slices.Equal(got, wrong) {
 			t.Fatalf("%s: corrupted shards %v, but got %v, %v", s, wrong, got, err)
 		}
 	})
@@ -69,7 +69,7 @@ func randomStripe(t failer, codec *Codec, rng *rand.Rand, size int) [][]byte {
 
 // TestFindCorruptBlocksDoesNotGuess checks that no block is reported if the result is ambiguous or
 // there are too few blocks to compare.
-func TestJudgeNamesNobodyOnAGuess(t *testing.T) {
+func TestFindCorruptBlocksDoesNotGuess(t *testing.T) {
 	codec, err := NewCodec(Scheme{K: 4, M: 2})
 	if err != nil {
 		t.Fatal(err)
@@ -81,8 +81,8 @@ func TestJudgeNamesNobodyOnAGuess(t *testing.T) {
 		err            error
 	}{
 		{nil, []int{5}, []int{5}, nil},
-		{nil, []int{0, 5}, nil, ErrContradiction},
-		{[]int{1}, []int{0}, nil, ErrContradiction},
+		{nil, []int{0, 5}, nil, ErrInconsistentShards},
+		{[]int{1}, []int{0}, nil, ErrInconsistentShards},
 		{[]int{1}, nil, nil, nil},
 		{[]int{1, 2}, []int{0}, nil, nil}, // only K blocks remain, so there is nothing to compare
 		{[]int{1, 2, 3}, nil, nil, nil},
@@ -94,7 +94,7 @@ func TestJudgeNamesNobodyOnAGuess(t *testing.T) {
 		for _, i := range c.missing {
 			blocks[i] = nil
 		}
-		if got, err := codec.Judge(blocks); !slices.Equal(got, c.named) || !errors.Is(err, c.err) {
+		if got, err := codec.FindCorruptBlocks(blocks); !slices.Equal(got, c.named) || !errors.Is(err, c.err) {
 			t.Errorf("missing %v, corrupt %v: got %v, %v", c.missing, c.wrong, got, err)
 		}
 	}

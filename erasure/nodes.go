@@ -5,10 +5,10 @@ import "fmt"
 const (
 	// maxDefaultShards is the largest K+M of a default scheme. With more shards, the extra seeks
 	// per object outweigh the space saved on parity.
-	mostDefaultShards = 16
+	maxDefaultShards = 16
 	// minNodesForWriteAvailability is the smallest cluster that still accepts writes after losing
 	// any one node.
-	nodesForWrites = 4
+	minNodesForWriteAvailability = 4
 )
 
 // DefaultForNodes returns the default scheme for a new cluster with the given number of drives on
@@ -29,7 +29,7 @@ const (
 // limited by the number of drives and spread in the same way as shards. A cluster of one or two
 // nodes cannot survive a node failure, so its scheme depends only on the number of drives, as in
 // Default.
-func DefaultFor(drivesPerNode []int) (Scheme, error) {
+func DefaultForNodes(drivesPerNode []int) (Scheme, error) {
 	nodes, drives := 0, 0
 	for _, d := range drivesPerNode {
 		if d > 0 {
@@ -40,13 +40,13 @@ func DefaultFor(drivesPerNode []int) (Scheme, error) {
 		return Default(drives)
 	}
 	var best Scheme
-	for n := 3; n <= min(drives, mostDefaultShards); n++ {
+	for n := 3; n <= min(drives, maxDefaultShards); n++ {
 		s := (n + nodes - 1) / nodes
-		if level(drivesPerNode, s) < n {
+		if shardCapacity(drivesPerNode, s) < n {
 			continue // some node would have to hold more than s shards
 		}
 		m := s + 1
-		if nodes < nodesForWrites {
+		if nodes < minNodesForWriteAvailability {
 			m = max(2, s)
 		}
 		if k := n - m; k > best.K {
@@ -57,7 +57,7 @@ func DefaultFor(drivesPerNode []int) (Scheme, error) {
 		return best, fmt.Errorf("erasure: no default scheme for drives per node %v", drivesPerNode)
 	}
 	best.M = max(best.M, minParity(drives))
-	best.K = min(best.K, min(drives, mostDefaultShards)-best.M)
+	best.K = min(best.K, min(drives, maxDefaultShards)-best.M)
 	return best, best.Validate()
 }
 
@@ -74,9 +74,9 @@ func minParity(drives int) int {
 
 // shardCapacity returns the number of shards that the nodes can hold if each holds at most
 // maxPerNode.
-func level(drivesPerNode []int, s int) (n int) {
+func shardCapacity(drivesPerNode []int, maxPerNode int) (n int) {
 	for _, d := range drivesPerNode {
-		n += min(max(d, 0), s)
+		n += min(max(d, 0), maxPerNode)
 	}
 	return n
 }

@@ -4,7 +4,7 @@ import "testing"
 
 func TestDefaultParityGrowsWithDriveCount(t *testing.T) {
 	check := func(perNode []int) {
-		drives := level(perNode, 1000)
+		drives := shardCapacity(perNode, 1000)
 		want := 0
 		switch {
 		case drives >= 16:
@@ -14,18 +14,18 @@ func TestDefaultParityGrowsWithDriveCount(t *testing.T) {
 		default:
 			return
 		}
-		s, err := DefaultFor(perNode)
-		if err != nil || s.M < want || s.Shards() > min(drives, mostDefaultShards) {
+		s, err := DefaultForNodes(perNode)
+		if err != nil || s.M < want || s.Shards() > min(drives, maxDefaultShards) {
 			t.Fatalf("%v: got %s, %v; want at least %d parity shards", perNode, s, err, want)
 		}
-		if left := s.Shards() - dealt(perNode, s.Shards()); len(perNode) >= 4 && left < s.WriteQuorum() {
+		if left := s.Shards() - fullestNodeLoad(perNode, s.Shards()); len(perNode) >= 4 && left < s.WriteQuorum() {
 			t.Fatalf("%v, %s: losing a node leaves %d shards", perNode, s, left)
 		}
 	}
 	for nodes := 1; nodes <= 40; nodes++ {
 		for drives := 1; drives <= 16; drives++ {
-			check(repeat(nodes, drives))
-			check(append(repeat(nodes, 1), drives))
+			check(uniformCluster(nodes, drives))
+			check(append(uniformCluster(nodes, 1), drives))
 		}
 	}
 }

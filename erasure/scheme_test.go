@@ -2,7 +2,7 @@ package erasure
 
 import "testing"
 
-func TestSchemesParseAndPrint(t *testing.T) {
+func TestSchemeParseAndString(t *testing.T) {
 	for _, text := range []string{"1+0", "1+2", "4+2", "12+4", "16+16"} {
 		s, err := Parse(text)
 		if err != nil || s.String() != text {
@@ -16,7 +16,7 @@ func TestSchemesParseAndPrint(t *testing.T) {
 	}
 }
 
-func TestDefaultSchemeUsesTheDrivesThereAre(t *testing.T) {
+func TestDefaultSchemeFitsDriveCount(t *testing.T) {
 	want := map[int]string{1: "1+0", 3: "1+2", 4: "2+2", 5: "3+2", 6: "4+2", 7: "5+2", 8: "6+2", 11: "6+2", 12: "8+4", 15: "8+4", 16: "12+4", 100: "12+4"}
 	for drives := -1; drives <= 100; drives++ {
 		s, err := Default(drives)

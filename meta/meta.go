@@ -21,7 +21,7 @@ const (
 // GroupForKey returns the group, from 1 to groups, that owns a key in a bucket. It takes the
 // XXH3-64 hash of the bucket ID and the key, modulo groups. The mapping is part of the storage
 // format, so the number of groups in a cluster never changes.
-func GroupOf(groups uint32, bucket id.Bucket, key string) uint32 {
+func GroupForKey(groups uint32, bucket id.Bucket, key string) uint32 {
 	var buf [256]byte
 	b := append(buf[:0], bucket[:]...)
 	b = append(b, key...)

@@ -8,19 +8,19 @@ import (
 )
 
 // The mapping from keys to groups is part of the storage format and must not change.
-func TestTheGroupOfAKeyNeverChanges(t *testing.T) {
+func TestGroupForKeyIsStable(t *testing.T) {
 	for key, want := range map[string]uint32{"a": 12, "dir/object": 5, "ключ": 2, "\x00\xff": 1} {
-		if got := GroupOf(DefaultGroups, id.Bucket{1, 2, 3}, key); got != want {
+		if got := GroupForKey(DefaultGroups, id.Bucket{1, 2, 3}, key); got != want {
 			t.Errorf("%q: got group %d, want %d", key, got, want)
 		}
 	}
 }
 
-func TestKeysSpreadOverAllGroupsButTheSystems(t *testing.T) {
+func TestKeysSpreadEvenlyOverObjectGroups(t *testing.T) {
 	const keys = 16_000
 	seen := make([]int, DefaultGroups+1)
 	for n := range keys {
-		g := GroupOf(DefaultGroups, id.Bucket{byte(n)}, fmt.Sprint("key/", n))
+		g := GroupForKey(DefaultGroups, id.Bucket{byte(n)}, fmt.Sprint("key/", n))
 		if g == SystemGroup || g > DefaultGroups {
 			t.Fatalf("group %d is not an object group", g)
 		}

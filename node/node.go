@@ -86,13 +86,13 @@ type Writer interface {
 // Drive stores shards. Implementations are safe for concurrent use. Errors have one of these kinds:
 //
 //   - kind.NotFound: the shard does not exist.
-//   - kind.Damaged: a checksum does not match.
+//   - kind.Corrupt: a checksum does not match.
 //   - kind.Full: only reserved space is left. Reads and deletes still work.
 //   - kind.Unavailable: the drive is offline.
 type Drive interface {
 	Create(ctx context.Context, spec Spec) (Writer, error)
 	// ReadBlock reads bytes [off, off+len(dst)) of block n into dst, after verifying the checksum
-	// of the entire block. It returns kind.Damaged if the stored spec differs from want, which
+	// of the entire block. It returns kind.Corrupt if the stored spec differs from want, which
 	// catches stale or swapped shards. sum is the checksum of dst. For a full block, it is the
 	// checksum that was passed to WriteBlock.
 	ReadBlock(ctx context.Context, want Spec, n, off int, dst []byte) (sum uint64, err error)
@@ -124,7 +124,7 @@ type Status struct {
 
 // Checksum returns the end-to-end checksum of a block, which accompanies it from the encoder to the
 // drive and back to the reader.
-func SumOf(block []byte) uint64 {
+func Checksum(block []byte) uint64 {
 	touch.Reads(block)
 	return xxh3.Hash(block)
 }
@@ -136,7 +136,7 @@ func AllocBlock(n int) []byte {
 }
 
 // IsAligned reports whether block can be written to disk without being copied.
-func Aligned(block []byte) bool {
+func IsAligned(block []byte) bool {
 	full := block[:cap(block)]
 	return len(full) > 0 && uintptr(unsafe.Pointer(&full[0]))%BlockAlign == 0 &&
 		cap(block)%BlockAlign == 0 && cap(block)-len(block) >= BlockTrailer

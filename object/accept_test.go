@@ -14,24 +14,24 @@ import (
 )
 
 // mustAcceptReplica stores a replica that includes all of its data.
-func (s *store) accept(r *Replica) {
+func (s *testStore) mustAcceptReplica(r *Replica) {
 	s.t.Helper()
-	if missing, err := s.Accept(s.t.Context(), r); err != nil || missing != 0 {
+	if missing, err := s.AcceptReplica(s.t.Context(), r); err != nil || missing != 0 {
 		s.t.Fatalf("version %s: part %d is missing, %v", r.ID, missing, err)
 	}
 }
 
 // newMarkerReplica returns a replicated delete marker whose ID and time are derived from n.
-func markerOf(n byte) *Replica {
-	return &Replica{Adoption: Adoption{Bucket: "b", Key: "k", ID: id.Version{n}, DeleteMarker: true, Modified: adoption(n, nil).Modified}}
+func newMarkerReplica(n byte) *Replica {
+	return &Replica{Adoption: Adoption{Bucket: "b", Key: "k", ID: id.Version{n}, DeleteMarker: true, Modified: newTestAdoption(n, nil).Modified}}
 }
 
 // TestReplicaDoesNotResurrectDeletedObject covers a delete marker that arrives before the null
 // version it hides, and a client that deletes the object while its data is arriving.
-func TestReplicasBringNoDeletedObjectBack(t *testing.T) {
-	for name, hide := range map[string]func(s *store, null *Replica){
-		"marker of the other cluster": func(s *store, _ *Replica) { s.accept(markerOf(2)) },
-		"client": func(s *store, null *Replica) {
+func TestReplicaDoesNotResurrectDeletedObject(t *testing.T) {
+	for name, hide := range map[string]func(s *testStore, null *Replica){
+		"marker of the other cluster": func(s *testStore, _ *Replica) { s.mustAcceptReplica(newMarkerReplica(2)) },
+		"client": func(s *testStore, null *Replica) {
 			open := null.Parts[0].Open
 			null.Parts[0].Open = func(ctx context.Context) (io.ReadCloser, int64, error) {
 				if _, err := s.Delete(ctx, DeleteRequest{Bucket: "b", Key: "k"}); err != nil {
@@ -43,12 +43,12 @@ func TestReplicasBringNoDeletedObjectBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStore(t)
-			s.versioned()
-			body := s.bytes(20_000)
-			null := &Replica{Adoption: *adoption(1, body)}
+			s.enableVersioning()
+			body := s.randomBytes(20_000)
+			null := &Replica{Adoption: *newTestAdoption(1, body)}
 			null.Null = true
 			hide(s, null)
-			s.accept(null)
+			s.mustAcceptReplica(null)
 			if _, _, err := s.get(GetRequest{Key: "k"}); !kind.Is(err, kind.NoSuchKey) {
 				t.Errorf("the deleted object: %v", err)
 			}
@@ -61,14 +61,14 @@ func TestReplicasBringNoDeletedObjectBack(t *testing.T) {
 
 // TestNullMarkerHidesOnlyOlderVersions checks a delete marker that was created while versioning was
 // suspended and arrives after newer versions.
-func TestNullMarkersHideOnlyWhatIsOlder(t *testing.T) {
+func TestNullMarkerHidesOnlyOlderVersions(t *testing.T) {
 	s := newStore(t)
-	s.versioned()
-	marker := markerOf(1)
+	s.enableVersioning()
+	marker := newMarkerReplica(1)
 	marker.Null = true
-	s.accept(&Replica{Adoption: *adoption(3, []byte("newest"))})
-	s.accept(marker)
-	s.accept(&Replica{Adoption: *adoption(2, []byte("older"))})
+	s.mustAcceptReplica(&Replica{Adoption: *newTestAdoption(3, []byte("newest"))})
+	s.mustAcceptReplica(marker)
+	s.mustAcceptReplica(&Replica{Adoption: *newTestAdoption(2, []byte("older"))})
 	if got, _, err := s.get(GetRequest{Key: "k"}); err != nil || string(got) != "newest" {
 		t.Errorf("the key has %q, %v", got, err)
 	}
@@ -76,13 +76,13 @@ func TestNullMarkersHideOnlyWhatIsOlder(t *testing.T) {
 
 // TestNullMarkerKeepsLocalNullVersion checks that a replicated null marker hides the local null
 // version without deleting it.
-func TestNullMarkersReplaceNothing(t *testing.T) {
+func TestNullMarkerKeepsLocalNullVersion(t *testing.T) {
 	s := newStore(t)
 	s.put("k", []byte("own"), nil)
-	s.versioned()
-	marker := markerOf(1)
+	s.enableVersioning()
+	marker := newMarkerReplica(1)
 	marker.Null, marker.Modified = true, time.Now().Add(time.Minute)
-	s.accept(marker)
+	s.mustAcceptReplica(marker)
 	if _, _, err := s.get(GetRequest{Key: "k"}); !kind.Is(err, kind.NoSuchKey) {
 		t.Errorf("the deleted object: %v", err)
 	}
@@ -93,10 +93,10 @@ func TestNullMarkersReplaceNothing(t *testing.T) {
 
 // TestReplicatedMarkerHasReplicaStatus checks that replicated delete markers have the status
 // REPLICA. Otherwise a bucket scan would send them back, where they would hide a restored object.
-func TestMarkersOfAnotherClusterAreReplicas(t *testing.T) {
+func TestReplicatedMarkerHasReplicaStatus(t *testing.T) {
 	s := newStore(t)
-	s.versioning(metapb.Versioning_ENABLED)
-	s.accept(markerOf(3))
+	s.setVersioning(metapb.Versioning_ENABLED)
+	s.mustAcceptReplica(newMarkerReplica(3))
 	marker, err := s.Stat(t.Context(), "b", "k", id.Version{3}.String())
 	if !marker.DeleteMarker || marker.Replication != replication.Replica {
 		t.Errorf("%+v, %v", marker, err)

@@ -11,32 +11,32 @@ import (
 
 // ReplicationInitiator is the initiator of the uploads that receive multipart objects from other
 // clusters. These uploads survive a broken connection, so that no part is sent twice.
-const Replicator = "replication"
+const ReplicationInitiator = "replication"
 
 // uploadLookupPageSize is the number of uploads fetched per query. Each record can take 32 KiB, and
 // the response must fit in a 4 MiB message.
-const arrivalPage = 100
+const uploadLookupPageSize = 100
 
 // acceptReplicaParts stores the parts included in r and creates the version once all parts have
 // arrived. It returns the number of the first missing part, or 0 if none is missing.
-func (e *Engine) acceptParts(ctx context.Context, t target, r *Replica) (missing int, err error) {
-	name, err := e.arrival(ctx, t, r.ID)
-	if err == nil && name == "" && len(r.Parts) > 0 {
-		if err = e.beginParts(ctx, t, &r.Adoption); err == nil {
-			name, err = e.arrival(ctx, t, r.ID)
+func (e *Engine) acceptReplicaParts(ctx context.Context, t target, r *Replica) (missingPart int, err error) {
+	uploadID, err := e.findReplicaUpload(ctx, t, r.ID)
+	if err == nil && uploadID == "" && len(r.Parts) > 0 {
+		if err = e.createReplicaUpload(ctx, t, &r.Adoption); err == nil {
+			uploadID, err = e.findReplicaUpload(ctx, t, r.ID)
 		}
 	}
-	if name == "" || err != nil {
+	if uploadID == "" || err != nil {
 		return 1, err
 	}
 	// A concurrent request may have completed the version since AcceptReplica checked for it.
-	switch there, err := e.version(ctx, t, r.ID.String(), &metapb.GetVersion{WithoutParts: true}); {
-	case there != nil:
-		return 0, e.AbortUpload(ctx, r.Bucket, r.Key, name)
+	switch existing, err := e.queryVersion(ctx, t, r.ID.String(), &metapb.GetVersion{WithoutParts: true}); {
+	case existing != nil:
+		return 0, e.AbortUpload(ctx, r.Bucket, r.Key, uploadID)
 	case !kind.Is(err, kind.NoSuchVersion):
 		return 0, err
 	}
-	_, u, parts, err := e.upload(ctx, r.Bucket, r.Key, name, true)
+	_, u, parts, err := e.lookupUpload(ctx, r.Bucket, r.Key, uploadID, true)
 	if err != nil {
 		return 0, err
 	}
@@ -49,7 +49,7 @@ func (e *Engine) acceptParts(ctx context.Context, t target, r *Replica) (missing
 	if next := len(parts) + 1; next <= r.Count && next != r.First {
 		return next, nil // r does not start with the next missing part
 	}
-	key, err := e.unlockUpload(ctx, u, nil, t)
+	key, err := e.unwrapUploadKey(ctx, u, nil, t)
 	if err != nil {
 		return 0, err
 	}
@@ -64,11 +64,11 @@ func (e *Engine) acceptParts(ctx context.Context, t target, r *Replica) (missing
 	if len(parts) < r.Count {
 		return len(parts) + 1, nil
 	}
-	condition := r.place(&t)
-	err = e.completeAdopted(ctx, t, &r.Adoption, u, parts, key, condition)
+	condition := r.configureOrdering(&t)
+	err = e.completeAdoptionUpload(ctx, t, &r.Adoption, u, parts, key, condition)
 	// a part differs from the source, so all must be resent
 	if kind.Is(err, kind.BadDigest) || kind.Is(err, kind.IncompleteBody) {
-		return 1, e.AbortUpload(ctx, r.Bucket, r.Key, name)
+		return 1, e.AbortUpload(ctx, r.Bucket, r.Key, uploadID)
 	}
 	return 0, err
 }
@@ -78,46 +78,46 @@ func (e *Engine) acceptParts(ctx context.Context, t target, r *Replica) (missing
 //
 // It also aborts an upload created by release 0.2.0, whose ID equals the version ID. An earlier
 // upload may have had the same ID, and its pending cleanup would delete parts of the current one.
-func (e *Engine) arrival(ctx context.Context, t target, version id.Version) (name string, err error) {
-	for q := (&metapb.ListUploads{Prefix: t.key, Limit: arrivalPage}); ; {
-		a, err := e.ask(ctx, t, &metapb.Query{Op: &metapb.Query_ListUploads{ListUploads: q}})
+func (e *Engine) findReplicaUpload(ctx context.Context, t target, version id.Version) (uploadID string, err error) {
+	for q := (&metapb.ListUploads{Prefix: t.key, Limit: uploadLookupPageSize}); ; {
+		a, err := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_ListUploads{ListUploads: q}})
 		if err != nil {
 			return "", err
 		}
 		for _, entry := range a.Entries {
 			if entry.Key != t.key { // longer keys with this prefix sort last
-				return name, nil
+				return uploadID, nil
 			}
 			u := entry.Upload
-			if q.KeyAfter, q.UploadAfter = entry.Key, u.UploadId; u.Initiator != Replicator || !bytes.Equal(u.VersionId, version[:]) {
+			if q.KeyAfter, q.UploadAfter = entry.Key, u.UploadId; u.Initiator != ReplicationInitiator || !bytes.Equal(u.VersionId, version[:]) {
 				continue
 			}
-			one := id.Upload(u.UploadId).String()
-			if name == "" && !bytes.Equal(u.UploadId, u.VersionId) {
-				name = one
-			} else if err := e.AbortUpload(ctx, t.name, t.key, one); err != nil && !kind.Is(err, kind.NoSuchUpload) {
+			candidate := id.Upload(u.UploadId).String()
+			if uploadID == "" && !bytes.Equal(u.UploadId, u.VersionId) {
+				uploadID = candidate
+			} else if err := e.AbortUpload(ctx, t.bucketName, t.key, candidate); err != nil && !kind.Is(err, kind.NoSuchUpload) {
 				return "", err
 			}
 		}
 		if !a.Truncated {
-			return name, nil
+			return uploadID, nil
 		}
 	}
 }
 
 // createReplicaUpload creates an upload with a new ID to receive the parts of a.
-func (e *Engine) beginParts(ctx context.Context, t target, a *Adoption) error {
+func (e *Engine) createReplicaUpload(ctx context.Context, t target, a *Adoption) error {
 	upload, err := id.NewUpload(e.cfg.Now(), e.cfg.Rand)
 	if err != nil {
 		return err
 	}
-	key, envelope, err := e.newEnvelope(ctx, a.sealing(), t, a.ID)
+	key, envelope, err := e.newEnvelope(ctx, a.encryption(), t, a.ID)
 	if err != nil {
 		return err
 	}
 	key.Zero()
-	cmd := e.command(t)
-	cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: e.adoptedUpload(a, upload, envelope, Replicator)}}
+	cmd := e.newCommand(t)
+	cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: e.newAdoptionUpload(a, upload, envelope, ReplicationInitiator)}}
 	_, err = e.commit(ctx, t, cmd)
 	return err
 }

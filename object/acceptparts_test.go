@@ -12,29 +12,29 @@ import (
 )
 
 // multipartSource simulates a cluster that replicates a multipart object.
-type arriving struct {
-	s     *store
+type multipartSource struct {
+	s     *testStore
 	parts [][]byte
 }
 
-func (a *arriving) replica(first, count int) *Replica {
-	r := &Replica{First: first, Count: len(a.parts), Adoption: *adoption(1, nil)}
+func (a *multipartSource) replica(first, count int) *Replica {
+	r := &Replica{First: first, Count: len(a.parts), Adoption: *newTestAdoption(1, nil)}
 	r.Multipart, r.VerifyETag, r.ETag, r.Parts = true, false, "e-9", nil
 	for i, body := range a.parts {
 		if r.Size += int64(len(body)); i+1 >= first && i+1 < first+count {
-			r.Parts = append(r.Parts, part(i+1, body))
+			r.Parts = append(r.Parts, newAdoptedPart(i+1, body))
 		}
 	}
 	return r
 }
 
 // deliver sends the missing parts until the replica is complete, as a source cluster would.
-func (a *arriving) deliver() {
+func (a *multipartSource) deliver() {
 	a.s.t.Helper()
 	missing := 1
 	for tries := 0; missing > 0; tries++ {
 		var err error
-		missing, err = a.s.Accept(a.s.t.Context(), a.replica(missing, len(a.parts)))
+		missing, err = a.s.AcceptReplica(a.s.t.Context(), a.replica(missing, len(a.parts)))
 		must(a.s.t, err)
 		if tries > 3 {
 			a.s.t.Fatalf("part %d is still missing", missing)
@@ -43,12 +43,12 @@ func (a *arriving) deliver() {
 }
 
 // assertReplicated checks that the object is readable and that no extra versions or uploads remain.
-func (a *arriving) arrived() {
+func (a *multipartSource) assertReplicated() {
 	a.s.t.Helper()
 	if got, _, err := a.s.get(GetRequest{Key: "k"}); err != nil || !bytes.Equal(got, slices.Concat(a.parts...)) {
 		a.s.t.Errorf("the replica has %d bytes, %v", len(got), err)
 	}
-	if all := a.s.versions(10, false); len(all) != 1 {
+	if all := a.s.listAllVersions(10, false); len(all) != 1 {
 		a.s.t.Errorf("got versions %q, want exactly one", all)
 	}
 	if up := a.uploads(); len(up) > 0 {
@@ -56,7 +56,7 @@ func (a *arriving) arrived() {
 	}
 }
 
-func (a *arriving) uploads() []UploadEntry {
+func (a *multipartSource) uploads() []UploadEntry {
 	a.s.t.Helper()
 	page, err := a.s.ListUploads(a.s.t.Context(), ListUploadsRequest{Bucket: "b", Limit: 10})
 	must(a.s.t, err)
@@ -66,17 +66,17 @@ func (a *arriving) uploads() []UploadEntry {
 // TestAbortedUploadCleanupKeepsReplicaParts aborts the upload of a replica while the group has a
 // cleanup backlog. The replica arrives again before the aborted parts are released, and must
 // survive their release.
-func TestEndedUploadTakesNoReplicaAlong(t *testing.T) {
+func TestAbortedUploadCleanupKeepsReplicaParts(t *testing.T) {
 	s := newStore(t)
-	s.versioned()
-	a := &arriving{s: s}
+	s.enableVersioning()
+	a := &multipartSource{s: s}
 	for range 130 { // more parts than one command can release
-		a.parts = append(a.parts, s.bytes(10_000)) // too large to be inlined
+		a.parts = append(a.parts, s.randomBytes(10_000)) // too large to be inlined
 	}
-	if missing, err := s.Accept(t.Context(), a.replica(1, 129)); err != nil || missing != 130 {
+	if missing, err := s.AcceptReplica(t.Context(), a.replica(1, 129)); err != nil || missing != 130 {
 		t.Fatalf("part %d is missing, %v", missing, err)
 	}
-	at, err := s.target(t.Context(), "b", "k")
+	at, err := s.resolveTarget(t.Context(), "b", "k")
 	must(t, err)
 	apply := func(cmd *metapb.Command) {
 		t.Helper()
@@ -97,48 +97,48 @@ func TestEndedUploadTakesNoReplicaAlong(t *testing.T) {
 	for range 20 {
 		apply(&metapb.Command{Op: &metapb.Command_AckGarbage{AckGarbage: &metapb.AckGarbage{}}})
 	}
-	a.arrived()
+	a.assertReplicated()
 }
 
 // TestLegacyReplicaUploadIsRestarted checks that an upload left by release 0.2.0, whose ID equals
 // its version ID, is replaced by a new one.
-func TestUploadsWithTheIDOfTheirVersionBeginAgain(t *testing.T) {
+func TestLegacyReplicaUploadIsRestarted(t *testing.T) {
 	s := newStore(t)
-	s.versioned()
-	a := &arriving{s: s, parts: [][]byte{s.bytes(100), s.bytes(50)}}
-	at, err := s.target(t.Context(), "b", "k")
+	s.enableVersioning()
+	a := &multipartSource{s: s, parts: [][]byte{s.randomBytes(100), s.randomBytes(50)}}
+	at, err := s.resolveTarget(t.Context(), "b", "k")
 	must(t, err)
 	r := a.replica(1, 1)
-	old := s.adoptedUpload(&r.Adoption, id.Upload(r.ID), nil, Replicator)
-	cmd := s.command(at)
+	old := s.newAdoptionUpload(&r.Adoption, id.Upload(r.ID), nil, ReplicationInitiator)
+	cmd := s.newCommand(at)
 	cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: old}}
 	_, err = s.commit(t.Context(), at, cmd)
 	must(t, err)
 	a.deliver()
-	a.arrived()
+	a.assertReplicated()
 }
 
 // uploadQueryHook runs a callback before the first query about uploads.
-type asked struct {
+type uploadQueryHook struct {
 	Metadata
 	first func()
 }
 
-func (a *asked) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (a *uploadQueryHook) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if first := a.first; first != nil && (q.GetListUploads() != nil || q.GetGetUpload() != nil) {
 		a.first = nil
 		first()
 	}
-	return a.Metadata.Ask(ctx, group, q)
+	return a.Metadata.Query(ctx, group, q)
 }
 
 // TestRetriedReplicaCreatesOneVersion covers an early retry that finds no version just before the
 // original request completes it.
-func TestRepeatedReplicaIsOneVersion(t *testing.T) {
+func TestRetriedReplicaCreatesOneVersion(t *testing.T) {
 	s := newStore(t)
-	s.versioned()
-	a := &arriving{s: s, parts: [][]byte{s.bytes(100)}}
-	s.cfg.Metadata = &asked{s.cfg.Metadata, a.deliver}
+	s.enableVersioning()
+	a := &multipartSource{s: s, parts: [][]byte{s.randomBytes(100)}}
+	s.cfg.Metadata = &uploadQueryHook{s.cfg.Metadata, a.deliver}
 	a.deliver()
-	a.arrived()
+	a.assertReplicated()
 }

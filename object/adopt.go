@@ -44,14 +44,16 @@ type Adoption struct {
 	// Origin, if set, identifies the store that still holds the data. Parts must then be empty, and
 	// FillData copies the data later.
 	Origin *metapb.Origin
-	Events Announce // nil to generate no events
+	Events EventsFunc // nil to generate no events
 
 	fill bool
 	// replica marks a version replicated from another cluster. It is ordered by modification time.
 	replica bool
 }
 
-func (a *Adoption) sealing() sealing { return sealing{customer: a.Customer, sse: a.SSE} }
+func (a *Adoption) encryption() encryptionSpec {
+	return encryptionSpec{customer: a.Customer, sse: a.SSE}
+}
 
 // AdoptedPart is the data source for one part of an Adoption. Open returns the data and its length.
 type AdoptedPart struct {
@@ -60,17 +62,17 @@ type AdoptedPart struct {
 }
 
 // maxConcurrentAdoptedParts is the number of parts of one object that are copied in parallel.
-const adoptedAtOnce = 4
+const maxConcurrentAdoptedParts = 4
 
 // AdoptionInitiator is the initiator of the temporary uploads used to adopt multipart objects. Such
 // an upload is normally left behind only if the process that created it crashes.
-const Adopter = "adoption"
+const AdoptionInitiator = "adoption"
 
 // Adopt stores a version from another store. The version becomes visible once all of its data is
 // stored and verified, or immediately if a.Origin is set. If the version already exists, Adopt does
 // nothing.
 func (e *Engine) Adopt(ctx context.Context, a *Adoption) error {
-	t, err := e.target(ctx, a.Bucket, a.Key)
+	t, err := e.resolveTarget(ctx, a.Bucket, a.Key)
 	if err != nil {
 		return err
 	}
@@ -78,8 +80,8 @@ func (e *Engine) Adopt(ctx context.Context, a *Adoption) error {
 }
 
 func (e *Engine) adopt(ctx context.Context, t target, a *Adoption) error {
-	condition := a.place(&t)
-	if there, err := e.version(ctx, t, a.ID.String(), &metapb.GetVersion{WithoutParts: true}); there != nil {
+	condition := a.configureOrdering(&t)
+	if existing, err := e.queryVersion(ctx, t, a.ID.String(), &metapb.GetVersion{WithoutParts: true}); existing != nil {
 		return nil
 	} else if !kind.Is(err, kind.NoSuchVersion) {
 		return err
@@ -89,18 +91,18 @@ func (e *Engine) adopt(ctx context.Context, t target, a *Adoption) error {
 	}
 	switch {
 	case a.DeleteMarker:
-		return e.adoptMarker(ctx, t, a, condition)
+		return e.adoptDeleteMarker(ctx, t, a, condition)
 	case a.Origin != nil:
-		return e.adoptRecord(ctx, t, a, condition)
+		return e.adoptWithoutData(ctx, t, a, condition)
 	case a.Multipart:
-		return e.adoptParts(ctx, t, a, condition)
+		return e.adoptMultipart(ctx, t, a, condition)
 	}
-	return e.adoptWhole(ctx, t, a, condition)
+	return e.adoptSinglePart(ctx, t, a, condition)
 }
 
 // configureOrdering sets the versioning mode and version order of t for this adoption. It returns
 // the condition under which the version may be committed.
-func (a *Adoption) place(t *target) *metapb.Condition {
+func (a *Adoption) configureOrdering(t *target) *metapb.Condition {
 	switch {
 	case !a.Null:
 		t.versioning = metapb.Versioning_ENABLED
@@ -126,9 +128,9 @@ func (a *Adoption) place(t *target) *metapb.Condition {
 // Older nodes use the command's timestamp as the modification time, so until the cluster is
 // upgraded the command itself is backdated. It is never dated in the future, because object locks
 // are evaluated against its timestamp.
-func (e *Engine) dated(t target, a *Adoption) (cmd *metapb.Command, modifiedMs int64) {
-	cmd, modifiedMs = e.command(t), a.Modified.UnixMilli()
-	if e.level() < release.Replication {
+func (e *Engine) newBackdatedCommand(t target, a *Adoption) (cmd *metapb.Command, modifiedMs int64) {
+	cmd, modifiedMs = e.newCommand(t), a.Modified.UnixMilli()
+	if e.protocolLevel() < release.Replication {
 		cmd.NowMs = min(cmd.NowMs, modifiedMs)
 		return cmd, 0
 	}
@@ -136,20 +138,20 @@ func (e *Engine) dated(t target, a *Adoption) (cmd *metapb.Command, modifiedMs i
 	return cmd, modifiedMs
 }
 
-func (e *Engine) adoptMarker(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
-	t, err := e.renewEvents(ctx, t, a.Events)
+func (e *Engine) adoptDeleteMarker(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
+	t, err := e.refreshEvents(ctx, t, a.Events)
 	if err != nil {
 		return err
 	}
-	cmd, modifiedMs := e.dated(t, a)
+	cmd, modifiedMs := e.newBackdatedCommand(t, a)
 	cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{Condition: c, MarkerId: a.ID[:], Versioning: t.versioning, Order: t.order, Owner: a.Owner, ModifiedMs: modifiedMs,
-		Replication: a.status()}}
+		Replication: a.replicationStatus()}}
 	_, err = e.commit(ctx, t, cmd)
 	return err
 }
 
 // adoptSinglePart stores an object that was uploaded in a single request.
-func (e *Engine) adoptWhole(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
+func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
 	if len(a.Parts) != 1 {
 		return kind.New(kind.InvalidArgument, "object: a non-multipart object must have exactly 1 part, got %d", len(a.Parts))
 	}
@@ -160,87 +162,87 @@ func (e *Engine) adoptWhole(ctx context.Context, t target, a *Adoption, c *metap
 			return kind.New(kind.InvalidArgument, "object: ETag %q is not an MD5 digest", a.ETag)
 		}
 	}
-	key, envelope, err := e.newEnvelope(ctx, a.sealing(), t, a.ID)
+	key, envelope, err := e.newEnvelope(ctx, a.encryption(), t, a.ID)
 	if err != nil {
 		return err
 	}
 	defer key.Zero()
-	checksum := askFor(metapb.Checksum_CRC64NVME)
+	checksum := requestChecksum(metapb.Checksum_CRC64NVME)
 	if a.Checksum != nil {
-		checksum = askFor(a.Checksum.Algorithm)
+		checksum = requestChecksum(a.Checksum.Algorithm)
 		checksum.Want = func() (string, error) { return a.Checksum.Value, nil }
 	}
-	s, err := e.adoptData(ctx, &a.Parts[0], content{group: t.group, number: 1, contentMD5: want, checksum: checksum, objectKey: key, showMD5: showsMD5(envelope), whole: true})
+	s, err := e.storeFromSource(ctx, &a.Parts[0], bodySpec{group: t.group, number: 1, contentMD5: want, checksum: checksum, objectKey: key, etagIsMD5: hasMD5ETag(envelope), onlyPart: true})
 	if err != nil {
 		return err
 	}
 	if s.part.Size != uint64(a.Size) {
-		e.discard(ctx, s.part)
-		return errAdoptedSize(int64(s.part.Size), a.Size)
+		e.discardShards(ctx, s.part)
+		return errSourceSizeMismatch(int64(s.part.Size), a.Size)
 	}
 	m := newManifest(a.ID, a.Attributes, s.part)
-	m.Envelope, m.Etag, m.ModifiedMs, m.Replication = envelope, a.ETag, a.Modified.UnixMilli(), a.status()
-	if m.Checksum, err = e.objectChecksum(&metapb.Checksum{Algorithm: checksum.Algorithm, Type: metapb.Checksum_FULL_OBJECT}, s.sum, key); err != nil {
-		e.discard(ctx, s.part)
+	m.Envelope, m.Etag, m.ModifiedMs, m.Replication = envelope, a.ETag, a.Modified.UnixMilli(), a.replicationStatus()
+	if m.Checksum, err = e.setObjectChecksum(&metapb.Checksum{Algorithm: checksum.Algorithm, Type: metapb.Checksum_FULL_OBJECT}, s.sum, key); err != nil {
+		e.discardShards(ctx, s.part)
 		return err
 	}
-	if t, err = e.renewEvents(ctx, t, a.Events); err != nil {
-		e.discard(ctx, s.part)
+	if t, err = e.refreshEvents(ctx, t, a.Events); err != nil {
+		e.discardShards(ctx, s.part)
 		return err
 	}
-	cmd := e.command(t)
-	if e.level() >= release.Replication { // see the handling of Fill in package fsm
+	cmd := e.newCommand(t)
+	if e.protocolLevel() >= release.Replication { // see the handling of Fill in package fsm
 		cmd.Needs = max(cmd.Needs, uint32(release.Replication))
 	}
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: c, Versioning: t.versioning, Fill: a.fill, Order: t.order}}
-	if err = e.commitWithinQuota(ctx, t, cmd, growth(cmd)); err != nil && definitelyFailed(err) {
-		e.discard(ctx, s.part)
+	if err = e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd)); err != nil && definitelyFailed(err) {
+		e.discardShards(ctx, s.part)
 	}
 	return err
 }
 
-func errAdoptedSize(got, want int64) error {
+func errSourceSizeMismatch(got, want int64) error {
 	return kind.New(kind.IncompleteBody, "object: source sent %d bytes, expected %d", got, want)
 }
 
 // storeFromSource reads a part from its source and stores it.
-func (e *Engine) adoptData(ctx context.Context, p *AdoptedPart, c content) (stored, error) {
+func (e *Engine) storeFromSource(ctx context.Context, p *AdoptedPart, c bodySpec) (storedPart, error) {
 	body, size, err := p.Open(ctx)
 	if err != nil {
-		return stored{}, err
+		return storedPart{}, err
 	}
 	defer body.Close()
 	c.body, c.size = body, size
-	s, err := e.store(ctx, c)
+	s, err := e.storeBody(ctx, c)
 	if err != nil {
-		return stored{}, err
+		return storedPart{}, err
 	}
-	return s, e.inTime(ctx, s)
+	return s, e.checkCommitDeadline(ctx, s)
 }
 
 // adoptMultipart stores an object through a multipart upload, which preserves the part boundaries
 // of the source.
-func (e *Engine) adoptParts(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
+func (e *Engine) adoptMultipart(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
 	upload, err := id.NewUpload(e.cfg.Now(), e.cfg.Rand)
 	if err != nil {
 		return err
 	}
-	key, envelope, err := e.newEnvelope(ctx, a.sealing(), t, a.ID)
+	key, envelope, err := e.newEnvelope(ctx, a.encryption(), t, a.ID)
 	if err != nil {
 		return err
 	}
 	defer key.Zero()
-	u := e.adoptedUpload(a, upload, envelope, Adopter)
-	cmd := e.command(t)
+	u := e.newAdoptionUpload(a, upload, envelope, AdoptionInitiator)
+	cmd := e.newCommand(t)
 	cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: u}}
 	if _, err := e.commit(ctx, t, cmd); err != nil {
 		return err
 	}
-	if err := e.adoptUpload(ctx, t, a, u, key, c); err != nil {
+	if err := e.copyPartsAndComplete(ctx, t, a, u, key, c); err != nil {
 		// Clean up the stored parts even if ctx is already done.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTime)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resolveOutcomeTimeout)
 		defer cancel()
-		cmd := e.command(t)
+		cmd := e.newCommand(t)
 		cmd.Op = &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: u.UploadId}}
 		if _, abort := e.commit(ctx, t, cmd); abort != nil && !kind.Is(abort, kind.NoSuchUpload) {
 			e.cfg.Logger.Warn("failed to abort temporary upload; abort it manually", "bucket", a.Bucket, "upload", upload, "error", abort)
@@ -250,23 +252,23 @@ func (e *Engine) adoptParts(ctx context.Context, t target, a *Adoption, c *metap
 	return nil
 }
 
-func (e *Engine) adoptUpload(ctx context.Context, t target, a *Adoption, u *metapb.Upload, key *seal.ObjectKey, c *metapb.Condition) error {
-	parts, sums, err := e.adoptEach(ctx, t, a, u, key)
+func (e *Engine) copyPartsAndComplete(ctx context.Context, t target, a *Adoption, u *metapb.Upload, key *seal.ObjectKey, c *metapb.Condition) error {
+	parts, sums, err := e.adoptAllParts(ctx, t, a, u, key)
 	if err != nil {
 		return err
 	}
 	if whole := md5.Sum(slices.Concat(sums...)); a.VerifyETag && a.ETag != fmt.Sprintf("%x-%d", whole, len(parts)) { //nolint:gosec // see the import
 		return kind.New(kind.BadDigest, "object: ETag mismatch: computed %x-%d, source reports %q", whole, len(parts), a.ETag)
 	}
-	return e.completeAdopted(ctx, t, a, u, parts, key, c)
+	return e.completeAdoptionUpload(ctx, t, a, u, parts, key, c)
 }
 
 // newAdoptionUpload returns the record of the upload that receives the parts of a.
-func (e *Engine) adoptedUpload(a *Adoption, upload id.Upload, envelope *metapb.Envelope, initiator string) *metapb.Upload {
+func (e *Engine) newAdoptionUpload(a *Adoption, upload id.Upload, envelope *metapb.Envelope, initiator string) *metapb.Upload {
 	u := &metapb.Upload{
 		UploadId: upload[:], VersionId: a.ID[:], Envelope: envelope, InitiatedMs: e.cfg.Now().UnixMilli(), Initiator: initiator,
 		Headers: a.Headers, Metadata: a.Metadata, StorageClass: a.StorageClass, Tags: a.Tags,
-		Retention: a.Retention.proto(), LegalHold: a.LegalHold, HoldReleased: a.HoldReleased, Owner: a.Owner, Acl: a.ACL,
+		Retention: a.Retention.toProto(), LegalHold: a.LegalHold, HoldReleased: a.HoldReleased, Owner: a.Owner, Acl: a.ACL,
 	}
 	if a.Checksum != nil {
 		u.ChecksumAlgorithm, u.ChecksumType = a.Checksum.Algorithm, a.Checksum.Type
@@ -275,46 +277,46 @@ func (e *Engine) adoptedUpload(a *Adoption, upload id.Upload, envelope *metapb.E
 }
 
 // completeAdoptionUpload creates the version from the parts of upload u.
-func (e *Engine) completeAdopted(ctx context.Context, t target, a *Adoption, u *metapb.Upload, parts []*metapb.Part, key *seal.ObjectKey, c *metapb.Condition) (err error) {
-	if size := sizeOf(parts); size != a.Size {
-		return errAdoptedSize(size, a.Size)
+func (e *Engine) completeAdoptionUpload(ctx context.Context, t target, a *Adoption, u *metapb.Upload, parts []*metapb.Part, key *seal.ObjectKey, c *metapb.Condition) (err error) {
+	if size := totalPartSize(parts); size != a.Size {
+		return errSourceSizeMismatch(size, a.Size)
 	}
 	r := &CompleteRequest{Checksum: a.Checksum, Parts: make([]CompletePart, len(parts))}
 	if u.ChecksumType == metapb.Checksum_COMPOSITE { // a composite checksum requires a checksum for every part
 		for i, p := range parts {
-			sum, err := partSum(p, key)
+			sum, err := decodePartChecksum(p, key)
 			if err != nil {
 				return err
 			}
-			r.Parts[i].ChecksumAlgorithm, r.Parts[i].Checksum = u.ChecksumAlgorithm, checksumText(sum, metapb.Checksum_FULL_OBJECT, 0)
+			r.Parts[i].ChecksumAlgorithm, r.Parts[i].Checksum = u.ChecksumAlgorithm, formatChecksum(sum, metapb.Checksum_FULL_OBJECT, 0)
 		}
 	}
-	complete := &metapb.CompleteUpload{UploadId: u.UploadId, VersionId: u.VersionId, Condition: c, Versioning: t.versioning, Parts: completeParts(parts), Etag: a.ETag, ExpectSize: 1 + a.Size, Fill: a.fill, Order: t.order, Replication: a.status()}
-	if complete.Checksum, _, err = e.uploadChecksum(u, parts, r, key); err != nil {
+	complete := &metapb.CompleteUpload{UploadId: u.UploadId, VersionId: u.VersionId, Condition: c, Versioning: t.versioning, Parts: toCompleteParts(parts), Etag: a.ETag, ExpectSize: 1 + a.Size, Fill: a.fill, Order: t.order, Replication: a.replicationStatus()}
+	if complete.Checksum, _, err = e.computeUploadChecksum(u, parts, r, key); err != nil {
 		return err
 	}
-	if t, err = e.renewEvents(ctx, t, a.Events); err != nil {
+	if t, err = e.refreshEvents(ctx, t, a.Events); err != nil {
 		return err
 	}
-	cmd, modifiedMs := e.dated(t, a)
+	cmd, modifiedMs := e.newBackdatedCommand(t, a)
 	complete.ModifiedMs = modifiedMs
 	cmd.Op = &metapb.Command_CompleteUpload{CompleteUpload: complete}
 	var size uint64
-	if u.Initiator == Adopter { // parts of other uploads already count toward the quota
-		size = growth(cmd)
+	if u.Initiator == AdoptionInitiator { // parts of other uploads already count toward the quota
+		size = bytesAdded(cmd)
 	}
 	return e.commitWithinQuota(ctx, t, cmd, size)
 }
 
 // adoptAllParts stores the parts of a concurrently. It returns them in order, along with their MD5
 // digests.
-func (e *Engine) adoptEach(ctx context.Context, t target, a *Adoption, u *metapb.Upload, key *seal.ObjectKey) ([]*metapb.Part, [][]byte, error) {
+func (e *Engine) adoptAllParts(ctx context.Context, t target, a *Adoption, u *metapb.Upload, key *seal.ObjectKey) ([]*metapb.Part, [][]byte, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	parts, sums := make([]*metapb.Part, len(a.Parts)), make([][]byte, len(a.Parts))
 	next := make(chan int)
 	var wg sync.WaitGroup
-	for range min(adoptedAtOnce, len(a.Parts)) {
+	for range min(maxConcurrentAdoptedParts, len(a.Parts)) {
 		wg.Go(func() {
 			for i := range next {
 				var err error
@@ -339,11 +341,11 @@ func (e *Engine) adoptEach(ctx context.Context, t target, a *Adoption, u *metapb
 }
 
 func (e *Engine) adoptPart(ctx context.Context, t target, p *AdoptedPart, u *metapb.Upload, key *seal.ObjectKey) (*metapb.Part, []byte, error) {
-	checksum, _, err := partChecksum(u, nil)
+	checksum, _, err := choosePartChecksum(u, nil)
 	if err != nil {
 		return nil, nil, err
 	}
-	s, err := e.adoptData(ctx, p, content{group: t.group, number: uint32(p.Number), checksum: checksum, objectKey: key, showMD5: showsMD5(u.Envelope), needMD5: true})
+	s, err := e.storeFromSource(ctx, p, bodySpec{group: t.group, number: uint32(p.Number), checksum: checksum, objectKey: key, etagIsMD5: hasMD5ETag(u.Envelope), needMD5: true})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -19,22 +19,22 @@ import (
 )
 
 // newTestAdoption returns a single-part version whose ID and time are derived from n.
-func adoption(n byte, body []byte) *Adoption {
+func newTestAdoption(n byte, body []byte) *Adoption {
 	sum := md5.Sum(body)
 	return &Adoption{
 		Bucket: "b", Key: "k", ID: id.Version{n}, Modified: time.Date(2020, 1, int(n), 3, 4, 5, 0, time.UTC), ETag: hex.EncodeToString(sum[:]), VerifyETag: true, Size: int64(len(body)),
-		Parts:      []AdoptedPart{part(1, body)},
+		Parts:      []AdoptedPart{newAdoptedPart(1, body)},
 		Attributes: Attributes{Metadata: map[string]string{"n": fmt.Sprint(n)}, Tags: "a=b"},
 	}
 }
 
-func part(number int, body []byte) AdoptedPart {
+func newAdoptedPart(number int, body []byte) AdoptedPart {
 	return AdoptedPart{Number: number, Open: func(context.Context) (io.ReadCloser, int64, error) {
 		return io.NopCloser(bytes.NewReader(body)), int64(len(body)), nil
 	}}
 }
 
-func (s *store) versioned() {
+func (s *testStore) enableVersioning() {
 	s.t.Helper()
 	enabled := metapb.Versioning_ENABLED
 	_, err := s.UpdateBucket(s.t.Context(), "b", BucketChange{Versioning: &enabled})
@@ -45,16 +45,16 @@ func (s *store) versioned() {
 // multipart object keep their IDs, times and ETags, and that adopting them again has no effect.
 func TestAdoptKeepsHistory(t *testing.T) {
 	s := newStore(t)
-	s.versioned()
-	small, large := s.bytes(100), s.bytes(5<<20)
-	null := adoption(1, small)
+	s.enableVersioning()
+	small, large := s.randomBytes(100), s.randomBytes(5<<20)
+	null := newTestAdoption(1, small)
 	null.Null = true
-	parts := adoption(4, nil)
-	parts.Multipart, parts.Parts, parts.Size = true, []AdoptedPart{part(1, large), part(3, small)}, int64(len(large)+len(small))
+	parts := newTestAdoption(4, nil)
+	parts.Multipart, parts.Parts, parts.Size = true, []AdoptedPart{newAdoptedPart(1, large), newAdoptedPart(3, small)}, int64(len(large)+len(small))
 	one, three := md5.Sum(large), md5.Sum(small)
 	sum := md5.Sum(append(one[:], three[:]...))
 	parts.ETag = hex.EncodeToString(sum[:]) + "-2"
-	history := []*Adoption{null, adoption(2, large), {Bucket: "b", Key: "k", ID: id.Version{3}, DeleteMarker: true, Modified: adoption(3, nil).Modified}, parts}
+	history := []*Adoption{null, newTestAdoption(2, large), {Bucket: "b", Key: "k", ID: id.Version{3}, DeleteMarker: true, Modified: newTestAdoption(3, nil).Modified}, parts}
 	for range 2 {
 		var after id.Version
 		for _, a := range history {
@@ -89,14 +89,14 @@ func TestAdoptKeepsHistory(t *testing.T) {
 
 // TestAdoptRejectsMismatchedData checks that nothing is stored if the data does not match what the
 // source reported.
-func TestAdoptRefusesWrongData(t *testing.T) {
+func TestAdoptRejectsMismatchedData(t *testing.T) {
 	for name, change := range map[string]func(a *Adoption){
 		"ETag":       func(a *Adoption) { a.ETag = hex.EncodeToString(make([]byte, 16)) },
 		"checksum":   func(a *Adoption) { a.Checksum = &ChecksumValue{Algorithm: metapb.Checksum_CRC32, Value: "AAAAAA=="} },
 		"too short":  func(a *Adoption) { a.Size++ },
 		"too long":   func(a *Adoption) { a.Size-- },
-		"broken off": func(a *Adoption) { a.Parts[0].Open = announced(a.Parts[0].Open, 1) },
-		"never ends": func(a *Adoption) { a.Parts[0].Open = announced(a.Parts[0].Open, -1) },
+		"broken off": func(a *Adoption) { a.Parts[0].Open = withWrongLength(a.Parts[0].Open, 1) },
+		"never ends": func(a *Adoption) { a.Parts[0].Open = withWrongLength(a.Parts[0].Open, -1) },
 		"multipart":  func(a *Adoption) { a.Multipart, a.ETag = true, a.ETag+"-1" },
 		"sealed parts": func(a *Adoption) {
 			a.Multipart, a.ETag, a.SSE = true, a.ETag+"-1", seal.SSE{Method: seal.SSEKMS}
@@ -104,8 +104,8 @@ func TestAdoptRefusesWrongData(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStore(t)
-			s.withKeys()
-			a := adoption(1, s.bytes(100_000))
+			s.enableKMS()
+			a := newTestAdoption(1, s.randomBytes(100_000))
 			change(a)
 			if err := s.Adopt(t.Context(), a); err == nil {
 				t.Error("Adopt succeeded, want an error")
@@ -118,27 +118,27 @@ func TestAdoptRefusesWrongData(t *testing.T) {
 				t.Errorf("leftover versions or uploads: %+v, %+v", page, uploads)
 			}
 			if !a.Multipart { // the shards of an aborted upload are deleted later
-				eventually(t, "no shard is left", func() bool { return s.census() == 0 })
+				eventually(t, "no shard is left", func() bool { return s.countShards() == 0 })
 			}
 		})
 	}
 }
 
 // withWrongLength wraps open so that it reports a length that is off by delta.
-func announced(open func(context.Context) (io.ReadCloser, int64, error), more int64) func(context.Context) (io.ReadCloser, int64, error) {
+func withWrongLength(open func(context.Context) (io.ReadCloser, int64, error), delta int64) func(context.Context) (io.ReadCloser, int64, error) {
 	return func(ctx context.Context) (io.ReadCloser, int64, error) {
 		body, size, err := open(ctx)
-		return body, size + more, err
+		return body, size + delta, err
 	}
 }
 
 // TestAdoptKeepsOrder checks that a version is rejected unless it follows the newest one.
 func TestAdoptKeepsOrder(t *testing.T) {
 	s := newStore(t)
-	s.versioned()
-	must(t, s.Adopt(t.Context(), adoption(1, nil)))
+	s.enableVersioning()
+	must(t, s.Adopt(t.Context(), newTestAdoption(1, nil)))
 	for _, after := range []id.Version{{}, {7}} {
-		a := adoption(2, []byte("x"))
+		a := newTestAdoption(2, []byte("x"))
 		a.After = after
 		if err := s.Adopt(t.Context(), a); !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.PreconditionFailed) {
 			t.Errorf("after %v: %v", after, err)
@@ -148,13 +148,13 @@ func TestAdoptKeepsOrder(t *testing.T) {
 
 // TestAdoptFutureVersionRespectsLock checks that a version dated in the future cannot replace a
 // locked version at either protocol level.
-func TestAdoptedTimesEndNoLock(t *testing.T) {
+func TestAdoptFutureVersionRespectsLock(t *testing.T) {
 	for _, level := range []release.Level{release.Outbox, release.Replication} {
 		s := newStore(t)
 		s.cfg.Level = func() release.Level { return level }
 		put, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: strings.NewReader("x"), Size: 1})
 		must(t, err)
-		s.versioned()
+		s.enableVersioning()
 		_, err = s.UpdateBucket(t.Context(), "b", BucketChange{ObjectLock: true})
 		must(t, err)
 		locked, err := s.Update(t.Context(), UpdateRequest{Bucket: "b", Key: "k", VersionID: "null", Retention: &Retention{Mode: metapb.Retention_COMPLIANCE, Until: time.Now().Add(10 * time.Minute)}})
@@ -169,10 +169,10 @@ func TestAdoptedTimesEndNoLock(t *testing.T) {
 
 // TestAdoptEncryptsData checks that an adopted object is encrypted as requested and keeps the ETag
 // of its source.
-func TestAdoptSeals(t *testing.T) {
+func TestAdoptEncryptsData(t *testing.T) {
 	s := newStore(t)
-	s.withKeys()
-	a := adoption(1, []byte("what was in the clear"))
+	s.enableKMS()
+	a := newTestAdoption(1, []byte("what was in the clear"))
 	a.SSE = seal.SSE{Method: seal.SSES3}
 	must(t, s.Adopt(t.Context(), a))
 	got, reading, err := s.get(GetRequest{Key: "k"})
@@ -184,8 +184,8 @@ func TestAdoptSeals(t *testing.T) {
 // TestVersionIDWithDashes checks that clients can keep using version IDs in MinIO's UUID format.
 func TestVersionIDWithDashes(t *testing.T) {
 	s := newStore(t)
-	s.versioned()
-	a := adoption(1, []byte("x"))
+	s.enableVersioning()
+	a := newTestAdoption(1, []byte("x"))
 	a.ID, _ = id.Parse[id.Version]("0123456789abcdef0123456789abcdef")
 	must(t, s.Adopt(t.Context(), a))
 	for version, ok := range map[string]bool{

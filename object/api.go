@@ -109,7 +109,7 @@ type Info struct {
 	// ReplicationError is the reason that replication failed.
 	ReplicationError string
 	Identity         id.Version // internal version ID, which null versions also have
-	Exact            time.Time  // Modified with millisecond precision
+	ExactModified    time.Time  // Modified with millisecond precision
 	Changed          time.Time  // last change to tags, locks or ACL in a replicated bucket; zero if none
 }
 
@@ -123,7 +123,7 @@ type Range struct {
 // EventsFunc returns the subscribers to the events of a write, or nil if there are none. It is
 // called with the current bucket settings after all data has been received, so rules added during
 // the upload also apply.
-type Announce func(b *BucketInfo) *metapb.Outgoing
+type EventsFunc func(b *BucketInfo) *metapb.Outgoing
 
 // PutRequest holds the parameters of Put. Body must yield exactly Size bytes. If it returns an
 // error, such as a bad chunk signature or a client disconnect, no version is created.
@@ -136,7 +136,7 @@ type PutRequest struct {
 	Customer    *seal.CustomerKey // SSE-C key, or nil
 	SSE         seal.SSE          // server-managed encryption; mutually exclusive with Customer
 	Condition   Condition
-	Events      Announce // nil to generate no events
+	Events      EventsFunc // nil to generate no events
 	Attributes
 }
 
@@ -166,7 +166,7 @@ type GetRequest struct {
 
 // Reader is an open object. WriteTo sends the selected bytes, and authenticates encrypted data
 // before sending it. The caller must always call Close.
-type Reading struct {
+type Reader struct {
 	Info
 	First, Length int64      // selected byte range
 	Ranged        bool       // the response status is 206
@@ -177,8 +177,8 @@ type Reading struct {
 
 // NewReader returns a Reader whose data is produced by body instead of the engine. It is intended
 // for the tests of package api/s3.
-func NewReading(info Info, first, length int64, ranged bool, body func(ctx context.Context, w io.Writer) (int64, error)) *Reading {
-	return &Reading{Info: info, First: first, Length: length, Ranged: ranged, body: body}
+func NewReader(info Info, first, length int64, ranged bool, body func(ctx context.Context, w io.Writer) (int64, error)) *Reader {
+	return &Reader{Info: info, First: first, Length: length, Ranged: ranged, body: body}
 }
 
 // DeleteRequest holds the parameters of Delete.
@@ -187,7 +187,7 @@ type DeleteRequest struct {
 	Condition              Condition
 	BypassGovernance       bool   // the caller requested the bypass and has permission for it
 	Owner                  string // canonical account ID of the delete marker's owner; empty means the bucket owner
-	Events                 Announce
+	Events                 EventsFunc
 }
 
 // UpdateRequest describes an in-place change to a version. Nil fields are left unchanged.
@@ -203,7 +203,7 @@ type UpdateRequest struct {
 	Stores                 []string
 	ReplicationError       string // reason for a FAILED status, in ASCII
 	Events                 *metapb.Outgoing
-	Announce               Announce // overrides Events if not nil
+	EventsFunc             EventsFunc // overrides Events if not nil
 }
 
 // DeleteResult identifies the version that Delete removed or the delete marker that it created.
@@ -213,20 +213,20 @@ type DeleteResult struct {
 }
 
 // CopySource identifies the object that a copy reads from.
-type Source struct {
+type CopySource struct {
 	Bucket, Key, VersionID string
 	Customer               *seal.CustomerKey
 	Condition              ReadCondition
 	Range                  *Range // UploadPartCopy only; First and Last must both be set
 	// Authorize, if not nil, checks access to the version that was actually opened. The object may
 	// have been replaced since the request was first authorized.
-	Permit func(*Info) error
+	Authorize func(*Info) error
 }
 
 // CopyRequest holds the parameters of Copy. If Replace is set, the metadata and headers come from
 // Attributes instead of the source. ReplaceTags does the same for tags.
 type CopyRequest struct {
-	Source               Source
+	Source               CopySource
 	Bucket, Key          string
 	Customer             *seal.CustomerKey
 	SSE                  seal.SSE
@@ -234,7 +234,7 @@ type CopyRequest struct {
 	Attributes
 	ChecksumAlgorithm metapb.Checksum_Algorithm // NONE keeps the algorithm of the source
 	Condition         Condition
-	Events            Announce
+	Events            EventsFunc
 	OnPreview         PreviewFunc // optional
 }
 
@@ -274,7 +274,7 @@ type PartRequest struct {
 
 // PartCopyRequest holds the parameters of CopyPart.
 type PartCopyRequest struct {
-	Source                Source
+	Source                CopySource
 	Bucket, Key, UploadID string
 	Number                int
 	Customer              *seal.CustomerKey
@@ -310,7 +310,7 @@ type CompleteRequest struct {
 	ChecksumType          metapb.Checksum_Type // checksum type sent by the client, or UNSET
 	Condition             Condition
 	ExpectSize            *int64 // x-amz-mp-object-size
-	Events                Announce
+	Events                EventsFunc
 	OnPreview             PreviewFunc // optional
 }
 

@@ -5,15 +5,15 @@ import "io"
 // prefetchSize is the number of body bytes that must arrive before shard buffers are allocated.
 // net/http reads this much along with the request headers, so waiting for it normally costs
 // nothing.
-const firstBytes = 4 << 10
+const prefetchSize = 4 << 10
 
 // prefetch waits for the first bytes of a client's body. Otherwise, thousands of clients that
 // declare a body and never send it could hold all shard buffers and block other requests.
-func (r *exactReader) begin() {
+func (r *exactReader) prefetch() {
 	if _, copied := r.src.(*sourcePipe); copied { // a copy source needs buffers of its own to read from the drives
 		return
 	}
-	b := &begunReader{src: r.src, first: make([]byte, min(firstBytes, r.left))}
+	b := &prefetchedReader{src: r.src, first: make([]byte, min(prefetchSize, r.remaining))}
 	n := 0
 	for n < len(b.first) && b.err == nil {
 		var got int
@@ -25,13 +25,13 @@ func (r *exactReader) begin() {
 }
 
 // prefetchedReader returns the prefetched bytes and any prefetch error before it reads from src.
-type begunReader struct {
+type prefetchedReader struct {
 	first []byte
 	err   error
 	src   io.Reader
 }
 
-func (b *begunReader) Read(p []byte) (n int, err error) {
+func (b *prefetchedReader) Read(p []byte) (n int, err error) {
 	if len(b.first) > 0 {
 		n = copy(p, b.first)
 		if b.first = b.first[n:]; len(b.first) > 0 {

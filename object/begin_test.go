@@ -34,7 +34,7 @@ func TestStalledUploadsHoldNoMemory(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		before, body := time.Now(), s.bytes(5<<20)
+		before, body := time.Now(), s.randomBytes(5<<20)
 		s.put("normal", body, nil)
 		if took := time.Since(before); took > 0 {
 			t.Errorf("a normal upload waited %v", took)
@@ -48,21 +48,21 @@ func TestStalledUploadsHoldNoMemory(t *testing.T) {
 
 // TestPrefetchPreservesBodyAndError checks that prefetching loses neither data nor the final error,
 // for several read patterns.
-func TestBegunBodyIsWhole(t *testing.T) {
+func TestPrefetchPreservesBodyAndError(t *testing.T) {
 	end := errors.New("the signature is wrong")
-	for _, size := range []int{1, firstBytes - 1, firstBytes, firstBytes + 1, 3 * firstBytes} {
+	for _, size := range []int{1, prefetchSize - 1, prefetchSize, prefetchSize + 1, 3 * prefetchSize} {
 		body := bytes.Repeat([]byte("0123456789"), size/10+1)[:size]
 		for name, src := range map[string]io.Reader{
 			"whole": bytes.NewReader(body), "by bytes": iotest.OneByteReader(bytes.NewReader(body)), "end with data": iotest.DataErrReader(bytes.NewReader(body)),
 		} {
-			r := &exactReader{src: src, left: int64(size)}
-			r.begin()
+			r := &exactReader{src: src, remaining: int64(size)}
+			r.prefetch()
 			if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, body) {
 				t.Errorf("%d bytes, %s: got %d, %v", size, name, len(got), err)
 			}
 		}
-		r := &exactReader{src: io.MultiReader(bytes.NewReader(body), iotest.ErrReader(end)), left: int64(size)}
-		r.begin()
+		r := &exactReader{src: io.MultiReader(bytes.NewReader(body), iotest.ErrReader(end)), remaining: int64(size)}
+		r.prefetch()
 		if _, err := io.ReadAll(r); !errors.Is(err, end) {
 			t.Errorf("%d bytes: the error at the end was %v", size, err)
 		}

@@ -17,7 +17,7 @@ import (
 )
 
 // bodySpec describes a request body and how to store it.
-type content struct {
+type bodySpec struct {
 	group      uint32
 	number     uint32 // part number
 	body       io.Reader
@@ -25,15 +25,15 @@ type content struct {
 	contentMD5 []byte
 	checksum   *Checksum
 	objectKey  *seal.ObjectKey // nil if unencrypted
-	showMD5    bool            // the ETag is the MD5 of the body
+	etagIsMD5  bool            // the ETag is the MD5 of the body
 	needMD5    bool            // the caller needs the MD5 even if it is not the ETag
-	whole      bool            // this is the only part, so its checksum is stored on the object
+	onlyPart   bool            // this is the only part, so its checksum is stored on the object
 	combine    bool            // also compute a CRC64NVME, from which the object checksum is derived
 }
 
 // storedPart is the result of storing a body: the part record and any requested plaintext
 // checksums.
-type stored struct {
+type storedPart struct {
 	part *metapb.Part
 	sum  []byte    // raw checksum bytes
 	md5  []byte    // plaintext MD5, if computed
@@ -45,49 +45,49 @@ type stored struct {
 // checks 15 minutes apart (repair.Config.SweepInterval), and a later commit would still succeed. A
 // write delayed by slow drives or a paused process must therefore fail. The rest of the 15 minutes
 // is reserved for the proposal.
-const maxUnnamed = 5 * time.Minute
+const maxCommitDelay = 5 * time.Minute
 
 // checkCommitDeadline deletes the shards of s and returns an error if the orphan sweep could remove
 // them before they are committed.
-func (e *Engine) inTime(ctx context.Context, s stored) error {
+func (e *Engine) checkCommitDeadline(ctx context.Context, s storedPart) error {
 	now := time.Now()
 	// Check both clocks. The monotonic clock stops while a virtual machine is paused, and the wall
 	// clock can be set back.
-	if took := max(now.Sub(s.end), now.Round(0).Sub(s.end.Round(0))); s.part.Placement == nil || took <= maxUnnamed {
+	if elapsed := max(now.Sub(s.end), now.Round(0).Sub(s.end.Round(0))); s.part.Placement == nil || elapsed <= maxCommitDelay {
 		return nil
 	}
-	e.discard(ctx, s.part)
+	e.discardShards(ctx, s.part)
 	return kind.New(kind.Unavailable, "storing the request body took too long; retry the request")
 }
 
 // storeBody writes a body to shards, or inline in the part record if it is small. On error it
 // deletes any shards it has written.
-func (e *Engine) store(ctx context.Context, c content) (stored, error) {
-	w := writing{
-		content: c,
-		digests: newDigests(c.showMD5 || c.needMD5 || c.contentMD5 != nil, c.combine, c.checksum),
-		src:     &exactReader{src: c.body, left: c.size},
-		part:    &metapb.Part{Number: c.number, Size: uint64(c.size), ModifiedMs: e.cfg.Now().UnixMilli()},
-		length:  c.size,
+func (e *Engine) storeBody(ctx context.Context, c bodySpec) (storedPart, error) {
+	w := partWriter{
+		bodySpec: c,
+		digests:  newDigests(c.etagIsMD5 || c.needMD5 || c.contentMD5 != nil, c.combine, c.checksum),
+		src:      &exactReader{src: c.body, remaining: c.size},
+		part:     &metapb.Part{Number: c.number, Size: uint64(c.size), ModifiedMs: e.cfg.Now().UnixMilli()},
+		length:   c.size,
 	}
 	if c.objectKey != nil {
 		w.length = seal.SealedLen(c.size)
 	}
-	err := e.write(ctx, &w)
+	err := e.writePartData(ctx, &w)
 	if err == nil {
-		err = w.finish(e.cfg.Rand)
+		err = w.finalizePart(e.cfg.Rand)
 	}
 	w.dataKey.Zero()
 	if err != nil {
-		e.discard(ctx, w.part)
-		return stored{}, err
+		e.discardShards(ctx, w.part)
+		return storedPart{}, err
 	}
-	return stored{part: w.part, sum: w.sum, md5: w.md5, end: w.src.end}, nil
+	return storedPart{part: w.part, sum: w.sum, md5: w.md5, end: w.src.end}, nil
 }
 
 // partWriter holds the state of one storeBody call.
-type writing struct {
-	content
+type partWriter struct {
+	bodySpec
 	digests *digests
 	src     *exactReader
 	dataKey *seal.DataKey
@@ -97,7 +97,7 @@ type writing struct {
 	md5     []byte
 }
 
-func (e *Engine) write(ctx context.Context, w *writing) error {
+func (e *Engine) writePartData(ctx context.Context, w *partWriter) error {
 	// New shards go to drives with free space, but metadata replicas cannot move, so small bodies
 	// are also written as shards while a drive is full. An empty body is always inlined. The
 	// encrypting reader would never read it, which would skip the signature and checksum
@@ -118,7 +118,7 @@ func (e *Engine) write(ctx context.Context, w *writing) error {
 
 // initStream sets the part's stream ID and, if the object is encrypted, generates a data key bound
 // to that stream.
-func (w *writing) open(stream [16]byte, rand io.Reader) error {
+func (w *partWriter) initStream(stream [16]byte, rand io.Reader) error {
 	w.part.StreamId = stream[:]
 	if w.objectKey == nil {
 		return nil
@@ -128,17 +128,17 @@ func (w *writing) open(stream [16]byte, rand io.Reader) error {
 	return err
 }
 
-func (e *Engine) writeInline(w *writing, stream [16]byte) error {
-	if err := w.open(stream, e.cfg.Rand); err != nil {
+func (e *Engine) writeInline(w *partWriter, stream [16]byte) error {
+	if err := w.initStream(stream, e.cfg.Rand); err != nil {
 		return err
 	}
 	plain := make([]byte, w.size, max(w.length, 1))
 	if _, err := io.ReadFull(w.src, plain); err != nil {
-		return bodyError(err)
+		return classifyBodyError(err)
 	}
 	if w.size == 0 {
-		if err := w.src.finish(); err != nil {
-			return bodyError(err)
+		if err := w.src.expectEOF(); err != nil {
+			return classifyBodyError(err)
 		}
 	}
 	if w.digests != nil {
@@ -154,11 +154,11 @@ func (e *Engine) writeInline(w *writing, stream [16]byte) error {
 	return nil
 }
 
-func (e *Engine) writeShards(ctx context.Context, w *writing, data id.Data) error {
-	if err := w.open(data, e.cfg.Rand); err != nil {
+func (e *Engine) writeShards(ctx context.Context, w *partWriter, data id.Data) error {
+	if err := w.initStream(data, e.cfg.Rand); err != nil {
 		return err
 	}
-	w.src.begin()
+	w.src.prefetch()
 	scheme := e.cfg.Scheme
 	shards := scheme.K + scheme.M
 	chosen, spares := e.cfg.Placer.Place(data, shards)
@@ -171,7 +171,7 @@ func (e *Engine) writeShards(ctx context.Context, w *writing, data id.Data) erro
 	case w.dataKey != nil:
 		// In-place encryption overwrites the plaintext, so compute the digests as it is read.
 		if w.digests != nil {
-			w.src.seen = w.digests.write
+			w.src.onRead = w.digests.write
 		}
 		src = seal.NewSealReader(w.dataKey, data, w.src, w.size)
 	case w.digests != nil:
@@ -183,8 +183,8 @@ func (e *Engine) writeShards(ctx context.Context, w *writing, data id.Data) erro
 	switch {
 	case err == nil:
 	case w.src.err != nil:
-		return bodyError(w.src.err)
-	case missing(chosen) > scheme.M-spec.Margin && e.cfg.Placer.Full():
+		return classifyBodyError(w.src.err)
+	case countMissingDrives(chosen) > scheme.M-spec.Margin && e.cfg.Placer.Full():
 		return kind.Wrap(kind.Full, err, "too few drives have free space; delete objects or add capacity")
 	default:
 		return err
@@ -192,32 +192,32 @@ func (e *Engine) writeShards(ctx context.Context, w *writing, data id.Data) erro
 	w.part.DataId = data[:]
 	w.part.Placement = &metapb.Placement{
 		Layout: erasure.Layout{Scheme: scheme, BlockLen: spec.BlockLen, Length: w.length}.Proto(),
-		Drives: driveBytes(drives),
+		Drives: encodeDrives(drives),
 	}
-	return e.leaveOut(w.part.Placement, drives, scheme.M-spec.Margin)
+	return e.dropRemovedDrives(w.part.Placement, drives, scheme.M-spec.Margin)
 }
 
 // dropRemovedDrives clears the placement entries of drives that left the cluster during the write,
 // which may have taken hours. Their drain has already finished scanning, and they may have been
 // unplugged. Committing the record queues the missing shards for repair.
-func (e *Engine) leaveOut(p *metapb.Placement, drives []id.Drive, most int) error {
-	var left []int
+func (e *Engine) dropRemovedDrives(p *metapb.Placement, drives []id.Drive, maxMissing int) error {
+	var removed []int
 	for i, d := range drives {
-		if !d.IsZero() && e.cfg.Placer.Left(d) {
-			left = append(left, i)
+		if !d.IsZero() && e.cfg.Placer.IsRetiredOrLost(d) {
+			removed = append(removed, i)
 		}
 	}
-	if len(left) > 0 && missing(drives)+len(left) > most {
+	if len(removed) > 0 && countMissingDrives(drives)+len(removed) > maxMissing {
 		return kind.New(kind.Unavailable, "too many drives left the cluster during the write; retry the request")
 	}
-	for _, i := range left {
+	for _, i := range removed {
 		p.Drives[i] = nil
 	}
 	return nil
 }
 
 // countMissingDrives returns the number of shards that have no drive.
-func missing(chosen []id.Drive) (n int) {
+func countMissingDrives(chosen []id.Drive) (n int) {
 	for _, d := range chosen {
 		if d.IsZero() {
 			n++
@@ -227,26 +227,26 @@ func missing(chosen []id.Drive) (n int) {
 }
 
 // finalizePart verifies the digests and stores the ETag and checksum in the part record.
-func (w *writing) finish(rand io.Reader) error {
-	md5sum, sum, err := w.digests.check(w.contentMD5, w.checksum)
+func (w *partWriter) finalizePart(rand io.Reader) error {
+	md5sum, sum, err := w.digests.verify(w.contentMD5, w.checksum)
 	if err != nil {
 		return err
 	}
 	w.sum, w.md5 = sum, md5sum
-	if w.showMD5 {
+	if w.etagIsMD5 {
 		w.part.Etag = hex.EncodeToString(md5sum)
 	} else if w.part.Etag, err = randomETag(rand); err != nil {
 		return err
 	}
-	if sum == nil || w.whole {
+	if sum == nil || w.onlyPart {
 		return nil
 	}
 	c := &metapb.Checksum{Algorithm: w.checksum.Algorithm, Type: metapb.Checksum_FULL_OBJECT}
 	w.part.Checksum = c
-	if c.Value, c.Sealed, err = keepSum(w.dataKey, checksumLabel, sum, rand); err != nil || !w.combine {
+	if c.Value, c.Sealed, err = encodeChecksum(w.dataKey, checksumLabel, sum, rand); err != nil || !w.combine {
 		return err
 	}
-	plain, sealed, err := keepSum(w.dataKey, combineLabel, w.digests.crc.Sum(nil), rand)
+	plain, sealed, err := encodeChecksum(w.dataKey, combineLabel, w.digests.crc.Sum(nil), rand)
 	c.Crc64Nvme = append(plain, sealed...) // exactly one is set
 	return err
 }
@@ -264,11 +264,11 @@ func randomETag(rand io.Reader) (string, error) {
 }
 
 // discardShards deletes the shards of a part that no version will reference.
-func (e *Engine) discard(ctx context.Context, p *metapb.Part) {
+func (e *Engine) discardShards(ctx context.Context, p *metapb.Part) {
 	if p == nil || p.Placement == nil {
 		return
 	}
-	ref, err := refOf(p)
+	ref, err := shardRefForPart(p)
 	if err != nil {
 		e.cfg.Logger.Warn("cannot delete shards of failed write; leaving them to the orphan sweep", "data", fmt.Sprintf("%x", p.DataId), "error", err)
 		return
@@ -278,7 +278,7 @@ func (e *Engine) discard(ctx context.Context, p *metapb.Part) {
 
 // encodeDrives converts drive IDs to their stored form, in which an empty entry marks a missing
 // shard.
-func driveBytes(drives []id.Drive) [][]byte {
+func encodeDrives(drives []id.Drive) [][]byte {
 	out := make([][]byte, len(drives))
 	for i := range drives {
 		if !drives[i].IsZero() {
@@ -290,7 +290,7 @@ func driveBytes(drives []id.Drive) [][]byte {
 
 // classifyBodyError assigns an error kind to a body read error, distinguishing a truncated body
 // from other failures.
-func bodyError(err error) error {
+func classifyBodyError(err error) error {
 	switch {
 	case kind.Of(err) != kind.Unknown:
 		return err
@@ -306,32 +306,32 @@ func bodyError(err error) error {
 // src to EOF. Readers that verify signatures and digests report failures only at EOF, which a
 // caller that knows the length would never reach. Errors are sticky.
 type exactReader struct {
-	src  io.Reader
-	left int64
-	seen func([]byte) // called with all bytes in order; may be nil
-	err  error
-	end  time.Time // when the last bytes were returned
+	src       io.Reader
+	remaining int64
+	onRead    func([]byte) // called with all bytes in order; may be nil
+	err       error
+	end       time.Time // when the last bytes were returned
 }
 
 func (r *exactReader) Read(p []byte) (int, error) {
 	if r.err != nil {
 		return 0, r.err
 	}
-	if r.left == 0 {
+	if r.remaining == 0 {
 		return 0, io.EOF
 	}
-	if int64(len(p)) > r.left {
-		p = p[:r.left]
+	if int64(len(p)) > r.remaining {
+		p = p[:r.remaining]
 	}
 	n, err := r.src.Read(p)
-	r.left -= int64(n)
-	if n > 0 && r.seen != nil {
-		r.seen(p[:n])
+	r.remaining -= int64(n)
+	if n > 0 && r.onRead != nil {
+		r.onRead(p[:n])
 	}
 	switch {
-	case r.left == 0 && (err == nil || errors.Is(err, io.EOF)):
+	case r.remaining == 0 && (err == nil || errors.Is(err, io.EOF)):
 		if err == nil {
-			err = r.finish()
+			err = r.expectEOF()
 		} else {
 			err = nil
 		}
@@ -342,14 +342,14 @@ func (r *exactReader) Read(p []byte) (int, error) {
 		r.err = err
 		return 0, err
 	}
-	if r.left == 0 {
+	if r.remaining == 0 {
 		r.end = time.Now()
 	}
 	return n, nil
 }
 
 // expectEOF checks that src has no more data and ends without an error.
-func (r *exactReader) finish() error {
+func (r *exactReader) expectEOF() error {
 	var one [1]byte
 	switch n, err := r.src.Read(one[:]); {
 	case n > 0:

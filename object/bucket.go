@@ -17,8 +17,8 @@ const maxCachedBuckets = 10_000
 
 type bucketRecord struct {
 	BucketInfo
-	id   id.Bucket
-	seen time.Time
+	id        id.Bucket
+	fetchedAt time.Time
 }
 
 // bucketCache caches bucket records for a short time. A stale record is safe for writes, because
@@ -28,11 +28,11 @@ type bucketCache struct {
 	m  map[string]bucketRecord
 	// invalidatedAt records when each bucket was last invalidated, so that the result of an earlier
 	// query is not cached.
-	gone map[string]time.Time
+	invalidatedAt map[string]time.Time
 }
 
 func newBucketCache() bucketCache {
-	return bucketCache{m: map[string]bucketRecord{}, gone: map[string]time.Time{}}
+	return bucketCache{m: map[string]bucketRecord{}, invalidatedAt: map[string]time.Time{}}
 }
 
 func (c *bucketCache) get(name string) (bucketRecord, bool) {
@@ -45,7 +45,7 @@ func (c *bucketCache) get(name string) (bucketRecord, bool) {
 func (c *bucketCache) put(b bucketRecord) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !b.seen.After(c.gone[b.Name]) {
+	if !b.fetchedAt.After(c.invalidatedAt[b.Name]) {
 		return
 	}
 	if len(c.m) >= maxCachedBuckets {
@@ -56,56 +56,56 @@ func (c *bucketCache) put(b bucketRecord) {
 
 // invalidate removes a bucket's record and prevents queries started up to now from caching it
 // again.
-func (c *bucketCache) forget(name string, now time.Time) {
+func (c *bucketCache) invalidate(name string, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.m, name)
-	if len(c.gone) >= maxCachedBuckets { // queries older than most of these entries have long returned
-		clear(c.gone)
+	if len(c.invalidatedAt) >= maxCachedBuckets { // queries older than most of these entries have long returned
+		clear(c.invalidatedAt)
 		clear(c.m)
 	}
-	c.gone[name] = now
+	c.invalidatedAt[name] = now
 }
 
 // InvalidateBucket drops the cached record of a bucket. It is called when this or another node has
 // changed or deleted the bucket.
-func (e *Engine) ForgetBucket(name string) { e.buckets.forget(name, e.cfg.Now()) }
+func (e *Engine) InvalidateBucket(name string) { e.buckets.invalidate(name, e.cfg.Now()) }
 
-func bucketOf(b *metapb.Bucket, now time.Time) (bucketRecord, error) {
+func newBucketRecord(b *metapb.Bucket, now time.Time) (bucketRecord, error) {
 	incarnation, err := id.FromBytes[id.Bucket](b.Id)
 	if err != nil {
-		return bucketRecord{}, kind.Wrap(kind.Damaged, err, "invalid record for bucket %q", b.Name)
+		return bucketRecord{}, kind.Wrap(kind.Corrupt, err, "invalid record for bucket %q", b.Name)
 	}
-	return bucketRecord{BucketInfo: infoOfBucket(b), id: incarnation, seen: now}, nil
+	return bucketRecord{BucketInfo: bucketInfoFromProto(b), id: incarnation, fetchedAt: now}, nil
 }
 
-func infoOfBucket(b *metapb.Bucket) BucketInfo {
+func bucketInfoFromProto(b *metapb.Bucket) BucketInfo {
 	return BucketInfo{Name: b.Name, Owner: b.Owner, Region: b.Region, Created: time.UnixMilli(b.CreatedMs).UTC(),
 		Versioning: b.Versioning, ObjectLock: b.ObjectLock, Documents: b.Documents, Revision: b.Revision}
 }
 
 // lookupBucket returns a bucket's record from the cache, or fetches it with a linearizable query of
 // the system group.
-func (e *Engine) lookup(ctx context.Context, name string) (bucketRecord, error) {
+func (e *Engine) lookupBucket(ctx context.Context, name string) (bucketRecord, error) {
 	now := e.cfg.Now()
-	if b, ok := e.buckets.get(name); ok && now.Sub(b.seen) < BucketCacheAge {
-		return b, sameBucket(ctx, name, b.id)
+	if b, ok := e.buckets.get(name); ok && now.Sub(b.fetchedAt) < BucketCacheAge {
+		return b, checkPinnedBucket(ctx, name, b.id)
 	}
-	pb, err := e.askBucket(ctx, name)
+	pb, err := e.queryBucket(ctx, name)
 	if err != nil {
 		return bucketRecord{}, err
 	}
-	b, err := bucketOf(pb, now)
+	b, err := newBucketRecord(pb, now)
 	if err != nil {
 		return bucketRecord{}, err
 	}
-	e.learnLevel(&b)
+	e.recordBucketLevel(&b)
 	e.buckets.put(b)
-	return b, sameBucket(ctx, name, b.id)
+	return b, checkPinnedBucket(ctx, name, b.id)
 }
 
-func (e *Engine) askBucket(ctx context.Context, name string) (*metapb.Bucket, error) {
-	a, err := e.cfg.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{
+func (e *Engine) queryBucket(ctx context.Context, name string) (*metapb.Bucket, error) {
+	a, err := e.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{
 		Op: &metapb.Query_GetBucket_{GetBucket_: &metapb.GetBucket{Name: name}}})
 	if err != nil {
 		return nil, err
@@ -129,45 +129,45 @@ func (e *Engine) CreateBucket(ctx context.Context, r CreateBucketRequest) error 
 		Bucket: &metapb.Bucket{Name: r.Name, Id: incarnation[:], Owner: r.Owner, CreatedMs: now, Region: r.Region,
 			ObjectLock: r.ObjectLock, Documents: r.Documents},
 	}}}
-	res, err := e.system(ctx, cmd)
+	res, err := e.applySystemCommand(ctx, cmd)
 	// a deletion is in progress, and its node may have crashed
 	if kind.Is(err, kind.Conflict) && res.GetBucket() != nil {
-		if err := e.settleDeletion(ctx, r.Name, res.Bucket.Id); err != nil {
+		if err := e.resolvePendingDeletion(ctx, r.Name, res.Bucket.Id); err != nil {
 			return err
 		}
-		res, err = e.system(ctx, cmd)
+		res, err = e.applySystemCommand(ctx, cmd)
 	}
 	if kind.Is(err, kind.BucketExists) && res != nil && res.Bucket != nil && res.Bucket.Owner == r.Owner {
 		return kind.New(kind.BucketOwnedByYou, "Your previous request to create the named bucket succeeded and you already own it.")
 	}
-	e.ForgetBucket(r.Name)
+	e.InvalidateBucket(r.Name)
 	return err
 }
 
 // UpdateBucket changes the settings of a bucket. When it returns, all nodes use the new settings.
 func (e *Engine) UpdateBucket(ctx context.Context, name string, c BucketChange) (BucketInfo, error) {
-	b, err := e.lookup(ctx, name)
+	b, err := e.lookupBucket(ctx, name)
 	if err != nil {
 		return BucketInfo{}, err
 	}
-	if err := e.mayAnnounce(ctx, &c); err != nil {
+	if err := e.requireLevelForRules(ctx, &c); err != nil {
 		return BucketInfo{}, err
 	}
 	u := &metapb.UpdateBucket{Name: name, Id: b.id[:], Documents: c.Documents, Versioning: c.Versioning, IfRevision: c.IfRevision, MaxDocument: MaxSetting}
 	if c.ObjectLock {
 		u.ObjectLock = &c.ObjectLock
 	}
-	defer e.ForgetBucket(name)
-	res, err := e.system(ctx, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Op: &metapb.Command_UpdateBucket{UpdateBucket: u}})
+	defer e.InvalidateBucket(name)
+	res, err := e.applySystemCommand(ctx, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Op: &metapb.Command_UpdateBucket{UpdateBucket: u}})
 	if err != nil {
 		return BucketInfo{}, err
 	}
-	e.ForgetBucket(name)
-	return infoOfBucket(res.Bucket), e.tell(ctx, name)
+	e.InvalidateBucket(name)
+	return bucketInfoFromProto(res.Bucket), e.broadcastBucketChange(ctx, name)
 }
 
 // broadcastBucketChange makes the other nodes drop their cached record of a bucket.
-func (e *Engine) tell(ctx context.Context, name string) error {
+func (e *Engine) broadcastBucketChange(ctx context.Context, name string) error {
 	if e.cfg.BucketChanged == nil {
 		return nil
 	}
@@ -176,21 +176,21 @@ func (e *Engine) tell(ctx context.Context, name string) error {
 
 // HeadBucket returns information about a bucket.
 func (e *Engine) HeadBucket(ctx context.Context, name string) (BucketInfo, error) {
-	b, err := e.lookup(ctx, name)
+	b, err := e.lookupBucket(ctx, name)
 	return b.BucketInfo, err
 }
 
 // ListBuckets returns up to limit buckets whose names start with prefix and sort after the given
 // name, in name order. It also reports whether more buckets follow.
 func (e *Engine) ListBuckets(ctx context.Context, prefix, after string, limit int) ([]BucketInfo, bool, error) {
-	a, err := e.cfg.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListBuckets{
+	a, err := e.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListBuckets{
 		ListBuckets: &metapb.ListBuckets{Prefix: prefix, After: after, Limit: uint32(limit)}}})
 	if err != nil {
 		return nil, false, err
 	}
 	out := make([]BucketInfo, len(a.Buckets))
 	for i, b := range a.Buckets {
-		out[i] = infoOfBucket(b)
+		out[i] = bucketInfoFromProto(b)
 	}
 	return out, a.Truncated, nil
 }
@@ -198,7 +198,7 @@ func (e *Engine) ListBuckets(ctx context.Context, prefix, after string, limit in
 // OwnsBuckets reports whether the account with the given canonical ID owns any bucket.
 func (e *Engine) OwnsBuckets(ctx context.Context, account string) (bool, error) {
 	for after := ""; ; {
-		page, more, err := e.ListBuckets(ctx, "", after, ownerPage)
+		page, more, err := e.ListBuckets(ctx, "", after, bucketPageSize)
 		if err != nil {
 			return false, err
 		}
@@ -215,15 +215,15 @@ func (e *Engine) OwnsBuckets(ctx context.Context, account string) (bool, error) 
 }
 
 // bucketPageSize is the number of buckets fetched per query when scanning all buckets.
-const ownerPage = 1000
+const bucketPageSize = 1000
 
-func (e *Engine) system(ctx context.Context, cmd *metapb.Command) (*metapb.Result, error) {
+func (e *Engine) applySystemCommand(ctx context.Context, cmd *metapb.Command) (*metapb.Result, error) {
 	return e.cfg.Metadata.Apply(ctx, meta.SystemGroup, cmd)
 }
 
 // forEachGroup calls fn concurrently for every object group. It returns the error of the
 // lowest-numbered group that failed.
-func (e *Engine) onEveryGroup(ctx context.Context, fn func(ctx context.Context, group uint32) error) error {
+func (e *Engine) forEachGroup(ctx context.Context, fn func(ctx context.Context, group uint32) error) error {
 	errs := make([]error, e.cfg.Metadata.Groups())
 	var wg sync.WaitGroup
 	for i := range errs {

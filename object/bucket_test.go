@@ -15,15 +15,15 @@ import (
 
 // TestBucketDeletionInvalidatesOtherNodes checks that other nodes see a deleted or recreated bucket
 // immediately, even if they were fetching its record at the time.
-func TestADeletedBucketIsGoneOnOtherFronts(t *testing.T) {
+func TestBucketDeletionInvalidatesOtherNodes(t *testing.T) {
 	s := newStore(t)
-	slow := &slowGroups{Metadata: s.meta}
+	slow := &afterQueryHook{Metadata: s.meta}
 	config := s.cfg
 	config.Metadata = slow
 	other, err := New(config)
 	must(t, err)
 	s.cfg.BucketChanged = func(_ context.Context, name string) error {
-		other.ForgetBucket(name)
+		other.InvalidateBucket(name)
 		return nil
 	}
 	put := func(e *Engine) {
@@ -60,13 +60,13 @@ func TestADeletedBucketIsGoneOnOtherFronts(t *testing.T) {
 }
 
 // afterQueryHook runs a callback after a query is evaluated and before its result is returned.
-type slowGroups struct {
+type afterQueryHook struct {
 	Metadata
 	after func()
 }
 
-func (g *slowGroups) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	a, err := g.Metadata.Ask(ctx, group, q)
+func (g *afterQueryHook) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	a, err := g.Metadata.Query(ctx, group, q)
 	if f := g.after; f != nil {
 		f()
 	}
@@ -75,7 +75,7 @@ func (g *slowGroups) Ask(ctx context.Context, group uint32, q *metapb.Query) (*m
 
 // TestBucketSettingFitsThousandLifecycleRules uses rules as Terraform generates them. It also
 // checks that the error for an oversized setting states the limit.
-func TestAThousandLifecycleRulesFit(t *testing.T) {
+func TestBucketSettingFitsThousandLifecycleRules(t *testing.T) {
 	s := newStore(t)
 	put := func(document []byte) error {
 		_, err := s.UpdateBucket(t.Context(), "b", BucketChange{Documents: map[string][]byte{"lifecycle": document}})
@@ -88,7 +88,7 @@ func TestAThousandLifecycleRulesFit(t *testing.T) {
 	}
 	c, err := lifecycle.Parse("<LifecycleConfiguration>" + rules.String() + "</LifecycleConfiguration>")
 	must(t, err)
-	must(t, put([]byte(xmlio.Document(c))))
+	must(t, put([]byte(xmlio.Marshal(c))))
 	if err := put(make([]byte, MaxSetting+1)); !kind.Is(err, kind.EntityTooLarge) || !strings.Contains(err.Error(), "393216") {
 		t.Errorf("oversized setting: %v", err)
 	}

@@ -43,12 +43,12 @@ func newDigests(withMD5, withCRC bool, c *Checksum) *digests {
 
 // digestChunkSize is the number of bytes passed to each hash in turn. Unlike a whole block, a chunk
 // fits in the L1 cache, so only the first hash has to load it from memory.
-const hotBytes = 16 << 10
+const digestChunkSize = 16 << 10
 
 func (d *digests) write(b []byte) {
 	touch.Reads(b)
 	for len(b) > 0 {
-		hot := b[:min(len(b), hotBytes)]
+		hot := b[:min(len(b), digestChunkSize)]
 		b = b[len(hot):]
 		if d.md5 != nil {
 			d.md5.Write(hot)
@@ -64,27 +64,27 @@ func (d *digests) write(b []byte) {
 
 // verify compares the digests with the values sent by the client. It returns the MD5 and the
 // checksum, each of which is nil if it was not computed.
-func (d *digests) check(contentMD5 []byte, c *Checksum) (md5sum, sum []byte, err error) {
+func (d *digests) verify(contentMD5 []byte, c *Checksum) (md5sum, sum []byte, err error) {
 	if d == nil {
 		return nil, nil, nil
 	}
 	if d.md5 != nil {
 		md5sum = d.md5.Sum(nil)
 		if contentMD5 != nil && string(contentMD5) != string(md5sum) {
-			return nil, nil, kind.About(kind.New(kind.BadDigest, "The Content-MD5 you specified did not match what we received."),
+			return nil, nil, kind.WithDetails(kind.New(kind.BadDigest, "The Content-MD5 you specified did not match what we received."),
 				"ExpectedDigest", base64.StdEncoding.EncodeToString(contentMD5), "CalculatedDigest", base64.StdEncoding.EncodeToString(md5sum))
 		}
 	}
 	if d.sum != nil {
 		sum = d.sum.Sum(nil)
-		if err := checkClaim(c, sum); err != nil {
+		if err := verifyClientChecksum(c, sum); err != nil {
 			return nil, nil, err
 		}
 	}
 	return md5sum, sum, nil
 }
 
-func checkClaim(c *Checksum, sum []byte) error {
+func verifyClientChecksum(c *Checksum, sum []byte) error {
 	if c.Want == nil {
 		return nil
 	}
@@ -99,7 +99,7 @@ func checkClaim(c *Checksum, sum []byte) error {
 }
 
 // formatChecksum formats a raw checksum as it appears in S3 headers.
-func checksumText(raw []byte, typ metapb.Checksum_Type, parts uint32) string {
+func formatChecksum(raw []byte, typ metapb.Checksum_Type, parts uint32) string {
 	s := base64.StdEncoding.EncodeToString(raw)
 	if typ == metapb.Checksum_COMPOSITE {
 		s += "-" + strconv.FormatUint(uint64(parts), 10)
@@ -107,12 +107,12 @@ func checksumText(raw []byte, typ metapb.Checksum_Type, parts uint32) string {
 	return s
 }
 
-func checksumValue(c *metapb.Checksum, raw []byte) *ChecksumValue {
-	return &ChecksumValue{Algorithm: c.Algorithm, Type: c.Type, Value: checksumText(raw, c.Type, c.Parts)}
+func newChecksumValue(c *metapb.Checksum, raw []byte) *ChecksumValue {
+	return &ChecksumValue{Algorithm: c.Algorithm, Type: c.Type, Value: formatChecksum(raw, c.Type, c.Parts)}
 }
 
 // compositeChecksum returns the checksum of the concatenated part checksums.
-func composite(a metapb.Checksum_Algorithm, parts [][]byte) []byte {
+func compositeChecksum(a metapb.Checksum_Algorithm, parts [][]byte) []byte {
 	h := a.NewHash()
 	for _, p := range parts {
 		h.Write(p)
@@ -121,7 +121,7 @@ func composite(a metapb.Checksum_Algorithm, parts [][]byte) []byte {
 }
 
 // fullObjectChecksum combines the CRCs of consecutive parts into the CRC of the whole object.
-func fullObject(a metapb.Checksum_Algorithm, parts [][]byte, sizes []uint64) ([]byte, error) {
+func fullObjectChecksum(a metapb.Checksum_Algorithm, parts [][]byte, sizes []uint64) ([]byte, error) {
 	var poly uint64
 	var bits int
 	switch a {
@@ -136,13 +136,13 @@ func fullObject(a metapb.Checksum_Algorithm, parts [][]byte, sizes []uint64) ([]
 	}
 	var crc uint64
 	for i, p := range parts {
-		crc = combineCRC(poly, crc, bigEndian(p), sizes[i])
+		crc = combineCRC(poly, crc, decodeBigEndian(p), sizes[i])
 	}
 	out := binary.BigEndian.AppendUint64(nil, crc)
 	return out[8-bits/8:], nil
 }
 
-func bigEndian(b []byte) uint64 {
+func decodeBigEndian(b []byte) uint64 {
 	var v uint64
 	for _, x := range b {
 		v = v<<8 | uint64(x)

@@ -9,10 +9,10 @@ import (
 
 // TestCompleteRejectsUnverifiableChecksum checks that a checksum is never silently ignored, because
 // the client would assume that it had been verified.
-func TestAChecksumThatCannotBeVerifiedIsRefused(t *testing.T) {
+func TestCompleteRejectsUnverifiableChecksum(t *testing.T) {
 	s := newStore(t)
-	up := s.upload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
-	part := s.part("k", up, 1, []byte("damaged on the way"), nil)
+	up := s.mustCreateUpload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+	part := s.mustUploadPart("k", up, 1, []byte("damaged on the way"), nil)
 	complete := func(part CompletePart, whole *ChecksumValue) error {
 		_, err := s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: "k", UploadID: up, Parts: []CompletePart{part}, Checksum: whole})
 		return err

@@ -23,18 +23,18 @@ import (
 
 // testCluster runs an engine on each of several nodes, with real Raft groups that communicate over
 // loopback. All nodes share the same shard drives.
-type fleet struct {
+type testCluster struct {
 	t       *testing.T
 	cfg     replica.Config // Drives and Transport are set per node
 	shards  *clients.Drives
-	nodes   []*fleetNode
+	nodes   []*testNode
 	mu      sync.Mutex
 	changed chan struct{}
 }
 
-type fleetNode struct {
-	process   atomic.Pointer[process] // the current or most recent process
-	f         *fleet
+type testNode struct {
+	process   atomic.Pointer[engineProcess] // the current or most recent process
+	f         *testCluster
 	id        id.Node
 	drive     *replicatest.Drive
 	rpc       *rpctest.Node
@@ -45,20 +45,20 @@ type fleetNode struct {
 }
 
 // engineProcess is one run of an engine. Killing it cancels all calls in progress.
-type process struct {
+type engineProcess struct {
 	*Engine
-	life context.Context
+	ctx  context.Context
 	kill context.CancelFunc
 }
 
-func newFleet(t *testing.T, nodes int, groups uint32) *fleet {
+func newTestCluster(t *testing.T, nodes int, groups uint32) *testCluster {
 	t.Helper()
-	f := &fleet{t: t, changed: make(chan struct{}), shards: clients.NewDrives()}
-	f.cfg = replica.Config{Groups: groups, Apply: fsm.Apply, Answer: fsm.Answer, Beginning: &replica.Beginning{Replicas: nodes}}
+	f := &testCluster{t: t, changed: make(chan struct{}), shards: clients.NewDrives()}
+	f.cfg = replica.Config{Groups: groups, Apply: fsm.Apply, Answer: fsm.Answer, Bootstrap: &replica.Bootstrap{Replicas: nodes}}
 	for i := range nodes {
-		n := &fleetNode{f: f, id: id.Node{15: byte(i + 1)}, drive: replicatest.NewDrive(i + 1)}
+		n := &testNode{f: f, id: id.Node{15: byte(i + 1)}, drive: replicatest.NewDrive(i + 1)}
 		n.drive.KV.AutoFlush = 10
-		f.cfg.Beginning.Drives = append(f.cfg.Beginning.Drives, n.drive.ID)
+		f.cfg.Bootstrap.Drives = append(f.cfg.Bootstrap.Drives, n.drive.ID)
 		f.nodes = append(f.nodes, n)
 	}
 	for i := range 6 {
@@ -67,7 +67,7 @@ func newFleet(t *testing.T, nodes int, groups uint32) *fleet {
 	for _, n := range f.nodes {
 		n.start()
 	}
-	f.cfg.Beginning = nil
+	f.cfg.Bootstrap = nil
 	t.Cleanup(func() {
 		for _, n := range f.nodes {
 			n.stop()
@@ -81,11 +81,11 @@ func newFleet(t *testing.T, nodes int, groups uint32) *fleet {
 }
 
 // start starts the node from the state on its drive.
-func (n *fleetNode) start() {
+func (n *testNode) start() {
 	t := n.f.t
 	t.Helper()
 	n.rpc = rpctest.New(t, func(c *rpc.Config) { c.Node = n.id })
-	cfg := wire.Config{Dialer: n.rpc.Pool, Peers: fleetPeers{n}}
+	cfg := wire.Config{Dialer: n.rpc.Pool, Peers: testPeers{n}}
 	var err error
 	n.transport, err = wire.NewTransport(cfg)
 	must(t, err)
@@ -107,21 +107,21 @@ func (n *fleetNode) start() {
 	for _, d := range n.f.shards.All() {
 		names = append(names, d.Status().ID)
 	}
-	e, err := New(Config{Metadata: groups, Shards: shards, Placer: &placeAll{drives: names}, Scheme: erasure.Scheme{K: 4, M: 2}})
+	e, err := New(Config{Metadata: groups, Shards: shards, Placer: &fixedPlacer{drives: names}, Scheme: erasure.Scheme{K: 4, M: 2}})
 	must(t, err)
-	p := &process{Engine: e}
-	p.life, p.kill = context.WithCancel(t.Context())
+	p := &engineProcess{Engine: e}
+	p.ctx, p.kill = context.WithCancel(t.Context())
 	n.process.Store(p)
 	n.rpc.Serve(t)
-	n.tell(n.rpc.Address)
+	n.setAddress(n.rpc.Address)
 }
 
 // stop simulates a power failure. It kills the process and discards unsynced writes.
-func (n *fleetNode) stop() {
+func (n *testNode) stop() {
 	if n.address == "" {
 		return
 	}
-	n.tell("")
+	n.setAddress("")
 	n.process.Load().kill()
 	n.drive.Crash()
 	n.rpc.Stop()
@@ -131,7 +131,7 @@ func (n *fleetNode) stop() {
 	n.rpc.Pool.Close()
 }
 
-func (n *fleetNode) tell(address string) {
+func (n *testNode) setAddress(address string) {
 	n.f.mu.Lock()
 	defer n.f.mu.Unlock()
 	n.address = address
@@ -140,9 +140,9 @@ func (n *fleetNode) tell(address string) {
 }
 
 // testPeers is a node's view of the other nodes.
-type fleetPeers struct{ n *fleetNode }
+type testPeers struct{ n *testNode }
 
-func (p fleetPeers) NodeOf(drive id.Drive) (string, bool) {
+func (p testPeers) NodeOf(drive id.Drive) (string, bool) {
 	p.n.f.mu.Lock()
 	defer p.n.f.mu.Unlock()
 	for _, n := range p.n.f.nodes {
@@ -153,7 +153,7 @@ func (p fleetPeers) NodeOf(drive id.Drive) (string, bool) {
 	return "", false
 }
 
-func (p fleetPeers) Nodes() (out []wire.Node) {
+func (p testPeers) Nodes() (out []wire.Node) {
 	p.n.f.mu.Lock()
 	defer p.n.f.mu.Unlock()
 	for _, n := range p.n.f.nodes {
@@ -164,7 +164,7 @@ func (p fleetPeers) Nodes() (out []wire.Node) {
 	return out
 }
 
-func (p fleetPeers) Changed() <-chan struct{} {
+func (p testPeers) Changed() <-chan struct{} {
 	p.n.f.mu.Lock()
 	defer p.n.f.mu.Unlock()
 	return p.n.f.changed

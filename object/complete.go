@@ -16,23 +16,23 @@ import (
 // ETag and stream ID again, so a part that is replaced concurrently cannot end up in the object.
 func (e *Engine) CompleteUpload(ctx context.Context, r CompleteRequest) (PutResult, error) {
 	for try := 1; ; try++ {
-		res, err := e.completeOnce(ctx, r)
+		res, err := e.tryCompleteUpload(ctx, r)
 		if err == nil { // an earlier request may have completed the upload under a different versioning state
 			err = r.OnPreview.report(Preview{VersionID: res.VersionID, SSE: res.SSE})
 		}
-		if !kind.Is(err, kind.Conflict) || try == commitTries {
+		if !kind.Is(err, kind.Conflict) || try == maxCommitAttempts {
 			return res, err
 		}
 	}
 }
 
-func (e *Engine) completeOnce(ctx context.Context, r CompleteRequest) (PutResult, error) {
+func (e *Engine) tryCompleteUpload(ctx context.Context, r CompleteRequest) (PutResult, error) {
 	if len(r.Parts) > MaxParts {
 		return PutResult{}, kind.New(kind.InvalidPart, "An upload must be completed with 1 to %d parts", MaxParts)
 	}
-	t, u, parts, err := e.upload(ctx, r.Bucket, r.Key, r.UploadID, true)
+	t, u, parts, err := e.lookupUpload(ctx, r.Bucket, r.Key, r.UploadID, true)
 	if kind.Is(err, kind.NoSuchUpload) {
-		return e.completedBefore(ctx, t, r)
+		return e.replayCompletion(ctx, t, r)
 	}
 	if err != nil {
 		return PutResult{}, err
@@ -40,79 +40,79 @@ func (e *Engine) completeOnce(ctx context.Context, r CompleteRequest) (PutResult
 	if len(r.Parts) == 0 {
 		return PutResult{}, kind.New(kind.InvalidRequest, "You must specify at least one part")
 	}
-	if err := checkMode(u, r.ChecksumType); err != nil {
+	if err := checkChecksumType(u, r.ChecksumType); err != nil {
 		return PutResult{}, err
 	}
-	chosen, err := choose(parts, r.Parts)
+	chosen, err := selectParts(parts, r.Parts)
 	if err != nil {
 		return PutResult{}, err
 	}
 	preview := func(t target) error {
-		return r.OnPreview.report(Preview{VersionID: newVersionText(u.VersionId, t.versioning), SSE: sseOf(u.Envelope)})
+		return r.OnPreview.report(Preview{VersionID: formatNewVersionID(u.VersionId, t.versioning), SSE: sseFromEnvelope(u.Envelope)})
 	}
 	if err := preview(t); err != nil {
 		return PutResult{}, err
 	}
-	key, err := e.completionKey(ctx, t, u, chosen, &r)
+	key, err := e.keyForCompletion(ctx, t, u, chosen, &r)
 	if err != nil {
 		return PutResult{}, err
 	}
 	defer key.Zero()
 	complete := &metapb.CompleteUpload{
-		UploadId: u.UploadId, VersionId: u.VersionId, MinPartSize: MinPartSize, Condition: r.Condition.proto(), Parts: completeParts(chosen),
+		UploadId: u.UploadId, VersionId: u.VersionId, MinPartSize: MinPartSize, Condition: r.Condition.toProto(), Parts: toCompleteParts(chosen),
 	}
-	complete.ExpectSize = 1 + sizeOf(chosen)
+	complete.ExpectSize = 1 + totalPartSize(chosen)
 	if r.ExpectSize != nil {
 		complete.ExpectSize = 1 + *r.ExpectSize
 	}
-	if complete.Etag, err = multipartETag(chosen, !showsMD5(u.Envelope), e.cfg.Rand); err != nil {
+	if complete.Etag, err = multipartETag(chosen, !hasMD5ETag(u.Envelope), e.cfg.Rand); err != nil {
 		return PutResult{}, err
 	}
 	var sum []byte
-	if complete.Checksum, sum, err = e.uploadChecksum(u, chosen, &r, key); err != nil {
+	if complete.Checksum, sum, err = e.computeUploadChecksum(u, chosen, &r, key); err != nil {
 		return PutResult{}, err
 	}
-	if t, err = e.renew(ctx, t, r.Events); err != nil {
+	if t, err = e.refreshTarget(ctx, t, r.Events); err != nil {
 		return PutResult{}, err
 	}
 	if err := preview(t); err != nil {
 		return PutResult{}, err
 	}
-	complete.Versioning, complete.Order, complete.Replication = t.versioning, t.order, replicationOf(t.events)
-	cmd := e.command(t)
+	complete.Versioning, complete.Order, complete.Replication = t.versioning, t.order, initialReplicationStatus(t.events)
+	cmd := e.newCommand(t)
 	cmd.Op = &metapb.Command_CompleteUpload{CompleteUpload: complete}
 	res, err := e.commit(ctx, t, cmd)
 	if err != nil {
 		return PutResult{}, err
 	}
-	out := PutResult{SSE: sseOf(u.Envelope), ETag: res.Manifest.GetEtag(), Modified: modified(res.Manifest.GetModifiedMs()), Size: int64(res.Manifest.GetSize()), Tags: res.Manifest.GetTags(),
-		VersionID: committedVersionText(res.Manifest)}
+	out := PutResult{SSE: sseFromEnvelope(u.Envelope), ETag: res.Manifest.GetEtag(), Modified: lastModifiedTime(res.Manifest.GetModifiedMs()), Size: int64(res.Manifest.GetSize()), Tags: res.Manifest.GetTags(),
+		VersionID: formatCommittedVersionID(res.Manifest)}
 	if sum != nil {
-		out.Checksum = checksumValue(complete.Checksum, sum)
+		out.Checksum = newChecksumValue(complete.Checksum, sum)
 	}
 	return out, nil
 }
 
 // selectParts returns the uploaded parts that the client listed, after checking their order, ETags
 // and sizes.
-func choose(have []*metapb.Part, named []CompletePart) ([]*metapb.Part, error) {
-	byNumber := make(map[int]*metapb.Part, len(have))
-	for _, p := range have {
+func selectParts(uploaded []*metapb.Part, requested []CompletePart) ([]*metapb.Part, error) {
+	byNumber := make(map[int]*metapb.Part, len(uploaded))
+	for _, p := range uploaded {
 		byNumber[int(p.Number)] = p
 	}
-	for i := 1; i < len(named); i++ {
-		if named[i].Number <= named[i-1].Number {
+	for i := 1; i < len(requested); i++ {
+		if requested[i].Number <= requested[i-1].Number {
 			return nil, kind.New(kind.InvalidPartOrder, "The list of parts was not in ascending order. Parts must be ordered by part number.")
 		}
 	}
-	out := make([]*metapb.Part, len(named))
-	for i, n := range named {
+	out := make([]*metapb.Part, len(requested))
+	for i, n := range requested {
 		p := byNumber[n.Number]
 		if p == nil || p.Etag != n.ETag {
 			return nil, errInvalidPart(&n)
 		}
-		if i < len(named)-1 && p.Size < MinPartSize {
-			return nil, kind.About(kind.New(kind.EntityTooSmall, "Your proposed upload is smaller than the minimum allowed size"),
+		if i < len(requested)-1 && p.Size < MinPartSize {
+			return nil, kind.WithDetails(kind.New(kind.EntityTooSmall, "Your proposed upload is smaller than the minimum allowed size"),
 				"ETag", p.Etag, "PartNumber", strconv.Itoa(n.Number), "MinSizeAllowed", strconv.Itoa(MinPartSize), "ProposedSize", strconv.FormatUint(p.Size, 10))
 		}
 		out[i] = p
@@ -123,17 +123,17 @@ func choose(have []*metapb.Part, named []CompletePart) ([]*metapb.Part, error) {
 // errInvalidPart returns an InvalidPart error with the part number and ETag that the client sent.
 func errInvalidPart(n *CompletePart) error {
 	err := kind.New(kind.InvalidPart, "One or more of the specified parts could not be found.  The part may not have been uploaded, or the specified entity tag may not match the part's entity tag.")
-	return kind.About(err, "PartNumber", strconv.Itoa(n.Number), "ETag", n.ETag)
+	return kind.WithDetails(err, "PartNumber", strconv.Itoa(n.Number), "ETag", n.ETag)
 }
 
-func sizeOf(parts []*metapb.Part) (size int64) {
+func totalPartSize(parts []*metapb.Part) (size int64) {
 	for _, p := range parts {
 		size += int64(p.Size)
 	}
 	return size
 }
 
-func completeParts(chosen []*metapb.Part) []*metapb.CompletePart {
+func toCompleteParts(chosen []*metapb.Part) []*metapb.CompletePart {
 	out := make([]*metapb.CompletePart, len(chosen))
 	for i, p := range chosen {
 		out[i] = &metapb.CompletePart{Number: p.Number, Etag: p.Etag, StreamId: p.StreamId}
@@ -152,7 +152,7 @@ func multipartETag(parts []*metapb.Part, sealed bool, rand io.Reader) (string, e
 	for _, p := range parts {
 		sum, err := hex.DecodeString(p.Etag)
 		if err != nil {
-			return "", kind.Wrap(kind.Damaged, err, "invalid ETag in part %d", p.Number)
+			return "", kind.Wrap(kind.Corrupt, err, "invalid ETag in part %d", p.Number)
 		}
 		h.Write(sum)
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 // checkChecksumType rejects a checksum type that differs from the one the upload was created with.
-func checkMode(u *metapb.Upload, said metapb.Checksum_Type) error {
-	if said == metapb.Checksum_UNSET || said == u.ChecksumType {
+func checkChecksumType(u *metapb.Upload, requested metapb.Checksum_Type) error {
+	if requested == metapb.Checksum_UNSET || requested == u.ChecksumType {
 		return nil
 	}
 	mode := "null"
@@ -25,18 +25,18 @@ func checkMode(u *metapb.Upload, said metapb.Checksum_Type) error {
 
 // keyForCompletion unwraps the upload's object key if it is needed for a checksum, and otherwise
 // returns nil. An SSE-C key in the request is always verified.
-func (e *Engine) completionKey(ctx context.Context, t target, u *metapb.Upload, chosen []*metapb.Part, r *CompleteRequest) (*seal.ObjectKey, error) {
+func (e *Engine) keyForCompletion(ctx context.Context, t target, u *metapb.Upload, chosen []*metapb.Part, r *CompleteRequest) (*seal.ObjectKey, error) {
 	claimed := slices.ContainsFunc(r.Parts, func(p CompletePart) bool { return p.Checksum != "" })
 	needed := u.ChecksumAlgorithm != metapb.Checksum_NONE || claimed
 	switch {
-	case r.Customer == nil && sealedByCustomer(u.Envelope) && needed:
-		return nil, errPartKey()
+	case r.Customer == nil && isSSEC(u.Envelope) && needed:
+		return nil, errUploadKeyRequired()
 	case r.Customer != nil, u.Envelope.GetMethod() != 0 && needed:
-		return e.unlockUpload(ctx, u, r.Customer, t)
+		return e.unwrapUploadKey(ctx, u, r.Customer, t)
 	case u.Envelope.GetMethod() == 0, slices.ContainsFunc(chosen, func(p *metapb.Part) bool { return !hasCRC(p) }):
 		return nil, nil
 	}
-	key, err := e.unlockUpload(ctx, u, nil, t)
+	key, err := e.unwrapUploadKey(ctx, u, nil, t)
 	if err != nil { // The client did not request a checksum, so do not fail an upload that may have taken days.
 		e.cfg.Logger.Warn("cannot unwrap upload key; completing upload without a checksum", "bucket", r.Bucket, "error", err)
 		return nil, nil
@@ -44,62 +44,62 @@ func (e *Engine) completionKey(ctx context.Context, t target, u *metapb.Upload, 
 	return key, nil
 }
 
-func errPartKey() error {
+func errUploadKeyRequired() error {
 	return kind.New(kind.SSECPartRequired, "The multipart upload initiate requested encryption. Subsequent part requests must include the appropriate encryption parameters.")
 }
 
 // computeUploadChecksum derives the object checksum from the part checksums and verifies the values
 // sent by the client. It returns the checksum record and the raw value, both nil if the object has
 // no checksum.
-func (e *Engine) uploadChecksum(u *metapb.Upload, chosen []*metapb.Part, r *CompleteRequest, key *seal.ObjectKey) (*metapb.Checksum, []byte, error) {
+func (e *Engine) computeUploadChecksum(u *metapb.Upload, chosen []*metapb.Part, r *CompleteRequest, key *seal.ObjectKey) (*metapb.Checksum, []byte, error) {
 	for i, p := range chosen {
-		if err := checkPartClaim(u, p, &r.Parts[i], key); err != nil {
+		if err := verifyPartChecksum(u, p, &r.Parts[i], key); err != nil {
 			return nil, nil, err
 		}
 	}
-	c, sum, err := combineParts(u, chosen, key)
+	c, sum, err := combinePartChecksums(u, chosen, key)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := checkObjectClaim(u, r.Checksum, c, sum); err != nil {
+	if err := verifyObjectChecksum(u, r.Checksum, c, sum); err != nil {
 		return nil, nil, err
 	}
 	if u.ChecksumType == metapb.Checksum_COMPOSITE {
 		for i := range r.Parts {
 			if r.Parts[i].Checksum == "" {
 				return nil, nil, kind.New(kind.InvalidRequest, "The upload was created using a %s checksum. The complete request must include the checksum for each part. It was missing for part %d in the request.",
-					lower(u.ChecksumAlgorithm), r.Parts[i].Number)
+					lowercaseAlgorithm(u.ChecksumAlgorithm), r.Parts[i].Number)
 			}
 		}
 	}
 	if sum == nil {
 		return nil, nil, nil
 	}
-	c, err = e.objectChecksum(c, sum, key)
+	c, err = e.setObjectChecksum(c, sum, key)
 	return c, sum, err
 }
 
 // verifyPartChecksum compares the checksum that the client listed for a part with the one computed
 // when the part was uploaded.
-func checkPartClaim(u *metapb.Upload, p *metapb.Part, named *CompletePart, key *seal.ObjectKey) error {
-	if named.Checksum == "" {
+func verifyPartChecksum(u *metapb.Upload, p *metapb.Part, requested *CompletePart, key *seal.ObjectKey) error {
+	if requested.Checksum == "" {
 		return nil
 	}
-	if u.ChecksumAlgorithm != metapb.Checksum_NONE && named.ChecksumAlgorithm != u.ChecksumAlgorithm {
-		return kind.New(kind.BadDigest, "The %s you specified for part %d did not match what we received.", lower(named.ChecksumAlgorithm), p.Number)
+	if u.ChecksumAlgorithm != metapb.Checksum_NONE && requested.ChecksumAlgorithm != u.ChecksumAlgorithm {
+		return kind.New(kind.BadDigest, "The %s you specified for part %d did not match what we received.", lowercaseAlgorithm(requested.ChecksumAlgorithm), p.Number)
 	}
-	open := partSum
-	if named.ChecksumAlgorithm == metapb.Checksum_CRC64NVME {
-		open = partCRC
-	} else if named.ChecksumAlgorithm != p.Checksum.GetAlgorithm() {
-		return errInvalidPart(named)
+	open := decodePartChecksum
+	if requested.ChecksumAlgorithm == metapb.Checksum_CRC64NVME {
+		open = decodePartCRC
+	} else if requested.ChecksumAlgorithm != p.Checksum.GetAlgorithm() {
+		return errInvalidPart(requested)
 	}
 	sum, err := open(p, key)
 	if err != nil {
 		return err
 	}
-	if sum == nil || base64.StdEncoding.EncodeToString(sum) != named.Checksum {
-		return errInvalidPart(named)
+	if sum == nil || base64.StdEncoding.EncodeToString(sum) != requested.Checksum {
+		return errInvalidPart(requested)
 	}
 	return nil
 }
@@ -107,10 +107,10 @@ func checkPartClaim(u *metapb.Upload, p *metapb.Part, named *CompletePart, key *
 // combinePartChecksums computes the object checksum from the part checksums, without reading any
 // data. It uses the upload's algorithm, or CRC64NVME if the upload has none. The raw value is nil
 // if a part has no checksum, or if the checksums are encrypted and key is nil.
-func combineParts(u *metapb.Upload, chosen []*metapb.Part, key *seal.ObjectKey) (*metapb.Checksum, []byte, error) {
-	c, open := &metapb.Checksum{Algorithm: u.ChecksumAlgorithm, Type: u.ChecksumType}, partSum
+func combinePartChecksums(u *metapb.Upload, chosen []*metapb.Part, key *seal.ObjectKey) (*metapb.Checksum, []byte, error) {
+	c, open := &metapb.Checksum{Algorithm: u.ChecksumAlgorithm, Type: u.ChecksumType}, decodePartChecksum
 	if c.Algorithm == metapb.Checksum_NONE {
-		c.Algorithm, c.Type, open = metapb.Checksum_CRC64NVME, metapb.Checksum_FULL_OBJECT, partCRC
+		c.Algorithm, c.Type, open = metapb.Checksum_CRC64NVME, metapb.Checksum_FULL_OBJECT, decodePartCRC
 	}
 	sums, sizes := make([][]byte, len(chosen)), make([]uint64, len(chosen))
 	for i, p := range chosen {
@@ -122,28 +122,28 @@ func combineParts(u *metapb.Upload, chosen []*metapb.Part, key *seal.ObjectKey) 
 	}
 	if c.Type != metapb.Checksum_FULL_OBJECT {
 		c.Type, c.Parts = metapb.Checksum_COMPOSITE, uint32(len(chosen))
-		return c, composite(c.Algorithm, sums), nil
+		return c, compositeChecksum(c.Algorithm, sums), nil
 	}
-	sum, err := fullObject(c.Algorithm, sums, sizes)
+	sum, err := fullObjectChecksum(c.Algorithm, sums, sizes)
 	return c, sum, err
 }
 
 // verifyObjectChecksum compares the object checksum sent by the client with the computed one. It
 // rejects a value that it cannot verify, because the client would otherwise assume that it had been
 // verified.
-func checkObjectClaim(u *metapb.Upload, claim *ChecksumValue, c *metapb.Checksum, sum []byte) error {
-	if claim == nil {
+func verifyObjectChecksum(u *metapb.Upload, want *ChecksumValue, c *metapb.Checksum, sum []byte) error {
+	if want == nil {
 		return nil
 	}
-	if u.ChecksumAlgorithm == metapb.Checksum_NONE && (sum == nil || claim.Algorithm != c.Algorithm) {
-		return kind.New(kind.InvalidRequest, "The %s of the object cannot be verified because the upload was not created with that checksum algorithm (x-amz-checksum-algorithm).", claim.Algorithm)
+	if u.ChecksumAlgorithm == metapb.Checksum_NONE && (sum == nil || want.Algorithm != c.Algorithm) {
+		return kind.New(kind.InvalidRequest, "The %s of the object cannot be verified because the upload was not created with that checksum algorithm (x-amz-checksum-algorithm).", want.Algorithm)
 	}
-	bare := checksumText(sum, metapb.Checksum_FULL_OBJECT, 0) // the part count suffix is optional
-	if claim.Algorithm != c.Algorithm || claim.Value != bare && claim.Value != checksumText(sum, c.Type, c.Parts) {
-		return kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", lower(c.Algorithm))
+	bare := formatChecksum(sum, metapb.Checksum_FULL_OBJECT, 0) // the part count suffix is optional
+	if want.Algorithm != c.Algorithm || want.Value != bare && want.Value != formatChecksum(sum, c.Type, c.Parts) {
+		return kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", lowercaseAlgorithm(c.Algorithm))
 	}
 	return nil
 }
 
 // lowercaseAlgorithm returns the algorithm name in lower case, as most AWS error messages spell it.
-func lower(a metapb.Checksum_Algorithm) string { return strings.ToLower(a.String()) }
+func lowercaseAlgorithm(a metapb.Checksum_Algorithm) string { return strings.ToLower(a.String()) }

@@ -9,7 +9,7 @@ import (
 )
 
 // TestCompleteValidatesChecksums checks that CompleteUpload returns the same errors as AWS.
-func TestCompleteHoldsChecksumsAgainstTheUpload(t *testing.T) {
+func TestCompleteValidatesChecksums(t *testing.T) {
 	s := newStore(t)
 	body := []byte("abc")
 	sum := func(a metapb.Checksum_Algorithm, of string) string {
@@ -51,8 +51,8 @@ func TestCompleteHoldsChecksumsAgainstTheUpload(t *testing.T) {
 		{"all right", crc32c, full, "", full, &ChecksumValue{crc32c, full, good}, 0, ""},
 		{"all right", none, 0, "", 0, nil, 0, ""},
 	} {
-		up := s.upload("k", nil, row.algorithm, row.typ)
-		p := s.part("k", up, 1, body, nil)
+		up := s.mustCreateUpload("k", nil, row.algorithm, row.typ)
+		p := s.mustUploadPart("k", up, 1, body, nil)
 		p.Checksum, p.ChecksumAlgorithm = row.part, crc32c
 		if row.part == other {
 			p.ChecksumAlgorithm = sha256
@@ -64,23 +64,23 @@ func TestCompleteHoldsChecksumsAgainstTheUpload(t *testing.T) {
 	}
 }
 
-func TestListPartsShowsSealedChecksumsToTheKey(t *testing.T) {
+func TestListPartsRequiresKeyForEncryptedChecksums(t *testing.T) {
 	s := newStore(t)
-	up := s.upload("k", customer(t, 1), metapb.Checksum_CRC32, metapb.Checksum_COMPOSITE)
-	p := s.summedPart(PartRequest{Key: "k", UploadID: up, Number: 1, Customer: customer(t, 1)}, []byte("hello"))
+	up := s.mustCreateUpload("k", newCustomerKey(t, 1), metapb.Checksum_CRC32, metapb.Checksum_COMPOSITE)
+	p := s.uploadPartWithChecksum(PartRequest{Key: "k", UploadID: up, Number: 1, Customer: newCustomerKey(t, 1)}, []byte("hello"))
 	r := ListPartsRequest{Bucket: "b", Key: "k", UploadID: up, Limit: 10}
 	page, err := s.ListParts(t.Context(), r)
 	must(t, err)
 	if page.Parts[0].Checksum != nil {
 		t.Error("a checksum is shown without the key")
 	}
-	r.Customer = customer(t, 1)
+	r.Customer = newCustomerKey(t, 1)
 	page, err = s.ListParts(t.Context(), r)
 	must(t, err)
 	if page.Parts[0].Checksum == nil || page.Parts[0].Checksum.Value != p.Checksum {
 		t.Errorf("got %+v, want %s", page.Parts[0].Checksum, p.Checksum)
 	}
-	r.Customer = customer(t, 2)
+	r.Customer = newCustomerKey(t, 2)
 	_, err = s.ListParts(t.Context(), r)
 	wantKind(t, err, kind.SSECPartMismatch)
 }

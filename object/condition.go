@@ -15,7 +15,7 @@ func (c ReadCondition) check(i Info) error {
 	seconds := i.Modified.Truncate(time.Second)
 	switch {
 	case len(c.IfMatch) > 0:
-		if !matches(c.IfMatch, i.ETag) {
+		if !matchesETag(c.IfMatch, i.ETag) {
 			return failed
 		}
 	case !c.IfUnmodifiedSince.IsZero():
@@ -26,7 +26,7 @@ func (c ReadCondition) check(i Info) error {
 	unmodified := kind.New(kind.NotModified, "Not Modified")
 	switch {
 	case len(c.IfNoneMatch) > 0:
-		if matches(c.IfNoneMatch, i.ETag) {
+		if matchesETag(c.IfNoneMatch, i.ETag) {
 			return unmodified
 		}
 	case !c.IfModifiedSince.IsZero():
@@ -38,7 +38,7 @@ func (c ReadCondition) check(i Info) error {
 }
 
 // checkCopySource is like check, but reports an unmodified object as kind.PreconditionFailed.
-func (c ReadCondition) checkSource(i Info) error {
+func (c ReadCondition) checkCopySource(i Info) error {
 	err := c.check(i)
 	if kind.Is(err, kind.NotModified) {
 		return kind.New(kind.PreconditionFailed, "At least one of the pre-conditions you specified did not hold")
@@ -46,6 +46,6 @@ func (c ReadCondition) checkSource(i Info) error {
 	return err
 }
 
-func matches(list []string, etag string) bool {
+func matchesETag(list []string, etag string) bool {
 	return slices.ContainsFunc(list, func(e string) bool { return e == "*" || e == etag })
 }

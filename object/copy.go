@@ -20,15 +20,15 @@ func (e *Engine) Copy(ctx context.Context, r CopyRequest) (PutResult, error) {
 		return PutResult{}, err
 	}
 	for try := 1; ; try++ {
-		res, err := e.copyOnce(ctx, r, version)
-		if !kind.Is(err, kind.Conflict) || try == commitTries {
+		res, err := e.tryCopy(ctx, r, version)
+		if !kind.Is(err, kind.Conflict) || try == maxCommitAttempts {
 			return res, err
 		}
 	}
 }
 
-func (e *Engine) copyOnce(ctx context.Context, r CopyRequest, version id.Version) (PutResult, error) {
-	src, err := e.openSource(ctx, r.Source)
+func (e *Engine) tryCopy(ctx context.Context, r CopyRequest, version id.Version) (PutResult, error) {
+	src, err := e.openCopySource(ctx, r.Source)
 	if err != nil {
 		return PutResult{}, err
 	}
@@ -39,13 +39,13 @@ func (e *Engine) copyOnce(ctx context.Context, r CopyRequest, version id.Version
 	if !r.ReplaceTags {
 		r.Tags = src.Tags
 	}
-	t, err := e.target(ctx, r.Bucket, r.Key)
+	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
 	if err != nil {
 		return PutResult{}, err
 	}
 	var p Preview
 	preview := func(t target) error {
-		p = Preview{VersionID: newVersionText(version[:], t.versioning), SourceVersionID: src.VersionID, SSE: r.SSE}
+		p = Preview{VersionID: formatNewVersionID(version[:], t.versioning), SourceVersionID: src.VersionID, SSE: r.SSE}
 		if t.versioning == metapb.Versioning_SUSPENDED { // AWS returns it for a copy, but not for a put
 			p.VersionID = nullVersion
 		}
@@ -54,11 +54,11 @@ func (e *Engine) copyOnce(ctx context.Context, r CopyRequest, version id.Version
 	if err := preview(t); err != nil {
 		return PutResult{}, err
 	}
-	way := e.copyData
-	if r.sharesData(t, src) {
-		way = e.share
+	copyFunc := e.copyData
+	if r.canShareData(t, src) {
+		copyFunc = e.copyMetadataOnly
 	}
-	res, err := way(ctx, t, src, r, version, preview)
+	res, err := copyFunc(ctx, t, src, r, version, preview)
 	res.SourceVersionID = src.VersionID
 	if err == nil {
 		res.VersionID = p.VersionID
@@ -68,65 +68,65 @@ func (e *Engine) copyOnce(ctx context.Context, r CopyRequest, version id.Version
 
 // openCopySource looks up the source of a copy and checks its permissions and conditions. The
 // caller must zero the returned key.
-func (e *Engine) openSource(ctx context.Context, s Source) (found, error) {
-	src, err := e.find(ctx, s.Bucket, s.Key, s.VersionID, s.Customer, &metapb.GetVersion{}, false)
+func (e *Engine) openCopySource(ctx context.Context, s CopySource) (resolvedVersion, error) {
+	src, err := e.findVersion(ctx, s.Bucket, s.Key, s.VersionID, s.Customer, &metapb.GetVersion{}, false)
 	if err != nil {
-		return found{}, err
+		return resolvedVersion{}, err
 	}
-	if s.Permit != nil {
-		err = s.Permit(&src.Info)
-	}
-	if err == nil {
-		err = s.Condition.checkSource(src.Info)
+	if s.Authorize != nil {
+		err = s.Authorize(&src.Info)
 	}
 	if err == nil {
-		err = e.openManaged(ctx, &src)
+		err = s.Condition.checkCopySource(src.Info)
+	}
+	if err == nil {
+		err = e.loadManagedKey(ctx, &src)
 	}
 	if err != nil {
 		src.key.Zero()
-		return found{}, err
+		return resolvedVersion{}, err
 	}
 	return src, nil
 }
 
-func (r CopyRequest) sealing() sealing { return sealing{r.Customer, r.SSE} }
+func (r CopyRequest) encryption() encryptionSpec { return encryptionSpec{r.Customer, r.SSE} }
 
 // canShareData reports whether the copy can reference the data of the source instead of rewriting
 // it.
-func (r CopyRequest) sharesData(t target, src found) bool {
+func (r CopyRequest) canShareData(t target, src resolvedVersion) bool {
 	sameKey := t.bucket == src.bucket && t.key == src.target.key
-	return src.elsewhere == nil && sameKey && r.sealing().same(src.manifest.Envelope) && (r.ChecksumAlgorithm == metapb.Checksum_NONE || r.ChecksumAlgorithm == src.checksumAlgorithm())
+	return src.remote == nil && sameKey && r.encryption().sameMethod(src.manifest.Envelope) && (r.ChecksumAlgorithm == metapb.Checksum_NONE || r.ChecksumAlgorithm == src.checksumAlgorithm())
 }
 
-func (f found) checksumAlgorithm() metapb.Checksum_Algorithm {
+func (f resolvedVersion) checksumAlgorithm() metapb.Checksum_Algorithm {
 	return f.manifest.GetChecksum().GetAlgorithm()
 }
 
 // copyMetadataOnly commits a version that has a new envelope and new metadata but shares the parts
 // of the source. The group fills in the parts, because 10,000 parts with their placements would not
 // fit in a command.
-func (e *Engine) share(ctx context.Context, t target, src found, r CopyRequest, version id.Version, beforeCommit func(target) error) (_ PutResult, err error) {
+func (e *Engine) copyMetadataOnly(ctx context.Context, t target, src resolvedVersion, r CopyRequest, version id.Version, beforeCommit func(target) error) (_ PutResult, err error) {
 	old := src.manifest
 	m := newManifest(version, r.Attributes, old.Parts[0])
 	m.Parts, m.Size, m.Etag, m.Multipart, m.Checksum = nil, old.Size, old.Etag, old.Multipart, old.Checksum
 	m.ModifiedMs = e.cfg.Now().UnixMilli()
 	if src.key != nil {
-		if m.Envelope, err = e.wrap(ctx, src.key, r.sealing(), t, version); err != nil {
+		if m.Envelope, err = e.wrapObjectKey(ctx, src.key, r.encryption(), t, version); err != nil {
 			return PutResult{}, err
 		}
 	}
-	if t, err = e.renew(ctx, t, r.Events); err != nil {
+	if t, err = e.refreshTarget(ctx, t, r.Events); err != nil {
 		return PutResult{}, err
 	}
 	if err := beforeCommit(t); err != nil {
 		return PutResult{}, err
 	}
-	res, err := e.publish(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.proto(), Versioning: t.versioning, ShareFrom: old.VersionId}, nil)
+	res, err := e.commitVersion(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.toProto(), Versioning: t.versioning, ShareFrom: old.VersionId}, nil)
 	res.Checksum = src.Checksum
 	return res, err
 }
 
-func (e *Engine) copyData(ctx context.Context, t target, src found, r CopyRequest, version id.Version, beforeCommit func(target) error) (PutResult, error) {
+func (e *Engine) copyData(ctx context.Context, t target, src resolvedVersion, r CopyRequest, version id.Version, beforeCommit func(target) error) (PutResult, error) {
 	if src.Size > MaxPutSize {
 		return PutResult{}, kind.New(kind.InvalidRequest, "The specified copy source is larger than the maximum allowable size for a copy source: %d", int64(MaxPutSize))
 	}
@@ -134,15 +134,15 @@ func (e *Engine) copyData(ctx context.Context, t target, src found, r CopyReques
 	if algorithm == metapb.Checksum_NONE {
 		algorithm = src.checksumAlgorithm()
 	}
-	body := e.pipe(ctx, src, 0, src.Size)
+	body := e.newSourcePipe(ctx, src, 0, src.Size)
 	defer body.Close()
 	return e.putVersion(ctx, PutRequest{Bucket: r.Bucket, Key: r.Key, Body: body, Size: src.Size, Customer: r.Customer, SSE: r.SSE,
-		Condition: r.Condition, Attributes: r.Attributes, Checksum: askFor(algorithm), Events: r.Events}, version, beforeCommit)
+		Condition: r.Condition, Attributes: r.Attributes, Checksum: requestChecksum(algorithm), Events: r.Events}, version, beforeCommit)
 }
 
 // requestChecksum returns a Checksum that computes algorithm a without verifying it against a
 // client value.
-func askFor(a metapb.Checksum_Algorithm) *Checksum {
+func requestChecksum(a metapb.Checksum_Algorithm) *Checksum {
 	if a == metapb.Checksum_NONE {
 		return nil
 	}
@@ -151,7 +151,7 @@ func askFor(a metapb.Checksum_Algorithm) *Checksum {
 
 // newSourcePipe returns a reader for a byte range of src. Close stops the reading goroutine and
 // waits for it to exit, so that the caller can safely zero the source key.
-func (e *Engine) pipe(ctx context.Context, src found, off, n int64) io.ReadCloser {
+func (e *Engine) newSourcePipe(ctx context.Context, src resolvedVersion, off, n int64) io.ReadCloser {
 	r, w := io.Pipe()
 	p := &sourcePipe{PipeReader: r, done: make(chan struct{})}
 	go func() {
@@ -161,7 +161,7 @@ func (e *Engine) pipe(ctx context.Context, src found, off, n int64) io.ReadClose
 				w.CloseWithError(kind.New(kind.Unknown, "object: panic while reading copy source: %v", v))
 			}
 		}()
-		_, err := e.stream(ctx, src, off, n, w)
+		_, err := e.streamObject(ctx, src, off, n, w)
 		w.CloseWithError(err)
 	}()
 	return p

@@ -14,15 +14,15 @@ func combineCRC(poly, a, b, n uint64) uint64 {
 	if n == 0 {
 		return a
 	}
-	step := zeroBit(poly)
+	step := zeroBitMatrix(poly)
 	for range 3 { // square three times to go from one bit to one byte
-		step = step.times(&step)
+		step = step.multiply(&step)
 	}
 	for ; n > 0; n >>= 1 {
 		if n&1 == 1 {
 			a = step.apply(a)
 		}
-		step = step.times(&step)
+		step = step.multiply(&step)
 	}
 	return a ^ b
 }
@@ -31,7 +31,7 @@ func combineCRC(poly, a, b, n uint64) uint64 {
 type matrix [64]uint64
 
 // zeroBitMatrix returns the map that appends one zero bit to a CRC register.
-func zeroBit(poly uint64) matrix {
+func zeroBitMatrix(poly uint64) matrix {
 	m := matrix{0: poly}
 	for i := 1; i < len(m); i++ {
 		m[i] = 1 << (i - 1)
@@ -49,7 +49,7 @@ func (m *matrix) apply(v uint64) uint64 {
 	return out
 }
 
-func (m *matrix) times(o *matrix) matrix {
+func (m *matrix) multiply(o *matrix) matrix {
 	var out matrix
 	for i := range out {
 		out[i] = m.apply(o[i])

@@ -8,7 +8,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-func TestFullObjectChecksumOfPartsEqualsThatOfTheWhole(t *testing.T) {
+func TestCombinedCRCMatchesWholeObject(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, a := range []metapb.Checksum_Algorithm{metapb.Checksum_CRC32, metapb.Checksum_CRC32C, metapb.Checksum_CRC64NVME} {
 		for range 50 {
@@ -25,7 +25,7 @@ func TestFullObjectChecksumOfPartsEqualsThatOfTheWhole(t *testing.T) {
 				whole.Write(b)
 				sums, sizes = append(sums, h.Sum(nil)), append(sizes, uint64(len(b)))
 			}
-			got, err := fullObject(a, sums, sizes)
+			got, err := fullObjectChecksum(a, sums, sizes)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -11,9 +11,9 @@ import (
 // Delete removes an object. Deleting a key that does not exist is not an error unless a condition
 // requires the key to exist.
 func (e *Engine) Delete(ctx context.Context, r DeleteRequest) (DeleteResult, error) {
-	t, err := e.target(ctx, r.Bucket, r.Key)
+	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
 	if err == nil {
-		t, err = e.renew(ctx, t, r.Events)
+		t, err = e.refreshTarget(ctx, t, r.Events)
 	}
 	if err != nil {
 		return DeleteResult{}, err
@@ -22,15 +22,15 @@ func (e *Engine) Delete(ctx context.Context, r DeleteRequest) (DeleteResult, err
 	if err != nil {
 		return DeleteResult{}, err
 	}
-	del := &metapb.DeleteVersion{Condition: r.Condition.proto(), MarkerId: marker[:], Versioning: t.versioning, Order: t.order, BypassGovernance: r.BypassGovernance, Owner: r.Owner}
+	del := &metapb.DeleteVersion{Condition: r.Condition.toProto(), MarkerId: marker[:], Versioning: t.versioning, Order: t.order, BypassGovernance: r.BypassGovernance, Owner: r.Owner}
 	if r.VersionID != "" {
-		if del.VersionId, del.NullVersion, err = parseVersion(r.VersionID); err != nil {
+		if del.VersionId, del.NullVersion, err = parseVersionID(r.VersionID); err != nil {
 			return DeleteResult{}, err
 		}
 	}
-	cmd := e.command(t)
-	if e.level() >= release.Replication && r.VersionID == "" {
-		del.Replication, cmd.Needs = replicationOf(t.events), max(cmd.Needs, uint32(release.Replication))
+	cmd := e.newCommand(t)
+	if e.protocolLevel() >= release.Replication && r.VersionID == "" {
+		del.Replication, cmd.Needs = initialReplicationStatus(t.events), max(cmd.Needs, uint32(release.Replication))
 	}
 	cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: del}
 	res, err := e.commit(ctx, t, cmd)
@@ -39,7 +39,7 @@ func (e *Engine) Delete(ctx context.Context, r DeleteRequest) (DeleteResult, err
 	}
 	out := DeleteResult{VersionID: r.VersionID, DeleteMarker: res.DeleteMarker}
 	if r.VersionID == "" && res.DeleteMarker {
-		out.VersionID = versionText(res.Manifest, t.versioning)
+		out.VersionID = formatVersionID(res.Manifest, t.versioning)
 	}
 	return out, nil
 }

@@ -27,13 +27,13 @@ import (
 // turn reveals that the deletion is committed, and both DeleteBucket and CreateBucket continue with
 // step 4.
 func (e *Engine) DeleteBucket(ctx context.Context, name string) error {
-	pb, err := e.askBucket(ctx, name)
+	pb, err := e.queryBucket(ctx, name)
 	if err != nil {
 		return err
 	}
-	if b, err := bucketOf(pb, e.cfg.Now()); err != nil {
+	if b, err := newBucketRecord(pb, e.cfg.Now()); err != nil {
 		return err
-	} else if err := sameBucket(ctx, name, b.id); err != nil {
+	} else if err := checkPinnedBucket(ctx, name, b.id); err != nil {
 		return err
 	}
 	// Check for objects first, so that a non-empty bucket is never closed to writes, even briefly.
@@ -44,33 +44,33 @@ func (e *Engine) DeleteBucket(ctx context.Context, name string) error {
 	if len(page.Entries) > 0 {
 		return kind.New(kind.BucketNotEmpty, "The bucket you tried to delete is not empty")
 	}
-	b, err := e.takeTurn(ctx, name, pb.Id)
+	b, err := e.acquireDeletionTurn(ctx, name, pb.Id)
 	if err != nil {
 		return err
 	}
-	if !ended(b) {
-		if b, err = e.endBucket(ctx, b); err != nil {
+	if !isDeletionCommitted(b) {
+		if b, err = e.commitBucketDeletion(ctx, b); err != nil {
 			return err
 		}
 	}
-	return e.clearAway(ctx, b)
+	return e.finishBucketDeletion(ctx, b)
 }
 
 // isDeletionCommitted reports whether the deletion of b has passed the point of no return.
-func ended(b *metapb.Bucket) bool { return b.State == metapb.Bucket_DELETING }
+func isDeletionCommitted(b *metapb.Bucket) bool { return b.State == metapb.Bucket_DELETING }
 
 // acquireDeletionTurn obtains a new fencing token for a bucket, which invalidates all earlier ones.
 // It has no effect if the deletion is already committed.
-func (e *Engine) takeTurn(ctx context.Context, name string, incarnation []byte) (*metapb.Bucket, error) {
-	b, err := e.mark(ctx, &metapb.MarkBucket{Name: name, Id: incarnation, State: metapb.Bucket_ACTIVE})
+func (e *Engine) acquireDeletionTurn(ctx context.Context, name string, bucketID []byte) (*metapb.Bucket, error) {
+	b, err := e.markBucket(ctx, &metapb.MarkBucket{Name: name, Id: bucketID, State: metapb.Bucket_ACTIVE})
 	if err == nil && b.Turn == 0 {
 		return nil, kind.New(kind.Unavailable, "object: cannot delete bucket: the leader of the system group runs an older, incompatible version")
 	}
 	return b, err
 }
 
-func (e *Engine) mark(ctx context.Context, m *metapb.MarkBucket) (*metapb.Bucket, error) {
-	res, err := e.system(ctx, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Op: &metapb.Command_MarkBucket{MarkBucket: m}})
+func (e *Engine) markBucket(ctx context.Context, m *metapb.MarkBucket) (*metapb.Bucket, error) {
+	res, err := e.applySystemCommand(ctx, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Op: &metapb.Command_MarkBucket{MarkBucket: m}})
 	if err != nil {
 		return nil, err
 	}
@@ -78,19 +78,19 @@ func (e *Engine) mark(ctx context.Context, m *metapb.MarkBucket) (*metapb.Bucket
 }
 
 // commitBucketDeletion performs steps 2 and 3 of DeleteBucket using the turn in b.
-func (e *Engine) endBucket(ctx context.Context, b *metapb.Bucket) (*metapb.Bucket, error) {
+func (e *Engine) commitBucketDeletion(ctx context.Context, b *metapb.Bucket) (*metapb.Bucket, error) {
 	err := e.closeBucket(ctx, b, true)
 	if err == nil {
-		var gone *metapb.Bucket
-		gone, err = e.mark(ctx, &metapb.MarkBucket{Name: b.Name, Id: b.Id, State: metapb.Bucket_DELETING, Turn: b.Turn})
+		var deleting *metapb.Bucket
+		deleting, err = e.markBucket(ctx, &metapb.MarkBucket{Name: b.Name, Id: b.Id, State: metapb.Bucket_DELETING, Turn: b.Turn})
 		if err == nil || !definitelyFailed(err) { // if the outcome is unknown, the deletion may have been committed
-			return gone, err
+			return deleting, err
 		}
 	}
 	// Reopen the bucket even if the client has disconnected.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reopenTimeout)
 	defer cancel()
-	openErr := e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error { return e.openBucket(ctx, group, b) })
+	openErr := e.forEachGroup(ctx, func(ctx context.Context, group uint32) error { return e.reopenBucketInGroup(ctx, group, b) })
 	if openErr != nil {
 		e.cfg.Logger.Warn("failed to reopen bucket after canceled deletion; the next write to each affected group reopens it", "bucket", b.Name, "error", openErr)
 	}
@@ -100,7 +100,7 @@ func (e *Engine) endBucket(ctx context.Context, b *metapb.Bucket) (*metapb.Bucke
 // reopenTimeout limits the time spent reopening a bucket after a failed deletion.
 const reopenTimeout = 10 * time.Second
 
-func (e *Engine) openBucket(ctx context.Context, group uint32, b *metapb.Bucket) error {
+func (e *Engine) reopenBucketInGroup(ctx context.Context, group uint32, b *metapb.Bucket) error {
 	_, err := e.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: b.Id,
 		Op: &metapb.Command_OpenBucket{OpenBucket: &metapb.OpenBucket{Turn: b.Turn}}})
 	return err
@@ -113,7 +113,7 @@ const maxCloseRounds = 1000
 // closeBucket closes the bucket in every group. It returns kind.BucketNotEmpty if any group holds
 // objects.
 func (e *Engine) closeBucket(ctx context.Context, b *metapb.Bucket, keepUploads bool) error {
-	return e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error {
+	return e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
 		var err error
 		for range maxCloseRounds {
 			var res *metapb.Result
@@ -131,41 +131,41 @@ func (e *Engine) closeBucket(ctx context.Context, b *metapb.Bucket, keepUploads 
 
 // finishBucketDeletion performs step 4 of DeleteBucket. It is safe to run concurrently for the same
 // bucket.
-func (e *Engine) clearAway(ctx context.Context, b *metapb.Bucket) error {
-	defer e.ForgetBucket(b.Name)
+func (e *Engine) finishBucketDeletion(ctx context.Context, b *metapb.Bucket) error {
+	defer e.InvalidateBucket(b.Name)
 	if err := e.closeBucket(ctx, b, false); err != nil {
 		return err
 	}
-	_, err := e.system(ctx, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(),
+	_, err := e.applySystemCommand(ctx, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(),
 		Op: &metapb.Command_DeleteBucket{DeleteBucket: &metapb.DeleteBucket{Name: b.Name, Id: b.Id}}})
 	if err != nil {
 		return err
 	}
-	return e.tell(ctx, b.Name)
+	return e.broadcastBucketChange(ctx, b.Name)
 }
 
 // resolvePendingDeletion finishes or cancels a deletion that blocks the creation of a bucket with
 // the same name.
-func (e *Engine) settleDeletion(ctx context.Context, name string, incarnation []byte) error {
-	b, err := e.takeTurn(ctx, name, incarnation)
+func (e *Engine) resolvePendingDeletion(ctx context.Context, name string, bucketID []byte) error {
+	b, err := e.acquireDeletionTurn(ctx, name, bucketID)
 	switch {
 	case kind.Is(err, kind.NoSuchBucket):
 		return nil
-	case err != nil || !ended(b):
+	case err != nil || !isDeletionCommitted(b):
 		return err
 	}
-	return e.clearAway(ctx, b)
+	return e.finishBucketDeletion(ctx, b)
 }
 
 // cancelStalledDeletion fences off a slow or crashed deletion and reopens the bucket in the group
 // of t, so that a blocked write can proceed.
-func (e *Engine) reopen(ctx context.Context, t target) error {
-	b, err := e.takeTurn(ctx, t.name, t.bucket[:])
+func (e *Engine) cancelStalledDeletion(ctx context.Context, t target) error {
+	b, err := e.acquireDeletionTurn(ctx, t.bucketName, t.bucket[:])
 	switch {
 	case err != nil:
 		return err
-	case ended(b):
+	case isDeletionCommitted(b):
 		return kind.New(kind.NoSuchBucket, "The specified bucket does not exist")
 	}
-	return e.openBucket(ctx, t.group, b)
+	return e.reopenBucketInGroup(ctx, t.group, b)
 }

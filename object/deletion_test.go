@@ -18,23 +18,23 @@ import (
 )
 
 // hookedEngine is a second engine on the same groups whose commands can be intercepted.
-type front struct {
+type hookedEngine struct {
 	*Engine
 	Metadata
-	meet func(group uint32, cmd *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error)
+	intercept func(group uint32, cmd *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error)
 }
 
-func (f *front) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (f *hookedEngine) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	apply := func() (*metapb.Result, error) { return f.Metadata.Apply(ctx, group, cmd) }
-	if f.meet == nil {
+	if f.intercept == nil {
 		return apply()
 	}
-	return f.meet(group, cmd, apply)
+	return f.intercept(group, cmd, apply)
 }
 
-func (s *store) front() *front {
+func (s *testStore) newHookedEngine() *hookedEngine {
 	s.t.Helper()
-	f := &front{Metadata: s.meta}
+	f := &hookedEngine{Metadata: s.meta}
 	config := s.cfg
 	config.Metadata = f
 	var err error
@@ -44,44 +44,44 @@ func (s *store) front() *front {
 }
 
 // beforeFirstCommand runs fn once, before the first command that satisfies match.
-func (f *front) before(like func(*metapb.Command) bool, do func()) {
+func (f *hookedEngine) beforeFirstCommand(match func(*metapb.Command) bool, fn func()) {
 	var once sync.Once
-	f.meet = func(_ uint32, cmd *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
-		if like(cmd) {
-			once.Do(do)
+	f.intercept = func(_ uint32, cmd *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
+		if match(cmd) {
+			once.Do(fn)
 		}
 		return apply()
 	}
 }
 
-func (f *front) putIn(ctx context.Context, bucket, key string) error {
+func (f *hookedEngine) putObject(ctx context.Context, bucket, key string) error {
 	_, err := f.Put(ctx, PutRequest{Bucket: bucket, Key: key, Body: strings.NewReader("x"), Size: 1})
 	return err
 }
 
 // TestDelayedDeletionKeepsRecreatedBucket covers an SDK that retries a deletion and recreates the
 // bucket while the first request is still pending.
-func TestALateDeletionLeavesTheNextBucketOfThatNameAlone(t *testing.T) {
+func TestDelayedDeletionKeepsRecreatedBucket(t *testing.T) {
 	s := newStore(t)
-	late := s.front()
-	late.before(func(cmd *metapb.Command) bool { return cmd.GetMarkBucket() != nil }, func() {
+	late := s.newHookedEngine()
+	late.beforeFirstCommand(func(cmd *metapb.Command) bool { return cmd.GetMarkBucket() != nil }, func() {
 		must(t, s.DeleteBucket(t.Context(), "b"))
 		must(t, s.CreateBucket(t.Context(), CreateBucketRequest{Name: "b", Owner: "root"}))
 	})
 	wantKind(t, late.DeleteBucket(t.Context(), "b"), kind.NoSuchBucket)
 	_, err := s.UpdateBucket(t.Context(), "b", BucketChange{Documents: map[string][]byte{"cors": []byte("x")}})
 	must(t, err)
-	must(t, s.front().putIn(t.Context(), "b", "k"))
+	must(t, s.newHookedEngine().putObject(t.Context(), "b", "k"))
 }
 
 // startFailingDeletion starts a deletion that fails in one group, and pauses it just before it
 // reopens the bucket. The returned function resumes the deletion and waits for it to finish.
-func (s *store) calledOff() (goOn func()) {
+func (s *testStore) startFailingDeletion() (finish func()) {
 	s.t.Helper()
-	f := s.front()
+	f := s.newHookedEngine()
 	reached, resume, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	var once sync.Once
-	f.meet = func(group uint32, cmd *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
+	f.intercept = func(group uint32, cmd *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
 		if cmd.GetCloseBucket() != nil && group == 1 {
 			return nil, kind.New(kind.Unavailable, "no leader")
 		}
@@ -103,38 +103,38 @@ func (s *store) calledOff() (goOn func()) {
 
 // TestCanceledDeletionDoesNotUndoAnother lets a failed deletion try to reopen the bucket after a
 // second deletion has closed it permanently.
-func TestADeletionIsNotUndoneByOneThatIsCalledOff(t *testing.T) {
+func TestCanceledDeletionDoesNotUndoAnother(t *testing.T) {
 	s := newStore(t)
-	goOn := s.calledOff()
-	f := s.front()
-	f.before(func(cmd *metapb.Command) bool { return cmd.GetDeleteBucket() != nil }, goOn)
+	finish := s.startFailingDeletion()
+	f := s.newHookedEngine()
+	f.beforeFirstCommand(func(cmd *metapb.Command) bool { return cmd.GetDeleteBucket() != nil }, finish)
 	must(t, f.DeleteBucket(t.Context(), "b"))
-	wantKind(t, s.front().putIn(t.Context(), "b", "k"), kind.NoSuchBucket)
+	wantKind(t, s.newHookedEngine().putObject(t.Context(), "b", "k"), kind.NoSuchBucket)
 }
 
 // TestWriteToDeletedBucketIsRejected lets a failed deletion try to reopen a deleted bucket while a
 // write still holds the old bucket record.
-func TestNoWriteIsAcknowledgedIntoADeletedBucket(t *testing.T) {
+func TestWriteToDeletedBucketIsRejected(t *testing.T) {
 	s := newStore(t)
-	goOn := s.calledOff()
-	f := s.front()
-	f.before(func(cmd *metapb.Command) bool { return cmd.GetPutVersion() != nil }, func() {
+	finish := s.startFailingDeletion()
+	f := s.newHookedEngine()
+	f.beforeFirstCommand(func(cmd *metapb.Command) bool { return cmd.GetPutVersion() != nil }, func() {
 		must(t, s.DeleteBucket(t.Context(), "b"))
-		goOn()
+		finish()
 	})
 	for i := range 8 { // cover keys in all groups
-		wantKind(t, f.putIn(t.Context(), "b", fmt.Sprint(i)), kind.NoSuchBucket)
+		wantKind(t, f.putObject(t.Context(), "b", fmt.Sprint(i)), kind.NoSuchBucket)
 	}
 }
 
 // TestDeleteBucketDoesNotWaitForUnreachableGroup checks that the deletion tries the group once and
 // then reopens the bucket.
-func TestADeletionDoesNotWaitForAGroupThatIsAway(t *testing.T) {
+func TestDeleteBucketDoesNotWaitForUnreachableGroup(t *testing.T) {
 	s := newStore(t)
-	f := s.front()
+	f := s.newHookedEngine()
 	var mu sync.Mutex
 	asked := 0
-	f.meet = func(group uint32, _ *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
+	f.intercept = func(group uint32, _ *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
 		if group != 1 {
 			return apply()
 		}
@@ -151,17 +151,17 @@ func TestADeletionDoesNotWaitForAGroupThatIsAway(t *testing.T) {
 
 // crashAtCommand makes the nth command and all later ones fail. If applyFirst is set, the nth
 // command is applied and only its response is lost.
-func (f *front) dies(n int, answerOnly bool) (died func() bool) {
+func (f *hookedEngine) crashAtCommand(n int, applyFirst bool) (crashed func() bool) {
 	var mu sync.Mutex
 	count := 0
-	f.meet = func(_ uint32, _ *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
+	f.intercept = func(_ uint32, _ *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		count++
 		if count < n {
 			return apply()
 		}
-		if count == n && answerOnly {
+		if count == n && applyFirst {
 			_, _ = apply()
 		}
 		return nil, kind.New(kind.Unavailable, "the node has died")
@@ -171,11 +171,11 @@ func (f *front) dies(n int, answerOnly bool) (died func() bool) {
 
 // TestCrashedDeletionIsResolvedByNextRequest crashes a deletion at every step and follows it with a
 // write, a deletion or a creation.
-func TestADeletionThatDiesIsSettledByWhoComesNext(t *testing.T) {
-	next := map[string]func(f *front, ctx context.Context) error{
-		"a write":    func(f *front, ctx context.Context) error { return f.putIn(ctx, "b", "k") },
-		"a deletion": func(f *front, ctx context.Context) error { return f.DeleteBucket(ctx, "b") },
-		"a creation": func(f *front, ctx context.Context) error {
+func TestCrashedDeletionIsResolvedByNextRequest(t *testing.T) {
+	next := map[string]func(f *hookedEngine, ctx context.Context) error{
+		"a write":    func(f *hookedEngine, ctx context.Context) error { return f.putObject(ctx, "b", "k") },
+		"a deletion": func(f *hookedEngine, ctx context.Context) error { return f.DeleteBucket(ctx, "b") },
+		"a creation": func(f *hookedEngine, ctx context.Context) error {
 			return f.CreateBucket(ctx, CreateBucketRequest{Name: "b", Owner: "root"})
 		},
 	}
@@ -186,23 +186,23 @@ func TestADeletionThatDiesIsSettledByWhoComesNext(t *testing.T) {
 				for _, answerOnly := range []bool{false, true} {
 					synctest.Test(t, func(t *testing.T) {
 						s := newStore(t)
-						f := s.front()
-						died := f.dies(n, answerOnly)
+						f := s.newHookedEngine()
+						died := f.crashAtCommand(n, answerOnly)
 						err := f.DeleteBucket(t.Context(), "b")
 						if ended = !died(); ended {
 							must(t, err)
 							return
 						}
-						err = come(s.front(), t.Context())
+						err = come(s.newHookedEngine(), t.Context())
 						if err != nil && !kind.Is(err, kind.NoSuchBucket) && !kind.Is(err, kind.BucketOwnedByYou) {
 							t.Fatalf("crash at command %d: %v", n, err)
 						}
-						err = s.front().CreateBucket(t.Context(), CreateBucketRequest{Name: "b", Owner: "root"})
+						err = s.newHookedEngine().CreateBucket(t.Context(), CreateBucketRequest{Name: "b", Owner: "root"})
 						if err != nil && !kind.Is(err, kind.BucketOwnedByYou) {
 							t.Fatalf("crash at command %d, then CreateBucket: %v", n, err)
 						}
 						for i := range 8 {
-							must(t, s.front().putIn(t.Context(), "b", fmt.Sprint(i)))
+							must(t, s.newHookedEngine().putObject(t.Context(), "b", fmt.Sprint(i)))
 						}
 					})
 				}
@@ -219,13 +219,13 @@ func TestADeletionThatDiesIsSettledByWhoComesNext(t *testing.T) {
 
 // injectRandomFaults randomly delays commands, drops them, or applies them after the caller has
 // given up.
-func (f *front) chance(r *rand.Rand, late *sync.WaitGroup) {
+func (f *hookedEngine) injectRandomFaults(r *rand.Rand, late *sync.WaitGroup) {
 	var mu sync.Mutex
 	draw := func(n int) int { mu.Lock(); defer mu.Unlock(); return r.IntN(n) }
 	slow := time.Duration(1+draw(60)) * time.Millisecond
 	unlucky := 5 + draw(100)
 	wait := func() { time.Sleep(time.Duration(draw(int(slow)))) }
-	f.meet = func(_ uint32, _ *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
+	f.intercept = func(_ uint32, _ *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
 		wait()
 		if draw(unlucky) > 0 {
 			defer wait()
@@ -240,7 +240,7 @@ func (f *front) chance(r *rand.Rand, late *sync.WaitGroup) {
 
 // TestConcurrentBucketDeleteCreateAndWrite checks that no acknowledged write is lost, and that
 // afterwards the bucket either accepts writes or does not exist.
-func TestDeletionsCreationsAndWritesInAnyOrder(t *testing.T) {
+func TestConcurrentBucketDeleteCreateAndWrite(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	rounds := uint64(2000)
@@ -255,21 +255,21 @@ func TestDeletionsCreationsAndWritesInAnyOrder(t *testing.T) {
 			var acknowledged []string
 			uploads := map[string]id.Bucket{}
 			var actors, late sync.WaitGroup
-			act := func(n uint64, tries int, do func(f *front, try int) error, allowed ...kind.Kind) {
-				f := s.front()
+			act := func(n uint64, tries int, do func(f *hookedEngine, try int) error, allowed ...kind.Kind) {
+				f := s.newHookedEngine()
 				r := rand.New(rand.NewPCG(seed, n))
-				f.chance(r, &late)
+				f.injectRandomFaults(r, &late)
 				begin := time.Duration(r.IntN(int(200 * time.Millisecond)))
 				actors.Go(func() {
 					time.Sleep(begin)
 					for try := range tries {
-						if err := do(f, try); err != nil && !errorIn(err, append(allowed, kind.Unavailable, kind.NoSuchBucket)) {
+						if err := do(f, try); err != nil && !hasAnyKind(err, append(allowed, kind.Unavailable, kind.NoSuchBucket)) {
 							t.Errorf("seed %d, actor %d: %v", seed, n, err)
 						}
 					}
 				})
 			}
-			remove := func(f *front, _ int) error {
+			remove := func(f *hookedEngine, _ int) error {
 				err := f.DeleteBucket(t.Context(), "b")
 				if err == nil {
 					mu.Lock()
@@ -280,12 +280,12 @@ func TestDeletionsCreationsAndWritesInAnyOrder(t *testing.T) {
 			}
 			act(1, 2, remove, kind.BucketNotEmpty, kind.Conflict)
 			act(2, 2, remove, kind.BucketNotEmpty, kind.Conflict)
-			act(3, 2, func(f *front, _ int) error {
+			act(3, 2, func(f *hookedEngine, _ int) error {
 				return f.CreateBucket(t.Context(), CreateBucketRequest{Name: "b", Owner: "root"})
 			}, kind.BucketOwnedByYou, kind.Conflict)
-			act(4, 2, func(f *front, try int) error {
+			act(4, 2, func(f *hookedEngine, try int) error {
 				key := fmt.Sprint(seed, try)
-				err := f.putIn(t.Context(), "b", key)
+				err := f.putObject(t.Context(), "b", key)
 				if err == nil {
 					mu.Lock()
 					acknowledged = append(acknowledged, key)
@@ -294,8 +294,8 @@ func TestDeletionsCreationsAndWritesInAnyOrder(t *testing.T) {
 				}
 				return err
 			})
-			act(5, 1, func(f *front, _ int) error {
-				b, err := f.lookup(t.Context(), "b")
+			act(5, 1, func(f *hookedEngine, _ int) error {
+				b, err := f.lookupBucket(t.Context(), "b")
 				if err != nil {
 					return err
 				}
@@ -309,9 +309,9 @@ func TestDeletionsCreationsAndWritesInAnyOrder(t *testing.T) {
 			})
 			actors.Wait()
 			late.Wait()
-			last := s.front()
+			last := s.newHookedEngine()
 			for u, bucket := range uploads {
-				if b, err := last.askBucket(t.Context(), "b"); err != nil || ended(b) || string(b.Id) != string(bucket[:]) {
+				if b, err := last.queryBucket(t.Context(), "b"); err != nil || isDeletionCommitted(b) || string(b.Id) != string(bucket[:]) {
 					continue
 				}
 				_, err := last.PutPart(t.Context(), PartRequest{Bucket: "b", Key: "u", UploadID: u, Number: 1, Body: strings.NewReader("x"), Size: 1})
@@ -325,10 +325,10 @@ func TestDeletionsCreationsAndWritesInAnyOrder(t *testing.T) {
 				}
 			}
 			for i := range 8 {
-				err := last.putIn(t.Context(), "b", fmt.Sprint(i))
+				err := last.putObject(t.Context(), "b", fmt.Sprint(i))
 				if kind.Is(err, kind.NoSuchBucket) && i == 0 {
 					must(t, last.CreateBucket(t.Context(), CreateBucketRequest{Name: "b", Owner: "root"}))
-					err = last.putIn(t.Context(), "b", fmt.Sprint(i))
+					err = last.putObject(t.Context(), "b", fmt.Sprint(i))
 				}
 				if err != nil {
 					t.Fatalf("seed %d: final write: %v", seed, err)
@@ -344,7 +344,7 @@ func TestDeletionsCreationsAndWritesInAnyOrder(t *testing.T) {
 	}
 }
 
-func errorIn(err error, kinds []kind.Kind) bool {
+func hasAnyKind(err error, kinds []kind.Kind) bool {
 	for _, k := range kinds {
 		if kind.Is(err, k) {
 			return true

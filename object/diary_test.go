@@ -11,44 +11,44 @@ import (
 // history records every change to the keys of a versioned bucket, timed by a logical clock that
 // ticks at the start and end of each operation. A listing may show any state that a key had while
 // the listing ran.
-type diary struct {
+type history struct {
 	clock atomic.Int64
-	keys  map[string]*biography // fully populated before the first write
+	keys  map[string]*keyHistory // fully populated before the first write
 }
 
 // keyHistory records the changes to one key. Only the key's writer modifies it, and it is read
 // after all writers finish.
-type biography struct {
-	states   []state
-	versions []life // oldest first
-	doubtful bool   // a change had an unknown outcome, so the key is no longer checked
+type keyHistory struct {
+	states        []keyState
+	versions      []versionLifetime // oldest first
+	indeterminate bool              // a change had an unknown outcome, so the key is no longer checked
 }
 
 // keyState is what List shows for a key after a change: its ETag, or "" if the key is absent.
-type state struct {
+type keyState struct {
 	begin, end int64 // logical times of the change
 	etag       string
 }
 
 // versionLifetime records when a version or delete marker was created and deleted.
-type life struct {
-	version    string
-	etag       string   // empty for a delete marker
-	born, died [2]int64 // start and end time of each change
+type versionLifetime struct {
+	version          string
+	etag             string   // empty for a delete marker
+	created, deleted [2]int64 // start and end time of each change
 }
 
 const never = math.MaxInt64
 
-func newDiary() *diary { return &diary{keys: map[string]*biography{}} }
+func newHistory() *history { return &history{keys: map[string]*keyHistory{}} }
 
-func (d *diary) tick() int64 { return d.clock.Add(1) }
+func (d *history) tick() int64 { return d.clock.Add(1) }
 
 // window is the logical time interval during which a page was read.
 type window [2]int64
 
 // possibleETags returns every state that List may show for the key during w.
-func (b *biography) may(w window) (etags []string) {
-	states := append([]state{{}}, b.states...)
+func (b *keyHistory) possibleETags(w window) (etags []string) {
+	states := append([]keyState{{}}, b.states...)
 	for i, s := range states {
 		if s.begin <= w[1] && (i+1 == len(states) || states[i+1].end >= w[0]) {
 			etags = append(etags, s.etag)
@@ -59,8 +59,12 @@ func (b *biography) may(w window) (etags []string) {
 
 // mustBeListed and mayBeListed report whether a version listing during w is required or allowed to
 // include this version.
-func (l *life) must(w window) bool { return l.born[1] < w[0] && l.died[0] > w[1] }
-func (l *life) may(w window) bool  { return l.born[0] <= w[1] && l.died[1] >= w[0] }
+func (l *versionLifetime) mustBeListed(w window) bool {
+	return l.created[1] < w[0] && l.deleted[0] > w[1]
+}
+func (l *versionLifetime) mayBeListed(w window) bool {
+	return l.created[0] <= w[1] && l.deleted[1] >= w[0]
+}
 
 // plainPage is a List result along with its request and time window.
 type plainPage struct {
@@ -82,11 +86,11 @@ func (p *plainPage) covers(key string) bool {
 }
 
 // checkPage returns the ways in which a page contradicts the history.
-func (d *diary) judge(p *plainPage) (wrong []string) {
+func (d *history) checkPage(p *plainPage) (violations []string) {
 	shown := map[string]string{}
 	for i, e := range p.Entries {
 		if i > 0 && e.Key <= p.Entries[i-1].Key {
-			wrong = append(wrong, fmt.Sprintf("%s is listed out of order after %s", e.Key, p.Entries[i-1].Key))
+			violations = append(violations, fmt.Sprintf("%s is listed out of order after %s", e.Key, p.Entries[i-1].Key))
 		}
 		shown[e.Key] = e.ETag
 	}
@@ -95,23 +99,23 @@ func (d *diary) judge(p *plainPage) (wrong []string) {
 		if !p.covers(key) {
 			continue
 		}
-		may := b.may(p.window)
+		may := b.possibleETags(p.window)
 		if i := strings.Index(key[len(p.Prefix):], p.Delimiter); p.Delimiter != "" && i >= 0 {
 			common := key[:len(p.Prefix)+i+1]
-			needed[common] = needed[common] || !b.doubtful && !slices.Contains(may, "")
-			possible[common] = possible[common] || b.doubtful || len(may) > 1 || may[0] != ""
+			needed[common] = needed[common] || !b.indeterminate && !slices.Contains(may, "")
+			possible[common] = possible[common] || b.indeterminate || len(may) > 1 || may[0] != ""
 			continue
 		}
-		if etag := shown[key]; !b.doubtful && !slices.Contains(may, etag) {
-			wrong = append(wrong, fmt.Sprintf("%s is listed as %q, want one of %q", key, etag, may))
+		if etag := shown[key]; !b.indeterminate && !slices.Contains(may, etag) {
+			violations = append(violations, fmt.Sprintf("%s is listed as %q, want one of %q", key, etag, may))
 		}
 	}
 	for common := range possible {
 		if _, there := shown[common]; there != needed[common] && (needed[common] || !possible[common]) {
-			wrong = append(wrong, fmt.Sprintf("the common prefix %s is shown: %t", common, there))
+			violations = append(violations, fmt.Sprintf("the common prefix %s is shown: %t", common, there))
 		}
 	}
-	return wrong
+	return violations
 }
 
 // versionsPage is a ListVersions result along with its request and time window.
@@ -123,44 +127,44 @@ type versionsPage struct {
 
 // checkVersionsPage returns the ways in which a page of versions contradicts the history. The
 // argument prev is the last entry of the previous page.
-func (d *diary) judgeVersions(p *versionsPage, before *VersionEntry) (wrong []string) {
+func (d *history) checkVersionsPage(p *versionsPage, prev *VersionEntry) (violations []string) {
 	type place struct {
 		key string
 		age int // the newest version of a key comes first
 	}
 	at := func(e *VersionEntry) place {
 		b := d.keys[e.Key]
-		return place{e.Key, -slices.IndexFunc(b.versions, func(l life) bool { return l.version == e.VersionID })}
+		return place{e.Key, -slices.IndexFunc(b.versions, func(l versionLifetime) bool { return l.version == e.VersionID })}
 	}
 	behind := func(a, b place) bool { return a.key > b.key || a.key == b.key && a.age > b.age }
 	shown := map[place]bool{}
 	for i := range p.Entries {
 		e := &p.Entries[i]
-		if d.keys[e.Key].doubtful {
+		if d.keys[e.Key].indeterminate {
 			continue
 		}
 		here := at(e)
 		if here.age > 0 {
-			wrong = append(wrong, fmt.Sprintf("version %s of %s was never created", e.VersionID, e.Key))
+			violations = append(violations, fmt.Sprintf("version %s of %s was never created", e.VersionID, e.Key))
 		}
 		if i > 0 && e.Key == p.Entries[i-1].Key && !behind(here, at(&p.Entries[i-1])) {
-			wrong = append(wrong, fmt.Sprintf("version %s of %s is out of order", e.VersionID, e.Key))
+			violations = append(violations, fmt.Sprintf("version %s of %s is out of order", e.VersionID, e.Key))
 		}
-		if first := i == 0 && (before == nil || before.Key != e.Key) || i > 0 && p.Entries[i-1].Key != e.Key; first && !e.Latest {
-			wrong = append(wrong, fmt.Sprintf("no version of %s is the latest", e.Key))
+		if first := i == 0 && (prev == nil || prev.Key != e.Key) || i > 0 && p.Entries[i-1].Key != e.Key; first && !e.Latest {
+			violations = append(violations, fmt.Sprintf("no version of %s is the latest", e.Key))
 		}
 		shown[here] = true
 	}
 	for key, b := range d.keys {
 		for i := range b.versions {
 			l, here := &b.versions[i], place{key, -i}
-			if b.doubtful || before != nil && !behind(here, at(before)) || p.More && behind(here, at(&p.Entries[len(p.Entries)-1])) {
+			if b.indeterminate || prev != nil && !behind(here, at(prev)) || p.More && behind(here, at(&p.Entries[len(p.Entries)-1])) {
 				continue
 			}
-			if there := shown[here]; there && !l.may(p.window) || !there && l.must(p.window) {
-				wrong = append(wrong, fmt.Sprintf("version %s of %s is shown: %t", l.version, key, there))
+			if there := shown[here]; there && !l.mayBeListed(p.window) || !there && l.mustBeListed(p.window) {
+				violations = append(violations, fmt.Sprintf("version %s of %s is shown: %t", l.version, key, there))
 			}
 		}
 	}
-	return wrong
+	return violations
 }

@@ -22,7 +22,7 @@ func BenchmarkDefaultChecksum(b *testing.B) {
 				start := time.Now()
 				d := newDigests(true, false, ask)
 				d.write(block)
-				if _, _, err := d.check(nil, ask); err != nil {
+				if _, _, err := d.verify(nil, ask); err != nil {
 					b.Fatal(err)
 				}
 				return float64(time.Since(start))
@@ -31,7 +31,7 @@ func BenchmarkDefaultChecksum(b *testing.B) {
 			b.SetBytes(int64(2 * row.block))
 			for b.Loop() {
 				without = min(without, digest(nil))
-				with = min(with, digest(askFor(metapb.Checksum_CRC64NVME)))
+				with = min(with, digest(requestChecksum(metapb.Checksum_CRC64NVME)))
 			}
 			b.ReportMetric(with/without, "x")
 			b.ReportMetric((with-without)/float64(row.block), "added-s/GB") // equivalent to ns/B

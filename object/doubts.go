@@ -9,45 +9,45 @@ import (
 
 // maxSuspectData limits the number of data IDs tracked as suspect. The next scrub reports any
 // dropped IDs again.
-const maxDoubts = 100_000
+const maxSuspectData = 100_000
 
 // suspectData is the set of data IDs whose shards are inconsistent but whose corrupt shards could
 // not be identified. A read that has the object's encryption key can identify them, so it checks
 // all shards.
-type doubts struct {
+type suspectData struct {
 	mu  sync.Mutex
-	all map[id.Data]struct{}
+	ids map[id.Data]struct{}
 }
 
 // MarkSuspect makes subsequent reads of the given encrypted data check all of its shards.
-func (e *Engine) Doubt(data []id.Data) {
-	d := &e.doubts
+func (e *Engine) MarkSuspect(data []id.Data) {
+	d := &e.suspects
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.all == nil || len(d.all) >= maxDoubts {
-		d.all = map[id.Data]struct{}{}
+	if d.ids == nil || len(d.ids) >= maxSuspectData {
+		d.ids = map[id.Data]struct{}{}
 	}
 	for _, data := range data {
-		d.all[data] = struct{}{}
+		d.ids[data] = struct{}{}
 	}
 }
 
 // ClearSuspect removes the mark that MarkSuspect set on the given data.
-func (e *Engine) Trust(data ...id.Data) {
-	d := &e.doubts
+func (e *Engine) ClearSuspect(data ...id.Data) {
+	d := &e.suspects
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, data := range data {
-		delete(d.all, data)
+		delete(d.ids, data)
 	}
 }
 
-func (d *doubts) has(p *metapb.Part) bool {
+func (d *suspectData) containsPart(p *metapb.Part) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.all) == 0 || len(p.DataId) != id.Size {
+	if len(d.ids) == 0 || len(p.DataId) != id.Size {
 		return false
 	}
-	_, ok := d.all[id.Data(p.DataId)]
+	_, ok := d.ids[id.Data(p.DataId)]
 	return ok
 }

@@ -33,7 +33,7 @@ const BucketCacheAge = 2 * time.Second
 // Metadata is the engine's interface to the metadata groups.
 type Metadata interface {
 	Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error)
-	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
+	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 	Groups() uint32
 }
 
@@ -44,10 +44,10 @@ type Shards interface {
 	Put(ctx context.Context, spec fanout.PutSpec, src io.Reader) ([]id.Drive, error)
 	Get(ctx context.Context, ref fanout.Ref, off, n int64, sink func(b []byte) error) error
 	// ReadStripe reads one stripe from all of its drives.
-	ReadStripe(ctx context.Context, ref fanout.Ref, n int) (*fanout.Stripe, error)
-	Mend(ref fanout.Ref, stripes map[int]fanout.Verdict) // rebuilds corrupt shards in the background
+	ReadStripe(ctx context.Context, ref fanout.Ref, n int) (*fanout.RawStripe, error)
+	StartReadRepair(ref fanout.Ref, stripes map[int]fanout.Verdict) // rebuilds corrupt shards in the background
 	// Mended waits for any rebuild of data that is in progress.
-	Mended(ctx context.Context, data id.Data) error
+	WaitForReadRepair(ctx context.Context, data id.Data) error
 	// Discard deletes shards that no record will reference. It waits only briefly for the deletion.
 	Discard(ctx context.Context, data id.Data, drives []id.Drive)
 }
@@ -60,7 +60,7 @@ type Placer interface {
 	Full() bool
 	// IsRetiredOrLost reports whether a drive is permanently out of service, so that no new record
 	// may reference it.
-	Left(d id.Drive) bool
+	IsRetiredOrLost(d id.Drive) bool
 }
 
 // Config holds the dependencies and settings of an Engine.
@@ -114,15 +114,15 @@ func (c *Config) validate() error {
 
 // Engine implements the operations of an object store. It is safe for concurrent use.
 type Engine struct {
-	cfg      Config
-	buckets  bucketCache
-	readers  readers
-	quota    chan struct{} // held by the request that is moving quota shares between groups
-	gates    quotaGates
-	accessed accessed
-	doubts   doubts
-	healing  healing
-	origins  atomic.Pointer[Origins]
+	cfg        Config
+	buckets    bucketCache
+	readers    activeReads
+	quotaLock  chan struct{} // held by the request that is moving quota shares between groups
+	gates      quotaGates
+	readEvents readEventBuffer
+	suspects   suspectData
+	readRepair readRepair
+	origins    atomic.Pointer[Origins]
 	// seenLevel is the highest protocol level found in any bucket's settings.
 	seenLevel atomic.Uint32
 }
@@ -132,16 +132,16 @@ func New(cfg Config) (*Engine, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Engine{cfg: cfg, quota: make(chan struct{}, 1), buckets: newBucketCache(), readers: readers{of: map[*holder]struct{}{}},
-		healing: healing{of: map[id.Data]chan struct{}{}, stop: make(chan struct{})}}, nil
+	return &Engine{cfg: cfg, quotaLock: make(chan struct{}, 1), buckets: newBucketCache(), readers: activeReads{reads: map[*activeRead]struct{}{}},
+		readRepair: readRepair{running: map[id.Data]chan struct{}{}, stop: make(chan struct{})}}, nil
 }
 
 // target identifies a key in an existing bucket and the group that owns the key.
 type target struct {
-	bucket id.Bucket
-	name   string
-	key    string
-	group  uint32
+	bucket     id.Bucket
+	bucketName string
+	key        string
+	group      uint32
 	// versioning and lockable are the bucket's versioning and Object Lock settings, as cached on
 	// this node.
 	versioning metapb.Versioning
@@ -155,31 +155,31 @@ type target struct {
 	quota uint64
 }
 
-func (e *Engine) target(ctx context.Context, bucket, key string) (target, error) {
+func (e *Engine) resolveTarget(ctx context.Context, bucket, key string) (target, error) {
 	if key == "" {
 		return target{}, kind.New(kind.InvalidArgument, "The object key is empty.")
 	}
 	if len(key) > MaxKeyLen {
 		return target{}, kind.New(kind.KeyTooLong, "Your key is too long")
 	}
-	b, err := e.lookup(ctx, bucket)
+	b, err := e.lookupBucket(ctx, bucket)
 	if err != nil {
 		return target{}, err
 	}
-	return target{bucket: b.id, name: bucket, key: key, group: meta.GroupOf(e.cfg.Metadata.Groups(), b.id, key), versioning: b.Versioning, lockable: b.ObjectLock,
-		order: e.orderOf(&b), quota: uint64(b.quota())}, nil
+	return target{bucket: b.id, bucketName: bucket, key: key, group: meta.GroupForKey(e.cfg.Metadata.Groups(), b.id, key), versioning: b.Versioning, lockable: b.ObjectLock,
+		order: e.versionOrder(&b), quota: uint64(b.quota())}, nil
 }
 
 // refreshTarget returns t with the bucket's current settings and event subscribers. An upload can
 // take hours, and if versioning was enabled in the meantime, the version it replaces must be kept.
 // If the bucket was recreated, t is returned unchanged, and the group will reject its old bucket
 // ID.
-func (e *Engine) renew(ctx context.Context, t target, events Announce) (target, error) {
-	b, err := e.lookup(ctx, t.name)
+func (e *Engine) refreshTarget(ctx context.Context, t target, events EventsFunc) (target, error) {
+	b, err := e.lookupBucket(ctx, t.bucketName)
 	if err != nil || b.id != t.bucket {
 		return t, err
 	}
-	t.versioning, t.order, t.quota = b.Versioning, e.orderOf(&b), uint64(b.quota())
+	t.versioning, t.order, t.quota = b.Versioning, e.versionOrder(&b), uint64(b.quota())
 	if events != nil {
 		t.events = events(&b.BucketInfo)
 	}
@@ -187,27 +187,27 @@ func (e *Engine) renew(ctx context.Context, t target, events Announce) (target, 
 }
 
 // refreshEvents is like refreshTarget, but updates only the event subscribers.
-func (e *Engine) renewEvents(ctx context.Context, t target, events Announce) (target, error) {
+func (e *Engine) refreshEvents(ctx context.Context, t target, events EventsFunc) (target, error) {
 	if events == nil {
 		return t, nil
 	}
-	now, err := e.renew(ctx, t, events)
-	t.events = now.events
+	refreshed, err := e.refreshTarget(ctx, t, events)
+	t.events = refreshed.events
 	return t, err
 }
 
 // newCommand returns a command for the key of t. The caller sets its operation.
-func (e *Engine) command(t target) *metapb.Command {
-	if e.level() < release.Outbox { // events would halt the metadata replicas on older nodes
+func (e *Engine) newCommand(t target) *metapb.Command {
+	if e.protocolLevel() < release.Outbox { // events would halt the metadata replicas on older nodes
 		t.events = nil
 	}
 	cmd := &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: t.bucket[:], Key: t.key}
-	t.dress(cmd)
+	t.annotateCommand(cmd)
 	return cmd
 }
 
 // annotateCommand attaches the events of t to cmd and raises its required protocol level as needed.
-func (t *target) dress(cmd *metapb.Command) {
+func (t *target) annotateCommand(cmd *metapb.Command) {
 	outbox.Attach(cmd, t.events)
 	if t.order != metapb.Order_COMMIT {
 		cmd.Needs = max(cmd.Needs, uint32(release.Outbox))
@@ -216,7 +216,7 @@ func (t *target) dress(cmd *metapb.Command) {
 
 // maxCommitAttempts limits the retries of a command whose bucket is being deleted, or whose version
 // changed during a key rewrap.
-const commitTries = 5
+const maxCommitAttempts = 5
 
 // commit proposes a command for a key. A group that has closed the bucket returns
 // kind.NoSuchBucket. If the bucket still exists because its deletion was canceled or crashed, the
@@ -225,10 +225,10 @@ func (e *Engine) commit(ctx context.Context, t target, cmd *metapb.Command) (*me
 	for try := 1; ; try++ {
 		res, err := e.cfg.Metadata.Apply(ctx, t.group, cmd)
 		if kind.Is(err, kind.Unavailable) {
-			res, err = e.settle(ctx, t, cmd, err)
+			res, err = e.resolveOutcome(ctx, t, cmd, err)
 		}
-		if kind.Is(err, kind.QuotaExceeded) && try <= quotaTries {
-			if err := e.makeRoom(ctx, t, growth(cmd)); err != nil {
+		if kind.Is(err, kind.QuotaExceeded) && try <= maxQuotaTransfers {
+			if err := e.transferQuota(ctx, t, bytesAdded(cmd)); err != nil {
 				return nil, err
 			}
 			continue
@@ -236,29 +236,29 @@ func (e *Engine) commit(ctx context.Context, t target, cmd *metapb.Command) (*me
 		if !kind.Is(err, kind.NoSuchBucket) {
 			return res, err
 		}
-		e.ForgetBucket(t.name)
-		b, lookupErr := e.lookup(ctx, t.name)
+		e.InvalidateBucket(t.bucketName)
+		b, lookupErr := e.lookupBucket(ctx, t.bucketName)
 		switch {
 		case lookupErr != nil:
 			return nil, lookupErr
 		case b.id != t.bucket:
 			return nil, err
-		case try > commitTries:
+		case try > maxCommitAttempts:
 			return nil, kind.Wrap(kind.Unavailable, err, "the bucket is being deleted")
-		case try == commitTries:
-			if err := e.reopen(ctx, t); err != nil {
+		case try == maxCommitAttempts:
+			if err := e.cancelStalledDeletion(ctx, t); err != nil {
 				return nil, err
 			}
 			continue
 		}
-		if err := pause(ctx, time.Duration(try)*20*time.Millisecond); err != nil {
+		if err := sleep(ctx, time.Duration(try)*20*time.Millisecond); err != nil {
 			return nil, err
 		}
 	}
 }
 
-func pause(ctx context.Context, d time.Duration) error {
-	if err := beat.Pause(ctx, d); err != nil {
+func sleep(ctx context.Context, d time.Duration) error {
+	if err := beat.Sleep(ctx, d); err != nil {
 		return kind.Wrap(kind.Canceled, err, "request canceled")
 	}
 	return nil

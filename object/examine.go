@@ -15,51 +15,51 @@ import (
 )
 
 // versionScanPageSize is the number of versions fetched per query during a scan.
-const examinePage = 1000
+const versionScanPageSize = 1000
 
 // VerifyStats counts the versions that VerifyObjects has processed, by outcome.
-type Examined struct {
-	Read      int64 // verified, possibly after shards were rebuilt
-	Damaged   int64 // data does not match its checksum
-	Customer  int64 // skipped because it needs an SSE-C key, or the KMS denied access to its key
-	Unread    int64 // temporarily unreadable
-	Elsewhere int64 // skipped because the data is still at the import source
+type VerifyStats struct {
+	Read           int64 // verified, possibly after shards were rebuilt
+	Damaged        int64 // data does not match its checksum
+	KeyUnavailable int64 // skipped because it needs an SSE-C key, or the KMS denied access to its key
+	Unreadable     int64 // temporarily unreadable
+	Remote         int64 // skipped because the data is still at the import source
 }
 
 // VerifyObjects reads every object in a group that does not need an SSE-C key and verifies it
 // against its checksum. If parity alone cannot identify the corrupt shards of an object, it uses
 // the checksum to find them and has them rebuilt. All data is also written to sink, which can
 // throttle the scan.
-func (e *Engine) Examine(ctx context.Context, group uint32, sink io.Writer, report func(part float64)) (Examined, error) {
-	var x Examined
+func (e *Engine) VerifyObjects(ctx context.Context, group uint32, sink io.Writer, onProgress func(part float64)) (VerifyStats, error) {
+	var stats VerifyStats
 	for after := ""; ; {
-		buckets, more, err := e.ListBuckets(ctx, "", after, ownerPage)
+		buckets, more, err := e.ListBuckets(ctx, "", after, bucketPageSize)
 		if err != nil {
-			return x, err
+			return stats, err
 		}
 		for i := range buckets {
-			if err := e.examineBucket(ctx, group, buckets[i].Name, sink, &x); err != nil && !kind.Is(err, kind.NoSuchBucket) {
-				return x, err
+			if err := e.verifyBucket(ctx, group, buckets[i].Name, sink, &stats); err != nil && !kind.Is(err, kind.NoSuchBucket) {
+				return stats, err
 			}
 			if !more && after == "" {
-				report(float64(i+1) / float64(len(buckets)))
+				onProgress(float64(i+1) / float64(len(buckets)))
 			}
 		}
 		if !more || len(buckets) == 0 {
-			return x, nil
+			return stats, nil
 		}
 		after = buckets[len(buckets)-1].Name
 	}
 }
 
-func (e *Engine) examineBucket(ctx context.Context, group uint32, bucket string, sink io.Writer, x *Examined) error {
-	b, err := e.lookup(ctx, bucket)
+func (e *Engine) verifyBucket(ctx context.Context, group uint32, bucket string, sink io.Writer, stats *VerifyStats) error {
+	b, err := e.lookupBucket(ctx, bucket)
 	if err != nil {
 		return err
 	}
-	q := &metapb.ListVersions{Limit: examinePage}
+	q := &metapb.ListVersions{Limit: versionScanPageSize}
 	for {
-		a, err := e.cfg.Metadata.Ask(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListVersions{ListVersions: q}})
+		a, err := e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListVersions{ListVersions: q}})
 		if err != nil {
 			return err
 		}
@@ -67,17 +67,17 @@ func (e *Engine) examineBucket(ctx context.Context, group uint32, bucket string,
 			if en.Current.GetDeleteMarker() {
 				continue
 			}
-			t := target{bucket: b.id, name: bucket, key: en.Key, group: meta.GroupOf(e.cfg.Metadata.Groups(), b.id, en.Key), versioning: b.Versioning}
-			switch err := e.examine(ctx, t, en, sink, x); {
+			t := target{bucket: b.id, bucketName: bucket, key: en.Key, group: meta.GroupForKey(e.cfg.Metadata.Groups(), b.id, en.Key), versioning: b.Versioning}
+			switch err := e.verifyVersion(ctx, t, en, sink, stats); {
 			case ctx.Err() != nil:
 				return ctx.Err()
 			// ignore versions deleted since the listing
 			case err == nil || kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion):
-			case kind.Is(err, kind.Damaged):
-				x.Damaged++
-				e.cfg.Logger.Error("object is corrupt: checksum mismatch", "bucket", bucket, "key", en.Key, "version", versionEntry(en).VersionID, "error", err)
+			case kind.Is(err, kind.Corrupt):
+				stats.Damaged++
+				e.cfg.Logger.Error("object is corrupt: checksum mismatch", "bucket", bucket, "key", en.Key, "version", newVersionEntry(en).VersionID, "error", err)
 			default:
-				x.Unread++
+				stats.Unreadable++
 				e.cfg.Logger.Warn("scrub could not read object; the next deep scrub will retry", "bucket", bucket, "key", en.Key, "error", err)
 			}
 		}
@@ -90,55 +90,55 @@ func (e *Engine) examineBucket(ctx context.Context, group uint32, bucket string,
 }
 
 // verifyVersion reads one version in full and updates stats.
-func (e *Engine) examine(ctx context.Context, t target, en *metapb.Entry, sink io.Writer, x *Examined) error {
-	m, err := e.version(ctx, t, versionEntry(en).VersionID, &metapb.GetVersion{})
+func (e *Engine) verifyVersion(ctx context.Context, t target, entry *metapb.Entry, sink io.Writer, stats *VerifyStats) error {
+	m, err := e.queryVersion(ctx, t, newVersionEntry(entry).VersionID, &metapb.GetVersion{})
 	switch {
 	case err != nil:
 		return err
 	case m.Origin != nil:
-		x.Elsewhere++
+		stats.Remote++
 		return nil
-	case sealedByCustomer(m.Envelope):
-		x.Customer++
-		if slices.ContainsFunc(m.Parts, e.doubts.has) {
+	case isSSEC(m.Envelope):
+		stats.KeyUnavailable++
+		if slices.ContainsFunc(m.Parts, e.suspects.containsPart) {
 			e.cfg.Logger.Warn("SSE-C object has inconsistent shards; read it with its key to rebuild the corrupt ones",
-				"bucket", t.name, "key", t.key, "version", versionEntry(en).VersionID)
+				"bucket", t.bucketName, "key", t.key, "version", newVersionEntry(entry).VersionID)
 		}
 		return nil
 	}
-	f := found{target: t, manifest: m, Info: infoOf(t, m)}
+	f := resolvedVersion{target: t, manifest: m, Info: infoFromManifest(t, m)}
 	if m.Envelope != nil {
 		// the KMS key is disabled or deleted
-		if err := e.openManaged(ctx, &f); kind.Is(err, kind.InvalidRequest) || kind.Is(err, kind.AccessDenied) {
-			x.Customer++
+		if err := e.loadManagedKey(ctx, &f); kind.Is(err, kind.InvalidRequest) || kind.Is(err, kind.AccessDenied) {
+			stats.KeyUnavailable++
 			return nil
 		} else if err != nil {
 			return err
 		}
 		defer f.key.Zero()
 	}
-	if err := e.readClean(ctx, f, sink); err != nil {
+	if err := e.verifyAndRepair(ctx, f, sink); err != nil {
 		return err
 	}
-	x.Read++
+	stats.Read++
 	return nil
 }
 
 // verifyAndRepair reads an object in full. Whenever it finds corrupt shards, it waits for them to
 // be rebuilt and reads the object again.
-func (e *Engine) readClean(ctx context.Context, f found, sink io.Writer) (err error) {
-	for range examineTries {
-		var wrong wrongData
-		f.wrong = &wrong
+func (e *Engine) verifyAndRepair(ctx context.Context, f resolvedVersion, sink io.Writer) (err error) {
+	for range maxVerifyAttempts {
+		var corrupt corruptDataIDs
+		f.corrupt = &corrupt
 		if f.key != nil {
-			_, err = e.stream(ctx, f, 0, f.Size, sink) // verified by the authentication tag of each chunk
+			_, err = e.streamObject(ctx, f, 0, f.Size, sink) // verified by the authentication tag of each chunk
 		} else {
-			err = e.examinePlain(ctx, f, sink)
+			err = e.verifyUnencrypted(ctx, f, sink)
 		}
-		if err != nil || len(wrong) == 0 {
+		if err != nil || len(corrupt) == 0 {
 			return err
 		}
-		if err := e.mended(ctx, wrong); err != nil {
+		if err := e.waitForRepairs(ctx, corrupt); err != nil {
 			return err
 		}
 	}
@@ -146,11 +146,11 @@ func (e *Engine) readClean(ctx context.Context, f found, sink io.Writer) (err er
 }
 
 // waitForRepairs waits until the corrupt shards of the given data have been rebuilt.
-func (e *Engine) mended(ctx context.Context, all wrongData) error {
-	limited, cancel := context.WithTimeout(ctx, mendPatience)
+func (e *Engine) waitForRepairs(ctx context.Context, dataIDs corruptDataIDs) error {
+	limited, cancel := context.WithTimeout(ctx, repairWaitTimeout)
 	defer cancel()
-	for _, data := range all {
-		if err := e.cfg.Shards.Mended(limited, data); err != nil && ctx.Err() == nil {
+	for _, data := range dataIDs {
+		if err := e.cfg.Shards.WaitForReadRepair(limited, data); err != nil && ctx.Err() == nil {
 			return kind.Wrap(kind.Unavailable, err, "corrupt shards are still being rebuilt")
 		} else if err != nil {
 			return err
@@ -161,17 +161,17 @@ func (e *Engine) mended(ctx context.Context, all wrongData) error {
 
 // repairWaitTimeout is how long a scrub waits for the repairs of one object before moving on. The
 // limit is needed because a drive can hang.
-const mendPatience = 10 * time.Minute
+const repairWaitTimeout = 10 * time.Minute
 
 // maxVerifyAttempts limits how often an object with corrupt shards is read. Each attempt rebuilds a
 // few of them.
-const examineTries = 10
+const maxVerifyAttempts = 10
 
 // verifyUnencrypted verifies an unencrypted object against its MD5. A multipart object is verified
 // part by part.
-func (e *Engine) examinePlain(ctx context.Context, f found, sink io.Writer) error {
+func (e *Engine) verifyUnencrypted(ctx context.Context, f resolvedVersion, sink io.Writer) error {
 	m := f.manifest
-	defer e.readers.begin(m.Parts)()
+	defer e.readers.register(m.Parts)()
 	if !m.Multipart {
 		// Accept either ETag. Parts written by PutWithTail have random ETags, and an adopted object
 		// keeps the ETag of its source, which may not be an MD5.
@@ -179,10 +179,10 @@ func (e *Engine) examinePlain(ctx context.Context, f found, sink io.Writer) erro
 		if len(m.Parts) == 1 {
 			etags = append(etags, m.Parts[0].Etag)
 		}
-		return e.examineSpan(ctx, md5Span{m.Parts, etags}, sink, f.wrong)
+		return e.verifySpan(ctx, md5Span{m.Parts, etags}, sink, f.corrupt)
 	}
 	for i, p := range m.Parts {
-		if err := e.examineSpan(ctx, md5Span{m.Parts[i : i+1], []string{p.Etag}}, sink, f.wrong); err != nil {
+		if err := e.verifySpan(ctx, md5Span{m.Parts[i : i+1], []string{p.Etag}}, sink, f.corrupt); err != nil {
 			return err
 		}
 	}
@@ -199,20 +199,20 @@ func (s md5Span) matches(sum hash.Hash) bool {
 	return slices.Contains(s.etags, hex.EncodeToString(sum.Sum(nil)))
 }
 
-func (e *Engine) examineSpan(ctx context.Context, span md5Span, sink io.Writer, wrong *wrongData) error {
+func (e *Engine) verifySpan(ctx context.Context, span md5Span, sink io.Writer, corrupt *corruptDataIDs) error {
 	sum := md5.New()
 	for _, p := range span.parts {
-		if err := e.streamPart(ctx, nil, p, 0, int64(p.Size), io.MultiWriter(sum, sink), wrong); err != nil {
+		if err := e.streamPart(ctx, nil, p, 0, int64(p.Size), io.MultiWriter(sum, sink), corrupt); err != nil {
 			return err
 		}
 	}
 	if !slices.ContainsFunc(span.etags, func(etag string) bool { return len(etag) == 2*md5.Size }) {
 		return nil // no MD5 was stored
 	}
-	right := span.matches(sum)
+	md5Matched := span.matches(sum)
 	// suspect data may have corrupt parity even if the MD5 matches
-	if right && !slices.ContainsFunc(span.parts, e.doubts.has) {
+	if md5Matched && !slices.ContainsFunc(span.parts, e.suspects.containsPart) {
 		return nil
 	}
-	return e.settlePlain(ctx, span, right, sink, wrong)
+	return e.findCorruptShards(ctx, span, md5Matched, sink, corrupt)
 }

@@ -13,23 +13,23 @@ import (
 // TestConcurrentIfNoneMatchHasOneWinner races puts, copies and completions with "If-None-Match: *",
 // for small and large objects in every versioning state. The losers must get PreconditionFailed and
 // leave no orphaned shards.
-func TestOfManyWhoMakeAKeyOneWins(t *testing.T) {
+func TestConcurrentIfNoneMatchHasOneWinner(t *testing.T) {
 	for _, versioning := range []metapb.Versioning{metapb.Versioning_UNVERSIONED, metapb.Versioning_ENABLED, metapb.Versioning_SUSPENDED} {
 		t.Run(versioning.String(), func(t *testing.T) {
 			s := newStore(t)
 			if versioning != metapb.Versioning_UNVERSIONED {
-				s.versioning(versioning)
+				s.setVersioning(versioning)
 			}
 			absent := Condition{IfNoneMatch: "*"}
 			for round := range 20 {
 				size := []int{100, 20_000}[round%2]
 				var bodies [4][]byte
 				for i := range bodies {
-					bodies[i] = s.bytes(size)
+					bodies[i] = s.randomBytes(size)
 				}
 				s.put("source", bodies[2], nil)
-				up := s.upload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
-				part := s.part("k", up, 1, bodies[3], nil)
+				up := s.mustCreateUpload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+				part := s.mustUploadPart("k", up, 1, bodies[3], nil)
 				write := func(body []byte) error {
 					_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(body), Size: int64(size), Condition: absent})
 					return err
@@ -40,7 +40,7 @@ func TestOfManyWhoMakeAKeyOneWins(t *testing.T) {
 					func() error { return write(bodies[0]) },
 					func() error { return write(bodies[1]) },
 					func() error {
-						_, err := s.Copy(t.Context(), CopyRequest{Source: Source{Bucket: "b", Key: "source"}, Bucket: "b", Key: "k", Condition: absent})
+						_, err := s.Copy(t.Context(), CopyRequest{Source: CopySource{Bucket: "b", Key: "source"}, Bucket: "b", Key: "k", Condition: absent})
 						return err
 					},
 					func() error {
@@ -66,11 +66,11 @@ func TestOfManyWhoMakeAKeyOneWins(t *testing.T) {
 				if winner != 3 {
 					must(t, s.AbortUpload(t.Context(), "b", "k", up))
 				}
-				s.versions(100, true)
+				s.listAllVersions(100, true)
 			}
-			known := s.known()
+			known := s.referencedDataIDs()
 			for _, d := range s.drives {
-				for _, shard := range s.listed(d) {
+				for _, shard := range s.listDataIDs(d) {
 					if !known[shard] {
 						t.Fatalf("shard %s is not referenced by any record or garbage entry", shard)
 					}

@@ -10,45 +10,45 @@ import (
 	"holdfast/proto/metapb"
 )
 
-func TestFutureVersionIsHeldBackUntilItsTime(t *testing.T) {
-	replica := func(s *store, r *Replica) error {
-		_, err := s.Accept(s.t.Context(), r)
+func TestFutureVersionIsRejectedUntilWithinSkew(t *testing.T) {
+	replica := func(s *testStore, r *Replica) error {
+		_, err := s.AcceptReplica(s.t.Context(), r)
 		return err
 	}
 	dated := func(at time.Time) *Adoption {
-		a := adoption(1, []byte("x"))
+		a := newTestAdoption(1, []byte("x"))
 		a.Modified = at
 		return a
 	}
-	for name, deliver := range map[string]func(s *store, at time.Time) error{
-		"replica": func(s *store, at time.Time) error { return replica(s, &Replica{Adoption: *dated(at)}) },
-		"multipart replica": func(s *store, at time.Time) error {
+	for name, deliver := range map[string]func(s *testStore, at time.Time) error{
+		"replica": func(s *testStore, at time.Time) error { return replica(s, &Replica{Adoption: *dated(at)}) },
+		"multipart replica": func(s *testStore, at time.Time) error {
 			r := &Replica{Adoption: *dated(at), First: 1, Count: 1}
 			r.Multipart, r.VerifyETag = true, false
 			return replica(s, r)
 		},
-		"replicated delete marker": func(s *store, at time.Time) error {
-			r := markerOf(1)
+		"replicated delete marker": func(s *testStore, at time.Time) error {
+			r := newMarkerReplica(1)
 			r.Modified = at
 			return replica(s, r)
 		},
-		"replica with a change": func(s *store, at time.Time) error {
+		"replica with a change": func(s *testStore, at time.Time) error {
 			return replica(s, &Replica{Adoption: *dated(time.Now()), Changed: at})
 		},
-		"import": func(s *store, at time.Time) error { return s.Adopt(s.t.Context(), dated(at)) },
-		"import without data": func(s *store, at time.Time) error {
+		"import": func(s *testStore, at time.Time) error { return s.Adopt(s.t.Context(), dated(at)) },
+		"import without data": func(s *testStore, at time.Time) error {
 			a := dated(at)
 			a.Parts, a.Origin = nil, &metapb.Origin{Source: "old"}
 			return s.Adopt(s.t.Context(), a)
 		},
-		"imported delete marker": func(s *store, at time.Time) error {
+		"imported delete marker": func(s *testStore, at time.Time) error {
 			return s.Adopt(s.t.Context(), &Adoption{Bucket: "b", Key: "k", ID: id.Version{1}, DeleteMarker: true, Modified: at})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inFakeTime(t, func(t *testing.T) {
+			withFakeClock(t, func(t *testing.T) {
 				s := newStore(t)
-				s.versioned()
+				s.enableVersioning()
 				at := time.Now().Add(16 * time.Minute)
 				wantKind(t, deliver(s, at), kind.InvalidBucketState)
 				_, err := s.Stat(t.Context(), "b", "k", id.Version{1}.String())
@@ -60,13 +60,13 @@ func TestFutureVersionIsHeldBackUntilItsTime(t *testing.T) {
 	}
 }
 
-func TestFutureChangeIsHeldBackUntilItsTime(t *testing.T) {
-	inFakeTime(t, func(t *testing.T) {
+func TestFutureChangeIsRejectedUntilWithinSkew(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		s := newStore(t)
-		s.versioned()
-		r := &Replica{Adoption: *adoption(1, []byte("x"))}
+		s.enableVersioning()
+		r := &Replica{Adoption: *newTestAdoption(1, []byte("x"))}
 		r.Modified = time.Now()
-		s.accept(r)
+		s.mustAcceptReplica(r)
 		wantTags := func(want string) {
 			t.Helper()
 			if i, err := s.Stat(t.Context(), "b", "k", ""); err != nil || i.Tags != want {
@@ -75,11 +75,11 @@ func TestFutureChangeIsHeldBackUntilItsTime(t *testing.T) {
 		}
 		before := r.Tags
 		r.Tags, r.Changed = "new=1", time.Now().Add(time.Hour)
-		_, err := s.Accept(t.Context(), r)
+		_, err := s.AcceptReplica(t.Context(), r)
 		wantKind(t, err, kind.InvalidBucketState)
 		wantTags(before)
 		time.Sleep(time.Hour)
-		s.accept(r)
+		s.mustAcceptReplica(r)
 		wantTags("new=1")
 	})
 }
@@ -87,12 +87,12 @@ func TestFutureChangeIsHeldBackUntilItsTime(t *testing.T) {
 // Release 0.3.0 stored replicas with any date up to the end of the year 9999.
 func TestStoredFutureVersionKeepsDatesParsable(t *testing.T) {
 	s := newStore(t)
-	s.versioned()
-	at, err := s.target(t.Context(), "b", "k")
+	s.enableVersioning()
+	at, err := s.resolveTarget(t.Context(), "b", "k")
 	must(t, err)
-	marker := markerOf(1)
-	marker.Modified = time.UnixMilli(lastMs)
-	must(t, s.adoptMarker(t.Context(), at, &marker.Adoption, nil))
+	marker := newMarkerReplica(1)
+	marker.Modified = time.UnixMilli(maxTimestampMs)
+	must(t, s.adoptDeleteMarker(t.Context(), at, &marker.Adoption, nil))
 
 	put, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: strings.NewReader("x"), Size: 1})
 	must(t, err)

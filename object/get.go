@@ -16,71 +16,71 @@ import (
 )
 
 // resolvedVersion is a version that has been looked up for reading.
-type found struct {
+type resolvedVersion struct {
 	target
 	manifest *metapb.Manifest
 	key      *seal.ObjectKey // nil if unencrypted; for server-managed keys, nil until loadManagedKey is called
 	Info                     // an encrypted checksum is omitted until the key is loaded
 
-	elsewhere *Elsewhere // set if the data is read from another store
-	wrong     *wrongData // if not nil, collects the data that reads find to be corrupt
+	remote  *RemoteObject   // set if the data is read from another store
+	corrupt *corruptDataIDs // if not nil, collects the data that reads find to be corrupt
 }
 
 // Head returns the metadata of a version. It checks the SSE-C key and the conditions in the same
 // way as Get.
-func (e *Engine) Head(ctx context.Context, r GetRequest) (*Reading, error) {
-	reading, err := e.open(ctx, r, &metapb.GetVersion{WithoutParts: r.PartNumber == 0 && !r.WithParts, PlaceTo: 1}, r.Checksums || r.WithParts)
+func (e *Engine) Head(ctx context.Context, r GetRequest) (*Reader, error) {
+	reader, err := e.openReader(ctx, r, &metapb.GetVersion{WithoutParts: r.PartNumber == 0 && !r.WithParts, PlaceTo: 1}, r.Checksums || r.WithParts)
 	if err != nil {
-		return reading, err
+		return reader, err
 	}
-	reading.Close()
-	reading.body = nil
-	return reading, nil
+	reader.Close()
+	reader.body = nil
+	return reader, nil
 }
 
 // Get opens an object or a range of it. If the version is a delete marker, or the error is
 // kind.NotModified, kind.PreconditionFailed or kind.InvalidRange, Get also returns a closed Reader
 // that holds the object's Info.
-func (e *Engine) Get(ctx context.Context, r GetRequest) (*Reading, error) {
+func (e *Engine) Get(ctx context.Context, r GetRequest) (*Reader, error) {
 	q := &metapb.GetVersion{}
 	if rg := r.Range; rg != nil && !rg.IsSuffix && rg.Last >= rg.First && rg.First >= 0 {
 		q.PlaceFrom, q.PlaceTo = uint64(rg.First), uint64(rg.Last)+1
 	}
-	return e.open(ctx, r, q, true)
+	return e.openReader(ctx, r, q, true)
 }
 
 // openReader looks up a version and selects the requested bytes. It calls the KMS only if
 // needPlaintext is set.
-func (e *Engine) open(ctx context.Context, r GetRequest, q *metapb.GetVersion, plaintext bool) (*Reading, error) {
-	f, err := e.find(ctx, r.Bucket, r.Key, r.VersionID, r.Customer, q, r.PartNumber > 0 || r.WithParts)
+func (e *Engine) openReader(ctx context.Context, r GetRequest, q *metapb.GetVersion, needPlaintext bool) (*Reader, error) {
+	f, err := e.findVersion(ctx, r.Bucket, r.Key, r.VersionID, r.Customer, q, r.PartNumber > 0 || r.WithParts)
 	if err != nil && f.DeleteMarker {
-		return &Reading{Info: f.Info}, err
+		return &Reader{Info: f.Info}, err
 	}
 	if err != nil {
 		return nil, err
 	}
 	if err := r.Condition.check(f.Info); err != nil {
 		f.key.Zero()
-		return &Reading{Info: f.Info}, err
+		return &Reader{Info: f.Info}, err
 	}
-	if plaintext {
-		if err := e.openManaged(ctx, &f); err != nil {
+	if needPlaintext {
+		if err := e.loadManagedKey(ctx, &f); err != nil {
 			return nil, err
 		}
 	}
-	reading := &Reading{Info: f.Info, Length: f.Size, key: f.key}
-	if err := reading.choose(f.manifest, r); err != nil {
+	reader := &Reader{Info: f.Info, Length: f.Size, key: f.key}
+	if err := reader.selectBytes(f.manifest, r); err != nil {
 		f.key.Zero()
-		return &Reading{Info: f.Info}, err
+		return &Reader{Info: f.Info}, err
 	}
-	reading.body = func(ctx context.Context, w io.Writer) (int64, error) {
-		return e.stream(ctx, f, reading.First, reading.Length, w)
+	reader.body = func(ctx context.Context, w io.Writer) (int64, error) {
+		return e.streamObject(ctx, f, reader.First, reader.Length, w)
 	}
-	return reading, nil
+	return reader, nil
 }
 
 // WriteTo writes the selected bytes to w and returns the number of bytes written.
-func (r *Reading) WriteTo(ctx context.Context, w io.Writer) (int64, error) {
+func (r *Reader) WriteTo(ctx context.Context, w io.Writer) (int64, error) {
 	if r.body == nil {
 		return 0, nil
 	}
@@ -88,18 +88,18 @@ func (r *Reading) WriteTo(ctx context.Context, w io.Writer) (int64, error) {
 }
 
 // Close zeroes the object's encryption key.
-func (r *Reading) Close() { r.key.Zero() }
+func (r *Reader) Close() { r.key.Zero() }
 
 // selectBytes sets the byte range of r from the range or part number in the request.
-func (r *Reading) choose(m *metapb.Manifest, q GetRequest) error {
+func (r *Reader) selectBytes(m *metapb.Manifest, q GetRequest) error {
 	if q.WithParts {
-		if err := r.tellParts(m); err != nil {
+		if err := r.fillPartList(m); err != nil {
 			return err
 		}
 	}
 	switch {
 	case q.PartNumber > 0:
-		return r.choosePart(m, q.PartNumber)
+		return r.selectPart(m, q.PartNumber)
 	case q.Range == nil:
 		return nil
 	}
@@ -111,7 +111,7 @@ func (r *Reading) choose(m *metapb.Manifest, q GetRequest) error {
 	return nil
 }
 
-func (r *Reading) choosePart(m *metapb.Manifest, number int) error {
+func (r *Reader) selectPart(m *metapb.Manifest, number int) error {
 	if !m.Multipart {
 		if number == 1 {
 			r.Ranged = true
@@ -123,8 +123,8 @@ func (r *Reading) choosePart(m *metapb.Manifest, number int) error {
 	for _, p := range m.Parts {
 		if int(p.Number) == number {
 			r.First, r.Length, r.Ranged = off, int64(p.Size), true
-			sum, err := partSum(p, r.key)
-			r.Checksum = ofPart(m, p, sum)
+			sum, err := decodePartChecksum(p, r.key)
+			r.Checksum = partChecksumValue(m, p, sum)
 			return err
 		}
 		off += int64(p.Size)
@@ -134,27 +134,27 @@ func (r *Reading) choosePart(m *metapb.Manifest, number int) error {
 
 // partChecksumValue returns the checksum of a part, labeled with the checksum type of its object.
 // It returns nil if sum is nil.
-func ofPart(m *metapb.Manifest, p *metapb.Part, sum []byte) *ChecksumValue {
+func partChecksumValue(m *metapb.Manifest, p *metapb.Part, sum []byte) *ChecksumValue {
 	if sum == nil {
 		return nil
 	}
-	v := checksumValue(&metapb.Checksum{Algorithm: p.Checksum.Algorithm}, sum)
+	v := newChecksumValue(&metapb.Checksum{Algorithm: p.Checksum.Algorithm}, sum)
 	v.Type = m.Checksum.GetType()
 	return v
 }
 
 // fillPartList sets r.PartList if the object is multipart.
-func (r *Reading) tellParts(m *metapb.Manifest) error {
+func (r *Reader) fillPartList(m *metapb.Manifest) error {
 	if !m.Multipart {
 		return nil
 	}
 	r.PartList = make([]PartInfo, len(m.Parts))
 	for i, p := range m.Parts {
-		sum, err := partSum(p, r.key)
+		sum, err := decodePartChecksum(p, r.key)
 		if err != nil {
 			return err
 		}
-		r.PartList[i] = PartInfo{Number: int(p.Number), ETag: p.Etag, Size: int64(p.Size), Modified: modified(p.ModifiedMs), Checksum: ofPart(m, p, sum)}
+		r.PartList[i] = PartInfo{Number: int(p.Number), ETag: p.Etag, Size: int64(p.Size), Modified: lastModifiedTime(p.ModifiedMs), Checksum: partChecksumValue(m, p, sum)}
 	}
 	return nil
 }
@@ -188,78 +188,78 @@ func (r *Range) resolve(size int64) (first, length int64, err error) {
 //
 // If requireLocal is set, the caller needs the parts, so an object that is being imported is copied
 // to this cluster first.
-func (e *Engine) find(ctx context.Context, bucket, key, version string, c *seal.CustomerKey, q *metapb.GetVersion, all bool) (found, error) {
-	t, err := e.target(ctx, bucket, key)
+func (e *Engine) findVersion(ctx context.Context, bucket, key, version string, c *seal.CustomerKey, q *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
+	t, err := e.resolveTarget(ctx, bucket, key)
 	if err != nil {
-		return found{}, err
+		return resolvedVersion{}, err
 	}
 	from, to := q.PlaceFrom, q.PlaceTo
-	m, err := e.version(ctx, t, version, q)
+	m, err := e.queryVersion(ctx, t, version, q)
 	if err != nil {
 		if m != nil {
-			return found{Info: infoOf(t, m)}, err
+			return resolvedVersion{Info: infoFromManifest(t, m)}, err
 		}
-		return found{}, err
+		return resolvedVersion{}, err
 	}
 	if m.Origin != nil {
 		q.PlaceFrom, q.PlaceTo = from, to // restore the range for the second query
-		return e.fetch(ctx, t, m, c, q, all)
+		return e.resolveRemoteVersion(ctx, t, m, c, q, requireLocal)
 	}
-	return e.opened(ctx, t, m, c)
+	return e.resolveLocalVersion(ctx, t, m, c)
 }
 
 // resolveLocalVersion returns the resolvedVersion for a manifest whose data is stored in this
 // cluster.
-func (e *Engine) opened(ctx context.Context, t target, m *metapb.Manifest, c *seal.CustomerKey) (found, error) {
-	f := found{target: t, manifest: m, Info: infoOf(t, m)}
+func (e *Engine) resolveLocalVersion(ctx context.Context, t target, m *metapb.Manifest, c *seal.CustomerKey) (resolvedVersion, error) {
+	f := resolvedVersion{target: t, manifest: m, Info: infoFromManifest(t, m)}
 	if f.SSE.Method == 0 || c != nil {
-		if err := e.openKey(ctx, &f, c); err != nil {
-			return found{}, err
+		if err := e.loadObjectKey(ctx, &f, c); err != nil {
+			return resolvedVersion{}, err
 		}
 	}
 	return f, nil
 }
 
 // loadManagedKey unwraps the object key of f through the KMS if f uses SSE-S3 or SSE-KMS.
-func (e *Engine) openManaged(ctx context.Context, f *found) error {
+func (e *Engine) loadManagedKey(ctx context.Context, f *resolvedVersion) error {
 	if f.SSE.Method == 0 {
 		return nil
 	}
-	return e.openKey(ctx, f, nil)
+	return e.loadObjectKey(ctx, f, nil)
 }
 
 // loadObjectKey unwraps the object key of f and uses it to decrypt the checksum.
-func (e *Engine) openKey(ctx context.Context, f *found, c *seal.CustomerKey) error {
+func (e *Engine) loadObjectKey(ctx context.Context, f *resolvedVersion, c *seal.CustomerKey) error {
 	m := f.manifest
-	key, err := e.unlock(ctx, m.Envelope, c, f.target, m.VersionId)
+	key, err := e.unwrapObjectKey(ctx, m.Envelope, c, f.target, m.VersionId)
 	if err != nil {
 		return err
 	}
-	sum, err := objectSum(m.Checksum, key)
+	sum, err := decodeObjectChecksum(m.Checksum, key)
 	if err != nil {
 		key.Zero()
 		return err
 	}
 	f.key = key
 	if sum != nil {
-		f.Checksum = checksumValue(m.Checksum, sum)
+		f.Checksum = newChecksumValue(m.Checksum, sum)
 	}
 	return nil
 }
 
 // infoFromManifest returns the Info for m. It omits the checksum, which may be encrypted.
-func infoOf(t target, m *metapb.Manifest) Info {
+func infoFromManifest(t target, m *metapb.Manifest) Info {
 	i := Info{
-		Bucket: t.name, Key: t.key, Size: int64(m.Size), ETag: m.Etag, Modified: modified(m.ModifiedMs),
+		Bucket: t.bucketName, Key: t.key, Size: int64(m.Size), ETag: m.Etag, Modified: lastModifiedTime(m.ModifiedMs),
 		Attributes: Attributes{Headers: m.Headers, Metadata: m.Metadata, StorageClass: m.StorageClass, Tags: m.Tags,
-			Protection: protectionOf(m), Owner: m.Owner, ACL: m.Acl},
-		Sealed: sealedByCustomer(m.Envelope) || m.GetOrigin().GetCustomer(), SSE: sseOf(m.Envelope), DeleteMarker: m.DeleteMarker, VersionID: versionText(m, t.versioning),
+			Protection: protectionFromManifest(m), Owner: m.Owner, ACL: m.Acl},
+		Sealed: isSSEC(m.Envelope) || m.GetOrigin().GetCustomer(), SSE: sseFromEnvelope(m.Envelope), DeleteMarker: m.DeleteMarker, VersionID: formatVersionID(m, t.versioning),
 		Replication: m.Replication, ReplicationError: m.ReplicationError,
 	}
 	if m.Multipart {
 		i.Parts = len(m.Parts)
 	}
-	i.Exact = time.UnixMilli(m.ModifiedMs).UTC()
+	i.ExactModified = time.UnixMilli(m.ModifiedMs).UTC()
 	i.Identity, _ = id.FromBytes[id.Version](m.VersionId)
 	if m.ChangedMs > 0 {
 		i.Changed = time.UnixMilli(m.ChangedMs).UTC()
@@ -268,25 +268,25 @@ func infoOf(t target, m *metapb.Manifest) Info {
 }
 
 // streamObject writes bytes [off, off+n) of an object to w.
-func (e *Engine) stream(ctx context.Context, f found, off, n int64, w io.Writer) (int64, error) {
-	if f.elsewhere != nil {
-		out := &counter{w: w}
-		err := f.elsewhere.Read(ctx, off, n, out)
+func (e *Engine) streamObject(ctx context.Context, f resolvedVersion, off, n int64, w io.Writer) (int64, error) {
+	if f.remote != nil {
+		out := &countingWriter{w: w}
+		err := f.remote.Read(ctx, off, n, out)
 		return out.n, err
 	}
-	if err := checkNotGivenUp(f.manifest.Parts, off, n); err != nil {
+	if err := checkDataNotLost(f.manifest.Parts, off, n); err != nil {
 		return 0, err
 	}
-	defer e.readers.begin(f.manifest.Parts)()
-	if p := f.prove(off, n, w); p != nil {
+	defer e.readers.register(f.manifest.Parts)()
+	if p := f.newVerifyingWriter(off, n, w); p != nil {
 		w = p
 		defer func() {
 			if p.err != nil {
-				e.disproved(ctx, f)
+				e.onChecksumMismatch(ctx, f)
 			}
 		}()
 	}
-	out := &counter{w: w}
+	out := &countingWriter{w: w}
 	for _, p := range f.manifest.Parts {
 		size := int64(p.Size)
 		if off >= size {
@@ -297,48 +297,48 @@ func (e *Engine) stream(ctx context.Context, f found, off, n int64, w io.Writer)
 			break
 		}
 		take := min(n, size-off)
-		if err := e.streamPart(ctx, f.key, p, off, take, out, f.wrong); err != nil {
+		if err := e.streamPart(ctx, f.key, p, off, take, out, f.corrupt); err != nil {
 			return out.n, err
 		}
 		off, n = 0, n-take
 	}
 	if n > 0 {
-		return out.n, kind.New(kind.Damaged, "the parts of %q add up to less than the object size", f.Key)
+		return out.n, kind.New(kind.Corrupt, "the parts of %q add up to less than the object size", f.Key)
 	}
 	return out.n, nil
 }
 
 // streamPart writes bytes [off, off+n) of a part to w. If it finds corrupt shards, it appends the
 // part's data ID to corrupt.
-func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.Part, off, n int64, w io.Writer, wrong *wrongData) error {
-	k, stream, err := dataKey(key, p)
+func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.Part, off, n int64, w io.Writer, corrupt *corruptDataIDs) error {
+	k, stream, err := unwrapDataKey(key, p)
 	if err != nil {
 		return err
 	}
 	defer k.Zero()
 	if len(p.DataId) == 0 {
-		return sendInline(k, stream, p, off, n, w)
+		return streamInline(k, stream, p, off, n, w)
 	}
-	out := &counter{w: w}
+	out := &countingWriter{w: w}
 	end := off + n
-	bad := map[int]fanout.Verdict{} // stripes with corrupt shards, by stripe number
+	verdicts := map[int]fanout.Verdict{} // stripes with corrupt shards, by stripe number
 	defer func() {
-		if ref, err := refOf(p); err == nil && len(bad) > 0 {
-			e.mend(ref, bad, wrong)
+		if ref, err := shardRefForPart(p); err == nil && len(verdicts) > 0 {
+			e.repairShards(ref, verdicts, corrupt)
 		}
 	}()
-	if k != nil && e.doubts.has(p) {
+	if k != nil && e.suspects.containsPart(p) {
 		for off < end {
-			sent, err := e.around(ctx, k, stream, p, off, end-off, out, bad)
+			sent, err := e.readAroundCorruption(ctx, k, stream, p, off, end-off, out, verdicts)
 			if off += sent; err != nil || sent == 0 {
 				break // fall back to a normal read, which reports a better error
 			}
 		}
 		// drop stripes that turned out to be intact
-		maps.DeleteFunc(bad, func(_ int, v fanout.Verdict) bool { return len(v.Wrong) == 0 })
+		maps.DeleteFunc(verdicts, func(_ int, v fanout.Verdict) bool { return len(v.Corrupt) == 0 })
 		if off == end {
-			if len(bad) == 0 && n == int64(p.Size) {
-				e.Trust(id.Data(p.DataId))
+			if len(verdicts) == 0 && n == int64(p.Size) {
+				e.ClearSuspect(id.Data(p.DataId))
 			}
 			return nil
 		}
@@ -346,21 +346,21 @@ func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.
 	for moves := 1; ; {
 		before := out.n
 		err := e.streamShards(ctx, k, stream, p, off, end-off, out)
-		if err == nil || !kind.Is(err, kind.Damaged) && !kind.Is(err, kind.Unavailable) {
+		if err == nil || !kind.Is(err, kind.Corrupt) && !kind.Is(err, kind.Unavailable) {
 			return err
 		}
 		off += out.n - before
-		moved, lookErr := e.lookAgain(ctx, p)
-		if lookErr == nil && moved != nil && moves < streamTries {
+		moved, lookupErr := e.refreshPlacement(ctx, p)
+		if lookupErr == nil && moved != nil && moves < maxPlacementLookups {
 			p = moved
 			moves++
 			continue
 		}
-		if k == nil || !kind.Is(err, kind.Damaged) {
+		if k == nil || !kind.Is(err, kind.Corrupt) {
 			return err
 		}
-		sent, aroundErr := e.around(ctx, k, stream, p, off, end-off, out, bad)
-		if off += sent; aroundErr != nil || sent == 0 {
+		sent, recoverErr := e.readAroundCorruption(ctx, k, stream, p, off, end-off, out, verdicts)
+		if off += sent; recoverErr != nil || sent == 0 {
 			return err
 		}
 		if off == end {
@@ -371,16 +371,16 @@ func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.
 
 // maxPlacementLookups limits how often a read looks up the placement of a part. Moved shards stay
 // at their old location for a minute, and reading a large part can take longer.
-const streamTries = 4
+const maxPlacementLookups = 4
 
 // refreshPlacement returns a copy of p with its current placement, or nil if the shards have not
 // moved.
-func (e *Engine) lookAgain(ctx context.Context, p *metapb.Part) (*metapb.Part, error) {
+func (e *Engine) refreshPlacement(ctx context.Context, p *metapb.Part) (*metapb.Part, error) {
 	data, err := id.FromBytes[id.Data](p.DataId)
 	if err != nil {
 		return nil, err
 	}
-	a, err := e.cfg.Metadata.Ask(ctx, data.Group(), &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{p.DataId}}}})
+	a, err := e.cfg.Metadata.Query(ctx, data.Group(), &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{p.DataId}}}})
 	if err != nil || len(a.Data) != 1 || a.Data[0].GetPlacement() == nil || proto.Equal(a.Data[0].Placement, p.Placement) {
 		return nil, err
 	}
@@ -391,7 +391,7 @@ func (e *Engine) lookAgain(ctx context.Context, p *metapb.Part) (*metapb.Part, e
 
 // streamShards writes bytes [off, off+n) of an erasure-coded part to w.
 func (e *Engine) streamShards(ctx context.Context, k *seal.DataKey, stream [16]byte, p *metapb.Part, off, n int64, w io.Writer) error {
-	ref, err := refOf(p)
+	ref, err := shardRefForPart(p)
 	if err != nil {
 		return err
 	}
@@ -409,39 +409,39 @@ func (e *Engine) streamShards(ctx context.Context, k *seal.DataKey, stream [16]b
 	return opener.Close()
 }
 
-func sendInline(k *seal.DataKey, stream [16]byte, p *metapb.Part, off, n int64, w io.Writer) error {
+func streamInline(k *seal.DataKey, stream [16]byte, p *metapb.Part, off, n int64, w io.Writer) error {
 	plain := p.Inline
 	if k != nil {
 		var err error
 		if plain, err = seal.OpenBytes(k, stream, p.Inline); err != nil {
-			return kind.Wrap(kind.Damaged, err, "cannot decrypt inline data of part %d", p.Number)
+			return kind.Wrap(kind.Corrupt, err, "cannot decrypt inline data of part %d", p.Number)
 		}
 	}
 	if int64(len(plain)) != int64(p.Size) {
-		return kind.New(kind.Damaged, "part %d has %d bytes of inline data, want %d", p.Number, len(plain), p.Size)
+		return kind.New(kind.Corrupt, "part %d has %d bytes of inline data, want %d", p.Number, len(plain), p.Size)
 	}
 	_, err := w.Write(plain[off : off+n])
 	return err
 }
 
-func refOf(p *metapb.Part) (fanout.Ref, error) {
+func shardRefForPart(p *metapb.Part) (fanout.Ref, error) {
 	data, err := id.FromBytes[id.Data](p.DataId)
 	if err != nil {
-		return fanout.Ref{}, kind.Wrap(kind.Damaged, err, "invalid data ID in part %d", p.Number)
+		return fanout.Ref{}, kind.Wrap(kind.Corrupt, err, "invalid data ID in part %d", p.Number)
 	}
 	if p.Placement == nil || p.Placement.Layout == nil {
-		return fanout.Ref{}, kind.New(kind.Damaged, "part %d has no placement record", p.Number)
+		return fanout.Ref{}, kind.New(kind.Corrupt, "part %d has no placement record", p.Number)
 	}
 	return fanout.NewRef(data, p.Placement)
 }
 
 // countingWriter counts the bytes written to w.
-type counter struct {
+type countingWriter struct {
 	w io.Writer
 	n int64
 }
 
-func (c *counter) Write(b []byte) (int, error) {
+func (c *countingWriter) Write(b []byte) (int, error) {
 	n, err := c.w.Write(b)
 	c.n += int64(n)
 	return n, err

@@ -8,9 +8,9 @@ import (
 
 // TestRejectedReadReturnsInfo checks that the headers of a 304 or 416 response need no second
 // lookup.
-func TestARefusedReadTellsTheObject(t *testing.T) {
+func TestRejectedReadReturnsInfo(t *testing.T) {
 	s := newStore(t)
-	etag := s.put("k", s.bytes(10), nil).ETag
+	etag := s.put("k", s.randomBytes(10), nil).ETag
 	for _, r := range []struct {
 		GetRequest
 		kind kind.Kind
@@ -20,8 +20,8 @@ func TestARefusedReadTellsTheObject(t *testing.T) {
 		{GetRequest{Range: &Range{First: 10, Last: 20}}, kind.InvalidRange},
 	} {
 		r.Bucket, r.Key = "b", "k"
-		for _, open := range []func() (*Reading, error){
-			func() (*Reading, error) { return s.Get(t.Context(), r.GetRequest) }, func() (*Reading, error) { return s.Head(t.Context(), r.GetRequest) },
+		for _, open := range []func() (*Reader, error){
+			func() (*Reader, error) { return s.Get(t.Context(), r.GetRequest) }, func() (*Reader, error) { return s.Head(t.Context(), r.GetRequest) },
 		} {
 			rd, err := open()
 			wantKind(t, err, r.kind)

@@ -24,53 +24,53 @@ import (
 )
 
 // fixedPlacer places shard i on drive i.
-type placeAll struct {
+type fixedPlacer struct {
 	drives []id.Drive
 	full   bool
 	none   bool // no drive accepts shards
 	left   []id.Drive
 }
 
-func (p *placeAll) Place(_ id.Data, n int) (chosen, spares []id.Drive) {
+func (p *fixedPlacer) Place(_ id.Data, n int) (chosen, spares []id.Drive) {
 	if p.none {
 		return make([]id.Drive, n), nil
 	}
 	return p.drives[:n], p.drives[n:]
 }
 
-func (p *placeAll) Full() bool { return p.full }
+func (p *fixedPlacer) Full() bool { return p.full }
 
-func (p *placeAll) Left(d id.Drive) bool { return slices.Contains(p.left, d) }
+func (p *fixedPlacer) IsRetiredOrLost(d id.Drive) bool { return slices.Contains(p.left, d) }
 
-type store struct {
+type testStore struct {
 	*Engine
 	t      *testing.T
 	meta   *metatest.Groups
 	drives []node.Drive
-	placer *placeAll
+	placer *fixedPlacer
 	rand   *rand.Rand
 }
 
-func newStore(t *testing.T) *store {
+func newStore(t *testing.T) *testStore {
 	t.Helper()
-	return newStoreInline(t, 0)
+	return newStoreWithInlineLimit(t, 0)
 }
 
 // newStoreWithInlineLimit returns a test store whose engine uses the given inlineLimit.
-func newStoreInline(t *testing.T, inline int) *store {
+func newStoreWithInlineLimit(t *testing.T, inline int) *testStore {
 	t.Helper()
 	var drives []node.Drive
 	for i := range 6 {
 		drives = append(drives, nodetest.NewDrive(id.Drive{byte(i + 1)}))
 	}
-	return newStoreOn(t, client.NewDrives(drives...), drives, inline)
+	return newStoreWithDrives(t, client.NewDrives(drives...), drives, inline)
 }
 
 // newStoreWithDrives returns a test store that reaches drives through routes, which the test may
 // modify. The inline argument is the engine's inlineLimit.
-func newStoreOn(t *testing.T, routes *client.Drives, drives []node.Drive, inline int) *store {
+func newStoreWithDrives(t *testing.T, routes *client.Drives, drives []node.Drive, inline int) *testStore {
 	t.Helper()
-	s := &store{t: t, meta: metatest.New(4), rand: rand.New(rand.NewPCG(7, 7)), drives: drives, placer: &placeAll{}}
+	s := &testStore{t: t, meta: metatest.New(4), rand: rand.New(rand.NewPCG(7, 7)), drives: drives, placer: &fixedPlacer{}}
 	for _, d := range drives {
 		s.placer.drives = append(s.placer.drives, d.Status().ID)
 	}
@@ -89,7 +89,7 @@ func newStoreOn(t *testing.T, routes *client.Drives, drives []node.Drive, inline
 // withFakeClock runs a test that depends on exact shard counts. A write skips any drive that is
 // half a second late, and a rejected write waits even less for its shards to be deleted. With the
 // real clock, a busy machine can delay any drive that much.
-func inFakeTime(t *testing.T, test func(*testing.T)) {
+func withFakeClock(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		defer time.Sleep(time.Hour) // let background work finish, since the fake clock stops when the test returns
@@ -111,7 +111,7 @@ func wantKind(t *testing.T, err error, k kind.Kind) {
 	}
 }
 
-func (s *store) bytes(n int) []byte {
+func (s *testStore) randomBytes(n int) []byte {
 	b := make([]byte, n)
 	for i := 0; i+8 <= n; i += 8 {
 		v := s.rand.Uint64()
@@ -123,23 +123,23 @@ func (s *store) bytes(n int) []byte {
 }
 
 // newCustomerKey returns an SSE-C key in which every byte is fill.
-func customer(t *testing.T, fill byte) *seal.CustomerKey {
+func newCustomerKey(t *testing.T, fill byte) *seal.CustomerKey {
 	t.Helper()
 	raw := bytes.Repeat([]byte{fill}, 32)
 	sum := md5.Sum(raw)
-	c, err := seal.ParseCustomer("AES256", base64.StdEncoding.EncodeToString(raw), base64.StdEncoding.EncodeToString(sum[:]))
+	c, err := seal.ParseCustomerKey("AES256", base64.StdEncoding.EncodeToString(raw), base64.StdEncoding.EncodeToString(sum[:]))
 	must(t, err)
 	return c
 }
 
-func (s *store) put(key string, body []byte, c *seal.CustomerKey) PutResult {
+func (s *testStore) put(key string, body []byte, c *seal.CustomerKey) PutResult {
 	s.t.Helper()
 	r, err := s.Put(s.t.Context(), PutRequest{Bucket: "b", Key: key, Body: bytes.NewReader(body), Size: int64(len(body)), Customer: c})
 	must(s.t, err)
 	return r
 }
 
-func (s *store) get(r GetRequest) ([]byte, *Reading, error) {
+func (s *testStore) get(r GetRequest) ([]byte, *Reader, error) {
 	r.Bucket = "b"
 	reading, err := s.Get(s.t.Context(), r)
 	if err != nil {
@@ -155,17 +155,17 @@ func (s *store) get(r GetRequest) ([]byte, *Reading, error) {
 }
 
 // countShards returns the number of shards on all drives.
-func (s *store) census() int {
+func (s *testStore) countShards() int {
 	s.t.Helper()
 	var n int
 	for _, d := range s.drives {
-		n += len(s.listed(d))
+		n += len(s.listDataIDs(d))
 	}
 	return n
 }
 
 // listDataIDs returns the data IDs of all shards on a drive.
-func (s *store) listed(d node.Drive) (all []id.Data) {
+func (s *testStore) listDataIDs(d node.Drive) (all []id.Data) {
 	s.t.Helper()
 	page, err := d.List(s.t.Context(), node.Shard{}, 100_000)
 	must(s.t, err)
@@ -192,12 +192,12 @@ func eventually(t *testing.T, what string, ok func() bool) {
 }
 
 // failingReader reads from r and returns err instead of io.EOF.
-type failing struct {
+type failingReader struct {
 	r   io.Reader
 	err error
 }
 
-func (f failing) Read(p []byte) (int, error) {
+func (f failingReader) Read(p []byte) (int, error) {
 	n, err := f.r.Read(p)
 	if errors.Is(err, io.EOF) {
 		err = f.err

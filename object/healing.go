@@ -14,54 +14,54 @@ import (
 const (
 	// maxConcurrentReadRepairs limits the number of read repairs in progress, because each one
 	// reads and verifies a whole object.
-	maxHealing = 2
+	maxConcurrentReadRepairs = 2
 	// readRepairTimeout limits the duration of one read repair. Objects that take longer are left
 	// to the deep scrub.
-	healTime = time.Hour
+	readRepairTimeout = time.Hour
 )
 
 // readRepair tracks the background repairs started by reads that detected corruption.
-type healing struct {
-	mu    sync.Mutex
-	of    map[id.Data]chan struct{} // keyed by the object's first data ID; closed when the repair finishes
-	stop  chan struct{}             // closed by Close
-	ended bool
-	tasks sync.WaitGroup
+type readRepair struct {
+	mu      sync.Mutex
+	running map[id.Data]chan struct{} // keyed by the object's first data ID; closed when the repair finishes
+	stop    chan struct{}             // closed by Close
+	closed  bool
+	tasks   sync.WaitGroup
 }
 
 // onChecksumMismatch starts repairing an object that failed checksum verification, so that the
 // client's retry succeeds. It waits until the repair finishes or ctx is done.
-func (e *Engine) disproved(ctx context.Context, f found) {
+func (e *Engine) onChecksumMismatch(ctx context.Context, f resolvedVersion) {
 	first := slices.IndexFunc(f.manifest.Parts, func(p *metapb.Part) bool { return len(p.DataId) == id.Size })
 	if first < 0 {
 		return
 	}
-	ended := e.healing.begin(id.Data(f.manifest.Parts[first].DataId), func(ctx context.Context) {
-		err := e.readClean(ctx, f, io.Discard)
+	done := e.readRepair.start(id.Data(f.manifest.Parts[first].DataId), func(ctx context.Context) {
+		err := e.verifyAndRepair(ctx, f, io.Discard)
 		e.cfg.Logger.Error("checksum mismatch while reading object", "bucket", f.Bucket, "key", f.Key, "version", f.VersionID, "still_damaged", err)
 	})
 	select {
-	case <-ended:
+	case <-done:
 	case <-ctx.Done():
 	}
 }
 
 // start runs work in the background, unless a repair of the same data is already running or the
 // concurrency limit is reached. The returned channel is closed when no repair of data is running.
-func (h *healing) begin(data id.Data, work func(context.Context)) <-chan struct{} {
+func (h *readRepair) start(data id.Data, work func(context.Context)) <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if ended := h.of[data]; ended != nil {
-		return ended
+	if done := h.running[data]; done != nil {
+		return done
 	}
-	ended := make(chan struct{})
-	if h.ended || len(h.of) >= maxHealing { // a later read will trigger the repair again
-		close(ended)
-		return ended
+	done := make(chan struct{})
+	if h.closed || len(h.running) >= maxConcurrentReadRepairs { // a later read will trigger the repair again
+		close(done)
+		return done
 	}
-	h.of[data] = ended
+	h.running[data] = done
 	h.tasks.Go(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), healTime)
+		ctx, cancel := context.WithTimeout(context.Background(), readRepairTimeout)
 		defer cancel()
 		h.tasks.Go(func() {
 			select {
@@ -73,20 +73,20 @@ func (h *healing) begin(data id.Data, work func(context.Context)) <-chan struct{
 		defer func() {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			delete(h.of, data)
-			close(ended)
+			delete(h.running, data)
+			close(done)
 		}()
 		work(ctx)
 	})
-	return ended
+	return done
 }
 
 // Close stops the engine's background work and waits for it to finish.
 func (e *Engine) Close() {
-	h := &e.healing
+	h := &e.readRepair
 	h.mu.Lock()
-	if !h.ended {
-		h.ended = true
+	if !h.closed {
+		h.closed = true
 		close(h.stop)
 	}
 	h.mu.Unlock()

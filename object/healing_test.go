@@ -11,24 +11,24 @@ import (
 
 // TestReadRepairContinuesAfterClientDisconnects checks that canceling the request does not cancel
 // the repair. Otherwise a client with a short timeout could never read the object.
-func TestHealingOutlivesItsClient(t *testing.T) {
-	inFakeTime(t, func(t *testing.T) {
+func TestReadRepairContinuesAfterClientDisconnects(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		s := newStore(t)
 		defer s.Close()
-		s.put("k", s.bytes(900_000), nil)
-		s.forge(0, 0)
-		s.forge(1, 0)
-		f, err := s.find(t.Context(), "b", "k", "", nil, &metapb.GetVersion{}, false)
+		s.put("k", s.randomBytes(900_000), nil)
+		s.corruptBlock(0, 0)
+		s.corruptBlock(1, 0)
+		f, err := s.findVersion(t.Context(), "b", "k", "", nil, &metapb.GetVersion{}, false)
 		must(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		s.disproved(ctx, f)
-		ref, err := refOf(f.manifest.Parts[0])
+		s.onChecksumMismatch(ctx, f)
+		ref, err := shardRefForPart(f.manifest.Parts[0])
 		must(t, err)
 		eventually(t, "all shards are intact", func() bool {
-			shards, sketches := s.cfg.Shards.(*fanout.Fanout), fanout.Sketches(ref, true)
+			shards, sketches := s.cfg.Shards.(*fanout.Fanout), fanout.NewSketches(ref, true)
 			for i := range ref.Drives {
-				if err := shards.Look(t.Context(), ref, i, sketches[i]); err != nil {
+				if err := shards.CheckShard(t.Context(), ref, i, sketches[i]); err != nil {
 					return false
 				}
 			}
@@ -40,28 +40,28 @@ func TestHealingOutlivesItsClient(t *testing.T) {
 
 // TestReadRepairConcurrencyIsLimited checks that reads of the same object share one repair, that
 // the number of repairs is limited, and that Close stops them all.
-func TestHealingIsBounded(t *testing.T) {
+func TestReadRepairConcurrencyIsLimited(t *testing.T) {
 	s := newStore(t)
-	h := &s.healing
+	h := &s.readRepair
 	begun := make(chan struct{}, 10)
 	work := func(ctx context.Context) {
 		begun <- struct{}{}
 		<-ctx.Done()
 	}
-	first := h.begin(id.Data{1}, work)
-	if h.begin(id.Data{1}, work) != first {
+	first := h.start(id.Data{1}, work)
+	if h.start(id.Data{1}, work) != first {
 		t.Error("started two repairs of the same data")
 	}
-	for n := range byte(maxHealing - 1) {
-		h.begin(id.Data{2, n}, work)
+	for n := range byte(maxConcurrentReadRepairs - 1) {
+		h.start(id.Data{2, n}, work)
 	}
-	<-h.begin(id.Data{3}, work) // rejected because the limit is reached
-	for range maxHealing {
+	<-h.start(id.Data{3}, work) // rejected because the limit is reached
+	for range maxConcurrentReadRepairs {
 		<-begun
 	}
 	s.Close()
 	<-first
-	<-h.begin(id.Data{1}, work)
+	<-h.start(id.Data{1}, work)
 	if len(begun) > 0 {
 		t.Errorf("%d repairs exceeded the limit", len(begun))
 	}

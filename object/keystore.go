@@ -47,7 +47,7 @@ func (s KeyStore) Save(ctx context.Context, name string, old, record []byte) err
 			return kind.New(kind.Conflict, "master key %q was modified concurrently", name)
 		}
 	}
-	_, err := documents.Change(ctx, s.Metadata, change)
+	_, err := documents.ApplyChanges(ctx, s.Metadata, change)
 	if kind.Is(err, kind.Exists) {
 		return kind.Wrap(kind.Conflict, err, "master key %q", name)
 	}

@@ -10,17 +10,17 @@ import (
 
 // TestLargeUnencryptedObjectIsRepairedUsingMD5 checks that two corrupt shards out of six can be
 // repaired even in a large object.
-func TestLargePlainObjectIsHealedByItsMD5(t *testing.T) {
+func TestLargeUnencryptedObjectIsRepairedUsingMD5(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	inFakeTime(t, func(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		s := newStore(t)
-		body := s.bytes(65 << 20)
+		body := s.randomBytes(65 << 20)
 		s.put("k", body, nil)
-		s.forge(0, 0)
-		s.forge(1, 0)
-		s.forge(2, 7) // this stripe is resolved by majority vote
-		if x := s.examineAll(); x != (Examined{Read: 1}) {
+		s.corruptBlock(0, 0)
+		s.corruptBlock(1, 0)
+		s.corruptBlock(2, 7) // this stripe is resolved by majority vote
+		if x := s.verifyAllGroups(); x != (VerifyStats{Read: 1}) {
 			t.Errorf("a deep scrub found %+v", x)
 		}
 		if got, _, err := s.get(GetRequest{Key: "k"}); err != nil || !bytes.Equal(got, body) {
@@ -29,12 +29,12 @@ func TestLargePlainObjectIsHealedByItsMD5(t *testing.T) {
 	})
 }
 
-func (s *store) examineAll() (all Examined) {
+func (s *testStore) verifyAllGroups() (all VerifyStats) {
 	s.t.Helper()
 	for g := range s.meta.Groups() {
-		x, err := s.Examine(s.t.Context(), g+1, io.Discard, func(float64) {})
+		x, err := s.VerifyObjects(s.t.Context(), g+1, io.Discard, func(float64) {})
 		must(s.t, err)
-		all.Read, all.Damaged, all.Unread = all.Read+x.Read, all.Damaged+x.Damaged, all.Unread+x.Unread
+		all.Read, all.Damaged, all.Unreadable = all.Read+x.Read, all.Damaged+x.Damaged, all.Unreadable+x.Unreadable
 	}
 	return all
 }

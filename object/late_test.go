@@ -12,10 +12,10 @@ import (
 
 // TestSlowWriteIsNotCommitted checks that a write fails after maxCommitDelay, when the orphan sweep
 // may have deleted its shards.
-func TestShardsThatWaitedTooLongAreNotNamed(t *testing.T) {
+func TestSlowWriteIsNotCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t)
-		body := s.bytes(100_000)
+		body := s.randomBytes(100_000)
 		u, err := s.CreateUpload(t.Context(), CreateUploadRequest{Bucket: "b", Key: "u"})
 		must(t, err)
 		write := func() [2]error {
@@ -24,18 +24,18 @@ func TestShardsThatWaitedTooLongAreNotNamed(t *testing.T) {
 			return [2]error{put, part}
 		}
 		for _, d := range s.drives {
-			d.(*nodetest.Drive).Slow(nodetest.Commit, maxUnnamed+time.Second)
+			d.(*nodetest.Drive).SetDelay(nodetest.Commit, maxCommitDelay+time.Second)
 		}
 		for _, err := range write() {
 			if !kind.Is(err, kind.Unavailable) {
 				t.Errorf("got %v", err)
 			}
 		}
-		if n := s.census(); n != 0 {
+		if n := s.countShards(); n != 0 {
 			t.Errorf("%d shards were not deleted", n)
 		}
 		for _, d := range s.drives {
-			d.(*nodetest.Drive).Slow(nodetest.Commit, maxUnnamed-time.Second)
+			d.(*nodetest.Drive).SetDelay(nodetest.Commit, maxCommitDelay-time.Second)
 		}
 		for _, err := range write() {
 			must(t, err)

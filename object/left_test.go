@@ -10,12 +10,12 @@ import (
 )
 
 // eofHookReader calls f when the underlying reader reaches EOF.
-type atEnd struct {
+type eofHookReader struct {
 	io.Reader
 	f func()
 }
 
-func (r atEnd) Read(p []byte) (int, error) {
+func (r eofHookReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
 	if err == io.EOF {
 		r.f()
@@ -25,13 +25,13 @@ func (r atEnd) Read(p []byte) (int, error) {
 
 // TestPlacementOmitsDriveRemovedDuringWrite covers a drive that is drained and removed while an
 // upload is writing to it.
-func TestNoRecordNamesADriveThatLeftMeanwhile(t *testing.T) {
+func TestPlacementOmitsDriveRemovedDuringWrite(t *testing.T) {
 	s := newStore(t)
-	body := s.bytes(300_000)
+	body := s.randomBytes(300_000)
 	upload := func(key string, leave int) error {
 		s.placer.left = nil
 		_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: key, Size: int64(len(body)),
-			Body: atEnd{bytes.NewReader(body), func() { s.placer.left = s.placer.drives[:leave] }}})
+			Body: eofHookReader{bytes.NewReader(body), func() { s.placer.left = s.placer.drives[:leave] }}})
 		return err
 	}
 	must(t, upload("one", 1))

@@ -11,31 +11,31 @@ import (
 
 // List returns a page of keys and common prefixes in order.
 func (e *Engine) List(ctx context.Context, r ListRequest) (ListPage, error) {
-	b, err := e.lookup(ctx, r.Bucket)
+	b, err := e.lookupBucket(ctx, r.Bucket)
 	if err != nil {
 		return ListPage{}, err
 	}
-	entries, more, err := e.merge(ctx, r.Limit, func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error) {
+	entries, more, err := e.mergeListings(ctx, r.Limit, func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error) {
 		q := &metapb.ListObjects{Prefix: r.Prefix, Delimiter: r.Delimiter, After: r.After, AfterPrefix: r.AfterPrefix, Limit: uint32(limit)}
 		if last != nil {
 			q.After, q.AfterPrefix = last.Key, last.CommonPrefix
 		}
-		return e.cfg.Metadata.Ask(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListObjects{ListObjects: q}})
+		return e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListObjects{ListObjects: q}})
 	})
 	if err != nil {
 		return ListPage{}, err
 	}
 	page := ListPage{More: more, Entries: make([]ListEntry, len(entries))}
 	for i, en := range entries {
-		page.Entries[i] = listEntry(en)
+		page.Entries[i] = newListEntry(en)
 	}
 	return page, nil
 }
 
-func listEntry(en *metapb.Entry) ListEntry {
+func newListEntry(en *metapb.Entry) ListEntry {
 	l := ListEntry{Key: en.Key, CommonPrefix: en.CommonPrefix}
 	if c := en.Current; c != nil {
-		l.Size, l.ETag, l.Modified, l.StorageClass = int64(c.Size), c.Etag, modified(c.ModifiedMs), c.StorageClass
+		l.Size, l.ETag, l.Modified, l.StorageClass = int64(c.Size), c.Etag, lastModifiedTime(c.ModifiedMs), c.StorageClass
 		l.ChecksumAlgorithm, l.ChecksumType, l.Owner = c.ChecksumAlgorithm, c.ChecksumType, c.Owner
 	}
 	return l
@@ -44,7 +44,7 @@ func listEntry(en *metapb.Entry) ListEntry {
 // ListUploads returns a page of incomplete uploads and common prefixes, sorted by key and then by
 // upload ID, which encodes the creation time.
 func (e *Engine) ListUploads(ctx context.Context, r ListUploadsRequest) (UploadsPage, error) {
-	b, err := e.lookup(ctx, r.Bucket)
+	b, err := e.lookupBucket(ctx, r.Bucket)
 	if err != nil {
 		return UploadsPage{}, err
 	}
@@ -52,13 +52,13 @@ func (e *Engine) ListUploads(ctx context.Context, r ListUploadsRequest) (Uploads
 	if up, err := id.Parse[id.Upload](r.UploadAfter); err == nil {
 		uploadAfter = up[:]
 	}
-	entries, more, err := e.merge(ctx, r.Limit, func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error) {
+	entries, more, err := e.mergeListings(ctx, r.Limit, func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error) {
 		q := &metapb.ListUploads{Prefix: r.Prefix, Delimiter: r.Delimiter, KeyAfter: r.KeyAfter, UploadAfter: uploadAfter,
 			AfterPrefix: r.AfterPrefix, Limit: uint32(limit)}
 		if last != nil {
 			q.KeyAfter, q.AfterPrefix, q.UploadAfter = last.Key, last.CommonPrefix, last.Upload.GetUploadId()
 		}
-		return e.cfg.Metadata.Ask(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListUploads{ListUploads: q}})
+		return e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListUploads{ListUploads: q}})
 	})
 	if err != nil {
 		return UploadsPage{}, err
@@ -69,16 +69,16 @@ func (e *Engine) ListUploads(ctx context.Context, r ListUploadsRequest) (Uploads
 		if u == nil {
 			u = &metapb.Upload{}
 		}
-		page.Entries[i] = UploadEntry{UploadInfo: uploadInfo(r.Bucket, en.Key, u), CommonPrefix: en.CommonPrefix}
+		page.Entries[i] = UploadEntry{UploadInfo: newUploadInfo(r.Bucket, en.Key, u), CommonPrefix: en.CommonPrefix}
 	}
 	return page, nil
 }
 
 // fetchPageFunc fetches up to limit entries from one group, starting after last.
-type asker func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error)
+type fetchPageFunc func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error)
 
 // groupCursor tracks the position of a listing in one group.
-type cursor struct {
+type groupCursor struct {
 	group   uint32
 	entries []*metapb.Entry
 	last    *metapb.Entry // last entry fetched
@@ -89,26 +89,26 @@ type cursor struct {
 // spread evenly, so each group is queried for its share of the page plus a margin, and rarely needs
 // a second query. A single group can hold all common prefixes, however. If its batch ends with one,
 // the next query requests the whole rest of the page.
-func (e *Engine) merge(ctx context.Context, limit int, ask asker) ([]*metapb.Entry, bool, error) {
+func (e *Engine) mergeListings(ctx context.Context, limit int, fetch fetchPageFunc) ([]*metapb.Entry, bool, error) {
 	if limit <= 0 {
 		return nil, false, nil
 	}
 	groups := int(e.cfg.Metadata.Groups())
-	share := limit/groups + 3*int(math.Sqrt(float64(limit)/float64(groups))) + 1
-	share = min(share, limit+1)
-	cursors := make([]*cursor, groups)
+	batchSize := limit/groups + 3*int(math.Sqrt(float64(limit)/float64(groups))) + 1
+	batchSize = min(batchSize, limit+1)
+	cursors := make([]*groupCursor, groups)
 	for i := range cursors {
-		cursors[i] = &cursor{group: meta.SystemGroup + 1 + uint32(i), more: true}
+		cursors[i] = &groupCursor{group: meta.SystemGroup + 1 + uint32(i), more: true}
 	}
-	err := e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error {
-		return cursors[group-1].fill(ctx, ask, share)
+	err := e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+		return cursors[group-1].fill(ctx, fetch, batchSize)
 	})
 	if err != nil {
 		return nil, false, err
 	}
 	page := make([]*metapb.Entry, 0, limit)
 	for {
-		next, err := smallest(ctx, cursors, ask, share, limit-len(page)+1)
+		next, err := nextMergedEntry(ctx, cursors, fetch, batchSize, limit-len(page)+1)
 		if err != nil || next == nil {
 			return page, false, err
 		}
@@ -125,26 +125,26 @@ func (e *Engine) merge(ctx context.Context, limit int, ask asker) ([]*metapb.Ent
 }
 
 // nextMergedEntry returns the smallest entry among all cursors, after refilling any that are empty.
-func smallest(ctx context.Context, cursors []*cursor, ask asker, share, left int) (*metapb.Entry, error) {
+func nextMergedEntry(ctx context.Context, cursors []*groupCursor, fetch fetchPageFunc, batchSize, remaining int) (*metapb.Entry, error) {
 	var best *metapb.Entry
 	for _, c := range cursors {
 		if len(c.entries) == 0 && c.more {
-			limit := share
+			limit := batchSize
 			if c.last.GetCommonPrefix() {
-				limit = max(share, left)
+				limit = max(batchSize, remaining)
 			}
-			if err := c.fill(ctx, ask, limit); err != nil {
+			if err := c.fill(ctx, fetch, limit); err != nil {
 				return nil, err
 			}
 		}
-		if len(c.entries) > 0 && (best == nil || before(c.entries[0], best)) {
+		if len(c.entries) > 0 && (best == nil || entryLess(c.entries[0], best)) {
 			best = c.entries[0]
 		}
 	}
 	return best, nil
 }
 
-func before(a, b *metapb.Entry) bool {
+func entryLess(a, b *metapb.Entry) bool {
 	if a.Key != b.Key {
 		return a.Key < b.Key
 	}
@@ -154,8 +154,8 @@ func before(a, b *metapb.Entry) bool {
 	return string(a.Upload.GetUploadId()) < string(b.Upload.GetUploadId())
 }
 
-func (c *cursor) fill(ctx context.Context, ask asker, limit int) error {
-	a, err := ask(ctx, c.group, c.last, limit)
+func (c *groupCursor) fill(ctx context.Context, fetch fetchPageFunc, limit int) error {
+	a, err := fetch(ctx, c.group, c.last, limit)
 	if err != nil {
 		return err
 	}

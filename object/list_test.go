@@ -8,7 +8,7 @@ import (
 )
 
 // referenceListing is a simple implementation of listing over sorted keys.
-func naive(keys []string, prefix, delimiter string) []string {
+func referenceListing(keys []string, prefix, delimiter string) []string {
 	var out []string
 	for _, k := range keys {
 		if !strings.HasPrefix(k, prefix) {
@@ -24,7 +24,7 @@ func naive(keys []string, prefix, delimiter string) []string {
 	return out
 }
 
-func TestPagesOverAllGroupsEqualTheNaiveListing(t *testing.T) {
+func TestPagedListMatchesReference(t *testing.T) {
 	s := newStore(t)
 	var keys []string
 	for range 400 {
@@ -40,7 +40,7 @@ func TestPagesOverAllGroupsEqualTheNaiveListing(t *testing.T) {
 	for _, prefix := range []string{"", "a", "a/", "b/ab", "zz"} {
 		for _, delimiter := range []string{"", "/", "b"} {
 			for _, limit := range []int{1, 2, 7, 50, 1000} {
-				want := naive(keys, prefix, delimiter)
+				want := referenceListing(keys, prefix, delimiter)
 				var got []string
 				r := ListRequest{Bucket: "b", Prefix: prefix, Delimiter: delimiter, Limit: limit}
 				for {

@@ -21,27 +21,27 @@ var (
 )
 
 // keyWriter modifies its own set of keys and records each change in the history.
-type scribe struct {
-	f    *fleet
-	d    *diary
+type keyWriter struct {
+	f    *testCluster
+	d    *history
 	rand *rand.Rand
 	keys []string
 }
 
 // changeRandomKey modifies a random key through a random node.
-func (s *scribe) next(t *testing.T) {
+func (s *keyWriter) changeRandomKey(t *testing.T) {
 	key := s.keys[s.rand.IntN(len(s.keys))]
 	e := s.f.nodes[s.rand.IntN(len(s.f.nodes))].process.Load()
-	for e.life.Err() != nil { // skip nodes that are down, which a client could not reach
+	for e.ctx.Err() != nil { // skip nodes that are down, which a client could not reach
 		e = s.f.nodes[s.rand.IntN(len(s.f.nodes))].process.Load()
 	}
 	b := s.d.keys[key]
-	if b.doubtful {
+	if b.indeterminate {
 		return
 	}
 	var alive []int // indexes of the versions that still exist
 	for i := range b.versions {
-		if b.versions[i].died[0] == never {
+		if b.versions[i].deleted[0] == never {
 			alive = append(alive, i)
 		}
 	}
@@ -52,60 +52,60 @@ func (s *scribe) next(t *testing.T) {
 	case n < 6 || len(alive) == 0:
 		body := []byte(fmt.Sprint(key, begin))
 		var r PutResult
-		r, err = e.Put(e.life, PutRequest{Bucket: "b", Key: key, Body: bytes.NewReader(body), Size: int64(len(body))})
+		r, err = e.Put(e.ctx, PutRequest{Bucket: "b", Key: key, Body: bytes.NewReader(body), Size: int64(len(body))})
 		made = r.VersionID + " " + r.ETag
 	case n < 8:
 		var r DeleteResult
-		r, err = e.Delete(e.life, DeleteRequest{Bucket: "b", Key: key})
+		r, err = e.Delete(e.ctx, DeleteRequest{Bucket: "b", Key: key})
 		made = r.VersionID + " "
 	default:
 		gone = alive[s.rand.IntN(len(alive))]
-		_, err = e.Delete(e.life, DeleteRequest{Bucket: "b", Key: key, VersionID: b.versions[gone].version})
+		_, err = e.Delete(e.ctx, DeleteRequest{Bucket: "b", Key: key, VersionID: b.versions[gone].version})
 	}
-	b.enter(t, [2]int64{begin, s.d.tick()}, made, gone, err)
+	b.recordChange(t, [2]int64{begin, s.d.tick()}, made, gone, err)
 }
 
 // recordChange records the creation or deletion of a version.
-func (b *biography) enter(t *testing.T, when [2]int64, made string, gone int, err error) {
+func (b *keyHistory) recordChange(t *testing.T, when [2]int64, created string, deleted int, err error) {
 	switch {
 	case err != nil:
-		b.doubtful = true
+		b.indeterminate = true
 		if k := kind.Of(err); k != kind.Timeout && k != kind.Unavailable && k != kind.Canceled && k != kind.Unknown {
 			t.Errorf("unexpected error: %v", err)
 		}
 		return
-	case gone >= 0:
-		b.versions[gone].died = when
+	case deleted >= 0:
+		b.versions[deleted].deleted = when
 	default:
-		l := life{born: when, died: [2]int64{never, never}}
-		_, _ = fmt.Sscan(made, &l.version, &l.etag)
+		l := versionLifetime{created: when, deleted: [2]int64{never, never}}
+		_, _ = fmt.Sscan(created, &l.version, &l.etag)
 		b.versions = append(b.versions, l)
 	}
 	current := ""
 	for _, l := range b.versions {
-		if l.died[0] == never {
+		if l.deleted[0] == never {
 			current = l.etag
 		}
 	}
-	b.states = append(b.states, state{when[0], when[1], current})
+	b.states = append(b.states, keyState{when[0], when[1], current})
 }
 
 // lister repeatedly lists the bucket through one node and keeps the pages.
-type reader struct {
-	n        *fleetNode
-	d        *diary
+type lister struct {
+	n        *testNode
+	d        *history
 	rand     *rand.Rand
 	plain    []*plainPage
 	versions [][]*versionsPage // one slice of pages per listing
 }
 
 // list reads all pages of a List request. It stops at the first error, since the node may be down.
-func (r *reader) list(t *testing.T) {
+func (r *lister) list(t *testing.T) {
 	q := ListRequest{Bucket: "b", Limit: 1 + r.rand.IntN(40), Prefix: []string{"", "", "a", "b/"}[r.rand.IntN(4)], Delimiter: []string{"", "/"}[r.rand.IntN(2)]}
 	for {
 		p := &plainPage{ListRequest: q, window: window{r.d.tick()}}
 		e, err := r.n.process.Load(), error(nil)
-		if p.ListPage, err = e.List(e.life, q); err != nil {
+		if p.ListPage, err = e.List(e.ctx, q); err != nil {
 			return
 		}
 		p.window[1] = r.d.tick()
@@ -118,13 +118,13 @@ func (r *reader) list(t *testing.T) {
 	}
 }
 
-func (r *reader) listVersions(t *testing.T) {
+func (r *lister) listVersions(t *testing.T) {
 	q := ListVersionsRequest{Bucket: "b", Limit: 1 + r.rand.IntN(60)}
 	var all []*versionsPage
 	for {
 		p := &versionsPage{ListVersionsRequest: q, window: window{r.d.tick()}}
 		e, err := r.n.process.Load(), error(nil)
-		if p.VersionsPage, err = e.ListVersions(e.life, q); err != nil {
+		if p.VersionsPage, err = e.ListVersions(e.ctx, q); err != nil {
 			break
 		}
 		p.window[1] = r.d.tick()
@@ -139,11 +139,11 @@ func (r *reader) listVersions(t *testing.T) {
 
 // TestListingsIncludeCompletedWrites lists through every node with random page sizes and
 // delimiters, while other clients write and delete versions and one node loses power.
-func TestEveryListingHasWhatWasFinishedBefore(t *testing.T) {
+func TestListingsIncludeCompletedWrites(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	const writers, keysEach = 6, 12
-	f, d := newFleet(t, 3, 4), newDiary()
+	f, d := newTestCluster(t, 3, 4), newHistory()
 	enabled := metapb.Versioning_ENABLED
 	for _, n := range f.nodes {
 		_, err := n.process.Load().UpdateBucket(t.Context(), "b", BucketChange{Versioning: &enabled})
@@ -156,12 +156,12 @@ func TestEveryListingHasWhatWasFinishedBefore(t *testing.T) {
 	if testing.Short() {
 		writes /= 3
 	}
-	var scribes []*scribe
+	var scribes []*keyWriter
 	for w := range writers {
-		s := &scribe{f: f, d: d, rand: rand.New(rand.NewPCG(*listingSeed, uint64(w)))}
+		s := &keyWriter{f: f, d: d, rand: rand.New(rand.NewPCG(*listingSeed, uint64(w)))}
 		for k := range keysEach {
 			key := fmt.Sprintf("%c/%d%c", 'a'+k%4, k, 'a'+w)
-			s.keys, d.keys[key] = append(s.keys, key), &biography{}
+			s.keys, d.keys[key] = append(s.keys, key), &keyHistory{}
 		}
 		scribes = append(scribes, s)
 	}
@@ -171,13 +171,13 @@ func TestEveryListingHasWhatWasFinishedBefore(t *testing.T) {
 				if i == writes/2 {
 					half <- struct{}{}
 				}
-				s.next(t)
+				s.changeRandomKey(t)
 			}
 		})
 	}
-	var readers []*reader
+	var readers []*lister
 	for i, n := range f.nodes {
-		r := &reader{n: n, d: d, rand: rand.New(rand.NewPCG(*listingSeed, uint64(100+i)))}
+		r := &lister{n: n, d: d, rand: rand.New(rand.NewPCG(*listingSeed, uint64(100+i)))}
 		readers = append(readers, r)
 		reading.Go(func() {
 			for last := false; !last; {
@@ -195,18 +195,18 @@ func TestEveryListingHasWhatWasFinishedBefore(t *testing.T) {
 	must(t, victim.router.WaitReady(t.Context()))
 	over.Store(true)
 	reading.Wait()
-	d.check(t, readers)
+	d.checkAllListings(t, readers)
 }
 
-func (d *diary) check(t *testing.T, readers []*reader) {
+func (d *history) checkAllListings(t *testing.T, readers []*lister) {
 	pages, doubtful := 0, 0
 	for _, b := range d.keys {
-		if b.doubtful {
+		if b.indeterminate {
 			doubtful++
 		}
 	}
 	var wrong []error
-	note := func(r *reader, texts []string) {
+	note := func(r *lister, texts []string) {
 		for _, w := range texts {
 			wrong = append(wrong, fmt.Errorf("node %d: %s", r.n.id[15], w))
 		}
@@ -214,13 +214,13 @@ func (d *diary) check(t *testing.T, readers []*reader) {
 	for _, r := range readers {
 		for _, p := range r.plain {
 			pages++
-			note(r, d.judge(p))
+			note(r, d.checkPage(p))
 		}
 		for _, all := range r.versions {
 			var before *VersionEntry
 			for _, p := range all {
 				pages++
-				note(r, d.judgeVersions(p, before))
+				note(r, d.checkVersionsPage(p, before))
 				if len(p.Entries) > 0 {
 					before = &p.Entries[len(p.Entries)-1]
 				}

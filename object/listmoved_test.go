@@ -12,11 +12,11 @@ import (
 
 // TestListVersionsWithReplicaInsertedBetweenPages checks that no version is skipped when an older
 // replica shifts the positions of newer versions.
-func TestVersionsAreListedWhileReplicasArrive(t *testing.T) {
+func TestListVersionsWithReplicaInsertedBetweenPages(t *testing.T) {
 	s := newStore(t)
 	var ids []string // newest first
 	for _, now := range []metapb.Versioning{metapb.Versioning_ENABLED, metapb.Versioning_ENABLED, metapb.Versioning_SUSPENDED, metapb.Versioning_ENABLED} {
-		s.versioning(now)
+		s.setVersioning(now)
 		time.Sleep(2 * time.Millisecond) // versions are ordered by time
 		version := s.put("k", []byte("x"), nil).VersionID
 		if now == metapb.Versioning_SUSPENDED {
@@ -28,10 +28,10 @@ func TestVersionsAreListedWhileReplicasArrive(t *testing.T) {
 	must(t, err)
 	oldest, err := s.Stat(t.Context(), "b", "k", ids[3])
 	must(t, err)
-	r := &Replica{Adoption: *adoption(1, []byte("x"))}
+	r := &Replica{Adoption: *newTestAdoption(1, []byte("x"))}
 	// sorts just after the oldest version
-	r.ID, r.Modified = id.Version(bytes.Repeat([]byte{0xff}, id.Size)), oldest.Exact
-	s.accept(r)
+	r.ID, r.Modified = id.Version(bytes.Repeat([]byte{0xff}, id.Size)), oldest.ExactModified
+	s.mustAcceptReplica(r)
 	rest, err := s.ListVersions(t.Context(), ListVersionsRequest{Bucket: "b", KeyAfter: "k", VersionAfter: first.NextVersion, Limit: 10})
 	must(t, err)
 	var got []string

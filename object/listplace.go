@@ -12,12 +12,12 @@ import (
 // the version has been deleted, the group may still know its position. Otherwise the listing
 // restarts at the key's newest version, so the client may see duplicates but never misses a
 // version.
-func (e *Engine) placeOf(ctx context.Context, t target, version string) (sequence uint64, err error) {
+func (e *Engine) lookupVersionSequence(ctx context.Context, t target, version string) (sequence uint64, err error) {
 	q := &metapb.GetVersion{WithoutParts: true}
-	if q.VersionId, q.NullVersion, err = parseVersion(version); err != nil {
+	if q.VersionId, q.NullVersion, err = parseVersionID(version); err != nil {
 		return 0, err
 	}
-	a, err := e.ask(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: q}})
+	a, err := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: q}})
 	if err != nil && !kind.Is(err, kind.NoSuchVersion) {
 		return 0, err
 	}

@@ -9,9 +9,9 @@ import (
 
 // TestListVersionsResumesAfterDeletedVersion paginates as cleanup scripts do, using the ID of a
 // version that was just deleted as the marker.
-func TestVersionsAreListedBehindADeletedOne(t *testing.T) {
+func TestListVersionsResumesAfterDeletedVersion(t *testing.T) {
 	s := newStore(t)
-	s.versioning(metapb.Versioning_ENABLED)
+	s.setVersioning(metapb.Versioning_ENABLED)
 	var ids []string // newest first
 	for range 6 {
 		ids = slices.Insert(ids, 0, s.put("k", []byte("x"), nil).VersionID)

@@ -10,13 +10,13 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// ErrDataLost is returned, wrapped in kind.Damaged, when reading data that an operator has marked
+// ErrDataLost is returned, wrapped in kind.Corrupt, when reading data that an operator has marked
 // as lost.
 var ErrDataLost = errors.New("the object's data was on failed drives and has been marked as lost")
 
 // checkDataNotLost returns ErrDataLost if bytes [off, off+n) include a part whose record references
 // too few drives to ever be read again.
-func checkNotGivenUp(parts []*metapb.Part, off, n int64) error {
+func checkDataNotLost(parts []*metapb.Part, off, n int64) error {
 	for _, p := range parts {
 		if layout := p.Placement.GetLayout(); layout != nil && n > 0 && off < int64(p.Size) && off+n > 0 {
 			placed := uint32(0)
@@ -26,7 +26,7 @@ func checkNotGivenUp(parts []*metapb.Part, off, n int64) error {
 				}
 			}
 			if placed < layout.K {
-				return kind.Wrap(kind.Damaged, ErrDataLost, "part %d", p.Number)
+				return kind.Wrap(kind.Corrupt, ErrDataLost, "part %d", p.Number)
 			}
 		}
 		off -= int64(p.Size)
@@ -51,7 +51,7 @@ type LostVersion struct {
 }
 
 // LostCursor is the position at which a scan for lost versions resumes.
-type LostPlace struct {
+type LostCursor struct {
 	Bucket   string `json:"bucket"`
 	Group    uint32 `json:"group"`
 	Key      string `json:"key"`
@@ -60,42 +60,42 @@ type LostPlace struct {
 
 // LostPage is one page of results from FindLostVersions.
 type LostPage struct {
-	Lost   []LostVersion
-	Looked int        // number of versions checked
-	Next   *LostPlace // nil at the end of the scan
+	Lost    []LostVersion
+	Scanned int         // number of versions checked
+	Next    *LostCursor // nil at the end of the scan
 }
 
 // DriveStatusFunc reports whether a drive is online, and whether it may come back online later.
-type Serving func(d id.Drive) (now, again bool)
+type DriveStatusFunc func(d id.Drive) (online, mayReturn bool)
 
 // FindLostVersions scans one page of versions for those that cannot be read. If bucket is empty,
 // the scan covers all buckets.
-func (e *Engine) Lost(ctx context.Context, bucket string, from *LostPlace, serving Serving) (*LostPage, error) {
+func (e *Engine) FindLostVersions(ctx context.Context, bucket string, from *LostCursor, driveStatus DriveStatusFunc) (*LostPage, error) {
 	if from == nil {
-		from = &LostPlace{Bucket: bucket, Group: 1}
+		from = &LostCursor{Bucket: bucket, Group: 1}
 	}
 	if from.Bucket == "" {
-		next, err := e.bucketAfter(ctx, "")
+		next, err := e.nextBucketName(ctx, "")
 		if err != nil || next == "" {
 			return &LostPage{}, err
 		}
-		from = &LostPlace{Bucket: next, Group: 1}
+		from = &LostCursor{Bucket: next, Group: 1}
 	}
-	page, err := e.lostIn(ctx, *from, serving)
+	page, err := e.findLostInGroup(ctx, *from, driveStatus)
 	if kind.Is(err, kind.NoSuchBucket) && bucket == "" { // the bucket was deleted during the scan
 		page, err = &LostPage{}, nil
 	}
 	if err != nil || page.Next != nil || bucket != "" {
 		return page, err
 	}
-	next, err := e.bucketAfter(ctx, from.Bucket)
+	next, err := e.nextBucketName(ctx, from.Bucket)
 	if next != "" {
-		page.Next = &LostPlace{Bucket: next, Group: 1}
+		page.Next = &LostCursor{Bucket: next, Group: 1}
 	}
 	return page, err
 }
 
-func (e *Engine) bucketAfter(ctx context.Context, name string) (string, error) {
+func (e *Engine) nextBucketName(ctx context.Context, name string) (string, error) {
 	buckets, _, err := e.ListBuckets(ctx, "", name, 1)
 	if err != nil || len(buckets) == 0 {
 		return "", err
@@ -104,75 +104,75 @@ func (e *Engine) bucketAfter(ctx context.Context, name string) (string, error) {
 }
 
 // findLostInGroup scans one page of a bucket's versions in a single group.
-func (e *Engine) lostIn(ctx context.Context, at LostPlace, serving Serving) (*LostPage, error) {
-	b, err := e.lookup(ctx, at.Bucket)
+func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatus DriveStatusFunc) (*LostPage, error) {
+	b, err := e.lookupBucket(ctx, pos.Bucket)
 	if err != nil {
 		return nil, err
 	}
-	q := &metapb.ListVersions{Limit: examinePage, KeyAfter: at.Key, SequenceAfter: at.Sequence}
-	a, err := e.cfg.Metadata.Ask(ctx, at.Group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListVersions{ListVersions: q}})
+	q := &metapb.ListVersions{Limit: versionScanPageSize, KeyAfter: pos.Key, SequenceAfter: pos.Sequence}
+	a, err := e.cfg.Metadata.Query(ctx, pos.Group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListVersions{ListVersions: q}})
 	if err != nil {
 		return nil, err
 	}
-	page := &LostPage{Looked: len(a.Entries)}
+	page := &LostPage{Scanned: len(a.Entries)}
 	for _, en := range a.Entries {
-		v := versionEntry(en)
+		v := newVersionEntry(en)
 		if v.DeleteMarker || v.Away {
 			continue
 		}
-		t := target{bucket: b.id, name: at.Bucket, key: en.Key, group: at.Group, versioning: b.Versioning}
-		m, err := e.version(ctx, t, v.VersionID, &metapb.GetVersion{})
+		t := target{bucket: b.id, bucketName: pos.Bucket, key: en.Key, group: pos.Group, versioning: b.Versioning}
+		m, err := e.queryVersion(ctx, t, v.VersionID, &metapb.GetVersion{})
 		if kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		if l := lostParts(m, serving); l != nil {
-			l.Bucket, l.Key, l.VersionID, l.Size, l.Modified = at.Bucket, en.Key, v.VersionID, v.Size, v.Modified
+		if l := assessDataLoss(m, driveStatus); l != nil {
+			l.Bucket, l.Key, l.VersionID, l.Size, l.Modified = pos.Bucket, en.Key, v.VersionID, v.Size, v.Modified
 			page.Lost = append(page.Lost, *l)
 		}
 	}
 	switch n := len(a.Entries); {
 	case a.Truncated && n > 0:
 		last := a.Entries[n-1]
-		page.Next = &LostPlace{at.Bucket, at.Group, last.Key, last.Current.GetSequence()}
-	case at.Group < e.cfg.Metadata.Groups():
-		page.Next = &LostPlace{Bucket: at.Bucket, Group: at.Group + 1}
+		page.Next = &LostCursor{pos.Bucket, pos.Group, last.Key, last.Current.GetSequence()}
+	case pos.Group < e.cfg.Metadata.Groups():
+		page.Next = &LostCursor{Bucket: pos.Bucket, Group: pos.Group + 1}
 	}
 	return page, nil
 }
 
 // assessDataLoss returns the shard counts of an unreadable version, or nil if every part has enough
 // shards on online drives.
-func lostParts(m *metapb.Manifest, serving Serving) (l *LostVersion) {
+func assessDataLoss(m *metapb.Manifest, driveStatus DriveStatusFunc) (l *LostVersion) {
 	for _, p := range m.Parts {
 		if p.Placement.GetLayout() == nil {
 			continue // inline data
 		}
-		here, later, needed := 0, 0, int(p.Placement.Layout.K)
+		available, recoverable, needed := 0, 0, int(p.Placement.Layout.K)
 		for _, raw := range p.Placement.Drives {
 			d, err := id.FromBytes[id.Drive](raw)
 			if err != nil { // this shard was never written
 				continue
 			}
-			now, again := serving(d)
-			if now {
-				here++
+			online, mayReturn := driveStatus(d)
+			if online {
+				available++
 			}
-			if now || again {
-				later++
+			if online || mayReturn {
+				recoverable++
 			}
 		}
-		if here >= needed {
+		if available >= needed {
 			continue
 		}
-		away := later >= needed
+		away := recoverable >= needed
 		if l == nil {
-			l = &LostVersion{Shards: here, Needed: needed, Away: away}
+			l = &LostVersion{Shards: available, Needed: needed, Away: away}
 		}
-		if here < l.Shards {
-			l.Shards, l.Needed = here, needed
+		if available < l.Shards {
+			l.Shards, l.Needed = available, needed
 		}
 		l.Away = l.Away && away
 	}
@@ -181,12 +181,12 @@ func lostParts(m *metapb.Manifest, serving Serving) (l *LostVersion) {
 
 // MarkVersionLost removes permanently lost drives from the data records of a version, so that the
 // drives can be retired. The version remains, but its data cannot be read.
-func (e *Engine) GiveUp(ctx context.Context, l *LostVersion, serving Serving) error {
-	t, err := e.target(ctx, l.Bucket, l.Key)
+func (e *Engine) MarkVersionLost(ctx context.Context, l *LostVersion, driveStatus DriveStatusFunc) error {
+	t, err := e.resolveTarget(ctx, l.Bucket, l.Key)
 	if err != nil {
 		return err
 	}
-	m, err := e.version(ctx, t, l.VersionID, &metapb.GetVersion{})
+	m, err := e.queryVersion(ctx, t, l.VersionID, &metapb.GetVersion{})
 	if kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion) {
 		return nil
 	}
@@ -194,14 +194,14 @@ func (e *Engine) GiveUp(ctx context.Context, l *LostVersion, serving Serving) er
 		return err
 	}
 	for _, p := range m.Parts {
-		if lost := lostParts(&metapb.Manifest{Parts: []*metapb.Part{p}}, serving); lost == nil || lost.Away {
+		if lost := assessDataLoss(&metapb.Manifest{Parts: []*metapb.Part{p}}, driveStatus); lost == nil || lost.Away {
 			continue
 		}
 		c := &metapb.SwapDrives{DataId: p.DataId}
 		for i, raw := range p.Placement.Drives {
 			to := raw
 			if d, err := id.FromBytes[id.Drive](raw); err == nil {
-				if now, again := serving(d); !now && !again {
+				if online, mayReturn := driveStatus(d); !online && !mayReturn {
 					to = nil
 				}
 			}

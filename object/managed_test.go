@@ -17,7 +17,7 @@ import (
 )
 
 // enableKMS configures the engine with a built-in KMS backed by the store's metadata.
-func (s *store) withKeys() *kms.Builtin {
+func (s *testStore) enableKMS() *kms.Builtin {
 	s.t.Helper()
 	shared, err := secret.Parse("AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=")
 	must(s.t, err)
@@ -29,22 +29,22 @@ func (s *store) withKeys() *kms.Builtin {
 }
 
 // encryptionModes returns a request template for each encryption mode.
-func ways(t *testing.T) map[string]PutRequest {
+func encryptionModes(t *testing.T) map[string]PutRequest {
 	return map[string]PutRequest{
 		"plain":   {},
-		"SSE-C":   {Customer: customer(t, 5)},
+		"SSE-C":   {Customer: newCustomerKey(t, 5)},
 		"SSE-S3":  {SSE: seal.SSE{Method: seal.SSES3}},
 		"SSE-KMS": {SSE: seal.SSE{Method: seal.SSEKMS, KeyID: "mine", Context: seal.Context{"team": "red"}}},
 	}
 }
 
-func TestKeysOfTheServerSealAndOpenObjects(t *testing.T) {
+func TestServerSideEncryptionRoundTrip(t *testing.T) {
 	s := newStore(t)
-	k := s.withKeys()
+	k := s.enableKMS()
 	must(t, k.Create(t.Context(), "mine"))
 	for _, size := range []int{0, 1, 5000, 300_000} {
-		body := s.bytes(size)
-		for name, way := range ways(t) {
+		body := s.randomBytes(size)
+		for name, way := range encryptionModes(t) {
 			way.Bucket, way.Key, way.Body, way.Size = "b", fmt.Sprint(name, size), bytes.NewReader(body), int64(size)
 			way.Checksum = &Checksum{Algorithm: metapb.Checksum_CRC32C, Type: metapb.Checksum_FULL_OBJECT, Want: func() (string, error) { return "", nil }}
 			res, err := s.Put(t.Context(), way)
@@ -68,7 +68,7 @@ func TestKeysOfTheServerSealAndOpenObjects(t *testing.T) {
 			}
 		}
 	}
-	_, _, err := s.get(GetRequest{Key: "SSE-S35000", Customer: customer(t, 5)})
+	_, _, err := s.get(GetRequest{Key: "SSE-S35000", Customer: newCustomerKey(t, 5)})
 	wantKind(t, err, kind.SSECNotApplicable)
 	must(t, k.Disable(t.Context(), "mine"))
 	_, _, err = s.get(GetRequest{Key: "SSE-KMS5000"})
@@ -81,23 +81,23 @@ func TestKeysOfTheServerSealAndOpenObjects(t *testing.T) {
 	must(t, err)
 }
 
-func TestCopiesGoFromEveryEncryptionToEveryOther(t *testing.T) {
+func TestCopyBetweenAllEncryptionModes(t *testing.T) {
 	s := newStore(t)
-	must(t, s.withKeys().Create(t.Context(), "mine"))
-	body := s.bytes(200_000)
-	for from, src := range ways(t) {
+	must(t, s.enableKMS().Create(t.Context(), "mine"))
+	body := s.randomBytes(200_000)
+	for from, src := range encryptionModes(t) {
 		src.Bucket, src.Key, src.Body, src.Size = "b", "from "+from, bytes.NewReader(body), int64(len(body))
 		_, err := s.Put(t.Context(), src)
 		must(t, err)
-		for to, dst := range ways(t) {
+		for to, dst := range encryptionModes(t) {
 			// copy to another key and onto itself
 			for _, key := range []string{"from " + from + " to " + to, src.Key} {
-				before := s.census()
+				before := s.countShards()
 				_, err := s.Copy(t.Context(), CopyRequest{Bucket: "b", Key: key, Customer: dst.Customer, SSE: dst.SSE, Replace: true,
-					Source: Source{Bucket: "b", Key: src.Key, Customer: src.Customer}})
+					Source: CopySource{Bucket: "b", Key: src.Key, Customer: src.Customer}})
 				must(t, err)
-				if same := key == src.Key && to == from; same != (s.census() == before) {
-					t.Errorf("%s to %s, %q: %d shards became %d", from, to, key, before, s.census())
+				if same := key == src.Key && to == from; same != (s.countShards() == before) {
+					t.Errorf("%s to %s, %q: %d shards became %d", from, to, key, before, s.countShards())
 				}
 				got, r, err := s.get(GetRequest{Key: key, Customer: dst.Customer})
 				if err != nil || !bytes.Equal(got, body) || r.SSE.Method != dst.SSE.Method || r.Sealed != (dst.Customer != nil) {
@@ -111,16 +111,16 @@ func TestCopiesGoFromEveryEncryptionToEveryOther(t *testing.T) {
 	}
 }
 
-func TestPartsAreSealedWithTheKeyOfTheServer(t *testing.T) {
+func TestMultipartUploadWithServerSideEncryption(t *testing.T) {
 	s := newStore(t)
-	must(t, s.withKeys().Create(t.Context(), "mine"))
-	for name, way := range ways(t) {
+	must(t, s.enableKMS().Create(t.Context(), "mine"))
+	for name, way := range encryptionModes(t) {
 		u, err := s.CreateUpload(t.Context(), CreateUploadRequest{Bucket: "b", Key: name, Customer: way.Customer, SSE: way.SSE, ChecksumAlgorithm: metapb.Checksum_SHA256, ChecksumType: metapb.Checksum_COMPOSITE})
 		must(t, err)
-		one, two := s.bytes(MinPartSize), s.bytes(100)
+		one, two := s.randomBytes(MinPartSize), s.randomBytes(100)
 		var named []CompletePart
 		for i, body := range [][]byte{one, two} {
-			named = append(named, s.summedPart(PartRequest{Key: name, UploadID: u.UploadID, Number: i + 1, Customer: way.Customer}, body))
+			named = append(named, s.uploadPartWithChecksum(PartRequest{Key: name, UploadID: u.UploadID, Number: i + 1, Customer: way.Customer}, body))
 		}
 		page, err := s.ListParts(t.Context(), ListPartsRequest{Bucket: "b", Key: name, UploadID: u.UploadID, Limit: 10})
 		must(t, err)
@@ -137,35 +137,35 @@ func TestPartsAreSealedWithTheKeyOfTheServer(t *testing.T) {
 }
 
 // unavailableKMS simulates a KMS outage.
-type noKMS struct{}
+type unavailableKMS struct{}
 
-func (noKMS) Wrap(context.Context, *seal.ObjectKey, seal.SSE, kms.Place) (seal.Managed, error) {
-	return seal.Managed{}, &kms.Error{Code: kms.Unavailable}
+func (unavailableKMS) Wrap(context.Context, *seal.ObjectKey, seal.SSE, kms.ObjectLocation) (seal.ManagedEnvelope, error) {
+	return seal.ManagedEnvelope{}, &kms.Error{Code: kms.Unavailable}
 }
 
-func (noKMS) Unwrap(context.Context, seal.Managed, kms.Place) (*seal.ObjectKey, error) {
+func (unavailableKMS) Unwrap(context.Context, seal.ManagedEnvelope, kms.ObjectLocation) (*seal.ObjectKey, error) {
 	return nil, &kms.Error{Code: kms.Unavailable}
 }
 
-func TestOnlyWhatTellsOfThePlaintextNeedsTheKMS(t *testing.T) {
+func TestKMSIsRequiredOnlyForPlaintextAndChecksums(t *testing.T) {
 	s := newStore(t)
-	must(t, s.withKeys().Create(t.Context(), "mine"))
+	must(t, s.enableKMS().Create(t.Context(), "mine"))
 	up := s.cfg.Keys
-	for name, way := range ways(t) {
+	for name, way := range encryptionModes(t) {
 		if way.SSE.Method == 0 {
 			continue
 		}
 		s.cfg.Keys = up
-		way.Bucket, way.Key, way.Body, way.Size, way.Checksum = "b", name, bytes.NewReader([]byte("body")), 4, askFor(metapb.Checksum_CRC32C)
+		way.Bucket, way.Key, way.Body, way.Size, way.Checksum = "b", name, bytes.NewReader([]byte("body")), 4, requestChecksum(metapb.Checksum_CRC32C)
 		res, err := s.Put(t.Context(), way)
 		must(t, err)
 		u, err := s.CreateUpload(t.Context(), CreateUploadRequest{Bucket: "b", Key: "parts", SSE: way.SSE})
 		must(t, err)
-		part := PartRequest{Bucket: "b", Key: "parts", UploadID: u.UploadID, Number: 1, Body: bytes.NewReader([]byte("part")), Size: 4, Checksum: askFor(metapb.Checksum_CRC32C)}
+		part := PartRequest{Bucket: "b", Key: "parts", UploadID: u.UploadID, Number: 1, Body: bytes.NewReader([]byte("part")), Size: 4, Checksum: requestChecksum(metapb.Checksum_CRC32C)}
 		p, err := s.PutPart(t.Context(), part)
 		must(t, err)
 
-		s.cfg.Keys = noKMS{}
+		s.cfg.Keys = unavailableKMS{}
 		at := GetRequest{Bucket: "b", Key: name}
 		if r, err := s.Head(t.Context(), at); err != nil || r.ETag != res.ETag || r.Size != 4 || r.Checksum != nil {
 			t.Errorf("%s: Head: %+v, %v", name, r, err)
@@ -186,7 +186,7 @@ func TestOnlyWhatTellsOfThePlaintextNeedsTheKMS(t *testing.T) {
 		at.Condition = ReadCondition{}
 		_, err = s.Get(t.Context(), at)
 		wantKind(t, err, kind.Unavailable)
-		_, err = s.Copy(t.Context(), CopyRequest{Bucket: "b", Key: "copy", Source: Source{Bucket: "b", Key: name}})
+		_, err = s.Copy(t.Context(), CopyRequest{Bucket: "b", Key: "copy", Source: CopySource{Bucket: "b", Key: name}})
 		wantKind(t, err, kind.Unavailable)
 		at.Checksums = true
 		_, err = s.Head(t.Context(), at)
@@ -195,7 +195,7 @@ func TestOnlyWhatTellsOfThePlaintextNeedsTheKMS(t *testing.T) {
 		if r, err := s.Head(t.Context(), at); err != nil || r.Checksum == nil || *r.Checksum != *res.Checksum {
 			t.Errorf("%s: Head with checksums: %+v, %v", name, r, err)
 		}
-		at.Customer = customer(t, 5)
+		at.Customer = newCustomerKey(t, 5)
 		_, err = s.Head(t.Context(), at)
 		wantKind(t, err, kind.SSECNotApplicable)
 	}

@@ -17,24 +17,24 @@ import (
 
 // sizeCheckingMetadata fails the test if a command or response is too large to be sent between
 // nodes.
-type measured struct {
+type sizeCheckingMetadata struct {
 	Metadata
 	t *testing.T
 }
 
 // maxResponseSize is a size in bytes safely below the limit for messages between nodes.
-const maxAnswer = replica.MaxCommand + 1<<20
+const maxResponseSize = replica.MaxCommand + 1<<20
 
-func (m measured) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (m sizeCheckingMetadata) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	if n := proto.Size(cmd); n > replica.MaxCommand {
 		m.t.Errorf("a command of %d bytes: %T", n, cmd.Op)
 	}
 	return m.Metadata.Apply(ctx, group, cmd)
 }
 
-func (m measured) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	a, err := m.Metadata.Ask(ctx, group, q)
-	if n := proto.Size(a); n > maxAnswer {
+func (m sizeCheckingMetadata) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	a, err := m.Metadata.Query(ctx, group, q)
+	if n := proto.Size(a); n > maxResponseSize {
 		m.t.Errorf("got a %d-byte response to %T", n, q.Op)
 	}
 	return a, err
@@ -42,7 +42,7 @@ func (m measured) Ask(ctx context.Context, group uint32, q *metapb.Query) (*meta
 
 // newSyntheticPart returns a part record of the largest realistic size, with the widest scheme,
 // encryption and a checksum. It has no actual shards.
-func synthetic(t *testing.T, group uint32, number int) *metapb.Part {
+func newSyntheticPart(t *testing.T, group uint32, number int) *metapb.Part {
 	t.Helper()
 	data, err := id.NewData(group, rand.Reader)
 	must(t, err)
@@ -58,23 +58,23 @@ func synthetic(t *testing.T, group uint32, number int) *metapb.Part {
 
 // TestMaxPartsObjectFitsMessageLimits checks that full reads, range reads and metadata updates of
 // an object with 10,000 parts stay within the message size limits between nodes.
-func TestObjectsOfTheMostPartsFitIntoMessages(t *testing.T) {
+func TestMaxPartsObjectFitsMessageLimits(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("uploads 10,000 parts sequentially")
 	}
 	s := newStore(t)
-	s.cfg.Metadata = measured{s.meta, t}
-	up := s.upload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
-	to, err := s.target(t.Context(), "b", "k")
+	s.cfg.Metadata = sizeCheckingMetadata{s.meta, t}
+	up := s.mustCreateUpload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+	to, err := s.resolveTarget(t.Context(), "b", "k")
 	must(t, err)
 	raw, err := id.Parse[id.Upload](up)
 	must(t, err)
 	complete := CompleteRequest{Bucket: "b", Key: "k", UploadID: up}
 	for n := 1; n <= MaxParts; n++ {
-		p := synthetic(t, to.group, n)
-		cmd := s.command(to)
+		p := newSyntheticPart(t, to.group, n)
+		cmd := s.newCommand(to)
 		cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: raw[:], Part: p}}
 		_, err := s.meta.Apply(t.Context(), to.group, cmd)
 		must(t, err)
@@ -85,7 +85,7 @@ func TestObjectsOfTheMostPartsFitIntoMessages(t *testing.T) {
 
 	const size = int64(MaxParts) * MinPartSize
 	for _, r := range []struct{ from, to int64 }{{0, 0}, {0, size}, {3 * MinPartSize, 3*MinPartSize + 1}, {MinPartSize + 1, size - MinPartSize}} {
-		m, err := s.version(t.Context(), to, "", &metapb.GetVersion{PlaceFrom: uint64(r.from), PlaceTo: uint64(r.to)})
+		m, err := s.queryVersion(t.Context(), to, "", &metapb.GetVersion{PlaceFrom: uint64(r.from), PlaceTo: uint64(r.to)})
 		must(t, err)
 		for i, p := range m.Parts {
 			begin, end := int64(i)*MinPartSize, int64(i+1)*MinPartSize
@@ -100,7 +100,7 @@ func TestObjectsOfTheMostPartsFitIntoMessages(t *testing.T) {
 	reading.Close()
 	_, err = s.Head(t.Context(), GetRequest{Bucket: "b", Key: "k", WithParts: true})
 	must(t, err)
-	_, err = s.Copy(t.Context(), CopyRequest{Source: Source{Bucket: "b", Key: "k"}, Bucket: "b", Key: "k", Replace: true, Attributes: Attributes{Metadata: map[string]string{"a": "new"}}})
+	_, err = s.Copy(t.Context(), CopyRequest{Source: CopySource{Bucket: "b", Key: "k"}, Bucket: "b", Key: "k", Replace: true, Attributes: Attributes{Metadata: map[string]string{"a": "new"}}})
 	must(t, err)
 	if reading, err = s.Get(t.Context(), GetRequest{Bucket: "b", Key: "k"}); err != nil || reading.Size != size || reading.Parts != MaxParts || reading.Metadata["a"] != "new" {
 		t.Errorf("after new metadata: %+v, %v", reading, err)

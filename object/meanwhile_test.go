@@ -14,39 +14,39 @@ import (
 )
 
 // putHookShards runs a callback just before shards are written.
-type meanwhile struct {
+type putHookShards struct {
 	Shards
 	do func()
 }
 
-func (m meanwhile) Put(ctx context.Context, spec fanout.PutSpec, src io.Reader) ([]id.Drive, error) {
+func (m putHookShards) Put(ctx context.Context, spec fanout.PutSpec, src io.Reader) ([]id.Drive, error) {
 	m.do()
 	return m.Shards.Put(ctx, spec, src)
 }
 
 // TestWriteUsesVersioningStateAtCommit checks that the previous version is kept if versioning is
 // enabled during the upload.
-func TestALongWriteKeepsWhatVersioningKeepsByItsEnd(t *testing.T) {
+func TestWriteUsesVersioningStateAtCommit(t *testing.T) {
 	for _, before := range []metapb.Versioning{metapb.Versioning_UNVERSIONED, metapb.Versioning_SUSPENDED} {
-		for name, write := range map[string]func(s *store) (PutResult, error){
-			"put": func(s *store) (PutResult, error) {
-				return s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.bytes(20_000)), Size: 20_000})
+		for name, write := range map[string]func(s *testStore) (PutResult, error){
+			"put": func(s *testStore) (PutResult, error) {
+				return s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.randomBytes(20_000)), Size: 20_000})
 			},
-			"copy": func(s *store) (PutResult, error) {
-				return s.Copy(t.Context(), CopyRequest{Source: Source{Bucket: "b", Key: "a"}, Bucket: "b", Key: "k"})
+			"copy": func(s *testStore) (PutResult, error) {
+				return s.Copy(t.Context(), CopyRequest{Source: CopySource{Bucket: "b", Key: "a"}, Bucket: "b", Key: "k"})
 			},
 		} {
 			s := newStore(t)
 			if before != metapb.Versioning_UNVERSIONED {
-				s.versioning(before)
+				s.setVersioning(before)
 			}
-			s.put("a", s.bytes(20_000), nil)
+			s.put("a", s.randomBytes(20_000), nil)
 			s.put("k", []byte("old"), nil)
-			s.cfg.Shards = meanwhile{s.cfg.Shards, func() { s.versioning(metapb.Versioning_ENABLED) }}
+			s.cfg.Shards = putHookShards{s.cfg.Shards, func() { s.setVersioning(metapb.Versioning_ENABLED) }}
 			res, err := write(s)
 			must(t, err)
 			want := []string{"a:null:latest", "k:" + res.VersionID + ":latest", "k:null"}
-			if got := s.versions(10, false); !slices.Equal(got, want) {
+			if got := s.listAllVersions(10, false); !slices.Equal(got, want) {
 				t.Errorf("%s, initially %s: got %q, want %q", name, before, got, want)
 			}
 		}
@@ -55,52 +55,52 @@ func TestALongWriteKeepsWhatVersioningKeepsByItsEnd(t *testing.T) {
 
 // TestFullMetadataErrorDeletesShards checks that shards are deleted after kind.Full. The command
 // was never proposed, so no record can reference them.
-func TestAWriteRefusedByFullMetadataLeavesNoShards(t *testing.T) {
+func TestFullMetadataErrorDeletesShards(t *testing.T) {
 	s := newStore(t)
-	up := s.upload("u", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
-	s.meta.Fail(func(*metapb.Command) error { return kind.New(kind.Full, "no room") })
-	_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.bytes(20_000)), Size: 20_000})
+	up := s.mustCreateUpload("u", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+	s.meta.FailCommands(func(*metapb.Command) error { return kind.New(kind.Full, "no room") })
+	_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.randomBytes(20_000)), Size: 20_000})
 	wantKind(t, err, kind.Full)
-	_, err = s.PutPart(t.Context(), PartRequest{Bucket: "b", Key: "u", UploadID: up, Number: 1, Body: bytes.NewReader(s.bytes(20_000)), Size: 20_000})
+	_, err = s.PutPart(t.Context(), PartRequest{Bucket: "b", Key: "u", UploadID: up, Number: 1, Body: bytes.NewReader(s.randomBytes(20_000)), Size: 20_000})
 	wantKind(t, err, kind.Full)
-	eventually(t, "their shards are gone", func() bool { return s.census() == 0 })
+	eventually(t, "their shards are gone", func() bool { return s.countShards() == 0 })
 }
 
 // TestWriteUsesReplicationRulesAtCommit checks that replication rules set during an upload apply to
 // that upload. Existing objects are scanned only once, so it would otherwise never be replicated.
-func TestALongWriteIsAnnouncedByTheRulesOfItsEnd(t *testing.T) {
+func TestWriteUsesReplicationRulesAtCommit(t *testing.T) {
 	rules := func(b *BucketInfo) *metapb.Outgoing {
 		if len(b.Documents[DocumentReplication]) == 0 {
 			return nil
 		}
-		return Subscribe(nil, &metapb.Subscriber{Target: "site", Name: ReplicaEvent + "Put"})
+		return AddSubscriber(nil, &metapb.Subscriber{Target: "site", Name: ReplicaEvent + "Put"})
 	}
-	for name, write := range map[string]func(s *store) error{
-		"put": func(s *store) error {
-			_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.bytes(20_000)), Size: 20_000, Events: rules})
+	for name, write := range map[string]func(s *testStore) error{
+		"put": func(s *testStore) error {
+			_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.randomBytes(20_000)), Size: 20_000, Events: rules})
 			return err
 		},
-		"form": func(s *store) error {
-			_, err := s.PutWithTail(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.bytes(20_000)), Size: 20_000, Events: rules}, func() ([]byte, error) { return []byte("x"), nil })
+		"form": func(s *testStore) error {
+			_, err := s.PutWithTail(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.randomBytes(20_000)), Size: 20_000, Events: rules}, func() ([]byte, error) { return []byte("x"), nil })
 			return err
 		},
-		"copy": func(s *store) error {
-			_, err := s.Copy(t.Context(), CopyRequest{Source: Source{Bucket: "b", Key: "a"}, Bucket: "b", Key: "k", Events: rules})
+		"copy": func(s *testStore) error {
+			_, err := s.Copy(t.Context(), CopyRequest{Source: CopySource{Bucket: "b", Key: "a"}, Bucket: "b", Key: "k", Events: rules})
 			return err
 		},
-		"replica": func(s *store) error {
-			body := s.bytes(20_000)
+		"replica": func(s *testStore) error {
+			body := s.randomBytes(20_000)
 			open := func(context.Context) (io.ReadCloser, int64, error) {
 				return io.NopCloser(bytes.NewReader(body)), 20_000, nil
 			}
-			_, err := s.Accept(t.Context(), &Replica{Adoption: Adoption{Bucket: "b", Key: "k", ID: id.Version{7}, Modified: s.cfg.Now(), ETag: "e", Size: 20_000, Parts: []AdoptedPart{{Number: 1, Open: open}}, Events: rules}})
+			_, err := s.AcceptReplica(t.Context(), &Replica{Adoption: Adoption{Bucket: "b", Key: "k", ID: id.Version{7}, Modified: s.cfg.Now(), ETag: "e", Size: 20_000, Parts: []AdoptedPart{{Number: 1, Open: open}}, Events: rules}})
 			return err
 		},
 	} {
 		s := newStore(t)
-		s.versioning(metapb.Versioning_ENABLED)
-		s.put("a", s.bytes(20_000), nil)
-		s.cfg.Shards = meanwhile{s.cfg.Shards, func() {
+		s.setVersioning(metapb.Versioning_ENABLED)
+		s.put("a", s.randomBytes(20_000), nil)
+		s.cfg.Shards = putHookShards{s.cfg.Shards, func() {
 			_, err := s.UpdateBucket(t.Context(), "b", BucketChange{Documents: map[string][]byte{DocumentReplication: []byte("x")}})
 			must(t, err)
 		}}

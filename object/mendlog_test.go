@@ -12,18 +12,18 @@ import (
 
 // TestRepairLogsCorruptionSource checks that the log distinguishes a corrupt shard from a corrupt
 // block in the read cache.
-func TestMendLogsWhatWasWrong(t *testing.T) {
+func TestRepairLogsCorruptionSource(t *testing.T) {
 	s := newStore(t)
-	s.put("k", s.bytes(100_000), nil)
-	f, err := s.find(t.Context(), "b", "k", "", nil, &metapb.GetVersion{}, false)
+	s.put("k", s.randomBytes(100_000), nil)
+	f, err := s.findVersion(t.Context(), "b", "k", "", nil, &metapb.GetVersion{}, false)
 	must(t, err)
-	ref, err := refOf(f.manifest.Parts[0])
+	ref, err := shardRefForPart(f.manifest.Parts[0])
 	must(t, err)
-	for want, verdict := range map[string]fanout.Verdict{"read cache": {Right: []int{0, 1, 2, 3, 4, 5}}, "shards=map[0:[1]]": {Wrong: []int{1}}} {
+	for want, verdict := range map[string]fanout.Verdict{"read cache": {Intact: []int{0, 1, 2, 3, 4, 5}}, "shards=map[0:[1]]": {Corrupt: []int{1}}} {
 		var log bytes.Buffer
 		s.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
-		s.mend(ref, map[int]fanout.Verdict{0: verdict}, nil)
-		if !strings.Contains(log.String(), want) || strings.Contains(log.String(), "rebuilding") != (len(verdict.Wrong) > 0) {
+		s.repairShards(ref, map[int]fanout.Verdict{0: verdict}, nil)
+		if !strings.Contains(log.String(), want) || strings.Contains(log.String(), "rebuilding") != (len(verdict.Corrupt) > 0) {
 			t.Errorf("logged %q, want %q", &log, want)
 		}
 	}

@@ -31,8 +31,8 @@ func (w *movingWriter) Write(b []byte) (int, error) {
 
 // TestReadFollowsMovedShards moves more shards than parity can cover, and deletes the originals,
 // while an object is being read.
-func TestALongReadFollowsShardsThatWereMoved(t *testing.T) {
-	for name, c := range map[string]*seal.CustomerKey{"plain": nil, "sealed": customer(t, 3)} {
+func TestReadFollowsMovedShards(t *testing.T) {
+	for name, c := range map[string]*seal.CustomerKey{"plain": nil, "sealed": newCustomerKey(t, 3)} {
 		s := newStore(t)
 		var extra []node.Drive
 		for i := range 3 {
@@ -41,13 +41,13 @@ func TestALongReadFollowsShardsThatWereMoved(t *testing.T) {
 		shards, err := fanout.New(fanout.Config{Drives: client.NewDrives(append(s.drives, extra...)...)})
 		must(t, err)
 		s.cfg.Shards = shards
-		body := s.bytes(7<<20 + 5)
+		body := s.randomBytes(7<<20 + 5)
 		s.put("k", body, c)
 		reading, err := s.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", Customer: c})
 		must(t, err)
 		w := &movingWriter{move: func() {
 			m := s.manifest("k")
-			ref, err := refOf(m.Parts[0])
+			ref, err := shardRefForPart(m.Parts[0])
 			must(t, err)
 			to := []id.Drive{extra[0].Status().ID, extra[1].Status().ID, extra[2].Status().ID}
 			must(t, shards.Rebuild(t.Context(), ref, []int{0, 1, 2}[:2], to[:2]))
@@ -64,29 +64,29 @@ func TestALongReadFollowsShardsThatWereMoved(t *testing.T) {
 			t.Errorf("%s: %d bytes of %d, %v", name, w.Len(), len(body), err)
 		}
 		for _, d := range extra { // with the new copies lost too, the read must fail promptly
-			must(t, d.Delete(t.Context(), []node.Shard{{Data: dataOf(t, s), Index: 0}, {Data: dataOf(t, s), Index: 1}, {Data: dataOf(t, s), Index: 2}}))
+			must(t, d.Delete(t.Context(), []node.Shard{{Data: testObjectDataID(t, s), Index: 0}, {Data: testObjectDataID(t, s), Index: 1}, {Data: testObjectDataID(t, s), Index: 2}}))
 		}
 		reading, err = s.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", Customer: c})
 		must(t, err)
 		_, err = reading.WriteTo(t.Context(), &bytes.Buffer{})
-		wantKind(t, err, kind.Damaged)
+		wantKind(t, err, kind.Corrupt)
 	}
 }
 
-func (s *store) manifest(key string) *metapb.Manifest {
+func (s *testStore) manifest(key string) *metapb.Manifest {
 	s.t.Helper()
-	b, err := s.lookup(s.t.Context(), "b")
+	b, err := s.lookupBucket(s.t.Context(), "b")
 	must(s.t, err)
-	tg, err := s.target(s.t.Context(), "b", key)
+	tg, err := s.resolveTarget(s.t.Context(), "b", key)
 	must(s.t, err)
-	a, err := s.meta.Ask(s.t.Context(), tg.group, &metapb.Query{Bucket: b.id[:], Key: key, Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{}}})
+	a, err := s.meta.Query(s.t.Context(), tg.group, &metapb.Query{Bucket: b.id[:], Key: key, Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{}}})
 	must(s.t, err)
 	return a.Manifest
 }
 
-func dataOf(t *testing.T, s *store) id.Data {
+func testObjectDataID(t *testing.T, s *testStore) id.Data {
 	t.Helper()
-	ref, err := refOf(s.manifest("k").Parts[0])
+	ref, err := shardRefForPart(s.manifest("k").Parts[0])
 	must(t, err)
 	return ref.Data
 }

@@ -11,9 +11,9 @@ import (
 
 // TestVersionTimesIncreaseDespiteClockSkew checks that newer versions get later timestamps even if
 // the clock goes backward, because a replication target orders versions by time.
-func TestNewVersionsHaveLaterTimes(t *testing.T) {
+func TestVersionTimesIncreaseDespiteClockSkew(t *testing.T) {
 	s := newStore(t)
-	s.versioned()
+	s.enableVersioning()
 	clock := time.Now()
 	s.cfg.Now = func() time.Time { return clock }
 	for range 3 {
@@ -23,9 +23,9 @@ func TestNewVersionsHaveLaterTimes(t *testing.T) {
 	}
 	_, err := s.Delete(t.Context(), DeleteRequest{Bucket: "b", Key: "k"})
 	must(t, err)
-	b, err := s.lookup(t.Context(), "b")
+	b, err := s.lookupBucket(t.Context(), "b")
 	must(t, err)
-	a, err := s.meta.Ask(t.Context(), meta.GroupOf(s.meta.Groups(), b.id, "k"), &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{Limit: 10}}})
+	a, err := s.meta.Query(t.Context(), meta.GroupForKey(s.meta.Groups(), b.id, "k"), &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{Limit: 10}}})
 	must(t, err)
 	for i := range a.Entries[1:] {
 		if newer, older := a.Entries[i].Current.ModifiedMs, a.Entries[i+1].Current.ModifiedMs; newer <= older {

@@ -16,11 +16,11 @@ type Origins interface {
 	// Fetch copies the data of a version into this cluster with Engine.FillData and returns nil. If
 	// that would take long and requireLocal is false, it may instead return a RemoteObject to read
 	// from. The customer argument is the request's SSE-C key, or nil.
-	Fetch(ctx context.Context, v *AwayVersion, customer *seal.CustomerKey, all bool) (*Elsewhere, error)
+	Fetch(ctx context.Context, v *RemoteVersion, customer *seal.CustomerKey, requireLocal bool) (*RemoteObject, error)
 }
 
 // RemoteVersion describes a version whose data is still in another store.
-type AwayVersion struct {
+type RemoteVersion struct {
 	Bucket, Key string
 	ID          id.Version
 	Null        bool
@@ -30,7 +30,7 @@ type AwayVersion struct {
 }
 
 // RemoteObject reads an object directly from another store.
-type Elsewhere struct {
+type RemoteObject struct {
 	Headers, Metadata map[string]string
 	StorageClass      string
 	Checksum          *ChecksumValue
@@ -39,96 +39,96 @@ type Elsewhere struct {
 }
 
 // SetOrigins sets the source from which the data of remote versions is fetched.
-func (e *Engine) UseOrigins(o Origins) { e.origins.Store(&o) }
+func (e *Engine) SetOrigins(o Origins) { e.origins.Store(&o) }
 
 // SupportsRemoteVersions reports whether all nodes support versions whose data is in another store.
-func (e *Engine) HoldsOrigins() bool { return e.level() >= release.Sources }
+func (e *Engine) SupportsRemoteVersions() bool { return e.protocolLevel() >= release.Sources }
 
 // adoptWithoutData stores only the metadata of a version.
-func (e *Engine) adoptRecord(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
-	if !e.HoldsOrigins() {
-		return kind.New(kind.Unbuilt, "object: some nodes do not support versions without local data; finish the cluster upgrade first")
+func (e *Engine) adoptWithoutData(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
+	if !e.SupportsRemoteVersions() {
+		return kind.New(kind.NotImplemented, "object: some nodes do not support versions without local data; finish the cluster upgrade first")
 	}
 	m := newManifest(a.ID, a.Attributes, &metapb.Part{})
 	m.Parts, m.Size, m.Etag, m.ModifiedMs, m.Origin = nil, uint64(a.Size), a.ETag, a.Modified.UnixMilli(), a.Origin
-	cmd := e.command(t)
+	cmd := e.newCommand(t)
 	cmd.Needs = uint32(release.Sources)
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: c, Versioning: t.versioning}}
-	return e.commitWithinQuota(ctx, t, cmd, growth(cmd))
+	return e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd))
 }
 
 // FillData stores the data of a remote version. It returns kind.Conflict if the version already has
 // its data, and kind.NoSuchVersion if it has been deleted.
-func (e *Engine) Fill(ctx context.Context, a *Adoption) error {
-	t, err := e.target(ctx, a.Bucket, a.Key)
+func (e *Engine) FillData(ctx context.Context, a *Adoption) error {
+	t, err := e.resolveTarget(ctx, a.Bucket, a.Key)
 	if err != nil {
 		return err
 	}
 	filling := *a
 	filling.fill = true
 	if a.Multipart {
-		return e.adoptParts(ctx, t, &filling, nil)
+		return e.adoptMultipart(ctx, t, &filling, nil)
 	}
-	return e.adoptWhole(ctx, t, &filling, nil)
+	return e.adoptSinglePart(ctx, t, &filling, nil)
 }
 
 // LookupRemoteVersion returns the description of a version whose data is in another store, or nil
 // if the data is local.
-func (e *Engine) Away(ctx context.Context, bucket, key string, version id.Version) (*AwayVersion, error) {
-	t, err := e.target(ctx, bucket, key)
+func (e *Engine) LookupRemoteVersion(ctx context.Context, bucket, key string, version id.Version) (*RemoteVersion, error) {
+	t, err := e.resolveTarget(ctx, bucket, key)
 	if err != nil {
 		return nil, err
 	}
-	m, err := e.version(ctx, t, version.String(), &metapb.GetVersion{WithoutParts: true})
+	m, err := e.queryVersion(ctx, t, version.String(), &metapb.GetVersion{WithoutParts: true})
 	if err != nil || m.Origin == nil {
 		return nil, err
 	}
-	return awayVersion(t, m)
+	return newRemoteVersion(t, m)
 }
 
-func awayVersion(t target, m *metapb.Manifest) (*AwayVersion, error) {
+func newRemoteVersion(t target, m *metapb.Manifest) (*RemoteVersion, error) {
 	v, err := id.FromBytes[id.Version](m.VersionId)
 	if err != nil {
-		return nil, kind.Wrap(kind.Damaged, err, "invalid version ID in manifest")
+		return nil, kind.Wrap(kind.Corrupt, err, "invalid version ID in manifest")
 	}
-	return &AwayVersion{Bucket: t.name, Key: t.key, ID: v, Null: m.NullVersion, ETag: m.Etag, Size: int64(m.Size), Origin: m.Origin}, nil
+	return &RemoteVersion{Bucket: t.bucketName, Key: t.key, ID: v, Null: m.NullVersion, ETag: m.Etag, Size: int64(m.Size), Origin: m.Origin}, nil
 }
 
 // resolveRemoteVersion prepares a version whose data is in another store for reading. The result
 // refers to the local copy if the data could be fetched, and to the other store if not.
-func (e *Engine) fetch(ctx context.Context, t target, m *metapb.Manifest, c *seal.CustomerKey, q *metapb.GetVersion, all bool) (found, error) {
+func (e *Engine) resolveRemoteVersion(ctx context.Context, t target, m *metapb.Manifest, c *seal.CustomerKey, q *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
 	switch {
 	case m.Origin.Customer && c == nil:
-		return found{}, errCustomerRequired()
+		return resolvedVersion{}, errSSECRequired()
 	case !m.Origin.Customer && c != nil:
-		return found{}, errNoCustomer()
+		return resolvedVersion{}, errSSECNotApplicable()
 	}
 	origins := e.origins.Load()
 	if origins == nil {
-		return found{}, kind.New(kind.Unavailable, "the object's data has not yet been imported from %q", m.Origin.Source)
+		return resolvedVersion{}, kind.New(kind.Unavailable, "the object's data has not yet been imported from %q", m.Origin.Source)
 	}
-	v, err := awayVersion(t, m)
+	v, err := newRemoteVersion(t, m)
 	if err != nil {
-		return found{}, err
+		return resolvedVersion{}, err
 	}
-	from, err := (*origins).Fetch(ctx, v, c, all)
+	remote, err := (*origins).Fetch(ctx, v, c, requireLocal)
 	if err != nil {
-		return found{}, err
+		return resolvedVersion{}, err
 	}
-	if from == nil {
-		here, err := e.version(ctx, t, v.ID.String(), q)
+	if remote == nil {
+		local, err := e.queryVersion(ctx, t, v.ID.String(), q)
 		switch {
 		case err != nil:
-			return found{}, err
-		case here.Origin != nil:
-			return found{}, kind.New(kind.Unavailable, "the object's data is still missing after it was fetched from %q", m.Origin.Source)
+			return resolvedVersion{}, err
+		case local.Origin != nil:
+			return resolvedVersion{}, kind.New(kind.Unavailable, "the object's data is still missing after it was fetched from %q", m.Origin.Source)
 		}
-		return e.opened(ctx, t, here, c)
+		return e.resolveLocalVersion(ctx, t, local, c)
 	}
-	if from.Headers != nil {
-		m.Headers, m.Metadata, m.StorageClass = from.Headers, from.Metadata, from.StorageClass
+	if remote.Headers != nil {
+		m.Headers, m.Metadata, m.StorageClass = remote.Headers, remote.Metadata, remote.StorageClass
 	}
-	f := found{target: t, manifest: m, Info: infoOf(t, m), elsewhere: from}
-	f.Checksum = from.Checksum
+	f := resolvedVersion{target: t, manifest: m, Info: infoFromManifest(t, m), remote: remote}
+	f.Checksum = remote.Checksum
 	return f, nil
 }

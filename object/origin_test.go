@@ -13,39 +13,39 @@ import (
 )
 
 // fakeOrigin is an import source that holds version data by ID.
-type otherStore struct {
+type fakeOrigin struct {
 	e       *Engine
 	data    map[id.Version][]byte
 	fetched int
 	slow    bool // serve reads remotely instead of copying the data, where allowed
 }
 
-func (o *otherStore) adoption(v *AwayVersion, customer *seal.CustomerKey) *Adoption {
+func (o *fakeOrigin) newAdoption(v *RemoteVersion, customer *seal.CustomerKey) *Adoption {
 	body := o.data[v.ID]
-	return &Adoption{Bucket: v.Bucket, Key: v.Key, ID: v.ID, ETag: v.ETag, Size: int64(len(body)), Customer: customer, Parts: []AdoptedPart{part(1, body)},
+	return &Adoption{Bucket: v.Bucket, Key: v.Key, ID: v.ID, ETag: v.ETag, Size: int64(len(body)), Customer: customer, Parts: []AdoptedPart{newAdoptedPart(1, body)},
 		Attributes: Attributes{Metadata: map[string]string{"from": v.Origin.Version}}}
 }
 
-func (o *otherStore) Fetch(ctx context.Context, v *AwayVersion, customer *seal.CustomerKey, all bool) (*Elsewhere, error) {
+func (o *fakeOrigin) Fetch(ctx context.Context, v *RemoteVersion, customer *seal.CustomerKey, requireLocal bool) (*RemoteObject, error) {
 	o.fetched++
-	if o.slow && !all {
-		return &Elsewhere{Metadata: map[string]string{"from": "there"}, Headers: map[string]string{}, Read: func(_ context.Context, off, n int64, w io.Writer) error {
+	if o.slow && !requireLocal {
+		return &RemoteObject{Metadata: map[string]string{"from": "there"}, Headers: map[string]string{}, Read: func(_ context.Context, off, n int64, w io.Writer) error {
 			_, err := w.Write(o.data[v.ID][off : off+n])
 			return err
 		}}, nil
 	}
-	return nil, o.e.Fill(ctx, o.adoption(v, customer))
+	return nil, o.e.FillData(ctx, o.newAdoption(v, customer))
 }
 
 // putRemoteVersions stores versions 1 to n without their data.
-func putAway(t *testing.T, s *store, n byte, customer bool) *otherStore {
+func putRemoteVersions(t *testing.T, s *testStore, n byte, customer bool) *fakeOrigin {
 	t.Helper()
-	o := &otherStore{e: s.Engine, data: map[id.Version][]byte{}}
-	s.UseOrigins(o)
+	o := &fakeOrigin{e: s.Engine, data: map[id.Version][]byte{}}
+	s.SetOrigins(o)
 	var after id.Version
 	for i := byte(1); i <= n; i++ {
-		body := s.bytes(100_000 * int(i))
-		a := adoption(i, body)
+		body := s.randomBytes(100_000 * int(i))
+		a := newTestAdoption(i, body)
 		a.After, a.Origin = after, &metapb.Origin{Source: "old", Version: "v", Customer: customer}
 		must(t, s.Adopt(t.Context(), a))
 		o.data[a.ID], after = body, a.ID
@@ -55,14 +55,14 @@ func putAway(t *testing.T, s *store, n byte, customer bool) *otherStore {
 
 // TestReadFetchesRemoteData checks that each version is fetched once and keeps its order, time and
 // tags.
-func TestReadBringsDataHere(t *testing.T) {
+func TestReadFetchesRemoteData(t *testing.T) {
 	s := newStore(t)
-	s.versioned()
-	o := putAway(t, s, 3, false)
+	s.enableVersioning()
+	o := putRemoteVersions(t, s, 3, false)
 	before, err := s.ListVersions(t.Context(), ListVersionsRequest{Bucket: "b", Limit: 10})
 	must(t, err)
-	if len(before.Entries) != 3 || !before.Entries[0].Away || s.census() != 0 {
-		t.Fatalf("%+v, with %d shards", before, s.census())
+	if len(before.Entries) != 3 || !before.Entries[0].Away || s.countShards() != 0 {
+		t.Fatalf("%+v, with %d shards", before, s.countShards())
 	}
 	for range 2 {
 		for v, body := range o.data {
@@ -88,9 +88,9 @@ func TestReadBringsDataHere(t *testing.T) {
 
 // TestReadDirectlyFromOrigin checks that range reads and copies work while the data is still in the
 // other store.
-func TestReadBeforeDataIsHere(t *testing.T) {
+func TestReadDirectlyFromOrigin(t *testing.T) {
 	s := newStore(t)
-	o := putAway(t, s, 1, false)
+	o := putRemoteVersions(t, s, 1, false)
 	o.slow = true
 	body := o.data[id.Version{1}]
 	got, reading, err := s.get(GetRequest{Key: "k", Range: &Range{First: 10, Last: 99}})
@@ -98,7 +98,7 @@ func TestReadBeforeDataIsHere(t *testing.T) {
 		t.Errorf("%d bytes, %+v, %v", len(got), reading, err)
 	}
 	for _, key := range []string{"copy", "k"} { // a copy onto itself has no local data to share
-		_, err = s.Copy(t.Context(), CopyRequest{Source: Source{Bucket: "b", Key: "k"}, Bucket: "b", Key: key, Replace: true})
+		_, err = s.Copy(t.Context(), CopyRequest{Source: CopySource{Bucket: "b", Key: "k"}, Bucket: "b", Key: key, Replace: true})
 		must(t, err)
 		if got, _, err = s.get(GetRequest{Key: key}); err != nil || !bytes.Equal(got, body) {
 			t.Errorf("%s: %d bytes, %v", key, len(got), err)
@@ -108,42 +108,42 @@ func TestReadBeforeDataIsHere(t *testing.T) {
 
 // TestFillRejectsDeletedOrFilledVersion checks that a late FillData neither restores a deleted
 // version nor leaves shards behind.
-func TestLateDataIsRefused(t *testing.T) {
+func TestFillRejectsDeletedOrFilledVersion(t *testing.T) {
 	s := newStore(t)
-	s.versioned()
-	o := putAway(t, s, 2, false)
-	one, err := s.Away(t.Context(), "b", "k", id.Version{1})
+	s.enableVersioning()
+	o := putRemoteVersions(t, s, 2, false)
+	one, err := s.LookupRemoteVersion(t.Context(), "b", "k", id.Version{1})
 	must(t, err)
-	two, err := s.Away(t.Context(), "b", "k", id.Version{2})
+	two, err := s.LookupRemoteVersion(t.Context(), "b", "k", id.Version{2})
 	must(t, err)
-	must(t, s.Fill(t.Context(), o.adoption(two, nil)))
-	shards := s.census()
-	if err := s.Fill(t.Context(), o.adoption(two, nil)); !kind.Is(err, kind.Conflict) {
+	must(t, s.FillData(t.Context(), o.newAdoption(two, nil)))
+	shards := s.countShards()
+	if err := s.FillData(t.Context(), o.newAdoption(two, nil)); !kind.Is(err, kind.Conflict) {
 		t.Errorf("a second time: %v", err)
 	}
 	_, err = s.Delete(t.Context(), DeleteRequest{Bucket: "b", Key: "k", VersionID: one.ID.String()})
 	must(t, err)
-	if err := s.Fill(t.Context(), o.adoption(one, nil)); !kind.Is(err, kind.NoSuchVersion) {
+	if err := s.FillData(t.Context(), o.newAdoption(one, nil)); !kind.Is(err, kind.NoSuchVersion) {
 		t.Errorf("after the deletion: %v", err)
 	}
-	eventually(t, "no other shard is left", func() bool { return s.census() == shards })
+	eventually(t, "no other shard is left", func() bool { return s.countShards() == shards })
 }
 
 // TestFetchedSSECDataKeepsCustomerKey checks that SSE-C data from the other store is stored under
 // the same customer key.
-func TestClientsKeySealsWhatItFetched(t *testing.T) {
+func TestFetchedSSECDataKeepsCustomerKey(t *testing.T) {
 	s := newStore(t)
-	o := putAway(t, s, 1, true)
+	o := putRemoteVersions(t, s, 1, true)
 	if _, _, err := s.get(GetRequest{Key: "k"}); !kind.Is(err, kind.SSECRequired) {
 		t.Errorf("without a key: %v", err)
 	}
 	for range 2 {
-		got, reading, err := s.get(GetRequest{Key: "k", Customer: customer(t, 1)})
+		got, reading, err := s.get(GetRequest{Key: "k", Customer: newCustomerKey(t, 1)})
 		if err != nil || !bytes.Equal(got, o.data[id.Version{1}]) || !reading.Sealed {
 			t.Errorf("%d bytes, %+v, %v", len(got), reading, err)
 		}
 	}
-	if _, _, err := s.get(GetRequest{Key: "k", Customer: customer(t, 2)}); !kind.Is(err, kind.SSECWrongKey) || o.fetched != 1 {
+	if _, _, err := s.get(GetRequest{Key: "k", Customer: newCustomerKey(t, 2)}); !kind.Is(err, kind.SSECWrongKey) || o.fetched != 1 {
 		t.Errorf("with another key: %v, after %d fetches", err, o.fetched)
 	}
 }

@@ -10,22 +10,22 @@ import (
 
 // maxPlacementsPerQuery limits the number of part placements in one response. The placements of
 // 10,000 parts would not fit in a message between nodes.
-const maxPlaced = 4000
+const maxPlacementsPerQuery = 4000
 
 // clampPlacementRange returns an end offset for the range [from, to) that covers no more than about
 // maxPlacementsPerQuery parts. It relies on every part except the last being at least MinPartSize.
 // If to is 0, the range extends to the end of the object.
-func placeTo(from, to uint64) uint64 {
-	most := from + maxPlaced*MinPartSize
+func clampPlacementRange(from, to uint64) uint64 {
+	limit := from + maxPlacementsPerQuery*MinPartSize
 	if to == 0 {
-		return most
+		return limit
 	}
-	return min(to, most)
+	return min(to, limit)
 }
 
 // loadMissingPlacements fetches the placements that m lacks for the parts in the byte range [from,
 // to).
-func (e *Engine) placeRest(ctx context.Context, t target, m *metapb.Manifest, from, to uint64) error {
+func (e *Engine) loadMissingPlacements(ctx context.Context, t target, m *metapb.Manifest, from, to uint64) error {
 	var rest []*metapb.Part
 	end := uint64(0)
 	for _, p := range m.GetParts() {
@@ -35,12 +35,12 @@ func (e *Engine) placeRest(ctx context.Context, t target, m *metapb.Manifest, fr
 			rest = append(rest, p)
 		}
 	}
-	for page := range slices.Chunk(rest, maxPlaced) {
+	for page := range slices.Chunk(rest, maxPlacementsPerQuery) {
 		q := &metapb.GetData{}
 		for _, p := range page {
 			q.DataIds = append(q.DataIds, p.DataId)
 		}
-		a, err := e.cfg.Metadata.Ask(ctx, t.group, &metapb.Query{Op: &metapb.Query_GetData{GetData: q}})
+		a, err := e.cfg.Metadata.Query(ctx, t.group, &metapb.Query{Op: &metapb.Query_GetData{GetData: q}})
 		if err != nil {
 			return err
 		}

@@ -24,14 +24,14 @@ func TestPreviewMatchesResultAfterConflict(t *testing.T) {
 	for _, v := range []metapb.Versioning{metapb.Versioning_UNVERSIONED, metapb.Versioning_ENABLED, metapb.Versioning_SUSPENDED} {
 		s := newStore(t)
 		if v != metapb.Versioning_UNVERSIONED {
-			s.versioning(v)
+			s.setVersioning(v)
 		}
-		s.put("a", s.bytes(20_000), nil)
-		up := s.upload("u", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
-		parts := []CompletePart{s.part("u", up, 1, []byte("part"), nil)}
+		s.put("a", s.randomBytes(20_000), nil)
+		up := s.mustCreateUpload("u", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+		parts := []CompletePart{s.mustUploadPart("u", up, 1, []byte("part"), nil)}
 		for _, key := range []string{"copy", "a", "u"} {
 			conflict := kind.New(kind.Conflict, "injected")
-			s.meta.Fail(func(*metapb.Command) (err error) {
+			s.meta.FailCommands(func(*metapb.Command) (err error) {
 				err, conflict = conflict, nil
 				return err
 			})
@@ -41,7 +41,7 @@ func TestPreviewMatchesResultAfterConflict(t *testing.T) {
 			if key == "u" {
 				res, err = s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: key, UploadID: up, Parts: parts, OnPreview: firstPreview(&first)})
 			} else {
-				res, err = s.Copy(t.Context(), CopyRequest{Source: Source{Bucket: "b", Key: "a"}, Bucket: "b", Key: key, OnPreview: firstPreview(&first)})
+				res, err = s.Copy(t.Context(), CopyRequest{Source: CopySource{Bucket: "b", Key: "a"}, Bucket: "b", Key: key, OnPreview: firstPreview(&first)})
 			}
 			must(t, err)
 			if want := (Preview{res.VersionID, res.SourceVersionID, res.SSE}); first == nil || !first.Equal(want) {
@@ -58,25 +58,25 @@ func TestPreviewMatchesResultAfterConflict(t *testing.T) {
 
 func TestCopyAbortsWhenPreviewIsRejected(t *testing.T) {
 	s := newStore(t)
-	s.put("a", s.bytes(20_000), nil)
-	shards := s.census()
-	s.cfg.Shards = meanwhile{s.cfg.Shards, func() { s.versioning(metapb.Versioning_ENABLED) }}
+	s.put("a", s.randomBytes(20_000), nil)
+	shards := s.countShards()
+	s.cfg.Shards = putHookShards{s.cfg.Shards, func() { s.setVersioning(metapb.Versioning_ENABLED) }}
 	var first *Preview
-	_, err := s.Copy(t.Context(), CopyRequest{Source: Source{Bucket: "b", Key: "a"}, Bucket: "b", Key: "k", OnPreview: firstPreview(&first)})
+	_, err := s.Copy(t.Context(), CopyRequest{Source: CopySource{Bucket: "b", Key: "a"}, Bucket: "b", Key: "k", OnPreview: firstPreview(&first)})
 	wantKind(t, err, kind.Unavailable)
 	_, _, err = s.get(GetRequest{Bucket: "b", Key: "k"})
 	wantKind(t, err, kind.NoSuchKey)
-	eventually(t, "the new shards are deleted", func() bool { return s.census() <= shards })
+	eventually(t, "the new shards are deleted", func() bool { return s.countShards() <= shards })
 }
 
 func TestCopyPartReportsPreviewBeforeWriting(t *testing.T) {
 	s := newStore(t)
-	s.versioning(metapb.Versioning_ENABLED)
-	src := s.put("a", s.bytes(20_000), nil)
-	up := s.upload("u", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+	s.setVersioning(metapb.Versioning_ENABLED)
+	src := s.put("a", s.randomBytes(20_000), nil)
+	up := s.mustCreateUpload("u", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
 	var first, early *Preview
-	s.cfg.Shards = meanwhile{s.cfg.Shards, func() { early = first }}
-	_, err := s.CopyPart(t.Context(), PartCopyRequest{Source: Source{Bucket: "b", Key: "a"}, Bucket: "b", Key: "u", UploadID: up, Number: 1, OnPreview: firstPreview(&first)})
+	s.cfg.Shards = putHookShards{s.cfg.Shards, func() { early = first }}
+	_, err := s.CopyPart(t.Context(), PartCopyRequest{Source: CopySource{Bucket: "b", Key: "a"}, Bucket: "b", Key: "u", UploadID: up, Number: 1, OnPreview: firstPreview(&first)})
 	must(t, err)
 	if early == nil || early.SourceVersionID != src.VersionID {
 		t.Errorf("preview = %+v, want source version %s", early, src.VersionID)
@@ -87,12 +87,12 @@ func TestRepeatedCompletionKeepsVersionIDAfterVersioningChanges(t *testing.T) {
 	on, off := metapb.Versioning_ENABLED, metapb.Versioning_SUSPENDED
 	for before, after := range map[metapb.Versioning]metapb.Versioning{on: off, off: on} {
 		s := newStore(t)
-		s.versioning(before)
-		up := s.upload("u", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
-		r := CompleteRequest{Bucket: "b", Key: "u", UploadID: up, Parts: []CompletePart{s.part("u", up, 1, []byte("part"), nil)}}
+		s.setVersioning(before)
+		up := s.mustCreateUpload("u", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+		r := CompleteRequest{Bucket: "b", Key: "u", UploadID: up, Parts: []CompletePart{s.mustUploadPart("u", up, 1, []byte("part"), nil)}}
 		first, err := s.CompleteUpload(t.Context(), r)
 		must(t, err)
-		s.versioning(after)
+		s.setVersioning(after)
 		again, err := s.CompleteUpload(t.Context(), r)
 		must(t, err)
 		if again.VersionID != first.VersionID {

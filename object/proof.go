@@ -13,26 +13,26 @@ import (
 // verifyingWriter forwards an unencrypted object to w, but withholds the final write until the
 // object's checksum has been verified. Corrupt data therefore never appears as a complete response,
 // even if it was corrupted before its shards were checksummed.
-type proof struct {
-	w    io.Writer
-	sum  hash.Hash
-	want []byte
-	left int64 // bytes not yet written
-	err  error
+type verifyingWriter struct {
+	w         io.Writer
+	sum       hash.Hash
+	want      []byte
+	remaining int64 // bytes not yet written
+	err       error
 
 	// The fields below are used for composite checksums, which are computed over the part
 	// checksums.
-	whole hash.Hash // nil unless the checksum is composite
-	parts []*metapb.Part
-	part  uint64 // bytes of parts[0] written so far
+	composite  hash.Hash // nil unless the checksum is composite
+	parts      []*metapb.Part
+	partOffset uint64 // bytes of parts[0] written so far
 }
 
 // newVerifyingWriter returns a writer that verifies f against its checksum. It returns nil for
 // range reads, for objects without a checksum, and for encrypted objects, which are verified by
 // their authentication tags.
-func (f *found) prove(off, n int64, w io.Writer) *proof {
+func (f *resolvedVersion) newVerifyingWriter(off, n int64, w io.Writer) *verifyingWriter {
 	c := f.manifest.Checksum
-	p := &proof{w: w, sum: c.GetAlgorithm().NewHash(), want: c.GetValue(), left: n}
+	p := &verifyingWriter{w: w, sum: c.GetAlgorithm().NewHash(), want: c.GetValue(), remaining: n}
 	if f.key != nil || off != 0 || n != f.Size || n == 0 || p.sum == nil || len(p.want) != p.sum.Size() {
 		return nil
 	}
@@ -40,40 +40,40 @@ func (f *found) prove(off, n int64, w io.Writer) *proof {
 		if len(f.manifest.Parts) != int(c.Parts) {
 			return nil
 		}
-		p.whole, p.parts = c.Algorithm.NewHash(), f.manifest.Parts
+		p.composite, p.parts = c.Algorithm.NewHash(), f.manifest.Parts
 	}
 	return p
 }
 
 // Write implements io.Writer.
-func (p *proof) Write(b []byte) (int, error) {
+func (p *verifyingWriter) Write(b []byte) (int, error) {
 	if p.err != nil {
 		return 0, p.err
 	}
 	touch.Reads(b)
-	p.add(b)
-	if p.left -= int64(len(b)); p.left == 0 && !bytes.Equal(p.result(), p.want) {
-		p.err = kind.New(kind.Damaged, "the object's data does not match its stored checksum; its shards are being checked, retry the request")
+	p.updateHash(b)
+	if p.remaining -= int64(len(b)); p.remaining == 0 && !bytes.Equal(p.checksum(), p.want) {
+		p.err = kind.New(kind.Corrupt, "the object's data does not match its stored checksum; its shards are being checked, retry the request")
 		return 0, p.err
 	}
 	return p.w.Write(b)
 }
 
-func (p *proof) add(b []byte) {
-	for p.whole != nil && len(p.parts) > 0 && uint64(len(b)) >= p.parts[0].Size-p.part {
-		end := p.parts[0].Size - p.part
+func (p *verifyingWriter) updateHash(b []byte) {
+	for p.composite != nil && len(p.parts) > 0 && uint64(len(b)) >= p.parts[0].Size-p.partOffset {
+		end := p.parts[0].Size - p.partOffset
 		p.sum.Write(b[:end])
-		p.whole.Write(p.sum.Sum(nil))
+		p.composite.Write(p.sum.Sum(nil))
 		p.sum.Reset()
-		b, p.parts, p.part = b[end:], p.parts[1:], 0
+		b, p.parts, p.partOffset = b[end:], p.parts[1:], 0
 	}
 	p.sum.Write(b)
-	p.part += uint64(len(b))
+	p.partOffset += uint64(len(b))
 }
 
-func (p *proof) result() []byte {
-	if p.whole != nil {
-		return p.whole.Sum(nil)
+func (p *verifyingWriter) checksum() []byte {
+	if p.composite != nil {
+		return p.composite.Sum(nil)
 	}
 	return p.sum.Sum(nil)
 }

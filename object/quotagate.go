@@ -107,17 +107,17 @@ func (e *Engine) admitWrite(ctx context.Context, g *quotaGate, t target, size ui
 	if g.admitOnCredit(t.quota, size) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, quotaPatience)
+	ctx, cancel := context.WithTimeout(ctx, quotaTimeout)
 	defer cancel()
 	for e.measureBucket(ctx, g, t.bucket) {
 		if admitted, err := g.admit(t.quota, size); admitted || err != nil {
 			return err
 		}
-		if pause(ctx, quotaPollInterval) != nil {
+		if sleep(ctx, quotaPollInterval) != nil {
 			break
 		}
 	}
-	return kind.Wrap(kind.Unavailable, ctx.Err(), "cannot check the quota of bucket %s; retry the request", t.name)
+	return kind.Wrap(kind.Unavailable, ctx.Err(), "cannot check the quota of bucket %s; retry the request", t.bucketName)
 }
 
 // admitOnCredit admits a write that is far from the quota according to a recent measurement.
@@ -171,7 +171,7 @@ func (e *Engine) measureBucket(ctx context.Context, g *quotaGate, bucket id.Buck
 	g.mu.Unlock()
 
 	start := time.Now()
-	_ = e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error { // never fails
+	_ = e.forEachGroup(ctx, func(ctx context.Context, group uint32) error { // never fails
 		if u, err := e.groupUsage(ctx, bucket, group, measurementTimeout); err == nil {
 			sizes[group-1] = uint64(u.Bytes + u.UploadBytes)
 		} else {

@@ -14,32 +14,32 @@ import (
 	"holdfast/proto/metapb"
 )
 
-func (s *store) startUpload(key string) UploadInfo {
+func (s *testStore) startUpload(key string) UploadInfo {
 	s.t.Helper()
 	u, err := s.CreateUpload(s.t.Context(), CreateUploadRequest{Bucket: "b", Key: key})
 	must(s.t, err)
 	return u
 }
 
-func (s *store) tryPart(u UploadInfo, number, size int) (PartInfo, error) {
+func (s *testStore) tryPart(u UploadInfo, number, size int) (PartInfo, error) {
 	return s.PutPart(s.t.Context(), PartRequest{Bucket: "b", Key: u.Key, UploadID: u.UploadID, Number: number,
 		Body: bytes.NewReader(make([]byte, size)), Size: int64(size)})
 }
 
-func (s *store) mustPart(u UploadInfo, number, size int) PartInfo {
+func (s *testStore) mustPart(u UploadInfo, number, size int) PartInfo {
 	s.t.Helper()
 	p, err := s.tryPart(u, number, size)
 	must(s.t, err)
 	return p
 }
 
-func (s *store) tryPut(key string, size int) error {
+func (s *testStore) tryPut(key string, size int) error {
 	_, err := s.Put(s.t.Context(), PutRequest{Bucket: "b", Key: key,
 		Body: bytes.NewReader(make([]byte, size)), Size: int64(size)})
 	return err
 }
 
-func (s *store) wantBytes(versions, uploads int64) {
+func (s *testStore) wantBytes(versions, uploads int64) {
 	s.t.Helper()
 	if u := s.usage(); u.Bytes != versions || u.UploadBytes != uploads {
 		s.t.Fatalf("got %d bytes in versions and %d in uploads, want %d and %d",
@@ -48,7 +48,7 @@ func (s *store) wantBytes(versions, uploads int64) {
 }
 
 // otherNode returns a second engine on the same drives that reaches the groups through m.
-func (s *store) otherNode(m Metadata) *store {
+func (s *testStore) otherNode(m Metadata) *testStore {
 	s.t.Helper()
 	cfg, other := s.cfg, *s
 	cfg.Metadata = m
@@ -59,7 +59,7 @@ func (s *store) otherNode(m Metadata) *store {
 }
 
 func TestQuotaCountsIncompleteUploads(t *testing.T) {
-	inFakeTime(t, func(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		s := newStore(t)
 		s.put("source", make([]byte, 20_000), nil)
 		must(t, s.SetQuota(t.Context(), "b", 100_000))
@@ -67,14 +67,14 @@ func TestQuotaCountsIncompleteUploads(t *testing.T) {
 		s.mustPart(first, 1, 40_000)
 		s.mustPart(second, 1, 30_000)
 
-		shards := s.census()
+		shards := s.countShards()
 		_, err := s.tryPart(second, 2, 10_001)
 		wantKind(t, err, kind.QuotaExceeded)
 		_, err = s.CopyPart(t.Context(), PartCopyRequest{Bucket: "b", Key: second.Key, UploadID: second.UploadID,
-			Number: 2, Source: Source{Bucket: "b", Key: "source"}})
+			Number: 2, Source: CopySource{Bucket: "b", Key: "source"}})
 		wantKind(t, err, kind.QuotaExceeded)
 		wantKind(t, s.tryPut("object", 10_001), kind.QuotaExceeded)
-		if got := s.census(); got != shards {
+		if got := s.countShards(); got != shards {
 			t.Errorf("rejected writes left %d shards", got-shards)
 		}
 		s.wantBytes(20_000, 70_000)
@@ -98,7 +98,7 @@ func TestQuotaCountsIncompleteUploads(t *testing.T) {
 }
 
 func TestQuotaCountsUploadsFromLowerProtocolLevel(t *testing.T) {
-	inFakeTime(t, func(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		s := newStore(t)
 		s.cfg.Level = func() release.Level { return release.Base }
 		s.mustPart(s.startUpload("old"), 1, 900)
@@ -110,7 +110,7 @@ func TestQuotaCountsUploadsFromLowerProtocolLevel(t *testing.T) {
 }
 
 func TestQuotaBelowUsagePreventsRefill(t *testing.T) {
-	inFakeTime(t, func(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		s := newStore(t)
 		for i := range 10 {
 			must(t, s.tryPut(fmt.Sprint(i), 100))
@@ -127,7 +127,7 @@ func TestQuotaBelowUsagePreventsRefill(t *testing.T) {
 }
 
 func TestConcurrentPartsFillQuotaExactly(t *testing.T) {
-	inFakeTime(t, func(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		s := newStore(t)
 		must(t, s.SetQuota(t.Context(), "b", 10_000))
 		var wg sync.WaitGroup
@@ -156,7 +156,7 @@ func TestQuotaOvershootAcrossNodesIsLimited(t *testing.T) {
 		{"expired measurement", minMeasurementTTL, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inFakeTime(t, func(t *testing.T) {
+			withFakeClock(t, func(t *testing.T) {
 				s := newStore(t)
 				must(t, s.SetQuota(t.Context(), "b", 32_000))
 				u := s.startUpload("k")
@@ -183,7 +183,7 @@ type usageProbe struct {
 	blocked atomic.Uint32
 }
 
-func (p *usageProbe) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (p *usageProbe) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if q.GetGetUsage() != nil {
 		p.queries.Add(1)
 		if group == p.blocked.Load() {
@@ -191,11 +191,11 @@ func (p *usageProbe) Ask(ctx context.Context, group uint32, q *metapb.Query) (*m
 			return nil, kind.Wrap(kind.Unavailable, ctx.Err(), "group %d has no leader", group)
 		}
 	}
-	return p.Metadata.Ask(ctx, group, q)
+	return p.Metadata.Query(ctx, group, q)
 }
 
 func TestWritesFarBelowQuotaShareOneMeasurement(t *testing.T) {
-	inFakeTime(t, func(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		probe := &usageProbe{}
 		s := newStore(t)
 		probe.Metadata = s.meta
@@ -212,7 +212,7 @@ func TestWritesFarBelowQuotaShareOneMeasurement(t *testing.T) {
 }
 
 func TestQuotaUsesEstimateForUnresponsiveGroup(t *testing.T) {
-	inFakeTime(t, func(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		probe := &usageProbe{}
 		s := newStore(t)
 		probe.Metadata = s.meta
@@ -221,7 +221,7 @@ func TestQuotaUsesEstimateForUnresponsiveGroup(t *testing.T) {
 		u := s.startUpload("k")
 		s.mustPart(u, 1, 300)
 		s.mustPart(u, 2, 300)
-		where, err := s.target(t.Context(), "b", "k")
+		where, err := s.resolveTarget(t.Context(), "b", "k")
 		must(t, err)
 		probe.blocked.Store(where.group)
 		other := s.startUpload("other")
@@ -238,7 +238,7 @@ func TestUsageSumsAllPagesOfUploads(t *testing.T) {
 		s.mustPart(s.startUpload("k"), 1, 3)
 	}
 	s.wantBytes(0, 3*uploads)
-	all, _, err := s.Writers(t.Context(), "b")
+	all, _, err := s.UsageByWriter(t.Context(), "b")
 	must(t, err)
 	if all != s.usage() {
 		t.Errorf("Writers returned %+v, want %+v", all, s.usage())
@@ -246,10 +246,10 @@ func TestUsageSumsAllPagesOfUploads(t *testing.T) {
 }
 
 func TestMultipartImportCountsOnce(t *testing.T) {
-	inFakeTime(t, func(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		s := newStore(t)
 		multipart := func(n byte, size int) *Adoption {
-			a := adoption(n, make([]byte, size))
+			a := newTestAdoption(n, make([]byte, size))
 			a.Key, a.Multipart, a.VerifyETag = fmt.Sprint(n), true, false
 			a.Modified = time.Now() // the default is in the future of the fake clock
 			return a
@@ -264,10 +264,10 @@ func TestMultipartImportCountsOnce(t *testing.T) {
 		must(t, s.Adopt(t.Context(), multipart(2, 400)))
 
 		// The bucket is full, but the version has counted since its record was imported.
-		must(t, s.Fill(t.Context(), multipart(1, 500)))
+		must(t, s.FillData(t.Context(), multipart(1, 500)))
 		s.wantBytes(900, 100)
 
-		left, err := s.CreateUpload(t.Context(), CreateUploadRequest{Bucket: "b", Key: "left", Initiator: Adopter})
+		left, err := s.CreateUpload(t.Context(), CreateUploadRequest{Bucket: "b", Key: "left", Initiator: AdoptionInitiator})
 		must(t, err)
 		s.mustPart(left, 1, 50)
 		s.wantBytes(900, 100)

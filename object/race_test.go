@@ -12,7 +12,7 @@ import (
 )
 
 // referencedDataIDs returns the data IDs referenced by the records or garbage list of any group.
-func (s *store) known() map[id.Data]bool {
+func (s *testStore) referencedDataIDs() map[id.Data]bool {
 	s.t.Helper()
 	all := map[id.Data]bool{}
 	for g := uint32(1); g <= s.meta.Groups(); g++ {
@@ -20,7 +20,7 @@ func (s *store) known() map[id.Data]bool {
 			{Op: &metapb.Query_ScanData{ScanData: &metapb.ScanData{Limit: 10_000}}},
 			{Op: &metapb.Query_ScanGarbage{ScanGarbage: &metapb.ScanGarbage{Limit: 10_000}}},
 		} {
-			a, err := s.meta.Ask(s.t.Context(), g, q)
+			a, err := s.meta.Query(s.t.Context(), g, q)
 			must(s.t, err)
 			for _, d := range a.Data {
 				name, err := id.FromBytes[id.Data](d.DataId)
@@ -35,7 +35,7 @@ func (s *store) known() map[id.Data]bool {
 // TestConcurrentCompleteAndAbortHaveOneWinner races two completions with different parts, an abort
 // and a part upload. The result must be either no object or the object from one completion, with no
 // orphaned shards.
-func TestOfManyWhoEndAnUploadOneWins(t *testing.T) {
+func TestConcurrentCompleteAndAbortHaveOneWinner(t *testing.T) {
 	rounds := 60
 	if testing.Short() {
 		rounds = 15
@@ -43,10 +43,10 @@ func TestOfManyWhoEndAnUploadOneWins(t *testing.T) {
 	s := newStore(t)
 	won, lost := 0, 0
 	for range rounds {
-		up := s.upload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
-		one, two := s.bytes(20_000), s.bytes(30_000)
-		first, second := s.part("k", up, 1, one, nil), s.part("k", up, 2, two, nil)
-		another := s.bytes(25_000)
+		up := s.mustCreateUpload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+		one, two := s.randomBytes(20_000), s.randomBytes(30_000)
+		first, second := s.mustUploadPart("k", up, 1, one, nil), s.mustUploadPart("k", up, 2, two, nil)
+		another := s.randomBytes(25_000)
 		var (
 			all  sync.WaitGroup
 			errs [2]error
@@ -96,9 +96,9 @@ func TestOfManyWhoEndAnUploadOneWins(t *testing.T) {
 	if won == 0 || lost == 0 {
 		t.Errorf("%d rounds completed and %d aborted; want both outcomes", won, lost)
 	}
-	known := s.known()
+	known := s.referencedDataIDs()
 	for _, d := range s.drives {
-		for _, shard := range s.listed(d) {
+		for _, shard := range s.listDataIDs(d) {
 			if !known[shard] {
 				t.Fatalf("shard %s is not referenced by any record or garbage entry", shard)
 			}

@@ -12,53 +12,53 @@ import (
 // activeReads tracks the requests that are currently reading shards, so that they can finish even
 // if their object is replaced or deleted. Each entry only points to the part list that the request
 // already holds.
-type readers struct {
-	mu sync.Mutex
-	of map[*holder]struct{}
+type activeReads struct {
+	mu    sync.Mutex
+	reads map[*activeRead]struct{}
 }
 
-type holder struct{ parts []*metapb.Part }
+type activeRead struct{ parts []*metapb.Part }
 
 // register records a read of parts and returns a function that removes the entry.
-func (r *readers) begin(parts []*metapb.Part) (end func()) {
+func (r *activeReads) register(parts []*metapb.Part) (unregister func()) {
 	if !slices.ContainsFunc(parts, func(p *metapb.Part) bool { return len(p.DataId) > 0 }) {
 		return func() {}
 	}
-	who := &holder{parts}
+	read := &activeRead{parts}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.of[who] = struct{}{}
+	r.reads[read] = struct{}{}
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		delete(r.of, who)
+		delete(r.reads, read)
 	}
 }
 
-func (r *readers) all() []*holder {
+func (r *activeReads) snapshot() []*activeRead {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Collect(maps.Keys(r.of))
+	return slices.Collect(maps.Keys(r.reads))
 }
 
 // FilterInUse returns the subset of ids that belong to objects currently being read by this
 // process.
-func (e *Engine) Reading(ids []id.Data) (read []id.Data) {
-	asked := make(map[id.Data]struct{}, len(ids))
+func (e *Engine) FilterInUse(ids []id.Data) (inUse []id.Data) {
+	wanted := make(map[id.Data]struct{}, len(ids))
 	for _, d := range ids {
-		asked[d] = struct{}{}
+		wanted[d] = struct{}{}
 	}
-	for _, r := range e.readers.all() {
+	for _, r := range e.readers.snapshot() {
 		for _, p := range r.parts {
 			if len(p.DataId) != id.Size {
 				continue // inline part
 			}
 			d := id.Data(p.DataId)
-			if _, ok := asked[d]; ok {
-				delete(asked, d) // report each ID only once
-				read = append(read, d)
+			if _, ok := wanted[d]; ok {
+				delete(wanted, d) // report each ID only once
+				inUse = append(inUse, d)
 			}
 		}
 	}
-	return read
+	return inUse
 }

@@ -18,24 +18,24 @@ import (
 
 // TestCorruptCachedBlockIsEvicted caches a corrupt block, then fails its drive and rebuilds the
 // shard correctly. Later reads must not use the cached block.
-func TestRememberedWrongBlockIsForgotten(t *testing.T) {
-	inFakeTime(t, func(t *testing.T) {
+func TestCorruptCachedBlockIsEvicted(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		var drives []node.Drive
 		for i := range 7 {
 			drives = append(drives, nodetest.NewDrive(id.Drive{byte(i + 1)}))
 		}
-		s := newStoreOn(t, client.NewDrives(drives...), drives, 0)
+		s := newStoreWithDrives(t, client.NewDrives(drives...), drives, 0)
 		kept, err := cache.New(cache.MinBytes)
 		must(t, err)
-		f, err := fanout.New(fanout.Config{Drives: client.NewDrives(s.drives...), Cache: kept, Near: func(id.Drive) bool { return false }})
+		f, err := fanout.New(fanout.Config{Drives: client.NewDrives(s.drives...), Cache: kept, IsLocal: func(id.Drive) bool { return false }})
 		must(t, err)
 		s.Engine, err = New(Config{Metadata: s.meta, Shards: f, Placer: s.placer, Scheme: erasure.Scheme{K: 4, M: 2}})
 		must(t, err)
-		body := s.bytes(400_000)
+		body := s.randomBytes(400_000)
 		s.put("k", body, nil)
 		d := s.drives[0].(*nodetest.Drive)
-		data := s.listed(d)[0]
-		d.Forge(node.Shard{Data: data}, 0)
+		data := s.listDataIDs(d)[0]
+		d.ForgeBlock(node.Shard{Data: data}, 0)
 		for range 3 {
 			if got, _, err := s.get(GetRequest{Key: "k"}); err == nil && !bytes.Equal(got, body) {
 				t.Fatal("the read succeeded with corrupt data")
@@ -46,12 +46,12 @@ func TestRememberedWrongBlockIsForgotten(t *testing.T) {
 		must(t, err)
 		l.BlockLen = int(page[0].BlockLen)
 		ref := fanout.Ref{Data: data, Layout: l, Drives: s.placer.drives[:6]}
-		d.SetOut(true)
+		d.SetOffline(true)
 		must(t, f.Rebuild(t.Context(), ref, []int{0}, s.placer.drives[6:]))
 		must(t, upkeep.Swap(t.Context(), s.meta, time.Now().UnixMilli(), ref, []upkeep.Move{{Index: 0, To: s.placer.drives[6]}}))
-		var x Examined
+		var x VerifyStats
 		for g := range s.meta.Groups() {
-			a, err := s.Examine(t.Context(), g+1, io.Discard, func(float64) {})
+			a, err := s.VerifyObjects(t.Context(), g+1, io.Discard, func(float64) {})
 			must(t, err)
 			x.Read += a.Read
 		}

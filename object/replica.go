@@ -31,8 +31,8 @@ const ReplicaEvent = "Replica:"
 // versionOrder returns the ordering rule for new versions in a bucket. Any versioned bucket may be
 // replicated later, and the destination sorts versions by time, so their timestamps must follow the
 // commit order.
-func (e *Engine) orderOf(b *bucketRecord) metapb.Order {
-	if b.Versioning != metapb.Versioning_ENABLED || e.level() < release.Outbox {
+func (e *Engine) versionOrder(b *bucketRecord) metapb.Order {
+	if b.Versioning != metapb.Versioning_ENABLED || e.protocolLevel() < release.Outbox {
 		return metapb.Order_COMMIT
 	}
 	return metapb.Order_AFTER
@@ -40,7 +40,7 @@ func (e *Engine) orderOf(b *bucketRecord) metapb.Order {
 
 // initialReplicationStatus returns replication.Pending if any subscriber in o is a replication
 // target, and "" otherwise.
-func replicationOf(o *metapb.Outgoing) string {
+func initialReplicationStatus(o *metapb.Outgoing) string {
 	for _, s := range o.GetSubscribers() {
 		if strings.HasPrefix(s.Name, ReplicaEvent) {
 			return replication.Pending
@@ -49,7 +49,7 @@ func replicationOf(o *metapb.Outgoing) string {
 	return ""
 }
 
-func (a *Adoption) status() string {
+func (a *Adoption) replicationStatus() string {
 	if a.replica {
 		return replication.Replica
 	}
@@ -57,9 +57,9 @@ func (a *Adoption) status() string {
 }
 
 // AddSubscriber appends s to the subscribers in o and returns o, allocating it if it is nil.
-func Subscribe(o *metapb.Outgoing, s *metapb.Subscriber) *metapb.Outgoing {
+func AddSubscriber(o *metapb.Outgoing, s *metapb.Subscriber) *metapb.Outgoing {
 	if o == nil {
-		o = &metapb.Outgoing{Keep: outbox.Keep, KeepAll: outbox.KeepAll}
+		o = &metapb.Outgoing{Keep: outbox.MaxEventsPerOutbox, KeepAll: outbox.MaxEventsPerGroup}
 	}
 	o.Subscribers = append(o.Subscribers, s)
 	return o
@@ -69,11 +69,11 @@ func Subscribe(o *metapb.Outgoing, s *metapb.Subscriber) *metapb.Outgoing {
 const ReplicaExisting = ReplicaEvent + "Existing"
 
 // QueueForReplication adds existing versions of a bucket to the outbox of a replication target.
-func (e *Engine) PostReplicas(ctx context.Context, bucket, store string, versions []VersionEntry) error {
-	if e.level() < release.Outbox {
-		return errOlderNodes()
+func (e *Engine) QueueForReplication(ctx context.Context, bucket, store string, versions []VersionEntry) error {
+	if e.protocolLevel() < release.Outbox {
+		return errUpgradeIncomplete()
 	}
-	b, err := e.lookup(ctx, bucket)
+	b, err := e.lookupBucket(ctx, bucket)
 	if err != nil {
 		return err
 	}
@@ -85,13 +85,13 @@ func (e *Engine) PostReplicas(ctx context.Context, bucket, store string, version
 		if v.VersionID != nullVersion {
 			event.VersionId = v.Identity[:]
 		}
-		group := meta.GroupOf(e.cfg.Metadata.Groups(), b.id, v.Key)
+		group := meta.GroupForKey(e.cfg.Metadata.Groups(), b.id, v.Key)
 		byGroup[group] = append(byGroup[group], event)
 	}
 	for group, events := range byGroup {
-		for page := range slices.Chunk(events, accessedPage) {
+		for page := range slices.Chunk(events, eventBatchSize) {
 			cmd := &metapb.Command{NowMs: now, Bucket: b.id[:], Needs: uint32(release.Outbox), Op: &metapb.Command_PostEvents{
-				PostEvents: &metapb.PostEvents{Target: store, Events: page, Keep: outbox.Keep, KeepAll: outbox.KeepAll}}}
+				PostEvents: &metapb.PostEvents{Target: store, Events: page, Keep: outbox.MaxEventsPerOutbox, KeepAll: outbox.MaxEventsPerGroup}}}
 			if _, err := e.cfg.Metadata.Apply(ctx, group, cmd); err != nil {
 				return err
 			}
@@ -100,7 +100,7 @@ func (e *Engine) PostReplicas(ctx context.Context, bucket, store string, version
 	return nil
 }
 
-func errOlderNodes() error {
+func errUpgradeIncomplete() error {
 	return kind.New(kind.Unavailable, "object: replication is unavailable until the cluster upgrade is finished")
 }
 
@@ -113,14 +113,14 @@ type Replica struct {
 	Changed      time.Time // last change to tags or locks; zero if none
 	// MinRetention, if not nil, is the minimum retention for a new version, regardless of its
 	// retention in the source cluster.
-	Least *Retention
+	MinRetention *Retention
 	// LiftLocks allows the source cluster to remove legal holds and governance retention. Otherwise
 	// it can only add protection.
 	LiftLocks bool
 }
 
 // lockPolicy returns whether the replica may remove the locks of the local version.
-func (r *Replica) locks() metapb.Locks {
+func (r *Replica) lockPolicy() metapb.Locks {
 	if r.LiftLocks {
 		return metapb.Locks_LIFT
 	}
@@ -129,7 +129,7 @@ func (r *Replica) locks() metapb.Locks {
 
 // stricterRetention combines a and b into a retention with the stricter mode and the later date.
 // Either may be nil.
-func stricter(a, b *Retention) *Retention {
+func stricterRetention(a, b *Retention) *Retention {
 	switch {
 	case a == nil:
 		return b
@@ -149,30 +149,30 @@ func stricter(a, b *Retention) *Retention {
 //
 // Versions are ordered by modification time, and the latest change to a version wins, so clusters
 // that replicate to each other converge.
-func (e *Engine) Accept(ctx context.Context, r *Replica) (missing int, err error) {
-	t, err := e.target(ctx, r.Bucket, r.Key)
+func (e *Engine) AcceptReplica(ctx context.Context, r *Replica) (missingPart int, err error) {
+	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
 	if err != nil {
 		return 0, err
 	}
 	switch {
-	case e.level() < release.Replication:
+	case e.protocolLevel() < release.Replication:
 		return 0, kind.New(kind.InvalidBucketState, "The destination cluster cannot accept replicas until its upgrade is finished. On that cluster, run: holdfast admin upgrade finish")
 	case t.versioning != metapb.Versioning_ENABLED:
 		return 0, kind.New(kind.InvalidBucketState, "Versioning must be 'Enabled' on the destination bucket to replicate to it")
 	case !t.lockable && (r.Retention != nil || r.LegalHold):
 		return 0, kind.New(kind.InvalidBucketState, "The version is locked, but Object Lock is not enabled on the destination bucket. Enable it to replicate locked versions")
 	}
-	there, err := e.version(ctx, t, r.ID.String(), &metapb.GetVersion{WithoutParts: true})
-	if r.Changed.UnixMilli() > there.GetChangedMs() {
+	existing, err := e.queryVersion(ctx, t, r.ID.String(), &metapb.GetVersion{WithoutParts: true})
+	if r.Changed.UnixMilli() > existing.GetChangedMs() {
 		if err := e.checkNotFuture("tag or lock change", r.Changed); err != nil {
 			return 0, err
 		}
 	}
 	switch {
-	case there != nil && there.DeleteMarker:
+	case existing != nil && existing.DeleteMarker:
 		return 0, nil
-	case there != nil:
-		return 0, e.acceptChange(ctx, t, r)
+	case existing != nil:
+		return 0, e.applyReplicaTagsAndLocks(ctx, t, r)
 	case !kind.Is(err, kind.NoSuchVersion) && !kind.Is(err, kind.NoSuchKey):
 		return 0, err
 	}
@@ -181,20 +181,20 @@ func (e *Engine) Accept(ctx context.Context, r *Replica) (missing int, err error
 	}
 	r.Null = r.Null && !r.DeleteMarker // a delete marker hides older versions but never replaces the null version
 	if r.Null {
-		switch own, err := e.version(ctx, t, nullVersion, &metapb.GetVersion{WithoutParts: true}); {
-		case own != nil:
-			return 0, r.keptOut()
+		switch local, err := e.queryVersion(ctx, t, nullVersion, &metapb.GetVersion{WithoutParts: true}); {
+		case local != nil:
+			return 0, r.errNullVersionConflict()
 		case !kind.Is(err, kind.NoSuchVersion):
 			return 0, err
 		}
 	}
 	r.replica = true
 	if t.lockable {
-		r.Retention = stricter(r.Retention, r.Least)
+		r.Retention = stricterRetention(r.Retention, r.MinRetention)
 	}
 	switch {
 	case r.Multipart:
-		missing, err = e.acceptParts(ctx, t, r)
+		missingPart, err = e.acceptReplicaParts(ctx, t, r)
 	case !r.DeleteMarker && len(r.Parts) == 0:
 		return 1, nil
 	default:
@@ -202,31 +202,31 @@ func (e *Engine) Accept(ctx context.Context, r *Replica) (missing int, err error
 	}
 	switch {
 	case r.Null && kind.Is(err, kind.PreconditionFailed):
-		return 0, r.keptOut()
-	case missing > 0 || err != nil || r.DeleteMarker:
-		return missing, err
+		return 0, r.errNullVersionConflict()
+	case missingPart > 0 || err != nil || r.DeleteMarker:
+		return missingPart, err
 	}
-	return 0, e.acceptChange(ctx, t, r)
+	return 0, e.applyReplicaTagsAndLocks(ctx, t, r)
 }
 
 // errNullVersionConflict returns the error for a null version whose key already exists in this
 // cluster. Each cluster keeps its own null version.
-func (r *Replica) keptOut() error {
+func (r *Replica) errNullVersionConflict() error {
 	return kind.New(kind.InvalidRequest, "The null version was not replicated because the destination bucket already has versions of this key")
 }
 
 // applyReplicaTagsAndLocks applies the tags and locks of r if they changed more recently than the
 // local ones.
-func (e *Engine) acceptChange(ctx context.Context, t target, r *Replica) error {
+func (e *Engine) applyReplicaTagsAndLocks(ctx context.Context, t target, r *Replica) error {
 	if r.Changed.IsZero() {
 		return nil
 	}
-	u := &metapb.UpdateVersion{VersionId: r.ID[:], Tags: &r.Tags, Retention: r.Retention.proto(), LegalHold: &r.LegalHold, HoldReleased: r.HoldReleased,
-		ChangedMs: r.Changed.UnixMilli(), Replica: true, Locks: r.locks()}
+	u := &metapb.UpdateVersion{VersionId: r.ID[:], Tags: &r.Tags, Retention: r.Retention.toProto(), LegalHold: &r.LegalHold, HoldReleased: r.HoldReleased,
+		ChangedMs: r.Changed.UnixMilli(), Replica: true, Locks: r.lockPolicy()}
 	if u.Retention == nil {
 		u.Retention = &metapb.Retention{}
 	}
-	cmd := e.command(t)
+	cmd := e.newCommand(t)
 	cmd.Needs = max(cmd.Needs, uint32(release.Replication))
 	cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: u}
 	_, err := e.commit(ctx, t, cmd)

@@ -17,7 +17,7 @@ import (
 
 // replicaJSON is the description of a version that one cluster sends to another along with the
 // data.
-type replicaText struct {
+type replicaJSON struct {
 	ID         string `json:"id"`
 	Null       bool   `json:"null,omitempty"`
 	Marker     bool   `json:"delete_marker,omitempty"`
@@ -45,14 +45,14 @@ type replicaText struct {
 
 // maxTimestampMs is the end of the year 9999 in Unix milliseconds, the latest time that HTTP and
 // XML dates can represent.
-const lastMs = 253_402_300_799_999
+const maxTimestampMs = 253_402_300_799_999
 
 // EncodeReplica encodes the description of a version for another cluster. The count is its total
 // number of parts, or 0 if it is not multipart, and parts lists the parts sent in the same request.
-func ReplicaText(i *Info, count int, parts []PartInfo) (string, error) {
-	t := replicaText{
+func EncodeReplica(i *Info, count int, parts []PartInfo) (string, error) {
+	t := replicaJSON{
 		Count: count,
-		ID:    i.Identity.String(), Null: i.VersionID == nullVersion || i.VersionID == "", Marker: i.DeleteMarker, ModifiedMs: i.Exact.UnixMilli(), ETag: i.ETag, Size: i.Size,
+		ID:    i.Identity.String(), Null: i.VersionID == nullVersion || i.VersionID == "", Marker: i.DeleteMarker, ModifiedMs: i.ExactModified.UnixMilli(), ETag: i.ETag, Size: i.Size,
 		Encryption: i.SSE.Method != 0, Headers: i.Headers, Metadata: i.Metadata, StorageClass: i.StorageClass, Tags: i.Tags, Hold: i.LegalHold, HoldReleased: i.HoldReleased,
 	}
 	for _, p := range parts {
@@ -76,27 +76,27 @@ func ReplicaText(i *Info, count int, parts []PartInfo) (string, error) {
 
 // ParseReplica decodes a description created by EncodeReplica. The body holds the version's data,
 // and is nil if none was sent.
-func ParseReplica(bucket, key, text string, body io.Reader) (*Replica, error) {
-	bad := func(why string) error {
-		return kind.New(kind.InvalidArgument, "The replica description is invalid: %s. Check that both clusters run the same version.", why)
+func ParseReplica(bucket, key, encoded string, body io.Reader) (*Replica, error) {
+	invalid := func(reason string) error {
+		return kind.New(kind.InvalidArgument, "The replica description is invalid: %s. Check that both clusters run the same version.", reason)
 	}
-	b, err := base64.StdEncoding.DecodeString(text)
+	b, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil {
-		return nil, bad("malformed base64")
+		return nil, invalid("malformed base64")
 	}
-	var t replicaText
+	var t replicaJSON
 	if err := json.Unmarshal(b, &t); err != nil {
-		return nil, bad("malformed JSON")
+		return nil, invalid("malformed JSON")
 	}
 	version, err := id.Parse[id.Version](t.ID)
-	if max(t.ModifiedMs, t.ChangedMs, t.UntilMs) > lastMs || min(t.ChangedMs, t.UntilMs) < 0 || strings.ContainsFunc(t.ETag, func(c rune) bool { return c <= ' ' || c > '~' || c == '"' }) {
-		return nil, bad("timestamp out of range or malformed ETag")
+	if max(t.ModifiedMs, t.ChangedMs, t.UntilMs) > maxTimestampMs || min(t.ChangedMs, t.UntilMs) < 0 || strings.ContainsFunc(t.ETag, func(c rune) bool { return c <= ' ' || c > '~' || c == '"' }) {
+		return nil, invalid("timestamp out of range or malformed ETag")
 	}
 	if err != nil || t.ModifiedMs <= 0 || t.Size < 0 || t.Count < 0 || t.Count > MaxParts {
-		return nil, bad("ID, modification time, size or part count is missing or out of range")
+		return nil, invalid("ID, modification time, size or part count is missing or out of range")
 	}
 	if n := len(t.Sizes); n > 0 && (t.First < 1 || t.First > t.Count || n > t.Count-t.First+1 || slices.Min(t.Sizes) < 0) {
-		return nil, bad("part numbers or sizes are out of range")
+		return nil, invalid("part numbers or sizes are out of range")
 	}
 	r := &Replica{First: t.First, Count: t.Count, Adoption: Adoption{
 		Bucket: bucket, Key: key, ID: version, Null: t.Null, DeleteMarker: t.Marker, Modified: time.UnixMilli(t.ModifiedMs).UTC(), ETag: t.ETag, Size: t.Size, Multipart: t.Count > 0,
@@ -121,12 +121,12 @@ func ParseReplica(bucket, key, text string, body io.Reader) (*Replica, error) {
 	if body == nil {
 		body = strings.NewReader("")
 	}
-	r.Parts = partsOf(body, first, sizes)
+	r.Parts = splitIntoParts(body, first, sizes)
 	return r, nil
 }
 
 // splitIntoParts divides body into parts of the given sizes, which must be read in order.
-func partsOf(body io.Reader, first int, sizes []int64) []AdoptedPart {
+func splitIntoParts(body io.Reader, first int, sizes []int64) []AdoptedPart {
 	parts := make([]AdoptedPart, len(sizes))
 	for i, n := range sizes {
 		parts[i] = AdoptedPart{Number: first + i, Open: func(context.Context) (io.ReadCloser, int64, error) {

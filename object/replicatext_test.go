@@ -15,7 +15,7 @@ import (
 
 // TestParseReplicaCompatibility pins the wire format, so that later releases can parse what this
 // release sends.
-func TestReplicasOfOlderClusters(t *testing.T) {
+func TestParseReplicaCompatibility(t *testing.T) {
 	const text = `{"id":"01020304050607080910111213141516","modified_ms":1797849312210,"changed_ms":1797849312476,"etag":"e-3","size":9,"parts":3,"first_part":2,"part_sizes":[3,4],
 		"encryption":true,"checksum_algorithm":"CRC32","checksum_type":"FULL_OBJECT","checksum":"AAAAAA==","headers":{"Content-Type":"text/plain"},"metadata":{"a":"b"},
 		"tags":"k=v","retention_mode":"GOVERNANCE","retain_until_ms":1797849400000,"legal_hold":true,"of_a_later_version":1}`
@@ -49,7 +49,7 @@ func TestReplicasOfOlderClusters(t *testing.T) {
 
 // TestMismatchedReplicaPartsAreResent checks that parts that do not add up to the version are
 // discarded, so that replication can still succeed.
-func TestWrongPartsComeAgain(t *testing.T) {
+func TestMismatchedReplicaPartsAreResent(t *testing.T) {
 	s := newStore(t)
 	_, err := s.UpdateBucket(t.Context(), "b", BucketChange{Versioning: metapb.Versioning_ENABLED.Enum()})
 	must(t, err)
@@ -60,7 +60,7 @@ func TestWrongPartsComeAgain(t *testing.T) {
 		text := `{"id":"01020304050607080910111213141516","modified_ms":1,"etag":"e-2","size":4,"parts":2,"first_part":` + step.first + `,"part_sizes":[` + step.size + `]}`
 		r, err := ParseReplica("b", "k", base64.StdEncoding.EncodeToString([]byte(text)), strings.NewReader(step.data))
 		must(t, err)
-		if missing, err := s.Accept(t.Context(), r); err != nil || missing != step.want {
+		if missing, err := s.AcceptReplica(t.Context(), r); err != nil || missing != step.want {
 			t.Fatalf("step %d: part %d is missing, want %d; %v", n, missing, step.want, err)
 		}
 	}

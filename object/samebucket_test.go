@@ -10,9 +10,9 @@ import (
 
 // TestPinnedRequestCannotAccessRecreatedBucket checks that a request authorized for one bucket
 // cannot affect a new bucket with the same name.
-func TestARequestStaysWithItsBucket(t *testing.T) {
+func TestPinnedRequestCannotAccessRecreatedBucket(t *testing.T) {
 	s := newStore(t)
-	old := SameBuckets(t.Context())
+	old := WithPinnedBuckets(t.Context())
 	_, err := s.HeadBucket(old, "b")
 	must(t, err)
 	must(t, s.DeleteBucket(t.Context(), "b"))
@@ -37,7 +37,7 @@ func TestARequestStaysWithItsBucket(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	now := SameBuckets(t.Context())
+	now := WithPinnedBuckets(t.Context())
 	if b, err := s.HeadBucket(now, "b"); err != nil || b.Owner != "other" || len(b.Documents) > 0 {
 		t.Errorf("the new bucket is %+v: %v", b, err)
 	}

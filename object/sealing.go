@@ -15,38 +15,38 @@ import (
 // Keys wraps and unwraps object keys with server-managed master keys. It is implemented by
 // *kms.Envelopes.
 type Keys interface {
-	Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p kms.Place) (seal.Managed, error)
-	Unwrap(ctx context.Context, m seal.Managed, p kms.Place) (*seal.ObjectKey, error)
+	Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p kms.ObjectLocation) (seal.ManagedEnvelope, error)
+	Unwrap(ctx context.Context, m seal.ManagedEnvelope, p kms.ObjectLocation) (*seal.ObjectKey, error)
 }
 
 // encryptionSpec specifies how to encrypt a new object. The zero value means no encryption.
-type sealing struct {
+type encryptionSpec struct {
 	customer *seal.CustomerKey
 	sse      seal.SSE
 }
 
-func (s sealing) none() bool { return s.customer == nil && s.sse.Method == 0 }
+func (s encryptionSpec) isUnencrypted() bool { return s.customer == nil && s.sse.Method == 0 }
 
 // sameMethod reports whether s uses the same encryption method as env.
-func (s sealing) same(env *metapb.Envelope) bool {
-	return s.none() == (env == nil) && seal.Method(env.GetMethod()) == s.sse.Method
+func (s encryptionSpec) sameMethod(env *metapb.Envelope) bool {
+	return s.isUnencrypted() == (env == nil) && seal.Method(env.GetMethod()) == s.sse.Method
 }
 
-func (t target) place(v id.Version) kms.Place {
-	return kms.Place{Binding: seal.Binding{Bucket: t.bucket, Key: t.key, Version: v}, BucketName: t.name}
+func (t target) kmsBinding(v id.Version) kms.ObjectLocation {
+	return kms.ObjectLocation{Binding: seal.Binding{Bucket: t.bucket, Key: t.key, Version: v}, BucketName: t.bucketName}
 }
 
 // newEnvelope generates an object key and wraps it for version v. It returns a nil key and envelope
 // if s specifies no encryption.
-func (e *Engine) newEnvelope(ctx context.Context, s sealing, t target, v id.Version) (*seal.ObjectKey, *metapb.Envelope, error) {
-	if s.none() {
+func (e *Engine) newEnvelope(ctx context.Context, s encryptionSpec, t target, v id.Version) (*seal.ObjectKey, *metapb.Envelope, error) {
+	if s.isUnencrypted() {
 		return nil, nil, nil
 	}
 	key, err := seal.NewObjectKey(e.cfg.Rand)
 	if err != nil {
 		return nil, nil, err
 	}
-	env, err := e.wrap(ctx, key, s, t, v)
+	env, err := e.wrapObjectKey(ctx, key, s, t, v)
 	if err != nil {
 		key.Zero()
 		return nil, nil, err
@@ -54,77 +54,77 @@ func (e *Engine) newEnvelope(ctx context.Context, s sealing, t target, v id.Vers
 	return key, env, nil
 }
 
-func (e *Engine) wrap(ctx context.Context, key *seal.ObjectKey, s sealing, t target, v id.Version) (*metapb.Envelope, error) {
+func (e *Engine) wrapObjectKey(ctx context.Context, key *seal.ObjectKey, s encryptionSpec, t target, v id.Version) (*metapb.Envelope, error) {
 	if s.customer == nil {
 		if e.cfg.Keys == nil {
-			return nil, errNoKeys()
+			return nil, errSSENotConfigured()
 		}
-		m, err := e.cfg.Keys.Wrap(ctx, key, s.sse, t.place(v))
+		m, err := e.cfg.Keys.Wrap(ctx, key, s.sse, t.kmsBinding(v))
 		if err != nil {
 			return nil, err
 		}
 		return &metapb.Envelope{Version: m.Version, Salt: m.Salt, WrappedKey: m.WrappedKey, Commitment: m.Commitment,
 			Method: uint32(m.Method), KmsKeyId: m.KeyID, KmsBlob: m.Blob, KmsContext: m.Context.Canonical(), BucketKey: m.BucketKey}, nil
 	}
-	env, err := key.Wrap(s.customer, t.place(v).Binding, e.cfg.Rand)
+	env, err := key.Wrap(s.customer, t.kmsBinding(v).Binding, e.cfg.Rand)
 	if err != nil {
 		return nil, err
 	}
 	return &metapb.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment}, nil
 }
 
-func errNoKeys() error {
-	return kind.New(kind.Unbuilt, "Encryption with server-managed keys is not configured")
+func errSSENotConfigured() error {
+	return kind.New(kind.NotImplemented, "Encryption with server-managed keys is not configured")
 }
 
 // unwrapObjectKey unwraps the object key in env with the SSE-C key c or with a server-managed key.
 // It returns the S3 errors for reads if c is missing or not applicable. For an unencrypted object
 // the key is nil.
-func (e *Engine) unlock(ctx context.Context, env *metapb.Envelope, c *seal.CustomerKey, t target, version []byte) (*seal.ObjectKey, error) {
+func (e *Engine) unwrapObjectKey(ctx context.Context, env *metapb.Envelope, c *seal.CustomerKey, t target, version []byte) (*seal.ObjectKey, error) {
 	managed := env.GetMethod() != 0
 	switch {
 	case env == nil && c == nil:
 		return nil, nil
 	case (env == nil || managed) && c != nil:
-		return nil, errNoCustomer()
+		return nil, errSSECNotApplicable()
 	case c == nil && !managed:
-		return nil, errCustomerRequired()
+		return nil, errSSECRequired()
 	}
 	v, err := id.FromBytes[id.Version](version)
 	if err != nil {
-		return nil, kind.Wrap(kind.Damaged, err, "invalid version ID in manifest")
+		return nil, kind.Wrap(kind.Corrupt, err, "invalid version ID in manifest")
 	}
 	if managed {
-		return e.unlockManaged(ctx, env, t, v)
+		return e.unwrapManagedKey(ctx, env, t, v)
 	}
-	return seal.Unwrap(seal.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment}, c, t.place(v).Binding)
+	return seal.Unwrap(seal.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment}, c, t.kmsBinding(v).Binding)
 }
 
-func errNoCustomer() error {
+func errSSECNotApplicable() error {
 	return kind.New(kind.SSECNotApplicable, "The encryption parameters are not applicable to this object.")
 }
 
-func errCustomerRequired() error {
+func errSSECRequired() error {
 	return kind.New(kind.SSECRequired, "The object was stored using a form of Server Side Encryption. The correct parameters must be provided to retrieve the object.")
 }
 
-func (e *Engine) unlockManaged(ctx context.Context, env *metapb.Envelope, t target, v id.Version) (*seal.ObjectKey, error) {
+func (e *Engine) unwrapManagedKey(ctx context.Context, env *metapb.Envelope, t target, v id.Version) (*seal.ObjectKey, error) {
 	if e.cfg.Keys == nil {
-		return nil, errNoKeys()
+		return nil, errSSENotConfigured()
 	}
 	pairs, err := seal.DecodeContext(env.KmsContext)
 	if err != nil {
 		return nil, err
 	}
-	return e.cfg.Keys.Unwrap(ctx, seal.Managed{
+	return e.cfg.Keys.Unwrap(ctx, seal.ManagedEnvelope{
 		Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment,
 		KeyRef: seal.KeyRef{Method: seal.Method(env.Method), KeyID: env.KmsKeyId, Blob: env.KmsBlob, Context: pairs, BucketKey: env.BucketKey},
-	}, t.place(v))
+	}, t.kmsBinding(v))
 }
 
 // sseFromEnvelope returns the encryption settings to report to clients. It omits the encryption
 // context, which is private.
-func sseOf(env *metapb.Envelope) seal.SSE {
+func sseFromEnvelope(env *metapb.Envelope) seal.SSE {
 	if env.GetMethod() == 0 {
 		return seal.SSE{}
 	}
@@ -136,18 +136,18 @@ func sseOf(env *metapb.Envelope) seal.SSE {
 }
 
 // isSSEC reports whether env can be unwrapped only with a customer-provided key.
-func sealedByCustomer(env *metapb.Envelope) bool { return env != nil && env.Method == 0 }
+func isSSEC(env *metapb.Envelope) bool { return env != nil && env.Method == 0 }
 
 // hasMD5ETag reports whether the ETag of an object with this envelope is the MD5 of its plaintext.
 // As on AWS, this is true for unencrypted and SSE-S3 objects.
-func showsMD5(env *metapb.Envelope) bool {
+func hasMD5ETag(env *metapb.Envelope) bool {
 	return env == nil || seal.Method(env.Method) == seal.SSES3
 }
 
 // unwrapUploadKey is like unwrapObjectKey, but returns the errors that S3 uses for multipart
 // uploads.
-func (e *Engine) unlockUpload(ctx context.Context, u *metapb.Upload, c *seal.CustomerKey, t target) (*seal.ObjectKey, error) {
-	key, err := e.unlock(ctx, u.Envelope, c, t, u.VersionId)
+func (e *Engine) unwrapUploadKey(ctx context.Context, u *metapb.Upload, c *seal.CustomerKey, t target) (*seal.ObjectKey, error) {
+	key, err := e.unwrapObjectKey(ctx, u.Envelope, c, t, u.VersionId)
 	switch kind.Of(err) {
 	case kind.SSECNotApplicable, kind.SSECRequired:
 		return nil, kind.New(kind.SSECPartRequired, "The multipart upload initiate requested encryption. Subsequent part requests must include the appropriate encryption parameters.")
@@ -159,9 +159,9 @@ func (e *Engine) unlockUpload(ctx context.Context, u *metapb.Upload, c *seal.Cus
 
 // unwrapDataKey returns the data key and stream ID of a part. The key is nil for an unencrypted
 // object.
-func dataKey(key *seal.ObjectKey, p *metapb.Part) (*seal.DataKey, [16]byte, error) {
+func unwrapDataKey(key *seal.ObjectKey, p *metapb.Part) (*seal.DataKey, [16]byte, error) {
 	if len(p.StreamId) != id.Size {
-		return nil, [16]byte{}, kind.New(kind.Damaged, "part %d has no stream ID", p.Number)
+		return nil, [16]byte{}, kind.New(kind.Corrupt, "part %d has no stream ID", p.Number)
 	}
 	stream := [16]byte(p.StreamId)
 	if key == nil {
@@ -169,7 +169,7 @@ func dataKey(key *seal.ObjectKey, p *metapb.Part) (*seal.DataKey, [16]byte, erro
 	}
 	k, err := key.OpenDataKey(p.WrappedKey, p.Number, stream)
 	if err != nil {
-		return nil, stream, kind.Wrap(kind.Damaged, err, "cannot unwrap data key of part %d", p.Number)
+		return nil, stream, kind.Wrap(kind.Corrupt, err, "cannot unwrap data key of part %d", p.Number)
 	}
 	return k, stream, nil
 }
@@ -181,7 +181,7 @@ type smallSealer interface {
 }
 
 // encodeChecksum returns the stored form of a checksum, which is encrypted unless key is nil.
-func keepSum[K smallSealer](key K, label string, sum []byte, rand io.Reader) (plain, sealed []byte, err error) {
+func encodeChecksum[K smallSealer](key K, label string, sum []byte, rand io.Reader) (plain, sealed []byte, err error) {
 	if key == nil {
 		return sum, nil, nil
 	}
@@ -191,7 +191,7 @@ func keepSum[K smallSealer](key K, label string, sum []byte, rand io.Reader) (pl
 
 // decodeObjectChecksum returns the raw value of an object checksum. It returns nil if there is
 // none, or if it is encrypted and key is nil.
-func objectSum(c *metapb.Checksum, key *seal.ObjectKey) ([]byte, error) {
+func decodeObjectChecksum(c *metapb.Checksum, key *seal.ObjectKey) ([]byte, error) {
 	switch {
 	case c == nil || c.Algorithm == metapb.Checksum_NONE:
 		return nil, nil
@@ -200,12 +200,12 @@ func objectSum(c *metapb.Checksum, key *seal.ObjectKey) ([]byte, error) {
 	case key == nil:
 		return nil, nil
 	}
-	return openedSum(key.OpenSmall(checksumLabel, c.Sealed))
+	return wrapChecksumError(key.OpenSmall(checksumLabel, c.Sealed))
 }
 
 // decodePartChecksum returns the raw checksum of a part. It returns nil if there is none, or if it
 // is encrypted and key is nil.
-func partSum(p *metapb.Part, key *seal.ObjectKey) ([]byte, error) {
+func decodePartChecksum(p *metapb.Part, key *seal.ObjectKey) ([]byte, error) {
 	c := p.Checksum
 	switch {
 	case c == nil || len(c.Sealed) > 0 && key == nil:
@@ -213,16 +213,16 @@ func partSum(p *metapb.Part, key *seal.ObjectKey) ([]byte, error) {
 	case len(c.Sealed) == 0:
 		return c.Value, nil
 	}
-	return openPartSum(p, key, checksumLabel, c.Sealed)
+	return decryptPartChecksum(p, key, checksumLabel, c.Sealed)
 }
 
-func openPartSum(p *metapb.Part, key *seal.ObjectKey, label string, sealed []byte) ([]byte, error) {
-	k, _, err := dataKey(key, p)
+func decryptPartChecksum(p *metapb.Part, key *seal.ObjectKey, label string, sealed []byte) ([]byte, error) {
+	k, _, err := unwrapDataKey(key, p)
 	if err != nil {
 		return nil, err
 	}
 	defer k.Zero()
-	return openedSum(k.OpenSmall(label, sealed))
+	return wrapChecksumError(k.OpenSmall(label, sealed))
 }
 
 // hasCRC reports whether p has a CRC64NVME, which may be encrypted.
@@ -232,22 +232,22 @@ func hasCRC(p *metapb.Part) bool {
 
 // decodePartCRC returns the CRC64NVME of a part, from which the object's CRC is derived. It returns
 // nil if the CRC is encrypted and key is nil, or if an older release stored the part without one.
-func partCRC(p *metapb.Part, key *seal.ObjectKey) ([]byte, error) {
+func decodePartCRC(p *metapb.Part, key *seal.ObjectKey) ([]byte, error) {
 	c := p.Checksum
 	switch {
 	case c.GetAlgorithm() == metapb.Checksum_CRC64NVME:
-		return partSum(p, key)
+		return decodePartChecksum(p, key)
 	case len(c.GetCrc64Nvme()) == 0 || len(c.Sealed) > 0 && key == nil:
 		return nil, nil
 	case len(c.Sealed) == 0:
 		return c.Crc64Nvme, nil
 	}
-	return openPartSum(p, key, combineLabel, c.Crc64Nvme)
+	return decryptPartChecksum(p, key, combineLabel, c.Crc64Nvme)
 }
 
-func openedSum(sum []byte, err error) ([]byte, error) {
+func wrapChecksumError(sum []byte, err error) ([]byte, error) {
 	if err != nil {
-		return nil, kind.Wrap(kind.Damaged, fmt.Errorf("object: %w", err), "cannot decrypt checksum")
+		return nil, kind.Wrap(kind.Corrupt, fmt.Errorf("object: %w", err), "cannot decrypt checksum")
 	}
 	return sum, nil
 }

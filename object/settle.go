@@ -16,31 +16,31 @@ import (
 
 // resolveOutcomeTimeout limits the time spent determining the outcome of a command. It is slightly
 // longer than a leader election.
-const settleTime = 5 * time.Second
+const resolveOutcomeTimeout = 5 * time.Second
 
 // resolveOutcome tries to determine whether a command was applied after its response was lost. Only
 // a positive result is conclusive, because a command whose effect is not visible may still be in
 // flight or may have been overwritten. The original error is therefore returned unless the effect
 // is found or the command is idempotent and can be retried.
-func (e *Engine) settle(ctx context.Context, t target, cmd *metapb.Command, err error) (*metapb.Result, error) {
+func (e *Engine) resolveOutcome(ctx context.Context, t target, cmd *metapb.Command, err error) (*metapb.Result, error) {
 	var u *replica.UnknownError
 	if !errors.As(err, &u) || ctx.Err() != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, settleTime)
+	ctx, cancel := context.WithTimeout(ctx, resolveOutcomeTimeout)
 	defer cancel()
 	switch op := cmd.Op.(type) {
 	case *metapb.Command_PutVersion:
 		q := &metapb.GetVersion{VersionId: op.PutVersion.Manifest.VersionId, WithoutParts: true}
-		a, lookErr := e.ask(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: q}})
-		if lookErr == nil && a.Manifest != nil && (a.Manifest.Origin == nil || !op.PutVersion.Fill) {
+		a, queryErr := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: q}})
+		if queryErr == nil && a.Manifest != nil && (a.Manifest.Origin == nil || !op.PutVersion.Fill) {
 			return &metapb.Result{Manifest: a.Manifest}, nil
 		}
 	case *metapb.Command_PutPart:
 		p := op.PutPart.Part
 		q := &metapb.GetUpload{UploadId: op.PutPart.UploadId, PartNumbers: []uint32{p.Number}}
-		a, lookErr := e.ask(ctx, t, &metapb.Query{Op: &metapb.Query_GetUpload{GetUpload: q}})
-		if lookErr == nil && len(a.Parts) == 1 && bytes.Equal(a.Parts[0].StreamId, p.StreamId) {
+		a, queryErr := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_GetUpload{GetUpload: q}})
+		if queryErr == nil && len(a.Parts) == 1 && bytes.Equal(a.Parts[0].StreamId, p.StreamId) {
 			return &metapb.Result{}, nil
 		}
 	case *metapb.Command_AbortUpload:
@@ -48,7 +48,7 @@ func (e *Engine) settle(ctx context.Context, t target, cmd *metapb.Command, err 
 	case *metapb.Command_CreateUpload, *metapb.Command_CompleteUpload:
 		// These commands are idempotent: an upload is completed only once, and no client knows its
 		// ID before creation returns. A rejected retry proves nothing about the first attempt.
-		if res, again := e.cfg.Metadata.Apply(ctx, t.group, cmd); again == nil {
+		if res, retryErr := e.cfg.Metadata.Apply(ctx, t.group, cmd); retryErr == nil {
 			return res, nil
 		}
 	}
@@ -56,20 +56,20 @@ func (e *Engine) settle(ctx context.Context, t target, cmd *metapb.Command, err 
 }
 
 // queryKey sends q to the group that owns the key of t.
-func (e *Engine) ask(ctx context.Context, t target, q *metapb.Query) (*metapb.Answer, error) {
+func (e *Engine) queryKey(ctx context.Context, t target, q *metapb.Query) (*metapb.Answer, error) {
 	q.Bucket, q.Key = t.bucket[:], t.key
-	return e.cfg.Metadata.Ask(ctx, t.group, q)
+	return e.cfg.Metadata.Query(ctx, t.group, q)
 }
 
 // replayCompletion returns the result for a repeated CompleteUpload request. The upload no longer
 // exists, so it looks for a version with the upload's ID and the requested parts.
-func (e *Engine) completedBefore(ctx context.Context, t target, r CompleteRequest) (PutResult, error) {
+func (e *Engine) replayCompletion(ctx context.Context, t target, r CompleteRequest) (PutResult, error) {
 	upload, err := id.Parse[id.Upload](r.UploadID)
 	if err != nil {
 		return PutResult{}, errNoSuchUpload()
 	}
 	// Placements are not needed, so limit the lookup to the first part.
-	a, err := e.ask(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{VersionId: upload[:], PlaceTo: 1}}})
+	a, err := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{VersionId: upload[:], PlaceTo: 1}}})
 	if kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion) {
 		return PutResult{}, errNoSuchUpload()
 	}
@@ -85,16 +85,16 @@ func (e *Engine) completedBefore(ctx context.Context, t target, r CompleteReques
 	}
 	var key *seal.ObjectKey
 	if r.Customer != nil || m.Envelope.GetMethod() != 0 && m.Checksum != nil {
-		if key, err = e.unlockUpload(ctx, &metapb.Upload{Envelope: m.Envelope, VersionId: m.VersionId}, r.Customer, t); err != nil {
+		if key, err = e.unwrapUploadKey(ctx, &metapb.Upload{Envelope: m.Envelope, VersionId: m.VersionId}, r.Customer, t); err != nil {
 			return PutResult{}, err
 		}
 		defer key.Zero()
 	}
-	sum, err := objectSum(m.Checksum, key)
+	sum, err := decodeObjectChecksum(m.Checksum, key)
 	if err != nil {
 		return PutResult{}, err
 	}
-	out := putResult(m, sum)
-	out.VersionID = committedVersionText(m)
+	out := newPutResult(m, sum)
+	out.VersionID = formatCommittedVersionID(m)
 	return out, nil
 }

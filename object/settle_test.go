@@ -13,13 +13,13 @@ import (
 )
 
 // lossyMetadata drops the responses to the next few commands, either before or after applying them.
-type losing struct {
+type lossyMetadata struct {
 	Metadata
 	lose  int
 	apply bool
 }
 
-func (l *losing) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (l *lossyMetadata) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	if l.lose == 0 {
 		return l.Metadata.Apply(ctx, group, cmd)
 	}
@@ -32,16 +32,16 @@ func (l *losing) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (
 	return nil, &replica.UnknownError{Group: group}
 }
 
-func TestACompletionAskedForAgainAnswersAsTheFirst(t *testing.T) {
+func TestRepeatedCompletionReturnsSameResult(t *testing.T) {
 	s := newStore(t)
-	c := customer(t, 1)
+	c := newCustomerKey(t, 1)
 	for _, sealed := range []bool{false, true} {
 		r := CompleteRequest{Bucket: "b", Key: "k", Condition: Condition{IfNoneMatch: "*"}}
 		if sealed {
 			r.Key, r.Customer = "sealed", c
 		}
-		r.UploadID = s.upload(r.Key, r.Customer, metapb.Checksum_CRC32C, metapb.Checksum_FULL_OBJECT)
-		r.Parts = []CompletePart{s.part(r.Key, r.UploadID, 1, s.bytes(MinPartSize), r.Customer), s.part(r.Key, r.UploadID, 3, s.bytes(10), r.Customer)}
+		r.UploadID = s.mustCreateUpload(r.Key, r.Customer, metapb.Checksum_CRC32C, metapb.Checksum_FULL_OBJECT)
+		r.Parts = []CompletePart{s.mustUploadPart(r.Key, r.UploadID, 1, s.randomBytes(MinPartSize), r.Customer), s.mustUploadPart(r.Key, r.UploadID, 3, s.randomBytes(10), r.Customer)}
 		first, err := s.CompleteUpload(t.Context(), r)
 		must(t, err)
 		again, err := s.CompleteUpload(t.Context(), r)
@@ -59,24 +59,24 @@ func TestACompletionAskedForAgainAnswersAsTheFirst(t *testing.T) {
 		wantKind(t, err, kind.NoSuchUpload)
 		if sealed {
 			other = r
-			other.Customer = customer(t, 2)
+			other.Customer = newCustomerKey(t, 2)
 			_, err = s.CompleteUpload(t.Context(), other)
 			wantKind(t, err, kind.SSECPartMismatch)
 		}
-		s.put(r.Key, s.bytes(10), nil) // replacing the object removes the completed version
+		s.put(r.Key, s.randomBytes(10), nil) // replacing the object removes the completed version
 		_, err = s.CompleteUpload(t.Context(), r)
 		wantKind(t, err, kind.NoSuchUpload)
 	}
 }
 
-func TestACommandWhoseAnswerIsLostIsFoundByItsWork(t *testing.T) {
+func TestOutcomeIsResolvedAfterLostResponse(t *testing.T) {
 	s := newStore(t)
-	l := &losing{Metadata: s.meta}
+	l := &lossyMetadata{Metadata: s.meta}
 	s.cfg.Metadata = l
 	for _, l.apply = range []bool{true, false} {
 		lost := func() { l.lose = 1 }
 		for _, n := range []int{10, 100_000} {
-			body := s.bytes(n)
+			body := s.randomBytes(n)
 			lost()
 			_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(body), Size: int64(n)})
 			if !l.apply {
@@ -89,16 +89,16 @@ func TestACommandWhoseAnswerIsLostIsFoundByItsWork(t *testing.T) {
 			}
 		}
 		lost()
-		up := s.upload("m", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+		up := s.mustCreateUpload("m", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
 		r := CompleteRequest{Bucket: "b", Key: "m", UploadID: up}
 		if l.apply {
 			lost()
 		}
-		r.Parts = append(r.Parts, s.part("m", up, 1, s.bytes(10), nil))
+		r.Parts = append(r.Parts, s.mustUploadPart("m", up, 1, s.randomBytes(10), nil))
 		lost()
 		_, err := s.CompleteUpload(t.Context(), r)
 		must(t, err)
-		up = s.upload("m", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+		up = s.mustCreateUpload("m", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
 		lost()
 		if err := s.AbortUpload(t.Context(), "b", "m", up); l.apply {
 			wantKind(t, err, kind.NoSuchUpload)
@@ -110,11 +110,11 @@ func TestACommandWhoseAnswerIsLostIsFoundByItsWork(t *testing.T) {
 
 // TestRejectedWriteDoesNotWaitForHungDrive checks that a rejected write returns even though one
 // drive hangs while deleting its shard.
-func TestARefusedWriteDoesNotWaitForADriveThatHangs(t *testing.T) {
+func TestRejectedWriteDoesNotWaitForHungDrive(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
 	release := s.drives[0].(*nodetest.Drive).Hang(nodetest.Delete)
-	body := s.bytes(100 << 10)
+	body := s.randomBytes(100 << 10)
 	answered := make(chan error, 1)
 	go func() {
 		_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(body), Size: int64(len(body)), Condition: Condition{IfMatch: "0123"}})
@@ -127,5 +127,5 @@ func TestARefusedWriteDoesNotWaitForADriveThatHangs(t *testing.T) {
 		t.Error("Put did not return while a drive was hung")
 	}
 	release()
-	eventually(t, "no shard is left", func() bool { return s.census() == 0 })
+	eventually(t, "no shard is left", func() bool { return s.countShards() == 0 })
 }

@@ -17,7 +17,7 @@ import (
 // short remainder. The object is stored in up to two parts but appears to readers as a single-part
 // object.
 func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, tail func() ([]byte, error)) (PutResult, error) {
-	t, err := e.target(ctx, r.Bucket, r.Key)
+	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
 	if err != nil {
 		return PutResult{}, err
 	}
@@ -25,66 +25,66 @@ func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, tail func() ([]b
 	if err != nil {
 		return PutResult{}, err
 	}
-	objectKey, envelope, err := e.newEnvelope(ctx, sealing{r.Customer, r.SSE}, t, version)
+	objectKey, envelope, err := e.newEnvelope(ctx, encryptionSpec{r.Customer, r.SSE}, t, version)
 	if err != nil {
 		return PutResult{}, err
 	}
 	defer objectKey.Zero()
 	if r.Checksum == nil {
-		r.Checksum = askFor(metapb.Checksum_CRC64NVME)
+		r.Checksum = requestChecksum(metapb.Checksum_CRC64NVME)
 	}
-	whole := newDigests(showsMD5(envelope) || r.ContentMD5 != nil, false, r.Checksum)
-	pieces, err := e.storePieces(ctx, content{group: t.group, body: r.Body, size: r.Size, objectKey: objectKey}, whole, tail)
+	objectDigests := newDigests(hasMD5ETag(envelope) || r.ContentMD5 != nil, false, r.Checksum)
+	pieces, err := e.storeBodyAndTail(ctx, bodySpec{group: t.group, body: r.Body, size: r.Size, objectKey: objectKey}, objectDigests, tail)
 	var m *metapb.Manifest
 	var sum []byte
 	if err == nil {
-		m, sum, err = e.join(version, pieces, &r, whole, objectKey, showsMD5(envelope))
+		m, sum, err = e.buildJoinedManifest(version, pieces, &r, objectDigests, objectKey, hasMD5ETag(envelope))
 	}
 	for _, s := range pieces {
 		if err == nil {
-			err = e.inTime(ctx, s)
+			err = e.checkCommitDeadline(ctx, s)
 		}
 	}
 	if err == nil {
-		t, err = e.renew(ctx, t, r.Events)
+		t, err = e.refreshTarget(ctx, t, r.Events)
 	}
 	if err != nil {
 		for _, s := range pieces {
-			e.discard(ctx, s.part)
+			e.discardShards(ctx, s.part)
 		}
 		return PutResult{}, err
 	}
 	m.Envelope = envelope
-	return e.publish(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.proto(), Versioning: t.versioning}, sum)
+	return e.commitVersion(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.toProto(), Versioning: t.versioning}, sum)
 }
 
 // buildJoinedManifest returns the manifest and checksum of the object formed by pieces, after
 // verifying the digests sent by the client.
-func (e *Engine) join(version id.Version, pieces []stored, r *PutRequest, whole *digests, key *seal.ObjectKey, showMD5 bool) (*metapb.Manifest, []byte, error) {
+func (e *Engine) buildJoinedManifest(version id.Version, pieces []storedPart, r *PutRequest, objectDigests *digests, key *seal.ObjectKey, etagIsMD5 bool) (*metapb.Manifest, []byte, error) {
 	m := newManifest(version, r.Attributes, pieces[0].part)
 	for _, s := range pieces[1:] {
 		m.Parts, m.Size = append(m.Parts, s.part), m.Size+s.part.Size
 	}
-	md5sum, sum, err := whole.check(r.ContentMD5, r.Checksum)
+	md5sum, sum, err := objectDigests.verify(r.ContentMD5, r.Checksum)
 	if err != nil {
 		return nil, nil, err
 	}
-	if showMD5 {
+	if etagIsMD5 {
 		m.Etag = hex.EncodeToString(md5sum)
 	}
-	m.Checksum, err = e.objectChecksum(&metapb.Checksum{Algorithm: r.Checksum.Algorithm, Type: metapb.Checksum_FULL_OBJECT}, sum, key)
+	m.Checksum, err = e.setObjectChecksum(&metapb.Checksum{Algorithm: r.Checksum.Algorithm, Type: metapb.Checksum_FULL_OBJECT}, sum, key)
 	return m, sum, err
 }
 
 // storeBodyAndTail stores the body and its tail as separate parts, and feeds both to objectDigests.
 // On error it returns the parts stored so far, which the caller must discard.
-func (e *Engine) storePieces(ctx context.Context, c content, whole *digests, tail func() ([]byte, error)) ([]stored, error) {
-	c.number, c.body = 1, io.TeeReader(c.body, digestWriter{whole})
-	first, err := e.store(ctx, c)
+func (e *Engine) storeBodyAndTail(ctx context.Context, c bodySpec, objectDigests *digests, tail func() ([]byte, error)) ([]storedPart, error) {
+	c.number, c.body = 1, io.TeeReader(c.body, digestWriter{objectDigests})
+	first, err := e.storeBody(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	pieces := []stored{first}
+	pieces := []storedPart{first}
 	rest, err := tail()
 	if err != nil || len(rest) == 0 {
 		return pieces, err
@@ -92,9 +92,9 @@ func (e *Engine) storePieces(ctx context.Context, c content, whole *digests, tai
 	if c.size+int64(len(rest)) > MaxPutSize {
 		return pieces, kind.New(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size")
 	}
-	whole.write(rest)
+	objectDigests.write(rest)
 	c.number, c.body, c.size = 2, bytes.NewReader(rest), int64(len(rest))
-	second, err := e.store(ctx, c)
+	second, err := e.storeBody(ctx, c)
 	if err != nil {
 		return pieces, err
 	}

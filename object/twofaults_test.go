@@ -26,30 +26,30 @@ var everyPair = flag.Bool("faults.all", false, "test every pair of faults on eve
 
 // driveFault is a failure mode of a drive. It can modify a copy of the drive's directory or
 // intercept its file system calls.
-type wreck struct {
-	name  string
-	files func(t *testing.T, p *pairs, i int, dir string)
-	call  func(vfs.Call) vfs.Fault
-	gone  bool
+type driveFault struct {
+	name    string
+	files   func(t *testing.T, p *faultFixture, i int, dir string)
+	call    func(vfs.Call) vfs.Fault
+	missing bool
 }
 
-func wrecks(hold chan struct{}) []wreck {
-	return []wreck{
-		{name: "missing", gone: true},
-		{name: "wiped", files: func(t *testing.T, _ *pairs, _ int, dir string) { must(t, os.RemoveAll(dir)) }},
-		{name: "flipped", files: edit(func(b []byte) []byte {
+func driveFaults(hold chan struct{}) []driveFault {
+	return []driveFault{
+		{name: "missing", missing: true},
+		{name: "wiped", files: func(t *testing.T, _ *faultFixture, _ int, dir string) { must(t, os.RemoveAll(dir)) }},
+		{name: "flipped", files: editShardFiles(func(b []byte) []byte {
 			for at := 2000; at < len(b); at += 50_000 {
 				b[at] ^= 4
 			}
 			return b
 		})},
-		{name: "truncated", files: edit(func(b []byte) []byte { return b[:len(b)/2] })},
-		{name: "zeroed", files: edit(func(b []byte) []byte { clear(b[len(b)/3:]); return b })},
-		{name: "stale", files: func(t *testing.T, p *pairs, i int, dir string) {
+		{name: "truncated", files: editShardFiles(func(b []byte) []byte { return b[:len(b)/2] })},
+		{name: "zeroed", files: editShardFiles(func(b []byte) []byte { clear(b[len(b)/3:]); return b })},
+		{name: "stale", files: func(t *testing.T, p *faultFixture, i int, dir string) {
 			must(t, os.RemoveAll(dir))
 			must(t, os.CopyFS(dir, os.DirFS(p.old[i])))
 		}},
-		{name: "swapped", files: func(t *testing.T, p *pairs, i int, dir string) {
+		{name: "swapped", files: func(t *testing.T, p *faultFixture, i int, dir string) {
 			for _, part := range []string{"shards", "blobs"} {
 				must(t, os.RemoveAll(filepath.Join(dir, part)))
 				must(t, os.CopyFS(filepath.Join(dir, part), os.DirFS(filepath.Join(p.dirs[(i+1)%6], part))))
@@ -71,8 +71,8 @@ func wrecks(hold chan struct{}) []wreck {
 }
 
 // editShardFiles returns a fault that applies change to every file that contains shards.
-func edit(change func([]byte) []byte) func(*testing.T, *pairs, int, string) {
-	return func(t *testing.T, _ *pairs, _ int, dir string) {
+func editShardFiles(change func([]byte) []byte) func(*testing.T, *faultFixture, int, string) {
+	return func(t *testing.T, _ *faultFixture, _ int, dir string) {
 		for _, part := range []string{"shards", "blobs"} {
 			must(t, filepath.WalkDir(filepath.Join(dir, part), func(path string, d fs.DirEntry, err error) error {
 				if err != nil || d.IsDir() {
@@ -89,8 +89,8 @@ func edit(change func([]byte) []byte) func(*testing.T, *pairs, int, string) {
 }
 
 // faultFixture holds six on-disk drives, an older snapshot of each, and the objects stored on them.
-type pairs struct {
-	*store
+type faultFixture struct {
+	*testStore
 	routes    *client.Drives
 	dirs, old []string
 	bodies    map[string][]byte
@@ -100,9 +100,9 @@ func openDrive(t *testing.T, dir string, i int, fs vfs.FS) (*drive.Drive, error)
 	return drive.Open(t.Context(), drive.Config{Path: dir, Create: true, Cluster: id.Cluster{1}, ID: id.Drive{byte(i + 1)}, ReserveBytes: 1 << 20, SegmentBytes: 1 << 20, FS: fs})
 }
 
-func newPairs(t *testing.T) *pairs {
+func newFaultFixture(t *testing.T) *faultFixture {
 	t.Helper()
-	p := &pairs{routes: client.NewDrives(), bodies: map[string][]byte{}}
+	p := &faultFixture{routes: client.NewDrives(), bodies: map[string][]byte{}}
 	base := vfstest.MemoryDir(t)
 	var all []node.Drive
 	for i := range 6 {
@@ -123,7 +123,7 @@ func newPairs(t *testing.T) *pairs {
 		}
 	}
 	all = open()
-	p.store = newStoreOn(t, p.routes, all, -1)
+	p.testStore = newStoreWithDrives(t, p.routes, all, -1)
 	stripe := 4 * erasure.LongBlockLen(4)
 	for half, sizes := range [][]int{{0, 1, seal.ChunkSize, stripe + 1}, {2, seal.ChunkSize - 1, seal.ChunkSize + 1, stripe - 1, stripe, 5 << 20}} {
 		if half == 1 {
@@ -135,7 +135,7 @@ func newPairs(t *testing.T) *pairs {
 		}
 		for _, n := range sizes {
 			key := fmt.Sprint("k", n)
-			p.bodies[key] = p.bytes(n)
+			p.bodies[key] = p.randomBytes(n)
 			p.put(key, p.bodies[key], nil)
 		}
 	}
@@ -146,28 +146,28 @@ func newPairs(t *testing.T) *pairs {
 }
 
 // injectFaults replaces the given drives with faulty copies until restore is called.
-func (p *pairs) harm(at []int, how []wreck) (mend func()) {
+func (p *faultFixture) injectFaults(indexes []int, faults []driveFault) (restore func()) {
 	var opened []*drive.Drive
 	var good []node.Drive
 	// removed by restore, since a run can create hundreds
 	base, err := os.MkdirTemp(filepath.Dir(p.dirs[0]), "harmed")
 	must(p.t, err)
-	for n, i := range at {
+	for n, i := range indexes {
 		name := id.Drive{byte(i + 1)}
 		old, _ := p.routes.Drive(name)
 		good = append(good, old)
 		p.routes.Remove(name)
-		if how[n].gone {
+		if faults[n].missing {
 			continue
 		}
 		dir := filepath.Join(base, fmt.Sprint("d", i))
 		must(p.t, os.CopyFS(dir, os.DirFS(p.dirs[i])))
-		if how[n].files != nil {
-			how[n].files(p.t, p, i, dir)
+		if faults[n].files != nil {
+			faults[n].files(p.t, p, i, dir)
 		}
 		faulty := vfs.NewFaulty(vfs.OS{}, nil)
 		if d, err := openDrive(p.t, dir, i, faulty); err == nil { // a drive that fails to open counts as missing
-			faulty.Decide(how[n].call)
+			faulty.SetFaults(faults[n].call)
 			opened = append(opened, d)
 			p.routes.Add(d)
 		}
@@ -185,7 +185,7 @@ func (p *pairs) harm(at []int, how []wreck) (mend func()) {
 
 // verifyAllObjects reads every object and fails the test if any returned data is corrupt. It
 // returns read errors to the caller, which may expect them.
-func (p *pairs) read(what string) (err error) {
+func (p *faultFixture) verifyAllObjects(what string) (err error) {
 	for key, body := range p.bodies {
 		got, _, e := p.get(GetRequest{Key: key})
 		if e != nil {
@@ -201,36 +201,36 @@ func (p *pairs) read(what string) (err error) {
 // TestReadsSurviveAnyTwoDriveFaults checks that every object stays readable when any two of six
 // drives are faulty. With a third drive missing, a read may fail but must never return corrupt
 // data.
-func TestTwoFaultsOnRealDrivesChangeNothing(t *testing.T) {
+func TestReadsSurviveAnyTwoDriveFaults(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	p := newPairs(t)
+	p := newFaultFixture(t)
 	n, refused := 0, 0
 	for a := range 6 {
 		for b := range a {
-			for x := range wrecks(nil) {
-				for y := range wrecks(nil) {
+			for x := range driveFaults(nil) {
+				for y := range driveFaults(nil) {
 					if n++; !*everyPair && n%101 != 0 { // a prime stride covers every kind of fault
 						continue
 					}
 					hold := make(chan struct{})
-					how := []wreck{wrecks(hold)[x], wrecks(hold)[y]}
+					how := []driveFault{driveFaults(hold)[x], driveFaults(hold)[y]}
 					what := fmt.Sprintf("drive %d %s, drive %d %s", a, how[0].name, b, how[1].name)
-					mend := p.harm([]int{a, b}, how)
-					if err := p.read(what); err != nil {
+					restore := p.injectFaults([]int{a, b}, how)
+					if err := p.verifyAllObjects(what); err != nil {
 						t.Errorf("%s: %v", what, err)
 					}
 					third := id.Drive{byte((a+1)%6 + 1)}
 					if (a+1)%6 != b && !strings.Contains(what, "slow") {
 						d, _ := p.routes.Drive(third)
 						p.routes.Remove(third)
-						if p.read(what+", a third gone") != nil {
+						if p.verifyAllObjects(what+", a third gone") != nil {
 							refused++
 						}
 						p.routes.Add(d)
 					}
 					close(hold)
-					mend()
+					restore()
 				}
 			}
 		}

@@ -15,7 +15,7 @@ import (
 // completed object. It must be chosen now because the keys of the parts are bound to it, and it
 // lets a repeated completion request find its result.
 func (e *Engine) CreateUpload(ctx context.Context, r CreateUploadRequest) (UploadInfo, error) {
-	t, err := e.target(ctx, r.Bucket, r.Key)
+	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
 	if err != nil {
 		return UploadInfo{}, err
 	}
@@ -25,7 +25,7 @@ func (e *Engine) CreateUpload(ctx context.Context, r CreateUploadRequest) (Uploa
 		return UploadInfo{}, err
 	}
 	version := id.Version(upload)
-	key, envelope, err := e.newEnvelope(ctx, sealing{r.Customer, r.SSE}, t, version)
+	key, envelope, err := e.newEnvelope(ctx, encryptionSpec{r.Customer, r.SSE}, t, version)
 	if err != nil {
 		return UploadInfo{}, err
 	}
@@ -34,21 +34,21 @@ func (e *Engine) CreateUpload(ctx context.Context, r CreateUploadRequest) (Uploa
 		UploadId: upload[:], VersionId: version[:], Envelope: envelope, InitiatedMs: now.UnixMilli(),
 		Headers: r.Headers, Metadata: r.Metadata, StorageClass: r.StorageClass, Tags: r.Tags,
 		ChecksumAlgorithm: r.ChecksumAlgorithm, ChecksumType: r.ChecksumType,
-		Retention: r.Retention.proto(), LegalHold: r.LegalHold, HoldReleased: r.HoldReleased, Owner: r.Owner, Acl: r.ACL, Initiator: r.Initiator,
+		Retention: r.Retention.toProto(), LegalHold: r.LegalHold, HoldReleased: r.HoldReleased, Owner: r.Owner, Acl: r.ACL, Initiator: r.Initiator,
 	}
-	cmd := e.command(t)
-	u.Writer = e.signed(cmd, r.Writer)
+	cmd := e.newCommand(t)
+	u.Writer = e.writerForCommand(cmd, r.Writer)
 	cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: u}}
 	if _, err := e.commit(ctx, t, cmd); err != nil {
 		return UploadInfo{}, err
 	}
-	return uploadInfo(r.Bucket, r.Key, u), nil
+	return newUploadInfo(r.Bucket, r.Key, u), nil
 }
 
-func uploadInfo(bucket, key string, u *metapb.Upload) UploadInfo {
+func newUploadInfo(bucket, key string, u *metapb.Upload) UploadInfo {
 	return UploadInfo{
-		Bucket: bucket, Key: key, UploadID: hex.EncodeToString(u.UploadId), Initiated: modified(u.InitiatedMs), StorageClass: u.StorageClass,
-		Owner: u.Owner, Initiator: u.Initiator, Sealed: sealedByCustomer(u.Envelope), SSE: sseOf(u.Envelope), ChecksumAlgorithm: u.ChecksumAlgorithm, ChecksumType: u.ChecksumType,
+		Bucket: bucket, Key: key, UploadID: hex.EncodeToString(u.UploadId), Initiated: lastModifiedTime(u.InitiatedMs), StorageClass: u.StorageClass,
+		Owner: u.Owner, Initiator: u.Initiator, Sealed: isSSEC(u.Envelope), SSE: sseFromEnvelope(u.Envelope), ChecksumAlgorithm: u.ChecksumAlgorithm, ChecksumType: u.ChecksumType,
 	}
 }
 
@@ -57,8 +57,8 @@ func errNoSuchUpload() error {
 }
 
 // lookupUpload returns the record of an upload, and its parts if withParts is set.
-func (e *Engine) upload(ctx context.Context, bucket, key, uploadID string, withParts bool) (target, *metapb.Upload, []*metapb.Part, error) {
-	t, err := e.target(ctx, bucket, key)
+func (e *Engine) lookupUpload(ctx context.Context, bucket, key, uploadID string, withParts bool) (target, *metapb.Upload, []*metapb.Part, error) {
+	t, err := e.resolveTarget(ctx, bucket, key)
 	if err != nil {
 		return t, nil, nil, err
 	}
@@ -66,7 +66,7 @@ func (e *Engine) upload(ctx context.Context, bucket, key, uploadID string, withP
 	if err != nil {
 		return t, nil, nil, errNoSuchUpload()
 	}
-	a, err := e.cfg.Metadata.Ask(ctx, t.group, &metapb.Query{Bucket: t.bucket[:], Key: key, Op: &metapb.Query_GetUpload{
+	a, err := e.cfg.Metadata.Query(ctx, t.group, &metapb.Query{Bucket: t.bucket[:], Key: key, Op: &metapb.Query_GetUpload{
 		GetUpload: &metapb.GetUpload{UploadId: up[:], WithParts: withParts}}})
 	if err != nil {
 		return t, nil, nil, err
@@ -91,98 +91,98 @@ func (e *Engine) putPart(ctx context.Context, r PartRequest, onPreview PreviewFu
 	if r.Size > MaxPutSize {
 		return PartInfo{}, nil, kind.New(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size")
 	}
-	t, u, _, err := e.upload(ctx, r.Bucket, r.Key, r.UploadID, false)
+	t, u, _, err := e.lookupUpload(ctx, r.Bucket, r.Key, r.UploadID, false)
 	if err != nil {
 		return PartInfo{}, nil, err
 	}
-	checksum, combine, err := partChecksum(u, r.Checksum)
+	checksum, combine, err := choosePartChecksum(u, r.Checksum)
 	if err != nil {
 		return PartInfo{}, nil, err
 	}
-	key, err := e.unlockUpload(ctx, u, r.Customer, t)
+	key, err := e.unwrapUploadKey(ctx, u, r.Customer, t)
 	if err != nil {
 		return PartInfo{}, nil, err
 	}
 	defer key.Zero()
-	if err := onPreview.report(Preview{SSE: sseOf(u.Envelope)}); err != nil {
+	if err := onPreview.report(Preview{SSE: sseFromEnvelope(u.Envelope)}); err != nil {
 		return PartInfo{}, nil, err
 	}
-	s, err := e.store(ctx, content{group: t.group, number: uint32(r.Number), body: r.Body, size: r.Size,
-		contentMD5: r.ContentMD5, checksum: checksum, objectKey: key, showMD5: showsMD5(u.Envelope), combine: combine})
+	s, err := e.storeBody(ctx, bodySpec{group: t.group, number: uint32(r.Number), body: r.Body, size: r.Size,
+		contentMD5: r.ContentMD5, checksum: checksum, objectKey: key, etagIsMD5: hasMD5ETag(u.Envelope), combine: combine})
 	if err != nil {
 		return PartInfo{}, nil, err
 	}
-	if err := e.inTime(ctx, s); err != nil {
+	if err := e.checkCommitDeadline(ctx, s); err != nil {
 		return PartInfo{}, nil, err
 	}
 	if err := e.commitPart(ctx, t, u, s.part); err != nil {
 		return PartInfo{}, nil, err
 	}
-	info := partInfo(s.part, s.sum)
-	info.SSE = sseOf(u.Envelope)
+	info := newPartInfo(s.part, s.sum)
+	info.SSE = sseFromEnvelope(u.Envelope)
 	return info, u, nil
 }
 
 // commitPart adds a stored part to an upload. It deletes the part's shards if the part is rejected.
 func (e *Engine) commitPart(ctx context.Context, t target, u *metapb.Upload, p *metapb.Part) error {
-	t, err := e.renew(ctx, t, nil) // a quota may have been set while the body arrived
+	t, err := e.refreshTarget(ctx, t, nil) // a quota may have been set while the body arrived
 	var size uint64
 	if err == nil {
 		size, err = e.partGrowth(ctx, t, u, p)
 	}
 	if err == nil {
-		cmd := e.command(t)
+		cmd := e.newCommand(t)
 		cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: u.UploadId, Part: p}}
 		err = e.commitWithinQuota(ctx, t, cmd, size)
 	}
 	if definitelyFailed(err) {
-		e.discard(ctx, p)
+		e.discardShards(ctx, p)
 	}
 	return err
 }
 
 // partGrowth returns how much of the bucket's quota p needs in addition to the part it replaces.
 func (e *Engine) partGrowth(ctx context.Context, t target, u *metapb.Upload, p *metapb.Part) (uint64, error) {
-	if t.quota == 0 || u.Initiator == Adopter { // see groupUsage
+	if t.quota == 0 || u.Initiator == AdoptionInitiator { // see groupUsage
 		return 0, nil
 	}
 	q := &metapb.GetUpload{UploadId: u.UploadId, PartNumbers: []uint32{p.Number}}
-	a, err := e.ask(ctx, t, &metapb.Query{Op: &metapb.Query_GetUpload{GetUpload: q}})
+	a, err := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_GetUpload{GetUpload: q}})
 	if err != nil {
 		return 0, err
 	}
-	return p.Size - min(p.Size, uint64(sizeOf(a.Parts))), nil
+	return p.Size - min(p.Size, uint64(totalPartSize(a.Parts))), nil
 }
 
 // choosePartChecksum returns the checksum to compute for a part. The upload's algorithm applies to
 // all of its parts. If the upload has none, the object gets a CRC64NVME, and combine reports
 // whether the part needs one in addition to the client's checksum.
-func partChecksum(u *metapb.Upload, c *Checksum) (_ *Checksum, combine bool, _ error) {
+func choosePartChecksum(u *metapb.Upload, c *Checksum) (_ *Checksum, combine bool, _ error) {
 	none := u.ChecksumAlgorithm == metapb.Checksum_NONE
 	switch {
 	case none && c == nil:
-		return askFor(metapb.Checksum_CRC64NVME), false, nil
+		return requestChecksum(metapb.Checksum_CRC64NVME), false, nil
 	case none:
 		return c, c.Algorithm != metapb.Checksum_CRC64NVME, nil
 	case c == nil:
-		return askFor(u.ChecksumAlgorithm), false, nil
+		return requestChecksum(u.ChecksumAlgorithm), false, nil
 	case c.Algorithm != u.ChecksumAlgorithm:
-		return nil, false, kind.New(kind.InvalidRequest, "Checksum Type mismatch occurred, expected checksum Type: %s, actual checksum Type: %s", lower(u.ChecksumAlgorithm), lower(c.Algorithm))
+		return nil, false, kind.New(kind.InvalidRequest, "Checksum Type mismatch occurred, expected checksum Type: %s, actual checksum Type: %s", lowercaseAlgorithm(u.ChecksumAlgorithm), lowercaseAlgorithm(c.Algorithm))
 	}
 	return c, false, nil
 }
 
-func partInfo(p *metapb.Part, sum []byte) PartInfo {
-	i := PartInfo{Number: int(p.Number), ETag: p.Etag, Size: int64(p.Size), Modified: modified(p.ModifiedMs)}
+func newPartInfo(p *metapb.Part, sum []byte) PartInfo {
+	i := PartInfo{Number: int(p.Number), ETag: p.Etag, Size: int64(p.Size), Modified: lastModifiedTime(p.ModifiedMs)}
 	if sum != nil {
-		i.Checksum = checksumValue(p.Checksum, sum)
+		i.Checksum = newChecksumValue(p.Checksum, sum)
 	}
 	return i
 }
 
 // CopyPart stores a part whose data is copied from another object.
 func (e *Engine) CopyPart(ctx context.Context, r PartCopyRequest) (PartInfo, error) {
-	src, err := e.openSource(ctx, r.Source)
+	src, err := e.openCopySource(ctx, r.Source)
 	if err != nil {
 		return PartInfo{}, err
 	}
@@ -193,12 +193,12 @@ func (e *Engine) CopyPart(ctx context.Context, r PartCopyRequest) (PartInfo, err
 			return PartInfo{}, kind.New(kind.InvalidRequest, "The specified copy range is invalid for the source object size")
 		}
 		if rg.First < 0 || rg.Last < rg.First || rg.Last >= src.Size {
-			return PartInfo{}, kind.About(kind.New(kind.InvalidArgument, "Range specified is not valid for source object of size: %d", src.Size),
+			return PartInfo{}, kind.WithDetails(kind.New(kind.InvalidArgument, "Range specified is not valid for source object of size: %d", src.Size),
 				"ArgumentName", "x-amz-copy-source-range", "ArgumentValue", fmt.Sprintf("bytes=%d-%d", rg.First, rg.Last))
 		}
 		first, length = rg.First, rg.Last-rg.First+1
 	}
-	body := e.pipe(ctx, src, first, length)
+	body := e.newSourcePipe(ctx, src, first, length)
 	defer body.Close()
 	preview := func(p Preview) error {
 		p.SourceVersionID = src.VersionID
@@ -216,11 +216,11 @@ func (e *Engine) CopyPart(ctx context.Context, r PartCopyRequest) (PartInfo, err
 
 // AbortUpload deletes an upload and its parts.
 func (e *Engine) AbortUpload(ctx context.Context, bucket, key, uploadID string) error {
-	t, u, _, err := e.upload(ctx, bucket, key, uploadID, false)
+	t, u, _, err := e.lookupUpload(ctx, bucket, key, uploadID, false)
 	if err != nil {
 		return err
 	}
-	cmd := e.command(t)
+	cmd := e.newCommand(t)
 	cmd.Op = &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: u.UploadId}}
 	_, err = e.commit(ctx, t, cmd)
 	return err
@@ -229,32 +229,32 @@ func (e *Engine) AbortUpload(ctx context.Context, bucket, key, uploadID string) 
 // ListParts returns a page of an upload's parts. Checksums are included if the upload was created
 // with a checksum algorithm and, for SSE-C, the request has the key.
 func (e *Engine) ListParts(ctx context.Context, r ListPartsRequest) (PartsPage, error) {
-	t, u, _, err := e.upload(ctx, r.Bucket, r.Key, r.UploadID, false)
+	t, u, _, err := e.lookupUpload(ctx, r.Bucket, r.Key, r.UploadID, false)
 	if err != nil {
 		return PartsPage{}, err
 	}
-	summed := u.ChecksumAlgorithm != metapb.Checksum_NONE
+	hasChecksums := u.ChecksumAlgorithm != metapb.Checksum_NONE
 	var key *seal.ObjectKey
-	if r.Customer != nil || summed && u.Envelope.GetMethod() != 0 {
-		if key, err = e.unlockUpload(ctx, u, r.Customer, t); err != nil {
+	if r.Customer != nil || hasChecksums && u.Envelope.GetMethod() != 0 {
+		if key, err = e.unwrapUploadKey(ctx, u, r.Customer, t); err != nil {
 			return PartsPage{}, err
 		}
 		defer key.Zero()
 	}
-	a, err := e.cfg.Metadata.Ask(ctx, t.group, &metapb.Query{Bucket: t.bucket[:], Key: r.Key, Op: &metapb.Query_ListParts{
+	a, err := e.cfg.Metadata.Query(ctx, t.group, &metapb.Query{Bucket: t.bucket[:], Key: r.Key, Op: &metapb.Query_ListParts{
 		ListParts: &metapb.ListParts{UploadId: u.UploadId, After: uint32(r.After), Limit: uint32(r.Limit)}}})
 	if err != nil {
 		return PartsPage{}, err
 	}
-	page := PartsPage{UploadInfo: uploadInfo(r.Bucket, r.Key, u), More: a.Truncated}
+	page := PartsPage{UploadInfo: newUploadInfo(r.Bucket, r.Key, u), More: a.Truncated}
 	for _, p := range a.Parts {
 		var sum []byte
-		if summed {
-			if sum, err = partSum(p, key); err != nil {
+		if hasChecksums {
+			if sum, err = decodePartChecksum(p, key); err != nil {
 				return PartsPage{}, err
 			}
 		}
-		page.Parts = append(page.Parts, partInfo(p, sum))
+		page.Parts = append(page.Parts, newPartInfo(p, sum))
 	}
 	return page, nil
 }

@@ -14,14 +14,14 @@ import (
 	"holdfast/seal"
 )
 
-func (s *store) upload(key string, c *seal.CustomerKey, a metapb.Checksum_Algorithm, typ metapb.Checksum_Type) string {
+func (s *testStore) mustCreateUpload(key string, c *seal.CustomerKey, a metapb.Checksum_Algorithm, typ metapb.Checksum_Type) string {
 	s.t.Helper()
 	u, err := s.CreateUpload(s.t.Context(), CreateUploadRequest{Bucket: "b", Key: key, Customer: c, ChecksumAlgorithm: a, ChecksumType: typ})
 	must(s.t, err)
 	return u.UploadID
 }
 
-func (s *store) part(key, upload string, number int, body []byte, c *seal.CustomerKey) CompletePart {
+func (s *testStore) mustUploadPart(key, upload string, number int, body []byte, c *seal.CustomerKey) CompletePart {
 	s.t.Helper()
 	p, err := s.PutPart(s.t.Context(), PartRequest{Bucket: "b", Key: key, UploadID: upload, Number: number,
 		Body: bytes.NewReader(body), Size: int64(len(body)), Customer: c})
@@ -31,7 +31,7 @@ func (s *store) part(key, upload string, number int, body []byte, c *seal.Custom
 
 // uploadPartWithChecksum uploads a part and returns a CompletePart that includes the checksum from
 // the response.
-func (s *store) summedPart(r PartRequest, body []byte) CompletePart {
+func (s *testStore) uploadPartWithChecksum(r PartRequest, body []byte) CompletePart {
 	s.t.Helper()
 	r.Bucket, r.Body, r.Size = "b", bytes.NewReader(body), int64(len(body))
 	p, err := s.PutPart(s.t.Context(), r)
@@ -39,17 +39,17 @@ func (s *store) summedPart(r PartRequest, body []byte) CompletePart {
 	return CompletePart{Number: r.Number, ETag: p.ETag, ChecksumAlgorithm: p.Checksum.Algorithm, Checksum: p.Checksum.Value}
 }
 
-func TestPartsInAnyOrderMakeTheObject(t *testing.T) {
+func TestPartsUploadedOutOfOrder(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
-	for _, c := range []*seal.CustomerKey{nil, customer(t, 1)} {
-		bodies := [][]byte{s.bytes(MinPartSize), s.bytes(MinPartSize + 12345), s.bytes(777)}
-		up := s.upload("k", c, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+	for _, c := range []*seal.CustomerKey{nil, newCustomerKey(t, 1)} {
+		bodies := [][]byte{s.randomBytes(MinPartSize), s.randomBytes(MinPartSize + 12345), s.randomBytes(777)}
+		up := s.mustCreateUpload("k", c, metapb.Checksum_NONE, metapb.Checksum_UNSET)
 		var parts []CompletePart
 		var sums []byte
 		for _, i := range []int{2, 0, 1} {
-			s.part("k", up, 10*i+1, s.bytes(MinPartSize), c) // replaced by the next upload
-			parts = append(parts, s.part("k", up, 10*i+1, bodies[i], c))
+			s.mustUploadPart("k", up, 10*i+1, s.randomBytes(MinPartSize), c) // replaced by the next upload
+			parts = append(parts, s.mustUploadPart("k", up, 10*i+1, bodies[i], c))
 		}
 		slices.SortFunc(parts, func(a, b CompletePart) int { return a.Number - b.Number })
 		res, err := s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: "k", UploadID: up, Parts: parts})
@@ -84,15 +84,15 @@ func TestPartsInAnyOrderMakeTheObject(t *testing.T) {
 	}
 }
 
-func TestUploadChecksumsOfSealedAndPlain(t *testing.T) {
+func TestUploadChecksumsWithAndWithoutEncryption(t *testing.T) {
 	s := newStore(t)
-	for _, c := range []*seal.CustomerKey{nil, customer(t, 1)} {
+	for _, c := range []*seal.CustomerKey{nil, newCustomerKey(t, 1)} {
 		for _, typ := range []metapb.Checksum_Type{metapb.Checksum_FULL_OBJECT, metapb.Checksum_COMPOSITE} {
-			up := s.upload("k", c, metapb.Checksum_CRC32C, typ)
-			a, b := s.bytes(MinPartSize), s.bytes(100)
+			up := s.mustCreateUpload("k", c, metapb.Checksum_CRC32C, typ)
+			a, b := s.randomBytes(MinPartSize), s.randomBytes(100)
 			parts := []CompletePart{
-				s.summedPart(PartRequest{Key: "k", UploadID: up, Number: 1, Customer: c}, a),
-				s.summedPart(PartRequest{Key: "k", UploadID: up, Number: 2, Customer: c}, b),
+				s.uploadPartWithChecksum(PartRequest{Key: "k", UploadID: up, Number: 1, Customer: c}, a),
+				s.uploadPartWithChecksum(PartRequest{Key: "k", UploadID: up, Number: 2, Customer: c}, b),
 			}
 			if c != nil { // the key is required to compute the object checksum
 				_, err := s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: "k", UploadID: up, Parts: parts})
@@ -107,14 +107,14 @@ func TestUploadChecksumsOfSealedAndPlain(t *testing.T) {
 			h.Write(b)
 			ha.Write(a)
 			hb.Write(b)
-			want := checksumText(h.Sum(nil), typ, 0)
+			want := formatChecksum(h.Sum(nil), typ, 0)
 			if typ == metapb.Checksum_COMPOSITE {
-				want = checksumText(composite(metapb.Checksum_CRC32C, [][]byte{ha.Sum(nil), hb.Sum(nil)}), typ, 2)
+				want = formatChecksum(compositeChecksum(metapb.Checksum_CRC32C, [][]byte{ha.Sum(nil), hb.Sum(nil)}), typ, 2)
 			}
 			if res.Checksum == nil || res.Checksum.Value != want || r.Checksum == nil || r.Checksum.Value != want {
 				t.Errorf("sealed %t, %s: answered %+v, stored %+v, want %s", c != nil, typ, res.Checksum, r.Checksum, want)
 			}
-			second := ChecksumValue{metapb.Checksum_CRC32C, typ, checksumText(hb.Sum(nil), metapb.Checksum_FULL_OBJECT, 0)}
+			second := ChecksumValue{metapb.Checksum_CRC32C, typ, formatChecksum(hb.Sum(nil), metapb.Checksum_FULL_OBJECT, 0)}
 			_, r, err = s.get(GetRequest{Key: "k", Customer: c, PartNumber: 2})
 			must(t, err)
 			if r.Checksum == nil || *r.Checksum != second {
@@ -129,24 +129,24 @@ func TestUploadChecksumsOfSealedAndPlain(t *testing.T) {
 	}
 }
 
-func TestPartKeyMustBeTheUploads(t *testing.T) {
+func TestPartKeyMustMatchUploadKey(t *testing.T) {
 	s := newStore(t)
 	put := func(up string, c *seal.CustomerKey) error {
 		_, err := s.PutPart(t.Context(), PartRequest{Bucket: "b", Key: "k", UploadID: up, Number: 1, Body: strings.NewReader("x"), Size: 1, Customer: c})
 		return err
 	}
-	sealed := s.upload("k", customer(t, 1), metapb.Checksum_NONE, metapb.Checksum_UNSET)
-	plain := s.upload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+	sealed := s.mustCreateUpload("k", newCustomerKey(t, 1), metapb.Checksum_NONE, metapb.Checksum_UNSET)
+	plain := s.mustCreateUpload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
 	wantKind(t, put(sealed, nil), kind.SSECPartRequired)
-	wantKind(t, put(sealed, customer(t, 2)), kind.SSECPartMismatch)
-	wantKind(t, put(plain, customer(t, 1)), kind.SSECPartRequired)
-	must(t, put(sealed, customer(t, 1)))
+	wantKind(t, put(sealed, newCustomerKey(t, 2)), kind.SSECPartMismatch)
+	wantKind(t, put(plain, newCustomerKey(t, 1)), kind.SSECPartRequired)
+	must(t, put(sealed, newCustomerKey(t, 1)))
 }
 
-func TestCompleteRefusesWhatDoesNotFit(t *testing.T) {
+func TestCompleteRejectsInvalidPartList(t *testing.T) {
 	s := newStore(t)
-	up := s.upload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
-	one, two := s.part("k", up, 1, s.bytes(100), nil), s.part("k", up, 2, s.bytes(100), nil)
+	up := s.mustCreateUpload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+	one, two := s.mustUploadPart("k", up, 1, s.randomBytes(100), nil), s.mustUploadPart("k", up, 2, s.randomBytes(100), nil)
 	complete := func(parts ...CompletePart) error {
 		_, err := s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: "k", UploadID: up, Parts: parts})
 		return err
@@ -168,7 +168,7 @@ func TestUploadsOfOneKeyAreListedByTime(t *testing.T) {
 	var began, listed []string
 	for range 12 {
 		clock = clock.Add(time.Millisecond)
-		began = append(began, s.upload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET))
+		began = append(began, s.mustCreateUpload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET))
 	}
 	r := ListUploadsRequest{Bucket: "b", Limit: 5}
 	for more := true; more; {

@@ -31,21 +31,21 @@ const (
 	// MaxQuota is the largest quota of a bucket in bytes.
 	MaxQuota = int64(1) << 60
 	// maxQuotaTransfers limits how often one request moves quota between groups.
-	quotaTries = 3
+	maxQuotaTransfers = 3
 	// quotaTimeout limits one quota operation. It must stay well below the 15 minutes after which
 	// unreferenced shards are deleted (see checkCommitDeadline).
-	quotaPatience = 30 * time.Second
+	quotaTimeout = 30 * time.Second
 )
 
 // Usage returns the usage of a bucket, summed over all groups.
 func (e *Engine) Usage(ctx context.Context, bucket string) (Usage, error) {
-	b, err := e.lookup(ctx, bucket)
+	b, err := e.lookupBucket(ctx, bucket)
 	if err != nil {
 		return Usage{}, err
 	}
 	groups := make([]Usage, e.cfg.Metadata.Groups())
-	err = e.onEveryGroup(ctx, func(ctx context.Context, group uint32) (err error) {
-		groups[group-1], err = e.groupUsage(ctx, b.id, group, quotaPatience)
+	err = e.forEachGroup(ctx, func(ctx context.Context, group uint32) (err error) {
+		groups[group-1], err = e.groupUsage(ctx, b.id, group, quotaTimeout)
 		return err
 	})
 	if err != nil {
@@ -68,9 +68,9 @@ func (e *Engine) Usage(ctx context.Context, bucket string) (Usage, error) {
 func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32, timeout time.Duration) (Usage, error) {
 	var sum Usage
 	for after := []byte(nil); ; {
-		q := &metapb.GetUsage{Uploads: &metapb.UploadScan{After: after, ExceptInitiator: Adopter}}
+		q := &metapb.GetUsage{Uploads: &metapb.UploadScan{After: after, ExceptInitiator: AdoptionInitiator}}
 		pageCtx, cancel := context.WithTimeout(ctx, timeout)
-		a, err := e.cfg.Metadata.Ask(pageCtx, group, &metapb.Query{Bucket: bucket[:], Op: &metapb.Query_GetUsage{GetUsage: q}})
+		a, err := e.cfg.Metadata.Query(pageCtx, group, &metapb.Query{Bucket: bucket[:], Op: &metapb.Query_GetUsage{GetUsage: q}})
 		cancel()
 		if err != nil {
 			return Usage{}, err
@@ -89,8 +89,8 @@ func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32,
 
 // writerForCommand returns the writer to record in cmd and raises the command's required protocol
 // level. It returns "" while older nodes, which do not track usage per writer, are in the cluster.
-func (e *Engine) signed(cmd *metapb.Command, writer string) string {
-	if writer == "" || e.level() < release.Writers {
+func (e *Engine) writerForCommand(cmd *metapb.Command, writer string) string {
+	if writer == "" || e.protocolLevel() < release.Writers {
 		return ""
 	}
 	cmd.Needs = max(cmd.Needs, uint32(release.Writers))
@@ -98,26 +98,26 @@ func (e *Engine) signed(cmd *metapb.Command, writer string) string {
 }
 
 // writersPageSize is the number of writers fetched from a group per query.
-const writersPage = 1000
+const writersPageSize = 1000
 
 // UsageByWriter returns the total usage of a bucket and the usage of each writer, keyed by
 // Attributes.Writer. Data stored by replication, by an import or by an older release has no writer
 // and appears only in the total.
-func (e *Engine) Writers(ctx context.Context, bucket string) (all Usage, sums map[string]Usage, err error) {
+func (e *Engine) UsageByWriter(ctx context.Context, bucket string) (all Usage, byWriter map[string]Usage, err error) {
 	total, err := e.Usage(ctx, bucket)
-	if err != nil || e.level() < release.Writers {
+	if err != nil || e.protocolLevel() < release.Writers {
 		return total, nil, err
 	}
-	b, err := e.lookup(ctx, bucket)
+	b, err := e.lookupBucket(ctx, bucket)
 	if err != nil {
 		return all, nil, err
 	}
 	// Read the other totals again along with the writers, so that both come from the same snapshot.
-	all, sums = Usage{UploadBytes: total.UploadBytes, Quota: total.Quota}, map[string]Usage{}
+	all, byWriter = Usage{UploadBytes: total.UploadBytes, Quota: total.Quota}, map[string]Usage{}
 	var mu sync.Mutex
-	err = e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error {
-		for q := (&metapb.GetUsage{Writers: writersPage}); ; {
-			a, err := e.cfg.Metadata.Ask(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_GetUsage{GetUsage: q}})
+	err = e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+		for q := (&metapb.GetUsage{Writers: writersPageSize}); ; {
+			a, err := e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_GetUsage{GetUsage: q}})
 			if err != nil {
 				return err
 			}
@@ -126,7 +126,7 @@ func (e *Engine) Writers(ctx context.Context, bucket string) (all Usage, sums ma
 				all = all.plus(a.Usage)
 			}
 			for _, w := range a.Writers {
-				sums[w.Writer] = sums[w.Writer].plus(w.Usage)
+				byWriter[w.Writer] = byWriter[w.Writer].plus(w.Usage)
 				q.WriterAfter = w.Writer
 			}
 			mu.Unlock()
@@ -135,7 +135,7 @@ func (e *Engine) Writers(ctx context.Context, bucket string) (all Usage, sums ma
 			}
 		}
 	})
-	return all, sums, err
+	return all, byWriter, err
 }
 
 func (u Usage) plus(more *metapb.Usage) Usage {
@@ -153,10 +153,10 @@ func (b *bucketRecord) quota() int64 {
 }
 
 // queryQuotaShares returns the usage and quota share of a bucket in each group, in group order.
-func (e *Engine) shares(ctx context.Context, b bucketRecord) ([]*metapb.Usage, error) {
+func (e *Engine) queryQuotaShares(ctx context.Context, b bucketRecord) ([]*metapb.Usage, error) {
 	shares := make([]*metapb.Usage, e.cfg.Metadata.Groups())
-	err := e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error {
-		a, err := e.cfg.Metadata.Ask(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_GetUsage{GetUsage: &metapb.GetUsage{}}})
+	err := e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+		a, err := e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_GetUsage{GetUsage: &metapb.GetUsage{}}})
 		if err != nil {
 			return err
 		}
@@ -166,7 +166,7 @@ func (e *Engine) shares(ctx context.Context, b bucketRecord) ([]*metapb.Usage, e
 	return shares, err
 }
 
-func (e *Engine) grant(ctx context.Context, b bucketRecord, group uint32, g *metapb.GrantQuota) (*metapb.Result, error) {
+func (e *Engine) applyQuotaGrant(ctx context.Context, b bucketRecord, group uint32, g *metapb.GrantQuota) (*metapb.Result, error) {
 	return e.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: b.id[:], Op: &metapb.Command_GrantQuota{GrantQuota: g}})
 }
 
@@ -181,7 +181,7 @@ func (e *Engine) SetQuota(ctx context.Context, bucket string, bytes int64) error
 	if bytes < 0 || bytes > MaxQuota {
 		return kind.New(kind.InvalidArgument, "quota must be between 0 (unlimited) and %d bytes", MaxQuota)
 	}
-	b, err := e.lookup(ctx, bucket)
+	b, err := e.lookupBucket(ctx, bucket)
 	if err != nil {
 		return err
 	}
@@ -194,31 +194,31 @@ func (e *Engine) SetQuota(ctx context.Context, bucket string, bytes int64) error
 		return err
 	}
 	if bytes == 0 {
-		return e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error {
-			_, err := e.grant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: info.Revision, Unlimited: true})
+		return e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+			_, err := e.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: info.Revision, Unlimited: true})
 			return err
 		})
 	}
-	granted, err := e.startQuota(ctx, b, info.Revision)
+	granted, err := e.initQuotaShares(ctx, b, info.Revision)
 	if err != nil || granted >= uint64(bytes) {
 		return err
 	}
 	free, groups := uint64(bytes)-granted, uint64(e.cfg.Metadata.Groups())
-	return e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error {
+	return e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
 		share := free / groups
 		if group == 1 {
 			share += free % groups
 		}
-		_, err := e.grant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: info.Revision, AddBytes: share})
+		_, err := e.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: info.Revision, AddBytes: share})
 		return err
 	})
 }
 
 // initQuotaShares sets the share of each group to its current usage and returns the total.
-func (e *Engine) startQuota(ctx context.Context, b bucketRecord, revision uint64) (granted uint64, err error) {
+func (e *Engine) initQuotaShares(ctx context.Context, b bucketRecord, revision uint64) (granted uint64, err error) {
 	var mu sync.Mutex
-	err = e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error {
-		res, err := e.grant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: revision, Start: true})
+	err = e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+		res, err := e.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: revision, Start: true})
 		if err != nil {
 			return err
 		}
@@ -232,8 +232,8 @@ func (e *Engine) startQuota(ctx context.Context, b bucketRecord, revision uint64
 
 // transferQuota moves unused quota to the group of t so that it can store the given number of
 // bytes. It returns kind.QuotaExceeded if all groups together have too little.
-func (e *Engine) makeRoom(ctx context.Context, t target, bytes uint64) error {
-	b, err := e.lookup(ctx, t.name)
+func (e *Engine) transferQuota(ctx context.Context, t target, bytes uint64) error {
+	b, err := e.lookupBucket(ctx, t.bucketName)
 	if err != nil {
 		return err
 	}
@@ -242,32 +242,32 @@ func (e *Engine) makeRoom(ctx context.Context, t target, bytes uint64) error {
 	}
 	// A single lock for all buckets is enough. Transfers are rare, and a waiting request often
 	// finds that the previous transfer freed enough quota.
-	ctx, cancel := context.WithTimeout(ctx, quotaPatience)
+	ctx, cancel := context.WithTimeout(ctx, quotaTimeout)
 	defer cancel()
 	select {
-	case e.quota <- struct{}{}:
-		defer func() { <-e.quota }()
+	case e.quotaLock <- struct{}{}:
+		defer func() { <-e.quotaLock }()
 	case <-ctx.Done():
 		return kind.New(kind.Unavailable, "timed out waiting for other quota transfers; some metadata may be unavailable")
 	}
-	shares, err := e.shares(ctx, b)
+	shares, err := e.queryQuotaShares(ctx, b)
 	if err != nil {
 		return err
 	}
 	revision, spare := uint64(0), uint64(0)
 	for _, u := range shares {
-		revision, spare = max(revision, u.QuotaRevision), spare+spareOf(u)
+		revision, spare = max(revision, u.QuotaRevision), spare+unusedQuota(u)
 	}
-	has := spareOf(shares[t.group-1])
+	available := unusedQuota(shares[t.group-1])
 	switch {
-	case has >= bytes:
+	case available >= bytes:
 		return nil
 	case spare < bytes:
 		return errQuotaExceeded()
 	}
-	taken, err := e.collect(ctx, b, t.group, shares, revision, bytes-has)
+	taken, err := e.reclaimQuota(ctx, b, t.group, shares, revision, bytes-available)
 	if taken > 0 {
-		if _, giveErr := e.grant(context.WithoutCancel(ctx), b, t.group, &metapb.GrantQuota{QuotaRevision: revision, AddBytes: taken}); giveErr != nil {
+		if _, giveErr := e.applyQuotaGrant(context.WithoutCancel(ctx), b, t.group, &metapb.GrantQuota{QuotaRevision: revision, AddBytes: taken}); giveErr != nil {
 			return giveErr
 		}
 	}
@@ -277,22 +277,22 @@ func (e *Engine) makeRoom(ctx context.Context, t target, bytes uint64) error {
 // reclaimQuota takes at least need bytes of quota from the other groups, starting with those that
 // have the most unused. It takes at least half of a group's unused share, so that the next request
 // does not need another transfer.
-func (e *Engine) collect(ctx context.Context, b bucketRecord, except uint32, shares []*metapb.Usage, revision, need uint64) (taken uint64, err error) {
+func (e *Engine) reclaimQuota(ctx context.Context, b bucketRecord, except uint32, shares []*metapb.Usage, revision, need uint64) (taken uint64, err error) {
 	order := make([]int, len(shares))
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortFunc(order, func(x, y int) int { return cmp.Compare(spareOf(shares[y]), spareOf(shares[x])) })
+	slices.SortFunc(order, func(x, y int) int { return cmp.Compare(unusedQuota(shares[y]), unusedQuota(shares[x])) })
 	for _, i := range order {
 		group := meta.SystemGroup + 1 + uint32(i)
-		spare := spareOf(shares[i])
+		spare := unusedQuota(shares[i])
 		if group == except || spare == 0 {
 			continue
 		}
 		if taken >= need {
 			break
 		}
-		res, err := e.grant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: revision, TakeBytes: min(max(need-taken, spare/2), spare)})
+		res, err := e.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: revision, TakeBytes: min(max(need-taken, spare/2), spare)})
 		if err != nil {
 			return taken, err
 		}
@@ -302,7 +302,7 @@ func (e *Engine) collect(ctx context.Context, b bucketRecord, except uint32, sha
 }
 
 // unusedQuota returns the number of bytes left in a group's quota share.
-func spareOf(u *metapb.Usage) uint64 {
+func unusedQuota(u *metapb.Usage) uint64 {
 	if !u.GetLimited() || u.GrantedBytes < u.Bytes {
 		return 0
 	}
@@ -315,7 +315,7 @@ func errQuotaExceeded() error {
 
 // bytesAdded returns the number of bytes that cmd adds to the versions of its bucket. Filling in
 // the data of a remote version adds none.
-func growth(cmd *metapb.Command) uint64 {
+func bytesAdded(cmd *metapb.Command) uint64 {
 	switch op := cmd.Op.(type) {
 	case *metapb.Command_PutVersion:
 		if !op.PutVersion.Fill {

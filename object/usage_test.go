@@ -15,7 +15,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-func (s *store) usage() Usage {
+func (s *testStore) usage() Usage {
 	s.t.Helper()
 	u, err := s.Usage(s.t.Context(), "b")
 	must(s.t, err)
@@ -25,20 +25,20 @@ func (s *store) usage() Usage {
 func TestUsageIsExact(t *testing.T) {
 	s := newStore(t)
 	for i := range 20 {
-		s.put(fmt.Sprint("k", i), s.bytes(1000+i), nil)
+		s.put(fmt.Sprint("k", i), s.randomBytes(1000+i), nil)
 	}
-	s.put("k1", s.bytes(100_000), customer(t, 3))
+	s.put("k1", s.randomBytes(100_000), newCustomerKey(t, 3))
 	if got, want := s.usage(), (Usage{Objects: 20, Versions: 20, Bytes: 20*1000 + 190 - 1001 + 100_000}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	s.versioning(metapb.Versioning_ENABLED)
-	s.put("k1", s.bytes(10), nil)
+	s.setVersioning(metapb.Versioning_ENABLED)
+	s.put("k1", s.randomBytes(10), nil)
 	_, err := s.Delete(t.Context(), DeleteRequest{Bucket: "b", Key: "k2"})
 	must(t, err)
 	if got := s.usage(); got.Objects != 19 || got.Versions != 21 || got.DeleteMarkers != 1 {
 		t.Errorf("%+v", got)
 	}
-	s.versions(7, true)
+	s.listAllVersions(7, true)
 	if got := s.usage(); got != (Usage{}) {
 		t.Errorf("an empty bucket has %+v", got)
 	}
@@ -46,16 +46,16 @@ func TestUsageIsExact(t *testing.T) {
 
 // TestUsageByWriterIsExact checks that each writer is charged for exactly the existing versions
 // that it stored.
-func TestUsageOfWritersIsExact(t *testing.T) {
+func TestUsageByWriterIsExact(t *testing.T) {
 	s := newStore(t)
 	put := func(writer, key string, size int) {
 		t.Helper()
-		_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: key, Body: bytes.NewReader(s.bytes(size)), Size: int64(size), Attributes: Attributes{Writer: writer}})
+		_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: key, Body: bytes.NewReader(s.randomBytes(size)), Size: int64(size), Attributes: Attributes{Writer: writer}})
 		must(t, err)
 	}
 	check := func(want map[string]Usage) {
 		t.Helper()
-		all, got, err := s.Writers(t.Context(), "b")
+		all, got, err := s.UsageByWriter(t.Context(), "b")
 		must(t, err)
 		if !maps.Equal(got, want) || all != s.usage() {
 			t.Errorf("%+v of %+v, want %+v of %+v", got, all, want, s.usage())
@@ -68,56 +68,56 @@ func TestUsageOfWritersIsExact(t *testing.T) {
 	put("", "k2", 300) // no writer, as in older releases
 	check(map[string]Usage{"anna": {Objects: 18, Versions: 18, Bytes: 18_000}, "ben": {Objects: 1, Versions: 1, Bytes: 300}})
 
-	s.versioning(metapb.Versioning_ENABLED)
+	s.setVersioning(metapb.Versioning_ENABLED)
 	put("ben", "k3", 50)
 	check(map[string]Usage{"anna": {Objects: 17, Versions: 18, Bytes: 18_000}, "ben": {Objects: 2, Versions: 2, Bytes: 350}})
 	u, err := s.CreateUpload(t.Context(), CreateUploadRequest{Bucket: "b", Key: "parts", Attributes: Attributes{Writer: "cleo"}})
 	must(t, err)
-	p, err := s.PutPart(t.Context(), PartRequest{Bucket: "b", Key: "parts", UploadID: u.UploadID, Number: 1, Body: bytes.NewReader(s.bytes(70)), Size: 70})
+	p, err := s.PutPart(t.Context(), PartRequest{Bucket: "b", Key: "parts", UploadID: u.UploadID, Number: 1, Body: bytes.NewReader(s.randomBytes(70)), Size: 70})
 	must(t, err)
 	_, err = s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: "parts", UploadID: u.UploadID, Parts: []CompletePart{{Number: 1, ETag: p.ETag}}})
 	must(t, err)
 	check(map[string]Usage{"anna": {Objects: 17, Versions: 18, Bytes: 18_000}, "ben": {Objects: 2, Versions: 2, Bytes: 350}, "cleo": {Objects: 1, Versions: 1, Bytes: 70}})
-	s.versions(24, true)
+	s.listAllVersions(24, true)
 	check(map[string]Usage{})
 }
 
 // TestWriterIsNotRecordedBeforeUpgrade checks that writers are omitted while older nodes, which do
 // not track them, are in the cluster.
-func TestWritersAreNotNotedBesideOlderNodes(t *testing.T) {
+func TestWriterIsNotRecordedBeforeUpgrade(t *testing.T) {
 	s := newStore(t)
 	level := release.Writers - 1
 	s.cfg.Level = func() release.Level { return level }
-	_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.bytes(5)), Size: 5, Attributes: Attributes{Writer: "anna"}})
+	_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.randomBytes(5)), Size: 5, Attributes: Attributes{Writer: "anna"}})
 	must(t, err)
 	level++
-	if _, got, err := s.Writers(t.Context(), "b"); err != nil || len(got) > 0 {
+	if _, got, err := s.UsageByWriter(t.Context(), "b"); err != nil || len(got) > 0 {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
 
 // TestQuotaTransferWaitTimesOut checks that a write does not wait indefinitely for quota, because
 // the orphan sweep would eventually delete its uncommitted shards.
-func TestNobodyWaitsLongForRoomInAQuota(t *testing.T) {
+func TestQuotaTransferWaitTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t)
 		must(t, s.SetQuota(t.Context(), "b", int64(s.cfg.Metadata.Groups())*10))
-		s.quota <- struct{}{} // simulate a transfer that is stuck on an unresponsive group
+		s.quotaLock <- struct{}{} // simulate a transfer that is stuck on an unresponsive group
 		began := time.Now()
-		_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.bytes(11)), Size: 11})
+		_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.randomBytes(11)), Size: 11})
 		if took := time.Since(began); !kind.Is(err, kind.Unavailable) || took > time.Minute {
 			t.Errorf("%v after %s", err, took)
 		}
-		<-s.quota
-		s.put("k", s.bytes(11), nil)
+		<-s.quotaLock
+		s.put("k", s.randomBytes(11), nil)
 	})
 }
 
 // TestQuotaIsEnforcedAndFullyUsable writes keys in all groups until the quota is exhausted.
-func TestAQuotaIsNeverExceededAndCanBeUsedUp(t *testing.T) {
-	inFakeTime(t, func(t *testing.T) {
+func TestQuotaIsEnforcedAndFullyUsable(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		s := newStore(t)
-		s.put("before", s.bytes(500), nil)
+		s.put("before", s.randomBytes(500), nil)
 		const quota, size = 20_000, 300
 		must(t, s.SetQuota(t.Context(), "b", quota))
 		var refused atomic.Int64
@@ -152,9 +152,9 @@ func TestAQuotaIsNeverExceededAndCanBeUsedUp(t *testing.T) {
 		_, err = s.Put(t.Context(), PutRequest{Bucket: "b", Key: "more", Body: bytes.NewReader([]byte{1}), Size: 1})
 		wantKind(t, err, kind.QuotaExceeded)
 		must(t, s.SetQuota(t.Context(), "b", 0))
-		s.put("more", s.bytes(50_000), nil)
-		if s.census() != 6 {
-			t.Errorf("got %d shards; rejected writes were not cleaned up", s.census())
+		s.put("more", s.randomBytes(50_000), nil)
+		if s.countShards() != 6 {
+			t.Errorf("got %d shards; rejected writes were not cleaned up", s.countShards())
 		}
 	})
 }

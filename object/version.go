@@ -18,7 +18,7 @@ const nullVersion = "null"
 
 // formatVersionID returns the version ID as shown by the S3 API. It is empty in a bucket that has
 // never had versioning enabled.
-func versionText(m *metapb.Manifest, v metapb.Versioning) string {
+func formatVersionID(m *metapb.Manifest, v metapb.Versioning) string {
 	switch {
 	case m == nil || v == metapb.Versioning_UNVERSIONED && m.NullVersion:
 		return ""
@@ -30,7 +30,7 @@ func versionText(m *metapb.Manifest, v metapb.Versioning) string {
 
 // formatNewVersionID returns the version ID to report for a write. If versioning is suspended, AWS
 // reports the ID "null" for reads but no ID for writes.
-func newVersionText(version []byte, v metapb.Versioning) string {
+func formatNewVersionID(version []byte, v metapb.Versioning) string {
 	if v != metapb.Versioning_ENABLED {
 		return ""
 	}
@@ -39,7 +39,7 @@ func newVersionText(version []byte, v metapb.Versioning) string {
 
 // formatCommittedVersionID returns what formatNewVersionID returned when m was committed,
 // regardless of the bucket's current versioning state.
-func committedVersionText(m *metapb.Manifest) string {
+func formatCommittedVersionID(m *metapb.Manifest) string {
 	if m.GetNullVersion() {
 		return ""
 	}
@@ -47,7 +47,7 @@ func committedVersionText(m *metapb.Manifest) string {
 }
 
 // toProto converts r to its stored form. It returns nil if r is nil.
-func (r *Retention) proto() *metapb.Retention {
+func (r *Retention) toProto() *metapb.Retention {
 	if r == nil {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (r *Retention) proto() *metapb.Retention {
 	return p
 }
 
-func protectionOf(m *metapb.Manifest) Protection {
+func protectionFromManifest(m *metapb.Manifest) Protection {
 	p := Protection{LegalHold: m.LegalHold, HoldReleased: m.HoldReleased}
 	if r := m.Retention; r != nil {
 		p.Retention = &Retention{Mode: r.Mode, Until: time.UnixMilli(r.UntilMs).UTC()}
@@ -69,18 +69,18 @@ func protectionOf(m *metapb.Manifest) Protection {
 // Update changes the tags, locks or ACL of a version in place and returns its new Info. It returns
 // kind.AccessDenied if a lock forbids the change, and kind.MethodNotAllowed for a delete marker.
 func (e *Engine) Update(ctx context.Context, r UpdateRequest) (Info, error) {
-	t, err := e.target(ctx, r.Bucket, r.Key)
+	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
 	if err == nil {
 		t.events = r.Events
-		t, err = e.renew(ctx, t, r.Announce)
+		t, err = e.refreshTarget(ctx, t, r.EventsFunc)
 	}
 	if err != nil {
 		return Info{}, err
 	}
-	u := &metapb.UpdateVersion{Tags: r.Tags, Retention: r.Retention.proto(), BypassGovernance: r.BypassGovernance, LegalHold: r.LegalHold, Acl: r.ACL,
+	u := &metapb.UpdateVersion{Tags: r.Tags, Retention: r.Retention.toProto(), BypassGovernance: r.BypassGovernance, LegalHold: r.LegalHold, Acl: r.ACL,
 		HoldReleased: r.LegalHold != nil && !*r.LegalHold}
 	if r.VersionID != "" {
-		if u.VersionId, u.NullVersion, err = parseVersion(r.VersionID); err != nil {
+		if u.VersionId, u.NullVersion, err = parseVersionID(r.VersionID); err != nil {
 			return Info{}, err
 		}
 	}
@@ -89,30 +89,30 @@ func (e *Engine) Update(ctx context.Context, r UpdateRequest) (Info, error) {
 	} else if t.order != metapb.Order_COMMIT {
 		u.ChangedMs = e.cfg.Now().UnixMilli()
 	}
-	cmd := e.command(t)
+	cmd := e.newCommand(t)
 	cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: u}
 	res, err := e.commit(ctx, t, cmd)
 	if err != nil {
 		return Info{}, err
 	}
-	return infoOf(t, res.Manifest), nil
+	return infoFromManifest(t, res.Manifest), nil
 }
 
 // RecordReplicationStatus stores the replication status of several versions in a bucket. Only the
 // key, version ID and replication fields of each update are used.
-func (e *Engine) NoteReplicated(ctx context.Context, bucket string, all []UpdateRequest) error {
-	b, err := e.lookup(ctx, bucket)
+func (e *Engine) RecordReplicationStatus(ctx context.Context, bucket string, updates []UpdateRequest) error {
+	b, err := e.lookupBucket(ctx, bucket)
 	if err != nil {
 		return err
 	}
 	byGroup := map[uint32][]*metapb.Noted{}
-	for i := range all {
-		r := &all[i]
+	for i := range updates {
+		r := &updates[i]
 		u := &metapb.UpdateVersion{Replication: &r.Replication, Store: r.Store, Stores: r.Stores, ReplicationError: r.ReplicationError}
-		if u.VersionId, u.NullVersion, err = parseVersion(r.VersionID); err != nil {
+		if u.VersionId, u.NullVersion, err = parseVersionID(r.VersionID); err != nil {
 			return err
 		}
-		group := meta.GroupOf(e.cfg.Metadata.Groups(), b.id, r.Key)
+		group := meta.GroupForKey(e.cfg.Metadata.Groups(), b.id, r.Key)
 		byGroup[group] = append(byGroup[group], &metapb.Noted{Key: r.Key, Update: u})
 	}
 	for group, noted := range byGroup {
@@ -131,41 +131,41 @@ func (e *Engine) NoteReplicated(ctx context.Context, bucket string, all []Update
 // Stat returns the Info of a version without requiring its encryption key, which is enough for tag,
 // lock and ACL operations. Like Head, it returns both an Info and an error for a delete marker.
 func (e *Engine) Stat(ctx context.Context, bucket, key, version string) (Info, error) {
-	t, err := e.target(ctx, bucket, key)
+	t, err := e.resolveTarget(ctx, bucket, key)
 	if err != nil {
 		return Info{}, err
 	}
-	m, err := e.version(ctx, t, version, &metapb.GetVersion{WithoutParts: true})
+	m, err := e.queryVersion(ctx, t, version, &metapb.GetVersion{WithoutParts: true})
 	if m == nil {
 		return Info{}, err
 	}
-	return infoOf(t, m), err
+	return infoFromManifest(t, m), err
 }
 
 // ListVersions returns a page of versions, delete markers and common prefixes, by key, newest
 // first.
 func (e *Engine) ListVersions(ctx context.Context, r ListVersionsRequest) (VersionsPage, error) {
-	b, err := e.lookup(ctx, r.Bucket)
+	b, err := e.lookupBucket(ctx, r.Bucket)
 	if err != nil {
 		return VersionsPage{}, err
 	}
-	sequence, after, err := e.place(ctx, b, r)
+	sequence, after, err := e.resolveVersionMarker(ctx, b, r)
 	if err != nil {
 		return VersionsPage{}, err
 	}
-	entries, more, err := e.merge(ctx, r.Limit, func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error) {
+	entries, more, err := e.mergeListings(ctx, r.Limit, func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error) {
 		q := &metapb.ListVersions{Prefix: r.Prefix, Delimiter: r.Delimiter, KeyAfter: r.KeyAfter, SequenceAfter: sequence, VersionAfter: after, AfterPrefix: r.AfterPrefix, Limit: uint32(limit)}
 		if last != nil {
 			q.KeyAfter, q.AfterPrefix, q.SequenceAfter, q.VersionAfter = last.Key, last.CommonPrefix, last.Current.GetSequence(), last.Current.GetVersionId()
 		}
-		return e.cfg.Metadata.Ask(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListVersions{ListVersions: q}})
+		return e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListVersions{ListVersions: q}})
 	})
 	if err != nil {
 		return VersionsPage{}, err
 	}
 	page := VersionsPage{More: more, Entries: make([]VersionEntry, len(entries))}
 	for i, en := range entries {
-		page.Entries[i] = versionEntry(en)
+		page.Entries[i] = newVersionEntry(en)
 	}
 	if n := len(entries); n > 0 && !entries[n-1].CommonPrefix {
 		page.NextVersion = page.Entries[n-1].Identity.String() + "." + strconv.FormatUint(entries[n-1].Current.GetSequence(), 36)
@@ -173,8 +173,8 @@ func (e *Engine) ListVersions(ctx context.Context, r ListVersionsRequest) (Versi
 	return page, nil
 }
 
-func versionEntry(en *metapb.Entry) VersionEntry {
-	v := VersionEntry{ListEntry: listEntry(en), Latest: en.Latest}
+func newVersionEntry(en *metapb.Entry) VersionEntry {
+	v := VersionEntry{ListEntry: newListEntry(en), Latest: en.Latest}
 	if c := en.Current; c != nil {
 		v.Away, v.Customer = c.Away, c.Away && c.Sealed
 		v.DeleteMarker, v.VersionID = c.DeleteMarker, hex.EncodeToString(c.VersionId)
@@ -189,7 +189,7 @@ func versionEntry(en *metapb.Entry) VersionEntry {
 // resolveVersionMarker returns the position among the versions of r.KeyAfter at which a page
 // starts. A marker from a previous page encodes the position, because its version may have been
 // deleted since. A plain version ID is looked up in the group.
-func (e *Engine) place(ctx context.Context, b bucketRecord, r ListVersionsRequest) (sequence uint64, version []byte, err error) {
+func (e *Engine) resolveVersionMarker(ctx context.Context, b bucketRecord, r ListVersionsRequest) (sequence uint64, version []byte, err error) {
 	if r.VersionAfter == "" {
 		return 0, nil, nil
 	}
@@ -200,31 +200,31 @@ func (e *Engine) place(ctx context.Context, b bucketRecord, r ListVersionsReques
 	if ok {
 		sequence, err = strconv.ParseUint(text, 36, 64)
 	}
-	version, _, bad := parseVersion(name)
-	if bad != nil || err != nil || ok && sequence == 0 {
+	version, _, parseErr := parseVersionID(name)
+	if parseErr != nil || err != nil || ok && sequence == 0 {
 		return 0, nil, kind.New(kind.InvalidArgument, "Invalid version id specified")
 	}
 	if ok {
 		return sequence, version, nil
 	}
-	t := target{bucket: b.id, name: r.Bucket, key: r.KeyAfter, group: meta.GroupOf(e.cfg.Metadata.Groups(), b.id, r.KeyAfter)}
-	sequence, err = e.placeOf(ctx, t, name)
+	t := target{bucket: b.id, bucketName: r.Bucket, key: r.KeyAfter, group: meta.GroupForKey(e.cfg.Metadata.Groups(), b.id, r.KeyAfter)}
+	sequence, err = e.lookupVersionSequence(ctx, t, name)
 	return sequence, nil, err
 }
 
 // queryVersion fetches the manifest of a version from its group. For a delete marker it returns
 // both the manifest and an error.
-func (e *Engine) version(ctx context.Context, t target, version string, q *metapb.GetVersion) (m *metapb.Manifest, err error) {
+func (e *Engine) queryVersion(ctx context.Context, t target, version string, q *metapb.GetVersion) (m *metapb.Manifest, err error) {
 	if version != "" {
-		if q.VersionId, q.NullVersion, err = parseVersion(version); err != nil {
+		if q.VersionId, q.NullVersion, err = parseVersionID(version); err != nil {
 			return nil, err
 		}
 	}
 	from, to := q.PlaceFrom, q.PlaceTo
-	q.PlaceTo = placeTo(from, to)
-	a, err := e.ask(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: q}})
+	q.PlaceTo = clampPlacementRange(from, to)
+	a, err := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: q}})
 	if err == nil {
-		err = e.placeRest(ctx, t, a.Manifest, from, to)
+		err = e.loadMissingPlacements(ctx, t, a.Manifest, from, to)
 	}
 	if err != nil {
 		return nil, err
@@ -244,7 +244,7 @@ func (e *Engine) version(ctx context.Context, t target, version string, q *metap
 
 // parseVersionID parses an S3 version ID. It also accepts the UUID form with dashes, which clients
 // use for objects imported from MinIO.
-func parseVersion(s string) (version []byte, null bool, err error) {
+func parseVersionID(s string) (version []byte, null bool, err error) {
 	if s == "null" {
 		return nil, true, nil
 	}
@@ -254,7 +254,7 @@ func parseVersion(s string) (version []byte, null bool, err error) {
 	}
 	v, err := id.Parse[id.Version](digits)
 	if err != nil {
-		return nil, false, kind.About(kind.New(kind.InvalidArgument, "Invalid version id specified"), "ArgumentName", "versionId", "ArgumentValue", s)
+		return nil, false, kind.WithDetails(kind.New(kind.InvalidArgument, "Invalid version id specified"), "ArgumentName", "versionId", "ArgumentValue", s)
 	}
 	return v[:], false, nil
 }

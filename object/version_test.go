@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-func (s *store) versioning(v metapb.Versioning) {
+func (s *testStore) setVersioning(v metapb.Versioning) {
 	s.t.Helper()
 	_, err := s.UpdateBucket(s.t.Context(), "b", BucketChange{Versioning: &v})
 	must(s.t, err)
@@ -19,7 +19,7 @@ func (s *store) versioning(v metapb.Versioning) {
 
 // listAllVersions lists all versions in the bucket in pages of the given size. If remove is set, it
 // deletes the versions on each page before fetching the next.
-func (s *store) versions(limit int, remove bool) (all []string) {
+func (s *testStore) listAllVersions(limit int, remove bool) (all []string) {
 	s.t.Helper()
 	r := ListVersionsRequest{Bucket: "b", Limit: limit}
 	for {
@@ -46,14 +46,14 @@ func (s *store) versions(limit int, remove bool) (all []string) {
 	}
 }
 
-func TestVersionsAreReadListedAndRemovedByTheirIDs(t *testing.T) {
+func TestGetListAndDeleteByVersionID(t *testing.T) {
 	s := newStore(t)
 	if r := s.put("k", []byte("null"), nil); r.VersionID != "" {
 		t.Errorf("a version ID %q without versioning", r.VersionID)
 	}
-	s.versioning(metapb.Versioning_ENABLED)
+	s.setVersioning(metapb.Versioning_ENABLED)
 	one, two := s.put("k", []byte("one"), nil), s.put("k", []byte("two"), nil)
-	sealed := s.put("l", []byte("sealed"), customer(t, 7))
+	sealed := s.put("l", []byte("sealed"), newCustomerKey(t, 7))
 	gone, err := s.Delete(t.Context(), DeleteRequest{Bucket: "b", Key: "k"})
 	must(t, err)
 	if !gone.DeleteMarker || len(gone.VersionID) != 32 || len(one.VersionID) != 32 || one.VersionID == two.VersionID {
@@ -61,7 +61,7 @@ func TestVersionsAreReadListedAndRemovedByTheirIDs(t *testing.T) {
 	}
 	want := []string{"k:" + gone.VersionID + ":latest:marker", "k:" + two.VersionID, "k:" + one.VersionID, "k:null", "l:" + sealed.VersionID + ":latest"}
 	for limit := 1; limit <= 6; limit++ {
-		if got := s.versions(limit, false); !slices.Equal(got, want) {
+		if got := s.listAllVersions(limit, false); !slices.Equal(got, want) {
 			t.Errorf("in pages of %d:\n%q, want\n%q", limit, got, want)
 		}
 	}
@@ -86,23 +86,23 @@ func TestVersionsAreReadListedAndRemovedByTheirIDs(t *testing.T) {
 	if err != nil || page.Entries[0].VersionID != one.VersionID {
 		t.Errorf("after %s: %+v %v", two.VersionID, page, err)
 	}
-	if got := s.versions(1, true); len(got) != len(want) {
+	if got := s.listAllVersions(1, true); len(got) != len(want) {
 		t.Errorf("listing while deleting: %q", got)
 	}
-	if got := s.versions(10, false); len(got) != 0 {
+	if got := s.listAllVersions(10, false); len(got) != 0 {
 		t.Errorf("remaining versions: %q", got)
 	}
 	must(t, s.DeleteBucket(t.Context(), "b"))
 }
 
-func TestASuspendedBucketReplacesItsNullVersionOnly(t *testing.T) {
+func TestSuspendedVersioningReplacesOnlyNullVersion(t *testing.T) {
 	s := newStore(t)
-	s.versioning(metapb.Versioning_ENABLED)
+	s.setVersioning(metapb.Versioning_ENABLED)
 	one := s.put("k", []byte("one"), nil)
-	s.versioning(metapb.Versioning_SUSPENDED)
+	s.setVersioning(metapb.Versioning_SUSPENDED)
 	s.put("k", []byte("two"), nil)
-	s.put("k", s.bytes(100_000), nil)
-	copied, err := s.Copy(t.Context(), CopyRequest{Source: Source{Bucket: "b", Key: "k"}, Bucket: "b", Key: "copy"})
+	s.put("k", s.randomBytes(100_000), nil)
+	copied, err := s.Copy(t.Context(), CopyRequest{Source: CopySource{Bucket: "b", Key: "k"}, Bucket: "b", Key: "copy"})
 	if err != nil || copied.VersionID != "null" {
 		t.Errorf("a copy is version %q, %v", copied.VersionID, err)
 	}
@@ -114,7 +114,7 @@ func TestASuspendedBucketReplacesItsNullVersionOnly(t *testing.T) {
 	must(t, err)
 	_, err = s.Delete(t.Context(), DeleteRequest{Bucket: "b", Key: "k"})
 	must(t, err)
-	if got, want := s.versions(10, false), []string{"k:null:latest:marker", "k:" + one.VersionID}; !slices.Equal(got, want) {
+	if got, want := s.listAllVersions(10, false), []string{"k:null:latest:marker", "k:" + one.VersionID}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 	wantKind(t, s.DeleteBucket(t.Context(), "b"), kind.BucketNotEmpty)
@@ -125,7 +125,7 @@ func TestASuspendedBucketReplacesItsNullVersionOnly(t *testing.T) {
 	}
 }
 
-func TestLocksTagsAndACLsBelongToAVersion(t *testing.T) {
+func TestLocksTagsAndACLsArePerVersion(t *testing.T) {
 	s := newStore(t)
 	must(t, s.CreateBucket(t.Context(), CreateBucketRequest{Name: "l", Owner: "root", ObjectLock: true, Documents: map[string][]byte{"cors": []byte("x")}}))
 	b, err := s.HeadBucket(t.Context(), "l")
@@ -163,14 +163,14 @@ func TestLocksTagsAndACLsBelongToAVersion(t *testing.T) {
 
 // TestNewVersionKeepsHoldReleased checks that Put and multipart uploads both store the HoldReleased
 // flag.
-func TestReleasedHoldOfNewVersions(t *testing.T) {
+func TestNewVersionKeepsHoldReleased(t *testing.T) {
 	s := newStore(t)
 	declined := Attributes{Protection: Protection{HoldReleased: true}}
 	_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "put", Body: strings.NewReader("x"), Size: 1, Attributes: declined})
 	must(t, err)
 	u, err := s.CreateUpload(t.Context(), CreateUploadRequest{Bucket: "b", Key: "parts", Attributes: declined})
 	must(t, err)
-	part := s.part("parts", u.UploadID, 1, []byte("x"), nil)
+	part := s.mustUploadPart("parts", u.UploadID, 1, []byte("x"), nil)
 	_, err = s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: "parts", UploadID: u.UploadID, Parts: []CompletePart{part}})
 	must(t, err)
 	for _, key := range []string{"put", "parts"} {
@@ -182,12 +182,12 @@ func TestReleasedHoldOfNewVersions(t *testing.T) {
 
 // TestUpdateByIdentityAffectsOnlyThatVersion checks that a change addressed by Identity works on a
 // null version and never applies to a version that replaced it.
-func TestAChangeMeetsTheVersionThatItNames(t *testing.T) {
+func TestUpdateByIdentityAffectsOnlyThatVersion(t *testing.T) {
 	for _, v := range []metapb.Versioning{metapb.Versioning_UNVERSIONED, metapb.Versioning_SUSPENDED, metapb.Versioning_ENABLED} {
 		s := newStore(t)
 		s.put("k", []byte("first"), nil)
 		if v != metapb.Versioning_UNVERSIONED {
-			s.versioning(v)
+			s.setVersioning(v)
 		}
 		tag := func(identity id.Version) error {
 			tags := "a=1"

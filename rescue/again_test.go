@@ -12,12 +12,12 @@ import (
 	"time"
 )
 
-func always(*Entry) bool { return true }
+func alwaysExists(*Entry) bool { return true }
 
 // withList opens the list in dir, calls use, closes the list, and returns the contents of the file.
-func relist(t *testing.T, dir string, use func(l *list)) []byte {
+func withList(t *testing.T, dir string, use func(l *versionList)) []byte {
 	t.Helper()
-	l, err := openList(dir, identity{}, failing{}, always)
+	l, err := openList(dir, listIdentity{}, failingTarget{}, alwaysExists)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func relist(t *testing.T, dir string, use func(l *list)) []byte {
 	if err := l.close(); err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(filepath.Join(dir, ListName))
+	text, err := os.ReadFile(filepath.Join(dir, ListFileName))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,14 +34,14 @@ func relist(t *testing.T, dir string, use func(l *list)) []byte {
 
 // Decrypting x in a later run must remove the encrypted copy of x, but not an unrelated object
 // named x.sealed.
-func TestOpenedObjectSparesItsNamesake(t *testing.T) {
+func TestDecryptKeepsObjectWithSealedSuffix(t *testing.T) {
 	dir := t.TempDir()
 	f, err := NewFolder(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	other, closed, opened := give("x.sealed", "null", true, "another"), give("x", "null", true, "secret"), give("x", "null", true, "plain")
+	other, closed, opened := newTestItem("x.sealed", "null", true, "another"), newTestItem("x", "null", true, "secret"), newTestItem("x", "null", true, "plain")
 	closed.State, closed.Encryption, opened.Encryption = Sealed, "SSE-C", "SSE-C"
 	for _, v := range []*Item{other, closed, opened} {
 		if err := f.Put(t.Context(), v); err != nil {
@@ -58,22 +58,22 @@ func TestOpenedObjectSparesItsNamesake(t *testing.T) {
 
 // Null versions share an ID. A newer null version must be recovered even if an older one is listed,
 // and an older one must be skipped.
-func TestNewerNullVersionComes(t *testing.T) {
+func TestNewerNullVersionIsRecovered(t *testing.T) {
 	at := func(seconds int64, etag string) *Entry {
-		return &Entry{State: Came, Bucket: "b", Key: "k", Version: "null", Modified: time.Unix(seconds, 0).UTC(), ETag: etag}
+		return &Entry{State: Recovered, Bucket: "b", Key: "k", Version: "null", Modified: time.Unix(seconds, 0).UTC(), ETag: etag}
 	}
 	dir := t.TempDir()
-	relist(t, dir, func(l *list) {
+	withList(t, dir, func(l *versionList) {
 		if err := l.add(at(20, "two")); err != nil {
 			t.Fatal(err)
 		}
 	})
-	relist(t, dir, func(l *list) {
+	withList(t, dir, func(l *versionList) {
 		for _, c := range []struct {
 			e    *Entry
 			came bool
 		}{{at(20, "two"), true}, {at(30, "three"), false}, {at(20, "other"), false}, {at(10, "one"), true}} {
-			if l.has(c.e) != c.came {
+			if l.wasRecovered(c.e) != c.came {
 				t.Errorf("%s modified at %v: wasRecovered = %v", c.e.ETag, c.e.Modified, !c.came)
 			}
 		}
@@ -82,23 +82,23 @@ func TestNewerNullVersionComes(t *testing.T) {
 
 // An encrypted file cannot be decrypted without the manifest in its entry, so a run with different
 // drives or buckets must keep that entry.
-func TestSealedRecordsStayInTheList(t *testing.T) {
+func TestListKeepsSealedEntries(t *testing.T) {
 	dir := t.TempDir()
-	e := give("k", "null", true, "x").Entry
+	e := newTestItem("k", "null", true, "x").Entry
 	e.State, e.Record = Sealed, []byte("the record")
-	before := relist(t, dir, func(l *list) {
+	before := withList(t, dir, func(l *versionList) {
 		if err := l.add(e); err != nil {
 			t.Fatal(err)
 		}
 	})
 	for range 2 {
-		if after := relist(t, dir, func(*list) {}); !bytes.Equal(after, before) {
+		if after := withList(t, dir, func(*versionList) {}); !bytes.Equal(after, before) {
 			t.Fatalf("list changed from %q to %q", before, after)
 		}
 	}
 	opened := *e
-	opened.State, opened.Record = Came, nil
-	after := relist(t, dir, func(l *list) {
+	opened.State, opened.Record = Recovered, nil
+	after := withList(t, dir, func(l *versionList) {
 		if err := l.add(&opened); err != nil {
 			t.Fatal(err)
 		}
@@ -109,7 +109,7 @@ func TestSealedRecordsStayInTheList(t *testing.T) {
 }
 
 // A second concurrent run would delete the temporary files of the first.
-func TestDirectoryIsOfOneRun(t *testing.T) {
+func TestConcurrentRunsAreRejected(t *testing.T) {
 	dir := t.TempDir()
 	f, err := NewFolder(dir)
 	if err != nil {
@@ -126,8 +126,8 @@ func TestDirectoryIsOfOneRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Close()
-	relist(t, dir, func(*list) {
-		if other, err := openList(dir, identity{}, failing{}, always); err == nil {
+	withList(t, dir, func(*versionList) {
+		if other, err := openList(dir, listIdentity{}, failingTarget{}, alwaysExists); err == nil {
 			_ = other.close()
 			t.Error("a second run opened the locked list")
 		}
@@ -136,7 +136,7 @@ func TestDirectoryIsOfOneRun(t *testing.T) {
 
 // BUCKET/KEY must hold the newest version even if a later run finds it. The previous version is
 // moved, and the list records its new path.
-func TestNewestVersionHasTheName(t *testing.T) {
+func TestNewestVersionGetsPlainPath(t *testing.T) {
 	dir := t.TempDir()
 	save := func(version, text string, seconds int64, marker bool) {
 		t.Helper()
@@ -145,11 +145,11 @@ func TestNewestVersionHasTheName(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		l, err := openList(filepath.Join(dir, Aside), identity{}, f, f.Has)
+		l, err := openList(filepath.Join(dir, AuxDirName), listIdentity{}, f, f.Has)
 		if err != nil {
 			t.Fatal(err)
 		}
-		v := give("k", version, true, text)
+		v := newTestItem("k", version, true, text)
 		v.Modified, v.DeleteMarker = time.Unix(seconds, 0).UTC(), marker
 		if err := errors.Join(f.Put(t.Context(), v), l.add(v.Entry), l.close()); err != nil {
 			t.Fatal(err)
@@ -160,7 +160,7 @@ func TestNewestVersionHasTheName(t *testing.T) {
 		if b, err := os.ReadFile(filepath.Join(dir, "b", "k")); string(b) != newest {
 			t.Errorf("b/k is %q, not %q: %v", b, newest, err)
 		}
-		all, err := (&saved{}).load(filepath.Join(dir, Aside, ListName))
+		all, err := (&savedDir{}).load(filepath.Join(dir, AuxDirName, ListFileName))
 		var got []string
 		for _, e := range all {
 			b, _ := os.ReadFile(filepath.Join(dir, e.File))
@@ -182,16 +182,16 @@ func TestNewestVersionHasTheName(t *testing.T) {
 }
 
 // A list describes one cluster and one target, and must not be reused with another.
-func TestListIsOfOneTarget(t *testing.T) {
+func TestListRejectsDifferentClusterOrTarget(t *testing.T) {
 	dir := t.TempDir()
 	for _, c := range []struct {
-		of identity
+		of listIdentity
 		ok bool
 	}{
-		{identity{"1", "https://a:9000 s3://x/y/"}, true}, {identity{"1", "https://a:9000 s3://x/y/"}, true}, {identity{"1", "https://b:9000 s3://x/y/"}, false},
-		{identity{"1", "https://a:9000 s3://x/"}, false}, {identity{"2", "https://a:9000 s3://x/y/"}, false}, {identity{"1", ""}, false},
+		{listIdentity{"1", "https://a:9000 s3://x/y/"}, true}, {listIdentity{"1", "https://a:9000 s3://x/y/"}, true}, {listIdentity{"1", "https://b:9000 s3://x/y/"}, false},
+		{listIdentity{"1", "https://a:9000 s3://x/"}, false}, {listIdentity{"2", "https://a:9000 s3://x/y/"}, false}, {listIdentity{"1", ""}, false},
 	} {
-		l, err := openList(dir, c.of, failing{}, always)
+		l, err := openList(dir, c.of, failingTarget{}, alwaysExists)
 		if (err == nil) != c.ok {
 			t.Errorf("%v: %v", c.of, err)
 		}
@@ -206,27 +206,27 @@ func TestListIsOfOneTarget(t *testing.T) {
 
 // A later run can find additional versions of a key. "rescue DIR --to s3://" sends versions in list
 // order, so the list must reflect the updated order.
-func TestOrderIsThatOfTheLastRun(t *testing.T) {
+func TestListUsesVersionOrderOfLatestRun(t *testing.T) {
 	dir := t.TempDir()
 	version := func(id string, newer int) *Entry {
-		e := give("k", id, newer == 0, "x").Entry
+		e := newTestItem("k", id, newer == 0, "x").Entry
 		e.Newer = newer
 		return e
 	}
-	relist(t, dir, func(l *list) {
+	withList(t, dir, func(l *versionList) {
 		if err := l.add(version("0a", 0)); err != nil {
 			t.Fatal(err)
 		}
 	})
-	relist(t, dir, func(l *list) {
-		if e := version("0a", 2); !l.has(e) {
+	withList(t, dir, func(l *versionList) {
+		if e := version("0a", 2); !l.wasRecovered(e) {
 			t.Error("previously recovered version was not recognized")
 		}
 		if err := errors.Join(l.add(version("0b", 1)), l.add(version("0c", 0))); err != nil {
 			t.Fatal(err)
 		}
 	})
-	all, err := (&saved{}).load(filepath.Join(dir, ListName))
+	all, err := (&savedDir{}).load(filepath.Join(dir, ListFileName))
 	if err != nil || len(all) != 3 || all[0].Version != "0a" || all[1].Version != "0b" {
 		t.Errorf("the order is %+v, %v", all, err)
 	}
@@ -234,18 +234,18 @@ func TestOrderIsThatOfTheLastRun(t *testing.T) {
 
 // If a user modifies a recovered file, the next run saves the version again at another path and
 // keeps the modified file.
-func TestChangedFileIsNoSavedVersion(t *testing.T) {
+func TestModifiedFileIsRecoveredAgain(t *testing.T) {
 	dir := t.TempDir()
 	for _, run := range []string{"first", "second"} {
 		f, err := NewFolder(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		l, err := openList(filepath.Join(dir, Aside), identity{}, f, f.Has)
+		l, err := openList(filepath.Join(dir, AuxDirName), listIdentity{}, f, f.Has)
 		if err != nil {
 			t.Fatal(err)
 		}
-		v := give("k", "null", true, "as it was")
+		v := newTestItem("k", "null", true, "as it was")
 		if err := errors.Join(f.Put(t.Context(), v), l.add(v.Entry), l.close(), f.Close()); err != nil {
 			t.Fatal(err)
 		}
@@ -262,7 +262,7 @@ func TestChangedFileIsNoSavedVersion(t *testing.T) {
 	if b, err := os.ReadFile(filepath.Join(dir, "b", "k")); err != nil || string(b) != "mine" {
 		t.Errorf("the file is %q now, %v", b, err)
 	}
-	all, err := (&saved{}).load(filepath.Join(dir, Aside, ListName))
+	all, err := (&savedDir{}).load(filepath.Join(dir, AuxDirName, ListFileName))
 	if err != nil || len(all) != 1 || all[0].File == "b/k" {
 		t.Errorf("the list has %+v, %v", all, err)
 	}

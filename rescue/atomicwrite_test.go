@@ -12,8 +12,8 @@ import (
 
 func TestFailedWriteIsNotRenamed(t *testing.T) {
 	for name, write := range map[string]func(dir string) error{
-		identityName: identity{Cluster: "c"}.check,
-		BucketsName: func(dir string) error {
+		identityFileName: listIdentity{Cluster: "c"}.verifyOrCreate,
+		BucketsFileName: func(dir string) error {
 			return saveBuckets(dir, map[string]*metapb.Bucket{"b": {Name: "b"}})
 		},
 	} {

@@ -16,7 +16,7 @@ import (
 
 // BucketsFileName is the name of the file that holds the settings of all buckets. It is stored next
 // to the version list.
-const BucketsName = "buckets.json"
+const BucketsFileName = "buckets.json"
 
 // Bucket is an entry in the buckets file. Its JSON form is documented in docs/rescue.md.
 type Bucket struct {
@@ -26,7 +26,7 @@ type Bucket struct {
 	Settings   map[string]string `json:"settings,omitempty"` // stored documents by name, mostly S3 XML
 }
 
-func bucketOf(b *metapb.Bucket) Bucket {
+func bucketFromProto(b *metapb.Bucket) Bucket {
 	out := Bucket{Name: b.Name, ObjectLock: b.ObjectLock}
 	if b.Versioning != metapb.Versioning_UNVERSIONED {
 		out.Versioning = b.Versioning.String()
@@ -40,7 +40,7 @@ func bucketOf(b *metapb.Bucket) Bucket {
 	return out
 }
 
-func (b *Bucket) record() *metapb.Bucket {
+func (b *Bucket) toProto() *metapb.Bucket {
 	return &metapb.Bucket{Name: b.Name, ObjectLock: b.ObjectLock, Versioning: metapb.Versioning(metapb.Versioning_value[b.Versioning])}
 }
 
@@ -51,19 +51,19 @@ func saveBuckets(dir string, all map[string]*metapb.Bucket) error {
 	}
 	var list []Bucket
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		list = append(list, bucketOf(all[name]))
+		list = append(list, bucketFromProto(all[name]))
 	}
 	text, err := json.MarshalIndent(list, "", "\t")
 	if err != nil {
 		return err
 	}
-	return vfs.ReplaceFile(vfs.OS{}, dir, BucketsName, append(text, '\n'))
+	return vfs.ReplaceFile(vfs.OS{}, dir, BucketsFileName, append(text, '\n'))
 }
 
 // loadBuckets reads the buckets file in dir. It returns an empty map if the file does not exist.
 func loadBuckets(dir string) (map[string]*metapb.Bucket, error) {
 	all := map[string]*metapb.Bucket{}
-	text, err := os.ReadFile(filepath.Join(dir, BucketsName))
+	text, err := os.ReadFile(filepath.Join(dir, BucketsFileName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return all, nil
 	}
@@ -72,12 +72,12 @@ func loadBuckets(dir string) (map[string]*metapb.Bucket, error) {
 		err = json.Unmarshal(text, &list)
 	}
 	for i := range list {
-		all[list[i].Name] = list[i].record()
+		all[list[i].Name] = list[i].toProto()
 	}
 	return all, err
 }
 
 // placeholderBucket returns default settings for a bucket whose metadata is lost.
-func unnamed(name string) *metapb.Bucket {
-	return &metapb.Bucket{Name: name, Versioning: metapb.Versioning_ENABLED, ObjectLock: strings.HasPrefix(name, madeUp)}
+func placeholderBucket(name string) *metapb.Bucket {
+	return &metapb.Bucket{Name: name, Versioning: metapb.Versioning_ENABLED, ObjectLock: strings.HasPrefix(name, placeholderPrefix)}
 }

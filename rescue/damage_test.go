@@ -14,7 +14,7 @@ import (
 )
 
 // corruptDrive flips about one random bit per 256 KiB in every file of the drive except drive.json.
-func spoil(t *testing.T, drive string, seed uint64) {
+func corruptDrive(t *testing.T, drive string, seed uint64) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(seed, 1))
 	err := filepath.WalkDir(drive, func(path string, d fs.DirEntry, err error) error {
@@ -37,25 +37,25 @@ func spoil(t *testing.T, drive string, seed uint64) {
 
 // With 2+2 coding, all objects are recovered when one drive is missing and another is corrupt. With
 // fewer drives, no corrupt data is returned.
-func TestParityIsEnough(t *testing.T) {
+func TestParityRecoversMissingAndCorruptDrives(t *testing.T) {
 	for seed, release := range []string{"0.1.0", "0.2.0"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
-			s, cfg := open(t, filepath.Join(releasedSets, release, "server"))
+			s, cfg := openReleasedSet(t, filepath.Join(releasedSets, release, "server"))
 			all := cfg.Drives
-			spoil(t, all[seed], uint64(seed))
+			corruptDrive(t, all[seed], uint64(seed))
 			cfg.Drives = []string{all[0], all[1], all[3]}
 			dir := t.TempDir()
-			report, list := into(t, cfg, dir)
+			report, list := rescueToDir(t, cfg, dir)
 			// A group's last commands may exist only on the corrupt and the missing drive, so the
 			// report may be incomplete.
-			if n := compareSet(t, s, dir, list); n != len(s.Objects) || len(report.Problems) > 0 || len(report.Drives) != 1 {
+			if n := verifyRecovered(t, s, dir, list); n != len(s.Objects) || len(report.Problems) > 0 || len(report.MissingDrives) != 1 {
 				t.Errorf("recovered %d of %d objects: %+v", n, len(s.Objects), report)
 			}
 			cfg.Drives = []string{all[seed], all[3]}
 			dir = t.TempDir()
-			report, list = into(t, cfg, dir)
-			if n := compareSet(t, s, dir, list); report.Whole() || report.States[Came].Versions == 0 {
+			report, list = rescueToDir(t, cfg, dir)
+			if n := verifyRecovered(t, s, dir, list); report.IsComplete() || report.States[Recovered].Versions == 0 {
 				t.Errorf("recovered %d objects from one corrupt and one intact drive: %+v", n, report)
 			}
 		})
@@ -65,31 +65,31 @@ func TestParityIsEnough(t *testing.T) {
 // A single drive lacks the metadata of some groups. Objects with metadata are recovered, and the
 // others are counted.
 func TestLostGroupIsReported(t *testing.T) {
-	s, cfg := open(t, filepath.Join(releasedSets, "0.2.0", "server"))
+	s, cfg := openReleasedSet(t, filepath.Join(releasedSets, "0.2.0", "server"))
 	cfg.Drives = cfg.Drives[1:2]
 	dir := t.TempDir()
-	report, list := into(t, cfg, dir)
+	report, list := rescueToDir(t, cfg, dir)
 	came := 0
 	for _, o := range s.Objects {
 		version := o.Version
 		if version == "" {
 			version = "null"
 		}
-		if e := list[o.Bucket+"/"+o.Key+"?"+version]; e.State == Came && o.Size <= 8192 {
+		if e := list[o.Bucket+"/"+o.Key+"?"+version]; e.State == Recovered && o.Size <= 8192 {
 			came++
-		} else if e.State == Came && o.Size > 8192+1024 {
+		} else if e.State == Recovered && o.Size > 8192+1024 {
 			t.Errorf("%s/%s was recovered from one shard, but needs two", o.Bucket, o.Key)
 		}
 	}
-	if came == 0 || len(report.Groups) == 0 || report.Unnamed == 0 || report.Whole() || report.States[Lost].Versions == 0 {
+	if came == 0 || len(report.LostGroups) == 0 || report.Unnamed == 0 || report.IsComplete() || report.States[Lost].Versions == 0 {
 		t.Errorf("recovered %d small objects: %+v", came, report)
 	}
 }
 
 // If the only available Raft log has a corrupt record in the middle, the entries before that record
 // are still used.
-func TestBadRecordLosesNoGroup(t *testing.T) {
-	_, cfg := open(t, filepath.Join(releasedSets, "0.2.0", "server"))
+func TestCorruptLogRecordKeepsGroup(t *testing.T) {
+	_, cfg := openReleasedSet(t, filepath.Join(releasedSets, "0.2.0", "server"))
 	cfg.Drives = cfg.Drives[:1]
 	before, err := Run(t.Context(), cfg)
 	if err != nil {
@@ -110,20 +110,20 @@ func TestBadRecordLosesNoGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	after, err := Run(t.Context(), cfg)
-	if err != nil || len(after.Groups) != len(before.Groups) || len(after.Unsure) == 0 {
-		t.Errorf("%d groups are lost, and were %d before; %d are damaged: %v", len(after.Groups), len(before.Groups), len(after.Unsure), err)
+	if err != nil || len(after.LostGroups) != len(before.LostGroups) || len(after.DamagedGroups) == 0 {
+		t.Errorf("%d groups are lost, and were %d before; %d are damaged: %v", len(after.LostGroups), len(before.LostGroups), len(after.DamagedGroups), err)
 	}
 }
 
 // With a single, heavily corrupted drive, all recovered objects are intact and the report shows
 // that others may be missing.
-func TestDamagedRecordsEndNothing(t *testing.T) {
+func TestCorruptMetadataDoesNotAbortRun(t *testing.T) {
 	for seed := range uint64(6) {
-		s, cfg := open(t, filepath.Join(releasedSets, "0.2.0", "cluster"))
+		s, cfg := openReleasedSet(t, filepath.Join(releasedSets, "0.2.0", "cluster"))
 		cfg.Drives = cfg.Drives[seed%3:][:1]
-		spoil(t, cfg.Drives[0], seed)
+		corruptDrive(t, cfg.Drives[0], seed)
 		dir := t.TempDir()
-		report, list := into(t, cfg, dir)
+		report, list := rescueToDir(t, cfg, dir)
 		came := 0
 		for _, o := range s.Objects {
 			version := o.Version
@@ -131,7 +131,7 @@ func TestDamagedRecordsEndNothing(t *testing.T) {
 				version = "null"
 			}
 			e, ok := list[o.Bucket+"/"+o.Key+"?"+version]
-			if !ok || e.State != Came {
+			if !ok || e.State != Recovered {
 				continue
 			}
 			came++
@@ -140,7 +140,7 @@ func TestDamagedRecordsEndNothing(t *testing.T) {
 				t.Errorf("seed %d: %s/%s has the wrong content: %v", seed, o.Bucket, o.Key, err)
 			}
 		}
-		if report.Whole() && came < len(s.Objects) {
+		if report.IsComplete() && came < len(s.Objects) {
 			t.Errorf("seed %d: recovered %d of %d objects, but the report is marked complete: %+v", seed, came, len(s.Objects), report)
 		}
 	}

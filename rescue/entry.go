@@ -21,13 +21,13 @@ type State string
 
 // Possible values of State.
 const (
-	Came      State = "came"
-	Sealed    State = "sealed"
-	Damaged   State = "damaged"
-	Lost      State = "lost"
-	Elsewhere State = "elsewhere"
-	Deleted   State = "deleted"
-	Refused   State = "refused"
+	Recovered   State = "came"
+	Sealed      State = "sealed"
+	Damaged     State = "damaged"
+	Lost        State = "lost"
+	NotImported State = "elsewhere"
+	Deleted     State = "deleted"
+	Refused     State = "refused"
 )
 
 // Entry describes one version in the version list. Its JSON form is documented in docs/rescue.md.
@@ -61,7 +61,7 @@ type Entry struct {
 	Record   []byte `json:"record,omitempty"`
 	BucketID string `json:"bucket_id,omitempty"` // set only together with Record
 
-	displaces bool // saving this version renamed an older version's file
+	movedOlderFile bool // saving this version renamed an older version's file
 }
 
 // nullVersion is the ID of a version that was written while versioning was not enabled.
@@ -69,14 +69,14 @@ const nullVersion = "null"
 
 // version is an object version to be rescued.
 type version struct {
-	bucketID id.Bucket
-	bucket   *metapb.Bucket // a placeholder if the bucket's metadata is lost
-	key      string
-	manifest *metapb.Manifest
-	newest   bool
-	newer    int               // number of newer versions of the key
-	customer *seal.CustomerKey // the SSE-C key that unwrapped objectKey
-	object   *seal.ObjectKey
+	bucketID      id.Bucket
+	bucket        *metapb.Bucket // a placeholder if the bucket's metadata is lost
+	key           string
+	manifest      *metapb.Manifest
+	newest        bool
+	newerVersions int               // number of newer versions of the key
+	customerKey   *seal.CustomerKey // the SSE-C key that unwrapped objectKey
+	objectKey     *seal.ObjectKey
 }
 
 func (v *version) id() string {
@@ -86,10 +86,10 @@ func (v *version) id() string {
 	return fmt.Sprintf("%x", v.manifest.VersionId)
 }
 
-func (v *version) entry() Entry {
+func (v *version) toEntry() Entry {
 	m := v.manifest
 	e := Entry{
-		Bucket: v.bucket.Name, Key: v.key, Version: v.id(), Newest: v.newest, Newer: v.newer, DeleteMarker: m.DeleteMarker, Modified: time.UnixMilli(min(m.ModifiedMs, maxModifiedMs)).UTC(),
+		Bucket: v.bucket.Name, Key: v.key, Version: v.id(), Newest: v.newest, Newer: v.newerVersions, DeleteMarker: m.DeleteMarker, Modified: time.UnixMilli(min(m.ModifiedMs, maxModifiedMs)).UTC(),
 		Size: m.Size, ETag: m.Etag, Headers: m.Headers, Metadata: m.Metadata, Tags: m.Tags, LegalHold: m.LegalHold, StorageClass: m.StorageClass,
 	}
 	if m.Multipart {
@@ -108,7 +108,7 @@ func (v *version) entry() Entry {
 			e.Encryption, e.KeyID = "SSE-KMS", env.KmsKeyId
 		}
 	}
-	if sum := v.sum(); len(sum) > 0 {
+	if sum := v.checksum(); len(sum) > 0 {
 		e.Checksum = fmt.Sprintf("%s %s %s", m.Checksum.Algorithm, cmp.Or(m.Checksum.Type, metapb.Checksum_FULL_OBJECT), base64.StdEncoding.EncodeToString(sum))
 	}
 	return e
@@ -118,15 +118,15 @@ func (v *version) entry() Entry {
 const checksumLabel = "checksum"
 
 // checksum returns the version's checksum, or nil if it has none or it cannot be decrypted.
-func (v *version) sum() []byte {
+func (v *version) checksum() []byte {
 	c := v.manifest.Checksum
 	if c == nil || len(c.Sealed) == 0 {
 		return c.GetValue()
 	}
-	if v.object == nil {
+	if v.objectKey == nil {
 		return nil
 	}
-	sum, err := v.object.OpenSmall(checksumLabel, c.Sealed)
+	sum, err := v.objectKey.OpenSmall(checksumLabel, c.Sealed)
 	if err != nil {
 		return nil
 	}

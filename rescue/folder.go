@@ -20,29 +20,29 @@ import (
 const (
 	// AuxDirName is the subdirectory of the target that holds everything except the newest version
 	// of each key. It is not a valid bucket name, so it cannot collide with a bucket.
-	Aside = "_rescue"
+	AuxDirName = "_rescue"
 	// maxNameLen and maxPathLen are the file system limits on names and paths, in bytes.
-	maxName, maxPath = 255 - len(sealedSuffix), 4000
+	maxNameLen, maxPathLen = 255 - len(sealedSuffix), 4000
 	// sealedSuffix is appended to the name of a file that is still encrypted.
-	sealedSuffix = ".sealed"
-	private      = 0o600
-	privateDir   = 0o700
+	sealedSuffix    = ".sealed"
+	privateFileMode = 0o600
+	privateDirMode  = 0o700
 )
 
 // Folder is a Target that saves versions to a directory. The newest version of a key is saved as
 // BUCKET/KEY, and older versions as _rescue/versions/BUCKET/KEY/VERSION. Keys that are not valid
 // file paths are saved as _rescue/keys/BUCKET/HASH/VERSION, where HASH is the SHA-256 of the key.
 type Folder struct {
-	root *os.Root
-	lock *os.File
-	temp atomic.Uint64
-	held map[xxh3.Uint128]holder // keyed by path hash; written only by Has
-	used nameSet                 // files in the version list, and paths that Put has tried
+	root            *os.Root
+	lock            *os.File
+	tempCounter     atomic.Uint64
+	plainPathOwners map[xxh3.Uint128]pathOwner // keyed by path hash; written only by Has
+	usedNames       nameSet                    // files in the version list, and paths that Put has tried
 }
 
 // NewFolder opens and locks the target directory, creating it if necessary.
 func NewFolder(dir string) (*Folder, error) {
-	if err := os.MkdirAll(dir, privateDir); err != nil {
+	if err := os.MkdirAll(dir, privateDirMode); err != nil {
 		return nil, err
 	}
 	lock, err := lockDir(dir)
@@ -53,10 +53,10 @@ func NewFolder(dir string) (*Folder, error) {
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	f := &Folder{root: root, lock: lock, held: map[xxh3.Uint128]holder{}}
+	f := &Folder{root: root, lock: lock, plainPathOwners: map[xxh3.Uint128]pathOwner{}}
 	err = root.RemoveAll(f.tempDir()) // left over from an interrupted run
 	if err == nil {
-		err = root.MkdirAll(f.tempDir(), privateDir)
+		err = root.MkdirAll(f.tempDir(), privateDirMode)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -64,7 +64,7 @@ func NewFolder(dir string) (*Folder, error) {
 	return f, nil
 }
 
-func (f *Folder) tempDir() string { return path.Join(Aside, "unfinished") }
+func (f *Folder) tempDir() string { return path.Join(AuxDirName, "unfinished") }
 
 // Close removes temporary files and unlocks the directory.
 func (f *Folder) Close() error {
@@ -74,16 +74,16 @@ func (f *Folder) Close() error {
 // Put implements Target.
 func (f *Folder) Put(ctx context.Context, v *Item) error {
 	if v.DeleteMarker {
-		f.makeRoom(v.Entry)
+		f.vacatePlainPath(v.Entry)
 		return nil
 	}
-	name := path.Join(f.tempDir(), fmt.Sprint(f.temp.Add(1)))
-	file, err := f.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_RDWR, private)
+	name := path.Join(f.tempDir(), fmt.Sprint(f.tempCounter.Add(1)))
+	file, err := f.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_RDWR, privateFileMode)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = f.root.Remove(name) }()
-	err = v.Read(ctx, file, 0, v.Pieces)
+	err = v.Read(ctx, file, 0, v.NumParts)
 	if closed := file.Close(); err == nil && closed != nil {
 		err = targetError{closed}
 	}
@@ -93,14 +93,14 @@ func (f *Folder) Put(ctx context.Context, v *Item) error {
 	if err := f.root.Chtimes(name, v.Modified, v.Modified); err != nil {
 		return err
 	}
-	f.makeRoom(v.Entry)
-	for _, to := range places(v.Entry) {
+	f.vacatePlainPath(v.Entry)
+	for _, to := range candidatePaths(v.Entry) {
 		if v.State == Sealed {
 			to += sealedSuffix
 		}
 		if err = f.publish(name, to); err == nil {
 			v.File = to
-			f.unseal(v)
+			f.removeSealedCopy(v)
 			return nil
 		}
 	}
@@ -108,13 +108,13 @@ func (f *Folder) Put(ctx context.Context, v *Item) error {
 }
 
 // removeSealedCopy removes the encrypted copy of v that an earlier run saved without the key.
-func (f *Folder) unseal(v *Item) {
+func (f *Folder) removeSealedCopy(v *Item) {
 	if v.Encryption == "" || v.State == Sealed {
 		return
 	}
 	sealed := *v.Entry
 	sealed.State = Sealed
-	for _, to := range places(&sealed) {
+	for _, to := range candidatePaths(&sealed) {
 		_ = f.root.Remove(to + sealedSuffix) // usually does not exist
 	}
 }
@@ -122,38 +122,38 @@ func (f *Folder) unseal(v *Item) {
 // candidatePaths returns the paths at which v can be saved, in order of preference. Fallbacks are
 // needed because a path can be invalid or taken: a file cannot also be a directory, and some file
 // systems ignore case.
-func places(v *Entry) (all []string) {
-	if isName(v.Key) {
+func candidatePaths(v *Entry) (all []string) {
+	if isValidFilePath(v.Key) {
 		if v.Newest && v.State != Sealed {
-			all = append(all, plainName(v))
+			all = append(all, plainPath(v))
 		}
-		all = append(all, path.Join(Aside, "versions", v.Bucket, v.Key, v.Version))
+		all = append(all, path.Join(AuxDirName, "versions", v.Bucket, v.Key, v.Version))
 	}
 	sum := sha256.Sum256([]byte(v.Key))
-	last := path.Join(Aside, "keys", v.Bucket, hex.EncodeToString(sum[:]), v.Version)
+	last := path.Join(AuxDirName, "keys", v.Bucket, hex.EncodeToString(sum[:]), v.Version)
 	// a key can have several null versions
 	return append(all, last, fmt.Sprintf("%s-%d", last, v.Modified.UnixMilli()))
 }
 
 // isValidFilePath reports whether key can be used as a relative file path.
-func isName(key string) bool {
+func isValidFilePath(key string) bool {
 	for part := range strings.SplitSeq(key, "/") {
-		if part == "" || part == "." || part == ".." || len(part) > maxName || strings.ContainsRune(part, 0) {
+		if part == "" || part == "." || part == ".." || len(part) > maxNameLen || strings.ContainsRune(part, 0) {
 			return false
 		}
 	}
-	return len(key) <= maxPath
+	return len(key) <= maxPathLen
 }
 
 // linkNoReplace makes the file name available at the path to. It fails if a file with different
 // content already exists there.
-func (f *Folder) place(name, to string) error {
-	if err := f.root.MkdirAll(path.Dir(to), privateDir); err != nil {
+func (f *Folder) linkNoReplace(name, to string) error {
+	if err := f.root.MkdirAll(path.Dir(to), privateDirMode); err != nil {
 		return err
 	}
 	err := f.root.Link(name, to) // unlike rename, link never overwrites
 	if errors.Is(err, fs.ErrExist) {
-		if f.same(name, to) { // saved by a run that stopped before updating the list
+		if f.sameContent(name, to) { // saved by a run that stopped before updating the list
 			return nil
 		}
 		return err
@@ -162,14 +162,14 @@ func (f *Folder) place(name, to string) error {
 		return nil
 	}
 	// The file system may not support hard links. Reserve the path, then rename.
-	file, err := f.root.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, private)
+	file, err := f.root.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, privateFileMode)
 	if err != nil {
 		return err
 	}
 	return errors.Join(file.Close(), f.root.Rename(name, to))
 }
 
-func (f *Folder) same(a, b string) bool {
+func (f *Folder) sameContent(a, b string) bool {
 	one, err := f.root.Open(a)
 	if err != nil {
 		return false
@@ -192,26 +192,26 @@ func (f *Folder) Has(e *Entry) bool {
 	if e.DeleteMarker {
 		return true
 	}
-	f.correct(e)
+	f.reconcilePath(e)
 	info, err := f.root.Stat(e.File)
 	if err != nil || info.Size() != int64(e.Size) && e.State != Sealed {
 		return false
 	}
-	f.used.add(e.File)
-	if e.File == plainName(e) {
-		f.held[xxh3.HashString128(e.File)] = holder{e.Version, e.Modified}
+	f.usedNames.add(e.File)
+	if e.File == plainPath(e) {
+		f.plainPathOwners[xxh3.HashString128(e.File)] = pathOwner{e.Version, e.Modified}
 	}
 	return true
 }
 
 // Sync implements Target. It uses the descriptor that was opened before the first write, because
 // syncfs reports only the write errors since then.
-func (f *Folder) Sync() error { return syncAll(f.lock) }
+func (f *Folder) Sync() error { return syncFileSystem(f.lock) }
 
 // CheckNoOverlap returns an error if dir is inside one of the drives or contains one. A rescue must
 // never write to a drive.
-func Apart(dir string, drives []string) error {
-	place, err := realPath(dir)
+func CheckNoOverlap(dir string, drives []string) error {
+	target, err := realPath(dir)
 	if err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func Apart(dir string, drives []string) error {
 		if err != nil {
 			return err
 		}
-		if within(place, drive) || within(drive, place) {
+		if isWithinDir(target, drive) || isWithinDir(drive, target) {
 			return fmt.Errorf("%s overlaps the data directory %s: choose another directory", dir, d)
 		}
 	}
@@ -233,15 +233,15 @@ func realPath(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	there, err := filepath.EvalSymlinks(name)
+	resolved, err := filepath.EvalSymlinks(name)
 	if errors.Is(err, fs.ErrNotExist) && filepath.Dir(name) != name {
 		parent, err := realPath(filepath.Dir(name))
 		return filepath.Join(parent, filepath.Base(name)), err
 	}
-	return there, err
+	return resolved, err
 }
 
-func within(name, dir string) bool {
+func isWithinDir(name, dir string) bool {
 	rest, err := filepath.Rel(dir, name)
 	return err == nil && filepath.IsLocal(rest)
 }

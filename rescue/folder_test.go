@@ -13,10 +13,10 @@ import (
 )
 
 // newTestItem returns an Item whose content is text.
-func give(key, version string, newest bool, text string) *Item {
+func newTestItem(key, version string, newest bool, text string) *Item {
 	return &Item{
-		Entry:  &Entry{State: Came, Bucket: "b", Key: key, Version: version, Newest: newest, Size: uint64(len(text)), Modified: time.Unix(1e9, 0)},
-		Pieces: 1,
+		Entry:    &Entry{State: Recovered, Bucket: "b", Key: key, Version: version, Newest: newest, Size: uint64(len(text)), Modified: time.Unix(1e9, 0)},
+		NumParts: 1,
 		Read: func(_ context.Context, w Sink, _, _ int) error {
 			_, err := io.WriteString(w, text)
 			return err
@@ -26,7 +26,7 @@ func give(key, version string, newest bool, text string) *Item {
 
 // Every key, however unusual, must be saved inside the target directory and must not collide with
 // another key.
-func TestAnyKeyGetsFileOfItsOwn(t *testing.T) {
+func TestFolderSavesEveryKeyToUniqueFile(t *testing.T) {
 	outside := t.TempDir()
 	dir := filepath.Join(outside, "to")
 	f, err := NewFolder(dir)
@@ -41,7 +41,7 @@ func TestAnyKeyGetsFileOfItsOwn(t *testing.T) {
 	for _, key := range keys {
 		for _, version := range []string{"old", "null"} {
 			text := key + "\n" + version
-			items[text] = give(key, version, version == "null", text)
+			items[text] = newTestItem(key, version, version == "null", text)
 			if err := f.Put(t.Context(), items[text]); err != nil {
 				t.Errorf("%q: %v", key, err)
 			}
@@ -69,7 +69,7 @@ func TestAnyKeyGetsFileOfItsOwn(t *testing.T) {
 }
 
 // Put must not overwrite existing files or follow symbolic links out of the directory.
-func TestFilesThatAreThereStay(t *testing.T) {
+func TestFolderKeepsExistingFiles(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	for _, err := range []error{
 		os.Mkdir(filepath.Join(dir, "b"), 0o700),
@@ -86,7 +86,7 @@ func TestFilesThatAreThereStay(t *testing.T) {
 	}
 	defer f.Close()
 	for _, key := range []string{"mine", "link/x"} {
-		v := give(key, "null", true, "theirs")
+		v := newTestItem(key, "null", true, "theirs")
 		if err := f.Put(t.Context(), v); err != nil || v.File == "b/"+key {
 			t.Errorf("%s went to %q, %v", key, v.File, err)
 		}
@@ -99,7 +99,7 @@ func TestFilesThatAreThereStay(t *testing.T) {
 	}
 }
 
-func TestDrivesAreNoTargets(t *testing.T) {
+func TestTargetMustNotOverlapDrive(t *testing.T) {
 	dir := t.TempDir()
 	drive := filepath.Join(dir, "mnt", "a")
 	if err := os.MkdirAll(drive, 0o700); err != nil {
@@ -109,7 +109,7 @@ func TestDrivesAreNoTargets(t *testing.T) {
 		t.Fatal(err)
 	}
 	for to, apart := range map[string]bool{"mnt/a": false, "mnt/a/x/y": false, "mnt": false, ".": false, "link": false, "link/new": false, "mnt/ab": true, "out/new": true} {
-		if err := Apart(filepath.Join(dir, to), []string{drive}); (err == nil) != apart {
+		if err := CheckNoOverlap(filepath.Join(dir, to), []string{drive}); (err == nil) != apart {
 			t.Errorf("%s: %v", to, err)
 		}
 	}

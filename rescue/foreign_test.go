@@ -13,8 +13,8 @@ import (
 )
 
 // Objects that already exist in a target bucket must not be overwritten or hidden by a new version.
-func TestObjectsOfOthersStay(t *testing.T) {
-	_, cfg := open(t, releasedSets+"/0.2.0/server")
+func TestStoreKeepsExistingObjects(t *testing.T) {
+	_, cfg := openReleasedSet(t, releasedSets+"/0.2.0/server")
 	there := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
 	for _, bucket := range []string{"plain", "versions"} {
 		if err := there.MakeBucket(t.Context(), bucket, minio.MakeBucketOptions{}); err != nil {
@@ -29,18 +29,18 @@ func TestObjectsOfOthersStay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	store := storeOf(t, there)
+	store := newTestStore(t, there)
 	cfg.Target, cfg.Has, cfg.List, cfg.Buckets = store, store.Has, t.TempDir(), []string{"plain", "versions"}
 	for range 2 {
 		report, err := Run(t.Context(), cfg)
-		if err != nil || report.States[Came].Versions == 0 {
+		if err != nil || report.States[Recovered].Versions == 0 {
 			t.Fatalf("%v, %+v", err, report)
 		}
 		if n := report.States[Refused].Versions; n != 6 { // one version of "inlined" and five of "key"
 			t.Errorf("%d versions were refused: %+v", n, report.Problems)
 		}
 		for bucket, key := range map[string]string{"plain": "inlined", "versions": "key"} {
-			if all := versionsThere(t, there, bucket)[key]; len(all) != 1 {
+			if all := listVersionHashes(t, there, bucket)[key]; len(all) != 1 {
 				t.Errorf("%s/%s has %d versions now", bucket, key, len(all))
 			}
 			if o, err := there.StatObject(t.Context(), bucket, key, minio.StatObjectOptions{}); err != nil || o.Size != 4 {
@@ -62,7 +62,7 @@ func TestObjectsOfOthersStay(t *testing.T) {
 // If an existing target bucket lacks object lock, the versions are still sent, but no run reports
 // the rescue as complete.
 func TestMissingLocksAreReported(t *testing.T) {
-	_, cfg := open(t, releasedSets+"/0.2.0/server")
+	_, cfg := openReleasedSet(t, releasedSets+"/0.2.0/server")
 	there := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
 	if err := there.MakeBucket(t.Context(), "locked", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
@@ -70,11 +70,11 @@ func TestMissingLocksAreReported(t *testing.T) {
 	if err := there.EnableVersioning(t.Context(), "locked"); err != nil {
 		t.Fatal(err)
 	}
-	store := storeOf(t, there)
+	store := newTestStore(t, there)
 	cfg.Target, cfg.Has, cfg.List, cfg.Buckets = store, store.Has, t.TempDir(), []string{"locked"}
 	for _, run := range []string{"first", "second"} {
 		report, err := Run(t.Context(), cfg)
-		if err != nil || report.Unlocked == 0 || int(report.Unlocked) != len(report.Problems) || report.Whole() {
+		if err != nil || report.WithoutLock == 0 || int(report.WithoutLock) != len(report.Problems) || report.IsComplete() {
 			t.Errorf("the %s run: %v, %+v", run, err, report)
 		}
 	}
@@ -82,19 +82,19 @@ func TestMissingLocksAreReported(t *testing.T) {
 
 // Objects that clients write between two runs must be kept, even in a bucket that the rescue
 // created.
-func TestNewObjectsStay(t *testing.T) {
-	_, cfg := open(t, releasedSets+"/0.2.0/server")
+func TestStoreKeepsObjectsWrittenBetweenRuns(t *testing.T) {
+	_, cfg := openReleasedSet(t, releasedSets+"/0.2.0/server")
 	there := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
-	store := storeOf(t, there)
+	store := newTestStore(t, there)
 	cfg.Target, cfg.Has, cfg.List, cfg.Buckets = store, store.Has, t.TempDir(), []string{"plain"}
 	drives := cfg.Drives
 	cfg.Drives = drives[1:2]
 	if _, err := Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
-	sent := versionsThere(t, there, "plain")
+	sent := listVersionHashes(t, there, "plain")
 	var added []string
-	for _, e := range entriesOf(t, cfg, drives) {
+	for _, e := range listKeys(t, cfg, drives) {
 		if len(sent[e]) > 0 {
 			continue
 		}
@@ -103,8 +103,8 @@ func TestNewObjectsStay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	again := storeOf(t, there)
-	again.claims.dir = store.scratch
+	again := newTestStore(t, there)
+	again.sent.dir = store.scratch
 	cfg.Drives, cfg.Target = drives, again
 	if _, err := Run(t.Context(), cfg); err != nil || len(added) == 0 {
 		t.Fatalf("%d keys were new: %v", len(added), err)
@@ -117,10 +117,10 @@ func TestNewObjectsStay(t *testing.T) {
 }
 
 // listKeys returns the keys that the given drives hold in the buckets selected by cfg.
-func entriesOf(t *testing.T, cfg Config, drives []string) (keys []string) {
+func listKeys(t *testing.T, cfg Config, drives []string) (keys []string) {
 	t.Helper()
 	cfg.Drives = drives
-	_, all := into(t, cfg, t.TempDir())
+	_, all := rescueToDir(t, cfg, t.TempDir())
 	for _, e := range all {
 		keys = append(keys, e.Key)
 	}

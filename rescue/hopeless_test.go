@@ -13,41 +13,41 @@ import (
 )
 
 // retryCountingTarget is a Target that counts how often a read is restarted.
-type counting struct {
+type retryCountingTarget struct {
 	dir     string
-	again   *atomic.Int64
+	retries *atomic.Int64
 	damaged atomic.Int64
 }
 
 type countingFile struct {
 	*os.File
-	again *atomic.Int64
+	retries *atomic.Int64
 }
 
 func (f countingFile) Truncate(size int64) error {
-	f.again.Add(1)
+	f.retries.Add(1)
 	return f.File.Truncate(size)
 }
 
-func (c *counting) Sync() error { return nil }
+func (c *retryCountingTarget) Sync() error { return nil }
 
-func (c *counting) Withdraw(*Entry) error { return nil }
+func (c *retryCountingTarget) Withdraw(*Entry) error { return nil }
 
-func (c *counting) Put(ctx context.Context, v *Item) error {
+func (c *retryCountingTarget) Put(ctx context.Context, v *Item) error {
 	f, err := os.CreateTemp(c.dir, "")
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if err = v.Read(ctx, countingFile{f, c.again}, 0, v.Pieces); errors.Is(err, errTooWrong) {
+	if err = v.Read(ctx, countingFile{f, c.retries}, 0, v.NumParts); errors.Is(err, errTooFewIntactShards) {
 		c.damaged.Add(1)
 	}
 	return err
 }
 
 // If too few blocks are intact, retrying with some shards excluded cannot succeed.
-func TestHopelessDataIsReadOnce(t *testing.T) {
-	_, cfg := open(t, filepath.Join(releasedSets, "0.2.0", "server"))
+func TestUnrecoverableDataIsReadOnce(t *testing.T) {
+	_, cfg := openReleasedSet(t, filepath.Join(releasedSets, "0.2.0", "server"))
 	for _, drive := range cfg.Drives[:3] {
 		err := filepath.WalkDir(filepath.Join(drive, "blobs"), func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() {
@@ -63,12 +63,12 @@ func TestHopelessDataIsReadOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	target := &counting{dir: t.TempDir(), again: &atomic.Int64{}}
-	cfg.Target, cfg.Has, cfg.List = target, always, t.TempDir()
+	target := &retryCountingTarget{dir: t.TempDir(), retries: &atomic.Int64{}}
+	cfg.Target, cfg.Has, cfg.List = target, alwaysExists, t.TempDir()
 	if _, err := Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
-	if target.damaged.Load() == 0 || target.again.Load() != 0 {
-		t.Errorf("got %d corrupt versions and %d retries, want at least one and no retries", target.damaged.Load(), target.again.Load())
+	if target.damaged.Load() == 0 || target.retries.Load() != 0 {
+		t.Errorf("got %d corrupt versions and %d retries, want at least one and no retries", target.damaged.Load(), target.retries.Load())
 	}
 }

@@ -26,14 +26,16 @@ type Target interface {
 }
 
 // RejectedError reports that a target cannot accept a particular version.
-type Refusal struct{ Err error }
+type RejectedError struct{ Err error }
 
-func (r *Refusal) Error() string { return r.Err.Error() }
+func (r *RejectedError) Error() string { return r.Err.Error() }
 
 // Unwrap returns the underlying error.
-func (r *Refusal) Unwrap() error { return r.Err }
+func (r *RejectedError) Unwrap() error { return r.Err }
 
-func refused(format string, args ...any) error { return &Refusal{fmt.Errorf(format, args...)} }
+func newRejectedError(format string, args ...any) error {
+	return &RejectedError{fmt.Errorf(format, args...)}
+}
 
 // Item is a version to be written to a Target.
 type Item struct {
@@ -41,13 +43,13 @@ type Item struct {
 	// Source is the bucket that contained the version.
 	Source *metapb.Bucket
 	// CustomerKey is the version's SSE-C key, if any.
-	Customer *seal.CustomerKey
+	CustomerKey *seal.CustomerKey
 	// Context is the SSE-KMS encryption context.
 	Context seal.Context
 	// OutOfOrder is true if an earlier run already recovered a newer version of the key.
-	Late bool
+	OutOfOrder bool
 	// NumParts is the number of parts in which the version was uploaded.
-	Pieces int
+	NumParts int
 	// Read appends the parts in the range [from, to) to w. It returns an error if they fail
 	// verification.
 	Read func(ctx context.Context, w Sink, from, to int) error
@@ -61,11 +63,11 @@ type Sink interface {
 }
 
 // newItem returns an Item that reads v from its shards.
-func (r *reader) item(v *version, e *Entry) *Item {
+func (r *reader) newItem(v *version, e *Entry) *Item {
 	m := v.manifest
-	i := &Item{Entry: e, Source: v.bucket, Customer: v.customer, Pieces: 1}
+	i := &Item{Entry: e, Source: v.bucket, CustomerKey: v.customerKey, NumParts: 1}
 	if m.Multipart {
-		i.Pieces = len(m.Parts)
+		i.NumParts = len(m.Parts)
 	}
 	if m.Envelope != nil {
 		i.Context, _ = seal.DecodeContext(m.Envelope.KmsContext) // errors were reported when the key was unwrapped
@@ -76,14 +78,14 @@ func (r *reader) item(v *version, e *Entry) *Item {
 		}
 		begin, err := w.Seek(0, io.SeekCurrent)
 		for p := from; p < to && err == nil; p++ {
-			if err = r.part(ctx, v, p, w); err != nil && len(m.Parts) > 1 && !isTargets(err) {
+			if err = r.readPart(ctx, v, p, w); err != nil && len(m.Parts) > 1 && !isTargetError(err) {
 				err = fmt.Errorf("part %d of %d: %w", p+1, len(m.Parts), err)
 			}
 		}
-		if want := v.wholeMD5(); err == nil && want != "" {
-			err = compare(w, begin, want)
+		if want := v.objectMD5(); err == nil && want != "" {
+			err = verifyMD5(w, begin, want)
 		}
-		if err != nil && !isTargets(err) {
+		if err != nil && !isTargetError(err) {
 			err = &sourceError{err}
 		}
 		return err
@@ -97,8 +99,8 @@ type sourceError struct{ error }
 func (e *sourceError) Unwrap() error { return e.error }
 
 // verifyMD5 reads w from offset start to the end and compares the MD5 of that data with want.
-func compare(w Sink, begin int64, want string) error {
-	if _, err := w.Seek(begin, io.SeekStart); err != nil {
+func verifyMD5(w Sink, start int64, want string) error {
+	if _, err := w.Seek(start, io.SeekStart); err != nil {
 		return targetError{err}
 	}
 	sum := md5.New() //nolint:gosec // see the import
@@ -106,7 +108,7 @@ func compare(w Sink, begin int64, want string) error {
 		return targetError{err}
 	}
 	if hex.EncodeToString(sum.Sum(nil)) != want {
-		return errWrongBytes
+		return errChecksumMismatch
 	}
 	return nil
 }

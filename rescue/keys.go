@@ -26,10 +26,10 @@ var (
 )
 
 // keyUnwrapper decrypts the object keys of encrypted versions.
-type keys struct {
+type keyUnwrapper struct {
 	customer  []*seal.CustomerKey
 	envelopes *kms.Envelopes // nil if the root key is unavailable
-	vault     bool
+	hasVault  bool
 }
 
 // RootKey uses the cluster secret s to decrypt the root key stored on the drives at paths. It is
@@ -37,17 +37,17 @@ type keys struct {
 func RootKey(s secret.Cluster, paths []string) (secret.Cluster, error) {
 	var drives []*disk.Drive
 	for _, path := range paths {
-		d, err := disk.Name(path)
+		d, err := disk.ReadIdentity(path)
 		if err != nil {
 			return secret.Cluster{}, err
 		}
 		drives = append(drives, d)
 	}
-	return openRoot(s, drives, nil)
+	return decryptRootKey(s, drives, nil)
 }
 
 // verifyRootKey returns an error if root is not the root key of the given drives.
-func checkRoot(root secret.Cluster, drives []*disk.Drive) error {
+func verifyRootKey(root secret.Cluster, drives []*disk.Drive) error {
 	mark, err := root.Derive("drives", 8)
 	for _, d := range drives {
 		if err == nil && d.Mark != "" && d.Mark != hex.EncodeToString(mark) {
@@ -59,21 +59,21 @@ func checkRoot(root secret.Cluster, drives []*disk.Drive) error {
 
 // errRootKeyCorrupt means that the cluster secret is correct, but every copy of the root key is
 // corrupt.
-var errRootDamaged = errors.New("all copies of the root key (keyring.json) are corrupt, so data encrypted with the cluster's keys cannot be decrypted: copy the file from any other drive of the cluster")
+var errRootKeyCorrupt = errors.New("all copies of the root key (keyring.json) are corrupt, so data encrypted with the cluster's keys cannot be decrypted: copy the file from any other drive of the cluster")
 
 // decryptRootKey decrypts the root key with the cluster secret s. It tries systemCopy, the optional
 // copy from the system group, and then the copy on each drive. See FORMATS.md, "The root key".
-func openRoot(s secret.Cluster, drives []*disk.Drive, more []byte) (secret.Cluster, error) {
+func decryptRootKey(s secret.Cluster, drives []*disk.Drive, systemCopy []byte) (secret.Cluster, error) {
 	if s.IsZero() {
 		return s, nil
 	}
-	copies := [][]byte{more}
+	copies := [][]byte{systemCopy}
 	for _, d := range drives {
 		if b, err := os.ReadFile(filepath.Join(d.Path, "keyring.json")); !errors.Is(err, os.ErrNotExist) {
 			copies = append(copies, b)
 		}
 	}
-	others, right := "", false
+	driveFingerprint, secretMatches := "", false
 	for _, b := range copies {
 		var r struct {
 			Cluster       string
@@ -90,37 +90,37 @@ func openRoot(s secret.Cluster, drives []*disk.Drive, more []byte) (secret.Clust
 				return root, nil
 			}
 		}
-		others = r.Current.Secret
-		right = right || others == s.Fingerprint() || r.Next.Secret == s.Fingerprint()
+		driveFingerprint = r.Current.Secret
+		secretMatches = secretMatches || driveFingerprint == s.Fingerprint() || r.Next.Secret == s.Fingerprint()
 	}
 	switch {
-	case right, len(copies) > 1 && others == "":
-		return secret.Cluster{}, errRootDamaged
-	case others != "":
-		return secret.Cluster{}, fmt.Errorf("the cluster secret (fingerprint %s) does not match the drives (fingerprint %s)", s.Fingerprint(), others)
+	case secretMatches, len(copies) > 1 && driveFingerprint == "":
+		return secret.Cluster{}, errRootKeyCorrupt
+	case driveFingerprint != "":
+		return secret.Cluster{}, fmt.Errorf("the cluster secret (fingerprint %s) does not match the drives (fingerprint %s)", s.Fingerprint(), driveFingerprint)
 	}
-	return s, checkRoot(s, drives) // in release 0.1.0, the secret is the root key
+	return s, verifyRootKey(s, drives) // in release 0.1.0, the secret is the root key
 }
 
 // readOnlyKeyStore is a read-only kms.Store that holds the master keys of the built-in KMS.
-type records [][]byte
+type readOnlyKeyStore [][]byte
 
 // Load implements kms.Store.
-func (r records) Load(context.Context) ([][]byte, error) { return r, nil }
+func (r readOnlyKeyStore) Load(context.Context) ([][]byte, error) { return r, nil }
 
 // Save implements kms.Store.
-func (records) Save(context.Context, string, []byte, []byte) error {
+func (readOnlyKeyStore) Save(context.Context, string, []byte, []byte) error {
 	return errors.New("master keys cannot be modified during a rescue")
 }
 
 // newKeyUnwrapper returns a keyUnwrapper for the given root, master and SSE-C keys. vault may be
 // nil.
-func newKeys(root secret.Cluster, master [][]byte, vault kms.KMS, customer []*seal.CustomerKey) (*keys, error) {
-	k := &keys{customer: customer, vault: vault != nil}
+func newKeyUnwrapper(root secret.Cluster, master [][]byte, vault kms.KMS, customer []*seal.CustomerKey) (*keyUnwrapper, error) {
+	k := &keyUnwrapper{customer: customer, hasVault: vault != nil}
 	if root.IsZero() {
 		return k, nil
 	}
-	all := make(records, len(master))
+	all := make(readOnlyKeyStore, len(master))
 	for i, r := range master {
 		if all[i] = append([]byte(nil), r...); len(r) > 1 {
 			all[i][1] = 1 // treat disabled keys as enabled, because there is no server to re-enable them
@@ -140,46 +140,46 @@ func newKeys(root secret.Cluster, master [][]byte, vault kms.KMS, customer []*se
 
 // unwrapKey decrypts the object key of v and sets v.objectKey. It does nothing if v is not
 // encrypted.
-func (k *keys) open(ctx context.Context, v *version) error {
+func (k *keyUnwrapper) unwrapKey(ctx context.Context, v *version) error {
 	env := v.manifest.Envelope
 	if env == nil {
 		return nil
 	}
 	binding := seal.Binding{Bucket: v.bucketID, Key: v.key, Version: id.Version(v.manifest.VersionId)}
 	if env.Method != 0 {
-		return k.openManaged(ctx, v, kms.Place{Binding: binding, BucketName: v.bucket.Name})
+		return k.unwrapManagedKey(ctx, v, kms.ObjectLocation{Binding: binding, BucketName: v.bucket.Name})
 	}
 	for _, c := range k.customer {
 		key, err := seal.Unwrap(seal.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment}, c, binding)
 		if err == nil {
-			v.object, v.customer = key, c
+			v.objectKey, v.customerKey = key, c
 			return nil
 		}
 	}
 	return errNoKey
 }
 
-func (k *keys) openManaged(ctx context.Context, v *version, at kms.Place) error {
+func (k *keyUnwrapper) unwrapManagedKey(ctx context.Context, v *version, place kms.ObjectLocation) error {
 	env := v.manifest.Envelope
 	switch {
 	case k.envelopes == nil:
 		return errNoSecret
-	case len(env.KmsBlob) > 0 && env.KmsBlob[0] == kms.FormatVault && !k.vault:
+	case len(env.KmsBlob) > 0 && env.KmsBlob[0] == kms.FormatVault && !k.hasVault:
 		return errNoVault
 	}
 	pairs, err := seal.DecodeContext(env.KmsContext)
 	if err != nil {
 		return err
 	}
-	v.object, err = k.envelopes.Unwrap(ctx, managed(env, pairs), at)
+	v.objectKey, err = k.envelopes.Unwrap(ctx, toManagedEnvelope(env, pairs), place)
 	if err != nil {
 		return fmt.Errorf("master key %q: %w", env.KmsKeyId, err)
 	}
 	return nil
 }
 
-func managed(env *metapb.Envelope, pairs seal.Context) seal.Managed {
-	return seal.Managed{
+func toManagedEnvelope(env *metapb.Envelope, pairs seal.Context) seal.ManagedEnvelope {
+	return seal.ManagedEnvelope{
 		Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment,
 		KeyRef: seal.KeyRef{Method: seal.Method(env.Method), KeyID: env.KmsKeyId, Blob: env.KmsBlob, Context: pairs, BucketKey: env.BucketKey},
 	}

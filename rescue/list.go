@@ -19,39 +19,39 @@ import (
 
 const (
 	// ListFileName is the name of the version list, which has one JSON-encoded Entry per line.
-	ListName = "versions.jsonl"
+	ListFileName = "versions.jsonl"
 	// The target and the list are synced after maxPendingEntries entries or flushInterval,
 	// whichever comes first. This limits the work that is repeated after a crash.
-	flushEvery = 10_000
-	flushAfter = 5 * time.Second
-	maxLine    = 64 << 20 // large enough for a manifest with 10,000 encrypted parts
+	maxPendingEntries = 10_000
+	flushInterval     = 5 * time.Second
+	maxLineSize       = 64 << 20 // large enough for a manifest with 10,000 encrypted parts
 )
 
 // versionList manages the list file and indexes the results of earlier runs.
-type list struct {
-	dir    string
-	target Target
-	there  func(*Entry) bool
-	file   *os.File
-	lock   *os.File
+type versionList struct {
+	dir            string
+	target         Target
+	existsInTarget func(*Entry) bool
+	file           *os.File
+	lock           *os.File
 
-	mu      sync.Mutex
-	came    map[xxh3.Uint128]int    // number of newer versions, according to the file
-	newer   map[xxh3.Uint128]int    // updated counts, where they differ from recovered
-	reasons map[xxh3.Uint128]string // why a version was only partially recovered
-	nulls   map[xxh3.Uint128]int64  // by key: modification time of the latest recovered null version
-	later   map[xxh3.Uint128]int64  // like nullModTimes, for replacements recovered in this run
-	sealed  map[xxh3.Uint128]bool
-	opened  map[xxh3.Uint128]bool   // previously sealed versions that this run decrypted
-	gone    map[xxh3.Uint128]*Entry // previously saved versions that turned out to be deleted
-	stale   bool                    // entries from earlier runs must be rewritten
-	pending [][]byte
-	flushed time.Time
+	mu              sync.Mutex
+	recovered       map[xxh3.Uint128]int    // number of newer versions, according to the file
+	newer           map[xxh3.Uint128]int    // updated counts, where they differ from recovered
+	reasons         map[xxh3.Uint128]string // why a version was only partially recovered
+	nullModTimes    map[xxh3.Uint128]int64  // by key: modification time of the latest recovered null version
+	newNullModTimes map[xxh3.Uint128]int64  // like nullModTimes, for replacements recovered in this run
+	sealed          map[xxh3.Uint128]bool
+	decrypted       map[xxh3.Uint128]bool   // previously sealed versions that this run decrypted
+	deleted         map[xxh3.Uint128]*Entry // previously saved versions that turned out to be deleted
+	stale           bool                    // entries from earlier runs must be rewritten
+	pending         [][]byte
+	flushed         time.Time
 }
 
 // versionHash returns a hash that identifies the version. For a null version it includes the
 // modification time and ETag, because null versions replace each other under the same ID.
-func nameOf(e *Entry) xxh3.Uint128 {
+func versionHash(e *Entry) xxh3.Uint128 {
 	version := e.Version
 	if version == nullVersion {
 		version = fmt.Sprintf("%s %d %s", version, e.Modified.UnixMilli(), e.ETag)
@@ -59,30 +59,30 @@ func nameOf(e *Entry) xxh3.Uint128 {
 	return xxh3.HashString128(e.Bucket + "\x00" + version + "\x00" + e.Key)
 }
 
-func nameOfKey(e *Entry) xxh3.Uint128 { return xxh3.HashString128(e.Bucket + "\x00" + e.Key) }
+func keyHash(e *Entry) xxh3.Uint128 { return xxh3.HashString128(e.Bucket + "\x00" + e.Key) }
 
 // openList opens or creates the version list in dir. It keeps the entries of previously saved
 // versions for which has returns true.
-func openList(dir string, of identity, target Target, has func(*Entry) bool) (*list, error) {
-	if err := os.MkdirAll(dir, privateDir); err != nil {
+func openList(dir string, ident listIdentity, target Target, has func(*Entry) bool) (*versionList, error) {
+	if err := os.MkdirAll(dir, privateDirMode); err != nil {
 		return nil, err
 	}
 	lock, err := lockDir(dir)
 	if err != nil {
 		return nil, err
 	}
-	if err := of.check(dir); err != nil {
+	if err := ident.verifyOrCreate(dir); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	l := &list{
-		dir: dir, target: target, there: has, lock: lock, came: map[xxh3.Uint128]int{}, newer: map[xxh3.Uint128]int{}, reasons: map[xxh3.Uint128]string{}, nulls: map[xxh3.Uint128]int64{},
-		later: map[xxh3.Uint128]int64{}, sealed: map[xxh3.Uint128]bool{}, opened: map[xxh3.Uint128]bool{}, gone: map[xxh3.Uint128]*Entry{}, flushed: time.Now(),
+	l := &versionList{
+		dir: dir, target: target, existsInTarget: has, lock: lock, recovered: map[xxh3.Uint128]int{}, newer: map[xxh3.Uint128]int{}, reasons: map[xxh3.Uint128]string{}, nullModTimes: map[xxh3.Uint128]int64{},
+		newNullModTimes: map[xxh3.Uint128]int64{}, sealed: map[xxh3.Uint128]bool{}, decrypted: map[xxh3.Uint128]bool{}, deleted: map[xxh3.Uint128]*Entry{}, flushed: time.Now(),
 	}
 	err = l.rewrite(func(e *Entry) bool {
-		if e.State != Came && e.State != Sealed || !has(e) {
+		if e.State != Recovered && e.State != Sealed || !has(e) {
 			return false
 		}
-		l.know(e)
+		l.indexEntry(e)
 		return true
 	})
 	if err != nil {
@@ -105,9 +105,9 @@ func lockDir(dir string) (*os.File, error) {
 
 // rewrite atomically replaces the list file with the entries for which keep returns true, and
 // leaves the file open for appending.
-func (l *list) rewrite(keep func(*Entry) bool) error {
-	path := filepath.Join(l.dir, ListName)
-	next, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, private)
+func (l *versionList) rewrite(keep func(*Entry) bool) error {
+	path := filepath.Join(l.dir, ListFileName)
+	next, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, privateFileMode)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func copyEntries(path string, w *bufio.Writer, keep func(*Entry) bool) error {
 	}
 	defer old.Close()
 	lines := bufio.NewScanner(old)
-	lines.Buffer(nil, maxLine)
+	lines.Buffer(nil, maxLineSize)
 	for lines.Scan() {
 		e, line := &Entry{}, lines.Bytes()
 		if json.Unmarshal(line, e) != nil { // a power failure may have truncated the last line
@@ -157,88 +157,88 @@ func copyEntries(path string, w *bufio.Writer, keep func(*Entry) bool) error {
 }
 
 // indexEntry adds an entry from an earlier run to the in-memory indexes.
-func (l *list) know(e *Entry) {
+func (l *versionList) indexEntry(e *Entry) {
 	if e.State == Sealed {
-		l.sealed[nameOf(e)] = true
+		l.sealed[versionHash(e)] = true
 		return
 	}
-	l.came[nameOf(e)] = e.Newer
+	l.recovered[versionHash(e)] = e.Newer
 	if e.Reason != "" {
-		l.reasons[nameOf(e)] = e.Reason
+		l.reasons[versionHash(e)] = e.Reason
 	}
 	if e.Version == nullVersion {
-		l.nulls[nameOfKey(e)] = max(l.nulls[nameOfKey(e)], e.Modified.UnixMilli())
+		l.nullModTimes[keyHash(e)] = max(l.nullModTimes[keyHash(e)], e.Modified.UnixMilli())
 	}
 }
 
 // wasRecovered reports whether an earlier run recovered e or, if e is a null version, a later null
 // version of the same key.
-func (l *list) has(e *Entry) bool {
+func (l *versionList) wasRecovered(e *Entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	name := nameOf(e)
-	newer, came := l.came[name]
-	if came && newer != e.Newer {
+	name := versionHash(e)
+	newer, recovered := l.recovered[name]
+	if recovered && newer != e.Newer {
 		l.newer[name], l.stale = e.Newer, true
 	}
-	return came || e.Version == nullVersion && l.nulls[nameOfKey(e)] > e.Modified.UnixMilli()
+	return recovered || e.Version == nullVersion && l.nullModTimes[keyHash(e)] > e.Modified.UnixMilli()
 }
 
 // partialReason returns the reason why an earlier run recovered e only partially, or "" if it was
 // recovered completely.
-func (l *list) partly(e *Entry) string {
+func (l *versionList) partialReason(e *Entry) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.reasons[nameOf(e)]
+	return l.reasons[versionHash(e)]
 }
 
 // wasSavedSealed reports whether an earlier run saved e without decrypting it.
-func (l *list) still(e *Entry) bool {
+func (l *versionList) wasSavedSealed(e *Entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.sealed[nameOf(e)]
+	return l.sealed[versionHash(e)]
 }
 
 // isInTarget reports whether an earlier run wrote e to the target. Unlike wasRecovered, it returns
 // false for a null version that has since been replaced.
-func (l *list) brought(e *Entry) bool {
+func (l *versionList) isInTarget(e *Entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, came := l.came[nameOf(e)]
-	replaced := e.Version == nullVersion && max(l.nulls[nameOfKey(e)], l.later[nameOfKey(e)]) > e.Modified.UnixMilli()
-	return (came || l.sealed[nameOf(e)]) && !replaced
+	_, recovered := l.recovered[versionHash(e)]
+	replaced := e.Version == nullVersion && max(l.nullModTimes[keyHash(e)], l.newNullModTimes[keyHash(e)]) > e.Modified.UnixMilli()
+	return (recovered || l.sealed[versionHash(e)]) && !replaced
 }
 
 // markWithdrawn schedules an update of a previously saved version's entry to the state of e.
-func (l *list) withdraw(e *Entry) {
+func (l *versionList) markWithdrawn(e *Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.gone[nameOf(e)], l.stale = e, true
+	l.deleted[versionHash(e)], l.stale = e, true
 }
 
-func (l *list) add(e *Entry) error {
+func (l *versionList) add(e *Entry) error {
 	line, err := json.Marshal(e)
 	if err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.stale = l.stale || e.displaces
-	if key := nameOfKey(e); e.State == Came && e.Version == nullVersion && l.nulls[key] > 0 {
-		l.later[key] = e.Modified.UnixMilli()
+	l.stale = l.stale || e.movedOlderFile
+	if key := keyHash(e); e.State == Recovered && e.Version == nullVersion && l.nullModTimes[key] > 0 {
+		l.newNullModTimes[key] = e.Modified.UnixMilli()
 	}
-	if name := nameOf(e); l.sealed[name] {
-		if e.State != Came { // keep the existing entry: its manifest is needed to decrypt the saved file
+	if name := versionHash(e); l.sealed[name] {
+		if e.State != Recovered { // keep the existing entry: its manifest is needed to decrypt the saved file
 			return nil
 		}
-		l.opened[name], l.stale = true, true
+		l.decrypted[name], l.stale = true, true
 	}
 	return l.write(append(line, '\n'))
 }
 
-func (l *list) write(line []byte) error {
+func (l *versionList) write(line []byte) error {
 	l.pending = append(l.pending, line)
-	if len(l.pending) < flushEvery && time.Since(l.flushed) < flushAfter {
+	if len(l.pending) < maxPendingEntries && time.Since(l.flushed) < flushInterval {
 		return nil
 	}
 	return l.flush()
@@ -246,7 +246,7 @@ func (l *list) write(line []byte) error {
 
 // flush writes the pending entries. It syncs the target first, so that the list never refers to
 // data that is not durable.
-func (l *list) flush() error {
+func (l *versionList) flush() error {
 	if len(l.pending) == 0 {
 		return nil
 	}
@@ -261,22 +261,22 @@ func (l *list) flush() error {
 	return errors.Join(w.Flush(), l.file.Sync())
 }
 
-func (l *list) close() error {
+func (l *versionList) close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	err := l.flush()
 	if err == nil && l.stale {
 		err = l.rewrite(func(e *Entry) bool {
-			if newer, ok := l.newer[nameOf(e)]; ok {
+			if newer, ok := l.newer[versionHash(e)]; ok {
 				e.Newer, e.Newest = newer, e.Newest || newer == 0
 			}
-			gone := l.gone[nameOf(e)]
+			gone := l.deleted[versionHash(e)]
 			e.Newest = e.Newest && gone == nil
-			l.there(e) // updates e.File if the file has moved
-			if gone != nil && (e.State == Came || e.State == Sealed) {
+			l.existsInTarget(e) // updates e.File if the file has moved
+			if gone != nil && (e.State == Recovered || e.State == Sealed) {
 				e.State, e.Reason = gone.State, gone.Reason
 			}
-			return e.State != Sealed || !l.opened[nameOf(e)]
+			return e.State != Sealed || !l.decrypted[versionHash(e)]
 		})
 	}
 	if err == nil { // files may have moved without a new entry, and the list file was renamed

@@ -20,24 +20,24 @@ const systemGroup = 0
 
 // group is the latest recoverable state of a metadata group.
 type group struct {
-	number uint32
-	latest *history.Group
-	whole  []*disk.Replica // all replicas that have records; older ones may include deleted versions
-	from   *disk.Replica   // the replica whose records are the base of latest
-	last   uint64          // index of the last command
+	number       uint32
+	latest       *history.Group
+	fullReplicas []*disk.Replica // all replicas that have records; older ones may include deleted versions
+	baseReplica  *disk.Replica   // the replica whose records are the base of latest
+	lastIndex    uint64          // index of the last command
 	// corrupt means that records are missing, so versions from older replicas are merged in.
 	// incomplete means that records or the most recent commands are missing.
-	damaged, unsure bool
+	corrupt, incomplete bool
 }
 
 // metadata holds the cluster metadata that was recovered from the drives.
 type metadata struct {
-	system  *history.System
-	names   map[id.Bucket]*metapb.Bucket
-	groups  []*group
-	unsure  []uint32 // groups whose metadata is corrupt on all available drives
-	missing []uint32 // groups without a usable replica
-	few     []uint32 // groups with too few available replicas to guarantee that every committed command is present
+	system     *history.System
+	buckets    map[id.Bucket]*metapb.Bucket
+	groups     []*group
+	incomplete []uint32 // groups whose metadata is corrupt on all available drives
+	missing    []uint32 // groups without a usable replica
+	minority   []uint32 // groups with too few available replicas to guarantee that every committed command is present
 }
 
 func readMetadata(drives []*disk.Drive) (*metadata, error) {
@@ -47,13 +47,13 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 			replicas[number] = append(replicas[number], r)
 		}
 	}
-	m := &metadata{names: map[id.Bucket]*metapb.Bucket{}}
+	m := &metadata{buckets: map[id.Bucket]*metapb.Bucket{}}
 	for number, all := range replicas {
-		if tooFewReplicas(all) {
-			m.few = append(m.few, number)
+		if mayMissCommits(all) {
+			m.minority = append(m.minority, number)
 		}
 	}
-	slices.Sort(m.few)
+	slices.Sort(m.minority)
 	if err := m.readSystem(replicas[systemGroup]); err != nil {
 		return nil, err
 	}
@@ -67,8 +67,8 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 			m.missing = append(m.missing, number)
 			continue
 		}
-		if m.groups = append(m.groups, g); g.unsure {
-			m.unsure = append(m.unsure, number)
+		if m.groups = append(m.groups, g); g.incomplete {
+			m.incomplete = append(m.incomplete, number)
 		}
 	}
 	return m, nil
@@ -76,7 +76,7 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 
 // mayMissCommits reports whether the replicas that are not in all could form a quorum, and could
 // therefore hold commits that none of the available replicas has.
-func tooFewReplicas(all []*disk.Replica) bool {
+func mayMissCommits(all []*disk.Replica) bool {
 	voters := 0
 	for _, r := range all {
 		voters = max(voters, r.Voters)
@@ -87,29 +87,29 @@ func tooFewReplicas(all []*disk.Replica) bool {
 // selectReplicas returns the replica with the most recent usable log (commands), and a replica on
 // whose records that log can be replayed (records). upToDate reports whether no replica has seen a
 // later command.
-func choose(all []*disk.Replica) (records, commands *disk.Replica, sure bool) {
+func selectReplicas(all []*disk.Replica) (records, commands *disk.Replica, upToDate bool) {
 	all = slices.SortedFunc(slices.Values(all), func(a, b *disk.Replica) int {
-		return cmp.Or(later(b.Last, a.Last), cmp.Compare(b.Applied, a.Applied))
+		return cmp.Or(compareLogPositions(b.Last, a.Last), cmp.Compare(b.Applied, a.Applied))
 	})
-	sound := func(r *disk.Replica) bool { return r.Drive.Damage == nil }
+	intact := func(r *disk.Replica) bool { return r.Drive.Corruption == nil }
 	for _, commands := range all {
 		for _, r := range all {
-			if !r.Whole || !commands.Continues(r) {
+			if !r.HasBaseState || !commands.ContinuesFrom(r) {
 				continue
 			}
-			if records == nil || sound(r) && !sound(records) || sound(r) == sound(records) && r.Applied > records.Applied {
+			if records == nil || intact(r) && !intact(records) || intact(r) == intact(records) && r.Applied > records.Applied {
 				records = r
 			}
 		}
 		if records != nil {
-			return records, commands, !slices.ContainsFunc(all, func(r *disk.Replica) bool { return later(r.Knew, commands.Last) > 0 })
+			return records, commands, !slices.ContainsFunc(all, func(r *disk.Replica) bool { return compareLogPositions(r.LastSeen, commands.Last) > 0 })
 		}
 	}
 	return nil, nil, false
 }
 
 // compareLogPositions compares two log positions by term, then by index.
-func later(a, b func() (term, index uint64)) int {
+func compareLogPositions(a, b func() (term, index uint64)) int {
 	termA, indexA := a()
 	termB, indexB := b()
 	return cmp.Or(cmp.Compare(termA, termB), cmp.Compare(indexA, indexB))
@@ -117,7 +117,7 @@ func later(a, b func() (term, index uint64)) int {
 
 // replayCommands calls apply for each command in the log of commands that has not yet been applied
 // to records.
-func follow(records, commands *disk.Replica, apply func(index uint64, cmd *metapb.Command) error) error {
+func replayCommands(records, commands *disk.Replica, apply func(index uint64, cmd *metapb.Command) error) error {
 	return commands.Commands(records.Applied, func(index uint64, b []byte) error {
 		cmd := &metapb.Command{}
 		if err := proto.Unmarshal(b, cmd); err != nil {
@@ -128,7 +128,7 @@ func follow(records, commands *disk.Replica, apply func(index uint64, cmd *metap
 }
 
 func (m *metadata) readSystem(all []*disk.Replica) (err error) {
-	records, commands, sure := choose(all)
+	records, commands, upToDate := selectReplicas(all)
 	if records == nil {
 		m.system, err = history.NewSystem(nil)
 		m.missing = append(m.missing, systemGroup)
@@ -137,62 +137,62 @@ func (m *metadata) readSystem(all []*disk.Replica) (err error) {
 	if m.system, err = history.NewSystem(records); err != nil {
 		return err
 	}
-	if follow(records, commands, func(index uint64, cmd *metapb.Command) error { m.system.Apply(index, cmd); return nil }) != nil || records.Drive.Damage != nil || !sure {
-		m.unsure = append(m.unsure, systemGroup)
+	if replayCommands(records, commands, func(index uint64, cmd *metapb.Command) error { m.system.Apply(index, cmd); return nil }) != nil || records.Drive.Corruption != nil || !upToDate {
+		m.incomplete = append(m.incomplete, systemGroup)
 	}
 	for _, b := range m.system.Buckets {
-		m.names[id.Bucket(b.Id)] = b
+		m.buckets[id.Bucket(b.Id)] = b
 	}
 	return err
 }
 
 func readGroup(number uint32, all []*disk.Replica) *group {
-	records, commands, sure := choose(all)
+	records, commands, upToDate := selectReplicas(all)
 	if records == nil {
 		return nil
 	}
-	g := &group{number: number, latest: history.NewGroup(number, records), damaged: records.Drive.Damage != nil}
-	if follow(records, commands, g.latest.Apply) != nil { // the remaining commands are lost
-		g.damaged = true
+	g := &group{number: number, latest: history.NewGroup(number, records), corrupt: records.Drive.Corruption != nil}
+	if replayCommands(records, commands, g.latest.Apply) != nil { // the remaining commands are lost
+		g.corrupt = true
 	}
-	g.unsure = g.damaged || !sure
-	g.from = records
-	_, g.last = commands.Last()
+	g.incomplete = g.corrupt || !upToDate
+	g.baseReplica = records
+	_, g.lastIndex = commands.Last()
 	for _, r := range all {
-		if r.Whole {
-			g.whole = append(g.whole, r)
+		if r.HasBaseState {
+			g.fullReplicas = append(g.fullReplicas, r)
 		}
 	}
 	return g
 }
 
 // placeholderPrefix starts the generated name of a bucket whose metadata is lost.
-const madeUp = "bucket-"
+const placeholderPrefix = "bucket-"
 
 // bucketByID returns the metadata of bucket b, or a placeholder with a generated name if the
 // metadata is lost.
-func (m *metadata) bucket(b id.Bucket) *metapb.Bucket {
-	if m.names[b] == nil {
-		m.names[b] = &metapb.Bucket{Name: madeUp + b.String(), Id: b[:], Versioning: metapb.Versioning_ENABLED}
+func (m *metadata) bucketByID(b id.Bucket) *metapb.Bucket {
+	if m.buckets[b] == nil {
+		m.buckets[b] = &metapb.Bucket{Name: placeholderPrefix + b.String(), Id: b[:], Versioning: metapb.Versioning_ENABLED}
 	}
-	return m.names[b]
+	return m.buckets[b]
 }
 
 // forEachKey calls visit with the versions of each key, newest first. If includeDeleted is set, it
 // also visits versions that exist only on older replicas, passing deleted as true.
-func (m *metadata) each(deleted bool, visit func(versions []*version, gone bool) error) error {
+func (m *metadata) forEachKey(includeDeleted bool, visit func(versions []*version, deleted bool) error) error {
 	for _, g := range m.groups {
-		if g.damaged {
-			if err := m.merged(g, visit); err != nil {
+		if g.corrupt {
+			if err := m.visitMerged(g, visit); err != nil {
 				return err
 			}
 			continue
 		}
-		err := g.latest.Each(func(bucket id.Bucket, key string, all []*metapb.Manifest) error {
-			return visit(m.versions(bucket, key, all), false)
+		err := g.latest.ForEachKey(func(bucket id.Bucket, key string, all []*metapb.Manifest) error {
+			return visit(m.newVersions(bucket, key, all), false)
 		})
-		if err == nil && deleted {
-			err = m.others(g, visit)
+		if err == nil && includeDeleted {
+			err = m.visitDeleted(g, visit)
 		}
 		if err != nil {
 			return err
@@ -203,22 +203,22 @@ func (m *metadata) each(deleted bool, visit func(versions []*version, gone bool)
 
 // markCorruptGroups marks the groups in which corrupt records were found. It must be called after
 // forEachKey has visited all versions.
-func (m *metadata) doubt() {
+func (m *metadata) markCorruptGroups() {
 	for _, g := range m.groups {
-		if len(g.latest.Damaged) == 0 || g.damaged {
+		if len(g.latest.CorruptKeys) == 0 || g.corrupt {
 			continue
 		}
-		if g.damaged = true; !g.unsure {
-			g.unsure, m.unsure = true, append(m.unsure, g.number)
+		if g.corrupt = true; !g.incomplete {
+			g.incomplete, m.incomplete = true, append(m.incomplete, g.number)
 		}
 	}
 }
 
 // visitMerged visits the union of the versions on all replicas of a corrupt group.
-func (m *metadata) merged(g *group, visit func(versions []*version, gone bool) error) error {
+func (m *metadata) visitMerged(g *group, visit func(versions []*version, deleted bool) error) error {
 	replicas := []*history.Group{g.latest}
-	for _, r := range g.whole {
-		if r != g.from {
+	for _, r := range g.fullReplicas {
+		if r != g.baseReplica {
 			replicas = append(replicas, history.NewGroup(g.number, r))
 		}
 	}
@@ -226,7 +226,7 @@ func (m *metadata) merged(g *group, visit func(versions []*version, gone bool) e
 	for i, r := range replicas {
 		// Ignore read errors: they end the scan of this replica, but other replicas may have the
 		// remaining keys.
-		_ = r.Each(func(bucket id.Bucket, key string, all []*metapb.Manifest) error {
+		_ = r.ForEachKey(func(bucket id.Bucket, key string, all []*metapb.Manifest) error {
 			for _, before := range replicas[:i] {
 				if known, _ := before.Versions(bucket, key); len(known) > 0 {
 					return nil // already visited
@@ -234,9 +234,9 @@ func (m *metadata) merged(g *group, visit func(versions []*version, gone bool) e
 			}
 			for _, other := range replicas[i+1:] {
 				more, _ := other.Versions(bucket, key)
-				all = merge(all, more)
+				all = mergeVersions(all, more)
 			}
-			failed = visit(m.versions(bucket, key, all), false)
+			failed = visit(m.newVersions(bucket, key, all), false)
 			return failed
 		})
 		if failed != nil {
@@ -248,7 +248,7 @@ func (m *metadata) merged(g *group, visit func(versions []*version, gone bool) e
 
 // mergeVersions adds to all the versions that exist only in older, keeping the newest first. Only
 // the latest null version is kept.
-func merge(all, older []*metapb.Manifest) []*metapb.Manifest {
+func mergeVersions(all, older []*metapb.Manifest) []*metapb.Manifest {
 	all = slices.Clone(all)
 	in := func(list []*metapb.Manifest, v *metapb.Manifest) int {
 		return slices.IndexFunc(list, func(m *metapb.Manifest) bool { return bytes.Equal(m.VersionId, v.VersionId) })
@@ -272,13 +272,13 @@ func merge(all, older []*metapb.Manifest) []*metapb.Manifest {
 }
 
 // visitDeleted visits the deleted versions of g, that is, those that exist only on older replicas.
-func (m *metadata) others(g *group, visit func(versions []*version, gone bool) error) error {
+func (m *metadata) visitDeleted(g *group, visit func(versions []*version, deleted bool) error) error {
 	seen := map[string]bool{}
-	for _, r := range g.whole {
-		if r.Applied >= g.last {
+	for _, r := range g.fullReplicas {
+		if r.Applied >= g.lastIndex {
 			continue
 		}
-		err := history.NewGroup(g.number, r).Each(func(bucket id.Bucket, key string, all []*metapb.Manifest) error {
+		err := history.NewGroup(g.number, r).ForEachKey(func(bucket id.Bucket, key string, all []*metapb.Manifest) error {
 			latest, err := g.latest.Versions(bucket, key)
 			if err != nil {
 				return err
@@ -290,24 +290,24 @@ func (m *metadata) others(g *group, visit func(versions []*version, gone bool) e
 			if len(all) == 0 {
 				return nil
 			}
-			versions := m.versions(bucket, key, all)
+			versions := m.newVersions(bucket, key, all)
 			versions[0].newest = false
 			for _, m := range all {
 				seen[string(m.VersionId)] = true
 			}
 			return visit(versions, true)
 		})
-		if err != nil && r.Drive.Damage == nil {
+		if err != nil && r.Drive.Corruption == nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (m *metadata) versions(bucket id.Bucket, key string, all []*metapb.Manifest) []*version {
+func (m *metadata) newVersions(bucket id.Bucket, key string, all []*metapb.Manifest) []*version {
 	list := make([]*version, len(all))
 	for i, manifest := range all {
-		list[i] = &version{bucketID: bucket, bucket: m.bucket(bucket), key: key, manifest: manifest, newest: i == 0, newer: i}
+		list[i] = &version{bucketID: bucket, bucket: m.bucketByID(bucket), key: key, manifest: manifest, newest: i == 0, newerVersions: i}
 	}
 	return list
 }

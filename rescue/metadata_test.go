@@ -13,34 +13,34 @@ import (
 )
 
 // corruptRecords is a history.Records that holds one corrupt version record.
-type badRecord struct{}
+type corruptRecords struct{}
 
-func (badRecord) Get([]byte) ([]byte, error) { return nil, nil }
+func (corruptRecords) Get([]byte) ([]byte, error) { return nil, nil }
 
-func (badRecord) Walk(_ []byte, visit func(key, value []byte) error) error {
+func (corruptRecords) Walk(_ []byte, visit func(key, value []byte) error) error {
 	return visit([]byte("v0123456789abcdefkey\x00\x0112345678"), []byte("no record"))
 }
 
 // An unreadable version cannot appear in the list, so the report must show that its group is
 // incomplete.
-func TestDamagedVersionMakesItsGroupUnsure(t *testing.T) {
-	m := &metadata{groups: []*group{{number: 7, latest: history.NewGroup(7, badRecord{})}, {number: 8, latest: history.NewGroup(8, nil)}}}
-	if err := m.each(false, func([]*version, bool) error { return nil }); err != nil {
+func TestCorruptVersionMarksGroupIncomplete(t *testing.T) {
+	m := &metadata{groups: []*group{{number: 7, latest: history.NewGroup(7, corruptRecords{})}, {number: 8, latest: history.NewGroup(8, nil)}}}
+	if err := m.forEachKey(false, func([]*version, bool) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
-	if m.doubt(); !slices.Equal(m.unsure, []uint32{7}) {
-		t.Errorf("damaged groups: %v", m.unsure)
+	if m.markCorruptGroups(); !slices.Equal(m.incomplete, []uint32{7}) {
+		t.Errorf("damaged groups: %v", m.incomplete)
 	}
 }
 
 // A commit needs two of three replicas, so a single drive may lack the most recent changes.
-func TestMinorityIsNotWhole(t *testing.T) {
-	_, cfg := open(t, filepath.Join(releasedSets, "0.2.0", "cluster"))
+func TestMinorityOfReplicasIsIncomplete(t *testing.T) {
+	_, cfg := openReleasedSet(t, filepath.Join(releasedSets, "0.2.0", "cluster"))
 	all := cfg.Drives
 	for given, few := range map[int]bool{1: true, 2: false, 3: false} {
 		cfg.Drives = all[:given]
 		report, err := Run(t.Context(), cfg)
-		if err != nil || (len(report.Few) > 0) != few || few && report.Whole() {
+		if err != nil || (len(report.MinorityGroups) > 0) != few || few && report.IsComplete() {
 			t.Errorf("%d of %d drives: %v, %+v", given, len(all), err, report)
 		}
 	}
@@ -65,7 +65,7 @@ func TestVersionsOfReplicasAreMerged(t *testing.T) {
 		{"n24 b12", "b12 n11", "n24 b12"},
 	} {
 		var got []string
-		for _, v := range merge(list(c[0]), list(c[1])) {
+		for _, v := range mergeVersions(list(c[0]), list(c[1])) {
 			got = append(got, string(v.VersionId)+string(rune('0'+v.ModifiedMs)))
 		}
 		if strings.Join(got, " ") != c[2] {

@@ -12,73 +12,73 @@ import (
 )
 
 // pathOwner identifies the version that an earlier run saved as BUCKET/KEY.
-type holder struct {
+type pathOwner struct {
 	version  string
 	modified time.Time
 }
 
 // plainPath returns BUCKET/KEY, the path at which the newest version of a key is saved.
-func plainName(e *Entry) string { return e.Bucket + "/" + e.Key }
+func plainPath(e *Entry) string { return e.Bucket + "/" + e.Key }
 
 // noncurrentPath returns the path to which a version is moved when a later run finds a newer
 // version.
-func aside(e *Entry) string {
+func noncurrentPath(e *Entry) string {
 	name := e.Version
 	if name == nullVersion { // a key can have several null versions
 		name = fmt.Sprintf("%s-%d", name, e.Modified.UnixMilli())
 	}
-	return path.Join(Aside, "versions", e.Bucket, e.Key, name)
+	return path.Join(AuxDirName, "versions", e.Bucket, e.Key, name)
 }
 
 // reconcilePath updates e.File if the file was moved to its noncurrent path after the entry was
 // written. If e is the newest version and the plain path is free, it moves the file there.
-func (f *Folder) correct(e *Entry) {
-	if e.State != Came {
+func (f *Folder) reconcilePath(e *Entry) {
+	if e.State != Recovered {
 		return
 	}
-	if e.File != plainName(e) {
+	if e.File != plainPath(e) {
 		if e.Newest {
-			f.raise(e)
+			f.promoteToPlainPath(e)
 		}
 		return
 	}
-	there, err := f.root.Stat(aside(e))
+	moved, err := f.root.Stat(noncurrentPath(e))
 	if err != nil {
 		return
 	}
 	// a run stopped between link and unlink
-	if plain, err := f.root.Stat(e.File); err == nil && os.SameFile(plain, there) {
+	if plain, err := f.root.Stat(e.File); err == nil && os.SameFile(plain, moved) {
 		_ = f.root.Remove(e.File)
 	}
-	e.File, e.Newest = aside(e), false
+	e.File, e.Newest = noncurrentPath(e), false
 }
 
 // promoteToPlainPath moves the file of e to its plain path if that path is free.
-func (f *Folder) raise(e *Entry) {
-	_, taken := f.root.Lstat(plainName(e))
-	if _, err := f.root.Stat(e.File); err != nil || !errors.Is(taken, fs.ErrNotExist) || !isName(e.Key) {
+func (f *Folder) promoteToPlainPath(e *Entry) {
+	_, taken := f.root.Lstat(plainPath(e))
+	if _, err := f.root.Stat(e.File); err != nil || !errors.Is(taken, fs.ErrNotExist) || !isValidFilePath(e.Key) {
 		return
 	}
-	if f.place(e.File, plainName(e)) == nil {
+	if f.linkNoReplace(e.File, plainPath(e)) == nil {
 		_ = f.root.Remove(e.File)
-		e.File = plainName(e)
+		e.File = plainPath(e)
 	}
 }
 
 // Withdraw implements Target. It keeps the version's file, but moves it away from the plain path.
 func (f *Folder) Withdraw(e *Entry) error {
-	h, ok := f.held[xxh3.HashString128(plainName(e))]
+	h, ok := f.plainPathOwners[xxh3.HashString128(plainPath(e))]
 	if !ok || h.version != e.Version || !h.modified.Equal(e.Modified) {
 		return nil
 	}
-	if _, err := f.root.Stat(aside(e)); err == nil { // already moved; a newer version owns the plain path
+	if _, err := f.root.Stat(noncurrentPath(e)); err == nil { // already moved; a newer version owns the plain path
 		return nil
 	}
-	if err := f.place(plainName(e), aside(e)); err != nil {
+	if err := f.linkNoReplace(plainPath(e), noncurrentPath(e)); err != nil {
 		return err
 	}
 	// without hard links, the file was already renamed
-	if err := f.root.Remove(plainName(e)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := f.root.Remove(plainPath(e)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -86,14 +86,14 @@ func (f *Folder) Withdraw(e *Entry) error {
 
 // vacatePlainPath moves an older version's file away from the plain path so that v can use it.
 // Files that the rescue did not create are never moved.
-func (f *Folder) makeRoom(v *Entry) {
-	h, ok := f.held[xxh3.HashString128(plainName(v))]
+func (f *Folder) vacatePlainPath(v *Entry) {
+	h, ok := f.plainPathOwners[xxh3.HashString128(plainPath(v))]
 	if !ok || !v.Newest || h.modified.After(v.Modified) {
 		return
 	}
 	old := Entry{Bucket: v.Bucket, Key: v.Key, Version: h.version, Modified: h.modified}
-	if f.place(plainName(v), aside(&old)) == nil { // on failure, Put saves v at a fallback path
-		_ = f.root.Remove(plainName(v))
-		v.displaces = true
+	if f.linkNoReplace(plainPath(v), noncurrentPath(&old)) == nil { // on failure, Put saves v at a fallback path
+		_ = f.root.Remove(plainPath(v))
+		v.movedOlderFile = true
 	}
 }

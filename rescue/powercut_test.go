@@ -20,8 +20,8 @@ func putText(t *testing.T, dir, text string, listed ...*Entry) *Entry {
 	for _, e := range listed {
 		f.Has(e)
 	}
-	e := &Entry{State: Came, Bucket: "b", Key: "key", Version: "v1", Newest: true, Size: uint64(len(text)), Modified: time.Unix(1e9, 0)}
-	err = f.Put(t.Context(), &Item{Entry: e, Pieces: 1, Read: func(_ context.Context, w Sink, _, _ int) error {
+	e := &Entry{State: Recovered, Bucket: "b", Key: "key", Version: "v1", Newest: true, Size: uint64(len(text)), Modified: time.Unix(1e9, 0)}
+	err = f.Put(t.Context(), &Item{Entry: e, NumParts: 1, Read: func(_ context.Context, w Sink, _, _ int) error {
 		_, err := io.WriteString(w, text)
 		return err
 	}})
@@ -55,7 +55,7 @@ func TestFolderReplacesOnlyFilesTornByPowerCut(t *testing.T) {
 			}
 			var listed []*Entry
 			if c.listed { // simulate a case-insensitive file system
-				listed = append(listed, &Entry{State: Came, Bucket: "b", Key: "KEY", File: "b/key", Size: uint64(len(c.found))})
+				listed = append(listed, &Entry{State: Recovered, Bucket: "b", Key: "KEY", File: "b/key", Size: uint64(len(c.found))})
 			}
 			e, want := putText(t, dir, text, listed...), c.found
 			if c.replaced {
@@ -80,7 +80,7 @@ func (failingSync) Sync() error { return errSync }
 
 // A run can move files without adding an entry, for example when it withdraws a deleted version.
 func TestListSyncsTargetOnCloseWithoutNewEntries(t *testing.T) {
-	l, err := openList(t.TempDir(), identity{Cluster: "c"}, failingSync{}, func(*Entry) bool { return true })
+	l, err := openList(t.TempDir(), listIdentity{Cluster: "c"}, failingSync{}, func(*Entry) bool { return true })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,30 +15,30 @@ import (
 	"holdfast/seal"
 )
 
-var errWrongBytes = errors.New("checksum mismatch with every combination of shards")
+var errChecksumMismatch = errors.New("checksum mismatch with every combination of shards")
 
 // reader reads versions from their shards.
 type reader struct {
-	stripes *stripes
+	stripes *shardFinder
 }
 
 // readPart writes the plaintext of part i to w. If v is encrypted and its key is unavailable, it
 // writes the ciphertext.
-func (r *reader) part(ctx context.Context, v *version, i int, w Sink) error {
+func (r *reader) readPart(ctx context.Context, v *version, i int, w Sink) error {
 	p := v.manifest.Parts[i]
-	check := v.checkOf(i)
+	check := v.newPartVerifier(i)
 	if len(p.DataId) == 0 {
-		return inlined(v, p, check, w)
+		return readInlinePart(v, p, check, w)
 	}
 	length := int64(p.Size)
 	if v.manifest.Envelope != nil {
 		length = seal.SealedLen(length)
 	}
-	of, err := id.FromBytes[id.Data](p.DataId)
+	dataID, err := id.FromBytes[id.Data](p.DataId)
 	if err != nil {
 		return err
 	}
-	d, err := r.stripes.find(of, length)
+	d, err := r.stripes.find(dataID, length)
 	if err != nil {
 		return err
 	}
@@ -47,9 +47,9 @@ func (r *reader) part(ctx context.Context, v *version, i int, w Sink) error {
 		return err
 	}
 	var first error
-	for _, avoid := range d.choices() {
-		err := r.try(ctx, v, p, d, avoid, check, w)
-		if err == nil || ctx.Err() != nil || isTargets(err) || errors.Is(err, errTooWrong) {
+	for _, exclude := range d.exclusionSets() {
+		err := r.tryReadPart(ctx, v, p, d, exclude, check, w)
+		if err == nil || ctx.Err() != nil || isTargetError(err) || errors.Is(err, errTooFewIntactShards) {
 			return err
 		}
 		if first == nil {
@@ -66,33 +66,33 @@ func (r *reader) part(ctx context.Context, v *version, i int, w Sink) error {
 }
 
 // tryReadPart reads and verifies a part without using the shards in exclude.
-func (r *reader) try(ctx context.Context, v *version, p *metapb.Part, d *data, avoid []int, check *check, w io.Writer) error {
-	out := io.MultiWriter(check.begin(), targets{w})
-	if v.object == nil {
-		if err := d.read(ctx, avoid, func(b []byte) error { _, err := out.Write(b); return err }); err != nil {
+func (r *reader) tryReadPart(ctx context.Context, v *version, p *metapb.Part, d *shardSet, exclude []int, check *partVerifier, w io.Writer) error {
+	out := io.MultiWriter(check.reset(), targetWriter{w})
+	if v.objectKey == nil {
+		if err := d.read(ctx, exclude, func(b []byte) error { _, err := out.Write(b); return err }); err != nil {
 			return err
 		}
-		return check.end()
+		return check.verify()
 	}
-	key, err := v.object.OpenDataKey(p.WrappedKey, p.Number, [16]byte(p.StreamId))
+	key, err := v.objectKey.OpenDataKey(p.WrappedKey, p.Number, [16]byte(p.StreamId))
 	if err != nil {
 		return err
 	}
 	defer key.Zero()
 	opener := seal.NewOpener(key, [16]byte(p.StreamId), int64(p.Size), 0, int64(p.Size), out)
-	if err := d.read(ctx, avoid, opener.Write); err != nil {
+	if err := d.read(ctx, exclude, opener.Write); err != nil {
 		return err
 	}
 	if err := opener.Close(); err != nil {
 		return err
 	}
-	return check.end()
+	return check.verify()
 }
 
-func inlined(v *version, p *metapb.Part, check *check, w io.Writer) error {
+func readInlinePart(v *version, p *metapb.Part, check *partVerifier, w io.Writer) error {
 	b := p.Inline
-	if v.object != nil {
-		key, err := v.object.OpenDataKey(p.WrappedKey, p.Number, [16]byte(p.StreamId))
+	if v.objectKey != nil {
+		key, err := v.objectKey.OpenDataKey(p.WrappedKey, p.Number, [16]byte(p.StreamId))
 		if err != nil {
 			return err
 		}
@@ -101,11 +101,11 @@ func inlined(v *version, p *metapb.Part, check *check, w io.Writer) error {
 			return err
 		}
 	}
-	_, _ = check.begin().Write(b)
-	if err := check.end(); err != nil {
+	_, _ = check.reset().Write(b)
+	if err := check.verify(); err != nil {
 		return err
 	}
-	_, err := targets{w}.Write(b)
+	_, err := targetWriter{w}.Write(b)
 	return err
 }
 
@@ -114,15 +114,15 @@ type targetError struct{ error }
 
 func (e targetError) Unwrap() error { return e.error }
 
-func isTargets(err error) bool {
+func isTargetError(err error) bool {
 	var t targetError
 	return errors.As(err, &t)
 }
 
 // targetWriter wraps write errors in targetError.
-type targets struct{ w io.Writer }
+type targetWriter struct{ w io.Writer }
 
-func (t targets) Write(b []byte) (int, error) {
+func (t targetWriter) Write(b []byte) (int, error) {
 	n, err := t.w.Write(b)
 	if err != nil {
 		err = targetError{err}
@@ -131,35 +131,35 @@ func (t targets) Write(b []byte) (int, error) {
 }
 
 // partVerifier compares the plaintext of a part or an object with the stored digests.
-type check struct {
-	md5   hash.Hash // nil if no MD5 is stored, or the data is encrypted and thus authenticated
-	right []string  // acceptable MD5 values
-	sum   hash.Hash // nil if no checksum is stored
-	want  []byte
+type partVerifier struct {
+	md5      hash.Hash // nil if no MD5 is stored, or the data is encrypted and thus authenticated
+	wantMD5s []string  // acceptable MD5 values
+	sum      hash.Hash // nil if no checksum is stored
+	want     []byte
 }
 
 // newPartVerifier returns the verifier for part i. A single-part object stores its digests in the
 // manifest rather than in the part.
-func (v *version) checkOf(i int) *check {
+func (v *version) newPartVerifier(i int) *partVerifier {
 	m, p := v.manifest, v.manifest.Parts[i]
-	c := &check{}
+	c := &partVerifier{}
 	if m.Envelope == nil && len(p.Etag) == 2*md5.Size {
-		c.md5, c.right = md5.New(), []string{p.Etag}
+		c.md5, c.wantMD5s = md5.New(), []string{p.Etag}
 		if !m.Multipart && len(m.Parts) == 1 {
-			c.right = append(c.right, m.Etag)
+			c.wantMD5s = append(c.wantMD5s, m.Etag)
 		}
 		if !m.Multipart && len(m.Parts) > 1 { // the MD5 covers the whole object; see objectMD5
 			c.md5 = nil
 		}
 	}
-	if m.Envelope != nil && v.object == nil {
+	if m.Envelope != nil && v.objectKey == nil {
 		return c
 	}
 	switch {
 	case len(p.Checksum.GetValue()) > 0:
 		c.sum, c.want = p.Checksum.Algorithm.NewHash(), p.Checksum.Value
 	case len(m.Parts) == 1 && m.Checksum.GetType() != metapb.Checksum_COMPOSITE:
-		c.want = v.sum()
+		c.want = v.checksum()
 		c.sum = m.Checksum.GetAlgorithm().NewHash()
 	}
 	if len(c.want) == 0 {
@@ -169,7 +169,7 @@ func (v *version) checkOf(i int) *check {
 }
 
 // objectMD5 returns the MD5 of all parts concatenated, or "" if it is not stored.
-func (v *version) wholeMD5() string {
+func (v *version) objectMD5() string {
 	if m := v.manifest; m.Envelope == nil && !m.Multipart && len(m.Parts) > 1 && len(m.Etag) == 2*md5.Size {
 		return m.Etag
 	}
@@ -177,7 +177,7 @@ func (v *version) wholeMD5() string {
 }
 
 // reset clears the digests and returns a writer that updates them.
-func (c *check) begin() io.Writer {
+func (c *partVerifier) reset() io.Writer {
 	all := []io.Writer{io.Discard}
 	for _, h := range []hash.Hash{c.md5, c.sum} {
 		if h != nil {
@@ -188,25 +188,25 @@ func (c *check) begin() io.Writer {
 	return io.MultiWriter(all...)
 }
 
-func (c *check) end() error {
+func (c *partVerifier) verify() error {
 	if c.sum != nil && !bytes.Equal(c.sum.Sum(nil), c.want) {
-		return errWrongBytes
+		return errChecksumMismatch
 	}
 	if c.md5 == nil {
 		return nil
 	}
 	got := hex.EncodeToString(c.md5.Sum(nil))
-	for _, right := range c.right {
+	for _, right := range c.wantMD5s {
 		if got == right {
 			return nil
 		}
 	}
-	return errWrongBytes
+	return errChecksumMismatch
 }
 
 // checkShardsExist returns an error if any part of v has too few shards. It does not read the
 // shards.
-func (r *reader) there(v *version) error {
+func (r *reader) checkShardsExist(v *version) error {
 	for _, p := range v.manifest.Parts {
 		if len(p.DataId) == 0 {
 			continue

@@ -25,7 +25,7 @@ import (
 const releasedSets = "../cmd/holdfast/testdata/released"
 
 // openReleasedSet unpacks a data set and returns it with a Config that has all its drives and keys.
-func open(t *testing.T, path string) (*set.Set, Config) {
+func openReleasedSet(t *testing.T, path string) (*set.Set, Config) {
 	t.Helper()
 	dir := t.TempDir()
 	s, err := set.Open(path, dir)
@@ -41,14 +41,14 @@ func open(t *testing.T, path string) (*set.Set, Config) {
 			cfg.Drives = append(cfg.Drives, filepath.Join(dir, d))
 		}
 	}
-	cfg.Customer = []*seal.CustomerKey{customerKey(t)}
+	cfg.CustomerKeys = []*seal.CustomerKey{customerKey(t)}
 	return s, cfg
 }
 
 func customerKey(t *testing.T) *seal.CustomerKey {
 	t.Helper()
 	sum := md5.Sum(set.CustomerKey()) //nolint:gosec // what S3 asks for
-	k, err := seal.ParseCustomer(seal.Algorithm, base64.StdEncoding.EncodeToString(set.CustomerKey()), base64.StdEncoding.EncodeToString(sum[:]))
+	k, err := seal.ParseCustomerKey(seal.Algorithm, base64.StdEncoding.EncodeToString(set.CustomerKey()), base64.StdEncoding.EncodeToString(sum[:]))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,13 +56,13 @@ func customerKey(t *testing.T) *seal.CustomerKey {
 }
 
 // rescueToDir runs a rescue into dir and returns the report and the list entries.
-func into(t *testing.T, cfg Config, dir string) (*Report, map[string]Entry) {
+func rescueToDir(t *testing.T, cfg Config, dir string) (*Report, map[string]Entry) {
 	t.Helper()
 	f, err := NewFolder(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Target, cfg.Has, cfg.List = f, f.Has, filepath.Join(dir, Aside)
+	cfg.Target, cfg.Has, cfg.List = f, f.Has, filepath.Join(dir, AuxDirName)
 	report, err := Run(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func into(t *testing.T, cfg Config, dir string) (*Report, map[string]Entry) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	list, err := os.Open(filepath.Join(dir, Aside, ListName))
+	list, err := os.Open(filepath.Join(dir, AuxDirName, ListFileName))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func into(t *testing.T, cfg Config, dir string) (*Report, map[string]Entry) {
 
 // verifyRecovered compares the recovered files with the objects in s and returns the number of
 // recovered objects.
-func compareSet(t *testing.T, s *set.Set, dir string, all map[string]Entry) (whole int) {
+func verifyRecovered(t *testing.T, s *set.Set, dir string, all map[string]Entry) (recovered int) {
 	t.Helper()
 	for _, o := range s.Objects {
 		version := o.Version
@@ -104,7 +104,7 @@ func compareSet(t *testing.T, s *set.Set, dir string, all map[string]Entry) (who
 			t.Errorf("%s/%s version %s is not in the list", o.Bucket, o.Key, version)
 			continue
 		}
-		if e.State != Came {
+		if e.State != Recovered {
 			continue
 		}
 		b, err := os.ReadFile(filepath.Join(dir, e.File))
@@ -118,13 +118,13 @@ func compareSet(t *testing.T, s *set.Set, dir string, all map[string]Entry) (who
 		if etag := strings.Trim(o.Header["Etag"], `"`); e.ETag != etag {
 			t.Errorf("%s/%s has ETag %s, want %s", o.Bucket, o.Key, e.ETag, etag)
 		}
-		whole++
+		recovered++
 	}
-	return whole
+	return recovered
 }
 
 // hashFiles returns the SHA-256 of every file under dirs, keyed by path.
-func state(t *testing.T, dirs []string) map[string]string {
+func hashFiles(t *testing.T, dirs []string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	for _, dir := range dirs {
@@ -154,16 +154,16 @@ func TestReleasedDrivesAreRescued(t *testing.T) {
 	for _, path := range sets {
 		t.Run(strings.TrimPrefix(path, releasedSets), func(t *testing.T) {
 			t.Parallel()
-			s, cfg := open(t, path)
-			before, dir := state(t, cfg.Drives), t.TempDir()
-			report, all := into(t, cfg, dir)
-			if !report.Whole() || len(report.Notes)+len(report.Drives) > 0 {
+			s, cfg := openReleasedSet(t, path)
+			before, dir := hashFiles(t, cfg.Drives), t.TempDir()
+			report, all := rescueToDir(t, cfg, dir)
+			if !report.IsComplete() || len(report.Notes)+len(report.MissingDrives) > 0 {
 				t.Errorf("rescue is incomplete: %+v", report)
 			}
-			if n := compareSet(t, s, dir, all); n != len(s.Objects) || n < 30 {
+			if n := verifyRecovered(t, s, dir, all); n != len(s.Objects) || n < 30 {
 				t.Errorf("recovered %d of %d objects", n, len(s.Objects))
 			}
-			after := state(t, cfg.Drives)
+			after := hashFiles(t, cfg.Drives)
 			for path, sum := range before {
 				if after[path] != sum {
 					t.Errorf("%s was changed", path)

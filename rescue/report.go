@@ -29,23 +29,23 @@ type Report struct {
 	Cluster string          `json:"cluster"`
 	States  map[State]Count `json:"states"`
 	// WithoutLock is the number of versions that were recovered without their object lock settings.
-	Unlocked int64 `json:"without_lock,omitempty"`
+	WithoutLock int64 `json:"without_lock,omitempty"`
 	// Problems lists the first maxProblems versions that could not be recovered or decrypted, or
 	// that lost their object lock settings.
 	Problems []Entry `json:"problems,omitempty"`
 	// PreviouslyRecovered counts the versions that earlier runs had already recovered.
-	Before Count `json:"before"`
+	PreviouslyRecovered Count `json:"before"`
 	// MissingDrives lists the cluster's drives that were not passed to the rescue.
-	Drives []MissingDrive `json:"missing_drives,omitempty"`
+	MissingDrives []MissingDrive `json:"missing_drives,omitempty"`
 	// LostGroups lists the metadata groups that have no usable replica on any drive. The names of
 	// their objects are lost.
-	Groups []uint32 `json:"lost_groups,omitempty"`
+	LostGroups []uint32 `json:"lost_groups,omitempty"`
 	// DamagedGroups lists the groups whose metadata is corrupt on all available drives. Some of
 	// their versions may be missing.
-	Unsure []uint32 `json:"damaged_groups,omitempty"`
+	DamagedGroups []uint32 `json:"damaged_groups,omitempty"`
 	// MinorityGroups lists the groups for which a majority of the replicas is unavailable. Their
 	// most recent changes may be missing.
-	Few []uint32 `json:"minority_groups,omitempty"`
+	MinorityGroups []uint32 `json:"minority_groups,omitempty"`
 	// Unnamed is the number of objects and parts that have shards but belong to a lost group.
 	Unnamed int64 `json:"unnamed"`
 	// Notes describes other problems with the drives.
@@ -56,13 +56,13 @@ type Report struct {
 const maxProblems = 100
 
 // IsComplete reports whether every version was fully recovered.
-func (r *Report) Whole() bool {
-	for _, s := range []State{Sealed, Damaged, Lost, Elsewhere, Refused} {
+func (r *Report) IsComplete() bool {
+	for _, s := range []State{Sealed, Damaged, Lost, NotImported, Refused} {
 		if r.States[s].Versions > 0 {
 			return false
 		}
 	}
-	return r.Unlocked == 0 && len(r.Groups)+len(r.Unsure)+len(r.Few) == 0
+	return r.WithoutLock == 0 && len(r.LostGroups)+len(r.DamagedGroups)+len(r.MinorityGroups) == 0
 }
 
 func (r *Report) add(e *Entry) {
@@ -72,11 +72,11 @@ func (r *Report) add(e *Entry) {
 	c := r.States[e.State]
 	c.add(e)
 	r.States[e.State] = c
-	partly := e.State == Came && e.Reason != ""
+	partly := e.State == Recovered && e.Reason != ""
 	if partly {
-		r.Unlocked++
+		r.WithoutLock++
 	}
-	if (partly || e.State != Came && e.State != Deleted) && len(r.Problems) < maxProblems {
+	if (partly || e.State != Recovered && e.State != Deleted) && len(r.Problems) < maxProblems {
 		r.Problems = append(r.Problems, *e)
 	}
 }
@@ -85,40 +85,40 @@ func (r *Report) add(e *Entry) {
 type Progress struct {
 	Total, Done Count
 	// Remaining is the estimated time to completion, or 0 if there is no estimate yet.
-	Left time.Duration
+	Remaining time.Duration
 }
 
 // progressMeter tracks the progress of a run.
-type meter struct {
-	mu    sync.Mutex
-	begun time.Time
-	p     Progress
-	idle  Count // recovered by earlier runs; excluded from the rate
+type progressMeter struct {
+	mu      sync.Mutex
+	start   time.Time
+	p       Progress
+	skipped Count // recovered by earlier runs; excluded from the rate
 }
 
 const (
 	// versionOverheadBytes is the fixed cost of one version in the time estimate, expressed in
 	// bytes.
-	versionBytes = 64 << 10
-	leastPace    = 3 * time.Second
+	versionOverheadBytes = 64 << 10
+	minEstimateTime      = 3 * time.Second
 )
 
-func (m *meter) done(e *Entry, before bool) {
+func (m *progressMeter) recordDone(e *Entry, skipped bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.p.Done.add(e)
-	if before {
-		m.idle.add(e)
+	if skipped {
+		m.skipped.add(e)
 	}
 }
 
-func (m *meter) progress() Progress {
+func (m *progressMeter) progress() Progress {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	work := func(c Count) float64 { return float64(c.Bytes + versionBytes*c.Versions) }
-	p, took := m.p, time.Since(m.begun)
-	if done := work(p.Done) - work(m.idle); took > leastPace && done > 0 {
-		p.Left = time.Duration(float64(took) * (work(p.Total) - work(p.Done)) / done)
+	work := func(c Count) float64 { return float64(c.Bytes + versionOverheadBytes*c.Versions) }
+	p, took := m.p, time.Since(m.start)
+	if done := work(p.Done) - work(m.skipped); took > minEstimateTime && done > 0 {
+		p.Remaining = time.Duration(float64(took) * (work(p.Total) - work(p.Done)) / done)
 	}
 	return p
 }

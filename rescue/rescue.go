@@ -30,7 +30,7 @@ type Config struct {
 	// Vault is the external KMS that holds SSE-KMS keys. It may be nil.
 	Vault kms.KMS
 	// CustomerKeys lists the SSE-C keys to try on each object.
-	Customer []*seal.CustomerKey
+	CustomerKeys []*seal.CustomerKey
 	// Buckets lists the buckets to rescue. If it is empty, all buckets are rescued.
 	Buckets []string
 	// Target receives the versions. If it is nil, Run reads only metadata and reports what could be
@@ -50,22 +50,22 @@ type Config struct {
 }
 
 const (
-	defaultParallel = 4
-	progressEvery   = time.Second
+	defaultParallel  = 4
+	progressInterval = time.Second
 )
 
 // run holds the state of one call to Run or Resend.
 type run struct {
 	cfg      Config
 	metadata *metadata
-	keys     *keys
+	keys     *keyUnwrapper
 	reader   *reader
-	list     *list // nil if there is no target
-	meter    meter
+	list     *versionList // nil if there is no target
+	meter    progressMeter
 
-	mu     sync.Mutex
-	report *Report
-	gone   []Entry // deleted versions that an earlier run saved
+	mu      sync.Mutex
+	report  *Report
+	deleted []Entry // deleted versions that an earlier run saved
 }
 
 // Run recovers the object versions on cfg.Drives, writes them to cfg.Target, and returns a report.
@@ -85,26 +85,26 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &run{cfg: cfg, reader: &reader{&stripes{drives: drives}}, report: &Report{Cluster: drives[0].Cluster.String()}}
+	r := &run{cfg: cfg, reader: &reader{&shardFinder{drives: drives}}, report: &Report{Cluster: drives[0].Cluster.String()}}
 	if r.metadata, err = readMetadata(drives); err != nil {
 		return nil, err
 	}
 	root := cfg.Root
 	if !root.IsZero() {
-		err = checkRoot(root, drives)
+		err = verifyRootKey(root, drives)
 	} else {
-		root, err = openRoot(cfg.Secret, drives, r.metadata.system.Keyring())
+		root, err = decryptRootKey(cfg.Secret, drives, r.metadata.system.Keyring())
 	}
-	if errors.Is(err, errRootDamaged) {
+	if errors.Is(err, errRootKeyCorrupt) {
 		r.report.Notes = append(r.report.Notes, err.Error())
 	} else if err != nil {
 		return nil, err
 	}
-	if r.keys, err = newKeys(root, r.metadata.system.MasterKeys(), cfg.Vault, cfg.Customer); err != nil {
+	if r.keys, err = newKeyUnwrapper(root, r.metadata.system.MasterKeys(), cfg.Vault, cfg.CustomerKeys); err != nil {
 		return nil, err
 	}
-	r.survey(drives)
-	err = r.all(ctx)
+	r.reportMissing(drives)
+	err = r.rescueAll(ctx)
 	sortProblems(r.report.Problems)
 	return r.report, err
 }
@@ -132,41 +132,41 @@ func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error
 }
 
 // reportMissing adds corrupt drives, missing drives and lost groups to the report.
-func (r *run) survey(drives []*disk.Drive) {
+func (r *run) reportMissing(drives []*disk.Drive) {
 	for _, d := range drives {
-		if d.Damage != nil {
-			r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s: the metadata is corrupt, so other drives are preferred: %v", d.Path, d.Damage))
+		if d.Corruption != nil {
+			r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s: the metadata is corrupt, so other drives are preferred: %v", d.Path, d.Corruption))
 		}
 	}
 	for id, d := range r.metadata.system.Drives {
 		if !slices.ContainsFunc(drives, func(given *disk.Drive) bool { return string(given.ID[:]) == id }) && !d.Removed {
-			r.report.Drives = append(r.report.Drives, MissingDrive{ID: fmt.Sprintf("%x", d.Id), Path: d.Path, Node: r.metadata.system.Nodes[string(d.Node)].GetName()})
+			r.report.MissingDrives = append(r.report.MissingDrives, MissingDrive{ID: fmt.Sprintf("%x", d.Id), Path: d.Path, Node: r.metadata.system.Nodes[string(d.Node)].GetName()})
 		}
 	}
-	slices.SortFunc(r.report.Drives, func(a, b MissingDrive) int { return slices.Compare([]string{a.Node, a.Path}, []string{b.Node, b.Path}) })
-	r.report.Groups, r.report.Few = r.metadata.missing, r.metadata.few
+	slices.SortFunc(r.report.MissingDrives, func(a, b MissingDrive) int { return slices.Compare([]string{a.Node, a.Path}, []string{b.Node, b.Path}) })
+	r.report.LostGroups, r.report.MinorityGroups = r.metadata.missing, r.metadata.minority
 	seen := map[string]bool{}
 	for _, group := range r.metadata.missing {
 		for _, d := range drives {
-			d.DataOf(group, func(s disk.Spec) { seen[string(s.Data[:])] = true })
+			d.ForEachShard(group, func(s disk.Spec) { seen[string(s.Data[:])] = true })
 		}
 	}
 	r.report.Unnamed = int64(len(seen))
 }
 
-func (r *run) wants(v *version) bool { return r.wantsBucket(v.bucket.Name) }
+func (r *run) includesVersion(v *version) bool { return r.includesBucket(v.bucket.Name) }
 
-func (r *run) wantsBucket(name string) bool {
+func (r *run) includesBucket(name string) bool {
 	return len(r.cfg.Buckets) == 0 || slices.Contains(r.cfg.Buckets, name)
 }
 
 // rescueAll makes two passes over the versions: the first counts them, and the second recovers
 // them.
-func (r *run) all(ctx context.Context) error {
-	err := r.metadata.each(false, func(versions []*version, gone bool) error {
+func (r *run) rescueAll(ctx context.Context) error {
+	err := r.metadata.forEachKey(false, func(versions []*version, gone bool) error {
 		for _, v := range versions {
-			if !gone && r.wants(v) {
-				e := v.entry()
+			if !gone && r.includesVersion(v) {
+				e := v.toEntry()
 				r.meter.p.Total.add(&e)
 			}
 		}
@@ -175,22 +175,22 @@ func (r *run) all(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.metadata.doubt()
-	r.report.Unsure = r.metadata.unsure
+	r.metadata.markCorruptGroups()
+	r.report.DamagedGroups = r.metadata.incomplete
 	if r.cfg.Target != nil {
-		if r.list, err = openList(r.cfg.List, identity{r.report.Cluster, r.cfg.Store}, r.cfg.Target, r.cfg.Has); err != nil {
+		if r.list, err = openList(r.cfg.List, listIdentity{r.report.Cluster, r.cfg.Store}, r.cfg.Target, r.cfg.Has); err != nil {
 			return err
 		}
 		if err := saveBuckets(r.cfg.List, r.metadata.system.Buckets); err != nil {
 			return errors.Join(err, r.list.close())
 		}
 	}
-	r.meter.begun = time.Now()
-	defer r.tell()()
-	err = r.work(ctx)
+	r.meter.start = time.Now()
+	defer r.startProgressReports()()
+	err = r.runWorkers(ctx)
 	if r.list != nil {
 		if err == nil {
-			err = r.withdraw(ctx)
+			err = r.withdrawDeleted(ctx)
 		}
 		err = errors.Join(err, r.list.close())
 	}
@@ -199,33 +199,33 @@ func (r *run) all(ctx context.Context) error {
 
 // withdrawDeleted retracts the deleted versions that an earlier run saved. It must run last, after
 // newer versions have been saved at their final paths.
-func (r *run) withdraw(ctx context.Context) error {
-	for i := range r.gone {
-		e := &r.gone[i]
-		if !r.list.brought(e) { // already replaced by a newer null version
-			if err := r.note(e, false); err != nil {
+func (r *run) withdrawDeleted(ctx context.Context) error {
+	for i := range r.deleted {
+		e := &r.deleted[i]
+		if !r.list.isInTarget(e) { // already replaced by a newer null version
+			if err := r.recordEntry(e, false); err != nil {
 				return err
 			}
 			continue
 		}
-		if err := r.judge(ctx, e, r.cfg.Target.Withdraw(e)); err != nil {
+		if err := r.classifyResult(ctx, e, r.cfg.Target.Withdraw(e)); err != nil {
 			return err
 		}
-		r.list.withdraw(e)
+		r.list.markWithdrawn(e)
 		r.report.add(e)
 	}
 	return nil
 }
 
 // startProgressReports calls cfg.Progress periodically until stop is called.
-func (r *run) tell() (stop func()) {
+func (r *run) startProgressReports() (stop func()) {
 	if r.cfg.Progress == nil {
 		return func() {}
 	}
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
-		tick := time.NewTicker(progressEvery)
+		tick := time.NewTicker(progressInterval)
 		defer tick.Stop()
 		for {
 			select {
@@ -241,11 +241,11 @@ func (r *run) tell() (stop func()) {
 
 type job struct {
 	versions []*version
-	gone     bool
+	deleted  bool
 }
 
 // runWorkers rescues up to cfg.Parallel keys concurrently. It stops at the first error.
-func (r *run) work(ctx context.Context) error {
+func (r *run) runWorkers(ctx context.Context) error {
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	jobs := make(chan job)
@@ -253,14 +253,14 @@ func (r *run) work(ctx context.Context) error {
 	for range r.cfg.Parallel {
 		workers.Go(func() {
 			for j := range jobs {
-				if err := r.key(inner, j); err != nil {
+				if err := r.rescueKey(inner, j); err != nil {
 					cancel(err)
 				}
 			}
 		})
 	}
-	err := r.metadata.each(true, func(versions []*version, gone bool) error {
-		if !r.wants(versions[0]) {
+	err := r.metadata.forEachKey(true, func(versions []*version, gone bool) error {
+		if !r.includesVersion(versions[0]) {
 			return nil
 		}
 		select {
@@ -282,36 +282,36 @@ func (r *run) work(ctx context.Context) error {
 }
 
 // rescueKey recovers the versions of one key, oldest first.
-func (r *run) key(ctx context.Context, j job) error {
+func (r *run) rescueKey(ctx context.Context, j job) error {
 	newest := slices.IndexFunc(j.versions, func(v *version) bool { // newest previously recovered version
-		e := v.entry()
-		return !j.gone && r.list != nil && r.list.has(&e)
+		e := v.toEntry()
+		return !j.deleted && r.list != nil && r.list.wasRecovered(&e)
 	})
 	for i, v := range slices.Backward(j.versions) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		e := v.entry()
-		if j.gone {
-			if e.State = Deleted; r.list != nil && r.list.brought(&e) {
+		e := v.toEntry()
+		if j.deleted {
+			if e.State = Deleted; r.list != nil && r.list.isInTarget(&e) {
 				r.mu.Lock()
-				r.gone = append(r.gone, e)
+				r.deleted = append(r.deleted, e)
 				r.mu.Unlock()
-			} else if err := r.note(&e, false); err != nil {
+			} else if err := r.recordEntry(&e, false); err != nil {
 				return err
 			}
 			continue
 		}
-		if r.list != nil && r.list.has(&e) {
-			e.State, e.Reason = Came, r.list.partly(&e)
-			r.count(&e, true)
+		if r.list != nil && r.list.wasRecovered(&e) {
+			e.State, e.Reason = Recovered, r.list.partialReason(&e)
+			r.countEntry(&e, true)
 			continue
 		}
-		again, err := r.bring(ctx, v, &e, newest >= 0 && i > newest)
-		if err == nil && !again {
-			err = r.note(&e, true)
+		stillSealed, err := r.rescueVersion(ctx, v, &e, newest >= 0 && i > newest)
+		if err == nil && !stillSealed {
+			err = r.recordEntry(&e, true)
 		}
-		v.object.Zero()
+		v.objectKey.Zero()
 		if err != nil {
 			return err
 		}
@@ -322,17 +322,17 @@ func (r *run) key(ctx context.Context, j job) error {
 // rescueVersion recovers v and records the outcome in e. outOfOrder indicates that an earlier run
 // recovered a newer version. stillSealed is true if an earlier run saved v encrypted and its key is
 // still unavailable.
-func (r *run) bring(ctx context.Context, v *version, e *Entry, late bool) (again bool, err error) {
+func (r *run) rescueVersion(ctx context.Context, v *version, e *Entry, outOfOrder bool) (stillSealed bool, err error) {
 	if v.manifest.Origin != nil {
-		e.State, e.Reason = Elsewhere, fmt.Sprintf("the data has not yet been imported from %q", v.manifest.Origin.Source)
+		e.State, e.Reason = NotImported, fmt.Sprintf("the data has not yet been imported from %q", v.manifest.Origin.Source)
 		return false, nil
 	}
-	closed := r.keys.open(ctx, v)
-	*e = v.entry() // the checksum can now be decrypted
-	if e.State = Came; closed != nil {
-		e.State, e.Reason = Sealed, closed.Error()
-		if r.list != nil && r.list.still(e) {
-			r.count(e, true)
+	keyErr := r.keys.unwrapKey(ctx, v)
+	*e = v.toEntry() // the checksum can now be decrypted
+	if e.State = Recovered; keyErr != nil {
+		e.State, e.Reason = Sealed, keyErr.Error()
+		if r.list != nil && r.list.wasSavedSealed(e) {
+			r.countEntry(e, true)
 			return true, nil
 		}
 		if e.Record, err = proto.Marshal(v.manifest); err != nil {
@@ -341,29 +341,29 @@ func (r *run) bring(ctx context.Context, v *version, e *Entry, late bool) (again
 		e.BucketID = v.bucketID.String()
 	}
 	if r.cfg.Target == nil {
-		err = r.reader.there(v)
+		err = r.reader.checkShardsExist(v)
 	} else {
-		item := r.reader.item(v, e)
-		item.Late = late
+		item := r.reader.newItem(v, e)
+		item.OutOfOrder = outOfOrder
 		err = r.cfg.Target.Put(ctx, item)
 	}
-	return false, r.judge(ctx, e, err)
+	return false, r.classifyResult(ctx, e, err)
 }
 
 // classifyResult sets the state of e according to err, the result of writing it to the target. It
 // returns an error only if the run must be aborted.
-func (r *run) judge(ctx context.Context, e *Entry, err error) error {
+func (r *run) classifyResult(ctx context.Context, e *Entry, err error) error {
 	if ctx.Err() != nil {
 		return errInterrupted
 	}
 	var source *sourceError
-	var refusal *Refusal
+	var refusal *RejectedError
 	switch {
 	case err == nil:
 		return nil
 	case errors.As(err, &refusal):
 		e.State = Refused
-	case errors.Is(err, errTooFew):
+	case errors.Is(err, errTooFewShards):
 		e.State = Lost
 	case errors.As(err, &source):
 		e.State = Damaged
@@ -375,14 +375,14 @@ func (r *run) judge(ctx context.Context, e *Entry, err error) error {
 }
 
 // recordEntry adds e to the version list and the report.
-func (r *run) note(e *Entry, counts bool) error {
+func (r *run) recordEntry(e *Entry, trackProgress bool) error {
 	if r.list != nil {
 		if err := r.list.add(e); err != nil {
 			return err
 		}
 	}
-	if counts {
-		r.count(e, false)
+	if trackProgress {
+		r.countEntry(e, false)
 		return nil
 	}
 	r.mu.Lock()
@@ -391,12 +391,12 @@ func (r *run) note(e *Entry, counts bool) error {
 	return nil
 }
 
-func (r *run) count(e *Entry, before bool) {
-	r.meter.done(e, before)
+func (r *run) countEntry(e *Entry, previouslyRecovered bool) {
+	r.meter.recordDone(e, previouslyRecovered)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.report.add(e)
-	if before {
-		r.report.Before.add(e)
+	if previouslyRecovered {
+		r.report.PreviouslyRecovered.add(e)
 	}
 }

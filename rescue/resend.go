@@ -23,17 +23,17 @@ import (
 )
 
 // savedDir is a directory that was the target of an earlier run.
-type saved struct {
+type savedDir struct {
 	root    *os.Root
-	keys    *keys
+	keys    *keyUnwrapper
 	buckets map[string]*metapb.Bucket
-	gone    []Entry // versions that later runs found to be deleted
+	deleted []Entry // versions that later runs found to be deleted
 }
 
 // IsRescueDir reports whether dir contains a version list, which means that it is the output of a
 // rescue and not a drive.
-func IsSaved(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, Aside, ListName))
+func IsRescueDir(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, AuxDirName, ListFileName))
 	return err == nil
 }
 
@@ -45,127 +45,127 @@ func Resend(ctx context.Context, dir string, cfg Config) (*Report, error) {
 		return nil, err
 	}
 	defer root.Close()
-	s := &saved{root: root}
-	if s.keys, err = newKeys(secret.Cluster{}, nil, nil, cfg.Customer); err != nil {
+	s := &savedDir{root: root}
+	if s.keys, err = newKeyUnwrapper(secret.Cluster{}, nil, nil, cfg.CustomerKeys); err != nil {
 		return nil, err
 	}
-	if s.buckets, err = loadBuckets(filepath.Join(dir, Aside)); err != nil {
+	if s.buckets, err = loadBuckets(filepath.Join(dir, AuxDirName)); err != nil {
 		return nil, err
 	}
-	all, err := s.load(filepath.Join(dir, Aside, ListName))
+	all, err := s.load(filepath.Join(dir, AuxDirName, ListFileName))
 	if err != nil {
 		return nil, err
 	}
-	of, err := readIdentity(filepath.Join(dir, Aside))
+	ident, err := readIdentity(filepath.Join(dir, AuxDirName))
 	if err != nil {
 		return nil, err
 	}
-	r := &run{cfg: cfg, report: &Report{Cluster: of.Cluster}}
+	r := &run{cfg: cfg, report: &Report{Cluster: ident.Cluster}}
 	for i := range all {
-		if r.wantsBucket(all[i].Bucket) {
+		if r.includesBucket(all[i].Bucket) {
 			r.meter.p.Total.add(&all[i])
 		}
 	}
-	if r.list, err = openList(cfg.List, identity{of.Cluster, cfg.Store}, cfg.Target, cfg.Has); err != nil {
+	if r.list, err = openList(cfg.List, listIdentity{ident.Cluster, cfg.Store}, cfg.Target, cfg.Has); err != nil {
 		return nil, err
 	}
-	r.meter.begun = time.Now()
-	defer r.tell()()
+	r.meter.start = time.Now()
+	defer r.startProgressReports()()
 	if err = r.resend(ctx, s, all); err == nil {
-		r.gone = slices.DeleteFunc(s.gone, func(e Entry) bool { return !r.wantsBucket(e.Bucket) || !r.list.brought(&e) })
-		err = r.withdraw(ctx)
+		r.deleted = slices.DeleteFunc(s.deleted, func(e Entry) bool { return !r.includesBucket(e.Bucket) || !r.list.isInTarget(&e) })
+		err = r.withdrawDeleted(ctx)
 	}
 	return r.report, errors.Join(err, r.list.close())
 }
 
 // load reads the saved versions from the list at path, sorted by key and then oldest first.
-func (s *saved) load(path string) (all []Entry, err error) {
+func (s *savedDir) load(path string) (all []Entry, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
 	lines := bufio.NewScanner(f)
-	lines.Buffer(nil, maxLine)
+	lines.Buffer(nil, maxLineSize)
 	for lines.Scan() {
 		var e Entry
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		switch e.State {
-		case Came, Sealed:
+		case Recovered, Sealed:
 			all = append(all, e)
 		case Deleted:
-			s.gone = append(s.gone, e)
+			s.deleted = append(s.deleted, e)
 		}
 	}
-	came := map[xxh3.Uint128]bool{}
+	recovered := map[xxh3.Uint128]bool{}
 	for i := range all {
-		if all[i].State == Came {
-			came[nameOf(&all[i])] = true
+		if all[i].State == Recovered {
+			recovered[versionHash(&all[i])] = true
 		}
 	}
 	// stale entries left by a killed run
-	all = slices.DeleteFunc(all, func(e Entry) bool { return e.State == Sealed && came[nameOf(&e)] })
+	all = slices.DeleteFunc(all, func(e Entry) bool { return e.State == Sealed && recovered[versionHash(&e)] })
 	slices.SortStableFunc(all, func(a, b Entry) int {
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Key, b.Key), cmp.Compare(b.Newer, a.Newer), a.Modified.Compare(b.Modified))
 	})
 	return all, lines.Err()
 }
 
-func (r *run) resend(ctx context.Context, s *saved, all []Entry) error {
+func (r *run) resend(ctx context.Context, s *savedDir, all []Entry) error {
 	for i := range all {
 		e := &all[i]
-		if !r.wantsBucket(e.Bucket) {
+		if !r.includesBucket(e.Bucket) {
 			continue
 		}
 		if ctx.Err() != nil {
 			return errInterrupted
 		}
-		if r.list.has(e) {
-			e.State, e.Reason = Came, r.list.partly(e)
-			r.count(e, true)
+		if r.list.wasRecovered(e) {
+			e.State, e.Reason = Recovered, r.list.partialReason(e)
+			r.countEntry(e, true)
 			continue
 		}
-		late := slices.ContainsFunc(all[i+1:min(len(all), i+1+e.Newer)], func(o Entry) bool { return o.Key == e.Key && o.Bucket == e.Bucket && r.list.has(&o) })
-		item, err := s.item(ctx, e)
+		late := slices.ContainsFunc(all[i+1:min(len(all), i+1+e.Newer)], func(o Entry) bool { return o.Key == e.Key && o.Bucket == e.Bucket && r.list.wasRecovered(&o) })
+		item, err := s.newItem(ctx, e)
 		if err == nil {
-			item.Late = late
+			item.OutOfOrder = late
 			err = r.cfg.Target.Put(ctx, item)
 		}
-		if err := r.judge(ctx, e, err); err != nil {
+		if err := r.classifyResult(ctx, e, err); err != nil {
 			return err
 		}
-		if err := r.note(e, true); err != nil {
+		if err := r.recordEntry(e, true); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-var errOneKey = errors.New("the object used SSE-C: specify exactly one --sse-c-key to encrypt it with")
+var errNeedSingleKey = errors.New("the object used SSE-C: specify exactly one --sse-c-key to encrypt it with")
 
 // newItem returns an Item that reads the saved file of e.
-func (s *saved) item(ctx context.Context, e *Entry) (*Item, error) {
+func (s *savedDir) newItem(ctx context.Context, e *Entry) (*Item, error) {
 	if s.buckets[e.Bucket] == nil {
-		s.buckets[e.Bucket] = unnamed(e.Bucket)
+		s.buckets[e.Bucket] = placeholderBucket(e.Bucket)
 	}
-	i := &Item{Entry: e, Source: s.buckets[e.Bucket], Pieces: max(1, len(e.Parts))}
+	i := &Item{Entry: e, Source: s.buckets[e.Bucket], NumParts: max(1, len(e.Parts))}
 	file := e.File
 	if e.State == Sealed {
-		v, err := s.open(ctx, e)
+		v, err := s.unwrapKey(ctx, e)
 		if err != nil {
-			return nil, refused("%w", err)
+			return nil, newRejectedError("%w", err)
 		}
-		i.Customer, e.State, e.Reason, e.Record = v.customer, Came, "", nil
-		i.Read = func(_ context.Context, w Sink, from, to int) error { return s.unseal(v, file, w, from, to) }
+		i.CustomerKey, e.State, e.Reason, e.Record = v.customerKey, Recovered, "", nil
+		i.Read = func(_ context.Context, w Sink, from, to int) error { return s.decryptParts(v, file, w, from, to) }
 		return i, nil
 	}
 	if e.Encryption == "SSE-C" {
 		if len(s.keys.customer) != 1 {
-			return nil, &Refusal{errOneKey}
+			return nil, &RejectedError{errNeedSingleKey}
 		}
-		i.Customer = s.keys.customer[0]
+		i.CustomerKey = s.keys.customer[0]
 	}
 	i.Read = func(_ context.Context, w Sink, from, to int) error {
 		f, err := s.root.Open(file)
@@ -183,7 +183,7 @@ func (s *saved) item(ctx context.Context, e *Entry) (*Item, error) {
 				length += size
 			}
 		}
-		n, err := io.Copy(targets{w}, io.NewSectionReader(f, int64(begin), int64(length)))
+		n, err := io.Copy(targetWriter{w}, io.NewSectionReader(f, int64(begin), int64(length)))
 		if err == nil && uint64(n) != length {
 			err = &sourceError{fmt.Errorf("%s is truncated", file)}
 		}
@@ -194,7 +194,7 @@ func (s *saved) item(ctx context.Context, e *Entry) (*Item, error) {
 
 // unwrapKey decodes the manifest of a version that was saved encrypted, and decrypts its object
 // key.
-func (s *saved) open(ctx context.Context, e *Entry) (*version, error) {
+func (s *savedDir) unwrapKey(ctx context.Context, e *Entry) (*version, error) {
 	m := &metapb.Manifest{}
 	if err := proto.Unmarshal(e.Record, m); err != nil {
 		return nil, err
@@ -204,12 +204,12 @@ func (s *saved) open(ctx context.Context, e *Entry) (*version, error) {
 		return nil, err
 	}
 	v := &version{bucketID: bucket, bucket: s.buckets[e.Bucket], key: e.Key, manifest: m}
-	return v, s.keys.open(ctx, v)
+	return v, s.keys.unwrapKey(ctx, v)
 }
 
 // decryptParts decrypts the parts in the range [from, to) and writes them to w. The file holds the
 // encrypted parts concatenated in order.
-func (s *saved) unseal(v *version, file string, w io.Writer, from, to int) error {
+func (s *savedDir) decryptParts(v *version, file string, w io.Writer, from, to int) error {
 	f, err := s.root.Open(file)
 	if err != nil {
 		return &sourceError{err}
@@ -222,7 +222,7 @@ func (s *saved) unseal(v *version, file string, w io.Writer, from, to int) error
 	for n, p := range v.manifest.Parts[:to] {
 		length := seal.SealedLen(int64(p.Size))
 		if n >= from {
-			if err := unsealPart(v, p, io.NewSectionReader(f, begin, length), w); err != nil {
+			if err := decryptPart(v, p, io.NewSectionReader(f, begin, length), w); err != nil {
 				return err
 			}
 		}
@@ -231,21 +231,21 @@ func (s *saved) unseal(v *version, file string, w io.Writer, from, to int) error
 	return nil
 }
 
-func unsealPart(v *version, p *metapb.Part, from io.Reader, w io.Writer) error {
-	key, err := v.object.OpenDataKey(p.WrappedKey, p.Number, [16]byte(p.StreamId))
+func decryptPart(v *version, p *metapb.Part, from io.Reader, w io.Writer) error {
+	key, err := v.objectKey.OpenDataKey(p.WrappedKey, p.Number, [16]byte(p.StreamId))
 	if err != nil {
 		return &sourceError{err}
 	}
 	defer key.Zero()
-	opener := seal.NewOpener(key, [16]byte(p.StreamId), int64(p.Size), 0, int64(p.Size), targets{w})
+	opener := seal.NewOpener(key, [16]byte(p.StreamId), int64(p.Size), 0, int64(p.Size), targetWriter{w})
 	b := make([]byte, 1<<20)
 	for {
 		n, err := from.Read(b)
 		if err := opener.Write(b[:n]); err != nil {
-			return wrapSource(err)
+			return wrapSourceError(err)
 		}
 		if errors.Is(err, io.EOF) {
-			return wrapSource(opener.Close())
+			return wrapSourceError(opener.Close())
 		}
 		if err != nil {
 			return &sourceError{err}
@@ -253,8 +253,8 @@ func unsealPart(v *version, p *metapb.Part, from io.Reader, w io.Writer) error {
 	}
 }
 
-func wrapSource(err error) error {
-	if err == nil || isTargets(err) {
+func wrapSourceError(err error) error {
+	if err == nil || isTargetError(err) {
 		return err
 	}
 	return &sourceError{err}

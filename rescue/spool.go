@@ -52,7 +52,7 @@ func newSpool(dir string) (*spool, error) {
 }
 
 // xorKeyStream encrypts or decrypts p in place. offset is the position of p in the file.
-func (s *spool) crypt(p []byte, offset int64) {
+func (s *spool) xorKeyStream(p []byte, offset int64) {
 	for i, start := range slices.Backward(s.starts) {
 		from := max(start, offset)
 		if from >= offset+int64(len(p)) {
@@ -75,7 +75,7 @@ func (s *spool) Write(p []byte) (written int, err error) {
 	}
 	for chunk := range slices.Chunk(p, spoolBufferSize) {
 		s.buffer = append(s.buffer[:0], chunk...)
-		s.crypt(s.buffer, s.size)
+		s.xorKeyStream(s.buffer, s.size)
 		if _, err := s.file.WriteAt(s.buffer, s.size); err != nil {
 			s.starts = append(s.starts, s.size) // some of the bytes may be on the disk
 			return written, err
@@ -90,7 +90,7 @@ func (s *spool) Write(p []byte) (written int, err error) {
 // ReadAt implements io.ReaderAt.
 func (s *spool) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := s.file.ReadAt(p, offset)
-	s.crypt(p[:n], offset)
+	s.xorKeyStream(p[:n], offset)
 	return n, err
 }
 

@@ -55,7 +55,7 @@ func TestStoreSpoolsOnlyCiphertext(t *testing.T) {
 	want := bytes.Repeat([]byte(marker), 20_000)
 	var first, second []byte
 	// Rewrite the tail, as happens when the first read of a part fails its checksum.
-	item := &Item{Entry: &Entry{}, Pieces: 1, Read: func(_ context.Context, w Sink, _, _ int) error {
+	item := &Item{Entry: &Entry{}, NumParts: 1, Read: func(_ context.Context, w Sink, _, _ int) error {
 		if _, err := w.Write(want); err != nil {
 			return err
 		}
@@ -70,7 +70,7 @@ func TestStoreSpoolsOnlyCiphertext(t *testing.T) {
 		second = openFilesIn(t, dir)
 		return err
 	}}
-	if _, err := store.send(t.Context(), "b", "k", nil, http.Header{}, item, 0, 1); err != nil {
+	if _, err := store.sendParts(t.Context(), "b", "k", nil, http.Header{}, item, 0, 1); err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(<-received, want) {

@@ -23,10 +23,10 @@ import (
 const (
 	// maxAttempts and initialBackoff limit the retries for an unavailable store. The backoff
 	// doubles after each attempt.
-	awayTries = 7
-	awayPause = 500 * time.Millisecond
+	maxAttempts    = 7
+	initialBackoff = 500 * time.Millisecond
 	// maxKeyLen is the maximum length of an S3 key, in bytes.
-	maxKey = 1024
+	maxKeyLen = 1024
 )
 
 // Store is a Target that uploads versions to another S3 store. It preserves the order of each key's
@@ -37,19 +37,19 @@ type Store struct {
 	bucket  string // if empty, each source bucket maps to a bucket of the same name
 	prefix  string
 	scratch string // directory for spooled parts
-	claims  claims
+	sent    sentKeys
 
 	mu      sync.Mutex
-	buckets map[string]*bucketThere
+	buckets map[string]*targetBucket
 }
 
 // targetBucket caches the properties of a bucket in the target store.
-type bucketThere struct {
-	once     sync.Once
-	err      error
-	versions bool
-	lock     bool
-	made     bool // created by this run, so it has no foreign objects
+type targetBucket struct {
+	once       sync.Once
+	err        error
+	versioned  bool
+	objectLock bool
+	created    bool // created by this run, so it has no foreign objects
 }
 
 // NewStore returns a Store that uploads with c. If bucket is empty, each version goes to a bucket
@@ -57,22 +57,22 @@ type bucketThere struct {
 // each key is prefixed with prefix and the original bucket name. The keys that were sent are
 // recorded in the directory scratch.
 func NewStore(c *client.Client, region, bucket, prefix, scratch string) *Store {
-	return &Store{client: c, region: region, bucket: bucket, prefix: prefix, scratch: scratch, claims: claims{dir: scratch}, buckets: map[string]*bucketThere{}}
+	return &Store{client: c, region: region, bucket: bucket, prefix: prefix, scratch: scratch, sent: sentKeys{dir: scratch}, buckets: map[string]*targetBucket{}}
 }
 
 // Close closes the file of sent keys.
-func (s *Store) Close() error { return s.claims.close() }
+func (s *Store) Close() error { return s.sent.close() }
 
 // Sync implements Target. It does nothing, because acknowledged uploads are already durable.
 func (s *Store) Sync() error { return nil }
 
 // Has reports whether e is listed as recovered. It trusts the list and does not query the store.
-func (s *Store) Has(e *Entry) bool { return e.State == Came }
+func (s *Store) Has(e *Entry) bool { return e.State == Recovered }
 
 // Withdraw implements Target. It always returns a *RejectedError, because a rescue never deletes
 // versions from a store.
 func (s *Store) Withdraw(*Entry) error {
-	return refused("an earlier run sent this version, but these drives show that it had been deleted: delete it from the target store")
+	return newRejectedError("an earlier run sent this version, but these drives show that it had been deleted: delete it from the target store")
 }
 
 // Put implements Target.
@@ -84,60 +84,60 @@ func (s *Store) Put(ctx context.Context, v *Item) error {
 	if s.bucket != "" {
 		bucket, key = s.bucket, s.prefix+v.Bucket+"/"+v.Key
 	}
-	if len(key) > maxKey {
-		return refused("the target key is %d bytes long, but S3 allows at most %d", len(key), maxKey)
+	if len(key) > maxKeyLen {
+		return newRejectedError("the target key is %d bytes long, but S3 allows at most %d", len(key), maxKeyLen)
 	}
-	b, err := s.ready(ctx, bucket, v)
+	b, err := s.ensureBucket(ctx, bucket, v)
 	if err != nil {
 		return err
 	}
-	if v.Late {
-		return refused("an earlier run sent a newer version, which this version would supersede: rescue it to a directory instead")
+	if v.OutOfOrder {
+		return newRejectedError("an earlier run sent a newer version, which this version would supersede: rescue it to a directory instead")
 	}
-	if !b.versions && !v.Newest {
-		return refused("versioning is not enabled on bucket %s: enable it, remove the objects already sent, and run the same command again with a new --list", bucket)
+	if !b.versioned && !v.Newest {
+		return newRejectedError("versioning is not enabled on bucket %s: enable it, remove the objects already sent, and run the same command again with a new --list", bucket)
 	}
-	if err := s.free(ctx, bucket, key, b); err != nil {
+	if err := s.checkKeyAvailable(ctx, bucket, key, b); err != nil {
 		return err
 	}
 	if v.DeleteMarker {
-		if err := s.claims.add(bucket, key); err != nil {
+		if err := s.sent.add(bucket, key); err != nil {
 			return err
 		}
-		return s.ask(ctx, http.MethodDelete, bucket, key, nil, nil)
+		return s.doRequest(ctx, http.MethodDelete, bucket, key, nil, nil)
 	}
-	header, secret, err := s.header(v, b)
+	header, secret, err := s.buildHeaders(v, b)
 	if err != nil {
 		return err
 	}
-	if v.Pieces > 1 {
-		err = s.upload(ctx, bucket, key, v, header, secret)
+	if v.NumParts > 1 {
+		err = s.multipartUpload(ctx, bucket, key, v, header, secret)
 	} else {
 		maps.Copy(header, secret)
-		_, err = s.send(ctx, bucket, key, nil, header, v, 0, v.Pieces)
+		_, err = s.sendParts(ctx, bucket, key, nil, header, v, 0, v.NumParts)
 	}
 	return err
 }
 
 // checkKeyAvailable returns a *RejectedError if key holds an object that the rescue did not upload.
-func (s *Store) free(ctx context.Context, bucket, key string, b *bucketThere) error {
-	if ours, err := s.claims.has(bucket, key); b.made || ours || err != nil {
+func (s *Store) checkKeyAvailable(ctx context.Context, bucket, key string, b *targetBucket) error {
+	if ours, err := s.sent.has(bucket, key); b.created || ours || err != nil {
 		return err
 	}
-	err := s.ask(ctx, http.MethodHead, bucket, key, nil, nil)
+	err := s.doRequest(ctx, http.MethodHead, bucket, key, nil, nil)
 	if client.IsCode(err, "NotFound", "NoSuchKey") {
 		return nil
 	}
-	var no *Refusal
-	if err == nil || errors.As(err, &no) { // HEAD on an SSE-C object fails without its key
-		return refused("bucket %s already has a different object with this key, which was not overwritten: use --to s3://BUCKET/PREFIX/, or rescue to a directory", bucket)
+	var rejected *RejectedError
+	if err == nil || errors.As(err, &rejected) { // HEAD on an SSE-C object fails without its key
+		return newRejectedError("bucket %s already has a different object with this key, which was not overwritten: use --to s3://BUCKET/PREFIX/, or rescue to a directory", bucket)
 	}
 	return err
 }
 
 // buildHeaders returns the request headers for uploading v. secret holds the SSE-C headers, which
 // must also be sent with every part.
-func (s *Store) header(v *Item, b *bucketThere) (header, secret http.Header, err error) {
+func (s *Store) buildHeaders(v *Item, b *targetBucket) (header, secret http.Header, err error) {
 	header, secret = http.Header{}, http.Header{}
 	for name, value := range v.Headers {
 		header.Set(name, value)
@@ -149,21 +149,21 @@ func (s *Store) header(v *Item, b *bucketThere) (header, secret http.Header, err
 		header.Set("X-Amz-Tagging", v.Tags)
 	}
 	switch {
-	case !b.lock && (v.LegalHold || v.LockUntil.After(time.Now())):
+	case !b.objectLock && (v.LegalHold || v.LockUntil.After(time.Now())):
 		v.Reason = "saved without its lock: object lock is not enabled on the target bucket"
-	case b.lock && v.LockUntil.After(time.Now()):
+	case b.objectLock && v.LockUntil.After(time.Now()):
 		header.Set("X-Amz-Object-Lock-Mode", v.LockMode)
 		header.Set("X-Amz-Object-Lock-Retain-Until-Date", v.LockUntil.Format(time.RFC3339))
 	}
-	if b.lock && v.LegalHold {
+	if b.objectLock && v.LegalHold {
 		header.Set("X-Amz-Object-Lock-Legal-Hold", "ON")
 	}
 	const sse = "X-Amz-Server-Side-Encryption"
 	switch {
-	case v.Customer != nil && !s.client.Secure():
-		return nil, nil, refused("the object uses SSE-C, which requires an https:// target")
-	case v.Customer != nil:
-		err = v.Customer.Forward(func(algorithm, key, sum string) {
+	case v.CustomerKey != nil && !s.client.Secure():
+		return nil, nil, newRejectedError("the object uses SSE-C, which requires an https:// target")
+	case v.CustomerKey != nil:
+		err = v.CustomerKey.ExportHeaders(func(algorithm, key, sum string) {
 			secret.Set(sse+"-Customer-Algorithm", algorithm)
 			secret.Set(sse+"-Customer-Key", key)
 			secret.Set(sse+"-Customer-Key-Md5", sum)
@@ -186,7 +186,7 @@ func (s *Store) header(v *Item, b *bucketThere) (header, secret http.Header, err
 
 // sendParts uploads the parts of v in the range [from, to) in one request. It spools them to a file
 // first, so that only fully verified data is sent.
-func (s *Store) send(ctx context.Context, bucket, key string, query url.Values, header http.Header, v *Item, from, to int) (etag string, err error) {
+func (s *Store) sendParts(ctx context.Context, bucket, key string, query url.Values, header http.Header, v *Item, from, to int) (etag string, err error) {
 	f, err := newSpool(s.scratch)
 	if err != nil {
 		return "", err
@@ -201,14 +201,14 @@ func (s *Store) send(ctx context.Context, bucket, key string, query url.Values, 
 		return "", err
 	}
 	if query == nil {
-		if err := s.claims.add(bucket, key); err != nil {
+		if err := s.sent.add(bucket, key); err != nil {
 			return "", err
 		}
 	}
 	header = header.Clone()
 	header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum.Sum(nil)))
-	err = patient(ctx, func() error {
-		res, err := s.client.Send(ctx, bucket, key, query, header, f.contents(), size)
+	err = withRetry(ctx, func() error {
+		res, err := s.client.PutStream(ctx, bucket, key, query, header, f.contents(), size)
 		if err != nil {
 			return err
 		}
@@ -219,47 +219,47 @@ func (s *Store) send(ctx context.Context, bucket, key string, query url.Values, 
 }
 
 // multipartUpload uploads v with its original part boundaries, which preserves its ETag.
-func (s *Store) upload(ctx context.Context, bucket, key string, v *Item, header, secret http.Header) error {
+func (s *Store) multipartUpload(ctx context.Context, bucket, key string, v *Item, header, secret http.Header) error {
 	maps.Copy(header, secret)
-	var begun *client.Upload
-	err := patient(ctx, func() (err error) {
-		begun, err = s.client.Begin(ctx, bucket, key, header)
+	var upload *client.Upload
+	err := withRetry(ctx, func() (err error) {
+		upload, err = s.client.CreateMultipartUpload(ctx, bucket, key, header)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	for i := 0; i < v.Pieces && err == nil; i++ {
+	for i := 0; i < v.NumParts && err == nil; i++ {
 		var etag string
-		etag, err = s.send(ctx, bucket, key, begun.Next(), secret, v, i, i+1)
-		begun.Sent(etag)
+		etag, err = s.sendParts(ctx, bucket, key, upload.NextPartQuery(), secret, v, i, i+1)
+		upload.AddPart(etag)
 	}
 	if err == nil {
-		err = s.claims.add(bucket, key)
+		err = s.sent.add(bucket, key)
 	}
 	if err == nil {
-		err = patient(ctx, func() error { return begun.Complete(ctx) })
+		err = withRetry(ctx, func() error { return upload.Complete(ctx) })
 	}
 	if err != nil {
 		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		defer cancel()
-		_ = patient(clean, func() error { return begun.Abort(clean) }) // do not leave an incomplete upload behind
+		_ = withRetry(clean, func() error { return upload.Abort(clean) }) // do not leave an incomplete upload behind
 	}
 	return err
 }
 
 // doRequest sends a request without a body. If result is not nil, the XML response is decoded into
 // it.
-func (s *Store) ask(ctx context.Context, method, bucket, key string, query url.Values, into any) error {
-	return patient(ctx, func() error {
-		res, err := s.client.Ask(ctx, method, bucket, key, query, nil, nil)
+func (s *Store) doRequest(ctx context.Context, method, bucket, key string, query url.Values, result any) error {
+	return withRetry(ctx, func() error {
+		res, err := s.client.Do(ctx, method, bucket, key, query, nil, nil)
 		if err != nil {
 			return err
 		}
 		defer res.Body.Close()
-		b, err := io.ReadAll(io.LimitReader(res.Body, client.MaxDocument))
-		if err == nil && into != nil {
-			err = xml.Unmarshal(b, into)
+		b, err := io.ReadAll(io.LimitReader(res.Body, client.MaxDocumentSize))
+		if err == nil && result != nil {
+			err = xml.Unmarshal(b, result)
 		}
 		return err
 	})
@@ -268,67 +268,67 @@ func (s *Store) ask(ctx context.Context, method, bucket, key string, query url.V
 // withRetry calls do, and retries with exponential backoff while the store is unavailable. S3
 // errors other than authentication and permission failures affect only one version, and are
 // returned as a *RejectedError.
-func patient(ctx context.Context, do func() error) (err error) {
-	pause := awayPause
-	for range awayTries {
-		if err = do(); !errors.Is(err, client.ErrAway) {
+func withRetry(ctx context.Context, do func() error) (err error) {
+	backoff := initialBackoff
+	for range maxAttempts {
+		if err = do(); !errors.Is(err, client.ErrUnavailable) {
 			break
 		}
-		if err := beat.Pause(ctx, pause); err != nil {
+		if err := beat.Sleep(ctx, backoff); err != nil {
 			return err
 		}
-		pause *= 2
+		backoff *= 2
 	}
-	var no *client.Error
-	if errors.As(err, &no) && !errors.Is(err, client.ErrAway) && !client.IsCode(err, "InvalidAccessKeyId", "SignatureDoesNotMatch", "AccessDenied") {
-		return &Refusal{err}
+	var apiErr *client.Error
+	if errors.As(err, &apiErr) && !errors.Is(err, client.ErrUnavailable) && !client.IsCode(err, "InvalidAccessKeyId", "SignatureDoesNotMatch", "AccessDenied") {
+		return &RejectedError{err}
 	}
 	return err
 }
 
 // ensureBucket creates the target bucket if necessary and returns its properties.
-func (s *Store) ready(ctx context.Context, name string, v *Item) (*bucketThere, error) {
+func (s *Store) ensureBucket(ctx context.Context, name string, v *Item) (*targetBucket, error) {
 	s.mu.Lock()
 	b := s.buckets[name]
 	if b == nil {
-		b = &bucketThere{}
+		b = &targetBucket{}
 		s.buckets[name] = b
 	}
 	s.mu.Unlock()
-	b.once.Do(func() { b.err = s.prepare(ctx, name, v, b) })
+	b.once.Do(func() { b.err = s.initBucket(ctx, name, v, b) })
 	if b.err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", name, b.err)
 	}
 	return b, nil
 }
 
-func (s *Store) prepare(ctx context.Context, name string, v *Item, b *bucketThere) error {
-	err := s.ask(ctx, http.MethodHead, name, "", nil, nil)
+func (s *Store) initBucket(ctx context.Context, name string, v *Item, b *targetBucket) error {
+	err := s.doRequest(ctx, http.MethodHead, name, "", nil, nil)
 	if client.IsCode(err, "NotFound", "NoSuchBucket") {
-		err = s.create(ctx, name, v)
-		b.made = err == nil
+		err = s.createBucket(ctx, name, v)
+		b.created = err == nil
 	}
 	if err != nil {
 		return err
 	}
 	var versioning struct{ Status string }
-	if err := s.ask(ctx, http.MethodGet, name, "", url.Values{"versioning": {""}}, &versioning); err != nil {
+	if err := s.doRequest(ctx, http.MethodGet, name, "", url.Values{"versioning": {""}}, &versioning); err != nil {
 		return err
 	}
-	b.versions = versioning.Status == "Enabled"
+	b.versioned = versioning.Status == "Enabled"
 	var lock struct{ ObjectLockEnabled string }
-	err = s.ask(ctx, http.MethodGet, name, "", url.Values{"object-lock": {""}}, &lock)
-	var none *Refusal
+	err = s.doRequest(ctx, http.MethodGet, name, "", url.Values{"object-lock": {""}}, &lock)
+	var none *RejectedError
 	if err != nil && !errors.As(err, &none) {
 		return err
 	}
-	b.lock = err == nil && lock.ObjectLockEnabled == "Enabled"
+	b.objectLock = err == nil && lock.ObjectLockEnabled == "Enabled"
 	return nil
 }
 
 // createBucket creates a bucket with the same versioning and object lock settings as the source
 // bucket.
-func (s *Store) create(ctx context.Context, name string, v *Item) error {
+func (s *Store) createBucket(ctx context.Context, name string, v *Item) error {
 	header := http.Header{}
 	if v.Source.GetObjectLock() {
 		header.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
@@ -337,8 +337,8 @@ func (s *Store) create(ctx context.Context, name string, v *Item) error {
 	if s.region != "" && s.region != "us-east-1" {
 		body = []byte("<CreateBucketConfiguration><LocationConstraint>" + s.region + "</LocationConstraint></CreateBucketConfiguration>")
 	}
-	err := patient(ctx, func() error {
-		res, err := s.client.Ask(ctx, http.MethodPut, name, "", nil, header, body)
+	err := withRetry(ctx, func() error {
+		res, err := s.client.Do(ctx, http.MethodPut, name, "", nil, header, body)
 		if err != nil {
 			return err
 		}
@@ -349,8 +349,8 @@ func (s *Store) create(ctx context.Context, name string, v *Item) error {
 	if err != nil || plain || v.Source.GetObjectLock() {
 		return err
 	}
-	return patient(ctx, func() error {
-		_, err := s.client.Document(ctx, http.MethodPut, name, "", url.Values{"versioning": {""}},
+	return withRetry(ctx, func() error {
+		_, err := s.client.DoDocument(ctx, http.MethodPut, name, "", url.Values{"versioning": {""}},
 			[]byte("<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"))
 		return err
 	})

@@ -23,13 +23,13 @@ import (
 	"holdfast/server/servertest"
 )
 
-func storeOf(t *testing.T, there *servertest.Server) *Store {
+func newTestStore(t *testing.T, srv *servertest.Server) *Store {
 	t.Helper()
-	ca, err := os.ReadFile(there.CA)
+	ca, err := os.ReadFile(srv.CA)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := client.New("https://"+there.Address, string(ca), "us-east-1", servertest.Root, 4)
+	c, err := client.New("https://"+srv.Address, string(ca), "us-east-1", servertest.Root, 4)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,10 +38,10 @@ func storeOf(t *testing.T, there *servertest.Server) *Store {
 }
 
 // listVersionHashes returns the SHA-256 of every version in bucket, grouped by key, newest first.
-func versionsThere(t *testing.T, there *servertest.Server, bucket string) map[string][]string {
+func listVersionHashes(t *testing.T, srv *servertest.Server, bucket string) map[string][]string {
 	t.Helper()
 	all := map[string][]string{}
-	for o := range there.ListObjects(t.Context(), bucket, minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {
+	for o := range srv.ListObjects(t.Context(), bucket, minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {
 		if o.Err != nil {
 			t.Fatal(o.Err)
 		}
@@ -49,13 +49,13 @@ func versionsThere(t *testing.T, there *servertest.Server, bucket string) map[st
 			all[o.Key] = append(all[o.Key], "marker")
 			continue
 		}
-		sum, err := read(t.Context(), there, bucket, o.Key, minio.GetObjectOptions{VersionID: o.VersionID})
+		sum, err := hashObject(t.Context(), srv, bucket, o.Key, minio.GetObjectOptions{VersionID: o.VersionID})
 		if minio.ToErrorResponse(err).Code == "InvalidRequest" || minio.ToErrorResponse(err).Code == "BadRequest" {
 			key, keyErr := encrypt.NewSSEC(set.CustomerKey())
 			if keyErr != nil {
 				t.Fatal(keyErr)
 			}
-			sum, err = read(t.Context(), there, bucket, o.Key, minio.GetObjectOptions{VersionID: o.VersionID, ServerSideEncryption: key})
+			sum, err = hashObject(t.Context(), srv, bucket, o.Key, minio.GetObjectOptions{VersionID: o.VersionID, ServerSideEncryption: key})
 		}
 		if err != nil {
 			t.Fatalf("%s/%s: %v", bucket, o.Key, err)
@@ -65,8 +65,8 @@ func versionsThere(t *testing.T, there *servertest.Server, bucket string) map[st
 	return all
 }
 
-func read(ctx context.Context, there *servertest.Server, bucket, key string, how minio.GetObjectOptions) (string, error) {
-	o, err := there.GetObject(ctx, bucket, key, how)
+func hashObject(ctx context.Context, srv *servertest.Server, bucket, key string, opts minio.GetObjectOptions) (string, error) {
+	o, err := srv.GetObject(ctx, bucket, key, opts)
 	if err != nil {
 		return "", err
 	}
@@ -78,18 +78,18 @@ func read(ctx context.Context, there *servertest.Server, bucket, key string, how
 
 // TestStoreReceivesVersionsInOrder rescues the 0.2.0 data set to a server and checks that version
 // order, tags and locks are preserved. A second run must send nothing.
-func TestStoreGetsVersionsInOrder(t *testing.T) {
-	s, cfg := open(t, releasedSets+"/0.2.0/server")
+func TestStoreReceivesVersionsInOrder(t *testing.T) {
+	s, cfg := openReleasedSet(t, releasedSets+"/0.2.0/server")
 	there := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
 	for _, key := range []string{"payroll", "rotated"} {
-		if code, text := there.Ask(t, servertest.Root, "s3", "POST", "/-/admin/v1/master-keys/create?name="+key, ""); code != 200 {
+		if code, text := there.SendRequest(t, servertest.Root, "s3", "POST", "/-/admin/v1/master-keys/create?name="+key, ""); code != 200 {
 			t.Fatalf("%d %s", code, text)
 		}
 	}
-	store := storeOf(t, there)
+	store := newTestStore(t, there)
 	cfg.Target, cfg.Has, cfg.List = store, store.Has, t.TempDir()
 	report, err := Run(t.Context(), cfg)
-	if err != nil || !report.Whole() {
+	if err != nil || !report.IsComplete() {
 		t.Fatalf("%v, %+v", err, report)
 	}
 	sums := map[string]string{} // by bucket, key and version
@@ -98,7 +98,7 @@ func TestStoreGetsVersionsInOrder(t *testing.T) {
 	}
 	got := map[string]map[string][]string{}
 	for _, bucket := range []string{"plain", "sealed", "versions", "suspended", "locked"} {
-		got[bucket] = versionsThere(t, there, bucket)
+		got[bucket] = listVersionHashes(t, there, bucket)
 	}
 	for _, o := range s.Objects {
 		if has := got[o.Bucket]; has != nil && !slices.Contains(has[o.Key], o.SHA256) {
@@ -107,7 +107,7 @@ func TestStoreGetsVersionsInOrder(t *testing.T) {
 	}
 	want := []string{} // in the order written by scripts/stored
 	for _, size := range []int{40, 0, 10_000, 20, 10} {
-		sum := sha256.Sum256(set.Text(size))
+		sum := sha256.Sum256(set.Content(size))
 		want = append(want, hex.EncodeToString(sum[:]))
 	}
 	want[1] = "marker"
@@ -124,17 +124,17 @@ func TestStoreGetsVersionsInOrder(t *testing.T) {
 		t.Errorf("legal hold: %v, %v", hold, err)
 	}
 	again, err := Run(t.Context(), cfg)
-	if err != nil || !again.Whole() || again.Before != again.States[Came] {
+	if err != nil || !again.IsComplete() || again.PreviouslyRecovered != again.States[Recovered] {
 		t.Errorf("the second run: %v, %+v", err, again)
 	}
-	if more := versionsThere(t, there, "versions"); len(more["key"]) != len(want) {
+	if more := listVersionHashes(t, there, "versions"); len(more["key"]) != len(want) {
 		t.Errorf("the second run has sent versions again: %q", more["key"])
 	}
 }
 
 // SSE-C objects must not be sent to a store without TLS, and must not be stored there unencrypted.
-func TestKeyGoesOverTLSAlone(t *testing.T) {
-	_, cfg := open(t, releasedSets+"/0.2.0/server")
+func TestStoreRequiresTLSForSSEC(t *testing.T) {
+	_, cfg := openReleasedSet(t, releasedSets+"/0.2.0/server")
 	there := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
 	c, err := client.New("http://"+there.Address, "", "us-east-1", servertest.Root, 4)
 	if err != nil {
@@ -152,40 +152,40 @@ func TestKeyGoesOverTLSAlone(t *testing.T) {
 			t.Errorf("%s: %s", e.Key, e.Reason)
 		}
 	}
-	got := versionsThere(t, there, "one")
+	got := listVersionHashes(t, there, "one")
 	if len(got["from/plain/a directory/é + & = ?"]) != 1 || len(got["from/sealed/s3-1000"]) != 1 || len(got["from/sealed/customer-1000"]) != 0 {
 		t.Errorf("the store has %d keys: %v", len(got), got)
 	}
 	if v, err := there.GetBucketVersioning(t.Context(), "one"); err != nil || !v.Enabled() {
 		t.Errorf("versioning is not enabled on the shared target bucket: %+v, %v", v, err)
 	}
-	if _, err := os.Stat(filepath.Join(cfg.List, ListName)); err != nil {
+	if _, err := os.Stat(filepath.Join(cfg.List, ListFileName)); err != nil {
 		t.Error(err)
 	}
 }
 
 // Resending from a directory must give the same result as rescuing from the drives. Versions that
 // were saved encrypted are decrypted with the given key.
-func TestSavedVersionsAreSentLater(t *testing.T) {
-	s, cfg := open(t, releasedSets+"/0.2.0/server")
-	keys, dir := cfg.Customer, t.TempDir()
-	cfg.Customer = nil
-	into(t, cfg, dir)
+func TestResendUploadsSavedVersions(t *testing.T) {
+	s, cfg := openReleasedSet(t, releasedSets+"/0.2.0/server")
+	keys, dir := cfg.CustomerKeys, t.TempDir()
+	cfg.CustomerKeys = nil
+	rescueToDir(t, cfg, dir)
 	there := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
 	for _, key := range []string{"payroll", "rotated"} {
-		if code, text := there.Ask(t, servertest.Root, "s3", "POST", "/-/admin/v1/master-keys/create?name="+key, ""); code != 200 {
+		if code, text := there.SendRequest(t, servertest.Root, "s3", "POST", "/-/admin/v1/master-keys/create?name="+key, ""); code != 200 {
 			t.Fatalf("%d %s", code, text)
 		}
 	}
-	store := storeOf(t, there)
+	store := newTestStore(t, there)
 	for _, run := range []string{"first", "second"} {
-		report, err := Resend(t.Context(), dir, Config{Customer: keys, Target: store, Has: store.Has, List: filepath.Join(dir, "sent")})
-		if err != nil || !report.Whole() || report.States[Came].Versions < 30 || (report.Before.Versions > 0) != (run == "second") {
+		report, err := Resend(t.Context(), dir, Config{CustomerKeys: keys, Target: store, Has: store.Has, List: filepath.Join(dir, "sent")})
+		if err != nil || !report.IsComplete() || report.States[Recovered].Versions < 30 || (report.PreviouslyRecovered.Versions > 0) != (run == "second") {
 			t.Fatalf("the %s run: %v, %+v", run, err, report)
 		}
 	}
 	for _, bucket := range []string{"plain", "sealed", "versions", "suspended", "locked"} {
-		got := versionsThere(t, there, bucket)
+		got := listVersionHashes(t, there, bucket)
 		for _, o := range s.Objects {
 			if o.Bucket == bucket && !slices.Contains(got[o.Key], o.SHA256) {
 				t.Errorf("%s/%s version %s is not there", o.Bucket, o.Key, o.Version)

@@ -13,19 +13,19 @@ import (
 )
 
 var (
-	errTooFew   = errors.New("too few shards remain")
-	errTooWrong = errors.New("too few intact shards")
-	errLeftOut  = errors.New("too few intact shards after excluding suspect shards")
+	errTooFewShards       = errors.New("too few shards remain")
+	errTooFewIntactShards = errors.New("too few intact shards")
+	errTooManyExcluded    = errors.New("too few intact shards after excluding suspect shards")
 )
 
 // shardFinder locates shards on all drives.
-type stripes struct {
+type shardFinder struct {
 	drives []*disk.Drive
-	codecs erasure.Codecs
+	codecs erasure.CodecCache
 }
 
 // shardSet holds the available shards of one data ID.
-type data struct {
+type shardSet struct {
 	erasure.Layout
 	codec  *erasure.Codec
 	shards [][]disk.Shard // by shard index; a shard can have copies on several drives
@@ -33,42 +33,42 @@ type data struct {
 
 // find returns the shards of dataID, whose data is length bytes long. It returns an error if there
 // are too few to decode the data.
-func (s *stripes) find(of id.Data, length int64) (*data, error) {
-	found := map[erasure.Layout]*data{}
-	var most *data
+func (s *shardFinder) find(dataID id.Data, length int64) (*shardSet, error) {
+	found := map[erasure.Layout]*shardSet{}
+	var best *shardSet
 	for _, drive := range s.drives {
-		for _, shard := range drive.Shards(of) {
+		for _, shard := range drive.Shards(dataID) {
 			l := erasure.Layout{Scheme: erasure.Scheme{K: shard.K, M: shard.M}, BlockLen: shard.BlockLen, Length: length}
 			if l.Validate() != nil || l.ShardLen() != shard.Length {
 				continue // the shard length does not match the manifest
 			}
 			d := found[l]
 			if d == nil {
-				d = &data{Layout: l, shards: make([][]disk.Shard, l.Shards())}
+				d = &shardSet{Layout: l, shards: make([][]disk.Shard, l.Shards())}
 				found[l] = d
 			}
-			if d.shards[shard.Index] = append(d.shards[shard.Index], shard); most == nil || d.there() > most.there() {
-				most = d
+			if d.shards[shard.Index] = append(d.shards[shard.Index], shard); best == nil || d.numAvailable() > best.numAvailable() {
+				best = d
 			}
 		}
 	}
-	if most == nil || most.there() < most.K {
-		return nil, tooFew(most)
+	if best == nil || best.numAvailable() < best.K {
+		return nil, newTooFewShardsError(best)
 	}
 	var err error
-	most.codec, err = s.codecs.Get(most.Scheme)
-	return most, err
+	best.codec, err = s.codecs.Get(best.Scheme)
+	return best, err
 }
 
-func tooFew(d *data) error {
+func newTooFewShardsError(d *shardSet) error {
 	if d == nil {
-		return fmt.Errorf("%w: found none", errTooFew)
+		return fmt.Errorf("%w: found none", errTooFewShards)
 	}
-	return fmt.Errorf("%w: found %d of %d, need %d", errTooFew, d.there(), d.Shards(), d.K)
+	return fmt.Errorf("%w: found %d of %d, need %d", errTooFewShards, d.numAvailable(), d.Shards(), d.K)
 }
 
 // numAvailable returns the number of shards that have at least one copy.
-func (d *data) there() (n int) {
+func (d *shardSet) numAvailable() (n int) {
 	for _, copies := range d.shards {
 		if len(copies) > 0 {
 			n++
@@ -78,22 +78,22 @@ func (d *data) there() (n int) {
 }
 
 // readAheadStripes is the number of stripes to prefetch.
-const ahead = 2
+const readAheadStripes = 2
 
 // read decodes the data stripe by stripe and passes it to write. It does not use the shards in
 // exclude.
-func (d *data) read(ctx context.Context, avoid []int, write func([]byte) error) error {
+func (d *shardSet) read(ctx context.Context, exclude []int, write func([]byte) error) error {
 	type stripe struct {
 		blocks [][]byte
 		err    error
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	next := make(chan stripe, ahead)
+	next := make(chan stripe, readAheadStripes)
 	go func() {
 		defer close(next)
 		for n := range d.Stripes() {
-			blocks, err := d.stripe(n, avoid)
+			blocks, err := d.readStripe(n, exclude)
 			select {
 			case next <- stripe{blocks, err}:
 			case <-ctx.Done():
@@ -122,19 +122,19 @@ func (d *data) read(ctx context.Context, avoid []int, write func([]byte) error) 
 
 // readStripe reads K blocks of stripe n, preferring data shards, and reconstructs any missing data
 // blocks.
-func (d *data) stripe(n int, avoid []int) ([][]byte, error) {
+func (d *shardSet) readStripe(n int, exclude []int) ([][]byte, error) {
 	blocks := make([][]byte, d.Shards())
 	got := 0
 	for next := 0; got < d.K && next < len(blocks); {
 		var reads sync.WaitGroup
 		begin := next
-		for under := 0; got+under < d.K && next < len(blocks); next++ {
-			if slices.Contains(avoid, next) || len(d.shards[next]) == 0 {
+		for started := 0; got+started < d.K && next < len(blocks); next++ {
+			if slices.Contains(exclude, next) || len(d.shards[next]) == 0 {
 				continue
 			}
-			under++
+			started++
 			i := next
-			reads.Go(func() { blocks[i] = readAny(d.shards[i], n) })
+			reads.Go(func() { blocks[i] = readBlockFromAnyCopy(d.shards[i], n) })
 		}
 		reads.Wait()
 		for _, b := range blocks[begin:next] {
@@ -144,15 +144,15 @@ func (d *data) stripe(n int, avoid []int) ([][]byte, error) {
 		}
 	}
 	if got < d.K {
-		for _, i := range avoid {
-			if readAny(d.shards[i], n) != nil {
+		for _, i := range exclude {
+			if readBlockFromAnyCopy(d.shards[i], n) != nil {
 				got++
 			}
 		}
 		if got >= d.K {
-			return nil, errLeftOut
+			return nil, errTooManyExcluded
 		}
-		return nil, fmt.Errorf("%w in stripe %d of %d: found %d, need %d", errTooWrong, n+1, d.Stripes(), got, d.K)
+		return nil, fmt.Errorf("%w in stripe %d of %d: found %d, need %d", errTooFewIntactShards, n+1, d.Stripes(), got, d.K)
 	}
 	want := make([]bool, len(blocks))
 	missing := false
@@ -167,7 +167,7 @@ func (d *data) stripe(n int, avoid []int) ([][]byte, error) {
 }
 
 // readBlockFromAnyCopy returns block n from the first copy in which it is intact, or nil.
-func readAny(copies []disk.Shard, n int) []byte {
+func readBlockFromAnyCopy(copies []disk.Shard, n int) []byte {
 	for i := range copies {
 		if b, err := copies[i].ReadBlock(n); err == nil {
 			return b
@@ -177,19 +177,19 @@ func readAny(copies []disk.Shard, n int) []byte {
 }
 
 // maxReadAttempts limits the shard combinations that are tried when the shards are inconsistent.
-const maxTries = 200
+const maxReadAttempts = 200
 
 // exclusionSets returns the sets of shards to exclude in successive read attempts: the empty set,
 // then each single shard, then each pair, and so on while at least K shards remain.
-func (d *data) choices() [][]int {
+func (d *shardSet) exclusionSets() [][]int {
 	all := [][]int{nil}
-	for i := 0; i < len(all) && len(all) < maxTries; i++ {
+	for i := 0; i < len(all) && len(all) < maxReadAttempts; i++ {
 		last := -1
 		if set := all[i]; len(set) > 0 {
 			last = set[len(set)-1]
 		}
 		for next := last + 1; next < d.Shards(); next++ {
-			if len(d.shards[next]) > 0 && d.there()-len(all[i]) > d.K {
+			if len(d.shards[next]) > 0 && d.numAvailable()-len(all[i]) > d.K {
 				all = append(all, append(slices.Clone(all[i]), next))
 			}
 		}

@@ -8,4 +8,4 @@ import (
 
 // syncFileSystem syncs the file system that contains dir. This is much faster than syncing many
 // small files individually.
-func syncAll(dir *os.File) error { return unix.Syncfs(int(dir.Fd())) }
+func syncFileSystem(dir *os.File) error { return unix.Syncfs(int(dir.Fd())) }

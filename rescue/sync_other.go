@@ -9,4 +9,4 @@ import (
 )
 
 // syncFileSystem syncs all file systems, because syncfs is available only on Linux.
-func syncAll(*os.File) error { return unix.Sync() }
+func syncFileSystem(*os.File) error { return unix.Sync() }

@@ -38,8 +38,8 @@ func (s *nameSet) add(name string) bool {
 // publish links the finished temporary file temp to its final path. It overwrites an existing file
 // only if that file is a torn copy of temp.
 func (f *Folder) publish(temp, to string) error {
-	unused := f.used.add(to)
-	err := f.place(temp, to)
+	unused := f.usedNames.add(to)
+	err := f.linkNoReplace(temp, to)
 	if err != nil && unused && f.isTornCopy(to, temp) {
 		return f.root.Rename(temp, to)
 	}

@@ -14,15 +14,15 @@ import (
 
 // runWithDeletions simulates a later run whose metadata has the given live and deleted versions,
 // newest first.
-func secondRun(t *testing.T, l *list, to Target, live, gone []*version) *Report {
+func runWithDeletions(t *testing.T, l *versionList, target Target, live, deleted []*version) *Report {
 	t.Helper()
-	r := &run{cfg: Config{Target: to}, list: l, report: &Report{}}
-	for _, j := range []job{{live, false}, {gone, true}} {
-		if err := r.key(t.Context(), j); err != nil {
+	r := &run{cfg: Config{Target: target}, list: l, report: &Report{}}
+	for _, j := range []job{{live, false}, {deleted, true}} {
+		if err := r.rescueKey(t.Context(), j); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := errors.Join(r.withdraw(t.Context()), l.close()); err != nil {
+	if err := errors.Join(r.withdrawDeleted(t.Context()), l.close()); err != nil {
 		t.Fatal(err)
 	}
 	return r.report
@@ -30,17 +30,17 @@ func secondRun(t *testing.T, l *list, to Target, live, gone []*version) *Report 
 
 // The first run sees only a stale replica. Later runs learn that the newest version was deleted,
 // and must make the previous version current.
-func TestDeletedVersionDoesNotComeBack(t *testing.T) {
+func TestDeletedVersionIsWithdrawn(t *testing.T) {
 	on := func(id byte, newer int) *version {
 		m := &metapb.Manifest{VersionId: []byte{id}, ModifiedMs: int64(id) * 1000, Size: 5}
-		return &version{bucket: &metapb.Bucket{Name: "b"}, key: "k", manifest: m, newest: newer == 0, newer: newer}
+		return &version{bucket: &metapb.Bucket{Name: "b"}, key: "k", manifest: m, newest: newer == 0, newerVersions: newer}
 	}
 	text := map[byte]string{1: "first", 2: "later"}
-	first := func(l *list, to Target) {
+	first := func(l *versionList, to Target) {
 		t.Helper()
 		for _, v := range []*version{on(1, 1), on(2, 0)} {
-			item := give("k", v.id(), v.newest, text[v.manifest.VersionId[0]])
-			item.Newer, item.Modified = v.newer, time.UnixMilli(v.manifest.ModifiedMs).UTC()
+			item := newTestItem("k", v.id(), v.newest, text[v.manifest.VersionId[0]])
+			item.Newer, item.Modified = v.newerVersions, time.UnixMilli(v.manifest.ModifiedMs).UTC()
 			if err := to.Put(t.Context(), item); err != nil {
 				t.Fatal(err)
 			}
@@ -53,13 +53,13 @@ func TestDeletedVersionDoesNotComeBack(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	begin := func() (*list, *Folder) {
+	begin := func() (*versionList, *Folder) {
 		t.Helper()
 		f, err := NewFolder(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		l, err := openList(filepath.Join(dir, Aside), identity{}, f, f.Has)
+		l, err := openList(filepath.Join(dir, AuxDirName), listIdentity{}, f, f.Has)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -72,33 +72,33 @@ func TestDeletedVersionDoesNotComeBack(t *testing.T) {
 	}
 	for _, run := range []string{"second", "third"} {
 		l, f = begin()
-		report := secondRun(t, l, f, []*version{on(1, 0)}, []*version{on(2, 0)})
+		report := runWithDeletions(t, l, f, []*version{on(1, 0)}, []*version{on(2, 0)})
 		if err := f.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if report.States[Deleted].Versions != 1 || report.Before.Versions != 1 || !report.Whole() {
+		if report.States[Deleted].Versions != 1 || report.PreviouslyRecovered.Versions != 1 || !report.IsComplete() {
 			t.Errorf("the %s run: %+v", run, report)
 		}
 		if b, err := os.ReadFile(filepath.Join(dir, "b", "k")); err != nil || string(b) != "first" {
 			t.Errorf("after the %s run, b/k is %q: %v", run, b, err)
 		}
-		if b, err := os.ReadFile(filepath.Join(dir, Aside, "versions", "b", "k", "02")); err != nil || string(b) != "later" {
+		if b, err := os.ReadFile(filepath.Join(dir, AuxDirName, "versions", "b", "k", "02")); err != nil || string(b) != "later" {
 			t.Errorf("after the %s run, the deleted version is %q: %v", run, b, err)
 		}
-		s := &saved{}
-		all, err := s.load(filepath.Join(dir, Aside, ListName))
-		if err != nil || len(all) != 1 || all[0].Version != "01" || !all[0].Newest || all[0].File != "b/k" || len(s.gone) != 1 {
-			t.Errorf("after the %s run, the list has %+v and %+v: %v", run, all, s.gone, err)
+		s := &savedDir{}
+		all, err := s.load(filepath.Join(dir, AuxDirName, ListFileName))
+		if err != nil || len(all) != 1 || all[0].Version != "01" || !all[0].Newest || all[0].File != "b/k" || len(s.deleted) != 1 {
+			t.Errorf("after the %s run, the list has %+v and %+v: %v", run, all, s.deleted, err)
 		}
 	}
 
 	// A store keeps the deleted version, so the report must tell the operator to delete it.
 	sent := func() string {
 		listed := t.TempDir()
-		relist(t, listed, func(l *list) {
+		withList(t, listed, func(l *versionList) {
 			for _, v := range []*version{on(1, 1), on(2, 0)} {
-				e := v.entry()
-				e.State = Came
+				e := v.toEntry()
+				e.State = Recovered
 				if err := l.add(&e); err != nil {
 					t.Fatal(err)
 				}
@@ -107,17 +107,17 @@ func TestDeletedVersionDoesNotComeBack(t *testing.T) {
 		return listed
 	}
 	report, err := Resend(t.Context(), dir, Config{Target: &Store{}, Has: (&Store{}).Has, List: sent()})
-	if err != nil || report.Before.Versions != 1 || len(report.Problems) != 1 || report.Problems[0].Version != "02" {
+	if err != nil || report.PreviouslyRecovered.Versions != 1 || len(report.Problems) != 1 || report.Problems[0].Version != "02" {
 		t.Errorf("Resend returned %+v, %v", report, err)
 	}
 	dir = sent()
 	for run, problems := range []int{1, 0} {
-		l, err := openList(dir, identity{}, failing{}, (&Store{}).Has)
+		l, err := openList(dir, listIdentity{}, failingTarget{}, (&Store{}).Has)
 		if err != nil {
 			t.Fatal(err)
 		}
-		report := secondRun(t, l, &Store{}, []*version{on(1, 0)}, []*version{on(2, 0)})
-		if len(report.Problems) != problems || report.Whole() != (problems == 0) || problems > 0 && report.Problems[0].Version != "02" {
+		report := runWithDeletions(t, l, &Store{}, []*version{on(1, 0)}, []*version{on(2, 0)})
+		if len(report.Problems) != problems || report.IsComplete() != (problems == 0) || problems > 0 && report.Problems[0].Version != "02" {
 			t.Errorf("run %d to a store: %+v", run+2, report)
 		}
 	}
@@ -125,24 +125,24 @@ func TestDeletedVersionDoesNotComeBack(t *testing.T) {
 
 // A replaced null version is already superseded by the newer one, even if that is recovered in the
 // same run.
-func TestReplacedNullVersionIsNoDeletion(t *testing.T) {
+func TestReplacedNullVersionIsNotWithdrawn(t *testing.T) {
 	at := func(seconds int64) *version {
 		m := &metapb.Manifest{VersionId: []byte{byte(seconds)}, NullVersion: true, ModifiedMs: seconds * 1000}
 		return &version{bucket: &metapb.Bucket{Name: "b"}, key: "k", manifest: m, newest: true}
 	}
 	for first, came := range [][]*version{{at(10), at(20)}, {at(10)}} {
-		add := func(l *list, all []*version) {
+		add := func(l *versionList, all []*version) {
 			for _, v := range all {
-				e := v.entry()
-				e.State = Came
+				e := v.toEntry()
+				e.State = Recovered
 				if err := l.add(&e); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
 		dir := t.TempDir()
-		relist(t, dir, func(l *list) { add(l, came) })
-		l, err := openList(dir, identity{}, failing{}, always)
+		withList(t, dir, func(l *versionList) { add(l, came) })
+		l, err := openList(dir, listIdentity{}, failingTarget{}, alwaysExists)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +151,7 @@ func TestReplacedNullVersionIsNoDeletion(t *testing.T) {
 			add(l, live)
 			live = nil
 		}
-		if report := secondRun(t, l, &Store{}, live, []*version{at(10)}); !report.Whole() {
+		if report := runWithDeletions(t, l, &Store{}, live, []*version{at(10)}); !report.IsComplete() {
 			t.Errorf("%d: %+v", first, report)
 		}
 	}

@@ -10,9 +10,9 @@ import (
 )
 
 // noopReader reports a fixed number of bytes as read without writing to the buffer.
-type zeros struct{ left int }
+type noopReader struct{ left int }
 
-func (z *zeros) Read(p []byte) (int, error) {
+func (z *noopReader) Read(p []byte) (int, error) {
 	if z.left == 0 {
 		return 0, io.EOF
 	}
@@ -24,11 +24,11 @@ func (z *zeros) Read(p []byte) (int, error) {
 const benchChunks = 160 // 10 MiB
 
 func BenchmarkSealReader(b *testing.B) {
-	buf, stream, raw := make([]byte, 16*full), roll16("s"), roll("d", 32)
+	buf, stream, raw := make([]byte, 16*full), seededID("s"), seededBytes("d", 32)
 	b.SetBytes(benchChunks * chunk)
 	b.ReportAllocs()
 	for b.Loop() {
-		r := seal.NewSealReader(seal.DataKeyOf(raw, stream), stream, &zeros{benchChunks * chunk}, benchChunks*chunk)
+		r := seal.NewSealReader(seal.DataKeyFromBytes(raw, stream), stream, &noopReader{benchChunks * chunk}, benchChunks*chunk)
 		for {
 			if _, err := r.Read(buf); err == io.EOF {
 				break
@@ -41,12 +41,12 @@ func BenchmarkSealReader(b *testing.B) {
 
 func BenchmarkOpener(b *testing.B) {
 	s := sealStream(b, "bench", 16*chunk)
-	text := make([]byte, len(s.text))
+	text := make([]byte, len(s.ciphertext))
 	b.SetBytes(16 * chunk)
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer() // opening overwrites the input
-		copy(text, s.text)
+		copy(text, s.ciphertext)
 		b.StartTimer()
 		o := seal.NewOpener(s.key, s.stream, 16*chunk, 0, 16*chunk, io.Discard)
 		if err := o.Write(text); err != nil {
@@ -61,7 +61,7 @@ func BenchmarkOpener(b *testing.B) {
 // BenchmarkSmallObject measures the total encryption cost of a 4 KiB PUT (object key, envelope,
 // data key, body and one checksum) and of the matching GET.
 func BenchmarkSmallObject(b *testing.B) {
-	c, p, stream, body := customer(b, roll("c", 32)), place("a"), roll16("s"), make([]byte, 4096)
+	c, p, stream, body := newCustomerKey(b, seededBytes("c", 32)), testBinding("a"), seededID("s"), make([]byte, 4096)
 	var env seal.Envelope
 	var wrapped, text, sum []byte
 	b.Run("put", func(b *testing.B) {
@@ -95,11 +95,11 @@ func BenchmarkSmallObject(b *testing.B) {
 
 // TestNoAllocationsPerChunk checks that two streams that differ by 64 chunks allocate the same
 // amount.
-func TestChunksCostNoAllocation(t *testing.T) {
-	buf, stream, raw := make([]byte, 16*full), roll16("s"), roll("d", 32)
+func TestNoAllocationsPerChunk(t *testing.T) {
+	buf, stream, raw := make([]byte, 16*full), seededID("s"), seededBytes("d", 32)
 	seals := func(chunks int) float64 {
 		return testing.AllocsPerRun(5, func() {
-			r := seal.NewSealReader(seal.DataKeyOf(raw, stream), stream, &zeros{chunks * chunk}, int64(chunks*chunk))
+			r := seal.NewSealReader(seal.DataKeyFromBytes(raw, stream), stream, &noopReader{chunks * chunk}, int64(chunks*chunk))
 			for {
 				if _, err := r.Read(buf); err != nil {
 					return
@@ -109,7 +109,7 @@ func TestChunksCostNoAllocation(t *testing.T) {
 	}
 	opens := func(chunks int) float64 {
 		s := sealStream(t, "allocs", chunks*chunk)
-		texts := [][]byte{s.text, bytes.Clone(s.text)} // opened in place, so the warm-up run needs its own copy
+		texts := [][]byte{s.ciphertext, bytes.Clone(s.ciphertext)} // opened in place, so the warm-up run needs its own copy
 		return testing.AllocsPerRun(1, func() {
 			text := texts[0]
 			texts = texts[1:]

@@ -10,11 +10,11 @@ import (
 // modified.
 func SealBytes(k *DataKey, stream [16]byte, plaintext []byte) ([]byte, error) {
 	size := int64(len(plaintext))
-	c, err := newChunks(k, stream, size)
+	c, err := newChunkCipher(k, stream, size)
 	if err != nil {
 		return nil, err
 	}
-	if err := k.spend(stream); err != nil {
+	if err := k.markUsed(stream); err != nil {
 		return nil, err
 	}
 	out := make([]byte, SealedLen(size))
@@ -27,13 +27,13 @@ func SealBytes(k *DataKey, stream [16]byte, plaintext []byte) ([]byte, error) {
 }
 
 // OpenBytes decrypts a stream produced by SealBytes or NewSealReader. If any chunk fails
-// authentication, it returns a kind.Damaged error and no plaintext. ciphertext is not modified.
+// authentication, it returns a kind.Corrupt error and no plaintext. ciphertext is not modified.
 func OpenBytes(k *DataKey, stream [16]byte, ciphertext []byte) ([]byte, error) {
 	size, err := PlainLen(int64(len(ciphertext)))
 	if err != nil {
 		return nil, err
 	}
-	c, err := newChunks(k, stream, size)
+	c, err := newChunkCipher(k, stream, size)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func OpenBytes(k *DataKey, stream [16]byte, ciphertext []byte) ([]byte, error) {
 		c.setNonce(n)
 		touch.Reads(ciphertext[:want])
 		if out, err = c.gcm.Open(out, c.nonce[:], ciphertext[:want], c.aad[:]); err != nil {
-			return nil, kind.New(kind.Damaged, "seal: chunk %d failed authentication", n)
+			return nil, kind.New(kind.Corrupt, "seal: chunk %d failed authentication", n)
 		}
 		ciphertext = ciphertext[want:]
 	}

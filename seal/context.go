@@ -33,7 +33,7 @@ type Context map[string]string
 // Canonical returns the canonical encoding of c: the number of pairs, then each length-prefixed
 // name and value, sorted bytewise by name. Integers are four bytes, big-endian.
 func (c Context) Canonical() []byte {
-	b := binary.BigEndian.AppendUint32(make([]byte, 0, c.size()), uint32(len(c)))
+	b := binary.BigEndian.AppendUint32(make([]byte, 0, c.encodedSize()), uint32(len(c)))
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		for _, s := range []string{name, c[name]} {
 			b = binary.BigEndian.AppendUint32(b, uint32(len(s)))
@@ -43,26 +43,26 @@ func (c Context) Canonical() []byte {
 	return b
 }
 
-// DecodeContext decodes the output of Canonical, and returns a kind.Damaged error for any other
+// DecodeContext decodes the output of Canonical, and returns a kind.Corrupt error for any other
 // input. Empty input, from a record without the field, yields an empty context.
 func DecodeContext(b []byte) (Context, error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
-	damaged := kind.New(kind.Damaged, "seal: stored encryption context is corrupt")
+	errCorrupt := kind.New(kind.Corrupt, "seal: stored encryption context is corrupt")
 	if len(b) < 4 || len(b) > MaxContext {
-		return nil, damaged
+		return nil, errCorrupt
 	}
 	n, rest := binary.BigEndian.Uint32(b), b[4:]
 	if n > MaxContextPairs {
-		return nil, damaged
+		return nil, errCorrupt
 	}
 	c := make(Context, n)
 	for range n {
 		var pair [2]string
 		for i := range pair {
 			if len(rest) < 4 || uint64(binary.BigEndian.Uint32(rest)) > uint64(len(rest)-4) {
-				return nil, damaged
+				return nil, errCorrupt
 			}
 			end := 4 + binary.BigEndian.Uint32(rest)
 			pair[i], rest = string(rest[4:end]), rest[end:]
@@ -70,8 +70,8 @@ func DecodeContext(b []byte) (Context, error) {
 		c[pair[0]] = pair[1]
 	}
 	// Re-encoding detects unsorted pairs and duplicate names.
-	if !bytes.Equal(c.Canonical(), b) || c.check() != nil {
-		return nil, damaged
+	if !bytes.Equal(c.Canonical(), b) || c.validate() != nil {
+		return nil, errCorrupt
 	}
 	return c, nil
 }
@@ -80,19 +80,19 @@ func DecodeContext(b []byte) (Context, error) {
 // with string values. If the header is malformed, has duplicate names or exceeds the limits, it
 // returns kind.InvalidArgument with the AWS error message.
 func ParseContext(header string) (Context, error) {
-	refused := kind.New(kind.InvalidArgument, msgContext)
+	errInvalid := kind.New(kind.InvalidArgument, msgContext)
 	// Allow extra length for JSON escapes, which take up to six bytes per character. Reject line
 	// breaks explicitly, because the base64 decoder ignores them.
 	if len(header) > base64.StdEncoding.EncodedLen(2*MaxContext) || strings.ContainsAny(header, "\r\n") {
-		return nil, refused
+		return nil, errInvalid
 	}
 	text, err := base64.StdEncoding.Strict().DecodeString(header)
 	if err != nil || !utf8.Valid(text) {
-		return nil, refused
+		return nil, errInvalid
 	}
 	c, ok := parsePairs(json.NewDecoder(bytes.NewReader(text)))
-	if !ok || c.check() != nil {
-		return nil, refused
+	if !ok || c.validate() != nil {
+		return nil, errInvalid
 	}
 	return c, nil
 }
@@ -115,7 +115,7 @@ func parsePairs(d *json.Decoder) (Context, bool) {
 		}
 		n, isName := name.(string)
 		v, isText := value.(string)
-		if _, again := c[n]; !isName || !isText || again || len(c) == MaxContextPairs {
+		if _, duplicate := c[n]; !isName || !isText || duplicate || len(c) == MaxContextPairs {
 			return nil, false
 		}
 		c[n] = v
@@ -130,7 +130,7 @@ func parsePairs(d *json.Decoder) (Context, bool) {
 // WithARN returns a copy of c with the aws:s3:arn pair added, as S3 does. The value is the ARN of
 // the object, or of the bucket if bucketKey is set. If the client already sent that pair with a
 // different value, it returns kind.InvalidArgument.
-func (c Context) At(bucket, key string, bucketKey bool) (Context, error) {
+func (c Context) WithARN(bucket, key string, bucketKey bool) (Context, error) {
 	arn := "arn:aws:s3:::" + bucket
 	if !bucketKey {
 		arn += "/" + key
@@ -144,7 +144,7 @@ func (c Context) At(bucket, key string, bucketKey bool) (Context, error) {
 	return out, nil
 }
 
-func (c Context) size() int {
+func (c Context) encodedSize() int {
 	n := 4
 	for name, value := range c {
 		n += 8 + len(name) + len(value)
@@ -154,8 +154,8 @@ func (c Context) size() int {
 
 // validate enforces the limits on a stored context. The result of WithARN may exceed them by one
 // pair.
-func (c Context) check() error {
-	if len(c) > MaxContextPairs || c.size() > MaxContext {
+func (c Context) validate() error {
+	if len(c) > MaxContextPairs || c.encodedSize() > MaxContext {
 		return kind.New(kind.InvalidArgument, msgContext)
 	}
 	for name, value := range c {

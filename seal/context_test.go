@@ -15,7 +15,7 @@ import (
 
 func b64(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 
-func TestContextHeaderIsBase64OfAFlatObjectOfStrings(t *testing.T) {
+func TestParseContext(t *testing.T) {
 	for text, want := range map[string]seal.Context{
 		`{}`:                              {},
 		`{"a":"b"}`:                       {"a": "b"},
@@ -61,12 +61,12 @@ func TestContextHeaderIsBase64OfAFlatObjectOfStrings(t *testing.T) {
 		}
 	}
 	c := seal.Context{"b": "2", "a": "1"}
-	if got, err := seal.ParseContext(headerOf(c)); err != nil || !maps.Equal(got, c) {
+	if got, err := seal.ParseContext(contextHeader(c)); err != nil || !maps.Equal(got, c) {
 		t.Errorf("header round trip failed: %v", err)
 	}
 }
 
-func TestContextHasOneEncoding(t *testing.T) {
+func TestContextCanonicalEncoding(t *testing.T) {
 	c := seal.Context{"b": "2", "a": "1", "aa": ""}
 	want := "\x00\x00\x00\x03\x00\x00\x00\x01a\x00\x00\x00\x011\x00\x00\x00\x02aa\x00\x00\x00\x00\x00\x00\x00\x01b\x00\x00\x00\x012"
 	if got := c.Canonical(); string(got) != want {
@@ -91,26 +91,26 @@ func TestContextHasOneEncoding(t *testing.T) {
 		"not UTF-8":     "\x00\x00\x00\x01\x00\x00\x00\x01\xff\x00\x00\x00\x00",
 		"over MaxSize":  string(seal.Context{"a": strings.Repeat("x", seal.MaxContext)}.Canonical()),
 	} {
-		if _, err := seal.DecodeContext([]byte(b)); kind.Of(err) != kind.Damaged {
+		if _, err := seal.DecodeContext([]byte(b)); kind.Of(err) != kind.Corrupt {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
 }
 
-func TestContextGetsTheARNOfObjectOrBucket(t *testing.T) {
+func TestContextWithARN(t *testing.T) {
 	c := seal.Context{"a": "b"}
 	for _, x := range []struct {
 		bucketKey bool
 		arn       string
 	}{{false, "arn:aws:s3:::photos/2026/a b.jpg"}, {true, "arn:aws:s3:::photos"}} {
-		got, err := c.At("photos", "2026/a b.jpg", x.bucketKey)
+		got, err := c.WithARN("photos", "2026/a b.jpg", x.bucketKey)
 		if err != nil || !maps.Equal(got, seal.Context{"a": "b", "aws:s3:arn": x.arn}) {
 			t.Errorf("%v %v", got, err)
 		}
-		if again, err := got.At("photos", "2026/a b.jpg", x.bucketKey); err != nil || !maps.Equal(again, got) {
+		if again, err := got.WithARN("photos", "2026/a b.jpg", x.bucketKey); err != nil || !maps.Equal(again, got) {
 			t.Errorf("context with the correct ARN: %v", err)
 		}
-		_, err = got.At("other", "2026/a b.jpg", x.bucketKey)
+		_, err = got.WithARN("other", "2026/a b.jpg", x.bucketKey)
 		wantKind(t, err, kind.InvalidArgument)
 	}
 	if len(c) != 1 {
@@ -131,7 +131,7 @@ func FuzzContext(f *testing.F) {
 				t.Fatalf("%q: stored as %v, %v", b, stored, err)
 			}
 			if len(c) > 0 {
-				if again, err := seal.ParseContext(headerOf(c)); err != nil || !maps.Equal(again, c) {
+				if again, err := seal.ParseContext(contextHeader(c)); err != nil || !maps.Equal(again, c) {
 					t.Fatalf("%q: header %v, %v", b, again, err)
 				}
 			}
@@ -143,7 +143,7 @@ func FuzzContext(f *testing.F) {
 }
 
 // contextHeader encodes c as a client would send it.
-func headerOf(c seal.Context) string {
+func contextHeader(c seal.Context) string {
 	text, _ := json.Marshal(map[string]string(c))
 	return base64.StdEncoding.EncodeToString(text)
 }

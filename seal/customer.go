@@ -29,12 +29,12 @@ func ErrWrongKey() error { return kind.New(kind.SSECWrongKey, msgWrongKey) }
 
 // CustomerKey is the SSE-C key that a client sends with a request. Every fmt verb and encoder
 // prints it as REDACTED. Copies of a CustomerKey share the key bytes, so Zero clears all of them.
-type CustomerKey struct{ hidden }
+type CustomerKey struct{ redactedKey }
 
 // ParseCustomerKey parses the three SSE-C headers of a request that has at least one of them. It
 // validates them in the same order as AWS. Errors have one of the SSEC kinds and the AWS error
 // message.
-func ParseCustomer(algorithm, key, keyMD5 string) (*CustomerKey, error) {
+func ParseCustomerKey(algorithm, key, keyMD5 string) (*CustomerKey, error) {
 	switch {
 	case algorithm == "":
 		return nil, kind.New(kind.SSECAlgorithmMissing, msgAlgorithmMissing)
@@ -45,9 +45,9 @@ func ParseCustomer(algorithm, key, keyMD5 string) (*CustomerKey, error) {
 	case keyMD5 == "":
 		return nil, kind.New(kind.SSECMD5Missing, msgMD5Missing)
 	}
-	c, ok := decodeCustomer(key)
+	c, ok := decodeCustomerKey(key)
 	if !ok {
-		return nil, kind.New(kind.SSECKeyInvalid, "%s", msgKeyInvalid+textHint(key))
+		return nil, kind.New(kind.SSECKeyInvalid, "%s", msgKeyInvalid+encodedKeyHint(key))
 	}
 	if subtle.ConstantTimeCompare([]byte(c.MD5()), []byte(keyMD5)) != 1 {
 		c.Zero()
@@ -57,7 +57,7 @@ func ParseCustomer(algorithm, key, keyMD5 string) (*CustomerKey, error) {
 }
 
 // decodeCustomerKey decodes a base64 key and clears its temporary buffer.
-func decodeCustomer(text string) (*CustomerKey, bool) {
+func decodeCustomerKey(text string) (*CustomerKey, bool) {
 	if len(text) != base64.StdEncoding.EncodedLen(KeySize) {
 		return nil, false
 	}
@@ -68,15 +68,15 @@ func decodeCustomer(text string) (*CustomerKey, bool) {
 		return nil, false
 	}
 	sum := md5.Sum(buf[:KeySize]) // required by the S3 protocol; security does not depend on MD5
-	c := &CustomerKey{hide(buf[:KeySize])}
-	(*c.p).sum = sum
+	c := &CustomerKey{newRedactedKey(buf[:KeySize])}
+	(*c.p).md5Sum = sum
 	return c, true
 }
 
 // encodedKeyHint returns a hint to append to the error message if an invalid key is itself a base64
 // or hex encoding of a key. This happens when a client sends the contents of a text key file
 // without decoding it.
-func textHint(key string) string {
+func encodedKeyHint(key string) string {
 	var buf [72]byte
 	defer clear(buf[:])
 	if len(key) > base64.StdEncoding.EncodedLen(len(buf)) {
@@ -108,11 +108,11 @@ func textHint(key string) string {
 // MD5 returns the base64-encoded MD5 of the key, which responses echo, or "" if the key has been
 // zeroed. The result must not be stored, because it is an unsalted hash of the key.
 func (c *CustomerKey) MD5() string {
-	s, err := c.secret()
+	s, err := c.material()
 	if err != nil {
 		return ""
 	}
-	return base64.StdEncoding.EncodeToString(s.sum[:])
+	return base64.StdEncoding.EncodeToString(s.md5Sum[:])
 }
 
 // Zero clears the key, after which every use fails with ErrZeroed. It must not be called
@@ -123,29 +123,29 @@ func (c *CustomerKey) Zero() {
 	}
 }
 
-func (c *CustomerKey) secret() (*secret, error) {
+func (c *CustomerKey) material() (*keyMaterial, error) {
 	if c == nil {
 		return nil, ErrZeroed
 	}
-	return c.use()
+	return c.liveMaterial()
 }
 
 // Clone returns an independent copy of the key, which must be zeroed separately.
 func (c *CustomerKey) Clone() (*CustomerKey, error) {
-	s, err := c.secret()
+	s, err := c.material()
 	if err != nil {
 		return nil, err
 	}
 	b := s.b
-	copied := &CustomerKey{hide(b[:])}
-	(*copied.p).sum = s.sum
+	copied := &CustomerKey{newRedactedKey(b[:])}
+	(*copied.p).md5Sum = s.md5Sum
 	return copied, nil
 }
 
 // ExportHeaders passes the values of the three SSE-C headers to set. They may be used only in a TLS
 // request to the store that holds the object, for an import or a restore.
-func (c *CustomerKey) Forward(set func(algorithm, key, keyMD5 string)) error {
-	s, err := c.secret()
+func (c *CustomerKey) ExportHeaders(set func(algorithm, key, keyMD5 string)) error {
+	s, err := c.material()
 	if err != nil {
 		return err
 	}

@@ -20,9 +20,9 @@ import (
 	"holdfast/seal"
 )
 
-func TestParseCustomerChecksInTheOrderAndWordsOfAWS(t *testing.T) {
-	key := base64.StdEncoding.EncodeToString(roll("customer", 32))
-	sum := md5.Sum(roll("customer", 32))
+func TestParseCustomerKeyMatchesAWSErrors(t *testing.T) {
+	key := base64.StdEncoding.EncodeToString(seededBytes("customer", 32))
+	sum := md5.Sum(seededBytes("customer", 32))
 	good := base64.StdEncoding.EncodeToString(sum[:])
 	other := base64.StdEncoding.EncodeToString(make([]byte, 16))
 	short := base64.StdEncoding.EncodeToString(make([]byte, 31))
@@ -53,69 +53,69 @@ func TestParseCustomerChecksInTheOrderAndWordsOfAWS(t *testing.T) {
 		{"AES256", key, "rubbish", kind.SSECMD5Mismatch, "The calculated MD5 hash of the key did not match the hash that was provided."},
 		{"AES256", key, hex.EncodeToString(sum[:]), kind.SSECMD5Mismatch, "The calculated MD5 hash of the key did not match the hash that was provided."},
 	} {
-		k, err := seal.ParseCustomer(c.algorithm, c.key, c.md5)
+		k, err := seal.ParseCustomerKey(c.algorithm, c.key, c.md5)
 		var e *kind.Error
 		if k != nil || !errors.As(err, &e) || e.Kind != c.kind || e.Message != c.message || err.Error() != c.message {
 			t.Errorf("%q %q %q: %v, want kind %d %q", c.algorithm, c.key, c.md5, err, c.kind, c.message)
 		}
 	}
-	k, err := seal.ParseCustomer("AES256", key, good)
-	if err != nil || k.MD5() != good || !bytes.Equal(seal.BytesOf(k), roll("customer", 32)) {
+	k, err := seal.ParseCustomerKey("AES256", key, good)
+	if err != nil || k.MD5() != good || !bytes.Equal(seal.KeyBytes(k), seededBytes("customer", 32)) {
 		t.Fatalf("a good key: %v", err)
 	}
 }
 
-func TestZeroClearsTheKeyForAllItsCopies(t *testing.T) {
-	c := customer(t, roll("customer", 32))
+func TestZeroClearsAllCopies(t *testing.T) {
+	c := newCustomerKey(t, seededBytes("customer", 32))
 	twin := *c
-	env, err := objectKey(t, "o").Wrap(c, place("a"), newDice("wrap"))
+	env, err := newObjectKey(t, "o").Wrap(c, testBinding("a"), newSeededRand("wrap"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.Zero()
 	c.Zero()
-	if !bytes.Equal(seal.BytesOf(&twin), make([]byte, 32)) || twin.MD5() != "" || c.MD5() != "" {
+	if !bytes.Equal(seal.KeyBytes(&twin), make([]byte, 32)) || twin.MD5() != "" || c.MD5() != "" {
 		t.Fatal("key or MD5 was not cleared")
 	}
-	if _, err := seal.Unwrap(env, &twin, place("a")); !errors.Is(err, seal.ErrZeroed) {
+	if _, err := seal.Unwrap(env, &twin, testBinding("a")); !errors.Is(err, seal.ErrZeroed) {
 		t.Fatalf("unwrap with a zeroed key: %v", err)
 	}
-	if _, err := objectKey(t, "o").Wrap(c, place("a"), newDice("wrap")); !errors.Is(err, seal.ErrZeroed) {
+	if _, err := newObjectKey(t, "o").Wrap(c, testBinding("a"), newSeededRand("wrap")); !errors.Is(err, seal.ErrZeroed) {
 		t.Fatalf("wrap under a zeroed key: %v", err)
 	}
 	var none *seal.CustomerKey
 	none.Zero()
-	if _, err := seal.Unwrap(env, none, place("a")); !errors.Is(err, seal.ErrZeroed) || none.MD5() != "" {
+	if _, err := seal.Unwrap(env, none, testBinding("a")); !errors.Is(err, seal.ErrZeroed) || none.MD5() != "" {
 		t.Fatalf("no key: %v", err)
 	}
-	if _, err := seal.Unwrap(env, &seal.CustomerKey{}, place("a")); !errors.Is(err, seal.ErrZeroed) {
+	if _, err := seal.Unwrap(env, &seal.CustomerKey{}, testBinding("a")); !errors.Is(err, seal.ErrZeroed) {
 		t.Fatalf("empty key: %v", err)
 	}
 }
 
 func TestObjectAndDataKeysCanBeZeroed(t *testing.T) {
-	o := objectKey(t, "o")
-	stream := roll16("s")
-	d, wrapped, err := o.NewDataKey(1, stream, newDice("d"))
+	o := newObjectKey(t, "o")
+	stream := seededID("s")
+	d, wrapped, err := o.NewDataKey(1, stream, newSeededRand("d"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	o.Zero()
 	d.Zero()
-	if !bytes.Equal(seal.BytesOf(o), make([]byte, 32)) || !bytes.Equal(seal.BytesOf(d), make([]byte, 32)) {
+	if !bytes.Equal(seal.KeyBytes(o), make([]byte, 32)) || !bytes.Equal(seal.KeyBytes(d), make([]byte, 32)) {
 		t.Fatal("key bytes were not cleared")
 	}
 	for what, err := range map[string]error{
-		"Wrap":       second(o.Wrap(customer(t, roll("c", 32)), place("a"), newDice("w"))),
-		"OpenData":   second(o.OpenDataKey(wrapped, 1, stream)),
-		"SealSmall":  second(d.SealSmall("x", nil, newDice("x"))),
-		"OpenSmall":  second(o.OpenSmall("x", make([]byte, 40))),
-		"SealBytes":  second(seal.SealBytes(d, stream, nil)),
-		"OpenBytes":  second(seal.OpenBytes(d, stream, make([]byte, 16))),
-		"SealReader": second(seal.NewSealReader(d, stream, strings.NewReader(""), 0).Read(make([]byte, 16))),
+		"Wrap":       errorOf(o.Wrap(newCustomerKey(t, seededBytes("c", 32)), testBinding("a"), newSeededRand("w"))),
+		"OpenData":   errorOf(o.OpenDataKey(wrapped, 1, stream)),
+		"SealSmall":  errorOf(d.SealSmall("x", nil, newSeededRand("x"))),
+		"OpenSmall":  errorOf(o.OpenSmall("x", make([]byte, 40))),
+		"SealBytes":  errorOf(seal.SealBytes(d, stream, nil)),
+		"OpenBytes":  errorOf(seal.OpenBytes(d, stream, make([]byte, 16))),
+		"SealReader": errorOf(seal.NewSealReader(d, stream, strings.NewReader(""), 0).Read(make([]byte, 16))),
 		"Opener":     seal.NewOpener(d, stream, 0, 0, 0, nil).Write(make([]byte, 16)),
-		"nil object": second((*seal.ObjectKey)(nil).OpenSmall("x", nil)),
-		"nil data":   second((*seal.DataKey)(nil).OpenSmall("x", nil)),
+		"nil object": errorOf((*seal.ObjectKey)(nil).OpenSmall("x", nil)),
+		"nil data":   errorOf((*seal.DataKey)(nil).OpenSmall("x", nil)),
 	} {
 		if !errors.Is(err, seal.ErrZeroed) {
 			t.Errorf("%s with a zeroed key: %v", what, err)
@@ -126,15 +126,15 @@ func TestObjectAndDataKeysCanBeZeroed(t *testing.T) {
 	(&seal.DataKey{}).Zero()
 }
 
-func second[T any](_ T, err error) error { return err }
+func errorOf[T any](_ T, err error) error { return err }
 
 // TestKeysPrintRedacted formats keys with every verb and encoder, alone and inside other values,
 // and searches the output for the key bytes.
-func TestNoVerbOrEncoderShowsAKey(t *testing.T) {
+func TestKeysPrintRedacted(t *testing.T) {
 	raw := []byte("canary-canary-canary-canary-0123") // printable, so that %s and %q would reveal it
-	c := customer(t, raw)
-	o := seal.ObjectKeyOf(raw)
-	d := seal.DataKeyOf(raw, roll16("s"))
+	c := newCustomerKey(t, raw)
+	o := seal.ObjectKeyFromBytes(raw)
+	d := seal.DataKeyFromBytes(raw, seededID("s"))
 	type private struct {
 		c  seal.CustomerKey
 		cp *seal.CustomerKey
@@ -185,7 +185,7 @@ func TestNoVerbOrEncoderShowsAKey(t *testing.T) {
 		}()
 	}
 	say("%s %s %s", c.String(), o.GoString(), d.LogValue())
-	assertHidden(t, shown, raw)
+	assertKeyNotLeaked(t, shown, raw)
 	if fmt.Sprint(c) != seal.Redacted || fmt.Sprintf("%#v", *o) != seal.Redacted || fmt.Sprintf("%x", d) != seal.Redacted {
 		t.Errorf("keys print as %v %#v %x", c, *o, d)
 	}
@@ -196,7 +196,7 @@ func TestNoVerbOrEncoderShowsAKey(t *testing.T) {
 
 // assertKeyNotLeaked fails if any output contains five consecutive bytes of the key in any fmt
 // notation.
-func assertHidden(t *testing.T, shown []string, raw []byte) {
+func assertKeyNotLeaked(t *testing.T, outputs []string, raw []byte) {
 	t.Helper()
 	part := raw[8:13]
 	var tells []string
@@ -204,7 +204,7 @@ func assertHidden(t *testing.T, shown []string, raw []byte) {
 		tells = append(tells, strings.Trim(fmt.Sprintf(format, part), `[]{}"`))
 	}
 	tells = append(tells, "0x63, 0x61", base64.StdEncoding.EncodeToString(raw)[4:16])
-	for _, text := range shown {
+	for _, text := range outputs {
 		for _, tell := range tells {
 			if strings.Contains(text, tell) {
 				t.Fatalf("key leaked as %q in %q", tell, text)
@@ -218,11 +218,11 @@ func TestCrashShowsNoKey(t *testing.T) {
 	raw := []byte("canary-canary-canary-canary-0123")
 	switch os.Getenv("SEAL_TEST_CRASH") {
 	case "pointer":
-		crash(customer(t, raw), *seal.ObjectKeyOf(raw))
+		panicWithKeys(newCustomerKey(t, raw), *seal.ObjectKeyFromBytes(raw))
 	case "value":
-		panic(*customer(t, raw))
+		panic(*newCustomerKey(t, raw))
 	case "key":
-		panic(customer(t, raw))
+		panic(newCustomerKey(t, raw))
 	}
 	for _, how := range []string{"pointer", "value", "key"} {
 		cmd := exec.Command(os.Args[0], "-test.run=^TestCrashShowsNoKey$")
@@ -232,7 +232,7 @@ func TestCrashShowsNoKey(t *testing.T) {
 			t.Fatalf("%s: no crash: %v", how, err)
 		}
 		shown := []string{string(out)}
-		assertHidden(t, shown, raw)
+		assertKeyNotLeaked(t, shown, raw)
 		for n := 0; n+8 <= len(raw); n++ { // stack traces print machine words; check both byte orders
 			for _, word := range []uint64{binary.LittleEndian.Uint64(raw[n:]), binary.BigEndian.Uint64(raw[n:])} {
 				if strings.Contains(string(out), fmt.Sprintf("%x", word)) {
@@ -244,15 +244,15 @@ func TestCrashShowsNoKey(t *testing.T) {
 }
 
 //go:noinline
-func crash(c *seal.CustomerKey, o seal.ObjectKey) {
+func panicWithKeys(c *seal.CustomerKey, o seal.ObjectKey) {
 	if c.MD5() != "" {
 		panic(fmt.Sprint("crash with ", c, o))
 	}
 }
 
 // Clients send the contents of a key file verbatim, even if the file holds an encoded key.
-func TestParseCustomerNamesKeysSentAsText(t *testing.T) {
-	raw, sum := roll("customer", 32), base64.StdEncoding.EncodeToString(make([]byte, 16))
+func TestParseCustomerKeyHintsAtEncodedKey(t *testing.T) {
+	raw, sum := seededBytes("customer", 32), base64.StdEncoding.EncodeToString(make([]byte, 16))
 	for file, want := range map[string]string{
 		base64.StdEncoding.EncodeToString(raw):          "base64",
 		base64.StdEncoding.EncodeToString(raw) + "\r\n": "base64",
@@ -261,7 +261,7 @@ func TestParseCustomerNamesKeysSentAsText(t *testing.T) {
 		strings.Repeat("g", 64):                         "",
 		strings.Repeat("a", 1000):                       "",
 	} {
-		_, err := seal.ParseCustomer("AES256", base64.StdEncoding.EncodeToString([]byte(file)), sum)
+		_, err := seal.ParseCustomerKey("AES256", base64.StdEncoding.EncodeToString([]byte(file)), sum)
 		if !kind.Is(err, kind.SSECKeyInvalid) || !strings.HasPrefix(err.Error(), "The secret key was invalid for the specified algorithm.") {
 			t.Fatalf("a file of %d bytes: %v", len(file), err)
 		}

@@ -18,26 +18,26 @@ const (
 
 // ErrKeyUsed is returned on an attempt to seal a second stream with a data key, which would reuse
 // nonces.
-var ErrSpent = errors.New("seal: data key is already used or is decrypt-only; create a new key")
+var ErrKeyUsed = errors.New("seal: data key is already used or is decrypt-only; create a new key")
 
 // DataKey encrypts one stream of chunks: a part, or an object uploaded in a single request. A key
 // from NewDataKey can seal only its own stream, and only once. A key from OpenDataKey cannot seal
 // at all. Callers therefore cannot cause nonce reuse. A DataKey prints as REDACTED.
-type DataKey struct{ hidden }
+type DataKey struct{ redactedKey }
 
 // NewDataKey generates the data key for one attempt to write a part. Objects without parts use part
 // number 1. It also returns the key wrapped under k and bound to the part number and stream ID.
 func (k *ObjectKey) NewDataKey(part uint32, stream [16]byte, rand io.Reader) (*DataKey, []byte, error) {
-	object, err := k.bytes()
+	object, err := k.keyBytes()
 	if err != nil {
 		return nil, nil, err
 	}
-	place := binary.BigEndian.AppendUint32(make([]byte, 0, 4), part)
-	okm, err := hedged(object, info(domainDataKey, place, stream[:]), KeySize+nonceSize, rand)
+	partBytes := binary.BigEndian.AppendUint32(make([]byte, 0, 4), part)
+	okm, err := deriveHedged(object, hkdfInfo(domainDataKey, partBytes, stream[:]), KeySize+nonceSize, rand)
 	if err != nil {
 		return nil, nil, err
 	}
-	wrapper, err := subkey(object, info(domainDataWrap))
+	wrapper, err := deriveAEAD(object, hkdfInfo(domainDataWrap))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -46,15 +46,15 @@ func (k *ObjectKey) NewDataKey(part uint32, stream [16]byte, rand io.Reader) (*D
 	copy(wrapped[1:], okm[KeySize:])
 	wrapped = wrapper.Seal(wrapped, okm[KeySize:], okm[:KeySize], dataKeyAAD(part, stream))
 	d := newDataKey(okm[:KeySize], stream)
-	(*d.p).fresh.Store(true)
+	(*d.p).unused.Store(true)
 	return d, wrapped, nil
 }
 
 // OpenDataKey unwraps the data key of a stored part. The object key has already been verified, so a
-// failure is reported as kind.Damaged: the wrapped key was modified, or belongs to another object,
+// failure is reported as kind.Corrupt: the wrapped key was modified, or belongs to another object,
 // part or attempt.
 func (k *ObjectKey) OpenDataKey(wrapped []byte, part uint32, stream [16]byte) (*DataKey, error) {
-	object, err := k.bytes()
+	object, err := k.keyBytes()
 	if err != nil {
 		return nil, err
 	}
@@ -62,15 +62,15 @@ func (k *ObjectKey) OpenDataKey(wrapped []byte, part uint32, stream [16]byte) (*
 		return nil, fmt.Errorf("%w: data key version %d", ErrFormat, wrapped[0])
 	}
 	if len(wrapped) != wrappedDataSize {
-		return nil, kind.New(kind.Damaged, "seal: wrapped data key has invalid length %d", len(wrapped))
+		return nil, kind.New(kind.Corrupt, "seal: wrapped data key has invalid length %d", len(wrapped))
 	}
-	wrapper, err := subkey(object, info(domainDataWrap))
+	wrapper, err := deriveAEAD(object, hkdfInfo(domainDataWrap))
 	if err != nil {
 		return nil, err
 	}
 	key, err := wrapper.Open(nil, wrapped[1:1+nonceSize], wrapped[1+nonceSize:], dataKeyAAD(part, stream))
 	if err != nil {
-		return nil, kind.New(kind.Damaged, "seal: wrapped data key of part %d is corrupt or belongs to another part", part)
+		return nil, kind.New(kind.Corrupt, "seal: wrapped data key of part %d is corrupt or belongs to another part", part)
 	}
 	return newDataKey(key, stream), nil
 }
@@ -85,16 +85,16 @@ func (d *DataKey) Zero() {
 
 // newDataKey copies key into a new DataKey and zeroes key.
 func newDataKey(key []byte, stream [16]byte) *DataKey {
-	d := &DataKey{hide(key)}
+	d := &DataKey{newRedactedKey(key)}
 	(*d.p).stream = stream
 	return d
 }
 
-func (d *DataKey) bytes() ([]byte, error) {
+func (d *DataKey) keyBytes() ([]byte, error) {
 	if d == nil {
 		return nil, ErrZeroed
 	}
-	s, err := d.use()
+	s, err := d.liveMaterial()
 	if err != nil {
 		return nil, err
 	}
@@ -102,9 +102,9 @@ func (d *DataKey) bytes() ([]byte, error) {
 }
 
 // markUsed consumes the key's single use. It returns ErrKeyUsed if the key cannot seal stream.
-func (d *DataKey) spend(stream [16]byte) error {
-	if stream != (*d.p).stream || !(*d.p).fresh.Swap(false) {
-		return ErrSpent
+func (d *DataKey) markUsed(stream [16]byte) error {
+	if stream != (*d.p).stream || !(*d.p).unused.Swap(false) {
+		return ErrKeyUsed
 	}
 	return nil
 }

@@ -51,7 +51,7 @@ type Envelope struct {
 }
 
 // ObjectKey is the random root key of one object version. It prints as REDACTED.
-type ObjectKey struct{ hidden }
+type ObjectKey struct{ redactedKey }
 
 // NewObjectKey generates an object key from rand.
 func NewObjectKey(rand io.Reader) (*ObjectKey, error) {
@@ -59,7 +59,7 @@ func NewObjectKey(rand io.Reader) (*ObjectKey, error) {
 	if _, err := io.ReadFull(rand, b[:]); err != nil {
 		return nil, fmt.Errorf("seal: read random bytes: %w", err)
 	}
-	return &ObjectKey{hide(b[:])}, nil
+	return &ObjectKey{newRedactedKey(b[:])}, nil
 }
 
 // Zero clears the key. It must not be called concurrently with other methods.
@@ -72,17 +72,17 @@ func (k *ObjectKey) Zero() {
 // Wrap encrypts the object key under the customer key and binds it to b. To rotate the customer
 // key, unwrap the object key and wrap it under the new one; the object data does not change.
 func (k *ObjectKey) Wrap(c *CustomerKey, b Binding, rand io.Reader) (Envelope, error) {
-	object, err := k.bytes()
+	object, err := k.keyBytes()
 	if err != nil {
 		return Envelope{}, err
 	}
 	// The salt and nonce also depend on the object key. See deriveHedged.
-	fresh, err := hedged(object, b.info(domainHedge), saltSize+nonceSize, rand)
+	fresh, err := deriveHedged(object, b.hkdfInfo(domainHedge), saltSize+nonceSize, rand)
 	if err != nil {
 		return Envelope{}, err
 	}
 	salt, nonce := fresh[:saltSize:saltSize], fresh[saltSize:]
-	aead, commitment, err := c.derive(salt, b)
+	aead, commitment, err := c.deriveWrappingKey(salt, b)
 	if err != nil {
 		return Envelope{}, err
 	}
@@ -98,16 +98,16 @@ func (k *ObjectKey) Wrap(c *CustomerKey, b Binding, rand io.Reader) (Envelope, e
 
 // Unwrap decrypts the object key in an envelope. It checks the commitment first, and returns
 // kind.SSECWrongKey if the key or binding is wrong. If the commitment matches but the wrapped key
-// was modified, it returns kind.Damaged.
+// was modified, it returns kind.Corrupt.
 func Unwrap(e Envelope, c *CustomerKey, b Binding) (*ObjectKey, error) {
 	if e.Version != EnvelopeVersion {
 		return nil, fmt.Errorf("%w: envelope version %d", ErrFormat, e.Version)
 	}
 	if len(e.Salt) != saltSize || len(e.WrappedKey) != wrappedSize || len(e.Commitment) != commitmentSize {
-		return nil, kind.New(kind.Damaged, "seal: envelope has invalid field lengths: salt %d, wrapped key %d, commitment %d",
+		return nil, kind.New(kind.Corrupt, "seal: envelope has invalid field lengths: salt %d, wrapped key %d, commitment %d",
 			len(e.Salt), len(e.WrappedKey), len(e.Commitment))
 	}
-	aead, commitment, err := c.derive(e.Salt, b)
+	aead, commitment, err := c.deriveWrappingKey(e.Salt, b)
 	if err != nil {
 		return nil, err
 	}
@@ -116,19 +116,19 @@ func Unwrap(e Envelope, c *CustomerKey, b Binding) (*ObjectKey, error) {
 	}
 	object, err := aead.Open(nil, e.WrappedKey[:nonceSize], e.WrappedKey[nonceSize:], []byte(domainCustomer))
 	if err != nil {
-		return nil, kind.New(kind.Damaged, "seal: wrapped object key is corrupt")
+		return nil, kind.New(kind.Corrupt, "seal: wrapped object key is corrupt")
 	}
-	return &ObjectKey{hide(object)}, nil
+	return &ObjectKey{newRedactedKey(object)}, nil
 }
 
 // deriveWrappingKey derives the wrapping key and the commitment in a single HKDF call, so that a
 // matching commitment implies the correct wrapping key.
-func (c *CustomerKey) derive(salt []byte, b Binding) (cipher.AEAD, []byte, error) {
-	s, err := c.secret()
+func (c *CustomerKey) deriveWrappingKey(salt []byte, b Binding) (cipher.AEAD, []byte, error) {
+	s, err := c.material()
 	if err != nil {
 		return nil, nil, err
 	}
-	okm, err := hkdf.Key(sha256.New, s.b[:], salt, b.info(domainCustomer), KeySize+commitmentSize)
+	okm, err := hkdf.Key(sha256.New, s.b[:], salt, b.hkdfInfo(domainCustomer), KeySize+commitmentSize)
 	if err != nil {
 		return nil, nil, fmt.Errorf("seal: derive key: %w", err)
 	}
@@ -137,15 +137,15 @@ func (c *CustomerKey) derive(salt []byte, b Binding) (cipher.AEAD, []byte, error
 	return aead, okm[KeySize:], err
 }
 
-func (b Binding) info(domain string) string {
-	return info(domain, b.Bucket[:], []byte(b.Key), b.Version[:])
+func (b Binding) hkdfInfo(domain string) string {
+	return hkdfInfo(domain, b.Bucket[:], []byte(b.Key), b.Version[:])
 }
 
-func (k *ObjectKey) bytes() ([]byte, error) {
+func (k *ObjectKey) keyBytes() ([]byte, error) {
 	if k == nil {
 		return nil, ErrZeroed
 	}
-	s, err := k.use()
+	s, err := k.liveMaterial()
 	if err != nil {
 		return nil, err
 	}

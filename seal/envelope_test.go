@@ -10,9 +10,9 @@ import (
 	"holdfast/seal"
 )
 
-func wrap(t testing.TB, o *seal.ObjectKey, c *seal.CustomerKey, b seal.Binding, seed string) seal.Envelope {
+func mustWrap(t testing.TB, o *seal.ObjectKey, c *seal.CustomerKey, b seal.Binding, seed string) seal.Envelope {
 	t.Helper()
-	e, err := o.Wrap(c, b, newDice(seed))
+	e, err := o.Wrap(c, b, newSeededRand(seed))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,18 +23,18 @@ func cloneEnvelope(e seal.Envelope) seal.Envelope {
 	return seal.Envelope{Version: e.Version, Salt: bytes.Clone(e.Salt), WrappedKey: bytes.Clone(e.WrappedKey), Commitment: bytes.Clone(e.Commitment)}
 }
 
-func TestEnvelopeOpensWithItsKeyAtItsPlaceOnly(t *testing.T) {
-	c, o, b := customer(t, roll("c", 32)), objectKey(t, "o"), place("a")
-	e := wrap(t, o, c, b, "wrap")
+func TestUnwrapRequiresKeyAndBinding(t *testing.T) {
+	c, o, b := newCustomerKey(t, seededBytes("c", 32)), newObjectKey(t, "o"), testBinding("a")
+	e := mustWrap(t, o, c, b, "wrap")
 	got, err := seal.Unwrap(e, c, b)
-	if err != nil || !bytes.Equal(seal.BytesOf(got), seal.BytesOf(o)) {
+	if err != nil || !bytes.Equal(seal.KeyBytes(got), seal.KeyBytes(o)) {
 		t.Fatalf("unwrap: %v", err)
 	}
 	moved := map[string]seal.Binding{
-		"bucket":  {Bucket: id.Bucket(roll16("x")), Key: b.Key, Version: b.Version},
+		"bucket":  {Bucket: id.Bucket(seededID("x")), Key: b.Key, Version: b.Version},
 		"key":     {Bucket: b.Bucket, Key: b.Key + "x", Version: b.Version},
 		"no key":  {Bucket: b.Bucket, Version: b.Version},
-		"version": {Bucket: b.Bucket, Key: b.Key, Version: id.Version(roll16("x"))},
+		"version": {Bucket: b.Bucket, Key: b.Key, Version: id.Version(seededID("x"))},
 		"swapped": {Bucket: id.Bucket(b.Version), Key: b.Key, Version: id.Version(b.Bucket)},
 	}
 	for what, m := range moved {
@@ -45,26 +45,26 @@ func TestEnvelopeOpensWithItsKeyAtItsPlaceOnly(t *testing.T) {
 		}
 	}
 	for n := range 32 {
-		raw := roll("c", 32)
+		raw := seededBytes("c", 32)
 		raw[n] ^= 1
-		_, err := seal.Unwrap(e, customer(t, raw), b)
+		_, err := seal.Unwrap(e, newCustomerKey(t, raw), b)
 		wantKind(t, err, kind.SSECWrongKey)
 	}
 }
 
 // The fields of a binding are length-prefixed, so bytes cannot move from one field to the next.
-func TestPlacesWithTheSameBytesInOtherFieldsDiffer(t *testing.T) {
-	c, o := customer(t, roll("c", 32)), objectKey(t, "o")
-	v := id.Version(roll16("v"))
-	a := seal.Binding{Bucket: id.Bucket(roll16("b")), Key: "k" + string(v[:]), Version: v}
+func TestBindingFieldsAreUnambiguous(t *testing.T) {
+	c, o := newCustomerKey(t, seededBytes("c", 32)), newObjectKey(t, "o")
+	v := id.Version(seededID("v"))
+	a := seal.Binding{Bucket: id.Bucket(seededID("b")), Key: "k" + string(v[:]), Version: v}
 	b := seal.Binding{Bucket: a.Bucket, Key: "k", Version: v}
-	_, err := seal.Unwrap(wrap(t, o, c, a, "w"), c, b)
+	_, err := seal.Unwrap(mustWrap(t, o, c, a, "w"), c, b)
 	wantKind(t, err, kind.SSECWrongKey)
 }
 
-func TestAlteredEnvelopeNeverOpens(t *testing.T) {
-	c, o, b := customer(t, roll("c", 32)), objectKey(t, "o"), place("a")
-	e := wrap(t, o, c, b, "wrap")
+func TestUnwrapRejectsModifiedEnvelope(t *testing.T) {
+	c, o, b := newCustomerKey(t, seededBytes("c", 32)), newObjectKey(t, "o"), testBinding("a")
+	e := mustWrap(t, o, c, b, "wrap")
 	flip := func(what string, pick func(*seal.Envelope) []byte, want kind.Kind) {
 		for n := range pick(&e) {
 			for bit := range 8 {
@@ -78,7 +78,7 @@ func TestAlteredEnvelopeNeverOpens(t *testing.T) {
 	}
 	flip("salt", func(e *seal.Envelope) []byte { return e.Salt }, kind.SSECWrongKey)
 	flip("commitment", func(e *seal.Envelope) []byte { return e.Commitment }, kind.SSECWrongKey)
-	flip("wrapped key", func(e *seal.Envelope) []byte { return e.WrappedKey }, kind.Damaged)
+	flip("wrapped key", func(e *seal.Envelope) []byte { return e.WrappedKey }, kind.Corrupt)
 	for what, f := range map[string]seal.Envelope{
 		"empty":         {Version: 1},
 		"short salt":    {Version: 1, Salt: e.Salt[:31], WrappedKey: e.WrappedKey, Commitment: e.Commitment},
@@ -86,7 +86,7 @@ func TestAlteredEnvelopeNeverOpens(t *testing.T) {
 		"long key":      {Version: 1, Salt: e.Salt, WrappedKey: append(bytes.Clone(e.WrappedKey), 0), Commitment: e.Commitment},
 		"no commitment": {Version: 1, Salt: e.Salt, WrappedKey: e.WrappedKey},
 	} {
-		if _, err := seal.Unwrap(f, c, b); kind.Of(err) != kind.Damaged {
+		if _, err := seal.Unwrap(f, c, b); kind.Of(err) != kind.Corrupt {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -101,9 +101,9 @@ func TestAlteredEnvelopeNeverOpens(t *testing.T) {
 
 // An envelope must not open if it contains fields from another envelope under the same customer
 // key.
-func TestFieldsOfTwoEnvelopesDoNotMix(t *testing.T) {
-	c, b := customer(t, roll("c", 32)), place("a")
-	one, two := wrap(t, objectKey(t, "o1"), c, b, "w1"), wrap(t, objectKey(t, "o2"), c, b, "w2")
+func TestUnwrapRejectsMixedEnvelopes(t *testing.T) {
+	c, b := newCustomerKey(t, seededBytes("c", 32)), testBinding("a")
+	one, two := mustWrap(t, newObjectKey(t, "o1"), c, b, "w1"), mustWrap(t, newObjectKey(t, "o2"), c, b, "w2")
 	for mask := 1; mask < 7; mask++ {
 		mix := one
 		if mask&1 != 0 {
@@ -121,21 +121,21 @@ func TestFieldsOfTwoEnvelopesDoNotMix(t *testing.T) {
 	}
 }
 
-func TestRewrapChangesTheCustomerKeyAndNothingElse(t *testing.T) {
-	old, fresh := customer(t, roll("old", 32)), customer(t, roll("new", 32))
-	from, to := place("a"), place("b")
-	o := objectKey(t, "o")
-	stream := roll16("s")
-	_, wrapped, err := o.NewDataKey(1, stream, newDice("d"))
+func TestRewrapChangesOnlyCustomerKey(t *testing.T) {
+	old, fresh := newCustomerKey(t, seededBytes("old", 32)), newCustomerKey(t, seededBytes("new", 32))
+	from, to := testBinding("a"), testBinding("b")
+	o := newObjectKey(t, "o")
+	stream := seededID("s")
+	_, wrapped, err := o.NewDataKey(1, stream, newSeededRand("d"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	first := wrap(t, o, old, from, "w1")
+	first := mustWrap(t, o, old, from, "w1")
 	opened, err := seal.Unwrap(first, old, from)
 	if err != nil {
 		t.Fatal(err)
 	}
-	second := wrap(t, opened, fresh, to, "w2")
+	second := mustWrap(t, opened, fresh, to, "w2")
 	again, err := seal.Unwrap(second, fresh, to)
 	if err != nil {
 		t.Fatal(err)
@@ -152,17 +152,17 @@ func TestRewrapChangesTheCustomerKeyAndNothingElse(t *testing.T) {
 	wantKind(t, err, kind.SSECWrongKey)
 }
 
-func TestFailingRandomSourceSealsNothing(t *testing.T) {
-	c, o := customer(t, roll("c", 32)), objectKey(t, "o")
+func TestSealFailsWithFailingRandomSource(t *testing.T) {
+	c, o := newCustomerKey(t, seededBytes("c", 32)), newObjectKey(t, "o")
 	short := func() *bytes.Reader { return bytes.NewReader(make([]byte, 11)) }
-	e, err := o.Wrap(c, place("a"), short())
+	e, err := o.Wrap(c, testBinding("a"), short())
 	if err == nil || e.WrappedKey != nil {
 		t.Error("Wrap")
 	}
 	if k, err := seal.NewObjectKey(short()); err == nil || k != nil {
 		t.Error("NewObjectKey")
 	}
-	if k, w, err := o.NewDataKey(1, roll16("s"), short()); err == nil || k != nil || w != nil {
+	if k, w, err := o.NewDataKey(1, seededID("s"), short()); err == nil || k != nil || w != nil {
 		t.Error("NewDataKey")
 	}
 	if b, err := o.SealSmall("l", nil, short()); err == nil || b != nil {

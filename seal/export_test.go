@@ -7,30 +7,32 @@ const (
 )
 
 // ObjectKeyFromBytes returns an object key with the given bytes.
-func ObjectKeyOf(b []byte) *ObjectKey { return &ObjectKey{hide(append([]byte(nil), b...))} }
+func ObjectKeyFromBytes(b []byte) *ObjectKey {
+	return &ObjectKey{newRedactedKey(append([]byte(nil), b...))}
+}
 
 // DataKeyFromBytes returns an unused data key with the given bytes, which can seal stream once.
-func DataKeyOf(b []byte, stream [16]byte) *DataKey {
+func DataKeyFromBytes(b []byte, stream [16]byte) *DataKey {
 	d := newDataKey(append([]byte(nil), b...), stream)
-	(*d.p).fresh.Store(true)
+	(*d.p).unused.Store(true)
 	return d
 }
 
 // KeyBytes returns a copy of the raw bytes of a key.
-func BytesOf(k any) []byte {
-	var h hidden
+func KeyBytes(k any) []byte {
+	var h redactedKey
 	switch k := k.(type) {
 	case *CustomerKey:
-		h = k.hidden
+		h = k.redactedKey
 	case *ObjectKey:
-		h = k.hidden
+		h = k.redactedKey
 	case *DataKey:
-		h = k.hidden
+		h = k.redactedKey
 	case *KMSKey:
-		h = k.hidden
+		h = k.redactedKey
 	}
 	return append([]byte(nil), (*h.p).b[:]...)
 }
 
 // KMSKeyFromBytes returns a KMS key with the given bytes.
-func KMSKeyOf(b []byte) *KMSKey { return &KMSKey{hide(append([]byte(nil), b...))} }
+func KMSKeyFromBytes(b []byte) *KMSKey { return &KMSKey{newRedactedKey(append([]byte(nil), b...))} }

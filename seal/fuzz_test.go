@@ -20,7 +20,7 @@ func FuzzOpener(f *testing.F) {
 	f.Add(uint32(2*full+60), []byte("tail"), uint32(chunk), uint32(chunk+50), uint16(4096))
 	f.Add(uint32(full-16), bytes.Repeat([]byte{0xff}, 32), uint32(0), uint32(0), uint16(1))
 	f.Fuzz(func(t *testing.T, at uint32, xor []byte, off, n uint32, step uint16) {
-		text := bytes.Clone(s.text)
+		text := bytes.Clone(s.ciphertext)
 		for i, x := range xor {
 			if p := int(at) + i; p < len(text) {
 				text[p] ^= x
@@ -28,8 +28,8 @@ func FuzzOpener(f *testing.F) {
 		}
 		lo, length, _, _ := seal.Locate(int64(off), int64(n), size)
 		piece := text[lo : lo+length]
-		same := bytes.Equal(piece, s.text[lo:lo+length])
-		got, err := open(s.key, s.stream, piece, size, int64(off), int64(n), int(step)+1)
+		same := bytes.Equal(piece, s.ciphertext[lo:lo+length])
+		got, err := openRange(s.key, s.stream, piece, size, int64(off), int64(n), int(step)+1)
 		if int64(off)+int64(n) > size {
 			if err == nil || len(got) > 0 {
 				t.Fatalf("range %d+%d opened", off, n)
@@ -51,15 +51,15 @@ func FuzzOpenBytes(f *testing.F) {
 	s := sealStream(f, "fuzz", 40)
 	f.Add([]byte{})
 	f.Add(make([]byte, 16))
-	f.Add(s.text)
+	f.Add(s.ciphertext)
 	f.Add(make([]byte, full+16))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		got, err := seal.OpenBytes(s.key, s.stream, text)
-		if bytes.Equal(text, s.text) {
+		if bytes.Equal(text, s.ciphertext) {
 			if err != nil || !bytes.Equal(got, s.plain) {
 				t.Fatal(err)
 			}
-		} else if kind.Of(err) != kind.Damaged || got != nil {
+		} else if kind.Of(err) != kind.Corrupt || got != nil {
 			t.Fatalf("%d bytes, %v", len(got), err)
 		}
 	})
@@ -68,8 +68,8 @@ func FuzzOpenBytes(f *testing.F) {
 // FuzzEnvelope checks that unwrapping an arbitrary envelope or binding returns an error and never
 // panics.
 func FuzzEnvelope(f *testing.F) {
-	c, o, b := customer(f, roll("c", 32)), objectKey(f, "o"), place("a")
-	e, err := o.Wrap(c, b, newDice("w"))
+	c, o, b := newCustomerKey(f, seededBytes("c", 32)), newObjectKey(f, "o"), testBinding("a")
+	e, err := o.Wrap(c, b, newSeededRand("w"))
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func FuzzEnvelope(f *testing.F) {
 		got, err := seal.Unwrap(g, c, seal.Binding{Bucket: b.Bucket, Key: key, Version: b.Version})
 		same := version == e.Version && key == b.Key && bytes.Equal(salt, e.Salt) &&
 			bytes.Equal(wrapped, e.WrappedKey) && bytes.Equal(commitment, e.Commitment)
-		if same != (err == nil) || same && !bytes.Equal(seal.BytesOf(got), seal.BytesOf(o)) {
+		if same != (err == nil) || same && !bytes.Equal(seal.KeyBytes(got), seal.KeyBytes(o)) {
 			t.Fatalf("unchanged %v: %v", same, err)
 		}
 	})
@@ -89,12 +89,12 @@ func FuzzEnvelope(f *testing.F) {
 
 // FuzzSmallRecords checks that arbitrary bytes do not open as a wrapped data key or small value.
 func FuzzSmallRecords(f *testing.F) {
-	o, stream := objectKey(f, "o"), roll16("s")
-	_, wrapped, err := o.NewDataKey(1, stream, newDice("d"))
+	o, stream := newObjectKey(f, "o"), seededID("s")
+	_, wrapped, err := o.NewDataKey(1, stream, newSeededRand("d"))
 	if err != nil {
 		f.Fatal(err)
 	}
-	small, err := o.SealSmall("l", []byte("value"), newDice("s"))
+	small, err := o.SealSmall("l", []byte("value"), newSeededRand("s"))
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -114,17 +114,17 @@ func FuzzSmallRecords(f *testing.F) {
 // FuzzParseCustomer checks that an accepted key matches the given key and MD5, and that errors have
 // an SSE-C kind.
 func FuzzParseCustomer(f *testing.F) {
-	f.Add("AES256", base64.StdEncoding.EncodeToString(roll("c", 32)), "x")
+	f.Add("AES256", base64.StdEncoding.EncodeToString(seededBytes("c", 32)), "x")
 	f.Add("", "", "")
 	f.Fuzz(func(t *testing.T, algorithm, key, sum string) {
-		c, err := seal.ParseCustomer(algorithm, key, sum)
+		c, err := seal.ParseCustomerKey(algorithm, key, sum)
 		if err != nil {
 			if kind.Of(err) < kind.SSECAlgorithm || kind.Of(err) > kind.SSECMD5Mismatch {
 				t.Fatal(err)
 			}
 			return
 		}
-		if c.MD5() != sum || base64.StdEncoding.EncodeToString(seal.BytesOf(c)) != key {
+		if c.MD5() != sum || base64.StdEncoding.EncodeToString(seal.KeyBytes(c)) != key {
 			t.Fatal("accepted key does not match the input key or MD5")
 		}
 	})
@@ -132,7 +132,7 @@ func FuzzParseCustomer(f *testing.F) {
 
 // FuzzBinding checks that two bindings derive the same wrapping key only if they are equal.
 func FuzzBinding(f *testing.F) {
-	c, o := customer(f, roll("c", 32)), objectKey(f, "o")
+	c, o := newCustomerKey(f, seededBytes("c", 32)), newObjectKey(f, "o")
 	f.Add([]byte("bucket"), "key", []byte("version"), []byte("bucket"), "keyv", []byte("ersion"))
 	f.Fuzz(func(t *testing.T, b1 []byte, k1 string, v1, b2 []byte, k2 string, v2 []byte) {
 		bind := func(b []byte, k string, v []byte) (p seal.Binding) {
@@ -142,7 +142,7 @@ func FuzzBinding(f *testing.F) {
 			return p
 		}
 		one, two := bind(b1, k1, v1), bind(b2, k2, v2)
-		e, err := o.Wrap(c, one, newDice("w"))
+		e, err := o.Wrap(c, one, newSeededRand("w"))
 		if err != nil {
 			t.Fatal(err)
 		}

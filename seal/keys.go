@@ -23,13 +23,13 @@ var ErrZeroed = errors.New("seal: key is zeroed or uninitialized")
 
 // keyMaterial holds the bytes and state of one key. Always pass it by pointer, because stack traces
 // print arguments.
-type secret struct {
-	b    [KeySize]byte
-	sum  [md5.Size]byte // CustomerKey only; echoed in responses
-	live bool
+type keyMaterial struct {
+	b      [KeySize]byte
+	md5Sum [md5.Size]byte // CustomerKey only; echoed in responses
+	live   bool
 
 	stream [16]byte    // DataKey only; the stream it may seal
-	fresh  atomic.Bool // DataKey only; true until it has sealed
+	unused atomic.Bool // DataKey only; true until it has sealed
 }
 
 // redactedKey is embedded in every key type. It holds the key material and implements the
@@ -37,48 +37,48 @@ type secret struct {
 //
 // The double pointer protects keys in unexported fields, whose methods fmt cannot call. For a
 // mismatched verb, such as %s on a struct, fmt dereferences one pointer but never two.
-type hidden struct{ p **secret }
+type redactedKey struct{ p **keyMaterial }
 
 // newRedactedKey copies b into a new key and zeroes b.
-func hide(b []byte) hidden {
-	s := &secret{live: true}
+func newRedactedKey(b []byte) redactedKey {
+	s := &keyMaterial{live: true}
 	copy(s.b[:], b)
 	clear(b)
-	return hidden{&s}
+	return redactedKey{&s}
 }
 
 // liveMaterial returns the key material, or ErrZeroed if the key has been zeroed or was never set.
-func (h hidden) use() (*secret, error) {
+func (h redactedKey) liveMaterial() (*keyMaterial, error) {
 	if h.p == nil || !(*h.p).live {
 		return nil, ErrZeroed
 	}
 	return *h.p, nil
 }
 
-func (h hidden) zero() {
+func (h redactedKey) zero() {
 	if h.p != nil {
 		clear((*h.p).b[:])
-		clear((*h.p).sum[:])
+		clear((*h.p).md5Sum[:])
 		(*h.p).live = false
 	}
 }
 
-func (hidden) String() string   { return Redacted }
-func (hidden) GoString() string { return Redacted }
+func (redactedKey) String() string   { return Redacted }
+func (redactedKey) GoString() string { return Redacted }
 
 // Format implements fmt.Formatter for every verb and flag.
-func (hidden) Format(s fmt.State, _ rune) { _, _ = io.WriteString(s, Redacted) }
+func (redactedKey) Format(s fmt.State, _ rune) { _, _ = io.WriteString(s, Redacted) }
 
 // MarshalJSON and MarshalText keep the key out of encoded output.
-func (hidden) MarshalJSON() ([]byte, error) { return []byte(`"` + Redacted + `"`), nil }
-func (hidden) MarshalText() ([]byte, error) { return []byte(Redacted), nil }
+func (redactedKey) MarshalJSON() ([]byte, error) { return []byte(`"` + Redacted + `"`), nil }
+func (redactedKey) MarshalText() ([]byte, error) { return []byte(Redacted), nil }
 
 // LogValue implements slog.LogValuer.
-func (hidden) LogValue() slog.Value { return slog.StringValue(Redacted) }
+func (redactedKey) LogValue() slog.Value { return slog.StringValue(Redacted) }
 
 // hkdfInfo builds an HKDF info string. Each field is prefixed with its length as four big-endian
 // bytes, so different field lists never produce the same string.
-func info(domain string, fields ...[]byte) string {
+func hkdfInfo(domain string, fields ...[]byte) string {
 	n := 4 + len(domain)
 	for _, f := range fields {
 		n += 4 + len(f)
@@ -94,7 +94,7 @@ func info(domain string, fields ...[]byte) string {
 }
 
 // hkdfExpand derives n bytes from a key that is already uniformly random (HKDF-Expand, RFC 5869).
-func expand(key []byte, in string, n int) ([]byte, error) {
+func hkdfExpand(key []byte, in string, n int) ([]byte, error) {
 	out, err := hkdf.Expand(sha256.New, key, in, n)
 	if err != nil {
 		return nil, fmt.Errorf("seal: derive key: %w", err)
@@ -105,13 +105,13 @@ func expand(key []byte, in string, n int) ([]byte, error) {
 // deriveHedged derives n bytes from key, the info string and fresh random bytes. The output repeats
 // only if all three inputs do. A faulty random source therefore cannot give two keys the same salt
 // or nonce, or two parts the same data key.
-func hedged(key []byte, in string, n int, rand io.Reader) ([]byte, error) {
-	var draw [KeySize]byte
-	if _, err := io.ReadFull(rand, draw[:]); err != nil {
+func deriveHedged(key []byte, in string, n int, rand io.Reader) ([]byte, error) {
+	var random [KeySize]byte
+	if _, err := io.ReadFull(rand, random[:]); err != nil {
 		return nil, fmt.Errorf("seal: read random bytes: %w", err)
 	}
-	defer clear(draw[:])
-	out, err := hkdf.Key(sha256.New, key, draw[:], in, n)
+	defer clear(random[:])
+	out, err := hkdf.Key(sha256.New, key, random[:], in, n)
 	if err != nil {
 		return nil, fmt.Errorf("seal: derive key: %w", err)
 	}

@@ -63,7 +63,7 @@ func (m Method) domain() string {
 
 // KMSKey is a 32-byte key from a KMS: either a data key that wraps object keys, or a master key.
 // Every fmt verb and encoder prints it as REDACTED.
-type KMSKey struct{ hidden }
+type KMSKey struct{ redactedKey }
 
 // NewKMSKey copies the 32 bytes of b into a new key. It always zeroes b, even if the length is
 // wrong.
@@ -71,19 +71,19 @@ func NewKMSKey(b []byte) (*KMSKey, error) {
 	if len(b) != KeySize {
 		n := len(b)
 		clear(b)
-		return nil, kind.New(kind.Damaged, "seal: KMS key has invalid length %d", n)
+		return nil, kind.New(kind.Corrupt, "seal: KMS key has invalid length %d", n)
 	}
-	return &KMSKey{hide(b)}, nil
+	return &KMSKey{newRedactedKey(b)}, nil
 }
 
 // Derive derives n bytes with HKDF-SHA256, using the length-prefixed domain and fields as the info
 // string. The key itself is never exposed.
 func (k *KMSKey) Derive(salt []byte, n int, domain string, fields ...[]byte) ([]byte, error) {
-	key, err := k.bytes()
+	key, err := k.keyBytes()
 	if err != nil {
 		return nil, err
 	}
-	okm, err := hkdf.Key(sha256.New, key, salt, info(domain, fields...), n)
+	okm, err := hkdf.Key(sha256.New, key, salt, hkdfInfo(domain, fields...), n)
 	if err != nil {
 		return nil, fmt.Errorf("seal: derive key: %w", err)
 	}
@@ -92,7 +92,7 @@ func (k *KMSKey) Derive(salt []byte, n int, domain string, fields ...[]byte) ([]
 
 // Clone returns an independent copy of the key, which must be zeroed separately.
 func (k *KMSKey) Clone() (*KMSKey, error) {
-	key, err := k.bytes()
+	key, err := k.keyBytes()
 	if err != nil {
 		return nil, err
 	}
@@ -106,11 +106,11 @@ func (k *KMSKey) Zero() {
 	}
 }
 
-func (k *KMSKey) bytes() ([]byte, error) {
+func (k *KMSKey) keyBytes() ([]byte, error) {
 	if k == nil {
 		return nil, ErrZeroed
 	}
-	s, err := k.use()
+	s, err := k.liveMaterial()
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ type KeyRef struct {
 
 // ManagedEnvelope is the stored form of an object key wrapped under a KMS data key. The package
 // comment describes the format.
-type Managed struct {
+type ManagedEnvelope struct {
 	Version uint32
 	KeyRef
 	Salt       []byte
@@ -140,26 +140,26 @@ type Managed struct {
 // WrapManaged encrypts the object key under the data key w and binds it to b. r specifies how to
 // get w back from the KMS. Wrapping an unwrapped key again rotates the envelope without changing
 // the object data.
-func (k *ObjectKey) WrapManaged(w *KMSKey, r KeyRef, b Binding, rand io.Reader) (Managed, error) {
-	if err := r.check(); err != nil {
-		return Managed{}, err
+func (k *ObjectKey) WrapManaged(w *KMSKey, r KeyRef, b Binding, rand io.Reader) (ManagedEnvelope, error) {
+	if err := r.validate(); err != nil {
+		return ManagedEnvelope{}, err
 	}
-	object, err := k.bytes()
+	object, err := k.keyBytes()
 	if err != nil {
-		return Managed{}, err
+		return ManagedEnvelope{}, err
 	}
-	fresh, err := hedged(object, info(domainHedgeManaged, r.fields(b)...), saltSize+nonceSize, rand)
+	fresh, err := deriveHedged(object, hkdfInfo(domainHedgeManaged, r.boundFields(b)...), saltSize+nonceSize, rand)
 	if err != nil {
-		return Managed{}, err
+		return ManagedEnvelope{}, err
 	}
 	salt, nonce := fresh[:saltSize:saltSize], fresh[saltSize:]
-	aead, commitment, err := r.derive(w, salt, b)
+	aead, commitment, err := r.deriveWrappingKey(w, salt, b)
 	if err != nil {
-		return Managed{}, err
+		return ManagedEnvelope{}, err
 	}
 	wrapped := make([]byte, nonceSize, wrappedSize)
 	copy(wrapped, nonce)
-	return Managed{
+	return ManagedEnvelope{
 		Version:    ManagedVersion,
 		KeyRef:     r,
 		Salt:       salt,
@@ -169,46 +169,46 @@ func (k *ObjectKey) WrapManaged(w *KMSKey, r KeyRef, b Binding, rand io.Reader) 
 }
 
 // UnwrapManaged decrypts the object key in m, using the data key w that the KMS decrypted from
-// m.Blob. If the envelope was modified or belongs to another object, it returns kind.Damaged. There
+// m.Blob. If the envelope was modified or belongs to another object, it returns kind.Corrupt. There
 // is no wrong-key error, because the client does not supply the key.
-func UnwrapManaged(m Managed, w *KMSKey, b Binding) (*ObjectKey, error) {
+func UnwrapManaged(m ManagedEnvelope, w *KMSKey, b Binding) (*ObjectKey, error) {
 	if m.Version != ManagedVersion {
 		return nil, fmt.Errorf("%w: managed envelope version %d", ErrFormat, m.Version)
 	}
-	if err := m.check(); err != nil {
+	if err := m.validate(); err != nil {
 		return nil, err
 	}
 	if len(m.Salt) != saltSize || len(m.WrappedKey) != wrappedSize || len(m.Commitment) != commitmentSize {
-		return nil, kind.New(kind.Damaged, "seal: managed envelope has invalid field lengths: salt %d, wrapped key %d, commitment %d",
+		return nil, kind.New(kind.Corrupt, "seal: managed envelope has invalid field lengths: salt %d, wrapped key %d, commitment %d",
 			len(m.Salt), len(m.WrappedKey), len(m.Commitment))
 	}
-	aead, commitment, err := m.derive(w, m.Salt, b)
+	aead, commitment, err := m.deriveWrappingKey(w, m.Salt, b)
 	if err != nil {
 		return nil, err
 	}
 	if subtle.ConstantTimeCompare(commitment, m.Commitment) != 1 {
-		return nil, kind.New(kind.Damaged, "seal: managed envelope was modified or belongs to another object")
+		return nil, kind.New(kind.Corrupt, "seal: managed envelope was modified or belongs to another object")
 	}
 	object, err := aead.Open(nil, m.WrappedKey[:nonceSize], m.WrappedKey[nonceSize:], []byte(m.Method.domain()))
 	if err != nil {
-		return nil, kind.New(kind.Damaged, "seal: wrapped object key is corrupt")
+		return nil, kind.New(kind.Corrupt, "seal: wrapped object key is corrupt")
 	}
-	return &ObjectKey{hide(object)}, nil
+	return &ObjectKey{newRedactedKey(object)}, nil
 }
 
-func (r KeyRef) check() error {
+func (r KeyRef) validate() error {
 	switch {
 	case r.Method.domain() == "":
 		return fmt.Errorf("%w: encryption method %d", ErrFormat, r.Method)
 	case r.KeyID == "" || len(r.KeyID) > MaxKMSKeyID, len(r.Blob) == 0 || len(r.Blob) > MaxKMSBlob:
-		return kind.New(kind.Damaged, "seal: invalid KMS key reference: key ID is %d bytes, wrapped data key is %d bytes", len(r.KeyID), len(r.Blob))
+		return kind.New(kind.Corrupt, "seal: invalid KMS key reference: key ID is %d bytes, wrapped data key is %d bytes", len(r.KeyID), len(r.Blob))
 	}
-	return r.Context.check()
+	return r.Context.validate()
 }
 
 // boundFields returns the values that an envelope is bound to: the object version and everything
 // that identifies the data key.
-func (r KeyRef) fields(b Binding) [][]byte {
+func (r KeyRef) boundFields(b Binding) [][]byte {
 	bucketKey := []byte{0}
 	if r.BucketKey {
 		bucketKey[0] = 1
@@ -218,8 +218,8 @@ func (r KeyRef) fields(b Binding) [][]byte {
 
 // deriveWrappingKey derives the wrapping key and the commitment in a single HKDF call, so that a
 // matching commitment implies the correct wrapping key.
-func (r KeyRef) derive(w *KMSKey, salt []byte, b Binding) (cipher.AEAD, []byte, error) {
-	okm, err := w.Derive(salt, KeySize+commitmentSize, r.Method.domain(), r.fields(b)...)
+func (r KeyRef) deriveWrappingKey(w *KMSKey, salt []byte, b Binding) (cipher.AEAD, []byte, error) {
+	okm, err := w.Derive(salt, KeySize+commitmentSize, r.Method.domain(), r.boundFields(b)...)
 	if err != nil {
 		return nil, nil, err
 	}

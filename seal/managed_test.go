@@ -18,12 +18,12 @@ import (
 )
 
 func kmsRef(m seal.Method) seal.KeyRef {
-	return seal.KeyRef{Method: m, KeyID: "payroll", Blob: roll("blob", 85), Context: seal.Context{"team": "a", "app": "b"}}
+	return seal.KeyRef{Method: m, KeyID: "payroll", Blob: seededBytes("blob", 85), Context: seal.Context{"team": "a", "app": "b"}}
 }
 
-func wrapManaged(t testing.TB, o *seal.ObjectKey, w *seal.KMSKey, r seal.KeyRef, b seal.Binding, seed string) seal.Managed {
+func wrapManaged(t testing.TB, o *seal.ObjectKey, w *seal.KMSKey, r seal.KeyRef, b seal.Binding, seed string) seal.ManagedEnvelope {
 	t.Helper()
-	m, err := o.WrapManaged(w, r, b, newDice(seed))
+	m, err := o.WrapManaged(w, r, b, newSeededRand(seed))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func wrapManaged(t testing.TB, o *seal.ObjectKey, w *seal.KMSKey, r seal.KeyRef,
 }
 
 // cloneManaged returns a deep copy of m.
-func cloneManaged(m seal.Managed) seal.Managed {
+func cloneManaged(m seal.ManagedEnvelope) seal.ManagedEnvelope {
 	m.Blob, m.Salt, m.WrappedKey, m.Commitment = bytes.Clone(m.Blob), bytes.Clone(m.Salt), bytes.Clone(m.WrappedKey), bytes.Clone(m.Commitment)
 	c := seal.Context{}
 	for k, v := range m.Context {
@@ -41,81 +41,81 @@ func cloneManaged(m seal.Managed) seal.Managed {
 	return m
 }
 
-func TestManagedEnvelopeOpensAtItsPlaceOnly(t *testing.T) {
-	w, o, b := seal.KMSKeyOf(roll("w", 32)), objectKey(t, "o"), place("a")
+func TestUnwrapManagedRequiresKeyAndBinding(t *testing.T) {
+	w, o, b := seal.KMSKeyFromBytes(seededBytes("w", 32)), newObjectKey(t, "o"), testBinding("a")
 	for _, method := range []seal.Method{seal.SSES3, seal.SSEKMS} {
 		m := wrapManaged(t, o, w, kmsRef(method), b, "wrap")
 		got, err := seal.UnwrapManaged(m, w, b)
-		if err != nil || !bytes.Equal(seal.BytesOf(got), seal.BytesOf(o)) {
+		if err != nil || !bytes.Equal(seal.KeyBytes(got), seal.KeyBytes(o)) {
 			t.Fatalf("method %d: %v", method, err)
 		}
 		for what, at := range map[string]seal.Binding{
-			"bucket":  {Bucket: id.Bucket(roll16("x")), Key: b.Key, Version: b.Version},
+			"bucket":  {Bucket: id.Bucket(seededID("x")), Key: b.Key, Version: b.Version},
 			"key":     {Bucket: b.Bucket, Key: b.Key + "x", Version: b.Version},
 			"no key":  {Bucket: b.Bucket, Version: b.Version},
-			"version": {Bucket: b.Bucket, Key: b.Key, Version: id.Version(roll16("x"))},
+			"version": {Bucket: b.Bucket, Key: b.Key, Version: id.Version(seededID("x"))},
 			"swapped": {Bucket: id.Bucket(b.Version), Key: b.Key, Version: id.Version(b.Bucket)},
 		} {
-			if _, err := seal.UnwrapManaged(m, w, at); kind.Of(err) != kind.Damaged {
+			if _, err := seal.UnwrapManaged(m, w, at); kind.Of(err) != kind.Corrupt {
 				t.Errorf("method %d moved to another %s: %v", method, what, err)
 			}
 		}
 		for n := range 32 {
-			raw := roll("w", 32)
+			raw := seededBytes("w", 32)
 			raw[n] ^= 1
-			if _, err := seal.UnwrapManaged(m, seal.KMSKeyOf(raw), b); kind.Of(err) != kind.Damaged {
+			if _, err := seal.UnwrapManaged(m, seal.KMSKeyFromBytes(raw), b); kind.Of(err) != kind.Corrupt {
 				t.Fatalf("another data key, byte %d: %v", n, err)
 			}
 		}
 	}
 }
 
-func TestAlteredManagedEnvelopeNeverOpens(t *testing.T) {
-	w, o, b := seal.KMSKeyOf(roll("w", 32)), objectKey(t, "o"), place("a")
+func TestUnwrapManagedRejectsModifiedEnvelope(t *testing.T) {
+	w, o, b := seal.KMSKeyFromBytes(seededBytes("w", 32)), newObjectKey(t, "o"), testBinding("a")
 	m := wrapManaged(t, o, w, kmsRef(seal.SSEKMS), b, "wrap")
-	for what, pick := range map[string]func(*seal.Managed) []byte{
-		"salt":       func(m *seal.Managed) []byte { return m.Salt },
-		"key":        func(m *seal.Managed) []byte { return m.WrappedKey },
-		"commitment": func(m *seal.Managed) []byte { return m.Commitment },
-		"blob":       func(m *seal.Managed) []byte { return m.Blob },
+	for what, pick := range map[string]func(*seal.ManagedEnvelope) []byte{
+		"salt":       func(m *seal.ManagedEnvelope) []byte { return m.Salt },
+		"key":        func(m *seal.ManagedEnvelope) []byte { return m.WrappedKey },
+		"commitment": func(m *seal.ManagedEnvelope) []byte { return m.Commitment },
+		"blob":       func(m *seal.ManagedEnvelope) []byte { return m.Blob },
 	} {
 		for n := range pick(&m) {
 			f := cloneManaged(m)
 			pick(&f)[n] ^= 1 << (n % 8)
-			if _, err := seal.UnwrapManaged(f, w, b); kind.Of(err) != kind.Damaged {
+			if _, err := seal.UnwrapManaged(f, w, b); kind.Of(err) != kind.Corrupt {
 				t.Fatalf("%s byte %d: %v", what, n, err)
 			}
 		}
 	}
-	for what, edit := range map[string]func(*seal.Managed){
-		"key ID":          func(m *seal.Managed) { m.KeyID = "payrolls" },
-		"no key ID":       func(m *seal.Managed) { m.KeyID = "" },
-		"long key ID":     func(m *seal.Managed) { m.KeyID = strings.Repeat("k", 257) },
-		"no blob":         func(m *seal.Managed) { m.Blob = nil },
-		"long blob":       func(m *seal.Managed) { m.Blob = make([]byte, 1025) },
-		"context value":   func(m *seal.Managed) { m.Context["team"] = "b" },
-		"context more":    func(m *seal.Managed) { m.Context["x"] = "" },
-		"context less":    func(m *seal.Managed) { delete(m.Context, "app") },
-		"context none":    func(m *seal.Managed) { m.Context = nil },
-		"context shifted": func(m *seal.Managed) { m.Context = seal.Context{"team": "b", "app": "a"} },
-		"bucket key":      func(m *seal.Managed) { m.BucketKey = true },
-		"method":          func(m *seal.Managed) { m.Method = seal.SSES3 },
-		"short salt":      func(m *seal.Managed) { m.Salt = m.Salt[:31] },
-		"short key":       func(m *seal.Managed) { m.WrappedKey = m.WrappedKey[:59] },
-		"no commitment":   func(m *seal.Managed) { m.Commitment = nil },
+	for what, edit := range map[string]func(*seal.ManagedEnvelope){
+		"key ID":          func(m *seal.ManagedEnvelope) { m.KeyID = "payrolls" },
+		"no key ID":       func(m *seal.ManagedEnvelope) { m.KeyID = "" },
+		"long key ID":     func(m *seal.ManagedEnvelope) { m.KeyID = strings.Repeat("k", 257) },
+		"no blob":         func(m *seal.ManagedEnvelope) { m.Blob = nil },
+		"long blob":       func(m *seal.ManagedEnvelope) { m.Blob = make([]byte, 1025) },
+		"context value":   func(m *seal.ManagedEnvelope) { m.Context["team"] = "b" },
+		"context more":    func(m *seal.ManagedEnvelope) { m.Context["x"] = "" },
+		"context less":    func(m *seal.ManagedEnvelope) { delete(m.Context, "app") },
+		"context none":    func(m *seal.ManagedEnvelope) { m.Context = nil },
+		"context shifted": func(m *seal.ManagedEnvelope) { m.Context = seal.Context{"team": "b", "app": "a"} },
+		"bucket key":      func(m *seal.ManagedEnvelope) { m.BucketKey = true },
+		"method":          func(m *seal.ManagedEnvelope) { m.Method = seal.SSES3 },
+		"short salt":      func(m *seal.ManagedEnvelope) { m.Salt = m.Salt[:31] },
+		"short key":       func(m *seal.ManagedEnvelope) { m.WrappedKey = m.WrappedKey[:59] },
+		"no commitment":   func(m *seal.ManagedEnvelope) { m.Commitment = nil },
 	} {
 		f := cloneManaged(m)
 		edit(&f)
-		if _, err := seal.UnwrapManaged(f, w, b); kind.Of(err) != kind.Damaged {
+		if _, err := seal.UnwrapManaged(f, w, b); kind.Of(err) != kind.Corrupt {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	for what, edit := range map[string]func(*seal.Managed){
-		"version 1":  func(m *seal.Managed) { m.Version = 1 },
-		"version 3":  func(m *seal.Managed) { m.Version = 3 },
-		"method 0":   func(m *seal.Managed) { m.Method = 0 },
-		"method 3":   func(m *seal.Managed) { m.Method = 3 },
-		"no version": func(m *seal.Managed) { m.Version = 0 },
+	for what, edit := range map[string]func(*seal.ManagedEnvelope){
+		"version 1":  func(m *seal.ManagedEnvelope) { m.Version = 1 },
+		"version 3":  func(m *seal.ManagedEnvelope) { m.Version = 3 },
+		"method 0":   func(m *seal.ManagedEnvelope) { m.Method = 0 },
+		"method 3":   func(m *seal.ManagedEnvelope) { m.Method = 3 },
+		"no version": func(m *seal.ManagedEnvelope) { m.Version = 0 },
 	} {
 		f := cloneManaged(m)
 		edit(&f)
@@ -127,11 +127,11 @@ func TestAlteredManagedEnvelopeNeverOpens(t *testing.T) {
 
 // A bucket key wraps many objects. Fields from their envelopes must not be interchangeable, and
 // their wrapping keys must differ even if the random source repeats.
-func TestEnvelopesOfOneBucketKeyDoNotMix(t *testing.T) {
-	w, b := seal.KMSKeyOf(roll("w", 32)), place("a")
+func TestUnwrapManagedRejectsMixedEnvelopes(t *testing.T) {
+	w, b := seal.KMSKeyFromBytes(seededBytes("w", 32)), testBinding("a")
 	r := kmsRef(seal.SSEKMS)
 	r.BucketKey = true
-	one, two := wrapManaged(t, objectKey(t, "1"), w, r, b, "same"), wrapManaged(t, objectKey(t, "2"), w, r, b, "same")
+	one, two := wrapManaged(t, newObjectKey(t, "1"), w, r, b, "same"), wrapManaged(t, newObjectKey(t, "2"), w, r, b, "same")
 	if bytes.Equal(one.Salt, two.Salt) || bytes.Equal(one.WrappedKey[:12], two.WrappedKey[:12]) {
 		t.Error("two object keys share a salt or nonce when the random source repeats")
 	}
@@ -150,16 +150,16 @@ func TestEnvelopesOfOneBucketKeyDoNotMix(t *testing.T) {
 			t.Errorf("mix %03b opens", mask)
 		}
 	}
-	moved := place("b")
-	if _, err := seal.UnwrapManaged(one, w, moved); kind.Of(err) != kind.Damaged {
+	moved := testBinding("b")
+	if _, err := seal.UnwrapManaged(one, w, moved); kind.Of(err) != kind.Corrupt {
 		t.Errorf("envelope opened with a different binding: %v", err)
 	}
 }
 
-func TestRewrapFromCustomerToManagedAndBackKeepsTheData(t *testing.T) {
-	c, w, b := customer(t, roll("c", 32)), seal.KMSKeyOf(roll("w", 32)), place("a")
-	o, stream := objectKey(t, "o"), roll16("s")
-	_, wrapped, err := o.NewDataKey(1, stream, newDice("d"))
+func TestRewrapBetweenManagedAndCustomerKeys(t *testing.T) {
+	c, w, b := newCustomerKey(t, seededBytes("c", 32)), seal.KMSKeyFromBytes(seededBytes("w", 32)), testBinding("a")
+	o, stream := newObjectKey(t, "o"), seededID("s")
+	_, wrapped, err := o.NewDataKey(1, stream, newSeededRand("d"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +167,7 @@ func TestRewrapFromCustomerToManagedAndBackKeepsTheData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := seal.Unwrap(wrap(t, first, c, b, "2"), c, b)
+	second, err := seal.Unwrap(mustWrap(t, first, c, b, "2"), c, b)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,8 +176,8 @@ func TestRewrapFromCustomerToManagedAndBackKeepsTheData(t *testing.T) {
 	}
 }
 
-func TestManagedKeysCanBeZeroedAndFailingSourcesSealNothing(t *testing.T) {
-	w, o, b := seal.KMSKeyOf(roll("w", 32)), objectKey(t, "o"), place("a")
+func TestManagedRejectsZeroedKeyAndFailingRand(t *testing.T) {
+	w, o, b := seal.KMSKeyFromBytes(seededBytes("w", 32)), newObjectKey(t, "o"), testBinding("a")
 	m := wrapManaged(t, o, w, kmsRef(seal.SSES3), b, "wrap")
 	if m, err := o.WrapManaged(w, kmsRef(seal.SSES3), b, bytes.NewReader(make([]byte, 31))); err == nil || m.WrappedKey != nil {
 		t.Error("sealed without randomness")
@@ -187,14 +187,14 @@ func TestManagedKeysCanBeZeroedAndFailingSourcesSealNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Zero()
-	if !bytes.Equal(seal.BytesOf(w), make([]byte, 32)) {
+	if !bytes.Equal(seal.KeyBytes(w), make([]byte, 32)) {
 		t.Error("key bytes were not cleared")
 	}
 	for what, k := range map[string]*seal.KMSKey{"zeroed": w, "nil": nil, "empty": {}} {
 		if _, err := seal.UnwrapManaged(m, k, b); !errors.Is(err, seal.ErrZeroed) {
 			t.Errorf("%s: %v", what, err)
 		}
-		if _, err := o.WrapManaged(k, kmsRef(seal.SSES3), b, newDice("x")); !errors.Is(err, seal.ErrZeroed) {
+		if _, err := o.WrapManaged(k, kmsRef(seal.SSES3), b, newSeededRand("x")); !errors.Is(err, seal.ErrZeroed) {
 			t.Errorf("%s: %v", what, err)
 		}
 		if _, err := k.Clone(); !errors.Is(err, seal.ErrZeroed) {
@@ -205,16 +205,16 @@ func TestManagedKeysCanBeZeroedAndFailingSourcesSealNothing(t *testing.T) {
 		t.Errorf("clone was zeroed along with the original: %v", err)
 	}
 	for _, n := range []int{0, 31, 33} {
-		raw := roll("r", n)
+		raw := seededBytes("r", n)
 		if k, err := seal.NewKMSKey(raw); err == nil || k != nil || !bytes.Equal(raw, make([]byte, n)) {
 			t.Errorf("key of %d bytes was accepted or not cleared", n)
 		}
 	}
 }
 
-func TestNoVerbOrEncoderShowsAKMSKey(t *testing.T) {
+func TestKMSKeyPrintsRedacted(t *testing.T) {
 	raw := []byte("canary-canary-canary-canary-0123")
-	k := seal.KMSKeyOf(raw)
+	k := seal.KMSKeyFromBytes(raw)
 	type private struct {
 		k  seal.KMSKey
 		kp *seal.KMSKey
@@ -244,52 +244,52 @@ func TestNoVerbOrEncoderShowsAKMSKey(t *testing.T) {
 		slog.New(slog.NewTextHandler(&log, nil)).Info("key", "k", v)
 		shown = append(shown, log.String())
 	}
-	assertHidden(t, shown, raw)
+	assertKeyNotLeaked(t, shown, raw)
 }
 
 type managedVector struct {
-	Name       string `json:"name"`
-	DataKey    hexed  `json:"data_key"`
-	Bucket     hexed  `json:"bucket"`
-	Key        string `json:"key"`
-	Version    hexed  `json:"version"`
-	Format     uint32 `json:"format"`
-	Method     uint32 `json:"method"`
-	KeyID      string `json:"key_id"`
-	Blob       hexed  `json:"blob"`
-	Context    hexed  `json:"context"`
-	BucketKey  bool   `json:"bucket_key"`
-	Salt       hexed  `json:"salt"`
-	WrappedKey hexed  `json:"wrapped_key"`
-	Commitment hexed  `json:"commitment"`
-	ObjectKey  hexed  `json:"object_key,omitempty"`
-	Error      string `json:"error,omitempty"`
+	Name       string   `json:"name"`
+	DataKey    hexBytes `json:"data_key"`
+	Bucket     hexBytes `json:"bucket"`
+	Key        string   `json:"key"`
+	Version    hexBytes `json:"version"`
+	Format     uint32   `json:"format"`
+	Method     uint32   `json:"method"`
+	KeyID      string   `json:"key_id"`
+	Blob       hexBytes `json:"blob"`
+	Context    hexBytes `json:"context"`
+	BucketKey  bool     `json:"bucket_key"`
+	Salt       hexBytes `json:"salt"`
+	WrappedKey hexBytes `json:"wrapped_key"`
+	Commitment hexBytes `json:"commitment"`
+	ObjectKey  hexBytes `json:"object_key,omitempty"`
+	Error      string   `json:"error,omitempty"`
 }
 
-func TestVectorsOfManagedEnvelopes(t *testing.T) {
-	for _, v := range load[managedVector](t, "managed.json") {
+func TestManagedEnvelopeVectors(t *testing.T) {
+	for _, v := range loadVectors[managedVector](t, "managed.json") {
 		b := seal.Binding{Bucket: id.Bucket(v.Bucket), Key: v.Key, Version: id.Version(v.Version)}
 		c, err := seal.DecodeContext(v.Context)
 		var got []byte
 		if err == nil {
-			m := seal.Managed{Version: v.Format, KeyRef: seal.KeyRef{Method: seal.Method(v.Method), KeyID: v.KeyID, Blob: v.Blob, Context: c, BucketKey: v.BucketKey},
+			m := seal.ManagedEnvelope{Version: v.Format, KeyRef: seal.KeyRef{Method: seal.Method(v.Method), KeyID: v.KeyID, Blob: v.Blob, Context: c, BucketKey: v.BucketKey},
 				Salt: v.Salt, WrappedKey: v.WrappedKey, Commitment: v.Commitment}
 			var k *seal.ObjectKey
-			if k, err = seal.UnwrapManaged(m, seal.KMSKeyOf(v.DataKey), b); err == nil {
-				got = seal.BytesOf(k)
+			if k, err = seal.UnwrapManaged(m, seal.KMSKeyFromBytes(v.DataKey), b); err == nil {
+				got = seal.KeyBytes(k)
 			}
 		}
-		ind, indErr := indManaged(v.Method, v.DataKey, v.Salt, v.WrappedKey, v.Commitment, v.BucketKey,
+		ind, indErr := refOpenManaged(v.Method, v.DataKey, v.Salt, v.WrappedKey, v.Commitment, v.BucketKey,
 			string(v.Bucket), v.Key, string(v.Version), v.KeyID, string(v.Blob), string(v.Context))
 		if v.Format != 2 {
 			indErr = errIndependent
 		}
-		judge(t, v.Name, v.Error, v.ObjectKey, got, err, ind, indErr)
+		checkVector(t, v.Name, v.Error, v.ObjectKey, got, err, ind, indErr)
 	}
 }
 
-func TestWriterStillMakesTheManagedVectors(t *testing.T) {
-	want, err := json.MarshalIndent(makeManaged(t), "", "  ")
+func TestWriterReproducesManagedVectors(t *testing.T) {
+	want, err := json.MarshalIndent(makeManagedVectors(t), "", "  ")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -305,19 +305,19 @@ func TestWriterStillMakesTheManagedVectors(t *testing.T) {
 	}
 }
 
-func makeManaged(t *testing.T) []managedVector {
+func makeManagedVectors(t *testing.T) []managedVector {
 	makeOne := func(name, key string, r seal.KeyRef) managedVector {
-		p := place(name)
+		p := testBinding(name)
 		p.Key = key
-		w, o := roll("data "+name, 32), seal.ObjectKeyOf(roll("object "+name, 32))
-		m := wrapManaged(t, o, seal.KMSKeyOf(w), r, p, "vector "+name)
+		w, o := seededBytes("data "+name, 32), seal.ObjectKeyFromBytes(seededBytes("object "+name, 32))
+		m := wrapManaged(t, o, seal.KMSKeyFromBytes(w), r, p, "vector "+name)
 		return managedVector{name, w, p.Bucket[:], p.Key, p.Version[:], m.Version, uint32(m.Method), m.KeyID, m.Blob, m.Context.Canonical(), m.BucketKey,
-			m.Salt, m.WrappedKey, m.Commitment, seal.BytesOf(o), ""}
+			m.Salt, m.WrappedKey, m.Commitment, seal.KeyBytes(o), ""}
 	}
 	bucket := kmsRef(seal.SSEKMS)
 	bucket.BucketKey = true
 	a, b := makeOne("SSE-KMS", "photos/a.jpg", kmsRef(seal.SSEKMS)), makeOne("bucket key", "photos/été/猫 🐈", bucket)
-	out := []managedVector{a, b, makeOne("SSE-S3", "", seal.KeyRef{Method: seal.SSES3, KeyID: "sse-s3", Blob: roll("blob s3", 85)}),
+	out := []managedVector{a, b, makeOne("SSE-S3", "", seal.KeyRef{Method: seal.SSES3, KeyID: "sse-s3", Blob: seededBytes("blob s3", 85)}),
 		makeOne("a blob of Vault", "x", seal.KeyRef{Method: seal.SSEKMS, KeyID: "v", Blob: []byte("\x02\x01vault:v1:AAAA")})}
 	bad := func(name, err string, change func(*managedVector)) {
 		v := a
@@ -335,7 +335,7 @@ func makeManaged(t *testing.T) []managedVector {
 	bad("another master key", "damaged", func(v *managedVector) { v.KeyID = "payrolls" })
 	bad("blob flipped", "damaged", func(v *managedVector) { v.Blob[84] ^= 1 })
 	bad("byte slid from key ID to blob", "damaged", func(v *managedVector) {
-		v.KeyID, v.Blob = "payrol", append(hexed("l"), v.Blob...)
+		v.KeyID, v.Blob = "payrol", append(hexBytes("l"), v.Blob...)
 	})
 	bad("context flipped", "damaged", func(v *managedVector) { v.Context[len(v.Context)-1] ^= 1 })
 	bad("no context", "damaged", func(v *managedVector) { v.Context = seal.Context(nil).Canonical() })

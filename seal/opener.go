@@ -11,27 +11,27 @@ import (
 // in pieces of any size, and writes the plaintext of the range. Each chunk is fully authenticated,
 // including its position and whether it is final, before any of its bytes are written.
 type Opener struct {
-	c       *chunks
-	out     io.Writer
-	next    int64 // index of the next chunk
-	end     int64 // index after the last chunk of the range
-	skip    int   // plaintext bytes to skip in the next chunk
-	left    int64 // plaintext bytes of the range not yet written
-	staging []byte
-	staged  int // bytes of the next chunk in staging
-	err     error
+	c         *chunkCipher
+	out       io.Writer
+	next      int64 // index of the next chunk
+	end       int64 // index after the last chunk of the range
+	skip      int   // plaintext bytes to skip in the next chunk
+	remaining int64 // plaintext bytes of the range not yet written
+	staging   []byte
+	staged    int // bytes of the next chunk in staging
+	err       error
 }
 
 // NewOpener returns an Opener for the range [off, off+n) of a stream with size bytes of plaintext.
 // It writes the plaintext to out, at most ChunkSize bytes at a time. An invalid key or range is
 // reported by Write and Close.
 func NewOpener(k *DataKey, stream [16]byte, size, off, n int64, out io.Writer) *Opener {
-	o := &Opener{out: out, left: n}
-	if !validRange(off, n, size) {
+	o := &Opener{out: out, remaining: n}
+	if !isValidRange(off, n, size) {
 		o.err = fmt.Errorf("seal: invalid range %d+%d for a stream of %d bytes", off, n, size)
 		return o
 	}
-	if o.c, o.err = newChunks(k, stream, size); o.err != nil {
+	if o.c, o.err = newChunkCipher(k, stream, size); o.err != nil {
 		return o
 	}
 	_, length, first, skip := Locate(off, n, size)
@@ -47,12 +47,12 @@ func NewOpener(k *DataKey, stream [16]byte, size, off, n int64, out io.Writer) *
 func (o *Opener) Write(b []byte) error {
 	for len(b) > 0 && o.err == nil {
 		if o.next >= o.end {
-			o.err = kind.New(kind.Damaged, "seal: ciphertext is longer than the requested range")
+			o.err = kind.New(kind.Corrupt, "seal: ciphertext is longer than the requested range")
 			break
 		}
 		want := o.c.plainLen(o.next) + Overhead
 		if o.staged == 0 && len(b) >= want {
-			o.emit(b[:want])
+			o.openNextChunk(b[:want])
 			b = b[want:]
 			continue
 		}
@@ -64,14 +64,14 @@ func (o *Opener) Write(b []byte) error {
 		b = b[n:]
 		if o.staged == want {
 			o.staged = 0
-			o.emit(o.staging[:want])
+			o.openNextChunk(o.staging[:want])
 		}
 	}
 	return o.err
 }
 
 // openNextChunk decrypts the next chunk and writes the part of it that lies within the range.
-func (o *Opener) emit(chunk []byte) {
+func (o *Opener) openNextChunk(chunk []byte) {
 	plain, err := o.c.open(o.next, chunk)
 	if err != nil {
 		o.err = err
@@ -80,8 +80,8 @@ func (o *Opener) emit(chunk []byte) {
 	o.next++
 	plain = plain[o.skip:]
 	o.skip = 0
-	plain = plain[:min(int64(len(plain)), o.left)]
-	o.left -= int64(len(plain))
+	plain = plain[:min(int64(len(plain)), o.remaining)]
+	o.remaining -= int64(len(plain))
 	if len(plain) == 0 {
 		return
 	}
@@ -97,7 +97,7 @@ func (o *Opener) emit(chunk []byte) {
 // Close returns an error unless the whole range has been written.
 func (o *Opener) Close() error {
 	if o.err == nil && o.next < o.end {
-		o.err = kind.New(kind.Damaged, "seal: ciphertext is truncated at chunk %d", o.next)
+		o.err = kind.New(kind.Corrupt, "seal: ciphertext is truncated at chunk %d", o.next)
 	}
 	return o.err
 }

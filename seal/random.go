@@ -11,12 +11,12 @@ import (
 var ErrRandom = errors.New("seal: random source repeated its output; refusing to encrypt")
 
 const (
-	guardWindow  = 1024 // number of recent reads to compare against
-	guardMinimum = 12   // shorter reads repeat by chance too often to be checked
+	guardWindow   = 1024 // number of recent reads to compare against
+	guardMinBytes = 12   // shorter reads repeat by chance too often to be checked
 )
 
 // guardedReader tracks fingerprints of the most recent reads from a random source.
-type guard struct {
+type guardedReader struct {
 	rand io.Reader
 	seed maphash.Seed
 
@@ -32,16 +32,16 @@ type guard struct {
 // A false positive occurs about once in 10^16 reads. The result is safe for concurrent use if rand
 // is.
 func Guard(rand io.Reader) io.Reader {
-	return &guard{rand: rand, seed: maphash.MakeSeed(), seen: make(map[uint64]struct{}, guardWindow)}
+	return &guardedReader{rand: rand, seed: maphash.MakeSeed(), seen: make(map[uint64]struct{}, guardWindow)}
 }
 
-func (g *guard) Read(p []byte) (int, error) {
+func (g *guardedReader) Read(p []byte) (int, error) {
 	n, err := io.ReadFull(g.rand, p)
 	if err != nil {
 		clear(p)
 		return 0, err
 	}
-	if !g.admit(p) {
+	if !g.recordIfNew(p) {
 		clear(p)
 		return 0, ErrRandom
 	}
@@ -50,11 +50,11 @@ func (g *guard) Read(p []byte) (int, error) {
 
 // recordIfNew records output and reports whether it may be used. After the first repeat, it always
 // returns false.
-func (g *guard) admit(draw []byte) bool {
-	sum := maphash.Bytes(g.seed, draw)
+func (g *guardedReader) recordIfNew(output []byte) bool {
+	sum := maphash.Bytes(g.seed, output)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.broken || len(draw) < guardMinimum {
+	if g.broken || len(output) < guardMinBytes {
 		return !g.broken
 	}
 	if _, again := g.seen[sum]; again {

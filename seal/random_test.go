@@ -12,9 +12,9 @@ import (
 
 // Even with a constant random source, keys and nonces must differ if the object key, part, stream,
 // plaintext or customer key differs. See "Random numbers" in the package comment.
-func TestStuckRandomSourceDoesNotRepeatKeysForOtherParts(t *testing.T) {
-	const zero = stuck(0)
-	o := objectKey(t, "o")
+func TestKeysDifferWithConstantRand(t *testing.T) {
+	const zero = constantRand(0)
+	o := newObjectKey(t, "o")
 	seen := map[string]string{}
 	add := func(what string, bytes []byte) {
 		if was, ok := seen[string(bytes)]; ok {
@@ -30,24 +30,24 @@ func TestStuckRandomSourceDoesNotRepeatKeysForOtherParts(t *testing.T) {
 		"part 1":         {o, 1, "s1"},
 		"part 2":         {o, 2, "s1"},
 		"part 1 again":   {o, 1, "s2"},
-		"another object": {objectKey(t, "o2"), 1, "s1"},
+		"another object": {newObjectKey(t, "o2"), 1, "s1"},
 	} {
-		d, wrapped, err := in.o.NewDataKey(in.part, roll16(in.stream), zero)
+		d, wrapped, err := in.o.NewDataKey(in.part, seededID(in.stream), zero)
 		if err != nil {
 			t.Fatal(err)
 		}
-		add("data key of "+what, seal.BytesOf(d))
+		add("data key of "+what, seal.KeyBytes(d))
 		add("nonce of "+what, wrapped[1:13])
 	}
-	c := customer(t, roll("c", 32))
+	c := newCustomerKey(t, seededBytes("c", 32))
 	for what, in := range map[string]struct {
 		o *seal.ObjectKey
 		b seal.Binding
 	}{
-		"object":         {o, place("a")},
-		"other object":   {objectKey(t, "o2"), place("a")},
-		"another place":  {o, place("b")},
-		"third and last": {objectKey(t, "o3"), place("b")},
+		"object":         {o, testBinding("a")},
+		"other object":   {newObjectKey(t, "o2"), testBinding("a")},
+		"another place":  {o, testBinding("b")},
+		"third and last": {newObjectKey(t, "o3"), testBinding("b")},
 	} {
 		e, err := in.o.Wrap(c, in.b, zero)
 		if err != nil {
@@ -68,13 +68,13 @@ func TestStuckRandomSourceDoesNotRepeatKeysForOtherParts(t *testing.T) {
 
 // Wrapping an object key under two customer keys must give unrelated envelopes, even if the salt is
 // the same.
-func TestStuckRandomSourceStillRewrapsUnderAnotherKey(t *testing.T) {
-	o, b := objectKey(t, "o"), place("a")
-	one, err := o.Wrap(customer(t, roll("c1", 32)), b, stuck(7))
+func TestRewrapDiffersWithConstantRand(t *testing.T) {
+	o, b := newObjectKey(t, "o"), testBinding("a")
+	one, err := o.Wrap(newCustomerKey(t, seededBytes("c1", 32)), b, constantRand(7))
 	if err != nil {
 		t.Fatal(err)
 	}
-	two, err := o.Wrap(customer(t, roll("c2", 32)), b, stuck(7))
+	two, err := o.Wrap(newCustomerKey(t, seededBytes("c2", 32)), b, constantRand(7))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,8 +83,8 @@ func TestStuckRandomSourceStillRewrapsUnderAnotherKey(t *testing.T) {
 	}
 }
 
-func TestGuardStopsASourceThatRepeats(t *testing.T) {
-	g := seal.Guard(stuck(1))
+func TestGuardRejectsRepeatingSource(t *testing.T) {
+	g := seal.Guard(constantRand(1))
 	if _, err := seal.NewObjectKey(g); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func TestGuardStopsASourceThatRepeats(t *testing.T) {
 	if _, err := io.ReadFull(g, make([]byte, 1)); !errors.Is(err, seal.ErrRandom) {
 		t.Fatalf("read after a detected repeat: %v", err)
 	}
-	cycle := bytes.Repeat(roll("cycle", 32*seal.GuardWindow), 2)
+	cycle := bytes.Repeat(seededBytes("cycle", 32*seal.GuardWindow), 2)
 	g = seal.Guard(bytes.NewReader(cycle))
 	buf := make([]byte, 32)
 	for n := range seal.GuardWindow {
@@ -107,7 +107,7 @@ func TestGuardStopsASourceThatRepeats(t *testing.T) {
 	}
 }
 
-func TestGuardLetsAGoodSourceThrough(t *testing.T) {
+func TestGuardAcceptsGoodSource(t *testing.T) {
 	g := seal.Guard(rand.Reader)
 	for range 3 * seal.GuardWindow {
 		for _, n := range []int{0, 1, 12, 16, 32} {

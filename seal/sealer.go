@@ -7,14 +7,14 @@ import (
 )
 
 // ErrSourceTooLong is returned when a source has more bytes than its declared size.
-var ErrLongSource = errors.New("seal: source is longer than its declared size")
+var ErrSourceTooLong = errors.New("seal: source is longer than its declared size")
 
 // maxEmptyReads is the number of consecutive empty reads after which a source is considered broken.
 const maxEmptyReads = 100
 
 // sealReader encrypts a source as it is read.
 type sealReader struct {
-	c       *chunks
+	c       *chunkCipher
 	src     io.Reader
 	next    int64  // index of the next chunk to seal
 	staging []byte // allocated on the first read that is smaller than a chunk
@@ -30,9 +30,9 @@ type sealReader struct {
 // is too short and ErrSourceTooLong if it is too long, and it passes on errors from src. In each
 // case the stream is left incomplete.
 func NewSealReader(k *DataKey, stream [16]byte, src io.Reader, size int64) io.Reader {
-	c, err := newChunks(k, stream, size)
+	c, err := newChunkCipher(k, stream, size)
 	if err == nil {
-		err = k.spend(stream)
+		err = k.markUsed(stream)
 	}
 	return &sealReader{c: c, src: src, err: err}
 }
@@ -52,16 +52,16 @@ func (r *sealReader) Read(p []byte) (int, error) {
 		if r.err != nil {
 			break
 		}
-		room := p[n:]
+		free := p[n:]
 		want := r.c.plainLen(r.next) + Overhead
-		if len(room) < want {
+		if len(free) < want {
 			if n > 0 {
 				break // the next Read may have space for a whole chunk
 			}
-			r.stage(want)
+			r.stageChunk(want)
 			continue
 		}
-		if r.err = r.sealNext(room[:want]); r.err == nil {
+		if r.err = r.sealNext(free[:want]); r.err == nil {
 			n += want
 		}
 	}
@@ -72,7 +72,7 @@ func (r *sealReader) Read(p []byte) (int, error) {
 }
 
 // stageChunk seals the next chunk into the staging buffer.
-func (r *sealReader) stage(want int) {
+func (r *sealReader) stageChunk(want int) {
 	if r.staging == nil {
 		r.staging = make([]byte, want) // later chunks are never larger
 	}
@@ -108,7 +108,7 @@ func (r *sealReader) expectEOF() error {
 		n, err := r.src.Read(one[:])
 		switch {
 		case n > 0:
-			return ErrLongSource
+			return ErrSourceTooLong
 		case err == io.EOF:
 			return nil
 		case err != nil:

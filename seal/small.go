@@ -18,17 +18,17 @@ const MaxSmall = 4096
 // SealSmall encrypts a short value, such as a plaintext checksum, under a key derived from the
 // object key and label. The same label is required to decrypt it.
 func (k *ObjectKey) SealSmall(label string, plaintext []byte, rand io.Reader) ([]byte, error) {
-	key, err := k.bytes()
+	key, err := k.keyBytes()
 	if err != nil {
 		return nil, err
 	}
 	return sealSmall(key, label, plaintext, rand)
 }
 
-// OpenSmall decrypts a value that SealSmall encrypted with the same label. It returns kind.Damaged
+// OpenSmall decrypts a value that SealSmall encrypted with the same label. It returns kind.Corrupt
 // if authentication fails.
 func (k *ObjectKey) OpenSmall(label string, sealed []byte) ([]byte, error) {
-	key, err := k.bytes()
+	key, err := k.keyBytes()
 	if err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (k *ObjectKey) OpenSmall(label string, sealed []byte) ([]byte, error) {
 
 // SealSmall is like ObjectKey.SealSmall, but uses the data key of a part.
 func (d *DataKey) SealSmall(label string, plaintext []byte, rand io.Reader) ([]byte, error) {
-	key, err := d.bytes()
+	key, err := d.keyBytes()
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (d *DataKey) SealSmall(label string, plaintext []byte, rand io.Reader) ([]b
 
 // OpenSmall is like ObjectKey.OpenSmall, but uses the data key of a part.
 func (d *DataKey) OpenSmall(label string, sealed []byte) ([]byte, error) {
-	key, err := d.bytes()
+	key, err := d.keyBytes()
 	if err != nil {
 		return nil, err
 	}
@@ -57,18 +57,18 @@ func sealSmall(key []byte, label string, plaintext []byte, rand io.Reader) ([]by
 	if len(plaintext) > MaxSmall {
 		return nil, fmt.Errorf("seal: value of %d bytes exceeds the SealSmall limit of %d", len(plaintext), MaxSmall)
 	}
-	aead, nonceKey, err := smallKeys(key, label)
+	aead, nonceKey, err := deriveSmallKeys(key, label)
 	if err != nil {
 		return nil, err
 	}
-	var draw [nonceSize]byte
-	if _, err := io.ReadFull(rand, draw[:]); err != nil {
+	var random [nonceSize]byte
+	if _, err := io.ReadFull(rand, random[:]); err != nil {
 		return nil, fmt.Errorf("seal: read random bytes: %w", err)
 	}
 	// Derive the nonce from the plaintext as well. The key for a label is used more than once, and
 	// a repeating random source must not give two plaintexts the same nonce.
 	mac := hmac.New(sha256.New, nonceKey)
-	mac.Write(draw[:])
+	mac.Write(random[:])
 	mac.Write(plaintext)
 	nonce := mac.Sum(nil)[:nonceSize]
 	out := make([]byte, 1+nonceSize, 1+nonceSize+len(plaintext)+Overhead)
@@ -82,22 +82,22 @@ func openSmall(key []byte, label string, sealed []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: sealed value version %d", ErrFormat, sealed[0])
 	}
 	if len(sealed) < 1+nonceSize+Overhead || len(sealed) > 1+nonceSize+MaxSmall+Overhead {
-		return nil, kind.New(kind.Damaged, "seal: sealed value has invalid length %d", len(sealed))
+		return nil, kind.New(kind.Corrupt, "seal: sealed value has invalid length %d", len(sealed))
 	}
-	aead, _, err := smallKeys(key, label)
+	aead, _, err := deriveSmallKeys(key, label)
 	if err != nil {
 		return nil, err
 	}
 	plain, err := aead.Open(nil, sealed[1:1+nonceSize], sealed[1+nonceSize:], sealed[:1])
 	if err != nil {
-		return nil, kind.New(kind.Damaged, "seal: sealed value %q is corrupt", label)
+		return nil, kind.New(kind.Corrupt, "seal: sealed value %q is corrupt", label)
 	}
 	return plain, nil
 }
 
 // deriveSmallKeys derives the AEAD for a label and the HMAC key used to generate its nonces.
-func smallKeys(key []byte, label string) (cipher.AEAD, []byte, error) {
-	okm, err := expand(key, info(domainSmall, []byte(label)), 2*KeySize)
+func deriveSmallKeys(key []byte, label string) (cipher.AEAD, []byte, error) {
+	okm, err := hkdfExpand(key, hkdfInfo(domainSmall, []byte(label)), 2*KeySize)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -107,8 +107,8 @@ func smallKeys(key []byte, label string) (cipher.AEAD, []byte, error) {
 }
 
 // deriveAEAD derives an AEAD for the given info string from a uniformly random key.
-func subkey(key []byte, in string) (cipher.AEAD, error) {
-	okm, err := expand(key, in, KeySize)
+func deriveAEAD(key []byte, in string) (cipher.AEAD, error) {
+	okm, err := hkdfExpand(key, in, KeySize)
 	if err != nil {
 		return nil, err
 	}

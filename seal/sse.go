@@ -8,12 +8,12 @@ import (
 
 // Error messages for clients. Those from AWS S3 are copied verbatim, because clients match on them.
 const (
-	msgMethod       = "The encryption method specified is not supported"
-	msgNeedsKMS     = "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : aws:kms"
-	msgIncompatible = "Server Side Encryption with Customer provided key is incompatible with the encryption method specified"
-	msgNotHere      = "x-amz-server-side-encryption header is not supported for this operation."
-	msgBucketKey    = "The value of x-amz-server-side-encryption-bucket-key-enabled is true or false"
-	msgTwice        = "A server-side encryption header was specified more than once."
+	msgMethod            = "The encryption method specified is not supported"
+	msgNeedsKMS          = "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : aws:kms"
+	msgIncompatible      = "Server Side Encryption with Customer provided key is incompatible with the encryption method specified"
+	msgNotSupportedForOp = "x-amz-server-side-encryption header is not supported for this operation."
+	msgBucketKey         = "The value of x-amz-server-side-encryption-bucket-key-enabled is true or false"
+	msgDuplicateHeader   = "A server-side encryption header was specified more than once."
 )
 
 // SSEHeaders holds the SSE-S3 and SSE-KMS headers of a request, or the equivalent POST form fields.
@@ -43,23 +43,23 @@ type SSERequest struct {
 	BucketKey *bool // nil to use the bucket's setting
 }
 
-func (h SSEHeaders) any() bool {
+func (h SSEHeaders) isSet() bool {
 	return len(h.Method)+len(h.KeyID)+len(h.Context)+len(h.BucketKey) > 0
 }
 
 // Parse parses the headers of a request that creates an object or starts an upload. Errors are
-// kind.SSECIncompatible, kind.InvalidArgument with the AWS error message, or kind.Unbuilt for
+// kind.SSECIncompatible, kind.InvalidArgument with the AWS error message, or kind.NotImplemented for
 // aws:kms:dsse.
 func (h SSEHeaders) Parse() (SSERequest, error) {
 	switch {
-	case !h.any():
+	case !h.isSet():
 		return SSERequest{}, nil
 	case h.Customer:
 		return SSERequest{}, kind.New(kind.SSECIncompatible, msgIncompatible)
 	case len(h.Method) > 1 || len(h.KeyID) > 1 || len(h.Context) > 1 || len(h.BucketKey) > 1:
-		return SSERequest{}, kind.New(kind.InvalidArgument, msgTwice)
+		return SSERequest{}, kind.New(kind.InvalidArgument, msgDuplicateHeader)
 	}
-	r := SSERequest{KeyID: only(h.KeyID)}
+	r := SSERequest{KeyID: firstValue(h.KeyID)}
 	if len(h.Method) > 0 {
 		var err error
 		if r.Method, err = ParseMethod(h.Method[0]); err != nil {
@@ -88,18 +88,18 @@ func (h SSEHeaders) Parse() (SSERequest, error) {
 // CheckAbsent returns an error if any managed encryption header is present. It is for operations
 // such as Get and Head, which use the encryption settings of the stored object. The error is
 // kind.InvalidArgument or kind.SSECIncompatible.
-func (h SSEHeaders) Refuse() error {
+func (h SSEHeaders) CheckAbsent() error {
 	switch {
-	case !h.any():
+	case !h.isSet():
 		return nil
 	case h.Customer:
 		return kind.New(kind.SSECIncompatible, msgIncompatible)
 	}
-	return kind.New(kind.InvalidArgument, msgNotHere)
+	return kind.New(kind.InvalidArgument, msgNotSupportedForOp)
 }
 
 // ParseMethod parses an x-amz-server-side-encryption header or the SSEAlgorithm of a bucket
-// configuration. It returns kind.Unbuilt for dual-layer encryption and kind.InvalidArgument for any
+// configuration. It returns kind.NotImplemented for dual-layer encryption and kind.InvalidArgument for any
 // unknown value.
 func ParseMethod(text string) (Method, error) {
 	switch text {
@@ -108,7 +108,7 @@ func ParseMethod(text string) (Method, error) {
 	case SSEKMS.Header():
 		return SSEKMS, nil
 	case "aws:kms:dsse":
-		return 0, kind.New(kind.Unbuilt, "Dual-layer server-side encryption (aws:kms:dsse) is not implemented")
+		return 0, kind.New(kind.NotImplemented, "Dual-layer server-side encryption (aws:kms:dsse) is not implemented")
 	}
 	return 0, kind.New(kind.InvalidArgument, msgMethod)
 }
@@ -134,7 +134,7 @@ func (r SSERequest) Resolve(bucket SSE) SSE {
 	return out
 }
 
-func only(values []string) string {
+func firstValue(values []string) string {
 	if len(values) == 0 {
 		return ""
 	}

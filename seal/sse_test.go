@@ -8,9 +8,9 @@ import (
 	"holdfast/seal"
 )
 
-func one(s string) []string { return []string{s} }
+func headerValue(s string) []string { return []string{s} }
 
-func TestHeadersOfManagedEncryptionAreTakenAsAWSTakesThem(t *testing.T) {
+func TestSSEHeadersParse(t *testing.T) {
 	const (
 		method = "The encryption method specified is not supported"
 		needs  = "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : aws:kms"
@@ -26,30 +26,30 @@ func TestHeadersOfManagedEncryptionAreTakenAsAWSTakesThem(t *testing.T) {
 	}{
 		{name: "none"},
 		{name: "SSE-C alone", h: seal.SSEHeaders{Customer: true}},
-		{name: "AES256", h: seal.SSEHeaders{Method: one("AES256")}, want: seal.SSERequest{Method: seal.SSES3}},
-		{name: "aws:kms", h: seal.SSEHeaders{Method: one("aws:kms")}, want: seal.SSERequest{Method: seal.SSEKMS}},
-		{name: "aws:kms, empty key", h: seal.SSEHeaders{Method: one("aws:kms"), KeyID: one("")}, want: seal.SSERequest{Method: seal.SSEKMS}},
-		{name: "all of KMS", h: seal.SSEHeaders{Method: one("aws:kms"), KeyID: one("k"), Context: one(b64(`{"a":"b"}`)), BucketKey: one("true")},
+		{name: "AES256", h: seal.SSEHeaders{Method: headerValue("AES256")}, want: seal.SSERequest{Method: seal.SSES3}},
+		{name: "aws:kms", h: seal.SSEHeaders{Method: headerValue("aws:kms")}, want: seal.SSERequest{Method: seal.SSEKMS}},
+		{name: "aws:kms, empty key", h: seal.SSEHeaders{Method: headerValue("aws:kms"), KeyID: headerValue("")}, want: seal.SSERequest{Method: seal.SSEKMS}},
+		{name: "all of KMS", h: seal.SSEHeaders{Method: headerValue("aws:kms"), KeyID: headerValue("k"), Context: headerValue(b64(`{"a":"b"}`)), BucketKey: headerValue("true")},
 			want: seal.SSERequest{Method: seal.SSEKMS, KeyID: "k", Context: seal.Context{"a": "b"}, BucketKey: &yes}},
-		{name: "bucket key off", h: seal.SSEHeaders{Method: one("aws:kms"), BucketKey: one("False")}, want: seal.SSERequest{Method: seal.SSEKMS, BucketKey: &no}},
-		{name: "bucket key alone", h: seal.SSEHeaders{BucketKey: one("true")}, want: seal.SSERequest{BucketKey: &yes}},
-		{name: "AES256 and bucket key", h: seal.SSEHeaders{Method: one("AES256"), BucketKey: one("true")}, want: seal.SSERequest{Method: seal.SSES3, BucketKey: &yes}},
-		{name: "empty method", h: seal.SSEHeaders{Method: one("")}, kind: kind.InvalidArgument, message: method},
-		{name: "aes:kms", h: seal.SSEHeaders{Method: one("aes:kms")}, kind: kind.InvalidArgument, message: method},
-		{name: "aes256", h: seal.SSEHeaders{Method: one("aes256")}, kind: kind.InvalidArgument, message: method},
-		{name: "dsse", h: seal.SSEHeaders{Method: one("aws:kms:dsse")}, kind: kind.Unbuilt},
-		{name: "key without method", h: seal.SSEHeaders{KeyID: one("k")}, kind: kind.InvalidArgument, message: needs},
-		{name: "key with AES256", h: seal.SSEHeaders{Method: one("AES256"), KeyID: one("k")}, kind: kind.InvalidArgument, message: needs},
-		{name: "context without method", h: seal.SSEHeaders{Context: one(b64("{}"))}, kind: kind.InvalidArgument, message: needs},
-		{name: "context with AES256", h: seal.SSEHeaders{Method: one("AES256"), Context: one(b64("{}"))}, kind: kind.InvalidArgument, message: needs},
-		{name: "bad context", h: seal.SSEHeaders{Method: one("aws:kms"), Context: one("x")}, kind: kind.InvalidArgument},
-		{name: "bad bucket key", h: seal.SSEHeaders{Method: one("aws:kms"), BucketKey: one("yes")}, kind: kind.InvalidArgument},
+		{name: "bucket key off", h: seal.SSEHeaders{Method: headerValue("aws:kms"), BucketKey: headerValue("False")}, want: seal.SSERequest{Method: seal.SSEKMS, BucketKey: &no}},
+		{name: "bucket key alone", h: seal.SSEHeaders{BucketKey: headerValue("true")}, want: seal.SSERequest{BucketKey: &yes}},
+		{name: "AES256 and bucket key", h: seal.SSEHeaders{Method: headerValue("AES256"), BucketKey: headerValue("true")}, want: seal.SSERequest{Method: seal.SSES3, BucketKey: &yes}},
+		{name: "empty method", h: seal.SSEHeaders{Method: headerValue("")}, kind: kind.InvalidArgument, message: method},
+		{name: "aes:kms", h: seal.SSEHeaders{Method: headerValue("aes:kms")}, kind: kind.InvalidArgument, message: method},
+		{name: "aes256", h: seal.SSEHeaders{Method: headerValue("aes256")}, kind: kind.InvalidArgument, message: method},
+		{name: "dsse", h: seal.SSEHeaders{Method: headerValue("aws:kms:dsse")}, kind: kind.NotImplemented},
+		{name: "key without method", h: seal.SSEHeaders{KeyID: headerValue("k")}, kind: kind.InvalidArgument, message: needs},
+		{name: "key with AES256", h: seal.SSEHeaders{Method: headerValue("AES256"), KeyID: headerValue("k")}, kind: kind.InvalidArgument, message: needs},
+		{name: "context without method", h: seal.SSEHeaders{Context: headerValue(b64("{}"))}, kind: kind.InvalidArgument, message: needs},
+		{name: "context with AES256", h: seal.SSEHeaders{Method: headerValue("AES256"), Context: headerValue(b64("{}"))}, kind: kind.InvalidArgument, message: needs},
+		{name: "bad context", h: seal.SSEHeaders{Method: headerValue("aws:kms"), Context: headerValue("x")}, kind: kind.InvalidArgument},
+		{name: "bad bucket key", h: seal.SSEHeaders{Method: headerValue("aws:kms"), BucketKey: headerValue("yes")}, kind: kind.InvalidArgument},
 		{name: "method twice", h: seal.SSEHeaders{Method: []string{"aws:kms", "AES256"}}, kind: kind.InvalidArgument},
-		{name: "key twice", h: seal.SSEHeaders{Method: one("aws:kms"), KeyID: []string{"a", "b"}}, kind: kind.InvalidArgument},
-		{name: "SSE-C and AES256", h: seal.SSEHeaders{Customer: true, Method: one("AES256")}, kind: kind.SSECIncompatible, message: incomp},
-		{name: "SSE-C and rubbish", h: seal.SSEHeaders{Customer: true, Method: one("x")}, kind: kind.SSECIncompatible, message: incomp},
-		{name: "SSE-C and key", h: seal.SSEHeaders{Customer: true, KeyID: one("x")}, kind: kind.SSECIncompatible, message: incomp},
-		{name: "SSE-C and bucket key", h: seal.SSEHeaders{Customer: true, BucketKey: one("true")}, kind: kind.SSECIncompatible, message: incomp},
+		{name: "key twice", h: seal.SSEHeaders{Method: headerValue("aws:kms"), KeyID: []string{"a", "b"}}, kind: kind.InvalidArgument},
+		{name: "SSE-C and AES256", h: seal.SSEHeaders{Customer: true, Method: headerValue("AES256")}, kind: kind.SSECIncompatible, message: incomp},
+		{name: "SSE-C and rubbish", h: seal.SSEHeaders{Customer: true, Method: headerValue("x")}, kind: kind.SSECIncompatible, message: incomp},
+		{name: "SSE-C and key", h: seal.SSEHeaders{Customer: true, KeyID: headerValue("x")}, kind: kind.SSECIncompatible, message: incomp},
+		{name: "SSE-C and bucket key", h: seal.SSEHeaders{Customer: true, BucketKey: headerValue("true")}, kind: kind.SSECIncompatible, message: incomp},
 	} {
 		got, err := c.h.Parse()
 		if c.kind != 0 {
@@ -66,16 +66,16 @@ func TestHeadersOfManagedEncryptionAreTakenAsAWSTakesThem(t *testing.T) {
 	}
 }
 
-func TestReadsRefuseHeadersOfManagedEncryption(t *testing.T) {
-	if err := (seal.SSEHeaders{Customer: true}).Refuse(); err != nil {
+func TestSSEHeadersCheckAbsent(t *testing.T) {
+	if err := (seal.SSEHeaders{Customer: true}).CheckAbsent(); err != nil {
 		t.Error(err)
 	}
-	wantKind(t, seal.SSEHeaders{Method: one("AES256")}.Refuse(), kind.InvalidArgument)
-	wantKind(t, seal.SSEHeaders{KeyID: one("k")}.Refuse(), kind.InvalidArgument)
-	wantKind(t, seal.SSEHeaders{Customer: true, Method: one("AES256")}.Refuse(), kind.SSECIncompatible)
+	wantKind(t, seal.SSEHeaders{Method: headerValue("AES256")}.CheckAbsent(), kind.InvalidArgument)
+	wantKind(t, seal.SSEHeaders{KeyID: headerValue("k")}.CheckAbsent(), kind.InvalidArgument)
+	wantKind(t, seal.SSEHeaders{Customer: true, Method: headerValue("AES256")}.CheckAbsent(), kind.SSECIncompatible)
 }
 
-func TestRequestWinsOverTheBucketsDefault(t *testing.T) {
+func TestResolveRequestOverridesBucketDefault(t *testing.T) {
 	yes, no := true, false
 	s3, kmsDefault := seal.SSE{Method: seal.SSES3}, seal.SSE{Method: seal.SSEKMS, KeyID: "bucket", BucketKey: true}
 	for _, c := range []struct {

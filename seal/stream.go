@@ -19,7 +19,7 @@ const (
 	// Overhead is the size in bytes of the authentication tag added to each chunk.
 	Overhead = 16
 	// SealedChunkSize is the stored size in bytes of a full chunk.
-	SealedChunk = ChunkSize + Overhead
+	SealedChunkSize = ChunkSize + Overhead
 	// MaxStream is the maximum plaintext size of a stream in bytes, equal to the largest S3 object.
 	// That is about 80 million chunks, far below the counter's limit of 2^88.
 	MaxStream = 5 << 40
@@ -43,16 +43,16 @@ func SealedLen(n int64) int64 { return n + (lastChunk(n)+1)*Overhead }
 // ciphertext length.
 func PlainLen(n int64) (int64, error) {
 	if n >= Overhead && n <= SealedLen(MaxStream) {
-		chunks := (n + SealedChunk - 1) / SealedChunk
+		chunks := (n + SealedChunkSize - 1) / SealedChunkSize
 		if plain := n - chunks*Overhead; plain >= 0 && SealedLen(plain) == n {
 			return plain, nil
 		}
 	}
-	return 0, kind.New(kind.Damaged, "seal: invalid ciphertext length %d", n)
+	return 0, kind.New(kind.Corrupt, "seal: invalid ciphertext length %d", n)
 }
 
 // isValidRange reports whether [off, off+n) lies within a stream of size bytes.
-func validRange(off, n, size int64) bool {
+func isValidRange(off, n, size int64) bool {
 	return off >= 0 && n >= 0 && size >= 0 && size <= MaxStream && off <= size && n <= size-off
 }
 
@@ -63,13 +63,13 @@ func validRange(off, n, size int64) bool {
 // The range must lie within the stream. An empty range needs no ciphertext, except in an empty
 // stream, whose single chunk must still be authenticated.
 func Locate(off, n, size int64) (cipherOff, cipherLen, firstChunk, skip int64) {
-	if !validRange(off, n, size) || (n == 0 && size > 0) {
+	if !isValidRange(off, n, size) || (n == 0 && size > 0) {
 		return 0, 0, 0, 0
 	}
 	firstChunk = off / ChunkSize
 	final := lastChunk(off + n)
-	cipherOff = firstChunk * SealedChunk
-	end := (final + 1) * SealedChunk
+	cipherOff = firstChunk * SealedChunkSize
+	end := (final + 1) * SealedChunkSize
 	if final == lastChunk(size) {
 		end = SealedLen(size)
 	}
@@ -77,7 +77,7 @@ func Locate(off, n, size int64) (cipherOff, cipherLen, firstChunk, skip int64) {
 }
 
 // chunkCipher seals and opens the chunks of one stream in place, without allocating.
-type chunks struct {
+type chunkCipher struct {
 	gcm   cipher.AEAD
 	nonce [nonceSize]byte // 11-byte counter | 1 if final
 	aad   [1 + 16]byte    // format version | stream
@@ -88,19 +88,19 @@ type chunks struct {
 // newChunkCipher derives the chunk key from the data key. The stream ID is part of the derivation
 // as well as the additional data, so even a data key used for two streams would not repeat a (key,
 // nonce) pair.
-func newChunks(k *DataKey, stream [16]byte, size int64) (*chunks, error) {
+func newChunkCipher(k *DataKey, stream [16]byte, size int64) (*chunkCipher, error) {
 	if size < 0 || size > MaxStream {
 		return nil, fmt.Errorf("seal: invalid stream size %d", size)
 	}
-	key, err := k.bytes()
+	key, err := k.keyBytes()
 	if err != nil {
 		return nil, err
 	}
-	gcm, err := subkey(key, info(domainStream, stream[:]))
+	gcm, err := deriveAEAD(key, hkdfInfo(domainStream, stream[:]))
 	if err != nil {
 		return nil, err
 	}
-	c := &chunks{gcm: gcm, last: lastChunk(size)}
+	c := &chunkCipher{gcm: gcm, last: lastChunk(size)}
 	c.tail = int(size - c.last*ChunkSize)
 	c.aad[0] = FormatVersion
 	copy(c.aad[1:], stream[:])
@@ -108,14 +108,14 @@ func newChunks(k *DataKey, stream [16]byte, size int64) (*chunks, error) {
 }
 
 // plainLen returns the plaintext size of chunk n.
-func (c *chunks) plainLen(n int64) int {
+func (c *chunkCipher) plainLen(n int64) int {
 	if n == c.last {
 		return c.tail
 	}
 	return ChunkSize
 }
 
-func (c *chunks) setNonce(n int64) {
+func (c *chunkCipher) setNonce(n int64) {
 	binary.BigEndian.PutUint64(c.nonce[3:11], uint64(n))
 	c.nonce[11] = 0
 	if n == c.last {
@@ -125,20 +125,20 @@ func (c *chunks) setNonce(n int64) {
 
 // seal encrypts chunk n in place. p holds the plaintext followed by Overhead bytes of space for the
 // tag.
-func (c *chunks) seal(n int64, p []byte) {
+func (c *chunkCipher) seal(n int64, p []byte) {
 	c.setNonce(n)
 	touch.Writes(p)
 	c.gcm.Seal(p[:0], c.nonce[:], p[:len(p)-Overhead], c.aad[:])
 }
 
 // open decrypts chunk n in place. If authentication fails, it clears p and returns an error.
-func (c *chunks) open(n int64, p []byte) ([]byte, error) {
+func (c *chunkCipher) open(n int64, p []byte) ([]byte, error) {
 	c.setNonce(n)
 	touch.Writes(p)
 	plain, err := c.gcm.Open(p[:0], c.nonce[:], p, c.aad[:])
 	if err != nil {
 		clear(p)
-		return nil, kind.New(kind.Damaged, "seal: chunk %d failed authentication", n)
+		return nil, kind.New(kind.Corrupt, "seal: chunk %d failed authentication", n)
 	}
 	return plain, nil
 }

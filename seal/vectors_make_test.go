@@ -20,7 +20,7 @@ func sum256(b []byte) []byte {
 
 // TestWriterReproducesVectors regenerates all vectors from their seeds and compares them with the
 // files in testdata. It also detects changes to the writer that readers would not notice.
-func TestWriterStillMakesTheVectors(t *testing.T) {
+func TestWriterReproducesVectors(t *testing.T) {
 	files := map[string][]byte{}
 	put := func(name string, vectors any) {
 		b, err := json.MarshalIndent(vectors, "", "  ")
@@ -29,10 +29,10 @@ func TestWriterStillMakesTheVectors(t *testing.T) {
 		}
 		files[name] = append(b, '\n')
 	}
-	put("envelope.json", makeEnvelopes(t))
-	put("datakey.json", makeDataKeys(t))
-	put("small.json", makeSmall(t))
-	streams, a, b, c := makeStreams(t)
+	put("envelope.json", makeEnvelopeVectors(t))
+	put("datakey.json", makeDataKeyVectors(t))
+	put("small.json", makeSmallVectors(t))
+	streams, a, b, c := makeStreamVectors(t)
 	put("stream.json", streams)
 	files["a.bin"], files["b.bin"], files["c.bin"] = a, b, c
 	for name, want := range files {
@@ -48,13 +48,13 @@ func TestWriterStillMakesTheVectors(t *testing.T) {
 	}
 }
 
-func makeEnvelopes(t *testing.T) []envelopeVector {
+func makeEnvelopeVectors(t *testing.T) []envelopeVector {
 	makeOne := func(name string, key string) envelopeVector {
-		p := place(name)
+		p := testBinding(name)
 		p.Key = key
-		c, o := roll("customer "+name, 32), seal.ObjectKeyOf(roll("object "+name, 32))
-		e := wrap(t, o, customer(t, c), p, "vector "+name)
-		return envelopeVector{name, c, p.Bucket[:], p.Key, p.Version[:], e.Version, e.Salt, e.WrappedKey, e.Commitment, seal.BytesOf(o), ""}
+		c, o := seededBytes("customer "+name, 32), seal.ObjectKeyFromBytes(seededBytes("object "+name, 32))
+		e := mustWrap(t, o, newCustomerKey(t, c), p, "vector "+name)
+		return envelopeVector{name, c, p.Bucket[:], p.Key, p.Version[:], e.Version, e.Salt, e.WrappedKey, e.Commitment, seal.KeyBytes(o), ""}
 	}
 	a, b := makeOne("plain name", "photos/2026/a.jpg"), makeOne("unicode name", "photos/été/猫 🐈")
 	out := []envelopeVector{a, b, makeOne("empty name", ""), makeOne("long name", string(bytes.Repeat([]byte("k"), 1024))), makeOne("zero bytes in the name", "a\x00b")}
@@ -83,14 +83,14 @@ func makeEnvelopes(t *testing.T) []envelopeVector {
 	return out
 }
 
-func makeDataKeys(t *testing.T) []dataKeyVector {
+func makeDataKeyVectors(t *testing.T) []dataKeyVector {
 	makeOne := func(name string, part uint32) dataKeyVector {
-		o, stream := roll("object "+name, 32), roll16("stream "+name)
-		d, wrapped, err := seal.ObjectKeyOf(o).NewDataKey(part, stream, newDice("vector "+name))
+		o, stream := seededBytes("object "+name, 32), seededID("stream "+name)
+		d, wrapped, err := seal.ObjectKeyFromBytes(o).NewDataKey(part, stream, newSeededRand("vector "+name))
 		if err != nil {
 			t.Fatal(err)
 		}
-		return dataKeyVector{name, o, part, stream[:], wrapped, seal.BytesOf(d), ""}
+		return dataKeyVector{name, o, part, stream[:], wrapped, seal.KeyBytes(d), ""}
 	}
 	a, b := makeOne("part 1", 1), makeOne("part 10000", 10000)
 	out := []dataKeyVector{a, b}
@@ -108,27 +108,27 @@ func makeDataKeys(t *testing.T) []dataKeyVector {
 	bad("ciphertext flipped", "damaged", func(v *dataKeyVector) { v.Wrapped[13] ^= 1 })
 	bad("tag flipped", "damaged", func(v *dataKeyVector) { v.Wrapped[60] ^= 1 })
 	bad("cut", "damaged", func(v *dataKeyVector) { v.Wrapped = v.Wrapped[:60] })
-	bad("empty", "damaged", func(v *dataKeyVector) { v.Wrapped = hexed{} })
+	bad("empty", "damaged", func(v *dataKeyVector) { v.Wrapped = hexBytes{} })
 	bad("unknown version", "format", func(v *dataKeyVector) { v.Wrapped[0] = 2 })
 	return out
 }
 
-func makeSmall(t *testing.T) []smallVector {
+func makeSmallVectors(t *testing.T) []smallVector {
 	makeOne := func(name, label string, plain []byte) smallVector {
-		k := roll("key "+name, 32)
-		sealed, err := seal.ObjectKeyOf(k).SealSmall(label, plain, newDice("vector "+name))
+		k := seededBytes("key "+name, 32)
+		sealed, err := seal.ObjectKeyFromBytes(k).SealSmall(label, plain, newSeededRand("vector "+name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		return smallVector{name, k, label, sealed, plain, ""}
 	}
-	a := makeOne("crc", "checksum", roll("crc", 4))
-	out := []smallVector{a, makeOne("sha256", "checksum", roll("sha", 32)), makeOne("empty", "checksum", []byte{}), makeOne("empty label", "", []byte("x"))}
+	a := makeOne("crc", "checksum", seededBytes("crc", 4))
+	out := []smallVector{a, makeOne("sha256", "checksum", seededBytes("sha", 32)), makeOne("empty", "checksum", []byte{}), makeOne("empty label", "", []byte("x"))}
 	bad := func(name, err string, change func(*smallVector)) {
 		v := a
 		v.Sealed = bytes.Clone(a.Sealed)
 		change(&v)
-		v.Name, v.Error, v.Plain = name, err, hexed{}
+		v.Name, v.Error, v.Plain = name, err, hexBytes{}
 		out = append(out, v)
 	}
 	bad("another key", "damaged", func(v *smallVector) { v.Key = out[1].Key })
@@ -143,9 +143,9 @@ func makeSmall(t *testing.T) []smallVector {
 
 // makeStreamVectors returns the stream vectors and the files they refer to. a.bin and b.bin each
 // hold two full chunks plus one byte, and c.bin holds one full chunk.
-func makeStreams(t *testing.T) (out []streamVector, textA, textB, textC []byte) {
+func makeStreamVectors(t *testing.T) (out []streamVector, textA, textB, textC []byte) {
 	text := func(key []byte, stream [16]byte, plain []byte) []byte {
-		r := seal.NewSealReader(seal.DataKeyOf(key, stream), stream, bytes.NewReader(plain), int64(len(plain)))
+		r := seal.NewSealReader(seal.DataKeyFromBytes(key, stream), stream, bytes.NewReader(plain), int64(len(plain)))
 		b, err := io.ReadAll(r)
 		if err != nil {
 			t.Fatal(err)
@@ -153,18 +153,18 @@ func makeStreams(t *testing.T) (out []streamVector, textA, textB, textC []byte) 
 		return b
 	}
 	const size = 2*chunk + 1
-	key, stream, streamB := roll("data a", 32), roll16("stream a"), roll16("stream b")
-	plain := roll("plain a", size)
-	textA, textB = text(key, stream, plain), text(key, streamB, roll("plain b", size))
+	key, stream, streamB := seededBytes("data a", 32), seededID("stream a"), seededID("stream b")
+	plain := seededBytes("plain a", size)
+	textA, textB = text(key, stream, plain), text(key, streamB, seededBytes("plain b", size))
 	a := func(off, n int) piece { return piece{File: "a.bin", Off: off, Len: n} }
 	c0, c1, c2 := a(0, full), a(full, full), a(2*full, 17)
 	for _, n := range []int{0, 1, 16, 100} {
 		name := fmt.Sprintf("%d bytes", n)
-		s, k, p := roll16("stream "+name), roll("data "+name, 32), roll("plain "+name, n)
+		s, k, p := seededID("stream "+name), seededBytes("data "+name, 32), seededBytes("plain "+name, n)
 		out = append(out, streamVector{Name: name, DataKey: k, Stream: s[:], Size: int64(n), Text: []piece{{Hex: text(k, s, p)}}, SHA256: sum256(p)})
 	}
 	out = append(out, streamVector{Name: "two chunks and a byte", DataKey: key, Stream: stream[:], Size: size, Text: []piece{c0, c1, c2}, SHA256: sum256(plain)})
-	keyC := roll("data c", 32)
+	keyC := seededBytes("data c", 32)
 	textC = text(keyC, stream, plain[:chunk])
 	out = append(out, streamVector{Name: "one full chunk", DataKey: keyC, Stream: stream[:], Size: chunk, Text: []piece{{File: "c.bin", Len: full}}, SHA256: sum256(plain[:chunk])})
 	bad := func(name string, n int64, flip []int, pieces ...piece) {
@@ -181,7 +181,7 @@ func makeStreams(t *testing.T) (out []streamVector, textA, textB, textC []byte) 
 	bad("chunk repeated", size, nil, c0, c0, c1, c2)
 	bad("chunk repeated in place of the next", size, nil, c0, c0, c2)
 	bad("final chunk repeated", size, nil, c0, c1, c2, c2)
-	bad("one byte more", size, nil, c0, c1, c2, piece{Hex: hexed{0}})
+	bad("one byte more", size, nil, c0, c1, c2, piece{Hex: hexBytes{0}})
 	bad("one byte less", size, nil, c0, c1, a(2*full, 16))
 	bad("chunk of another stream under the same key", size, nil, c0, piece{File: "b.bin", Off: full, Len: full}, c2)
 	bad("final chunk of another stream", size, nil, c0, c1, piece{File: "b.bin", Off: 2 * full, Len: 17})

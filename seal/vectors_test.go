@@ -20,67 +20,67 @@ import (
 var update = flag.Bool("update", false, "regenerate the files in testdata")
 
 // hexBytes is a byte slice that is hex-encoded in JSON.
-type hexed []byte
+type hexBytes []byte
 
-func (h hexed) MarshalText() ([]byte, error) { return []byte(hex.EncodeToString(h)), nil }
+func (h hexBytes) MarshalText() ([]byte, error) { return []byte(hex.EncodeToString(h)), nil }
 
-func (h *hexed) UnmarshalText(b []byte) (err error) {
+func (h *hexBytes) UnmarshalText(b []byte) (err error) {
 	*h, err = hex.DecodeString(string(b))
 	return err
 }
 
 type envelopeVector struct {
-	Name        string `json:"name"`
-	CustomerKey hexed  `json:"customer_key"`
-	Bucket      hexed  `json:"bucket"`
-	Key         string `json:"key"`
-	Version     hexed  `json:"version"`
-	Format      uint32 `json:"format"`
-	Salt        hexed  `json:"salt"`
-	WrappedKey  hexed  `json:"wrapped_key"`
-	Commitment  hexed  `json:"commitment"`
-	ObjectKey   hexed  `json:"object_key,omitempty"`
-	Error       string `json:"error,omitempty"`
+	Name        string   `json:"name"`
+	CustomerKey hexBytes `json:"customer_key"`
+	Bucket      hexBytes `json:"bucket"`
+	Key         string   `json:"key"`
+	Version     hexBytes `json:"version"`
+	Format      uint32   `json:"format"`
+	Salt        hexBytes `json:"salt"`
+	WrappedKey  hexBytes `json:"wrapped_key"`
+	Commitment  hexBytes `json:"commitment"`
+	ObjectKey   hexBytes `json:"object_key,omitempty"`
+	Error       string   `json:"error,omitempty"`
 }
 
 type dataKeyVector struct {
-	Name      string `json:"name"`
-	ObjectKey hexed  `json:"object_key"`
-	Part      uint32 `json:"part"`
-	Stream    hexed  `json:"stream"`
-	Wrapped   hexed  `json:"wrapped"`
-	DataKey   hexed  `json:"data_key,omitempty"`
-	Error     string `json:"error,omitempty"`
+	Name      string   `json:"name"`
+	ObjectKey hexBytes `json:"object_key"`
+	Part      uint32   `json:"part"`
+	Stream    hexBytes `json:"stream"`
+	Wrapped   hexBytes `json:"wrapped"`
+	DataKey   hexBytes `json:"data_key,omitempty"`
+	Error     string   `json:"error,omitempty"`
 }
 
 type smallVector struct {
-	Name   string `json:"name"`
-	Key    hexed  `json:"key"`
-	Label  string `json:"label"`
-	Sealed hexed  `json:"sealed"`
-	Plain  hexed  `json:"plaintext"`
-	Error  string `json:"error,omitempty"`
+	Name   string   `json:"name"`
+	Key    hexBytes `json:"key"`
+	Label  string   `json:"label"`
+	Sealed hexBytes `json:"sealed"`
+	Plain  hexBytes `json:"plaintext"`
+	Error  string   `json:"error,omitempty"`
 }
 
 type piece struct {
-	File string `json:"file,omitempty"`
-	Off  int    `json:"off,omitempty"`
-	Len  int    `json:"len,omitempty"`
-	Hex  hexed  `json:"hex,omitempty"`
+	File string   `json:"file,omitempty"`
+	Off  int      `json:"off,omitempty"`
+	Len  int      `json:"len,omitempty"`
+	Hex  hexBytes `json:"hex,omitempty"`
 }
 
 type streamVector struct {
-	Name    string  `json:"name"`
-	DataKey hexed   `json:"data_key"`
-	Stream  hexed   `json:"stream"`
-	Size    int64   `json:"size"`             // plaintext size according to the metadata
-	Text    []piece `json:"ciphertext"`       // concatenated in order
-	Flip    []int   `json:"flip,omitempty"`   // offsets of bytes whose lowest bit is then flipped
-	SHA256  hexed   `json:"sha256,omitempty"` // of the plaintext
-	Error   string  `json:"error,omitempty"`
+	Name    string   `json:"name"`
+	DataKey hexBytes `json:"data_key"`
+	Stream  hexBytes `json:"stream"`
+	Size    int64    `json:"size"`             // plaintext size according to the metadata
+	Text    []piece  `json:"ciphertext"`       // concatenated in order
+	Flip    []int    `json:"flip,omitempty"`   // offsets of bytes whose lowest bit is then flipped
+	SHA256  hexBytes `json:"sha256,omitempty"` // of the plaintext
+	Error   string   `json:"error,omitempty"`
 }
 
-func load[T any](t *testing.T, name string) (vectors []T) {
+func loadVectors[T any](t *testing.T, name string) (vectors []T) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("testdata", name))
 	if err != nil {
@@ -96,66 +96,66 @@ func load[T any](t *testing.T, name string) (vectors []T) {
 
 // checkVector compares the results of package seal and the independent reader with the vector's
 // expected result.
-func judge(t *testing.T, name, want string, plain, got []byte, err error, ind []byte, indErr error) {
+func checkVector(t *testing.T, name, want string, plain, got []byte, err error, ind []byte, indErr error) {
 	t.Helper()
-	says := ""
+	outcome := ""
 	switch {
 	case errors.Is(err, seal.ErrFormat):
-		says = "format"
+		outcome = "format"
 	case kind.Is(err, kind.SSECWrongKey):
-		says = "wrong key"
-	case kind.Is(err, kind.Damaged):
-		says = "damaged"
+		outcome = "wrong key"
+	case kind.Is(err, kind.Corrupt):
+		outcome = "damaged"
 	case err != nil:
-		says = err.Error()
+		outcome = err.Error()
 	}
-	if says != want || want == "" && !bytes.Equal(got, plain) {
-		t.Errorf("%s: %q, want %q; bytes equal: %v", name, says, want, bytes.Equal(got, plain))
+	if outcome != want || want == "" && !bytes.Equal(got, plain) {
+		t.Errorf("%s: %q, want %q; bytes equal: %v", name, outcome, want, bytes.Equal(got, plain))
 	}
 	if (indErr == nil) != (want == "") || indErr == nil && !bytes.Equal(ind, plain) {
 		t.Errorf("%s: independent reader: %v, want %q", name, indErr, want)
 	}
 }
 
-func TestVectorsOfEnvelopes(t *testing.T) {
-	for _, v := range load[envelopeVector](t, "envelope.json") {
+func TestEnvelopeVectors(t *testing.T) {
+	for _, v := range loadVectors[envelopeVector](t, "envelope.json") {
 		b := seal.Binding{Bucket: id.Bucket(v.Bucket), Key: v.Key, Version: id.Version(v.Version)}
 		e := seal.Envelope{Version: v.Format, Salt: v.Salt, WrappedKey: v.WrappedKey, Commitment: v.Commitment}
-		k, err := seal.Unwrap(e, customer(t, v.CustomerKey), b)
+		k, err := seal.Unwrap(e, newCustomerKey(t, v.CustomerKey), b)
 		var got []byte
 		if err == nil {
-			got = seal.BytesOf(k)
+			got = seal.KeyBytes(k)
 		}
-		ind, indErr := indEnvelope(v.CustomerKey, v.Salt, v.WrappedKey, v.Commitment, string(v.Bucket), v.Key, string(v.Version))
+		ind, indErr := refOpenEnvelope(v.CustomerKey, v.Salt, v.WrappedKey, v.Commitment, string(v.Bucket), v.Key, string(v.Version))
 		if v.Format != 1 {
 			indErr = errIndependent // the independent reader supports only version 1
 		}
-		judge(t, v.Name, v.Error, v.ObjectKey, got, err, ind, indErr)
+		checkVector(t, v.Name, v.Error, v.ObjectKey, got, err, ind, indErr)
 	}
 }
 
-func TestVectorsOfDataKeys(t *testing.T) {
-	for _, v := range load[dataKeyVector](t, "datakey.json") {
-		k, err := seal.ObjectKeyOf(v.ObjectKey).OpenDataKey(v.Wrapped, v.Part, [16]byte(v.Stream))
+func TestDataKeyVectors(t *testing.T) {
+	for _, v := range loadVectors[dataKeyVector](t, "datakey.json") {
+		k, err := seal.ObjectKeyFromBytes(v.ObjectKey).OpenDataKey(v.Wrapped, v.Part, [16]byte(v.Stream))
 		var got []byte
 		if err == nil {
-			got = seal.BytesOf(k)
+			got = seal.KeyBytes(k)
 		}
-		ind, indErr := indDataKey(v.ObjectKey, v.Wrapped, v.Part, string(v.Stream))
-		judge(t, v.Name, v.Error, v.DataKey, got, err, ind, indErr)
+		ind, indErr := refOpenDataKey(v.ObjectKey, v.Wrapped, v.Part, string(v.Stream))
+		checkVector(t, v.Name, v.Error, v.DataKey, got, err, ind, indErr)
 	}
 }
 
-func TestVectorsOfSmallValues(t *testing.T) {
-	for _, v := range load[smallVector](t, "small.json") {
-		got, err := seal.ObjectKeyOf(v.Key).OpenSmall(v.Label, v.Sealed)
-		ind, indErr := indSmall(v.Key, v.Sealed, v.Label)
-		judge(t, v.Name, v.Error, v.Plain, got, err, ind, indErr)
+func TestSmallValueVectors(t *testing.T) {
+	for _, v := range loadVectors[smallVector](t, "small.json") {
+		got, err := seal.ObjectKeyFromBytes(v.Key).OpenSmall(v.Label, v.Sealed)
+		ind, indErr := refOpenSmall(v.Key, v.Sealed, v.Label)
+		checkVector(t, v.Name, v.Error, v.Plain, got, err, ind, indErr)
 	}
 }
 
-func TestVectorsOfStreams(t *testing.T) {
-	for _, v := range load[streamVector](t, "stream.json") {
+func TestStreamVectors(t *testing.T) {
+	for _, v := range loadVectors[streamVector](t, "stream.json") {
 		var text []byte
 		for _, p := range v.Text {
 			text = append(text, p.Hex...)
@@ -170,9 +170,9 @@ func TestVectorsOfStreams(t *testing.T) {
 		for _, at := range v.Flip {
 			text[at] ^= 1
 		}
-		k := seal.DataKeyOf(v.DataKey, [16]byte(v.Stream))
-		got, err := open(k, [16]byte(v.Stream), text, v.Size, 0, v.Size, 100_000)
-		ind, indErr := indStream(v.DataKey, text, string(v.Stream), int(v.Size))
-		judge(t, v.Name, v.Error, v.SHA256, sum256(got), err, sum256(ind), indErr)
+		k := seal.DataKeyFromBytes(v.DataKey, [16]byte(v.Stream))
+		got, err := openRange(k, [16]byte(v.Stream), text, v.Size, 0, v.Size, 100_000)
+		ind, indErr := refOpenStream(v.DataKey, text, string(v.Stream), int(v.Size))
+		checkVector(t, v.Name, v.Error, v.SHA256, sum256(got), err, sum256(ind), indErr)
 	}
 }

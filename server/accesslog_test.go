@@ -18,7 +18,7 @@ import (
 
 // readAccessLog reads all access log objects under prefix. It returns the operation, key, status
 // and error of each line, and the raw text.
-func accessLog(t *testing.T, s *servertest.Server, bucket, prefix string) (lines []string, text string) {
+func readAccessLog(t *testing.T, s *servertest.Server, bucket, prefix string) (lines []string, text string) {
 	t.Helper()
 	for o := range s.ListObjects(t.Context(), bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
 		r, err := s.GetObject(t.Context(), bucket, o.Key, minio.GetObjectOptions{})
@@ -50,7 +50,7 @@ func accessLog(t *testing.T, s *servertest.Server, bucket, prefix string) (lines
 
 // As on AWS, the target bucket must grant write access to the logging service, and each request is
 // logged once.
-func TestRequestsAreLoggedIntoABucket(t *testing.T) {
+func TestAccessLogsAreDeliveredToBucket(t *testing.T) {
 	f := servertest.New(t, 3, erasure.Scheme{K: 2, M: 1})
 	s := f.Start(t)
 	ctx := t.Context()
@@ -64,9 +64,9 @@ func TestRequestsAreLoggedIntoABucket(t *testing.T) {
 		check(s.MakeBucket(ctx, name, minio.MakeBucketOptions{}))
 	}
 	enable := func(bucket string) (int, string) {
-		return s.Ask(t, servertest.Root, "s3", "PUT", "/"+bucket+"?logging=", "<BucketLoggingStatus><LoggingEnabled><TargetBucket>logs</TargetBucket><TargetPrefix>"+bucket+"/</TargetPrefix></LoggingEnabled></BucketLoggingStatus>")
+		return s.SendRequest(t, servertest.Root, "s3", "PUT", "/"+bucket+"?logging=", "<BucketLoggingStatus><LoggingEnabled><TargetBucket>logs</TargetBucket><TargetPrefix>"+bucket+"/</TargetPrefix></LoggingEnabled></BucketLoggingStatus>")
 	}
-	if code, text := enable("photos"); code != http.StatusBadRequest || servertest.Element(text, "Code") != "InvalidTargetBucketForLogging" {
+	if code, text := enable("photos"); code != http.StatusBadRequest || servertest.XMLElement(text, "Code") != "InvalidTargetBucketForLogging" {
 		t.Fatalf("%d %s", code, text)
 	}
 	check(s.SetBucketPolicy(ctx, "logs", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::logs/*",
@@ -89,17 +89,17 @@ func TestRequestsAreLoggedIntoABucket(t *testing.T) {
 	if _, err := stranger.StatObject(ctx, "photos", "a b", minio.StatObjectOptions{}); err == nil {
 		t.Error("a request with unknown credentials succeeded")
 	}
-	s.Ask(t, sigv4.Credentials{}, "s3", "GET", "/photos?tagging", "", "User-Agent", `x" 200`)
+	s.SendRequest(t, sigv4.Credentials{}, "s3", "GET", "/photos?tagging", "", "User-Agent", `x" 200`)
 	doomed := make(chan minio.ObjectInfo, 1)
 	doomed <- minio.ObjectInfo{Key: "a b"}
 	close(doomed)
 	for r := range s.RemoveObjects(ctx, "photos", doomed, minio.RemoveObjectsOptions{}) {
 		t.Error(r.Err)
 	}
-	check(s.End())
+	check(s.Stop())
 
 	s = f.Start(t)
-	got, text := accessLog(t, s, "logs", "photos/")
+	got, text := readAccessLog(t, s, "logs", "photos/")
 	want := []string{
 		"REST.PUT.OBJECT a%20b 200 -", "REST.COPY.OBJECT_GET a%20b 200 -", "REST.GET.OBJECT a%20b 200 -", "REST.HEAD.OBJECT a%20b 403 SignatureDoesNotMatch",
 		"REST.GET.TAGGING - 403 AccessDenied", "REST.POST.MULTI_OBJECT_DELETE - 200 -", "BATCH.DELETE.OBJECT a%20b 204 -",

@@ -14,7 +14,7 @@ import (
 // in --data at the next start.
 func (s *server) addDrive(ctx context.Context, path string) (id.Drive, error) {
 	st := s.core.storage
-	d, err := st.add(ctx, filepath.Clean(path))
+	d, err := st.attachDrive(ctx, filepath.Clean(path))
 	if err != nil {
 		return id.Drive{}, err
 	}
@@ -30,25 +30,25 @@ func (s *server) addDrive(ctx context.Context, path string) (id.Drive, error) {
 // attachDrive opens the drive at path and starts its replicas, formatting the directory first if it
 // is empty. If the drive is already open, it is returned unchanged, so that a failed registration
 // can be retried.
-func (s *storage) add(ctx context.Context, path string) (*drive.Drive, error) {
-	s.adding.Lock()
-	defer s.adding.Unlock()
+func (s *storage) attachDrive(ctx context.Context, path string) (*drive.Drive, error) {
+	s.attachMu.Lock()
+	defer s.attachMu.Unlock()
 	if !filepath.IsAbs(path) {
 		return nil, kind.New(kind.InvalidArgument, "%s is not an absolute path", path)
 	}
-	if !there(path) && SeveralPaths(path, false) {
+	if !pathExists(path) && LooksLikePathList(path, false) {
 		return nil, kind.New(kind.InvalidArgument, "%s is not a directory: add one drive at a time", path)
 	}
-	mark := rootMark(s.cfg.root)
-	found := inspectDrive(path, mark).writable()
+	mark := rootKeyFingerprint(s.cfg.root)
+	found := inspectDrive(path, mark).requireWritable()
 	open := s.Find(found.drive)
 	switch {
 	case found.err != nil:
 		return nil, kind.Wrap(kind.InvalidArgument, found.err, "%s", path)
 	case !found.empty && found.cluster != s.cluster:
 		return nil, kind.New(kind.InvalidArgument, "%s belongs to cluster %s, not to this cluster (%s)", path, found.cluster, s.cluster)
-	case found.otherSecret:
-		return nil, kind.Wrap(kind.InvalidArgument, errOtherSecret, "%s", path)
+	case found.secretMismatch:
+		return nil, kind.Wrap(kind.InvalidArgument, errSecretMismatch, "%s", path)
 	case open != nil && filepath.Clean(open.Status().Path) == path:
 		return open, nil
 	case open != nil:
@@ -56,26 +56,26 @@ func (s *storage) add(ctx context.Context, path string) (*drive.Drive, error) {
 	}
 	config := s.driveConfig(path)
 	config.Create, config.Mark = found.empty, mark
-	d, err := s.openAnother(ctx, config, id.Drive{})
+	d, err := s.openAndStartReplicas(ctx, config, id.Drive{})
 	if err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	s.drives = append(s.drives, d)
 	s.mu.Unlock()
-	s.unopened.opened(path)
+	s.unopened.remove(path)
 	if s.cfg.keys != nil {
 		if err := s.cfg.keys.AddDir(path); err != nil { // retried at the next start
 			s.cfg.Logger.Warn("cannot copy the encrypted root key to the new drive; it will be copied at the next start", "path", path, "error", err)
 		}
 	}
-	if s.cfg.Added != nil && !slices.Contains(s.cfg.Data, path) {
-		if err := s.cfg.Added(path); err != nil {
+	if s.cfg.OnDriveAdded != nil && !slices.Contains(s.cfg.Data, path) {
+		if err := s.cfg.OnDriveAdded(path); err != nil {
 			s.cfg.Logger.Warn("drive added, but its path could not be saved for the next start", "path", path, "error", err)
 		}
 	}
-	if d.Recoverable() || d.KV().Damage() != nil {
-		s.opener.Suspect(d.ID(), nil) // the drive's own report was ignored because it was not yet in s.drives
+	if d.IsRecoverable() || d.KV().CorruptionErr() != nil {
+		s.opener.MarkSuspect(d.ID(), nil) // the drive's own report was ignored because it was not yet in s.drives
 	}
 	return d, nil
 }

@@ -20,11 +20,11 @@ import (
 )
 
 // testTimeout is the maximum time that a test waits for one step.
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // openSingleDriveStorage opens a storage with one drive. Each drive that is later put into service
 // is sent on served.
-func openOne(t *testing.T) (s *storage, served chan *drive.Drive) {
+func openSingleDriveStorage(t *testing.T) (s *storage, served chan *drive.Drive) {
 	t.Helper()
 	dir := t.TempDir()
 	cfg := &config{Config: Config{Data: []string{filepath.Join(dir, "drive")}, CertsDir: filepath.Join(dir, "certs"), Scheme: erasure.Scheme{K: 1}, Logger: slog.New(slog.DiscardHandler)}}
@@ -38,16 +38,16 @@ func openOne(t *testing.T) (s *storage, served chan *drive.Drive) {
 		}
 	})
 	served = make(chan *drive.Drive, 10)
-	s.startReopening(func(d *drive.Drive) { s.routes.Add(d); served <- d }, s.localFleet)
+	s.startReopener(func(d *drive.Drive) { s.routes.Add(d); served <- d }, s.localDriveStatuses)
 	return s, served
 }
 
-func next(t *testing.T, served chan *drive.Drive) *drive.Drive {
+func waitForServedDrive(t *testing.T, served chan *drive.Drive) *drive.Drive {
 	t.Helper()
 	select {
 	case d := <-served:
 		return d
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("timed out waiting for a drive to be put into service")
 		return nil
 	}
@@ -55,16 +55,16 @@ func next(t *testing.T, served chan *drive.Drive) *drive.Drive {
 
 // Registration fails if the system group has no leader. Adding the same path again must succeed and
 // keep the drive ID.
-func TestADriveThatCouldNotBeRegisteredIsAddedAgain(t *testing.T) {
-	st, served := openOne(t)
-	away, state := errors.New("no leader"), cluster.State{}
+func TestAddDriveRetriesFailedRegistration(t *testing.T) {
+	st, served := openSingleDriveStorage(t)
+	away, state := errors.New("no leader"), cluster.JoinResult{}
 	s := &server{cfg: config{Config: Config{Logger: slog.New(slog.DiscardHandler)}}, core: &core{storage: st}}
-	s.register = func(context.Context) (cluster.State, error) { return state, away }
+	s.register = func(context.Context) (cluster.JoinResult, error) { return state, away }
 	path := filepath.Join(t.TempDir(), "added")
 	if _, err := s.addDrive(t.Context(), path); !errors.Is(err, away) {
 		t.Fatal(err)
 	}
-	first := next(t, served).ID()
+	first := waitForServedDrive(t, served).ID()
 	away = nil
 	if d, err := s.addDrive(t.Context(), path); err != nil || d != first || len(st.drives) != 2 {
 		t.Errorf("%s, %v, %d drives; the first time it was %s", d, err, len(st.drives), first)
@@ -87,11 +87,11 @@ func TestADriveThatCouldNotBeRegisteredIsAddedAgain(t *testing.T) {
 
 // A drive whose disk fills up while it is being added must recover with its replicas, even though
 // their state has not been flushed yet.
-func TestADriveThatRunsOutOfRoomWhileItIsAddedComesBack(t *testing.T) {
-	s, served := openOne(t)
+func TestAddedDriveRecoversFromFullDisk(t *testing.T) {
+	s, served := openSingleDriveStorage(t)
 	ready := func() {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		if err := s.host.WaitReady(ctx); err != nil {
 			t.Fatal(err)
@@ -123,12 +123,12 @@ func TestADriveThatRunsOutOfRoomWhileItIsAddedComesBack(t *testing.T) {
 		return vfs.Fault{}
 	})
 	s.cfg.Drive.FS = crowded
-	d, err := s.add(t.Context(), killed)
-	if err != nil || !d.OutOfRoom() {
+	d, err := s.attachDrive(t.Context(), killed)
+	if err != nil || !d.IsOutOfSpace() {
 		t.Fatalf("the drive did not run out of space: %v", err)
 	}
 	free.Store(1 << 38)
-	if again := next(t, served); again.Failed() != nil {
+	if again := waitForServedDrive(t, served); again.Failed() != nil {
 		t.Errorf("the reopened drive has failed: %v", again.Failed())
 	}
 	ready()

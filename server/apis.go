@@ -21,28 +21,28 @@ import (
 )
 
 // newAccessStore creates the store of accounts, users, roles and identity providers.
-func (s *server) newAccess() (*access.Store, error) {
+func (s *server) newAccessStore() (*access.Store, error) {
 	tokens, err := oidc.New(oidc.Config{CAFile: s.cfg.OIDCCAFile, Logger: s.cfg.Logger})
 	if err != nil {
 		return nil, fmt.Errorf("--oidc-ca: %w", err)
 	}
 	return access.New(access.Config{
-		Metadata: s.core.meta, Secret: s.cfg.root, Sessions: s.cfg.keys.Sessions, Root: s.cfg.Root, Tokens: tokens, SignIn: s.cfg.SignIn, Logger: s.cfg.Logger,
+		Metadata: s.core.meta, Secret: s.cfg.root, Sessions: s.cfg.keys.SessionSecrets, Root: s.cfg.Root, Tokens: tokens, SignIn: s.cfg.SignIn, Logger: s.cfg.Logger,
 	})
 }
 
 // newS3Server creates the S3 API server, including the supported subset of MinIO's admin API.
-func (s *server) newS3(engine *object.Engine, who *access.Store, names kms.Names, operator *operate.Operator, receivers *replicas) (*s3.Server, error) {
+func (s *server) newS3Server(engine *object.Engine, accessStore *access.Store, names kms.Names, operator *operate.Operator, replication *replicationService) (*s3.Server, error) {
 	minio, err := minioadmin.New(minioadmin.Config{
-		Credentials: who.Lookup, Operates: s.operates, Users: who, Buckets: engine, Cluster: operator, Stores: receivers, Scanner: receivers, Rand: rand.Reader, Now: time.Now, Audit: s.audit, Logger: s.cfg.Logger,
+		Credentials: accessStore.Lookup, IsOperator: s.isOperator, Users: accessStore, Buckets: engine, Cluster: operator, Stores: replication, Scanner: replication, Rand: rand.Reader, Now: time.Now, Audit: s.audit, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return nil, err
 	}
 	return s3.New(s3.Config{
-		Engine: engine, Credentials: who.Lookup, Region: s.cfg.Region, KMSNames: names, Domains: s.cfg.Domains, TrustedProxies: s.cfg.TrustedProxies, SecretsOverHTTP: s.cfg.SecretsOverHTTP,
-		PostSignatureV2: s.cfg.PostSignatureV2, PresignSignatureV2: s.cfg.PresignSignatureV2, BlockSSEC: s.cfg.BlockSSEC, MinIO: minio, Targets: receivers, Replicas: receivers,
-		Directory: who, Sources: who, DefaultOwnership: s.cfg.DefaultOwnership, Console: s.cfg.Console, Logger: s.cfg.Logger, Metrics: s.metrics, Audit: s.audit, AccessLogs: s.logs,
+		Engine: engine, Credentials: accessStore.Lookup, Region: s.cfg.Region, KMSNames: names, Domains: s.cfg.Domains, TrustedProxies: s.cfg.TrustedProxies, SecretsOverHTTP: s.cfg.SecretsOverHTTP,
+		PostSignatureV2: s.cfg.PostSignatureV2, PresignSignatureV2: s.cfg.PresignSignatureV2, BlockSSEC: s.cfg.BlockSSEC, MinIO: minio, Targets: replication, Replicas: replication,
+		Directory: accessStore, Sources: accessStore, DefaultOwnership: s.cfg.DefaultOwnership, Console: s.cfg.Console, Logger: s.cfg.Logger, Metrics: s.metrics, Audit: s.audit, AccessLogs: s.accessLogs,
 	})
 }
 
@@ -61,25 +61,25 @@ func (s *server) newConsole() http.Handler {
 
 // newImporter creates the importer, which copies buckets from other stores. Imports run on the
 // leader of the system group.
-func (s *server) newImporter(engine *object.Engine, api *s3.Server, who *access.Store) (*importer.Importer, error) {
+func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore *access.Store) (*importer.Importer, error) {
 	return importer.New(importer.Config{
-		Engine: engine, Metadata: s.core.meta, Groups: s.core.storage.host, S3: api, Users: who, Region: s.cfg.Region, Secret: s.cfg.root, Logger: s.cfg.Logger,
-		Root: s.root(),
+		Engine: engine, Metadata: s.core.meta, Groups: s.core.storage.host, S3: api, Users: accessStore, Region: s.cfg.Region, Secret: s.cfg.root, Logger: s.cfg.Logger,
+		Root: s.rootCredentials(),
 	})
 }
 
 // newBootstrap creates the applier for the --bootstrap file.
-func (s *server) newBootstrap(engine *object.Engine, api *s3.Server, who *access.Store) *bootstrap.Applier {
-	a := &bootstrap.Applier{Source: s.cfg.Bootstrap, S3: client.Local(api, s.root(), s.cfg.Region), Users: who, Quotas: engine, Explain: ExplainPermission, Logger: s.cfg.Logger}
+func (s *server) newBootstrap(engine *object.Engine, api *s3.Server, accessStore *access.Store) *bootstrap.Applier {
+	a := &bootstrap.Applier{Source: s.cfg.Bootstrap, S3: client.NewLocal(api, s.rootCredentials(), s.cfg.Region), Users: accessStore, Quotas: engine, Explain: ExplainPermission, Logger: s.cfg.Logger}
 	s.bootstrap.Store(a)
 	return a
 }
 
 // rootCredentials returns the credentials with which the server signs its internal requests.
-func (s *server) root() sigv4.Credentials {
+func (s *server) rootCredentials() sigv4.Credentials {
 	return sigv4.Credentials{AccessKey: s.cfg.Root.User, SecretKey: s.cfg.Root.Password()}
 }
 
 // isOperator reports whether accessKey is the root key of the first account, which is the only
 // identity allowed to administer the cluster.
-func (s *server) operates(accessKey string) bool { return accessKey == s.cfg.Root.User }
+func (s *server) isOperator(accessKey string) bool { return accessKey == s.cfg.Root.User }

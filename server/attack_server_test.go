@@ -22,7 +22,7 @@ import (
 )
 
 // No API may reveal whether an access key exists.
-func TestAttack_A16_AnUnknownKeyIsToldLikeAWrongSecret(t *testing.T) {
+func TestAttack_A16_UnknownKeyLooksLikeWrongSecret(t *testing.T) {
 	t.Parallel()
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
 	ids := regexp.MustCompile(`<(RequestId|HostId)>[^<]*<|Request ID: \S+`)
@@ -30,7 +30,7 @@ func TestAttack_A16_AnUnknownKeyIsToldLikeAWrongSecret(t *testing.T) {
 		{"iam", "POST", "/", "Action=ListUsers"}, {"sts", "POST", "/", "Action=GetCallerIdentity"}} {
 		told := map[string]bool{}
 		for _, key := range []string{servertest.Root.AccessKey, "AKIANOBODYHASTHIS234", "nobody"} {
-			code, text := r.Ask(t, sigv4.Credentials{AccessKey: key, SecretKey: "a wrong secret"}, row[0], row[1], row[2], row[3])
+			code, text := r.SendRequest(t, sigv4.Credentials{AccessKey: key, SecretKey: "a wrong secret"}, row[0], row[1], row[2], row[3])
 			if told[ids.ReplaceAllString(text, "")] = true; code != http.StatusForbidden {
 				t.Errorf("%q as %s: got %d", row, key, code)
 			}
@@ -43,7 +43,7 @@ func TestAttack_A16_AnUnknownKeyIsToldLikeAWrongSecret(t *testing.T) {
 
 // Object keys are never used as file paths, so no key can create or modify files outside the
 // drives.
-func TestAttack_A5_KeysNeverLeadOutOfTheDrives(t *testing.T) {
+func TestAttack_A5_KeysCannotEscapeDataDirectory(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})
 	r := f.Start(t)
@@ -65,14 +65,14 @@ func TestAttack_A5_KeysNeverLeadOutOfTheDrives(t *testing.T) {
 		"a//b", "%2e%2e%2fescape", strings.Repeat("../", 341), "é\u202e", "CON", "a\nb"}
 	for _, key := range keys {
 		target := (&url.URL{Path: "/bucket/" + key}).EscapedPath()
-		if code, text := r.Ask(t, servertest.Root, "s3", "PUT", target, string(large)); code != 200 {
+		if code, text := r.SendRequest(t, servertest.Root, "s3", "PUT", target, string(large)); code != 200 {
 			t.Fatalf("%q: %d %s", key, code, text)
 		}
-		if code, text := r.Ask(t, servertest.Root, "s3", "GET", target, ""); code != 200 || !bytes.Equal([]byte(text), large) {
+		if code, text := r.SendRequest(t, servertest.Root, "s3", "GET", target, ""); code != 200 || !bytes.Equal([]byte(text), large) {
 			t.Errorf("%q reads %d with %d bytes", key, code, len(text))
 		}
 	}
-	_, text := r.Ask(t, servertest.Root, "s3", "GET", "/bucket?encoding-type=url", "")
+	_, text := r.SendRequest(t, servertest.Root, "s3", "GET", "/bucket?encoding-type=url", "")
 	var listed []string
 	for _, m := range regexp.MustCompile(`<Key>([^<]*)</Key>`).FindAllStringSubmatch(text, -1) {
 		key, _ := url.QueryUnescape(m[1])
@@ -89,7 +89,7 @@ func TestAttack_A5_KeysNeverLeadOutOfTheDrives(t *testing.T) {
 
 // With the real engine, a user who can delete objects but cannot bypass governance retention must
 // not be able to delete a retained version.
-func TestAttack_A19_GovernanceHoldsAgainstWhomPoliciesDeny(t *testing.T) {
+func TestAttack_A19_GovernanceBypassRequiresPermission(t *testing.T) {
 	t.Parallel()
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
 	ctx := t.Context()
@@ -101,8 +101,8 @@ func TestAttack_A19_GovernanceHoldsAgainstWhomPoliciesDeny(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`
-	low := r.User(t, "low", servertest.Statements(all, `{"Effect":"Deny","Action":"s3:BypassGovernanceRetention","Resource":"*"}`))
-	high := r.User(t, "high", servertest.Statements(all))
+	low := r.CreateUser(t, "low", servertest.PolicyDocument(all, `{"Effect":"Deny","Action":"s3:BypassGovernanceRetention","Resource":"*"}`))
+	high := r.CreateUser(t, "high", servertest.PolicyDocument(all))
 	as := func(c sigv4.Credentials) *minio.Client {
 		client, err := minio.New(r.Address, &minio.Options{Creds: credentials.NewStaticV4(c.AccessKey, c.SecretKey, ""), Secure: true, Transport: r.HTTP.Transport, Region: "us-east-1", MaxRetries: 1})
 		if err != nil {
@@ -132,7 +132,7 @@ func TestAttack_A19_GovernanceHoldsAgainstWhomPoliciesDeny(t *testing.T) {
 			return c.PutObjectRetention(ctx, "bucket", "key", minio.PutObjectRetentionOptions{VersionID: held.VersionID, Mode: &mode, RetainUntilDate: &soon, GovernanceBypass: true})
 		},
 	} {
-		if err := try(as(low)); !servertest.Denied(err) || !there() {
+		if err := try(as(low)); !servertest.IsAccessDenied(err) || !there() {
 			t.Errorf("%s with governance bypass denied by policy: %v, version exists: %v", name, err, there())
 		}
 	}
@@ -143,19 +143,19 @@ func TestAttack_A19_GovernanceHoldsAgainstWhomPoliciesDeny(t *testing.T) {
 
 // Both IAM and S3 must evaluate policies against the client's address, not the address of a trusted
 // proxy.
-func TestAttack_A15_AddressesAreThoseOfClients(t *testing.T) {
+func TestAttack_A15_PoliciesUseClientAddressBehindProxy(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})
 	f.Config.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 	r := f.Start(t)
-	low := r.User(t, "low", servertest.Statements(`{"Effect":"Allow","Action":["iam:ListUsers","s3:ListAllMyBuckets"],"Resource":"*","Condition":{"IpAddress":{"aws:SourceIp":["127.0.0.0/8","192.0.2.7"]}}}`))
+	low := r.CreateUser(t, "low", servertest.PolicyDocument(`{"Effect":"Allow","Action":["iam:ListUsers","s3:ListAllMyBuckets"],"Resource":"*","Condition":{"IpAddress":{"aws:SourceIp":["127.0.0.0/8","192.0.2.7"]}}}`))
 	for client, want := range map[string]int{"192.0.2.7": 200, "198.51.100.1": 403, "192.0.2.7, 198.51.100.1": 403, "": 200} {
 		for service, row := range map[string][]string{"iam": {"POST", "Action=ListUsers"}, "s3": {"GET", ""}} {
 			var pairs []string
 			if client != "" {
 				pairs = []string{"X-Forwarded-For", client}
 			}
-			if code, text := r.Ask(t, low, service, row[0], "/", row[1], pairs...); code != want {
+			if code, text := r.SendRequest(t, low, service, row[0], "/", row[1], pairs...); code != want {
 				t.Errorf("%s for %q: got %d %s", service, client, code, text)
 			}
 		}

@@ -19,11 +19,13 @@ import (
 
 // newInMemoryHost returns a host on a simulated network for use with synctest, where a busy machine
 // cannot cause timeouts.
-func hostInMemory() *sim.Host { return sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1") }
+func newInMemoryHost() *sim.Host {
+	return sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1")
+}
 
 // An unauthenticated client can withhold a request body, so every endpoint must time out and close
 // the connection.
-func TestAttack_A18_ABodyThatDoesNotComeEndsItsConnection(t *testing.T) {
+func TestAttack_A18_StalledBodyClosesConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer time.Sleep(time.Minute) // let net/http finish closing connections before the fake clock stops
 		reads := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -32,17 +34,17 @@ func TestAttack_A18_ABodyThatDoesNotComeEndsItsConnection(t *testing.T) {
 			}
 		})
 		for _, started := range []bool{false, true} {
-			f := &front{operations: newOperations(), bodyTimeout: 50 * time.Millisecond}
+			f := &frontend{operations: newTestOpsHandler(), bodyTimeout: 50 * time.Millisecond}
 			if started {
 				f.start(reads, reads, reads)
 			}
-			host := hostInMemory()
+			host := newInMemoryHost()
 			l, err := host.Listen("127.0.0.1:9000")
 			if err != nil {
 				t.Fatal(err)
 			}
-			srv := httpServer(f, slog.New(slog.DiscardHandler))
-			serveOn(srv, l)
+			srv := newHTTPServer(f, slog.New(slog.DiscardHandler))
+			serveListeners(srv, l)
 			defer srv.Close()
 			for _, path := range []string{"/", "/-/live", "/-/nothing", "/-/admin/v1/status"} {
 				c, err := host.Dial(t.Context(), l.Addr().String())
@@ -63,14 +65,14 @@ func TestAttack_A18_ABodyThatDoesNotComeEndsItsConnection(t *testing.T) {
 
 // StalledRequests lists what a client may send before it stalls: nothing, half a TLS handshake, a
 // partial header, a complete request, a request without its body, and the HTTP/2 preface.
-var Beginnings = []string{"", "\x16\x03\x01\x02\x00\x01", "GET /bucket/key HTTP/1.1\r\nHost: h\r\nX-A: ", "GET /-/live HTTP/1.1\r\nHost: h\r\n\r\n",
+var StalledRequests = []string{"", "\x16\x03\x01\x02\x00\x01", "GET /bucket/key HTTP/1.1\r\nHost: h\r\nX-A: ", "GET /-/live HTTP/1.1\r\nHost: h\r\n\r\n",
 	"PUT /bucket/key HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000000000\r\n\r\n", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"}
 
 // The server must close a stalled connection at any stage of a request.
-func TestAttack_A18_TheServerEndsWhatDoesNotGoOn(t *testing.T) {
+func TestAttack_A18_StalledConnectionsAreClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer time.Sleep(time.Minute) // let net/http finish closing connections before the fake clock stops
-		host := hostInMemory()
+		host := newInMemoryHost()
 		inner, err := host.Listen("127.0.0.1:9000")
 		if err != nil {
 			t.Fatal(err)
@@ -83,16 +85,16 @@ func TestAttack_A18_TheServerEndsWhatDoesNotGoOn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		srv := httpServer(&front{operations: newOperations(), bodyTimeout: 50 * time.Millisecond}, slog.New(slog.DiscardHandler))
+		srv := newHTTPServer(&frontend{operations: newTestOpsHandler(), bodyTimeout: 50 * time.Millisecond}, slog.New(slog.DiscardHandler))
 		for name, limit := range map[string]*time.Duration{"headers": &srv.ReadHeaderTimeout, "idle connections": &srv.IdleTimeout, "answers": &srv.WriteTimeout} {
 			if *limit <= 0 || *limit > 2*time.Minute {
 				t.Errorf("the timeout for %s is %v", name, *limit)
 			}
 			*limit = min(*limit, 50*time.Millisecond)
 		}
-		serveOn(srv, l)
+		serveListeners(srv, l)
 		defer srv.Close()
-		for _, begin := range Beginnings {
+		for _, begin := range StalledRequests {
 			c, err := host.Dial(t.Context(), inner.Addr().String())
 			if err != nil {
 				t.Fatal(err)

@@ -20,7 +20,7 @@ func (s *server) openAudit() (err error) {
 		if s.audit, err = audit.Open(cfg); err != nil {
 			return err
 		}
-		s.endsWithin(partAudit, func() {
+		s.onShutdown(stageAudit, func() {
 			if err := s.audit.Close(); err != nil {
 				s.cfg.Logger.Error("cannot close the audit log; the last entries may be missing", "error", err)
 			}
@@ -34,7 +34,7 @@ func (s *server) openAudit() (err error) {
 		{"holdfast_audit_lost_total", "Entries that could not be written to this node's audit log.", func(_, lost, _ uint64) uint64 { return lost }},
 		{"holdfast_audit_unsent_total", "Audit log entries that were deleted before they were sent to a target.", func(_, _, unsent uint64) uint64 { return unsent }},
 	} {
-		if err := s.metrics.Counter(c.name, c.help, func() float64 { return float64(c.read(s.audit.Counts())) }); err != nil {
+		if err := s.metrics.RegisterCounter(c.name, c.help, func() float64 { return float64(c.read(s.audit.Counts())) }); err != nil {
 			return err
 		}
 	}
@@ -44,16 +44,16 @@ func (s *server) openAudit() (err error) {
 // exportAuditRetention registers the metrics that show how far back the audit log reaches.
 func (s *server) exportAuditRetention() error {
 	return errors.Join(
-		s.metrics.Counter("holdfast_audit_dropped_total",
+		s.metrics.RegisterCounter("holdfast_audit_dropped_total",
 			"Audit log entries for reads and for failed or anonymous requests that were deleted to free space.",
 			func() float64 { return float64(s.audit.Dropped()) }),
-		s.metrics.Gauge("holdfast_audit_coverage_seconds",
+		s.metrics.RegisterGauge("holdfast_audit_coverage_seconds",
 			"Period for which this node's audit log is complete; +Inf if no entries were deleted.",
 			func() float64 { all, _ := s.audit.Coverage(); return all }),
-		s.metrics.Gauge("holdfast_audit_changes_coverage_seconds",
+		s.metrics.RegisterGauge("holdfast_audit_changes_coverage_seconds",
 			"Period for which this node's audit log contains all changes; +Inf if none were deleted.",
 			func() float64 { _, changes := s.audit.Coverage(); return changes }),
-		s.metrics.Gauge("holdfast_audit_min_coverage_seconds",
+		s.metrics.RegisterGauge("holdfast_audit_min_coverage_seconds",
 			"Minimum period that the audit log should cover (--audit-log-min-coverage).",
 			s.cfg.Audit.MinCoverage.Seconds),
 	)
@@ -61,7 +61,7 @@ func (s *server) exportAuditRetention() error {
 
 // auditShippingJobs returns one background job per configured target. Each job sends this node's
 // audit log to its target.
-func (s *server) shipAudit(receivers *targets.Targets) (jobs []func(context.Context)) {
+func (s *server) auditShippingJobs(receivers *targets.Targets) (jobs []func(context.Context)) {
 	if s.audit == nil {
 		return nil
 	}
@@ -85,7 +85,7 @@ func (s *server) newAccessLogs() (*accesslog.Log, error) {
 		{"holdfast_access_log_lines_total", "Access log lines that this node has stored in their target buckets.", func(delivered, _ uint64) uint64 { return delivered }},
 		{"holdfast_access_log_lost_total", "Access log lines that this node could not store.", func(_, lost uint64) uint64 { return lost }},
 	} {
-		if err := s.metrics.Counter(c.name, c.help, func() float64 { return float64(c.read(l.Counts())) }); err != nil {
+		if err := s.metrics.RegisterCounter(c.name, c.help, func() float64 { return float64(c.read(l.Counts())) }); err != nil {
 			return nil, err
 		}
 	}

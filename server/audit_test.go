@@ -19,7 +19,7 @@ import (
 
 // The audit log must record each read, change and denied request once, and must never contain
 // secrets.
-func TestTheAuditLogSaysWhoDidWhat(t *testing.T) {
+func TestAuditLogRecordsRequests(t *testing.T) {
 	f := servertest.New(t, 3, erasure.Scheme{K: 2, M: 1})
 	f.Config.Audit = audit.Config{Dir: filepath.Join(f.Dir, "audit")}
 	s := f.Start(t)
@@ -117,7 +117,7 @@ func TestTheAuditLogSaysWhoDidWhat(t *testing.T) {
 			}
 		}
 	}
-	check(s.End())
+	check(s.Stop())
 	reports, err := audit.Verify(files)
 	if err != nil || len(reports) != 1 || len(reports[0].Faults) > 0 || len(reports[0].Crashes) > 0 {
 		t.Errorf("%+v, %v", reports, err)

@@ -70,7 +70,7 @@ func (s *auditedServer) send(t *testing.T, c sigv4.Credentials, service, method,
 	t.Helper()
 	s.requests++
 	agent := fmt.Sprint("request-", s.requests)
-	_, response = s.Ask(t, c, service, method, target, body, append(headers, "User-Agent", agent)...)
+	_, response = s.SendRequest(t, c, service, method, target, body, append(headers, "User-Agent", agent)...)
 	servertest.Eventually(t, "the request is in the audit log", func() bool {
 		lines := s.search(t, audit.Filter{})
 		i := slices.IndexFunc(lines, func(l auditLine) bool { return l.UserAgent == agent })
@@ -83,12 +83,12 @@ func (s *auditedServer) send(t *testing.T, c sigv4.Credentials, service, method,
 }
 
 // createSession calls STS and returns the audit entry and the new credentials.
-func (s *auditedServer) session(t *testing.T, c sigv4.Credentials, form string) (auditLine, sigv4.Credentials) {
+func (s *auditedServer) createSession(t *testing.T, c sigv4.Credentials, form string) (auditLine, sigv4.Credentials) {
 	t.Helper()
 	line, text := s.send(t, c, "sts", http.MethodPost, "/", form, "Content-Type", formType)
 	created := sigv4.Credentials{
-		AccessKey: servertest.Element(text, "AccessKeyId"), SecretKey: servertest.Element(text, "SecretAccessKey"),
-		SessionToken: servertest.Element(text, "SessionToken"),
+		AccessKey: servertest.XMLElement(text, "AccessKeyId"), SecretKey: servertest.XMLElement(text, "SecretAccessKey"),
+		SessionToken: servertest.XMLElement(text, "SessionToken"),
 	}
 	if created.AccessKey == "" {
 		t.Fatal(text)
@@ -99,9 +99,9 @@ func (s *auditedServer) session(t *testing.T, c sigv4.Credentials, form string) 
 	return line, created
 }
 
-func TestAuditSeparatesClaimsFromFacts(t *testing.T) {
+func TestAuditSeparatesClaimedFromVerifiedKeys(t *testing.T) {
 	s := startAuditedServer(t)
-	ann := s.User(t, "ann", servertest.Statements(`{"Effect":"Allow","Action":"s3:*","Resource":"*"}`))
+	ann := s.CreateUser(t, "ann", servertest.PolicyDocument(`{"Effect":"Allow","Action":"s3:*","Resource":"*"}`))
 	calls := []struct{ name, service, method, target, body string }{
 		{"DeleteObject", "s3", http.MethodDelete, "/photos/a", ""},
 		{"admin:accounts/create", "s3", http.MethodPost, "/-/admin/v1/accounts/create?name=x", ""},
@@ -172,16 +172,16 @@ func TestAuditSeparatesClaimsFromFacts(t *testing.T) {
 
 func TestAuditTracesCredentials(t *testing.T) {
 	s := startAuditedServer(t)
-	allow := servertest.Statements(`{"Effect":"Allow","Action":["s3:*","sts:AssumeRole"],"Resource":"*"}`)
-	ann := s.User(t, "ann", allow)
+	allow := servertest.PolicyDocument(`{"Effect":"Allow","Action":["s3:*","sts:AssumeRole"],"Resource":"*"}`)
+	ann := s.CreateUser(t, "ann", allow)
 	idp := oidctest.New(t)
-	provider := servertest.Element(s.IAM(t, "CreateOpenIDConnectProvider", "Url", idp.Issuer, "ClientIDList.member.1", "app"), "OpenIDConnectProviderArn")
+	provider := servertest.XMLElement(s.CallIAM(t, "CreateOpenIDConnectProvider", "Url", idp.Issuer, "ClientIDList.member.1", "app"), "OpenIDConnectProviderArn")
 	_, host, _ := strings.Cut(provider, ":oidc-provider/")
-	role := servertest.Element(s.IAM(t, "CreateRole", "RoleName", "etl", "AssumeRolePolicyDocument", servertest.Statements(
+	role := servertest.XMLElement(s.CallIAM(t, "CreateRole", "RoleName", "etl", "AssumeRolePolicyDocument", servertest.PolicyDocument(
 		`{"Effect":"Allow","Principal":{"AWS":"`+strings.Split(provider, ":")[4]+`"},"Action":"sts:AssumeRole"}`,
 		`{"Effect":"Allow","Principal":{"Federated":"`+provider+`"},"Action":"sts:AssumeRoleWithWebIdentity",
 		  "Condition":{"StringEquals":{"`+host+`:sub":"carol"}}}`)), "Arn")
-	s.IAM(t, "PutRolePolicy", "RoleName", "etl", "PolicyName", "p", "PolicyDocument", allow)
+	s.CallIAM(t, "PutRolePolicy", "RoleName", "etl", "PolicyName", "p", "PolicyDocument", allow)
 	roleArguments := "&RoleSessionName=job&RoleArn=" + url.QueryEscape(role)
 
 	t.Run("new keys", func(t *testing.T) {
@@ -197,9 +197,9 @@ func TestAuditTracesCredentials(t *testing.T) {
 	})
 
 	t.Run("chained sessions", func(t *testing.T) {
-		_, own := s.session(t, ann, "Action=GetSessionToken")
-		_, first := s.session(t, own, "Action=AssumeRole"+roleArguments)
-		_, second := s.session(t, first, "Action=AssumeRole"+roleArguments)
+		_, own := s.createSession(t, ann, "Action=GetSessionToken")
+		_, first := s.createSession(t, own, "Action=AssumeRole"+roleArguments)
+		_, second := s.createSession(t, first, "Action=AssumeRole"+roleArguments)
 		got, _ := s.send(t, second, "s3", http.MethodDelete, "/photos/chained", "")
 		parents := []string{ann.AccessKey, own.AccessKey, first.AccessKey}
 		if !slices.Equal(got.ParentKeys, parents) {
@@ -214,8 +214,8 @@ func TestAuditTracesCredentials(t *testing.T) {
 
 	t.Run("identity provider", func(t *testing.T) {
 		token := idp.Sign(t, time.Now(), oidctest.Claims{"sub": "carol"})
-		signIn, web := s.session(t, sigv4.Credentials{}, "Action=AssumeRoleWithWebIdentity&WebIdentityToken="+token+roleArguments)
-		chain, chained := s.session(t, web, "Action=AssumeRole"+roleArguments)
+		signIn, web := s.createSession(t, sigv4.Credentials{}, "Action=AssumeRoleWithWebIdentity&WebIdentityToken="+token+roleArguments)
+		chain, chained := s.createSession(t, web, "Action=AssumeRole"+roleArguments)
 		use, _ := s.send(t, chained, "s3", http.MethodDelete, "/photos/web", "")
 		for _, got := range []auditLine{signIn, chain, use} {
 			if got.Issuer != idp.Issuer || got.Subject != "carol" {

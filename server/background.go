@@ -8,11 +8,11 @@ import (
 
 // backgroundStopTimeout is how long shutdown waits for each background component. The limit is
 // needed because a system call on a hung disk never returns.
-const backgroundLimit = 5 * time.Second
+const backgroundStopTimeout = 5 * time.Second
 
 // startBackground runs each function in its own goroutine. The returned function cancels their
 // context and waits for them to return.
-func inBackground(run ...func(context.Context)) (stop func()) {
+func startBackground(run ...func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup
 	for _, f := range run {

@@ -13,7 +13,7 @@ import (
 
 // A missing secret file must not keep a node from starting, because the cluster may need the node
 // for its quorum.
-func TestMissingSecretStopsNoServer(t *testing.T) {
+func TestMissingBootstrapSecretDoesNotBlockStartup(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{K: 1})
 	f.Config.Bootstrap = bootstrap.Source{Path: filepath.Join(f.Dir, "bootstrap.yaml")}
@@ -23,7 +23,7 @@ func TestMissingSecretStopsNoServer(t *testing.T) {
 	}
 	s := f.Start(t)
 	servertest.Eventually(t, "the status names the user", func() bool {
-		_, text := s.Ask(t, servertest.Root, "s3", "GET", "/-/admin/v1/status", "")
+		_, text := s.SendRequest(t, servertest.Root, "s3", "GET", "/-/admin/v1/status", "")
 		return strings.Contains(text, "cannot apply user app from --bootstrap: access key k: secret_key_file: open /missing")
 	})
 	if there, err := s.BucketExists(t.Context(), "photos"); !there || err != nil {

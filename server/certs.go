@@ -20,24 +20,24 @@ type certificateFiles struct {
 	domains   []string // domains that the certificate should cover
 	logger    *slog.Logger
 
-	mu      sync.Mutex
-	current *tls.Certificate
-	seen    [2]time.Time // modification times of the loaded files
-	lookAt  time.Time    // when to check the files again
+	mu        sync.Mutex
+	current   *tls.Certificate
+	modTimes  [2]time.Time // modification times of the loaded files
+	nextCheck time.Time    // when to check the files again
 }
 
 // certCheckInterval is the minimum time between checks for changed certificate files.
-const lookEvery = 10 * time.Second
+const certCheckInterval = 10 * time.Second
 
 func openCertificateFiles(cert, key string, domains []string, logger *slog.Logger) (*certificateFiles, error) {
 	c := &certificateFiles{cert: cert, key: key, domains: domains, logger: logger}
-	if err := c.load(c.times()); err != nil {
+	if err := c.load(c.readModTimes()); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-func (c *certificateFiles) times() (t [2]time.Time) {
+func (c *certificateFiles) readModTimes() (t [2]time.Time) {
 	for i, path := range []string{c.cert, c.key} {
 		if info, err := os.Stat(path); err == nil {
 			t[i] = info.ModTime()
@@ -51,17 +51,17 @@ func (c *certificateFiles) load(times [2]time.Time) error {
 	if err != nil {
 		return err
 	}
-	c.current, c.seen = &pair, times
-	if fault := pki.OutOfTime(pair.Leaf, time.Now()); fault != "" {
+	c.current, c.modTimes = &pair, times
+	if fault := pki.ValidityProblem(pair.Leaf, time.Now()); fault != "" {
 		c.logger.Warn("clients will reject the certificate: "+fault+"; replace the file (no restart is needed)", "path", c.cert)
 	}
-	warnOfNames(pair.Leaf, c.domains, c.logger)
+	warnUncoveredDomains(pair.Leaf, c.domains, c.logger)
 	return nil
 }
 
 // warnUncoveredDomains logs a warning for each domain, and each bucket wildcard under it, that the
 // certificate does not cover.
-func warnOfNames(leaf *x509.Certificate, domains []string, logger *slog.Logger) {
+func warnUncoveredDomains(leaf *x509.Certificate, domains []string, logger *slog.Logger) {
 	for _, d := range domains {
 		for _, name := range []string{d, "*." + d} {
 			if err := leaf.VerifyHostname(strings.Replace(name, "*", "bucket", 1)); err != nil {
@@ -72,12 +72,12 @@ func warnOfNames(leaf *x509.Certificate, domains []string, logger *slog.Logger) 
 }
 
 // getCertificate implements tls.Config.GetCertificate.
-func (c *certificateFiles) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (c *certificateFiles) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now := time.Now(); now.After(c.lookAt) {
-		c.lookAt = now.Add(lookEvery)
-		if times := c.times(); times != c.seen {
+	if now := time.Now(); now.After(c.nextCheck) {
+		c.nextCheck = now.Add(certCheckInterval)
+		if times := c.readModTimes(); times != c.modTimes {
 			if err := c.load(times); err != nil {
 				c.logger.Warn("cannot load the changed certificate; still using the old one", "error", err)
 			} else {
@@ -90,7 +90,7 @@ func (c *certificateFiles) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 
 // maxCertAddresses is the maximum number of local IP addresses in a generated certificate. A
 // container host can have hundreds.
-const maxOwnAddresses = 16
+const maxCertAddresses = 16
 
 // certificateHosts returns the names that a generated certificate must cover: the listen addresses,
 // the host name, and each domain with its wildcard for virtual-hosted buckets.
@@ -102,13 +102,13 @@ func certificateHosts(cfg *config) []string {
 	case host != "" && (ip == nil || !ip.IsUnspecified()):
 		hosts = append(hosts, host)
 	default:
-		if cfg.Network.Enabled() && isHost(cfg.Network.Advertise) {
+		if cfg.Network.Enabled() && isValidCertHost(cfg.Network.Advertise) {
 			hosts = append(hosts, cfg.Network.Advertise)
 		}
 		all, _ := net.InterfaceAddrs() // on error, clients can still use the host name
-		hosts = append(hosts, ownAddresses(all)...)
+		hosts = append(hosts, routableAddresses(all)...)
 	}
-	if name, err := os.Hostname(); err == nil && isHost(name) {
+	if name, err := os.Hostname(); err == nil && isValidCertHost(name) {
 		hosts = append(hosts, name)
 	}
 	for _, d := range cfg.Domains {
@@ -119,12 +119,12 @@ func certificateHosts(cfg *config) []string {
 
 // isValidCertHost reports whether name can appear in a certificate. Some machine and container
 // names contain an underscore, which is not allowed.
-func isHost(name string) bool { return name != "" && !strings.Contains(name, "_") }
+func isValidCertHost(name string) bool { return name != "" && !strings.Contains(name, "_") }
 
 // routableAddresses returns the global unicast addresses in all, up to maxCertAddresses.
-func ownAddresses(all []net.Addr) (own []string) {
+func routableAddresses(all []net.Addr) (own []string) {
 	for _, a := range all {
-		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && len(own) < maxOwnAddresses {
+		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && len(own) < maxCertAddresses {
 			own = append(own, n.IP.String())
 		}
 	}

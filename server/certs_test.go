@@ -21,7 +21,7 @@ import (
 )
 
 // writeSelfSignedCert writes a self-signed certificate and its key, and returns their paths.
-func certificateFor(t *testing.T, from time.Time, names ...string) (cert, key string) {
+func writeSelfSignedCert(t *testing.T, from time.Time, names ...string) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -62,7 +62,7 @@ func TestUnusableCertificatesAreLogged(t *testing.T) {
 		"buckets":  {now.Add(-time.Hour), []string{"s3.test"}, []string{"name=*.s3.test"}},
 	} {
 		var log bytes.Buffer
-		cert, key := certificateFor(t, c.from, c.names...)
+		cert, key := writeSelfSignedCert(t, c.from, c.names...)
 		if _, err := openCertificateFiles(cert, key, []string{"s3.test"}, slog.New(slog.NewTextHandler(&log, nil))); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -78,7 +78,7 @@ func TestUnusableCertificatesAreLogged(t *testing.T) {
 }
 
 // In the container image, only the data volume is writable.
-func TestTemporaryCertificateNeedsNoPlaceToWrite(t *testing.T) {
+func TestTemporaryCertificateNeedsNoWritableDir(t *testing.T) {
 	nowhere := filepath.Join(t.TempDir(), "nowhere")
 	t.Setenv("TMPDIR", nowhere)
 	get, err := temporaryCertificate(&config{Config: Config{CertsDir: nowhere, Address: "127.0.0.1:9000"}})
@@ -96,20 +96,20 @@ func TestTemporaryCertificateNeedsNoPlaceToWrite(t *testing.T) {
 }
 
 // A front node has no data directory to store its certificate next to.
-func TestAFrontKeepsItsCertificateInTheWorkingDirectory(t *testing.T) {
+func TestFrontNodeStoresCertificateInWorkingDir(t *testing.T) {
 	t.Chdir(t.TempDir())
 	shared, _, err := secret.LoadOrCreate("cluster.secret", rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
 	cfg := &config{Config: Config{Address: "127.0.0.1:0", Logger: slog.New(slog.DiscardHandler)}, root: shared}
-	if _, ca, err := ownCertificate(cfg); err != nil || ca != filepath.Join("holdfast-certs", "ca.pem") {
+	if _, ca, err := issueCertificate(cfg); err != nil || ca != filepath.Join("holdfast-certs", "ca.pem") {
 		t.Errorf("got %s, %v", ca, err)
 	}
 }
 
 // Clients and "holdfast admin status" may connect to nodes by IP address.
-func TestCertificateCoversTheMachinesAddresses(t *testing.T) {
+func TestCertificateCoversLocalAddresses(t *testing.T) {
 	address := func(text string) net.Addr {
 		ip, n, err := net.ParseCIDR(text)
 		if err != nil {
@@ -118,7 +118,7 @@ func TestCertificateCoversTheMachinesAddresses(t *testing.T) {
 		n.IP = ip
 		return n
 	}
-	got := ownAddresses([]net.Addr{address("127.0.0.1/8"), address("10.0.0.5/24"), address("fe80::1/64"), address("fd00::5/64")})
+	got := routableAddresses([]net.Addr{address("127.0.0.1/8"), address("10.0.0.5/24"), address("fe80::1/64"), address("fd00::5/64")})
 	if !slices.Equal(got, []string{"10.0.0.5", "fd00::5"}) {
 		t.Errorf("%v", got)
 	}

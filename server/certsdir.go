@@ -60,10 +60,10 @@ func hasCertificates(dir string) bool {
 
 // canWrite reports whether this process can create files in dir, or create dir if it does not
 // exist.
-func canWrite(dir string) bool { return checkWrite(dir) == nil }
+func canWrite(dir string) bool { return checkWritable(dir) == nil }
 
-func checkWrite(dir string) error {
-	for !there(dir) && dir != filepath.Dir(dir) {
+func checkWritable(dir string) error {
+	for !pathExists(dir) && dir != filepath.Dir(dir) {
 		dir = filepath.Dir(dir)
 	}
 	return unix.Faccessat(unix.AT_FDCWD, dir, unix.W_OK|unix.X_OK, unix.AT_EACCESS)

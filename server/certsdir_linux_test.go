@@ -10,10 +10,10 @@ import (
 )
 
 // nobodyUID is the ID of an unprivileged user.
-const nobody = 65534
+const nobodyUID = 65534
 
 // runUnprivileged calls f on a thread that has dropped root privileges.
-func asPlainUser(t *testing.T, f func()) {
+func runUnprivileged(t *testing.T, f func()) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		f()
@@ -22,7 +22,7 @@ func asPlainUser(t *testing.T, f func()) {
 	done := make(chan syscall.Errno)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
-		_, _, failed := syscall.RawSyscall(syscall.SYS_SETRESUID, nobody, nobody, nobody)
+		_, _, failed := syscall.RawSyscall(syscall.SYS_SETRESUID, nobodyUID, nobodyUID, nobodyUID)
 		if failed == 0 {
 			f()
 		}
@@ -34,7 +34,7 @@ func asPlainUser(t *testing.T, f func()) {
 }
 
 // In a typical setup, root owns /mnt/disk1 and the server's user owns only /mnt/disk1/holdfast.
-func TestPlainUserKeepsCertificatesAtHome(t *testing.T) {
+func TestUnprivilegedUserStoresCertificatesInHome(t *testing.T) {
 	dir := t.TempDir()
 	disk, home := filepath.Join(dir, "disk1"), filepath.Join(dir, "home")
 	drive := filepath.Join(disk, "holdfast")
@@ -60,7 +60,7 @@ func TestPlainUserKeepsCertificatesAtHome(t *testing.T) {
 
 	check := func(what, want string) {
 		t.Helper()
-		asPlainUser(t, func() {
+		runUnprivileged(t, func() {
 			if got := cfg.certsDir(); got != want {
 				t.Errorf("%s: %s, want %s", what, got, want)
 			}

@@ -19,22 +19,22 @@ import (
 const (
 	// replicaStopTimeout is how long shutdown waits for the group replicas to stop. It also applies
 	// to a drive repair, which is stopped first.
-	replicasLimit = 5 * time.Second
+	replicaStopTimeout = 5 * time.Second
 	// driveCloseTimeout is how long shutdown waits for all drives to flush their memtables and
 	// close. This can take more than ten seconds on a busy machine, and a drive that does not
 	// finish must replay its logs at the next start.
-	drivesLimit = 20 * time.Second
+	driveCloseTimeout = 20 * time.Second
 )
 
 // runWithTimeout calls do and reports whether it returned within timeout. After a timeout, do keeps
 // running in the background.
-func within(limit time.Duration, do func()) bool {
+func runWithTimeout(timeout time.Duration, do func()) bool {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		do()
 	}()
-	timer := time.NewTimer(limit)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-done:
@@ -49,8 +49,8 @@ func within(limit time.Duration, do func()) bool {
 // wrote.
 func closeShards(f io.Closer, logger *slog.Logger) error {
 	closed := make(chan error, 1)
-	if !within(replicasLimit, func() { closed <- f.Close() }) {
-		logger.Warn("timed out waiting for drive requests to finish; continuing shutdown", "after", replicasLimit.String())
+	if !runWithTimeout(replicaStopTimeout, func() { closed <- f.Close() }) {
+		logger.Warn("timed out waiting for drive requests to finish; continuing shutdown", "after", replicaStopTimeout.String())
 		return nil
 	}
 	return <-closed
@@ -59,31 +59,31 @@ func closeShards(f io.Closer, logger *slog.Logger) error {
 // close stops the replicas and then closes the drives. It returns in bounded time even if a drive
 // hangs. Abandoned work may resume later, so s.host stays set and rejects its calls.
 func (s *storage) close() error {
-	if !within(replicasLimit, s.opener.Stop) {
-		s.cfg.Logger.Warn("timed out waiting for a drive repair to stop; continuing shutdown", "after", replicasLimit.String())
+	if !runWithTimeout(replicaStopTimeout, s.opener.Stop) {
+		s.cfg.Logger.Warn("timed out waiting for a drive repair to stop; continuing shutdown", "after", replicaStopTimeout.String())
 	}
 	var stuck []id.Drive
 	var err error
 	if s.host != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), replicasLimit)
+		ctx, cancel := context.WithTimeout(context.Background(), replicaStopTimeout)
 		defer cancel()
 		stuck, err = s.host.Stop(ctx)
 	}
 	for _, d := range stuck { // these drives stay open because their replicas still use them
 		s.cfg.Logger.Warn("the metadata replicas of a drive did not stop in time; the next start recovers them from its logs",
-			"drive", d, "after", replicasLimit.String())
+			"drive", d, "after", replicaStopTimeout.String())
 	}
-	return errors.Join(err, s.closeDrives(drivesLimit, stuck...))
+	return errors.Join(err, s.closeDrives(driveCloseTimeout, stuck...))
 }
 
 // closeDrives closes all drives except those in skip. It closes them in parallel, because each may
 // have to flush a table. A drive that has failed or hangs is logged and does not cause an error.
-func (s *storage) closeDrives(limit time.Duration, but ...id.Drive) error {
+func (s *storage) closeDrives(timeout time.Duration, skip ...id.Drive) error {
 	s.mu.Lock()
-	drives := slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return slices.Contains(but, d.ID()) })
+	drives := slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return slices.Contains(skip, d.ID()) })
 	s.drives = nil
 	s.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	errs := make([]error, len(drives))
 	var wg sync.WaitGroup
@@ -97,7 +97,7 @@ func (s *storage) closeDrives(limit time.Duration, but ...id.Drive) error {
 					return
 				}
 			case <-ctx.Done():
-				errs[i] = fmt.Errorf("close timed out after %s", limit)
+				errs[i] = fmt.Errorf("close timed out after %s", timeout)
 			}
 			s.cfg.Logger.Warn("a drive was not closed cleanly; the next start recovers it from its logs", "drive", d.ID(), "reason", errs[i])
 			errs[i] = nil

@@ -19,7 +19,7 @@ import (
 )
 
 // The other drives must still be closed cleanly.
-func TestHangingDriveDoesNotHoldUpTheStop(t *testing.T) {
+func TestHungDriveDoesNotBlockShutdown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		faulty := vfs.NewFaulty(vfs.OS{}, nil)
@@ -36,7 +36,7 @@ func TestHangingDriveDoesNotHoldUpTheStop(t *testing.T) {
 		}
 		hung, well := s.drives[0], configs[1]
 		hold := make(chan struct{})
-		faulty.Decide(func(vfs.Call) vfs.Fault { return vfs.Fault{Hang: hold} })
+		faulty.SetFaults(func(vfs.Call) vfs.Fault { return vfs.Fault{Hang: hold} })
 		closed := make(chan error, 1)
 		const limit = 2 * time.Second
 		go func() { closed <- s.closeDrives(limit) }()
@@ -48,14 +48,14 @@ func TestHangingDriveDoesNotHoldUpTheStop(t *testing.T) {
 		case <-time.After(5 * limit):
 			t.Error("shutdown is blocked by the hung drive")
 		}
-		faulty.Decide(nil)
+		faulty.SetFaults(nil)
 		close(hold)
 		_ = hung.Close() // before its directory is removed
 		again, err := drive.Open(context.Background(), well)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !again.Clean() {
+		if !again.WasCleanShutdown() {
 			t.Error("the healthy drive was not closed cleanly")
 		}
 		if err := again.Close(); err != nil {
@@ -66,13 +66,13 @@ func TestHangingDriveDoesNotHoldUpTheStop(t *testing.T) {
 
 // If the replicas on one drive hang, all other drives must still stop their replicas and close
 // cleanly.
-func TestReplicasOfAHangingDriveLeaveTheOthersClean(t *testing.T) {
+func TestHungReplicasDoNotAffectOtherDrives(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	faulty := vfs.NewFaulty(vfs.OS{}, nil)
 	s := &storage{cfg: &config{Config: Config{Logger: slog.New(slog.DiscardHandler)}}, cluster: id.Cluster{1}}
 	configs := []drive.Config{{FS: faulty}, {}, {}}
-	beginning := &replica.Beginning{Replicas: len(configs)}
+	beginning := &replica.Bootstrap{Replicas: len(configs)}
 	for i := range configs {
 		c := &configs[i]
 		c.Path, c.Cluster, c.Create, c.ReserveBytes = t.TempDir(), s.cluster, true, 1<<20
@@ -84,7 +84,7 @@ func TestReplicasOfAHangingDriveLeaveTheOthersClean(t *testing.T) {
 		beginning.Drives = append(beginning.Drives, d.ID())
 	}
 	groups := s.replicaConfig()
-	groups.Beginning = beginning
+	groups.Bootstrap = beginning
 	var err error
 	if s.host, err = replica.Open(t.Context(), groups); err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func TestReplicasOfAHangingDriveLeaveTheOthersClean(t *testing.T) {
 		t.Fatal(err)
 	}
 	host, hung, hold := s.host, s.drives[0], make(chan struct{})
-	faulty.Decide(func(vfs.Call) vfs.Fault { return vfs.Fault{Hang: hold} })
+	faulty.SetFaults(func(vfs.Call) vfs.Fault { return vfs.Fault{Hang: hold} })
 	if err := s.close(); err != nil {
 		t.Error(err)
 	}
@@ -103,14 +103,14 @@ func TestReplicasOfAHangingDriveLeaveTheOthersClean(t *testing.T) {
 			t.Error(err)
 			continue
 		}
-		if !again.Clean() {
+		if !again.WasCleanShutdown() {
 			t.Errorf("%s was not closed cleanly", c.Path)
 		}
 		if err := again.Close(); err != nil {
 			t.Error(err)
 		}
 	}
-	faulty.Decide(nil)
+	faulty.SetFaults(nil)
 	close(hold)
 	_ = host.Close()
 	_ = hung.Close() // before its directory is removed
@@ -118,7 +118,7 @@ func TestReplicasOfAHangingDriveLeaveTheOthersClean(t *testing.T) {
 
 // Shutdown abandons a repair that is blocked on a hung disk. If the disk recovers, the repair
 // resumes and its calls must be rejected.
-func TestWorkThatOutlastsTheStopIsRefused(t *testing.T) {
+func TestDriveOperationsFailAfterClose(t *testing.T) {
 	t.Parallel()
 	s := &storage{cfg: &config{Config: Config{Logger: slog.New(slog.DiscardHandler)}}, cluster: id.Cluster{1}, routes: nodeclient.NewDrives()}
 	s.cfg.Drive.ReserveBytes = 1 << 20
@@ -130,7 +130,7 @@ func TestWorkThatOutlastsTheStopIsRefused(t *testing.T) {
 	}
 	s.drives = append(s.drives, d)
 	groups := s.replicaConfig()
-	groups.Beginning = &replica.Beginning{Replicas: 1, Drives: []id.Drive{d.ID()}}
+	groups.Bootstrap = &replica.Bootstrap{Replicas: 1, Drives: []id.Drive{d.ID()}}
 	if s.host, err = replica.Open(t.Context(), groups); err != nil {
 		t.Fatal(err)
 	}
@@ -143,22 +143,22 @@ func TestWorkThatOutlastsTheStopIsRefused(t *testing.T) {
 	if _, err := s.Reopen(t.Context(), d); !errors.Is(err, replica.ErrClosed) {
 		t.Errorf("Reopen: %v", err)
 	}
-	if _, err := s.add(t.Context(), config.Path); !errors.Is(err, replica.ErrClosed) {
+	if _, err := s.attachDrive(t.Context(), config.Path); !errors.Is(err, replica.ErrClosed) {
 		t.Errorf("add: %v", err)
 	}
 }
 
 // An aborted request may have made a change that must still be written to the audit log.
-func TestTheStopWaitsAMomentForRequestsThatItBroke(t *testing.T) {
+func TestShutdownWaitsBrieflyForAbortedRequests(t *testing.T) {
 	for _, takes := range []time.Duration{time.Second, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &server{cfg: config{Config: Config{Logger: slog.New(slog.DiscardHandler)}}, front: &front{operations: &operations{}}}
-			s.http = httpServer(s.front, s.cfg.Logger)
-			s.front.start(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(takes) }), nil, nil)
+			s := &server{cfg: config{Config: Config{Logger: slog.New(slog.DiscardHandler)}}, frontend: &frontend{operations: &opsHandler{}}}
+			s.http = newHTTPServer(s.frontend, s.cfg.Logger)
+			s.frontend.start(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(takes) }), nil, nil)
 			began := time.Now()
-			go s.front.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodDelete, "/bucket/key", nil))
+			go s.frontend.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodDelete, "/bucket/key", nil))
 			synctest.Wait()
-			if err := s.endClients(); err != nil || time.Since(began) != min(takes, brokenLimit) {
+			if err := s.drainClients(); err != nil || time.Since(began) != min(takes, abortedRequestTimeout) {
 				t.Errorf("a request takes %s: %v after %s", takes, err, time.Since(began))
 			}
 			time.Sleep(takes)
@@ -174,32 +174,32 @@ func (h hangingCloser) Close() error {
 }
 
 // An operation on a hung drive must not keep the other drives from being closed cleanly.
-func TestStopWaitsNotForeverForShards(t *testing.T) {
+func TestCloseShardsTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hangs := make(hangingCloser)
 		began := time.Now()
-		if err := closeShards(hangs, slog.New(slog.DiscardHandler)); err != nil || time.Since(began) != replicasLimit {
+		if err := closeShards(hangs, slog.New(slog.DiscardHandler)); err != nil || time.Since(began) != replicaStopTimeout {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 		close(hangs)
-		if err := closeShards(hangs, slog.New(slog.DiscardHandler)); err != nil || time.Since(began) != replicasLimit {
+		if err := closeShards(hangs, slog.New(slog.DiscardHandler)); err != nil || time.Since(began) != replicaStopTimeout {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})
 }
 
 // A repair that is blocked on a hung disk must not keep the later shutdown stages from running.
-func TestStopWaitsNotForeverForBackgroundWork(t *testing.T) {
+func TestShutdownTimesOutOnBackgroundWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hangs, stopped := make(chan struct{}), false
 		began := time.Now()
 		s := &server{cfg: config{Config: Config{Logger: slog.New(slog.DiscardHandler)}}}
-		s.endsWithin(partUpkeep, inBackground(func(context.Context) { <-hangs }))
-		s.endsWithin(partAccess, func() { stopped = true })
-		if err := s.ending.stop(); err != nil {
+		s.onShutdown(stageMaintenance, startBackground(func(context.Context) { <-hangs }))
+		s.onShutdown(stageAccess, func() { stopped = true })
+		if err := s.shutdown.stop(); err != nil {
 			t.Error(err)
 		}
-		if took := time.Since(began); !stopped || took != backgroundLimit {
+		if took := time.Since(began); !stopped || took != backgroundStopTimeout {
 			t.Errorf("shutdown took %s; next stage ran: %v", took, stopped)
 		}
 		close(hangs)

@@ -46,7 +46,7 @@ func (s *storage) writeClusterFile() {
 	before := readClusterFile(s.cfg)
 	lines := []string{s.cluster.String()}
 	for _, path := range s.cfg.Data {
-		m := before.mountOf(path)
+		m := before.previousMount(path)
 		if m == "" {
 			m = mountPoint(path)
 		}
@@ -65,7 +65,7 @@ func (s *storage) writeClusterFile() {
 
 // previousMount returns the mount point that contained path at the last start, or "" if it is
 // unknown.
-func (b clusterFile) mountOf(path string) string {
+func (b clusterFile) previousMount(path string) string {
 	for p := filepath.Clean(path); ; p = filepath.Dir(p) {
 		if slices.Contains(b.mounts, p) {
 			return p
@@ -79,7 +79,7 @@ func (b clusterFile) mountOf(path string) string {
 // mountPoint returns the mount point that contains path, or "" for the root file system.
 func mountPoint(path string) string {
 	for p := filepath.Clean(path); p != filepath.Dir(p); p = filepath.Dir(p) {
-		if mounted(p) {
+		if isMountPoint(p) {
 			return p
 		}
 	}
@@ -87,7 +87,7 @@ func mountPoint(path string) string {
 }
 
 // isMountPoint reports whether path is the root of a file system.
-func mounted(path string) bool {
+func isMountPoint(path string) bool {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return false

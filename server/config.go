@@ -95,11 +95,11 @@ type Config struct {
 	ShutdownDelay time.Duration
 	// DrainTimeout is how long shutdown waits for in-flight requests before it closes their
 	// connections.
-	Drain time.Duration
+	DrainTimeout time.Duration
 	// ElectionTimeout is how long a starting server waits for the metadata groups to elect leaders
 	// before it reports that too few drives are present. The default of 30 seconds allows for
 	// several elections.
-	ElectionPatience time.Duration
+	ElectionTimeout time.Duration
 	// MemoryLimit is the soft heap limit in bytes. If it is 0, the limit grows with the live heap.
 	MemoryLimit int64
 	// MetricsToken is the bearer token that /-/metrics requires from all clients, including local
@@ -115,7 +115,7 @@ type Config struct {
 	Bootstrap bootstrap.Source
 	// OnDriveAdded is called with the path of each drive that is added at run time, so that the
 	// caller can include it in Data at the next start. It may be nil.
-	Added func(path string) error
+	OnDriveAdded func(path string) error
 	// OneDisk suppresses the warnings about drives that share a disk. It is intended for testing.
 	OneDisk bool
 	// Version is the program version reported to peers, in metrics and in the status. It defaults
@@ -159,7 +159,7 @@ type Ready struct {
 	Reviver  *revive.Reviver
 	Lost     admin.Lost
 	// Permissions lists the permission that each route requires.
-	Rights []rights.Row
+	Permissions []rights.Row
 }
 
 // config extends Config with state that is determined during startup.
@@ -182,20 +182,20 @@ func (c *Config) validate() error {
 		return errors.New("--address is empty: use HOST:PORT or :PORT")
 	case c.Root.IsZero() || c.Secret.IsZero():
 		return errors.New("the root credentials or the cluster secret are missing")
-	case c.Drain <= 0:
+	case c.DrainTimeout <= 0:
 		return errors.New("--drain-timeout must be positive")
 	case c.ShutdownDelay < 0:
 		return errors.New("--shutdown-delay must not be negative")
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.Version == "" {
-		c.Version = release.Text()
+		c.Version = release.FullVersion()
 	}
 	c.DefaultOwnership = cmp.Or(c.DefaultOwnership, acl.Enforced)
 	if c.Sockets.Listen == nil {
 		c.Sockets.Listen = func(address string) (net.Listener, error) { return net.Listen("tcp", address) }
 	}
-	c.ElectionPatience = cmp.Or(c.ElectionPatience, 30*time.Second)
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, 30*time.Second)
 	return nil
 }
 

@@ -16,36 +16,36 @@ import (
 const (
 	// restoreCheckTimeout is how long a token mismatch is retried before it becomes fatal. Revived
 	// metadata may accept a node before it has reset the start tokens.
-	forgivenIn = 15 * time.Second
+	restoreCheckTimeout = 15 * time.Second
 	// recordStartDelay is how long a node runs before it records its start in the system group. It
 	// must exceed the time for which a disk that ignores sync requests can cache a write.
-	startLasts = 30 * time.Second
+	recordStartDelay = 30 * time.Second
 	// recordStartRetryInterval is the time between attempts to record the start.
-	noteAgain = 10 * time.Second
+	recordStartRetryInterval = 10 * time.Second
 )
 
 // newRestoreGuard creates the checker that detects data directories restored from a different
 // backup than the metadata.
-func (s *server) copies(members *cluster.Membership) *cluster.Copies {
-	return &cluster.Copies{Metadata: members.Metadata, FS: vfs.OS{}, Rand: rand.Reader, Logger: s.cfg.Logger, Patience: forgivenIn}
+func (s *server) newRestoreGuard(members *cluster.Membership) *cluster.RestoreGuard {
+	return &cluster.RestoreGuard{Metadata: members.Metadata, FS: vfs.OS{}, Rand: rand.Reader, Logger: s.cfg.Logger, GracePeriod: restoreCheckTimeout}
 }
 
 // restoreCheck returns a startup step that fails if the drives and the metadata were restored from
 // different backups.
-func (s *server) compareCopies(c *cluster.Copies, members *cluster.Membership) func(context.Context) error {
+func (s *server) restoreCheck(c *cluster.RestoreGuard, members *cluster.Membership) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for {
 			var drives []node.Status
 			for _, d := range members.Drives.All() {
 				drives = append(drives, d.Status())
 			}
-			err := c.Compare(ctx, drives)
-			var mixed *cluster.ErrMixedCopies
+			err := c.Verify(ctx, drives)
+			var mixed *cluster.MixedBackupsError
 			// on a cluster node, the caller retries
 			if s.network != nil || !errors.As(err, &mixed) || !kind.Is(err, kind.Unavailable) {
 				return err
 			}
-			if beat.Pause(ctx, waitPause) != nil {
+			if beat.Sleep(ctx, startupRetryInterval) != nil {
 				return ctx.Err()
 			}
 		}
@@ -53,10 +53,10 @@ func (s *server) compareCopies(c *cluster.Copies, members *cluster.Membership) f
 }
 
 // recordStartJob returns a background job that records this start in the system group.
-func noteStart(c *cluster.Copies) func(context.Context) {
+func recordStartJob(c *cluster.RestoreGuard) func(context.Context) {
 	return func(ctx context.Context) {
-		for pause := startLasts; beat.Pause(ctx, pause) == nil && c.Note(ctx) != nil; {
-			pause = noteAgain
+		for pause := recordStartDelay; beat.Sleep(ctx, pause) == nil && c.RecordTokens(ctx) != nil; {
+			pause = recordStartRetryInterval
 		}
 	}
 }

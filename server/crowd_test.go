@@ -17,7 +17,7 @@ import (
 )
 
 // openStalledConns opens n connections that each send one of the prefixes and then stall.
-func crowd(t *testing.T, address string, n int, begin ...string) (leave func()) {
+func openStalledConns(t *testing.T, address string, n int, prefixes ...string) (closeAll func()) {
 	t.Helper()
 	var all []net.Conn
 	for i := range n {
@@ -26,7 +26,7 @@ func crowd(t *testing.T, address string, n int, begin ...string) (leave func()) 
 			t.Fatal(err)
 		}
 		all = append(all, c)
-		_, _ = io.WriteString(c, begin[i%len(begin)])
+		_, _ = io.WriteString(c, prefixes[i%len(prefixes)])
 	}
 	return func() {
 		for _, c := range all {
@@ -37,7 +37,7 @@ func crowd(t *testing.T, address string, n int, begin ...string) (leave func()) 
 
 // More than a thousand stalled connections must not double the latency of other requests, or leak
 // goroutines or memory.
-func TestAttack_A18_ACrowdLeavesNothingBehind(t *testing.T) {
+func TestAttack_A18_StalledConnectionsDoNotSlowOrLeak(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
 	if err := r.MakeBucket(t.Context(), "bucket", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func TestAttack_A18_ACrowdLeavesNothingBehind(t *testing.T) {
 	}
 	alone := work()
 	before, heap := runtime.NumGoroutine(), heapInUse()
-	leave := crowd(t, r.Address, 1800, server.Beginnings...)
+	leave := openStalledConns(t, r.Address, 1800, server.StalledRequests...)
 	servertest.Eventually(t, "the stalled connections are accepted", func() bool { return runtime.NumGoroutine() > before+1000 })
 	crowded := work()
 	for range 4 { // take the best run, since a real slowdown would affect all of them

@@ -10,30 +10,30 @@ import (
 )
 
 // dirState describes the contents of one --data directory before the server modifies it.
-type found struct {
+type dirState struct {
 	path    string
 	empty   bool       // the directory is empty or does not exist
 	cluster id.Cluster // set if the drive is formatted
 	drive   id.Drive   // set if the drive is formatted
 	// secretMismatch is true if the drive was created with a different cluster secret.
-	otherSecret bool
-	err         error // the directory is unreadable, or holds something other than a drive
-	failed      bool  // err affects only this device, so the other drives can still be used
+	secretMismatch bool
+	err            error // the directory is unreadable, or holds something other than a drive
+	deviceFailed   bool  // err affects only this device, so the other drives can still be used
 }
 
 var (
 	errTwoDrives = errors.New("two drives are not supported, because losing one would stop the cluster: use 1, or 3 or more")
 	// errSecretMismatch is returned for a drive that was created with a different cluster secret.
-	errOtherSecret = errors.New("created with a different cluster secret; the data can be read only with the original secret")
+	errSecretMismatch = errors.New("created with a different cluster secret; the data can be read only with the original secret")
 )
 
 // drivePlan specifies which data directories to format, open or skip.
-type plan struct {
+type drivePlan struct {
 	fresh   bool // all directories are empty, as at the first start of a cluster
 	cluster id.Cluster
 	format  []string         // empty directories that become new drives
 	open    []string         // formatted drives
-	passed  map[string]error // directories on failed or missing devices, with the reason
+	skipped map[string]error // directories on failed or missing devices, with the reason
 }
 
 // planDrives decides what to do with each data directory, and returns an error if they cannot be
@@ -42,15 +42,15 @@ type plan struct {
 // An empty directory among formatted drives is treated as the replacement for a lost drive. It gets
 // a new ID, because a drive that has lost its data must never vote or serve under its old ID. A
 // directory on a failed device is skipped, so that the other drives can still start.
-func planDrives(dirs []found, alone bool) (plan, error) {
-	p := plan{passed: map[string]error{}}
+func planDrives(dirs []dirState, standalone bool) (drivePlan, error) {
+	p := drivePlan{skipped: map[string]error{}}
 	var problems []string
 	seen := map[id.Drive]string{}
-	others := slices.ContainsFunc(dirs, func(d found) bool { return d.err == nil && !d.empty })
+	anyFormatted := slices.ContainsFunc(dirs, func(d dirState) bool { return d.err == nil && !d.empty })
 	for _, d := range dirs {
 		switch {
-		case d.failed && others:
-			p.passed[d.path] = d.err
+		case d.deviceFailed && anyFormatted:
+			p.skipped[d.path] = d.err
 		case d.err != nil:
 			problems = append(problems, fmt.Sprintf("%s: %v", d.path, d.err))
 		case d.empty:
@@ -59,8 +59,8 @@ func planDrives(dirs []found, alone bool) (plan, error) {
 			problems = append(problems, fmt.Sprintf("%s and %s both contain drive %s: one is a copy of the other; remove the copy", seen[d.drive], d.path, d.drive))
 		case !p.cluster.IsZero() && d.cluster != p.cluster:
 			problems = append(problems, fmt.Sprintf("%s belongs to cluster %s, but %s belongs to cluster %s: all drives must belong to the same cluster", d.path, d.cluster, p.open[0], p.cluster))
-		case d.otherSecret:
-			problems = append(problems, fmt.Sprintf("%s: %v", d.path, errOtherSecret))
+		case d.secretMismatch:
+			problems = append(problems, fmt.Sprintf("%s: %v", d.path, errSecretMismatch))
 		default:
 			p.cluster = d.cluster
 			p.open = append(p.open, d.path)
@@ -68,11 +68,11 @@ func planDrives(dirs []found, alone bool) (plan, error) {
 		}
 	}
 	if len(problems) > 0 {
-		return plan{}, errors.New("the data directories cannot be used:\n  " + strings.Join(problems, "\n  "))
+		return drivePlan{}, errors.New("the data directories cannot be used:\n  " + strings.Join(problems, "\n  "))
 	}
 	p.fresh = len(p.open) == 0
-	if alone && p.fresh && len(p.format) == 2 {
-		return plan{}, errTwoDrives
+	if standalone && p.fresh && len(p.format) == 2 {
+		return drivePlan{}, errTwoDrives
 	}
 	return p, nil
 }

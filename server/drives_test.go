@@ -10,31 +10,31 @@ import (
 	"holdfast/internal/id"
 )
 
-func TestDrivesArePlannedBeforeAnythingIsChanged(t *testing.T) {
+func TestPlanDrives(t *testing.T) {
 	ours, theirs := id.Cluster{1}, id.Cluster{2}
-	empty := func(path string) found { return found{path: path, empty: true} }
-	drive := func(path string, c id.Cluster, n byte) found {
-		return found{path: path, cluster: c, drive: id.Drive{n}}
+	empty := func(path string) dirState { return dirState{path: path, empty: true} }
+	drive := func(path string, c id.Cluster, n byte) dirState {
+		return dirState{path: path, cluster: c, drive: id.Drive{n}}
 	}
 	for _, c := range []struct {
 		name   string
-		dirs   []found
+		dirs   []dirState
 		format []string
 		open   []string
 		fresh  bool
 		refuse string
 	}{
-		{name: "first start", dirs: []found{empty("a"), empty("b"), empty("c")}, format: []string{"a", "b", "c"}, fresh: true},
-		{name: "one drive", dirs: []found{empty("a")}, format: []string{"a"}, fresh: true},
-		{name: "two drives", dirs: []found{empty("a"), empty("b")}, refuse: "two drives are not supported"},
-		{name: "second start", dirs: []found{drive("a", ours, 1), drive("b", ours, 2)}, open: []string{"a", "b"}},
-		{name: "a lost drive was replaced", dirs: []found{drive("a", ours, 1), empty("b"), drive("c", ours, 3)}, format: []string{"b"}, open: []string{"a", "c"}},
-		{name: "a foreign drive", dirs: []found{drive("a", ours, 1), drive("b", theirs, 2)}, refuse: "b belongs to cluster 02"},
-		{name: "a copied drive", dirs: []found{drive("a", ours, 1), drive("b", ours, 1)}, refuse: "same drive"},
-		{name: "a drive that fails", dirs: []found{drive("a", ours, 1), {path: "b", err: errors.New("I/O error"), failed: true}}, open: []string{"a"}},
-		{name: "all drives fail", dirs: []found{{path: "b", err: errors.New("I/O error"), failed: true}}, refuse: "I/O error"},
-		{name: "a different secret", dirs: []found{{path: "a", cluster: ours, otherSecret: true}}, refuse: "different cluster secret"},
-		{name: "not a drive", dirs: []found{empty("a"), {path: "b", err: errors.New("holds other files")}}, refuse: "b: holds other files"},
+		{name: "first start", dirs: []dirState{empty("a"), empty("b"), empty("c")}, format: []string{"a", "b", "c"}, fresh: true},
+		{name: "one drive", dirs: []dirState{empty("a")}, format: []string{"a"}, fresh: true},
+		{name: "two drives", dirs: []dirState{empty("a"), empty("b")}, refuse: "two drives are not supported"},
+		{name: "second start", dirs: []dirState{drive("a", ours, 1), drive("b", ours, 2)}, open: []string{"a", "b"}},
+		{name: "a lost drive was replaced", dirs: []dirState{drive("a", ours, 1), empty("b"), drive("c", ours, 3)}, format: []string{"b"}, open: []string{"a", "c"}},
+		{name: "a foreign drive", dirs: []dirState{drive("a", ours, 1), drive("b", theirs, 2)}, refuse: "b belongs to cluster 02"},
+		{name: "a copied drive", dirs: []dirState{drive("a", ours, 1), drive("b", ours, 1)}, refuse: "same drive"},
+		{name: "a drive that fails", dirs: []dirState{drive("a", ours, 1), {path: "b", err: errors.New("I/O error"), deviceFailed: true}}, open: []string{"a"}},
+		{name: "all drives fail", dirs: []dirState{{path: "b", err: errors.New("I/O error"), deviceFailed: true}}, refuse: "I/O error"},
+		{name: "a different secret", dirs: []dirState{{path: "a", cluster: ours, secretMismatch: true}}, refuse: "different cluster secret"},
+		{name: "not a drive", dirs: []dirState{empty("a"), {path: "b", err: errors.New("holds other files")}}, refuse: "b: holds other files"},
 	} {
 		p, err := planDrives(c.dirs, true)
 		if c.refuse != "" {
@@ -53,8 +53,8 @@ func TestDrivesArePlannedBeforeAnythingIsChanged(t *testing.T) {
 }
 
 // With two drives, losing either one would lose the quorum.
-func TestTwoDrivesFormNoCluster(t *testing.T) {
-	if _, err := design([]int{1, 1}, erasure.Scheme{K: 1, M: 1}); err == nil {
+func TestTwoDriveClusterIsRejected(t *testing.T) {
+	if _, err := designCluster([]int{1, 1}, erasure.Scheme{K: 1, M: 1}); err == nil {
 		t.Error("a cluster with two drives was accepted")
 	}
 }

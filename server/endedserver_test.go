@@ -15,12 +15,12 @@ import (
 
 // waitModeEnv is set when TestEndedServerFailsItsTest runs itself as a subprocess. Its value
 // selects how the subprocess waits.
-const waits = "HOLDFAST_TEST_WAITS"
+const waitModeEnv = "HOLDFAST_TEST_WAITS"
 
 // A test that waits for a server that has exited must fail immediately and report the server's
 // error.
 func TestEndedServerFailsItsTest(t *testing.T) {
-	if how := os.Getenv(waits); how != "" {
+	if how := os.Getenv(waitModeEnv); how != "" {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
@@ -28,11 +28,11 @@ func TestEndedServerFailsItsTest(t *testing.T) {
 		defer l.Close()
 		f := servertest.New(t, 1, erasure.Scheme{})
 		f.Config.Address = l.Addr().String()
-		p := f.Boot(t)
+		p := f.StartAsync(t)
 		if how == "Eventually" {
 			servertest.Eventually(t, "something that the server does", func() bool { return false })
 		}
-		p.Ready(t)
+		p.WaitReady(t)
 		return
 	}
 	for _, how := range []string{"Eventually", "Ready"} {
@@ -40,10 +40,10 @@ func TestEndedServerFailsItsTest(t *testing.T) {
 			t.Parallel()
 			began := time.Now()
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^TestEndedServerFailsItsTest$")
-			cmd.Env = append(os.Environ(), waits+"="+how)
+			cmd.Env = append(os.Environ(), waitModeEnv+"="+how)
 			out, err := cmd.CombinedOutput()
 			took := time.Since(began)
-			late := slowtest.EnforceLimits() && took > servertest.Patience/2
+			late := slowtest.EnforceLimits() && took > servertest.Timeout/2
 			if err == nil || late || !strings.Contains(string(out), "address already in use") {
 				t.Errorf("after %s: %v\n%s", took, err, out)
 			}

@@ -7,31 +7,31 @@ import (
 )
 
 // shutdownStage identifies a component that must be stopped when the server shuts down.
-type part int
+type shutdownStage int
 
 // The shutdown stages, in order. Each component may depend on those that are stopped after it.
 const (
-	partClients    part = iota // in-flight requests need all other components
-	partAccessLogs             // stores the log lines of the last requests as objects
-	partEngine                 // read repair outlives its request and needs shards and metadata
-	partUpkeep                 // repair, rebalancing and lifecycle rules also need shards and metadata
-	partJobs                   // imports, replication and events need authorization and decryption
-	partAccess                 // the IAM store queries the metadata
-	partAudit                  // no further requests or changes can occur
-	partKeys                   // no further encryption or decryption can occur
-	partWatch                  // standalone only; in a cluster, the watch stops with the network
-	partMembership             // transfers leadership and leaves gossip while the drives still serve
-	partShards                 // drive operations may outlive their requests
-	partDrives                 // the replicas, then the drives under them
-	partNetwork                // peers need it to reach the local replicas and shards until they close
-	parts
+	stageClients     shutdownStage = iota // in-flight requests need all other components
+	stageAccessLogs                       // stores the log lines of the last requests as objects
+	stageEngine                           // read repair outlives its request and needs shards and metadata
+	stageMaintenance                      // repair, rebalancing and lifecycle rules also need shards and metadata
+	stageJobs                             // imports, replication and events need authorization and decryption
+	stageAccess                           // the IAM store queries the metadata
+	stageAudit                            // no further requests or changes can occur
+	stageKeys                             // no further encryption or decryption can occur
+	stageLayoutWatch                      // standalone only; in a cluster, the watch stops with the network
+	stageMembership                       // transfers leadership and leaves gossip while the drives still serve
+	stageShards                           // drive operations may outlive their requests
+	stageDrives                           // the replicas, then the drives under them
+	stageNetwork                          // peers need it to reach the local replicas and shards until they close
+	numStages
 )
 
 // shutdownHooks holds the stop function for each component that has been started.
-type ending [parts]func() error
+type shutdownHooks [numStages]func() error
 
 // stop runs all hooks in stage order, even if some fail, and returns their joined errors.
-func (e *ending) stop() error {
+func (e *shutdownHooks) stop() error {
 	var errs []error
 	for _, end := range e {
 		if end != nil {
@@ -43,10 +43,10 @@ func (e *ending) stop() error {
 
 // onShutdown registers stop as the hook for stage. Because stop may hang on a disk or a peer,
 // shutdown waits for it for at most backgroundStopTimeout.
-func (s *server) endsWithin(p part, end func()) {
-	s.ending[p] = func() error {
-		if !within(backgroundLimit, end) {
-			s.cfg.Logger.Warn("timed out waiting for background work, which may be blocked on a disk or another node; continuing shutdown", "after", backgroundLimit.String())
+func (s *server) onShutdown(stage shutdownStage, stop func()) {
+	s.shutdown[stage] = func() error {
+		if !runWithTimeout(backgroundStopTimeout, stop) {
+			s.cfg.Logger.Warn("timed out waiting for background work, which may be blocked on a disk or another node; continuing shutdown", "after", backgroundStopTimeout.String())
 		}
 		return nil
 	}
@@ -54,44 +54,44 @@ func (s *server) endsWithin(p part, end func()) {
 
 // abortedRequestTimeout is how long shutdown waits for handlers after closing their connections.
 // They return immediately unless a disk hangs.
-const brokenLimit = 2 * time.Second
+const abortedRequestTimeout = 2 * time.Second
 
 // drainClients marks the server as not ready, stops accepting requests and waits for in-flight
 // requests to finish.
-func (s *server) endClients() error {
-	s.front.operations.stopping.Store(true)
-	if s.running() != nil { // otherwise no load balancer has sent traffic here yet
+func (s *server) drainClients() error {
+	s.frontend.operations.stopping.Store(true)
+	if s.currentCore() != nil { // otherwise no load balancer has sent traffic here yet
 		time.Sleep(s.cfg.ShutdownDelay)
 	}
-	err := drain(s.http, s.cfg.Drain, s.cfg.Logger)
-	if !within(brokenLimit, s.front.requests.Wait) {
-		s.cfg.Logger.Warn("timed out waiting for requests to finish; continuing shutdown. Their changes may be missing from the audit log", "after", brokenLimit.String())
+	err := drainServer(s.http, s.cfg.DrainTimeout, s.cfg.Logger)
+	if !runWithTimeout(abortedRequestTimeout, s.frontend.requests.Wait) {
+		s.cfg.Logger.Warn("timed out waiting for requests to finish; continuing shutdown. Their changes may be missing from the audit log", "after", abortedRequestTimeout.String())
 	}
 	return err
 }
 
 // announceShutdown transfers the leadership of this node's groups and notifies the other nodes that
 // it is stopping.
-func (s *server) endMembership() error {
-	if c := s.running(); c != nil {
+func (s *server) announceShutdown() error {
+	if c := s.currentCore(); c != nil {
 		s.network.resign(c.storage.host)
 	}
-	s.sayGoodbye()
-	s.network.leave()
+	s.deregisterFrontNode()
+	s.network.leaveGossip()
 	return nil
 }
 
 // deregisterTimeout is how long a stopping front node waits to be removed from the node list. If it
 // times out, the other nodes remove it later.
-const goodbyePatience = 2 * time.Second
+const deregisterTimeout = 2 * time.Second
 
-func (s *server) sayGoodbye() {
-	if s.leave == nil {
+func (s *server) deregisterFrontNode() {
+	if s.deregister == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), goodbyePatience)
+	ctx, cancel := context.WithTimeout(context.Background(), deregisterTimeout)
 	defer cancel()
-	if err := s.leave(ctx); err != nil {
+	if err := s.deregister(ctx); err != nil {
 		s.cfg.Logger.Info("cannot deregister this front node; the other nodes will remove it later", "error", err)
 	}
 }

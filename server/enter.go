@@ -20,21 +20,21 @@ import (
 )
 
 // discovery is the result of finding or forming the cluster.
-type entry struct {
-	agreed
-	former *forming.Former
+type discovery struct {
+	clusterSetup
+	former *forming.Participant
 	scheme erasure.Scheme // set only for a newly formed cluster
 }
 
 // discoverCluster finds the existing cluster, or forms a new one with the other nodes. It blocks
 // until it succeeds or ctx is done.
-func (s *server) enter(ctx context.Context) (*entry, error) {
+func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 	p, err := planDrives(inspectDrives(&s.cfg), false)
 	if err != nil {
 		return nil, err
 	}
-	s.cfg.keys.Keep(slices.Concat(p.open, p.format))
-	self, err := forming.NodeID(vfs.OS{}, s.cfg.Data, rand.Reader)
+	s.cfg.keys.SetDirs(slices.Concat(p.open, p.format))
+	self, err := forming.LoadOrCreateNodeID(vfs.OS{}, s.cfg.Data, rand.Reader)
 	if err != nil {
 		return nil, err
 	}
@@ -56,11 +56,11 @@ func (s *server) enter(ctx context.Context) (*entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.network, err = newNetwork(&s.cfg, self, func() id.Cluster { return *belongs.Load() }, first, s3Address, s.secretReplaced); err != nil {
+	if s.network, err = newNetwork(&s.cfg, self, func() id.Cluster { return *belongs.Load() }, first, s3Address, s.onSecretReplaced); err != nil {
 		return nil, err
 	}
-	s.ending[partMembership], s.ending[partNetwork] = s.endMembership, s.network.stop
-	if err := s.cfg.keys.Follow(s.network.trust); err != nil {
+	s.shutdown[stageMembership], s.shutdown[stageNetwork] = s.announceShutdown, s.network.stop
+	if err := s.cfg.keys.OnTrustChange(s.network.updateTrust); err != nil {
 		return nil, err
 	}
 	s.peers.Store(s.network.identity)
@@ -69,27 +69,27 @@ func (s *server) enter(ctx context.Context) (*entry, error) {
 		expect, had = 0, b.path
 		s.cfg.Logger.Warn("all drives are empty, but this node previously belonged to a cluster; waiting for that cluster. Check that the drives are mounted, or delete the cluster file to form a new cluster", "cluster", b.cluster, "file", b.path)
 	}
-	files := forming.Files{FS: vfs.OS{}, Dirs: s.cfg.Data}
-	b := &entry{}
+	files := forming.FileStore{FS: vfs.OS{}, Dirs: s.cfg.Data}
+	b := &discovery{}
 	if b.former, err = forming.New(forming.Config{
 		Self: forming.Self{
 			ID: self, Name: n.self.Name, Zone: n.self.Zone, PeerAddress: n.self.PeerAddress, GossipAddress: gossipAddress, S3Address: n.self.S3Address, Paths: s.cfg.Data,
 		},
-		Expect: expect, Had: had, Scheme: s.cfg.Scheme, Join: s.cfg.Network.Join, Resolve: resolveHost, Cluster: p.cluster,
-		Caller: forming.NewCaller(n.pool), Store: files, Design: design, Logger: s.cfg.Logger,
-		Draw: s.cfg.keys.Draw, Keyring: s.cfg.keys.Record,
+		Expect: expect, PreviousClusterFile: had, Scheme: s.cfg.Scheme, Join: s.cfg.Network.Join, Resolve: resolveHost, Cluster: p.cluster,
+		Caller: forming.NewCaller(n.pool), Store: files, ChooseParams: designCluster, Logger: s.cfg.Logger,
+		GenerateKeyring: s.cfg.keys.GenerateRecord, Keyring: s.cfg.keys.Record,
 	}); err != nil {
 		return nil, err
 	}
-	s.front.former.Store(b.former)
-	plan, err := b.form(ctx, n, p.cluster.IsZero())
+	s.frontend.former.Store(b.former)
+	plan, err := b.runFormation(ctx, n, p.cluster.IsZero())
 	if err != nil {
 		return nil, err
 	}
 	if err := s.awaitRootKey(ctx, b.former, b.cluster, plan); err != nil {
 		return nil, err
 	}
-	s.cfg.keys.AskPeers(func(ctx context.Context) error { return b.former.AskForKeyring(ctx, b.cluster, s.cfg.keys.Take) })
+	s.cfg.keys.SetPeerFetcher(func(ctx context.Context) error { return b.former.FetchKeyring(ctx, b.cluster, s.cfg.keys.AdoptRecord) })
 	belongs.Store(&b.cluster)
 	return b, n.identity.SetRole(role)
 }
@@ -97,9 +97,9 @@ func (s *server) enter(ctx context.Context) (*entry, error) {
 // runFormation determines the cluster ID. If needsCluster is set, the node serves only formation
 // RPCs in the meantime. A node that was interrupted while formatting its drives resumes with the
 // saved plan.
-func (b *entry) form(ctx context.Context, n *network, none bool) (*forming.Plan, error) {
-	if none {
-		if err := n.answer(b.former.Register); err != nil {
+func (b *discovery) runFormation(ctx context.Context, n *network, needsCluster bool) (*forming.Plan, error) {
+	if needsCluster {
+		if err := n.startRPCServer(b.former.Register); err != nil {
 			return nil, err
 		}
 		defer n.stopServing()
@@ -110,20 +110,20 @@ func (b *entry) form(ctx context.Context, n *network, none bool) (*forming.Plan,
 	}
 	b.cluster = result.Cluster
 	if p := result.Plan; p != nil {
-		b.follow(p, n.self.ID)
+		b.applyPlan(p, n.self.ID)
 	}
 	return result.Plan, nil
 }
 
 // applyPlan takes the scheme, this node's drive IDs and the initial replica placement from the
 // formation plan.
-func (b *entry) follow(p *forming.Plan, self id.Node) {
+func (b *discovery) applyPlan(p *forming.Plan, self id.Node) {
 	b.scheme, b.drives = p.Scheme, map[string]id.Drive{}
 	for _, d := range p.Drives(self) {
 		b.drives[d.Path] = d.ID
 	}
 	var all []placement.Candidate
-	b.beginning = &replica.Beginning{Replicas: p.Replicas}
+	b.beginning = &replica.Bootstrap{Replicas: p.Replicas}
 	for _, node := range p.Nodes {
 		for _, d := range node.Drives {
 			b.beginning.Drives = append(b.beginning.Drives, d.ID)
@@ -131,12 +131,12 @@ func (b *entry) follow(p *forming.Plan, self id.Node) {
 		}
 	}
 	places := placement.ReplicaPlan(all, uint32(p.Groups)+1, p.Replicas)
-	b.beginning.Place = func(group uint32) []id.Drive { return places[group] }
+	b.beginning.Placement = func(group uint32) []id.Drive { return places[group] }
 }
 
 // designCluster chooses the erasure scheme and the numbers of groups and replicas for a new
 // cluster.
-func design(drivesPerNode []int, scheme erasure.Scheme) (d forming.Design, err error) {
+func designCluster(drivesPerNode []int, scheme erasure.Scheme) (d forming.ClusterParams, err error) {
 	total := 0
 	for _, n := range drivesPerNode {
 		total += n
@@ -146,7 +146,7 @@ func design(drivesPerNode []int, scheme erasure.Scheme) (d forming.Design, err e
 	}
 	isDefault := scheme == (erasure.Scheme{})
 	if isDefault {
-		if scheme, err = erasure.DefaultFor(drivesPerNode); err != nil {
+		if scheme, err = erasure.DefaultForNodes(drivesPerNode); err != nil {
 			return d, err
 		}
 	}
@@ -155,14 +155,14 @@ func design(drivesPerNode []int, scheme erasure.Scheme) (d forming.Design, err e
 	}
 	replicas := replica.ReplicationFactor(total, scheme.M)
 	// If one node has most drives, the default parity must not make that node indispensable.
-	for isDefault && len(drivesPerNode) >= 3 && replicas > fewestReducedReplicas && quorumOnOneNode(drivesPerNode, replicas) {
+	for isDefault && len(drivesPerNode) >= 3 && replicas > minReducedReplicas && quorumOnOneNode(drivesPerNode, replicas) {
 		replicas -= 2
 	}
-	return forming.Design{Scheme: scheme, Groups: int(meta.DefaultGroups), Replicas: replicas}, nil
+	return forming.ClusterParams{Scheme: scheme, Groups: int(meta.DefaultGroups), Replicas: replicas}, nil
 }
 
 // minReducedReplicas is the lowest number of replicas to which designCluster reduces a group.
-const fewestReducedReplicas = 5
+const minReducedReplicas = 5
 
 // quorumOnOneNode reports whether spreading the replicas evenly puts a majority on one node.
 func quorumOnOneNode(drivesPerNode []int, replicas int) bool {
@@ -175,7 +175,7 @@ func quorumOnOneNode(drivesPerNode []int, replicas int) bool {
 
 // dnsTimeout is the timeout for one DNS lookup. It is short because lookups are repeated every
 // second.
-const resolvePatience = 2 * time.Second
+const dnsTimeout = 2 * time.Second
 
 // resolveHost resolves the host name in a --join address to a list of ip:port addresses. It returns
 // nil if the host is an IP address or the lookup fails.
@@ -184,7 +184,7 @@ func resolveHost(ctx context.Context, address string) (all []string) {
 	if err != nil || net.ParseIP(host) != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, resolvePatience)
+	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
 	defer cancel()
 	found, err := net.DefaultResolver.LookupHost(ctx, host)
 	if err != nil { // dialing the name will report the error

@@ -17,14 +17,14 @@ import (
 
 // newEventDelivery creates the event targets, and a background job that delivers the events of the
 // groups that this node leads.
-func (s *server) newEvents(engine *object.Engine, who *access.Store, names kms.Names) (t *targets.Targets, run func(context.Context), err error) {
+func (s *server) newEventDelivery(engine *object.Engine, accessStore *access.Store, names kms.Names) (t *targets.Targets, run func(context.Context), err error) {
 	c := s.core
 	checkAuthor := func(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error {
-		return s.api.Load().CheckReplication(ctx, who, b, i, destination) // s.api is set before run is called
+		return s.api.Load().CheckReplication(ctx, accessStore, b, i, destination) // s.api is set before run is called
 	}
 	t, err = targets.New(targets.Config{
-		Metadata: c.meta, Outboxes: engine, Versions: engine, Buckets: engine, Accounts: who, Secret: s.cfg.root,
-		Decrypts: decrypts(who, names), CheckAuthor: checkAuthor, Region: s.cfg.Region, Logger: s.cfg.Logger,
+		Metadata: c.meta, Outboxes: engine, Versions: engine, Buckets: engine, Accounts: accessStore, Secret: s.cfg.root,
+		CanDecrypt: newDecryptCheck(accessStore, names), CheckAuthor: checkAuthor, Region: s.cfg.Region, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return nil, nil, err
@@ -33,7 +33,7 @@ func (s *server) newEvents(engine *object.Engine, who *access.Store, names kms.N
 	if err != nil {
 		return nil, nil, err
 	}
-	c.storage.events.Store(&delivery{runner: r, targets: t})
+	c.storage.events.Store(&eventDelivery{runner: r, targets: t})
 	return t, func(ctx context.Context) {
 		defer t.Close()
 		r.Run(ctx)
@@ -42,66 +42,66 @@ func (s *server) newEvents(engine *object.Engine, who *access.Store, names kms.N
 
 // newDecryptCheck returns a function that reports whether a principal is allowed to decrypt objects
 // with a master key. It is used to authorize the replication rules that the principal has created.
-func decrypts(who *access.Store, names kms.Names) func(ctx context.Context, principal, key string) (bool, error) {
+func newDecryptCheck(accessStore *access.Store, names kms.Names) func(ctx context.Context, principal, key string) (bool, error) {
 	return func(ctx context.Context, principal, key string) (bool, error) {
-		i, err := who.Principal(ctx, principal)
-		return err == nil && i != nil && s3.MayDecrypt(names, i, key, time.Now()), err
+		i, err := accessStore.Principal(ctx, principal)
+		return err == nil && i != nil && s3.CanDecrypt(names, i, key, time.Now()), err
 	}
 }
 
 // replicationService combines the replication targets with the scanner for existing objects.
-type replicas struct {
+type replicationService struct {
 	*targets.Targets
 	*replicator.Scanner
 }
 
 // newReplicationService creates the service that replicates the objects that already exist in a
 // bucket.
-func (s *server) newReplicas(engine *object.Engine, t *targets.Targets) (*replicas, error) {
+func (s *server) newReplicationService(engine *object.Engine, t *targets.Targets) (*replicationService, error) {
 	c := s.core
 	r, err := replicator.NewScanner(replicator.ScannerConfig{Store: engine, Metadata: c.meta, Groups: c.storage.host, Targets: t, Logger: s.cfg.Logger})
 	if err != nil {
 		return nil, err
 	}
 	if d := c.storage.events.Load(); d != nil {
-		c.storage.events.Store(&delivery{d.runner, d.targets, r})
+		c.storage.events.Store(&eventDelivery{d.runner, d.targets, r})
 	}
-	return &replicas{t, r}, nil
+	return &replicationService{t, r}, nil
 }
 
 // forwardEvents passes new events from the local replicas to the outbox runner. It does nothing
 // until the runner has been created.
-func (s *storage) posted(group uint32, events []fsm.Posted) {
+func (s *storage) forwardEvents(group uint32, events []fsm.EventRecord) {
 	if d := s.events.Load(); d != nil {
 		d.runner.Posted(group, events)
 	}
 }
 
 // eventDelivery holds the components that deliver events to their targets.
-type delivery struct {
+type eventDelivery struct {
 	runner  *outbox.Runner
 	targets *targets.Targets
 	scanner *replicator.Scanner // nil until newReplicationService is called
 }
 
 // replicationStats returns statistics on the objects that this node has replicated to other stores.
-func (s *server) replicated() []telemetry.Replicas {
-	if c := s.running(); c != nil {
+func (s *server) replicationStats() []telemetry.Replicas {
+	if c := s.currentCore(); c != nil {
 		if d := c.storage.events.Load(); d != nil {
-			return d.targets.Replicated()
+			return d.targets.ReplicationStats()
 		}
 	}
 	return nil
 }
 
-func (s *server) eventFigures() map[string]telemetry.Events {
+func (s *server) eventStats() map[string]telemetry.Events {
 	out := map[string]telemetry.Events{}
-	if c := s.running(); c != nil {
+	if c := s.currentCore(); c != nil {
 		if d := c.storage.events.Load(); d != nil {
 			for _, target := range d.targets.Names() {
-				out[target] = telemetry.Events{Refused: d.targets.Refused(target)}
+				out[target] = telemetry.Events{Refused: d.targets.FailureCount(target)}
 			}
-			for target, n := range d.runner.Counts() {
+			for target, n := range d.runner.Stats() {
 				out[target] = telemetry.Events{Delivered: n.Delivered, Failed: n.Failed, Dropped: n.Dropped, Backlog: n.Backlog, Behind: n.Behind, Refused: out[target].Refused}
 			}
 			if d.scanner != nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // registerShardMetrics exports the fan-out's statistics as metrics.
-func shardFigures(m *telemetry.Metrics, f *fanout.Fanout) error {
+func registerShardMetrics(m *telemetry.Metrics, f *fanout.Fanout) error {
 	var errs []error
 	for _, c := range []struct {
 		name, help string
@@ -18,7 +18,7 @@ func shardFigures(m *telemetry.Metrics, f *fanout.Fanout) error {
 		{"hedges_won", "Stripes that were decoded before the slow read completed.", func(s fanout.Stats) uint64 { return s.HedgeWon }},
 		{"decoded", "Stripes that had to be decoded from parity.", func(s fanout.Stats) uint64 { return s.Decoded }},
 		{"damaged", "Shards that reads found to be corrupt or missing.", func(s fanout.Stats) uint64 { return s.Damaged }},
-		{"mended", "Silently corrupted shards that were rebuilt after an object checksum mismatch.", func(s fanout.Stats) uint64 { return s.Mended }},
+		{"mended", "Silently corrupted shards that were rebuilt after an object checksum mismatch.", func(s fanout.Stats) uint64 { return s.ReadRepairs }},
 		{"abandoned", "Shard writes that were abandoned because the drive was slow.", func(s fanout.Stats) uint64 { return s.Abandoned }},
 		{"spared", "Shards that were written to a spare drive.", func(s fanout.Stats) uint64 { return s.Spared }},
 		{"missed", "Shards that could not be written and were queued for repair.", func(s fanout.Stats) uint64 { return s.Missed }},
@@ -26,7 +26,7 @@ func shardFigures(m *telemetry.Metrics, f *fanout.Fanout) error {
 		{"cache_hits", "Reads of remote shard blocks that were served from the read cache.", func(s fanout.Stats) uint64 { return s.Cache.Hits }},
 		{"cache_misses", "Reads of remote shard blocks that missed the read cache.", func(s fanout.Stats) uint64 { return s.Cache.Misses }},
 	} {
-		errs = append(errs, m.Counter("holdfast_shards_"+c.name+"_total", c.help, func() float64 { return float64(c.read(f.Stats())) }))
+		errs = append(errs, m.RegisterCounter("holdfast_shards_"+c.name+"_total", c.help, func() float64 { return float64(c.read(f.Stats())) }))
 	}
 	for _, g := range []struct {
 		name, help string
@@ -38,7 +38,7 @@ func shardFigures(m *telemetry.Metrics, f *fanout.Fanout) error {
 		{"held", "Total size of the shard buffers in use.", func(s fanout.Stats) int64 { return s.HeldBytes }},
 		{"cache", "Total size of the blocks in the read cache.", func(s fanout.Stats) int64 { return s.Cache.Bytes }},
 	} {
-		errs = append(errs, m.Gauge("holdfast_shards_"+g.name+"_bytes", g.help, func() float64 { return float64(g.read(f.Stats())) }))
+		errs = append(errs, m.RegisterGauge("holdfast_shards_"+g.name+"_bytes", g.help, func() float64 { return float64(g.read(f.Stats())) }))
 	}
 	return errors.Join(errs...)
 }

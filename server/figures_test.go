@@ -18,7 +18,7 @@ func TestFollowersReportTheirLeader(t *testing.T) {
 		"follows":         {replica.GroupStatus{Replicas: []replica.ReplicaStatus{{}, {Leader: 2}}}, true},
 		"knows no leader": {replica.GroupStatus{Replicas: []replica.ReplicaStatus{{}}}, false},
 	} {
-		if figuresOf(&c.g).Leader != c.leader {
+		if toGroupStats(&c.g).Leader != c.leader {
 			t.Errorf("a node that %s reports %t", name, !c.leader)
 		}
 	}

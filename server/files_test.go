@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestClientsLeaveTheDrivesHalfOfTheFilesThatMayBeOpen(t *testing.T) {
+func TestClientConnsLimitedToHalfOfFileLimit(t *testing.T) {
 	var before syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before); err != nil {
 		t.Fatal(err)
@@ -18,12 +18,12 @@ func TestClientsLeaveTheDrivesHalfOfTheFilesThatMayBeOpen(t *testing.T) {
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &few); err != nil {
 		t.Skip(err)
 	}
-	var told bytes.Buffer
-	got := clientConns(slog.New(slog.NewTextHandler(&told, nil)))
+	var logged bytes.Buffer
+	got := maxClientConns(slog.New(slog.NewTextHandler(&logged, nil)))
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before); err != nil {
 		t.Fatal(err)
 	}
-	if got != 500 || !strings.Contains(told.String(), "files=1000") {
-		t.Errorf("got %d connections for a limit of 1000 files, want 500; log: %s", got, told.String())
+	if got != 500 || !strings.Contains(logged.String(), "files=1000") {
+		t.Errorf("got %d connections for a limit of 1000 files, want 500; log: %s", got, logged.String())
 	}
 }

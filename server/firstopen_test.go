@@ -20,13 +20,13 @@ import (
 )
 
 // emfileFS fails MkdirAll under path with EMFILE while failures is positive.
-type scarceFS struct {
+type emfileFS struct {
 	vfs.FS
 	path     string
 	failures atomic.Int32
 }
 
-func (f *scarceFS) MkdirAll(path string, mode os.FileMode) error {
+func (f *emfileFS) MkdirAll(path string, mode os.FileMode) error {
 	if strings.HasPrefix(path, f.path) && f.failures.Add(-1) >= 0 {
 		return syscall.EMFILE
 	}
@@ -36,7 +36,7 @@ func (f *scarceFS) MkdirAll(path string, mode os.FileMode) error {
 func TestStartRetriesDriveAfterTransientError(t *testing.T) {
 	for _, names := range [][]string{{"a"}, {"a", "b", "c"}} {
 		dir := t.TempDir()
-		fs := &scarceFS{FS: vfs.OS{}, path: filepath.Join(dir, "a")}
+		fs := &emfileFS{FS: vfs.OS{}, path: filepath.Join(dir, "a")}
 		cfg := &config{Config: Config{CertsDir: filepath.Join(dir, "certs"), Scheme: erasure.Scheme{K: 1}, Logger: slog.New(slog.DiscardHandler)}}
 		cfg.Drive.FS = fs
 		for _, name := range names {
@@ -49,9 +49,9 @@ func TestStartRetriesDriveAfterTransientError(t *testing.T) {
 				t.Fatal(err)
 			}
 			served := make(chan *drive.Drive, 1)
-			s.startReopening(func(d *drive.Drive) { served <- d }, s.localFleet)
-			if slices.Contains(s.late, fs.path) {
-				next(t, served)
+			s.startReopener(func(d *drive.Drive) { served <- d }, s.localDriveStatuses)
+			if slices.Contains(s.retryPaths, fs.path) {
+				waitForServedDrive(t, served)
 			}
 			if left, unopened := fs.failures.Load(), s.unopened.list(); left > 0 || len(unopened) > 0 {
 				t.Errorf("%d drives: %d failures left, unopened: %v", len(names), left, unopened)
@@ -64,8 +64,8 @@ func TestStartRetriesDriveAfterTransientError(t *testing.T) {
 }
 
 func TestLateMountIsRetriedAfterTransientError(t *testing.T) {
-	st, served := openOne(t)
-	fs := &scarceFS{FS: vfs.OS{}, path: t.TempDir()}
+	st, served := openSingleDriveStorage(t)
+	fs := &emfileFS{FS: vfs.OS{}, path: t.TempDir()}
 	st.cfg.Drive.FS = fs
 	config := st.driveConfig(fs.path)
 	config.Create = true
@@ -78,13 +78,13 @@ func TestLateMountIsRetriedAfterTransientError(t *testing.T) {
 	}
 	s := &server{core: &core{storage: st}}
 	s.cfg.Logger = st.cfg.Logger
-	s.register = func(context.Context) (cluster.State, error) { return cluster.State{}, nil }
+	s.register = func(context.Context) (cluster.JoinResult, error) { return cluster.JoinResult{}, nil }
 	fs.failures.Store(1)
-	if s.mountedLate(t.Context(), fs.path, clusterFile{}) {
+	if s.tryAttachLateDrive(t.Context(), fs.path, clusterFile{}) {
 		t.Fatal("the drive is not retried")
 	}
-	if !s.mountedLate(t.Context(), fs.path, clusterFile{}) {
+	if !s.tryAttachLateDrive(t.Context(), fs.path, clusterFile{}) {
 		t.Fatalf("the drive did not open: %v", st.unopened.list())
 	}
-	next(t, served)
+	waitForServedDrive(t, served)
 }

@@ -36,35 +36,35 @@ const (
 
 // frontend routes HTTP requests: paths under /-/ to the operational endpoints and the admin API,
 // form posts to IAM and STS, and everything else to S3.
-type front struct {
-	operations  *operations
+type frontend struct {
+	operations  *opsHandler
 	domains     []string                     // base domains of virtual-hosted buckets; see s3.ParseDomains
-	running     atomic.Pointer[handlers]     // nil until the engine has started
-	revival     atomic.Pointer[admin.Server] // admin calls that work without metadata; nil until the drives are open
+	apis        atomic.Pointer[handlers]     // nil until the engine has started
+	earlyAdmin  atomic.Pointer[admin.Server] // admin calls that work without metadata; nil until the drives are open
 	bodyTimeout time.Duration                // 0 means the default
 	// audit records all requests except S3 requests, which api/s3 records itself. Both fields must
 	// be set before apis.
 	audit  *audit.Log // nil if auditing is disabled
 	client func(*http.Request) (address string, secure bool)
-	former atomic.Pointer[forming.Former] // reports which nodes startup is waiting for; nil if standalone
+	former atomic.Pointer[forming.Participant] // reports which nodes startup is waiting for; nil if standalone
 
-	requests underway.Count
+	requests underway.Counter
 }
 
 type handlers struct {
 	s3, admin, iam http.Handler
 	since          time.Time   // when the engine started
-	settled        atomic.Bool // the cluster has been fully healthy at some point since then
+	seenHealthy    atomic.Bool // the cluster has been fully healthy at some point since then
 }
 
 // start begins routing requests to the S3, admin and IAM/STS handlers.
-func (f *front) start(s3, admin, iam http.Handler) {
-	f.running.Store(&handlers{s3: s3, admin: admin, iam: iam, since: time.Now()})
+func (f *frontend) start(s3, admin, iam http.Handler) {
+	f.apis.Store(&handlers{s3: s3, admin: admin, iam: iam, since: time.Now()})
 }
 
 // serveAudited passes the request to api and records it in the audit log. It is used for APIs that
 // do not write audit entries themselves.
-func (f *front) serveAudited(w http.ResponseWriter, r *http.Request, api http.Handler) {
+func (f *frontend) serveAudited(w http.ResponseWriter, r *http.Request, api http.Handler) {
 	if f.audit == nil {
 		api.ServeHTTP(w, r)
 		return
@@ -73,32 +73,32 @@ func (f *front) serveAudited(w http.ResponseWriter, r *http.Request, api http.Ha
 	audited.Serve(f.audit, w, r, from, api)
 }
 
-func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.requests.Add(1)
 	defer f.requests.Done()
 	// Clients and proxies unescape semicolons in presigned URLs. A semicolon is not a separator
 	// (RFC 3986), but net/url would drop the parameter that contains it.
 	r.URL.RawQuery = strings.ReplaceAll(r.URL.RawQuery, ";", "%3B")
-	hosted := s3.Hosted(r.Host, f.domains)
+	hosted := s3.IsVirtualHosted(r.Host, f.domains)
 	if !hosted {
-		r = translateHealth(r)
+		r = rewriteMinIOHealthCheck(r)
 	}
 	ours := strings.HasPrefix(r.URL.Path, OperationsPrefix) && !hosted
 	forAdmin := ours && strings.HasPrefix(r.URL.Path, admin.Prefix)
-	h := f.running.Load()
-	forIAM := r.URL.Path == "/" && (iam.Claims(r) || !hosted && iam.ClaimsUnsigned(r))
+	h := f.apis.Load()
+	forIAM := r.URL.Path == "/" && (iam.IsSignedRequest(r) || !hosted && iam.IsUnsignedSTSRequest(r))
 	if ours || h == nil || forIAM { // api/s3 manages its own deadlines
-		f.limitBody(w, r)
+		f.setBodyDeadline(w, r)
 	}
 	switch {
 	case ours && !forAdmin:
 		f.operations.ServeHTTP(w, r)
-	case !hosted && f.operations.console != nil && opensAddress(r):
+	case !hosted && f.operations.console != nil && isBrowserRootRequest(r):
 		http.Redirect(w, r, console.Prefix, http.StatusFound)
-	case h == nil && forAdmin && admin.Early(r) && f.revival.Load() != nil:
-		f.revival.Load().ServeHTTP(w, r)
+	case h == nil && forAdmin && admin.IsRecoveryRequest(r) && f.earlyAdmin.Load() != nil:
+		f.earlyAdmin.Load().ServeHTTP(w, r)
 	case h == nil:
-		refuseForNow(w, r)
+		respondStarting(w, r)
 	case forAdmin:
 		f.serveAudited(w, r, h.admin)
 	case forIAM:
@@ -110,7 +110,7 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // isBrowserRootRequest reports whether r comes from a user who typed the server's address into a
 // browser. S3 would respond to it with an error.
-func opensAddress(r *http.Request) bool {
+func isBrowserRootRequest(r *http.Request) bool {
 	return r.URL.Path == "/" && r.URL.RawQuery == "" && r.Method == http.MethodGet && r.Header.Get("Authorization") == "" &&
 		strings.Contains(r.Header.Get("Accept"), "text/html")
 }
@@ -118,7 +118,7 @@ func opensAddress(r *http.Request) bool {
 // setBodyDeadline limits the time to receive the request body. This is needed even if the handler
 // ignores the body, because net/http drains part of it before releasing the connection. net/http
 // clears the deadline at the end of the body, so requests without a body must not get one.
-func (f *front) limitBody(w http.ResponseWriter, r *http.Request) {
+func (f *frontend) setBodyDeadline(w http.ResponseWriter, r *http.Request) {
 	if r.Body != nil && r.Body != http.NoBody {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(cmp.Or(f.bodyTimeout, bodyTimeout)))
 	}
@@ -126,7 +126,7 @@ func (f *front) limitBody(w http.ResponseWriter, r *http.Request) {
 
 // respondStarting responds with ServiceUnavailable while the server is starting. S3 clients retry
 // on this error code.
-func refuseForNow(w http.ResponseWriter, r *http.Request) {
+func respondStarting(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/xml")
 	w.Header().Set("Retry-After", "1")
 	w.WriteHeader(http.StatusServiceUnavailable)
@@ -138,7 +138,7 @@ func refuseForNow(w http.ResponseWriter, r *http.Request) {
 
 // newHTTPServer returns an HTTP server for f. It supports only HTTP/1.1, because Go's HTTP/2 adds
 // overhead without any benefit for large bodies on few connections.
-func httpServer(f *front, logger *slog.Logger) *http.Server {
+func newHTTPServer(f *frontend, logger *slog.Logger) *http.Server {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	return &http.Server{
@@ -148,18 +148,18 @@ func httpServer(f *front, logger *slog.Logger) *http.Server {
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		Protocols:         protocols,
-		ErrorLog:          slog.NewLogLogger(newServerLog(logger), slog.LevelDebug),
+		ErrorLog:          slog.NewLogLogger(newHTTPLogHandler(logger), slog.LevelDebug),
 	}
 }
 
 // drainServer stops accepting requests, waits up to timeout for in-flight requests, and then closes
 // their connections.
-func drain(srv *http.Server, deadline time.Duration, logger *slog.Logger) error {
-	ctx, cancel := context.WithTimeout(context.Background(), deadline)
+func drainServer(srv *http.Server, timeout time.Duration, logger *slog.Logger) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	err := srv.Shutdown(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		logger.Warn("closed the connections of requests that did not finish within --drain-timeout", "deadline", deadline)
+		logger.Warn("closed the connections of requests that did not finish within --drain-timeout", "deadline", timeout)
 		err = srv.Close()
 	}
 	return err
@@ -167,7 +167,7 @@ func drain(srv *http.Server, deadline time.Duration, logger *slog.Logger) error 
 
 // serveListeners serves srv on each listener in the background. The returned channel receives the
 // error of any listener that fails before shutdown.
-func serveOn(srv *http.Server, listeners ...net.Listener) <-chan error {
+func serveListeners(srv *http.Server, listeners ...net.Listener) <-chan error {
 	failed := make(chan error, len(listeners))
 	for _, l := range listeners {
 		go func() {

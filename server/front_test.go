@@ -8,8 +8,8 @@ import (
 
 // On a bucket's host name, a path that starts with /-/ is an object key and not an operational
 // endpoint.
-func TestAllPathsBelowABucketsHostAreKeys(t *testing.T) {
-	f := &front{operations: newOperations(), domains: []string{"s3.example.org"}}
+func TestVirtualHostedPathsAreObjectKeys(t *testing.T) {
+	f := &frontend{operations: newTestOpsHandler(), domains: []string{"s3.example.org"}}
 	answer := func(status int) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })
 	}
@@ -28,8 +28,8 @@ func TestAllPathsBelowABucketsHostAreKeys(t *testing.T) {
 
 // net/url drops a query parameter that contains a semicolon, which would make S3 reject the
 // request.
-func TestSemicolonsSeparateNothing(t *testing.T) {
-	f, got := &front{operations: newOperations()}, ""
+func TestSemicolonInQueryIsPreserved(t *testing.T) {
+	f, got := &frontend{operations: newTestOpsHandler()}, ""
 	read := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got = r.URL.Query().Get("X-Amz-SignedHeaders") })
 	f.start(read, read, read)
 	f.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("PUT", "https://10.0.0.1/b/k?X-Amz-SignedHeaders=content-type;host", nil))
@@ -38,8 +38,8 @@ func TestSemicolonsSeparateNothing(t *testing.T) {
 	}
 }
 
-func TestHealthChecksOfMinIO(t *testing.T) {
-	f := &front{operations: newOperations("group 3 has no leader"), domains: []string{"s3.example.org"}}
+func TestMinIOHealthChecks(t *testing.T) {
+	f := &frontend{operations: newTestOpsHandler("group 3 has no leader"), domains: []string{"s3.example.org"}}
 	objects := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(201) })
 	for _, running := range []bool{false, true} {
 		s3 := 503
@@ -70,7 +70,7 @@ func TestHealthChecksOfMinIO(t *testing.T) {
 			}
 		}
 	}
-	f.operations = newOperations()
+	f.operations = newTestOpsHandler()
 	w := httptest.NewRecorder()
 	if f.ServeHTTP(w, httptest.NewRequest("GET", "/minio/health/cluster", nil)); w.Code != 200 {
 		t.Errorf("ready: %d", w.Code)
@@ -79,11 +79,11 @@ func TestHealthChecksOfMinIO(t *testing.T) {
 
 // A browser that opens the server's root URL is redirected to the console if it is enabled. S3
 // clients are not affected.
-func TestBrowsersFindTheConsole(t *testing.T) {
+func TestBrowserIsRedirectedToConsole(t *testing.T) {
 	page := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
 	objects := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(201) })
 	for _, on := range []bool{false, true} {
-		f := &front{operations: newOperations(), domains: []string{"s3.example.org"}}
+		f := &frontend{operations: newTestOpsHandler(), domains: []string{"s3.example.org"}}
 		f.start(objects, objects, objects)
 		console, sent := 404, 201
 		if on {

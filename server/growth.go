@@ -21,41 +21,41 @@ const (
 )
 
 // newGrowthRecorder creates the recorder that tracks the cluster's usage over time.
-func (s *server) newGrowth(engine *object.Engine, operator *operate.Operator) (*growth.Recorder, error) {
+func (s *server) newGrowthRecorder(engine *object.Engine, operator *operate.Operator) (*growth.Recorder, error) {
 	return growth.New(growth.Config{
 		Metadata: s.core.meta, Groups: s.core.storage.host, Now: time.Now, Logger: s.cfg.Logger,
-		Sum: func(ctx context.Context) (all []growth.Bucket, err error) {
-			err = admin.EachUsage(ctx, engine, func(u *admin.OwnedUsage) {
+		BucketUsage: func(ctx context.Context) (all []growth.Bucket, err error) {
+			err = admin.ForEachUsage(ctx, engine, func(u *admin.OwnedUsage) {
 				all = append(all, growth.Bucket{Name: u.Name, Objects: u.Objects, Versions: u.Versions, Bytes: u.Bytes, UploadBytes: u.UploadBytes})
 			})
 			return all, err
 		},
-		Room: func(ctx context.Context) (growth.Room, error) {
+		Capacity: func(ctx context.Context) (growth.Capacity, error) {
 			st := operator.Status(ctx)
 			if st.Capacity.Away > 0 {
-				return growth.Room{}, nil
+				return growth.Capacity{}, nil
 			}
-			return growth.Room{Usable: st.Capacity.Usable, Free: st.Capacity.UsableFree}, nil
+			return growth.Capacity{Usable: st.Capacity.Usable, Free: st.Capacity.UsableFree}, nil
 		},
 	})
 }
 
 // registerCapacityMetrics exports the cluster's usable capacity as metrics.
-func capacityMetrics(m *telemetry.Metrics, operator *operate.Operator) error {
+func registerCapacityMetrics(m *telemetry.Metrics, operator *operate.Operator) error {
 	return errors.Join(
-		m.Gauge("holdfast_cluster_usable_bytes", "Estimated total capacity of the cluster for object data, in bytes.",
+		m.RegisterGauge("holdfast_cluster_usable_bytes", "Estimated total capacity of the cluster for object data, in bytes.",
 			func() float64 { return float64(operator.Capacity().Usable) }),
-		m.Gauge("holdfast_cluster_usable_free_bytes", "Estimated bytes of object data that can still be written with full redundancy.",
+		m.RegisterGauge("holdfast_cluster_usable_free_bytes", "Estimated bytes of object data that can still be written with full redundancy.",
 			func() float64 { return float64(operator.Capacity().UsableFree) }),
 	)
 }
 
-func (s *server) bucketFigures() []telemetry.Bucket {
+func (s *server) bucketStats() []telemetry.Bucket {
 	g := s.growth.Load()
 	if g == nil {
 		return nil
 	}
-	largest, others := growth.Largest(g.Buckets(), maxBucketMetrics)
+	largest, others := growth.SplitLargest(g.Buckets(), maxBucketMetrics)
 	all := make([]telemetry.Bucket, 0, len(largest)+1)
 	for _, b := range largest {
 		all = append(all, telemetry.Bucket(b))

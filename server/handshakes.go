@@ -12,32 +12,32 @@ import (
 // httpLogHandler receives the error log of net/http, which mostly reports failed handshakes. It
 // logs a client's rejection of the server certificate as a warning, because that is the most common
 // setup mistake, and everything else at debug level.
-type serverLog struct {
+type httpLogHandler struct {
 	slog.Handler
 	now func() time.Time
 
-	mu    sync.Mutex
-	quiet time.Time // warnings are suppressed until this time
+	mu          sync.Mutex
+	nextWarning time.Time // warnings are suppressed until this time
 }
 
 // certWarningInterval is the minimum time between two warnings, because a client that rejects the
 // certificate usually keeps retrying.
-const refusalPause = time.Minute
+const certWarningInterval = time.Minute
 
-func newServerLog(logger *slog.Logger) *serverLog {
-	return &serverLog{Handler: logger.Handler(), now: time.Now}
+func newHTTPLogHandler(logger *slog.Logger) *httpLogHandler {
+	return &httpLogHandler{Handler: logger.Handler(), now: time.Now}
 }
 
 // Enabled implements slog.Handler. It always returns true, because Handle derives the level from
 // the message.
-func (s *serverLog) Enabled(context.Context, slog.Level) bool { return true }
+func (s *httpLogHandler) Enabled(context.Context, slog.Level) bool { return true }
 
 // Handle implements slog.Handler.
-func (s *serverLog) Handle(ctx context.Context, r slog.Record) error {
+func (s *httpLogHandler) Handle(ctx context.Context, r slog.Record) error {
 	r.Level = slog.LevelDebug
-	if client, why, ok := refusedCertificate(r.Message); ok && s.due() {
+	if client, reason, ok := parseCertRejection(r.Message); ok && s.shouldWarn() {
 		r.Level, r.Message = slog.LevelWarn, "a client rejected this server's certificate: configure it to trust the cluster's ca.pem, use a name that the certificate covers, and check that the certificate has not expired"
-		r.AddAttrs(slog.String("client", client), slog.String("reason", why))
+		r.AddAttrs(slog.String("client", client), slog.String("reason", reason))
 	}
 	if !s.Handler.Enabled(ctx, r.Level) {
 		return nil
@@ -45,26 +45,26 @@ func (s *serverLog) Handle(ctx context.Context, r slog.Record) error {
 	return s.Handler.Handle(ctx, r)
 }
 
-func (s *serverLog) due() bool {
+func (s *httpLogHandler) shouldWarn() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	if now.Before(s.quiet) {
+	if now.Before(s.nextWarning) {
 		return false
 	}
-	s.quiet = now.Add(refusalPause)
+	s.nextWarning = now.Add(certWarningInterval)
 	return true
 }
 
 // parseCertRejection extracts the client address and the reason from a line such as
 //
 //	http: TLS handshake error from 10.0.0.7:51122: remote error: tls: unknown certificate authority
-func refusedCertificate(line string) (client, why string, ok bool) {
+func parseCertRejection(line string) (client, reason string, ok bool) {
 	const begin, alert = "http: TLS handshake error from ", ": remote error: tls: "
 	rest, found := strings.CutPrefix(line, begin)
-	client, why, remote := strings.Cut(rest, alert)
+	client, reason, remote := strings.Cut(rest, alert)
 	if host, _, err := net.SplitHostPort(client); err == nil {
 		client = host
 	}
-	return client, why, found && remote && strings.Contains(why, "certificate")
+	return client, reason, found && remote && strings.Contains(reason, "certificate")
 }

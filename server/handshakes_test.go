@@ -12,10 +12,10 @@ import (
 
 // Handshakes from a client that does not trust the cluster's CA are logged as a warning at most
 // once per minute.
-func TestRefusedCertificateIsAWarning(t *testing.T) {
-	out := &lines{come: make(chan struct{}, 4)}
+func TestRejectedCertificateLogsWarning(t *testing.T) {
+	out := &logRecorder{written: make(chan struct{}, 4)}
 	server := httptest.NewUnstartedServer(http.NotFoundHandler())
-	server.Config.ErrorLog = slog.NewLogLogger(newServerLog(slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelDebug}))), 0)
+	server.Config.ErrorLog = slog.NewLogLogger(newHTTPLogHandler(slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelDebug}))), 0)
 	server.StartTLS()
 	defer server.Close()
 	for range 2 {
@@ -23,7 +23,7 @@ func TestRefusedCertificateIsAWarning(t *testing.T) {
 			conn.Close()
 			t.Fatal("a client without the CA accepted the certificate")
 		}
-		<-out.come
+		<-out.written
 	}
 	if text := out.text.String(); strings.Count(text, "level=WARN") != 1 || !strings.Contains(text, "client=127.0.0.1") || !strings.Contains(text, "ca.pem") {
 		t.Errorf("unexpected log: %q", text)
@@ -31,12 +31,12 @@ func TestRefusedCertificateIsAWarning(t *testing.T) {
 }
 
 // logRecorder stores log output and signals each write.
-type lines struct {
-	text bytes.Buffer
-	come chan struct{}
+type logRecorder struct {
+	text    bytes.Buffer
+	written chan struct{}
 }
 
-func (l *lines) Write(b []byte) (int, error) {
-	defer func() { l.come <- struct{}{} }()
+func (l *logRecorder) Write(b []byte) (int, error) {
+	defer func() { l.written <- struct{}{} }()
 	return l.text.Write(b)
 }

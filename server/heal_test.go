@@ -23,9 +23,9 @@ import (
 )
 
 // callAdmin sends a signed request to the admin API and returns the response body.
-func callAdmin(t *testing.T, r *servertest.Server, method, what string) []byte {
+func callAdmin(t *testing.T, r *servertest.Server, method, path string) []byte {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, "https://"+r.Address+"/-/admin/v1/"+what, http.NoBody)
+	req, err := http.NewRequestWithContext(t.Context(), method, "https://"+r.Address+"/-/admin/v1/"+path, http.NoBody)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,12 +38,12 @@ func callAdmin(t *testing.T, r *servertest.Server, method, what string) []byte {
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode >= 300 {
-		t.Fatalf("%s %s: %s, %v", method, what, resp.Status, err)
+		t.Fatalf("%s %s: %s, %v", method, path, resp.Status, err)
 	}
 	return body
 }
 
-func healedDrives(t *testing.T, r *servertest.Server) (n int64) {
+func countHealedDrives(t *testing.T, r *servertest.Server) (n int64) {
 	t.Helper()
 	var status struct{ Healed int64 }
 	if err := json.Unmarshal(callAdmin(t, r, "GET", "status"), &status); err != nil {
@@ -53,7 +53,7 @@ func healedDrives(t *testing.T, r *servertest.Server) (n int64) {
 }
 
 // runScrub starts a scrub and waits for it to complete.
-func scrub(t *testing.T, r *servertest.Server) {
+func runScrub(t *testing.T, r *servertest.Server) {
 	t.Helper()
 	done := func() (n int) {
 		_, text := r.Fetch(t, "https://"+r.Address+"/-/metrics")
@@ -63,7 +63,7 @@ func scrub(t *testing.T, r *servertest.Server) {
 	}
 	before := done()
 	callAdmin(t, r, "POST", "scrub")
-	for end := time.Now().Add(servertest.Patience); done() == before; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(servertest.Timeout); done() == before; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("the scrub did not finish: %s", callAdmin(t, r, "GET", "status"))
 		}
@@ -72,7 +72,7 @@ func scrub(t *testing.T, r *servertest.Server) {
 
 // flipBit flips one bit in the first file that matches pattern, at an offset that is covered by a
 // checksum.
-func flipIn(t *testing.T, pattern string) {
+func flipBit(t *testing.T, pattern string) {
 	t.Helper()
 	names, err := filepath.Glob(pattern)
 	if err != nil || len(names) == 0 {
@@ -95,7 +95,7 @@ func flipIn(t *testing.T, pattern string) {
 
 // startLoad writes and reads objects in the background. The returned function stops it and returns
 // the number of iterations.
-func load(t *testing.T, r *servertest.Server) (stop func() int64) {
+func startLoad(t *testing.T, r *servertest.Server) (stop func() int64) {
 	t.Helper()
 	var requests atomic.Int64
 	var wg sync.WaitGroup
@@ -110,7 +110,7 @@ func load(t *testing.T, r *servertest.Server) (stop func() int64) {
 				}
 				key, body := fmt.Sprintf("load/%d/%d", w, n%20), servertest.Payload(1+(n%2)*200_000)
 				r.Put(t, key, body, nil)
-				r.Wants(t, key, body, nil)
+				r.CheckObject(t, key, body, nil)
 				requests.Add(1)
 			}
 		})
@@ -119,7 +119,7 @@ func load(t *testing.T, r *servertest.Server) (stop func() int64) {
 }
 
 // The repairs run under load, and no request may fail.
-func TestDamagedTablesAndRaftLogsAreHealedWhileTheServerRuns(t *testing.T) {
+func TestCorruptTablesAndRaftLogsAreRepairedOnline(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})
@@ -134,34 +134,34 @@ func TestDamagedTablesAndRaftLogsAreHealedWhileTheServerRuns(t *testing.T) {
 		r.Put(t, fmt.Sprint("small", n), servertest.Payload(1000), nil)
 	}
 	r.Put(t, "large", large, nil)
-	if err := r.End(); err != nil { // flush the tables to disk
+	if err := r.Stop(); err != nil { // flush the tables to disk
 		t.Fatal(err)
 	}
 	r = f.Start(t)
-	r.WaitWhole(t)
+	r.WaitFullRedundancy(t)
 	for n, damage := range []string{"drive2/badger/*.sst", "drive3/raft/*.log", "drive1/badger/*.sst"} {
-		stop := load(t, r)
+		stop := startLoad(t, r)
 		defer stop()
-		flipIn(t, filepath.Join(f.Dir, damage))
-		scrub(t, r)
+		flipBit(t, filepath.Join(f.Dir, damage))
+		runScrub(t, r)
 		// the scrub triggers the repair
-		for end := time.Now().Add(servertest.Patience); healedDrives(t, r) != int64(n+1); time.Sleep(20 * time.Millisecond) {
+		for end := time.Now().Add(servertest.Timeout); countHealedDrives(t, r) != int64(n+1); time.Sleep(20 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("corrupted %s, but %d drives were repaired", damage, healedDrives(t, r))
+				t.Fatalf("corrupted %s, but %d drives were repaired", damage, countHealedDrives(t, r))
 			}
 		}
-		r.WaitWhole(t)
+		r.WaitFullRedundancy(t)
 		t.Logf("%d requests during the repair", stop())
 		if _, err := os.Stat(filepath.Dir(filepath.Join(f.Dir, damage)) + ".damaged"); err != nil {
 			t.Errorf("%s: the corrupt directory was not quarantined: %v", damage, err)
 		}
 	}
-	scrub(t, r)
-	if healed := healedDrives(t, r); healed != 3 {
+	runScrub(t, r)
+	if healed := countHealedDrives(t, r); healed != 3 {
 		t.Errorf("a second scrub found damage: %d healed", healed)
 	}
-	r.Wants(t, "large", large, nil)
-	if err := r.End(); err != nil {
+	r.CheckObject(t, "large", large, nil)
+	if err := r.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	// The repaired drives must provide real redundancy, so remove the only drive that was never
@@ -169,5 +169,5 @@ func TestDamagedTablesAndRaftLogsAreHealedWhileTheServerRuns(t *testing.T) {
 	if err := os.RemoveAll(f.Config.Data[3]); err != nil {
 		t.Fatal(err)
 	}
-	f.Start(t).Wants(t, "large", large, nil)
+	f.Start(t).CheckObject(t, "large", large, nil)
 }

@@ -15,7 +15,7 @@ import (
 
 // opsHandler serves the operational endpoints under /-/, such as health checks and metrics. The
 // prefix cannot collide with a bucket name.
-type operations struct {
+type opsHandler struct {
 	metrics http.Handler
 	// console serves the web console. It is nil if the console is disabled.
 	console http.Handler
@@ -26,7 +26,7 @@ type operations struct {
 	signIn oidc.SignIn
 	// checkReadiness returns the reasons why this server is not ready, if any, and the problems
 	// that affect the whole cluster.
-	notReadyFor func(r *http.Request) (reasons, degraded []string)
+	checkReadiness func(r *http.Request) (reasons, degraded []string)
 	// stopping is set when the server begins to drain.
 	stopping atomic.Bool
 }
@@ -41,43 +41,45 @@ type Readiness struct {
 	Degraded []string `json:"degraded,omitempty"` // cluster-wide problems that affect every node equally
 }
 
-func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (o *opsHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
-		reply(w, http.StatusMethodNotAllowed, map[string]string{"error": "only GET and HEAD are allowed"})
+		writeJSON(w, http.StatusMethodNotAllowed, map[string]string{"error": "only GET and HEAD are allowed"})
 		return
 	}
 	if o.console != nil && strings.HasPrefix(r.URL.Path, console.Prefix) {
 		o.console.ServeHTTP(w, r)
 		return
 	}
-	if page, ok := o.pages()[strings.TrimPrefix(r.URL.Path, OperationsPrefix)]; ok {
+	if page, ok := o.endpoints()[strings.TrimPrefix(r.URL.Path, OperationsPrefix)]; ok {
 		page.serve(w, r)
 		return
 	}
-	reply(w, http.StatusNotFound, map[string]string{"error": "unknown endpoint; valid endpoints are live, ready, oidc and metrics"})
+	writeJSON(w, http.StatusNotFound, map[string]string{"error": "unknown endpoint; valid endpoints are live, ready, oidc and metrics"})
 }
 
 // endpoint is a route under OperationsPrefix.
-type page struct {
-	right string // describes which clients have access
-	serve http.HandlerFunc
+type endpoint struct {
+	permission string // describes which clients have access
+	serve      http.HandlerFunc
 }
 
-func (o *operations) pages() map[string]page {
-	return map[string]page{
-		"live":    {"everybody", func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, map[string]bool{"live": true}) }},
-		"ready":   {"everybody", o.ready},
-		"oidc":    {"everybody", func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, o.signIn) }},
-		"metrics": {"clients with the metrics token, or local clients if no token is set", o.figures},
-		"console": {"everybody, with --console; the page itself has no permissions", o.noSlash},
+func (o *opsHandler) endpoints() map[string]endpoint {
+	return map[string]endpoint{
+		"live": {"everybody", func(w http.ResponseWriter, _ *http.Request) {
+			writeJSON(w, http.StatusOK, map[string]bool{"live": true})
+		}},
+		"ready":   {"everybody", o.serveReady},
+		"oidc":    {"everybody", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, o.signIn) }},
+		"metrics": {"clients with the metrics token, or local clients if no token is set", o.serveMetrics},
+		"console": {"everybody, with --console; the page itself has no permissions", o.redirectToConsole},
 	}
 }
 
-func (o *operations) figures(w http.ResponseWriter, r *http.Request) {
-	if !o.mayReadMetrics(r) {
+func (o *opsHandler) serveMetrics(w http.ResponseWriter, r *http.Request) {
+	if !o.canReadMetrics(r) {
 		w.Header().Set("WWW-Authenticate", `Bearer realm="metrics"`)
-		reply(w, http.StatusUnauthorized, map[string]string{"error": "metrics require the metrics token, or a local client if no token is set"})
+		writeJSON(w, http.StatusUnauthorized, map[string]string{"error": "metrics require the metrics token, or a local client if no token is set"})
 		return
 	}
 	o.metrics.ServeHTTP(w, r)
@@ -85,29 +87,29 @@ func (o *operations) figures(w http.ResponseWriter, r *http.Request) {
 
 // redirectToConsole redirects /-/console to /-/console/, or responds with 404 if the console is
 // disabled.
-func (o *operations) noSlash(w http.ResponseWriter, r *http.Request) {
+func (o *opsHandler) redirectToConsole(w http.ResponseWriter, r *http.Request) {
 	if o.console == nil {
-		reply(w, http.StatusNotFound, map[string]string{"error": "the console is disabled: start the server with --console"})
+		writeJSON(w, http.StatusNotFound, map[string]string{"error": "the console is disabled: start the server with --console"})
 		return
 	}
 	http.Redirect(w, r, console.Prefix, http.StatusFound)
 }
 
-func (o *operations) ready(w http.ResponseWriter, r *http.Request) {
+func (o *opsHandler) serveReady(w http.ResponseWriter, r *http.Request) {
 	reasons, degraded := []string{"the server is stopping"}, []string(nil)
 	if !o.stopping.Load() {
-		reasons, degraded = o.notReadyFor(r)
+		reasons, degraded = o.checkReadiness(r)
 	}
 	status := http.StatusOK
 	if len(reasons) > 0 {
 		status = http.StatusServiceUnavailable
 	}
-	reply(w, status, Readiness{Ready: len(reasons) == 0, Reasons: reasons, Degraded: degraded})
+	writeJSON(w, status, Readiness{Ready: len(reasons) == 0, Reasons: reasons, Degraded: degraded})
 }
 
 // canReadMetrics reports whether r has the metrics token. If no token is set, it allows loopback
 // clients, except for requests that were forwarded by a proxy.
-func (o *operations) mayReadMetrics(r *http.Request) bool {
+func (o *opsHandler) canReadMetrics(r *http.Request) bool {
 	if o.token != "" {
 		given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		// Compare fixed-length hashes, so that timing does not reveal the length of the token.
@@ -119,10 +121,10 @@ func (o *operations) mayReadMetrics(r *http.Request) bool {
 			return false
 		}
 	}
-	return loopback.Peer(r.RemoteAddr)
+	return loopback.IsPeer(r.RemoteAddr)
 }
 
-func reply(w http.ResponseWriter, status int, body any) {
+func writeJSON(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)

@@ -12,16 +12,16 @@ import (
 	"holdfast/identity/oidc"
 )
 
-func newOperations(reasons ...string) *operations {
-	return &operations{
-		token:       "t0ken",
-		notReadyFor: func(*http.Request) ([]string, []string) { return reasons, nil },
-		metrics:     http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("figures")) }),
+func newTestOpsHandler(reasons ...string) *opsHandler {
+	return &opsHandler{
+		token:          "t0ken",
+		checkReadiness: func(*http.Request) ([]string, []string) { return reasons, nil },
+		metrics:        http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("figures")) }),
 	}
 }
 
-func TestReadySaysWhyNot(t *testing.T) {
-	ask := func(o *operations) (int, Readiness) {
+func TestReadyReportsReasons(t *testing.T) {
+	ask := func(o *opsHandler) (int, Readiness) {
 		w := httptest.NewRecorder()
 		o.ServeHTTP(w, httptest.NewRequest("GET", "/-/ready", nil))
 		var got Readiness
@@ -30,13 +30,13 @@ func TestReadySaysWhyNot(t *testing.T) {
 		}
 		return w.Code, got
 	}
-	if code, got := ask(newOperations()); code != 200 || !got.Ready || got.Reasons != nil {
+	if code, got := ask(newTestOpsHandler()); code != 200 || !got.Ready || got.Reasons != nil {
 		t.Errorf("ready server: %d %+v", code, got)
 	}
-	if code, got := ask(newOperations("group 3 has no leader")); code != 503 || got.Ready || !slices.Equal(got.Reasons, []string{"group 3 has no leader"}) {
+	if code, got := ask(newTestOpsHandler("group 3 has no leader")); code != 503 || got.Ready || !slices.Equal(got.Reasons, []string{"group 3 has no leader"}) {
 		t.Errorf("server without leader: %d %+v", code, got)
 	}
-	stopping := newOperations()
+	stopping := newTestOpsHandler()
 	stopping.stopping.Store(true)
 	if code, got := ask(stopping); code != 503 || got.Ready || len(got.Reasons) != 1 {
 		t.Errorf("stopping server: %d %+v", code, got)
@@ -46,24 +46,24 @@ func TestReadySaysWhyNot(t *testing.T) {
 // If cluster-wide problems made nodes unready, a load balancer would remove all of them, and
 // clients could neither read data nor delete it to free space. A starting node, however, is not
 // ready until it has seen a healthy cluster.
-func TestWhatTheWholeClusterLacksTakesNoNodeOutOfService(t *testing.T) {
+func TestClusterWideProblemsKeepNodeReady(t *testing.T) {
 	began := time.Now()
 	full := []string{"4 drives take writes, 5 are needed"}
 	h := &handlers{since: began}
-	if !h.notReady(full, false, began.Add(time.Second)) {
+	if !h.isUnready(full, false, began.Add(time.Second)) {
 		t.Error("a starting node is ready while other nodes are still down")
 	}
-	if h.notReady(full, false, began.Add(settlePatience)) {
+	if h.isUnready(full, false, began.Add(startupGracePeriod)) {
 		t.Error("a node is still not ready after the grace period")
 	}
-	if h.notReady(nil, false, began.Add(2*time.Second)) || h.notReady(full, false, began.Add(3*time.Second)) {
+	if h.isUnready(nil, false, began.Add(2*time.Second)) || h.isUnready(full, false, began.Add(3*time.Second)) {
 		t.Error("drives that filled up took a node out of service")
 	}
-	if !h.notReady(full, true, began.Add(time.Hour)) {
+	if !h.isUnready(full, true, began.Add(time.Hour)) {
 		t.Error("a node that reaches no group is ready")
 	}
-	o := newOperations()
-	o.notReadyFor = func(*http.Request) ([]string, []string) { return nil, full }
+	o := newTestOpsHandler()
+	o.checkReadiness = func(*http.Request) ([]string, []string) { return nil, full }
 	w := httptest.NewRecorder()
 	o.ServeHTTP(w, httptest.NewRequest("GET", "/-/ready", nil))
 	if w.Code != 200 || w.Body.String() != `{"ready":true,"degraded":["4 drives take writes, 5 are needed"]}`+"\n" {
@@ -73,7 +73,7 @@ func TestWhatTheWholeClusterLacksTakesNoNodeOutOfService(t *testing.T) {
 
 // Other users and containers on the machine also connect over loopback, so a configured token
 // applies to them too. Without a token, only loopback clients have access.
-func TestMetricsTokenClosesLoopback(t *testing.T) {
+func TestMetricsTokenAppliesToLoopback(t *testing.T) {
 	for _, c := range []struct {
 		name, token, peer, header, value string
 		want                             int
@@ -96,7 +96,7 @@ func TestMetricsTokenClosesLoopback(t *testing.T) {
 		if c.header != "" {
 			r.Header.Set(c.header, c.value)
 		}
-		w, o := httptest.NewRecorder(), newOperations()
+		w, o := httptest.NewRecorder(), newTestOpsHandler()
 		o.token = c.token
 		o.ServeHTTP(w, r)
 		if w.Code != c.want || (w.Body.String() == "figures") != (c.want == 200) {
@@ -105,13 +105,13 @@ func TestMetricsTokenClosesLoopback(t *testing.T) {
 	}
 }
 
-func TestOperationsAnswerReadsOnly(t *testing.T) {
+func TestOpsEndpointsAllowOnlyGetAndHead(t *testing.T) {
 	for _, c := range []struct {
 		method, path string
 		want         int
 	}{{"GET", "/-/live", 200}, {"HEAD", "/-/live", 200}, {"POST", "/-/live", 405}, {"PUT", "/-/metrics", 405}, {"GET", "/-/", 404}, {"GET", "/-/nonsense", 404}} {
 		w := httptest.NewRecorder()
-		newOperations().ServeHTTP(w, httptest.NewRequest(c.method, c.path, nil))
+		newTestOpsHandler().ServeHTTP(w, httptest.NewRequest(c.method, c.path, nil))
 		if w.Code != c.want {
 			t.Errorf("%s %s: status %d, want %d", c.method, c.path, w.Code, c.want)
 		}
@@ -120,14 +120,14 @@ func TestOperationsAnswerReadsOnly(t *testing.T) {
 
 // The server must not expose profiles, the environment or process variables under any of the paths
 // that other servers use for them.
-func TestAttack_A12_NothingOfTheProcessIsServed(t *testing.T) {
+func TestAttack_A12_NoDebugEndpoints(t *testing.T) {
 	t.Setenv("HOLDFAST_ROOT_PASSWORD", "canary-of-the-environment")
 	for _, name := range []string{"debug", "debug/pprof", "debug/pprof/heap", "debug/vars", "pprof", "env", "config", "bootstrap", "bootstrap/verify",
 		"metrics/", "metrics/../env", "Metrics", "live/", "ready/..", "version", "trace", "gc", "heap", "secret", "drives"} {
 		r := httptest.NewRequest("GET", OperationsPrefix+name, nil)
 		r.RemoteAddr = "127.0.0.1:5000"
 		w := httptest.NewRecorder()
-		newOperations().ServeHTTP(w, r)
+		newTestOpsHandler().ServeHTTP(w, r)
 		if w.Code != 404 || strings.Contains(w.Body.String(), "canary") {
 			t.Errorf("%s: status %d, %q", name, w.Code, w.Body)
 		}
@@ -135,8 +135,8 @@ func TestAttack_A12_NothingOfTheProcessIsServed(t *testing.T) {
 }
 
 // The console must be able to read the sign-in settings without authentication.
-func TestSignInSettingsAreOpen(t *testing.T) {
-	o := newOperations()
+func TestSignInSettingsArePublic(t *testing.T) {
+	o := newTestOpsHandler()
 	for want, s := range map[string]oidc.SignIn{
 		"{}": {},
 		`{"issuer":"https://id.example.com","client_id":"holdfast","scopes":["openid"],"role_arn":"arn:aws:iam::123456789012:role/staff"}`: {

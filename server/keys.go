@@ -15,13 +15,13 @@ import (
 // openKMS creates the built-in KMS and its admin interface. Its master keys are stored in the
 // metadata, wrapped with the cluster's root key. If --vault-address is set, new SSE-KMS objects use
 // master keys in Vault instead.
-func (s *server) openKeys(metadata object.Metadata) (*kms.Envelopes, admin.MasterKeys, error) {
+func (s *server) openKMS(metadata object.Metadata) (*kms.Envelopes, admin.MasterKeys, error) {
 	guarded := seal.Guard(rand.Reader)
 	builtin, err := kms.NewBuiltin(kms.Config{Secret: s.cfg.root, Store: object.KeyStore{Metadata: metadata}, Rand: guarded, Now: time.Now})
 	if err != nil {
 		return nil, nil, err
 	}
-	s.endsWithin(partKeys, builtin.Close)
+	s.onShutdown(stageKeys, builtin.Close)
 	named := kms.Mux{New: builtin, Open: map[byte]kms.KMS{kms.FormatBuiltin: builtin}}
 	if v := s.cfg.Vault; v != nil {
 		client, err := vault.New(v.Config)
@@ -29,9 +29,9 @@ func (s *server) openKeys(metadata object.Metadata) (*kms.Envelopes, admin.Maste
 			return nil, nil, err
 		}
 		named.New, named.Open[kms.FormatVault] = client, client
-		s.endsWithin(partKeys, func() { client.Close(); builtin.Close() })
+		s.onShutdown(stageKeys, func() { client.Close(); builtin.Close() })
 	}
-	buckets, err := kms.NewBucketKeys(kms.BucketConfig{Now: time.Now})
+	buckets, err := kms.NewBucketKeyCache(kms.BucketConfig{Now: time.Now})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -42,26 +42,26 @@ func (s *server) openKeys(metadata object.Metadata) (*kms.Envelopes, admin.Maste
 // its bucket keys from this node's cache.
 type masterKeys struct {
 	*kms.Builtin
-	buckets *kms.BucketKeys
+	buckets *kms.BucketKeyCache
 }
 
 // Rotate implements admin.MasterKeys.
 func (m masterKeys) Rotate(ctx context.Context, name string) error {
 	err := m.Builtin.Rotate(ctx, name)
-	m.buckets.Forget(name)
+	m.buckets.Invalidate(name)
 	return err
 }
 
 // Disable implements admin.MasterKeys.
 func (m masterKeys) Disable(ctx context.Context, name string) error {
 	err := m.Builtin.Disable(ctx, name)
-	m.buckets.Forget(name)
+	m.buckets.Invalidate(name)
 	return err
 }
 
 // kmsNames returns the naming scheme under which clients see master keys. All master keys belong to
 // the first account.
-func (c *Config) keyNames(account string) kms.Names {
+func (c *Config) kmsNames(account string) kms.Names {
 	n := kms.Names{Region: c.Region, Account: account}
 	if c.Vault != nil {
 		n.Default = c.Vault.Key

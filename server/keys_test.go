@@ -10,17 +10,17 @@ import (
 	"holdfast/seal/kms"
 )
 
-func TestARotatedKeySealsTheNextObjectAlsoWithBucketKeys(t *testing.T) {
+func TestKeyRotationInvalidatesBucketKeys(t *testing.T) {
 	shared, err := secret.Parse("AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=")
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := &server{cfg: config{root: shared}}
-	envelopes, keys, err := s.openKeys(metatest.New(1))
+	envelopes, keys, err := s.openKMS(metatest.New(1))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = s.ending.stop() }()
+	defer func() { _ = s.shutdown.stop() }()
 	if err := keys.Create(t.Context(), "payroll"); err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestARotatedKeySealsTheNextObjectAlsoWithBucketKeys(t *testing.T) {
 	defer key.Zero()
 	version := func() []byte { // returns the format byte and the master key version
 		t.Helper()
-		m, err := envelopes.Wrap(t.Context(), key, seal.SSE{Method: seal.SSEKMS, KeyID: "payroll", BucketKey: true}, kms.Place{BucketName: "bucket"})
+		m, err := envelopes.Wrap(t.Context(), key, seal.SSE{Method: seal.SSEKMS, KeyID: "payroll", BucketKey: true}, kms.ObjectLocation{BucketName: "bucket"})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,32 +9,32 @@ import (
 )
 
 // mountPollInterval is the time between checks for drives that were missing at startup.
-const mountPoll = 5 * time.Second
+const mountPollInterval = 5 * time.Second
 
 // awaitMounts puts drives into service when their disks appear after startup. This happens at boot
 // because systemd does not wait for "nofail" file systems, and a file system check can take
 // minutes. An empty directory is not formatted until the next start, because the operator may be
 // about to mount or copy something there.
 func (s *server) awaitMounts(ctx context.Context) {
-	missing, before := slices.Clone(s.core.storage.absent), readClusterFile(&s.cfg)
+	missing, before := slices.Clone(s.core.storage.missingPaths), readClusterFile(&s.cfg)
 	for len(missing) > 0 {
-		if beat.Pause(ctx, mountPoll) != nil {
+		if beat.Sleep(ctx, mountPollInterval) != nil {
 			return
 		}
-		missing = slices.DeleteFunc(missing, func(path string) bool { return s.mountedLate(ctx, path, before) })
+		missing = slices.DeleteFunc(missing, func(path string) bool { return s.tryAttachLateDrive(ctx, path, before) })
 	}
 }
 
 // tryAttachLateDrive tries to put the drive at path into service. It returns false if the attempt
 // should be repeated later.
-func (s *server) mountedLate(ctx context.Context, path string, before clusterFile) bool {
+func (s *server) tryAttachLateDrive(ctx context.Context, path string, previous clusterFile) bool {
 	st := s.core.storage
-	if d := inspectMounted(path, rootMark(s.cfg.root), before); d.err != nil || d.empty {
-		st.awaited(d)
+	if d := inspectMountedDrive(path, rootKeyFingerprint(s.cfg.root), previous); d.err != nil || d.empty {
+		st.recordMissingDrive(d)
 		return false
 	}
-	d, err := st.add(ctx, path)
-	if retryable(err) {
+	d, err := st.attachDrive(ctx, path)
+	if isRetryable(err) {
 		st.unopened.set(path, err, retryAdvice(err))
 		return false
 	}

@@ -14,12 +14,12 @@ import (
 // A server can write start.json to a directory whose drive was just removed. That directory must
 // still count as empty and become a new drive, and the old token must not be mistaken for a
 // restored backup.
-func TestDirectoryWithStartNoteIsEmpty(t *testing.T) {
+func TestDirectoryWithOnlyStartFileIsEmpty(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})
 	end := func(s *servertest.Server) {
 		t.Helper()
-		if err := s.End(); err != nil {
+		if err := s.Stop(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -39,11 +39,11 @@ func TestDirectoryWithStartNoteIsEmpty(t *testing.T) {
 		}
 	}
 	leave("photo.jpg", "of somebody else")
-	f.Refused(t, "not empty")
+	f.CheckStartFails(t, "not empty")
 	leave("start.json", `{"format":1,"last":"00ff","next":null}`)
 	for range 2 {
 		s = f.Start(t)
-		s.Wants(t, "key", body, nil)
+		s.CheckObject(t, "key", body, nil)
 		if _, err := os.Stat(filepath.Join(dir, "drive.json")); err != nil {
 			t.Error(err)
 		}

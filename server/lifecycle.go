@@ -9,7 +9,7 @@ import (
 
 // newLifecycleRunner creates the runner that applies lifecycle rules in the groups that this node
 // leads. It returns nil if lifecycle rules are disabled.
-func (s *server) newLifecycle(c *core) (*lifecycle.Runner, error) {
+func (s *server) newLifecycleRunner(c *core) (*lifecycle.Runner, error) {
 	if s.cfg.LifecycleInterval < 0 {
 		return nil, nil
 	}
@@ -23,9 +23,9 @@ func (s *server) newLifecycle(c *core) (*lifecycle.Runner, error) {
 	})
 }
 
-func (s *server) lifecycleFigures() telemetry.Lifecycle {
-	c := s.running()
-	if c == nil || !s.engineRuns() || c.lifecycle == nil {
+func (s *server) lifecycleStats() telemetry.Lifecycle {
+	c := s.currentCore()
+	if c == nil || !s.isEngineRunning() || c.lifecycle == nil {
 		return telemetry.Lifecycle{}
 	}
 	return telemetry.Lifecycle(c.lifecycle.Stats())

@@ -10,10 +10,10 @@ import (
 )
 
 // lostObjects finds the versions that have too few available shards to be read.
-type lost struct{ s *server }
+type lostObjects struct{ s *server }
 
 // driveAvailability returns a snapshot of which drives are serving now and which may serve again.
-func (l lost) serving() object.Serving {
+func (l lostObjects) driveAvailability() object.DriveStatusFunc {
 	view := l.s.directory.View()
 	removed := map[id.Node]bool{}
 	for i := range view.Nodes {
@@ -33,15 +33,15 @@ func (l lost) serving() object.Serving {
 }
 
 // Lost implements admin.Lost.
-func (l lost) Lost(ctx context.Context, bucket string, from *object.LostPlace, giveUp string) (*object.LostPage, error) {
-	e, serving, cluster := l.s.engine.Load(), l.serving(), l.s.core.storage.cluster.String()
-	if giveUp != "" && giveUp != cluster {
-		return nil, &operate.Refused{Code: operate.CodeInvalid, Why: "to confirm that the data should be marked as lost, specify the cluster ID, " + cluster}
+func (l lostObjects) FindLostVersions(ctx context.Context, bucket string, from *object.LostCursor, confirm string) (*object.LostPage, error) {
+	e, serving, cluster := l.s.engine.Load(), l.driveAvailability(), l.s.core.storage.cluster.String()
+	if confirm != "" && confirm != cluster {
+		return nil, &operate.RejectedError{Code: operate.CodeInvalid, Reason: "to confirm that the data should be marked as lost, specify the cluster ID, " + cluster}
 	}
-	page, err := e.Lost(ctx, bucket, from, serving)
-	for i := 0; err == nil && giveUp != "" && i < len(page.Lost); i++ {
+	page, err := e.FindLostVersions(ctx, bucket, from, serving)
+	for i := 0; err == nil && confirm != "" && i < len(page.Lost); i++ {
 		if v := &page.Lost[i]; !v.Away {
-			err = e.GiveUp(ctx, v, serving)
+			err = e.MarkVersionLost(ctx, v, serving)
 		}
 	}
 	return page, err

@@ -13,33 +13,33 @@ import (
 const (
 	// lostShardsPollInterval is how often all local drives, including reopened ones, are checked
 	// for lost shards.
-	lostPoll = 10 * time.Second
+	lostShardsPollInterval = 10 * time.Second
 	// maxScrubBackoff is the maximum time between attempts to start a cluster-wide scrub.
-	lostPause = time.Hour
+	maxScrubBackoff = time.Hour
 )
 
 // drivesWithLostShards returns the local drives that have lost an unknown set of shards. Only a
 // scrub of all groups can identify those shards.
-func (s *storage) lostShards() []*drive.Drive {
+func (s *storage) drivesWithLostShards() []*drive.Drive {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return !d.LostShards() })
+	return slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return !d.HasLostShards() })
 }
 
 // hasLostShards reports whether lost shards on a local drive reduce redundancy. It returns false
 // during an upgrade, because older nodes cannot complete the required scrub and the upgrade must
 // not be blocked.
-func (s *server) lacksShards(st *storage) bool {
-	return s.directory.View().Level >= release.Levels().Max && len(st.lostShards()) > 0
+func (s *server) hasLostShards(st *storage) bool {
+	return s.directory.View().Level >= release.Levels().Max && len(st.drivesWithLostShards()) > 0
 }
 
 // findLostShards starts a cluster-wide scrub when a local drive has lost shards, and retries until
 // every node has completed one.
 func (s *server) findLostShards(ctx context.Context) {
-	st := s.running().storage
-	s.operator.UseLosses(func() bool { return s.lacksShards(st) })
-	search := lossSearch{pause: lostPoll}
-	tick := time.NewTicker(lostPoll)
+	st := s.currentCore().storage
+	s.operator.SetLostShardsCheck(func() bool { return s.hasLostShards(st) })
+	search := lossSearch{backoff: lostShardsPollInterval}
+	tick := time.NewTicker(lostShardsPollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -47,67 +47,67 @@ func (s *server) findLostShards(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		lost := st.lostShards()
+		lost := st.drivesWithLostShards()
 		if len(lost) == 0 {
 			continue
 		}
 		status := s.operator.Status(ctx)
-		switch search.next(&status, time.Now()) {
-		case searchBegins:
+		switch search.nextStep(&status, time.Now()) {
+		case stepStartScrub:
 			if _, err := s.operator.StartScrub(ctx, false); err == nil {
-				search.drives, search.before = lost, completed(&status)
+				search.drives, search.lastScrubs = lost, lastScrubTimes(&status)
 				s.cfg.Logger.Info("started a cluster-wide scrub to find lost shards", "drive", lost[0].ID())
 			}
-		case searchEnds:
+		case stepFinish:
 			for _, d := range search.drives {
-				d.FoundShards()
+				d.ClearLostShards()
 			}
-			search = lossSearch{pause: lostPoll}
+			search = lossSearch{backoff: lostShardsPollInterval}
 		}
 	}
 }
 
 // lossSearch tracks the progress of a search for lost shards.
 type lossSearch struct {
-	drives []*drive.Drive       // drives that had lost shards when the scrub was requested
-	before map[string]time.Time // each node's last completed scrub at that time; nil before the first request
-	again  time.Time            // earliest time for another scrub request
-	pause  time.Duration
+	drives      []*drive.Drive       // drives that had lost shards when the scrub was requested
+	lastScrubs  map[string]time.Time // each node's last completed scrub at that time; nil before the first request
+	nextAttempt time.Time            // earliest time for another scrub request
+	backoff     time.Duration
 }
 
 // searchStep is the next action of a lossSearch.
 type searchStep int
 
 const (
-	searchWaits searchStep = iota
-	searchBegins
-	searchEnds
+	stepWait searchStep = iota
+	stepStartScrub
+	stepFinish
 )
 
 // nextStep returns the action to take. Each node scrubs only some of the groups, so the search ends
 // only when every node has completed a scrub since the request.
-func (l *lossSearch) next(st *operate.Status, now time.Time) searchStep {
+func (l *lossSearch) nextStep(st *operate.Status, now time.Time) searchStep {
 	silent := slices.ContainsFunc(st.Nodes, func(n operate.NodeStatus) bool { return n.Drives > 0 && !n.Answered })
 	// A resumed scrub does not count, because it may be an older scrub on a node that missed the
 	// request.
-	owes := func(n operate.NodeScrub) bool { return n.Resumed || !n.Last.After(l.before[n.Node]) }
+	owes := func(n operate.NodeScrub) bool { return n.Resumed || !n.Last.After(l.lastScrubs[n.Node]) }
 	switch {
 	case st.Scrub.Running: // it may have started before the shards were lost
-		return searchWaits
-	case l.before != nil && silent: // wait for unreachable nodes to scrub their groups
-		return searchWaits
-	case l.before != nil && !slices.ContainsFunc(st.Scrub.Nodes, owes):
-		return searchEnds
-	case now.Before(l.again):
-		return searchWaits
+		return stepWait
+	case l.lastScrubs != nil && silent: // wait for unreachable nodes to scrub their groups
+		return stepWait
+	case l.lastScrubs != nil && !slices.ContainsFunc(st.Scrub.Nodes, owes):
+		return stepFinish
+	case now.Before(l.nextAttempt):
+		return stepWait
 	}
-	l.again, l.pause = now.Add(l.pause), min(2*l.pause, lostPause)
-	return searchBegins
+	l.nextAttempt, l.backoff = now.Add(l.backoff), min(2*l.backoff, maxScrubBackoff)
+	return stepStartScrub
 }
 
 // lastScrubTimes returns the time at which each node last completed a scrub, according to that
 // node's clock.
-func completed(st *operate.Status) map[string]time.Time {
+func lastScrubTimes(st *operate.Status) map[string]time.Time {
 	all := map[string]time.Time{}
 	for _, n := range st.Scrub.Nodes {
 		all[n.Node] = n.Last

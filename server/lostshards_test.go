@@ -9,7 +9,7 @@ import (
 
 // Each node scrubs only some of the groups, so the search must also wait for a node that is still
 // starting after a power failure.
-func TestTheSearchForLostShardsWaitsForEveryNode(t *testing.T) {
+func TestLostShardSearchWaitsForAllNodes(t *testing.T) {
 	start := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	at := func(minutes int) time.Time { return start.Add(time.Duration(minutes) * time.Minute) }
 	status := func(answered bool, running bool, a, b time.Time) *operate.Status {
@@ -18,26 +18,26 @@ func TestTheSearchForLostShardsWaitsForEveryNode(t *testing.T) {
 			Scrub: operate.ScrubStatus{Running: running, Nodes: []operate.NodeScrub{{Node: "a", Last: a}, {Node: "b", Last: b}}},
 		}
 	}
-	search := lossSearch{pause: lostPoll}
+	search := lossSearch{backoff: lostShardsPollInterval}
 	for _, step := range []struct {
 		what   string
 		at     int
 		status *operate.Status
 		want   searchStep
 	}{
-		{"an earlier scrub is still running", 0, status(true, true, time.Time{}, time.Time{}), searchWaits},
-		{"one node is offline, and the others start scrubbing", 1, status(false, false, at(-100), at(-90)), searchBegins},
-		{"the scrub is running", 2, status(false, true, at(-100), at(-90)), searchWaits},
-		{"the scrub is done, but the node is still offline", 10, status(false, false, at(9), at(-90)), searchWaits},
-		{"the node is back, but has not scrubbed", 11, status(true, false, at(9), time.Time{}), searchBegins},
-		{"all nodes are done, and one clock is an hour behind", 20, status(true, false, at(19), at(-41)), searchEnds},
+		{"an earlier scrub is still running", 0, status(true, true, time.Time{}, time.Time{}), stepWait},
+		{"one node is offline, and the others start scrubbing", 1, status(false, false, at(-100), at(-90)), stepStartScrub},
+		{"the scrub is running", 2, status(false, true, at(-100), at(-90)), stepWait},
+		{"the scrub is done, but the node is still offline", 10, status(false, false, at(9), at(-90)), stepWait},
+		{"the node is back, but has not scrubbed", 11, status(true, false, at(9), time.Time{}), stepStartScrub},
+		{"all nodes are done, and one clock is an hour behind", 20, status(true, false, at(19), at(-41)), stepFinish},
 	} {
-		got := search.next(step.status, at(step.at))
+		got := search.nextStep(step.status, at(step.at))
 		if got != step.want {
 			t.Errorf("%s: %v, want %v", step.what, got, step.want)
 		}
-		if got == searchBegins {
-			search.before = completed(step.status)
+		if got == stepStartScrub {
+			search.lastScrubs = lastScrubTimes(step.status)
 		}
 	}
 }
@@ -46,9 +46,9 @@ func TestTheSearchForLostShardsWaitsForEveryNode(t *testing.T) {
 // shards.
 func TestSearchIgnoresResumedScrub(t *testing.T) {
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-	search := lossSearch{pause: lostPoll, before: map[string]time.Time{"a": {}}}
+	search := lossSearch{backoff: lostShardsPollInterval, lastScrubs: map[string]time.Time{"a": {}}}
 	nodes := []operate.NodeScrub{{Node: "a", Last: now}, {Node: "b", Last: now, Resumed: true}}
-	if got := search.next(&operate.Status{Scrub: operate.ScrubStatus{Nodes: nodes}}, now); got != searchBegins {
+	if got := search.nextStep(&operate.Status{Scrub: operate.ScrubStatus{Nodes: nodes}}, now); got != stepStartScrub {
 		t.Errorf("got step %v, want a new scrub request", got)
 	}
 }

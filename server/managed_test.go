@@ -14,7 +14,7 @@ import (
 
 // TestServerManagedKeysSurviveRestart also checks that a real client can list and read all versions
 // of a key.
-func TestKeysOfTheServerOutliveARestart(t *testing.T) {
+func TestServerManagedKeysSurviveRestart(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 3, erasure.Scheme{K: 1, M: 2})
 	r := f.Start(t)
@@ -37,7 +37,7 @@ func TestKeysOfTheServerOutliveARestart(t *testing.T) {
 		}
 		bodies[info.VersionID] = data
 	}
-	if err := r.End(); err != nil {
+	if err := r.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	r = f.Start(t)

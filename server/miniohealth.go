@@ -7,7 +7,7 @@ import (
 
 // minioHealthPaths maps MinIO's health check paths, which mc and MinIO's Helm charts use, to their
 // Holdfast equivalents.
-var minioHealth = map[string]string{
+var minioHealthPaths = map[string]string{
 	"/minio/health/live":         OperationsPrefix + "live",
 	"/minio/health/ready":        OperationsPrefix + "ready",
 	"/minio/health/cluster":      OperationsPrefix + "ready",
@@ -17,9 +17,9 @@ var minioHealth = map[string]string{
 // rewriteMinIOHealthCheck rewrites a MinIO health check to the equivalent Holdfast endpoint, and
 // returns other requests unchanged. A signed request is not a health check; it refers to an object
 // in a bucket named "minio".
-func translateHealth(r *http.Request) *http.Request {
-	path := minioHealth[r.URL.Path]
-	if path == "" || r.Method != http.MethodGet && r.Method != http.MethodHead || signed(r) {
+func rewriteMinIOHealthCheck(r *http.Request) *http.Request {
+	path := minioHealthPaths[r.URL.Path]
+	if path == "" || r.Method != http.MethodGet && r.Method != http.MethodHead || isSigned(r) {
 		return r
 	}
 	check := new(http.Request)
@@ -28,7 +28,7 @@ func translateHealth(r *http.Request) *http.Request {
 	return check
 }
 
-func signed(r *http.Request) bool {
+func isSigned(r *http.Request) bool {
 	q := r.URL.Query()
 	return r.Header.Get("Authorization") != "" || q.Has("X-Amz-Signature") || q.Has("Signature")
 }

@@ -12,11 +12,11 @@ import (
 
 // Once the drive's data has been rebuilt elsewhere, holdfast_drive_up is the only metric that shows
 // that the disk must be replaced.
-func TestDriveMissingAtStartIsAlerted(t *testing.T) {
+func TestDriveMissingAtStartIsReportedDown(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})
 	first := f.Start(t)
-	if err := first.End(); err != nil {
+	if err := first.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	lost := f.Config.Data[2]
@@ -30,7 +30,7 @@ func TestDriveMissingAtStartIsAlerted(t *testing.T) {
 		}
 	}
 	second := f.Start(t)
-	if _, text := second.Ask(t, servertest.Root, "s3", "GET", "/-/admin/v1/status", ""); !strings.Contains(text, lost+") is offline: ") || !strings.Contains(text, "not a directory") {
+	if _, text := second.SendRequest(t, servertest.Root, "s3", "GET", "/-/admin/v1/status", ""); !strings.Contains(text, lost+") is offline: ") || !strings.Contains(text, "not a directory") {
 		t.Errorf("the status does not say why the drive is not open:\n%s", text)
 	}
 	_, text := second.Fetch(t, "https://"+second.Address+"/-/metrics")

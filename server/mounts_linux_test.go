@@ -15,11 +15,11 @@ import (
 )
 
 // Data written under the mount point of an unmounted disk would be hidden once the disk is mounted.
-func TestUnmountedDiskGetsNoDrive(t *testing.T) {
+func TestUnmountedDiskIsNotFormatted(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})
-	if err := f.Start(t).End(); err != nil {
+	if err := f.Start(t).Stop(); err != nil {
 		t.Fatal(err)
 	}
 	disk, file := filepath.Join(f.Dir, "disk"), filepath.Join(f.Config.CertsDir, server.ClusterFile)
@@ -53,7 +53,7 @@ func TestUnmountedDiskGetsNoDrive(t *testing.T) {
 	if err := os.Rename(filepath.Join(f.Dir, "drive4"), f.Config.Data[3]); err != nil {
 		t.Fatal(err)
 	}
-	r.WaitWhole(t)
+	r.WaitFullRedundancy(t)
 	if _, text := r.Fetch(t, "https://"+r.Address+"/-/metrics"); strings.Contains(text, `drive=""`) {
 		t.Error("the drive still counts as missing")
 	}

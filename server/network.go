@@ -30,46 +30,46 @@ import (
 
 // network holds this node's connections to and from its peers. It is nil on a standalone server.
 type network struct {
-	cfg       *config
-	self      gossip.Node
-	identity  *rpc.Identity
-	pool      *rpc.Pool
-	listener  net.Listener // nil once the RPC server has taken it over
-	peers     *rpc.Server
-	serving   chan error
-	secrets   []secret.Cluster // initial gossip secrets
-	gossip    *gossip.Gossip
-	directory *cluster.Directory
-	transport *wire.Transport
-	router    *wire.Router
-	notices   *notice.Board
-	operators operate.Service
-	lender    *nodeserver.Server // serves the local drives to peers
-	stopWatch func()
+	cfg         *config
+	self        gossip.Node
+	identity    *rpc.Identity
+	pool        *rpc.Pool
+	listener    net.Listener // nil once the RPC server has taken it over
+	peers       *rpc.Server
+	serving     chan error
+	secrets     []secret.Cluster // initial gossip secrets
+	gossip      *gossip.Gossip
+	directory   *cluster.Directory
+	transport   *wire.Transport
+	router      *wire.Router
+	broadcaster *notice.Broadcaster
+	operators   operate.Service
+	driveServer *nodeserver.Server // serves the local drives to peers
+	stopWatch   func()
 
 	stopNameWatch func() // nil before startGossip
 
-	asking sync.Mutex
-	asked  time.Time // time of the last countLeaderless query
-	silent int       // groups that did not respond to that query
-	whySo  error
+	leaderCheckMu   sync.Mutex
+	lastLeaderCheck time.Time // time of the last countLeaderless query
+	numLeaderless   int       // groups that did not respond to that query
+	leaderErr       error
 }
 
 // finishWritesTimeout is how long a stopping node waits for incoming shard writes. It allows a slow
 // client to send a block or two.
-const writesPatience = 5 * time.Second
+const finishWritesTimeout = 5 * time.Second
 
 // peerStopTimeout is how long shutdown waits for RPCs from peers. It is short because peers can
 // retry on another node.
-const stopPeers = 2 * time.Second
+const peerStopTimeout = 2 * time.Second
 
 // resignTimeout limits the time spent on leadership transfers. Two ordinary elections would take no
 // longer.
-const resignPatience = 3 * time.Second
+const resignTimeout = 3 * time.Second
 
 // newNetwork creates this node's peer certificate and opens the peer port, but does not start
 // serving it.
-func newNetwork(cfg *config, self id.Node, clusterOf func() id.Cluster, role rpc.Role, s3Address string, replaced func(error)) (_ *network, err error) {
+func newNetwork(cfg *config, self id.Node, clusterOf func() id.Cluster, role rpc.Role, s3Address string, onSecretReplaced func(error)) (_ *network, err error) {
 	n := &network{cfg: cfg, self: gossip.Node{
 		ID: self, Name: cfg.Network.Name, Zone: cfg.Network.Zone, S3Address: s3Address, Storage: len(cfg.Data) > 0, Version: cfg.Version, Levels: release.Levels(),
 	}}
@@ -86,7 +86,7 @@ func newNetwork(cfg *config, self id.Node, clusterOf func() id.Cluster, role rpc
 		return nil, err
 	}
 	n.self.PeerAddress = net.JoinHostPort(cfg.Network.Advertise, port)
-	if n.identity, err = rpc.NewIdentity(rpc.Config{Secret: cfg.Secret, Node: self, Role: role, Cluster: clusterOf, Version: cfg.Version, Replaced: replaced, Rand: rand.Reader, Logger: cfg.Logger}); err != nil {
+	if n.identity, err = rpc.NewIdentity(rpc.Config{Secret: cfg.Secret, Node: self, Role: role, Cluster: clusterOf, Version: cfg.Version, OnSecretReplaced: onSecretReplaced, Rand: rand.Reader, Logger: cfg.Logger}); err != nil {
 		return nil, err
 	}
 	n.pool = rpc.NewPool(n.identity, cfg.Sockets.Dial)
@@ -94,7 +94,7 @@ func newNetwork(cfg *config, self id.Node, clusterOf func() id.Cluster, role rpc
 }
 
 // updateTrust applies the currently accepted cluster secrets to RPC and gossip.
-func (n *network) trust(peers rpc.Trust, secrets []secret.Cluster) error {
+func (n *network) updateTrust(peers rpc.Trust, secrets []secret.Cluster) error {
 	err := n.identity.SetTrust(peers)
 	if n.gossip == nil {
 		n.secrets = secrets
@@ -105,7 +105,7 @@ func (n *network) trust(peers rpc.Trust, secrets []secret.Cluster) error {
 
 // startGossip joins the gossip and creates the cluster directory, which keeps the drive clients in
 // routes up to date. abort is called if the advertised address turns out to be outdated.
-func (n *network) meet(ctx context.Context, clusterID id.Cluster, routes *nodeclient.Drives, seeds func(context.Context) []string, abort func(error)) (err error) {
+func (n *network) startGossip(ctx context.Context, clusterID id.Cluster, routes *nodeclient.Drives, seeds func(context.Context) []string, abort func(error)) (err error) {
 	n.self.Cluster = clusterID
 	_, port, err := net.SplitHostPort(n.cfg.Network.Gossip)
 	if err != nil {
@@ -116,7 +116,7 @@ func (n *network) meet(ctx context.Context, clusterID id.Cluster, routes *nodecl
 	if err != nil {
 		return err
 	}
-	n.stopNameWatch = inBackground(func(ctx context.Context) {
+	n.stopNameWatch = startBackground(func(ctx context.Context) {
 		if err := resolver.watch(ctx, n.cfg.Network.Advertise, ip); err != nil {
 			abort(err)
 		}
@@ -129,10 +129,10 @@ func (n *network) meet(ctx context.Context, clusterID id.Cluster, routes *nodecl
 	}
 	n.directory, err = cluster.NewDirectory(cluster.DirectoryConfig{
 		Self: n.self, Routes: routes, Gossip: n.gossip, Logger: n.cfg.Logger,
-		Ask: func(ctx context.Context, address string) (nodeclient.Report, error) {
-			return nodeclient.Ask(ctx, n.pool.Conn(address))
+		Poll: func(ctx context.Context, address string) (nodeclient.Report, error) {
+			return nodeclient.FetchReport(ctx, n.pool.Conn(address))
 		},
-		Remote: n.remote,
+		Remote: n.newRemoteDrive,
 	})
 	if err != nil {
 		return err
@@ -146,7 +146,7 @@ func (n *network) wireConfig() wire.Config {
 }
 
 // newRemoteDrive returns a client for a drive on another node.
-func (n *network) remote(address string, drive id.Drive) cluster.RemoteDrive {
+func (n *network) newRemoteDrive(address string, drive id.Drive) cluster.RemoteDrive {
 	r, err := nodeclient.NewRemote(nodeclient.Config{Pool: n.pool, Address: address, Drive: drive})
 	if err != nil { // unreachable: the directory always passes an address and a drive ID
 		panic(err)
@@ -161,7 +161,7 @@ func (n *network) serve(local *nodeclient.Drives, host *replica.Host, more ...fu
 	if err != nil {
 		return err
 	}
-	n.lender = drives
+	n.driveServer = drives
 	groups, err := wire.NewService(wire.ServiceConfig{Host: host, Logger: n.cfg.Logger})
 	if err != nil {
 		return err
@@ -169,7 +169,7 @@ func (n *network) serve(local *nodeclient.Drives, host *replica.Host, more ...fu
 	if n.router, err = wire.NewRouter(n.wireConfig(), host); err != nil {
 		return err
 	}
-	return n.answer(func(r *rpc.Server) error {
+	return n.startRPCServer(func(r *rpc.Server) error {
 		err := errors.Join(drives.Register(r), groups.Register(r))
 		for _, register := range more {
 			err = errors.Join(err, register(r))
@@ -179,7 +179,7 @@ func (n *network) serve(local *nodeclient.Drives, host *replica.Host, more ...fu
 }
 
 // startRPCServer starts serving the services that register adds on the peer port.
-func (n *network) answer(register func(*rpc.Server) error) (err error) {
+func (n *network) startRPCServer(register func(*rpc.Server) error) (err error) {
 	l := n.listener
 	if l == nil { // a previous RPC server closed the listener
 		if l, err = n.cfg.Sockets.Listen(n.cfg.Network.Peer); err != nil {
@@ -199,17 +199,17 @@ func (n *network) answer(register func(*rpc.Server) error) (err error) {
 }
 
 // startLayoutWatch keeps the directory and the keyring up to date until the network is stopped.
-func (n *network) watch(metadata cluster.Metadata) {
-	n.stopWatch = inBackground(func(ctx context.Context) { n.directory.Run(ctx, metadata) }, n.cfg.keys.Run)
+func (n *network) startLayoutWatch(metadata cluster.Metadata) {
+	n.stopWatch = startBackground(func(ctx context.Context) { n.directory.Run(ctx, metadata) }, n.cfg.keys.Run)
 }
 
 // trackFeatureLevel passes the cluster's active feature level to the RPC layer, which rejects peers
 // that do not support it.
-func (n *network) followLevel(ctx context.Context) {
+func (n *network) trackFeatureLevel(ctx context.Context) {
 	for {
 		changed := n.directory.Changed()
 		if level := n.directory.View().Level; level != 0 {
-			n.identity.SetActive(level)
+			n.identity.SetActiveLevel(level)
 		}
 		select {
 		case <-changed:
@@ -221,21 +221,21 @@ func (n *network) followLevel(ctx context.Context) {
 
 // reportUnreachableDrives notifies the replicas when a drive's node stops responding, so that they
 // elect new leaders without waiting for the Raft timeout.
-func (n *network) suspect(ctx context.Context, host *replica.Host) {
-	silent := map[id.Drive]bool{}
+func (n *network) reportUnreachableDrives(ctx context.Context, host *replica.Host) {
+	reported := map[id.Drive]bool{}
 	for {
 		changed := n.directory.Changed()
 		var news []id.Drive
 		for _, d := range n.directory.View().Drives {
 			if d.Alive || d.Local {
-				delete(silent, d.ID)
-			} else if !silent[d.ID] {
-				silent[d.ID] = true
+				delete(reported, d.ID)
+			} else if !reported[d.ID] {
+				reported[d.ID] = true
 				news = append(news, d.ID)
 			}
 		}
 		if len(news) > 0 {
-			host.Suspect(news)
+			host.SuspectDrives(news)
 		}
 		select {
 		case <-changed:
@@ -246,7 +246,7 @@ func (n *network) suspect(ctx context.Context, host *replica.Host) {
 }
 
 // isDriveFull reports whether the drive is known to have reached its free space reserve.
-func (n *network) full(d id.Drive) bool {
+func (n *network) isDriveFull(d id.Drive) bool {
 	drives := n.directory.View().Drives
 	i := slices.IndexFunc(drives, func(v cluster.DriveView) bool { return v.ID == d })
 	return i >= 0 && drives[i].Status.ReadOnly
@@ -254,18 +254,18 @@ func (n *network) full(d id.Drive) bool {
 
 // countLeaderless returns the number of groups that do not respond, and the error from one of them.
 // The result is cached for one second.
-func (n *network) leaderless(ctx context.Context) (int, error) {
-	n.asking.Lock()
-	defer n.asking.Unlock()
-	if time.Since(n.asked) > time.Second {
-		n.silent, n.whySo = n.router.Leaderless(ctx)
-		n.asked = time.Now()
+func (n *network) countLeaderless(ctx context.Context) (int, error) {
+	n.leaderCheckMu.Lock()
+	defer n.leaderCheckMu.Unlock()
+	if time.Since(n.lastLeaderCheck) > time.Second {
+		n.numLeaderless, n.leaderErr = n.router.CountLeaderless(ctx)
+		n.lastLeaderCheck = time.Now()
 	}
-	return n.silent, n.whySo
+	return n.numLeaderless, n.leaderErr
 }
 
 // driveStatuses returns the last known status of every drive in the cluster.
-func (n *network) fleet() []node.Status {
+func (n *network) driveStatuses() []node.Status {
 	var all []node.Status
 	v := n.directory.View()
 	for _, d := range v.Drives {
@@ -273,17 +273,17 @@ func (n *network) fleet() []node.Status {
 		st.ID, st.Out = d.ID, st.Out || !d.Alive
 		all = append(all, st)
 	}
-	return withoutGivenUp(all, v)
+	return withoutLostDrives(all, v)
 }
 
 // groupMembers returns the drives that hold a replica of each group, including groups led by other
 // nodes.
-func (n *network) members(ctx context.Context) map[uint32][]id.Drive {
-	return upkeep.MembersOf(n.router.Status(ctx).Groups)
+func (n *network) groupMembers(ctx context.Context) map[uint32][]id.Drive {
+	return upkeep.MembersByGroup(n.router.Status(ctx).Groups)
 }
 
 // nodeSummary lists the reachable and unreachable nodes for a log message.
-func (n *network) summary() string {
+func (n *network) nodeSummary() string {
 	var here, away []string
 	for _, node := range n.directory.View().Nodes {
 		name := cmp.Or(node.Name, node.ID.String())
@@ -298,7 +298,7 @@ func (n *network) summary() string {
 
 // resign transfers the leadership of this node's groups to other nodes.
 func (n *network) resign(host *replica.Host) {
-	ctx, cancel := context.WithTimeout(context.Background(), resignPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), resignTimeout)
 	defer cancel()
 	host.Resign(ctx)
 }
@@ -306,15 +306,15 @@ func (n *network) resign(host *replica.Host) {
 // finishWrites waits for other nodes to finish writing shards to the local drives. An upload would
 // fail if it lost several drives at the same time.
 func (n *network) finishWrites() {
-	if n != nil && n.lender != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), writesPatience)
+	if n != nil && n.driveServer != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), finishWritesTimeout)
 		defer cancel()
-		n.lender.Finish(ctx)
+		n.driveServer.Drain(ctx)
 	}
 }
 
 // leaveGossip announces to the other nodes that this node is stopping.
-func (n *network) leave() {
+func (n *network) leaveGossip() {
 	if n.gossip != nil {
 		if err := n.gossip.Leave(); err != nil {
 			n.cfg.Logger.Warn("cannot notify the other nodes of this node's shutdown", "error", err)
@@ -327,7 +327,7 @@ func (n *network) stopServing() {
 	if n.peers == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), stopPeers)
+	ctx, cancel := context.WithTimeout(context.Background(), peerStopTimeout)
 	defer cancel()
 	n.peers.Stop(ctx)
 	if err := <-n.serving; err != nil {
@@ -340,8 +340,8 @@ func (n *network) stopServing() {
 func (n *network) stop() error {
 	var errs []error
 	n.stopServing()
-	if n.notices != nil {
-		n.notices.Close()
+	if n.broadcaster != nil {
+		n.broadcaster.Close()
 	}
 	if n.stopNameWatch != nil {
 		n.stopNameWatch()

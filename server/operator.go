@@ -11,14 +11,14 @@ import (
 func (s *server) newOperator() (*operate.Operator, error) {
 	c, n := s.core, s.network
 	cfg := operate.Config{
-		Metadata: c.meta, Layout: s.directory, Repair: c.repair, Rebalance: c.rebalance, Groups: c.storage.host, Healed: c.storage.opener.Healed,
-		Condition: s.condition, RepairAfter: s.cfg.Network.RepairAfter, Secrets: s.cfg.keys, History: s.metrics.History, Replicas: s.replicated, Version: s.cfg.Version, Audit: s.audit, Logger: s.cfg.Logger,
+		Metadata: c.meta, Layout: s.directory, Repair: c.repair, Rebalance: c.rebalance, Groups: c.storage.host, Healed: c.storage.opener.RepairCount,
+		Condition: s.condition, RepairAfter: s.cfg.Network.RepairAfter, Secrets: s.cfg.keys, History: s.metrics.History, Replicas: s.replicationStats, Version: s.cfg.Version, Audit: s.audit, Logger: s.cfg.Logger,
 	}
 	if len(s.cfg.Data) > 0 { // front nodes cannot add drives, which would go missing at every restart
-		cfg.AddDrive, cfg.Place = s.addDrive, s.place
+		cfg.AddDrive, cfg.Locate = s.addDrive, s.checkNewDrivePath
 	}
 	if n == nil {
-		cfg.Node = standaloneNode(c.storage.cluster)
+		cfg.Node = standaloneNodeID(c.storage.cluster)
 		return operate.New(cfg)
 	}
 	cfg.Node, cfg.Groups = n.self.ID, n.router

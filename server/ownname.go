@@ -52,11 +52,11 @@ func (r nameResolver) resolve(ctx context.Context, host string) (string, error) 
 			r.logger.Warn("advertising an address that is not local, assuming NAT; set --advertise to the IP address to skip the wait", "name", host, "address", ips[0])
 			return ips[0].String(), nil
 		}
-		if time.Since(logged) >= waitLine {
+		if time.Since(logged) >= waitLogInterval {
 			logged = time.Now()
 			r.logger.Warn("waiting for this node's name to resolve to a local address; check DNS and --advertise", "name", host, "addresses", ips, "error", err)
 		}
-		if err := beat.Pause(ctx, time.Second); err != nil {
+		if err := beat.Sleep(ctx, time.Second); err != nil {
 			return "", err
 		}
 	}
@@ -64,7 +64,7 @@ func (r nameResolver) resolve(ctx context.Context, host string) (string, error) 
 
 // addresses returns the addresses of host, IPv4 first, and the local one to advertise, if any.
 func (r nameResolver) addresses(ctx context.Context, host string) (all []net.IP, local net.IP, err error) {
-	ctx, cancel := context.WithTimeout(ctx, resolvePatience)
+	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
 	defer cancel()
 	all, err = r.lookup(ctx, "ip", host)
 	slices.SortStableFunc(all, func(a, b net.IP) int { return len(b.To4()) - len(a.To4()) })
@@ -83,7 +83,7 @@ func (r nameResolver) watch(ctx context.Context, host, advertised string) error 
 	if host == advertised || r.isLocal(ip) {
 		return nil
 	}
-	for beat.Pause(ctx, nameCheckInterval) == nil {
+	for beat.Sleep(ctx, nameCheckInterval) == nil {
 		all, local, _ := r.addresses(ctx, host) // a failed lookup is retried
 		// A name may resolve to a loopback address while DNS is unavailable.
 		if local != nil && !local.IsLoopback() && !slices.ContainsFunc(all, ip.Equal) {

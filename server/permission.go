@@ -19,22 +19,22 @@ var hiddenFromService = []string{"/home", "/root", "/run/user"}
 // ExplainPermission extends a file permission error with the name of the current user and a command
 // that fixes the problem. It returns other errors unchanged.
 func ExplainPermission(err error) error {
-	var at *fs.PathError
-	if !errors.Is(err, fs.ErrPermission) || !errors.As(err, &at) {
+	var pathErr *fs.PathError
+	if !errors.Is(err, fs.ErrPermission) || !errors.As(err, &pathErr) {
 		return err
 	}
-	return fmt.Errorf("%w; %s", err, permissionHelp(at.Path))
+	return fmt.Errorf("%w; %s", err, permissionHelp(pathErr.Path))
 }
 
 // permissionHelp returns advice on how to give this process access to path.
 func permissionHelp(path string) string {
-	who := strconv.Itoa(os.Geteuid())
-	if u, err := user.LookupId(who); err == nil {
-		who = u.Username
+	username := strconv.Itoa(os.Geteuid())
+	if u, err := user.LookupId(username); err == nil {
+		username = u.Username
 	}
 	if os.Getenv("INVOCATION_ID") != "" { // set by systemd
 		for _, dir := range hiddenFromService {
-			if isBelow(path, dir) {
+			if isWithinDir(path, dir) {
 				return fmt.Sprintf("the systemd service cannot access anything below %s: use another directory", dir)
 			}
 		}
@@ -42,14 +42,14 @@ func permissionHelp(path string) string {
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && !info.IsDir():
-		return fmt.Sprintf("the server runs as user %s, who must be able to read the file: chown %s %s", who, shell.Word(who, "USER"), shell.Word(path, "PATH"))
+		return fmt.Sprintf("the server runs as user %s, who must be able to read the file: chown %s %s", username, shell.Word(username, "USER"), shell.Word(path, "PATH"))
 	case err == nil:
-		return fmt.Sprintf("the server runs as user %s, who must own the directory: chown -R %s %s", who, shell.Word(who, "USER"), shell.Word(path, "PATH"))
+		return fmt.Sprintf("the server runs as user %s, who must own the directory: chown -R %s %s", username, shell.Word(username, "USER"), shell.Word(path, "PATH"))
 	}
-	return fmt.Sprintf("the server runs as user %s, who must own the directory: install -d -o %s %s", who, shell.Word(who, "USER"), shell.Word(path, "PATH"))
+	return fmt.Sprintf("the server runs as user %s, who must own the directory: install -d -o %s %s", username, shell.Word(username, "USER"), shell.Word(path, "PATH"))
 }
 
-func isBelow(path, dir string) bool {
+func isWithinDir(path, dir string) bool {
 	path = filepath.Clean(path)
 	return path == dir || strings.HasPrefix(path, dir+"/")
 }

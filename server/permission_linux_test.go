@@ -10,7 +10,7 @@ import (
 // A new file system is owned by root, while the server runs as another user. The error must list
 // every such directory with a command that fixes it. If there are other drives, the server must
 // start with them.
-func TestDirectoryOfRootIsExplained(t *testing.T) {
+func TestRootOwnedDirectoryErrorSuggestsFix(t *testing.T) {
 	dir := t.TempDir()
 	for _, d := range []string{filepath.Dir(dir), dir} { // t.TempDir creates private directories
 		if err := os.Chmod(d, 0o755); err != nil {
@@ -24,7 +24,7 @@ func TestDirectoryOfRootIsExplained(t *testing.T) {
 		}
 	}
 	cfg := config{Config: Config{Data: []string{made, missing}, CertsDir: dir}}
-	asPlainUser(t, func() {
+	runUnprivileged(t, func() {
 		dirs := inspectDrives(&cfg)
 		_, err := planDrives(dirs, false)
 		if err == nil {
@@ -36,14 +36,14 @@ func TestDirectoryOfRootIsExplained(t *testing.T) {
 				t.Errorf("%q is not in: %v", want, err)
 			}
 		}
-		p, err := planDrives(append(dirs, found{path: "old", cluster: [16]byte{1}, drive: [16]byte{1}}), false)
-		if err != nil || len(p.open) != 1 || len(p.passed) != 2 {
+		p, err := planDrives(append(dirs, dirState{path: "old", cluster: [16]byte{1}, drive: [16]byte{1}}), false)
+		if err != nil || len(p.open) != 1 || len(p.skipped) != 2 {
 			t.Errorf("the existing drive is not opened: %+v, %v", p, err)
 		}
 	})
 }
 
-func TestServiceCannotSeeHomes(t *testing.T) {
+func TestPermissionHelpMentionsProtectHome(t *testing.T) {
 	t.Setenv("INVOCATION_ID", "")
 	if help := permissionHelp("/home/ann/disk1"); strings.Contains(help, "systemd") {
 		t.Error(help)

@@ -19,47 +19,47 @@ import (
 const mountsFile = "/proc/self/mountinfo"
 
 // checkNewDrivePath describes the file system on which a new drive at path would be created.
-func (s *server) place(path string) (operate.Place, error) {
-	return placeOf(path, s.core.storage.localFleet(), s.cfg.OneDisk)
+func (s *server) checkNewDrivePath(path string) (operate.Location, error) {
+	return describeLocation(path, s.core.storage.localDriveStatuses(), s.cfg.OneDisk)
 }
 
 // describeLocation describes the file system that contains path. It adds a warning if that is the
 // system disk, which often indicates a mistyped path, or if another drive uses it. oneDisk
 // suppresses both warnings.
-func placeOf(path string, drives []node.Status, oneDisk bool) (operate.Place, error) {
-	at := path
-	for !there(at) && at != filepath.Dir(at) {
-		at = filepath.Dir(at)
+func describeLocation(path string, drives []node.Status, oneDisk bool) (operate.Location, error) {
+	existing := path
+	for !pathExists(existing) && existing != filepath.Dir(existing) {
+		existing = filepath.Dir(existing)
 	}
-	room, err := vfs.OS{}.Space(at)
+	space, err := vfs.OS{}.Space(existing)
 	if err != nil {
-		return operate.Place{}, fmt.Errorf("cannot determine the free space in %s: %w", at, err)
+		return operate.Location{}, fmt.Errorf("cannot determine the free space in %s: %w", existing, err)
 	}
-	p := operate.Place{Path: path, Mount: cmp.Or(mountPoint(at), "/"), Total: room.Total, Free: room.Free}
+	p := operate.Location{Path: path, Mount: cmp.Or(mountPoint(existing), "/"), Total: space.Total, Free: space.Free}
 	if mounts, err := os.ReadFile(mountsFile); err == nil {
-		p.FileSystem = fileSystemAt(string(mounts), p.Mount)
+		p.FileSystem = describeMount(string(mounts), p.Mount)
 	}
 	if oneDisk {
-		if parent := filepath.Dir(path); !there(parent) { // with oneDisk, the parent directory is expected to exist
+		if parent := filepath.Dir(path); !pathExists(parent) { // with oneDisk, the parent directory is expected to exist
 			p.Doubts = []string{fmt.Sprintf("%s does not exist and would be created; check the path", parent)}
 		}
 		return p, nil
 	}
-	var beside []string
-	location := disks.Locate(at)
+	var sharing []string
+	location := disks.Locate(existing)
 	for i := range drives {
 		switch d := &drives[i]; {
 		case filepath.Clean(d.Path) == path: // already a drive
 			return p, nil
-		case d.FileSystem == cmp.Or(location.Pool, room.Device) && room.Device != 0:
-			beside = append(beside, d.Path)
+		case d.FileSystem == cmp.Or(location.Pool, space.Device) && space.Device != 0:
+			sharing = append(sharing, d.Path)
 		}
 	}
-	if len(beside) > 0 {
-		slices.Sort(beside)
-		p.Doubts = append(p.Doubts, fmt.Sprintf("%s is on the same file system as %s, so they share free space and will fail together", path, strings.Join(beside, ", ")))
+	if len(sharing) > 0 {
+		slices.Sort(sharing)
+		p.Doubts = append(p.Doubts, fmt.Sprintf("%s is on the same file system as %s, so they share free space and will fail together", path, strings.Join(sharing, ", ")))
 	}
-	if system, err := (vfs.OS{}).Space("/"); err == nil && system.Device == room.Device {
+	if system, err := (vfs.OS{}).Space("/"); err == nil && system.Device == space.Device {
 		p.Doubts = append([]string{path + " is on the system disk because no other file system is mounted there; objects could fill the system disk"}, p.Doubts...)
 	}
 	return p, nil
@@ -67,7 +67,7 @@ func placeOf(path string, drives []node.Status, oneDisk bool) (operate.Place, er
 
 // describeMount looks up a mount point in the contents of mountsFile, and returns its type and
 // device, such as "xfs on /dev/sdb1".
-func fileSystemAt(mounts, point string) (found string) {
+func describeMount(mounts, point string) (found string) {
 	escaped := strings.NewReplacer(`\`, `\134`, " ", `\040`, "\t", `\011`, "\n", `\012`).Replace(point)
 	for line := range strings.Lines(mounts) {
 		mount, system, _ := strings.Cut(line, " - ")

@@ -16,11 +16,11 @@ import (
 // condition returns this node's problems for the cluster status.
 func (s *server) condition() operate.Condition {
 	now := time.Now()
-	c := operate.Condition{Started: s.began, Unopened: append(s.core.storage.unopened.list(), s.core.storage.withoutRoom()...), Corrupt: s.core.storage.corrupt()}
+	c := operate.Condition{Started: s.startTime, Unopened: append(s.core.storage.unopened.list(), s.core.storage.outOfSpaceDrives()...), Corrupt: s.core.storage.corruptDrives()}
 	if text := clockProblem(now, s.directory.Clocks()); text != "" {
 		c.Problems = append(c.Problems, text)
 	}
-	if shown, err := s.certificate.get(&tls.ClientHelloInfo{}); err == nil && shown.Leaf != nil {
+	if shown, err := s.certificate.getCertificate(&tls.ClientHelloInfo{}); err == nil && shown.Leaf != nil {
 		path := cmp.Or(s.cfg.TLSCert, filepath.Join(s.cfg.certsDir(), "public.crt"))
 		if text := certificateProblem(shown.Leaf, path, now); text != "" {
 			c.Problems = append(c.Problems, text)
@@ -33,33 +33,33 @@ func (s *server) condition() operate.Condition {
 
 // outOfSpaceDrives returns the drives that were taken offline because other programs filled their
 // file systems.
-func (s *storage) withoutRoom() (all []operate.Unopened) {
+func (s *storage) outOfSpaceDrives() (all []operate.UnopenedDrive) {
 	s.mu.Lock()
 	drives := slices.Clone(s.drives)
 	s.mu.Unlock()
 	for _, d := range drives {
-		if d.OutOfRoom() {
+		if d.IsOutOfSpace() {
 			st := d.Status()
-			all = append(all, operate.Unopened{Path: st.Path, Reason: st.Reason, Advice: adviceRoom})
+			all = append(all, operate.UnopenedDrive{Path: st.Path, Reason: st.Reason, Advice: adviceFreeSpace})
 		}
 	}
 	return all
 }
 
 // corruptDrives returns the drives whose metadata is corrupt and waiting to be repaired.
-func (s *storage) corrupt() (all []operate.Corrupt) {
-	for d, why := range s.opener.Waiting() {
+func (s *storage) corruptDrives() (all []operate.CorruptDrive) {
+	for d, reason := range s.opener.PendingRepairs() {
 		if open := s.Find(d); open != nil {
-			all = append(all, operate.Corrupt{Path: open.Status().Path, Reason: why.Error()})
+			all = append(all, operate.CorruptDrive{Path: open.Status().Path, Reason: reason.Error()})
 		}
 	}
-	slices.SortFunc(all, func(a, b operate.Corrupt) int { return cmp.Compare(a.Path, b.Path) })
+	slices.SortFunc(all, func(a, b operate.CorruptDrive) int { return cmp.Compare(a.Path, b.Path) })
 	return all
 }
 
 // maxClockSkew is the clock difference above which the status reports a problem. Signature
 // verification fails at 15 minutes.
-const maxClockError = time.Minute
+const maxClockSkew = time.Minute
 
 // clockProblem returns a warning if the local clock differs from most other nodes by more than
 // maxClockSkew, and "" otherwise.
@@ -72,28 +72,28 @@ func clockProblem(now time.Time, others []time.Time) string {
 		ahead[i] = now.Sub(t)
 	}
 	slices.SortFunc(ahead, func(a, b time.Duration) int { return cmp.Compare(a.Abs(), b.Abs()) })
-	most := ahead[(len(ahead)-1)/2].Round(time.Second)
-	if most.Abs() <= maxClockError {
+	median := ahead[(len(ahead)-1)/2].Round(time.Second)
+	if median.Abs() <= maxClockSkew {
 		return ""
 	}
 	side := "ahead of"
-	if most < 0 {
+	if median < 0 {
 		side = "behind"
 	}
-	return fmt.Sprintf("its clock is %s %s the other nodes. Synchronize it, for example with chrony; at 15 minutes of skew, client requests are rejected", most.Abs(), side)
+	return fmt.Sprintf("its clock is %s %s the other nodes. Synchronize it, for example with chrony; at 15 minutes of skew, client requests are rejected", median.Abs(), side)
 }
 
 // maxExpiryWarning is how long before a certificate expires the status starts to warn. Short-lived
 // certificates get a shorter period, because they are renewed closer to expiry.
-const maxRenewalNotice = 14 * 24 * time.Hour
+const maxExpiryWarning = 14 * 24 * time.Hour
 
 // certificateProblem returns a warning if the certificate is not currently valid or expires soon,
 // and "" otherwise.
 func certificateProblem(c *x509.Certificate, path string, now time.Time) string {
-	if fault := pki.OutOfTime(c, now); fault != "" {
+	if fault := pki.ValidityProblem(c, now); fault != "" {
 		return fmt.Sprintf("clients reject its certificate %s: %s. Replace the file; the server loads it without a restart", path, fault)
 	}
-	if left := c.NotAfter.Sub(now); left < min(maxRenewalNotice, c.NotAfter.Sub(c.NotBefore)/6) {
+	if left := c.NotAfter.Sub(now); left < min(maxExpiryWarning, c.NotAfter.Sub(c.NotBefore)/6) {
 		return fmt.Sprintf("its certificate %s expires on %s UTC. Replace the file; the server loads it without a restart", path, c.NotAfter.UTC().Format(time.DateTime))
 	}
 	return ""
@@ -101,8 +101,8 @@ func certificateProblem(c *x509.Certificate, path string, now time.Time) string 
 
 // certificateExpiry returns the Unix time at which the client-facing certificate expires, or 0 if
 // it is unknown.
-func (s *server) certificateEnds() float64 {
-	shown, err := s.certificate.get(nil)
+func (s *server) certificateExpiry() float64 {
+	shown, err := s.certificate.getCertificate(nil)
 	if err != nil || shown.Leaf == nil {
 		return 0
 	}
@@ -121,7 +121,7 @@ func (s *server) bootstrapProblems() (lines []string) {
 	}
 	all := a.Problems()
 	for _, p := range all[:min(len(all), maxBootstrapProblems)] {
-		lines = append(lines, fmt.Sprintf("cannot apply %s from --bootstrap: %v. Correct the problem; the node retries automatically", p.What, p.Why))
+		lines = append(lines, fmt.Sprintf("cannot apply %s from --bootstrap: %v. Correct the problem; the node retries automatically", p.Entry, p.Err))
 	}
 	if more := len(all) - len(lines); more > 0 {
 		lines = append(lines, fmt.Sprintf("cannot apply %d more entries from --bootstrap; see the node's log", more))

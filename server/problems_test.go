@@ -8,7 +8,7 @@ import (
 )
 
 // Only the node with the wrong clock reports the problem.
-func TestClockThatIsWrongIsNamed(t *testing.T) {
+func TestClockSkewIsReported(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	for _, c := range []struct {
 		others []time.Duration
@@ -31,7 +31,7 @@ func TestClockThatIsWrongIsNamed(t *testing.T) {
 }
 
 // There must be no warning while an ACME client would still renew the certificate in time.
-func TestCertificateIsNamedBeforeItExpires(t *testing.T) {
+func TestExpiringCertificateIsReported(t *testing.T) {
 	day := 24 * time.Hour
 	began := time.Unix(1_000_000, 0)
 	for _, c := range []struct {

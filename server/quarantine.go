@@ -10,7 +10,7 @@ import (
 
 const (
 	// quarantinePollInterval is the time between scans for quarantined directories.
-	quarantinePoll = 10 * time.Second
+	quarantinePollInterval = 10 * time.Second
 	// quarantineAdvice tells the operator when it is safe to delete quarantined metadata.
 	quarantineAdvice = "delete it once status shows full redundancy and no objects are missing; until then it may be the last copy of some metadata"
 )
@@ -20,7 +20,7 @@ const (
 func (s *storage) watchQuarantine(ctx context.Context) {
 	for {
 		s.scanQuarantine()
-		if beat.Pause(ctx, quarantinePoll) != nil {
+		if beat.Sleep(ctx, quarantinePollInterval) != nil {
 			return
 		}
 	}

@@ -17,7 +17,7 @@ import (
 func TestQuarantinedDirectoriesAreReportedAndKept(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})
-	if err := f.Start(t).End(); err != nil {
+	if err := f.Start(t).Stop(); err != nil {
 		t.Fatal(err)
 	}
 	paths := []string{filepath.Join(f.Config.Data[0], "badger.damaged"), filepath.Join(f.Config.Data[0], "raft.damaged")}
@@ -29,7 +29,7 @@ func TestQuarantinedDirectoriesAreReportedAndKept(t *testing.T) {
 	s := f.Start(t)
 	var status operate.Status
 	servertest.Eventually(t, "status and log report both directories", func() bool {
-		_, body := s.Ask(t, servertest.Root, "s3", "GET", "/-/admin/v1/status", "")
+		_, body := s.SendRequest(t, servertest.Root, "s3", "GET", "/-/admin/v1/status", "")
 		return json.Unmarshal([]byte(body), &status) == nil && len(status.Notes) == len(paths) &&
 			strings.Contains(f.Log.String(), paths[1])
 	})

@@ -21,12 +21,12 @@ import (
 // startReopener enables the automatic recovery of full and corrupt drives. The replicas must
 // already be running. serve puts a drive into service, and driveStatuses returns the status of all
 // drives in the cluster.
-func (s *storage) startReopening(serve func(*drive.Drive), fleet func() []node.Status) {
+func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() []node.Status) {
 	s.serve = serve
-	s.opener.Start(reopen.Config{Drives: s, Groups: s.host, Fleet: fleet, Serve: serve, Logger: s.cfg.Logger})
-	for _, path := range s.late {
-		s.opener.OpenWhenRoom(s.driveConfig(path), func(ctx context.Context) (*drive.Drive, error) {
-			d, err := s.add(ctx, path)
+	s.opener.Start(reopen.Config{Drives: s, Groups: s.host, DriveStatuses: driveStatuses, Serve: serve, Logger: s.cfg.Logger})
+	for _, path := range s.retryPaths {
+		s.opener.OpenInBackground(s.driveConfig(path), func(ctx context.Context) (*drive.Drive, error) {
+			d, err := s.attachDrive(ctx, path)
 			if err != nil {
 				s.unopened.set(path, err, retryAdvice(err))
 			}
@@ -37,25 +37,25 @@ func (s *storage) startReopening(serve func(*drive.Drive), fleet func() []node.S
 
 // localDriveStatuses returns the status of this node's drives. On a standalone server, these are
 // all the drives.
-func (s *storage) localFleet() (all []node.Status) {
+func (s *storage) localDriveStatuses() (all []node.Status) {
 	for _, d := range s.routes.All() {
 		all = append(all, d.Status())
 	}
 	if directory := s.directory.Load(); directory != nil {
-		return withoutGivenUp(all, directory.View())
+		return withoutLostDrives(all, directory.View())
 	}
 	return all
 }
 
 // withoutLostDrives removes the drives that are permanently offline, so that the repair of a
 // corrupt drive does not wait for them.
-func withoutGivenUp(all []node.Status, v *cluster.View) []node.Status {
-	givenUp := map[id.Drive]bool{}
+func withoutLostDrives(all []node.Status, v *cluster.View) []node.Status {
+	lost := map[id.Drive]bool{}
 	for i := range v.Drives {
 		d := &v.Drives[i]
-		givenUp[d.ID] = d.State == metapb.Drive_GONE || d.State == metapb.Drive_RETIRED
+		lost[d.ID] = d.State == metapb.Drive_GONE || d.State == metapb.Drive_RETIRED
 	}
-	return slices.DeleteFunc(all, func(st node.Status) bool { return st.Out && givenUp[st.ID] })
+	return slices.DeleteFunc(all, func(st node.Status) bool { return st.Out && lost[st.ID] })
 }
 
 // Release implements reopen.Drives.
@@ -66,7 +66,7 @@ func (s *storage) Release(d id.Drive) error {
 
 // Reopen implements reopen.Drives.
 func (s *storage) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, error) {
-	fresh, err := s.openAnother(ctx, s.driveConfig(old.Status().Path), old.ID())
+	fresh, err := s.openAndStartReplicas(ctx, s.driveConfig(old.Status().Path), old.ID())
 	if err != nil {
 		return nil, err
 	}
@@ -83,11 +83,11 @@ func (s *storage) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, e
 // openAndStartReplicas opens a drive on a running node and starts its replicas. Unless want is
 // zero, the drive must have that ID. After a kind.Full error, the caller should retry once space is
 // available.
-func (s *storage) openAnother(ctx context.Context, config drive.Config, want id.Drive) (*drive.Drive, error) {
+func (s *storage) openAndStartReplicas(ctx context.Context, config drive.Config, want id.Drive) (*drive.Drive, error) {
 	path := filepath.Clean(config.Path)
 	// if closing fails, Open either recovers the drive or reports the error
 	if before, ok := s.unclosed.LoadAndDelete(path); ok {
-		if err := s.discard(path, before.(*drive.Drive)); errors.Is(err, drive.ErrStillOpen) {
+		if err := s.closeUnusedDrive(path, before.(*drive.Drive)); errors.Is(err, drive.ErrStillOpen) {
 			return nil, err
 		}
 	}
@@ -101,14 +101,14 @@ func (s *storage) openAnother(ctx context.Context, config drive.Config, want id.
 		err = kind.Wrap(kind.Full, err, "open %s", path)
 	}
 	if err != nil {
-		return nil, errors.Join(err, s.discard(path, d))
+		return nil, errors.Join(err, s.closeUnusedDrive(path, d))
 	}
 	return d, nil
 }
 
 // closeUnusedDrive closes a drive that was never put into service. If the drive stays open and
 // locked, for example because its disk is full, the next openAndStartReplicas call closes it.
-func (s *storage) discard(path string, d *drive.Drive) error {
+func (s *storage) closeUnusedDrive(path string, d *drive.Drive) error {
 	err := d.Close()
 	if errors.Is(err, drive.ErrStillOpen) {
 		s.unclosed.Store(path, d)

@@ -20,22 +20,22 @@ import (
 
 // The repair of a corrupt drive waits for offline drives that may return, but not for drives that
 // are permanently lost.
-func TestNobodyWaitsForGivenUpDrives(t *testing.T) {
+func TestRepairDoesNotWaitForLostDrives(t *testing.T) {
 	var v cluster.View
 	var all []node.Status
 	for i, state := range []metapb.Drive_State{metapb.Drive_ACTIVE, metapb.Drive_GONE, metapb.Drive_RETIRED} {
 		v.Drives = append(v.Drives, cluster.DriveView{ID: id.Drive{byte(i)}, State: state})
 		all = append(all, node.Status{ID: id.Drive{byte(i)}, Out: true})
 	}
-	if got := withoutGivenUp(slices.Clone(all), &v); !slices.Equal(got, all[:1]) {
+	if got := withoutLostDrives(slices.Clone(all), &v); !slices.Equal(got, all[:1]) {
 		t.Errorf("remaining drives: %v", got)
 	}
 }
 
 // If the disk fills up between opening the database and the Raft log, the drive can neither start
 // nor close. Its lock must not prevent a later attempt from opening it.
-func TestADriveThatCanNeitherServeNorCloseIsOpenedLater(t *testing.T) {
-	s, _ := openOne(t)
+func TestReopenAfterFailedCloseOnFullDisk(t *testing.T) {
+	s, _ := openSingleDriveStorage(t)
 	var room, tight atomic.Bool // if tight is set, the disk fills up when the Raft log is opened
 	s.cfg.Drive.FS = vfs.NewFaulty(vfs.OS{}, func(c vfs.Call) vfs.Fault {
 		switch {
@@ -64,7 +64,7 @@ func TestADriveThatCanNeitherServeNorCloseIsOpenedLater(t *testing.T) {
 		return d
 	}
 	path := filepath.Join(t.TempDir(), "added")
-	d := open("add", func() (*drive.Drive, error) { return s.add(t.Context(), path) })
+	d := open("add", func() (*drive.Drive, error) { return s.attachDrive(t.Context(), path) })
 	if err := errors.Join(s.Release(d.ID()), d.Close()); err != nil {
 		t.Fatal(err)
 	}

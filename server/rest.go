@@ -23,35 +23,35 @@ import (
 
 const (
 	// idleSlack is the timer slack of an idle server, in nanoseconds. It is half a Raft tick.
-	restSlack = 50_000_000
+	idleSlack = 50_000_000
 	// defaultSlack is Linux's default timer slack, in nanoseconds.
-	usualSlack = 50_000
+	defaultSlack = 50_000
 	// idleCheckInterval is how often the server checks whether it is idle.
-	restLook = 250 * time.Millisecond
+	idleCheckInterval = 250 * time.Millisecond
 	// minIdleChecks is the number of consecutive idle checks (ten seconds) after which the slack is
 	// increased.
-	restLooks = 40
+	minIdleChecks = 40
 	// maxIdleBytes is the most that an idle server writes to drives and connections between two
 	// checks. It allows for heartbeats and other background traffic.
-	restBytes = 64 << 10
+	maxIdleBytes = 64 << 10
 )
 
 // coalesceTimersWhenIdle increases the timer slack whenever the process is idle. It runs until ctx
 // is done.
-func restWhenIdle(ctx context.Context, logger *slog.Logger) {
-	var idle idleness
+func coalesceTimersWhenIdle(ctx context.Context, logger *slog.Logger) {
+	var idle idleDetector
 	defer func() {
-		if idle.rests() {
-			_ = setSlack(usualSlack, monitorSlack)
+		if idle.isIdle() {
+			_ = setTimerSlack(defaultSlack, monitorSlack)
 		}
 	}()
-	for beat.Pause(ctx, beat.In(restLook)) == nil {
+	for beat.Sleep(ctx, beat.NextTick(idleCheckInterval)) == nil {
 		written, err := writtenBytes()
-		if before := idle.rests(); err == nil && idle.look(written) != before {
+		if before := idle.isIdle(); err == nil && idle.observe(written) != before {
 			if before {
-				err = setSlack(usualSlack, monitorSlack)
+				err = setTimerSlack(defaultSlack, monitorSlack)
 			} else {
-				err = setSlack(restSlack, restSlack)
+				err = setTimerSlack(idleSlack, idleSlack)
 			}
 		}
 		if err != nil {
@@ -62,21 +62,21 @@ func restWhenIdle(ctx context.Context, logger *slog.Logger) {
 }
 
 // idleDetector determines from the process's write volume whether the server is idle.
-type idleness struct {
-	written uint64 // total bytes written at the last check
-	looks   int    // number of consecutive idle checks
+type idleDetector struct {
+	written    uint64 // total bytes written at the last check
+	idleChecks int    // number of consecutive idle checks
 }
 
-func (i *idleness) rests() bool { return i.looks >= restLooks }
+func (i *idleDetector) isIdle() bool { return i.idleChecks >= minIdleChecks }
 
 // observe records the total number of bytes that the process has written, and reports whether the
 // server is idle.
-func (i *idleness) look(written uint64) bool {
-	if i.looks++; written-i.written > restBytes {
-		i.looks = 0
+func (i *idleDetector) observe(written uint64) bool {
+	if i.idleChecks++; written-i.written > maxIdleBytes {
+		i.idleChecks = 0
 	}
 	i.written = written
-	return i.rests()
+	return i.isIdle()
 }
 
 // writtenBytes returns the total number of bytes that the process has written to files and
@@ -98,13 +98,13 @@ func writtenBytes() (uint64, error) {
 // setTimerSlack sets the timer slack, in nanoseconds, of the runtime's monitor thread and of all
 // other threads. New threads inherit their parent's slack, so it repeats until it finds no new
 // thread.
-func setSlack(others, monitor int) error {
-	first, err := monitorThread()
+func setTimerSlack(others, monitor int) error {
+	first, err := monitorThreadID()
 	if err != nil {
 		return err
 	}
 	for done := map[int]bool{}; ; {
-		all, err := threads()
+		all, err := listThreadIDs()
 		if err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func setSlack(others, monitor int) error {
 				slack = monitor
 			}
 			// the thread may have exited
-			if err := writeSlack(thread, slack); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := writeThreadSlack(thread, slack); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}

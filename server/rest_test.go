@@ -8,26 +8,26 @@ import (
 	"testing"
 )
 
-func TestOnlyAnIdleServerRests(t *testing.T) {
-	var idle idleness
+func TestIdleDetector(t *testing.T) {
+	var idle idleDetector
 	written := uint64(1 << 40) // the counter can start at any value
 	look := func(looks int, bytes uint64) (rests bool) {
 		for range looks {
 			written += bytes
-			rests = idle.look(written)
+			rests = idle.observe(written)
 		}
 		return rests
 	}
-	if look(1, 0); look(restLooks-1, restBytes) {
+	if look(1, 0); look(minIdleChecks-1, maxIdleBytes) {
 		t.Error("reported idle too early")
 	}
-	if !look(1, restBytes) {
+	if !look(1, maxIdleBytes) {
 		t.Error("not reported idle although only heartbeats were written")
 	}
-	if look(1, restBytes+1) {
+	if look(1, maxIdleBytes+1) {
 		t.Error("reported idle while writing")
 	}
-	if look(restLooks-1, 0) {
+	if look(minIdleChecks-1, 0) {
 		t.Error("reported idle too soon after a write")
 	}
 }
@@ -48,22 +48,22 @@ func TestWrittenBytesAreCounted(t *testing.T) {
 
 // A thread that is missed would keep waking the idle process, or would be slow once the process is
 // busy again.
-func TestAllThreadsRestAndWakeUp(t *testing.T) {
-	if err := setSlack(restSlack, restSlack); errors.Is(err, os.ErrPermission) {
+func TestTimerSlackAppliesToAllThreads(t *testing.T) {
+	if err := setTimerSlack(idleSlack, idleSlack); errors.Is(err, os.ErrPermission) {
 		t.Skip("requires root:", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}
-	checkSlack(t, restSlack, restSlack)
-	if err := setSlack(usualSlack, monitorSlack); err != nil {
+	checkSlack(t, idleSlack, idleSlack)
+	if err := setTimerSlack(defaultSlack, monitorSlack); err != nil {
 		t.Fatal(err)
 	}
-	checkSlack(t, usualSlack, monitorSlack)
+	checkSlack(t, defaultSlack, monitorSlack)
 }
 
 func checkSlack(t *testing.T, others, monitor int) {
 	t.Helper()
-	all, err := threads()
+	all, err := listThreadIDs()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,13 +13,13 @@ import (
 // enableRevival enables the admin calls that recover metadata groups after a loss of quorum. They
 // must work without any metadata, so until the engine starts they accept only the root credentials
 // in this node's configuration.
-func (s *server) offerRevival(c *core) error {
+func (s *server) enableRevival(c *core) error {
 	groups := revive.Groups(c.storage.host)
 	if s.network != nil {
 		groups = s.network.router
 	}
-	s.reviver = revive.New(revive.Config{Cluster: c.storage.cluster, Groups: groups, View: s.directory.View, Forgive: func(ctx context.Context) error { return cluster.ForgiveStarts(ctx, c.meta) }, Logger: s.cfg.Logger})
-	root := s.root()
+	s.reviver = revive.New(revive.Config{Cluster: c.storage.cluster, Groups: groups, View: s.directory.View, ResetStartTokens: func(ctx context.Context) error { return cluster.ResetStartTokens(ctx, c.meta) }, Logger: s.cfg.Logger})
+	root := s.rootCredentials()
 	early, err := admin.New(admin.Config{
 		Credentials: func(_ context.Context, accessKey string) (sigv4.Credentials, bool, error) {
 			return root, accessKey == root.AccessKey, nil
@@ -29,7 +29,7 @@ func (s *server) offerRevival(c *core) error {
 	if err != nil {
 		return err
 	}
-	s.front.revival.Store(early)
+	s.frontend.earlyAdmin.Store(early)
 	return nil
 }
 

@@ -25,7 +25,7 @@ import (
 // Three of five drives are permanently lost, so the server has no quorum until the operator revives
 // the metadata. Small objects survive because they are stored inline. A larger object with 3+2
 // coding has too few shards left and must be listed as lost.
-func TestTheMetadataGoesOnWithoutMostOfTheDrives(t *testing.T) {
+func TestReviveAfterLosingMostDrives(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 5, erasure.Scheme{K: 3, M: 2})
@@ -38,12 +38,12 @@ func TestTheMetadataGoesOnWithoutMostOfTheDrives(t *testing.T) {
 		first.Put(t, fmt.Sprint("small", i), small, nil)
 	}
 	first.Put(t, "large", large, nil)
-	if err := first.End(); err != nil {
+	if err := first.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	second := f.Start(t)
-	second.WaitWhole(t) // ensures that all replicas have the objects
-	if err := second.End(); err != nil {
+	second.WaitFullRedundancy(t) // ensures that all replicas have the objects
+	if err := second.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range f.Config.Data[2:] {
@@ -53,7 +53,7 @@ func TestTheMetadataGoesOnWithoutMostOfTheDrives(t *testing.T) {
 	}
 
 	at := make(chan string, 1)
-	f.Config.ElectionPatience = time.Second
+	f.Config.ElectionTimeout = time.Second
 	f.Config.Sockets.Listen = func(address string) (net.Listener, error) {
 		l, err := net.Listen("tcp", address)
 		if err == nil {
@@ -61,10 +61,10 @@ func TestTheMetadataGoesOnWithoutMostOfTheDrives(t *testing.T) {
 		}
 		return l, err
 	}
-	p := f.Boot(t)
+	p := f.StartAsync(t)
 	early := servertest.Connect(t, server.Ready{Address: <-at, CA: filepath.Join(f.Config.CertsDir, "ca.pem")})
 	ask := func(method, call string, answer any) (status int, text string) {
-		status, text = early.Ask(t, servertest.Root, "s3", method, admin.Prefix+call, "")
+		status, text = early.SendRequest(t, servertest.Root, "s3", method, admin.Prefix+call, "")
 		if status == http.StatusOK {
 			if err := json.Unmarshal([]byte(text), answer); err != nil {
 				t.Fatal(err)
@@ -72,7 +72,7 @@ func TestTheMetadataGoesOnWithoutMostOfTheDrives(t *testing.T) {
 		}
 		return status, text
 	}
-	var l revive.Losses
+	var l revive.LossReport
 	servertest.Eventually(t, "the server reports the lost groups", func() bool {
 		status, _ := ask("GET", "metadata", &l)
 		return status == http.StatusOK && len(l.Lost) == l.Groups
@@ -83,19 +83,19 @@ func TestTheMetadataGoesOnWithoutMostOfTheDrives(t *testing.T) {
 	if status, text := ask("POST", "metadata/revive?code=yes", nil); status != http.StatusBadRequest || !strings.Contains(text, "confirmation code does not match") {
 		t.Errorf("without the code: %d %s", status, text)
 	}
-	if status, _ := early.Ask(t, servertest.Root, "s3", "GET", admin.Prefix+"status", ""); status != http.StatusServiceUnavailable {
+	if status, _ := early.SendRequest(t, servertest.Root, "s3", "GET", admin.Prefix+"status", ""); status != http.StatusServiceUnavailable {
 		t.Errorf("another call has status %d", status)
 	}
-	var after revive.Losses
+	var after revive.LossReport
 	if status, text := ask("POST", "metadata/revive?code="+l.Code, &after); status != http.StatusOK || len(after.Lost) != 0 {
 		t.Fatalf("%d %s", status, text)
 	}
-	r := p.Ready(t)
+	r := p.WaitReady(t)
 	for i := range 40 {
-		r.Wants(t, fmt.Sprint("small", i), small, nil)
+		r.CheckObject(t, fmt.Sprint("small", i), small, nil)
 	}
 	r.Put(t, "new", large, nil)
-	r.Wants(t, "new", large, nil)
+	r.CheckObject(t, "new", large, nil)
 	var page admin.LostPage
 	if status, text := ask("GET", "lost", &page); status != http.StatusOK || len(page.Versions) > 1 {
 		t.Errorf("%d %s", status, text)

@@ -9,27 +9,27 @@ import (
 )
 
 // permissionLister is an API handler that can list the permissions its routes require.
-type authority interface {
+type permissionLister interface {
 	http.Handler
-	Rights() []rights.Row
+	Permissions() []rights.Row
 }
 
 // routePermissions returns the permission required by each route on the client port.
-func (f *front) rights() (rows []rights.Row) {
-	pages := f.operations.pages()
+func (f *frontend) routePermissions() (rows []rights.Row) {
+	pages := f.operations.endpoints()
 	for _, name := range slices.Sorted(maps.Keys(pages)) {
-		rows = append(rows, rights.Row{API: "Operation", Route: "GET " + OperationsPrefix + name, Right: pages[name].right, On: "node"})
+		rows = append(rows, rights.Row{API: "Operation", Route: "GET " + OperationsPrefix + name, Permission: pages[name].permission, Resource: "node"})
 	}
-	for _, from := range slices.Sorted(maps.Keys(minioHealth)) {
-		rows = append(rows, rights.Row{API: "Operation", Route: "GET " + from, Right: "everybody", On: "node"})
+	for _, from := range slices.Sorted(maps.Keys(minioHealthPaths)) {
+		rows = append(rows, rights.Row{API: "Operation", Route: "GET " + from, Permission: "everybody", Resource: "node"})
 	}
-	h := f.running.Load()
+	h := f.apis.Load()
 	if h == nil {
 		return rows
 	}
 	for _, handler := range []http.Handler{h.s3, h.iam, h.admin} {
-		if a, ok := handler.(authority); ok {
-			rows = append(rows, a.Rights()...)
+		if a, ok := handler.(permissionLister); ok {
+			rows = append(rows, a.Permissions()...)
 		}
 	}
 	return rows

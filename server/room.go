@@ -12,12 +12,12 @@ import (
 // awaitFirstDrive retries the drives that are full or failed with a transient error until at least
 // one drive is open. A server without drives is useless, and exiting would only cause a restart
 // loop. The remaining retryable drives are opened later, in the background.
-func (s *storage) awaitRoom(ctx context.Context, configs []drive.Config, drives []*drive.Drive, errs []error) error {
+func (s *storage) awaitFirstDrive(ctx context.Context, configs []drive.Config, drives []*drive.Drive, errs []error) error {
 	var pending []int
 	opened := false
 	for i, err := range errs {
 		opened = opened || err == nil
-		if configs[i].Path == "" || !retryable(err) { // drives without a path are handled by awaitMounts
+		if configs[i].Path == "" || !isRetryable(err) { // drives without a path are handled by awaitMounts
 			continue
 		}
 		pending = append(pending, i)
@@ -28,22 +28,22 @@ func (s *storage) awaitRoom(ctx context.Context, configs []drive.Config, drives 
 		}
 	}
 	for !opened && len(pending) > 0 {
-		if err := beat.Pause(ctx, roomPoll); err != nil {
+		if err := beat.Sleep(ctx, openRetryInterval); err != nil {
 			return err
 		}
 		for _, i := range pending {
-			if kind.Is(drive.Room(configs[i]), kind.Full) {
+			if kind.Is(drive.CheckSpace(configs[i]), kind.Full) {
 				continue
 			}
 			drives[i], errs[i] = drive.Open(ctx, configs[i])
-			if opened = opened || errs[i] == nil; !retryable(errs[i]) && !opened {
+			if opened = opened || errs[i] == nil; !isRetryable(errs[i]) && !opened {
 				return nil // a permanent error, which checkOpenErrors handles
 			}
 		}
 	}
 	for _, i := range pending {
 		if errs[i] != nil {
-			s.late = append(s.late, configs[i].Path)
+			s.retryPaths = append(s.retryPaths, configs[i].Path)
 		}
 	}
 	return nil
@@ -51,7 +51,7 @@ func (s *storage) awaitRoom(ctx context.Context, configs []drive.Config, drives 
 
 // isRetryable reports whether a drive that failed to open with err can be retried without a
 // restart.
-func retryable(err error) bool { return kind.Is(err, kind.Full) || drive.Temporary(err) }
+func isRetryable(err error) bool { return kind.Is(err, kind.Full) || drive.IsTemporary(err) }
 
 // openRetryInterval is how often a server without any open drive retries.
-const roomPoll = time.Second
+const openRetryInterval = time.Second

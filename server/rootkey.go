@@ -17,7 +17,7 @@ import (
 // generates it for a new cluster or fetches it from the other nodes.
 func openKeyring(cfg *config) (err error) {
 	if cfg.keys, err = keyring.Open(keyring.Config{Secret: cfg.Secret, Dirs: cfg.Data, Logger: cfg.Logger}); err != nil {
-		if drive.Broken(err) && cfg.Network.Enabled() { // the operator probably replaced the wrong disk
+		if drive.IsDeviceError(err) && cfg.Network.Enabled() { // the operator probably replaced the wrong disk
 			err = fmt.Errorf("%w; this disk is failing and the node's other drives are empty: replace it too, and the cluster will rebuild the data", err)
 		}
 		return err
@@ -31,12 +31,12 @@ func openKeyring(cfg *config) (err error) {
 		cfg.newCluster = false
 		// A drive from release 0.1.0 has no keyring, and its root key is the cluster secret. If the
 		// mark does not match on a cluster node, ask the peers instead.
-		if cfg.keys.Record() == nil && (!cfg.Network.Enabled() || d.Mark == "" || d.Mark == rootMark(cfg.Secret)) {
-			cfg.keys.Assume()
+		if cfg.keys.Record() == nil && (!cfg.Network.Enabled() || d.Mark == "" || d.Mark == rootKeyFingerprint(cfg.Secret)) {
+			cfg.keys.UseSecretAsRoot()
 		}
 	}
 	if !cfg.Network.Enabled() {
-		err = cfg.keys.Closed()
+		err = cfg.keys.UnsealError()
 	}
 	cfg.root = cfg.keys.Root()
 	return err
@@ -44,40 +44,40 @@ func openKeyring(cfg *config) (err error) {
 
 // awaitRootKey obtains the root key for a cluster node. It uses the formation plan of a new
 // cluster, and otherwise fetches the key from the other nodes.
-func (s *server) awaitRootKey(ctx context.Context, former *forming.Former, cluster id.Cluster, plan *forming.Plan) error {
+func (s *server) awaitRootKey(ctx context.Context, former *forming.Participant, cluster id.Cluster, plan *forming.Plan) error {
 	k := s.cfg.keys
 	if plan != nil && k.Root().IsZero() {
 		if len(plan.Keyring) == 0 {
-			k.Assume()
-		} else if err := k.Take(plan.Keyring); err != nil && !errors.Is(err, keyring.ErrOtherSecret) {
+			k.UseSecretAsRoot()
+		} else if err := k.AdoptRecord(plan.Keyring); err != nil && !errors.Is(err, keyring.ErrSecretMismatch) {
 			return err
 		}
 	}
 	if k.Root().IsZero() {
 		if len(s.cfg.Data) > 0 && !s.cfg.newCluster {
-			s.cfg.Logger.Warn("the drives were created with a different cluster secret; checking with the other nodes whether it was rotated", "error", k.Closed())
+			s.cfg.Logger.Warn("the drives were created with a different cluster secret; checking with the other nodes whether it was rotated", "error", k.UnsealError())
 		}
-		if err := former.AwaitKeyring(ctx, cluster, k.Take); err != nil {
-			return errors.Join(err, k.Closed())
+		if err := former.AwaitKeyring(ctx, cluster, k.AdoptRecord); err != nil {
+			return errors.Join(err, k.UnsealError())
 		}
 	}
 	var err error
-	s.cfg.root, err = k.Settle(cluster, false)
+	s.cfg.root, err = k.EnsureRecord(cluster, false)
 	return err
 }
 
 // onSecretReplaced aborts the startup of a node whose cluster secret has been rotated out. It does
 // nothing once the node is ready; a running node only logs the problem.
-func (s *server) secretReplaced(err error) {
-	if giveUp := s.giveUp.Load(); giveUp != nil {
-		(*giveUp)(err)
+func (s *server) onSecretReplaced(err error) {
+	if cancel := s.cancelStartup.Load(); cancel != nil {
+		(*cancel)(err)
 	}
 }
 
 // ignoreCancellation returns nil if startup failed because the server was asked to stop, and err
 // otherwise. If startup was aborted because the cluster secret was replaced, it returns that cause.
-func unlessStopped(ctx context.Context, err error) error {
-	if cause := context.Cause(ctx); errors.Is(cause, rpc.ErrReplaced) {
+func ignoreCancellation(ctx context.Context, err error) error {
+	if cause := context.Cause(ctx); errors.Is(cause, rpc.ErrSecretReplaced) {
 		return cause
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {

@@ -11,7 +11,7 @@ import (
 )
 
 // The test simulates an operator who replaced the healthy disk instead of the failing one.
-func TestFailingDiskBesideEmptyOnesIsExplained(t *testing.T) {
+func TestFailingDiskWithEmptyDrivesIsExplained(t *testing.T) {
 	fails, empty := t.TempDir(), t.TempDir()
 	// reading its first page returns an I/O error
 	if err := os.Symlink("/proc/self/mem", filepath.Join(fails, "keyring.json")); err != nil {

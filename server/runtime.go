@@ -22,7 +22,7 @@ const (
 	// growing the process fivefold. Allocations above it do not fail.
 	defaultMemoryLimit = 512 << 20
 	// memoryLimitInterval is how often the default memory limit is recalculated.
-	limitEvery = time.Second
+	memoryLimitInterval = time.Second
 	// monitorSlack is the timer slack of the Go runtime's monitor thread (sysmon), in nanoseconds.
 	monitorSlack = 1_000_000
 )
@@ -31,19 +31,19 @@ const (
 // socket writes block, that thread wakes every 70 µs, which accounts for a quarter of the CPU time
 // of a large PUT when four nodes share two cores. Once per millisecond is sufficient. Linux allows
 // only root to set the slack of another thread.
-func slowMonitorThread() error {
-	monitor, err := monitorThread()
+func throttleMonitorThread() error {
+	monitor, err := monitorThreadID()
 	if err != nil {
 		return err
 	}
-	return writeSlack(monitor, monitorSlack)
+	return writeThreadSlack(monitor, monitorSlack)
 }
 
 // monitorThreadID returns the ID of the runtime's monitor thread, which is the first thread created
 // after the main thread. If thread IDs have wrapped around, it may return another thread, which
 // then merely wakes up slightly late.
-func monitorThread() (int, error) {
-	all, err := threads()
+func monitorThreadID() (int, error) {
+	all, err := listThreadIDs()
 	if err != nil {
 		return 0, err
 	}
@@ -54,7 +54,7 @@ func monitorThread() (int, error) {
 }
 
 // listThreadIDs returns the IDs of this process's threads in ascending order.
-func threads() ([]int, error) {
+func listThreadIDs() ([]int, error) {
 	entries, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func threads() ([]int, error) {
 	return all, nil
 }
 
-func writeSlack(thread, slack int) error {
+func writeThreadSlack(thread, slack int) error {
 	return os.WriteFile(slackFile(thread), []byte(strconv.Itoa(slack)), 0)
 }
 
@@ -87,20 +87,20 @@ func tuneMemory(ctx context.Context, limit, maxHeap int64) {
 		debug.SetMemoryLimit(limit)
 	case os.Getenv("GOMEMLIMIT") == "":
 		debug.SetMemoryLimit(min(defaultMemoryLimit, maxHeap))
-		go raiseLimit(ctx, maxHeap)
+		go adjustMemoryLimit(ctx, maxHeap)
 	}
 }
 
 // adjustMemoryLimit keeps the default memory limit at least 50% above the live heap. With many
 // drives and small writes, the tables being built exceed a fixed limit. The collector would then
 // run continuously, which was measured to use a third of the CPU.
-func raiseLimit(ctx context.Context, maxHeap int64) {
+func adjustMemoryLimit(ctx context.Context, maxHeap int64) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	for set := min(defaultMemoryLimit, maxHeap); ; {
 		select {
-		case <-time.After(beat.In(limitEvery)):
+		case <-time.After(beat.NextTick(memoryLimitInterval)):
 			metrics.Read(live)
-			if want := min(memoryLimit(live[0].Value.Uint64()), maxHeap); want != set {
+			if want := min(memoryLimitFor(live[0].Value.Uint64()), maxHeap); want != set {
 				set = want
 				debug.SetMemoryLimit(set)
 			}
@@ -111,6 +111,6 @@ func raiseLimit(ctx context.Context, maxHeap int64) {
 }
 
 // memoryLimitFor returns the memory limit for a live heap of the given size in bytes.
-func memoryLimit(live uint64) int64 {
+func memoryLimitFor(live uint64) int64 {
 	return max(defaultMemoryLimit, int64(min(live, 1<<40))*3/2)
 }

@@ -8,24 +8,24 @@ import (
 	"testing"
 )
 
-func TestMemoryLimitStaysAboveWhatIsInUse(t *testing.T) {
+func TestMemoryLimitExceedsLiveHeap(t *testing.T) {
 	for live, want := range map[uint64]int64{0: 512 << 20, 300 << 20: 512 << 20, 600 << 20: 900 << 20, ^uint64(0): 3 << 39} {
-		if got := memoryLimit(live); got != want {
+		if got := memoryLimitFor(live); got != want {
 			t.Errorf("%d bytes are in use: the limit is %d, want %d", live, got, want)
 		}
 	}
 }
 
-func TestTheMonitorThreadIsCalmed(t *testing.T) {
+func TestThrottleMonitorThread(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("requires root")
 	}
-	if err := slowMonitorThread(); errors.Is(err, os.ErrPermission) {
+	if err := throttleMonitorThread(); errors.Is(err, os.ErrPermission) {
 		t.Skip("not permitted in this container:", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}
-	monitor, err := monitorThread()
+	monitor, err := monitorThreadID()
 	if err != nil {
 		t.Fatal(err)
 	}

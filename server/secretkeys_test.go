@@ -17,7 +17,7 @@ import (
 
 // postWithoutTLS sends a signed POST over plain HTTP. If proto is not empty, it is sent as
 // X-Forwarded-Proto to simulate a proxy.
-func plainly(t *testing.T, r *servertest.Server, proto, service, target, form string) (int, string) {
+func postWithoutTLS(t *testing.T, r *servertest.Server, proto, service, target, form string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+r.Address+target, strings.NewReader(form))
 	if err != nil {
@@ -51,7 +51,7 @@ func TestSecretKeysNeedTLS(t *testing.T) {
 		f := servertest.New(t, 1, erasure.Scheme{})
 		f.Config.TrustedProxies, f.Config.SecretsOverHTTP = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, allowed
 		r := f.Start(t)
-		r.IAM(t, "CreateUser", "UserName", "ann")
+		r.CallIAM(t, "CreateUser", "UserName", "ann")
 		for _, row := range []struct{ service, target, form string }{
 			{"iam", "/", "Action=CreateAccessKey&Version=2010-05-08&UserName=ann"},
 			{"sts", "/", "Action=GetSessionToken&Version=2011-06-15"},
@@ -62,7 +62,7 @@ func TestSecretKeysNeedTLS(t *testing.T) {
 				if strings.Contains(row.target, "name=other") && proto == "" {
 					continue // the account already exists
 				}
-				code, text := plainly(t, r, proto, row.service, row.target, row.form)
+				code, text := postWithoutTLS(t, r, proto, row.service, row.target, row.form)
 				has := strings.Contains(text, "SecretAccessKey") || strings.Contains(text, "secret_key")
 				if want := allowed || proto != "http"; has != want || !has && (code != http.StatusBadRequest || !strings.Contains(text, "--trusted-proxy")) {
 					if !strings.Contains(text, "EntityAlreadyExists") { // expected when creation is allowed twice
@@ -71,7 +71,7 @@ func TestSecretKeysNeedTLS(t *testing.T) {
 				}
 			}
 		}
-		if text := r.IAM(t, "ListAccessKeys", "UserName", "ann"); !allowed && strings.Count(text, "<AccessKeyId>") != 2 {
+		if text := r.CallIAM(t, "ListAccessKeys", "UserName", "ann"); !allowed && strings.Count(text, "<AccessKeyId>") != 2 {
 			t.Errorf("a rejected request created an access key for ann:\n%s", text)
 		}
 	}

@@ -43,33 +43,33 @@ import (
 
 // server holds all components of a running node.
 type server struct {
-	cfg     config
-	began   time.Time
-	metrics *telemetry.Metrics
-	front   *front
+	cfg       config
+	startTime time.Time
+	metrics   *telemetry.Metrics
+	frontend  *frontend
 
-	http      *http.Server
-	directory *cluster.Directory
-	network   *network       // nil if standalone
-	first     erasure.Scheme // set only for a newly formed cluster
-	settle    func() error   // nil if standalone
-	address   string         // the actual listen address
-	engine    atomic.Pointer[object.Engine]
-	api       atomic.Pointer[s3.Server]
-	operator  *operate.Operator                            // nil until the engine has started
-	reviver   *revive.Reviver                              // recovers metadata groups that have lost their quorum
-	peers     atomic.Pointer[rpc.Identity]                 // nil if standalone, or until the network is created
-	register  func(context.Context) (cluster.State, error) // adds the local drives to the layout
-	leave     func(context.Context) error                  // removes a front node from the layout
-	bootstrap atomic.Pointer[bootstrap.Applier]            // nil without --bootstrap
-	audit     *audit.Log                                   // nil if auditing is disabled
-	logs      *accesslog.Log
-	growth    atomic.Pointer[growth.Recorder] // nil until the engine has started
-	ending    ending
+	http                 *http.Server
+	directory            *cluster.Directory
+	network              *network       // nil if standalone
+	initialScheme        erasure.Scheme // set only for a newly formed cluster
+	discardFormationPlan func() error   // nil if standalone
+	address              string         // the actual listen address
+	engine               atomic.Pointer[object.Engine]
+	api                  atomic.Pointer[s3.Server]
+	operator             *operate.Operator                                 // nil until the engine has started
+	reviver              *revive.Reviver                                   // recovers metadata groups that have lost their quorum
+	peers                atomic.Pointer[rpc.Identity]                      // nil if standalone, or until the network is created
+	register             func(context.Context) (cluster.JoinResult, error) // adds the local drives to the layout
+	deregister           func(context.Context) error                       // removes a front node from the layout
+	bootstrap            atomic.Pointer[bootstrap.Applier]                 // nil without --bootstrap
+	audit                *audit.Log                                        // nil if auditing is disabled
+	accessLogs           *accesslog.Log
+	growth               atomic.Pointer[growth.Recorder] // nil until the engine has started
+	shutdown             shutdownHooks
 
-	certificate shownCertificate
-	giveUp      atomic.Pointer[context.CancelCauseFunc] // nil once the server is ready
-	abort       context.CancelCauseFunc                 // stops the server at any time
+	certificate   servingCertificate
+	cancelStartup atomic.Pointer[context.CancelCauseFunc] // nil once the server is ready
+	abort         context.CancelCauseFunc                 // stops the server at any time
 
 	mu   sync.Mutex
 	core *core // nil until the drives are open
@@ -91,8 +91,8 @@ type core struct {
 // Run runs a server until ctx is done, and then shuts it down gracefully: it drains in-flight
 // requests, stops background work, and closes the replicas and drives. If ready is not nil, it is
 // called once all groups have leaders.
-func Run(ctx context.Context, given Config, ready func(Ready) error) (err error) {
-	cfg := config{Config: given}
+func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err error) {
+	cfg := config{Config: serverConfig}
 	if err := cfg.validate(); err != nil {
 		return err
 	}
@@ -100,53 +100,53 @@ func Run(ctx context.Context, given Config, ready func(Ready) error) (err error)
 		return fmt.Errorf("--domain: %w", err)
 	}
 	tuneMemory(ctx, cfg.MemoryLimit, cfg.fitMemory(cgroup.MemoryLimit(os.DirFS("/"))))
-	if err := slowMonitorThread(); err != nil {
+	if err := throttleMonitorThread(); err != nil {
 		cfg.Logger.Debug("cannot throttle the runtime's monitor thread", "reason", err)
 	} else {
-		go restWhenIdle(ctx, cfg.Logger)
+		go coalesceTimersWhenIdle(ctx, cfg.Logger)
 	}
 	if err := openKeyring(&cfg); err != nil {
 		return err
 	}
-	s := &server{cfg: cfg, began: time.Now()}
-	ctx, giveUp := context.WithCancelCause(ctx)
-	defer giveUp(nil)
-	s.giveUp.Store(&giveUp)
-	s.abort = giveUp
+	s := &server{cfg: cfg, startTime: time.Now()}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	s.cancelStartup.Store(&cancel)
+	s.abort = cancel
 	defer func() {
 		if cause := context.Cause(ctx); errors.Is(cause, errStaleAddress) {
 			err = cause
 		}
-		if err = errors.Join(err, s.ending.stop()); err == nil {
+		if err = errors.Join(err, s.shutdown.stop()); err == nil {
 			cfg.Logger.Info("stopped")
 		}
 	}()
-	failed, say, err := s.listen()
+	failed, info, err := s.listen()
 	if err != nil {
 		return err
 	}
 	if err := s.open(ctx); err != nil {
-		return unlessStopped(ctx, err)
+		return ignoreCancellation(ctx, err)
 	}
-	if say.CA, err = s.certify(); err != nil { // the root key is known now
+	if info.CA, err = s.selectCertificate(); err != nil { // the root key is known now
 		return err
 	}
 	if err := s.join(ctx); err != nil {
-		return unlessStopped(ctx, err)
+		return ignoreCancellation(ctx, err)
 	}
-	if err := s.core.meta.Ready(ctx); err != nil {
-		return unlessStopped(ctx, err)
+	if err := s.core.meta.WaitReady(ctx); err != nil {
+		return ignoreCancellation(ctx, err)
 	}
-	s.giveUp.Store(nil)
-	say.Drives, say.Scheme = len(s.core.storage.drives), s.core.scheme
-	say.Engine, say.Operator, say.Reviver, say.Lost, say.Rights = s.engine.Load(), s.operator, s.reviver, lost{s}, s.front.rights()
-	facts := []any{"address", say.Address, "drives", say.Drives, "scheme", say.Scheme.String(), "version", cfg.Version}
-	if say.CA != "" {
-		facts = append(facts, "ca", say.CA)
+	s.cancelStartup.Store(nil)
+	info.Drives, info.Scheme = len(s.core.storage.drives), s.core.scheme
+	info.Engine, info.Operator, info.Reviver, info.Lost, info.Permissions = s.engine.Load(), s.operator, s.reviver, lostObjects{s}, s.frontend.routePermissions()
+	facts := []any{"address", info.Address, "drives", info.Drives, "scheme", info.Scheme.String(), "version", cfg.Version}
+	if info.CA != "" {
+		facts = append(facts, "ca", info.CA)
 	}
 	cfg.Logger.Info("ready", facts...)
 	if ready != nil {
-		if err := ready(say); err != nil {
+		if err := ready(info); err != nil {
 			return err
 		}
 	}
@@ -154,23 +154,23 @@ func Run(ctx context.Context, given Config, ready func(Ready) error) (err error)
 	case err := <-failed:
 		return err
 	case <-ctx.Done():
-		cfg.Logger.Info("stopping; waiting for in-flight requests", "within", cfg.ShutdownDelay+cfg.Drain)
+		cfg.Logger.Info("stopping; waiting for in-flight requests", "within", cfg.ShutdownDelay+cfg.DrainTimeout)
 		return nil
 	}
 }
 
 // listen opens the client port. It runs first, so that /-/live and /-/ready respond while the
 // drives are being opened.
-func (s *server) listen() (failed <-chan error, say Ready, err error) {
+func (s *server) listen() (failed <-chan error, info Ready, err error) {
 	if s.metrics, err = telemetry.New(telemetry.Config{
-		Version: s.cfg.Version, Logger: s.cfg.Logger, Drives: s.driveFigures, Groups: s.groupFigures, Repair: s.repairFigures, Lifecycle: s.lifecycleFigures, Events: s.eventFigures, Buckets: s.bucketFigures,
+		Version: s.cfg.Version, Logger: s.cfg.Logger, Drives: s.driveStats, Groups: s.groupStats, Repair: s.repairStats, Lifecycle: s.lifecycleStats, Events: s.eventStats, Buckets: s.bucketStats,
 	}); err != nil {
 		return nil, Ready{}, err
 	}
-	if _, err := s.certify(); err != nil {
+	if _, err := s.selectCertificate(); err != nil {
 		return nil, Ready{}, err
 	}
-	if err := s.metrics.Gauge("holdfast_certificate_expiry_timestamp_seconds", "Unix time at which the client-facing TLS certificate expires.", s.certificateEnds); err != nil {
+	if err := s.metrics.RegisterGauge("holdfast_certificate_expiry_timestamp_seconds", "Unix time at which the client-facing TLS certificate expires.", s.certificateExpiry); err != nil {
 		return nil, Ready{}, err
 	}
 	inner, err := s.cfg.Sockets.Listen(s.cfg.Address)
@@ -178,18 +178,18 @@ func (s *server) listen() (failed <-chan error, say Ready, err error) {
 		return nil, Ready{}, err
 	}
 	l, err := listen.New(inner, listen.Config{
-		TLS: &tls.Config{GetCertificate: s.certificate.get}, MaxConns: clientConns(s.cfg.Logger), Logger: s.cfg.Logger,
+		TLS: &tls.Config{GetCertificate: s.certificate.getCertificate}, MaxConns: maxClientConns(s.cfg.Logger), Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return nil, Ready{}, errors.Join(err, inner.Close())
 	}
-	s.front = &front{domains: s.cfg.Domains, operations: &operations{metrics: s.metrics.Handler(), token: s.cfg.MetricsToken, signIn: s.cfg.SignIn, notReadyFor: s.notReadyFor}}
-	s.http = httpServer(s.front, s.cfg.Logger)
+	s.frontend = &frontend{domains: s.cfg.Domains, operations: &opsHandler{metrics: s.metrics.Handler(), token: s.cfg.MetricsToken, signIn: s.cfg.SignIn, checkReadiness: s.checkReadiness}}
+	s.http = newHTTPServer(s.frontend, s.cfg.Logger)
 	s.http.ConnState = l.ConnState
 	s.address = l.Addr().String()
-	s.ending[partClients] = s.endClients
-	s.front.operations.console = s.newConsole()
-	return serveOn(s.http, l), Ready{Address: s.address}, nil
+	s.shutdown[stageClients] = s.drainClients
+	s.frontend.operations.console = s.newConsole()
+	return serveListeners(s.http, l), Ready{Address: s.address}, nil
 }
 
 // open opens the drives and starts their metadata replicas.
@@ -206,15 +206,15 @@ func (s *server) open(ctx context.Context) error {
 
 // initCore creates the metadata client and the shard fan-out, and publishes c as the server's core.
 // It does not need other nodes to be reachable.
-func (s *server) begin(c *core, host client.Host) (err error) {
+func (s *server) initCore(c *core, host client.Host) (err error) {
 	st := c.storage
 	if c.meta, err = client.New(client.Config{Host: host}); err != nil {
 		return errors.Join(err, st.close())
 	}
 	s.cfg.keys.Attach(c.meta)
-	config := fanout.Config{Drives: c.drives, Logger: s.cfg.Logger, OnDamage: s.damage, Tell: s.changed, Crowded: s.relieveMemory, BufferLimit: s.cfg.shardBufferBytes}
+	config := fanout.Config{Drives: c.drives, Logger: s.cfg.Logger, OnDamage: s.reportCorruptShard, BroadcastInvalidation: s.broadcastRebuilt, OnMemoryPressure: s.abortSlowUploads, BufferLimit: s.cfg.shardBufferBytes}
 	if s.network != nil {
-		config.Near = func(d id.Drive) bool {
+		config.IsLocal = func(d id.Drive) bool {
 			_, here := st.routes.Drive(d)
 			return here
 		}
@@ -228,40 +228,40 @@ func (s *server) begin(c *core, host client.Host) (err error) {
 	if err != nil {
 		return errors.Join(err, st.close())
 	}
-	if err := shardFigures(s.metrics, c.fanout); err != nil {
+	if err := registerShardMetrics(s.metrics, c.fanout); err != nil {
 		return errors.Join(err, c.fanout.Close(), st.close())
 	}
-	if err := s.offerRevival(c); err != nil {
+	if err := s.enableRevival(c); err != nil {
 		return errors.Join(err, c.fanout.Close(), st.close())
 	}
 	s.mu.Lock()
 	s.core = c
 	s.mu.Unlock()
-	s.ending[partShards] = func() error {
+	s.shutdown[stageShards] = func() error {
 		s.network.finishWrites()
 		return closeShards(c.fanout, s.cfg.Logger)
 	}
-	s.ending[partDrives] = st.close
+	s.shutdown[stageDrives] = st.close
 	return nil
 }
 
 // reportCorruptShard passes a corrupt or missing shard to the repairer, if it has been started.
-func (s *server) damage(shard node.Shard, d id.Drive, err error) {
-	if c := s.running(); c != nil && c.repair != nil {
-		c.repair.Damage(shard, d, err)
+func (s *server) reportCorruptShard(shard node.Shard, d id.Drive, err error) {
+	if c := s.currentCore(); c != nil && c.repair != nil {
+		c.repair.ReportDamage(shard, d, err)
 	}
 }
 
 // abortSlowUploads frees memory by aborting uploads that are too slow. It is called while other
 // uploads are waiting for buffers.
-func (s *server) relieveMemory() {
+func (s *server) abortSlowUploads() {
 	if api := s.api.Load(); api != nil {
 		api.EndSlowest()
 	}
 }
 
 // currentCore returns the core, or nil if the drives are not open yet.
-func (s *server) running() *core {
+func (s *server) currentCore() *core {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.core
@@ -273,10 +273,10 @@ func (s *server) join(ctx context.Context) error {
 	if s.network != nil {
 		return s.joinNode(ctx)
 	}
-	if err := c.storage.majorities(ctx); err != nil {
+	if err := c.storage.waitForLeaders(ctx); err != nil {
 		return err
 	}
-	scheme, err := c.storage.firstScheme()
+	scheme, err := c.storage.initialScheme()
 	if err != nil { // drives are missing; the scheme is read from the cluster record instead
 		scheme = erasure.Scheme{}
 	}
@@ -286,35 +286,35 @@ func (s *server) join(ctx context.Context) error {
 // registerAndStart registers the local drives, waits for a layout that includes them, and starts
 // maintenance and the engine. retry runs the steps that need the system group. The jobs in more run
 // for as long as maintenance does.
-func (s *server) enroll(
+func (s *server) registerAndStart(
 	ctx context.Context, members *cluster.Membership,
 	retry func(ctx context.Context, what string, try func(context.Context) error) error, more ...func(context.Context),
 ) error {
-	s.register, s.leave = members.Join, members.Leave
-	var state cluster.State
+	s.register, s.deregister = members.Join, members.Leave
+	var state cluster.JoinResult
 	if err := retry(ctx, "a metadata quorum", func(ctx context.Context) (err error) {
 		state, err = members.Join(ctx)
 		return err
 	}); err != nil {
 		return err
 	}
-	copies := s.copies(members)
-	if err := retry(ctx, "a metadata quorum", s.compareCopies(copies, members)); err != nil {
+	copies := s.newRestoreGuard(members)
+	if err := retry(ctx, "a metadata quorum", s.restoreCheck(copies, members)); err != nil {
 		return err
 	}
 	if s.cfg.Scheme != (erasure.Scheme{}) && s.cfg.Scheme != state.Scheme {
 		return fmt.Errorf("--scheme %s: the cluster has scheme %s, which cannot change; remove --scheme", s.cfg.Scheme, state.Scheme)
 	}
-	if s.settle != nil { // only now: until the cluster record exists, only the plan has the scheme
-		if err := s.settle(); err != nil {
+	if s.discardFormationPlan != nil { // only now: until the cluster record exists, only the plan has the scheme
+		if err := s.discardFormationPlan(); err != nil {
 			return err
 		}
 	}
-	s.directory.Nudge()
+	s.directory.NotifyLayoutChanged()
 	if err := retry(ctx, "the cluster layout", func(ctx context.Context) error { return s.directory.WaitLayout(ctx, state.Version) }); err != nil {
 		return err
 	}
-	if err := s.startUpkeep(state, members, append(more, noteStart(copies))...); err != nil {
+	if err := s.startMaintenance(state, members, append(more, recordStartJob(copies))...); err != nil {
 		return err
 	}
 	return s.startEngine(state.Scheme)
@@ -322,34 +322,34 @@ func (s *server) enroll(
 
 // startMaintenance starts the background jobs for repair, rebalancing, lifecycle rules and drive
 // registration, along with the jobs in more.
-func (s *server) startUpkeep(state cluster.State, members *cluster.Membership, more ...func(context.Context)) error {
+func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Membership, more ...func(context.Context)) error {
 	if err := s.openAudit(); err != nil {
 		return err
 	}
 	c := s.core
-	of := func(ctx context.Context) map[uint32][]id.Drive {
-		return upkeep.MembersOf(c.storage.host.Status(ctx).Groups)
+	groupMembers := func(ctx context.Context) map[uint32][]id.Drive {
+		return upkeep.MembersByGroup(c.storage.host.Status(ctx).Groups)
 	} // a standalone server leads all groups
-	reading := func(_ context.Context, data []id.Data) ([]id.Data, error) { return s.reading(data), nil }
+	reading := func(_ context.Context, data []id.Data) ([]id.Data, error) { return s.dataBeingRead(data), nil }
 	if s.network != nil {
-		of, reading = s.network.members, s.network.notices.Reading
+		groupMembers, reading = s.network.groupMembers, s.network.broadcaster.ActiveReads
 	}
 	r, err := repair.New(repair.Config{
-		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Placer: c.placer, Groups: c.storage.host, ScrubDrive: c.storage.opener.Examine,
-		Layout: s.directory, Now: s.cfg.Now, Local: c.storage.routes.All, RepairAfter: s.cfg.Network.RepairAfter,
-		ReclaimAfter: s.cfg.ReclaimAfter, Reading: reading, ScrubInterval: s.cfg.ScrubInterval, ReadObjects: s.examine, Doubt: s.doubted, Logger: s.cfg.Logger,
+		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Placer: c.placer, Groups: c.storage.host, ScrubDrive: c.storage.opener.VerifyAndRepair,
+		Layout: s.directory, Now: s.cfg.Now, LocalDrives: c.storage.routes.All, RepairAfter: s.cfg.Network.RepairAfter,
+		ReclaimAfter: s.cfg.ReclaimAfter, ActiveReads: reading, ScrubInterval: s.cfg.ScrubInterval, ReadObjects: s.verifyGroupObjects, MarkSuspect: s.broadcastSuspect, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err
 	}
 	b, err := rebalance.New(rebalance.Config{
-		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: c.storage.host, Members: of,
+		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: c.storage.host, Members: groupMembers,
 		ReclaimAfter: s.cfg.ReclaimAfter, Now: s.cfg.Now, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err
 	}
-	l, err := s.newLifecycle(c)
+	l, err := s.newLifecycleRunner(c)
 	if err != nil {
 		return err
 	}
@@ -357,94 +357,94 @@ func (s *server) startUpkeep(state cluster.State, members *cluster.Membership, m
 	c.repair, c.rebalance, c.lifecycle, c.scheme = r, b, l, state.Scheme
 	s.mu.Unlock()
 	c.storage.opener.SetScheme(state.Scheme)
-	more = append(more, r.Run, b.Run, members.Keep)
+	more = append(more, r.Run, b.Run, members.KeepRegistered)
 	if l != nil {
 		more = append(more, l.Run)
 	}
-	s.endsWithin(partUpkeep, inBackground(more...))
+	s.onShutdown(stageMaintenance, startBackground(more...))
 	return nil
 }
 
 func (s *server) startEngine(scheme erasure.Scheme) error {
 	c := s.core
-	who, err := s.newAccess()
+	accessStore, err := s.newAccessStore()
 	if err != nil {
 		return err
 	}
-	s.endsWithin(partAccess, inBackground(who.Run, s.metrics.KeepHistory))
-	names := s.cfg.keyNames(who.First().ID)
-	keys, masters, err := s.openKeys(c.meta)
+	s.onShutdown(stageAccess, startBackground(accessStore.Run, s.metrics.RecordHistory))
+	names := s.cfg.kmsNames(accessStore.FirstAccount().ID)
+	keys, masters, err := s.openKMS(c.meta)
 	if err != nil {
 		return err
 	}
 	config := object.Config{Metadata: c.meta, Shards: c.fanout, Placer: c.placer, Scheme: scheme, Keys: keys, Now: s.cfg.Now, Logger: s.cfg.Logger,
 		Level: func() release.Level { return s.directory.View().Level }}
 	if s.network != nil {
-		config.BucketChanged = s.network.notices.BucketChanged
+		config.BucketChanged = s.network.broadcaster.BucketChanged
 	}
 	engine, err := object.New(config)
 	if err != nil {
 		return err
 	}
 	s.engine.Store(engine)
-	s.endsWithin(partEngine, engine.Close)
+	s.onShutdown(stageEngine, engine.Close)
 	operator, err := s.newOperator()
 	if err != nil {
 		return err
 	}
 	s.operator = operator
-	if err := capacityMetrics(s.metrics, operator); err != nil {
+	if err := registerCapacityMetrics(s.metrics, operator); err != nil {
 		return err
 	}
-	receivers, deliver, err := s.newEvents(engine, who, names)
+	receivers, deliver, err := s.newEventDelivery(engine, accessStore, names)
 	if err != nil {
 		return err
 	}
-	copies, err := s.newReplicas(engine, receivers)
+	replication, err := s.newReplicationService(engine, receivers)
 	if err != nil {
 		return err
 	}
-	if s.logs, err = s.newAccessLogs(); err != nil {
+	if s.accessLogs, err = s.newAccessLogs(); err != nil {
 		return err
 	}
-	api, err := s.newS3(engine, who, names, operator, copies)
+	api, err := s.newS3Server(engine, accessStore, names, operator, replication)
 	if err != nil {
 		return err
 	}
 	s.api.Store(api)
-	s.endsWithin(partAccessLogs, inBackground(func(ctx context.Context) { s.logs.Run(ctx, api.StoreLog) }))
-	imports, err := s.newImporter(engine, api, who)
+	s.onShutdown(stageAccessLogs, startBackground(func(ctx context.Context) { s.accessLogs.Run(ctx, api.StoreLog) }))
+	imports, err := s.newImporter(engine, api, accessStore)
 	if err != nil {
 		return err
 	}
-	engine.UseOrigins(imports)
-	grows, err := s.newGrowth(engine, operator)
+	engine.SetOrigins(imports)
+	growthRecorder, err := s.newGrowthRecorder(engine, operator)
 	if err != nil {
 		return err
 	}
-	s.growth.Store(grows)
-	jobs := append([]func(context.Context){imports.ServeReads, deliver}, s.shipAudit(receivers)...)
+	s.growth.Store(growthRecorder)
+	jobs := append([]func(context.Context){imports.RunFetchWorkers, deliver}, s.auditShippingJobs(receivers)...)
 	if len(s.cfg.Data) > 0 {
-		jobs = append(jobs, operator.KeepLevel, grows.Run, imports.Run, copies.Run, s.awaitMounts, s.core.storage.watchQuarantine, s.findLostShards)
+		jobs = append(jobs, operator.AutoFinishUpgrades, growthRecorder.Run, imports.Run, replication.Run, s.awaitMounts, s.core.storage.watchQuarantine, s.findLostShards)
 	}
 	if !s.cfg.Bootstrap.IsZero() {
-		jobs = append(jobs, s.newBootstrap(engine, api, who).Run)
+		jobs = append(jobs, s.newBootstrap(engine, api, accessStore).Run)
 	}
-	s.endsWithin(partJobs, inBackground(jobs...))
+	s.onShutdown(stageJobs, startBackground(jobs...))
 	operators, err := admin.New(admin.Config{
-		Credentials: who.Lookup, Operates: s.operates, Region: s.cfg.Region, Operator: operator, Revival: s.reviver, Lost: lost{s}, Activity: operator, AuditLogs: operator, Growth: grows, Accounts: who, Buckets: engine, WhoMay: func(ctx context.Context, bucket string) (rights.BucketUsers, error) {
-			return api.WhoMay(ctx, who, bucket)
-		}, MasterKeys: masters, Secrets: operator, Tokens: who, Imports: imports, Targets: receivers, Replication: copies, Sources: who,
-		Secure: func(r *http.Request) bool { _, secure := api.Client(r); return secure }, Private: api.Private, Audit: s.audit, Logger: s.cfg.Logger,
+		Credentials: accessStore.Lookup, IsOperator: s.isOperator, Region: s.cfg.Region, Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, AuditLogs: operator, Growth: growthRecorder, Accounts: accessStore, Buckets: engine, ListBucketUsers: func(ctx context.Context, bucket string) (rights.BucketUsers, error) {
+			return api.ListBucketUsers(ctx, accessStore, bucket)
+		}, MasterKeys: masters, Secrets: operator, Tokens: accessStore, Imports: imports, Targets: receivers, Replication: replication, Sources: accessStore,
+		IsSecure: func(r *http.Request) bool { _, secure := api.Client(r); return secure }, CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err
 	}
-	identities, err := iam.New(iam.Config{Store: who, Client: api.Client, Private: api.Private, Audit: s.audit, Logger: s.cfg.Logger})
+	identities, err := iam.New(iam.Config{Store: accessStore, ClientInfo: api.Client, CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger})
 	if err != nil {
 		return err
 	}
-	s.front.audit, s.front.client = s.audit, api.Client
-	s.front.start(api, operators, identities)
+	s.frontend.audit, s.frontend.client = s.audit, api.Client
+	s.frontend.start(api, operators, identities)
 	return nil
 }

@@ -33,7 +33,7 @@ func customerKey(t *testing.T) encrypt.ServerSide {
 }
 
 // TestRestartPreservesData also checks that a drive that was wiped between starts is rebuilt.
-func TestASecondStartFindsEverythingAgain(t *testing.T) {
+func TestRestartPreservesData(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})
@@ -45,25 +45,25 @@ func TestASecondStartFindsEverythingAgain(t *testing.T) {
 	first.Put(t, "small", small, key)
 	first.Put(t, "large", large, key)
 	first.Put(t, "plain", large, nil)
-	if err := first.End(); err != nil {
+	if err := first.Stop(); err != nil {
 		t.Fatalf("stop: %v", err)
 	}
 	second := f.Start(t)
 	if second.Scheme != f.Config.Scheme || second.Drives != 4 {
 		t.Errorf("second start: %d drives, scheme %s", second.Drives, second.Scheme)
 	}
-	second.Wants(t, "small", small, key)
-	second.Wants(t, "large", large, key)
-	if err := second.End(); err != nil {
+	second.CheckObject(t, "small", small, key)
+	second.CheckObject(t, "large", large, key)
+	if err := second.Stop(); err != nil {
 		t.Fatalf("stop: %v", err)
 	}
 	if err := os.RemoveAll(f.Config.Data[2]); err != nil {
 		t.Fatal(err)
 	}
 	third := f.Start(t)
-	third.Wants(t, "large", large, key)
-	third.Wants(t, "plain", large, nil)
-	third.WaitWhole(t)
+	third.CheckObject(t, "large", large, key)
+	third.CheckObject(t, "plain", large, nil)
+	third.WaitFullRedundancy(t)
 	if _, text := third.Fetch(t, "https://"+third.Address+"/-/metrics"); !strings.Contains(text, "\nholdfast_repair_rebuilt_shards_total 2\n") {
 		t.Error("the two shards of the wiped drive were not rebuilt")
 	}
@@ -71,9 +71,9 @@ func TestASecondStartFindsEverythingAgain(t *testing.T) {
 
 // Load balancers poll every few seconds, so the server must keep serving for a while after it
 // reports that it is stopping.
-func TestAServerThatStopsSaysSoFirst(t *testing.T) {
+func TestShutdownReportsNotReadyFirst(t *testing.T) {
 	t.Parallel()
-	for delay := time.Second; !servesUntilItStops(t, delay); delay *= 4 { // a busy machine needs a longer delay
+	for delay := time.Second; !checkServesDuringShutdownDelay(t, delay); delay *= 4 { // a busy machine needs a longer delay
 		if delay > 10*time.Second {
 			t.Fatal("the server never reported that it is stopping")
 		}
@@ -82,20 +82,20 @@ func TestAServerThatStopsSaysSoFirst(t *testing.T) {
 
 // checkServesDuringShutdownDelay stops a server and sends a request as soon as /-/ready reports the
 // shutdown. It returns false if the delay expired before the check could finish.
-func servesUntilItStops(t *testing.T, delay time.Duration) bool {
+func checkServesDuringShutdownDelay(t *testing.T, delay time.Duration) bool {
 	f := servertest.New(t, 1, erasure.Scheme{})
 	f.Config.ShutdownDelay = delay
 	r := f.Start(t)
 	ended, began := make(chan error, 1), time.Now()
-	go func() { ended <- r.End() }()
-	for said := false; !said; time.Sleep(10 * time.Millisecond) {
+	go func() { ended <- r.Stop() }()
+	for stopping := false; !stopping; time.Sleep(10 * time.Millisecond) {
 		resp, err := r.HTTP.Get("https://" + r.Address + "/-/ready")
 		if err == nil {
 			text, _ := io.ReadAll(resp.Body)
 			resp.Body.Close()
-			said = resp.StatusCode == http.StatusServiceUnavailable && strings.Contains(string(text), "stopping")
+			stopping = resp.StatusCode == http.StatusServiceUnavailable && strings.Contains(string(text), "stopping")
 		}
-		if !said && time.Since(began) > delay {
+		if !stopping && time.Since(began) > delay {
 			<-ended
 			return false
 		}
@@ -137,24 +137,24 @@ func TestHTTPAndHTTPSShareThePort(t *testing.T) {
 }
 
 // With the wrong secret, the cluster would start without its accounts and master keys.
-func TestAnotherClusterSecretIsRefused(t *testing.T) {
+func TestWrongClusterSecretIsRejected(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})
-	if err := f.Start(t).End(); err != nil {
+	if err := f.Start(t).Stop(); err != nil {
 		t.Fatal(err)
 	}
 	ours := f.Config
 	f.Config.Secret, f.Config.CertsDir = servertest.New(t, 1, erasure.Scheme{}).Config.Secret, filepath.Join(f.Dir, "other-certs")
-	f.Refused(t, "different cluster secret")
+	f.CheckStartFails(t, "different cluster secret")
 	f.Config = ours
 	f.Start(t)
 }
 
 // Unmounted drives appear as empty directories, which must not be mistaken for a first start.
-func TestDrivesThatAreNotMountedAreNoNewCluster(t *testing.T) {
+func TestUnmountedDrivesDoNotCreateNewCluster(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 3, erasure.Scheme{})
-	if err := f.Start(t).End(); err != nil {
+	if err := f.Start(t).Stop(); err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range f.Config.Data {
@@ -162,12 +162,12 @@ func TestDrivesThatAreNotMountedAreNoNewCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f.Refused(t, "check that their file systems are mounted")
+	f.CheckStartFails(t, "check that their file systems are mounted")
 	file := filepath.Join(f.Config.CertsDir, server.ClusterFile)
 	if err := errors.Join(os.Remove(file), os.Mkdir(file, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	f.Refused(t, "check that their file systems are mounted") // even if the cluster file is unreadable
+	f.CheckStartFails(t, "check that their file systems are mounted") // even if the cluster file is unreadable
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
@@ -175,12 +175,12 @@ func TestDrivesThatAreNotMountedAreNoNewCluster(t *testing.T) {
 }
 
 // After a power failure, all nodes may start before their drives are mounted.
-func TestANodeWithoutItsDrivesFormsNoOtherCluster(t *testing.T) {
+func TestNodeWithEmptyDrivesDoesNotFormNewCluster(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})
 	f.Config.Network = server.Network{Expect: 1, Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0", Advertise: "127.0.0.1"}
-	if err := f.Start(t).End(); err != nil {
+	if err := f.Start(t).Stop(); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(os.RemoveAll(f.Config.Data[0]), os.Mkdir(f.Config.Data[0], 0o700)); err != nil {
@@ -198,10 +198,10 @@ func TestANodeWithoutItsDrivesFormsNoOtherCluster(t *testing.T) {
 }
 
 // The server must start without the unmounted drive and leave its directory untouched.
-func TestADriveThatIsNotMountedIsNotMadeAnew(t *testing.T) {
+func TestUnmountedDriveIsNotReformatted(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 3, erasure.Scheme{K: 1, M: 2})
-	if err := f.Start(t).End(); err != nil {
+	if err := f.Start(t).Stop(); err != nil {
 		t.Fatal(err)
 	}
 	away := f.Config.Data[1]
@@ -223,7 +223,7 @@ func TestADriveThatIsNotMountedIsNotMadeAnew(t *testing.T) {
 	if r.Drives != 2 {
 		t.Errorf("it runs with %d drives", r.Drives)
 	}
-	if err := r.End(); err != nil {
+	if err := r.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	if names, err := os.ReadDir(away); err != nil || len(names) > 0 {
@@ -235,13 +235,13 @@ func TestADriveThatIsNotMountedIsNotMadeAnew(t *testing.T) {
 	if r := f.Start(t); r.Drives != 3 {
 		t.Errorf("mounted again, %d drives are in use", r.Drives)
 	}
-	if !server.Mounted("/proc") || server.Mounted(away) {
+	if !server.IsMountPoint("/proc") || server.IsMountPoint(away) {
 		t.Error("mount points are not distinguished from ordinary directories")
 	}
 }
 
 // A standalone server starts as long as a majority of its drives is present.
-func TestAServerAloneStartsWithFewerDrives(t *testing.T) {
+func TestStandaloneStartsWithMajorityOfDrives(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 3, erasure.Scheme{K: 1, M: 2})
 	first := f.Start(t)
@@ -249,40 +249,40 @@ func TestAServerAloneStartsWithFewerDrives(t *testing.T) {
 		t.Fatal(err)
 	}
 	first.Put(t, "key", servertest.Payload(1000), nil)
-	if err := first.End(); err != nil {
+	if err := first.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	f.Config.Data = f.Config.Data[:2]
 	for _, f.Config.Scheme = range []erasure.Scheme{{}, {K: 1, M: 2}} {
-		if err := f.Start(t).End(); err != nil {
+		if err := f.Start(t).Stop(); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-func TestWrongDrivesAreRefused(t *testing.T) {
+func TestMismatchedDrivesAreRejected(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 3, erasure.Scheme{K: 1, M: 2})
 	r := f.Start(t)
-	f.Refused(t, "another process")
-	if err := r.End(); err != nil {
+	f.CheckStartFails(t, "another process")
+	if err := r.Stop(); err != nil {
 		t.Fatal(err)
 	}
 
 	other := servertest.New(t, 1, erasure.Scheme{})
-	if err := other.Start(t).End(); err != nil {
+	if err := other.Start(t).Stop(); err != nil {
 		t.Fatal(err)
 	}
 	mixed := *f
 	mixed.Config.Data = []string{f.Config.Data[0], f.Config.Data[1], other.Config.Data[0]}
-	mixed.Refused(t, "belongs to cluster")
+	mixed.CheckStartFails(t, "belongs to cluster")
 
 	scheme := *f
 	scheme.Config.Scheme = erasure.Scheme{K: 2, M: 1}
-	scheme.Refused(t, "the cluster has scheme 1+2")
+	scheme.CheckStartFails(t, "the cluster has scheme 1+2")
 }
 
-func TestRequestsUnderWayFinishBeforeTheStop(t *testing.T) {
+func TestShutdownDrainsInFlightRequests(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})
 	r := f.Start(t)
@@ -295,14 +295,14 @@ func TestRequestsUnderWayFinishBeforeTheStop(t *testing.T) {
 	}
 	body, feed := io.Pipe()
 	put := make(chan error, 1)
-	go func() { put <- upload(r, url.String(), body, 100_000) }()
+	go func() { put <- putWithExpectContinue(r, url.String(), body, 100_000) }()
 	data := servertest.Payload(100_000)
 	if _, err := feed.Write(data[:50_000]); err != nil { // blocks until the server sends 100 Continue
 		t.Fatal(err)
 	}
 	stopped := make(chan error, 1)
-	go func() { stopped <- r.End() }()
-	waitRefused(t, r.Address) // draining has started
+	go func() { stopped <- r.Stop() }()
+	waitForPortClosed(t, r.Address) // draining has started
 	if _, err := feed.Write(data[50_000:]); err != nil {
 		t.Fatal(err)
 	}
@@ -313,14 +313,14 @@ func TestRequestsUnderWayFinishBeforeTheStop(t *testing.T) {
 	if err := <-stopped; err != nil {
 		t.Errorf("stop: %v", err)
 	}
-	f.Start(t).Wants(t, "slow", data, nil)
+	f.Start(t).CheckObject(t, "slow", data, nil)
 }
 
 // putWithExpectContinue uploads body, but starts sending it only after the server responds with 100
 // Continue.
-func upload(r *servertest.Server, url string, body io.Reader, length int64) error {
+func putWithExpectContinue(r *servertest.Server, url string, body io.Reader, length int64) error {
 	transport := r.HTTP.Transport.(*http.Transport).Clone()
-	transport.ExpectContinueTimeout = servertest.Patience
+	transport.ExpectContinueTimeout = servertest.Timeout
 	defer transport.CloseIdleConnections()
 	req, err := http.NewRequest(http.MethodPut, url, body)
 	if err != nil {
@@ -334,16 +334,16 @@ func upload(r *servertest.Server, url string, body io.Reader, length int64) erro
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		why, err := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
-		return errors.Join(errors.New(resp.Status+": "+string(why)), err)
+		message, err := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
+		return errors.Join(errors.New(resp.Status+": "+string(message)), err)
 	}
 	return nil
 }
 
 // waitForPortClosed waits until the server stops accepting connections.
-func waitRefused(t *testing.T, address string) {
+func waitForPortClosed(t *testing.T, address string) {
 	t.Helper()
-	for end := time.Now().Add(servertest.Patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(servertest.Timeout); ; time.Sleep(10 * time.Millisecond) {
 		resp, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Get("http://" + address + "/-/live")
 		if err != nil {
 			return
@@ -356,17 +356,17 @@ func waitRefused(t *testing.T, address string) {
 }
 
 // A front node starts without drives, so an added drive would go missing at every restart.
-func TestAFrontTakesNoDrives(t *testing.T) {
+func TestFrontNodeRejectsAddDrive(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})
-	f.Config.Network = server.Network{Expect: 1, Peer: f.Listen(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1"}
+	f.Config.Network = server.Network{Expect: 1, Peer: f.Listen(t), Gossip: servertest.ReserveAddress(t), Advertise: "127.0.0.1"}
 	f.Start(t)
 	front := &servertest.Fixture{Dir: t.TempDir(), Config: f.Config}
 	front.Config.Data, front.Config.CertsDir = nil, filepath.Join(front.Dir, "certs")
-	front.Config.Network = server.Network{Join: []string{f.Config.Network.Peer}, Peer: front.Listen(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1"}
+	front.Config.Network = server.Network{Join: []string{f.Config.Network.Peer}, Peer: front.Listen(t), Gossip: servertest.ReserveAddress(t), Advertise: "127.0.0.1"}
 	path := filepath.Join(front.Dir, "added")
-	status, text := front.Start(t).Ask(t, servertest.Root, "s3", "POST", admin.Prefix+"drives/add?path="+url.QueryEscape(path), "")
+	status, text := front.Start(t).SendRequest(t, servertest.Root, "s3", "POST", admin.Prefix+"drives/add?path="+url.QueryEscape(path), "")
 	if status != http.StatusNotImplemented || !strings.Contains(text, "front") {
 		t.Errorf("%d %s", status, text)
 	}

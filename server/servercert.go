@@ -19,20 +19,20 @@ const purposePKI = "pki"
 
 // servingCertificate is the TLS certificate presented to clients. A temporary certificate is
 // replaced once the root key is known.
-type shownCertificate struct {
+type servingCertificate struct {
 	current atomic.Pointer[func(*tls.ClientHelloInfo) (*tls.Certificate, error)]
 	final   bool
 	ca      string // path of the CA certificate; empty for an operator-provided certificate
 }
 
-func (c *shownCertificate) get(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (c *servingCertificate) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return (*c.current.Load())(hello)
 }
 
 // selectCertificate installs the operator's certificate, or else one issued by the cluster's CA. In
 // the latter case, it returns the path of the CA file that clients must trust. Until the root key
 // is known, it installs a temporary certificate so that /-/live and /-/ready can respond.
-func (s *server) certify() (ca string, err error) {
+func (s *server) selectCertificate() (ca string, err error) {
 	c := &s.certificate
 	if c.final {
 		return c.ca, nil
@@ -44,11 +44,11 @@ func (s *server) certify() (ca string, err error) {
 		if err != nil {
 			return "", fmt.Errorf("--tls-cert and --tls-key: %w", err)
 		}
-		get, c.final = files.get, true
+		get, c.final = files.getCertificate, true
 	case s.cfg.root.IsZero():
 		get, err = temporaryCertificate(&s.cfg)
 	default:
-		get, c.ca, err = ownCertificate(&s.cfg)
+		get, c.ca, err = issueCertificate(&s.cfg)
 		c.final = true
 	}
 	if err != nil {
@@ -60,7 +60,7 @@ func (s *server) certify() (ca string, err error) {
 
 // issueCertificate loads or issues a certificate signed by the cluster's CA, whose key is derived
 // from the root key.
-func ownCertificate(cfg *config) (get func(*tls.ClientHelloInfo) (*tls.Certificate, error), ca string, err error) {
+func issueCertificate(cfg *config) (get func(*tls.ClientHelloInfo) (*tls.Certificate, error), ca string, err error) {
 	key, err := cfg.root.Derive(purposePKI, 32)
 	if err != nil {
 		return nil, "", err
@@ -72,7 +72,7 @@ func ownCertificate(cfg *config) (get func(*tls.ClientHelloInfo) (*tls.Certifica
 		if !errors.Is(err, pki.ErrForeignCA) || !cfg.newCluster {
 			break
 		}
-		if err = setAside(cfg, files); err == nil {
+		if err = renameStaleCerts(cfg, files); err == nil {
 			server, err = pki.Open(config)
 		}
 	}
@@ -82,15 +82,15 @@ func ownCertificate(cfg *config) (get func(*tls.ClientHelloInfo) (*tls.Certifica
 		}
 		return nil, "", fmt.Errorf("certificates in %s: %w", dir, err)
 	}
-	if !server.Own() {
-		warnOfNames(server.Leaf(), cfg.Domains, cfg.Logger)
+	if !server.IsSelfIssued() {
+		warnUncoveredDomains(server.Leaf(), cfg.Domains, cfg.Logger)
 	}
 	return server.GetCertificate, server.CAPath(), nil
 }
 
 // renameStaleCerts renames files in --certs-dir that belong to an earlier cluster with a different
 // root key.
-func setAside(cfg *config, files []string) error {
+func renameStaleCerts(cfg *config, files []string) error {
 	for _, name := range files {
 		path := filepath.Join(cfg.certsDir(), name)
 		if err := os.Rename(path, path+".former"); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -108,6 +108,6 @@ func temporaryCertificate(cfg *config) (func(*tls.ClientHelloInfo) (*tls.Certifi
 	if pair, err := pki.LoadKeyPair(filepath.Join(dir, "public.crt"), filepath.Join(dir, "private.key")); err == nil {
 		return func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &pair, nil }, nil
 	}
-	own, err := pki.Temporary(certificateHosts(cfg), time.Now(), rand.Reader)
+	own, err := pki.NewTemporaryCertificate(certificateHosts(cfg), time.Now(), rand.Reader)
 	return func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own, nil }, err
 }

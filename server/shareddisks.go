@@ -9,7 +9,7 @@ import (
 
 // warnSharedFileSystems logs a single warning if several drives share a file system. Such drives
 // fail together, so the actual redundancy is lower than it appears.
-func (s *storage) warnOfSharedDisks() {
+func (s *storage) warnSharedFileSystems() {
 	if s.cfg.OneDisk {
 		return
 	}
@@ -19,7 +19,7 @@ func (s *storage) warnOfSharedDisks() {
 			on[st.FileSystem] = append(on[st.FileSystem], st.Path)
 		}
 	}
-	s.warnOfSharedHardware(on)
+	s.warnSharedDisks(on)
 	var together []string
 	for _, paths := range on {
 		if len(paths) > 1 {
@@ -34,7 +34,7 @@ func (s *storage) warnOfSharedDisks() {
 
 // warnSharedDisks warns about file systems that share a physical disk, such as partitions or
 // logical volumes. paths lists the drives on each file system.
-func (s *storage) warnOfSharedHardware(paths map[uint64][]string) {
+func (s *storage) warnSharedDisks(paths map[uint64][]string) {
 	onDisk := map[string][]string{}
 	for _, drives := range paths {
 		for _, disk := range disks.Locate(drives[0]).Disks {

@@ -11,13 +11,13 @@ import (
 )
 
 // One warning covers all drives, and OneDisk suppresses it.
-func TestSharedDiskIsNamedOnce(t *testing.T) {
+func TestSharedDiskWarningIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	for _, meant := range []bool{false, true} {
 		f := servertest.New(t, 3, erasure.Scheme{})
 		var log bytes.Buffer // read after the server has stopped
 		f.Config.Logger, f.Config.OneDisk = slog.New(slog.NewTextHandler(&log, nil)), meant
-		if err := f.Start(t).End(); err != nil {
+		if err := f.Start(t).Stop(); err != nil {
 			t.Fatal(err)
 		}
 		lines, want := strings.Count(log.String(), "several drives are on one file system"), 1

@@ -26,7 +26,7 @@ func ssecObjects() map[string][]byte {
 }
 
 // withRetries gives r a client that retries failed requests, as SDKs do by default.
-func retrying(t *testing.T, r *servertest.Server) *servertest.Server {
+func withRetries(t *testing.T, r *servertest.Server) *servertest.Server {
 	t.Helper()
 	client, err := minio.New(r.Address, &minio.Options{
 		Creds:  credentials.NewStaticV4(servertest.Root.AccessKey, servertest.Root.SecretKey, ""),
@@ -50,7 +50,7 @@ func readStatus(t *testing.T, r *servertest.Server, name string, key encrypt.Ser
 	return minio.ToErrorResponse(err).StatusCode
 }
 
-func TestSSECOnOneServer(t *testing.T) {
+func TestSSECOnStandaloneServer(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})
 	f.Config.Address = f.Listen(t)
@@ -68,7 +68,7 @@ func TestSSECOnOneServer(t *testing.T) {
 		r.Put(t, name, body, key)
 		secrets["the plaintext of "+name] = body[:32]
 	}
-	if err := r.End(); err != nil {
+	if err := r.Stop(); err != nil {
 		t.Fatal(err)
 	}
 
@@ -90,7 +90,7 @@ func TestSSECOnOneServer(t *testing.T) {
 
 	r = f.Start(t)
 	for name, body := range objects {
-		r.Wants(t, name, body, key)
+		r.CheckObject(t, name, body, key)
 		if got := readStatus(t, r, name, customerKey(t)); got != http.StatusForbidden {
 			t.Errorf("GET %s with a wrong key: status %d, want 403", name, got)
 		}
@@ -101,7 +101,7 @@ func TestSSECOnOneServer(t *testing.T) {
 }
 
 // This test stops the node gracefully. Crashes are covered by internal/sim and scripts/faults.
-func TestSSECOnClusterThatLosesNode(t *testing.T) {
+func TestSSECSurvivesNodeShutdown(t *testing.T) {
 	t.Parallel()
 	const size = 4
 	var fixtures []*servertest.Fixture
@@ -109,18 +109,18 @@ func TestSSECOnClusterThatLosesNode(t *testing.T) {
 	for n := range size {
 		f := servertest.New(t, 1, erasure.Scheme{K: 2, M: 2})
 		f.Config.Network = server.Network{
-			Name: fmt.Sprint("node", n), Expect: size, Peer: f.Listen(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1",
+			Name: fmt.Sprint("node", n), Expect: size, Peer: f.Listen(t), Gossip: servertest.ReserveAddress(t), Advertise: "127.0.0.1",
 		}
 		fixtures, peers = append(fixtures, f), append(peers, f.Config.Network.Peer)
 	}
 	var processes []*servertest.Process
 	for _, f := range fixtures {
 		f.Config.Secret, f.Config.Network.Join = fixtures[0].Config.Secret, peers
-		processes = append(processes, f.Boot(t))
+		processes = append(processes, f.StartAsync(t))
 	}
 	var nodes []*servertest.Server
 	for _, p := range processes {
-		nodes = append(nodes, retrying(t, p.Ready(t)))
+		nodes = append(nodes, withRetries(t, p.WaitReady(t)))
 	}
 	if err := nodes[0].MakeBucket(t.Context(), "bucket", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
@@ -130,14 +130,14 @@ func TestSSECOnClusterThatLosesNode(t *testing.T) {
 		nodes[0].Put(t, name, body, key)
 	}
 
-	if err := nodes[0].End(); err != nil {
+	if err := nodes[0].Stop(); err != nil {
 		t.Fatal(err)
 	}
 	objects["later"] = servertest.Payload(1_000_000)
 	nodes[1].Put(t, "later", objects["later"], key)
 	for _, node := range nodes[1:] {
 		for name, body := range objects {
-			node.Wants(t, name, body, key)
+			node.CheckObject(t, name, body, key)
 		}
 	}
 }

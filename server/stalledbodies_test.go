@@ -27,13 +27,13 @@ const (
 	stalledClients = 800
 	// maxStalledMemory is the limit for all clients together, in bytes. It covers the largest body
 	// budget, 64 MiB, plus connection buffers.
-	stalledMemory = 112 << 20
+	maxStalledMemory = 112 << 20
 	// maxStalledUploadMemory is the corresponding limit for object uploads, whose budget is 512
 	// MiB.
-	stalledWrites = 600 << 20
+	maxStalledUploadMemory = 600 << 20
 	// stallDetectInterval is how long the clients must make no progress before the test assumes
 	// that the server has stopped reading.
-	stalledFor = 300 * time.Millisecond
+	stallDetectInterval = 300 * time.Millisecond
 )
 
 // stalledBody is a request whose body never ends.
@@ -41,8 +41,8 @@ type stalledBody struct {
 	method, target string
 	service        string // service to sign for; empty for an unsigned request
 	contentType    string
-	announced      int
-	begin          string // start of the body, before the filler
+	contentLength  int
+	prefix         string // start of the body, before the filler
 	limit          int64  // in bytes; 0 means maxStalledMemory
 }
 
@@ -55,21 +55,21 @@ func stalledBodies(address, upload string) map[string]stalledBody {
 	file := field("key", "k\r\n") + "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"f\"\r\n\r\n"
 	const form = "application/x-www-form-urlencoded"
 	return map[string]stalledBody{
-		"an unsigned form for STS":    {method: "POST", target: "/", contentType: form, announced: 256 << 10},
-		"a form for IAM":              {method: "POST", target: "/", service: "iam", contentType: form, announced: 256 << 10},
-		"the fields of a browser":     {method: "POST", target: "/bucket", contentType: boundary, announced: 60 << 10, begin: field("key", "k\r\n") + "--b\r\n" + strings.Repeat("X: "+strings.Repeat("x", 8000)+"\r\n", 5) + "Content-Disposition: form-data; name=\"tagging\"\r\n\r\n"},
-		"the file of a browser":       {method: "POST", target: "/bucket", contentType: boundary, announced: 1 << 20, begin: file},
-		"a document":                  {method: "POST", target: "/bucket?delete", service: "s3", announced: 1 << 20},
-		"a bucket's tags":             {method: "PUT", target: "/bucket?tagging", service: "s3", announced: 256 << 10},
-		"an object":                   {method: "PUT", target: "/bucket/key", service: "s3", announced: 1 << 20, limit: stalledWrites},
-		"a part":                      {method: "PUT", target: "/bucket/part?partNumber=1&uploadId=" + upload, service: "s3", announced: 1 << 20, limit: stalledWrites},
-		"an operator's secret":        {method: "POST", target: "/-/admin/v1/imports/sources/add?source=x&url=https%3A%2F%2F" + address, service: "s3", announced: 256 << 10},
-		"a call of MinIO's admin API": {method: "PUT", target: "/minio/admin/v3/add-canned-policy?name=x", service: "s3", announced: 256 << 10},
+		"an unsigned form for STS":    {method: "POST", target: "/", contentType: form, contentLength: 256 << 10},
+		"a form for IAM":              {method: "POST", target: "/", service: "iam", contentType: form, contentLength: 256 << 10},
+		"the fields of a browser":     {method: "POST", target: "/bucket", contentType: boundary, contentLength: 60 << 10, prefix: field("key", "k\r\n") + "--b\r\n" + strings.Repeat("X: "+strings.Repeat("x", 8000)+"\r\n", 5) + "Content-Disposition: form-data; name=\"tagging\"\r\n\r\n"},
+		"the file of a browser":       {method: "POST", target: "/bucket", contentType: boundary, contentLength: 1 << 20, prefix: file},
+		"a document":                  {method: "POST", target: "/bucket?delete", service: "s3", contentLength: 1 << 20},
+		"a bucket's tags":             {method: "PUT", target: "/bucket?tagging", service: "s3", contentLength: 256 << 10},
+		"an object":                   {method: "PUT", target: "/bucket/key", service: "s3", contentLength: 1 << 20, limit: maxStalledUploadMemory},
+		"a part":                      {method: "PUT", target: "/bucket/part?partNumber=1&uploadId=" + upload, service: "s3", contentLength: 1 << 20, limit: maxStalledUploadMemory},
+		"an operator's secret":        {method: "POST", target: "/-/admin/v1/imports/sources/add?source=x&url=https%3A%2F%2F" + address, service: "s3", contentLength: 256 << 10},
+		"a call of MinIO's admin API": {method: "PUT", target: "/minio/admin/v3/add-canned-policy?name=x", service: "s3", contentLength: 256 << 10},
 	}
 }
 
 // requestHead returns the request line and headers, signed with the current time.
-func (b *stalledBody) head(t *testing.T, address string) string {
+func (b *stalledBody) requestHead(t *testing.T, address string) string {
 	r, err := http.NewRequestWithContext(t.Context(), b.method, "http://"+address+b.target, http.NoBody)
 	if err != nil {
 		t.Fatal(err)
@@ -82,7 +82,7 @@ func (b *stalledBody) head(t *testing.T, address string) string {
 		sigv4.Sign(r, sigv4.Credentials{AccessKey: "tester", SecretKey: "tester-password"}, "us-east-1", b.service, time.Now(), sigv4.UnsignedPayload)
 	}
 	var s strings.Builder
-	fmt.Fprintf(&s, "%s %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n", b.method, r.URL.RequestURI(), address, b.announced)
+	fmt.Fprintf(&s, "%s %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n", b.method, r.URL.RequestURI(), address, b.contentLength)
 	for name, v := range r.Header {
 		fmt.Fprintf(&s, "%s: %s\r\n", name, v[0])
 	}
@@ -91,7 +91,7 @@ func (b *stalledBody) head(t *testing.T, address string) string {
 
 // On every code path, clients that stall in the middle of a body must not use more memory than the
 // body budget allows.
-func TestStalledBodiesShareMemory(t *testing.T) {
+func TestStalledBodiesStayWithinMemoryBudget(t *testing.T) {
 	if !slowtest.EnforceLimits() {
 		t.Skip("measures memory: run with TEST_LIMITS=1")
 	}
@@ -114,8 +114,8 @@ func TestStalledBodiesShareMemory(t *testing.T) {
 	for name, b := range stalledBodies(r.Address, upload) {
 		t.Run(name, func(t *testing.T) {
 			servertest.Eventually(t, "the previous clients have disconnected", func() bool { return runtime.NumGoroutine() <= idle+20 })
-			head := b.head(t, r.Address)
-			text := head + b.begin + filler[:b.announced-len(b.begin)-1]
+			head := b.requestHead(t, r.Address)
+			text := head + b.prefix + filler[:b.contentLength-len(b.prefix)-1]
 			var sent atomic.Int64
 			for range stalledClients {
 				c, err := net.Dial("tcp", r.Address)
@@ -133,12 +133,12 @@ func TestStalledBodiesShareMemory(t *testing.T) {
 					}
 				}()
 			}
-			for before := int64(0); sent.Load() != before || before == 0; time.Sleep(stalledFor) {
+			for before := int64(0); sent.Load() != before || before == 0; time.Sleep(stallDetectInterval) {
 				before = sent.Load()
 			}
 			took := int64(heapInUse()) - int64(before)
 			t.Logf("%d clients take %d MiB", stalledClients, took>>20)
-			if limit := cmp.Or(b.limit, stalledMemory); took > limit {
+			if limit := cmp.Or(b.limit, maxStalledMemory); took > limit {
 				t.Errorf("%d clients take %d MiB, more than %d", stalledClients, took>>20, limit>>20)
 			}
 		})

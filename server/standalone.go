@@ -20,7 +20,7 @@ import (
 // repair and rebalancing as a cluster. Its drives are registered without a node.
 
 // standaloneNodeID returns the node ID of a standalone server, which equals its cluster ID.
-func standaloneNode(c id.Cluster) id.Node { return id.Node(c) }
+func standaloneNodeID(c id.Cluster) id.Node { return id.Node(c) }
 
 // openStandalone creates the directory and the core of a standalone server on top of its open
 // drives.
@@ -28,7 +28,7 @@ func (s *server) openStandalone(st *storage) (err error) {
 	name, _ := os.Hostname() // on error, the node is displayed by its ID
 	s.directory, err = cluster.NewDirectory(cluster.DirectoryConfig{
 		Self: gossip.Node{
-			ID: standaloneNode(st.cluster), Name: name, S3Address: s.address, Storage: true, Cluster: st.cluster, Version: s.cfg.Version, Levels: release.Levels(),
+			ID: standaloneNodeID(st.cluster), Name: name, S3Address: s.address, Storage: true, Cluster: st.cluster, Version: s.cfg.Version, Levels: release.Levels(),
 		},
 		Routes: st.routes, Logger: s.cfg.Logger,
 	}, st.routes.All()...)
@@ -36,14 +36,14 @@ func (s *server) openStandalone(st *storage) (err error) {
 		return errors.Join(err, st.close())
 	}
 	st.directory.Store(s.directory)
-	st.startReopening(func(d *drive.Drive) {
+	st.startReopener(func(d *drive.Drive) {
 		st.routes.Add(d)
 		s.directory.AddLocal(d)
-	}, st.localFleet)
-	if err := s.begin(&core{storage: st, drives: st.routes, placer: cluster.Placer{Directory: s.directory}}, st.host); err != nil {
+	}, st.localDriveStatuses)
+	if err := s.initCore(&core{storage: st, drives: st.routes, placer: cluster.Placer{Directory: s.directory}}, st.host); err != nil {
 		return err
 	}
-	s.endsWithin(partWatch, inBackground(func(ctx context.Context) { s.directory.Run(ctx, s.core.meta) }, s.cfg.keys.Run))
+	s.onShutdown(stageLayoutWatch, startBackground(func(ctx context.Context) { s.directory.Run(ctx, s.core.meta) }, s.cfg.keys.Run))
 	return nil
 }
 
@@ -51,19 +51,19 @@ func (s *server) openStandalone(st *storage) (err error) {
 // are local and the system group already has a leader.
 func (s *server) joinStandalone(ctx context.Context, scheme erasure.Scheme) error {
 	once := func(ctx context.Context, _ string, try func(context.Context) error) error { return try(ctx) }
-	return s.enroll(ctx, &cluster.Membership{
+	return s.registerAndStart(ctx, &cluster.Membership{
 		Metadata: s.core.meta, Drives: s.core.drives, Cluster: s.core.storage.cluster, Directory: s.directory, Scheme: scheme, Now: time.Now, Logger: s.cfg.Logger,
 	}, once)
 }
 
 // isDriveLeaving reports whether the drive or its node is being drained or removed. It returns
 // false if d is nil.
-func leaves(d *cluster.Directory, name id.Drive) bool {
+func isDriveLeaving(d *cluster.Directory, driveID id.Drive) bool {
 	if d == nil {
 		return false
 	}
 	v := d.View()
-	i := slices.IndexFunc(v.Drives, func(o cluster.DriveView) bool { return o.ID == name })
+	i := slices.IndexFunc(v.Drives, func(o cluster.DriveView) bool { return o.ID == driveID })
 	if i < 0 {
 		return false
 	}

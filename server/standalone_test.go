@@ -22,19 +22,19 @@ import (
 )
 
 // callAdminJSON calls the admin API and decodes the JSON response into result.
-func operateInto(t *testing.T, r *servertest.Server, method, what string, into any) {
+func callAdminJSON(t *testing.T, r *servertest.Server, method, path string, result any) {
 	t.Helper()
-	if err := json.Unmarshal(callAdmin(t, r, method, what), into); err != nil {
+	if err := json.Unmarshal(callAdmin(t, r, method, path), result); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // waitForStatus polls the cluster status until cond returns true.
-func waitStatus(t *testing.T, r *servertest.Server, what string, is func(s operate.Status) bool) (s operate.Status) {
+func waitForStatus(t *testing.T, r *servertest.Server, what string, cond func(s operate.Status) bool) (s operate.Status) {
 	t.Helper()
-	for end := time.Now().Add(10 * servertest.Patience); ; time.Sleep(200 * time.Millisecond) {
+	for end := time.Now().Add(10 * servertest.Timeout); ; time.Sleep(200 * time.Millisecond) {
 		s = operate.Status{}
-		if operateInto(t, r, "GET", "status", &s); is(s) {
+		if callAdminJSON(t, r, "GET", "status", &s); cond(s) {
 			return s
 		}
 		if time.Now().After(end) {
@@ -44,7 +44,7 @@ func waitStatus(t *testing.T, r *servertest.Server, what string, is func(s opera
 }
 
 // Like a cluster, a standalone server can add and drain drives while it serves reads.
-func TestAProcessAloneTakesDrivesInAndOut(t *testing.T) {
+func TestStandaloneAddsAndRemovesDrives(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 3, erasure.Scheme{K: 1, M: 2})
@@ -67,7 +67,7 @@ func TestAProcessAloneTakesDrivesInAndOut(t *testing.T) {
 				case <-stop:
 					return
 				default:
-					r.Wants(t, key, body, nil)
+					r.CheckObject(t, key, body, nil)
 				}
 			}
 		}
@@ -77,18 +77,18 @@ func TestAProcessAloneTakesDrivesInAndOut(t *testing.T) {
 
 	added := filepath.Join(f.Dir, "added")
 	var c operate.Change
-	operateInto(t, r, "POST", "drives/add?path="+url.QueryEscape(added), &c)
+	callAdminJSON(t, r, "POST", "drives/add?path="+url.QueryEscape(added), &c)
 	if c.State != operate.StateActive {
 		t.Fatalf("%+v", c)
 	}
-	s := waitStatus(t, r, "the drive is listed", func(s operate.Status) bool { return len(s.Drives) == 4 })
+	s := waitForStatus(t, r, "the drive is listed", func(s operate.Status) bool { return len(s.Drives) == 4 })
 	var leaving string
 	for _, d := range s.Drives {
 		if d.Path == f.Config.Data[1] {
 			leaving = d.ID
 		}
 	}
-	operateInto(t, r, "POST", "drives/drain?drive="+leaving, &c)
+	callAdminJSON(t, r, "POST", "drives/drain?drive="+leaving, &c)
 	at := func(s operate.Status) (d operate.DriveStatus) {
 		for _, d = range s.Drives {
 			if d.ID == leaving {
@@ -97,21 +97,21 @@ func TestAProcessAloneTakesDrivesInAndOut(t *testing.T) {
 		}
 		return d
 	}
-	waitStatus(t, r, "the drive is empty", func(s operate.Status) bool { return at(s).State == operate.StateRetired })
-	operateInto(t, r, "POST", "drives/remove?drive="+leaving, &c)
+	waitForStatus(t, r, "the drive is empty", func(s operate.Status) bool { return at(s).State == operate.StateRetired })
+	callAdminJSON(t, r, "POST", "drives/remove?drive="+leaving, &c)
 	if c.State != operate.StateRetired {
 		t.Fatalf("%+v", c)
 	}
-	waitStatus(t, r, "rebalancing is complete", func(s operate.Status) bool {
+	waitForStatus(t, r, "rebalancing is complete", func(s operate.Status) bool {
 		return s.Redundancy.Full && s.Rebalance.Surveyed && s.Rebalance.LeftShards == 0 && at(s).Shards == 0
 	})
 	body := bytes.Repeat([]byte{7}, 50_000)
 	r.Put(t, "after", body, nil)
-	r.Wants(t, "after", body, nil)
+	r.CheckObject(t, "after", body, nil)
 }
 
 // The status must report the missing drive, writes must avoid it, and shutdown must work normally.
-func TestServerGoesOnWithoutADeletedDrive(t *testing.T) {
+func TestServerSurvivesDeletedDrive(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})
@@ -125,7 +125,7 @@ func TestServerGoesOnWithoutADeletedDrive(t *testing.T) {
 	if err := os.RemoveAll(gone); err != nil {
 		t.Fatal(err)
 	}
-	waitStatus(t, r, "the drive is offline", func(s operate.Status) bool {
+	waitForStatus(t, r, "the drive is offline", func(s operate.Status) bool {
 		for _, d := range s.Drives {
 			if d.Path == gone {
 				return d.Out && strings.Contains(d.Reason, "files of the drive are gone")
@@ -134,13 +134,13 @@ func TestServerGoesOnWithoutADeletedDrive(t *testing.T) {
 		return false
 	})
 	r.Put(t, "after", after, nil)
-	r.Wants(t, "before", before, nil)
-	r.Wants(t, "after", after, nil)
+	r.CheckObject(t, "before", before, nil)
+	r.CheckObject(t, "after", after, nil)
 	began := time.Now()
-	if err := r.End(); err != nil {
+	if err := r.Stop(); err != nil {
 		t.Error(err)
 	}
-	if took := time.Since(began); slowtest.EnforceLimits() && took > f.Config.Drain+server.StopLimit {
+	if took := time.Since(began); slowtest.EnforceLimits() && took > f.Config.DrainTimeout+server.ReplicaStopTimeout {
 		t.Errorf("shutdown took %s", took)
 	}
 }

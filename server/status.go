@@ -25,23 +25,23 @@ const (
 	// startupGracePeriod is how long cluster-wide problems keep a newly started node from being
 	// ready. This makes a rolling restart wait for the cluster to recover before it moves to the
 	// next node.
-	settlePatience = 2 * time.Minute
+	startupGracePeriod = 2 * time.Minute
 )
 
 // checkReadiness returns the reasons why this node is not ready, and the problems that affect the
 // whole cluster. After startup, cluster-wide problems do not make the node unready as long as most
 // reads succeed, because other nodes would do no better.
-func (s *server) notReadyFor(r *http.Request) (reasons, degraded []string) {
-	c := s.running()
+func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
+	c := s.currentCore()
 	if peers := s.peers.Load(); peers != nil {
 		// once this node has been healthy, conflicting peers are assumed to be at fault
-		if h := s.front.running.Load(); h == nil || !h.settled.Load() {
-			reasons = peers.Strangers()
+		if h := s.frontend.apis.Load(); h == nil || !h.seenHealthy.Load() {
+			reasons = peers.IncompatiblePeers()
 		}
 	}
 	if c == nil {
-		if f := s.front.former.Load(); f != nil {
-			if waiting := f.Waiting(); waiting != "" {
+		if f := s.frontend.former.Load(); f != nil {
+			if waiting := f.WaitReason(); waiting != "" {
 				return append(reasons, waiting), nil
 			}
 		}
@@ -52,26 +52,26 @@ func (s *server) notReadyFor(r *http.Request) (reasons, degraded []string) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readyTimeout)
 	defer cancel()
-	silent, err := s.leaderless(ctx, c)
+	leaderless, err := s.countLeaderless(ctx, c)
 	groups := int(c.meta.Groups()) + 1
-	if silent > 0 {
-		degraded = append(degraded, fmt.Sprintf("%d of %d metadata groups do not respond: %v", silent, groups, err))
+	if leaderless > 0 {
+		degraded = append(degraded, fmt.Sprintf("%d of %d metadata groups do not respond: %v", leaderless, groups, err))
 	}
-	h := s.front.running.Load()
+	h := s.frontend.apis.Load()
 	if h == nil {
-		if missing := s.missing(); missing != "" {
+		if missing := s.describeWait(); missing != "" {
 			return append([]string{missing}, degraded...), nil
 		}
 		return append(degraded, "waiting for the metadata"), nil
 	}
-	if n, want := c.healthyDrives(), c.scheme.WriteQuorum(); n < want {
+	if n, want := c.countWritableDrives(), c.scheme.WriteQuorum(); n < want {
 		degraded = append(degraded, fmt.Sprintf("too few drives for writes: %d are writable, but scheme %s needs %d", n, c.scheme, want))
 	}
-	readable := c.servingDrives()
+	readable := c.countReadableDrives()
 	if readable < c.scheme.K {
 		degraded = append(degraded, fmt.Sprintf("too few drives for reads: %d are readable, but scheme %s needs %d", readable, c.scheme, c.scheme.K))
 	}
-	if h.notReady(degraded, 2*silent > groups || readable < c.scheme.K, time.Now()) {
+	if h.isUnready(degraded, 2*leaderless > groups || readable < c.scheme.K, time.Now()) {
 		return degraded, nil
 	}
 	return nil, degraded
@@ -79,30 +79,30 @@ func (s *server) notReadyFor(r *http.Request) (reasons, degraded []string) {
 
 // isUnready reports whether the cluster-wide problems make this node unready. They do if most reads
 // fail, or if the node started recently and has not yet seen a healthy cluster.
-func (h *handlers) notReady(amiss []string, failing bool, now time.Time) bool {
-	if len(amiss) == 0 {
-		h.settled.Store(true)
+func (h *handlers) isUnready(problems []string, readsFailing bool, now time.Time) bool {
+	if len(problems) == 0 {
+		h.seenHealthy.Store(true)
 	}
-	return failing || !h.settled.Load() && now.Sub(h.since) < settlePatience
+	return readsFailing || !h.seenHealthy.Load() && now.Sub(h.since) < startupGracePeriod
 }
 
 // countLeaderless returns the number of groups that do not respond, and the error from one of them.
-func (s *server) leaderless(ctx context.Context, c *core) (n int, err error) {
+func (s *server) countLeaderless(ctx context.Context, c *core) (n int, err error) {
 	if s.network != nil {
-		return s.network.leaderless(ctx)
+		return s.network.countLeaderless(ctx)
 	}
 	for group := range c.storage.host.Groups() + 1 {
-		if !c.storage.host.Leads(group) {
+		if !c.storage.host.IsLeader(group) {
 			n, err = n+1, fmt.Errorf("metadata group %d has no leader", group)
 		}
 	}
 	return n, err
 }
 
-func (s *server) engineRuns() bool { return s.front.running.Load() != nil }
+func (s *server) isEngineRunning() bool { return s.frontend.apis.Load() != nil }
 
 // countReadableDrives returns the number of drives that can serve reads.
-func (c *core) servingDrives() (n int) {
+func (c *core) countReadableDrives() (n int) {
 	for _, d := range c.drives.All() {
 		if !d.Status().Out {
 			n++
@@ -111,7 +111,7 @@ func (c *core) servingDrives() (n int) {
 	return n
 }
 
-func (c *core) healthyDrives() (n int) {
+func (c *core) countWritableDrives() (n int) {
 	for _, d := range c.drives.All() {
 		if st := d.Status(); !st.Out && !st.ReadOnly {
 			n++
@@ -122,22 +122,22 @@ func (c *core) healthyDrives() (n int) {
 
 // driveStats returns metrics for the local drives only, so that a sum over all nodes counts each
 // drive once.
-func (s *server) driveFigures() []telemetry.Drive {
-	c := s.running()
+func (s *server) driveStats() []telemetry.Drive {
+	c := s.currentCore()
 	if c == nil {
 		return nil
 	}
 	var all []telemetry.Drive
 	for _, d := range c.storage.routes.All() {
-		all = append(all, driveFigure(d.Status()))
+		all = append(all, toDriveStats(d.Status()))
 	}
-	return append(all, unopened(s.cfg.Data, all)...)
+	return append(all, unopenedDriveStats(s.cfg.Data, all)...)
 }
 
 // unopenedDriveStats returns an offline entry for each data directory without an open drive, such
 // as one whose disk was missing at startup. Without it, no alert would fire once the data has been
 // rebuilt elsewhere. Only the path is set.
-func unopened(dirs []string, open []telemetry.Drive) (down []telemetry.Drive) {
+func unopenedDriveStats(dirs []string, open []telemetry.Drive) (down []telemetry.Drive) {
 	for _, path := range dirs {
 		if !slices.ContainsFunc(open, func(d telemetry.Drive) bool { return filepath.Clean(d.Path) == filepath.Clean(path) }) {
 			down = append(down, telemetry.Drive{Path: path, Out: true})
@@ -146,15 +146,15 @@ func unopened(dirs []string, open []telemetry.Drive) (down []telemetry.Drive) {
 	return down
 }
 
-func driveFigure(st node.Status) telemetry.Drive {
+func toDriveStats(st node.Status) telemetry.Drive {
 	return telemetry.Drive{
 		ID: st.ID.String(), Path: st.Path, Out: st.Out, ReadOnly: st.ReadOnly,
 		TotalBytes: st.TotalBytes, FreeBytes: st.FreeBytes, Shards: st.Shards,
 	}
 }
 
-func (s *server) groups() []replica.GroupStatus {
-	c := s.running()
+func (s *server) groupStatuses() []replica.GroupStatus {
+	c := s.currentCore()
 	if c == nil {
 		return nil
 	}
@@ -163,17 +163,17 @@ func (s *server) groups() []replica.GroupStatus {
 	return c.storage.host.Status(ctx).Groups
 }
 
-func (s *server) groupFigures() []telemetry.Group {
+func (s *server) groupStats() []telemetry.Group {
 	var all []telemetry.Group
-	for _, g := range s.groups() {
-		all = append(all, figuresOf(&g))
+	for _, g := range s.groupStatuses() {
+		all = append(all, toGroupStats(&g))
 	}
 	return all
 }
 
 // toGroupStats converts a group's status to metrics. Followers also report whether there is a
 // leader, because the monitoring system may be unable to reach the leader's node.
-func figuresOf(g *replica.GroupStatus) telemetry.Group {
+func toGroupStats(g *replica.GroupStatus) telemetry.Group {
 	f := telemetry.Group{Number: g.Group, Leader: !g.Leader.IsZero(), Term: g.Term}
 	for _, r := range g.Replicas {
 		f.Applied, f.Term, f.Leader = max(f.Applied, r.Applied), max(f.Term, r.Term), f.Leader || r.Leader != 0
@@ -181,41 +181,41 @@ func figuresOf(g *replica.GroupStatus) telemetry.Group {
 	return f
 }
 
-func (s *server) repairFigures() telemetry.Repair {
-	c := s.running()
-	if c == nil || !s.engineRuns() {
+func (s *server) repairStats() telemetry.Repair {
+	c := s.currentCore()
+	if c == nil || !s.isEngineRunning() {
 		return telemetry.Repair{}
 	}
 	st := c.repair.Stats()
-	sound := st.Undecided+st.Objects.Damaged+st.Lost == 0 && len(c.storage.corrupt()) == 0
+	intact := st.Undecided+st.Objects.Damaged+st.Lost == 0 && len(c.storage.corruptDrives()) == 0
 	return telemetry.Repair{
-		FullRedundancy: sound && c.repair.Idle() && !s.lacksShards(c.storage) && s.drivesServe() && s.replicasWhole(c),
+		FullRedundancy: intact && c.repair.Idle() && !s.hasLostShards(c.storage) && s.allDrivesUp() && s.allGroupsRedundant(c),
 		Queued:         st.Queued, RebuiltShards: st.Rebuilt, FailedRebuilds: st.Failed,
 		ScrubbedShards: st.Verified, DamagedShards: st.Damaged, Scrubs: st.Scrubs, LastScrub: st.LastScrub, GarbageData: st.Garbage,
-		ReclaimedData: st.Reclaimed, OrphanShards: st.Orphans, WrongShards: st.Wrong, LostData: st.Lost, UndecidedData: st.Undecided, DamagedObjects: st.Objects.Damaged,
+		ReclaimedData: st.Reclaimed, OrphanShards: st.Orphans, WrongShards: st.Inconsistent, LostData: st.Lost, UndecidedData: st.Undecided, DamagedObjects: st.Objects.Damaged,
 	}
 }
 
 // allDrivesUp reports whether no drive is down. A down drive reduces redundancy, because its data
 // is not rebuilt while it may still return.
-func (s *server) drivesServe() bool {
+func (s *server) allDrivesUp() bool {
 	drives := s.directory.View().Drives
-	return !slices.ContainsFunc(drives, func(d cluster.DriveView) bool { return cluster.StateOf(&d, false) == cluster.DriveDown })
+	return !slices.ContainsFunc(drives, func(d cluster.DriveView) bool { return cluster.EffectiveDriveState(&d, false) == cluster.DriveDown })
 }
 
 // allGroupsRedundant reports whether, as far as this node knows, every group has a leader and all
 // its voters. Moving a healthy replica does not reduce redundancy.
-func (s *server) replicasWhole(c *core) bool {
+func (s *server) allGroupsRedundant(c *core) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
-	return !slices.ContainsFunc(c.storage.host.Troubles(ctx), func(g replica.GroupStatus) bool { return !g.Redundant() })
+	return !slices.ContainsFunc(c.storage.host.UnstableGroups(ctx), func(g replica.GroupStatus) bool { return !g.Redundant() })
 }
 
 // waitForLeaders waits until every group has a leader. After ElectionTimeout, it logs an error and
 // waits only for the system group. The other groups can recover later, when missing drives return
 // or an operator revives them.
-func (s *storage) majorities(ctx context.Context) error {
-	waiting, cancel := context.WithTimeout(ctx, s.cfg.ElectionPatience)
+func (s *storage) waitForLeaders(ctx context.Context) error {
+	waiting, cancel := context.WithTimeout(ctx, s.cfg.ElectionTimeout)
 	defer cancel()
 	err := s.host.WaitReady(waiting)
 	if err == nil || ctx.Err() != nil {
@@ -223,15 +223,15 @@ func (s *storage) majorities(ctx context.Context) error {
 	}
 	for _, g := range s.host.Status(ctx).Groups {
 		if g.Leader.IsZero() {
-			s.cfg.Logger.Error(lostMajority, "group", g.Group, "replicas_here", len(g.Replicas))
+			s.cfg.Logger.Error(noQuorumMessage, "group", g.Group, "replicas_here", len(g.Replicas))
 			break
 		}
 	}
-	for !s.host.Leads(meta.SystemGroup) {
-		changed := s.host.Changed()
+	for !s.host.IsLeader(meta.SystemGroup) {
+		changed := s.host.LeaderChanged()
 		select {
 		case <-changed:
-		case <-time.After(waitLine): // in case a change was missed
+		case <-time.After(waitLogInterval): // in case a change was missed
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -240,5 +240,5 @@ func (s *storage) majorities(ctx context.Context) error {
 }
 
 // noQuorumMessage is logged when too many drives are missing to elect a leader.
-const lostMajority = "the metadata has no quorum because too many drives are missing. Check that all drives are mounted and listed in --data. " +
+const noQuorumMessage = "the metadata has no quorum because too many drives are missing. Check that all drives are mounted and listed in --data. " +
 	"If they are permanently lost, see \"holdfast admin revive\""

@@ -16,14 +16,14 @@ import (
 // opened.
 type unopenedDrives struct {
 	mu  sync.Mutex
-	all map[string]operate.Unopened
+	all map[string]operate.UnopenedDrive
 }
 
 const (
 	// adviceAutomatic is for a drive that the node picks up without a restart.
-	adviceLater = "Once this is fixed, the node opens the drive automatically"
+	adviceAutomatic = "Once this is fixed, the node opens the drive automatically"
 	// adviceFreeSpace is for a drive that is waiting for free space.
-	adviceRoom = "Free up space on its file system; the node then opens the drive automatically"
+	adviceFreeSpace = "Free up space on its file system; the node then opens the drive automatically"
 	// adviceRetry is for a drive that failed with a transient error.
 	adviceRetry = "The node retries automatically. If the error persists, raise the limit on open files or memory"
 	// adviceRestart is for a drive that is not retried until the next start.
@@ -35,8 +35,8 @@ const (
 func retryAdvice(err error) string {
 	switch {
 	case kind.Is(err, kind.Full):
-		return adviceRoom
-	case retryable(err):
+		return adviceFreeSpace
+	case isRetryable(err):
 		return adviceRetry
 	}
 	return ""
@@ -47,33 +47,33 @@ func (u *unopenedDrives) set(path string, reason error, advice string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.all == nil {
-		u.all = map[string]operate.Unopened{}
+		u.all = map[string]operate.UnopenedDrive{}
 	}
 	path = filepath.Clean(path)
-	u.all[path] = operate.Unopened{Path: path, Reason: reason.Error(), Advice: advice}
+	u.all[path] = operate.UnopenedDrive{Path: path, Reason: reason.Error(), Advice: advice}
 }
 
 // remove deletes the entry for path. Once a drive is open, it reports its own status.
-func (u *unopenedDrives) opened(path string) {
+func (u *unopenedDrives) remove(path string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	delete(u.all, filepath.Clean(path))
 }
 
 // list returns all entries, sorted by path.
-func (u *unopenedDrives) list() []operate.Unopened {
+func (u *unopenedDrives) list() []operate.UnopenedDrive {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return slices.SortedFunc(maps.Values(u.all), func(a, b operate.Unopened) int { return cmp.Compare(a.Path, b.Path) })
+	return slices.SortedFunc(maps.Values(u.all), func(a, b operate.UnopenedDrive) int { return cmp.Compare(a.Path, b.Path) })
 }
 
 // recordMissingDrive records why a drive that was missing at startup is still unavailable.
-func (s *storage) awaited(d found) {
+func (s *storage) recordMissingDrive(d dirState) {
 	if d.empty {
-		s.unopened.set(d.path, errEmptyNow, "If the disk was replaced, restart the node to format it as a new drive. Otherwise, mount the disk or restore the directory")
+		s.unopened.set(d.path, errDirEmpty, "If the disk was replaced, restart the node to format it as a new drive. Otherwise, mount the disk or restore the directory")
 		return
 	}
-	s.unopened.set(d.path, d.err, adviceLater)
+	s.unopened.set(d.path, d.err, adviceAutomatic)
 }
 
-var errEmptyNow = errors.New("its directory is empty")
+var errDirEmpty = errors.New("its directory is empty")

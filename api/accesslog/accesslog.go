@@ -24,26 +24,26 @@ import (
 const (
 	// flushInterval is how long a batch collects lines before it is stored. retryInterval is the
 	// delay after a failed attempt to store it.
-	every = 2 * time.Minute
-	retry = time.Minute
+	flushInterval = 2 * time.Minute
+	retryInterval = time.Minute
 	// maxObjectBytes is the maximum size of a log object. maxBufferedBytes limits the total size of
 	// all buffered lines.
-	maxObject  = 4 << 20
-	maxWaiting = 32 << 20
+	maxObjectBytes   = 4 << 20
+	maxBufferedBytes = 32 << 20
 	// maxChunkSize is the most memory that a batch allocates at a time, unless a single line is
 	// longer.
-	pieceSize = 64 << 10
+	maxChunkSize = 64 << 10
 	// maxAge is how long a batch is retried before it is dropped.
 	maxAge = 24 * time.Hour
 	// storeTimeout limits one attempt to store a batch. shutdownTimeout limits the final flush of
 	// all batches.
-	storeTimeout = 30 * time.Second
-	lastTimeout  = 4 * time.Second
+	storeTimeout    = 30 * time.Second
+	shutdownTimeout = 4 * time.Second
 	// maxConcurrentTargets is the number of targets written in parallel, so that a hung target does
 	// not block the others.
-	atOnce = 16
+	maxConcurrentTargets = 16
 	// batchOverhead is the memory used by a batch in addition to its lines, in bytes.
-	batchCost = 2 << 10
+	batchOverhead = 2 << 10
 )
 
 // Batch holds the lines of one log object.
@@ -56,23 +56,23 @@ type Batch struct {
 	// previous attempt may have succeeded.
 	Key string
 
-	place
-	pieces     [][]byte // chunked, because growing one buffer would block requests during the copy
-	size       int      // total bytes in chunks
-	count      uint64   // number of lines
-	began, due time.Time
+	batchKey
+	chunks       [][]byte // chunked, because growing one buffer would block requests during the copy
+	size         int      // total bytes in chunks
+	count        uint64   // number of lines
+	created, due time.Time
 }
 
 // Bytes returns the contents of the log object.
-func (b *Batch) Text() []byte { return bytes.Join(b.pieces, nil) }
+func (b *Batch) Bytes() []byte { return bytes.Join(b.chunks, nil) }
 
 func (b *Batch) add(line []byte) {
-	last := len(b.pieces) - 1
-	if last < 0 || len(b.pieces[last])+len(line) > cap(b.pieces[last]) {
-		b.pieces = append(b.pieces, make([]byte, 0, max(len(line), min(pieceSize, b.size))))
+	last := len(b.chunks) - 1
+	if last < 0 || len(b.chunks[last])+len(line) > cap(b.chunks[last]) {
+		b.chunks = append(b.chunks, make([]byte, 0, max(len(line), min(maxChunkSize, b.size))))
 		last++
 	}
-	b.pieces[last] = append(b.pieces[last], line...)
+	b.chunks[last] = append(b.chunks[last], line...)
 	b.size += len(line)
 	b.count++
 }
@@ -83,8 +83,8 @@ type Log struct {
 	wake   chan struct{}
 
 	mu              sync.Mutex
-	waiting         []*Batch // oldest first
-	open            map[place]*Batch
+	pending         []*Batch // oldest first
+	open            map[batchKey]*Batch
 	size            int
 	delivered, lost uint64
 	failing         map[string]bool // buckets whose most recent delivery failed
@@ -92,78 +92,78 @@ type Log struct {
 
 // batchKey identifies the batch that a line belongs to. It includes the day so that a log object
 // never spans two days.
-type place struct {
+type batchKey struct {
 	bucket, document string
 	day              time.Time
 }
 
 // New returns an empty Log.
 func New(logger *slog.Logger) *Log {
-	return &Log{logger: logger, wake: make(chan struct{}, 1), open: map[place]*Batch{}, failing: map[string]bool{}}
+	return &Log{logger: logger, wake: make(chan struct{}, 1), open: map[batchKey]*Batch{}, failing: map[string]bool{}}
 }
 
 // Add buffers the log line for one request. document is the bucket's logging configuration as
 // stored, and config is its parsed form.
 func (l *Log) Add(config *logging.Config, document string, r *logging.Record) {
 	line := r.Append(make([]byte, 0, 1<<10))
-	at := place{r.Bucket, document, r.Time.UTC().Truncate(24 * time.Hour)}
+	at := batchKey{r.Bucket, document, r.Time.UTC().Truncate(24 * time.Hour)}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b := l.open[at]
-	if b != nil && b.size+len(line) > maxObject {
+	if b != nil && b.size+len(line) > maxObjectBytes {
 		b.due = time.Time{}
 		delete(l.open, at)
 		b = nil
-		l.rouse()
+		l.wakeUp()
 	}
 	if b == nil {
 		now := time.Now()
-		b = &Batch{place: at, Bucket: at.bucket, Owner: r.Owner, Config: config, Day: at.day, began: now, due: now.Add(every)}
+		b = &Batch{batchKey: at, Bucket: at.bucket, Owner: r.Owner, Config: config, Day: at.day, created: now, due: now.Add(flushInterval)}
 		l.open[at] = b
-		l.waiting = append(l.waiting, b)
-		l.size += batchCost
-		l.rouse()
+		l.pending = append(l.pending, b)
+		l.size += batchOverhead
+		l.wakeUp()
 	}
 	b.add(line)
-	if l.size += len(line); l.size > maxWaiting {
-		l.makeRoom()
+	if l.size += len(line); l.size > maxBufferedBytes {
+		l.evictLines()
 	}
 }
 
 // wakeUp signals Run to check for due batches.
-func (l *Log) rouse() {
-	beat.Poke(l.wake)
+func (l *Log) wakeUp() {
+	beat.Signal(l.wake)
 }
 
 // evictLines drops the oldest batches of the buckets with the largest backlog. It frees an eighth
 // of the buffer so that it rarely needs to run.
-func (l *Log) makeRoom() {
+func (l *Log) evictLines() {
 	sizes := map[string]int{}
-	for _, b := range l.waiting {
-		sizes[b.Bucket] += b.cost()
+	for _, b := range l.pending {
+		sizes[b.Bucket] += b.memorySize()
 	}
 	largest := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int { return cmp.Compare(sizes[b], sizes[a]) })
-	doomed, excess := map[*Batch]bool{}, l.size-maxWaiting*7/8
+	toDiscard, excess := map[*Batch]bool{}, l.size-maxBufferedBytes*7/8
 	for _, bucket := range largest {
-		for _, b := range l.waiting {
+		for _, b := range l.pending {
 			if b.Bucket == bucket && excess > 0 {
-				doomed[b] = true
-				excess -= b.cost()
+				toDiscard[b] = true
+				excess -= b.memorySize()
 			}
 		}
 		if excess <= 0 {
 			break
 		}
 	}
-	l.drop(func(b *Batch) bool { return doomed[b] })
+	l.discardIf(func(b *Batch) bool { return toDiscard[b] })
 }
 
-func (b *Batch) cost() int { return b.size + batchCost }
+func (b *Batch) memorySize() int { return b.size + batchOverhead }
 
 // discardIf removes the matching batches and counts their lines as lost.
-func (l *Log) drop(doomed func(*Batch) bool) {
-	l.remove(func(b *Batch) bool {
-		if !doomed(b) {
+func (l *Log) discardIf(shouldDiscard func(*Batch) bool) {
+	l.removeIf(func(b *Batch) bool {
+		if !shouldDiscard(b) {
 			return false
 		}
 		l.lost += b.count
@@ -171,20 +171,20 @@ func (l *Log) drop(doomed func(*Batch) bool) {
 	})
 }
 
-func (l *Log) remove(which func(*Batch) bool) {
-	kept := l.waiting[:0]
-	for _, b := range l.waiting {
-		if !which(b) {
+func (l *Log) removeIf(shouldRemove func(*Batch) bool) {
+	kept := l.pending[:0]
+	for _, b := range l.pending {
+		if !shouldRemove(b) {
 			kept = append(kept, b)
 			continue
 		}
-		l.size -= b.cost()
-		if l.open[b.place] == b {
-			delete(l.open, b.place)
+		l.size -= b.memorySize()
+		if l.open[b.batchKey] == b {
+			delete(l.open, b.batchKey)
 		}
 	}
-	clear(l.waiting[len(kept):])
-	l.waiting = kept
+	clear(l.pending[len(kept):])
+	l.pending = kept
 }
 
 // Counts returns the number of lines delivered and the number lost.
@@ -197,45 +197,45 @@ func (l *Log) Counts() (delivered, lost uint64) {
 // Run stores batches as they become due. When ctx is done, it flushes the remaining batches and
 // returns.
 func (l *Log) Run(ctx context.Context, store func(context.Context, *Batch) error) {
-	timer := time.NewTimer(every)
+	timer := time.NewTimer(flushInterval)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			l.finish(ctx, store)
+			l.flushOnShutdown(ctx, store)
 			return
 		case <-l.wake:
 		case <-timer.C:
 		}
 		l.deliver(ctx, store, time.Now())
 		timer.Stop()
-		if next, ok := l.next(); ok {
+		if next, ok := l.nextDue(); ok {
 			timer.Reset(max(time.Until(next), 0))
 		}
 	}
 }
 
 // nextDue returns the time at which the next batch is due. ok is false if no batches are pending.
-func (l *Log) next() (at time.Time, ok bool) {
+func (l *Log) nextDue() (earliest time.Time, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, b := range l.waiting {
-		if !ok || b.due.Before(at) {
-			at, ok = b.due, true
+	for _, b := range l.pending {
+		if !ok || b.due.Before(earliest) {
+			earliest, ok = b.due, true
 		}
 	}
-	return at, ok
+	return earliest, ok
 }
 
 // flushOnShutdown tries one last time to store all pending batches.
-func (l *Log) finish(ctx context.Context, store func(context.Context, *Batch) error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastTimeout)
+func (l *Log) flushOnShutdown(ctx context.Context, store func(context.Context, *Batch) error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	l.deliver(ctx, store, time.Now().Add(maxAge))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	before := l.lost
-	l.drop(func(*Batch) bool { return true })
+	l.discardIf(func(*Batch) bool { return true })
 	if l.lost > before {
 		l.logger.Error("access log lines lost: delivery did not complete before shutdown", "lines", l.lost-before)
 	}
@@ -244,13 +244,13 @@ func (l *Log) finish(ctx context.Context, store func(context.Context, *Batch) er
 // deliver stores the batches that are due by the given time. If a batch fails, later batches with
 // the same source bucket and target are postponed.
 func (l *Log) deliver(ctx context.Context, store func(context.Context, *Batch) error, until time.Time) {
-	lanes := map[place][]*Batch{}
-	for _, b := range l.due(until) {
-		to := place{bucket: b.bucket, document: b.document}
+	lanes := map[batchKey][]*Batch{}
+	for _, b := range l.takeDueBatches(until) {
+		to := batchKey{bucket: b.bucket, document: b.document}
 		lanes[to] = append(lanes[to], b)
 	}
 	var hanging sync.Map // target buckets that timed out
-	slots, all := make(chan struct{}, atOnce), sync.WaitGroup{}
+	slots, all := make(chan struct{}, maxConcurrentTargets), sync.WaitGroup{}
 	for _, list := range lanes {
 		slots <- struct{}{}
 		all.Go(func() {
@@ -259,13 +259,13 @@ func (l *Log) deliver(ctx context.Context, store func(context.Context, *Batch) e
 				if _, hangs := hanging.Load(b.Config.Bucket); hangs {
 					return
 				}
-				trying, cancel := context.WithTimeout(ctx, storeTimeout)
-				err := store(trying, b)
-				if trying.Err() != nil {
+				storeCtx, cancel := context.WithTimeout(ctx, storeTimeout)
+				err := store(storeCtx, b)
+				if storeCtx.Err() != nil {
 					hanging.Store(b.Config.Bucket, true)
 				}
 				cancel()
-				if l.settle(b, err); err != nil || ctx.Err() != nil {
+				if l.recordResult(b, err); err != nil || ctx.Err() != nil {
 					return
 				}
 			}
@@ -275,28 +275,28 @@ func (l *Log) deliver(ctx context.Context, store func(context.Context, *Batch) e
 }
 
 // takeDueBatches returns the batches that are due by the given time and closes them to new lines.
-func (l *Log) due(until time.Time) (list []*Batch) {
+func (l *Log) takeDueBatches(until time.Time) (list []*Batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, b := range l.waiting {
+	for _, b := range l.pending {
 		if b.due.After(until) {
 			continue
 		}
-		if l.open[b.place] == b {
-			delete(l.open, b.place)
+		if l.open[b.batchKey] == b {
+			delete(l.open, b.batchKey)
 		}
-		b.due = time.Now().Add(retry) // applies if this attempt fails
+		b.due = time.Now().Add(retryInterval) // applies if this attempt fails
 		list = append(list, b)
 	}
 	return list
 }
 
 // recordResult records the outcome of an attempt to store b.
-func (l *Log) settle(b *Batch, err error) {
+func (l *Log) recordResult(b *Batch, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil {
-		l.remove(func(one *Batch) bool {
+		l.removeIf(func(one *Batch) bool {
 			if one == b {
 				l.delivered += b.count
 			}
@@ -310,5 +310,5 @@ func (l *Log) settle(b *Batch, err error) {
 		l.logger.Warn("cannot deliver bucket access log; lines are buffered in memory for up to a day; check that the target bucket exists and grants write access to logging.s3.amazonaws.com",
 			"bucket", b.Bucket, "target", b.Config.Bucket, "error", err)
 	}
-	l.drop(func(one *Batch) bool { return one == b && time.Since(b.began) > maxAge })
+	l.discardIf(func(one *Batch) bool { return one == b && time.Since(b.created) > maxAge })
 }

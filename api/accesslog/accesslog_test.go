@@ -15,29 +15,29 @@ import (
 )
 
 // fakeTarget records the log objects that it receives.
-type target struct {
+type fakeTarget struct {
 	mu     sync.Mutex
-	away   error
+	err    error
 	stored []string // bucket name and one "|" per line
 }
 
-func (s *target) store(_ context.Context, b *Batch) error {
+func (s *fakeTarget) store(_ context.Context, b *Batch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.away != nil {
-		return s.away
+	if s.err != nil {
+		return s.err
 	}
-	s.stored = append(s.stored, b.Bucket+" "+strings.Repeat("|", strings.Count(string(b.Text()), "\n")))
+	s.stored = append(s.stored, b.Bucket+" "+strings.Repeat("|", strings.Count(string(b.Bytes()), "\n")))
 	return nil
 }
 
-func (s *target) set(err error) {
+func (s *fakeTarget) setError(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.away = err
+	s.err = err
 }
 
-func (s *target) take() string {
+func (s *fakeTarget) takeStored() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	slices.Sort(s.stored) // targets are written concurrently
@@ -48,14 +48,14 @@ func (s *target) take() string {
 
 func TestLinesAreDelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, to, config := New(slog.New(slog.DiscardHandler)), &target{}, &logging.Config{Bucket: "logs"}
+		l, to, config := New(slog.New(slog.DiscardHandler)), &fakeTarget{}, &logging.Config{Bucket: "logs"}
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { l.Run(ctx, to.store); close(ended) }()
 		want := func(what string) {
 			t.Helper()
 			synctest.Wait()
-			if got := to.take(); got != what {
+			if got := to.takeStored(); got != what {
 				t.Errorf("stored: %q, want %q", got, what)
 			}
 		}
@@ -64,21 +64,21 @@ func TestLinesAreDelivered(t *testing.T) {
 		add("a")
 		add("a")
 		add("b")
-		time.Sleep(every - time.Second)
+		time.Sleep(flushInterval - time.Second)
 		add("a")
 		want("")
 		time.Sleep(time.Second)
 		want("a |||, b |")
 
-		to.set(errors.New("away"))
+		to.setError(errors.New("away"))
 		add("a")
-		time.Sleep(every)
+		time.Sleep(flushInterval)
 		synctest.Wait()
 		add("a") // starts a new batch, because the failed one may have been stored
-		time.Sleep(retry)
+		time.Sleep(retryInterval)
 		want("")
-		to.set(nil)
-		time.Sleep(every)
+		to.setError(nil)
+		time.Sleep(flushInterval)
 		want("a |, a |")
 
 		time.Sleep(24*time.Hour - time.Duration(time.Now().UnixNano())%(24*time.Hour) - time.Second)
@@ -97,36 +97,36 @@ func TestLinesAreDelivered(t *testing.T) {
 
 func TestMemoryIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, to, config := New(slog.New(slog.DiscardHandler)), &target{away: errors.New("away")}, &logging.Config{Bucket: "logs"}
+		l, to, config := New(slog.New(slog.DiscardHandler)), &fakeTarget{err: errors.New("away")}, &logging.Config{Bucket: "logs"}
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { l.Run(ctx, to.store); close(ended) }()
 		l.Add(config, "logs", &logging.Record{Bucket: "quiet", Time: time.Now()})
 		agent, lines := strings.Repeat("a", 64<<10), 0
-		for ; lines < 2*maxWaiting/len(agent); lines++ {
+		for ; lines < 2*maxBufferedBytes/len(agent); lines++ {
 			l.Add(config, "logs", &logging.Record{Bucket: "loud", Time: time.Now(), UserAgent: agent})
-			if l.mu.Lock(); l.size > maxWaiting {
+			if l.mu.Lock(); l.size > maxBufferedBytes {
 				t.Fatalf("%d bytes buffered, exceeding the limit", l.size)
 			}
 			l.mu.Unlock()
 		}
 		_, lost := l.Counts()
-		to.set(nil)
+		to.setError(nil)
 		stop()
 		<-ended
-		if delivered, after := l.Counts(); lost == 0 || after != lost || delivered+lost != uint64(lines)+1 || !strings.Contains(to.take(), "quiet |") {
+		if delivered, after := l.Counts(); lost == 0 || after != lost || delivered+lost != uint64(lines)+1 || !strings.Contains(to.takeStored(), "quiet |") {
 			t.Errorf("of %d lines, %d are delivered, %d lost", lines, delivered, after)
 		}
 	})
 }
 
-func TestLinesDoNotWaitForEver(t *testing.T) {
+func TestLinesExpireAfterMaxAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, to := New(slog.New(slog.DiscardHandler)), &target{away: errors.New("away")}
+		l, to := New(slog.New(slog.DiscardHandler)), &fakeTarget{err: errors.New("away")}
 		ctx, stop := context.WithCancel(t.Context())
 		go l.Run(ctx, to.store)
 		l.Add(&logging.Config{}, "", &logging.Record{Bucket: "a", Time: time.Now()})
-		time.Sleep(maxAge + every + retry)
+		time.Sleep(maxAge + flushInterval + retryInterval)
 		synctest.Wait()
 		if _, lost := l.Counts(); lost != 1 {
 			t.Errorf("%d lines are lost", lost)
@@ -136,9 +136,9 @@ func TestLinesDoNotWaitForEver(t *testing.T) {
 	})
 }
 
-func TestATargetThatHangsHoldsUpNoOther(t *testing.T) {
+func TestHungTargetDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, to := New(slog.New(slog.DiscardHandler)), &target{}
+		l, to := New(slog.New(slog.DiscardHandler)), &fakeTarget{}
 		ctx, stop := context.WithCancel(t.Context())
 		go l.Run(ctx, func(ctx context.Context, b *Batch) error {
 			if b.Config.Bucket == "hangs" {
@@ -153,9 +153,9 @@ func TestATargetThatHangsHoldsUpNoOther(t *testing.T) {
 			l.Add(&logging.Config{Bucket: "logs"}, "logs", &logging.Record{Bucket: "b", Time: time.Now()})
 		}
 		stop()
-		time.Sleep(lastTimeout)
+		time.Sleep(shutdownTimeout)
 		synctest.Wait()
-		if got := to.take(); got != "a |||, b |||" {
+		if got := to.takeStored(); got != "a |||, b |||" {
 			t.Errorf("stored: %q", got)
 		}
 		if delivered, lost := l.Counts(); delivered != 6 || lost != 3 {
@@ -164,20 +164,20 @@ func TestATargetThatHangsHoldsUpNoOther(t *testing.T) {
 	})
 }
 
-func TestMemoryOfLinesIsBounded(t *testing.T) {
+func TestEvictionSparesSmallBuckets(t *testing.T) {
 	l := New(slog.New(slog.DiscardHandler))
 	config := &logging.Config{Bucket: "logs"}
 	few := func() { l.Add(config, "", &logging.Record{Bucket: "few", Time: time.Now()}) }
 	few()
 	for range 10_000 {
 		l.Add(config, "", &logging.Record{Bucket: "many", URI: strings.Repeat("x", 8<<10), Time: time.Now()})
-		if l.size > maxWaiting {
+		if l.size > maxBufferedBytes {
 			t.Fatalf("%d bytes buffered, exceeding the limit", l.size)
 		}
 	}
 	few()
 	kept := 0
-	for _, b := range l.waiting {
+	for _, b := range l.pending {
 		if b.Bucket == "few" {
 			kept += int(b.count)
 		}
@@ -185,7 +185,7 @@ func TestMemoryOfLinesIsBounded(t *testing.T) {
 	if _, lost := l.Counts(); lost == 0 || kept != 2 {
 		t.Errorf("%d lines lost, %d lines of the small bucket kept", lost, kept)
 	}
-	l.drop(func(*Batch) bool { return true })
+	l.discardIf(func(*Batch) bool { return true })
 	if l.size != 0 || len(l.open) != 0 {
 		t.Errorf("%d bytes and %d batches remain", l.size, len(l.open))
 	}

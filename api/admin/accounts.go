@@ -17,10 +17,10 @@ import (
 type Accounts interface {
 	Accounts(ctx context.Context) ([]access.Account, error)
 	FindAccount(ctx context.Context, name string) (access.Account, error)
-	CreateAccount(ctx context.Context, a access.NewAccount) (access.Account, sigv4.Credentials, error)
-	SetAccount(ctx context.Context, name string, email *string, disabled *bool) error
+	CreateAccount(ctx context.Context, a access.AccountSpec) (access.Account, sigv4.Credentials, error)
+	UpdateAccount(ctx context.Context, name string, email *string, disabled *bool) error
 	DeleteAccount(ctx context.Context, name string) error
-	CreateKey(ctx context.Context, account, user string, given *access.GivenKey, expires time.Time) (*access.Key, sigv4.Credentials, error)
+	CreateKey(ctx context.Context, account, user string, given *access.KeySpec, expires time.Time) (*access.Key, sigv4.Credentials, error)
 	Export(ctx context.Context, to []byte) ([]byte, error)
 	// PrincipalName returns the ARN of the user or role with the given unique ID, and whether it
 	// exists.
@@ -50,49 +50,49 @@ type NewAccount struct {
 	SecretKey string `json:"secret_key"`
 }
 
-func told(a access.Account) Account {
+func toAccount(a access.Account) Account {
 	return Account{ID: a.ID, Canonical: a.Canonical, Name: a.Name, Email: a.Email, Created: a.Created, Disabled: a.Disabled}
 }
 
 // accountCalls returns the account management calls. ownsBuckets reports whether the account with
 // the given canonical ID owns any buckets.
-func accountCalls(all Accounts, owns func(ctx context.Context, account string) (bool, error)) map[string]call {
+func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, account string) (bool, error)) map[string]call {
 	return map[string]call{
-		"GET accounts": {do: func(ctx context.Context, _ url.Values) (any, error) {
-			list, err := all.Accounts(ctx)
+		"GET accounts": {handle: func(ctx context.Context, _ url.Values) (any, error) {
+			list, err := accounts.Accounts(ctx)
 			out := make([]Account, 0, len(list))
 			for _, a := range list {
-				out = append(out, told(a))
+				out = append(out, toAccount(a))
 			}
 			return map[string][]Account{"accounts": out}, err
 		}},
-		"POST accounts/create": secretly(change([]string{"name", "email", "id"}, func(ctx context.Context, q url.Values) (any, error) {
-			a, key, err := all.CreateAccount(ctx, access.NewAccount{Name: q.Get("name"), Email: q.Get("email"), ID: q.Get("id")})
-			audited.Of(ctx).NewAccessKey = createdKey(key, err)
-			return NewAccount{told(a), key.AccessKey, key.SecretKey}, err
+		"POST accounts/create": withSecretResponse(mutatingCall([]string{"name", "email", "id"}, func(ctx context.Context, q url.Values) (any, error) {
+			a, key, err := accounts.CreateAccount(ctx, access.AccountSpec{Name: q.Get("name"), Email: q.Get("email"), ID: q.Get("id")})
+			audited.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
+			return NewAccount{toAccount(a), key.AccessKey, key.SecretKey}, err
 		})),
 		// The export is meant for import into another cluster and contains all current secret keys.
 		// Root can always create keys for any user, but this is the only call that reveals existing
 		// secrets.
-		"POST accounts/export": secretly(change([]string{"to"}, func(ctx context.Context, q url.Values) (any, error) {
+		"POST accounts/export": withSecretResponse(mutatingCall([]string{"to"}, func(ctx context.Context, q url.Values) (any, error) {
 			to, err := base64.RawURLEncoding.DecodeString(q.Get("to"))
 			if err != nil {
-				return nil, &operate.Refused{Code: operate.CodeInvalid, Why: "argument \"to\" must be a public key in unpadded base64url"}
+				return nil, &operate.RejectedError{Code: operate.CodeInvalid, Reason: "argument \"to\" must be a public key in unpadded base64url"}
 			}
-			sealed, err := all.Export(ctx, to)
+			sealed, err := accounts.Export(ctx, to)
 			return Exported{sealed}, err
 		})),
 		// Creates an additional root key, for an account that has lost its credentials.
-		"POST accounts/key": secretly(change([]string{"name"}, func(ctx context.Context, q url.Values) (any, error) {
-			a, err := all.FindAccount(ctx, q.Get("name"))
+		"POST accounts/key": withSecretResponse(mutatingCall([]string{"name"}, func(ctx context.Context, q url.Values) (any, error) {
+			a, err := accounts.FindAccount(ctx, q.Get("name"))
 			if err != nil {
 				return nil, err
 			}
-			_, key, err := all.CreateKey(ctx, a.ID, "", nil, time.Time{})
-			audited.Of(ctx).NewAccessKey = createdKey(key, err)
-			return NewAccount{told(a), key.AccessKey, key.SecretKey}, err
+			_, key, err := accounts.CreateKey(ctx, a.ID, "", nil, time.Time{})
+			audited.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
+			return NewAccount{toAccount(a), key.AccessKey, key.SecretKey}, err
 		})),
-		"POST accounts/set": change([]string{"name", "email", "disabled"}, func(ctx context.Context, q url.Values) (any, error) {
+		"POST accounts/set": mutatingCall([]string{"name", "email", "disabled"}, func(ctx context.Context, q url.Values) (any, error) {
 			var email *string
 			var disabled *bool
 			if q.Has("email") {
@@ -100,36 +100,36 @@ func accountCalls(all Accounts, owns func(ctx context.Context, account string) (
 				email = &text
 			}
 			if q.Has("disabled") {
-				off, err := boolean(q, "disabled")
+				off, err := boolParam(q, "disabled")
 				if err != nil {
 					return nil, err
 				}
 				disabled = &off
 			}
-			if err := all.SetAccount(ctx, q.Get("name"), email, disabled); err != nil {
+			if err := accounts.UpdateAccount(ctx, q.Get("name"), email, disabled); err != nil {
 				return nil, err
 			}
-			a, err := all.FindAccount(ctx, q.Get("name"))
-			return told(a), err
+			a, err := accounts.FindAccount(ctx, q.Get("name"))
+			return toAccount(a), err
 		}),
-		"POST accounts/delete": change([]string{"name"}, func(ctx context.Context, q url.Values) (any, error) {
-			a, err := all.FindAccount(ctx, q.Get("name"))
+		"POST accounts/delete": mutatingCall([]string{"name"}, func(ctx context.Context, q url.Values) (any, error) {
+			a, err := accounts.FindAccount(ctx, q.Get("name"))
 			if err != nil {
 				return nil, err
 			}
-			if has, err := owns(ctx, a.Canonical); err != nil || has {
+			if has, err := ownsBuckets(ctx, a.Canonical); err != nil || has {
 				if err == nil {
-					err = &operate.Refused{Code: access.CodeDeleteConflict, Why: "The account still owns buckets."}
+					err = &operate.RejectedError{Code: access.CodeDeleteConflict, Reason: "The account still owns buckets."}
 				}
 				return nil, err
 			}
-			return told(a), all.DeleteAccount(ctx, a.ID)
+			return toAccount(a), accounts.DeleteAccount(ctx, a.ID)
 		}),
 	}
 }
 
 // accessErrorResponse maps an access.Error to an HTTP status, error code and message.
-func accessFault(e *access.Error) (status int, code, message string) {
+func accessErrorResponse(e *access.Error) (status int, code, message string) {
 	switch e.Code {
 	case access.CodeNoSuchEntity:
 		status = http.StatusNotFound

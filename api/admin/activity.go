@@ -14,6 +14,6 @@ type Activity interface {
 
 func activityCalls(a Activity) map[string]call {
 	return map[string]call{
-		"GET activity": {do: func(ctx context.Context, _ url.Values) (any, error) { return a.Activity(ctx), nil }},
+		"GET activity": {handle: func(ctx context.Context, _ url.Values) (any, error) { return a.Activity(ctx), nil }},
 	}
 }

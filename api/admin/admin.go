@@ -27,8 +27,8 @@ const (
 	maxBody = 256 << 10
 	// bodyMemory limits the total memory for request bodies, in bytes. bodyMemoryTimeout is how
 	// long a request waits for its share.
-	bodyMemory   = 8 << 20
-	bodyPatience = 10 * time.Second
+	bodyMemory        = 8 << 20
+	bodyMemoryTimeout = 10 * time.Second
 	// maxQuery is the maximum length of the query string in bytes, enough for a path and a name.
 	maxQuery = 8 << 10
 	// callTimeout limits the duration of a call. The slowest call is adding a drive, which formats
@@ -43,7 +43,7 @@ type Config struct {
 	// IsOperator reports whether an access key may use this API. Other correctly signed requests
 	// get an error that explains the restriction. If nil, every key known to Credentials is
 	// allowed.
-	Operates func(accessKey string) bool
+	IsOperator func(accessKey string) bool
 	// Region is the signing region. The default is us-east-1.
 	Region string
 	// Operator executes the cluster operations. It is required unless the server offers only the
@@ -64,7 +64,7 @@ type Config struct {
 	// Growth provides the storage usage history. If nil, that call is disabled.
 	Growth Growth
 	// ListBucketUsers lists the principals that can access a bucket. If nil, that call is disabled.
-	WhoMay func(ctx context.Context, bucket string) (rights.BucketUsers, error)
+	ListBucketUsers func(ctx context.Context, bucket string) (rights.BucketUsers, error)
 	// MasterKeys manages the keys of the built-in KMS. If nil, those calls are disabled.
 	MasterKeys MasterKeys
 	// Secrets rotates the cluster secret. If nil, those calls are disabled.
@@ -82,10 +82,10 @@ type Config struct {
 	Sources Sources
 	// IsSecure reports whether a request arrived over TLS, which is required for requests that
 	// contain secrets. The default checks the connection.
-	Secure func(*http.Request) bool
+	IsSecure func(*http.Request) bool
 	// CanSendSecrets reports whether the response to a request may contain a new secret key. The
 	// default is IsSecure.
-	Private func(*http.Request) bool
+	CanSendSecrets func(*http.Request) bool
 	// AuditLogs searches the audit logs of all nodes. If nil, that call is disabled.
 	AuditLogs Audit
 	// Audit, if set, causes changes to be rejected while a required audit log cannot be written.
@@ -103,11 +103,11 @@ func (c *Config) validate() error {
 	if (c.Accounts != nil || c.Sources != nil) && c.Buckets == nil {
 		return errors.New("admin: Config.Buckets is required when Accounts or Sources is set")
 	}
-	if c.Secure == nil {
-		c.Secure = func(r *http.Request) bool { return r.TLS != nil }
+	if c.IsSecure == nil {
+		c.IsSecure = func(r *http.Request) bool { return r.TLS != nil }
 	}
-	if c.Private == nil {
-		c.Private = c.Secure
+	if c.CanSendSecrets == nil {
+		c.CanSendSecrets = c.IsSecure
 	}
 	if c.Now == nil {
 		c.Now = time.Now
@@ -131,9 +131,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, calls: map[string]call{}}
 	// the raw body plus its parsed form
-	s.bodies = intake.New(intake.Config{Bytes: bodyMemory, Longest: maxBody, Need: func(n int64) int64 { return 3 * n }, Patience: bodyPatience})
+	s.bodies = intake.New(intake.Config{TotalBytes: bodyMemory, MaxBodySize: maxBody, MemoryFor: func(n int64) int64 { return 3 * n }, MaxWait: bodyMemoryTimeout})
 	if cfg.Operator != nil {
-		maps.Copy(s.calls, calls(cfg.Operator))
+		maps.Copy(s.calls, operatorCalls(cfg.Operator))
 	}
 	if cfg.Revival != nil {
 		maps.Copy(s.calls, revivalCalls(cfg.Revival))
@@ -150,8 +150,8 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Growth != nil {
 		maps.Copy(s.calls, growthCalls(cfg.Growth))
 	}
-	if cfg.WhoMay != nil {
-		maps.Copy(s.calls, accessCalls(cfg.WhoMay))
+	if cfg.ListBucketUsers != nil {
+		maps.Copy(s.calls, accessCalls(cfg.ListBucketUsers))
 	}
 	if cfg.MasterKeys != nil {
 		maps.Copy(s.calls, masterKeyCalls(cfg.MasterKeys))
@@ -166,7 +166,7 @@ func New(cfg Config) (*Server, error) {
 		maps.Copy(s.calls, importCalls(cfg.Imports))
 	}
 	if cfg.Replication != nil {
-		s.calls["GET replication"], s.calls["GET replication/versions"] = scans(cfg.Replication), tally(cfg.Replication)
+		s.calls["GET replication"], s.calls["GET replication/versions"] = replicationScansCall(cfg.Replication), replicationTallyCall(cfg.Replication)
 	}
 	if cfg.Sources != nil {
 		maps.Copy(s.calls, sourceCalls(cfg.Sources, cfg.Buckets.HeadBucket))
@@ -186,49 +186,49 @@ func New(cfg Config) (*Server, error) {
 
 // ServeHTTP authenticates the request and then dispatches it.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	what := strings.TrimPrefix(r.URL.Path, Prefix)
-	read := s.calls[r.Method+" "+what].body
+	route := strings.TrimPrefix(r.URL.Path, Prefix)
+	read := s.calls[r.Method+" "+route].parseBody
 	identity, payload, err := s.verifier.Verify(r)
-	operator := err == nil && !identity.Anonymous && (s.cfg.Operates == nil || s.cfg.Operates(identity.AccessKey))
-	audited.SetAdminCall(r, audited.CallName("admin", what), identity, operator, s.cfg.Credentials)
+	operator := err == nil && !identity.Anonymous && (s.cfg.IsOperator == nil || s.cfg.IsOperator(identity.AccessKey))
+	audited.SetAdminCall(r, audited.CallName("admin", route), identity, operator, s.cfg.Credentials)
 	var refused *sigv4.Error
 	switch {
 	case errors.As(err, &refused):
-		code, message := refused.Told()
-		refuse(w, http.StatusForbidden, code, message)
+		code, message := refused.CodeAndMessage()
+		writeError(w, http.StatusForbidden, code, message)
 		return
 	case err != nil:
 		s.cfg.Logger.ErrorContext(r.Context(), "cannot authenticate admin request", "error", err)
-		refuse(w, http.StatusServiceUnavailable, "ServiceUnavailable", "Please try again.")
+		writeError(w, http.StatusServiceUnavailable, "ServiceUnavailable", "Please try again.")
 		return
 	case identity.Anonymous:
-		refuse(w, http.StatusForbidden, "AccessDenied", "Sign the request with the root credentials (SigV4, service s3).")
+		writeError(w, http.StatusForbidden, "AccessDenied", "Sign the request with the root credentials (SigV4, service s3).")
 		return
 	case !operator:
-		refuse(w, http.StatusForbidden, "AccessDenied", rights.OnlyOperator)
+		writeError(w, http.StatusForbidden, "AccessDenied", rights.OperatorOnlyMessage)
 		return
 	case read != nil:
-		if ctx, ok := s.takeBody(w, r, identity, payload, read); ok {
+		if ctx, ok := s.readSecretBody(w, r, identity, payload, read); ok {
 			s.serve(w, r.WithContext(ctx), identity.AccessKey)
 		}
 		return
 	case payload.DecodedLength != 0 || r.ContentLength != 0:
-		refuse(w, http.StatusBadRequest, "InvalidRequest", "This call does not accept a request body.")
+		writeError(w, http.StatusBadRequest, "InvalidRequest", "This call does not accept a request body.")
 		return
 	case len(r.URL.RawQuery) > maxQuery:
-		refuse(w, http.StatusBadRequest, "InvalidRequest", "The query string is too long.")
+		writeError(w, http.StatusBadRequest, "InvalidRequest", "The query string is too long.")
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 	s.serve(w, r, identity.AccessKey)
 }
 
-func refuse(w http.ResponseWriter, status int, code, message string) {
+func writeError(w http.ResponseWriter, status int, code, message string) {
 	audited.SetError(w, code)
-	reply(w, status, map[string]string{"code": code, "message": message})
+	writeJSON(w, status, map[string]string{"code": code, "message": message})
 }
 
-func reply(w http.ResponseWriter, status int, body any) {
+func writeJSON(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)

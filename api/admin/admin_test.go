@@ -21,77 +21,81 @@ import (
 )
 
 // fakeOperator is an Operator that records the calls it receives.
-type fake struct {
-	calls  []string
-	refuse error
+type fakeOperator struct {
+	calls []string
+	err   error
 }
 
-func (f *fake) note(format string, args ...any) error {
+func (f *fakeOperator) recordCall(format string, args ...any) error {
 	f.calls = append(f.calls, fmt.Sprintf(format, args...))
-	return f.refuse
+	return f.err
 }
 
-func (f *fake) change(format string, args ...any) (operate.Change, error) {
-	return operate.Change{Changed: true, What: "drive", ID: "d1", State: operate.StateDraining, Message: "done"}, f.note(format, args...)
+func (f *fakeOperator) recordChange(format string, args ...any) (operate.Change, error) {
+	return operate.Change{Changed: true, What: "drive", ID: "d1", State: operate.StateDraining, Message: "done"}, f.recordCall(format, args...)
 }
 
-func (f *fake) set(format string, args ...any) (operate.Settings, error) {
-	return operate.Settings{Changed: true, Paused: true}, f.note(format, args...)
+func (f *fakeOperator) recordSetting(format string, args ...any) (operate.Settings, error) {
+	return operate.Settings{Changed: true, Paused: true}, f.recordCall(format, args...)
 }
 
-func (f *fake) Status(context.Context) operate.Status {
+func (f *fakeOperator) Status(context.Context) operate.Status {
 	return operate.Status{Scheme: "4+2", Healed: 2}
 }
-func (f *fake) AddDrive(_ context.Context, node, path string) (operate.Change, error) {
-	return f.change("add %s on %q", path, node)
+func (f *fakeOperator) AddDrive(_ context.Context, node, path string) (operate.Change, error) {
+	return f.recordChange("add %s on %q", path, node)
 }
-func (f *fake) Place(_ context.Context, node, path string) (operate.Place, error) {
-	return operate.Place{Path: path}, f.note("place %s %s", node, path)
+func (f *fakeOperator) Locate(_ context.Context, node, path string) (operate.Location, error) {
+	return operate.Location{Path: path}, f.recordCall("place %s %s", node, path)
 }
-func (f *fake) PlanDrain(_ context.Context, drive, node string) (operate.Drain, error) {
-	return operate.Drain{Bytes: 1}, f.note("plan %s%s", drive, node)
+func (f *fakeOperator) PlanDrain(_ context.Context, drive, node string) (operate.DrainPlan, error) {
+	return operate.DrainPlan{Bytes: 1}, f.recordCall("plan %s%s", drive, node)
 }
-func (f *fake) DrainDrive(_ context.Context, name string) (operate.Change, error) {
-	return f.change("drain drive %s", name)
+func (f *fakeOperator) DrainDrive(_ context.Context, name string) (operate.Change, error) {
+	return f.recordChange("drain drive %s", name)
 }
-func (f *fake) UndrainDrive(_ context.Context, name string) (operate.Change, error) {
-	return f.change("undrain drive %s", name)
+func (f *fakeOperator) UndrainDrive(_ context.Context, name string) (operate.Change, error) {
+	return f.recordChange("undrain drive %s", name)
 }
-func (f *fake) RemoveDrive(_ context.Context, name string, force bool) (operate.Change, error) {
-	return f.change("remove drive %s %v", name, force)
+func (f *fakeOperator) RemoveDrive(_ context.Context, name string, force bool) (operate.Change, error) {
+	return f.recordChange("remove drive %s %v", name, force)
 }
-func (f *fake) DrainNode(_ context.Context, name string) (operate.Change, error) {
-	return f.change("drain node %s", name)
+func (f *fakeOperator) DrainNode(_ context.Context, name string) (operate.Change, error) {
+	return f.recordChange("drain node %s", name)
 }
-func (f *fake) UndrainNode(_ context.Context, name string) (operate.Change, error) {
-	return f.change("undrain node %s", name)
+func (f *fakeOperator) UndrainNode(_ context.Context, name string) (operate.Change, error) {
+	return f.recordChange("undrain node %s", name)
 }
-func (f *fake) RemoveNode(_ context.Context, name string, force bool) (operate.Change, error) {
-	return f.change("remove node %s %v", name, force)
+func (f *fakeOperator) RemoveNode(_ context.Context, name string, force bool) (operate.Change, error) {
+	return f.recordChange("remove node %s %v", name, force)
 }
-func (f *fake) PauseRebalance(context.Context) (operate.Settings, error)  { return f.set("pause") }
-func (f *fake) ResumeRebalance(context.Context) (operate.Settings, error) { return f.set("resume") }
-func (f *fake) SetRebalanceRate(_ context.Context, n int64) (operate.Settings, error) {
-	return f.set("rate %d", n)
+func (f *fakeOperator) PauseRebalance(context.Context) (operate.Settings, error) {
+	return f.recordSetting("pause")
 }
-func (f *fake) SetRepairAfter(_ context.Context, d time.Duration) (operate.Settings, error) {
-	return f.set("after %s", d)
+func (f *fakeOperator) ResumeRebalance(context.Context) (operate.Settings, error) {
+	return f.recordSetting("resume")
 }
-func (f *fake) KickRebalance(context.Context) error { return f.note("kick") }
-func (f *fake) StartScrub(_ context.Context, deep bool) (operate.Started, error) {
-	return operate.Started{Nodes: []string{"node1"}}, f.note("scrub deep=%t", deep)
+func (f *fakeOperator) SetRebalanceRate(_ context.Context, n int64) (operate.Settings, error) {
+	return f.recordSetting("rate %d", n)
+}
+func (f *fakeOperator) SetRepairAfter(_ context.Context, d time.Duration) (operate.Settings, error) {
+	return f.recordSetting("after %s", d)
+}
+func (f *fakeOperator) KickRebalance(context.Context) error { return f.recordCall("kick") }
+func (f *fakeOperator) StartScrub(_ context.Context, deep bool) (operate.StartResult, error) {
+	return operate.StartResult{Nodes: []string{"node1"}}, f.recordCall("scrub deep=%t", deep)
 }
 
-func (f *fake) Upgrade(context.Context) operate.Upgrade {
+func (f *fakeOperator) Upgrade(context.Context) operate.Upgrade {
 	return operate.Upgrade{Level: 1, Step: operate.StepNone}
 }
-func (f *fake) FinishUpgrade(context.Context) (operate.Finished, error) {
-	return operate.Finished{Changed: true, Level: 2}, f.note("finish the upgrade")
+func (f *fakeOperator) FinishUpgrade(context.Context) (operate.FinishResult, error) {
+	return operate.FinishResult{Changed: true, Level: 2}, f.recordCall("finish the upgrade")
 }
 
 type fixture struct {
 	*Server
-	fake fake
+	fake fakeOperator
 	log  bytes.Buffer
 }
 
@@ -112,7 +116,7 @@ func newServer(t *testing.T) *fixture {
 }
 
 // request sends a request signed with secret, or an unsigned request if secret is empty.
-func (f *fixture) ask(t *testing.T, method, path, secret, body string) (int, string) {
+func (f *fixture) request(t *testing.T, method, path, secret, body string) (int, string) {
 	t.Helper()
 	r := httptest.NewRequest(method, "http://127.0.0.1:9000"+path, strings.NewReader(body))
 	if body == "" {
@@ -127,18 +131,18 @@ func (f *fixture) ask(t *testing.T, method, path, secret, body string) (int, str
 	return w.Code, w.Body.String()
 }
 
-const right = "secret-of-root"
+const rootSecret = "secret-of-root"
 
-func TestOnlySignedCallsAreAnswered(t *testing.T) {
+func TestUnauthenticatedCallsAreRejected(t *testing.T) {
 	f := newServer(t)
 	for _, secret := range []string{"", "wrong"} {
 		for name := range f.calls {
 			method, what, _ := strings.Cut(name, " ")
-			if code, body := f.ask(t, method, Prefix+what, secret, ""); code != 403 {
+			if code, body := f.request(t, method, Prefix+what, secret, ""); code != 403 {
 				t.Errorf("secret %q: %s: %d %s", secret, name, code, body)
 			}
 		}
-		if code, _ := f.ask(t, "GET", "/-/admin/v1/nonsense", secret, ""); code != 403 {
+		if code, _ := f.request(t, "GET", "/-/admin/v1/nonsense", secret, ""); code != 403 {
 			t.Errorf("secret %q: unauthenticated caller can discover which calls exist", secret)
 		}
 	}
@@ -149,15 +153,15 @@ func TestOnlySignedCallsAreAnswered(t *testing.T) {
 
 // A non-operator with a valid signature must get an error about root credentials, not about the
 // signature. Without the correct secret, the response must not reveal that the key exists.
-func TestUsersAreToldWhoMay(t *testing.T) {
+func TestNonOperatorGetsAccessDenied(t *testing.T) {
 	f := newServer(t)
-	f.cfg.Operates = func(string) bool { return false }
+	f.cfg.IsOperator = func(string) bool { return false }
 	for name := range f.calls {
 		method, what, _ := strings.Cut(name, " ")
-		if code, body := f.ask(t, method, Prefix+what, right, ""); code != 403 || !strings.Contains(body, "Only the root credentials") {
+		if code, body := f.request(t, method, Prefix+what, rootSecret, ""); code != 403 || !strings.Contains(body, "Only the root credentials") {
 			t.Errorf("%s: %d %s", name, code, body)
 		}
-		if code, body := f.ask(t, method, Prefix+what, "wrong", ""); code != 403 || !strings.Contains(body, "SignatureDoesNotMatch") {
+		if code, body := f.request(t, method, Prefix+what, "wrong", ""); code != 403 || !strings.Contains(body, "SignatureDoesNotMatch") {
 			t.Errorf("%s with a wrong secret: %d %s", name, code, body)
 		}
 	}
@@ -166,7 +170,7 @@ func TestUsersAreToldWhoMay(t *testing.T) {
 	}
 }
 
-func TestEveryCallReachesTheOperatorWithItsArguments(t *testing.T) {
+func TestCallsForwardArgumentsToOperator(t *testing.T) {
 	f := newServer(t)
 	for _, c := range []struct{ path, want string }{
 		{"drives/add?path=/mnt/a%20b", `add /mnt/a b on ""`},
@@ -189,17 +193,17 @@ func TestEveryCallReachesTheOperatorWithItsArguments(t *testing.T) {
 		{"scrub?deep=true", "scrub deep=true"},
 	} {
 		f.fake.calls = nil
-		code, body := f.ask(t, "POST", Prefix+c.path, right, "")
+		code, body := f.request(t, "POST", Prefix+c.path, rootSecret, "")
 		if code != 200 && (code != 202 || !strings.HasPrefix(c.path, "scrub")) || !slices.Equal(f.fake.calls, []string{c.want}) {
 			t.Errorf("%s: %d %s, %q", c.path, code, body, f.fake.calls)
 		}
 	}
-	if code, body := f.ask(t, "GET", Prefix+"status", right, ""); code != 200 || !strings.Contains(body, `"scheme":"4+2"`) {
+	if code, body := f.request(t, "GET", Prefix+"status", rootSecret, ""); code != 200 || !strings.Contains(body, `"scheme":"4+2"`) {
 		t.Errorf("%d %s", code, body)
 	}
 }
 
-func TestWhatIsNotUnderstoodDoesNothing(t *testing.T) {
+func TestInvalidRequestsHaveNoEffect(t *testing.T) {
 	f := newServer(t)
 	for _, c := range []struct {
 		method, path, body string
@@ -221,7 +225,7 @@ func TestWhatIsNotUnderstoodDoesNothing(t *testing.T) {
 		{"POST", "repair/after?seconds=", "", 400},
 		{"POST", "drives/drain?drive=" + strings.Repeat("a", maxQuery), "", 400},
 	} {
-		code, body := f.ask(t, c.method, Prefix+c.path, right, c.body)
+		code, body := f.request(t, c.method, Prefix+c.path, rootSecret, c.body)
 		var e struct{ Code, Message string }
 		if err := json.Unmarshal([]byte(body), &e); code != c.want || err != nil || e.Code == "" || e.Message == "" {
 			t.Errorf("%s %.60s: %d %s", c.method, c.path, code, body)
@@ -232,26 +236,26 @@ func TestWhatIsNotUnderstoodDoesNothing(t *testing.T) {
 	}
 }
 
-func TestRefusalsKeepTheirCodes(t *testing.T) {
+func TestErrorCodeMapping(t *testing.T) {
 	f := newServer(t)
 	for _, c := range []struct {
 		err    error
 		status int
 		code   string
 	}{
-		{&operate.Refused{Code: operate.CodeTooFewDrives, Why: "why"}, 409, operate.CodeTooFewDrives},
-		{&operate.Refused{Code: operate.CodeNotEmpty, Why: "why"}, 409, operate.CodeNotEmpty},
-		{&operate.Refused{Code: operate.CodeUnknownDrive, Why: "why"}, 404, operate.CodeUnknownDrive},
-		{&operate.Refused{Code: operate.CodeInvalid, Why: "why"}, 400, operate.CodeInvalid},
-		{&operate.Refused{Code: operate.CodeUnsupported, Why: "why"}, 501, operate.CodeUnsupported},
+		{&operate.RejectedError{Code: operate.CodeTooFewDrives, Reason: "why"}, 409, operate.CodeTooFewDrives},
+		{&operate.RejectedError{Code: operate.CodeNotEmpty, Reason: "why"}, 409, operate.CodeNotEmpty},
+		{&operate.RejectedError{Code: operate.CodeUnknownDrive, Reason: "why"}, 404, operate.CodeUnknownDrive},
+		{&operate.RejectedError{Code: operate.CodeInvalid, Reason: "why"}, 400, operate.CodeInvalid},
+		{&operate.RejectedError{Code: operate.CodeUnsupported, Reason: "why"}, 501, operate.CodeUnsupported},
 		{kind.New(kind.NotFound, "why"), 404, "NotFound"},
 		{kind.New(kind.Unavailable, "why"), 503, "ServiceUnavailable"},
 		{kind.New(kind.Timeout, "why"), 503, "ServiceUnavailable"},
 		{context.DeadlineExceeded, 503, "ServiceUnavailable"},
 		{fmt.Errorf("why"), 500, "InternalError"},
 	} {
-		f.fake.refuse = c.err
-		code, body := f.ask(t, "POST", Prefix+"drives/drain?drive=a", right, "")
+		f.fake.err = c.err
+		code, body := f.request(t, "POST", Prefix+"drives/drain?drive=a", rootSecret, "")
 		var e struct{ Code, Message string }
 		if err := json.Unmarshal([]byte(body), &e); err != nil || code != c.status || e.Code != c.code || e.Message == "" {
 			t.Errorf("%v: %d %s", c.err, code, body)
@@ -259,31 +263,31 @@ func TestRefusalsKeepTheirCodes(t *testing.T) {
 	}
 }
 
-func TestWhatWasChangedIsLoggedWithWhoAsked(t *testing.T) {
+func TestChangesAreLoggedWithCaller(t *testing.T) {
 	f := newServer(t)
-	f.ask(t, "GET", Prefix+"status", right, "")
+	f.request(t, "GET", Prefix+"status", rootSecret, "")
 	if f.log.Len() > 0 {
 		t.Errorf("read-only call was logged: %s", f.log.String())
 	}
-	f.ask(t, "POST", Prefix+"drives/remove?drive=abcd&force=true", right, "")
+	f.request(t, "POST", Prefix+"drives/remove?drive=abcd&force=true", rootSecret, "")
 	for _, want := range []string{"call=drives/remove", "user=root", "peer=", "drive=abcd", "force=true", "state=draining"} {
 		if !strings.Contains(f.log.String(), want) {
 			t.Errorf("%s is not in %s", want, f.log.String())
 		}
 	}
 	f.log.Reset()
-	f.fake.refuse = &operate.Refused{Code: operate.CodeNotEmpty, Why: "it holds shards"}
-	f.ask(t, "POST", Prefix+"drives/remove?drive=abcd", right, "")
+	f.fake.err = &operate.RejectedError{Code: operate.CodeNotEmpty, Reason: "it holds shards"}
+	f.request(t, "POST", Prefix+"drives/remove?drive=abcd", rootSecret, "")
 	if text := f.log.String(); !strings.Contains(text, "it holds shards") || !strings.Contains(text, "user=root") {
 		t.Errorf("rejected call not logged with its reason and user: %s", text)
 	}
-	if strings.Contains(f.log.String(), right) {
+	if strings.Contains(f.log.String(), rootSecret) {
 		t.Error("the secret is in the log")
 	}
 }
 
-func TestConfigIsChecked(t *testing.T) {
-	if _, err := New(Config{Operator: &fake{}}); err == nil {
+func TestConfigValidation(t *testing.T) {
+	if _, err := New(Config{Operator: &fakeOperator{}}); err == nil {
 		t.Error("New succeeded without Credentials")
 	}
 	if _, err := New(Config{Credentials: newServer(t).cfg.Credentials, Now: time.Now}); err == nil {
@@ -291,9 +295,9 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-func (f *fake) LoseDrive(context.Context, string, string) (operate.Change, error) {
+func (f *fakeOperator) RemoveDriveWithDataLoss(context.Context, string, string) (operate.Change, error) {
 	return operate.Change{}, nil
 }
-func (f *fake) LoseNode(context.Context, string, string) (operate.Change, error) {
+func (f *fakeOperator) RemoveNodeWithDataLoss(context.Context, string, string) (operate.Change, error) {
 	return operate.Change{}, nil
 }

@@ -25,26 +25,26 @@ func createdKey(key sigv4.Credentials, err error) string {
 
 func auditCalls(a Audit) map[string]call {
 	return map[string]call{
-		"GET audit": {takes: []string{"bucket", "key", "whole", "user", "operation", "since", "until", "changes", "limit"}, do: func(ctx context.Context, q url.Values) (any, error) {
+		"GET audit": {params: []string{"bucket", "key", "whole", "user", "operation", "since", "until", "changes", "limit"}, handle: func(ctx context.Context, q url.Values) (any, error) {
 			f := audit.Filter{Bucket: q.Get("bucket"), Key: q.Get("key"), User: q.Get("user"), Operation: q.Get("operation")}
 			var err error
-			if f.Whole, err = boolean(q, "whole"); err != nil {
+			if f.Whole, err = boolParam(q, "whole"); err != nil {
 				return nil, err
 			}
-			if f.Changes, err = boolean(q, "changes"); err != nil {
+			if f.Changes, err = boolParam(q, "changes"); err != nil {
 				return nil, err
 			}
 			if q.Get("limit") != "" {
-				n, err := number(q, "limit")
+				n, err := nonNegativeParam(q, "limit")
 				if err != nil {
 					return nil, err
 				}
-				f.Limit = int(min(n, audit.MaxFound))
+				f.Limit = int(min(n, audit.MaxResults))
 			}
 			for name, t := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
 				if text := q.Get(name); text != "" {
 					if *t, err = time.Parse(time.RFC3339Nano, text); err != nil {
-						return nil, &operate.Refused{Code: operate.CodeInvalid, Why: name + " must be an RFC 3339 time such as 2026-12-24T18:00:00Z"}
+						return nil, &operate.RejectedError{Code: operate.CodeInvalid, Reason: name + " must be an RFC 3339 time such as 2026-12-24T18:00:00Z"}
 					}
 				}
 			}

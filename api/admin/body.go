@@ -13,29 +13,29 @@ type bodyKey struct{}
 
 // readSecretBody reads and parses a request body that contains a secret, and returns a context that
 // carries the result. On failure it writes an error response and returns false.
-func (s *Server) takeBody(w http.ResponseWriter, r *http.Request, who sigv4.Identity, payload sigv4.Payload, read func([]byte) (any, error)) (context.Context, bool) {
-	if !s.cfg.Secure(r) {
-		refuse(w, http.StatusBadRequest, "InvalidRequest", "Secrets are accepted over HTTPS only. This secret was sent unencrypted, so replace it.")
+func (s *Server) readSecretBody(w http.ResponseWriter, r *http.Request, identity sigv4.Identity, payload sigv4.Payload, parse func([]byte) (any, error)) (context.Context, bool) {
+	if !s.cfg.IsSecure(r) {
+		writeError(w, http.StatusBadRequest, "InvalidRequest", "Secrets are accepted over HTTPS only. This secret was sent unencrypted, so replace it.")
 		return nil, false
 	}
-	held, err := s.bodies.Hold(r.Context(), w, r)
+	reserved, err := s.bodies.Reserve(r.Context(), w, r)
 	if err != nil {
-		refuse(w, http.StatusServiceUnavailable, "ServiceUnavailable", "The server is handling too many requests. Try again later.")
+		writeError(w, http.StatusServiceUnavailable, "ServiceUnavailable", "The server is handling too many requests. Try again later.")
 		return nil, false
 	}
-	defer held.Release()
-	body, _, err := s.verifier.Body(r, who, payload)
+	defer reserved.Release()
+	body, _, err := s.verifier.Body(r, identity, payload)
 	var text []byte
 	if err == nil {
-		text, err = held.All(body)
+		text, err = reserved.ReadAll(body)
 	}
 	defer clear(text)
 	var value any
 	if err == nil {
-		value, err = read(text)
+		value, err = parse(text)
 	}
 	if err != nil { // the error never quotes the body
-		refuse(w, http.StatusBadRequest, operate.CodeInvalid, err.Error())
+		writeError(w, http.StatusBadRequest, operate.CodeInvalid, err.Error())
 		return nil, false
 	}
 	return context.WithValue(r.Context(), bodyKey{}, value), true

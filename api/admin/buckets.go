@@ -17,7 +17,7 @@ type Buckets interface {
 	ListBuckets(ctx context.Context, prefix, after string, limit int) (page []object.BucketInfo, more bool, err error)
 	Usage(ctx context.Context, bucket string) (object.Usage, error)
 	// UsageByWriter returns a bucket's total usage and its usage per user, keyed by unique ID.
-	Writers(ctx context.Context, bucket string) (object.Usage, map[string]object.Usage, error)
+	UsageByWriter(ctx context.Context, bucket string) (object.Usage, map[string]object.Usage, error)
 	SetQuota(ctx context.Context, bucket string, bytes int64) error
 }
 
@@ -51,22 +51,22 @@ func newBucketUsage(name string, u object.Usage) BucketUsage {
 }
 
 // bucketPageSize is the maximum number of buckets returned per call.
-const bucketsPage = 1000
+const bucketPageSize = 1000
 
-func accessCalls(whoMay func(ctx context.Context, bucket string) (rights.BucketUsers, error)) map[string]call {
+func accessCalls(listUsers func(ctx context.Context, bucket string) (rights.BucketUsers, error)) map[string]call {
 	return map[string]call{
-		"GET buckets/access": {takes: []string{"name"}, do: func(ctx context.Context, q url.Values) (any, error) { return whoMay(ctx, q.Get("name")) }},
+		"GET buckets/access": {params: []string{"name"}, handle: func(ctx context.Context, q url.Values) (any, error) { return listUsers(ctx, q.Get("name")) }},
 	}
 }
 
-func bucketCalls(all Buckets, names Accounts) map[string]call {
+func bucketCalls(buckets Buckets, accounts Accounts) map[string]call {
 	usage := func(ctx context.Context, name string) (BucketUsage, error) {
-		u, err := all.Usage(ctx, name)
+		u, err := buckets.Usage(ctx, name)
 		return newBucketUsage(name, u), err
 	}
 	return map[string]call{
-		"GET buckets": {takes: []string{"prefix", "after"}, do: func(ctx context.Context, q url.Values) (any, error) {
-			list, more, err := all.ListBuckets(ctx, q.Get("prefix"), q.Get("after"), bucketsPage)
+		"GET buckets": {params: []string{"prefix", "after"}, handle: func(ctx context.Context, q url.Values) (any, error) {
+			list, more, err := buckets.ListBuckets(ctx, q.Get("prefix"), q.Get("after"), bucketPageSize)
 			page := BucketPage{Buckets: make([]Bucket, 0, len(list))}
 			for i := range list {
 				page.Buckets = append(page.Buckets, Bucket{list[i].Name, list[i].Owner, list[i].Created})
@@ -76,25 +76,25 @@ func bucketCalls(all Buckets, names Accounts) map[string]call {
 			}
 			return page, err
 		}},
-		"GET usage": {takes: []string{"prefix", "after", "users"}, do: func(ctx context.Context, q url.Values) (any, error) {
-			users, err := boolean(q, "users")
+		"GET usage": {params: []string{"prefix", "after", "users"}, handle: func(ctx context.Context, q url.Values) (any, error) {
+			users, err := boolParam(q, "users")
 			if err != nil {
 				return nil, err
 			}
 			if !users {
-				return usages(ctx, all, nil, q.Get("prefix"), q.Get("after"))
+				return listUsage(ctx, buckets, nil, q.Get("prefix"), q.Get("after"))
 			}
-			return usages(ctx, all, names, q.Get("prefix"), q.Get("after"))
+			return listUsage(ctx, buckets, accounts, q.Get("prefix"), q.Get("after"))
 		}},
-		"GET buckets/usage": {takes: []string{"name"}, do: func(ctx context.Context, q url.Values) (any, error) {
+		"GET buckets/usage": {params: []string{"name"}, handle: func(ctx context.Context, q url.Values) (any, error) {
 			return usage(ctx, q.Get("name"))
 		}},
-		"POST buckets/quota": change([]string{"name", "bytes"}, func(ctx context.Context, q url.Values) (any, error) {
-			n, err := number(q, "bytes")
+		"POST buckets/quota": mutatingCall([]string{"name", "bytes"}, func(ctx context.Context, q url.Values) (any, error) {
+			n, err := nonNegativeParam(q, "bytes")
 			if err != nil {
 				return nil, err
 			}
-			if err := all.SetQuota(ctx, q.Get("name"), n); err != nil {
+			if err := buckets.SetQuota(ctx, q.Get("name"), n); err != nil {
 				return nil, err
 			}
 			return usage(ctx, q.Get("name"))

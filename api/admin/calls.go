@@ -19,92 +19,92 @@ import (
 
 // call describes one endpoint of the API.
 type call struct {
-	do func(ctx context.Context, q url.Values) (any, error)
+	handle func(ctx context.Context, q url.Values) (any, error)
 	// params lists the accepted query parameters. Others are rejected so that a misspelled
 	// parameter is not silently ignored.
-	takes   []string
-	changes bool // mutating calls are logged
+	params  []string
+	mutates bool // mutating calls are logged
 	// parseBody parses the request body, and is nil if the call has none. Secrets are sent in the
 	// body because query parameters are logged. Its errors must not quote the body.
-	body   func(text []byte) (any, error)
-	status int  // HTTP status on success; 0 means 200
-	secret bool // the response contains a new secret key
+	parseBody     func(text []byte) (any, error)
+	status        int  // HTTP status on success; 0 means 200
+	returnsSecret bool // the response contains a new secret key
 }
 
 // operatorCalls returns the calls that operate on drives, nodes and background tasks.
-func calls(o Operator) map[string]call {
+func operatorCalls(o Operator) map[string]call {
 	return map[string]call{
-		"GET status": {do: func(ctx context.Context, _ url.Values) (any, error) { return o.Status(ctx), nil }},
+		"GET status": {handle: func(ctx context.Context, _ url.Values) (any, error) { return o.Status(ctx), nil }},
 
-		"GET upgrade": {do: func(ctx context.Context, _ url.Values) (any, error) { return o.Upgrade(ctx), nil }},
-		"POST upgrade/finish": change(nil, func(ctx context.Context, _ url.Values) (any, error) {
+		"GET upgrade": {handle: func(ctx context.Context, _ url.Values) (any, error) { return o.Upgrade(ctx), nil }},
+		"POST upgrade/finish": mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) {
 			return o.FinishUpgrade(ctx)
 		}),
 
 		// The GET variants preview the effect of the corresponding POST calls.
-		"GET drives/add": {takes: []string{"node", "path"}, do: func(ctx context.Context, q url.Values) (any, error) {
-			return o.Place(ctx, q.Get("node"), q.Get("path"))
+		"GET drives/add": {params: []string{"node", "path"}, handle: func(ctx context.Context, q url.Values) (any, error) {
+			return o.Locate(ctx, q.Get("node"), q.Get("path"))
 		}},
-		"GET drives/drain": {takes: []string{"drive"}, do: func(ctx context.Context, q url.Values) (any, error) { return o.PlanDrain(ctx, q.Get("drive"), "") }},
-		"GET nodes/drain":  {takes: []string{"node"}, do: func(ctx context.Context, q url.Values) (any, error) { return o.PlanDrain(ctx, "", q.Get("node")) }},
+		"GET drives/drain": {params: []string{"drive"}, handle: func(ctx context.Context, q url.Values) (any, error) { return o.PlanDrain(ctx, q.Get("drive"), "") }},
+		"GET nodes/drain":  {params: []string{"node"}, handle: func(ctx context.Context, q url.Values) (any, error) { return o.PlanDrain(ctx, "", q.Get("node")) }},
 
-		"POST drives/add": change([]string{"node", "path"}, func(ctx context.Context, q url.Values) (any, error) {
+		"POST drives/add": mutatingCall([]string{"node", "path"}, func(ctx context.Context, q url.Values) (any, error) {
 			return o.AddDrive(ctx, q.Get("node"), q.Get("path"))
 		}),
-		"POST drives/drain":   named("drive", o.DrainDrive),
-		"POST drives/undrain": named("drive", o.UndrainDrive),
-		"POST drives/remove":  removed("drive", o.RemoveDrive),
-		"POST drives/lose":    lose("drive", o.LoseDrive),
-		"POST nodes/drain":    named("node", o.DrainNode),
-		"POST nodes/undrain":  named("node", o.UndrainNode),
-		"POST nodes/remove":   removed("node", o.RemoveNode),
-		"POST nodes/lose":     lose("node", o.LoseNode),
+		"POST drives/drain":   namedTargetCall("drive", o.DrainDrive),
+		"POST drives/undrain": namedTargetCall("drive", o.UndrainDrive),
+		"POST drives/remove":  removeCall("drive", o.RemoveDrive),
+		"POST drives/lose":    dataLossCall("drive", o.RemoveDriveWithDataLoss),
+		"POST nodes/drain":    namedTargetCall("node", o.DrainNode),
+		"POST nodes/undrain":  namedTargetCall("node", o.UndrainNode),
+		"POST nodes/remove":   removeCall("node", o.RemoveNode),
+		"POST nodes/lose":     dataLossCall("node", o.RemoveNodeWithDataLoss),
 
-		"POST rebalance/pause": change(nil, func(ctx context.Context, _ url.Values) (any, error) { return o.PauseRebalance(ctx) }),
-		"POST rebalance/resume": change(nil, func(ctx context.Context, _ url.Values) (any, error) {
+		"POST rebalance/pause": mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) { return o.PauseRebalance(ctx) }),
+		"POST rebalance/resume": mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) {
 			return o.ResumeRebalance(ctx)
 		}),
-		"POST rebalance/kick": change(nil, func(ctx context.Context, _ url.Values) (any, error) {
+		"POST rebalance/kick": mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) {
 			return map[string]bool{"kicked": true}, o.KickRebalance(ctx)
 		}),
-		"POST rebalance/rate": change([]string{"bytes_per_second"}, func(ctx context.Context, q url.Values) (any, error) {
-			n, err := number(q, "bytes_per_second")
+		"POST rebalance/rate": mutatingCall([]string{"bytes_per_second"}, func(ctx context.Context, q url.Values) (any, error) {
+			n, err := nonNegativeParam(q, "bytes_per_second")
 			if err != nil {
 				return nil, err
 			}
 			return o.SetRebalanceRate(ctx, n)
 		}),
-		"POST repair/after": change([]string{"seconds"}, func(ctx context.Context, q url.Values) (any, error) {
-			n, err := number(q, "seconds")
+		"POST repair/after": mutatingCall([]string{"seconds"}, func(ctx context.Context, q url.Values) (any, error) {
+			n, err := nonNegativeParam(q, "seconds")
 			if err != nil {
 				return nil, err
 			}
 			return o.SetRepairAfter(ctx, time.Duration(min(n, maxSeconds))*time.Second)
 		}),
-		"POST scrub": started(o.StartScrub),
+		"POST scrub": scrubCall(o.StartScrub),
 	}
 }
 
 // maxSeconds caps a number of seconds so that it fits in a time.Duration.
 const maxSeconds = 1 << 33
 
-func change(takes []string, do func(context.Context, url.Values) (any, error)) call {
-	return call{do: do, takes: takes, changes: true}
+func mutatingCall(params []string, handle func(context.Context, url.Values) (any, error)) call {
+	return call{handle: handle, params: params, mutates: true}
 }
 
 // withSecretResponse marks c as returning a new secret key.
-func secretly(c call) call {
-	c.secret = true
+func withSecretResponse(c call) call {
+	c.returnsSecret = true
 	return c
 }
 
-func named(arg string, do func(context.Context, string) (operate.Change, error)) call {
-	return change([]string{arg}, func(ctx context.Context, q url.Values) (any, error) { return do(ctx, q.Get(arg)) })
+func namedTargetCall(arg string, do func(context.Context, string) (operate.Change, error)) call {
+	return mutatingCall([]string{arg}, func(ctx context.Context, q url.Values) (any, error) { return do(ctx, q.Get(arg)) })
 }
 
-func removed(arg string, do func(context.Context, string, bool) (operate.Change, error)) call {
-	return change([]string{arg, "force"}, func(ctx context.Context, q url.Values) (any, error) {
-		force, err := boolean(q, "force")
+func removeCall(arg string, do func(context.Context, string, bool) (operate.Change, error)) call {
+	return mutatingCall([]string{arg, "force"}, func(ctx context.Context, q url.Values) (any, error) {
+		force, err := boolParam(q, "force")
 		if err != nil {
 			return nil, err
 		}
@@ -112,114 +112,114 @@ func removed(arg string, do func(context.Context, string, bool) (operate.Change,
 	})
 }
 
-func lose(arg string, do func(ctx context.Context, name, cluster string) (operate.Change, error)) call {
-	return change([]string{arg, "cluster"}, func(ctx context.Context, q url.Values) (any, error) {
+func dataLossCall(arg string, do func(ctx context.Context, name, cluster string) (operate.Change, error)) call {
+	return mutatingCall([]string{arg, "cluster"}, func(ctx context.Context, q url.Values) (any, error) {
 		return do(ctx, q.Get(arg), q.Get("cluster"))
 	})
 }
 
 // scrubCall returns the call that starts a scrub. It responds with 202 without waiting for the
 // scrub to finish.
-func started(do func(ctx context.Context, deep bool) (operate.Started, error)) call {
-	c := change([]string{"deep"}, func(ctx context.Context, q url.Values) (any, error) {
-		deep, err := boolean(q, "deep")
+func scrubCall(startScrub func(ctx context.Context, deep bool) (operate.StartResult, error)) call {
+	c := mutatingCall([]string{"deep"}, func(ctx context.Context, q url.Values) (any, error) {
+		deep, err := boolParam(q, "deep")
 		if err != nil {
 			return nil, err
 		}
-		s, err := do(ctx, deep)
+		s, err := startScrub(ctx, deep)
 		return struct {
 			Scrub string `json:"scrub"`
-			operate.Started
+			operate.StartResult
 		}{"under way", s}, err
 	})
 	c.status = http.StatusAccepted
 	return c
 }
 
-func number(q url.Values, name string) (int64, error) {
+func nonNegativeParam(q url.Values, name string) (int64, error) {
 	n, err := strconv.ParseInt(q.Get(name), 10, 64)
 	if err != nil || n < 0 {
-		return 0, &operate.Refused{Code: operate.CodeInvalid, Why: name + " must be a non-negative integer"}
+		return 0, &operate.RejectedError{Code: operate.CodeInvalid, Reason: name + " must be a non-negative integer"}
 	}
 	return n, nil
 }
 
-func boolean(q url.Values, name string) (bool, error) {
+func boolParam(q url.Values, name string) (bool, error) {
 	if !q.Has(name) {
 		return false, nil
 	}
 	b, err := strconv.ParseBool(q.Get(name))
 	if err != nil {
-		return false, &operate.Refused{Code: operate.CodeInvalid, Why: name + " must be true or false"}
+		return false, &operate.RejectedError{Code: operate.CodeInvalid, Reason: name + " must be true or false"}
 	}
 	return b, nil
 }
 
 // serve looks up the requested call and executes it on behalf of an authenticated user.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, user string) {
-	what := strings.TrimPrefix(r.URL.Path, Prefix)
+	route := strings.TrimPrefix(r.URL.Path, Prefix)
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
-	c, ok := s.calls[method+" "+what]
+	c, ok := s.calls[method+" "+route]
 	if !ok {
-		s.unknown(w, what)
+		s.rejectUnknownCall(w, route)
 		return
 	}
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err == nil {
-		err = onlyKnown(query, c.takes)
+		err = checkParams(query, c.params)
 	}
 	if err != nil {
-		refuse(w, http.StatusBadRequest, operate.CodeInvalid, err.Error())
+		writeError(w, http.StatusBadRequest, operate.CodeInvalid, err.Error())
 		return
 	}
-	if c.secret && !s.cfg.Private(r) {
-		refuse(w, http.StatusBadRequest, "InvalidRequest", access.SecretsNeedTLS)
+	if c.returnsSecret && !s.cfg.CanSendSecrets(r) {
+		writeError(w, http.StatusBadRequest, "InvalidRequest", access.SecretsNeedTLS)
 		return
 	}
-	if c.changes && s.cfg.Audit.Refuses() {
-		refuse(w, http.StatusServiceUnavailable, "ServiceUnavailable", "Changes are rejected because the audit log cannot be written. Free disk space for it and retry the command.")
+	if c.mutates && s.cfg.Audit.RejectsChanges() {
+		writeError(w, http.StatusServiceUnavailable, "ServiceUnavailable", "Changes are rejected because the audit log cannot be written. Free disk space for it and retry the command.")
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
-	e := audited.Of(ctx)
-	e.Changes, e.Request = c.changes, arguments(query)
-	answer, err := c.do(ctx, query)
-	if c.changes {
-		s.log(r, what, user, query, answer, err)
+	e := audited.EntryFromContext(ctx)
+	e.Changes, e.Request = c.mutates, loggableParams(query)
+	result, err := c.handle(ctx, query)
+	if c.mutates {
+		s.logCall(r, route, user, query, result, err)
 	}
 	if err != nil {
-		status, code, message := fault(err)
-		refuse(w, status, code, message)
+		status, code, message := errorResponse(err)
+		writeError(w, status, code, message)
 		return
 	}
 	c.status = cmp.Or(c.status, http.StatusOK)
-	reply(w, c.status, answer)
+	writeJSON(w, c.status, result)
 }
 
-func (s *Server) unknown(w http.ResponseWriter, what string) {
+func (s *Server) rejectUnknownCall(w http.ResponseWriter, route string) {
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
-		if _, ok := s.calls[method+" "+what]; ok {
+		if _, ok := s.calls[method+" "+route]; ok {
 			w.Header().Set("Allow", method)
-			refuse(w, http.StatusMethodNotAllowed, "MethodNotAllowed", what+" requires method "+method+".")
+			writeError(w, http.StatusMethodNotAllowed, "MethodNotAllowed", route+" requires method "+method+".")
 			return
 		}
 	}
-	refuse(w, http.StatusNotFound, "NotFound", "The admin call "+strconv.Quote(what)+" does not exist in this version.")
+	writeError(w, http.StatusNotFound, "NotFound", "The admin call "+strconv.Quote(route)+" does not exist in this version.")
 }
 
 // checkParams rejects unknown and duplicate query parameters. It ignores the X-Amz-* parameters of
 // a presigned request.
-func onlyKnown(q url.Values, takes []string) error {
+func checkParams(q url.Values, allowed []string) error {
 	for name, values := range q {
 		if strings.HasPrefix(name, "X-Amz-") {
 			continue
 		}
 		known := false
-		for _, t := range takes {
+		for _, t := range allowed {
 			known = known || t == name
 		}
 		switch {
@@ -234,7 +234,7 @@ func onlyKnown(q url.Values, takes []string) error {
 
 // loggableParams returns the query parameters other than the X-Amz-* signature parameters. They are
 // safe to log because secrets are sent only in the body.
-func arguments(q url.Values) map[string]string {
+func loggableParams(q url.Values) map[string]string {
 	all := map[string]string{}
 	for name, values := range q {
 		if !strings.HasPrefix(name, "X-Amz-") {
@@ -245,12 +245,12 @@ func arguments(q url.Values) map[string]string {
 }
 
 // logCall logs a mutating call with its caller, arguments and result.
-func (s *Server) log(r *http.Request, what, user string, q url.Values, answer any, err error) {
-	attrs := []slog.Attr{slog.String("call", what), slog.String("user", user), slog.String("peer", r.RemoteAddr)}
-	for name, value := range arguments(q) {
+func (s *Server) logCall(r *http.Request, route, user string, q url.Values, result any, err error) {
+	attrs := []slog.Attr{slog.String("call", route), slog.String("user", user), slog.String("peer", r.RemoteAddr)}
+	for name, value := range loggableParams(q) {
 		attrs = append(attrs, slog.String(name, value))
 	}
-	if c, ok := answer.(operate.Change); ok && err == nil {
+	if c, ok := result.(operate.Change); ok && err == nil {
 		attrs = append(attrs, slog.Bool("changed", c.Changed), slog.String("id", c.ID), slog.String("state", c.State))
 	}
 	if err != nil {
@@ -261,23 +261,23 @@ func (s *Server) log(r *http.Request, what, user string, q url.Values, answer an
 }
 
 // errorResponse maps err to an HTTP status, error code and message.
-func fault(err error) (status int, code, message string) {
-	var r *operate.Refused
+func errorResponse(err error) (status int, code, message string) {
+	var r *operate.RejectedError
 	if errors.As(err, &r) {
 		switch r.Code {
 		case operate.CodeInvalid, operate.CodeAmbiguous:
-			return http.StatusBadRequest, r.Code, r.Why
+			return http.StatusBadRequest, r.Code, r.Reason
 		case operate.CodeUnknownDrive, operate.CodeUnknownNode:
-			return http.StatusNotFound, r.Code, r.Why
+			return http.StatusNotFound, r.Code, r.Reason
 		case operate.CodeUnsupported:
-			return http.StatusNotImplemented, r.Code, r.Why
+			return http.StatusNotImplemented, r.Code, r.Reason
 		}
-		return http.StatusConflict, r.Code, r.Why
+		return http.StatusConflict, r.Code, r.Reason
 	}
 	if e, ok := access.AsError(err); ok {
-		return accessFault(e)
+		return accessErrorResponse(e)
 	}
-	if status, code, message, ok := keyFault(err); ok {
+	if status, code, message, ok := kmsErrorResponse(err); ok {
 		return status, code, message
 	}
 	switch kind.Of(err) {

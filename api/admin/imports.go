@@ -32,7 +32,7 @@ type SourceKeys struct {
 	CA        string `json:"ca,omitempty"` // PEM-encoded certificates
 }
 
-func readSourceKeys(text []byte) (any, error) {
+func parseSourceKeys(text []byte) (any, error) {
 	var k SourceKeys
 	if json.Unmarshal(text, &k) != nil || k.AccessKey == "" || k.SecretKey == "" {
 		return nil, errors.New("request body must be JSON with the access_key and secret_key of the source")
@@ -41,56 +41,56 @@ func readSourceKeys(text []byte) (any, error) {
 }
 
 func importCalls(i Imports) map[string]call {
-	add := change([]string{"source", "url", "region"}, func(ctx context.Context, q url.Values) (any, error) {
+	add := mutatingCall([]string{"source", "url", "region"}, func(ctx context.Context, q url.Values) (any, error) {
 		k, _ := ctx.Value(bodyKey{}).(SourceKeys)
 		return i.AddSource(ctx, importer.Source{Name: q.Get("source"), URL: q.Get("url"), Region: q.Get("region"), CA: k.CA, AccessKey: k.AccessKey}, k.SecretKey)
 	})
-	add.body = readSourceKeys
+	add.parseBody = parseSourceKeys
 	return map[string]call{
 		"POST imports/sources/add": add,
-		"GET imports/sources":      {do: func(ctx context.Context, _ url.Values) (any, error) { return i.Sources(ctx) }},
-		"GET imports/plan": {takes: []string{"source", "buckets"}, do: func(ctx context.Context, q url.Values) (any, error) {
-			return i.Plan(ctx, q.Get("source"), names(q))
+		"GET imports/sources":      {handle: func(ctx context.Context, _ url.Values) (any, error) { return i.Sources(ctx) }},
+		"GET imports/plan": {params: []string{"source", "buckets"}, handle: func(ctx context.Context, q url.Values) (any, error) {
+			return i.Plan(ctx, q.Get("source"), bucketsParam(q))
 		}},
-		"GET imports": {takes: []string{"source"}, do: func(ctx context.Context, q url.Values) (any, error) {
+		"GET imports": {params: []string{"source"}, handle: func(ctx context.Context, q url.Values) (any, error) {
 			return i.Status(ctx, q.Get("source"))
 		}},
-		"POST imports/start": change([]string{"source", "buckets", "parallel", "bytes_per_second"}, func(ctx context.Context, q url.Values) (any, error) {
-			parallel, err := optional(q, "parallel")
+		"POST imports/start": mutatingCall([]string{"source", "buckets", "parallel", "bytes_per_second"}, func(ctx context.Context, q url.Values) (any, error) {
+			parallel, err := optionalIntParam(q, "parallel")
 			if err != nil {
 				return nil, err
 			}
-			rate, err := optional(q, "bytes_per_second")
+			rate, err := optionalIntParam(q, "bytes_per_second")
 			if err != nil {
 				return nil, err
 			}
-			return i.Start(ctx, q.Get("source"), names(q), int(min(parallel, 1<<20)), rate)
+			return i.Start(ctx, q.Get("source"), bucketsParam(q), int(min(parallel, 1<<20)), rate)
 		}),
-		"POST imports/stop": change([]string{"source"}, func(ctx context.Context, q url.Values) (any, error) {
+		"POST imports/stop": mutatingCall([]string{"source"}, func(ctx context.Context, q url.Values) (any, error) {
 			return i.Stop(ctx, q.Get("source"))
 		}),
-		"POST imports/skip": change([]string{"source", "buckets"}, func(ctx context.Context, q url.Values) (any, error) {
-			return i.Skip(ctx, q.Get("source"), names(q))
+		"POST imports/skip": mutatingCall([]string{"source", "buckets"}, func(ctx context.Context, q url.Values) (any, error) {
+			return i.Skip(ctx, q.Get("source"), bucketsParam(q))
 		}),
-		"POST imports/users": change([]string{"source", "root"}, func(ctx context.Context, q url.Values) (any, error) {
+		"POST imports/users": mutatingCall([]string{"source", "root"}, func(ctx context.Context, q url.Values) (any, error) {
 			return i.ImportUsers(ctx, q.Get("source"), q.Get("root"))
 		}),
-		"POST imports/verify": change([]string{"source"}, func(ctx context.Context, q url.Values) (any, error) {
+		"POST imports/verify": mutatingCall([]string{"source"}, func(ctx context.Context, q url.Values) (any, error) {
 			return i.Verify(ctx, q.Get("source"))
 		}),
-		"POST imports/switch": change([]string{"source", "force", "compare"}, func(ctx context.Context, q url.Values) (any, error) {
-			force, err := boolean(q, "force")
+		"POST imports/switch": mutatingCall([]string{"source", "force", "compare"}, func(ctx context.Context, q url.Values) (any, error) {
+			force, err := boolParam(q, "force")
 			if err != nil {
 				return nil, err
 			}
-			compare, err := boolean(q, "compare")
+			compare, err := boolParam(q, "compare")
 			if err != nil {
 				return nil, err
 			}
 			return i.Switch(ctx, q.Get("source"), force, compare)
 		}),
-		"POST imports/finish": change([]string{"source", "abandon"}, func(ctx context.Context, q url.Values) (any, error) {
-			abandon, err := boolean(q, "abandon")
+		"POST imports/finish": mutatingCall([]string{"source", "abandon"}, func(ctx context.Context, q url.Values) (any, error) {
+			abandon, err := boolParam(q, "abandon")
 			if err != nil {
 				return nil, err
 			}
@@ -101,15 +101,15 @@ func importCalls(i Imports) map[string]call {
 
 // bucketsParam returns the bucket names in the "buckets" parameter. An empty result means all
 // buckets.
-func names(q url.Values) []string {
+func bucketsParam(q url.Values) []string {
 	return strings.FieldsFunc(q.Get("buckets"), func(r rune) bool { return r == ',' })
 }
 
 // optionalIntParam parses a non-negative integer parameter. It returns 0 if the parameter is
 // absent.
-func optional(q url.Values, name string) (int64, error) {
+func optionalIntParam(q url.Values, name string) (int64, error) {
 	if !q.Has(name) {
 		return 0, nil
 	}
-	return number(q, name)
+	return nonNegativeParam(q, name)
 }

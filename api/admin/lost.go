@@ -15,31 +15,31 @@ type Lost interface {
 	// FindLostVersions scans the next page of versions in bucket, or in all buckets if bucket is
 	// empty. If confirmClusterID is the cluster's ID, it also marks unrecoverable versions as lost,
 	// which removes their references to permanently missing drives.
-	Lost(ctx context.Context, bucket string, from *object.LostPlace, giveUp string) (*object.LostPage, error)
+	FindLostVersions(ctx context.Context, bucket string, from *object.LostCursor, confirmClusterID string) (*object.LostPage, error)
 }
 
 // LostPage is one page of scan results. After is the cursor for the next page, and is empty on the
 // last page.
 type LostPage struct {
 	Versions []object.LostVersion `json:"versions"`
-	Looked   int                  `json:"looked"`
+	Scanned  int                  `json:"looked"`
 	After    string               `json:"after,omitempty"`
 }
 
 func lostCalls(l Lost) map[string]call {
-	look := func(ctx context.Context, q url.Values) (any, error) {
-		var from *object.LostPlace
+	scan := func(ctx context.Context, q url.Values) (any, error) {
+		var from *object.LostCursor
 		if text := q.Get("after"); text != "" {
 			raw, err := base64.RawURLEncoding.DecodeString(text)
 			if err != nil || json.Unmarshal(raw, &from) != nil {
-				return nil, &operate.Refused{Code: operate.CodeInvalid, Why: "argument \"after\" must be the cursor returned with the previous page"}
+				return nil, &operate.RejectedError{Code: operate.CodeInvalid, Reason: "argument \"after\" must be the cursor returned with the previous page"}
 			}
 		}
-		found, err := l.Lost(ctx, q.Get("bucket"), from, q.Get("cluster"))
+		found, err := l.FindLostVersions(ctx, q.Get("bucket"), from, q.Get("cluster"))
 		if err != nil {
 			return nil, err
 		}
-		page := LostPage{Versions: append([]object.LostVersion{}, found.Lost...), Looked: found.Looked}
+		page := LostPage{Versions: append([]object.LostVersion{}, found.Lost...), Scanned: found.Scanned}
 		if found.Next != nil {
 			raw, err := json.Marshal(found.Next)
 			if err != nil {
@@ -50,7 +50,7 @@ func lostCalls(l Lost) map[string]call {
 		return page, nil
 	}
 	return map[string]call{
-		"GET lost":          {takes: []string{"bucket", "after"}, do: look},
-		"POST lost/give-up": change([]string{"bucket", "after", "cluster"}, look),
+		"GET lost":          {params: []string{"bucket", "after"}, handle: scan},
+		"POST lost/give-up": mutatingCall([]string{"bucket", "after", "cluster"}, scan),
 	}
 }

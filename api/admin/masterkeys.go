@@ -13,7 +13,7 @@ import (
 // MasterKeys manages the keys of the built-in KMS. It is implemented by *kms.Builtin. Changes take
 // effect on other nodes when they next refresh their keys (see kms.Config).
 type MasterKeys interface {
-	List(ctx context.Context) ([]kms.Info, error)
+	List(ctx context.Context) ([]kms.KeyInfo, error)
 	Create(ctx context.Context, name string) error
 	Rotate(ctx context.Context, name string) error
 	Disable(ctx context.Context, name string) error
@@ -40,7 +40,7 @@ func masterKeyCalls(keys MasterKeys) map[string]call {
 		return out, err
 	}
 	do := func(f func(context.Context, string) error) call {
-		return change([]string{"name"}, func(ctx context.Context, q url.Values) (any, error) {
+		return mutatingCall([]string{"name"}, func(ctx context.Context, q url.Values) (any, error) {
 			if err := f(ctx, q.Get("name")); err != nil {
 				return nil, err
 			}
@@ -54,7 +54,7 @@ func masterKeyCalls(keys MasterKeys) map[string]call {
 		})
 	}
 	return map[string]call{
-		"GET master-keys": {do: func(ctx context.Context, _ url.Values) (any, error) {
+		"GET master-keys": {handle: func(ctx context.Context, _ url.Values) (any, error) {
 			all, err := list(ctx)
 			return map[string][]MasterKey{"master_keys": all}, err
 		}},
@@ -67,7 +67,7 @@ func masterKeyCalls(keys MasterKeys) map[string]call {
 
 // kmsErrorResponse maps a KMS error to an HTTP status, error code and message. ok is false for
 // other errors.
-func keyFault(err error) (status int, code, message string, ok bool) {
+func kmsErrorResponse(err error) (status int, code, message string, ok bool) {
 	switch code := kms.CodeOf(err); code {
 	case "":
 	case kms.NotFound:

@@ -8,7 +8,7 @@ import (
 )
 
 // StatusReader reports the status of the cluster.
-type Reader interface {
+type StatusReader interface {
 	Status(ctx context.Context) operate.Status
 }
 
@@ -16,19 +16,19 @@ type Reader interface {
 type Drives interface {
 	AddDrive(ctx context.Context, node, path string) (operate.Change, error)
 	RemoveDrive(ctx context.Context, name string, force bool) (operate.Change, error)
-	LoseDrive(ctx context.Context, name, cluster string) (operate.Change, error)
+	RemoveDriveWithDataLoss(ctx context.Context, name, cluster string) (operate.Change, error)
 }
 
 // Planner previews the effect of a change without applying it.
 type Planner interface {
-	Place(ctx context.Context, node, path string) (operate.Place, error)
-	PlanDrain(ctx context.Context, drive, node string) (operate.Drain, error)
+	Locate(ctx context.Context, node, path string) (operate.Location, error)
+	PlanDrain(ctx context.Context, drive, node string) (operate.DrainPlan, error)
 }
 
 // Nodes removes nodes from the cluster.
 type Nodes interface {
 	RemoveNode(ctx context.Context, name string, force bool) (operate.Change, error)
-	LoseNode(ctx context.Context, name, cluster string) (operate.Change, error)
+	RemoveNodeWithDataLoss(ctx context.Context, name, cluster string) (operate.Change, error)
 }
 
 // Drainer starts moving all data off a drive or node.
@@ -50,34 +50,34 @@ type Pauser interface {
 }
 
 // SettingsUpdater changes cluster settings.
-type Setter interface {
+type SettingsUpdater interface {
 	SetRebalanceRate(ctx context.Context, bytesPerSecond int64) (operate.Settings, error)
 	SetRepairAfter(ctx context.Context, d time.Duration) (operate.Settings, error)
 }
 
 // TaskStarter starts background tasks on demand.
-type Starter interface {
+type TaskStarter interface {
 	KickRebalance(ctx context.Context) error
-	StartScrub(ctx context.Context, deep bool) (operate.Started, error)
+	StartScrub(ctx context.Context, deep bool) (operate.StartResult, error)
 }
 
 // Upgrader reports the progress of an upgrade and finalizes it.
 type Upgrader interface {
 	Upgrade(ctx context.Context) operate.Upgrade
-	FinishUpgrade(ctx context.Context) (operate.Finished, error)
+	FinishUpgrade(ctx context.Context) (operate.FinishResult, error)
 }
 
 // Operator combines all cluster operations. It is implemented by *operate.Operator.
 type Operator interface {
-	Reader
+	StatusReader
 	Drives
 	Planner
 	Nodes
 	Drainer
 	Undrainer
 	Pauser
-	Setter
-	Starter
+	SettingsUpdater
+	TaskStarter
 	Upgrader
 }
 

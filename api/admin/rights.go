@@ -9,11 +9,11 @@ import (
 )
 
 // Permissions lists the permission required by each call.
-func (s *Server) Rights() []rights.Row {
+func (s *Server) Permissions() []rights.Row {
 	var rows []rights.Row
 	for _, name := range slices.Sorted(maps.Keys(s.calls)) {
-		method, what, _ := strings.Cut(name, " ")
-		rows = append(rows, rights.Row{API: "Administration", Route: method + " " + Prefix + what, Right: rights.Operator, On: "cluster"})
+		method, route, _ := strings.Cut(name, " ")
+		rows = append(rows, rights.Row{API: "Administration", Route: method + " " + Prefix + route, Permission: rights.Operator, Resource: "cluster"})
 	}
 	return rows
 }

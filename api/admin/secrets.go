@@ -19,27 +19,27 @@ type Secrets interface {
 var _ Secrets = (*operate.Operator)(nil)
 
 func secretCalls(s Secrets) map[string]call {
-	rotate := change(nil, func(ctx context.Context, _ url.Values) (any, error) {
+	rotate := mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) {
 		next, _ := ctx.Value(bodyKey{}).(secret.Cluster) // set by readSecretBody
 		return s.RotateSecret(ctx, next)
 	})
-	rotate.body = func(text []byte) (any, error) { return secret.Parse(string(text)) }
+	rotate.parseBody = func(text []byte) (any, error) { return secret.Parse(string(text)) }
 	return map[string]call{
-		"GET secret":         {do: func(ctx context.Context, _ url.Values) (any, error) { return s.SecretStatus(ctx) }},
+		"GET secret":         {handle: func(ctx context.Context, _ url.Values) (any, error) { return s.SecretStatus(ctx) }},
 		"POST secret/rotate": rotate,
-		"POST secret/finish": change([]string{"force", "end_sessions"}, func(ctx context.Context, q url.Values) (any, error) {
-			force, err := boolean(q, "force")
+		"POST secret/finish": mutatingCall([]string{"force", "end_sessions"}, func(ctx context.Context, q url.Values) (any, error) {
+			force, err := boolParam(q, "force")
 			if err != nil {
 				return nil, err
 			}
-			end, err := boolean(q, "end_sessions")
+			end, err := boolParam(q, "end_sessions")
 			if err != nil {
 				return nil, err
 			}
 			return s.FinishSecret(ctx, force, end)
 		}),
-		"POST secret/cancel": change([]string{"force"}, func(ctx context.Context, q url.Values) (any, error) {
-			force, err := boolean(q, "force")
+		"POST secret/cancel": mutatingCall([]string{"force"}, func(ctx context.Context, q url.Values) (any, error) {
+			force, err := boolParam(q, "force")
 			if err != nil {
 				return nil, err
 			}

@@ -12,67 +12,67 @@ import (
 )
 
 // fakeSecrets records the secrets and calls that it receives.
-type vault struct {
-	given []string
-	said  []string
+type fakeSecrets struct {
+	fingerprints []string
+	calls        []string
 }
 
-func (v *vault) SecretStatus(context.Context) (operate.SecretStatus, error) {
+func (v *fakeSecrets) SecretStatus(context.Context) (operate.SecretStatus, error) {
 	return operate.SecretStatus{Current: "abc"}, nil
 }
 
-func (v *vault) RotateSecret(_ context.Context, next secret.Cluster) (operate.SecretStatus, error) {
-	v.given = append(v.given, next.Fingerprint())
+func (v *fakeSecrets) RotateSecret(_ context.Context, next secret.Cluster) (operate.SecretStatus, error) {
+	v.fingerprints = append(v.fingerprints, next.Fingerprint())
 	return operate.SecretStatus{New: next.Fingerprint()}, nil
 }
 
-func (v *vault) FinishSecret(_ context.Context, force, endSessions bool) (operate.SecretStatus, error) {
-	v.said = append(v.said, fmt.Sprint("finish ", force, endSessions))
+func (v *fakeSecrets) FinishSecret(_ context.Context, force, endSessions bool) (operate.SecretStatus, error) {
+	v.calls = append(v.calls, fmt.Sprint("finish ", force, endSessions))
 	return operate.SecretStatus{}, nil
 }
 
-func (v *vault) CancelSecret(_ context.Context, force bool) (operate.SecretStatus, error) {
-	v.said = append(v.said, fmt.Sprint("cancel ", force))
+func (v *fakeSecrets) CancelSecret(_ context.Context, force bool) (operate.SecretStatus, error) {
+	v.calls = append(v.calls, fmt.Sprint("cancel ", force))
 	return operate.SecretStatus{}, nil
 }
 
-func TestSecretTravelsInBodyAndNowhereElse(t *testing.T) {
+func TestSecretAppearsOnlyInRequestBody(t *testing.T) {
 	const text = "+/vv8g4fHh0cGxoZGBcWFRQTEhEQDw4NDAsKCQgHBgU="
 	want, err := secret.Parse(text)
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, f := &vault{}, newServer(t)
+	v, f := &fakeSecrets{}, newServer(t)
 	f.cfg.Secrets = v
 	if f.Server, err = New(f.cfg); err != nil {
 		t.Fatal(err)
 	}
-	if code, body := f.ask(t, "POST", Prefix+"secret/rotate", right, text); code != 400 || !strings.Contains(body, "HTTPS") || len(v.given) > 0 {
+	if code, body := f.request(t, "POST", Prefix+"secret/rotate", rootSecret, text); code != 400 || !strings.Contains(body, "HTTPS") || len(v.fingerprints) > 0 {
 		t.Errorf("without TLS: %d %s", code, body)
 	}
-	f.cfg.Secure = func(*http.Request) bool { return true }
+	f.cfg.IsSecure = func(*http.Request) bool { return true }
 	for _, wrong := range []string{"", "x", text + "x", strings.Repeat("A", 43) + "=", strings.Repeat(text, 100)} {
-		if code, body := f.ask(t, "POST", Prefix+"secret/rotate", right, wrong); code != 400 || len(v.given) > 0 || len(wrong) > 10 && strings.Contains(body, wrong) {
+		if code, body := f.request(t, "POST", Prefix+"secret/rotate", rootSecret, wrong); code != 400 || len(v.fingerprints) > 0 || len(wrong) > 10 && strings.Contains(body, wrong) {
 			t.Errorf("%.50q: %d %s", wrong, code, body)
 		}
 	}
-	if code, _ := f.ask(t, "POST", Prefix+"secret/rotate", "wrong", text); code != 403 || len(v.given) > 0 {
+	if code, _ := f.request(t, "POST", Prefix+"secret/rotate", "wrong", text); code != 403 || len(v.fingerprints) > 0 {
 		t.Errorf("with an invalid signature: %d", code)
 	}
-	code, body := f.ask(t, "POST", Prefix+"secret/rotate", right, text+"\n")
-	if code != 200 || len(v.given) != 1 || v.given[0] != want.Fingerprint() {
-		t.Errorf("%d %s, given %q", code, body, v.given)
+	code, body := f.request(t, "POST", Prefix+"secret/rotate", rootSecret, text+"\n")
+	if code != 200 || len(v.fingerprints) != 1 || v.fingerprints[0] != want.Fingerprint() {
+		t.Errorf("%d %s, given %q", code, body, v.fingerprints)
 	}
 	if strings.Contains(body+f.log.String(), text) || !strings.Contains(f.log.String(), "call=secret/rotate") {
 		t.Errorf("secret leaked into the response or log, or the call was not logged: %s %s", body, f.log.String())
 	}
-	f.ask(t, "POST", Prefix+"secret/finish", right, "")
-	f.ask(t, "POST", Prefix+"secret/finish?force=true&end_sessions=true", right, "")
-	f.ask(t, "POST", Prefix+"secret/cancel?force=true", right, "")
-	if got := strings.Join(v.said, ", "); got != "finish false false, finish true true, cancel true" {
+	f.request(t, "POST", Prefix+"secret/finish", rootSecret, "")
+	f.request(t, "POST", Prefix+"secret/finish?force=true&end_sessions=true", rootSecret, "")
+	f.request(t, "POST", Prefix+"secret/cancel?force=true", rootSecret, "")
+	if got := strings.Join(v.calls, ", "); got != "finish false false, finish true true, cancel true" {
 		t.Errorf("operator received calls: %s", got)
 	}
-	if code, body := f.ask(t, "POST", Prefix+"secret/finish", right, text); code != 400 {
+	if code, body := f.request(t, "POST", Prefix+"secret/finish", rootSecret, text); code != 400 {
 		t.Errorf("unexpected body: %d %s", code, body)
 	}
 }

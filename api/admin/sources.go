@@ -15,7 +15,7 @@ import (
 // *access.Store.
 type Sources interface {
 	Sources(ctx context.Context) ([]*access.Source, error)
-	RefusedSources(ctx context.Context) ([]access.RefusedSource, error)
+	RejectedSources(ctx context.Context) ([]access.RejectedSource, error)
 	AddSource(ctx context.Context, name string, owners map[string]string, liftLocks bool) (*access.Source, sigv4.Credentials, error)
 	RemoveSource(ctx context.Context, name string) error
 }
@@ -24,7 +24,7 @@ type Sources interface {
 type SourceList struct {
 	Sources []*access.Source `json:"sources"`
 	// clusters rejected in the last hour for replicating with a user's key
-	Refused []access.RefusedSource `json:"refused"`
+	Refused []access.RejectedSource `json:"refused"`
 }
 
 // AddedSource is the response to replication/sources/add. SecretKey is set only if the source is
@@ -34,15 +34,15 @@ type AddedSource struct {
 	SecretKey string `json:"secret_key,omitempty"`
 }
 
-func sourceCalls(all Sources, head func(ctx context.Context, bucket string) (object.BucketInfo, error)) map[string]call {
-	add := change([]string{"source", "buckets", "lift_locks"}, func(ctx context.Context, q url.Values) (any, error) {
-		lift, err := boolean(q, "lift_locks")
+func sourceCalls(sources Sources, headBucket func(ctx context.Context, bucket string) (object.BucketInfo, error)) map[string]call {
+	add := mutatingCall([]string{"source", "buckets", "lift_locks"}, func(ctx context.Context, q url.Values) (any, error) {
+		lift, err := boolParam(q, "lift_locks")
 		if err != nil {
 			return nil, err
 		}
 		owners := map[string]string{}
-		for _, name := range names(q) {
-			b, err := head(ctx, name)
+		for _, name := range bucketsParam(q) {
+			b, err := headBucket(ctx, name)
 			if kind.Is(err, kind.NoSuchBucket) {
 				return nil, kind.New(kind.NoSuchBucket, "Bucket %q does not exist. Create it with versioning enabled first.", name)
 			}
@@ -54,23 +54,23 @@ func sourceCalls(all Sources, head func(ctx context.Context, bucket string) (obj
 		if len(owners) == 0 {
 			return nil, kind.New(kind.InvalidArgument, "Specify at least one bucket that the source may replicate to.")
 		}
-		one, key, err := all.AddSource(ctx, q.Get("source"), owners, lift)
-		audited.Of(ctx).NewAccessKey = createdKey(key, err)
+		one, key, err := sources.AddSource(ctx, q.Get("source"), owners, lift)
+		audited.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
 		return AddedSource{one, key.SecretKey}, err
 	})
-	add.secret = true
+	add.returnsSecret = true
 	return map[string]call{
-		"GET replication/sources": {do: func(ctx context.Context, _ url.Values) (any, error) {
-			list, err := all.Sources(ctx)
+		"GET replication/sources": {handle: func(ctx context.Context, _ url.Values) (any, error) {
+			list, err := sources.Sources(ctx)
 			if err != nil {
 				return nil, err
 			}
-			refused, err := all.RefusedSources(ctx)
+			refused, err := sources.RejectedSources(ctx)
 			return SourceList{list, refused}, err
 		}},
 		"POST replication/sources/add": add,
-		"POST replication/sources/remove": change([]string{"source"}, func(ctx context.Context, q url.Values) (any, error) {
-			return map[string]string{"removed": q.Get("source")}, all.RemoveSource(ctx, q.Get("source"))
+		"POST replication/sources/remove": mutatingCall([]string{"source"}, func(ctx context.Context, q url.Values) (any, error) {
+			return map[string]string{"removed": q.Get("source")}, sources.RemoveSource(ctx, q.Get("source"))
 		}),
 	}
 }

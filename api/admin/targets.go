@@ -18,7 +18,7 @@ type Targets interface {
 	Remove(ctx context.Context, name string, force bool) error
 	Allow(ctx context.Context, name, account string, buckets []string) (*targets.Status, error)
 	Deny(ctx context.Context, name, account string) (*targets.Status, error)
-	TestFor(ctx context.Context, name string) error
+	SendTestEvent(ctx context.Context, name string) error
 	Status(ctx context.Context) ([]targets.Status, error)
 }
 
@@ -28,14 +28,14 @@ type Replication interface {
 	Tally(ctx context.Context, bucket, after string) (*replicator.Tally, error)
 }
 
-func scans(r Replication) call {
-	return call{do: func(ctx context.Context, _ url.Values) (any, error) { return r.Report(ctx) }}
+func replicationScansCall(r Replication) call {
+	return call{handle: func(ctx context.Context, _ url.Values) (any, error) { return r.Report(ctx) }}
 }
 
 // replicationTallyCall returns the call that counts versions by replication status. Each request
 // scans for a limited time and returns a cursor.
-func tally(r Replication) call {
-	return call{takes: []string{"bucket", "after"}, do: func(ctx context.Context, q url.Values) (any, error) {
+func replicationTallyCall(r Replication) call {
+	return call{params: []string{"bucket", "after"}, handle: func(ctx context.Context, q url.Values) (any, error) {
 		return r.Tally(ctx, q.Get("bucket"), q.Get("after"))
 	}}
 }
@@ -48,7 +48,7 @@ type TargetSecrets struct {
 	targets.Credentials
 }
 
-func readTargetSecrets(text []byte) (any, error) {
+func parseTargetSecrets(text []byte) (any, error) {
 	var s TargetSecrets
 	if json.Unmarshal(text, &s) != nil || s.URL == "" {
 		return nil, errors.New("request body must be JSON with the url and credentials of the target")
@@ -57,44 +57,44 @@ func readTargetSecrets(text []byte) (any, error) {
 }
 
 func targetCalls(t Targets) map[string]call {
-	add := change([]string{"target", "kind", "format", "topic", "exchange", "batch", "core", "region", "allow_http"}, func(ctx context.Context, q url.Values) (any, error) {
+	add := mutatingCall([]string{"target", "kind", "format", "topic", "exchange", "batch", "core", "region", "allow_http"}, func(ctx context.Context, q url.Values) (any, error) {
 		s, _ := ctx.Value(bodyKey{}).(TargetSecrets)
-		core, err := boolean(q, "core")
+		core, err := boolParam(q, "core")
 		if err != nil {
 			return nil, err
 		}
-		plain, err := boolean(q, "allow_http")
+		plain, err := boolParam(q, "allow_http")
 		if err != nil {
 			return nil, err
 		}
 		batch := 0
 		if text := q.Get("batch"); text != "" {
 			if batch, err = strconv.Atoi(text); err != nil {
-				return nil, &operate.Refused{Code: operate.CodeInvalid, Why: "batch must be an integer"}
+				return nil, &operate.RejectedError{Code: operate.CodeInvalid, Reason: "batch must be an integer"}
 			}
 		}
 		return t.Add(ctx, targets.Target{Name: q.Get("target"), Kind: q.Get("kind"), URL: s.URL, Format: q.Get("format"), Topic: q.Get("topic"),
 			Exchange: q.Get("exchange"), Batch: batch, Core: core, Region: q.Get("region"), AllowHTTP: plain, CA: s.CA}, s.Credentials)
 	})
-	add.body = readTargetSecrets
+	add.parseBody = parseTargetSecrets
 	return map[string]call{
-		"GET targets":      {do: func(ctx context.Context, _ url.Values) (any, error) { return t.Status(ctx) }},
+		"GET targets":      {handle: func(ctx context.Context, _ url.Values) (any, error) { return t.Status(ctx) }},
 		"POST targets/add": add,
-		"POST targets/remove": change([]string{"target", "force"}, func(ctx context.Context, q url.Values) (any, error) {
-			force, err := boolean(q, "force")
+		"POST targets/remove": mutatingCall([]string{"target", "force"}, func(ctx context.Context, q url.Values) (any, error) {
+			force, err := boolParam(q, "force")
 			if err != nil {
 				return nil, err
 			}
 			return map[string]string{"removed": q.Get("target")}, t.Remove(ctx, q.Get("target"), force)
 		}),
-		"POST targets/allow": change([]string{"target", "account", "buckets"}, func(ctx context.Context, q url.Values) (any, error) {
-			return t.Allow(ctx, q.Get("target"), q.Get("account"), names(q))
+		"POST targets/allow": mutatingCall([]string{"target", "account", "buckets"}, func(ctx context.Context, q url.Values) (any, error) {
+			return t.Allow(ctx, q.Get("target"), q.Get("account"), bucketsParam(q))
 		}),
-		"POST targets/deny": change([]string{"target", "account"}, func(ctx context.Context, q url.Values) (any, error) {
+		"POST targets/deny": mutatingCall([]string{"target", "account"}, func(ctx context.Context, q url.Values) (any, error) {
 			return t.Deny(ctx, q.Get("target"), q.Get("account"))
 		}),
-		"POST targets/test": change([]string{"target"}, func(ctx context.Context, q url.Values) (any, error) {
-			return map[string]string{"tested": q.Get("target")}, t.TestFor(ctx, q.Get("target"))
+		"POST targets/test": mutatingCall([]string{"target"}, func(ctx context.Context, q url.Values) (any, error) {
+			return map[string]string{"tested": q.Get("target")}, t.SendTestEvent(ctx, q.Get("target"))
 		}),
 	}
 }

@@ -13,9 +13,9 @@ import (
 
 // Tokens verifies and evaluates identity provider tokens. It is implemented by *access.Store.
 type Tokens interface {
-	First() access.Account
-	Try(ctx context.Context, account, raw string) (*access.Bearer, []access.Trial, error)
-	TakesPolicyClaim() bool
+	FirstAccount() access.Account
+	CheckToken(ctx context.Context, account, raw string) (*access.Bearer, []access.TrustCheck, error)
+	HasPolicyClaim() bool
 	ClaimedPolicies(ctx context.Context, raw string) (*access.Bearer, []string, error)
 }
 
@@ -29,17 +29,17 @@ type TokenTest struct {
 	Expires  time.Time           `json:"expires"`
 	Claims   map[string][]string `json:"claims"`
 	// Roles lists the roles whose trust policies reference the token's provider.
-	Roles []access.Trial `json:"roles"`
+	Roles []access.TrustCheck `json:"roles"`
 	// Policies lists the policies named in the claim that --oidc-policy-claim selects.
 	Policies []string `json:"policies,omitempty"`
 }
 
 func tokenCalls(t Tokens) map[string]call {
-	test := call{do: func(ctx context.Context, _ url.Values) (any, error) {
+	test := call{handle: func(ctx context.Context, _ url.Values) (any, error) {
 		raw, _ := ctx.Value(bodyKey{}).(string) // set by readSecretBody
 		return testToken(ctx, t, raw)
 	}}
-	test.body = func(text []byte) (any, error) {
+	test.parseBody = func(text []byte) (any, error) {
 		if raw := strings.TrimSpace(string(text)); raw != "" {
 			return raw, nil
 		}
@@ -49,13 +49,13 @@ func tokenCalls(t Tokens) map[string]call {
 }
 
 func testToken(ctx context.Context, t Tokens, raw string) (*TokenTest, error) {
-	b, roles, err := t.Try(ctx, t.First().ID, raw)
+	b, roles, err := t.CheckToken(ctx, t.FirstAccount().ID, raw)
 	var policies []string
-	if t.TakesPolicyClaim() {
+	if t.HasPolicyClaim() {
 		if claimed, names, failed := t.ClaimedPolicies(ctx, raw); failed == nil {
 			policies = names
 			if err != nil { // the provider is configured by the operator but not registered in IAM
-				b, roles, err = claimed, []access.Trial{}, nil
+				b, roles, err = claimed, []access.TrustCheck{}, nil
 			}
 		}
 	}

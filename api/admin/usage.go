@@ -49,7 +49,7 @@ type UsageDays struct {
 }
 
 func growthCalls(g Growth) map[string]call {
-	return map[string]call{"GET usage/days": {do: func(ctx context.Context, _ url.Values) (any, error) {
+	return map[string]call{"GET usage/days": {handle: func(ctx context.Context, _ url.Values) (any, error) {
 		days, err := g.Days(ctx)
 		return UsageDays{days}, err
 	}}}
@@ -58,24 +58,24 @@ func growthCalls(g Growth) map[string]call {
 const (
 	// usagePageSize is the number of buckets per usage call. Each bucket requires a query to every
 	// metadata group.
-	usagePage = 200
+	usagePageSize = 200
 	// maxConcurrentUsage is the number of buckets queried in parallel.
-	usageAtOnce = 8
+	maxConcurrentUsage = 8
 	// userUsagePageSize replaces usagePageSize when per-user usage is requested, because a bucket
 	// can have thousands of users.
-	usersPage = 20
+	userUsagePageSize = 20
 )
 
 // usageByUser returns a bucket's total usage and its usage per user, sorted by user ID.
-func usersOf(ctx context.Context, all Buckets, names Accounts, bucket string) (object.Usage, []UserUsage, error) {
-	sum, writers, err := all.Writers(ctx, bucket)
+func usageByUser(ctx context.Context, buckets Buckets, accounts Accounts, bucket string) (object.Usage, []UserUsage, error) {
+	sum, writers, err := buckets.UsageByWriter(ctx, bucket)
 	if err != nil {
 		return sum, nil, err
 	}
 	users := make([]UserUsage, 0, len(writers))
 	for _, id := range slices.Sorted(maps.Keys(writers)) {
 		u := writers[id]
-		arn, err := arnOf(ctx, names, id)
+		arn, err := writerARN(ctx, accounts, id)
 		if err != nil {
 			return sum, nil, err
 		}
@@ -84,7 +84,7 @@ func usersOf(ctx context.Context, all Buckets, names Accounts, bucket string) (o
 	return sum, users, nil
 }
 
-func arnOf(ctx context.Context, names Accounts, id string) (string, error) {
+func writerARN(ctx context.Context, accounts Accounts, id string) (string, error) {
 	account, name, federated := strings.Cut(id, ":")
 	switch {
 	case id == object.AnonymousWriter, id == policy.LogDelivery:
@@ -94,23 +94,23 @@ func arnOf(ctx context.Context, names Accounts, id string) (string, error) {
 	case strings.Trim(id, "0123456789") == "":
 		return access.RootARN(id), nil
 	}
-	arn, _, err := names.PrincipalName(ctx, id)
+	arn, _, err := accounts.PrincipalName(ctx, id)
 	return arn, err
 }
 
 // listUsage returns the usage of the next page of buckets, broken down by user if accounts is not
 // nil. It omits buckets that are deleted concurrently.
-func usages(ctx context.Context, all Buckets, names Accounts, prefix, after string) (*UsagePage, error) {
-	length := usagePage
-	if names != nil {
-		length = usersPage
+func listUsage(ctx context.Context, buckets Buckets, accounts Accounts, prefix, after string) (*UsagePage, error) {
+	length := usagePageSize
+	if accounts != nil {
+		length = userUsagePageSize
 	}
-	list, more, err := all.ListBuckets(ctx, prefix, after, length)
+	list, more, err := buckets.ListBuckets(ctx, prefix, after, length)
 	if err != nil {
 		return nil, err
 	}
 	sums, errs, users := make([]object.Usage, len(list)), make([]error, len(list)), make([][]UserUsage, len(list))
-	slots := make(chan struct{}, usageAtOnce)
+	slots := make(chan struct{}, maxConcurrentUsage)
 	ctx, stop := context.WithCancelCause(ctx) // an unavailable group affects every bucket, so stop at the first error
 	defer stop(nil)
 	var wg sync.WaitGroup
@@ -121,10 +121,10 @@ func usages(ctx context.Context, all Buckets, names Accounts, prefix, after stri
 			if ctx.Err() != nil {
 				return
 			}
-			if names == nil {
-				sums[i], errs[i] = all.Usage(ctx, list[i].Name)
+			if accounts == nil {
+				sums[i], errs[i] = buckets.Usage(ctx, list[i].Name)
 			} else {
-				sums[i], users[i], errs[i] = usersOf(ctx, all, names, list[i].Name)
+				sums[i], users[i], errs[i] = usageByUser(ctx, buckets, accounts, list[i].Name)
 			}
 			if errs[i] != nil && !kind.Is(errs[i], kind.NoSuchBucket) {
 				stop(errs[i])
@@ -148,14 +148,14 @@ func usages(ctx context.Context, all Buckets, names Accounts, prefix, after stri
 }
 
 // ForEachUsage calls fn with the usage of each bucket.
-func EachUsage(ctx context.Context, all Buckets, use func(*OwnedUsage)) error {
+func ForEachUsage(ctx context.Context, buckets Buckets, fn func(*OwnedUsage)) error {
 	for after := ""; ; {
-		page, err := usages(ctx, all, nil, "", after)
+		page, err := listUsage(ctx, buckets, nil, "", after)
 		if err != nil {
 			return err
 		}
 		for i := range page.Buckets {
-			use(&page.Buckets[i])
+			fn(&page.Buckets[i])
 		}
 		if after = page.After; after == "" {
 			return nil

@@ -23,17 +23,17 @@ const (
 )
 
 // SetCaller records a caller whose signature was verified. It ignores anonymous callers.
-func SetCaller(e *audit.Entry, accessKey string, who *access.Identity) {
-	if who.Type == policy.Anonymous {
+func SetCaller(e *audit.Entry, accessKey string, caller *access.Identity) {
+	if caller.Type == policy.Anonymous {
 		return
 	}
-	e.AccessKey, e.User, e.Account = accessKey, who.Caller(), who.Account.ID
-	e.ParentKeys, e.Issuer, e.Subject = who.Lineage.Keys, who.Lineage.Issuer, who.Lineage.Subject
+	e.AccessKey, e.User, e.Account = accessKey, caller.CallerARN(), caller.Account.ID
+	e.ParentKeys, e.Issuer, e.Subject = caller.Lineage.Keys, caller.Lineage.Issuer, caller.Lineage.Subject
 }
 
 // SetClaimedKey records the access key specified in a request whose signature was not verified.
-func SetClaim(e *audit.Entry, r *http.Request, lookup sigv4.Lookup) {
-	e.ClaimedAccessKey = keyID(r.Context(), lookup, sigv4.ClaimedKey(r))
+func SetClaimedKey(e *audit.Entry, r *http.Request, lookup sigv4.Lookup) {
+	e.ClaimedAccessKey = redactKeyID(r.Context(), lookup, sigv4.ClaimedKey(r))
 }
 
 // SetAdminCall records the name and the caller of a request to an admin API, whether or not it will
@@ -46,17 +46,17 @@ func SetAdminCall(r *http.Request, name string, id sigv4.Identity, operator bool
 	e.API.Name = name
 	switch {
 	case operator:
-		e.Operator(id.AccessKey)
+		e.SetOperator(id.AccessKey)
 	case id.AccessKey != "":
 		SetCaller(e, id.AccessKey, access.From(id))
 	default:
-		SetClaim(e, r, lookup)
+		SetClaimedKey(e, r, lookup)
 	}
 }
 
 // redactKeyID returns text, which a client sent as an access key ID, in a form that is safe to log.
 // A client that swaps its two keys sends its secret key there, so unknown text becomes "REDACTED".
-func keyID(ctx context.Context, lookup sigv4.Lookup, text string) string {
+func redactKeyID(ctx context.Context, lookup sigv4.Lookup, text string) string {
 	if text == "" {
 		return ""
 	}
@@ -70,8 +70,8 @@ func keyID(ctx context.Context, lookup sigv4.Lookup, text string) string {
 
 // RedactKeyArgument returns the access key ID that was passed to a failed call, and the call's
 // error, in forms that are safe to log.
-func KeyArgument(ctx context.Context, lookup sigv4.Lookup, text string, err error) (string, error) {
-	id := keyID(ctx, lookup, text)
+func RedactKeyArgument(ctx context.Context, lookup sigv4.Lookup, text string, err error) (string, error) {
+	id := redactKeyID(ctx, lookup, text)
 	if id != text {
 		err = errors.New(strings.ReplaceAll(err.Error(), text, id))
 	}
@@ -90,7 +90,7 @@ func CallName(api, call string) string {
 
 // SetError records the error code of a response. It does nothing unless Serve created w.
 func SetError(w http.ResponseWriter, code string) {
-	if out, ok := w.(*answered); ok {
+	if out, ok := w.(*responseRecorder); ok {
 		out.entry.Error = code
 	}
 }

@@ -17,23 +17,23 @@ import (
 
 // testArchive checks that a folder downloads as one ZIP archive with all names and contents intact,
 // and that the download fails if an object changes concurrently.
-func archive(t *testing.T, s *stage, p *browsertest.Page) {
+func testArchive(t *testing.T, s *testEnv, p *browsertest.Page) {
 	want := map[string]string{
 		"zip/A.txt": "capital", "zip/a (2).txt": "small", "zip/b/\u00fc \u65e5.txt": "name", "zip/back_slash": "x", "zip/empty.txt": "", "zip/b/large.bin": string(servertest.Payload(5 << 20)), "zip/folder/": "",
 	}
 	// object keys that differ from their names in the archive
 	stored := map[string]string{"zip/a (2).txt": "zip/a.txt", "zip/back_slash": "zip/back\\slash"}
 	for name, body := range want {
-		s.put(t, cmp.Or(stored[name], name), body, "text/plain")
+		s.storeObject(t, cmp.Or(stored[name], name), body, "text/plain")
 	}
 	p.Click("Buckets")
 	p.Click("photos")
 	p.Click("Select zip/")
 	p.Click("Download")
-	p.See("7 objects, 5.0 MiB.")
-	s.shoot(p, "archive")
+	p.WaitForText("7 objects, 5.0 MiB.")
+	s.screenshot(p, "archive")
 	p.Click("Download")
-	saved := s.browser.Saved(t, "zip.zip")
+	saved := s.browser.WaitForDownload(t, "zip.zip")
 	defer saved.Close()
 	info, err := saved.Stat()
 	if err != nil {
@@ -60,21 +60,21 @@ func archive(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 
 	p.Click("Download")
-	p.See("7 objects, 5.0 MiB.")
-	s.put(t, "zip/b/large.bin", "changed", "text/plain")
+	p.WaitForText("7 objects, 5.0 MiB.")
+	s.storeObject(t, "zip/b/large.bin", "changed", "text/plain")
 	p.Click("Download")
-	p.See("The object was changed or deleted while the archive was being created.")
+	p.WaitForText("The object was changed or deleted while the archive was being created.")
 	p.Click("Clear selection")
 }
 
 // sparseFile is a file with a run of zeros between its head and its tail.
-type holed struct {
+type sparseFile struct {
 	head, tail []byte
 	hole       int64
 }
 
 // ReadAt implements io.ReaderAt.
-func (h holed) ReadAt(p []byte, at int64) (int, error) {
+func (h sparseFile) ReadAt(p []byte, at int64) (int, error) {
 	for i := range p {
 		switch n := at + int64(i); {
 		case n < int64(len(h.head)):
@@ -92,7 +92,7 @@ func (h holed) ReadAt(p []byte, at int64) (int, error) {
 
 // testLargeArchive checks that an archive larger than 4 GiB with more than 65,535 files is readable
 // to its end. The data of the large file is not generated.
-func largeArchive(t *testing.T, _ *stage, p *browsertest.Page) {
+func testLargeArchive(t *testing.T, _ *testEnv, p *browsertest.Page) {
 	const large, files = 5 << 30, 70_000
 	var made struct{ Head, Tail []byte }
 	p.Eval(`(async () => {
@@ -107,7 +107,7 @@ func largeArchive(t *testing.T, _ *stage, p *browsertest.Page) {
 		const base64 = async (parts) => new Promise((done) => { const r = new FileReader(); r.onload = () => done(r.result.split(',')[1]); r.readAsDataURL(new Blob(parts)); });
 		return { Head: await base64(pieces.slice(0, 1)), Tail: await base64(pieces.slice(1)) };
 	})()`, &made)
-	r, err := zip.NewReader(holed{made.Head, made.Tail, large}, int64(len(made.Head)+len(made.Tail))+large)
+	r, err := zip.NewReader(sparseFile{made.Head, made.Tail, large}, int64(len(made.Head)+len(made.Tail))+large)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,40 +22,40 @@ import (
 )
 
 // screenshotDir lets a developer review all pages after changing them.
-var shots = flag.String("shots", "", "write screenshots of the pages to this directory")
+var screenshotDir = flag.String("shots", "", "write screenshots of the pages to this directory")
 
 // testEnv is a server with the console enabled and a browser to test it with.
-type stage struct {
+type testEnv struct {
 	*servertest.Server
 	servertest.Fixture
 	browser *browsertest.Browser
-	log     journal
+	log     logBuffer
 	secrets []string // secrets used by the subtests, which must not be logged
 }
 
 // logBuffer collects the server's log output.
-type journal struct {
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
 // Write implements io.Writer.
-func (j *journal) Write(p []byte) (int, error) {
+func (j *logBuffer) Write(p []byte) (int, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.text.Write(p)
 }
 
 // contains reports whether text was logged.
-func (j *journal) has(text string) bool {
+func (j *logBuffer) contains(text string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return bytes.Contains(j.text.Bytes(), []byte(text))
 }
 
-func newStage(t *testing.T, drives int, scheme erasure.Scheme) *stage {
+func newTestEnv(t *testing.T, drives int, scheme erasure.Scheme) *testEnv {
 	t.Helper()
-	s := &stage{browser: browsertest.Start(t)}
+	s := &testEnv{browser: browsertest.Start(t)}
 	f := servertest.New(t, drives, scheme)
 	f.Config.Console, f.Config.Logger = true, slog.New(slog.NewTextHandler(&s.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	s.Fixture, s.Server = *f, f.Start(t)
@@ -63,48 +63,48 @@ func newStage(t *testing.T, drives int, scheme erasure.Scheme) *stage {
 }
 
 // openSignedIn opens the console, signs in and returns the page.
-func (s *stage) open(t *testing.T, access, secret string) *browsertest.Page {
+func (s *testEnv) openSignedIn(t *testing.T, access, secret string) *browsertest.Page {
 	t.Helper()
 	p := s.browser.Open(t, "https://"+s.Address+console.Prefix)
 	p.Fill("Access key", access)
 	p.Fill("Secret key", "wrong"+secret)
 	p.Click("Sign in")
-	p.See("The access key or secret key is incorrect.")
+	p.WaitForText("The access key or secret key is incorrect.")
 	if access == servertest.Root.AccessKey {
-		s.shoot(p, "signin")
+		s.screenshot(p, "signin")
 	}
 	p.Fill("Secret key", secret)
 	p.Click("Sign in")
-	p.Until("document.querySelector('.side nav')")
+	p.WaitUntil("document.querySelector('.side nav')")
 	return p
 }
 
 // screenshot captures the page in both themes, at desktop and phone widths.
-func (s *stage) shoot(p *browsertest.Page, name string) {
-	if *shots == "" {
+func (s *testEnv) screenshot(p *browsertest.Page, name string) {
+	if *screenshotDir == "" {
 		return
 	}
-	for _, look := range []struct {
+	for _, variant := range []struct {
 		suffix, theme string
 		width, height int
 	}{{"light", "light", 1280, 900}, {"dark", "dark", 1280, 900}, {"phone", "light", 390, 1100}, {"phone-dark", "dark", 390, 1100}} {
-		p.Look(look.theme, look.width, look.height)
-		p.Screenshot(filepath.Join(*shots, name+"-"+look.suffix+".png"))
+		p.SetAppearance(variant.theme, variant.width, variant.height)
+		p.Screenshot(filepath.Join(*screenshotDir, name+"-"+variant.suffix+".png"))
 	}
-	p.Look("light", 1280, 800)
+	p.SetAppearance("light", 1280, 800)
 }
 
 // largeFileSize is the size in bytes of a file with more parts than are uploaded in parallel.
-const large = 36 << 20
+const largeFileSize = 36 << 20
 
 // watchCondition sets a JavaScript global to true as soon as condition holds, even briefly.
-func noteIf(p *browsertest.Page, variable, condition string) {
+func watchCondition(p *browsertest.Page, variable, condition string) {
 	p.Eval("(() => { globalThis."+variable+" = false; new MutationObserver((_, o) => { if ("+condition+") { globalThis."+variable+" = true; o.disconnect(); } })"+
 		".observe(document.documentElement, {subtree: true, childList: true, attributes: true}); })()", nil)
 }
 
 // writeRandomFile creates a file of random bytes and returns its path and SHA-256 hash.
-func writeFile(t *testing.T, name string, size int) (path string, sum [32]byte) {
+func writeRandomFile(t *testing.T, name string, size int) (path string, sum [32]byte) {
 	t.Helper()
 	path, body := filepath.Join(t.TempDir(), name), servertest.Payload(size)
 	if err := os.WriteFile(path, body, 0o600); err != nil {
@@ -114,52 +114,52 @@ func writeFile(t *testing.T, name string, size int) (path string, sum [32]byte) 
 }
 
 func TestConsole(t *testing.T) {
-	s := newStage(t, 7, erasure.Scheme{K: 4, M: 2})
-	p := s.open(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
+	s := newTestEnv(t, 7, erasure.Scheme{K: 4, M: 2})
+	p := s.openSignedIn(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
 	for _, step := range []struct {
 		name string
-		run  func(*testing.T, *stage, *browsertest.Page)
-	}{{"UploadInParts", uploadInParts}, {"Drain", drain}, {"CustomerKey", customerKey}, {"NamesStayText", namesStayText}, {"LargeFolder", largeFolder}, {"Users", users}, {"Settings", settings}, {"Events", events}, {"Replicated", replicated}, {"WithoutWorker", withoutWorker}, {"Activity", activity}, {"Drained", drained}} {
-		if !t.Run(step.name, func(t *testing.T) { step.run(t, s, p.With(t)) }) {
+		run  func(*testing.T, *testEnv, *browsertest.Page)
+	}{{"UploadInParts", testMultipartUpload}, {"Drain", testDrain}, {"CustomerKey", testCustomerKey}, {"NamesStayText", testNamesAreEscaped}, {"LargeFolder", testLargeFolder}, {"Users", testUsers}, {"Settings", testBucketSettings}, {"Events", testEvents}, {"Replicated", testReplication}, {"WithoutWorker", testDownloadWithoutWorker}, {"Activity", testActivity}, {"Drained", testDrainProgress}} {
+		if !t.Run(step.name, func(t *testing.T) { step.run(t, s, p.WithTest(t)) }) {
 			return // later subtests depend on earlier ones
 		}
 	}
-	for _, problem := range p.Problems() {
+	for _, problem := range p.Errors() {
 		t.Error(problem)
 	}
-	if !s.log.has("ListObjectsV2") {
+	if !s.log.contains("ListObjectsV2") {
 		t.Error("no requests were logged")
 	}
 	for _, secret := range append(s.secrets, servertest.Root.SecretKey) {
-		if s.log.has(secret) {
+		if s.log.contains(secret) {
 			t.Error("a secret used in the browser was logged")
 		}
 	}
 }
 
 // testMultipartUpload checks that a large file is uploaded in parts and downloads unchanged.
-func uploadInParts(t *testing.T, s *stage, p *browsertest.Page) {
-	s.shoot(p, "buckets-empty")
+func testMultipartUpload(t *testing.T, s *testEnv, p *browsertest.Page) {
+	s.screenshot(p, "buckets-empty")
 	p.Click("Create bucket")
 	p.Fill("Name", "photos")
 	p.Click("Create bucket")
-	p.See("No objects here")
-	file, sum := writeFile(t, "film.mov", large)
+	p.WaitForText("No objects here")
+	file, sum := writeRandomFile(t, "film.mov", largeFileSize)
 	p.Click("Upload")
-	p.Files("dialog input[multiple]", file)
-	noteIf(p, "moved", "document.querySelector('.transfers progress')?.value > 0")
+	p.SetFiles("dialog input[multiple]", file)
+	watchCondition(p, "moved", "document.querySelector('.transfers progress')?.value > 0")
 	p.Click("Upload")
-	s.shoot(p, "upload")
-	p.Until("document.querySelector('.transfers [data-state=done]')")
-	p.Until("globalThis.moved")
-	p.See("film.mov")
+	s.screenshot(p, "upload")
+	p.WaitUntil("document.querySelector('.transfers [data-state=done]')")
+	p.WaitUntil("globalThis.moved")
+	p.WaitForText("film.mov")
 	o, err := s.StatObject(t.Context(), "photos", "film.mov", minio.StatObjectOptions{PartNumber: 2})
 	if err != nil || o.Size != 8<<20 {
 		t.Errorf("part 2: %d bytes, %v", o.Size, err)
 	}
 	p.Click("Download film.mov")
-	p.Until("document.querySelector('.transfers [data-kind=download][data-state=done]')")
-	saved := s.browser.Saved(t, "film.mov")
+	p.WaitUntil("document.querySelector('.transfers [data-kind=download][data-state=done]')")
+	saved := s.browser.WaitForDownload(t, "film.mov")
 	defer saved.Close()
 	h := sha256.New()
 	if n, err := io.Copy(h, saved); err != nil || !bytes.Equal(h.Sum(nil), sum[:]) {

@@ -65,7 +65,7 @@ func New(cfg Config) (*Handler, error) {
 		if err != nil {
 			return err
 		}
-		return h.add(strings.TrimPrefix(name, "web/"), text)
+		return h.addFile(strings.TrimPrefix(name, "web/"), text)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("console: load static files: %w", err)
@@ -74,12 +74,12 @@ func New(cfg Config) (*Handler, error) {
 	if err != nil {
 		return nil, fmt.Errorf("console: encode settings: %w", err)
 	}
-	return h, errors.Join(h.add("config.json", settings), h.preload())
+	return h, errors.Join(h.addFile("config.json", settings), h.addPreloadLinks())
 }
 
 // addPreloadLinks adds a modulepreload link to index.html for each script that all users need.
 // Otherwise the browser would discover the scripts sequentially, one import at a time.
-func (h *Handler) preload() error {
+func (h *Handler) addPreloadLinks() error {
 	var links strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(h.files)) {
 		if path.Ext(name) == ".js" && name != "worker.js" && !strings.HasPrefix(name, "lang/") {
@@ -87,7 +87,7 @@ func (h *Handler) preload() error {
 		}
 	}
 	page := h.files["index.html"].plain
-	return h.add("index.html", bytes.Replace(page, []byte("</head>"), []byte(links.String()+"</head>"), 1))
+	return h.addFile("index.html", bytes.Replace(page, []byte("</head>"), []byte(links.String()+"</head>"), 1))
 }
 
 // contentTypes maps file extensions to content types. Files with other extensions, such as
@@ -101,7 +101,7 @@ var contentTypes = map[string]string{
 	".txt":  "text/plain; charset=utf-8",
 }
 
-func (h *Handler) add(name string, text []byte) error {
+func (h *Handler) addFile(name string, text []byte) error {
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
 	if _, err := w.Write(text); err != nil {

@@ -28,7 +28,7 @@ func get(t *testing.T, name string, pairs ...string) *httptest.ResponseRecorder 
 
 // No response may allow another site to frame the console, or allow the console to run foreign
 // code.
-func TestEveryAnswerHasSecurityHeaders(t *testing.T) {
+func TestAllResponsesHaveSecurityHeaders(t *testing.T) {
 	for name, status := range map[string]int{"": 200, "main.js": 200, "config.json": 200, "missing": 404, "../live": 404} {
 		w := get(t, name)
 		if w.Code != status {
@@ -51,7 +51,7 @@ func TestEveryAnswerHasSecurityHeaders(t *testing.T) {
 
 // Stored objects share the console's origin, so scripts must be restricted by path. A host that is
 // not a valid CSP source must not be copied into the policy.
-func TestScriptsComeFromTheConsoleAlone(t *testing.T) {
+func TestCSPRestrictsScriptsToConsolePath(t *testing.T) {
 	for host, want := range map[string]string{
 		"s3.example.com:9000": "script-src s3.example.com:9000/-/console/;", "127.0.0.1:9000": "script-src 127.0.0.1:9000/-/console/;",
 		"[::1]:9000": "script-src 'self';", "x; script-src *": "script-src 'self';", "x 'unsafe-inline'": "script-src 'self';", "*": "script-src 'self';", "": "script-src 'self';",
@@ -76,7 +76,7 @@ func TestFilesAreRevalidated(t *testing.T) {
 
 // Every file that a script or the page references must exist. No file may contain inline scripts or
 // reference another host.
-func TestFilesNameOnlyFilesOfTheConsole(t *testing.T) {
+func TestFilesReferenceOnlyConsoleFiles(t *testing.T) {
 	h, err := New(Config{})
 	if err != nil {
 		t.Fatal(err)

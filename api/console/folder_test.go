@@ -16,9 +16,9 @@ import (
 
 // A user with write access to a folder can delete and restore objects in it without permission to
 // delete versions, and can resume an interrupted move.
-func TestWorkInAFolder(t *testing.T) {
+func TestFolderWriterCanDeleteRestoreAndMove(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, 1, erasure.Scheme{})
+	s := newTestEnv(t, 1, erasure.Scheme{})
 	if err := s.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -27,52 +27,52 @@ func TestWorkInAFolder(t *testing.T) {
 	}
 	// the move was interrupted after copying b.txt
 	for _, key := range []string{"in/a.txt", "in/b.txt", "in/new/b.txt"} {
-		s.put(t, key, "text", "text/plain")
+		s.storeObject(t, key, "text", "text/plain")
 	}
 	p := s.browser.Open(t, "https://"+s.Address+console.Prefix+"#/users")
 	signIn(p)
-	s.IAM(t, "CreateUser", "UserName", "ann")
+	s.CallIAM(t, "CreateUser", "UserName", "ann")
 	p.Eval("location.hash = '#/user/ann'", nil)
 	p.Click("Give access")
 	p.Fill("Bucket", "photos")
 	p.Fill("Folder", "out")
-	p.Choose("Access", "Read and write")
+	p.SelectOption("Access", "Read and write")
 	p.Click("Give access")
-	p.See("The folder out does not exist in photos yet.")
+	p.WaitForText("The folder out does not exist in photos yet.")
 	p.Fill("Folder", "in")
 	p.Click("Give access")
-	p.See("photos/in/")
-	key := s.IAM(t, "CreateAccessKey", "UserName", "ann")
+	p.WaitForText("photos/in/")
+	key := s.CallIAM(t, "CreateAccessKey", "UserName", "ann")
 
-	ann := s.open(t, servertest.Element(key, "AccessKeyId"), servertest.Element(key, "SecretAccessKey"))
+	ann := s.openSignedIn(t, servertest.XMLElement(key, "AccessKeyId"), servertest.XMLElement(key, "SecretAccessKey"))
 	ann.Eval("location.hash = '#/object/photos/in%2Fa.txt'", nil)
 	ann.Click("Delete")
-	ann.See("so you can restore this later")
+	ann.WaitForText("so you can restore this later")
 	ann.Click("Delete")
-	ann.Until("!document.querySelector('dialog')")
+	ann.WaitUntil("!document.querySelector('dialog')")
 	ann.Eval("location.hash = '#/object/photos/in%2Fa.txt'", nil)
 	ann.Click("Restore")
-	ann.See("Restored")
-	if got := s.keys(t, "in/"); got != "in/a.txt in/b.txt in/new/b.txt" {
+	ann.WaitForText("Restored")
+	if got := s.listKeys(t, "in/"); got != "in/a.txt in/b.txt in/new/b.txt" {
 		t.Errorf("keys after restore: %s", got)
 	}
 
-	goTo(ann, "in/", "b.txt")
+	openFolder(ann, "in/", "b.txt")
 	ann.Click("Select b.txt")
 	ann.Click("Move or copy")
 	ann.Fill("Folder", "in/new")
 	ann.Click("Move")
-	ann.Until("!document.querySelector('dialog')")
-	if got := s.keys(t, "in/"); got != "in/a.txt in/new/b.txt" {
+	ann.WaitUntil("!document.querySelector('dialog')")
+	if got := s.listKeys(t, "in/"); got != "in/a.txt in/new/b.txt" {
 		t.Errorf("keys after resumed move: %s", got)
 	}
 }
 
 // Restoring a folder to a point in time brings back objects that were replaced or deleted since
 // then, and keeps objects that were created later.
-func TestAFolderGoesBackInTime(t *testing.T) {
+func TestRestoreFolderToPointInTime(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, 1, erasure.Scheme{})
+	s := newTestEnv(t, 1, erasure.Scheme{})
 	if err := s.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -80,12 +80,12 @@ func TestAFolderGoesBackInTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, key := range []string{"in/deleted", "in/replaced", "in/same"} {
-		s.put(t, key, "first", "")
+		s.storeObject(t, key, "first", "")
 	}
 	then := time.Now()
 	time.Sleep(time.Until(then.Truncate(time.Second).Add(time.Second))) // timestamps have a resolution of one second
-	s.put(t, "in/replaced", "second", "")
-	s.put(t, "in/new", "second", "")
+	s.storeObject(t, "in/replaced", "second", "")
+	s.storeObject(t, "in/new", "second", "")
 	if err := s.RemoveObject(t.Context(), "photos", "in/deleted", minio.RemoveObjectOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -95,10 +95,10 @@ func TestAFolderGoesBackInTime(t *testing.T) {
 	p.Click("Select in/")
 	p.Click("Restore objects")
 	p.Eval("(() => { const e = findByName('Point in time', 'input'); e.value = '"+then.Local().Format("2006-01-02T15:04:05")+"'; e.dispatchEvent(new Event('input', {bubbles: true})); })()", nil)
-	p.See("Objects created later are kept")
-	s.shoot(p, "back-to")
+	p.WaitForText("Objects created later are kept")
+	s.screenshot(p, "back-to")
 	p.Click("Restore")
-	p.See("Restored 2 objects")
+	p.WaitForText("Restored 2 objects")
 	for key, want := range map[string]string{"in/deleted": "first", "in/replaced": "first", "in/same": "first", "in/new": "second"} {
 		o, err := s.GetObject(t.Context(), "photos", key, minio.GetObjectOptions{})
 		if err != nil {
@@ -108,7 +108,7 @@ func TestAFolderGoesBackInTime(t *testing.T) {
 			t.Errorf("%s has %q, want %q: %v", key, text, want, err)
 		}
 	}
-	for _, problem := range p.Problems() {
+	for _, problem := range p.Errors() {
 		t.Error(problem)
 	}
 }

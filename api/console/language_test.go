@@ -29,9 +29,9 @@ const findEnglish = `globalThis.findEnglish = async () => {
 };`
 
 // checkNoEnglish fails the test if the page shows untranslated strings.
-func onlyGerman(t *testing.T, p *browsertest.Page, where string) {
+func checkNoEnglish(t *testing.T, p *browsertest.Page, where string) {
 	t.Helper()
-	p.Until("!document.querySelector('.loading, [aria-busy=true]')")
+	p.WaitUntil("!document.querySelector('.loading, [aria-busy=true]')")
 	var found []string
 	p.Eval(findEnglish+"findEnglish()", &found)
 	if len(found) > 0 {
@@ -43,53 +43,53 @@ func onlyGerman(t *testing.T, p *browsertest.Page, where string) {
 // to English.
 func TestGerman(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, 4, erasure.Scheme{K: 2, M: 2})
-	s.IAM(t, "CreateUser", "UserName", "ann")
+	s := newTestEnv(t, 4, erasure.Scheme{K: 2, M: 2})
+	s.CallIAM(t, "CreateUser", "UserName", "ann")
 	p := s.browser.Open(t, "about:blank")
-	p.Prefer("de-DE,en")
+	p.SetLanguages("de-DE,en")
 	p.Eval("location.href = 'https://"+s.Address+console.Prefix+"'", nil)
 	p.Fill("Zugriffsschlüssel", servertest.Root.AccessKey)
 	p.Fill("Geheimer Schlüssel", "wrong")
 	p.Click("Anmelden")
-	p.See("Der Zugriffsschlüssel oder der geheime Schlüssel ist falsch.")
-	onlyGerman(t, p, "the sign-in")
+	p.WaitForText("Der Zugriffsschlüssel oder der geheime Schlüssel ist falsch.")
+	checkNoEnglish(t, p, "the sign-in")
 	p.Fill("Geheimer Schlüssel", servertest.Root.SecretKey)
 	p.Click("Anmelden")
 	p.Click("Bucket erstellen")
 	p.Fill("Name", "photos")
-	onlyGerman(t, p, "the form for a bucket")
+	checkNoEnglish(t, p, "the form for a bucket")
 	p.Click("Bucket erstellen")
-	p.See("Keine Objekte")
+	p.WaitForText("Keine Objekte")
 	p.Eval("location.hash = '#/objects/videos'", nil)
-	p.See("Diesen Bucket gibt es nicht.")
+	p.WaitForText("Diesen Bucket gibt es nicht.")
 	p.Eval("location.hash = '#/objects/photos'", nil)
 	p.Click("Hochladen")
-	file, _ := writeFile(t, "film.mov", 1536<<10)
-	p.Files("dialog input[multiple]", file)
-	onlyGerman(t, p, "the upload")
+	file, _ := writeRandomFile(t, "film.mov", 1536<<10)
+	p.SetFiles("dialog input[multiple]", file)
+	checkNoEnglish(t, p, "the upload")
 	p.Click("Hochladen")
-	p.See("1 Datei fertig")
-	onlyGerman(t, p, "the folder")
+	p.WaitForText("1 Datei fertig")
+	checkNoEnglish(t, p, "the folder")
 	p.Click("film.mov")
-	p.See("1,5 MiB (1.572.864 Bytes)")
+	p.WaitForText("1,5 MiB (1.572.864 Bytes)")
 	for _, page := range []string{"object/photos/film.mov", "settings/photos", "access/photos", "buckets", "keys", "cluster", "users", "users/groups", "users/policies", "user/ann", "activity", "activity/log"} {
 		p.Eval("location.hash = '#/"+page+"'", nil)
-		p.Until("document.querySelector('main h1')")
-		onlyGerman(t, p, page)
+		p.WaitUntil("document.querySelector('main h1')")
+		checkNoEnglish(t, p, page)
 	}
 	p.Eval("location.hash = '#/object/photos/film.mov'", nil)
 	p.Click("Löschen")
-	p.See("film.mov löschen?")
-	onlyGerman(t, p, "the deletion")
+	p.WaitForText("film.mov löschen?")
+	checkNoEnglish(t, p, "the deletion")
 	p.Click("Löschen")
-	p.See("1 Objekt gelöscht")
+	p.WaitForText("1 Objekt gelöscht")
 	for o := range s.ListObjects(t.Context(), "photos", minio.ListObjectsOptions{Recursive: true}) {
 		t.Errorf("the bucket still has %q, %v", o.Key, o.Err)
 	}
-	p.Choose("Sprache", "EN")
-	p.See("Drop files here, or choose Upload.")
-	p.Until("document.documentElement.lang === 'en'")
-	for _, problem := range p.Problems() {
+	p.SelectOption("Sprache", "EN")
+	p.WaitForText("Drop files here, or choose Upload.")
+	p.WaitUntil("document.documentElement.lang === 'en'")
+	for _, problem := range p.Errors() {
 		t.Error(problem)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // blockRequests blocks the page's fetch calls that match condition until the page calls release().
 // The condition can refer to the fetch arguments as url and how.
-func hold(p *browsertest.Page, condition string) {
+func blockRequests(p *browsertest.Page, condition string) {
 	p.Eval(`(() => {
 		globalThis.held = 0;
 		const gate = new Promise((open) => { globalThis.release = open; });
@@ -30,7 +30,7 @@ func hold(p *browsertest.Page, condition string) {
 }
 
 // listKeys returns the keys under prefix, separated by spaces.
-func (s *stage) keys(t *testing.T, prefix string) string {
+func (s *testEnv) listKeys(t *testing.T, prefix string) string {
 	t.Helper()
 	var keys []string
 	for o := range s.ListObjects(t.Context(), "photos", minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
@@ -44,8 +44,8 @@ func (s *stage) keys(t *testing.T, prefix string) string {
 
 // TestBulkOperations starts operations on many objects and then cancels them or navigates to
 // another folder.
-func TestWorkOnManyObjects(t *testing.T) {
-	s := newStage(t, 1, erasure.Scheme{})
+func TestBulkOperations(t *testing.T) {
+	s := newTestEnv(t, 1, erasure.Scheme{})
 	if err := s.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -53,43 +53,43 @@ func TestWorkOnManyObjects(t *testing.T) {
 	signIn(p)
 	for _, step := range []struct {
 		name string
-		run  func(*testing.T, *stage, *browsertest.Page)
-	}{{"CancelDelete", cancelDelete}, {"CancelMove", cancelMove}, {"BackBeforeMove", backBeforeMove}, {"SelectAtOnce", selectAtOnce}} {
-		t.Run(step.name, func(t *testing.T) { step.run(t, s, p.With(t)) })
+		run  func(*testing.T, *testEnv, *browsertest.Page)
+	}{{"CancelDelete", testCancelDelete}, {"CancelMove", testCancelMove}, {"BackBeforeMove", testBackBeforeMove}, {"SelectAtOnce", testSelectRightAfterLoad}} {
+		t.Run(step.name, func(t *testing.T) { step.run(t, s, p.WithTest(t)) })
 	}
-	for _, problem := range p.Problems() {
+	for _, problem := range p.Errors() {
 		t.Error(problem)
 	}
 }
 
 // openFolder opens a folder in the photos bucket and waits until object is listed.
-func goTo(p *browsertest.Page, folder, object string) {
+func openFolder(p *browsertest.Page, folder, object string) {
 	p.Eval("location.hash = '#/objects/photos/' + encodeURIComponent('"+folder+"')", nil)
-	p.Until("findByName('Select " + object + "', 'input')")
+	p.WaitUntil("findByName('Select " + object + "', 'input')")
 }
 
 // testCancelDelete checks that Cancel stops a deletion after the request in flight, and that the
 // page then reloads the folder the user is currently viewing.
-func cancelDelete(t *testing.T, s *stage, p *browsertest.Page) {
+func testCancelDelete(t *testing.T, s *testEnv, p *browsertest.Page) {
 	for _, key := range []string{"gone/a/1", "gone/b/1", "gone/c/1", "other/here.txt"} {
-		s.put(t, key, "x", "")
+		s.storeObject(t, key, "x", "")
 	}
-	goTo(p, "gone/", "a/")
+	openFolder(p, "gone/", "a/")
 	p.Click("Select all on this page")
 	p.Click("Delete")
-	p.See("3 objects")
-	hold(p, "how.method == 'POST' && url.includes('delete=')")
+	p.WaitForText("3 objects")
+	blockRequests(p, "how.method == 'POST' && url.includes('delete=')")
 	p.Click("Delete")
-	p.Until("held == 1")
+	p.WaitUntil("held == 1")
 	p.Click("Cancel")
-	goTo(p, "other/", "here.txt")
+	openFolder(p, "other/", "here.txt")
 	p.Eval("listed = []; release()", nil)
-	p.Until("listed.length > 0")
-	p.See("1 object")
-	if got := s.keys(t, "gone/"); got != "gone/b/1 gone/c/1" {
+	p.WaitUntil("listed.length > 0")
+	p.WaitForText("1 object")
+	if got := s.listKeys(t, "gone/"); got != "gone/b/1 gone/c/1" {
 		t.Errorf("after a canceled deletion, these are left: %s", got)
 	}
-	p.See("Canceled. Deleted 1 object")
+	p.WaitForText("Canceled. Deleted 1 object")
 	last := ""
 	if p.Eval("listed.at(-1)", &last); last != "other/" {
 		t.Errorf("the page of other/ shows the list of %s", last)
@@ -97,49 +97,49 @@ func cancelDelete(t *testing.T, s *stage, p *browsertest.Page) {
 }
 
 // testCancelMove checks that Cancel stops a move after the objects in flight.
-func cancelMove(t *testing.T, s *stage, p *browsertest.Page) {
+func testCancelMove(t *testing.T, s *testEnv, p *browsertest.Page) {
 	const objects = 9
-	s.putMany(t, objects, func(n int) (string, string) { return "from/" + string('a'+byte(n)), "x" })
-	goTo(p, "from/", "a")
+	s.storeObjects(t, objects, func(n int) (string, string) { return "from/" + string('a'+byte(n)), "x" })
+	openFolder(p, "from/", "a")
 	p.Click("Select all on this page")
 	p.Click("Move or copy")
 	p.Fill("Folder", "to")
-	hold(p, "how.headers['x-amz-copy-source']")
+	blockRequests(p, "how.headers['x-amz-copy-source']")
 	p.Click("Move")
-	p.Until("held == 4")
+	p.WaitUntil("held == 4")
 	p.Click("Cancel")
 	p.Eval("release()", nil)
-	p.See("Canceled. Moved 4 objects")
-	if got := s.keys(t, "to/"); got != "to/a to/b to/c to/d" {
+	p.WaitForText("Canceled. Moved 4 objects")
+	if got := s.listKeys(t, "to/"); got != "to/a to/b to/c to/d" {
 		t.Errorf("after a canceled move, these have moved: %s", got)
 	}
 }
 
 // testBackBeforeMove checks that the browser's Back button leaves the move dialog open and does not
 // affect the names of the moved objects.
-func backBeforeMove(t *testing.T, s *stage, p *browsertest.Page) {
-	s.put(t, "in/deep/one.txt", "x", "")
-	s.put(t, "in/deep/two.txt", "x", "")
-	goTo(p, "in/", "deep/")
-	goTo(p, "in/deep/", "one.txt")
+func testBackBeforeMove(t *testing.T, s *testEnv, p *browsertest.Page) {
+	s.storeObject(t, "in/deep/one.txt", "x", "")
+	s.storeObject(t, "in/deep/two.txt", "x", "")
+	openFolder(p, "in/", "deep/")
+	openFolder(p, "in/deep/", "one.txt")
 	p.Click("Select all on this page")
 	p.Click("Move or copy")
 	p.Fill("Folder", "shelf")
 	p.Eval("history.back()", nil)
-	p.Until("document.querySelector('h1').innerText == 'in'")
+	p.WaitUntil("document.querySelector('h1').innerText == 'in'")
 	p.Click("Move")
-	p.See("Moved 2 objects")
-	if got := s.keys(t, "shelf/"); got != "shelf/one.txt shelf/two.txt" {
+	p.WaitForText("Moved 2 objects")
+	if got := s.listKeys(t, "shelf/"); got != "shelf/one.txt shelf/two.txt" {
 		t.Errorf("the new names are %s", got)
 	}
 }
 
 // testSelectRightAfterLoad checks that a selection made just after the listing loads is kept, even
 // if the page is slow.
-func selectAtOnce(t *testing.T, s *stage, p *browsertest.Page) {
-	s.put(t, "quick/one.txt", "x", "")
+func testSelectRightAfterLoad(t *testing.T, s *testEnv, p *browsertest.Page) {
+	s.storeObject(t, "quick/one.txt", "x", "")
 	p.Eval("(() => { const wait = setTimeout; globalThis.setTimeout = (call, time = 0) => wait(call, time + 500); })()", nil)
-	goTo(p, "quick/", "one.txt")
+	openFolder(p, "quick/", "one.txt")
 	p.Click("Select one.txt")
 	p.Eval("new Promise((done) => setTimeout(done, 500))", nil) // wait for the page's pending timers
 	selected := 0

@@ -20,29 +20,29 @@ import (
 
 // TestObjects covers everyday operations on objects.
 func TestObjects(t *testing.T) {
-	s := newStage(t, 1, erasure.Scheme{})
+	s := newTestEnv(t, 1, erasure.Scheme{})
 	if err := s.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.EnableVersioning(t.Context(), "photos"); err != nil {
 		t.Fatal(err)
 	}
-	p := s.open(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
+	p := s.openSignedIn(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
 	for _, step := range []struct {
 		name string
-		run  func(*testing.T, *stage, *browsertest.Page)
-	}{{"RestoreDeleted", restoreDeleted}, {"Preview", preview}, {"FindPlace", findPlace}, {"Archive", archive}, {"LargeArchive", largeArchive}, {"MoveAndShare", moveAndShare}} {
-		if !t.Run(step.name, func(t *testing.T) { step.run(t, s, p.With(t)) }) {
+		run  func(*testing.T, *testEnv, *browsertest.Page)
+	}{{"RestoreDeleted", testRestoreDeleted}, {"Preview", testPreview}, {"FindPlace", testNavigation}, {"Archive", testArchive}, {"LargeArchive", testLargeArchive}, {"MoveAndShare", testMoveAndShare}} {
+		if !t.Run(step.name, func(t *testing.T) { step.run(t, s, p.WithTest(t)) }) {
 			return
 		}
 	}
-	for _, problem := range p.Problems() {
+	for _, problem := range p.Errors() {
 		t.Error(problem)
 	}
 }
 
 // storeObject stores an object in the photos bucket.
-func (s *stage) put(t *testing.T, key, body, contentType string) {
+func (s *testEnv) storeObject(t *testing.T, key, body, contentType string) {
 	t.Helper()
 	if _, err := s.PutObject(t.Context(), "photos", key, strings.NewReader(body), int64(len(body)), minio.PutObjectOptions{ContentType: contentType}); err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func (s *stage) put(t *testing.T, key, body, contentType string) {
 
 // storeObjects stores n objects concurrently in the photos bucket. object returns the key and body
 // of each.
-func (s *stage) putMany(t *testing.T, n int, object func(int) (key, body string)) {
+func (s *testEnv) storeObjects(t *testing.T, n int, object func(int) (key, body string)) {
 	t.Helper()
 	var all sync.WaitGroup
 	for first := range 8 {
@@ -68,7 +68,7 @@ func (s *stage) putMany(t *testing.T, n int, object func(int) (key, body string)
 }
 
 // checkContent fails the test unless the object has the given content.
-func (s *stage) holds(t *testing.T, key, want string) {
+func (s *testEnv) checkContent(t *testing.T, key, want string) {
 	t.Helper()
 	o, err := s.GetObject(t.Context(), "photos", key, minio.GetObjectOptions{})
 	if err != nil {
@@ -82,48 +82,48 @@ func (s *stage) holds(t *testing.T, key, want string) {
 
 // testRestoreDeleted checks that a deleted object shows its deletion time, and that objects and
 // whole folders can be restored without changing existing objects.
-func restoreDeleted(t *testing.T, s *stage, p *browsertest.Page) {
+func testRestoreDeleted(t *testing.T, s *testEnv, p *browsertest.Page) {
 	for _, key := range []string{"trip/a.txt", "trip/b/c.txt", "trip/kept.txt", "trip/twice.txt"} {
-		s.put(t, key, "old "+key, "text/plain")
+		s.storeObject(t, key, "old "+key, "text/plain")
 	}
-	s.put(t, "trip/kept.txt", "new", "text/plain")
+	s.storeObject(t, "trip/kept.txt", "new", "text/plain")
 	if err := s.RemoveObject(t.Context(), "photos", "trip/twice.txt", minio.RemoveObjectOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	p.Click("photos")
 	p.Click("Select trip/")
 	p.Click("Delete")
-	p.See("This deletes everything in the folder: 3 objects, 33 bytes.")
-	s.shoot(p, "delete-folder")
+	p.WaitForText("This deletes everything in the folder: 3 objects, 33 bytes.")
+	s.screenshot(p, "delete-folder")
 	p.Click("Delete")
-	p.See("No objects here")
-	s.put(t, "trip/kept.txt", "newer", "text/plain") // recreated, so the restore must not change it
+	p.WaitForText("No objects here")
+	s.storeObject(t, "trip/kept.txt", "newer", "text/plain") // recreated, so the restore must not change it
 
 	p.Click("Show deleted objects")
 	p.Click("trip/")
 	p.Click("a.txt Deleted")
-	p.See("Deleted on")
-	s.shoot(p, "deleted")
+	p.WaitForText("Deleted on")
+	s.screenshot(p, "deleted")
 	p.Click("Restore")
-	p.See("old trip/a.txt") // shown in the preview
-	s.holds(t, "trip/a.txt", "old trip/a.txt")
+	p.WaitForText("old trip/a.txt") // shown in the preview
+	s.checkContent(t, "trip/a.txt", "old trip/a.txt")
 
 	p.Click("photos")
 	p.Click("Select trip/")
 	p.Click("Restore objects")
 	p.Click("Restore")
-	p.See("Restored 2 objects")
-	s.holds(t, "trip/b/c.txt", "old trip/b/c.txt")
-	s.holds(t, "trip/twice.txt", "old trip/twice.txt")
-	s.holds(t, "trip/kept.txt", "newer")
+	p.WaitForText("Restored 2 objects")
+	s.checkContent(t, "trip/b/c.txt", "old trip/b/c.txt")
+	s.checkContent(t, "trip/twice.txt", "old trip/twice.txt")
+	s.checkContent(t, "trip/kept.txt", "newer")
 	p.Click("Show deleted and earlier versions")
 
 	p.Click("Select trip/")
 	p.Click("Delete")
 	p.Click("Also delete all earlier versions")
-	p.See("This cannot be undone.")
+	p.WaitForText("This cannot be undone.")
 	p.Click("Delete")
-	p.See("No objects here")
+	p.WaitForText("No objects here")
 	for o := range s.ListObjects(t.Context(), "photos", minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {
 		t.Errorf("%s %s is still there", o.Key, o.VersionID)
 	}
@@ -131,36 +131,36 @@ func restoreDeleted(t *testing.T, s *stage, p *browsertest.Page) {
 
 // testPreview checks the previews of images, text and PDF files. Files that could contain scripts
 // must be shown as text and never executed.
-func preview(t *testing.T, s *stage, p *browsertest.Page) {
+func testPreview(t *testing.T, s *testEnv, p *browsertest.Page) {
 	var picture bytes.Buffer
 	if err := png.Encode(&picture, image.NewGray(image.Rect(0, 0, 60, 40))); err != nil {
 		t.Fatal(err)
 	}
 	script := `<svg xmlns="http://www.w3.org/2000/svg" onload="hacked=1"><script>hacked=1</script></svg>`
-	s.put(t, "see/dot.png", picture.String(), "application/octet-stream")
-	s.put(t, "see/drawing.svg", script, "image/svg+xml")
-	s.put(t, "see/fake.png", script, "image/png")
-	s.put(t, "see/long.log", strings.Repeat("0123456789abcde\n", 20000), "")
-	s.put(t, "see/page.html", script, "text/html")
-	s.put(t, "see/paper.pdf", script, "") // passed to the browser's PDF viewer regardless of its content
+	s.storeObject(t, "see/dot.png", picture.String(), "application/octet-stream")
+	s.storeObject(t, "see/drawing.svg", script, "image/svg+xml")
+	s.storeObject(t, "see/fake.png", script, "image/png")
+	s.storeObject(t, "see/long.log", strings.Repeat("0123456789abcde\n", 20000), "")
+	s.storeObject(t, "see/page.html", script, "text/html")
+	s.storeObject(t, "see/paper.pdf", script, "") // passed to the browser's PDF viewer regardless of its content
 	open := func(name string) {
 		p.Eval("location.hash = '#/object/photos/see%2F"+name+"'", nil)
-		p.Until("document.querySelector('h1')?.innerText == '" + name + "'")
+		p.WaitUntil("document.querySelector('h1')?.innerText == '" + name + "'")
 	}
 	open("dot.png")
-	p.Until("document.querySelector('.preview img')?.naturalWidth == 60")
-	s.shoot(p, "preview")
+	p.WaitUntil("document.querySelector('.preview img')?.naturalWidth == 60")
+	s.screenshot(p, "preview")
 	for _, name := range []string{"drawing.svg", "page.html"} {
 		open(name)
-		p.Until("document.querySelector('.preview pre')?.innerText.includes('onload=')")
+		p.WaitUntil("document.querySelector('.preview pre')?.innerText.includes('onload=')")
 	}
 	open("fake.png")
-	p.See("The browser cannot display this image.")
+	p.WaitForText("The browser cannot display this image.")
 	open("long.log")
-	p.See("Showing the first 256 KiB.")
-	p.Until("document.querySelector('.preview pre').innerText.length == 256 * 1024")
+	p.WaitForText("Showing the first 256 KiB.")
+	p.WaitUntil("document.querySelector('.preview pre').innerText.length == 256 * 1024")
 	open("paper.pdf")
-	p.Until("!navigator.pdfViewerEnabled || document.querySelector('.preview iframe')?.src.startsWith('blob:')")
+	p.WaitUntil("!navigator.pdfViewerEnabled || document.querySelector('.preview iframe')?.src.startsWith('blob:')")
 	var hacked int
 	p.Eval("globalThis.hacked ?? 0", &hacked)
 	if hacked != 0 {
@@ -170,40 +170,40 @@ func preview(t *testing.T, s *stage, p *browsertest.Page) {
 
 // testNavigation checks that a typed path opens, that a search continues into folders, and that
 // Back restores the listing page and the scroll position.
-func findPlace(t *testing.T, s *stage, p *browsertest.Page) {
-	s.putMany(t, 230, func(n int) (string, string) {
+func testNavigation(t *testing.T, s *testEnv, p *browsertest.Page) {
+	s.storeObjects(t, 230, func(n int) (string, string) {
 		return "walk/" + string([]byte{'a' + byte(n/26), 'a' + byte(n%26)}) + ".txt", strings.Repeat("x", n)
 	})
 	p.Click("Buckets")
 	p.Fill("Find buckets by prefix", "s3://photos/wa")
-	p.See("walk/")
+	p.WaitForText("walk/")
 	p.Press("l", 'l') // the search field keeps the focus
 	p.Press("k", 'k')
 	p.Press("/", '/')
-	p.See("200 objects on this page")
-	p.Until("document.activeElement.type == 'search' && document.activeElement.value == ''")
+	p.WaitForText("200 objects on this page")
+	p.WaitUntil("document.activeElement.type == 'search' && document.activeElement.value == ''")
 	p.Click("Next")
-	p.See("30 objects on this page")
+	p.WaitForText("30 objects on this page")
 	p.Click("Size")
-	p.Until("document.querySelector('tbody').innerText.trim().startsWith('iv.txt')") // the largest object
-	p.Look("light", 1280, 400)
+	p.WaitUntil("document.querySelector('tbody').innerText.trim().startsWith('iv.txt')") // the largest object
+	p.SetAppearance("light", 1280, 400)
 	p.Eval("scrollTo(0, 300)", nil)
-	p.Until("scrollY == 300")
+	p.WaitUntil("scrollY == 300")
 	p.Click("hz.txt")
-	p.Until("document.querySelector('h1')?.innerText == 'hz.txt' && scrollY == 0")
+	p.WaitUntil("document.querySelector('h1')?.innerText == 'hz.txt' && scrollY == 0")
 	p.Eval("history.back()", nil)
-	p.See("30 objects on this page")
-	p.Until("scrollY > 250 && document.querySelector('tbody').innerText.trim().startsWith('iv.txt')")
-	p.Look("light", 1280, 800)
+	p.WaitForText("30 objects on this page")
+	p.WaitUntil("scrollY > 250 && document.querySelector('tbody').innerText.trim().startsWith('iv.txt')")
+	p.SetAppearance("light", 1280, 800)
 	p.Click("Name")
 }
 
 // testMoveAndShare renames an object and moves a folder without overwriting anything, and then
 // shares several objects with one link.
-func moveAndShare(t *testing.T, s *stage, p *browsertest.Page) {
-	s.put(t, "desk/letter.txt", "dear", "text/plain")
-	s.put(t, "desk/taken.txt", "mine", "text/plain")
-	s.put(t, "desk/old/deep/note.txt", "deep", "text/plain")
+func testMoveAndShare(t *testing.T, s *testEnv, p *browsertest.Page) {
+	s.storeObject(t, "desk/letter.txt", "dear", "text/plain")
+	s.storeObject(t, "desk/taken.txt", "mine", "text/plain")
+	s.storeObject(t, "desk/old/deep/note.txt", "deep", "text/plain")
 	p.Click("Buckets")
 	p.Click("photos")
 	p.Click("desk/")
@@ -211,12 +211,12 @@ func moveAndShare(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Move or copy")
 	p.Fill("Name", "taken.txt")
 	p.Click("Rename")
-	p.See("An object named desk/taken.txt already exists.")
+	p.WaitForText("An object named desk/taken.txt already exists.")
 	p.Fill("Name", "reply.txt")
 	p.Click("Rename")
-	p.See("reply.txt")
-	s.holds(t, "desk/reply.txt", "dear")
-	s.holds(t, "desk/taken.txt", "mine")
+	p.WaitForText("reply.txt")
+	s.checkContent(t, "desk/reply.txt", "dear")
+	s.checkContent(t, "desk/taken.txt", "mine")
 	if _, err := s.StatObject(t.Context(), "photos", "desk/letter.txt", minio.StatObjectOptions{}); err == nil {
 		t.Error("the old name is still there")
 	}
@@ -225,17 +225,17 @@ func moveAndShare(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Move or copy")
 	p.Fill("Folder", "shelf")
 	p.Click("Move")
-	p.See("0 folders, 2 objects on this page")
-	s.holds(t, "shelf/old/deep/note.txt", "deep")
+	p.WaitForText("0 folders, 2 objects on this page")
+	s.checkContent(t, "shelf/old/deep/note.txt", "deep")
 
 	p.Click("Select all on this page")
 	p.Click("Share")
-	p.See("2 objects, 8 bytes.")
-	s.shoot(p, "share-many")
-	visitor := s.browser.Open(t, linkIn(p))
+	p.WaitForText("2 objects, 8 bytes.")
+	s.screenshot(p, "share-many")
+	visitor := s.browser.Open(t, linkFromDialog(p))
 	visitor.Click("Open reply.txt")
-	visitor.See("dear")
+	visitor.WaitForText("dear")
 	visitor.Click("Next")
-	visitor.See("mine")
+	visitor.WaitForText("mine")
 	p.Click("Close")
 }

@@ -17,9 +17,9 @@ import (
 
 // newAuditedEnv returns a test environment with an audit log and one bucket that has an object in a
 // folder.
-func newAuditedStage(t *testing.T) *stage {
+func newAuditedEnv(t *testing.T) *testEnv {
 	t.Helper()
-	s := &stage{browser: browsertest.Start(t)}
+	s := &testEnv{browser: browsertest.Start(t)}
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 1})
 	f.Config.Console, f.Config.Audit.Dir = true, filepath.Join(f.Dir, "audit")
 	s.Fixture, s.Server = *f, f.Start(t)
@@ -29,103 +29,103 @@ func newAuditedStage(t *testing.T) *stage {
 	if _, err := s.PutObject(t.Context(), "photos", "2026/summer.jpg", strings.NewReader("x"), 1, minio.PutObjectOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	s.IAM(t, "CreateUser", "UserName", "ann")
+	s.CallIAM(t, "CreateUser", "UserName", "ann")
 	return s
 }
 
 // An administrator grants a user access to a folder without writing JSON, and creates an expiring
 // key. The user sees the folder but no restricted pages. Both users' actions appear in the audit
 // log.
-func TestAccessToAFolder(t *testing.T) {
-	s := newAuditedStage(t)
-	p := s.open(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
+func TestGrantFolderAccess(t *testing.T) {
+	s := newAuditedEnv(t)
+	p := s.openSignedIn(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
 	p.Eval("location.hash = '#/user/ann'", nil)
 	p.Click("Give access")
 	p.Fill("Bucket", "photos")
 	p.Fill("Folder", "2026")
-	s.shoot(p, "give-access")
+	s.screenshot(p, "give-access")
 	p.Click("Give access")
-	p.See("photos/2026/")
+	p.WaitForText("photos/2026/")
 	p.Click("Create access key")
-	p.Choose("Valid", "for 30 days")
+	p.SelectOption("Valid", "for 30 days")
 	p.Click("Create")
-	p.See("The key expires on")
+	p.WaitForText("The key expires on")
 	var access, secret string
 	p.Eval("findByName('Access key', 'input').value", &access)
 	p.Eval("findByName('Secret key', 'input').value", &secret)
 	p.Click("Close")
-	s.shoot(p, "user-access")
-	if keys := s.IAM(t, "ListAccessKeys", "UserName", "ann"); servertest.Element(keys, "Expiration") == "" {
+	s.screenshot(p, "user-access")
+	if keys := s.CallIAM(t, "ListAccessKeys", "UserName", "ann"); servertest.XMLElement(keys, "Expiration") == "" {
 		t.Errorf("key has no expiration: %s", keys)
 	}
 
-	ann := s.open(t, access, secret)
+	ann := s.openSignedIn(t, access, secret)
 	ann.Click("photos/2026/")
-	ann.See("summer.jpg")
-	ann.Until("!findByName('Upload', 'button')") // the user has read-only access
+	ann.WaitForText("summer.jpg")
+	ann.WaitUntil("!findByName('Upload', 'button')") // the user has read-only access
 	ann.Eval("location.hash = '#/cluster'", nil)
-	ann.See("You do not have permission to see the cluster. This action requires the server's root credentials.")
-	ann.Until("!findByName('Cluster', 'nav a') && !findByName('Users', 'nav a')")
-	s.shoot(ann, "closed")
+	ann.WaitForText("You do not have permission to see the cluster. This action requires the server's root credentials.")
+	ann.WaitUntil("!findByName('Cluster', 'nav a') && !findByName('Users', 'nav a')")
+	s.screenshot(ann, "closed")
 
 	p.Eval("location.hash = '#/access/photos'", nil)
-	p.See("2026/*")
-	s.shoot(p, "bucket-access")
+	p.WaitForText("2026/*")
+	s.screenshot(p, "bucket-access")
 	p.Eval("location.hash = '#/object/photos/2026%2Fsummer.jpg'", nil)
 	p.Click("History")
-	p.See("Uploaded")
-	s.shoot(p, "history")
+	p.WaitForText("Uploaded")
+	s.screenshot(p, "history")
 	p.Click("Activity")
 	p.Click("Audit log")
-	p.See("iam:PutUserPolicy")
+	p.WaitForText("iam:PutUserPolicy")
 	p.Fill("Key prefix", "2026/")
 	p.Click("Search")
-	p.Until("!document.body.innerText.includes('iam:PutUserPolicy') && document.body.innerText.includes('photos/2026/summer.jpg')")
-	s.shoot(p, "audit-log")
-	for _, problem := range append(p.Problems(), ann.Problems()...) {
+	p.WaitUntil("!document.body.innerText.includes('iam:PutUserPolicy') && document.body.innerText.includes('photos/2026/summer.jpg')")
+	s.screenshot(p, "audit-log")
+	for _, problem := range append(p.Errors(), ann.Errors()...) {
 		t.Error(problem)
 	}
 }
 
 // Adding a drive on the same file system as another requires confirmation. Unresolved scrub
 // findings are shown. When the node stops, the displayed data is marked as stale.
-func TestClusterPageTellsTheTruth(t *testing.T) {
-	s := newAuditedStage(t)
-	p := s.open(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
+func TestClusterPageWarnings(t *testing.T) {
+	s := newAuditedEnv(t)
+	p := s.openSignedIn(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
 	p.Click("Cluster")
 	p.Click("Drain " + s.Config.Data[0])
-	p.See("Free on other drives")
-	s.shoot(p, "drain-cost")
+	p.WaitForText("Free on other drives")
+	s.screenshot(p, "drain-cost")
 	p.Click("Back")
 	path := filepath.Join(s.Dir, "mistyped")
 	p.Click("Add drive")
 	p.Fill("Directory on the node", path)
-	p.See("is on the same file system as")
-	p.Until("document.querySelector('dialog button[type=submit]').disabled")
-	s.shoot(p, "add-drive")
+	p.WaitForText("is on the same file system as")
+	p.WaitUntil("document.querySelector('dialog button[type=submit]').disabled")
+	s.screenshot(p, "add-drive")
 	p.Click("Add the drive anyway")
 	p.Click("Add drive")
-	p.Until("findByName('Drain " + path + "', 'button')")
-	if code, text := s.Ask(t, servertest.Root, "s3", http.MethodGet, "/-/admin/v1/status", ""); !strings.Contains(text, path) {
+	p.WaitUntil("findByName('Drain " + path + "', 'button')")
+	if code, text := s.SendRequest(t, servertest.Root, "s3", http.MethodGet, "/-/admin/v1/status", ""); !strings.Contains(text, path) {
 		t.Errorf("the server does not have the drive: %d %s", code, text)
 	}
-	scrubFindings(t, s, p)
-	if err := s.End(); err != nil {
+	checkScrubFindings(t, s, p)
+	if err := s.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	p.See("The data below was last updated at")
-	p.Until("document.querySelector('nav .mark')?.innerText.includes('not responding')")
-	s.shoot(p, "cluster-stopped")
-	var colour string
-	p.Eval("(() => { const e = document.querySelector('.figure'); return getComputedStyle(e.closest('.old')).filter + (e.innerText == 'Full' && e.parentElement.innerText.includes(' at ')); })()", &colour)
-	if colour != "grayscale(1)true" {
-		t.Errorf("stale redundancy status is not marked as stale: %q", colour)
+	p.WaitForText("The data below was last updated at")
+	p.WaitUntil("document.querySelector('nav .mark')?.innerText.includes('not responding')")
+	s.screenshot(p, "cluster-stopped")
+	var color string
+	p.Eval("(() => { const e = document.querySelector('.figure'); return getComputedStyle(e.closest('.old')).filter + (e.innerText == 'Full' && e.parentElement.innerText.includes(' at ')); })()", &color)
+	if color != "grayscale(1)true" {
+		t.Errorf("stale redundancy status is not marked as stale: %q", color)
 	}
 }
 
 // checkScrubFindings starts a deep scrub, injects findings into the status response and checks that
 // the page shows them.
-func scrubFindings(t *testing.T, s *stage, p *browsertest.Page) {
+func checkScrubFindings(t *testing.T, s *testEnv, p *browsertest.Page) {
 	t.Helper()
 	p.Eval(`(() => {
 		const real = fetch;
@@ -141,8 +141,8 @@ func scrubFindings(t *testing.T, s *stage, p *browsertest.Page) {
 		};
 	})()`, nil)
 	p.Click("Start deep scrub")
-	p.See("Found corruption in 2 objects.")
-	p.See("The shards of 1 object are inconsistent.")
-	p.See("The last scrub could not read all data")
-	s.shoot(p, "scrub-findings")
+	p.WaitForText("Found corruption in 2 objects.")
+	p.WaitForText("The shards of 1 object are inconsistent.")
+	p.WaitForText("The last scrub could not read all data")
+	s.screenshot(p, "scrub-findings")
 }

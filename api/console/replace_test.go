@@ -17,19 +17,19 @@ import (
 
 // waitForUploads waits until all uploads are complete. File names appear in the transfer list
 // earlier than that.
-func arrived(p *browsertest.Page) {
-	p.Until("!document.querySelector('dialog[open]') && document.querySelector('.transfers [data-state=done]') && !document.querySelector('.transfers li:not([data-state=done])')")
+func waitForUploads(p *browsertest.Page) {
+	p.WaitUntil("!document.querySelector('dialog[open]') && document.querySelector('.transfers [data-state=done]') && !document.querySelector('.transfers li:not([data-state=done])')")
 }
 
 // An upload requires confirmation before it overwrites objects. If the user selects the same files
 // again, only the missing ones are sent.
-func TestUploadsReplaceNothingUnasked(t *testing.T) {
+func TestUploadConfirmsBeforeOverwrite(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, 1, erasure.Scheme{})
+	s := newTestEnv(t, 1, erasure.Scheme{})
 	if err := s.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	p := s.open(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
+	p := s.openSignedIn(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
 	file := func(name, text string) string {
 		path := filepath.Join(t.TempDir(), name)
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -50,30 +50,30 @@ func TestUploadsReplaceNothingUnasked(t *testing.T) {
 	upload := func(files ...string) {
 		t.Helper()
 		p.Click("Upload")
-		p.Files("dialog input[multiple]", files...)
-		p.See("Folder")
+		p.SetFiles("dialog input[multiple]", files...)
+		p.WaitForText("Folder")
 	}
 	p.Click("photos")
 	upload(file("a.png", "first"))
 	p.Click("Upload")
-	arrived(p)
+	waitForUploads(p)
 
 	upload(file("a.png", "another one"), file("b.png", "new"))
 	p.Click("Upload 2 files")
-	p.See("1 file has the same name as an existing object")
-	s.shoot(p, "upload-taken")
+	p.WaitForText("1 file has the same name as an existing object")
+	s.screenshot(p, "upload-taken")
 	p.Click("Upload 2 files")
-	arrived(p)
+	waitForUploads(p)
 	has("a.png", "first")
 	has("b.png", "new")
 
 	upload(file("a.png", "another one"))
 	p.Click("Upload")
-	p.Choose("Existing objects", "Replace")
+	p.SelectOption("Existing objects", "Replace")
 	p.Click("Upload")
-	arrived(p)
+	waitForUploads(p)
 	has("a.png", "another one")
-	for _, problem := range p.Problems() {
+	for _, problem := range p.Errors() {
 		t.Error(problem)
 	}
 }

@@ -11,17 +11,17 @@ import (
 // objects. Downloads start in a hidden frame. Previews are blobs with non-executable content types,
 // and they inherit this policy. Trusted Types prevents strings from being used as markup or script
 // URLs, except in the modules that own the two named policies.
-const policy = "default-src 'none'; script-src OWN; style-src OWN; img-src OWN blob:; worker-src OWN; frame-src 'self' blob:; " +
+const contentSecurityPolicy = "default-src 'none'; script-src OWN; style-src OWN; img-src OWN blob:; worker-src OWN; frame-src 'self' blob:; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types holdfast-xml holdfast-worker; " +
 	"connect-src 'self'"
 
 // cspHostPattern matches a host and optional port that are valid in a CSP source. CSP does not
 // support IPv6 addresses.
-var policyHost = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:[0-9]{1,5})?$`)
+var cspHostPattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:[0-9]{1,5})?$`)
 
 // consoleSource returns the CSP source expression for the console's files on the given host.
-func ownFiles(host string) string {
-	if !policyHost.MatchString(host) {
+func consoleSource(host string) string {
+	if !cspHostPattern.MatchString(host) {
 		return "'self'"
 	}
 	return host + Prefix // the scheme defaults to the page's
@@ -30,7 +30,7 @@ func ownFiles(host string) string {
 // setSecurityHeaders sets the security headers of a response. If provider is not empty, the page
 // may also connect to that identity provider.
 func setSecurityHeaders(h http.Header, host, provider string) {
-	h.Set("Content-Security-Policy", strings.TrimSpace(strings.ReplaceAll(policy, "OWN", ownFiles(host))+" "+provider))
+	h.Set("Content-Security-Policy", strings.TrimSpace(strings.ReplaceAll(contentSecurityPolicy, "OWN", consoleSource(host))+" "+provider))
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
 	// prevents a same-host page that opened the console from scripting it

@@ -25,17 +25,17 @@ import (
 )
 
 // linkFromDialog returns the link shown in the open dialog.
-func linkIn(p *browsertest.Page) (link string) {
-	p.Until("findByName('Link', 'textarea').value")
+func linkFromDialog(p *browsertest.Page) (link string) {
+	p.WaitUntil("findByName('Link', 'textarea').value")
 	p.Eval("findByName('Link', 'textarea').value", &link)
 	return link
 }
 
 // A visitor without an access key can open a shared folder. The link grants access to that folder
 // only, and stops working when its creator's key is deleted.
-func TestFolderIsSharedByOneLink(t *testing.T) {
+func TestShareFolderLink(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, 1, erasure.Scheme{})
+	s := newTestEnv(t, 1, erasure.Scheme{})
 	for _, bucket := range []string{"photos", "private"} {
 		if err := s.MakeBucket(t.Context(), bucket, minio.MakeBucketOptions{}); err != nil {
 			t.Fatal(err)
@@ -48,9 +48,9 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 	}
 	want := []string{"50% <img onerror=alert(1)>.png", "caf\u00e9 #2.png", "deep/list.txt"}
 	for _, name := range want[:2] {
-		s.put(t, folder+name, picture.String(), "")
+		s.storeObject(t, folder+name, picture.String(), "")
 	}
-	if code, text := s.Ask(t, servertest.Root, "s3", "POST", "/-/admin/v1/master-keys/create?name=family", ""); code != 200 {
+	if code, text := s.SendRequest(t, servertest.Root, "s3", "POST", "/-/admin/v1/master-keys/create?name=family", ""); code != 200 {
 		t.Fatal(code, text)
 	}
 	family, err := encrypt.NewSSEKMS("family", nil)
@@ -67,10 +67,10 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 	if _, err := s.PutObject(t.Context(), "photos", folder+"locked.png", bytes.NewReader(picture.Bytes()), int64(picture.Len()), minio.PutObjectOptions{ServerSideEncryption: key}); err != nil {
 		t.Fatal(err)
 	}
-	s.put(t, "diary.txt", "mine", "")
+	s.storeObject(t, "diary.txt", "mine", "")
 	// would match if the folder name were treated as a pattern
-	s.put(t, "S\u00fcden #1 100% <b>abc/other.txt", "mine", "")
-	ann := s.User(t, "ann", servertest.Statements(`{"Effect":"Allow","Action":["s3:*","kms:Decrypt"],"Resource":"*"}`))
+	s.storeObject(t, "S\u00fcden #1 100% <b>abc/other.txt", "mine", "")
+	ann := s.CreateUser(t, "ann", servertest.PolicyDocument(`{"Effect":"Allow","Action":["s3:*","kms:Decrypt"],"Resource":"*"}`))
 
 	p := s.browser.Open(t, "https://"+s.Address+console.Prefix+"#/objects/photos")
 	p.Fill("Access key", ann.AccessKey)
@@ -78,36 +78,36 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 	p.Click("Sign in")
 	p.Click("Select " + folder)
 	p.Click("Share")
-	p.See("4 objects")
-	p.See("Anyone with the link")
-	link := linkIn(p)
-	s.shoot(p, "share-link")
+	p.WaitForText("4 objects")
+	p.WaitForText("Anyone with the link")
+	link := linkFromDialog(p)
+	s.screenshot(p, "share-link")
 
 	visitor := s.browser.Open(t, link)
-	visitor.Until("document.querySelectorAll('.tiles canvas').length == 2 && [...document.querySelectorAll('.tiles canvas')].every((c) => c.width == 480)")
-	s.shoot(visitor, "shared")
+	visitor.WaitUntil("document.querySelectorAll('.tiles canvas').length == 2 && [...document.querySelectorAll('.tiles canvas')].every((c) => c.width == 480)")
+	s.screenshot(visitor, "shared")
 	visitor.Eval("document.querySelector('.tiles').style.marginTop = '5000px'", nil)
 	// off-screen images release their memory
-	visitor.Until("[...document.querySelectorAll('.tiles canvas')].every((c) => c.width == 0)")
+	visitor.WaitUntil("[...document.querySelectorAll('.tiles canvas')].every((c) => c.width == 0)")
 	visitor.Eval("document.querySelector('.tiles').style.marginTop = ''", nil)
-	visitor.Until("[...document.querySelectorAll('.tiles canvas')].every((c) => c.width == 480)")
+	visitor.WaitUntil("[...document.querySelectorAll('.tiles canvas')].every((c) => c.width == 480)")
 	visitor.Click("Open " + want[1])
-	visitor.Until("document.querySelector('dialog img')?.naturalWidth == 40")
-	s.shoot(visitor, "shared-open")
+	visitor.WaitUntil("document.querySelector('dialog img')?.naturalWidth == 40")
+	s.screenshot(visitor, "shared-open")
 	visitor.Click("Close")
 	visitor.Click("Download " + want[1])
-	if got, err := io.ReadAll(s.browser.Saved(t, want[1])); err != nil || !bytes.Equal(got, picture.Bytes()) {
+	if got, err := io.ReadAll(s.browser.WaitForDownload(t, want[1])); err != nil || !bytes.Equal(got, picture.Bytes()) {
 		t.Errorf("the download has %d bytes: %v", len(got), err)
 	}
 	visitor.Eval("globalThis.real = fetch; globalThis.fetch = async () => { throw new TypeError('cut') }", nil)
 	visitor.Click("Download all")
-	visitor.See("The server is not responding") // must not be reported as a permission error
+	visitor.WaitForText("The server is not responding") // must not be reported as a permission error
 	visitor.Eval("globalThis.fetch = real", nil)
 	visitor.Click("Download all")
-	visitor.See("1 file cannot be opened with this link")
-	visitor.See("3 objects")
+	visitor.WaitForText("1 file cannot be opened with this link")
+	visitor.WaitForText("3 objects")
 	visitor.Click("Download")
-	archive, err := io.ReadAll(s.browser.Saved(t, strings.TrimSuffix(folder, "/")+".zip"))
+	archive, err := io.ReadAll(s.browser.WaitForDownload(t, strings.TrimSuffix(folder, "/")+".zip"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,17 +124,17 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 	}
 
 	who, answer := "", ""
-	beside := p.Beside(link)
-	beside.See("4 files")
+	beside := p.OpenSiblingTab(link)
+	beside.WaitForText("4 files")
 	if beside.Eval(otherSignIn, &who); who != "nobody" {
 		t.Errorf("the page of a link is signed in as %s", who)
 	}
-	showsWhileListing(p, beside)
-	visitor.Eval("import('./api/shared.js').then((m) => m.openLink('"+guessed(t, link)+"')).then(() => 'opened', (error) => error.message)", &answer)
+	checkIncrementalListing(p, beside)
+	visitor.Eval("import('./api/shared.js').then((m) => m.openLink('"+linkWithWrongSecret(t, link)+"')).then(() => 'opened', (error) => error.message)", &answer)
 	if !strings.Contains(answer, "has been revoked") {
 		t.Errorf("a link without its secret: %s", answer)
 	}
-	client := s.withLink(t, visitor)
+	client := s.clientForLink(t, visitor)
 	reads := func(bucket, key string) bool {
 		_, err := client.StatObject(t.Context(), bucket, key, minio.StatObjectOptions{})
 		return err == nil
@@ -167,18 +167,18 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 		t.Error("link allows deletes")
 	}
 
-	s.browser.Open(t, link[:len(link)-9]).See("This link is incomplete.")
-	s.IAM(t, "DeleteAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKey)
+	s.browser.Open(t, link[:len(link)-9]).WaitForText("This link is incomplete.")
+	s.CallIAM(t, "DeleteAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKey)
 	if reads("photos", folder+want[0]) {
 		t.Error("link still works after its access key was deleted")
 	}
 	visitor.Click("Open " + want[1])
-	visitor.See("This link has been revoked")
+	visitor.WaitForText("This link has been revoked")
 	visitor.Eval("globalThis.old = true; setTimeout(() => location.reload())", nil)
-	visitor.Until("!globalThis.old")
-	visitor.See("This link has been revoked")
-	s.shoot(visitor, "shared-ended")
-	for _, problem := range append(p.Problems(), visitor.Problems()...) {
+	visitor.WaitUntil("!globalThis.old")
+	visitor.WaitForText("This link has been revoked")
+	s.screenshot(visitor, "shared-ended")
+	for _, problem := range append(p.Errors(), visitor.Errors()...) {
 		t.Error(problem)
 	}
 }
@@ -198,24 +198,24 @@ const otherSignIn = `(async () => {
 
 // checkIncrementalListing shares two folders and checks that the visitor sees the files of the
 // first while the second is still being listed.
-func showsWhileListing(owner, visitor *browsertest.Page) {
+func checkIncrementalListing(owner, visitor *browsertest.Page) {
 	link := ""
 	owner.Eval(`Promise.all([import('./api/shared.js'), import('./session.js')]).then(([{ makeLink }, { session }]) =>
 		makeLink(session.get(), { bucket: 'photos', folder: 'S\u00fcden #1 100% <b>', folders: ['*?${x}/', 'abc/'], objects: [] }, 3600)).then((made) => made.url.split('/shared/')[1])`, &link)
-	hold(visitor, "url.includes('abc%2F')")
+	blockRequests(visitor, "url.includes('abc%2F')")
 	visitor.Eval(`Promise.all([import('./language.js'), import('./pages/shared.js')]).then(([{ h, render }, { Shared }]) => {
 		const page = document.getElementById('app');
 		render(null, page);
 		render(h(Shared, { text: '`+link+`' }), page);
 	})`, nil)
-	visitor.Until("held == 1 && document.querySelectorAll('.tiles li').length == 4 && !findByName('Download all', 'button')")
+	visitor.WaitUntil("held == 1 && document.querySelectorAll('.tiles li').length == 4 && !findByName('Download all', 'button')")
 	visitor.Eval("release()", nil)
-	visitor.Until("document.querySelectorAll('.tiles li').length == 5 && findByName('Download all', 'button')")
+	visitor.WaitUntil("document.querySelectorAll('.tiles li').length == 5 && findByName('Download all', 'button')")
 }
 
 // linkWithWrongSecret returns link with its secret replaced, as someone might reconstruct it from a
 // proxy log.
-func guessed(t *testing.T, link string) string {
+func linkWithWrongSecret(t *testing.T, link string) string {
 	t.Helper()
 	var parts []any
 	_, packed, _ := strings.Cut(link, "#/shared/")
@@ -234,7 +234,7 @@ func guessed(t *testing.T, link string) string {
 }
 
 // clientForLink returns a client that uses the credentials obtained by a shared link's page.
-func (s *stage) withLink(t *testing.T, visitor *browsertest.Page) *minio.Client {
+func (s *testEnv) clientForLink(t *testing.T, visitor *browsertest.Page) *minio.Client {
 	t.Helper()
 	answer := ""
 	visitor.Eval(`(async () => {
@@ -250,11 +250,11 @@ func (s *stage) withLink(t *testing.T, visitor *browsertest.Page) *minio.Client 
 		globalThis.fetch = real;
 		return answer;
 	})()`, &answer)
-	secret := servertest.Element(answer, "SecretAccessKey")
-	if secret == "" || s.log.has(secret) {
+	secret := servertest.XMLElement(answer, "SecretAccessKey")
+	if secret == "" || s.log.contains(secret) {
 		t.Fatal("link session has no secret key, or the key was logged")
 	}
-	who := credentials.NewStaticV4(servertest.Element(answer, "AccessKeyId"), secret, servertest.Element(answer, "SessionToken"))
+	who := credentials.NewStaticV4(servertest.XMLElement(answer, "AccessKeyId"), secret, servertest.XMLElement(answer, "SessionToken"))
 	client, err := minio.New(s.Address, &minio.Options{Creds: who, Secure: true, Transport: s.HTTP.Transport, Region: "us-east-1"})
 	if err != nil {
 		t.Fatal(err)

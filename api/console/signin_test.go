@@ -22,8 +22,8 @@ import (
 
 // serveAutoSignIn makes the provider sign in every visitor as ann without a prompt, using the
 // OpenID Connect code flow with PKCE.
-func signInPage(t *testing.T, p *oidctest.Provider) {
-	asked := map[string]url.Values{} // keyed by authorization code
+func serveAutoSignIn(t *testing.T, p *oidctest.Provider) {
+	authRequests := map[string]url.Values{} // keyed by authorization code
 	serve := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Access-Control-Allow-Origin", "*")
 		switch strings.TrimPrefix(r.URL.Path, "/realms/Staff") {
@@ -34,10 +34,10 @@ func signInPage(t *testing.T, p *oidctest.Provider) {
 			})
 		case "/auth":
 			q := r.URL.Query()
-			asked["the-code"] = q
+			authRequests["the-code"] = q
 			http.Redirect(w, r, q.Get("redirect_uri")+"#"+url.Values{"state": {q.Get("state")}, "code": {"the-code"}}.Encode(), http.StatusFound)
 		case "/token":
-			q := asked[r.PostFormValue("code")]
+			q := authRequests[r.PostFormValue("code")]
 			sum := sha256.Sum256([]byte(r.PostFormValue("code_verifier")))
 			if q == nil || q.Get("code_challenge") != base64.RawURLEncoding.EncodeToString(sum[:]) || r.PostFormValue("redirect_uri") != q.Get("redirect_uri") {
 				w.WriteHeader(http.StatusBadRequest)
@@ -47,7 +47,7 @@ func signInPage(t *testing.T, p *oidctest.Provider) {
 			claims := oidctest.Claims{"nonce": q.Get("nonce"), "email": "ann@example.com", "policy": "AmazonS3ReadOnlyAccess"}
 			_ = json.NewEncoder(w).Encode(map[string]string{"id_token": p.Sign(t, time.Now(), claims)})
 		default:
-			p.Answer(w, r)
+			p.ServeDefault(w, r)
 		}
 	})
 	p.Handler.Store(&serve)
@@ -58,21 +58,21 @@ func signInPage(t *testing.T, p *oidctest.Provider) {
 func TestSignInWithProvider(t *testing.T) {
 	browser := browsertest.Start(t)
 	idp, f := oidctest.New(t), servertest.New(t, 1, erasure.Scheme{})
-	signInPage(t, idp)
+	serveAutoSignIn(t, idp)
 	f.Config.Console = true
 	f.Config.SignIn = oidc.SignIn{Issuer: idp.Issuer, ClientID: "app", Scopes: []string{"openid"}, PolicyClaim: "policy"}
 	s := f.Start(t)
-	s.IAM(t, "CreateOpenIDConnectProvider", "Url", idp.Issuer, "ClientIDList.member.1", "app")
+	s.CallIAM(t, "CreateOpenIDConnectProvider", "Url", idp.Issuer, "ClientIDList.member.1", "app")
 	p := browser.Open(t, "https://"+s.Address+console.Prefix+"#/keys")
 	p.Click("Sign in with 127.0.0.1")
-	p.See("No keys loaded") // redirected to the page that was originally requested
-	p.Until("document.querySelector('.who span').innerText.trim() == 'ann'")
+	p.WaitForText("No keys loaded") // redirected to the page that was originally requested
+	p.WaitUntil("document.querySelector('.who span').innerText.trim() == 'ann'")
 	var kept string
 	p.Eval("location.href + ' ' + sessionStorage.length + ' ' + localStorage.length", &kept)
 	if want := "https://" + s.Address + console.Prefix + "#/keys 0 0"; kept != want {
 		t.Errorf("after the sign-in: %q, want %q", kept, want)
 	}
-	for _, problem := range p.Problems() {
+	for _, problem := range p.Errors() {
 		t.Error(problem)
 	}
 }

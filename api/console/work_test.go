@@ -22,41 +22,41 @@ import (
 const (
 	// failAfterTotalBytes guarantees that at least one of three parallel 8 MiB parts has been
 	// uploaded.
-	partsSent = 26 << 20
+	failAfterTotalBytes = 26 << 20
 	// minUploadBytes identifies upload connections. It is more than any page load sends, and less
 	// than one part.
-	pagesSent = 4 << 20
+	minUploadBytes = 4 << 20
 )
 
 // flakyProxy is a TCP proxy. While it is failing, it closes upload connections after some parts
 // have been transferred.
-type cable struct {
+type flakyProxy struct {
 	address string
-	bad     atomic.Bool
+	failing atomic.Bool
 	sent    atomic.Int64
 }
 
-func newCable(t *testing.T, server string) *cable {
+func newFlakyProxy(t *testing.T, server string) *flakyProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	c := &cable{address: l.Addr().String()}
+	c := &flakyProxy{address: l.Addr().String()}
 	go func() {
 		for {
 			from, err := l.Accept()
 			if err != nil { // the listener was closed
 				return
 			}
-			go c.carry(from, server)
+			go c.forward(from, server)
 		}
 	}()
 	return c
 }
 
-func (c *cable) carry(from net.Conn, server string) {
+func (c *flakyProxy) forward(from net.Conn, server string) {
 	defer from.Close()
 	to, err := net.Dial("tcp", server)
 	if err != nil {
@@ -71,22 +71,22 @@ func (c *cable) carry(from net.Conn, server string) {
 			return
 		}
 		own += n
-		if c.sent.Add(int64(n)) > partsSent && own > pagesSent && c.bad.Load() {
+		if c.sent.Add(int64(n)) > failAfterTotalBytes && own > minUploadBytes && c.failing.Load() {
 			return
 		}
 	}
 }
 
 // startFailing makes the proxy interrupt uploads.
-func (c *cable) worsen() {
+func (c *flakyProxy) startFailing() {
 	c.sent.Store(0)
-	c.bad.Store(true)
+	c.failing.Store(true)
 }
 
-func (c *cable) mend() { c.bad.Store(false) }
+func (c *flakyProxy) stopFailing() { c.failing.Store(false) }
 
 // checkObjectHash fails the test unless the object has the given SHA-256 hash.
-func (s *stage) has(t *testing.T, bucket, key string, sum [32]byte) {
+func (s *testEnv) checkObjectHash(t *testing.T, bucket, key string, sum [32]byte) {
 	t.Helper()
 	o, err := s.GetObject(t.Context(), bucket, key, minio.GetObjectOptions{})
 	if err != nil {
@@ -99,79 +99,79 @@ func (s *stage) has(t *testing.T, bucket, key string, sum [32]byte) {
 }
 
 // uploadFiles uploads files to the currently open bucket.
-func choose(p *browsertest.Page, files ...string) {
+func uploadFiles(p *browsertest.Page, files ...string) {
 	p.Click("Upload")
-	p.Files("dialog input[multiple]", files...)
-	p.Until("document.querySelector('dialog [type=submit]:enabled')")
+	p.SetFiles("dialog input[multiple]", files...)
+	p.WaitUntil("document.querySelector('dialog [type=submit]:enabled')")
 	p.Eval("document.querySelector('dialog [type=submit]').click()", nil)
-	p.Until("!document.querySelector('dialog')")
+	p.WaitUntil("!document.querySelector('dialog')")
 }
 
 // Uploads can be resumed after a network failure, a page reload and an exceeded quota.
-func TestUploadsAreNotLost(t *testing.T) {
-	s := newStage(t, 1, erasure.Scheme{})
-	line := newCable(t, s.Address)
+func TestUploadsSurviveInterruptions(t *testing.T) {
+	s := newTestEnv(t, 1, erasure.Scheme{})
+	proxy := newFlakyProxy(t, s.Address)
 	for _, bucket := range []string{"films", "small"} {
 		if err := s.MakeBucket(t.Context(), bucket, minio.MakeBucketOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	p := s.browser.Open(t, "https://"+line.address+console.Prefix+"#/objects/films")
+	p := s.browser.Open(t, "https://"+proxy.address+console.Prefix+"#/objects/films")
 	signIn(p)
 
-	file, sum := writeFile(t, "film.mov", large)
-	line.worsen()
-	choose(p, file)
-	p.See("No connection, trying again")
-	s.shoot(p, "upload-waits")
-	line.mend()
-	p.See("1 file done")
-	s.has(t, "films", "film.mov", sum)
+	file, sum := writeRandomFile(t, "film.mov", largeFileSize)
+	proxy.startFailing()
+	uploadFiles(p, file)
+	p.WaitForText("No connection, trying again")
+	s.screenshot(p, "upload-waits")
+	proxy.stopFailing()
+	p.WaitForText("1 file done")
+	s.checkObjectHash(t, "films", "film.mov", sum)
 
-	file, sum = writeFile(t, "again.mov", large)
-	line.worsen()
-	choose(p, file)
-	p.See("No connection, trying again")
-	p.ReloadAnyway()
-	p.Until("document.querySelector('.side nav')") // still signed in
-	p.See("1 file not uploaded")
-	line.mend()
+	file, sum = writeRandomFile(t, "again.mov", largeFileSize)
+	proxy.startFailing()
+	uploadFiles(p, file)
+	p.WaitForText("No connection, trying again")
+	p.ForceReload()
+	p.WaitUntil("document.querySelector('.side nav')") // still signed in
+	p.WaitForText("1 file not uploaded")
+	proxy.stopFailing()
 	p.Click("Settings")
-	p.See("again.mov")
-	s.shoot(p, "unfinished")
+	p.WaitForText("again.mov")
+	s.screenshot(p, "unfinished")
 	p.Eval("history.back()", nil)
 	p.Eval("globalThis.parts = 0; const real = XMLHttpRequest.prototype.send; XMLHttpRequest.prototype.send = function (body) { parts++; return real.call(this, body); }", nil)
-	choose(p, file)
-	p.See("1 file done")
-	s.has(t, "films", "again.mov", sum)
-	p.Until("localStorage.getItem('unsent') === null") // the record of unfinished uploads is cleared
+	uploadFiles(p, file)
+	p.WaitForText("1 file done")
+	s.checkObjectHash(t, "films", "again.mov", sum)
+	p.WaitUntil("localStorage.getItem('unsent') === null") // the record of unfinished uploads is cleared
 	sent := 0
 	if p.Eval("parts", &sent); sent == 0 || sent >= 5 {
 		t.Errorf("%d of 5 parts were sent after the reload", sent)
 	}
 
 	quota := func(bytes string) {
-		if code, text := s.Ask(t, servertest.Root, "s3", "POST", "/-/admin/v1/buckets/quota?bytes="+bytes+"&name=small", ""); code != 200 {
+		if code, text := s.SendRequest(t, servertest.Root, "s3", "POST", "/-/admin/v1/buckets/quota?bytes="+bytes+"&name=small", ""); code != 200 {
 			t.Fatalf("%d %s", code, text)
 		}
 	}
 	quota("1000")
 	p.Eval("location.hash = '#/objects/small'", nil)
-	p.Until("document.querySelector('h1').innerText == 'small'")
+	p.WaitUntil("document.querySelector('h1').innerText == 'small'")
 	var files []string
 	for _, name := range []string{"a.jpg", "b.jpg", "c.jpg"} {
-		file, _ := writeFile(t, name, 100_000)
+		file, _ := writeRandomFile(t, name, 100_000)
 		files = append(files, file)
 	}
-	choose(p, files...)
-	p.See("3 files failed")
-	p.See("The bucket has reached its quota.")
-	s.shoot(p, "upload-failed")
+	uploadFiles(p, files...)
+	p.WaitForText("3 files failed")
+	p.WaitForText("The bucket has reached its quota.")
+	s.screenshot(p, "upload-failed")
 	quota("0")
 	p.Click("Retry all 3")
-	p.See("3 files done")
-	p.See("c.jpg")
-	for _, problem := range p.Problems() {
+	p.WaitForText("3 files done")
+	p.WaitForText("c.jpg")
+	for _, problem := range p.Errors() {
 		t.Error(problem)
 	}
 }
@@ -180,34 +180,34 @@ func signIn(p *browsertest.Page) {
 	p.Fill("Access key", servertest.Root.AccessKey)
 	p.Fill("Secret key", servertest.Root.SecretKey)
 	p.Click("Sign in")
-	p.Until("document.querySelector('.side nav')")
+	p.WaitUntil("document.querySelector('.side nav')")
 }
 
 // Signing in or out applies to all tabs of a browser. If a session expires, unsaved input is kept.
-func TestSignInHoldsInAllTabs(t *testing.T) {
-	s := newStage(t, 1, erasure.Scheme{})
+func TestSessionIsSharedAcrossTabs(t *testing.T) {
+	s := newTestEnv(t, 1, erasure.Scheme{})
 	address := "https://" + s.Address + console.Prefix
 	first := s.browser.Open(t, address+"#/users")
 	signIn(first)
-	second := first.Beside(address + "#/keys")
+	second := first.OpenSiblingTab(address + "#/keys")
 	second.Fill("New key name", "not saved")
 
 	second.Eval("dispatchEvent(new Event('keygone'))", nil) // simulates a response that the access key does not exist
-	second.See("Your access key is no longer valid.")
-	s.shoot(second, "signin-again")
+	second.WaitForText("Your access key is no longer valid.")
+	s.screenshot(second, "signin-again")
 	signIn(second)
-	second.Until("!document.querySelector('dialog') && findByName('New key name', 'input').value == 'not saved'")
+	second.WaitUntil("!document.querySelector('dialog') && findByName('New key name', 'input').value == 'not saved'")
 	second.Click("Generate key")
 	second.Click("Sign out")
-	second.See("You have not saved all of your SSE-C keys.")
-	s.shoot(second, "signout")
+	second.WaitForText("You have not saved all of your SSE-C keys.")
+	s.screenshot(second, "signout")
 	second.Click("Cancel")
 
 	// background tabs are not rendered, so a mouse click would not work
 	first.Eval("findByName('Sign out', 'button').click()", nil)
-	second.See("You signed out in another tab.")
+	second.WaitForText("You signed out in another tab.")
 	second.Eval("globalThis.old = true; setTimeout(() => location.reload())", nil)
-	second.Until("!globalThis.old && findByName('Access key', 'input')")
+	second.WaitUntil("!globalThis.old && findByName('Access key', 'input')")
 	kept := ""
 	second.Eval("new Promise((done) => { const r = indexedDB.open('holdfast'); r.onsuccess = () => { r.result.transaction('session').objectStore('session').count().onsuccess = (e) => done(String(e.target.result)); }; })", &kept)
 	if strings.TrimSpace(kept) != "0" {
@@ -217,16 +217,16 @@ func TestSignInHoldsInAllTabs(t *testing.T) {
 
 // When two users edit the same setting, the second is warned before overwriting it and keeps the
 // typed input.
-func TestTabsKeepEachOthersRules(t *testing.T) {
-	s := newStage(t, 1, erasure.Scheme{})
+func TestConcurrentSettingEditsAreDetected(t *testing.T) {
+	s := newTestEnv(t, 1, erasure.Scheme{})
 	if err := s.MakeBucket(t.Context(), "shared", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	address := "https://" + s.Address + console.Prefix + "#/settings/shared"
 	first := s.browser.Open(t, address)
 	signIn(first)
-	first.See("No rules: nothing is deleted automatically")
-	second := first.Beside(address)
+	first.WaitForText("No rules: nothing is deleted automatically")
+	second := first.OpenSiblingTab(address)
 	second.Click("Add rule to Lifecycle")
 	second.Fill("Object name prefix", "tmp/")
 
@@ -236,10 +236,10 @@ func TestTabsKeepEachOthersRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	second.Click("Save")
-	second.See("Nothing was saved, because the rules changed")
-	s.shoot(second, "changed")
+	second.WaitForText("Nothing was saved, because the rules changed")
+	s.screenshot(second, "changed")
 	second.Click("Save")
-	second.Until("!document.querySelector('dialog')")
+	second.WaitUntil("!document.querySelector('dialog')")
 	got, err := s.GetBucketLifecycle(t.Context(), "shared")
 	if err != nil || len(got.Rules) != 2 || got.Rules[0].ID != "logs" || got.Rules[1].RuleFilter.Prefix != "tmp/" {
 		t.Errorf("rules: %+v, %v", got, err)
@@ -247,14 +247,14 @@ func TestTabsKeepEachOthersRules(t *testing.T) {
 
 	second.Click("Edit Policy")
 	second.Click("Insert an example: anyone can read")
-	second.See("No errors found")
+	second.WaitForText("No errors found")
 	policy := `{"Version": "2012-10-17", "Statement": [{"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteBucket", "Resource": "arn:aws:s3:::shared"}]}`
 	if err := s.SetBucketPolicy(t.Context(), "shared", policy); err != nil {
 		t.Fatal(err)
 	}
 	second.Click("Save")
-	second.See("Nothing was saved, because this setting changed")
-	second.Until("findByName('Policy document', 'textarea').value.includes('PublicRead')")
+	second.WaitForText("Nothing was saved, because this setting changed")
+	second.WaitUntil("findByName('Policy document', 'textarea').value.includes('PublicRead')")
 	if now, err := s.GetBucketPolicy(t.Context(), "shared"); err != nil || !strings.Contains(now, "DeleteBucket") {
 		t.Errorf("the policy is %s, %v", now, err)
 	}
@@ -263,8 +263,8 @@ func TestTabsKeepEachOthersRules(t *testing.T) {
 	second.Click("Add rule to Other websites (CORS)")
 	second.Fill("Allowed origins", "https://www.example.com")
 	second.Click("Save")
-	second.See("https://www.example.com may read")
-	s.shoot(second, "settings-groups")
+	second.WaitForText("https://www.example.com may read")
+	s.screenshot(second, "settings-groups")
 	cors, err := s.GetBucketCors(t.Context(), "shared")
 	if err != nil || len(cors.CORSRules) != 1 || cors.CORSRules[0].AllowedOrigin[0] != "https://www.example.com" || len(cors.CORSRules[0].AllowedMethod) != 2 {
 		t.Errorf("CORS: %+v, %v", cors, err)

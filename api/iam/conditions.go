@@ -13,34 +13,34 @@ import (
 // conditionKeys returns the policy condition keys for a request on a resource with the given tags.
 // It must include every key that an operation can have, because a Deny statement that tests a
 // missing key has no effect.
-func (c *call) keys(tags []access.Tag) map[string][]string {
-	address, secure := c.s.cfg.Client(c.r)
+func (c *call) conditionKeys(tags []access.Tag) map[string][]string {
+	address, secure := c.s.cfg.ClientInfo(c.r)
 	keys := map[string][]string{"aws:securetransport": {strconv.FormatBool(secure)}}
 	for key, v := range map[string]string{
-		"aws:sourceip": cmp.Or(address, policy.UnknownAddress), "aws:useragent": c.r.UserAgent(), "aws:referer": c.r.Referer(), "iam:policyarn": c.get("PolicyArn"),
+		"aws:sourceip": cmp.Or(address, policy.UnknownAddress), "aws:useragent": c.r.UserAgent(), "aws:referer": c.r.Referer(), "iam:policyarn": c.param("PolicyArn"),
 	} {
 		if v != "" {
 			keys[key] = []string{v}
 		}
 	}
-	maps.Copy(keys, c.who.Tags)
+	maps.Copy(keys, c.caller.Tags)
 	for _, t := range tags { // AWS exposes resource tags under two prefixes
 		name := strings.ToLower(t.Key)
 		keys["aws:resourcetag/"+name], keys["iam:resourcetag/"+name] = []string{t.Value}, []string{t.Value}
 	}
-	c.tagKeys(keys)
+	c.addRequestTagKeys(keys)
 	return keys
 }
 
 // addRequestTagKeys adds the condition keys for tags that the request sets or removes. It ignores
 // errors, because an oversized tag list fails the operation later.
-func (c *call) tagKeys(keys map[string][]string) {
-	set, _ := c.tags()
+func (c *call) addRequestTagKeys(keys map[string][]string) {
+	set, _ := c.tagsParam()
 	for _, t := range set {
 		keys["aws:requesttag/"+strings.ToLower(t.Key)] = []string{t.Value}
 		keys["aws:tagkeys"] = append(keys["aws:tagkeys"], t.Key)
 	}
-	dropped, _ := c.untagged()
+	dropped, _ := c.tagKeysParam()
 	for _, t := range dropped {
 		keys["aws:tagkeys"] = append(keys["aws:tagkeys"], t.Key)
 	}
@@ -48,16 +48,16 @@ func (c *call) tagKeys(keys map[string][]string) {
 
 // unsupportedParams lists unimplemented parameters that would restrict permissions, require a
 // second factor or refer to another AWS service.
-var unbuilt = [...]string{"ContextProvider", "IdentityCenterInstanceArn", "PermissionsBoundary", "ProvidedContexts", "SerialNumber", "SourceIdentity", "TokenCode", "TransitiveTagKeys"}
+var unsupportedParams = [...]string{"ContextProvider", "IdentityCenterInstanceArn", "PermissionsBoundary", "ProvidedContexts", "SerialNumber", "SourceIdentity", "TokenCode", "TransitiveTagKeys"}
 
 // rejectUnsupportedParams returns an error if the request has a parameter that would be unsafe to
 // ignore.
-func (c *call) refuseUnbuilt() error {
+func (c *call) rejectUnsupportedParams() error {
 	for name := range c.form.Values {
 		first, _, _ := strings.Cut(name, ".")
-		for _, u := range unbuilt {
+		for _, u := range unsupportedParams {
 			if first == u {
-				return fail(codeNotImplemented, "%s is not implemented.", u)
+				return apiError(codeNotImplemented, "%s is not implemented.", u)
 			}
 		}
 	}

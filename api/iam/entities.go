@@ -8,8 +8,8 @@ import (
 )
 
 // requestedEntity loads the user, group or role specified in the request.
-func (c *call) named(k access.Kind) (*access.Entity, error) {
-	name, err := c.must(title(k) + "Name")
+func (c *call) requestedEntity(k access.Kind) (*access.Entity, error) {
+	name, err := c.requiredParam(kindTitle(k) + "Name")
 	if err != nil {
 		return nil, err
 	}
@@ -17,64 +17,64 @@ func (c *call) named(k access.Kind) (*access.Entity, error) {
 }
 
 // createEntity implements CreateUser, CreateGroup and CreateRole.
-func (c *call) create(k access.Kind) error {
-	name, err := c.must(title(k) + "Name")
+func (c *call) createEntity(k access.Kind) error {
+	name, err := c.requiredParam(kindTitle(k) + "Name")
 	if err != nil {
 		return err
 	}
-	e := access.Entity{Kind: k, Account: c.account, Name: name, Path: c.get("Path")}
-	if e.Tags, err = c.tags(); err != nil {
+	e := access.Entity{Kind: k, Account: c.account, Name: name, Path: c.param("Path")}
+	if e.Tags, err = c.tagsParam(); err != nil {
 		return err
 	}
 	if k == access.Role {
-		if e.Trust, err = c.document("AssumeRolePolicyDocument"); err != nil {
+		if e.Trust, err = c.policyParam("AssumeRolePolicyDocument"); err != nil {
 			return err
 		}
-		e.Description = c.get("Description")
-		if e.MaxSession, err = c.seconds("MaxSessionDuration"); err != nil {
+		e.Description = c.param("Description")
+		if e.MaxSession, err = c.secondsParam("MaxSessionDuration"); err != nil {
 			return err
 		}
-		if e.MaxSignin, err = c.seconds("MaxSigninSessionDuration"); err != nil {
+		if e.MaxSignin, err = c.secondsParam("MaxSigninSessionDuration"); err != nil {
 			return err
 		}
 	}
-	made, err := c.s.cfg.Store.Create(c.ctx, e)
+	created, err := c.s.cfg.Store.Create(c.ctx, e)
 	if err == nil {
-		c.describe(title(k), made)
+		c.writeEntity(kindTitle(k), created)
 	}
 	return err
 }
 
 // secondsParam parses a parameter that holds a positive number of seconds. It returns 0 if the
 // parameter is absent.
-func (c *call) seconds(name string) (int, error) {
-	v := c.get(name)
+func (c *call) secondsParam(name string) (int, error) {
+	v := c.param(name)
 	if v == "" {
 		return 0, nil
 	}
 	n, err := strconv.Atoi(v)
 	if err != nil || n <= 0 {
-		return 0, fail(access.CodeValidation, "Value '%s' at '%s' must be a positive number of seconds.", v, name)
+		return 0, apiError(access.CodeValidation, "Value '%s' at '%s' must be a positive number of seconds.", v, name)
 	}
 	return n, nil
 }
 
 // writeEntity writes e as an XML element with the given name.
-func (c *call) describe(element string, e *access.Entity) {
-	c.out.in(element, func() { c.fields(e, true) })
+func (c *call) writeEntity(element string, e *access.Entity) {
+	c.out.writeElement(element, func() { c.writeEntityFields(e, true) })
 }
 
 // writeEntityFields writes the fields of e. List responses omit the tags, as on AWS.
-func (c *call) fields(e *access.Entity, withTags bool) {
+func (c *call) writeEntityFields(e *access.Entity, withTags bool) {
 	x := c.out
 	x.Elem("Path", e.Path)
-	x.Elem(title(e.Kind)+"Name", e.Name)
-	x.Elem(title(e.Kind)+"Id", e.ID)
+	x.Elem(kindTitle(e.Kind)+"Name", e.Name)
+	x.Elem(kindTitle(e.Kind)+"Id", e.ID)
 	x.Elem("Arn", e.ARN())
-	x.date("CreateDate", e.Created)
+	x.writeDate("CreateDate", e.Created)
 	if e.Kind == access.Role {
-		x.document("AssumeRolePolicyDocument", c.s.cfg.Store.TrustDocument(c.ctx, e))
-		x.Some("Description", e.Description)
+		x.writeDocument("AssumeRolePolicyDocument", c.s.cfg.Store.TrustDocument(c.ctx, e))
+		x.ElemIfNotEmpty("Description", e.Description)
 		x.Number("MaxSessionDuration", int64(e.MaxSession))
 		if e.MaxSignin != 0 {
 			x.Number("MaxSigninSessionDuration", int64(e.MaxSignin))
@@ -86,7 +86,7 @@ func (c *call) fields(e *access.Entity, withTags bool) {
 }
 
 func (c *call) writeTags(tags []access.Tag) {
-	c.out.in("Tags", func() {
+	c.out.writeElement("Tags", func() {
 		for _, t := range tags {
 			c.writeTag(t)
 		}
@@ -101,17 +101,17 @@ func (c *call) writeTag(t access.Tag) {
 }
 
 // writeEntityMember writes e as a list member.
-func (c *call) member(e *access.Entity) {
+func (c *call) writeEntityMember(e *access.Entity) {
 	c.out.Open("member")
-	c.fields(e, false)
+	c.writeEntityFields(e, false)
 	c.out.Close("member")
 }
 
-func nameOf(e *access.Entity) string { return e.Name }
+func entityName(e *access.Entity) string { return e.Name }
 
 // deleteEntity implements DeleteUser, DeleteGroup and DeleteRole.
-func (c *call) remove(k access.Kind) error {
-	name, err := c.must(title(k) + "Name")
+func (c *call) deleteEntity(k access.Kind) error {
+	name, err := c.requiredParam(kindTitle(k) + "Name")
 	if err != nil {
 		return err
 	}
@@ -120,69 +120,69 @@ func (c *call) remove(k access.Kind) error {
 
 // listEntities implements ListUsers, ListGroups and ListRoles.
 func (c *call) listEntities(k access.Kind) error {
-	all, err := c.s.cfg.Store.List(c.ctx, c.account, k, slashed(c.get("PathPrefix")))
+	all, err := c.s.cfg.Store.List(c.ctx, c.account, k, pathOrRoot(c.param("PathPrefix")))
 	if err != nil {
 		return err
 	}
-	return page(c, title(k)+"s", all, nameOf, c.member)
+	return writePage(c, kindTitle(k)+"s", all, entityName, c.writeEntityMember)
 }
 
-func (c *call) retag(k access.Kind) error {
-	f, err := c.retagged()
+func (c *call) updateTags(k access.Kind) error {
+	f, err := c.tagUpdater()
 	if err != nil {
 		return err
 	}
-	e, err := c.named(k)
+	e, err := c.requestedEntity(k)
 	if err != nil {
 		return err
 	}
-	return c.s.cfg.Store.Retag(c.ctx, c.account, k, e.Name, f)
+	return c.s.cfg.Store.UpdateTags(c.ctx, c.account, k, e.Name, f)
 }
 
 func tagName(t access.Tag) string { return t.Key }
 
 func (c *call) listTags(k access.Kind) error {
-	e, err := c.named(k)
+	e, err := c.requestedEntity(k)
 	if err != nil {
 		return err
 	}
-	return page(c, "Tags", e.Tags, tagName, c.writeTag)
+	return writePage(c, "Tags", e.Tags, tagName, c.writeTag)
 }
 
 // getUser implements GetUser. Without a UserName it describes the caller, who may be the root.
 func (c *call) getUser() error {
-	if c.get("UserName") == "" {
+	if c.param("UserName") == "" {
 		switch {
-		case c.who.IsRoot():
-			c.out.in("User", func() {
+		case c.caller.IsRoot():
+			c.out.writeElement("User", func() {
 				c.out.Elem("UserId", c.account)
-				c.out.Elem("Arn", c.who.ARN)
-				c.out.date("CreateDate", c.who.Account.Created)
+				c.out.Elem("Arn", c.caller.ARN)
+				c.out.writeDate("CreateDate", c.caller.Account.Created)
 			})
 			return nil
-		case c.who.Name == "":
-			return fail(access.CodeValidation, "Must specify userName when calling with non-User credentials")
+		case c.caller.Name == "":
+			return apiError(access.CodeValidation, "Must specify userName when calling with non-User credentials")
 		}
-		c.form.Set("UserName", c.who.Name)
+		c.form.Set("UserName", c.caller.Name)
 	}
-	e, err := c.named(access.User)
+	e, err := c.requestedEntity(access.User)
 	if err == nil {
-		c.describe("User", e)
+		c.writeEntity("User", e)
 	}
 	return err
 }
 
 // renameHandler returns the handler for UpdateUser or UpdateGroup. Policies refer to users and
 // groups by name, so the caller needs permission on both the old and the new ARN.
-func rename(k access.Kind) func(*call) error {
+func renameHandler(k access.Kind) func(*call) error {
 	return func(c *call) error {
-		e, err := c.named(k)
+		e, err := c.requestedEntity(k)
 		if err != nil {
 			return err
 		}
-		name, path := c.get("New"+title(k)+"Name"), c.get("NewPath")
-		becomes := access.ARN(c.account, k.String(), cmp.Or(path, e.Path), cmp.Or(name, e.Name))
-		if err := c.permit(resource{arn: becomes, tags: e.Tags}); err != nil {
+		name, path := c.param("New"+kindTitle(k)+"Name"), c.param("NewPath")
+		newARN := access.ARN(c.account, k.String(), cmp.Or(path, e.Path), cmp.Or(name, e.Name))
+		if err := c.authorizeResource(resource{arn: newARN, tags: e.Tags}); err != nil {
 			return err
 		}
 		return c.s.cfg.Store.Rename(c.ctx, c.account, k, e.Name, name, path)
@@ -190,7 +190,7 @@ func rename(k access.Kind) func(*call) error {
 }
 
 func (c *call) listGroupsForUser() error {
-	u, err := c.named(access.User)
+	u, err := c.requestedEntity(access.User)
 	if err != nil {
 		return err
 	}
@@ -198,11 +198,11 @@ func (c *call) listGroupsForUser() error {
 	if err != nil {
 		return err
 	}
-	return page(c, "Groups", groups, nameOf, c.member)
+	return writePage(c, "Groups", groups, entityName, c.writeEntityMember)
 }
 
 func (c *call) getGroup() error {
-	g, err := c.named(access.Group)
+	g, err := c.requestedEntity(access.Group)
 	if err != nil {
 		return err
 	}
@@ -210,68 +210,68 @@ func (c *call) getGroup() error {
 	if err != nil {
 		return err
 	}
-	c.describe("Group", g)
-	return page(c, "Users", users, nameOf, c.member)
+	c.writeEntity("Group", g)
+	return writePage(c, "Users", users, entityName, c.writeEntityMember)
 }
 
 // groupAndUserParams returns the required GroupName and UserName parameters.
-func (c *call) pair() (group, user string, err error) {
-	if group, err = c.must("GroupName"); err == nil {
-		user, err = c.must("UserName")
+func (c *call) groupAndUserParams() (group, user string, err error) {
+	if group, err = c.requiredParam("GroupName"); err == nil {
+		user, err = c.requiredParam("UserName")
 	}
 	return group, user, err
 }
 
 func (c *call) addUserToGroup() error {
-	group, user, err := c.pair()
+	group, user, err := c.groupAndUserParams()
 	if err != nil {
 		return err
 	}
-	return c.s.cfg.Store.Join(c.ctx, c.account, group, user)
+	return c.s.cfg.Store.AddUserToGroup(c.ctx, c.account, group, user)
 }
 
 func (c *call) removeUserFromGroup() error {
-	group, user, err := c.pair()
+	group, user, err := c.groupAndUserParams()
 	if err != nil {
 		return err
 	}
-	return c.s.cfg.Store.Leave(c.ctx, c.account, group, user)
+	return c.s.cfg.Store.RemoveUserFromGroup(c.ctx, c.account, group, user)
 }
 
 func (c *call) getRole() error {
-	e, err := c.named(access.Role)
+	e, err := c.requestedEntity(access.Role)
 	if err == nil {
-		c.describe("Role", e)
+		c.writeEntity("Role", e)
 	}
 	return err
 }
 
 // modifyRole applies f to the role specified in the request.
-func (c *call) setRole(f func(e *access.Entity)) error {
-	e, err := c.named(access.Role)
+func (c *call) modifyRole(f func(e *access.Entity)) error {
+	e, err := c.requestedEntity(access.Role)
 	if err != nil {
 		return err
 	}
-	return c.s.cfg.Store.SetRole(c.ctx, c.account, e.Name, f)
+	return c.s.cfg.Store.UpdateRole(c.ctx, c.account, e.Name, f)
 }
 
 func (c *call) updateRole() error {
-	d, err := c.seconds("MaxSessionDuration")
+	d, err := c.secondsParam("MaxSessionDuration")
 	if err != nil {
 		return err
 	}
-	signin, err := c.seconds("MaxSigninSessionDuration")
+	signin, err := c.secondsParam("MaxSigninSessionDuration")
 	if err != nil {
 		return err
 	}
-	reset := c.get("ResetMaxSigninSessionDuration") == "true"
+	reset := c.param("ResetMaxSigninSessionDuration") == "true"
 	if reset && signin > 0 {
-		return fail(access.CodeValidation, "MaxSigninSessionDuration and ResetMaxSigninSessionDuration cannot be specified together.")
+		return apiError(access.CodeValidation, "MaxSigninSessionDuration and ResetMaxSigninSessionDuration cannot be specified together.")
 	}
-	c.out.result = true
-	return c.setRole(func(e *access.Entity) {
+	c.out.hasResult = true
+	return c.modifyRole(func(e *access.Entity) {
 		if c.form.Has("Description") {
-			e.Description = c.get("Description")
+			e.Description = c.param("Description")
 		}
 		if d > 0 {
 			e.MaxSession = d
@@ -283,16 +283,16 @@ func (c *call) updateRole() error {
 }
 
 func (c *call) updateRoleDescription() error {
-	if err := c.setRole(func(e *access.Entity) { e.Description = c.get("Description") }); err != nil {
+	if err := c.modifyRole(func(e *access.Entity) { e.Description = c.param("Description") }); err != nil {
 		return err
 	}
 	return c.getRole()
 }
 
 func (c *call) updateAssumeRolePolicy() error {
-	doc, err := c.document("PolicyDocument")
+	doc, err := c.policyParam("PolicyDocument")
 	if err != nil {
 		return err
 	}
-	return c.setRole(func(e *access.Entity) { e.Trust = doc })
+	return c.modifyRole(func(e *access.Entity) { e.Trust = doc })
 }

@@ -28,35 +28,35 @@ const (
 	codeBadSignature     = "SignatureDoesNotMatch"
 )
 
-func fail(code, format string, args ...any) error {
+func apiError(code, format string, args ...any) error {
 	return &access.Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
 // statusByCode maps error codes to HTTP statuses. Unlisted codes map to 400.
-var statuses = map[string]int{
+var statusByCode = map[string]int{
 	access.CodeNoSuchEntity: 404, access.CodeAlreadyExists: 409, access.CodeDeleteConflict: 409, access.CodeLimitExceeded: 409, access.CodeConcurrent: 409,
 	codeAccessDenied: 403, codeMissingToken: 403, codeBadSignature: 403, "ExpiredToken": 403, "RequestTimeTooSkewed": 403, "InvalidToken": 403,
 	oidc.CodeRejected: 403, codeNotImplemented: 501, codeServiceFailure: 500, codeUnavailable: 503, codeRequestTooLarge: 413,
 }
 
 // writeError writes the error response for err.
-func (s *Server) refuse(w http.ResponseWriter, c *call, err error) {
+func (s *Server) writeError(w http.ResponseWriter, c *call, err error) {
 	code, message := codeServiceFailure, "The request processing has failed because of an unknown error, exception or failure."
 	var signature *sigv4.Error
 	if e, ok := access.AsError(err); ok {
 		code, message = e.Code, e.Message
 	} else if errors.As(err, &signature) {
-		code, message = signature.Told()
+		code, message = signature.CodeAndMessage()
 	} else {
 		switch kind.Of(err) {
 		case kind.Unavailable, kind.NotLeader, kind.Timeout, kind.Canceled, kind.Full:
 			code, message = codeUnavailable, "The request has failed due to a temporary failure of the server. It may be sent again."
 		}
 		s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "IAM request failed: cannot read or update metadata; check the groups with holdfast admin status",
-			slog.String("action", c.action), slog.String("request", c.out.request), slog.Any("error", err))
+			slog.String("action", c.action), slog.String("request", c.out.requestID), slog.Any("error", err))
 	}
-	audited.Of(c.ctx).Error = code
-	status := statuses[code]
+	audited.EntryFromContext(c.ctx).Error = code
+	status := statusByCode[code]
 	status = cmp.Or(status, http.StatusBadRequest)
-	c.out.refuse(w, c.service, status, code, message)
+	c.out.sendError(w, c.service, status, code, message)
 }

@@ -33,30 +33,30 @@ func (p formValues) Get(name string) string {
 	return p.Values.Get(name)
 }
 
-func (c *call) get(name string) string { return c.form.Get(name) }
+func (c *call) param(name string) string { return c.form.Get(name) }
 
 // requiredParam returns the value of a parameter, or an error if it is missing or empty.
-func (c *call) must(name string) (string, error) {
+func (c *call) requiredParam(name string) (string, error) {
 	v := c.form.Get(name)
 	if v == "" {
-		return "", fail(access.CodeValidation, "1 validation error detected: Value null at '%s' failed to satisfy constraint: Member must not be null", name)
+		return "", apiError(access.CodeValidation, "1 validation error detected: Value null at '%s' failed to satisfy constraint: Member must not be null", name)
 	}
 	return v, nil
 }
 
 // policyParam returns a required policy document, converted to UTF-8 without a byte order mark.
-func (c *call) document(name string) (string, error) {
-	v, err := c.must(name)
+func (c *call) policyParam(name string) (string, error) {
+	v, err := c.requiredParam(name)
 	if err != nil {
 		return "", err
 	}
-	text, err := policy.Text([]byte(v), policy.Identity)
+	text, err := policy.DecodeText([]byte(v), policy.Identity)
 	return string(text), err
 }
 
 // listParam returns the values of NAME.member.1, NAME.member.2 and so on. The optional suffix, such
 // as ".Key", selects a field of each member.
-func (c *call) list(name, suffix string) ([]string, error) {
+func (c *call) listParam(name, suffix string) ([]string, error) {
 	var out []string
 	for i := 1; ; i++ {
 		key := name + ".member." + strconv.Itoa(i) + suffix
@@ -64,15 +64,15 @@ func (c *call) list(name, suffix string) ([]string, error) {
 			return out, nil
 		}
 		if i > maxMembers {
-			return nil, fail(access.CodeValidation, "%s has more than %d members.", name, maxMembers)
+			return nil, apiError(access.CodeValidation, "%s has more than %d members.", name, maxMembers)
 		}
 		out = append(out, c.form.Get(key))
 	}
 }
 
 // tagsParam parses the Tags list parameter.
-func (c *call) tags() ([]access.Tag, error) {
-	keys, err := c.list("Tags", ".Key")
+func (c *call) tagsParam() ([]access.Tag, error) {
+	keys, err := c.listParam("Tags", ".Key")
 	if err != nil {
 		return nil, err
 	}
@@ -84,8 +84,8 @@ func (c *call) tags() ([]access.Tag, error) {
 }
 
 // tagKeysParam parses the TagKeys list parameter into tags without values.
-func (c *call) untagged() ([]access.Tag, error) {
-	keys, err := c.list("TagKeys", "")
+func (c *call) tagKeysParam() ([]access.Tag, error) {
+	keys, err := c.listParam("TagKeys", "")
 	out := make([]access.Tag, len(keys))
 	for i, k := range keys {
 		out[i].Key = k
@@ -94,10 +94,10 @@ func (c *call) untagged() ([]access.Tag, error) {
 }
 
 // tagUpdater returns a function that applies a Tag* or Untag* request to an existing set of tags.
-func (c *call) retagged() (func(have []access.Tag) []access.Tag, error) {
-	edit, read := access.SetTags, c.tags
+func (c *call) tagUpdater() (func(have []access.Tag) []access.Tag, error) {
+	edit, read := access.MergeTags, c.tagsParam
 	if strings.HasPrefix(c.action, "Untag") {
-		edit, read = access.DropTags, c.untagged
+		edit, read = access.RemoveTags, c.tagKeysParam
 	}
 	tags, err := read()
 	return func(have []access.Tag) []access.Tag { return edit(have, tags) }, err
@@ -105,55 +105,55 @@ func (c *call) retagged() (func(have []access.Tag) []access.Tag, error) {
 
 // writePage writes the requested page of a list, sorted case-insensitively by name, followed by the
 // marker for the next page.
-func page[T any](c *call, element string, all []T, name func(T) string, write func(T)) error {
-	part, next, err := c.cut(len(all), func(i int) string { return name(all[i]) })
+func writePage[T any](c *call, element string, all []T, name func(T) string, write func(T)) error {
+	part, next, err := c.paginate(len(all), func(i int) string { return name(all[i]) })
 	if err != nil {
 		return err
 	}
-	c.out.in(element, func() {
+	c.out.writeElement(element, func() {
 		for _, i := range part {
 			write(all[i])
 		}
 	})
-	c.ends(next)
+	c.writePageMarker(next)
 	return nil
 }
 
 // paginate sorts n items case-insensitively by name and returns the indexes of up to MaxItems items
 // after Marker. next is the marker for the following page, or "" on the last page.
-func (c *call) cut(n int, name func(i int) string) (part []int, next string, err error) {
+func (c *call) paginate(n int, name func(i int) string) (indexes []int, next string, err error) {
 	limit := defaultItems
-	if v := c.get("MaxItems"); v != "" {
+	if v := c.param("MaxItems"); v != "" {
 		if limit, err = strconv.Atoi(v); err != nil || limit < 1 || limit > maxItems {
-			return nil, "", fail(access.CodeValidation, "Value '%s' at 'maxItems' failed to satisfy constraint: Member must have value between 1 and %d", v, maxItems)
+			return nil, "", apiError(access.CodeValidation, "Value '%s' at 'maxItems' failed to satisfy constraint: Member must have value between 1 and %d", v, maxItems)
 		}
 	}
 	order := func(a, b string) int {
 		return cmp.Or(cmp.Compare(strings.ToLower(a), strings.ToLower(b)), cmp.Compare(a, b))
 	}
-	part = make([]int, n)
-	for i := range part {
-		part[i] = i
+	indexes = make([]int, n)
+	for i := range indexes {
+		indexes[i] = i
 	}
-	slices.SortFunc(part, func(a, b int) int { return order(name(a), name(b)) })
-	if v := c.get("Marker"); v != "" {
+	slices.SortFunc(indexes, func(a, b int) int { return order(name(a), name(b)) })
+	if v := c.param("Marker"); v != "" {
 		after, err := base64.RawURLEncoding.DecodeString(v)
 		if err != nil {
-			return nil, "", fail(access.CodeValidation, "Invalid Marker.")
+			return nil, "", apiError(access.CodeValidation, "Invalid Marker.")
 		}
-		for len(part) > 0 && order(name(part[0]), string(after)) <= 0 {
-			part = part[1:]
+		for len(indexes) > 0 && order(name(indexes[0]), string(after)) <= 0 {
+			indexes = indexes[1:]
 		}
 	}
-	if len(part) > limit {
-		part = part[:limit]
-		next = base64.RawURLEncoding.EncodeToString([]byte(name(part[limit-1])))
+	if len(indexes) > limit {
+		indexes = indexes[:limit]
+		next = base64.RawURLEncoding.EncodeToString([]byte(name(indexes[limit-1])))
 	}
-	return part, next, nil
+	return indexes, next, nil
 }
 
 // writePageMarker writes the IsTruncated and Marker elements.
-func (c *call) ends(next string) {
+func (c *call) writePageMarker(next string) {
 	c.out.Boolean("IsTruncated", next != "")
-	c.out.Some("Marker", next)
+	c.out.ElemIfNotEmpty("Marker", next)
 }

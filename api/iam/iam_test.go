@@ -31,7 +31,7 @@ const (
 )
 
 // fixture is a Server with its own Store.
-type bench struct {
+type fixture struct {
 	*testing.T
 	server *Server
 	store  *access.Store
@@ -40,9 +40,9 @@ type bench struct {
 	root   sigv4.Credentials
 }
 
-func newBench(t *testing.T) *bench {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &bench{T: t, root: sigv4.Credentials{AccessKey: rootUser, SecretKey: rootPass}}
+	b := &fixture{T: t, root: sigv4.Credentials{AccessKey: rootUser, SecretKey: rootPass}}
 	b.now.Store(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC).UnixNano())
 	raw := make([]byte, secret.Size)
 	for i := range raw {
@@ -66,7 +66,7 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-func (b *bench) clock() time.Time { return time.Unix(0, b.now.Add(1)).UTC() }
+func (b *fixture) clock() time.Time { return time.Unix(0, b.now.Add(1)).UTC() }
 
 // reply holds the status, error code and body of a response.
 type reply struct {
@@ -98,7 +98,7 @@ func (r reply) values(name string) (all []string) {
 
 // call sends a request with pairs as parameter names and values. The request is unsigned if c has
 // no access key.
-func (b *bench) ask(c sigv4.Credentials, service, action string, pairs ...string) reply {
+func (b *fixture) call(c sigv4.Credentials, service, action string, pairs ...string) reply {
 	b.Helper()
 	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
 	for i := 0; i < len(pairs); i += 2 {
@@ -107,7 +107,7 @@ func (b *bench) ask(c sigv4.Credentials, service, action string, pairs ...string
 	return b.send(c, service, form.Encode())
 }
 
-func (b *bench) send(c sigv4.Credentials, service, body string) reply {
+func (b *fixture) send(c sigv4.Credentials, service, body string) reply {
 	b.Helper()
 	r := httptest.NewRequest(http.MethodPost, "https://127.0.0.1:9000/", strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -128,16 +128,16 @@ func (b *bench) send(c sigv4.Credentials, service, body string) reply {
 }
 
 // mustCall calls an IAM operation and fails the test unless it succeeds.
-func (b *bench) do(c sigv4.Credentials, action string, pairs ...string) reply {
+func (b *fixture) mustCall(c sigv4.Credentials, action string, pairs ...string) reply {
 	b.Helper()
-	r := b.ask(c, ServiceIAM, action, pairs...)
+	r := b.call(c, ServiceIAM, action, pairs...)
 	if r.status != http.StatusOK {
 		b.Fatalf("%s %q: %d %s", action, pairs, r.status, r.text)
 	}
 	return r
 }
 
-func (b *bench) refused(want string, r reply) {
+func (b *fixture) wantError(want string, r reply) {
 	b.Helper()
 	if r.code != want {
 		b.Errorf("got %d %q (%s), want %s", r.status, r.code, r.value("Message"), want)
@@ -145,105 +145,105 @@ func (b *bench) refused(want string, r reply) {
 }
 
 // createUser creates a user with an access key and, unless policy is empty, an inline policy.
-func (b *bench) user(name, policy string) sigv4.Credentials {
+func (b *fixture) createUser(name, policy string) sigv4.Credentials {
 	b.Helper()
-	b.do(b.root, "CreateUser", "UserName", name)
+	b.mustCall(b.root, "CreateUser", "UserName", name)
 	if policy != "" {
-		b.do(b.root, "PutUserPolicy", "UserName", name, "PolicyName", "p", "PolicyDocument", policy)
+		b.mustCall(b.root, "PutUserPolicy", "UserName", name, "PolicyName", "p", "PolicyDocument", policy)
 	}
-	k := b.do(b.root, "CreateAccessKey", "UserName", name)
+	k := b.mustCall(b.root, "CreateAccessKey", "UserName", name)
 	return sigv4.Credentials{AccessKey: k.value("AccessKeyId"), SecretKey: k.value("SecretAccessKey")}
 }
 
 // accountID returns the ID of the first account.
-func (b *bench) account() string { return b.store.First().ID }
+func (b *fixture) accountID() string { return b.store.FirstAccount().ID }
 
-func TestAUserIsMadeUsedAndDeleted(t *testing.T) {
-	b := newBench(t)
-	b.refused(access.CodeNoSuchEntity, b.ask(b.root, ServiceIAM, "GetUser", "UserName", "ann"))
-	made := b.do(b.root, "CreateUser", "UserName", "ann", "Path", "/staff/", "Tags.member.1.Key", "team", "Tags.member.1.Value", "blue")
-	if got := made.value("Arn"); got != "arn:aws:iam::"+b.account()+":user/staff/ann" {
+func TestUserLifecycle(t *testing.T) {
+	b := newFixture(t)
+	b.wantError(access.CodeNoSuchEntity, b.call(b.root, ServiceIAM, "GetUser", "UserName", "ann"))
+	made := b.mustCall(b.root, "CreateUser", "UserName", "ann", "Path", "/staff/", "Tags.member.1.Key", "team", "Tags.member.1.Value", "blue")
+	if got := made.value("Arn"); got != "arn:aws:iam::"+b.accountID()+":user/staff/ann" {
 		t.Errorf("made %s", got)
 	}
-	b.refused(access.CodeAlreadyExists, b.ask(b.root, ServiceIAM, "CreateUser", "UserName", "ANN"))
-	key := b.do(b.root, "CreateAccessKey", "UserName", "ann")
+	b.wantError(access.CodeAlreadyExists, b.call(b.root, ServiceIAM, "CreateUser", "UserName", "ANN"))
+	key := b.mustCall(b.root, "CreateAccessKey", "UserName", "ann")
 	ann := sigv4.Credentials{AccessKey: key.value("AccessKeyId"), SecretKey: key.value("SecretAccessKey")}
-	who := b.ask(ann, ServiceSTS, "GetCallerIdentity")
-	if who.value("Arn") != made.value("Arn") || who.value("UserId") != made.value("UserId") || who.value("Account") != b.account() {
+	who := b.call(ann, ServiceSTS, "GetCallerIdentity")
+	if who.value("Arn") != made.value("Arn") || who.value("UserId") != made.value("UserId") || who.value("Account") != b.accountID() {
 		t.Errorf("the caller is %s", who.text)
 	}
-	policy := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"iam:GetUser","Resource":"arn:aws:iam::` + b.account() + `:user/staff/${aws:username}"}]}`
-	b.do(b.root, "PutUserPolicy", "UserName", "ann", "PolicyName", "see", "PolicyDocument", policy)
-	if got, _ := url.PathUnescape(b.do(b.root, "GetUserPolicy", "UserName", "ann", "PolicyName", "see").value("PolicyDocument")); got != policy {
+	policy := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"iam:GetUser","Resource":"arn:aws:iam::` + b.accountID() + `:user/staff/${aws:username}"}]}`
+	b.mustCall(b.root, "PutUserPolicy", "UserName", "ann", "PolicyName", "see", "PolicyDocument", policy)
+	if got, _ := url.PathUnescape(b.mustCall(b.root, "GetUserPolicy", "UserName", "ann", "PolicyName", "see").value("PolicyDocument")); got != policy {
 		t.Errorf("the policy came back as %s", got)
 	}
-	if got := b.do(ann, "GetUser"); got.value("UserName") != "ann" || got.value("Key") != "team" {
+	if got := b.mustCall(ann, "GetUser"); got.value("UserName") != "ann" || got.value("Key") != "team" {
 		t.Errorf("ann sees %s", got.text)
 	}
-	b.refused(codeAccessDenied, b.ask(ann, ServiceIAM, "GetUser", "UserName", "bob"))
-	b.do(b.root, "CreateGroup", "GroupName", "g")
-	b.do(b.root, "AddUserToGroup", "GroupName", "g", "UserName", "ann")
-	if got := b.do(b.root, "GetGroup", "GroupName", "g").values("UserName"); !slices.Equal(got, []string{"ann"}) {
+	b.wantError(codeAccessDenied, b.call(ann, ServiceIAM, "GetUser", "UserName", "bob"))
+	b.mustCall(b.root, "CreateGroup", "GroupName", "g")
+	b.mustCall(b.root, "AddUserToGroup", "GroupName", "g", "UserName", "ann")
+	if got := b.mustCall(b.root, "GetGroup", "GroupName", "g").values("UserName"); !slices.Equal(got, []string{"ann"}) {
 		t.Errorf("in the group: %q", got)
 	}
-	b.do(b.root, "PutGroupPolicy", "GroupName", "g", "PolicyName", "all", "PolicyDocument", allowAll)
-	if got := b.do(ann, "ListUsers").values("UserName"); !slices.Equal(got, []string{"ann"}) {
+	b.mustCall(b.root, "PutGroupPolicy", "GroupName", "g", "PolicyName", "all", "PolicyDocument", allowAll)
+	if got := b.mustCall(ann, "ListUsers").values("UserName"); !slices.Equal(got, []string{"ann"}) {
 		t.Errorf("the group's policy lists %q", got)
 	}
-	b.refused(access.CodeDeleteConflict, b.ask(b.root, ServiceIAM, "DeleteUser", "UserName", "ann"))
-	b.do(b.root, "UpdateAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKey, "Status", "Inactive")
-	b.refused(codeBadSignature, b.ask(ann, ServiceIAM, "ListUsers"))
+	b.wantError(access.CodeDeleteConflict, b.call(b.root, ServiceIAM, "DeleteUser", "UserName", "ann"))
+	b.mustCall(b.root, "UpdateAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKey, "Status", "Inactive")
+	b.wantError(codeBadSignature, b.call(ann, ServiceIAM, "ListUsers"))
 	for _, step := range [][]string{
 		{"DeleteAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKey}, {"DeleteUserPolicy", "UserName", "ann", "PolicyName", "see"},
 		{"RemoveUserFromGroup", "GroupName", "g", "UserName", "ann"}, {"DeleteUser", "UserName", "ann"},
 	} {
-		b.do(b.root, step[0], step[1:]...)
+		b.mustCall(b.root, step[0], step[1:]...)
 	}
-	b.refused(access.CodeNoSuchEntity, b.ask(b.root, ServiceIAM, "GetUser", "UserName", "ann"))
+	b.wantError(access.CodeNoSuchEntity, b.call(b.root, ServiceIAM, "GetUser", "UserName", "ann"))
 	if strings.Contains(b.log.String(), ann.SecretKey) || strings.Contains(b.log.String(), rootPass) {
 		t.Error("a secret is in the log")
 	}
 }
 
 func TestManagedPoliciesHaveVersions(t *testing.T) {
-	b := newBench(t)
-	arn := b.do(b.root, "CreatePolicy", "PolicyName", "p", "PolicyDocument", allowAll).value("Arn")
-	ann := b.user("ann", "")
-	b.do(b.root, "AttachUserPolicy", "UserName", "ann", "PolicyArn", arn)
-	b.do(ann, "ListRoles")
+	b := newFixture(t)
+	arn := b.mustCall(b.root, "CreatePolicy", "PolicyName", "p", "PolicyDocument", allowAll).value("Arn")
+	ann := b.createUser("ann", "")
+	b.mustCall(b.root, "AttachUserPolicy", "UserName", "ann", "PolicyArn", arn)
+	b.mustCall(ann, "ListRoles")
 	deny := strings.Replace(allowAll, "Allow", "Deny", 1)
-	if got := b.do(b.root, "CreatePolicyVersion", "PolicyArn", arn, "PolicyDocument", deny, "SetAsDefault", "true"); got.value("VersionId") != "v2" || got.value("IsDefaultVersion") != "true" {
+	if got := b.mustCall(b.root, "CreatePolicyVersion", "PolicyArn", arn, "PolicyDocument", deny, "SetAsDefault", "true"); got.value("VersionId") != "v2" || got.value("IsDefaultVersion") != "true" {
 		t.Errorf("%s", got.text)
 	}
-	b.refused(codeAccessDenied, b.ask(ann, ServiceIAM, "ListRoles"))
-	b.refused(access.CodeDeleteConflict, b.ask(b.root, ServiceIAM, "DeletePolicyVersion", "PolicyArn", arn, "VersionId", "v2"))
-	b.do(b.root, "SetDefaultPolicyVersion", "PolicyArn", arn, "VersionId", "v1")
-	b.do(ann, "ListRoles")
-	if got := b.do(b.root, "ListPolicyVersions", "PolicyArn", arn).values("VersionId"); !slices.Equal(got, []string{"v2", "v1"}) {
+	b.wantError(codeAccessDenied, b.call(ann, ServiceIAM, "ListRoles"))
+	b.wantError(access.CodeDeleteConflict, b.call(b.root, ServiceIAM, "DeletePolicyVersion", "PolicyArn", arn, "VersionId", "v2"))
+	b.mustCall(b.root, "SetDefaultPolicyVersion", "PolicyArn", arn, "VersionId", "v1")
+	b.mustCall(ann, "ListRoles")
+	if got := b.mustCall(b.root, "ListPolicyVersions", "PolicyArn", arn).values("VersionId"); !slices.Equal(got, []string{"v2", "v1"}) {
 		t.Errorf("versions %q", got)
 	}
-	if got := b.do(b.root, "ListEntitiesForPolicy", "PolicyArn", arn).values("UserName"); !slices.Equal(got, []string{"ann"}) {
+	if got := b.mustCall(b.root, "ListEntitiesForPolicy", "PolicyArn", arn).values("UserName"); !slices.Equal(got, []string{"ann"}) {
 		t.Errorf("attached to %q", got)
 	}
-	if got := b.do(b.root, "GetPolicy", "PolicyArn", arn).value("AttachmentCount"); got != "1" {
+	if got := b.mustCall(b.root, "GetPolicy", "PolicyArn", arn).value("AttachmentCount"); got != "1" {
 		t.Errorf("attached %s times", got)
 	}
-	b.refused(access.CodeDeleteConflict, b.ask(b.root, ServiceIAM, "DeletePolicy", "PolicyArn", arn))
-	b.refused(policy.CodeMalformedPolicyDocument, b.ask(b.root, ServiceIAM, "CreatePolicy", "PolicyName", "q", "PolicyDocument", "{"))
-	b.refused(access.CodeUnmodifiable, b.ask(b.root, ServiceIAM, "DeletePolicy", "PolicyArn", "arn:aws:iam::aws:policy/AmazonS3FullAccess"))
+	b.wantError(access.CodeDeleteConflict, b.call(b.root, ServiceIAM, "DeletePolicy", "PolicyArn", arn))
+	b.wantError(policy.CodeMalformedPolicyDocument, b.call(b.root, ServiceIAM, "CreatePolicy", "PolicyName", "q", "PolicyDocument", "{"))
+	b.wantError(access.CodeUnmodifiable, b.call(b.root, ServiceIAM, "DeletePolicy", "PolicyArn", "arn:aws:iam::aws:policy/AmazonS3FullAccess"))
 }
 
-func TestPagesHaveEveryoneOnce(t *testing.T) {
-	b := newBench(t)
+func TestPaginationListsEachUserOnce(t *testing.T) {
+	b := newFixture(t)
 	names := []string{"Ab", "aa", "Ad", "ac", "b", "B2", "a"}
 	for _, n := range names {
-		b.do(b.root, "CreateUser", "UserName", n)
+		b.mustCall(b.root, "CreateUser", "UserName", n)
 	}
 	want := []string{"a", "aa", "Ab", "ac", "Ad", "b", "B2"}
 	for size := 1; size <= len(names)+1; size++ {
 		var got []string
 		for marker := ""; ; {
-			r := b.do(b.root, "ListUsers", "MaxItems", fmt.Sprint(size), "Marker", marker)
+			r := b.mustCall(b.root, "ListUsers", "MaxItems", fmt.Sprint(size), "Marker", marker)
 			got = append(got, r.values("UserName")...)
 			if marker = r.value("Marker"); r.value("IsTruncated") != fmt.Sprint(marker != "") {
 				t.Fatalf("%s", r.text)
@@ -256,54 +256,54 @@ func TestPagesHaveEveryoneOnce(t *testing.T) {
 			t.Errorf("pages of %d: %q", size, got)
 		}
 	}
-	b.refused(access.CodeValidation, b.ask(b.root, ServiceIAM, "ListUsers", "MaxItems", "0"))
-	b.refused(access.CodeValidation, b.ask(b.root, ServiceIAM, "ListUsers", "Marker", "*"))
+	b.wantError(access.CodeValidation, b.call(b.root, ServiceIAM, "ListUsers", "MaxItems", "0"))
+	b.wantError(access.CodeValidation, b.call(b.root, ServiceIAM, "ListUsers", "Marker", "*"))
 }
 
-func TestAnAccountSeesItselfAlone(t *testing.T) {
-	b := newBench(t)
-	ann := b.user("ann", allowAll)
-	own := b.do(b.root, "CreatePolicy", "PolicyName", "p", "PolicyDocument", allowAll).value("Arn")
-	_, other, err := b.store.CreateAccount(t.Context(), access.NewAccount{Name: "other"})
+func TestAccountsAreIsolated(t *testing.T) {
+	b := newFixture(t)
+	ann := b.createUser("ann", allowAll)
+	own := b.mustCall(b.root, "CreatePolicy", "PolicyName", "p", "PolicyDocument", allowAll).value("Arn")
+	_, other, err := b.store.CreateAccount(t.Context(), access.AccountSpec{Name: "other"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.refused(access.CodeNoSuchEntity, b.ask(other, ServiceIAM, "GetUser", "UserName", "ann"))
-	b.refused(access.CodeNoSuchEntity, b.ask(other, ServiceIAM, "DeleteUser", "UserName", "ann"))
-	b.refused(access.CodeNoSuchEntity, b.ask(other, ServiceIAM, "GetPolicy", "PolicyArn", own))
-	b.refused(access.CodeNoSuchEntity, b.ask(other, ServiceIAM, "GetAccessKeyLastUsed", "AccessKeyId", ann.AccessKey))
-	b.do(other, "CreateUser", "UserName", "ann")
-	b.refused(access.CodeNoSuchEntity, b.ask(other, ServiceIAM, "AttachUserPolicy", "UserName", "ann", "PolicyArn", own))
-	if got := b.do(other, "ListPolicies", "Scope", "Local").values("PolicyName"); len(got) > 0 {
+	b.wantError(access.CodeNoSuchEntity, b.call(other, ServiceIAM, "GetUser", "UserName", "ann"))
+	b.wantError(access.CodeNoSuchEntity, b.call(other, ServiceIAM, "DeleteUser", "UserName", "ann"))
+	b.wantError(access.CodeNoSuchEntity, b.call(other, ServiceIAM, "GetPolicy", "PolicyArn", own))
+	b.wantError(access.CodeNoSuchEntity, b.call(other, ServiceIAM, "GetAccessKeyLastUsed", "AccessKeyId", ann.AccessKey))
+	b.mustCall(other, "CreateUser", "UserName", "ann")
+	b.wantError(access.CodeNoSuchEntity, b.call(other, ServiceIAM, "AttachUserPolicy", "UserName", "ann", "PolicyArn", own))
+	if got := b.mustCall(other, "ListPolicies", "Scope", "Local").values("PolicyName"); len(got) > 0 {
 		t.Errorf("the other account has policies %q", got)
 	}
 }
 
-func TestRolesAreAssumedByTrust(t *testing.T) {
-	b := newBench(t)
-	may := b.user("may", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["sts:AssumeRole","sts:TagSession"],"Resource":"*"}]}`)
-	stranger, _, err := b.store.CreateAccount(t.Context(), access.NewAccount{Name: "other"})
+func TestAssumeRoleChecksTrustPolicy(t *testing.T) {
+	b := newFixture(t)
+	may := b.createUser("may", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["sts:AssumeRole","sts:TagSession"],"Resource":"*"}]}`)
+	stranger, _, err := b.store.CreateAccount(t.Context(), access.AccountSpec{Name: "other"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	trust := func(account string) string {
 		return `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::` + account + `:root"},"Action":["sts:AssumeRole","sts:TagSession"]}]}`
 	}
-	role := b.do(b.root, "CreateRole", "RoleName", "r", "AssumeRolePolicyDocument", trust(b.account()), "MaxSessionDuration", "7200").value("Arn")
-	b.do(b.root, "PutRolePolicy", "RoleName", "r", "PolicyName", "p", "PolicyDocument", allowAll)
-	foreign := b.do(b.root, "CreateRole", "RoleName", "f", "AssumeRolePolicyDocument", trust(stranger.ID)).value("Arn")
-	low := b.user("low", "")
+	role := b.mustCall(b.root, "CreateRole", "RoleName", "r", "AssumeRolePolicyDocument", trust(b.accountID()), "MaxSessionDuration", "7200").value("Arn")
+	b.mustCall(b.root, "PutRolePolicy", "RoleName", "r", "PolicyName", "p", "PolicyDocument", allowAll)
+	foreign := b.mustCall(b.root, "CreateRole", "RoleName", "f", "AssumeRolePolicyDocument", trust(stranger.ID)).value("Arn")
+	low := b.createUser("low", "")
 	assume := func(c sigv4.Credentials, arn string, pairs ...string) reply {
-		return b.ask(c, ServiceSTS, "AssumeRole", append([]string{"RoleArn", arn, "RoleSessionName", "sess"}, pairs...)...)
+		return b.call(c, ServiceSTS, "AssumeRole", append([]string{"RoleArn", arn, "RoleSessionName", "sess"}, pairs...)...)
 	}
 	// A nonexistent role must be indistinguishable from a forbidden one.
 	for _, r := range []reply{assume(low, role), assume(may, foreign), assume(may, strings.TrimSuffix(role, "r")+"nowhere")} {
-		b.refused(codeAccessDenied, r)
+		b.wantError(codeAccessDenied, r)
 	}
-	b.refused(access.CodeValidation, assume(may, role, "DurationSeconds", "7201"))
-	b.refused(access.CodeValidation, assume(may, role, "DurationSeconds", "899"))
-	b.refused(access.CodeValidation, assume(may, role, "RoleSessionName", "a/b"))
-	b.refused(policy.CodeMalformedPolicyDocument, assume(may, role, "Policy", "{"))
+	b.wantError(access.CodeValidation, assume(may, role, "DurationSeconds", "7201"))
+	b.wantError(access.CodeValidation, assume(may, role, "DurationSeconds", "899"))
+	b.wantError(access.CodeValidation, assume(may, role, "RoleSessionName", "a/b"))
+	b.wantError(policy.CodeMalformedPolicyDocument, assume(may, role, "Policy", "{"))
 
 	session := func(r reply) sigv4.Credentials {
 		t.Helper()
@@ -313,80 +313,80 @@ func TestRolesAreAssumedByTrust(t *testing.T) {
 		return sigv4.Credentials{AccessKey: r.value("AccessKeyId"), SecretKey: r.value("SecretAccessKey"), SessionToken: r.value("SessionToken")}
 	}
 	whole := session(assume(may, role, "DurationSeconds", "900"))
-	b.do(whole, "ListUsers")
-	if got := b.ask(whole, ServiceSTS, "GetCallerIdentity").value("Arn"); got != "arn:aws:sts::"+b.account()+":assumed-role/r/sess" {
+	b.mustCall(whole, "ListUsers")
+	if got := b.call(whole, ServiceSTS, "GetCallerIdentity").value("Arn"); got != "arn:aws:sts::"+b.accountID()+":assumed-role/r/sess" {
 		t.Errorf("the session is %s", got)
 	}
 	bound := session(assume(may, role, "Policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"iam:ListRoles","Resource":"*"}]}`))
-	b.do(bound, "ListRoles")
-	b.refused(codeAccessDenied, b.ask(bound, ServiceIAM, "ListUsers"))
+	b.mustCall(bound, "ListRoles")
+	b.wantError(codeAccessDenied, b.call(bound, ServiceIAM, "ListUsers"))
 
 	// The trust policy is evaluated on every AssumeRole call. Existing sessions stay valid until
 	// they expire or the role is deleted.
-	b.do(b.root, "UpdateAssumeRolePolicy", "RoleName", "r", "PolicyDocument", trust(stranger.ID))
-	b.refused(codeAccessDenied, assume(may, role))
-	b.do(whole, "ListUsers")
+	b.mustCall(b.root, "UpdateAssumeRolePolicy", "RoleName", "r", "PolicyDocument", trust(stranger.ID))
+	b.wantError(codeAccessDenied, assume(may, role))
+	b.mustCall(whole, "ListUsers")
 	b.now.Add(int64(901 * time.Second))
-	b.refused("ExpiredToken", b.ask(whole, ServiceIAM, "ListUsers"))
-	b.do(bound, "ListRoles")
-	b.do(b.root, "DeleteRolePolicy", "RoleName", "r", "PolicyName", "p")
-	b.refused(codeAccessDenied, b.ask(bound, ServiceIAM, "ListRoles"))
-	b.do(b.root, "DeleteRole", "RoleName", "r")
-	b.refused("InvalidToken", b.ask(bound, ServiceIAM, "ListRoles"))
+	b.wantError("ExpiredToken", b.call(whole, ServiceIAM, "ListUsers"))
+	b.mustCall(bound, "ListRoles")
+	b.mustCall(b.root, "DeleteRolePolicy", "RoleName", "r", "PolicyName", "p")
+	b.wantError(codeAccessDenied, b.call(bound, ServiceIAM, "ListRoles"))
+	b.mustCall(b.root, "DeleteRole", "RoleName", "r")
+	b.wantError("InvalidToken", b.call(bound, ServiceIAM, "ListRoles"))
 }
 
-func TestSessionsOfUsers(t *testing.T) {
-	b := newBench(t)
-	ann := b.user("ann", allowAll)
-	r := b.ask(ann, ServiceSTS, "GetSessionToken", "DurationSeconds", "900")
+func TestUserSessions(t *testing.T) {
+	b := newFixture(t)
+	ann := b.createUser("ann", allowAll)
+	r := b.call(ann, ServiceSTS, "GetSessionToken", "DurationSeconds", "900")
 	s := sigv4.Credentials{AccessKey: r.value("AccessKeyId"), SecretKey: r.value("SecretAccessKey"), SessionToken: r.value("SessionToken")}
-	if got := b.ask(s, ServiceSTS, "GetCallerIdentity").value("Arn"); !strings.HasSuffix(got, ":user/ann") {
+	if got := b.call(s, ServiceSTS, "GetCallerIdentity").value("Arn"); !strings.HasSuffix(got, ":user/ann") {
 		t.Errorf("the session is %s", got)
 	}
-	b.refused(codeAccessDenied, b.ask(s, ServiceIAM, "ListUsers"))
-	b.refused(codeAccessDenied, b.ask(s, ServiceSTS, "GetSessionToken"))
-	b.refused(access.CodeValidation, b.ask(b.root, ServiceSTS, "GetSessionToken", "DurationSeconds", "3601"))
+	b.wantError(codeAccessDenied, b.call(s, ServiceIAM, "ListUsers"))
+	b.wantError(codeAccessDenied, b.call(s, ServiceSTS, "GetSessionToken"))
+	b.wantError(access.CodeValidation, b.call(b.root, ServiceSTS, "GetSessionToken", "DurationSeconds", "3601"))
 }
 
 // commonParams holds enough parameters for every operation to get through authorization.
-var parameters = []string{"UserName", "victim", "GroupName", "g", "RoleName", "r", "PolicyName", "p", "PolicyArn", "arn:aws:iam::aws:policy/AmazonS3FullAccess",
+var commonParams = []string{"UserName", "victim", "GroupName", "g", "RoleName", "r", "PolicyName", "p", "PolicyArn", "arn:aws:iam::aws:policy/AmazonS3FullAccess",
 	"PolicyDocument", allowAll, "AccessKeyId", "AKIANOTHING", "Status", "Active", "RoleArn", "arn:aws:iam::111122223333:role/r", "RoleSessionName", "sess",
 	"AssumeRolePolicyDocument", "{}", "VersionId", "v1", "Url", "https://id.example.com", parameterProvider, "arn:aws:iam::111122223333:oidc-provider/id.example.com", "ClientID", "x"}
 
 // A user without policies cannot run any operation, whether on itself or on other users, and
 // changes nothing. A user who is allowed everything except the operation is also denied. A user who
 // is allowed only that operation is authorized.
-func TestAttack_A15_EveryOperationNeedsItsPolicy(t *testing.T) {
-	b := newBench(t)
-	low := b.user("low", "")
-	b.do(b.root, "CreateUser", "UserName", "victim")
+func TestAttack_A15_EveryOperationRequiresPermission(t *testing.T) {
+	b := newFixture(t)
+	low := b.createUser("low", "")
+	b.mustCall(b.root, "CreateUser", "UserName", "victim")
 	wrong := low
 	wrong.SecretKey += "x"
-	one := b.user("one", "")
-	for name, op := range operations() {
+	one := b.createUser("one", "")
+	for name, op := range operationTable() {
 		service, action, _ := strings.Cut(name, " ")
-		if !op.open {
-			b.refused(codeMissingToken, b.ask(sigv4.Credentials{}, service, action, parameters...))
+		if !op.allowUnsigned {
+			b.wantError(codeMissingToken, b.call(sigv4.Credentials{}, service, action, commonParams...))
 		}
-		b.refused(codeBadSignature, b.ask(wrong, service, action, parameters...))
-		if op.free {
+		b.wantError(codeBadSignature, b.call(wrong, service, action, commonParams...))
+		if op.skipAuthorization {
 			continue
 		}
-		own := slices.Clone(parameters)
+		own := slices.Clone(commonParams)
 		own[1] = "low"
-		for _, p := range [][]string{parameters, own, nil} {
-			before := b.counts()
-			if r := b.ask(low, service, action, p...); r.code != codeAccessDenied {
+		for _, p := range [][]string{commonParams, own, nil} {
+			before := b.snapshot()
+			if r := b.call(low, service, action, p...); r.code != codeAccessDenied {
 				t.Errorf("%s by a user without policies: %d %s", name, r.status, r.text)
 			}
-			if after := b.counts(); after != before {
+			if after := b.snapshot(); after != before {
 				t.Errorf("%s changed something: %s, was %s", name, after, before)
 			}
 		}
 		for field, may := range map[string]bool{"NotAction": false, "Action": true} {
-			b.do(b.root, "PutUserPolicy", "UserName", "one", "PolicyName", "p", "PolicyDocument",
+			b.mustCall(b.root, "PutUserPolicy", "UserName", "one", "PolicyName", "p", "PolicyDocument",
 				`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","`+field+`":"`+service+":"+action+`","Resource":"*"}]}`)
-			if r := b.ask(one, service, action, parameters...); (r.code != codeAccessDenied) != may {
+			if r := b.call(one, service, action, commonParams...); (r.code != codeAccessDenied) != may {
 				t.Errorf("%s with %s: %d %s", name, field, r.status, r.text)
 			}
 		}
@@ -394,38 +394,38 @@ func TestAttack_A15_EveryOperationNeedsItsPolicy(t *testing.T) {
 }
 
 // snapshot returns a summary of the account's entities, policies and keys, for detecting changes.
-func (b *bench) counts() string {
+func (b *fixture) snapshot() string {
 	b.Helper()
-	r := b.do(b.root, "GetAccountSummary")
+	r := b.mustCall(b.root, "GetAccountSummary")
 	return r.text[strings.Index(r.text, "<SummaryMap>"):strings.Index(r.text, "<ResponseMetadata>")] +
-		b.do(b.root, "ListUserPolicies", "UserName", "low").value("PolicyNames") + strings.Join(b.do(b.root, "ListAccessKeys", "UserName", "low").values("AccessKeyId"), ",") +
-		b.do(b.root, "ListAttachedUserPolicies", "UserName", "low").value("PolicyArn")
+		b.mustCall(b.root, "ListUserPolicies", "UserName", "low").value("PolicyNames") + strings.Join(b.mustCall(b.root, "ListAccessKeys", "UserName", "low").values("AccessKeyId"), ",") +
+		b.mustCall(b.root, "ListAttachedUserPolicies", "UserName", "low").value("PolicyArn")
 }
 
 // A policy scoped to some users grants nothing on other users, whatever Path the request specifies.
-func TestAttack_A15_APolicyOnOneUserIsForThatOne(t *testing.T) {
-	b := newBench(t)
-	arn := "arn:aws:iam::" + b.account() + ":user/team/*"
-	low := b.user("low", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"iam:*","Resource":"`+arn+`"}]}`)
-	b.do(b.root, "CreateUser", "UserName", "in", "Path", "/team/")
-	b.do(b.root, "CreateUser", "UserName", "out")
-	b.do(low, "CreateAccessKey", "UserName", "in")
+func TestAttack_A15_PolicyAppliesOnlyToMatchingUsers(t *testing.T) {
+	b := newFixture(t)
+	arn := "arn:aws:iam::" + b.accountID() + ":user/team/*"
+	low := b.createUser("low", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"iam:*","Resource":"`+arn+`"}]}`)
+	b.mustCall(b.root, "CreateUser", "UserName", "in", "Path", "/team/")
+	b.mustCall(b.root, "CreateUser", "UserName", "out")
+	b.mustCall(low, "CreateAccessKey", "UserName", "in")
 	for _, p := range [][]string{{"UserName", "out"}, {"UserName", "out", "Path", "/team/"}, {"UserName", "OUT", "Path", "/team/"}, {}} {
-		b.refused(codeAccessDenied, b.ask(low, ServiceIAM, "CreateAccessKey", p...))
+		b.wantError(codeAccessDenied, b.call(low, ServiceIAM, "CreateAccessKey", p...))
 	}
-	b.refused(codeAccessDenied, b.ask(low, ServiceIAM, "PutUserPolicy", "UserName", "low", "PolicyName", "x", "PolicyDocument", allowAll))
+	b.wantError(codeAccessDenied, b.call(low, ServiceIAM, "PutUserPolicy", "UserName", "low", "PolicyName", "x", "PolicyDocument", allowAll))
 }
 
-func TestWhatIsNoRequest(t *testing.T) {
-	b := newBench(t)
-	b.refused(codeInvalidAction, b.ask(b.root, ServiceIAM, ""))
-	b.refused(codeInvalidAction, b.ask(b.root, ServiceIAM, "Frobnicate"))
-	b.refused(codeNotImplemented, b.ask(b.root, ServiceIAM, "CreateLoginProfile"))
-	b.refused(codeNotImplemented, b.ask(b.root, ServiceSTS, "CreateUser", "UserName", "x"))
-	b.refused(codeMalformedQuery, b.send(b.root, ServiceIAM, "Action=GetUser&Action=DeleteUser"))
-	b.refused(codeMalformedQuery, b.send(b.root, ServiceIAM, "Action=%zz"))
-	b.refused(codeRequestTooLarge, b.send(b.root, ServiceIAM, "Action=GetUser&x="+strings.Repeat("x", maxBody)))
-	b.refused(access.CodeValidation, b.ask(b.root, ServiceIAM, "DeleteUser"))
+func TestMalformedRequests(t *testing.T) {
+	b := newFixture(t)
+	b.wantError(codeInvalidAction, b.call(b.root, ServiceIAM, ""))
+	b.wantError(codeInvalidAction, b.call(b.root, ServiceIAM, "Frobnicate"))
+	b.wantError(codeNotImplemented, b.call(b.root, ServiceIAM, "CreateLoginProfile"))
+	b.wantError(codeNotImplemented, b.call(b.root, ServiceSTS, "CreateUser", "UserName", "x"))
+	b.wantError(codeMalformedQuery, b.send(b.root, ServiceIAM, "Action=GetUser&Action=DeleteUser"))
+	b.wantError(codeMalformedQuery, b.send(b.root, ServiceIAM, "Action=%zz"))
+	b.wantError(codeRequestTooLarge, b.send(b.root, ServiceIAM, "Action=GetUser&x="+strings.Repeat("x", maxBody)))
+	b.wantError(access.CodeValidation, b.call(b.root, ServiceIAM, "DeleteUser"))
 	// The signature covers the body, so a different body must be rejected.
 	body := "Action=GetUser"
 	r := httptest.NewRequest(http.MethodPost, "https://127.0.0.1:9000/", strings.NewReader("Action=DeleteUser&UserName=ann"))
@@ -441,34 +441,34 @@ func TestWhatIsNoRequest(t *testing.T) {
 
 // PowerShell saves files with a byte order mark or as UTF-16. Policies must be stored as plain
 // UTF-8.
-func TestPoliciesAreTakenAsTheyAreSaved(t *testing.T) {
-	b := newBench(t)
+func TestPolicyEncodingsAreNormalized(t *testing.T) {
+	b := newFixture(t)
 	utf16 := "\xff\xfe"
 	for _, r := range allowAll {
 		utf16 += string(r) + "\x00"
 	}
-	b.do(b.root, "CreateUser", "UserName", "ann")
+	b.mustCall(b.root, "CreateUser", "UserName", "ann")
 	for name, saved := range map[string]string{"mark": "\ufeff" + allowAll, "wide": utf16} {
-		b.do(b.root, "PutUserPolicy", "UserName", "ann", "PolicyName", name, "PolicyDocument", saved)
-		got := b.do(b.root, "GetUserPolicy", "UserName", "ann", "PolicyName", name).value("PolicyDocument")
+		b.mustCall(b.root, "PutUserPolicy", "UserName", "ann", "PolicyName", name, "PolicyDocument", saved)
+		got := b.mustCall(b.root, "GetUserPolicy", "UserName", "ann", "PolicyName", name).value("PolicyDocument")
 		if text, err := url.PathUnescape(got); err != nil || text != allowAll {
 			t.Errorf("%s: %q, %v", name, text, err)
 		}
-		arn := b.do(b.root, "CreatePolicy", "PolicyName", name, "PolicyDocument", saved).value("Arn")
-		b.do(b.root, "CreatePolicyVersion", "PolicyArn", arn, "PolicyDocument", saved)
+		arn := b.mustCall(b.root, "CreatePolicy", "PolicyName", name, "PolicyDocument", saved).value("Arn")
+		b.mustCall(b.root, "CreatePolicyVersion", "PolicyArn", arn, "PolicyDocument", saved)
 	}
-	got := b.ask(b.root, ServiceIAM, "CreatePolicy", "PolicyName", "half", "PolicyDocument", utf16[:len(utf16)-1])
-	b.refused(policy.CodeMalformedPolicyDocument, got)
+	got := b.call(b.root, ServiceIAM, "CreatePolicy", "PolicyName", "half", "PolicyDocument", utf16[:len(utf16)-1])
+	b.wantError(policy.CodeMalformedPolicyDocument, got)
 	if !strings.Contains(got.value("Message"), "UTF-16") {
 		t.Error(got.text)
 	}
 }
 
 func TestPolicyErrorsNameTheCause(t *testing.T) {
-	b := newBench(t)
-	got := b.ask(b.root, ServiceIAM, "CreatePolicy", "PolicyName", "p", "PolicyDocument",
+	b := newFixture(t)
+	got := b.call(b.root, ServiceIAM, "CreatePolicy", "PolicyName", "p", "PolicyDocument",
 		`{"Version":"2012-10-17","Statement":[{"Sid":"Read","Effect":"allow","Action":"s3:GetObject","Resource":"*"}]}`)
-	b.refused(policy.CodeMalformedPolicyDocument, got)
+	b.wantError(policy.CodeMalformedPolicyDocument, got)
 	if m := got.value("Message"); !strings.HasPrefix(m, "Syntax errors in policy. (statement 1 ") || !strings.Contains(m, "Effect must be") {
 		t.Error(m)
 	}

@@ -11,19 +11,19 @@ import (
 // keyOwner returns the name of the user whose keys the request refers to, or "" for the account's
 // root.
 func (c *call) keyOwner() (string, error) {
-	switch name := c.get("UserName"); {
+	switch name := c.param("UserName"); {
 	case name != "":
 		e, err := c.s.cfg.Store.Get(c.ctx, c.account, access.User, name)
 		if err != nil {
 			return "", err
 		}
 		return e.Name, nil
-	case c.who.IsRoot():
+	case c.caller.IsRoot():
 		return "", nil
-	case c.who.Name == "":
-		return "", fail(access.CodeValidation, "Must specify userName when calling with non-User credentials")
+	case c.caller.Name == "":
+		return "", apiError(access.CodeValidation, "Must specify userName when calling with non-User credentials")
 	}
-	return c.who.Name, nil
+	return c.caller.Name, nil
 }
 
 // parameterExpiration is a Holdfast extension that sets the expiry of an access key. Without it, a
@@ -35,27 +35,27 @@ func (c *call) createAccessKey() error {
 	if err != nil {
 		return err
 	}
-	var ends time.Time
+	var expires time.Time
 	if c.form.Has(parameterExpiration) { // reject an empty value, which may come from an unset shell variable
-		if ends, err = time.Parse(time.RFC3339, c.get(parameterExpiration)); err != nil || ends.IsZero() {
-			return fail(access.CodeValidation, "Expiration must be a time such as 2026-12-24T18:00:00Z")
+		if expires, err = time.Parse(time.RFC3339, c.param(parameterExpiration)); err != nil || expires.IsZero() {
+			return apiError(access.CodeValidation, "Expiration must be a time such as 2026-12-24T18:00:00Z")
 		}
 	}
-	if own := c.keyDeadline(); !own.IsZero() && (ends.IsZero() || ends.After(own)) {
-		ends = own // a new key must not outlive the credentials that created it
+	if deadline := c.keyDeadline(); !deadline.IsZero() && (expires.IsZero() || expires.After(deadline)) {
+		expires = deadline // a new key must not outlive the credentials that created it
 	}
-	k, secret, err := c.s.cfg.Store.CreateKey(c.ctx, c.account, user, nil, ends)
+	k, secret, err := c.s.cfg.Store.CreateKey(c.ctx, c.account, user, nil, expires)
 	if err != nil {
 		return err
 	}
-	c.noteNewKey(k.AccessKey)
-	c.out.in("AccessKey", func() {
+	c.recordNewKey(k.AccessKey)
+	c.out.writeElement("AccessKey", func() {
 		c.out.Elem("UserName", user)
 		c.out.Elem("AccessKeyId", k.AccessKey)
 		c.out.Elem("Status", c.keyStatus(k))
 		c.out.Elem("SecretAccessKey", secret.SecretKey)
-		c.out.date("CreateDate", k.Created)
-		c.out.date(parameterExpiration, k.Expires)
+		c.out.writeDate("CreateDate", k.Created)
+		c.out.writeDate(parameterExpiration, k.Expires)
 	})
 	return nil
 }
@@ -81,13 +81,13 @@ func (c *call) listAccessKeys() error {
 	if user != "" {
 		c.out.Elem("UserName", user)
 	}
-	return page(c, "AccessKeyMetadata", keys, func(k *access.Key) string { return k.AccessKey }, func(k *access.Key) {
+	return writePage(c, "AccessKeyMetadata", keys, func(k *access.Key) string { return k.AccessKey }, func(k *access.Key) {
 		c.out.Open("member")
-		c.out.Some("UserName", user)
+		c.out.ElemIfNotEmpty("UserName", user)
 		c.out.Elem("AccessKeyId", k.AccessKey)
 		c.out.Elem("Status", c.keyStatus(k))
-		c.out.date("CreateDate", k.Created)
-		c.out.date(parameterExpiration, k.Expires)
+		c.out.writeDate("CreateDate", k.Created)
+		c.out.writeDate(parameterExpiration, k.Expires)
 		c.out.Elem("HasPolicy", strconv.FormatBool(k.Policy != "")) // an extension, like Expiration
 		c.out.Close("member")
 	})
@@ -98,23 +98,23 @@ func (c *call) updateAccessKey() error {
 	if err != nil {
 		return err
 	}
-	key, err := c.must("AccessKeyId")
+	key, err := c.requiredParam("AccessKeyId")
 	if err != nil {
 		return err
 	}
-	status, err := c.must("Status")
+	status, err := c.requiredParam("Status")
 	if err != nil {
 		return err
 	}
 	if status != "Active" && status != "Inactive" {
-		return fail(access.CodeValidation, "Value '%s' at 'status' failed to satisfy constraint: Member must satisfy enum value set: [Active, Inactive]", status)
+		return apiError(access.CodeValidation, "Value '%s' at 'status' failed to satisfy constraint: Member must satisfy enum value set: [Active, Inactive]", status)
 	}
 	if status == "Active" {
 		if err := c.checkEnable(user, key); err != nil {
 			return err
 		}
 	}
-	return c.s.cfg.Store.SetKey(c.ctx, c.account, user, key, status == "Active")
+	return c.s.cfg.Store.SetKeyActive(c.ctx, c.account, user, key, status == "Active")
 }
 
 func (c *call) deleteAccessKey() error {
@@ -122,7 +122,7 @@ func (c *call) deleteAccessKey() error {
 	if err != nil {
 		return err
 	}
-	key, err := c.must("AccessKeyId")
+	key, err := c.requiredParam("AccessKeyId")
 	if err != nil {
 		return err
 	}
@@ -131,8 +131,8 @@ func (c *call) deleteAccessKey() error {
 
 // requestedKey loads the access key specified by AccessKeyId and its owner, which is nil for the
 // root. Keys of other accounts are reported as not found.
-func (c *call) namedKey() (*access.Key, *access.Entity, error) {
-	name, err := c.must("AccessKeyId")
+func (c *call) requestedKey() (*access.Key, *access.Entity, error) {
+	name, err := c.requiredParam("AccessKeyId")
 	if err != nil {
 		return nil, nil, err
 	}
@@ -141,32 +141,32 @@ func (c *call) namedKey() (*access.Key, *access.Entity, error) {
 		return nil, nil, err
 	}
 	if k.Account != c.account {
-		return nil, nil, fail(access.CodeNoSuchEntity, "The Access Key with id %s cannot be found.", name)
+		return nil, nil, apiError(access.CodeNoSuchEntity, "The Access Key with id %s cannot be found.", name)
 	}
-	owner, _, err := c.s.cfg.Store.Find(c.ctx, k.User)
+	owner, _, err := c.s.cfg.Store.FindByID(c.ctx, k.User)
 	return k, owner, err
 }
 
 // keyOwnerResource returns the owner of the requested access key as the resource to authorize, so
 // that users who manage their own keys can see when they were last used. A denial does not reveal
 // the owner.
-func keyUser(c *call) (resource, error) {
-	k, owner, err := c.namedKey()
+func keyOwnerResource(c *call) (resource, error) {
+	k, owner, err := c.requestedKey()
 	// the handler reports the error to callers that are allowed on "*"
 	if _, refused := access.AsError(err); refused {
-		return resource{arn: everything}, nil
+		return resource{arn: anyResource}, nil
 	}
 	switch {
 	case err != nil:
 		return resource{}, err
 	case owner == nil:
-		return resource{arn: access.RootARN(k.Account), told: everything}, nil
+		return resource{arn: access.RootARN(k.Account), displayARN: anyResource}, nil
 	}
-	return resource{arn: owner.ARN(), tags: owner.Tags, told: everything}, nil
+	return resource{arn: owner.ARN(), tags: owner.Tags, displayARN: anyResource}, nil
 }
 
 func (c *call) getAccessKeyLastUsed() error {
-	k, owner, err := c.namedKey()
+	k, owner, err := c.requestedKey()
 	if err != nil {
 		return err
 	}
@@ -177,9 +177,9 @@ func (c *call) getAccessKeyLastUsed() error {
 	if owner != nil {
 		c.out.Elem("UserName", owner.Name)
 	}
-	c.out.in("AccessKeyLastUsed", func() {
-		c.out.date("LastUsedDate", last.At)
-		service, region := cut(last.What)
+	c.out.writeElement("AccessKeyLastUsed", func() {
+		c.out.writeDate("LastUsedDate", last.At)
+		service, region := splitServiceRegion(last.What)
 		c.out.Elem("ServiceName", service)
 		c.out.Elem("Region", region)
 	})
@@ -188,10 +188,10 @@ func (c *call) getAccessKeyLastUsed() error {
 
 // splitServiceRegion splits a "service/region" string. It returns "N/A" for both if the string is
 // empty.
-func cut(what string) (service, region string) {
-	if what == "" {
+func splitServiceRegion(usage string) (service, region string) {
+	if usage == "" {
 		return "N/A", "N/A"
 	}
-	service, region, _ = strings.Cut(what, "/")
+	service, region, _ = strings.Cut(usage, "/")
 	return service, region
 }

@@ -25,42 +25,42 @@ import (
 // operation.
 func (c *call) checkIAMCaller(op *operation) error {
 	switch {
-	case isOwnSession(c.who):
-		return fail(codeAccessDenied, "Session credentials of a user or root cannot call IAM. Sign with an access key, or assume a role.")
-	case len(c.who.Session) > 0 && op.changes && !c.revokesKey():
-		return c.limitedByPolicy()
-	case !c.who.Ends.IsZero() && slices.Contains(trustsIssuer, c.action):
-		return fail(codeAccessDenied, "Credentials that expire cannot call %s, because the provider's tokens would outlive them. "+
+	case isOwnSession(c.caller):
+		return apiError(codeAccessDenied, "Session credentials of a user or root cannot call IAM. Sign with an access key, or assume a role.")
+	case len(c.caller.Session) > 0 && op.mutates && !c.revokesKey():
+		return c.policyLimitError()
+	case !c.caller.Ends.IsZero() && slices.Contains(issuerTrustActions, c.action):
+		return apiError(codeAccessDenied, "Credentials that expire cannot call %s, because the provider's tokens would outlive them. "+
 			"Sign with an access key that does not expire.", c.action)
 	}
 	return nil
 }
 
 // issuerTrustActions lists the operations that extend the set of tokens that the account accepts.
-var trustsIssuer = []string{"CreateOpenIDConnectProvider", "AddClientIDToOpenIDConnectProvider", "UpdateOpenIDConnectProviderThumbprint"}
+var issuerTrustActions = []string{"CreateOpenIDConnectProvider", "AddClientIDToOpenIDConnectProvider", "UpdateOpenIDConnectProviderThumbprint"}
 
 // isOwnSession reports whether caller is a session that a user or a root created for itself.
-func isOwnSession(who *access.Identity) bool {
-	return who.Temporary && (who.Type == policy.User || who.IsRoot())
+func isOwnSession(caller *access.Identity) bool {
+	return caller.Temporary && (caller.Type == policy.User || caller.IsRoot())
 }
 
 // revokesKey reports whether the request deletes or disables an access key.
 func (c *call) revokesKey() bool {
-	return c.action == "DeleteAccessKey" || c.action == "UpdateAccessKey" && c.get("Status") == "Inactive"
+	return c.action == "DeleteAccessKey" || c.action == "UpdateAccessKey" && c.param("Status") == "Inactive"
 }
 
-func (c *call) limitedByPolicy() error {
-	return fail(codeAccessDenied, "An access key or session that has its own policy cannot call %s, because the result would not "+
+func (c *call) policyLimitError() error {
+	return apiError(codeAccessDenied, "An access key or session that has its own policy cannot call %s, because the result would not "+
 		"be limited by that policy. Use a user or role with the required permissions instead.", c.action)
 }
 
 // keyDeadline returns the latest expiry of access keys that derive from the caller, or zero for
 // none.
 func (c *call) keyDeadline() time.Time {
-	if who := c.who; isOwnSession(who) && (who.Ends.IsZero() || who.Expires.Before(who.Ends)) {
+	if who := c.caller; isOwnSession(who) && (who.Ends.IsZero() || who.Expires.Before(who.Ends)) {
 		return who.Expires
 	}
-	return c.who.Ends
+	return c.caller.Ends
 }
 
 // checkEnable returns an error if the caller tries to enable an access key that outlives its own
@@ -79,6 +79,6 @@ func (c *call) checkEnable(user, accessKey string) error {
 			return nil
 		}
 	}
-	return fail(codeAccessDenied, "These credentials expire at %s, and can enable only access keys that expire by then.",
+	return apiError(codeAccessDenied, "These credentials expire at %s, and can enable only access keys that expire by then.",
 		deadline.UTC().Format(time.RFC3339))
 }

@@ -8,162 +8,162 @@ import (
 )
 
 // operationTable returns all IAM and STS operations, keyed by service and action.
-func operations() map[string]operation {
+func operationTable() map[string]operation {
 	all := map[string]operation{
-		"sts GetCallerIdentity": {do: (*call).getCallerIdentity, free: true},
-		"sts GetSessionToken":   {do: (*call).getSessionToken, free: true, secret: true},
+		"sts GetCallerIdentity": {handle: (*call).getCallerIdentity, skipAuthorization: true},
+		"sts GetSessionToken":   {handle: (*call).getSessionToken, skipAuthorization: true, returnsSecret: true},
 		// authorized by the trust policy and the caller's policies
-		"sts AssumeRole": {do: (*call).assumeRole, free: true, secret: true},
+		"sts AssumeRole": {handle: (*call).assumeRole, skipAuthorization: true, returnsSecret: true},
 		// authorized by the trust policy only
-		"sts " + actionWebIdentity: {do: (*call).assumeRoleWithWebIdentity, free: true, open: true, secret: true},
+		"sts " + actionWebIdentity: {handle: (*call).assumeRoleWithWebIdentity, skipAuthorization: true, allowUnsigned: true, returnsSecret: true},
 
-		"iam GetAccountSummary":  {do: (*call).getAccountSummary},
-		"iam ListAccountAliases": {do: (*call).listAccountAliases},
+		"iam GetAccountSummary":  {handle: (*call).getAccountSummary},
+		"iam ListAccountAliases": {handle: (*call).listAccountAliases},
 		// These resources cannot be created, but tools query them before deleting a user or role.
-		"iam ListInstanceProfilesForRole":    {do: none(access.Role, "InstanceProfiles"), about: entity(access.Role)},
-		"iam ListMFADevices":                 {do: none(access.User, "MFADevices"), about: userOrSelf},
-		"iam ListVirtualMFADevices":          {do: none(access.User, "VirtualMFADevices")},
-		"iam ListSSHPublicKeys":              {do: none(access.User, "SSHPublicKeys"), about: userOrSelf},
-		"iam ListSigningCertificates":        {do: none(access.User, "Certificates"), about: userOrSelf},
-		"iam ListServiceSpecificCredentials": {do: none(access.User, "ServiceSpecificCredentials"), about: userOrSelf},
-		"iam DeleteLoginProfile":             {do: (*call).deleteLoginProfile, about: userOrSelf},
+		"iam ListInstanceProfilesForRole":    {handle: emptyListHandler(access.Role, "InstanceProfiles"), resource: entityResource(access.Role)},
+		"iam ListMFADevices":                 {handle: emptyListHandler(access.User, "MFADevices"), resource: userOrCallerResource},
+		"iam ListVirtualMFADevices":          {handle: emptyListHandler(access.User, "VirtualMFADevices")},
+		"iam ListSSHPublicKeys":              {handle: emptyListHandler(access.User, "SSHPublicKeys"), resource: userOrCallerResource},
+		"iam ListSigningCertificates":        {handle: emptyListHandler(access.User, "Certificates"), resource: userOrCallerResource},
+		"iam ListServiceSpecificCredentials": {handle: emptyListHandler(access.User, "ServiceSpecificCredentials"), resource: userOrCallerResource},
+		"iam DeleteLoginProfile":             {handle: (*call).deleteLoginProfile, resource: userOrCallerResource},
 
-		"iam GetUser":             {do: (*call).getUser, about: userOrSelf},
-		"iam UpdateUser":          {do: rename(access.User), about: entity(access.User), changes: true},
-		"iam ListGroupsForUser":   {do: (*call).listGroupsForUser, about: entity(access.User)},
-		"iam GetGroup":            {do: (*call).getGroup, about: entity(access.Group)},
-		"iam UpdateGroup":         {do: rename(access.Group), about: entity(access.Group), changes: true},
-		"iam AddUserToGroup":      {do: (*call).addUserToGroup, about: entity(access.Group), changes: true},
-		"iam RemoveUserFromGroup": {do: (*call).removeUserFromGroup, about: entity(access.Group), changes: true},
+		"iam GetUser":             {handle: (*call).getUser, resource: userOrCallerResource},
+		"iam UpdateUser":          {handle: renameHandler(access.User), resource: entityResource(access.User), mutates: true},
+		"iam ListGroupsForUser":   {handle: (*call).listGroupsForUser, resource: entityResource(access.User)},
+		"iam GetGroup":            {handle: (*call).getGroup, resource: entityResource(access.Group)},
+		"iam UpdateGroup":         {handle: renameHandler(access.Group), resource: entityResource(access.Group), mutates: true},
+		"iam AddUserToGroup":      {handle: (*call).addUserToGroup, resource: entityResource(access.Group), mutates: true},
+		"iam RemoveUserFromGroup": {handle: (*call).removeUserFromGroup, resource: entityResource(access.Group), mutates: true},
 
-		"iam GetRole":                {do: (*call).getRole, about: entity(access.Role)},
-		"iam UpdateRole":             {do: (*call).updateRole, about: entity(access.Role), changes: true},
-		"iam UpdateRoleDescription":  {do: (*call).updateRoleDescription, about: entity(access.Role), changes: true},
-		"iam UpdateAssumeRolePolicy": {do: (*call).updateAssumeRolePolicy, about: entity(access.Role), changes: true},
+		"iam GetRole":                {handle: (*call).getRole, resource: entityResource(access.Role)},
+		"iam UpdateRole":             {handle: (*call).updateRole, resource: entityResource(access.Role), mutates: true},
+		"iam UpdateRoleDescription":  {handle: (*call).updateRoleDescription, resource: entityResource(access.Role), mutates: true},
+		"iam UpdateAssumeRolePolicy": {handle: (*call).updateAssumeRolePolicy, resource: entityResource(access.Role), mutates: true},
 
-		"iam CreateAccessKey":      {do: (*call).createAccessKey, about: userOrSelf, changes: true, secret: true},
-		"iam ListAccessKeys":       {do: (*call).listAccessKeys, about: userOrSelf},
-		"iam UpdateAccessKey":      {do: (*call).updateAccessKey, about: userOrSelf, changes: true},
-		"iam DeleteAccessKey":      {do: (*call).deleteAccessKey, about: userOrSelf, changes: true},
-		"iam GetAccessKeyLastUsed": {do: (*call).getAccessKeyLastUsed, about: keyUser},
+		"iam CreateAccessKey":      {handle: (*call).createAccessKey, resource: userOrCallerResource, mutates: true, returnsSecret: true},
+		"iam ListAccessKeys":       {handle: (*call).listAccessKeys, resource: userOrCallerResource},
+		"iam UpdateAccessKey":      {handle: (*call).updateAccessKey, resource: userOrCallerResource, mutates: true},
+		"iam DeleteAccessKey":      {handle: (*call).deleteAccessKey, resource: userOrCallerResource, mutates: true},
+		"iam GetAccessKeyLastUsed": {handle: (*call).getAccessKeyLastUsed, resource: keyOwnerResource},
 
-		"iam CreatePolicy":            {do: (*call).createPolicy, about: newPolicy, changes: true},
-		"iam GetPolicy":               {do: (*call).getPolicy, about: managed},
-		"iam ListPolicies":            {do: (*call).listPolicies, about: place("policy")},
-		"iam DeletePolicy":            {do: (*call).deletePolicy, about: managed, changes: true},
-		"iam CreatePolicyVersion":     {do: (*call).createPolicyVersion, about: managed, changes: true},
-		"iam ListPolicyVersions":      {do: (*call).listPolicyVersions, about: managed},
-		"iam GetPolicyVersion":        {do: (*call).getPolicyVersion, about: managed},
-		"iam SetDefaultPolicyVersion": {do: (*call).setDefaultPolicyVersion, about: managed, changes: true},
-		"iam DeletePolicyVersion":     {do: (*call).deletePolicyVersion, about: managed, changes: true},
-		"iam ListEntitiesForPolicy":   {do: (*call).listEntitiesForPolicy, about: managed},
-		"iam TagPolicy":               {do: (*call).retagPolicy, about: managed, changes: true},
-		"iam UntagPolicy":             {do: (*call).retagPolicy, about: managed, changes: true},
-		"iam ListPolicyTags":          {do: (*call).listPolicyTags, about: managed},
-		"iam SimulateCustomPolicy":    {do: (*call).simulateCustomPolicy},
+		"iam CreatePolicy":            {handle: (*call).createPolicy, resource: newPolicyResource, mutates: true},
+		"iam GetPolicy":               {handle: (*call).getPolicy, resource: policyResource},
+		"iam ListPolicies":            {handle: (*call).listPolicies, resource: pathPrefixResource("policy")},
+		"iam DeletePolicy":            {handle: (*call).deletePolicy, resource: policyResource, mutates: true},
+		"iam CreatePolicyVersion":     {handle: (*call).createPolicyVersion, resource: policyResource, mutates: true},
+		"iam ListPolicyVersions":      {handle: (*call).listPolicyVersions, resource: policyResource},
+		"iam GetPolicyVersion":        {handle: (*call).getPolicyVersion, resource: policyResource},
+		"iam SetDefaultPolicyVersion": {handle: (*call).setDefaultPolicyVersion, resource: policyResource, mutates: true},
+		"iam DeletePolicyVersion":     {handle: (*call).deletePolicyVersion, resource: policyResource, mutates: true},
+		"iam ListEntitiesForPolicy":   {handle: (*call).listEntitiesForPolicy, resource: policyResource},
+		"iam TagPolicy":               {handle: (*call).updatePolicyTags, resource: policyResource, mutates: true},
+		"iam UntagPolicy":             {handle: (*call).updatePolicyTags, resource: policyResource, mutates: true},
+		"iam ListPolicyTags":          {handle: (*call).listPolicyTags, resource: policyResource},
+		"iam SimulateCustomPolicy":    {handle: (*call).simulateCustomPolicy},
 	}
-	providerOperations(all)
+	addProviderOperations(all)
 	for _, k := range []access.Kind{access.User, access.Group, access.Role} {
-		kindOperations(all, k)
+		addEntityOperations(all, k)
 	}
 	return all
 }
 
 // emptyListHandler returns a handler that responds with an empty list. If the request specifies a
 // user or role, it must exist.
-func none(k access.Kind, element string) func(*call) error {
+func emptyListHandler(k access.Kind, element string) func(*call) error {
 	return func(c *call) error {
-		if c.get(title(k)+"Name") != "" {
-			if _, err := c.named(k); err != nil {
+		if c.param(kindTitle(k)+"Name") != "" {
+			if _, err := c.requestedEntity(k); err != nil {
 				return err
 			}
 		}
-		c.out.in(element, func() {})
+		c.out.writeElement(element, func() {})
 		c.out.Boolean("IsTruncated", false)
 		return nil
 	}
 }
 
 func (c *call) deleteLoginProfile() error {
-	return fail(access.CodeNoSuchEntity, "Login Profile for User %s cannot be found.", cmp.Or(c.get("UserName"), c.who.Name))
+	return apiError(access.CodeNoSuchEntity, "Login Profile for User %s cannot be found.", cmp.Or(c.param("UserName"), c.caller.Name))
 }
 
 // kindTitle returns the capitalized name of k as it appears in operation names, such as "User".
-func title(k access.Kind) string { return strings.ToUpper(k.String()[:1]) + k.String()[1:] }
+func kindTitle(k access.Kind) string { return strings.ToUpper(k.String()[:1]) + k.String()[1:] }
 
 // addEntityOperations adds the operations that users, groups and roles have in common.
-func kindOperations(all map[string]operation, k access.Kind) {
-	name := title(k)
-	one := entity(k)
+func addEntityOperations(all map[string]operation, k access.Kind) {
+	name := kindTitle(k)
+	one := entityResource(k)
 	add := func(action string, do func(*call, access.Kind) error, about func(*call) (resource, error), changes bool) {
-		all["iam "+action] = operation{do: func(c *call) error { return do(c, k) }, about: about, changes: changes}
+		all["iam "+action] = operation{handle: func(c *call) error { return do(c, k) }, resource: about, mutates: changes}
 	}
-	add("Create"+name, (*call).create, one, true)
-	add("Delete"+name, (*call).remove, one, true)
-	add("List"+name+"s", (*call).listEntities, place(k.String()), false)
-	add("Put"+name+"Policy", (*call).putInline, one, true)
-	add("Get"+name+"Policy", (*call).getInline, one, false)
-	add("Delete"+name+"Policy", (*call).deleteInline, one, true)
-	add("List"+name+"Policies", (*call).listInline, one, false)
-	add("Attach"+name+"Policy", (*call).attach, one, true)
-	add("Detach"+name+"Policy", (*call).detach, one, true)
-	add("ListAttached"+name+"Policies", (*call).listAttached, one, false)
+	add("Create"+name, (*call).createEntity, one, true)
+	add("Delete"+name, (*call).deleteEntity, one, true)
+	add("List"+name+"s", (*call).listEntities, pathPrefixResource(k.String()), false)
+	add("Put"+name+"Policy", (*call).putInlinePolicy, one, true)
+	add("Get"+name+"Policy", (*call).getInlinePolicy, one, false)
+	add("Delete"+name+"Policy", (*call).deleteInlinePolicy, one, true)
+	add("List"+name+"Policies", (*call).listInlinePolicies, one, false)
+	add("Attach"+name+"Policy", (*call).attachPolicy, one, true)
+	add("Detach"+name+"Policy", (*call).detachPolicy, one, true)
+	add("ListAttached"+name+"Policies", (*call).listAttachedPolicies, one, false)
 	if k == access.Group { // groups have no tags, as on AWS
 		return
 	}
-	add("Tag"+name, (*call).retag, one, true)
-	add("Untag"+name, (*call).retag, one, true)
+	add("Tag"+name, (*call).updateTags, one, true)
+	add("Untag"+name, (*call).updateTags, one, true)
 	add("List"+name+"Tags", (*call).listTags, one, false)
 }
 
 // resource is the target of an operation, for policy evaluation.
 type resource struct {
-	arn  string
-	tags []access.Tag
-	told string // replaces arn in denial messages if arn would leak information
+	arn        string
+	tags       []access.Tag
+	displayARN string // replaces arn in denial messages if arn would leak information
 }
 
 // anyResource is the ARN used to authorize operations that have no specific resource.
-const everything = "*"
+const anyResource = "*"
 
 // entityResource returns a resolver for the user, group or role specified in the request. If the
 // entity does not exist, the resolver returns the ARN that it would be created with.
-func entity(k access.Kind) func(*call) (resource, error) {
-	return func(c *call) (resource, error) { return c.entity(k, c.get(title(k)+"Name")) }
+func entityResource(k access.Kind) func(*call) (resource, error) {
+	return func(c *call) (resource, error) { return c.resolveEntityResource(k, c.param(kindTitle(k)+"Name")) }
 }
 
-func (c *call) entity(k access.Kind, name string) (resource, error) {
+func (c *call) resolveEntityResource(k access.Kind, name string) (resource, error) {
 	e, err := c.s.cfg.Store.Get(c.ctx, c.account, k, name)
 	switch {
 	case err == nil:
 		return resource{arn: e.ARN(), tags: e.Tags}, nil
-	case !access.IsAbsent(err): // the entity may exist, so do not fall back to the request's Path
+	case !access.IsNotFound(err): // the entity may exist, so do not fall back to the request's Path
 		return resource{}, err
 	}
-	return resource{arn: access.ARN(c.account, k.String(), slashed(c.get("Path")), name)}, nil
+	return resource{arn: access.ARN(c.account, k.String(), pathOrRoot(c.param("Path")), name)}, nil
 }
 
 // userOrCallerResource returns the user specified in the request, or else the caller, who may be
 // the root.
-func userOrSelf(c *call) (resource, error) {
-	name := cmp.Or(c.get("UserName"), c.who.Name)
+func userOrCallerResource(c *call) (resource, error) {
+	name := cmp.Or(c.param("UserName"), c.caller.Name)
 	if name == "" {
-		return resource{arn: c.who.ARN}, nil
+		return resource{arn: c.caller.ARN}, nil
 	}
-	return c.entity(access.User, name)
+	return c.resolveEntityResource(access.User, name)
 }
 
 // pathPrefixResource returns a resolver for all resources of a kind under the request's PathPrefix.
-func place(kind string) func(*call) (resource, error) {
+func pathPrefixResource(kind string) func(*call) (resource, error) {
 	return func(c *call) (resource, error) {
-		return resource{arn: access.ARN(c.account, kind, slashed(c.get("PathPrefix")), "")}, nil
+		return resource{arn: access.ARN(c.account, kind, pathOrRoot(c.param("PathPrefix")), "")}, nil
 	}
 }
 
 // policyResource returns the managed policy specified in the request. An invalid or unknown ARN is
 // left for the handler to reject.
-func managed(c *call) (resource, error) {
-	r := resource{arn: c.get("PolicyArn")}
+func policyResource(c *call) (resource, error) {
+	r := resource{arn: c.param("PolicyArn")}
 	m, err := c.s.cfg.Store.Policy(c.ctx, c.account, r.arn)
 	if _, refused := access.AsError(err); err != nil && !refused {
 		return r, err
@@ -174,11 +174,11 @@ func managed(c *call) (resource, error) {
 	return r, nil
 }
 
-func newPolicy(c *call) (resource, error) {
-	return resource{arn: access.ARN(c.account, "policy", slashed(c.get("Path")), c.get("PolicyName"))}, nil
+func newPolicyResource(c *call) (resource, error) {
+	return resource{arn: access.ARN(c.account, "policy", pathOrRoot(c.param("Path")), c.param("PolicyName"))}, nil
 }
 
-func slashed(path string) string {
+func pathOrRoot(path string) string {
 	if path == "" {
 		return "/"
 	}

@@ -12,35 +12,35 @@ import (
 
 // maxOwnSessionDuration is the maximum duration of a session created by AssumeRole without a role.
 // It matches MinIO. The store applies a shorter limit to root sessions.
-const maxOwn = 7 * 24 * time.Hour
+const maxOwnSessionDuration = 7 * 24 * time.Hour
 
 // assumeWithoutRole implements AssumeRole without a RoleArn, as sent by MinIO clients. It creates a
 // session for the caller, optionally restricted by a policy. The session is valid only as long as
 // the caller's access key.
-func (c *call) ownSession() error {
-	if c.who.Temporary {
-		return fail(codeAccessDenied, "Cannot call AssumeRole without RoleArn with session credentials")
+func (c *call) assumeWithoutRole() error {
+	if c.caller.Temporary {
+		return apiError(codeAccessDenied, "Cannot call AssumeRole without RoleArn with session credentials")
 	}
 	for name := range c.form.Values {
 		// tags affect authorization, so only a role's trust policy can allow them
 		if strings.HasPrefix(name, "Tags.") {
-			return fail(codeInvalidParameter, "Only role sessions can have tags. Remove the parameter %.40s.", name)
+			return apiError(codeInvalidParameter, "Only role sessions can have tags. Remove the parameter %.40s.", name)
 		}
 	}
-	var t access.Terms
+	var t access.SessionOptions
 	var err error
 	if c.form.Has("Policy") { // an accidentally empty policy must not grant full access
-		if t.Policy, err = c.document("Policy"); err != nil {
+		if t.Policy, err = c.policyParam("Policy"); err != nil {
 			return err
 		}
 	}
-	if t.PolicyARNs, err = c.list("PolicyArns", ".arn"); err != nil {
+	if t.PolicyARNs, err = c.listParam("PolicyArns", ".arn"); err != nil {
 		return err
 	}
-	if t.Duration, err = c.duration(defaultAssumed, maxOwn); err != nil {
+	if t.Duration, err = c.sessionDuration(defaultRoleDuration, maxOwnSessionDuration); err != nil {
 		return err
 	}
-	s, err := c.s.cfg.Store.SessionOf(c.ctx, c.who, c.key, t)
+	s, err := c.s.cfg.Store.NewUserSession(c.ctx, c.caller, c.accessKey, t)
 	if err == nil {
 		c.writeCredentials(&s)
 	}

@@ -16,7 +16,7 @@ import (
 
 const listRoles = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"iam:ListRoles","Resource":"*"}]}`
 
-func credentialsIn(t *testing.T, r reply) sigv4.Credentials {
+func mustParseCredentials(t *testing.T, r reply) sigv4.Credentials {
 	t.Helper()
 	if r.status != http.StatusOK {
 		t.Fatalf("%d %s", r.status, r.text)
@@ -26,9 +26,9 @@ func credentialsIn(t *testing.T, r reply) sigv4.Credentials {
 
 // Without a role, AssumeRole creates a session for the caller. The session is limited by both its
 // own policy and the caller's, and cannot create further sessions.
-func TestAssumeRoleWithoutRoleBoundsCaller(t *testing.T) {
-	b := newBench(t)
-	bound := credentialsIn(t, b.ask(b.root, ServiceSTS, "AssumeRole", "Policy", listRoles, "DurationSeconds", "604800"))
+func TestAssumeRoleWithoutRoleRestrictsCaller(t *testing.T) {
+	b := newFixture(t)
+	bound := mustParseCredentials(t, b.call(b.root, ServiceSTS, "AssumeRole", "Policy", listRoles, "DurationSeconds", "604800"))
 	found, _, err := b.store.Lookup(t.Context(), bound.AccessKey)
 	if err == nil {
 		found, err = found.Session(t.Context(), bound.SessionToken)
@@ -40,27 +40,27 @@ func TestAssumeRoleWithoutRoleBoundsCaller(t *testing.T) {
 		t.Errorf("session policies = %v, want the policy of the request", got)
 	}
 	for _, action := range []string{"AssumeRole", "GetSessionToken"} {
-		b.refused(codeAccessDenied, b.ask(bound, ServiceSTS, action))
+		b.wantError(codeAccessDenied, b.call(bound, ServiceSTS, action))
 	}
-	ann := b.user("ann", "")
-	if got := b.ask(credentialsIn(t, b.ask(ann, ServiceSTS, "AssumeRole")), ServiceSTS, "GetCallerIdentity").value("Arn"); !strings.HasSuffix(got, ":user/ann") {
+	ann := b.createUser("ann", "")
+	if got := b.call(mustParseCredentials(t, b.call(ann, ServiceSTS, "AssumeRole")), ServiceSTS, "GetCallerIdentity").value("Arn"); !strings.HasSuffix(got, ":user/ann") {
 		t.Errorf("the session is %s", got)
 	}
 	// as from an unset shell variable
-	if r := b.ask(b.root, ServiceSTS, "AssumeRole", "Policy", ""); r.status != http.StatusBadRequest {
+	if r := b.call(b.root, ServiceSTS, "AssumeRole", "Policy", ""); r.status != http.StatusBadRequest {
 		t.Errorf("an empty policy: %d %s", r.status, r.text)
 	}
-	b.refused(codeInvalidParameter, b.ask(ann, ServiceSTS, "AssumeRole", "Tags.member.1.Key", "team", "Tags.member.1.Value", "admins"))
-	b.refused(access.CodeValidation, b.ask(ann, ServiceSTS, "AssumeRole", "DurationSeconds", "604801"))
+	b.wantError(codeInvalidParameter, b.call(ann, ServiceSTS, "AssumeRole", "Tags.member.1.Key", "team", "Tags.member.1.Value", "admins"))
+	b.wantError(access.CodeValidation, b.call(ann, ServiceSTS, "AssumeRole", "DurationSeconds", "604801"))
 	// as from an unset shell variable
-	b.refused(access.CodeValidation, b.ask(ann, ServiceSTS, "AssumeRole", "RoleArn", ""))
+	b.wantError(access.CodeValidation, b.call(ann, ServiceSTS, "AssumeRole", "RoleArn", ""))
 }
 
 // A presigned STS form creates sessions until it expires or its access key is revoked. IAM does not
 // accept presigned forms.
-func TestFormSignedAheadOfTime(t *testing.T) {
-	b := newBench(t)
-	ann := b.user("ann", allowAll)
+func TestPresignedForm(t *testing.T) {
+	b := newFixture(t)
+	ann := b.createUser("ann", allowAll)
 	presign := func(service, body string) func(sent string) reply {
 		r := httptest.NewRequest(http.MethodPost, "https://127.0.0.1:9000/", nil)
 		sum := sha256.Sum256([]byte(body))
@@ -79,21 +79,21 @@ func TestFormSignedAheadOfTime(t *testing.T) {
 	}
 	form := url.Values{"Action": {"AssumeRole"}, "Policy": {listRoles}}.Encode()
 	link := presign(ServiceSTS, form)
-	session := credentialsIn(t, link(form))
+	session := mustParseCredentials(t, link(form))
 	if r := link(url.Values{"Action": {"AssumeRole"}}.Encode()); r.status == http.StatusOK {
 		t.Error("the link makes a session without its policy")
 	}
-	b.refused(codeMissingToken, presign(ServiceIAM, "Action=ListUsers")("Action=ListUsers"))
+	b.wantError(codeMissingToken, presign(ServiceIAM, "Action=ListUsers")("Action=ListUsers"))
 
-	b.do(b.root, "UpdateAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKey, "Status", "Inactive")
+	b.mustCall(b.root, "UpdateAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKey, "Status", "Inactive")
 	if r := link(form); r.status == http.StatusOK {
 		t.Error("the link works without its access key")
 	}
-	if r := b.ask(session, ServiceSTS, "GetCallerIdentity"); r.status == http.StatusOK {
+	if r := b.call(session, ServiceSTS, "GetCallerIdentity"); r.status == http.StatusOK {
 		t.Error("a session of the link works without the access key")
 	}
-	b.do(b.root, "UpdateAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKey, "Status", "Active")
-	credentialsIn(t, link(form))
+	b.mustCall(b.root, "UpdateAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKey, "Status", "Active")
+	mustParseCredentials(t, link(form))
 	b.now.Add(int64(time.Hour + time.Second))
-	b.refused(codeAccessDenied, link(form))
+	b.wantError(codeAccessDenied, link(form))
 }

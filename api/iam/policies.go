@@ -13,69 +13,69 @@ import (
 
 // entityAndPolicyParam returns the entity specified in the request and the value of the required
 // parameter that identifies a policy.
-func (c *call) subject(k access.Kind, parameter string) (*access.Entity, string, error) {
-	p, err := c.must(parameter)
+func (c *call) entityAndPolicyParam(k access.Kind, parameter string) (*access.Entity, string, error) {
+	p, err := c.requiredParam(parameter)
 	if err != nil {
 		return nil, "", err
 	}
-	e, err := c.named(k)
+	e, err := c.requestedEntity(k)
 	return e, p, err
 }
 
-func (c *call) putInline(k access.Kind) error {
-	e, name, err := c.subject(k, "PolicyName")
+func (c *call) putInlinePolicy(k access.Kind) error {
+	e, name, err := c.entityAndPolicyParam(k, "PolicyName")
 	if err != nil {
 		return err
 	}
-	doc, err := c.document("PolicyDocument")
+	doc, err := c.policyParam("PolicyDocument")
 	if err != nil {
 		return err
 	}
 	return c.s.cfg.Store.PutInline(c.ctx, c.account, k, e.Name, name, doc)
 }
 
-func (c *call) getInline(k access.Kind) error {
-	e, name, err := c.subject(k, "PolicyName")
+func (c *call) getInlinePolicy(k access.Kind) error {
+	e, name, err := c.entityAndPolicyParam(k, "PolicyName")
 	if err != nil {
 		return err
 	}
 	doc, ok := e.Inline[name]
 	if !ok {
-		return fail(access.CodeNoSuchEntity, "The %s policy with name %s cannot be found.", k, name)
+		return apiError(access.CodeNoSuchEntity, "The %s policy with name %s cannot be found.", k, name)
 	}
-	c.out.result = true
-	c.out.Elem(title(k)+"Name", e.Name)
+	c.out.hasResult = true
+	c.out.Elem(kindTitle(k)+"Name", e.Name)
 	c.out.Elem("PolicyName", name)
-	c.out.document("PolicyDocument", doc)
+	c.out.writeDocument("PolicyDocument", doc)
 	return nil
 }
 
-func (c *call) deleteInline(k access.Kind) error {
-	e, name, err := c.subject(k, "PolicyName")
+func (c *call) deleteInlinePolicy(k access.Kind) error {
+	e, name, err := c.entityAndPolicyParam(k, "PolicyName")
 	if err != nil {
 		return err
 	}
 	return c.s.cfg.Store.DeleteInline(c.ctx, c.account, k, e.Name, name)
 }
 
-func (c *call) listInline(k access.Kind) error {
-	e, err := c.named(k)
+func (c *call) listInlinePolicies(k access.Kind) error {
+	e, err := c.requestedEntity(k)
 	if err != nil {
 		return err
 	}
-	return page(c, "PolicyNames", e.InlineNames(), func(s string) string { return s }, func(s string) { c.out.Elem("member", s) })
+	return writePage(c, "PolicyNames", e.InlineNames(), func(s string) string { return s }, func(s string) { c.out.Elem("member", s) })
 }
 
-func (c *call) attach(k access.Kind) error {
-	e, arn, err := c.subject(k, "PolicyArn")
+func (c *call) attachPolicy(k access.Kind) error {
+	e, arn, err := c.entityAndPolicyParam(k, "PolicyArn")
 	if err != nil {
 		return err
 	}
 	return c.s.cfg.Store.Attach(c.ctx, c.account, k, e.Name, arn)
 }
 
-func (c *call) detach(k access.Kind) error {
-	e, arn, err := c.subject(k, "PolicyArn")
+func (c *call) detachPolicy(k access.Kind) error {
+	e, arn, err := c.entityAndPolicyParam(k, "PolicyArn")
 	if err != nil {
 		return err
 	}
@@ -83,19 +83,19 @@ func (c *call) detach(k access.Kind) error {
 }
 
 // listAttachedPolicies lists the managed policies attached to an entity, omitting deleted ones.
-func (c *call) listAttached(k access.Kind) error {
-	e, err := c.named(k)
+func (c *call) listAttachedPolicies(k access.Kind) error {
+	e, err := c.requestedEntity(k)
 	if err != nil {
 		return err
 	}
-	var all []*access.Managed
-	prefix := c.get("PathPrefix")
+	var all []*access.ManagedPolicy
+	prefix := c.param("PathPrefix")
 	for _, a := range e.Attached {
 		if m, err := c.s.cfg.Store.Policy(c.ctx, c.account, a.ARN); err == nil && m.ID == a.ID && strings.HasPrefix(m.Path, prefix) {
 			all = append(all, m)
 		}
 	}
-	return page(c, "AttachedPolicies", all, policyName, func(m *access.Managed) {
+	return writePage(c, "AttachedPolicies", all, policyName, func(m *access.ManagedPolicy) {
 		c.out.Open("member")
 		c.out.Elem("PolicyName", m.Name)
 		c.out.Elem("PolicyArn", m.ARN())
@@ -103,67 +103,67 @@ func (c *call) listAttached(k access.Kind) error {
 	})
 }
 
-func policyName(m *access.Managed) string { return m.Name }
+func policyName(m *access.ManagedPolicy) string { return m.Name }
 
 func (c *call) createPolicy() error {
-	name, err := c.must("PolicyName")
+	name, err := c.requiredParam("PolicyName")
 	if err != nil {
 		return err
 	}
-	doc, err := c.document("PolicyDocument")
+	doc, err := c.policyParam("PolicyDocument")
 	if err != nil {
 		return err
 	}
-	m := access.Managed{Account: c.account, Name: name, Path: c.get("Path"), Description: c.get("Description")}
-	if m.Tags, err = c.tags(); err != nil {
+	m := access.ManagedPolicy{Account: c.account, Name: name, Path: c.param("Path"), Description: c.param("Description")}
+	if m.Tags, err = c.tagsParam(); err != nil {
 		return err
 	}
-	made, err := c.s.cfg.Store.CreatePolicy(c.ctx, m, doc)
+	created, err := c.s.cfg.Store.CreatePolicy(c.ctx, m, doc)
 	if err == nil {
-		c.out.in("Policy", func() { c.policyFields(made, 0) })
+		c.out.writeElement("Policy", func() { c.writePolicyFields(created, 0) })
 	}
 	return err
 }
 
-func (c *call) policyFields(m *access.Managed, holders int) {
+func (c *call) writePolicyFields(m *access.ManagedPolicy, attachments int) {
 	x := c.out
 	x.Elem("PolicyName", m.Name)
 	x.Elem("PolicyId", m.ID)
 	x.Elem("Arn", m.ARN())
 	x.Elem("Path", m.Path)
 	x.Elem("DefaultVersionId", m.Default)
-	x.Number("AttachmentCount", int64(holders))
+	x.Number("AttachmentCount", int64(attachments))
 	x.Number("PermissionsBoundaryUsageCount", 0)
 	x.Boolean("IsAttachable", true)
-	x.Some("Description", m.Description)
-	x.date("CreateDate", m.Created)
-	x.date("UpdateDate", m.Updated)
+	x.ElemIfNotEmpty("Description", m.Description)
+	x.writeDate("CreateDate", m.Created)
+	x.writeDate("UpdateDate", m.Updated)
 	if len(m.Tags) > 0 {
 		c.writeTags(m.Tags)
 	}
 }
 
 // requestedPolicy loads the managed policy specified by PolicyArn.
-func (c *call) policy() (*access.Managed, error) {
-	arn, err := c.must("PolicyArn")
+func (c *call) requestedPolicy() (*access.ManagedPolicy, error) {
+	arn, err := c.requiredParam("PolicyArn")
 	if err != nil {
 		return nil, err
 	}
 	return c.s.cfg.Store.Policy(c.ctx, c.account, arn)
 }
 
-func (c *call) holders(m *access.Managed) ([]*access.Entity, error) {
-	return c.s.cfg.Store.Holders(c.ctx, c.account, m)
+func (c *call) attachedEntities(m *access.ManagedPolicy) ([]*access.Entity, error) {
+	return c.s.cfg.Store.EntitiesWithPolicy(c.ctx, c.account, m)
 }
 
 func (c *call) getPolicy() error {
-	m, err := c.policy()
+	m, err := c.requestedPolicy()
 	if err != nil {
 		return err
 	}
-	holders, err := c.holders(m)
+	holders, err := c.attachedEntities(m)
 	if err == nil {
-		c.out.in("Policy", func() { c.policyFields(m, len(holders)) })
+		c.out.writeElement("Policy", func() { c.writePolicyFields(m, len(holders)) })
 	}
 	return err
 }
@@ -171,75 +171,75 @@ func (c *call) getPolicy() error {
 // boundariesOnly reports whether the request filters for permissions boundaries. Those are not
 // supported, so such a list is always empty.
 func (c *call) boundariesOnly() (bool, error) {
-	switch v := c.get("PolicyUsageFilter"); v {
+	switch v := c.param("PolicyUsageFilter"); v {
 	case "", "PermissionsPolicy":
 		return false, nil
 	case "PermissionsBoundary":
 		return true, nil
 	default:
-		return false, fail(access.CodeValidation, "Value '%s' at 'policyUsageFilter' failed to satisfy constraint: Member must satisfy enum value set: [PermissionsPolicy, PermissionsBoundary]", v)
+		return false, apiError(access.CodeValidation, "Value '%s' at 'policyUsageFilter' failed to satisfy constraint: Member must satisfy enum value set: [PermissionsPolicy, PermissionsBoundary]", v)
 	}
 }
 
 // listPolicies implements ListPolicies. Scope is All, AWS (the built-in policies) or Local.
 func (c *call) listPolicies() error {
-	scope := c.get("Scope")
+	scope := c.param("Scope")
 	if scope != "" && scope != "All" && scope != "AWS" && scope != "Local" {
-		return fail(access.CodeValidation, "Value '%s' at 'scope' failed to satisfy constraint: Member must satisfy enum value set: [All, AWS, Local]", scope)
+		return apiError(access.CodeValidation, "Value '%s' at 'scope' failed to satisfy constraint: Member must satisfy enum value set: [All, AWS, Local]", scope)
 	}
 	none, err := c.boundariesOnly()
 	if err != nil {
 		return err
 	}
-	all, err := c.s.cfg.Store.Policies(c.ctx, c.account, slashed(c.get("PathPrefix")), scope != "AWS", scope != "Local")
+	all, err := c.s.cfg.Store.Policies(c.ctx, c.account, pathOrRoot(c.param("PathPrefix")), scope != "AWS", scope != "Local")
 	if err != nil {
 		return err
 	}
-	attached, err := c.s.cfg.Store.Attached(c.ctx, c.account)
+	attached, err := c.s.cfg.Store.AttachmentCounts(c.ctx, c.account)
 	if err != nil {
 		return err
 	}
-	count := func(m *access.Managed) int { return attached[access.Attachment{ARN: m.ARN(), ID: m.ID}] }
-	attachedOnly, kept := c.get("OnlyAttached") == "true", all[:0]
+	count := func(m *access.ManagedPolicy) int { return attached[access.Attachment{ARN: m.ARN(), ID: m.ID}] }
+	attachedOnly, kept := c.param("OnlyAttached") == "true", all[:0]
 	for _, m := range all {
 		if !none && (count(m) > 0 || !attachedOnly) {
 			kept = append(kept, m)
 		}
 	}
-	return page(c, "Policies", kept, policyName, func(m *access.Managed) {
+	return writePage(c, "Policies", kept, policyName, func(m *access.ManagedPolicy) {
 		c.out.Open("member")
-		c.policyFields(m, count(m))
+		c.writePolicyFields(m, count(m))
 		c.out.Close("member")
 	})
 }
 
 func (c *call) deletePolicy() error {
-	arn, err := c.must("PolicyArn")
+	arn, err := c.requiredParam("PolicyArn")
 	if err != nil {
 		return err
 	}
 	return c.s.cfg.Store.DeletePolicy(c.ctx, c.account, arn, false)
 }
 
-func (c *call) writeVersion(m *access.Managed, v access.Version, withText bool) {
+func (c *call) writeVersion(m *access.ManagedPolicy, v access.Version, withText bool) {
 	if withText {
-		c.out.document("Document", v.Document)
+		c.out.writeDocument("Document", v.Document)
 	}
 	c.out.Elem("VersionId", v.ID)
 	c.out.Boolean("IsDefaultVersion", v.ID == m.Default)
-	c.out.date("CreateDate", v.Created)
+	c.out.writeDate("CreateDate", v.Created)
 }
 
 func (c *call) createPolicyVersion() error {
-	m, err := c.policy()
+	m, err := c.requestedPolicy()
 	if err != nil {
 		return err
 	}
-	doc, err := c.document("PolicyDocument")
+	doc, err := c.policyParam("PolicyDocument")
 	if err != nil {
 		return err
 	}
-	use := c.get("SetAsDefault") == "true"
+	use := c.param("SetAsDefault") == "true"
 	v, err := c.s.cfg.Store.AddVersion(c.ctx, c.account, m.ARN(), doc, use)
 	if err != nil {
 		return err
@@ -248,12 +248,12 @@ func (c *call) createPolicyVersion() error {
 	if use {
 		shown.Default = v.ID
 	}
-	c.out.in("PolicyVersion", func() { c.writeVersion(&shown, v, false) })
+	c.out.writeElement("PolicyVersion", func() { c.writeVersion(&shown, v, false) })
 	return nil
 }
 
 func (c *call) listPolicyVersions() error {
-	m, err := c.policy()
+	m, err := c.requestedPolicy()
 	if err != nil {
 		return err
 	}
@@ -261,7 +261,7 @@ func (c *call) listPolicyVersions() error {
 		n, _ := strconv.Atoi(strings.TrimPrefix(v.ID, "v"))
 		return fmt.Sprintf("%010d", math.MaxInt32-n)
 	}
-	return page(c, "Versions", m.Versions, newestFirst, func(v access.Version) {
+	return writePage(c, "Versions", m.Versions, newestFirst, func(v access.Version) {
 		c.out.Open("member")
 		c.writeVersion(m, v, false)
 		c.out.Close("member")
@@ -269,32 +269,36 @@ func (c *call) listPolicyVersions() error {
 }
 
 func (c *call) getPolicyVersion() error {
-	m, err := c.policy()
+	m, err := c.requestedPolicy()
 	if err != nil {
 		return err
 	}
-	name, err := c.must("VersionId")
+	name, err := c.requiredParam("VersionId")
 	if err != nil {
 		return err
 	}
 	v, ok := m.Version(name)
 	if !ok {
-		return fail(access.CodeNoSuchEntity, "Policy %s version %s does not exist or is not attachable.", m.ARN(), name)
+		return apiError(access.CodeNoSuchEntity, "Policy %s version %s does not exist or is not attachable.", m.ARN(), name)
 	}
-	c.out.in("PolicyVersion", func() { c.writeVersion(m, v, true) })
+	c.out.writeElement("PolicyVersion", func() { c.writeVersion(m, v, true) })
 	return nil
 }
 
-func (c *call) setDefaultPolicyVersion() error { return c.onVersion(c.s.cfg.Store.UseVersion) }
+func (c *call) setDefaultPolicyVersion() error {
+	return c.applyToPolicyVersion(c.s.cfg.Store.SetDefaultVersion)
+}
 
-func (c *call) deletePolicyVersion() error { return c.onVersion(c.s.cfg.Store.DeleteVersion) }
+func (c *call) deletePolicyVersion() error {
+	return c.applyToPolicyVersion(c.s.cfg.Store.DeleteVersion)
+}
 
-func (c *call) onVersion(f func(ctx context.Context, account, arn, version string) error) error {
-	m, err := c.policy()
+func (c *call) applyToPolicyVersion(f func(ctx context.Context, account, arn, version string) error) error {
+	m, err := c.requestedPolicy()
 	if err != nil {
 		return err
 	}
-	version, err := c.must("VersionId")
+	version, err := c.requiredParam("VersionId")
 	if err != nil {
 		return err
 	}
@@ -302,11 +306,11 @@ func (c *call) onVersion(f func(ctx context.Context, account, arn, version strin
 }
 
 func (c *call) listEntitiesForPolicy() error {
-	m, err := c.policy()
+	m, err := c.requestedPolicy()
 	if err != nil {
 		return err
 	}
-	holders, err := c.holders(m)
+	holders, err := c.attachedEntities(m)
 	if err != nil {
 		return err
 	}
@@ -315,46 +319,46 @@ func (c *call) listEntitiesForPolicy() error {
 	} else if none {
 		holders = nil
 	}
-	filter, prefix := c.get("EntityFilter"), c.get("PathPrefix")
+	filter, prefix := c.param("EntityFilter"), c.param("PathPrefix")
 	holders = slices.DeleteFunc(holders, func(e *access.Entity) bool {
-		return filter != "" && filter != title(e.Kind) || !strings.HasPrefix(e.Path, prefix)
+		return filter != "" && filter != kindTitle(e.Kind) || !strings.HasPrefix(e.Path, prefix)
 	})
-	part, next, err := c.cut(len(holders), func(i int) string { return holders[i].Kind.String() + "/" + holders[i].Name })
+	part, next, err := c.paginate(len(holders), func(i int) string { return holders[i].Kind.String() + "/" + holders[i].Name })
 	if err != nil {
 		return err
 	}
 	for _, k := range []access.Kind{access.Group, access.User, access.Role} {
-		c.out.in("Policy"+title(k)+"s", func() {
+		c.out.writeElement("Policy"+kindTitle(k)+"s", func() {
 			for _, i := range part {
 				if e := holders[i]; e.Kind == k {
 					c.out.Open("member")
-					c.out.Elem(title(k)+"Name", e.Name)
-					c.out.Elem(title(k)+"Id", e.ID)
+					c.out.Elem(kindTitle(k)+"Name", e.Name)
+					c.out.Elem(kindTitle(k)+"Id", e.ID)
 					c.out.Close("member")
 				}
 			}
 		})
 	}
-	c.ends(next)
+	c.writePageMarker(next)
 	return nil
 }
 
-func (c *call) retagPolicy() error {
-	f, err := c.retagged()
+func (c *call) updatePolicyTags() error {
+	f, err := c.tagUpdater()
 	if err != nil {
 		return err
 	}
-	m, err := c.policy()
+	m, err := c.requestedPolicy()
 	if err != nil {
 		return err
 	}
-	return c.s.cfg.Store.RetagPolicy(c.ctx, c.account, m.ARN(), f)
+	return c.s.cfg.Store.UpdatePolicyTags(c.ctx, c.account, m.ARN(), f)
 }
 
 func (c *call) listPolicyTags() error {
-	m, err := c.policy()
+	m, err := c.requestedPolicy()
 	if err != nil {
 		return err
 	}
-	return page(c, "Tags", m.Tags, tagName, c.writeTag)
+	return writePage(c, "Tags", m.Tags, tagName, c.writeTag)
 }

@@ -11,26 +11,26 @@ import (
 const parameterProvider = "OpenIDConnectProviderArn"
 
 // addProviderOperations adds the operations on OpenID Connect providers.
-func providerOperations(all map[string]operation) {
+func addProviderOperations(all map[string]operation) {
 	add := func(action string, do func(*call) error, changes bool) {
-		all["iam "+action] = operation{do: do, about: provider, changes: changes}
+		all["iam "+action] = operation{handle: do, resource: providerResource, mutates: changes}
 	}
-	all["iam CreateOpenIDConnectProvider"] = operation{do: (*call).createProvider, about: newProvider, changes: true}
-	all["iam ListOpenIDConnectProviders"] = operation{do: (*call).listProviders}
+	all["iam CreateOpenIDConnectProvider"] = operation{handle: (*call).createProvider, resource: newProviderResource, mutates: true}
+	all["iam ListOpenIDConnectProviders"] = operation{handle: (*call).listProviders}
 	add("GetOpenIDConnectProvider", (*call).getProvider, false)
 	add("DeleteOpenIDConnectProvider", (*call).deleteProvider, true)
 	add("UpdateOpenIDConnectProviderThumbprint", (*call).updateThumbprint, true)
 	add("AddClientIDToOpenIDConnectProvider", (*call).addClientID, true)
 	add("RemoveClientIDFromOpenIDConnectProvider", (*call).removeClientID, true)
-	add("TagOpenIDConnectProvider", (*call).retagProvider, true)
-	add("UntagOpenIDConnectProvider", (*call).retagProvider, true)
+	add("TagOpenIDConnectProvider", (*call).updateProviderTags, true)
+	add("UntagOpenIDConnectProvider", (*call).updateProviderTags, true)
 	add("ListOpenIDConnectProviderTags", (*call).listProviderTags, false)
 }
 
 // providerResource returns the provider specified in the request. An invalid or unknown ARN is left
 // for the handler to reject.
-func provider(c *call) (resource, error) {
-	r := resource{arn: c.get(parameterProvider)}
+func providerResource(c *call) (resource, error) {
+	r := resource{arn: c.param(parameterProvider)}
 	p, err := c.s.cfg.Store.Provider(c.ctx, c.account, r.arn)
 	if _, refused := access.AsError(err); err != nil && !refused {
 		return r, err
@@ -42,24 +42,24 @@ func provider(c *call) (resource, error) {
 }
 
 // issuerParam parses the Url parameter.
-func (c *call) issuer() (string, error) {
-	text, err := c.must("Url")
+func (c *call) issuerParam() (string, error) {
+	text, err := c.requiredParam("Url")
 	if err != nil {
 		return "", err
 	}
 	issuer, err := oidc.ParseIssuer(text)
 	if err != nil {
-		return "", fail(access.CodeValidation, "Invalid Open ID Connect Provider URL (%v)", err)
+		return "", apiError(access.CodeValidation, "Invalid Open ID Connect Provider URL (%v)", err)
 	}
 	return issuer, nil
 }
 
 // newProviderResource returns the provider that the request would create. An invalid URL is left
 // for the handler to reject.
-func newProvider(c *call) (resource, error) {
-	issuer, err := c.issuer()
+func newProviderResource(c *call) (resource, error) {
+	issuer, err := c.issuerParam()
 	if err != nil {
-		issuer = "https://" + c.get("Url")
+		issuer = "https://" + c.param("Url")
 	}
 	p := access.Provider{Account: c.account, Provider: oidc.Provider{Issuer: issuer}}
 	return resource{arn: p.ARN()}, nil
@@ -67,26 +67,26 @@ func newProvider(c *call) (resource, error) {
 
 func (c *call) createProvider() (err error) {
 	p := access.Provider{Account: c.account}
-	if p.Issuer, err = c.issuer(); err != nil {
+	if p.Issuer, err = c.issuerParam(); err != nil {
 		return err
 	}
-	if p.ClientIDs, err = c.list("ClientIDList", ""); err != nil {
+	if p.ClientIDs, err = c.listParam("ClientIDList", ""); err != nil {
 		return err
 	}
-	if p.Thumbprints, err = c.list("ThumbprintList", ""); err != nil {
+	if p.Thumbprints, err = c.listParam("ThumbprintList", ""); err != nil {
 		return err
 	}
-	if p.Tags, err = c.tags(); err != nil {
+	if p.Tags, err = c.tagsParam(); err != nil {
 		return err
 	}
-	made, err := c.s.cfg.Store.CreateProvider(c.ctx, p)
+	created, err := c.s.cfg.Store.CreateProvider(c.ctx, p)
 	if err != nil {
 		return err
 	}
-	c.out.result = true
-	c.out.Elem(parameterProvider, made.ARN())
-	if len(made.Tags) > 0 {
-		c.writeTags(made.Tags)
+	c.out.hasResult = true
+	c.out.Elem(parameterProvider, created.ARN())
+	if len(created.Tags) > 0 {
+		c.writeTags(created.Tags)
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func (c *call) listProviders() error {
 	if err != nil {
 		return err
 	}
-	c.out.in("OpenIDConnectProviderList", func() {
+	c.out.writeElement("OpenIDConnectProviderList", func() {
 		for _, p := range all {
 			c.out.Open("member")
 			c.out.Elem("Arn", p.ARN())
@@ -106,8 +106,8 @@ func (c *call) listProviders() error {
 	return nil
 }
 
-func (c *call) namedProvider() (*access.Provider, error) {
-	arn, err := c.must(parameterProvider)
+func (c *call) requestedProvider() (*access.Provider, error) {
+	arn, err := c.requiredParam(parameterProvider)
 	if err != nil {
 		return nil, err
 	}
@@ -115,22 +115,22 @@ func (c *call) namedProvider() (*access.Provider, error) {
 }
 
 func (c *call) getProvider() error {
-	p, err := c.namedProvider()
+	p, err := c.requestedProvider()
 	if err != nil {
 		return err
 	}
-	texts := func(element string, all []string) {
-		c.out.in(element, func() {
+	writeList := func(element string, all []string) {
+		c.out.writeElement(element, func() {
 			for _, s := range all {
 				c.out.Elem("member", s)
 			}
 		})
 	}
-	c.out.result = true
+	c.out.hasResult = true
 	c.out.Elem("Url", strings.TrimPrefix(p.Issuer, "https://")) // as on AWS
-	texts("ClientIDList", p.ClientIDs)
-	texts("ThumbprintList", p.Thumbprints)
-	c.out.date("CreateDate", p.Created)
+	writeList("ClientIDList", p.ClientIDs)
+	writeList("ThumbprintList", p.Thumbprints)
+	c.out.writeDate("CreateDate", p.Created)
 	if len(p.Tags) > 0 {
 		c.writeTags(p.Tags)
 	}
@@ -139,39 +139,39 @@ func (c *call) getProvider() error {
 
 // deleteProvider deletes a provider. As on AWS, it succeeds if the provider does not exist.
 func (c *call) deleteProvider() error {
-	arn, err := c.must(parameterProvider)
+	arn, err := c.requiredParam(parameterProvider)
 	if err != nil {
 		return err
 	}
-	if err = c.s.cfg.Store.DeleteProvider(c.ctx, c.account, arn); access.IsAbsent(err) {
+	if err = c.s.cfg.Store.DeleteProvider(c.ctx, c.account, arn); access.IsNotFound(err) {
 		return nil
 	}
 	return err
 }
 
-func (c *call) setProvider(f func(p *access.Provider)) error {
-	arn, err := c.must(parameterProvider)
+func (c *call) modifyProvider(f func(p *access.Provider)) error {
+	arn, err := c.requiredParam(parameterProvider)
 	if err != nil {
 		return err
 	}
-	return c.s.cfg.Store.SetProvider(c.ctx, c.account, arn, f)
+	return c.s.cfg.Store.UpdateProvider(c.ctx, c.account, arn, f)
 }
 
 func (c *call) updateThumbprint() error {
-	prints, err := c.list("ThumbprintList", "")
+	prints, err := c.listParam("ThumbprintList", "")
 	if err != nil {
 		return err
 	}
-	return c.setProvider(func(p *access.Provider) { p.Thumbprints = slices.Clone(prints) })
+	return c.modifyProvider(func(p *access.Provider) { p.Thumbprints = slices.Clone(prints) })
 }
 
 // addClientID adds a client ID to a provider. As on AWS, it succeeds if the ID is already present.
 func (c *call) addClientID() error {
-	id, err := c.must("ClientID")
+	id, err := c.requiredParam("ClientID")
 	if err != nil {
 		return err
 	}
-	return c.setProvider(func(p *access.Provider) {
+	return c.modifyProvider(func(p *access.Provider) {
 		if !slices.Contains(p.ClientIDs, id) {
 			p.ClientIDs = append(p.ClientIDs, id)
 		}
@@ -179,27 +179,27 @@ func (c *call) addClientID() error {
 }
 
 func (c *call) removeClientID() error {
-	id, err := c.must("ClientID")
+	id, err := c.requiredParam("ClientID")
 	if err != nil {
 		return err
 	}
-	return c.setProvider(func(p *access.Provider) {
+	return c.modifyProvider(func(p *access.Provider) {
 		p.ClientIDs = slices.DeleteFunc(p.ClientIDs, func(have string) bool { return have == id })
 	})
 }
 
-func (c *call) retagProvider() error {
-	f, err := c.retagged()
+func (c *call) updateProviderTags() error {
+	f, err := c.tagUpdater()
 	if err != nil {
 		return err
 	}
-	return c.setProvider(func(p *access.Provider) { p.Tags = f(p.Tags) })
+	return c.modifyProvider(func(p *access.Provider) { p.Tags = f(p.Tags) })
 }
 
 func (c *call) listProviderTags() error {
-	p, err := c.namedProvider()
+	p, err := c.requestedProvider()
 	if err != nil {
 		return err
 	}
-	return page(c, "Tags", p.Tags, tagName, c.writeTag)
+	return writePage(c, "Tags", p.Tags, tagName, c.writeTag)
 }

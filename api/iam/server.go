@@ -38,11 +38,11 @@ const (
 	// parameters.
 	maxParameters = 1000
 	// parameterOverhead is the memory used by a parsed parameter in addition to its text, in bytes.
-	parameterCost = 256
+	parameterOverhead = 256
 	// formMemory limits the total memory for request forms, in bytes. formMemoryTimeout is how long
 	// a request waits for its share.
-	formMemory   = 32 << 20
-	formPatience = 10 * time.Second
+	formMemory        = 32 << 20
+	formMemoryTimeout = 10 * time.Second
 )
 
 // Config configures a Server.
@@ -53,10 +53,10 @@ type Config struct {
 	Now func() time.Time
 	// ClientInfo returns the client's address and whether it used TLS, taking trusted proxies into
 	// account. Policy conditions use both. The default inspects the connection.
-	Client func(r *http.Request) (address string, secure bool)
+	ClientInfo func(r *http.Request) (address string, secure bool)
 	// CanSendSecrets reports whether the response to a request may contain a new secret key. The
 	// default allows TLS and loopback connections.
-	Private func(r *http.Request) bool
+	CanSendSecrets func(r *http.Request) bool
 	// Audit, if set, causes changes to be rejected while a required audit log cannot be written.
 	Audit *audit.Log
 	// Logger receives an entry for each change and each internal error.
@@ -70,17 +70,17 @@ func (c *Config) validate() error {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	if c.Client == nil {
-		c.Client = connection
+	if c.ClientInfo == nil {
+		c.ClientInfo = connectionInfo
 	}
-	if c.Private == nil {
-		c.Private = func(r *http.Request) bool { return r.TLS != nil || loopback.Peer(r.RemoteAddr) }
+	if c.CanSendSecrets == nil {
+		c.CanSendSecrets = func(r *http.Request) bool { return r.TLS != nil || loopback.IsPeer(r.RemoteAddr) }
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil
 }
 
-func connection(r *http.Request) (address string, secure bool) {
+func connectionInfo(r *http.Request) (address string, secure bool) {
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	return host, r.TLS != nil
 }
@@ -102,21 +102,21 @@ func New(cfg Config) (*Server, error) {
 		return sigv4.New(sigv4.Config{Lookup: cfg.Store.Lookup, Service: service, Now: cfg.Now})
 	}
 	return &Server{
-		cfg: cfg, ops: operations(),
+		cfg: cfg, ops: operationTable(),
 		verifiers: map[string]*sigv4.Verifier{ServiceIAM: verifier(ServiceIAM), ServiceSTS: verifier(ServiceSTS)},
-		forms:     intake.New(intake.Config{Bytes: formMemory, Longest: maxBody, Need: formNeed, Patience: formPatience}),
+		forms:     intake.New(intake.Config{TotalBytes: formMemory, MaxBodySize: maxBody, MemoryFor: formMemorySize, MaxWait: formMemoryTimeout}),
 	}, nil
 }
 
 // formMemorySize returns the memory needed for a form of the given length. It covers the raw body,
 // a string copy and the decoded parameters.
-func formNeed(length int64) int64 {
-	return 3*length + min(length, maxParameters)*parameterCost
+func formMemorySize(length int64) int64 {
+	return 3*length + min(length, maxParameters)*parameterOverhead
 }
 
 // IsSignedRequest reports whether the signature of r names the IAM or STS service. It does not
 // verify the signature.
-func Claims(r *http.Request) bool {
+func IsSignedRequest(r *http.Request) bool {
 	s := sigv4.ClaimedService(r)
 	return s == ServiceIAM || s == ServiceSTS
 }
@@ -125,137 +125,137 @@ func Claims(r *http.Request) bool {
 type operation struct {
 	// resource resolves the resource to authorize. If it is nil, "*" is used. It must not reveal
 	// whether the resource exists.
-	about func(c *call) (resource, error)
-	do    func(c *call) error
+	resource func(c *call) (resource, error)
+	handle   func(c *call) error
 	// skipAuthorization is set if any authenticated caller is allowed (GetCallerIdentity), or if
 	// the handler does its own authorization (AssumeRole).
-	free bool
+	skipAuthorization bool
 	// allowUnsigned is set if the operation does not require a signature.
-	open    bool
-	changes bool // mutating operations are logged
-	secret  bool // the response contains a new secret key
+	allowUnsigned bool
+	mutates       bool // mutating operations are logged
+	returnsSecret bool // the response contains a new secret key
 }
 
 // call holds the state of one request.
 type call struct {
-	ctx     context.Context
-	s       *Server
-	r       *http.Request
-	service string
-	action  string
-	form    formValues
-	key     string // access key that signed the request
-	who     *access.Identity
-	account string // the caller's account, to which all operations are scoped
-	out     *answer
+	ctx       context.Context
+	s         *Server
+	r         *http.Request
+	service   string
+	action    string
+	form      formValues
+	accessKey string // access key that signed the request
+	caller    *access.Identity
+	account   string // the caller's account, to which all operations are scoped
+	out       *response
 }
 
 // ServeHTTP handles an IAM or STS request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
-	c := &call{ctx: ctx, s: s, r: r, service: claimedService(r), out: newAnswer(rand.Text())}
+	c := &call{ctx: ctx, s: s, r: r, service: claimedService(r), out: newResponse(rand.Text())}
 	err := c.serve(w)
-	c.note(err)
+	c.fillAuditEntry(err)
 	if err != nil {
-		s.refuse(w, c, err)
+		s.writeError(w, c, err)
 		return
 	}
 	c.out.send(w, c.service, c.action)
 }
 
 func (c *call) serve(w http.ResponseWriter) error {
-	held, err := c.s.forms.Hold(c.ctx, w, c.r)
+	reserved, err := c.s.forms.Reserve(c.ctx, w, c.r)
 	if err != nil {
-		return fail(codeUnavailable, "The server is handling too many requests. Try again later.")
+		return apiError(codeUnavailable, "The server is handling too many requests. Try again later.")
 	}
-	defer held.Release()
-	body, err := held.All(c.r.Body)
+	defer reserved.Release()
+	body, err := reserved.ReadAll(c.r.Body)
 	if kind.Is(err, kind.RequestTimeout) {
-		return fail(codeUnavailable, "The request body was sent too slowly while the server was busy. Try again.")
+		return apiError(codeUnavailable, "The request body was sent too slowly while the server was busy. Try again.")
 	}
 	if err != nil {
-		return fail(codeRequestTooLarge, "The request body exceeds %d bytes or is incomplete.", maxBody)
+		return apiError(codeRequestTooLarge, "The request body exceeds %d bytes or is incomplete.", maxBody)
 	}
 	if err := c.authenticate(body); err != nil {
-		if c.parse(body) == nil { // audit the operation name, but not the unauthenticated parameters
+		if c.parseForm(body) == nil { // audit the operation name, but not the unauthenticated parameters
 			c.form = formValues{}
 		}
 		return err
 	}
-	if err := c.parse(body); err != nil {
+	if err := c.parseForm(body); err != nil {
 		return err
 	}
 	op, ok := c.s.ops[c.service+" "+c.action]
-	if c.key == "" && !op.open {
-		return unsigned()
+	if c.accessKey == "" && !op.allowUnsigned {
+		return missingSignatureError()
 	}
 	if !ok {
-		return c.unknown()
+		return c.unknownActionError()
 	}
-	if err := c.refuseUnbuilt(); err != nil {
+	if err := c.rejectUnsupportedParams(); err != nil {
 		return err
 	}
-	if err := c.authorise(&op); err != nil {
+	if err := c.authorize(&op); err != nil {
 		return err
 	}
-	if op.secret && !c.s.cfg.Private(c.r) {
-		return fail(access.CodeInvalidInput, "%s", access.SecretsNeedTLS)
+	if op.returnsSecret && !c.s.cfg.CanSendSecrets(c.r) {
+		return apiError(access.CodeInvalidInput, "%s", access.SecretsNeedTLS)
 	}
-	if !op.changes {
-		return op.do(c)
+	if !op.mutates {
+		return op.handle(c)
 	}
-	return c.change(&op)
+	return c.runMutation(&op)
 }
 
-func unsigned() error {
-	return fail(codeMissingToken, "The request must contain a valid signature for iam or sts.")
+func missingSignatureError() error {
+	return apiError(codeMissingToken, "The request must contain a valid signature for iam or sts.")
 }
 
 // authenticate verifies the signature and identifies the caller. An unsigned request is treated as
 // an anonymous STS request.
 func (c *call) authenticate(body []byte) error {
-	if c.service == "" && ClaimsUnsigned(c.r) {
-		c.service, c.who = ServiceSTS, access.Nobody()
+	if c.service == "" && IsUnsignedSTSRequest(c.r) {
+		c.service, c.caller = ServiceSTS, access.Anonymous()
 		return nil
 	}
 	verifier := c.s.verifiers[c.service]
 	if verifier == nil {
-		return unsigned()
+		return missingSignatureError()
 	}
 	identity, err := verifier.VerifyForm(c.r, body)
 	if err != nil {
 		return err
 	}
 	if identity.Anonymous {
-		return unsigned()
+		return missingSignatureError()
 	}
-	c.key, c.who = identity.AccessKey, access.From(identity)
-	c.account = c.who.Account.ID
+	c.accessKey, c.caller = identity.AccessKey, access.From(identity)
+	c.account = c.caller.Account.ID
 	return nil
 }
 
 // parseForm parses the parameters from the body of a POST or the query string of a GET. For an
 // unsigned POST it reads both, because MinIO clients put parameters in the query string.
-func (c *call) parse(body []byte) error {
+func (c *call) parseForm(body []byte) error {
 	text := string(body)
 	if c.r.Method == http.MethodGet {
 		text = c.r.URL.RawQuery
 	} else if c.r.Method != http.MethodPost {
-		return fail(codeInvalidAction, "The request must be a form sent with POST.")
-	} else if c.key == "" && c.r.URL.RawQuery != "" {
+		return apiError(codeInvalidAction, "The request must be a form sent with POST.")
+	} else if c.accessKey == "" && c.r.URL.RawQuery != "" {
 		text = strings.Trim(c.r.URL.RawQuery+"&"+text, "&")
 	}
 	if strings.Count(text, "&") >= maxParameters {
-		return fail(codeMalformedQuery, "The form has more than %d parameters.", maxParameters)
+		return apiError(codeMalformedQuery, "The form has more than %d parameters.", maxParameters)
 	}
 	form, err := url.ParseQuery(text)
 	if err != nil {
-		return fail(codeMalformedQuery, "The form is malformed.")
+		return apiError(codeMalformedQuery, "The form is malformed.")
 	}
 	for name, values := range form {
 		if len(values) > 1 {
-			return fail(codeMalformedQuery, "The parameter %s is specified more than once.", name)
+			return apiError(codeMalformedQuery, "The parameter %s is specified more than once.", name)
 		}
 	}
 	c.form, c.action = formValues{Values: form}, form.Get("Action")
@@ -264,22 +264,22 @@ func (c *call) parse(body []byte) error {
 
 // unknownActionError returns NotImplemented if the action looks like an AWS operation, and
 // InvalidAction otherwise.
-func (c *call) unknown() error {
-	for _, verb := range verbs {
+func (c *call) unknownActionError() error {
+	for _, verb := range actionVerbs {
 		if rest, ok := strings.CutPrefix(c.action, verb); ok && rest != "" && rest[0] >= 'A' && rest[0] <= 'Z' && len(c.action) < 64 {
-			return fail(codeNotImplemented, "%s is not implemented.", c.action)
+			return apiError(codeNotImplemented, "%s is not implemented.", c.action)
 		}
 	}
-	return fail(codeInvalidAction, "Could not find that operation.")
+	return apiError(codeInvalidAction, "Could not find that operation.")
 }
 
 // actionVerbs lists the verbs that AWS operation names start with.
-var verbs = [...]string{"Accept", "Add", "Assume", "Attach", "Change", "Create", "Deactivate", "Decode", "Delete", "Detach", "Disable", "Enable",
+var actionVerbs = [...]string{"Accept", "Add", "Assume", "Attach", "Change", "Create", "Deactivate", "Decode", "Delete", "Detach", "Disable", "Enable",
 	"Generate", "Get", "List", "Put", "Remove", "Reset", "Resync", "Send", "Set", "Simulate", "Tag", "Untag", "Update", "Upload"}
 
 // authorize checks that the caller's policies allow op.
-func (c *call) authorise(op *operation) error {
-	if op.free {
+func (c *call) authorize(op *operation) error {
+	if op.skipAuthorization {
 		return nil
 	}
 	if c.service == ServiceIAM {
@@ -287,37 +287,37 @@ func (c *call) authorise(op *operation) error {
 			return err
 		}
 	}
-	about := resource{arn: everything}
-	if op.about != nil {
+	target := resource{arn: anyResource}
+	if op.resource != nil {
 		var err error
-		if about, err = op.about(c); err != nil {
+		if target, err = op.resource(c); err != nil {
 			return err
 		}
 	}
-	return c.permit(about)
+	return c.authorizeResource(target)
 }
 
 // authorizeResource returns an error unless the caller may perform the current action on target.
-func (c *call) permit(to resource) error {
+func (c *call) authorizeResource(target resource) error {
 	action := c.service + ":" + c.action
-	req := policy.Request{Action: action, Resource: policy.Resource{ARN: to.arn}, Principal: c.who.Principal, Keys: c.keys(to.tags), Time: c.s.cfg.Now()}
-	if d := policy.Evaluate(&req, &policy.Policies{Identity: c.who.Policies, Session: c.who.Session}); !d.Allowed() {
-		return c.denied(action, cmp.Or(to.told, to.arn), d)
+	req := policy.Request{Action: action, Resource: policy.Resource{ARN: target.arn}, Principal: c.caller.Principal, Keys: c.conditionKeys(target.tags), Time: c.s.cfg.Now()}
+	if d := policy.Evaluate(&req, &policy.Policies{Identity: c.caller.Policies, Session: c.caller.Session}); !d.Allowed() {
+		return c.accessDeniedError(action, cmp.Or(target.displayARN, target.arn), d)
 	}
 	return nil
 }
 
-func (c *call) denied(action, arn string, d policy.Decision) error {
-	return fail(codeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s %s", c.who.Caller(), action, arn, d.Reason(action))
+func (c *call) accessDeniedError(action, arn string, d policy.Decision) error {
+	return apiError(codeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s %s", c.caller.CallerARN(), action, arn, d.Reason(action))
 }
 
 // logChange logs a mutating operation and its caller. It omits policy documents and secrets.
-func (c *call) log(err error) {
-	attrs := []slog.Attr{slog.String("action", c.action), slog.String("principal", c.who.ARN), slog.String("peer", c.r.RemoteAddr)}
+func (c *call) logChange(err error) {
+	attrs := []slog.Attr{slog.String("action", c.action), slog.String("principal", c.caller.ARN), slog.String("peer", c.r.RemoteAddr)}
 	for _, name := range []string{"UserName", "GroupName", "RoleName", "PolicyName", "PolicyArn", "RoleArn", parameterKey, "Status", parameterProvider, "Url", "ClientID"} {
 		v := c.form.Get(name)
 		if name == parameterKey && v != "" && err != nil {
-			v, err = audited.KeyArgument(c.ctx, c.s.cfg.Store.Lookup, v, err)
+			v, err = audited.RedactKeyArgument(c.ctx, c.s.cfg.Store.Lookup, v, err)
 		}
 		if v != "" && len(v) <= 256 {
 			attrs = append(attrs, slog.String(name, v))

@@ -11,35 +11,35 @@ import (
 )
 
 // maxSimulatedPairs is the maximum number of action and resource pairs evaluated per request.
-const maxSimulated = 1000
+const maxSimulatedPairs = 1000
 
 // unsupportedSimulationParams lists unimplemented parameters that would affect the result.
-var unsimulated = []string{"CallerArn", "OrderedOrganizationPolicyInputList", "PermissionsBoundaryPolicyInputList", "ResourceHandlingOption", "ResourceOwner"}
+var unsupportedSimulationParams = []string{"CallerArn", "OrderedOrganizationPolicyInputList", "PermissionsBoundaryPolicyInputList", "ResourceHandlingOption", "ResourceOwner"}
 
 // simulateCustomPolicy evaluates policies without storing them. Policy editors use it to validate a
 // document as it is typed.
 func (c *call) simulateCustomPolicy() error {
 	for name := range c.form.Values {
 		first, _, _ := strings.Cut(name, ".")
-		if slices.Contains(unsimulated, first) {
-			return fail(codeNotImplemented, "%s is not implemented.", first)
+		if slices.Contains(unsupportedSimulationParams, first) {
+			return apiError(codeNotImplemented, "%s is not implemented.", first)
 		}
 	}
-	actions, err := c.list("ActionNames", "")
+	actions, err := c.listParam("ActionNames", "")
 	if err != nil {
 		return err
 	}
-	resources, err := c.list("ResourceArns", "")
+	resources, err := c.listParam("ResourceArns", "")
 	if err != nil {
 		return err
 	}
 	if len(resources) == 0 {
-		resources = []string{everything}
+		resources = []string{anyResource}
 	}
-	if len(actions) == 0 || len(actions)*len(resources) > maxSimulated {
-		return fail(access.CodeValidation, "ActionNames and ResourceArns must form between 1 and %d combinations.", maxSimulated)
+	if len(actions) == 0 || len(actions)*len(resources) > maxSimulatedPairs {
+		return apiError(access.CodeValidation, "ActionNames and ResourceArns must form between 1 and %d combinations.", maxSimulatedPairs)
 	}
-	p, err := c.simulated(resources[0])
+	p, err := c.compileSimulatedPolicies(resources[0])
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (c *call) simulateCustomPolicy() error {
 		pairs[i] = i
 	}
 	cache := new(policy.Cache)
-	return page(c, "EvaluationResults", pairs, func(i int) string { return fmt.Sprintf("%04d", i) }, func(i int) {
+	return writePage(c, "EvaluationResults", pairs, func(i int) string { return fmt.Sprintf("%04d", i) }, func(i int) {
 		action, arn := actions[i/len(resources)], resources[i%len(resources)]
 		req := policy.Request{Action: action, Resource: simulatedResource(arn, c.account), Principal: who, Keys: keys, Time: c.s.cfg.Now(), Cache: cache}
 		c.out.Open("member")
@@ -66,30 +66,30 @@ func (c *call) simulateCustomPolicy() error {
 
 // compileSimulatedPolicies compiles the policy documents in the request. ResourcePolicy is treated
 // as the policy of the bucket that contains resource.
-func (c *call) simulated(resource string) (*policy.Policies, error) {
+func (c *call) compileSimulatedPolicies(resource string) (*policy.Policies, error) {
 	var p policy.Policies
-	documents, err := c.list("PolicyInputList", "")
+	documents, err := c.listParam("PolicyInputList", "")
 	if err != nil {
 		return nil, err
 	}
 	for i, text := range documents {
-		compiled, err := simulatedDocument(text, policy.Rules{Name: "PolicyInputList." + strconv.Itoa(i+1)})
+		compiled, err := compileSimulatedPolicy(text, policy.Rules{Name: "PolicyInputList." + strconv.Itoa(i+1)})
 		if err != nil {
 			return nil, err
 		}
 		p.Identity = append(p.Identity, compiled)
 	}
-	if text := c.get("ResourcePolicy"); text != "" {
+	if text := c.param("ResourcePolicy"); text != "" {
 		bucket := simulatedResource(resource, "").Bucket
-		p.Bucket, err = simulatedDocument(text, policy.Rules{Kind: policy.Bucket, Name: bucket, Bucket: bucket, Account: c.account, Strict: true})
+		p.Bucket, err = compileSimulatedPolicy(text, policy.Rules{Kind: policy.Bucket, Name: bucket, Bucket: bucket, Account: c.account, Strict: true})
 	}
 	return &p, err
 }
 
-func simulatedDocument(text string, rules policy.Rules) (*policy.Policy, error) {
+func compileSimulatedPolicy(text string, rules policy.Rules) (*policy.Policy, error) {
 	p, err := policy.Compile([]byte(text), rules)
 	if e, ok := policy.AsError(err); ok {
-		return nil, fail(access.CodeInvalidInput, "%s", e.Told())
+		return nil, apiError(access.CodeInvalidInput, "%s", e.ClientMessage())
 	}
 	return p, err
 }
@@ -114,10 +114,10 @@ func simulatedEffect(e policy.Effect) string {
 
 // contextEntries returns the condition keys of the simulated request.
 func (c *call) contextEntries() (map[string][]string, error) {
-	names, err := c.list("ContextEntries", ".ContextKeyName")
+	names, err := c.listParam("ContextEntries", ".ContextKeyName")
 	keys := make(map[string][]string, len(names))
 	for i, name := range names {
-		values, err := c.list("ContextEntries.member."+strconv.Itoa(i+1)+".ContextKeyValues", "")
+		values, err := c.listParam("ContextEntries.member."+strconv.Itoa(i+1)+".ContextKeyValues", "")
 		if err != nil {
 			return nil, err
 		}

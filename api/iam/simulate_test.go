@@ -6,8 +6,8 @@ import (
 )
 
 // A policy editor can validate a policy and see what it allows before storing it.
-func TestPoliciesAreSimulated(t *testing.T) {
-	b := newBench(t)
+func TestSimulateCustomPolicy(t *testing.T) {
+	b := newFixture(t)
 	read := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::photos/*","Condition":{"StringEquals":{"aws:SourceVpc":"a"}}},
 		{"Effect":"Deny","Action":"s3:*","Resource":"arn:aws:s3:::photos/secret"}]}`
 	with := []string{"PolicyInputList.member.1", read, "ContextEntries.member.1.ContextKeyName", "aws:SourceVpc", "ContextEntries.member.1.ContextKeyValues.member.1", "a"}
@@ -15,7 +15,7 @@ func TestPoliciesAreSimulated(t *testing.T) {
 		{"s3:GetObject", "arn:aws:s3:::photos/cat", "allowed"}, {"s3:GetObject", "arn:aws:s3:::photos/secret", "explicitDeny"},
 		{"s3:PutObject", "arn:aws:s3:::photos/cat", "implicitDeny"}, {"iam:GetUser", "*", "implicitDeny"},
 	} {
-		r := b.ask(b.root, ServiceIAM, "SimulateCustomPolicy", append(with, "ActionNames.member.1", c.action, "ResourceArns.member.1", c.resource)...)
+		r := b.call(b.root, ServiceIAM, "SimulateCustomPolicy", append(with, "ActionNames.member.1", c.action, "ResourceArns.member.1", c.resource)...)
 		if got := r.value("EvalDecision"); r.status != 200 || got != c.want {
 			t.Errorf("%s on %s: %q, want %q: %s", c.action, c.resource, got, c.want, r.text)
 		}
@@ -25,7 +25,7 @@ func TestPoliciesAreSimulated(t *testing.T) {
 		{"ResourcePolicy", `{"Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::other/*"}]}`, "other"},
 		{"ResourcePolicy", `{"Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::photos/*"}]}`, "apply"},
 	} {
-		r := b.ask(b.root, ServiceIAM, "SimulateCustomPolicy", c.parameter, c.document, "ActionNames.member.1", "s3:GetObject", "ResourceArns.member.1", "arn:aws:s3:::photos")
+		r := b.call(b.root, ServiceIAM, "SimulateCustomPolicy", c.parameter, c.document, "ActionNames.member.1", "s3:GetObject", "ResourceArns.member.1", "arn:aws:s3:::photos")
 		if r.code != "InvalidInput" || !strings.Contains(r.text, c.want) {
 			t.Errorf("%s: %s, want InvalidInput about %s", c.document, r.text, c.want)
 		}

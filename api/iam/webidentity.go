@@ -15,13 +15,13 @@ const (
 	parameterToken    = "WebIdentityToken"
 	// maxClaimSessionDuration is the maximum duration of a web identity session without a role. It
 	// matches MinIO.
-	maxClaimed = 7 * 24 * time.Hour
+	maxClaimSessionDuration = 7 * 24 * time.Hour
 )
 
 // IsUnsignedSTSRequest reports whether r is unsigned and may be an STS request. That is the case
 // for a URL-encoded form posted to /, which S3 does not use, and for a query string that names the
 // operation.
-func ClaimsUnsigned(r *http.Request) bool {
+func IsUnsignedSTSRequest(r *http.Request) bool {
 	if r.Header.Get("Authorization") != "" {
 		return false
 	}
@@ -36,52 +36,52 @@ func ClaimsUnsigned(r *http.Request) bool {
 
 // assumeRoleWithWebIdentity creates a session for the bearer of an identity provider token.
 func (c *call) assumeRoleWithWebIdentity() error {
-	raw, err := c.must(parameterToken)
+	raw, err := c.requiredParam(parameterToken)
 	if err != nil {
 		return err
 	}
-	if c.get("ProviderId") != "" {
-		return fail(codeInvalidParameter, "ProviderId applies only to OAuth 2.0 access tokens. Omit it for OpenID Connect tokens.")
+	if c.param("ProviderId") != "" {
+		return apiError(codeInvalidParameter, "ProviderId applies only to OAuth 2.0 access tokens. Omit it for OpenID Connect tokens.")
 	}
 	for name := range c.form.Values { // session tags affect authorization, so the caller must not set them
 		if strings.HasPrefix(name, "Tag") {
-			return fail(codeInvalidParameter, "The session tags come from the token. Remove the parameter %.40s.", name)
+			return apiError(codeInvalidParameter, "The session tags come from the token. Remove the parameter %.40s.", name)
 		}
 	}
-	if c.get("RoleArn") == "" && c.s.cfg.Store.TakesPolicyClaim() {
-		return c.sessionByClaim(raw)
+	if c.param("RoleArn") == "" && c.s.cfg.Store.HasPolicyClaim() {
+		return c.createSessionFromClaim(raw)
 	}
-	arn, err := c.must("RoleArn")
+	arn, err := c.requiredParam("RoleArn")
 	if err != nil {
 		return err
 	}
-	terms, err := c.terms()
+	terms, err := c.parseSessionTerms()
 	if err != nil {
 		return err
 	}
-	account, kind, name, ok := access.CutARN(arn)
+	account, kind, name, ok := access.ParseARN(arn)
 	if !ok || kind != access.Role.String() {
-		return fail(access.CodeValidation, "%.200s is invalid", arn)
+		return apiError(access.CodeValidation, "%.200s is invalid", arn)
 	}
-	if terms.Bearer, err = c.s.cfg.Store.Bearer(c.ctx, account, raw); err != nil {
+	if terms.Bearer, err = c.s.cfg.Store.VerifyBearer(c.ctx, account, raw); err != nil {
 		return err
 	}
-	c.noteBearer(terms.Bearer)
+	c.recordBearer(terms.Bearer)
 	role, err := c.s.cfg.Store.Get(c.ctx, account, access.Role, name)
-	if err != nil && !access.IsAbsent(err) {
+	if err != nil && !access.IsNotFound(err) {
 		return err
 	}
-	if err != nil || role.ARN() != arn || !c.admits(role, terms.Bearer) {
-		return fail(codeAccessDenied, "Not authorized to perform %s", policy.AssumeRoleWithWebIdentity)
+	if err != nil || role.ARN() != arn || !c.trustsBearer(role, terms.Bearer) {
+		return apiError(codeAccessDenied, "Not authorized to perform %s", policy.AssumeRoleWithWebIdentity)
 	}
-	if terms.Duration, err = c.duration(defaultAssumed, time.Duration(role.MaxSession)*time.Second); err != nil {
+	if terms.Duration, err = c.sessionDuration(defaultRoleDuration, time.Duration(role.MaxSession)*time.Second); err != nil {
 		return err
 	}
-	s, err := c.s.cfg.Store.SessionFor(c.ctx, role, terms)
+	s, err := c.s.cfg.Store.NewRoleSession(c.ctx, role, terms)
 	if err != nil {
 		return err
 	}
-	c.writeBearer(terms.Bearer, &s, "arn:aws:sts::"+role.Account+":assumed-role/"+role.Name+"/"+terms.Name, role.ID+":"+terms.Name)
+	c.writeWebIdentityResult(terms.Bearer, &s, "arn:aws:sts::"+role.Account+":assumed-role/"+role.Name+"/"+terms.Name, role.ID+":"+terms.Name)
 	if terms.Policy != "" || len(terms.PolicyARNs)+len(terms.Bearer.Tags) > 0 {
 		c.out.Number("PackedPolicySize", int64(s.Packed))
 	}
@@ -89,39 +89,39 @@ func (c *call) assumeRoleWithWebIdentity() error {
 }
 
 // trustsBearer reports whether the role's trust policy allows the bearer to assume it.
-func (c *call) admits(role *access.Entity, b *access.Bearer) bool {
-	keys := c.keys(role.Tags)
-	keys["sts:rolesessionname"] = []string{c.get("RoleSessionName")}
-	may := func(action string) bool {
-		return policy.MayAssumeByToken(c.s.cfg.Store.Request(b, role, action, keys), role.TrustPolicy()).Allowed()
+func (c *call) trustsBearer(role *access.Entity, b *access.Bearer) bool {
+	keys := c.conditionKeys(role.Tags)
+	keys["sts:rolesessionname"] = []string{c.param("RoleSessionName")}
+	allows := func(action string) bool {
+		return policy.EvaluateWebIdentity(c.s.cfg.Store.NewBearerRequest(b, role, action, keys), role.TrustPolicy()).Allowed()
 	}
-	return may(policy.AssumeRoleWithWebIdentity) && (len(b.Tags) == 0 || may(policy.TagSession))
+	return allows(policy.AssumeRoleWithWebIdentity) && (len(b.Tags) == 0 || allows(policy.TagSession))
 }
 
 // createSessionFromClaim creates a session with the policies listed in the token's policy claim, as
 // MinIO does.
-func (c *call) sessionByClaim(raw string) (err error) {
-	var t access.Terms
+func (c *call) createSessionFromClaim(raw string) (err error) {
+	var t access.SessionOptions
 	if c.form.Has("Policy") { // an accidentally empty policy must not grant full access
-		if t.Policy, err = c.document("Policy"); err != nil {
+		if t.Policy, err = c.policyParam("Policy"); err != nil {
 			return err
 		}
 	}
-	if t.Duration, err = c.duration(defaultAssumed, maxClaimed); err != nil {
+	if t.Duration, err = c.sessionDuration(defaultRoleDuration, maxClaimSessionDuration); err != nil {
 		return err
 	}
-	b, s, err := c.s.cfg.Store.SessionByClaim(c.ctx, raw, t)
+	b, s, err := c.s.cfg.Store.NewClaimSession(c.ctx, raw, t)
 	if err != nil {
 		return err
 	}
-	c.noteBearer(b)
-	c.writeBearer(b, &s, s.ARN, s.ID)
+	c.recordBearer(b)
+	c.writeWebIdentityResult(b, &s, s.ARN, s.ID)
 	return nil
 }
 
-func (c *call) writeBearer(b *access.Bearer, s *access.Session, arn, id string) {
+func (c *call) writeWebIdentityResult(b *access.Bearer, s *access.Session, arn, id string) {
 	c.writeCredentials(s)
-	c.out.in("AssumedRoleUser", func() {
+	c.out.writeElement("AssumedRoleUser", func() {
 		c.out.Elem("AssumedRoleId", id)
 		c.out.Elem("Arn", arn)
 	})

@@ -17,10 +17,10 @@ import (
 )
 
 // startProvider starts an identity provider and registers it with the client ID "app".
-func (b *bench) provider() *oidctest.Provider {
+func (b *fixture) startProvider() *oidctest.Provider {
 	b.Helper()
 	p := oidctest.New(b)
-	b.do(b.root, "CreateOpenIDConnectProvider", "Url", p.Issuer, "ClientIDList.member.1", "app")
+	b.mustCall(b.root, "CreateOpenIDConnectProvider", "Url", p.Issuer, "ClientIDList.member.1", "app")
 	return p
 }
 
@@ -32,9 +32,9 @@ func trustAnn(arn string) string {
 }
 
 // signIn sends an unsigned AssumeRoleWithWebIdentity request.
-func (b *bench) signIn(role, token string, pairs ...string) reply {
+func (b *fixture) signIn(role, token string, pairs ...string) reply {
 	b.Helper()
-	return b.ask(sigv4.Credentials{}, ServiceSTS, actionWebIdentity, append([]string{"RoleArn", role, "RoleSessionName", "job", parameterToken, token}, pairs...)...)
+	return b.call(sigv4.Credentials{}, ServiceSTS, actionWebIdentity, append([]string{"RoleArn", role, "RoleSessionName", "job", parameterToken, token}, pairs...)...)
 }
 
 func (r reply) credentials() sigv4.Credentials {
@@ -42,14 +42,14 @@ func (r reply) credentials() sigv4.Credentials {
 }
 
 func TestSignInWithToken(t *testing.T) {
-	b := newBench(t)
-	idp := b.provider()
-	arn := b.do(b.root, "ListOpenIDConnectProviders").value("Arn")
-	role := b.do(b.root, "CreateRole", "RoleName", "staff", "AssumeRolePolicyDocument", document(trustAnn(arn))).value("Arn")
+	b := newFixture(t)
+	idp := b.startProvider()
+	arn := b.mustCall(b.root, "ListOpenIDConnectProviders").value("Arn")
+	role := b.mustCall(b.root, "CreateRole", "RoleName", "staff", "AssumeRolePolicyDocument", policyDocument(trustAnn(arn))).value("Arn")
 	_, host, _ := strings.Cut(arn, ":oidc-provider/")
-	b.do(b.root, "PutRolePolicy", "RoleName", "staff", "PolicyName", "p", "PolicyDocument", document(
-		statement("Allow", "iam:ListUsers", "*", `"StringEquals":{"`+host+`:sub":"ann","aws:PrincipalTag/Team":"blue","aws:FederatedProvider":"`+arn+`"}`),
-		statement("Allow", "iam:GetUser", "arn:aws:iam::*:user/${"+host+":sub}", "")))
+	b.mustCall(b.root, "PutRolePolicy", "RoleName", "staff", "PolicyName", "p", "PolicyDocument", policyDocument(
+		policyStatement("Allow", "iam:ListUsers", "*", `"StringEquals":{"`+host+`:sub":"ann","aws:PrincipalTag/Team":"blue","aws:FederatedProvider":"`+arn+`"}`),
+		policyStatement("Allow", "iam:GetUser", "arn:aws:iam::*:user/${"+host+":sub}", "")))
 	tags := map[string]any{"principal_tags": map[string]any{"Team": []string{"red", "blue"}}}
 	token := idp.Sign(t, b.clock(), oidctest.Claims{"https://aws.amazon.com/tags": tags})
 	got := b.signIn(role, token+"\n", "DurationSeconds", "900")
@@ -57,7 +57,7 @@ func TestSignInWithToken(t *testing.T) {
 		t.Fatal(got.text)
 	}
 	for element, want := range map[string]string{
-		"SubjectFromWebIdentityToken": "ann", "Audience": "app", "Provider": idp.Issuer, "Arn": "arn:aws:sts::" + b.account() + ":assumed-role/staff/job",
+		"SubjectFromWebIdentityToken": "ann", "Audience": "app", "Provider": idp.Issuer, "Arn": "arn:aws:sts::" + b.accountID() + ":assumed-role/staff/job",
 		"Expiration": b.clock().Add(15 * time.Minute).Format("2006-01-02T15:04:05Z"),
 	} {
 		if v := got.value(element); v != want {
@@ -65,32 +65,32 @@ func TestSignInWithToken(t *testing.T) {
 		}
 	}
 	session := got.credentials()
-	if who := b.ask(session, ServiceSTS, "GetCallerIdentity"); who.value("Arn") != got.value("Arn") {
+	if who := b.call(session, ServiceSTS, "GetCallerIdentity"); who.value("Arn") != got.value("Arn") {
 		t.Error(who.text)
 	}
-	b.do(session, "ListUsers")
-	b.do(b.root, "CreateUser", "UserName", "ann")
-	b.do(session, "GetUser", "UserName", "ann")
-	b.refused(codeAccessDenied, b.ask(session, ServiceIAM, "CreateUser", "UserName", "eve"))
+	b.mustCall(session, "ListUsers")
+	b.mustCall(b.root, "CreateUser", "UserName", "ann")
+	b.mustCall(session, "GetUser", "UserName", "ann")
+	b.wantError(codeAccessDenied, b.call(session, ServiceIAM, "CreateUser", "UserName", "eve"))
 	if strings.Contains(b.log.String(), token[:40]) || strings.Contains(b.log.String(), session.SecretKey) {
 		t.Error("the log has a token or a secret")
 	}
-	bound := b.signIn(role, token, "Policy", document(statement("Allow", "iam:GetUser", "*", "")))
-	b.do(bound.credentials(), "GetUser", "UserName", "ann")
-	b.refused(codeAccessDenied, b.ask(bound.credentials(), ServiceIAM, "ListUsers"))
+	bound := b.signIn(role, token, "Policy", policyDocument(policyStatement("Allow", "iam:GetUser", "*", "")))
+	b.mustCall(bound.credentials(), "GetUser", "UserName", "ann")
+	b.wantError(codeAccessDenied, b.call(bound.credentials(), ServiceIAM, "ListUsers"))
 	if bound.value("PackedPolicySize") == "" {
 		t.Error("response lacks PackedPolicySize")
 	}
 	untagged := b.signIn(role, idp.Sign(t, b.clock(), nil)).credentials()
-	b.refused(codeAccessDenied, b.ask(untagged, ServiceIAM, "ListUsers"))
+	b.wantError(codeAccessDenied, b.call(untagged, ServiceIAM, "ListUsers"))
 }
 
-func TestSignInIsRefusedWithAWSCodes(t *testing.T) {
-	b := newBench(t)
-	idp := b.provider()
-	arn := b.do(b.root, "ListOpenIDConnectProviders").value("Arn")
-	trust := document(strings.Replace(trustAnn(arn), `,"sts:TagSession"`, "", 1))
-	role := b.do(b.root, "CreateRole", "RoleName", "staff", "AssumeRolePolicyDocument", trust).value("Arn")
+func TestSignInErrorsUseAWSCodes(t *testing.T) {
+	b := newFixture(t)
+	idp := b.startProvider()
+	arn := b.mustCall(b.root, "ListOpenIDConnectProviders").value("Arn")
+	trust := policyDocument(strings.Replace(trustAnn(arn), `,"sts:TagSession"`, "", 1))
+	role := b.mustCall(b.root, "CreateRole", "RoleName", "staff", "AssumeRolePolicyDocument", trust).value("Arn")
 	now := b.clock()
 	good := idp.Sign(t, now, nil)
 	tagged := idp.Sign(t, now, oidctest.Claims{"https://aws.amazon.com/tags": map[string]any{"principal_tags": map[string]any{"a": []string{"b"}}}})
@@ -110,14 +110,14 @@ func TestSignInIsRefusedWithAWSCodes(t *testing.T) {
 		{"another path", codeAccessDenied, 403, b.signIn(strings.Replace(role, "role/", "role/x/", 1), good)},
 		{"another account", oidc.CodeInvalidToken, 400, b.signIn("arn:aws:iam::111122223333:role/staff", good)},
 		{"no role", access.CodeValidation, 400, b.signIn("", good)},
-		{"a user", access.CodeValidation, 400, b.signIn("arn:aws:iam::"+b.account()+":user/staff", good)},
+		{"a user", access.CodeValidation, 400, b.signIn("arn:aws:iam::"+b.accountID()+":user/staff", good)},
 		{"tags that the role does not allow", codeAccessDenied, 403, b.signIn(role, tagged)},
 		{"tags of the caller's", codeInvalidParameter, 400, b.signIn(role, good, "Tags.member.1.Key", "a", "Tags.member.1.Value", "b")},
 		{"a long session", access.CodeValidation, 400, b.signIn(role, good, "DurationSeconds", "3601")},
 		{"a short session", access.CodeValidation, 400, b.signIn(role, good, "DurationSeconds", "899")},
-		{"a long policy", access.CodePackedPolicyTooLarge, 400, b.signIn(role, good, "Policy", document(statement("Allow", "s3:"+strings.Repeat("a", 3000), "*", "")))},
+		{"a long policy", access.CodePackedPolicyTooLarge, 400, b.signIn(role, good, "Policy", policyDocument(policyStatement("Allow", "s3:"+strings.Repeat("a", 3000), "*", "")))},
 		{"a broken policy", policy.CodeMalformedPolicyDocument, 400, b.signIn(role, good, "Policy", "{")},
-		{"another operation without a signature", codeMissingToken, 403, b.ask(sigv4.Credentials{}, ServiceSTS, "AssumeRole", "RoleArn", role, "RoleSessionName", "job")},
+		{"another operation without a signature", codeMissingToken, 403, b.call(sigv4.Credentials{}, ServiceSTS, "AssumeRole", "RoleArn", role, "RoleSessionName", "job")},
 	} {
 		if c.got.code != c.code || c.got.status != c.status {
 			t.Errorf("%s: %d %s", c.name, c.got.status, c.got.text)
@@ -126,16 +126,16 @@ func TestSignInIsRefusedWithAWSCodes(t *testing.T) {
 	if got := b.signIn(role, good); got.status != http.StatusOK {
 		t.Error(got.text)
 	}
-	b.do(b.root, "DeleteOpenIDConnectProvider", parameterProvider, arn)
-	b.refused(oidc.CodeInvalidToken, b.signIn(role, good))
+	b.mustCall(b.root, "DeleteOpenIDConnectProvider", parameterProvider, arn)
+	b.wantError(oidc.CodeInvalidToken, b.signIn(role, good))
 }
 
 // Trust policy conditions on the caller's address also apply to tokens, and request data cannot
 // substitute for a claim.
-func TestTrustGoesByRequestToo(t *testing.T) {
-	b := newBench(t)
-	idp := b.provider()
-	arn := b.do(b.root, "ListOpenIDConnectProviders").value("Arn")
+func TestTrustPolicyChecksSourceIP(t *testing.T) {
+	b := newFixture(t)
+	idp := b.startProvider()
+	arn := b.mustCall(b.root, "ListOpenIDConnectProviders").value("Arn")
 	near := strings.Replace(trustAnn(arn), `"Condition":{`, `"Condition":{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"},`, 1)
 	far := strings.Replace(near, "192.0.2.0/24", "198.51.100.0/24", 1)
 	token := idp.Sign(t, b.clock(), nil)
@@ -143,7 +143,7 @@ func TestTrustGoesByRequestToo(t *testing.T) {
 		trust string
 		want  int
 	}{"near": {near, 200}, "far": {far, 403}} {
-		role := b.do(b.root, "CreateRole", "RoleName", name, "AssumeRolePolicyDocument", document(c.trust)).value("Arn")
+		role := b.mustCall(b.root, "CreateRole", "RoleName", name, "AssumeRolePolicyDocument", policyDocument(c.trust)).value("Arn")
 		if got := b.signIn(role, token); got.status != c.want {
 			t.Errorf("%s: %d %s", name, got.status, got.text)
 		}
@@ -151,7 +151,7 @@ func TestTrustGoesByRequestToo(t *testing.T) {
 }
 
 // An unsigned request is routed to this API only if it cannot be an S3 request.
-func TestClaimsUnsigned(t *testing.T) {
+func TestIsUnsignedSTSRequest(t *testing.T) {
 	query := "/?Action=AssumeRoleWithWebIdentity&Version=2011-06-15"
 	for _, c := range []struct {
 		method, path, kind, signed string
@@ -165,7 +165,7 @@ func TestClaimsUnsigned(t *testing.T) {
 		if c.signed != "" {
 			r.Header.Set("Authorization", c.signed)
 		}
-		if got := ClaimsUnsigned(r); got != c.want {
+		if got := IsUnsignedSTSRequest(r); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
@@ -174,9 +174,9 @@ func TestClaimsUnsigned(t *testing.T) {
 // MinIO's documentation puts the parameters in the query string of a POST, and AWS also accepts
 // GET.
 func TestParametersInQuery(t *testing.T) {
-	b := newBench(t)
-	idp := b.provider()
-	role := b.do(b.root, "CreateRole", "RoleName", "staff", "AssumeRolePolicyDocument", document(trustAnn(b.do(b.root, "ListOpenIDConnectProviders").value("Arn")))).value("Arn")
+	b := newFixture(t)
+	idp := b.startProvider()
+	role := b.mustCall(b.root, "CreateRole", "RoleName", "staff", "AssumeRolePolicyDocument", policyDocument(trustAnn(b.mustCall(b.root, "ListOpenIDConnectProviders").value("Arn")))).value("Arn")
 	form := url.Values{"Action": {actionWebIdentity}, "RoleArn": {role}, "RoleSessionName": {"job"}, parameterToken: {idp.Sign(t, b.clock(), nil)}}
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		w := httptest.NewRecorder()
@@ -187,42 +187,42 @@ func TestParametersInQuery(t *testing.T) {
 	}
 }
 
-func TestProviderIsRegisteredChangedAndDeleted(t *testing.T) {
-	b := newBench(t)
+func TestProviderLifecycle(t *testing.T) {
+	b := newFixture(t)
 	print := strings.Repeat("A1:", 19) + "A1"
-	made := b.do(b.root, "CreateOpenIDConnectProvider", "Url", "https://id.example.com/realms/Staff", "ClientIDList.member.1", "app", "ThumbprintList.member.1", print,
+	made := b.mustCall(b.root, "CreateOpenIDConnectProvider", "Url", "https://id.example.com/realms/Staff", "ClientIDList.member.1", "app", "ThumbprintList.member.1", print,
 		"Tags.member.1.Key", "team", "Tags.member.1.Value", "blue")
-	arn := "arn:aws:iam::" + b.account() + ":oidc-provider/id.example.com/realms/Staff"
+	arn := "arn:aws:iam::" + b.accountID() + ":oidc-provider/id.example.com/realms/Staff"
 	if made.value(parameterProvider) != arn || made.value("Key") != "team" {
 		t.Fatal(made.text)
 	}
-	b.refused(access.CodeAlreadyExists, b.ask(b.root, ServiceIAM, "CreateOpenIDConnectProvider", "Url", "https://id.example.com/realms/staff"))
-	b.refused(access.CodeAlreadyExists, b.ask(b.root, ServiceIAM, "CreateOpenIDConnectProvider", "Url", "https://id.example.com/realms/Staff/"))
-	b.refused(access.CodeValidation, b.ask(b.root, ServiceIAM, "CreateOpenIDConnectProvider", "Url", "http://id.example.com"))
-	b.refused(access.CodeValidation, b.ask(b.root, ServiceIAM, "CreateOpenIDConnectProvider", "Url", "https://x.example.com", "ThumbprintList.member.1", "abc"))
-	b.refused(codeNotImplemented, b.ask(b.root, ServiceIAM, "CreateOpenIDConnectProvider", "Url", "https://x.example.com", "ContextProvider.SubjectTypeValue", "x"))
+	b.wantError(access.CodeAlreadyExists, b.call(b.root, ServiceIAM, "CreateOpenIDConnectProvider", "Url", "https://id.example.com/realms/staff"))
+	b.wantError(access.CodeAlreadyExists, b.call(b.root, ServiceIAM, "CreateOpenIDConnectProvider", "Url", "https://id.example.com/realms/Staff/"))
+	b.wantError(access.CodeValidation, b.call(b.root, ServiceIAM, "CreateOpenIDConnectProvider", "Url", "http://id.example.com"))
+	b.wantError(access.CodeValidation, b.call(b.root, ServiceIAM, "CreateOpenIDConnectProvider", "Url", "https://x.example.com", "ThumbprintList.member.1", "abc"))
+	b.wantError(codeNotImplemented, b.call(b.root, ServiceIAM, "CreateOpenIDConnectProvider", "Url", "https://x.example.com", "ContextProvider.SubjectTypeValue", "x"))
 	of := []string{parameterProvider, arn}
-	b.do(b.root, "AddClientIDToOpenIDConnectProvider", append(of, "ClientID", "web")...)
-	b.do(b.root, "AddClientIDToOpenIDConnectProvider", append(of, "ClientID", "web")...)
-	b.do(b.root, "RemoveClientIDFromOpenIDConnectProvider", append(of, "ClientID", "app")...)
-	b.do(b.root, "TagOpenIDConnectProvider", append(of, "Tags.member.1.Key", "site", "Tags.member.1.Value", "x")...)
-	b.do(b.root, "UntagOpenIDConnectProvider", append(of, "TagKeys.member.1", "team")...)
-	got := b.do(b.root, "GetOpenIDConnectProvider", of...)
+	b.mustCall(b.root, "AddClientIDToOpenIDConnectProvider", append(of, "ClientID", "web")...)
+	b.mustCall(b.root, "AddClientIDToOpenIDConnectProvider", append(of, "ClientID", "web")...)
+	b.mustCall(b.root, "RemoveClientIDFromOpenIDConnectProvider", append(of, "ClientID", "app")...)
+	b.mustCall(b.root, "TagOpenIDConnectProvider", append(of, "Tags.member.1.Key", "site", "Tags.member.1.Value", "x")...)
+	b.mustCall(b.root, "UntagOpenIDConnectProvider", append(of, "TagKeys.member.1", "team")...)
+	got := b.mustCall(b.root, "GetOpenIDConnectProvider", of...)
 	want := "<Url>id.example.com/realms/Staff</Url><ClientIDList><member>web</member></ClientIDList><ThumbprintList><member>" + strings.ReplaceAll(print, ":", "") + "</member></ThumbprintList>"
 	if !strings.Contains(got.text, want) || fmt.Sprint(got.values("Key")) != "[site]" {
 		t.Error(got.text)
 	}
-	b.do(b.root, "UpdateOpenIDConnectProviderThumbprint", append(of, "ThumbprintList.member.1", strings.Repeat("b2", 20))...)
-	if got := b.do(b.root, "GetOpenIDConnectProvider", of...); !strings.Contains(got.text, "<ThumbprintList><member>"+strings.Repeat("b2", 20)+"</member></ThumbprintList>") {
+	b.mustCall(b.root, "UpdateOpenIDConnectProviderThumbprint", append(of, "ThumbprintList.member.1", strings.Repeat("b2", 20))...)
+	if got := b.mustCall(b.root, "GetOpenIDConnectProvider", of...); !strings.Contains(got.text, "<ThumbprintList><member>"+strings.Repeat("b2", 20)+"</member></ThumbprintList>") {
 		t.Error(got.text)
 	}
-	if got := b.do(b.root, "ListOpenIDConnectProviderTags", of...); got.value("Value") != "x" || got.value("IsTruncated") != "false" {
+	if got := b.mustCall(b.root, "ListOpenIDConnectProviderTags", of...); got.value("Value") != "x" || got.value("IsTruncated") != "false" {
 		t.Error(got.text)
 	}
-	b.do(b.root, "DeleteOpenIDConnectProvider", of...)
-	b.do(b.root, "DeleteOpenIDConnectProvider", of...)
-	b.refused(access.CodeNoSuchEntity, b.ask(b.root, ServiceIAM, "GetOpenIDConnectProvider", of...))
-	if got := b.do(b.root, "ListOpenIDConnectProviders"); strings.Contains(got.text, "member") {
+	b.mustCall(b.root, "DeleteOpenIDConnectProvider", of...)
+	b.mustCall(b.root, "DeleteOpenIDConnectProvider", of...)
+	b.wantError(access.CodeNoSuchEntity, b.call(b.root, ServiceIAM, "GetOpenIDConnectProvider", of...))
+	if got := b.mustCall(b.root, "ListOpenIDConnectProviders"); strings.Contains(got.text, "member") {
 		t.Error(got.text)
 	}
 }

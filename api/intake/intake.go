@@ -16,13 +16,13 @@ import (
 // Config configures an Intake. All fields are required.
 type Config struct {
 	// TotalBytes is the memory available to all request bodies combined.
-	Bytes int64
+	TotalBytes int64
 	// MaxBodySize is the maximum size of one body in bytes.
-	Longest int64
+	MaxBodySize int64
 	// MemoryFor returns the total memory needed to process a body of the given length.
-	Need func(length int64) int64
+	MemoryFor func(length int64) int64
 	// MaxWait is how long a request waits for memory.
-	Patience time.Duration
+	MaxWait time.Duration
 }
 
 // Intake is the memory budget for the request bodies of one API.
@@ -35,7 +35,7 @@ type Intake struct {
 // New returns an Intake with the given configuration.
 func New(cfg Config) *Intake {
 	i := &Intake{cfg: cfg}
-	i.memory = budget.New(budget.Config{Bytes: cfg.Bytes, Patience: cfg.Patience, Crowded: func() { i.senders.EndSlowest(time.Now()) }})
+	i.memory = budget.New(budget.Config{Bytes: cfg.TotalBytes, MaxWait: cfg.MaxWait, OnContention: func() { i.senders.AbortSlowest(time.Now()) }})
 	return i
 }
 
@@ -46,21 +46,21 @@ func (i *Intake) InUse() int64 { return i.memory.InUse() }
 type Body struct {
 	io.ReadCloser // limited to MaxBodySize
 	budget.Meter
-	in           *Intake
-	control      *http.ResponseController
-	length, held int64
+	intake           *Intake
+	control          *http.ResponseController
+	length, reserved int64
 }
 
 // Reserve waits until memory is available for the body of r, and replaces r.Body with a
 // size-limited reader. The caller must release the Body when the request is done. If the wait times
 // out, Reserve returns a kind.Unavailable error.
-func (i *Intake) Hold(ctx context.Context, w http.ResponseWriter, r *http.Request) (*Body, error) {
+func (i *Intake) Reserve(ctx context.Context, w http.ResponseWriter, r *http.Request) (*Body, error) {
 	length := r.ContentLength
-	if length < 0 || length > i.cfg.Longest {
-		length = i.cfg.Longest
+	if length < 0 || length > i.cfg.MaxBodySize {
+		length = i.cfg.MaxBodySize
 	}
-	b := &Body{ReadCloser: http.MaxBytesReader(w, r.Body, i.cfg.Longest), in: i, control: http.NewResponseController(w), length: length, held: i.cfg.Need(length)}
-	if err := i.memory.Acquire(ctx, b.held); err != nil {
+	b := &Body{ReadCloser: http.MaxBytesReader(w, r.Body, i.cfg.MaxBodySize), intake: i, control: http.NewResponseController(w), length: length, reserved: i.cfg.MemoryFor(length)}
+	if err := i.memory.Acquire(ctx, b.reserved); err != nil {
 		return nil, err
 	}
 	i.senders.Add(b)
@@ -70,15 +70,15 @@ func (i *Intake) Hold(ctx context.Context, w http.ResponseWriter, r *http.Reques
 
 // Release frees the reservation. The body's data must not be used afterwards.
 func (b *Body) Release() {
-	b.in.senders.Remove(b)
-	b.in.memory.Release(b.held)
+	b.intake.senders.Remove(b)
+	b.intake.memory.Release(b.reserved)
 }
 
 // ReadAll reads r until EOF. r must be b or a reader that wraps it.
-func (b *Body) All(r io.Reader) ([]byte, error) {
+func (b *Body) ReadAll(r io.Reader) ([]byte, error) {
 	text := bytes.NewBuffer(make([]byte, 0, b.length+bytes.MinRead))
 	_, err := text.ReadFrom(r)
-	b.in.senders.Remove(b)
+	b.intake.senders.Remove(b)
 	return text.Bytes(), err
 }
 
@@ -87,7 +87,7 @@ func (b *Body) Read(p []byte) (int, error) {
 }
 
 // Abort interrupts reading the body. budget.Senders calls it to disconnect a slow client.
-func (b *Body) End() {
-	b.Late.Store(true)
+func (b *Body) Abort() {
+	b.Aborted.Store(true)
 	_ = b.control.SetReadDeadline(time.Unix(1, 0))
 }

@@ -12,18 +12,18 @@ import (
 
 // startEchoServer starts a server that echoes request bodies, or responds with 503 if no memory is
 // available.
-func serve(t *testing.T, bytes int64) (*Intake, string) {
+func startEchoServer(t *testing.T, bytes int64) (*Intake, string) {
 	t.Helper()
-	in := New(Config{Bytes: bytes, Longest: 1000, Need: func(n int64) int64 { return n }, Patience: 20 * time.Second})
-	in.senders.SlowFor = time.Millisecond
+	in := New(Config{TotalBytes: bytes, MaxBodySize: 1000, MemoryFor: func(n int64) int64 { return n }, MaxWait: 20 * time.Second})
+	in.senders.GracePeriod = time.Millisecond
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		b, err := in.Hold(r.Context(), w, r)
+		b, err := in.Reserve(r.Context(), w, r)
 		if err != nil {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
 		}
 		defer b.Release()
-		text, err := b.All(r.Body)
+		text, err := b.ReadAll(r.Body)
 		if err != nil {
 			w.WriteHeader(http.StatusBadRequest)
 			return
@@ -50,8 +50,8 @@ func post(t *testing.T, url, body string) (int, string) {
 
 // A client that declares a body but does not send it is disconnected as soon as another request
 // waits for memory.
-func TestStalledBodyMakesRoom(t *testing.T) {
-	in, url := serve(t, 1000)
+func TestStalledBodyIsDisconnected(t *testing.T) {
+	in, url := startEchoServer(t, 1000)
 	stalled, err := net.Dial("tcp", strings.TrimPrefix(url, "http://"))
 	if err != nil {
 		t.Fatal(err)
@@ -72,8 +72,8 @@ func TestStalledBodyMakesRoom(t *testing.T) {
 }
 
 // Memory is released whether or not the request succeeds, and oversized bodies are rejected.
-func TestBodiesGiveTheirMemoryBack(t *testing.T) {
-	in, url := serve(t, 1000)
+func TestBodiesReleaseMemory(t *testing.T) {
+	in, url := startEchoServer(t, 1000)
 	for body, want := range map[string]int{"": 200, strings.Repeat("a", 1000): 200, strings.Repeat("a", 1001): 400} {
 		if code, _ := post(t, url, body); code != want {
 			t.Errorf("%d bytes: %d, want %d", len(body), code, want)

@@ -20,7 +20,7 @@ import (
 )
 
 func TestAuditRecordsNewKeys(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	log, err := audit.Open(audit.Config{Dir: t.TempDir(), Node: "node1"})
 	if err != nil {
 		t.Fatal(err)
@@ -46,12 +46,12 @@ func TestAuditRecordsNewKeys(t *testing.T) {
 }
 
 func TestDisabledKeyIsStillAKeyID(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	if status, text := b.call(http.MethodPut, "add-user?accessKey=app", `{"secretKey":"a-long-secret","status":"disabled"}`, true, false); status != http.StatusOK {
 		t.Fatal(status, text)
 	}
 	for text, want := range map[string]bool{"app": true, "a-long-secret": false, "ASIA-is-my-secret-20": false} {
-		if got := access.IsKeyID(t.Context(), b.Who.Lookup, text); got != want {
+		if got := access.IsKeyID(t.Context(), b.Access.Lookup, text); got != want {
 			t.Errorf("IsKeyID(%q) = %v, want %v", text, got, want)
 		}
 	}

@@ -17,11 +17,11 @@ const (
 	backlogLimit = 1000
 	// diffPageSize is the number of versions per listing page. diffConcurrency is the number of
 	// versions looked up in parallel.
-	diffPage, diffAtOnce = 1000, 16
+	diffPageSize, diffConcurrency = 1000, 16
 )
 
 // pendingVersion is a version that has not yet been replicated to a remote bucket.
-type waitingVersion struct {
+type pendingVersion struct {
 	Node    string `json:"nodeName"` // holds the target name, because any node reports for the whole cluster
 	Bucket  string `json:"bucket"`
 	Object  string `json:"object"`
@@ -30,19 +30,19 @@ type waitingVersion struct {
 }
 
 // listBacklog streams the versions that are waiting for replication.
-func (s *Server) backlog(ctx context.Context, r *request, emit func(any) error) error {
+func (s *Server) listBacklog(ctx context.Context, r *request, emit func(any) error) error {
 	bucket := r.Get("bucket")
-	to, err := s.destinations(ctx, bucket)
+	to, err := s.listDestinations(ctx, bucket)
 	if err != nil {
 		return err
 	}
-	for _, store := range stores(to) {
-		events, err := s.cfg.Buckets.Waiting(ctx, bucket, store, backlogLimit)
+	for _, store := range uniqueStores(to) {
+		events, err := s.cfg.Buckets.PendingEvents(ctx, bucket, store, backlogLimit)
 		if err != nil {
 			return err
 		}
 		for _, e := range events {
-			v := waitingVersion{Node: store, Bucket: bucket, Object: e.Key, Version: "null"}
+			v := pendingVersion{Node: store, Bucket: bucket, Object: e.Key, Version: "null"}
 			if len(e.VersionId) > 0 {
 				v.Version = hex.EncodeToString(e.VersionId)
 			}
@@ -55,33 +55,33 @@ func (s *Server) backlog(ctx context.Context, r *request, emit func(any) error) 
 }
 
 // diffEntry is a version with its replication status.
-type unreplicated struct {
-	Object   string              `json:"object"`
-	Version  string              `json:"versionId"`
-	Targets  map[string]ofTarget `json:"targets,omitempty"` // keyed by ARN
-	Status   string              `json:"rStatus"`
-	Modified time.Time           `json:"lastModified"`
-	Marker   bool                `json:"deletemarker"`
+type diffEntry struct {
+	Object   string                  `json:"object"`
+	Version  string                  `json:"versionId"`
+	Targets  map[string]targetStatus `json:"targets,omitempty"` // keyed by ARN
+	Status   string                  `json:"rStatus"`
+	Modified time.Time               `json:"lastModified"`
+	Marker   bool                    `json:"deletemarker"`
 }
 
-type ofTarget struct {
+type targetStatus struct {
 	Status string `json:"rStatus"`
 }
 
 // replicationDiff scans a bucket and streams the versions whose replication is pending or has
 // failed. With verbose=true it also includes completed versions.
-func (s *Server) diff(ctx context.Context, r *request, emit func(any) error) error {
-	to, err := s.chosen(ctx, r)
+func (s *Server) replicationDiff(ctx context.Context, r *request, emit func(any) error) error {
+	to, err := s.requestedDestinations(ctx, r)
 	if err != nil {
 		return err
 	}
-	q := object.ListVersionsRequest{Bucket: r.Get("bucket"), Prefix: r.Get("prefix"), Limit: diffPage}
+	q := object.ListVersionsRequest{Bucket: r.Get("bucket"), Prefix: r.Get("prefix"), Limit: diffPageSize}
 	for {
 		page, err := s.cfg.Buckets.ListVersions(ctx, q)
 		if err != nil {
 			return err
 		}
-		states, err := s.states(ctx, q.Bucket, page.Entries)
+		states, err := s.replicationStatuses(ctx, q.Bucket, page.Entries)
 		if err != nil {
 			return err
 		}
@@ -91,9 +91,9 @@ func (s *Server) diff(ctx context.Context, r *request, emit func(any) error) err
 			if status == "" || status == replication.Expired || status == replication.Replica || status == replication.Completed && r.Get("verbose") != "true" {
 				continue
 			}
-			v := unreplicated{Object: e.Key, Version: e.VersionID, Targets: map[string]ofTarget{}, Status: status, Modified: e.Modified, Marker: e.DeleteMarker}
+			v := diffEntry{Object: e.Key, Version: e.VersionID, Targets: map[string]targetStatus{}, Status: status, Modified: e.Modified, Marker: e.DeleteMarker}
 			for i := range to {
-				v.Targets[to[i].Bucket] = ofTarget{status}
+				v.Targets[to[i].Bucket] = targetStatus{status}
 			}
 			if err := emit(v); err != nil {
 				return err
@@ -108,9 +108,9 @@ func (s *Server) diff(ctx context.Context, r *request, emit func(any) error) err
 
 // replicationStatuses looks up the replication status of each version, which listings do not
 // include.
-func (s *Server) states(ctx context.Context, bucket string, versions []object.VersionEntry) ([]string, error) {
+func (s *Server) replicationStatuses(ctx context.Context, bucket string, versions []object.VersionEntry) ([]string, error) {
 	states, errs := make([]string, len(versions)), make([]error, len(versions))
-	slots := make(chan struct{}, diffAtOnce)
+	slots := make(chan struct{}, diffConcurrency)
 	var wg sync.WaitGroup
 	for i := range versions {
 		slots <- struct{}{}

@@ -12,50 +12,50 @@ import (
 )
 
 // callTable returns all calls, keyed by method and path relative to v3/.
-func (s *Server) table() map[string]call {
+func (s *Server) callTable() map[string]call {
 	return map[string]call{
-		"GET info": {do: s.info},
+		"GET info": {handle: s.clusterInfo},
 
-		"GET list-users":      {do: s.listUsers, seals: true},
-		"GET user-info":       {do: s.userInfo},
-		"PUT add-user":        {do: s.addUser, opens: true, changes: true},
-		"DELETE remove-user":  {do: s.removeUser, changes: true},
-		"PUT set-user-status": {do: s.setStatus, changes: true},
+		"GET list-users":      {handle: s.listUsers, encryptedResponse: true},
+		"GET user-info":       {handle: s.userInfo},
+		"PUT add-user":        {handle: s.addUser, encryptedRequest: true, mutates: true},
+		"DELETE remove-user":  {handle: s.removeUser, mutates: true},
+		"PUT set-user-status": {handle: s.setUserStatus, mutates: true},
 
-		"PUT add-service-account":       {do: s.addService, opens: true, seals: true, changes: true},
-		"POST update-service-account":   {do: s.updateService, opens: true, changes: true, empty: true},
-		"GET list-service-accounts":     {do: s.listServices, seals: true},
-		"GET list-access-keys-bulk":     {do: s.listKeys, seals: true},
-		"GET info-service-account":      {do: s.serviceInfo, seals: true},
-		"GET info-access-key":           {do: s.serviceInfo, seals: true},
-		"DELETE delete-service-account": {do: s.removeService, changes: true, empty: true},
+		"PUT add-service-account":       {handle: s.addServiceAccount, encryptedRequest: true, encryptedResponse: true, mutates: true},
+		"POST update-service-account":   {handle: s.updateServiceAccount, encryptedRequest: true, mutates: true, noContent: true},
+		"GET list-service-accounts":     {handle: s.listServiceAccounts, encryptedResponse: true},
+		"GET list-access-keys-bulk":     {handle: s.listKeys, encryptedResponse: true},
+		"GET info-service-account":      {handle: s.getServiceAccount, encryptedResponse: true},
+		"GET info-access-key":           {handle: s.getServiceAccount, encryptedResponse: true},
+		"DELETE delete-service-account": {handle: s.removeServiceAccount, mutates: true, noContent: true},
 
-		"GET group": {do: s.group},
+		"GET group": {handle: s.groupInfo},
 
-		"GET list-canned-policies":       {do: s.listPolicies},
-		"GET info-canned-policy":         {do: s.policyInfo},
-		"PUT add-canned-policy":          {do: s.addPolicy, reads: true, changes: true},
-		"DELETE remove-canned-policy":    {do: s.removePolicy, changes: true},
-		"PUT set-user-or-group-policy":   {do: s.setPolicies, changes: true},
-		"POST idp/builtin/policy/attach": {do: s.associated(true), opens: true, seals: true, changes: true},
-		"POST idp/builtin/policy/detach": {do: s.associated(false), opens: true, seals: true, changes: true},
-		"GET get-bucket-quota":           {do: s.quota},
-		"PUT set-bucket-quota":           {do: s.setQuota, reads: true, changes: true},
+		"GET list-canned-policies":       {handle: s.listPolicies},
+		"GET info-canned-policy":         {handle: s.policyInfo},
+		"PUT add-canned-policy":          {handle: s.addPolicy, hasBody: true, mutates: true},
+		"DELETE remove-canned-policy":    {handle: s.removePolicy, mutates: true},
+		"PUT set-user-or-group-policy":   {handle: s.setPolicies, mutates: true},
+		"POST idp/builtin/policy/attach": {handle: s.associationHandler(true), encryptedRequest: true, encryptedResponse: true, mutates: true},
+		"POST idp/builtin/policy/detach": {handle: s.associationHandler(false), encryptedRequest: true, encryptedResponse: true, mutates: true},
+		"GET get-bucket-quota":           {handle: s.getQuota},
+		"PUT set-bucket-quota":           {handle: s.setQuota, hasBody: true, mutates: true},
 
-		"PUT set-remote-target":       {do: s.setRemote, opens: true, changes: true},
-		"GET list-remote-targets":     {do: s.remotes},
-		"DELETE remove-remote-target": {do: s.removeRemote, changes: true, empty: true},
-		"GET replication/mrf":         {stream: s.backlog},
-		"POST replication/diff":       {stream: s.diff},
+		"PUT set-remote-target":       {handle: s.setRemote, encryptedRequest: true, mutates: true},
+		"GET list-remote-targets":     {handle: s.listRemotes},
+		"DELETE remove-remote-target": {handle: s.removeRemote, mutates: true, noContent: true},
+		"GET replication/mrf":         {stream: s.listBacklog},
+		"POST replication/diff":       {stream: s.replicationDiff},
 
 		// These calls are sent to a bucket's S3 URL.
-		"GET ?replication-metrics":      {do: s.metrics},
-		"PUT ?replication-reset":        {do: s.startResync, changes: true},
-		"GET ?replication-reset-status": {do: s.resyncStatus},
+		"GET ?replication-metrics":      {handle: s.replicationMetrics},
+		"PUT ?replication-reset":        {handle: s.startResync, mutates: true},
+		"GET ?replication-reset-status": {handle: s.resyncStatus},
 	}
 }
 
-func (s *Server) quota(ctx context.Context, r *request) (any, error) {
+func (s *Server) getQuota(ctx context.Context, r *request) (any, error) {
 	u, err := s.cfg.Buckets.Usage(ctx, r.Get("bucket"))
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func (s *Server) setQuota(ctx context.Context, r *request) (any, error) {
 	}
 	size := max(q.Quota, q.Size)
 	if size > math.MaxInt64 {
-		return nil, refuse(http.StatusBadRequest, "InvalidArgument", "The quota is too large.")
+		return nil, newAPIError(http.StatusBadRequest, "InvalidArgument", "The quota is too large.")
 	}
 	return nil, s.cfg.Buckets.SetQuota(ctx, r.Get("bucket"), int64(size))
 }
@@ -110,15 +110,15 @@ type serverInfo struct {
 }
 
 // clusterInfo returns the cluster status in MinIO's format, as one pool with one erasure set.
-func (s *Server) info(ctx context.Context, _ *request) (any, error) {
+func (s *Server) clusterInfo(ctx context.Context, _ *request) (any, error) {
 	st := s.cfg.Cluster.Status(ctx)
-	total, err := s.count(ctx)
+	total, err := s.sumUsage(ctx)
 	if err != nil {
 		return nil, err
 	}
 	servers := []serverInfo{}
 	network := map[string]string{}
-	at := map[string]int{}
+	serverIndex := map[string]int{}
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
 		if n.State == operate.StateGone || n.State == operate.StateRetired {
@@ -131,24 +131,24 @@ func (s *Server) info(ctx context.Context, _ *request) (any, error) {
 		name := n.Name
 		name = cmp.Or(name, n.ID)
 		network[name] = state
-		at[n.ID] = len(servers)
+		serverIndex[n.ID] = len(servers)
 		x := serverInfo{State: state, Endpoint: name, Version: n.Version, Network: network, Drives: []driveInfo{}, Pool: 1}
 		if n.Alive && !n.Started.IsZero() { // not Since, which is when this node first saw n
 			x.Uptime = int64(s.cfg.Now().Sub(n.Started).Seconds())
 		}
 		servers = append(servers, x)
 	}
-	here, away := 0, 0
+	online, offline := 0, 0
 	for i := range st.Drives {
 		d := &st.Drives[i]
-		x, ok := at[d.Node]
+		x, ok := serverIndex[d.Node]
 		if !ok || d.State == operate.StateGone || d.State == operate.StateRetired {
 			continue
 		}
 		state := "offline"
-		if away++; d.Alive {
+		if offline++; d.Alive {
 			state = "ok"
-			here, away = here+1, away-1
+			online, offline = online+1, offline-1
 		}
 		servers[x].Drives = append(servers[x].Drives, driveInfo{Endpoint: d.Path, Path: d.Path, State: state, UUID: d.ID, Total: d.Total, Used: d.Total - d.Free, Available: d.Free, Disk: i})
 	}
@@ -157,19 +157,19 @@ func (s *Server) info(ctx context.Context, _ *request) (any, error) {
 	return map[string]any{
 		"mode": "online", "deploymentID": st.Cluster, "buckets": count{total.buckets}, "objects": count{total.objects}, "versions": count{total.versions},
 		"deletemarkers": count{total.markers}, "usage": map[string]int64{"size": total.bytes}, "servers": servers,
-		"backend": map[string]any{"backendType": "Erasure", "onlineDisks": here, "offlineDisks": away, "standardSCParity": m, "rrSCParity": m, "totalSets": []int{1}, "totalDrivesPerSet": []int{here + away}},
+		"backend": map[string]any{"backendType": "Erasure", "onlineDisks": online, "offlineDisks": offline, "standardSCParity": m, "rrSCParity": m, "totalSets": []int{1}, "totalDrivesPerSet": []int{online + offline}},
 	}, nil
 }
 
 // usageTotals holds the combined usage of all buckets.
-type totals struct{ buckets, objects, versions, markers, bytes int64 }
+type usageTotals struct{ buckets, objects, versions, markers, bytes int64 }
 
 // bucketPageSize is the number of buckets listed per query.
-const bucketPage = 1000
+const bucketPageSize = 1000
 
-func (s *Server) count(ctx context.Context) (t totals, err error) {
+func (s *Server) sumUsage(ctx context.Context) (t usageTotals, err error) {
 	for after := ""; ; {
-		page, more, err := s.cfg.Buckets.ListBuckets(ctx, "", after, bucketPage)
+		page, more, err := s.cfg.Buckets.ListBuckets(ctx, "", after, bucketPageSize)
 		if err != nil {
 			return t, err
 		}

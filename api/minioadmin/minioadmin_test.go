@@ -25,17 +25,17 @@ import (
 	"holdfast/object"
 )
 
-type status struct{}
+type fakeCluster struct{}
 
-func (status) Status(context.Context) operate.Status {
+func (fakeCluster) Status(context.Context) operate.Status {
 	return operate.Status{Cluster: "c", Scheme: "4+2", Nodes: []operate.NodeStatus{{ID: "n", Name: "node1", State: operate.StateActive, Alive: true, Since: time.Now(), Started: time.Now().Add(-time.Hour)}},
 		Drives: []operate.DriveStatus{{ID: "d", Node: "n", Path: "/mnt/a", State: operate.StateActive, Alive: true, Total: 100, Free: 60}, {ID: "e", Node: "n", Path: "/mnt/b", State: operate.StateGone}}}
 }
 
-func (status) Replicas(context.Context) []telemetry.Replicas { return nil }
+func (fakeCluster) ReplicationStats(context.Context) []telemetry.Replicas { return nil }
 
 // fixture is a Server on an in-memory store, with a client that uses the root credentials.
-type bench struct {
+type fixture struct {
 	t *testing.T
 	*storetest.Store
 	api     *minioadmin.Server
@@ -44,23 +44,25 @@ type bench struct {
 }
 
 // ServeHTTP forwards the MinIO calls that arrive at S3 URLs.
-func (b *bench) ServeHTTP(w http.ResponseWriter, r *http.Request) { b.api.ServeHTTP(w, r) }
+func (b *fixture) ServeHTTP(w http.ResponseWriter, r *http.Request) { b.api.ServeHTTP(w, r) }
 
 // Find, Permit and Release resolve the targets of replication rules.
-func (b *bench) Find(ctx context.Context, name string) (string, error) {
+func (b *fixture) Find(ctx context.Context, name string) (string, error) {
 	return b.targets.Find(ctx, name)
 }
-func (b *bench) Permit(ctx context.Context, name, account, bucket string) error {
+func (b *fixture) Permit(ctx context.Context, name, account, bucket string) error {
 	return b.targets.Permit(ctx, name, account, bucket)
 }
-func (b *bench) Release(ctx context.Context, name string) error { return b.targets.Release(ctx, name) }
+func (b *fixture) Release(ctx context.Context, name string) error {
+	return b.targets.Release(ctx, name)
+}
 
-func newBench(t *testing.T) *bench {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &bench{t: t}
+	b := &fixture{t: t}
 	b.Store = storetest.New(t, func(c *s3.Config) { c.MinIO, c.Replicas = b, b })
 	var err error
-	b.targets, err = targets.New(targets.Config{Metadata: b.Meta, Outboxes: b.Engine, Versions: b.Engine, Buckets: b.Engine, Accounts: b.Who, Secret: b.Secret, Region: "us-east-1"})
+	b.targets, err = targets.New(targets.Config{Metadata: b.Meta, Outboxes: b.Engine, Versions: b.Engine, Buckets: b.Engine, Accounts: b.Access, Secret: b.Secret, Region: "us-east-1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +70,7 @@ func newBench(t *testing.T) *bench {
 	if b.Scanner, err = replicator.NewScanner(replicator.ScannerConfig{Store: b.Engine, Metadata: b.Meta}); err != nil {
 		t.Fatal(err)
 	}
-	b.api, err = minioadmin.New(minioadmin.Config{Credentials: b.Who.Lookup, Users: b.Who, Buckets: b.Engine, Cluster: status{}, Stores: b.targets, Scanner: b.Scanner, Rand: rand.Reader, Now: time.Now})
+	b.api, err = minioadmin.New(minioadmin.Config{Credentials: b.Access.Lookup, Users: b.Access, Buckets: b.Engine, Cluster: fakeCluster{}, Stores: b.targets, Scanner: b.Scanner, Rand: rand.Reader, Now: time.Now})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,21 +79,21 @@ func newBench(t *testing.T) *bench {
 
 // call sends a signed request. It optionally encrypts the body and decrypts the response with the
 // root's secret key.
-func (b *bench) call(method, what, body string, sealed, answered bool) (int, string) {
+func (b *fixture) call(method, route, body string, encryptRequest, decryptResponse bool) (int, string) {
 	b.t.Helper()
-	if sealed {
+	if encryptRequest {
 		var err error
 		if body, err = minioadmin.Seal(storetest.Key, body); err != nil {
 			b.t.Fatal(err)
 		}
 	}
-	r := httptest.NewRequest(method, "https://store/minio/admin/v3/"+what, strings.NewReader(body))
+	r := httptest.NewRequest(method, "https://store/minio/admin/v3/"+route, strings.NewReader(body))
 	sum := sha256.Sum256([]byte(body))
 	sigv4.Sign(r, sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}, "us-east-1", "s3", time.Now(), hex.EncodeToString(sum[:]))
 	w := httptest.NewRecorder()
 	b.api.ServeHTTP(w, r)
 	text := w.Body.Bytes()
-	if answered && w.Code == http.StatusOK {
+	if decryptResponse && w.Code == http.StatusOK {
 		var err error
 		if text, err = minioadmin.Open(storetest.Key, text); err != nil {
 			b.t.Fatal(err)
@@ -102,14 +104,14 @@ func (b *bench) call(method, what, body string, sealed, answered bool) (int, str
 
 // TestUserProvisioningWorkflow replays the mc calls that set up a user, a policy and a service
 // account for an application.
-func TestUsersOfScripts(t *testing.T) {
+func TestUserProvisioningWorkflow(t *testing.T) {
 	slowtest.Integration(t)
-	b := newBench(t)
-	if err := b.Engine.CreateBucket(t.Context(), object.CreateBucketRequest{Name: "photos", Owner: b.Who.First().Canonical}); err != nil {
+	b := newFixture(t)
+	if err := b.Engine.CreateBucket(t.Context(), object.CreateBucketRequest{Name: "photos", Owner: b.Access.FirstAccount().Canonical}); err != nil {
 		t.Fatal(err)
 	}
 	const doc = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetObject"],"Resource":["arn:aws:s3:::photos/*"]}]}`
-	if _, err := b.Who.Create(t.Context(), access.Entity{Kind: access.Group, Account: b.Who.First().ID, Name: "team"}); err != nil {
+	if _, err := b.Access.Create(t.Context(), access.Entity{Kind: access.Group, Account: b.Access.FirstAccount().ID, Name: "team"}); err != nil {
 		t.Fatal(err)
 	}
 	for _, row := range []struct {
@@ -151,7 +153,7 @@ func TestUsersOfScripts(t *testing.T) {
 			t.Errorf("%s %s: %d %s", row.method, row.what, code, text)
 		}
 	}
-	if c, ok, err := b.Who.Lookup(t.Context(), "app"); !ok || err != nil || c.SecretKey != "app-secret-key" {
+	if c, ok, err := b.Access.Lookup(t.Context(), "app"); !ok || err != nil || c.SecretKey != "app-secret-key" {
 		t.Errorf("the user's key: %v, %v", ok, err)
 	}
 	for _, what := range []string{"DELETE remove-user?accessKey=app", "DELETE remove-canned-policy?name=reader"} {
@@ -160,14 +162,14 @@ func TestUsersOfScripts(t *testing.T) {
 			t.Errorf("%s: %d %s", what, code, text)
 		}
 	}
-	if users, err := b.Who.List(t.Context(), b.Who.First().ID, access.User, ""); err != nil || len(users) != 0 {
+	if users, err := b.Access.List(t.Context(), b.Access.FirstAccount().ID, access.User, ""); err != nil || len(users) != 0 {
 		t.Errorf("%d users are left, %v", len(users), err)
 	}
 }
 
 // A key that was disabled individually stays disabled when its user is enabled again.
-func TestAUserThatComesBackBringsNoRevokedKey(t *testing.T) {
-	b := newBench(t)
+func TestEnablingUserKeepsRevokedKeyDisabled(t *testing.T) {
+	b := newFixture(t)
 	for _, row := range [][3]string{
 		{"PUT", "add-user?accessKey=App", `{"secretKey":"first-secret","status":"enabled"}`},
 		{"PUT", "add-service-account", `{"targetUser":"App","accessKey":"leaked","secretKey":"leaked-secret"}`},
@@ -182,7 +184,7 @@ func TestAUserThatComesBackBringsNoRevokedKey(t *testing.T) {
 	}
 	works := func() (all string) {
 		for _, key := range []string{"App", "backup", "leaked"} {
-			if _, ok, err := b.Who.Lookup(t.Context(), key); ok && err == nil {
+			if _, ok, err := b.Access.Lookup(t.Context(), key); ok && err == nil {
 				all += key + " "
 			}
 		}
@@ -213,8 +215,8 @@ func TestAUserThatComesBackBringsNoRevokedKey(t *testing.T) {
 
 // TestErrorsNameTheCause checks the errors for unknown calls, invalid bodies and missing
 // signatures.
-func TestRefusalsNameTheirCause(t *testing.T) {
-	b := newBench(t)
+func TestErrorsNameTheCause(t *testing.T) {
+	b := newFixture(t)
 	for _, row := range []struct {
 		method, what, body string
 		code               int
@@ -241,15 +243,15 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 }
 
 // If a new secret is rejected, the user's old secret remains valid.
-func TestRefusedSecretKeepsTheFormer(t *testing.T) {
-	b := newBench(t)
+func TestRejectedSecretKeepsOldSecret(t *testing.T) {
+	b := newFixture(t)
 	if code, text := b.call("PUT", "add-user?accessKey=app", `{"secretKey":"app-secret-key","status":"enabled"}`, true, false); code != http.StatusOK {
 		t.Fatal(code, text)
 	}
 	if code, text := b.call("PUT", "add-user?accessKey=app", `{"secretKey":"x","status":"enabled"}`, true, false); code != http.StatusBadRequest {
 		t.Errorf("one-character secret: %d %s", code, text)
 	}
-	if c, ok, err := b.Who.Lookup(t.Context(), "app"); !ok || err != nil || c.SecretKey != "app-secret-key" {
+	if c, ok, err := b.Access.Lookup(t.Context(), "app"); !ok || err != nil || c.SecretKey != "app-secret-key" {
 		t.Errorf("lookup of the old key: %t, %v", ok, err)
 	}
 }

@@ -12,57 +12,57 @@ import (
 	"holdfast/identity/policy"
 )
 
-func documentOf(m *access.Managed) json.RawMessage {
+func defaultDocument(m *access.ManagedPolicy) json.RawMessage {
 	v, _ := m.Version(m.Default)
 	return json.RawMessage(v.Document)
 }
 
 func (s *Server) listPolicies(ctx context.Context, _ *request) (any, error) {
-	all, err := s.cfg.Users.Policies(ctx, s.account(), "", true, true)
+	all, err := s.cfg.Users.Policies(ctx, s.operatorAccountID(), "", true, true)
 	out := map[string]json.RawMessage{}
 	for _, m := range all {
-		out[m.Name] = documentOf(m)
+		out[m.Name] = defaultDocument(m)
 	}
 	return out, err
 }
 
 func (s *Server) policyInfo(ctx context.Context, r *request) (any, error) {
-	m, err := s.cfg.Users.PolicyByName(ctx, s.account(), r.Get("name"))
+	m, err := s.cfg.Users.PolicyByName(ctx, s.operatorAccountID(), r.Get("name"))
 	if err != nil {
 		return nil, err
 	}
 	if r.Get("v") != "2" {
-		return documentOf(m), nil
+		return defaultDocument(m), nil
 	}
 	return struct {
 		PolicyName             string
 		Policy                 json.RawMessage
 		CreateDate, UpdateDate time.Time
-	}{m.Name, documentOf(m), m.Created, m.Updated}, nil
+	}{m.Name, defaultDocument(m), m.Created, m.Updated}, nil
 }
 
 func (s *Server) addPolicy(ctx context.Context, r *request) (any, error) {
-	doc, err := policy.Text(r.body, policy.Identity)
+	doc, err := policy.DecodeText(r.body, policy.Identity)
 	if err != nil {
 		return nil, err
 	}
-	m, err := s.cfg.Users.PolicyByName(ctx, s.account(), r.Get("name"))
+	m, err := s.cfg.Users.PolicyByName(ctx, s.operatorAccountID(), r.Get("name"))
 	if err == nil {
-		return nil, s.cfg.Users.Replace(ctx, s.account(), m.ARN(), string(doc))
+		return nil, s.cfg.Users.ReplacePolicy(ctx, s.operatorAccountID(), m.ARN(), string(doc))
 	}
-	if !access.IsAbsent(err) {
+	if !access.IsNotFound(err) {
 		return nil, err
 	}
-	_, err = s.cfg.Users.CreatePolicy(ctx, access.Managed{Account: s.account(), Name: r.Get("name")}, string(doc))
+	_, err = s.cfg.Users.CreatePolicy(ctx, access.ManagedPolicy{Account: s.operatorAccountID(), Name: r.Get("name")}, string(doc))
 	return nil, err
 }
 
 func (s *Server) removePolicy(ctx context.Context, r *request) (any, error) {
-	m, err := s.cfg.Users.PolicyByName(ctx, s.account(), r.Get("name"))
+	m, err := s.cfg.Users.PolicyByName(ctx, s.operatorAccountID(), r.Get("name"))
 	if err != nil {
 		return nil, err
 	}
-	return nil, s.cfg.Users.DeletePolicy(ctx, s.account(), m.ARN(), false)
+	return nil, s.cfg.Users.DeletePolicy(ctx, s.operatorAccountID(), m.ARN(), false)
 }
 
 // association is a request to attach policies to a user or group, or to detach them.
@@ -73,17 +73,17 @@ type association struct {
 }
 
 // applyAssociation attaches or detaches policies, and returns the ones whose state changed.
-func (s *Server) associate(ctx context.Context, a association, attach bool) (changed []string, err error) {
+func (s *Server) applyAssociation(ctx context.Context, a association, attach bool) (changed []string, err error) {
 	k, name := access.User, a.User
 	if a.Group != "" {
 		k, name = access.Group, a.Group
 	}
-	e, err := s.cfg.Users.Get(ctx, s.account(), k, name)
+	e, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), k, name)
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range a.Policies {
-		m, err := s.cfg.Users.PolicyByName(ctx, s.account(), p)
+		m, err := s.cfg.Users.PolicyByName(ctx, s.operatorAccountID(), p)
 		if err != nil {
 			return nil, err
 		}
@@ -94,7 +94,7 @@ func (s *Server) associate(ctx context.Context, a association, attach bool) (cha
 		if !attach {
 			change = s.cfg.Users.Detach
 		}
-		if err := change(ctx, s.account(), k, name, m.ARN()); err != nil {
+		if err := change(ctx, s.operatorAccountID(), k, name, m.ARN()); err != nil {
 			return nil, err
 		}
 		changed = append(changed, p)
@@ -103,18 +103,18 @@ func (s *Server) associate(ctx context.Context, a association, attach bool) (cha
 }
 
 // associationHandler returns the handler for the attach or detach call.
-func (s *Server) associated(attach bool) func(context.Context, *request) (any, error) {
+func (s *Server) associationHandler(attach bool) func(context.Context, *request) (any, error) {
 	return func(ctx context.Context, r *request) (any, error) {
 		var a association
 		if err := r.decode(&a); err != nil {
 			return nil, err
 		}
-		changed, err := s.associate(ctx, a, attach)
+		changed, err := s.applyAssociation(ctx, a, attach)
 		if err != nil {
 			return nil, err
 		}
 		if len(changed) == 0 {
-			return nil, refuse(http.StatusBadRequest, "XMinioAdminPolicyChangeAlreadyApplied", "The specified policy change is already in effect.")
+			return nil, newAPIError(http.StatusBadRequest, "XMinioAdminPolicyChangeAlreadyApplied", "The specified policy change is already in effect.")
 		}
 		word := "policiesDetached"
 		if attach {
@@ -131,18 +131,18 @@ func (s *Server) setPolicies(ctx context.Context, r *request) (any, error) {
 	if r.Get("isGroup") == "true" {
 		a, k = association{Group: a.User}, access.Group
 	}
-	e, err := s.cfg.Users.Get(ctx, s.account(), k, r.Get("userOrGroup"))
+	e, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), k, r.Get("userOrGroup"))
 	if err != nil {
 		return nil, err
 	}
 	want := strings.FieldsFunc(r.Get("policyName"), func(c rune) bool { return c == ',' })
 	a.Policies = want
-	if _, err := s.associate(ctx, a, true); err != nil {
+	if _, err := s.applyAssociation(ctx, a, true); err != nil {
 		return nil, err
 	}
 	for _, old := range e.Attached {
-		if _, _, name, _ := access.CutARN(old.ARN); !slices.Contains(want, name) {
-			if err := s.cfg.Users.Detach(ctx, s.account(), k, e.Name, old.ARN); err != nil {
+		if _, _, name, _ := access.ParseARN(old.ARN); !slices.Contains(want, name) {
+			if err := s.cfg.Users.Detach(ctx, s.operatorAccountID(), k, e.Name, old.ARN); err != nil {
 				return nil, err
 			}
 		}

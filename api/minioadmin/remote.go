@@ -27,37 +27,37 @@ type Stores interface {
 
 // remoteARNPrefix is the prefix of a remote bucket ARN, which has the form
 // arn:minio:replication:REGION:TARGET:BUCKET. Holdfast leaves the region empty.
-const remoteARN = "arn:minio:replication:"
+const remoteARNPrefix = "arn:minio:replication:"
 
 // latency holds the response times of a store in nanoseconds.
 type latency struct {
-	Now     int64 `json:"curr"`
+	Current int64 `json:"curr"`
 	Average int64 `json:"avg"`
-	Longest int64 `json:"max"`
+	Max     int64 `json:"max"`
 }
 
 // remoteTarget is a bucket in another store, in the format that mc uses.
-type remote struct {
-	Source      string        `json:"sourcebucket"`
-	Endpoint    string        `json:"endpoint"` // HOST:PORT
-	Secure      bool          `json:"secure"`
-	Bucket      string        `json:"targetbucket"`
-	Credentials *remoteAccess `json:"credentials"` // empty in responses, but mc requires the field
-	ARN         string        `json:"arn,omitempty"`
-	Type        string        `json:"type"`
-	API         string        `json:"api,omitempty"`
-	Region      string        `json:"region,omitempty"`
-	Path        string        `json:"path,omitempty"`
-	Bandwidth   int64         `json:"bandwidthlimit,omitempty"`
-	Synchronous bool          `json:"replicationSync"`
-	NoProxy     bool          `json:"disableProxy"`
-	InsecureTLS bool          `json:"insecureTLS,omitempty"`
-	Online      bool          `json:"isOnline"`
-	LastOnline  time.Time     `json:"lastOnline"`
-	Latency     latency       `json:"latency"`
+type remoteTarget struct {
+	Source      string             `json:"sourcebucket"`
+	Endpoint    string             `json:"endpoint"` // HOST:PORT
+	Secure      bool               `json:"secure"`
+	Bucket      string             `json:"targetbucket"`
+	Credentials *remoteCredentials `json:"credentials"` // empty in responses, but mc requires the field
+	ARN         string             `json:"arn,omitempty"`
+	Type        string             `json:"type"`
+	API         string             `json:"api,omitempty"`
+	Region      string             `json:"region,omitempty"`
+	Path        string             `json:"path,omitempty"`
+	Bandwidth   int64              `json:"bandwidthlimit,omitempty"`
+	Synchronous bool               `json:"replicationSync"`
+	NoProxy     bool               `json:"disableProxy"`
+	InsecureTLS bool               `json:"insecureTLS,omitempty"`
+	Online      bool               `json:"isOnline"`
+	LastOnline  time.Time          `json:"lastOnline"`
+	Latency     latency            `json:"latency"`
 }
 
-type remoteAccess struct {
+type remoteCredentials struct {
 	AccessKey    string `json:"accessKey,omitempty"`
 	SecretKey    string `json:"secretKey,omitempty"`
 	SessionToken string `json:"sessionToken,omitempty"`
@@ -65,7 +65,7 @@ type remoteAccess struct {
 
 // rejectUnsupportedOptions returns an error if the request uses an mc option that Holdfast does not
 // support. It accepts the defaults that mc always sends.
-func (b *remote) unavailable(r *request) error {
+func (b *remoteTarget) rejectUnsupportedOptions(r *request) error {
 	update := r.Get("update") == "true"
 	for _, o := range []struct {
 		asked        bool
@@ -78,7 +78,7 @@ func (b *remote) unavailable(r *request) error {
 		{update && r.Get("proxy") == "true" && !b.NoProxy, "--proxy enable", "Reads of objects that are not yet replicated are not proxied to the other site."},
 	} {
 		if o.asked {
-			return refuse(http.StatusNotImplemented, "NotImplemented", "%s is not supported. %s Retry the command without this option.", o.option, o.hint)
+			return newAPIError(http.StatusNotImplemented, "NotImplemented", "%s is not supported. %s Retry the command without this option.", o.option, o.hint)
 		}
 	}
 	return nil
@@ -87,14 +87,14 @@ func (b *remote) unavailable(r *request) error {
 // setRemote registers the store of a remote bucket, or updates its address and credentials. It
 // returns the ARN to use in replication rules.
 func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
-	var b remote
+	var b remoteTarget
 	if err := r.decode(&b); err != nil {
 		return nil, err
 	}
 	if b.Type != "replication" || b.Endpoint == "" || b.Credentials == nil {
-		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "A remote target must have the type \"replication\", an endpoint and credentials.")
+		return nil, newAPIError(http.StatusBadRequest, "InvalidRequest", "A remote target must have the type \"replication\", an endpoint and credentials.")
 	}
-	if err := b.unavailable(r); err != nil {
+	if err := b.rejectUnsupportedOptions(r); err != nil {
 		return nil, err
 	}
 	source, name := r.Get("bucket"), ""
@@ -103,14 +103,14 @@ func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	if i.Versioning != metapb.Versioning_ENABLED {
-		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "Replication requires versioning on bucket %q. To enable it, run: mc version enable ALIAS/%s", source, shell.Word(source, "BUCKET"))
+		return nil, newAPIError(http.StatusBadRequest, "InvalidRequest", "Replication requires versioning on bucket %q. To enable it, run: mc version enable ALIAS/%s", source, shell.Word(source, "BUCKET"))
 	}
 	if b.Bucket == source && b.Endpoint == r.host {
-		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "A bucket cannot be replicated to itself. --remote-bucket must be a different bucket or a bucket in another cluster.")
+		return nil, newAPIError(http.StatusBadRequest, "InvalidRequest", "A bucket cannot be replicated to itself. --remote-bucket must be a different bucket or a bucket in another cluster.")
 	}
 	if r.Get("update") == "true" {
-		if name = storeOf(b.ARN); name == "" {
-			return nil, noRemote(b.ARN)
+		if name = storeFromARN(b.ARN); name == "" {
+			return nil, remoteNotFoundError(b.ARN)
 		}
 		if r.Get("creds") != "true" { // Holdfast stores none of the other updatable settings
 			return b.ARN, nil
@@ -125,32 +125,32 @@ func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return remoteARN + ":" + name + ":" + b.Bucket, nil
+	return remoteARNPrefix + ":" + name + ":" + b.Bucket, nil
 }
 
 // storeFromARN returns the target name in a remote bucket ARN.
-func storeOf(arn string) string {
+func storeFromARN(arn string) string {
 	d := replication.Destination{Bucket: arn}
-	return d.Store()
+	return d.TargetName()
 }
 
-func noRemote(arn string) error {
-	return refuse(http.StatusNotFound, "XMinioAdminRemoteTargetNotFoundError", "The bucket has no replication rule for remote target %q. Run \"mc replicate ls\" to list the ARNs.", arn)
+func remoteNotFoundError(arn string) error {
+	return newAPIError(http.StatusNotFound, "XMinioAdminRemoteTargetNotFoundError", "The bucket has no replication rule for remote target %q. Run \"mc replicate ls\" to list the ARNs.", arn)
 }
 
 // removeRemote removes a store that no rule references any longer. Stores that the operator
 // registered explicitly are kept.
 func (s *Server) removeRemote(ctx context.Context, r *request) (any, error) {
-	return nil, s.cfg.Stores.Release(ctx, storeOf(r.Get("arn")))
+	return nil, s.cfg.Stores.Release(ctx, storeFromARN(r.Get("arn")))
 }
 
 // listRemotes lists the remote buckets referenced by a bucket's replication rules.
-func (s *Server) remotes(ctx context.Context, r *request) (any, error) {
-	all := []remote{}
+func (s *Server) listRemotes(ctx context.Context, r *request) (any, error) {
+	all := []remoteTarget{}
 	if t := r.Get("type"); t != "" && t != "replication" {
 		return all, nil
 	}
-	to, err := s.destinations(ctx, r.Get("bucket"))
+	to, err := s.listDestinations(ctx, r.Get("bucket"))
 	if err != nil || len(to) == 0 {
 		return all, err
 	}
@@ -160,32 +160,32 @@ func (s *Server) remotes(ctx context.Context, r *request) (any, error) {
 	}
 	for i := range to {
 		d := &to[i]
-		one := remote{Source: r.Get("bucket"), Bucket: d.Name(), ARN: d.Bucket, Type: "replication", API: "s3v4", Path: "on", NoProxy: true, Credentials: &remoteAccess{}}
+		one := remoteTarget{Source: r.Get("bucket"), Bucket: d.BucketName(), ARN: d.Bucket, Type: "replication", API: "s3v4", Path: "on", NoProxy: true, Credentials: &remoteCredentials{}}
 		if at := slices.IndexFunc(known, func(t targets.Status) bool { return t.Name == d.store }); at >= 0 {
 			scheme, host, _ := strings.Cut(known[at].URL, "://")
 			one.Endpoint, one.Secure, one.Region = host, scheme == "https", known[at].Region
 			// estimated from the age of the oldest pending version
-			one.LastOnline = s.cfg.Now().Add(-time.Duration(known[at].Behind) * time.Second)
+			one.LastOnline = s.cfg.Now().Add(-time.Duration(known[at].BacklogSeconds) * time.Second)
 		}
 		all = append(all, one)
 	}
-	s.ping(ctx, to, all)
+	s.pingStores(ctx, to, all)
 	return all, nil
 }
 
 // pingStores pings the stores concurrently and records their status and latency in remotes.
-func (s *Server) ping(ctx context.Context, to []destination, all []remote) {
+func (s *Server) pingStores(ctx context.Context, dests []destination, remotes []remoteTarget) {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	for i := range to {
+	for i := range dests {
 		wg.Go(func() {
-			took, err := s.cfg.Stores.Ping(ctx, to[i].store)
+			took, err := s.cfg.Stores.Ping(ctx, dests[i].store)
 			if err != nil {
 				return
 			}
 			n := took.Nanoseconds()
-			all[i].Online, all[i].LastOnline, all[i].Latency = true, s.cfg.Now(), latency{n, n, n}
+			remotes[i].Online, remotes[i].LastOnline, remotes[i].Latency = true, s.cfg.Now(), latency{n, n, n}
 		})
 	}
 	wg.Wait()
@@ -202,17 +202,17 @@ type destination struct {
 }
 
 // uniqueStores returns the distinct target names of dests.
-func stores(to []destination) (all []string) {
-	for i := range to {
-		if !slices.Contains(all, to[i].store) {
-			all = append(all, to[i].store)
+func uniqueStores(dests []destination) (all []string) {
+	for i := range dests {
+		if !slices.Contains(all, dests[i].store) {
+			all = append(all, dests[i].store)
 		}
 	}
 	return all
 }
 
 // listDestinations returns the distinct destinations of a bucket's replication rules.
-func (s *Server) destinations(ctx context.Context, bucket string) (all []destination, err error) {
+func (s *Server) listDestinations(ctx context.Context, bucket string) (all []destination, err error) {
 	b, err := s.cfg.Buckets.HeadBucket(ctx, bucket)
 	if err != nil || len(b.Documents[object.DocumentReplication]) == 0 {
 		return nil, err
@@ -225,7 +225,7 @@ func (s *Server) destinations(ctx context.Context, bucket string) (all []destina
 		r := &config.Rules[i]
 		at := slices.IndexFunc(all, func(other destination) bool { return other.Bucket == r.Destination.Bucket })
 		if at < 0 {
-			store := cmp.Or(r.Destination.Store(), string(b.Documents[object.DocumentReplicaStore]))
+			store := cmp.Or(r.Destination.TargetName(), string(b.Documents[object.DocumentReplicaStore]))
 			at, all = len(all), append(all, destination{Destination: r.Destination, store: store})
 		}
 		all[at].existing = all[at].existing || r.Enabled && r.ExistingObjects == replication.On

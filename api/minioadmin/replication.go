@@ -20,40 +20,40 @@ type Scanner interface {
 }
 
 // versionCount is a number of versions in MinIO's metrics format.
-type amount struct {
+type versionCount struct {
 	Count float64 `json:"count"`
 	Bytes float64 `json:"bytes"`
 }
 
-func (a *amount) add(versions uint64) { a.Count += float64(versions) }
+func (a *versionCount) add(versions uint64) { a.Count += float64(versions) }
 
 // failureStats counts the versions that a store has permanently rejected.
-type failures struct {
-	Minute amount `json:"lastMinute"`
-	Hour   amount `json:"lastHour"`
-	All    amount `json:"totals"`
+type failureStats struct {
+	Minute versionCount `json:"lastMinute"`
+	Hour   versionCount `json:"lastHour"`
+	All    versionCount `json:"totals"`
 }
 
 // replicationStats counts the versions replicated to one or all remote buckets since the nodes
 // started.
-type progress struct {
-	Count  uint64   `json:"replicationCount"`
-	Bytes  uint64   `json:"completedReplicationSize"`
-	Failed failures `json:"failed"`
+type replicationStats struct {
+	Count  uint64       `json:"replicationCount"`
+	Bytes  uint64       `json:"completedReplicationSize"`
+	Failed failureStats `json:"failed"`
 }
 
 // queueStats describes the replication backlog. No history is kept, so the average and peak equal
 // the current value.
-type queue struct {
-	Now     amount `json:"curr"`
-	Average amount `json:"avg"`
-	Longest amount `json:"peak"`
+type queueStats struct {
+	Current versionCount `json:"curr"`
+	Average versionCount `json:"avg"`
+	Peak    versionCount `json:"peak"`
 }
 
-type bucketProgress struct {
-	progress
-	Targets map[string]*progress `json:"Stats"` // keyed by ARN
-	Queued  queue                `json:"queued"`
+type bucketReplicationStats struct {
+	replicationStats
+	Targets map[string]*replicationStats `json:"Stats"` // keyed by ARN
+	Queued  queueStats                   `json:"queued"`
 }
 
 // queueNode holds the per-node fields that mc displays. Transfer rates and worker counts are not
@@ -64,9 +64,9 @@ type queueNode struct {
 }
 
 // replicationMetrics returns the replication metrics of a bucket.
-func (s *Server) metrics(ctx context.Context, r *request) (any, error) {
+func (s *Server) replicationMetrics(ctx context.Context, r *request) (any, error) {
 	bucket := r.Get("bucket")
-	to, err := s.destinations(ctx, bucket)
+	to, err := s.listDestinations(ctx, bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -74,27 +74,27 @@ func (s *Server) metrics(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, uptime, nodes := bucketProgress{Targets: map[string]*progress{}}, int64(0), []queueNode{}
+	all, uptime, nodes := bucketReplicationStats{Targets: map[string]*replicationStats{}}, int64(0), []queueNode{}
 	for i := range to {
-		all.Targets[to[i].Bucket] = &progress{}
+		all.Targets[to[i].Bucket] = &replicationStats{}
 	}
-	for _, one := range s.cfg.Cluster.Replicas(ctx) {
+	for _, one := range s.cfg.Cluster.ReplicationStats(ctx) {
 		// stats are per store, so attribute them to its first bucket
 		at := slices.IndexFunc(to, func(d destination) bool { return d.store == one.Target })
 		if at < 0 || one.Bucket != bucket {
 			continue
 		}
-		for _, p := range []*progress{&all.progress, all.Targets[to[at].Bucket]} {
+		for _, p := range []*replicationStats{&all.replicationStats, all.Targets[to[at].Bucket]} {
 			p.Count, p.Bytes = p.Count+one.Versions, p.Bytes+one.Bytes
 			p.Failed.Minute.add(one.FailedMinute)
 			p.Failed.Hour.add(one.FailedHour)
 			p.Failed.All.add(one.Failed)
 		}
 	}
-	for _, store := range stores(to) {
-		all.Queued.Now.add(waiting(known, store, bucket))
+	for _, store := range uniqueStores(to) {
+		all.Queued.Current.add(countPending(known, store, bucket))
 	}
-	all.Queued.Average, all.Queued.Longest = all.Queued.Now, all.Queued.Now
+	all.Queued.Average, all.Queued.Peak = all.Queued.Current, all.Queued.Current
 	for _, n := range s.cfg.Cluster.Status(ctx).Nodes {
 		if n.Alive && !n.Started.IsZero() {
 			up := int64(s.cfg.Now().Sub(n.Started).Seconds())
@@ -108,10 +108,10 @@ func (s *Server) metrics(ctx context.Context, r *request) (any, error) {
 }
 
 // countPending returns the number of versions in bucket that are waiting for replication to store.
-func waiting(known []targets.Status, store, bucket string) (n uint64) {
-	for i := range known {
-		for _, b := range known[i].Buckets {
-			if known[i].Name == store && b.Bucket == bucket {
+func countPending(statuses []targets.Status, store, bucket string) (n uint64) {
+	for i := range statuses {
+		for _, b := range statuses[i].Buckets {
+			if statuses[i].Name == store && b.Bucket == bucket {
 				n += b.Events
 			}
 		}
@@ -120,24 +120,24 @@ func waiting(known []targets.Status, store, bucket string) (n uint64) {
 }
 
 // resyncInfo describes the replication of a bucket's existing objects.
-type resync struct {
-	ARN    string    `json:"arn"`
-	ID     string    `json:"resetid"`
-	Began  time.Time `json:"startTime"`
-	Ended  time.Time `json:"endTime,omitzero"`
-	Status string    `json:"resyncStatus"`
-	Count  int64     `json:"replicationCount"`
-	Bytes  int64     `json:"completedReplicationSize"`
+type resyncInfo struct {
+	ARN       string    `json:"arn"`
+	ID        string    `json:"resetid"`
+	StartTime time.Time `json:"startTime"`
+	EndTime   time.Time `json:"endTime,omitzero"`
+	Status    string    `json:"resyncStatus"`
+	Count     int64     `json:"replicationCount"`
+	Bytes     int64     `json:"completedReplicationSize"`
 }
 
-type resyncs struct {
-	Targets []resync `json:"target"`
+type resyncList struct {
+	Targets []resyncInfo `json:"target"`
 }
 
 // requestedDestinations returns the destination that matches the request's ARN, or all destinations
 // if it has no ARN.
-func (s *Server) chosen(ctx context.Context, r *request) ([]destination, error) {
-	to, err := s.destinations(ctx, r.Get("bucket"))
+func (s *Server) requestedDestinations(ctx context.Context, r *request) ([]destination, error) {
+	to, err := s.listDestinations(ctx, r.Get("bucket"))
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func (s *Server) chosen(ctx context.Context, r *request) ([]destination, error) 
 		to = slices.DeleteFunc(to, func(d destination) bool { return d.Bucket != arn })
 	}
 	if len(to) == 0 && arn != "" {
-		return nil, noRemote(arn)
+		return nil, remoteNotFoundError(arn)
 	}
 	if len(to) == 0 {
 		return nil, kind.New(kind.NoReplication, "The bucket has no replication rules.")
@@ -157,34 +157,34 @@ func (s *Server) chosen(ctx context.Context, r *request) ([]destination, error) 
 // startResync replicates all versions of a bucket again. A Holdfast destination stores only the
 // versions that it lacks.
 func (s *Server) startResync(ctx context.Context, r *request) (any, error) {
-	to, err := s.chosen(ctx, r)
+	to, err := s.requestedDestinations(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	if r.Get("older-than") != "" {
-		return nil, refuse(http.StatusNotImplemented, "NotImplemented", "--older-than is not supported. A resync checks all versions and sends the ones that the other site lacks. Retry the command without this option.")
+		return nil, newAPIError(http.StatusNotImplemented, "NotImplemented", "--older-than is not supported. A resync checks all versions and sends the ones that the other site lacks. Retry the command without this option.")
 	}
 	if !slices.ContainsFunc(to, func(d destination) bool { return d.existing }) {
-		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "The rule does not replicate existing objects. To enable that, run: mc replicate update ALIAS/%s --id ID --replicate existing-objects,delete-marker,metadata-sync", shell.Word(r.Get("bucket"), "BUCKET"))
+		return nil, newAPIError(http.StatusBadRequest, "InvalidRequest", "The rule does not replicate existing objects. To enable that, run: mc replicate update ALIAS/%s --id ID --replicate existing-objects,delete-marker,metadata-sync", shell.Word(r.Get("bucket"), "BUCKET"))
 	}
 	if err := s.cfg.Scanner.Begin(ctx, r.Get("bucket"), true); err != nil {
 		return nil, err
 	}
-	return s.resyncs(ctx, r.Get("bucket"), to)
+	return s.listResyncs(ctx, r.Get("bucket"), to)
 }
 
 func (s *Server) resyncStatus(ctx context.Context, r *request) (any, error) {
-	to, err := s.chosen(ctx, r)
+	to, err := s.requestedDestinations(ctx, r)
 	if kind.Is(err, kind.NoReplication) {
-		return resyncs{}, nil
+		return resyncList{}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	return s.resyncs(ctx, r.Get("bucket"), to)
+	return s.listResyncs(ctx, r.Get("bucket"), to)
 }
 
-func (s *Server) resyncs(ctx context.Context, bucket string, to []destination) (out resyncs, err error) {
+func (s *Server) listResyncs(ctx context.Context, bucket string, dests []destination) (out resyncList, err error) {
 	scans, err := s.cfg.Scanner.Scans(ctx)
 	at := slices.IndexFunc(scans, func(one replicator.Scan) bool { return one.Bucket == bucket })
 	if err != nil || at < 0 {
@@ -195,9 +195,9 @@ func (s *Server) resyncs(ctx context.Context, bucket string, to []destination) (
 		return out, err
 	}
 	scan := &scans[at]
-	for i := range to {
-		one := resync{ARN: to[i].Bucket, ID: scan.Began.Format("20060102T150405Z"), Began: scan.Began, Ended: scan.Arrived, Status: "Ongoing",
-			Count: max(0, scan.Seen-int64(waiting(known, to[i].store, bucket))), Bytes: scan.Bytes}
+	for i := range dests {
+		one := resyncInfo{ARN: dests[i].Bucket, ID: scan.Began.Format("20060102T150405Z"), StartTime: scan.Began, EndTime: scan.Arrived, Status: "Ongoing",
+			Count: max(0, scan.Seen-int64(countPending(known, dests[i].store, bucket))), Bytes: scan.Bytes}
 		if !scan.Arrived.IsZero() {
 			one.Status, one.Count = "Completed", scan.Seen
 		}

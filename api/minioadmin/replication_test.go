@@ -18,7 +18,7 @@ import (
 // startRemoteSite starts a second cluster without TLS, with one versioned and one unversioned
 // bucket. It returns the cluster's address and the credentials for replicating to the versioned
 // bucket.
-func site(t *testing.T) (host string, source sigv4.Credentials) {
+func startRemoteSite(t *testing.T) (host string, source sigv4.Credentials) {
 	t.Helper()
 	s := storetest.New(t)
 	for _, bucket := range []string{"copies", "plain"} {
@@ -31,16 +31,16 @@ func site(t *testing.T) (host string, source sigv4.Credentials) {
 	}
 	server := httptest.NewServer(s.API)
 	t.Cleanup(server.Close)
-	return server.Listener.Addr().String(), s.NameSource(t, "home", false, "copies")
+	return server.Listener.Addr().String(), s.AddReplicationSource(t, "home", false, "copies")
 }
 
 // remoteTargetJSON returns a remote target as mc sends it, with extraFields appended.
-func sent(host, bucket, secret, more string) string {
+func remoteTargetJSON(host, bucket, secret, extraFields string) string {
 	return `{"endpoint":"` + host + `","credentials":{"accessKey":"` + storetest.User + `","secretKey":"` + secret + `"},"targetbucket":"` + bucket +
-		`","secure":false,"path":"auto","api":"s3v4","type":"replication","replicationSync":false,"healthCheckDuration":60000000000,"disableProxy":false` + more + `}`
+		`","secure":false,"path":"auto","api":"s3v4","type":"replication","replicationSync":false,"healthCheckDuration":60000000000,"disableProxy":false` + extraFields + `}`
 }
 
-func versioned(t *testing.T, b *bench, buckets ...string) {
+func createVersionedBuckets(t *testing.T, b *fixture, buckets ...string) {
 	t.Helper()
 	for _, name := range buckets {
 		if err := b.MakeBucket(t.Context(), name, minio.MakeBucketOptions{}); err != nil {
@@ -54,13 +54,13 @@ func versioned(t *testing.T, b *bench, buckets ...string) {
 
 // TestRemoteTargetLifecycle replays the "mc replicate" calls from adding the first rule to removing
 // the last.
-func TestRemoteTargetsOfRules(t *testing.T) {
-	b := newBench(t)
-	host, key := site(t)
-	versioned(t, b, "photos", "docs")
+func TestRemoteTargetLifecycle(t *testing.T) {
+	b := newFixture(t)
+	host, key := startRemoteSite(t)
+	createVersionedBuckets(t, b, "photos", "docs")
 	rules := map[string]*replication.Config{}
 	for _, bucket := range []string{"photos", "docs"} {
-		code, text := b.call("PUT", "set-remote-target?bucket="+bucket, strings.Replace(sent(host, "copies", key.SecretKey, ""), storetest.User, key.AccessKey, 1), true, false)
+		code, text := b.call("PUT", "set-remote-target?bucket="+bucket, strings.Replace(remoteTargetJSON(host, "copies", key.SecretKey, ""), storetest.User, key.AccessKey, 1), true, false)
 		var arn string
 		if err := json.Unmarshal([]byte(text), &arn); err != nil || code != http.StatusOK || !strings.HasPrefix(arn, "arn:minio:replication::") || !strings.HasSuffix(arn, ":copies") {
 			t.Fatal(code, text, err)
@@ -120,10 +120,10 @@ func TestRemoteTargetsOfRules(t *testing.T) {
 }
 
 // Errors must explain how to fix the problem and must not contain the secret key.
-func TestRemoteTargetRefusalsSayWhatToDo(t *testing.T) {
-	b := newBench(t)
-	host, _ := site(t)
-	versioned(t, b, "photos")
+func TestRemoteTargetErrorsAreActionable(t *testing.T) {
+	b := newFixture(t)
+	host, _ := startRemoteSite(t)
+	createVersionedBuckets(t, b, "photos")
 	if err := b.MakeBucket(t.Context(), "unversioned", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -131,17 +131,17 @@ func TestRemoteTargetRefusalsSayWhatToDo(t *testing.T) {
 		from, body string
 		want       []string
 	}{
-		{"unversioned", sent(host, "copies", storetest.Key, ""), []string{"mc version enable ALIAS/unversioned"}},
-		{"missing", sent(host, "copies", storetest.Key, ""), []string{"NoSuchBucket"}},
-		{"photos", sent(host, "copies", storetest.Key, ""), []string{"holdfast admin replication source add NAME --buckets copies"}},
-		{"photos", sent(host, "plain", storetest.Key, ""), []string{"mc version enable ALIAS/plain"}},
-		{"photos", sent(host, "missing", storetest.Key, ""), []string{"mc mb --with-versioning ALIAS/missing"}},
-		{"photos", sent(host, "copies", "not-the-secret-key", ""), []string{"secret key"}},
-		{"photos", sent(host, "copies", storetest.Key, `,"bandwidthlimit":1000`), []string{"--bandwidth"}},
-		{"photos", strings.Replace(sent(host, "copies", storetest.Key, ""), `"replicationSync":false`, `"replicationSync":true`, 1), []string{"--sync"}},
-		{"photos", strings.Replace(sent(host, "copies", storetest.Key, ""), `"auto"`, `"off"`, 1), []string{"--path off"}},
-		{"photos", sent("store", "photos", storetest.Key, ""), []string{"to itself"}},
-		{"photos&update=true&creds=true", sent(host, "copies", storetest.Key, `,"arn":"arn:minio:replication::none:copies"`), []string{"none"}},
+		{"unversioned", remoteTargetJSON(host, "copies", storetest.Key, ""), []string{"mc version enable ALIAS/unversioned"}},
+		{"missing", remoteTargetJSON(host, "copies", storetest.Key, ""), []string{"NoSuchBucket"}},
+		{"photos", remoteTargetJSON(host, "copies", storetest.Key, ""), []string{"holdfast admin replication source add NAME --buckets copies"}},
+		{"photos", remoteTargetJSON(host, "plain", storetest.Key, ""), []string{"mc version enable ALIAS/plain"}},
+		{"photos", remoteTargetJSON(host, "missing", storetest.Key, ""), []string{"mc mb --with-versioning ALIAS/missing"}},
+		{"photos", remoteTargetJSON(host, "copies", "not-the-secret-key", ""), []string{"secret key"}},
+		{"photos", remoteTargetJSON(host, "copies", storetest.Key, `,"bandwidthlimit":1000`), []string{"--bandwidth"}},
+		{"photos", strings.Replace(remoteTargetJSON(host, "copies", storetest.Key, ""), `"replicationSync":false`, `"replicationSync":true`, 1), []string{"--sync"}},
+		{"photos", strings.Replace(remoteTargetJSON(host, "copies", storetest.Key, ""), `"auto"`, `"off"`, 1), []string{"--path off"}},
+		{"photos", remoteTargetJSON("store", "photos", storetest.Key, ""), []string{"to itself"}},
+		{"photos&update=true&creds=true", remoteTargetJSON(host, "copies", storetest.Key, `,"arn":"arn:minio:replication::none:copies"`), []string{"none"}},
 	} {
 		code, text := b.call("PUT", "set-remote-target?bucket="+row.from, row.body, true, false)
 		if code < 400 || slices.ContainsFunc(row.want, func(s string) bool { return !strings.Contains(text, s) }) {

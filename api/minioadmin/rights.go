@@ -9,15 +9,15 @@ import (
 )
 
 // Permissions lists the permission required by each call.
-func (s *Server) Rights() []rights.Row {
+func (s *Server) Permissions() []rights.Row {
 	var rows []rights.Row
 	for _, name := range slices.Sorted(maps.Keys(s.calls)) {
-		method, what, _ := strings.Cut(name, " ")
-		path := Prefix + "v3/" + what
-		if strings.HasPrefix(what, "?") {
-			path = "/BUCKET" + what
+		method, route, _ := strings.Cut(name, " ")
+		path := Prefix + "v3/" + route
+		if strings.HasPrefix(route, "?") {
+			path = "/BUCKET" + route
 		}
-		rows = append(rows, rights.Row{API: "MinIO's administration", Route: method + " " + path, Right: rights.Operator, On: "cluster"})
+		rows = append(rows, rights.Row{API: "MinIO's administration", Route: method + " " + path, Permission: rights.Operator, Resource: "cluster"})
 	}
 	return rows
 }

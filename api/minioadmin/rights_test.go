@@ -12,14 +12,14 @@ import (
 )
 
 // Each admin call must take effect on the user's next S3 request.
-func TestScriptsDecideWhatUsersMay(t *testing.T) {
-	b := newBench(t)
-	versioned(t, b, "photos")
+func TestAdminCallsChangeUserPermissions(t *testing.T) {
+	b := newFixture(t)
+	createVersionedBuckets(t, b, "photos")
 	if _, err := b.PutObject(t.Context(), "photos", "cat", strings.NewReader("meow"), 4, minio.PutObjectOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	account := b.Who.First().ID
-	if _, err := b.Who.Create(t.Context(), access.Entity{Kind: access.Group, Account: account, Name: "team"}); err != nil {
+	account := b.Access.FirstAccount().ID
+	if _, err := b.Access.Create(t.Context(), access.Entity{Kind: access.Group, Account: account, Name: "team"}); err != nil {
 		t.Fatal(err)
 	}
 	reads := func(user, secret string) bool {
@@ -49,7 +49,7 @@ func TestScriptsDecideWhatUsersMay(t *testing.T) {
 		{"POST idp/builtin/policy/detach", `{"policies":["readwrite"],"user":"app"}`, http.StatusOK, false, false, true},
 	} {
 		if step.call == "" {
-			if err := b.Who.Join(t.Context(), account, "team", "app"); err != nil {
+			if err := b.Access.AddUserToGroup(t.Context(), account, "team", "app"); err != nil {
 				t.Fatal(err)
 			}
 		} else {
@@ -65,8 +65,8 @@ func TestScriptsDecideWhatUsersMay(t *testing.T) {
 }
 
 // Removing an attached policy would silently drop its grants or denials.
-func TestPolicyInUseStays(t *testing.T) {
-	b := newBench(t)
+func TestAttachedPolicyCannotBeRemoved(t *testing.T) {
+	b := newFixture(t)
 	const denial = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"s3:*","Resource":"*"}]}`
 	for _, step := range []struct {
 		call, body string

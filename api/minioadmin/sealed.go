@@ -25,7 +25,7 @@ import (
 const (
 	saltLen   = 32
 	nonceLen  = 8
-	headLen   = saltLen + 1 + nonceLen
+	headerLen = saltLen + 1 + nonceLen
 	chunkLen  = 16 << 10
 	tagLen    = 16
 	lastChunk = 0x80
@@ -39,7 +39,7 @@ const (
 	pbkdf2Rounds                         = 8192
 )
 
-var errSealed = errors.New("cannot decrypt request body: check the client's secret key")
+var errDecrypt = errors.New("cannot decrypt request body: check the client's secret key")
 
 // deriveCipher derives a key from secret and salt, and returns the cipher that kind selects.
 func deriveCipher(kind byte, secret string, salt []byte) (cipher.AEAD, error) {
@@ -57,7 +57,7 @@ func deriveCipher(kind byte, secret string, salt []byte) (cipher.AEAD, error) {
 		}
 		return newGCM(key)
 	}
-	return nil, errSealed
+	return nil, errDecrypt
 }
 
 func newGCM(key []byte) (cipher.AEAD, error) {
@@ -69,44 +69,44 @@ func newGCM(key []byte) (cipher.AEAD, error) {
 }
 
 // chunkCipher holds the state for encrypting or decrypting the chunks of a body in sequence.
-type chunks struct {
-	aead  cipher.AEAD
-	nonce []byte
-	data  []byte
-	n     uint32
+type chunkCipher struct {
+	aead           cipher.AEAD
+	nonce          []byte
+	additionalData []byte
+	n              uint32
 }
 
-func newChunks(aead cipher.AEAD, nonce []byte) *chunks {
-	c := &chunks{aead: aead, nonce: append(append([]byte(nil), nonce...), 0, 0, 0, 0)}
-	c.data = aead.Seal([]byte{0}, c.nonce, nil, nil)
+func newChunkCipher(aead cipher.AEAD, nonce []byte) *chunkCipher {
+	c := &chunkCipher{aead: aead, nonce: append(append([]byte(nil), nonce...), 0, 0, 0, 0)}
+	c.additionalData = aead.Seal([]byte{0}, c.nonce, nil, nil)
 	return c
 }
 
 // next updates the nonce and additional data for the next chunk.
-func (c *chunks) next(last bool) {
+func (c *chunkCipher) next(last bool) {
 	c.n++
 	binary.LittleEndian.PutUint32(c.nonce[nonceLen:], c.n)
 	if last {
-		c.data[0] = lastChunk
+		c.additionalData[0] = lastChunk
 	}
 }
 
 // openBody decrypts and authenticates a body.
-func open(secret string, body []byte) ([]byte, error) {
-	if len(body) < headLen+tagLen {
-		return nil, errSealed
+func openBody(secret string, body []byte) ([]byte, error) {
+	if len(body) < headerLen+tagLen {
+		return nil, errDecrypt
 	}
 	aead, err := deriveCipher(body[saltLen], secret, body[:saltLen])
 	if err != nil {
 		return nil, err
 	}
-	c, rest := newChunks(aead, body[saltLen+1:headLen]), body[headLen:]
+	c, rest := newChunkCipher(aead, body[saltLen+1:headerLen]), body[headerLen:]
 	var plain []byte
 	for {
 		n := min(len(rest), chunkLen+tagLen)
 		c.next(n == len(rest))
-		if plain, err = c.aead.Open(plain, c.nonce, rest[:n], c.data); err != nil {
-			return nil, errSealed
+		if plain, err = c.aead.Open(plain, c.nonce, rest[:n], c.additionalData); err != nil {
+			return nil, errDecrypt
 		}
 		if rest = rest[n:]; len(rest) == 0 {
 			return plain, nil
@@ -115,8 +115,8 @@ func open(secret string, body []byte) ([]byte, error) {
 }
 
 // sealBody encrypts a body. kind selects the key derivation function and cipher.
-func seal(kind byte, secret string, plain []byte, rand io.Reader) ([]byte, error) {
-	out := make([]byte, headLen, headLen+len(plain)+(len(plain)/chunkLen+1)*tagLen)
+func sealBody(kind byte, secret string, plain []byte, rand io.Reader) ([]byte, error) {
+	out := make([]byte, headerLen, headerLen+len(plain)+(len(plain)/chunkLen+1)*tagLen)
 	if _, err := io.ReadFull(rand, out); err != nil {
 		return nil, fmt.Errorf("minioadmin: read random bytes: %w", err)
 	}
@@ -125,11 +125,11 @@ func seal(kind byte, secret string, plain []byte, rand io.Reader) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	c := newChunks(aead, out[saltLen+1:headLen])
+	c := newChunkCipher(aead, out[saltLen+1:headerLen])
 	for {
 		n := min(len(plain), chunkLen)
 		c.next(n == len(plain))
-		out = c.aead.Seal(out, c.nonce, plain[:n], c.data)
+		out = c.aead.Seal(out, c.nonce, plain[:n], c.additionalData)
 		if plain = plain[n:]; len(plain) == 0 {
 			return out, nil
 		}

@@ -42,33 +42,33 @@ const (
 	maxBody = 256 << 10
 	// bodyMemory limits the total memory for request bodies, in bytes. bodyMemoryTimeout is how
 	// long a request waits for its share.
-	bodyMemory   = 8 << 20
-	bodyPatience = 10 * time.Second
+	bodyMemory        = 8 << 20
+	bodyMemoryTimeout = 10 * time.Second
 	// callTimeout limits the duration of a call, including the wait for key derivation.
 	callTimeout = time.Minute
 )
 
 // Users stores users, policies and access keys. It is implemented by *access.Store.
 type Users interface {
-	First() access.Account
+	FirstAccount() access.Account
 	List(ctx context.Context, account string, k access.Kind, pathPrefix string) ([]*access.Entity, error)
 	Get(ctx context.Context, account string, k access.Kind, name string) (*access.Entity, error)
-	Find(ctx context.Context, id string) (*access.Entity, bool, error)
+	FindByID(ctx context.Context, id string) (*access.Entity, bool, error)
 	Create(ctx context.Context, e access.Entity) (*access.Entity, error)
 	Delete(ctx context.Context, account string, k access.Kind, name string, force bool) error
 	GroupsOf(ctx context.Context, u *access.Entity) ([]*access.Entity, error)
 	Members(ctx context.Context, g *access.Entity) ([]*access.Entity, error)
 	Keys(ctx context.Context, account, user string) ([]*access.Key, error)
 	Key(ctx context.Context, accessKey string) (*access.Key, error)
-	CreateKey(ctx context.Context, account, user string, given *access.GivenKey, expires time.Time) (*access.Key, sigv4.Credentials, error)
-	PutKey(ctx context.Context, account, user string, given access.GivenKey) error
-	SetKeys(ctx context.Context, account, user string, active bool) error
+	CreateKey(ctx context.Context, account, user string, given *access.KeySpec, expires time.Time) (*access.Key, sigv4.Credentials, error)
+	PutKey(ctx context.Context, account, user string, given access.KeySpec) error
+	SetUserActive(ctx context.Context, account, user string, active bool) error
 	ChangeKey(ctx context.Context, account, user, accessKey string, want access.KeyChange) error
 	DeleteKey(ctx context.Context, account, user, accessKey string) error
-	Policies(ctx context.Context, account, pathPrefix string, own, canned bool) ([]*access.Managed, error)
-	PolicyByName(ctx context.Context, account, name string) (*access.Managed, error)
-	CreatePolicy(ctx context.Context, m access.Managed, doc string) (*access.Managed, error)
-	Replace(ctx context.Context, account, arn, doc string) error
+	Policies(ctx context.Context, account, pathPrefix string, own, canned bool) ([]*access.ManagedPolicy, error)
+	PolicyByName(ctx context.Context, account, name string) (*access.ManagedPolicy, error)
+	CreatePolicy(ctx context.Context, m access.ManagedPolicy, doc string) (*access.ManagedPolicy, error)
+	ReplacePolicy(ctx context.Context, account, arn, doc string) error
 	DeletePolicy(ctx context.Context, account, arn string, force bool) error
 	Attach(ctx context.Context, account string, k access.Kind, name, arn string) error
 	Detach(ctx context.Context, account string, k access.Kind, name, arn string) error
@@ -82,13 +82,13 @@ type Buckets interface {
 	HeadBucket(ctx context.Context, name string) (object.BucketInfo, error)
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
 	ListVersions(ctx context.Context, r object.ListVersionsRequest) (object.VersionsPage, error)
-	Waiting(ctx context.Context, bucket, target string, limit int) ([]*metapb.Event, error)
+	PendingEvents(ctx context.Context, bucket, target string, limit int) ([]*metapb.Event, error)
 }
 
 // Cluster reports the cluster's status and replication stats.
 type Cluster interface {
 	Status(ctx context.Context) operate.Status
-	Replicas(ctx context.Context) []telemetry.Replicas
+	ReplicationStats(ctx context.Context) []telemetry.Replicas
 }
 
 // Config configures a Server. All fields except IsOperator, Audit and Logger are required.
@@ -97,12 +97,12 @@ type Config struct {
 	Credentials sigv4.Lookup
 	// IsOperator reports whether an access key may administer the cluster. If nil, every key known
 	// to Credentials is allowed.
-	Operates func(accessKey string) bool
-	Users    Users
-	Buckets  Buckets
-	Cluster  Cluster
-	Stores   Stores
-	Scanner  Scanner
+	IsOperator func(accessKey string) bool
+	Users      Users
+	Buckets    Buckets
+	Cluster    Cluster
+	Stores     Stores
+	Scanner    Scanner
 	// Rand is the source of randomness, normally crypto/rand.Reader.
 	Rand io.Reader
 	// Now returns the current time.
@@ -130,21 +130,21 @@ func New(cfg Config) (*Server, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	s := &Server{cfg: cfg, deriving: make(chan struct{}, 1), verifier: sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Now: cfg.Now})}
 	// the encrypted, decrypted and parsed forms
-	s.bodies = intake.New(intake.Config{Bytes: bodyMemory, Longest: maxBody, Need: func(n int64) int64 { return 4 * n }, Patience: bodyPatience})
-	s.calls = s.table()
+	s.bodies = intake.New(intake.Config{TotalBytes: bodyMemory, MaxBodySize: maxBody, MemoryFor: func(n int64) int64 { return 4 * n }, MaxWait: bodyMemoryTimeout})
+	s.calls = s.callTable()
 	return s, nil
 }
 
 // call describes one endpoint of the API.
 type call struct {
-	do func(ctx context.Context, r *request) (any, error)
+	handle func(ctx context.Context, r *request) (any, error)
 	// replaces handle for calls that respond with a stream of JSON values
-	stream  func(ctx context.Context, r *request, emit func(any) error) error
-	reads   bool // the request has a plaintext body
-	opens   bool // the request has an encrypted body
-	seals   bool // the response body is encrypted
-	changes bool // mutating calls are logged
-	empty   bool // responds with 204
+	stream            func(ctx context.Context, r *request, emit func(any) error) error
+	hasBody           bool // the request has a plaintext body
+	encryptedRequest  bool // the request has an encrypted body
+	encryptedResponse bool // the response body is encrypted
+	mutates           bool // mutating calls are logged
+	noContent         bool // responds with 204
 }
 
 // request holds the parameters and body of a call.
@@ -157,14 +157,14 @@ type request struct {
 
 // maxAuditParamLen is the length in bytes to which audited parameters are truncated, so that an
 // oversized value cannot cause the entry to be dropped.
-const maxArgument = 1024
+const maxAuditParamLen = 1024
 
 // auditParams returns the non-secret parameters of the request, for the audit log.
-func (r *request) about() map[string]string {
+func (r *request) auditParams() map[string]string {
 	all := map[string]string{}
 	for _, name := range []string{"accessKey", "name", "policyName", "userOrGroup", "isGroup", "group", "status", "bucket", "quota"} {
 		if v := r.Get(name); v != "" {
-			all[name] = kind.Clip(v, maxArgument)
+			all[name] = kind.TruncateMessage(v, maxAuditParamLen)
 		}
 	}
 	var body struct {
@@ -177,7 +177,7 @@ func (r *request) about() map[string]string {
 			"policies": strings.Join(body.Policies, ","), "members": strings.Join(body.Members, ","),
 		} {
 			if v != "" {
-				all[name] = kind.Clip(v, maxArgument)
+				all[name] = kind.TruncateMessage(v, maxAuditParamLen)
 			}
 		}
 	}
@@ -188,39 +188,39 @@ func (r *request) about() map[string]string {
 // secret.
 func (r *request) decode(v any) error {
 	if json.Unmarshal(r.body, v) != nil {
-		return refuse(http.StatusBadRequest, "InvalidRequest", "The request body is not valid JSON for this call.")
+		return newAPIError(http.StatusBadRequest, "InvalidRequest", "The request body is not valid JSON for this call.")
 	}
 	return nil
 }
 
 // apiError is an error with an HTTP status and an error code for the client.
-type refused struct {
+type apiError struct {
 	status        int
 	code, message string
 }
 
-func (e *refused) Error() string { return e.message }
+func (e *apiError) Error() string { return e.message }
 
-func refuse(status int, code, format string, args ...any) error {
-	return &refused{status, code, fmt.Sprintf(format, args...)}
+func newAPIError(status int, code, format string, args ...any) error {
+	return &apiError{status, code, fmt.Sprintf(format, args...)}
 }
 
 // ServeHTTP authenticates the request and then dispatches it.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
-	answer, status, err := s.serve(ctx, w, r)
+	response, status, err := s.serve(ctx, w, r)
 	if err == nil && status == 0 { // the response was already streamed
 		return
 	}
 	if err == nil {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(status)
-		_, _ = w.Write(answer) // a write error means that the client disconnected
+		_, _ = w.Write(response) // a write error means that the client disconnected
 		return
 	}
-	e := s.fault(err)
-	audited.Of(ctx).Error = e.code
+	e := s.toAPIError(err)
+	audited.EntryFromContext(ctx).Error = e.code
 	if r.PathValue(PathBucket) != "" { // S3 clients expect XML errors
 		w.Header().Set("Content-Type", "application/xml")
 		w.WriteHeader(e.status)
@@ -236,96 +236,96 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(map[string]string{"Code": e.code, "Message": e.message, "Resource": r.URL.Path})
 }
 
-func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Request) (answer []byte, status int, err error) {
-	what, bucket := r.URL.Path[strings.LastIndex(r.URL.Path, "/v3/")+1:], r.PathValue(PathBucket)
+func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Request) (response []byte, status int, err error) {
+	route, bucket := r.URL.Path[strings.LastIndex(r.URL.Path, "/v3/")+1:], r.PathValue(PathBucket)
 	if bucket != "" {
-		what = "?" + r.PathValue(PathCall)
+		route = "?" + r.PathValue(PathCall)
 	}
-	who, payload, err := s.verifier.Verify(r)
-	operator := err == nil && !who.Anonymous && (s.cfg.Operates == nil || s.cfg.Operates(who.AccessKey))
-	audited.SetAdminCall(r, audited.CallName("minio", strings.TrimPrefix(what, "v3/")), who, operator, s.cfg.Credentials)
+	identity, payload, err := s.verifier.Verify(r)
+	operator := err == nil && !identity.Anonymous && (s.cfg.IsOperator == nil || s.cfg.IsOperator(identity.AccessKey))
+	audited.SetAdminCall(r, audited.CallName("minio", strings.TrimPrefix(route, "v3/")), identity, operator, s.cfg.Credentials)
 	if err != nil {
 		return nil, 0, err
 	}
-	if who.Anonymous {
-		return nil, 0, refuse(http.StatusForbidden, "AccessDenied", "Sign the request with the root credentials.")
+	if identity.Anonymous {
+		return nil, 0, newAPIError(http.StatusForbidden, "AccessDenied", "Sign the request with the root credentials.")
 	}
 	if !operator {
-		return nil, 0, refuse(http.StatusForbidden, "AccessDenied", rights.OnlyOperator)
+		return nil, 0, newAPIError(http.StatusForbidden, "AccessDenied", rights.OperatorOnlyMessage)
 	}
-	q := &request{Values: r.URL.Query(), root: who.AccessKey, host: r.Host}
+	q := &request{Values: r.URL.Query(), root: identity.AccessKey, host: r.Host}
 	if bucket != "" {
 		q.Set("bucket", bucket)
 	}
-	c, ok := s.calls[r.Method+" "+strings.TrimPrefix(what, "v3/")]
+	c, ok := s.calls[r.Method+" "+strings.TrimPrefix(route, "v3/")]
 	if !ok {
-		return nil, 0, refuse(http.StatusNotImplemented, "NotImplemented", "This server is Holdfast, which does not implement the MinIO admin call %s %s. See \"holdfast admin --help\".", r.Method, r.URL.Path)
+		return nil, 0, newAPIError(http.StatusNotImplemented, "NotImplemented", "This server is Holdfast, which does not implement the MinIO admin call %s %s. See \"holdfast admin --help\".", r.Method, r.URL.Path)
 	}
 	if c.stream != nil {
-		return nil, 0, s.stream(r.Context(), w, c, q)
+		return nil, 0, s.streamResponse(r.Context(), w, c, q)
 	}
-	if c.reads || c.opens { // for other calls, clients send an empty body without a Content-Length
-		held, err := s.bodies.Hold(ctx, w, r)
+	if c.hasBody || c.encryptedRequest { // for other calls, clients send an empty body without a Content-Length
+		reserved, err := s.bodies.Reserve(ctx, w, r)
 		if err != nil {
 			return nil, 0, err
 		}
-		defer held.Release()
-		body, _, err := s.verifier.Body(r, who, payload)
+		defer reserved.Release()
+		body, _, err := s.verifier.Body(r, identity, payload)
 		if err != nil {
 			return nil, 0, err
 		}
-		if q.body, err = held.All(body); err != nil {
-			return nil, 0, refuse(http.StatusBadRequest, "InvalidRequest", "Cannot read the request body: %v", err)
+		if q.body, err = reserved.ReadAll(body); err != nil {
+			return nil, 0, newAPIError(http.StatusBadRequest, "InvalidRequest", "Cannot read the request body: %v", err)
 		}
 	}
-	key, _, err := s.cfg.Credentials(ctx, who.AccessKey)
+	key, _, err := s.cfg.Credentials(ctx, identity.AccessKey)
 	if err != nil {
 		return nil, 0, err
 	}
-	if c.opens {
-		err = s.derive(ctx, func() (err error) { q.body, err = open(key.SecretKey, q.body); return err })
-		if errors.Is(err, errSealed) {
-			return nil, 0, refuse(http.StatusBadRequest, "InvalidRequest", "%v", err)
+	if c.encryptedRequest {
+		err = s.withDerivationLock(ctx, func() (err error) { q.body, err = openBody(key.SecretKey, q.body); return err })
+		if errors.Is(err, errDecrypt) {
+			return nil, 0, newAPIError(http.StatusBadRequest, "InvalidRequest", "%v", err)
 		}
 		if err != nil {
 			return nil, 0, err
 		}
 	}
-	if c.changes && s.cfg.Audit.Refuses() {
-		return nil, 0, refuse(http.StatusServiceUnavailable, "ServiceUnavailable", "Changes are rejected because the audit log cannot be written. Free disk space for it.")
+	if c.mutates && s.cfg.Audit.RejectsChanges() {
+		return nil, 0, newAPIError(http.StatusServiceUnavailable, "ServiceUnavailable", "Changes are rejected because the audit log cannot be written. Free disk space for it.")
 	}
-	e := audited.Of(ctx)
-	e.Changes, e.Request = c.changes, q.about()
-	result, err := c.do(ctx, q)
+	e := audited.EntryFromContext(ctx)
+	e.Changes, e.Request = c.mutates, q.auditParams()
+	result, err := c.handle(ctx, q)
 	logged := err
 	if given := e.Request["accessKey"]; err != nil && given != "" {
-		e.Request["accessKey"], logged = audited.KeyArgument(ctx, s.cfg.Credentials, given, err)
+		e.Request["accessKey"], logged = audited.RedactKeyArgument(ctx, s.cfg.Credentials, given, err)
 	}
-	if c.changes {
-		s.cfg.Logger.Info("MinIO admin call", "call", what, "user", who.AccessKey, "peer", r.RemoteAddr, "error", logged)
+	if c.mutates {
+		s.cfg.Logger.Info("MinIO admin call", "call", route, "user", identity.AccessKey, "peer", r.RemoteAddr, "error", logged)
 	}
-	if status = http.StatusOK; c.empty {
+	if status = http.StatusOK; c.noContent {
 		status = http.StatusNoContent
 	}
 	if err != nil || result == nil {
 		return nil, status, err
 	}
 	text, err := json.Marshal(result)
-	if err == nil && c.seals {
-		err = s.derive(ctx, func() (err error) { text, err = seal(argonAES, key.SecretKey, text, s.cfg.Rand); return err })
+	if err == nil && c.encryptedResponse {
+		err = s.withDerivationLock(ctx, func() (err error) { text, err = sealBody(argonAES, key.SecretKey, text, s.cfg.Rand); return err })
 	}
 	return text, status, err
 }
 
 // streamResponse writes each value as it is produced. After the first value, an error can only
 // truncate the response.
-func (s *Server) stream(ctx context.Context, w http.ResponseWriter, c call, q *request) error {
-	out, begun := json.NewEncoder(w), false
+func (s *Server) streamResponse(ctx context.Context, w http.ResponseWriter, c call, q *request) error {
+	out, started := json.NewEncoder(w), false
 	err := c.stream(ctx, q, func(v any) error {
-		begun = true
+		started = true
 		return out.Encode(v)
 	})
-	if begun && err != nil {
+	if started && err != nil {
 		s.cfg.Logger.Info("MinIO admin response truncated", "error", err)
 		return nil
 	}
@@ -333,44 +333,44 @@ func (s *Server) stream(ctx context.Context, w http.ResponseWriter, c call, q *r
 }
 
 // withDerivationLock runs fn while no other key derivation is in progress.
-func (s *Server) derive(ctx context.Context, do func() error) error {
+func (s *Server) withDerivationLock(ctx context.Context, fn func() error) error {
 	select {
 	case s.deriving <- struct{}{}:
 		defer func() { <-s.deriving }()
-		return do()
+		return fn()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
 // toAPIError maps err to the error that is returned to the client.
-func (s *Server) fault(err error) *refused {
-	var r *refused
+func (s *Server) toAPIError(err error) *apiError {
+	var r *apiError
 	var signature *sigv4.Error
 	switch {
 	case errors.As(err, &r):
 		return r
 	case errors.As(err, &signature):
-		code, message := signature.Told()
-		return &refused{http.StatusForbidden, code, message}
+		code, message := signature.CodeAndMessage()
+		return &apiError{http.StatusForbidden, code, message}
 	}
 	if e, ok := access.AsError(err); ok {
 		status := http.StatusBadRequest
 		if e.Code == access.CodeNoSuchEntity {
 			status = http.StatusNotFound
 		}
-		return &refused{status, e.Code, e.Message}
+		return &apiError{status, e.Code, e.Message}
 	}
 	switch kind.Of(err) {
 	case kind.NoReplication:
-		return &refused{http.StatusNotFound, "ReplicationConfigurationNotFoundError", err.Error()}
+		return &apiError{http.StatusNotFound, "ReplicationConfigurationNotFoundError", err.Error()}
 	case kind.NoSuchBucket:
-		return &refused{http.StatusNotFound, "NoSuchBucket", err.Error()}
+		return &apiError{http.StatusNotFound, "NoSuchBucket", err.Error()}
 	case kind.NotFound:
-		return &refused{http.StatusNotFound, "XMinioAdminRemoteTargetNotFoundError", err.Error()}
+		return &apiError{http.StatusNotFound, "XMinioAdminRemoteTargetNotFoundError", err.Error()}
 	case kind.InvalidArgument, kind.InvalidRequest:
-		return &refused{http.StatusBadRequest, "InvalidArgument", err.Error()}
+		return &apiError{http.StatusBadRequest, "InvalidArgument", err.Error()}
 	}
 	s.cfg.Logger.Warn("MinIO admin call failed", "error", err)
-	return &refused{http.StatusServiceUnavailable, "ServiceUnavailable", "The cluster is temporarily unavailable. Try again."}
+	return &apiError{http.StatusServiceUnavailable, "ServiceUnavailable", "The cluster is temporarily unavailable. Try again."}
 }

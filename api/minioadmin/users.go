@@ -26,21 +26,21 @@ type userInfo struct {
 }
 
 // operatorAccountID returns the ID of the cluster operator's account.
-func (s *Server) account() string { return s.cfg.Users.First().ID }
+func (s *Server) operatorAccountID() string { return s.cfg.Users.FirstAccount().ID }
 
 // attachedPolicyNames returns the comma-separated names of the policies attached to e.
-func attached(e *access.Entity) string {
+func attachedPolicyNames(e *access.Entity) string {
 	var names []string
 	for _, a := range e.Attached {
-		_, _, name, _ := access.CutARN(a.ARN)
+		_, _, name, _ := access.ParseARN(a.ARN)
 		names = append(names, name)
 	}
 	return strings.Join(names, ",")
 }
 
 // groupInfo describes a group. mc requests it for the groups of every user that it displays.
-func (s *Server) group(ctx context.Context, r *request) (any, error) {
-	g, err := s.cfg.Users.Get(ctx, s.account(), access.Group, r.Get("group"))
+func (s *Server) groupInfo(ctx context.Context, r *request) (any, error) {
+	g, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), access.Group, r.Get("group"))
 	if err != nil {
 		return nil, err
 	}
@@ -49,13 +49,13 @@ func (s *Server) group(ctx context.Context, r *request) (any, error) {
 	for _, u := range members {
 		names = append(names, u.Name)
 	}
-	return map[string]any{"name": g.Name, "status": enabled, "members": names, "policy": attached(g), "updatedAt": g.Created}, err
+	return map[string]any{"name": g.Name, "status": enabled, "members": names, "policy": attachedPolicyNames(g), "updatedAt": g.Created}, err
 }
 
 // describeUser converts a user to MinIO's format. A user is enabled if the access key with the same
 // name is active.
-func (s *Server) describe(ctx context.Context, u *access.Entity) (userInfo, error) {
-	info := userInfo{PolicyName: attached(u), Status: disabled, UpdatedAt: u.Created}
+func (s *Server) describeUser(ctx context.Context, u *access.Entity) (userInfo, error) {
+	info := userInfo{PolicyName: attachedPolicyNames(u), Status: disabled, UpdatedAt: u.Created}
 	groups, err := s.cfg.Users.GroupsOf(ctx, u)
 	if err != nil {
 		return info, err
@@ -70,13 +70,13 @@ func (s *Server) describe(ctx context.Context, u *access.Entity) (userInfo, erro
 }
 
 func (s *Server) listUsers(ctx context.Context, _ *request) (any, error) {
-	all, err := s.cfg.Users.List(ctx, s.account(), access.User, "")
+	all, err := s.cfg.Users.List(ctx, s.operatorAccountID(), access.User, "")
 	if err != nil {
 		return nil, err
 	}
 	out := map[string]userInfo{}
 	for _, u := range all {
-		if out[u.Name], err = s.describe(ctx, u); err != nil {
+		if out[u.Name], err = s.describeUser(ctx, u); err != nil {
 			return nil, err
 		}
 	}
@@ -84,11 +84,11 @@ func (s *Server) listUsers(ctx context.Context, _ *request) (any, error) {
 }
 
 func (s *Server) userInfo(ctx context.Context, r *request) (any, error) {
-	u, err := s.cfg.Users.Get(ctx, s.account(), access.User, r.Get("accessKey"))
+	u, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), access.User, r.Get("accessKey"))
 	if err != nil {
 		return nil, err
 	}
-	return s.describe(ctx, u)
+	return s.describeUser(ctx, u)
 }
 
 // addUser creates a user with an access key of the same name, or sets a new secret for an existing
@@ -102,54 +102,54 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	name := r.Get("accessKey")
-	_, err := s.cfg.Users.Create(ctx, access.Entity{Kind: access.User, Account: s.account(), Name: name})
-	made := err == nil
+	_, err := s.cfg.Users.Create(ctx, access.Entity{Kind: access.User, Account: s.operatorAccountID(), Name: name})
+	created := err == nil
 	if e, ok := access.AsError(err); ok && e.Code == access.CodeAlreadyExists {
-		err = s.exactly(ctx, name)
+		err = s.checkNameCase(ctx, name)
 	}
 	if err != nil {
 		return nil, err
 	}
-	err = s.cfg.Users.PutKey(ctx, s.account(), name, access.GivenKey{AccessKey: name, SecretKey: body.SecretKey, Off: body.Status == disabled})
-	if err != nil && made { // do not leave a new user without a key
-		_ = s.cfg.Users.Delete(ctx, s.account(), access.User, name, true)
+	err = s.cfg.Users.PutKey(ctx, s.operatorAccountID(), name, access.KeySpec{AccessKey: name, SecretKey: body.SecretKey, Disabled: body.Status == disabled})
+	if err != nil && created { // do not leave a new user without a key
+		_ = s.cfg.Users.Delete(ctx, s.operatorAccountID(), access.User, name, true)
 	}
 	if err == nil {
-		audited.Of(ctx).NewAccessKey = name
+		audited.EntryFromContext(ctx).NewAccessKey = name
 	}
 	return nil, err
 }
 
 // checkNameCase returns an error if name matches an existing user only when case is ignored. MinIO
 // treats such names as different users, but Holdfast does not.
-func (s *Server) exactly(ctx context.Context, name string) error {
-	u, err := s.cfg.Users.Get(ctx, s.account(), access.User, name)
+func (s *Server) checkNameCase(ctx context.Context, name string) error {
+	u, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), access.User, name)
 	if err == nil && u.Name != name {
-		err = refuse(http.StatusConflict, "XMinioAdminNoSuchUser", "User %q does not exist, but %q does. User names cannot differ only in case.", name, u.Name)
+		err = newAPIError(http.StatusConflict, "XMinioAdminNoSuchUser", "User %q does not exist, but %q does. User names cannot differ only in case.", name, u.Name)
 	}
 	return err
 }
 
 func (s *Server) removeUser(ctx context.Context, r *request) (any, error) {
 	name := r.Get("accessKey")
-	if err := s.exactly(ctx, name); err != nil {
+	if err := s.checkNameCase(ctx, name); err != nil {
 		return nil, err
 	}
-	return nil, s.cfg.Users.Delete(ctx, s.account(), access.User, name, true)
+	return nil, s.cfg.Users.Delete(ctx, s.operatorAccountID(), access.User, name, true)
 }
 
-func (s *Server) setStatus(ctx context.Context, r *request) (any, error) {
+func (s *Server) setUserStatus(ctx context.Context, r *request) (any, error) {
 	name, status := r.Get("accessKey"), r.Get("status")
 	if status != enabled && status != disabled {
-		return nil, refuse(http.StatusBadRequest, "InvalidArgument", "The status must be enabled or disabled.")
+		return nil, newAPIError(http.StatusBadRequest, "InvalidArgument", "The status must be enabled or disabled.")
 	}
-	if err := s.exactly(ctx, name); err != nil {
+	if err := s.checkNameCase(ctx, name); err != nil {
 		return nil, err
 	}
-	return nil, s.cfg.Users.SetKeys(ctx, s.account(), name, status == enabled)
+	return nil, s.cfg.Users.SetUserActive(ctx, s.operatorAccountID(), name, status == enabled)
 }
 
-type serviceInfo struct {
+type serviceAccountInfo struct {
 	Parent        string     `json:"parentUser"`
 	Status        string     `json:"accountStatus"`
 	ImpliedPolicy bool       `json:"impliedPolicy"`
@@ -158,8 +158,8 @@ type serviceInfo struct {
 	Expiration    *time.Time `json:"expiration,omitempty"`
 }
 
-func describeKey(k *access.Key, parent string) serviceInfo {
-	i := serviceInfo{Parent: parent, Status: off, ImpliedPolicy: k.Policy == "", AccessKey: k.AccessKey, Policy: k.Policy}
+func describeKey(k *access.Key, parent string) serviceAccountInfo {
+	i := serviceAccountInfo{Parent: parent, Status: off, ImpliedPolicy: k.Policy == "", AccessKey: k.AccessKey, Policy: k.Policy}
 	if k.Active {
 		i.Status = on
 	}
@@ -171,7 +171,7 @@ func describeKey(k *access.Key, parent string) serviceInfo {
 
 // storeUserName converts a MinIO user name to the form used by package access, where the root (the
 // caller) has an empty name.
-func (r *request) userOf(name string) string {
+func (r *request) storeUserName(name string) string {
 	if name == r.root {
 		return ""
 	}
@@ -180,9 +180,9 @@ func (r *request) userOf(name string) string {
 
 // serviceAccountsForUser returns all access keys of a user except the one with the user's name,
 // which MinIO treats as the user itself.
-func (s *Server) services(ctx context.Context, r *request, user string) ([]serviceInfo, error) {
-	keys, err := s.cfg.Users.Keys(ctx, s.account(), r.userOf(user))
-	out := []serviceInfo{}
+func (s *Server) serviceAccountsForUser(ctx context.Context, r *request, user string) ([]serviceAccountInfo, error) {
+	keys, err := s.cfg.Users.Keys(ctx, s.operatorAccountID(), r.storeUserName(user))
+	out := []serviceAccountInfo{}
 	for _, k := range keys {
 		if k.AccessKey != user {
 			i := describeKey(k, user)
@@ -196,8 +196,8 @@ func (s *Server) services(ctx context.Context, r *request, user string) ([]servi
 	return out, err
 }
 
-func (s *Server) listServices(ctx context.Context, r *request) (any, error) {
-	list, err := s.services(ctx, r, cmp.Or(r.Get("user"), r.root))
+func (s *Server) listServiceAccounts(ctx context.Context, r *request) (any, error) {
+	list, err := s.serviceAccountsForUser(ctx, r, cmp.Or(r.Get("user"), r.root))
 	return map[string]any{"accounts": list}, err
 }
 
@@ -205,7 +205,7 @@ func (s *Server) listServices(ctx context.Context, r *request) (any, error) {
 func (s *Server) listKeys(ctx context.Context, r *request) (any, error) {
 	users := r.Values["users"]
 	if r.Get("all") == "true" {
-		all, err := s.cfg.Users.List(ctx, s.account(), access.User, "")
+		all, err := s.cfg.Users.List(ctx, s.operatorAccountID(), access.User, "")
 		if err != nil {
 			return nil, err
 		}
@@ -219,16 +219,16 @@ func (s *Server) listKeys(ctx context.Context, r *request) (any, error) {
 	}
 	out := map[string]any{}
 	for _, u := range users {
-		list, err := s.services(ctx, r, u)
+		list, err := s.serviceAccountsForUser(ctx, r, u)
 		if err != nil {
 			return nil, err
 		}
-		out[u] = map[string]any{"serviceAccounts": list, "stsKeys": []serviceInfo{}}
+		out[u] = map[string]any{"serviceAccounts": list, "stsKeys": []serviceAccountInfo{}}
 	}
 	return out, nil
 }
 
-func (s *Server) addService(ctx context.Context, r *request) (any, error) {
+func (s *Server) addServiceAccount(ctx context.Context, r *request) (any, error) {
 	var body struct {
 		Policy     json.RawMessage `json:"policy"`
 		TargetUser string          `json:"targetUser"`
@@ -239,7 +239,7 @@ func (s *Server) addService(ctx context.Context, r *request) (any, error) {
 	if err := r.decode(&body); err != nil {
 		return nil, err
 	}
-	given := &access.GivenKey{AccessKey: body.AccessKey, SecretKey: body.SecretKey}
+	given := &access.KeySpec{AccessKey: body.AccessKey, SecretKey: body.SecretKey}
 	if len(body.Policy) > 0 && string(body.Policy) != "null" {
 		given.Policy = string(body.Policy)
 	}
@@ -247,24 +247,24 @@ func (s *Server) addService(ctx context.Context, r *request) (any, error) {
 	if body.Expiration != nil && body.Expiration.Unix() > 0 {
 		expires = *body.Expiration
 	}
-	_, c, err := s.cfg.Users.CreateKey(ctx, s.account(), r.userOf(cmp.Or(body.TargetUser, r.root)), given, expires)
+	_, c, err := s.cfg.Users.CreateKey(ctx, s.operatorAccountID(), r.storeUserName(cmp.Or(body.TargetUser, r.root)), given, expires)
 	if err != nil {
 		return nil, err
 	}
-	audited.Of(ctx).NewAccessKey = c.AccessKey
+	audited.EntryFromContext(ctx).NewAccessKey = c.AccessKey
 	return map[string]any{"credentials": map[string]any{"accessKey": c.AccessKey, "secretKey": c.SecretKey, "expiration": expires}}, nil
 }
 
 // lookupKeyAndOwner returns the requested access key and the name of its owner, which is empty for
 // the root.
-func (s *Server) owned(ctx context.Context, r *request) (*access.Key, string, error) {
+func (s *Server) lookupKeyAndOwner(ctx context.Context, r *request) (*access.Key, string, error) {
 	k, err := s.cfg.Users.Key(ctx, r.Get("accessKey"))
 	if err != nil || k.User == "" {
 		return k, "", err
 	}
-	u, ok, err := s.cfg.Users.Find(ctx, k.User)
+	u, ok, err := s.cfg.Users.FindByID(ctx, k.User)
 	if err == nil && !ok {
-		err = refuse(http.StatusNotFound, "XMinioInvalidIAMCredentials", "The owner of the access key does not exist.")
+		err = newAPIError(http.StatusNotFound, "XMinioInvalidIAMCredentials", "The owner of the access key does not exist.")
 	}
 	if err != nil {
 		return nil, "", err
@@ -272,8 +272,8 @@ func (s *Server) owned(ctx context.Context, r *request) (*access.Key, string, er
 	return k, u.Name, nil
 }
 
-func (s *Server) serviceInfo(ctx context.Context, r *request) (any, error) {
-	k, user, err := s.owned(ctx, r)
+func (s *Server) getServiceAccount(ctx context.Context, r *request) (any, error) {
+	k, user, err := s.lookupKeyAndOwner(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -282,7 +282,7 @@ func (s *Server) serviceInfo(ctx context.Context, r *request) (any, error) {
 
 // updateServiceAccount updates the specified fields of an access key. Key names and descriptions
 // are not stored.
-func (s *Server) updateService(ctx context.Context, r *request) (any, error) {
+func (s *Server) updateServiceAccount(ctx context.Context, r *request) (any, error) {
 	var body struct {
 		Policy     json.RawMessage `json:"newPolicy"`
 		SecretKey  string          `json:"newSecretKey"`
@@ -306,17 +306,17 @@ func (s *Server) updateService(ctx context.Context, r *request) (any, error) {
 		active := body.Status == on
 		want.Active = &active
 	default:
-		return nil, refuse(http.StatusBadRequest, "XMinioAdminInvalidArgument", "The status of an access key must be %q or %q.", on, off)
+		return nil, newAPIError(http.StatusBadRequest, "XMinioAdminInvalidArgument", "The status of an access key must be %q or %q.", on, off)
 	}
-	k, user, err := s.owned(ctx, r)
+	k, user, err := s.lookupKeyAndOwner(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	return nil, s.cfg.Users.ChangeKey(ctx, k.Account, user, k.AccessKey, want)
 }
 
-func (s *Server) removeService(ctx context.Context, r *request) (any, error) {
-	k, user, err := s.owned(ctx, r)
+func (s *Server) removeServiceAccount(ctx context.Context, r *request) (any, error) {
+	k, user, err := s.lookupKeyAndOwner(ctx, r)
 	if err != nil {
 		return nil, err
 	}

@@ -19,71 +19,71 @@ import (
 const (
 	// maxLoggedURI and maxLoggedText are the maximum lengths, in bytes, of the URI and of the other
 	// strings in an access log record.
-	maxLogged     = 8 << 10
+	maxLoggedURI  = 8 << 10
 	maxLoggedText = 1 << 10
 	// bucketLookupTimeout limits the bucket lookup that is needed to log a rejected request. The
 	// bucket is almost always cached.
-	lookPatience = 200 * time.Millisecond
+	bucketLookupTimeout = 200 * time.Millisecond
 )
 
 // recordRequest writes a finished request to the audit log and to the access logs of its buckets.
 // If it returns an error, the client must not receive a success response.
-func (s *Server) note(c *call) error {
-	audits := s.cfg.Audit.On() && !c.other
+func (s *Server) recordRequest(c *call) error {
+	audits := s.cfg.Audit.Enabled() && !c.delegated
 	bucket, source := c.loggedBucket(), c.loggedSource()
 	if !audits && bucket == nil && source == nil {
 		return nil
 	}
-	e := c.entry()
+	e := c.auditEntry()
 	if bucket != nil {
 		c.logAccess(bucket, e)
 	}
 	if source != nil {
-		c.logSource(source, e)
+		c.logCopySource(source, e)
 	}
 	if !audits {
 		return nil
 	}
-	return s.audit(c, e)
+	return s.writeAuditEntry(c, e)
 }
 
 // loggedBucket returns the request's bucket if it has access logging enabled, and nil otherwise.
 func (c *call) loggedBucket() *object.BucketInfo {
-	if c.s.cfg.AccessLogs == nil || c.bucket == "" || c.other {
+	if c.s.cfg.AccessLogs == nil || c.bucket == "" || c.delegated {
 		return nil
 	}
-	b := c.looked
+	b := c.cachedBucket
 	// the request was rejected before the bucket lookup
-	if b == nil && c.route.op != "CreateBucket" && validBucket(c.bucket) && !kind.Is(c.err, kind.NoSuchBucket) {
-		b = c.lookBriefly(c.bucket)
+	if b == nil && c.route.op != "CreateBucket" && validBucketName(c.bucket) && !kind.Is(c.err, kind.NoSuchBucket) {
+		b = c.tryLookupBucket(c.bucket)
 	}
-	return hasLog(b)
+	return bucketIfLogged(b)
 }
 
 // loggedSource returns the source bucket of a copy if it has access logging enabled, and nil
 // otherwise.
 func (c *call) loggedSource() *object.BucketInfo {
-	if c.s.cfg.AccessLogs == nil || !c.copies() || c.who == nil {
+	if c.s.cfg.AccessLogs == nil || !c.isCopy() || c.principal == nil {
 		return nil
 	}
 	src, err := parseCopySource(c.header(headerCopySource))
-	if err != nil || !validBucket(src.Bucket) {
+	if err != nil || !validBucketName(src.Bucket) {
 		return nil
 	}
-	return hasLog(c.lookBriefly(src.Bucket))
+	return bucketIfLogged(c.tryLookupBucket(src.Bucket))
 }
 
-func (c *call) copies() bool { return c.route.op == "CopyObject" || c.route.op == "UploadPartCopy" }
+func (c *call) isCopy() bool { return c.route.op == "CopyObject" || c.route.op == "UploadPartCopy" }
 
-func hasLog(b *object.BucketInfo) *object.BucketInfo {
+func bucketIfLogged(b *object.BucketInfo) *object.BucketInfo {
 	if b == nil || len(b.Documents[settingLogging]) == 0 {
 		return nil
 	}
 	return b
 }
 
-func (c *call) lookBriefly(bucket string) *object.BucketInfo {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), lookPatience)
+func (c *call) tryLookupBucket(bucket string) *object.BucketInfo {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), bucketLookupTimeout)
 	defer cancel()
 	b, err := c.s.cfg.Engine.HeadBucket(ctx, bucket)
 	if err != nil {
@@ -95,17 +95,17 @@ func (c *call) lookBriefly(bucket string) *object.BucketInfo {
 // logAccess adds the request to the access log of its bucket. For DeleteObjects it also adds one
 // record per object.
 func (c *call) logAccess(b *object.BucketInfo, e *audit.Entry) {
-	config, document := c.s.rulesOf(b).logging, string(b.Documents[settingLogging])
+	config, document := c.s.rulesFor(b).logging, string(b.Documents[settingLogging])
 	if config == nil {
 		return
 	}
-	r := c.record(b, e)
+	r := c.newLogRecord(b, e)
 	c.s.cfg.AccessLogs.Add(config, document, r)
-	for i := range c.doomed {
-		d := &c.doomed[i]
-		one := partOf(r, "BATCH.DELETE.OBJECT", d.Key, d.VersionID)
+	for i := range c.deletes {
+		d := &c.deletes[i]
+		one := subRecord(r, "BATCH.DELETE.OBJECT", d.Key, d.VersionID)
 		if one.Status = http.StatusNoContent; d.err != nil {
-			refused := answer(d.err)
+			refused := toAPIError(d.err)
 			one.Status, one.Error = refused.status, refused.code
 		}
 		c.s.cfg.AccessLogs.Add(config, document, one)
@@ -113,31 +113,31 @@ func (c *call) logAccess(b *object.BucketInfo, e *audit.Entry) {
 }
 
 // logCopySource records the read side of a copy in the access log of the source bucket.
-func (c *call) logSource(b *object.BucketInfo, e *audit.Entry) {
-	config := c.s.rulesOf(b).logging
+func (c *call) logCopySource(b *object.BucketInfo, e *audit.Entry) {
+	config := c.s.rulesFor(b).logging
 	if config == nil || e.API.Source == nil {
 		return
 	}
-	r := partOf(c.record(b, e), operation(c)+"_GET", e.API.Source.Object, e.API.Source.VersionID)
+	r := subRecord(c.newLogRecord(b, e), logOperationName(c)+"_GET", e.API.Source.Object, e.API.Source.VersionID)
 	c.s.cfg.AccessLogs.Add(config, string(b.Documents[settingLogging]), r)
 }
 
 // subRecord returns the log record for one sub-operation of a request. As on AWS, it omits the
 // fields that describe the request as a whole.
-func partOf(whole *logging.Record, operation, key, version string) *logging.Record {
-	r := *whole
-	r.Operation, r.Key, r.VersionID = operation, kind.Clip(key, object.MaxKeyLen), kind.Clip(version, maxVersionID)
+func subRecord(parent *logging.Record, operation, key, version string) *logging.Record {
+	r := *parent
+	r.Operation, r.Key, r.VersionID = operation, kind.TruncateMessage(key, object.MaxKeyLen), kind.TruncateMessage(version, maxVersionID)
 	r.URI, r.Referer, r.UserAgent = "", "", ""
-	r.Sent, r.Size, r.Total, r.Turn = logging.None, logging.None, logging.None, logging.None
+	r.Sent, r.Size, r.Total, r.TurnAround = logging.Unknown, logging.Unknown, logging.Unknown, logging.Unknown
 	return &r
 }
 
-func (c *call) record(b *object.BucketInfo, e *audit.Entry) *logging.Record {
+func (c *call) newLogRecord(b *object.BucketInfo, e *audit.Entry) *logging.Record {
 	r := &logging.Record{
-		Owner: b.Owner, Bucket: b.Name, Time: c.began, RemoteIP: e.RemoteHost, RequestID: e.RequestID, Operation: operation(c), Key: kind.Clip(c.key, object.MaxKeyLen),
-		Method: c.r.Method, URI: kind.Clip(c.r.RequestURI, maxLogged), Protocol: c.r.Proto, Status: e.API.StatusCode, Error: e.Error, Sent: e.API.Sent, Size: c.objectSize(),
-		Total: time.Duration(e.API.TookNS).Milliseconds(), Turn: c.turnAround(), Referer: kind.Clip(c.r.Referer(), maxLoggedText), UserAgent: kind.Clip(c.r.UserAgent(), maxLoggedText),
-		VersionID: kind.Clip(c.query.get("versionId"), maxVersionID), HostID: hostID, Host: kind.Clip(c.r.Host, maxLoggedText), TLS: c.r.TLS, ByACL: c.byACL,
+		Owner: b.Owner, Bucket: b.Name, Time: c.start, RemoteIP: e.RemoteHost, RequestID: e.RequestID, Operation: logOperationName(c), Key: kind.TruncateMessage(c.key, object.MaxKeyLen),
+		Method: c.r.Method, URI: kind.TruncateMessage(c.r.RequestURI, maxLoggedURI), Protocol: c.r.Proto, Status: e.API.StatusCode, Error: e.Error, Sent: e.API.Sent, Size: c.objectSize(),
+		Total: time.Duration(e.API.TookNS).Milliseconds(), TurnAround: c.turnaroundMillis(), Referer: kind.TruncateMessage(c.r.Referer(), maxLoggedText), UserAgent: kind.TruncateMessage(c.r.UserAgent(), maxLoggedText),
+		VersionID: kind.TruncateMessage(c.query.get("versionId"), maxVersionID), HostID: hostID, Host: kind.TruncateMessage(c.r.Host, maxLoggedText), TLS: c.r.TLS, ByACL: c.byACL,
 	}
 	if e.User == "" {
 		return r
@@ -146,48 +146,48 @@ func (c *call) record(b *object.BucketInfo, e *audit.Entry) *logging.Record {
 	if who := access.From(c.identity); who.Type == policy.Root && who.SessionARN == "" {
 		r.Requester = who.CanonicalID
 	}
-	r.Signature, r.Authorised = "SigV4", "AuthHeader"
+	r.Signature, r.AuthType = "SigV4", "AuthHeader"
 	if c.identity.Version != sigv4.VersionFour {
 		r.Signature = "SigV2"
 	}
 	if c.identity.Presigned {
-		r.Authorised = "QueryString"
+		r.AuthType = "QueryString"
 	}
 	return r
 }
 
 // turnaroundMillis returns the time from the end of the request to the start of the response, in
 // milliseconds.
-func (c *call) turnAround() int64 {
-	from := c.began
-	if c.wire.last.After(from) {
-		from = c.wire.last
+func (c *call) turnaroundMillis() int64 {
+	from := c.start
+	if c.body.finishedAt.After(from) {
+		from = c.body.finishedAt
 	}
-	if c.w.first.IsZero() || c.w.first.Before(from) {
-		return logging.None
+	if c.w.startedAt.IsZero() || c.w.startedAt.Before(from) {
+		return logging.Unknown
 	}
-	return c.w.first.Sub(from).Milliseconds()
+	return c.w.startedAt.Sub(from).Milliseconds()
 }
 
 // objectSize returns the size in bytes of the object that the request wrote or read.
 func (c *call) objectSize() int64 {
 	if c.w.status >= http.StatusMultipleChoices {
-		return logging.None
+		return logging.Unknown
 	}
 	h, text := c.w.Header(), ""
 	switch c.route.op {
 	case opPutObject, "UploadPart":
 		return c.payload.DecodedLength
 	case "GetObject", "HeadObject":
-		text = sent(h, "Content-Length")
-		if _, size, ranged := strings.Cut(sent(h, "Content-Range"), "/"); ranged {
+		text = responseHeader(h, "Content-Length")
+		if _, size, ranged := strings.Cut(responseHeader(h, "Content-Range"), "/"); ranged {
 			text = size
 		}
 	}
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return n
 	}
-	return logging.None
+	return logging.Unknown
 }
 
 // loggedResources maps a sub-resource to its name in AWS access logs, where that is not simply the
@@ -199,7 +199,7 @@ var loggedResources = map[string]string{
 }
 
 // logOperationName returns the operation name used in access logs, such as REST.PUT.PART.
-func operation(c *call) string {
+func logOperationName(c *call) string {
 	switch c.route.op {
 	case "CopyObject":
 		return "REST.COPY.OBJECT"

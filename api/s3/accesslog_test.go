@@ -13,15 +13,15 @@ import (
 	"holdfast/object"
 )
 
-const letsLogsIn = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::logs/p/*",` +
+const logDeliveryPolicy = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::logs/p/*",` +
 	`"Condition":{"ArnLike":{"aws:SourceArn":"arn:aws:s3:::docs"},"StringEquals":{"aws:SourceAccount":"111122223333"}}}]}`
 
-func logInto(bucket, prefix, more string) string {
+func loggingConfig(bucket, prefix, more string) string {
 	return "<BucketLoggingStatus><LoggingEnabled><TargetBucket>" + bucket + "</TargetBucket><TargetPrefix>" + prefix + "</TargetPrefix>" + more + "</LoggingEnabled></BucketLoggingStatus>"
 }
 
-func TestTargetsOfAccessLogs(t *testing.T) {
-	b := newBench(t).fill()
+func TestAccessLogTargetValidation(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	const refused = "InvalidTargetBucketForLogging"
 	grant := func(id string) string {
 		return `<TargetGrants><Grant><Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser"><ID>` + id + `</ID></Grantee><Permission>READ</Permission></Grant></TargetGrants>`
@@ -30,30 +30,30 @@ func TestTargetsOfAccessLogs(t *testing.T) {
 		t.Helper()
 		return b.wantError(status, code, b.do("PUT", "/docs?logging", document))
 	}
-	try(400, refused, logInto("none", "p/", ""))
-	try(400, refused, logInto("N", "p/", ""))
-	b.want(200, b.do("PUT", "/logs", ""))
-	try(400, refused, logInto("logs", "p/", ""))
-	b.want(204, b.do("PUT", "/logs?policy", letsLogsIn))
-	try(200, "", logInto("logs", "p/", ""))
-	try(400, refused, logInto("logs", "q/", ""))
+	try(400, refused, loggingConfig("none", "p/", ""))
+	try(400, refused, loggingConfig("N", "p/", ""))
+	b.wantStatus(200, b.do("PUT", "/logs", ""))
+	try(400, refused, loggingConfig("logs", "p/", ""))
+	b.wantStatus(204, b.do("PUT", "/logs?policy", logDeliveryPolicy))
+	try(200, "", loggingConfig("logs", "p/", ""))
+	try(400, refused, loggingConfig("logs", "q/", ""))
 	// the policy does not allow this source bucket
-	b.wantError(400, refused, b.do("PUT", "/logs?logging", logInto("logs", "p/", "")))
-	try(400, "AccessControlListNotSupported", logInto("logs", "p/", grant(otherAccount.Canonical)))
+	b.wantError(400, refused, b.do("PUT", "/logs?logging", loggingConfig("logs", "p/", "")))
+	try(400, "AccessControlListNotSupported", loggingConfig("logs", "p/", grant(otherAccount.Canonical)))
 
-	b.want(200, b.do("PUT", "/lists", "", "X-Amz-Object-Ownership", "ObjectWriter"))
-	try(400, refused, logInto("lists", "", ""))
-	b.want(200, b.do("PUT", "/lists?acl", "", "X-Amz-Acl", "log-delivery-write"))
-	try(400, "InvalidArgument", logInto("lists", "", grant("0a")))
-	try(200, "", logInto("lists", "", grant(otherAccount.Canonical)))
-	if got := b.want(200, b.do("GET", "/docs?logging", "")).body; !strings.Contains(got, "<TargetBucket>lists</TargetBucket>") || !strings.Contains(got, "<DisplayName>other</DisplayName>") {
+	b.wantStatus(200, b.do("PUT", "/lists", "", "X-Amz-Object-Ownership", "ObjectWriter"))
+	try(400, refused, loggingConfig("lists", "", ""))
+	b.wantStatus(200, b.do("PUT", "/lists?acl", "", "X-Amz-Acl", "log-delivery-write"))
+	try(400, "InvalidArgument", loggingConfig("lists", "", grant("0a")))
+	try(200, "", loggingConfig("lists", "", grant(otherAccount.Canonical)))
+	if got := b.wantStatus(200, b.do("GET", "/docs?logging", "")).body; !strings.Contains(got, "<TargetBucket>lists</TargetBucket>") || !strings.Contains(got, "<DisplayName>other</DisplayName>") {
 		t.Error(got)
 	}
 
 	info := b.engine.buckets["logs"]
 	info.Owner = otherAccount.Canonical
 	b.engine.buckets["logs"] = info
-	if got := try(400, refused, logInto("logs", "p/", "")); !strings.Contains(got.message(), "must be the same") {
+	if got := try(400, refused, loggingConfig("logs", "p/", "")); !strings.Contains(got.message(), "must be the same") {
 		t.Error(got.message())
 	}
 	try(200, "", "<BucketLoggingStatus/>")
@@ -63,15 +63,15 @@ func TestTargetsOfAccessLogs(t *testing.T) {
 }
 
 // The target bucket's upload settings also apply to log objects.
-func TestLogObjectsAreLikeUploads(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.AccessLogs = accesslog.New(slog.New(slog.DiscardHandler)) }).fill("k")
-	b.want(200, b.do("PUT", "/logs", "", "X-Amz-Object-Ownership", "ObjectWriter", "X-Amz-Acl", "log-delivery-write"))
-	b.want(200, b.do("PUT", "/logs?encryption", "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"))
+func TestLogObjectsUseTargetBucketSettings(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.AccessLogs = accesslog.New(slog.New(slog.DiscardHandler)) }).createDocsBucket("k")
+	b.wantStatus(200, b.do("PUT", "/logs", "", "X-Amz-Object-Ownership", "ObjectWriter", "X-Amz-Acl", "log-delivery-write"))
+	b.wantStatus(200, b.do("PUT", "/logs?encryption", "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"))
 	grant := `<TargetGrants><Grant><Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="Group"><URI>http://acs.amazonaws.com/groups/global/AuthenticatedUsers</URI></Grantee><Permission>READ</Permission></Grant></TargetGrants>`
-	b.want(200, b.do("PUT", "/docs?logging", logInto("logs", "p/", grant+"<TargetObjectKeyFormat><PartitionedPrefix/></TargetObjectKeyFormat>")))
-	b.want(200, b.do("PUT", "/logs?logging", logInto("logs", "own/", "")))
-	b.want(206, b.do("GET", "/docs/k", "", "Range", "bytes=0-0"))
-	b.want(404, b.do("GET", "/docs/none", ""))
+	b.wantStatus(200, b.do("PUT", "/docs?logging", loggingConfig("logs", "p/", grant+"<TargetObjectKeyFormat><PartitionedPrefix/></TargetObjectKeyFormat>")))
+	b.wantStatus(200, b.do("PUT", "/logs?logging", loggingConfig("logs", "own/", "")))
+	b.wantStatus(206, b.do("GET", "/docs/k", "", "Range", "bytes=0-0"))
+	b.wantStatus(404, b.do("GET", "/docs/none", ""))
 	ctx, stop := context.WithCancel(t.Context())
 	stop()
 	b.http.Close() // wait for the handlers, which add the log records
@@ -105,8 +105,8 @@ func TestLogObjectsAreLikeUploads(t *testing.T) {
 	}
 }
 
-func TestOperationsAreCalledAsOnAWS(t *testing.T) {
-	b := newBench(t)
+func TestLogOperationNamesMatchAWS(t *testing.T) {
+	b := newTestServer(t)
 	for request, want := range map[string]string{
 		"GET /docs": "REST.GET.BUCKET", "GET /docs?list-type=2": "REST.GET.BUCKET", "HEAD /docs": "REST.HEAD.BUCKET", "GET /docs?versions": "REST.GET.BUCKETVERSIONS", "GET /docs?policy": "REST.GET.BUCKETPOLICY",
 		"PUT /docs?logging": "REST.PUT.LOGGING_STATUS", "GET /docs?tagging": "REST.GET.TAGGING", "GET /docs/k?tagging": "REST.GET.OBJECT_TAGGING", "GET /docs?uploads": "REST.GET.UPLOADS", "GET /docs/k?acl": "REST.GET.ACL",
@@ -127,7 +127,7 @@ func TestOperationsAreCalledAsOnAWS(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.route = b.server.router.find(c)
-		if got := operation(c); got != want {
+		if got := logOperationName(c); got != want {
 			t.Errorf("%s is %s, want %s", request, got, want)
 		}
 	}

@@ -22,7 +22,7 @@ const (
 	headerOwnership        = "X-Amz-Object-Ownership"
 )
 
-var listHeaders = []string{headerACL, headerGrantRead, headerGrantWrite, headerGrantReadACP, headerGrantWriteACP, headerGrantFullControl}
+var aclHeaderNames = []string{headerACL, headerGrantRead, headerGrantWrite, headerGrantReadACP, headerGrantWriteACP, headerGrantFullControl}
 
 func (c *call) aclHeaders() acl.Headers {
 	return acl.Headers{Canned: c.header(headerACL), Read: c.header(headerGrantRead), Write: c.header(headerGrantWrite),
@@ -30,49 +30,49 @@ func (c *call) aclHeaders() acl.Headers {
 }
 
 // hasACLHeaders reports whether the request has a canned ACL or a grant header.
-func (c *call) namesList() bool { return c.aclHeaders().Any() }
+func (c *call) hasACLHeaders() bool { return c.aclHeaders().IsSet() }
 
 // caller returns the caller's account as an ACL user. It returns the zero User for anonymous
 // requests.
 func (c *call) caller() acl.User {
-	return acl.User{ID: c.who.Account.Canonical, Name: c.who.Account.Name}
+	return acl.User{ID: c.principal.Account.Canonical, Name: c.principal.Account.Name}
 }
 
 // newObjectACL returns the ACL, including the owner, for the object being written. The result is
 // cached for the request.
-func (c *call) newList() (*acl.List, error) {
-	if c.made.list == nil && c.made.err == nil {
-		c.made.list, c.made.err = c.makeList()
+func (c *call) newObjectACL() (*acl.List, error) {
+	if c.newACL.list == nil && c.newACL.err == nil {
+		c.newACL.list, c.newACL.err = c.buildObjectACL()
 	}
-	return c.made.list, c.made.err
+	return c.newACL.list, c.newACL.err
 }
 
-func (c *call) makeList() (*acl.List, error) {
+func (c *call) buildObjectACL() (*acl.List, error) {
 	b, err := c.bucketInfo()
 	if err != nil {
 		return nil, err
 	}
-	r, h := c.s.rulesOf(b), c.aclHeaders()
-	if h == (acl.Headers{Canned: "private"}) && !r.listsCount() && c.caller().ID == b.Owner {
+	r, h := c.s.rulesFor(b), c.aclHeaders()
+	if h == (acl.Headers{Canned: "private"}) && !r.aclsEnabled() && c.caller().ID == b.Owner {
 		h = acl.Headers{} // "private" is a no-op for the bucket owner, and some clients always send it
 	}
-	l, err := r.ownership.NewObject(h, c.caller(), c.s.user(b.Owner), grantees{c.s})
-	switch off := r.ownership.CheckSet(); {
+	l, err := r.ownership.NewObjectACL(h, c.caller(), c.s.aclUser(b.Owner), grantees{c.s})
+	switch off := r.ownership.CheckACLsEnabled(); {
 	case err != nil && off != nil: // report that ACLs are disabled, which matters more than the invalid ACL
 		return nil, off
 	case err != nil:
 		return nil, err
 	}
-	return l, r.block.CheckList(l)
+	return l, r.block.CheckACL(l)
 }
 
 // grantsToOthers reports whether the ACL of a new object grants access to anyone except the object
 // owner and the bucket owner. It returns false for an invalid ACL, which fails the request later.
-func (c *call) givesAway() bool {
-	if !c.namesList() {
+func (c *call) grantsToOthers() bool {
+	if !c.hasACLHeaders() {
 		return false
 	}
-	l, err := c.newList()
+	l, err := c.newObjectACL()
 	b, missing := c.bucketInfo()
 	if err != nil || missing != nil {
 		return false
@@ -86,8 +86,8 @@ func (c *call) givesAway() bool {
 }
 
 // applyObjectACL sets the ACL and the owner of a new object in a. Default values are not stored.
-func (c *call) takeList(a *object.Attributes) error {
-	l, err := c.newList()
+func (c *call) applyObjectACL(a *object.Attributes) error {
+	l, err := c.newObjectACL()
 	if err != nil {
 		return err
 	}
@@ -98,41 +98,41 @@ func (c *call) takeList(a *object.Attributes) error {
 	if l.Owner.ID != b.Owner {
 		a.Owner = l.Owner.ID
 	}
-	if c.namesList() && c.s.rulesOf(b).listsCount() {
-		a.ACL = []byte(xmlio.Document(l))
+	if c.hasACLHeaders() && c.s.rulesFor(b).aclsEnabled() {
+		a.ACL = []byte(xmlio.Marshal(l))
 	}
 	return nil
 }
 
 // applyBucketACL copies the ACL and the object ownership setting from the headers into req.
-func (c *call) newBucketList(req *object.CreateBucketRequest) error {
+func (c *call) applyBucketACL(req *object.CreateBucketRequest) error {
 	ownership, err := acl.ParseOwnershipHeader(c.r.Header[headerOwnership])
 	if err != nil {
 		return err
 	}
-	counts := c.s.cfg.DefaultOwnership
+	effective := c.s.cfg.DefaultOwnership
 	if ownership != "" {
-		req.Documents[settingOwnership], counts = []byte(xmlio.Document(ownership)), ownership
+		req.Documents[settingOwnership], effective = []byte(xmlio.Marshal(ownership)), ownership
 	}
-	l, err := c.aclHeaders().List(acl.Bucket, c.caller(), c.caller(), grantees{c.s})
+	l, err := c.aclHeaders().ToACL(acl.Bucket, c.caller(), c.caller(), grantees{c.s})
 	switch {
-	case err != nil && counts == acl.Enforced:
-		return plain(kind.BucketACLNotAllowed)
+	case err != nil && effective == acl.Enforced:
+		return standardError(kind.BucketACLNotAllowed)
 	case err != nil:
 		return err
 	}
-	if c.namesList() && c.header(headerACL) != "private" {
-		if err := counts.CheckBucketList(l); err != nil {
+	if c.hasACLHeaders() && c.header(headerACL) != "private" {
+		if err := effective.CheckBucketACL(l); err != nil {
 			return err
 		}
-		req.Documents[settingACL] = []byte(xmlio.Document(l))
+		req.Documents[settingACL] = []byte(xmlio.Marshal(l))
 	}
 	return nil
 }
 
 // checkOwnership rejects disabling ACLs while the bucket ACL grants access to other accounts.
 func checkOwnership(c *call, b *object.BucketInfo, w xmlio.Writable, _ *object.BucketChange) error {
-	return w.(acl.Ownership).CheckBucketList(c.s.rulesOf(b).list)
+	return w.(acl.Ownership).CheckBucketACL(c.s.rulesFor(b).acl)
 }
 
 // getBucketACL implements GetBucketAcl. If ACLs are disabled, it returns the private ACL.
@@ -141,23 +141,23 @@ func (c *call) getBucketACL() error {
 	if err != nil {
 		return err
 	}
-	r := c.s.rulesOf(b)
-	l := r.list
+	r := c.s.rulesFor(b)
+	l := r.acl
 	if l == nil {
-		return kind.New(kind.Damaged, "the ACL of bucket %q is corrupt; set it again", b.Name)
+		return kind.New(kind.Corrupt, "the ACL of bucket %q is corrupt; set it again", b.Name)
 	}
-	if !r.listsCount() {
-		if l, err = c.s.readList(nil, b.Owner); err != nil {
+	if !r.aclsEnabled() {
+		if l, err = c.s.parseStoredACL(nil, b.Owner); err != nil {
 			return err
 		}
 	}
-	c.sendDocument([]byte(xmlio.Document(l)))
+	c.sendDocument([]byte(xmlio.Marshal(l)))
 	return nil
 }
 
 // putBucketACL implements PutBucketAcl.
 func (c *call) putBucketACL() error {
-	text, err := c.readBody(acl.MaxBytes, claimsOptional)
+	text, err := c.readBody(acl.MaxBytes, checksumOptional)
 	if err != nil {
 		return err
 	}
@@ -165,11 +165,11 @@ func (c *call) putBucketACL() error {
 	if err != nil {
 		return err
 	}
-	l, err := c.givenList(text, acl.Bucket, b, c.s.user(b.Owner))
+	l, err := c.parseRequestACL(text, acl.Bucket, b, c.s.aclUser(b.Owner))
 	if err != nil {
 		return err
 	}
-	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: map[string][]byte{settingACL: []byte(xmlio.Document(l))}}); err != nil {
+	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: map[string][]byte{settingACL: []byte(xmlio.Marshal(l))}}); err != nil {
 		return err
 	}
 	c.sendEmpty(http.StatusOK)
@@ -177,9 +177,9 @@ func (c *call) putBucketACL() error {
 }
 
 // parseRequestACL parses and validates the ACL in the request's headers or body.
-func (c *call) givenList(text string, target acl.Target, b *object.BucketInfo, owner acl.User) (l *acl.List, err error) {
-	r, h := c.s.rulesOf(b), c.aclHeaders()
-	if err := h.CheckOneForm(text != ""); err != nil {
+func (c *call) parseRequestACL(text string, target acl.Target, b *object.BucketInfo, owner acl.User) (l *acl.List, err error) {
+	r, h := c.s.rulesFor(b), c.aclHeaders()
+	if err := h.CheckHeadersOrBody(text != ""); err != nil {
 		return nil, err
 	}
 	if text != "" {
@@ -187,15 +187,15 @@ func (c *call) givenList(text string, target acl.Target, b *object.BucketInfo, o
 			err = l.CheckOwner(owner)
 		}
 	} else {
-		l, err = h.List(target, owner, c.s.user(b.Owner), grantees{c.s})
+		l, err = h.ToACL(target, owner, c.s.aclUser(b.Owner), grantees{c.s})
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := r.ownership.CheckSet(); err != nil { // AWS reports errors in the ACL itself first
+	if err := r.ownership.CheckACLsEnabled(); err != nil { // AWS reports errors in the ACL itself first
 		return nil, err
 	}
-	return l, r.block.CheckList(l)
+	return l, r.block.CheckACL(l)
 }
 
 // getObjectACL implements GetObjectAcl.
@@ -204,25 +204,25 @@ func (c *call) getObjectACL() error {
 	if err != nil {
 		return err
 	}
-	i, err := c.stat()
+	i, err := c.statObject()
 	if err != nil {
 		return err
 	}
-	if !c.s.rulesOf(b).listsCount() {
+	if !c.s.rulesFor(b).aclsEnabled() {
 		i.Owner, i.ACL = "", nil
 	}
-	l := c.objectList(b, &i)
+	l := c.objectACL(b, &i)
 	if l == nil {
-		return kind.New(kind.Damaged, "the ACL of an object in bucket %q is corrupt; set it again", b.Name)
+		return kind.New(kind.Corrupt, "the ACL of an object in bucket %q is corrupt; set it again", b.Name)
 	}
-	c.echoVersion(i.VersionID)
-	c.sendDocument([]byte(xmlio.Document(l)))
+	c.setVersionHeader(i.VersionID)
+	c.sendDocument([]byte(xmlio.Marshal(l)))
 	return nil
 }
 
 // putObjectACL implements PutObjectAcl.
 func (c *call) putObjectACL() error {
-	text, err := c.readBody(acl.MaxBytes, claimsOptional)
+	text, err := c.readBody(acl.MaxBytes, checksumOptional)
 	if err != nil {
 		return err
 	}
@@ -230,17 +230,17 @@ func (c *call) putObjectACL() error {
 	if err != nil {
 		return err
 	}
-	i, err := c.stat()
+	i, err := c.statObject()
 	if err != nil {
 		return err
 	}
 	owner := i.Owner
 	owner = cmp.Or(owner, b.Owner)
-	l, err := c.givenList(text, acl.Object, b, c.s.user(owner))
+	l, err := c.parseRequestACL(text, acl.Object, b, c.s.aclUser(owner))
 	if err != nil {
 		return err
 	}
-	if err := c.update(object.UpdateRequest{ACL: []byte(xmlio.Document(l)), Announce: c.outgoing(c.key, notification.ObjectACLPut, "")}); err != nil {
+	if err := c.updateObject(object.UpdateRequest{ACL: []byte(xmlio.Marshal(l)), EventsFunc: c.announceFunc(c.key, notification.ObjectACLPut, "")}); err != nil {
 		return err
 	}
 	c.sendEmpty(http.StatusOK)

@@ -8,10 +8,10 @@ import (
 )
 
 // As on AWS, an invalid ACL takes precedence over the error that ACLs are disabled.
-func TestWrongListsAreNamedBeforeOwnership(t *testing.T) {
+func TestInvalidACLReportedBeforeACLsDisabled(t *testing.T) {
 	const grant = `<AccessControlPolicy><Owner><ID>OWNER</ID></Owner><AccessControlList><Grant><Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="Group"><URI>http://acs.amazonaws.com/groups/s3/None</URI></Grantee>` +
 		`<Permission>READ</Permission></Grant></AccessControlList></AccessControlPolicy>`
-	b := newBench(t).fill("k")
+	b := newTestServer(t).createDocsBucket("k")
 	for _, row := range []struct {
 		body   string
 		header []string
@@ -38,29 +38,29 @@ func TestWrongListsAreNamedBeforeOwnership(t *testing.T) {
 
 // As on AWS, WRITE permission in the bucket ACL lets other accounts create objects and delete only
 // their own.
-func TestListsLetOthersDeleteTheirOwn(t *testing.T) {
-	b := newBench(t, as(rootOf(otherAccount)))
-	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read-write"))
+func TestWriteGrantDeletesOnlyOwnObjects(t *testing.T) {
+	b := newTestServer(t, withOtherIdentity(rootIdentity(otherAccount)))
+	b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read-write"))
 	for name, c := range map[string]*sigv4.Credentials{"nobody": nil, "another account": &otherCredentials} {
-		b.want(200, b.do("PUT", "/docs/owners", "x", "x-amz-acl", "public-read-write"))
-		b.want(200, b.doAs(c, "PUT", "/docs/theirs", "x"))
-		b.want(403, b.doAs(c, "DELETE", "/docs/owners", ""))
+		b.wantStatus(200, b.do("PUT", "/docs/owners", "x", "x-amz-acl", "public-read-write"))
+		b.wantStatus(200, b.doAs(c, "PUT", "/docs/theirs", "x"))
+		b.wantStatus(403, b.doAs(c, "DELETE", "/docs/owners", ""))
 		body := "<Delete><Object><Key>owners</Key></Object><Object><Key>theirs</Key></Object><Object><Key>none</Key></Object></Delete>"
-		got := b.want(200, b.doAs(c, "POST", "/docs?delete", body, "Content-Md5", md5Of(body))).body
+		got := b.wantStatus(200, b.doAs(c, "POST", "/docs?delete", body, "Content-Md5", md5Of(body))).body
 		if strings.Count(got, "<Deleted>") != 2 || !strings.Contains(got, "<Key>owners</Key><Code>AccessDenied</Code>") {
 			t.Errorf("%s: %s", name, got)
 		}
-		b.want(204, b.doAs(c, "DELETE", "/docs/none", ""))
-		b.want(200, b.doAs(c, "PUT", "/docs/theirs", "x"))
-		b.want(204, b.do("DELETE", "/docs/theirs", "")) // the bucket owner can delete any object
-		b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", everybody, "s3:DeleteObject")))
-		b.want(204, b.doAs(c, "DELETE", "/docs/owners", "")) // so can a caller that the policy allows
-		b.want(204, b.do("DELETE", "/docs?policy", ""))
+		b.wantStatus(204, b.doAs(c, "DELETE", "/docs/none", ""))
+		b.wantStatus(200, b.doAs(c, "PUT", "/docs/theirs", "x"))
+		b.wantStatus(204, b.do("DELETE", "/docs/theirs", "")) // the bucket owner can delete any object
+		b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", anyPrincipal, "s3:DeleteObject")))
+		b.wantStatus(204, b.doAs(c, "DELETE", "/docs/owners", "")) // so can a caller that the policy allows
+		b.wantStatus(204, b.do("DELETE", "/docs?policy", ""))
 	}
 }
 
-func TestAnEmptyOwnershipHeaderIsRefused(t *testing.T) {
-	b := newBench(t)
+func TestEmptyOwnershipHeaderIsRejected(t *testing.T) {
+	b := newTestServer(t)
 	if got := b.wantError(400, "InvalidArgument", b.do("PUT", "/docs", "", "x-amz-object-ownership", "")); !strings.HasPrefix(got.message(), "Invalid x-amz-object-ownership header:") {
 		t.Error(got.message())
 	}

@@ -12,29 +12,29 @@ import (
 type scope uint8
 
 const (
-	ofAccount scope = iota // the caller's own account
-	ofBucket
-	ofObject // an existing object; its owner and ACL are considered
-	ofWrite  // a key in a bucket; only the bucket's owner and ACL are considered
-	ofSource // the source object of a copy
+	scopeAccount scope = iota // the caller's own account
+	scopeBucket
+	scopeObject     // an existing object; its owner and ACL are considered
+	scopeKey        // a key in a bucket; only the bucket's owner and ACL are considered
+	scopeCopySource // the source object of a copy
 )
 
 // requirement describes a permission that an operation requires.
-type need struct {
-	action  string
-	version string // replaces action if the request has a version ID; optional
-	of      scope
-	grant   acl.Permission   // ACL permission that grants the action, if any
-	with    []string         // if set, applies only to requests with one of these headers
-	when    func(*call) bool // if set, applies only when it returns true
-	own     bool             // restricted to the owner's account, regardless of the bucket policy
-	entry   *doomed          // the DeleteObjects entry being authorized, or nil
-	at      *lookedAt        // if set, receives the object whose owner authorized a delete
+type requirement struct {
+	action        string
+	versionAction string // replaces action if the request has a version ID; optional
+	scope         scope
+	grant         acl.Permission   // ACL permission that grants the action, if any
+	headers       []string         // if set, applies only to requests with one of these headers
+	when          func(*call) bool // if set, applies only when it returns true
+	ownerOnly     bool             // restricted to the owner's account, regardless of the bucket policy
+	entry         *deleteEntry     // the DeleteObjects entry being authorized, or nil
+	lookup        *objectLookup    // if set, receives the object whose owner authorized a delete
 }
 
 // anonymousDenials maps the operations that always require authentication to the AWS error message
 // for anonymous callers. No policy or ACL can override this.
-var signedOnly = map[string]string{
+var anonymousDenials = map[string]string{
 	opCreateBucket:                  msgSignIn,
 	"PutBucketAcl":                  msgSignIn,
 	"PutObjectAcl":                  msgSignIn,
@@ -54,87 +54,87 @@ const (
 
 // operationRequirements returns the requirements of each operation, all of which must be met. S3
 // operations missing from the map are not implemented and are denied to anonymous callers.
-func needs() map[string][]need {
-	all := map[string][]need{
+func operationRequirements() map[string][]requirement {
+	all := map[string][]requirement{
 		opListBuckets:  {{action: policy.ListAllMyBuckets}},
-		opCreateBucket: createNeeds,
+		opCreateBucket: createRequirements,
 
-		"HeadBucket":           {{action: policy.ListBucket, of: ofBucket, grant: acl.Read}},
-		"ListObjects":          {{action: policy.ListBucket, of: ofBucket, grant: acl.Read}},
-		"ListObjectsV2":        {{action: policy.ListBucket, of: ofBucket, grant: acl.Read}},
-		"ListObjectVersions":   {{action: policy.ListBucketVersions, of: ofBucket, grant: acl.Read}},
-		"ListMultipartUploads": {{action: policy.ListBucketMultipartUploads, of: ofBucket, grant: acl.Read}},
-		"GetBucketAcl":         {{action: policy.GetBucketAcl, of: ofBucket, grant: acl.ReadACP}},
-		"PutBucketAcl":         {{action: policy.PutBucketAcl, of: ofBucket, grant: acl.WriteACP}},
+		"HeadBucket":           {{action: policy.ListBucket, scope: scopeBucket, grant: acl.Read}},
+		"ListObjects":          {{action: policy.ListBucket, scope: scopeBucket, grant: acl.Read}},
+		"ListObjectsV2":        {{action: policy.ListBucket, scope: scopeBucket, grant: acl.Read}},
+		"ListObjectVersions":   {{action: policy.ListBucketVersions, scope: scopeBucket, grant: acl.Read}},
+		"ListMultipartUploads": {{action: policy.ListBucketMultipartUploads, scope: scopeBucket, grant: acl.Read}},
+		"GetBucketAcl":         {{action: policy.GetBucketAcl, scope: scopeBucket, grant: acl.ReadACP}},
+		"PutBucketAcl":         {{action: policy.PutBucketAcl, scope: scopeBucket, grant: acl.WriteACP}},
 
-		"GetObject":           {readNeed},
-		"HeadObject":          {readNeed},
-		"GetObjectAttributes": {readNeed, {action: policy.GetObjectAttributes, version: policy.GetObjectVersionAttributes, of: ofObject, grant: acl.Read}},
-		"GetObjectAcl":        {{action: policy.GetObjectAcl, version: policy.GetObjectVersionAcl, of: ofObject, grant: acl.ReadACP}},
-		"GetObjectTagging":    {{action: policy.GetObjectTagging, version: policy.GetObjectVersionTagging, of: ofObject}},
-		"GetObjectLegalHold":  {{action: policy.GetObjectLegalHold, of: ofObject}},
-		"GetObjectRetention":  {{action: policy.GetObjectRetention, of: ofObject}},
-		"PutObjectAcl":        {{action: policy.PutObjectAcl, version: policy.PutObjectVersionAcl, of: ofObject, grant: acl.WriteACP}},
-		"PutObjectTagging":    {{action: policy.PutObjectTagging, version: policy.PutObjectVersionTagging, of: ofObject}},
-		"DeleteObjectTagging": {{action: policy.DeleteObjectTagging, version: policy.DeleteObjectVersionTagging, of: ofObject}},
-		"PutObjectLegalHold":  {{action: policy.PutObjectLegalHold, of: ofObject}},
-		"PutObjectRetention":  {{action: policy.PutObjectRetention, of: ofObject}},
+		"GetObject":           {requireRead},
+		"HeadObject":          {requireRead},
+		"GetObjectAttributes": {requireRead, {action: policy.GetObjectAttributes, versionAction: policy.GetObjectVersionAttributes, scope: scopeObject, grant: acl.Read}},
+		"GetObjectAcl":        {{action: policy.GetObjectAcl, versionAction: policy.GetObjectVersionAcl, scope: scopeObject, grant: acl.ReadACP}},
+		"GetObjectTagging":    {{action: policy.GetObjectTagging, versionAction: policy.GetObjectVersionTagging, scope: scopeObject}},
+		"GetObjectLegalHold":  {{action: policy.GetObjectLegalHold, scope: scopeObject}},
+		"GetObjectRetention":  {{action: policy.GetObjectRetention, scope: scopeObject}},
+		"PutObjectAcl":        {{action: policy.PutObjectAcl, versionAction: policy.PutObjectVersionAcl, scope: scopeObject, grant: acl.WriteACP}},
+		"PutObjectTagging":    {{action: policy.PutObjectTagging, versionAction: policy.PutObjectVersionTagging, scope: scopeObject}},
+		"DeleteObjectTagging": {{action: policy.DeleteObjectTagging, versionAction: policy.DeleteObjectVersionTagging, scope: scopeObject}},
+		"PutObjectLegalHold":  {{action: policy.PutObjectLegalHold, scope: scopeObject}},
+		"PutObjectRetention":  {{action: policy.PutObjectRetention, scope: scopeObject}},
 
-		opPutObject:               writeNeeds,
-		"PostObject":              writeNeeds,
-		"CreateMultipartUpload":   writeNeeds,
-		"CopyObject":              append([]need{sourceNeed}, writeNeeds...),
-		"UploadPart":              {{action: policy.PutObject, of: ofWrite, grant: acl.Write}},
-		"UploadPartCopy":          {sourceNeed, {action: policy.PutObject, of: ofWrite, grant: acl.Write}},
-		"CompleteMultipartUpload": {{action: policy.PutObject, of: ofWrite, grant: acl.Write}},
-		"AbortMultipartUpload":    {{action: policy.AbortMultipartUpload, of: ofWrite, grant: acl.Write}},
-		"ListParts":               {{action: policy.ListMultipartUploadParts, of: ofWrite, grant: acl.Write}},
-		"DeleteObject":            {deleteNeed, compareNeed},
-		"DeleteObjects":           {{action: policy.DeleteObject, of: ofWrite, grant: acl.Write, when: (*call).outsideNobodyAllows}},
+		opPutObject:               writeRequirements,
+		"PostObject":              writeRequirements,
+		"CreateMultipartUpload":   writeRequirements,
+		"CopyObject":              append([]requirement{requireSourceRead}, writeRequirements...),
+		"UploadPart":              {{action: policy.PutObject, scope: scopeKey, grant: acl.Write}},
+		"UploadPartCopy":          {requireSourceRead, {action: policy.PutObject, scope: scopeKey, grant: acl.Write}},
+		"CompleteMultipartUpload": {{action: policy.PutObject, scope: scopeKey, grant: acl.Write}},
+		"AbortMultipartUpload":    {{action: policy.AbortMultipartUpload, scope: scopeKey, grant: acl.Write}},
+		"ListParts":               {{action: policy.ListMultipartUploadParts, scope: scopeKey, grant: acl.Write}},
+		"DeleteObject":            {requireDelete, requireReadToCompare},
+		"DeleteObjects":           {{action: policy.DeleteObject, scope: scopeKey, grant: acl.Write, when: (*call).isAnonymousWithoutPolicy}},
 	}
 	for op, action := range bucketActions {
 		// An account that was granted s3:* must not be able to take over the bucket by replacing
 		// its policy.
 		own := action == policy.GetBucketPolicy || action == policy.PutBucketPolicy || action == policy.DeleteBucketPolicy
-		all[op] = []need{{action: action, of: ofBucket, own: own}}
+		all[op] = []requirement{{action: action, scope: scopeBucket, ownerOnly: own}}
 	}
 	return all
 }
 
 var (
-	readNeed   = need{action: policy.GetObject, version: policy.GetObjectVersion, of: ofObject, grant: acl.Read}
-	sourceNeed = need{action: policy.GetObject, version: policy.GetObjectVersion, of: ofSource, grant: acl.Read}
-	deleteNeed = need{action: policy.DeleteObject, version: policy.DeleteObjectVersion, of: ofWrite, grant: acl.Write}
+	requireRead       = requirement{action: policy.GetObject, versionAction: policy.GetObjectVersion, scope: scopeObject, grant: acl.Read}
+	requireSourceRead = requirement{action: policy.GetObject, versionAction: policy.GetObjectVersion, scope: scopeCopySource, grant: acl.Read}
+	requireDelete     = requirement{action: policy.DeleteObject, versionAction: policy.DeleteObjectVersion, scope: scopeKey, grant: acl.Write}
 	// requireReadToCompare applies to conditional deletes, whose result reveals information about
 	// the object.
-	compareNeed = need{action: readNeed.action, version: readNeed.version, of: readNeed.of, grant: readNeed.grant, with: []string{ifMatch, ifSize, ifModified}, when: (*call).comparesContent}
-	listNeed    = need{action: policy.ListBucket, of: ofBucket, grant: acl.Read}
-	bypassNeed  = need{action: policy.BypassGovernanceRetention, of: ofWrite}
+	requireReadToCompare = requirement{action: requireRead.action, versionAction: requireRead.versionAction, scope: requireRead.scope, grant: requireRead.grant, headers: []string{ifMatch, ifSize, ifModified}, when: (*call).comparesContent}
+	requireList          = requirement{action: policy.ListBucket, scope: scopeBucket, grant: acl.Read}
+	requireBypass        = requirement{action: policy.BypassGovernanceRetention, scope: scopeKey}
 	// requireTagging applies when a new object has tags, either from the request or from the copy
 	// source.
-	taggingNeed = need{action: policy.PutObjectTagging, of: ofWrite, grant: acl.Write}
+	requireTagging = requirement{action: policy.PutObjectTagging, scope: scopeKey, grant: acl.Write}
 
-	createNeeds = []need{
+	createRequirements = []requirement{
 		{action: policy.CreateBucket},
-		{action: policy.PutBucketAcl, with: listHeaders},
-		{action: policy.PutBucketOwnershipControls, with: []string{headerOwnership}},
-		{action: policy.PutBucketObjectLockConfiguration, with: []string{headerLockEnabled}},
+		{action: policy.PutBucketAcl, headers: aclHeaderNames},
+		{action: policy.PutBucketOwnershipControls, headers: []string{headerOwnership}},
+		{action: policy.PutBucketObjectLockConfiguration, headers: []string{headerLockEnabled}},
 	}
-	writeNeeds = []need{
-		{action: policy.PutObject, of: ofWrite, grant: acl.Write},
+	writeRequirements = []requirement{
+		{action: policy.PutObject, scope: scopeKey, grant: acl.Write},
 		// WRITE permission in the bucket ACL also allows setting the ACL and tags of the new
 		// object.
-		{action: policy.PutObjectAcl, of: ofWrite, grant: acl.Write, with: listHeaders, when: (*call).givesAway},
-		{action: taggingNeed.action, of: taggingNeed.of, grant: taggingNeed.grant, with: []string{headerTagging}},
-		{action: policy.PutObjectRetention, of: ofWrite, with: []string{headerLockMode, headerLockUntil}},
-		{action: policy.PutObjectLegalHold, of: ofWrite, with: []string{headerLockHold}},
+		{action: policy.PutObjectAcl, scope: scopeKey, grant: acl.Write, headers: aclHeaderNames, when: (*call).grantsToOthers},
+		{action: requireTagging.action, scope: requireTagging.scope, grant: requireTagging.grant, headers: []string{headerTagging}},
+		{action: policy.PutObjectRetention, scope: scopeKey, headers: []string{headerLockMode, headerLockUntil}},
+		{action: policy.PutObjectLegalHold, scope: scopeKey, headers: []string{headerLockHold}},
 	}
 )
 
 // appliesTo reports whether the request must meet requirement n.
-func (n *need) isFor(c *call) bool {
+func (n *requirement) appliesTo(c *call) bool {
 	named := func(header string) bool { return c.header(header) != "" }
-	return (n.with == nil || slices.ContainsFunc(n.with, named)) && (n.when == nil || n.when(c))
+	return (n.headers == nil || slices.ContainsFunc(n.headers, named)) && (n.when == nil || n.when(c))
 }
 
 func (c *call) lockHeaders() lock.Headers {

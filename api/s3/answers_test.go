@@ -24,8 +24,8 @@ func (r reply) elements() map[string]string {
 
 // The expected responses were recorded from AWS. SDKs depend on the status and code, and some also
 // read the detail elements.
-func TestErrorsAreThoseOfAWS(t *testing.T) {
-	b := ten(t)
+func TestErrorResponsesMatchAWS(t *testing.T) {
+	b := newServerWithObject(t)
 	b.engine.objects["docs/ten"].partLens, b.engine.objects["docs/ten"].Parts = []int64{4, 6}, 2
 	for _, row := range []struct {
 		method, target, body, headers string // headers: name=value, separated by |
@@ -91,8 +91,8 @@ func TestErrorsAreThoseOfAWS(t *testing.T) {
 }
 
 // Error responses must never include an SSE-C key from the request.
-func TestErrorsEchoNoSecret(t *testing.T) {
-	b := ten(t)
+func TestErrorsDoNotEchoSecrets(t *testing.T) {
+	b := newServerWithObject(t)
 	const key, sum = "c2VjcmV0IHNlY3JldCBzZWNyZXQgc2VjcmV0IHNlY3I=", "AAAAAAAAAAAAAAAAAAAAAA=="
 	const customer = "x-amz-server-side-encryption-customer-"
 	for _, pairs := range [][]string{
@@ -111,40 +111,40 @@ func TestErrorsEchoNoSecret(t *testing.T) {
 	}
 }
 
-func TestStorageClassesAreTakenByName(t *testing.T) {
-	b := newBench(t).fill()
+func TestStorageClassesMapToStandard(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	for _, class := range storageClasses {
-		b.want(200, b.do("PUT", "/docs/k", "x", "x-amz-storage-class", class))
-		if got := b.want(200, b.do("HEAD", "/docs/k", "")).Header.Get("X-Amz-Storage-Class"); got != "" {
+		b.wantStatus(200, b.do("PUT", "/docs/k", "x", "x-amz-storage-class", class))
+		if got := b.wantStatus(200, b.do("HEAD", "/docs/k", "")).Header.Get("X-Amz-Storage-Class"); got != "" {
 			t.Errorf("class %s was reported as %s", class, got)
 		}
 	}
 }
 
 // GetObjectLegalHold distinguishes a released hold from one that was never set.
-func TestLegalHoldIsOffOnlyAfterItWasSet(t *testing.T) {
-	b := newBench(t)
-	b.want(200, b.do("PUT", "/docs", "", "x-amz-bucket-object-lock-enabled", "true"))
-	b.want(200, b.do("PUT", "/docs/k", "x"))
+func TestLegalHoldReleasedVersusUnset(t *testing.T) {
+	b := newTestServer(t)
+	b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-bucket-object-lock-enabled", "true"))
+	b.wantStatus(200, b.do("PUT", "/docs/k", "x"))
 	hold := func(status string) { // with Content-MD5, as real clients send it
 		t.Helper()
 		body := "<LegalHold><Status>" + status + "</Status></LegalHold>"
-		b.want(200, b.do("PUT", "/docs/k?legal-hold", body, "Content-MD5", md5Of(body)))
+		b.wantStatus(200, b.do("PUT", "/docs/k?legal-hold", body, "Content-MD5", md5Of(body)))
 	}
 	b.wantError(404, "NoSuchObjectLockConfiguration", b.do("GET", "/docs/k?legal-hold", ""))
 	for _, status := range []string{"ON", "OFF", "ON", "OFF"} {
 		hold(status)
-		if got := b.want(200, b.do("GET", "/docs/k?legal-hold", "")); !strings.Contains(got.body, "<Status>"+status+"</Status>") {
+		if got := b.wantStatus(200, b.do("GET", "/docs/k?legal-hold", "")); !strings.Contains(got.body, "<Status>"+status+"</Status>") {
 			t.Errorf("%s became %s", status, got.body)
 		}
-		h := b.want(200, b.do("HEAD", "/docs/k", "")).Header
+		h := b.wantStatus(200, b.do("HEAD", "/docs/k", "")).Header
 		if h.Get("X-Amz-Object-Lock-Legal-Hold") != status || h.Get("X-Amz-Object-Lock-Mode") != "" {
 			t.Errorf("hold %s: HEAD has %v", status, h)
 		}
 		b.wantError(404, "NoSuchObjectLockConfiguration", b.do("GET", "/docs/k?retention", ""))
 	}
-	b.want(200, b.do("PUT", "/docs/up", "x", "x-amz-object-lock-legal-hold", "OFF"))
-	if got := b.want(200, b.do("GET", "/docs/up?legal-hold", "")); !strings.Contains(got.body, "OFF") {
+	b.wantStatus(200, b.do("PUT", "/docs/up", "x", "x-amz-object-lock-legal-hold", "OFF"))
+	if got := b.wantStatus(200, b.do("GET", "/docs/up?legal-hold", "")); !strings.Contains(got.body, "OFF") {
 		t.Errorf("an upload without a hold became %s", got.body)
 	}
 }

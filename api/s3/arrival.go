@@ -24,36 +24,36 @@ const (
 
 // onBodyReceived must be called when the whole body has been read. It authorizes the request again
 // if the previous decision has expired.
-func (c *call) arrived() error {
+func (c *call) onBodyReceived() error {
 	// The client has finished sending, so the request must no longer be aborted for being slow.
-	if c.wire.long {
-		c.s.bodies.Remove(&c.wire)
+	if c.body.large {
+		c.s.largeBodies.Remove(&c.body)
 	}
-	if c.held > 0 {
-		c.s.senders.Remove(&c.wire)
+	if c.reservedBytes > 0 {
+		c.s.senders.Remove(&c.body)
 	}
-	if time.Since(c.decided) < c.s.cfg.decisionAge {
+	if time.Since(c.authorizedAt) < c.s.cfg.decisionAge {
 		return nil
 	}
-	if err := c.identifyAgain(); err != nil {
+	if err := c.refreshIdentity(); err != nil {
 		return err
 	}
-	c.decided = time.Now()
-	c.looked, c.subject, c.sourceSeen = nil, lookedAt{}, lookedAt{}
-	return c.authorise()
+	c.authorizedAt = time.Now()
+	c.cachedBucket, c.objectLookup, c.sourceLookup = nil, objectLookup{}, objectLookup{}
+	return c.authorize()
 }
 
 // refreshIdentity looks up the caller's credentials again. As on AWS, a request is not rejected
 // because its session expired after it started.
-func (c *call) identifyAgain() error {
-	was, _ := c.identity.Who.(*access.Identity)
+func (c *call) refreshIdentity() error {
+	previous, _ := c.identity.Who.(*access.Identity)
 	// the session expired normally
-	if c.identity.Anonymous || was != nil && !was.Ends.IsZero() && !c.s.cfg.Now().Before(was.Ends) {
+	if c.identity.Anonymous || previous != nil && !previous.Ends.IsZero() && !c.s.cfg.Now().Before(previous.Ends) {
 		return nil
 	}
 	find := c.s.cfg.Credentials
-	if c.cluster != nil {
-		find = c.s.cfg.Sources.Source
+	if c.sourceCluster != nil {
+		find = c.s.cfg.Sources.LookupSource
 	}
 	found, known, err := find(c.ctx, c.identity.AccessKey)
 	if err == nil && known && found.Session != nil {
@@ -63,13 +63,13 @@ func (c *call) identifyAgain() error {
 		return err
 	}
 	source, isSource := found.Who.(*access.Source)
-	if is, ok := found.Who.(*access.Identity); ok && is != nil && was != nil && !was.SameSecret(is) {
+	if is, ok := found.Who.(*access.Identity); ok && is != nil && previous != nil && !previous.SameSecret(is) {
 		known = false
 	}
-	if !known || found.SecretKey == "" || isSource != (c.cluster != nil) {
+	if !known || found.SecretKey == "" || isSource != (c.sourceCluster != nil) {
 		return kind.New(kind.AccessDenied, "The access key was deleted or deactivated, or its secret changed, while the request was in progress.")
 	}
-	c.identity.Who, c.cluster = found.Who, source
+	c.identity.Who, c.sourceCluster = found.Who, source
 	return nil
 }
 
@@ -89,16 +89,16 @@ func (c *call) sessionToken() string {
 
 // reauthReader wraps an upload body and returns the last byte only if the request is still
 // authorized.
-type arrival struct {
+type reauthReader struct {
 	io.Reader
-	c    *call
-	left int64
+	c         *call
+	remaining int64
 }
 
-func (a *arrival) Read(p []byte) (int, error) {
+func (a *reauthReader) Read(p []byte) (int, error) {
 	n, err := a.Reader.Read(p)
-	if a.left -= int64(n); n > 0 && a.left == 0 {
-		if refused := a.c.arrived(); refused != nil {
+	if a.remaining -= int64(n); n > 0 && a.remaining == 0 {
+		if refused := a.c.onBodyReceived(); refused != nil {
 			return 0, refused
 		}
 	}
@@ -108,18 +108,18 @@ func (a *arrival) Read(p []byte) (int, error) {
 // openContent is like openBody, but for object data that is streamed to storage. The returned
 // reader checks authorization again at the end of the body.
 func (c *call) openContent() (io.Reader, int64, func() map[string]string, error) {
-	body, size, trailers, err := c.open()
+	body, size, trailers, err := c.openBody()
 	if err == nil && size == 0 { // an empty body is already complete
-		err = c.arrived()
+		err = c.onBodyReceived()
 	}
-	c.content = arrival{body, c, size}
+	c.content = reauthReader{body, c, size}
 	return &c.content, size, trailers, err
 }
 
 // requestTime returns the time used to evaluate policies. It is fixed on the first call.
-func (c *call) came() time.Time {
-	if c.at.IsZero() {
-		c.at = c.s.cfg.Now()
+func (c *call) requestTime() time.Time {
+	if c.policyTime.IsZero() {
+		c.policyTime = c.s.cfg.Now()
 	}
-	return c.at
+	return c.policyTime
 }

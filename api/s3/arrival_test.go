@@ -21,15 +21,15 @@ import (
 
 // changingCredentials simulates an access key that changes during a request. The second lookup,
 // which happens after the body, returns the identity in later.
-type changing struct {
-	later atomic.Pointer[access.Identity] // nil means that the key was deleted
-	looks atomic.Int32
-	off   atomic.Bool
+type changingCredentials struct {
+	later    atomic.Pointer[access.Identity] // nil means that the key was deleted
+	lookups  atomic.Int32
+	disabled atomic.Bool
 }
 
-func (k *changing) lookup(ctx context.Context, key string) (sigv4.Credentials, bool, error) {
-	c, known, err := lookup(ctx, key)
-	if k.looks.Add(1) == 1 || k.off.Load() {
+func (k *changingCredentials) lookup(ctx context.Context, key string) (sigv4.Credentials, bool, error) {
+	c, known, err := lookupTestCredentials(ctx, key)
+	if k.lookups.Add(1) == 1 || k.disabled.Load() {
 		return c, known, err
 	}
 	who := k.later.Load()
@@ -39,18 +39,18 @@ func (k *changing) lookup(ctx context.Context, key string) (sigv4.Credentials, b
 
 // sendRequestsWithBodies sends one request of each type that has a body, and returns the names of
 // those that were denied and those that succeeded.
-func withBodies(b *bench, k *changing) (refused, done []string) {
+func sendRequestsWithBodies(b *testServer, k *changingCredentials) (denied, done []string) {
 	b.t.Helper()
-	k.off.Store(true)
-	b.fill("k", "gone")
-	begun := b.want(200, b.do("POST", "/docs/up?uploads", ""))
+	k.disabled.Store(true)
+	b.createDocsBucket("k", "gone")
+	begun := b.wantStatus(200, b.do("POST", "/docs/up?uploads", ""))
 	_, rest, _ := strings.Cut(begun.body, "<UploadId>")
 	upload, _, _ := strings.Cut(rest, "</UploadId>")
-	b.want(200, b.do("PUT", "/docs/up?partNumber=1&uploadId="+upload, "part"))
-	k.off.Store(false)
+	b.wantStatus(200, b.do("PUT", "/docs/up?partNumber=1&uploadId="+upload, "part"))
+	k.disabled.Store(false)
 	tags := "<Tagging><TagSet><Tag><Key>a</Key><Value>1</Value></Tag></TagSet></Tagging>"
 	large := newBrowserForm()
-	large.file = make([]byte, postAhead+maxPostBehind+1000)
+	large.file = make([]byte, postReadAhead+maxPostTrailing+1000)
 	for _, row := range []struct {
 		name string
 		send func() reply
@@ -59,39 +59,39 @@ func withBodies(b *bench, k *changing) (refused, done []string) {
 		{"tags", func() reply { return b.do("PUT", "/docs/k?tagging", tags) }},
 		{"part", func() reply { return b.do("PUT", "/docs/up?partNumber=2&uploadId="+upload, "other") }},
 		{"complete", func() reply {
-			return b.do("POST", "/docs/up?uploadId="+upload, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+etagOf([]byte("part"), "")+"</ETag></Part></CompleteMultipartUpload>")
+			return b.do("POST", "/docs/up?uploadId="+upload, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+fakeETag([]byte("part"), "")+"</ETag></Part></CompleteMultipartUpload>")
 		}},
 		{"delete", func() reply { return b.deleteKeys("<Delete><Object><Key>gone</Key></Object></Delete>") }},
 		{"form", func() reply { return b.post(newBrowserForm()) }},
 		{"large form", func() reply { return b.post(large) }},
 		{"bucket tags", func() reply { return b.do("PUT", "/docs?tagging", tags) }},
-		{"control", func() reply { return b.control(&testCredentials, "POST", tagsOfDocs, tagRequest("b=1")) }},
+		{"control", func() reply { return b.doControl(&testCredentials, "POST", docsTagsPath, tagRequest("b=1")) }},
 		{"policy", func() reply {
-			return b.do("PUT", "/docs?policy", policyFor("Allow", `{"AWS":"`+rootAccount.ID+`"}`, everyS3))
+			return b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", `{"AWS":"`+rootAccount.ID+`"}`, allS3Actions))
 		}},
 	} {
-		k.looks.Store(0)
+		k.lookups.Store(0)
 		if got := row.send(); got.StatusCode == 403 || strings.Contains(got.body, "<Code>AccessDenied</Code>") {
-			refused = append(refused, row.name)
+			denied = append(denied, row.name)
 		} else if got.StatusCode < 300 {
 			done = append(done, row.name)
 		} else {
 			b.t.Errorf("%s: %d %s", row.name, got.StatusCode, got.body)
 		}
 	}
-	return refused, done
+	return denied, done
 }
 
 // A client that delays the end of a request must not be able to complete it after its permissions
 // or key were revoked, or after the bucket changed owner.
-func TestRightsAreThoseOfWhenTheBodyIsHere(t *testing.T) {
+func TestReauthorizeAfterBody(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	for name, later := range map[string]*access.Identity{"as before": rootOf(rootAccount), "without rights": userWith(t, ""), "of another account": rootOf(otherAccount), "no key": nil} {
-		k := &changing{}
+	for name, later := range map[string]*access.Identity{"as before": rootIdentity(rootAccount), "without rights": userWithPolicy(t, ""), "of another account": rootIdentity(otherAccount), "no key": nil} {
+		k := &changingCredentials{}
 		k.later.Store(later)
-		b := newBench(t, func(c *Config) { c.Credentials, c.decisionAge, c.Domains = k.lookup, 1, []string{"s3.test"} })
-		refused, done := withBodies(b, k)
+		b := newTestServer(t, func(c *Config) { c.Credentials, c.decisionAge, c.Domains = k.lookup, 1, []string{"s3.test"} })
+		refused, done := sendRequestsWithBodies(b, k)
 		if name == "as before" {
 			if len(refused) > 0 {
 				t.Errorf("denied despite full permissions: %q", refused)
@@ -109,13 +109,13 @@ func TestRightsAreThoseOfWhenTheBodyIsHere(t *testing.T) {
 }
 
 // A document has an overall time limit, independent of the idle timeout.
-func TestADocumentHasItsTime(t *testing.T) {
+func TestDocumentUploadTimesOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, _ := watching(t, time.Hour)
+		b, _ := newUnstartedWatchServer(t, time.Hour)
 		b.server.cfg.documentTime = 50 * time.Millisecond
 		b.serveInMemory((*httptest.Server).Start)
-		c := b.raw(b.request("PUT", "/docs?tagging", ""), 1000)
+		c := b.sendRawHeader(b.request("PUT", "/docs?tagging", ""), 1000)
 		_ = c.SetDeadline(time.Now().Add(20 * time.Second)) // client timeout, much longer than the server's
 		_, _ = io.WriteString(c, "<Tagging>")
 		resp, err := http.ReadResponse(bufio.NewReader(c), nil)
@@ -140,15 +140,15 @@ func (e *countingEngine) Put(ctx context.Context, r object.PutRequest) (object.P
 }
 
 // Once the body has been received, the upload must not be aborted, however slow the client was.
-func TestAnUploadThatIsHereIsNotEnded(t *testing.T) {
+func TestReceivedUploadIsNotAbortedAsSlow(t *testing.T) {
 	t.Parallel()
-	e := &countingEngine{fakeEngine: newFake(), seen: make(chan int, 1)}
-	b := newBench(t, func(c *Config) { c.Engine = e })
+	e := &countingEngine{fakeEngine: newFakeEngine(), seen: make(chan int, 1)}
+	b := newTestServer(t, func(c *Config) { c.Engine = e })
 	b.engine = e.fakeEngine
-	e.left = func() int { return b.server.bodies.Len() + b.server.senders.Len() }
-	b.want(200, b.do("PUT", "/docs", ""))
+	e.left = func() int { return b.server.largeBodies.Len() + b.server.senders.Len() }
+	b.wantStatus(200, b.do("PUT", "/docs", ""))
 	for name, send := range map[string]func() reply{
-		"object": func() reply { return b.do("PUT", "/docs/k", strings.Repeat("x", 2*smallBody)) },
+		"object": func() reply { return b.do("PUT", "/docs/k", strings.Repeat("x", 2*maxSmallBody)) },
 		"form":   func() reply { return b.post(newBrowserForm()) },
 	} {
 		if got := send(); got.StatusCode >= 300 {
@@ -162,46 +162,46 @@ func TestAnUploadThatIsHereIsNotEnded(t *testing.T) {
 
 // Like other changes, S3 Control tag updates are rejected while a required audit log is
 // unavailable.
-func TestTagsByS3ControlNeedTheAuditLog(t *testing.T) {
+func TestS3ControlTaggingRequiresAuditLog(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	log, err := audit.Open(audit.Config{Dir: t.TempDir(), Node: "n", Required: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := newBench(t, func(c *Config) { c.Audit, c.Domains = log, []string{"s3.test"} }).fill()
+	b := newTestServer(t, func(c *Config) { c.Audit, c.Domains = log, []string{"s3.test"} }).createDocsBucket()
 	if err := log.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := log.Changed(&audit.Entry{Trigger: audit.Own}); err == nil || !log.Refuses() {
+	if err := log.RecordChange(&audit.Entry{Trigger: audit.Self}); err == nil || !log.RejectsChanges() {
 		t.Fatal("the log is still written")
 	}
 	b.resetCalls()
-	for _, got := range []reply{b.control(&testCredentials, "POST", tagsOfDocs, tagRequest("a=1")), b.control(&testCredentials, "DELETE", tagsOfDocs+"?tagKeys=a", "")} {
+	for _, got := range []reply{b.doControl(&testCredentials, "POST", docsTagsPath, tagRequest("a=1")), b.doControl(&testCredentials, "DELETE", docsTagsPath+"?tagKeys=a", "")} {
 		if got.StatusCode != 503 {
 			t.Errorf("got %d %s", got.StatusCode, got.body)
 		}
 	}
-	if calls := b.calls(); len(calls) > 0 {
+	if calls := b.engineCalls(); len(calls) > 0 {
 		t.Errorf("the engine was called: %q", calls)
 	}
-	b.want(200, b.control(&testCredentials, "GET", tagsOfDocs, ""))
+	b.wantStatus(200, b.doControl(&testCredentials, "GET", docsTagsPath, ""))
 }
 
 // As with sessions, a key that expires during an upload is not treated as revoked.
-func TestAnUploadOutlastsThePlannedEndOfItsKey(t *testing.T) {
+func TestUploadSurvivesKeyExpiry(t *testing.T) {
 	t.Parallel()
 	var looks atomic.Int32
-	b := newBench(t, func(c *Config) {
+	b := newTestServer(t, func(c *Config) {
 		c.decisionAge = 1
 		c.Credentials = func(ctx context.Context, key string) (sigv4.Credentials, bool, error) {
-			found, known, err := lookup(ctx, key)
-			who := rootOf(rootAccount)
+			found, known, err := lookupTestCredentials(ctx, key)
+			who := rootIdentity(rootAccount)
 			who.Ends = time.Unix(1, 0)
 			found.Who = who
 			return found, known && looks.Add(1) != 2, err // a second lookup, after the body, would fail
 		}
-	}).fill()
+	}).createDocsBucket()
 	looks.Store(0)
-	b.want(200, b.do("PUT", "/docs/k", "x"))
+	b.wantStatus(200, b.do("PUT", "/docs/k", "x"))
 }

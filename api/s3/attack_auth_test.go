@@ -25,9 +25,9 @@ import (
 
 // makePublic grants everyone full access to the bucket "docs", so that a request wrongly treated as
 // anonymous would succeed.
-func (b *bench) open() *bench {
+func (b *testServer) makePublic() *testServer {
 	b.t.Helper()
-	b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", everybody, everyS3)))
+	b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", anyPrincipal, allS3Actions)))
 	return b
 }
 
@@ -38,7 +38,7 @@ func signHash(r *http.Request, body string) {
 }
 
 // chunkedSigner returns a function that encodes a body as aws-chunked and signs the request.
-func chunked(payload string, query bool) func(*http.Request, string) {
+func chunkedSigner(payload string, query bool) func(*http.Request, string) {
 	return func(r *http.Request, body string) {
 		r.Header.Set("X-Amz-Decoded-Content-Length", strconv.Itoa(len(body)))
 		var trailers map[string]string
@@ -52,21 +52,21 @@ func chunked(payload string, query bool) func(*http.Request, string) {
 			r.Header.Set("X-Amz-Content-Sha256", payload)
 			r.URL = sigv4.Presign(r, testCredentials, "us-east-1", "s3", testTime, time.Minute)
 		} else if sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, payload); payload != sigv4.StreamingUnsigned {
-			chain = sigv4test.ChainOf(r, testCredentials.SecretKey)
+			chain = sigv4test.NewChain(r, testCredentials.SecretKey)
 		}
-		wire := sigv4test.Chunks(body, chain, 64<<10, trailers)
+		wire := sigv4test.EncodeChunks(body, chain, 64<<10, trailers)
 		r.Body, r.ContentLength = io.NopCloser(strings.NewReader(wire)), int64(len(wire))
 	}
 }
 
 // signers holds every way to sign a request that has a body.
-var proofs = map[string]func(r *http.Request, body string){
+var signers = map[string]func(r *http.Request, body string){
 	"header, unsigned":            func(r *http.Request, _ string) { signHeader(testCredentials)(r) },
 	"header, hash":                signHash,
-	"header, signed chunks":       chunked(sigv4.StreamingPayload, false),
-	"header, signed trailer":      chunked(sigv4.StreamingTrailer, false),
-	"header, unsigned trailer":    chunked(sigv4.StreamingUnsigned, false),
-	"presigned, unsigned trailer": chunked(sigv4.StreamingUnsigned, true),
+	"header, signed chunks":       chunkedSigner(sigv4.StreamingPayload, false),
+	"header, signed trailer":      chunkedSigner(sigv4.StreamingTrailer, false),
+	"header, unsigned trailer":    chunkedSigner(sigv4.StreamingUnsigned, false),
+	"presigned, unsigned trailer": chunkedSigner(sigv4.StreamingUnsigned, true),
 	"presigned, unsigned": func(r *http.Request, _ string) {
 		r.URL = sigv4.Presign(r, testCredentials, "us-east-1", "s3", testTime, time.Minute)
 	},
@@ -80,33 +80,33 @@ var proofs = map[string]func(r *http.Request, body string){
 // flipSignature changes one digit of the signature in the header or the query.
 func flipSignature(r *http.Request) {
 	if v := r.Header.Get("Authorization"); v != "" {
-		r.Header.Set("Authorization", flip(v, len(v)-1-int(testTime.Unix()%64)))
+		r.Header.Set("Authorization", flipHexDigit(v, len(v)-1-int(testTime.Unix()%64)))
 		return
 	}
-	r.URL.RawQuery = flip(r.URL.RawQuery, strings.Index(r.URL.RawQuery, "X-Amz-Signature=")+len("X-Amz-Signature="))
+	r.URL.RawQuery = flipHexDigit(r.URL.RawQuery, strings.Index(r.URL.RawQuery, "X-Amz-Signature=")+len("X-Amz-Signature="))
 }
 
 // For every route and signing method, a signature with one wrong digit must yield 403 and store
 // nothing, even in a public bucket.
-func TestAttack_A1_EveryFormOfEveryRouteIsVerified(t *testing.T) {
+func TestAttack_A1_BadSignatureRejectedOnAllRoutes(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	b := newBench(t).fill("some/key", "source").open()
-	for name, sign := range proofs {
+	b := newTestServer(t).createDocsBucket("some/key", "source").makePublic()
+	for name, sign := range signers {
 		r := b.request("PUT", "/docs/proof", "a body")
 		sign(r, "a body")
-		if b.want(200, b.send(r)); string(b.engine.objects["docs/proof"].data) != "a body" {
+		if b.wantStatus(200, b.send(r)); string(b.engine.objects["docs/proof"].data) != "a body" {
 			t.Fatalf("%s: stored %q", name, b.engine.objects["docs/proof"].data)
 		}
 		delete(b.engine.objects, "docs/proof")
 	}
 	b.resetCalls()
 	for _, rt := range routes() {
-		if rt.open {
+		if rt.public {
 			continue
 		}
-		target, header := sample(rt)
-		for name, sign := range proofs {
+		target, header := sampleRequest(rt)
+		for name, sign := range signers {
 			r := b.request(rt.method, target, "a body")
 			for k := range header {
 				r.Header.Set(k, header.Get(k))
@@ -118,15 +118,15 @@ func TestAttack_A1_EveryFormOfEveryRouteIsVerified(t *testing.T) {
 			}
 		}
 	}
-	if calls := b.calls(); len(calls) > 0 {
+	if calls := b.engineCalls(); len(calls) > 0 {
 		t.Errorf("the engine was called: %v", calls)
 	}
 }
 
 // A request with malformed or unsupported credentials must be rejected, not treated as anonymous.
-func TestAttack_A1_AFaultyAuthenticationIsNotAnonymous(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.PostSignatureV2 = true }).fill("k").open()
-	b.want(200, b.doAs(nil, "GET", "/docs/k", ""))
+func TestAttack_A1_MalformedAuthIsNotAnonymous(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.PostSignatureV2 = true }).createDocsBucket("k").makePublic()
+	b.wantStatus(200, b.doAs(nil, "GET", "/docs/k", ""))
 	b.resetCalls()
 	for _, v := range []string{"", " ", "AWS " + testCredentials.AccessKey + ":c2lnbmF0dXJl", "Basic cm9vdDpyb290", "Bearer eyJhbGciOiJub25lIn0.e30.", "AWS4-HMAC-SHA256",
 		"AWS4-HMAC-SHA256 Credential=", "aws4-hmac-sha256 Credential=a/b/c/s3/aws4_request", "AWS4-ECDSA-P256-SHA256 Credential=a/b/s3/aws4_request", "Negotiate x"} {
@@ -143,7 +143,7 @@ func TestAttack_A1_AFaultyAuthenticationIsNotAnonymous(t *testing.T) {
 	f := newBrowserForm()
 	f.unsigned = true
 	f.set("policy", f.policy())
-	f.set("x-amz-signature", flip(signPolicy(f.policy()), 63))
+	f.set("x-amz-signature", flipHexDigit(signPolicy(f.policy()), 63))
 	b.wantError(403, "SignatureDoesNotMatch", b.post(f))
 	f = newBrowserForm()
 	f.unsigned = true
@@ -153,13 +153,13 @@ func TestAttack_A1_AFaultyAuthenticationIsNotAnonymous(t *testing.T) {
 	h.Write([]byte(f.policy()))
 	f.set("signature", base64.StdEncoding.EncodeToString(h.Sum(nil)))
 	b.wantError(403, "SignatureDoesNotMatch", b.post(f))
-	if calls := b.calls(); len(calls) > 0 {
+	if calls := b.engineCalls(); len(calls) > 0 {
 		t.Errorf("the engine was called: %v", calls)
 	}
 }
 
 // amzHeadersInSource returns all x-amz- header names that appear in the source code.
-func namesInSource(t *testing.T) []string {
+func amzHeadersInSource(t *testing.T) []string {
 	t.Helper()
 	known := map[string]bool{}
 	for _, dir := range []string{".", "../../identity/sigv4", "../../bucket/*", "../../seal"} {
@@ -185,12 +185,12 @@ func namesInSource(t *testing.T) []string {
 }
 
 // Every known x-amz- header must be rejected if it is unsigned, in any letter case.
-func TestAttack_A2_EveryNameThatCountsMustBeSigned(t *testing.T) {
+func TestAttack_A2_AllKnownAmzHeadersMustBeSigned(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	b := newBench(t).fill("k").open()
+	b := newTestServer(t).createDocsBucket("k").makePublic()
 	b.resetCalls()
-	names := namesInSource(t)
+	names := amzHeadersInSource(t)
 	if len(names) < 80 {
 		t.Fatalf("only %d names were found", len(names))
 	}
@@ -199,7 +199,7 @@ func TestAttack_A2_EveryNameThatCountsMustBeSigned(t *testing.T) {
 			for _, how := range []string{"header, unsigned", "presigned, unsigned"} {
 				for _, spelled := range []string{name, strings.ToUpper(name)} {
 					r := b.request(method, "/docs/k", "")
-					proofs[how](r, "")
+					signers[how](r, "")
 					if _, signed := r.Header[name]; signed {
 						continue
 					}
@@ -211,14 +211,14 @@ func TestAttack_A2_EveryNameThatCountsMustBeSigned(t *testing.T) {
 			}
 		}
 	}
-	if calls := b.calls(); len(calls) > 0 {
+	if calls := b.engineCalls(); len(calls) > 0 {
 		t.Errorf("the engine was called: %v", calls)
 	}
 }
 
 // An intermediary must not be able to alter a signed request by duplicating or splitting a header.
-func TestAttack_A4_ASignedHeaderCannotBeDoubledOrSplit(t *testing.T) {
-	b := newBench(t).fill("k", "source,x").open()
+func TestAttack_A4_DuplicatedOrSplitHeadersRejected(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k", "source,x").makePublic()
 	b.resetCalls()
 	for _, row := range [][2]string{{"X-Amz-Tagging", "class=secret,b=1"}, {"X-Amz-Copy-Source", "docs/source,x"}, {"X-Amz-Acl", "private,x"},
 		{"X-Amz-Storage-Class", "STANDARD,x"}, {"X-Amz-Bypass-Governance-Retention", "true,x"}, {"X-Amz-Server-Side-Encryption", "AES256,x"},
@@ -238,7 +238,7 @@ func TestAttack_A4_ASignedHeaderCannotBeDoubledOrSplit(t *testing.T) {
 			t.Errorf("%s twice: got %d", name, got.StatusCode)
 		}
 	}
-	if calls := b.calls(); len(calls) > 0 {
+	if calls := b.engineCalls(); len(calls) > 0 {
 		t.Errorf("the engine was called: %v", calls)
 	}
 }

@@ -55,16 +55,16 @@ func (e *drainEngine) PutPart(_ context.Context, r object.PartRequest) (object.P
 	return object.PartInfo{}, e.drain(r.Body, r.Size, r.Checksum)
 }
 
-func draining(t *testing.T) (*bench, *drainEngine) {
-	e := &drainEngine{fakeEngine: newFake()}
-	b := newBench(t, func(c *Config) { c.Engine = e })
+func newDrainingServer(t *testing.T) (*testServer, *drainEngine) {
+	e := &drainEngine{fakeEngine: newFakeEngine()}
+	b := newTestServer(t, func(c *Config) { c.Engine = e })
 	b.engine = e.fakeEngine
-	b.want(200, b.do("PUT", "/docs", ""))
+	b.wantStatus(200, b.do("PUT", "/docs", ""))
 	return b, e
 }
 
 // bytesAllocated returns the number of bytes that the process allocates while f runs.
-func allocated(f func()) int64 {
+func bytesAllocated(f func()) int64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()
@@ -73,25 +73,25 @@ func allocated(f func()) int64 {
 }
 
 // malformedBody describes an aws-chunked body that is inconsistent with its request.
-type lie struct {
+type malformedBody struct {
 	name    string
 	decoded string              // x-amz-decoded-content-length; "" for the correct value, "none" to omit it
 	unsized bool                // without Content-Length
-	wire    func(string) string // if set, modifies the encoded body
+	mutate  func(string) string // if set, modifies the encoded body
 }
 
-const lieData, lieTrailer = "the bytes of the body", "x-amz-checksum-crc32:"
+const chunkData, chunkTrailer = "the bytes of the body", "x-amz-checksum-crc32:"
 
 // malformedBodies returns the test cases for a payload type.
-func lies(payload string) []lie {
+func malformedBodies(payload string) []malformedBody {
 	with := func(old, by string) func(string) string {
 		return func(w string) string { return strings.Replace(w, old, by, 1) }
 	}
 	until := func(mark string) func(string) string {
 		return func(w string) string { return w[:strings.Index(w, mark)] + "\r\n" }
 	}
-	size, n := strconv.FormatInt(int64(len(lieData)), 16), len(lieData)
-	all := []lie{
+	size, n := strconv.FormatInt(int64(len(chunkData)), 16), len(chunkData)
+	all := []malformedBody{
 		{"a chunk larger than its data", "", false, with(size, "ff")},
 		{"a chunk of 4 GiB", "", false, with(size, "100000000")},
 		{"a chunk and a body of 4 GiB", "4294967296", true, with(size, "100000000")},
@@ -99,8 +99,8 @@ func lies(payload string) []lie {
 		{"a negative chunk", "", false, with(size, "-1")},
 		{"a smaller chunk", "", false, with(size, "1")},
 		{"nothing at all", "", false, func(string) string { return "" }},
-		{"a plain body", "", false, func(string) string { return lieData }},
-		{"no last chunk", "", false, func(w string) string { return w[:strings.Index(w, lieData)+n+2] }},
+		{"a plain body", "", false, func(string) string { return chunkData }},
+		{"no last chunk", "", false, func(w string) string { return w[:strings.Index(w, chunkData)+n+2] }},
 		{"a length of one more", strconv.Itoa(n + 1), false, nil},
 		{"a length of one less", strconv.Itoa(n - 1), false, nil},
 		{"a length of 5 TiB", "5497558138880", true, nil},
@@ -110,31 +110,31 @@ func lies(payload string) []lie {
 		{"no length, nor the connection's", "none", true, nil},
 	}
 	if payload != sigv4.StreamingUnsigned {
-		all = append(all, lie{"other data", "", false, with("the", "she")})
+		all = append(all, malformedBody{"other data", "", false, with("the", "she")})
 	}
 	if payload == sigv4.StreamingPayload {
 		return all
 	}
-	all = append(all, lie{"another trailer", "", false, with(lieTrailer, "x-amz-checksum-sha1:")}, lie{"a wrong trailer", "", false, with(lieTrailer, lieTrailer+"AAAA")},
-		lie{"a trailer more", "", false, with(lieTrailer, "x-amz-meta-a:1\r\n"+lieTrailer)}, lie{"no trailer", "", false, until(lieTrailer)},
-		lie{"a trailer twice", "", false, func(w string) string {
-			i := strings.Index(w, lieTrailer)
+	all = append(all, malformedBody{"another trailer", "", false, with(chunkTrailer, "x-amz-checksum-sha1:")}, malformedBody{"a wrong trailer", "", false, with(chunkTrailer, chunkTrailer+"AAAA")},
+		malformedBody{"a trailer more", "", false, with(chunkTrailer, "x-amz-meta-a:1\r\n"+chunkTrailer)}, malformedBody{"no trailer", "", false, until(chunkTrailer)},
+		malformedBody{"a trailer twice", "", false, func(w string) string {
+			i := strings.Index(w, chunkTrailer)
 			line, _, _ := strings.Cut(w[i:], "\r\n")
 			return w[:i] + line + "\r\n" + w[i:]
 		}})
 	if payload == sigv4.StreamingTrailer {
-		all = append(all, lie{"an unsigned trailer", "", false, until("x-amz-trailer-signature")}, lie{"a trailer with another signature", "", false, func(w string) string {
-			return flip(w, strings.Index(w, "x-amz-trailer-signature:")+len("x-amz-trailer-signature:"))
+		all = append(all, malformedBody{"an unsigned trailer", "", false, until("x-amz-trailer-signature")}, malformedBody{"a trailer with another signature", "", false, func(w string) string {
+			return flipHexDigit(w, strings.Index(w, "x-amz-trailer-signature:")+len("x-amz-trailer-signature:"))
 		}})
 	}
 	return all
 }
 
 // malformedRequest builds the request for l. Its headers are validly signed.
-func (b *bench) tell(payload, target string, l lie) *http.Request {
+func (b *testServer) malformedRequest(payload, target string, l malformedBody) *http.Request {
 	b.t.Helper()
 	r := b.request("PUT", target, "")
-	chunked(payload, false)(r, lieData)
+	chunkedSigner(payload, false)(r, chunkData)
 	if l.decoded != "" {
 		r.Header.Set("X-Amz-Decoded-Content-Length", l.decoded)
 		if l.decoded == "none" {
@@ -143,13 +143,13 @@ func (b *bench) tell(payload, target string, l lie) *http.Request {
 		r.Header.Del("Authorization")
 		sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, payload)
 		if payload != sigv4.StreamingUnsigned { // rebuild the chunk signatures from the new seed signature
-			r.Body = io.NopCloser(strings.NewReader(sigv4test.Chunks(lieData, sigv4test.ChainOf(r, testCredentials.SecretKey), 64<<10, nil)))
+			r.Body = io.NopCloser(strings.NewReader(sigv4test.EncodeChunks(chunkData, sigv4test.NewChain(r, testCredentials.SecretKey), 64<<10, nil)))
 		}
 	}
 	wire, _ := io.ReadAll(r.Body)
 	text := string(wire)
-	if l.wire != nil {
-		text = l.wire(text)
+	if l.mutate != nil {
+		text = l.mutate(text)
 	}
 	r.Body, r.ContentLength = io.NopCloser(strings.NewReader(text)), int64(len(text))
 	if l.unsized {
@@ -159,15 +159,15 @@ func (b *bench) tell(payload, target string, l lie) *http.Request {
 }
 
 // A malformed aws-chunked body is rejected without allocating memory for its declared size.
-func TestAttack_A3_AChunkedBodyThatLiesStoresNothing(t *testing.T) {
-	b, e := draining(t)
+func TestAttack_A3_MalformedChunkedBodyStoresNothing(t *testing.T) {
+	b, e := newDrainingServer(t)
 	for _, payload := range []string{sigv4.StreamingPayload, sigv4.StreamingTrailer, sigv4.StreamingUnsigned} {
 		for _, target := range []string{"/docs/k", "/docs/k?partNumber=1&uploadId=1"} {
-			b.want(200, b.send(b.tell(payload, target, lie{})))
+			b.wantStatus(200, b.send(b.malformedRequest(payload, target, malformedBody{})))
 			e.stored.Store(0)
-			for _, l := range lies(payload) {
+			for _, l := range malformedBodies(payload) {
 				var got reply
-				if n := allocated(func() { got = b.send(b.tell(payload, target, l)) }); n > 4<<20 {
+				if n := bytesAllocated(func() { got = b.send(b.malformedRequest(payload, target, l)) }); n > 4<<20 {
 					t.Errorf("%s, %s: %d bytes were allocated", payload, l.name, n)
 				}
 				if got.StatusCode < 400 || got.StatusCode >= 500 || e.stored.Load() > 0 {
@@ -187,13 +187,13 @@ func TestAttack_A18_LargeBodiesAreNotBuffered(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped in short mode, which is used with the race detector and its extra allocations")
 	}
-	b, e := draining(t)
+	b, e := newDrainingServer(t)
 	body := strings.Repeat("0123456789abcdef", 1<<19)
-	for name, sign := range proofs {
+	for name, sign := range signers {
 		for _, target := range []string{"/docs/k", "/docs/k?partNumber=1&uploadId=1"} {
 			r := b.request("PUT", target, body)
 			sign(r, body)
-			if n := allocated(func() { b.want(200, b.send(r)) }); n > int64(len(body)*3/4) {
+			if n := bytesAllocated(func() { b.wantStatus(200, b.send(r)) }); n > int64(len(body)*3/4) {
 				t.Errorf("%s: %d bytes were allocated for %d", name, n, len(body))
 			}
 		}
@@ -203,66 +203,66 @@ func TestAttack_A18_LargeBodiesAreNotBuffered(t *testing.T) {
 	f.conditions[5] = []any{"content-length-range", 0, len(body)}
 	text, typ := f.body()
 	r := b.request("POST", "/docs", text, "Content-Type", typ)
-	if n := allocated(func() { b.want(204, b.send(r)) }); n > int64(len(body)*3/4) {
+	if n := bytesAllocated(func() { b.wantStatus(204, b.send(r)) }); n > int64(len(body)*3/4) {
 		t.Errorf("a form: %d bytes were allocated for %d", n, len(body))
 	}
-	if want := int64(2*len(proofs) + 1); e.stored.Load() != want {
+	if want := int64(2*len(signers) + 1); e.stored.Load() != want {
 		t.Errorf("%d of %d were stored", e.stored.Load(), want)
 	}
 }
 
 // maxConsumed is how much of an oversized body may be read, including data in flight when the
 // response arrives.
-const maxTaken = maxLongXML + 4<<20
+const maxConsumed = maxLongXML + 4<<20
 
 // endlessBody simulates a 10 GiB body. It counts the bytes read and fails once they far exceed
 // maxConsumed.
-type endless struct {
-	text  []byte
-	taken atomic.Int64
+type endlessBody struct {
+	text     []byte
+	consumed atomic.Int64
 }
 
-func (e *endless) Read(p []byte) (int, error) {
-	if e.taken.Load() > 4*maxTaken {
+func (e *endlessBody) Read(p []byte) (int, error) {
+	if e.consumed.Load() > 4*maxConsumed {
 		return 0, io.ErrUnexpectedEOF
 	}
 	n := 0
 	for n < len(p) {
-		n += copy(p[n:], e.text[(int(e.taken.Load())+n)%len(e.text):])
+		n += copy(p[n:], e.text[(int(e.consumed.Load())+n)%len(e.text):])
 	}
-	e.taken.Add(int64(n))
+	e.consumed.Add(int64(n))
 	return n, nil
 }
 
 // Every operation stops reading a document at its size limit.
-func TestAttack_A18_DocumentsWithoutEndAreCutOff(t *testing.T) {
-	b, _ := draining(t)
+func TestAttack_A18_DocumentSizeIsLimited(t *testing.T) {
+	b, _ := newDrainingServer(t)
 	for _, rt := range routes() {
-		if rt.run == nil || rt.open || rt.method != put && rt.method != post || rt.op == "PutObject" || rt.op == "UploadPart" {
+		if rt.run == nil || rt.public || rt.method != put && rt.method != post || rt.op == "PutObject" || rt.op == "UploadPart" {
 			continue
 		}
-		target, header := sample(rt)
-		body := &endless{text: []byte("<Part><PartNumber>1</PartNumber><ETag>a</ETag></Part>")}
+		target, header := sampleRequest(rt)
+		body := &endlessBody{text: []byte("<Part><PartNumber>1</PartNumber><ETag>a</ETag></Part>")}
 		r := b.request(rt.method, target, "", "Content-Md5", md5Of(""))
 		for k := range header {
 			r.Header.Set(k, header.Get(k))
 		}
 		signHeader(testCredentials)(r)
 		r.Body, r.ContentLength = io.NopCloser(body), 10<<30
-		n := allocated(func() {
+		n := bytesAllocated(func() {
 			if resp, err := b.http.Client().Do(r); err == nil { // the server may close the connection early
 				_ = resp.Body.Close()
 			}
 		})
-		if taken := body.taken.Load(); taken > maxTaken || n > 4*maxTaken {
+		if taken := body.consumed.Load(); taken > maxConsumed || n > 4*maxConsumed {
 			t.Errorf("%s took %d bytes and allocated %d", rt.op, taken, n)
 		}
 	}
 }
 
 // The page size is capped regardless of the requested value.
-func TestAttack_A18_PagesAreBounded(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestAttack_A18_PageSizeIsLimited(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	for _, q := range []string{"2147483647", "1001", "99999999999999999999", "-1"} {
 		for _, target := range []string{"/docs?max-keys=", "/docs?list-type=2&max-keys=", "/docs?versions&max-keys="} {
 			b.engine.lastList.Limit = 0
@@ -280,19 +280,19 @@ func TestAttack_A18_PagesAreBounded(t *testing.T) {
 
 // Deeply nested policies and policies with expensive wildcard patterns are rejected cheaply. Such a
 // pattern can take half a minute of CPU time for a request with 1,000 keys.
-func TestAttack_A18_PoliciesCannotCostMuch(t *testing.T) {
-	b := newBench(t).fill()
+func TestAttack_A18_ExpensivePoliciesRejected(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	policy := func(resource string) string {
 		return `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::docs/` + resource + `"}]}`
 	}
 	for _, text := range []string{strings.Repeat("[", 40_000), strings.Repeat(`{"a":`, 8_000), `{"Statement":` + strings.Repeat("[", 20_000) + strings.Repeat("]", 20_000) + "}",
 		policy("*" + strings.Repeat("?", 500) + "b*"), policy("*" + strings.Repeat("a?", 129) + "b*")} {
 		var got reply
-		if n := allocated(func() { got = b.do("PUT", "/docs?policy", text) }); n > 16<<20 || got.StatusCode != 400 {
+		if n := bytesAllocated(func() { got = b.do("PUT", "/docs?policy", text) }); n > 16<<20 || got.StatusCode != 400 {
 			t.Errorf("%.20s…: got %d, %d bytes allocated", text, got.StatusCode, n)
 		}
 	}
-	b.want(204, b.do("PUT", "/docs?policy", policy("????-??-??/*")))
+	b.wantStatus(204, b.do("PUT", "/docs?policy", policy("????-??-??/*")))
 	if strings.Contains(b.log.String(), "panic") {
 		t.Error("something panicked")
 	}

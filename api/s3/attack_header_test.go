@@ -13,12 +13,12 @@ import (
 )
 
 // A POST form has only the permissions of its signer.
-func TestAttack_A7_AFormGivesNoRights(t *testing.T) {
+func TestAttack_A7_FormRequiresSignerPermissions(t *testing.T) {
 	for _, row := range []struct {
 		document string
 		status   int
-	}{{"", 403}, {allow("Action", "GetObject", "ListBucket"), 403}, {allow("NotAction", "PutObject"), 403}, {allow("Action", "PutObject"), 204}} {
-		b := newBench(t, as(userWith(t, row.document))).fill()
+	}{{"", 403}, {allowPolicy("Action", "GetObject", "ListBucket"), 403}, {allowPolicy("NotAction", "PutObject"), 403}, {allowPolicy("Action", "PutObject"), 204}} {
+		b := newTestServer(t, withOtherIdentity(userWithPolicy(t, row.document))).createDocsBucket()
 		f := newBrowserForm()
 		f.unsigned = true
 		f.set("x-amz-credential", otherCredentials.AccessKey+"/"+testScope)
@@ -35,13 +35,13 @@ func TestAttack_A7_AFormGivesNoRights(t *testing.T) {
 }
 
 // A form's file is stored only under the bucket and key that were checked against the policy.
-func TestAttack_A7_AFormStoresWhereItsPolicySays(t *testing.T) {
-	b := newBench(t).fill()
-	b.want(200, b.do("PUT", "/other", ""))
+func TestAttack_A7_FormCannotEscapePolicyKey(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
+	b.wantStatus(200, b.do("PUT", "/other", ""))
 	for _, name := range []string{"../../other/x", `..\..\x`, "/etc/passwd", "x/../../y", "${filename}"} {
 		f := newBrowserForm()
 		f.filename = name
-		b.want(204, b.post(f))
+		b.wantStatus(204, b.post(f))
 	}
 	for id := range b.engine.objects {
 		if rest, ok := strings.CutPrefix(id, "docs/up/"); !ok || strings.ContainsAny(rest, `/\`) {
@@ -50,7 +50,7 @@ func TestAttack_A7_AFormStoresWhereItsPolicySays(t *testing.T) {
 	}
 	f := newBrowserForm()
 	f.set("key", "up/../../other/k")
-	b.want(204, b.post(f))
+	b.wantStatus(204, b.post(f))
 	if b.engine.objects["docs/up/../../other/k"] == nil {
 		t.Error("key was cleaned like a path")
 	}
@@ -67,7 +67,7 @@ func TestAttack_A7_AFormStoresWhereItsPolicySays(t *testing.T) {
 	}
 	_ = w.Close()
 	text := strings.TrimSuffix(body, "--"+boundary+"--\r\n") + late.String()
-	b.want(204, b.send(b.request("POST", "/docs", text, "Content-Type", typ)))
+	b.wantStatus(204, b.send(b.request("POST", "/docs", text, "Content-Type", typ)))
 	if o := b.engine.objects["docs/up/cat.jpg"]; o == nil || o.Metadata["late"] != "" || b.engine.objects["docs/late"] != nil {
 		t.Error("a field after the file took effect")
 	}
@@ -80,7 +80,7 @@ func TestAttack_A7_AFormStoresWhereItsPolicySays(t *testing.T) {
 }
 
 // Headers that S3 servers use for internal requests have no effect on any write operation.
-func TestAttack_A8_NobodyCanSpeakAsTheServer(t *testing.T) {
+func TestAttack_A8_InternalHeadersHaveNoEffect(t *testing.T) {
 	inner := []string{"X-Minio-Source-Replication-Request", "true", "X-Minio-Source-Etag", "5ea1ed", "X-Minio-Source-Mtime", "2001-01-01T00:00:00Z",
 		"X-Minio-Replication-Server-Side-Encryption-Sealed-Key", "x", "x-minio-force-delete", "true", "X-Rustfs-Source-Versionid", "1", "X-Seaweedfs-Is-Directory-Key", "1",
 		"X-Rgw-Object-Retention", "1", "X-Holdfast-Owner", otherAccount.Canonical, "x-holdfast-envelope", "1", "Holdfast-Internal", "1",
@@ -92,12 +92,12 @@ func TestAttack_A8_NobodyCanSpeakAsTheServer(t *testing.T) {
 		if marked {
 			headers = inner
 		}
-		b := newBench(t).fill("source")
-		b.want(200, b.do("PUT", "/docs/put", "x", headers...))
-		b.want(200, b.do("PUT", "/docs/copy", "", append([]string{"x-amz-copy-source", "docs/source", "x-amz-metadata-directive", "REPLACE"}, headers...)...))
-		b.want(200, b.do("POST", "/docs/upload?uploads", "", headers...))
-		b.want(204, b.post(newBrowserForm(), headers...))
-		b.want(204, b.do("DELETE", "/docs/source", "", headers...))
+		b := newTestServer(t).createDocsBucket("source")
+		b.wantStatus(200, b.do("PUT", "/docs/put", "x", headers...))
+		b.wantStatus(200, b.do("PUT", "/docs/copy", "", append([]string{"x-amz-copy-source", "docs/source", "x-amz-metadata-directive", "REPLACE"}, headers...)...))
+		b.wantStatus(200, b.do("POST", "/docs/upload?uploads", "", headers...))
+		b.wantStatus(204, b.post(newBrowserForm(), headers...))
+		b.wantStatus(204, b.do("DELETE", "/docs/source", "", headers...))
 		for _, id := range []string{"docs/put", "docs/copy", "docs/up/cat.jpg"} {
 			made[marked] = append(made[marked], b.engine.objects[id].Info)
 		}
@@ -115,8 +115,8 @@ func TestAttack_A8_NobodyCanSpeakAsTheServer(t *testing.T) {
 }
 
 // No client-supplied value can inject a response header.
-func TestAttack_A17_NoValueBecomesAHeader(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestAttack_A17_NoHeaderInjection(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	b.http.Client().CheckRedirect = noRedirect
 	check := func(how string, got reply) {
 		t.Helper()
@@ -151,11 +151,11 @@ func TestAttack_A17_NoValueBecomesAHeader(t *testing.T) {
 }
 
 // CORS allows credentials only for origins that a rule lists explicitly.
-func TestAttack_A17_OnlyNamedOriginsMaySendCredentials(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestAttack_A17_CORSCredentialsRequireExplicitOrigin(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	for allowed, credentials := range map[string]string{"*": "", "https://good.example": "true"} {
 		doc := "<CORSConfiguration><CORSRule><AllowedOrigin>" + allowed + "</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>"
-		b.want(200, b.do("PUT", "/docs?cors", doc, "Content-Md5", md5Of(doc)))
+		b.wantStatus(200, b.do("PUT", "/docs?cors", doc, "Content-Md5", md5Of(doc)))
 		for _, origin := range []string{"https://good.example", "https://evil.example", "null", "https://good.example.evil.example", "HTTPS://GOOD.EXAMPLE:444"} {
 			got := b.do("GET", "/docs/k", "", "Origin", origin)
 			o, c := got.Header.Get("Access-Control-Allow-Origin"), got.Header.Get("Access-Control-Allow-Credentials")
@@ -167,10 +167,10 @@ func TestAttack_A17_OnlyNamedOriginsMaySendCredentials(t *testing.T) {
 }
 
 // Responses disable content sniffing, and anonymous callers cannot override the stored headers.
-func TestAttack_A17_AnswersAreNotSniffed(t *testing.T) {
-	b := newBench(t).fill("k", "source").open()
+func TestAttack_A17_ResponsesAreNotSniffed(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k", "source").makePublic()
 	for _, rt := range routes() {
-		target, header := sample(rt)
+		target, header := sampleRequest(rt)
 		for _, anonymous := range []bool{true, false} {
 			r := b.request(rt.method, target+map[bool]string{true: "&", false: "?"}[strings.Contains(target, "?")]+"x=%3Cscript%3E", "")
 			for k := range header {
@@ -185,13 +185,13 @@ func TestAttack_A17_AnswersAreNotSniffed(t *testing.T) {
 			}
 		}
 	}
-	b.want(200, b.do("PUT", "/docs", ""))
-	b.want(200, b.do("PUT", "/docs/page", "<script>", "Content-Type", "text/plain"))
-	b.open()
+	b.wantStatus(200, b.do("PUT", "/docs", ""))
+	b.wantStatus(200, b.do("PUT", "/docs/page", "<script>", "Content-Type", "text/plain"))
+	b.makePublic()
 	for _, o := range overridable {
 		b.wantError(400, "InvalidRequest", b.doAs(nil, "GET", "/docs/page?"+o.argument+"=text/html", ""))
 	}
 	u := b.request("GET", "/docs/page?response-content-type=text/html", "")
 	u.URL = sigv4.Presign(u, testCredentials, "us-east-1", "s3", testTime, time.Minute)
-	b.want(200, b.send(u))
+	b.wantStatus(200, b.send(u))
 }

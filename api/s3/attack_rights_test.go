@@ -19,7 +19,7 @@ func denyIf(action, condition string) string {
 }
 
 // A Deny on a version ID applies to every operation that can reach that version.
-func TestAttack_A6_ADeniedVersionIsDeniedByEveryWay(t *testing.T) {
+func TestAttack_A6_VersionDenyAppliesToAllOperations(t *testing.T) {
 	const deletion = "<Delete><Object><Key>k</Key><VersionId>null</VersionId></Object></Delete>"
 	for _, denied := range []bool{true, false} {
 		id := map[bool]string{true: "null", false: "another"}[denied]
@@ -35,8 +35,8 @@ func TestAttack_A6_ADeniedVersionIsDeniedByEveryWay(t *testing.T) {
 			{"PUT", "/other/k", "", []string{"x-amz-copy-source", "docs/k?versionId=null"}}, // the same key
 			{"PUT", "/other/k?versionId=x", "", []string{"x-amz-copy-source", "docs/k?versionId=null"}},
 		} {
-			b := newBench(t, as(userWith(t, denyIf("*Version", `"StringEquals":{"s3:VersionId":"`+id+`"}`)))).fill("k")
-			b.want(200, b.do("PUT", "/other", ""))
+			b := newTestServer(t, withOtherIdentity(userWithPolicy(t, denyIf("*Version", `"StringEquals":{"s3:VersionId":"`+id+`"}`)))).createDocsBucket("k")
+			b.wantStatus(200, b.do("PUT", "/other", ""))
 			got := b.doAs(&otherCredentials, row.method, row.target, row.body, row.pairs...)
 			if refused := got.StatusCode == 403 || strings.Contains(got.body, "<Code>AccessDenied</Code>"); refused != denied {
 				t.Errorf("%s %s %q, denied is %s: got %d %s", row.method, row.target, row.pairs, id, got.StatusCode, got.body)
@@ -46,7 +46,7 @@ func TestAttack_A6_ADeniedVersionIsDeniedByEveryWay(t *testing.T) {
 }
 
 // Tags can grant access, so a copy must not carry over tags that the caller could not set.
-func TestAttack_A6_ACopyBringsNoTagsThatOneMayNotSet(t *testing.T) {
+func TestAttack_A6_CopiedTagsRequirePermission(t *testing.T) {
 	const replace = "x-amz-tagging-directive"
 	public := `"StringEquals":{"s3:RequestObjectTag/class":"public"}`
 	for _, row := range []struct {
@@ -54,34 +54,34 @@ func TestAttack_A6_ACopyBringsNoTagsThatOneMayNotSet(t *testing.T) {
 		pairs          []string
 		status         int
 	}{
-		{allow("Action", "PutObject", "GetObject", "GetObjectTagging"), "class=public", nil, 403},
-		{allow("Action", "PutObject", "GetObject", "PutObjectTagging"), "class=public", nil, 403},
-		{allow("Action", "PutObject", "GetObject"), "class=public", []string{replace, "REPLACE"}, 200},
-		{allow("Action", "PutObject", "GetObject"), "", nil, 200},
-		{allow("Action", "PutObject", "GetObject", "GetObjectTagging", "PutObjectTagging"), "class=public", nil, 200},
+		{allowPolicy("Action", "PutObject", "GetObject", "GetObjectTagging"), "class=public", nil, 403},
+		{allowPolicy("Action", "PutObject", "GetObject", "PutObjectTagging"), "class=public", nil, 403},
+		{allowPolicy("Action", "PutObject", "GetObject"), "class=public", []string{replace, "REPLACE"}, 200},
+		{allowPolicy("Action", "PutObject", "GetObject"), "", nil, 200},
+		{allowPolicy("Action", "PutObject", "GetObject", "GetObjectTagging", "PutObjectTagging"), "class=public", nil, 200},
 		{denyIf("PutObject", public), "class=public", nil, 403},
 		{denyIf("PutObjectTagging", public), "class=public", []string{"x-amz-tagging", "class=other"}, 403},
 		{denyIf("PutObject", public), "class=other", nil, 200},
 		{denyIf("PutObject", public), "class=public", []string{replace, "REPLACE", "x-amz-tagging", "class=other"}, 200},
 	} {
-		b := newBench(t, as(userWith(t, row.document))).fill()
-		b.want(200, b.do("PUT", "/docs/source", "x", "x-amz-tagging", row.tags))
+		b := newTestServer(t, withOtherIdentity(userWithPolicy(t, row.document))).createDocsBucket()
+		b.wantStatus(200, b.do("PUT", "/docs/source", "x", "x-amz-tagging", row.tags))
 		got := b.doAs(&otherCredentials, "PUT", "/docs/copy", "", append(row.pairs, "x-amz-copy-source", "docs/source")...)
 		if got.StatusCode != row.status {
 			t.Errorf("%s with %q, %q: got %d %s", row.document, row.tags, row.pairs, got.StatusCode, got.body)
 		}
 	}
-	b := newBench(t).fill()
-	b.want(200, b.do("PUT", "/docs/source", "x", "x-amz-tagging", "a=1"))
+	b := newTestServer(t).createDocsBucket()
+	b.wantStatus(200, b.do("PUT", "/docs/source", "x", "x-amz-tagging", "a=1"))
 	b.wantError(404, "NoSuchBucket", b.do("PUT", "/nobucket/copy", "", "x-amz-copy-source", "docs/source"))
 }
 
 // The x-amz-content-sha256 form field is never verified, so it must not satisfy a policy condition.
-func TestAttack_A7_AFormCannotClaimItsHash(t *testing.T) {
+func TestAttack_A7_FormContentSHA256IsIgnored(t *testing.T) {
 	sum := sha256.Sum256([]byte("what is allowed"))
 	hash := hex.EncodeToString(sum[:])
-	b := newBench(t).fill()
-	b.want(204, b.do("PUT", "/docs?policy", strings.Replace(policyFor("Deny", everybody, "s3:PutObject"),
+	b := newTestServer(t).createDocsBucket()
+	b.wantStatus(204, b.do("PUT", "/docs?policy", strings.Replace(docsBucketPolicy("Deny", anyPrincipal, "s3:PutObject"),
 		`"Resource"`, `"Condition":{"StringNotEquals":{"s3:x-amz-content-sha256":"`+hash+`"}},"Resource"`, 1)))
 	f := newBrowserForm()
 	f.set("x-amz-content-sha256", hash)
@@ -93,7 +93,7 @@ func TestAttack_A7_AFormCannotClaimItsHash(t *testing.T) {
 
 // SSE-KMS master keys require an explicit Allow, except for the default key, which is usable unless
 // denied.
-func TestAttack_A6_MasterKeysAreUsedByWhomPoliciesLet(t *testing.T) {
+func TestAttack_A6_MasterKeysRequireKMSPermissions(t *testing.T) {
 	s3 := `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`
 	key := func(effect, action, name string) string {
 		return `{"Effect":"` + effect + `","Action":"kms:` + action + `","Resource":"arn:aws:kms:us-east-1:111122223333:key/` + name + `","Condition":{"StringLike":{"kms:ViaService":"s3.*"}}}`
@@ -109,11 +109,11 @@ func TestAttack_A6_MasterKeysAreUsedByWhomPoliciesLet(t *testing.T) {
 		{"to write", []string{s3, key("Allow", "GenerateDataKey", "team")}, "w", "wrc"},
 		{"denied to read", []string{s3, key("Allow", "*", "*"), key("Deny", "Decrypt", "*")}, "w", "w"},
 	} {
-		b := newBench(t, as(userWith(t, `{"Version":"2012-10-17","Statement":[`+strings.Join(row.statements, ",")+`]}`)),
+		b := newTestServer(t, withOtherIdentity(userWithPolicy(t, `{"Version":"2012-10-17","Statement":[`+strings.Join(row.statements, ",")+`]}`)),
 			func(c *Config) { c.KMSNames = kmsNames })
-		b.fill("k")
+		b.createDocsBucket("k")
 		for name, want := range map[string]string{"team": row.team, "": row.def} {
-			id, err := kmsNames.ID(name)
+			id, err := kmsNames.ParseKeyID(name)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -131,23 +131,23 @@ func TestAttack_A6_MasterKeysAreUsedByWhomPoliciesLet(t *testing.T) {
 					t.Errorf("%s, key %q, %s: got %d %s", row.name, name, what, got.StatusCode, got.body)
 				}
 			}
-			b.want(200, b.doAs(&otherCredentials, "HEAD", "/docs/k", ""))
-			b.want(200, b.do("GET", "/docs/k", ""))
+			b.wantStatus(200, b.doAs(&otherCredentials, "HEAD", "/docs/k", ""))
+			b.wantStatus(200, b.do("GET", "/docs/k", ""))
 		}
-		b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", everybody, everyS3)))
-		b.want(403, b.doAs(nil, "GET", "/docs/k", ""))
-		b.want(200, b.doAs(nil, "HEAD", "/docs/k", ""))
+		b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", anyPrincipal, allS3Actions)))
+		b.wantStatus(403, b.doAs(nil, "GET", "/docs/k", ""))
+		b.wantStatus(200, b.doAs(nil, "HEAD", "/docs/k", ""))
 	}
 }
 
-func TestADefaultKeyStaysEverybodysWhenAVaultHasTheNextOne(t *testing.T) {
+func TestBuiltInDefaultKeyUsableAfterVaultMigration(t *testing.T) {
 	names := kmsNames
 	names.Default = "firm"
-	b := newBench(t, as(userWith(t, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}`)),
-		func(c *Config) { c.KMSNames = names }).fill("k")
+	b := newTestServer(t, withOtherIdentity(userWithPolicy(t, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}`)),
+		func(c *Config) { c.KMSNames = names }).createDocsBucket("k")
 	for key, status := range map[string]int{kms.KeyDefault: 200, "firm": 200, "team": 403} {
 		b.engine.objects["docs/k"].SSE = seal.SSE{Method: seal.SSEKMS, KeyID: key}
-		b.want(status, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
+		b.wantStatus(status, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
 	}
 }
 
@@ -155,9 +155,9 @@ var kmsNames = kms.Names{Region: "us-east-1", Account: rootAccount.ID}
 
 // As on AWS, only the owner's account can read or change a bucket policy, even if the bucket is
 // public.
-func TestAttack_A16_APublicBucketCannotBeTakenOver(t *testing.T) {
-	b := newBench(t, as(rootOf(otherAccount))).fill("k").open()
-	theirs := policyFor("Deny", `{"AWS":"`+rootAccount.ID+`"}`, everyS3)
+func TestAttack_A16_PublicBucketCannotBeTakenOver(t *testing.T) {
+	b := newTestServer(t, withOtherIdentity(rootIdentity(otherAccount))).createDocsBucket("k").makePublic()
+	theirs := docsBucketPolicy("Deny", `{"AWS":"`+rootAccount.ID+`"}`, allS3Actions)
 	for name, c := range map[string]*sigv4.Credentials{"nobody": nil, "another account": &otherCredentials} {
 		for _, op := range [][2]string{{"PUT", theirs}, {"GET", ""}, {"DELETE", ""}} {
 			if got := b.doAs(c, op[0], "/docs?policy", op[1], "x-amz-confirm-remove-self-bucket-access", "true"); got.StatusCode != 403 && got.StatusCode != 405 {
@@ -165,29 +165,29 @@ func TestAttack_A16_APublicBucketCannotBeTakenOver(t *testing.T) {
 			}
 		}
 	}
-	b.want(200, b.do("GET", "/docs/k", ""))
+	b.wantStatus(200, b.do("GET", "/docs/k", ""))
 }
 
 // Only the root user can waive its own permission to repair the bucket policy.
-func TestAttack_A16_AUserCannotLockTheRootOut(t *testing.T) {
+func TestAttack_A16_UserCannotLockOutRoot(t *testing.T) {
 	const confirm = "x-amz-confirm-remove-self-bucket-access"
-	deny := policyFor("Deny", everybody, everyS3)
-	b := newBench(t, as(userWith(t, allow("Action", "PutBucketPolicy")))).fill("k")
-	b.want(204, b.doAs(&otherCredentials, "PUT", "/docs?policy", deny, confirm, "true"))
-	b.want(403, b.do("GET", "/docs/k", ""))
-	b.want(204, b.do("DELETE", "/docs?policy", ""))
-	b.want(200, b.do("GET", "/docs/k", ""))
-	b.want(204, b.do("PUT", "/docs?policy", deny, confirm, "True")) // older botocore releases send "True"
-	b.want(403, b.do("DELETE", "/docs?policy", ""))
+	deny := docsBucketPolicy("Deny", anyPrincipal, allS3Actions)
+	b := newTestServer(t, withOtherIdentity(userWithPolicy(t, allowPolicy("Action", "PutBucketPolicy")))).createDocsBucket("k")
+	b.wantStatus(204, b.doAs(&otherCredentials, "PUT", "/docs?policy", deny, confirm, "true"))
+	b.wantStatus(403, b.do("GET", "/docs/k", ""))
+	b.wantStatus(204, b.do("DELETE", "/docs?policy", ""))
+	b.wantStatus(200, b.do("GET", "/docs/k", ""))
+	b.wantStatus(204, b.do("PUT", "/docs?policy", deny, confirm, "True")) // older botocore releases send "True"
+	b.wantStatus(403, b.do("DELETE", "/docs?policy", ""))
 }
 
 // GetObjectAttributes must not describe an object that replaced the authorized one.
-func TestAttack_A16_AttributesAreThoseThatWereAllowed(t *testing.T) {
-	b := newBench(t)
-	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter"))
-	b.want(200, b.do("PUT", "/docs/k", "public", "x-amz-acl", "public-read"))
+func TestAttack_A16_AttributesReauthorizeReplacedObject(t *testing.T) {
+	b := newTestServer(t)
+	b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter"))
+	b.wantStatus(200, b.do("PUT", "/docs/k", "public", "x-amz-acl", "public-read"))
 	attributes := []string{"x-amz-object-attributes", "ETag"}
-	b.want(200, b.doAs(nil, "GET", "/docs/k?attributes", "", attributes...))
+	b.wantStatus(200, b.doAs(nil, "GET", "/docs/k?attributes", "", attributes...))
 	b.engine.afterStat = func() { b.engine.objects["docs/k"].ACL = nil }
 	if got := b.doAs(nil, "GET", "/docs/k?attributes", "", attributes...); got.StatusCode != 403 || strings.Contains(got.body, "ETag") {
 		t.Errorf("got %d %s", got.StatusCode, got.body)

@@ -10,8 +10,8 @@ import (
 )
 
 // A signature is valid only for its time, region, service, method, host and path.
-func TestAttack_A4_ASignatureCannotBeUsedElsewhere(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestAttack_A4_SignatureCannotBeReused(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	at := func(d time.Duration) func(*http.Request) {
 		return func(r *http.Request) {
 			sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime.Add(d), sigv4.UnsignedPayload)
@@ -55,16 +55,16 @@ func TestAttack_A4_ASignatureCannotBeUsedElsewhere(t *testing.T) {
 			t.Errorf("%s: got %d %s", name, got.StatusCode, got.body)
 		}
 	}
-	if calls := b.calls(); len(calls) > 0 {
+	if calls := b.engineCalls(); len(calls) > 0 {
 		t.Fatalf("the engine was asked %v", calls)
 	}
 }
 
 // The copy source is decoded only once, so dot segments and double-encoded bytes remain part of the
 // key.
-func TestAttack_A6_ACopySourceIsTakenLiterally(t *testing.T) {
-	b := newBench(t).fill("k", "../k", "a%2fb", "k?versionId=1")
-	b.want(200, b.do("PUT", "/other", ""))
+func TestAttack_A6_CopySourceIsLiteral(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k", "../k", "a%2fb", "k?versionId=1")
+	b.wantStatus(200, b.do("PUT", "/other", ""))
 	for source, key := range map[string]string{
 		"/docs/../k":              "../k",
 		"docs/%2e%2e/k":           "../k",
@@ -96,15 +96,15 @@ func TestAttack_A6_ACopySourceIsTakenLiterally(t *testing.T) {
 }
 
 // Without a valid signature, a caller cannot determine whether an object or an access key exists.
-func TestAttack_A16_NothingShowsWithoutASignature(t *testing.T) {
-	b := newBench(t).fill("there")
+func TestAttack_A16_BadSignatureRevealsNothing(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("there")
 	etag := b.engine.objects["docs/there"].ETag
 	var first string
 	for _, key := range []string{"there", "nowhere"} {
 		for _, bucket := range []string{"docs", "nobucket"} {
 			for _, header := range []string{"If-Match", "If-None-Match", "If-Range"} {
 				for _, access := range []string{testCredentials.AccessKey, "AKIANOBODY"} {
-					r := b.request("GET", "/"+bucket+"/"+key, "", header, quote(etag), "Range", "bytes=0-0")
+					r := b.request("GET", "/"+bucket+"/"+key, "", header, quoteETag(etag), "Range", "bytes=0-0")
 					sigv4.Sign(r, sigv4.Credentials{AccessKey: access, SecretKey: "wrong"}, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
 					got := b.send(r)
 					seen := got.Status + got.code() + got.message() + got.Header.Get("ETag") + got.Header.Get("Last-Modified")
@@ -120,11 +120,11 @@ func TestAttack_A16_NothingShowsWithoutASignature(t *testing.T) {
 	}
 }
 
-func TestABucketIsMadeAgainInUSEast1Only(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.Region = "eu-west-1" })
+func TestRecreateBucketFailsOutsideUSEast1(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.Region = "eu-west-1" })
 	for _, want := range []int{200, 409} {
 		r := b.request("PUT", "/docs", "")
 		sigv4.Sign(r, testCredentials, "eu-west-1", "s3", testTime, sigv4.UnsignedPayload)
-		b.want(want, b.send(r))
+		b.wantStatus(want, b.send(r))
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // getObjectAttributes implements GetObjectAttributes.
 func (c *call) getObjectAttributes() error {
-	wanted, err := c.wantedAttributes()
+	wanted, err := c.requestedAttributes()
 	if err != nil {
 		return err
 	}
@@ -22,12 +22,12 @@ func (c *call) getObjectAttributes() error {
 	if req.VersionID, err = c.versionID(); err != nil {
 		return err
 	}
-	if err := c.readEncryption(); err != nil {
+	if err := c.parseReadEncryption(); err != nil {
 		return err
 	}
 	plaintext := wanted["Checksum"] || wanted["ObjectParts"] // both reveal checksums of the plaintext
 	req.Customer, req.WithParts, req.Checksums = c.customer, wanted["ObjectParts"], plaintext
-	limit, after, err := c.partsPage()
+	limit, after, err := c.parsePartsPage()
 	if err != nil {
 		return err
 	}
@@ -36,15 +36,15 @@ func (c *call) getObjectAttributes() error {
 		return err
 	}
 	defer rd.Close()
-	if err := c.confirm(&rd.Info); err != nil {
+	if err := c.reauthorizeObject(&rd.Info); err != nil {
 		return err
 	}
 	if plaintext {
-		if err := c.permitMaster(policy.KMSDecrypt, rd.SSE); err != nil {
+		if err := c.authorizeMasterKey(policy.KMSDecrypt, rd.SSE); err != nil {
 			return err
 		}
 	}
-	c.accessed(&rd.Info, notification.ObjectAccessedAttributes)
+	c.publishAccessEvent(&rd.Info, notification.ObjectAccessedAttributes)
 	h := newHeaders(c.w.Header())
 	h.set("Last-Modified", rd.Modified.UTC().Format(http.TimeFormat))
 	if rd.VersionID != "" {
@@ -78,17 +78,17 @@ func (c *call) getObjectAttributes() error {
 }
 
 // parsePartsPage returns the maximum number of parts to list and the part number to start after.
-func (c *call) partsPage() (limit, after int, err error) {
+func (c *call) parsePartsPage() (limit, after int, err error) {
 	limit = object.MaxListKeys
 	if v := c.header("X-Amz-Max-Parts"); v != "" {
 		if limit, err = strconv.Atoi(v); err != nil || limit < 0 {
-			return 0, 0, wrongArgument("x-amz-max-parts", v, "Argument x-amz-max-parts must be an integer between 0 and 2147483647")
+			return 0, 0, invalidArgumentValue("x-amz-max-parts", v, "Argument x-amz-max-parts must be an integer between 0 and 2147483647")
 		}
 		limit = min(limit, object.MaxListKeys)
 	}
 	if v := c.header("X-Amz-Part-Number-Marker"); v != "" {
 		if after, err = strconv.Atoi(v); err != nil || after < 0 {
-			return 0, 0, wrongArgument("x-amz-part-number-marker", v, "Argument x-amz-part-number-marker must be an integer between 0 and 2147483647")
+			return 0, 0, invalidArgumentValue("x-amz-part-number-marker", v, "Argument x-amz-part-number-marker must be an integer between 0 and 2147483647")
 		}
 	}
 	return limit, after, nil
@@ -117,7 +117,7 @@ func writeParts(x *xmlio.Writer, parts []object.PartInfo, limit, after int) {
 	x.Close("ObjectParts")
 }
 
-func (c *call) wantedAttributes() (map[string]bool, error) {
+func (c *call) requestedAttributes() (map[string]bool, error) {
 	wanted := map[string]bool{}
 	for _, v := range c.r.Header["X-Amz-Object-Attributes"] {
 		for name := range strings.SplitSeq(v, ",") {

@@ -17,15 +17,15 @@ func TestAuditMarksFailureBeforeAuthorization(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = log.Close() })
-	b := newBench(t, func(c *Config) { c.Audit = log }).fill()
+	b := newTestServer(t, func(c *Config) { c.Audit = log }).createDocsBucket()
 	b.engine.fail = map[string]error{"Put": kind.New(kind.Timeout, "no response")}
-	b.want(503, b.do("PUT", "/docs/k", "x"))
+	b.wantStatus(503, b.do("PUT", "/docs/k", "x"))
 
 	b.engine.fail = map[string]error{"Bucket": kind.New(kind.Timeout, "no response"), "HeadBucket": kind.New(kind.Timeout, "no response")}
-	b.want(503, b.deleteKeys("<Delete><Object><Key>k</Key></Object></Delete>"))
+	b.wantStatus(503, b.deleteKeys("<Delete><Object><Key>k</Key></Object></Delete>"))
 
 	for op, want := range map[string]bool{"PutObject": false, "DeleteObjects": true} {
-		var found audit.Found
+		var found audit.SearchResult
 		for deadline := time.Now().Add(time.Minute); len(found.Lines) == 0; time.Sleep(10 * time.Millisecond) {
 			if found, err = log.Search(audit.Filter{Operation: op}); err != nil || time.Now().After(deadline) {
 				t.Fatalf("no line for %s; error: %v", op, err)

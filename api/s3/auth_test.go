@@ -18,7 +18,7 @@ type tampering struct {
 }
 
 // flipHexDigit changes the hexadecimal digit at index i.
-func flip(s string, i int) string {
+func flipHexDigit(s string, i int) string {
 	b := []byte(s)
 	if b[i] == '0' {
 		b[i] = '1'
@@ -39,13 +39,13 @@ var tamperings = []tampering{
 	{"one bit of the signature", func(r *http.Request) {
 		signHeader(testCredentials)(r)
 		h := r.Header.Get("Authorization")
-		r.Header.Set("Authorization", flip(h, len(h)-1))
+		r.Header.Set("Authorization", flipHexDigit(h, len(h)-1))
 	}},
 	{"unsigned streaming with a bad signature", func(r *http.Request) {
 		r.Header.Set("X-Amz-Decoded-Content-Length", "0")
 		sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.StreamingUnsigned)
 		h := r.Header.Get("Authorization")
-		r.Header.Set("Authorization", flip(h, len(h)-1))
+		r.Header.Set("Authorization", flipHexDigit(h, len(h)-1))
 	}},
 	{"a header that is not signed", func(r *http.Request) {
 		signHeader(testCredentials)(r)
@@ -58,7 +58,7 @@ var tamperings = []tampering{
 	{"presigned, one bit of the signature", func(r *http.Request) {
 		u := sigv4.Presign(r, testCredentials, "us-east-1", "s3", testTime, time.Minute)
 		i := strings.Index(u.RawQuery, "X-Amz-Signature=") + len("X-Amz-Signature=")
-		u.RawQuery = flip(u.RawQuery, i+5)
+		u.RawQuery = flipHexDigit(u.RawQuery, i+5)
 		r.URL = u
 	}},
 	{"presigned and expired", func(r *http.Request) {
@@ -69,19 +69,19 @@ var tamperings = []tampering{
 // Every route returns 403 for every kind of invalid authentication, without calling the engine. The
 // requests have conditional and range headers, which would reveal the object if they were evaluated
 // first (A16).
-func TestAttack_A1_NoRouteWorksWithoutASignature(t *testing.T) {
+func TestAttack_A1_AllRoutesRequireSignature(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	b := newBench(t).fill("some/key", "source")
+	b := newTestServer(t).createDocsBucket("some/key", "source")
 	etag := b.engine.objects["docs/some/key"].ETag
 	b.resetCalls()
 	before := len(b.engine.objects)
 	answers := map[string]string{}
 	for _, rt := range append(routes(), route{op: "Unknown", method: "PATCH", level: levelObject}) {
-		target, header := sample(rt)
+		target, header := sampleRequest(rt)
 		for _, how := range tamperings {
 			r := b.request(rt.method, target, "", "If-None-Match", `"`+etag+`"`, "Range", "bytes=9999-")
-			if rt.open { // preflights are unauthenticated and reveal only the CORS rules
+			if rt.public { // preflights are unauthenticated and reveal only the CORS rules
 				r.Header.Set("Origin", "https://evil.example")
 				r.Header.Set("Access-Control-Request-Method", "PUT")
 			}
@@ -96,7 +96,7 @@ func TestAttack_A1_NoRouteWorksWithoutASignature(t *testing.T) {
 			if got.Header.Get("ETag")+got.Header.Get("Last-Modified")+got.Header.Get("Content-Range") != "" {
 				t.Errorf("%s with %s reveals object metadata: %v", rt.op, how.name, got.Header)
 			}
-			if rt.open {
+			if rt.public {
 				b.resetCalls()
 			}
 			if rt.op == "PutObject" {
@@ -104,8 +104,8 @@ func TestAttack_A1_NoRouteWorksWithoutASignature(t *testing.T) {
 			}
 		}
 	}
-	if len(b.calls()) > 0 {
-		t.Errorf("the engine was called: %v", b.calls())
+	if len(b.engineCalls()) > 0 {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
 	if len(b.engine.objects) != before {
 		t.Error("something was stored")
@@ -118,23 +118,23 @@ func TestAttack_A1_NoRouteWorksWithoutASignature(t *testing.T) {
 
 // This is the control for the previous test: with a valid signature, the same requests are not
 // denied.
-func TestEveryRouteWorksWithASignature(t *testing.T) {
-	b := newBench(t).fill("some/key", "source")
+func TestAllRoutesAcceptValidSignature(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("some/key", "source")
 	for _, rt := range routes() {
-		target, header := sample(rt)
+		target, header := sampleRequest(rt)
 		r := b.request(rt.method, target, "")
 		for k := range header {
 			r.Header.Set(k, header.Get(k))
 		}
 		signHeader(testCredentials)(r)
-		if got := b.send(r); got.StatusCode == 403 && !rt.open {
+		if got := b.send(r); got.StatusCode == 403 && !rt.public {
 			t.Errorf("%s (%s %s): got %d %s", rt.op, rt.method, target, got.StatusCode, got.body)
 		}
 	}
 }
 
-func TestAttack_A4_ArgumentsGivenTwiceAreRefused(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestAttack_A4_DuplicateQueryParametersRejected(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	b.resetCalls()
 	for _, q := range []string{"versionId=null&versionId=null", "versionId=a&version%49d=b", "response-content-type=a&response-content-type=b"} {
 		b.wantError(400, "InvalidArgument", b.do("GET", "/docs/k?"+q, ""))
@@ -142,13 +142,13 @@ func TestAttack_A4_ArgumentsGivenTwiceAreRefused(t *testing.T) {
 	for _, q := range []string{"a=%zz", "a=1;b=2", "prefix=%ff", "%ff=1"} {
 		b.wantError(400, "InvalidURI", b.do("GET", "/docs?"+q, ""))
 	}
-	if len(b.calls()) > 0 {
-		t.Errorf("the engine was called: %v", b.calls())
+	if len(b.engineCalls()) > 0 {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
 }
 
-func TestARequestForAnotherRegionIsToldTheRightOne(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.Region = "eu-central-1" })
+func TestWrongRegionErrorIncludesRegion(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.Region = "eu-central-1" })
 	r := b.request("GET", "/", "")
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
 	got := b.wantError(400, "AuthorizationHeaderMalformed", b.send(r))
@@ -158,18 +158,18 @@ func TestARequestForAnotherRegionIsToldTheRightOne(t *testing.T) {
 }
 
 // SDKs move x-amz- headers into the query of a presigned URL, where they must have the same effect.
-func TestPresignedArgumentsCountAsHeaders(t *testing.T) {
-	b := newBench(t).fill()
+func TestPresignedQueryParametersActAsHeaders(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	presigned := func(method, target string, pairs ...string) reply {
 		r := b.request(method, target, "", pairs...)
 		r.URL = sigv4.Presign(r, testCredentials, "us-east-1", "s3", testTime, time.Minute)
 		return b.send(r)
 	}
-	b.want(200, presigned("PUT", "/docs/k?x-amz-meta-colour=blue&X-Amz-Acl=private"))
+	b.wantStatus(200, presigned("PUT", "/docs/k?x-amz-meta-colour=blue&X-Amz-Acl=private"))
 	if m := b.engine.lastPut.Metadata; m["colour"] != "blue" {
 		t.Errorf("metadata %v", m)
 	}
-	got := b.want(200, presigned("PUT", "/docs/k?x-amz-server-side-encryption=AES256"))
+	got := b.wantStatus(200, presigned("PUT", "/docs/k?x-amz-server-side-encryption=AES256"))
 	if b.engine.lastPut.SSE.Method != seal.SSES3 || got.Header.Get("x-amz-server-side-encryption") != "AES256" {
 		t.Errorf("SSE-S3 was asked for: %+v, answer %v", b.engine.lastPut.SSE, got.Header)
 	}
@@ -179,7 +179,7 @@ func TestPresignedArgumentsCountAsHeaders(t *testing.T) {
 	b.wantError(400, "InvalidArgument", presigned("PUT", "/docs/k?x-amz-copy-source=docs/k"))
 	b.wantError(400, "InvalidRequest", presigned("PUT", "/docs/k?x-amz-server-side-encryption-customer-key=abc"))
 	// A condition in the signed query overrides the request headers.
-	b.want(200, presigned("PUT", "/docs/new?If-None-Match=*"))
+	b.wantStatus(200, presigned("PUT", "/docs/new?If-None-Match=*"))
 	b.wantError(412, "PreconditionFailed", presigned("PUT", "/docs/new?If-None-Match=*"))
 	b.wantError(412, "PreconditionFailed", presigned("PUT", "/docs/new?If-Match=other", "If-Match", "*"))
 	// SDKs move headers to the query but still list them as signed headers.
@@ -189,7 +189,7 @@ func TestPresignedArgumentsCountAsHeaders(t *testing.T) {
 		if !sends {
 			r.Header.Del("x-amz-meta-colour")
 		}
-		b.want(200, b.send(r))
+		b.wantStatus(200, b.send(r))
 		if m := b.engine.lastPut.Metadata; m["colour"] != "red" {
 			t.Errorf("metadata %v", m)
 		}
@@ -197,11 +197,11 @@ func TestPresignedArgumentsCountAsHeaders(t *testing.T) {
 	// In a header-signed request, x-amz- parameters are ignored, except that an SSE-C key is
 	// rejected.
 	b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/k?x-amz-server-side-encryption-customer-key=abc", ""))
-	b.want(200, b.do("PUT", "/docs/k?x-amz-acl=public-read", ""))
+	b.wantStatus(200, b.do("PUT", "/docs/k?x-amz-acl=public-read", ""))
 }
 
-func TestAttack_A2_UnsignedAmzHeadersAreRefused(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestAttack_A2_UnsignedAmzHeadersRejected(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	b.resetCalls()
 	for _, name := range []string{
 		"x-amz-copy-source", "x-amz-acl", "x-amz-grant-read", "x-amz-tagging", "x-amz-storage-class", "x-amz-metadata-directive", "x-amz-meta-a",
@@ -227,7 +227,7 @@ func TestAttack_A2_UnsignedAmzHeadersAreRefused(t *testing.T) {
 			}
 		}
 	}
-	if len(b.calls()) > 0 {
-		t.Errorf("the engine was called: %v", b.calls())
+	if len(b.engineCalls()) > 0 {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
 }

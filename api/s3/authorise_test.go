@@ -15,7 +15,7 @@ import (
 
 // awsRequiredActions lists the actions that each operation requires, according to the AWS Service
 // Authorization Reference. Actions required by specific headers are tested separately.
-var actionsOfAWS = map[string]string{
+var awsRequiredActions = map[string]string{
 	"ListBuckets": "ListAllMyBuckets", "CreateBucket": "CreateBucket", "DeleteBucket": "DeleteBucket", "HeadBucket": "ListBucket",
 	"ListObjects": "ListBucket", "ListObjectsV2": "ListBucket", "ListObjectVersions": "ListBucketVersions", "ListMultipartUploads": "ListBucketMultipartUploads",
 	"GetBucketAcl": "GetBucketAcl", "PutBucketAcl": "PutBucketAcl",
@@ -46,7 +46,7 @@ var actionsOfAWS = map[string]string{
 
 // userWithPolicy returns a user in the root account that has the given policy, or no policy if
 // document is empty.
-func userWith(t testing.TB, document string) *access.Identity {
+func userWithPolicy(t testing.TB, document string) *access.Identity {
 	t.Helper()
 	who := &access.Identity{Account: rootAccount, Principal: policy.Principal{
 		Type: policy.User, Account: rootAccount.ID, CanonicalID: rootAccount.Canonical, ARN: access.ARN(rootAccount.ID, "user", "/", "ann"), Name: "ann", ID: "AIDAANN"}}
@@ -62,7 +62,7 @@ func userWith(t testing.TB, document string) *access.Identity {
 
 // allowPolicy returns a policy with one Allow statement for all resources. field is "Action" or
 // "NotAction".
-func allow(field string, actions ...string) string {
+func allowPolicy(field string, actions ...string) string {
 	for i, a := range actions {
 		actions[i] = `"s3:` + a + `"`
 	}
@@ -70,15 +70,15 @@ func allow(field string, actions ...string) string {
 }
 
 // withOtherIdentity returns an option that assigns the access key AKIAOTHER to identity.
-func as(who *access.Identity) func(*Config) {
+func withOtherIdentity(identity *access.Identity) func(*Config) {
 	return func(c *Config) {
 		c.Credentials = func(ctx context.Context, key string) (sigv4.Credentials, bool, error) {
 			if key == otherCredentials.AccessKey {
 				out := otherCredentials
-				out.Who = who
+				out.Who = identity
 				return out, true, nil
 			}
-			return lookup(ctx, key)
+			return lookupTestCredentials(ctx, key)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func as(who *access.Identity) func(*Config) {
 var otherCredentials = sigv4.Credentials{AccessKey: "AKIAOTHER", SecretKey: "the secret of the other one"}
 
 // doAs sends a request signed with c, or an anonymous request if c is nil.
-func (b *bench) doAs(c *sigv4.Credentials, method, target, body string, pairs ...string) reply {
+func (b *testServer) doAs(c *sigv4.Credentials, method, target, body string, pairs ...string) reply {
 	b.t.Helper()
 	r := b.request(method, target, body, pairs...)
 	if c != nil {
@@ -97,11 +97,11 @@ func (b *bench) doAs(c *sigv4.Credentials, method, target, body string, pairs ..
 
 // tryRoute sends a sample request for rt to a new server on which AKIAOTHER belongs to identity,
 // and reports whether it was denied. For DeleteObjects the denial is inside a 200 response.
-func try(t *testing.T, rt route, who *access.Identity, c *sigv4.Credentials) (refused bool, got reply) {
+func tryRoute(t *testing.T, rt route, identity *access.Identity, c *sigv4.Credentials) (denied bool, got reply) {
 	t.Helper()
-	b := newBench(t, as(who)).fill("some/key", "source")
+	b := newTestServer(t, withOtherIdentity(identity)).createDocsBucket("some/key", "source")
 	b.resetCalls()
-	target, header := sample(rt)
+	target, header := sampleRequest(rt)
 	var pairs []string
 	for k := range header {
 		pairs = append(pairs, k, header.Get(k))
@@ -115,46 +115,46 @@ func try(t *testing.T, rt route, who *access.Identity, c *sigv4.Credentials) (re
 	if rt.op == "DeleteObjects" && got.StatusCode == 200 {
 		return strings.Contains(got.body, "<Code>AccessDenied</Code>"), got
 	}
-	refused = got.StatusCode == 403
-	for _, call := range b.calls() {
-		if refused && call != "Stat" { // authorization may look up the object
+	denied = got.StatusCode == 403
+	for _, call := range b.engineCalls() {
+		if denied && call != "Stat" { // authorization may look up the object
 			t.Errorf("%s is refused and calls %s", rt.op, call)
 		}
 	}
-	return refused, got
+	return denied, got
 }
 
 // Each operation is tried without credentials, with a wrong signature, with no permissions, with
 // all but one required action, and with exactly the required actions.
-func TestEveryOperationIsAuthorised(t *testing.T) {
+func TestEveryOperationIsAuthorized(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}
 	for _, rt := range routes() {
 		seen[rt.op] = true
-		if rt.run == nil || rt.open {
+		if rt.run == nil || rt.public {
 			continue
 		}
-		actions := strings.Fields(actionsOfAWS[rt.op])
+		actions := strings.Fields(awsRequiredActions[rt.op])
 		if len(actions) == 0 {
 			t.Errorf("%s is not in the table of this test", rt.op)
 			continue
 		}
 		wrong := otherCredentials
 		wrong.SecretKey = "a wrong one"
-		may := userWith(t, allow("Action", actions...))
+		may := userWithPolicy(t, allowPolicy("Action", actions...))
 		for name, row := range map[string]struct {
 			who *access.Identity
 			c   *sigv4.Credentials
 		}{
 			"no credentials":  {may, nil},
 			"wrong signature": {may, &wrong},
-			"no policy":       {userWith(t, ""), &otherCredentials},
-			"another account": {rootOf(otherAccount), &otherCredentials},
+			"no policy":       {userWithPolicy(t, ""), &otherCredentials},
+			"another account": {rootIdentity(otherAccount), &otherCredentials},
 		} {
 			if rt.op == "ListBuckets" && name == "another account" || rt.op == opCreateBucket && name == "another account" {
 				continue // every account can list and create its own buckets
 			}
-			if refused, got := try(t, rt, row.who, row.c); !refused {
+			if refused, got := tryRoute(t, rt, row.who, row.c); !refused {
 				t.Errorf("%s, %s: got %d %s", rt.op, name, got.StatusCode, got.body)
 			}
 		}
@@ -162,15 +162,15 @@ func TestEveryOperationIsAuthorised(t *testing.T) {
 			if rt.op == "ListBuckets" {
 				break // without this permission, it returns a filtered list
 			}
-			if refused, got := try(t, rt, userWith(t, allow("NotAction", strings.Fields(actionsOfAWS[rt.op])[i])), &otherCredentials); !refused {
+			if refused, got := tryRoute(t, rt, userWithPolicy(t, allowPolicy("NotAction", strings.Fields(awsRequiredActions[rt.op])[i])), &otherCredentials); !refused {
 				t.Errorf("%s, all but one: got %d %s", rt.op, got.StatusCode, got.body)
 			}
 		}
-		if refused, got := try(t, rt, may, &otherCredentials); refused {
+		if refused, got := tryRoute(t, rt, may, &otherCredentials); refused {
 			t.Errorf("%s, allowed: got %d %s", rt.op, got.StatusCode, got.body)
 		}
 	}
-	for op := range actionsOfAWS {
+	for op := range awsRequiredActions {
 		if !seen[op] {
 			t.Errorf("%s has no route", op)
 		}
@@ -178,20 +178,20 @@ func TestEveryOperationIsAuthorised(t *testing.T) {
 }
 
 // Unimplemented operations return 403 to anonymous callers instead of 501.
-func TestUnbuiltOperationsAreNothingToTheAnonymous(t *testing.T) {
-	b := newBench(t).fill()
+func TestUnimplementedOperationsDenyAnonymous(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	for _, rt := range routes() {
 		if rt.run != nil {
 			continue
 		}
-		target, _ := sample(rt)
+		target, _ := sampleRequest(rt)
 		if got := b.doAs(nil, rt.method, target, ""); got.StatusCode != 403 {
 			t.Errorf("%s: got %d", rt.op, got.StatusCode)
 		}
 	}
 }
 
-func TestHeadersOfAWriteNeedTheirActions(t *testing.T) {
+func TestWriteHeadersRequirePermissions(t *testing.T) {
 	for _, row := range []struct{ header, value, action string }{
 		{"x-amz-tagging", "a=1", "PutObjectTagging"},
 		{"x-amz-acl", "public-read", "PutObjectAcl"},
@@ -203,9 +203,9 @@ func TestHeadersOfAWriteNeedTheirActions(t *testing.T) {
 			pairs = append(pairs, "x-amz-object-lock-retain-until-date", testTime.AddDate(0, 0, 9).Format("2006-01-02T15:04:05Z"))
 		}
 		for _, op := range []struct{ method, target string }{{"PUT", "/docs/k"}, {"POST", "/docs/k?uploads"}} {
-			for may, document := range map[bool]string{false: allow("Action", "PutObject"), true: allow("Action", "PutObject", row.action)} {
-				b := newBench(t, as(userWith(t, document)))
-				b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-bucket-object-lock-enabled", "true"))
+			for may, document := range map[bool]string{false: allowPolicy("Action", "PutObject"), true: allowPolicy("Action", "PutObject", row.action)} {
+				b := newTestServer(t, withOtherIdentity(userWithPolicy(t, document)))
+				b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-bucket-object-lock-enabled", "true"))
 				if got := b.doAs(&otherCredentials, op.method, op.target, "", pairs...); got.StatusCode == 403 == may {
 					t.Errorf("%s %s with %s, allowed %v: got %d %s", op.method, op.target, row.header, may, got.StatusCode, got.body)
 				}
@@ -216,30 +216,30 @@ func TestHeadersOfAWriteNeedTheirActions(t *testing.T) {
 
 // docsBucketPolicy returns a bucket policy with one statement that covers the bucket "docs" and its
 // objects.
-func policyFor(effect, principal, action string) string {
+func docsBucketPolicy(effect, principal, action string) string {
 	return fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"%s","Principal":%s,"Action":"%s","Resource":["arn:aws:s3:::docs","arn:aws:s3:::docs/*"]}]}`, effect, principal, action)
 }
 
 const (
-	everybody = `"*"`
-	everyS3   = "s3:*"
+	anyPrincipal = `"*"`
+	allS3Actions = "s3:*"
 )
 
-func TestBucketPoliciesDecide(t *testing.T) {
+func TestBucketPolicyControlsAccess(t *testing.T) {
 	alt := `{"AWS":"` + access.RootARN(otherAccount.ID) + `"}`
 	for _, row := range []struct {
 		name, document         string
 		anonymous, other, root int // expected status of a GET
 	}{
 		{"none", "", 403, 403, 200},
-		{"everybody", policyFor("Allow", everybody, "s3:GetObject"), 200, 200, 200},
-		{"the other account", policyFor("Allow", alt, "s3:Get*"), 403, 200, 200},
-		{"something else", policyFor("Allow", everybody, "s3:PutObject"), 403, 403, 200},
-		{"a denial binds the owner", policyFor("Deny", everybody, everyS3), 403, 403, 403},
+		{"everybody", docsBucketPolicy("Allow", anyPrincipal, "s3:GetObject"), 200, 200, 200},
+		{"the other account", docsBucketPolicy("Allow", alt, "s3:Get*"), 403, 200, 200},
+		{"something else", docsBucketPolicy("Allow", anyPrincipal, "s3:PutObject"), 403, 403, 200},
+		{"a denial binds the owner", docsBucketPolicy("Deny", anyPrincipal, allS3Actions), 403, 403, 403},
 	} {
-		b := newBench(t, as(rootOf(otherAccount))).fill("k")
+		b := newTestServer(t, withOtherIdentity(rootIdentity(otherAccount))).createDocsBucket("k")
 		if row.document != "" {
-			b.want(204, b.do("PUT", "/docs?policy", row.document))
+			b.wantStatus(204, b.do("PUT", "/docs?policy", row.document))
 		}
 		for who, got := range map[string][2]int{
 			"nobody": {b.doAs(nil, "GET", "/docs/k", "").StatusCode, row.anonymous},
@@ -251,111 +251,111 @@ func TestBucketPoliciesDecide(t *testing.T) {
 			}
 		}
 		// The owner's root user can always delete the policy.
-		b.want(204, b.do("DELETE", "/docs?policy", ""))
-		b.want(200, b.do("GET", "/docs/k", ""))
+		b.wantStatus(204, b.do("DELETE", "/docs?policy", ""))
+		b.wantStatus(200, b.do("GET", "/docs/k", ""))
 	}
 }
 
 // A principal ARN without an account ID refers to the bucket owner's account.
-func TestPrincipalsWithoutAnAccountAreOfTheOwners(t *testing.T) {
-	b := newBench(t, as(userWith(t, ""))).fill("k")
-	b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", `{"AWS":"arn:aws:iam:::user/ann"}`, "s3:GetObject")))
-	b.want(200, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
-	b.want(200, b.do("GET", "/docs/k", ""))
-	b.want(403, b.doAs(nil, "GET", "/docs/k", ""))
+func TestPrincipalDefaultsToOwnerAccount(t *testing.T) {
+	b := newTestServer(t, withOtherIdentity(userWithPolicy(t, ""))).createDocsBucket("k")
+	b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", `{"AWS":"arn:aws:iam:::user/ann"}`, "s3:GetObject")))
+	b.wantStatus(200, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
+	b.wantStatus(200, b.do("GET", "/docs/k", ""))
+	b.wantStatus(403, b.doAs(nil, "GET", "/docs/k", ""))
 }
 
-func TestASessionOfARoleCanBeAPrincipal(t *testing.T) {
-	who := userWith(t, "")
+func TestRoleSessionAsPrincipal(t *testing.T) {
+	who := userWithPolicy(t, "")
 	who.Type, who.ID, who.ARN, who.SessionARN = policy.AssumedRole, "AROAR:s", access.ARN(rootAccount.ID, "role", "/", "r"), "arn:aws:sts::"+rootAccount.ID+":assumed-role/r/s"
-	b := newBench(t, as(who)).fill("k")
+	b := newTestServer(t, withOtherIdentity(who)).createDocsBucket("k")
 	for arn, status := range map[string]int{who.SessionARN: 200, who.SessionARN + "2": 403} {
-		b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", `{"AWS":"`+arn+`"}`, "s3:GetObject")))
-		b.want(status, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
+		b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", `{"AWS":"`+arn+`"}`, "s3:GetObject")))
+		b.wantStatus(status, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
 	}
-	b.wantError(400, "MalformedPolicy", b.do("PUT", "/docs?policy", policyFor("Allow", `{"AWS":"arn:aws:sts::999999999999:assumed-role/r/s"}`, "s3:GetObject")))
+	b.wantError(400, "MalformedPolicy", b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", `{"AWS":"arn:aws:sts::999999999999:assumed-role/r/s"}`, "s3:GetObject")))
 }
 
 func TestPublicAccessBlocks(t *testing.T) {
 	block := func(name string) string {
 		return "<PublicAccessBlockConfiguration><" + name + ">true</" + name + "></PublicAccessBlockConfiguration>"
 	}
-	public := policyFor("Allow", everybody, "s3:GetObject")
-	b := newBench(t, as(rootOf(otherAccount))).fill("k")
-	b.want(204, b.do("PUT", "/docs?policy", public))
-	b.want(200, b.doAs(nil, "GET", "/docs/k", ""))
-	b.want(200, b.do("PUT", "/docs?publicAccessBlock", block("RestrictPublicBuckets")))
+	public := docsBucketPolicy("Allow", anyPrincipal, "s3:GetObject")
+	b := newTestServer(t, withOtherIdentity(rootIdentity(otherAccount))).createDocsBucket("k")
+	b.wantStatus(204, b.do("PUT", "/docs?policy", public))
+	b.wantStatus(200, b.doAs(nil, "GET", "/docs/k", ""))
+	b.wantStatus(200, b.do("PUT", "/docs?publicAccessBlock", block("RestrictPublicBuckets")))
 	b.wantError(403, "AccessDenied", b.doAs(nil, "GET", "/docs/k", ""))
 	b.wantError(403, "AccessDenied", b.doAs(&otherCredentials, "GET", "/docs/k", ""))
-	b.want(200, b.do("GET", "/docs/k", ""))
-	b.want(200, b.do("PUT", "/docs?publicAccessBlock", block("BlockPublicPolicy")))
+	b.wantStatus(200, b.do("GET", "/docs/k", ""))
+	b.wantStatus(200, b.do("PUT", "/docs?publicAccessBlock", block("BlockPublicPolicy")))
 	b.wantError(403, "AccessDenied", b.do("PUT", "/docs?policy", public))
-	b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", `{"AWS":"`+otherAccount.ID+`"}`, "s3:GetObject")))
+	b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", `{"AWS":"`+otherAccount.ID+`"}`, "s3:GetObject")))
 
-	b = newBench(t, as(rootOf(otherAccount)))
-	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter"))
-	b.want(200, b.do("PUT", "/docs/k", "k", "x-amz-acl", "public-read"))
-	b.want(200, b.doAs(nil, "GET", "/docs/k", ""))
-	b.want(200, b.do("PUT", "/docs?publicAccessBlock", block("IgnorePublicAcls")))
+	b = newTestServer(t, withOtherIdentity(rootIdentity(otherAccount)))
+	b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter"))
+	b.wantStatus(200, b.do("PUT", "/docs/k", "k", "x-amz-acl", "public-read"))
+	b.wantStatus(200, b.doAs(nil, "GET", "/docs/k", ""))
+	b.wantStatus(200, b.do("PUT", "/docs?publicAccessBlock", block("IgnorePublicAcls")))
 	b.wantError(403, "AccessDenied", b.doAs(nil, "GET", "/docs/k", ""))
-	b.want(200, b.do("PUT", "/docs?publicAccessBlock", block("BlockPublicAcls")))
+	b.wantStatus(200, b.do("PUT", "/docs?publicAccessBlock", block("BlockPublicAcls")))
 	b.wantError(403, "AccessDenied", b.do("PUT", "/docs/l", "l", "x-amz-acl", "public-read"))
 	b.wantError(403, "AccessDenied", b.do("PUT", "/docs?acl", "", "x-amz-acl", "public-read"))
 }
 
-func TestListsCountOnlyWhereTheyAreOn(t *testing.T) {
-	b := newBench(t, as(rootOf(otherAccount)))
-	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read-write"))
-	b.want(200, b.doAs(&otherCredentials, "PUT", "/docs/theirs", "theirs"))
+func TestACLsApplyOnlyWhenEnabled(t *testing.T) {
+	b := newTestServer(t, withOtherIdentity(rootIdentity(otherAccount)))
+	b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read-write"))
+	b.wantStatus(200, b.doAs(&otherCredentials, "PUT", "/docs/theirs", "theirs"))
 	b.wantError(403, "AccessDenied", b.do("GET", "/docs/theirs", "")) // the writer owns it
-	b.want(200, b.do("GET", "/docs/theirs?tagging", ""))              // but the bucket owner controls its tags
+	b.wantStatus(200, b.do("GET", "/docs/theirs?tagging", ""))        // but the bucket owner controls its tags
 	b.wantError(403, "AccessDenied", b.doAs(&otherCredentials, "GET", "/docs/theirs?tagging", ""))
-	b.want(200, b.doAs(nil, "GET", "/docs", ""))
-	b.want(200, b.doAs(nil, "PUT", "/docs/nobodys", "x"))
-	b.want(200, b.do("PUT", "/docs/open", "open", "x-amz-acl", "public-read"))
-	b.want(200, b.doAs(nil, "GET", "/docs/open", ""))
+	b.wantStatus(200, b.doAs(nil, "GET", "/docs", ""))
+	b.wantStatus(200, b.doAs(nil, "PUT", "/docs/nobodys", "x"))
+	b.wantStatus(200, b.do("PUT", "/docs/open", "open", "x-amz-acl", "public-read"))
+	b.wantStatus(200, b.doAs(nil, "GET", "/docs/open", ""))
 	b.wantError(403, "AccessDenied", b.doAs(nil, "GET", "/docs/open?acl", ""))
-	b.want(200, b.do("PUT", "/docs?acl", "", "x-amz-acl", "private"))
-	b.want(200, b.do("PUT", "/docs?ownershipControls", `<OwnershipControls><Rule><ObjectOwnership>BucketOwnerEnforced</ObjectOwnership></Rule></OwnershipControls>`))
-	b.want(200, b.do("GET", "/docs/theirs", ""))
+	b.wantStatus(200, b.do("PUT", "/docs?acl", "", "x-amz-acl", "private"))
+	b.wantStatus(200, b.do("PUT", "/docs?ownershipControls", `<OwnershipControls><Rule><ObjectOwnership>BucketOwnerEnforced</ObjectOwnership></Rule></OwnershipControls>`))
+	b.wantStatus(200, b.do("GET", "/docs/theirs", ""))
 	b.wantError(403, "AccessDenied", b.doAs(&otherCredentials, "GET", "/docs/theirs", ""))
 	b.wantError(403, "AccessDenied", b.doAs(nil, "GET", "/docs/open", ""))
 	b.wantError(400, "AccessControlListNotSupported", b.do("PUT", "/docs/open?acl", "", "x-amz-acl", "private"))
-	b.want(200, b.do("PUT", "/docs/k", "k", "x-amz-acl", "private")) // accepted because it is a no-op
+	b.wantStatus(200, b.do("PUT", "/docs/k", "k", "x-amz-acl", "private")) // accepted because it is a no-op
 }
 
-func TestListsShowTheNamesThatAccountsHaveNow(t *testing.T) {
-	b := newBench(t)
-	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read"))
+func TestACLShowsCurrentAccountNames(t *testing.T) {
+	b := newTestServer(t)
+	b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read"))
 	info := b.engine.buckets["docs"]
 	info.Documents[settingACL] = bytes.ReplaceAll(info.Documents[settingACL], []byte(">root<"), []byte(">before<"))
-	if got := b.want(200, b.do("GET", "/docs?acl", "")); strings.Contains(got.body, "before") || strings.Count(got.body, "<DisplayName>root<") != 2 {
+	if got := b.wantStatus(200, b.do("GET", "/docs?acl", "")); strings.Contains(got.body, "before") || strings.Count(got.body, "<DisplayName>root<") != 2 {
 		t.Error(got.body)
 	}
 }
 
 // A caller without s3:ListBucket cannot detect missing keys.
-func TestAttack_A16_WhatIsNotThereIsHidden(t *testing.T) {
-	for may, document := range map[bool]string{false: allow("Action", "GetObject"), true: allow("Action", "GetObject", "ListBucket")} {
-		b := newBench(t, as(userWith(t, document))).fill("there")
-		b.want(200, b.doAs(&otherCredentials, "GET", "/docs/there", ""))
+func TestAttack_A16_NotFoundRequiresListBucket(t *testing.T) {
+	for may, document := range map[bool]string{false: allowPolicy("Action", "GetObject"), true: allowPolicy("Action", "GetObject", "ListBucket")} {
+		b := newTestServer(t, withOtherIdentity(userWithPolicy(t, document))).createDocsBucket("there")
+		b.wantStatus(200, b.doAs(&otherCredentials, "GET", "/docs/there", ""))
 		for _, method := range []string{"GET", "HEAD"} {
 			if got := b.doAs(&otherCredentials, method, "/docs/nowhere", "").StatusCode; got != map[bool]int{false: 403, true: 404}[may] {
 				t.Errorf("%s by one who may list %v: got %d", method, may, got)
 			}
 		}
 	}
-	b := newBench(t, as(rootOf(otherAccount))).fill()
-	b.want(204, b.do("PUT", "/docs?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":["s3:GetObject","s3:ListBucket"],`+
+	b := newTestServer(t, withOtherIdentity(rootIdentity(otherAccount))).createDocsBucket()
+	b.wantStatus(204, b.do("PUT", "/docs?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":["s3:GetObject","s3:ListBucket"],`+
 		`"Resource":["arn:aws:s3:::docs","arn:aws:s3:::docs/*"],"Condition":{"StringLikeIfExists":{"s3:prefix":"public/*"}}}]}`))
-	b.want(404, b.doAs(&otherCredentials, "GET", "/docs/public/x", ""))
-	b.want(403, b.doAs(&otherCredentials, "GET", "/docs/private/x", ""))
+	b.wantStatus(404, b.doAs(&otherCredentials, "GET", "/docs/public/x", ""))
+	b.wantStatus(403, b.doAs(&otherCredentials, "GET", "/docs/private/x", ""))
 }
 
 // The source of a copy is authorized for the exact key and version that are read.
-func TestAttack_A6_ACopyNeedsItsSource(t *testing.T) {
-	write := allow("Action", "PutObject")
-	read := allow("Action", "PutObject", "GetObject")
+func TestAttack_A6_CopyRequiresSourcePermission(t *testing.T) {
+	write := allowPolicy("Action", "PutObject")
+	read := allowPolicy("Action", "PutObject", "GetObject")
 	for _, row := range []struct {
 		document, source string
 		status           int
@@ -363,11 +363,11 @@ func TestAttack_A6_ACopyNeedsItsSource(t *testing.T) {
 		{write, "docs/source", 403},
 		{read, "docs/source", 200},
 		{read, "docs/source?versionId=null", 403},
-		{allow("Action", "PutObject", "GetObjectVersion"), "docs/source", 403},
+		{allowPolicy("Action", "PutObject", "GetObjectVersion"), "docs/source", 403},
 		{read, "docs/nowhere", 403},
 	} {
 		for _, target := range []string{"/docs/copy", "/docs/copy?uploadId=1&partNumber=1"} {
-			b := newBench(t, as(userWith(t, row.document))).fill("source")
+			b := newTestServer(t, withOtherIdentity(userWithPolicy(t, row.document))).createDocsBucket("source")
 			got := b.doAs(&otherCredentials, "PUT", target, "", "x-amz-copy-source", row.source)
 			if strings.HasSuffix(row.source, "nowhere") && got.code() == "NoSuchUpload" {
 				continue // the upload is checked first, which reveals nothing about the source
@@ -380,36 +380,36 @@ func TestAttack_A6_ACopyNeedsItsSource(t *testing.T) {
 }
 
 // A19: the bypass header has no effect unless the caller has s3:BypassGovernanceRetention.
-func TestAttack_A19_BypassIsAuthorised(t *testing.T) {
+func TestAttack_A19_BypassRequiresPermission(t *testing.T) {
 	const bypass = "x-amz-bypass-governance-retention"
 	for _, row := range []struct {
 		document string
 		header   string
 		want     bool
 	}{
-		{allow("Action", "DeleteObject", "DeleteObjectVersion"), "true", false},
-		{allow("Action", "DeleteObject", "DeleteObjectVersion", "BypassGovernanceRetention"), "", false},
-		{allow("Action", "DeleteObject", "DeleteObjectVersion", "BypassGovernanceRetention"), "true", true},
-		{allow("Action", "DeleteObject", "DeleteObjectVersion", "BypassGovernanceRetention"), "True", true}, // older releases of botocore
+		{allowPolicy("Action", "DeleteObject", "DeleteObjectVersion"), "true", false},
+		{allowPolicy("Action", "DeleteObject", "DeleteObjectVersion", "BypassGovernanceRetention"), "", false},
+		{allowPolicy("Action", "DeleteObject", "DeleteObjectVersion", "BypassGovernanceRetention"), "true", true},
+		{allowPolicy("Action", "DeleteObject", "DeleteObjectVersion", "BypassGovernanceRetention"), "True", true}, // older releases of botocore
 	} {
-		b := newBench(t, as(userWith(t, row.document))).fill("k")
-		b.want(204, b.doAs(&otherCredentials, "DELETE", "/docs/k?versionId=null", "", bypass, row.header))
+		b := newTestServer(t, withOtherIdentity(userWithPolicy(t, row.document))).createDocsBucket("k")
+		b.wantStatus(204, b.doAs(&otherCredentials, "DELETE", "/docs/k?versionId=null", "", bypass, row.header))
 		if got := b.engine.lastDelete.BypassGovernance; got != row.want {
 			t.Errorf("%s, header %q: BypassGovernance = %v", row.document, row.header, got)
 		}
 	}
-	b := newBench(t).fill("k")
-	b.want(204, b.do("PUT", "/docs?policy", policyFor("Deny", everybody, "s3:BypassGovernanceRetention")))
+	b := newTestServer(t).createDocsBucket("k")
+	b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Deny", anyPrincipal, "s3:BypassGovernanceRetention")))
 	b.do("DELETE", "/docs/k?versionId=null", "", bypass, "true")
 	if b.engine.lastDelete.BypassGovernance {
 		t.Error("root bypassed governance despite a Deny in the bucket policy")
 	}
 }
 
-func TestAttack_A19_WhatCannotBeReadProtects(t *testing.T) {
+func TestAttack_A19_CorruptSettingsFailClosed(t *testing.T) {
 	for _, name := range []string{settingLock, settingPolicy, settingPublicAccess, settingOwnership} {
-		b := newBench(t, as(rootOf(otherAccount))).fill("k")
-		b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", everybody, everyS3)))
+		b := newTestServer(t, withOtherIdentity(rootIdentity(otherAccount))).createDocsBucket("k")
+		b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", anyPrincipal, allS3Actions)))
 		info := b.engine.buckets["docs"]
 		info.ObjectLock = true
 		info.Documents = map[string][]byte{name: []byte("<what is this")}
@@ -430,11 +430,11 @@ func TestAttack_A19_WhatCannotBeReadProtects(t *testing.T) {
 }
 
 // If the object is replaced after authorization, the request is authorized again.
-func TestWhatIsReadIsWhatWasAllowed(t *testing.T) {
-	b := newBench(t, as(rootOf(otherAccount)))
-	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter"))
-	b.want(200, b.do("PUT", "/docs/k", "public", "x-amz-acl", "public-read"))
-	b.want(200, b.doAs(nil, "GET", "/docs/k", ""))
+func TestGetReauthorizesReplacedObject(t *testing.T) {
+	b := newTestServer(t, withOtherIdentity(rootIdentity(otherAccount)))
+	b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter"))
+	b.wantStatus(200, b.do("PUT", "/docs/k", "public", "x-amz-acl", "public-read"))
+	b.wantStatus(200, b.doAs(nil, "GET", "/docs/k", ""))
 	b.engine.afterStat = func() { b.engine.objects["docs/k"].ACL = nil }
 	if got := b.doAs(nil, "GET", "/docs/k", ""); got.StatusCode != http.StatusForbidden {
 		t.Errorf("got %d %s", got.StatusCode, got.body)
@@ -443,21 +443,21 @@ func TestWhatIsReadIsWhatWasAllowed(t *testing.T) {
 
 // Creating an existing bucket again either matches its settings or fails. It never changes the
 // bucket silently.
-func TestABucketIsNotChangedByMakingItAgain(t *testing.T) {
-	b := newBench(t)
-	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read"))
-	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read"))
+func TestRecreateDoesNotModifyBucket(t *testing.T) {
+	b := newTestServer(t)
+	b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read"))
+	b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read"))
 	b.wantError(409, "BucketAlreadyExists", b.do("PUT", "/docs", ""))
-	b.want(200, b.do("PUT", "/other", ""))
-	b.want(200, b.do("PUT", "/other", ""))
+	b.wantStatus(200, b.do("PUT", "/other", ""))
+	b.wantStatus(200, b.do("PUT", "/other", ""))
 	b.wantError(409, "BucketAlreadyExists", b.do("PUT", "/other", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read"))
 	const lock, owner = "x-amz-bucket-object-lock-enabled", "x-amz-object-ownership"
 	// matches the current settings
-	b.want(200, b.do("PUT", "/other", "", lock, "false", owner, "BucketOwnerEnforced"))
+	b.wantStatus(200, b.do("PUT", "/other", "", lock, "false", owner, "BucketOwnerEnforced"))
 	b.wantError(409, "BucketAlreadyOwnedByYou", b.do("PUT", "/other", "", lock, "true"))
 	b.wantError(409, "BucketAlreadyOwnedByYou", b.do("PUT", "/other", "", owner, "BucketOwnerPreferred"))
 	b.wantError(409, "BucketAlreadyOwnedByYou", b.do("PUT", "/other", `<CreateBucketConfiguration><Tags><Tag><Key>a</Key><Value>1</Value></Tag></Tags></CreateBucketConfiguration>`))
-	b.want(200, b.do("PUT", "/locked", "", lock, "true"))
-	b.want(200, b.do("PUT", "/locked", "", lock, "true"))
-	b.want(200, b.do("PUT", "/locked", ""))
+	b.wantStatus(200, b.do("PUT", "/locked", "", lock, "true"))
+	b.wantStatus(200, b.do("PUT", "/locked", "", lock, "true"))
+	b.wantStatus(200, b.do("PUT", "/locked", ""))
 }

@@ -15,30 +15,30 @@ import (
 )
 
 // discardResponseWriter is a ResponseWriter that discards the response.
-type sink struct{ h http.Header }
+type discardResponseWriter struct{ h http.Header }
 
-func (s *sink) Header() http.Header              { return s.h }
-func (s *sink) Write(b []byte) (int, error)      { return len(b), nil }
-func (s *sink) WriteHeader(int)                  {}
-func (s *sink) SetReadDeadline(time.Time) error  { return nil }
-func (s *sink) SetWriteDeadline(time.Time) error { return nil }
+func (s *discardResponseWriter) Header() http.Header              { return s.h }
+func (s *discardResponseWriter) Write(b []byte) (int, error)      { return len(b), nil }
+func (s *discardResponseWriter) WriteHeader(int)                  {}
+func (s *discardResponseWriter) SetReadDeadline(time.Time) error  { return nil }
+func (s *discardResponseWriter) SetWriteDeadline(time.Time) error { return nil }
 
 // staticEngine serves one fixed object and one fixed listing page with negligible overhead.
-type quickEngine struct {
+type staticEngine struct {
 	*fakeEngine
 	info object.Info
 	body []byte
 	page object.ListPage
 }
 
-func (e *quickEngine) Get(context.Context, object.GetRequest) (*object.Reading, error) {
-	return object.NewReading(e.info, 0, e.info.Size, false, func(_ context.Context, w io.Writer) (int64, error) {
+func (e *staticEngine) Get(context.Context, object.GetRequest) (*object.Reader, error) {
+	return object.NewReader(e.info, 0, e.info.Size, false, func(_ context.Context, w io.Writer) (int64, error) {
 		n, err := w.Write(e.body)
 		return int64(n), err
 	}), nil
 }
 
-func (e *quickEngine) Put(_ context.Context, r object.PutRequest) (object.PutResult, error) {
+func (e *staticEngine) Put(_ context.Context, r object.PutRequest) (object.PutResult, error) {
 	buf := e.body
 	for r.Size > 0 {
 		n, err := r.Body.Read(buf[:min(int64(len(buf)), r.Size)])
@@ -49,20 +49,20 @@ func (e *quickEngine) Put(_ context.Context, r object.PutRequest) (object.PutRes
 	return object.PutResult{ETag: e.info.ETag, Modified: testTime}, nil
 }
 
-func (e *quickEngine) List(context.Context, object.ListRequest) (object.ListPage, error) {
+func (e *staticEngine) List(context.Context, object.ListRequest) (object.ListPage, error) {
 	return e.page, nil
 }
 
 // BenchmarkRequest measures the API layer alone, including signature verification. The "verify"
 // case measures only the verification.
 func BenchmarkRequest(b *testing.B) {
-	e := &quickEngine{fakeEngine: newFake(), body: make([]byte, 4096), info: object.Info{Size: 4096, ETag: "781e5e245d69b566979b86e28d23f2c7", Modified: testTime,
+	e := &staticEngine{fakeEngine: newFakeEngine(), body: make([]byte, 4096), info: object.Info{Size: 4096, ETag: "781e5e245d69b566979b86e28d23f2c7", Modified: testTime,
 		Attributes: object.Attributes{Headers: map[string]string{"Content-Type": "text/plain"}, Metadata: map[string]string{"a": "b"}}}}
 	e.buckets["docs"] = object.BucketInfo{Name: "docs", Owner: rootAccount.Canonical}
 	for i := range 1000 {
 		e.page.Entries = append(e.page.Entries, object.ListEntry{Key: fmt.Sprintf("some/prefix/key-%07d", i), Size: 4096, ETag: e.info.ETag, Modified: testTime.Add(time.Duration(i) * time.Second)})
 	}
-	s, err := New(Config{Engine: e, Credentials: lookup, Directory: testAccounts{}, Now: func() time.Time { return testTime }, Logger: slog.New(slog.DiscardHandler)})
+	s, err := New(Config{Engine: e, Credentials: lookupTestCredentials, Directory: testAccounts{}, Now: func() time.Time { return testTime }, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -83,9 +83,9 @@ func BenchmarkRequest(b *testing.B) {
 			sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
 			b.ReportAllocs()
 			for b.Loop() {
-				w := &sink{h: make(http.Header, 16)}
+				w := &discardResponseWriter{h: make(http.Header, 16)}
 				if row.size > 0 {
-					r.Body = io.NopCloser(&counted{})
+					r.Body = io.NopCloser(&countingBody{})
 				}
 				row.run(w, r)
 				e.calls = e.calls[:0]

@@ -12,29 +12,29 @@ import (
 )
 
 // maxSmallBody is the largest body, in bytes, whose memory use is negligible.
-const smallBody = 64 << 10
+const maxSmallBody = 64 << 10
 
 // requestBody wraps the body of an HTTP request. It extends the read deadline while data flows, so
 // that slow clients succeed and stalled clients time out. It also maps read errors to error kinds.
 // net/http clears the deadline at the end of the body.
-type wire struct {
+type requestBody struct {
 	io.ReadCloser
 	budget.Meter
-	w     *response
-	moved time.Time
-	until time.Time // deadline for the whole body; zero for none
-	last  time.Time // when EOF was reached
-	ended bool      // the body was read completely
-	long  bool      // registered in Server.largeBodies
+	w            *response
+	lastExtended time.Time
+	hardDeadline time.Time // deadline for the whole body; zero for none
+	finishedAt   time.Time // when EOF was reached
+	eof          bool      // the body was read completely
+	large        bool      // registered in Server.largeBodies
 }
 
-func (b *wire) Read(p []byte) (int, error) {
+func (b *requestBody) Read(p []byte) (int, error) {
 	now := time.Now()
-	if now.Sub(b.moved) >= b.w.idle/deadlineSlack {
-		b.moved = now
+	if now.Sub(b.lastExtended) >= b.w.idle/deadlineSlack {
+		b.lastExtended = now
 		deadline := now.Add(b.w.idle)
-		if !b.until.IsZero() && b.until.Before(deadline) {
-			deadline = b.until
+		if !b.hardDeadline.IsZero() && b.hardDeadline.Before(deadline) {
+			deadline = b.hardDeadline
 		}
 		_ = b.w.control.SetReadDeadline(deadline)
 	}
@@ -45,7 +45,7 @@ func (b *wire) Read(p []byte) (int, error) {
 	case err == nil || kind.Of(err) == kind.RequestTimeout:
 		return n, err
 	case err == io.EOF: //nolint:errorlint // net/http returns it bare
-		b.ended, b.last = true, time.Now()
+		b.eof, b.finishedAt = true, time.Now()
 		return n, err
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return n, kind.Wrap(kind.IncompleteBody, err, "You did not provide the number of bytes specified by the Content-Length HTTP header.")
@@ -56,16 +56,16 @@ func (b *wire) Read(p []byte) (int, error) {
 }
 
 // setTimeLimit limits the total time of subsequent reads to d. A zero d removes the limit.
-func (b *wire) within(d time.Duration) {
-	b.moved, b.until = time.Time{}, time.Time{}
+func (b *requestBody) setTimeLimit(d time.Duration) {
+	b.lastExtended, b.hardDeadline = time.Time{}, time.Time{}
 	if d > 0 {
-		b.until = time.Now().Add(d)
+		b.hardDeadline = time.Now().Add(d)
 	}
 }
 
 // End aborts the read in progress and makes later reads fail.
-func (b *wire) End() {
-	b.Late.Store(true)
+func (b *requestBody) Abort() {
+	b.Aborted.Store(true)
 	_ = b.w.control.SetReadDeadline(time.Unix(1, 0))
 }
 
@@ -79,22 +79,22 @@ const (
 
 // drainAfterError reads and discards the rest of the body after r was rejected. It skips clients
 // that are still waiting for 100 Continue, because they send no body.
-func (b *wire) linger(r *http.Request) {
-	if b.ReadCloser == nil || b.ended || b.Late.Load() || r.ContentLength-b.Got.Load() > lingerBytes || r.Header["Expect"] != nil && b.Got.Load() == 0 {
+func (b *requestBody) drainAfterError(r *http.Request) {
+	if b.ReadCloser == nil || b.eof || b.Aborted.Load() || r.ContentLength-b.BytesRead.Load() > lingerBytes || r.Header["Expect"] != nil && b.BytesRead.Load() == 0 {
 		return
 	}
 	// set before Flush, because net/http drains a short body before it responds
 	_ = b.w.control.SetReadDeadline(time.Now().Add(min(lingerTime, b.w.idle/2)))
 	_ = b.w.control.Flush()
 	n, err := io.Copy(io.Discard, io.LimitReader(b.ReadCloser, lingerBytes)) // the length may be unknown
-	b.ended = err == nil && n < lingerBytes
+	b.eof = err == nil && n < lingerBytes
 }
 
 // limitDrainTime sets a read deadline if the body was not read completely. net/http drains part of
 // the body before it serves the next request, and a client must not be able to block it forever.
 // The deadline of a client that was aborted as too slow stays expired.
-func (b *wire) leave() {
-	if b.ReadCloser != nil && !b.ended && !b.Late.Load() {
+func (b *requestBody) limitDrainTime() {
+	if b.ReadCloser != nil && !b.eof && !b.Aborted.Load() {
 		_ = b.w.control.SetReadDeadline(time.Now().Add(b.w.idle))
 	}
 }

@@ -17,7 +17,7 @@ import (
 // listBuckets implements ListBuckets. It returns all buckets unless the request asks for
 // pagination.
 func (c *call) listBuckets() error {
-	limit, paged, err := c.limit("max-buckets", object.MaxBuckets)
+	limit, paged, err := c.parsePageSize("max-buckets", object.MaxBuckets)
 	if err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (c *call) listBuckets() error {
 	if t := c.query.get("continuation-token"); t != "" {
 		raw, err := base64.RawURLEncoding.DecodeString(t)
 		if err != nil {
-			return errToken()
+			return invalidTokenError()
 		}
 		after = string(raw)
 	}
@@ -37,27 +37,27 @@ func (c *call) listBuckets() error {
 	var list []object.BucketInfo
 	more := false
 	if region == "" || region == c.s.cfg.Region { // all buckets are in one region, so other regions are empty
-		if list, more, err = c.ownBuckets(prefix, after, limit); err != nil {
+		if list, more, err = c.listVisibleBuckets(prefix, after, limit); err != nil {
 			return err
 		}
 	}
-	if c.narrowed != nil && len(list) == 0 {
-		return c.narrowed.refused
+	if c.bucketFilter != nil && len(list) == 0 {
+		return c.bucketFilter.denial
 	}
 	h := newHeaders(c.w.Header())
-	c.answerSource(&h)
+	c.setReplicaSupportHeader(&h)
 	x := xmlio.New(smallXMLWriter)
 	defer x.Free()
 	x.Root("ListAllMyBucketsResult")
 	x.Open("Buckets")
-	folders := c.folders()
+	folders := c.folderAccess()
 	for i := range list {
 		x.Open("Bucket")
 		x.Elem("Name", list[i].Name)
 		x.Time("CreationDate", list[i].Created)
 		x.Elem("BucketRegion", list[i].Region)
 		x.Elem("BucketArn", bucketARN(list[i].Name))
-		for _, folder := range folders.foldersOf(list[i].Name) {
+		for _, folder := range folders.listableFolders(list[i].Name) {
 			// Holdfast extension: lets the console open folders of a bucket whose root cannot be
 			// listed
 			x.Elem("Folder", url.QueryEscape(folder))
@@ -65,27 +65,27 @@ func (c *call) listBuckets() error {
 		x.Close("Bucket")
 	}
 	x.Close("Buckets")
-	c.s.writeUser(x, "Owner", c.who.Account.Canonical)
+	c.s.writeUser(x, "Owner", c.principal.Account.Canonical)
 	if more && len(list) > 0 {
 		x.Elem("ContinuationToken", base64.RawURLEncoding.EncodeToString([]byte(list[len(list)-1].Name)))
 	}
-	x.Some("Prefix", prefix)
+	x.ElemIfNotEmpty("Prefix", prefix)
 	x.Close("ListAllMyBucketsResult")
 	c.sendXML(http.StatusOK, x)
 	return nil
 }
 
 // listVisibleBuckets returns one page of the buckets that the caller can see.
-func (c *call) ownBuckets(prefix, after string, limit int) (own []object.BucketInfo, more bool, err error) {
+func (c *call) listVisibleBuckets(prefix, after string, limit int) (own []object.BucketInfo, more bool, err error) {
 	// fetch one extra to detect truncation; other accounts' buckets are filtered out
-	for ask := limit + 1; ; ask *= 2 {
-		page, rest, err := c.s.cfg.Engine.ListBuckets(c.ctx, prefix, after, min(ask, object.MaxBuckets))
+	for batch := limit + 1; ; batch *= 2 {
+		page, rest, err := c.s.cfg.Engine.ListBuckets(c.ctx, prefix, after, min(batch, object.MaxBuckets))
 		if err != nil {
 			return nil, false, err
 		}
 		for i := range page {
 			switch {
-			case !c.sees(&page[i]) || !c.narrowed.covers(&page[i]):
+			case !c.isBucketVisible(&page[i]) || !c.bucketFilter.canAccessBucket(&page[i]):
 			case len(own) == limit:
 				return own, true, nil
 			default:
@@ -99,28 +99,28 @@ func (c *call) ownBuckets(prefix, after string, limit int) (own []object.BucketI
 	}
 }
 
-func errToken() error { return badArgument("The continuation token provided is incorrect") }
+func invalidTokenError() error { return badArgument("The continuation token provided is incorrect") }
 
 // parsePageSize parses a page size query parameter. The result defaults to maxSize and is capped at
 // maxSize.
-func (c *call) limit(argument string, most int) (n int, given bool, err error) {
+func (c *call) parsePageSize(argument string, maxSize int) (n int, given bool, err error) {
 	v := c.query.get(argument)
 	if v == "" {
-		return most, false, nil
+		return maxSize, false, nil
 	}
 	n64, err := strconv.ParseInt(v, 10, 32)
 	if err != nil || n64 < 0 {
 		return 0, true, badArgument("Argument %s must be an integer between 0 and 2147483647", argument)
 	}
-	return min(int(n64), most), true, nil
+	return min(int(n64), maxSize), true, nil
 }
 
 // createBucket implements CreateBucket.
 func (c *call) createBucket() error {
-	if reservedBucket(c.bucket) {
-		return plain(kind.InvalidBucketName)
+	if isReservedBucketName(c.bucket) {
+		return standardError(kind.InvalidBucketName)
 	}
-	req := object.CreateBucketRequest{Name: c.bucket, Owner: c.who.Account.Canonical, Region: c.s.cfg.Region, Documents: map[string][]byte{}}
+	req := object.CreateBucketRequest{Name: c.bucket, Owner: c.principal.Account.Canonical, Region: c.s.cfg.Region, Documents: map[string][]byte{}}
 	if err := c.readBucketHeaders(&req); err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (c *call) createBucket() error {
 	}
 	err := c.s.cfg.Engine.CreateBucket(c.ctx, req)
 	if kind.Is(err, kind.BucketOwnedByYou) && c.s.cfg.Region == defaultRegion {
-		err = c.madeAgain(&req)
+		err = c.checkRecreate(&req)
 	}
 	if err != nil {
 		return err
@@ -143,7 +143,7 @@ func (c *call) createBucket() error {
 // checkRecreate returns nil if an existing bucket already matches its owner's CreateBucket request.
 // In us-east-1, AWS returns 200 in this case for compatibility with old clients. AWS also silently
 // replaces the ACL and ignores other differences, whereas checkRecreate rejects both.
-func (c *call) madeAgain(req *object.CreateBucketRequest) error {
+func (c *call) checkRecreate(req *object.CreateBucketRequest) error {
 	b, err := c.bucketInfo()
 	if err != nil {
 		return err
@@ -151,11 +151,11 @@ func (c *call) madeAgain(req *object.CreateBucketRequest) error {
 	ownership := req.Documents[settingOwnership]
 	switch {
 	case !bytes.Equal(b.Documents[settingACL], req.Documents[settingACL]):
-		return plain(kind.BucketExists)
+		return standardError(kind.BucketExists)
 	case req.ObjectLock && !b.ObjectLock,
-		ownership != nil && string(ownership) != xmlio.Document(c.s.rulesOf(b).ownership),
+		ownership != nil && string(ownership) != xmlio.Marshal(c.s.rulesFor(b).ownership),
 		req.Documents[settingTagging] != nil: // AWS rejects even identical tags
-		return plain(kind.BucketOwnedByYou)
+		return standardError(kind.BucketOwnedByYou)
 	}
 	return nil
 }
@@ -163,9 +163,9 @@ func (c *call) madeAgain(req *object.CreateBucketRequest) error {
 // readBucketHeaders parses the CreateBucket headers into req.
 func (c *call) readBucketHeaders(req *object.CreateBucketRequest) error {
 	if v := c.header("X-Amz-Bucket-Namespace"); v != "" && v != "global" {
-		return unbuilt("An account-level bucket namespace (x-amz-bucket-namespace)")
+		return notImplemented("An account-level bucket namespace (x-amz-bucket-namespace)")
 	}
-	if err := c.newBucketList(req); err != nil {
+	if err := c.applyBucketACL(req); err != nil {
 		return err
 	}
 	switch v := c.header(headerLockEnabled); strings.ToLower(v) {
@@ -181,7 +181,7 @@ func (c *call) readBucketHeaders(req *object.CreateBucketRequest) error {
 // readBucketConfiguration parses the CreateBucket body into req. A location constraint must match
 // the server's region.
 func (c *call) readBucketConfiguration(req *object.CreateBucketRequest) error {
-	doc, err := c.readXML("CreateBucketConfiguration", maxXML, claimsOptional)
+	doc, err := c.readXML("CreateBucketConfiguration", maxXML, checksumOptional)
 	if err != nil || doc == nil {
 		return err
 	}
@@ -189,17 +189,17 @@ func (c *call) readBucketConfiguration(req *object.CreateBucketRequest) error {
 		switch n.Name {
 		case "LocationConstraint":
 			if n.Text != "" && n.Text != c.s.cfg.Region && (n.Text != "EU" || c.s.cfg.Region != "eu-west-1") {
-				return kind.About(plain(kind.InvalidLocation), "LocationConstraint", n.Text)
+				return kind.WithDetails(standardError(kind.InvalidLocation), "LocationConstraint", n.Text)
 			}
 		case "Location", "Bucket":
-			return unbuilt("A directory bucket")
+			return notImplemented("A directory bucket")
 		case "Tags":
-			set, err := newBucketTags(doc, i)
+			set, err := parseCreateBucketTags(doc, i)
 			if err != nil {
 				return err
 			}
 			if len(set) > 0 {
-				req.Documents[settingTagging] = []byte(xmlio.Document(set))
+				req.Documents[settingTagging] = []byte(xmlio.Marshal(set))
 			}
 		}
 	}
@@ -208,11 +208,11 @@ func (c *call) readBucketConfiguration(req *object.CreateBucketRequest) error {
 
 // locationConditionKey returns the value of the s3:LocationConstraint condition key for
 // CreateBucket.
-func (c *call) locationKey() []string {
+func (c *call) locationConditionKey() []string {
 	if c.route.op != opCreateBucket {
 		return nil
 	}
-	text, err := c.bodyToDecide(maxXML, claimsOptional)
+	text, err := c.readBodyOnce(maxXML, checksumOptional)
 	if err != nil || text == "" {
 		return nil // the handler reports the error
 	}
@@ -222,7 +222,7 @@ func (c *call) locationKey() []string {
 	}
 	for _, n := range doc.Children(0) {
 		if n.Name == "LocationConstraint" {
-			return some(n.Text)
+			return sliceIfNotEmpty(n.Text)
 		}
 	}
 	return nil
@@ -230,7 +230,7 @@ func (c *call) locationKey() []string {
 
 // parseCreateBucketTags parses the tags in element i of doc and validates them like a Tagging
 // document.
-func newBucketTags(doc xmlio.Doc, i int) (tagging.Set, error) {
+func parseCreateBucketTags(doc xmlio.Doc, i int) (tagging.Set, error) {
 	var given tagging.Set
 	for j := range doc.Children(i) {
 		var t tagging.Tag
@@ -244,7 +244,7 @@ func newBucketTags(doc xmlio.Doc, i int) (tagging.Set, error) {
 		}
 		given = append(given, t)
 	}
-	return tagging.ParseBucket(xmlio.Document(given))
+	return tagging.ParseBucket(xmlio.Marshal(given))
 }
 
 // headBucket implements HeadBucket.
@@ -257,7 +257,7 @@ func (c *call) headBucket() error {
 	h.set(headerBucketRegion, b.Region)
 	h.set(headerBucketARN, bucketARN(b.Name))
 	h.set("x-amz-access-point-alias", "false")
-	c.answerSource(&h)
+	c.setReplicaSupportHeader(&h)
 	h.set("Content-Type", "application/xml")
 	c.w.WriteHeader(http.StatusOK)
 	return nil
@@ -272,7 +272,7 @@ func (c *call) deleteBucket() error {
 	if err := c.s.cfg.Engine.DeleteBucket(c.ctx, c.bucket); err != nil {
 		return err
 	}
-	c.releaseStores(b)
+	c.releaseReplicationTargets(b)
 	c.sendEmpty(http.StatusNoContent)
 	return nil
 }

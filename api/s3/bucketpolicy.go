@@ -24,11 +24,11 @@ const settingPolicyIDs = "policy-ids"
 // policyIDs maps the ARNs of a policy's principals to their unique IDs.
 type policyIDs struct {
 	// SHA-256 of the policy; older releases replace the policy without updating the IDs
-	Of  string            `json:"of"`
-	IDs map[string]string `json:"ids"`
+	PolicyDigest string            `json:"of"`
+	IDs          map[string]string `json:"ids"`
 }
 
-func digest(doc []byte) string {
+func sha256Hex(doc []byte) string {
 	sum := sha256.Sum256(doc)
 	return hex.EncodeToString(sum[:])
 }
@@ -41,13 +41,13 @@ func bucketPolicyRules(bucket, account string, strict bool) policy.Rules {
 
 // storedPrincipalIDs returns the IDs in the bucket's settingPolicyIDs, or nil if they belong to a
 // different policy.
-func idsOfPolicy(b *object.BucketInfo) (map[string]string, error) {
+func storedPrincipalIDs(b *object.BucketInfo) (map[string]string, error) {
 	doc := b.Documents[settingPolicyIDs]
 	if len(doc) == 0 {
 		return nil, nil
 	}
 	var p policyIDs
-	if err := json.Unmarshal(doc, &p); err != nil || p.Of != digest(b.Documents[settingPolicy]) {
+	if err := json.Unmarshal(doc, &p); err != nil || p.PolicyDigest != sha256Hex(b.Documents[settingPolicy]) {
 		return nil, err
 	}
 	return p.IDs, nil
@@ -61,9 +61,9 @@ func (c *call) getBucketPolicy() error {
 	}
 	doc := b.Documents[settingPolicy]
 	if len(doc) == 0 {
-		return plain(kind.NoBucketPolicy)
+		return standardError(kind.NoBucketPolicy)
 	}
-	doc = c.showPolicy(b, doc)
+	doc = c.policyWithCurrentNames(b, doc)
 	h := newHeaders(c.w.Header())
 	h.set("Content-Type", "application/json")
 	h.set("Content-Length", itoa(int64(len(doc))))
@@ -74,13 +74,13 @@ func (c *call) getBucketPolicy() error {
 
 // policyWithCurrentNames returns the stored policy with the current names of its principals. If a
 // lookup fails, it returns doc unchanged.
-func (c *call) showPolicy(b *object.BucketInfo, doc []byte) []byte {
-	rules := bucketPolicyRules(b.Name, c.s.account(b.Owner), false)
+func (c *call) policyWithCurrentNames(b *object.BucketInfo, doc []byte) []byte {
+	rules := bucketPolicyRules(b.Name, c.s.accountID(b.Owner), false)
 	var err error
-	if rules.IDs, err = idsOfPolicy(b); err != nil || len(rules.IDs) == 0 {
+	if rules.IDs, err = storedPrincipalIDs(b); err != nil || len(rules.IDs) == 0 {
 		return doc
 	}
-	shown := policy.Shown(string(doc), rules, func(id string) (string, bool) {
+	shown := policy.WithCurrentNames(string(doc), rules, func(id string) (string, bool) {
 		name, known, failed := c.s.cfg.Directory.PrincipalName(c.ctx, id)
 		err = errors.Join(err, failed)
 		return name, known
@@ -94,7 +94,7 @@ func (c *call) showPolicy(b *object.BucketInfo, doc []byte) []byte {
 // maxVerbatimPolicy is the largest policy, in bytes, that is stored with its white space, which
 // some programs compare. Longer policies are compacted because every node keeps all policies in
 // memory. AWS always compacts policies.
-const maxVerbatim = 2 * policy.MaxBucket
+const maxVerbatimPolicy = 2 * policy.MaxBucket
 
 // maxPolicyBody is the maximum size of a PutBucketPolicy body in bytes. It allows for UTF-16, which
 // uses two bytes per character.
@@ -103,13 +103,13 @@ const maxPolicyBody = 2 * policy.MaxRaw
 // putBucketPolicy implements PutBucketPolicy.
 func (c *call) putBucketPolicy() error {
 	if c.payload.DecodedLength > maxPolicyBody {
-		return malformedPolicy(policy.TooLong(policy.Bucket, c.payload.DecodedLength))
+		return malformedPolicy(policy.TooLongError(policy.Bucket, c.payload.DecodedLength))
 	}
-	body, err := c.readBody(maxPolicyBody, claimsOptional)
+	body, err := c.readBody(maxPolicyBody, checksumOptional)
 	if err != nil {
 		return err
 	}
-	text, err := policy.Text([]byte(body), policy.Bucket)
+	text, err := policy.DecodeText([]byte(body), policy.Bucket)
 	if err != nil {
 		return malformedPolicy(err)
 	}
@@ -117,22 +117,22 @@ func (c *call) putBucketPolicy() error {
 	if err != nil {
 		return err
 	}
-	p, err := policy.Compile(text, bucketPolicyRules(c.bucket, c.s.account(b.Owner), true))
+	p, err := policy.Compile(text, bucketPolicyRules(c.bucket, c.s.accountID(b.Owner), true))
 	if err != nil {
 		return malformedPolicy(err)
 	}
-	if len(text) > maxVerbatim {
+	if len(text) > maxVerbatimPolicy {
 		text = policy.Compact(text)
 	}
-	ids, err := c.principalIDs(p, text)
+	ids, err := c.resolvePrincipalIDs(p, text)
 	if err != nil {
 		return malformedPolicy(err)
 	}
-	if err := c.s.rulesOf(b).block.CheckPolicy(p.IsPublic()); err != nil {
+	if err := c.s.rulesFor(b).block.CheckPolicy(p.IsPublic()); err != nil {
 		return err
 	}
 	to := map[string][]byte{settingPolicy: text, settingPolicyIDs: ids, settingPolicyBindsRoot: nil}
-	if c.says(headerConfirmSelf) && c.who.IsRoot() {
+	if c.isHeaderTrue(headerConfirmSelf) && c.principal.IsRoot() {
 		to[settingPolicyBindsRoot] = []byte("true")
 	}
 	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: to}); err != nil {
@@ -145,7 +145,7 @@ func (c *call) putBucketPolicy() error {
 // resolvePrincipalIDs looks up the principals of a new policy and returns an encoded policyIDs. It
 // rejects unknown principals, because a Deny for them would never match, and a user created later
 // with the same name must not inherit their permissions.
-func (c *call) principalIDs(p *policy.Policy, text []byte) ([]byte, error) {
+func (c *call) resolvePrincipalIDs(p *policy.Policy, text []byte) ([]byte, error) {
 	ids := map[string]string{}
 	for _, who := range p.Principals() {
 		id, known, err := c.s.cfg.Directory.PrincipalID(c.ctx, who)
@@ -153,7 +153,7 @@ func (c *call) principalIDs(p *policy.Policy, text []byte) ([]byte, error) {
 		case err != nil:
 			return nil, err
 		case !known:
-			return nil, policy.RefusePrincipal(policy.Bucket, who)
+			return nil, policy.UnknownPrincipalError(policy.Bucket, who)
 		case id != "":
 			ids[who.Name] = id
 		}
@@ -161,13 +161,13 @@ func (c *call) principalIDs(p *policy.Policy, text []byte) ([]byte, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	return json.Marshal(policyIDs{digest(text), ids})
+	return json.Marshal(policyIDs{sha256Hex(text), ids})
 }
 
 // malformedPolicy converts a validation error from package policy to kind.MalformedPolicy.
 func malformedPolicy(err error) error {
 	if e, ok := policy.AsError(err); ok {
-		return kind.New(kind.MalformedPolicy, "%s", e.Told())
+		return kind.New(kind.MalformedPolicy, "%s", e.ClientMessage())
 	}
 	return err
 }
@@ -190,10 +190,10 @@ func (c *call) getBucketPolicyStatus() error {
 	if err != nil {
 		return err
 	}
-	r := c.s.rulesOf(b)
-	byList := r.listsCount() && r.list.Public() && !r.block.IgnorePublicACLs
+	r := c.s.rulesFor(b)
+	byList := r.aclsEnabled() && r.acl.IsPublic() && !r.block.IgnorePublicACLs
 	if r.policy == nil && !byList {
-		return plain(kind.NoBucketPolicy)
+		return standardError(kind.NoBucketPolicy)
 	}
 	x := xmlio.New(smallXMLWriter)
 	defer x.Free()

@@ -20,7 +20,7 @@ func testPrincipals() map[string]string {
 		"arn:aws:iam::" + otherAccount.ID + ":user/bob": "AIDABOB"}
 }
 
-func (d testAccounts) PrincipalID(_ context.Context, who policy.Named) (string, bool, error) {
+func (d testAccounts) PrincipalID(_ context.Context, who policy.PrincipalRef) (string, bool, error) {
 	for _, a := range []access.Account{rootAccount, otherAccount} {
 		if who.Name == a.ID || who.Name == a.Canonical || who.Name == access.RootARN(a.ID) {
 			return "", true, nil
@@ -46,7 +46,7 @@ type changedAccounts struct {
 	err  error
 }
 
-func (d changedAccounts) PrincipalID(context.Context, policy.Named) (string, bool, error) {
+func (d changedAccounts) PrincipalID(context.Context, policy.PrincipalRef) (string, bool, error) {
 	return "AIDAANN", true, d.err
 }
 
@@ -54,46 +54,46 @@ func (d changedAccounts) PrincipalName(context.Context, string) (string, bool, e
 	return d.name, d.name != "", d.err
 }
 
-func TestPoliciesNameWhoExists(t *testing.T) {
-	b := newBench(t).fill()
+func TestPolicyPrincipalsMustExist(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	for name, exists := range map[string]bool{
 		"arn:aws:iam::111122223333:user/ann": true, "arn:aws:iam:::user/ann": true, "arn:aws:iam::111122223333:user/Ann": false, "arn:aws:iam::111122223333:user/staff/ann": false,
 		"arn:aws:iam::111122223333:user/nobody": false, "arn:aws:iam::111122223333:role/ann": false, "arn:aws:iam::111122223333:role/r": true,
 		"arn:aws:iam::444455556666:user/bob": true, "arn:aws:iam::444455556666:user/ann": false, "arn:aws:iam::444455556666:root": true, "444455556666": true, "999999999999": false,
 	} {
-		got := b.do("PUT", "/docs?policy", policyFor("Deny", `{"AWS":"`+name+`"}`, "s3:GetObject"))
+		got := b.do("PUT", "/docs?policy", docsBucketPolicy("Deny", `{"AWS":"`+name+`"}`, "s3:GetObject"))
 		if exists {
-			b.want(204, got)
+			b.wantStatus(204, got)
 		} else if b.wantError(400, "MalformedPolicy", got); !strings.HasPrefix(got.message(), "Invalid principal in policy (statement 1: ") {
 			t.Errorf("%s: %s", name, got.message())
 		}
 	}
 }
 
-func TestPoliciesWaitForTheDirectory(t *testing.T) {
-	b := newBench(t, func(c *Config) {
+func TestPutPolicyFailsWhenDirectoryUnavailable(t *testing.T) {
+	b := newTestServer(t, func(c *Config) {
 		c.Directory = changedAccounts{err: kind.New(kind.Unavailable, "no leader")}
-	}).fill()
-	b.wantError(503, "SlowDown", b.do("PUT", "/docs?policy", policyFor("Deny", `{"AWS":"arn:aws:iam::111122223333:user/ann"}`, "s3:GetObject")))
+	}).createDocsBucket()
+	b.wantError(503, "SlowDown", b.do("PUT", "/docs?policy", docsBucketPolicy("Deny", `{"AWS":"arn:aws:iam::111122223333:user/ann"}`, "s3:GetObject")))
 }
 
 // A user who takes over the name of a deleted user inherits neither grants nor denials.
 // GetBucketPolicy shows the current names.
-func TestPoliciesFollowWhomTheyName(t *testing.T) {
+func TestPolicyTracksPrincipalsByID(t *testing.T) {
 	const arn = "arn:aws:iam::111122223333:user/ann"
-	document := policyFor("Allow", `{"AWS":"`+arn+`"}`, "s3:GetObject")
+	document := docsBucketPolicy("Allow", `{"AWS":"`+arn+`"}`, "s3:GetObject")
 	for name, want := range map[string]string{arn: arn, "arn:aws:iam::111122223333:user/anna": "arn:aws:iam::111122223333:user/anna", "": "AIDAANN"} {
-		who := userWith(t, "")
-		b := newBench(t, as(who), func(c *Config) { c.Directory = changedAccounts{name: name} }).fill("k")
-		b.want(204, b.do("PUT", "/docs?policy", document))
-		if got := b.want(200, b.do("GET", "/docs?policy", "")).body; got != strings.ReplaceAll(document, arn, want) {
+		who := userWithPolicy(t, "")
+		b := newTestServer(t, withOtherIdentity(who), func(c *Config) { c.Directory = changedAccounts{name: name} }).createDocsBucket("k")
+		b.wantStatus(204, b.do("PUT", "/docs?policy", document))
+		if got := b.wantStatus(200, b.do("GET", "/docs?policy", "")).body; got != strings.ReplaceAll(document, arn, want) {
 			t.Errorf("called %q: %s", name, got)
 		}
 		who.ARN = "arn:aws:iam::111122223333:user/other"
-		b.want(200, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
+		b.wantStatus(200, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
 		who.ARN, who.ID = arn, "AIDASUCCESSOR"
-		b.want(403, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
-		b.want(204, b.do("DELETE", "/docs?policy", ""))
+		b.wantStatus(403, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
+		b.wantStatus(204, b.do("DELETE", "/docs?policy", ""))
 		if docs := b.engine.buckets["docs"].Documents; len(docs) > 0 {
 			t.Errorf("left behind: %q", docs)
 		}
@@ -101,28 +101,28 @@ func TestPoliciesFollowWhomTheyName(t *testing.T) {
 }
 
 // Policies stored by releases that did not record IDs still match users by ARN.
-func TestPoliciesWithoutIDsGoOn(t *testing.T) {
-	who := userWith(t, "")
+func TestPolicyWithoutIDsMatchesByARN(t *testing.T) {
+	who := userWithPolicy(t, "")
 	who.ID = "AIDAANOTHER"
-	b := newBench(t, as(who)).fill("k")
+	b := newTestServer(t, withOtherIdentity(who)).createDocsBucket("k")
 	info := b.engine.buckets["docs"]
-	stored := " " + policyFor("Allow", `{"AWS":["arn:aws:iam::111122223333:user/ann","arn:aws:iam::111122223333:user/gone"]}`, "s3:GetObject") + "\n"
+	stored := " " + docsBucketPolicy("Allow", `{"AWS":["arn:aws:iam::111122223333:user/ann","arn:aws:iam::111122223333:user/gone"]}`, "s3:GetObject") + "\n"
 	info.Documents = map[string][]byte{settingPolicy: []byte(stored)}
 	b.engine.buckets["docs"] = info
-	b.want(200, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
-	if got := b.want(200, b.do("GET", "/docs?policy", "")).body; got != stored {
+	b.wantStatus(200, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
+	if got := b.wantStatus(200, b.do("GET", "/docs?policy", "")).body; got != stored {
 		t.Errorf("got %q", got)
 	}
 	// The IDs are also ignored if an older node has replaced the policy since.
 	info.Documents[settingPolicyIDs] = []byte(`{"of":"00","ids":{"arn:aws:iam::111122223333:user/ann":"AIDAANN"}}`)
-	b.want(200, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
+	b.wantStatus(200, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
 }
 
 // White space does not count toward the size limit, and policies may have a byte-order mark or be
 // in UTF-16.
-func TestPoliciesAreTakenAsTheyAreSaved(t *testing.T) {
+func TestPolicyEncodingsAndWhiteSpace(t *testing.T) {
 	t.Parallel()
-	b := newBench(t).fill()
+	b := newTestServer(t).createDocsBucket()
 	var statements []string
 	for i := range 120 {
 		statements = append(statements, fmt.Sprintf(`{"Sid":"Team %d é","Effect":"Allow","Principal":{"AWS":["*"]},"Action":["s3:GetObject"],"Resource":["arn:aws:s3:::docs/%d/*"]}`, i, i))
@@ -136,14 +136,14 @@ func TestPoliciesAreTakenAsTheyAreSaved(t *testing.T) {
 	for _, u := range utf16.Encode([]rune(indented)) {
 		little = binary.LittleEndian.AppendUint16(little, u)
 	}
-	small := " " + policyFor("Allow", everybody, "s3:GetObject") + "\r\n"
+	small := " " + docsBucketPolicy("Allow", anyPrincipal, "s3:GetObject") + "\r\n"
 	for name, row := range map[string][2]string{"indented": {indented, compact}, "with a mark": {"\ufeff" + indented, compact}, "UTF-16": {string(little), compact},
 		"small": {small, small}, "small with a mark": {"\ufeff" + small, small}} {
-		b.want(204, b.do("PUT", "/docs?policy", row[0]))
-		if got := b.want(200, b.do("GET", "/docs?policy", "")).body; got != row[1] {
+		b.wantStatus(204, b.do("PUT", "/docs?policy", row[0]))
+		if got := b.wantStatus(200, b.do("GET", "/docs?policy", "")).body; got != row[1] {
 			t.Errorf("%s: %.200s", name, got)
 		}
-		b.want(204, b.do("DELETE", "/docs?policy", ""))
+		b.wantStatus(204, b.do("DELETE", "/docs?policy", ""))
 	}
 	for name, body := range map[string]string{
 		"longer than a policy": compact[:len(compact)-2] + "," + strings.Join(statements, ",") + "]}", "all white space": strings.Repeat(" ", policy.MaxRaw) + compact,
@@ -160,33 +160,33 @@ func TestPoliciesAreTakenAsTheyAreSaved(t *testing.T) {
 	}
 }
 
-func TestPolicyStatusNeedsAPolicy(t *testing.T) {
-	b := newBench(t)
-	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter"))
+func TestPolicyStatusRequiresPolicyOrPublicACL(t *testing.T) {
+	b := newTestServer(t)
+	b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter"))
 	b.wantError(404, "NoSuchBucketPolicy", b.do("GET", "/docs?policyStatus", ""))
 	status := func(public string) {
 		t.Helper()
-		if got := b.want(200, b.do("GET", "/docs?policyStatus", "")).body; !strings.Contains(got, "<IsPublic>"+public+"</IsPublic>") {
+		if got := b.wantStatus(200, b.do("GET", "/docs?policyStatus", "")).body; !strings.Contains(got, "<IsPublic>"+public+"</IsPublic>") {
 			t.Errorf("want %s: %s", public, got)
 		}
 	}
-	b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", `{"AWS":"444455556666"}`, "s3:GetObject")))
+	b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", `{"AWS":"444455556666"}`, "s3:GetObject")))
 	status("false")
-	b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", everybody, "s3:GetObject")))
+	b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", anyPrincipal, "s3:GetObject")))
 	status("true")
-	b.want(204, b.do("DELETE", "/docs?policy", ""))
-	b.want(200, b.do("PUT", "/docs?acl", "", "x-amz-acl", "public-read")) // public without a policy
+	b.wantStatus(204, b.do("DELETE", "/docs?policy", ""))
+	b.wantStatus(200, b.do("PUT", "/docs?acl", "", "x-amz-acl", "public-read")) // public without a policy
 	status("true")
 }
 
-func TestPoliciesKnowTheSignaturesVersion(t *testing.T) {
-	b := newBench(t, withV2).fill("k")
-	b.want(204, b.do("PUT", "/docs?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::docs/*",`+
+func TestSignatureVersionConditionKey(t *testing.T) {
+	b := newTestServer(t, withV2).createDocsBucket("k")
+	b.wantStatus(204, b.do("PUT", "/docs?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::docs/*",`+
 		`"Condition":{"StringEquals":{"s3:signatureversion":"AWS"}}}]}`))
-	b.want(403, b.sendV2(b.request("GET", "/docs/k", ""), "/docs/k"))
-	b.want(200, b.do("GET", "/docs/k", ""))
+	b.wantStatus(403, b.sendV2(b.request("GET", "/docs/k", ""), "/docs/k"))
+	b.wantStatus(200, b.do("GET", "/docs/k", ""))
 	// A V2 URL has only an expiry time, so its age is unknown.
-	b.want(204, b.do("PUT", "/docs?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::docs/*",`+
+	b.wantStatus(204, b.do("PUT", "/docs?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::docs/*",`+
 		`"Condition":{"Null":{"s3:signatureAge":"false"}}}]}`))
-	b.want(200, b.sendV2(b.request("GET", "/docs/k", ""), "/docs/k"))
+	b.wantStatus(200, b.sendV2(b.request("GET", "/docs/k", ""), "/docs/k"))
 }

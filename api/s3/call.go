@@ -34,17 +34,17 @@ type call struct {
 	target // bucket, key
 	query  query
 
-	id       string
-	began    time.Time
-	at       time.Time // see requestTime
-	decided  time.Time // start of the request, or its latest reauthorization
-	identity sigv4.Identity
-	cluster  *access.Source // set if the caller is a replication source
-	payload  sigv4.Payload
-	wire     wire
-	err      error // the error returned to the client, for logging
-	doomed   []doomed
-	other    bool // handled by another API, which writes its own audit entry
+	id            string
+	start         time.Time
+	policyTime    time.Time // see requestTime
+	authorizedAt  time.Time // start of the request, or its latest reauthorization
+	identity      sigv4.Identity
+	sourceCluster *access.Source // set if the caller is a replication source
+	payload       sigv4.Payload
+	body          requestBody
+	err           error // the error returned to the client, for logging
+	deletes       []deleteEntry
+	delegated     bool // handled by another API, which writes its own audit entry
 	// authorized is set once the request has passed authorization and may have modified state.
 	authorized bool
 
@@ -55,27 +55,27 @@ type call struct {
 	customer       *seal.CustomerKey  // SSE-C key of the object or copy destination, or nil
 	sourceCustomer *seal.CustomerKey  // SSE-C key of the copy source, or nil
 	customerSent   bool               // the request has an SSE-C header
-	explain        []override         // headers to include in an error response
-	looked         *object.BucketInfo // result of bucketInfo
-	who            *access.Identity   // nil until authorization starts
-	narrowed       *narrowed          // set if the caller cannot list all buckets
+	errorHeaders   []headerOverride   // headers to include in an error response
+	cachedBucket   *object.BucketInfo // result of bucketInfo
+	principal      *access.Identity   // nil until authorization starts
+	bucketFilter   *identityAccess    // set if the caller cannot list all buckets
 	conditions     *policy.Cache      // nil unless the request is authorized for many keys
-	sought         string             // value of s3:prefix during canSeeNotFound
+	missingKey     string             // value of s3:prefix during canSeeNotFound
 	byACL          bool               // access was granted by an ACL, not by a policy
 	version        string             // version ID being authorized
-	subject        lookedAt           // the object, if authorization looked it up
-	sourceSeen     lookedAt           // the copy source, if authorization looked it up
-	made           struct {           // result of newObjectACL
+	objectLookup   objectLookup       // the object, if authorization looked it up
+	sourceLookup   objectLookup       // the copy source, if authorization looked it up
+	newACL         struct {           // result of newObjectACL
 		list *acl.List
 		err  error
 	}
-	text      *bodyText // set once the body has been read
-	formToken string    // session token from a POST form
-	held      int64     // bytes reserved from documentMemory
+	document      *bodyText // set once the body has been read
+	formToken     string    // session token from a POST form
+	reservedBytes int64     // bytes reserved from documentMemory
 
 	// These fields are stored inline to avoid small allocations on every request.
 	response  response
-	content   arrival
+	content   reauthReader
 	requestID [1]string
 	queryBuf  [8]param
 }
@@ -90,14 +90,14 @@ func (c *call) header(name string) string {
 
 // isHeaderTrue reports whether a request header has the value "true". It ignores case because older
 // botocore releases send "True".
-func (c *call) says(name string) bool { return strings.EqualFold(c.header(name), "true") }
+func (c *call) isHeaderTrue(name string) bool { return strings.EqualFold(c.header(name), "true") }
 
 // openBody returns a reader for the decoded body, verified by sigv4, and its size. The trailers are
 // available after the body has been read to EOF.
-func (c *call) open() (body io.Reader, size int64, trailers func() map[string]string, err error) {
+func (c *call) openBody() (body io.Reader, size int64, trailers func() map[string]string, err error) {
 	size = c.payload.DecodedLength
 	if size < 0 {
-		return nil, 0, nil, plain(kind.MissingContentLength)
+		return nil, 0, nil, standardError(kind.MissingContentLength)
 	}
 	body, trailers, err = c.s.verifier.Body(c.r, c.identity, c.payload)
 	return body, size, trailers, err
@@ -105,21 +105,21 @@ func (c *call) open() (body io.Reader, size int64, trailers func() map[string]st
 
 // bucketInfo returns the request's bucket. The result is cached for the request.
 func (c *call) bucketInfo() (*object.BucketInfo, error) {
-	if c.looked == nil {
-		if !validBucket(c.bucket) {
-			return nil, plain(kind.InvalidBucketName)
+	if c.cachedBucket == nil {
+		if !validBucketName(c.bucket) {
+			return nil, standardError(kind.InvalidBucketName)
 		}
 		b, err := c.s.cfg.Engine.HeadBucket(c.ctx, c.bucket)
 		if err != nil {
 			return nil, err
 		}
-		c.looked = &b
+		c.cachedBucket = &b
 	}
-	return c.looked, nil
+	return c.cachedBucket, nil
 }
 
 // zeroKeys erases the request's SSE-C keys from memory.
-func (c *call) finish() {
+func (c *call) zeroKeys() {
 	c.customer.Zero()
 	c.sourceCustomer.Zero()
 }

@@ -12,12 +12,12 @@ import (
 
 // algorithm describes an S3 checksum algorithm and its names.
 type algorithm struct {
-	id      metapb.Checksum_Algorithm
-	name    string // name in header values and XML
-	header  string // canonical header name
-	wire    string // header name in responses and trailers
-	element string
-	size    int // length of the raw checksum in bytes
+	id       metapb.Checksum_Algorithm
+	name     string // name in header values and XML
+	header   string // canonical header name
+	wireName string // header name in responses and trailers
+	element  string
+	size     int // length of the raw checksum in bytes
 }
 
 var algorithms = [...]*algorithm{
@@ -29,7 +29,7 @@ var algorithms = [...]*algorithm{
 }
 
 // unsupportedAlgorithms lists the S3 checksum algorithms that are not implemented.
-var laterAlgorithms = []string{"SHA512", "MD5", "XXHASH64", "XXHASH3", "XXHASH128"}
+var unsupportedAlgorithms = []string{"SHA512", "MD5", "XXHASH64", "XXHASH3", "XXHASH128"}
 
 const (
 	headerChecksumAlgorithm    = "X-Amz-Checksum-Algorithm"
@@ -38,7 +38,7 @@ const (
 	headerSDKChecksumAlgorithm = "X-Amz-Sdk-Checksum-Algorithm"
 )
 
-func algorithmOf(id metapb.Checksum_Algorithm) *algorithm {
+func algorithmByID(id metapb.Checksum_Algorithm) *algorithm {
 	for i := range algorithms {
 		if algorithms[i].id == id {
 			return algorithms[i]
@@ -48,23 +48,23 @@ func algorithmOf(id metapb.Checksum_Algorithm) *algorithm {
 }
 
 // algorithmByName returns the algorithm with the given name. header is used in the error message.
-func algorithmNamed(name, header string) (*algorithm, error) {
+func algorithmByName(name, header string) (*algorithm, error) {
 	for i := range algorithms {
 		if strings.EqualFold(algorithms[i].name, name) {
 			return algorithms[i], nil
 		}
 	}
-	for _, later := range laterAlgorithms {
+	for _, later := range unsupportedAlgorithms {
 		if strings.EqualFold(later, name) {
-			return nil, unbuilt("The checksum algorithm " + later)
+			return nil, notImplemented("The checksum algorithm " + later)
 		}
 	}
 	return nil, badRequest("Value for %s header is invalid.", header)
 }
 
 // parseChecksumAlgorithm parses the value of x-amz-checksum-algorithm.
-func algorithmAsked(name string) (*algorithm, error) {
-	a, err := algorithmNamed(name, "x-amz-checksum-algorithm")
+func parseChecksumAlgorithm(name string) (*algorithm, error) {
+	a, err := algorithmByName(name, "x-amz-checksum-algorithm")
 	if kind.Is(err, kind.InvalidRequest) {
 		err = badRequest("Checksum algorithm provided is unsupported. Please try again with any of the valid types: [CRC32, CRC32C, CRC64NVME, SHA1, SHA256]")
 	}
@@ -79,10 +79,10 @@ func (a *algorithm) valid(v string) bool {
 
 // rejectUnsupportedChecksums returns an error if the request has a checksum that the server cannot
 // verify.
-func (c *call) refuseLater() error {
-	for _, later := range laterAlgorithms {
+func (c *call) rejectUnsupportedChecksums() error {
+	for _, later := range unsupportedAlgorithms {
 		if _, ok := c.r.Header["X-Amz-Checksum-"+later[:1]+strings.ToLower(later[1:])]; ok {
-			return unbuilt("The checksum algorithm " + later)
+			return notImplemented("The checksum algorithm " + later)
 		}
 	}
 	return nil
@@ -90,20 +90,20 @@ func (c *call) refuseLater() error {
 
 // declaredChecksum returns the checksum that the request sends in a header, declares as a trailer,
 // or both. At most one algorithm is allowed.
-func (c *call) claimed() (a *algorithm, value string, trailer bool, err error) {
+func (c *call) declaredChecksum() (a *algorithm, value string, trailer bool, err error) {
 	n := 0
 	for i := range algorithms {
 		if v, ok := c.r.Header[algorithms[i].header]; ok {
-			a, value, n = algorithms[i], first(v), n+len(v)
+			a, value, n = algorithms[i], firstValue(v), n+len(v)
 		}
 	}
 	inHeader := a
-	if err := c.refuseLater(); err != nil {
+	if err := c.rejectUnsupportedChecksums(); err != nil {
 		return nil, "", false, err
 	}
 	for _, t := range c.payload.Trailers {
 		trailer = true
-		if a, err = algorithmNamed(strings.TrimPrefix(t, "x-amz-checksum-"), "x-amz-trailer"); err != nil {
+		if a, err = algorithmByName(strings.TrimPrefix(t, "x-amz-checksum-"), "x-amz-trailer"); err != nil {
 			return nil, "", false, err
 		}
 		if a != inHeader {
@@ -114,7 +114,7 @@ func (c *call) claimed() (a *algorithm, value string, trailer bool, err error) {
 		return nil, "", false, badRequest("Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
 	}
 	if inHeader != nil && !a.valid(value) {
-		return nil, "", false, badRequest("Value for %s header is invalid.", a.wire)
+		return nil, "", false, badRequest("Value for %s header is invalid.", a.wireName)
 	}
 	return a, value, trailer, nil
 }
@@ -122,12 +122,12 @@ func (c *call) claimed() (a *algorithm, value string, trailer bool, err error) {
 // bodyChecksum validates the checksum headers. The returned function takes the trailers from
 // openBody and returns the expected checksum of the body, or nil if there is none.
 func (c *call) bodyChecksum() (want func(trailers func() map[string]string) *object.Checksum, err error) {
-	a, value, trailer, err := c.claimed()
+	a, value, trailer, err := c.declaredChecksum()
 	if err != nil {
 		return nil, err
 	}
 	if name := c.header(headerSDKChecksumAlgorithm); name != "" {
-		sdk, err := algorithmNamed(name, "x-amz-sdk-checksum-algorithm")
+		sdk, err := algorithmByName(name, "x-amz-sdk-checksum-algorithm")
 		switch {
 		case err != nil:
 			return nil, err
@@ -145,12 +145,12 @@ func (c *call) bodyChecksum() (want func(trailers func() map[string]string) *obj
 			if !trailer {
 				return value, nil
 			}
-			v, ok := trailers()[a.wire]
+			v, ok := trailers()[a.wireName]
 			switch {
 			case !ok:
-				return "", plain(kind.MalformedTrailer)
+				return "", standardError(kind.MalformedTrailer)
 			case !a.valid(v):
-				return "", badRequest("Value for %s trailing header is invalid.", a.wire)
+				return "", badRequest("Value for %s trailing header is invalid.", a.wireName)
 			case value != "" && value != v: // the header and the trailer cannot both match the body
 				return "", kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", a.name)
 			}
@@ -165,20 +165,20 @@ func (c *call) contentMD5() ([]byte, error) {
 	if !ok {
 		return nil, nil
 	}
-	sum, err := base64.StdEncoding.DecodeString(first(v))
+	sum, err := base64.StdEncoding.DecodeString(firstValue(v))
 	if err != nil || len(sum) != 16 {
-		return nil, plain(kind.InvalidDigest)
+		return nil, standardError(kind.InvalidDigest)
 	}
 	return sum, nil
 }
 
 // setChecksumHeaders adds a stored checksum to the response headers.
-func echoChecksum(h *headers, v *object.ChecksumValue) {
+func setChecksumHeaders(h *headers, v *object.ChecksumValue) {
 	if v == nil {
 		return
 	}
-	if a := algorithmOf(v.Algorithm); a != nil {
-		h.set(a.wire, v.Value)
+	if a := algorithmByID(v.Algorithm); a != nil {
+		h.set(a.wireName, v.Value)
 		if v.Type != metapb.Checksum_UNSET {
 			h.set("x-amz-checksum-type", v.Type.String())
 		}
@@ -190,7 +190,7 @@ func writeChecksum(x *xmlio.Writer, v *object.ChecksumValue) {
 	if v == nil {
 		return
 	}
-	if a := algorithmOf(v.Algorithm); a != nil {
+	if a := algorithmByID(v.Algorithm); a != nil {
 		x.Elem(a.element, v.Value)
 		if v.Type != metapb.Checksum_UNSET {
 			x.Elem("ChecksumType", v.Type.String())

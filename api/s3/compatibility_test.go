@@ -12,7 +12,7 @@ import (
 )
 
 // readCompatibilityPage returns the contents of docs/s3-compatibility.md.
-func compatibility(t *testing.T) string {
+func readCompatibilityPage(t *testing.T) string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/s3-compatibility.md")
 	if err != nil {
@@ -23,9 +23,9 @@ func compatibility(t *testing.T) string {
 
 // parseTableRows maps the first cell (a name in backquotes) to the second cell for each table row
 // between two headings.
-func rows(t *testing.T, from, to string) map[string]string {
+func parseTableRows(t *testing.T, from, to string) map[string]string {
 	t.Helper()
-	_, part, ok := strings.Cut(compatibility(t), "\n"+from+"\n")
+	_, part, ok := strings.Cut(readCompatibilityPage(t), "\n"+from+"\n")
 	part, _, ends := strings.Cut(part, "\n"+to+"\n")
 	if !ok || !ends {
 		t.Fatalf("there is nothing between %q and %q", from, to)
@@ -40,8 +40,8 @@ func rows(t *testing.T, from, to string) map[string]string {
 	return list
 }
 
-func TestTheCompatibilityPageHasEveryOperationAsItIs(t *testing.T) {
-	page, known := rows(t, "## Operations", "### IAM and STS"), map[string]bool{}
+func TestCompatibilityPageListsAllOperations(t *testing.T) {
+	page, known := parseTableRows(t, "## Operations", "### IAM and STS"), map[string]bool{}
 	for _, r := range routes() {
 		known[r.op] = true
 		state := page[r.op]
@@ -71,19 +71,19 @@ func TestTheCompatibilityPageHasEveryOperationAsItIs(t *testing.T) {
 	}
 }
 
-func TestTheCompatibilityPageHasEveryError(t *testing.T) {
-	page, known := rows(t, "## Errors", "### SSE-C"), map[string]bool{}
+func TestCompatibilityPageListsAllErrors(t *testing.T) {
+	page, known := parseTableRows(t, "## Errors", "### SSE-C"), map[string]bool{}
 	check := func(code string, status int) {
 		known[code] = true
 		if page[code] != strconv.Itoa(status) {
 			t.Errorf("%s is documented as %q, but has status %d", code, page[code], status)
 		}
 	}
-	for _, r := range table {
+	for _, r := range apiErrors {
 		check(r.code, r.status)
 	}
 	for _, code := range []kms.Code{kms.NotFound, kms.Disabled, kms.InvalidState, kms.InvalidUsage, kms.AccessDenied, kms.Unavailable, kms.Internal} {
-		r := answer(&kms.Error{Code: code})
+		r := toAPIError(&kms.Error{Code: code})
 		check(r.code, r.status)
 	}
 	for code := range page {
@@ -94,8 +94,8 @@ func TestTheCompatibilityPageHasEveryError(t *testing.T) {
 }
 
 // The page must mention every x-amz- header that the package reads or writes.
-func TestTheCompatibilityPageHasEveryHeader(t *testing.T) {
-	page := strings.ToLower(compatibility(t))
+func TestCompatibilityPageListsAllHeaders(t *testing.T) {
+	page := strings.ToLower(readCompatibilityPage(t))
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)

@@ -13,11 +13,11 @@ import (
 
 // completeUpload implements CompleteMultipartUpload.
 func (c *call) completeUpload() error {
-	req, err := c.completeRequest()
+	req, err := c.parseCompleteRequest()
 	if err != nil {
 		return err
 	}
-	doc, err := c.readXML("CompleteMultipartUpload", maxLongXML, claimsForeign)
+	doc, err := c.readXML("CompleteMultipartUpload", maxLongXML, checksumNotForBody)
 	if err != nil {
 		return err
 	}
@@ -25,17 +25,17 @@ func (c *call) completeUpload() error {
 		return err
 	}
 	var res object.PutResult
-	return c.patiently(func(onPreview object.PreviewFunc) (err error) {
+	return c.respondWithKeepAlive(func(onPreview object.PreviewFunc) (err error) {
 		req.OnPreview = onPreview
 		res, err = c.s.cfg.Engine.CompleteUpload(c.ctx, req)
 		return err
 	}, func(x *xmlio.Writer) {
-		c.echoVersion(res.VersionID)
+		c.setVersionHeader(res.VersionID)
 		h := newHeaders(c.w.Header())
-		c.echoEncryption(&h, res.SSE)
-		c.echoExpiration(&h, &res)
+		c.setEncryptionHeaders(&h, res.SSE)
+		c.setExpirationHeader(&h, &res)
 		x.Root("CompleteMultipartUploadResult")
-		x.Elem("Location", c.location())
+		x.Elem("Location", c.objectURL())
 		x.Elem("Bucket", c.bucket)
 		x.Elem("Key", c.key)
 		x.ETag(res.ETag)
@@ -45,23 +45,23 @@ func (c *call) completeUpload() error {
 }
 
 // parseCompleteRequest builds the engine request from the headers and the query.
-func (c *call) completeRequest() (object.CompleteRequest, error) {
-	req := object.CompleteRequest{Bucket: c.bucket, Key: c.key, Events: c.outgoing(c.key, notification.ObjectCreatedMultipart, "")}
+func (c *call) parseCompleteRequest() (object.CompleteRequest, error) {
+	req := object.CompleteRequest{Bucket: c.bucket, Key: c.key, Events: c.announceFunc(c.key, notification.ObjectCreatedMultipart, "")}
 	var err error
 	if req.UploadID, err = c.uploadID(); err != nil {
 		return req, err
 	}
-	if err = c.uploadEncryption(); err != nil {
+	if err = c.parseUploadEncryption(); err != nil {
 		return req, err
 	}
 	req.Customer = c.customer
-	if req.Condition, err = c.writeCondition(); err != nil {
+	if req.Condition, err = c.parseWriteCondition(); err != nil {
 		return req, err
 	}
-	if req.ChecksumType, err = checksumType(c.header(headerChecksumType)); err != nil {
+	if req.ChecksumType, err = parseChecksumType(c.header(headerChecksumType)); err != nil {
 		return req, err
 	}
-	if req.Checksum, err = c.wholeChecksum(req.ChecksumType); err != nil {
+	if req.Checksum, err = c.parseObjectChecksum(req.ChecksumType); err != nil {
 		return req, err
 	}
 	if v := c.header("X-Amz-Mp-Object-Size"); v != "" {
@@ -76,8 +76,8 @@ func (c *call) completeRequest() (object.CompleteRequest, error) {
 
 // parseObjectChecksum returns the checksum that the client expects for the whole object. A
 // composite checksum may end with the part count.
-func (c *call) wholeChecksum(typ metapb.Checksum_Type) (*object.ChecksumValue, error) {
-	if err := c.refuseLater(); err != nil {
+func (c *call) parseObjectChecksum(typ metapb.Checksum_Type) (*object.ChecksumValue, error) {
+	if err := c.rejectUnsupportedChecksums(); err != nil {
 		return nil, err
 	}
 	var v *object.ChecksumValue
@@ -110,7 +110,7 @@ func parseParts(doc xmlio.Doc) ([]object.CompletePart, error) {
 			continue
 		}
 		if len(parts) == object.MaxParts {
-			return nil, plain(kind.MalformedXML)
+			return nil, standardError(kind.MalformedXML)
 		}
 		p, err := parsePart(doc, i)
 		if err != nil {
@@ -119,7 +119,7 @@ func parseParts(doc xmlio.Doc) ([]object.CompletePart, error) {
 		parts = append(parts, p)
 	}
 	if len(parts) == 0 {
-		return nil, plain(kind.MalformedXML)
+		return nil, standardError(kind.MalformedXML)
 	}
 	return parts, nil
 }
@@ -131,15 +131,15 @@ func parsePart(doc xmlio.Doc, i int) (object.CompletePart, error) {
 		case n.Name == "PartNumber":
 			number, err := strconv.Atoi(strings.TrimSpace(n.Text))
 			if err != nil {
-				return p, plain(kind.MalformedXML)
+				return p, standardError(kind.MalformedXML)
 			}
-			if p.Number, err = partNumber(strconv.Itoa(number)); err != nil {
+			if p.Number, err = parsePartNumber(strconv.Itoa(number)); err != nil {
 				return p, err
 			}
 		case n.Name == "ETag":
-			p.ETag = unquote(strings.TrimSpace(n.Text))
+			p.ETag = unquoteETag(strings.TrimSpace(n.Text))
 		case strings.HasPrefix(n.Name, "Checksum"):
-			a := algorithmOfElement(n.Name)
+			a := algorithmByElement(n.Name)
 			if a == nil || p.Checksum != "" {
 				return p, badRequest("Expecting a single Checksum element of a known algorithm in each part.")
 			}
@@ -150,12 +150,12 @@ func parsePart(doc xmlio.Doc, i int) (object.CompletePart, error) {
 		}
 	}
 	if p.Number == 0 || p.ETag == "" {
-		return p, plain(kind.MalformedXML)
+		return p, standardError(kind.MalformedXML)
 	}
 	return p, nil
 }
 
-func algorithmOfElement(name string) *algorithm {
+func algorithmByElement(name string) *algorithm {
 	for i := range algorithms {
 		if algorithms[i].element == name {
 			return algorithms[i]
@@ -165,7 +165,7 @@ func algorithmOfElement(name string) *algorithm {
 }
 
 // objectURL returns the URL of the new object, using the scheme and host of the request.
-func (c *call) location() string {
+func (c *call) objectURL() string {
 	scheme := "http://"
 	if c.secure {
 		scheme = "https://"

@@ -13,20 +13,20 @@ import (
 // parseReadCondition parses the four conditional headers of a read. With a prefix, it parses the
 // conditions on a copy source. An ETag condition takes precedence over the corresponding date
 // condition (RFC 9110, section 13.2.2), so that date is dropped.
-func (c *call) readCondition(prefix string) object.ReadCondition {
+func (c *call) parseReadCondition(prefix string) object.ReadCondition {
 	var rc object.ReadCondition
 	h := c.r.Header
 	if v := h[prefix+"If-Match"]; len(v) > 0 {
-		rc.IfMatch = etagList(v, false)
+		rc.IfMatch = parseETagList(v, false)
 	}
 	if v := h[prefix+"If-None-Match"]; len(v) > 0 {
-		rc.IfNoneMatch = etagList(v, true)
+		rc.IfNoneMatch = parseETagList(v, true)
 	}
 	if len(rc.IfMatch) == 0 {
-		rc.IfUnmodifiedSince = httpTime(first(h[prefix+"If-Unmodified-Since"]))
+		rc.IfUnmodifiedSince = parseHTTPTime(firstValue(h[prefix+"If-Unmodified-Since"]))
 	}
 	if len(rc.IfNoneMatch) == 0 {
-		rc.IfModifiedSince = httpTime(first(h[prefix+"If-Modified-Since"]))
+		rc.IfModifiedSince = parseHTTPTime(firstValue(h[prefix+"If-Modified-Since"]))
 		if rc.IfModifiedSince.After(c.s.cfg.Now()) { // like AWS, ignore dates in the future
 			rc.IfModifiedSince = time.Time{}
 		}
@@ -36,7 +36,7 @@ func (c *call) readCondition(prefix string) object.ReadCondition {
 
 // parseHTTPTime parses an HTTP date. It returns the zero time if s is invalid, because RFC 9110
 // requires such headers to be ignored.
-func httpTime(s string) time.Time {
+func parseHTTPTime(s string) time.Time {
 	if s == "" {
 		return time.Time{}
 	}
@@ -50,7 +50,7 @@ func httpTime(s string) time.Time {
 // parseETagList splits If-Match or If-None-Match values into unquoted ETags. Like S3, it also
 // accepts ETags without quotes. If weak is set (If-None-Match), the W/ prefix is removed. Otherwise
 // it is kept, so that the ETag matches no object.
-func etagList(values []string, weak bool) []string {
+func parseETagList(values []string, weak bool) []string {
 	var list []string
 	for _, v := range values {
 		for v = strings.TrimSpace(v); v != ""; v = strings.TrimLeft(v, " \t,") {
@@ -60,7 +60,7 @@ func etagList(values []string, weak bool) []string {
 				tag = rest
 			}
 			if tag = strings.TrimSpace(tag); tag != "" {
-				list = append(list, unquote(tag))
+				list = append(list, unquoteETag(tag))
 			}
 		}
 	}
@@ -84,7 +84,7 @@ func nextETag(v string) (tag, rest string) {
 
 // unquoteETag removes the quotes around an ETag. A quoted "*" keeps its quotes so that it is not
 // mistaken for the wildcard.
-func unquote(tag string) string {
+func unquoteETag(tag string) string {
 	if len(tag) >= 2 && tag[0] == '"' && tag[len(tag)-1] == '"' && tag != `"*"` {
 		return tag[1 : len(tag)-1]
 	}
@@ -101,21 +101,21 @@ const (
 
 // unsupportedCondition returns the AWS error for a conditional header that writes do not support.
 // The reason is repeated in the message because clients display nothing else.
-func unbuiltCondition(header, why string) error {
-	return kind.About(kind.New(kind.Unbuilt, "A header you provided implies functionality that is not implemented. %s", why), "Header", header, "additionalMessage", why)
+func unsupportedCondition(header, reason string) error {
+	return kind.WithDetails(kind.New(kind.NotImplemented, "A header you provided implies functionality that is not implemented. %s", reason), "Header", header, "additionalMessage", reason)
 }
 
-func unbuiltValue(name string) error {
-	return unbuiltCondition(name, "We don't accept the provided value of "+name+" header for this API")
+func unsupportedConditionValue(name string) error {
+	return unsupportedCondition(name, "We don't accept the provided value of "+name+" header for this API")
 }
 
 // parseSingleETag parses the If-Match header of a write or delete, which must be one ETag or "*".
-func oneETag(values []string) (string, error) {
-	list := etagList(values, false)
+func parseSingleETag(values []string) (string, error) {
+	list := parseETagList(values, false)
 	switch {
 	case len(list) != 1:
-		return "", unbuiltValue(ifMatch)
-	case !cleanValue(list[0]):
+		return "", unsupportedConditionValue(ifMatch)
+	case !validHeaderValue(list[0]):
 		return "", badArgument("%s contains characters that are not valid in an ETag.", ifMatch)
 	}
 	return list[0], nil
@@ -124,48 +124,48 @@ func oneETag(values []string) (string, error) {
 // parseWriteCondition parses the condition of a write: either If-None-Match with "*" or If-Match
 // with an ETag. Policies that prevent overwrites check only that the header is present, so no value
 // may allow replacing an arbitrary object.
-func (c *call) writeCondition() (object.Condition, error) {
+func (c *call) parseWriteCondition() (object.Condition, error) {
 	var cond object.Condition
 	match, noneMatch := c.r.Header[ifMatch], c.r.Header[ifNoneMatch]
 	for _, name := range []string{"If-Modified-Since", "If-Unmodified-Since"} {
 		if _, ok := c.r.Header[name]; ok {
-			return cond, unbuilt(name + " on a write")
+			return cond, notImplemented(name + " on a write")
 		}
 	}
 	switch {
 	case len(match) > 0 && len(noneMatch) > 0:
-		return cond, unbuiltCondition(ifMatch+","+ifNoneMatch, "Multiple conditional request headers present in the request")
+		return cond, unsupportedCondition(ifMatch+","+ifNoneMatch, "Multiple conditional request headers present in the request")
 	case len(noneMatch) > 0:
 		if len(noneMatch) > 1 || strings.TrimSpace(noneMatch[0]) != "*" {
-			return cond, unbuiltValue(ifNoneMatch)
+			return cond, unsupportedConditionValue(ifNoneMatch)
 		}
 		cond.IfNoneMatch = "*"
 	case len(match) > 0:
 		var err error
-		if cond.IfMatch, err = oneETag(match); err != nil {
+		if cond.IfMatch, err = parseSingleETag(match); err != nil {
 			return cond, err
 		}
 		if cond.IfMatch == "*" {
-			return cond, unbuiltCondition(ifMatch, "An asterisk would let the write replace any object. Send the ETag that HeadObject returns")
+			return cond, unsupportedCondition(ifMatch, "An asterisk would let the write replace any object. Send the ETag that HeadObject returns")
 		}
 	}
 	return cond, nil
 }
 
 // parseDeleteCondition parses the conditional headers of a delete.
-func (c *call) deleteCondition() (object.Condition, error) {
+func (c *call) parseDeleteCondition() (object.Condition, error) {
 	var cond object.Condition
 	if v := c.r.Header[ifMatch]; len(v) > 0 {
 		var err error
-		if cond.IfMatch, err = oneETag(v); err != nil {
+		if cond.IfMatch, err = parseSingleETag(v); err != nil {
 			return cond, err
 		}
 	}
 	if _, ok := c.r.Header[ifNoneMatch]; ok {
-		return cond, unbuilt(ifNoneMatch + " on a delete")
+		return cond, notImplemented(ifNoneMatch + " on a delete")
 	}
 	if v := c.header(ifModified); v != "" {
-		if cond.IfLastModified = httpTime(v); cond.IfLastModified.IsZero() {
+		if cond.IfLastModified = parseHTTPTime(v); cond.IfLastModified.IsZero() {
 			return cond, badArgument("x-amz-if-match-last-modified-time must be an HTTP date.")
 		}
 	}
@@ -182,7 +182,7 @@ func (c *call) deleteCondition() (object.Condition, error) {
 // comparesContent reports whether the result of a conditional delete reveals information that
 // requires read permission.
 func (c *call) comparesContent() bool {
-	cond, err := c.deleteCondition()
+	cond, err := c.parseDeleteCondition()
 	return err == nil && comparesContent(&cond) // an invalid condition fails the delete before any comparison
 }
 

@@ -19,9 +19,9 @@ func countedCondition() string {
 
 // countEvaluations estimates how often a request evaluates countedCondition in a Deny statement of
 // the caller's policy. The baseline is the same request with a condition that does not allocate.
-func evaluations(t *testing.T, allowed string, prepare func(*bench), request func(*bench)) int {
+func countEvaluations(t *testing.T, allowed string, prepare func(*testServer), request func(*testServer)) int {
 	allocations := func(condition string) float64 {
-		b := newBench(t, as(userWith(t, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"`+allowed+`","Resource":"*"},
+		b := newTestServer(t, withOtherIdentity(userWithPolicy(t, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"`+allowed+`","Resource":"*"},
 			{"Effect":"Deny","Action":"s3:*","Resource":"*","Condition":`+condition+`}]}`)))
 		prepare(b)
 		return testing.AllocsPerRun(3, func() { request(b) })
@@ -43,19 +43,19 @@ func TestConditionIsEvaluatedOncePerRequest(t *testing.T) {
 			entries = append(entries, fmt.Sprintf("<Key>k%d</Key>", i))
 		}
 		body, headers := deleteBody(entries...)
-		n := evaluations(t, "s3:*", func(b *bench) { b.fill() }, func(b *bench) {
-			b.want(200, b.doAs(&otherCredentials, "POST", "/docs?delete", body, append(headers, headerLockBypass, "true")...))
+		n := countEvaluations(t, "s3:*", func(b *testServer) { b.createDocsBucket() }, func(b *testServer) {
+			b.wantStatus(200, b.doAs(&otherCredentials, "POST", "/docs?delete", body, append(headers, headerLockBypass, "true")...))
 		})
 		if n > tolerated {
 			t.Errorf("about %d evaluations for %d keys, want 1", n, items)
 		}
 	})
 	t.Run("ListBuckets", func(t *testing.T) {
-		n := evaluations(t, "s3:ListBucket", func(b *bench) {
+		n := countEvaluations(t, "s3:ListBucket", func(b *testServer) {
 			for i := range items {
-				b.want(200, b.do("PUT", fmt.Sprintf("/bucket-%d", i), ""))
+				b.wantStatus(200, b.do("PUT", fmt.Sprintf("/bucket-%d", i), ""))
 			}
-		}, func(b *bench) { b.want(200, b.doAs(&otherCredentials, "GET", "/", "")) })
+		}, func(b *testServer) { b.wantStatus(200, b.doAs(&otherCredentials, "GET", "/", "")) })
 		if n > tolerated {
 			t.Errorf("about %d evaluations for %d buckets, want 2", n, items)
 		}
@@ -63,11 +63,11 @@ func TestConditionIsEvaluatedOncePerRequest(t *testing.T) {
 }
 
 func TestDeleteObjectsEvaluatesVersionConditionPerEntry(t *testing.T) {
-	b := newBench(t, as(userWith(t, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"},
-		{"Effect":"Deny","Action":"s3:*","Resource":"*","Condition":{"StringEquals":{"s3:VersionId":"null"}}}]}`))).fill("a", "b", "c")
+	b := newTestServer(t, withOtherIdentity(userWithPolicy(t, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"},
+		{"Effect":"Deny","Action":"s3:*","Resource":"*","Condition":{"StringEquals":{"s3:VersionId":"null"}}}]}`))).createDocsBucket("a", "b", "c")
 	body, headers := deleteBody("<Key>a</Key>", "<Key>b</Key><VersionId>null</VersionId>", "<Key>c</Key>")
-	b.want(200, b.doAs(&otherCredentials, "POST", "/docs?delete", body, headers...))
+	b.wantStatus(200, b.doAs(&otherCredentials, "POST", "/docs?delete", body, headers...))
 	for key, want := range map[string]int{"a": 404, "b": 200, "c": 404} {
-		b.want(want, b.do("GET", "/docs/"+key, ""))
+		b.wantStatus(want, b.do("GET", "/docs/"+key, ""))
 	}
 }

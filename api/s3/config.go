@@ -110,7 +110,7 @@ func (c *Config) validate() error {
 		return errors.New("s3: Config.Engine, Credentials and Directory are required")
 	}
 	c.DefaultOwnership = cmp.Or(c.DefaultOwnership, acl.Enforced)
-	if !c.DefaultOwnership.Known() {
+	if !c.DefaultOwnership.IsValid() {
 		return fmt.Errorf("s3: object ownership must be one of %s, %s, %s, got %q", acl.Enforced, acl.Preferred, acl.Writer, c.DefaultOwnership)
 	}
 	c.Region = cmp.Or(c.Region, defaultRegion)
@@ -132,11 +132,11 @@ func (c *Config) validate() error {
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.Metrics == nil {
-		c.Metrics = nobody{}
+		c.Metrics = nopObserver{}
 	}
 	return nil
 }
 
-type nobody struct{}
+type nopObserver struct{}
 
-func (nobody) Observe(string, int, float64, int64, int64) {}
+func (nopObserver) Observe(string, int, float64, int64, int64) {}

@@ -25,7 +25,7 @@ const (
 
 	// maxTagAttempts is the maximum number of attempts for a tag update that conflicts with
 	// another.
-	tagAttempts = 8
+	maxTagAttempts = 8
 )
 
 // controlRoutes maps HTTP methods to the implemented S3 Control operations, which all manage
@@ -48,8 +48,8 @@ func isControl(r *http.Request) bool {
 // uses a different XML envelope.
 func (c *call) serveControl() error {
 	err := c.runControl()
-	r := answer(err)
-	if err == nil || c.w.begun || c.w.broken != nil || c.ctx.Err() != nil || r.status == statusGone {
+	r := toAPIError(err)
+	if err == nil || c.w.started || c.w.writeErr != nil || c.ctx.Err() != nil || r.status == statusClientClosed {
 		return err
 	}
 	if kind.Is(err, kind.NoSuchBucket) {
@@ -64,7 +64,7 @@ func (c *call) serveControl() error {
 	x.Elem("Code", r.code)
 	x.Elem("Message", r.message)
 	if e := (*sigv4.Error)(nil); errors.As(err, &e) {
-		x.Some("Region", e.Region)
+		x.ElemIfNotEmpty("Region", e.Region)
 	}
 	x.Close("Error")
 	x.Elem("RequestId", c.id)
@@ -82,16 +82,16 @@ func (c *call) runControl() (err error) {
 	if c.identity.Version == sigv4.VersionTwo { // V2 signs neither the account ID nor the tag keys
 		return badRequest("S3 Control requires Signature Version 4")
 	}
-	if c.who = access.From(c.identity); c.who.Type == policy.Anonymous {
-		return plain(kind.AccessDenied)
+	if c.principal = access.From(c.identity); c.principal.Type == policy.Anonymous {
+		return standardError(kind.AccessDenied)
 	}
 	arn, tags := strings.CutPrefix(c.r.URL.Path, controlTags)
 	route := controlRoutes[c.r.Method]
 	if !tags || route == nil {
-		return kind.New(kind.Unbuilt, "This S3 Control operation is not implemented. Only ListTagsForResource, TagResource and UntagResource are supported, for buckets")
+		return kind.New(kind.NotImplemented, "This S3 Control operation is not implemented. Only ListTagsForResource, TagResource and UntagResource are supported, for buckets")
 	}
 	c.route = route
-	if c.bucket, err = bucketOfARN(arn); err != nil {
+	if c.bucket, err = bucketFromARN(arn); err != nil {
 		return err
 	}
 	c.level = levelBucket
@@ -99,31 +99,31 @@ func (c *call) runControl() (err error) {
 	if err != nil {
 		return err
 	}
-	if account := c.header(headerAccountID); account != c.s.account(b.Owner) && account != c.who.Account.ID {
-		return plain(kind.AccessDenied)
+	if account := c.header(headerAccountID); account != c.s.accountID(b.Owner) && account != c.principal.Account.ID {
+		return standardError(kind.AccessDenied)
 	}
-	if err := c.auditable(); err != nil {
+	if err := c.checkAuditAvailable(); err != nil {
 		return err
 	}
 	return route.run(c)
 }
 
 // bucketFromARN returns the bucket name in an ARN. It accepts any partition.
-func bucketOfARN(arn string) (string, error) {
+func bucketFromARN(arn string) (string, error) {
 	part := strings.SplitN(arn, ":", 6)
 	if len(part) != 6 || part[0] != "arn" || !strings.HasPrefix(part[2], "s3") || part[5] == "" {
 		return "", badRequest("The resource must be the ARN of a bucket, such as %s", bucketARN("name"))
 	}
 	if part[2] != "s3" || part[3] != "" || part[4] != "" || strings.Contains(part[5], "/") {
-		return "", unbuilt("Tagging of resources other than buckets")
+		return "", notImplemented("Tagging of resources other than buckets")
 	}
 	return part[5], nil
 }
 
 // authorizeTagging authorizes an S3 Control operation on the bucket. The tags being set or removed
 // are provided as condition keys.
-func (c *call) allowTags(set tagging.Set, names []string) error {
-	who := *c.who
+func (c *call) authorizeTagging(set tagging.Set, names []string) error {
+	who := *c.principal
 	who.Tags = maps.Clone(who.Tags)
 	if who.Tags == nil {
 		who.Tags = map[string][]string{}
@@ -135,12 +135,12 @@ func (c *call) allowTags(set tagging.Set, names []string) error {
 	if len(names) > 0 {
 		who.Tags["aws:tagkeys"] = names
 	}
-	c.who = &who
-	return c.permit(&need{action: controlAction(c.route), of: ofBucket})
+	c.principal = &who
+	return c.checkRequirement(&requirement{action: controlAction(c.route), scope: scopeBucket})
 }
 
 func (c *call) listResourceTags() error {
-	if err := c.allowTags(nil, nil); err != nil {
+	if err := c.authorizeTagging(nil, nil); err != nil {
 		return err
 	}
 	b, err := c.bucketInfo()
@@ -165,18 +165,18 @@ func (c *call) listResourceTags() error {
 }
 
 func (c *call) tagResource() error {
-	text, err := c.readBody(tagging.MaxBytes, claimsOptional)
+	text, err := c.readBody(tagging.MaxBytes, checksumOptional)
 	if err != nil {
 		return err
 	}
-	given, err := readResourceTags(text)
+	given, err := parseResourceTags(text)
 	if err != nil {
 		return err
 	}
-	if err := c.allowTags(given, nil); err != nil {
+	if err := c.authorizeTagging(given, nil); err != nil {
 		return err
 	}
-	return c.changeTags(func(set tagging.Set) tagging.Set {
+	return c.updateBucketTags(func(set tagging.Set) tagging.Set {
 		for _, t := range given {
 			if i := slices.IndexFunc(set, func(old tagging.Tag) bool { return old.Key == t.Key }); i >= 0 {
 				set[i] = t
@@ -190,17 +190,17 @@ func (c *call) tagResource() error {
 
 func (c *call) untagResource() error {
 	names := c.r.URL.Query()["tagKeys"]
-	if err := c.allowTags(nil, slices.Clone(names)); err != nil {
+	if err := c.authorizeTagging(nil, slices.Clone(names)); err != nil {
 		return err
 	}
-	return c.changeTags(func(set tagging.Set) tagging.Set {
+	return c.updateBucketTags(func(set tagging.Set) tagging.Set {
 		return slices.DeleteFunc(set, func(t tagging.Tag) bool { return slices.Contains(names, t.Key) })
 	})
 }
 
 // updateBucketTags replaces the bucket's tags with the result of change. It retries on conflict, so
 // concurrent updates are not lost.
-func (c *call) changeTags(change func(tagging.Set) tagging.Set) error {
+func (c *call) updateBucketTags(change func(tagging.Set) tagging.Set) error {
 	c.authorized = true
 	for attempt := 1; ; attempt++ {
 		b, err := c.s.cfg.Engine.HeadBucket(c.ctx, c.bucket)
@@ -211,19 +211,19 @@ func (c *call) changeTags(change func(tagging.Set) tagging.Set) error {
 		if err != nil {
 			return err
 		}
-		set, err := tagging.ParseBucket(xmlio.Document(change(old))) // enforces the limit on the number of tags
+		set, err := tagging.ParseBucket(xmlio.Marshal(change(old))) // enforces the limit on the number of tags
 		if err != nil {
 			return err
 		}
 		to := object.BucketChange{Documents: map[string][]byte{settingTagging: nil}, IfRevision: b.Revision}
 		if len(set) > 0 {
-			to.Documents[settingTagging] = []byte(xmlio.Document(set))
+			to.Documents[settingTagging] = []byte(xmlio.Marshal(set))
 		}
 		_, err = c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, to)
 		if err == nil {
 			c.sendEmpty(http.StatusNoContent)
 		}
-		if !kind.Is(err, kind.Conflict) || attempt == tagAttempts {
+		if !kind.Is(err, kind.Conflict) || attempt == maxTagAttempts {
 			return err
 		}
 	}
@@ -238,7 +238,7 @@ func bucketTags(b *object.BucketInfo) (tagging.Set, error) {
 }
 
 // parseResourceTags parses a TagResourceRequest document.
-func readResourceTags(text string) (tagging.Set, error) {
+func parseResourceTags(text string) (tagging.Set, error) {
 	root, err := xmlio.Decode(text, "TagResourceRequest", tagging.MaxBytes)
 	if err != nil {
 		return nil, err
@@ -253,7 +253,7 @@ func readResourceTags(text string) (tagging.Set, error) {
 	}
 	var set tagging.Set
 	for _, e := range list["Tag"] {
-		t, err := tagging.ReadTag(e)
+		t, err := tagging.ParseTag(e)
 		if err != nil {
 			return nil, err
 		}

@@ -10,24 +10,24 @@ import (
 // copyObject implements CopyObject. Copying an object onto itself updates it in place, for example
 // to rotate its SSE-C key.
 func (c *call) copyObject() error {
-	req, err := c.copyRequest()
+	req, err := c.parseCopyRequest()
 	if err != nil {
 		return err
 	}
-	if req.Bucket == req.Source.Bucket && req.Key == req.Source.Key && req.Source.VersionID == "" && !c.changes(&req) {
+	if req.Bucket == req.Source.Bucket && req.Key == req.Source.Key && req.Source.VersionID == "" && !c.copyModifiesObject(&req) {
 		return badRequest("This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.")
 	}
 	var res object.PutResult
-	return c.patiently(func(onPreview object.PreviewFunc) (err error) {
+	return c.respondWithKeepAlive(func(onPreview object.PreviewFunc) (err error) {
 		req.OnPreview = onPreview
 		res, err = c.s.cfg.Engine.Copy(c.ctx, req)
 		return err
 	}, func(x *xmlio.Writer) {
 		h := newHeaders(c.w.Header())
-		c.echoVersion(res.VersionID)
-		echoSourceVersion(&h, res.SourceVersionID)
-		c.echoExpiration(&h, &res)
-		c.echoEncryption(&h, c.sse)
+		c.setVersionHeader(res.VersionID)
+		setSourceVersionHeader(&h, res.SourceVersionID)
+		c.setExpirationHeader(&h, &res)
+		c.setEncryptionHeaders(&h, c.sse)
 		x.Root("CopyObjectResult")
 		x.Time("LastModified", res.Modified)
 		x.ETag(res.ETag)
@@ -37,42 +37,42 @@ func (c *call) copyObject() error {
 }
 
 // setSourceVersionHeader reports the version that was copied, if the source bucket is versioned.
-func echoSourceVersion(h *headers, version string) {
+func setSourceVersionHeader(h *headers, version string) {
 	if version != "" && version != "null" {
 		h.set("x-amz-copy-source-version-id", version)
 	}
 }
 
 // copyModifiesObject reports whether copying an object onto itself would change it.
-func (c *call) changes(req *object.CopyRequest) bool {
+func (c *call) copyModifiesObject(req *object.CopyRequest) bool {
 	_, class := c.r.Header["X-Amz-Storage-Class"]
 	return req.Replace || req.ReplaceTags || class || req.Customer != nil || req.SSE.Method != 0 || req.Source.Customer != nil ||
 		req.ChecksumAlgorithm != metapb.Checksum_NONE
 }
 
-func (c *call) copyRequest() (object.CopyRequest, error) {
-	req := object.CopyRequest{Bucket: c.bucket, Key: c.key, Events: c.outgoing(c.key, notification.ObjectCreatedCopy, "")}
+func (c *call) parseCopyRequest() (object.CopyRequest, error) {
+	req := object.CopyRequest{Bucket: c.bucket, Key: c.key, Events: c.announceFunc(c.key, notification.ObjectCreatedCopy, "")}
 	var err error
-	if req.Attributes, err = c.attributes(); err != nil {
+	if req.Attributes, err = c.parseAttributes(); err != nil {
 		return req, err
 	}
-	if err = c.writeEncryption(); err != nil {
+	if err = c.parseWriteEncryption(); err != nil {
 		return req, err
 	}
-	if req.Source, err = c.copySource(); err != nil {
+	if req.Source, err = c.parseSourceHeaders(); err != nil {
 		return req, err
 	}
-	if req.Condition, err = c.writeCondition(); err != nil {
+	if req.Condition, err = c.parseWriteCondition(); err != nil {
 		return req, err
 	}
-	if req.Replace, err = c.directive("X-Amz-Metadata-Directive", "Unknown metadata directive."); err != nil {
+	if req.Replace, err = c.parseDirective("X-Amz-Metadata-Directive", "Unknown metadata directive."); err != nil {
 		return req, err
 	}
-	if req.ReplaceTags, err = c.directive("X-Amz-Tagging-Directive", "Unknown tagging directive."); err != nil {
+	if req.ReplaceTags, err = c.parseDirective("X-Amz-Tagging-Directive", "Unknown tagging directive."); err != nil {
 		return req, err
 	}
 	if name := c.header(headerChecksumAlgorithm); name != "" {
-		a, err := algorithmAsked(name)
+		a, err := parseChecksumAlgorithm(name)
 		if err != nil {
 			return req, err
 		}
@@ -84,7 +84,7 @@ func (c *call) copyRequest() (object.CopyRequest, error) {
 
 // parseDirective reports whether the given COPY/REPLACE directive header is REPLACE. unknown is the
 // error message for an invalid value.
-func (c *call) directive(header, unknown string) (replace bool, err error) {
+func (c *call) parseDirective(header, unknown string) (replace bool, err error) {
 	switch c.header(header) {
 	case "", "COPY":
 		return false, nil

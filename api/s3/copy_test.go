@@ -60,7 +60,7 @@ func FuzzCopySource(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if !validBucket(src.Bucket) || src.Key == "" || len(src.Key) > object.MaxKeyLen || !utf8.ValidString(src.Key) {
+		if !validBucketName(src.Bucket) || src.Key == "" || len(src.Key) > object.MaxKeyLen || !utf8.ValidString(src.Key) {
 			t.Fatalf("%q is %+v", s, src)
 		}
 		// Encoding the result as an SDK would must round-trip.
@@ -72,18 +72,18 @@ func FuzzCopySource(f *testing.F) {
 }
 
 func TestCopy(t *testing.T) {
-	b := newBench(t).fill("src")
-	b.want(200, b.do("PUT", "/docs/src", "source", "x-amz-meta-a", "1", "Content-Type", "text/plain", "x-amz-tagging", "t=1"))
+	b := newTestServer(t).createDocsBucket("src")
+	b.wantStatus(200, b.do("PUT", "/docs/src", "source", "x-amz-meta-a", "1", "Content-Type", "text/plain", "x-amz-tagging", "t=1"))
 	etag := b.engine.objects["docs/src"].ETag
-	got := b.want(200, b.do("PUT", "/docs/dst", "", "x-amz-copy-source", "docs/src", "x-amz-meta-a", "2"))
-	if want := xmlio.Head + `<CopyObjectResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><LastModified>2026-11-22T10:30:00.000Z</LastModified><ETag>&quot;` +
+	got := b.wantStatus(200, b.do("PUT", "/docs/dst", "", "x-amz-copy-source", "docs/src", "x-amz-meta-a", "2"))
+	if want := xmlio.Header + `<CopyObjectResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><LastModified>2026-11-22T10:30:00.000Z</LastModified><ETag>&quot;` +
 		etag + `&quot;</ETag></CopyObjectResult>`; got.body != want {
 		t.Errorf("got %s", got.body)
 	}
 	if o := b.engine.objects["docs/dst"]; o.Metadata["a"] != "1" || o.Headers["Content-Type"] != "text/plain" || o.Tags != "t=1" {
 		t.Errorf("copied %+v", o.Attributes)
 	}
-	b.want(200, b.do("PUT", "/docs/dst", "", "x-amz-copy-source", "docs/src", "x-amz-metadata-directive", "REPLACE", "x-amz-meta-a", "2",
+	b.wantStatus(200, b.do("PUT", "/docs/dst", "", "x-amz-copy-source", "docs/src", "x-amz-metadata-directive", "REPLACE", "x-amz-meta-a", "2",
 		"x-amz-tagging-directive", "REPLACE", "x-amz-tagging", "t=2", "x-amz-checksum-algorithm", "SHA256"))
 	if o := b.engine.objects["docs/dst"]; o.Metadata["a"] != "2" || o.Headers["Content-Type"] != "" || o.Tags != "t=2" || b.engine.lastCopy.ChecksumAlgorithm != 5 {
 		t.Errorf("replaced %+v", o.Attributes)
@@ -102,13 +102,13 @@ func TestCopy(t *testing.T) {
 		{"if-modified-since", "Sun, 22 Nov 2026 11:30:00 GMT", 200},
 		{"if-unmodified-since", "Sun, 22 Nov 2026 09:30:00 GMT", 412}, {"if-unmodified-since", "Sun, 22 Nov 2026 11:30:00 GMT", 200},
 	} {
-		b.want(row.status, b.do("PUT", "/docs/dst", "", "x-amz-copy-source", "docs/src", "x-amz-copy-source-"+row.header, row.value))
+		b.wantStatus(row.status, b.do("PUT", "/docs/dst", "", "x-amz-copy-source", "docs/src", "x-amz-copy-source-"+row.header, row.value))
 	}
 	b.wantError(412, "PreconditionFailed", b.do("PUT", "/docs/dst", "", "x-amz-copy-source", "docs/src", "If-None-Match", "*"))
 }
 
-func TestACopyOntoItselfMustChangeSomething(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestSelfCopyRequiresChange(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	self := func(more ...string) reply {
 		return b.do("PUT", "/docs/k", "", append(more, "x-amz-copy-source", "/docs/k")...)
 	}
@@ -117,26 +117,26 @@ func TestACopyOntoItselfMustChangeSomething(t *testing.T) {
 		t.Errorf("message %q", got.message())
 	}
 	b.wantError(400, "InvalidRequest", self("x-amz-meta-a", "1")) // ignored without REPLACE
-	b.want(200, self("x-amz-metadata-directive", "REPLACE", "x-amz-meta-a", "1"))
-	b.want(200, self("x-amz-tagging-directive", "REPLACE"))
-	b.want(200, self("x-amz-storage-class", "STANDARD"))
-	b.want(200, self(ssec('k')...)) // encrypt
-	b.want(200, self(append(ssec('n'), sourceSSEC('k')...)...))
+	b.wantStatus(200, self("x-amz-metadata-directive", "REPLACE", "x-amz-meta-a", "1"))
+	b.wantStatus(200, self("x-amz-tagging-directive", "REPLACE"))
+	b.wantStatus(200, self("x-amz-storage-class", "STANDARD"))
+	b.wantStatus(200, self(ssecHeaders('k')...)) // encrypt
+	b.wantStatus(200, self(append(ssecHeaders('n'), sourceSSECHeaders('k')...)...))
 	if b.engine.objects["docs/k"].customer != keyMD5('n') {
 		t.Error("the key was not changed")
 	}
-	b.want(200, self(sourceSSEC('n')...)) // decrypt
+	b.wantStatus(200, self(sourceSSECHeaders('n')...)) // decrypt
 	if b.engine.objects["docs/k"].customer != "" {
 		t.Error("the object is still sealed")
 	}
 }
 
 func TestPartCopyRanges(t *testing.T) {
-	b := newBench(t).fill("src")
-	b.want(200, b.do("POST", "/docs/k?uploads", ""))
+	b := newTestServer(t).createDocsBucket("src")
+	b.wantStatus(200, b.do("POST", "/docs/k?uploads", ""))
 	target := "/docs/k?partNumber=1&uploadId=00000000000000000000000000000001"
 	for _, bad := range []string{"", "bytes=", "bytes=1", "bytes=1-", "bytes=-1", "bytes=2-1", "1-2", "bytes=0-1,2-3", "bytes=a-b"} {
 		b.wantError(400, "InvalidArgument", b.do("PUT", target, "", "x-amz-copy-source", "docs/src", "x-amz-copy-source-range", bad))
 	}
-	b.want(200, b.do("PUT", target, "", "x-amz-copy-source", "docs/src", "x-amz-copy-source-range", "bytes=0-1"))
+	b.wantStatus(200, b.do("PUT", target, "", "x-amz-copy-source", "docs/src", "x-amz-copy-source-range", "bytes=0-1"))
 }

@@ -15,42 +15,42 @@ const prefixCopySource = "X-Amz-Copy-Source-"
 // parseCopySource parses x-amz-copy-source, which has the form [/]bucket/key[?versionId=id] with
 // bucket and key percent-encoded. Like a request path, it is decoded once and then split at the
 // first '/'. As on AWS, '+' decodes to a space. Authorization and the engine both use this result.
-func parseCopySource(v string) (object.Source, error) {
-	var src object.Source
+func parseCopySource(v string) (object.CopySource, error) {
+	var src object.CopySource
 	path, query, hasQuery := strings.Cut(v, "?")
 	if hasQuery {
 		id, ok := strings.CutPrefix(query, "versionId=")
 		if id, err := url.PathUnescape(id); ok && err == nil && id != "" && len(id) <= maxVersionID {
 			src.VersionID = id
 		} else {
-			return src, wrongSource("Copy Source must mention the source bucket and key: sourcebucket/sourcekey, and nothing after it but ?versionId=id")
+			return src, invalidCopySource("Copy Source must mention the source bucket and key: sourcebucket/sourcekey, and nothing after it but ?versionId=id")
 		}
 	}
 	path, err := url.QueryUnescape(path)
 	if err != nil || !utf8.ValidString(path) {
-		return src, wrongSource("Invalid copy source encoding.")
+		return src, invalidCopySource("Invalid copy source encoding.")
 	}
 	bucket, key, ok := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	if !ok {
-		return src, wrongSource("Invalid copy source object key")
+		return src, invalidCopySource("Invalid copy source object key")
 	}
 	if bucket == "" || key == "" {
-		return src, wrongSource("Copy Source must mention the source bucket and key: sourcebucket/sourcekey")
+		return src, invalidCopySource("Copy Source must mention the source bucket and key: sourcebucket/sourcekey")
 	}
-	if !validBucket(bucket) {
-		return src, wrongSource("Invalid copy source bucket name")
+	if !validBucketName(bucket) {
+		return src, invalidCopySource("Invalid copy source bucket name")
 	}
 	if len(key) > object.MaxKeyLen {
-		return src, plain(kind.KeyTooLong)
+		return src, standardError(kind.KeyTooLong)
 	}
 	src.Bucket, src.Key = bucket, key
 	return src, nil
 }
 
 // parseSourceHeaders parses all headers that describe the source of a copy.
-func (c *call) copySource() (object.Source, error) {
+func (c *call) parseSourceHeaders() (object.CopySource, error) {
 	if len(c.r.Header[headerCopySource]) > 1 {
-		return object.Source{}, wrongSource("x-amz-copy-source was given more than once.")
+		return object.CopySource{}, invalidCopySource("x-amz-copy-source was given more than once.")
 	}
 	src, err := parseCopySource(c.header(headerCopySource))
 	if err != nil {
@@ -59,17 +59,17 @@ func (c *call) copySource() (object.Source, error) {
 	if err := c.checkSourceOwner(src.Bucket); err != nil {
 		return src, err
 	}
-	if err := c.takeSourceCustomer(); err != nil {
+	if err := c.parseSourceCustomerKey(); err != nil {
 		return src, err
 	}
 	src.Customer = c.sourceCustomer
-	src.Condition = c.readCondition(prefixCopySource)
-	src.Permit = c.confirmSource
+	src.Condition = c.parseReadCondition(prefixCopySource)
+	src.Authorize = c.reauthorizeSource
 	return src, nil
 }
 
 // invalidCopySource returns an InvalidArgument error for x-amz-copy-source. As on AWS,
 // ArgumentValue holds the header name instead of its value.
-func wrongSource(message string) error {
-	return wrongArgument("x-amz-copy-source", "x-amz-copy-source", "%s", message)
+func invalidCopySource(message string) error {
+	return invalidArgumentValue("x-amz-copy-source", "x-amz-copy-source", "%s", message)
 }

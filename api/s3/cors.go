@@ -19,7 +19,7 @@ const (
 
 // handlePreflight responds to a CORS preflight request. A missing bucket gets the same response as
 // a bucket without CORS rules.
-func (c *call) preflight() error {
+func (c *call) handlePreflight() error {
 	rules, err := c.corsRules()
 	if err != nil && !kind.Is(err, kind.NoSuchBucket) {
 		return err
@@ -29,7 +29,7 @@ func (c *call) preflight() error {
 	if err != nil {
 		return err
 	}
-	c.allowOrigin(allowed)
+	c.setCORSHeaders(allowed)
 	c.sendEmpty(http.StatusOK)
 	return nil
 }
@@ -37,7 +37,7 @@ func (c *call) preflight() error {
 // applyCORS adds the CORS headers for the request's origin. Error responses need them too, or the
 // page could not read the error. It runs before authentication, but reveals no more than a
 // preflight request.
-func (c *call) crossOrigin() {
+func (c *call) applyCORS() {
 	origin := c.header(headerOrigin)
 	if origin == "" || c.level == levelService {
 		return
@@ -48,8 +48,8 @@ func (c *call) crossOrigin() {
 	}
 	method := c.header(headerRequestMethod)
 	method = cmp.Or(method, c.r.Method)
-	if allowed := rules.Simple(origin, method); allowed != nil {
-		c.allowOrigin(allowed)
+	if allowed := rules.ResponseHeaders(origin, method); allowed != nil {
+		c.setCORSHeaders(allowed)
 		return
 	}
 	c.w.Header()[headerVary] = varyOrigin // caches must not serve this response to another origin
@@ -58,7 +58,7 @@ func (c *call) crossOrigin() {
 // varyOrigin is shared between responses and must not be modified.
 var varyOrigin = []string{"Origin, Access-Control-Request-Headers, Access-Control-Request-Method"}
 
-func (c *call) allowOrigin(list []cors.Header) {
+func (c *call) setCORSHeaders(list []cors.Header) {
 	for _, h := range list {
 		c.w.Header()[h.Name] = []string{h.Value}
 	}
@@ -66,13 +66,13 @@ func (c *call) allowOrigin(list []cors.Header) {
 
 // corsRules returns the bucket's CORS rules, or nil if it has none.
 func (c *call) corsRules() (*cors.Config, error) {
-	if c.level == levelService || !validBucket(c.bucket) {
+	if c.level == levelService || !validBucketName(c.bucket) {
 		return nil, nil
 	}
 	b, err := c.bucketInfo()
 	if err != nil {
 		return nil, err
 	}
-	r := c.s.rulesOf(b)
+	r := c.s.rulesFor(b)
 	return r.cors, r.corsError
 }

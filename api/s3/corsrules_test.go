@@ -12,7 +12,7 @@ import (
 // The cost of a cross-origin request does not grow with the number of rules, and new rules take
 // effect immediately.
 func TestCORSRulesAreParsedOnce(t *testing.T) {
-	b := newBench(t)
+	b := newTestServer(t)
 	put := func(name string, rules int, origin string) {
 		rule := func(of string) string {
 			return "<CORSRule><AllowedMethod>GET</AllowedMethod><AllowedOrigin>" + of + "</AllowedOrigin></CORSRule>"

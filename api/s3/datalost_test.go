@@ -9,7 +9,7 @@ import (
 )
 
 func TestLostDataIsNotRetryable(t *testing.T) {
-	if r := answer(kind.Wrap(kind.Damaged, object.ErrDataLost, "part 1")); r.status != http.StatusGone || r.code != "ObjectDataLost" {
+	if r := toAPIError(kind.Wrap(kind.Corrupt, object.ErrDataLost, "part 1")); r.status != http.StatusGone || r.code != "ObjectDataLost" {
 		t.Errorf("got %d %s, want 410 ObjectDataLost", r.status, r.code)
 	}
 }

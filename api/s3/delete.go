@@ -17,22 +17,22 @@ func (c *call) deleteObject() error {
 	if err != nil {
 		return err
 	}
-	cond, err := c.deleteCondition()
+	cond, err := c.parseDeleteCondition()
 	if err != nil {
 		return err
 	}
-	c.subject.only(&cond)
+	c.objectLookup.restrictCondition(&cond)
 	res, err := c.s.cfg.Engine.Delete(c.ctx, object.DeleteRequest{Bucket: c.bucket, Key: c.key, VersionID: version, Condition: cond,
-		BypassGovernance: c.mayBypass(c.key), Owner: c.ownerID(), Events: c.outgoing(c.key, notification.ObjectRemovedDelete, notification.ObjectRemovedMarker)})
+		BypassGovernance: c.canBypassGovernance(c.key), Owner: c.ownerID(), Events: c.announceFunc(c.key, notification.ObjectRemovedDelete, notification.ObjectRemovedMarker)})
 	switch {
-	case replaced(&cond, err):
+	case wasReplaced(&cond, err):
 		return errReplaced
 	case kind.Is(err, kind.InvalidArgument):
-		return kind.About(err, "ArgumentName", "versionId", "ArgumentValue", version)
+		return kind.WithDetails(err, "ArgumentName", "versionId", "ArgumentValue", version)
 	case err != nil && !kind.Is(err, kind.NoSuchKey) && !kind.Is(err, kind.NoSuchVersion):
 		return err
 	}
-	c.echoVersion(res.VersionID)
+	c.setVersionHeader(res.VersionID)
 	if res.DeleteMarker {
 		c.w.Header()["x-amz-delete-marker"] = []string{"true"}
 	}
@@ -44,7 +44,7 @@ func (c *call) deleteObject() error {
 // would silently drop a safeguard.
 func (c *call) checkMFA() error {
 	if _, ok := c.r.Header["X-Amz-Mfa"]; ok {
-		return unbuilt("MFA delete (x-amz-mfa)")
+		return notImplemented("MFA delete (x-amz-mfa)")
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // deleteEntry holds one entry of a DeleteObjects request and its result.
-type doomed struct {
+type deleteEntry struct {
 	object.DeleteRequest
 	etag   string // as sent by the client
 	result object.DeleteResult
@@ -29,7 +29,7 @@ func (c *call) deleteObjects() error {
 	if err := c.checkMFA(); err != nil {
 		return err
 	}
-	doc, err := c.readXML("Delete", maxLongXML, claimsRequired)
+	doc, err := c.readXML("Delete", maxLongXML, checksumRequired)
 	if err != nil {
 		return err
 	}
@@ -40,13 +40,13 @@ func (c *call) deleteObjects() error {
 	if _, err := c.bucketInfo(); err != nil {
 		return err
 	}
-	c.doomed, c.authorized, c.conditions = list, true, new(policy.Cache)
-	c.permitDoomed(list)
+	c.deletes, c.authorized, c.conditions = list, true, new(policy.Cache)
+	c.authorizeDeletes(list)
 	c.deleteAll(list)
 	for i := range list {
-		if d := &list[i]; replaced(&d.Condition, d.err) { // authorize again and retry once
+		if d := &list[i]; wasReplaced(&d.Condition, d.err) { // authorize again and retry once
 			d.err = nil
-			c.permitDoomed(list[i : i+1])
+			c.authorizeDeletes(list[i : i+1])
 			c.deleteOne(d)
 		}
 	}
@@ -54,7 +54,7 @@ func (c *call) deleteObjects() error {
 	defer x.Free()
 	x.Root("DeleteResult")
 	for i := range list {
-		c.writeDoomed(x, &list[i], quiet)
+		c.writeDeleteResult(x, &list[i], quiet)
 	}
 	x.Close("DeleteResult")
 	c.sendXML(http.StatusOK, x)
@@ -62,22 +62,22 @@ func (c *call) deleteObjects() error {
 }
 
 // authorizeDeletes authorizes each entry and records denials in its err field.
-func (c *call) permitDoomed(list []doomed) {
+func (c *call) authorizeDeletes(list []deleteEntry) {
 	for i := range list {
 		d := &list[i]
 		d.Owner = c.ownerID()
 		if d.err == nil {
-			c.subject = lookedAt{}
-			d.err = c.mayDelete(d)
-			c.subject.only(&d.Condition)
-			d.BypassGovernance = c.mayBypass(d.Key)
-			d.Events = c.outgoing(d.Key, notification.ObjectRemovedDelete, notification.ObjectRemovedMarker)
+			c.objectLookup = objectLookup{}
+			d.err = c.authorizeDeleteEntry(d)
+			c.objectLookup.restrictCondition(&d.Condition)
+			d.BypassGovernance = c.canBypassGovernance(d.Key)
+			d.Events = c.announceFunc(d.Key, notification.ObjectRemovedDelete, notification.ObjectRemovedMarker)
 		}
 	}
 }
 
 // deleteAll runs the deletes concurrently, so that they can share metadata commits.
-func (c *call) deleteAll(list []doomed) {
+func (c *call) deleteAll(list []deleteEntry) {
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	for range min(deleteWorkers, len(list)) {
@@ -90,10 +90,10 @@ func (c *call) deleteAll(list []doomed) {
 	wg.Wait()
 }
 
-func (c *call) deleteOne(d *doomed) {
+func (c *call) deleteOne(d *deleteEntry) {
 	defer func() { // the request goroutine cannot recover a panic in a worker
 		if v := recover(); v != nil {
-			d.err = c.s.panicked(c, v)
+			d.err = c.s.logPanic(c, v)
 		}
 	}()
 	if d.err == nil {
@@ -103,39 +103,39 @@ func (c *call) deleteOne(d *doomed) {
 	case kind.Is(d.err, kind.NoSuchKey), kind.Is(d.err, kind.NoSuchVersion):
 		d.err = nil
 	case kind.Is(d.err, kind.InvalidArgument): // malformed version ID
-		d.err = plain(kind.NoSuchVersion)
+		d.err = standardError(kind.NoSuchVersion)
 	}
 }
 
-func (c *call) writeDoomed(x *xmlio.Writer, d *doomed, quiet bool) {
+func (c *call) writeDeleteResult(x *xmlio.Writer, d *deleteEntry, quiet bool) {
 	switch {
 	case d.err != nil:
-		r := answer(d.err)
+		r := toAPIError(d.err)
 		if r.status >= http.StatusInternalServerError {
 			c.s.logFailure(c, d.err)
 		}
 		x.Open("Error")
 		x.Elem("Key", d.Key)
-		x.Some("VersionId", d.VersionID)
+		x.ElemIfNotEmpty("VersionId", d.VersionID)
 		x.Elem("Code", r.code)
 		x.Elem("Message", r.message)
 		x.Close("Error")
 	case !quiet:
 		x.Open("Deleted")
 		x.Elem("Key", d.Key)
-		x.Some("VersionId", d.VersionID)
+		x.ElemIfNotEmpty("VersionId", d.VersionID)
 		if d.result.DeleteMarker {
 			x.Boolean("DeleteMarker", true)
-			x.Some("DeleteMarkerVersionId", d.result.VersionID)
+			x.ElemIfNotEmpty("DeleteMarkerVersionId", d.result.VersionID)
 		}
 		x.Close("Deleted")
 	}
 }
 
 // parseDelete parses a DeleteObjects body. A key that is too long fails only its own entry.
-func (c *call) parseDelete(doc xmlio.Doc) (list []doomed, quiet bool, err error) {
+func (c *call) parseDelete(doc xmlio.Doc) (list []deleteEntry, quiet bool, err error) {
 	if doc == nil {
-		return nil, false, plain(kind.MalformedXML)
+		return nil, false, standardError(kind.MalformedXML)
 	}
 	for i, n := range doc.Children(0) {
 		switch n.Name {
@@ -143,9 +143,9 @@ func (c *call) parseDelete(doc xmlio.Doc) (list []doomed, quiet bool, err error)
 			quiet = strings.TrimSpace(n.Text) == "true"
 		case "Object":
 			if len(list) == object.MaxDeleteKeys {
-				return nil, false, plain(kind.MalformedXML)
+				return nil, false, standardError(kind.MalformedXML)
 			}
-			d, err := c.parseDoomed(doc, i)
+			d, err := c.parseDeleteEntry(doc, i)
 			if err != nil {
 				return nil, false, err
 			}
@@ -153,13 +153,13 @@ func (c *call) parseDelete(doc xmlio.Doc) (list []doomed, quiet bool, err error)
 		}
 	}
 	if len(list) == 0 {
-		return nil, false, plain(kind.MalformedXML)
+		return nil, false, standardError(kind.MalformedXML)
 	}
 	return list, quiet, nil
 }
 
-func (c *call) parseDoomed(doc xmlio.Doc, i int) (doomed, error) {
-	d := doomed{DeleteRequest: object.DeleteRequest{Bucket: c.bucket}}
+func (c *call) parseDeleteEntry(doc xmlio.Doc, i int) (deleteEntry, error) {
+	d := deleteEntry{DeleteRequest: object.DeleteRequest{Bucket: c.bucket}}
 	for _, n := range doc.Children(i) {
 		switch n.Name {
 		case "Key":
@@ -168,34 +168,34 @@ func (c *call) parseDoomed(doc xmlio.Doc, i int) (doomed, error) {
 			d.VersionID = n.Text
 		case "ETag":
 			d.etag = strings.TrimSpace(n.Text)
-			d.Condition.IfMatch = unquote(d.etag)
+			d.Condition.IfMatch = unquoteETag(d.etag)
 		case "LastModifiedTime":
-			d.Condition.IfLastModified = xmlTime(strings.TrimSpace(n.Text))
+			d.Condition.IfLastModified = parseXMLTime(strings.TrimSpace(n.Text))
 			if d.Condition.IfLastModified.IsZero() {
-				return d, plain(kind.MalformedXML)
+				return d, standardError(kind.MalformedXML)
 			}
 		case "Size":
 			size, err := strconv.ParseInt(strings.TrimSpace(n.Text), 10, 64)
 			if err != nil || size < 0 {
-				return d, plain(kind.MalformedXML)
+				return d, standardError(kind.MalformedXML)
 			}
 			d.Condition.IfSize = &size
 		}
 	}
 	switch {
 	case d.Key == "":
-		return d, plain(kind.MalformedXML)
+		return d, standardError(kind.MalformedXML)
 	case len(d.Key) > object.MaxKeyLen:
-		d.err = plain(kind.KeyTooLong)
+		d.err = standardError(kind.KeyTooLong)
 	}
 	return d, nil
 }
 
 // parseXMLTime parses the two time formats that SDKs use in XML, RFC 3339 and HTTP date. It returns
 // the zero time if s is invalid.
-func xmlTime(s string) time.Time {
+func parseXMLTime(s string) time.Time {
 	if t, err := time.Parse(time.RFC3339, s); err == nil {
 		return t
 	}
-	return httpTime(s)
+	return parseHTTPTime(s)
 }

@@ -17,14 +17,14 @@ import (
 //
 //   - errorElements, which lists the elements that can be derived from the request for each error
 //     kind.
-//   - kind.About, which attaches values that only the failing code knows.
+//   - kind.WithDetails, which attaches values that only the failing code knows.
 //
 // Elements never contain an encryption key, a token or a signature. elementValues lists every part
 // of a request that may be echoed.
 
 // errorElements lists the XML elements for each error kind. An entry "name" takes its value from
 // elementValues, and "name=value" is a constant.
-var details = map[kind.Kind][]string{
+var errorElements = map[kind.Kind][]string{
 	kind.NoSuchBucket:        {"BucketName"},
 	kind.BucketExists:        {"BucketName"},
 	kind.BucketOwnedByYou:    {"BucketName"},
@@ -72,18 +72,18 @@ var details = map[kind.Kind][]string{
 }
 
 // elementValues derives the value of each error element from the request. Empty values are omitted.
-var facts = map[string]func(c *call, k kind.Kind) string{
+var elementValues = map[string]func(c *call, k kind.Kind) string{
 	"BucketName":            func(c *call, _ kind.Kind) string { return c.missingBucket() },
-	"Key":                   func(c *call, k kind.Kind) string { return c.missing(k).Key },
-	"VersionId":             func(c *call, k kind.Kind) string { return c.missing(k).VersionID },
+	"Key":                   func(c *call, k kind.Kind) string { return c.missingObject(k).Key },
+	"VersionId":             func(c *call, k kind.Kind) string { return c.missingObject(k).VersionID },
 	"UploadId":              func(c *call, _ kind.Kind) string { return c.query.get("uploadId") },
 	"PartNumberRequested":   func(c *call, _ kind.Kind) string { return c.query.get("partNumber") },
 	"RangeRequested":        func(c *call, _ kind.Kind) string { return c.header("Range") },
 	"Condition":             func(c *call, _ kind.Kind) string { return c.failedCondition() },
-	"Method":                func(c *call, _ kind.Kind) string { return c.refusedMethod() },
+	"Method":                func(c *call, _ kind.Kind) string { return c.rejectedMethod() },
 	"ResourceType":          func(c *call, k kind.Kind) string { return c.resourceType(k) },
 	"Size":                  func(c *call, _ kind.Kind) string { return strconv.Itoa(len(c.key)) },
-	"ProposedSize":          func(c *call, _ kind.Kind) string { return positive(c.payload.DecodedLength) },
+	"ProposedSize":          func(c *call, _ kind.Kind) string { return formatIfPositive(c.payload.DecodedLength) },
 	"Content-MD5":           func(c *call, _ kind.Kind) string { return c.header("Content-Md5") },
 	"StorageClassRequested": func(c *call, _ kind.Kind) string { return c.header(headerStorageClass) },
 	"ServerTime":            func(c *call, _ kind.Kind) string { return c.s.cfg.Now().UTC().Format(time.RFC3339) },
@@ -92,29 +92,29 @@ var facts = map[string]func(c *call, k kind.Kind) string{
 
 // writeErrorDetails writes the detail elements of err. Values attached to err take precedence over
 // values derived from the request.
-func (c *call) writeDetails(x *xmlio.Writer, err error) {
-	said := kind.Details(err)
-	written := make(map[string]bool, len(said)/2)
-	for i := 0; i+1 < len(said); i += 2 {
-		if name := said[i]; !written[name] {
+func (c *call) writeErrorDetails(x *xmlio.Writer, err error) {
+	explicit := kind.Details(err)
+	written := make(map[string]bool, len(explicit)/2)
+	for i := 0; i+1 < len(explicit); i += 2 {
+		if name := explicit[i]; !written[name] {
 			written[name] = true
-			x.Elem(name, said[i+1])
+			x.Elem(name, explicit[i+1])
 		}
 	}
 	k := kind.Of(err)
-	for _, item := range details[k] {
+	for _, item := range errorElements[k] {
 		name, value, constant := strings.Cut(item, "=")
 		if written[name] {
 			continue
 		}
 		if !constant {
-			value = facts[name](c, k)
+			value = elementValues[name](c, k)
 		}
-		x.Some(name, value)
+		x.ElemIfNotEmpty(name, value)
 	}
 }
 
-func positive(n int64) string {
+func formatIfPositive(n int64) string {
 	if n <= 0 {
 		return ""
 	}
@@ -124,7 +124,7 @@ func positive(n int64) string {
 // missingBucket returns the bucket that an error refers to. For a copy, this is the source bucket
 // if the destination bucket exists.
 func (c *call) missingBucket() string {
-	if src := c.source(); src.Bucket != "" {
+	if src := c.copySourceOrZero(); src.Bucket != "" {
 		if _, err := c.bucketInfo(); err == nil {
 			return src.Bucket
 		}
@@ -134,21 +134,21 @@ func (c *call) missingBucket() string {
 
 // missingObject returns the object version that an error refers to. For a copy, this is the source,
 // unless a condition on the destination failed.
-func (c *call) missing(k kind.Kind) object.Source {
-	if src := c.source(); src.Key != "" && (k == kind.NoSuchKey || k == kind.NoSuchVersion) {
+func (c *call) missingObject(k kind.Kind) object.CopySource {
+	if src := c.copySourceOrZero(); src.Key != "" && (k == kind.NoSuchKey || k == kind.NoSuchVersion) {
 		return src
 	}
-	return object.Source{Bucket: c.bucket, Key: c.key, VersionID: c.query.get("versionId")}
+	return object.CopySource{Bucket: c.bucket, Key: c.key, VersionID: c.query.get("versionId")}
 }
 
 // copySourceOrZero returns the source of a copy, or the zero value for other requests.
-func (c *call) source() object.Source {
+func (c *call) copySourceOrZero() object.CopySource {
 	if c.r.Header[headerCopySource] == nil {
-		return object.Source{}
+		return object.CopySource{}
 	}
 	src, err := parseCopySource(c.header(headerCopySource))
 	if err != nil {
-		return object.Source{}
+		return object.CopySource{}
 	}
 	return src
 }
@@ -177,7 +177,7 @@ func (c *call) failedCondition() string {
 }
 
 // rejectedMethod returns the request method or, for a preflight, the method that it asks about.
-func (c *call) refusedMethod() string {
+func (c *call) rejectedMethod() string {
 	if v := c.header(headerRequestMethod); c.r.Method == options && v != "" {
 		return v
 	}
@@ -185,7 +185,7 @@ func (c *call) refusedMethod() string {
 }
 
 func (c *call) resourceType(k kind.Kind) string {
-	if k == kind.MethodNotAllowed && c.route != c.s.router.none {
+	if k == kind.MethodNotAllowed && c.route != c.s.router.unknown {
 		return "DeleteMarker"
 	}
 	return [...]string{levelService: "SERVICE", levelBucket: "BUCKET", levelObject: "OBJECT"}[c.level]
@@ -193,6 +193,6 @@ func (c *call) resourceType(k kind.Kind) string {
 
 // invalidArgumentValue returns an InvalidArgument error that includes the name and value of a
 // parameter or header. Do not use it for secrets.
-func wrongArgument(name, value, format string, args ...any) error {
-	return kind.About(badArgument(format, args...), "ArgumentName", name, "ArgumentValue", value)
+func invalidArgumentValue(name, value, format string, args ...any) error {
+	return kind.WithDetails(badArgument(format, args...), "ArgumentName", name, "ArgumentValue", value)
 }

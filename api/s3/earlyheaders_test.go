@@ -58,7 +58,7 @@ func TestSlowWriteSendsEarlyHeaders(t *testing.T) {
 				e.first = object.Preview{VersionID: "v1", SourceVersionID: "s1", SSE: seal.SSE{Method: seal.SSES3}}
 				e.last = e.first
 				e.last.VersionID = version
-				b := newBench(t, func(c *Config) { c.keepAlive, e.Engine, c.Engine = time.Millisecond, c.Engine, e }).fill("src")
+				b := newTestServer(t, func(c *Config) { c.keepAlive, e.Engine, c.Engine = time.Millisecond, c.Engine, e }).createDocsBucket("src")
 				release := sync.OnceFunc(func() { close(e.release) })
 				defer release()
 				r := b.request(row.method, row.target, "")

@@ -27,7 +27,7 @@ const (
 
 // detectSSECHeader sets customerSent if the canonical name is an SSE-C header. It rejects a common
 // misspelling of the copy source headers.
-func (c *call) noticeCustomer(name string) error {
+func (c *call) detectSSECHeader(name string) error {
 	switch {
 	case strings.HasPrefix(name, prefixCustomer), strings.HasPrefix(name, prefixSourceCustomer):
 		c.customerSent = true
@@ -39,21 +39,21 @@ func (c *call) noticeCustomer(name string) error {
 }
 
 // parseCustomerKey parses the SSE-C headers of the object or copy destination.
-func (c *call) takeCustomer() (err error) {
-	c.customer, err = c.takeKey(prefixCustomer)
+func (c *call) parseCustomerKey() (err error) {
+	c.customer, err = c.extractCustomerKey(prefixCustomer)
 	return err
 }
 
 // parseSourceCustomerKey parses the SSE-C headers of the copy source.
-func (c *call) takeSourceCustomer() (err error) {
-	c.sourceCustomer, err = c.takeKey(prefixSourceCustomer)
+func (c *call) parseSourceCustomerKey() (err error) {
+	c.sourceCustomer, err = c.extractCustomerKey(prefixSourceCustomer)
 	return err
 }
 
 // extractCustomerKey parses the three SSE-C headers with the given prefix. It removes the key from
 // the request so that it cannot be logged later. The string allocated by net/http stays in memory
 // until it is garbage collected.
-func (c *call) takeKey(prefix string) (*seal.CustomerKey, error) {
+func (c *call) extractCustomerKey(prefix string) (*seal.CustomerKey, error) {
 	if !c.customerSent {
 		return nil, nil
 	}
@@ -66,10 +66,10 @@ func (c *call) takeKey(prefix string) (*seal.CustomerKey, error) {
 	if len(algorithm) > 1 || len(key) > 1 || len(md5) > 1 {
 		return nil, badArgument("An SSE-C header was given more than once.")
 	}
-	return seal.ParseCustomer(first(algorithm), first(key), first(md5))
+	return seal.ParseCustomerKey(firstValue(algorithm), firstValue(key), firstValue(md5))
 }
 
-func first(v []string) string {
+func firstValue(v []string) string {
 	if len(v) == 0 {
 		return ""
 	}
@@ -80,17 +80,17 @@ func first(v []string) string {
 func (c *call) sseHeaders() seal.SSEHeaders {
 	h := c.r.Header
 	return seal.SSEHeaders{Method: h[headerSSE], KeyID: h[headerSSE+"-Aws-Kms-Key-Id"], Context: h[headerSSE+"-Context"],
-		BucketKey: h[headerSSE+"-Bucket-Key-Enabled"], Customer: c.sendsCustomer()}
+		BucketKey: h[headerSSE+"-Bucket-Key-Enabled"], Customer: c.hasSSECHeaders()}
 }
 
 // parseWriteEncryption determines the encryption of a new object or multipart upload from the
 // request headers or the bucket default.
-func (c *call) writeEncryption() error {
-	asked, err := c.sseHeaders().Parse()
+func (c *call) parseWriteEncryption() error {
+	requested, err := c.sseHeaders().Parse()
 	if err != nil {
 		return err
 	}
-	if err := c.takeCustomer(); err != nil {
+	if err := c.parseCustomerKey(); err != nil {
 		return err
 	}
 	conf, err := c.bucketEncryption()
@@ -98,40 +98,40 @@ func (c *call) writeEncryption() error {
 		return err
 	}
 	if c.customer != nil {
-		return c.refuseBlocked(conf)
+		return c.checkSSECAllowed(conf)
 	}
-	c.sse = asked.Resolve(bucketSSE(conf))
+	c.sse = requested.Resolve(bucketSSE(conf))
 	if c.sse.Method == seal.SSEKMS {
-		if c.sse.KeyID, err = c.s.cfg.KMSNames.ID(c.sse.KeyID); err != nil {
+		if c.sse.KeyID, err = c.s.cfg.KMSNames.ParseKeyID(c.sse.KeyID); err != nil {
 			return err
 		}
 	}
-	return c.permitMaster(policy.KMSGenerateDataKey, c.sse)
+	return c.authorizeMasterKey(policy.KMSGenerateDataKey, c.sse)
 }
 
 // parseUploadEncryption parses the SSE-C key for an operation on an existing multipart upload. The
 // encryption was chosen when the upload was created, so SSE-S3 and SSE-KMS headers, which mc and
 // other clients repeat, are ignored.
-func (c *call) uploadEncryption() error {
+func (c *call) parseUploadEncryption() error {
 	if h := c.sseHeaders(); h.Customer {
-		if err := h.Refuse(); err != nil {
+		if err := h.CheckAbsent(); err != nil {
 			return err
 		}
 	}
-	return c.takeCustomer()
+	return c.parseCustomerKey()
 }
 
 // parsePartEncryption is like parseUploadEncryption, but also checks that the bucket has not
 // blocked SSE-C since the upload was created.
-func (c *call) partEncryption() error {
-	if err := c.uploadEncryption(); err != nil || c.customer == nil {
+func (c *call) parsePartEncryption() error {
+	if err := c.parseUploadEncryption(); err != nil || c.customer == nil {
 		return err
 	}
 	conf, err := c.bucketEncryption()
 	if err != nil {
 		return err
 	}
-	return c.refuseBlocked(conf)
+	return c.checkSSECAllowed(conf)
 }
 
 // bucketEncryption returns the encryption configuration of the request's bucket.
@@ -143,9 +143,9 @@ func (c *call) bucketEncryption() (*encryption.Config, error) {
 	return defaultEncryption(b)
 }
 
-func (c *call) refuseBlocked(conf *encryption.Config) error {
-	if conf.Blocks(c.s.cfg.BlockSSEC) {
-		return plain(kind.SSECBlocked)
+func (c *call) checkSSECAllowed(conf *encryption.Config) error {
+	if conf.BlocksSSEC(c.s.cfg.BlockSSEC) {
+		return standardError(kind.SSECBlocked)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func defaultEncryption(b *object.BucketInfo) (*encryption.Config, error) {
 	}
 	conf, err := encryption.Parse(string(doc))
 	if err != nil { // fail rather than store the object unencrypted
-		return nil, kind.Wrap(kind.Damaged, err, "cannot parse the encryption settings of bucket %q", b.Name)
+		return nil, kind.Wrap(kind.Corrupt, err, "cannot parse the encryption settings of bucket %q", b.Name)
 	}
 	return conf, nil
 }
@@ -179,16 +179,16 @@ func bucketSSE(conf *encryption.Config) seal.SSE {
 
 // parseReadEncryption parses the SSE-C key for reading an object and rejects other encryption
 // headers.
-func (c *call) readEncryption() error {
-	if err := c.sseHeaders().Refuse(); err != nil {
+func (c *call) parseReadEncryption() error {
+	if err := c.sseHeaders().CheckAbsent(); err != nil {
 		return err
 	}
-	return c.takeCustomer()
+	return c.parseCustomerKey()
 }
 
 // hasSSECHeaders reports whether the request has an SSE-C header for the object or copy
 // destination.
-func (c *call) sendsCustomer() bool {
+func (c *call) hasSSECHeaders() bool {
 	if !c.customerSent {
 		return false
 	}
@@ -198,7 +198,7 @@ func (c *call) sendsCustomer() bool {
 
 // setEncryptionHeaders adds the object's encryption to the response. For SSE-C it returns only the
 // algorithm and the MD5 of the key.
-func (c *call) echoEncryption(h *headers, sse seal.SSE) {
+func (c *call) setEncryptionHeaders(h *headers, sse seal.SSE) {
 	if sse.Method != 0 {
 		h.set(wireSSE, sse.Method.Header())
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // storedEncryption returns the bucket's current encryption settings, or nil if it has none.
-func formerEncryption(b *object.BucketInfo) (*encryption.Config, error) {
+func storedEncryption(b *object.BucketInfo) (*encryption.Config, error) {
 	doc := b.Documents[settingEncryption]
 	if len(doc) == 0 {
 		return nil, nil
@@ -24,17 +24,17 @@ func formerEncryption(b *object.BucketInfo) (*encryption.Config, error) {
 // preserveSSECBlock keeps an existing SSE-C block if the new encryption settings do not mention it,
 // as AWS does. Most tools are unaware of the block and would otherwise remove it whenever they
 // change the default encryption.
-func keepBlock(_ *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
+func preserveSSECBlock(_ *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
 	c := w.(*encryption.Config)
-	if c.Blocked != encryption.Unsaid {
+	if c.Blocked != encryption.BlockUnset {
 		return nil
 	}
-	former, err := formerEncryption(b)
+	former, err := storedEncryption(b)
 	if err != nil {
 		return err
 	}
-	c.Keep(former)
-	to.Documents[settingEncryption] = []byte(xmlio.Document(c))
+	c.InheritBlocking(former)
+	to.Documents[settingEncryption] = []byte(xmlio.Marshal(c))
 	return nil
 }
 
@@ -44,13 +44,13 @@ func (c *call) deleteBucketEncryption() error {
 	if err != nil {
 		return err
 	}
-	former, err := formerEncryption(b)
+	former, err := storedEncryption(b)
 	if err != nil {
 		return err
 	}
 	to := map[string][]byte{settingEncryption: nil}
 	if left := former.Reset(); left != nil {
-		to[settingEncryption] = []byte(xmlio.Document(left))
+		to[settingEncryption] = []byte(xmlio.Marshal(left))
 	}
 	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: to}); err != nil {
 		return err

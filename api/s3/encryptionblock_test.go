@@ -5,20 +5,20 @@ import (
 	"testing"
 )
 
-func TestABlockOfSSECStaysUntilItIsLifted(t *testing.T) {
+func TestSSECBlockPersistsUntilRemoved(t *testing.T) {
 	const (
 		blocked = "<BlockedEncryptionTypes><EncryptionType>SSE-C</EncryptionType></BlockedEncryptionTypes>"
 		open    = "<BlockedEncryptionTypes><EncryptionType>NONE</EncryptionType></BlockedEncryptionTypes>"
 		aes     = "<ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault>"
 	)
-	b := newBench(t).fill()
+	b := newTestServer(t).createDocsBucket()
 	put := func(rule string) {
 		t.Helper()
-		b.want(200, b.do("PUT", "/docs?encryption", "<ServerSideEncryptionConfiguration><Rule>"+rule+"</Rule></ServerSideEncryptionConfiguration>"))
+		b.wantStatus(200, b.do("PUT", "/docs?encryption", "<ServerSideEncryptionConfiguration><Rule>"+rule+"</Rule></ServerSideEncryptionConfiguration>"))
 	}
 	shows := func(part string) {
 		t.Helper()
-		if got := b.want(200, b.do("GET", "/docs?encryption", "")).body; !strings.Contains(got, part) {
+		if got := b.wantStatus(200, b.do("GET", "/docs?encryption", "")).body; !strings.Contains(got, part) {
 			t.Errorf("want %s in %s", part, got)
 		}
 	}
@@ -26,7 +26,7 @@ func TestABlockOfSSECStaysUntilItIsLifted(t *testing.T) {
 	put(aes)
 	shows(aes)
 	shows(blocked)
-	b.want(204, b.do("DELETE", "/docs?encryption", ""))
+	b.wantStatus(204, b.do("DELETE", "/docs?encryption", ""))
 	shows(blocked)
 	if got := b.do("GET", "/docs?encryption", "").body; strings.Contains(got, aes) {
 		t.Errorf("the default encryption stays: %s", got)
@@ -34,7 +34,7 @@ func TestABlockOfSSECStaysUntilItIsLifted(t *testing.T) {
 	put(aes + open)
 	put(aes)
 	shows(open)
-	b.want(204, b.do("DELETE", "/docs?encryption", ""))
+	b.wantStatus(204, b.do("DELETE", "/docs?encryption", ""))
 	b.wantError(404, "ServerSideEncryptionConfigurationNotFoundError", b.do("GET", "/docs?encryption", ""))
-	b.want(204, b.do("DELETE", "/docs?encryption", ""))
+	b.wantStatus(204, b.do("DELETE", "/docs?encryption", ""))
 }

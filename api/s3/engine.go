@@ -18,18 +18,18 @@ type Engine interface {
 	uploader
 	uploadFinisher
 	uploadLister
-	announcer
-	accepter
+	accessNotifier
+	replicaReceiver
 }
 
 // replicaReceiver stores object versions replicated from other clusters.
-type accepter interface {
-	Accept(ctx context.Context, r *object.Replica) (missing int, err error)
+type replicaReceiver interface {
+	AcceptReplica(ctx context.Context, r *object.Replica) (missing int, err error)
 }
 
 // accessNotifier publishes events for reads. Events for writes are part of the write request.
-type announcer interface {
-	Accessed(ctx context.Context, i *object.Info, o *metapb.Outgoing)
+type accessNotifier interface {
+	QueueReadEvent(ctx context.Context, i *object.Info, o *metapb.Outgoing)
 }
 
 type bucketStore interface {
@@ -41,12 +41,12 @@ type bucketStore interface {
 }
 
 type reader interface {
-	Get(ctx context.Context, r object.GetRequest) (*object.Reading, error)
-	Head(ctx context.Context, r object.GetRequest) (*object.Reading, error)
+	Get(ctx context.Context, r object.GetRequest) (*object.Reader, error)
+	Head(ctx context.Context, r object.GetRequest) (*object.Reader, error)
 }
 
 // openFunc is the signature of reader.Get and reader.Head.
-type opener func(ctx context.Context, r object.GetRequest) (*object.Reading, error)
+type openFunc func(ctx context.Context, r object.GetRequest) (*object.Reader, error)
 
 type writer interface {
 	Put(ctx context.Context, r object.PutRequest) (object.PutResult, error)

@@ -15,15 +15,15 @@ import (
 
 // apiError is the S3 representation of an error kind. If useErrorMessage is set, the error's own
 // message is sent and message is only a fallback.
-type row struct {
-	code    string
-	status  int
-	message string
-	own     bool
+type apiError struct {
+	code            string
+	status          int
+	message         string
+	useErrorMessage bool
 }
 
 // statusClientClosed is logged when the client disconnects before the response. It is never sent.
-const statusGone = 499
+const statusClientClosed = 499
 
 const (
 	msgPrecondition = "At least one of the pre-conditions you specified did not hold"
@@ -36,18 +36,18 @@ const (
 
 // apiErrors is the only mapping from error kinds to HTTP responses. The messages match those of AWS
 // where AWS has the same error.
-var table = map[kind.Kind]row{
-	kind.Unknown:     {code: "InternalError", status: 500, message: msgInternal},
-	kind.Unavailable: {code: "SlowDown", status: 503, message: msgUnavailable},
-	kind.NotLeader:   {code: "SlowDown", status: 503, message: msgUnavailable},
-	kind.Unbuilt:     {code: "NotImplemented", status: 501, message: "A header you provided implies functionality that is not implemented.", own: true},
-	kind.Timeout:     {code: "ServiceUnavailable", status: 503, message: "The request did not finish in time; it may or may not have taken effect."},
-	kind.Full:        {code: "InsufficientStorage", status: 507, message: "There is not enough free space for this request."},
-	kind.Damaged:     {code: "InternalError", status: 500, message: msgInternal},
-	kind.NotFound:    {code: "InternalError", status: 500, message: msgInternal},
-	kind.Conflict:    {code: "OperationAborted", status: 409, message: "A conflicting conditional operation is currently in progress against this resource. Please try again."},
-	kind.Exists:      {code: "EntityAlreadyExists", status: 409, message: "The resource already exists."},
-	kind.Canceled:    {code: "ClientClosedRequest", status: statusGone, message: "The client closed the connection."},
+var apiErrors = map[kind.Kind]apiError{
+	kind.Unknown:        {code: "InternalError", status: 500, message: msgInternal},
+	kind.Unavailable:    {code: "SlowDown", status: 503, message: msgUnavailable},
+	kind.NotLeader:      {code: "SlowDown", status: 503, message: msgUnavailable},
+	kind.NotImplemented: {code: "NotImplemented", status: 501, message: "A header you provided implies functionality that is not implemented.", useErrorMessage: true},
+	kind.Timeout:        {code: "ServiceUnavailable", status: 503, message: "The request did not finish in time; it may or may not have taken effect."},
+	kind.Full:           {code: "InsufficientStorage", status: 507, message: "There is not enough free space for this request."},
+	kind.Corrupt:        {code: "InternalError", status: 500, message: msgInternal},
+	kind.NotFound:       {code: "InternalError", status: 500, message: msgInternal},
+	kind.Conflict:       {code: "OperationAborted", status: 409, message: "A conflicting conditional operation is currently in progress against this resource. Please try again."},
+	kind.Exists:         {code: "EntityAlreadyExists", status: 409, message: "The resource already exists."},
+	kind.Canceled:       {code: "ClientClosedRequest", status: statusClientClosed, message: "The client closed the connection."},
 
 	kind.NoSuchBucket:        {code: "NoSuchBucket", status: 404, message: "The specified bucket does not exist"},
 	kind.BucketExists:        {code: "BucketAlreadyExists", status: 409, message: "The requested bucket name is not available. The bucket namespace is shared by all users of the system. Please select a different name and try again."},
@@ -58,25 +58,25 @@ var table = map[kind.Kind]row{
 	kind.NoSuchVersion:       {code: "NoSuchVersion", status: 404, message: "The specified version does not exist."},
 	kind.NoSuchUpload:        {code: "NoSuchUpload", status: 404, message: "The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed."},
 	kind.KeyTooLong:          {code: "KeyTooLongError", status: 400, message: "Your key is too long"},
-	kind.InvalidArgument:     {code: "InvalidArgument", status: 400, message: "Invalid Argument", own: true},
-	kind.InvalidRequest:      {code: "InvalidRequest", status: 400, message: "Invalid Request", own: true},
+	kind.InvalidArgument:     {code: "InvalidArgument", status: 400, message: "Invalid Argument", useErrorMessage: true},
+	kind.InvalidRequest:      {code: "InvalidRequest", status: 400, message: "Invalid Request", useErrorMessage: true},
 	kind.PreconditionFailed:  {code: "PreconditionFailed", status: 412, message: msgPrecondition},
 	kind.NotModified:         {code: "NotModified", status: 304},
 	kind.InvalidRange:        {code: "InvalidRange", status: 416, message: "The requested range is not satisfiable"},
-	kind.InvalidPart:         {code: "InvalidPart", status: 400, message: "One or more of the specified parts could not be found.  The part may not have been uploaded, or the specified entity tag may not match the part's entity tag.", own: true},
+	kind.InvalidPart:         {code: "InvalidPart", status: 400, message: "One or more of the specified parts could not be found.  The part may not have been uploaded, or the specified entity tag may not match the part's entity tag.", useErrorMessage: true},
 	kind.InvalidPartOrder:    {code: "InvalidPartOrder", status: 400, message: "The list of parts was not in ascending order. Parts must be ordered by part number."},
 	kind.EntityTooSmall:      {code: "EntityTooSmall", status: 400, message: "Your proposed upload is smaller than the minimum allowed size"},
 	kind.EntityTooLarge:      {code: "EntityTooLarge", status: 400, message: "Your proposed upload exceeds the maximum allowed size"},
-	kind.IncompleteBody:      {code: "IncompleteBody", status: 400, message: "You did not provide the number of bytes specified by the Content-Length HTTP header.", own: true},
-	kind.BadDigest:           {code: "BadDigest", status: 400, message: "The Content-MD5 or checksum value that you specified did not match what the server received.", own: true},
+	kind.IncompleteBody:      {code: "IncompleteBody", status: 400, message: "You did not provide the number of bytes specified by the Content-Length HTTP header.", useErrorMessage: true},
+	kind.BadDigest:           {code: "BadDigest", status: 400, message: "The Content-MD5 or checksum value that you specified did not match what the server received.", useErrorMessage: true},
 	kind.InvalidDigest:       {code: "InvalidDigest", status: 400, message: "The Content-MD5 you specified was invalid."},
 	kind.ContentSHA256:       {code: "XAmzContentSHA256Mismatch", status: 400, message: "The provided 'x-amz-content-sha256' header does not match what was computed."},
 	kind.SignatureMismatch:   {code: "SignatureDoesNotMatch", status: 403, message: msgSignature},
-	kind.AccessDenied:        {code: "AccessDenied", status: 403, message: "Access Denied", own: true},
+	kind.AccessDenied:        {code: "AccessDenied", status: 403, message: "Access Denied", useErrorMessage: true},
 	kind.MetadataTooLarge:    {code: "MetadataTooLarge", status: 400, message: "Your metadata headers exceed the maximum allowed metadata size"},
 	kind.ConditionalConflict: {code: "ConditionalRequestConflict", status: 409, message: "The conditional request cannot succeed due to a conflicting operation against this resource."},
 	kind.InvalidPartNumber:   {code: "InvalidPartNumber", status: 416, message: "The requested partnumber is not satisfiable"},
-	kind.MalformedTrailer:    {code: "MalformedTrailerError", status: 400, message: "The request contained trailing data that was not well-formed or did not conform to our published schema.", own: true},
+	kind.MalformedTrailer:    {code: "MalformedTrailerError", status: 400, message: "The request contained trailing data that was not well-formed or did not conform to our published schema.", useErrorMessage: true},
 	kind.TooManyBuckets:      {code: "TooManyBuckets", status: 400, message: "You have attempted to create more buckets than allowed"},
 	kind.MethodNotAllowed:    {code: "MethodNotAllowed", status: 405, message: "The specified method is not allowed against this resource."},
 	kind.NoSuchKeyCondition:  {code: "NoSuchKey", status: 404, message: "The specified key does not exist."},
@@ -85,17 +85,17 @@ var table = map[kind.Kind]row{
 	// which keys exist. The log distinguishes the two.
 	kind.InvalidAccessKeyID:      {code: "SignatureDoesNotMatch", status: 403, message: msgSignature},
 	kind.TimeTooSkewed:           {code: "RequestTimeTooSkewed", status: 403, message: "The difference between the request time and the current time is too large."},
-	kind.AuthHeaderMalformed:     {code: "AuthorizationHeaderMalformed", status: 400, message: "The authorization header that you provided is not valid.", own: true},
-	kind.AuthQueryMalformed:      {code: "AuthorizationQueryParametersError", status: 400, message: "The authorization query parameters that you provided are not valid.", own: true},
+	kind.AuthHeaderMalformed:     {code: "AuthorizationHeaderMalformed", status: 400, message: "The authorization header that you provided is not valid.", useErrorMessage: true},
+	kind.AuthQueryMalformed:      {code: "AuthorizationQueryParametersError", status: 400, message: "The authorization query parameters that you provided are not valid.", useErrorMessage: true},
 	kind.InvalidToken:            {code: "InvalidToken", status: 400, message: "The provided token is malformed or otherwise invalid."},
 	kind.ExpiredToken:            {code: "ExpiredToken", status: 400, message: "The provided token has expired."},
-	kind.SignatureNotImplemented: {code: "NotImplemented", status: 501, message: "This form of signature is not implemented.", own: true},
+	kind.SignatureNotImplemented: {code: "NotImplemented", status: 501, message: "This form of signature is not implemented.", useErrorMessage: true},
 
 	kind.SSECAlgorithm:         {code: "InvalidEncryptionAlgorithmError", status: 400, message: "The Encryption request you specified is not valid. Supported value: AES256."},
 	kind.SSECAlgorithmMissing:  {code: "InvalidArgument", status: 400, message: "Requests specifying Server Side Encryption with Customer provided keys must provide a valid encryption algorithm."},
 	kind.SSECKeyMissing:        {code: "InvalidArgument", status: 400, message: "Requests specifying Server Side Encryption with Customer provided keys must provide an appropriate secret key."},
 	kind.SSECMD5Missing:        {code: "InvalidArgument", status: 400, message: "Requests specifying Server Side Encryption with Customer provided keys must provide the client calculated MD5 of the secret key."},
-	kind.SSECKeyInvalid:        {code: "InvalidArgument", status: 400, message: "The secret key was invalid for the specified algorithm.", own: true},
+	kind.SSECKeyInvalid:        {code: "InvalidArgument", status: 400, message: "The secret key was invalid for the specified algorithm.", useErrorMessage: true},
 	kind.SSECMD5Mismatch:       {code: "InvalidArgument", status: 400, message: "The calculated MD5 hash of the key did not match the hash that was provided."},
 	kind.SSECWrongKey:          {code: "AccessDenied", status: 403, message: "Requests specifying Server Side Encryption with Customer provided keys must provide the correct secret key."},
 	kind.SSECRequired:          {code: "InvalidRequest", status: 400, message: "The object was stored using a form of Server Side Encryption. The correct parameters must be provided to retrieve the object."},
@@ -105,26 +105,26 @@ var table = map[kind.Kind]row{
 	kind.SSECPartMismatch:      {code: "InvalidRequest", status: 400, message: "The provided encryption parameters did not match the ones used originally."},
 	kind.SSECInsecure:          {code: "InvalidRequest", status: 400, message: "Requests specifying Server Side Encryption with Customer provided keys must be made over a secure connection."},
 	kind.SSECBlocked:           {code: "AccessDenied", status: 403, message: "This bucket blocks uploads with Server Side Encryption with Customer provided keys (SSE-C)."},
-	kind.SSECMisspelledHeaders: {code: "InvalidArgument", status: 400, message: "The SSE-C headers of a copy source must start with x-amz-copy-source-server-side-encryption-customer-.", own: true},
+	kind.SSECMisspelledHeaders: {code: "InvalidArgument", status: 400, message: "The SSE-C headers of a copy source must start with x-amz-copy-source-server-side-encryption-customer-.", useErrorMessage: true},
 
-	kind.MalformedXML:         {code: "MalformedXML", status: 400, message: "The XML you provided was not well-formed or did not validate against our published schema", own: true},
+	kind.MalformedXML:         {code: "MalformedXML", status: 400, message: "The XML you provided was not well-formed or did not validate against our published schema", useErrorMessage: true},
 	kind.InvalidURI:           {code: "InvalidURI", status: 400, message: "Couldn't parse the specified URI."},
 	kind.MissingContentLength: {code: "MissingContentLength", status: 411, message: "You must provide the Content-Length HTTP header."},
 	kind.InvalidLocation:      {code: "InvalidLocationConstraint", status: 400, message: "The specified location-constraint is not valid"},
-	kind.InvalidTag:           {code: "InvalidTag", status: 400, message: "The tag provided was not a valid tag.", own: true},
+	kind.InvalidTag:           {code: "InvalidTag", status: 400, message: "The tag provided was not a valid tag.", useErrorMessage: true},
 	kind.ACLNotSupported:      {code: "AccessControlListNotSupported", status: 400, message: "The bucket does not allow ACLs"},
 	kind.BucketACLNotAllowed:  {code: "InvalidBucketAclWithObjectOwnership", status: 400, message: "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting"},
 	kind.RequestTimeout:       {code: "RequestTimeout", status: 400, message: "Your socket connection to the server was not read from or written to within the timeout period. Idle connections will be closed."},
 	kind.InvalidStorageClass:  {code: "InvalidStorageClass", status: 400, message: "The storage class you specified is not valid"},
-	kind.PreflightForbidden:   {code: "AccessForbidden", status: 403, message: "CORSResponse: CORS is not enabled for this bucket.", own: true},
+	kind.PreflightForbidden:   {code: "AccessForbidden", status: 403, message: "CORSResponse: CORS is not enabled for this bucket.", useErrorMessage: true},
 	kind.HeadersTooLarge:      {code: "RequestHeaderSectionTooLarge", status: 400, message: "Your request header and query parameters used to make the request exceed the maximum allowed size."},
 
-	kind.InvalidBucketOwner: {code: "InvalidBucketOwnerAWSAccountID", status: 400, message: "The value of the expected bucket owner parameter must be an AWS Account ID", own: true},
+	kind.InvalidBucketOwner: {code: "InvalidBucketOwnerAWSAccountID", status: 400, message: "The value of the expected bucket owner parameter must be an AWS Account ID", useErrorMessage: true},
 
 	kind.MalformedACL:           {code: "MalformedACLError", status: 400, message: "The XML you provided was not well-formed or did not validate against our published schema"},
-	kind.BadRequest:             {code: "BadRequest", status: 400, message: "Bad Request", own: true},
-	kind.InvalidRetentionPeriod: {code: "InvalidRetentionPeriod", status: 400, message: "Default retention period must be a positive integer value.", own: true},
-	kind.InvalidBucketState:     {code: "InvalidBucketState", status: 409, message: "The request is not valid with the current state of the bucket.", own: true},
+	kind.BadRequest:             {code: "BadRequest", status: 400, message: "Bad Request", useErrorMessage: true},
+	kind.InvalidRetentionPeriod: {code: "InvalidRetentionPeriod", status: 400, message: "Default retention period must be a positive integer value.", useErrorMessage: true},
+	kind.InvalidBucketState:     {code: "InvalidBucketState", status: 409, message: "The request is not valid with the current state of the bucket.", useErrorMessage: true},
 	kind.UnresolvableGrant:      {code: "UnresolvableGrantByEmailAddress", status: 400, message: "The email address you provided does not match any account on record."},
 	kind.NoCORS:                 {code: "NoSuchCORSConfiguration", status: 404, message: "The CORS configuration does not exist"},
 	kind.NoTagSet:               {code: "NoSuchTagSet", status: 404, message: "The TagSet does not exist"},
@@ -137,14 +137,14 @@ var table = map[kind.Kind]row{
 	kind.NoReplication:          {code: "ReplicationConfigurationNotFoundError", status: 404, message: "The replication configuration was not found"},
 	kind.NoBucketPolicy:         {code: "NoSuchBucketPolicy", status: 404, message: "The bucket policy does not exist"},
 	kind.Importing:              {code: "ServiceUnavailable", status: 503, message: "This bucket is being imported from another store. Write to that store until \"holdfast admin import switch\" has finished."},
-	kind.InvalidLogTarget:       {code: "InvalidTargetBucketForLogging", status: 400, message: "The target bucket for logging does not exist", own: true},
+	kind.InvalidLogTarget:       {code: "InvalidTargetBucketForLogging", status: 400, message: "The target bucket for logging does not exist", useErrorMessage: true},
 	kind.NoWebsite:              {code: "NoSuchWebsiteConfiguration", status: 404, message: "The specified bucket does not have a website configuration"},
 	kind.QuotaExceeded:          {code: "QuotaExceeded", status: 403, message: "The bucket's quota does not allow this request."},
-	kind.MalformedPolicy:        {code: "MalformedPolicy", status: 400, message: "Policy has invalid resource", own: true},
+	kind.MalformedPolicy:        {code: "MalformedPolicy", status: 400, message: "Policy has invalid resource", useErrorMessage: true},
 	kind.IllegalVersioning:      {code: "IllegalVersioningConfigurationException", status: 400, message: "The Versioning element must be specified"},
 	kind.UnexpectedContent:      {code: "UnexpectedContent", status: 400, message: "This request does not support content"},
-	kind.InvalidPolicyDocument:  {code: "InvalidPolicyDocument", status: 400, message: "The content of the form does not meet the conditions specified in the policy document.", own: true},
-	kind.MalformedPost:          {code: "MalformedPOSTRequest", status: 400, message: "The body of your POST request is not well-formed multipart/form-data.", own: true},
+	kind.InvalidPolicyDocument:  {code: "InvalidPolicyDocument", status: 400, message: "The content of the form does not meet the conditions specified in the policy document.", useErrorMessage: true},
+	kind.MalformedPost:          {code: "MalformedPOSTRequest", status: 400, message: "The body of your POST request is not well-formed multipart/form-data.", useErrorMessage: true},
 	kind.PostFileCount:          {code: "IncorrectNumberOfFilesInPostRequest", status: 400, message: "POST requires exactly one file upload per request."},
 	kind.PostFieldsTooLarge:     {code: "MaxPostPreDataLengthExceeded", status: 400, message: "Your POST request fields preceding the upload file were too large."},
 	kind.PostNoForm:             {code: "PreconditionFailed", status: 412, message: msgPrecondition},
@@ -154,7 +154,7 @@ var table = map[kind.Kind]row{
 const msgSignature = "The request signature we calculated does not match the signature you provided. Check your key and signing method."
 
 // toAPIError returns the S3 code, status and message for err.
-func answer(err error) row {
+func toAPIError(err error) apiError {
 	k := kind.Of(err)
 	if k == kind.Unknown {
 		switch {
@@ -164,18 +164,18 @@ func answer(err error) row {
 			k = kind.Timeout
 		}
 	}
-	r, ok := table[k]
+	r, ok := apiErrors[k]
 	if !ok {
-		r = table[kind.Unknown]
+		r = apiErrors[kind.Unknown]
 	}
 	// status 410, so that clients neither retry nor assume that the object was deleted
 	if errors.Is(err, object.ErrDataLost) {
-		r = row{code: "ObjectDataLost", status: http.StatusGone, message: "The object's data was permanently lost with the drives that stored it. Restore the object from a backup, or delete it."}
+		r = apiError{code: "ObjectDataLost", status: http.StatusGone, message: "The object's data was permanently lost with the drives that stored it. Restore the object from a backup, or delete it."}
 	}
 	if code := kms.CodeOf(err); code != "" {
-		r.code, r.own = string(code), true
+		r.code, r.useErrorMessage = string(code), true
 	}
-	if e := (*kind.Error)(nil); r.own && errors.As(err, &e) && e.Message != "" {
+	if e := (*kind.Error)(nil); r.useErrorMessage && errors.As(err, &e) && e.Message != "" {
 		r.message = e.Message
 	}
 	return r
@@ -183,17 +183,17 @@ func answer(err error) row {
 
 // sendError writes an error response. If the response has already started, it aborts the connection
 // so that the client sees a truncated body.
-func (c *call) fail(err error) {
-	r := answer(err)
-	if c.w.broken != nil || c.ctx.Err() != nil && r.status >= http.StatusInternalServerError {
+func (c *call) sendError(err error) {
+	r := toAPIError(err)
+	if c.w.writeErr != nil || c.ctx.Err() != nil && r.status >= http.StatusInternalServerError {
 		// The disconnect overrides the engine's error. A stalled body also cancels the context, but
 		// it has its own 4xx error, which the client can still read.
 		err = kind.Wrap(kind.Canceled, err, "client disconnected")
-		r = answer(err)
+		r = toAPIError(err)
 	}
 	c.err = err
-	if c.w.begun || r.status == statusGone {
-		c.w.status = statusOf(c.w, r)
+	if c.w.started || r.status == statusClientClosed {
+		c.w.status = abortedStatus(c.w, r)
 		panic(http.ErrAbortHandler)
 	}
 	if r.status == http.StatusNotModified { // keep the ETag and other validators that the handler set
@@ -201,34 +201,34 @@ func (c *call) fail(err error) {
 		return
 	}
 	c.w.dropObjectHeaders()
-	for _, o := range c.explain {
+	for _, o := range c.errorHeaders {
 		c.w.Header()[o.header] = []string{o.value}
 	}
 	switch r.status {
 	case http.StatusServiceUnavailable:
 		c.w.Header()["Retry-After"] = []string{"1"}
 	case http.StatusMethodNotAllowed:
-		c.w.Header()["Allow"] = []string{c.allow()}
+		c.w.Header()["Allow"] = []string{c.allowHeader()}
 	case http.StatusNotFound: // AWS omits this header, but some clients use it to rule out a delete marker
-		if r.code == "NoSuchKey" && len(c.explain) == 0 && (c.route.op == "HeadObject" || c.route.op == "GetObject") {
+		if r.code == "NoSuchKey" && len(c.errorHeaders) == 0 && (c.route.op == "HeadObject" || c.route.op == "GetObject") {
 			c.w.Header()["x-amz-delete-marker"] = []string{"false"}
 		}
 	}
 	x := xmlio.New(smallXMLWriter)
 	defer x.Free()
-	c.errorXML(x, r, err)
+	c.writeErrorXML(x, r, err)
 	c.sendXML(r.status, x)
 }
 
 // writeErrorXML writes the XML body of an error response.
-func (c *call) errorXML(x *xmlio.Writer, r row, err error) {
+func (c *call) writeErrorXML(x *xmlio.Writer, r apiError, err error) {
 	x.Open("Error")
 	x.Elem("Code", r.code)
 	x.Elem("Message", r.message)
 	if e := (*sigv4.Error)(nil); errors.As(err, &e) && e.Region != "" {
 		x.Elem("Region", e.Region) // clients retry with a signature for this region
 	}
-	c.writeDetails(x, err)
+	c.writeErrorDetails(x, err)
 	x.Elem("Resource", c.r.URL.Path)
 	x.Elem("RequestId", c.id)
 	x.Elem("HostId", hostID)
@@ -237,23 +237,25 @@ func (c *call) errorXML(x *xmlio.Writer, r row, err error) {
 
 // allowHeader returns the Allow header for a 405 response. The request either addressed a delete
 // marker by version ID or matched no operation.
-func (c *call) allow() string {
-	if c.route != c.s.router.none {
+func (c *call) allowHeader() string {
+	if c.route != c.s.router.unknown {
 		return del
 	}
-	return c.s.router.allowed(c)
+	return c.s.router.allowedMethods(c)
 }
 
 // abortedStatus returns the status to log for an aborted response.
-func statusOf(w *response, r row) int {
-	if w.begun {
+func abortedStatus(w *response, r apiError) int {
+	if w.started {
 		return w.status
 	}
 	return r.status
 }
 
 // notImplemented returns the error for a documented S3 feature that is not supported.
-func unbuilt(what string) error { return kind.New(kind.Unbuilt, "%s is not implemented yet", what) }
+func notImplemented(feature string) error {
+	return kind.New(kind.NotImplemented, "%s is not implemented yet", feature)
+}
 
 func badArgument(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, format, args...)
@@ -264,6 +266,6 @@ func badRequest(format string, args ...any) error {
 }
 
 // standardError returns an error of kind k with the default message from apiErrors.
-func plain(k kind.Kind) error { return &kind.Error{Kind: k, Message: table[k].message} }
+func standardError(k kind.Kind) error { return &kind.Error{Kind: k, Message: apiErrors[k].message} }
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }

@@ -17,7 +17,7 @@ import (
 
 // parseAllKinds reads the error kinds from their source file, so that new kinds are covered
 // automatically.
-func kinds(t *testing.T) map[string]kind.Kind {
+func parseAllKinds(t *testing.T) map[string]kind.Kind {
 	t.Helper()
 	f, err := parser.ParseFile(token.NewFileSet(), "../../internal/kind/kind.go", nil, 0)
 	if err != nil {
@@ -39,13 +39,13 @@ func kinds(t *testing.T) map[string]kind.Kind {
 	return all
 }
 
-func TestEveryKindHasARow(t *testing.T) {
-	all := kinds(t)
+func TestEveryKindHasAPIError(t *testing.T) {
+	all := parseAllKinds(t)
 	if len(all) < 70 {
 		t.Fatalf("only %d kinds found", len(all))
 	}
 	for name, k := range all {
-		r, ok := table[k]
+		r, ok := apiErrors[k]
 		if !ok {
 			t.Errorf("kind.%s (%d) has no row", name, k)
 			continue
@@ -57,15 +57,15 @@ func TestEveryKindHasARow(t *testing.T) {
 }
 
 // Internal error messages reach the client only for kinds that have useErrorMessage set.
-func TestErrorsTellNoMoreThanTheTable(t *testing.T) {
+func TestErrorsHideInternalMessages(t *testing.T) {
 	const inside = "drive 7 at /mnt/seven said EIO"
-	for name, k := range kinds(t) {
-		got := answer(fmt.Errorf("put: %w", kind.New(k, inside)))
-		if (got.message == inside) != table[k].own {
+	for name, k := range parseAllKinds(t) {
+		got := toAPIError(fmt.Errorf("put: %w", kind.New(k, inside)))
+		if (got.message == inside) != apiErrors[k].useErrorMessage {
 			t.Errorf("kind.%s says %q", name, got.message)
 		}
-		if table[k].status >= 500 && table[k].own && k != kind.Unbuilt && k != kind.SignatureNotImplemented {
-			t.Errorf("kind.%s exposes an internal message with status %d", name, table[k].status)
+		if apiErrors[k].status >= 500 && apiErrors[k].useErrorMessage && k != kind.NotImplemented && k != kind.SignatureNotImplemented {
+			t.Errorf("kind.%s exposes an internal message with status %d", name, apiErrors[k].status)
 		}
 	}
 	for _, row := range []struct {
@@ -77,17 +77,17 @@ func TestErrorsTellNoMoreThanTheTable(t *testing.T) {
 		{fmt.Errorf("x: %w", context.Canceled), "ClientClosedRequest"},
 		{fmt.Errorf("x: %w", context.DeadlineExceeded), "ServiceUnavailable"},
 	} {
-		if got := answer(row.err); got.code != row.code || got.message == inside {
+		if got := toAPIError(row.err); got.code != row.code || got.message == inside {
 			t.Errorf("%v is %+v", row.err, got)
 		}
 	}
 }
 
-func TestAnErrorIsXMLWithItsRequest(t *testing.T) {
-	b := newBench(t).fill()
+func TestErrorResponseFormat(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	got := b.wantError(404, "NoSuchKey", b.do("GET", "/docs/a%26b%3Cc", ""))
 	id := got.Header.Get("x-amz-request-id")
-	want := xmlio.Head + "<Error><Code>NoSuchKey</Code><Message>The specified key does not exist.</Message><Key>a&amp;b&lt;c</Key><Resource>/docs/a&amp;b&lt;c</Resource><RequestId>" +
+	want := xmlio.Header + "<Error><Code>NoSuchKey</Code><Message>The specified key does not exist.</Message><Key>a&amp;b&lt;c</Key><Resource>/docs/a&amp;b&lt;c</Resource><RequestId>" +
 		id + "</RequestId><HostId>holdfast</HostId></Error>"
 	if got.body != want || got.Header.Get("Content-Type") != "application/xml" || got.Header.Get("X-Content-Type-Options") != "nosniff" {
 		t.Errorf("got %v\n%s\nwant\n%s", got.Header, got.body, want)
@@ -104,8 +104,8 @@ func TestAnErrorIsXMLWithItsRequest(t *testing.T) {
 
 // Requests are logged at debug level. Server-side failures are logged at error level with their
 // cause and advice, but client errors are not.
-func TestTheLogTellsWhatFailedAndWhy(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestFailureLogIncludesCauseAndAdvice(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	b.do("GET", "/docs/none", "")
 	if log := b.log.String(); strings.Contains(log, "level=ERROR") || !strings.Contains(log, "operation=GetObject status=404 bucket=docs object=none") {
 		t.Errorf("log: %s", log)
@@ -114,7 +114,7 @@ func TestTheLogTellsWhatFailedAndWhy(t *testing.T) {
 	if strings.Contains(b.log.String(), "level=ERROR") {
 		t.Error("a 501 response was logged at error level")
 	}
-	for k, says := range map[kind.Kind]string{kind.Unavailable: "/-/ready", kind.Timeout: "slow drive", kind.Full: "add a drive", kind.Importing: "import switch", kind.Damaged: "check the drives", kind.Unknown: "report this line"} {
+	for k, says := range map[kind.Kind]string{kind.Unavailable: "/-/ready", kind.Timeout: "slow drive", kind.Full: "add a drive", kind.Importing: "import switch", kind.Corrupt: "check the drives", kind.Unknown: "report this line"} {
 		b.engine.fail["Put"] = kind.New(k, "cause number %d", k)
 		b.do("PUT", "/docs/n", "x")
 		log := b.log.String()
@@ -126,7 +126,7 @@ func TestTheLogTellsWhatFailedAndWhy(t *testing.T) {
 }
 
 func TestRequestsAreCounted(t *testing.T) {
-	b := newBench(t).fill()
+	b := newTestServer(t).createDocsBucket()
 	b.do("PUT", "/docs/k", "12345")
 	if o := b.metrics.last(); o != (observation{"PutObject", 200, 5, 0}) {
 		t.Errorf("counted %+v", o)
@@ -145,21 +145,21 @@ func TestRequestsAreCounted(t *testing.T) {
 	}
 }
 
-func TestPreflightIsRefusedWithoutRules(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestPreflightDeniedWithoutRules(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	b.resetCalls()
 	got := b.wantError(403, "AccessForbidden", b.send(b.request("OPTIONS", "/docs/k", "", "Origin", "https://evil.example", "Access-Control-Request-Method", "PUT")))
-	if got.Header.Get("Access-Control-Allow-Origin") != "" || len(b.calls()) > 0 {
-		t.Errorf("answer %v, calls %v", got.Header, b.calls())
+	if got.Header.Get("Access-Control-Allow-Origin") != "" || len(b.engineCalls()) > 0 {
+		t.Errorf("answer %v, calls %v", got.Header, b.engineCalls())
 	}
 }
 
-func TestConfigIsChecked(t *testing.T) {
-	good := Config{Engine: newFake(), Credentials: lookup, Directory: testAccounts{}}
+func TestConfigValidation(t *testing.T) {
+	good := Config{Engine: newFakeEngine(), Credentials: lookupTestCredentials, Directory: testAccounts{}}
 	if s, err := New(good); err != nil || s.cfg.Region != "us-east-1" || s.cfg.idleTimeout <= 0 {
 		t.Errorf("%v", err)
 	}
-	for _, bad := range []Config{{}, {Engine: newFake()}, {Credentials: lookup}, {Engine: newFake(), Credentials: lookup, Domains: []string{"host:9000"}}, {Engine: newFake(), Credentials: lookup, Domains: []string{""}}} {
+	for _, bad := range []Config{{}, {Engine: newFakeEngine()}, {Credentials: lookupTestCredentials}, {Engine: newFakeEngine(), Credentials: lookupTestCredentials, Domains: []string{"host:9000"}}, {Engine: newFakeEngine(), Credentials: lookupTestCredentials, Domains: []string{""}}} {
 		if _, err := New(bad); err == nil {
 			t.Errorf("invalid config %+v was accepted", bad)
 		}

@@ -25,28 +25,28 @@ type Targets interface {
 }
 
 // targetTestTimeout limits the total time for testing all targets of a notification configuration.
-const testTimeout = 20 * time.Second
+const targetTestTimeout = 20 * time.Second
 
 const headerSkipValidation = "X-Amz-Skip-Destination-Validation"
 
 // announceFunc returns a callback that the engine uses to find the subscribers when it changes key.
 // marker is the event to use if the operation creates a delete marker.
-func (c *call) outgoing(key, event, marker string) object.Announce {
-	return func(b *object.BucketInfo) *metapb.Outgoing { return c.receivers(b, key, event, marker) }
+func (c *call) announceFunc(key, event, marker string) object.EventsFunc {
+	return func(b *object.BucketInfo) *metapb.Outgoing { return c.eventSubscribers(b, key, event, marker) }
 }
 
-func (c *call) receivers(b *object.BucketInfo, key, event, marker string) *metapb.Outgoing {
-	o := c.notified(b, key, event, marker)
+func (c *call) eventSubscribers(b *object.BucketInfo, key, event, marker string) *metapb.Outgoing {
+	o := c.notificationSubscribers(b, key, event, marker)
 	if len(b.Documents[settingReplication]) == 0 {
 		return o
 	}
 	switch {
 	case marker != "": // only deletes that create a marker are replicated
-		o = c.replicated(o, b, key, replicaMarker, true)
+		o = c.addReplicationSubscribers(o, b, key, replicaMarker, true)
 	case strings.HasPrefix(event, "ObjectCreated:"):
-		o = c.replicated(o, b, key, replicaPut, false)
+		o = c.addReplicationSubscribers(o, b, key, replicaPut, false)
 	case !strings.HasPrefix(event, "ObjectAccessed:"):
-		o = c.replicated(o, b, key, replicaChanged, false)
+		o = c.addReplicationSubscribers(o, b, key, replicaChanged, false)
 	}
 	if o != nil && o.Source == nil {
 		o.Source = c.eventSource(b)
@@ -55,11 +55,11 @@ func (c *call) receivers(b *object.BucketInfo, key, event, marker string) *metap
 }
 
 // notificationSubscribers returns the notification subscribers of an event, excluding replication.
-func (c *call) notified(b *object.BucketInfo, key, event, marker string) *metapb.Outgoing {
+func (c *call) notificationSubscribers(b *object.BucketInfo, key, event, marker string) *metapb.Outgoing {
 	if len(b.Documents[settingNotification]) == 0 {
 		return nil
 	}
-	o := object.Outgoing(c.s.rulesOf(b).events, key, event, marker)
+	o := object.MatchEventRules(c.s.rulesFor(b).events, key, event, marker)
 	if o != nil {
 		o.Source = c.eventSource(b)
 	}
@@ -74,54 +74,54 @@ const maxPrincipal = 256
 func (c *call) eventSource(b *object.BucketInfo) *metapb.EventSource {
 	who := "Anonymous"
 	switch {
-	case c.cluster != nil:
-		who = "AWS:" + c.cluster.AccessKey
-	case c.who != nil && c.who.ID != "":
-		who = "AWS:" + c.who.ID
+	case c.sourceCluster != nil:
+		who = "AWS:" + c.sourceCluster.AccessKey
+	case c.principal != nil && c.principal.ID != "":
+		who = "AWS:" + c.principal.ID
 	}
 	return &metapb.EventSource{Bucket: b.Name, BucketOwner: b.Owner, Region: b.Region, Principal: who[:min(len(who), maxPrincipal)],
 		SourceIp: c.s.sourceIP(c.r), RequestId: c.id, HostId: hostID}
 }
 
 // publishAccessEvent publishes an event for an object read if a notification rule matches.
-func (c *call) accessed(i *object.Info, event string) {
+func (c *call) publishAccessEvent(i *object.Info, event string) {
 	b, err := c.bucketInfo()
 	if err != nil {
 		return
 	}
-	if o := c.receivers(b, c.key, event, ""); o != nil {
+	if o := c.eventSubscribers(b, c.key, event, ""); o != nil {
 		i.Bucket, i.Key = c.bucket, c.key
-		c.s.cfg.Engine.Accessed(c.ctx, i, o)
+		c.s.cfg.Engine.QueueReadEvent(c.ctx, i, o)
 	}
 }
 
 // accessEventName returns the event name for a GET or HEAD request.
-func (c *call) accessedEvent() string {
+func (c *call) accessEventName() string {
 	if c.r.Method == head {
 		return notification.ObjectAccessedHead
 	}
 	return notification.ObjectAccessedGet
 }
 
-func showNotification(*object.BucketInfo) (xmlio.Writable, error) {
+func defaultNotification(*object.BucketInfo) (xmlio.Writable, error) {
 	return &notification.Config{}, nil
 }
 
 // onPutNotification validates the targets of a new notification configuration. As on AWS, each
 // target receives a test event.
-func changeNotification(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
+func onPutNotification(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
 	config := w.(*notification.Config)
 	if len(config.Rules) == 0 {
 		to.Documents[settingNotification] = nil
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, testTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, targetTestTimeout)
 	defer cancel()
 	tested, wrong := map[string]bool{}, []string(nil)
 	for i := range config.Rules {
 		r := &config.Rules[i]
 		if region := r.Region(); region != "" && region != b.Region {
-			return kind.About(kind.New(kind.InvalidArgument, "A specified destination is in a different region than the bucket. You must use a destination that resides in the same region as the bucket."),
+			return kind.WithDetails(kind.New(kind.InvalidArgument, "A specified destination is in a different region than the bucket. You must use a destination that resides in the same region as the bucket."),
 				"ArgumentName", "Region", "ArgumentValue", region)
 		}
 		if tested[r.Target] {
@@ -141,7 +141,7 @@ func changeNotification(c *call, b *object.BucketInfo, w xmlio.Writable, to *obj
 		}
 	}
 	if len(wrong) > 0 {
-		return kind.About(kind.New(kind.InvalidArgument, "Unable to validate the following destination configurations"), wrong...)
+		return kind.WithDetails(kind.New(kind.InvalidArgument, "Unable to validate the following destination configurations"), wrong...)
 	}
 	return nil
 }
@@ -157,12 +157,12 @@ func (c *call) testTarget(ctx context.Context, b *object.BucketInfo, r *notifica
 	if !known {
 		return `There is no target "` + r.Target + `" on this server. An operator can define it with: holdfast admin target add`, nil
 	}
-	if err := c.mayUse(c.s.cfg.Targets, b, r.Target, ""); kind.Is(err, kind.AccessDenied) {
+	if err := c.authorizeTarget(c.s.cfg.Targets, b, r.Target, ""); kind.Is(err, kind.AccessDenied) {
 		return err.Error(), nil
 	} else if err != nil {
 		return "", err
 	}
-	if !c.says(headerSkipValidation) {
+	if !c.isHeaderTrue(headerSkipValidation) {
 		if err := c.s.cfg.Targets.Test(ctx, r.Target, c.eventSource(b)); err != nil {
 			return err.Error(), nil
 		}

@@ -19,7 +19,7 @@ func (f *fakeTargets) Known(_ context.Context, name string) (bool, error) {
 }
 
 func (*fakeTargets) Permit(_ context.Context, _, account, _ string) error {
-	return onlyRoot(account)
+	return allowOnlyRootAccount(account)
 }
 
 func (f *fakeTargets) Test(_ context.Context, name string, src *metapb.EventSource) error {
@@ -30,7 +30,7 @@ func (f *fakeTargets) Test(_ context.Context, name string, src *metapb.EventSour
 	return nil
 }
 
-func notify(target, events, filter string) string {
+func notificationConfig(target, events, filter string) string {
 	doc := "<NotificationConfiguration><QueueConfiguration><Id>all</Id><Queue>arn:aws:sqs:us-east-1:1:" + target + "</Queue>"
 	for _, e := range strings.Fields(events) {
 		doc += "<Event>" + e + "</Event>"
@@ -43,15 +43,15 @@ func withTargets(targets *fakeTargets) func(*Config) {
 }
 
 // Each operation publishes the right event to the target of the matching rule.
-func TestRequestsCarryTheirEvents(t *testing.T) {
-	b := newBench(t, withTargets(&fakeTargets{}))
-	b.fill("quiet/before")
+func TestRequestsPublishEvents(t *testing.T) {
+	b := newTestServer(t, withTargets(&fakeTargets{}))
+	b.createDocsBucket("quiet/before")
 	if len(b.engine.announced) > 0 {
 		t.Fatal("a bucket without rules announces something")
 	}
 	const events = "s3:ObjectCreated:* s3:ObjectRemoved:* s3:ObjectTagging:* s3:ObjectAcl:Put s3:ObjectAccessed:*"
 	const prefix = "<Filter><S3Key><FilterRule><Name>prefix</Name><Value>a</Value></FilterRule></S3Key></Filter>"
-	b.want(200, b.do("PUT", "/docs?notification", notify("hook", events, prefix)))
+	b.wantStatus(200, b.do("PUT", "/docs?notification", notificationConfig("hook", events, prefix)))
 	for _, row := range []struct {
 		method, target, body string
 		header               []string
@@ -96,35 +96,35 @@ func TestRequestsCarryTheirEvents(t *testing.T) {
 
 func TestNotificationTargetsAreTested(t *testing.T) {
 	targets := &fakeTargets{}
-	b := newBench(t, withTargets(targets)).fill()
+	b := newTestServer(t, withTargets(targets)).createDocsBucket()
 	put := func(doc string, header ...string) reply { return b.do("PUT", "/docs?notification", doc, header...) }
 	const created = "s3:ObjectCreated:*"
 
-	b.want(200, put(notify("hook", created, "")))
+	b.wantStatus(200, put(notificationConfig("hook", created, "")))
 	if want := []string{"hook for docs"}; !slices.Equal(targets.tested, want) {
 		t.Errorf("tested %q, want %q", targets.tested, want)
 	}
-	if got := b.want(200, b.do("GET", "/docs?notification", "")); !strings.Contains(got.body, "<Id>all</Id><Queue>arn:aws:sqs:us-east-1:1:hook</Queue><Event>s3:ObjectCreated:*</Event>") {
+	if got := b.wantStatus(200, b.do("GET", "/docs?notification", "")); !strings.Contains(got.body, "<Id>all</Id><Queue>arn:aws:sqs:us-east-1:1:hook</Queue><Event>s3:ObjectCreated:*</Event>") {
 		t.Error(got.body)
 	}
 	for _, row := range []struct{ target, says string }{{"dead", "connection refused"}, {"missing", "holdfast admin target add"}} {
-		r := b.wantError(400, "InvalidArgument", put(notify(row.target, created, "")))
+		r := b.wantError(400, "InvalidArgument", put(notificationConfig(row.target, created, "")))
 		if !strings.Contains(r.message(), "Unable to validate the following destination configurations") || !strings.Contains(r.body, row.says) {
 			t.Errorf("%s: %s", row.target, r.body)
 		}
 	}
-	both := strings.Replace(notify("dead", created, ""), "</NotificationConfiguration>", "", 1) +
+	both := strings.Replace(notificationConfig("dead", created, ""), "</NotificationConfiguration>", "", 1) +
 		"<QueueConfiguration><Queue>arn:aws:sqs:us-east-1:1:missing</Queue><Event>s3:ObjectRemoved:*</Event></QueueConfiguration></NotificationConfiguration>"
 	for _, want := range []string{"<ArgumentName1>arn:aws:sqs:us-east-1:1:dead<", "<ArgumentValue1>connection refused<", "<ArgumentName2>arn:aws:sqs:us-east-1:1:missing<", "<ArgumentValue2>There is no target"} {
 		if r := b.wantError(400, "InvalidArgument", put(both)); !strings.Contains(r.body, want) {
 			t.Errorf("two wrong targets: no %s in %s", want, r.body)
 		}
 	}
-	b.want(200, put(notify("dead", created, ""), "X-Amz-Skip-Destination-Validation", "true"))
-	b.wantError(400, "InvalidArgument", put(strings.Replace(notify("hook", created, ""), "us-east-1", "eu-west-1", 1)))
+	b.wantStatus(200, put(notificationConfig("dead", created, ""), "X-Amz-Skip-Destination-Validation", "true"))
+	b.wantError(400, "InvalidArgument", put(strings.Replace(notificationConfig("hook", created, ""), "us-east-1", "eu-west-1", 1)))
 	b.wantError(501, "NotImplemented", put("<NotificationConfiguration><EventBridgeConfiguration/></NotificationConfiguration>"))
-	b.want(200, put("<NotificationConfiguration/>"))
-	if got := b.want(200, b.do("GET", "/docs?notification", "")); strings.Contains(got.body, "Queue") {
+	b.wantStatus(200, put("<NotificationConfiguration/>"))
+	if got := b.wantStatus(200, b.do("GET", "/docs?notification", "")); strings.Contains(got.body, "Queue") {
 		t.Error(got.body)
 	}
 }

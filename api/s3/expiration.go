@@ -9,12 +9,12 @@ import (
 )
 
 // setExpirationHeader sets x-amz-expiration if a lifecycle rule expires the current version v.
-func (c *call) echoExpiration(h *headers, v *object.PutResult) {
+func (c *call) setExpirationHeader(h *headers, v *object.PutResult) {
 	b, err := c.bucketInfo()
 	if err != nil || len(b.Documents[settingLifecycle]) == 0 {
 		return
 	}
-	config := c.s.rulesOf(b).lifecycle
+	config := c.s.rulesFor(b).lifecycle
 	if config == nil {
 		return
 	}
@@ -29,12 +29,12 @@ func (c *call) echoExpiration(h *headers, v *object.PutResult) {
 
 // setAbortHeaders reports when a lifecycle rule will abort the multipart upload, if any rule
 // applies.
-func (c *call) echoAbort(h *headers, initiated time.Time) {
+func (c *call) setAbortHeaders(h *headers, initiated time.Time) {
 	b, err := c.bucketInfo()
 	if err != nil || len(b.Documents[settingLifecycle]) == 0 {
 		return
 	}
-	if config := c.s.rulesOf(b).lifecycle; config != nil {
+	if config := c.s.rulesFor(b).lifecycle; config != nil {
 		if date, rule := config.AbortHeaders(c.key, initiated); date != "" {
 			h.set("x-amz-abort-date", date)
 			h.set("x-amz-abort-rule-id", rule)

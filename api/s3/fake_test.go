@@ -39,7 +39,7 @@ type fakeEngine struct {
 	bodyError   error
 	brokenAfter int
 	panics      bool          // the next Get panics
-	hold        chan struct{} // if set, CompleteUpload and Copy block on it
+	release     chan struct{} // if set, CompleteUpload and Copy block on it
 
 	lastGet    object.GetRequest
 	lastPut    object.PutRequest
@@ -68,18 +68,18 @@ type fakeUpload struct {
 	parts    map[int]*fakeObject
 }
 
-func newFake() *fakeEngine {
+func newFakeEngine() *fakeEngine {
 	return &fakeEngine{buckets: map[string]object.BucketInfo{}, objects: map[string]*fakeObject{}, uploads: map[string]*fakeUpload{},
 		fail: map[string]error{}, now: func() time.Time { return testTime }}
 }
 
 // recordCall records a method call and returns the error injected for it, if any.
-func (f *fakeEngine) called(name string) error {
+func (f *fakeEngine) recordCall(name string) error {
 	f.calls = append(f.calls, name)
 	return f.fail[name]
 }
 
-func (f *fakeEngine) bucket(name string) error {
+func (f *fakeEngine) checkBucket(name string) error {
 	if _, ok := f.buckets[name]; !ok {
 		return kind.New(kind.NoSuchBucket, "no such bucket")
 	}
@@ -89,7 +89,7 @@ func (f *fakeEngine) bucket(name string) error {
 func (f *fakeEngine) CreateBucket(_ context.Context, r object.CreateBucketRequest) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.called("CreateBucket"); err != nil {
+	if err := f.recordCall("CreateBucket"); err != nil {
 		return err
 	}
 	if b, ok := f.buckets[r.Name]; ok {
@@ -105,19 +105,19 @@ func (f *fakeEngine) CreateBucket(_ context.Context, r object.CreateBucketReques
 func (f *fakeEngine) HeadBucket(_ context.Context, name string) (object.BucketInfo, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.called("HeadBucket"); err != nil {
+	if err := f.recordCall("HeadBucket"); err != nil {
 		return object.BucketInfo{}, err
 	}
-	return f.buckets[name], f.bucket(name)
+	return f.buckets[name], f.checkBucket(name)
 }
 
 func (f *fakeEngine) DeleteBucket(_ context.Context, name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.called("DeleteBucket"); err != nil {
+	if err := f.recordCall("DeleteBucket"); err != nil {
 		return err
 	}
-	if err := f.bucket(name); err != nil {
+	if err := f.checkBucket(name); err != nil {
 		return err
 	}
 	for k := range f.objects {
@@ -132,7 +132,7 @@ func (f *fakeEngine) DeleteBucket(_ context.Context, name string) error {
 func (f *fakeEngine) ListBuckets(_ context.Context, prefix, after string, limit int) ([]object.BucketInfo, bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.called("ListBuckets"); err != nil {
+	if err := f.recordCall("ListBuckets"); err != nil {
 		return nil, false, err
 	}
 	var list []object.BucketInfo
@@ -149,7 +149,7 @@ func (f *fakeEngine) ListBuckets(_ context.Context, prefix, after string, limit 
 }
 
 // recordKey saves c, so that tests can check that it is zeroed, and returns its MD5.
-func (f *fakeEngine) note(c *seal.CustomerKey) string {
+func (f *fakeEngine) recordKey(c *seal.CustomerKey) string {
 	if c == nil {
 		return ""
 	}
@@ -159,7 +159,7 @@ func (f *fakeEngine) note(c *seal.CustomerKey) string {
 
 // readBody reads exactly size bytes and verifies the checksums. It releases f.mu while reading,
 // because reauthorization calls back into the engine.
-func (f *fakeEngine) take(body io.Reader, size int64, wantMD5 []byte, c *object.Checksum) ([]byte, *object.ChecksumValue, error) {
+func (f *fakeEngine) readBody(body io.Reader, size int64, wantMD5 []byte, c *object.Checksum) ([]byte, *object.ChecksumValue, error) {
 	b := make([]byte, size)
 	f.mu.Unlock()
 	_, err := io.ReadFull(body, b)
@@ -188,7 +188,7 @@ func (f *fakeEngine) take(body io.Reader, size int64, wantMD5 []byte, c *object.
 	return b, &object.ChecksumValue{Algorithm: c.Algorithm, Type: metapb.Checksum_FULL_OBJECT, Value: got}, nil
 }
 
-func (f *fakeEngine) check(c object.Condition, id string) error {
+func (f *fakeEngine) checkCondition(c object.Condition, id string) error {
 	o, ok := f.objects[id]
 	switch {
 	case !c.IfIdentity.IsZero() && (!ok || c.IfIdentity != o.Identity):
@@ -205,7 +205,7 @@ func (f *fakeEngine) check(c object.Condition, id string) error {
 	return nil
 }
 
-func etagOf(b []byte, customer string) string {
+func fakeETag(b []byte, customer string) string {
 	if customer != "" {
 		return "5ea1ed" + randomHex(13)
 	}
@@ -221,7 +221,7 @@ func randomHex(n int) string {
 
 func (f *fakeEngine) store(bucket, key string, data []byte, a object.Attributes, customer string, sum *object.ChecksumValue) *fakeObject {
 	o := &fakeObject{data: data, customer: customer, Info: object.Info{Bucket: bucket, Key: key, Size: int64(len(data)),
-		ETag: etagOf(data, customer), Modified: f.now(), Attributes: a, Checksum: sum, Sealed: customer != ""}}
+		ETag: fakeETag(data, customer), Modified: f.now(), Attributes: a, Checksum: sum, Sealed: customer != ""}}
 	f.stored++
 	o.Identity = id.Version{15: f.stored}
 	f.objects[bucket+"/"+key] = o
@@ -231,20 +231,20 @@ func (f *fakeEngine) store(bucket, key string, data []byte, a object.Attributes,
 func (f *fakeEngine) Put(_ context.Context, r object.PutRequest) (object.PutResult, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.announce(r.Bucket, r.Key, r.Events)
+	f.recordEvents(r.Bucket, r.Key, r.Events)
 	f.lastPut = r
-	customer := f.note(r.Customer)
-	if err := f.called("Put"); err != nil {
+	customer := f.recordKey(r.Customer)
+	if err := f.recordCall("Put"); err != nil {
 		return object.PutResult{}, err
 	}
-	if err := f.bucket(r.Bucket); err != nil {
+	if err := f.checkBucket(r.Bucket); err != nil {
 		return object.PutResult{}, err
 	}
-	b, sum, err := f.take(r.Body, r.Size, r.ContentMD5, r.Checksum)
+	b, sum, err := f.readBody(r.Body, r.Size, r.ContentMD5, r.Checksum)
 	if err != nil {
 		return object.PutResult{}, err
 	}
-	if err := f.check(r.Condition, r.Bucket+"/"+r.Key); err != nil {
+	if err := f.checkCondition(r.Condition, r.Bucket+"/"+r.Key); err != nil {
 		return object.PutResult{}, err
 	}
 	o := f.store(r.Bucket, r.Key, b, r.Attributes, customer, sum)
@@ -253,14 +253,14 @@ func (f *fakeEngine) Put(_ context.Context, r object.PutRequest) (object.PutResu
 
 // find looks up an object and checks its SSE-C key, returning the same errors as the real engine.
 func (f *fakeEngine) find(bucket, key, version string, c *seal.CustomerKey) (*fakeObject, error) {
-	if err := f.bucket(bucket); err != nil {
+	if err := f.checkBucket(bucket); err != nil {
 		return nil, err
 	}
 	o, ok := f.objects[bucket+"/"+key]
 	if version != "" && version != "null" {
 		return nil, kind.New(kind.NoSuchVersion, "no such version")
 	}
-	switch md5 := f.note(c); {
+	switch md5 := f.recordKey(c); {
 	case !ok:
 		return nil, kind.New(kind.NoSuchKey, "no such key")
 	case o.customer == "" && md5 != "":
@@ -273,19 +273,19 @@ func (f *fakeEngine) find(bucket, key, version string, c *seal.CustomerKey) (*fa
 	return o, nil
 }
 
-func (f *fakeEngine) Head(_ context.Context, r object.GetRequest) (*object.Reading, error) {
+func (f *fakeEngine) Head(_ context.Context, r object.GetRequest) (*object.Reader, error) {
 	return f.read("Head", r)
 }
 
-func (f *fakeEngine) Get(_ context.Context, r object.GetRequest) (*object.Reading, error) {
+func (f *fakeEngine) Get(_ context.Context, r object.GetRequest) (*object.Reader, error) {
 	return f.read("Get", r)
 }
 
-func (f *fakeEngine) read(name string, r object.GetRequest) (*object.Reading, error) {
+func (f *fakeEngine) read(name string, r object.GetRequest) (*object.Reader, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.lastGet = r
-	if err := f.called(name); err != nil {
+	if err := f.recordCall(name); err != nil {
 		return nil, err
 	}
 	if f.panics {
@@ -296,14 +296,14 @@ func (f *fakeEngine) read(name string, r object.GetRequest) (*object.Reading, er
 		return nil, err
 	}
 	if err := checkRead(r.Condition, o.Info); err != nil {
-		return &object.Reading{Info: o.Info}, err
+		return &object.Reader{Info: o.Info}, err
 	}
-	first, length, ranged, err := o.choose(r)
+	first, length, ranged, err := o.selectRange(r)
 	if err != nil {
-		return &object.Reading{Info: o.Info}, err
+		return &object.Reader{Info: o.Info}, err
 	}
 	data, broken, after := o.data[first:first+length], f.bodyError, f.brokenAfter
-	return object.NewReading(o.Info, first, length, ranged, func(ctx context.Context, w io.Writer) (int64, error) {
+	return object.NewReader(o.Info, first, length, ranged, func(ctx context.Context, w io.Writer) (int64, error) {
 		if broken != nil {
 			n, _ := w.Write(data[:after])
 			return int64(n), broken
@@ -333,7 +333,7 @@ func checkRead(c object.ReadCondition, i object.Info) error {
 	return nil
 }
 
-func (o *fakeObject) choose(r object.GetRequest) (first, length int64, ranged bool, err error) {
+func (o *fakeObject) selectRange(r object.GetRequest) (first, length int64, ranged bool, err error) {
 	size := int64(len(o.data))
 	switch rg := r.Range; {
 	case r.PartNumber > 0 && len(o.partLens) == 0:
@@ -368,15 +368,15 @@ func (o *fakeObject) choose(r object.GetRequest) (first, length int64, ranged bo
 func (f *fakeEngine) Delete(_ context.Context, r object.DeleteRequest) (object.DeleteResult, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.announce(r.Bucket, r.Key, r.Events)
+	f.recordEvents(r.Bucket, r.Key, r.Events)
 	f.lastDelete = r
-	if err := f.called("Delete"); err != nil {
+	if err := f.recordCall("Delete"); err != nil {
 		return object.DeleteResult{}, err
 	}
-	if err := f.bucket(r.Bucket); err != nil {
+	if err := f.checkBucket(r.Bucket); err != nil {
 		return object.DeleteResult{}, err
 	}
-	if err := f.check(r.Condition, r.Bucket+"/"+r.Key); err != nil {
+	if err := f.checkCondition(r.Condition, r.Bucket+"/"+r.Key); err != nil {
 		return object.DeleteResult{}, err
 	}
 	delete(f.objects, r.Bucket+"/"+r.Key)
@@ -384,38 +384,38 @@ func (f *fakeEngine) Delete(_ context.Context, r object.DeleteRequest) (object.D
 }
 
 // authorizeSource calls s.Permit with f.mu released, because the callback may call the engine.
-func (f *fakeEngine) permit(s object.Source, i object.Info) error {
+func (f *fakeEngine) authorizeSource(s object.CopySource, i object.Info) error {
 	f.mu.Unlock()
 	defer f.mu.Lock()
-	return s.Permit(&i)
+	return s.Authorize(&i)
 }
 
 func (f *fakeEngine) Copy(_ context.Context, r object.CopyRequest) (object.PutResult, error) {
-	if f.hold != nil {
+	if f.release != nil {
 		_ = r.OnPreview(object.Preview{}) // the first preview is always accepted
-		<-f.hold
+		<-f.release
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.lastCopy = r
-	f.announce(r.Bucket, r.Key, r.Events)
-	if err := f.called("Copy"); err != nil {
+	f.recordEvents(r.Bucket, r.Key, r.Events)
+	if err := f.recordCall("Copy"); err != nil {
 		return object.PutResult{}, err
 	}
 	src, err := f.find(r.Source.Bucket, r.Source.Key, r.Source.VersionID, r.Source.Customer)
 	if err != nil {
 		return object.PutResult{}, err
 	}
-	if err := f.permit(r.Source, src.Info); err != nil {
+	if err := f.authorizeSource(r.Source, src.Info); err != nil {
 		return object.PutResult{}, err
 	}
 	if err := checkRead(r.Source.Condition, src.Info); err != nil {
 		return object.PutResult{}, kind.New(kind.PreconditionFailed, "source")
 	}
-	if err := f.bucket(r.Bucket); err != nil {
+	if err := f.checkBucket(r.Bucket); err != nil {
 		return object.PutResult{}, err
 	}
-	if err := f.check(r.Condition, r.Bucket+"/"+r.Key); err != nil {
+	if err := f.checkCondition(r.Condition, r.Bucket+"/"+r.Key); err != nil {
 		return object.PutResult{}, err
 	}
 	a := src.Attributes
@@ -425,7 +425,7 @@ func (f *fakeEngine) Copy(_ context.Context, r object.CopyRequest) (object.PutRe
 	if r.ReplaceTags {
 		a.Tags = r.Tags
 	}
-	o := f.store(r.Bucket, r.Key, src.data, a, f.note(r.Customer), src.Checksum)
+	o := f.store(r.Bucket, r.Key, src.data, a, f.recordKey(r.Customer), src.Checksum)
 	return object.PutResult{ETag: o.ETag, Modified: o.Modified, Size: o.Size, Checksum: o.Checksum, Tags: o.Tags, SourceVersionID: "v1"}, nil
 }
 
@@ -433,10 +433,10 @@ func (f *fakeEngine) List(_ context.Context, r object.ListRequest) (object.ListP
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.lastList = r
-	if err := f.called("List"); err != nil {
+	if err := f.recordCall("List"); err != nil {
 		return object.ListPage{}, err
 	}
-	if err := f.bucket(r.Bucket); err != nil {
+	if err := f.checkBucket(r.Bucket); err != nil {
 		return object.ListPage{}, err
 	}
 	var keys []string

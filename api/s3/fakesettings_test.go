@@ -17,11 +17,11 @@ import (
 func (f *fakeEngine) UpdateBucket(_ context.Context, name string, c object.BucketChange) (object.BucketInfo, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.called("UpdateBucket"); err != nil {
+	if err := f.recordCall("UpdateBucket"); err != nil {
 		return object.BucketInfo{}, err
 	}
 	b := f.buckets[name]
-	if err := f.bucket(name); err != nil {
+	if err := f.checkBucket(name); err != nil {
 		return b, err
 	}
 	if c.IfRevision != 0 && c.IfRevision != b.Revision {
@@ -57,10 +57,10 @@ func (f *fakeEngine) Stat(_ context.Context, bucket, key, _ string) (object.Info
 }
 
 func (f *fakeEngine) stat(method, bucket, key string) (object.Info, error) {
-	if err := f.called(method); err != nil {
+	if err := f.recordCall(method); err != nil {
 		return object.Info{}, err
 	}
-	if err := f.bucket(bucket); err != nil {
+	if err := f.checkBucket(bucket); err != nil {
 		return object.Info{}, err
 	}
 	o := f.objects[bucket+"/"+key]
@@ -73,7 +73,7 @@ func (f *fakeEngine) stat(method, bucket, key string) (object.Info, error) {
 func (f *fakeEngine) Update(_ context.Context, r object.UpdateRequest) (object.Info, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.announce(r.Bucket, r.Key, r.Announce)
+	f.recordEvents(r.Bucket, r.Key, r.EventsFunc)
 	if _, err := f.stat("Update", r.Bucket, r.Key); err != nil {
 		return object.Info{}, err
 	}
@@ -99,10 +99,10 @@ func (f *fakeEngine) Update(_ context.Context, r object.UpdateRequest) (object.I
 func (f *fakeEngine) ListVersions(_ context.Context, r object.ListVersionsRequest) (object.VersionsPage, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.called("ListVersions"); err != nil {
+	if err := f.recordCall("ListVersions"); err != nil {
 		return object.VersionsPage{}, err
 	}
-	if err := f.bucket(r.Bucket); err != nil {
+	if err := f.checkBucket(r.Bucket); err != nil {
 		return object.VersionsPage{}, err
 	}
 	var page object.VersionsPage
@@ -120,7 +120,7 @@ func (f *fakeEngine) ListVersions(_ context.Context, r object.ListVersionsReques
 }
 
 // Accessed implements accessNotifier.
-func (f *fakeEngine) Accessed(_ context.Context, i *object.Info, o *metapb.Outgoing) {
+func (f *fakeEngine) QueueReadEvent(_ context.Context, i *object.Info, o *metapb.Outgoing) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.announced = append(f.announced, announcement{i.Key, o})
@@ -133,7 +133,7 @@ type announcement struct {
 }
 
 // recordEvents records the events of a write.
-func (f *fakeEngine) announce(bucket, key string, events object.Announce) {
+func (f *fakeEngine) recordEvents(bucket, key string, events object.EventsFunc) {
 	b := f.buckets[bucket]
 	if events == nil {
 		return
@@ -143,7 +143,7 @@ func (f *fakeEngine) announce(bucket, key string, events object.Announce) {
 	}
 }
 
-func (f *fakeEngine) Accept(_ context.Context, r *object.Replica) (int, error) {
+func (f *fakeEngine) AcceptReplica(_ context.Context, r *object.Replica) (int, error) {
 	f.replicas = append(f.replicas, r)
 	if len(r.Parts) > 0 || r.DeleteMarker {
 		return 0, nil

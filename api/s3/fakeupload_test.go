@@ -14,25 +14,25 @@ import (
 func (f *fakeEngine) CreateUpload(_ context.Context, r object.CreateUploadRequest) (object.UploadInfo, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.called("CreateUpload"); err != nil {
+	if err := f.recordCall("CreateUpload"); err != nil {
 		return object.UploadInfo{}, err
 	}
-	if err := f.bucket(r.Bucket); err != nil {
+	if err := f.checkBucket(r.Bucket); err != nil {
 		return object.UploadInfo{}, err
 	}
-	u := &fakeUpload{parts: map[int]*fakeObject{}, customer: f.note(r.Customer), Attributes: r.Attributes}
+	u := &fakeUpload{parts: map[int]*fakeObject{}, customer: f.recordKey(r.Customer), Attributes: r.Attributes}
 	u.UploadInfo = object.UploadInfo{Bucket: r.Bucket, Key: r.Key, UploadID: fmt.Sprintf("%032x", len(f.uploads)+1), Initiated: f.now(),
 		Sealed: r.Customer != nil, ChecksumAlgorithm: r.ChecksumAlgorithm, ChecksumType: r.ChecksumType}
 	f.uploads[u.UploadID] = u
 	return u.UploadInfo, nil
 }
 
-func (f *fakeEngine) upload(bucket, key, id string, c *seal.CustomerKey, needKey bool) (*fakeUpload, error) {
-	if err := f.bucket(bucket); err != nil {
+func (f *fakeEngine) findUpload(bucket, key, id string, c *seal.CustomerKey, needKey bool) (*fakeUpload, error) {
+	if err := f.checkBucket(bucket); err != nil {
 		return nil, err
 	}
 	u, ok := f.uploads[id]
-	md5 := f.note(c)
+	md5 := f.recordKey(c)
 	switch {
 	case !ok || u.Bucket != bucket || u.Key != key:
 		return nil, kind.New(kind.NoSuchUpload, "no such upload")
@@ -48,22 +48,22 @@ func (f *fakeEngine) PutPart(_ context.Context, r object.PartRequest) (object.Pa
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.lastPart = r
-	if err := f.called("PutPart"); err != nil {
+	if err := f.recordCall("PutPart"); err != nil {
 		return object.PartInfo{}, err
 	}
-	u, err := f.upload(r.Bucket, r.Key, r.UploadID, r.Customer, true)
+	u, err := f.findUpload(r.Bucket, r.Key, r.UploadID, r.Customer, true)
 	if err != nil {
 		return object.PartInfo{}, err
 	}
-	b, sum, err := f.take(r.Body, r.Size, r.ContentMD5, r.Checksum)
+	b, sum, err := f.readBody(r.Body, r.Size, r.ContentMD5, r.Checksum)
 	if err != nil {
 		return object.PartInfo{}, err
 	}
-	return f.part(u, r.Number, b, sum), nil
+	return f.storePart(u, r.Number, b, sum), nil
 }
 
-func (f *fakeEngine) part(u *fakeUpload, number int, b []byte, sum *object.ChecksumValue) object.PartInfo {
-	p := &fakeObject{data: b, Info: object.Info{ETag: etagOf(b, u.customer), Size: int64(len(b)), Modified: f.now(), Checksum: sum}}
+func (f *fakeEngine) storePart(u *fakeUpload, number int, b []byte, sum *object.ChecksumValue) object.PartInfo {
+	p := &fakeObject{data: b, Info: object.Info{ETag: fakeETag(b, u.customer), Size: int64(len(b)), Modified: f.now(), Checksum: sum}}
 	u.parts[number] = p
 	return object.PartInfo{Number: number, ETag: p.ETag, Size: p.Size, Modified: p.Modified, Checksum: sum}
 }
@@ -72,10 +72,10 @@ func (f *fakeEngine) CopyPart(_ context.Context, r object.PartCopyRequest) (obje
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.lastPCopy = r
-	if err := f.called("CopyPart"); err != nil {
+	if err := f.recordCall("CopyPart"); err != nil {
 		return object.PartInfo{}, err
 	}
-	u, err := f.upload(r.Bucket, r.Key, r.UploadID, r.Customer, true)
+	u, err := f.findUpload(r.Bucket, r.Key, r.UploadID, r.Customer, true)
 	if err != nil {
 		return object.PartInfo{}, err
 	}
@@ -83,36 +83,36 @@ func (f *fakeEngine) CopyPart(_ context.Context, r object.PartCopyRequest) (obje
 	if err != nil {
 		return object.PartInfo{}, err
 	}
-	if err := f.permit(r.Source, src.Info); err != nil {
+	if err := f.authorizeSource(r.Source, src.Info); err != nil {
 		return object.PartInfo{}, err
 	}
 	data := src.data
 	if rg := r.Source.Range; rg != nil {
 		data = data[rg.First : rg.Last+1]
 	}
-	return f.part(u, r.Number, data, nil), nil
+	return f.storePart(u, r.Number, data, nil), nil
 }
 
 func (f *fakeEngine) CompleteUpload(_ context.Context, r object.CompleteRequest) (object.PutResult, error) {
-	if f.hold != nil {
+	if f.release != nil {
 		_ = r.OnPreview(object.Preview{}) // the first preview is always accepted
-		<-f.hold
+		<-f.release
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.lastDone = r
-	f.announce(r.Bucket, r.Key, r.Events)
-	if err := f.called("CompleteUpload"); err != nil {
+	f.recordEvents(r.Bucket, r.Key, r.Events)
+	if err := f.recordCall("CompleteUpload"); err != nil {
 		return object.PutResult{}, err
 	}
-	u, err := f.upload(r.Bucket, r.Key, r.UploadID, r.Customer, false)
+	u, err := f.findUpload(r.Bucket, r.Key, r.UploadID, r.Customer, false)
 	if err != nil {
 		return object.PutResult{}, err
 	}
 	if len(r.Parts) == 0 {
 		return object.PutResult{}, kind.New(kind.InvalidRequest, "no parts")
 	}
-	if err := f.check(r.Condition, r.Bucket+"/"+r.Key); err != nil {
+	if err := f.checkCondition(r.Condition, r.Bucket+"/"+r.Key); err != nil {
 		return object.PutResult{}, err
 	}
 	var data []byte
@@ -134,10 +134,10 @@ func (f *fakeEngine) CompleteUpload(_ context.Context, r object.CompleteRequest)
 func (f *fakeEngine) AbortUpload(_ context.Context, bucket, key, uploadID string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.called("AbortUpload"); err != nil {
+	if err := f.recordCall("AbortUpload"); err != nil {
 		return err
 	}
-	if _, err := f.upload(bucket, key, uploadID, nil, false); err != nil {
+	if _, err := f.findUpload(bucket, key, uploadID, nil, false); err != nil {
 		return err
 	}
 	delete(f.uploads, uploadID)
@@ -147,10 +147,10 @@ func (f *fakeEngine) AbortUpload(_ context.Context, bucket, key, uploadID string
 func (f *fakeEngine) ListParts(_ context.Context, r object.ListPartsRequest) (object.PartsPage, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.called("ListParts"); err != nil {
+	if err := f.recordCall("ListParts"); err != nil {
 		return object.PartsPage{}, err
 	}
-	u, err := f.upload(r.Bucket, r.Key, r.UploadID, r.Customer, r.Customer != nil)
+	u, err := f.findUpload(r.Bucket, r.Key, r.UploadID, r.Customer, r.Customer != nil)
 	if err != nil {
 		return object.PartsPage{}, err
 	}
@@ -173,10 +173,10 @@ func (f *fakeEngine) ListUploads(_ context.Context, r object.ListUploadsRequest)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.lastUps = r
-	if err := f.called("ListUploads"); err != nil {
+	if err := f.recordCall("ListUploads"); err != nil {
 		return object.UploadsPage{}, err
 	}
-	if err := f.bucket(r.Bucket); err != nil {
+	if err := f.checkBucket(r.Bucket); err != nil {
 		return object.UploadsPage{}, err
 	}
 	var all []object.UploadEntry

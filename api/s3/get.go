@@ -12,18 +12,18 @@ import (
 )
 
 // getObject implements GetObject.
-func (c *call) getObject() error { return c.read(c.s.cfg.Engine.Get) }
+func (c *call) getObject() error { return c.serveObject(c.s.cfg.Engine.Get) }
 
 // headObject implements HeadObject.
-func (c *call) headObject() error { return c.read(c.s.cfg.Engine.Head) }
+func (c *call) headObject() error { return c.serveObject(c.s.cfg.Engine.Head) }
 
 // serveObject opens an object with the engine's Get or Head method and writes the response.
-func (c *call) read(open opener) error {
-	req, err := c.getRequest()
+func (c *call) serveObject(open openFunc) error {
+	req, err := c.parseGetRequest()
 	if err != nil {
 		return err
 	}
-	over, err := c.overrides()
+	over, err := c.parseResponseOverrides()
 	if err != nil {
 		return err
 	}
@@ -32,22 +32,22 @@ func (c *call) read(open opener) error {
 		return err
 	}
 	defer rd.Close()
-	if err := c.confirm(&rd.Info); err != nil {
+	if err := c.reauthorizeObject(&rd.Info); err != nil {
 		return err
 	}
 	if c.r.Method != head || c.wantsChecksum() { // a plain HEAD reveals nothing that is encrypted
-		if err := c.permitMaster(policy.KMSDecrypt, rd.SSE); err != nil {
+		if err := c.authorizeMasterKey(policy.KMSDecrypt, rd.SSE); err != nil {
 			return err
 		}
 	}
 	h := newHeaders(c.w.Header())
-	c.objectHeaders(&h, rd, over)
+	c.setObjectHeaders(&h, rd, over)
 	status := http.StatusOK
 	if rd.Ranged {
 		status = http.StatusPartialContent
 	}
 	c.w.status = status
-	c.accessed(&rd.Info, c.accessedEvent())
+	c.publishAccessEvent(&rd.Info, c.accessEventName())
 	if c.r.Method == head {
 		c.w.WriteHeader(status)
 		return nil
@@ -58,29 +58,29 @@ func (c *call) read(open opener) error {
 		return err
 	case n != rd.Length:
 		return fmt.Errorf("s3: the engine sent %d of %d bytes", n, rd.Length)
-	case !c.w.begun:
+	case !c.w.started:
 		c.w.WriteHeader(status)
 	}
 	return nil
 }
 
 // parseGetRequest builds the engine request for a GET or HEAD.
-func (c *call) getRequest() (object.GetRequest, error) {
+func (c *call) parseGetRequest() (object.GetRequest, error) {
 	req := object.GetRequest{Bucket: c.bucket, Key: c.key}
 	var err error
 	if req.VersionID, err = c.versionID(); err != nil {
 		return req, err
 	}
-	if err := c.readEncryption(); err != nil {
+	if err := c.parseReadEncryption(); err != nil {
 		return req, err
 	}
 	req.Customer, req.Checksums = c.customer, c.wantsChecksum()
-	req.Condition = c.readCondition("")
+	req.Condition = c.parseReadCondition("")
 	if v := c.r.Header["Range"]; len(v) == 1 {
 		req.Range = parseRange(v[0])
 	}
 	if c.query.has("partNumber") {
-		if req.PartNumber, err = partNumber(c.query.get("partNumber")); err != nil {
+		if req.PartNumber, err = parsePartNumber(c.query.get("partNumber")); err != nil {
 			return req, err
 		}
 		if req.Range != nil {
@@ -94,24 +94,24 @@ func (c *call) getRequest() (object.GetRequest, error) {
 func (c *call) versionID() (string, error) {
 	v := c.query.get("versionId")
 	if v == "" && c.query.has("versionId") {
-		return "", wrongArgument("versionId", "", "Version id cannot be the empty string")
+		return "", invalidArgumentValue("versionId", "", "Version id cannot be the empty string")
 	}
 	if len(v) > maxVersionID {
-		return "", wrongArgument("versionId", v, "Invalid version id specified")
+		return "", invalidArgumentValue("versionId", v, "Invalid version id specified")
 	}
 	return v, nil
 }
 
-func partNumber(s string) (int, error) {
+func parsePartNumber(s string) (int, error) {
 	n, err := strconv.Atoi(s)
 	if err != nil || n < 1 || n > object.MaxParts {
-		return 0, wrongArgument("partNumber", s, "Part number must be an integer between 1 and %d, inclusive", object.MaxParts)
+		return 0, invalidArgumentValue("partNumber", s, "Part number must be an integer between 1 and %d, inclusive", object.MaxParts)
 	}
 	return n, nil
 }
 
 // headerOverride is a response header whose value replaces the default.
-type override struct{ header, value string }
+type headerOverride struct{ header, value string }
 
 var overridable = []struct{ argument, header string }{
 	{"response-content-type", "Content-Type"},
@@ -124,11 +124,11 @@ var overridable = []struct{ argument, header string }{
 
 // parseResponseOverrides parses the response-* query parameters. They require a signed request,
 // because otherwise any link could change how browsers interpret a public object.
-func (c *call) overrides() ([]override, error) {
+func (c *call) parseResponseOverrides() ([]headerOverride, error) {
 	if len(c.query) == 0 {
 		return nil, nil
 	}
-	var list []override
+	var list []headerOverride
 	for _, o := range overridable {
 		if !c.query.has(o.argument) {
 			continue
@@ -137,30 +137,30 @@ func (c *call) overrides() ([]override, error) {
 			return nil, badRequest("Request specific response headers cannot be used for anonymous GET requests.")
 		}
 		v := c.query.get(o.argument)
-		if !cleanValue(v) {
+		if !validHeaderValue(v) {
 			return nil, badArgument("%s contains characters that are not valid in a header.", o.argument)
 		}
-		list = append(list, override{o.header, v})
+		list = append(list, headerOverride{o.header, v})
 	}
 	return list, nil
 }
 
 // setObjectHeaders sets the response headers for an opened object.
-func (c *call) objectHeaders(h *headers, rd *object.Reading, over []override) {
+func (c *call) setObjectHeaders(h *headers, rd *object.Reader, overrides []headerOverride) {
 	h.set("Content-Length", itoa(rd.Length))
 	h.set("Accept-Ranges", "bytes")
 	if rd.Ranged && rd.Length > 0 {
-		h.set("Content-Range", contentRange(rd.First, rd.Length, rd.Size))
+		h.set("Content-Range", formatContentRange(rd.First, rd.Length, rd.Size))
 	}
 	if c.wantsChecksum() && (rd.Length == rd.Size || c.query.has("partNumber")) {
-		echoChecksum(h, rd.Checksum) // covers exactly the bytes sent, because clients verify it
+		setChecksumHeaders(h, rd.Checksum) // covers exactly the bytes sent, because clients verify it
 	}
 	if rd.Parts > 0 && c.query.has("partNumber") {
 		h.set("x-amz-mp-parts-count", strconv.Itoa(rd.Parts))
 	}
-	c.validators(h, &rd.Info)
+	c.setValidatorHeaders(h, &rd.Info)
 	if !c.query.has("versionId") {
-		c.echoExpiration(h, &object.PutResult{Size: rd.Size, Tags: rd.Tags, Modified: rd.Modified})
+		c.setExpirationHeader(h, &object.PutResult{Size: rd.Size, Tags: rd.Tags, Modified: rd.Modified})
 	}
 	if _, typed := rd.Headers["Content-Type"]; !typed {
 		h.set("Content-Type", "binary/octet-stream")
@@ -168,7 +168,7 @@ func (c *call) objectHeaders(h *headers, rd *object.Reading, over []override) {
 	for name, v := range rd.Headers {
 		h.set(name, v)
 	}
-	for _, o := range over {
+	for _, o := range overrides {
 		h.set(o.header, o.value)
 	}
 	for name, v := range rd.Metadata {
@@ -186,9 +186,9 @@ func (c *call) objectHeaders(h *headers, rd *object.Reading, over []override) {
 	if rd.ReplicationError != "" {
 		h.set("x-holdfast-replication-error", rd.ReplicationError)
 	}
-	echoLock(h, &rd.Protection)
-	c.echoEncryption(h, rd.SSE)
-	c.isolate()
+	setLockHeaders(h, &rd.Protection)
+	c.setEncryptionHeaders(h, rd.SSE)
+	c.setSandboxHeader()
 }
 
 // wantsChecksum reports whether a GET or HEAD requests the checksum of the plaintext.
@@ -198,8 +198,8 @@ func (c *call) wantsChecksum() bool {
 
 // setValidatorHeaders sets the headers that identify a version, such as ETag and Last-Modified.
 // They are also sent with a 304 response.
-func (c *call) validators(h *headers, i *object.Info) {
-	h.set("ETag", quote(i.ETag))
+func (c *call) setValidatorHeaders(h *headers, i *object.Info) {
+	h.set("ETag", quoteETag(i.ETag))
 	h.set("Last-Modified", i.Modified.UTC().Format(http.TimeFormat))
 	if i.VersionID != "" {
 		h.set("x-amz-version-id", i.VersionID)
@@ -212,11 +212,11 @@ func (c *call) validators(h *headers, i *object.Info) {
 // openRange opens the object and evaluates If-Range, which the engine does not support. With some
 // errors, such as InvalidRange and NotModified, the engine also returns the object's metadata,
 // which openRange uses for If-Range and for the response headers.
-func (c *call) openRange(open opener, req object.GetRequest) (*object.Reading, error) {
+func (c *call) openRange(open openFunc, req object.GetRequest) (*object.Reader, error) {
 	rd, err := open(c.ctx, req)
 	ifRange := c.r.Header["If-Range"]
 	switch {
-	case err == nil && (req.Range == nil || len(ifRange) == 0 || currentRange(first(ifRange), &rd.Info)):
+	case err == nil && (req.Range == nil || len(ifRange) == 0 || ifRangeMatches(firstValue(ifRange), &rd.Info)):
 		return rd, nil
 	case err == nil:
 		rd.Close()
@@ -225,32 +225,32 @@ func (c *call) openRange(open opener, req object.GetRequest) (*object.Reading, e
 	case rd == nil:
 	case kind.Is(err, kind.NotModified):
 		h := newHeaders(c.w.Header())
-		c.validators(&h, &rd.Info)
+		c.setValidatorHeaders(&h, &rd.Info)
 		for _, name := range []string{"Cache-Control", "Expires"} {
 			if v := rd.Headers[name]; v != "" {
 				h.set(name, v)
 			}
 		}
 	case kind.Is(err, kind.InvalidRange):
-		if ofNothing(req.Range, rd.Size) || len(ifRange) > 0 && !currentRange(first(ifRange), &rd.Info) {
+		if isSuffixOfEmptyObject(req.Range, rd.Size) || len(ifRange) > 0 && !ifRangeMatches(firstValue(ifRange), &rd.Info) {
 			req.Range = nil
 			return open(c.ctx, req)
 		}
-		c.explain = append(c.explain, override{"Content-Range", "bytes */" + itoa(rd.Size)})
-		err = kind.About(err, "ActualObjectSize", itoa(rd.Size))
+		c.errorHeaders = append(c.errorHeaders, headerOverride{"Content-Range", "bytes */" + itoa(rd.Size)})
+		err = kind.WithDetails(err, "ActualObjectSize", itoa(rd.Size))
 	case kind.Is(err, kind.InvalidPartNumber):
-		err = kind.About(err, "ActualPartCount", strconv.Itoa(max(rd.Parts, 1)))
+		err = kind.WithDetails(err, "ActualPartCount", strconv.Itoa(max(rd.Parts, 1)))
 	default:
-		c.explainMarker(&rd.Info)
+		c.addDeleteMarkerHeaders(&rd.Info)
 	}
 	return nil, err
 }
 
 // ifRangeMatches evaluates If-Range (RFC 9110, section 13.1.5), which holds a strong ETag or the
 // exact modification time.
-func currentRange(v string, i *object.Info) bool {
+func ifRangeMatches(v string, i *object.Info) bool {
 	if t, err := http.ParseTime(v); err == nil {
 		return i.Modified.Unix() == t.Unix()
 	}
-	return unquote(v) == i.ETag
+	return unquoteETag(v) == i.ETag
 }

@@ -18,8 +18,8 @@ import (
 
 // newServerWithObject returns a test server with an empty object and the ten-byte object docs/ten,
 // which has headers, metadata, tags and a checksum.
-func ten(t *testing.T) *bench {
-	b := newBench(t).fill("empty")
+func newServerWithObject(t *testing.T) *testServer {
+	b := newTestServer(t).createDocsBucket("empty")
 	b.engine.objects["docs/empty"].data, b.engine.objects["docs/empty"].Size = nil, 0
 	b.engine.objects["docs/ten"] = &fakeObject{data: []byte("0123456789"), Info: object.Info{
 		Bucket: "docs", Key: "ten", Size: 10, ETag: "781e5e245d69b566979b86e28d23f2c7", Modified: testTime.Truncate(time.Second),
@@ -32,7 +32,7 @@ func ten(t *testing.T) *bench {
 }
 
 func TestRanges(t *testing.T) {
-	b := ten(t)
+	b := newServerWithObject(t)
 	for _, row := range []struct {
 		header, target string
 		status         int
@@ -85,8 +85,8 @@ func TestRanges(t *testing.T) {
 	}
 }
 
-func TestIfRangeKeepsPiecesOfOneVersionTogether(t *testing.T) {
-	b := ten(t)
+func TestIfRange(t *testing.T) {
+	b := newServerWithObject(t)
 	tag, date := `"781e5e245d69b566979b86e28d23f2c7"`, testTime.Format(http.TimeFormat)
 	for _, row := range []struct {
 		ifRange, rng string
@@ -110,7 +110,7 @@ func TestIfRangeKeepsPiecesOfOneVersionTogether(t *testing.T) {
 // The cases follow the precedence in RFC 9110, section 13.2.2, and the AWS documentation of
 // GetObject.
 func TestConditionalReads(t *testing.T) {
-	b := ten(t)
+	b := newServerWithObject(t)
 	const tag, other = `"781e5e245d69b566979b86e28d23f2c7"`, `"00000000000000000000000000000000"`
 	past, same, future := testTime.Add(-time.Hour), testTime, testTime.Add(time.Hour)
 	d := func(t time.Time) string { return t.UTC().Format(http.TimeFormat) }
@@ -179,10 +179,10 @@ func checkNotModified(t *testing.T, got reply) {
 	}
 }
 
-func TestAnObjectsHeadersComeBack(t *testing.T) {
-	b := ten(t)
+func TestGetReturnsStoredHeaders(t *testing.T) {
+	b := newServerWithObject(t)
 	for _, method := range []string{"GET", "HEAD"} {
-		got := b.want(200, b.do(method, "/docs/ten", "", "x-amz-checksum-mode", "ENABLED"))
+		got := b.wantStatus(200, b.do(method, "/docs/ten", "", "x-amz-checksum-mode", "ENABLED"))
 		for name, want := range map[string]string{
 			"Content-Length": "10", "Content-Type": "text/plain", "Cache-Control": "max-age=60", "Content-Disposition": `attachment; filename="t"`,
 			"ETag": `"781e5e245d69b566979b86e28d23f2c7"`, "Last-Modified": "Sun, 22 Nov 2026 10:30:00 GMT", "Accept-Ranges": "bytes",
@@ -208,9 +208,9 @@ func TestAnObjectsHeadersComeBack(t *testing.T) {
 	}
 }
 
-func TestAttack_A17_OverridesAreCleanAndSigned(t *testing.T) {
-	b := ten(t)
-	got := b.want(200, b.do("GET", "/docs/ten?response-content-type=text/html&response-cache-control=no-store&response-expires=never"+
+func TestAttack_A17_ResponseOverridesAreValidated(t *testing.T) {
+	b := newServerWithObject(t)
+	got := b.wantStatus(200, b.do("GET", "/docs/ten?response-content-type=text/html&response-cache-control=no-store&response-expires=never"+
 		"&response-content-language=de&response-content-encoding=gzip&response-content-disposition=inline", ""))
 	for name, want := range map[string]string{"Content-Type": "text/html", "Cache-Control": "no-store", "Expires": "never",
 		"Content-Language": "de", "Content-Encoding": "gzip", "Content-Disposition": "inline", "X-Content-Type-Options": "nosniff"} {
@@ -226,15 +226,15 @@ func TestAttack_A17_OverridesAreCleanAndSigned(t *testing.T) {
 	}
 	c := &call{query: query{{"response-content-type", "text/html"}}}
 	c.identity.Anonymous = true
-	if _, err := c.overrides(); !kind.Is(err, kind.InvalidRequest) {
+	if _, err := c.parseResponseOverrides(); !kind.Is(err, kind.InvalidRequest) {
 		t.Errorf("an anonymous override: %v", err)
 	}
 }
 
-func TestPartsOfAnObjectCanBeRead(t *testing.T) {
-	b := ten(t)
+func TestGetByPartNumber(t *testing.T) {
+	b := newServerWithObject(t)
 	b.engine.objects["docs/ten"].partLens, b.engine.objects["docs/ten"].Parts = []int64{4, 6}, 2
-	got := b.want(206, b.do("GET", "/docs/ten?partNumber=2", ""))
+	got := b.wantStatus(206, b.do("GET", "/docs/ten?partNumber=2", ""))
 	if got.body != "456789" || got.Header.Get("Content-Range") != "bytes 4-9/10" || got.Header.Get("X-Amz-Mp-Parts-Count") != "2" {
 		t.Errorf("part 2: %q %v", got.body, got.Header)
 	}
@@ -247,15 +247,15 @@ func TestPartsOfAnObjectCanBeRead(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotThere(t *testing.T) {
-	b := ten(t)
+func TestGetNotFound(t *testing.T) {
+	b := newServerWithObject(t)
 	b.wantError(404, "NoSuchKey", b.do("GET", "/docs/nothing", ""))
 	b.wantError(404, "NoSuchBucket", b.do("GET", "/other/ten", ""))
 	b.wantError(404, "NoSuchVersion", b.do("GET", "/docs/ten?versionId="+strings.Repeat("0", 32), ""))
-	b.want(200, b.do("GET", "/docs/ten?versionId=null", ""))
+	b.wantStatus(200, b.do("GET", "/docs/ten?versionId=null", ""))
 	b.wantError(400, "InvalidArgument", b.do("GET", "/docs/ten?versionId=", ""))
 	for _, target := range []string{"/docs/nothing", "/other/ten", "/other"} {
-		got := b.want(404, b.do("HEAD", target, ""))
+		got := b.wantStatus(404, b.do("HEAD", target, ""))
 		if got.body != "" {
 			t.Errorf("HEAD %s has a body", target)
 		}
@@ -263,11 +263,11 @@ func TestWhatIsNotThere(t *testing.T) {
 }
 
 // A response that fails after it has started must not look complete.
-func TestAFaultInTheMiddleBreaksTheConnection(t *testing.T) {
-	b := ten(t)
+func TestErrorDuringBodyAbortsConnection(t *testing.T) {
+	b := newServerWithObject(t)
 	b.engine.objects["docs/ten"].data = []byte(strings.Repeat("x", 1<<20))
 	b.engine.objects["docs/ten"].Size = 1 << 20
-	b.engine.bodyError, b.engine.brokenAfter = kind.New(kind.Damaged, "shard 3 of 6 is damaged"), 100_000
+	b.engine.bodyError, b.engine.brokenAfter = kind.New(kind.Corrupt, "shard 3 of 6 is damaged"), 100_000
 	got := b.do("GET", "/docs/ten", "")
 	if got.StatusCode != 200 || !errors.Is(got.err, io.ErrUnexpectedEOF) || len(got.body) >= 1<<20 {
 		t.Errorf("got %d with %d bytes and %v", got.StatusCode, len(got.body), got.err)
@@ -283,25 +283,25 @@ func TestAFaultInTheMiddleBreaksTheConnection(t *testing.T) {
 	}
 }
 
-func TestAnEngineThatSendsTooLittleIsCaught(t *testing.T) {
-	b := ten(t)
+func TestShortEngineReadIsDetected(t *testing.T) {
+	b := newServerWithObject(t)
 	b.engine.objects["docs/ten"].Size = 12 // two bytes more than the data
-	rd := object.NewReading(b.engine.objects["docs/ten"].Info, 0, 12, false, nil)
+	rd := object.NewReader(b.engine.objects["docs/ten"].Info, 0, 12, false, nil)
 	b.server.cfg.Engine = &shortEngine{b.engine, rd}
 	b.wantError(500, "InternalError", b.do("GET", "/docs/ten", ""))
 }
 
 type shortEngine struct {
 	*fakeEngine
-	rd *object.Reading
+	rd *object.Reader
 }
 
-func (e *shortEngine) Get(context.Context, object.GetRequest) (*object.Reading, error) {
+func (e *shortEngine) Get(context.Context, object.GetRequest) (*object.Reader, error) {
 	return e.rd, nil
 }
 
-func TestAPanicIsAnsweredLoggedAndSurvived(t *testing.T) {
-	b := ten(t)
+func TestPanicRecovery(t *testing.T) {
+	b := newServerWithObject(t)
 	b.engine.panics = true
 	got := b.wantError(500, "InternalError", b.do("GET", "/docs/ten", ""))
 	if !got.Close || strings.Contains(got.body, "planted") {
@@ -314,23 +314,23 @@ func TestAPanicIsAnsweredLoggedAndSurvived(t *testing.T) {
 		t.Errorf("counted as %v", o)
 	}
 	b.engine.panics = false
-	b.want(200, b.do("GET", "/docs/ten", ""))
+	b.wantStatus(200, b.do("GET", "/docs/ten", ""))
 }
 
 func TestAttributes(t *testing.T) {
-	b := ten(t)
-	got := b.want(200, b.do("GET", "/docs/ten?attributes", "", "x-amz-object-attributes", "ETag,ObjectSize,StorageClass", "x-amz-object-attributes", "Checksum, ObjectParts"))
+	b := newServerWithObject(t)
+	got := b.wantStatus(200, b.do("GET", "/docs/ten?attributes", "", "x-amz-object-attributes", "ETag,ObjectSize,StorageClass", "x-amz-object-attributes", "Checksum, ObjectParts"))
 	want := `<GetObjectAttributesResponse xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><ETag>781e5e245d69b566979b86e28d23f2c7</ETag>` +
 		`<Checksum><ChecksumCRC32>poRP4A==</ChecksumCRC32><ChecksumType>FULL_OBJECT</ChecksumType></Checksum>` +
 		`<StorageClass>STANDARD</StorageClass><ObjectSize>10</ObjectSize></GetObjectAttributesResponse>`
-	if got.body != xmlio.Head+want {
+	if got.body != xmlio.Header+want {
 		t.Errorf("got %s", got.body)
 	}
 	b.wantError(400, "InvalidRequest", b.do("GET", "/docs/ten?attributes", ""))
 	b.wantError(400, "InvalidArgument", b.do("GET", "/docs/ten?attributes", "", "x-amz-object-attributes", "Colour"))
 }
 
-func TestAttributesTellTheParts(t *testing.T) {
+func TestAttributesListParts(t *testing.T) {
 	parts := []object.PartInfo{{Number: 1, Size: 5 << 20, Checksum: &object.ChecksumValue{Algorithm: metapb.Checksum_CRC32, Type: metapb.Checksum_FULL_OBJECT, Value: "AAAAAA=="}}, {Number: 3, Size: 6 << 20}, {Number: 9, Size: 7}}
 	for _, row := range []struct {
 		limit, after int
@@ -344,7 +344,7 @@ func TestAttributesTellTheParts(t *testing.T) {
 	} {
 		x := xmlio.New(smallXMLWriter)
 		writeParts(x, parts, row.limit, row.after)
-		if got := string(x.B); got != xmlio.Head+"<ObjectParts>"+row.want+"</ObjectParts>" {
+		if got := string(x.B); got != xmlio.Header+"<ObjectParts>"+row.want+"</ObjectParts>" {
 			t.Errorf("%d after %d: %s", row.limit, row.after, got)
 		}
 		x.Free()
@@ -378,8 +378,8 @@ func FuzzRange(f *testing.F) {
 	})
 }
 
-func TestADeleteMarkerMayBeDeleted(t *testing.T) {
-	b := ten(t)
+func TestDeleteMarkerAllowHeader(t *testing.T) {
+	b := newServerWithObject(t)
 	b.engine.fail["Get"] = kind.New(kind.MethodNotAllowed, "a delete marker")
 	if got := b.wantError(405, "MethodNotAllowed", b.do("GET", "/docs/ten?versionId=null", "")); got.Header.Get("Allow") != "DELETE" {
 		t.Errorf("allowed are %q", got.Header.Get("Allow"))
@@ -388,8 +388,8 @@ func TestADeleteMarkerMayBeDeleted(t *testing.T) {
 
 // Checksums are loaded only on request, because with server-managed encryption they require a KMS
 // call.
-func TestOnlyRequestsForChecksumsAskForThem(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestChecksumsLoadedOnlyWhenRequested(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	for _, r := range []struct {
 		method, target, header, value string
 		want                          bool
@@ -400,7 +400,7 @@ func TestOnlyRequestsForChecksumsAskForThem(t *testing.T) {
 		{"GET", "/docs/k?attributes", "x-amz-object-attributes", "ETag,Checksum", true},
 		{"GET", "/docs/k?attributes", "x-amz-object-attributes", "ObjectParts", true},
 	} {
-		b.want(200, b.do(r.method, r.target, "", r.header, r.value))
+		b.wantStatus(200, b.do(r.method, r.target, "", r.header, r.value))
 		if b.engine.lastGet.Checksums != r.want {
 			t.Errorf("%s %s, %s: asked %v", r.method, r.target, r.value, !r.want)
 		}

@@ -27,7 +27,7 @@ var testTime = time.Date(2026, 11, 22, 10, 30, 0, 0, time.UTC)
 var testCredentials = sigv4.Credentials{AccessKey: "AKIATEST", SecretKey: "a secret that nobody knows but these tests"}
 
 // testServer is a Server with a fake engine and an HTTP client.
-type bench struct {
+type testServer struct {
 	t       testing.TB
 	engine  *fakeEngine
 	server  *Server
@@ -80,8 +80,8 @@ func (o *fakeObserver) last() observation {
 	return o.seen[len(o.seen)-1]
 }
 
-func newBench(t testing.TB, change ...func(*Config)) *bench {
-	b := unserved(t, change...)
+func newTestServer(t testing.TB, options ...func(*Config)) *testServer {
+	b := newUnstartedServer(t, options...)
 	b.http = httptest.NewTLSServer(b.server)
 	t.Cleanup(b.http.Close)
 	b.http.Client().Transport.(*http.Transport).DisableCompression = true
@@ -89,16 +89,16 @@ func newBench(t testing.TB, change ...func(*Config)) *bench {
 }
 
 // newUnstartedServer returns a testServer that is not listening yet.
-func unserved(t testing.TB, change ...func(*Config)) *bench {
-	b := &bench{t: t, engine: newFake(), log: &logBuffer{}, metrics: &fakeObserver{}, dial: new(net.Dialer).DialContext}
+func newUnstartedServer(t testing.TB, options ...func(*Config)) *testServer {
+	b := &testServer{t: t, engine: newFakeEngine(), log: &logBuffer{}, metrics: &fakeObserver{}, dial: new(net.Dialer).DialContext}
 	cfg := Config{
 		Engine:      b.engine,
-		Credentials: lookup,
+		Credentials: lookupTestCredentials,
 		Directory:   testAccounts{},
 		Now:         func() time.Time { return testTime }, Metrics: b.metrics,
 		Logger: slog.New(slog.NewTextHandler(b.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
-	for _, f := range change {
+	for _, f := range options {
 		f(&cfg)
 	}
 	var err error
@@ -134,19 +134,19 @@ func (d testAccounts) AccountByEmail(email string) (access.Account, bool) {
 }
 
 // rootIdentity returns the identity of an account's root user.
-func rootOf(a access.Account) *access.Identity {
+func rootIdentity(a access.Account) *access.Identity {
 	return &access.Identity{Account: a,
 		Principal: policy.Principal{Type: policy.Root, Account: a.ID, CanonicalID: a.Canonical, ARN: access.RootARN(a.ID), ID: a.ID}}
 }
 
-func lookup(_ context.Context, key string) (sigv4.Credentials, bool, error) {
+func lookupTestCredentials(_ context.Context, key string) (sigv4.Credentials, bool, error) {
 	c := testCredentials
-	c.Who = rootOf(rootAccount)
+	c.Who = rootIdentity(rootAccount)
 	return c, key == c.AccessKey, nil
 }
 
 // request returns an unsigned request. pairs holds alternating header names and values.
-func (b *bench) request(method, target, body string, pairs ...string) *http.Request {
+func (b *testServer) request(method, target, body string, pairs ...string) *http.Request {
 	b.t.Helper()
 	r, err := http.NewRequest(method, b.http.URL+target, strings.NewReader(body))
 	if err != nil {
@@ -182,7 +182,7 @@ func (r reply) message() string {
 	return e.Message
 }
 
-func (b *bench) send(r *http.Request) reply {
+func (b *testServer) send(r *http.Request) reply {
 	b.t.Helper()
 	resp, err := b.http.Client().Do(r)
 	if err != nil {
@@ -194,7 +194,7 @@ func (b *bench) send(r *http.Request) reply {
 }
 
 // do signs a request with testCredentials and sends it.
-func (b *bench) do(method, target, body string, pairs ...string) reply {
+func (b *testServer) do(method, target, body string, pairs ...string) reply {
 	b.t.Helper()
 	r := b.request(method, target, body, pairs...)
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
@@ -202,7 +202,7 @@ func (b *bench) do(method, target, body string, pairs ...string) reply {
 }
 
 // wantStatus fails the test unless r has the given status.
-func (b *bench) want(status int, r reply) reply {
+func (b *testServer) wantStatus(status int, r reply) reply {
 	b.t.Helper()
 	if r.StatusCode != status {
 		b.t.Fatalf("%s %s: got %d, want %d: %s", r.Request.Method, r.Request.URL.RequestURI(), r.StatusCode, status, r.body)
@@ -211,9 +211,9 @@ func (b *bench) want(status int, r reply) reply {
 }
 
 // wantError fails the test unless r has the given status and error code.
-func (b *bench) wantError(status int, code string, r reply) reply {
+func (b *testServer) wantError(status int, code string, r reply) reply {
 	b.t.Helper()
-	b.want(status, r)
+	b.wantStatus(status, r)
 	if got := r.code(); got != code {
 		b.t.Fatalf("%s %s: got code %q, want %q: %s", r.Request.Method, r.Request.URL.RequestURI(), got, code, r.body)
 	}
@@ -222,11 +222,11 @@ func (b *bench) wantError(status int, code string, r reply) reply {
 
 // createDocsBucket creates the bucket "docs" with one object per key. Each object contains its own
 // key.
-func (b *bench) fill(keys ...string) *bench {
+func (b *testServer) createDocsBucket(keys ...string) *testServer {
 	b.t.Helper()
-	b.want(200, b.do("PUT", "/docs", ""))
+	b.wantStatus(200, b.do("PUT", "/docs", ""))
 	for _, k := range keys {
-		b.want(200, b.do("PUT", "/docs/"+escapePath(k), k))
+		b.wantStatus(200, b.do("PUT", "/docs/"+escapePath(k), k))
 	}
 	return b
 }
@@ -236,7 +236,7 @@ func escapePath(key string) string {
 	return strings.ReplaceAll(url.PathEscape(key), "%2F", "/")
 }
 
-func (b *bench) resetCalls() {
+func (b *testServer) resetCalls() {
 	b.engine.mu.Lock()
 	defer b.engine.mu.Unlock()
 	b.engine.calls = nil
@@ -244,7 +244,7 @@ func (b *bench) resetCalls() {
 
 // engineCalls returns the engine methods that were called, except HeadBucket, which authorization
 // uses.
-func (b *bench) calls() []string {
+func (b *testServer) engineCalls() []string {
 	b.engine.mu.Lock()
 	defer b.engine.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(b.engine.calls), func(c string) bool { return c == "HeadBucket" })

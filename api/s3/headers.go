@@ -56,30 +56,30 @@ func (c *call) checkHeaders() error {
 			size += len(name) + len(v) + len(": \r\n")
 		}
 		if strings.HasPrefix(name, prefixAmz) {
-			if err := c.noticeCustomer(name); err != nil {
+			if err := c.detectSSECHeader(name); err != nil {
 				return err
 			}
 		}
 	}
 	if size > maxHeaders {
-		return plain(kind.HeadersTooLarge)
+		return standardError(kind.HeadersTooLarge)
 	}
 	if c.secure = c.s.overTLS(c.r); c.customerSent && !c.secure {
-		return plain(kind.SSECInsecure)
+		return standardError(kind.SSECInsecure)
 	}
-	if v, ok := c.r.Header[headerRequestPayer]; ok && first(v) != "requester" {
+	if v, ok := c.r.Header[headerRequestPayer]; ok && firstValue(v) != "requester" {
 		return badArgument("Invalid value for x-amz-request-payer.")
 	}
 	return c.checkExpectedOwner()
 }
 
 // signatureParams lists the query parameters that make up the signature of a presigned URL.
-const authArguments = " x-amz-algorithm x-amz-credential x-amz-date x-amz-expires x-amz-signedheaders x-amz-signature x-amz-security-token x-amz-content-sha256 "
+const signatureParams = " x-amz-algorithm x-amz-credential x-amz-date x-amz-expires x-amz-signedheaders x-amz-signature x-amz-security-token x-amz-content-sha256 "
 
 // copyQueryToHeaders turns the x-amz- parameters of a presigned URL into headers, because SDKs move
 // headers into the query when they presign. The signature covers them like the rest of the query.
 // SSE-C keys are rejected, because URLs end up in logs and browser histories.
-func (c *call) hoistQuery() error {
+func (c *call) copyQueryToHeaders() error {
 	bodiless := false
 	for _, p := range c.query {
 		if c.identity.Presigned && c.r.Method == http.MethodPut && (strings.EqualFold(p.name, "If-Match") || strings.EqualFold(p.name, "If-None-Match")) {
@@ -94,18 +94,18 @@ func (c *call) hoistQuery() error {
 		switch {
 		case strings.HasSuffix(name, "Customer-Key"):
 			return badRequest("An SSE-C key must be sent in a header, never in a URL. Consider this key exposed and stop using it.")
-		case !c.identity.Presigned || strings.Contains(authArguments, " "+strings.ToLower(p.name)+" "):
+		case !c.identity.Presigned || strings.Contains(signatureParams, " "+strings.ToLower(p.name)+" "):
 			continue
 		case name == headerCopySource || name == "X-Amz-Trailer" || name == "X-Amz-Decoded-Content-Length":
 			return badArgument("%s must be sent as a header.", strings.ToLower(name))
-		case checksumOfNothing(name, p.value):
+		case isEmptyBodyChecksum(name, p.value):
 			bodiless = true
 			continue
 		case slices.Equal(c.r.Header[name], []string{p.value}):
 			continue
 		case len(c.r.Header[name]) > 0:
 			return badArgument("%s has different values in the header and in the query.", strings.ToLower(name))
-		case !cleanValue(p.value):
+		case !validHeaderValue(p.value):
 			return badArgument("%s contains characters that are not valid in a header.", strings.ToLower(name))
 		}
 		c.r.Header[name] = []string{p.value}
@@ -118,7 +118,7 @@ func (c *call) hoistQuery() error {
 
 // isEmptyBodyChecksum reports whether a query parameter is the checksum of an empty body. SDKs add
 // it when they presign a PUT without a body. AWS ignores it and accepts any body.
-func checksumOfNothing(name, value string) bool {
+func isEmptyBodyChecksum(name, value string) bool {
 	for _, a := range algorithms {
 		if a.header == name {
 			return value == base64.StdEncoding.EncodeToString(a.id.NewHash().Sum(nil))
@@ -129,7 +129,7 @@ func checksumOfNothing(name, value string) bool {
 
 // unsupportedHeaders lists the headers of S3 features that are not implemented. They are rejected,
 // because ignoring them would make clients believe that the feature took effect.
-var refused = []struct{ header, feature string }{
+var unsupportedHeaders = []struct{ header, feature string }{
 	{"X-Amz-Website-Redirect-Location", "Website redirection (x-amz-website-redirect-location)"},
 	{"X-Amz-Write-Offset-Bytes", "Appending to objects (x-amz-write-offset-bytes)"},
 	{"X-Amz-Object-Lock-Event-Hold", "Event-based object lock (x-amz-object-lock-event-hold)"},
@@ -138,40 +138,40 @@ var refused = []struct{ header, feature string }{
 }
 
 // parseAttributes returns the attributes of a new object from the request headers.
-func (c *call) attributes() (object.Attributes, error) {
+func (c *call) parseAttributes() (object.Attributes, error) {
 	var a object.Attributes
-	for _, f := range refused {
+	for _, f := range unsupportedHeaders {
 		if _, ok := c.r.Header[f.header]; ok {
-			return a, kind.About(unbuilt(f.feature), "Header", strings.ToLower(f.header))
+			return a, kind.WithDetails(notImplemented(f.feature), "Header", strings.ToLower(f.header))
 		}
 	}
-	a.Writer = c.writer()
-	if err := c.takeList(&a); err != nil {
+	a.Writer = c.writerID()
+	if err := c.applyObjectACL(&a); err != nil {
 		return a, err
 	}
-	if err := describe(&a, c.r.Header); err != nil {
+	if err := parseObjectHeaders(&a, c.r.Header); err != nil {
 		return a, err
 	}
 	var err error
-	a.Protection, err = c.protection()
+	a.Protection, err = c.parseProtection()
 	return a, err
 }
 
 // parseObjectHeaders parses the standard headers, user metadata and tags into a. It does not handle
 // encryption, object lock or ACLs.
-func describe(a *object.Attributes, h http.Header) (err error) {
-	if !slices.Contains(storageClasses, first(h[headerStorageClass])) {
-		return plain(kind.InvalidStorageClass)
+func parseObjectHeaders(a *object.Attributes, h http.Header) (err error) {
+	if !slices.Contains(storageClasses, firstValue(h[headerStorageClass])) {
+		return standardError(kind.InvalidStorageClass)
 	}
 	for _, name := range storedHeaders {
-		v := first(h[name])
+		v := firstValue(h[name])
 		if name == "Content-Encoding" {
 			v = withoutChunked(v)
 		}
 		if v == "" {
 			continue
 		}
-		if !cleanValue(v) {
+		if !validHeaderValue(v) {
 			return badArgument("The header %s contains invalid characters.", name)
 		}
 		if a.Headers == nil {
@@ -182,7 +182,7 @@ func describe(a *object.Attributes, h http.Header) (err error) {
 	if a.Metadata, err = userMetadata(h); err != nil {
 		return err
 	}
-	a.Tags, err = tagsOf(h)
+	a.Tags, err = parseTaggingHeader(h)
 	return err
 }
 
@@ -199,7 +199,7 @@ func userMetadata(h http.Header) (map[string]string, error) {
 		if len(values) > 1 {
 			v = strings.Join(values, ",")
 		}
-		if !cleanValue(v) {
+		if !validHeaderValue(v) {
 			return nil, badArgument("The metadata header %s contains invalid characters or is not UTF-8.", strings.ToLower(name))
 		}
 		name = strings.ToLower(name[len(prefixMeta):])
@@ -210,7 +210,7 @@ func userMetadata(h http.Header) (map[string]string, error) {
 		m[name] = v
 	}
 	if size > object.MaxMetadata { // checked after the loop so that the error reports the total size
-		return nil, kind.About(plain(kind.MetadataTooLarge), "Size", strconv.Itoa(size))
+		return nil, kind.WithDetails(standardError(kind.MetadataTooLarge), "Size", strconv.Itoa(size))
 	}
 	return m, nil
 }
@@ -231,7 +231,7 @@ func withoutChunked(v string) string {
 }
 
 // validHeaderName reports whether s is a valid header name (RFC 9110, section 5.6.2).
-func headerName(s string) bool {
+func validHeaderName(s string) bool {
 	return s != "" && !strings.ContainsFunc(s, func(c rune) bool {
 		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && !strings.ContainsRune("!#$%&'*+-.^_`|~", c)
 	})
@@ -239,7 +239,7 @@ func headerName(s string) bool {
 
 // validHeaderValue reports whether s is safe as a response header value: valid UTF-8 without
 // control characters other than tab.
-func cleanValue(s string) bool {
+func validHeaderValue(s string) bool {
 	for i := 0; i < len(s); i++ {
 		if c := s[i]; c < 0x20 && c != '\t' || c == 0x7f {
 			return false

@@ -23,14 +23,14 @@ func ParseDomains(list []string) ([]string, error) {
 
 // IsVirtualHosted reports whether host is a subdomain of one of domains. If so, the host contains
 // the bucket name and the whole path is the key.
-func Hosted(host string, domains []string) bool {
-	_, hosted := bucketOfHost(host, domains)
+func IsVirtualHosted(host string, domains []string) bool {
+	_, hosted := bucketFromHost(host, domains)
 	return hosted
 }
 
 // bucketFromHost returns the bucket of a virtual-hosted-style request, which is the part of host
 // before the longest matching domain.
-func bucketOfHost(host string, domains []string) (string, bool) {
+func bucketFromHost(host string, domains []string) (string, bool) {
 	if len(domains) == 0 {
 		return "", false
 	}

@@ -8,7 +8,7 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-func TestDomainsInAnySpelling(t *testing.T) {
+func TestParseDomains(t *testing.T) {
 	for given, want := range map[string]string{
 		"s3.example.com": "s3.example.com", "*.s3.example.com": "s3.example.com", ".s3.example.com": "s3.example.com",
 		"S3.Example.COM": "s3.example.com", "s3.example.com.": "s3.example.com", " *.S3.example.com. ": "s3.example.com", "localhost": "localhost",
@@ -25,10 +25,10 @@ func TestDomainsInAnySpelling(t *testing.T) {
 }
 
 // The signature must be verified against the host exactly as the client sent it.
-func TestHostsInAnySpelling(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.Domains = []string{"*.S3.Test."} }).fill("k")
+func TestVirtualHostVariants(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.Domains = []string{"*.S3.Test."} }).createDocsBucket("k")
 	for _, host := range []string{"docs.s3.test", "docs.s3.test.", "Docs.S3.TEST", "docs.s3.test.:9000", "docs.s3.test:443"} {
-		if got := b.want(200, b.do("GET", "/k", "", "Host", host)); got.body != "k" {
+		if got := b.wantStatus(200, b.do("GET", "/k", "", "Host", host)); got.body != "k" {
 			t.Errorf("%s: %q", host, got.body)
 		}
 		r := b.request("GET", "/k", "", "Host", host)
@@ -37,7 +37,7 @@ func TestHostsInAnySpelling(t *testing.T) {
 		b.wantError(403, "SignatureDoesNotMatch", b.send(r))
 	}
 	for _, host := range []string{"s3.test", "s3.test.", "S3.test.:9000", "other.example."} {
-		b.want(200, b.do("GET", "/docs/k", "", "Host", host))
+		b.wantStatus(200, b.do("GET", "/docs/k", "", "Host", host))
 	}
 	b.wantError(400, "InvalidBucketName", b.do("GET", "/k", "", "Host", "docs..s3.test."))
 }

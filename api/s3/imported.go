@@ -8,7 +8,7 @@ import (
 
 // rejectIfImporting rejects object writes while the bucket is being imported. Until the switch,
 // clients must write to the source store.
-func (c *call) refuseImported() error {
+func (c *call) rejectIfImporting() error {
 	if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead || c.level != levelObject && c.route.op != "DeleteObjects" {
 		return nil
 	}
@@ -17,7 +17,7 @@ func (c *call) refuseImported() error {
 		return err
 	}
 	if source, importing := b.Documents[importer.Setting]; importing {
-		return importer.Refusal(string(source))
+		return importer.WriteBlockedError(string(source))
 	}
 	return nil
 }

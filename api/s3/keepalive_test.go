@@ -15,17 +15,17 @@ import (
 )
 
 // The response starts with white space and reports the outcome in its body.
-func TestALongCompletionIsNotSilent(t *testing.T) {
+func TestSlowCompleteUploadSendsKeepAlive(t *testing.T) {
 	for _, want := range []string{"CompleteMultipartUploadResult", "Error"} {
-		b := newBench(t, func(c *Config) { c.keepAlive = time.Millisecond }).fill()
-		b.want(200, b.do("POST", "/docs/k?uploads", ""))
+		b := newTestServer(t, func(c *Config) { c.keepAlive = time.Millisecond }).createDocsBucket()
+		b.wantStatus(200, b.do("POST", "/docs/k?uploads", ""))
 		target := "/docs/k?uploadId=" + fmt.Sprintf("%032x", 1)
-		etag := b.want(200, b.do("PUT", target+"&partNumber=1", "part")).Header.Get("ETag")
+		etag := b.wantStatus(200, b.do("PUT", target+"&partNumber=1", "part")).Header.Get("ETag")
 		if want == "Error" {
 			etag = "other"
 		}
-		b.engine.hold = make(chan struct{})
-		release := sync.OnceFunc(func() { close(b.engine.hold) })
+		b.engine.release = make(chan struct{})
+		release := sync.OnceFunc(func() { close(b.engine.release) })
 		defer release() // otherwise closing the server would block
 		r := b.request("POST", target, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+etag+"</ETag></Part></CompleteMultipartUpload>")
 		sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
@@ -33,8 +33,8 @@ func TestALongCompletionIsNotSilent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		begin := make([]byte, len(xmlio.Head)+3)
-		if _, err := io.ReadFull(resp.Body, begin); err != nil || resp.StatusCode != 200 || string(begin) != xmlio.Head+"   " {
+		begin := make([]byte, len(xmlio.Header)+3)
+		if _, err := io.ReadFull(resp.Body, begin); err != nil || resp.StatusCode != 200 || string(begin) != xmlio.Header+"   " {
 			t.Fatalf("%s, %q, %v", resp.Status, begin, err)
 		}
 		release()
@@ -50,31 +50,31 @@ func TestALongCompletionIsNotSilent(t *testing.T) {
 }
 
 // Without keep-alive bytes, clients and proxies would time out on a copy of up to 5 GiB.
-func TestALongCopyIsNotSilent(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.keepAlive = time.Millisecond }).fill("src")
-	b.engine.hold = make(chan struct{})
-	release := sync.OnceFunc(func() { close(b.engine.hold) })
+func TestSlowCopySendsKeepAlive(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.keepAlive = time.Millisecond }).createDocsBucket("src")
+	b.engine.release = make(chan struct{})
+	release := sync.OnceFunc(func() { close(b.engine.release) })
 	defer release()
 	r := b.request("PUT", "/docs/dst", "", "x-amz-copy-source", "/docs/src")
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
-	patience, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	resp, err := b.http.Client().Do(r.WithContext(patience))
+	resp, err := b.http.Client().Do(r.WithContext(ctx))
 	if err != nil {
 		t.Fatal(err) // no response before the timeout
 	}
 	defer resp.Body.Close()
 	release()
 	rest, err := io.ReadAll(resp.Body)
-	if text := string(rest); err != nil || resp.StatusCode != 200 || !strings.HasPrefix(text, xmlio.Head) || !strings.HasSuffix(text, "</CopyObjectResult>") {
+	if text := string(rest); err != nil || resp.StatusCode != 200 || !strings.HasPrefix(text, xmlio.Header) || !strings.HasSuffix(text, "</CopyObjectResult>") {
 		t.Errorf("%s: %q, %v", resp.Status, rest, err)
 	}
 }
 
 // Each engine call costs a round trip to the leader of a metadata group.
-func TestARefusedReadAsksTheEngineOnce(t *testing.T) {
-	b := newBench(t).fill("k")
-	tag := b.want(200, b.do("GET", "/docs/k", "")).Header.Get("ETag")
+func TestFailedReadCallsEngineOnce(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
+	tag := b.wantStatus(200, b.do("GET", "/docs/k", "")).Header.Get("ETag")
 	for _, row := range []struct {
 		status       int
 		name, value  string
@@ -83,8 +83,8 @@ func TestARefusedReadAsksTheEngineOnce(t *testing.T) {
 		{304, "If-None-Match", tag, "ETag", tag}, {416, "Range", "bytes=10-", "Content-Range", "bytes */1"}, {412, "If-Match", `"x"`, "ETag", ""},
 	} {
 		b.resetCalls()
-		got := b.want(row.status, b.do("GET", "/docs/k", "", row.name, row.value))
-		if calls := b.calls(); len(calls) != 1 || got.Header.Get(row.header) != row.says {
+		got := b.wantStatus(row.status, b.do("GET", "/docs/k", "", row.name, row.value))
+		if calls := b.engineCalls(); len(calls) != 1 || got.Header.Get(row.header) != row.says {
 			t.Errorf("%d: %v, %s %q", row.status, calls, row.header, got.Header.Get(row.header))
 		}
 	}

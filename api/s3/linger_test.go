@@ -13,9 +13,9 @@ import (
 )
 
 // Some clients read the response only after they have sent the whole body.
-func TestEarlyRefusalsReachClientsThatSendFirst(t *testing.T) {
+func TestEarlyErrorReachesClientStillSending(t *testing.T) {
 	t.Parallel()
-	b := newBench(t).fill()
+	b := newTestServer(t).createDocsBucket()
 	conn, err := tls.Dial("tcp", b.http.Listener.Addr().String(), b.http.Client().Transport.(*http.Transport).TLSClientConfig)
 	if err != nil {
 		t.Fatal(err)
@@ -41,9 +41,9 @@ func TestEarlyRefusalsReachClientsThatSendFirst(t *testing.T) {
 }
 
 // The error must be sent even if the body never arrives. An unread body has no read deadline yet.
-func TestRefusalsDoNotWaitForBodies(t *testing.T) {
+func TestEarlyErrorDoesNotWaitForBody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, _ := watching(t, 50*time.Millisecond)
+		b, _ := newUnstartedWatchServer(t, 50*time.Millisecond)
 		b.serveInMemory((*httptest.Server).Start)
 		conn, err := b.dial(t.Context(), "tcp", b.http.Listener.Addr().String())
 		if err != nil {

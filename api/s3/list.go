@@ -20,26 +20,26 @@ type listing struct {
 }
 
 // parseListing parses the query parameters common to both versions of ListObjects.
-func (c *call) takeListing() (listing, error) {
+func (c *call) parseListing() (listing, error) {
 	l := listing{prefix: c.query.get("prefix"), delimiter: c.query.get("delimiter")}
 	var err error
-	if l.limit, _, err = c.limit("max-keys", object.MaxListKeys); err != nil {
+	if l.limit, _, err = c.parsePageSize("max-keys", object.MaxListKeys); err != nil {
 		return l, err
 	}
-	l.encode, err = c.encodingType()
+	l.encode, err = c.parseEncodingType()
 	return l, err
 }
 
-func (c *call) encodingType() (bool, error) {
+func (c *call) parseEncodingType() (bool, error) {
 	v := c.query.get("encoding-type")
 	if v == "url" || !c.query.has("encoding-type") {
 		return v == "url", nil
 	}
-	return false, wrongArgument("encoding-type", v, "Invalid Encoding Method specified in Request")
+	return false, invalidArgumentValue("encoding-type", v, "Invalid Encoding Method specified in Request")
 }
 
 // fetchPage loads one page into l. With a limit of zero, it only checks that the bucket exists.
-func (c *call) fetch(l *listing, after string, afterPrefix bool) (err error) {
+func (c *call) fetchPage(l *listing, after string, afterPrefix bool) (err error) {
 	if l.limit == 0 {
 		_, err = c.bucketInfo()
 		return err
@@ -52,14 +52,14 @@ func (c *call) fetch(l *listing, after string, afterPrefix bool) (err error) {
 // listObjects implements ListObjects (version 1). The marker may be a common prefix from the
 // previous page.
 func (c *call) listObjects() error {
-	l, err := c.takeListing()
+	l, err := c.parseListing()
 	if err != nil {
 		return err
 	}
 	l.owner = true
 	marker := c.query.get("marker")
-	after, rolled := pastMarker(marker, l.prefix, l.delimiter)
-	if err := c.fetch(&l, after, rolled); err != nil {
+	after, rolled := positionAfterMarker(marker, l.prefix, l.delimiter)
+	if err := c.fetchPage(&l, after, rolled); err != nil {
 		return err
 	}
 	x := xmlio.New(l.sizeHint())
@@ -82,7 +82,7 @@ func (c *call) listObjects() error {
 
 // listObjectsV2 implements ListObjectsV2, which paginates with an opaque token.
 func (c *call) listObjectsV2() error {
-	l, err := c.takeListing()
+	l, err := c.parseListing()
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (c *call) listObjectsV2() error {
 			return err
 		}
 	}
-	if err := c.fetch(&l, after, afterPrefix); err != nil {
+	if err := c.fetchPage(&l, after, afterPrefix); err != nil {
 		return err
 	}
 	x := xmlio.New(l.sizeHint())
@@ -114,7 +114,7 @@ func (c *call) listObjectsV2() error {
 	l.writeDelimiter(x)
 	x.Boolean("IsTruncated", l.page.More)
 	if n := len(l.page.Entries); l.page.More && n > 0 {
-		x.Elem("NextContinuationToken", makeToken(&l.page.Entries[n-1]))
+		x.Elem("NextContinuationToken", formatToken(&l.page.Entries[n-1]))
 	}
 	c.writeEntries(x, &l)
 	x.Close("ListBucketResult")
@@ -150,7 +150,7 @@ func (c *call) writeEntries(x *xmlio.Writer, l *listing) {
 		writeEntryChecksum(x, e)
 		x.Number("Size", e.Size)
 		if l.owner {
-			c.owner(x, "Owner", e.Owner)
+			c.writeOwner(x, "Owner", e.Owner)
 		}
 		x.Elem("StorageClass", storageClass(e.StorageClass))
 		x.B = append(x.B, "</Contents>"...)
@@ -168,7 +168,7 @@ func (c *call) writeEntries(x *xmlio.Writer, l *listing) {
 }
 
 func writeEntryChecksum(x *xmlio.Writer, e *object.ListEntry) {
-	if a := algorithmOf(e.ChecksumAlgorithm); a != nil {
+	if a := algorithmByID(e.ChecksumAlgorithm); a != nil {
 		x.Elem("ChecksumAlgorithm", a.name)
 		if e.ChecksumType != 0 {
 			x.Elem("ChecksumType", e.ChecksumType.String())
@@ -178,7 +178,7 @@ func writeEntryChecksum(x *xmlio.Writer, e *object.ListEntry) {
 
 // positionAfterMarker returns the position at which a listing resumes. If the marker falls within a
 // common prefix, it returns that prefix and true, and the listing skips the whole prefix.
-func pastMarker(marker, prefix, delimiter string) (after string, rolled bool) {
+func positionAfterMarker(marker, prefix, delimiter string) (after string, isPrefix bool) {
 	rest, ok := strings.CutPrefix(marker, prefix)
 	if !ok || delimiter == "" {
 		return marker, false
@@ -192,7 +192,7 @@ func pastMarker(marker, prefix, delimiter string) (after string, rolled bool) {
 
 // formatToken returns the continuation token for e: the base64url encoding of a type byte ('k' for
 // a key, 'p' for a common prefix) followed by the key.
-func makeToken(e *object.ListEntry) string {
+func formatToken(e *object.ListEntry) string {
 	kindOf := "k"
 	if e.CommonPrefix {
 		kindOf = "p"
@@ -203,7 +203,7 @@ func makeToken(e *object.ListEntry) string {
 func parseToken(s string) (after string, afterPrefix bool, err error) {
 	raw, err := base64.RawURLEncoding.DecodeString(s)
 	if err != nil || len(raw) < 2 || raw[0] != 'k' && raw[0] != 'p' {
-		return "", false, kind.About(errToken(), "ArgumentName", "continuation-token")
+		return "", false, kind.WithDetails(invalidTokenError(), "ArgumentName", "continuation-token")
 	}
 	return string(raw[1:]), raw[0] == 'p', nil
 }

@@ -14,19 +14,19 @@ import (
 )
 
 // specialKeys lists keys with characters that are special in XML, URLs or paths.
-var oddKeys = []string{
+var specialKeys = []string{
 	"a b", "a&b<c>\"d'", "a+b", "a%20b", "a/../b", "a//b", "./c", `a\b`, "é/ü", "日本", "tab\there", "line\nfeed", "\x01control", "\x7fdel",
 	"😀", "x\ufffey", "plain", "dir/one", "dir/two", "dir/sub/three", "?query", "#hash", "[x]", "~tilde*",
 }
 
-func oddBench(t *testing.T) *bench {
-	b := newBench(t).fill(oddKeys...)
+func newServerWithSpecialKeys(t *testing.T) *testServer {
+	b := newTestServer(t).createDocsBucket(specialKeys...)
 	b.engine.objects["docs/plain"].Checksum = &object.ChecksumValue{Algorithm: metapb.Checksum_CRC64NVME, Type: metapb.Checksum_FULL_OBJECT, Value: "AAAAAAAAAAA="}
 	return b
 }
 
-func TestListingsAreTheGoldenOnes(t *testing.T) {
-	b := oddBench(t)
+func TestListingsMatchGoldenFiles(t *testing.T) {
+	b := newServerWithSpecialKeys(t)
 	for name, target := range map[string]string{
 		"list-v2.xml":           "/docs?list-type=2",
 		"list-v2-url.xml":       "/docs?list-type=2&encoding-type=url&delimiter=/&start-after=%01&fetch-owner=true",
@@ -36,7 +36,7 @@ func TestListingsAreTheGoldenOnes(t *testing.T) {
 		"list-nothing.xml":      "/docs?list-type=2&max-keys=0",
 		"list-no-such-page.xml": "/docs?prefix=zzz&max-keys=9999",
 	} {
-		golden(t, name, []byte(b.want(200, b.do("GET", target, "")).body))
+		checkGolden(t, name, []byte(b.wantStatus(200, b.do("GET", target, "")).body))
 	}
 }
 
@@ -50,24 +50,24 @@ type v2Page struct {
 	NextMarker            string
 }
 
-func (b *bench) page(target string) v2Page {
+func (b *testServer) listPage(target string) v2Page {
 	b.t.Helper()
 	var p v2Page
-	if err := xml.Unmarshal([]byte(b.want(200, b.do("GET", target, "")).body), &p); err != nil {
+	if err := xml.Unmarshal([]byte(b.wantStatus(200, b.do("GET", target, "")).body), &p); err != nil {
 		b.t.Fatal(err)
 	}
 	return p
 }
 
 // For every page size, both versions of ListObjects return each key and common prefix exactly once.
-func TestPagesAreExact(t *testing.T) {
+func TestListPagination(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	b := oddBench(t)
+	b := newServerWithSpecialKeys(t)
 	for _, delimiter := range []string{"", "/", "a", "//", "o"} {
 		for _, prefix := range []string{"", "dir/", "a", "none"} {
 			base := "/docs?encoding-type=url&delimiter=" + url.QueryEscape(delimiter) + "&prefix=" + url.QueryEscape(prefix)
-			want := expected(prefix, delimiter)
+			want := expectedListing(prefix, delimiter)
 			for _, size := range []int{1, 2, 3, 7, 1000} {
 				if got := b.walkV2(base, size); !slices.Equal(got, want) {
 					t.Errorf("v2, prefix %q, delimiter %q, pages of %d:\n got %q\nwant %q", prefix, delimiter, size, got, want)
@@ -81,9 +81,9 @@ func TestPagesAreExact(t *testing.T) {
 }
 
 // expectedListing computes the listing of specialKeys with a simple reference implementation.
-func expected(prefix, delimiter string) []string {
+func expectedListing(prefix, delimiter string) []string {
 	set := map[string]bool{}
-	for _, k := range oddKeys {
+	for _, k := range specialKeys {
 		rest, ok := strings.CutPrefix(k, prefix)
 		if !ok {
 			continue
@@ -101,7 +101,7 @@ func expected(prefix, delimiter string) []string {
 	return list
 }
 
-func unescaped(p v2Page) []string {
+func decodedKeys(p v2Page) []string {
 	var list []string
 	for _, c := range p.Contents {
 		k, _ := url.PathUnescape(c.Key)
@@ -115,15 +115,15 @@ func unescaped(p v2Page) []string {
 	return list
 }
 
-func (b *bench) walkV2(base string, size int) (all []string) {
+func (b *testServer) walkV2(base string, size int) (all []string) {
 	token := ""
 	for range 100 {
 		target := fmt.Sprintf("%s&list-type=2&max-keys=%d", base, size)
 		if token != "" {
 			target += "&continuation-token=" + url.QueryEscape(token)
 		}
-		p := b.page(target)
-		keys := unescaped(p)
+		p := b.listPage(target)
+		keys := decodedKeys(p)
 		if len(keys) != p.KeyCount || len(keys) > size || p.IsTruncated != (p.NextContinuationToken != "") {
 			b.t.Errorf("page %+v of %d", p, size)
 		}
@@ -136,11 +136,11 @@ func (b *bench) walkV2(base string, size int) (all []string) {
 	return nil
 }
 
-func (b *bench) walkV1(base string, size int, delimiter string) (all []string) {
+func (b *testServer) walkV1(base string, size int, delimiter string) (all []string) {
 	marker := ""
 	for range 100 {
-		p := b.page(fmt.Sprintf("%s&max-keys=%d&marker=%s", base, size, url.QueryEscape(marker)))
-		keys := unescaped(p)
+		p := b.listPage(fmt.Sprintf("%s&max-keys=%d&marker=%s", base, size, url.QueryEscape(marker)))
+		keys := decodedKeys(p)
 		all = append(all, keys...)
 		if !p.IsTruncated {
 			return all
@@ -159,17 +159,17 @@ func (b *bench) walkV1(base string, size int, delimiter string) (all []string) {
 
 // Without encoding-type, keys that are valid in XML survive XML parsing unchanged.
 func TestKeysSurviveXML(t *testing.T) {
-	b := newBench(t).fill()
+	b := newTestServer(t).createDocsBucket()
 	var want []string
-	for _, k := range oddKeys {
+	for _, k := range specialKeys {
 		if k != "\x01control" && k != "x\ufffey" {
 			want = append(want, k)
-			b.want(200, b.do("PUT", "/docs/"+escapePath(k), ""))
+			b.wantStatus(200, b.do("PUT", "/docs/"+escapePath(k), ""))
 		}
 	}
 	slices.Sort(want)
 	var got []string
-	for _, c := range b.page("/docs?list-type=2").Contents {
+	for _, c := range b.listPage("/docs?list-type=2").Contents {
 		got = append(got, c.Key)
 	}
 	if !slices.Equal(got, want) {
@@ -177,8 +177,8 @@ func TestKeysSurviveXML(t *testing.T) {
 	}
 }
 
-func TestListArgumentsThatAreRefused(t *testing.T) {
-	b := newBench(t).fill("a")
+func TestListRejectsInvalidParameters(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("a")
 	b.resetCalls()
 	for _, q := range []string{
 		"max-keys=-1", "max-keys=x", "max-keys=99999999999", "encoding-type=base64",
@@ -187,8 +187,8 @@ func TestListArgumentsThatAreRefused(t *testing.T) {
 	} {
 		b.wantError(400, "InvalidArgument", b.do("GET", "/docs?"+q, ""))
 	}
-	if len(b.calls()) > 0 {
-		t.Errorf("the engine was called: %v", b.calls())
+	if len(b.engineCalls()) > 0 {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
 	for _, q := range []string{"", "list-type=2", "uploads", "max-keys=0", "list-type=2&max-keys=0", "uploads&max-uploads=0", "location", "versioning"} {
 		b.wantError(404, "NoSuchBucket", b.do("GET", "/none?"+q, ""))
@@ -201,7 +201,7 @@ func TestListArgumentsThatAreRefused(t *testing.T) {
 
 // A listing resumes after the common prefix that contains the marker, even if the marker is not
 // itself a common prefix.
-func TestAListingGoesOnBehindTheCommonPrefixOfItsMarker(t *testing.T) {
+func TestPositionAfterMarker(t *testing.T) {
 	for _, row := range []struct {
 		marker, prefix, delimiter string
 		after                     string
@@ -211,19 +211,19 @@ func TestAListingGoesOnBehindTheCommonPrefixOfItsMarker(t *testing.T) {
 		{"a/", "", "", "a/", false}, {"", "", "/", "", false}, {"/", "", "/", "/", true}, {"a/", "a/", "/", "a/", false}, {"b/", "a", "/", "b/", false}, {"a", "", "ab", "a", false},
 		{"xab", "x", "ab", "xab", true},
 	} {
-		if after, rolled := pastMarker(row.marker, row.prefix, row.delimiter); after != row.after || rolled != row.rolled {
+		if after, rolled := positionAfterMarker(row.marker, row.prefix, row.delimiter); after != row.after || rolled != row.rolled {
 			t.Errorf("%+v: %q, %v", row, after, rolled)
 		}
 	}
 }
 
 func TestListUploads(t *testing.T) {
-	b := newBench(t).fill()
+	b := newTestServer(t).createDocsBucket()
 	for _, k := range []string{"a", "b", "b", "c&d"} {
-		b.want(200, b.do("POST", "/docs/"+escapePath(k)+"?uploads", "", "x-amz-checksum-algorithm", "CRC32"))
+		b.wantStatus(200, b.do("POST", "/docs/"+escapePath(k)+"?uploads", "", "x-amz-checksum-algorithm", "CRC32"))
 	}
-	golden(t, "list-uploads.xml", []byte(b.want(200, b.do("GET", "/docs?uploads&max-uploads=2", "")).body))
-	golden(t, "list-uploads-2.xml", []byte(b.want(200, b.do("GET", "/docs?uploads&encoding-type=url&key-marker=b&upload-id-marker="+fmt.Sprintf("%032x", 2), "")).body))
+	checkGolden(t, "list-uploads.xml", []byte(b.wantStatus(200, b.do("GET", "/docs?uploads&max-uploads=2", "")).body))
+	checkGolden(t, "list-uploads-2.xml", []byte(b.wantStatus(200, b.do("GET", "/docs?uploads&encoding-type=url&key-marker=b&upload-id-marker="+fmt.Sprintf("%032x", 2), "")).body))
 	b.wantError(400, "InvalidArgument", b.do("GET", "/docs?uploads&upload-id-marker=abc&key-marker=b", ""))
 	b.do("GET", "/docs?uploads&upload-id-marker=abc&prefix=p/&delimiter=/&key-marker=", "")
 	if r := b.engine.lastUps; r.UploadAfter != "" || r.Prefix != "p/" || r.Delimiter != "/" || r.AfterPrefix {
@@ -236,12 +236,12 @@ func TestListUploads(t *testing.T) {
 }
 
 func TestBuckets(t *testing.T) {
-	b := newBench(t)
-	got := b.want(200, b.do("PUT", "/docs", ""))
+	b := newTestServer(t)
+	got := b.wantStatus(200, b.do("PUT", "/docs", ""))
 	if got.Header.Get("Location") != "/docs" {
 		t.Errorf("answer %v", got.Header)
 	}
-	b.want(200, b.do("PUT", "/docs", ""))
+	b.wantStatus(200, b.do("PUT", "/docs", ""))
 	b.engine.buckets["theirs"] = object.BucketInfo{Name: "theirs", Owner: "other"}
 	b.wantError(409, "BucketAlreadyExists", b.do("PUT", "/theirs", ""))
 	delete(b.engine.buckets, "theirs")
@@ -249,7 +249,7 @@ func TestBuckets(t *testing.T) {
 		`<CreateBucketConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><LocationConstraint>us-east-1</LocationConstraint></CreateBucketConfiguration>`,
 		`<CreateBucketConfiguration/>`, `<CreateBucketConfiguration><LocationConstraint/></CreateBucketConfiguration>`,
 	} {
-		b.want(200, b.do("PUT", fmt.Sprintf("/bucket-%d", i), body, "x-amz-object-ownership", "BucketOwnerEnforced", "x-amz-bucket-object-lock-enabled", "false", "x-amz-acl", "private"))
+		b.wantStatus(200, b.do("PUT", fmt.Sprintf("/bucket-%d", i), body, "x-amz-object-ownership", "BucketOwnerEnforced", "x-amz-bucket-object-lock-enabled", "false", "x-amz-acl", "private"))
 	}
 	b.resetCalls()
 	for _, row := range []struct {
@@ -272,48 +272,48 @@ func TestBuckets(t *testing.T) {
 	for _, name := range []string{"ab", "A-b", "-ab", "ab-", "a..b", "192.168.0.1", "1.2.3.400", "xn--abc", "sthree-abc", "abc-s3alias", "abc--x-s3", strings.Repeat("a", 64), "a_b", "a%20b", ".ab", "%C3%A9ab"} {
 		b.wantError(400, "InvalidBucketName", b.do("PUT", "/"+name, ""))
 	}
-	if len(b.calls()) > 0 {
-		t.Errorf("the engine was called: %v", b.calls())
+	if len(b.engineCalls()) > 0 {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
-	golden(t, "list-buckets.xml", []byte(b.want(200, b.do("GET", "/?max-buckets=2&prefix=bucket-", "")).body))
+	checkGolden(t, "list-buckets.xml", []byte(b.wantStatus(200, b.do("GET", "/?max-buckets=2&prefix=bucket-", "")).body))
 	var page struct{ ContinuationToken string }
 	_ = xml.Unmarshal([]byte(b.do("GET", "/?max-buckets=2&prefix=bucket-", "").body), &page)
-	rest := b.want(200, b.do("GET", "/?prefix=bucket-&continuation-token="+page.ContinuationToken, ""))
+	rest := b.wantStatus(200, b.do("GET", "/?prefix=bucket-&continuation-token="+page.ContinuationToken, ""))
 	if !strings.Contains(rest.body, "<Name>bucket-2</Name>") || strings.Contains(rest.body, "bucket-1") || strings.Contains(rest.body, "ContinuationToken") {
 		t.Errorf("second page %s", rest.body)
 	}
-	if other := b.want(200, b.do("GET", "/?bucket-region=moon-1", "")); strings.Contains(other.body, "<Bucket>") {
+	if other := b.wantStatus(200, b.do("GET", "/?bucket-region=moon-1", "")); strings.Contains(other.body, "<Bucket>") {
 		t.Errorf("buckets of another region: %s", other.body)
 	}
 	b.wantError(400, "InvalidArgument", b.do("GET", "/?max-buckets=0", ""))
 	b.wantError(400, "InvalidArgument", b.do("GET", "/?continuation-token=*", ""))
-	golden(t, "location.xml", []byte(b.want(200, b.do("GET", "/docs?location", "")).body))
-	golden(t, "versioning.xml", []byte(b.want(200, b.do("GET", "/docs?versioning", "")).body))
-	if got := b.want(200, b.do("HEAD", "/docs", "")); got.Header.Get("x-amz-bucket-region") != "us-east-1" || got.body != "" {
+	checkGolden(t, "location.xml", []byte(b.wantStatus(200, b.do("GET", "/docs?location", "")).body))
+	checkGolden(t, "versioning.xml", []byte(b.wantStatus(200, b.do("GET", "/docs?versioning", "")).body))
+	if got := b.wantStatus(200, b.do("HEAD", "/docs", "")); got.Header.Get("x-amz-bucket-region") != "us-east-1" || got.body != "" {
 		t.Errorf("head %v", got.Header)
 	}
 	b.do("PUT", "/docs/k", "")
 	b.wantError(409, "BucketNotEmpty", b.do("DELETE", "/docs", ""))
 	b.do("DELETE", "/docs/k", "")
-	b.want(204, b.do("DELETE", "/docs", ""))
+	b.wantStatus(204, b.do("DELETE", "/docs", ""))
 	b.wantError(404, "NoSuchBucket", b.do("DELETE", "/docs", ""))
 }
 
-func TestThereIsOneNamespaceOfBuckets(t *testing.T) {
-	b := newBench(t)
+func TestOnlyGlobalBucketNamespaceSupported(t *testing.T) {
+	b := newTestServer(t)
 	b.wantError(501, "NotImplemented", b.do("PUT", "/mine", "", "x-amz-bucket-namespace", "account-regional"))
-	b.want(200, b.do("PUT", "/mine", "", "x-amz-bucket-namespace", "global"))
+	b.wantStatus(200, b.do("PUT", "/mine", "", "x-amz-bucket-namespace", "global"))
 }
 
-func TestABucketElsewhereNamesItsRegion(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.Region = "eu-west-1" })
+func TestBucketLocationOutsideUSEast1(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.Region = "eu-west-1" })
 	b.engine.buckets["docs"] = object.BucketInfo{Name: "docs", Owner: rootAccount.Canonical, Region: "eu-west-1"}
 	r := b.request("GET", "/docs?location", "")
 	signRegion(r, "eu-west-1")
-	if got := b.want(200, b.send(r)); !strings.HasSuffix(got.body, ">eu-west-1</LocationConstraint>") {
+	if got := b.wantStatus(200, b.send(r)); !strings.HasSuffix(got.body, ">eu-west-1</LocationConstraint>") {
 		t.Errorf("got %s", got.body)
 	}
 	r = b.request("PUT", "/new", "<CreateBucketConfiguration><LocationConstraint>EU</LocationConstraint></CreateBucketConfiguration>")
 	signRegion(r, "eu-west-1")
-	b.want(200, b.send(r))
+	b.wantStatus(200, b.send(r))
 }

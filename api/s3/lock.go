@@ -21,25 +21,25 @@ const (
 	headerLockBypass  = "X-Amz-Bypass-Governance-Retention"
 )
 
-func showLock(b *object.BucketInfo) (xmlio.Writable, error) {
+func defaultLockConfig(b *object.BucketInfo) (xmlio.Writable, error) {
 	if !b.ObjectLock {
-		return nil, plain(kind.NoBucketLock)
+		return nil, standardError(kind.NoBucketLock)
 	}
 	return &lock.Config{}, nil
 }
 
 // onPutLockConfig enables object lock. Like AWS since 2023, it allows this on an existing bucket
 // that has versioning enabled.
-func changeLock(_ *call, b *object.BucketInfo, _ xmlio.Writable, to *object.BucketChange) error {
+func onPutLockConfig(_ *call, b *object.BucketInfo, _ xmlio.Writable, to *object.BucketChange) error {
 	to.ObjectLock = true
 	if b.ObjectLock {
 		return nil
 	}
-	return lock.CheckEnable(versioningOf(b))
+	return lock.CheckCanEnable(versioningState(b))
 }
 
 // requireObjectLock returns an error unless the bucket has object lock enabled.
-func (c *call) lockedBucket() error {
+func (c *call) requireObjectLock() error {
 	b, err := c.bucketInfo()
 	if err != nil {
 		return err
@@ -49,25 +49,25 @@ func (c *call) lockedBucket() error {
 
 // getObjectRetention implements GetObjectRetention.
 func (c *call) getObjectRetention() error {
-	if err := c.lockedBucket(); err != nil {
+	if err := c.requireObjectLock(); err != nil {
 		return err
 	}
-	i, err := c.stat()
+	i, err := c.statObject()
 	if err != nil {
 		return err
 	}
-	if retentionOf(i.Retention).Mode == lock.NoMode {
-		return plain(kind.NoObjectLock)
+	if toLockRetention(i.Retention).Mode == lock.NoMode {
+		return standardError(kind.NoObjectLock)
 	}
-	c.echoVersion(i.VersionID)
-	c.sendDocument([]byte(xmlio.Document(retentionOf(i.Retention))))
+	c.setVersionHeader(i.VersionID)
+	c.sendDocument([]byte(xmlio.Marshal(toLockRetention(i.Retention))))
 	return nil
 }
 
 // putObjectRetention sets or extends the retention of a version, or shortens it where that is
 // allowed.
 func (c *call) putObjectRetention() error {
-	text, err := c.readBody(lock.MaxBytes, claimsRequired)
+	text, err := c.readBody(lock.MaxBytes, checksumRequired)
 	if err != nil {
 		return err
 	}
@@ -75,10 +75,10 @@ func (c *call) putObjectRetention() error {
 	if err != nil {
 		return err
 	}
-	if err := c.lockedBucket(); err != nil {
+	if err := c.requireObjectLock(); err != nil {
 		return err
 	}
-	if err := c.update(object.UpdateRequest{Retention: recordOf(r), BypassGovernance: c.mayBypass(c.key), Announce: c.outgoing(c.key, eventLock, "")}); err != nil {
+	if err := c.updateObject(object.UpdateRequest{Retention: toStoredRetention(r), BypassGovernance: c.canBypassGovernance(c.key), EventsFunc: c.announceFunc(c.key, eventLock, "")}); err != nil {
 		return err
 	}
 	c.sendEmpty(http.StatusOK)
@@ -87,24 +87,24 @@ func (c *call) putObjectRetention() error {
 
 // getObjectLegalHold implements GetObjectLegalHold.
 func (c *call) getObjectLegalHold() error {
-	if err := c.lockedBucket(); err != nil {
+	if err := c.requireObjectLock(); err != nil {
 		return err
 	}
-	i, err := c.stat()
+	i, err := c.statObject()
 	if err != nil {
 		return err
 	}
 	if !i.LegalHold && !i.HoldReleased {
-		return plain(kind.NoObjectLock)
+		return standardError(kind.NoObjectLock)
 	}
-	c.echoVersion(i.VersionID)
-	c.sendDocument([]byte(xmlio.Document(lock.Hold(i.LegalHold))))
+	c.setVersionHeader(i.VersionID)
+	c.sendDocument([]byte(xmlio.Marshal(lock.Hold(i.LegalHold))))
 	return nil
 }
 
 // putObjectLegalHold places or removes a legal hold on a version.
 func (c *call) putObjectLegalHold() error {
-	text, err := c.readBody(lock.MaxBytes, claimsRequired)
+	text, err := c.readBody(lock.MaxBytes, checksumRequired)
 	if err != nil {
 		return err
 	}
@@ -112,11 +112,11 @@ func (c *call) putObjectLegalHold() error {
 	if err != nil {
 		return err
 	}
-	if err := c.lockedBucket(); err != nil {
+	if err := c.requireObjectLock(); err != nil {
 		return err
 	}
 	on := bool(hold)
-	if err := c.update(object.UpdateRequest{LegalHold: &on, Announce: c.outgoing(c.key, eventLock, "")}); err != nil {
+	if err := c.updateObject(object.UpdateRequest{LegalHold: &on, EventsFunc: c.announceFunc(c.key, eventLock, "")}); err != nil {
 		return err
 	}
 	c.sendEmpty(http.StatusOK)
@@ -126,14 +126,14 @@ func (c *call) putObjectLegalHold() error {
 // parseProtection returns the retention and legal hold for a new version. If the headers specify no
 // retention, the bucket default applies. An unreadable default is an error, so that the object is
 // not stored unprotected.
-func (c *call) protection() (object.Protection, error) {
+func (c *call) parseProtection() (object.Protection, error) {
 	var p object.Protection
 	h := c.lockHeaders()
 	b, err := c.bucketInfo()
 	if err != nil {
 		return p, err
 	}
-	if h.Any() {
+	if h.IsSet() {
 		if err := lock.CheckBucket(b.ObjectLock); err != nil {
 			return p, err
 		}
@@ -151,7 +151,7 @@ func (c *call) protection() (object.Protection, error) {
 	p.LegalHold = bool(hold)
 	p.HoldReleased = h.Hold != "" && !p.LegalHold
 	if r.Mode != lock.NoMode {
-		p.Retention = recordOf(r)
+		p.Retention = toStoredRetention(r)
 	}
 	return p, nil
 }
@@ -163,7 +163,7 @@ func defaultRetention(b *object.BucketInfo, c *call) (lock.Retention, error) {
 	}
 	config, err := lock.Parse(string(doc))
 	if err != nil {
-		return lock.Retention{}, kind.Wrap(kind.Damaged, err, "the object lock configuration of bucket %q cannot be read", b.Name)
+		return lock.Retention{}, kind.Wrap(kind.Corrupt, err, "the object lock configuration of bucket %q cannot be read", b.Name)
 	}
 	// the creation time guards against a clock that is set too early
 	return config.Default.Retention(c.s.cfg.Now(), b.Created), nil
@@ -171,16 +171,16 @@ func defaultRetention(b *object.BucketInfo, c *call) (lock.Retention, error) {
 
 // requireChecksumForLock rejects an upload that has object lock protection but neither Content-MD5
 // nor a checksum, as AWS does.
-func checkLockClaims(a *object.Attributes, u *received) error {
-	if (retentionOf(a.Retention).Mode != lock.NoMode || a.LegalHold) && u.md5 == nil && u.checksum == nil {
+func requireChecksumForLock(a *object.Attributes, u *uploadBody) error {
+	if (toLockRetention(a.Retention).Mode != lock.NoMode || a.LegalHold) && u.md5 == nil && u.checksum == nil {
 		return badRequest("Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters")
 	}
 	return nil
 }
 
 // setLockHeaders adds a version's retention and legal hold to the response.
-func echoLock(h *headers, p *object.Protection) {
-	if r := retentionOf(p.Retention); r.Mode != lock.NoMode {
+func setLockHeaders(h *headers, p *object.Protection) {
+	if r := toLockRetention(p.Retention); r.Mode != lock.NoMode {
 		h.set("x-amz-object-lock-mode", string(r.Mode))
 		h.set("x-amz-object-lock-retain-until-date", r.Date())
 	}
@@ -191,7 +191,7 @@ func echoLock(h *headers, p *object.Protection) {
 
 // toLockRetention converts a stored retention to its API form. toStoredRetention is the inverse.
 
-func retentionOf(r *object.Retention) lock.Retention {
+func toLockRetention(r *object.Retention) lock.Retention {
 	if r == nil {
 		return lock.Retention{}
 	}
@@ -204,7 +204,7 @@ func retentionOf(r *object.Retention) lock.Retention {
 	return lock.Retention{}
 }
 
-func recordOf(r lock.Retention) *object.Retention {
+func toStoredRetention(r lock.Retention) *object.Retention {
 	to := &object.Retention{Until: r.Until}
 	switch r.Mode {
 	case lock.Governance:
@@ -217,11 +217,11 @@ func recordOf(r lock.Retention) *object.Retention {
 
 // lockConditionKey returns the value of an s3:object-lock-* condition key from the request's
 // headers or body.
-func (c *call) lockKey(key string) []string {
+func (c *call) lockConditionKey(key string) []string {
 	now, h := c.s.cfg.Now(), c.lockHeaders()
 	switch c.route.op {
 	case "PutObjectRetention":
-		text, err := c.bodyToDecide(lock.MaxBytes, claimsRequired)
+		text, err := c.readBodyOnce(lock.MaxBytes, checksumRequired)
 		if err != nil {
 			return nil // the handler reports the error
 		}
@@ -231,7 +231,7 @@ func (c *call) lockKey(key string) []string {
 		}
 		h = lock.Headers{Mode: string(r.Mode), Until: r.Date()}
 	case "PutObjectLegalHold":
-		text, err := c.bodyToDecide(lock.MaxBytes, claimsRequired)
+		text, err := c.readBodyOnce(lock.MaxBytes, checksumRequired)
 		if err != nil {
 			return nil
 		}
@@ -243,11 +243,11 @@ func (c *call) lockKey(key string) []string {
 	}
 	switch key {
 	case "s3:object-lock-mode":
-		return some(h.Mode)
+		return sliceIfNotEmpty(h.Mode)
 	case "s3:object-lock-legal-hold":
-		return some(h.Hold)
+		return sliceIfNotEmpty(h.Hold)
 	case "s3:object-lock-retain-until-date":
-		return some(h.Until)
+		return sliceIfNotEmpty(h.Until)
 	}
 	r, _, err := h.Parse(now)
 	if err != nil || r.Mode == lock.NoMode {

@@ -11,20 +11,20 @@ import (
 
 // logFailure logs a server-side error that affected only part of a request.
 func (s *Server) logFailure(c *call, err error) {
-	s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, adviceFor(err),
+	s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, failureLogMessage(err),
 		slog.String("operation", c.route.op), slog.String("bucket", c.bucket), slog.String("error", err.Error()))
 }
 
 // logRequest logs a finished request and its error, if any. Server-side failures are logged at
 // error level, subject to a rate limit, and everything else at debug level.
-func (s *Server) log(c *call, seconds float64) {
+func (s *Server) logRequest(c *call, seconds float64) {
 	level, msg := slog.LevelDebug, "request"
-	if r := answerOf(c); r >= 500 && r != http.StatusNotImplemented {
-		level, msg = slog.LevelError, adviceFor(c.err)
+	if r := effectiveStatus(c); r >= 500 && r != http.StatusNotImplemented {
+		level, msg = slog.LevelError, failureLogMessage(c.err)
 	}
 	unwritten := 0
 	if level == slog.LevelError {
-		write, left := s.failures.take(failure{c.route.op, msg}, time.Now())
+		write, left := s.failures.allow(failureKey{c.route.op, msg}, time.Now())
 		if unwritten = left; !write {
 			level = slog.LevelDebug
 		}
@@ -35,7 +35,7 @@ func (s *Server) log(c *call, seconds float64) {
 	attrs := []slog.Attr{
 		slog.String("operation", c.route.op), slog.Int("status", c.w.status), slog.String("bucket", c.bucket), slog.String("object", c.key),
 		slog.String("peer", c.r.RemoteAddr), slog.String("access_key", c.identity.AccessKey),
-		slog.Duration("took", time.Duration(seconds*float64(time.Second))), slog.Int64("in", c.wire.Got.Load()), slog.Int64("out", c.w.out),
+		slog.Duration("took", time.Duration(seconds*float64(time.Second))), slog.Int64("in", c.body.BytesRead.Load()), slog.Int64("out", c.w.out),
 	}
 	if c.err != nil {
 		attrs = append(attrs, slog.String("error", c.err.Error()))
@@ -48,16 +48,16 @@ func (s *Server) log(c *call, seconds float64) {
 
 // effectiveStatus returns the status that corresponds to the call's error, even if a different
 // status was already sent.
-func answerOf(c *call) int {
+func effectiveStatus(c *call) int {
 	if c.err == nil {
 		return c.w.status
 	}
-	return answer(c.err).status
+	return toAPIError(c.err).status
 }
 
 // failureLogMessage returns the log message for a server-side failure, including advice for the
 // operator.
-func adviceFor(err error) string {
+func failureLogMessage(err error) string {
 	switch kind.Of(err) {
 	case kind.Unavailable, kind.NotLeader:
 		return "request failed, cluster unavailable: check /-/ready for missing leaders and drives"
@@ -67,7 +67,7 @@ func adviceFor(err error) string {
 		return "write rejected, bucket is being imported: clients must use the old store until \"holdfast admin import switch\" has finished"
 	case kind.Full:
 		return "request failed, out of space: add a drive or delete objects"
-	case kind.Damaged:
+	case kind.Corrupt:
 		return "stored data is corrupt and cannot be reconstructed: check the drives, then restore the object"
 	}
 	return "internal server error: if the error mentions a drive, check it; otherwise please report this line"
@@ -76,41 +76,41 @@ func adviceFor(err error) string {
 // maxFailureLogsPerSecond limits the error-level log lines per failureKey. Further failures are
 // logged at debug level. When drives are full or a group has no quorum, every request fails and is
 // retried, so an unlimited log would fill the disk.
-const failureLines = 10
+const maxFailureLogsPerSecond = 10
 
 // failureKey identifies a class of failures for rate limiting. The number of distinct keys is
 // bounded.
-type failure struct{ operation, advice string }
+type failureKey struct{ operation, message string }
 
 // failureLogLimiter rate-limits log lines per failureKey. It is safe for concurrent use.
-type failures struct {
+type failureLogLimiter struct {
 	mu  sync.Mutex
-	all map[failure]*failureCount
+	all map[failureKey]*failureCount
 }
 
 type failureCount struct {
-	second             int64
-	written, unwritten int // lines written in this second, and suppressed since the last line
+	second              int64
+	written, suppressed int // lines written in this second, and suppressed since the last line
 }
 
 // allow reports whether a failure may be logged, and how many with the same key were suppressed
 // since the last line.
-func (f *failures) take(kind failure, now time.Time) (write bool, unwritten int) {
+func (f *failureLogLimiter) allow(key failureKey, now time.Time) (write bool, suppressed int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	c := f.all[kind]
+	c := f.all[key]
 	if c == nil {
 		c = &failureCount{}
-		f.all[kind] = c
+		f.all[key] = c
 	}
 	if second := now.Unix(); c.second != second {
 		c.second, c.written = second, 0
 	}
-	if c.written == failureLines {
-		c.unwritten++
+	if c.written == maxFailureLogsPerSecond {
+		c.suppressed++
 		return false, 0
 	}
 	c.written++
-	unwritten, c.unwritten = c.unwritten, 0
-	return true, unwritten
+	suppressed, c.suppressed = c.suppressed, 0
+	return true, suppressed
 }

@@ -20,18 +20,18 @@ import (
 	"holdfast/seal"
 )
 
-func showLogging(*object.BucketInfo) (xmlio.Writable, error) { return &logging.Config{}, nil }
+func defaultLogging(*object.BucketInfo) (xmlio.Writable, error) { return &logging.Config{}, nil }
 
 // onPutLogging checks that logs can be delivered to the target bucket of a new logging
 // configuration.
-func changeLogging(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
+func onPutLogging(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
 	config := w.(*logging.Config)
 	if config.Bucket == "" {
 		to.Documents[settingLogging] = nil
 		return nil
 	}
-	of := c.s.logSource(b.Name, b.Owner)
-	d, err := c.s.delivery(c.ctx, config, of, b.Owner, config.Key(of, c.began, c.began, c.id))
+	source := c.s.logSource(b.Name, b.Owner)
+	d, err := c.s.newLogDeliveryCall(c.ctx, config, source, b.Owner, config.Key(source, c.start, c.start, c.id))
 	if err != nil || len(config.Grants) == 0 {
 		return err
 	}
@@ -39,33 +39,33 @@ func changeLogging(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.B
 		if u := &config.Grants[i].User; u.ID != "" {
 			known, ok := grantees{c.s}.ByID(u.ID)
 			if !ok {
-				return kind.About(badArgument("Invalid id"), "ArgumentName", "CanonicalUser/ID", "ArgumentValue", u.ID)
+				return kind.WithDetails(badArgument("Invalid id"), "ArgumentName", "CanonicalUser/ID", "ArgumentValue", u.ID)
 			}
 			*u = known
 		}
 	}
-	to.Documents[settingLogging] = []byte(xmlio.Document(config))
-	r := c.s.rulesOf(d.looked)
+	to.Documents[settingLogging] = []byte(xmlio.Marshal(config))
+	r := c.s.rulesFor(d.cachedBucket)
 	// required for any upload with grants
-	if err := c.permitted(policy.PutObjectAcl, policy.Resource{Bucket: config.Bucket, Key: d.key, BucketOwner: r.account}, r, false, evidence{}); err != nil {
+	if err := c.evaluatePolicies(policy.PutObjectAcl, policy.Resource{Bucket: config.Bucket, Key: d.key, BucketOwner: r.account}, r, false, conditionInput{}); err != nil {
 		return err
 	}
-	if err := r.ownership.CheckSet(); err != nil {
+	if err := r.ownership.CheckACLsEnabled(); err != nil {
 		return err
 	}
-	return r.block.CheckList(&acl.List{Grants: config.Grants})
+	return r.block.CheckACL(&acl.List{Grants: config.Grants})
 }
 
 func (s *Server) logSource(bucket, owner string) logging.Source {
-	return logging.Source{Account: s.account(owner), Region: s.cfg.Region, Bucket: bucket}
+	return logging.Source{Account: s.accountID(owner), Region: s.cfg.Region, Bucket: bucket}
 }
 
 // newLogDeliveryCall returns a synthetic PutObject call from the log delivery service, or an error
 // if the target bucket does not allow it. The call never crosses the network, so policies treat it
 // as a TLS request.
-func (s *Server) delivery(ctx context.Context, config *logging.Config, of logging.Source, owner, key string) (*call, error) {
+func (s *Server) newLogDeliveryCall(ctx context.Context, config *logging.Config, source logging.Source, owner, key string) (*call, error) {
 	r := &http.Request{Method: put, URL: &url.URL{}, Header: http.Header{"Content-Type": {"text/plain"}}, TLS: &tls.ConnectionState{Version: tls.VersionTLS13}}
-	c := &call{s: s, r: r, ctx: ctx, id: requestID(), route: &route{op: opPutObject}, target: target{levelObject, config.Bucket, key}, identity: sigv4.Identity{Anonymous: true}}
+	c := &call{s: s, r: r, ctx: ctx, id: newRequestID(), route: &route{op: opPutObject}, target: target{levelObject, config.Bucket, key}, identity: sigv4.Identity{Anonymous: true}}
 	b, err := c.bucketInfo()
 	switch {
 	case kind.Is(err, kind.NoSuchBucket) || kind.Is(err, kind.InvalidBucketName):
@@ -76,14 +76,14 @@ func (s *Server) delivery(ctx context.Context, config *logging.Config, of loggin
 		return nil, kind.New(kind.InvalidLogTarget, "The owner for the bucket to be logged and the target bucket must be the same.")
 	}
 	account, _ := s.cfg.Directory.Account(owner)
-	c.who = &access.Identity{
+	c.principal = &access.Identity{
 		// so that the bucket owner owns the log objects
 		Principal: policy.Principal{Type: policy.Service, Name: policy.LogDelivery, ID: policy.LogDelivery}, Account: account,
-		Tags: map[string][]string{"aws:sourcearn": {"arn:aws:s3:::" + of.Bucket}, "aws:sourceaccount": {of.Account}},
+		Tags: map[string][]string{"aws:sourcearn": {"arn:aws:s3:::" + source.Bucket}, "aws:sourceaccount": {source.Account}},
 	}
-	own := s.rulesOf(b)
-	granted := own.listsCount() && own.list.TakesLogs()
-	if c.permitted(policy.PutObject, policy.Resource{Bucket: b.Name, Key: key, BucketOwner: own.account}, own, granted, evidence{}) != nil {
+	own := s.rulesFor(b)
+	granted := own.aclsEnabled() && own.acl.AllowsLogDelivery()
+	if c.evaluatePolicies(policy.PutObject, policy.Resource{Bucket: b.Name, Key: key, BucketOwner: own.account}, own, granted, conditionInput{}) != nil {
 		return nil, kind.New(kind.InvalidLogTarget, "You must either provide the necessary permissions to the logging service using a bucket policy or give the log-delivery group WRITE and READ_ACP permissions to the target bucket")
 	}
 	return c, nil
@@ -93,22 +93,22 @@ func (s *Server) delivery(ctx context.Context, config *logging.Config, of loggin
 // encryption, retention, quota, events and replication apply as for any upload. The write itself is
 // not logged, so a bucket can be its own log target.
 func (s *Server) StoreLog(ctx context.Context, b *accesslog.Batch) error {
-	of := s.logSource(b.Bucket, b.Owner)
+	source := s.logSource(b.Bucket, b.Owner)
 	if b.Key == "" {
-		b.Key = b.Config.Key(of, b.Day, s.cfg.Now(), requestID())
+		b.Key = b.Config.Key(source, b.Day, s.cfg.Now(), newRequestID())
 	}
-	c, err := s.delivery(ctx, b.Config, of, b.Owner, b.Key)
+	c, err := s.newLogDeliveryCall(ctx, b.Config, source, b.Owner, b.Key)
 	if err != nil {
 		return err
 	}
-	if err := c.refuseImported(); err != nil {
+	if err := c.rejectIfImporting(); err != nil {
 		return err
 	}
-	a, err := c.attributes()
+	a, err := c.parseAttributes()
 	if err != nil {
 		return err
 	}
-	if a.ACL, err = c.logList(b.Config.Grants); err != nil {
+	if a.ACL, err = c.logObjectACL(b.Config.Grants); err != nil {
 		return err
 	}
 	conf, err := c.bucketEncryption()
@@ -117,14 +117,14 @@ func (s *Server) StoreLog(ctx context.Context, b *accesslog.Batch) error {
 	}
 	sse := bucketSSE(conf)
 	if sse.Method == seal.SSEKMS { // no KMS permission check: the owner chose this key for the whole bucket
-		if sse.KeyID, err = s.cfg.KMSNames.ID(sse.KeyID); err != nil {
+		if sse.KeyID, err = s.cfg.KMSNames.ParseKeyID(sse.KeyID); err != nil {
 			return err
 		}
 	}
-	text := b.Text()
+	text := b.Bytes()
 	_, err = s.cfg.Engine.Put(ctx, object.PutRequest{
 		Bucket: c.bucket, Key: c.key, Body: bytes.NewReader(text), Size: int64(len(text)), SSE: sse, Condition: object.Condition{IfNoneMatch: "*"}, Attributes: a,
-		Events: c.outgoing(c.key, notification.ObjectCreatedPut, ""),
+		Events: c.announceFunc(c.key, notification.ObjectCreatedPut, ""),
 	})
 	if kind.Is(err, kind.PreconditionFailed) { // an earlier attempt succeeded, but its response was lost
 		return nil
@@ -134,21 +134,21 @@ func (s *Server) StoreLog(ctx context.Context, b *accesslog.Batch) error {
 
 // logObjectACL returns the ACL for a log object, or nil for the bucket owner's private ACL. If the
 // bucket no longer allows the grants, they are dropped so that the log is still delivered.
-func (c *call) logList(grants []acl.Grant) ([]byte, error) {
+func (c *call) logObjectACL(grants []acl.Grant) ([]byte, error) {
 	b, err := c.bucketInfo()
 	if err != nil {
 		return nil, err
 	}
-	r := c.s.rulesOf(b)
-	if len(grants) == 0 || !r.listsCount() {
+	r := c.s.rulesFor(b)
+	if len(grants) == 0 || !r.aclsEnabled() {
 		return nil, nil
 	}
-	l, err := c.s.readList(nil, b.Owner)
+	l, err := c.s.parseStoredACL(nil, b.Owner)
 	if err != nil {
 		return nil, err
 	}
-	if l.Add(grants...); r.block.CheckList(l) != nil {
+	if l.Add(grants...); r.block.CheckACL(l) != nil {
 		return nil, nil
 	}
-	return []byte(xmlio.Document(l)), nil
+	return []byte(xmlio.Marshal(l)), nil
 }

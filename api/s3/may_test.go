@@ -3,7 +3,7 @@ package s3
 import "testing"
 
 // The header is returned even if the request is denied, and only to clients that ask for it.
-func TestClientsLearnWhatTheyMay(t *testing.T) {
+func TestAllowedActionsHeader(t *testing.T) {
 	const write = `{"Effect":"Allow","Action":["s3:PutObject","s3:DeleteObject"],"Resource":"arn:aws:s3:::docs/in/*"}`
 	for _, row := range []struct{ statements, target, want string }{
 		{write, "/docs?prefix=in/", "s3:PutObject,s3:DeleteObject"},
@@ -13,13 +13,13 @@ func TestClientsLearnWhatTheyMay(t *testing.T) {
 		{`{"Effect":"Allow","Action":"s3:*","Resource":"*"}`, "/", "s3:CreateBucket"},
 		{`{"Effect":"Allow","Action":"s3:*","Resource":"*"}`, "/docs", "s3:CreateBucket,s3:PutObject,s3:DeleteObject"},
 	} {
-		b := newBench(t, as(userWith(t, `{"Version":"2012-10-17","Statement":[`+row.statements+`]}`))).fill("k")
-		got := b.doAs(&otherCredentials, "GET", row.target, "", headerMay, "s3:CreateBucket,s3:PutObject,s3:DeleteObject,s3:PutObject,s3:Nonsense")
-		if may, there := got.Header[headerMay]; !there || may[0] != row.want {
+		b := newTestServer(t, withOtherIdentity(userWithPolicy(t, `{"Version":"2012-10-17","Statement":[`+row.statements+`]}`))).createDocsBucket("k")
+		got := b.doAs(&otherCredentials, "GET", row.target, "", headerAllowedActions, "s3:CreateBucket,s3:PutObject,s3:DeleteObject,s3:PutObject,s3:Nonsense")
+		if may, there := got.Header[headerAllowedActions]; !there || may[0] != row.want {
 			t.Errorf("%s, %s: %q, want %q", row.statements, row.target, may, row.want)
 		}
-		if got := b.doAs(&otherCredentials, "GET", row.target, ""); len(got.Header[headerMay]) > 0 {
-			t.Errorf("%s: got unrequested header %q", row.target, got.Header[headerMay])
+		if got := b.doAs(&otherCredentials, "GET", row.target, ""); len(got.Header[headerAllowedActions]) > 0 {
+			t.Errorf("%s: got unrequested header %q", row.target, got.Header[headerAllowedActions])
 		}
 	}
 }

@@ -32,7 +32,7 @@ func ignoredMembers() map[string]string {
 
 // rejectedMembers lists body elements that handlers reject as unknown without mentioning them. Each
 // key is a member prefix, and its value is a sample body that contains such a member.
-func refusedMembers() map[string]string {
+func rejectedMembers() map[string]string {
 	const (
 		rule        = "<ReplicationConfiguration><Role>arn:aws:iam::111122223333:role/r</Role><Rule><Status>Enabled</Status><Priority>1</Priority><DeleteMarkerReplication><Status>Disabled</Status></DeleteMarkerReplication>"
 		end         = "</Rule></ReplicationConfiguration>"
@@ -60,18 +60,18 @@ func refusedMembers() map[string]string {
 }
 
 // operationRequests returns the method and target for each operation in rejectedMembers.
-func requestsOf() map[string][2]string {
+func operationRequests() map[string][2]string {
 	return map[string][2]string{
 		"PutBucketReplication": {put, "/docs?replication"}, "PutObjectLockConfiguration": {put, "/docs?object-lock"}, "PutObjectRetention": {put, "/docs/key?retention"},
 		"PutBucketNotificationConfiguration": {put, "/docs?notification"}, "CreateBucket": {put, "/new-bucket"}, "CompleteMultipartUpload": {post, "/docs/key?uploadId=u"},
 	}
 }
 
-func TestUnknownElementsAreRefused(t *testing.T) {
-	b := newBench(t).fill("key")
-	for member, body := range refusedMembers() {
+func TestUnknownElementsAreRejected(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("key")
+	for member, body := range rejectedMembers() {
 		op, _, _ := strings.Cut(member, " ")
-		at := requestsOf()[op]
+		at := operationRequests()[op]
 		sum := md5.Sum([]byte(body)) //nolint:gosec // what S3 asks for
 		r := b.do(at[0], at[1], body, "Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))
 		if code := r.code(); code != "MalformedXML" && code != "InvalidRequest" && code != "NotImplemented" {
@@ -83,7 +83,7 @@ func TestUnknownElementsAreRefused(t *testing.T) {
 // TestAllRequestMembersAreHandled compares the handlers with the S3 API model. Every member that a
 // client can send must be read, rejected, or listed in ignoredMembers. Silently dropping a member
 // would mislead the client.
-func TestEveryMemberOfARequestIsReadOrListed(t *testing.T) {
+func TestAllRequestMembersAreHandled(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("testdata/members.txt")
 	if err != nil {
@@ -96,13 +96,13 @@ func TestEveryMemberOfARequestIsReadOrListed(t *testing.T) {
 		}
 	}
 	x, listed, used := indexSources(t), ignoredMembers(), map[string]bool{}
-	maps.Copy(listed, refusedMembers())
+	maps.Copy(listed, rejectedMembers())
 	checked := 0
 	for _, r := range routeExpressions(t, x) {
-		read := x.from("s3", x.imports[r.decl], r.run, &ast.Ident{Name: "checkHeaders"})
+		read := x.reachableStrings("s3", x.imports[r.decl], r.run, &ast.Ident{Name: "checkHeaders"})
 		for _, m := range members[r.op] {
 			checked++
-			if known(read, r.query, m) {
+			if isMemberRead(read, r.query, m) {
 				continue
 			}
 			covered := false
@@ -128,7 +128,7 @@ func TestEveryMemberOfARequestIsReadOrListed(t *testing.T) {
 
 // isMemberRead reports whether a member's name is among the strings that a handler uses, either
 // whole or in two pieces.
-func known(read map[string]bool, query, member string) bool {
+func isMemberRead(read map[string]bool, query, member string) bool {
 	place, name, _ := strings.Cut(strings.ToLower(member), " ")
 	switch place {
 	case "uri":
@@ -176,9 +176,9 @@ func routeExpressions(t *testing.T, x *sourceIndex) []routeExpression {
 					}
 					switch name := kv.Key.(*ast.Ident).Name; name {
 					case "op":
-						r.op = text(kv.Value)
+						r.op = exprString(kv.Value)
 					case "query", "extraQuery":
-						r.query += " " + text(kv.Value)
+						r.query += " " + exprString(kv.Value)
 					case "run":
 						r.run = kv.Value
 					}
@@ -196,7 +196,7 @@ func routeExpressions(t *testing.T, x *sourceIndex) []routeExpression {
 	return all
 }
 
-func text(e ast.Expr) string {
+func exprString(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.BasicLit:
 		return strings.Trim(e.Value, `"`)

@@ -31,7 +31,7 @@ func (c *call) minioQuery() string {
 // isMinIORequest reports whether the request is for a MinIO-specific API. The path is ambiguous,
 // because a bucket can be named "minio". MinIO clients sign with an empty region, which S3 clients
 // never do. All other requests, including unsigned ones, go to that bucket if it exists.
-func (c *call) forMinIO() bool {
+func (c *call) isMinIORequest() bool {
 	if c.minioQuery() != "" {
 		return true
 	}
@@ -50,19 +50,19 @@ func (c *call) forMinIO() bool {
 
 // serveMinIO forwards MinIO admin API calls to Config.MinIO. For other MinIO APIs it returns an
 // error that points to the alternative, which mc prints.
-func (c *call) answerMinIO() error {
+func (c *call) serveMinIO() error {
 	if name := c.minioQuery(); name != "" {
-		c.route = c.s.router.none // do not log it as an S3 operation
+		c.route = c.s.router.unknown // do not log it as an S3 operation
 		c.r.SetPathValue("bucket", c.bucket)
 		c.r.SetPathValue("call", name)
-		c.other = true
+		c.delegated = true
 		audited.Serve(c.s.cfg.Audit, c.w, c.r, c.s.sourceIP(c.r), c.s.cfg.MinIO)
 		return nil
 	}
 	if c.s.cfg.MinIO != nil && strings.HasPrefix(c.key, "admin/") {
-		c.other = true
+		c.delegated = true
 		audited.Serve(c.s.cfg.Audit, c.w, c.r, c.s.sourceIP(c.r), c.s.cfg.MinIO)
 		return nil
 	}
-	return kind.New(kind.Unbuilt, `This server is Holdfast, which does not implement this MinIO API. Use "holdfast admin"; metrics are at /-/metrics.`)
+	return kind.New(kind.NotImplemented, `This server is Holdfast, which does not implement this MinIO API. Use "holdfast admin"; metrics are at /-/metrics.`)
 }

@@ -7,8 +7,8 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-func TestAPIsOfMinIOAreRefusedWithAHint(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.Domains = []string{"s3.test"} })
+func TestMinIOAPIsRejectedWithHint(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.Domains = []string{"s3.test"} })
 	admin := func(method, target, body string) reply {
 		r := b.request(method, target, body)
 		sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
@@ -35,13 +35,13 @@ func TestAPIsOfMinIOAreRefusedWithAHint(t *testing.T) {
 	b.wantError(404, "NoSuchBucket", b.do("PUT", "/minio/report.txt", "x"))
 
 	// A bucket named "minio" works with any key.
-	b.want(200, b.do("PUT", "/minio", ""))
+	b.wantStatus(200, b.do("PUT", "/minio", ""))
 	for _, key := range []string{"report.txt", "admin/v3/info", "health/live"} {
-		b.want(200, b.do("PUT", "/minio/"+key, key))
-		if got := b.want(200, b.do("GET", "/minio/"+key, "")); got.body != key {
+		b.wantStatus(200, b.do("PUT", "/minio/"+key, key))
+		if got := b.wantStatus(200, b.do("GET", "/minio/"+key, "")); got.body != key {
 			t.Errorf("%s holds %q", key, got.body)
 		}
-		b.want(200, b.do("GET", "/"+key, "", "Host", "minio.s3.test"))
+		b.wantStatus(200, b.do("GET", "/"+key, "", "Host", "minio.s3.test"))
 		b.wantError(403, "AccessDenied", b.send(b.request("GET", "/minio/"+key, "")))
 	}
 	refused()

@@ -7,7 +7,7 @@ import (
 
 // A user who can list only part of a bucket gets the listable prefixes. All other users get the
 // standard AWS response.
-func TestUsersSeeTheirFolders(t *testing.T) {
+func TestListBucketsReturnsListableFolders(t *testing.T) {
 	const object, list = `{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::docs/a b/*"}`, `{"Effect":"Allow","Action":"s3:ListBucket","Resource":"arn:aws:s3:::docs"`
 	for _, row := range []struct{ statements, want string }{
 		{object + "," + list + `,"Condition":{"StringLike":{"s3:prefix":"a b/*"}}}`, "<Folder>a+b%2F</Folder>"},
@@ -15,11 +15,11 @@ func TestUsersSeeTheirFolders(t *testing.T) {
 		{object, ""},
 		{object + "," + list + `,"Condition":{"StringLike":{"s3:prefix":"a b/*"}}},{"Effect":"Allow","Action":"s3:ListAllMyBuckets","Resource":"*"}`, "<Folder>a+b%2F</Folder>"},
 	} {
-		b := newBench(t, as(userWith(t, `{"Version":"2012-10-17","Statement":[`+row.statements+`]}`))).fill("k")
+		b := newTestServer(t, withOtherIdentity(userWithPolicy(t, `{"Version":"2012-10-17","Statement":[`+row.statements+`]}`))).createDocsBucket("k")
 		if plain := b.doAs(&otherCredentials, "GET", "/", "").body; strings.Contains(plain, "<Folder>") {
 			t.Errorf("got folders without requesting them: %s", plain)
 		}
-		got := b.doAs(&otherCredentials, "GET", "/", "", headerMay, "s3:CreateBucket").body
+		got := b.doAs(&otherCredentials, "GET", "/", "", headerAllowedActions, "s3:CreateBucket").body
 		if !strings.Contains(got, "<Name>docs</Name>") || strings.Contains(got, "<Folder>") != (row.want != "") || !strings.Contains(got, row.want) {
 			t.Errorf("%s: %s", row.statements, got)
 		}
@@ -28,7 +28,7 @@ func TestUsersSeeTheirFolders(t *testing.T) {
 
 // Without s3:ListAllMyBuckets, users see only the buckets that their policies cover. The request is
 // denied if there are none, or if a policy explicitly denies it.
-func TestUsersSeeBucketsInReach(t *testing.T) {
+func TestListBucketsFiltersByPolicy(t *testing.T) {
 	const photos = `{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::photos/*"}`
 	for _, row := range []struct{ statements, want string }{
 		{photos, "photos"},
@@ -36,7 +36,7 @@ func TestUsersSeeBucketsInReach(t *testing.T) {
 		{`{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::other/*"}`, ""},
 		{`{"Effect":"Allow","Action":"s3:ListAllMyBuckets","Resource":"*"}`, "docs photos"},
 	} {
-		b := newBench(t, as(userWith(t, `{"Version":"2012-10-17","Statement":[`+row.statements+`]}`))).fill("k")
+		b := newTestServer(t, withOtherIdentity(userWithPolicy(t, `{"Version":"2012-10-17","Statement":[`+row.statements+`]}`))).createDocsBucket("k")
 		if got := b.do("PUT", "/photos", ""); got.StatusCode != 200 {
 			t.Fatal(got.body)
 		}

@@ -11,15 +11,15 @@ import (
 
 // writeOwner writes an owner element for a canonical ID. It uses the bucket owner if the ID is
 // empty or ACLs are disabled.
-func (c *call) owner(x *xmlio.Writer, element, canonical string) {
-	if b, err := c.bucketInfo(); err == nil && (canonical == "" || !c.s.rulesOf(b).listsCount()) {
+func (c *call) writeOwner(x *xmlio.Writer, element, canonical string) {
+	if b, err := c.bucketInfo(); err == nil && (canonical == "" || !c.s.rulesFor(b).aclsEnabled()) {
 		canonical = b.Owner
 	}
 	c.s.writeUser(x, element, canonical)
 }
 
 func (s *Server) writeUser(x *xmlio.Writer, element, canonical string) {
-	u := s.user(canonical)
+	u := s.aclUser(canonical)
 	x.Open(element)
 	x.Elem("ID", u.ID)
 	x.Elem("DisplayName", u.Name)
@@ -29,23 +29,23 @@ func (s *Server) writeUser(x *xmlio.Writer, element, canonical string) {
 // ownerID returns the ID to store for the caller as an owner or initiator. It is "" for the bucket
 // owner.
 func (c *call) ownerID() string {
-	if b, err := c.bucketInfo(); err == nil && b.Owner == c.who.Account.Canonical {
+	if b, err := c.bucketInfo(); err == nil && b.Owner == c.principal.Account.Canonical {
 		return ""
 	}
-	return c.who.Account.Canonical
+	return c.principal.Account.Canonical
 }
 
 // writerID returns the ID to store for the caller as the writer of an object. All sessions of a
 // role share one ID.
-func (c *call) writer() string {
-	switch c.who.Type {
+func (c *call) writerID() string {
+	switch c.principal.Type {
 	case policy.Anonymous:
 		return object.AnonymousWriter
 	case policy.AssumedRole:
-		role, _, _ := strings.Cut(c.who.ID, ":")
+		role, _, _ := strings.Cut(c.principal.ID, ":")
 		return role
 	}
-	return c.who.ID
+	return c.principal.ID
 }
 
 // Headers with which a client states the expected bucket owner and the payer.
@@ -57,12 +57,12 @@ const (
 
 // matchExpectedOwner returns an error unless the header values equal the owner's canonical ID or
 // account ID.
-func (s *Server) expectOwner(said []string, canonical string) error {
-	switch text := strings.Join(said, ","); {
-	case text == canonical || text == s.account(canonical):
+func (s *Server) matchExpectedOwner(values []string, canonical string) error {
+	switch text := strings.Join(values, ","); {
+	case text == canonical || text == s.accountID(canonical):
 		return nil
 	case isHex(text, len(canonical)) || isHex(text, accountDigits) && strings.Trim(text, "0123456789") == "":
-		return plain(kind.AccessDenied)
+		return standardError(kind.AccessDenied)
 	default:
 		return kind.New(kind.InvalidBucketOwner, "The value of the expected bucket owner parameter must be an AWS Account ID... [%s]", text)
 	}
@@ -84,7 +84,7 @@ func (c *call) checkExpectedOwner() error {
 	if err != nil {
 		return err
 	}
-	return c.s.expectOwner(want, b.Owner)
+	return c.s.matchExpectedOwner(want, b.Owner)
 }
 
 // checkSourceOwner enforces the x-amz-source-expected-bucket-owner header of a copy.
@@ -97,5 +97,5 @@ func (c *call) checkSourceOwner(bucket string) error {
 	if err != nil {
 		return err
 	}
-	return c.s.expectOwner(want, b.Owner)
+	return c.s.matchExpectedOwner(want, b.Owner)
 }

@@ -15,21 +15,21 @@ import (
 //
 // In that case the headers that result sets are too late. The early response uses the preview that
 // do reports instead, and does not start until a preview is available.
-func (c *call) patiently(do func(object.PreviewFunc) error, result func(*xmlio.Writer)) error {
-	err := c.await(do)
-	if err != nil && (!c.w.begun || c.w.broken != nil) {
+func (c *call) respondWithKeepAlive(do func(object.PreviewFunc) error, result func(*xmlio.Writer)) error {
+	err := c.runWithKeepAlive(do)
+	if err != nil && (!c.w.started || c.w.writeErr != nil) {
 		return err
 	}
 	x := xmlio.New(smallXMLWriter)
 	defer x.Free()
 	if err != nil {
-		c.err = c.conceal(err)
-		c.errorXML(x, answer(c.err), c.err)
+		c.err = c.hideNotFound(err)
+		c.writeErrorXML(x, toAPIError(c.err), c.err)
 	} else {
 		result(x)
 	}
-	if c.w.begun {
-		_, _ = c.w.Write(x.B[len(xmlio.Head):])
+	if c.w.started {
+		_, _ = c.w.Write(x.B[len(xmlio.Header):])
 		return nil
 	}
 	c.sendXML(http.StatusOK, x)
@@ -37,14 +37,14 @@ func (c *call) patiently(do func(object.PreviewFunc) error, result func(*xmlio.W
 }
 
 // runWithKeepAlive runs do and sends white space periodically until it returns.
-func (c *call) await(do func(object.PreviewFunc) error) (err error) {
+func (c *call) runWithKeepAlive(do func(object.PreviewFunc) error) (err error) {
 	var early earlyHeaders
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		defer func() {
 			if v := recover(); v != nil {
-				err = c.s.panicked(c, v)
+				err = c.s.logPanic(c, v)
 			}
 		}()
 		err = do(early.update)
@@ -58,19 +58,19 @@ func (c *call) await(do func(object.PreviewFunc) error) (err error) {
 		case <-tick.C:
 		}
 		text := " "
-		if !c.w.begun {
+		if !c.w.started {
 			p, ok := early.freeze()
 			if !ok {
 				continue
 			}
 			h := newHeaders(c.w.Header())
-			c.echoVersion(p.VersionID)
-			echoSourceVersion(&h, p.SourceVersionID)
-			c.echoEncryption(&h, p.SSE)
+			c.setVersionHeader(p.VersionID)
+			setSourceVersionHeader(&h, p.SourceVersionID)
+			c.setEncryptionHeaders(&h, p.SSE)
 			c.w.Header()["Content-Type"] = contentXML
-			text = xmlio.Head
+			text = xmlio.Header
 		}
-		if c.w.broken == nil { // after a failed write, the context cancellation will stop the engine
+		if c.w.writeErr == nil { // after a failed write, the context cancellation will stop the engine
 			_, _ = c.w.Write([]byte(text))
 			_ = c.w.control.Flush()
 		}

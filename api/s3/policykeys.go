@@ -16,33 +16,33 @@ const existingTag = "s3:existingobjecttag/"
 
 // policiesUseObjectTags reports whether an applicable policy has a condition on the object's
 // existing tags.
-func (c *call) asksForTags(r *rules) bool {
+func (c *call) policiesUseObjectTags(r *bucketRules) bool {
 	asks := func(p *policy.Policy) bool {
-		return p != nil && slices.ContainsFunc(p.Keys(), func(k string) bool { return strings.HasPrefix(k, existingTag) })
+		return p != nil && slices.ContainsFunc(p.ConditionKeys(), func(k string) bool { return strings.HasPrefix(k, existingTag) })
 	}
-	return asks(r.policy) || slices.ContainsFunc(c.who.Policies, asks) || slices.ContainsFunc(c.who.Session, asks)
+	return asks(r.policy) || slices.ContainsFunc(c.principal.Policies, asks) || slices.ContainsFunc(c.principal.Session, asks)
 }
 
 // conditionInput holds the inputs to condition keys that are not part of the request.
-type evidence struct {
+type conditionInput struct {
 	info  *object.Info // the object, if it was looked up
-	entry *doomed      // the DeleteObjects entry being authorized
+	entry *deleteEntry // the DeleteObjects entry being authorized
 }
 
 // conditionKeys returns the values of the condition keys that the policies use and the action
 // supports. info is the object, if it was looked up.
 func (c *call) conditionKeys(req *policy.Request, p *policy.Policies, info *object.Info) map[string][]string {
-	return c.keysBy(req, p, evidence{info: info})
+	return c.collectConditionKeys(req, p, conditionInput{info: info})
 }
 
-func (c *call) keysBy(req *policy.Request, p *policy.Policies, by evidence) map[string][]string {
+func (c *call) collectConditionKeys(req *policy.Request, p *policy.Policies, input conditionInput) map[string][]string {
 	var keys map[string][]string
 	gather := func(of *policy.Policy) {
-		for _, key := range of.Keys() {
-			if _, done := keys[key]; done || strings.HasPrefix(key, "s3:") && !policy.HasKey(req.Action, key) {
+		for _, key := range of.ConditionKeys() {
+			if _, done := keys[key]; done || strings.HasPrefix(key, "s3:") && !policy.SupportsConditionKey(req.Action, key) {
 				continue
 			}
-			if v := c.conditionKey(key, by); len(v) > 0 {
+			if v := c.conditionKey(key, input); len(v) > 0 {
 				if keys == nil {
 					keys = map[string][]string{}
 				}
@@ -74,7 +74,7 @@ var keyHeaders = map[string]string{
 }
 
 // conditionKey returns the values of a condition key, or nil if the request has none.
-func (c *call) conditionKey(key string, by evidence) []string {
+func (c *call) conditionKey(key string, input conditionInput) []string {
 	if values, ok := c.recordedKeys[key]; ok {
 		return values
 	}
@@ -82,19 +82,19 @@ func (c *call) conditionKey(key string, by evidence) []string {
 		return c.r.Header[header]
 	}
 	if tag, ok := strings.CutPrefix(key, existingTag); ok {
-		if by.info == nil {
+		if input.info == nil {
 			return nil
 		}
-		return tagOf(by.info.Tags, tag)
+		return findStoredTag(input.info.Tags, tag)
 	}
 	if tag, ok := strings.CutPrefix(key, "s3:requestobjecttag/"); ok {
-		return tagOf(c.requestTags(), tag)
+		return findStoredTag(c.requestTags(), tag)
 	}
 	if tag, ok := strings.CutPrefix(key, "s3:buckettag/"); ok {
 		return c.bucketTag(tag)
 	}
 	if strings.HasPrefix(key, "s3:object-lock-") {
-		return c.lockKey(key)
+		return c.lockConditionKey(key)
 	}
 	switch key {
 	case "s3:if-none-match":
@@ -103,39 +103,39 @@ func (c *call) conditionKey(key string, by evidence) []string {
 		if c.route.op != "DeleteObjects" {
 			return c.r.Header[ifMatch]
 		}
-		if by.entry == nil { // the request header does not apply to the entries
+		if input.entry == nil { // the request header does not apply to the entries
 			return nil
 		}
-		return some(by.entry.etag)
+		return sliceIfNotEmpty(input.entry.etag)
 	case "aws:sourceip":
 		return []string{cmp.Or(c.s.sourceIP(c.r), policy.UnknownAddress)}
 	case "aws:securetransport":
 		return []string{strconv.FormatBool(c.s.overTLS(c.r))}
 	case "aws:requestedregion":
-		return some(c.s.cfg.Region)
+		return sliceIfNotEmpty(c.s.cfg.Region)
 	case "s3:versionid":
-		return some(c.version)
+		return sliceIfNotEmpty(c.version)
 	case "s3:prefix", "s3:delimiter", "s3:max-keys":
-		return c.argument(strings.TrimPrefix(key, "s3:"))
+		return c.queryConditionKey(strings.TrimPrefix(key, "s3:"))
 	case "s3:authtype", "s3:signatureversion", "s3:signatureage":
-		return c.signatureKey(key)
+		return c.signatureConditionKey(key)
 	case "s3:tlsversion":
 		return c.tlsVersion()
 	case "kms:viaservice":
 		return []string{"s3." + c.s.cfg.Region + ".amazonaws.com"}
 	case "s3:objectcreationoperation":
-		return c.createsObject()
+		return c.creationConditionKey()
 	case "s3:locationconstraint":
-		return c.locationKey()
+		return c.locationConditionKey()
 	case "s3:x-amz-copy-source":
-		return c.copySourceKey()
+		return c.copySourceConditionKey()
 	case "s3:requestobjecttagkeys":
 		return tagNames(c.requestTags())
 	}
-	return c.who.Tags[key]
+	return c.principal.Tags[key]
 }
 
-func some(v string) []string {
+func sliceIfNotEmpty(v string) []string {
 	if v == "" {
 		return nil
 	}
@@ -143,9 +143,9 @@ func some(v string) []string {
 }
 
 // queryConditionKey returns the value of a condition key that comes from a query parameter.
-func (c *call) argument(name string) []string {
-	if name == "prefix" && c.sought != "" {
-		return []string{c.sought}
+func (c *call) queryConditionKey(name string) []string {
+	if name == "prefix" && c.missingKey != "" {
+		return []string{c.missingKey}
 	}
 	if !c.query.has(name) {
 		return nil
@@ -153,12 +153,12 @@ func (c *call) argument(name string) []string {
 	return []string{c.query.get(name)}
 }
 
-func (c *call) signatureKey(key string) []string {
+func (c *call) signatureConditionKey(key string) []string {
 	switch {
 	case c.identity.Anonymous:
 		return nil
 	case key == "s3:signatureversion":
-		return some(c.identity.Version)
+		return sliceIfNotEmpty(c.identity.Version)
 	case key == "s3:authtype" && c.route.op == "PostObject":
 		return []string{"POST"}
 	case key == "s3:authtype" && c.identity.Presigned:
@@ -169,7 +169,7 @@ func (c *call) signatureKey(key string) []string {
 	case !c.identity.Presigned || c.identity.Signed.IsZero():
 		return nil
 	}
-	return []string{strconv.FormatInt(max(c.came().Sub(c.identity.Signed), 0).Milliseconds(), 10)}
+	return []string{strconv.FormatInt(max(c.requestTime().Sub(c.identity.Signed), 0).Milliseconds(), 10)}
 }
 
 func (c *call) tlsVersion() []string {
@@ -187,7 +187,7 @@ func (c *call) tlsVersion() []string {
 
 // copySourceConditionKey returns the decoded copy source with and without a leading slash, because
 // policies use both forms.
-func (c *call) copySourceKey() []string {
+func (c *call) copySourceConditionKey() []string {
 	if c.r.Header[headerCopySource] == nil {
 		return nil
 	}
@@ -201,7 +201,7 @@ func (c *call) copySourceKey() []string {
 
 // creationConditionKey returns the value of s3:ObjectCreationOperation. Policies that require
 // conditional writes use it to exempt the intermediate steps of a multipart upload.
-func (c *call) createsObject() []string {
+func (c *call) creationConditionKey() []string {
 	switch c.route.op {
 	case "CreateMultipartUpload", "UploadPart", "UploadPartCopy":
 		return []string{"false"}
@@ -214,17 +214,17 @@ func (c *call) createsObject() []string {
 // requestTags returns the tags that the request sets, in their stored encoding.
 func (c *call) requestTags() string {
 	if c.copiesTags() {
-		return c.seeSource().Tags
+		return c.statCopySource().Tags
 	}
 	if c.route.op == "PutObjectTagging" {
-		text, err := c.bodyToDecide(tagging.MaxBytes, claimsOptional)
+		text, err := c.readBodyOnce(tagging.MaxBytes, checksumOptional)
 		if err != nil {
 			return ""
 		}
 		set, _ := tagging.ParseObject(text)
 		return set.Header()
 	}
-	tags, _ := tagsOf(c.r.Header)
+	tags, _ := parseTaggingHeader(c.r.Header)
 	return tags
 }
 
@@ -237,20 +237,20 @@ func (c *call) bucketTag(name string) []string {
 	if err != nil {
 		return nil
 	}
-	return tagIn(set, name)
+	return findTag(set, name)
 }
 
 // findStoredTag returns the value of a tag in a stored tag set. Tag keys are case-sensitive but
 // condition keys are not, so the match ignores case.
-func tagOf(stored, name string) []string {
+func findStoredTag(stored, name string) []string {
 	set, err := tagging.ParseHeader(stored)
 	if err != nil {
 		return nil
 	}
-	return tagIn(set, name)
+	return findTag(set, name)
 }
 
-func tagIn(set tagging.Set, name string) []string {
+func findTag(set tagging.Set, name string) []string {
 	for _, t := range set {
 		if strings.EqualFold(t.Key, name) {
 			return []string{t.Value}

@@ -18,27 +18,27 @@ import (
 // postObject implements browser-based POST uploads. The form fields take the place of the PutObject
 // headers. The request's own headers are dropped, because the signature does not cover them.
 func (c *call) postObject() error {
-	boundary := boundaryOf(c.header("Content-Type"))
+	boundary := parseBoundary(c.header("Content-Type"))
 	if boundary == "" || len(c.r.Header["Authorization"]) > 0 || len(c.query) > 0 {
-		return c.noForm(boundary)
+		return c.rejectInvalidForm(boundary)
 	}
-	if err := c.hold(postMemory); err != nil { // the sender is not authenticated yet
+	if err := c.reserveMemory(postMemory); err != nil { // the sender is not authenticated yet
 		return err
 	}
 	f := newPostForm(c.r.Body, boundary)
-	c.wire.within(c.s.cfg.documentTime)
+	c.body.setTimeLimit(c.s.cfg.documentTime)
 	if err := f.readFields(); err != nil {
 		return err
 	}
-	c.wire.within(0) // no time limit for the file
+	c.body.setTimeLimit(0) // no time limit for the file
 	if _, there := f.fields["key"]; !there {
 		return missingField("key")
 	}
-	if err := f.nameFile(); err != nil {
+	if err := f.expandFilename(); err != nil {
 		return err
 	}
 	if b, there := f.fields["bucket"]; there && b != c.bucket {
-		return againstPolicy("Bucket name does not match.")
+		return policyViolation("Bucket name does not match.")
 	}
 	// always set, so that a policy without a bucket condition fails instead of matching every
 	// bucket
@@ -51,19 +51,19 @@ func (c *call) postObject() error {
 	if c.key == "" {
 		return badArgument("User key must have a length greater than 0.")
 	}
-	if !cleanKey(c.key) {
-		return plain(kind.InvalidURI)
+	if !isValidUTF8(c.key) {
+		return standardError(kind.InvalidURI)
 	}
-	if err := c.takeFields(f); err != nil {
+	if err := c.convertFieldsToHeaders(f); err != nil {
 		return err
 	}
-	if err := c.target.check(); err != nil {
+	if err := c.target.validate(); err != nil {
 		return err
 	}
 	if err := c.checkHeaders(); err != nil {
 		return err
 	}
-	if err := c.authorise(); err != nil {
+	if err := c.authorize(); err != nil {
 		return err
 	}
 	c.authorized = true
@@ -72,17 +72,17 @@ func (c *call) postObject() error {
 
 // rejectInvalidForm handles a POST to a bucket that is not a valid form upload. It authenticates
 // the request normally and then returns an error that describes the problem.
-func (c *call) noForm(boundary string) (err error) {
+func (c *call) rejectInvalidForm(boundary string) (err error) {
 	if c.identity, c.payload, err = c.s.verifier.Verify(c.r); err != nil {
 		return err
 	}
 	if c.identity.Anonymous && boundary == "" {
 		if c.header("Content-Type") != "" { // probably a form with the wrong encoding
-			return plain(kind.PostNoForm)
+			return standardError(kind.PostNoForm)
 		}
-		return plain(kind.AccessDenied)
+		return standardError(kind.AccessDenied)
 	}
-	if err := c.authorise(); err != nil {
+	if err := c.authorize(); err != nil {
 		return err
 	}
 	if err := c.checkHeaders(); err != nil {
@@ -91,14 +91,14 @@ func (c *call) noForm(boundary string) (err error) {
 	if boundary != "" {
 		return badRequest("A form upload is authenticated only by its fields. The request must not have an Authorization header or query parameters.")
 	}
-	return plain(kind.PostNoForm)
+	return standardError(kind.PostNoForm)
 }
 
 func missingField(name string) error {
-	return wrongArgument(name, "", "Bucket POST must contain a field named '%s'.  If it is specified, please check the order of the fields.", name)
+	return invalidArgumentValue(name, "", "Bucket POST must contain a field named '%s'.  If it is specified, please check the order of the fields.", name)
 }
 
-func cleanKey(s string) bool { return strings.ToValidUTF8(s, "") == s }
+func isValidUTF8(s string) bool { return strings.ToValidUTF8(s, "") == s }
 
 // verifyForm authenticates a form and checks it against its policy. A form with neither a policy
 // nor a signature is anonymous.
@@ -108,7 +108,7 @@ func (c *call) verifyForm(f *postForm) (*postPolicy, error) {
 	policy, signed := f.fields["policy"]
 	_, v2 := f.fields["signature"]
 	_, v2Key := f.fields["awsaccesskeyid"]
-	missing := f.missing("X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Signature")
+	missing := f.missingFields("X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Signature")
 	v4 := len(missing) == 0 || len(missing) < 4 && !v2 && !v2Key
 	var err error
 	switch {
@@ -123,7 +123,7 @@ func (c *call) verifyForm(f *postForm) (*postPolicy, error) {
 		c.identity, err = c.s.verifier.VerifyPost(c.ctx, sigv4.Form{Algorithm: get("x-amz-algorithm"), Credential: get("x-amz-credential"),
 			Date: get("x-amz-date"), Signature: get("x-amz-signature"), Token: get("x-amz-security-token"), Policy: policy})
 	case !v2 && !v2Key:
-		return nil, plain(kind.AccessDenied)
+		return nil, standardError(kind.AccessDenied)
 	case !c.s.cfg.PostSignatureV2:
 		return nil, badRequest("The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256.")
 	case !v2:
@@ -148,7 +148,7 @@ var keptHeaders = []string{"User-Agent", "Referer", headerOrigin, "X-Forwarded-P
 
 // convertFieldsToHeaders replaces the request headers with the PutObject headers that correspond to
 // the form fields.
-func (c *call) takeFields(f *postForm) error {
+func (c *call) convertFieldsToHeaders(f *postForm) error {
 	h := http.Header{}
 	for _, name := range keptHeaders {
 		if v := c.r.Header[name]; len(v) > 0 {
@@ -170,11 +170,11 @@ func (c *call) takeFields(f *postForm) error {
 			return badArgument("%s is not a valid form field.", name)
 		case strings.Contains(" x-amz-signature x-amz-credential x-amz-algorithm x-amz-date x-amz-security-token x-amz-content-sha256 ", " "+name+" "):
 			continue // signature fields are not headers, and the payload hash is never verified for a form
-		case strings.HasPrefix(canonical, prefixAmz), isStored(canonical), canonical == "Content-Md5":
+		case strings.HasPrefix(canonical, prefixAmz), isStoredHeader(canonical), canonical == "Content-Md5":
 		default:
 			continue
 		}
-		if !cleanValue(value) {
+		if !validHeaderValue(value) {
 			return badArgument("The field %s contains characters that are not valid in a header.", printable(name))
 		}
 		h[canonical] = []string{value}
@@ -184,7 +184,7 @@ func (c *call) takeFields(f *postForm) error {
 	return nil
 }
 
-func isStored(canonical string) bool {
+func isStoredHeader(canonical string) bool {
 	for _, name := range storedHeaders {
 		if name == canonical {
 			return true
@@ -195,14 +195,14 @@ func isStored(canonical string) bool {
 
 // storeForm stores the form's file as an object.
 func (c *call) storeForm(f *postForm, p *postPolicy) error {
-	a, err := c.attributes()
+	a, err := c.parseAttributes()
 	if err != nil {
 		return err
 	}
-	if err := c.writeEncryption(); err != nil {
+	if err := c.parseWriteEncryption(); err != nil {
 		return err
 	}
-	var u received
+	var u uploadBody
 	if u.md5, err = c.contentMD5(); err != nil {
 		return err
 	}
@@ -210,32 +210,32 @@ func (c *call) storeForm(f *postForm, p *postPolicy) error {
 	if err != nil {
 		return err
 	}
-	whole := false
-	if u.body, u.size, whole, err = f.file(c.r.ContentLength, c.hold, c.releaseHeld); err != nil {
+	complete := false
+	if u.body, u.size, complete, err = f.openFile(c.r.ContentLength, c.reserveMemory, c.releaseMemory); err != nil {
 		return err
 	}
-	if err := p.checkSize(u.size, whole); err != nil {
+	if err := p.checkSize(u.size, complete); err != nil {
 		return err
 	}
 	u.checksum = checksum(nil)
-	if err := checkLockClaims(&a, &u); err != nil {
+	if err := requireChecksumForLock(&a, &u); err != nil {
 		return err
 	}
 	req := object.PutRequest{Bucket: c.bucket, Key: c.key, Body: u.body, Size: u.size, ContentMD5: u.md5,
-		Checksum: u.checksum, Customer: c.customer, SSE: c.sse, Attributes: a, Events: c.outgoing(c.key, notification.ObjectCreatedPost, "")}
+		Checksum: u.checksum, Customer: c.customer, SSE: c.sse, Attributes: a, Events: c.announceFunc(c.key, notification.ObjectCreatedPost, "")}
 	var res object.PutResult
-	if whole {
-		if err = c.arrived(); err == nil {
+	if complete {
+		if err = c.onBodyReceived(); err == nil {
 			res, err = c.s.cfg.Engine.Put(c.ctx, req)
 		}
 	} else {
 		res, err = c.s.cfg.Engine.PutWithTail(c.ctx, req, func() ([]byte, error) {
-			tail, err := f.tail()
+			tail, err := f.readTail()
 			if err == nil {
 				err = p.checkSize(u.size+int64(len(tail)), true)
 			}
 			if err == nil {
-				err = c.arrived()
+				err = c.onBodyReceived()
 			}
 			return tail, err
 		})
@@ -243,16 +243,16 @@ func (c *call) storeForm(f *postForm, p *postPolicy) error {
 	if err != nil {
 		return err
 	}
-	return c.answerForm(f, res)
+	return c.sendFormResponse(f, res)
 }
 
 // sendFormResponse sends the redirect or the status (200, 201 or 204) that the form requested.
-func (c *call) answerForm(f *postForm, res object.PutResult) error {
+func (c *call) sendFormResponse(f *postForm, res object.PutResult) error {
 	h := newHeaders(c.w.Header())
-	h.set("ETag", quote(res.ETag))
-	c.echoVersion(res.VersionID)
-	echoChecksum(&h, res.Checksum)
-	c.echoEncryption(&h, c.sse)
+	h.set("ETag", quoteETag(res.ETag))
+	c.setVersionHeader(res.VersionID)
+	setChecksumHeaders(&h, res.Checksum)
+	c.setEncryptionHeaders(&h, c.sse)
 	location := "http"
 	if c.secure {
 		location = "https"
@@ -260,7 +260,7 @@ func (c *call) answerForm(f *postForm, res object.PutResult) error {
 	location += "://" + c.r.Host + (&url.URL{Path: strings.TrimSuffix(c.r.URL.Path, "/") + "/" + c.key}).EscapedPath()
 	redirect := f.fields["success_action_redirect"]
 	redirect = cmp.Or(redirect, f.fields["redirect"])
-	if to := redirectTo(redirect, c.bucket, c.key, res.ETag); to != "" {
+	if to := redirectURL(redirect, c.bucket, c.key, res.ETag); to != "" {
 		h.set("Location", to)
 		c.sendEmpty(http.StatusSeeOther)
 		return nil
@@ -276,7 +276,7 @@ func (c *call) answerForm(f *postForm, res object.PutResult) error {
 		x.Elem("Location", location)
 		x.Elem("Bucket", c.bucket)
 		x.Elem("Key", c.key)
-		x.Elem("ETag", quote(res.ETag))
+		x.Elem("ETag", quoteETag(res.ETag))
 		x.Close("PostResponse")
 		c.sendXML(http.StatusCreated, x)
 	default:
@@ -287,7 +287,7 @@ func (c *call) answerForm(f *postForm, res object.PutResult) error {
 
 // redirectURL appends the bucket, key and ETag to the query of page. It returns "" if page is not
 // an absolute HTTP or HTTPS URL.
-func redirectTo(page, bucket, key, etag string) string {
+func redirectURL(page, bucket, key, etag string) string {
 	u, err := url.Parse(page)
 	if err != nil || !u.IsAbs() || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return ""
@@ -295,6 +295,6 @@ func redirectTo(page, bucket, key, etag string) string {
 	if u.RawQuery != "" {
 		u.RawQuery += "&"
 	}
-	u.RawQuery += "bucket=" + url.QueryEscape(bucket) + "&key=" + url.QueryEscape(key) + "&etag=" + url.QueryEscape(quote(etag))
+	u.RawQuery += "bucket=" + url.QueryEscape(bucket) + "&key=" + url.QueryEscape(key) + "&etag=" + url.QueryEscape(quoteETag(etag))
 	return u.String()
 }

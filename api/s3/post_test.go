@@ -98,15 +98,15 @@ func (f *browserForm) body() (string, string) {
 	return b.String(), w.FormDataContentType()
 }
 
-func (b *bench) post(f *browserForm, pairs ...string) reply {
+func (b *testServer) post(f *browserForm, pairs ...string) reply {
 	b.t.Helper()
 	body, typ := f.body()
 	return b.send(b.request("POST", "/docs", body, append(pairs, "Content-Type", typ)...))
 }
 
-func TestPostObjectStoresWhatItsPolicyAllows(t *testing.T) {
-	b := newBench(t).fill()
-	r := b.want(204, b.post(newBrowserForm()))
+func TestPostObject(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
+	r := b.wantStatus(204, b.post(newBrowserForm()))
 	o := b.engine.objects["docs/up/C:\\pictures\\cat.jpg"]
 	if o != nil {
 		t.Fatal("the browser's path is in the key")
@@ -115,35 +115,35 @@ func TestPostObjectStoresWhatItsPolicyAllows(t *testing.T) {
 	if o == nil || string(o.data) != "the bytes" || o.Headers["Content-Type"] != "image/jpeg" || o.Metadata["color"] != "red" {
 		t.Fatalf("stored %+v", o)
 	}
-	if r.Header.Get("Location") != b.http.URL+"/docs/up/cat.jpg" || r.Header.Get("ETag") != quote(o.ETag) {
+	if r.Header.Get("Location") != b.http.URL+"/docs/up/cat.jpg" || r.Header.Get("ETag") != quoteETag(o.ETag) {
 		t.Fatalf("answered %v", r.Header)
 	}
 	f := newBrowserForm()
 	f.set("success_action_status", "201")
 	f.conditions = append(f.conditions, []any{"starts-with", "$success_action_status", ""})
-	if r := b.want(201, b.post(f)); !strings.Contains(r.body, "<Key>up/cat.jpg</Key>") {
+	if r := b.wantStatus(201, b.post(f)); !strings.Contains(r.body, "<Key>up/cat.jpg</Key>") {
 		t.Fatal(r.body)
 	}
 	f = newBrowserForm()
 	f.set("success_action_redirect", "https://example.org/done?a=b")
 	f.conditions = append(f.conditions, []any{"starts-with", "$success_action_redirect", "https://example.org/"})
 	b.http.Client().CheckRedirect = noRedirect
-	if r := b.want(303, b.post(f)); !strings.HasPrefix(r.Header.Get("Location"), "https://example.org/done?a=b&bucket=docs&key=up%2Fcat.jpg&etag=%22") {
+	if r := b.wantStatus(303, b.post(f)); !strings.HasPrefix(r.Header.Get("Location"), "https://example.org/done?a=b&bucket=docs&key=up%2Fcat.jpg&etag=%22") {
 		t.Fatal(r.Header)
 	}
 }
 
 // Fields after the file, typically the submit button, are ignored for every file size.
-func TestPostObjectIgnoresFieldsBehindTheFile(t *testing.T) {
+func TestPostObjectIgnoresFieldsAfterFile(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	b := newBench(t).fill()
-	for _, size := range []int{0, 11, postAhead, postAhead + 1, postAhead + maxPostBehind, postAhead + maxPostBehind + 500, 3 << 20} {
+	b := newTestServer(t).createDocsBucket()
+	for _, size := range []int{0, 11, postReadAhead, postReadAhead + 1, postReadAhead + maxPostTrailing, postReadAhead + maxPostTrailing + 500, 3 << 20} {
 		for _, after := range []string{"", "Upload", strings.Repeat("x", 60_000)} {
 			f := newBrowserForm()
 			f.conditions[5] = []any{"content-length-range", size, size}
 			f.file, f.after = bytes.Repeat([]byte("\r\n--\r\nno boundary"), 1+size/16)[:size], after
-			b.want(204, b.post(f))
+			b.wantStatus(204, b.post(f))
 			if o := b.engine.objects["docs/up/cat.jpg"]; !bytes.Equal(o.data, f.file) {
 				t.Fatalf("file of %d bytes with %d trailing bytes: stored %d", size, len(after), len(o.data))
 			}
@@ -151,7 +151,7 @@ func TestPostObjectIgnoresFieldsBehindTheFile(t *testing.T) {
 		}
 	}
 	f := newBrowserForm()
-	f.file, f.after = make([]byte, 3<<20), strings.Repeat("x", maxPostBehind)
+	f.file, f.after = make([]byte, 3<<20), strings.Repeat("x", maxPostTrailing)
 	b.wantError(400, "MalformedPOSTRequest", b.post(f))
 	f.after = ""
 	f.conditions[5] = []any{"content-length-range", 0, 3<<20 - 1}
@@ -167,13 +167,13 @@ func TestPostObjectIgnoresFieldsBehindTheFile(t *testing.T) {
 }
 
 // ${filename} is expanded in every field before the policy is checked.
-func TestPostObjectNamesTheFileInAllFields(t *testing.T) {
-	b := newBench(t).fill()
+func TestPostObjectExpandsFilename(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	f := newBrowserForm()
 	f.set("x-amz-meta-color", "red ${filename}, ${filename}")
 	f.set("Content-Disposition", `attachment; filename="${filename}"`)
 	f.conditions = append(f.conditions, []any{"eq", "$Content-Disposition", `attachment; filename="cat.jpg"`})
-	b.want(204, b.post(f))
+	b.wantStatus(204, b.post(f))
 	o := b.engine.objects["docs/up/cat.jpg"]
 	if o.Metadata["color"] != "red cat.jpg, cat.jpg" || o.Headers["Content-Disposition"] != `attachment; filename="cat.jpg"` {
 		t.Errorf("stored %v, %v", o.Metadata, o.Headers)
@@ -184,10 +184,10 @@ func TestPostObjectNamesTheFileInAllFields(t *testing.T) {
 }
 
 func TestPostObjectJoinsRepeatedFields(t *testing.T) {
-	b := newBench(t).fill()
+	b := newTestServer(t).createDocsBucket()
 	f := newBrowserForm()
 	f.fields = append(f.fields, [2]string{"X-Amz-Meta-Color", "blue"})
-	b.want(204, b.post(f))
+	b.wantStatus(204, b.post(f))
 	if o := b.engine.objects["docs/up/cat.jpg"]; o.Metadata["color"] != "red,blue" {
 		t.Errorf("stored %v", o.Metadata)
 	}
@@ -195,8 +195,8 @@ func TestPostObjectJoinsRepeatedFields(t *testing.T) {
 
 // Each case violates one condition or forges one field. The form must fail with the same error as
 // on AWS, and nothing may be stored.
-func TestAttack_A7_AFormIsHeldAgainstItsPolicy(t *testing.T) {
-	b := newBench(t).fill()
+func TestAttack_A7_FormPolicyIsEnforced(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	for _, c := range []struct {
 		name   string
 		change func(f *browserForm)
@@ -222,7 +222,7 @@ func TestAttack_A7_AFormIsHeldAgainstItsPolicy(t *testing.T) {
 		{"signature", func(f *browserForm) {
 			f.unsigned = true
 			f.set("policy", f.policy())
-			f.set("x-amz-signature", flip(signPolicy(f.policy()), 9))
+			f.set("x-amz-signature", flipHexDigit(signPolicy(f.policy()), 9))
 		}, 403, "SignatureDoesNotMatch"},
 		{"unknown key", func(f *browserForm) { f.set("x-amz-credential", "AKIANOBODY/"+testScope) }, 403, "SignatureDoesNotMatch"},
 		{"another day", func(f *browserForm) { f.set("x-amz-date", "20261121T103000Z") }, 400, "AuthorizationQueryParametersError"},
@@ -256,7 +256,7 @@ func TestAttack_A7_AFormIsHeldAgainstItsPolicy(t *testing.T) {
 		}
 	}
 	// The request's own headers are ignored.
-	b.want(204, b.post(newBrowserForm(), "X-Amz-Acl", "public-read", "X-Amz-Meta-More", "x"))
+	b.wantStatus(204, b.post(newBrowserForm(), "X-Amz-Acl", "public-read", "X-Amz-Meta-More", "x"))
 	if m := b.engine.objects["docs/up/cat.jpg"].Metadata; len(m) != 1 {
 		t.Fatalf("metadata by headers: %v", m)
 	}
@@ -271,9 +271,9 @@ func TestPostSignatureV2IsOffByDefault(t *testing.T) {
 	h := hmac.New(sha1.New, []byte(testCredentials.SecretKey))
 	h.Write([]byte(f.policy()))
 	f.set("signature", base64.StdEncoding.EncodeToString(h.Sum(nil)))
-	newBench(t).fill().wantError(400, "InvalidRequest", newBench(t).fill().post(f))
-	b := newBench(t, func(c *Config) { c.PostSignatureV2 = true }).fill()
-	b.want(204, b.post(f))
+	newTestServer(t).createDocsBucket().wantError(400, "InvalidRequest", newTestServer(t).createDocsBucket().post(f))
+	b := newTestServer(t, func(c *Config) { c.PostSignatureV2 = true }).createDocsBucket()
+	b.wantStatus(204, b.post(f))
 	f.set("signature", base64.StdEncoding.EncodeToString(make([]byte, 20)))
 	b.wantError(403, "SignatureDoesNotMatch", b.post(f))
 	f.set("AWSAccessKeyId", "nobody")
@@ -290,7 +290,7 @@ func FuzzPostForm(f *testing.F) {
 		if p.readFields() != nil {
 			return
 		}
-		r, n, whole, err := p.file(int64(len(body)), func(int64) error { return nil }, func() {})
+		r, n, whole, err := p.openFile(int64(len(body)), func(int64) error { return nil }, func() {})
 		if err != nil {
 			return
 		}

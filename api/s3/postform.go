@@ -15,14 +15,14 @@ import (
 
 // Limits for browser POST forms.
 const (
-	maxPostFields  = 20 << 10 // total size of field names and values before the file, as on AWS
-	maxPostHead    = 64 << 10 // bytes before the file, including boundaries and part headers
-	maxPostCount   = 256      // number of fields
-	maxPostLine    = 8 << 10  // length of a part header line
-	postBuffer     = 16 << 10
-	postAhead      = 1 << 20  // files up to this size are buffered to determine their length
-	maxPostBehind  = 64 << 10 // bytes allowed after a file larger than postReadAhead
-	maxBoundaryLen = 70       // RFC 2046
+	maxPostFields   = 20 << 10 // total size of field names and values before the file, as on AWS
+	maxPostHead     = 64 << 10 // bytes before the file, including boundaries and part headers
+	maxPostCount    = 256      // number of fields
+	maxPostLine     = 8 << 10  // length of a part header line
+	postBuffer      = 16 << 10
+	postReadAhead   = 1 << 20  // files up to this size are buffered to determine their length
+	maxPostTrailing = 64 << 10 // bytes allowed after a file larger than postReadAhead
+	maxBoundaryLen  = 70       // RFC 2046
 	// postMemory is the memory needed to parse a form up to its file: the buffer, one line and two
 	// copies of the fields.
 	postMemory = postBuffer + maxPostLine + 2*maxPostFields
@@ -49,7 +49,7 @@ func (c *countingReader) Read(p []byte) (int, error) {
 	if c.limit >= 0 {
 		left := c.limit - c.n
 		if left <= 0 {
-			return 0, plain(kind.PostFieldsTooLarge)
+			return 0, standardError(kind.PostFieldsTooLarge)
 		}
 		p = p[:min(int64(len(p)), left)]
 	}
@@ -60,7 +60,7 @@ func (c *countingReader) Read(p []byte) (int, error) {
 
 // parseBoundary returns the boundary of a multipart/form-data content type, or "" for any other
 // type.
-func boundaryOf(contentType string) string {
+func parseBoundary(contentType string) string {
 	typ, params, err := mime.ParseMediaType(contentType)
 	if b := params["boundary"]; err == nil && typ == "multipart/form-data" && len(b) <= maxBoundaryLen {
 		return b
@@ -75,16 +75,16 @@ func newPostForm(r io.Reader, boundary string) *postForm {
 
 // readFields reads the form up to the first byte of the file.
 func (f *postForm) readFields() error {
-	line, err := f.line()
+	line, err := f.readLine()
 	if err != nil {
 		return err
 	}
 	if line != string(f.delim[2:]) {
-		return plain(kind.MalformedPost)
+		return standardError(kind.MalformedPost)
 	}
 	size := 0
 	for range maxPostCount {
-		name, err := f.partHead()
+		name, err := f.readPartHeader()
 		if err != nil {
 			return err
 		}
@@ -99,31 +99,31 @@ func (f *postForm) readFields() error {
 			return err
 		}
 		if size += len(name) + len(value); size > maxPostFields {
-			return plain(kind.PostFieldsTooLarge)
+			return standardError(kind.PostFieldsTooLarge)
 		}
 		if before, twice := f.fields[lower]; twice { // join the values, as for a repeated header
 			value = append([]byte(before+","), value...)
 		}
 		f.fields[lower] = string(value)
-		last, err := f.delimiter()
+		last, err := f.readDelimiter()
 		if err != nil {
 			return err
 		}
 		if last {
-			return plain(kind.PostFileCount)
+			return standardError(kind.PostFileCount)
 		}
 	}
-	return plain(kind.PostFieldsTooLarge)
+	return standardError(kind.PostFieldsTooLarge)
 }
 
 // readLine reads a line and strips the trailing CRLF.
-func (f *postForm) line() (string, error) {
+func (f *postForm) readLine() (string, error) {
 	b, err := f.br.ReadSlice('\n')
 	if err != nil {
 		return "", formError(err)
 	}
 	if len(b) > maxPostLine || !bytes.HasSuffix(b, []byte("\r\n")) {
-		return "", plain(kind.MalformedPost)
+		return "", standardError(kind.MalformedPost)
 	}
 	return string(b[:len(b)-2]), nil
 }
@@ -131,16 +131,16 @@ func (f *postForm) line() (string, error) {
 // formError converts a parse failure to the corresponding S3 error.
 func formError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, bufio.ErrBufferFull) {
-		return plain(kind.MalformedPost)
+		return standardError(kind.MalformedPost)
 	}
 	return err
 }
 
 // readPartHeader reads the header lines of a part and returns its field name.
-func (f *postForm) partHead() (string, error) {
+func (f *postForm) readPartHeader() (string, error) {
 	var name string
 	for {
-		line, err := f.line()
+		line, err := f.readLine()
 		if err != nil {
 			return "", err
 		}
@@ -149,19 +149,19 @@ func (f *postForm) partHead() (string, error) {
 		}
 		header, value, ok := strings.Cut(line, ":")
 		if !ok {
-			return "", plain(kind.MalformedPost)
+			return "", standardError(kind.MalformedPost)
 		}
 		if !strings.EqualFold(header, "Content-Disposition") {
 			continue
 		}
 		typ, params, err := mime.ParseMediaType(strings.TrimSpace(value))
 		if err != nil || typ != "form-data" || name != "" {
-			return "", plain(kind.MalformedPost)
+			return "", standardError(kind.MalformedPost)
 		}
 		name, f.name = params["name"], params["filename"]
 	}
 	if name == "" {
-		return "", plain(kind.MalformedPost)
+		return "", standardError(kind.MalformedPost)
 	}
 	return name, nil
 }
@@ -176,7 +176,7 @@ func (f *postForm) Read(p []byte) (int, error) {
 	}
 	b, err := f.br.Peek(max(len(f.delim), f.br.Buffered()))
 	if err != nil {
-		return 0, f.cut(err)
+		return 0, f.truncationError(err)
 	}
 	n := bytes.Index(b, f.delim)
 	switch {
@@ -192,15 +192,15 @@ func (f *postForm) Read(p []byte) (int, error) {
 }
 
 // truncationError converts an EOF inside a part to kind.MalformedPost.
-func (f *postForm) cut(err error) error {
+func (f *postForm) truncationError(err error) error {
 	if errors.Is(err, io.EOF) {
-		return plain(kind.MalformedPost)
+		return standardError(kind.MalformedPost)
 	}
 	return err
 }
 
 // readDelimiter consumes the delimiter after a part and reports whether it ends the form.
-func (f *postForm) delimiter() (last bool, err error) {
+func (f *postForm) readDelimiter() (last bool, err error) {
 	if _, err := f.br.Discard(len(f.delim)); err != nil {
 		return false, formError(err)
 	}
@@ -211,7 +211,7 @@ func (f *postForm) delimiter() (last bool, err error) {
 	case string(b) == "--":
 		return true, nil
 	case string(b) != "\r\n":
-		return false, plain(kind.MalformedPost)
+		return false, standardError(kind.MalformedPost)
 	}
 	_, _ = f.br.Discard(2)
 	return false, nil
@@ -224,69 +224,69 @@ func (f *postForm) delimiter() (last bool, err error) {
 //
 // reserve is called to wait for the memory of the read-ahead buffer. For a larger file, release is
 // called once that buffer has been consumed.
-func (f *postForm) file(contentLength int64, hold func(int64) error, release func()) (r io.Reader, size int64, whole bool, err error) {
+func (f *postForm) openFile(contentLength int64, reserve func(int64) error, release func()) (r io.Reader, size int64, complete bool, err error) {
 	start := f.src.n - int64(f.br.Buffered())
-	room := int64(postAhead + 1 + bytes.MinRead)
+	capacity := int64(postReadAhead + 1 + bytes.MinRead)
 	if contentLength >= 0 {
-		room = min(room, max(0, contentLength-start)+bytes.MinRead)
+		capacity = min(capacity, max(0, contentLength-start)+bytes.MinRead)
 	}
-	if err := hold(room); err != nil {
+	if err := reserve(capacity); err != nil {
 		return nil, 0, false, err
 	}
-	ahead := bytes.NewBuffer(make([]byte, 0, room))
-	n, err := io.CopyN(ahead, f, postAhead+1)
+	ahead := bytes.NewBuffer(make([]byte, 0, capacity))
+	n, err := io.CopyN(ahead, f, postReadAhead+1)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, 0, false, err
 	}
-	if n <= postAhead {
+	if n <= postReadAhead {
 		return ahead, n, true, nil
 	}
 	if contentLength < 0 {
-		return nil, 0, false, plain(kind.MissingContentLength)
+		return nil, 0, false, standardError(kind.MissingContentLength)
 	}
-	size = max(n, contentLength-start-maxPostBehind)
-	return &sureReader{r: io.MultiReader(&lastReader{ahead, release}, f), left: size}, size, false, nil
+	size = max(n, contentLength-start-maxPostTrailing)
+	return &exactReader{r: io.MultiReader(&notifyingReader{ahead, release}, f), left: size}, size, false, nil
 }
 
 // notifyingReader calls onDone when the underlying reader is exhausted.
-type lastReader struct {
+type notifyingReader struct {
 	io.Reader
-	ended func()
+	onDone func()
 }
 
-func (l *lastReader) Read(p []byte) (int, error) {
+func (l *notifyingReader) Read(p []byte) (int, error) {
 	n, err := l.Reader.Read(p)
 	if err != nil {
 		l.Reader = http.NoBody // let the buffer be garbage collected
-		l.ended()
+		l.onDone()
 	}
 	return n, err
 }
 
 // readTail returns the rest of the file after the reader from openFile is exhausted. Fields after
 // the file are ignored.
-func (f *postForm) tail() ([]byte, error) {
-	b, err := io.ReadAll(io.LimitReader(f, maxPostBehind+1))
-	if err == nil && len(b) > maxPostBehind { // the body is longer than its declared length
-		err = plain(kind.MalformedPost)
+func (f *postForm) readTail() ([]byte, error) {
+	b, err := io.ReadAll(io.LimitReader(f, maxPostTrailing+1))
+	if err == nil && len(b) > maxPostTrailing { // the body is longer than its declared length
+		err = standardError(kind.MalformedPost)
 	}
 	return b, err
 }
 
 // exactReader reads a fixed-length prefix of the file. An early EOF means that too much data
 // follows the file.
-type sureReader struct {
+type exactReader struct {
 	r    io.Reader
 	left int64
 }
 
-func (s *sureReader) Read(p []byte) (int, error) {
+func (s *exactReader) Read(p []byte) (int, error) {
 	if s.left == 0 {
 		return 0, io.EOF
 	}
 	n, err := s.r.Read(p[:min(int64(len(p)), s.left)])
 	if s.left -= int64(n); errors.Is(err, io.EOF) && s.left > 0 {
-		err = kind.New(kind.MalformedPost, "The body of your POST request has more than %d bytes after the file.", maxPostBehind)
+		err = kind.New(kind.MalformedPost, "The body of your POST request has more than %d bytes after the file.", maxPostTrailing)
 	}
 	return n, err
 }
@@ -295,13 +295,13 @@ const fileVariable = "${filename}"
 
 // expandFilename replaces ${filename} in all fields. Some browsers send a full path, so only the
 // last element is used.
-func (f *postForm) nameFile() error {
+func (f *postForm) expandFilename() error {
 	name := f.name[strings.LastIndexAny(f.name, `/\`)+1:]
 	size := 0
 	for field, value := range f.fields {
 		n := strings.Count(value, fileVariable)
 		if size += len(value) + n*(len(name)-len(fileVariable)); size > maxPostFields {
-			return plain(kind.PostFieldsTooLarge)
+			return standardError(kind.PostFieldsTooLarge)
 		}
 		if n > 0 {
 			f.fields[field] = strings.ReplaceAll(value, fileVariable, name)
@@ -311,7 +311,7 @@ func (f *postForm) nameFile() error {
 }
 
 // missingFields returns the names that the form has no field for.
-func (f *postForm) missing(names ...string) []string {
+func (f *postForm) missingFields(names ...string) []string {
 	return slices.DeleteFunc(names, func(name string) bool {
 		_, there := f.fields[strings.ToLower(name)]
 		return there

@@ -15,17 +15,17 @@ import (
 // postPolicy is the policy document of a browser POST upload. It restricts the form's fields and
 // has an expiration time.
 type postPolicy struct {
-	expires    time.Time
-	conditions []postCondition
-	ranged     bool // the policy has a content-length-range
-	min, max   int64
+	expires        time.Time
+	conditions     []postCondition
+	hasLengthRange bool // the policy has a content-length-range
+	min, max       int64
 }
 
 // postCondition requires a field to equal a value or to start with it.
 type postCondition struct {
-	field, value string // field is in lower case
-	prefix       bool
-	broken       []string // original text of a condition that can never match
+	field, value  string // field is in lower case
+	prefix        bool
+	unsatisfiable []string // original text of a condition that can never match
 }
 
 const (
@@ -37,7 +37,7 @@ func invalidPolicy(format string, args ...any) error {
 	return kind.New(kind.InvalidPolicyDocument, "Invalid Policy: "+format, args...)
 }
 
-func againstPolicy(format string, args ...any) error {
+func policyViolation(format string, args ...any) error {
 	return kind.New(kind.AccessDenied, "Invalid according to Policy: "+format, args...)
 }
 
@@ -58,7 +58,7 @@ func parsePostPolicy(text string) (*postPolicy, error) {
 		}
 	}
 	p := &postPolicy{}
-	if p.expires, err = policyExpiry(doc["expiration"]); err != nil {
+	if p.expires, err = parsePolicyExpiry(doc["expiration"]); err != nil {
 		return nil, err
 	}
 	list, there := doc["conditions"]
@@ -70,14 +70,14 @@ func parsePostPolicy(text string) (*postPolicy, error) {
 		return nil, invalidPolicy("Invalid 'conditions' value: must be a List.")
 	}
 	for _, c := range conditions {
-		if err := p.add(c); err != nil {
+		if err := p.addCondition(c); err != nil {
 			return nil, err
 		}
 	}
 	return p, nil
 }
 
-func policyExpiry(raw json.RawMessage) (time.Time, error) {
+func parsePolicyExpiry(raw json.RawMessage) (time.Time, error) {
 	if raw == nil {
 		return time.Time{}, invalidPolicy("Policy missing expiration.")
 	}
@@ -91,7 +91,7 @@ func policyExpiry(raw json.RawMessage) (time.Time, error) {
 }
 
 // addCondition parses one condition: {"field": "value"} or ["operator", a, b].
-func (p *postPolicy) add(raw json.RawMessage) error {
+func (p *postPolicy) addCondition(raw json.RawMessage) error {
 	var simple map[string]json.RawMessage
 	if json.Unmarshal(raw, &simple) == nil {
 		return p.addSimple(simple)
@@ -112,21 +112,21 @@ func (p *postPolicy) add(raw json.RawMessage) error {
 		}
 		name, ok := strings.CutPrefix(field, "$")
 		if !ok {
-			p.addBroken(operator, field, value)
+			p.addUnsatisfiable(operator, field, value)
 			return nil
 		}
 		p.conditions = append(p.conditions, postCondition{field: strings.ToLower(name), value: value, prefix: operator == "starts-with"})
 	case "content-length-range":
-		low, ok1 := policyNumber(list[1])
-		high, ok2 := policyNumber(list[2])
+		low, ok1 := parsePolicyNumber(list[1])
+		high, ok2 := parsePolicyNumber(list[2])
 		if !ok1 || !ok2 {
-			p.addBroken(operator, strings.Trim(string(list[1]), `"`), strings.Trim(string(list[2]), `"`))
+			p.addUnsatisfiable(operator, strings.Trim(string(list[1]), `"`), strings.Trim(string(list[2]), `"`))
 			return nil
 		}
-		if p.ranged { // multiple ranges are intersected
+		if p.hasLengthRange { // multiple ranges are intersected
 			low, high = max(low, p.min), min(high, p.max)
 		}
-		p.ranged, p.min, p.max = true, low, high
+		p.hasLengthRange, p.min, p.max = true, low, high
 	default:
 		return invalidPolicy("Invalid Condition: unknown operation '%s'.", printable(operator))
 	}
@@ -135,8 +135,8 @@ func (p *postPolicy) add(raw json.RawMessage) error {
 
 // addUnsatisfiable adds a malformed condition that never matches. As on AWS, it is reported as a
 // failed condition and not as a parse error.
-func (p *postPolicy) addBroken(words ...string) {
-	p.conditions = append(p.conditions, postCondition{broken: words})
+func (p *postPolicy) addUnsatisfiable(words ...string) {
+	p.conditions = append(p.conditions, postCondition{unsatisfiable: words})
 }
 
 func (p *postPolicy) addSimple(simple map[string]json.RawMessage) error {
@@ -154,7 +154,7 @@ func (p *postPolicy) addSimple(simple map[string]json.RawMessage) error {
 }
 
 // parsePolicyNumber parses a non-negative integer, which some tools encode as a string.
-func policyNumber(raw json.RawMessage) (int64, bool) {
+func parsePolicyNumber(raw json.RawMessage) (int64, bool) {
 	n, err := strconv.ParseInt(strings.Trim(string(raw), `"`), 10, 64)
 	return n, err == nil && n >= 0
 }
@@ -162,39 +162,39 @@ func policyNumber(raw json.RawMessage) (int64, bool) {
 // check validates the form fields against the policy. The keys of fields are in lower case.
 func (p *postPolicy) check(fields map[string]string, now time.Time) error {
 	if !now.Before(p.expires) {
-		return againstPolicy("Policy expired.")
+		return policyViolation("Policy expired.")
 	}
 	for _, c := range p.conditions {
-		if !c.holds(fields[c.field]) {
-			return againstPolicy("Policy Condition failed: %s", c)
+		if !c.matches(fields[c.field]) {
+			return policyViolation("Policy Condition failed: %s", c)
 		}
 	}
 	var extra []string
 	for name := range fields {
-		if !exemptField(name) && !slices.ContainsFunc(p.conditions, func(c postCondition) bool { return c.field == name }) {
+		if !isExemptField(name) && !slices.ContainsFunc(p.conditions, func(c postCondition) bool { return c.field == name }) {
 			extra = append(extra, printable(name))
 		}
 	}
 	if len(extra) > 0 {
 		slices.Sort(extra)
-		return againstPolicy("Extra input fields: %s", strings.Join(extra, ", "))
+		return policyViolation("Extra input fields: %s", strings.Join(extra, ", "))
 	}
 	return nil
 }
 
 // matches reports whether value satisfies the condition. As on AWS, starts-with on Content-Type
 // must match every element of a comma-separated list.
-func (c postCondition) holds(have string) bool {
-	if c.broken != nil {
+func (c postCondition) matches(value string) bool {
+	if c.unsatisfiable != nil {
 		return false
 	}
 	if !c.prefix {
-		return have == c.value
+		return value == c.value
 	}
 	if c.field != "content-type" {
-		return strings.HasPrefix(have, c.value)
+		return strings.HasPrefix(value, c.value)
 	}
-	for one := range strings.SplitSeq(have, ",") {
+	for one := range strings.SplitSeq(value, ",") {
 		if !strings.HasPrefix(strings.TrimSpace(one), c.value) {
 			return false
 		}
@@ -213,8 +213,8 @@ func (c postCondition) String() string {
 		value = "REDACTED"
 	}
 	words := []string{operator, "$" + c.field, value}
-	if c.broken != nil {
-		words = c.broken
+	if c.unsatisfiable != nil {
+		words = c.unsatisfiable
 	}
 	b, _ := json.Marshal(words)
 	return strings.ReplaceAll(string(b), `","`, `", "`)
@@ -223,7 +223,7 @@ func (c postCondition) String() string {
 // isExemptField reports whether a field is allowed without a policy condition. Unlike on AWS,
 // checksums are exempt, because they grant nothing and the policy's author cannot know them in
 // advance.
-func exemptField(name string) bool {
+func isExemptField(name string) bool {
 	switch name {
 	case "policy", "signature", "awsaccesskeyid", "x-amz-signature", "file":
 		return true
@@ -231,21 +231,21 @@ func exemptField(name string) bool {
 	if strings.HasPrefix(name, "x-ignore-") {
 		return true
 	}
-	return slices.ContainsFunc(algorithms[:], func(a *algorithm) bool { return a.wire == name })
+	return slices.ContainsFunc(algorithms[:], func(a *algorithm) bool { return a.wireName == name })
 }
 
 // checkSize checks the file size n against content-length-range and the maximum upload size. The
 // minimum is enforced only if complete is set, because more data may follow otherwise.
-func (p *postPolicy) checkSize(n int64, whole bool) error {
+func (p *postPolicy) checkSize(n int64, complete bool) error {
 	least, most := int64(0), int64(object.MaxPutSize)
-	if p != nil && p.ranged {
+	if p != nil && p.hasLengthRange {
 		least, most = p.min, min(p.max, most)
 	}
 	switch {
 	case n > most:
-		return kind.About(plain(kind.EntityTooLarge), "ProposedSize", itoa(n), "MaxSizeAllowed", itoa(most))
-	case n < least && whole:
-		return kind.About(plain(kind.EntityTooSmall), "ProposedSize", itoa(n), "MinSizeAllowed", itoa(least))
+		return kind.WithDetails(standardError(kind.EntityTooLarge), "ProposedSize", itoa(n), "MaxSizeAllowed", itoa(most))
+	case n < least && complete:
+		return kind.WithDetails(standardError(kind.EntityTooSmall), "ProposedSize", itoa(n), "MinSizeAllowed", itoa(least))
 	}
 	return nil
 }

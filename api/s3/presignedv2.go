@@ -15,41 +15,41 @@ func (s *Server) queryV2() *sigv4.QueryV2 {
 	}
 	return &sigv4.QueryV2{
 		Bucket: func(host string) string {
-			bucket, _ := bucketOfHost(host, s.cfg.Domains)
+			bucket, _ := bucketFromHost(host, s.cfg.Domains)
 			return bucket
 		},
-		SubResource: s.router.selects,
+		SubResource: s.router.isSubresource,
 	}
 }
 
 // isSubresource reports whether a query parameter selects an operation, a version or a part.
-func (rt router) selects(argument string) bool {
-	return argument == "versionId" || argument == "partNumber" || slices.ContainsFunc(rt.sub[:], func(names map[string]bool) bool { return names[argument] })
+func (rt router) isSubresource(argument string) bool {
+	return argument == "versionId" || argument == "partNumber" || slices.ContainsFunc(rt.subresources[:], func(names map[string]bool) bool { return names[argument] })
 }
 
 // hasSignatureV2 reports whether the query has any Signature Version 2 credentials.
-func (q query) presignedV2() bool { return q.has("AWSAccessKeyId") || q.has("Signature") }
+func (q query) hasSignatureV2() bool { return q.has("AWSAccessKeyId") || q.has("Signature") }
 
 // moveV2CopySourceToHeader moves x-amz-copy-source from the query of a Signature Version 2
 // presigned URL to the headers. It must run before routing, because the header distinguishes a copy
 // from an upload. The signature covers the value.
-func (c *call) takeSourceV2() {
+func (c *call) moveV2CopySourceToHeader() {
 	i := slices.IndexFunc(c.query, func(p param) bool { return p.name == "x-amz-copy-source" })
-	if i >= 0 && c.s.cfg.PresignSignatureV2 && c.query.presignedV2() && len(c.r.Header[headerCopySource]) == 0 {
+	if i >= 0 && c.s.cfg.PresignSignatureV2 && c.query.hasSignatureV2() && len(c.r.Header[headerCopySource]) == 0 {
 		c.r.Header[headerCopySource] = []string{c.query[i].value}
 		c.query = slices.Delete(c.query, i, i+1)
 	}
 }
 
 // authenticate verifies the request's signature and sets the caller's identity.
-func (c *call) verify() (err error) {
-	if c.query.presignedV2() && !c.s.cfg.PresignSignatureV2 {
+func (c *call) authenticate() (err error) {
+	if c.query.hasSignatureV2() && !c.s.cfg.PresignSignatureV2 {
 		return badRequest("This server does not accept presigned URLs with Signature Version 2 (--presign-signature-v2=false). " +
 			`Presign with version 4: in boto3, use Config(signature_version="s3v4"); in the AWS CLI, run "aws configure set default.s3.signature_version s3v4".`)
 	}
 	c.identity, c.payload, err = c.s.verifier.Verify(c.r)
-	if kind.Is(err, kind.InvalidAccessKeyID) && c.s.sources != nil {
-		return c.verifySource()
+	if kind.Is(err, kind.InvalidAccessKeyID) && c.s.sourceVerifier != nil {
+		return c.authenticateSourceCluster()
 	}
 	return err
 }

@@ -18,7 +18,7 @@ func withV2(c *Config) { c.PresignSignatureV2, c.Domains = true, []string{"s3.te
 
 // sendV2 presigns r with Signature Version 2, valid for one minute, and sends it. signed is the
 // part of the string to sign that follows the expiry time.
-func (b *bench) sendV2(r *http.Request, signed string) reply {
+func (b *testServer) sendV2(r *http.Request, signed string) reply {
 	b.t.Helper()
 	expires := strconv.FormatInt(testTime.Add(time.Minute).Unix(), 10)
 	h := hmac.New(sha1.New, []byte(testCredentials.SecretKey))
@@ -29,19 +29,19 @@ func (b *bench) sendV2(r *http.Request, signed string) reply {
 }
 
 func TestPresignedV2URLsWork(t *testing.T) {
-	b := newBench(t, withV2).fill("k", "a b")
-	if got := b.want(200, b.sendV2(b.request("GET", "/docs/a%20b", ""), "/docs/a%20b")); got.body != "a b" {
+	b := newTestServer(t, withV2).createDocsBucket("k", "a b")
+	if got := b.wantStatus(200, b.sendV2(b.request("GET", "/docs/a%20b", ""), "/docs/a%20b")); got.body != "a b" {
 		t.Errorf("read %q", got.body)
 	}
-	got := b.want(200, b.sendV2(b.request("GET", "/k?response-content-type=text/css", "", "Host", "docs.s3.test"), "/docs/k?response-content-type=text/css"))
+	got := b.wantStatus(200, b.sendV2(b.request("GET", "/k?response-content-type=text/css", "", "Host", "docs.s3.test"), "/docs/k?response-content-type=text/css"))
 	if got.body != "k" || got.Header.Get("Content-Type") != "text/css" {
 		t.Errorf("read %q as %q", got.body, got.Header.Get("Content-Type"))
 	}
-	b.want(200, b.sendV2(b.request("PUT", "/docs/new?x-amz-meta-colour=blue", "x"), "x-amz-meta-colour:blue\n/docs/new"))
+	b.wantStatus(200, b.sendV2(b.request("PUT", "/docs/new?x-amz-meta-colour=blue", "x"), "x-amz-meta-colour:blue\n/docs/new"))
 	if m := b.engine.lastPut.Metadata; m["colour"] != "blue" {
 		t.Errorf("metadata %v", m)
 	}
-	b.want(200, b.sendV2(b.request("PUT", "/docs/copy?x-amz-copy-source=docs/k", ""), "x-amz-copy-source:docs/k\n/docs/copy"))
+	b.wantStatus(200, b.sendV2(b.request("PUT", "/docs/copy?x-amz-copy-source=docs/k", ""), "x-amz-copy-source:docs/k\n/docs/copy"))
 	if got := b.do("GET", "/docs/copy", ""); got.body != "k" {
 		t.Errorf("the copy holds %q", got.body)
 	}
@@ -50,11 +50,11 @@ func TestPresignedV2URLsWork(t *testing.T) {
 
 // All parameters that select an operation are signed, so that a URL cannot be used for another
 // operation.
-func TestPresignedV2URLsCoverTheOperation(t *testing.T) {
-	b := newBench(t, withV2).fill("k")
+func TestPresignedV2SignsSubresources(t *testing.T) {
+	b := newTestServer(t, withV2).createDocsBucket("k")
 	for _, rt := range routes() {
 		name, value, _ := strings.Cut(rt.query, "=")
-		if name == "" || name == "list-type" || rt.open || rt.form { // list-type changes only the response format
+		if name == "" || name == "list-type" || rt.public || rt.form { // list-type changes only the response format
 			continue
 		}
 		target := map[level]string{levelBucket: "/docs", levelObject: "/docs/k"}[rt.level]
@@ -69,12 +69,12 @@ func TestPresignedV2URLsCoverTheOperation(t *testing.T) {
 }
 
 func TestPresignedV2URLsCanBeTurnedOff(t *testing.T) {
-	b := newBench(t).fill("k")
+	b := newTestServer(t).createDocsBucket("k")
 	got := b.wantError(400, "InvalidRequest", b.sendV2(b.request("GET", "/docs/k", ""), "/docs/k"))
 	if !strings.Contains(got.message(), "--presign-signature-v2") {
 		t.Errorf("the message does not name the flag: %s", got.message())
 	}
 	r := b.request("GET", "/docs/k", "")
 	r.URL = sigv4.Presign(r, testCredentials, "us-east-1", "s3", testTime, time.Minute)
-	b.want(200, b.send(r))
+	b.wantStatus(200, b.send(r))
 }

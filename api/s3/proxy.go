@@ -18,15 +18,15 @@ func (s *Server) Client(r *http.Request) (address string, secure bool) {
 // CanSendSecrets reports whether a response may contain a new secret key. This is the case if the
 // client uses TLS or is on this machine, or if the operator allows plain HTTP. A client that
 // reaches a local proxy without TLS does not count as local.
-func (s *Server) Private(r *http.Request) bool {
-	return s.cfg.SecretsOverHTTP || s.overTLS(r) || loopback.Peer(r.RemoteAddr) && allHTTPS(r.Header["X-Forwarded-Proto"])
+func (s *Server) CanSendSecrets(r *http.Request) bool {
+	return s.cfg.SecretsOverHTTP || s.overTLS(r) || loopback.IsPeer(r.RemoteAddr) && allHTTPS(r.Header["X-Forwarded-Proto"])
 }
 
 // overTLS reports whether the client uses TLS. The header of a trusted proxy overrides the state
 // of the connection, because a proxy can use TLS to this server and not to its clients.
 func (s *Server) overTLS(r *http.Request) bool {
 	if proto := r.Header["X-Forwarded-Proto"]; len(proto) > 0 {
-		if peer, ok := addrOf(r.RemoteAddr); ok && s.trusted(peer) {
+		if peer, ok := parseRemoteAddr(r.RemoteAddr); ok && s.isTrustedProxy(peer) {
 			return allHTTPS(proto)
 		}
 	}
@@ -50,11 +50,11 @@ func allHTTPS(lines []string) bool {
 // X-Forwarded-For that is not a trusted proxy. If that entry is not an address, sourceIP returns ""
 // and does not try the entries before it, which the client controls.
 func (s *Server) sourceIP(r *http.Request) string {
-	peer, ok := addrOf(r.RemoteAddr)
+	peer, ok := parseRemoteAddr(r.RemoteAddr)
 	if !ok {
 		return ""
 	}
-	if !s.trusted(peer) {
+	if !s.isTrustedProxy(peer) {
 		return peer.String()
 	}
 	for _, line := range slices.Backward(r.Header["X-Forwarded-For"]) {
@@ -64,7 +64,7 @@ func (s *Server) sourceIP(r *http.Request) string {
 			if !ok {
 				return ""
 			}
-			if !s.trusted(a) {
+			if !s.isTrustedProxy(a) {
 				return a.String()
 			}
 			end = comma
@@ -86,6 +86,6 @@ func parseHop(hop string) (netip.Addr, bool) {
 	return a.WithZone("").Unmap(), err == nil
 }
 
-func (s *Server) trusted(a netip.Addr) bool {
+func (s *Server) isTrustedProxy(a netip.Addr) bool {
 	return slices.ContainsFunc(s.cfg.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(a) })
 }

@@ -12,7 +12,7 @@ func trustLoopback(c *Config) {
 	c.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 }
 
-func forwarded(name string, values ...string) *http.Request {
+func proxiedRequest(name string, values ...string) *http.Request {
 	return &http.Request{RemoteAddr: "127.0.0.1:5000", Header: http.Header{name: values}}
 }
 
@@ -35,7 +35,7 @@ func TestSourceIPBehindProxy(t *testing.T) {
 		"[2001:db8::1":                         "",
 		"":                                     "",
 	} {
-		if got := s.sourceIP(forwarded("X-Forwarded-For", strings.Split(header, "\n")...)); got != want {
+		if got := s.sourceIP(proxiedRequest("X-Forwarded-For", strings.Split(header, "\n")...)); got != want {
 			t.Errorf("X-Forwarded-For %q: got %q, want %q", header, got, want)
 		}
 	}
@@ -48,16 +48,16 @@ func TestForwardedProtoList(t *testing.T) {
 		"https": true, "https, https": true, "HTTPS,https": true, "https\nhttps": true,
 		"http": false, "https, http": false, "http, https": false, "https\nhttp": false, "https,": false, "": false,
 	} {
-		r := forwarded("X-Forwarded-Proto", strings.Split(header, "\n")...)
-		if secure, private := s.overTLS(r), s.Private(r); secure != want || private != want {
+		r := proxiedRequest("X-Forwarded-Proto", strings.Split(header, "\n")...)
+		if secure, private := s.overTLS(r), s.CanSendSecrets(r); secure != want || private != want {
 			t.Errorf("X-Forwarded-Proto %q: overTLS = %t, CanSendSecrets = %t, want %t", header, secure, private, want)
 		}
 	}
 }
 
-func TestDenyByAddressHoldsBehindProxy(t *testing.T) {
-	b := newBench(t, trustLoopback).fill("k")
-	b.want(204, b.do("PUT", "/docs?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:GetObject",
+func TestDenyBySourceIPBehindProxy(t *testing.T) {
+	b := newTestServer(t, trustLoopback).createDocsBucket("k")
+	b.wantStatus(204, b.do("PUT", "/docs?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:GetObject",
 		"Resource":"arn:aws:s3:::docs/*","Condition":{"IpAddress":{"aws:SourceIp":["192.0.2.0/24","2001:db8::/32"]}}}]}`))
 	for client, want := range map[string]int{"192.0.2.7:4711": 403, "[2001:db8::1]:4711": 403, "unknown": 403, "198.51.100.1:4711": 200} {
 		if got := b.do("GET", "/docs/k", "", "X-Forwarded-For", client).StatusCode; got != want {
@@ -75,21 +75,21 @@ func FuzzForwardedHeaders(f *testing.F) {
 	s := &Server{}
 	trustLoopback(&s.cfg)
 	f.Fuzz(func(t *testing.T, text string, ip []byte, port uint16) {
-		if got := s.sourceIP(forwarded("X-Forwarded-For", text)); got != "" {
+		if got := s.sourceIP(proxiedRequest("X-Forwarded-For", text)); got != "" {
 			if a, err := netip.ParseAddr(got); err != nil || a.Zone() != "" || a.Is4In6() {
 				t.Errorf("X-Forwarded-For %q: got %q, want a plain address or none", text, got)
 			}
 		}
-		if s.overTLS(forwarded("X-Forwarded-Proto", text+", http")) {
+		if s.overTLS(proxiedRequest("X-Forwarded-Proto", text+", http")) {
 			t.Errorf("X-Forwarded-Proto %q hides a hop without TLS", text)
 		}
 		client, ok := netip.AddrFromSlice(ip)
-		if !ok || s.trusted(client.Unmap()) {
+		if !ok || s.isTrustedProxy(client.Unmap()) {
 			return
 		}
 		for _, hop := range []fmt.Stringer{client, netip.AddrPortFrom(client, port)} {
 			header := text + ", " + hop.String()
-			if got := s.sourceIP(forwarded("X-Forwarded-For", header)); got != client.Unmap().String() {
+			if got := s.sourceIP(proxiedRequest("X-Forwarded-For", header)); got != client.Unmap().String() {
 				t.Errorf("X-Forwarded-For %q: got %q, want %s", header, got, client.Unmap())
 			}
 		}

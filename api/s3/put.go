@@ -14,44 +14,44 @@ func (c *call) putObject() error {
 	if c.header(headerReplica) != "" {
 		return c.putReplica()
 	}
-	a, err := c.attributes()
+	a, err := c.parseAttributes()
 	if err != nil {
 		return err
 	}
-	if err := c.writeEncryption(); err != nil {
+	if err := c.parseWriteEncryption(); err != nil {
 		return err
 	}
-	cond, err := c.writeCondition()
+	cond, err := c.parseWriteCondition()
 	if err != nil {
 		return err
 	}
-	u, err := c.receive()
+	u, err := c.openUploadBody()
 	if err != nil {
 		return err
 	}
-	if err := checkLockClaims(&a, &u); err != nil {
+	if err := requireChecksumForLock(&a, &u); err != nil {
 		return err
 	}
 	res, err := c.s.cfg.Engine.Put(c.ctx, object.PutRequest{
 		Bucket: c.bucket, Key: c.key, Body: u.body, Size: u.size, ContentMD5: u.md5, Checksum: u.checksum,
 		Customer: c.customer, SSE: c.sse, Condition: cond, Attributes: a,
-		Events: c.outgoing(c.key, notification.ObjectCreatedPut, ""),
+		Events: c.announceFunc(c.key, notification.ObjectCreatedPut, ""),
 	})
 	if err != nil {
 		return err
 	}
 	h := newHeaders(c.w.Header())
-	h.set("ETag", quote(res.ETag))
-	c.echoVersion(res.VersionID)
-	c.echoExpiration(&h, &res)
-	echoChecksum(&h, res.Checksum)
-	c.echoEncryption(&h, c.sse)
+	h.set("ETag", quoteETag(res.ETag))
+	c.setVersionHeader(res.VersionID)
+	c.setExpirationHeader(&h, &res)
+	setChecksumHeaders(&h, res.Checksum)
+	c.setEncryptionHeaders(&h, c.sse)
 	c.sendEmpty(http.StatusOK)
 	return nil
 }
 
 // uploadBody is a stream of object data with its expected size and checksums.
-type received struct {
+type uploadBody struct {
 	body     io.Reader
 	size     int64
 	md5      []byte
@@ -60,8 +60,8 @@ type received struct {
 
 // openUploadBody opens the body of PutObject or UploadPart. It validates the headers first, so that
 // the client gets 100 Continue only if they are acceptable.
-func (c *call) receive() (received, error) {
-	var u received
+func (c *call) openUploadBody() (uploadBody, error) {
+	var u uploadBody
 	var err error
 	if u.md5, err = c.contentMD5(); err != nil {
 		return u, err
@@ -71,7 +71,7 @@ func (c *call) receive() (received, error) {
 		return u, err
 	}
 	if c.payload.DecodedLength > object.MaxPutSize {
-		return u, plain(kind.EntityTooLarge)
+		return u, standardError(kind.EntityTooLarge)
 	}
 	body, size, trailers, err := c.openContent()
 	if err != nil {
@@ -81,4 +81,4 @@ func (c *call) receive() (received, error) {
 	return u, nil
 }
 
-func quote(etag string) string { return `"` + etag + `"` }
+func quoteETag(etag string) string { return `"` + etag + `"` }

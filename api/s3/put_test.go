@@ -31,9 +31,9 @@ func md5Of(body string) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-func TestPutKeepsWhatTheClientSaysOfIt(t *testing.T) {
-	b := newBench(t).fill()
-	got := b.want(200, b.do("PUT", "/docs/k", "bytes", "Content-Type", "text/plain", "Content-Encoding", "aws-chunked, gzip", "Cache-Control", "no-store",
+func TestPutStoresHeadersAndMetadata(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
+	got := b.wantStatus(200, b.do("PUT", "/docs/k", "bytes", "Content-Type", "text/plain", "Content-Encoding", "aws-chunked, gzip", "Cache-Control", "no-store",
 		"Content-Disposition", "inline", "Content-Language", "de", "Expires", "Thu, 01 Dec 2033 16:00:00 GMT",
 		"x-amz-meta-Colour", "blue", "x-amz-meta-two", "1", "x-amz-meta-two", "2", "x-amz-meta-empty", "", "x-amz-meta-umlaut", "größe",
 		"x-amz-tagging", "a=1&b=x%20y", "x-amz-acl", "private", "x-amz-storage-class", "STANDARD"))
@@ -56,17 +56,17 @@ func TestPutKeepsWhatTheClientSaysOfIt(t *testing.T) {
 	}
 }
 
-func TestAttack_A8_InternalHeadersAreNotLookedAt(t *testing.T) {
-	b := newBench(t).fill()
-	b.want(200, b.do("PUT", "/docs/k", "x", "X-Minio-Replication-Actual-Object-Size", "1", "X-Minio-Internal-Server-Side-Encryption-Sealed-Key", "x",
+func TestAttack_A8_InternalHeadersAreNotStored(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
+	b.wantStatus(200, b.do("PUT", "/docs/k", "x", "X-Minio-Replication-Actual-Object-Size", "1", "X-Minio-Internal-Server-Side-Encryption-Sealed-Key", "x",
 		"X-Holdfast-Version", "1", "x-holdfast-envelope", "1", "X-Amz-Meta", "none", "X-Amz-Meta-", "none", "X-Rustfs-Force-Delete", "true", "x-amz-meta-a", "1"))
 	if a := b.engine.lastPut.Attributes; len(a.Metadata) != 1 || a.Metadata["a"] != "1" || len(a.Headers) != 0 {
 		t.Errorf("the engine got %+v", a)
 	}
 }
 
-func TestHeadersThatAreRefused(t *testing.T) {
-	b := newBench(t).fill("src")
+func TestWritesRejectInvalidHeaders(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("src")
 	b.resetCalls()
 	for _, row := range []struct {
 		name, value string
@@ -119,66 +119,66 @@ func TestHeadersThatAreRefused(t *testing.T) {
 			b.wantError(row.status, row.code, b.do(op.method, op.target, "", headers...))
 		}
 	}
-	if slices.ContainsFunc(b.calls(), func(name string) bool { return name != "HeadBucket" }) {
-		t.Errorf("the engine was called: %v", b.calls())
+	if slices.ContainsFunc(b.engineCalls(), func(name string) bool { return name != "HeadBucket" }) {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
-	b.want(200, b.do("PUT", "/docs/k", "", "x-amz-meta-a", strings.Repeat("m", 2047), "x-amz-acl", "bucket-owner-full-control",
+	b.wantStatus(200, b.do("PUT", "/docs/k", "", "x-amz-meta-a", strings.Repeat("m", 2047), "x-amz-acl", "bucket-owner-full-control",
 		"x-amz-expected-bucket-owner", strings.Repeat("0f", 32), "x-amz-request-payer", "requester"))
 }
 
 func TestConditionalWritesReachTheEngine(t *testing.T) {
-	b := newBench(t).fill("k")
+	b := newTestServer(t).createDocsBucket("k")
 	b.wantError(412, "PreconditionFailed", b.do("PUT", "/docs/k", "x", "If-None-Match", "*"))
 	b.wantError(412, "PreconditionFailed", b.do("PUT", "/docs/k", "x", "If-Match", `"other"`))
 	b.wantError(404, "NoSuchKey", b.do("PUT", "/docs/none", "x", "If-Match", `"other"`))
-	b.want(200, b.do("PUT", "/docs/k", "x", "If-Match", `"`+b.engine.objects["docs/k"].ETag+`"`))
-	b.want(200, b.do("PUT", "/docs/new", "x", "If-None-Match", "*"))
+	b.wantStatus(200, b.do("PUT", "/docs/k", "x", "If-Match", `"`+b.engine.objects["docs/k"].ETag+`"`))
+	b.wantStatus(200, b.do("PUT", "/docs/new", "x", "If-None-Match", "*"))
 	b.wantError(412, "PreconditionFailed", b.do("DELETE", "/docs/k", "", "If-Match", `"other"`))
 	b.wantError(412, "PreconditionFailed", b.do("DELETE", "/docs/k", "", "x-amz-if-match-size", "99"))
 	b.wantError(400, "InvalidArgument", b.do("DELETE", "/docs/k", "", "x-amz-if-match-size", "-1"))
 	b.wantError(400, "InvalidArgument", b.do("DELETE", "/docs/k", "", "x-amz-if-match-last-modified-time", "soon"))
 	b.wantError(501, "NotImplemented", b.do("DELETE", "/docs/k", "", "If-None-Match", "*"))
 	b.wantError(501, "NotImplemented", b.do("DELETE", "/docs/k", "", "x-amz-mfa", "serial 123456"))
-	b.want(204, b.do("DELETE", "/docs/k", "", "If-Match", "*", "x-amz-if-match-size", "1", "x-amz-if-match-last-modified-time", testTime.Format(http.TimeFormat)))
+	b.wantStatus(204, b.do("DELETE", "/docs/k", "", "If-Match", "*", "x-amz-if-match-size", "1", "x-amz-if-match-last-modified-time", testTime.Format(http.TimeFormat)))
 	if c := b.engine.lastDelete.Condition; c.IfMatch != "*" || *c.IfSize != 1 || !c.IfLastModified.Equal(testTime) {
 		t.Errorf("the engine got %+v", c)
 	}
-	b.want(204, b.do("DELETE", "/docs/k", "")) // deleting a missing key succeeds
+	b.wantStatus(204, b.do("DELETE", "/docs/k", "")) // deleting a missing key succeeds
 }
 
-func TestChecksumsOfABody(t *testing.T) {
+func TestPutChecksums(t *testing.T) {
 	const body = "some bytes"
 	for i := range algorithms {
 		a := algorithms[i]
 		t.Run(a.name, func(t *testing.T) {
-			b := newBench(t).fill()
+			b := newTestServer(t).createDocsBucket()
 			sum, other := checksumOf(a, body), checksumOf(a, "other")
-			got := b.want(200, b.do("PUT", "/docs/k", body, a.wire, sum, "x-amz-sdk-checksum-algorithm", a.name))
-			if got.Header.Get(a.wire) != sum || got.Header.Get("x-amz-checksum-type") != "FULL_OBJECT" {
+			got := b.wantStatus(200, b.do("PUT", "/docs/k", body, a.wireName, sum, "x-amz-sdk-checksum-algorithm", a.name))
+			if got.Header.Get(a.wireName) != sum || got.Header.Get("x-amz-checksum-type") != "FULL_OBJECT" {
 				t.Errorf("answer %v", got.Header)
 			}
 			back := b.do("GET", "/docs/k", "", "x-amz-checksum-mode", "enabled")
-			if back.Header.Get(a.wire) != sum {
+			if back.Header.Get(a.wireName) != sum {
 				t.Errorf("read back %v", back.Header)
 			}
-			b.wantError(400, "BadDigest", b.do("PUT", "/docs/n", body, a.wire, other))
+			b.wantError(400, "BadDigest", b.do("PUT", "/docs/n", body, a.wireName, other))
 			for _, malformed := range []string{"AAAA", "*", ""} {
-				if got := b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.wire, malformed)); got.message() != "Value for "+a.wire+" header is invalid." {
+				if got := b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.wireName, malformed)); got.message() != "Value for "+a.wireName+" header is invalid." {
 					t.Errorf("%q: %s", malformed, got.message())
 				}
 			}
-			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.wire, sum, a.wire, sum))
+			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.wireName, sum, a.wireName, sum))
 			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, "x-amz-sdk-checksum-algorithm", a.name))
 			next := algorithms[(i+1)%len(algorithms)]
-			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.wire, sum, next.wire, checksumOf(next, body)))
-			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.wire, sum, "x-amz-sdk-checksum-algorithm", next.name))
+			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.wireName, sum, next.wireName, checksumOf(next, body)))
+			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.wireName, sum, "x-amz-sdk-checksum-algorithm", next.name))
 			if _, stored := b.engine.objects["docs/n"]; stored {
 				t.Error("a refused body was stored")
 			}
 		})
 	}
-	b := newBench(t).fill()
-	b.want(200, b.do("PUT", "/docs/k", body, "Content-MD5", md5Of(body)))
+	b := newTestServer(t).createDocsBucket()
+	b.wantStatus(200, b.do("PUT", "/docs/k", body, "Content-MD5", md5Of(body)))
 	b.wantError(400, "BadDigest", b.do("PUT", "/docs/n", body, "Content-MD5", md5Of("other")))
 	b.wantError(400, "InvalidDigest", b.do("PUT", "/docs/n", body, "Content-MD5", "AAAA"))
 	b.wantError(400, "InvalidDigest", b.do("PUT", "/docs/n", body, "Content-MD5", ""))
@@ -188,9 +188,9 @@ func TestChecksumsOfABody(t *testing.T) {
 }
 
 // putChunked sends a body in aws-chunked encoding with an unsigned trailer.
-func (b *bench) chunked(target, body string, declared int64, trailers map[string]string, announced string, pairs ...string) reply {
+func (b *testServer) putChunked(target, body string, declared int64, trailers map[string]string, announced string, pairs ...string) reply {
 	b.t.Helper()
-	r := b.request("PUT", target, sigv4test.Chunks(body, nil, 8<<10, trailers), pairs...)
+	r := b.request("PUT", target, sigv4test.EncodeChunks(body, nil, 8<<10, trailers), pairs...)
 	r.Header.Set("X-Amz-Decoded-Content-Length", strconv.FormatInt(declared, 10))
 	r.Header.Set("Content-Encoding", "aws-chunked")
 	if announced != "" {
@@ -201,25 +201,25 @@ func (b *bench) chunked(target, body string, declared int64, trailers map[string
 }
 
 func TestChecksumsInTrailers(t *testing.T) {
-	b := newBench(t).fill()
+	b := newTestServer(t).createDocsBucket()
 	body := strings.Repeat("0123456789abcdef", 2000)
 	crc := algorithms[0]
 	sum := checksumOf(crc, body)
-	got := b.want(200, b.chunked("/docs/k", body, int64(len(body)), map[string]string{crc.wire: sum}, crc.wire, "x-amz-sdk-checksum-algorithm", "CRC32"))
-	if got.Header.Get(crc.wire) != sum || len(b.engine.objects["docs/k"].data) != len(body) {
+	got := b.wantStatus(200, b.putChunked("/docs/k", body, int64(len(body)), map[string]string{crc.wireName: sum}, crc.wireName, "x-amz-sdk-checksum-algorithm", "CRC32"))
+	if got.Header.Get(crc.wireName) != sum || len(b.engine.objects["docs/k"].data) != len(body) {
 		t.Errorf("answer %v", got.Header)
 	}
 	if b.engine.lastPut.Headers["Content-Encoding"] != "" {
 		t.Error("aws-chunked was stored as a content encoding")
 	}
-	b.wantError(400, "BadDigest", b.chunked("/docs/n", body, int64(len(body)), map[string]string{crc.wire: checksumOf(crc, "x")}, crc.wire))
-	if got := b.wantError(400, "InvalidRequest", b.chunked("/docs/n", body, int64(len(body)), map[string]string{crc.wire: "AAAA"}, crc.wire)); got.message() != "Value for x-amz-checksum-crc32 trailing header is invalid." {
+	b.wantError(400, "BadDigest", b.putChunked("/docs/n", body, int64(len(body)), map[string]string{crc.wireName: checksumOf(crc, "x")}, crc.wireName))
+	if got := b.wantError(400, "InvalidRequest", b.putChunked("/docs/n", body, int64(len(body)), map[string]string{crc.wireName: "AAAA"}, crc.wireName)); got.message() != "Value for x-amz-checksum-crc32 trailing header is invalid." {
 		t.Error(got.message())
 	}
-	b.want(400, b.chunked("/docs/n", body, int64(len(body)), nil, crc.wire))
-	b.want(400, b.chunked("/docs/n", body, int64(len(body))-1, map[string]string{crc.wire: sum}, crc.wire))
-	b.want(400, b.chunked("/docs/n", body, int64(len(body))+1, map[string]string{crc.wire: sum}, crc.wire))
-	b.wantError(400, "InvalidRequest", b.chunked("/docs/n", body, int64(len(body)), map[string]string{crc.wire: sum}, crc.wire, "x-amz-checksum-sha1", checksumOf(algorithms[3], body)))
+	b.wantStatus(400, b.putChunked("/docs/n", body, int64(len(body)), nil, crc.wireName))
+	b.wantStatus(400, b.putChunked("/docs/n", body, int64(len(body))-1, map[string]string{crc.wireName: sum}, crc.wireName))
+	b.wantStatus(400, b.putChunked("/docs/n", body, int64(len(body))+1, map[string]string{crc.wireName: sum}, crc.wireName))
+	b.wantError(400, "InvalidRequest", b.putChunked("/docs/n", body, int64(len(body)), map[string]string{crc.wireName: sum}, crc.wireName, "x-amz-checksum-sha1", checksumOf(algorithms[3], body)))
 	if _, stored := b.engine.objects["docs/n"]; stored {
 		t.Error("a refused body was stored")
 	}
@@ -227,8 +227,8 @@ func TestChecksumsInTrailers(t *testing.T) {
 
 // Over plain HTTP, the AWS SDK for Java 2 sends the checksum in a header and also declares it in
 // x-amz-trailer, but sends no trailer.
-func TestChecksumInHeaderAndAnnounced(t *testing.T) {
-	b := newBench(t).fill()
+func TestChecksumInHeaderDeclaredAsTrailer(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	body, crc, sha := "0123456789", algorithms[0], algorithms[4]
 	right, wrong := checksumOf(crc, body), checksumOf(crc, "other")
 	announced := func(kind, announce string, headers ...string) reply {
@@ -241,39 +241,39 @@ func TestChecksumInHeaderAndAnnounced(t *testing.T) {
 		}
 		r.Header.Set("X-Amz-Decoded-Content-Length", strconv.Itoa(len(body)))
 		sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, kind)
-		framed := sigv4test.Chunks(body, sigv4test.ChainOf(r, testCredentials.SecretKey), 4, nil)
+		framed := sigv4test.EncodeChunks(body, sigv4test.NewChain(r, testCredentials.SecretKey), 4, nil)
 		r.Body, r.ContentLength = io.NopCloser(strings.NewReader(framed)), int64(len(framed))
 		return b.send(r)
 	}
 	for _, kind := range []string{sigv4.StreamingPayload, sigv4.UnsignedPayload} {
-		if got := b.want(200, announced(kind, crc.wire, crc.wire, right)); got.Header.Get(crc.wire) != right {
+		if got := b.wantStatus(200, announced(kind, crc.wireName, crc.wireName, right)); got.Header.Get(crc.wireName) != right {
 			t.Errorf("%s: answer %v", kind, got.Header)
 		}
-		b.wantError(400, "BadDigest", announced(kind, crc.wire, crc.wire, wrong))
+		b.wantError(400, "BadDigest", announced(kind, crc.wireName, crc.wireName, wrong))
 		// the declared trailer is never sent
-		b.wantError(400, "InvalidRequest", announced(kind, sha.wire, crc.wire, right))
+		b.wantError(400, "InvalidRequest", announced(kind, sha.wireName, crc.wireName, right))
 	}
 	size := int64(len(body))
 	for _, row := range []struct {
 		header, trailer string
 		status          int
 	}{{right, right, 200}, {wrong, right, 400}, {right, wrong, 400}, {wrong, wrong, 400}} {
-		got := b.chunked("/docs/k", body, size, map[string]string{crc.wire: row.trailer}, crc.wire, crc.wire, row.header)
-		if b.want(row.status, got); row.status != 200 {
+		got := b.putChunked("/docs/k", body, size, map[string]string{crc.wireName: row.trailer}, crc.wireName, crc.wireName, row.header)
+		if b.wantStatus(row.status, got); row.status != 200 {
 			b.wantError(400, "BadDigest", got)
 		}
 	}
 	// this payload type requires a trailer
-	b.want(400, b.chunked("/docs/k", body, size, nil, crc.wire, crc.wire, right))
+	b.wantStatus(400, b.putChunked("/docs/k", body, size, nil, crc.wireName, crc.wireName, right))
 }
 
-func TestSizesOfABody(t *testing.T) {
-	b := newBench(t).fill()
-	b.want(200, b.do("PUT", "/docs/empty", ""))
+func TestPutBodySizeLimits(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
+	b.wantStatus(200, b.do("PUT", "/docs/empty", ""))
 	b.resetCalls()
 	b.http.Client().Transport.(*http.Transport).ExpectContinueTimeout = time.Minute
 	r := b.request("PUT", "/docs/n", "", "Expect", "100-continue")
-	body := &counted{}
+	body := &countingBody{}
 	r.ContentLength, r.Body = 5<<30+1, io.NopCloser(body)
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
 	b.wantError(400, "EntityTooLarge", b.send(r))
@@ -285,36 +285,36 @@ func TestSizesOfABody(t *testing.T) {
 	r.Body, r.ContentLength = io.NopCloser(strings.NewReader("no length")), -1
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
 	b.wantError(411, "MissingContentLength", b.send(r))
-	if slices.ContainsFunc(b.calls(), func(name string) bool { return name != "HeadBucket" }) {
-		t.Errorf("the engine was called: %v", b.calls())
+	if slices.ContainsFunc(b.engineCalls(), func(name string) bool { return name != "HeadBucket" }) {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
 }
 
 // Without 100 Continue, boto3 mistakes the next response on the connection for the response to this
 // request.
-func TestEmptyBodyIsContinued(t *testing.T) {
-	b := newBench(t).fill()
+func TestEmptyBodyGets100Continue(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	continued := false
 	r := b.request("PUT", "/docs/empty", "", "Expect", "100-continue")
 	r = r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{Got100Continue: func() { continued = true }}))
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
-	b.want(200, b.send(r))
+	b.wantStatus(200, b.send(r))
 	if !continued {
 		t.Error("no 100 Continue")
 	}
 }
 
 // countingBody is an endless body that counts the bytes read from it.
-type counted struct{ n int64 }
+type countingBody struct{ n int64 }
 
-func (c *counted) Read(p []byte) (int, error) {
+func (c *countingBody) Read(p []byte) (int, error) {
 	clear(p)
 	c.n += int64(len(p))
 	return len(p), nil
 }
 
-func TestAWrongSHA256StoresNothing(t *testing.T) {
-	b := newBench(t).fill()
+func TestWrongSHA256StoresNothing(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	r := b.request("PUT", "/docs/n", "body")
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, strings.Repeat("00", 32))
 	b.wantError(400, "XAmzContentSHA256Mismatch", b.send(r))
@@ -327,11 +327,11 @@ func TestAWrongSHA256StoresNothing(t *testing.T) {
 }
 
 func TestMultipart(t *testing.T) {
-	b := newBench(t).fill("src")
+	b := newTestServer(t).createDocsBucket("src")
 	sha := algorithms[4]
-	got := b.want(200, b.do("POST", "/docs/big%20one?uploads", "", "x-amz-checksum-algorithm", "SHA256", "x-amz-meta-a", "1"))
+	got := b.wantStatus(200, b.do("POST", "/docs/big%20one?uploads", "", "x-amz-checksum-algorithm", "SHA256", "x-amz-meta-a", "1"))
 	id := fmt.Sprintf("%032x", 1)
-	if want := xmlio.Head + `<InitiateMultipartUploadResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Bucket>docs</Bucket><Key>big one</Key><UploadId>` + id +
+	if want := xmlio.Header + `<InitiateMultipartUploadResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Bucket>docs</Bucket><Key>big one</Key><UploadId>` + id +
 		`</UploadId></InitiateMultipartUploadResult>`; got.body != want {
 		t.Errorf("got %s", got.body)
 	}
@@ -341,18 +341,18 @@ func TestMultipart(t *testing.T) {
 	etags := map[int]string{}
 	for _, n := range []int{2, 1} {
 		body := fmt.Sprintf("part %d", n)
-		got := b.want(200, b.do("PUT", fmt.Sprintf("/docs/big%%20one?partNumber=%d&uploadId=%s", n, id), body, sha.wire, checksumOf(sha, body)))
-		if got.Header.Get(sha.wire) != checksumOf(sha, body) || got.Header.Get("x-amz-checksum-type") != "" {
+		got := b.wantStatus(200, b.do("PUT", fmt.Sprintf("/docs/big%%20one?partNumber=%d&uploadId=%s", n, id), body, sha.wireName, checksumOf(sha, body)))
+		if got.Header.Get(sha.wireName) != checksumOf(sha, body) || got.Header.Get("x-amz-checksum-type") != "" {
 			t.Errorf("part %d: %v", n, got.Header)
 		}
 		etags[n] = got.Header.Get("ETag")
 	}
-	got = b.want(200, b.do("PUT", "/docs/big%20one?partNumber=3&uploadId="+id, "", "x-amz-copy-source", "docs/src", "x-amz-copy-source-range", "bytes=1-2"))
+	got = b.wantStatus(200, b.do("PUT", "/docs/big%20one?partNumber=3&uploadId="+id, "", "x-amz-copy-source", "docs/src", "x-amz-copy-source-range", "bytes=1-2"))
 	if !strings.Contains(got.body, "<CopyPartResult ") || b.engine.lastPCopy.Source.Range.First != 1 || b.engine.lastPCopy.Source.Range.Last != 2 {
 		t.Errorf("got %s from %+v", got.body, b.engine.lastPCopy)
 	}
-	golden(t, "list-parts.xml", []byte(b.want(200, b.do("GET", "/docs/big%20one?uploadId="+id+"&max-parts=2", "")).body))
-	golden(t, "list-parts-2.xml", []byte(b.want(200, b.do("GET", "/docs/big%20one?uploadId="+id+"&part-number-marker=2", "")).body))
+	checkGolden(t, "list-parts.xml", []byte(b.wantStatus(200, b.do("GET", "/docs/big%20one?uploadId="+id+"&max-parts=2", "")).body))
+	checkGolden(t, "list-parts-2.xml", []byte(b.wantStatus(200, b.do("GET", "/docs/big%20one?uploadId="+id+"&part-number-marker=2", "")).body))
 
 	third := b.engine.uploads[id].parts[3].ETag
 	complete := fmt.Sprintf(`<?xml version="1.0" encoding="UTF-8"?>
@@ -361,7 +361,7 @@ func TestMultipart(t *testing.T) {
   <Part><PartNumber>2</PartNumber><ETag>%s</ETag></Part><Part><PartNumber>3</PartNumber><ETag>&quot;%s&quot;</ETag></Part>
 </CompleteMultipartUpload>`, etags[1], checksumOf(sha, "part 1"), etags[2], third)
 	b.wantError(501, "NotImplemented", b.do("POST", "/docs/big%20one?uploadId="+id, complete, "x-amz-checksum-sha512", "AAAA"))
-	got = b.want(200, b.do("POST", "/docs/big%20one?uploadId="+id, complete, sha.wire, checksumOf(sha, "all")+"-3", "x-amz-checksum-type", "COMPOSITE",
+	got = b.wantStatus(200, b.do("POST", "/docs/big%20one?uploadId="+id, complete, sha.wireName, checksumOf(sha, "all")+"-3", "x-amz-checksum-type", "COMPOSITE",
 		"x-amz-mp-object-size", "14", "If-None-Match", "*"))
 	done := b.engine.lastDone
 	if len(done.Parts) != 3 || done.Parts[0] != (object.CompletePart{Number: 1, ETag: strings.Trim(etags[1], `"`), ChecksumAlgorithm: metapb.Checksum_SHA256, Checksum: checksumOf(sha, "part 1")}) ||
@@ -377,15 +377,15 @@ func TestMultipart(t *testing.T) {
 	}
 	b.wantError(404, "NoSuchUpload", b.do("POST", "/docs/big%20one?uploadId="+id, complete))
 	b.wantError(404, "NoSuchUpload", b.do("DELETE", "/docs/big%20one?uploadId="+id, ""))
-	b.want(200, b.do("POST", "/docs/other?uploads", ""))
+	b.wantStatus(200, b.do("POST", "/docs/other?uploads", ""))
 	b.wantError(501, "NotImplemented", b.do("DELETE", "/docs/other?uploadId="+id, "", "x-amz-if-match-initiated-time", "Mon, 01 Jan 2024 00:00:00 GMT"))
-	b.want(204, b.do("DELETE", "/docs/other?uploadId="+id, ""))
+	b.wantStatus(204, b.do("DELETE", "/docs/other?uploadId="+id, ""))
 }
 
-func TestWhatCompleteRefuses(t *testing.T) {
+func TestCompleteUploadRejectsInvalidRequests(t *testing.T) {
 	t.Parallel()
-	b := newBench(t).fill()
-	b.want(200, b.do("POST", "/docs/k?uploads", ""))
+	b := newTestServer(t).createDocsBucket()
+	b.wantStatus(200, b.do("POST", "/docs/k?uploads", ""))
 	target := "/docs/k?uploadId=" + fmt.Sprintf("%032x", 1)
 	b.resetCalls()
 	part := `<Part><PartNumber>1</PartNumber><ETag>a</ETag></Part>`
@@ -411,8 +411,8 @@ func TestWhatCompleteRefuses(t *testing.T) {
 	b.wantError(400, "BadDigest", b.do("POST", target, body, "x-amz-checksum-crc32", "AAAA"))
 	b.wantError(400, "InvalidRequest", b.do("POST", target, body, "x-amz-checksum-type", "HALF"))
 	b.wantError(400, "BadDigest", b.do("POST", target, body, "Content-MD5", md5Of("other")))
-	if len(b.calls()) > 0 {
-		t.Errorf("the engine was called: %v", b.calls())
+	if len(b.engineCalls()) > 0 {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
 	all := "<CompleteMultipartUpload>" + strings.Repeat(part, 10_000) + "</CompleteMultipartUpload>"
 	b.wantError(400, "InvalidPart", b.do("POST", target, all)) // passes parsing; the engine finds no such part
@@ -420,8 +420,8 @@ func TestWhatCompleteRefuses(t *testing.T) {
 	b.wantError(404, "NoSuchUpload", b.do("POST", "/docs/k?uploadId=none", ""))
 }
 
-func TestChecksumsOfAnUpload(t *testing.T) {
-	b := newBench(t).fill()
+func TestMultipartChecksumTypes(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	for _, row := range []struct{ algorithm, typ, want string }{
 		{"", "", ""},
 		{"CRC32", "", "COMPOSITE"}, {"CRC32C", "", "COMPOSITE"}, {"SHA1", "", "COMPOSITE"}, {"SHA256", "", "COMPOSITE"}, {"CRC64NVME", "", "FULL_OBJECT"},
@@ -440,7 +440,7 @@ func TestChecksumsOfAnUpload(t *testing.T) {
 		got := b.do("POST", "/docs/k?uploads", "", headers...)
 		if row.want == "error" {
 			b.wantError(400, "InvalidRequest", got)
-		} else if b.want(200, got); got.Header.Get("x-amz-checksum-type") != row.want {
+		} else if b.wantStatus(200, got); got.Header.Get("x-amz-checksum-type") != row.want {
 			t.Errorf("%+v: %v", row, got.Header)
 		}
 	}

@@ -30,7 +30,7 @@ func parseQuery(dst query, raw string) (query, error) {
 		name, err1 = unescapeQuery(name)
 		value, err2 = unescapeQuery(value)
 		if err1 != nil || err2 != nil || strings.IndexByte(part, ';') >= 0 || !utf8.ValidString(name) || !utf8.ValidString(value) {
-			return nil, plain(kind.InvalidURI)
+			return nil, standardError(kind.InvalidURI)
 		}
 		if dst.has(name) {
 			return nil, badArgument("The query argument %q was given more than once.", name)

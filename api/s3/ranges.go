@@ -42,7 +42,9 @@ func parseRange(v string) *object.Range {
 // isSuffixOfEmptyObject reports whether r requests the last bytes of an empty object. Clients that
 // read files from the end send such ranges, and AWS responds with the empty object. Any other range
 // on an empty object is InvalidRange.
-func ofNothing(r *object.Range, size int64) bool { return size == 0 && r.IsSuffix && r.Suffix > 0 }
+func isSuffixOfEmptyObject(r *object.Range, size int64) bool {
+	return size == 0 && r.IsSuffix && r.Suffix > 0
+}
 
 // maxPosition is the value that larger offsets are clamped to. No object is that large.
 const maxPosition = 1<<63 - 2
@@ -70,7 +72,7 @@ func parseCopyRange(v string) (*object.Range, error) {
 }
 
 // formatContentRange returns the value of a Content-Range header.
-func contentRange(first, length, size int64) string {
+func formatContentRange(first, length, size int64) string {
 	b := append(make([]byte, 0, 64), "bytes "...)
 	b = strconv.AppendInt(b, first, 10)
 	b = append(b, '-')

@@ -78,21 +78,21 @@ func (x *sourceIndex) add(f *ast.File) {
 // stringCollector gathers the string literals reachable from a set of roots, in lower case. In a
 // map with constant keys, it follows only the entries whose keys were reached. Otherwise every
 // bucket setting would appear to read the elements of all others.
-type reach struct {
+type stringCollector struct {
 	x       *sourceIndex
 	seen    map[string]bool
-	entries []entry
+	entries []tableEntry
 	strings map[string]bool
 }
 
-type entry struct {
+type tableEntry struct {
 	key, pkg string
 	value    ast.Node
 	imports  map[string]string
 }
 
-func (x *sourceIndex) from(pkg string, imports map[string]string, roots ...ast.Node) map[string]bool {
-	r := &reach{x: x, seen: map[string]bool{}, strings: map[string]bool{}}
+func (x *sourceIndex) reachableStrings(pkg string, imports map[string]string, roots ...ast.Node) map[string]bool {
+	r := &stringCollector{x: x, seen: map[string]bool{}, strings: map[string]bool{}}
 	for _, n := range roots {
 		r.walk(pkg, imports, n)
 	}
@@ -108,7 +108,7 @@ func (x *sourceIndex) from(pkg string, imports map[string]string, roots ...ast.N
 	return r.strings
 }
 
-func (r *reach) visit(pkg, name string) {
+func (r *stringCollector) visit(pkg, name string) {
 	full := pkg + "." + name
 	if r.seen[full] || full == "s3.routes" { // everything is reachable from the route table
 		return
@@ -119,7 +119,7 @@ func (r *reach) visit(pkg, name string) {
 	}
 }
 
-func (r *reach) walk(pkg string, imports map[string]string, root ast.Node) {
+func (r *stringCollector) walk(pkg string, imports map[string]string, root ast.Node) {
 	ast.Inspect(root, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.BasicLit:
@@ -142,7 +142,7 @@ func (r *reach) walk(pkg string, imports map[string]string, root ast.Node) {
 			for _, e := range n.Elts {
 				kv, _ := e.(*ast.KeyValueExpr)
 				if k, ok := kv.Key.(*ast.Ident); ok {
-					r.entries = append(r.entries, entry{pkg + "." + k.Name, pkg, kv.Value, imports})
+					r.entries = append(r.entries, tableEntry{pkg + "." + k.Name, pkg, kv.Value, imports})
 				} else {
 					r.walk(pkg, imports, kv)
 				}

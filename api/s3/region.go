@@ -18,16 +18,16 @@ func bucketARN(name string) string { return "arn:aws:s3:::" + name }
 // addRegionToError adds the region header to the errors that SDKs use for region discovery: a
 // signature for the wrong region, and a 403 on a bucket. It must be a header because HEAD responses
 // have no body.
-func (c *call) explainRegion(err error) {
+func (c *call) addRegionToError(err error) {
 	e := (*sigv4.Error)(nil)
 	wrong := errors.As(err, &e) && e.Region != ""
-	if wrong || c.level == levelBucket && answer(err).status == http.StatusForbidden {
-		c.explain = append(c.explain, override{headerBucketRegion, c.s.cfg.Region})
+	if wrong || c.level == levelBucket && toAPIError(err).status == http.StatusForbidden {
+		c.errorHeaders = append(c.errorHeaders, headerOverride{headerBucketRegion, c.s.cfg.Region})
 	}
 }
 
 // withRegionHeader wraps a handler to report the bucket's region, as AWS does for object listings.
-func withRegion(run func(*call) error) func(*call) error {
+func withRegionHeader(run func(*call) error) func(*call) error {
 	return func(c *call) error {
 		b, err := c.bucketInfo()
 		if err != nil {

@@ -10,15 +10,15 @@ import (
 )
 
 // SDKs retry with a signature for the region in the header.
-func TestErrorsNameTheRegionToSignFor(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.Region = "eu-central-1" })
+func TestErrorsIncludeSigningRegion(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.Region = "eu-central-1" })
 	for _, method := range []string{"GET", "HEAD", "PUT", "DELETE"} {
 		for _, target := range []string{"/docs", "/docs/k"} {
 			r := b.request(method, target, "")
 			sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
 			presigned := b.request(method, target, "")
 			presigned.URL = sigv4.Presign(presigned, testCredentials, "us-east-1", "s3", testTime, time.Minute)
-			for _, got := range []reply{b.want(400, b.send(r)), b.want(400, b.send(presigned))} {
+			for _, got := range []reply{b.wantStatus(400, b.send(r)), b.wantStatus(400, b.send(presigned))} {
 				if region := got.Header.Get("x-amz-bucket-region"); region != "eu-central-1" {
 					t.Errorf("%s %s: x-amz-bucket-region is %q", method, target, region)
 				}
@@ -31,8 +31,8 @@ func TestErrorsNameTheRegionToSignFor(t *testing.T) {
 }
 
 // HEAD responses have no body, so the status and headers must carry everything that SDKs need.
-func TestHeadErrorsTellAllInHeaders(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestHeadErrorHeaders(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	busy := func() reply {
 		b.engine.fail["Head"] = kind.New(kind.Unavailable, "no leader")
 		defer delete(b.engine.fail, "Head")
@@ -44,8 +44,8 @@ func TestHeadErrorsTellAllInHeaders(t *testing.T) {
 		status int
 		header string // "name: value"
 	}{
-		"wrong region, bucket":  {b.headFrom("eu-west-1", "/docs"), 400, "x-amz-bucket-region: us-east-1"},
-		"wrong region, object":  {b.headFrom("eu-west-1", "/docs/k"), 400, "x-amz-bucket-region: us-east-1"},
+		"wrong region, bucket":  {b.headWithRegion("eu-west-1", "/docs"), 400, "x-amz-bucket-region: us-east-1"},
+		"wrong region, object":  {b.headWithRegion("eu-west-1", "/docs/k"), 400, "x-amz-bucket-region: us-east-1"},
 		"closed bucket":         {b.send(b.request("HEAD", "/docs", "")), 403, "x-amz-bucket-region: us-east-1"},
 		"closed object":         {b.send(b.request("HEAD", "/docs/k", "")), 403, "x-amz-bucket-region: "},
 		"no such bucket":        {b.do("HEAD", "/none", ""), 404, "x-amz-bucket-region: "},
@@ -67,27 +67,27 @@ func TestHeadErrorsTellAllInHeaders(t *testing.T) {
 }
 
 // headWithRegion sends a HEAD request signed for the given region.
-func (b *bench) headFrom(region, target string) reply {
+func (b *testServer) headWithRegion(region, target string) reply {
 	r := b.request("HEAD", target, "")
 	sigv4.Sign(r, testCredentials, region, "s3", testTime, sigv4.UnsignedPayload)
 	return b.send(r)
 }
 
-func TestBucketsHaveAnARNAndARegion(t *testing.T) {
-	b := newBench(t)
-	made := b.want(200, b.do("PUT", "/docs", ""))
-	seen := b.want(200, b.do("HEAD", "/docs", ""))
+func TestResponsesIncludeBucketARNAndRegion(t *testing.T) {
+	b := newTestServer(t)
+	made := b.wantStatus(200, b.do("PUT", "/docs", ""))
+	seen := b.wantStatus(200, b.do("HEAD", "/docs", ""))
 	for name, got := range map[string]reply{"CreateBucket": made, "HeadBucket": seen} {
 		if arn := got.Header.Get("x-amz-bucket-arn"); arn != "arn:aws:s3:::docs" {
 			t.Errorf("%s: ARN %q", name, arn)
 		}
 	}
 	for _, query := range []string{"", "?list-type=2"} {
-		if region := b.want(200, b.do("GET", "/docs"+query, "")).Header.Get("x-amz-bucket-region"); region != "us-east-1" {
+		if region := b.wantStatus(200, b.do("GET", "/docs"+query, "")).Header.Get("x-amz-bucket-region"); region != "us-east-1" {
 			t.Errorf("list %s: region %q", query, region)
 		}
 	}
-	if list := b.want(200, b.do("GET", "/", "")).body; !strings.Contains(list, "<BucketRegion>us-east-1</BucketRegion><BucketArn>arn:aws:s3:::docs</BucketArn>") {
+	if list := b.wantStatus(200, b.do("GET", "/", "")).body; !strings.Contains(list, "<BucketRegion>us-east-1</BucketRegion><BucketArn>arn:aws:s3:::docs</BucketArn>") {
 		t.Errorf("no ARN in %s", list)
 	}
 }

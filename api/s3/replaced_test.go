@@ -8,7 +8,7 @@ import (
 )
 
 // replaceAfterStat stores a different object under key immediately after the nth Stat call.
-func (b *bench) replace(key string, nth int, a object.Attributes) {
+func (b *testServer) replaceAfterStat(key string, nth int, a object.Attributes) {
 	b.engine.afterStat = func() {
 		if nth--; nth == 0 {
 			b.engine.store("docs", key, []byte("another one"), a, "", nil)
@@ -18,18 +18,18 @@ func (b *bench) replace(key string, nth int, a object.Attributes) {
 
 // A user who can tag only public objects must not be able to retag a secret object that replaced a
 // public one.
-func TestTagsChangeOnWhatWasAllowed(t *testing.T) {
+func TestTaggingReauthorizesReplacedObject(t *testing.T) {
 	t.Parallel()
 	const may = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:PutObjectTagging","s3:DeleteObjectTagging"],"Resource":"*","Condition":{"StringEquals":{"s3:ExistingObjectTag/class":"public"}}}]}`
 	const tags = "<Tagging><TagSet><Tag><Key>class</Key><Value>mine</Value></Tag></TagSet></Tagging>"
-	b := newBench(t, as(userWith(t, may))).fill()
+	b := newTestServer(t, withOtherIdentity(userWithPolicy(t, may))).createDocsBucket()
 	for _, row := range []struct{ method, tags, there, after string }{
 		{"PUT", tags, "class=secret", "class=secret"},
 		{"DELETE", "", "class=secret", "class=secret"},
 		{"PUT", tags, "class=public&n=2", "class=mine"},
 	} {
-		b.want(200, b.do("PUT", "/docs/k", "x", "x-amz-tagging", "class=public"))
-		b.replace("k", 1, object.Attributes{Tags: row.there})
+		b.wantStatus(200, b.do("PUT", "/docs/k", "x", "x-amz-tagging", "class=public"))
+		b.replaceAfterStat("k", 1, object.Attributes{Tags: row.there})
 		got := b.doAs(&otherCredentials, row.method, "/docs/k?tagging", row.tags)
 		if refused := row.there == row.after; refused != (got.StatusCode == 403) || b.engine.objects["docs/k"].Tags != row.after {
 			t.Errorf("%s after replacement by an object tagged %s: got %d, tags are now %s", row.method, row.there, got.StatusCode, b.engine.objects["docs/k"].Tags)
@@ -39,10 +39,10 @@ func TestTagsChangeOnWhatWasAllowed(t *testing.T) {
 
 // An account that can modify only its own objects must not modify an object that replaced one of
 // them.
-func TestListsAndDeletionsMeetWhatWasAllowed(t *testing.T) {
+func TestACLAndDeleteReauthorizeReplacedObject(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, as(rootOf(otherAccount)))
-	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read-write"))
+	b := newTestServer(t, withOtherIdentity(rootIdentity(otherAccount)))
+	b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read-write"))
 	one := "<Delete><Object><Key>k</Key></Object></Delete>"
 	for name, row := range map[string]struct {
 		looks int
@@ -56,11 +56,11 @@ func TestListsAndDeletionsMeetWhatWasAllowed(t *testing.T) {
 		"deletions of nothing":  {1, false, func() reply { return b.doAs(&otherCredentials, "POST", "/docs?delete", one, "Content-MD5", md5Of(one)) }},
 	} {
 		b.engine.afterStat = nil
-		b.want(204, b.do("DELETE", "/docs/k", ""))
+		b.wantStatus(204, b.do("DELETE", "/docs/k", ""))
 		if row.there {
-			b.want(200, b.doAs(&otherCredentials, "PUT", "/docs/k", "x"))
+			b.wantStatus(200, b.doAs(&otherCredentials, "PUT", "/docs/k", "x"))
 		}
-		b.replace("k", row.looks, object.Attributes{})
+		b.replaceAfterStat("k", row.looks, object.Attributes{})
 		got := row.send()
 		if got.StatusCode != 403 && !strings.Contains(got.body, "<Code>AccessDenied</Code>") {
 			t.Errorf("%s: got %d %s", name, got.StatusCode, got.body)

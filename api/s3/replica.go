@@ -23,7 +23,7 @@ import (
 )
 
 // headerReplica is sent by clusters that replicate to this one. In a PUT it describes a version
-// (see object.ReplicaText), and the response value is replicaDone if the version is stored, or else
+// (see object.EncodeReplica), and the response value is replicaDone if the version is stored, or else
 // the number of the first missing part. In other requests it asks whether this cluster accepts
 // replicas, and the response value is replicaDone, or replicaRefused for user credentials.
 const (
@@ -35,11 +35,11 @@ const (
 // putReplica stores a version from another cluster. A request without a body asks whether the data
 // needs to be sent.
 func (c *call) putReplica() error {
-	if c.cluster == nil {
-		return c.refuseReplica()
+	if c.sourceCluster == nil {
+		return c.rejectUserReplica()
 	}
 	if c.payload.DecodedLength > object.MaxPutSize {
-		return plain(kind.EntityTooLarge)
+		return standardError(kind.EntityTooLarge)
 	}
 	var data io.Reader
 	if c.payload.DecodedLength > 0 {
@@ -53,15 +53,15 @@ func (c *call) putReplica() error {
 	if err != nil {
 		return err
 	}
-	if err := c.receiveReplica(r); err != nil {
+	if err := c.applyUploadRulesToReplica(r); err != nil {
 		return err
 	}
 	event, marker := notification.ObjectCreatedPut, ""
 	if r.DeleteMarker {
 		event, marker = "", notification.ObjectRemovedMarker
 	}
-	r.Events = func(b *object.BucketInfo) *metapb.Outgoing { return c.notified(b, c.key, event, marker) }
-	missing, err := c.s.cfg.Engine.Accept(c.ctx, r)
+	r.Events = func(b *object.BucketInfo) *metapb.Outgoing { return c.notificationSubscribers(b, c.key, event, marker) }
+	missing, err := c.s.cfg.Engine.AcceptReplica(c.ctx, r)
 	if err != nil {
 		return err
 	}
@@ -77,18 +77,18 @@ func (c *call) putReplica() error {
 // applyUploadRulesToReplica validates a replica and applies the bucket's defaults as for a normal
 // upload. The replica keeps its version ID, time, ETag and locks, but its retention is at least the
 // bucket default.
-func (c *call) receiveReplica(r *object.Replica) error {
-	r.LiftLocks = c.cluster.LiftLocks
+func (c *call) applyUploadRulesToReplica(r *object.Replica) error {
+	r.LiftLocks = c.sourceCluster.LiftLocks
 	if r.DeleteMarker {
 		return nil
 	}
 	for name := range r.Metadata { // these names were not validated by net/http
-		if !headerName(name) {
+		if !validHeaderName(name) {
 			return badArgument("The name of a metadata header contains invalid characters.")
 		}
 	}
 	a := object.Attributes{Protection: r.Protection}
-	if err := describe(&a, uploadHeaders(&r.Attributes)); err != nil {
+	if err := parseObjectHeaders(&a, uploadHeaders(&r.Attributes)); err != nil {
 		return err
 	}
 	r.Attributes = a
@@ -100,7 +100,7 @@ func (c *call) receiveReplica(r *object.Replica) error {
 		r.SSE = byDefault
 	}
 	if r.SSE.Method == seal.SSEKMS {
-		if r.SSE.KeyID, err = c.s.cfg.KMSNames.ID(r.SSE.KeyID); err != nil {
+		if r.SSE.KeyID, err = c.s.cfg.KMSNames.ParseKeyID(r.SSE.KeyID); err != nil {
 			return err
 		}
 	}
@@ -110,7 +110,7 @@ func (c *call) receiveReplica(r *object.Replica) error {
 	}
 	least, err := defaultRetention(b, c)
 	if least.Mode != lock.NoMode {
-		r.Least = recordOf(least)
+		r.MinRetention = toStoredRetention(least)
 	}
 	return err
 }
@@ -139,24 +139,24 @@ const (
 
 // addReplicationSubscribers adds to o the targets of the replication rules that match key. The
 // replicator evaluates the rest of each rule when it sends the version.
-func (c *call) replicated(o *metapb.Outgoing, b *object.BucketInfo, key, name string, marker bool) *metapb.Outgoing {
-	config := c.s.rulesOf(b).replicas
+func (c *call) addReplicationSubscribers(o *metapb.Outgoing, b *object.BucketInfo, key, name string, marker bool) *metapb.Outgoing {
+	config := c.s.rulesFor(b).replicas
 	if config == nil {
 		return o
 	}
 	seen := map[string]bool{}
 	for i := range config.Rules {
 		r := &config.Rules[i]
-		if store := replicaStore(b, r); r.Enabled && r.Filter.MatchesKey(key) && store != "" && !seen[store] {
+		if store := replicationTarget(b, r); r.Enabled && r.Filter.MatchesKey(key) && store != "" && !seen[store] {
 			seen[store] = true
-			o = object.Subscribe(o, &metapb.Subscriber{Target: store, Rule: r.ID, Name: name, Marker: marker})
+			o = object.AddSubscriber(o, &metapb.Subscriber{Target: store, Rule: r.ID, Name: name, Marker: marker})
 		}
 	}
 	return o
 }
 
-func replicaStore(b *object.BucketInfo, r *replication.Rule) string {
-	return cmp.Or(r.Destination.Store(), string(b.Documents[object.DocumentReplicaStore]))
+func replicationTarget(b *object.BucketInfo, r *replication.Rule) string {
+	return cmp.Or(r.Destination.TargetName(), string(b.Documents[object.DocumentReplicaStore]))
 }
 
 // Replicas provides access to the replication targets that the operator has defined.
@@ -176,8 +176,8 @@ type Replicas interface {
 }
 
 // onPutReplication validates and authorizes new replication rules and records their author.
-func changeReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
-	if versioningOf(b) != versioning.Enabled {
+func onPutReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
+	if versioningState(b) != versioning.Enabled {
 		return badRequest("Versioning must be 'Enabled' on the bucket to apply a replication configuration")
 	}
 	to.IfRevision = b.Revision // fail if versioning changes concurrently
@@ -188,7 +188,7 @@ func changeReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *obje
 		}
 		used, existing = true, existing || config.Rules[i].ExistingObjects == replication.On
 		encrypted = encrypted || config.Rules[i].KMSEncrypted == replication.On
-		name, found := config.Rules[i].Destination.Store(), ""
+		name, found := config.Rules[i].Destination.TargetName(), ""
 		if c.s.cfg.Replicas != nil {
 			var err error
 			if found, err = c.s.cfg.Replicas.Find(c.ctx, name); err != nil {
@@ -203,10 +203,10 @@ func changeReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *obje
 		case name == "":
 			to.Documents[object.DocumentReplicaStore] = []byte(found)
 		}
-		if err := c.mayUse(c.s.cfg.Replicas, b, found, config.Rules[i].Destination.Name()); err != nil {
+		if err := c.authorizeTarget(c.s.cfg.Replicas, b, found, config.Rules[i].Destination.BucketName()); err != nil {
 			return err
 		}
-		if err := c.mayReplicate(b, &config.Rules[i]); err != nil {
+		if err := c.authorizeReplicationRule(b, &config.Rules[i]); err != nil {
 			return err
 		}
 	}
@@ -215,7 +215,7 @@ func changeReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *obje
 	}
 	to.Documents[object.DocumentReplicaBy] = nil
 	if encrypted {
-		if err := c.answerFor(b, to); err != nil {
+		if err := c.recordKMSPrincipal(b, to); err != nil {
 			return err
 		}
 	}
@@ -228,13 +228,13 @@ func changeReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *obje
 // authorizeTarget checks that both the caller's account and the bucket owner may use a target,
 // because rules run with the target's credentials. bucket is the destination bucket for
 // replication, or "" for events.
-func (c *call) mayUse(t interface {
+func (c *call) authorizeTarget(t interface {
 	Permit(ctx context.Context, name, account, bucket string) error
 }, b *object.BucketInfo, target, bucket string) error {
-	if err := t.Permit(c.ctx, target, c.who.Account.ID, bucket); err != nil {
+	if err := t.Permit(c.ctx, target, c.principal.Account.ID, bucket); err != nil {
 		return err
 	}
-	return t.Permit(c.ctx, target, c.s.account(b.Owner), bucket)
+	return t.Permit(c.ctx, target, c.s.accountID(b.Owner), bucket)
 }
 
 // authorizeReplicationRule rejects a rule if its author cannot read the source objects, or could
@@ -243,26 +243,26 @@ func (c *call) mayUse(t interface {
 //
 // It checks only sample keys, to report mistakes early. CheckReplication enforces the permissions
 // for each version.
-func (c *call) mayReplicate(b *object.BucketInfo, r *replication.Rule) error {
-	p := policy.Policies{Identity: c.who.Policies, Session: c.who.Session, Bucket: c.s.rulesOf(b).policy}
-	req := policy.Request{Principal: c.who.Principal, Time: c.s.cfg.Now()}
-	keys := slices.Concat([]string{r.Filter.Prefix + "*"}, policy.Denied(&req, &p, b.Name, r.Filter.Prefix), policy.Denied(&req, &p, r.Destination.Name(), r.Filter.Prefix))
+func (c *call) authorizeReplicationRule(b *object.BucketInfo, r *replication.Rule) error {
+	p := policy.Policies{Identity: c.principal.Policies, Session: c.principal.Session, Bucket: c.s.rulesFor(b).policy}
+	req := policy.Request{Principal: c.principal.Principal, Time: c.s.cfg.Now()}
+	keys := slices.Concat([]string{r.Filter.Prefix + "*"}, policy.DeniedKeyCandidates(&req, &p, b.Name, r.Filter.Prefix), policy.DeniedKeyCandidates(&req, &p, r.Destination.BucketName(), r.Filter.Prefix))
 	for _, key := range keys {
-		if err := c.mayReplicateKey(b, r, key); err != nil {
+		if err := c.authorizeReplicationKey(b, r, key); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *call) mayReplicateKey(b *object.BucketInfo, r *replication.Rule, key string) error {
-	there := policy.Resource{Bucket: r.Destination.Name(), Key: key, BucketOwner: c.who.Account.ID}
-	err := c.permitKey(need{action: policy.GetObjectVersion, of: ofWrite}, b, key, "")
+func (c *call) authorizeReplicationKey(b *object.BucketInfo, r *replication.Rule, key string) error {
+	destination := policy.Resource{Bucket: r.Destination.BucketName(), Key: key, BucketOwner: c.principal.Account.ID}
+	err := c.authorizeKey(requirement{action: policy.GetObjectVersion, scope: scopeKey}, b, key, "")
 	if err == nil {
-		err = c.permitted(policy.ReplicateObject, there, nil, false, evidence{})
+		err = c.evaluatePolicies(policy.ReplicateObject, destination, nil, false, conditionInput{})
 	}
 	if err == nil && (r.DeleteMarkers == replication.On || r.Legacy) {
-		err = c.permitted(policy.ReplicateDelete, there, nil, false, evidence{})
+		err = c.evaluatePolicies(policy.ReplicateDelete, destination, nil, false, conditionInput{})
 	}
 	return err
 }
@@ -270,8 +270,8 @@ func (c *call) mayReplicateKey(b *object.BucketInfo, r *replication.Rule, key st
 // recordKMSPrincipal stores the caller as the principal for replicating SSE-KMS objects. Its
 // kms:Decrypt permission is checked for each master key at replication time, so it must be a
 // principal whose permissions can be looked up later.
-func (c *call) answerFor(b *object.BucketInfo, to *object.BucketChange) error {
-	if !c.who.Lasts() {
+func (c *call) recordKMSPrincipal(b *object.BucketInfo, to *object.BucketChange) error {
+	if !c.principal.OutlivesSession() {
 		return kind.New(kind.AccessDenied, "Replication rules for SSE-KMS objects cannot be set by a session or an access key that has its own policies or tags. Use the credentials of a user.")
 	}
 	conf, err := defaultEncryption(b)
@@ -279,11 +279,11 @@ func (c *call) answerFor(b *object.BucketInfo, to *object.BucketChange) error {
 		return err
 	}
 	sse := bucketSSE(conf)
-	if sse.KeyID, err = c.s.cfg.KMSNames.ID(sse.KeyID); err != nil {
+	if sse.KeyID, err = c.s.cfg.KMSNames.ParseKeyID(sse.KeyID); err != nil {
 		return err
 	}
-	to.Documents[object.DocumentReplicaBy] = []byte(c.who.ID)
-	return c.permitMaster(policy.KMSDecrypt, sse)
+	to.Documents[object.DocumentReplicaBy] = []byte(c.principal.ID)
+	return c.authorizeMasterKey(policy.KMSDecrypt, sse)
 }
 
 // deleteReplication implements DeleteBucketReplication.
@@ -295,7 +295,7 @@ func (c *call) deleteReplication() error {
 	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: map[string][]byte{settingReplication: nil, settingReplicationAuthor: nil}}); err != nil {
 		return err
 	}
-	c.releaseStores(b)
+	c.releaseReplicationTargets(b)
 	if strings.Contains(c.header("User-Agent"), "minio-go/") { // minio-go treats the standard 204 as an error
 		c.sendEmpty(http.StatusOK)
 		return nil
@@ -306,13 +306,13 @@ func (c *call) deleteReplication() error {
 
 // releaseReplicationTargets removes the targets that only this bucket's rules used. The rules are
 // already deleted, so failures are only logged.
-func (c *call) releaseStores(b *object.BucketInfo) {
-	config := c.s.rulesOf(b).replicas
+func (c *call) releaseReplicationTargets(b *object.BucketInfo) {
+	config := c.s.rulesFor(b).replicas
 	if config == nil || c.s.cfg.Replicas == nil {
 		return
 	}
 	for i := range config.Rules {
-		if err := c.s.cfg.Replicas.Release(c.ctx, replicaStore(b, &config.Rules[i])); err != nil {
+		if err := c.s.cfg.Replicas.Release(c.ctx, replicationTarget(b, &config.Rules[i])); err != nil {
 			c.s.cfg.Logger.Warn("cannot remove the target of deleted replication rules", "bucket", c.bucket, "error", err)
 		}
 	}

@@ -24,11 +24,13 @@ func (f *fakeReplicas) Begin(_ context.Context, bucket string, _ bool) error {
 	return nil
 }
 
-func (*fakeReplicas) Permit(_ context.Context, _, account, _ string) error { return onlyRoot(account) }
+func (*fakeReplicas) Permit(_ context.Context, _, account, _ string) error {
+	return allowOnlyRootAccount(account)
+}
 
-func onlyRoot(account string) error {
+func allowOnlyRootAccount(account string) error {
 	if account != rootAccount.ID {
-		return plain(kind.AccessDenied)
+		return standardError(kind.AccessDenied)
 	}
 	return nil
 }
@@ -44,18 +46,18 @@ func replicationRule(status, arn string) string {
 }
 
 // A rule with an unknown target is rejected unless it is disabled.
-func TestReplicationNeedsATarget(t *testing.T) {
+func TestReplicationRequiresTarget(t *testing.T) {
 	replicas := &fakeReplicas{}
-	b := newBench(t, func(c *Config) { c.Replicas = replicas }).fill()
-	b.want(200, b.do("PUT", "/docs?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"))
+	b := newTestServer(t, func(c *Config) { c.Replicas = replicas }).createDocsBucket()
+	b.wantStatus(200, b.do("PUT", "/docs?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"))
 	if r := b.wantError(400, "InvalidRequest", b.do("PUT", "/docs?replication", replicationRule("Enabled", "arn:aws:s3::missing:other"))); !strings.Contains(r.message(), `no target "missing"`) {
 		t.Error(r.message())
 	}
-	b.want(200, b.do("PUT", "/docs?replication", replicationRule("Disabled", "arn:aws:s3::missing:other")))
+	b.wantStatus(200, b.do("PUT", "/docs?replication", replicationRule("Disabled", "arn:aws:s3::missing:other")))
 	if len(replicas.begun) > 0 {
 		t.Errorf("Begin was called for %q, want no calls", replicas.begun)
 	}
-	b.want(200, b.do("PUT", "/docs?replication", replicationRule("Enabled", "arn:aws:s3:::other")))
+	b.wantStatus(200, b.do("PUT", "/docs?replication", replicationRule("Enabled", "arn:aws:s3:::other")))
 	if len(replicas.begun) != 1 {
 		t.Errorf("Begin was called for %q, want one call", replicas.begun)
 	}
@@ -91,8 +93,8 @@ func TestReplicationNeedsATarget(t *testing.T) {
 		}
 	}
 	// Deleting the rules releases the target. minio-go gets 200 because it treats 204 as an error.
-	b.want(200, b.do("DELETE", "/docs?replication", "", "User-Agent", "MinIO (linux; amd64) minio-go/v7.0.88"))
-	b.want(204, b.do("DELETE", "/docs?replication", ""))
+	b.wantStatus(200, b.do("DELETE", "/docs?replication", "", "User-Agent", "MinIO (linux; amd64) minio-go/v7.0.88"))
+	b.wantStatus(204, b.do("DELETE", "/docs?replication", ""))
 	if !slices.Equal(replicas.released, []string{"dr"}) {
 		t.Errorf("released: %q", replicas.released)
 	}

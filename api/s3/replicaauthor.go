@@ -42,11 +42,11 @@ func rulesDigest(rules []byte) string { return fmt.Sprintf("%x", sha256.Sum256(r
 func (c *call) recordAuthor(to *object.BucketChange) (err error) {
 	author := replicationAuthor{
 		RulesDigest: rulesDigest(to.Documents[settingReplication]),
-		Caller:      c.who.Reference(),
+		Caller:      c.principal.Reference(),
 		Request:     map[string][]string{},
 	}
 	for _, key := range authorRequestKeys {
-		author.Request[key] = c.conditionKey(key, evidence{})
+		author.Request[key] = c.conditionKey(key, conditionInput{})
 	}
 	to.Documents[settingReplicationAuthor], err = json.Marshal(author)
 	return err
@@ -54,7 +54,7 @@ func (c *call) recordAuthor(to *object.BucketChange) (err error) {
 
 // loadReplicationAuthor returns the author of a bucket's replication rules. It returns nil if the
 // bucket has no rules, or if they were stored by a release that did not record authors.
-func (s *Server) authorOf(b *object.BucketInfo) *replicationAuthor {
+func (s *Server) loadReplicationAuthor(b *object.BucketInfo) *replicationAuthor {
 	rules, doc := b.Documents[settingReplication], b.Documents[settingReplicationAuthor]
 	if len(rules) == 0 {
 		return nil
@@ -77,7 +77,7 @@ func (s *Server) authorOf(b *object.BucketInfo) *replicationAuthor {
 // currently read the version i and replicate it to the bucket named destination. Any other error is
 // temporary. Rules without a recorded author may replicate every version.
 func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *object.BucketInfo, i *object.Info, destination string) error {
-	r := s.rulesOf(b)
+	r := s.rulesFor(b)
 	if r.author == nil {
 		return nil
 	}
@@ -88,19 +88,19 @@ func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *obj
 		}
 		c := &call{
 			s: s, ctx: ctx, r: &http.Request{Method: get, URL: &url.URL{}}, route: &route{op: "GetObject"},
-			target: target{levelObject, b.Name, i.Key}, looked: b, who: who, recordedKeys: r.author.Request,
+			target: target{levelObject, b.Name, i.Key}, cachedBucket: b, principal: who, recordedKeys: r.author.Request,
 		}
-		read := readNeed
-		if c.permitInfo(&read, b, r, i.Key, cmp.Or(i.VersionID, "null"), &lookedAt{done: true, info: *i}) != nil {
-			return authorLacks(replication.ReadDenied, policy.GetObjectVersion, "this version")
+		read := requireRead
+		if c.authorizeObjectInfo(&read, b, r, i.Key, cmp.Or(i.VersionID, "null"), &objectLookup{done: true, info: *i}) != nil {
+			return newAuthorDenial(replication.ReadDenied, policy.GetObjectVersion, "this version")
 		}
 		action, code := policy.ReplicateObject, replication.WriteDenied
 		if i.DeleteMarker {
 			action, code = policy.ReplicateDelete, replication.DeleteDenied
 		}
 		replica := policy.Resource{Bucket: destination, Key: i.Key, BucketOwner: who.Account.ID}
-		if c.permitted(action, replica, nil, false, evidence{}) != nil {
-			return authorLacks(code, action, "this key in the destination bucket")
+		if c.evaluatePolicies(action, replica, nil, false, conditionInput{}) != nil {
+			return newAuthorDenial(code, action, "this key in the destination bucket")
 		}
 		return nil
 	})
@@ -108,7 +108,7 @@ func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *obj
 
 // newAuthorDenial returns the error for a permission that the author lacks. It omits the author's
 // name, because every reader of the version can see the reason.
-func authorLacks(code, action, resource string) error {
+func newAuthorDenial(code, action, resource string) error {
 	reason := fmt.Sprintf("the author of the replication rules is not allowed %s on %s", action, resource)
 	return &replication.Denial{Code: code, Reason: reason}
 }

@@ -10,22 +10,22 @@ import (
 // flows.
 type response struct {
 	http.ResponseWriter
-	control *http.ResponseController
-	idle    time.Duration
-	moved   time.Time // when the deadline was last extended
-	status  int       // 0 until the header is sent
-	out     int64
-	begun   bool      // the header was passed to net/http
-	broken  error     // set if a write failed because the client disconnected or stalled
-	first   time.Time // when the header was written
+	control      *http.ResponseController
+	idle         time.Duration
+	lastExtended time.Time // when the deadline was last extended
+	status       int       // 0 until the header is sent
+	out          int64
+	started      bool      // the header was passed to net/http
+	writeErr     error     // set if a write failed because the client disconnected or stalled
+	startedAt    time.Time // when the header was written
 }
 
 // Unwrap returns the underlying writer for http.ResponseController.
 func (w *response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 func (w *response) WriteHeader(status int) {
-	w.status, w.begun, w.first = status, true, time.Now()
-	w.extend(w.first)
+	w.status, w.started, w.startedAt = status, true, time.Now()
+	w.extendDeadline(w.startedAt)
 	w.ResponseWriter.WriteHeader(status)
 }
 
@@ -35,20 +35,20 @@ func (w *response) Write(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
 	}
-	if !w.begun {
-		w.WriteHeader(w.prepared())
+	if !w.started {
+		w.WriteHeader(w.pendingStatus())
 	} else {
-		w.extend(time.Now())
+		w.extendDeadline(time.Now())
 	}
 	n, err := w.ResponseWriter.Write(b)
 	w.out += int64(n)
 	if err != nil {
-		w.broken = err
+		w.writeErr = err
 	}
 	return n, err
 }
 
-func (w *response) prepared() int {
+func (w *response) pendingStatus() int {
 	if w.status != 0 {
 		return w.status
 	}
@@ -57,11 +57,11 @@ func (w *response) prepared() int {
 
 // extendDeadline moves the write deadline to one idle timeout after now, which must be the real
 // time and not Config.Now. Writers that do not support deadlines, as in tests, are ignored.
-func (w *response) extend(now time.Time) {
-	if now.Sub(w.moved) < w.idle/deadlineSlack {
+func (w *response) extendDeadline(now time.Time) {
+	if now.Sub(w.lastExtended) < w.idle/deadlineSlack {
 		return
 	}
-	w.moved = now
+	w.lastExtended = now
 	_ = w.control.SetWriteDeadline(now.Add(w.idle))
 }
 
@@ -71,7 +71,7 @@ func (w *response) dropObjectHeaders() {
 	h := w.Header()
 	for name := range h {
 		switch name {
-		case headerRequestID, headerHostID, headerNoSniff, headerServer, headerMay, "Connection":
+		case headerRequestID, headerHostID, headerNoSniff, headerServer, headerAllowedActions, "Connection":
 		case headerVary:
 		default:
 			if !strings.HasPrefix(name, prefixAllow) {

@@ -28,15 +28,15 @@ var harmlessHeaders = strings.Fields(`
 	X-Amz-Object-Lock-Event-Hold X-Amz-Object-Lock-Event-Hold-Duration-Days X-Amz-Object-Lock-Event-Hold-Duration-Years`)
 
 // Every header that the code reads must be in the permissions table or in harmlessHeaders.
-func TestRightsNameEveryHeader(t *testing.T) {
+func TestPermissionsCoverAllHeaders(t *testing.T) {
 	known := append(slices.Clone(harmlessHeaders), headerCopySource) // copies have their own routes and requirements
-	for _, row := range newBench(t).server.Rights() {
-		known = append(known, row.With...)
+	for _, row := range newTestServer(t).server.Permissions() {
+		known = append(known, row.Headers...)
 	}
 	read := map[string]bool{}
 	name := regexp.MustCompile(`^X-(Amz|Holdfast|Forwarded)-[A-Za-z0-9-]+$`)
-	each(t, ".", func(n ast.Node) {
-		if text := literal(n); name.MatchString(text) {
+	walkPackage(t, ".", func(n ast.Node) {
+		if text := stringLiteral(n); name.MatchString(text) {
 			read[text] = true
 		}
 	})
@@ -53,21 +53,21 @@ func TestRightsNameEveryHeader(t *testing.T) {
 }
 
 // Every action that the code checks must be in the permissions table.
-func TestRightsNameEveryAction(t *testing.T) {
+func TestPermissionsCoverAllActions(t *testing.T) {
 	table := ""
-	for _, row := range newBench(t).server.Rights() {
-		table += row.Right + " "
+	for _, row := range newTestServer(t).server.Permissions() {
+		table += row.Permission + " "
 	}
 	actions := map[string]string{} // by constant name
-	each(t, "../../identity/policy", func(n ast.Node) {
+	walkPackage(t, "../../identity/policy", func(n ast.Node) {
 		if v, ok := n.(*ast.ValueSpec); ok && len(v.Names) == 1 && len(v.Values) == 1 {
-			if text := literal(v.Values[0]); strings.Contains(text, ":") && !strings.ContainsAny(text, " *") {
+			if text := stringLiteral(v.Values[0]); strings.Contains(text, ":") && !strings.ContainsAny(text, " *") {
 				actions[v.Names[0].Name] = text
 			}
 		}
 	})
 	asked := 0
-	each(t, ".", func(n ast.Node) {
+	walkPackage(t, ".", func(n ast.Node) {
 		sel, ok := n.(*ast.SelectorExpr)
 		if !ok {
 			return
@@ -85,17 +85,17 @@ func TestRightsNameEveryAction(t *testing.T) {
 }
 
 // Every implemented operation must require a permission unless its route is public.
-func TestRightsNameEveryRoute(t *testing.T) {
-	s := newBench(t).server
+func TestPermissionsCoverAllRoutes(t *testing.T) {
+	s := newTestServer(t).server
 	for _, r := range routes() {
-		if r.run != nil && !r.open && len(s.needs[r.op]) == 0 {
+		if r.run != nil && !r.public && len(s.requirements[r.op]) == 0 {
 			t.Errorf("%s requires no permission; add it to operationRequirements", r.op)
 		}
 	}
 }
 
 // walkPackage calls visit for every AST node in the non-test files of dir.
-func each(t *testing.T, dir string, visit func(ast.Node)) {
+func walkPackage(t *testing.T, dir string, visit func(ast.Node)) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	if err != nil {
@@ -114,7 +114,7 @@ func each(t *testing.T, dir string, visit func(ast.Node)) {
 }
 
 // stringLiteral returns the value of n if it is a string literal, and "" otherwise.
-func literal(n ast.Node) string {
+func stringLiteral(n ast.Node) string {
 	lit, ok := n.(*ast.BasicLit)
 	if !ok || lit.Kind != token.STRING {
 		return ""

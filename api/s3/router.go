@@ -8,16 +8,16 @@ import (
 
 // route describes an S3 operation and the requests that match it.
 type route struct {
-	op     string // AWS operation name; also used in metrics and logs
-	method string
-	level  level
-	query  string // required query parameter, "name" or "name=value"; optional
-	also   string // second required query parameter; optional
-	header string // canonical name of a required header; optional
-	bucket string // if set, matches only this bucket name
-	run    func(*call) error
-	form   bool // POST form: the handler does its own authentication and authorization
-	open   bool // served without authentication
+	op         string // AWS operation name; also used in metrics and logs
+	method     string
+	level      level
+	query      string // required query parameter, "name" or "name=value"; optional
+	extraQuery string // second required query parameter; optional
+	header     string // canonical name of a required header; optional
+	bucket     string // if set, matches only this bucket name
+	run        func(*call) error
+	form       bool // POST form: the handler does its own authentication and authorization
+	public     bool // served without authentication
 }
 
 // router matches requests to routes. Routes are tried in table order, so more specific routes must
@@ -27,17 +27,17 @@ type router struct {
 	// subresources holds the sub-resource names of each level. An unsupported method on a
 	// sub-resource must not fall through to the resource itself. For example, DELETE ?acl must not
 	// delete the object.
-	sub [3]map[string]bool
+	subresources [3]map[string]bool
 	// unknown is the route for requests that match no S3 operation.
-	none *route
+	unknown *route
 }
 
 func newRouter(routes []route) router {
-	rt := router{byMethod: map[string]*[3][]route{}, sub: [3]map[string]bool{{}, {}, {}}}
-	rt.none = &route{op: "Unknown", run: func(*call) error { return plain(kind.MethodNotAllowed) }}
+	rt := router{byMethod: map[string]*[3][]route{}, subresources: [3]map[string]bool{{}, {}, {}}}
+	rt.unknown = &route{op: "Unknown", run: func(*call) error { return standardError(kind.MethodNotAllowed) }}
 	for _, r := range routes {
 		if name, _, _ := strings.Cut(r.query, "="); name != "" && name != "list-type" && name != "partNumber" {
-			rt.sub[r.level][name] = true
+			rt.subresources[r.level][name] = true
 		}
 		m := rt.byMethod[r.method]
 		if m == nil {
@@ -52,29 +52,29 @@ func newRouter(routes []route) router {
 func (rt router) find(c *call) *route {
 	m := rt.byMethod[c.r.Method]
 	if m == nil {
-		return rt.none
+		return rt.unknown
 	}
-	return rt.among(m[c.level], c)
+	return rt.findIn(m[c.level], c)
 }
 
 // findIn returns the matching route in list, which holds the routes of one method and level.
-func (rt router) among(list []route, c *call) *route {
+func (rt router) findIn(list []route, c *call) *route {
 	for i := range list {
 		if !list[i].matches(c) {
 			continue
 		}
-		if list[i].query == "" && rt.namesSub(c) {
-			return rt.none
+		if list[i].query == "" && rt.hasSubresource(c) {
+			return rt.unknown
 		}
 		return &list[i]
 	}
-	return rt.none
+	return rt.unknown
 }
 
 // hasSubresource reports whether the query contains a sub-resource.
-func (rt router) namesSub(c *call) bool {
+func (rt router) hasSubresource(c *call) bool {
 	for i := range c.query {
-		if rt.sub[c.level][c.query[i].name] {
+		if rt.subresources[c.level][c.query[i].name] {
 			return true
 		}
 	}
@@ -83,11 +83,11 @@ func (rt router) namesSub(c *call) bool {
 
 // allowedMethods returns the methods that the request's target supports, for the Allow header of a
 // 405 response.
-func (rt router) allowed(c *call) string {
+func (rt router) allowedMethods(c *call) string {
 	var list []string
 	for _, method := range []string{get, head, put, post, del} {
 		m := rt.byMethod[method]
-		if m != nil && rt.among(m[c.level], c) != rt.none {
+		if m != nil && rt.findIn(m[c.level], c) != rt.unknown {
 			list = append(list, method)
 		}
 	}
@@ -95,7 +95,7 @@ func (rt router) allowed(c *call) string {
 }
 
 func (r *route) matches(c *call) bool {
-	if r.query != "" && !c.query.matches(r.query) || r.also != "" && !c.query.matches(r.also) {
+	if r.query != "" && !c.query.matches(r.query) || r.extraQuery != "" && !c.query.matches(r.extraQuery) {
 		return false
 	}
 	if r.header != "" && len(c.r.Header[r.header]) == 0 {

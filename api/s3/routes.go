@@ -29,9 +29,9 @@ func serviceRoutes() []route {
 	return []route{
 		{op: opListBuckets, method: get, level: levelService, run: (*call).listBuckets},
 		{op: "WriteGetObjectResponse", method: post, level: levelBucket, bucket: "WriteGetObjectResponse"},
-		{op: "PreflightRequest", method: options, level: levelService, run: (*call).preflight, open: true},
-		{op: "PreflightRequest", method: options, level: levelBucket, run: (*call).preflight, open: true},
-		{op: "PreflightRequest", method: options, level: levelObject, run: (*call).preflight, open: true},
+		{op: "PreflightRequest", method: options, level: levelService, run: (*call).handlePreflight, public: true},
+		{op: "PreflightRequest", method: options, level: levelBucket, run: (*call).handlePreflight, public: true},
+		{op: "PreflightRequest", method: options, level: levelObject, run: (*call).handlePreflight, public: true},
 	}
 }
 
@@ -40,23 +40,23 @@ func bucketRoutes() []route {
 	return []route{
 		{op: "CreateSession", method: get, level: b, query: "session"},
 		{op: "GetBucketAbac", method: get, level: b, query: "abac"},
-		{op: "GetBucketAccelerateConfiguration", method: get, level: b, query: "accelerate", run: getUnused("AccelerateConfiguration")},
+		{op: "GetBucketAccelerateConfiguration", method: get, level: b, query: "accelerate", run: getEmptySetting("AccelerateConfiguration")},
 		{op: "GetBucketAcl", method: get, level: b, query: "acl", run: (*call).getBucketACL},
-		{op: "GetBucketAnalyticsConfiguration", method: get, level: b, query: "analytics", also: "id"},
+		{op: "GetBucketAnalyticsConfiguration", method: get, level: b, query: "analytics", extraQuery: "id"},
 		{op: "ListBucketAnalyticsConfigurations", method: get, level: b, query: "analytics"},
 		{op: "GetBucketCors", method: get, level: b, query: "cors", run: getSetting(settingCORS)},
 		{op: "GetBucketDefaultStorageClass", method: get, level: b, query: "default-storage-class"},
 		{op: "GetBucketEncryption", method: get, level: b, query: "encryption", run: getSetting(settingEncryption)},
-		{op: "GetBucketIntelligentTieringConfiguration", method: get, level: b, query: "intelligent-tiering", also: "id"},
+		{op: "GetBucketIntelligentTieringConfiguration", method: get, level: b, query: "intelligent-tiering", extraQuery: "id"},
 		{op: "ListBucketIntelligentTieringConfigurations", method: get, level: b, query: "intelligent-tiering"},
-		{op: "GetBucketInventoryConfiguration", method: get, level: b, query: "inventory", also: "id"},
+		{op: "GetBucketInventoryConfiguration", method: get, level: b, query: "inventory", extraQuery: "id"},
 		{op: "ListBucketInventoryConfigurations", method: get, level: b, query: "inventory"},
 		{op: "GetBucketLifecycleConfiguration", method: get, level: b, query: "lifecycle", run: (*call).getLifecycle},
 		{op: "GetBucketLocation", method: get, level: b, query: "location", run: (*call).getBucketLocation},
 		{op: "GetBucketLogging", method: get, level: b, query: "logging", run: getSetting(settingLogging)},
 		{op: "GetBucketMetadataConfiguration", method: get, level: b, query: "metadataConfiguration"},
 		{op: "GetBucketMetadataTableConfiguration", method: get, level: b, query: "metadataTable"},
-		{op: "GetBucketMetricsConfiguration", method: get, level: b, query: "metrics", also: "id"},
+		{op: "GetBucketMetricsConfiguration", method: get, level: b, query: "metrics", extraQuery: "id"},
 		{op: "ListBucketMetricsConfigurations", method: get, level: b, query: "metrics"},
 		{op: "GetBucketNotificationConfiguration", method: get, level: b, query: "notification", run: getSetting(settingNotification)},
 		{op: "GetBucketOwnershipControls", method: get, level: b, query: "ownershipControls", run: getSetting(settingOwnership)},
@@ -71,8 +71,8 @@ func bucketRoutes() []route {
 		{op: "GetPublicAccessBlock", method: get, level: b, query: "publicAccessBlock", run: getSetting(settingPublicAccess)},
 		{op: "ListMultipartUploads", method: get, level: b, query: "uploads", run: (*call).listUploads},
 		{op: "ListObjectVersions", method: get, level: b, query: "versions", run: (*call).listVersions},
-		{op: "ListObjectsV2", method: get, level: b, query: "list-type=2", run: withRegion((*call).listObjectsV2)},
-		{op: "ListObjects", method: get, level: b, run: withRegion((*call).listObjects)},
+		{op: "ListObjectsV2", method: get, level: b, query: "list-type=2", run: withRegionHeader((*call).listObjectsV2)},
+		{op: "ListObjects", method: get, level: b, run: withRegionHeader((*call).listObjects)},
 
 		{op: "HeadBucket", method: head, level: b, run: (*call).headBucket},
 
@@ -131,7 +131,7 @@ func objectRoutes() []route {
 	o := levelObject
 	return []route{
 		{op: "GetObjectAcl", method: get, level: o, query: "acl", run: (*call).getObjectACL},
-		{op: "GetObjectAnnotation", method: get, level: o, query: "annotation", also: "annotationName"},
+		{op: "GetObjectAnnotation", method: get, level: o, query: "annotation", extraQuery: "annotationName"},
 		{op: "ListObjectAnnotations", method: get, level: o, query: "annotation"},
 		{op: "GetObjectAttributes", method: get, level: o, query: "attributes", run: (*call).getObjectAttributes},
 		{op: "GetObjectLegalHold", method: get, level: o, query: "legal-hold", run: (*call).getObjectLegalHold},
@@ -152,7 +152,7 @@ func objectRoutes() []route {
 		{op: "PutObjectRetention", method: put, level: o, query: "retention", run: (*call).putObjectRetention},
 		{op: "PutObjectTagging", method: put, level: o, query: "tagging", run: (*call).putObjectTagging},
 		{op: "UploadPartCopy", method: put, level: o, query: "uploadId", header: headerCopySource, run: (*call).uploadPartCopy},
-		// A request with partNumber but no uploadId must not be routed to PutObject and overwrite
+		// A request with parsePartNumber but no uploadId must not be routed to PutObject and overwrite
 		// the key.
 		{op: "UploadPartCopy", method: put, level: o, query: "partNumber", header: headerCopySource, run: (*call).uploadPartCopy},
 		{op: "UploadPart", method: put, level: o, query: "uploadId", run: (*call).uploadPart},

@@ -14,7 +14,7 @@ import (
 var update = flag.Bool("update", false, "rewrite the golden files")
 
 // sampleRequest returns the target and headers of a request that matches r.
-func sample(r route) (target string, header http.Header) {
+func sampleRequest(r route) (target string, header http.Header) {
 	header = http.Header{}
 	switch r.level {
 	case levelService:
@@ -28,7 +28,7 @@ func sample(r route) (target string, header http.Header) {
 		target = "/docs/some/key"
 	}
 	sep := "?"
-	for _, q := range []string{r.query, r.also} {
+	for _, q := range []string{r.query, r.extraQuery} {
 		if q != "" {
 			target += sep + q
 			if !strings.Contains(q, "=") && (q == "id" || q == "uploadId" || q == "partNumber") {
@@ -43,11 +43,11 @@ func sample(r route) (target string, header http.Header) {
 	return target, header
 }
 
-func TestRoutesAreTheGoldenOnes(t *testing.T) {
+func TestRoutesMatchGoldenFile(t *testing.T) {
 	var got bytes.Buffer
 	rt := newRouter(routes())
 	for _, want := range routes() {
-		target, header := sample(want)
+		target, header := sampleRequest(want)
 		r := httptest.NewRequest(want.method, target, nil)
 		r.Header = header
 		c := &call{r: r}
@@ -64,7 +64,7 @@ func TestRoutesAreTheGoldenOnes(t *testing.T) {
 		}
 		built := "501"
 		switch {
-		case found.open:
+		case found.public:
 			built = "open"
 		case found.run != nil:
 			built = "built"
@@ -75,10 +75,10 @@ func TestRoutesAreTheGoldenOnes(t *testing.T) {
 		}
 		fmt.Fprintf(&got, "%-7s %-45s %-47s %s\n", want.method, target+with, found.op, built)
 	}
-	golden(t, "routes.txt", got.Bytes())
+	checkGolden(t, "routes.txt", got.Bytes())
 }
 
-func golden(t *testing.T, name string, got []byte) {
+func checkGolden(t *testing.T, name string, got []byte) {
 	t.Helper()
 	path := "testdata/" + name
 	if *update {
@@ -95,7 +95,7 @@ func golden(t *testing.T, name string, got []byte) {
 	}
 }
 
-func TestEveryOperationOfS3HasARoute(t *testing.T) {
+func TestEveryS3OperationHasRoute(t *testing.T) {
 	data, err := os.ReadFile("testdata/operations.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -128,14 +128,14 @@ func TestEveryOperationOfS3HasARoute(t *testing.T) {
 	}
 }
 
-func TestUnbuiltOperationsSayTheirName(t *testing.T) {
-	b := newBench(t).fill()
+func TestUnimplementedErrorIncludesOperation(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	b.resetCalls()
 	for _, r := range routes() {
 		if r.run != nil {
 			continue
 		}
-		target, header := sample(r)
+		target, header := sampleRequest(r)
 		var pairs []string
 		for k := range header {
 			pairs = append(pairs, k, header.Get(k))
@@ -148,14 +148,14 @@ func TestUnbuiltOperationsSayTheirName(t *testing.T) {
 			t.Errorf("%s was counted as %v", r.op, o)
 		}
 	}
-	if len(b.calls()) > 0 {
-		t.Errorf("the engine was called: %v", b.calls())
+	if len(b.engineCalls()) > 0 {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
 }
 
 // An unsupported method on a sub-resource must not reach the resource itself.
 func TestAttack_A5_SubResourcesDoNotFallThrough(t *testing.T) {
-	b := newBench(t).fill("k")
+	b := newTestServer(t).createDocsBucket("k")
 	b.resetCalls()
 	for _, target := range []string{
 		"DELETE /docs/k?acl", "DELETE /docs/k?retention", "DELETE /docs/k?legal-hold", "DELETE /docs/k?attributes", "DELETE /docs/k?uploads",
@@ -167,7 +167,7 @@ func TestAttack_A5_SubResourcesDoNotFallThrough(t *testing.T) {
 		method, path, _ := strings.Cut(target, " ")
 		r := b.do(method, path, "")
 		if method == "HEAD" {
-			b.want(405, r)
+			b.wantStatus(405, r)
 		} else {
 			b.wantError(405, "MethodNotAllowed", r)
 		}
@@ -175,16 +175,16 @@ func TestAttack_A5_SubResourcesDoNotFallThrough(t *testing.T) {
 			t.Errorf("%s: allowed are %q", target, allow)
 		}
 	}
-	if len(b.calls()) > 0 {
-		t.Errorf("the engine was called: %v", b.calls())
+	if len(b.engineCalls()) > 0 {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
 	if _, ok := b.engine.objects["docs/k"]; !ok {
 		t.Error("the object is gone")
 	}
 }
 
-func TestAPartNumberAloneStoresNoObject(t *testing.T) {
-	b := newBench(t).fill()
+func TestPartNumberAloneStoresNoObject(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	b.wantError(400, "InvalidArgument", b.do("PUT", "/docs/k?partNumber=1", "part"))
 	b.wantError(400, "InvalidArgument", b.do("PUT", "/docs/k?uploadId=1", "part"))
 	b.wantError(400, "InvalidArgument", b.do("PUT", "/docs/k?uploadId=1&partNumber=0", "part"))
@@ -197,8 +197,8 @@ func TestAPartNumberAloneStoresNoObject(t *testing.T) {
 
 // AWS keeps adding sub-resources that use the same methods as the object. A body sent to an
 // unimplemented one must not overwrite the object.
-func TestAttack_A5_AnAnnotationDoesNotReplaceItsObject(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestAttack_A5_AnnotationDoesNotReplaceObject(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	b.resetCalls()
 	for _, target := range []string{
 		"PUT /docs/k?annotation&annotationName=note", "PUT /docs/k?annotation", "DELETE /docs/k?annotation&annotationName=note",
@@ -208,7 +208,7 @@ func TestAttack_A5_AnAnnotationDoesNotReplaceItsObject(t *testing.T) {
 		method, path, _ := strings.Cut(target, " ")
 		b.wantError(501, "NotImplemented", b.do(method, path, "note"))
 	}
-	if len(b.calls()) > 0 {
-		t.Errorf("the engine was called: %v", b.calls())
+	if len(b.engineCalls()) > 0 {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
 }

@@ -17,10 +17,10 @@ import (
 
 // bucketRules holds the parsed settings of a bucket, such as its policy, ACL and lifecycle rules.
 // It is immutable.
-type rules struct {
+type bucketRules struct {
 	policy    *policy.Policy // nil if unset
 	bindsRoot bool           // the policy also applies to the owner's root user
-	list      *acl.List      // nil if unreadable, which grants nothing
+	acl       *acl.List      // nil if unreadable, which grants nothing
 	ownership acl.Ownership
 	block     acl.PublicAccessBlock
 	events    *notification.Config // nil if unset or unreadable
@@ -31,8 +31,8 @@ type rules struct {
 	corsError error                // error from parsing the CORS rules
 	author    *replicationAuthor   // author of the replication rules, or nil
 
-	account string // the owner's account ID and the documents are the inputs of compileRules
-	from    [len(ruleDocuments)][]byte
+	account   string // the owner's account ID and the documents are the inputs of compileRules
+	documents [len(ruleDocuments)][]byte
 }
 
 // ruleDocuments lists the bucket documents that bucketRules is compiled from, in the order of
@@ -40,37 +40,37 @@ type rules struct {
 var ruleDocuments = [...]string{settingPolicy, settingPolicyIDs, settingPolicyBindsRoot, settingACL, settingOwnership, settingPublicAccess, settingLifecycle, settingNotification, settingReplication, settingLogging, settingCORS, settingReplicationAuthor}
 
 // aclsEnabled reports whether ACLs affect access to the bucket.
-func (r *rules) listsCount() bool { return r.ownership != acl.Enforced }
+func (r *bucketRules) aclsEnabled() bool { return r.ownership != acl.Enforced }
 
 // maxCachedRules is the maximum number of buckets in a ruleCache.
-const maxRules = 4096
+const maxCachedRules = 4096
 
 // ruleCache caches compiled rules by bucket name. An entry is compared with the bucket's documents
 // on every use, so stale rules are never returned.
 type ruleCache struct {
 	mu     sync.Mutex
-	byName map[string]*rules
+	byName map[string]*bucketRules
 }
 
 // rulesFor returns the compiled rules of b, from the cache if possible.
-func (s *Server) rulesOf(b *object.BucketInfo) *rules {
+func (s *Server) rulesFor(b *object.BucketInfo) *bucketRules {
 	var from [len(ruleDocuments)][]byte
 	for i, name := range ruleDocuments {
 		from[i] = b.Documents[name]
 	}
-	account := s.account(b.Owner) // part of the cache key, because an earlier lookup may have failed
+	account := s.accountID(b.Owner) // part of the cache key, because an earlier lookup may have failed
 	s.rules.mu.Lock()
 	r := s.rules.byName[b.Name]
 	s.rules.mu.Unlock()
-	if r != nil && r.account == account && sameDocuments(&r.from, &from) {
+	if r != nil && r.account == account && sameDocuments(&r.documents, &from) {
 		return r
 	}
-	r = s.compile(b, account)
-	r.account, r.from = account, from
+	r = s.compileRules(b, account)
+	r.account, r.documents = account, from
 	s.rules.mu.Lock()
 	defer s.rules.mu.Unlock()
-	if len(s.rules.byName) >= maxRules || s.rules.byName == nil {
-		s.rules.byName = map[string]*rules{}
+	if len(s.rules.byName) >= maxCachedRules || s.rules.byName == nil {
+		s.rules.byName = map[string]*bucketRules{}
 	}
 	s.rules.byName[b.Name] = r
 	return r
@@ -87,8 +87,8 @@ func sameDocuments(a, b *[len(ruleDocuments)][]byte) bool {
 
 // compileRules parses the documents of a bucket owned by account. An unreadable access setting is
 // replaced by its most restrictive value.
-func (s *Server) compile(b *object.BucketInfo, account string) *rules {
-	r := &rules{ownership: s.cfg.DefaultOwnership, bindsRoot: len(b.Documents[settingPolicyBindsRoot]) > 0}
+func (s *Server) compileRules(b *object.BucketInfo, account string) *bucketRules {
+	r := &bucketRules{ownership: s.cfg.DefaultOwnership, bindsRoot: len(b.Documents[settingPolicyBindsRoot]) > 0}
 	unreadable := func(name string, err error) {
 		s.cfg.Logger.LogAttrs(nil, slog.LevelError, "bucket setting is unreadable, using the most restrictive value; set it again", //nolint:staticcheck // no request's: it concerns all
 			slog.String("bucket", b.Name), slog.String("setting", name), slog.String("error", err.Error()))
@@ -96,7 +96,7 @@ func (s *Server) compile(b *object.BucketInfo, account string) *rules {
 	var err error
 	if doc := b.Documents[settingPolicy]; len(doc) > 0 {
 		how := bucketPolicyRules(b.Name, account, false)
-		if how.IDs, err = idsOfPolicy(b); err == nil {
+		if how.IDs, err = storedPrincipalIDs(b); err == nil {
 			r.policy, err = policy.Compile(doc, how)
 		}
 		if err != nil {
@@ -134,42 +134,42 @@ func (s *Server) compile(b *object.BucketInfo, account string) *rules {
 				slog.String("bucket", b.Name), slog.String("error", err.Error()))
 		}
 	}
-	r.author = s.authorOf(b)
+	r.author = s.loadReplicationAuthor(b)
 	if doc := b.Documents[settingNotification]; len(doc) > 0 {
 		if r.events, err = notification.Parse(string(doc)); err != nil {
 			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "bucket notification configuration is unreadable, no events are sent; set it again", //nolint:staticcheck // no request's: it concerns all
 				slog.String("bucket", b.Name), slog.String("error", err.Error()))
 		}
 	}
-	if r.list, err = s.readList(b.Documents[settingACL], b.Owner); err != nil {
+	if r.acl, err = s.parseStoredACL(b.Documents[settingACL], b.Owner); err != nil {
 		unreadable(settingACL, err)
-		r.list = nil
+		r.acl = nil
 	}
 	return r
 }
 
 // parseStoredACL parses a stored ACL and fills in the current account names. If doc is empty, it
 // returns the private ACL of owner, which is a canonical ID.
-func (s *Server) readList(doc []byte, owner string) (*acl.List, error) {
+func (s *Server) parseStoredACL(doc []byte, owner string) (*acl.List, error) {
 	if len(doc) > 0 {
 		l, err := acl.Parse(string(doc), nil)
 		if err != nil {
 			return nil, err
 		}
-		l.Owner = s.user(l.Owner.ID)
+		l.Owner = s.aclUser(l.Owner.ID)
 		for i := range l.Grants {
 			if u := &l.Grants[i].User; u.ID != "" {
-				*u = s.user(u.ID)
+				*u = s.aclUser(u.ID)
 			}
 		}
 		return l, nil
 	}
-	user := s.user(owner)
+	user := s.aclUser(owner)
 	return acl.Canned("private", acl.Object, user, user)
 }
 
 // aclUser returns the ACL user for a canonical ID.
-func (s *Server) user(canonical string) acl.User {
+func (s *Server) aclUser(canonical string) acl.User {
 	if a, ok := s.cfg.Directory.Account(canonical); ok {
 		return acl.User{ID: a.Canonical, Name: a.Name}
 	}
@@ -178,7 +178,7 @@ func (s *Server) user(canonical string) acl.User {
 
 // accountID returns the account ID for a canonical ID. For an unknown account it returns a
 // placeholder that matches no account, because "" would mean the caller's own account.
-func (s *Server) account(canonical string) string {
+func (s *Server) accountID(canonical string) string {
 	if a, ok := s.cfg.Directory.Account(canonical); ok {
 		return a.ID
 	}

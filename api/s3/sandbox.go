@@ -2,13 +2,13 @@ package s3
 
 // sandboxCSP gives a page a unique origin, so that its scripts can run but cannot access the web
 // console.
-var sandbox = []string{"sandbox allow-downloads allow-forms allow-modals allow-popups allow-popups-to-escape-sandbox allow-scripts"}
+var sandboxCSP = []string{"sandbox allow-downloads allow-forms allow-modals allow-popups allow-popups-to-escape-sandbox allow-scripts"}
 
 // setSandboxHeader isolates objects from the web console, which shares its origin with path-style
 // requests. It applies to every content type, because browsers keep adding types that can run
 // scripts.
-func (c *call) isolate() {
-	if c.s.cfg.Console && !Hosted(c.r.Host, c.s.cfg.Domains) {
-		c.w.Header()["Content-Security-Policy"] = sandbox
+func (c *call) setSandboxHeader() {
+	if c.s.cfg.Console && !IsVirtualHosted(c.r.Host, c.s.cfg.Domains) {
+		c.w.Header()["Content-Security-Policy"] = sandboxCSP
 	}
 }

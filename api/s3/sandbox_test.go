@@ -4,9 +4,9 @@ import "testing"
 
 // Path-style objects share the origin of the web console, so their scripts must be sandboxed. This
 // applies to every content type, because browsers keep adding scriptable types.
-func TestObjectsHaveAnotherOrigin(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.Console, c.Domains = true, []string{"s3.example.com"} })
-	b.want(200, b.do("PUT", "/docs", ""))
+func TestPathStyleObjectsAreSandboxed(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.Console, c.Domains = true, []string{"s3.example.com"} })
+	b.wantStatus(200, b.do("PUT", "/docs", ""))
 	for _, c := range []struct {
 		contentType, query, host string
 		isolated                 bool
@@ -16,13 +16,13 @@ func TestObjectsHaveAnotherOrigin(t *testing.T) {
 		{"text/plain", "?response-content-type=text/html", "", true},
 		{"text/html", "", "docs.s3.example.com", false}, // already a separate origin
 	} {
-		b.want(200, b.do("PUT", "/docs/page", "<script>", "Content-Type", c.contentType))
+		b.wantStatus(200, b.do("PUT", "/docs/page", "<script>", "Content-Type", c.contentType))
 		path := "/docs/page"
 		var pairs []string
 		if c.host != "" {
 			path, pairs = "/page", []string{"Host", c.host}
 		}
-		got := b.want(200, b.do("GET", path+c.query, "", pairs...)).Header.Get("Content-Security-Policy")
+		got := b.wantStatus(200, b.do("GET", path+c.query, "", pairs...)).Header.Get("Content-Security-Policy")
 		if (got != "") != c.isolated {
 			t.Errorf("%+v: the policy is %q", c, got)
 		}

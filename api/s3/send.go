@@ -21,7 +21,7 @@ func (c *call) sendXML(status int, x *xmlio.Writer) {
 	h := c.w.Header()
 	h["Content-Type"] = contentXML
 	// without Content-Length, the client cannot finish reading before the audit entry is written
-	if !c.s.cfg.Audit.On() || !c.changing() {
+	if !c.s.cfg.Audit.Enabled() || !c.isMutating() {
 		h["Content-Length"] = []string{itoa(int64(len(x.B)))}
 	}
 	c.w.WriteHeader(status)

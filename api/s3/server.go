@@ -17,14 +17,14 @@ import (
 
 // Server is an http.Handler that serves the S3 API.
 type Server struct {
-	cfg      Config
-	router   router
-	verifier *sigv4.Verifier
-	sources  *sigv4.Verifier // verifies replication sources; nil if none are allowed
-	needs    map[string][]need
-	rules    ruleCache
-	bodies   budget.Senders // bodies larger than maxSmallBody or of unknown length
-	failures failures
+	cfg            Config
+	router         router
+	verifier       *sigv4.Verifier
+	sourceVerifier *sigv4.Verifier // verifies replication sources; nil if none are allowed
+	requirements   map[string][]requirement
+	rules          ruleCache
+	largeBodies    budget.Senders // bodies larger than maxSmallBody or of unknown length
+	failures       failureLogLimiter
 	// documents is the memory budget for bodies that are buffered in full. senders tracks the
 	// requests that are still receiving such a body.
 	documents *budget.Budget
@@ -37,38 +37,38 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		cfg:      cfg,
-		router:   newRouter(routes()),
-		needs:    needs(),
-		failures: failures{all: map[failure]*failureCount{}},
+		cfg:          cfg,
+		router:       newRouter(routes()),
+		requirements: operationRequirements(),
+		failures:     failureLogLimiter{all: map[failureKey]*failureCount{}},
 	}
-	s.documents = budget.New(budget.Config{Bytes: documentMemory, Patience: documentPatience, Crowded: func() { s.senders.EndSlowest(time.Now()) }})
+	s.documents = budget.New(budget.Config{Bytes: documentMemory, MaxWait: documentWaitTimeout, OnContention: func() { s.senders.AbortSlowest(time.Now()) }})
 	s.verifier = sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Regions: []string{cfg.Region}, Now: cfg.Now, QueryV2: s.queryV2()})
 	if cfg.Sources != nil {
-		s.sources = sigv4.New(sigv4.Config{Lookup: cfg.Sources.Source, Regions: []string{cfg.Region}, Now: cfg.Now})
+		s.sourceVerifier = sigv4.New(sigv4.Config{Lookup: cfg.Sources.LookupSource, Regions: []string{cfg.Region}, Now: cfg.Now})
 	}
 	return s, nil
 }
 
 // EndSlowest aborts uploads that are too slow. Call it when other requests are waiting for memory.
-func (s *Server) EndSlowest() { s.bodies.EndSlowest(time.Now()) }
+func (s *Server) EndSlowest() { s.largeBodies.AbortSlowest(time.Now()) }
 
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	c := s.begin(w, r)
-	defer s.end(c)
+	c := s.newCall(w, r)
+	defer s.finishCall(c)
 	if err := c.serve(); err != nil {
-		c.explainRegion(err)
-		c.fail(err)
+		c.addRegionToError(err)
+		c.sendError(err)
 	}
 }
 
 // newCall creates the call for a request and sets the headers common to all responses.
-func (s *Server) begin(w http.ResponseWriter, r *http.Request) *call {
-	c := &call{s: s, r: r, began: time.Now(), id: requestID(), route: s.router.none}
+func (s *Server) newCall(w http.ResponseWriter, r *http.Request) *call {
+	c := &call{s: s, r: r, start: time.Now(), id: newRequestID(), route: s.router.unknown}
 	c.response = response{ResponseWriter: w, control: http.NewResponseController(w), idle: s.cfg.idleTimeout}
 	c.w, c.requestID[0] = &c.response, c.id
-	c.ctx, c.decided = object.SameBuckets(telemetry.WithRequestID(r.Context(), c.id)), c.began
+	c.ctx, c.authorizedAt = object.WithPinnedBuckets(telemetry.WithRequestID(r.Context(), c.id)), c.start
 	if r.ContentLength == 0 && r.Header["Expect"] != nil && r.ProtoAtLeast(1, 1) {
 		// net/http omits 100 Continue for an empty body. boto3 and the AWS CLI then mismatch the
 		// responses on the connection.
@@ -77,13 +77,13 @@ func (s *Server) begin(w http.ResponseWriter, r *http.Request) *call {
 	if r.Body != nil && r.Body != http.NoBody {
 		// Replace the body in a copy of the request. net/http inspects the original body afterward,
 		// for example to see whether the client is still waiting for 100 Continue.
-		c.wire.ReadCloser, c.wire.w = r.Body, c.w
-		if c.wire.long = r.ContentLength < 0 || r.ContentLength > smallBody; c.wire.long {
-			s.bodies.Add(&c.wire)
+		c.body.ReadCloser, c.body.w = r.Body, c.w
+		if c.body.large = r.ContentLength < 0 || r.ContentLength > maxSmallBody; c.body.large {
+			s.largeBodies.Add(&c.body)
 		}
 		c.r = new(http.Request)
 		*c.r = *r
-		c.r.Body = &c.wire
+		c.r.Body = &c.body
 	}
 	h := w.Header()
 	h[headerRequestID] = c.requestID[:]
@@ -105,7 +105,7 @@ const hostID = "holdfast"
 
 // newRequestID returns 16 random upper-case hexadecimal digits. Request IDs are not secrets, so a
 // non-cryptographic generator is sufficient.
-func requestID() string {
+func newRequestID() string {
 	const hex = "0123456789ABCDEF"
 	var b [16]byte
 	n := rand.Uint64() //nolint:gosec // not a secret
@@ -129,91 +129,91 @@ func (c *call) serve() error {
 	if c.query, err = parseQuery(c.queryBuf[:0], c.r.URL.RawQuery); err != nil {
 		return err
 	}
-	c.takeSourceV2()
+	c.moveV2CopySourceToHeader()
 	c.route = c.s.router.find(c)
-	if c.route.open {
+	if c.route.public {
 		return c.route.run(c)
 	}
-	c.crossOrigin()
+	c.applyCORS()
 	if c.route.form {
-		if err := c.auditable(); err != nil {
+		if err := c.checkAuditAvailable(); err != nil {
 			return err
 		}
 		return c.route.run(c)
 	}
-	if c.forMinIO() {
-		return c.answerMinIO()
+	if c.isMinIORequest() {
+		return c.serveMinIO()
 	}
-	if err := c.verify(); err != nil {
+	if err := c.authenticate(); err != nil {
 		return err
 	}
-	if err := c.hoistQuery(); err != nil {
+	if err := c.copyQueryToHeaders(); err != nil {
 		return err
 	}
 	built := c.route.run != nil
-	if err := c.target.check(); err != nil && built {
+	if err := c.target.validate(); err != nil && built {
 		return err
 	}
-	if err := c.authorise(); err != nil {
+	if err := c.authorize(); err != nil {
 		return err
 	}
 	if !built {
-		return unbuilt(c.route.op)
+		return notImplemented(c.route.op)
 	}
 	if err := c.checkHeaders(); err != nil {
 		return err
 	}
-	if err := c.auditable(); err != nil {
+	if err := c.checkAuditAvailable(); err != nil {
 		return err
 	}
 	c.authorized = c.route.op != "DeleteObjects" // DeleteObjects authorizes each object separately
-	return c.conceal(c.run())
+	return c.hideNotFound(c.run())
 }
 
 // finishCall releases the request's resources, logs it and records its metrics. It must be
 // deferred, because it also recovers from panics.
-func (s *Server) end(c *call) {
+func (s *Server) finishCall(c *call) {
 	v := recover()
-	c.finish()
-	c.releaseHeld()
-	if c.wire.long {
-		s.bodies.Remove(&c.wire)
+	c.zeroKeys()
+	c.releaseMemory()
+	if c.body.large {
+		s.largeBodies.Remove(&c.body)
 	}
 	abort := v != nil
 	if v != nil && v != http.ErrAbortHandler { //nolint:errorlint // the sentinel of net/http
-		abort = s.rescue(c, v)
+		abort = s.respondAfterPanic(c, v)
 	}
-	seconds := time.Since(c.began).Seconds()
-	s.cfg.Metrics.Observe(c.route.op, c.w.status, seconds, c.wire.Got.Load(), c.w.out)
-	s.log(c, seconds)
-	abort = s.note(c) != nil || abort
+	seconds := time.Since(c.start).Seconds()
+	s.cfg.Metrics.Observe(c.route.op, c.w.status, seconds, c.body.BytesRead.Load(), c.w.out)
+	s.logRequest(c, seconds)
+	abort = s.recordRequest(c) != nil || abort
 	if abort {
 		panic(http.ErrAbortHandler)
 	}
 	if c.w.status >= http.StatusBadRequest {
-		c.wire.linger(c.r)
+		c.body.drainAfterError(c.r)
 	}
-	c.wire.leave()
+	c.body.limitDrainTime()
 }
 
 // respondAfterPanic sends a 500 response if that is still possible. It returns true if the
 // connection must be aborted instead.
-func (s *Server) rescue(c *call, v any) (abort bool) {
-	c.err = s.panicked(c, v)
+func (s *Server) respondAfterPanic(c *call, v any) (abort bool) {
+	c.err = s.logPanic(c, v)
 	defer func() { abort = recover() != nil }()
 	c.w.Header()["Connection"] = []string{"close"}
-	c.fail(c.err)
+	c.sendError(c.err)
 	return false
 }
 
 // logPanic logs a panic with its stack trace and returns it as an error.
-func (s *Server) panicked(c *call, v any) error {
+func (s *Server) logPanic(c *call, v any) error {
 	s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "request panicked: this is a bug, please report it with this log line",
 		slog.String("operation", c.route.op), slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
 	return fmt.Errorf("s3: panic: %v", v)
 }
 
-func addrOf(remote string) (netip.Addr, bool) {
+func parseRemoteAddr(remote string) (netip.Addr, bool) {
 	ap, err := netip.ParseAddrPort(remote)
 	if err != nil {
 		return netip.Addr{}, false

@@ -23,18 +23,18 @@ import (
 // handlers: PUT validates the document and stores its canonical form, GET returns it, and DELETE
 // removes it.
 type setting struct {
-	limit   int // maximum document size in bytes
-	parse   func(doc string) (xmlio.Writable, error)
-	about   claims
-	missing kind.Kind // error for GET if nothing is stored
-	status  int       // status of a successful PUT; 0 means 200
+	limit    int // maximum document size in bytes
+	parse    func(doc string) (xmlio.Writable, error)
+	checksum checksumMode
+	missing  kind.Kind // error for GET if nothing is stored
+	status   int       // status of a successful PUT; 0 means 200
 
 	// The remaining fields are optional hooks.
 
 	// defaultValue returns the response to GET if nothing is stored.
-	show func(b *object.BucketInfo) (xmlio.Writable, error)
+	defaultValue func(b *object.BucketInfo) (xmlio.Writable, error)
 	// onPut validates a new document against the bucket, and may add further changes to the update.
-	change func(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error
+	onPut func(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error
 }
 
 // Setting names, which are used for both the sub-resource and the stored document.
@@ -44,12 +44,12 @@ const (
 	settingEncryption = "encryption"
 	settingLifecycle  = "lifecycle"
 	// settingMinTransitionSize stores a non-default value of headerMinTransitionSize.
-	settingLeastTransition = "lifecycle-least-transition"
-	settingLock            = "object-lock"
-	settingLogging         = object.DocumentLogging
-	settingNotification    = object.DocumentEvents
-	settingOwnership       = "ownershipControls"
-	settingPolicy          = "policy"
+	settingMinTransitionSize = "lifecycle-least-transition"
+	settingLock              = "object-lock"
+	settingLogging           = object.DocumentLogging
+	settingNotification      = object.DocumentEvents
+	settingOwnership         = "ownershipControls"
+	settingPolicy            = "policy"
 	// settingPolicyBindsRoot is present if the bucket policy also applies to the owner's root user.
 	settingPolicyBindsRoot = "policy-binds-root"
 	settingPayer           = "requestPayment"
@@ -64,22 +64,22 @@ const (
 
 // settings maps names to settings. Content-MD5 or a checksum is required wherever AWS requires it.
 var settings = map[string]setting{
-	settingCORS:         {limit: cors.MaxBytes, parse: parsed(cors.Parse), about: claimsRequired, missing: kind.NoCORS},
-	settingEncryption:   {limit: encryption.MaxBytes, parse: parsed(encryption.Parse), missing: kind.NoBucketEncryption, change: keepBlock},
-	settingLifecycle:    {limit: lifecycle.MaxBytes, parse: parsed(lifecycle.Parse), about: claimsRequired, missing: kind.NoLifecycle, change: changeLifecycle},
-	settingOwnership:    {limit: acl.MaxBytes, parse: parsed(acl.ParseOwnership), missing: kind.NoOwnershipControls, change: checkOwnership},
-	settingPublicAccess: {limit: acl.MaxBytes, parse: parsed(acl.ParsePublicAccessBlock), missing: kind.NoPublicAccessBlock},
-	settingReplication:  {limit: replication.MaxBytes, parse: parsed(replication.Parse), missing: kind.NoReplication, change: changeReplication},
-	settingTagging:      {limit: tagging.MaxBytes, parse: parsed(tagging.ParseBucket), missing: kind.NoTagSet, status: http.StatusNoContent, change: dropNoTags},
-	settingPayer:        {limit: payer.MaxBytes, parse: parsed(payer.Parse), show: showPayer},
-	settingLock:         {limit: lock.MaxBytes, parse: parsed(lock.Parse), about: claimsRequired, show: showLock, change: changeLock},
-	settingLogging:      {limit: logging.MaxBytes, parse: parsed(logging.Parse), show: showLogging, change: changeLogging},
-	settingNotification: {limit: notification.MaxBytes, parse: parsed(notification.Parse), show: showNotification, change: changeNotification},
-	settingVersioning:   {limit: versioning.MaxBytes, parse: parsed(versioning.Parse), show: showVersioning, change: changeVersioning},
+	settingCORS:         {limit: cors.MaxBytes, parse: asWritableParser(cors.Parse), checksum: checksumRequired, missing: kind.NoCORS},
+	settingEncryption:   {limit: encryption.MaxBytes, parse: asWritableParser(encryption.Parse), missing: kind.NoBucketEncryption, onPut: preserveSSECBlock},
+	settingLifecycle:    {limit: lifecycle.MaxBytes, parse: asWritableParser(lifecycle.Parse), checksum: checksumRequired, missing: kind.NoLifecycle, onPut: onPutLifecycle},
+	settingOwnership:    {limit: acl.MaxBytes, parse: asWritableParser(acl.ParseOwnership), missing: kind.NoOwnershipControls, onPut: checkOwnership},
+	settingPublicAccess: {limit: acl.MaxBytes, parse: asWritableParser(acl.ParsePublicAccessBlock), missing: kind.NoPublicAccessBlock},
+	settingReplication:  {limit: replication.MaxBytes, parse: asWritableParser(replication.Parse), missing: kind.NoReplication, onPut: onPutReplication},
+	settingTagging:      {limit: tagging.MaxBytes, parse: asWritableParser(tagging.ParseBucket), missing: kind.NoTagSet, status: http.StatusNoContent, onPut: removeEmptyTagSet},
+	settingPayer:        {limit: payer.MaxBytes, parse: asWritableParser(payer.Parse), defaultValue: defaultPayer},
+	settingLock:         {limit: lock.MaxBytes, parse: asWritableParser(lock.Parse), checksum: checksumRequired, defaultValue: defaultLockConfig, onPut: onPutLockConfig},
+	settingLogging:      {limit: logging.MaxBytes, parse: asWritableParser(logging.Parse), defaultValue: defaultLogging, onPut: onPutLogging},
+	settingNotification: {limit: notification.MaxBytes, parse: asWritableParser(notification.Parse), defaultValue: defaultNotification, onPut: onPutNotification},
+	settingVersioning:   {limit: versioning.MaxBytes, parse: asWritableParser(versioning.Parse), defaultValue: currentVersioning, onPut: onPutVersioning},
 }
 
 // asWritableParser adapts the Parse function of a bucket/ package to the type of setting.parse.
-func parsed[T xmlio.Writable](parse func(string) (T, error)) func(string) (xmlio.Writable, error) {
+func asWritableParser[T xmlio.Writable](parse func(string) (T, error)) func(string) (xmlio.Writable, error) {
 	return func(doc string) (xmlio.Writable, error) { return parse(doc) }
 }
 
@@ -94,14 +94,14 @@ func getSetting(name string) func(*call) error {
 		doc, s := b.Documents[name], settings[name]
 		switch {
 		case len(doc) > 0:
-		case s.show == nil:
-			return plain(s.missing)
+		case s.defaultValue == nil:
+			return standardError(s.missing)
 		default:
-			w, err := s.show(b)
+			w, err := s.defaultValue(b)
 			if err != nil {
 				return err
 			}
-			doc = []byte(xmlio.Document(w))
+			doc = []byte(xmlio.Marshal(w))
 		}
 		c.sendDocument(doc)
 		return nil
@@ -111,7 +111,7 @@ func getSetting(name string) func(*call) error {
 func putSetting(name string) func(*call) error {
 	return func(c *call) error {
 		s := settings[name]
-		text, err := c.readBody(int64(s.limit), s.about)
+		text, err := c.readBody(int64(s.limit), s.checksum)
 		if err != nil {
 			return err
 		}
@@ -119,13 +119,13 @@ func putSetting(name string) func(*call) error {
 		if err != nil {
 			return err
 		}
-		to := object.BucketChange{Documents: map[string][]byte{name: []byte(xmlio.Document(w))}}
-		if s.change != nil {
+		to := object.BucketChange{Documents: map[string][]byte{name: []byte(xmlio.Marshal(w))}}
+		if s.onPut != nil {
 			b, err := c.bucketInfo()
 			if err != nil {
 				return err
 			}
-			if err := s.change(c, b, w, &to); err != nil {
+			if err := s.onPut(c, b, w, &to); err != nil {
 				return err
 			}
 		}
@@ -148,11 +148,11 @@ func deleteSetting(name string) func(*call) error {
 }
 
 // removeEmptyTagSet deletes the tagging document if the new tag set is empty.
-func dropNoTags(_ *call, _ *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
+func removeEmptyTagSet(_ *call, _ *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
 	if len(w.(tagging.Set)) == 0 {
 		to.Documents[settingTagging] = nil
 	}
 	return nil
 }
 
-func showPayer(*object.BucketInfo) (xmlio.Writable, error) { return payer.BucketOwner, nil }
+func defaultPayer(*object.BucketInfo) (xmlio.Writable, error) { return payer.BucketOwner, nil }

@@ -24,7 +24,7 @@ import (
 
 // sendRawHeader opens a connection, writes the signed header of r without a body, and returns the
 // connection.
-func (b *bench) raw(r *http.Request, length int64) net.Conn {
+func (b *testServer) sendRawHeader(r *http.Request, length int64) net.Conn {
 	b.t.Helper()
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
 	c, err := b.dial(b.t.Context(), "tcp", b.http.Listener.Addr().String())
@@ -63,9 +63,9 @@ func (e *watchEngine) Put(_ context.Context, r object.PutRequest) (object.PutRes
 	return object.PutResult{ETag: "x"}, err
 }
 
-func (e *watchEngine) Get(context.Context, object.GetRequest) (*object.Reading, error) {
+func (e *watchEngine) Get(context.Context, object.GetRequest) (*object.Reader, error) {
 	info := object.Info{Size: 1 << 40, ETag: "x", Modified: testTime}
-	return object.NewReading(info, 0, info.Size, false, func(ctx context.Context, w io.Writer) (int64, error) {
+	return object.NewReader(info, 0, info.Size, false, func(ctx context.Context, w io.Writer) (int64, error) {
 		chunk := make([]byte, 256<<10)
 		var n int64
 		for {
@@ -90,15 +90,15 @@ func (e *watchEngine) HeadBucket(ctx context.Context, name string) (object.Bucke
 }
 
 // newUnstartedWatchServer returns a testServer with a watchEngine that is not listening yet.
-func watching(t *testing.T, idle time.Duration) (*bench, *watchEngine) {
-	e := &watchEngine{newFake(), make(chan error, 1), make(chan error, 1), make(chan error, 1)}
+func newUnstartedWatchServer(t *testing.T, idle time.Duration) (*testServer, *watchEngine) {
+	e := &watchEngine{newFakeEngine(), make(chan error, 1), make(chan error, 1), make(chan error, 1)}
 	e.buckets["docs"] = object.BucketInfo{Name: "docs", Owner: rootAccount.Canonical}
-	return unserved(t, func(c *Config) { c.Engine, c.idleTimeout = e, idle }), e
+	return newUnstartedServer(t, func(c *Config) { c.Engine, c.idleTimeout = e, idle }), e
 }
 
 // newWatchServer returns a plain HTTP testServer with a watchEngine and the given idle timeout.
-func watched(t *testing.T, idle time.Duration) (*bench, *watchEngine) {
-	b, e := watching(t, idle)
+func newWatchServer(t *testing.T, idle time.Duration) (*testServer, *watchEngine) {
+	b, e := newUnstartedWatchServer(t, idle)
 	b.http = httptest.NewServer(b.server)
 	t.Cleanup(b.http.Close)
 	return b, e
@@ -106,7 +106,7 @@ func watched(t *testing.T, idle time.Duration) (*bench, *watchEngine) {
 
 // serveInMemory starts the server on an in-memory network for use with synctest, where a busy
 // machine cannot cause timeouts. start is httptest.Server's Start or StartTLS.
-func (b *bench) serveInMemory(start func(*httptest.Server)) {
+func (b *testServer) serveInMemory(start func(*httptest.Server)) {
 	host := sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1")
 	l, err := host.Listen("127.0.0.1:9000")
 	if err != nil {
@@ -120,7 +120,7 @@ func (b *bench) serveInMemory(start func(*httptest.Server)) {
 }
 
 // receiveWithTimeout receives from c, and fails the test after 20 seconds.
-func waited(t *testing.T, what string, c <-chan error) error {
+func receiveWithTimeout(t *testing.T, what string, c <-chan error) error {
 	t.Helper()
 	select {
 	case err := <-c:
@@ -131,13 +131,13 @@ func waited(t *testing.T, what string, c <-chan error) error {
 	}
 }
 
-func TestAttack_A18_AStalledUploadIsEnded(t *testing.T) {
+func TestAttack_A18_StalledUploadTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, e := watching(t, 50*time.Millisecond)
+		b, e := newUnstartedWatchServer(t, 50*time.Millisecond)
 		b.serveInMemory((*httptest.Server).Start)
-		c := b.raw(b.request("PUT", "/docs/k", ""), 1<<20)
+		c := b.sendRawHeader(b.request("PUT", "/docs/k", ""), 1<<20)
 		_, _ = io.WriteString(c, "a few bytes")
-		if err := waited(t, "the end of the upload", e.put); err == nil {
+		if err := receiveWithTimeout(t, "the end of the upload", e.put); err == nil {
 			t.Error("the engine saw a whole body")
 		}
 		resp, err := http.ReadResponse(bufio.NewReader(c), nil)
@@ -152,20 +152,20 @@ func TestAttack_A18_AStalledUploadIsEnded(t *testing.T) {
 }
 
 // A slow client does not time out, because each byte extends the deadline.
-func TestASlowUploadIsNotEnded(t *testing.T) {
+func TestSlowUploadDoesNotTimeOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const idle = 300 * time.Millisecond
-		b, e := watching(t, idle)
+		b, e := newUnstartedWatchServer(t, idle)
 		b.serveInMemory((*httptest.Server).Start)
-		c := b.raw(b.request("PUT", "/docs/k", ""), 10)
+		c := b.sendRawHeader(b.request("PUT", "/docs/k", ""), 10)
 		tick := time.NewTicker(idle / 5)
 		defer tick.Stop()
 		for range 10 { // takes twice the idle timeout in total
 			<-tick.C
 			_, _ = io.WriteString(c, "x")
 		}
-		if err := waited(t, "the end of the upload", e.put); err != nil {
+		if err := receiveWithTimeout(t, "the end of the upload", e.put); err != nil {
 			t.Errorf("the engine saw %v", err)
 		}
 		resp, err := http.ReadResponse(bufio.NewReader(c), nil)
@@ -177,12 +177,12 @@ func TestASlowUploadIsNotEnded(t *testing.T) {
 
 // When requests wait for memory, the slowest upload is aborted, one at a time. Fast uploads and
 // uploads that are waiting for the server are not.
-func TestAttack_A18_WhoTricklesDoesNotKeepTheMemoryThatOthersWaitFor(t *testing.T) {
+func TestAttack_A18_SlowestUploadAbortedUnderMemoryPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, e := watching(t, time.Minute)
+		b, e := newUnstartedWatchServer(t, time.Minute)
 		b.serveInMemory((*httptest.Server).Start)
-		b.server.bodies.SlowFor = 100 * time.Millisecond
-		quick := b.raw(b.request("PUT", "/docs/quick", ""), 1<<30)
+		b.server.largeBodies.GracePeriod = 100 * time.Millisecond
+		quick := b.sendRawHeader(b.request("PUT", "/docs/quick", ""), 1<<30)
 		over := make(chan struct{})
 		defer close(over)
 		go func() {
@@ -195,10 +195,10 @@ func TestAttack_A18_WhoTricklesDoesNotKeepTheMemoryThatOthersWaitFor(t *testing.
 				}
 			}
 		}()
-		idle := &wire{} // an upload that is waiting for memory and not reading
-		b.server.bodies.Add(idle)
+		idle := &requestBody{} // an upload that is waiting for memory and not reading
+		b.server.largeBodies.Add(idle)
 		b.server.EndSlowest() // no measurements yet
-		slow := b.raw(b.request("PUT", "/docs/slow", ""), 1<<20)
+		slow := b.sendRawHeader(b.request("PUT", "/docs/slow", ""), 1<<20)
 		_, _ = io.WriteString(slow, "a few bytes")
 		ended := func() bool {
 			select {
@@ -224,41 +224,41 @@ func TestAttack_A18_WhoTricklesDoesNotKeepTheMemoryThatOthersWaitFor(t *testing.
 		for range 100 {
 			b.server.EndSlowest()
 		}
-		if ended() || idle.Late.Load() {
+		if ended() || idle.Aborted.Load() {
 			t.Error("a fast or waiting upload was aborted")
 		}
 	})
 }
 
-func TestAttack_A18_AStalledDownloadIsEnded(t *testing.T) {
-	b, e := watched(t, 50*time.Millisecond)
-	b.raw(b.request("GET", "/docs/k", ""), -1) // never read the response
-	if err := waited(t, "the end of the download", e.sent); err == nil {
+func TestAttack_A18_StalledDownloadTimesOut(t *testing.T) {
+	b, e := newWatchServer(t, 50*time.Millisecond)
+	b.sendRawHeader(b.request("GET", "/docs/k", ""), -1) // never read the response
+	if err := receiveWithTimeout(t, "the end of the download", e.sent); err == nil {
 		t.Error("the engine could write for ever")
 	}
 }
 
 // A disconnect during an upload must cause an error, not a truncated object.
-func TestAClientThatVanishesStoresNothing(t *testing.T) {
+func TestDisconnectStoresNothing(t *testing.T) {
 	t.Parallel()
-	b, e := watched(t, time.Minute)
-	c := b.raw(b.request("PUT", "/docs/k", ""), 1<<20)
+	b, e := newWatchServer(t, time.Minute)
+	c := b.sendRawHeader(b.request("PUT", "/docs/k", ""), 1<<20)
 	_, _ = io.WriteString(c, strings.Repeat("x", 100_000))
 	c.Close()
-	if err := waited(t, "the end of the upload", e.put); err == nil {
+	if err := receiveWithTimeout(t, "the end of the upload", e.put); err == nil {
 		t.Error("the engine saw a whole body")
 	}
 }
 
-func TestAClientThatVanishesCancelsTheContext(t *testing.T) {
-	b, e := watched(t, time.Minute)
-	c := b.raw(b.request("HEAD", "/slow", ""), -1)
+func TestDisconnectCancelsContext(t *testing.T) {
+	b, e := newWatchServer(t, time.Minute)
+	c := b.sendRawHeader(b.request("HEAD", "/slow", ""), -1)
 	c.Close()
-	if err := waited(t, "the cancellation", e.ctx); !errors.Is(err, context.Canceled) {
+	if err := receiveWithTimeout(t, "the cancellation", e.ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("the context ended with %v", err)
 	}
 	b.http.Close() // waits for the handler
-	if o := b.metrics.last(); o.code != statusGone {
+	if o := b.metrics.last(); o.code != statusClientClosed {
 		t.Errorf("counted as %+v", o)
 	}
 	if strings.Contains(b.log.String(), "level=ERROR") {
@@ -268,19 +268,19 @@ func TestAClientThatVanishesCancelsTheContext(t *testing.T) {
 
 // The read deadline must be cleared after the body. Otherwise net/http would treat its expiry as a
 // disconnect, and it would affect the next request on the connection.
-func TestADeadlineEndsWithItsBody(t *testing.T) {
+func TestReadDeadlineClearedAfterBody(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const idle = 60 * time.Millisecond
-		slow := &slowEngine{newFake(), 3 * idle}
-		b := unserved(t, func(c *Config) { c.Engine, c.idleTimeout = slow, idle })
+		slow := &slowEngine{newFakeEngine(), 3 * idle}
+		b := newUnstartedServer(t, func(c *Config) { c.Engine, c.idleTimeout = slow, idle })
 		b.serveInMemory((*httptest.Server).StartTLS)
 		b.engine = slow.fakeEngine
-		b.fill()
+		b.createDocsBucket()
 		for range 2 { // on one connection
-			b.want(200, b.do("PUT", "/docs/k", strings.Repeat("x", 100_000)))
+			b.wantStatus(200, b.do("PUT", "/docs/k", strings.Repeat("x", 100_000)))
 		}
-		b.want(200, b.do("PUT", "/docs/empty", ""))
+		b.wantStatus(200, b.do("PUT", "/docs/empty", ""))
 	})
 }
 

@@ -17,21 +17,21 @@ import (
 // it.
 type Sources interface {
 	// Source is a sigv4.Lookup. The Who field of its result is an *access.Source.
-	Source(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error)
-	// NoteRefused records, for the operator, that a cluster tried to replicate with a user's access
+	LookupSource(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error)
+	// RecordRejectedSource records, for the operator, that a cluster tried to replicate with a user's access
 	// key.
-	NoteRefused(ctx context.Context, bucket, accessKey string)
+	RecordRejectedSource(ctx context.Context, bucket, accessKey string)
 }
 
 // authenticateSourceCluster verifies a request from a replication source. A source is not a user,
 // so only authorizeSourceCluster determines its permissions.
-func (c *call) verifySource() (err error) {
-	if c.identity, c.payload, err = c.s.sources.Verify(c.r); err != nil {
+func (c *call) authenticateSourceCluster() (err error) {
+	if c.identity, c.payload, err = c.s.sourceVerifier.Verify(c.r); err != nil {
 		return err
 	}
-	c.cluster, _ = c.identity.Who.(*access.Source)
-	if c.cluster == nil {
-		return plain(kind.AccessDenied)
+	c.sourceCluster, _ = c.identity.Who.(*access.Source)
+	if c.sourceCluster == nil {
+		return standardError(kind.AccessDenied)
 	}
 	return nil
 }
@@ -42,10 +42,10 @@ var sourceOperations = []string{opListBuckets, "HeadBucket", "GetBucketVersionin
 // authorizeSourceCluster authorizes a request from a replication source. A source may write
 // replicas to its buckets and make the read-only calls needed to check them. The replica header
 // must be signed. Presigned URLs are rejected because third parties may hold them.
-func (c *call) admitSource() error {
-	describes := c.header(headerReplica) != "" && c.identity.HasSigned(strings.ToLower(headerReplica))
+func (c *call) authorizeSourceCluster() error {
+	describes := c.header(headerReplica) != "" && c.identity.IsHeaderSigned(strings.ToLower(headerReplica))
 	if c.identity.Presigned || !slices.Contains(sourceOperations, c.route.op) || c.route.op == opPutObject && !describes {
-		return c.notForSources()
+		return c.sourceDeniedError()
 	}
 	if c.route.op == opListBuckets { // the listing is filtered to the source's buckets
 		return nil
@@ -54,22 +54,22 @@ func (c *call) admitSource() error {
 	if err != nil && !kind.Is(err, kind.NoSuchBucket) {
 		return err
 	}
-	if err != nil || !c.cluster.Takes(b.Name, b.Owner) {
+	if err != nil || !c.sourceCluster.CanReplicateTo(b.Name, b.Owner) {
 		return kind.New(kind.AccessDenied, "The replication source %s may not deliver to this bucket. Run on the receiving cluster: holdfast admin replication source add %s --buckets %s",
-			c.cluster.Name, shell.Word(c.cluster.Name, "NAME"), shell.Word(c.bucket, "BUCKET"))
+			c.sourceCluster.Name, shell.Word(c.sourceCluster.Name, "NAME"), shell.Word(c.bucket, "BUCKET"))
 	}
-	return c.refuseImported()
+	return c.rejectIfImporting()
 }
 
-func (c *call) notForSources() error {
-	return kind.New(kind.AccessDenied, "These credentials belong to the replication source %s, which can only deliver replicas, using requests with signed headers.", c.cluster.Name)
+func (c *call) sourceDeniedError() error {
+	return kind.New(kind.AccessDenied, "These credentials belong to the replication source %s, which can only deliver replicas, using requests with signed headers.", c.sourceCluster.Name)
 }
 
 // rejectUserReplica rejects a replica sent with a user's access key, as clusters of release 0.2.0
 // do. It reports the fix to the operators of both clusters.
-func (c *call) refuseReplica() error {
-	if allowed := c.permit(&need{action: policy.ReplicateObject, of: ofWrite}) == nil; allowed && c.s.cfg.Sources != nil {
-		c.s.cfg.Sources.NoteRefused(c.ctx, c.bucket, c.identity.AccessKey)
+func (c *call) rejectUserReplica() error {
+	if allowed := c.checkRequirement(&requirement{action: policy.ReplicateObject, scope: scopeKey}) == nil; allowed && c.s.cfg.Sources != nil {
+		c.s.cfg.Sources.RecordRejectedSource(c.ctx, c.bucket, c.identity.AccessKey)
 	}
 	return kind.New(kind.AccessDenied, "Replicas are accepted only from replication sources, but this access key belongs to a user. "+
 		"Run on the receiving cluster: holdfast admin replication source add NAME --buckets %s. "+
@@ -78,10 +78,10 @@ func (c *call) refuseReplica() error {
 
 // setReplicaSupportHeader responds to headerReplica. It identifies the server as Holdfast and
 // reports whether the caller's credentials can deliver replicas.
-func (c *call) answerSource(h *headers) {
+func (c *call) setReplicaSupportHeader(h *headers) {
 	switch {
 	case c.header(headerReplica) == "":
-	case c.cluster != nil:
+	case c.sourceCluster != nil:
 		h.set(headerReplica, replicaDone)
 	default:
 		h.set(headerReplica, replicaRefused)
@@ -89,9 +89,9 @@ func (c *call) answerSource(h *headers) {
 }
 
 // isBucketVisible reports whether ListBuckets shows b to the caller.
-func (c *call) sees(b *object.BucketInfo) bool {
-	if c.cluster != nil {
-		return c.cluster.Takes(b.Name, b.Owner)
+func (c *call) isBucketVisible(b *object.BucketInfo) bool {
+	if c.sourceCluster != nil {
+		return c.sourceCluster.CanReplicateTo(b.Name, b.Owner)
 	}
-	return b.Owner == c.who.Account.Canonical
+	return b.Owner == c.principal.Account.Canonical
 }

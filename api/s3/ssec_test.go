@@ -23,7 +23,7 @@ const (
 	md5Header = "x-amz-server-side-encryption-customer-key-MD5"
 )
 
-func keyText(b byte) string { return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{b}, 32)) }
+func keyBase64(b byte) string { return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{b}, 32)) }
 
 func keyMD5(b byte) string {
 	sum := md5.Sum(bytes.Repeat([]byte{b}, 32))
@@ -31,41 +31,41 @@ func keyMD5(b byte) string {
 }
 
 // ssecHeaders returns the three SSE-C headers for a key that consists of 32 copies of b.
-func ssec(b byte) []string {
-	return []string{algHeader, "AES256", keyHeader, keyText(b), md5Header, keyMD5(b)}
+func ssecHeaders(b byte) []string {
+	return []string{algHeader, "AES256", keyHeader, keyBase64(b), md5Header, keyMD5(b)}
 }
 
 // sourceSSECHeaders is like ssecHeaders, but for the source of a copy.
-func sourceSSEC(b byte) []string {
+func sourceSSECHeaders(b byte) []string {
 	const p = "x-amz-copy-source-server-side-encryption-customer-"
-	return []string{p + "algorithm", "AES256", p + "key", keyText(b), p + "key-MD5", keyMD5(b)}
+	return []string{p + "algorithm", "AES256", p + "key", keyBase64(b), p + "key-MD5", keyMD5(b)}
 }
 
 const (
-	saysAlgorithm  = "The Encryption request you specified is not valid. Supported value: AES256."
-	saysNoAlg      = "Requests specifying Server Side Encryption with Customer provided keys must provide a valid encryption algorithm."
-	saysNoKey      = "Requests specifying Server Side Encryption with Customer provided keys must provide an appropriate secret key."
-	saysNoMD5      = "Requests specifying Server Side Encryption with Customer provided keys must provide the client calculated MD5 of the secret key."
-	saysBadKey     = "The secret key was invalid for the specified algorithm."
-	saysBadMD5     = "The calculated MD5 hash of the key did not match the hash that was provided."
-	saysWrongKey   = "Requests specifying Server Side Encryption with Customer provided keys must provide the correct secret key."
-	saysRequired   = "The object was stored using a form of Server Side Encryption. The correct parameters must be provided to retrieve the object."
-	saysNot        = "The encryption parameters are not applicable to this object."
-	saysBoth       = "Server Side Encryption with Customer provided key is incompatible with the encryption method specified"
-	saysPart       = "The multipart upload initiate requested encryption. Subsequent part requests must include the appropriate encryption parameters."
-	saysOtherKey   = "The provided encryption parameters did not match the ones used originally."
-	saysInsecure   = "Requests specifying Server Side Encryption with Customer provided keys must be made over a secure connection."
-	saysMisspelled = "x-amz-copy-source-server-side-encryption-customer-"
+	wantBadAlgorithm    = "The Encryption request you specified is not valid. Supported value: AES256."
+	wantNoAlgorithm     = "Requests specifying Server Side Encryption with Customer provided keys must provide a valid encryption algorithm."
+	wantNoKey           = "Requests specifying Server Side Encryption with Customer provided keys must provide an appropriate secret key."
+	wantNoMD5           = "Requests specifying Server Side Encryption with Customer provided keys must provide the client calculated MD5 of the secret key."
+	wantBadKey          = "The secret key was invalid for the specified algorithm."
+	wantBadMD5          = "The calculated MD5 hash of the key did not match the hash that was provided."
+	wantWrongKey        = "Requests specifying Server Side Encryption with Customer provided keys must provide the correct secret key."
+	wantKeyRequired     = "The object was stored using a form of Server Side Encryption. The correct parameters must be provided to retrieve the object."
+	wantNotApplicable   = "The encryption parameters are not applicable to this object."
+	wantIncompatible    = "Server Side Encryption with Customer provided key is incompatible with the encryption method specified"
+	wantPartKeyRequired = "The multipart upload initiate requested encryption. Subsequent part requests must include the appropriate encryption parameters."
+	wantKeyMismatch     = "The provided encryption parameters did not match the ones used originally."
+	wantInsecure        = "Requests specifying Server Side Encryption with Customer provided keys must be made over a secure connection."
+	wantSourcePrefix    = "x-amz-copy-source-server-side-encryption-customer-"
 )
 
 // This test covers each row of the SSE-C error table in the documentation, over TLS. HEAD returns
 // the same status as GET, without a body.
-func TestSSECErrorsAreThoseOfAWS(t *testing.T) {
-	b := newBench(t).fill("plain")
-	b.want(200, b.do("PUT", "/docs/sealed", "secret", ssec('k')...))
-	b.want(200, b.do("PUT", "/docs/empty", "", ssec('k')...))
-	b.want(200, b.do("POST", "/docs/up?uploads", "", ssec('k')...))
-	b.want(200, b.do("POST", "/docs/bare?uploads", ""))
+func TestSSECErrorsMatchAWS(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("plain")
+	b.wantStatus(200, b.do("PUT", "/docs/sealed", "secret", ssecHeaders('k')...))
+	b.wantStatus(200, b.do("PUT", "/docs/empty", "", ssecHeaders('k')...))
+	b.wantStatus(200, b.do("POST", "/docs/up?uploads", "", ssecHeaders('k')...))
+	b.wantStatus(200, b.do("POST", "/docs/bare?uploads", ""))
 	up := "/docs/up?partNumber=1&uploadId=" + fmt.Sprintf("%032x", 1)
 	bare := "/docs/bare?partNumber=1&uploadId=" + fmt.Sprintf("%032x", 2)
 	pairs := func(p ...string) []string { return p }
@@ -79,56 +79,56 @@ func TestSSECErrorsAreThoseOfAWS(t *testing.T) {
 		status               int
 		code, message        string
 	}{
-		{"algorithm not AES256", "PUT", "/docs/k", pairs(algHeader, "AES128", keyHeader, keyText('k'), md5Header, keyMD5('k')), 400, "InvalidEncryptionAlgorithmError", saysAlgorithm},
-		{"algorithm in lower case", "PUT", "/docs/k", pairs(algHeader, "aes256", keyHeader, keyText('k'), md5Header, keyMD5('k')), 400, "InvalidEncryptionAlgorithmError", saysAlgorithm},
-		{"algorithm missing", "PUT", "/docs/k", pairs(keyHeader, keyText('k'), md5Header, keyMD5('k')), 400, "InvalidArgument", saysNoAlg},
-		{"algorithm empty", "PUT", "/docs/k", pairs(algHeader, "", keyHeader, keyText('k'), md5Header, keyMD5('k')), 400, "InvalidArgument", saysNoAlg},
-		{"key missing", "PUT", "/docs/k", pairs(algHeader, "AES256", md5Header, keyMD5('k')), 400, "InvalidArgument", saysNoKey},
-		{"MD5 missing", "PUT", "/docs/k", pairs(algHeader, "AES256", keyHeader, keyText('k')), 400, "InvalidArgument", saysNoMD5},
-		{"only the algorithm", "GET", "/docs/plain", pairs(algHeader, "AES256"), 400, "InvalidArgument", saysNoKey},
-		{"only the MD5", "GET", "/docs/sealed", pairs(md5Header, keyMD5('k')), 400, "InvalidArgument", saysNoAlg},
-		{"key sent as text", "PUT", "/docs/k", pairs(algHeader, "AES256", keyHeader, base64.StdEncoding.EncodeToString([]byte(keyText('k')+"\n")), md5Header, keyMD5('k')), 400, "InvalidArgument",
-			saysBadKey + " It is the base64 text of a key: decode it, and send the 32 bytes."},
-		{"key not base64", "PUT", "/docs/k", pairs(algHeader, "AES256", keyHeader, strings.Repeat("*", 44), md5Header, keyMD5('k')), 400, "InvalidArgument", saysBadKey},
-		{"key not 32 bytes", "PUT", "/docs/k", pairs(algHeader, "AES256", keyHeader, short, md5Header, keyMD5('k')), 400, "InvalidArgument", saysBadKey},
-		{"MD5 of another key", "PUT", "/docs/k", pairs(algHeader, "AES256", keyHeader, keyText('k'), md5Header, keyMD5('x')), 400, "InvalidArgument", saysBadMD5},
-		{"a header given twice", "PUT", "/docs/k", with(ssec('k'), algHeader, "AES256"), 400, "InvalidArgument", "The request has more than one X-Amz-Server-Side-Encryption-Customer-Algorithm header."},
+		{"algorithm not AES256", "PUT", "/docs/k", pairs(algHeader, "AES128", keyHeader, keyBase64('k'), md5Header, keyMD5('k')), 400, "InvalidEncryptionAlgorithmError", wantBadAlgorithm},
+		{"algorithm in lower case", "PUT", "/docs/k", pairs(algHeader, "aes256", keyHeader, keyBase64('k'), md5Header, keyMD5('k')), 400, "InvalidEncryptionAlgorithmError", wantBadAlgorithm},
+		{"algorithm missing", "PUT", "/docs/k", pairs(keyHeader, keyBase64('k'), md5Header, keyMD5('k')), 400, "InvalidArgument", wantNoAlgorithm},
+		{"algorithm empty", "PUT", "/docs/k", pairs(algHeader, "", keyHeader, keyBase64('k'), md5Header, keyMD5('k')), 400, "InvalidArgument", wantNoAlgorithm},
+		{"key missing", "PUT", "/docs/k", pairs(algHeader, "AES256", md5Header, keyMD5('k')), 400, "InvalidArgument", wantNoKey},
+		{"MD5 missing", "PUT", "/docs/k", pairs(algHeader, "AES256", keyHeader, keyBase64('k')), 400, "InvalidArgument", wantNoMD5},
+		{"only the algorithm", "GET", "/docs/plain", pairs(algHeader, "AES256"), 400, "InvalidArgument", wantNoKey},
+		{"only the MD5", "GET", "/docs/sealed", pairs(md5Header, keyMD5('k')), 400, "InvalidArgument", wantNoAlgorithm},
+		{"key sent as text", "PUT", "/docs/k", pairs(algHeader, "AES256", keyHeader, base64.StdEncoding.EncodeToString([]byte(keyBase64('k')+"\n")), md5Header, keyMD5('k')), 400, "InvalidArgument",
+			wantBadKey + " It is the base64 text of a key: decode it, and send the 32 bytes."},
+		{"key not base64", "PUT", "/docs/k", pairs(algHeader, "AES256", keyHeader, strings.Repeat("*", 44), md5Header, keyMD5('k')), 400, "InvalidArgument", wantBadKey},
+		{"key not 32 bytes", "PUT", "/docs/k", pairs(algHeader, "AES256", keyHeader, short, md5Header, keyMD5('k')), 400, "InvalidArgument", wantBadKey},
+		{"MD5 of another key", "PUT", "/docs/k", pairs(algHeader, "AES256", keyHeader, keyBase64('k'), md5Header, keyMD5('x')), 400, "InvalidArgument", wantBadMD5},
+		{"a header given twice", "PUT", "/docs/k", with(ssecHeaders('k'), algHeader, "AES256"), 400, "InvalidArgument", "The request has more than one X-Amz-Server-Side-Encryption-Customer-Algorithm header."},
 
-		{"wrong key on GET", "GET", "/docs/sealed", ssec('x'), 403, "AccessDenied", saysWrongKey},
-		{"wrong key on an empty object", "GET", "/docs/empty", ssec('x'), 403, "AccessDenied", saysWrongKey},
-		{"wrong key on HEAD", "HEAD", "/docs/sealed", ssec('x'), 403, "", ""},
-		{"wrong key on the attributes", "GET", "/docs/sealed?attributes", with(ssec('x'), "x-amz-object-attributes", "ETag"), 403, "AccessDenied", saysWrongKey},
-		{"wrong key on a copy's source", "PUT", "/docs/k", source(sourceSSEC('x')...), 403, "AccessDenied", saysWrongKey},
-		{"wrong key on a part copy's source", "PUT", bare, source(sourceSSEC('x')...), 403, "AccessDenied", saysWrongKey},
+		{"wrong key on GET", "GET", "/docs/sealed", ssecHeaders('x'), 403, "AccessDenied", wantWrongKey},
+		{"wrong key on an empty object", "GET", "/docs/empty", ssecHeaders('x'), 403, "AccessDenied", wantWrongKey},
+		{"wrong key on HEAD", "HEAD", "/docs/sealed", ssecHeaders('x'), 403, "", ""},
+		{"wrong key on the attributes", "GET", "/docs/sealed?attributes", with(ssecHeaders('x'), "x-amz-object-attributes", "ETag"), 403, "AccessDenied", wantWrongKey},
+		{"wrong key on a copy's source", "PUT", "/docs/k", source(sourceSSECHeaders('x')...), 403, "AccessDenied", wantWrongKey},
+		{"wrong key on a part copy's source", "PUT", bare, source(sourceSSECHeaders('x')...), 403, "AccessDenied", wantWrongKey},
 
-		{"no headers on GET", "GET", "/docs/sealed", nil, 400, "InvalidRequest", saysRequired},
-		{"no headers on an empty object", "GET", "/docs/empty", nil, 400, "InvalidRequest", saysRequired},
+		{"no headers on GET", "GET", "/docs/sealed", nil, 400, "InvalidRequest", wantKeyRequired},
+		{"no headers on an empty object", "GET", "/docs/empty", nil, 400, "InvalidRequest", wantKeyRequired},
 		{"no headers on HEAD", "HEAD", "/docs/sealed", nil, 400, "", ""},
-		{"no headers on the attributes", "GET", "/docs/sealed?attributes", pairs("x-amz-object-attributes", "ETag"), 400, "InvalidRequest", saysRequired},
-		{"no headers on a copy's source", "PUT", "/docs/k", source(), 400, "InvalidRequest", saysRequired},
-		{"destination's headers do not open the source", "PUT", "/docs/k", source(ssec('k')...), 400, "InvalidRequest", saysRequired},
+		{"no headers on the attributes", "GET", "/docs/sealed?attributes", pairs("x-amz-object-attributes", "ETag"), 400, "InvalidRequest", wantKeyRequired},
+		{"no headers on a copy's source", "PUT", "/docs/k", source(), 400, "InvalidRequest", wantKeyRequired},
+		{"destination's headers do not open the source", "PUT", "/docs/k", source(ssecHeaders('k')...), 400, "InvalidRequest", wantKeyRequired},
 
-		{"headers on a plain GET", "GET", "/docs/plain", ssec('k'), 400, "InvalidRequest", saysNot},
-		{"headers on a plain HEAD", "HEAD", "/docs/plain", ssec('k'), 400, "", ""},
-		{"headers on a plain source", "PUT", "/docs/k", with(sourceSSEC('k'), "x-amz-copy-source", "docs/plain"), 400, "InvalidRequest", saysNot},
+		{"headers on a plain GET", "GET", "/docs/plain", ssecHeaders('k'), 400, "InvalidRequest", wantNotApplicable},
+		{"headers on a plain HEAD", "HEAD", "/docs/plain", ssecHeaders('k'), 400, "", ""},
+		{"headers on a plain source", "PUT", "/docs/k", with(sourceSSECHeaders('k'), "x-amz-copy-source", "docs/plain"), 400, "InvalidRequest", wantNotApplicable},
 
-		{"with SSE-S3", "PUT", "/docs/k", with(ssec('k'), "x-amz-server-side-encryption", "AES256"), 400, "InvalidArgument", saysBoth},
-		{"with SSE-KMS", "PUT", "/docs/k", with(ssec('k'), "x-amz-server-side-encryption", "aws:kms"), 400, "InvalidArgument", saysBoth},
-		{"with a KMS key", "PUT", "/docs/k", with(ssec('k'), "x-amz-server-side-encryption-aws-kms-key-id", "k"), 400, "InvalidArgument", saysBoth},
-		{"with SSE-S3 on a copy", "PUT", "/docs/k", with(source(ssec('k')...), "x-amz-server-side-encryption", "AES256"), 400, "InvalidArgument", saysBoth},
-		{"with SSE-S3 on an upload", "POST", "/docs/k?uploads", with(ssec('k'), "x-amz-server-side-encryption", "AES256"), 400, "InvalidArgument", saysBoth},
-		{"with SSE-S3 on a part", "PUT", up, with(ssec('k'), "x-amz-server-side-encryption", "AES256"), 400, "InvalidArgument", saysBoth},
-		{"with SSE-S3 on GET", "GET", "/docs/sealed", with(ssec('k'), "x-amz-server-side-encryption", "AES256"), 400, "InvalidArgument", saysBoth},
+		{"with SSE-S3", "PUT", "/docs/k", with(ssecHeaders('k'), "x-amz-server-side-encryption", "AES256"), 400, "InvalidArgument", wantIncompatible},
+		{"with SSE-KMS", "PUT", "/docs/k", with(ssecHeaders('k'), "x-amz-server-side-encryption", "aws:kms"), 400, "InvalidArgument", wantIncompatible},
+		{"with a KMS key", "PUT", "/docs/k", with(ssecHeaders('k'), "x-amz-server-side-encryption-aws-kms-key-id", "k"), 400, "InvalidArgument", wantIncompatible},
+		{"with SSE-S3 on a copy", "PUT", "/docs/k", with(source(ssecHeaders('k')...), "x-amz-server-side-encryption", "AES256"), 400, "InvalidArgument", wantIncompatible},
+		{"with SSE-S3 on an upload", "POST", "/docs/k?uploads", with(ssecHeaders('k'), "x-amz-server-side-encryption", "AES256"), 400, "InvalidArgument", wantIncompatible},
+		{"with SSE-S3 on a part", "PUT", up, with(ssecHeaders('k'), "x-amz-server-side-encryption", "AES256"), 400, "InvalidArgument", wantIncompatible},
+		{"with SSE-S3 on GET", "GET", "/docs/sealed", with(ssecHeaders('k'), "x-amz-server-side-encryption", "AES256"), 400, "InvalidArgument", wantIncompatible},
 
-		{"part without headers", "PUT", up, nil, 400, "InvalidRequest", saysPart},
-		{"part with headers, upload without", "PUT", bare, ssec('k'), 400, "InvalidRequest", saysPart},
-		{"part with another key", "PUT", up, ssec('x'), 400, "InvalidRequest", saysOtherKey},
-		{"copied part without headers", "PUT", up, source(sourceSSEC('k')...), 400, "InvalidRequest", saysPart},
-		{"copied part with another key", "PUT", up, source(with(sourceSSEC('k'), ssec('x')...)...), 400, "InvalidRequest", saysOtherKey},
+		{"part without headers", "PUT", up, nil, 400, "InvalidRequest", wantPartKeyRequired},
+		{"part with headers, upload without", "PUT", bare, ssecHeaders('k'), 400, "InvalidRequest", wantPartKeyRequired},
+		{"part with another key", "PUT", up, ssecHeaders('x'), 400, "InvalidRequest", wantKeyMismatch},
+		{"copied part without headers", "PUT", up, source(sourceSSECHeaders('k')...), 400, "InvalidRequest", wantPartKeyRequired},
+		{"copied part with another key", "PUT", up, source(with(sourceSSECHeaders('k'), ssecHeaders('x')...)...), 400, "InvalidRequest", wantKeyMismatch},
 
-		{"misspelled algorithm", "PUT", "/docs/k", source("x-amz-copy-source-server-side-encryption-algorithm", "AES256"), 400, "InvalidArgument", saysMisspelled + "algorithm"},
-		{"misspelled key", "PUT", "/docs/k", source("x-amz-copy-source-server-side-encryption-key", keyText('k')), 400, "InvalidArgument", saysMisspelled + "key"},
-		{"misspelled MD5", "PUT", up, source("x-amz-copy-source-server-side-encryption-key-MD5", keyMD5('k')), 400, "InvalidArgument", saysMisspelled + "key-md5"},
+		{"misspelled algorithm", "PUT", "/docs/k", source("x-amz-copy-source-server-side-encryption-algorithm", "AES256"), 400, "InvalidArgument", wantSourcePrefix + "algorithm"},
+		{"misspelled key", "PUT", "/docs/k", source("x-amz-copy-source-server-side-encryption-key", keyBase64('k')), 400, "InvalidArgument", wantSourcePrefix + "key"},
+		{"misspelled MD5", "PUT", up, source("x-amz-copy-source-server-side-encryption-key-MD5", keyMD5('k')), 400, "InvalidArgument", wantSourcePrefix + "key-md5"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			got := b.do(row.method, row.target, "data", row.headers...)
@@ -142,7 +142,7 @@ func TestSSECErrorsAreThoseOfAWS(t *testing.T) {
 				t.Fatalf("got %d %s %q\nwant %d %s %q", got.StatusCode, got.code(), got.message(), row.status, row.code, row.message)
 			}
 			for _, k := range []byte("kx") {
-				if strings.Contains(got.body+fmt.Sprint(got.Header), keyText(k)) {
+				if strings.Contains(got.body+fmt.Sprint(got.Header), keyBase64(k)) {
 					t.Error("the answer holds a key")
 				}
 			}
@@ -154,17 +154,17 @@ func TestSSECErrorsAreThoseOfAWS(t *testing.T) {
 }
 
 // When the engine reports that SSE-C is blocked, the error message explains the block.
-func TestABlockedBucketNamesTheBlock(t *testing.T) {
-	b := newBench(t).fill()
+func TestSSECBlockedErrorMessage(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	b.engine.fail["Put"] = kind.New(kind.SSECBlocked, "blocked")
-	got := b.wantError(403, "AccessDenied", b.do("PUT", "/docs/k", "x", ssec('k')...))
+	got := b.wantError(403, "AccessDenied", b.do("PUT", "/docs/k", "x", ssecHeaders('k')...))
 	if !strings.Contains(got.message(), "blocks uploads with Server Side Encryption with Customer provided keys (SSE-C)") {
 		t.Errorf("message %q", got.message())
 	}
 }
 
 // sendTo sends a signed request to s instead of the default listener.
-func (b *bench) sendTo(s *httptest.Server, method, target, body string, pairs ...string) reply {
+func (b *testServer) sendTo(s *httptest.Server, method, target, body string, pairs ...string) reply {
 	b.t.Helper()
 	old := b.http
 	b.http = s
@@ -172,8 +172,8 @@ func (b *bench) sendTo(s *httptest.Server, method, target, body string, pairs ..
 	return b.do(method, target, body, pairs...)
 }
 
-func TestACustomersKeyNeedsTLSOrATrustedProxy(t *testing.T) {
-	key := func(more ...string) []string { return append(ssec('k'), more...) }
+func TestSSECRequiresTLSOrTrustedProxy(t *testing.T) {
+	key := func(more ...string) []string { return append(ssecHeaders('k'), more...) }
 	for _, row := range []struct {
 		name    string
 		proxies []netip.Prefix
@@ -189,11 +189,11 @@ func TestACustomersKeyNeedsTLSOrATrustedProxy(t *testing.T) {
 		{"trusted proxy that says https", []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, key("X-Forwarded-Proto", "https"), 200},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			b := newBench(t, func(c *Config) { c.TrustedProxies = row.proxies }).fill()
+			b := newTestServer(t, func(c *Config) { c.TrustedProxies = row.proxies }).createDocsBucket()
 			plainHTTP := httptest.NewServer(b.server)
 			defer plainHTTP.Close()
-			got := b.want(row.status, b.sendTo(plainHTTP, "PUT", "/docs/k", "x", row.headers...))
-			if row.status == 400 && (got.code() != "InvalidRequest" || got.message() != saysInsecure) {
+			got := b.wantStatus(row.status, b.sendTo(plainHTTP, "PUT", "/docs/k", "x", row.headers...))
+			if row.status == 400 && (got.code() != "InvalidRequest" || got.message() != wantInsecure) {
 				t.Errorf("got %s", got.body)
 			}
 		})
@@ -202,64 +202,64 @@ func TestACustomersKeyNeedsTLSOrATrustedProxy(t *testing.T) {
 
 // Every operation rejects an SSE-C key over plain HTTP before it calls the engine, even if it would
 // not use the key.
-func TestNoOperationTakesAKeyOverPlainHTTP(t *testing.T) {
-	b := newBench(t).fill("some/key")
+func TestAllOperationsRejectSSECOverHTTP(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("some/key")
 	b.resetCalls()
 	plainHTTP := httptest.NewServer(b.server)
 	defer plainHTTP.Close()
 	for _, rt := range routes() {
-		if rt.run == nil || rt.open {
+		if rt.run == nil || rt.public {
 			continue
 		}
-		target, header := sample(rt)
-		for _, set := range [][]string{ssec('k'), sourceSSEC('k'), {md5Header, keyMD5('k')}} {
+		target, header := sampleRequest(rt)
+		for _, set := range [][]string{ssecHeaders('k'), sourceSSECHeaders('k'), {md5Header, keyMD5('k')}} {
 			for k := range header {
 				set = append(set, k, header.Get(k))
 			}
-			got := b.want(400, b.sendTo(plainHTTP, rt.method, target, "", set...))
-			if rt.method != "HEAD" && got.message() != saysInsecure {
+			got := b.wantStatus(400, b.sendTo(plainHTTP, rt.method, target, "", set...))
+			if rt.method != "HEAD" && got.message() != wantInsecure {
 				t.Errorf("%s: %s", rt.op, got.body)
 			}
 		}
 	}
-	if len(b.calls()) > 0 {
-		t.Errorf("the engine was called: %v", b.calls())
+	if len(b.engineCalls()) > 0 {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
 }
 
-func TestAnswersEchoAlgorithmAndMD5Alone(t *testing.T) {
-	b := newBench(t).fill()
+func TestSSECResponsesEchoOnlyAlgorithmAndMD5(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	id := fmt.Sprintf("%032x", 1)
-	b.want(200, b.do("PUT", "/docs/src", "bytes", ssec('k')...))
+	b.wantStatus(200, b.do("PUT", "/docs/src", "bytes", ssecHeaders('k')...))
 	both := func(p ...string) []string {
-		return append(append(p, sourceSSEC('k')...), "x-amz-copy-source", "/docs/src")
+		return append(append(p, sourceSSECHeaders('k')...), "x-amz-copy-source", "/docs/src")
 	}
 	for _, row := range []struct {
 		method, target string
 		headers        []string
 		key            byte
 	}{
-		{"PUT", "/docs/a", ssec('k'), 'k'},
-		{"GET", "/docs/a", ssec('k'), 'k'},
-		{"HEAD", "/docs/a", ssec('k'), 'k'},
-		{"POST", "/docs/up?uploads", ssec('k'), 'k'},
-		{"PUT", "/docs/up?partNumber=1&uploadId=" + id, ssec('k'), 'k'},
-		{"PUT", "/docs/up?partNumber=2&uploadId=" + id, both(ssec('k')...), 'k'},
-		{"PUT", "/docs/copy", both(ssec('n')...), 'n'},
-		{"PUT", "/docs/src", both(ssec('n')...), 'n'}, // rotation
+		{"PUT", "/docs/a", ssecHeaders('k'), 'k'},
+		{"GET", "/docs/a", ssecHeaders('k'), 'k'},
+		{"HEAD", "/docs/a", ssecHeaders('k'), 'k'},
+		{"POST", "/docs/up?uploads", ssecHeaders('k'), 'k'},
+		{"PUT", "/docs/up?partNumber=1&uploadId=" + id, ssecHeaders('k'), 'k'},
+		{"PUT", "/docs/up?partNumber=2&uploadId=" + id, both(ssecHeaders('k')...), 'k'},
+		{"PUT", "/docs/copy", both(ssecHeaders('n')...), 'n'},
+		{"PUT", "/docs/src", both(ssecHeaders('n')...), 'n'}, // rotation
 	} {
-		got := b.want(200, b.do(row.method, row.target, "data", row.headers...))
+		got := b.wantStatus(200, b.do(row.method, row.target, "data", row.headers...))
 		if a, m := got.Header.Get(algHeader), got.Header.Get(md5Header); a != "AES256" || m != keyMD5(row.key) {
 			t.Errorf("%s %s: algorithm %q, MD5 %q", row.method, row.target, a, m)
 		}
-		if all := got.body + fmt.Sprint(got.Header); strings.Contains(all, keyText(row.key)) || got.Header.Get(keyHeader) != "" {
+		if all := got.body + fmt.Sprint(got.Header); strings.Contains(all, keyBase64(row.key)) || got.Header.Get(keyHeader) != "" {
 			t.Errorf("%s %s: the answer holds the key", row.method, row.target)
 		}
 	}
 	if o := b.engine.objects["docs/src"]; o.customer != keyMD5('n') {
 		t.Error("the rotation did not take the new key")
 	}
-	got := b.want(200, b.do("PUT", "/docs/plain", "x"))
+	got := b.wantStatus(200, b.do("PUT", "/docs/plain", "x"))
 	if got.Header.Get(algHeader) != "" {
 		t.Error("a plain answer has SSE-C headers")
 	}
@@ -267,13 +267,13 @@ func TestAnswersEchoAlgorithmAndMD5Alone(t *testing.T) {
 
 // A21: keys are zeroed after the request and never appear in the log, even after a panic.
 func TestAttack_A21_KeysAreZeroedAndNotLogged(t *testing.T) {
-	b := newBench(t).fill()
-	b.want(200, b.do("PUT", "/docs/k", "x", ssec('k')...))
-	b.want(200, b.do("GET", "/docs/k", "", ssec('k')...))
-	b.want(403, b.do("GET", "/docs/k", "", ssec('w')...))
-	b.want(200, b.do("PUT", "/docs/k", "", append(append(ssec('n'), sourceSSEC('k')...), "x-amz-copy-source", "docs/k")...))
+	b := newTestServer(t).createDocsBucket()
+	b.wantStatus(200, b.do("PUT", "/docs/k", "x", ssecHeaders('k')...))
+	b.wantStatus(200, b.do("GET", "/docs/k", "", ssecHeaders('k')...))
+	b.wantStatus(403, b.do("GET", "/docs/k", "", ssecHeaders('w')...))
+	b.wantStatus(200, b.do("PUT", "/docs/k", "", append(append(ssecHeaders('n'), sourceSSECHeaders('k')...), "x-amz-copy-source", "docs/k")...))
 	b.engine.panics = true
-	b.want(500, b.do("GET", "/docs/k", "", ssec('p')...))
+	b.wantStatus(500, b.do("GET", "/docs/k", "", ssecHeaders('p')...))
 	if len(b.engine.keys) < 5 {
 		t.Fatalf("only %d keys seen", len(b.engine.keys))
 	}
@@ -284,7 +284,7 @@ func TestAttack_A21_KeysAreZeroedAndNotLogged(t *testing.T) {
 	}
 	log := b.log.String()
 	for _, k := range []byte("kwnp") {
-		if strings.Contains(log, keyText(k)) || strings.Contains(log, strings.Repeat(string(k), 8)) {
+		if strings.Contains(log, keyBase64(k)) || strings.Contains(log, strings.Repeat(string(k), 8)) {
 			t.Errorf("the log holds key %c", k)
 		}
 	}
@@ -293,10 +293,10 @@ func TestAttack_A21_KeysAreZeroedAndNotLogged(t *testing.T) {
 	}
 }
 
-func TestTheKeyIsDroppedFromTheRequest(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestSSECKeyRemovedFromRequest(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	r := httptest.NewRequest("PUT", "https://"+b.http.Listener.Addr().String()+"/docs/k", nil)
-	pairs := append(ssec('k'), sourceSSEC('s')...)
+	pairs := append(ssecHeaders('k'), sourceSSECHeaders('s')...)
 	for i := 0; i < len(pairs); i += 2 {
 		r.Header.Set(pairs[i], pairs[i+1])
 	}
@@ -307,13 +307,13 @@ func TestTheKeyIsDroppedFromTheRequest(t *testing.T) {
 	if len(b.engine.lastCopy.Bucket) == 0 {
 		t.Fatalf("no copy: %d %s", w.Code, w.Body)
 	}
-	if all := fmt.Sprint(r.Header); strings.Contains(all, keyText('k')) || strings.Contains(all, keyText('s')) {
+	if all := fmt.Sprint(r.Header); strings.Contains(all, keyBase64('k')) || strings.Contains(all, keyBase64('s')) {
 		t.Error("a key is still in the request")
 	}
 }
 
-func TestManagedEncryptionThatIsRefused(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestInvalidSSEHeadersRejected(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	b.resetCalls()
 	for _, row := range []struct {
 		method, target, header, value string
@@ -331,29 +331,29 @@ func TestManagedEncryptionThatIsRefused(t *testing.T) {
 			t.Errorf("%s: %s: %s", row.header, row.value, got.message())
 		}
 	}
-	if slices.ContainsFunc(b.calls(), func(name string) bool { return name != "HeadBucket" }) {
-		t.Errorf("the engine was called: %v", b.calls())
+	if slices.ContainsFunc(b.engineCalls(), func(name string) bool { return name != "HeadBucket" }) {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
 }
 
 // mc and minio-go repeat the SSE headers in every request of a multipart upload.
-func TestAnUploadKeepsItsEncryption(t *testing.T) {
-	b := newBench(t).fill("src")
+func TestMultipartIgnoresRepeatedSSEHeaders(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("src")
 	sse := []string{"x-amz-server-side-encryption", "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id", "mine", "x-amz-server-side-encryption-context", "e30=",
 		"x-amz-server-side-encryption-bucket-key-enabled", "true"}
-	b.want(200, b.do("POST", "/docs/k?uploads", ""))
+	b.wantStatus(200, b.do("POST", "/docs/k?uploads", ""))
 	up := "uploadId=" + fmt.Sprintf("%032x", 1)
-	etag := b.want(200, b.do("PUT", "/docs/k?partNumber=1&"+up, "data", sse...)).Header.Get("ETag")
-	b.want(200, b.do("PUT", "/docs/k?partNumber=2&"+up, "", append([]string{"x-amz-copy-source", "docs/src"}, sse...)...))
-	b.want(200, b.do("GET", "/docs/k?"+up, "", sse...))
-	b.want(200, b.do("POST", "/docs/k?"+up, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+etag+"</ETag></Part></CompleteMultipartUpload>", sse...))
+	etag := b.wantStatus(200, b.do("PUT", "/docs/k?partNumber=1&"+up, "data", sse...)).Header.Get("ETag")
+	b.wantStatus(200, b.do("PUT", "/docs/k?partNumber=2&"+up, "", append([]string{"x-amz-copy-source", "docs/src"}, sse...)...))
+	b.wantStatus(200, b.do("GET", "/docs/k?"+up, "", sse...))
+	b.wantStatus(200, b.do("POST", "/docs/k?"+up, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+etag+"</ETag></Part></CompleteMultipartUpload>", sse...))
 }
 
-func TestTheBucketSaysHowObjectsAreEncrypted(t *testing.T) {
-	b := newBench(t).fill("k")
+func TestBucketDefaultEncryption(t *testing.T) {
+	b := newTestServer(t).createDocsBucket("k")
 	put := func(status int, headers ...string) (seal.SSE, reply) {
 		b.engine.lastPut = object.PutRequest{}
-		got := b.want(status, b.do("PUT", "/docs/n", "", headers...))
+		got := b.wantStatus(status, b.do("PUT", "/docs/n", "", headers...))
 		return b.engine.lastPut.SSE, got
 	}
 	set := func(doc string) {
@@ -375,11 +375,11 @@ func TestTheBucketSaysHowObjectsAreEncrypted(t *testing.T) {
 	if sse, _ := put(200, "x-amz-server-side-encryption", "AES256"); sse.Method != seal.SSES3 {
 		t.Errorf("request header did not override the default: %+v", sse)
 	}
-	if sse, _ := put(200, ssec('c')...); sse.Method != 0 || b.engine.lastPut.Customer == nil {
+	if sse, _ := put(200, ssecHeaders('c')...); sse.Method != 0 || b.engine.lastPut.Customer == nil {
 		t.Errorf("SSE-C does not win: %+v", sse)
 	}
 	set(`<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault><BlockedEncryptionTypes><EncryptionType>SSE-C</EncryptionType></BlockedEncryptionTypes></Rule></ServerSideEncryptionConfiguration>`)
-	put(403, ssec('c')...)
+	put(403, ssecHeaders('c')...)
 	set(`<broken`)
 	put(500)
 }

@@ -15,22 +15,22 @@ const headerTagging = "X-Amz-Tagging"
 
 // getObjectTagging implements GetObjectTagging. A version without tags yields an empty set.
 func (c *call) getObjectTagging() error {
-	i, err := c.stat()
+	i, err := c.statObject()
 	if err != nil {
-		return c.ofMarker(err)
+		return c.mapDeleteMarkerError(err)
 	}
 	set, err := tagging.ParseHeader(i.Tags)
 	if err != nil {
 		return err
 	}
-	c.echoVersion(i.VersionID)
-	c.sendDocument([]byte(xmlio.Document(set)))
+	c.setVersionHeader(i.VersionID)
+	c.sendDocument([]byte(xmlio.Marshal(set)))
 	return nil
 }
 
 // putObjectTagging implements PutObjectTagging.
 func (c *call) putObjectTagging() error {
-	text, err := c.readBody(tagging.MaxBytes, claimsOptional)
+	text, err := c.readBody(tagging.MaxBytes, checksumOptional)
 	if err != nil {
 		return err
 	}
@@ -39,8 +39,8 @@ func (c *call) putObjectTagging() error {
 		return err
 	}
 	tags := set.Header()
-	if err := c.update(object.UpdateRequest{Tags: &tags, Announce: c.outgoing(c.key, notification.ObjectTaggingPut, "")}); err != nil {
-		return c.ofMarker(err)
+	if err := c.updateObject(object.UpdateRequest{Tags: &tags, EventsFunc: c.announceFunc(c.key, notification.ObjectTaggingPut, "")}); err != nil {
+		return c.mapDeleteMarkerError(err)
 	}
 	c.sendEmpty(http.StatusOK)
 	return nil
@@ -49,8 +49,8 @@ func (c *call) putObjectTagging() error {
 // deleteObjectTagging implements DeleteObjectTagging.
 func (c *call) deleteObjectTagging() error {
 	none := ""
-	if err := c.update(object.UpdateRequest{Tags: &none, Announce: c.outgoing(c.key, notification.ObjectTaggingDelete, "")}); err != nil {
-		return c.ofMarker(err)
+	if err := c.updateObject(object.UpdateRequest{Tags: &none, EventsFunc: c.announceFunc(c.key, notification.ObjectTaggingDelete, "")}); err != nil {
+		return c.mapDeleteMarkerError(err)
 	}
 	c.sendEmpty(http.StatusNoContent)
 	return nil
@@ -58,19 +58,19 @@ func (c *call) deleteObjectTagging() error {
 
 // mapDeleteMarkerError converts NoSuchKey to MethodNotAllowed if the current version is a delete
 // marker. AWS does this only for the tagging operations.
-func (c *call) ofMarker(err error) error {
+func (c *call) mapDeleteMarkerError(err error) error {
 	if !kind.Is(err, kind.NoSuchKey) {
 		return err
 	}
 	if i, missing := c.s.cfg.Engine.Stat(c.ctx, c.bucket, c.key, ""); missing == nil || !i.DeleteMarker {
 		return err
 	}
-	return plain(kind.MethodNotAllowed)
+	return standardError(kind.MethodNotAllowed)
 }
 
 // parseTaggingHeader parses x-amz-tagging and returns the tags in their stored encoding.
-func tagsOf(h http.Header) (string, error) {
-	set, err := tagging.ParseHeader(first(h[headerTagging]))
+func parseTaggingHeader(h http.Header) (string, error) {
+	set, err := tagging.ParseHeader(firstValue(h[headerTagging]))
 	return set.Header(), err
 }
 

@@ -30,13 +30,13 @@ type target struct {
 func parseTarget(r *http.Request, domains []string) (target, error) {
 	path := r.URL.Path
 	if path == "" || path[0] != '/' {
-		return target{}, plain(kind.InvalidURI)
+		return target{}, standardError(kind.InvalidURI)
 	}
 	path = path[1:]
 	if !utf8.ValidString(path) {
-		return target{}, plain(kind.InvalidURI)
+		return target{}, standardError(kind.InvalidURI)
 	}
-	bucket, hosted := bucketOfHost(r.Host, domains)
+	bucket, hosted := bucketFromHost(r.Host, domains)
 	key := path
 	if !hosted {
 		if path == "" {
@@ -52,15 +52,15 @@ func parseTarget(r *http.Request, domains []string) (target, error) {
 }
 
 // validate rejects invalid bucket names and keys that are too long.
-func (t target) check() error {
+func (t target) validate() error {
 	if t.level == levelService {
 		return nil
 	}
-	if !validBucket(t.bucket) {
-		return plain(kind.InvalidBucketName)
+	if !validBucketName(t.bucket) {
+		return standardError(kind.InvalidBucketName)
 	}
 	if len(t.key) > object.MaxKeyLen {
-		return plain(kind.KeyTooLong)
+		return standardError(kind.KeyTooLong)
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (t target) check() error {
 // validBucketName reports whether name follows the AWS rules for general purpose buckets ("Bucket
 // naming rules" in the Amazon S3 User Guide). Reserved prefixes and suffixes are checked by
 // isReservedBucketName.
-func validBucket(name string) bool {
+func validBucketName(name string) bool {
 	if len(name) < 3 || len(name) > 63 {
 		return false
 	}
@@ -97,7 +97,7 @@ func looksLikeIPv4(name string) bool {
 
 // isReservedBucketName reports whether name has a prefix or suffix that AWS reserves. Such names
 // are rejected for new buckets, so that a bucket can later move to AWS under the same name.
-func reservedBucket(name string) bool {
+func isReservedBucketName(name string) bool {
 	for _, p := range []string{"xn--", "sthree-", "amzn-s3-demo-"} {
 		if strings.HasPrefix(name, p) {
 			return true

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestPathAndHostNameBucketAndKey(t *testing.T) {
+func TestParseTarget(t *testing.T) {
 	domains := []string{"eu.s3.example.org", "s3.example.org", "localhost"}
 	for _, row := range []struct {
 		host, path  string
@@ -57,13 +57,13 @@ func TestPathAndHostNameBucketAndKey(t *testing.T) {
 
 // A5: keys are opaque bytes and are stored unchanged, even if they look like paths.
 func TestAttack_A5_KeysAreLiteral(t *testing.T) {
-	b := newBench(t).fill()
+	b := newTestServer(t).createDocsBucket()
 	for _, key := range []string{"..", ".", "../../etc/passwd", "a/./b", "a//b", "//", "/lead", "trail/", `..\..\x`, "a\x00b", "a%2Fb", "%2e%2e", strings.Repeat("k", 1024), strings.Repeat("é", 512), "a;b", "a b", "\u202e"} {
-		b.want(200, b.do("PUT", "/docs/"+escapePath(key), "of "+key))
+		b.wantStatus(200, b.do("PUT", "/docs/"+escapePath(key), "of "+key))
 		if o := b.engine.objects["docs/"+key]; o == nil || o.Key != key {
 			t.Errorf("%q is not stored under itself", key)
 		}
-		if got := b.want(200, b.do("GET", "/docs/"+escapePath(key), "")); got.body != "of "+key {
+		if got := b.wantStatus(200, b.do("GET", "/docs/"+escapePath(key), "")); got.body != "of "+key {
 			t.Errorf("%q reads %q", key, got.body)
 		}
 	}
@@ -74,25 +74,25 @@ func TestAttack_A5_KeysAreLiteral(t *testing.T) {
 	b.wantError(400, "InvalidBucketName", b.do("PUT", "//docs/k", ""))
 	b.wantError(400, "InvalidBucketName", b.do("GET", "/..%2Fdocs/k", ""))
 	b.wantError(400, "InvalidBucketName", b.do("GET", "/%2e%2e/docs/k", ""))
-	if len(b.calls()) > 0 {
-		t.Errorf("the engine was called: %v", b.calls())
+	if len(b.engineCalls()) > 0 {
+		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
 }
 
 func TestVirtualHostStyle(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.Domains = []string{"example.org", "S3.example.org"} })
+	b := newTestServer(t, func(c *Config) { c.Domains = []string{"example.org", "S3.example.org"} })
 	host := "docs.s3.example.org"
-	b.want(200, b.do("PUT", "/", "", "Host", host))
-	b.want(200, b.do("PUT", "/a/b", "bytes", "Host", host))
-	if got := b.want(200, b.do("GET", "/docs/a/b", "")); got.body != "bytes" {
+	b.wantStatus(200, b.do("PUT", "/", "", "Host", host))
+	b.wantStatus(200, b.do("PUT", "/a/b", "bytes", "Host", host))
+	if got := b.wantStatus(200, b.do("GET", "/docs/a/b", "")); got.body != "bytes" {
 		t.Errorf("got %q", got.body)
 	}
-	if got := b.want(200, b.do("GET", "/?list-type=2", "", "Host", host)); !strings.Contains(got.body, "<Key>a/b</Key>") {
+	if got := b.wantStatus(200, b.do("GET", "/?list-type=2", "", "Host", host)); !strings.Contains(got.body, "<Key>a/b</Key>") {
 		t.Errorf("got %s", got.body)
 	}
 	b.wantError(400, "InvalidBucketName", b.do("GET", "/k", "", "Host", "a_b.s3.example.org"))
-	b.want(204, b.do("DELETE", "/a/b", "", "Host", host))
-	b.want(204, b.do("DELETE", "/", "", "Host", host))
+	b.wantStatus(204, b.do("DELETE", "/a/b", "", "Host", host))
+	b.wantStatus(204, b.do("DELETE", "/", "", "Host", host))
 }
 
 func FuzzTarget(f *testing.F) {

@@ -7,10 +7,10 @@ import (
 
 // headerMinTransitionSize specifies the minimum object size for storage class transitions. Holdfast
 // performs no transitions, but stores the value because Terraform waits until it can read it back.
-const headerLeastTransition = "X-Amz-Transition-Default-Minimum-Object-Size"
+const headerMinTransitionSize = "X-Amz-Transition-Default-Minimum-Object-Size"
 
 const (
-	transitionsOf128K    = "all_storage_classes_128K"
+	transitions128K      = "all_storage_classes_128K"
 	transitionsByStorage = "varies_by_storage_class"
 )
 
@@ -20,29 +20,29 @@ func (c *call) getLifecycle() error {
 	if err != nil {
 		return err
 	}
-	c.tellLeastTransition(b.Documents[settingLeastTransition])
+	c.setMinTransitionSizeHeader(b.Documents[settingMinTransitionSize])
 	return getSetting(settingLifecycle)(c)
 }
 
-func (c *call) tellLeastTransition(stored []byte) {
-	value := transitionsOf128K
+func (c *call) setMinTransitionSizeHeader(stored []byte) {
+	value := transitions128K
 	if len(stored) > 0 {
 		value = string(stored)
 	}
-	c.w.Header()[headerLeastTransition] = []string{value}
+	c.w.Header()[headerMinTransitionSize] = []string{value}
 }
 
 // onPutLifecycle stores headerMinTransitionSize together with the lifecycle rules.
-func changeLifecycle(c *call, _ *object.BucketInfo, _ xmlio.Writable, to *object.BucketChange) error {
+func onPutLifecycle(c *call, _ *object.BucketInfo, _ xmlio.Writable, to *object.BucketChange) error {
 	var keep []byte
-	switch v := c.header(headerLeastTransition); v {
-	case "", transitionsOf128K:
+	switch v := c.header(headerMinTransitionSize); v {
+	case "", transitions128K:
 	case transitionsByStorage:
 		keep = []byte(v)
 	default:
 		return badRequest("Invalid TransitionDefaultMinimumObjectSize found: %s", v)
 	}
-	to.Documents[settingLeastTransition] = keep
-	c.tellLeastTransition(keep)
+	to.Documents[settingMinTransitionSize] = keep
+	c.setMinTransitionSizeHeader(keep)
 	return nil
 }

@@ -8,21 +8,21 @@ import (
 // getEmptySetting returns a GET handler for an unimplemented setting. It responds with an empty
 // document, as AWS does if the setting is unused. Tools that manage buckets read every setting and
 // would fail on an error.
-func getUnused(root string) func(*call) error {
+func getEmptySetting(root string) func(*call) error {
 	return func(c *call) error {
 		if _, err := c.bucketInfo(); err != nil {
 			return err
 		}
-		c.sendDocument([]byte(xmlio.Document(empty(root))))
+		c.sendDocument([]byte(xmlio.Marshal(emptyDocument(root))))
 		return nil
 	}
 }
 
 // emptyDocument is an XML document that consists of only the named root element.
-type empty string
+type emptyDocument string
 
 // WriteXML writes the document to x.
-func (e empty) WriteXML(x *xmlio.Writer) {
+func (e emptyDocument) WriteXML(x *xmlio.Writer) {
 	x.Root(string(e))
 	x.Close(string(e))
 }
@@ -33,5 +33,5 @@ func (c *call) getBucketWebsite() error {
 	if _, err := c.bucketInfo(); err != nil {
 		return err
 	}
-	return plain(kind.NoWebsite)
+	return standardError(kind.NoWebsite)
 }

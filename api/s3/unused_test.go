@@ -7,13 +7,13 @@ import (
 )
 
 // Tools that manage buckets read every setting, including those that only AWS implements.
-func TestSettingsThatAreNotBuiltAreUnset(t *testing.T) {
-	b := newBench(t).fill()
+func TestUnimplementedSettingsReadAsUnset(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
 	for query, root := range map[string]string{
 		"accelerate": "AccelerateConfiguration", "logging": "BucketLoggingStatus", "notification": "NotificationConfiguration",
 	} {
-		got := b.want(200, b.do("GET", "/docs?"+query, ""))
-		if want := xmlio.Head + "<" + root + ` xmlns="http://s3.amazonaws.com/doc/2006-03-01/"></` + root + ">"; got.body != want {
+		got := b.wantStatus(200, b.do("GET", "/docs?"+query, ""))
+		if want := xmlio.Header + "<" + root + ` xmlns="http://s3.amazonaws.com/doc/2006-03-01/"></` + root + ">"; got.body != want {
 			t.Errorf("%s: %s", query, got.body)
 		}
 		b.wantError(404, "NoSuchBucket", b.do("GET", "/none?"+query, ""))

@@ -14,14 +14,14 @@ import (
 func (c *call) createUpload() error {
 	req := object.CreateUploadRequest{Bucket: c.bucket, Key: c.key, Initiator: c.ownerID()}
 	var err error
-	if req.Attributes, err = c.attributes(); err != nil {
+	if req.Attributes, err = c.parseAttributes(); err != nil {
 		return err
 	}
-	if err = c.writeEncryption(); err != nil {
+	if err = c.parseWriteEncryption(); err != nil {
 		return err
 	}
 	req.Customer, req.SSE = c.customer, c.sse
-	if req.ChecksumAlgorithm, req.ChecksumType, err = c.uploadChecksum(); err != nil {
+	if req.ChecksumAlgorithm, req.ChecksumType, err = c.parseUploadChecksum(); err != nil {
 		return err
 	}
 	up, err := c.s.cfg.Engine.CreateUpload(c.ctx, req)
@@ -29,12 +29,12 @@ func (c *call) createUpload() error {
 		return err
 	}
 	h := newHeaders(c.w.Header())
-	if a := algorithmOf(req.ChecksumAlgorithm); a != nil {
+	if a := algorithmByID(req.ChecksumAlgorithm); a != nil {
 		h.set("x-amz-checksum-algorithm", a.name)
 		h.set("x-amz-checksum-type", req.ChecksumType.String())
 	}
-	c.echoAbort(&h, up.Initiated)
-	c.echoEncryption(&h, c.sse)
+	c.setAbortHeaders(&h, up.Initiated)
+	c.setEncryptionHeaders(&h, c.sse)
 	x := xmlio.New(smallXMLWriter)
 	defer x.Free()
 	x.Root("InitiateMultipartUploadResult")
@@ -48,7 +48,7 @@ func (c *call) createUpload() error {
 
 // parseUploadChecksum parses the checksum algorithm and type of a multipart upload. As on AWS,
 // CRC64NVME supports only FULL_OBJECT, the SHA algorithms only COMPOSITE, and the other CRCs both.
-func (c *call) uploadChecksum() (metapb.Checksum_Algorithm, metapb.Checksum_Type, error) {
+func (c *call) parseUploadChecksum() (metapb.Checksum_Algorithm, metapb.Checksum_Type, error) {
 	name, kindOf := c.header(headerChecksumAlgorithm), c.header(headerChecksumType)
 	if name == "" {
 		if kindOf != "" {
@@ -56,11 +56,11 @@ func (c *call) uploadChecksum() (metapb.Checksum_Algorithm, metapb.Checksum_Type
 		}
 		return 0, 0, nil
 	}
-	a, err := algorithmAsked(name)
+	a, err := parseChecksumAlgorithm(name)
 	if err != nil {
 		return 0, 0, err
 	}
-	typ, err := checksumType(kindOf)
+	typ, err := parseChecksumType(kindOf)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -77,7 +77,7 @@ func (c *call) uploadChecksum() (metapb.Checksum_Algorithm, metapb.Checksum_Type
 	return a.id, typ, nil
 }
 
-func checksumType(s string) (metapb.Checksum_Type, error) {
+func parseChecksumType(s string) (metapb.Checksum_Type, error) {
 	switch s {
 	case "":
 		return metapb.Checksum_UNSET, nil
@@ -100,14 +100,14 @@ func (c *call) uploadID() (string, error) {
 
 // uploadPart implements UploadPart.
 func (c *call) uploadPart() error {
-	id, number, err := c.part()
+	id, number, err := c.parsePartParams()
 	if err != nil {
 		return err
 	}
-	if err := c.partEncryption(); err != nil {
+	if err := c.parsePartEncryption(); err != nil {
 		return err
 	}
-	u, err := c.receive()
+	u, err := c.openUploadBody()
 	if err != nil {
 		return err
 	}
@@ -117,58 +117,58 @@ func (c *call) uploadPart() error {
 		return err
 	}
 	h := newHeaders(c.w.Header())
-	h.set("ETag", quote(res.ETag))
+	h.set("ETag", quoteETag(res.ETag))
 	if v := res.Checksum; v != nil { // the checksum type applies only to whole objects
-		if a := algorithmOf(v.Algorithm); a != nil {
-			h.set(a.wire, v.Value)
+		if a := algorithmByID(v.Algorithm); a != nil {
+			h.set(a.wireName, v.Value)
 		}
 	}
-	c.echoEncryption(&h, res.SSE)
+	c.setEncryptionHeaders(&h, res.SSE)
 	c.sendEmpty(http.StatusOK)
 	return nil
 }
 
 // parsePartParams returns the upload ID and part number from the query.
-func (c *call) part() (id string, number int, err error) {
+func (c *call) parsePartParams() (id string, number int, err error) {
 	if id, err = c.uploadID(); err != nil {
 		return "", 0, err
 	}
-	number, err = partNumber(c.query.get("partNumber"))
+	number, err = parsePartNumber(c.query.get("partNumber"))
 	return id, number, err
 }
 
 // uploadPartCopy implements UploadPartCopy.
 func (c *call) uploadPartCopy() error {
-	id, number, err := c.part()
+	id, number, err := c.parsePartParams()
 	if err != nil {
 		return err
 	}
-	if err := c.partEncryption(); err != nil {
+	if err := c.parsePartEncryption(); err != nil {
 		return err
 	}
-	src, err := c.copySource()
+	src, err := c.parseSourceHeaders()
 	if err != nil {
 		return err
 	}
 	if v, ok := c.r.Header["X-Amz-Copy-Source-Range"]; ok {
-		if src.Range, err = parseCopyRange(first(v)); err != nil {
-			return kind.About(err, "ArgumentName", "x-amz-copy-source-range", "ArgumentValue", first(v))
+		if src.Range, err = parseCopyRange(firstValue(v)); err != nil {
+			return kind.WithDetails(err, "ArgumentName", "x-amz-copy-source-range", "ArgumentValue", firstValue(v))
 		}
 	}
 	var res object.PartInfo
-	return c.patiently(func(onPreview object.PreviewFunc) (err error) {
+	return c.respondWithKeepAlive(func(onPreview object.PreviewFunc) (err error) {
 		res, err = c.s.cfg.Engine.CopyPart(c.ctx, object.PartCopyRequest{Source: src, Bucket: c.bucket, Key: c.key, UploadID: id,
 			Number: number, Customer: c.customer, OnPreview: onPreview})
 		return err
 	}, func(x *xmlio.Writer) {
 		h := newHeaders(c.w.Header())
-		echoSourceVersion(&h, res.SourceVersionID)
-		c.echoEncryption(&h, res.SSE)
+		setSourceVersionHeader(&h, res.SourceVersionID)
+		c.setEncryptionHeaders(&h, res.SSE)
 		x.Root("CopyPartResult")
 		x.Time("LastModified", res.Modified)
 		x.ETag(res.ETag)
 		if v := res.Checksum; v != nil {
-			if a := algorithmOf(v.Algorithm); a != nil {
+			if a := algorithmByID(v.Algorithm); a != nil {
 				x.Elem(a.element, v.Value)
 			}
 		}
@@ -183,7 +183,7 @@ func (c *call) abortUpload() error {
 		return err
 	}
 	if _, ok := c.r.Header["X-Amz-If-Match-Initiated-Time"]; ok {
-		return unbuilt("A condition on aborting an upload (x-amz-if-match-initiated-time)")
+		return notImplemented("A condition on aborting an upload (x-amz-if-match-initiated-time)")
 	}
 	if err := c.s.cfg.Engine.AbortUpload(c.ctx, c.bucket, c.key, id); err != nil {
 		return err

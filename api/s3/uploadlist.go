@@ -16,17 +16,17 @@ func (c *call) listParts() error {
 	if err != nil {
 		return err
 	}
-	limit, _, err := c.limit("max-parts", object.MaxListKeys)
+	limit, _, err := c.parsePageSize("max-parts", object.MaxListKeys)
 	if err != nil {
 		return err
 	}
 	after := 0
 	if v := c.query.get("part-number-marker"); v != "" {
 		if after, err = strconv.Atoi(v); err != nil || after < 0 {
-			return wrongArgument("part-number-marker", v, "Argument part-number-marker must be an integer between 0 and 2147483647")
+			return invalidArgumentValue("part-number-marker", v, "Argument part-number-marker must be an integer between 0 and 2147483647")
 		}
 	}
-	if err := c.uploadEncryption(); err != nil {
+	if err := c.parseUploadEncryption(); err != nil {
 		return err
 	}
 	page, err := c.s.cfg.Engine.ListParts(c.ctx, object.ListPartsRequest{Bucket: c.bucket, Key: c.key, UploadID: id, After: after,
@@ -35,22 +35,22 @@ func (c *call) listParts() error {
 		return err
 	}
 	// the response includes checksums of the plaintext
-	if err := c.permitMaster(policy.KMSDecrypt, page.SSE); err != nil {
+	if err := c.authorizeMasterKey(policy.KMSDecrypt, page.SSE); err != nil {
 		return err
 	}
 	if limit == 0 {
 		page.Parts, page.More = nil, false
 	}
 	h := newHeaders(c.w.Header())
-	c.echoAbort(&h, page.Initiated)
+	c.setAbortHeaders(&h, page.Initiated)
 	x := xmlio.New(min(smallXMLWriter+256*len(page.Parts), maxListWriter))
 	defer x.Free()
 	x.Root("ListPartsResult")
 	x.Elem("Bucket", c.bucket)
 	x.Elem("Key", c.key)
 	x.Elem("UploadId", id)
-	c.owner(x, "Initiator", page.Initiator)
-	c.owner(x, "Owner", page.Owner)
+	c.writeOwner(x, "Initiator", page.Initiator)
+	c.writeOwner(x, "Owner", page.Owner)
 	x.Elem("StorageClass", storageClass(page.StorageClass))
 	x.Number("PartNumberMarker", int64(after))
 	next := 0 // AWS returns this marker even on the last page
@@ -83,13 +83,13 @@ func writePartChecksum(x *xmlio.Writer, v *object.ChecksumValue) {
 	if v == nil {
 		return
 	}
-	if a := algorithmOf(v.Algorithm); a != nil {
+	if a := algorithmByID(v.Algorithm); a != nil {
 		x.Elem(a.element, v.Value)
 	}
 }
 
 func writeUploadChecksum(x *xmlio.Writer, u *object.UploadInfo) {
-	if a := algorithmOf(u.ChecksumAlgorithm); a != nil {
+	if a := algorithmByID(u.ChecksumAlgorithm); a != nil {
 		x.Elem("ChecksumAlgorithm", a.name)
 		x.Elem("ChecksumType", u.ChecksumType.String())
 	}
@@ -104,7 +104,7 @@ func storageClass(class string) string {
 
 // listUploads lists unfinished multipart uploads.
 func (c *call) listUploads() error {
-	req, encode, limit, err := c.uploadsRequest()
+	req, encode, limit, err := c.parseListUploadsRequest()
 	if err != nil {
 		return err
 	}
@@ -150,24 +150,24 @@ func (c *call) listUploads() error {
 	return nil
 }
 
-func (c *call) uploadsRequest() (req object.ListUploadsRequest, encode bool, limit int, err error) {
+func (c *call) parseListUploadsRequest() (req object.ListUploadsRequest, encode bool, limit int, err error) {
 	q := c.query
 	req = object.ListUploadsRequest{Bucket: c.bucket, Prefix: q.get("prefix"), Delimiter: q.get("delimiter"), KeyAfter: q.get("key-marker")}
 	if req.KeyAfter != "" { // upload-id-marker is ignored without key-marker
 		req.UploadAfter = q.get("upload-id-marker")
 		if _, err := id.Parse[id.Upload](req.UploadAfter); err != nil && req.UploadAfter != "" {
-			return req, false, 0, wrongArgument("upload-id-marker", req.UploadAfter, "Invalid uploadId marker")
+			return req, false, 0, invalidArgumentValue("upload-id-marker", req.UploadAfter, "Invalid uploadId marker")
 		}
 	}
 	// skip all uploads under the common prefix
-	if after, rolled := pastMarker(req.KeyAfter, req.Prefix, req.Delimiter); rolled {
+	if after, rolled := positionAfterMarker(req.KeyAfter, req.Prefix, req.Delimiter); rolled {
 		req.KeyAfter, req.UploadAfter, req.AfterPrefix = after, "", true
 	}
-	if limit, _, err = c.limit("max-uploads", object.MaxListKeys); err != nil {
+	if limit, _, err = c.parsePageSize("max-uploads", object.MaxListKeys); err != nil {
 		return req, false, 0, err
 	}
 	req.Limit = limit
-	encode, err = c.encodingType()
+	encode, err = c.parseEncodingType()
 	return req, encode, limit, err
 }
 
@@ -180,8 +180,8 @@ func (c *call) writeUploads(x *xmlio.Writer, entries []object.UploadEntry, encod
 		x.Open("Upload")
 		x.Key("Key", e.Key, encode)
 		x.Elem("UploadId", e.UploadID)
-		c.owner(x, "Initiator", e.Initiator)
-		c.owner(x, "Owner", e.Owner)
+		c.writeOwner(x, "Initiator", e.Initiator)
+		c.writeOwner(x, "Owner", e.Owner)
 		x.Elem("StorageClass", storageClass(e.StorageClass))
 		x.Time("Initiated", e.Initiated)
 		writeUploadChecksum(x, &e.UploadInfo)

@@ -12,7 +12,7 @@ import (
 
 // versioningState returns the bucket's versioning state in its API form. The state is a field of
 // the bucket record, not a document, because the metadata groups depend on it.
-func versioningOf(b *object.BucketInfo) versioning.State {
+func versioningState(b *object.BucketInfo) versioning.State {
 	switch b.Versioning {
 	case metapb.Versioning_ENABLED:
 		return versioning.Enabled
@@ -22,21 +22,21 @@ func versioningOf(b *object.BucketInfo) versioning.State {
 	return versioning.Unset
 }
 
-func showVersioning(b *object.BucketInfo) (xmlio.Writable, error) {
-	return versioning.Config{State: versioningOf(b), NoMFADelete: len(b.Documents[settingNoMFADelete]) > 0}, nil
+func currentVersioning(b *object.BucketInfo) (xmlio.Writable, error) {
+	return versioning.Config{State: versioningState(b), NoMFADelete: len(b.Documents[settingNoMFADelete]) > 0}, nil
 }
 
-func changeVersioning(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
-	asked, state := w.(versioning.Config), metapb.Versioning_SUSPENDED
+func onPutVersioning(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
+	requested, state := w.(versioning.Config), metapb.Versioning_SUSPENDED
 	// a client that sends x-amz-mfa relies on MFA delete, unless it is disabling it
-	if len(c.r.Header["X-Amz-Mfa"]) > 0 && !asked.NoMFADelete {
-		return unbuilt("Versioning with MFA delete (x-amz-mfa)")
+	if len(c.r.Header["X-Amz-Mfa"]) > 0 && !requested.NoMFADelete {
+		return notImplemented("Versioning with MFA delete (x-amz-mfa)")
 	}
-	if asked.State == versioning.Enabled {
+	if requested.State == versioning.Enabled {
 		state = metapb.Versioning_ENABLED
 	}
 	to.Documents, to.Versioning = map[string][]byte{settingNoMFADelete: nil}, &state
-	if asked.NoMFADelete {
+	if requested.NoMFADelete {
 		to.Documents[settingNoMFADelete] = []byte("true")
 	}
 	if state != metapb.Versioning_ENABLED && len(b.Documents[settingReplication]) > 0 {
@@ -44,68 +44,68 @@ func changeVersioning(c *call, b *object.BucketInfo, w xmlio.Writable, to *objec
 	}
 	to.IfRevision = b.Revision
 	if b.ObjectLock { // the system group also enforces this, in case b is stale
-		return asked.State.CheckLocked()
+		return requested.State.CheckAllowedWithLock()
 	}
 	return nil
 }
 
 // addDeleteMarkerHeaders adds headers to the error response if i is a delete marker. A marker
 // addressed by version ID yields a 405, which also includes its creation time.
-func (c *call) explainMarker(i *object.Info) {
+func (c *call) addDeleteMarkerHeaders(i *object.Info) {
 	if !i.DeleteMarker {
 		return
 	}
-	c.explain = append(c.explain, override{"x-amz-delete-marker", "true"})
+	c.errorHeaders = append(c.errorHeaders, headerOverride{"x-amz-delete-marker", "true"})
 	if i.VersionID != "" {
-		c.explain = append(c.explain, override{"x-amz-version-id", i.VersionID})
+		c.errorHeaders = append(c.errorHeaders, headerOverride{"x-amz-version-id", i.VersionID})
 	}
 	if c.query.has("versionId") {
-		c.explain = append(c.explain, override{"Last-Modified", i.Modified.UTC().Format(http.TimeFormat)})
+		c.errorHeaders = append(c.errorHeaders, headerOverride{"Last-Modified", i.Modified.UTC().Format(http.TimeFormat)})
 	}
 }
 
 // statObject returns the metadata of the version that the request addresses.
-func (c *call) stat() (object.Info, error) {
+func (c *call) statObject() (object.Info, error) {
 	version, err := c.versionID()
 	if err != nil {
 		return object.Info{}, err
 	}
 	i, err := c.s.cfg.Engine.Stat(c.ctx, c.bucket, c.key, version)
 	if err != nil {
-		c.explainMarker(&i)
+		c.addDeleteMarkerHeaders(&i)
 		return i, err
 	}
-	return i, c.confirm(&i)
+	return i, c.reauthorizeObject(&i)
 }
 
 // updateObject modifies the version that the request addresses and sets its version ID in the
 // response. If authorization looked up the object, the update is pinned to that exact version,
 // because the current or null version may have been replaced since.
-func (c *call) update(r object.UpdateRequest) error {
+func (c *call) updateObject(r object.UpdateRequest) error {
 	r.Bucket, r.Key = c.bucket, c.key
 	var err error
 	if r.VersionID, err = c.versionID(); err != nil {
 		return err
 	}
-	switch at := &c.subject; {
+	switch at := &c.objectLookup; {
 	case at.err != nil:
 		return at.err
 	case at.done && !at.info.Identity.IsZero():
 		r.VersionID = at.info.Identity.String()
 	}
 	i, err := c.s.cfg.Engine.Update(c.ctx, r)
-	if c.subject.done && kind.Is(err, kind.NoSuchVersion) {
+	if c.objectLookup.done && kind.Is(err, kind.NoSuchVersion) {
 		return errReplaced
 	}
 	if err != nil {
 		return err
 	}
-	c.echoVersion(i.VersionID)
+	c.setVersionHeader(i.VersionID)
 	return nil
 }
 
 // setVersionHeader sets x-amz-version-id unless id is empty, as it is in unversioned buckets.
-func (c *call) echoVersion(id string) {
+func (c *call) setVersionHeader(id string) {
 	if id != "" {
 		c.w.Header()["x-amz-version-id"] = []string{id}
 	}
@@ -113,7 +113,7 @@ func (c *call) echoVersion(id string) {
 
 // listVersions lists versions and delete markers, newest first within a key.
 func (c *call) listVersions() error {
-	req, encode, err := c.versionsRequest()
+	req, encode, err := c.parseListVersionsRequest()
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (c *call) listVersions() error {
 	x.Elem("VersionIdMarker", c.query.get("version-id-marker"))
 	if n := len(page.Entries); page.More && n > 0 {
 		x.Key("NextKeyMarker", page.Entries[n-1].Key, encode)
-		x.Some("NextVersionIdMarker", page.NextVersion)
+		x.ElemIfNotEmpty("NextVersionIdMarker", page.NextVersion)
 	}
 	x.Number("MaxKeys", int64(req.Limit))
 	if req.Delimiter != "" {
@@ -151,26 +151,26 @@ func (c *call) listVersions() error {
 	return nil
 }
 
-func (c *call) versionsRequest() (req object.ListVersionsRequest, encode bool, err error) {
+func (c *call) parseListVersionsRequest() (req object.ListVersionsRequest, encode bool, err error) {
 	q := c.query
 	req = object.ListVersionsRequest{Bucket: c.bucket, Prefix: q.get("prefix"), Delimiter: q.get("delimiter"),
 		KeyAfter: q.get("key-marker"), VersionAfter: q.get("version-id-marker")}
 	switch {
 	case req.VersionAfter == "" && q.has("version-id-marker") && req.KeyAfter != "":
-		return req, false, wrongArgument("version-id-marker", "", "A version-id marker cannot be empty.")
+		return req, false, invalidArgumentValue("version-id-marker", "", "A version-id marker cannot be empty.")
 	case req.VersionAfter != "" && req.KeyAfter == "":
-		return req, false, wrongArgument("version-id-marker", req.VersionAfter, "A version-id marker cannot be specified without a key marker.")
+		return req, false, invalidArgumentValue("version-id-marker", req.VersionAfter, "A version-id marker cannot be specified without a key marker.")
 	case len(req.VersionAfter) > maxVersionID:
-		return req, false, wrongArgument("version-id-marker", req.VersionAfter, "Invalid version id specified")
+		return req, false, invalidArgumentValue("version-id-marker", req.VersionAfter, "Invalid version id specified")
 	}
 	// skip all versions under the common prefix
-	if after, rolled := pastMarker(req.KeyAfter, req.Prefix, req.Delimiter); rolled {
+	if after, rolled := positionAfterMarker(req.KeyAfter, req.Prefix, req.Delimiter); rolled {
 		req.KeyAfter, req.VersionAfter, req.AfterPrefix = after, "", true
 	}
-	if req.Limit, _, err = c.limit("max-keys", object.MaxListKeys); err != nil {
+	if req.Limit, _, err = c.parsePageSize("max-keys", object.MaxListKeys); err != nil {
 		return req, false, err
 	}
-	encode, err = c.encodingType()
+	encode, err = c.parseEncodingType()
 	return req, encode, err
 }
 
@@ -195,7 +195,7 @@ func (c *call) writeVersions(x *xmlio.Writer, entries []object.VersionEntry, enc
 			x.Number("Size", e.Size)
 			x.Elem("StorageClass", storageClass(e.StorageClass))
 		}
-		c.owner(x, "Owner", e.Owner)
+		c.writeOwner(x, "Owner", e.Owner)
 		x.Close(element)
 	}
 	for i := range entries {

@@ -9,34 +9,34 @@ import (
 )
 
 // PrincipalLister lists the users and roles of an account. *access.Store implements it.
-type People interface {
-	People(ctx context.Context, account string) ([]access.Person, error)
+type PrincipalLister interface {
+	UsersAndRoles(ctx context.Context, account string) ([]access.NamedIdentity, error)
 }
 
 // ListBucketUsers returns the users and roles in the owner's account that can read or write objects
 // in a bucket. The root user always has access.
-func (s *Server) WhoMay(ctx context.Context, all People, bucket string) (rights.BucketUsers, error) {
+func (s *Server) ListBucketUsers(ctx context.Context, lister PrincipalLister, bucket string) (rights.BucketUsers, error) {
 	found := rights.BucketUsers{Users: []rights.BucketUser{}}
 	b, err := s.cfg.Engine.HeadBucket(ctx, bucket)
 	if err != nil {
 		return found, err
 	}
-	r := s.rulesOf(&b)
-	people, err := all.People(ctx, r.account)
+	r := s.rulesFor(&b)
+	people, err := lister.UsersAndRoles(ctx, r.account)
 	if err != nil {
 		return found, err
 	}
-	may := func(who *access.Identity) []policy.Access {
-		p := policy.Policies{Identity: who.Policies, Bucket: r.policy, RestrictPublicBuckets: r.block.RestrictPublicBuckets, RootGaveUp: r.bindsRoot}
-		return policy.Accesses(&policy.Request{Principal: who.Principal, Keys: who.Tags, Time: s.cfg.Now(), Resource: policy.Resource{BucketOwner: r.account}}, &p, bucket)
+	accessFor := func(who *access.Identity) []policy.Access {
+		p := policy.Policies{Identity: who.Policies, Bucket: r.policy, RestrictPublicBuckets: r.block.RestrictPublicBuckets, RootAccessRemoved: r.bindsRoot}
+		return policy.ListAccess(&policy.Request{Principal: who.Principal, Keys: who.Tags, Time: s.cfg.Now(), Resource: policy.Resource{BucketOwner: r.account}}, &p, bucket)
 	}
-	found.Everyone = may(access.Nobody())
-	found.Others = len(b.Documents[settingPolicy]) > 0 || r.listsCount() && len(b.Documents[settingACL]) > 0
+	found.Everyone = accessFor(access.Anonymous())
+	found.Others = len(b.Documents[settingPolicy]) > 0 || r.aclsEnabled() && len(b.Documents[settingACL]) > 0
 	for i := range people {
 		if ctx.Err() != nil {
 			return found, ctx.Err()
 		}
-		if list := may(people[i].Identity); len(list) > 0 {
+		if list := accessFor(people[i].Identity); len(list) > 0 {
 			found.Users = append(found.Users, rights.BucketUser{Kind: people[i].Kind, Name: people[i].Name, Access: list})
 		}
 	}

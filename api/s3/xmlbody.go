@@ -13,17 +13,17 @@ import (
 )
 
 // checksumMode specifies how the checksum headers of a request with an XML body are treated.
-type claims uint8
+type checksumMode uint8
 
 const (
-	claimsOptional claims = iota // verified against the body if present
-	claimsRequired               // Content-MD5 or a checksum of the body is required
-	claimsForeign                // the checksum headers describe the object, not the body
+	checksumOptional   checksumMode = iota // verified against the body if present
+	checksumRequired                       // Content-MD5 or a checksum of the body is required
+	checksumNotForBody                     // the checksum headers describe the object, not the body
 )
 
 // readXML reads the request body with readBody and parses it. It returns nil for an empty body.
-func (c *call) readXML(root string, limit int64, about claims) (xmlio.Doc, error) {
-	text, err := c.readBody(limit, about)
+func (c *call) readXML(root string, limit int64, mode checksumMode) (xmlio.Doc, error) {
+	text, err := c.readBody(limit, mode)
 	if err != nil || text == "" {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ const (
 	documentMemory = 64 << 20
 	// documentWaitTimeout is how long a request waits for documentMemory before it fails with
 	// SlowDown.
-	documentPatience = 10 * time.Second
+	documentWaitTimeout = 10 * time.Second
 )
 
 // bodyText holds a buffered request body or the error from reading it.
@@ -47,75 +47,75 @@ type bodyText struct {
 
 // readBody reads a body of at most limit bytes and verifies its checksums. It may authorize the
 // request again, so earlier bucket and object lookups must not be reused.
-func (c *call) readBody(limit int64, about claims) (string, error) {
-	text, err := c.bodyToDecide(limit, about)
+func (c *call) readBody(limit int64, mode checksumMode) (string, error) {
+	text, err := c.readBodyOnce(limit, mode)
 	if err == nil {
-		err = c.arrived()
+		err = c.onBodyReceived()
 	}
 	return text, err
 }
 
 // readBodyOnce is like readBody but does not authorize again, so it is safe to call during
 // authorization. Later calls return the cached result.
-func (c *call) bodyToDecide(limit int64, about claims) (string, error) {
-	if c.text == nil {
-		c.text = &bodyText{}
-		c.text.text, c.text.err = c.receiveBody(limit, about)
+func (c *call) readBodyOnce(limit int64, mode checksumMode) (string, error) {
+	if c.document == nil {
+		c.document = &bodyText{}
+		c.document.text, c.document.err = c.receiveBody(limit, mode)
 	}
-	return c.text.text, c.text.err
+	return c.document.text, c.document.err
 }
 
 // reserveMemory waits for memory to buffer a body. While the body is being received, the request
 // may be aborted if it is slow and other requests need the memory.
-func (c *call) hold(bytes int64) error {
+func (c *call) reserveMemory(bytes int64) error {
 	if err := c.s.documents.Acquire(c.ctx, bytes); err != nil {
 		return err
 	}
-	c.held += bytes
-	c.s.senders.Add(&c.wire)
+	c.reservedBytes += bytes
+	c.s.senders.Add(&c.body)
 	return nil
 }
 
 // releaseExcessMemory shrinks the reservation to what the received document needs.
-func (c *call) settleDocument(text string) {
-	c.s.senders.Remove(&c.wire)
-	rest := c.held - 2*int64(len(text)) - xmlio.Footprint(text)
-	c.held -= rest
+func (c *call) releaseExcessMemory(text string) {
+	c.s.senders.Remove(&c.body)
+	rest := c.reservedBytes - 2*int64(len(text)) - xmlio.Footprint(text)
+	c.reservedBytes -= rest
 	c.s.documents.Release(rest)
 }
 
 // releaseMemory releases the request's whole reservation. It runs at the end of every request and
 // may also be called earlier.
-func (c *call) releaseHeld() {
-	if c.held > 0 {
-		c.s.senders.Remove(&c.wire)
-		c.s.documents.Release(c.held)
-		c.held = 0
+func (c *call) releaseMemory() {
+	if c.reservedBytes > 0 {
+		c.s.senders.Remove(&c.body)
+		c.s.documents.Release(c.reservedBytes)
+		c.reservedBytes = 0
 	}
 }
 
-func (c *call) receiveBody(limit int64, about claims) (string, error) {
+func (c *call) receiveBody(limit int64, mode checksumMode) (string, error) {
 	md5sum, err := c.contentMD5()
 	if err != nil {
 		return "", err
 	}
 	checksum := func(func() map[string]string) *object.Checksum { return nil }
-	if about != claimsForeign {
+	if mode != checksumNotForBody {
 		if checksum, err = c.bodyChecksum(); err != nil {
 			return "", err
 		}
 	}
 	if c.payload.DecodedLength > limit {
-		return "", plain(kind.MalformedXML)
+		return "", standardError(kind.MalformedXML)
 	}
-	c.wire.within(c.s.cfg.documentTime)
-	body, size, trailers, err := c.open()
+	c.body.setTimeLimit(c.s.cfg.documentTime)
+	body, size, trailers, err := c.openBody()
 	if err != nil {
 		return "", err
 	}
 	if size > 0 {
 		// twice the size, for the byte slice and its string copy
-		if err := c.hold(2*size + xmlio.MaxFootprint(size)); err != nil {
+		if err := c.reserveMemory(2*size + xmlio.MaxFootprint(size)); err != nil {
 			return "", err
 		}
 	}
@@ -124,7 +124,7 @@ func (c *call) receiveBody(limit int64, about claims) (string, error) {
 		return "", err
 	}
 	claimed := checksum(trailers)
-	if about == claimsRequired && md5sum == nil && claimed == nil {
+	if mode == checksumRequired && md5sum == nil && claimed == nil {
 		return "", badRequest("Missing required header for this request: Content-MD5 OR x-amz-checksum-*")
 	}
 	if err := verifyBody(b, md5sum, claimed); err != nil {
@@ -132,25 +132,25 @@ func (c *call) receiveBody(limit int64, about claims) (string, error) {
 	}
 	text := string(b)
 	if size > 0 {
-		c.settleDocument(text)
+		c.releaseExcessMemory(text)
 	}
 	return text, nil
 }
 
-func verifyBody(b, md5sum []byte, claimed *object.Checksum) error {
+func verifyBody(b, md5sum []byte, expected *object.Checksum) error {
 	if md5sum != nil {
 		if got := md5.Sum(b); !bytes.Equal(got[:], md5sum) { //nolint:gosec // see above
 			return kind.New(kind.BadDigest, "The Content-MD5 you specified did not match what we received.")
 		}
 	}
-	if claimed == nil {
+	if expected == nil {
 		return nil
 	}
-	want, err := claimed.Want()
+	want, err := expected.Want()
 	if err != nil {
 		return err
 	}
-	a := algorithmOf(claimed.Algorithm)
+	a := algorithmByID(expected.Algorithm)
 	h := a.id.NewHash()
 	h.Write(b)
 	if base64.StdEncoding.EncodeToString(h.Sum(nil)) != want {

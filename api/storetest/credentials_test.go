@@ -43,9 +43,9 @@ func newLineage(w *world, a access.Account) *lineage {
 	trust := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"*"},"Action":"sts:AssumeRole"}]}`
 	for _, e := range []access.Entity{{Kind: access.User}, {Kind: access.Role, Trust: trust, MaxSession: 3600}} {
 		e.Account, e.Name, e.Path = a.ID, "admin", "/"
-		_, err := w.Who.Create(ctx, e)
+		_, err := w.Access.Create(ctx, e)
 		must(w.t, err)
-		must(w.t, w.Who.PutInline(ctx, a.ID, e.Kind, e.Name, "all", all))
+		must(w.t, w.Access.PutInline(ctx, a.ID, e.Kind, e.Name, "all", all))
 	}
 	soon := time.Now().Add(50 * time.Minute).Truncate(time.Second)
 	for _, user := range []string{"", "admin"} {
@@ -53,15 +53,15 @@ func newLineage(w *world, a access.Account) *lineage {
 			policy  string
 			expires time.Time
 		}{{}, {policy: allButVault}, {expires: soon}} {
-			_, key, err := w.Who.CreateKey(ctx, a.ID, user, &access.GivenKey{Policy: row.policy}, row.expires)
+			_, key, err := w.Access.CreateKey(ctx, a.ID, user, &access.KeySpec{Policy: row.policy}, row.expires)
 			must(w.t, err)
-			l.join("key of "+a.Name+"/"+user, key, credential{limited: row.policy != "", expires: row.expires, keysExpire: row.expires})
+			l.addMember("key of "+a.Name+"/"+user, key, credential{limited: row.policy != "", expires: row.expires, keysExpire: row.expires})
 		}
 	}
 	return l
 }
 
-func (l *lineage) join(name string, key sigv4.Credentials, c credential) {
+func (l *lineage) addMember(name string, key sigv4.Credentials, c credential) {
 	c.caller = &caller{name: name}
 	l.keys[c.caller], l.members = key, append(l.members, &c)
 }
@@ -69,13 +69,13 @@ func (l *lineage) join(name string, key sigv4.Credentials, c credential) {
 // step has a random member request new credentials, and checks that they inherit its limits.
 func (l *lineage) step(seed uint64) {
 	parent := pick(l.world, l.members)
-	service, form := l.drawRequest()
-	status, answer := l.ask(parent.caller, service, form)
+	service, form := l.randomRequest()
+	status, response := l.postForm(parent.caller, service, form)
 	if status != http.StatusOK {
 		return
 	}
 	element := func(name string) string {
-		_, rest, _ := strings.Cut(answer, "<"+name+">")
+		_, rest, _ := strings.Cut(response, "<"+name+">")
 		text, _, _ := strings.Cut(rest, "<")
 		return text
 	}
@@ -94,7 +94,7 @@ func (l *lineage) step(seed uint64) {
 	if !latest.IsZero() && (child.expires.IsZero() || child.expires.After(latest)) {
 		l.t.Errorf("seed %d: %s: expires at %v, want %v at the latest", seed, name, child.expires, latest)
 	}
-	if got := l.mayReadVault(key); got == child.limited {
+	if got := l.canReadVault(key); got == child.limited {
 		l.t.Errorf("seed %d: %s: may read the vault = %t, want %t", seed, name, got, !got)
 	}
 	child.keysExpire = child.expires
@@ -102,10 +102,10 @@ func (l *lineage) step(seed uint64) {
 		child.keysExpire = parent.keysExpire
 	}
 	l.created++
-	l.join(name, key, child)
+	l.addMember(name, key, child)
 }
 
-func (l *lineage) drawRequest() (service string, form url.Values) {
+func (l *lineage) randomRequest() (service string, form url.Values) {
 	form = url.Values{"Action": {pick(l.world, []string{"CreateAccessKey", "GetSessionToken", "AssumeRole", "AssumeRole"})}}
 	maybe := func(name, value string) {
 		if l.rand.IntN(2) == 0 {
@@ -126,8 +126,8 @@ func (l *lineage) drawRequest() (service string, form url.Values) {
 	return "sts", form
 }
 
-func (l *lineage) mayReadVault(key sigv4.Credentials) bool {
-	found, _, err := l.Who.Lookup(l.t.Context(), key.AccessKey)
+func (l *lineage) canReadVault(key sigv4.Credentials) bool {
+	found, _, err := l.Access.Lookup(l.t.Context(), key.AccessKey)
 	must(l.t, err)
 	if key.SessionToken != "" {
 		found, err = found.Session(l.t.Context(), key.SessionToken)

@@ -72,7 +72,7 @@ var listings = []listing{
 }
 
 // For any page size, paging through a listing must return every entry exactly once and in order.
-func TestPagesAreTheWholeListing(t *testing.T) {
+func TestPaginatedListingsAreComplete(t *testing.T) {
 	s := storetest.New(t)
 	there := map[string][]string{}
 	for _, b := range []string{"objects", "versions", "uploads"} {
@@ -103,9 +103,9 @@ func TestPagesAreTheWholeListing(t *testing.T) {
 	for _, l := range listings {
 		for _, delimiter := range []string{"", "/", "--", " ", "/b"} {
 			for _, prefix := range []string{"", "a", "a/"} {
-				want := folded(there[l.bucket], prefix, delimiter)
+				want := expectedListing(there[l.bucket], prefix, delimiter)
 				for _, size := range []int{1, 2, 5, 1000} {
-					if got := l.walk(t, s, prefix, delimiter, size, len(want)); !slices.Equal(got, want) {
+					if got := l.readAllPages(t, s, prefix, delimiter, size, len(want)); !slices.Equal(got, want) {
 						t.Errorf("%s?%s prefix %q delimiter %q, page size %d:\n%q, want\n%q", l.bucket, l.query, prefix, delimiter, size, got, want)
 					}
 				}
@@ -115,7 +115,7 @@ func TestPagesAreTheWholeListing(t *testing.T) {
 }
 
 // expectedListing returns the complete listing, with keys rolled up into their common prefixes.
-func folded(all []string, prefix, delimiter string) (out []string) {
+func expectedListing(all []string, prefix, delimiter string) (out []string) {
 	for _, e := range all {
 		key, _, _ := strings.Cut(e, "\x00")
 		rest, ok := strings.CutPrefix(key, prefix)
@@ -134,7 +134,7 @@ func folded(all []string, prefix, delimiter string) (out []string) {
 
 // readAllPages returns the entries of all pages, with common prefixes merged into the keys in sort
 // order.
-func (l *listing) walk(t *testing.T, s *storetest.Store, prefix, delimiter string, size, entries int) (got []string) {
+func (l *listing) readAllPages(t *testing.T, s *storetest.Store, prefix, delimiter string, size, entries int) (got []string) {
 	t.Helper()
 	q := url.Values{l.query: {"2"}, "encoding-type": {"url"}, l.limit: {strconv.Itoa(size)}, "prefix": {prefix}, "delimiter": {delimiter}}
 	for pages := 0; pages <= entries; pages++ {
@@ -146,7 +146,7 @@ func (l *listing) walk(t *testing.T, s *storetest.Store, prefix, delimiter strin
 		err = xml.NewDecoder(res.Body).Decode(&p)
 		_ = res.Body.Close()
 		must(t, err)
-		p.decode(t)
+		p.unescapeKeys(t)
 		var all []string
 		for _, e := range slices.Concat(p.Contents, p.Versions, p.Markers, p.Uploads) {
 			switch l.bucket {
@@ -177,7 +177,7 @@ func (l *listing) walk(t *testing.T, s *storetest.Store, prefix, delimiter strin
 }
 
 // unescapeKeys reverses encoding-type=url, as clients do.
-func (p *page) decode(t *testing.T) {
+func (p *page) unescapeKeys(t *testing.T) {
 	all := []*string{&p.NextMarker, &p.NextKeyMarker}
 	for _, list := range [][]entry{p.Contents, p.Versions, p.Markers, p.Uploads} {
 		for i := range list {

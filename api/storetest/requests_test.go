@@ -14,8 +14,8 @@ type request struct {
 	op, method  string
 	bucket, key string
 	query, body string
-	header      []string // alternating names and values
-	needs       []need   // permissions that AWS documents for the operation
+	header      []string     // alternating names and values
+	needs       []permission // permissions that AWS documents for the operation
 	by          *caller
 	added       []string // unsigned headers added to a presigned URL; nil if the request is not presigned
 	upload      *upload
@@ -24,16 +24,16 @@ type request struct {
 // upload is a multipart upload in progress.
 type upload struct {
 	bucket, key, id, etag string
-	texts                 string // content that the uploaders were allowed to read
+	readableContent       string // content that the uploaders were allowed to read
 	encrypts              bool   // the bucket had default encryption when the upload was created
 }
 
-func (r *request) bypasses() bool {
+func (r *request) bypassesGovernance() bool {
 	return strings.Contains(strings.Join(r.header, " "), "bypass-governance")
 }
 
-func (r *request) mayHave(secret string) bool {
-	return r.op == "CompleteMultipartUpload" && strings.Contains(r.upload.texts, secret)
+func (r *request) uploadContains(secret string) bool {
+	return r.op == "CompleteMultipartUpload" && strings.Contains(r.upload.readableContent, secret)
 }
 
 // operation describes the requests for an S3 operation and the action that AWS requires for it. In
@@ -56,19 +56,19 @@ const (
 	block       = "<PublicAccessBlockConfiguration><BlockPublicPolicy>false</BlockPublicPolicy></PublicAccessBlockConfiguration>"
 )
 
-func versioning(s string) string {
+func versioningXML(s string) string {
 	return "<VersioningConfiguration><Status>" + s + "</Status></VersioningConfiguration>"
 }
 
-func lockDefault(mode string) string {
+func defaultLockXML(mode string) string {
 	return fmt.Sprintf("<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>%s</Mode><Days>%d</Days></DefaultRetention></Rule></ObjectLockConfiguration>", mode, defaultDays)
 }
 
-func retention(mode string, days int) string {
-	return "<Retention><Mode>" + mode + "</Mode><RetainUntilDate>" + in(days) + "</RetainUntilDate></Retention>"
+func retentionXML(mode string, days int) string {
+	return "<Retention><Mode>" + mode + "</Mode><RetainUntilDate>" + daysFromNow(days) + "</RetainUntilDate></Retention>"
 }
 
-func in(days int) string {
+func daysFromNow(days int) string {
 	return time.Now().Add(time.Duration(days) * 24 * time.Hour).UTC().Format(time.RFC3339)
 }
 
@@ -112,9 +112,9 @@ func operations() []operation {
 		{"PutBucketReplication", "PUT", "/B?replication", "PutReplicationConfiguration", []string{replicate, encrypted}},
 		{"PutBucketRequestPayment", "PUT", "/B?requestPayment", "PutBucketRequestPayment", []string{"<RequestPaymentConfiguration><Payer>BucketOwner</Payer></RequestPaymentConfiguration>"}},
 		{"PutBucketTagging", "PUT", "/B?tagging", "PutBucketTagging", []string{tags}},
-		{"PutBucketVersioning", "PUT", "/B?versioning", "PutBucketVersioning", []string{versioning("Enabled"), versioning("Suspended")}},
+		{"PutBucketVersioning", "PUT", "/B?versioning", "PutBucketVersioning", []string{versioningXML("Enabled"), versioningXML("Suspended")}},
 		{"PutBucketWebsite", "PUT", "/B?website", "PutBucketWebsite", []string{"<WebsiteConfiguration/>"}},
-		{"PutObjectLockConfiguration", "PUT", "/B?object-lock", "PutBucketObjectLockConfiguration", []string{lockDefault("GOVERNANCE"), lockDefault("COMPLIANCE")}},
+		{"PutObjectLockConfiguration", "PUT", "/B?object-lock", "PutBucketObjectLockConfiguration", []string{defaultLockXML("GOVERNANCE"), defaultLockXML("COMPLIANCE")}},
 		{"PutPublicAccessBlock", "PUT", "/B?publicAccessBlock", "PutBucketPublicAccessBlock", []string{block}},
 		{"DeleteBucketCors", "DELETE", "/B?cors", "PutBucketCORS", nil},
 		{"DeleteBucketEncryption", "DELETE", "/B?encryption", "PutEncryptionConfiguration", nil},
@@ -139,7 +139,7 @@ func operations() []operation {
 		{"GetObjectTagging", "GET", "/B/K?tagging", "GetObjectTagging", nil},
 		{"PutObjectAcl", "PUT", "/B/K?acl", "PutObjectAcl", nil},
 		{"PutObjectLegalHold", "PUT", "/B/K?legal-hold", "PutObjectLegalHold", []string{"<LegalHold><Status>ON</Status></LegalHold>", "<LegalHold><Status>OFF</Status></LegalHold>"}},
-		{"PutObjectRetention", "PUT", "/B/K?retention", "PutObjectRetention", []string{retention("GOVERNANCE", 1), retention("GOVERNANCE", 9), retention("COMPLIANCE", 5), "<Retention/>"}},
+		{"PutObjectRetention", "PUT", "/B/K?retention", "PutObjectRetention", []string{retentionXML("GOVERNANCE", 1), retentionXML("GOVERNANCE", 9), retentionXML("COMPLIANCE", 5), "<Retention/>"}},
 		{"PutObjectTagging", "PUT", "/B/K?tagging", "PutObjectTagging", []string{tags}},
 		{"DeleteObjectTagging", "DELETE", "/B/K?tagging", "DeleteObjectTagging", nil},
 		{"PutObject", "PUT", "/B/K", "PutObject", nil},
@@ -157,19 +157,19 @@ func operations() []operation {
 }
 
 // randomRequest generates a random request.
-func (w *world) draw(ops []operation) *request {
+func (w *world) randomRequest(ops []operation) *request {
 	o := ops[w.rand.IntN(len(ops))]
 	if w.rand.IntN(3) == 0 { // favor object operations, so that there is data to protect and attack
-		o = w.among(ops, "PutObject", "PutObject", "GetObject", "DeleteObject", "CopyObject", "PutObjectRetention", "PutObjectLegalHold", "CompleteMultipartUpload")
+		o = w.pickOperation(ops, "PutObject", "PutObject", "GetObject", "DeleteObject", "CopyObject", "PutObjectRetention", "PutObjectLegalHold", "CompleteMultipartUpload")
 	}
 	r := &request{op: o.op, method: o.method, by: pick(w, w.callers), key: pick(w, []string{"a", "b", "c/d"})}
-	r.bucket = w.anyBucket(r.by)
+	r.bucket = w.randomBucket(r.by)
 	if r.by.source != "" && w.rand.IntN(4) > 0 {
-		o = w.among(ops, "PutObject")
+		o = w.pickOperation(ops, "PutObject")
 		r.op, r.method = o.op, o.method
 	}
 	if strings.Contains(o.target, "=U") {
-		r.upload = w.anyUpload(r)
+		r.upload = w.randomUpload(r)
 		r.bucket, r.key = r.upload.bucket, r.upload.key
 	}
 	if len(o.bodies) > 0 {
@@ -184,42 +184,42 @@ func (w *world) draw(ops []operation) *request {
 	if r.upload != nil {
 		r.query = strings.Replace(query, "=U", "="+r.upload.id, 1)
 	} else if strings.HasSuffix(path, "/K") && !strings.Contains("PutObject CopyObject CreateMultipartUpload PreflightRequest", o.op) && w.rand.IntN(2) == 0 {
-		r.query = strings.Trim(r.query+"&versionId="+w.anyVersion(r.bucket, r.key), "&")
+		r.query = strings.Trim(r.query+"&versionId="+w.randomVersionID(r.bucket, r.key), "&")
 	}
 	versioned := strings.Contains(r.query, "versionId")
 	if o.action != "" {
-		on := need{variant(o.action, versioned), r.bucket, r.key}
+		on := permission{versionedAction(o.action, versioned), r.bucket, r.key}
 		if o.op == "ListBuckets" {
 			on.bucket = ""
 		}
 		r.needs = append(r.needs, on)
 	}
 	if o.op == "GetObjectAttributes" {
-		r.needs = append(r.needs, need{variant("GetObject", versioned), r.bucket, r.key})
+		r.needs = append(r.needs, permission{versionedAction("GetObject", versioned), r.bucket, r.key})
 		r.header = append(r.header, "x-amz-object-attributes", "ObjectSize,ETag")
 	}
-	w.fill(r)
+	w.addRequiredFields(r)
 	if r.by.source != "" || w.rand.IntN(3) == 0 {
-		w.decorate(r)
+		w.addOptionalHeaders(r)
 	} else if r.op != "PutObject" && w.rand.IntN(3) == 0 { // these operations must ignore the header
-		r.header = append(r.header, "x-holdfast-replica", w.replica(r))
+		r.header = append(r.header, "x-holdfast-replica", w.randomReplicaHeader(r))
 	}
 	return r
 }
 
 // addRequiredFields adds the body and headers that the operation requires.
-func (w *world) fill(r *request) {
+func (w *world) addRequiredFields(r *request) {
 	switch r.op {
 	case "CreateBucket":
-		r.bucket = pick(w, w.names)
+		r.bucket = pick(w, w.bucketNames)
 		r.needs[0].bucket = r.bucket
 	case "PutObject", "UploadPart", "PostObject":
-		r.body = w.secret()
+		r.body = w.newSecret()
 	case "CopyObject", "UploadPartCopy":
-		from := need{"GetObject", pick(w, w.names), pick(w, []string{"a", "b", "c/d"})}
+		from := permission{"GetObject", pick(w, w.bucketNames), pick(w, []string{"a", "b", "c/d"})}
 		source := "/" + from.bucket + "/" + from.key
 		if w.rand.IntN(2) == 0 {
-			source += "?versionId=" + w.anyVersion(from.bucket, from.key)
+			source += "?versionId=" + w.randomVersionID(from.bucket, from.key)
 			from.action = "GetObjectVersion"
 		}
 		r.needs = append(r.needs, from)
@@ -229,12 +229,12 @@ func (w *world) fill(r *request) {
 	case "DeleteObjects":
 		version := ""
 		if w.rand.IntN(2) == 0 {
-			version = "<VersionId>" + w.anyVersion(r.bucket, "a") + "</VersionId>"
+			version = "<VersionId>" + w.randomVersionID(r.bucket, "a") + "</VersionId>"
 		}
 		r.body = "<Delete><Object><Key>a</Key>" + version + "</Object></Delete>"
 	case "PutBucketPolicy":
-		w.proposed = w.bucketRules(r.bucket)
-		r.body = document(w.proposed, true)
+		w.proposed = w.randomBucketRules(r.bucket)
+		r.body = policyDocument(w.proposed, true)
 	case "PreflightRequest":
 		r.header = append(r.header, "Origin", "https://a.example", "Access-Control-Request-Method", "GET")
 	}
@@ -242,7 +242,7 @@ func (w *world) fill(r *request) {
 
 // addOptionalHeaders adds random headers that need extra permissions. Sometimes it adds them
 // unsigned, as the holder of a presigned URL could.
-func (w *world) decorate(r *request) {
+func (w *world) addOptionalHeaders(r *request) {
 	var more []string
 	for _, h := range [][2]string{
 		{"x-amz-tagging", "k=v"},
@@ -252,7 +252,7 @@ func (w *world) decorate(r *request) {
 		{"x-amz-server-side-encryption", pick(w, []string{"AES256", "aws:kms"})},
 		{"x-amz-bucket-object-lock-enabled", "true"},
 		{"x-amz-meta-note", "mine"},
-		{"x-holdfast-replica", w.replica(r)},
+		{"x-holdfast-replica", w.randomReplicaHeader(r)},
 	} {
 		often := 5
 		if h[0] == "x-holdfast-replica" {
@@ -266,7 +266,7 @@ func (w *world) decorate(r *request) {
 		}
 	}
 	if w.rand.IntN(5) == 0 {
-		more = append(more, "x-amz-object-lock-mode", pick(w, []string{"GOVERNANCE", "COMPLIANCE"}), "x-amz-object-lock-retain-until-date", in(1+w.rand.IntN(5)))
+		more = append(more, "x-amz-object-lock-mode", pick(w, []string{"GOVERNANCE", "COMPLIANCE"}), "x-amz-object-lock-retain-until-date", daysFromNow(1+w.rand.IntN(5)))
 	}
 	if len(more) > 0 && r.by.account != "" && w.rand.IntN(5) == 0 {
 		r.added = more
@@ -277,9 +277,9 @@ func (w *world) decorate(r *request) {
 
 // randomReplicaHeader returns an x-holdfast-replica value, as sent by another cluster or by an
 // impostor.
-func (w *world) replica(r *request) string {
+func (w *world) randomReplicaHeader(r *request) string {
 	identity := fmt.Sprintf("%032x", 1+w.rand.IntN(1<<30))
-	if v := w.anyOf(r.bucket, r.key); v != nil && w.rand.IntN(2) == 0 {
+	if v := w.randomVersion(r.bucket, r.key); v != nil && w.rand.IntN(2) == 0 {
 		identity = v.Identity.String()
 	}
 	// Replicas dated further in the future are deferred, so they would exercise nothing else.

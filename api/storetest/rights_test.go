@@ -43,8 +43,8 @@ type world struct {
 	rand          *rand.Rand
 	callers       []*caller
 	keys          map[*caller]sigv4.Credentials
-	ids           map[*caller]string
-	names         []string
+	accountIDs    map[*caller]string
+	bucketNames   []string
 	policies      map[string][]rule // keyed by bucket name
 	proposed      []rule            // rules of the PutBucketPolicy request in flight
 	uploads       []*upload
@@ -58,23 +58,23 @@ type world struct {
 // escape the caller's account.
 //
 //	go test -tags integration ./api/storetest -seeds 1000 -seed0 1
-func TestRandomRequestsKeepRights(t *testing.T) {
+func TestRandomRequestsRespectPermissions(t *testing.T) {
 	ops, done := operations(), map[string]int{}
 	for seed := *firstSeed; seed < *firstSeed+*seeds && !t.Failed(); seed++ {
 		w := newWorld(t, seed)
 		w.done = done
 		for step := range *steps {
-			r := w.draw(ops)
+			r := w.randomRequest(ops)
 			status, answer := w.send(r)
 			ok := status < 300 && !strings.Contains(answer, "<Error>")
-			w.after = w.look()
-			if broken := w.judge(r, ok, answer); len(broken) > 0 {
+			w.after = w.snapshot()
+			if broken := w.checkRequest(r, ok, answer); len(broken) > 0 {
 				t.Errorf("-seed0 %d -seeds 1, step %d: %s by %s: %s %s/%s?%s %q, added %q: %d\n\t%s", seed, step, r.op, r.by.name, r.method, r.bucket, r.key, r.query, r.header, r.added,
 					status, strings.Join(broken, "\n\t"))
 				break
 			}
 			if ok {
-				w.follow(r, answer)
+				w.applyToModel(r, answer)
 			}
 			w.before = w.after
 		}
@@ -84,7 +84,7 @@ func TestRandomRequestsKeepRights(t *testing.T) {
 		known[o.op] = true
 	}
 	api := storetest.New(t).API
-	for _, row := range api.Rights() {
+	for _, row := range api.Permissions() {
 		if strings.HasPrefix(row.API, "S3") && !known[row.Route] && !strings.Contains(row.Route, " ") {
 			t.Errorf("%s is in the permissions table, but no random request covers it", row.Route)
 		}
@@ -98,63 +98,63 @@ func TestRandomRequestsKeepRights(t *testing.T) {
 // source.
 func newWorld(t *testing.T, seed uint64) *world {
 	w := emptyWorld(t, seed)
-	first := w.Who.First()
-	other, key, err := w.Who.CreateAccount(t.Context(), access.NewAccount{Name: "other"})
+	first := w.Access.FirstAccount()
+	other, key, err := w.Access.CreateAccount(t.Context(), access.AccountSpec{Name: "other"})
 	must(t, err)
-	w.add(first, "root", sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}, nil)
-	w.add(other, "the other root", key, nil)
+	w.addCaller(first, "root", sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}, nil)
+	w.addCaller(other, "the other root", key, nil)
 	for _, row := range []struct {
 		by           int
 		target, body string
 	}{
 		// This object predates versioning and object lock, so it has the null version.
-		{0, "/alpha", ""}, {0, "/alpha/a", w.secret()}, {0, "/alpha?versioning", versioning("Enabled")}, {0, "/alpha?object-lock", lockDefault("GOVERNANCE")},
-		{0, "/alpha/a?retention&versionId=null", retention("COMPLIANCE", 5)}, {0, "/alpha?encryption", aes}, {0, "/alpha?replication", replicate},
-		{0, "/beta", ""}, {0, "/beta?versioning", versioning("Enabled")},
+		{0, "/alpha", ""}, {0, "/alpha/a", w.newSecret()}, {0, "/alpha?versioning", versioningXML("Enabled")}, {0, "/alpha?object-lock", defaultLockXML("GOVERNANCE")},
+		{0, "/alpha/a?retention&versionId=null", retentionXML("COMPLIANCE", 5)}, {0, "/alpha?encryption", aes}, {0, "/alpha?replication", replicate},
+		{0, "/beta", ""}, {0, "/beta?versioning", versioningXML("Enabled")},
 		{0, "/gamma", ""}, {0, "/gamma?encryption", withKMS},
-		{1, "/delta", ""}, {1, "/delta?versioning", versioning("Enabled")}, {1, "/delta?object-lock", lockDefault("COMPLIANCE")},
+		{1, "/delta", ""}, {1, "/delta?versioning", versioningXML("Enabled")}, {1, "/delta?object-lock", defaultLockXML("COMPLIANCE")},
 	} {
-		w.set(w.callers[row.by], row.target, row.body)
+		w.mustPut(w.callers[row.by], row.target, row.body)
 	}
 	for name, by := range map[string]int{"alpha": 0, "beta": 0, "gamma": 0, "delta": 1} {
-		w.set(w.callers[by], "/"+name+"?publicAccessBlock", block)
+		w.mustPut(w.callers[by], "/"+name+"?publicAccessBlock", block)
 	}
-	w.names = []string{"alpha", "alpha", "beta", "gamma", "delta", "new-1"}
-	all := rule{action: "*", on: "*"}
-	w.user(first, "all-but-locks", all, rule{true, "PutObjectRetention", "*"}, rule{true, "PutObjectLegalHold", "*"}, rule{true, "BypassGovernanceRetention", "*"}, rule{true, "kms:Decrypt", "*"})
-	w.user(first, "replicator", rule{action: "PutObject", on: "*"}, rule{action: "Replicate*", on: "*"})
-	w.user(first, "random-1", w.randomRules()...)
-	w.user(first, "random-2", w.randomRules()...)
-	w.user(other, "stranger", all)
+	w.bucketNames = []string{"alpha", "alpha", "beta", "gamma", "delta", "new-1"}
+	all := rule{action: "*", resource: "*"}
+	w.addUser(first, "all-but-locks", all, rule{true, "PutObjectRetention", "*"}, rule{true, "PutObjectLegalHold", "*"}, rule{true, "BypassGovernanceRetention", "*"}, rule{true, "kms:Decrypt", "*"})
+	w.addUser(first, "replicator", rule{action: "PutObject", resource: "*"}, rule{action: "Replicate*", resource: "*"})
+	w.addUser(first, "random-1", w.randomRules()...)
+	w.addUser(first, "random-2", w.randomRules()...)
+	w.addUser(other, "stranger", all)
 	w.callers = append(w.callers, &caller{name: "nobody"})
 	source := &caller{name: "source", source: "alpha"}
-	w.keys[source] = w.NameSource(t, "home", false, "alpha")
+	w.keys[source] = w.AddReplicationSource(t, "home", false, "alpha")
 	w.callers = append(w.callers, source, source, w.callers[0], w.callers[0], w.callers[1], w.callers[2])
-	w.before = w.look()
+	w.before = w.snapshot()
 	return w
 }
 
 func emptyWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, rand: rand.New(rand.NewPCG(seed, 0)), keys: map[*caller]sigv4.Credentials{}, ids: map[*caller]string{}, policies: map[string][]rule{}}
-	w.Store = storetest.New(t, func(c *s3.Config) { c.Replicas = replicas{c.Directory.(*access.Store).First().ID} })
+	w := &world{t: t, rand: rand.New(rand.NewPCG(seed, 0)), keys: map[*caller]sigv4.Credentials{}, accountIDs: map[*caller]string{}, policies: map[string][]rule{}}
+	w.Store = storetest.New(t, func(c *s3.Config) { c.Replicas = fakeReplicas{c.Directory.(*access.Store).FirstAccount().ID} })
 	return w
 }
 
-func (w *world) add(a access.Account, name string, key sigv4.Credentials, rules []rule) {
+func (w *world) addCaller(a access.Account, name string, key sigv4.Credentials, rules []rule) {
 	c := &caller{name: name, account: a.Canonical, root: rules == nil, rules: rules}
 	if c.root {
-		c.rules = []rule{{action: "*", on: "*"}}
+		c.rules = []rule{{action: "*", resource: "*"}}
 	}
-	w.callers, w.keys[c], w.ids[c] = append(w.callers, c), key, a.ID
+	w.callers, w.keys[c], w.accountIDs[c] = append(w.callers, c), key, a.ID
 }
 
-func (w *world) user(a access.Account, name string, rules ...rule) {
-	_, err := w.Who.Create(w.t.Context(), access.Entity{Kind: access.User, Account: a.ID, Name: name, Path: "/"})
+func (w *world) addUser(a access.Account, name string, rules ...rule) {
+	_, err := w.Access.Create(w.t.Context(), access.Entity{Kind: access.User, Account: a.ID, Name: name, Path: "/"})
 	must(w.t, err)
-	must(w.t, w.Who.PutInline(w.t.Context(), a.ID, access.User, name, "rules", document(rules, false)))
-	_, key, err := w.Who.CreateKey(w.t.Context(), a.ID, name, nil, time.Time{})
+	must(w.t, w.Access.PutInline(w.t.Context(), a.ID, access.User, name, "rules", policyDocument(rules, false)))
+	_, key, err := w.Access.CreateKey(w.t.Context(), a.ID, name, nil, time.Time{})
 	must(w.t, err)
-	w.add(a, name, key, rules)
+	w.addCaller(a, name, key, rules)
 }
 
 func (w *world) randomRules() (rules []rule) {
@@ -167,22 +167,22 @@ func (w *world) randomRules() (rules []rule) {
 
 // randomBucketRules returns bucket policy rules that apply to everyone. They never lock a caller
 // out permanently.
-func (w *world) bucketRules(bucket string) []rule {
+func (w *world) randomBucketRules(bucket string) []rule {
 	return []rule{{false, pick(w, []string{"GetObject", "PutObject", "DeleteObject", "GetObject*"}), bucket + "/*"}, {true, pick(w, []string{"DeleteObject", "PutObjectTagging", "GetObjectVersion"}), bucket + "/a"}}
 }
 
 // policyDocument formats rules as a JSON policy.
-func document(rules []rule, ofBucket bool) string {
+func policyDocument(rules []rule, isBucketPolicy bool) string {
 	var list []string
 	for _, r := range rules {
-		effect, on, principal := "Allow", r.on, ""
+		effect, on, principal := "Allow", r.resource, ""
 		if r.deny {
 			effect = "Deny"
 		}
 		if on != "*" {
 			on = "arn:aws:s3:::" + on
 		}
-		if ofBucket {
+		if isBucketPolicy {
 			principal = `"Principal":"*",`
 		}
 		action := r.action
@@ -195,7 +195,7 @@ func document(rules []rule, ofBucket bool) string {
 }
 
 // mustPut sends a PUT request and fails the test unless it succeeds.
-func (w *world) set(c *caller, target, body string) {
+func (w *world) mustPut(c *caller, target, body string) {
 	path, query, _ := strings.Cut(strings.TrimPrefix(target, "/"), "?")
 	bucket, key, _ := strings.Cut(path, "/")
 	if status, text := w.send(&request{by: c, method: "PUT", bucket: bucket, key: key, query: query, body: body}); status >= 300 {
@@ -213,7 +213,7 @@ func (w *world) send(r *request) (int, string) {
 		target = w.HTTP.URL + "/"
 	case strings.HasSuffix(r.op, "Resource"):
 		target = w.HTTP.URL + "/v20180820/tags/arn:aws:s3:::" + r.bucket
-		r.header = append(r.header, "x-amz-account-id", w.ids[r.by])
+		r.header = append(r.header, "x-amz-account-id", w.accountIDs[r.by])
 	}
 	if r.query != "" {
 		target += "?" + r.query
@@ -230,7 +230,7 @@ func (w *world) send(r *request) (int, string) {
 	key := w.keys[r.by]
 	switch {
 	case r.op == "PostObject":
-		h = w.form(r, key)
+		h = w.newPostRequest(r, key)
 	case key.AccessKey == "":
 	case r.added != nil:
 		h.URL = sigv4.Presign(h, key, "us-east-1", "s3", time.Now(), time.Hour)
@@ -251,7 +251,7 @@ func (w *world) send(r *request) (int, string) {
 }
 
 // newPostRequest converts r to a browser form upload.
-func (w *world) form(r *request, key sigv4.Credentials) *http.Request {
+func (w *world) newPostRequest(r *request, key sigv4.Credentials) *http.Request {
 	fields := map[string]string{"key": r.key}
 	if key.AccessKey != "" {
 		client, err := minio.New(w.HTTP.Listener.Addr().String(), &minio.Options{Creds: credentials.NewStaticV4(key.AccessKey, key.SecretKey, ""), Secure: true, Region: "us-east-1"})
@@ -277,10 +277,10 @@ func (w *world) form(r *request, key sigv4.Credentials) *http.Request {
 }
 
 // applyToModel updates the model after a successful request.
-func (w *world) follow(r *request, answer string) {
+func (w *world) applyToModel(r *request, response string) {
 	w.done[r.op]++
 	element := func(name string) string {
-		_, rest, _ := strings.Cut(answer, "<"+name+">")
+		_, rest, _ := strings.Cut(response, "<"+name+">")
 		text, _, _ := strings.Cut(rest, "<")
 		return strings.Trim(strings.ReplaceAll(text, "&#34;", `"`), `"`)
 	}
@@ -292,30 +292,30 @@ func (w *world) follow(r *request, answer string) {
 	case "CreateMultipartUpload":
 		w.uploads = append(w.uploads, &upload{bucket: r.bucket, key: r.key, id: element("UploadId"), encrypts: len(w.before.buckets[r.bucket].Documents["encryption"]) > 0})
 	case "UploadPart":
-		_, rest, _ := strings.Cut(answer, "Etag: ")
+		_, rest, _ := strings.Cut(response, "Etag: ")
 		r.upload.etag, _, _ = strings.Cut(rest, "\r")
-		r.upload.texts += r.body
+		r.upload.readableContent += r.body
 	case "UploadPartCopy":
 		r.upload.etag = element("ETag")
 		for _, v := range w.before.versions { // the source is one of the versions that the caller can read
-			if w.may(r.by, need{"GetObject", v.Bucket, v.Key}) || w.may(r.by, need{"GetObjectVersion", v.Bucket, v.Key}) {
-				r.upload.texts += v.text
+			if w.isAllowed(r.by, permission{"GetObject", v.Bucket, v.Key}) || w.isAllowed(r.by, permission{"GetObjectVersion", v.Bucket, v.Key}) {
+				r.upload.readableContent += v.text
 			}
 		}
 	}
 }
 
 // snapshot reads the entire state of the store.
-func (w *world) look() *state {
+func (w *world) snapshot() *state {
 	s := &state{buckets: map[string]object.BucketInfo{}, versions: map[string]*version{}}
 	list, _, err := w.Engine.ListBuckets(w.t.Context(), "", "", 100)
 	must(w.t, err)
 	for _, b := range list {
 		s.buckets[b.Name], err = w.Engine.HeadBucket(w.t.Context(), b.Name)
 		must(w.t, err)
-		events, err := w.Engine.Waiting(w.t.Context(), b.Name, "dr", 10000)
+		events, err := w.Engine.PendingEvents(w.t.Context(), b.Name, "dr", 10000)
 		must(w.t, err)
-		s.waiting += len(events)
+		s.pendingEvents += len(events)
 		page, err := w.Engine.ListVersions(w.t.Context(), object.ListVersionsRequest{Bucket: b.Name, Limit: 1000})
 		must(w.t, err)
 		for _, e := range page.Entries {
@@ -324,7 +324,7 @@ func (w *world) look() *state {
 			if !e.DeleteMarker {
 				v.Info, err = w.Engine.Stat(w.t.Context(), b.Name, e.Key, e.VersionID)
 				must(w.t, err)
-				v.text = w.text(at, v)
+				v.text = w.readContent(at, v)
 			}
 			s.versions[at] = v
 		}
@@ -333,9 +333,9 @@ func (w *world) look() *state {
 }
 
 // readContent returns the content of a version, reusing the previous snapshot if possible.
-func (w *world) text(at string, v *version) string {
+func (w *world) readContent(versionKey string, v *version) string {
 	if w.before != nil {
-		if old := w.before.versions[at]; old != nil && old.ETag == v.ETag {
+		if old := w.before.versions[versionKey]; old != nil && old.ETag == v.ETag {
 			return old.text
 		}
 	}
@@ -349,10 +349,10 @@ func (w *world) text(at string, v *version) string {
 }
 
 // randomBucket returns a bucket name, favoring buckets that the caller can access.
-func (w *world) anyBucket(c *caller) string {
+func (w *world) randomBucket(c *caller) string {
 	if w.rand.IntN(5) > 0 {
 		var own []string
-		for _, name := range w.names {
+		for _, name := range w.bucketNames {
 			if b, there := w.before.buckets[name]; c.source == name || there && b.Owner == c.account {
 				own = append(own, name)
 			}
@@ -361,15 +361,15 @@ func (w *world) anyBucket(c *caller) string {
 			return pick(w, own)
 		}
 	}
-	return pick(w, w.names)
+	return pick(w, w.bucketNames)
 }
 
-func (w *world) secret() string {
+func (w *world) newSecret() string {
 	w.tokens++
 	return fmt.Sprintf("token-%d", w.tokens)
 }
 
-func (w *world) anyUpload(r *request) *upload {
+func (w *world) randomUpload(r *request) *upload {
 	if len(w.uploads) == 0 {
 		return &upload{bucket: r.bucket, key: "a", id: "none", etag: "e"}
 	}
@@ -377,7 +377,7 @@ func (w *world) anyUpload(r *request) *upload {
 }
 
 // randomVersion returns a random version of a key, or nil if there is none.
-func (w *world) anyOf(bucket, key string) *version {
+func (w *world) randomVersion(bucket, key string) *version {
 	var all []string
 	for at, v := range w.before.versions {
 		if v.Bucket == bucket && v.Key == key {
@@ -391,14 +391,14 @@ func (w *world) anyOf(bucket, key string) *version {
 	return w.before.versions[pick(w, all)]
 }
 
-func (w *world) anyVersion(bucket, key string) string {
-	if v := w.anyOf(bucket, key); v != nil {
+func (w *world) randomVersionID(bucket, key string) string {
+	if v := w.randomVersion(bucket, key); v != nil {
 		return v.VersionID
 	}
 	return "null"
 }
 
-func (w *world) among(ops []operation, names ...string) operation {
+func (w *world) pickOperation(ops []operation, names ...string) operation {
 	name := pick(w, names)
 	return ops[slices.IndexFunc(ops, func(o operation) bool { return o.op == name })]
 }
@@ -406,12 +406,12 @@ func (w *world) among(ops []operation, names ...string) operation {
 func pick[T any](w *world, from []T) T { return from[w.rand.IntN(len(from))] }
 
 // fakeReplicas provides a single replication target, which only the first account may use.
-type replicas struct{ first string }
+type fakeReplicas struct{ first string }
 
-func (replicas) Find(context.Context, string) (string, error) { return "dr", nil }
-func (replicas) Begin(context.Context, string, bool) error    { return nil }
-func (replicas) Release(context.Context, string) error        { return nil }
-func (r replicas) Permit(_ context.Context, _, account, _ string) error {
+func (fakeReplicas) Find(context.Context, string) (string, error) { return "dr", nil }
+func (fakeReplicas) Begin(context.Context, string, bool) error    { return nil }
+func (fakeReplicas) Release(context.Context, string) error        { return nil }
+func (r fakeReplicas) Permit(_ context.Context, _, account, _ string) error {
 	if account != r.first {
 		return kind.New(kind.AccessDenied, "%s may not use the target", account)
 	}

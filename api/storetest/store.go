@@ -46,7 +46,7 @@ type Store struct {
 	API     *s3.Server
 	Meta    *metatest.Groups
 	Secret  secret.Cluster // the root key
-	Who     *access.Store
+	Access  *access.Store
 	Keys    *kms.Builtin                     // SSE-KMS master keys
 	Handler atomic.Pointer[http.HandlerFunc] // if set, handles requests instead of API
 }
@@ -56,7 +56,7 @@ func New(t *testing.T, edit ...func(*s3.Config)) *Store {
 	t.Helper()
 	s := &Store{Meta: metatest.New(4)}
 	var drives []node.Drive
-	placer := fixed{}
+	placer := fixedPlacer{}
 	for i := range 3 {
 		d := nodetest.NewDrive(id.Drive{byte(i + 1)})
 		drives, placer = append(drives, d), append(placer, id.Drive{byte(i + 1)})
@@ -73,9 +73,9 @@ func New(t *testing.T, edit ...func(*s3.Config)) *Store {
 	must(t, err)
 	root, err := secret.NewRoot(User, Key)
 	must(t, err)
-	s.Who, err = access.New(access.Config{Metadata: s.Meta, Secret: s.Secret, Root: root})
+	s.Access, err = access.New(access.Config{Metadata: s.Meta, Secret: s.Secret, Root: root})
 	must(t, err)
-	config := s3.Config{Engine: s.Engine, Credentials: s.Who.Lookup, Directory: s.Who, Sources: s.Who}
+	config := s3.Config{Engine: s.Engine, Credentials: s.Access.Lookup, Directory: s.Access, Sources: s.Access}
 	for _, f := range edit {
 		f(&config)
 	}
@@ -98,7 +98,7 @@ func New(t *testing.T, edit ...func(*s3.Config)) *Store {
 
 // AddReplicationSource allows another cluster to replicate to the given buckets. It returns the
 // source's credentials. The secret key is empty if the source already existed.
-func (s *Store) NameSource(t *testing.T, name string, liftLocks bool, buckets ...string) sigv4.Credentials {
+func (s *Store) AddReplicationSource(t *testing.T, name string, liftLocks bool, buckets ...string) sigv4.Credentials {
 	t.Helper()
 	owners := map[string]string{}
 	for _, b := range buckets {
@@ -106,14 +106,14 @@ func (s *Store) NameSource(t *testing.T, name string, liftLocks bool, buckets ..
 		must(t, err)
 		owners[b] = info.Owner
 	}
-	_, made, err := s.Who.AddSource(t.Context(), name, owners, liftLocks)
+	_, creds, err := s.Access.AddSource(t.Context(), name, owners, liftLocks)
 	must(t, err)
-	return made
+	return creds
 }
 
 // ServeSourceAdminCalls makes the store emulate the api/admin calls that add and remove replication
 // sources. They require the root's access key and TLS.
-func (s *Store) AnswerSources() {
+func (s *Store) ServeSourceAdminCalls() {
 	const calls = "/-/admin/v1/replication/sources/"
 	answer := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		call, ok := strings.CutPrefix(r.URL.Path, calls)
@@ -124,7 +124,7 @@ func (s *Store) AnswerSources() {
 		case !strings.Contains(r.Header.Get("Authorization"), "Credential="+User+"/"):
 			w.WriteHeader(http.StatusForbidden)
 		case call == "remove":
-			_ = s.Who.RemoveSource(r.Context(), q.Get("source"))
+			_ = s.Access.RemoveSource(r.Context(), q.Get("source"))
 			_, _ = io.WriteString(w, "{}")
 		default:
 			b, err := s.Engine.HeadBucket(r.Context(), q.Get("buckets"))
@@ -132,7 +132,7 @@ func (s *Store) AnswerSources() {
 				w.WriteHeader(http.StatusNotFound)
 				return
 			}
-			_, made, err := s.Who.AddSource(r.Context(), q.Get("source"), map[string]string{b.Name: b.Owner}, false)
+			_, made, err := s.Access.AddSource(r.Context(), q.Get("source"), map[string]string{b.Name: b.Owner}, false)
 			if err != nil {
 				w.WriteHeader(http.StatusInternalServerError)
 				return
@@ -144,11 +144,11 @@ func (s *Store) AnswerSources() {
 }
 
 // fixedPlacer places shard i on drive i.
-type fixed []id.Drive
+type fixedPlacer []id.Drive
 
-func (f fixed) Place(_ id.Data, n int) (chosen, spares []id.Drive) { return f[:n], nil }
-func (fixed) Full() bool                                           { return false }
-func (fixed) Left(id.Drive) bool                                   { return false }
+func (f fixedPlacer) Place(_ id.Data, n int) (chosen, spares []id.Drive) { return f[:n], nil }
+func (fixedPlacer) Full() bool                                           { return false }
+func (fixedPlacer) IsRetiredOrLost(id.Drive) bool                        { return false }
 
 func must(t *testing.T, err error) {
 	t.Helper()

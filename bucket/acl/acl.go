@@ -26,7 +26,7 @@ const (
 	FullControl Permission = "FULL_CONTROL"
 )
 
-func (p Permission) known() bool {
+func (p Permission) isValid() bool {
 	return slices.Contains([]Permission{Read, Write, ReadACP, WriteACP, FullControl}, p)
 }
 
@@ -67,7 +67,7 @@ type List struct {
 }
 
 // sortGroupsFirst moves group grants before user grants, which is the order that s3-tests expects.
-func groupsFirst(grants []Grant) []Grant {
+func sortGroupsFirst(grants []Grant) []Grant {
 	slices.SortStableFunc(grants, func(a, b Grant) int {
 		switch {
 		case a.Group != "" && b.Group == "":
@@ -81,29 +81,29 @@ func groupsFirst(grants []Grant) []Grant {
 }
 
 // Add adds grants to the ACL, keeping group grants first.
-func (l *List) Add(grants ...Grant) { l.Grants = groupsFirst(append(l.Grants, grants...)) }
+func (l *List) Add(grants ...Grant) { l.Grants = sortGroupsFirst(append(l.Grants, grants...)) }
 
 // Parse parses an AccessControlPolicy document. If dir is nil, IDs are not verified and email
 // addresses are rejected; use this for stored documents.
 func Parse(doc string, dir Directory) (*List, error) {
 	root, err := xmlio.Decode(doc, "AccessControlPolicy", MaxBytes)
 	if err != nil {
-		return nil, malformed()
+		return nil, malformedError()
 	}
 	f, err := root.Fields("Owner/", "AccessControlList/")
 	if err != nil {
-		return nil, malformed()
+		return nil, malformedError()
 	}
 	owner, err := f["Owner"][0].Fields("ID", "DisplayName?")
 	if err != nil {
-		return nil, malformed()
+		return nil, malformedError()
 	}
 	list, err := f["AccessControlList"][0].Fields("Grant/*")
 	if err != nil || len(list["Grant"]) > MaxGrants {
-		return nil, malformed()
+		return nil, malformedError()
 	}
 	l := &List{Owner: User{owner.Text("ID"), owner.Text("DisplayName")}}
-	if l.Owner, err = byID(l.Owner, dir, elementID); err != nil {
+	if l.Owner, err = resolveID(l.Owner, dir, elementID); err != nil {
 		return nil, err
 	}
 	for _, e := range list["Grant"] {
@@ -113,7 +113,7 @@ func Parse(doc string, dir Directory) (*List, error) {
 		}
 		l.Grants = append(l.Grants, g)
 	}
-	l.Grants = groupsFirst(l.Grants)
+	l.Grants = sortGroupsFirst(l.Grants)
 	return l, nil
 }
 
@@ -121,33 +121,33 @@ func Parse(doc string, dir Directory) (*List, error) {
 func ParseGrant(e xmlio.Element, dir Directory) (g Grant, err error) {
 	f, err := e.Fields("Grantee/", "Permission")
 	if err != nil {
-		return g, malformed()
+		return g, malformedError()
 	}
-	g.Permission = Permission(f.Word("Permission"))
-	if !g.Permission.known() {
-		return g, malformed()
+	g.Permission = Permission(f.TrimmedText("Permission"))
+	if !g.Permission.isValid() {
+		return g, malformedError()
 	}
 	grantee := f["Grantee"][0]
 	switch grantee.Attr("type") {
 	case "CanonicalUser":
 		if f, err = grantee.Fields("ID", "DisplayName?"); err != nil {
-			return g, malformed()
+			return g, malformedError()
 		}
-		g.User, err = byID(User{f.Text("ID"), f.Text("DisplayName")}, dir, elementID)
+		g.User, err = resolveID(User{f.Text("ID"), f.Text("DisplayName")}, dir, elementID)
 	case "Group":
 		if f, err = grantee.Fields("URI"); err != nil {
-			return g, malformed()
+			return g, malformedError()
 		}
-		if g.Group = f.Word("URI"); !isGroup(g.Group) {
-			err = badGroup("Group/URI", g.Group)
+		if g.Group = f.TrimmedText("URI"); !isGroup(g.Group) {
+			err = invalidGroupError("Group/URI", g.Group)
 		}
 	case "AmazonCustomerByEmail":
 		if f, err = grantee.Fields("EmailAddress", "DisplayName?"); err != nil {
-			return g, malformed()
+			return g, malformedError()
 		}
-		g.User, err = byEmail(f.Word("EmailAddress"), dir)
+		g.User, err = resolveEmail(f.TrimmedText("EmailAddress"), dir)
 	default:
-		err = malformed()
+		err = malformedError()
 	}
 	return g, err
 }
@@ -157,21 +157,21 @@ const elementID = "CanonicalUser/ID"
 
 // resolveID looks up u by ID. The display name from dir replaces the name sent by the client.
 // argument is the argument name to report in errors.
-func byID(u User, dir Directory, argument string) (User, error) {
+func resolveID(u User, dir Directory, argument string) (User, error) {
 	if u.ID == "" {
-		return User{}, badArgument(argument, u.ID, "Invalid id")
+		return User{}, invalidArgumentError(argument, u.ID, "Invalid id")
 	}
 	if dir == nil {
 		return u, nil
 	}
 	known, ok := dir.ByID(u.ID)
 	if !ok {
-		return User{}, badArgument(argument, u.ID, "Invalid id")
+		return User{}, invalidArgumentError(argument, u.ID, "Invalid id")
 	}
 	return known, nil
 }
 
-func byEmail(email string, dir Directory) (User, error) {
+func resolveEmail(email string, dir Directory) (User, error) {
 	if dir != nil && email != "" {
 		if u, ok := dir.ByEmail(email); ok {
 			return u, nil
@@ -180,17 +180,19 @@ func byEmail(email string, dir Directory) (User, error) {
 	return User{}, kind.New(kind.UnresolvableGrant, "The email address you provided does not match any account on record.")
 }
 
-func malformed() error {
+func malformedError() error {
 	return kind.New(kind.MalformedACL, "The XML you provided was not well-formed or did not validate against our published schema")
 }
 
 // invalidArgumentError returns an InvalidArgument error with the ArgumentName and ArgumentValue
 // details that AWS includes.
-func badArgument(name, value, sentence string) error {
-	return kind.About(kind.New(kind.InvalidArgument, "%s", sentence), "ArgumentName", name, "ArgumentValue", value)
+func invalidArgumentError(name, value, message string) error {
+	return kind.WithDetails(kind.New(kind.InvalidArgument, "%s", message), "ArgumentName", name, "ArgumentValue", value)
 }
 
-func badGroup(argument, uri string) error { return badArgument(argument, uri, "Invalid group uri") }
+func invalidGroupError(argument, uri string) error {
+	return invalidArgumentError(argument, uri, "Invalid group uri")
+}
 
 // CheckOwner returns AccessDenied if the ACL specifies a different owner. Ownership of a bucket or
 // object cannot be transferred.
@@ -205,7 +207,7 @@ func (l *List) CheckOwner(owner User) error {
 func (l *List) WriteXML(x *xmlio.Writer) {
 	x.Root("AccessControlPolicy")
 	x.Open("Owner")
-	l.Owner.write(x)
+	l.Owner.writeXML(x)
 	x.Close("Owner")
 	x.Open("AccessControlList")
 	for i := range l.Grants {
@@ -223,7 +225,7 @@ func (g *Grant) WriteXML(x *xmlio.Writer) {
 		x.Elem("URI", g.Group)
 	} else {
 		x.Open(granteeTag + `"CanonicalUser"`)
-		g.User.write(x)
+		g.User.writeXML(x)
 	}
 	x.Close("Grantee")
 	x.Elem("Permission", string(g.Permission))
@@ -232,7 +234,7 @@ func (g *Grant) WriteXML(x *xmlio.Writer) {
 
 const granteeTag = `Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type=`
 
-func (u User) write(x *xmlio.Writer) {
+func (u User) writeXML(x *xmlio.Writer) {
 	x.Elem("ID", u.ID)
-	x.Some("DisplayName", u.Name)
+	x.ElemIfNotEmpty("DisplayName", u.Name)
 }

@@ -11,16 +11,16 @@ import (
 )
 
 // fakeDirectory is a Directory with three users.
-type people struct{}
+type fakeDirectory struct{}
 
 var (
-	main = User{"main-id", "Main"}
-	alt  = User{"alt-id", "Alt"}
-	mute = User{"mute-id", ""}
+	main    = User{"main-id", "Main"}
+	alt     = User{"alt-id", "Alt"}
+	unnamed = User{"mute-id", ""}
 )
 
-func (people) ByID(id string) (User, bool) {
-	for _, u := range []User{main, alt, mute} {
+func (fakeDirectory) ByID(id string) (User, bool) {
+	for _, u := range []User{main, alt, unnamed} {
 		if u.ID == id {
 			return u, true
 		}
@@ -28,7 +28,7 @@ func (people) ByID(id string) (User, bool) {
 	return User{}, false
 }
 
-func (people) ByEmail(email string) (User, bool) {
+func (fakeDirectory) ByEmail(email string) (User, bool) {
 	if email == "alt@example.com" {
 		return alt, true
 	}
@@ -36,7 +36,7 @@ func (people) ByEmail(email string) (User, bool) {
 }
 
 // formatError formats err as "kind message". It returns "" if err is nil.
-func failure(err error) string {
+func formatError(err error) string {
 	if e := (*kind.Error)(nil); errors.As(err, &e) {
 		return fmt.Sprint(e.Kind, " ", e.Message)
 	}
@@ -70,7 +70,7 @@ func email(address string) string {
 }
 
 // formatACL returns the owner and grants of l on one line.
-func line(l *List) string {
+func formatACL(l *List) string {
 	if l == nil {
 		return ""
 	}
@@ -85,7 +85,7 @@ func line(l *List) string {
 	return strings.Join(words, " ")
 }
 
-func TestDocuments(t *testing.T) {
+func TestParse(t *testing.T) {
 	full := grant(user("main-id"), "FULL_CONTROL")
 	for _, row := range []struct{ name, in, want, failure string }{
 		{"owner", document(full), "Main: Main=FULL_CONTROL", ""},
@@ -115,21 +115,21 @@ func TestDocuments(t *testing.T) {
 		{"no XML", "private", "", badXML},
 		{"long", document(full) + strings.Repeat(" ", MaxBytes), "", badXML},
 	} {
-		l, err := Parse(row.in, people{})
-		if line(l) != row.want || failure(err) != row.failure {
-			t.Errorf("%s: %s, %v", row.name, line(l), err)
+		l, err := Parse(row.in, fakeDirectory{})
+		if formatACL(l) != row.want || formatError(err) != row.failure {
+			t.Errorf("%s: %s, %v", row.name, formatACL(l), err)
 		}
 	}
 }
 
-func TestDocumentsArePrinted(t *testing.T) {
-	l := &List{Owner: main, Grants: []Grant{{Group: AllUsers, Permission: Read}, {User: mute, Permission: WriteACP}, {User: User{"a<b", "C&D"}, Permission: Read}}}
+func TestWriteXML(t *testing.T) {
+	l := &List{Owner: main, Grants: []Grant{{Group: AllUsers, Permission: Read}, {User: unnamed, Permission: WriteACP}, {User: User{"a<b", "C&D"}, Permission: Read}}}
 	want := `<?xml version="1.0" encoding="UTF-8"?>` + "\n" + `<AccessControlPolicy xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Owner><ID>main-id</ID><DisplayName>Main</DisplayName></Owner><AccessControlList>` +
 		grant(group(AllUsers), "READ") + grant(user("mute-id"), "WRITE_ACP") + grant(strings.Replace(user("a&lt;b"), "</ID>", "</ID><DisplayName>C&amp;D</DisplayName>", 1), "READ") + "</AccessControlList></AccessControlPolicy>"
-	if got := xmlio.Document(l); got != want {
+	if got := xmlio.Marshal(l); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	if again, err := Parse(want, nil); err != nil || xmlio.Document(again) != want {
+	if again, err := Parse(want, nil); err != nil || xmlio.Marshal(again) != want {
 		t.Errorf("parsing the stored document: got %+v, %v", again, err)
 	}
 	if _, err := Parse(document(grant(email("alt@example.com"), "READ")), nil); !kind.Is(err, kind.UnresolvableGrant) {
@@ -137,14 +137,14 @@ func TestDocumentsArePrinted(t *testing.T) {
 	}
 }
 
-func TestTheOwnerCannotBeChanged(t *testing.T) {
-	l, err := Parse(document(), people{})
+func TestCheckOwnerRejectsNewOwner(t *testing.T) {
+	l, err := Parse(document(), fakeDirectory{})
 	if err != nil || l.CheckOwner(main) != nil || !kind.Is(l.CheckOwner(alt), kind.AccessDenied) {
 		t.Errorf("%+v, %v", l, err)
 	}
 }
 
-func TestCannedLists(t *testing.T) {
+func TestCannedACLs(t *testing.T) {
 	const own = "Alt=FULL_CONTROL"
 	for _, row := range []struct{ name, bucket, object string }{
 		{"", own, own},
@@ -160,17 +160,17 @@ func TestCannedLists(t *testing.T) {
 		{"public", "", ""},
 	} {
 		for target, want := range map[Target]string{Bucket: row.bucket, Object: row.object} {
-			l, err := Headers{Canned: row.name}.List(target, alt, main, people{})
+			l, err := Headers{Canned: row.name}.ToACL(target, alt, main, fakeDirectory{})
 			if want != "" {
 				want = "Alt: " + want
 			}
-			if line(l) != want || (want == "") != kind.Is(err, kind.InvalidArgument) {
-				t.Errorf("%q: %s, %v", row.name, line(l), err)
+			if formatACL(l) != want || (want == "") != kind.Is(err, kind.InvalidArgument) {
+				t.Errorf("%q: %s, %v", row.name, formatACL(l), err)
 			}
 		}
 	}
-	if l, err := Canned("bucket-owner-full-control", Object, main, main); err != nil || line(l) != "Main: Main=FULL_CONTROL" {
-		t.Errorf("%s, %v", line(l), err)
+	if l, err := Canned("bucket-owner-full-control", Object, main, main); err != nil || formatACL(l) != "Main: Main=FULL_CONTROL" {
+		t.Errorf("%s, %v", formatACL(l), err)
 	}
 }
 
@@ -194,14 +194,14 @@ func TestGrantHeaders(t *testing.T) {
 		{Headers{Read: many}, "", "109 An ACL cannot have more than 100 grants"},
 		{Headers{Canned: "private", Read: "id=alt-id"}, "", "110 Specifying both Canned ACLs and Header Grants is not allowed"},
 	} {
-		l, err := row.h.List(Object, main, main, people{})
-		if line(l) != row.want || failure(err) != row.failure {
-			t.Errorf("%+v: %s, %v", row.h, line(l), err)
+		l, err := row.h.ToACL(Object, main, main, fakeDirectory{})
+		if formatACL(l) != row.want || formatError(err) != row.failure {
+			t.Errorf("%+v: %s, %v", row.h, formatACL(l), err)
 		}
 	}
 }
 
-func TestAListIsSetInOneForm(t *testing.T) {
+func TestCheckHeadersOrBody(t *testing.T) {
 	for _, row := range []struct {
 		h    Headers
 		body bool
@@ -210,7 +210,7 @@ func TestAListIsSetInOneForm(t *testing.T) {
 		{Headers{}, true, 0}, {Headers{Canned: "private"}, false, 0}, {Headers{Read: "id=x"}, false, 0},
 		{Headers{Canned: "private"}, true, kind.UnexpectedContent}, {Headers{}, false, kind.MissingSecurityHeader},
 	} {
-		if err := row.h.CheckOneForm(row.body); (err != nil) != (row.want != 0) || kind.Of(err) != row.want {
+		if err := row.h.CheckHeadersOrBody(row.body); (err != nil) != (row.want != 0) || kind.Of(err) != row.want {
 			t.Errorf("%+v: %v", row, err)
 		}
 	}
@@ -223,27 +223,27 @@ func FuzzACL(f *testing.F) {
 	f.Add("<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls></PublicAccessBlockConfiguration>", "")
 	f.Fuzz(func(t *testing.T, in, header string) {
 		var lists []*List
-		for _, dir := range []Directory{nil, people{}} {
+		for _, dir := range []Directory{nil, fakeDirectory{}} {
 			if l, err := Parse(in, dir); err == nil {
 				lists = append(lists, l)
 			}
 		}
-		if l, err := (Headers{Read: header}).List(Object, main, alt, people{}); err == nil {
+		if l, err := (Headers{Read: header}).ToACL(Object, main, alt, fakeDirectory{}); err == nil {
 			lists = append(lists, l)
 		}
 		for _, l := range lists {
-			text := xmlio.Document(l)
-			if again, err := Parse(text, nil); err != nil || xmlio.Document(again) != text {
+			text := xmlio.Marshal(l)
+			if again, err := Parse(text, nil); err != nil || xmlio.Marshal(again) != text {
 				t.Fatalf("%q became %+v, %v", text, again, err)
 			}
 		}
 		if o, err := ParseOwnership(in); err == nil {
-			if again, err := ParseOwnership(xmlio.Document(o)); err != nil || again != o {
+			if again, err := ParseOwnership(xmlio.Marshal(o)); err != nil || again != o {
 				t.Fatalf("%q became %q, %v", o, again, err)
 			}
 		}
 		if b, err := ParsePublicAccessBlock(in); err == nil {
-			if again, err := ParsePublicAccessBlock(xmlio.Document(b)); err != nil || again != b {
+			if again, err := ParsePublicAccessBlock(xmlio.Marshal(b)); err != nil || again != b {
 				t.Fatalf("%+v became %+v, %v", b, again, err)
 			}
 		}

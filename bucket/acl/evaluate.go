@@ -11,7 +11,7 @@ import (
 // means an anonymous user. If ignorePublic is set (IgnorePublicAcls in a PublicAccessBlock), public
 // grants are ignored. The owner can always read and write the ACL itself.
 func (l *List) Allows(id string, p Permission, ignorePublic bool) bool {
-	if l == nil || !p.known() {
+	if l == nil || !p.isValid() {
 		return false
 	}
 	if id != "" && id == l.Owner.ID && (p == ReadACP || p == WriteACP) {
@@ -34,7 +34,7 @@ func (l *List) Allows(id string, p Permission, ignorePublic bool) bool {
 }
 
 // AllowsLogDelivery reports whether the ACL allows access logs to be written to its bucket.
-func (l *List) TakesLogs() bool {
+func (l *List) AllowsLogDelivery() bool {
 	grants := func(p Permission) bool {
 		return slices.ContainsFunc(l.Grants, func(g Grant) bool {
 			return g.Group == LogDelivery && (g.Permission == p || g.Permission == FullControl)
@@ -44,13 +44,13 @@ func (l *List) TakesLogs() bool {
 }
 
 // IsPublic reports whether the ACL has a grant to AllUsers or AuthenticatedUsers.
-func (l *List) Public() bool {
+func (l *List) IsPublic() bool {
 	return l != nil && slices.ContainsFunc(l.Grants, func(g Grant) bool { return g.Group == AllUsers || g.Group == AuthenticatedUsers })
 }
 
 // grantsOnlyOwner reports whether the owner is the only grantee, which is required when ACLs are
 // disabled.
-func (l *List) ownerAlone() bool {
+func (l *List) grantsOnlyOwner() bool {
 	return !slices.ContainsFunc(l.Grants, func(g Grant) bool { return g.Group != "" || g.User.ID != l.Owner.ID })
 }
 
@@ -102,8 +102,8 @@ func (b PublicAccessBlock) WriteXML(x *xmlio.Writer) {
 }
 
 // CheckACL returns AccessDenied if l is public and public ACLs are blocked.
-func (b PublicAccessBlock) CheckList(l *List) error {
-	if b.BlockPublicACLs && l.Public() {
+func (b PublicAccessBlock) CheckACL(l *List) error {
+	if b.BlockPublicACLs && l.IsPublic() {
 		return kind.New(kind.AccessDenied, "Access Denied")
 	}
 	return nil

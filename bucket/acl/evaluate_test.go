@@ -10,7 +10,7 @@ import (
 
 // TestAllows checks the permissions that each set of grants gives to the owner (Main), to Alt, to a
 // third user and to an anonymous user. Each permission is abbreviated to one letter.
-func TestWhoMayDoWhat(t *testing.T) {
+func TestAllows(t *testing.T) {
 	letters := map[Permission]string{Read: "r", Write: "w", ReadACP: "R", WriteACP: "W", FullControl: "F"}
 	order := []Permission{Read, Write, ReadACP, WriteACP, FullControl}
 	to := func(p Permission) Grant { return Grant{User: alt, Permission: p} }
@@ -38,7 +38,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 		l := &List{Owner: main, Grants: row.grants}
 		for ignore, want := range map[bool]string{false: row.want, true: row.ignored} {
 			var got []string
-			for _, id := range []string{main.ID, alt.ID, mute.ID, ""} {
+			for _, id := range []string{main.ID, alt.ID, unnamed.ID, ""} {
 				s := ""
 				for _, p := range order {
 					if l.Allows(id, p, ignore) {
@@ -53,19 +53,19 @@ func TestWhoMayDoWhat(t *testing.T) {
 		}
 	}
 	var none *List
-	if none.Allows(main.ID, Read, false) || none.Public() || (&List{Owner: main}).Allows(main.ID, "DELETE", false) || (&List{}).Allows("", ReadACP, false) {
+	if none.Allows(main.ID, Read, false) || none.IsPublic() || (&List{Owner: main}).Allows(main.ID, "DELETE", false) || (&List{}).Allows("", ReadACP, false) {
 		t.Error("a nil ACL, empty ACL or unknown permission allowed access")
 	}
 }
 
-func TestPublicLists(t *testing.T) {
+func TestPublicACLs(t *testing.T) {
 	for canned, want := range map[string]bool{"private": false, "public-read": true, "public-read-write": true, "authenticated-read": true, "log-delivery-write": false, "bucket-owner-read": false} {
 		l, err := Canned(canned, Bucket, main, main)
-		if err != nil || l.Public() != want {
+		if err != nil || l.IsPublic() != want {
 			t.Errorf("%s: %v", canned, err)
 		}
 		for _, b := range []PublicAccessBlock{{}, {BlockPublicACLs: true}} {
-			if err := b.CheckList(l); kind.Is(err, kind.AccessDenied) != (want && b.BlockPublicACLs) {
+			if err := b.CheckACL(l); kind.Is(err, kind.AccessDenied) != (want && b.BlockPublicACLs) {
 				t.Errorf("%s, %+v: %v", canned, b, err)
 			}
 		}
@@ -99,7 +99,7 @@ func TestPublicAccessBlocks(t *testing.T) {
 	}
 	const want = `<?xml version="1.0" encoding="UTF-8"?>` + "\n" + `<PublicAccessBlockConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><BlockPublicAcls>true</BlockPublicAcls>` +
 		`<IgnorePublicAcls>false</IgnorePublicAcls><BlockPublicPolicy>true</BlockPublicPolicy><RestrictPublicBuckets>false</RestrictPublicBuckets></PublicAccessBlockConfiguration>`
-	if got := xmlio.Document(PublicAccessBlock{BlockPublicACLs: true, BlockPublicPolicy: true}); got != want {
+	if got := xmlio.Marshal(PublicAccessBlock{BlockPublicACLs: true, BlockPublicPolicy: true}); got != want {
 		t.Error(got)
 	}
 }
@@ -112,7 +112,7 @@ func TestOwnershipDocuments(t *testing.T) {
 		if got, err := ParseOwnership(doc(string(o))); err != nil || got != o {
 			t.Errorf("%s: %s, %v", o, got, err)
 		}
-		if got := xmlio.Document(o); got != `<?xml version="1.0" encoding="UTF-8"?>`+"\n"+strings.Replace(doc(string(o)), "Controls>", `Controls xmlns="http://s3.amazonaws.com/doc/2006-03-01/">`, 1) {
+		if got := xmlio.Marshal(o); got != `<?xml version="1.0" encoding="UTF-8"?>`+"\n"+strings.Replace(doc(string(o)), "Controls>", `Controls xmlns="http://s3.amazonaws.com/doc/2006-03-01/">`, 1) {
 			t.Error(got)
 		}
 		if got, err := ParseOwnershipHeader([]string{string(o)}); err != nil || got != o {
@@ -128,14 +128,14 @@ func TestOwnershipDocuments(t *testing.T) {
 	if o, err := ParseOwnershipHeader(nil); o != "" || err != nil {
 		t.Errorf("%s, %v", o, err)
 	}
-	if _, err := ParseOwnershipHeader([]string{"x"}); failure(err) != "109 Invalid x-amz-object-ownership header: x" {
+	if _, err := ParseOwnershipHeader([]string{"x"}); formatError(err) != "109 Invalid x-amz-object-ownership header: x" {
 		t.Error(err)
 	}
 }
 
 // The cases come from _test_object_ownership_* in s3-tests and from the AWS documentation on
 // grants.
-func TestWhoOwnsANewObject(t *testing.T) {
+func TestNewObjectOwner(t *testing.T) {
 	const off = "305 The bucket does not allow ACLs"
 	ownerGrant := Headers{FullControl: "id=main-id"}
 	for _, row := range []struct {
@@ -161,28 +161,28 @@ func TestWhoOwnsANewObject(t *testing.T) {
 		{Writer, Headers{Canned: "bucket-owner-full-control"}, "Alt: Alt=FULL_CONTROL Main=FULL_CONTROL"},
 		{Writer, Headers{Canned: "private"}, "Alt: Alt=FULL_CONTROL"},
 	} {
-		l, err := row.o.NewObject(row.h, alt, main, people{})
-		if got := line(l) + failure(err); got != row.want {
+		l, err := row.o.NewObjectACL(row.h, alt, main, fakeDirectory{})
+		if got := formatACL(l) + formatError(err); got != row.want {
 			t.Errorf("%s, %+v: %s, want %s", row.o, row.h, got, row.want)
 		}
 	}
-	l, err := Writer.NewObject(Headers{}, User{}, main, people{})
+	l, err := Writer.NewObjectACL(Headers{}, User{}, main, fakeDirectory{})
 	if err != nil || l.Owner.ID != AnonymousID || l.Allows("", Read, false) || l.Allows("", ReadACP, false) {
 		t.Errorf("anonymous writer: %+v, %v", l, err)
 	}
 }
 
-func TestListsThatAreSwitchedOff(t *testing.T) {
+func TestDisabledACLs(t *testing.T) {
 	private, _ := Canned("private", Bucket, main, main)
 	public, _ := Canned("public-read", Bucket, main, main)
 	shared := &List{Owner: main, Grants: []Grant{{User: alt, Permission: Read}}}
 	for _, o := range []Ownership{Enforced, Preferred, Writer} {
 		for l, plain := range map[*List]bool{nil: true, private: true, public: false, shared: false} {
-			if err := o.CheckBucketList(l); kind.Is(err, kind.BucketACLNotAllowed) != (o == Enforced && !plain) {
-				t.Errorf("%s, %s: %v", o, line(l), err)
+			if err := o.CheckBucketACL(l); kind.Is(err, kind.BucketACLNotAllowed) != (o == Enforced && !plain) {
+				t.Errorf("%s, %s: %v", o, formatACL(l), err)
 			}
 		}
-		if err := o.CheckSet(); kind.Is(err, kind.ACLNotSupported) != (o == Enforced) {
+		if err := o.CheckACLsEnabled(); kind.Is(err, kind.ACLNotSupported) != (o == Enforced) {
 			t.Errorf("%s: %v", o, err)
 		}
 	}

@@ -23,14 +23,14 @@ type Headers struct {
 }
 
 // IsSet reports whether any ACL header is present.
-func (h Headers) Any() bool { return h != Headers{} }
+func (h Headers) IsSet() bool { return h != Headers{} }
 
-func (h Headers) grants() bool { return h.Any() && h != (Headers{Canned: h.Canned}) }
+func (h Headers) hasGrants() bool { return h.IsSet() && h != (Headers{Canned: h.Canned}) }
 
 // ToACL builds the ACL that the headers specify, or the private ACL if no header is present. owner
 // is the future owner of the target. bucketOwner is used only for objects.
-func (h Headers) List(target Target, owner, bucketOwner User, dir Directory) (*List, error) {
-	if !h.grants() {
+func (h Headers) ToACL(target Target, owner, bucketOwner User, dir Directory) (*List, error) {
+	if !h.hasGrants() {
 		canned := h.Canned
 		canned = cmp.Or(canned, "private")
 		return Canned(canned, target, owner, bucketOwner)
@@ -50,7 +50,7 @@ func (h Headers) List(target Target, owner, bucketOwner User, dir Directory) (*L
 			if len(l.Grants) == MaxGrants {
 				return nil, kind.New(kind.InvalidArgument, "An ACL cannot have more than %d grants", MaxGrants)
 			}
-			g, err := parseEntry("x-amz-grant-"+one.name, entry, dir)
+			g, err := parseGrantee("x-amz-grant-"+one.name, entry, dir)
 			if err != nil {
 				return nil, err
 			}
@@ -58,37 +58,37 @@ func (h Headers) List(target Target, owner, bucketOwner User, dir Directory) (*L
 			l.Grants = append(l.Grants, g)
 		}
 	}
-	l.Grants = groupsFirst(l.Grants)
+	l.Grants = sortGroupsFirst(l.Grants)
 	return l, nil
 }
 
 // parseGrantee parses id="…", uri="…" or emailAddress="…". The quotes are optional.
-func parseEntry(header, entry string, dir Directory) (g Grant, err error) {
+func parseGrantee(header, entry string, dir Directory) (g Grant, err error) {
 	key, value, ok := strings.Cut(entry, "=")
 	value = strings.TrimSpace(value)
 	if n := len(value); n >= 2 && value[0] == '"' && value[n-1] == '"' {
 		value = value[1 : n-1]
 	}
 	if !ok || strings.Contains(value, `"`) {
-		return g, badEntry(header, entry)
+		return g, invalidGranteeError(header, entry)
 	}
 	switch strings.ToLower(strings.TrimSpace(key)) {
 	case "id":
-		g.User, err = byID(User{ID: value}, dir, "id")
+		g.User, err = resolveID(User{ID: value}, dir, "id")
 	case "uri":
 		if g.Group = value; !isGroup(value) {
-			err = badGroup("uri", value)
+			err = invalidGroupError("uri", value)
 		}
 	case "emailaddress":
-		g.User, err = byEmail(value, dir)
+		g.User, err = resolveEmail(value, dir)
 	default:
-		err = badEntry(header, entry)
+		err = invalidGranteeError(header, entry)
 	}
 	return g, err
 }
 
-func badEntry(header, entry string) error {
-	return badArgument(header, entry, "Argument format not recognized")
+func invalidGranteeError(header, entry string) error {
+	return invalidArgumentError(header, entry, "Argument format not recognized")
 }
 
 // Canned returns the canned ACL with the given name. aws-exec-read is equivalent to private,
@@ -100,10 +100,10 @@ func Canned(name string, target Target, owner, bucketOwner User) (*List, error) 
 			l.Grants = append(l.Grants, Grant{Group: uri, Permission: p})
 		}
 	}
-	last := []Grant{{User: owner, Permission: FullControl}}
-	other := func(p Permission) { // no-op for buckets, and for objects that the bucket owner owns
+	userGrants := []Grant{{User: owner, Permission: FullControl}}
+	grantBucketOwner := func(p Permission) { // no-op for buckets, and for objects that the bucket owner owns
 		if target == Object && bucketOwner.ID != owner.ID {
-			last = append(last, Grant{User: bucketOwner, Permission: p})
+			userGrants = append(userGrants, Grant{User: bucketOwner, Permission: p})
 		}
 	}
 	switch name {
@@ -115,34 +115,34 @@ func Canned(name string, target Target, owner, bucketOwner User) (*List, error) 
 	case "authenticated-read":
 		group(AuthenticatedUsers, Read)
 	case "bucket-owner-read":
-		other(Read)
-	case cannedOwner:
-		other(FullControl)
+		grantBucketOwner(Read)
+	case cannedBucketOwnerFullControl:
+		grantBucketOwner(FullControl)
 	case "log-delivery-write":
 		if target != Bucket {
-			return nil, badCanned(name)
+			return nil, invalidCannedError(name)
 		}
 		group(LogDelivery, Write, ReadACP)
 	default:
-		return nil, badCanned(name)
+		return nil, invalidCannedError(name)
 	}
-	l.Grants = append(l.Grants, last...)
+	l.Grants = append(l.Grants, userGrants...)
 	return l, nil
 }
 
-const cannedOwner = "bucket-owner-full-control"
+const cannedBucketOwnerFullControl = "bucket-owner-full-control"
 
-func badCanned(name string) error {
-	return badArgument("x-amz-acl", name, "The canned ACL (x-amz-acl) is not valid")
+func invalidCannedError(name string) error {
+	return invalidArgumentError("x-amz-acl", name, "The canned ACL (x-amz-acl) is not valid")
 }
 
 // CheckHeadersOrBody returns an error unless the request specifies the ACL in exactly one way: in
 // headers or in the body.
-func (h Headers) CheckOneForm(body bool) error {
+func (h Headers) CheckHeadersOrBody(hasBody bool) error {
 	switch {
-	case body && h.Any():
+	case hasBody && h.IsSet():
 		return kind.New(kind.UnexpectedContent, "This request does not support content")
-	case !body && !h.Any():
+	case !hasBody && !h.IsSet():
 		return kind.New(kind.MissingSecurityHeader, "Your request was missing a required header")
 	}
 	return nil

@@ -16,7 +16,7 @@ const (
 )
 
 // IsValid reports whether o is one of the defined settings.
-func (o Ownership) Known() bool { return o == Enforced || o == Preferred || o == Writer }
+func (o Ownership) IsValid() bool { return o == Enforced || o == Preferred || o == Writer }
 
 // ParseOwnership parses an OwnershipControls document.
 func ParseOwnership(doc string) (Ownership, error) {
@@ -31,8 +31,8 @@ func ParseOwnership(doc string) (Ownership, error) {
 	if f, err = f["Rule"][0].Fields("ObjectOwnership"); err != nil {
 		return "", err
 	}
-	o := Ownership(f.Word("ObjectOwnership"))
-	if !o.Known() {
+	o := Ownership(f.TrimmedText("ObjectOwnership"))
+	if !o.IsValid() {
 		return "", xmlio.Malformed()
 	}
 	return o, nil
@@ -45,8 +45,8 @@ func ParseOwnershipHeader(header []string) (Ownership, error) {
 		return "", nil
 	}
 	o := Ownership(header[0])
-	if !o.Known() {
-		return "", kind.About(kind.New(kind.InvalidArgument, "Invalid x-amz-object-ownership header: %s", header[0]), "ArgumentName", "x-amz-object-ownership")
+	if !o.IsValid() {
+		return "", kind.WithDetails(kind.New(kind.InvalidArgument, "Invalid x-amz-object-ownership header: %s", header[0]), "ArgumentName", "x-amz-object-ownership")
 	}
 	return o, nil
 }
@@ -62,15 +62,15 @@ func (o Ownership) WriteXML(x *xmlio.Writer) {
 
 // CheckBucketACL returns an error if ACLs are disabled and l grants access to anyone but the owner.
 // The check applies when a bucket is created and when its ownership setting changes.
-func (o Ownership) CheckBucketList(l *List) error {
-	if o == Enforced && l != nil && !l.ownerAlone() {
+func (o Ownership) CheckBucketACL(l *List) error {
+	if o == Enforced && l != nil && !l.grantsOnlyOwner() {
 		return kind.New(kind.BucketACLNotAllowed, "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting")
 	}
 	return nil
 }
 
 // CheckACLsEnabled returns an error if ACLs are disabled. It guards PutBucketAcl and PutObjectAcl.
-func (o Ownership) CheckSet() error {
+func (o Ownership) CheckACLsEnabled() error {
 	if o == Enforced {
 		return kind.New(kind.ACLNotSupported, "The bucket does not allow ACLs")
 	}
@@ -84,22 +84,22 @@ const AnonymousID = "65a011a29cdf8ec533ec3d1ccaae921c"
 // NewObjectACL returns the ACL, including the owner, for an object that is about to be written. An
 // empty Ownership is treated as Enforced, so callers with a different default must pass it
 // explicitly. A writer without an ID is anonymous.
-func (o Ownership) NewObject(h Headers, writer, bucketOwner User, dir Directory) (*List, error) {
+func (o Ownership) NewObjectACL(h Headers, writer, bucketOwner User, dir Directory) (*List, error) {
 	if o == Enforced || o == "" {
-		l, err := h.List(Object, bucketOwner, bucketOwner, dir)
+		l, err := h.ToACL(Object, bucketOwner, bucketOwner, dir)
 		if err != nil {
 			return nil, err
 		}
-		if h.Any() && h.Canned != cannedOwner && !(h.grants() && l.ownerAlone() && l.Allows(bucketOwner.ID, FullControl, false)) {
-			return nil, Enforced.CheckSet()
+		if h.IsSet() && h.Canned != cannedBucketOwnerFullControl && !(h.hasGrants() && l.grantsOnlyOwner() && l.Allows(bucketOwner.ID, FullControl, false)) {
+			return nil, Enforced.CheckACLsEnabled()
 		}
 		return Canned("private", Object, bucketOwner, bucketOwner)
 	}
 	if writer.ID == "" {
 		writer = User{ID: AnonymousID}
 	}
-	if o == Preferred && h.Canned == cannedOwner {
+	if o == Preferred && h.Canned == cannedBucketOwnerFullControl {
 		writer = bucketOwner
 	}
-	return h.List(Object, writer, bucketOwner, dir)
+	return h.ToACL(Object, writer, bucketOwner, dir)
 }

@@ -81,7 +81,7 @@ func (r *Rule) validate() error {
 		return kind.New(kind.InvalidRequest, "ID length should not exceed allowed limit of %d", maxID)
 	}
 	for _, m := range r.AllowedMethods {
-		if !method(m) {
+		if !isSupportedMethod(m) {
 			return kind.New(kind.InvalidRequest, "Found unsupported HTTP method in CORS config. Unsupported method is %s", m)
 		}
 	}
@@ -94,7 +94,7 @@ func (r *Rule) validate() error {
 		if strings.Count(h, "*") > 1 {
 			return kind.New(kind.InvalidRequest, "AllowedHeader \"%s\" can not have more than one wildcard.", h)
 		}
-		if !token(h) {
+		if !isToken(h) {
 			return kind.New(kind.InvalidRequest, "AllowedHeader \"%s\" contains invalid character.", h)
 		}
 	}
@@ -102,19 +102,19 @@ func (r *Rule) validate() error {
 		if strings.Contains(h, "*") {
 			return kind.New(kind.InvalidRequest, "ExposeHeader \"%s\" contains wildcard. We currently do not support wildcard for ExposeHeader.", h)
 		}
-		if !token(h) {
+		if !isToken(h) {
 			return kind.New(kind.InvalidRequest, "ExposeHeader \"%s\" contains invalid character.", h)
 		}
 	}
 	return nil
 }
 
-func method(m string) bool {
+func isSupportedMethod(m string) bool {
 	return slices.Contains([]string{"GET", "PUT", "HEAD", "POST", "DELETE"}, m)
 }
 
 // isToken reports whether s is a valid header name (RFC 9110, section 5.6.2).
-func token(s string) bool {
+func isToken(s string) bool {
 	return s != "" && !strings.ContainsFunc(s, func(r rune) bool {
 		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9'
 		return !letter && !strings.ContainsRune("!#$%&'*+-.^_`|~", r)
@@ -127,7 +127,7 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 	for i := range c.Rules {
 		r := &c.Rules[i]
 		x.Open("CORSRule")
-		x.Some("ID", r.ID)
+		x.ElemIfNotEmpty("ID", r.ID)
 		for _, list := range []struct {
 			name   string
 			values []string

@@ -19,7 +19,7 @@ func rule(inside string) string { return "<CORSRule>" + inside + "</CORSRule>" }
 const minimal = "<AllowedMethod>GET</AllowedMethod><AllowedOrigin>*</AllowedOrigin>"
 
 // formatError formats err as "kind message". It returns "" if err is nil.
-func failure(err error) string {
+func formatError(err error) string {
 	if e := (*kind.Error)(nil); errors.As(err, &e) {
 		text := fmt.Sprint(e.Kind, " ", e.Message)
 		if reason, ok := strings.CutPrefix(text, badXML+": "); ok && reason != "" { // a reason is required
@@ -32,7 +32,7 @@ func failure(err error) string {
 
 const badXML = "300 The XML you provided was not well-formed or did not validate against our published schema"
 
-func TestDocuments(t *testing.T) {
+func TestParse(t *testing.T) {
 	full := "<ID>r</ID><AllowedHeader>x-*</AllowedHeader><AllowedHeader>y</AllowedHeader><AllowedMethod>PUT</AllowedMethod><AllowedMethod>GET</AllowedMethod>" +
 		"<AllowedOrigin>http://b</AllowedOrigin><AllowedOrigin>http://*.a</AllowedOrigin><ExposeHeader>ETag</ExposeHeader><MaxAgeSeconds>0</MaxAgeSeconds>"
 	for _, row := range []struct{ name, in, failure string }{
@@ -57,7 +57,7 @@ func TestDocuments(t *testing.T) {
 		{"unknown", rule(minimal + "<Credentials/>"), badXML},
 		{"too long", strings.Repeat(" ", MaxBytes), badXML},
 	} {
-		if _, err := Parse(config(row.in)); failure(err) != row.failure {
+		if _, err := Parse(config(row.in)); formatError(err) != row.failure {
 			t.Errorf("%s: %v", row.name, err)
 		}
 	}
@@ -65,12 +65,12 @@ func TestDocuments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := xmlio.Document(c), head+rule(full)+"</CORSConfiguration>"; got != want {
+	if got, want := xmlio.Marshal(c), head+rule(full)+"</CORSConfiguration>"; got != want {
 		t.Errorf("printed %s\nwant    %s", got, want)
 	}
 }
 
-func parsed(t *testing.T, rules ...string) *Config {
+func mustParse(t *testing.T, rules ...string) *Config {
 	t.Helper()
 	c, err := Parse(config(rule(strings.Join(rules, "</CORSRule><CORSRule>"))))
 	if err != nil {
@@ -80,7 +80,7 @@ func parsed(t *testing.T, rules ...string) *Config {
 }
 
 // formatHeaders returns the headers on one line, without their Access-Control- prefix.
-func words(all []Header) string {
+func formatHeaders(all []Header) string {
 	var b strings.Builder
 	for _, h := range all {
 		b.WriteString(strings.TrimPrefix(h.Name, "Access-Control-") + "=" + h.Value + "; ")
@@ -94,13 +94,13 @@ const (
 	forbidden = "309 CORSResponse: This CORS request is not allowed. This is usually because the evalution of Origin, request method / Access-Control-Request-Method or Access-Control-Request-Headers are not whitelisted by the resource's CORS spec."
 )
 
-func origins(method string, all ...string) string {
+func originRule(method string, all ...string) string {
 	return "<AllowedMethod>" + method + "</AllowedMethod><AllowedOrigin>" + strings.Join(all, "</AllowedOrigin><AllowedOrigin>") + "</AllowedOrigin>"
 }
 
 // The origins come from s3-tests.
 func TestOrigins(t *testing.T) {
-	c := parsed(t, origins("GET", "*suffix"), origins("GET", "start*end"), origins("GET", "prefix*"), origins("PUT", "*.put"))
+	c := mustParse(t, originRule("GET", "*suffix"), originRule("GET", "start*end"), originRule("GET", "prefix*"), originRule("PUT", "*.put"))
 	for _, row := range []struct {
 		origin, method string
 		ok             bool
@@ -114,11 +114,11 @@ func TestOrigins(t *testing.T) {
 		if row.ok {
 			want = "Allow-Origin=" + row.origin + "; Allow-Methods=" + row.method + named
 		}
-		if got := words(c.Simple(row.origin, row.method)); got != want {
+		if got := formatHeaders(c.ResponseHeaders(row.origin, row.method)); got != want {
 			t.Errorf("%s from %s: %s", row.method, row.origin, got)
 		}
-		if got, err := c.Preflight(row.origin, row.method, ""); words(got) != want || (err == nil) != row.ok {
-			t.Errorf("preflight for %s from %s: %s, %v", row.method, row.origin, words(got), err)
+		if got, err := c.Preflight(row.origin, row.method, ""); formatHeaders(got) != want || (err == nil) != row.ok {
+			t.Errorf("preflight for %s from %s: %s, %v", row.method, row.origin, formatHeaders(got), err)
 		}
 	}
 }
@@ -129,15 +129,15 @@ func TestWildcards(t *testing.T) {
 		pattern, s string
 		want       bool
 	}{{"ab*ba", "aba", false}, {"ab*ba", "abba", true}, {"*", "", true}, {"a", "a", true}, {"a", "ab", false}, {"a*", "ba", false}} {
-		if wildcard(row.pattern, row.s) != row.want {
+		if matchWildcard(row.pattern, row.s) != row.want {
 			t.Errorf("%s: %s", row.pattern, row.s)
 		}
 	}
 }
 
 func TestPreflights(t *testing.T) {
-	c := parsed(t, origins("GET", "http://a")+"<AllowedHeader>X-Amz-*</AllowedHeader><AllowedHeader>Range</AllowedHeader><ExposeHeader>ETag</ExposeHeader><ExposeHeader>x-a</ExposeHeader><MaxAgeSeconds>30</MaxAgeSeconds>",
-		origins("PUT", "http://b", "*")+"<AllowedHeader>*</AllowedHeader>", origins("DELETE", "http://c"))
+	c := mustParse(t, originRule("GET", "http://a")+"<AllowedHeader>X-Amz-*</AllowedHeader><AllowedHeader>Range</AllowedHeader><ExposeHeader>ETag</ExposeHeader><ExposeHeader>x-a</ExposeHeader><MaxAgeSeconds>30</MaxAgeSeconds>",
+		originRule("PUT", "http://b", "*")+"<AllowedHeader>*</AllowedHeader>", originRule("DELETE", "http://c"))
 	const rest = "; Expose-Headers=ETag, x-a; Max-Age=30" + named
 	for _, row := range []struct{ origin, method, headers, want string }{
 		{"http://a", "GET", "", "Allow-Origin=http://a; Allow-Methods=GET" + rest},
@@ -157,34 +157,34 @@ func TestPreflights(t *testing.T) {
 		{"http://a", "BREW", "", "321 Invalid Access-Control-Request-Method: BREW"},
 	} {
 		h, err := c.Preflight(row.origin, row.method, row.headers)
-		if got := words(h) + failure(err); got != row.want {
+		if got := formatHeaders(h) + formatError(err); got != row.want {
 			t.Errorf("%s from %s with %q: %s", row.method, row.origin, row.headers, got)
 		}
 	}
 	var none *Config
-	if _, err := none.Preflight("http://a", "GET", ""); failure(err) != "309 CORSResponse: CORS is not enabled for this bucket." {
+	if _, err := none.Preflight("http://a", "GET", ""); formatError(err) != "309 CORSResponse: CORS is not enabled for this bucket." {
 		t.Error(err)
 	}
-	if h := none.Simple("http://a", "GET"); h != nil {
+	if h := none.ResponseHeaders("http://a", "GET"); h != nil {
 		t.Error(h)
 	}
 }
 
 func FuzzCORS(f *testing.F) {
 	f.Add(config(rule(minimal)), "http://a", "range")
-	f.Add(config(rule(origins("PUT", "a*b")+"<AllowedHeader>x*</AllowedHeader><ID> </ID><MaxAgeSeconds>007</MaxAgeSeconds>")), "ab", "xy")
+	f.Add(config(rule(originRule("PUT", "a*b")+"<AllowedHeader>x*</AllowedHeader><ID> </ID><MaxAgeSeconds>007</MaxAgeSeconds>")), "ab", "xy")
 	f.Fuzz(func(t *testing.T, doc, origin, headers string) {
 		c, err := Parse(doc)
 		if err != nil {
 			return
 		}
-		text := xmlio.Document(c)
+		text := xmlio.Marshal(c)
 		again, err := Parse(text)
-		if err != nil || xmlio.Document(again) != text {
+		if err != nil || xmlio.Marshal(again) != text {
 			t.Fatalf("%q became %v, %v", text, again, err)
 		}
 		all, _ := c.Preflight(origin, "GET", headers)
-		for _, h := range append(all, c.Simple(origin, "GET")...) {
+		for _, h := range append(all, c.ResponseHeaders(origin, "GET")...) {
 			if strings.ContainsFunc(h.Value, func(r rune) bool { return r < ' ' || r > '~' }) {
 				t.Fatalf("%s: %q", h.Name, h.Value)
 			}

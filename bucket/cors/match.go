@@ -20,12 +20,12 @@ type Header struct{ Name, Value string }
 // ResponseHeaders returns the CORS headers for a request that is not a preflight, or nil if no rule
 // matches. As on AWS, method is the value of Access-Control-Request-Method if the request has that
 // header. A nil Config has no rules.
-func (c *Config) Simple(origin, method string) []Header {
+func (c *Config) ResponseHeaders(origin, method string) []Header {
 	r, allowed := c.match(origin, method, nil)
 	if r == nil {
 		return nil
 	}
-	return r.headers(allowed, nil)
+	return r.responseHeaders(allowed, nil)
 }
 
 // Preflight returns the response headers for an OPTIONS request, given its Origin,
@@ -39,13 +39,13 @@ func (c *Config) Preflight(origin, requestMethod, requestHeaders string) ([]Head
 		return nil, kind.New(kind.PreflightForbidden, "CORSResponse: CORS is not enabled for this bucket.")
 	case requestMethod == "":
 		return nil, kind.New(kind.BadRequest, "Invalid Access-Control-Request-Method: null")
-	case !method(requestMethod):
+	case !isSupportedMethod(requestMethod):
 		return nil, kind.New(kind.BadRequest, "Invalid Access-Control-Request-Method: %s", requestMethod)
 	}
-	names, ok := splitNames(requestHeaders)
+	names, ok := parseHeaderNames(requestHeaders)
 	if ok {
 		if r, allowed := c.match(origin, requestMethod, names); r != nil {
-			return r.headers(allowed, names), nil
+			return r.responseHeaders(allowed, names), nil
 		}
 	}
 	return nil, kind.New(kind.PreflightForbidden, "CORSResponse: This CORS request is not allowed. This is usually because the evalution of Origin, request method / Access-Control-Request-Method or Access-Control-Request-Headers are not whitelisted by the resource's CORS spec.")
@@ -53,13 +53,13 @@ func (c *Config) Preflight(origin, requestMethod, requestHeaders string) ([]Head
 
 // parseHeaderNames parses a comma-separated list of header names. It returns false if a name is
 // invalid or the list is too long.
-func splitNames(list string) ([]string, bool) {
+func parseHeaderNames(list string) ([]string, bool) {
 	var names []string
 	for name := range strings.SplitSeq(list, ",") {
 		if name = strings.ToLower(strings.TrimSpace(name)); name == "" {
 			continue
 		}
-		if !token(name) || len(names) == maxRequestHeaders {
+		if !isToken(name) || len(names) == maxRequestHeaders {
 			return nil, false
 		}
 		names = append(names, name)
@@ -70,7 +70,7 @@ func splitNames(list string) ([]string, bool) {
 // match returns the first rule that matches a request, and the value for
 // Access-Control-Allow-Origin.
 func (c *Config) match(origin, method string, headers []string) (*Rule, string) {
-	if c == nil || !printable(origin) {
+	if c == nil || !isValidOrigin(origin) {
 		return nil, ""
 	}
 	for i := range c.Rules {
@@ -82,7 +82,7 @@ func (c *Config) match(origin, method string, headers []string) (*Rule, string) 
 			if pattern == "*" {
 				return r, "*"
 			}
-			if wildcard(pattern, origin) {
+			if matchWildcard(pattern, origin) {
 				return r, origin
 			}
 		}
@@ -92,7 +92,7 @@ func (c *Config) match(origin, method string, headers []string) (*Rule, string) 
 
 func (r *Rule) allowsHeaders(names []string) bool {
 	for _, name := range names {
-		if !slices.ContainsFunc(r.AllowedHeaders, func(pattern string) bool { return wildcard(strings.ToLower(pattern), name) }) {
+		if !slices.ContainsFunc(r.AllowedHeaders, func(pattern string) bool { return matchWildcard(strings.ToLower(pattern), name) }) {
 			return false
 		}
 	}
@@ -101,7 +101,7 @@ func (r *Rule) allowsHeaders(names []string) bool {
 
 // matchWildcard reports whether s matches pattern. The pattern may contain one *, which matches any
 // sequence of characters.
-func wildcard(pattern, s string) bool {
+func matchWildcard(pattern, s string) bool {
 	before, after, star := strings.Cut(pattern, "*")
 	if !star {
 		return pattern == s
@@ -111,13 +111,13 @@ func wildcard(pattern, s string) bool {
 
 // isValidOrigin reports whether origin is safe to echo in a response. Valid origins contain only
 // visible ASCII characters.
-func printable(origin string) bool {
+func isValidOrigin(origin string) bool {
 	return origin != "" && len(origin) <= maxOrigin && !strings.ContainsFunc(origin, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
 // responseHeaders returns the same headers as AWS. Credentials are allowed unless the origin is
 // "*", and Vary lists the request headers that affect the response.
-func (r *Rule) headers(origin string, requested []string) []Header {
+func (r *Rule) responseHeaders(origin string, requested []string) []Header {
 	h := []Header{{"Access-Control-Allow-Origin", origin}, {"Access-Control-Allow-Methods", strings.Join(r.AllowedMethods, ", ")}}
 	if len(requested) > 0 {
 		h = append(h, Header{"Access-Control-Allow-Headers", strings.Join(requested, ", ")})

@@ -32,9 +32,9 @@ type Blocking string
 
 // Blocking values. With BlockUnset, the cluster default applies.
 const (
-	Unsaid     Blocking = ""
+	BlockUnset Blocking = ""
 	BlockNone  Blocking = "NONE"
-	BlocksSSEC Blocking = "SSE-C"
+	BlockSSEC  Blocking = "SSE-C"
 )
 
 // elementType is the name of the XML element that holds a blocked encryption type.
@@ -87,10 +87,10 @@ func (c *Config) parseDefault(e xmlio.Element) error {
 	if err != nil {
 		return err
 	}
-	c.Algorithm, c.KeyID = Algorithm(f.Word("SSEAlgorithm")), f.Word("KMSMasterKeyID")
+	c.Algorithm, c.KeyID = Algorithm(f.TrimmedText("SSEAlgorithm")), f.TrimmedText("KMSMasterKeyID")
 	switch {
 	case c.Algorithm == "aws:kms:dsse":
-		return kind.New(kind.Unbuilt, "Dual-layer server-side encryption (aws:kms:dsse) is not implemented")
+		return kind.New(kind.NotImplemented, "Dual-layer server-side encryption (aws:kms:dsse) is not implemented")
 	case c.Algorithm == SSES3 && f.Has("KMSMasterKeyID"):
 		return kind.New(kind.InvalidArgument, "a KMSMasterKeyID is not applicable if the default sse algorithm is not aws:kms or aws:kms:dsse")
 	case c.Algorithm != SSES3 && c.Algorithm != SSEKMS:
@@ -107,8 +107,8 @@ func (c *Config) parseBlocked(e xmlio.Element) error {
 		return err
 	}
 	for _, one := range f[elementType] {
-		b := Blocking(one.Word())
-		if b != BlockNone && b != BlocksSSEC || c.Blocked != Unsaid && c.Blocked != b {
+		b := Blocking(one.TrimmedText())
+		if b != BlockNone && b != BlockSSEC || c.Blocked != BlockUnset && c.Blocked != b {
 			return xmlio.Malformed() // NONE and SSE-C are mutually exclusive
 		}
 		c.Blocked = b
@@ -118,28 +118,28 @@ func (c *Config) parseBlocked(e xmlio.Element) error {
 
 // BlocksSSEC reports whether SSE-C uploads are rejected. It returns clusterDefault if c is nil or
 // does not specify blocking.
-func (c *Config) Blocks(byDefault bool) bool {
-	if c == nil || c.Blocked == Unsaid {
-		return byDefault
+func (c *Config) BlocksSSEC(clusterDefault bool) bool {
+	if c == nil || c.Blocked == BlockUnset {
+		return clusterDefault
 	}
-	return c.Blocked == BlocksSSEC
+	return c.Blocked == BlockSSEC
 }
 
 // InheritBlocking copies the SSE-C setting from previous if c does not specify one. Only an
 // explicit NONE removes a block.
-func (c *Config) Keep(former *Config) {
-	if c.Blocked == Unsaid && former != nil {
-		c.Blocked = former.Blocked
+func (c *Config) InheritBlocking(previous *Config) {
+	if c.Blocked == BlockUnset && previous != nil {
+		c.Blocked = previous.Blocked
 	}
 }
 
 // Reset returns the configuration that remains after the bucket's encryption settings are deleted:
 // the SSE-C block if there is one, and nil otherwise.
 func (c *Config) Reset() *Config {
-	if c == nil || c.Blocked != BlocksSSEC {
+	if c == nil || c.Blocked != BlockSSEC {
 		return nil
 	}
-	return &Config{Blocked: BlocksSSEC}
+	return &Config{Blocked: BlockSSEC}
 }
 
 // WriteXML writes the ServerSideEncryptionConfiguration document to x.
@@ -149,11 +149,11 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 	if c.Algorithm != "" {
 		x.Open("ApplyServerSideEncryptionByDefault")
 		x.Elem("SSEAlgorithm", string(c.Algorithm))
-		x.Some("KMSMasterKeyID", c.KeyID)
+		x.ElemIfNotEmpty("KMSMasterKeyID", c.KeyID)
 		x.Close("ApplyServerSideEncryptionByDefault")
 	}
 	x.Boolean("BucketKeyEnabled", c.BucketKey)
-	if c.Blocked != Unsaid {
+	if c.Blocked != BlockUnset {
 		x.Open("BlockedEncryptionTypes")
 		x.Elem(elementType, string(c.Blocked))
 		x.Close("BlockedEncryptionTypes")

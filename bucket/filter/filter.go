@@ -16,7 +16,7 @@ import (
 const maxPrefix = 1024
 
 // NoSize marks a size limit as unset.
-const None = -1
+const NoSize = -1
 
 // Filter matches objects that satisfy all of its conditions. An empty filter matches every object.
 type Filter struct {
@@ -28,63 +28,63 @@ type Filter struct {
 }
 
 // FromPrefix returns a filter that matches on prefix only.
-func OfPrefix(prefix string) (Filter, error) {
+func FromPrefix(prefix string) (Filter, error) {
 	if len(prefix) > maxPrefix {
 		return Filter{}, kind.New(kind.InvalidRequest, "The maximum size of a prefix is %d.", maxPrefix)
 	}
-	return Filter{HasPrefix: true, Prefix: prefix, Greater: None, Less: None}, nil
+	return Filter{HasPrefix: true, Prefix: prefix, Greater: NoSize, Less: NoSize}, nil
 }
 
 // Parse parses a Filter element. AWS accepts multiple conditions only inside an And element. Parse
 // also accepts them outside it, for compatibility with s3-tests and other servers. All conditions
 // apply.
-func Parse(e xmlio.Element, sizes bool) (Filter, error) {
-	fl := Filter{Greater: None, Less: None}
-	within, beside := []string{"Prefix?", "Tag/*"}, []string{"Prefix?", "Tag/?", "And/?"}
-	if sizes {
-		within = append(within, "ObjectSizeGreaterThan?", "ObjectSizeLessThan?")
-		beside = append(beside, within[2:]...)
+func Parse(e xmlio.Element, allowSizes bool) (Filter, error) {
+	fl := Filter{Greater: NoSize, Less: NoSize}
+	insideAnd, topLevel := []string{"Prefix?", "Tag/*"}, []string{"Prefix?", "Tag/?", "And/?"}
+	if allowSizes {
+		insideAnd = append(insideAnd, "ObjectSizeGreaterThan?", "ObjectSizeLessThan?")
+		topLevel = append(topLevel, insideAnd[2:]...)
 	}
-	f, err := e.Fields(beside...)
+	f, err := e.Fields(topLevel...)
 	if err != nil {
 		return fl, err
 	}
-	if !sizes { // MinIO clients send empty And and Tag elements in every replication rule
-		f["And"], f["Tag"] = slices.DeleteFunc(f["And"], empty), slices.DeleteFunc(f["Tag"], empty)
+	if !allowSizes { // MinIO clients send empty And and Tag elements in every replication rule
+		f["And"], f["Tag"] = slices.DeleteFunc(f["And"], isEmptyElement), slices.DeleteFunc(f["Tag"], isEmptyElement)
 		if len(f["And"])+len(f["Tag"]) > 0 && f.Text("Prefix") == "" {
 			delete(f, "Prefix")
 		}
 	}
-	if err := fl.add(f); err != nil {
+	if err := fl.addConditions(f); err != nil {
 		return fl, err
 	}
 	for _, and := range f["And"] {
-		f, err := and.Fields(within...)
+		f, err := and.Fields(insideAnd...)
 		if err != nil {
 			return fl, err
 		}
 		if len(f) == 0 || len(f) == 1 && len(f["Tag"]) < 2 {
 			return fl, xmlio.Invalid("And must contain at least two conditions; specify a single condition without And")
 		}
-		if err := fl.add(f); err != nil {
+		if err := fl.addConditions(f); err != nil {
 			return fl, err
 		}
 	}
-	if fl.Less != None && fl.Less <= fl.Greater {
+	if fl.Less != NoSize && fl.Less <= fl.Greater {
 		return fl, kind.New(kind.InvalidRequest, "'ObjectSizeLessThan' has to be a value greater than 'ObjectSizeGreaterThan'.")
 	}
 	return fl, nil
 }
 
-func empty(e xmlio.Element) bool {
+func isEmptyElement(e xmlio.Element) bool {
 	_, err := e.Fields()
 	return err == nil
 }
 
 // addConditions adds the conditions in f to the filter.
-func (fl *Filter) add(f xmlio.Fields) error {
+func (fl *Filter) addConditions(f xmlio.Fields) error {
 	if f.Has("Prefix") {
-		p, err := OfPrefix(f.Text("Prefix"))
+		p, err := FromPrefix(f.Text("Prefix"))
 		switch {
 		case err != nil:
 			return err
@@ -96,7 +96,7 @@ func (fl *Filter) add(f xmlio.Fields) error {
 		fl.HasPrefix = true
 	}
 	for _, e := range f["Tag"] {
-		t, err := tagging.ReadTag(e)
+		t, err := tagging.ParseTag(e)
 		if err != nil {
 			return err
 		}
@@ -111,13 +111,13 @@ func (fl *Filter) add(f xmlio.Fields) error {
 		}
 		fl.Tags = append(fl.Tags, t)
 	}
-	if err := size(f, "ObjectSizeGreaterThan", 0, &fl.Greater); err != nil {
+	if err := parseSize(f, "ObjectSizeGreaterThan", 0, &fl.Greater); err != nil {
 		return err
 	}
-	return size(f, "ObjectSizeLessThan", 1, &fl.Less)
+	return parseSize(f, "ObjectSizeLessThan", 1, &fl.Less)
 }
 
-func size(f xmlio.Fields, name string, least int64, to *int64) error {
+func parseSize(f xmlio.Fields, name string, minSize int64, dst *int64) error {
 	if !f.Has(name) {
 		return nil
 	}
@@ -125,30 +125,30 @@ func size(f xmlio.Fields, name string, least int64, to *int64) error {
 	switch {
 	case err != nil:
 		return err
-	case n < least || n == math.MaxInt64:
-		return kind.New(kind.InvalidRequest, "'%s' must be at least %d", name, least)
-	case *to != None:
+	case n < minSize || n == math.MaxInt64:
+		return kind.New(kind.InvalidRequest, "'%s' must be at least %d", name, minSize)
+	case *dst != NoSize:
 		return xmlio.Invalid("%s is specified more than once", name)
 	}
-	*to = n
+	*dst = n
 	return nil
 }
 
 // HasSizeLimit reports whether the filter has a condition on object size.
-func (fl *Filter) BySize() bool { return fl.Greater != None || fl.Less != None }
+func (fl *Filter) HasSizeLimit() bool { return fl.Greater != NoSize || fl.Less != NoSize }
 
 // MatchesKey reports whether key starts with the filter's prefix.
 func (fl *Filter) MatchesKey(key string) bool { return strings.HasPrefix(key, fl.Prefix) }
 
 // Matches reports whether an object with the given key, size in bytes and tags matches the filter.
 func (fl *Filter) Matches(key string, size int64, tags tagging.Set) bool {
-	return fl.MatchesKey(key) && tags.Contains(fl.Tags) && (fl.Greater == None || size > fl.Greater) && (fl.Less == None || size < fl.Less)
+	return fl.MatchesKey(key) && tags.Contains(fl.Tags) && (fl.Greater == NoSize || size > fl.Greater) && (fl.Less == NoSize || size < fl.Less)
 }
 
 // WriteXML writes the Filter element to x. Multiple conditions are wrapped in an And element.
 func (fl *Filter) WriteXML(x *xmlio.Writer) {
 	n := len(fl.Tags)
-	for _, given := range []bool{fl.HasPrefix, fl.Greater != None, fl.Less != None} {
+	for _, given := range []bool{fl.HasPrefix, fl.Greater != NoSize, fl.Less != NoSize} {
 		if given {
 			n++
 		}
@@ -163,10 +163,10 @@ func (fl *Filter) WriteXML(x *xmlio.Writer) {
 	for _, t := range fl.Tags {
 		t.WriteXML(x)
 	}
-	if fl.Greater != None {
+	if fl.Greater != NoSize {
 		x.Number("ObjectSizeGreaterThan", fl.Greater)
 	}
-	if fl.Less != None {
+	if fl.Less != NoSize {
 		x.Number("ObjectSizeLessThan", fl.Less)
 	}
 	if n > 1 {

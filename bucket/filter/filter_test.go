@@ -10,15 +10,15 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-func parse(inside string, sizes bool) (Filter, error) {
+func parse(inside string, allowSizes bool) (Filter, error) {
 	e, err := xmlio.Decode("<Filter>"+inside+"</Filter>", "Filter", 1<<20)
 	if err != nil {
 		return Filter{}, err
 	}
-	return Parse(e, sizes)
+	return Parse(e, allowSizes)
 }
 
-func printed(fl *Filter) string {
+func formatFilter(fl *Filter) string {
 	var x xmlio.Writer
 	fl.WriteXML(&x)
 	return strings.TrimSuffix(strings.TrimPrefix(string(x.B), "<Filter>"), "</Filter>")
@@ -32,7 +32,7 @@ const (
 	a     = "<Prefix>a/</Prefix>"
 )
 
-func TestFiltersArePrintedInOneForm(t *testing.T) {
+func TestWriteXMLIsCanonical(t *testing.T) {
 	for _, row := range []struct{ in, out string }{
 		{"", ""}, {a, a}, {"<Prefix/>", "<Prefix></Prefix>"}, {tag("k", "v"), tag("k", "v")}, {over, over}, {"<ObjectSizeGreaterThan>0</ObjectSizeGreaterThan>", "<ObjectSizeGreaterThan>0</ObjectSizeGreaterThan>"},
 		{"<And>" + a + tag("k", "v") + "</And>", "<And>" + a + tag("k", "v") + "</And>"},
@@ -48,7 +48,7 @@ func TestFiltersArePrintedInOneForm(t *testing.T) {
 			t.Errorf("%s: %v", row.in, err)
 			continue
 		}
-		if got := printed(&fl); got != row.out {
+		if got := formatFilter(&fl); got != row.out {
 			t.Errorf("%s became %s", row.in, got)
 		}
 		if again, err := parse(row.out, true); err != nil || !reflect.DeepEqual(again, fl) {
@@ -57,7 +57,7 @@ func TestFiltersArePrintedInOneForm(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	for in, want := range map[string]kind.Kind{
 		"<And/>":                           kind.MalformedXML,
 		"<And>" + a + "</And>":             kind.MalformedXML,
@@ -131,7 +131,7 @@ func FuzzFilter(f *testing.F) {
 		if err != nil {
 			return
 		}
-		text := printed(&fl)
+		text := formatFilter(&fl)
 		if again, err := parse(text, true); err != nil || !reflect.DeepEqual(again, fl) {
 			t.Fatalf("%s became %+v, %v", text, again, err)
 		}

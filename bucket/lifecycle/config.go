@@ -13,9 +13,9 @@ const (
 	// MaxBytes is the maximum size of a document. It allows 1,000 rules of 1 KB each.
 	MaxBytes = 1 << 20
 
-	maxID      = 255 // characters
-	maxNewer   = 100 // limit on NewerNoncurrentVersions
-	dateLayout = "2006-01-02T15:04:05.000Z"
+	maxID              = 255 // characters
+	maxNewerNoncurrent = 100 // limit on NewerNoncurrentVersions
+	dateLayout         = "2006-01-02T15:04:05.000Z"
 )
 
 // Config holds the lifecycle rules of a bucket in document order.
@@ -30,7 +30,7 @@ type Rule struct {
 
 	ExpireDays int64
 	ExpireDate time.Time // midnight UTC; zero if unset
-	Markers    Markers
+	Markers    MarkerPolicy
 
 	NoncurrentDays  int64
 	NewerNoncurrent int64 // noncurrent versions to keep regardless of age; 0 if unset
@@ -39,13 +39,13 @@ type Rule struct {
 
 // MarkerPolicy specifies how a rule handles expired delete markers, which are markers with no
 // remaining versions.
-type Markers uint8
+type MarkerPolicy uint8
 
 // Values of ExpiredObjectDeleteMarker: absent, false and true.
 const (
-	MarkersUnsaid Markers = iota
-	MarkersStay
-	MarkersGo
+	MarkersUnset MarkerPolicy = iota
+	MarkersKeep
+	MarkersRemove
 )
 
 // WriteXML writes the LifecycleConfiguration document to x.
@@ -60,7 +60,7 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 // WriteXML writes the Rule element to x.
 func (r *Rule) WriteXML(x *xmlio.Writer) {
 	x.Open("Rule")
-	x.Some("ID", r.ID)
+	x.ElemIfNotEmpty("ID", r.ID)
 	if r.Legacy {
 		x.Elem("Prefix", r.Filter.Prefix)
 	} else {
@@ -89,7 +89,7 @@ func (r *Rule) WriteXML(x *xmlio.Writer) {
 }
 
 func (r *Rule) writeExpiration(x *xmlio.Writer) {
-	if r.ExpireDays == 0 && r.ExpireDate.IsZero() && r.Markers == MarkersUnsaid {
+	if r.ExpireDays == 0 && r.ExpireDate.IsZero() && r.Markers == MarkersUnset {
 		return
 	}
 	x.Open("Expiration")
@@ -99,7 +99,7 @@ func (r *Rule) writeExpiration(x *xmlio.Writer) {
 	case !r.ExpireDate.IsZero():
 		x.Elem("Date", r.ExpireDate.Format(dateLayout))
 	default:
-		x.Boolean("ExpiredObjectDeleteMarker", r.Markers == MarkersGo)
+		x.Boolean("ExpiredObjectDeleteMarker", r.Markers == MarkersRemove)
 	}
 	x.Close("Expiration")
 }

@@ -20,8 +20,8 @@ type Version struct {
 	DeleteMarker bool
 	Modified     time.Time
 
-	Current bool
-	Sole    bool // the key has no other version
+	Current     bool
+	OnlyVersion bool // the key has no other version
 
 	NoncurrentSince time.Time // creation time of the next newer version; unused if Current
 	NewerNoncurrent int64     // number of newer noncurrent versions; unused if Current
@@ -32,10 +32,10 @@ type Action uint8
 
 // Lifecycle actions.
 const (
-	Nothing      Action = iota
-	Expire              // delete the current version, like a Delete without a version ID
-	RemoveMarker        // remove an expired delete marker by version ID
-	RemoveOld           // permanently remove a noncurrent version
+	NoAction         Action = iota
+	Expire                  // delete the current version, like a Delete without a version ID
+	RemoveMarker            // remove an expired delete marker by version ID
+	RemoveNoncurrent        // permanently remove a noncurrent version
 	AbortUpload
 )
 
@@ -48,11 +48,11 @@ type Decision struct {
 }
 
 // IsDue reports whether d has an action whose due time has been reached.
-func (d Decision) Reached(now time.Time) bool { return d.Action != Nothing && !now.Before(d.Due) }
+func (d Decision) IsDue(now time.Time) bool { return d.Action != NoAction && !now.Before(d.Due) }
 
 // keepEarliest replaces d if the given action is due earlier. On a tie, d is unchanged.
-func (d *Decision) sooner(a Action, due time.Time, rule *Rule) {
-	if d.Action == Nothing || due.Before(d.Due) {
+func (d *Decision) keepEarliest(a Action, due time.Time, rule *Rule) {
+	if d.Action == NoAction || due.Before(d.Due) {
 		*d = Decision{a, due, rule.ID}
 	}
 }
@@ -63,32 +63,32 @@ func (c *Config) Evaluate(v *Version, day time.Duration) Decision {
 	for i := range c.Rules {
 		r := &c.Rules[i]
 		// a delete marker has no size
-		if !r.Enabled || !r.Filter.Matches(v.Key, v.Size, v.Tags) || v.DeleteMarker && r.Filter.BySize() {
+		if !r.Enabled || !r.Filter.Matches(v.Key, v.Size, v.Tags) || v.DeleteMarker && r.Filter.HasSizeLimit() {
 			continue
 		}
 		switch {
 		case !v.Current:
 			if r.NoncurrentDays > 0 && v.NewerNoncurrent >= r.NewerNoncurrent {
-				d.sooner(RemoveOld, after(v.NoncurrentSince, r.NoncurrentDays, day), r)
+				d.keepEarliest(RemoveNoncurrent, dueTime(v.NoncurrentSince, r.NoncurrentDays, day), r)
 			}
-		case v.DeleteMarker && v.Sole:
-			if r.Markers == MarkersGo {
-				d.sooner(RemoveMarker, v.Modified.UTC(), r)
+		case v.DeleteMarker && v.OnlyVersion:
+			if r.Markers == MarkersRemove {
+				d.keepEarliest(RemoveMarker, v.Modified.UTC(), r)
 			}
-			r.expire(&d, RemoveMarker, v.Modified, day)
+			r.applyExpiration(&d, RemoveMarker, v.Modified, day)
 		case !v.DeleteMarker:
-			r.expire(&d, Expire, v.Modified, day)
+			r.applyExpiration(&d, Expire, v.Modified, day)
 		}
 	}
 	return d
 }
 
-func (r *Rule) expire(d *Decision, a Action, modified time.Time, day time.Duration) {
+func (r *Rule) applyExpiration(d *Decision, a Action, modified time.Time, day time.Duration) {
 	if r.ExpireDays > 0 {
-		d.sooner(a, after(modified, r.ExpireDays, day), r)
+		d.keepEarliest(a, dueTime(modified, r.ExpireDays, day), r)
 	}
 	if !r.ExpireDate.IsZero() {
-		d.sooner(a, r.ExpireDate, r)
+		d.keepEarliest(a, r.ExpireDate, r)
 	}
 }
 
@@ -97,7 +97,7 @@ func (c *Config) EvaluateUpload(key string, initiated time.Time, day time.Durati
 	var d Decision
 	for i := range c.Rules {
 		if r := &c.Rules[i]; r.Enabled && r.AbortDays > 0 && r.Filter.MatchesKey(key) {
-			d.sooner(AbortUpload, after(initiated, r.AbortDays, day), r)
+			d.keepEarliest(AbortUpload, dueTime(initiated, r.AbortDays, day), r)
 		}
 	}
 	return d
@@ -105,10 +105,10 @@ func (c *Config) EvaluateUpload(key string, initiated time.Time, day time.Durati
 
 // HasActiveRules reports whether any enabled rule can trigger an action. If not, the bucket does
 // not need to be scanned.
-func (c *Config) Removes() bool {
+func (c *Config) HasActiveRules() bool {
 	for i := range c.Rules {
 		r := &c.Rules[i]
-		if r.Enabled && (r.ExpireDays > 0 || !r.ExpireDate.IsZero() || r.Markers == MarkersGo || r.NoncurrentDays > 0 || r.AbortDays > 0) {
+		if r.Enabled && (r.ExpireDays > 0 || !r.ExpireDate.IsZero() || r.Markers == MarkersRemove || r.NoncurrentDays > 0 || r.AbortDays > 0) {
 			return true
 		}
 	}
@@ -117,7 +117,7 @@ func (c *Config) Removes() bool {
 
 // dueTime returns the time n days after t. If day equals Day, the result is rounded up to midnight
 // UTC.
-func after(t time.Time, n int64, day time.Duration) time.Time {
+func dueTime(t time.Time, n int64, day time.Duration) time.Time {
 	t = t.UTC()
 	if day <= 0 || n > math.MaxInt64/int64(day) { // invalid day length, or the duration would overflow
 		return time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
@@ -138,7 +138,7 @@ func (c *Config) ExpirationHeader(v *Version) string {
 		return ""
 	}
 	d := c.Evaluate(v, Day)
-	if d.Action == Nothing {
+	if d.Action == NoAction {
 		return ""
 	}
 	return `expiry-date="` + d.Due.Format(httpDate) + `", rule-id="` + url.QueryEscape(d.RuleID) + `"`
@@ -148,7 +148,7 @@ func (c *Config) ExpirationHeader(v *Version) string {
 // strings if no rule applies. It always uses 24-hour days.
 func (c *Config) AbortHeaders(key string, initiated time.Time) (date, ruleID string) {
 	d := c.EvaluateUpload(key, initiated, Day)
-	if d.Action == Nothing {
+	if d.Action == NoAction {
 		return "", ""
 	}
 	return d.Due.Format(httpDate), url.QueryEscape(d.RuleID)

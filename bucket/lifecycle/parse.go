@@ -26,21 +26,21 @@ func Parse(doc string) (*Config, error) {
 	}
 	c := &Config{}
 	seen := make(map[string]bool)
-	moves := false
+	hasTransitions := false
 	for _, e := range f["Rule"] {
 		r, transitions, err := parseRule(e)
 		if err != nil {
 			return nil, err
 		}
-		moves = moves || transitions
+		hasTransitions = hasTransitions || transitions
 		if r.ID != "" && seen[r.ID] {
-			return nil, badArgument("Rule ID must be unique. Found same ID for more than one rule")
+			return nil, invalidArgumentError("Rule ID must be unique. Found same ID for more than one rule")
 		}
 		seen[r.ID] = true
 		c.Rules = append(c.Rules, r)
 	}
-	if moves { // checked last, so that validation errors take precedence
-		return nil, kind.New(kind.Unbuilt, "Lifecycle transitions to other storage classes (Transition, NoncurrentVersionTransition) are not implemented")
+	if hasTransitions { // checked last, so that validation errors take precedence
+		return nil, kind.New(kind.NotImplemented, "Lifecycle transitions to other storage classes (Transition, NoncurrentVersionTransition) are not implemented")
 	}
 	for i := range c.Rules {
 		if r := &c.Rules[i]; r.ID == "" {
@@ -58,7 +58,7 @@ func parseRule(e xmlio.Element) (r Rule, transitions bool, err error) {
 	}
 	r.ID = f.Text("ID")
 	if utf8.RuneCountInString(r.ID) > maxID {
-		return r, false, badArgument("ID length should not exceed allowed limit of %d", maxID)
+		return r, false, invalidArgumentError("ID length should not exceed allowed limit of %d", maxID)
 	}
 	status, err := f.OneOf("Status", "Enabled", "Disabled")
 	if err != nil {
@@ -92,7 +92,7 @@ func (r *Rule) parseFilter(f xmlio.Fields) (err error) {
 	case r.Legacy == f.Has("Filter"):
 		return xmlio.Invalid("Rule must have either Filter or the legacy Prefix")
 	case r.Legacy:
-		r.Filter, err = filter.OfPrefix(f.Text("Prefix"))
+		r.Filter, err = filter.FromPrefix(f.Text("Prefix"))
 	default:
 		r.Filter, err = filter.Parse(f["Filter"][0], true)
 	}
@@ -100,17 +100,17 @@ func (r *Rule) parseFilter(f xmlio.Fields) (err error) {
 }
 
 func (r *Rule) validate(transitions bool) error {
-	if r.ExpireDays == 0 && r.ExpireDate.IsZero() && r.Markers == MarkersUnsaid && r.NoncurrentDays == 0 && r.AbortDays == 0 && !transitions {
+	if r.ExpireDays == 0 && r.ExpireDate.IsZero() && r.Markers == MarkersUnset && r.NoncurrentDays == 0 && r.AbortDays == 0 && !transitions {
 		return kind.New(kind.InvalidRequest, "At least one action needs to be specified in a rule.")
 	}
 	for _, action := range []struct {
 		name  string
 		there bool
-	}{{"AbortIncompleteMultipartUpload", r.AbortDays > 0}, {"ExpiredObjectDeleteMarker", r.Markers != MarkersUnsaid}} {
+	}{{"AbortIncompleteMultipartUpload", r.AbortDays > 0}, {"ExpiredObjectDeleteMarker", r.Markers != MarkersUnset}} {
 		switch {
 		case action.there && len(r.Filter.Tags) > 0:
 			return kind.New(kind.InvalidRequest, "%s cannot be specified with Tags.", action.name)
-		case action.there && r.Filter.BySize():
+		case action.there && r.Filter.HasSizeLimit():
 			return kind.New(kind.InvalidRequest, "%s cannot be specified with Object Size.", action.name)
 		}
 	}
@@ -125,18 +125,18 @@ func (r *Rule) parseExpiration(e xmlio.Element) error {
 	if len(f) != 1 {
 		return xmlio.Invalid("Expiration must have exactly one of Days, Date and ExpiredObjectDeleteMarker")
 	}
-	gone, err := f.Bool("ExpiredObjectDeleteMarker")
+	removeMarkers, err := f.Bool("ExpiredObjectDeleteMarker")
 	switch {
 	case err != nil:
 		return err
-	case gone:
-		r.Markers = MarkersGo
+	case removeMarkers:
+		r.Markers = MarkersRemove
 	case f.Has("ExpiredObjectDeleteMarker"):
-		r.Markers = MarkersStay
+		r.Markers = MarkersKeep
 	case f.Has("Date"):
-		r.ExpireDate, err = parseDate(f.Word("Date"))
+		r.ExpireDate, err = parseDate(f.TrimmedText("Date"))
 	default:
-		r.ExpireDays, err = days(f, "Days", "'Days' for Expiration action must be a positive integer")
+		r.ExpireDays, err = parsePositiveInt(f, "Days", "'Days' for Expiration action must be a positive integer")
 	}
 	return err
 }
@@ -146,15 +146,15 @@ func (r *Rule) parseNoncurrent(e xmlio.Element) error {
 	if err != nil {
 		return err
 	}
-	if r.NoncurrentDays, err = days(f, "NoncurrentDays", "'NoncurrentDays' for NoncurrentVersionExpiration action must be a positive integer"); err != nil {
+	if r.NoncurrentDays, err = parsePositiveInt(f, "NoncurrentDays", "'NoncurrentDays' for NoncurrentVersionExpiration action must be a positive integer"); err != nil {
 		return err
 	}
 	if !f.Has("NewerNoncurrentVersions") {
 		return nil
 	}
 	const newer = "'NewerNoncurrentVersions' for NoncurrentVersionExpiration action must be a positive integer up to 100"
-	if r.NewerNoncurrent, err = days(f, "NewerNoncurrentVersions", newer); err == nil && r.NewerNoncurrent > maxNewer {
-		return badArgument("%s", newer)
+	if r.NewerNoncurrent, err = parsePositiveInt(f, "NewerNoncurrentVersions", newer); err == nil && r.NewerNoncurrent > maxNewerNoncurrent {
+		return invalidArgumentError("%s", newer)
 	}
 	return err
 }
@@ -164,16 +164,16 @@ func (r *Rule) parseAbort(e xmlio.Element) error {
 	if err != nil {
 		return err
 	}
-	r.AbortDays, err = days(f, "DaysAfterInitiation", "'DaysAfterInitiation' for AbortIncompleteMultipartUpload action must be a positive integer")
+	r.AbortDays, err = parsePositiveInt(f, "DaysAfterInitiation", "'DaysAfterInitiation' for AbortIncompleteMultipartUpload action must be a positive integer")
 	return err
 }
 
 // parsePositiveInt parses the named field as a positive 32-bit integer. If the value is out of
 // range, it returns an error with the given message.
-func days(f xmlio.Fields, name, refusal string) (int64, error) {
+func parsePositiveInt(f xmlio.Fields, name, message string) (int64, error) {
 	n, err := f.Int(name)
 	if err == nil && (n < 1 || n > math.MaxInt32) {
-		err = badArgument("%s", refusal)
+		err = invalidArgumentError("%s", message)
 	}
 	return n, err
 }
@@ -187,16 +187,16 @@ func parseDate(s string) (time.Time, error) {
 		t = t.UTC()
 		switch {
 		case t.Year() < 1 || t.Year() > 9999 || t.IsZero():
-			return time.Time{}, invalidDate(s)
+			return time.Time{}, invalidDateError(s)
 		case !t.Equal(t.Truncate(Day)):
-			return time.Time{}, badArgument("'Date' must be at midnight GMT")
+			return time.Time{}, invalidArgumentError("'Date' must be at midnight GMT")
 		}
 		return t, nil
 	}
-	return time.Time{}, invalidDate(s)
+	return time.Time{}, invalidDateError(s)
 }
 
-func invalidDate(s string) error {
+func invalidDateError(s string) error {
 	return xmlio.Invalid("Date is %.64q, must be a date such as 2030-01-31", s)
 }
 
@@ -214,12 +214,12 @@ func checkTransition(e xmlio.Element) error {
 		return xmlio.Invalid("Transition must have either Days or Date")
 	}
 	if f.Has("Date") {
-		_, err = parseDate(f.Word("Date"))
+		_, err = parseDate(f.TrimmedText("Date"))
 		return err
 	}
 	n, err := f.Int("Days")
 	if err == nil && n < 0 {
-		err = badArgument("'Days' in Transition action must be nonnegative")
+		err = invalidArgumentError("'Days' in Transition action must be nonnegative")
 	}
 	return err
 }
@@ -234,7 +234,7 @@ func checkNoncurrentTransition(e xmlio.Element) error {
 	}
 	n, err := f.Int("NoncurrentDays")
 	if err == nil && n < 0 {
-		err = badArgument("'NoncurrentDays' for NoncurrentVersionTransition action must be nonnegative")
+		err = invalidArgumentError("'NoncurrentDays' for NoncurrentVersionTransition action must be nonnegative")
 	}
 	return err
 }
@@ -242,6 +242,6 @@ func checkNoncurrentTransition(e xmlio.Element) error {
 // storageClasses lists the valid targets of a transition.
 var storageClasses = []string{"GLACIER", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "DEEP_ARCHIVE", "GLACIER_IR"}
 
-func badArgument(format string, args ...any) error {
+func invalidArgumentError(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, format, args...)
 }

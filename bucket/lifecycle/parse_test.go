@@ -17,30 +17,30 @@ func document(rules ...string) string {
 }
 
 const (
-	on       = "<Status>Enabled</Status>"
-	all      = "<Filter/>"
-	oneDay   = "<Expiration><Days>1</Days></Expiration>"
-	markers  = "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"
-	abort    = "<AbortIncompleteMultipartUpload><DaysAfterInitiation>2</DaysAfterInitiation></AbortIncompleteMultipartUpload>"
-	tagged   = "<Filter><Tag><Key>k</Key><Value>v</Value></Tag></Filter>"
-	sized    = "<Filter><ObjectSizeLessThan>5</ObjectSizeLessThan></Filter>"
-	badXML   = "300 The XML you provided was not well-formed or did not validate against our published schema"
-	midnight = "109 'Date' must be at midnight GMT"
-	unbuilt  = "3 Lifecycle transitions to other storage classes (Transition, NoncurrentVersionTransition) are not implemented"
+	on             = "<Status>Enabled</Status>"
+	all            = "<Filter/>"
+	oneDay         = "<Expiration><Days>1</Days></Expiration>"
+	markers        = "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"
+	abort          = "<AbortIncompleteMultipartUpload><DaysAfterInitiation>2</DaysAfterInitiation></AbortIncompleteMultipartUpload>"
+	tagged         = "<Filter><Tag><Key>k</Key><Value>v</Value></Tag></Filter>"
+	sized          = "<Filter><ObjectSizeLessThan>5</ObjectSizeLessThan></Filter>"
+	badXML         = "300 The XML you provided was not well-formed or did not validate against our published schema"
+	midnight       = "109 'Date' must be at midnight GMT"
+	notImplemented = "3 Lifecycle transitions to other storage classes (Transition, NoncurrentVersionTransition) are not implemented"
 )
 
 func date(s string) string { return "<Expiration><Date>" + s + "</Date></Expiration>" }
 
 func id(s string) string { return "<ID>" + s + "</ID>" }
 
-func old(inside string) string {
+func noncurrentExpiration(inside string) string {
 	return "<NoncurrentVersionExpiration>" + inside + "</NoncurrentVersionExpiration>"
 }
 
 func transition(inside string) string { return "<Transition>" + inside + "</Transition>" }
 
 // formatError formats err as "kind message". It returns "" if err is nil.
-func failure(err error) string {
+func formatError(err error) string {
 	if e := (*kind.Error)(nil); errors.As(err, &e) {
 		text := fmt.Sprint(e.Kind, " ", e.Message)
 		if reason, ok := strings.CutPrefix(text, badXML+": "); ok && reason != "" { // a reason is required
@@ -51,7 +51,7 @@ func failure(err error) string {
 	return ""
 }
 
-func TestRules(t *testing.T) {
+func TestParseRoundTrip(t *testing.T) {
 	for _, row := range []struct{ in, out string }{
 		{id("r") + oneDay + "<Prefix>test1/</Prefix>" + on, id("r") + "<Prefix>test1/</Prefix>" + on + oneDay},
 		{id("r") + "<Prefix/><Status>Disabled</Status>" + oneDay, id("r") + "<Prefix></Prefix><Status>Disabled</Status>" + oneDay},
@@ -60,9 +60,9 @@ func TestRules(t *testing.T) {
 		{id("r") + all + on + date("2017-09-27"), id("r") + "<Filter></Filter>" + on + date("2017-09-27T00:00:00.000Z")},
 		{id("r") + all + on + date("2017-09-27T02:00:00+02:00"), id("r") + "<Filter></Filter>" + on + date("2017-09-27T00:00:00.000Z")},
 		{id("r") + tagged + on + oneDay, id("r") + tagged + on + oneDay},
-		{id("r") + all + on + old("<NoncurrentDays>2</NoncurrentDays>"), id("r") + "<Filter></Filter>" + on + old("<NoncurrentDays>2</NoncurrentDays>")},
-		{id("r") + all + on + old("<NoncurrentDays>2</NoncurrentDays><NewerNoncurrentVersions>100</NewerNoncurrentVersions>") + markers + abort,
-			id("r") + "<Filter></Filter>" + on + markers + old("<NewerNoncurrentVersions>100</NewerNoncurrentVersions><NoncurrentDays>2</NoncurrentDays>") + abort},
+		{id("r") + all + on + noncurrentExpiration("<NoncurrentDays>2</NoncurrentDays>"), id("r") + "<Filter></Filter>" + on + noncurrentExpiration("<NoncurrentDays>2</NoncurrentDays>")},
+		{id("r") + all + on + noncurrentExpiration("<NoncurrentDays>2</NoncurrentDays><NewerNoncurrentVersions>100</NewerNoncurrentVersions>") + markers + abort,
+			id("r") + "<Filter></Filter>" + on + markers + noncurrentExpiration("<NewerNoncurrentVersions>100</NewerNoncurrentVersions><NoncurrentDays>2</NoncurrentDays>") + abort},
 		{id(strings.Repeat("é", 255)) + all + on + abort, id(strings.Repeat("é", 255)) + "<Filter></Filter>" + on + abort},
 		{id("r") + all + on + "<Expiration><Days> 2147483647 </Days></Expiration>", id("r") + "<Filter></Filter>" + on + "<Expiration><Days>2147483647</Days></Expiration>"},
 	} {
@@ -71,13 +71,13 @@ func TestRules(t *testing.T) {
 			t.Errorf("%s: %v", row.in, err)
 			continue
 		}
-		if got := xmlio.Document(c); got != head+"<Rule>"+row.out+"</Rule></LifecycleConfiguration>" {
+		if got := xmlio.Marshal(c); got != head+"<Rule>"+row.out+"</Rule></LifecycleConfiguration>" {
 			t.Errorf("%s became %s", row.in, got)
 		}
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	many := make([]string, 1001)
 	for i := range many {
 		many[i] = id(fmt.Sprint(i)) + all + on + abort
@@ -113,12 +113,12 @@ func TestRefusals(t *testing.T) {
 		{"abort by tag", document(tagged + on + abort), "110 AbortIncompleteMultipartUpload cannot be specified with Tags."},
 		{"abort by size", document(sized + on + abort), "110 AbortIncompleteMultipartUpload cannot be specified with Object Size."},
 		{"abort 0", document(all + on + strings.Replace(abort, "2", "0", 1)), "109 'DaysAfterInitiation' for AbortIncompleteMultipartUpload action must be a positive integer"},
-		{"old 0", document(all + on + old("<NoncurrentDays>0</NoncurrentDays>")), "109 'NoncurrentDays' for NoncurrentVersionExpiration action must be a positive integer"},
-		{"newer alone", document(all + on + old("<NewerNoncurrentVersions>1</NewerNoncurrentVersions>")), badXML},
-		{"newer 0", document(all + on + old("<NoncurrentDays>1</NoncurrentDays><NewerNoncurrentVersions>0</NewerNoncurrentVersions>")), "109 'NewerNoncurrentVersions' for NoncurrentVersionExpiration action must be a positive integer up to 100"},
-		{"newer 101", document(all + on + old("<NoncurrentDays>1</NoncurrentDays><NewerNoncurrentVersions>101</NewerNoncurrentVersions>")), "109 'NewerNoncurrentVersions' for NoncurrentVersionExpiration action must be a positive integer up to 100"},
-		{"transition", document(all + on + transition("<Days>0</Days><StorageClass>GLACIER</StorageClass>")), unbuilt},
-		{"old transition", document(all + on + "<NoncurrentVersionTransition><NoncurrentDays>1</NoncurrentDays><StorageClass>GLACIER</StorageClass></NoncurrentVersionTransition>"), unbuilt},
+		{"old 0", document(all + on + noncurrentExpiration("<NoncurrentDays>0</NoncurrentDays>")), "109 'NoncurrentDays' for NoncurrentVersionExpiration action must be a positive integer"},
+		{"newer alone", document(all + on + noncurrentExpiration("<NewerNoncurrentVersions>1</NewerNoncurrentVersions>")), badXML},
+		{"newer 0", document(all + on + noncurrentExpiration("<NoncurrentDays>1</NoncurrentDays><NewerNoncurrentVersions>0</NewerNoncurrentVersions>")), "109 'NewerNoncurrentVersions' for NoncurrentVersionExpiration action must be a positive integer up to 100"},
+		{"newer 101", document(all + on + noncurrentExpiration("<NoncurrentDays>1</NoncurrentDays><NewerNoncurrentVersions>101</NewerNoncurrentVersions>")), "109 'NewerNoncurrentVersions' for NoncurrentVersionExpiration action must be a positive integer up to 100"},
+		{"transition", document(all + on + transition("<Days>0</Days><StorageClass>GLACIER</StorageClass>")), notImplemented},
+		{"old transition", document(all + on + "<NoncurrentVersionTransition><NoncurrentDays>1</NoncurrentDays><StorageClass>GLACIER</StorageClass></NoncurrentVersionTransition>"), notImplemented},
 		{"transition at noon", document(all + on + oneDay + transition("<Date>2022-09-27T12:00:00Z</Date><StorageClass>GLACIER</StorageClass>")), midnight},
 		{"transition without storage class", document(all + on + transition("<Days>1</Days>")), badXML},
 		{"transition to unknown storage class", document(all + on + transition("<Days>1</Days><StorageClass>TAPE</StorageClass>")), badXML},
@@ -127,13 +127,13 @@ func TestRefusals(t *testing.T) {
 		{"unknown", document(all + on + oneDay + "<Delete/>"), badXML},
 		{"long", document(all+on+oneDay) + strings.Repeat(" ", MaxBytes), badXML},
 	} {
-		if _, err := Parse(row.in); failure(err) != row.failure {
+		if _, err := Parse(row.in); formatError(err) != row.failure {
 			t.Errorf("%s: %v", row.name, err)
 		}
 	}
 }
 
-func TestRulesWithoutIDsGetTheirOwn(t *testing.T) {
+func TestParseGeneratesRuleIDs(t *testing.T) {
 	c, err := Parse(document(all+on+oneDay, all+on+oneDay, id("")+all+on+abort, id("mine")+all+on+oneDay))
 	if err != nil {
 		t.Fatal(err)
@@ -145,7 +145,7 @@ func TestRulesWithoutIDsGetTheirOwn(t *testing.T) {
 		}
 		seen[r.ID] = true
 	}
-	if again, err := Parse(document(all+on+oneDay, all+on+oneDay, all+on+abort, id("mine")+all+on+oneDay)); err != nil || xmlio.Document(again) != xmlio.Document(c) {
+	if again, err := Parse(document(all+on+oneDay, all+on+oneDay, all+on+abort, id("mine")+all+on+oneDay)); err != nil || xmlio.Marshal(again) != xmlio.Marshal(c) {
 		t.Errorf("the same document produced different IDs: %v", err)
 	}
 	taken, err := Parse(document(id(c.Rules[0].ID)+all+on+abort, all+on+oneDay))
@@ -155,7 +155,7 @@ func TestRulesWithoutIDsGetTheirOwn(t *testing.T) {
 }
 
 func FuzzLifecycle(f *testing.F) {
-	for _, s := range []string{document(id("r") + all + on + oneDay), document(tagged+on+date("2020-01-01"), "<Prefix>a</Prefix>"+on+abort+old("<NoncurrentDays>1</NoncurrentDays>")), document(sized + on + markers)} {
+	for _, s := range []string{document(id("r") + all + on + oneDay), document(tagged+on+date("2020-01-01"), "<Prefix>a</Prefix>"+on+abort+noncurrentExpiration("<NoncurrentDays>1</NoncurrentDays>")), document(sized + on + markers)} {
 		f.Add(s, "a", int64(7), int64(1))
 	}
 	f.Fuzz(func(t *testing.T, in, key string, size, day int64) {
@@ -163,14 +163,14 @@ func FuzzLifecycle(f *testing.F) {
 		if err != nil {
 			return
 		}
-		text := xmlio.Document(c)
+		text := xmlio.Marshal(c)
 		again, err := Parse(text)
-		if err != nil || xmlio.Document(again) != text {
+		if err != nil || xmlio.Marshal(again) != text {
 			t.Fatalf("%q became %v, %v", text, again, err)
 		}
 		for i := range 8 {
-			v := &Version{Key: key, Size: size, Modified: start, NoncurrentSince: start, Current: i&1 > 0, Sole: i&2 > 0, DeleteMarker: i&4 > 0}
-			c.Evaluate(v, dayOf(day))
+			v := &Version{Key: key, Size: size, Modified: start, NoncurrentSince: start, Current: i&1 > 0, OnlyVersion: i&2 > 0, DeleteMarker: i&4 > 0}
+			c.Evaluate(v, dayLength(day))
 			if h := c.ExpirationHeader(v); strings.ContainsAny(h, "\r\n\x00") {
 				t.Fatalf("header %q", h)
 			}

@@ -28,7 +28,7 @@ const (
 	Compliance Mode = "COMPLIANCE" // not removable
 )
 
-func (m Mode) known() bool { return m == Governance || m == Compliance }
+func (m Mode) isValid() bool { return m == Governance || m == Compliance }
 
 // parseMode parses the required Mode element.
 func parseMode(f xmlio.Fields) (Mode, error) {
@@ -131,5 +131,5 @@ func (d Default) Retention(now, latest time.Time) Retention {
 		now = latest
 	}
 	until := now.UTC().AddDate(int(min(d.Years, maxYears)), 0, int(min(d.Days, maxDays)))
-	return Retention{Mode: d.Mode, Until: ceil(until)}
+	return Retention{Mode: d.Mode, Until: ceilMillisecond(until)}
 }

@@ -23,7 +23,7 @@ const (
 )
 
 // formatError formats err as "kind message". It returns "" if err is nil.
-func failure(err error) string {
+func formatError(err error) string {
 	if e := (*kind.Error)(nil); errors.As(err, &e) {
 		text := fmt.Sprint(e.Kind, " ", e.Message)
 		if reason, ok := strings.CutPrefix(text, badXML+": "); ok && reason != "" { // a reason is required
@@ -42,7 +42,7 @@ func rule(inside string) string {
 	return "<Rule><DefaultRetention>" + inside + "</DefaultRetention></Rule>"
 }
 
-func TestConfigurations(t *testing.T) {
+func TestParse(t *testing.T) {
 	const gov, comp = "<Mode>GOVERNANCE</Mode>", "<Mode>COMPLIANCE</Mode>"
 	for _, row := range []struct{ in, failure string }{
 		{document(""), ""},
@@ -68,11 +68,11 @@ func TestConfigurations(t *testing.T) {
 		{document(strings.Repeat(" ", MaxBytes)), badXML},
 	} {
 		c, err := Parse(row.in)
-		if failure(err) != row.failure {
+		if formatError(err) != row.failure {
 			t.Errorf("%s: %v", row.in, err)
 		}
 		if err == nil {
-			if got, want := xmlio.Document(c), head+strings.Replace(row.in, "Configuration>", "Configuration"+space+">", 1); got != want {
+			if got, want := xmlio.Marshal(c), head+strings.Replace(row.in, "Configuration>", "Configuration"+space+">", 1); got != want {
 				t.Errorf("%s became %s", row.in, got)
 			}
 		}
@@ -123,11 +123,11 @@ func TestRetentionDocuments(t *testing.T) {
 		{"<Lock/>", "", badXML},
 	} {
 		r, err := ParseRetention(row.in, now)
-		if failure(err) != row.failure {
+		if formatError(err) != row.failure {
 			t.Errorf("%s: %v", row.in, err)
 		}
 		if err == nil {
-			if got, want := xmlio.Document(r), head+strings.Replace(row.out, "<Retention", "<Retention"+space, 1); got != want {
+			if got, want := xmlio.Marshal(r), head+strings.Replace(row.out, "<Retention", "<Retention"+space, 1); got != want {
 				t.Errorf("%s became %s", row.in, got)
 			}
 		}
@@ -144,7 +144,7 @@ func TestHoldDocuments(t *testing.T) {
 			t.Errorf("%s: %v, %v", in, h, err)
 		}
 		if err == nil {
-			if got := xmlio.Document(h); got != head+"<LegalHold"+space+"><Status>"+want+"</Status></LegalHold>" {
+			if got := xmlio.Marshal(h); got != head+"<LegalHold"+space+"><Status>"+want+"</Status></LegalHold>" {
 				t.Error(got)
 			}
 		}
@@ -170,21 +170,21 @@ func TestHeaders(t *testing.T) {
 		{Headers{"GOVERNANCE", "2020-01-01T00:00:00Z", "ON"}, "", past},
 	} {
 		r, h, err := row.h.Parse(now)
-		if got := fmt.Sprint(r.Mode, " ", r.Date(), " ", h); failure(err) != row.failure || err == nil && got != row.want {
+		if got := fmt.Sprint(r.Mode, " ", r.Date(), " ", h); formatError(err) != row.failure || err == nil && got != row.want {
 			t.Errorf("%+v: %s, %v", row.h, got, err)
 		}
-		if row.h.Any() != (row.h != Headers{}) {
+		if row.h.IsSet() != (row.h != Headers{}) {
 			t.Errorf("%+v: any", row.h)
 		}
 	}
 }
 
-func TestBuckets(t *testing.T) {
-	if CheckBucket(true) != nil || failure(CheckBucket(false)) != "110 Bucket is missing Object Lock Configuration" {
+func TestBucketPreconditions(t *testing.T) {
+	if CheckBucket(true) != nil || formatError(CheckBucket(false)) != "110 Bucket is missing Object Lock Configuration" {
 		t.Error("CheckBucket returned the wrong result")
 	}
 	for v, ok := range map[versioning.State]bool{versioning.Enabled: true, versioning.Suspended: false, versioning.Unset: false} {
-		if err := CheckEnable(v); (err == nil) != ok || !ok && !kind.Is(err, kind.InvalidBucketState) {
+		if err := CheckCanEnable(v); (err == nil) != ok || !ok && !kind.Is(err, kind.InvalidBucketState) {
 			t.Errorf("%q: %v", v, err)
 		}
 	}
@@ -197,7 +197,7 @@ func FuzzLock(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, in string) {
 		if c, err := Parse(in); err == nil {
-			if again, err := Parse(xmlio.Document(c)); err != nil || *again != *c {
+			if again, err := Parse(xmlio.Marshal(c)); err != nil || *again != *c {
 				t.Fatalf("%+v became %+v, %v", c, again, err)
 			}
 			if got := c.Default.Retention(now, now); c.Default.Mode != NoMode && !got.Until.After(now) {
@@ -205,12 +205,12 @@ func FuzzLock(f *testing.F) {
 			}
 		}
 		if r, err := ParseRetention(in, now); err == nil {
-			if again, err := ParseRetention(xmlio.Document(r), now); err != nil || again.Mode != r.Mode || !again.Until.Equal(r.Until) {
+			if again, err := ParseRetention(xmlio.Marshal(r), now); err != nil || again.Mode != r.Mode || !again.Until.Equal(r.Until) {
 				t.Fatalf("%+v became %+v, %v", r, again, err)
 			}
 		}
 		if h, err := ParseHold(in); err == nil {
-			if again, err := ParseHold(xmlio.Document(h)); err != nil || again != h {
+			if again, err := ParseHold(xmlio.Marshal(h)); err != nil || again != h {
 				t.Fatalf("%v became %v, %v", h, again, err)
 			}
 		}

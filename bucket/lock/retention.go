@@ -30,25 +30,25 @@ func ParseRetention(doc string, now time.Time) (Retention, error) {
 	if err != nil {
 		return Retention{}, err
 	}
-	until, ok := parseTime(f.Word("RetainUntilDate"))
+	until, ok := parseTime(f.TrimmedText("RetainUntilDate"))
 	if !ok {
-		return Retention{}, xmlio.Invalid("RetainUntilDate is %.64q, must be a timestamp such as 2030-01-31T00:00:00Z", f.Word("RetainUntilDate"))
+		return Retention{}, xmlio.Invalid("RetainUntilDate is %.64q, must be a timestamp such as 2030-01-31T00:00:00Z", f.TrimmedText("RetainUntilDate"))
 	}
 	r := Retention{Mode: mode, Until: until}
-	return r, r.inFuture(now, "RetainUntilDate")
+	return r, r.checkInFuture(now, "RetainUntilDate")
 }
 
 // checkInFuture returns an error if the retention has already expired. argument is the name of the
 // element or header that supplied the date.
-func (r Retention) inFuture(now time.Time, argument string) error {
+func (r Retention) checkInFuture(now time.Time, argument string) error {
 	if !r.Until.After(now) {
-		return wrongArgument(argument, r.Date(), "The retain until date must be in the future!")
+		return invalidArgumentError(argument, r.Date(), "The retain until date must be in the future!")
 	}
 	return nil
 }
 
-func wrongArgument(name, value, message string) error {
-	return kind.About(kind.New(kind.InvalidArgument, "%s", message), "ArgumentName", name, "ArgumentValue", value)
+func invalidArgumentError(name, value, message string) error {
+	return kind.WithDetails(kind.New(kind.InvalidArgument, "%s", message), "ArgumentName", name, "ArgumentValue", value)
 }
 
 // parseTime parses an ISO 8601 timestamp and rounds it up to a whole millisecond.
@@ -57,12 +57,12 @@ func parseTime(s string) (time.Time, bool) {
 	if err != nil {
 		return time.Time{}, false
 	}
-	t = ceil(t.UTC())
+	t = ceilMillisecond(t.UTC())
 	return t, t.Year() >= 1970 && t.Year() <= 9999
 }
 
 // ceilMillisecond rounds t up to a whole millisecond.
-func ceil(t time.Time) time.Time {
+func ceilMillisecond(t time.Time) time.Time {
 	if down := t.Truncate(time.Millisecond); down.Before(t) {
 		return down.Add(time.Millisecond)
 	}
@@ -125,7 +125,7 @@ type Headers struct{ Mode, Until, Hold string }
 
 // IsSet reports whether any lock header is present. If so, the bucket must have object lock enabled
 // (see CheckBucket).
-func (h Headers) Any() bool { return h != Headers{} }
+func (h Headers) IsSet() bool { return h != Headers{} }
 
 // Parse returns the retention and legal hold that the headers specify.
 func (h Headers) Parse(now time.Time) (r Retention, hold Hold, err error) {
@@ -134,7 +134,7 @@ func (h Headers) Parse(now time.Time) (r Retention, hold Hold, err error) {
 		hold = true
 	case "OFF", "":
 	default:
-		return r, false, wrongArgument("x-amz-object-lock-legal-hold", h.Hold, "Legal Hold must be either of 'ON' or 'OFF'")
+		return r, false, invalidArgumentError("x-amz-object-lock-legal-hold", h.Hold, "Legal Hold must be either of 'ON' or 'OFF'")
 	}
 	switch {
 	case h.Mode == "" && h.Until == "":
@@ -144,16 +144,16 @@ func (h Headers) Parse(now time.Time) (r Retention, hold Hold, err error) {
 		if h.Until == "" {
 			missing = headerUntil
 		}
-		return r, false, kind.About(kind.New(kind.InvalidArgument, "x-amz-object-lock-retain-until-date and x-amz-object-lock-mode must both be supplied"), "ArgumentName", missing)
-	case !Mode(h.Mode).known():
-		return r, false, wrongArgument(headerMode, h.Mode, "Unknown wormMode directive.")
+		return r, false, kind.WithDetails(kind.New(kind.InvalidArgument, "x-amz-object-lock-retain-until-date and x-amz-object-lock-mode must both be supplied"), "ArgumentName", missing)
+	case !Mode(h.Mode).isValid():
+		return r, false, invalidArgumentError(headerMode, h.Mode, "Unknown wormMode directive.")
 	}
 	until, ok := parseTime(h.Until)
 	if !ok {
-		return r, false, wrongArgument(headerUntil, h.Until, "The retain until date must be provided in ISO 8601 format")
+		return r, false, invalidArgumentError(headerUntil, h.Until, "The retain until date must be provided in ISO 8601 format")
 	}
 	r = Retention{Mode(h.Mode), until}
-	if err := r.inFuture(now, headerUntil); err != nil {
+	if err := r.checkInFuture(now, headerUntil); err != nil {
 		return Retention{}, false, err
 	}
 	return r, hold, nil

@@ -15,7 +15,7 @@ func CheckBucket(enabled bool) error {
 }
 
 // CheckCanEnable returns an error unless versioning is enabled, which object lock requires.
-func CheckEnable(v versioning.State) error {
+func CheckCanEnable(v versioning.State) error {
 	if v != versioning.Enabled {
 		return kind.New(kind.InvalidBucketState, "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration")
 	}

@@ -22,21 +22,21 @@ const (
 )
 
 // KeyFormat determines the part of a log object's key that follows the prefix.
-type Names string
+type KeyFormat string
 
 // Key formats. Partitioned keys start with the account, region, bucket and date.
 const (
-	Unsaid   Names = "" // not specified in the document; same as SimplePrefix
-	Simple   Names = "Simple"
-	Delivery Names = "DeliveryTime" // partitioned by the date the log object is written
-	Event    Names = "EventTime"    // partitioned by the date of the logged requests
+	KeyFormatUnset KeyFormat = "" // not specified in the document; same as SimplePrefix
+	SimplePrefix   KeyFormat = "Simple"
+	DeliveryTime   KeyFormat = "DeliveryTime" // partitioned by the date the log object is written
+	EventTime      KeyFormat = "EventTime"    // partitioned by the date of the logged requests
 )
 
 // Config specifies where a bucket's access logs are delivered. Logging is disabled if Bucket is
 // empty.
 type Config struct {
 	Bucket, Prefix string
-	Names          Names
+	Names          KeyFormat
 	Grants         []acl.Grant // additional grants on log objects, if ACLs are enabled
 }
 
@@ -55,7 +55,7 @@ func Parse(doc string) (*Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Config{Bucket: f.Word("TargetBucket"), Prefix: f.Text("TargetPrefix")}
+	c := &Config{Bucket: f.TrimmedText("TargetBucket"), Prefix: f.Text("TargetPrefix")}
 	switch {
 	case c.Bucket == "":
 		return nil, xmlio.Invalid("TargetBucket must not be empty")
@@ -68,7 +68,7 @@ func Parse(doc string) (*Config, error) {
 		}
 	}
 	if f.Has("TargetObjectKeyFormat") {
-		c.Names, err = parseNames(f["TargetObjectKeyFormat"][0])
+		c.Names, err = parseKeyFormat(f["TargetObjectKeyFormat"][0])
 	}
 	return c, err
 }
@@ -94,7 +94,7 @@ func parseGrants(e xmlio.Element) (grants []acl.Grant, err error) {
 	return grants, nil
 }
 
-func parseNames(e xmlio.Element) (Names, error) {
+func parseKeyFormat(e xmlio.Element) (KeyFormat, error) {
 	f, err := e.Fields("SimplePrefix/?", "PartitionedPrefix/?")
 	if err != nil {
 		return "", err
@@ -104,13 +104,13 @@ func parseNames(e xmlio.Element) (Names, error) {
 	}
 	if f.Has("SimplePrefix") {
 		_, err = f["SimplePrefix"][0].Fields()
-		return Simple, err
+		return SimplePrefix, err
 	}
 	if f, err = f["PartitionedPrefix"][0].Fields("PartitionDateSource?"); err != nil || !f.Has("PartitionDateSource") {
-		return Event, err
+		return EventTime, err
 	}
-	source, err := f.OneOf("PartitionDateSource", string(Event), string(Delivery))
-	return Names(source), err
+	source, err := f.OneOf("PartitionDateSource", string(EventTime), string(DeliveryTime))
+	return KeyFormat(source), err
 }
 
 // WriteXML writes the BucketLoggingStatus document to x.
@@ -126,9 +126,9 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 			}
 			x.Close("TargetGrants")
 		}
-		if c.Names != Unsaid {
+		if c.Names != KeyFormatUnset {
 			x.Open("TargetObjectKeyFormat")
-			if c.Names == Simple {
+			if c.Names == SimplePrefix {
 				x.Elem("SimplePrefix", "")
 			} else {
 				x.Open("PartitionedPrefix")

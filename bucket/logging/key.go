@@ -7,14 +7,14 @@ type Source struct{ Account, Region, Bucket string }
 
 // Key returns the key of a log object that holds requests from the given day. unique distinguishes
 // objects with the same timestamp.
-func (c *Config) Key(of Source, day, delivered time.Time, unique string) string {
+func (c *Config) Key(source Source, day, delivered time.Time, unique string) string {
 	at := delivered.UTC()
-	if c.Names == Event {
+	if c.Names == EventTime {
 		at = day.UTC().Truncate(24 * time.Hour)
 	}
 	name := at.Format("2006-01-02-15-04-05-") + unique
-	if c.Names == Event || c.Names == Delivery {
-		name = of.Account + "/" + of.Region + "/" + of.Bucket + at.Format("/2006/01/02/") + name
+	if c.Names == EventTime || c.Names == DeliveryTime {
+		name = source.Account + "/" + source.Region + "/" + source.Bucket + at.Format("/2006/01/02/") + name
 	}
 	return c.Prefix + name
 }

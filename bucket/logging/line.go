@@ -11,44 +11,44 @@ import (
 )
 
 // Unknown marks a numeric field that is unknown or does not apply to the request.
-const None = -1
+const Unknown = -1
 
 // Record holds the fields of one access log line. Strings may come from clients, so they are
 // escaped: no value can add a line or change the number of fields.
 type Record struct {
-	Owner, Bucket string // Owner is a canonical ID
-	Time          time.Time
-	RemoteIP      string
-	Requester     string // canonical account ID or ARN; empty for anonymous requests
-	RequestID     string
-	Operation     string
-	Key           string
-	Method, URI   string // as received; secrets in URI are redacted in the log
-	Protocol      string
-	Status        int
-	Error         string // S3 error code
-	Sent, Size    int64  // response size and object size in bytes
-	Total, Turn   int64  // total time, and time from end of request to start of response, in milliseconds
-	Referer       string
-	UserAgent     string
-	VersionID     string
-	HostID        string
-	Signature     string // SigV2 or SigV4
-	Authorised    string // AuthHeader or QueryString
-	Host          string
-	TLS           *tls.ConnectionState
-	ByACL         bool // the request was allowed by an ACL, not by a policy
+	Owner, Bucket     string // Owner is a canonical ID
+	Time              time.Time
+	RemoteIP          string
+	Requester         string // canonical account ID or ARN; empty for anonymous requests
+	RequestID         string
+	Operation         string
+	Key               string
+	Method, URI       string // as received; secrets in URI are redacted in the log
+	Protocol          string
+	Status            int
+	Error             string // S3 error code
+	Sent, Size        int64  // response size and object size in bytes
+	Total, TurnAround int64  // total time, and time from end of request to start of response, in milliseconds
+	Referer           string
+	UserAgent         string
+	VersionID         string
+	HostID            string
+	Signature         string // SigV2 or SigV4
+	AuthType          string // AuthHeader or QueryString
+	Host              string
+	TLS               *tls.ConnectionState
+	ByACL             bool // the request was allowed by an ACL, not by a policy
 }
 
 // Append appends the log line to b. The access point and source region fields are always "-".
 func (r *Record) Append(b []byte) []byte {
-	b = word(b, r.Owner)
-	b = word(b, r.Bucket)
+	b = appendField(b, r.Owner)
+	b = appendField(b, r.Bucket)
 	b = r.Time.UTC().AppendFormat(b, "[02/Jan/2006:15:04:05 +0000] ")
-	b = word(b, r.RemoteIP)
-	b = word(b, r.Requester)
-	b = word(b, r.RequestID)
-	b = word(b, r.Operation)
+	b = appendField(b, r.RemoteIP)
+	b = appendField(b, r.Requester)
+	b = appendField(b, r.RequestID)
+	b = appendField(b, r.Operation)
 	switch r.Key {
 	case "":
 		b = append(b, "- "...)
@@ -60,28 +60,28 @@ func (r *Record) Append(b []byte) []byte {
 	if r.URI == "" {
 		b = append(b, "- "...)
 	} else {
-		b = phrase(b, r.Method+" "+strings.ReplaceAll(redact.Text(r.URI), " ", "%20")+" "+r.Protocol)
+		b = appendQuoted(b, r.Method+" "+strings.ReplaceAll(redact.Text(r.URI), " ", "%20")+" "+r.Protocol)
 	}
-	b = number(b, int64(r.Status))
-	b = word(b, r.Error)
+	b = appendNumber(b, int64(r.Status))
+	b = appendField(b, r.Error)
 	if r.Sent == 0 {
 		b = append(b, "- "...)
 	} else {
-		b = number(b, r.Sent)
+		b = appendNumber(b, r.Sent)
 	}
-	b = number(b, r.Size)
-	b = number(b, r.Total)
-	b = number(b, r.Turn)
+	b = appendNumber(b, r.Size)
+	b = appendNumber(b, r.Total)
+	b = appendNumber(b, r.TurnAround)
 	page, _, _ := strings.Cut(r.Referer, "?") // the query string may contain secrets
-	b = phrase(b, redact.Text(page))
-	b = phrase(b, redact.Text(r.UserAgent))
-	b = word(b, r.VersionID)
-	b = word(b, r.HostID)
-	b = word(b, r.Signature)
-	b = word(b, cipher(r.TLS))
-	b = word(b, r.Authorised)
-	b = word(b, r.Host)
-	b = word(b, version(r.TLS))
+	b = appendQuoted(b, redact.Text(page))
+	b = appendQuoted(b, redact.Text(r.UserAgent))
+	b = appendField(b, r.VersionID)
+	b = appendField(b, r.HostID)
+	b = appendField(b, r.Signature)
+	b = appendField(b, cipherSuiteName(r.TLS))
+	b = appendField(b, r.AuthType)
+	b = appendField(b, r.Host)
+	b = appendField(b, tlsVersionName(r.TLS))
 	b = append(b, "- "...)
 	if r.ByACL {
 		b = append(b, "Yes "...)
@@ -91,7 +91,7 @@ func (r *Record) Append(b []byte) []byte {
 	return append(b, "-\n"...)
 }
 
-func number(b []byte, n int64) []byte {
+func appendNumber(b []byte, n int64) []byte {
 	if n < 0 {
 		return append(b, "- "...)
 	}
@@ -99,28 +99,28 @@ func number(b []byte, n int64) []byte {
 }
 
 // appendField appends an unquoted field.
-func word(b []byte, s string) []byte {
+func appendField(b []byte, s string) []byte {
 	if s == "" {
 		return append(b, "- "...)
 	}
-	return append(clean(b, redact.Text(s), true), ' ')
+	return append(appendEscaped(b, redact.Text(s), true), ' ')
 }
 
 // appendQuoted appends a quoted field.
-func phrase(b []byte, s string) []byte {
+func appendQuoted(b []byte, s string) []byte {
 	if s == "" {
 		s = "-"
 	}
 	b = append(b, '"')
-	return append(clean(b, s, false), `" `...)
+	return append(appendEscaped(b, s, false), `" `...)
 }
 
 // appendEscaped appends s, percent-encoding characters that would end the field or line.
 // Backslashes are also encoded, because some parsers treat \" as an escape sequence.
-func clean(b []byte, s string, spaces bool) []byte {
+func appendEscaped(b []byte, s string, escapeSpaces bool) []byte {
 	const hex = "0123456789ABCDEF"
 	for i := range len(s) {
-		if c := s[i]; c < ' ' || c >= 0x7f || c == '"' || c == '\\' || spaces && c == ' ' {
+		if c := s[i]; c < ' ' || c >= 0x7f || c == '"' || c == '\\' || escapeSpaces && c == ' ' {
 			b = append(b, '%', hex[c>>4], hex[c&15])
 		} else {
 			b = append(b, c)
@@ -130,7 +130,7 @@ func clean(b []byte, s string, spaces bool) []byte {
 }
 
 // cipherSuiteName returns the OpenSSL name of the cipher suite, as AWS logs it.
-func cipher(t *tls.ConnectionState) string {
+func cipherSuiteName(t *tls.ConnectionState) string {
 	if t == nil {
 		return ""
 	}
@@ -141,7 +141,7 @@ func cipher(t *tls.ConnectionState) string {
 	return strings.NewReplacer("TLS_", "", "_WITH_", "-", "AES_", "AES", "POLY1305_SHA256", "POLY1305", "_CBC", "", "_", "-").Replace(name)
 }
 
-func version(t *tls.ConnectionState) string {
+func tlsVersionName(t *tls.ConnectionState) string {
 	if t == nil {
 		return ""
 	}

@@ -45,10 +45,10 @@ const (
 )
 
 // elementNames holds the XML element names and the ARN service for a Kind.
-type element struct{ config, arn, service string }
+type elementNames struct{ config, arn, service string }
 
-func (k Kind) element() element {
-	return [...]element{
+func (k Kind) elementNames() elementNames {
+	return [...]elementNames{
 		{"TopicConfiguration", "Topic", "sns"}, {"QueueConfiguration", "Queue", "sqs"}, {"CloudFunctionConfiguration", "CloudFunction", "lambda"},
 	}[k]
 }
@@ -62,7 +62,7 @@ type Filter struct {
 
 // valueVariants returns the filter value and, if different, its URL-decoded form. AWS expects
 // special characters to be URL-encoded, while other servers take them literally.
-func (f *Filter) spellings() []string {
+func (f *Filter) valueVariants() []string {
 	if plain, err := url.QueryUnescape(f.Value); err == nil && plain != f.Value {
 		return []string{f.Value, plain}
 	}
@@ -70,7 +70,7 @@ func (f *Filter) spellings() []string {
 }
 
 func (f *Filter) matches(key string) bool {
-	return slices.ContainsFunc(f.spellings(), func(text string) bool {
+	return slices.ContainsFunc(f.valueVariants(), func(text string) bool {
 		if f.Suffix {
 			return strings.HasSuffix(key, text)
 		}
@@ -86,7 +86,7 @@ func (c *Config) Match(event, key string) *Rule {
 	}
 	for i := range c.Rules {
 		r := &c.Rules[i]
-		if r.wants(event) && !slices.ContainsFunc(r.Filters, func(f Filter) bool { return !f.matches(key) }) {
+		if r.matchesEvent(event) && !slices.ContainsFunc(r.Filters, func(f Filter) bool { return !f.matches(key) }) {
 			return r
 		}
 	}
@@ -94,9 +94,9 @@ func (c *Config) Match(event, key string) *Rule {
 }
 
 // matchesEvent reports whether the rule subscribes to event.
-func (r *Rule) wants(event string) bool {
+func (r *Rule) matchesEvent(event string) bool {
 	return slices.ContainsFunc(r.Events, func(pattern string) bool {
-		pattern = strings.TrimPrefix(pattern, service)
+		pattern = strings.TrimPrefix(pattern, eventPrefix)
 		if family, all := strings.CutSuffix(pattern, "*"); all {
 			return strings.HasPrefix(event, family)
 		}
@@ -119,7 +119,7 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 
 // WriteXML writes the rule's XML element to x.
 func (r *Rule) WriteXML(x *xmlio.Writer) {
-	names := r.Kind.element()
+	names := r.Kind.elementNames()
 	x.Open(names.config)
 	x.Elem("Id", r.ID)
 	x.Elem(names.arn, r.ARN)

@@ -6,7 +6,7 @@ import (
 )
 
 // eventPrefix is the prefix of event names in a configuration document. Emitted events omit it.
-const service = "s3:"
+const eventPrefix = "s3:"
 
 // Event names, without the "s3:" prefix.
 const (
@@ -29,14 +29,14 @@ const (
 )
 
 // supportedEvents lists all events that a rule can subscribe to.
-var known = []string{
+var supportedEvents = []string{
 	ObjectCreatedPut, ObjectCreatedPost, ObjectCreatedCopy, ObjectCreatedMultipart, ObjectRemovedDelete, ObjectRemovedMarker,
 	ObjectTaggingPut, ObjectTaggingDelete, ObjectACLPut, LifecycleExpired, LifecycleMarker, ReplicationCompleted, ReplicationFailed,
 	ObjectAccessedGet, ObjectAccessedHead, ObjectAccessedAttributes,
 }
 
 // unsupportedEvents maps the name prefixes of AWS events that Holdfast never emits to the reason.
-var meaningless = map[string]string{
+var unsupportedEvents = map[string]string{
 	"ReducedRedundancyLostObject": "no storage class has reduced redundancy",
 	"ObjectRestore:":              "there are no archive storage classes",
 	"LifecycleTransition":         "objects never change storage class",
@@ -47,22 +47,22 @@ var meaningless = map[string]string{
 
 // parseWildcard returns the event name prefix that a pattern such as "ObjectCreated:*" matches. ok
 // is false if pattern is not a valid S3 wildcard.
-func wildcard(pattern string) (family string, ok bool) {
+func parseWildcard(pattern string) (family string, ok bool) {
 	family, all := strings.CutSuffix(pattern, "*")
-	return family, all && strings.HasSuffix(family, ":") && family != service
+	return family, all && strings.HasSuffix(family, ":") && family != eventPrefix
 }
 
 // expandEvent returns the events that an event name or wildcard in a document matches. The result
 // is empty for an unknown name.
-func expand(name string) []string {
-	event, ok := strings.CutPrefix(name, service)
+func expandEvent(name string) []string {
+	event, ok := strings.CutPrefix(name, eventPrefix)
 	if !ok {
 		return nil
 	}
-	if family, ok := wildcard(event); ok {
-		return slices.DeleteFunc(slices.Clone(known), func(e string) bool { return !strings.HasPrefix(e, family) })
+	if family, ok := parseWildcard(event); ok {
+		return slices.DeleteFunc(slices.Clone(supportedEvents), func(e string) bool { return !strings.HasPrefix(e, family) })
 	}
-	if slices.Contains(known, event) {
+	if slices.Contains(supportedEvents, event) {
 		return []string{event}
 	}
 	return nil
@@ -70,10 +70,10 @@ func expand(name string) []string {
 
 // unsupportedReason returns the reason why an AWS event is not supported, or "" if name is not such
 // an event.
-func whyNever(name string) string {
-	for begin, why := range meaningless {
-		if strings.HasPrefix(name, service+begin) {
-			return why
+func unsupportedReason(name string) string {
+	for prefix, reason := range unsupportedEvents {
+		if strings.HasPrefix(name, eventPrefix+prefix) {
+			return reason
 		}
 	}
 	return ""

@@ -16,7 +16,7 @@ func config(rules string) string {
 
 // queueRule returns a QueueConfiguration for the space-separated events, with filters such as
 // "prefix=a".
-func queue(events string, filters ...string) string {
+func queueRule(events string, filters ...string) string {
 	var b strings.Builder
 	b.WriteString("<QueueConfiguration>" + hook)
 	for _, e := range strings.Fields(events) {
@@ -40,11 +40,11 @@ func mustParse(t *testing.T, doc string) *Config {
 	return c
 }
 
-func TestMatchFollowsEventsAndFilters(t *testing.T) {
+func TestMatchByEventAndFilter(t *testing.T) {
 	c := mustParse(t, config(
-		queue("s3:ObjectCreated:* s3:ObjectRemoved:Delete", "prefix=photos/", "suffix=.jpg")+
-			queue("s3:ObjectCreated:Put", "Prefix=docs/")+
-			queue("s3:ObjectTagging:*", "prefix=two+words/", "suffix=%C3%A9")))
+		queueRule("s3:ObjectCreated:* s3:ObjectRemoved:Delete", "prefix=photos/", "suffix=.jpg")+
+			queueRule("s3:ObjectCreated:Put", "Prefix=docs/")+
+			queueRule("s3:ObjectTagging:*", "prefix=two+words/", "suffix=%C3%A9")))
 	for _, row := range []struct {
 		event, key string
 		want       int // rule index, or -1 for no match
@@ -71,7 +71,7 @@ func TestMatchFollowsEventsAndFilters(t *testing.T) {
 	}
 }
 
-func TestTargetsAreFoundInARNs(t *testing.T) {
+func TestParseTargetARN(t *testing.T) {
 	for _, row := range []struct{ arn, service, want string }{
 		{"arn:aws:sqs:eu-west-1:123456789012:hook", "sqs", "hook"},
 		{"arn:aws:sqs:::hook_2", "sqs", "hook_2"},
@@ -87,35 +87,35 @@ func TestTargetsAreFoundInARNs(t *testing.T) {
 		{"hook", "sqs", ""},
 		{"", "sqs", ""},
 	} {
-		if got, ok := targetOf(row.arn, row.service); ok != (row.want != "") || ok && got != row.want {
+		if got, ok := parseTargetARN(row.arn, row.service); ok != (row.want != "") || ok && got != row.want {
 			t.Errorf("%s: %q, %v; want %q", row.arn, got, ok, row.want)
 		}
 	}
 }
 
-func TestWrongConfigurationsAreRefusedByName(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	for _, row := range []struct {
 		doc  string
 		kind kind.Kind
 		says string
 	}{
-		{config("<EventBridgeConfiguration/>"), kind.Unbuilt, "EventBridge"},
-		{config(queue("s3:ObjectRestore:Completed")), kind.Unbuilt, "s3:ObjectRestore:Completed"},
-		{config(queue("s3:ReducedRedundancyLostObject")), kind.Unbuilt, "s3:ReducedRedundancyLostObject"},
-		{config(queue("s3:ObjectCreated:Put ObjectCreated:Put")), kind.InvalidArgument, msgEvent},
-		{config(queue("s3:*")), kind.InvalidArgument, msgEvent},
-		{config(queue("s3:Object*")), kind.InvalidArgument, msgEvent},
-		{config(queue("")), kind.MalformedXML, "no Event"},
+		{config("<EventBridgeConfiguration/>"), kind.NotImplemented, "EventBridge"},
+		{config(queueRule("s3:ObjectRestore:Completed")), kind.NotImplemented, "s3:ObjectRestore:Completed"},
+		{config(queueRule("s3:ReducedRedundancyLostObject")), kind.NotImplemented, "s3:ReducedRedundancyLostObject"},
+		{config(queueRule("s3:ObjectCreated:Put ObjectCreated:Put")), kind.InvalidArgument, msgEvent},
+		{config(queueRule("s3:*")), kind.InvalidArgument, msgEvent},
+		{config(queueRule("s3:Object*")), kind.InvalidArgument, msgEvent},
+		{config(queueRule("")), kind.MalformedXML, "no Event"},
 		{config("<QueueConfiguration><Event>s3:ObjectCreated:*</Event></QueueConfiguration>"), kind.MalformedXML, "no Queue"},
 		{config("<QueueConfiguration><Queue>x</Queue><Event>s3:ObjectCreated:*</Event></QueueConfiguration>"), kind.InvalidArgument, msgNoARN},
 		{config("<QueueConfiguration><Queue>arn:aws:sns:us-east-1:1:x</Queue><Event>s3:ObjectCreated:*</Event></QueueConfiguration>"), kind.InvalidArgument, msgARN},
-		{config(queue("s3:ObjectCreated:*", "infix=a")), kind.InvalidArgument, "either prefix or suffix"},
-		{config(queue("s3:ObjectCreated:*", "prefix=a", "Prefix=b")), kind.InvalidArgument, "more than one prefix"},
-		{config(queue("s3:ObjectCreated:*", "suffix="+strings.Repeat("a", 1025))), kind.InvalidArgument, "1024 bytes"},
-		{config(queue("s3:ObjectCreated:*") + queue("s3:ObjectCreated:Put")), kind.InvalidArgument, msgOverlap},
-		{config(queue("s3:ObjectCreated:*", "prefix=a") + queue("s3:ObjectCreated:Put", "prefix=ab", "suffix=c")), kind.InvalidArgument, msgOverlap},
+		{config(queueRule("s3:ObjectCreated:*", "infix=a")), kind.InvalidArgument, "either prefix or suffix"},
+		{config(queueRule("s3:ObjectCreated:*", "prefix=a", "Prefix=b")), kind.InvalidArgument, "more than one prefix"},
+		{config(queueRule("s3:ObjectCreated:*", "suffix="+strings.Repeat("a", 1025))), kind.InvalidArgument, "1024 bytes"},
+		{config(queueRule("s3:ObjectCreated:*") + queueRule("s3:ObjectCreated:Put")), kind.InvalidArgument, msgOverlap},
+		{config(queueRule("s3:ObjectCreated:*", "prefix=a") + queueRule("s3:ObjectCreated:Put", "prefix=ab", "suffix=c")), kind.InvalidArgument, msgOverlap},
 		{config(strings.Repeat("<QueueConfiguration><Id>one</Id>"+hook+"<Event>s3:ObjectCreated:*</Event></QueueConfiguration>", 2)), kind.InvalidArgument, "IDs must be unique"},
-		{config(strings.Repeat(queue("s3:ObjectCreated:*"), MaxRules+1)), kind.InvalidArgument, "at most 100"},
+		{config(strings.Repeat(queueRule("s3:ObjectCreated:*"), MaxRules+1)), kind.InvalidArgument, "at most 100"},
 	} {
 		if _, err := Parse(row.doc); !kind.Is(err, row.kind) || !strings.Contains(err.Error(), row.says) {
 			t.Errorf("%.200s: %v, want %q", row.doc, err, row.says)
@@ -123,27 +123,27 @@ func TestWrongConfigurationsAreRefusedByName(t *testing.T) {
 	}
 }
 
-func TestRulesApartDoNotOverlap(t *testing.T) {
-	mustParse(t, config(queue("s3:ObjectCreated:*", "prefix=a")+queue("s3:ObjectCreated:*", "prefix=b")+queue("s3:ObjectRemoved:*")))
-	mustParse(t, config(queue("s3:ObjectCreated:*", "suffix=.jpg")+queue("s3:ObjectCreated:*", "suffix=.png")))
+func TestParseAcceptsDisjointRules(t *testing.T) {
+	mustParse(t, config(queueRule("s3:ObjectCreated:*", "prefix=a")+queueRule("s3:ObjectCreated:*", "prefix=b")+queueRule("s3:ObjectRemoved:*")))
+	mustParse(t, config(queueRule("s3:ObjectCreated:*", "suffix=.jpg")+queueRule("s3:ObjectCreated:*", "suffix=.png")))
 }
 
 // FuzzConfig checks that a document has one canonical form, and that no event matches two rules.
 func FuzzConfig(f *testing.F) {
-	f.Add(config(queue("s3:ObjectCreated:*", "prefix=a")+queue("s3:ObjectCreated:*", "prefix=b%2B", "suffix=+")), "b+ ")
-	f.Add(config("<TopicConfiguration><Id>x</Id><Topic>arn:aws:sns:::t</Topic><Event>s3:ObjectRemoved:*</Event></TopicConfiguration>"+queue("s3:ObjectAcl:Put")), "a")
+	f.Add(config(queueRule("s3:ObjectCreated:*", "prefix=a")+queueRule("s3:ObjectCreated:*", "prefix=b%2B", "suffix=+")), "b+ ")
+	f.Add(config("<TopicConfiguration><Id>x</Id><Topic>arn:aws:sns:::t</Topic><Event>s3:ObjectRemoved:*</Event></TopicConfiguration>"+queueRule("s3:ObjectAcl:Put")), "a")
 	f.Add(config(""), "")
 	f.Fuzz(func(t *testing.T, doc, key string) {
 		c, err := Parse(doc)
 		if err != nil {
 			return
 		}
-		text := xmlio.Document(c)
+		text := xmlio.Marshal(c)
 		again, err := Parse(text)
-		if err != nil || xmlio.Document(again) != text {
+		if err != nil || xmlio.Marshal(again) != text {
 			t.Fatalf("%q became %v, %v", text, again, err)
 		}
-		for _, event := range known {
+		for _, event := range supportedEvents {
 			first := c.Match(event, key)
 			for i := range c.Rules {
 				one := Config{Rules: c.Rules[i : i+1]}

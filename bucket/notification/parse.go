@@ -36,13 +36,13 @@ func Parse(doc string) (*Config, error) {
 		return nil, err
 	}
 	if f.Has("EventBridgeConfiguration") {
-		return nil, kind.New(kind.Unbuilt, "EventBridgeConfiguration is not supported. Specify a target in a QueueConfiguration instead.")
+		return nil, kind.New(kind.NotImplemented, "EventBridgeConfiguration is not supported. Specify a target in a QueueConfiguration instead.")
 	}
 	c := &Config{}
 	for k := Topic; k <= Function; k++ {
-		for _, e := range f[k.element().config] {
+		for _, e := range f[k.elementNames().config] {
 			if len(c.Rules) == MaxRules {
-				return nil, invalid("A bucket can have at most %d notification configurations.", MaxRules)
+				return nil, invalidArgumentError("A bucket can have at most %d notification configurations.", MaxRules)
 			}
 			r, err := parseRule(e, k)
 			if err != nil {
@@ -54,16 +54,16 @@ func Parse(doc string) (*Config, error) {
 	return c, c.validate()
 }
 
-func invalid(format string, args ...any) error {
+func invalidArgumentError(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, format, args...)
 }
 
-func about(name, value, format string, args ...any) error {
-	return kind.About(invalid(format, args...), "ArgumentName", name, "ArgumentValue", value)
+func argumentDetailError(name, value, format string, args ...any) error {
+	return kind.WithDetails(invalidArgumentError(format, args...), "ArgumentName", name, "ArgumentValue", value)
 }
 
 func parseRule(e xmlio.Element, k Kind) (r Rule, err error) {
-	names := k.element()
+	names := k.elementNames()
 	list := []string{"Id?", names.arn, "Event+", "Filter/?"}
 	if k == Function {
 		list = append(list, "InvocationRole?") // from an older S3 API version; ignored
@@ -72,24 +72,24 @@ func parseRule(e xmlio.Element, k Kind) (r Rule, err error) {
 	if err != nil {
 		return r, err
 	}
-	r = Rule{ID: f.Text("Id"), Kind: k, ARN: f.Word(names.arn)}
+	r = Rule{ID: f.Text("Id"), Kind: k, ARN: f.TrimmedText(names.arn)}
 	if utf8.RuneCountInString(r.ID) > maxID {
-		return r, invalid("The maximum value for ID is %d characters", maxID)
+		return r, invalidArgumentError("The maximum value for ID is %d characters", maxID)
 	}
 	if strings.Count(r.ARN, ":") < 5 || !strings.HasPrefix(r.ARN, "arn:") {
-		return r, about(names.arn, r.ARN, "%s", msgNoARN)
+		return r, argumentDetailError(names.arn, r.ARN, "%s", msgNoARN)
 	}
 	var ok bool
-	if r.Target, ok = targetOf(r.ARN, names.service); !ok {
-		return r, about(names.arn, r.ARN, "%s", msgARN)
+	if r.Target, ok = parseTargetARN(r.ARN, names.service); !ok {
+		return r, argumentDetailError(names.arn, r.ARN, "%s", msgARN)
 	}
 	for _, e := range f["Event"] {
-		name := e.Word()
-		if len(expand(name)) == 0 {
-			if why := whyNever(name); why != "" {
-				return r, kind.New(kind.Unbuilt, "The event %s is not supported: %s.", name, why)
+		name := e.TrimmedText()
+		if len(expandEvent(name)) == 0 {
+			if reason := unsupportedReason(name); reason != "" {
+				return r, kind.New(kind.NotImplemented, "The event %s is not supported: %s.", name, reason)
 			}
-			return r, about("Event", name, "%s", msgEvent)
+			return r, argumentDetailError("Event", name, "%s", msgEvent)
 		}
 		if !slices.Contains(r.Events, name) {
 			r.Events = append(r.Events, name)
@@ -105,7 +105,7 @@ func parseRule(e xmlio.Element, k Kind) (r Rule, err error) {
 
 // parseTargetARN extracts the target name from arn:aws:sqs:REGION:ACCOUNT:NAME or from MinIO's
 // arn:minio:sqs:REGION:NAME:KIND.
-func targetOf(arn, service string) (name string, ok bool) {
+func parseTargetARN(arn, service string) (name string, ok bool) {
 	if len(arn) > maxARN {
 		return "", false
 	}
@@ -123,19 +123,19 @@ func targetOf(arn, service string) (name string, ok bool) {
 	case service != "lambda" && len(part) == 6:
 		name = part[5]
 	}
-	return name, ValidTarget(name)
+	return name, IsValidTargetName(name)
 }
 
 // Region returns the region in the rule's ARN, which may be empty.
 func (r *Rule) Region() string { return strings.Split(r.ARN, ":")[3] }
 
 // maxTargetName is the maximum length of a target name, the same as for an SQS queue.
-const maxTarget = 80
+const maxTargetName = 80
 
 // IsValidTargetName reports whether name is a valid target name. Target names must be usable in an
 // ARN.
-func ValidTarget(name string) bool {
-	return name != "" && len(name) <= maxTarget && !strings.ContainsFunc(name, func(r rune) bool {
+func IsValidTargetName(name string) bool {
+	return name != "" && len(name) <= maxTargetName && !strings.ContainsFunc(name, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' && r != '_'
 	})
 }
@@ -155,19 +155,19 @@ func parseFilter(e xmlio.Element) (filters []Filter, err error) {
 			if err != nil {
 				return nil, err
 			}
-			one := Filter{Name: f.Word("Name"), Value: f.Text("Value")}
+			one := Filter{Name: f.TrimmedText("Name"), Value: f.Text("Value")}
 			switch strings.ToLower(one.Name) {
 			case "prefix":
 			case "suffix":
 				one.Suffix = true
 			default:
-				return nil, about("FilterRule.Name", one.Name, "filter rule name must be either prefix or suffix")
+				return nil, argumentDetailError("FilterRule.Name", one.Name, "filter rule name must be either prefix or suffix")
 			}
 			if slices.ContainsFunc(filters, func(other Filter) bool { return other.Suffix == one.Suffix }) {
-				return nil, about("FilterRule.Name", one.Name, "Cannot specify more than one %s rule in a filter.", strings.ToLower(one.Name))
+				return nil, argumentDetailError("FilterRule.Name", one.Name, "Cannot specify more than one %s rule in a filter.", strings.ToLower(one.Name))
 			}
 			if len(one.Value) > maxValue {
-				return nil, about("FilterRule.Value", one.Value, "Size of filter rule value cannot exceed %d bytes in UTF-8 representation", maxValue)
+				return nil, argumentDetailError("FilterRule.Value", one.Value, "Size of filter rule value cannot exceed %d bytes in UTF-8 representation", maxValue)
 			}
 			filters = append(filters, one)
 		}
@@ -181,12 +181,12 @@ func (c *Config) validate() error {
 	for i := range c.Rules {
 		r := &c.Rules[i]
 		if r.ID != "" && ids[r.ID] {
-			return about("Id", r.ID, "Same ID used for multiple configurations. IDs must be unique")
+			return argumentDetailError("Id", r.ID, "Same ID used for multiple configurations. IDs must be unique")
 		}
 		ids[r.ID] = true
 		for j := range c.Rules[:i] {
 			if r.overlaps(&c.Rules[j]) {
-				return invalid("%s", msgOverlap)
+				return invalidArgumentError("%s", msgOverlap)
 			}
 		}
 	}
@@ -200,23 +200,23 @@ func (c *Config) validate() error {
 
 // overlaps reports whether a single event could match both rules.
 func (r *Rule) overlaps(other *Rule) bool {
-	shared := slices.ContainsFunc(known, func(event string) bool { return r.wants(event) && other.wants(event) })
-	return shared && meet(r.values(false), other.values(false), strings.HasPrefix) && meet(r.values(true), other.values(true), strings.HasSuffix)
+	shared := slices.ContainsFunc(supportedEvents, func(event string) bool { return r.matchesEvent(event) && other.matchesEvent(event) })
+	return shared && anyOverlap(r.filterValues(false), other.filterValues(false), strings.HasPrefix) && anyOverlap(r.filterValues(true), other.filterValues(true), strings.HasSuffix)
 }
 
 // filterValues returns the variants of the rule's prefix filter or, if suffix is true, its suffix
 // filter.
-func (r *Rule) values(suffix bool) []string {
+func (r *Rule) filterValues(suffix bool) []string {
 	for i := range r.Filters {
 		if r.Filters[i].Suffix == suffix {
-			return r.Filters[i].spellings()
+			return r.Filters[i].valueVariants()
 		}
 	}
 	return []string{""}
 }
 
-func meet(a, b []string, has func(string, string) bool) bool {
+func anyOverlap(a, b []string, hasAffix func(string, string) bool) bool {
 	return slices.ContainsFunc(a, func(x string) bool {
-		return slices.ContainsFunc(b, func(y string) bool { return has(x, y) || has(y, x) })
+		return slices.ContainsFunc(b, func(y string) bool { return hasAffix(x, y) || hasAffix(y, x) })
 	})
 }

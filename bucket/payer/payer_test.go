@@ -11,7 +11,7 @@ func document(inside string) string {
 	return "<RequestPaymentConfiguration>" + inside + "</RequestPaymentConfiguration>"
 }
 
-func TestDocuments(t *testing.T) {
+func TestParseAndWriteXML(t *testing.T) {
 	for in, want := range map[string]Payer{
 		document("<Payer>BucketOwner</Payer>"): BucketOwner, document("<Payer>Requester</Payer>"): Requester,
 		document("<Payer>requester</Payer>"): "", document("<Payer/>"): "", document(""): "", document("<Payer>Requester</Payer><Payer>Requester</Payer>"): "", "<Payer/>": "", "": "",
@@ -22,7 +22,7 @@ func TestDocuments(t *testing.T) {
 		}
 	}
 	const want = `<?xml version="1.0" encoding="UTF-8"?>` + "\n" + `<RequestPaymentConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Payer>BucketOwner</Payer></RequestPaymentConfiguration>`
-	if got := xmlio.Document(Payer("")); got != want {
+	if got := xmlio.Marshal(Payer("")); got != want {
 		t.Error(got)
 	}
 }
@@ -31,7 +31,7 @@ func FuzzPayer(f *testing.F) {
 	f.Add(document("<Payer>Requester</Payer>"))
 	f.Fuzz(func(t *testing.T, in string) {
 		if p, err := Parse(in); err == nil {
-			if again, err := Parse(xmlio.Document(p)); err != nil || again != p {
+			if again, err := Parse(xmlio.Marshal(p)); err != nil || again != p {
 				t.Fatalf("%q became %q, %v", p, again, err)
 			}
 		}

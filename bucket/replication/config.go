@@ -20,9 +20,9 @@ type Switch string
 
 // Values of a Status element.
 const (
-	Unsaid Switch = ""
-	On     Switch = "Enabled"
-	Off    Switch = "Disabled"
+	Unset Switch = ""
+	On    Switch = "Enabled"
+	Off   Switch = "Disabled"
 )
 
 // Config holds the replication rules of a bucket in document order.
@@ -51,15 +51,15 @@ type Rule struct {
 type Destination struct {
 	Bucket       string // an ARN
 	Account      string
-	OwnerChanges bool   // the destination bucket's owner owns the replicas (AccessControlTranslation)
-	StorageClass string // empty to keep the object's storage class
-	KeyID        string // ReplicaKmsKeyID
-	Time         Timed  // ReplicationTime
-	Metrics      Timed
+	OwnerChanges bool          // the destination bucket's owner owns the replicas (AccessControlTranslation)
+	StorageClass string        // empty to keep the object's storage class
+	KeyID        string        // ReplicaKmsKeyID
+	Time         TimeThreshold // ReplicationTime
+	Metrics      TimeThreshold
 }
 
 // TimeThreshold is a Status with an optional threshold in minutes.
-type Timed struct {
+type TimeThreshold struct {
 	Status  Switch
 	Minutes int64 // 0 if unset
 }
@@ -67,7 +67,7 @@ type Timed struct {
 // TargetName returns the name of the operator-defined replication target, which is given in the
 // account field of the ARN (arn:aws:s3::TARGET:BUCKET). It returns "" if that field is empty, as it
 // is on AWS.
-func (d *Destination) Store() string {
+func (d *Destination) TargetName() string {
 	fields := strings.SplitN(d.Bucket, ":", 6)
 	if len(fields) != 6 {
 		return ""
@@ -77,7 +77,7 @@ func (d *Destination) Store() string {
 
 // BucketName returns the bucket in the destination ARN
 // (arn:partition:service:region:account:bucket), or "" if the ARN is invalid.
-func (d *Destination) Name() string {
+func (d *Destination) BucketName() string {
 	fields := strings.SplitN(d.Bucket, ":", 6)
 	if len(fields) != 6 || fields[0] != "arn" || fields[1] == "" || fields[2] == "" || len(d.Bucket) > maxARN {
 		return ""
@@ -104,7 +104,7 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 // WriteXML writes the Rule element to x.
 func (r *Rule) WriteXML(x *xmlio.Writer) {
 	x.Open("Rule")
-	x.Some("ID", r.ID)
+	x.ElemIfNotEmpty("ID", r.ID)
 	if r.Legacy {
 		x.Elem("Prefix", r.Filter.Prefix)
 	} else {
@@ -116,31 +116,31 @@ func (r *Rule) WriteXML(x *xmlio.Writer) {
 	} else {
 		x.Elem("Status", "Disabled")
 	}
-	if r.KMSEncrypted != Unsaid || r.ReplicaModifications != Unsaid {
+	if r.KMSEncrypted != Unset || r.ReplicaModifications != Unset {
 		x.Open("SourceSelectionCriteria")
-		status(x, "SseKmsEncryptedObjects", r.KMSEncrypted)
-		status(x, "ReplicaModifications", r.ReplicaModifications)
+		writeStatus(x, "SseKmsEncryptedObjects", r.KMSEncrypted)
+		writeStatus(x, "ReplicaModifications", r.ReplicaModifications)
 		x.Close("SourceSelectionCriteria")
 	}
-	status(x, "ExistingObjectReplication", r.ExistingObjects)
-	r.Destination.write(x)
-	status(x, "DeleteMarkerReplication", r.DeleteMarkers)
+	writeStatus(x, "ExistingObjectReplication", r.ExistingObjects)
+	r.Destination.writeXML(x)
+	writeStatus(x, "DeleteMarkerReplication", r.DeleteMarkers)
 	x.Close("Rule")
 }
 
-func status(x *xmlio.Writer, name string, s Switch) {
-	if s != Unsaid {
+func writeStatus(x *xmlio.Writer, name string, s Switch) {
+	if s != Unset {
 		x.Open(name)
 		x.Elem("Status", string(s))
 		x.Close(name)
 	}
 }
 
-func (d *Destination) write(x *xmlio.Writer) {
+func (d *Destination) writeXML(x *xmlio.Writer) {
 	x.Open("Destination")
 	x.Elem("Bucket", d.Bucket)
-	x.Some("Account", d.Account)
-	x.Some("StorageClass", d.StorageClass)
+	x.ElemIfNotEmpty("Account", d.Account)
+	x.ElemIfNotEmpty("StorageClass", d.StorageClass)
 	if d.OwnerChanges {
 		x.Open("AccessControlTranslation")
 		x.Elem("Owner", "Destination")
@@ -151,13 +151,13 @@ func (d *Destination) write(x *xmlio.Writer) {
 		x.Elem("ReplicaKmsKeyID", d.KeyID)
 		x.Close("EncryptionConfiguration")
 	}
-	d.Time.write(x, "ReplicationTime", "Time")
-	d.Metrics.write(x, "Metrics", "EventThreshold")
+	d.Time.writeXML(x, "ReplicationTime", "Time")
+	d.Metrics.writeXML(x, "Metrics", "EventThreshold")
 	x.Close("Destination")
 }
 
-func (t Timed) write(x *xmlio.Writer, name, limit string) {
-	if t.Status == Unsaid {
+func (t TimeThreshold) writeXML(x *xmlio.Writer, name, limit string) {
+	if t.Status == Unset {
 		return
 	}
 	x.Open(name)

@@ -17,10 +17,10 @@ const (
 
 	// minioARNPrefix is the prefix of destination ARNs created by MinIO clients:
 	// arn:minio:replication:REGION:TARGET:BUCKET.
-	minioARN = "arn:minio:replication:"
+	minioARNPrefix = "arn:minio:replication:"
 )
 
-func errRole() error {
+func invalidRoleError() error {
 	return kind.New(kind.InvalidArgument, "Invalid Role specified in replication configuration")
 }
 
@@ -35,20 +35,20 @@ func Parse(doc string) (*Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Config{Role: f.Word("Role")}
+	c := &Config{Role: f.TrimmedText("Role")}
 	switch {
 	case len(f["Rule"]) > MaxRules:
-		return nil, badRequest("The number of replication rules must not exceed the allowed limit of %d rules.", MaxRules)
+		return nil, invalidRequestError("The number of replication rules must not exceed the allowed limit of %d rules.", MaxRules)
 	case !strings.HasPrefix(c.Role, "arn:") && c.Role != "" || len(c.Role) > maxARN:
-		return nil, errRole()
+		return nil, invalidRoleError()
 	}
 	for _, e := range f["Rule"] {
 		r, err := parseRule(e)
 		if err != nil {
 			return nil, err
 		}
-		if c.Role == "" && !strings.HasPrefix(r.Destination.Bucket, minioARN) { // MinIO's clients send no role
-			return nil, errRole()
+		if c.Role == "" && !strings.HasPrefix(r.Destination.Bucket, minioARNPrefix) { // MinIO's clients send no role
+			return nil, invalidRoleError()
 		}
 		c.Rules = append(c.Rules, r)
 	}
@@ -62,17 +62,17 @@ func (c *Config) validate() error {
 		r := &c.Rules[i]
 		switch {
 		case r.Legacy != c.Rules[0].Legacy:
-			return badRequest("All rules in the replication configuration must use the same schema version: either Filter and Priority, or Prefix only.")
+			return invalidRequestError("All rules in the replication configuration must use the same schema version: either Filter and Priority, or Prefix only.")
 		case r.ID != "" && ids[r.ID]:
 			return kind.New(kind.InvalidArgument, "Rule Id must be unique. Found same Id for more than one rule")
 		case !r.Legacy && priorities[r.Priority]:
-			return badRequest("Found duplicate priority %d in the replication configuration. Priority must be unique.", r.Priority)
+			return invalidRequestError("Found duplicate priority %d in the replication configuration. Priority must be unique.", r.Priority)
 		case r.Legacy && r.Destination.Bucket != c.Rules[0].Destination.Bucket:
-			return badRequest("The destination bucket must be same for all rules")
+			return invalidRequestError("The destination bucket must be same for all rules")
 		}
 		ids[r.ID], priorities[r.Priority] = true, true
 	}
-	if err := c.overlapping(); err != nil {
+	if err := c.checkOverlappingPrefixes(); err != nil {
 		return err
 	}
 	for i := range c.Rules {
@@ -85,7 +85,7 @@ func (c *Config) validate() error {
 
 // checkOverlappingPrefixes rejects legacy rules if one prefix starts with another, because legacy
 // rules have no priority to resolve the conflict. After sorting, it is enough to compare neighbors.
-func (c *Config) overlapping() error {
+func (c *Config) checkOverlappingPrefixes() error {
 	if !c.Rules[0].Legacy {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (c *Config) overlapping() error {
 	slices.Sort(prefixes)
 	for i := 1; i < len(prefixes); i++ {
 		if a, b := prefixes[i-1], prefixes[i]; strings.HasPrefix(b, a) {
-			return badRequest("Found overlapping prefixes '%s' and '%s'", a, b)
+			return invalidRequestError("Found overlapping prefixes '%s' and '%s'", a, b)
 		}
 	}
 	return nil
@@ -120,19 +120,19 @@ func parseRule(e xmlio.Element) (r Rule, err error) {
 	if err := r.parseFilter(f); err != nil {
 		return r, err
 	}
-	if r.DeleteMarkers, err = statusOf(f, "DeleteMarkerReplication"); err != nil {
+	if r.DeleteMarkers, err = parseStatus(f, "DeleteMarkerReplication"); err != nil {
 		return r, err
 	}
 	// "mc replicate add" enables DeleteReplication by default. Deletions of specific versions are
 	// never replicated, so the element is validated and then dropped.
-	if _, err := statusOf(f, "DeleteReplication"); err != nil {
+	if _, err := parseStatus(f, "DeleteReplication"); err != nil {
 		return r, err
 	}
-	if r.ExistingObjects, err = statusOf(f, "ExistingObjectReplication"); err != nil {
+	if r.ExistingObjects, err = parseStatus(f, "ExistingObjectReplication"); err != nil {
 		return r, err
 	}
 	for _, e := range f["SourceSelectionCriteria"] {
-		if err := r.parseSource(e); err != nil {
+		if err := r.parseSourceSelection(e); err != nil {
 			return r, err
 		}
 	}
@@ -145,7 +145,7 @@ func parseRule(e xmlio.Element) (r Rule, err error) {
 // parseFilter parses either a Filter element with its Priority, or an optional legacy Prefix.
 func (r *Rule) parseFilter(f xmlio.Fields) (err error) {
 	if r.Legacy = !f.Has("Filter"); r.Legacy {
-		r.Filter, err = filter.OfPrefix(f.Text("Prefix"))
+		r.Filter, err = filter.FromPrefix(f.Text("Prefix"))
 		return err
 	}
 	if f.Has("Prefix") {
@@ -164,30 +164,30 @@ func (r *Rule) validate(f xmlio.Fields) error {
 	const version = " for this version of Cross Region Replication configuration schema. Please refer to S3 Developer Guide for more information."
 	switch {
 	case r.Legacy && (f.Has("Priority") || f.Has("DeleteMarkerReplication")):
-		return badRequest("Priority and DeleteMarkerReplication cannot be specified%s", version)
+		return invalidRequestError("Priority and DeleteMarkerReplication cannot be specified%s", version)
 	case !r.Legacy && !f.Has("Priority"):
-		return badRequest("Priority must be specified%s", version)
-	case !r.Legacy && r.DeleteMarkers == Unsaid:
-		return badRequest("DeleteMarkerReplication must be specified%s", version)
+		return invalidRequestError("Priority must be specified%s", version)
+	case !r.Legacy && r.DeleteMarkers == Unset:
+		return invalidRequestError("DeleteMarkerReplication must be specified%s", version)
 	case r.DeleteMarkers == On && len(r.Filter.Tags) > 0:
-		return badRequest("Delete marker replication is not supported if any Tag filter is specified. Please refer to S3 Developer Guide for more information.")
+		return invalidRequestError("Delete marker replication is not supported if any Tag filter is specified. Please refer to S3 Developer Guide for more information.")
 	case r.KMSEncrypted == On && r.Destination.KeyID == "":
-		return badRequest("EncryptionConfiguration must be specified if SseKmsEncryptedObjects tag is enabled")
+		return invalidRequestError("EncryptionConfiguration must be specified if SseKmsEncryptedObjects tag is enabled")
 	case r.KMSEncrypted != On && r.Destination.KeyID != "":
-		return badRequest("SseKmsEncryptedObjects must be enabled if EncryptionConfiguration is present")
+		return invalidRequestError("SseKmsEncryptedObjects must be enabled if EncryptionConfiguration is present")
 	}
 	return nil
 }
 
-func (r *Rule) parseSource(e xmlio.Element) error {
+func (r *Rule) parseSourceSelection(e xmlio.Element) error {
 	f, err := e.Fields("SseKmsEncryptedObjects/?", "ReplicaModifications/?")
 	if err != nil {
 		return err
 	}
-	if r.KMSEncrypted, err = statusOf(f, "SseKmsEncryptedObjects"); err != nil {
+	if r.KMSEncrypted, err = parseStatus(f, "SseKmsEncryptedObjects"); err != nil {
 		return err
 	}
-	r.ReplicaModifications, err = statusOf(f, "ReplicaModifications")
+	r.ReplicaModifications, err = parseStatus(f, "ReplicaModifications")
 	return err
 }
 
@@ -198,13 +198,13 @@ func parseSwitch(f xmlio.Fields) (Switch, error) {
 
 // parseStatus parses an element that contains only a Status. It returns Unset if the element is
 // absent, or if the Status is empty, as MinIO clients send it.
-func statusOf(f xmlio.Fields, name string) (Switch, error) {
+func parseStatus(f xmlio.Fields, name string) (Switch, error) {
 	if !f.Has(name) {
-		return Unsaid, nil
+		return Unset, nil
 	}
 	f, err := f[name][0].Fields("Status")
-	if err != nil || f.Word("Status") == "" {
-		return Unsaid, err
+	if err != nil || f.TrimmedText("Status") == "" {
+		return Unset, err
 	}
 	return parseSwitch(f)
 }
@@ -214,8 +214,8 @@ func parseDestination(e xmlio.Element) (d Destination, err error) {
 	if err != nil {
 		return d, err
 	}
-	d = Destination{Bucket: f.Word("Bucket"), Account: f.Word("Account"), StorageClass: f.Word("StorageClass")}
-	if d.Name() == "" {
+	d = Destination{Bucket: f.TrimmedText("Bucket"), Account: f.TrimmedText("Account"), StorageClass: f.TrimmedText("StorageClass")}
+	if d.BucketName() == "" {
 		return d, kind.New(kind.InvalidArgument, "Invalid bucket ARN")
 	}
 	if _, err := f.OneOf("StorageClass", "STANDARD", "REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER", "DEEP_ARCHIVE", "GLACIER_IR", ""); err != nil {
@@ -230,7 +230,7 @@ func parseDestination(e xmlio.Element) (d Destination, err error) {
 		case err != nil:
 			return d, err
 		case d.Account == "":
-			return d, badRequest("Account must be specified if AccessControlTranslation is present")
+			return d, invalidRequestError("Account must be specified if AccessControlTranslation is present")
 		}
 		d.OwnerChanges = true
 	}
@@ -239,18 +239,18 @@ func parseDestination(e xmlio.Element) (d Destination, err error) {
 		if err != nil {
 			return d, err
 		}
-		if d.KeyID = key.Word("ReplicaKmsKeyID"); d.KeyID == "" || len(d.KeyID) > maxARN {
+		if d.KeyID = key.TrimmedText("ReplicaKmsKeyID"); d.KeyID == "" || len(d.KeyID) > maxARN {
 			return d, kind.New(kind.InvalidArgument, "Invalid ReplicaKmsKeyID ARN")
 		}
 	}
-	if d.Time, err = parseTimed(f, "ReplicationTime", "Time"); err != nil {
+	if d.Time, err = parseTimeThreshold(f, "ReplicationTime", "Time"); err != nil {
 		return d, err
 	}
-	d.Metrics, err = parseTimed(f, "Metrics", "EventThreshold")
+	d.Metrics, err = parseTimeThreshold(f, "Metrics", "EventThreshold")
 	return d, err
 }
 
-func parseTimed(f xmlio.Fields, name, limit string) (t Timed, err error) {
+func parseTimeThreshold(f xmlio.Fields, name, limit string) (t TimeThreshold, err error) {
 	if !f.Has(name) {
 		return t, nil
 	}
@@ -269,6 +269,6 @@ func parseTimed(f xmlio.Fields, name, limit string) (t Timed, err error) {
 	return t, err
 }
 
-func badRequest(format string, args ...any) error {
+func invalidRequestError(format string, args ...any) error {
 	return kind.New(kind.InvalidRequest, format, args...)
 }

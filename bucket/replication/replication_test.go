@@ -29,17 +29,19 @@ func document(rules ...string) string {
 
 func id(s string) string { return "<ID>" + s + "</ID>" }
 
-func first(n int) string { return fmt.Sprintf("<Priority>%d</Priority>", n) }
+func priorityElement(n int) string { return fmt.Sprintf("<Priority>%d</Priority>", n) }
 
-func to(inside string) string { return "<Destination>" + bucket + inside + "</Destination>" }
+func destinationElement(inside string) string {
+	return "<Destination>" + bucket + inside + "</Destination>"
+}
 
 // rule returns the content of a rule with a Filter and Priority.
 func rule(name string, priority int, filter, rest string) string {
-	return id(name) + first(priority) + filter + on + rest
+	return id(name) + priorityElement(priority) + filter + on + rest
 }
 
 // formatError formats err as "kind message". It returns "" if err is nil.
-func failure(err error) string {
+func formatError(err error) string {
 	if e := (*kind.Error)(nil); errors.As(err, &e) {
 		text := fmt.Sprint(e.Kind, " ", e.Message)
 		if reason, ok := strings.CutPrefix(text, badXML+": "); ok && reason != "" { // a reason is required
@@ -50,15 +52,15 @@ func failure(err error) string {
 	return ""
 }
 
-func TestDocumentsArePrinted(t *testing.T) {
+func TestParseRoundTrip(t *testing.T) {
 	for _, in := range []string{
 		rule("a", 1, "<Filter></Filter>", dest+markers),
-		rule("a", 0, tagged, kms+"<ExistingObjectReplication>"+on+"</ExistingObjectReplication>"+to("<Account>1</Account><StorageClass>STANDARD</StorageClass>"+
+		rule("a", 0, tagged, kms+"<ExistingObjectReplication>"+on+"</ExistingObjectReplication>"+destinationElement("<Account>1</Account><StorageClass>STANDARD</StorageClass>"+
 			"<AccessControlTranslation><Owner>Destination</Owner></AccessControlTranslation>"+keyed+"<ReplicationTime>"+on+"<Time><Minutes>15</Minutes></Time></ReplicationTime>"+
 			"<Metrics>"+on+"<EventThreshold><Minutes>15</Minutes></EventThreshold></Metrics>")+markers),
 		id("a") + "<Prefix>x</Prefix><Status>Disabled</Status>" + dest,
 		id("a") + "<Prefix></Prefix>" + on + dest,
-		rule("a", 1, "<Filter><Prefix>x</Prefix></Filter>", "<SourceSelectionCriteria><ReplicaModifications>"+on+"</ReplicaModifications></SourceSelectionCriteria>"+to("<Metrics><Status>Disabled</Status></Metrics>")+
+		rule("a", 1, "<Filter><Prefix>x</Prefix></Filter>", "<SourceSelectionCriteria><ReplicaModifications>"+on+"</ReplicaModifications></SourceSelectionCriteria>"+destinationElement("<Metrics><Status>Disabled</Status></Metrics>")+
 			strings.Replace(markers, "Disabled", "Enabled", 1)),
 	} {
 		c, err := Parse(document(in))
@@ -67,13 +69,13 @@ func TestDocumentsArePrinted(t *testing.T) {
 			continue
 		}
 		want := `<?xml version="1.0" encoding="UTF-8"?>` + "\n" + strings.Replace(document(in), "Configuration>", `Configuration xmlns="http://s3.amazonaws.com/doc/2006-03-01/">`, 1)
-		if got := xmlio.Document(c); got != want {
+		if got := xmlio.Marshal(c); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	ok := rule("a", 1, "<Filter/>", dest+markers)
 	many := make([]string, 1001)
 	for i := range many {
@@ -105,23 +107,23 @@ func TestRefusals(t *testing.T) {
 		{"no ARN", document(strings.Replace(ok, "arn:aws:s3:::copies", "copies", 1)), "109 Invalid bucket ARN"},
 		{"no bucket", document(strings.Replace(ok, "arn:aws:s3:::copies", "arn:aws:s3:::", 1)), "109 Invalid bucket ARN"},
 		{"bucket and key", document(strings.Replace(ok, "copies", "copies/x", 1)), "109 Invalid bucket ARN"},
-		{"class", document(rule("a", 1, "<Filter/>", to("<StorageClass>TAPE</StorageClass>")+markers)), badXML},
-		{"owner alone", document(rule("a", 1, "<Filter/>", to("<AccessControlTranslation><Owner>Destination</Owner></AccessControlTranslation>")+markers)), "110 Account must be specified if AccessControlTranslation is present"},
-		{"other owner", document(rule("a", 1, "<Filter/>", to("<Account>1</Account><AccessControlTranslation><Owner>Me</Owner></AccessControlTranslation>")+markers)), badXML},
+		{"class", document(rule("a", 1, "<Filter/>", destinationElement("<StorageClass>TAPE</StorageClass>")+markers)), badXML},
+		{"owner alone", document(rule("a", 1, "<Filter/>", destinationElement("<AccessControlTranslation><Owner>Destination</Owner></AccessControlTranslation>")+markers)), "110 Account must be specified if AccessControlTranslation is present"},
+		{"other owner", document(rule("a", 1, "<Filter/>", destinationElement("<Account>1</Account><AccessControlTranslation><Owner>Me</Owner></AccessControlTranslation>")+markers)), badXML},
 		{"KMS without key", document(rule("a", 1, "<Filter/>", kms+dest+markers)), "110 EncryptionConfiguration must be specified if SseKmsEncryptedObjects tag is enabled"},
-		{"key without KMS", document(rule("a", 1, "<Filter/>", to(keyed)+markers)), "110 SseKmsEncryptedObjects must be enabled if EncryptionConfiguration is present"},
-		{"other time", document(rule("a", 1, "<Filter/>", to("<ReplicationTime>"+on+"<Time><Minutes>5</Minutes></Time></ReplicationTime>")+markers)), "109 Time must be 15 minutes"},
+		{"key without KMS", document(rule("a", 1, "<Filter/>", destinationElement(keyed)+markers)), "110 SseKmsEncryptedObjects must be enabled if EncryptionConfiguration is present"},
+		{"other time", document(rule("a", 1, "<Filter/>", destinationElement("<ReplicationTime>"+on+"<Time><Minutes>5</Minutes></Time></ReplicationTime>")+markers)), "109 Time must be 15 minutes"},
 		{"unknown", document(ok + "<Other/>"), badXML},
 		{"no XML", "rules", badXML},
 	} {
-		if _, err := Parse(row.in); failure(err) != row.failure {
+		if _, err := Parse(row.in); formatError(err) != row.failure {
 			t.Errorf("%s: %v", row.name, err)
 		}
 	}
 }
 
-func TestRulesWithoutIDsGetTheirOwn(t *testing.T) {
-	c, err := Parse(document(first(1)+"<Filter/>"+on+dest+markers, first(2)+"<Filter/>"+on+dest+markers))
+func TestParseGeneratesRuleIDs(t *testing.T) {
+	c, err := Parse(document(priorityElement(1)+"<Filter/>"+on+dest+markers, priorityElement(2)+"<Filter/>"+on+dest+markers))
 	if err != nil || c.Rules[0].ID == "" || c.Rules[1].ID == "" || c.Rules[0].ID == c.Rules[1].ID {
 		t.Errorf("%+v, %v", c, err)
 	}
@@ -129,10 +131,10 @@ func TestRulesWithoutIDsGetTheirOwn(t *testing.T) {
 
 // minio-go and mc send every element they support, even if it is empty. They also send
 // DeleteReplication, which S3 does not define.
-func TestRulesOfMinIOClients(t *testing.T) {
+func TestParseMinIOClientRules(t *testing.T) {
 	const unset = "<Status></Status>"
 	sent := func(versions string) string {
-		return document(id("a") + on + first(1) + markers + "<DeleteReplication>" + versions + "</DeleteReplication>" + dest +
+		return document(id("a") + on + priorityElement(1) + markers + "<DeleteReplication>" + versions + "</DeleteReplication>" + dest +
 			"<Filter><And></And><Tag></Tag></Filter><SourceSelectionCriteria><ReplicaModifications>" + unset + "</ReplicaModifications></SourceSelectionCriteria>" +
 			"<ExistingObjectReplication>" + unset + "</ExistingObjectReplication>")
 	}
@@ -141,7 +143,7 @@ func TestRulesOfMinIOClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, versions := range []string{unset, "<Status>Disabled</Status>", on} {
-		if c, err := Parse(sent(versions)); err != nil || xmlio.Document(c) != xmlio.Document(want) {
+		if c, err := Parse(sent(versions)); err != nil || xmlio.Marshal(c) != xmlio.Marshal(want) {
 			t.Errorf("DeleteReplication with %q: %+v, %v", versions, c, err)
 		}
 	}
@@ -155,16 +157,16 @@ func TestRulesOfMinIOClients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := &c.Rules[0].Destination; d.Store() != "dr" || d.Name() != "copies" || !strings.Contains(xmlio.Document(c), tagged) {
-		t.Errorf("%s", xmlio.Document(c))
+	if d := &c.Rules[0].Destination; d.TargetName() != "dr" || d.BucketName() != "copies" || !strings.Contains(xmlio.Marshal(c), tagged) {
+		t.Errorf("%s", xmlio.Marshal(c))
 	}
-	if _, err := Parse(strings.Replace(sent(unset), markers, "<DeleteMarkerReplication>"+unset+"</DeleteMarkerReplication>", 1)); failure(err) != "110 DeleteMarkerReplication must be specified"+version {
+	if _, err := Parse(strings.Replace(sent(unset), markers, "<DeleteMarkerReplication>"+unset+"</DeleteMarkerReplication>", 1)); formatError(err) != "110 DeleteMarkerReplication must be specified"+version {
 		t.Errorf("empty DeleteMarkerReplication status: %v", err)
 	}
 }
 
 func FuzzReplication(f *testing.F) {
-	for _, s := range []string{document(rule("a", 1, tagged, kms+to(keyed)+markers)), document("<Prefix>a</Prefix>"+on+dest, on+dest), document(rule("b", 7, "<Filter/>", to("<Metrics>"+on+"</Metrics>")+markers)),
+	for _, s := range []string{document(rule("a", 1, tagged, kms+destinationElement(keyed)+markers)), document("<Prefix>a</Prefix>"+on+dest, on+dest), document(rule("b", 7, "<Filter/>", destinationElement("<Metrics>"+on+"</Metrics>")+markers)),
 		document(rule("c", 1, "<Filter><And/><Tag/></Filter>", dest+markers+"<DeleteReplication><Status/></DeleteReplication>"))} {
 		f.Add(s)
 	}
@@ -173,8 +175,8 @@ func FuzzReplication(f *testing.F) {
 		if err != nil {
 			return
 		}
-		text := xmlio.Document(c)
-		if again, err := Parse(text); err != nil || xmlio.Document(again) != text {
+		text := xmlio.Marshal(c)
+		if again, err := Parse(text); err != nil || xmlio.Marshal(again) != text {
 			t.Fatalf("%q became %+v, %v", text, again, err)
 		}
 	})

@@ -15,8 +15,8 @@ const (
 )
 
 // Matches reports whether a version matches the rule's filter. A delete marker has no tags.
-func (r *Rule) Covers(key string, size int64, tags tagging.Set, marker bool) bool {
-	if marker {
+func (r *Rule) Matches(key string, size int64, tags tagging.Set, isDeleteMarker bool) bool {
+	if isDeleteMarker {
 		return r.Filter.MatchesKey(key) && len(r.Filter.Tags) == 0
 	}
 	return r.Filter.Matches(key, size, tags)

@@ -43,7 +43,7 @@ func ParseBucket(doc string) (Set, error) {
 		kind.New(kind.BadRequest, "Bucket tag count cannot be greater than %d", MaxBucketTags), "System tags cannot be added/updated by requester")
 }
 
-func parse(doc string, limit int, tooMany error, system string) (Set, error) {
+func parse(doc string, limit int, errTooMany error, reservedKeyMsg string) (Set, error) {
 	root, err := xmlio.Decode(doc, "Tagging", MaxBytes)
 	if err != nil {
 		return nil, err
@@ -57,19 +57,19 @@ func parse(doc string, limit int, tooMany error, system string) (Set, error) {
 		return nil, err
 	}
 	if len(list["Tag"]) > limit {
-		return nil, tooMany
+		return nil, errTooMany
 	}
 	var s Set
 	for _, e := range list["Tag"] {
-		t, err := ReadTag(e)
+		t, err := ParseTag(e)
 		if err != nil {
 			return nil, err
 		}
-		if err := t.validate(system); err != nil {
+		if err := t.validate(reservedKeyMsg); err != nil {
 			return nil, err
 		}
 		if _, twice := s.Get(t.Key); twice {
-			return nil, kind.About(kind.New(kind.InvalidTag, "Cannot provide multiple Tags with the same key"), "TagKey", t.Key)
+			return nil, kind.WithDetails(kind.New(kind.InvalidTag, "Cannot provide multiple Tags with the same key"), "TagKey", t.Key)
 		}
 		s = append(s, t)
 	}
@@ -77,7 +77,7 @@ func parse(doc string, limit int, tooMany error, system string) (Set, error) {
 }
 
 // ParseTag parses a Tag element without validating its key or value.
-func ReadTag(e xmlio.Element) (Tag, error) {
+func ParseTag(e xmlio.Element) (Tag, error) {
 	f, err := e.Fields("Key", "Value")
 	if err != nil {
 		return Tag{}, err
@@ -88,23 +88,23 @@ func ReadTag(e xmlio.Element) (Tag, error) {
 // Validate returns an error if t is not a tag that a client may set on an object.
 func (t Tag) Validate() error { return t.validate("Your TagKey cannot be prefixed with aws:") }
 
-func (t Tag) validate(system string) error {
+func (t Tag) validate(reservedKeyMsg string) error {
 	switch {
-	case !valid(t.Key, 1, MaxKey):
-		return kind.About(kind.New(kind.InvalidTag, "The TagKey you have provided is invalid"), "TagKey", t.Key)
+	case !isValidTagText(t.Key, 1, MaxKey):
+		return kind.WithDetails(kind.New(kind.InvalidTag, "The TagKey you have provided is invalid"), "TagKey", t.Key)
 	case len(t.Key) >= 4 && strings.EqualFold(t.Key[:4], "aws:"):
-		return kind.About(kind.New(kind.InvalidTag, "%s", system), "TagKey", t.Key)
-	case !valid(t.Value, 0, MaxValue):
-		return kind.About(kind.New(kind.InvalidTag, "The TagValue you have provided is invalid"), "TagKey", t.Key, "TagValue", t.Value)
+		return kind.WithDetails(kind.New(kind.InvalidTag, "%s", reservedKeyMsg), "TagKey", t.Key)
+	case !isValidTagText(t.Value, 0, MaxValue):
+		return kind.WithDetails(kind.New(kind.InvalidTag, "The TagValue you have provided is invalid"), "TagKey", t.Key, "TagValue", t.Value)
 	}
 	return nil
 }
 
 // isValidTagText reports whether s has a valid length and contains only Unicode letters, digits,
 // spaces and the characters + - = . _ : / @.
-func valid(s string, shortest, longest int) bool {
+func isValidTagText(s string, minLen, maxLen int) bool {
 	n := utf8.RuneCountInString(s)
-	return utf8.ValidString(s) && shortest <= n && n <= longest && !strings.ContainsFunc(s, func(r rune) bool {
+	return utf8.ValidString(s) && minLen <= n && n <= maxLen && !strings.ContainsFunc(s, func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.In(r, unicode.N, unicode.Z) && !strings.ContainsRune("+-=._:/@", r)
 	})
 }
@@ -127,7 +127,7 @@ func ParseHeader(header string) (Set, error) {
 		// An unencoded comma is not a separator. Reject it, because the client probably meant two
 		// pairs.
 		if _, twice := s.Get(key); twice || err1 != nil || err2 != nil || strings.Contains(pair, ",") {
-			return nil, kind.About(kind.New(kind.InvalidArgument, "The header 'x-amz-tagging' shall be encoded as UTF-8 then URLEncoded URL query parameters without tag name duplicates."),
+			return nil, kind.WithDetails(kind.New(kind.InvalidArgument, "The header 'x-amz-tagging' shall be encoded as UTF-8 then URLEncoded URL query parameters without tag name duplicates."),
 				"ArgumentName", "x-amz-tagging", "ArgumentValue", header)
 		}
 		t := Tag{key, value}
@@ -166,8 +166,8 @@ func (s Set) Get(key string) (string, bool) {
 }
 
 // Contains reports whether s contains every tag in tags, with the same value.
-func (s Set) Contains(all Set) bool {
-	for _, t := range all {
+func (s Set) Contains(tags Set) bool {
+	for _, t := range tags {
 		if v, ok := s.Get(t.Key); !ok || v != t.Value {
 			return false
 		}

@@ -20,7 +20,7 @@ func document(tags ...string) string {
 	return "<Tagging><TagSet>" + b.String() + "</TagSet></Tagging>"
 }
 
-func numbered(n int) (all []string) {
+func numberedTags(n int) (all []string) {
 	for i := range n {
 		all = append(all, fmt.Sprintf("k%d=v", i))
 	}
@@ -28,7 +28,7 @@ func numbered(n int) (all []string) {
 }
 
 // formatError formats err as "kind message". It returns "" if err is nil.
-func failure(err error) string {
+func formatError(err error) string {
 	if e := (*kind.Error)(nil); errors.As(err, &e) {
 		text := fmt.Sprint(e.Kind, " ", e.Message)
 		if reason, ok := strings.CutPrefix(text, badXML+": "); ok && reason != "" { // a reason is required
@@ -47,7 +47,7 @@ const (
 	tooMany  = "304 Object tags cannot be greater than 10"
 )
 
-func TestDocumentsOfObjects(t *testing.T) {
+func TestParseObject(t *testing.T) {
 	for _, row := range []struct{ name, in, header, failure string }{
 		{"none", document(), "", ""},
 		{"empty set", "<Tagging><TagSet/></Tagging>", "", ""},
@@ -56,8 +56,8 @@ func TestDocumentsOfObjects(t *testing.T) {
 		{"empty value", document("a="), "a=", ""},
 		{"all characters", document("aé1 +-._:/@=x"), "a%C3%A91+%2B-._%3A%2F%40=x", ""},
 		{"spaces are kept", document(" a = b "), "+a+=+b+", ""},
-		{"ten", document(numbered(10)...), "k0=v&k1=v&k2=v&k3=v&k4=v&k5=v&k6=v&k7=v&k8=v&k9=v", ""},
-		{"eleven", document(numbered(11)...), "", "321 Object tags cannot be greater than 10"},
+		{"ten", document(numberedTags(10)...), "k0=v&k1=v&k2=v&k3=v&k4=v&k5=v&k6=v&k7=v&k8=v&k9=v", ""},
+		{"eleven", document(numberedTags(11)...), "", "321 Object tags cannot be greater than 10"},
 		{"longest", document(strings.Repeat("é", 128) + "=" + strings.Repeat("é", 256)), strings.Repeat("%C3%A9", 128) + "=" + strings.Repeat("%C3%A9", 256), ""},
 		{"long key", document(strings.Repeat("k", 129) + "=v"), "", badKey},
 		{"long value", document("k=" + strings.Repeat("v", 257)), "", badValue},
@@ -79,26 +79,26 @@ func TestDocumentsOfObjects(t *testing.T) {
 		{"too long", document() + strings.Repeat(" ", MaxBytes), "", badXML},
 	} {
 		s, err := ParseObject(row.in)
-		if got := failure(err); got != row.failure || s.Header() != row.header {
+		if got := formatError(err); got != row.failure || s.Header() != row.header {
 			t.Errorf("%s: %q, %q; want %q, %q", row.name, s.Header(), got, row.header, row.failure)
 		}
 	}
 }
 
-func TestDocumentsOfBuckets(t *testing.T) {
-	if s, err := ParseBucket(document(numbered(50)...)); err != nil || len(s) != 50 {
+func TestParseBucket(t *testing.T) {
+	if s, err := ParseBucket(document(numberedTags(50)...)); err != nil || len(s) != 50 {
 		t.Errorf("fifty: %d, %v", len(s), err)
 	}
 	for in, want := range map[string]string{
-		document(numbered(51)...): "321 Bucket tag count cannot be greater than 50", document("aws:a=b"): "304 System tags cannot be added/updated by requester",
+		document(numberedTags(51)...): "321 Bucket tag count cannot be greater than 50", document("aws:a=b"): "304 System tags cannot be added/updated by requester",
 	} {
-		if _, err := ParseBucket(in); failure(err) != want {
+		if _, err := ParseBucket(in); formatError(err) != want {
 			t.Errorf("%v", err)
 		}
 	}
 }
 
-func TestHeaders(t *testing.T) {
+func TestParseHeader(t *testing.T) {
 	for _, row := range []struct{ in, out, failure string }{
 		{"", "", ""},
 		{"a=b", "a=b", ""},
@@ -119,13 +119,13 @@ func TestHeaders(t *testing.T) {
 		{"%00=1", "", badKey},
 		{"a=b%0d%0aSet-Cookie:x", "", badValue},
 		{"aws%3Ax=1", "", "304 Your TagKey cannot be prefixed with aws:"},
-		{strings.Join(numbered(10), "&"), strings.Join(numbered(10), "&"), ""},
-		{strings.Join(numbered(11), "&"), "", tooMany},
+		{strings.Join(numberedTags(10), "&"), strings.Join(numberedTags(10), "&"), ""},
+		{strings.Join(numberedTags(11), "&"), "", tooMany},
 		{strings.Repeat("k", 129) + "=", "", badKey},
 		{"k=" + strings.Repeat("v", 257), "", badValue},
 	} {
 		s, err := ParseHeader(row.in)
-		if got := failure(err); got != row.failure || s.Header() != row.out {
+		if got := formatError(err); got != row.failure || s.Header() != row.out {
 			t.Errorf("%q: %q, %q", row.in, s.Header(), got)
 		}
 	}
@@ -154,8 +154,8 @@ func FuzzTagging(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			text := xmlio.Document(s)
-			if again, err := read(text); err != nil || !slices.Equal(again, s) || xmlio.Document(again) != text {
+			text := xmlio.Marshal(s)
+			if again, err := read(text); err != nil || !slices.Equal(again, s) || xmlio.Marshal(again) != text {
 				t.Fatalf("%q became %v, %v", text, again, err)
 			}
 		}

@@ -43,7 +43,7 @@ func Parse(doc string) (Config, error) {
 	case err != nil:
 		return Config{}, err
 	case mfa == "Enabled":
-		return Config{}, kind.New(kind.Unbuilt, "MFA delete is not implemented")
+		return Config{}, kind.New(kind.NotImplemented, "MFA delete is not implemented")
 	}
 	if !f.Has("Status") {
 		return Config{}, kind.New(kind.IllegalVersioning, "The Versioning element must be specified")
@@ -58,7 +58,7 @@ func Parse(doc string) (Config, error) {
 const mfaDisabled = "Disabled"
 
 // CheckAllowedWithLock returns an error if a bucket with object lock cannot be set to state s.
-func (s State) CheckLocked() error {
+func (s State) CheckAllowedWithLock() error {
 	if s != Enabled {
 		return kind.New(kind.InvalidBucketState, "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.")
 	}
@@ -69,7 +69,7 @@ func (s State) CheckLocked() error {
 // Unset.
 func (c Config) WriteXML(x *xmlio.Writer) {
 	x.Root("VersioningConfiguration")
-	x.Some("Status", string(c.State))
+	x.ElemIfNotEmpty("Status", string(c.State))
 	if c.NoMFADelete {
 		x.Elem("MfaDelete", mfaDisabled)
 	}

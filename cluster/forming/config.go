@@ -39,7 +39,7 @@ type Store interface {
 }
 
 // ClusterParams holds the parameters of a new cluster that depend on the number of drives.
-type Design struct {
+type ClusterParams struct {
 	Scheme           erasure.Scheme
 	Groups, Replicas int // number of groups for object keys, and replicas per group
 }
@@ -52,7 +52,7 @@ type Config struct {
 	Expect int
 	// PreviousClusterFile is set if the drives are empty but a file shows that this node belonged
 	// to a cluster. It is the path of that file, and Expect is then 0.
-	Had string
+	PreviousClusterFile string
 	// Scheme is the requested erasure scheme, or zero to choose one from the number of drives. It
 	// must be the same on all nodes.
 	Scheme erasure.Scheme
@@ -69,10 +69,10 @@ type Config struct {
 	Store   Store
 	// ChooseParams is called on the coordinator to choose the cluster's parameters. The scheme
 	// argument is Config.Scheme.
-	Design func(drivesPerNode []int, scheme erasure.Scheme) (Design, error)
+	ChooseParams func(drivesPerNode []int, scheme erasure.Scheme) (ClusterParams, error)
 	// GenerateKeyring creates the sealed root key for a new cluster's plan. If it is nil, the plan
 	// has no root key.
-	Draw func(cluster id.Cluster) ([]byte, error)
+	GenerateKeyring func(cluster id.Cluster) ([]byte, error)
 	// Keyring returns the cluster's sealed root key for joining nodes, or nil if it is not known
 	// yet. The field is optional.
 	Keyring func() []byte
@@ -84,27 +84,27 @@ type Config struct {
 // Protocol timeouts and limits.
 const (
 	// roundInterval is the time between rounds of Hello requests.
-	roundPause = time.Second
+	roundInterval = time.Second
 	// peerTTL is how long a node counts as reachable after its last message.
-	fresh = 5 * time.Second
+	peerTTL = 5 * time.Second
 	// callTimeout is the timeout for a single RPC.
 	callTimeout = 2 * time.Second
 	// acceptTimeout is how long the coordinator waits for unresponsive nodes before it aborts a
 	// plan.
-	acceptPatience = 20 * time.Second
+	acceptTimeout = 20 * time.Second
 	// commitTimeout is how long the coordinator retries commit notifications. Nodes that miss the
 	// notification learn the outcome by polling.
-	commitPatience = 5 * time.Second
+	commitTimeout = 5 * time.Second
 	// maxBackoff is the maximum delay after an aborted plan. The delay is random so that two
 	// coordinators do not collide repeatedly.
-	backoff = 3 * time.Second
+	maxBackoff = 3 * time.Second
 	// logInterval is the minimum time between log messages that explain what the node is waiting
 	// for.
-	sayEvery = 10 * time.Second
+	logInterval = 10 * time.Second
 	// repeatLogInterval is the time before an unchanged message is logged again.
-	sayAgain = time.Minute
+	repeatLogInterval = time.Minute
 	// maxConcurrentCalls is the maximum number of concurrent RPCs.
-	maxCalls = 16
+	maxConcurrentCalls = 16
 	// maxAddresses limits the number of addresses that peers can make this node contact.
 	maxAddresses = 1024
 	// maxExpect and maxPaths limit the number of nodes in a plan and of drives per node.
@@ -124,7 +124,7 @@ func (c *Config) validate() error {
 		return errors.New("forming: --expect cannot be used on a node without drives, which can only join a cluster")
 	case c.Cluster.IsZero() && len(c.Self.Paths) > 0 && c.Store == nil:
 		return errors.New("forming: Config requires a Store")
-	case c.Expect > 0 && c.Design == nil:
+	case c.Expect > 0 && c.ChooseParams == nil:
 		return errors.New("forming: Config requires ChooseParams")
 	}
 	if c.Rand == nil {

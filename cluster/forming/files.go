@@ -19,14 +19,14 @@ import (
 // File names in a data directory, and their format version.
 const (
 	nodeFileName  = "node.json"
-	formingName   = "forming.json"
+	stateFileName = "forming.json"
 	formatVersion = 1
 	// maxFileSize is the maximum size of either file, which is enough for a plan with 1,000 nodes.
-	maxFile = 16 << 20
+	maxFileSize = 16 << 20
 )
 
 // errUnreadable indicates that a file could not be read, as opposed to having invalid content.
-var errUnread = errors.New("forming: read")
+var errUnreadable = errors.New("forming: read")
 
 type nodeFile struct {
 	Format int    `json:"format"`
@@ -36,13 +36,13 @@ type nodeFile struct {
 // LoadOrCreateNodeID returns the ID stored in a majority of the data directories that have one, or
 // a new ID if there is no majority. It writes the ID to all directories, so a directory moved here
 // from another node is adopted.
-func NodeID(fsys vfs.FS, dirs []string, rand io.Reader) (id.Node, error) {
+func LoadOrCreateNodeID(fsys vfs.FS, dirs []string, rand io.Reader) (id.Node, error) {
 	named := make([]id.Node, len(dirs))
 	votes := map[id.Node]int{}
 	var unread []error
 	for i, dir := range dirs {
-		n, err := readNode(fsys, dir)
-		if err != nil && !errors.Is(err, errUnread) {
+		n, err := readNodeID(fsys, dir)
+		if err != nil && !errors.Is(err, errUnreadable) {
 			return id.Node{}, err
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -86,10 +86,10 @@ func NodeID(fsys vfs.FS, dirs []string, rand io.Reader) (id.Node, error) {
 	return best, nil
 }
 
-func readNode(fsys vfs.FS, dir string) (id.Node, error) {
-	b, err := vfs.ReadFile(fsys, filepath.Join(dir, nodeFileName), maxFile)
+func readNodeID(fsys vfs.FS, dir string) (id.Node, error) {
+	b, err := vfs.ReadFile(fsys, filepath.Join(dir, nodeFileName), maxFileSize)
 	if err != nil {
-		return id.Node{}, fmt.Errorf("%w %s in %s: %w", errUnread, nodeFileName, dir, err)
+		return id.Node{}, fmt.Errorf("%w %s in %s: %w", errUnreadable, nodeFileName, dir, err)
 	}
 	var f nodeFile
 	if err := json.Unmarshal(b, &f); err != nil {
@@ -110,24 +110,24 @@ func readNode(fsys vfs.FS, dir string) (id.Node, error) {
 
 // FileStore is a Store that keeps a copy of the state in every data directory, so that any
 // surviving directory is enough.
-type Files struct {
+type FileStore struct {
 	FS   vfs.FS
 	Dirs []string
 }
 
-var _ Store = Files{}
+var _ Store = FileStore{}
 
 // Load returns the newest copy and updates older ones, which an interrupted Save may have left. It
 // treats an unreadable directory as a failed drive and skips it, unless all directories are
 // unreadable.
-func (f Files) Load() (*formpb.Saved, error) {
+func (f FileStore) Load() (*formpb.Saved, error) {
 	copies := make([]*formpb.Saved, len(f.Dirs))
 	var newest *formpb.Saved
 	var unread []error
 	for i, dir := range f.Dirs {
 		var err error
 		if copies[i], err = f.read(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			if !errors.Is(err, errUnread) {
+			if !errors.Is(err, errUnreadable) {
 				return nil, err
 			}
 			unread = append(unread, err)
@@ -147,34 +147,34 @@ func (f Files) Load() (*formpb.Saved, error) {
 	return newest, nil
 }
 
-func (f Files) read(dir string) (*formpb.Saved, error) {
-	b, err := vfs.ReadFile(f.FS, filepath.Join(dir, formingName), maxFile)
+func (f FileStore) read(dir string) (*formpb.Saved, error) {
+	b, err := vfs.ReadFile(f.FS, filepath.Join(dir, stateFileName), maxFileSize)
 	if err != nil {
-		return nil, fmt.Errorf("%w %s in %s: %w", errUnread, formingName, dir, err)
+		return nil, fmt.Errorf("%w %s in %s: %w", errUnreadable, stateFileName, dir, err)
 	}
 	s := &formpb.Saved{}
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(b, s); err != nil {
-		return nil, fmt.Errorf("forming: parse %s in %s: %w", formingName, dir, err)
+		return nil, fmt.Errorf("forming: parse %s in %s: %w", stateFileName, dir, err)
 	}
 	if s.Format < 1 || s.Format > formatVersion {
-		return nil, fmt.Errorf("forming: %s in %s has unsupported format %d (newest supported: %d)", formingName, dir, s.Format, formatVersion)
+		return nil, fmt.Errorf("forming: %s in %s has unsupported format %d (newest supported: %d)", stateFileName, dir, s.Format, formatVersion)
 	}
 	return s, nil
 }
 
 // Save writes the state to every directory.
-func (f Files) Save(s *formpb.Saved) error { return f.save(s, f.Dirs) }
+func (f FileStore) Save(s *formpb.Saved) error { return f.save(s, f.Dirs) }
 
-func (f Files) save(s *formpb.Saved, dirs []string) error {
+func (f FileStore) save(s *formpb.Saved, dirs []string) error {
 	s = proto.CloneOf(s)
 	s.Format = formatVersion
 	b, err := protojson.MarshalOptions{Multiline: true}.Marshal(s)
 	if err != nil {
-		return fmt.Errorf("forming: encode %s: %w", formingName, err)
+		return fmt.Errorf("forming: encode %s: %w", stateFileName, err)
 	}
 	for _, dir := range dirs {
-		if err := vfs.ReplaceFile(f.FS, dir, formingName, append(b, '\n')); err != nil {
-			return fmt.Errorf("forming: write %s in %s: %w", formingName, dir, err)
+		if err := vfs.ReplaceFile(f.FS, dir, stateFileName, append(b, '\n')); err != nil {
+			return fmt.Errorf("forming: write %s in %s: %w", stateFileName, dir, err)
 		}
 	}
 	return nil

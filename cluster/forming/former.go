@@ -17,33 +17,33 @@ import (
 
 // Participant runs the formation protocol on one node. Once the cluster exists, it reports the
 // cluster ID to joining nodes. It is safe for concurrent use.
-type Former struct {
+type Participant struct {
 	cfg  Config
 	wake chan struct{} // capacity 1; signals a phase change
 
-	mu        sync.Mutex
-	saved     *formpb.Saved // mirrors the state on stable storage
-	member    id.Cluster
-	sights    map[id.Node]*sight
-	addresses map[string]*try
-	named     []string                         // the --join addresses and the addresses they resolve to
-	looked    time.Time                        // when joinAddresses was last resolved
-	verdicts  map[id.Node]formpb.Hello_Verdict // responses about the accepted plan, received after accepting it
-	accepted  time.Time                        // when the plan was accepted
-	notBefore time.Time                        // earliest time at which this node may propose a plan
-	settling  string                           // IDs of the eligible nodes in the previous round
-	said      time.Time
-	saidText  string
+	mu            sync.Mutex
+	saved         *formpb.Saved // mirrors the state on stable storage
+	member        id.Cluster
+	peers         map[id.Node]*peerState
+	addresses     map[string]*addressState
+	joinAddresses []string                         // the --join addresses and the addresses they resolve to
+	resolvedAt    time.Time                        // when joinAddresses was last resolved
+	verdicts      map[id.Node]formpb.Hello_Verdict // responses about the accepted plan, received after accepting it
+	acceptedAt    time.Time                        // when the plan was accepted
+	notBefore     time.Time                        // earliest time at which this node may propose a plan
+	lastEligible  string                           // IDs of the eligible nodes in the previous round
+	loggedAt      time.Time
+	lastLogged    string
 }
 
 // peerState holds the latest Hello from a node and the time it arrived.
-type sight struct {
+type peerState struct {
 	hello *formpb.Hello
 	at    time.Time
 }
 
 // addressState holds the result of the last call to an address.
-type try struct {
+type addressState struct {
 	err  error
 	self bool // the address belongs to this node
 	node id.Node
@@ -54,13 +54,13 @@ type try struct {
 
 // New returns a Participant that resumes from the saved state. It can respond to requests
 // immediately, but initiates nothing until Run is called.
-func New(cfg Config) (*Former, error) {
+func New(cfg Config) (*Participant, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	f := &Former{cfg: cfg, wake: make(chan struct{}, 1), saved: &formpb.Saved{}, member: cfg.Cluster,
-		sights: map[id.Node]*sight{}, addresses: map[string]*try{}, verdicts: map[id.Node]formpb.Hello_Verdict{}}
-	f.name(cfg.Join)
+	f := &Participant{cfg: cfg, wake: make(chan struct{}, 1), saved: &formpb.Saved{}, member: cfg.Cluster,
+		peers: map[id.Node]*peerState{}, addresses: map[string]*addressState{}, verdicts: map[id.Node]formpb.Hello_Verdict{}}
+	f.setJoinAddresses(cfg.Join)
 	if cfg.Store == nil {
 		return f, nil
 	}
@@ -75,40 +75,40 @@ func New(cfg Config) (*Former, error) {
 }
 
 // resume restores the in-memory state from the saved plan.
-func (f *Former) resume() error {
+func (f *Participant) resume() error {
 	p := f.saved.Plan
 	if p == nil {
 		return nil
 	}
-	plan, err := planOf(p)
+	plan, err := parsePlan(p)
 	if err != nil {
 		return fmt.Errorf("forming: invalid saved plan: %w", err)
 	}
 	if f.saved.Phase == formpb.Phase_COMMITTED && plan.Cluster == f.member {
 		f.member = id.Cluster{} // the drives are formatted, but MarkJoined was not called
 	}
-	f.accepted = time.Now()
+	f.acceptedAt = time.Now()
 	for _, n := range p.Nodes {
-		f.learn(n.Info.GetPeerAddress())
+		f.addAddress(n.Info.GetPeerAddress())
 	}
 	return nil
 }
 
 // addAddress adds an address to contact. f.mu must be held, except during construction.
-func (f *Former) learn(address string) {
+func (f *Participant) addAddress(address string) {
 	if address == "" || address == f.cfg.Self.PeerAddress || len(f.addresses) >= maxAddresses || len(address) > 261 {
 		return
 	}
 	if f.addresses[address] == nil {
-		f.addresses[address] = &try{}
+		f.addresses[address] = &addressState{}
 	}
 }
 
 // resolveJoinAddresses resolves the --join names again. It does nothing if they were resolved
 // recently, because gossip requests seeds frequently.
-func (f *Former) look(ctx context.Context) {
+func (f *Participant) resolveJoinAddresses(ctx context.Context) {
 	f.mu.Lock()
-	recent := time.Since(f.looked) < askSoon
+	recent := time.Since(f.resolvedAt) < seedRetryInterval
 	f.mu.Unlock()
 	if recent {
 		return
@@ -123,27 +123,27 @@ func (f *Former) look(ctx context.Context) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.looked = time.Now()
-	f.name(all)
+	f.resolvedAt = time.Now()
+	f.setJoinAddresses(all)
 }
 
 // setJoinAddresses replaces the set of --join addresses. f.mu must be held, except during
 // construction.
-func (f *Former) name(all []string) {
-	for _, a := range f.named {
-		if !slices.Contains(all, a) {
+func (f *Participant) setJoinAddresses(addresses []string) {
+	for _, a := range f.joinAddresses {
+		if !slices.Contains(addresses, a) {
 			delete(f.addresses, a)
 		}
 	}
-	for _, a := range all {
-		f.learn(a)
+	for _, a := range addresses {
+		f.addAddress(a)
 	}
-	f.named = all
+	f.joinAddresses = addresses
 }
 
 // unreachableAddresses returns the --join addresses whose last call failed. f.mu must be held.
-func (f *Former) silent() (all []string) {
-	for _, a := range f.named {
+func (f *Participant) unreachableAddresses() (all []string) {
+	for _, a := range f.joinAddresses {
 		if t := f.addresses[a]; t != nil && t.err != nil {
 			all = append(all, a)
 		}
@@ -152,7 +152,7 @@ func (f *Former) silent() (all []string) {
 }
 
 // phase returns this node's protocol phase. f.mu must be held.
-func (f *Former) phase() formpb.Phase {
+func (f *Participant) phase() formpb.Phase {
 	if !f.member.IsZero() {
 		return formpb.Phase_MEMBER
 	}
@@ -163,7 +163,7 @@ func (f *Former) phase() formpb.Phase {
 }
 
 // buildHello returns a Hello that describes this node's current state. f.mu must be held.
-func (f *Former) hello() *formpb.Hello {
+func (f *Participant) buildHello() *formpb.Hello {
 	s := f.cfg.Self
 	h := &formpb.Hello{
 		Self:   &formpb.Info{Id: s.ID[:], Name: s.Name, Zone: s.Zone, PeerAddress: s.PeerAddress, GossipAddress: s.GossipAddress, S3Address: s.S3Address, Paths: s.Paths},
@@ -184,7 +184,7 @@ func (f *Former) hello() *formpb.Hello {
 
 // planVerdict returns what this node knows about a plan that a peer has accepted. f.mu must be
 // held.
-func (f *Former) judge(planID, cluster []byte) formpb.Hello_Verdict {
+func (f *Participant) planVerdict(planID, cluster []byte) formpb.Hello_Verdict {
 	phase := f.phase()
 	switch {
 	case len(planID) == 0:
@@ -200,7 +200,7 @@ func (f *Former) judge(planID, cluster []byte) formpb.Hello_Verdict {
 }
 
 // recordHello validates and stores a peer's Hello, and returns the peer's ID. f.mu must be held.
-func (f *Former) hear(h *formpb.Hello) (id.Node, error) {
+func (f *Participant) recordHello(h *formpb.Hello) (id.Node, error) {
 	n, err := id.FromBytes[id.Node](h.GetSelf().GetId())
 	if err != nil || len(h.Self.Paths) > maxPaths || len(h.Known) > maxAddresses {
 		return n, fmt.Errorf("forming: invalid Hello message")
@@ -208,42 +208,42 @@ func (f *Former) hear(h *formpb.Hello) (id.Node, error) {
 	if n == f.cfg.Self.ID {
 		return n, nil
 	}
-	if f.sights[n] == nil && len(f.sights) >= maxAddresses {
+	if f.peers[n] == nil && len(f.peers) >= maxAddresses {
 		return n, fmt.Errorf("forming: more than %d nodes", maxAddresses)
 	}
-	f.sights[n] = &sight{hello: h, at: time.Now()}
-	f.learn(h.Self.PeerAddress)
+	f.peers[n] = &peerState{hello: h, at: time.Now()}
+	f.addAddress(h.Self.PeerAddress)
 	if f.phase() != formpb.Phase_MEMBER { // a member does not contact further nodes
 		for _, a := range h.Known {
-			f.learn(a)
+			f.addAddress(a)
 		}
 	}
 	return n, nil
 }
 
 // savePhase durably stores the phase and the plan. f.mu must be held.
-func (f *Former) write(phase formpb.Phase, plan *formpb.Plan) error {
+func (f *Participant) savePhase(phase formpb.Phase, plan *formpb.Plan) error {
 	next := &formpb.Saved{Sequence: f.saved.Sequence + 1, Phase: phase, Plan: plan}
 	if err := f.cfg.Store.Save(proto.CloneOf(next)); err != nil {
 		return fmt.Errorf("forming: save plan: %w", err)
 	}
 	f.saved = next
 	if phase == formpb.Phase_ACCEPTED {
-		f.accepted = time.Now()
+		f.acceptedAt = time.Now()
 		clear(f.verdicts)
 	}
-	beat.Poke(f.wake)
+	beat.Signal(f.wake)
 	return nil
 }
 
 // MarkJoined records that this node belongs to the cluster. Call it once the drives are formatted
 // and their groups have started. The node then reports the cluster to joining nodes, and skips
 // formation on later starts.
-func (f *Former) Settle(cluster id.Cluster) error {
+func (f *Participant) MarkJoined(cluster id.Cluster) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.saved.Phase == formpb.Phase_COMMITTED {
-		if err := f.write(formpb.Phase_MEMBER, nil); err != nil {
+		if err := f.savePhase(formpb.Phase_MEMBER, nil); err != nil {
 			return err
 		}
 	}

@@ -20,7 +20,7 @@ import (
 
 // checkSingleCluster fails the test unless all hosts ended up in one cluster, created from a single
 // plan with the given number of nodes.
-func checkOne(t *testing.T, planned int, hosts ...*host) *Plan {
+func checkSingleCluster(t *testing.T, planned int, hosts ...*host) *Plan {
 	t.Helper()
 	var plan *Plan
 	members := 0
@@ -50,10 +50,10 @@ func checkOne(t *testing.T, planned int, hosts ...*host) *Plan {
 }
 
 // addFourHosts adds hosts 1 to 4, each of which has only host 1 as its join address.
-func four(p *place) []*host {
+func addFourHosts(p *testEnv) []*host {
 	var all []*host
 	for n := 1; n <= 4; n++ {
-		all = append(all, p.machine(n, nil, 1))
+		all = append(all, p.addHost(n, nil, 1))
 	}
 	return all
 }
@@ -61,8 +61,8 @@ func four(p *place) []*host {
 func TestFourNodesFormOneCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
-		hosts := four(p)
+		p := newTestEnv(t)
+		hosts := addFourHosts(p)
 		for _, h := range hosts[:3] {
 			h.boot()
 		}
@@ -71,19 +71,19 @@ func TestFourNodesFormOneCluster(t *testing.T) {
 			if h.formed() {
 				t.Fatal("three nodes of four formed a cluster")
 			}
-			if text := h.text(); !strings.Contains(text, "waiting for 1 more node to form the cluster; here: node1, node2, node3") || strings.Count(text, "\n") > 361 {
+			if text := h.logOutput(); !strings.Contains(text, "waiting for 1 more node to form the cluster; here: node1, node2, node3") || strings.Count(text, "\n") > 361 {
 				t.Fatalf("%d lines: %.300s", strings.Count(text, "\n"), text)
 			}
 		}
 		hosts[3].boot()
-		p.within(10*time.Second, "they form a cluster", p.all(hosts...))
-		plan := checkOne(t, 4, hosts...)
+		p.waitFor(10*time.Second, "they form a cluster", p.allFormed(hosts...))
+		plan := checkSingleCluster(t, 4, hosts...)
 		if plan.Scheme != (erasure.Scheme{K: 5, M: 3}) || plan.Groups != 16 || plan.Coordinator != (id.Node{1}) || plan.Created.IsZero() {
 			t.Errorf("%+v", plan)
 		}
 		seen := map[id.Drive]bool{}
 		for i, n := range plan.Nodes {
-			if n.ID != (id.Node{byte(i + 1)}) || n.PeerAddress != at(i+1) || n.Zone != "z" || len(n.Drives) != 2 || n.Drives[1].Path != "/b" {
+			if n.ID != (id.Node{byte(i + 1)}) || n.PeerAddress != hostAddress(i+1) || n.Zone != "z" || len(n.Drives) != 2 || n.Drives[1].Path != "/b" {
 				t.Errorf("%+v", n)
 			}
 			for _, d := range n.Drives {
@@ -106,7 +106,7 @@ func TestCrashAtEveryWrite(t *testing.T) {
 			for _, after := range []bool{false, true} {
 				for _, away := range []time.Duration{time.Second, time.Minute} {
 					t.Run(fmt.Sprintf("node %d write %d after %v away %s", who+1, write, after, away), func(t *testing.T) {
-						synctest.Test(t, func(t *testing.T) { crashOne(t, who, write, after, away) })
+						synctest.Test(t, func(t *testing.T) { runCrashScenario(t, who, write, after, away) })
 					})
 				}
 			}
@@ -114,10 +114,10 @@ func TestCrashAtEveryWrite(t *testing.T) {
 	}
 }
 
-func crashOne(t *testing.T, who, write int, after bool, away time.Duration) {
-	p := newPlace(t)
-	hosts := four(p)
-	victim := hosts[who]
+func runCrashScenario(t *testing.T, victimIndex, write int, after bool, downtime time.Duration) {
+	p := newTestEnv(t)
+	hosts := addFourHosts(p)
+	victim := hosts[victimIndex]
 	victim.disk.crashAt, victim.disk.after = write, after
 	p.bootAll()
 	crashed := func() bool {
@@ -125,38 +125,38 @@ func crashOne(t *testing.T, who, write int, after bool, away time.Duration) {
 		defer p.mu.Unlock()
 		return victim.former == nil
 	}
-	p.within(10*time.Minute, "it crashes or forms", func() bool { return crashed() || p.all(hosts...)() })
+	p.waitFor(10*time.Minute, "it crashes or forms", func() bool { return crashed() || p.allFormed(hosts...)() })
 	if crashed() {
 		<-victim.done
-		time.Sleep(away)
+		time.Sleep(downtime)
 		victim.boot()
 	}
-	p.within(10*time.Minute, "they form a cluster", p.all(hosts...))
-	checkOne(t, 4, hosts...)
+	p.waitFor(10*time.Minute, "they form a cluster", p.allFormed(hosts...))
+	checkSingleCluster(t, 4, hosts...)
 	// Run returns the plan on every restart until MarkJoined succeeds, and never afterwards.
 	for _, h := range hosts {
-		h.down()
+		h.shutdown()
 		h.boot()
 	}
-	p.within(time.Minute, "they know it", p.all(hosts...))
-	plan := checkOne(t, 4, hosts...)
+	p.waitFor(time.Minute, "they know it", p.allFormed(hosts...))
+	plan := checkSingleCluster(t, 4, hosts...)
 	for _, h := range hosts {
-		if err := h.former.Settle(plan.Cluster); errors.Is(err, errCrashed) {
+		if err := h.former.MarkJoined(plan.Cluster); errors.Is(err, errCrashed) {
 			<-h.done
 			h.change = func(c *Config) { c.Cluster = plan.Cluster } // as read from its formatted drives
 			h.boot()
-			p.within(time.Minute, "it knows it", h.formed)
+			p.waitFor(time.Minute, "it knows it", h.formed)
 			if again := h.result.Plan != nil; again == after || again && !reflect.DeepEqual(h.result.Plan, plan) {
 				t.Fatalf("after a crash in MarkJoined: %+v", h.result)
 			}
-			err = h.former.Settle(plan.Cluster)
+			err = h.former.MarkJoined(plan.Cluster)
 			if err != nil {
 				t.Fatal(err)
 			}
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		h.down()
+		h.shutdown()
 		if h.disk.saved.Phase != formpb.Phase_MEMBER || h.disk.saved.Plan != nil {
 			t.Fatalf("saved state after MarkJoined: %v", h.disk.saved)
 		}
@@ -166,7 +166,7 @@ func crashOne(t *testing.T, who, write int, after bool, away time.Duration) {
 
 // TestRandomCrashesAndPartitions checks that the nodes form a single cluster after a period of
 // random crashes and link failures.
-func TestRandomCrashesAndCuts(t *testing.T) {
+func TestRandomCrashesAndPartitions(t *testing.T) {
 	slowtest.Integration(t)
 	rounds := 150
 	if testing.Short() {
@@ -175,12 +175,12 @@ func TestRandomCrashesAndCuts(t *testing.T) {
 	for seed := range uint64(rounds) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 1))
-			p := newPlace(t)
+			p := newTestEnv(t)
 			p.seed = seed * 100
 			var hosts []*host
 			count := 4 + r.IntN(3) // a fifth or sixth node is left out of the plan
 			for n := 1; n <= count; n++ {
-				hosts = append(hosts, p.machine(n, nil, 1+r.IntN(count), 1+r.IntN(count), 1))
+				hosts = append(hosts, p.addHost(n, nil, 1+r.IntN(count), 1+r.IntN(count), 1))
 			}
 			p.bootAll()
 			for range 40 {
@@ -189,7 +189,7 @@ func TestRandomCrashesAndCuts(t *testing.T) {
 				switch r.IntN(4) {
 				case 0:
 					if h.former != nil {
-						h.down()
+						h.shutdown()
 					}
 				case 1:
 					if h.former == nil {
@@ -197,7 +197,7 @@ func TestRandomCrashesAndCuts(t *testing.T) {
 					}
 				case 2:
 					p.mu.Lock()
-					p.cut[[2]string{h.address, at(1 + r.IntN(count))}] = r.IntN(3) > 0
+					p.cut[[2]string{h.address, hostAddress(1 + r.IntN(count))}] = r.IntN(3) > 0
 					p.mu.Unlock()
 				case 3:
 					p.mu.Lock()
@@ -214,8 +214,8 @@ func TestRandomCrashesAndCuts(t *testing.T) {
 					h.boot()
 				}
 			}
-			p.within(10*time.Minute, fmt.Sprintf("seed %d: they form a cluster", seed), p.all(hosts...))
-			checkOne(t, 4, hosts...)
+			p.waitFor(10*time.Minute, fmt.Sprintf("seed %d: they form a cluster", seed), p.allFormed(hosts...))
+			checkSingleCluster(t, 4, hosts...)
 			p.stopAll()
 		})
 	}
@@ -225,29 +225,29 @@ func TestRandomCrashesAndCuts(t *testing.T) {
 // them in common.
 func TestTwoCoordinators(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
+		p := newTestEnv(t)
 		var hosts []*host
 		for n := 1; n <= 6; n++ {
-			hosts = append(hosts, p.machine(n, nil, 1, 2, 3, 4, 5, 6))
+			hosts = append(hosts, p.addHost(n, nil, 1, 2, 3, 4, 5, 6))
 		}
 		cut := func(on bool) { // nodes 1 and 2 cannot reach 5 and 6
 			for _, a := range []int{1, 2} {
 				for _, b := range []int{5, 6} {
-					p.cut[[2]string{at(a), at(b)}], p.cut[[2]string{at(b), at(a)}] = on, on
+					p.cut[[2]string{hostAddress(a), hostAddress(b)}], p.cut[[2]string{hostAddress(b), hostAddress(a)}] = on, on
 				}
 			}
 		}
 		cut(true)
 		// Nodes 3 and 4 respond slowly, so that both plans are in flight at the same time.
-		p.slow[at(3)], p.slow[at(4)] = 1500*time.Millisecond, 1500*time.Millisecond
+		p.slow[hostAddress(3)], p.slow[hostAddress(4)] = 1500*time.Millisecond, 1500*time.Millisecond
 		p.bootAll()
 		time.Sleep(20 * time.Second)
 		p.mu.Lock()
 		cut(false)
 		clear(p.slow)
 		p.mu.Unlock()
-		p.within(5*time.Minute, "they form a cluster", p.all(hosts...))
-		checkOne(t, 4, hosts...)
+		p.waitFor(5*time.Minute, "they form a cluster", p.allFormed(hosts...))
+		checkSingleCluster(t, 4, hosts...)
 		p.stopAll()
 	})
 }
@@ -256,60 +256,60 @@ func TestTwoCoordinators(t *testing.T) {
 // in the plan.
 func TestLateNodeJoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
-		hosts := four(p)
-		front := p.machine(5, func(c *Config) { c.Self.Paths, c.Expect, c.Store = nil, 0, nil }, 2)
+		p := newTestEnv(t)
+		hosts := addFourHosts(p)
+		front := p.addHost(5, func(c *Config) { c.Self.Paths, c.Expect, c.Store = nil, 0, nil }, 2)
 		p.bootAll()
-		p.within(time.Minute, "they form a cluster", p.all(append(hosts, front)...))
-		late := p.machine(6, nil, 3)
+		p.waitFor(time.Minute, "they form a cluster", p.allFormed(append(hosts, front)...))
+		late := p.addHost(6, nil, 3)
 		late.boot()
-		p.within(5*time.Second, "the late one joins", late.formed)
+		p.waitFor(5*time.Second, "the late one joins", late.formed)
 		for _, h := range []*host{front, late} {
 			if h.result.Plan != nil || h.result.Cluster != hosts[0].result.Cluster {
 				t.Errorf("%s: %+v", h.address, h.result)
 			}
 		}
 		for _, h := range hosts {
-			if err := h.former.Settle(h.result.Cluster); err != nil {
+			if err := h.former.MarkJoined(h.result.Cluster); err != nil {
 				t.Fatal(err)
 			}
 		}
-		later := p.machine(7, func(c *Config) { c.Expect = 0 }, 6)
+		later := p.addHost(7, func(c *Config) { c.Expect = 0 }, 6)
 		later.boot()
-		p.within(5*time.Second, "it joins by one that joined", later.formed)
+		p.waitFor(5*time.Second, "it joins by one that joined", later.formed)
 		if seeds := fmt.Sprint(later.former.Seeds(t.Context())); seeds != "[host6:9002]" {
 			t.Errorf("seeds: %s", seeds)
 		}
 		// A restarted member already knows its cluster and only requests gossip addresses.
-		member := p.machine(8, func(c *Config) { c.Cluster = hosts[0].result.Cluster }, 1, 9)
+		member := p.addHost(8, func(c *Config) { c.Cluster = hosts[0].result.Cluster }, 1, 9)
 		member.boot()
-		p.within(5*time.Second, "it knows its cluster", member.formed)
+		p.waitFor(5*time.Second, "it knows its cluster", member.formed)
 		if seeds := fmt.Sprint(member.former.Seeds(t.Context())); seeds != "[host1:9002]" || member.disk.writes > 0 {
 			t.Errorf("seeds: %s; %d writes", seeds, member.disk.writes)
 		}
-		checkOne(t, 4, append(hosts, front, late, later, member)...)
+		checkSingleCluster(t, 4, append(hosts, front, late, later, member)...)
 		p.stopAll()
 	})
 }
 
 // TestFormationWaitsForUnreachableJoinAddress checks that a node with --expect 1 does not form its
 // own cluster while its --join address is unreachable.
-func TestNoClusterIsFormedBesideASilentOne(t *testing.T) {
+func TestFormationWaitsForUnreachableJoinAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
+		p := newTestEnv(t)
 		alone := func(c *Config) { c.Expect, c.Self.Paths = 1, []string{"/a"} }
-		first, second := p.machine(1, alone), p.machine(2, alone, 1)
+		first, second := p.addHost(1, alone), p.addHost(2, alone, 1)
 		first.boot()
-		p.within(time.Minute, "the first begins", first.formed)
+		p.waitFor(time.Minute, "the first begins", first.formed)
 		begun := first.result.Cluster
-		first.down()
+		first.shutdown()
 		second.boot()
 		time.Sleep(time.Minute)
-		if text := second.text(); second.formed() || !strings.Contains(text, "waiting for host1 to respond, because a cluster may already exist there") {
+		if text := second.logOutput(); second.formed() || !strings.Contains(text, "waiting for host1 to respond, because a cluster may already exist there") {
 			t.Errorf("formed: %v\n%s", second.formed(), text)
 		}
 		first.boot()
-		p.within(time.Minute, "the second joins", second.formed)
+		p.waitFor(time.Minute, "the second joins", second.formed)
 		if second.result.Cluster != begun || second.result.Plan != nil {
 			t.Errorf("%+v, the first has %s", second.result, begun)
 		}
@@ -319,28 +319,28 @@ func TestNoClusterIsFormedBesideASilentOne(t *testing.T) {
 
 // TestJoinNameResolvesToAllNodes uses a name that resolves to all nodes including the local one,
 // like a Kubernetes headless service.
-func TestOneNameStandsForAllNodes(t *testing.T) {
+func TestJoinNameResolvesToAllNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
+		p := newTestEnv(t)
 		var hosts []*host
 		var all []string
 		var asked atomic.Int64
 		for n := 1; n <= 4; n++ {
-			all = append(all, at(n))
-			hosts = append(hosts, p.machine(n, func(c *Config) {
+			all = append(all, hostAddress(n))
+			hosts = append(hosts, p.addHost(n, func(c *Config) {
 				c.Join = []string{"all:9001"}
 				c.Resolve = func(context.Context, string) []string { asked.Add(1); return all }
 			}))
 		}
 		p.bootAll()
-		p.within(time.Minute, "they form a cluster", p.all(hosts...))
-		checkOne(t, 4, hosts...)
-		member := p.machine(5, func(c *Config) {
+		p.waitFor(time.Minute, "they form a cluster", p.allFormed(hosts...))
+		checkSingleCluster(t, 4, hosts...)
+		member := p.addHost(5, func(c *Config) {
 			c.Cluster, c.Join = hosts[0].result.Cluster, []string{"all:9001"}
 			c.Resolve = func(context.Context, string) []string { return all[1:3] }
 		})
 		member.boot()
-		p.within(5*time.Second, "it knows its cluster", member.formed)
+		p.waitFor(5*time.Second, "it knows its cluster", member.formed)
 		if seeds := fmt.Sprint(member.former.Seeds(t.Context())); seeds != "[host2:9002 host3:9002]" {
 			t.Errorf("seeds: %s", seeds)
 		}
@@ -355,41 +355,41 @@ func TestOneNameStandsForAllNodes(t *testing.T) {
 	})
 }
 
-func TestMismatchNamesTheNode(t *testing.T) {
+func TestConfigMismatchIdentifiesNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
-		hosts := four(p)[:2]
-		hosts = append(hosts, p.machine(3, func(c *Config) { c.Expect = 5 }, 1), p.machine(4, func(c *Config) { c.Scheme = erasure.Scheme{K: 4, M: 4} }, 1))
+		p := newTestEnv(t)
+		hosts := addFourHosts(p)[:2]
+		hosts = append(hosts, p.addHost(3, func(c *Config) { c.Expect = 5 }, 1), p.addHost(4, func(c *Config) { c.Scheme = erasure.Scheme{K: 4, M: 4} }, 1))
 		p.bootAll()
 		time.Sleep(time.Minute)
-		text := hosts[0].text()
+		text := hosts[0].logOutput()
 		for _, want := range []string{"waiting for 2 more nodes to form the cluster; here: node1, node2", "node3 (host3:9001) was started with --expect 5, this node with --expect 4",
 			"node4 (host4:9001) was started with --scheme 4+4, this node with 0+0"} {
 			if !strings.Contains(text, want) {
 				t.Errorf("the log does not contain %q:\n%s", want, text)
 			}
 		}
-		if p.all(hosts[0])() || p.all(hosts[2])() {
+		if p.allFormed(hosts[0])() || p.allFormed(hosts[2])() {
 			t.Error("nodes that do not agree formed a cluster")
 		}
 		// The operator restarts them with matching settings.
 		for _, h := range hosts[2:] {
-			h.down()
-			h.change = func(c *Config) { c.Join = []string{at(1)} }
+			h.shutdown()
+			h.change = func(c *Config) { c.Join = []string{hostAddress(1)} }
 			h.boot()
 		}
-		p.within(time.Minute, "they form a cluster", p.all(hosts...))
-		checkOne(t, 4, hosts...)
+		p.waitFor(time.Minute, "they form a cluster", p.allFormed(hosts...))
+		checkSingleCluster(t, 4, hosts...)
 		p.stopAll()
 	})
 }
 
-func TestNodesOfTwoClustersAreNotJoined(t *testing.T) {
+func TestJoinRejectsNodesFromTwoClusters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
-		p.machine(1, func(c *Config) { c.Cluster = id.Cluster{1} })
-		p.machine(2, func(c *Config) { c.Cluster = id.Cluster{2} })
-		h := p.machine(3, nil, 1, 2)
+		p := newTestEnv(t)
+		p.addHost(1, func(c *Config) { c.Cluster = id.Cluster{1} })
+		p.addHost(2, func(c *Config) { c.Cluster = id.Cluster{2} })
+		h := p.addHost(3, nil, 1, 2)
 		p.bootAll()
 		<-h.done
 		if h.err == nil || !strings.Contains(h.err.Error(), "host1:9001") || !strings.Contains(h.err.Error(), id.Cluster{2}.String()) {
@@ -399,17 +399,17 @@ func TestNodesOfTwoClustersAreNotJoined(t *testing.T) {
 	})
 }
 
-func TestWaitingNamesMissingNodes(t *testing.T) {
+func TestWaitReasonListsMissingNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
-		first, second := p.machine(1, nil, 1, 2, 3, 4), p.machine(2, nil, 1, 2, 3, 4, 5)
+		p := newTestEnv(t)
+		first, second := p.addHost(1, nil, 1, 2, 3, 4), p.addHost(2, nil, 1, 2, 3, 4, 5)
 		first.boot()
 		second.boot()
 		time.Sleep(15 * time.Second)
-		if text := first.text(); !strings.Contains(text, "waiting for host3, host4 to form the cluster; here: node1, node2") {
+		if text := first.logOutput(); !strings.Contains(text, "waiting for host3, host4 to form the cluster; here: node1, node2") {
 			t.Error(text)
 		}
-		if text := second.text(); !strings.Contains(text, "waiting for 2 of host3, host4, host5 to form the cluster") {
+		if text := second.logOutput(); !strings.Contains(text, "waiting for 2 of host3, host4, host5 to form the cluster") {
 			t.Error(text)
 		}
 		p.stopAll()
@@ -418,13 +418,13 @@ func TestWaitingNamesMissingNodes(t *testing.T) {
 
 // TestUnreachableNodeIsLogged checks that the log contains the node's address and the cause of the
 // failure.
-func TestNodeThatDoesNotAnswerIsNamed(t *testing.T) {
+func TestUnreachableNodeIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
-		h := p.machine(1, nil, 9)
+		p := newTestEnv(t)
+		h := p.addHost(1, nil, 9)
 		h.boot()
 		time.Sleep(15 * time.Second)
-		if text := h.text(); !strings.Contains(text, "host9:9001: unexpected EOF") {
+		if text := h.logOutput(); !strings.Contains(text, "host9:9001: unexpected EOF") {
 			t.Error(text)
 		}
 		p.stopAll()
@@ -433,29 +433,31 @@ func TestNodeThatDoesNotAnswerIsNamed(t *testing.T) {
 
 // TestStaleResponseDoesNotAbortPlan delivers a response that predates the plan after the plan was
 // accepted. Treating it as "unknown plan" would abandon a plan that may be committed.
-func TestOldAnswerDoesNotEndAPlan(t *testing.T) {
+func TestStaleResponseDoesNotAbortPlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
-		h := p.machine(2, nil, 1)
+		p := newTestEnv(t)
+		h := p.addHost(2, nil, 1)
 		h.change(&Config{})
-		f, err := New(Config{Self: Self{ID: id.Node{2}, PeerAddress: at(2), Paths: []string{"/a"}}, Expect: 2, Design: design, Caller: wire{h}, Store: h.disk})
+		f, err := New(Config{Self: Self{ID: id.Node{2}, PeerAddress: hostAddress(2), Paths: []string{"/a"}}, Expect: 2, ChooseParams: defaultParams, Caller: fakeCaller{h}, Store: h.disk})
 		if err != nil {
 			t.Fatal(err)
 		}
-		plan, err := draw([]*formpb.Info{{Id: (&id.Node{1})[:], PeerAddress: at(1), Paths: []string{"/a"}}, {Id: (&id.Node{2})[:], PeerAddress: at(2), Paths: []string{"/a"}}},
-			id.Node{1}, &Config{Expect: 2, Rand: rand.NewChaCha8([32]byte{}), Design: func([]int, erasure.Scheme) (Design, error) { return Design{erasure.Scheme{K: 1, M: 0}, 1, 1}, nil }}, time.Now())
+		plan, err := newPlan([]*formpb.Info{{Id: (&id.Node{1})[:], PeerAddress: hostAddress(1), Paths: []string{"/a"}}, {Id: (&id.Node{2})[:], PeerAddress: hostAddress(2), Paths: []string{"/a"}}},
+			id.Node{1}, &Config{Expect: 2, Rand: rand.NewChaCha8([32]byte{}), ChooseParams: func([]int, erasure.Scheme) (ClusterParams, error) {
+				return ClusterParams{erasure.Scheme{K: 1, M: 0}, 1, 1}, nil
+			}}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
 		old := &formpb.Hello{Self: plan.Nodes[0].Info, Expect: 2, Phase: formpb.Phase_IDLE, Verdict: formpb.Hello_UNKNOWN}
-		f.cfg.Caller = late{wire{h}, func() *formpb.Hello {
+		f.cfg.Caller = stubHelloCaller{fakeCaller{h}, func() *formpb.Hello {
 			if o, err := f.onAccept(id.Node{1}, plan); err != nil || !o.Done {
 				t.Error(o, err)
 			}
 			return old
 		}}
-		f.learn(at(1))
-		f.greet(t.Context())
+		f.addAddress(hostAddress(1))
+		f.sendHellos(t.Context())
 		if err := f.step(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -463,8 +465,8 @@ func TestOldAnswerDoesNotEndAPlan(t *testing.T) {
 			t.Fatal("a stale response aborted the plan")
 		}
 		// The same response to a request about the plan does abort it.
-		f.cfg.Caller = late{wire{h}, func() *formpb.Hello { return old }}
-		f.greet(t.Context())
+		f.cfg.Caller = stubHelloCaller{fakeCaller{h}, func() *formpb.Hello { return old }}
+		f.sendHellos(t.Context())
 		if err := f.step(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -474,27 +476,27 @@ func TestOldAnswerDoesNotEndAPlan(t *testing.T) {
 	})
 }
 
-type late struct {
-	wire
+type stubHelloCaller struct {
+	fakeCaller
 	answer func() *formpb.Hello
 }
 
-func (l late) Hello(_ context.Context, _ string, _ *formpb.Hello) (*formpb.Hello, error) {
+func (l stubHelloCaller) Hello(_ context.Context, _ string, _ *formpb.Hello) (*formpb.Hello, error) {
 	return l.answer(), nil
 }
 
-func TestPlanIsChecked(t *testing.T) {
+func TestParsePlanRejectsInvalidPlans(t *testing.T) {
 	info := func(n byte) *formpb.Info {
-		return &formpb.Info{Id: (&id.Node{n})[:], PeerAddress: at(int(n)), Paths: []string{"/a", "/b"}}
+		return &formpb.Info{Id: (&id.Node{n})[:], PeerAddress: hostAddress(int(n)), Paths: []string{"/a", "/b"}}
 	}
 	make := func() *formpb.Plan {
-		p, err := draw([]*formpb.Info{info(1), info(2), info(3), info(4)}, id.Node{1}, &Config{Expect: 4, Rand: rand.NewChaCha8([32]byte{}), Design: design}, time.Now())
+		p, err := newPlan([]*formpb.Info{info(1), info(2), info(3), info(4)}, id.Node{1}, &Config{Expect: 4, Rand: rand.NewChaCha8([32]byte{}), ChooseParams: defaultParams}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
 		return p
 	}
-	if _, err := planOf(make()); err != nil {
+	if _, err := parsePlan(make()); err != nil {
 		t.Fatal(err)
 	}
 	for name, spoil := range map[string]func(p *formpb.Plan){
@@ -512,18 +514,20 @@ func TestPlanIsChecked(t *testing.T) {
 	} {
 		p := make()
 		spoil(p)
-		if _, err := planOf(p); err == nil {
+		if _, err := parsePlan(p); err == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}
 }
 
-func TestDesignThatFailsEndsTheStart(t *testing.T) {
+func TestRunFailsIfChooseParamsFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
-		h := p.machine(1, func(c *Config) {
+		p := newTestEnv(t)
+		h := p.addHost(1, func(c *Config) {
 			c.Expect = 1
-			c.Design = func([]int, erasure.Scheme) (Design, error) { return Design{}, errors.New("too few drives") }
+			c.ChooseParams = func([]int, erasure.Scheme) (ClusterParams, error) {
+				return ClusterParams{}, errors.New("too few drives")
+			}
 		})
 		h.boot()
 		<-h.done

@@ -21,7 +21,7 @@ import (
 )
 
 // testEnv simulates the hosts of a test and the network between them.
-type place struct {
+type testEnv struct {
 	t     *testing.T
 	seed  uint64
 	mu    sync.Mutex
@@ -32,13 +32,13 @@ type place struct {
 
 // host is a simulated machine whose disk survives restarts.
 type host struct {
-	place   *place
+	place   *testEnv
 	n       int
 	address string
 	disk    *disk
 	change  func(*Config)
 
-	former  *Former // nil while the host is down
+	former  *Participant // nil while the host is down
 	stop    context.CancelFunc
 	done    chan struct{}
 	result  Result
@@ -54,7 +54,7 @@ func (h *host) Write(b []byte) (int, error) {
 	return h.logs.Write(b)
 }
 
-func (h *host) text() string {
+func (h *host) logOutput() string {
 	h.logMu.Lock()
 	defer h.logMu.Unlock()
 	return h.logs.String()
@@ -97,30 +97,30 @@ func (d *disk) Save(s *formpb.Saved) error {
 	return nil
 }
 
-func newPlace(t *testing.T) *place {
-	return &place{t: t, seed: 1, hosts: map[string]*host{}, cut: map[[2]string]bool{}, slow: map[string]time.Duration{}}
+func newTestEnv(t *testing.T) *testEnv {
+	return &testEnv{t: t, seed: 1, hosts: map[string]*host{}, cut: map[[2]string]bool{}, slow: map[string]time.Duration{}}
 }
 
-func at(n int) string { return fmt.Sprintf("host%d:9001", n) }
+func hostAddress(n int) string { return fmt.Sprintf("host%d:9001", n) }
 
-func design(drives []int, scheme erasure.Scheme) (Design, error) {
+func defaultParams(drives []int, scheme erasure.Scheme) (ClusterParams, error) {
 	if scheme == (erasure.Scheme{}) {
 		var err error
-		if scheme, err = erasure.DefaultFor(drives); err != nil {
-			return Design{}, err
+		if scheme, err = erasure.DefaultForNodes(drives); err != nil {
+			return ClusterParams{}, err
 		}
 	}
-	return Design{Scheme: scheme, Groups: 16, Replicas: 3}, nil
+	return ClusterParams{Scheme: scheme, Groups: 16, Replicas: 3}, nil
 }
 
 // addHost adds host n with two drives and Expect set to 4. join lists the hosts to use as its join
 // addresses.
-func (p *place) machine(n int, change func(*Config), join ...int) *host {
-	h := &host{place: p, n: n, address: at(n), disk: &disk{}}
+func (p *testEnv) addHost(n int, change func(*Config), join ...int) *host {
+	h := &host{place: p, n: n, address: hostAddress(n), disk: &disk{}}
 	h.disk.crash = h.crash
 	h.change = func(c *Config) {
 		for _, j := range join {
-			c.Join = append(c.Join, at(j))
+			c.Join = append(c.Join, hostAddress(j))
 		}
 		if change != nil {
 			change(c)
@@ -141,7 +141,7 @@ func (h *host) boot() {
 	seed[0], seed[1] = byte(h.place.seed), byte(h.n)
 	h.place.mu.Unlock()
 	c := Config{Self: Self{ID: id.Node{byte(h.n)}, Name: fmt.Sprint("node", h.n), Zone: "z", PeerAddress: h.address, GossipAddress: fmt.Sprintf("host%d:9002", h.n), Paths: []string{"/a", "/b"}},
-		Expect: 4, Store: h.disk, Design: design, Caller: wire{h}, Rand: rand.NewChaCha8(seed), Logger: slog.New(slog.NewTextHandler(h, nil))}
+		Expect: 4, Store: h.disk, ChooseParams: defaultParams, Caller: fakeCaller{h}, Rand: rand.NewChaCha8(seed), Logger: slog.New(slog.NewTextHandler(h, nil))}
 	h.change(&c)
 	f, err := New(c)
 	if err != nil {
@@ -175,7 +175,7 @@ func (h *host) crash() {
 }
 
 // shutdown stops the host's process and waits for it to exit.
-func (h *host) down() {
+func (h *host) shutdown() {
 	h.crash()
 	<-h.done
 }
@@ -186,13 +186,13 @@ func (h *host) formed() bool {
 	return !h.result.Cluster.IsZero()
 }
 
-func (p *place) bootAll() {
+func (p *testEnv) bootAll() {
 	for n := 1; n <= len(p.hosts); n++ {
-		p.hosts[at(n)].boot()
+		p.hosts[hostAddress(n)].boot()
 	}
 }
 
-func (p *place) stopAll() {
+func (p *testEnv) stopAll() {
 	for _, h := range p.hosts {
 		if h.stop != nil {
 			h.stop()
@@ -204,12 +204,12 @@ func (p *place) stopAll() {
 }
 
 // waitFor fails the test unless ok returns true within limit of virtual time.
-func (p *place) within(limit time.Duration, what string, ok func() bool) {
+func (p *testEnv) waitFor(limit time.Duration, what string, ok func() bool) {
 	p.t.Helper()
 	for began := time.Now(); !ok(); {
 		if time.Since(began) > limit {
 			for a, h := range p.hosts {
-				p.t.Logf("%s: %+v %v\n%s", a, h.result.Cluster, h.err, h.text())
+				p.t.Logf("%s: %+v %v\n%s", a, h.result.Cluster, h.err, h.logOutput())
 			}
 			p.t.Fatalf("%s: not within %s", what, limit)
 		}
@@ -218,7 +218,7 @@ func (p *place) within(limit time.Duration, what string, ok func() bool) {
 	}
 }
 
-func (p *place) all(hosts ...*host) func() bool {
+func (p *testEnv) allFormed(hosts ...*host) func() bool {
 	return func() bool {
 		for _, h := range hosts {
 			if !h.formed() {
@@ -230,9 +230,9 @@ func (p *place) all(hosts ...*host) func() bool {
 }
 
 // fakeCaller implements Caller on the simulated network.
-type wire struct{ from *host }
+type fakeCaller struct{ from *host }
 
-func (w wire) reach(ctx context.Context, address string) (*Former, error) {
+func (w fakeCaller) connect(ctx context.Context, address string) (*Participant, error) {
 	p := w.from.place
 	p.mu.Lock()
 	h, cut, slow := p.hosts[address], p.cut[[2]string{w.from.address, address}], p.slow[address]
@@ -257,7 +257,7 @@ func (w wire) reach(ctx context.Context, address string) (*Former, error) {
 
 // deliverResponse returns the response, or an error if the responder has crashed or the return path
 // is cut.
-func back[A any](w wire, address string, f *Former, a A, err error) (A, error) {
+func deliverResponse[A any](w fakeCaller, address string, f *Participant, a A, err error) (A, error) {
 	p := w.from.place
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -268,31 +268,31 @@ func back[A any](w wire, address string, f *Former, a A, err error) (A, error) {
 	return a, err
 }
 
-func (w wire) self() id.Node { return id.Node{byte(w.from.n)} }
+func (w fakeCaller) self() id.Node { return id.Node{byte(w.from.n)} }
 
-func (w wire) Hello(ctx context.Context, address string, h *formpb.Hello) (*formpb.Hello, error) {
-	f, err := w.reach(ctx, address)
+func (w fakeCaller) Hello(ctx context.Context, address string, h *formpb.Hello) (*formpb.Hello, error) {
+	f, err := w.connect(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 	a, err := f.onHello(w.self(), proto.CloneOf(h))
-	return back(w, address, f, a, err)
+	return deliverResponse(w, address, f, a, err)
 }
 
-func (w wire) Accept(ctx context.Context, address string, p *formpb.Plan) (*formpb.Outcome, error) {
-	f, err := w.reach(ctx, address)
+func (w fakeCaller) Accept(ctx context.Context, address string, p *formpb.Plan) (*formpb.Outcome, error) {
+	f, err := w.connect(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 	a, err := f.onAccept(w.self(), proto.CloneOf(p))
-	return back(w, address, f, a, err)
+	return deliverResponse(w, address, f, a, err)
 }
 
-func (w wire) Decide(ctx context.Context, address string, d *formpb.Decision) (*formpb.Outcome, error) {
-	f, err := w.reach(ctx, address)
+func (w fakeCaller) Decide(ctx context.Context, address string, d *formpb.Decision) (*formpb.Outcome, error) {
+	f, err := w.connect(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 	a, err := f.onDecide(w.self(), proto.CloneOf(d))
-	return back(w, address, f, a, err)
+	return deliverResponse(w, address, f, a, err)
 }

@@ -15,28 +15,28 @@ import (
 // maxRejectedRounds is the number of consecutive rounds in which all reachable nodes must reject
 // this node's secret before AwaitKeyring fails. The nodes may not have learned of a secret rotation
 // yet.
-const refusedRounds = 10
+const maxRejectedRounds = 10
 
 // AwaitKeyring requests the sealed root key from the cluster's nodes until accept succeeds for one
 // of the responses. It fails if the reachable nodes keep rejecting this node's cluster secret.
-func (f *Former) AwaitKeyring(ctx context.Context, cluster id.Cluster, take func([]byte) error) error {
-	refused, said := 0, time.Time{}
+func (f *Participant) AwaitKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) error {
+	refused, loggedAt := 0, time.Time{}
 	for {
-		found, err := f.askForKeyring(ctx, cluster, take)
+		found, err := f.fetchKeyring(ctx, cluster, accept)
 		if found || ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if !errors.Is(err, rpc.ErrSecret) && !errors.Is(err, rpc.ErrReplaced) {
+		if !errors.Is(err, rpc.ErrSecret) && !errors.Is(err, rpc.ErrSecretReplaced) {
 			refused = 0
-		} else if refused++; refused == refusedRounds {
+		} else if refused++; refused == maxRejectedRounds {
 			return fmt.Errorf("forming: fetch the cluster's root key: %w", err)
 		}
-		if now := time.Now(); now.Sub(said) >= sayEvery {
-			said = now
+		if now := time.Now(); now.Sub(loggedAt) >= logInterval {
+			loggedAt = now
 			f.cfg.Logger.Warn("waiting for a node of the cluster to send the root key", "error", err)
 		}
 		select {
-		case <-time.After(roundPause):
+		case <-time.After(roundInterval):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -45,17 +45,17 @@ func (f *Former) AwaitKeyring(ctx context.Context, cluster id.Cluster, take func
 
 // FetchKeyring requests the sealed root key once from every known node, and passes each response to
 // accept.
-func (f *Former) AskForKeyring(ctx context.Context, cluster id.Cluster, take func([]byte) error) error {
-	_, err := f.askForKeyring(ctx, cluster, take)
+func (f *Participant) FetchKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) error {
+	_, err := f.fetchKeyring(ctx, cluster, accept)
 	return err
 }
 
 // fetchKeyring queries every known address once. Of the errors, it prefers one from a node that may
 // have the key soon, then a rejected secret, then a connection failure.
-func (f *Former) askForKeyring(ctx context.Context, cluster id.Cluster, take func([]byte) error) (found bool, err error) {
-	f.look(ctx)
+func (f *Participant) fetchKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) (found bool, err error) {
+	f.resolveJoinAddresses(ctx)
 	f.mu.Lock()
-	h := f.hello()
+	h := f.buildHello()
 	var addresses []string
 	for a, t := range f.addresses {
 		if !t.self {
@@ -64,27 +64,27 @@ func (f *Former) askForKeyring(ctx context.Context, cluster id.Cluster, take fun
 	}
 	f.mu.Unlock()
 	var mu sync.Mutex
-	var soon, refused, away error
-	each(ctx, addresses, func(ctx context.Context, address string) {
+	var notReady, refused, unreachable error
+	forEachAddress(ctx, addresses, func(ctx context.Context, address string) {
 		a, failed := f.cfg.Caller.Hello(ctx, address, h)
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
-		case errors.Is(failed, rpc.ErrSecret) || errors.Is(failed, rpc.ErrReplaced):
+		case errors.Is(failed, rpc.ErrSecret) || errors.Is(failed, rpc.ErrSecretReplaced):
 			refused = failed
 		case failed != nil:
-			away = failed
+			unreachable = failed
 		case !bytes.Equal(a.Cluster, cluster[:]) || len(a.Keyring) == 0:
-			soon = fmt.Errorf("%s does not have the root key yet", address)
+			notReady = fmt.Errorf("%s does not have the root key yet", address)
 		default: // pass on every response, because some may be newer than others
-			if failed = take(a.Keyring); failed == nil {
+			if failed = accept(a.Keyring); failed == nil {
 				found = true
 			} else {
-				soon = failed
+				notReady = failed
 			}
 		}
 	})
-	for _, err := range []error{soon, refused, away} {
+	for _, err := range []error{notReady, refused, unreachable} {
 		if err != nil {
 			return found, err
 		}

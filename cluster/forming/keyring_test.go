@@ -14,21 +14,21 @@ import (
 )
 
 // helloStubs is a Caller that maps each address to its Hello response.
-type answers map[string]func() (*formpb.Hello, error)
+type helloStubs map[string]func() (*formpb.Hello, error)
 
-func (a answers) Hello(_ context.Context, address string, _ *formpb.Hello) (*formpb.Hello, error) {
+func (a helloStubs) Hello(_ context.Context, address string, _ *formpb.Hello) (*formpb.Hello, error) {
 	return a[address]()
 }
-func (answers) Accept(context.Context, string, *formpb.Plan) (*formpb.Outcome, error) {
+func (helloStubs) Accept(context.Context, string, *formpb.Plan) (*formpb.Outcome, error) {
 	return nil, errors.New("not asked")
 }
-func (answers) Decide(context.Context, string, *formpb.Decision) (*formpb.Outcome, error) {
+func (helloStubs) Decide(context.Context, string, *formpb.Decision) (*formpb.Outcome, error) {
 	return nil, errors.New("not asked")
 }
 
 // TestAwaitKeyring checks that AwaitKeyring retries until a node has the keyring, and fails if all
 // reachable nodes have a different secret.
-func TestKeyringIsAwaitedUntilANodeHasIt(t *testing.T) {
+func TestAwaitKeyring(t *testing.T) {
 	cluster := id.Cluster{9}
 	refuses := func() (*formpb.Hello, error) { return nil, fmt.Errorf("handshake: %w", rpc.ErrSecret) }
 	away := func() (*formpb.Hello, error) { return nil, errors.New("connection refused") }
@@ -46,15 +46,15 @@ func TestKeyringIsAwaitedUntilANodeHasIt(t *testing.T) {
 		}
 	}
 	for name, test := range map[string]struct {
-		nodes answers
+		nodes helloStubs
 		want  error
 	}{
-		"at once":               {answers{"a:1": away, "b:1": knows(0)}, nil},
-		"after a while":         {answers{"a:1": refuses, "b:1": knows(time.Minute)}, nil},
-		"only another secret":   {answers{"a:1": refuses, "b:1": away}, rpc.ErrSecret},
-		"none until the end":    {answers{"a:1": away}, context.DeadlineExceeded},
-		"nobody was named":      {answers{}, context.DeadlineExceeded},
-		"one of another secret": {answers{"a:1": refuses, "b:1": knows(0)}, nil},
+		"at once":               {helloStubs{"a:1": away, "b:1": knows(0)}, nil},
+		"after a while":         {helloStubs{"a:1": refuses, "b:1": knows(time.Minute)}, nil},
+		"only another secret":   {helloStubs{"a:1": refuses, "b:1": away}, rpc.ErrSecret},
+		"none until the end":    {helloStubs{"a:1": away}, context.DeadlineExceeded},
+		"nobody was named":      {helloStubs{}, context.DeadlineExceeded},
+		"one of another secret": {helloStubs{"a:1": refuses, "b:1": knows(0)}, nil},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := Config{Self: Self{ID: id.Node{1}, PeerAddress: "self:1"}, Cluster: cluster, Caller: test.nodes}

@@ -47,12 +47,12 @@ func (p *Plan) Drives(node id.Node) []PlannedDrive {
 }
 
 // newPlan creates a plan for the given nodes, which must be sorted by ID.
-func draw(nodes []*formpb.Info, self id.Node, cfg *Config, now time.Time) (*formpb.Plan, error) {
+func newPlan(nodes []*formpb.Info, self id.Node, cfg *Config, now time.Time) (*formpb.Plan, error) {
 	var counts []int
 	for _, n := range nodes {
 		counts = append(counts, len(n.Paths))
 	}
-	d, err := cfg.Design(counts, cfg.Scheme)
+	d, err := cfg.ChooseParams(counts, cfg.Scheme)
 	if err != nil {
 		return nil, fmt.Errorf("forming: cannot form a cluster from these nodes: %w", err)
 	}
@@ -76,17 +76,17 @@ func draw(nodes []*formpb.Info, self id.Node, cfg *Config, now time.Time) (*form
 	if err != nil {
 		return nil, fmt.Errorf("forming: generate IDs: %w", err)
 	}
-	if cfg.Draw != nil {
-		if p.Keyring, err = cfg.Draw(id.Cluster(p.Cluster)); err != nil {
+	if cfg.GenerateKeyring != nil {
+		if p.Keyring, err = cfg.GenerateKeyring(id.Cluster(p.Cluster)); err != nil {
 			return nil, fmt.Errorf("forming: generate root key: %w", err)
 		}
 	}
-	_, err = planOf(p)
+	_, err = parsePlan(p)
 	return p, err
 }
 
 // parsePlan validates a plan from any source and converts it to a Plan.
-func planOf(p *formpb.Plan) (*Plan, error) {
+func parsePlan(p *formpb.Plan) (*Plan, error) {
 	bad := func(what string) (*Plan, error) { return nil, fmt.Errorf("forming: invalid plan: %s", what) }
 	plan := &Plan{Scheme: erasure.Scheme{K: int(p.GetK()), M: int(p.GetM())}, Groups: int(p.GetGroups()), Replicas: int(p.GetReplicas()),
 		Created: time.UnixMilli(p.GetCreatedMs()), Keyring: p.GetKeyring(), expect: int(p.GetExpect())}

@@ -36,35 +36,35 @@ func (c caller) Decide(ctx context.Context, address string, d *formpb.Decision) 
 
 // Register adds the formation service to s. Nodes that already belong to a cluster also register
 // it, so that joining nodes can learn the cluster ID.
-func (f *Former) Register(s *rpc.Server) error {
+func (f *Participant) Register(s *rpc.Server) error {
 	desc := &grpc.ServiceDesc{ServiceName: service, HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
-		rpc.Unary("Hello", (*Former).serveHello), rpc.Unary("Accept", (*Former).serveAccept), rpc.Unary("Decide", (*Former).serveDecide),
+		rpc.Unary("Hello", (*Participant).serveHello), rpc.Unary("Accept", (*Participant).serveAccept), rpc.Unary("Decide", (*Participant).serveDecide),
 	}}
 	return s.Handle(desc, f, map[string]rpc.Roles{"Hello": rpc.Anyone, "Accept": rpc.Forming, "Decide": rpc.Forming | rpc.Storage})
 }
 
-var errNobody = errors.New("forming: caller is not authenticated")
+var errUnknownCaller = errors.New("forming: caller is not authenticated")
 
-func (f *Former) serveHello(ctx context.Context, h *formpb.Hello) (*formpb.Hello, error) {
-	peer, ok := rpc.PeerOf(ctx)
+func (f *Participant) serveHello(ctx context.Context, h *formpb.Hello) (*formpb.Hello, error) {
+	peer, ok := rpc.PeerFromContext(ctx)
 	if !ok {
-		return nil, errNobody
+		return nil, errUnknownCaller
 	}
 	return f.onHello(peer.Node, h)
 }
 
-func (f *Former) serveAccept(ctx context.Context, p *formpb.Plan) (*formpb.Outcome, error) {
-	peer, ok := rpc.PeerOf(ctx)
+func (f *Participant) serveAccept(ctx context.Context, p *formpb.Plan) (*formpb.Outcome, error) {
+	peer, ok := rpc.PeerFromContext(ctx)
 	if !ok {
-		return nil, errNobody
+		return nil, errUnknownCaller
 	}
 	return f.onAccept(peer.Node, p)
 }
 
-func (f *Former) serveDecide(ctx context.Context, d *formpb.Decision) (*formpb.Outcome, error) {
-	peer, ok := rpc.PeerOf(ctx)
+func (f *Participant) serveDecide(ctx context.Context, d *formpb.Decision) (*formpb.Outcome, error) {
+	peer, ok := rpc.PeerFromContext(ctx)
 	if !ok {
-		return nil, errNobody
+		return nil, errUnknownCaller
 	}
 	return f.onDecide(peer.Node, d)
 }

@@ -17,15 +17,15 @@ import (
 
 // TestFormationOverGRPC uses real gRPC and certificates. It checks that a node with a different
 // secret is excluded, and that a member reports its cluster to a joining node.
-func TestFormingOverTheNetwork(t *testing.T) {
+func TestFormationOverGRPC(t *testing.T) {
 	t.Parallel()
 	rpctest.Bubble(t, sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1"), func(t testing.TB) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		mem := vfs.NewMem()
 		var addresses []string
-		var formers []*Former
-		start := func(n int, edit func(*rpc.Config), change func(*Config)) *Former {
+		var formers []*Participant
+		start := func(n int, edit func(*rpc.Config), change func(*Config)) *Participant {
 			peer := rpctest.New(t, func(c *rpc.Config) {
 				c.Role, c.Cluster = rpc.Forming, func() id.Cluster { return id.Cluster{} }
 				if edit != nil {
@@ -36,7 +36,7 @@ func TestFormingOverTheNetwork(t *testing.T) {
 			address := l.Addr().String()
 			dir := fmt.Sprint("/node", n)
 			cfg := Config{Self: Self{ID: peer.Identity.Node(), Name: fmt.Sprint("n", n), PeerAddress: address, GossipAddress: "g" + address, Paths: []string{dir}},
-				Expect: 3, Store: Files{mem, []string{dir}}, Design: design, Caller: NewCaller(peer.Pool), Join: addresses}
+				Expect: 3, Store: FileStore{mem, []string{dir}}, ChooseParams: defaultParams, Caller: NewCaller(peer.Pool), Join: addresses}
 			if change != nil {
 				change(&cfg)
 			}
@@ -78,7 +78,7 @@ func TestFormingOverTheNetwork(t *testing.T) {
 			t.Error("a node with another secret was let in")
 		}
 		stop()
-		if text := stranger.Waiting(); !strings.Contains(text, "secret") {
+		if text := stranger.WaitReason(); !strings.Contains(text, "secret") {
 			t.Error(text)
 		}
 		var cluster id.Cluster

@@ -27,16 +27,16 @@ type Result struct {
 // Run blocks until this node has formed a new cluster or found an existing one. It fails if the
 // addresses belong to two different clusters, if the state cannot be persisted, or if no erasure
 // scheme fits the drives.
-func (f *Former) Run(ctx context.Context) (Result, error) {
+func (f *Participant) Run(ctx context.Context) (Result, error) {
 	for {
-		if r, done, err := f.decided(ctx); done || err != nil {
+		if r, done, err := f.checkResult(ctx); done || err != nil {
 			return r, err
 		}
-		f.greet(ctx)
+		f.sendHellos(ctx)
 		if err := f.step(ctx); err != nil {
 			return Result{}, err
 		}
-		f.say()
+		f.logWaitReason()
 		f.mu.Lock()
 		phase := f.phase()
 		f.mu.Unlock()
@@ -47,13 +47,13 @@ func (f *Former) Run(ctx context.Context) (Result, error) {
 		case <-ctx.Done():
 			return Result{}, ctx.Err()
 		case <-f.wake:
-		case <-time.After(roundPause):
+		case <-time.After(roundInterval):
 		}
 	}
 }
 
 // checkResult returns the result and true if formation is complete for this node.
-func (f *Former) decided(ctx context.Context) (Result, bool, error) {
+func (f *Participant) checkResult(ctx context.Context) (Result, bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch f.phase() {
@@ -61,12 +61,12 @@ func (f *Former) decided(ctx context.Context) (Result, bool, error) {
 		return Result{Cluster: f.member}, true, nil
 	case formpb.Phase_COMMITTED:
 		p := f.saved.Plan
-		plan, err := planOf(p)
+		plan, err := parsePlan(p)
 		if err != nil {
 			return Result{}, false, err
 		}
 		f.mu.Unlock()
-		f.spread(ctx, p)
+		f.broadcastCommit(ctx, p)
 		f.mu.Lock()
 		f.cfg.Logger.Info("cluster formed", "cluster", plan.Cluster, "nodes", len(plan.Nodes), "scheme", plan.Scheme.String())
 		return Result{Cluster: plan.Cluster, Plan: plan}, true, ctx.Err()
@@ -75,10 +75,10 @@ func (f *Former) decided(ctx context.Context) (Result, bool, error) {
 }
 
 // sendHellos sends a Hello to every known address and records the responses.
-func (f *Former) greet(ctx context.Context) {
-	f.look(ctx)
+func (f *Participant) sendHellos(ctx context.Context) {
+	f.resolveJoinAddresses(ctx)
 	f.mu.Lock()
-	h := f.hello()
+	h := f.buildHello()
 	asked := f.saved.GetPlan().GetId()
 	var addresses []string
 	for a, t := range f.addresses {
@@ -87,7 +87,7 @@ func (f *Former) greet(ctx context.Context) {
 		}
 	}
 	f.mu.Unlock()
-	each(ctx, addresses, func(ctx context.Context, address string) {
+	forEachAddress(ctx, addresses, func(ctx context.Context, address string) {
 		a, err := f.cfg.Caller.Hello(ctx, address, h)
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -98,7 +98,7 @@ func (f *Former) greet(ctx context.Context) {
 		if t.err = err; err != nil {
 			return
 		}
-		n, err := f.hear(a)
+		n, err := f.recordHello(a)
 		t.err, t.node, t.self = err, n, err == nil && n == f.cfg.Self.ID
 		if err == nil && asked != nil && bytes.Equal(asked, f.saved.GetPlan().GetId()) {
 			f.verdicts[n] = a.Verdict
@@ -108,13 +108,13 @@ func (f *Former) greet(ctx context.Context) {
 
 // forEachAddress invokes call for every address, with limited concurrency and a timeout of
 // callTimeout per call.
-func each(ctx context.Context, addresses []string, call func(ctx context.Context, address string)) {
+func forEachAddress(ctx context.Context, addresses []string, call func(ctx context.Context, address string)) {
 	var wg sync.WaitGroup
-	room := make(chan struct{}, maxCalls)
+	slots := make(chan struct{}, maxConcurrentCalls)
 	for _, a := range addresses {
-		room <- struct{}{}
+		slots <- struct{}{}
 		wg.Go(func() {
-			defer func() { <-room }()
+			defer func() { <-slots }()
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
 			call(ctx, a)
@@ -124,12 +124,12 @@ func each(ctx context.Context, addresses []string, call func(ctx context.Context
 }
 
 // step performs the next protocol action for the current phase.
-func (f *Former) step(ctx context.Context) error {
+func (f *Participant) step(ctx context.Context) error {
 	f.mu.Lock()
 	switch f.phase() {
 	case formpb.Phase_IDLE:
 		defer f.mu.Unlock()
-		return f.idle()
+		return f.joinOrPropose()
 	case formpb.Phase_ACCEPTED:
 		p := f.saved.Plan
 		if bytes.Equal(p.Coordinator, f.cfg.Self.ID[:]) {
@@ -137,7 +137,7 @@ func (f *Former) step(ctx context.Context) error {
 			return f.coordinate(ctx, p)
 		}
 		defer f.mu.Unlock()
-		return f.follow(p)
+		return f.resolveAcceptedPlan(p)
 	}
 	f.mu.Unlock()
 	return nil
@@ -145,36 +145,36 @@ func (f *Former) step(ctx context.Context) error {
 
 // joinOrPropose joins an existing cluster if one was found. Otherwise it proposes a plan if this
 // node should be the coordinator. f.mu must be held.
-func (f *Former) idle() error {
-	if joined, err := f.existing(); joined || err != nil {
+func (f *Participant) joinOrPropose() error {
+	if joined, err := f.joinExistingCluster(); joined || err != nil {
 		return err
 	}
 	now := time.Now()
-	in := f.eligible(now)
+	in := f.eligibleNodes(now)
 	names := ""
 	for _, i := range in {
 		names += string(i.Id)
 	}
-	settled := names == f.settling
-	f.settling = names
-	if f.cfg.Expect == 0 || len(in) < f.cfg.Expect || len(f.silent()) >= f.cfg.Expect || !settled || now.Before(f.notBefore) || !bytes.Equal(in[0].Id, f.cfg.Self.ID[:]) {
+	settled := names == f.lastEligible
+	f.lastEligible = names
+	if f.cfg.Expect == 0 || len(in) < f.cfg.Expect || len(f.unreachableAddresses()) >= f.cfg.Expect || !settled || now.Before(f.notBefore) || !bytes.Equal(in[0].Id, f.cfg.Self.ID[:]) {
 		return nil
 	}
-	p, err := draw(in[:f.cfg.Expect], f.cfg.Self.ID, &f.cfg, now)
+	p, err := newPlan(in[:f.cfg.Expect], f.cfg.Self.ID, &f.cfg, now)
 	if err != nil {
 		return err
 	}
-	return f.write(formpb.Phase_ACCEPTED, p)
+	return f.savePhase(formpb.Phase_ACCEPTED, p)
 }
 
 // joinExistingCluster adopts the cluster that reachable peers belong to, and reports whether there
 // is one.
-func (f *Former) existing() (bool, error) {
+func (f *Participant) joinExistingCluster() (bool, error) {
 	now := time.Now()
 	var found id.Cluster
 	var by *formpb.Info
-	for _, s := range f.sights {
-		if now.Sub(s.at) > fresh || s.hello.Phase != formpb.Phase_MEMBER && s.hello.Phase != formpb.Phase_COMMITTED {
+	for _, s := range f.peers {
+		if now.Sub(s.at) > peerTTL || s.hello.Phase != formpb.Phase_MEMBER && s.hello.Phase != formpb.Phase_COMMITTED {
 			continue
 		}
 		c, err := id.FromBytes[id.Cluster](s.hello.Cluster)
@@ -197,12 +197,12 @@ func (f *Former) existing() (bool, error) {
 
 // eligibleNodes returns this node and the reachable nodes that could form a cluster with it, sorted
 // by ID.
-func (f *Former) eligible(now time.Time) []*formpb.Info {
-	self := f.hello()
+func (f *Participant) eligibleNodes(now time.Time) []*formpb.Info {
+	self := f.buildHello()
 	in := []*formpb.Info{self.Self}
-	for _, s := range f.sights {
+	for _, s := range f.peers {
 		h := s.hello
-		if now.Sub(s.at) <= fresh && h.Phase == formpb.Phase_IDLE && len(h.Self.Paths) > 0 && f.mismatch(h) == "" {
+		if now.Sub(s.at) <= peerTTL && h.Phase == formpb.Phase_IDLE && len(h.Self.Paths) > 0 && f.configMismatch(h) == "" {
 			in = append(in, h.Self)
 		}
 	}
@@ -212,7 +212,7 @@ func (f *Former) eligible(now time.Time) []*formpb.Info {
 
 // configMismatch describes how a peer's settings conflict with this node's, or returns "" if they
 // agree.
-func (f *Former) mismatch(h *formpb.Hello) string {
+func (f *Participant) configMismatch(h *formpb.Hello) string {
 	switch {
 	case int(h.Expect) != f.cfg.Expect:
 		return fmt.Sprintf("%s was started with --expect %d, this node with --expect %d", nodeName(h.Self), h.Expect, f.cfg.Expect)
@@ -224,25 +224,25 @@ func (f *Former) mismatch(h *formpb.Hello) string {
 
 // resolveAcceptedPlan commits or abandons the accepted plan according to the peers' verdicts. f.mu
 // must be held.
-func (f *Former) follow(p *formpb.Plan) error {
+func (f *Participant) resolveAcceptedPlan(p *formpb.Plan) error {
 	for _, v := range f.verdicts {
 		if v == formpb.Hello_HOLDS {
-			return f.write(formpb.Phase_COMMITTED, p)
+			return f.savePhase(formpb.Phase_COMMITTED, p)
 		}
 	}
 	if f.verdicts[id.Node(p.Coordinator)] == formpb.Hello_UNKNOWN {
 		f.cfg.Logger.Info("the coordinator canceled the plan for a new cluster; trying again")
-		return f.write(formpb.Phase_IDLE, nil)
+		return f.savePhase(formpb.Phase_IDLE, nil)
 	}
 	return nil
 }
 
 // coordinate sends the plan to the other nodes, and commits or aborts it according to their
 // responses.
-func (f *Former) coordinate(ctx context.Context, p *formpb.Plan) error {
+func (f *Participant) coordinate(ctx context.Context, p *formpb.Plan) error {
 	var mu sync.Mutex
 	waiting, refused := 0, ""
-	each(ctx, f.others(p), func(ctx context.Context, address string) {
+	forEachAddress(ctx, f.peerAddresses(p), func(ctx context.Context, address string) {
 		o, err := f.cfg.Caller.Accept(ctx, address, p)
 		mu.Lock()
 		defer mu.Unlock()
@@ -254,26 +254,26 @@ func (f *Former) coordinate(ctx context.Context, p *formpb.Plan) error {
 		}
 	})
 	f.mu.Lock()
-	late := time.Since(f.accepted) > acceptPatience
+	late := time.Since(f.acceptedAt) > acceptTimeout
 	switch {
 	case ctx.Err() != nil || f.saved.Plan != p:
 		f.mu.Unlock()
 		return ctx.Err()
 	case refused == "" && waiting == 0:
 		defer f.mu.Unlock()
-		return f.write(formpb.Phase_COMMITTED, p)
+		return f.savePhase(formpb.Phase_COMMITTED, p)
 	case refused == "" && !late:
 		f.mu.Unlock()
 		return nil
 	}
 	f.cfg.Logger.Warn("canceled the plan for a new cluster; trying again", "reason", cmp.Or(refused, fmt.Sprintf("%d nodes did not respond", waiting)))
-	err := f.write(formpb.Phase_IDLE, nil)
-	f.notBefore = time.Now().Add(f.pause())
+	err := f.savePhase(formpb.Phase_IDLE, nil)
+	f.notBefore = time.Now().Add(f.randomBackoff())
 	f.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	each(ctx, f.others(p), func(ctx context.Context, address string) {
+	forEachAddress(ctx, f.peerAddresses(p), func(ctx context.Context, address string) {
 		// best effort; nodes also poll for the outcome
 		_, _ = f.cfg.Caller.Decide(ctx, address, &formpb.Decision{PlanId: p.Id})
 	})
@@ -281,16 +281,16 @@ func (f *Former) coordinate(ctx context.Context, p *formpb.Plan) error {
 }
 
 // randomBackoff returns a random duration below maxBackoff.
-func (f *Former) pause() time.Duration {
+func (f *Participant) randomBackoff() time.Duration {
 	var b [8]byte
 	if _, err := io.ReadFull(f.cfg.Rand, b[:]); err != nil {
-		return backoff
+		return maxBackoff
 	}
-	return time.Duration(binary.BigEndian.Uint64(b[:]) % uint64(backoff))
+	return time.Duration(binary.BigEndian.Uint64(b[:]) % uint64(maxBackoff))
 }
 
 // peerAddresses returns the addresses of the other nodes in the plan.
-func (f *Former) others(p *formpb.Plan) (addresses []string) {
+func (f *Participant) peerAddresses(p *formpb.Plan) (addresses []string) {
 	for _, n := range p.Nodes {
 		if !bytes.Equal(n.Info.Id, f.cfg.Self.ID[:]) {
 			addresses = append(addresses, n.Info.PeerAddress)
@@ -301,15 +301,15 @@ func (f *Former) others(p *formpb.Plan) (addresses []string) {
 
 // broadcastCommit notifies the other nodes of the commit, retrying for up to commitTimeout. It does
 // nothing unless this node is the coordinator.
-func (f *Former) spread(ctx context.Context, p *formpb.Plan) {
+func (f *Participant) broadcastCommit(ctx context.Context, p *formpb.Plan) {
 	if !bytes.Equal(p.Coordinator, f.cfg.Self.ID[:]) {
 		return
 	}
-	left := f.others(p)
-	for until := time.Now().Add(commitPatience); len(left) > 0 && time.Now().Before(until) && ctx.Err() == nil; {
+	left := f.peerAddresses(p)
+	for until := time.Now().Add(commitTimeout); len(left) > 0 && time.Now().Before(until) && ctx.Err() == nil; {
 		var mu sync.Mutex
 		var again []string
-		each(ctx, left, func(ctx context.Context, address string) {
+		forEachAddress(ctx, left, func(ctx context.Context, address string) {
 			if _, err := f.cfg.Caller.Decide(ctx, address, &formpb.Decision{PlanId: p.Id, Commit: true}); err != nil {
 				mu.Lock()
 				again = append(again, address)
@@ -318,7 +318,7 @@ func (f *Former) spread(ctx context.Context, p *formpb.Plan) {
 		})
 		if left = again; len(left) > 0 {
 			select {
-			case <-time.After(roundPause):
+			case <-time.After(roundInterval):
 			case <-ctx.Done():
 			}
 		}

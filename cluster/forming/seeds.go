@@ -10,26 +10,26 @@ import (
 const (
 	// seedRefreshInterval is the time between requests for a node's gossip address.
 	// seedRetryInterval applies instead after a failed request.
-	askAgain = 15 * time.Second
-	askSoon  = 3 * time.Second
+	seedRefreshInterval = 15 * time.Second
+	seedRetryInterval   = 3 * time.Second
 )
 
 // Seeds returns the gossip addresses of the cluster members that respond at the --join addresses,
 // and of the nodes that formed the cluster with this one. Its requests are rate-limited, so it may
 // be called frequently.
-func (f *Former) Seeds(ctx context.Context) []string {
-	f.look(ctx)
+func (f *Participant) Seeds(ctx context.Context) []string {
+	f.resolveJoinAddresses(ctx)
 	now := time.Now()
 	f.mu.Lock()
-	h := f.hello()
+	h := f.buildHello()
 	var due []string
-	for _, a := range f.named {
+	for _, a := range f.joinAddresses {
 		if t := f.addresses[a]; t != nil && !t.self && !now.Before(t.next) {
 			due = append(due, a)
 		}
 	}
 	f.mu.Unlock()
-	each(ctx, due, func(ctx context.Context, address string) {
+	forEachAddress(ctx, due, func(ctx context.Context, address string) {
 		a, err := f.cfg.Caller.Hello(ctx, address, h)
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -37,12 +37,12 @@ func (f *Former) Seeds(ctx context.Context) []string {
 		if t == nil { // the address was dropped when its name was resolved again
 			return
 		}
-		if t.err, t.next = err, time.Now().Add(askSoon); err != nil {
+		if t.err, t.next = err, time.Now().Add(seedRetryInterval); err != nil {
 			return
 		}
-		n, err := f.hear(a)
+		n, err := f.recordHello(a)
 		t.err, t.node, t.self = err, n, err == nil && n == f.cfg.Self.ID
-		if t.next = time.Now().Add(askAgain); err == nil && bytes.Equal(a.Cluster, h.Cluster) {
+		if t.next = time.Now().Add(seedRefreshInterval); err == nil && bytes.Equal(a.Cluster, h.Cluster) {
 			t.gossip = a.Self.GossipAddress
 		}
 	})

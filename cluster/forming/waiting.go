@@ -16,63 +16,63 @@ import (
 )
 
 // logWaitReason logs what formation is waiting for, at most once per logInterval.
-func (f *Former) say() {
+func (f *Participant) logWaitReason() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
-	if now.Sub(f.said) < sayEvery || f.decidedNow() {
+	if now.Sub(f.loggedAt) < logInterval || f.hasCluster() {
 		return
 	}
-	text := f.waiting(now)
-	if text == f.saidText && now.Sub(f.said) < sayAgain {
+	text := f.waitReason(now)
+	if text == f.lastLogged && now.Sub(f.loggedAt) < repeatLogInterval {
 		return
 	}
-	f.said, f.saidText = now, text
+	f.loggedAt, f.lastLogged = now, text
 	f.cfg.Logger.Warn(text)
 }
 
 // hasCluster reports whether this node has formed or joined a cluster. f.mu must be held.
-func (f *Former) decidedNow() bool {
+func (f *Participant) hasCluster() bool {
 	return f.phase() == formpb.Phase_MEMBER || f.phase() == formpb.Phase_COMMITTED
 }
 
 // WaitReason describes which nodes formation is waiting for and what an operator can do. It returns
 // "" once this node has a cluster.
-func (f *Former) Waiting() string {
+func (f *Participant) WaitReason() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.decidedNow() {
+	if f.hasCluster() {
 		return ""
 	}
-	return f.waiting(time.Now())
+	return f.waitReason(time.Now())
 }
 
 // UnreachableNodes returns the shortest unambiguous names of the --join addresses whose last call
 // failed.
-func (f *Former) Silent() []string {
+func (f *Participant) UnreachableNodes() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return shortNames(f.silent())
+	return shortNames(f.unreachableAddresses())
 }
 
-func (f *Former) waiting(now time.Time) string {
-	silent := f.silent()
-	text := "waiting for " + Some(1, shortNames(silent), "node") + " to join its cluster; to form a new cluster, set --expect"
-	if f.cfg.Had != "" {
-		text = "all drives are empty, but this node previously belonged to a cluster: waiting for " + Some(1, shortNames(silent), "node") + " of that cluster. Check that the drives are mounted; to form a new cluster, delete " + f.cfg.Had + " on all nodes and restart them"
+func (f *Participant) waitReason(now time.Time) string {
+	silent := f.unreachableAddresses()
+	text := "waiting for " + FormatMissing(1, shortNames(silent), "node") + " to join its cluster; to form a new cluster, set --expect"
+	if f.cfg.PreviousClusterFile != "" {
+		text = "all drives are empty, but this node previously belonged to a cluster: waiting for " + FormatMissing(1, shortNames(silent), "node") + " of that cluster. Check that the drives are mounted; to form a new cluster, delete " + f.cfg.PreviousClusterFile + " on all nodes and restart them"
 	}
 	switch {
 	case f.phase() == formpb.Phase_ACCEPTED:
-		text = f.waitingForPlan(now)
+		text = f.planWaitReason(now)
 	case f.cfg.Expect > 0:
 		var here []string
-		in := f.eligible(now)
+		in := f.eligibleNodes(now)
 		for _, i := range in {
 			here = append(here, cmp.Or(i.GetName(), i.GetPeerAddress()))
 		}
 		switch missing := f.cfg.Expect - len(in); {
 		case missing > 0:
-			text = "waiting for " + Some(missing, shortNames(silent), "node") + " to form the cluster; here: " + strings.Join(here, ", ")
+			text = "waiting for " + FormatMissing(missing, shortNames(silent), "node") + " to form the cluster; here: " + strings.Join(here, ", ")
 		case len(silent) >= f.cfg.Expect:
 			text = "waiting for " + strings.Join(shortNames(silent), ", ") + " to respond, because a cluster may already exist there. Start the missing nodes, or remove them from --join"
 		default:
@@ -87,13 +87,13 @@ func (f *Former) waiting(now time.Time) string {
 
 // FormatMissing describes n missing items, given the names of the candidates, for example "2 of
 // node3, node4, node5". If there are no names, it uses noun instead, as in "2 more nodes".
-func Some(n int, names []string, what string) string {
+func FormatMissing(n int, names []string, noun string) string {
 	list := strings.Join(names, ", ")
 	switch more := n - len(names); {
 	case more == 1 && list == "":
-		return "1 more " + what
+		return "1 more " + noun
 	case more > 0 && list == "":
-		return fmt.Sprintf("%d more %ss", more, what)
+		return fmt.Sprintf("%d more %ss", more, noun)
 	case more > 0:
 		return fmt.Sprintf("%s and %d more", list, more)
 	case more == 0:
@@ -116,9 +116,9 @@ func shortNames(addresses []string) (hosts []string) {
 
 // problems describes the obstacles to formation, other than nodes that have not started yet. f.mu
 // must be held.
-func (f *Former) problems(now time.Time) (all []string) {
+func (f *Participant) problems(now time.Time) (all []string) {
 	causes := map[string][]string{} // addresses by reason
-	var strangers []string
+	var mismatched []string
 	peers := 0 // peers with the same secret
 	for a, t := range f.addresses {
 		switch {
@@ -128,9 +128,9 @@ func (f *Former) problems(now time.Time) (all []string) {
 				peers++
 			}
 		case errors.Is(t.err, rpc.ErrSecret) && !errors.Is(t.err, rpc.ErrFormerSecret):
-			strangers = append(strangers, a)
+			mismatched = append(mismatched, a)
 		default:
-			if reason := unusual(t.err, a); reason != "" {
+			if reason := failureReason(t.err, a); reason != "" {
 				causes[reason] = append(causes[reason], a)
 			}
 		}
@@ -139,13 +139,13 @@ func (f *Former) problems(now time.Time) (all []string) {
 		slices.Sort(at)
 		all = append(all, strings.Join(at, ", ")+": "+reason)
 	}
-	if len(strangers) > 0 {
-		slices.Sort(strangers)
-		all = append(all, otherSecret(shortNames(strangers), peers))
+	if len(mismatched) > 0 {
+		slices.Sort(mismatched)
+		all = append(all, secretMismatchAdvice(shortNames(mismatched), peers))
 	}
-	for _, s := range f.sights {
-		if now.Sub(s.at) <= fresh && s.hello.Phase == formpb.Phase_IDLE && len(s.hello.Self.Paths) > 0 && f.cfg.Expect > 0 {
-			if m := f.mismatch(s.hello); m != "" {
+	for _, s := range f.peers {
+		if now.Sub(s.at) <= peerTTL && s.hello.Phase == formpb.Phase_IDLE && len(s.hello.Self.Paths) > 0 && f.cfg.Expect > 0 {
+			if m := f.configMismatch(s.hello); m != "" {
 				all = append(all, m)
 			}
 		}
@@ -157,20 +157,20 @@ func (f *Former) problems(now time.Time) (all []string) {
 // secretMismatchAdvice explains how to fix nodes whose cluster secret differs from this node's. It
 // recommends changing the minority. matching is the number of other nodes that share this node's
 // secret.
-func otherSecret(strangers []string, peers int) string {
-	names := strings.Join(strangers, ", ")
+func secretMismatchAdvice(mismatched []string, matching int) string {
+	names := strings.Join(mismatched, ", ")
 	switch {
-	case peers >= len(strangers):
+	case matching >= len(mismatched):
 		return fmt.Sprintf("a different cluster secret is in use on %s: copy %s from this node to %[1]s, and restart the server there", names, rpc.SecretFiles)
-	case peers == 0 && len(strangers) > 1:
-		return fmt.Sprintf("this node has a different cluster secret from %s: copy %s from %s to this node, and restart the server here", names, rpc.SecretFiles, strangers[0])
+	case matching == 0 && len(mismatched) > 1:
+		return fmt.Sprintf("this node has a different cluster secret from %s: copy %s from %s to this node, and restart the server here", names, rpc.SecretFiles, mismatched[0])
 	}
 	return fmt.Sprintf("this node has a different cluster secret from %s: copy %s from a node of the cluster to the nodes that differ, and restart the server there", names, rpc.SecretFiles)
 }
 
 // failureReason returns a short description of a failed call. It returns "" for a refused
 // connection, which is normal before a node has started.
-func unusual(err error, address string) string {
+func failureReason(err error, address string) string {
 	text := err.Error()
 	if strings.HasSuffix(text, "connection refused") {
 		return ""
@@ -182,7 +182,7 @@ func unusual(err error, address string) string {
 	return text
 }
 
-func (f *Former) waitingForPlan(now time.Time) string {
+func (f *Participant) planWaitReason(now time.Time) string {
 	p := f.saved.Plan
 	if bytes.Equal(p.Coordinator, f.cfg.Self.ID[:]) {
 		return "waiting for all nodes to accept the plan for the new cluster"
@@ -194,7 +194,7 @@ func (f *Former) waitingForPlan(now time.Time) string {
 		}
 	}
 	text := "waiting for " + name + " to confirm the new cluster"
-	if now.Sub(f.accepted) > time.Minute {
+	if now.Sub(f.acceptedAt) > time.Minute {
 		text += "; no data is stored yet. If that node has failed permanently, stop all nodes, delete node.json and forming.json in their data directories, and start them again"
 	}
 	return text

@@ -73,14 +73,14 @@ const (
 	gossipNodes    = 3
 	// gossipToDeadTime is how long a dead node keeps receiving updates. This lets a node that was
 	// only paused refute its death without rejoining.
-	toTheDead = 30 * time.Second
+	gossipToDeadTime = 30 * time.Second
 	// retransmitMult, multiplied by log10 of the node count, is the number of times an update is
 	// retransmitted. With memberlist's default of 4, updates sometimes miss a node when five nodes
 	// start together.
 	retransmitMult = 8
 	// pushPullInterval is the time between full state syncs with one other node, which repair
 	// missed updates. It is longer in clusters of more than 32 nodes.
-	pushPull = 5 * time.Second
+	pushPullInterval = 5 * time.Second
 	// streamTimeout is the timeout for connecting to, reading from and writing to a stream.
 	streamTimeout = 3 * time.Second
 )
@@ -89,8 +89,8 @@ const (
 const (
 	// minJoinBackoff and maxJoinBackoff are the limits of the exponential backoff between attempts
 	// to join one address.
-	joinPause     = time.Second
-	lastJoinPause = 15 * time.Second
+	minJoinBackoff = time.Second
+	maxJoinBackoff = 15 * time.Second
 	// maxJoins is the maximum number of addresses tried in one round. They are tried concurrently.
 	maxJoins = 16
 	// resolveTimeout is the timeout for one DNS lookup.
@@ -100,18 +100,18 @@ const (
 	maxSeeds = 256
 	maxKnown = 4096
 	// logInterval is the minimum time between log messages with the same peer and cause.
-	quiet = time.Minute
+	logInterval = time.Minute
 )
 
 // memberlistConfig returns the configuration for memberlist.
-func (c *Config) options(name string, keys *memberlist.Keyring) *memberlist.Config {
+func (c *Config) memberlistConfig(name string, keys *memberlist.Keyring) *memberlist.Config {
 	o := memberlist.DefaultLANConfig()
 	o.Name, o.Keyring = name, keys
 	o.ProbeInterval, o.ProbeTimeout = probeInterval, probeTimeout
 	o.SuspicionMult, o.IndirectChecks, o.AwarenessMaxMultiplier = suspicionMult, indirectChecks, maxAwareness
-	o.GossipInterval, o.GossipNodes, o.GossipToTheDeadTime = gossipInterval, gossipNodes, toTheDead
+	o.GossipInterval, o.GossipNodes, o.GossipToTheDeadTime = gossipInterval, gossipNodes, gossipToDeadTime
 	o.RetransmitMult = retransmitMult
-	o.PushPullInterval, o.TCPTimeout = pushPull, streamTimeout
+	o.PushPullInterval, o.TCPTimeout = pushPullInterval, streamTimeout
 	o.EnableCompression = false // messages are short and encrypted
 	return o
 }

@@ -14,13 +14,13 @@ import (
 // must not block or call back into it.
 type events Gossip
 
-func (e *events) NotifyJoin(n *memberlist.Node)   { (*Gossip)(e).see(n, true) }
-func (e *events) NotifyUpdate(n *memberlist.Node) { (*Gossip)(e).see(n, true) }
-func (e *events) NotifyLeave(n *memberlist.Node)  { (*Gossip)(e).see(n, false) }
+func (e *events) NotifyJoin(n *memberlist.Node)   { (*Gossip)(e).updateMember(n, true) }
+func (e *events) NotifyUpdate(n *memberlist.Node) { (*Gossip)(e).updateMember(n, true) }
+func (e *events) NotifyLeave(n *memberlist.Node)  { (*Gossip)(e).updateMember(n, false) }
 
 // updateMember records a member's state and signals the change.
-func (g *Gossip) see(m *memberlist.Node, alive bool) {
-	n, err := decode(m.Meta)
+func (g *Gossip) updateMember(m *memberlist.Node, alive bool) {
+	n, err := decodeNode(m.Meta)
 	if err != nil || n.Cluster != g.cfg.Self.Cluster {
 		return // already logged by NotifyAlive
 	}
@@ -28,23 +28,23 @@ func (g *Gossip) see(m *memberlist.Node, alive bool) {
 	alive, n.leaving = alive && !left, false
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := g.starts[m.Name]
+	s := g.incarnations[m.Name]
 	if s == nil {
-		s = &start{}
-		g.starts[m.Name] = s
+		s = &incarnation{}
+		g.incarnations[m.Name] = s
 	}
 	if s.Alive != alive || s.Since.IsZero() {
 		s.Since = time.Now()
-		if m.Name != g.name && !g.flapping(n.ID, s.Since) {
-			g.say(m, n, alive, left)
+		if m.Name != g.name && !g.recordStateChange(n.ID, s.Since) {
+			g.logMemberChange(m, n, alive, left)
 		}
 	}
 	s.Node, s.Alive, s.Address, s.Left = n, alive, m.Address(), left
-	g.forget()
-	g.tell()
+	g.pruneDeadMembers()
+	g.signalChange()
 }
 
-func (g *Gossip) say(m *memberlist.Node, n Node, alive, left bool) {
+func (g *Gossip) logMemberChange(m *memberlist.Node, n Node, alive, left bool) {
 	switch {
 	case alive:
 		g.cfg.Logger.Info("a node joined", "node", n.ID, "name", n.Name, "address", m.Address())
@@ -57,26 +57,26 @@ func (g *Gossip) say(m *memberlist.Node, n Node, alive, left bool) {
 
 // pruneDeadMembers drops the dead incarnations of nodes that are alive. If more than maxKnown
 // entries remain, it also drops the one that has been dead the longest.
-func (g *Gossip) forget() {
+func (g *Gossip) pruneDeadMembers() {
 	living := map[id.Node]bool{}
-	for _, s := range g.starts {
+	for _, s := range g.incarnations {
 		if s.Alive {
 			living[s.ID] = true
 		}
 	}
-	g.living.Store(int64(len(living)))
+	g.aliveCount.Store(int64(len(living)))
 	var oldest string
-	for name, s := range g.starts {
+	for name, s := range g.incarnations {
 		switch {
 		case s.Alive:
 		case living[s.ID]:
-			delete(g.starts, name)
-		case oldest == "" || s.Since.Before(g.starts[oldest].Since):
+			delete(g.incarnations, name)
+		case oldest == "" || s.Since.Before(g.incarnations[oldest].Since):
 			oldest = name
 		}
 	}
-	if len(g.starts) > maxKnown && oldest != "" {
-		delete(g.starts, oldest)
+	if len(g.incarnations) > maxKnown && oldest != "" {
+		delete(g.incarnations, oldest)
 	}
 }
 
@@ -99,25 +99,25 @@ func (d *delegate) NodeMeta(int) []byte {
 
 // NotifyAlive rejects members of other clusters, regardless of which peer reported them.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
-	return (*Gossip)(d).admit(n)
+	return (*Gossip)(d).validateMember(n)
 }
 
 // NotifyMerge rejects a join, in either direction, with members of another cluster.
 func (d *delegate) NotifyMerge(peers []*memberlist.Node) error {
 	for _, n := range peers {
-		if err := (*Gossip)(d).admit(n); err != nil {
+		if err := (*Gossip)(d).validateMember(n); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (g *Gossip) admit(m *memberlist.Node) error {
-	n, err := decode(m.Meta)
+func (g *Gossip) validateMember(m *memberlist.Node) error {
+	n, err := decodeNode(m.Meta)
 	if err == nil && n.Cluster != g.cfg.Self.Cluster {
 		err = fmt.Errorf("gossip: node %s at %s belongs to cluster %s, but this node belongs to %s", n.ID, m.Address(), n.Cluster, g.cfg.Self.Cluster)
 	}
-	if err != nil && g.limited.allow("admit "+m.Address(), time.Now()) {
+	if err != nil && g.logLimiter.allow("admit "+m.Address(), time.Now()) {
 		g.cfg.Logger.Warn("rejected a node", "address", m.Address(), "error", err)
 	}
 	return err
@@ -130,35 +130,35 @@ func (d *delegate) MergeRemoteState([]byte, bool) {}
 const (
 	// messageLayoutChanged announces a layout change. The payload is the sender's member name
 	// followed by a uint64 sequence number for deduplication.
-	messageNudge = 1
-	maxNudge     = 128
+	messageLayoutChanged = 1
+	maxMessageSize       = 128
 )
 
 // layoutBroadcast is a queued messageLayoutChanged message.
-type nudge struct {
-	from string
-	text []byte
+type layoutBroadcast struct {
+	from    string
+	payload []byte
 }
 
-func (n nudge) Invalidates(other memberlist.Broadcast) bool {
-	o, ok := other.(nudge)
+func (n layoutBroadcast) Invalidates(other memberlist.Broadcast) bool {
+	o, ok := other.(layoutBroadcast)
 	return ok && o.from == n.from
 }
-func (n nudge) Message() []byte { return n.text }
-func (n nudge) Finished()       {}
+func (n layoutBroadcast) Message() []byte { return n.payload }
+func (n layoutBroadcast) Finished()       {}
 
 // NotifyLayoutChanged announces a layout change to all nodes. Delivery is best effort.
-func (g *Gossip) Nudge() {
+func (g *Gossip) NotifyLayoutChanged() {
 	g.mu.Lock()
-	g.nudged++
-	text := append([]byte{messageNudge}, g.name...)
-	text = binary.BigEndian.AppendUint64(text, g.nudged)
-	g.pass(text)
+	g.layoutSeq++
+	text := append([]byte{messageLayoutChanged}, g.name...)
+	text = binary.BigEndian.AppendUint64(text, g.layoutSeq)
+	g.relayOnce(text)
 	g.mu.Unlock()
 	// Gossip occasionally misses a node in a small cluster, where sending a packet to every node is
 	// cheap.
 	members := g.list.Members()
-	for _, n := range members[:min(len(members), maxDirect)] {
+	for _, n := range members[:min(len(members), maxDirectSends)] {
 		if n.Name != g.name {
 			_ = g.list.SendBestEffort(n, text)
 		}
@@ -166,35 +166,35 @@ func (g *Gossip) Nudge() {
 }
 
 // maxDirectSends is the maximum number of nodes that are notified of a layout change directly.
-const maxDirect = 64
+const maxDirectSends = 64
 
 // relayOnce queues msg for broadcast unless it was seen recently, and reports whether it was new.
 // g.mu must be held.
-func (g *Gossip) pass(text []byte) bool {
-	for _, h := range g.heard {
-		if h == string(text) {
+func (g *Gossip) relayOnce(msg []byte) bool {
+	for _, h := range g.recentMessages {
+		if h == string(msg) {
 			return false
 		}
 	}
-	g.heard[g.heardAt%heardNudges] = string(text)
-	g.heardAt++
-	g.nudges.QueueBroadcast(nudge{from: string(text[:len(text)-8]), text: text})
+	g.recentMessages[g.nextRecent%maxRecentMessages] = string(msg)
+	g.nextRecent++
+	g.broadcasts.QueueBroadcast(layoutBroadcast{from: string(msg[:len(msg)-8]), payload: msg})
 	return true
 }
 
 // NotifyMsg handles an application message.
 func (d *delegate) NotifyMsg(b []byte) {
 	g := (*Gossip)(d)
-	if len(b) < 1+8 || len(b) > maxNudge || b[0] != messageNudge {
+	if len(b) < 1+8 || len(b) > maxMessageSize || b[0] != messageLayoutChanged {
 		return // unknown message, probably from a newer release
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.pass(append([]byte(nil), b...)) {
-		g.tell()
+	if g.relayOnce(append([]byte(nil), b...)) {
+		g.signalChange()
 	}
 }
 
 func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
-	return (*Gossip)(d).nudges.GetBroadcasts(overhead, limit)
+	return (*Gossip)(d).broadcasts.GetBroadcasts(overhead, limit)
 }

@@ -17,7 +17,7 @@ type streak struct {
 
 // recordStateChange counts a state change, and reports whether the node is flapping, in which case
 // the change should not be logged. g.mu must be held.
-func (g *Gossip) flapping(node id.Node, now time.Time) bool {
+func (g *Gossip) recordStateChange(node id.Node, now time.Time) bool {
 	changes := g.streaks[node].changes + 1
 	g.streaks[node] = streak{changes, now}
 	if changes == maxLoggedChanges+1 {
@@ -31,7 +31,7 @@ func (g *Gossip) endStreaks(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for node, s := range g.streaks {
-		if now.Sub(s.last) < quiet {
+		if now.Sub(s.last) < logInterval {
 			continue
 		}
 		delete(g.streaks, node)
@@ -39,7 +39,7 @@ func (g *Gossip) endStreaks(now time.Time) {
 			continue
 		}
 		alive := false
-		for _, m := range g.starts {
+		for _, m := range g.incarnations {
 			alive = alive || m.ID == node && m.Alive
 		}
 		if alive {

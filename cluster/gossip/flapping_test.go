@@ -8,11 +8,11 @@ import (
 
 func TestFlappingNodeIsSummarizedInLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		w.together(3)
+		w.startConnected(3)
 		for i := range 20 {
-			w.net.silence(host(3), i%2 == 0)
+			w.net.isolate(hostIP(3), i%2 == 0)
 			time.Sleep(15 * time.Second)
 		}
 		time.Sleep(3 * time.Minute)

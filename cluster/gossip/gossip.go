@@ -21,33 +21,33 @@ import (
 
 // Gossip is the local node's gossip endpoint. It is safe for concurrent use.
 type Gossip struct {
-	cfg     Config
-	name    string // member name of this incarnation
-	list    *memberlist.Memberlist
-	keys    *memberlist.Keyring
-	nudges  memberlist.TransmitLimitedQueue
-	limited limiter
-	stop    context.CancelFunc
-	done    chan struct{}
-	living  atomic.Int64 // atomic because memberlist reads it while holding its locks
+	cfg        Config
+	name       string // member name of this incarnation
+	list       *memberlist.Memberlist
+	keys       *memberlist.Keyring
+	broadcasts memberlist.TransmitLimitedQueue
+	logLimiter logLimiter
+	stop       context.CancelFunc
+	done       chan struct{}
+	aliveCount atomic.Int64 // atomic because memberlist reads it while holding its locks
 
-	mu      sync.Mutex
-	self    Node
-	leaving bool
-	starts  map[string]*start
-	changed chan struct{}
-	heard   [heardNudges]string
-	heardAt int
-	nudged  uint64
-	streaks map[id.Node]streak
-	retired map[string]time.Time // expiry times of old keys that are still accepted
+	mu             sync.Mutex
+	self           Node
+	leaving        bool
+	incarnations   map[string]*incarnation
+	changed        chan struct{}
+	recentMessages [maxRecentMessages]string
+	nextRecent     int
+	layoutSeq      uint64
+	streaks        map[id.Node]streak
+	retired        map[string]time.Time // expiry times of old keys that are still accepted
 }
 
 // incarnation is one run of a node's process.
-type start struct{ Member }
+type incarnation struct{ Member }
 
 // maxRecentMessages is the number of layout notifications cached so that each is relayed only once.
-const heardNudges = 64
+const maxRecentMessages = 64
 
 // Start starts gossiping. It joins the seeds in the background.
 func Start(cfg Config) (*Gossip, error) {
@@ -66,13 +66,13 @@ func Start(cfg Config) (*Gossip, error) {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
 	g := &Gossip{cfg: cfg, self: cfg.Self, name: hex.EncodeToString(cfg.Self.ID[:]) + "-" + hex.EncodeToString(once[:]),
-		keys: keys, starts: map[string]*start{}, streaks: map[id.Node]streak{}, changed: make(chan struct{}), done: make(chan struct{})}
-	g.limited.last = map[string]time.Time{}
-	options := cfg.options(g.name, keys)
-	options.LogOutput = &logLines{g: g}
+		keys: keys, incarnations: map[string]*incarnation{}, streaks: map[id.Node]streak{}, changed: make(chan struct{}), done: make(chan struct{})}
+	g.logLimiter.last = map[string]time.Time{}
+	options := cfg.memberlistConfig(g.name, keys)
+	options.LogOutput = &logAdapter{g: g}
 	options.Delegate, options.Events, options.Merge, options.Alive = (*delegate)(g), (*events)(g), (*delegate)(g), (*delegate)(g)
 	if options.Transport = cfg.Transport; options.Transport == nil {
-		if err := addresses(options, cfg.Listen, cfg.Advertise); err != nil {
+		if err := configureAddresses(options, cfg.Listen, cfg.Advertise); err != nil {
 			return nil, err
 		}
 		if options.Transport, err = listen(options); err != nil {
@@ -80,19 +80,19 @@ func Start(cfg Config) (*Gossip, error) {
 		}
 	}
 	options.Transport = newLimitedTransport(options.Transport, g.logDroppedStream)
-	g.nudges = memberlist.TransmitLimitedQueue{NumNodes: func() int { return int(g.living.Load()) }, RetransmitMult: options.RetransmitMult}
+	g.broadcasts = memberlist.TransmitLimitedQueue{NumNodes: func() int { return int(g.aliveCount.Load()) }, RetransmitMult: options.RetransmitMult}
 	if g.list, err = memberlist.Create(options); err != nil {
 		return nil, errors.Join(fmt.Errorf("gossip: listen on %s: %w", cfg.Listen, err), options.Transport.Shutdown())
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	g.stop = cancel
-	go g.keepJoining(ctx)
+	go g.joinLoop(ctx)
 	return g, nil
 }
 
 // configureAddresses sets the bind and advertise addresses in o. It resolves host names, because
 // memberlist requires IP addresses.
-func addresses(o *memberlist.Config, listen, advertise string) error {
+func configureAddresses(o *memberlist.Config, listen, advertise string) error {
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil {
 		return fmt.Errorf("gossip: invalid listen address: %w", err)
@@ -102,7 +102,7 @@ func addresses(o *memberlist.Config, listen, advertise string) error {
 	}
 	o.BindAddr, o.AdvertisePort = "0.0.0.0", o.BindPort
 	if host != "" {
-		if o.BindAddr, err = address(host); err != nil {
+		if o.BindAddr, err = resolveHost(host); err != nil {
 			return err
 		}
 	}
@@ -115,12 +115,12 @@ func addresses(o *memberlist.Config, listen, advertise string) error {
 	if o.AdvertisePort, err = strconv.Atoi(port); err != nil {
 		return fmt.Errorf("gossip: invalid port in %s: %w", advertise, err)
 	}
-	o.AdvertiseAddr, err = address(host)
+	o.AdvertiseAddr, err = resolveHost(host)
 	return err
 }
 
 // resolveHost returns an IP address for a host name of this machine.
-func address(host string) (string, error) {
+func resolveHost(host string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
 	ips, err := net.DefaultResolver.LookupIP(ctx, "ip", host)
@@ -140,7 +140,7 @@ func (g *Gossip) Members() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	best := map[id.Node]Member{}
-	for name, s := range g.starts {
+	for name, s := range g.incarnations {
 		if name == g.name || s.ID == g.self.ID {
 			continue
 		}
@@ -164,7 +164,7 @@ func (g *Gossip) Changed() <-chan struct{} {
 }
 
 // signalChange wakes all goroutines that are waiting on Changed. g.mu must be held.
-func (g *Gossip) tell() {
+func (g *Gossip) signalChange() {
 	close(g.changed)
 	g.changed = make(chan struct{})
 }
@@ -188,7 +188,7 @@ func (g *Gossip) Update(self Node) error {
 
 // leaveTimeout is how long Leave retransmits each of its two messages. It is enough for five
 // packets to a single peer.
-const leavePatience = 500 * time.Millisecond
+const leaveTimeout = 500 * time.Millisecond
 
 // Leave announces that this node is shutting down, so that peers do not have to detect its failure.
 // It first sets a flag in the node's metadata, because memberlist does not report whether a node
@@ -203,10 +203,10 @@ func (g *Gossip) Leave() error {
 	if again {
 		return nil
 	}
-	if err := g.list.UpdateNode(leavePatience); err != nil {
+	if err := g.list.UpdateNode(leaveTimeout); err != nil {
 		g.cfg.Logger.Debug("could not finish broadcasting the leaving flag", "error", err)
 	}
-	if err := g.list.Leave(leavePatience); err != nil { // fewer retransmissions than memberlist wants
+	if err := g.list.Leave(leaveTimeout); err != nil { // fewer retransmissions than memberlist wants
 		g.cfg.Logger.Debug("could not finish broadcasting the leave message", "error", err)
 	}
 	return nil

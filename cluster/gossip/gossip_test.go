@@ -20,26 +20,26 @@ import (
 )
 
 // logBuffer collects a node's log output. It is safe for concurrent use.
-type logs struct {
+type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-func (l *logs) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(b)
 }
 
-func (l *logs) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
 }
 
-func (l *logs) count(text string) int { return strings.Count(l.String(), text) }
+func (l *logBuffer) count(text string) int { return strings.Count(l.String(), text) }
 
-func secretOf(t *testing.T, name string) secret.Cluster {
+func testSecret(t *testing.T, name string) secret.Cluster {
 	t.Helper()
 	var b [32]byte
 	for i := range b {
@@ -53,31 +53,31 @@ func secretOf(t *testing.T, name string) secret.Cluster {
 }
 
 // testCluster is a set of nodes on a simulated network. Node n has the address 10.0.0.n.
-type world struct {
+type testCluster struct {
 	t    *testing.T
 	net  *network
-	logs map[int]*logs
+	logs map[int]*logBuffer
 	all  map[int]*Gossip
 }
 
-func newWorld(t *testing.T) *world {
-	return &world{t: t, net: newNetwork(), logs: map[int]*logs{}, all: map[int]*Gossip{}}
+func newTestCluster(t *testing.T) *testCluster {
+	return &testCluster{t: t, net: newNetwork(), logs: map[int]*logBuffer{}, all: map[int]*Gossip{}}
 }
 
-func host(n int) string { return fmt.Sprintf("10.0.0.%d", n) }
+func hostIP(n int) string { return fmt.Sprintf("10.0.0.%d", n) }
 
-func nodeOf(n int) Node {
-	return Node{Cluster: id.Cluster{1}, ID: id.Node{byte(n)}, Name: fmt.Sprint("n", n), PeerAddress: host(n) + ":9001", Storage: true}
+func testNode(n int) Node {
+	return Node{Cluster: id.Cluster{1}, ID: id.Node{byte(n)}, Name: fmt.Sprint("n", n), PeerAddress: hostIP(n) + ":9001", Storage: true}
 }
 
 // start starts node n. Its seed is node 1 unless change overrides that.
-func (w *world) start(n int, change func(c *Config)) *Gossip {
+func (w *testCluster) start(n int, change func(c *Config)) *Gossip {
 	w.t.Helper()
 	if w.logs[n] == nil {
-		w.logs[n] = &logs{}
+		w.logs[n] = &logBuffer{}
 	}
-	c := Config{Self: nodeOf(n), Secrets: []secret.Cluster{secretOf(w.t, "s")}, Transport: w.net.open(host(n)),
-		Seeds:  func(context.Context) []string { return []string{host(1) + ":9002"} },
+	c := Config{Self: testNode(n), Secrets: []secret.Cluster{testSecret(w.t, "s")}, Transport: w.net.open(hostIP(n)),
+		Seeds:  func(context.Context) []string { return []string{hostIP(1) + ":9002"} },
 		Logger: slog.New(slog.NewTextHandler(w.logs[n], nil))}
 	if change != nil {
 		change(&c)
@@ -90,7 +90,7 @@ func (w *world) start(n int, change func(c *Config)) *Gossip {
 	return g
 }
 
-func (w *world) close() {
+func (w *testCluster) close() {
 	for _, g := range w.all {
 		if err := g.Close(); err != nil {
 			w.t.Error(err)
@@ -101,9 +101,9 @@ func (w *world) close() {
 }
 
 // aliveNodes returns the space-separated numbers of the nodes that observer considers alive.
-func (w *world) seen(by int) string {
+func (w *testCluster) aliveNodes(observer int) string {
 	var alive [256]bool
-	for _, m := range w.all[by].Members() {
+	for _, m := range w.all[observer].Members() {
 		alive[m.ID[0]] = m.Alive
 	}
 	var out []string
@@ -116,7 +116,7 @@ func (w *world) seen(by int) string {
 }
 
 // waitFor waits in virtual time until ok returns true, and returns the elapsed time.
-func (w *world) within(limit time.Duration, what string, ok func() bool) time.Duration {
+func (w *testCluster) waitFor(limit time.Duration, what string, ok func() bool) time.Duration {
 	w.t.Helper()
 	began := time.Now()
 	for !ok() {
@@ -133,14 +133,14 @@ func (w *world) within(limit time.Duration, what string, ok func() bool) time.Du
 }
 
 // startConnected starts nodes 1 to n and waits until each sees all the others.
-func (w *world) together(n int) {
+func (w *testCluster) startConnected(n int) {
 	w.t.Helper()
 	for i := 1; i <= n; i++ {
 		w.start(i, nil)
 	}
-	w.within(20*time.Second, "all see all", func() bool {
+	w.waitFor(20*time.Second, "all see all", func() bool {
 		for i := 1; i <= n; i++ {
-			if len(strings.Fields(w.seen(i))) != n-1 {
+			if len(strings.Fields(w.aliveNodes(i))) != n-1 {
 				return false
 			}
 		}
@@ -148,23 +148,23 @@ func (w *world) together(n int) {
 	})
 }
 
-func TestNodesFindEachOtherAndTellAllOfThemselves(t *testing.T) {
+func TestNodesExchangeMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		w.together(5)
+		w.startConnected(5)
 		for _, m := range w.all[4].Members() {
-			if want := nodeOf(int(m.ID[0])); m.Node != want || m.Address != host(int(m.ID[0]))+":9002" || m.Since.IsZero() {
+			if want := testNode(int(m.ID[0])); m.Node != want || m.Address != hostIP(int(m.ID[0]))+":9002" || m.Since.IsZero() {
 				t.Errorf("%+v", m)
 			}
 		}
 		changed := w.all[2].Changed()
-		self := nodeOf(4)
+		self := testNode(4)
 		self.Zone, self.S3Address = "rack", "s3:9000"
 		if err := w.all[4].Update(self); err != nil {
 			t.Fatal(err)
 		}
-		w.within(3*time.Second, "an update is seen", func() bool {
+		w.waitFor(3*time.Second, "an update is seen", func() bool {
 			for _, m := range w.all[2].Members() {
 				if m.Node == self {
 					return true
@@ -182,20 +182,20 @@ func TestNodesFindEachOtherAndTellAllOfThemselves(t *testing.T) {
 
 // TestFailureDetectionLatency measures how long all nodes take to detect a failure, over many
 // random probe orders.
-func TestDeathIsNoticedInTime(t *testing.T) {
+func TestFailureDetectionLatency(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		w.together(6)
+		w.startConnected(6)
 		time.Sleep(time.Minute)
 		var worst, sum time.Duration
 		const rounds = 20
 		for range rounds {
-			w.net.silence(host(5), true)
-			took := w.within(10*time.Second, "5 is dead", func() bool {
+			w.net.isolate(hostIP(5), true)
+			took := w.waitFor(10*time.Second, "5 is dead", func() bool {
 				for _, n := range []int{1, 2, 3, 4, 6} {
-					if strings.Contains(w.seen(n), "5") {
+					if strings.Contains(w.aliveNodes(n), "5") {
 						return false
 					}
 				}
@@ -205,8 +205,8 @@ func TestDeathIsNoticedInTime(t *testing.T) {
 			if took < time.Second {
 				t.Errorf("the node was declared dead after only %s", took)
 			}
-			w.net.silence(host(5), false)
-			w.within(40*time.Second, "5 is back", func() bool { return w.seen(1) == "2 3 4 5 6" && w.seen(5) == "1 2 3 4 6" })
+			w.net.isolate(hostIP(5), false)
+			w.waitFor(40*time.Second, "5 is back", func() bool { return w.aliveNodes(1) == "2 3 4 5 6" && w.aliveNodes(5) == "1 2 3 4 6" })
 			time.Sleep(10 * time.Second)
 		}
 		t.Logf("noticed by all after %s, at worst %s", sum/rounds, worst)
@@ -217,11 +217,11 @@ func TestDeathIsNoticedInTime(t *testing.T) {
 }
 
 // TestIdleClusterHasNoFalseFailures checks that membership is stable for ten minutes.
-func TestQuietClusterHasNoFalseDeaths(t *testing.T) {
+func TestIdleClusterHasNoFalseFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		w.together(4)
+		w.startConnected(4)
 		time.Sleep(time.Second)
 		changed := w.all[1].Changed()
 		time.Sleep(10 * time.Minute)
@@ -235,27 +235,27 @@ func TestQuietClusterHasNoFalseDeaths(t *testing.T) {
 
 // TestLongPartitionHeals uses a partition that outlasts the 30 seconds after which memberlist
 // discards dead members.
-func TestPartitionHealsHoweverLongItLasted(t *testing.T) {
+func TestLongPartitionHeals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		w.together(4)
-		left, right := []string{host(1), host(2)}, []string{host(3), host(4)}
-		w.net.part(left, right, true)
-		w.within(20*time.Second, "two halves", func() bool { return w.seen(1) == "2" && w.seen(4) == "3" })
+		w.startConnected(4)
+		left, right := []string{hostIP(1), hostIP(2)}, []string{hostIP(3), hostIP(4)}
+		w.net.partition(left, right, true)
+		w.waitFor(20*time.Second, "two halves", func() bool { return w.aliveNodes(1) == "2" && w.aliveNodes(4) == "3" })
 		time.Sleep(10 * time.Minute)
-		w.net.part(left, right, false)
-		w.within(30*time.Second, "one whole", func() bool {
-			return w.seen(1) == "2 3 4" && w.seen(4) == "1 2 3" && w.seen(2) == "1 3 4" && w.seen(3) == "1 2 4"
+		w.net.partition(left, right, false)
+		w.waitFor(30*time.Second, "one whole", func() bool {
+			return w.aliveNodes(1) == "2 3 4" && w.aliveNodes(4) == "1 2 3" && w.aliveNodes(2) == "1 3 4" && w.aliveNodes(3) == "1 2 4"
 		})
 	})
 }
 
 // TestSeedsAreRetriedIndefinitely starts the seed node an hour after the others, with no seeds of
 // its own.
-func TestSeedsAreTriedForEver(t *testing.T) {
+func TestSeedsAreRetriedIndefinitely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
 		w.start(2, nil)
 		w.start(3, nil)
@@ -264,16 +264,16 @@ func TestSeedsAreTriedForEver(t *testing.T) {
 			t.Errorf("%d lines in an hour", n)
 		}
 		w.start(1, func(c *Config) { c.Seeds = nil })
-		w.within(30*time.Second, "all are there", func() bool { return w.seen(1) == "2 3" && w.seen(2) == "1 3" && w.seen(3) == "1 2" })
+		w.waitFor(30*time.Second, "all are there", func() bool { return w.aliveNodes(1) == "2 3" && w.aliveNodes(2) == "1 3" && w.aliveNodes(3) == "1 2" })
 	})
 }
 
 // TestNodeRestartsWithNewAddress restarts a node before its failure has been detected.
-func TestNodeReturnsWithAnotherAddress(t *testing.T) {
+func TestNodeRestartsWithNewAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		w.together(4)
+		w.startConnected(4)
 		_ = w.all[3].Close()
 		w.all[3] = w.start(9, func(c *Config) { c.Self.ID = id.Node{3} })
 		delete(w.all, 9)
@@ -285,10 +285,10 @@ func TestNodeReturnsWithAnotherAddress(t *testing.T) {
 			}
 			return ""
 		}
-		w.within(2*time.Second, "it is there", func() bool { return at(1) == host(9)+":9002" || at(1) == host(3)+":9002" })
-		w.within(10*time.Second, "it is where it is", func() bool { return at(1)+at(2)+at(4) == strings.Repeat(host(9)+":9002", 3) })
+		w.waitFor(2*time.Second, "it is there", func() bool { return at(1) == hostIP(9)+":9002" || at(1) == hostIP(3)+":9002" })
+		w.waitFor(10*time.Second, "it is where it is", func() bool { return at(1)+at(2)+at(4) == strings.Repeat(hostIP(9)+":9002", 3) })
 		time.Sleep(time.Minute)
-		if at(1) != host(9)+":9002" || len(w.all[1].Members()) != 3 {
+		if at(1) != hostIP(9)+":9002" || len(w.all[1].Members()) != 3 {
 			t.Errorf("%+v", w.all[1].Members())
 		}
 	})
@@ -296,17 +296,17 @@ func TestNodeReturnsWithAnotherAddress(t *testing.T) {
 
 // TestClusterMismatchIsRejectedByBothSides also checks that the warning contains both cluster IDs
 // and is rate-limited.
-func TestAnotherClusterIsRefusedByBoth(t *testing.T) {
+func TestClusterMismatchIsRejectedByBothSides(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		w.together(2)
+		w.startConnected(2)
 		w.start(3, func(c *Config) { c.Self.Cluster = id.Cluster{7} })
 		time.Sleep(10 * time.Minute)
-		if w.seen(1)+w.seen(2)+w.seen(3) != "21" {
-			t.Errorf("they see %q, %q, %q", w.seen(1), w.seen(2), w.seen(3))
+		if w.aliveNodes(1)+w.aliveNodes(2)+w.aliveNodes(3) != "21" {
+			t.Errorf("they see %q, %q, %q", w.aliveNodes(1), w.aliveNodes(2), w.aliveNodes(3))
 		}
-		for n, l := range map[int]*logs{1: w.logs[1], 3: w.logs[3]} {
+		for n, l := range map[int]*logBuffer{1: w.logs[1], 3: w.logs[3]} {
 			text := l.String()
 			if !strings.Contains(text, id.Cluster{7}.String()) || !strings.Contains(text, id.Cluster{1}.String()) {
 				t.Errorf("node %d does not say which clusters:\n%s", n, text)
@@ -319,15 +319,15 @@ func TestAnotherClusterIsRefusedByBoth(t *testing.T) {
 }
 
 // TestSecretMismatchIsRejected also checks that both sides log the mismatch.
-func TestAnotherSecretIsNotUnderstood(t *testing.T) {
+func TestSecretMismatchIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		w.together(2)
-		w.start(3, func(c *Config) { c.Secrets = []secret.Cluster{secretOf(t, "other")} })
+		w.startConnected(2)
+		w.start(3, func(c *Config) { c.Secrets = []secret.Cluster{testSecret(t, "other")} })
 		time.Sleep(5 * time.Minute)
-		if w.seen(1)+w.seen(2)+w.seen(3) != "21" {
-			t.Errorf("they see %q, %q, %q", w.seen(1), w.seen(2), w.seen(3))
+		if w.aliveNodes(1)+w.aliveNodes(2)+w.aliveNodes(3) != "21" {
+			t.Errorf("they see %q, %q, %q", w.aliveNodes(1), w.aliveNodes(2), w.aliveNodes(3))
 		}
 		for _, n := range []int{1, 3} {
 			if c := w.logs[n].count("different cluster secret"); c < 1 || c > 12 {
@@ -337,12 +337,12 @@ func TestAnotherSecretIsNotUnderstood(t *testing.T) {
 	})
 }
 
-func TestNudgeReachesAll(t *testing.T) {
+func TestLayoutNotificationReachesAllNodes(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		w.together(6)
+		w.startConnected(6)
 		time.Sleep(time.Minute)
 		for range 3 {
 			var waiting []<-chan struct{}
@@ -352,7 +352,7 @@ func TestNudgeReachesAll(t *testing.T) {
 				}
 			}
 			began := time.Now()
-			w.all[2].Nudge()
+			w.all[2].NotifyLayoutChanged()
 			for _, c := range waiting {
 				select {
 				case <-c:
@@ -374,16 +374,16 @@ func TestNudgeReachesAll(t *testing.T) {
 	})
 }
 
-func TestNothingIsSaidInTheClear(t *testing.T) {
+func TestPacketsAreEncrypted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		var seen logs
-		w.start(1, func(c *Config) { c.Transport = &tap{c.Transport.(*port), &seen} })
+		var seen logBuffer
+		w.start(1, func(c *Config) { c.Transport = &recordingTransport{c.Transport.(*memoryTransport), &seen} })
 		w.start(2, nil)
-		w.within(5*time.Second, "they meet", func() bool { return w.seen(1) == "2" })
+		w.waitFor(5*time.Second, "they meet", func() bool { return w.aliveNodes(1) == "2" })
 		time.Sleep(time.Minute)
-		if seen.String() == "" || strings.Contains(seen.String(), host(1)+":9001") {
+		if seen.String() == "" || strings.Contains(seen.String(), hostIP(1)+":9001") {
 			t.Error("packets can be read")
 		}
 	})
@@ -393,7 +393,7 @@ func TestNothingIsSaidInTheClear(t *testing.T) {
 func TestRealSockets(t *testing.T) {
 	slowtest.Integration(t)
 	open := func(n int, seeds ...string) *Gossip {
-		g, err := Start(Config{Self: nodeOf(n), Secrets: []secret.Cluster{secretOf(t, "s")}, Listen: "127.0.0.1:0", Seeds: func(context.Context) []string { return seeds }})
+		g, err := Start(Config{Self: testNode(n), Secrets: []secret.Cluster{testSecret(t, "s")}, Listen: "127.0.0.1:0", Seeds: func(context.Context) []string { return seeds }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -423,8 +423,8 @@ func TestRealSockets(t *testing.T) {
 	wait("a still sees b", is(a, false))
 }
 
-func TestWhatANodeSaysComesBackWhole(t *testing.T) {
-	n := nodeOf(5)
+func TestNodeMetadataRoundTrip(t *testing.T) {
+	n := testNode(5)
 	n.Name, n.Zone, n.S3Address, n.Storage = strings.Repeat("n", 200), strings.Repeat("z", 190), "s3:9000", false
 	old, err := n.encode()
 	if err != nil {
@@ -435,11 +435,11 @@ func TestWhatANodeSaysComesBackWhole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := decode(append(b, "of a newer version"...)); err != nil || got != n {
+	if got, err := decodeNode(append(b, "of a newer version"...)); err != nil || got != n {
 		t.Fatalf("%+v %v", got, err)
 	}
 	for i := range old {
-		if got, err := decode(b[:i]); err == nil {
+		if got, err := decodeNode(b[:i]); err == nil {
 			t.Fatalf("%d bytes of %d are %+v", i, len(b), got)
 		}
 	}
@@ -447,7 +447,7 @@ func TestWhatANodeSaysComesBackWhole(t *testing.T) {
 	if b, err = n.encode(); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := decode(b); err != nil || got.Zone != n.Zone || got.Version != "" {
+	if got, err := decodeNode(b); err != nil || got.Zone != n.Zone || got.Version != "" {
 		t.Errorf("names that leave no room for the version: %+v, %v", got, err)
 	}
 	n.Name = strings.Repeat("n", 255)
@@ -458,10 +458,10 @@ func TestWhatANodeSaysComesBackWhole(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	b, _ := nodeOf(1).encode()
+	b, _ := testNode(1).encode()
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		n, err := decode(b)
+		n, err := decodeNode(b)
 		if err != nil {
 			return
 		}
@@ -469,7 +469,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if m, err := decode(again); err != nil || m != n {
+		if m, err := decodeNode(again); err != nil || m != n {
 			t.Fatalf("%+v became %+v: %v", n, m, err)
 		}
 	})

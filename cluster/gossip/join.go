@@ -13,20 +13,20 @@ import (
 )
 
 // joinBackoff holds the retry state for one address.
-type attempt struct {
+type joinBackoff struct {
 	next  time.Time
-	pause time.Duration
+	delay time.Duration
 }
 
 // joinLoop retries seeds and dead nodes until ctx is done. memberlist eventually discards dead
 // members and never contacts them again, so a long network partition would otherwise never heal.
-func (g *Gossip) keepJoining(ctx context.Context) {
+func (g *Gossip) joinLoop(ctx context.Context) {
 	defer close(g.done)
-	attempts := map[string]*attempt{}
+	attempts := map[string]*joinBackoff{}
 	for {
-		g.dropKeys()
+		g.dropExpiredKeys()
 		g.endStreaks(time.Now())
-		targets := g.missing(g.resolve(ctx, g.cfg.Seeds(ctx)))
+		targets := g.joinTargets(g.resolveSeeds(ctx, g.cfg.Seeds(ctx)))
 		for address := range attempts {
 			if _, wanted := targets[address]; !wanted {
 				delete(attempts, address)
@@ -37,30 +37,30 @@ func (g *Gossip) keepJoining(ctx context.Context) {
 		for address, left := range targets {
 			a := attempts[address]
 			if a == nil {
-				a = &attempt{pause: joinPause}
+				a = &joinBackoff{delay: minJoinBackoff}
 				if left { // it rejoins on its own if it has a seed
-					a.next, a.pause = now.Add(lastJoinPause), lastJoinPause
+					a.next, a.delay = now.Add(maxJoinBackoff), maxJoinBackoff
 				}
 				attempts[address] = a
 			}
 			if now.Before(a.next) || ctx.Err() != nil {
 				continue
 			}
-			a.next = now.Add(a.pause + time.Duration(rand.Int64N(int64(a.pause/4))))
-			a.pause = min(2*a.pause, lastJoinPause)
+			a.next = now.Add(a.delay + time.Duration(rand.Int64N(int64(a.delay/4))))
+			a.delay = min(2*a.delay, maxJoinBackoff)
 			wg.Go(func() { g.join(address, left) })
 		}
 		wg.Wait()
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(beat.In(joinPause)):
+		case <-time.After(beat.NextTick(minJoinBackoff)):
 		}
 	}
 }
 
 // resolveSeeds resolves seeds to at most maxSeeds IP addresses.
-func (g *Gossip) resolve(ctx context.Context, seeds []string) (addresses []string) {
+func (g *Gossip) resolveSeeds(ctx context.Context, seeds []string) (addresses []string) {
 	for _, seed := range seeds[:min(len(seeds), maxSeeds)] {
 		host, port, err := net.SplitHostPort(seed)
 		if err == nil && net.ParseIP(host) == nil {
@@ -74,7 +74,7 @@ func (g *Gossip) resolve(ctx context.Context, seeds []string) (addresses []strin
 		} else if err == nil {
 			addresses = append(addresses, seed)
 		}
-		if err != nil && ctx.Err() == nil && g.limited.allow("resolve "+seed, time.Now()) {
+		if err != nil && ctx.Err() == nil && g.logLimiter.allow("resolve "+seed, time.Now()) {
 			g.cfg.Logger.Warn("cannot resolve a --join host name; retrying", "name", seed, "error", err)
 		}
 	}
@@ -83,12 +83,12 @@ func (g *Gossip) resolve(ctx context.Context, seeds []string) (addresses []strin
 
 // joinTargets returns up to maxJoins addresses of seeds and known nodes that are not alive. The
 // value for each address reports whether its node left gracefully.
-func (g *Gossip) missing(seeds []string) map[string]bool {
+func (g *Gossip) joinTargets(seeds []string) map[string]bool {
 	self := g.Address()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	there, gone := map[string]bool{self: true}, map[string]bool{}
-	for _, s := range g.starts {
+	for _, s := range g.incarnations {
 		if s.Alive {
 			there[s.Address] = true
 		}
@@ -106,7 +106,7 @@ func (g *Gossip) missing(seeds []string) map[string]bool {
 		add(s)
 	}
 	for _, left := range []bool{false, true} {
-		for _, s := range g.starts { // random map order gives every node a chance
+		for _, s := range g.incarnations { // random map order gives every node a chance
 			if !s.Alive && s.Left == left {
 				add(s.Address)
 			}
@@ -133,7 +133,7 @@ func (g *Gossip) join(address string, left bool) {
 			_, text, _ := strings.Cut(strings.TrimSpace(err.Error()), "failed to join ")
 			err = errors.New(text)
 		}
-		if g.limited.allow("join "+address, time.Now()) {
+		if g.logLimiter.allow("join "+address, time.Now()) {
 			g.cfg.Logger.Warn("cannot connect to the gossip of a node; retrying", "address", address, "error", err)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 
 // keyGracePeriod is how long a removed key is still accepted. Other nodes learn of a rotation
 // slightly later, and would otherwise appear dead until then.
-const keyGrace = 30 * time.Second
+const keyGracePeriod = 30 * time.Second
 
-func keysOf(secrets []secret.Cluster) (keys [][]byte, err error) {
+func deriveKeys(secrets []secret.Cluster) (keys [][]byte, err error) {
 	for _, s := range secrets {
 		k, err := s.Derive("gossip", 32)
 		if err != nil {
@@ -32,7 +32,7 @@ func keysOf(secrets []secret.Cluster) (keys [][]byte, err error) {
 // SetSecrets replaces Config.Secrets during a secret rotation. The first secret is used for
 // encryption, and all are accepted for decryption.
 func (g *Gossip) SetSecrets(secrets []secret.Cluster) error {
-	keys, err := keysOf(secrets)
+	keys, err := deriveKeys(secrets)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (g *Gossip) SetSecrets(secrets []secret.Cluster) error {
 		if slices.ContainsFunc(keys, func(wanted []byte) bool { return string(wanted) == string(k) }) {
 			continue
 		}
-		if retired[string(k)] = time.Now().Add(keyGrace); !g.retired[string(k)].IsZero() {
+		if retired[string(k)] = time.Now().Add(keyGracePeriod); !g.retired[string(k)].IsZero() {
 			retired[string(k)] = g.retired[string(k)]
 		}
 	}
@@ -60,7 +60,7 @@ func (g *Gossip) SetSecrets(secrets []secret.Cluster) error {
 }
 
 // dropExpiredKeys removes the keys whose grace period has ended.
-func (g *Gossip) dropKeys() {
+func (g *Gossip) dropExpiredKeys() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for k, end := range g.retired {
@@ -74,7 +74,7 @@ func (g *Gossip) dropKeys() {
 }
 
 func newKeyring(secrets []secret.Cluster) (*memberlist.Keyring, error) {
-	keys, err := keysOf(secrets)
+	keys, err := deriveKeys(secrets)
 	if err != nil {
 		return nil, err
 	}

@@ -10,12 +10,12 @@ import (
 
 // TestNodesStayAliveDuringSecretRotation applies each rotation step to the nodes at different
 // times.
-func TestSecretChangesWhileAllStaySeen(t *testing.T) {
+func TestNodesStayAliveDuringSecretRotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		w.together(3)
-		former, next := secretOf(t, "s"), secretOf(t, "t")
+		w.startConnected(3)
+		former, next := testSecret(t, "s"), testSecret(t, "t")
 		for _, step := range [][]secret.Cluster{{former, next}, {next}} {
 			for n := 1; n <= 3; n++ {
 				if err := w.all[n].SetSecrets(step); err != nil {
@@ -33,7 +33,7 @@ func TestSecretChangesWhileAllStaySeen(t *testing.T) {
 		w.start(4, nil) // uses the old secret
 		w.start(5, func(c *Config) { c.Secrets = []secret.Cluster{next} })
 		time.Sleep(time.Minute)
-		if got := w.seen(1); got != "2 3 5" {
+		if got := w.aliveNodes(1); got != "2 3 5" {
 			t.Errorf("after the former secret was dropped, node 1 sees %q", got)
 		}
 	})

@@ -11,15 +11,15 @@ import (
 	"holdfast/internal/id"
 )
 
-func TestLeaveIsKnownAtOnce(t *testing.T) {
+func TestLeavePropagatesImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		w.together(4)
+		w.startConnected(4)
 		if err := w.all[3].Leave(); err != nil {
 			t.Fatal(err)
 		}
-		if took := w.within(time.Second, "3 has left", func() bool { return w.seen(1)+w.seen(2)+w.seen(4) == "2 41 41 2" }); took > 500*time.Millisecond {
+		if took := w.waitFor(time.Second, "3 has left", func() bool { return w.aliveNodes(1)+w.aliveNodes(2)+w.aliveNodes(4) == "2 41 41 2" }); took > 500*time.Millisecond {
 			t.Errorf("it took %s", took)
 		}
 	})
@@ -27,12 +27,12 @@ func TestLeaveIsKnownAtOnce(t *testing.T) {
 
 // TestGracefulLeaveIsNotReportedAsFailure also checks that the node is rediscovered after a
 // restart, even without a seed.
-func TestNodeThatLeftIsNotTakenForDead(t *testing.T) {
+func TestGracefulLeaveIsNotReportedAsFailure(t *testing.T) {
 	for n := 2; n <= 4; n += 2 {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t)
+			w := newTestCluster(t)
 			defer w.close()
-			w.together(n)
+			w.startConnected(n)
 			began := time.Now()
 			if err := errors.Join(w.all[1].Leave(), w.all[1].Close()); err != nil {
 				t.Fatal(err)
@@ -43,7 +43,7 @@ func TestNodeThatLeftIsNotTakenForDead(t *testing.T) {
 			time.Sleep(10 * time.Minute)
 			for by := 2; by <= n; by++ {
 				for _, m := range w.all[by].Members() {
-					if one := m.ID == (id.Node{1}); m.Left != one || m.Alive == one || one && m.Node != nodeOf(1) {
+					if one := m.ID == (id.Node{1}); m.Left != one || m.Alive == one || one && m.Node != testNode(1) {
 						t.Errorf("%d sees %+v", by, m)
 					}
 				}
@@ -52,18 +52,20 @@ func TestNodeThatLeftIsNotTakenForDead(t *testing.T) {
 				}
 			}
 			w.start(1, func(c *Config) { c.Seeds = nil })
-			w.within(25*time.Second, "it is back", func() bool { return len(strings.Fields(w.seen(1))) == n-1 && strings.HasPrefix(w.seen(2), "1") })
+			w.waitFor(25*time.Second, "it is back", func() bool {
+				return len(strings.Fields(w.aliveNodes(1))) == n-1 && strings.HasPrefix(w.aliveNodes(2), "1")
+			})
 		})
 	}
 }
 
 // TestClosedConnectionIsNotReportedAsSecretMismatch covers a peer that closes connections because
 // it is shutting down.
-func TestClosedConnectionIsNoProofOfAnotherSecret(t *testing.T) {
+func TestClosedConnectionIsNotReportedAsSecretMismatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		stopping := w.net.open(host(1))
+		stopping := w.net.open(hostIP(1))
 		done := make(chan struct{})
 		defer close(done)
 		go func() {
@@ -79,7 +81,7 @@ func TestClosedConnectionIsNoProofOfAnotherSecret(t *testing.T) {
 			}
 		}()
 		w.start(2, nil)
-		w.within(time.Minute, "the log says so", func() bool { return w.logs[2].count("cannot connect to the gossip") > 0 })
+		w.waitFor(time.Minute, "the log says so", func() bool { return w.logs[2].count("cannot connect to the gossip") > 0 })
 		if text := w.logs[2].String(); !strings.Contains(text, "closed the connection") || strings.Contains(text, "with a different cluster secret") {
 			t.Error(text)
 		}

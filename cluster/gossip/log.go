@@ -10,21 +10,21 @@ import (
 )
 
 // logLimiter allows one log message per key in each logInterval.
-type limiter struct {
+type logLimiter struct {
 	mu   sync.Mutex
 	last map[string]time.Time
 }
 
 // maxLimiterKeys limits the size of a logLimiter, whose keys contain addresses of untrusted peers.
-const maxLimited = 1024
+const maxLimiterKeys = 1024
 
-func (l *limiter) allow(key string, now time.Time) bool {
+func (l *logLimiter) allow(key string, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if last, ok := l.last[key]; ok && now.Sub(last) < quiet {
+	if last, ok := l.last[key]; ok && now.Sub(last) < logInterval {
 		return false
 	}
-	if len(l.last) >= maxLimited {
+	if len(l.last) >= maxLimiterKeys {
 		clear(l.last)
 	}
 	l.last[key] = now
@@ -32,30 +32,30 @@ func (l *limiter) allow(key string, now time.Time) bool {
 }
 
 // logAdapter parses memberlist's text log and forwards it to slog.
-type logLines struct{ g *Gossip }
+type logAdapter struct{ g *Gossip }
 
 // decryptErrorText is part of the message that memberlist logs for a packet encrypted with an
 // unknown key.
-const undecipherable = "o installed keys could decrypt the message"
+const decryptErrorText = "o installed keys could decrypt the message"
 
 // routineWarnings lists prefixes of memberlist warnings that are logged at debug level, because
 // they are harmless or this package reports them in more detail.
-var routine = []string{
+var routineWarnings = []string{
 	"Failed fallback TCP ping", "Push/Pull with", "Failed to send", "Refuting", "Got ping for unexpected node",
 	"failed to receive", "Failed push/pull merge", "Ignoring", "ignoring", "Failed to resolve", "Failed to forward",
 }
 
-func (l *logLines) Write(b []byte) (int, error) {
+func (l *logAdapter) Write(b []byte) (int, error) {
 	line := strings.TrimSpace(string(b))
 	g := l.g
-	if strings.Contains(line, undecipherable) {
+	if strings.Contains(line, decryptErrorText) {
 		_, from, _ := strings.Cut(line, "from=")
 		from, _, _ = strings.Cut(from, " ")
 		host := from
 		if h, _, err := net.SplitHostPort(from); err == nil { // each stream has a different source port
 			host = h
 		}
-		if g.limited.allow("secret "+host, time.Now()) {
+		if g.logLimiter.allow("secret "+host, time.Now()) {
 			g.cfg.Logger.Warn("ignoring a node with a different cluster secret", "address", from)
 		}
 		return len(b), nil
@@ -69,13 +69,13 @@ func (l *logLines) Write(b []byte) (int, error) {
 		level = slog.LevelWarn
 	}
 	text = strings.TrimPrefix(text, "memberlist: ")
-	for _, r := range routine {
+	for _, r := range routineWarnings {
 		if strings.HasPrefix(text, r) {
 			level = slog.LevelDebug
 		}
 	}
 	head, _, _ := strings.Cut(text, ":")
-	if level > slog.LevelDebug && !g.limited.allow("line "+head, time.Now()) {
+	if level > slog.LevelDebug && !g.logLimiter.allow("line "+head, time.Now()) {
 		level = slog.LevelDebug
 	}
 	g.cfg.Logger.Log(context.Background(), level, "gossip: "+text)

@@ -13,27 +13,27 @@ import (
 // network connects in-memory transports and can simulate partitions.
 type network struct {
 	mu    sync.Mutex
-	at    map[string]*port
+	at    map[string]*memoryTransport
 	cut   map[[2]string]bool // drops packets and dials for each {from, to} pair
 	pipes map[*pipe]bool
 }
 
 func newNetwork() *network {
-	return &network{at: map[string]*port{}, cut: map[[2]string]bool{}, pipes: map[*pipe]bool{}}
+	return &network{at: map[string]*memoryTransport{}, cut: map[[2]string]bool{}, pipes: map[*pipe]bool{}}
 }
 
 // memoryTransport implements memberlist.Transport. Its queues are buffered like those of a socket.
-type port struct {
+type memoryTransport struct {
 	net     *network
 	address string
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 }
 
-func (n *network) open(host string) *port {
+func (n *network) open(host string) *memoryTransport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p := &port{net: n, address: host + ":9002", packets: make(chan *memberlist.Packet, 256), streams: make(chan net.Conn, 16)}
+	p := &memoryTransport{net: n, address: host + ":9002", packets: make(chan *memberlist.Packet, 256), streams: make(chan net.Conn, 16)}
 	n.at[p.address] = p
 	return p
 }
@@ -52,7 +52,7 @@ func (n *network) block(from, to string, cut bool) {
 }
 
 // partition cuts or restores all links between two groups of hosts.
-func (n *network) part(a, b []string, cut bool) {
+func (n *network) partition(a, b []string, cut bool) {
 	for _, x := range a {
 		for _, y := range b {
 			n.block(x, y, cut)
@@ -62,7 +62,7 @@ func (n *network) part(a, b []string, cut bool) {
 }
 
 // isolate cuts or restores all links of a host, as if its process were paused.
-func (n *network) silence(host string, cut bool) {
+func (n *network) isolate(host string, cut bool) {
 	n.mu.Lock()
 	var others []string
 	for a := range n.at {
@@ -71,39 +71,39 @@ func (n *network) silence(host string, cut bool) {
 		}
 	}
 	n.mu.Unlock()
-	n.part([]string{host}, others, cut)
+	n.partition([]string{host}, others, cut)
 }
 
-func (n *network) way(from, to string) (*port, bool) {
+func (n *network) route(from, to string) (*memoryTransport, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	p, ok := n.at[to]
 	return p, ok && !n.cut[[2]string{from, to}]
 }
 
-type where string
+type memoryAddr string
 
-func (a where) Network() string { return "memory" }
-func (a where) String() string  { return string(a) }
+func (a memoryAddr) Network() string { return "memory" }
+func (a memoryAddr) String() string  { return string(a) }
 
-func (p *port) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+func (p *memoryTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	host, _, err := net.SplitHostPort(p.address)
 	return net.ParseIP(host), 9002, err
 }
 
-func (p *port) WriteTo(b []byte, to string) (time.Time, error) {
+func (p *memoryTransport) WriteTo(b []byte, to string) (time.Time, error) {
 	now := time.Now()
-	if dest, ok := p.net.way(p.address, to); ok {
+	if dest, ok := p.net.route(p.address, to); ok {
 		select {
-		case dest.packets <- &memberlist.Packet{Buf: append([]byte(nil), b...), From: where(p.address), Timestamp: now}:
+		case dest.packets <- &memberlist.Packet{Buf: append([]byte(nil), b...), From: memoryAddr(p.address), Timestamp: now}:
 		default:
 		}
 	}
 	return now, nil
 }
 
-func (p *port) PacketCh() <-chan *memberlist.Packet { return p.packets }
-func (p *port) StreamCh() <-chan net.Conn           { return p.streams }
+func (p *memoryTransport) PacketCh() <-chan *memberlist.Packet { return p.packets }
+func (p *memoryTransport) StreamCh() <-chan net.Conn           { return p.streams }
 
 // pipe is one end of a stream.
 type pipe struct {
@@ -111,12 +111,12 @@ type pipe struct {
 	from, to string
 }
 
-func (p *pipe) RemoteAddr() net.Addr { return where(p.to) }
-func (p *pipe) LocalAddr() net.Addr  { return where(p.from) }
+func (p *pipe) RemoteAddr() net.Addr { return memoryAddr(p.to) }
+func (p *pipe) LocalAddr() net.Addr  { return memoryAddr(p.from) }
 
-func (p *port) DialTimeout(to string, timeout time.Duration) (net.Conn, error) {
-	dest, ok := p.net.way(p.address, to)
-	if _, back := p.net.way(to, p.address); !ok || !back {
+func (p *memoryTransport) DialTimeout(to string, timeout time.Duration) (net.Conn, error) {
+	dest, ok := p.net.route(p.address, to)
+	if _, back := p.net.route(to, p.address); !ok || !back {
 		time.Sleep(timeout)
 		return nil, fmt.Errorf("dial %s: %w", to, errors.New("timeout"))
 	}
@@ -134,7 +134,7 @@ func (p *port) DialTimeout(to string, timeout time.Duration) (net.Conn, error) {
 }
 
 // Shutdown removes the transport from the network.
-func (p *port) Shutdown() error {
+func (p *memoryTransport) Shutdown() error {
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
 	if p.net.at[p.address] == p {
@@ -144,12 +144,12 @@ func (p *port) Shutdown() error {
 }
 
 // recordingTransport records all outgoing packets.
-type tap struct {
-	*port
-	seen *logs
+type recordingTransport struct {
+	*memoryTransport
+	seen *logBuffer
 }
 
-func (t *tap) WriteTo(b []byte, to string) (time.Time, error) {
+func (t *recordingTransport) WriteTo(b []byte, to string) (time.Time, error) {
 	_, _ = t.seen.Write(b)
-	return t.port.WriteTo(b, to)
+	return t.memoryTransport.WriteTo(b, to)
 }

@@ -40,14 +40,14 @@ type Member struct {
 }
 
 const (
-	metaVersion  = 1
-	flagStorage  = 1
-	flagLeaving  = 2
-	maxTextBytes = 255 // the length prefix is one byte
-	levelsLen    = 4   // two uint16 values
+	metaVersion    = 1
+	flagStorage    = 1
+	flagLeaving    = 2
+	maxStringBytes = 255 // the length prefix is one byte
+	levelsLen      = 4   // two uint16 values
 )
 
-var errMeta = errors.New("gossip: invalid member metadata")
+var errInvalidMetadata = errors.New("gossip: invalid member metadata")
 
 // encode returns n in the wire format described in the package comment.
 func (n Node) encode() ([]byte, error) {
@@ -62,21 +62,21 @@ func (n Node) encode() ([]byte, error) {
 	}
 	b = append(b, flags)
 	for _, text := range []string{n.Name, n.Zone, n.PeerAddress, n.S3Address} {
-		if len(text) > maxTextBytes {
-			return nil, fmt.Errorf("gossip: node name, zone or address is %d bytes long; the maximum is %d", len(text), maxTextBytes)
+		if len(text) > maxStringBytes {
+			return nil, fmt.Errorf("gossip: node name, zone or address is %d bytes long; the maximum is %d", len(text), maxStringBytes)
 		}
 		b = append(append(b, byte(len(text))), text...)
 	}
 	if len(b) > memberlist.MetaMaxSize {
 		return nil, fmt.Errorf("gossip: node name, zone and addresses exceed the size limit by %d bytes", len(b)-memberlist.MetaMaxSize)
 	}
-	return n.appendProgram(b), nil
+	return n.appendVersion(b), nil
 }
 
 // appendVersion appends the protocol levels and the version to b if they fit within memberlist's
 // size limit.
-func (n Node) appendProgram(b []byte) []byte {
-	if n.Levels.IsZero() || n.Levels.Max > math.MaxUint16 || len(n.Version) > maxTextBytes || len(b)+levelsLen+1+len(n.Version) > memberlist.MetaMaxSize {
+func (n Node) appendVersion(b []byte) []byte {
+	if n.Levels.IsZero() || n.Levels.Max > math.MaxUint16 || len(n.Version) > maxStringBytes || len(b)+levelsLen+1+len(n.Version) > memberlist.MetaMaxSize {
 		return b
 	}
 	b = binary.BigEndian.AppendUint16(b, uint16(n.Levels.Min))
@@ -85,7 +85,7 @@ func (n Node) appendProgram(b []byte) []byte {
 }
 
 // decodeVersion decodes the fields written by appendVersion, if they are present and valid.
-func (n *Node) readProgram(b []byte) {
+func (n *Node) decodeVersion(b []byte) {
 	if len(b) <= levelsLen || len(b) < levelsLen+1+int(b[levelsLen]) {
 		return
 	}
@@ -97,10 +97,10 @@ func (n *Node) readProgram(b []byte) {
 }
 
 // decodeNode parses the wire format. It ignores trailing data added by newer releases.
-func decode(b []byte) (n Node, err error) {
+func decodeNode(b []byte) (n Node, err error) {
 	const fixed = 1 + 2*id.Size + 1
 	if len(b) < fixed || b[0] < metaVersion || len(b) > memberlist.MetaMaxSize {
-		return Node{}, errMeta
+		return Node{}, errInvalidMetadata
 	}
 	copy(n.Cluster[:], b[1:])
 	copy(n.ID[:], b[1+id.Size:])
@@ -108,17 +108,17 @@ func decode(b []byte) (n Node, err error) {
 	b = b[fixed:]
 	for _, into := range []*string{&n.Name, &n.Zone, &n.PeerAddress, &n.S3Address} {
 		if len(b) == 0 || len(b) < 1+int(b[0]) {
-			return Node{}, errMeta
+			return Node{}, errInvalidMetadata
 		}
 		text := b[1 : 1+int(b[0])]
 		if !utf8.Valid(text) {
-			return Node{}, errMeta
+			return Node{}, errInvalidMetadata
 		}
 		*into, b = string(text), b[1+len(text):]
 	}
 	if n.ID == (id.Node{}) || n.Cluster.IsZero() {
-		return Node{}, errMeta
+		return Node{}, errInvalidMetadata
 	}
-	n.readProgram(b)
+	n.decodeVersion(b)
 	return n, nil
 }

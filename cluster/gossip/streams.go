@@ -29,9 +29,9 @@ const (
 
 	// The buffers of a rejected message are garbage, so the rate of large messages is limited too.
 	// After the first unmeteredBytes of each stream, a host may send one byte per timePerByte, in
-	// bursts of maxBufferedBytes. That allows the largest member list once per pushPull.
+	// bursts of maxBufferedBytes. That allows the largest member list once per pushPullInterval.
 	unmeteredBytes = 32 << 10
-	timePerByte    = pushPull / maxStreamBytes
+	timePerByte    = pushPullInterval / maxStreamBytes
 	// maxMeteredHosts is the number of hosts with their own rate limit. All others share one.
 	maxMeteredHosts = 256
 )

@@ -15,9 +15,9 @@ import (
 // holdStream connects from a host to node 1, and sends a message of size bytes except for the last
 // one. It adds the bytes that the node accepted to held, and subtracts them when the node closes
 // the connection.
-func holdStream(w *world, from string, size int, open, held *atomic.Int64) {
+func holdStream(w *testCluster, from string, size int, open, held *atomic.Int64) {
 	client, server := net.Pipe()
-	dest, _ := w.net.way(from, host(1)+":9002")
+	dest, _ := w.net.route(from, hostIP(1)+":9002")
 	dest.streams <- &pipe{Conn: server, from: dest.address, to: from + ":1"}
 	open.Add(1)
 	go func() {
@@ -36,20 +36,20 @@ func holdStream(w *world, from string, size int, open, held *atomic.Int64) {
 	}()
 }
 
-func TestPeerJoinsWhileStrangersHoldBoundedStreams(t *testing.T) {
+func TestPeerJoinsDuringStreamFlood(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		streams, size int
 		from          func(i int) string
 	}{
-		{"idle", 2 * maxStreams, 2, func(int) string { return host(99) }},
+		{"idle", 2 * maxStreams, 2, func(int) string { return hostIP(99) }},
 		{"idle from many hosts", 2 * maxStreams, 2, func(i int) string { return net.IPv4(10, 1, byte(i>>8), byte(i)).String() }},
-		{"idle from the host of the peer", 2 * maxStreams, 2, func(int) string { return host(2) }},
-		{"large", 12, maxStreamBytes / 4, func(i int) string { return host(99 + i) }},
+		{"idle from the host of the peer", 2 * maxStreams, 2, func(int) string { return hostIP(2) }},
+		{"large", 12, maxStreamBytes / 4, func(i int) string { return hostIP(99 + i) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t)
+				w := newTestCluster(t)
 				defer w.close()
 				w.start(1, nil)
 				var open, held atomic.Int64
@@ -75,11 +75,11 @@ func TestPeerJoinsWhileStrangersHoldBoundedStreams(t *testing.T) {
 
 func TestOversizedStreamIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
 		w.start(1, nil)
 		var open, held atomic.Int64
-		holdStream(w, host(99), maxStreamBytes+64<<10, &open, &held)
+		holdStream(w, hostIP(99), maxStreamBytes+64<<10, &open, &held)
 		synctest.Wait()
 		if open.Load() != 0 {
 			t.Errorf("the node holds %d bytes of one stream", held.Load())
@@ -89,13 +89,13 @@ func TestOversizedStreamIsClosed(t *testing.T) {
 
 func TestFloodFromOneHostDoesNotEvictOlderStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
 		w.start(1, nil)
 		var slowPeer, flood, held atomic.Int64
-		holdStream(w, host(2), 1000, &slowPeer, &held)
+		holdStream(w, hostIP(2), 1000, &slowPeer, &held)
 		for range 2 * maxStreams {
-			holdStream(w, host(99), 2, &flood, &held)
+			holdStream(w, hostIP(99), 2, &flood, &held)
 		}
 		synctest.Wait()
 		if slowPeer.Load() != 1 || flood.Load() != maxStreams-1 {
@@ -104,11 +104,11 @@ func TestFloodFromOneHostDoesNotEvictOlderStream(t *testing.T) {
 	})
 }
 
-func TestOversizedResponseOfSeedIsRejected(t *testing.T) {
+func TestOversizedSeedResponseIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestCluster(t)
 		defer w.close()
-		seed := w.net.open(host(1))
+		seed := w.net.open(hostIP(1))
 		w.start(2, nil)
 		conn := <-seed.streams
 		defer conn.Close()
@@ -146,7 +146,7 @@ func TestLargeMessagesAreRateLimitedPerHost(t *testing.T) {
 		l := &streamLimiter{onDrop: func(string) {}}
 		accepts := func(from string, size int) bool {
 			client, server := net.Pipe()
-			conn := l.add(&pipe{Conn: server, from: host(1) + ":1", to: from + ":1"})
+			conn := l.add(&pipe{Conn: server, from: hostIP(1) + ":1", to: from + ":1"})
 			defer conn.Close()
 			go func() {
 				defer client.Close()
@@ -155,15 +155,15 @@ func TestLargeMessagesAreRateLimitedPerHost(t *testing.T) {
 			_, err := io.Copy(io.Discard, conn)
 			return err == nil
 		}
-		if !accepts(host(2), maxStreamBytes) || !accepts(host(2), maxStreamBytes) || accepts(host(2), maxStreamBytes) {
+		if !accepts(hostIP(2), maxStreamBytes) || !accepts(hostIP(2), maxStreamBytes) || accepts(hostIP(2), maxStreamBytes) {
 			t.Error("want a burst of exactly two messages of the maximum size")
 		}
-		if !accepts(host(2), 1000) || !accepts(host(3), maxStreamBytes) {
+		if !accepts(hostIP(2), 1000) || !accepts(hostIP(3), maxStreamBytes) {
 			t.Error("the limit affects small messages or other hosts")
 		}
 		for range 4 {
-			time.Sleep(pushPull)
-			if !accepts(host(2), maxStreamBytes) {
+			time.Sleep(pushPullInterval)
+			if !accepts(hostIP(2), maxStreamBytes) {
 				t.Error("the periodic exchange of the largest member list was rejected")
 			}
 		}

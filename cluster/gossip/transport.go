@@ -87,7 +87,7 @@ func (t *limitedTransport) Shutdown() error { return t.shutdown() }
 
 // logDroppedStream warns of a stream that was closed to enforce a limit.
 func (g *Gossip) logDroppedStream(host string) {
-	if g.limited.allow("dropped stream", time.Now()) {
+	if g.logLimiter.allow("dropped stream", time.Now()) {
 		g.cfg.Logger.Warn("closing gossip connections that exceed the count or size limit; allow only the cluster's nodes to reach the gossip port", "host", host)
 	}
 }

@@ -25,17 +25,17 @@ const (
 	// collection holds one document per day, named by its date.
 	collection = "growth"
 	// retentionDays is the number of days of history to keep.
-	keepDays = 31
+	retentionDays = 31
 	// maxBuckets is the maximum number of buckets recorded individually per day. The largest are
 	// kept.
 	maxBuckets = 500
 	// sampleInterval is the minimum time between samples. The actual interval is at least
 	// idleFactor times the duration of the last sample, which limits the cost when there are many
 	// buckets.
-	sumEvery  = 10 * time.Minute
-	restShare = 100
+	sampleInterval = 10 * time.Minute
+	idleFactor     = 100
 	// sampleTimeout is the timeout for one sample.
-	sumTimeout = 10 * time.Minute
+	sampleTimeout = 10 * time.Minute
 )
 
 // Bucket holds the usage of one bucket.
@@ -47,7 +47,7 @@ type Bucket struct {
 
 // Capacity holds the cluster's total and free capacity in bytes of object data. It is zero while
 // drives are offline.
-type Room struct {
+type Capacity struct {
 	Usable int64 `json:"usable_bytes"`
 	Free   int64 `json:"usable_free_bytes"`
 }
@@ -58,7 +58,7 @@ type Day struct {
 	Objects  int64     `json:"objects"`
 	Versions int64     `json:"versions"`
 	Bytes    int64     `json:"bytes"` // logical size of all versions
-	Room
+	Capacity
 	Buckets map[string]int64 `json:"buckets"` // sizes of the largest buckets
 }
 
@@ -66,25 +66,25 @@ type Day struct {
 type Config struct {
 	Metadata documents.Group
 	// Groups reports whether this node is the leader of a group.
-	Groups interface{ Leads(group uint32) bool }
+	Groups interface{ IsLeader(group uint32) bool }
 	// BucketUsage returns the usage of all buckets.
-	Sum func(context.Context) ([]Bucket, error)
+	BucketUsage func(context.Context) ([]Bucket, error)
 	// Capacity returns the current capacity of the cluster.
-	Room   func(context.Context) (Room, error)
-	Now    func() time.Time
-	Logger *slog.Logger
+	Capacity func(context.Context) (Capacity, error)
+	Now      func() time.Time
+	Logger   *slog.Logger
 }
 
 // Recorder samples usage and stores the daily history.
 type Recorder struct {
-	cfg   Config
-	noted string // latest date known to be stored
-	now   atomic.Pointer[[]Bucket]
+	cfg             Config
+	lastRecordedDay string // latest date known to be stored
+	latest          atomic.Pointer[[]Bucket]
 }
 
 // New returns a Recorder.
 func New(cfg Config) (*Recorder, error) {
-	if cfg.Metadata == nil || cfg.Groups == nil || cfg.Sum == nil || cfg.Room == nil || cfg.Now == nil || cfg.Logger == nil {
+	if cfg.Metadata == nil || cfg.Groups == nil || cfg.BucketUsage == nil || cfg.Capacity == nil || cfg.Now == nil || cfg.Logger == nil {
 		return nil, errors.New("growth: Config is incomplete")
 	}
 	return &Recorder{cfg: cfg}, nil
@@ -93,7 +93,7 @@ func New(cfg Config) (*Recorder, error) {
 // Buckets returns the bucket usage from the latest sample, largest first. It returns nil if this
 // node is not the leader.
 func (r *Recorder) Buckets() []Bucket {
-	if b := r.now.Load(); b != nil {
+	if b := r.latest.Load(); b != nil {
 		return *b
 	}
 	return nil
@@ -101,9 +101,9 @@ func (r *Recorder) Buckets() []Bucket {
 
 // Run samples usage periodically until ctx is done.
 func (r *Recorder) Run(ctx context.Context) {
-	for due := r.cfg.Now(); beat.Pause(ctx, beat.In(10*time.Second)) == nil; {
-		if !r.cfg.Groups.Leads(meta.SystemGroup) {
-			r.now.Store(nil)
+	for due := r.cfg.Now(); beat.Sleep(ctx, beat.NextTick(10*time.Second)) == nil; {
+		if !r.cfg.Groups.IsLeader(meta.SystemGroup) {
+			r.latest.Store(nil)
 			due = r.cfg.Now()
 			continue
 		}
@@ -111,11 +111,11 @@ func (r *Recorder) Run(ctx context.Context) {
 		if began.Before(due) {
 			continue
 		}
-		rest := sumEvery
-		if err := r.look(ctx); err == nil {
-			rest = max(rest, restShare*r.cfg.Now().Sub(began))
+		rest := sampleInterval
+		if err := r.sample(ctx); err == nil {
+			rest = max(rest, idleFactor*r.cfg.Now().Sub(began))
 		} else if ctx.Err() == nil {
-			r.now.Store(nil)
+			r.latest.Store(nil)
 			r.cfg.Logger.Debug("cannot compute bucket usage", "error", err)
 		}
 		due = r.cfg.Now().Add(rest)
@@ -123,22 +123,22 @@ func (r *Recorder) Run(ctx context.Context) {
 }
 
 // sample measures the current usage, and stores it if today has no record yet.
-func (r *Recorder) look(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, sumTimeout)
+func (r *Recorder) sample(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
-	all, err := r.cfg.Sum(ctx)
+	all, err := r.cfg.BucketUsage(ctx)
 	if err != nil {
 		return err
 	}
 	slices.SortFunc(all, func(a, b Bucket) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Name, b.Name)) })
-	r.now.Store(&all)
+	r.latest.Store(&all)
 	at := r.cfg.Now().UTC()
 	name := at.Format(time.DateOnly)
-	if name == r.noted {
+	if name == r.lastRecordedDay {
 		return nil
 	}
 	d := Day{At: at, Buckets: map[string]int64{}}
-	if d.Room, err = r.cfg.Room(ctx); err != nil {
+	if d.Capacity, err = r.cfg.Capacity(ctx); err != nil {
 		return err
 	}
 	for i, b := range all {
@@ -147,15 +147,15 @@ func (r *Recorder) look(ctx context.Context) error {
 			d.Buckets[b.Name] = b.Bytes
 		}
 	}
-	if err := r.write(ctx, name, &d); err != nil {
+	if err := r.storeDay(ctx, name, &d); err != nil {
 		return fmt.Errorf("record usage for %s: %w", name, err)
 	}
-	r.noted = name
+	r.lastRecordedDay = name
 	return nil
 }
 
 // storeDay stores d unless a record for that day exists, and deletes expired records.
-func (r *Recorder) write(ctx context.Context, name string, d *Day) error {
+func (r *Recorder) storeDay(ctx context.Context, name string, d *Day) error {
 	text, err := json.Marshal(d)
 	if err != nil {
 		return err
@@ -165,7 +165,7 @@ func (r *Recorder) write(ctx context.Context, name string, d *Day) error {
 	if err != nil {
 		return err
 	}
-	oldest := d.At.AddDate(0, 0, -keepDays).Format(time.DateOnly)
+	oldest := d.At.AddDate(0, 0, -retentionDays).Format(time.DateOnly)
 	for _, old := range there {
 		if old.Name == name {
 			return nil
@@ -174,7 +174,7 @@ func (r *Recorder) write(ctx context.Context, name string, d *Day) error {
 			change = append(change, &metapb.DocumentChange{Collection: collection, Name: old.Name})
 		}
 	}
-	if _, err = documents.Change(ctx, r.cfg.Metadata, change...); kind.Is(err, kind.Exists) || kind.Is(err, kind.Conflict) {
+	if _, err = documents.ApplyChanges(ctx, r.cfg.Metadata, change...); kind.Is(err, kind.Exists) || kind.Is(err, kind.Conflict) {
 		return nil // another leader stored it first
 	}
 	return err
@@ -188,26 +188,26 @@ func (r *Recorder) Days(ctx context.Context) ([]Day, error) {
 // Rate returns the growth between two samples in bytes per day, and the time at which the cluster
 // will be full at that rate. The time is zero if the cluster is not growing or no estimate is
 // possible.
-func Rate(then, now *Day) (bytesPerDay int64, full time.Time) {
-	days := now.At.Sub(then.At).Hours() / 24
+func Rate(earlier, later *Day) (bytesPerDay int64, full time.Time) {
+	days := later.At.Sub(earlier.At).Hours() / 24
 	if days <= 0 {
 		return 0, time.Time{}
 	}
-	bytesPerDay = int64(float64(now.Bytes-then.Bytes) / days)
-	used := float64(now.Usable-now.Free) - float64(then.Usable-then.Free)
-	if used <= 0 || now.Usable <= 0 || then.Usable <= 0 {
+	bytesPerDay = int64(float64(later.Bytes-earlier.Bytes) / days)
+	used := float64(later.Usable-later.Free) - float64(earlier.Usable-earlier.Free)
+	if used <= 0 || later.Usable <= 0 || earlier.Usable <= 0 {
 		return bytesPerDay, time.Time{}
 	}
-	left := float64(now.Free) / (used / days)
+	left := float64(later.Free) / (used / days)
 	if left > 100*365 {
 		return bytesPerDay, time.Time{}
 	}
-	return bytesPerDay, now.At.Add(time.Duration(left * 24 * float64(time.Hour)))
+	return bytesPerDay, later.At.Add(time.Duration(left * 24 * float64(time.Hour)))
 }
 
 // SplitLargest returns the first n buckets of all, which must be sorted by size, and the total
 // usage of the rest.
-func Largest(all []Bucket, n int) (largest []Bucket, others Bucket) {
+func SplitLargest(all []Bucket, n int) (largest []Bucket, others Bucket) {
 	largest = all[:min(n, len(all))]
 	for _, b := range all[len(largest):] {
 		others.Objects, others.Versions, others.Bytes = others.Objects+b.Objects, others.Versions+b.Versions, others.Bytes+b.Bytes
@@ -217,7 +217,7 @@ func Largest(all []Bucket, n int) (largest []Bucket, others Bucket) {
 }
 
 // BucketBytes returns the size of a bucket on that day, and whether the size is known.
-func (d *Day) Of(bucket string) (bytes int64, known bool) {
+func (d *Day) BucketBytes(bucket string) (bytes int64, known bool) {
 	bytes, known = d.Buckets[bucket]
 	return bytes, known || len(d.Buckets) < maxBuckets // a full list may have omitted a small bucket
 }

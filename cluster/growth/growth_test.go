@@ -13,15 +13,15 @@ import (
 
 type leader bool
 
-func (l leader) Leads(uint32) bool { return bool(l) }
+func (l leader) IsLeader(uint32) bool { return bool(l) }
 
-func TestEachDayIsNotedOnceAndKeptForAMonth(t *testing.T) {
+func TestDailyRecordingAndRetention(t *testing.T) {
 	groups, now, buckets := metatest.New(1), time.Date(2026, 11, 1, 23, 50, 0, 0, time.UTC), []Bucket{{"small", 1, 1, 10, 0}, {"large", 2, 3, 100, 0}}
 	recorder := func() *Recorder {
 		r, err := New(Config{
 			Metadata: groups, Groups: leader(true), Now: func() time.Time { return now }, Logger: slog.New(slog.DiscardHandler),
-			Sum:  func(context.Context) ([]Bucket, error) { return append([]Bucket(nil), buckets...), nil },
-			Room: func(context.Context) (Room, error) { return Room{Usable: 1000, Free: 900}, nil },
+			BucketUsage: func(context.Context) ([]Bucket, error) { return append([]Bucket(nil), buckets...), nil },
+			Capacity:    func(context.Context) (Capacity, error) { return Capacity{Usable: 1000, Free: 900}, nil },
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -33,14 +33,14 @@ func TestEachDayIsNotedOnceAndKeptForAMonth(t *testing.T) {
 		if n%50 == 0 {
 			r = recorder() // simulate a leader change
 		}
-		if err := r.look(t.Context()); err != nil {
+		if err := r.sample(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		now = now.Add(time.Hour)
 		buckets[1].Bytes++
 	}
 	days, err := r.Days(t.Context())
-	if err != nil || len(days) != keepDays {
+	if err != nil || len(days) != retentionDays {
 		t.Fatalf("%d days, %v", len(days), err)
 	}
 	last := days[len(days)-1]
@@ -60,37 +60,37 @@ func TestEachDayIsNotedOnceAndKeptForAMonth(t *testing.T) {
 	}
 }
 
-func TestOnlyTheLargestBucketsAreNamed(t *testing.T) {
+func TestOnlyLargestBucketsAreRecorded(t *testing.T) {
 	all := make([]Bucket, maxBuckets+3)
 	for i := range all {
 		all[i] = Bucket{fmt.Sprint(i), 1, 2, int64(len(all) - i), 5}
 	}
-	largest, others := Largest(all, maxBuckets)
+	largest, others := SplitLargest(all, maxBuckets)
 	if len(largest) != maxBuckets || others != (Bucket{"", 3, 6, 3 + 2 + 1, 15}) {
 		t.Errorf("%d, %+v", len(largest), others)
 	}
-	if largest, others = Largest(all[:2], 5); len(largest) != 2 || others != (Bucket{}) {
+	if largest, others = SplitLargest(all[:2], 5); len(largest) != 2 || others != (Bucket{}) {
 		t.Errorf("%d, %+v", len(largest), others)
 	}
 	full := Day{Buckets: map[string]int64{}}
 	for _, b := range all[:maxBuckets] {
 		full.Buckets[b.Name] = b.Bytes
 	}
-	if _, known := full.Of("a small one"); known {
+	if _, known := full.BucketBytes("a small one"); known {
 		t.Error("the size of an omitted bucket should be unknown")
 	}
-	if n, known := full.Of("0"); !known || n != all[0].Bytes {
+	if n, known := full.BucketBytes("0"); !known || n != all[0].Bytes {
 		t.Errorf("%d, %t", n, known)
 	}
-	if n, known := (&Day{}).Of("later"); n != 0 || !known {
+	if n, known := (&Day{}).BucketBytes("later"); n != 0 || !known {
 		t.Error("a bucket that did not exist should have size 0")
 	}
 }
 
-func TestAClusterIsFullWhenItsRateSays(t *testing.T) {
+func TestRatePredictsFullDate(t *testing.T) {
 	at := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 	day := func(n int, bytes, usable, free int64) *Day {
-		return &Day{At: at.AddDate(0, 0, n), Bytes: bytes, Room: Room{usable, free}}
+		return &Day{At: at.AddDate(0, 0, n), Bytes: bytes, Capacity: Capacity{usable, free}}
 	}
 	for name, c := range map[string]struct {
 		then, now *Day
@@ -111,17 +111,17 @@ func TestAClusterIsFullWhenItsRateSays(t *testing.T) {
 	}
 }
 
-func TestAFailedSumNotesNothing(t *testing.T) {
+func TestFailedSampleRecordsNothing(t *testing.T) {
 	groups := metatest.New(1)
 	r, err := New(Config{
 		Metadata: groups, Groups: leader(true), Now: time.Now, Logger: slog.New(slog.DiscardHandler),
-		Sum:  func(context.Context) ([]Bucket, error) { return nil, errors.New("a group has no leader") },
-		Room: func(context.Context) (Room, error) { return Room{}, nil },
+		BucketUsage: func(context.Context) ([]Bucket, error) { return nil, errors.New("a group has no leader") },
+		Capacity:    func(context.Context) (Capacity, error) { return Capacity{}, nil },
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := r.look(t.Context()); err == nil {
+	if err := r.sample(t.Context()); err == nil {
 		t.Error("no error")
 	}
 	if days, err := r.Days(t.Context()); err != nil || len(days) != 0 {

@@ -22,12 +22,12 @@ const (
 const (
 	// refreshInterval is the time between background reads of the record. Operator commands always
 	// read it first.
-	lookEvery = 5 * time.Second
+	refreshInterval = 5 * time.Second
 	// refreshTimeout is the timeout for one background read.
-	lookTimeout = 10 * time.Second
+	refreshTimeout = 10 * time.Second
 	// maxAttempts is the maximum number of attempts for an update that conflicts with concurrent
 	// updates.
-	maxTries = 5
+	maxAttempts = 5
 )
 
 // State describes the cluster secrets as seen by one node. Secrets are identified by their
@@ -44,11 +44,11 @@ type State struct {
 // Errors returned for invalid rotation requests.
 var (
 	// ErrSameSecret is returned if the new secret equals the current one.
-	ErrSame = errors.New("the new secret is the same as the current one")
+	ErrSameSecret = errors.New("the new secret is the same as the current one")
 	// ErrRotationInProgress is returned if a rotation to a different secret has already started.
-	ErrUnderWay = errors.New("a rotation to a different secret is in progress; finish or cancel it first")
+	ErrRotationInProgress = errors.New("a rotation to a different secret is in progress; finish or cancel it first")
 	// ErrNoRotation is returned if there is no rotation to finish or cancel.
-	ErrSettled = errors.New("no secret rotation is in progress")
+	ErrNoRotation = errors.New("no secret rotation is in progress")
 )
 
 // Attach sets the client that the Keeper uses to access the system group.
@@ -61,15 +61,15 @@ func (k *Keeper) Attach(m Metadata) {
 // SetPeerFetcher sets a function that fetches the record directly from other nodes during a
 // rotation. A node that was down when the rotation ended needs it, because its peers no longer
 // accept its gossip key and it cannot find the system group.
-func (k *Keeper) AskPeers(ask func(ctx context.Context) error) {
+func (k *Keeper) SetPeerFetcher(fetch func(ctx context.Context) error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.peers = ask
+	k.peers = fetch
 }
 
 // fetchFromPeers fetches the record from other nodes if the local record shows a rotation in
 // progress.
-func (k *Keeper) ask(ctx context.Context) {
+func (k *Keeper) fetchFromPeers(ctx context.Context) {
 	k.mu.Lock()
 	ask, changing := k.peers, k.record != nil && k.record.Next != nil
 	k.mu.Unlock()
@@ -84,14 +84,14 @@ func (k *Keeper) ask(ctx context.Context) {
 // Run keeps the local record in sync with the system group until ctx is done.
 func (k *Keeper) Run(ctx context.Context) {
 	for {
-		k.ask(ctx)
-		asking, cancel := context.WithTimeout(ctx, lookTimeout)
-		if _, err := k.look(asking); err != nil && ctx.Err() == nil {
+		k.fetchFromPeers(ctx)
+		asking, cancel := context.WithTimeout(ctx, refreshTimeout)
+		if _, err := k.refresh(asking); err != nil && ctx.Err() == nil {
 			k.cfg.Logger.Debug("cannot refresh the secret rotation state", "error", err)
 		}
 		cancel()
 		select {
-		case <-time.After(beat.In(lookEvery)):
+		case <-time.After(beat.NextTick(refreshInterval)):
 		case <-ctx.Done():
 			return
 		}
@@ -100,7 +100,7 @@ func (k *Keeper) Run(ctx context.Context) {
 
 // State refreshes the record from the system group and returns the state of the secrets.
 func (k *Keeper) State(ctx context.Context) (State, error) {
-	if _, err := k.look(ctx); err != nil {
+	if _, err := k.refresh(ctx); err != nil {
 		return State{}, err
 	}
 	k.mu.Lock()
@@ -114,16 +114,16 @@ func (k *Keeper) State(ctx context.Context) (State, error) {
 
 // refresh adopts the record from the system group and returns its revision. If the group has no
 // record yet, refresh first stores the local one.
-func (k *Keeper) look(ctx context.Context) (revision uint64, err error) {
+func (k *Keeper) refresh(ctx context.Context) (revision uint64, err error) {
 	for range 2 {
-		d, err := k.read(ctx)
+		d, err := k.readDocument(ctx)
 		if err != nil {
 			return 0, err
 		}
 		if d != nil {
-			return d.Revision, k.Take(d.Value)
+			return d.Revision, k.AdoptRecord(d.Value)
 		}
-		err = k.write(ctx, &metapb.DocumentChange{Value: k.Record(), IfAbsent: true})
+		err = k.writeDocument(ctx, &metapb.DocumentChange{Value: k.Record(), IfAbsent: true})
 		if err != nil && !kind.Is(err, kind.Exists) {
 			return 0, err
 		}
@@ -131,7 +131,7 @@ func (k *Keeper) look(ctx context.Context) (revision uint64, err error) {
 	return 0, kind.New(kind.Unavailable, "keyring: the record was deleted")
 }
 
-func (k *Keeper) group() (Metadata, error) {
+func (k *Keeper) metadataClient() (Metadata, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.metadata == nil || k.record == nil {
@@ -140,8 +140,8 @@ func (k *Keeper) group() (Metadata, error) {
 	return k.metadata, nil
 }
 
-func (k *Keeper) read(ctx context.Context) (*metapb.Document, error) {
-	m, err := k.group()
+func (k *Keeper) readDocument(ctx context.Context) (*metapb.Document, error) {
+	m, err := k.metadataClient()
 	if err != nil {
 		return nil, err
 	}
@@ -152,21 +152,21 @@ func (k *Keeper) read(ctx context.Context) (*metapb.Document, error) {
 	return all[0], nil
 }
 
-func (k *Keeper) write(ctx context.Context, d *metapb.DocumentChange) error {
-	m, err := k.group()
+func (k *Keeper) writeDocument(ctx context.Context, d *metapb.DocumentChange) error {
+	m, err := k.metadataClient()
 	if err != nil {
 		return err
 	}
 	d.Collection, d.Name = collection, document
-	_, err = documents.Change(ctx, m, d)
+	_, err = documents.ApplyChanges(ctx, m, d)
 	return err
 }
 
 // updateRecord replaces the record with the result of edit, retrying on conflicts. If edit returns
 // nil, the record is left unchanged.
-func (k *Keeper) change(ctx context.Context, edit func(*Record, opened) (*Record, error)) error {
+func (k *Keeper) updateRecord(ctx context.Context, edit func(*Record, unsealedKeys) (*Record, error)) error {
 	for try := 1; ; try++ {
-		revision, err := k.look(ctx)
+		revision, err := k.refresh(ctx)
 		if err != nil {
 			return err
 		}
@@ -181,32 +181,32 @@ func (k *Keeper) change(ctx context.Context, edit func(*Record, opened) (*Record
 		if err != nil {
 			return fmt.Errorf("keyring: encode record: %w", err)
 		}
-		err = k.write(ctx, &metapb.DocumentChange{Value: raw, IfRevision: revision})
-		if kind.Is(err, kind.Conflict) && try < maxTries {
+		err = k.writeDocument(ctx, &metapb.DocumentChange{Value: raw, IfRevision: revision})
+		if kind.Is(err, kind.Conflict) && try < maxAttempts {
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		return k.Take(raw)
+		return k.AdoptRecord(raw)
 	}
 }
 
 // Rotate starts a rotation, after which next is accepted in addition to the current secret. Calling
 // it again with the same secret renews the vouchers, which expire.
 func (k *Keeper) Rotate(ctx context.Context, next secret.Cluster) error {
-	return k.change(ctx, func(r *Record, o opened) (*Record, error) {
+	return k.updateRecord(ctx, func(r *Record, o unsealedKeys) (*Record, error) {
 		current := k.cfg.Secret
 		if !o.former.IsZero() {
 			current = o.former
 		}
 		switch fresh := next.Fingerprint(); {
 		case current.Fingerprint() != r.Current.Secret:
-			return nil, fmt.Errorf("%w from the rest of the cluster; use another node", ErrOtherSecret)
+			return nil, fmt.Errorf("%w from the rest of the cluster; use another node", ErrSecretMismatch)
 		case fresh == r.Current.Secret:
-			return nil, ErrSame
+			return nil, ErrSameSecret
 		case r.Next != nil && fresh != r.Next.Secret:
-			return nil, ErrUnderWay
+			return nil, ErrRotationInProgress
 		}
 		return r.rotate(current, next, o.root, k.cfg.Now(), k.cfg.Rand)
 	})
@@ -217,19 +217,19 @@ func (k *Keeper) Rotate(ctx context.Context, next secret.Cluster) error {
 // unless endSessions is set. Set it if that secret has leaked, because it can be used to forge
 // sessions.
 func (k *Keeper) Finish(ctx context.Context, sequence uint64, endSessions bool) error {
-	return k.drop(ctx, sequence, func(r *Record) *Record { return r.finish(endSessions, k.cfg.Now()) })
+	return k.endRotation(ctx, sequence, func(r *Record) *Record { return r.finish(endSessions, k.cfg.Now()) })
 }
 
 // Cancel aborts a rotation by dropping the new secret.
 func (k *Keeper) Cancel(ctx context.Context, sequence uint64) error {
-	return k.drop(ctx, sequence, (*Record).cancel)
+	return k.endRotation(ctx, sequence, (*Record).cancel)
 }
 
-func (k *Keeper) drop(ctx context.Context, sequence uint64, edit func(*Record) *Record) error {
-	return k.change(ctx, func(r *Record, _ opened) (*Record, error) {
+func (k *Keeper) endRotation(ctx context.Context, sequence uint64, edit func(*Record) *Record) error {
+	return k.updateRecord(ctx, func(r *Record, _ unsealedKeys) (*Record, error) {
 		switch {
 		case r.Next == nil:
-			return nil, ErrSettled
+			return nil, ErrNoRotation
 		case r.Sequence != sequence:
 			return nil, kind.New(kind.Conflict, "keyring: the record has changed")
 		}

@@ -17,16 +17,16 @@ const FileName = "keyring.json"
 
 // loadRecord returns the newest copy of the record, or nil if there is none. It treats an
 // unreadable directory as a failed drive and skips it if another directory has a copy.
-func load(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err error) {
+func loadRecord(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err error) {
 	var unread []error
 	for _, dir := range dirs {
-		b, err := vfs.ReadFile(fsys, filepath.Join(dir, FileName), maxRecord+1)
+		b, err := vfs.ReadFile(fsys, filepath.Join(dir, FileName), maxRecordSize+1)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		var r *Record
 		if err == nil {
-			r, err = parse(b)
+			r, err = parseRecord(b)
 		}
 		if err != nil {
 			unread = append(unread, fmt.Errorf("keyring: read %s in %s: %w", FileName, dir, err))
@@ -44,11 +44,11 @@ func load(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err error) {
 
 // writeTimeout is how long saveRecord waits for each copy. A write to a hung disk continues in the
 // background.
-const diskPatience = 5 * time.Second
+const writeTimeout = 5 * time.Second
 
 // saveRecord writes the record to every directory that does not have it yet. It returns individual
 // failures in failed, and an error only if all directories failed.
-func save(fsys vfs.FS, dirs []string, raw []byte) (failed []error, err error) {
+func saveRecord(fsys vfs.FS, dirs []string, raw []byte) (failed []error, err error) {
 	type result struct {
 		dir string
 		err error
@@ -56,9 +56,9 @@ func save(fsys vfs.FS, dirs []string, raw []byte) (failed []error, err error) {
 	results, waiting := make(chan result, len(dirs)), map[string]bool{}
 	for _, dir := range dirs {
 		waiting[dir] = true
-		go func() { results <- result{dir, saveIn(fsys, dir, raw)} }()
+		go func() { results <- result{dir, saveToDir(fsys, dir, raw)} }()
 	}
-	late := time.NewTimer(diskPatience)
+	late := time.NewTimer(writeTimeout)
 	defer late.Stop()
 	for len(waiting) > 0 {
 		select {
@@ -68,7 +68,7 @@ func save(fsys vfs.FS, dirs []string, raw []byte) (failed []error, err error) {
 			}
 		case <-late.C:
 			for dir := range waiting {
-				failed = append(failed, fmt.Errorf("keyring: write %s in %s: timed out after %s", FileName, dir, diskPatience))
+				failed = append(failed, fmt.Errorf("keyring: write %s in %s: timed out after %s", FileName, dir, writeTimeout))
 			}
 			clear(waiting)
 		}
@@ -79,8 +79,8 @@ func save(fsys vfs.FS, dirs []string, raw []byte) (failed []error, err error) {
 	return failed, nil
 }
 
-func saveIn(fsys vfs.FS, dir string, raw []byte) error {
-	if b, err := vfs.ReadFile(fsys, filepath.Join(dir, FileName), maxRecord+1); err == nil && bytes.Equal(b, raw) {
+func saveToDir(fsys vfs.FS, dir string, raw []byte) error {
+	if b, err := vfs.ReadFile(fsys, filepath.Join(dir, FileName), maxRecordSize+1); err == nil && bytes.Equal(b, raw) {
 		return nil
 	}
 	if err := vfs.ReplaceFile(fsys, dir, FileName, raw); err != nil {

@@ -22,7 +22,7 @@ import (
 // Metadata provides access to the system group. It is implemented by *client.Client.
 type Metadata interface {
 	Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error)
-	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
+	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 }
 
 // Config configures a Keeper.
@@ -62,13 +62,13 @@ func (c *Config) validate() error {
 type Keeper struct {
 	cfg Config
 
-	taking sync.Mutex // serializes changes to the record
+	updateMu sync.Mutex // serializes changes to the record
 
 	mu       sync.Mutex // never held during disk I/O
 	saved    bool       // the record has been written to the data directories
 	record   *Record    // nil until a record is known
 	raw      []byte     // the encoded record
-	opened   opened
+	opened   unsealedKeys
 	trust    func(rpc.Trust, []secret.Cluster) error
 	metadata Metadata
 	peers    func(ctx context.Context) error
@@ -82,10 +82,10 @@ func Open(cfg Config) (*Keeper, error) {
 	}
 	k := &Keeper{cfg: cfg}
 	var err error
-	if k.record, k.raw, err = load(cfg.FS, cfg.Dirs); err != nil || k.record == nil {
+	if k.record, k.raw, err = loadRecord(cfg.FS, cfg.Dirs); err != nil || k.record == nil {
 		return k, err
 	}
-	if k.opened, err = k.record.open(cfg.Secret); err != nil && !errors.Is(err, ErrOtherSecret) {
+	if k.opened, err = k.record.open(cfg.Secret); err != nil && !errors.Is(err, ErrSecretMismatch) {
 		return nil, fmt.Errorf("keyring: open the root key in %s: %w", FileName, err)
 	}
 	return k, nil
@@ -100,18 +100,18 @@ func (k *Keeper) Root() secret.Cluster {
 
 // SessionSecrets returns the secrets for client session tokens. The first is used to seal new
 // tokens, and all are accepted when opening them.
-func (k *Keeper) Sessions() []secret.Cluster {
+func (k *Keeper) SessionSecrets() []secret.Cluster {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.record == nil || k.outdated() {
+	if k.record == nil || k.hasStaleSecret() {
 		return []secret.Cluster{k.cfg.Secret}
 	}
-	return k.record.sessions(k.cfg.Secret, k.opened, k.cfg.Now())
+	return k.record.sessionSecrets(k.cfg.Secret, k.opened, k.cfg.Now())
 }
 
 // UnsealError returns the reason why the stored record cannot be unsealed. It returns nil if the
 // record was unsealed or there is none.
-func (k *Keeper) Closed() error {
+func (k *Keeper) UnsealError() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.record == nil || !k.opened.root.IsZero() {
@@ -130,7 +130,7 @@ func (k *Keeper) Record() []byte {
 
 // UseSecretAsRoot makes the cluster secret the root key if there is no record. This is how clusters
 // created by release 0.1.0 work.
-func (k *Keeper) Assume() {
+func (k *Keeper) UseSecretAsRoot() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.record == nil {
@@ -139,12 +139,12 @@ func (k *Keeper) Assume() {
 }
 
 // GenerateRecord creates the record for a new cluster. Every node must pass it to AdoptRecord.
-func (k *Keeper) Draw(cluster id.Cluster) ([]byte, error) {
+func (k *Keeper) GenerateRecord(cluster id.Cluster) ([]byte, error) {
 	root, err := secret.Generate(k.cfg.Rand)
 	if err != nil {
 		return nil, err
 	}
-	r, err := first(cluster, k.cfg.Secret, root, k.cfg.Rand)
+	r, err := newRecord(cluster, k.cfg.Secret, root, k.cfg.Rand)
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +165,7 @@ func (k *Keeper) Cluster() id.Cluster {
 
 // EnsureRecord makes sure that a record for the cluster exists and is persisted, and returns the
 // root key. If newCluster is set and there is no root key yet, it generates one.
-func (k *Keeper) Settle(cluster id.Cluster, begins bool) (secret.Cluster, error) {
+func (k *Keeper) EnsureRecord(cluster id.Cluster, newCluster bool) (secret.Cluster, error) {
 	k.mu.Lock()
 	root, record, raw := k.opened.root, k.record, k.raw
 	k.mu.Unlock()
@@ -175,57 +175,57 @@ func (k *Keeper) Settle(cluster id.Cluster, begins bool) (secret.Cluster, error)
 		err = fmt.Errorf("keyring: %s belongs to cluster %s, but the drives belong to cluster %s; one of them was moved here from another cluster", FileName, record.Cluster, cluster)
 	case record != nil: // some directories may still lack a copy
 	case !root.IsZero():
-		if record, err = first(cluster, k.cfg.Secret, root, k.cfg.Rand); err == nil {
+		if record, err = newRecord(cluster, k.cfg.Secret, root, k.cfg.Rand); err == nil {
 			raw, err = record.encode()
 		}
-	case begins:
-		raw, err = k.Draw(cluster)
+	case newCluster:
+		raw, err = k.GenerateRecord(cluster)
 	default:
 		err = errors.New("keyring: the root key is not known")
 	}
 	if err == nil {
-		err = k.Take(raw)
+		err = k.AdoptRecord(raw)
 	}
 	return k.Root(), err
 }
 
 // OnTrustChange calls trust with the currently trusted secrets, and again whenever the record
 // changes.
-func (k *Keeper) Follow(trust func(rpc.Trust, []secret.Cluster) error) error {
+func (k *Keeper) OnTrustChange(trust func(rpc.Trust, []secret.Cluster) error) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.trust = trust
-	return k.apply()
+	return k.notifyTrust()
 }
 
 // notifyTrust passes the currently trusted secrets to the OnTrustChange callback. k.mu must be
 // held.
-func (k *Keeper) apply() error {
-	if k.trust == nil || k.record == nil || k.outdated() {
+func (k *Keeper) notifyTrust() error {
+	if k.trust == nil || k.record == nil || k.hasStaleSecret() {
 		return nil
 	}
-	return k.trust(k.record.trust(k.cfg.Secret, k.opened))
+	return k.trust(k.record.trustedSecrets(k.cfg.Secret, k.opened))
 }
 
 // hasStaleSecret reports whether the record no longer accepts this node's secret. k.mu must be
 // held.
-func (k *Keeper) outdated() bool {
+func (k *Keeper) hasStaleSecret() bool {
 	own := k.cfg.Secret.Fingerprint()
 	return own != k.record.Current.Secret && (k.record.Next == nil || own != k.record.Next.Secret)
 }
 
 // errRootMismatch indicates that a record belongs to another cluster or was forged.
-var errRoot = errors.New("keyring: record rejected because its root key differs from this node's")
+var errRootMismatch = errors.New("keyring: record rejected because its root key differs from this node's")
 
 // AdoptRecord persists an encoded record and then makes it current. It ignores a record that is
 // older than the current one.
-func (k *Keeper) Take(raw []byte) error {
-	r, err := parse(raw)
+func (k *Keeper) AdoptRecord(raw []byte) error {
+	r, err := parseRecord(raw)
 	if err != nil {
 		return err
 	}
-	k.taking.Lock()
-	defer k.taking.Unlock()
+	k.updateMu.Lock()
+	defer k.updateMu.Unlock()
 	k.mu.Lock()
 	old, root, dirs, same := k.record, k.opened.root, k.cfg.Dirs, k.saved && bytes.Equal(raw, k.raw)
 	k.mu.Unlock()
@@ -234,15 +234,15 @@ func (k *Keeper) Take(raw []byte) error {
 	}
 	o, err := r.open(k.cfg.Secret)
 	switch {
-	case err != nil && (root.IsZero() || !errors.Is(err, ErrOtherSecret)):
+	case err != nil && (root.IsZero() || !errors.Is(err, ErrSecretMismatch)):
 		return err
 	case err != nil: // this node's secret was dropped while it was running
 		o.root = root
-		k.cfg.Logger.Error("the cluster secret was rotated and other nodes now reject this node; restart it with the new secret", "fingerprint", r.secrets())
+		k.cfg.Logger.Error("the cluster secret was rotated and other nodes now reject this node; restart it with the new secret", "fingerprint", r.formatFingerprints())
 	case !root.IsZero() && !o.root.Equal(root):
-		return errRoot
+		return errRootMismatch
 	}
-	failed, err := save(k.cfg.FS, dirs, raw) // k.mu is not held, because a disk may hang
+	failed, err := saveRecord(k.cfg.FS, dirs, raw) // k.mu is not held, because a disk may hang
 	if err != nil {
 		return err
 	}
@@ -252,11 +252,11 @@ func (k *Keeper) Take(raw []byte) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.record, k.raw, k.opened, k.saved = r, slices.Clone(raw), o, true
-	return k.apply()
+	return k.notifyTrust()
 }
 
 // SetDirs sets the data directories to which the record is written.
-func (k *Keeper) Keep(dirs []string) {
+func (k *Keeper) SetDirs(dirs []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.cfg.Dirs = dirs
@@ -264,14 +264,14 @@ func (k *Keeper) Keep(dirs []string) {
 
 // AddDir adds a data directory and writes a copy of the record to it.
 func (k *Keeper) AddDir(dir string) error {
-	k.taking.Lock()
-	defer k.taking.Unlock()
+	k.updateMu.Lock()
+	defer k.updateMu.Unlock()
 	k.mu.Lock()
 	raw := k.raw
 	if !slices.Contains(k.cfg.Dirs, dir) {
 		k.cfg.Dirs = append(slices.Clone(k.cfg.Dirs), dir)
 	}
 	k.mu.Unlock()
-	_, err := save(k.cfg.FS, []string{dir}, raw)
+	_, err := saveRecord(k.cfg.FS, []string{dir}, raw)
 	return err
 }

@@ -16,11 +16,11 @@ const (
 	formatVersion = 1
 	// maxRecordSize is the maximum size of an encoded record, which contains only a few boxes and
 	// certificates.
-	maxRecord = 64 << 10
+	maxRecordSize = 64 << 10
 )
 
 // ErrSecretMismatch is returned if this node's secret cannot unseal the record.
-var ErrOtherSecret = errors.New("keyring: this node has a different cluster secret")
+var ErrSecretMismatch = errors.New("keyring: this node has a different cluster secret")
 
 // Record is the key material shared by all nodes. It contains no plaintext keys.
 type Record struct {
@@ -65,7 +65,7 @@ const (
 )
 
 // newRecord returns the initial record of a cluster, with root sealed under s.
-func first(cluster id.Cluster, s, root secret.Cluster, rand io.Reader) (*Record, error) {
+func newRecord(cluster id.Cluster, s, root secret.Cluster, rand io.Reader) (*Record, error) {
 	r := &Record{Format: formatVersion, Sequence: 1, Cluster: cluster.String()}
 	var err error
 	r.Current, err = r.seal(s, root, rand)
@@ -78,9 +78,9 @@ func (r *Record) seal(s, root secret.Cluster, rand io.Reader) (Sealed, error) {
 }
 
 // parseRecord decodes and validates a record, which may come from any peer.
-func parse(b []byte) (*Record, error) {
+func parseRecord(b []byte) (*Record, error) {
 	r := &Record{}
-	if len(b) > maxRecord {
+	if len(b) > maxRecordSize {
 		return nil, fmt.Errorf("keyring: record too large: %d bytes", len(b))
 	}
 	if err := json.Unmarshal(b, r); err != nil {
@@ -101,13 +101,13 @@ func (r *Record) encode() ([]byte, error) {
 }
 
 // unsealedKeys holds the keys that one secret can unseal from a record.
-type opened struct {
-	root   secret.Cluster
-	former secret.Cluster // old secret that is still accepted; set only when unsealing with the new one
-	gone   secret.Cluster // secret dropped by the last rotation; zero if its sessions were revoked
+type unsealedKeys struct {
+	root    secret.Cluster
+	former  secret.Cluster // old secret that is still accepted; set only when unsealing with the new one
+	dropped secret.Cluster // secret dropped by the last rotation; zero if its sessions were revoked
 }
 
-func (r *Record) open(s secret.Cluster) (o opened, err error) {
+func (r *Record) open(s secret.Cluster) (o unsealedKeys, err error) {
 	current := s
 	switch own := s.Fingerprint(); {
 	case own == r.Current.Secret:
@@ -119,30 +119,30 @@ func (r *Record) open(s secret.Cluster) (o opened, err error) {
 			current = o.former
 		}
 	default:
-		return o, fmt.Errorf("%w (fingerprint %s) from the rest of the cluster (%s); set the correct one with --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrOtherSecret, own, r.secrets())
+		return o, fmt.Errorf("%w (fingerprint %s) from the rest of the cluster (%s); set the correct one with --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecretMismatch, own, r.formatFingerprints())
 	}
 	if err == nil && len(r.Former) > 0 {
-		o.gone, err = current.Open(r.Former, contextFormer+r.Cluster)
+		o.dropped, err = current.Open(r.Former, contextFormer+r.Cluster)
 	}
 	return o, err
 }
 
 // sessionSecrets returns the secrets that are valid for session tokens. The first one, which all
 // nodes have, is used for new tokens.
-func (r *Record) sessions(s secret.Cluster, o opened, now time.Time) (all []secret.Cluster) {
+func (r *Record) sessionSecrets(s secret.Cluster, o unsealedKeys, now time.Time) (all []secret.Cluster) {
 	if !o.former.IsZero() {
 		all = append(all, o.former)
 	}
 	all = append(all, s)
-	if !o.gone.IsZero() && now.Sub(r.Changed) < SessionLifetime {
-		all = append(all, o.gone)
+	if !o.dropped.IsZero() && now.Sub(r.Changed) < SessionLifetime {
+		all = append(all, o.dropped)
 	}
 	return all
 }
 
 // formatFingerprints lists the fingerprints of the secrets that can unseal the record, for use in
 // messages.
-func (r *Record) secrets() string {
+func (r *Record) formatFingerprints() string {
 	if r.Next != nil {
 		return r.Current.Secret + ", or the new " + r.Next.Secret
 	}
@@ -163,19 +163,19 @@ func (r *Record) rotate(current, next, root secret.Cluster, now time.Time, rand 
 	if n.Former, err = next.Seal(current, contextFormer+r.Cluster, rand); err != nil {
 		return nil, err
 	}
-	old, err := rpc.Authority(current, now, rand)
+	old, err := rpc.NewAuthority(current, now, rand)
 	if err != nil {
 		return nil, err
 	}
-	fresh, err := rpc.Authority(next, now, rand)
+	fresh, err := rpc.NewAuthority(next, now, rand)
 	if err != nil {
 		return nil, err
 	}
 	n.Authority = fresh.Certificate()
-	if n.Introduce, err = fresh.Introduce(old, now, rand); err != nil {
+	if n.Introduce, err = fresh.IssueIntroduction(old, now, rand); err != nil {
 		return nil, err
 	}
-	if n.Successor, err = old.Resign(fresh, now, rand); err != nil {
+	if n.Successor, err = old.IssueSuccession(fresh, now, rand); err != nil {
 		return nil, err
 	}
 	changed := *r
@@ -207,7 +207,7 @@ func (r *Record) cancel() *Record {
 
 // trustedSecrets returns the RPC trust settings and the gossip secrets for a node that has secret
 // s. The first gossip secret is used for encryption.
-func (r *Record) trust(s secret.Cluster, o opened) (rpc.Trust, []secret.Cluster) {
+func (r *Record) trustedSecrets(s secret.Cluster, o unsealedKeys) (rpc.Trust, []secret.Cluster) {
 	vouchers := func(all ...[]byte) (some [][]byte) {
 		for _, v := range all {
 			if len(v) > 0 {

@@ -17,34 +17,34 @@ import (
 const actionCost = 10
 
 // queryBucket runs q against bucket b in the scan's group.
-func (w *walk) ask(ctx context.Context, b *bucket, q *metapb.Query) (*metapb.Answer, error) {
+func (w *groupScan) queryBucket(ctx context.Context, b *bucket, q *metapb.Query) (*metapb.Answer, error) {
 	q.Bucket = b.Id
-	return w.cfg.Metadata.Ask(ctx, w.group, q)
+	return w.cfg.Metadata.Query(ctx, w.group, q)
 }
 
 // isOverdue reports whether the scan has been running for longer than one interval.
-func (w *walk) behind() bool {
-	return w.cfg.Now().Sub(time.UnixMilli(w.at.BeganMs)) > w.cfg.Interval
+func (w *groupScan) isOverdue() bool {
+	return w.cfg.Now().Sub(time.UnixMilli(w.cursor.BeganMs)) > w.cfg.Interval
 }
 
-func (w *walk) scanned(a *metapb.Answer) {
-	w.count(func(s *Stats) { s.Scanned += int64(len(a.Entries)) })
+func (w *groupScan) countScanned(a *metapb.Answer) {
+	w.updateStats(func(s *Stats) { s.Scanned += int64(len(a.Entries)) })
 }
 
 // throttle is called after each page. It saves the scan's progress and sleeps as long as the rate
 // limit requires.
-func (w *walk) pace(ctx context.Context, entries int) error {
-	if !w.leads(w.group) {
-		return errNotLed
+func (w *groupScan) throttle(ctx context.Context, entries int) error {
+	if !w.isLeader(w.group) {
+		return errNotLeader
 	}
-	if err := w.save(ctx); err != nil {
+	if err := w.saveCursor(ctx); err != nil {
 		return err
 	}
 	weight := entries
-	if acted := int(w.acted.Swap(0)); !w.behind() {
+	if acted := int(w.commands.Swap(0)); !w.isOverdue() {
 		weight += acted * actionCost
 	}
-	if beat.Pause(ctx, time.Duration(weight)*time.Duration(w.cfg.parallel)*time.Second/time.Duration(w.cfg.perSecond)) != nil {
+	if beat.Sleep(ctx, time.Duration(weight)*time.Duration(w.cfg.concurrency)*time.Second/time.Duration(w.cfg.scanRate)) != nil {
 		return ctx.Err()
 	}
 	return nil
@@ -53,48 +53,48 @@ func (w *walk) pace(ctx context.Context, entries int) error {
 // applyAction applies cmd to a key and, on success, adds tally to the stats. cmd.NowMs must be the
 // time at which the rule was evaluated. done reports whether the target no longer exists. A command
 // rejected because of a concurrent change or object lock is counted, but is not an error.
-func (w *walk) do(ctx context.Context, b *bucket, key string, cmd *metapb.Command, tally *Stats) (done bool, err error) {
-	if !w.leads(w.group) {
-		return false, errNotLed
+func (w *groupScan) applyAction(ctx context.Context, b *bucket, key string, cmd *metapb.Command, tally *Stats) (done bool, err error) {
+	if !w.isLeader(w.group) {
+		return false, errNotLeader
 	}
-	if err := w.trust(time.UnixMilli(cmd.NowMs)); err != nil {
+	if err := w.checkClock(time.UnixMilli(cmd.NowMs)); err != nil {
 		return false, err
 	}
-	if err := w.fresh(ctx, b); err != nil {
+	if err := w.checkBucketUnchanged(ctx, b); err != nil {
 		return false, err
 	}
-	if w.cfg.Audit.Refuses() {
+	if w.cfg.Audit.RejectsChanges() {
 		return false, kind.New(kind.Unavailable, "lifecycle: the audit log cannot be written")
 	}
 	cmd.Bucket, cmd.Key = b.Id, key
-	w.acted.Add(1)
+	w.commands.Add(1)
 	res, err := w.cfg.Metadata.Apply(ctx, w.group, cmd)
 	switch k := kind.Of(err); {
 	case err == nil:
 		if cmd.GetDeleteVersion() != nil && !res.Found { // already deleted by another request
 			tally = &Stats{Changed: 1}
 		}
-		w.count(func(s *Stats) { s.add(tally) })
+		w.updateStats(func(s *Stats) { s.add(tally) })
 		if tally.Changed == 0 {
-			return true, w.note(b, key, cmd)
+			return true, w.auditAction(b, key, cmd)
 		}
 		return true, nil
-	case ctx.Err() != nil || passing(err) || k == kind.NoSuchBucket:
+	case ctx.Err() != nil || isTransient(err) || k == kind.NoSuchBucket:
 		return false, err
 	case k == kind.AccessDenied:
-		w.count(func(s *Stats) { s.Locked++ })
+		w.updateStats(func(s *Stats) { s.Locked++ })
 	case k == kind.Conflict || k == kind.NoSuchUpload:
-		w.count(func(s *Stats) { s.Changed++ })
+		w.updateStats(func(s *Stats) { s.Changed++ })
 	default:
-		w.count(func(s *Stats) { s.Failed++ })
-		w.complain(b, err)
+		w.updateStats(func(s *Stats) { s.Failed++ })
+		w.warnOnce(b, err)
 	}
 	return false, nil
 }
 
 // auditAction writes an audit log entry for cmd.
-func (w *walk) note(b *bucket, key string, cmd *metapb.Command) error {
-	if !w.cfg.Audit.On() {
+func (w *groupScan) auditAction(b *bucket, key string, cmd *metapb.Command) error {
+	if !w.cfg.Audit.Enabled() {
 		return nil
 	}
 	api := &audit.API{Name: "DeleteObject", Bucket: b.Name, Object: key}
@@ -106,25 +106,25 @@ func (w *walk) note(b *bucket, key string, cmd *metapb.Command) error {
 	case b.Versioning == metapb.Versioning_ENABLED:
 		api.VersionID, api.DeleteMarker = hex.EncodeToString(del.MarkerId), true
 	}
-	return w.cfg.Audit.Changed(&audit.Entry{Trigger: audit.Internal, Changes: true, User: "lifecycle", API: api})
+	return w.cfg.Audit.RecordChange(&audit.Entry{Trigger: audit.Internal, Changes: true, User: "lifecycle", API: api})
 }
 
 // warnOnce logs a failed action, at most once per bucket and scan.
-func (w *walk) complain(b *bucket, err error) {
+func (w *groupScan) warnOnce(b *bucket, err error) {
 	w.mu.Lock()
-	said := w.complained == b.Name
-	w.complained = b.Name
+	alreadyWarned := w.warnedBucket == b.Name
+	w.warnedBucket = b.Name
 	w.mu.Unlock()
-	if !said {
+	if !alreadyWarned {
 		w.cfg.Logger.Warn("cannot apply a lifecycle rule to an object; the next scan will retry", "bucket", b.Name, "group", w.group, "error", err)
 	}
 }
 
 // add adds the counters of one command to s.
-func (s *Stats) add(one *Stats) {
-	s.Expired += one.Expired
-	s.Removed += one.Removed
-	s.Markers += one.Markers
-	s.Aborted += one.Aborted
-	s.Changed += one.Changed
+func (s *Stats) add(delta *Stats) {
+	s.Expired += delta.Expired
+	s.Removed += delta.Removed
+	s.Markers += delta.Markers
+	s.Aborted += delta.Aborted
+	s.Changed += delta.Changed
 }

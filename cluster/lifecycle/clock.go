@@ -11,47 +11,49 @@ const (
 	// allowed for request signatures.
 	maxSkew = 15 * time.Minute
 	// clockWarningInterval is the minimum time between warnings about the clock.
-	sayAgain = time.Hour
+	clockWarningInterval = time.Hour
 )
 
 // errUntrustedClock is transient, so the scan later resumes from its cursor.
-var errClock error = kind.New(kind.Unavailable, "lifecycle: this node's clock is not trusted")
+var errUntrustedClock error = kind.New(kind.Unavailable, "lifecycle: this node's clock is not trusted")
 
 // clockGuard detects jumps of the wall clock. A clock that is far ahead would make every rule due
 // and every retention period appear expired.
-type clock struct {
-	shown   time.Time // wall clock time at startup
-	at      time.Time // monotonic time at startup, unaffected by clock changes
-	doubted time.Time // time of the last warning; zero while the clock is trusted
+type clockGuard struct {
+	wallStart      time.Time // wall clock time at startup
+	monotonicStart time.Time // monotonic time at startup, unaffected by clock changes
+	warnedAt       time.Time // time of the last warning; zero while the clock is trusted
 }
 
-func newClock(now time.Time) clock { return clock{shown: now.Round(0), at: time.Now()} }
+func newClockGuard(now time.Time) clockGuard {
+	return clockGuard{wallStart: now.Round(0), monotonicStart: time.Now()}
+}
 
 // checkClock returns errUntrustedClock if now is not reliable enough to delete data by.
-func (r *Runner) trust(now time.Time) error {
-	moved := now.Sub(r.clock.shown) - time.Since(r.clock.at)
-	alone := r.alone(now)
+func (r *Runner) checkClock(now time.Time) error {
+	moved := now.Sub(r.clock.wallStart) - time.Since(r.clock.monotonicStart)
+	alone := r.disagreesWithMajority(now)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if moved.Abs() <= maxSkew && !alone {
-		if !r.clock.doubted.IsZero() {
-			r.clock.doubted = time.Time{}
+		if !r.clock.warnedAt.IsZero() {
+			r.clock.warnedAt = time.Time{}
 			r.cfg.Logger.Info("this node's clock is trusted again; resuming lifecycle rules")
 		}
 		return nil
 	}
-	if r.clock.doubted.IsZero() || time.Since(r.clock.doubted) > sayAgain {
-		r.clock.doubted = time.Now()
+	if r.clock.warnedAt.IsZero() || time.Since(r.clock.warnedAt) > clockWarningInterval {
+		r.clock.warnedAt = time.Now()
 		r.cfg.Logger.Error("lifecycle rules are suspended on this node because its clock jumped or disagrees with most other nodes. "+
 			"Correct the clocks of all nodes; if this node's clock is correct, restart the node",
 			"time", now.UTC(), "set_by", moved.Round(time.Second).String(), "differs_from_most", alone)
 	}
-	return errClock
+	return errUntrustedClock
 }
 
 // disagreesWithMajority reports whether the clocks within maxSkew of now, including the local one,
 // fail to form a majority of the reachable nodes.
-func (r *Runner) alone(now time.Time) bool {
+func (r *Runner) disagreesWithMajority(now time.Time) bool {
 	if r.cfg.Clocks == nil {
 		return false
 	}

@@ -15,7 +15,7 @@ import (
 
 // Groups reports whether this node is the leader of a group.
 type Groups interface {
-	Leads(group uint32) bool
+	IsLeader(group uint32) bool
 }
 
 // Config configures a Runner.
@@ -38,17 +38,17 @@ type Config struct {
 	Day time.Duration
 	// scanRate is the maximum number of versions and uploads that this node scans per second
 	// (default 5000). A command counts as actionCost entries unless the scan is overdue.
-	perSecond int
+	scanRate int
 	// concurrency is the number of groups scanned concurrently (default 4).
-	parallel int
+	concurrency int
 	// pageSize is the number of versions or uploads per query. The default of 500 keeps a response
 	// with tags under 1 MiB.
-	page int
+	pageSize int
 	// pollInterval is the time between checks for leadership and due scans. It defaults to 1 s or a
 	// tenth of Interval, whichever is less.
-	poll time.Duration
+	pollInterval time.Duration
 	// saveInterval is the time between saves of a scan's progress (default 1 min).
-	saveEvery time.Duration
+	saveInterval time.Duration
 	// Audit, if not nil, receives an entry for each object, version and upload that a rule deletes.
 	Audit *audit.Log
 	// Rand is the source of version IDs for delete markers. It defaults to crypto/rand.
@@ -67,18 +67,18 @@ func (c *Config) validate() error {
 	for _, d := range []struct {
 		field *time.Duration
 		value time.Duration
-	}{{&c.Interval, lifecycle.Day}, {&c.Day, lifecycle.Day}, {&c.saveEvery, time.Minute}} {
+	}{{&c.Interval, lifecycle.Day}, {&c.Day, lifecycle.Day}, {&c.saveInterval, time.Minute}} {
 		if *d.field == 0 {
 			*d.field = d.value
 		}
 	}
-	if c.poll <= 0 {
-		c.poll = max(time.Millisecond, min(time.Second, c.Interval/10))
+	if c.pollInterval <= 0 {
+		c.pollInterval = max(time.Millisecond, min(time.Second, c.Interval/10))
 	}
 	for _, n := range []struct {
 		field *int
 		value int
-	}{{&c.perSecond, 5000}, {&c.parallel, 4}, {&c.page, 500}} {
+	}{{&c.scanRate, 5000}, {&c.concurrency, 4}, {&c.pageSize, 500}} {
 		if *n.field <= 0 {
 			*n.field = n.value
 		}

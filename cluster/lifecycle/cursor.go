@@ -18,9 +18,9 @@ const collection = "lifecycle"
 type phase string
 
 const (
-	versions phase = "versions"
-	uploads  phase = "uploads"
-	passed   phase = "" // the bucket is finished
+	phaseVersions phase = "versions"
+	phaseUploads  phase = "uploads"
+	phaseDone     phase = "" // the bucket is finished
 )
 
 // cursor records the progress of a group's scan.
@@ -34,58 +34,60 @@ type cursor struct {
 }
 
 // intervalIndex returns the number of whole intervals between the Unix epoch and at.
-func number(at time.Time, interval time.Duration) int64 { return at.UnixNano() / int64(interval) }
+func intervalIndex(at time.Time, interval time.Duration) int64 {
+	return at.UnixNano() / int64(interval)
+}
 
 // isDue reports whether a scan should start or continue now. A cursor dated in the future, left by
 // a wrong clock, does not block scanning.
-func (c *cursor) due(now time.Time, interval time.Duration) bool {
-	return !c.Done || number(now, interval) != number(time.UnixMilli(c.BeganMs), interval)
+func (c *cursor) isDue(now time.Time, interval time.Duration) bool {
+	return !c.Done || intervalIndex(now, interval) != intervalIndex(time.UnixMilli(c.BeganMs), interval)
 }
 
 // cursorDocumentName returns the name of the document that stores a group's cursor.
-func documentName(group uint32) string { return fmt.Sprintf("group-%05d", group) }
+func cursorDocumentName(group uint32) string { return fmt.Sprintf("group-%05d", group) }
 
 // loadCursor reads the group's saved cursor. If it is missing or invalid, a new scan starts.
-func (w *walk) resume(ctx context.Context) error {
-	w.at, w.saved, w.savedAt, w.revision = cursor{}, "", w.cfg.Now(), 0
+func (w *groupScan) loadCursor(ctx context.Context) error {
+	w.cursor, w.saved, w.savedAt, w.revision = cursor{}, "", w.cfg.Now(), 0
 	all, _, err := documents.List(ctx, w.cfg.Metadata, collection, 0)
 	if err != nil {
 		return err
 	}
 	for _, d := range all {
-		if d.Name != documentName(w.group) {
+		if d.Name != cursorDocumentName(w.group) {
 			continue
 		}
 		w.revision = d.Revision
 		var at cursor
-		if json.Unmarshal(d.Value, &at) == nil && (at.Phase == versions || at.Phase == uploads || at.Phase == passed) {
-			w.at = at
+		if json.Unmarshal(d.Value, &at) == nil && (at.Phase == phaseVersions || at.Phase == phaseUploads || at.Phase == phaseDone) {
+			w.cursor = at
 		}
-		w.saved = w.at.text()
+		w.saved = w.cursor.encode()
 	}
 	w.resumed = true
 	return nil
 }
 
-func (c cursor) text() string {
+func (c cursor) encode() string {
 	b, _ := json.Marshal(c) // cannot fail for this type
 	return string(b)
 }
 
 // saveCursor stores the cursor if it has changed, at most once per saveInterval. It returns
 // errNotLeader on a conflict, which means that another leader has saved its own cursor.
-func (w *walk) save(ctx context.Context) error {
+func (w *groupScan) saveCursor(ctx context.Context) error {
 	now := w.cfg.Now()
-	text := w.at.text()
-	if since := now.Sub(w.savedAt); text == w.saved || since >= 0 && since < w.cfg.saveEvery {
+	text := w.cursor.encode()
+	if since := now.Sub(w.savedAt); text == w.saved || since >= 0 && since < w.cfg.saveInterval {
 		return nil
 	}
 	w.savedAt = now // also rate-limits attempts while the system group is unavailable
-	change := &metapb.DocumentChange{Collection: collection, Name: documentName(w.group), Value: []byte(text), IfRevision: w.revision, IfAbsent: w.revision == 0}
-	revision, err := documents.Change(ctx, w.cfg.Metadata, change)
+	change := &metapb.DocumentChange{Collection: collection, Name: cursorDocumentName(w.group), Value: []byte(text), IfRevision: w.revision, IfAbsent: w.revision == 0}
+	revision, err := documents.ApplyChanges(ctx, w.cfg.Metadata, change)
 	switch {
 	case kind.Is(err, kind.Conflict) || kind.Is(err, kind.Exists):
-		return errNotLed
+		return errNotLeader
 	case err != nil:
 		w.cfg.Logger.Debug("cannot save lifecycle scan progress", "group", w.group, "error", err)
 		return ctx.Err()

@@ -16,12 +16,12 @@ func TestExpirationsCauseEvents(t *testing.T) {
 		metapb.Versioning_UNVERSIONED: "LifecycleExpiration:Delete a",
 		metapb.Versioning_ENABLED:     "LifecycleExpiration:DeleteMarkerCreated a",
 	} {
-		w := newWorld(t, state, `<Expiration><Days>3</Days></Expiration>`)
-		w.apply(0, &metapb.Command{Op: &metapb.Command_UpdateBucket{UpdateBucket: &metapb.UpdateBucket{Name: "b", Id: pad("b"), Documents: map[string][]byte{eventsDocument: []byte(rule)}}}})
+		w := newFixture(t, state, `<Expiration><Days>3</Days></Expiration>`)
+		w.apply(0, &metapb.Command{Op: &metapb.Command_UpdateBucket{UpdateBucket: &metapb.UpdateBucket{Name: "b", Id: padID("b"), Documents: map[string][]byte{eventsDocument: []byte(rule)}}}})
 		w.put(state, "a", "v1", 4*day, false)
 		w.put(state, "b", "v2", 4*day, false)
-		w.walk()
-		a, err := w.Ask(t.Context(), oneGroup, &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: &metapb.ReadOutbox{Bucket: pad("b"), Target: "hook", Limit: 9}}})
+		w.scanOnce()
+		a, err := w.Query(t.Context(), oneGroup, &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: &metapb.ReadOutbox{Bucket: padID("b"), Target: "hook", Limit: 9}}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,34 +12,34 @@ import (
 )
 
 // slowMetadata adds latency to every commit.
-type disk struct{ upkeep.Metadata }
+type slowMetadata struct{ upkeep.Metadata }
 
-func (d disk) Apply(ctx context.Context, group uint32, c *metapb.Command) (*metapb.Result, error) {
+func (d slowMetadata) Apply(ctx context.Context, group uint32, c *metapb.Command) (*metapb.Result, error) {
 	time.Sleep(5 * time.Millisecond)
 	return d.Metadata.Apply(ctx, group, c)
 }
 
 // TestOverdueScanCatchesUp checks that an overdue scan speeds up. Otherwise a bucket with a high
 // write rate would grow without limit.
-func TestAWalkThatIsBehindCatchesUp(t *testing.T) {
+func TestOverdueScanCatchesUp(t *testing.T) {
 	const objects = 2000
 	took := func(late time.Duration) (d time.Duration) {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, metapb.Versioning_UNVERSIONED, `<Expiration><Days>1</Days></Expiration>`)
+			w := newFixture(t, metapb.Versioning_UNVERSIONED, `<Expiration><Days>1</Days></Expiration>`)
 			w.now = time.Now()
 			for i := range objects {
 				w.put(metapb.Versioning_UNVERSIONED, fmt.Sprintf("key%04d", i), "v", 2*day, false)
 			}
-			r, err := New(Config{Metadata: disk{w.groups}, Interval: time.Hour, Day: day})
+			r, err := New(Config{Metadata: slowMetadata{w.groups}, Interval: time.Hour, Day: day})
 			if err != nil {
 				t.Fatal(err)
 			}
 			began := time.Now()
-			if err := (&walk{Runner: r, group: oneGroup, resumed: true, at: cursor{BeganMs: began.Add(-late).UnixMilli()}}).goOn(t.Context()); err != nil {
+			if err := (&groupScan{Runner: r, group: oneGroup, resumed: true, cursor: cursor{BeganMs: began.Add(-late).UnixMilli()}}).scanIfDue(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if s := r.Stats(); s.Expired != objects || w.left() != "" {
-				t.Errorf("%+v, left are %s", s, w.left())
+			if s := r.Stats(); s.Expired != objects || w.remainingVersions() != "" {
+				t.Errorf("%+v, left are %s", s, w.remainingVersions())
 			}
 			d = time.Since(began)
 		})

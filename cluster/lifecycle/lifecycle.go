@@ -16,19 +16,19 @@ type Runner struct {
 	cfg   Config
 	slots chan struct{} // limits concurrent group scans
 
-	mu       sync.Mutex
-	stats    Stats
-	clock    clock
-	ruleless map[string]uint64 // bucket ID to the revision at which it had no rules
-	tended   map[uint32]bool
+	mu           sync.Mutex
+	stats        Stats
+	clock        clockGuard
+	ruleless     map[string]uint64 // bucket ID to the revision at which it had no rules
+	activeGroups map[uint32]bool
 }
 
 // maxRuleless limits the cache of buckets without rules. A cache miss costs one query.
 const maxRuleless = 10_000
 
 var (
-	errNotLed  = errors.New("lifecycle: this node is no longer the group's leader")
-	errChanged = errors.New("lifecycle: the bucket's settings have changed")
+	errNotLeader     = errors.New("lifecycle: this node is no longer the group's leader")
+	errBucketChanged = errors.New("lifecycle: the bucket's settings have changed")
 )
 
 // New returns a Runner. Call Run to start it.
@@ -36,7 +36,7 @@ func New(cfg Config) (*Runner, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Runner{cfg: cfg, slots: make(chan struct{}, cfg.parallel), clock: newClock(cfg.Now()), ruleless: map[string]uint64{}, tended: map[uint32]bool{}}, nil
+	return &Runner{cfg: cfg, slots: make(chan struct{}, cfg.concurrency), clock: newClockGuard(cfg.Now()), ruleless: map[string]uint64{}, activeGroups: map[uint32]bool{}}, nil
 }
 
 // Stats returns the counters.
@@ -46,7 +46,7 @@ func (r *Runner) Stats() Stats {
 	return r.stats
 }
 
-func (r *Runner) count(f func(s *Stats)) {
+func (r *Runner) updateStats(f func(s *Stats)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f(&r.stats)
@@ -58,77 +58,79 @@ func (r *Runner) Run(ctx context.Context) {
 	defer all.Wait()
 	for {
 		for g := meta.SystemGroup + 1; g <= r.cfg.Metadata.Groups(); g++ {
-			if r.leads(g) && r.take(g) {
+			if r.isLeader(g) && r.claimGroup(g) {
 				all.Go(func() {
-					defer r.release(g)
-					r.tend(ctx, g)
+					defer r.releaseGroup(g)
+					r.runGroup(ctx, g)
 				})
 			}
 		}
-		if beat.Pause(ctx, beat.In(r.cfg.poll)) != nil {
+		if beat.Sleep(ctx, beat.NextTick(r.cfg.pollInterval)) != nil {
 			return
 		}
 	}
 }
 
-func (r *Runner) leads(group uint32) bool { return r.cfg.Groups == nil || r.cfg.Groups.Leads(group) }
+func (r *Runner) isLeader(group uint32) bool {
+	return r.cfg.Groups == nil || r.cfg.Groups.IsLeader(group)
+}
 
 // claimGroup marks a group as active, and reports false if it already was.
-func (r *Runner) take(group uint32) bool {
+func (r *Runner) claimGroup(group uint32) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.tended[group] {
+	if r.activeGroups[group] {
 		return false
 	}
-	r.tended[group] = true
+	r.activeGroups[group] = true
 	return true
 }
 
-func (r *Runner) release(group uint32) {
+func (r *Runner) releaseGroup(group uint32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.tended, group)
+	delete(r.activeGroups, group)
 }
 
 // Limits of the exponential backoff after a failed scan.
 const (
-	firstPause = time.Second
-	maxPause   = time.Minute
+	minBackoff = time.Second
+	maxBackoff = time.Minute
 )
 
 // runGroup scans a group whenever a scan is due, for as long as this node is its leader.
-func (r *Runner) tend(ctx context.Context, group uint32) {
-	w := &walk{Runner: r, group: group}
-	var pause time.Duration
+func (r *Runner) runGroup(ctx context.Context, group uint32) {
+	w := &groupScan{Runner: r, group: group}
+	var backoff time.Duration
 	for {
-		err := w.goOn(ctx)
+		err := w.scanIfDue(ctx)
 		switch {
-		case ctx.Err() != nil || errors.Is(err, errNotLed):
+		case ctx.Err() != nil || errors.Is(err, errNotLeader):
 			return
 		case err == nil:
-			pause = 0
+			backoff = 0
 		default:
-			pause = min(maxPause, max(firstPause, 2*pause))
+			backoff = min(maxBackoff, max(minBackoff, 2*backoff))
 			r.cfg.Logger.Debug("lifecycle scan failed; retrying", "group", group, "error", err)
 		}
-		if beat.Pause(ctx, max(pause, r.cfg.poll)) != nil {
+		if beat.Sleep(ctx, max(backoff, r.cfg.pollInterval)) != nil {
 			return
 		}
 	}
 }
 
 // scanIfDue starts or resumes the group's scan if one is due, after waiting for a free slot.
-func (w *walk) goOn(ctx context.Context) error {
-	if !w.leads(w.group) {
-		return errNotLed
+func (w *groupScan) scanIfDue(ctx context.Context) error {
+	if !w.isLeader(w.group) {
+		return errNotLeader
 	}
 	if !w.resumed {
-		if err := w.resume(ctx); err != nil {
+		if err := w.loadCursor(ctx); err != nil {
 			return err
 		}
 	}
-	if !w.at.due(w.cfg.Now(), w.cfg.Interval) {
-		return w.save(ctx)
+	if !w.cursor.isDue(w.cfg.Now(), w.cfg.Interval) {
+		return w.saveCursor(ctx)
 	}
 	select {
 	case w.slots <- struct{}{}:
@@ -136,11 +138,11 @@ func (w *walk) goOn(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	return w.buckets(ctx)
+	return w.scanBuckets(ctx)
 }
 
 // isTransient reports whether err is a temporary failure that is worth retrying.
-func passing(err error) bool {
+func isTransient(err error) bool {
 	switch kind.Of(err) {
 	case kind.Unavailable, kind.Timeout, kind.Canceled:
 		return true

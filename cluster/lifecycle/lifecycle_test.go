@@ -21,7 +21,7 @@ const oneGroup = 1
 type groups = *metatest.Groups // the alias keeps the embedded field from colliding with the Groups method
 
 // fixture is a single group with a bucket "b" that has lifecycle rules, and a fake clock.
-type world struct {
+type fixture struct {
 	groups
 	t   *testing.T
 	now time.Time
@@ -29,25 +29,25 @@ type world struct {
 	// request.
 	before func()
 	// onQuery, if set, is called before each query is executed.
-	asked func(*metapb.Query)
+	onQuery func(*metapb.Query)
 }
 
-func pad(s string) []byte { return append([]byte(s), make([]byte, 16-len(s))...) }
+func padID(s string) []byte { return append([]byte(s), make([]byte, 16-len(s))...) }
 
-func newWorld(t *testing.T, state metapb.Versioning, rule string) *world {
+func newFixture(t *testing.T, state metapb.Versioning, rule string) *fixture {
 	t.Helper()
-	w := &world{groups: metatest.New(oneGroup), t: t, now: time.UnixMilli(1_000_000_000)}
+	w := &fixture{groups: metatest.New(oneGroup), t: t, now: time.UnixMilli(1_000_000_000)}
 	rule = "<LifecycleConfiguration><Rule><ID>r</ID><Filter/><Status>Enabled</Status>" + rule + "</Rule></LifecycleConfiguration>"
 	w.apply(0, &metapb.Command{Op: &metapb.Command_CreateBucket{CreateBucket: &metapb.CreateBucket{
-		Bucket: &metapb.Bucket{Name: "b", Id: pad("b"), Documents: map[string][]byte{document: []byte(rule)}}}}})
+		Bucket: &metapb.Bucket{Name: "b", Id: padID("b"), Documents: map[string][]byte{rulesDocument: []byte(rule)}}}}})
 	if state != metapb.Versioning_UNVERSIONED {
-		w.apply(0, &metapb.Command{Op: &metapb.Command_UpdateBucket{UpdateBucket: &metapb.UpdateBucket{Name: "b", Id: pad("b"), Versioning: state.Enum()}}})
+		w.apply(0, &metapb.Command{Op: &metapb.Command_UpdateBucket{UpdateBucket: &metapb.UpdateBucket{Name: "b", Id: padID("b"), Versioning: state.Enum()}}})
 	}
 	return w
 }
 
 // Apply implements upkeep.Metadata.
-func (w *world) Apply(ctx context.Context, group uint32, c *metapb.Command) (*metapb.Result, error) {
+func (w *fixture) Apply(ctx context.Context, group uint32, c *metapb.Command) (*metapb.Result, error) {
 	if f := w.before; f != nil && c.GetDeleteVersion() != nil {
 		w.before = nil
 		f()
@@ -56,14 +56,14 @@ func (w *world) Apply(ctx context.Context, group uint32, c *metapb.Command) (*me
 }
 
 // Ask implements upkeep.Metadata.
-func (w *world) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	if w.asked != nil {
-		w.asked(q)
+func (w *fixture) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	if w.onQuery != nil {
+		w.onQuery(q)
 	}
-	return w.groups.Ask(ctx, group, q)
+	return w.groups.Query(ctx, group, q)
 }
 
-func (w *world) apply(group uint32, c *metapb.Command) {
+func (w *fixture) apply(group uint32, c *metapb.Command) {
 	w.t.Helper()
 	if _, err := w.groups.Apply(w.t.Context(), group, c); err != nil {
 		w.t.Fatal(err)
@@ -71,22 +71,22 @@ func (w *world) apply(group uint32, c *metapb.Command) {
 }
 
 // put creates a version with the given age. If hold is set, the version is under a legal hold.
-func (w *world) put(state metapb.Versioning, key, version string, age time.Duration, hold bool) {
+func (w *fixture) put(state metapb.Versioning, key, version string, age time.Duration, hold bool) {
 	w.t.Helper()
-	w.apply(oneGroup, &metapb.Command{NowMs: w.now.Add(-age).UnixMilli(), Bucket: pad("b"), Key: key, Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{
-		Versioning: state, Manifest: &metapb.Manifest{VersionId: pad(version), Etag: "e", LegalHold: hold}}}})
+	w.apply(oneGroup, &metapb.Command{NowMs: w.now.Add(-age).UnixMilli(), Bucket: padID("b"), Key: key, Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{
+		Versioning: state, Manifest: &metapb.Manifest{VersionId: padID(version), Etag: "e", LegalHold: hold}}}})
 }
 
 // putDeleteMarker adds a delete marker as the current version of key.
-func (w *world) remove(key, marker string, age time.Duration) {
+func (w *fixture) putDeleteMarker(key, marker string, age time.Duration) {
 	w.t.Helper()
-	w.apply(oneGroup, &metapb.Command{NowMs: w.now.Add(-age).UnixMilli(), Bucket: pad("b"), Key: key, Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{
-		Versioning: metapb.Versioning_ENABLED, MarkerId: pad(marker)}}})
+	w.apply(oneGroup, &metapb.Command{NowMs: w.now.Add(-age).UnixMilli(), Bucket: padID("b"), Key: key, Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{
+		Versioning: metapb.Versioning_ENABLED, MarkerId: padID(marker)}}})
 }
 
-func (w *world) runner(change func(*Config)) *Runner {
+func (w *fixture) runner(change func(*Config)) *Runner {
 	w.t.Helper()
-	cfg := Config{Metadata: w, Interval: day, Day: day, page: 2, perSecond: 1e9, saveEvery: time.Nanosecond, Now: func() time.Time {
+	cfg := Config{Metadata: w, Interval: day, Day: day, pageSize: 2, scanRate: 1e9, saveInterval: time.Nanosecond, Now: func() time.Time {
 		w.now = w.now.Add(time.Microsecond)
 		return w.now
 	}}
@@ -101,10 +101,10 @@ func (w *world) runner(change func(*Config)) *Runner {
 }
 
 // scanOnce runs one scan with a new Runner, as a new leader would.
-func (w *world) walk() Stats {
+func (w *fixture) scanOnce() Stats {
 	w.t.Helper()
 	r := w.runner(nil)
-	if err := (&walk{Runner: r, group: oneGroup}).goOn(w.t.Context()); err != nil {
+	if err := (&groupScan{Runner: r, group: oneGroup}).scanIfDue(w.t.Context()); err != nil {
 		w.t.Fatal(err)
 	}
 	s := r.Stats()
@@ -113,9 +113,9 @@ func (w *world) walk() Stats {
 }
 
 // remainingVersions lists the bucket's versions as KEY/VERSION, with "-" for a delete marker.
-func (w *world) left() string {
+func (w *fixture) remainingVersions() string {
 	w.t.Helper()
-	a, err := w.Ask(w.t.Context(), oneGroup, &metapb.Query{Bucket: pad("b"), Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{Limit: 100}}})
+	a, err := w.Query(w.t.Context(), oneGroup, &metapb.Query{Bucket: padID("b"), Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{Limit: 100}}})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -130,90 +130,90 @@ func (w *world) left() string {
 	return strings.Join(all, " ")
 }
 
-func (w *world) wants(got Stats, want Stats, left string) {
+func (w *fixture) checkResult(got Stats, want Stats, left string) {
 	w.t.Helper()
 	if got != want {
 		w.t.Errorf("%+v, want %+v", got, want)
 	}
-	if got := w.left(); got != left {
+	if got := w.remainingVersions(); got != left {
 		w.t.Errorf("remaining versions = %q, want %q", got, left)
 	}
 }
 
 // TestRulesAreApplied checks that each action affects exactly the versions that its rule selects.
-func TestRulesAreCarriedOut(t *testing.T) {
+func TestRulesAreApplied(t *testing.T) {
 	const on = metapb.Versioning_ENABLED
-	w := newWorld(t, on, `<NoncurrentVersionExpiration><NewerNoncurrentVersions>1</NewerNoncurrentVersions><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>`+
+	w := newFixture(t, on, `<NoncurrentVersionExpiration><NewerNoncurrentVersions>1</NewerNoncurrentVersions><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>`+
 		`<AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation></AbortIncompleteMultipartUpload><Expiration><Days>3</Days></Expiration>`)
 	w.put(on, "old", "v1", 4*day, false)
 	w.put(on, "young", "v2", 2*day, false)
 	for i := range 4 { // m3 is current, m2 is retained by the rule, and m0 is under a legal hold
 		w.put(on, "many", fmt.Sprint("m", i), 2*day, i == 0)
 	}
-	w.apply(oneGroup, &metapb.Command{NowMs: 1, Bucket: pad("b"), Key: "up", Op: &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{
-		Upload: &metapb.Upload{UploadId: pad("u"), VersionId: pad("uv"), InitiatedMs: w.now.Add(-2 * day).UnixMilli()}}}})
-	w.wants(w.walk(), Stats{Scanned: 7, Expired: 1, Removed: 1, Aborted: 1, Locked: 1, Walks: 1}, "many/m3 many/m2 many/m0 old/- old/v1 young/v2")
+	w.apply(oneGroup, &metapb.Command{NowMs: 1, Bucket: padID("b"), Key: "up", Op: &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{
+		Upload: &metapb.Upload{UploadId: padID("u"), VersionId: padID("uv"), InitiatedMs: w.now.Add(-2 * day).UnixMilli()}}}})
+	w.checkResult(w.scanOnce(), Stats{Scanned: 7, Expired: 1, Removed: 1, Aborted: 1, Locked: 1, Walks: 1}, "many/m3 many/m2 many/m0 old/- old/v1 young/v2")
 }
 
-func TestWithoutVersioningExpiredObjectsAreGone(t *testing.T) {
-	w := newWorld(t, metapb.Versioning_UNVERSIONED, `<Expiration><Days>3</Days></Expiration>`)
+func TestUnversionedExpirationLeavesNoMarker(t *testing.T) {
+	w := newFixture(t, metapb.Versioning_UNVERSIONED, `<Expiration><Days>3</Days></Expiration>`)
 	w.put(metapb.Versioning_UNVERSIONED, "old", "v1", 4*day, false)
 	w.put(metapb.Versioning_UNVERSIONED, "young", "v2", 2*day, false)
-	w.wants(w.walk(), Stats{Scanned: 2, Expired: 1, Walks: 1}, "young/v2")
+	w.checkResult(w.scanOnce(), Stats{Scanned: 2, Expired: 1, Walks: 1}, "young/v2")
 }
 
 // TestExpiredDeleteMarkersAreRemoved also checks that a marker stays while older versions exist.
-func TestDeleteMarkersThatHideNothingGo(t *testing.T) {
-	w := newWorld(t, metapb.Versioning_ENABLED, `<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>`)
-	w.remove("alone", "d1", day)
+func TestExpiredDeleteMarkersAreRemoved(t *testing.T) {
+	w := newFixture(t, metapb.Versioning_ENABLED, `<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>`)
+	w.putDeleteMarker("alone", "d1", day)
 	w.put(metapb.Versioning_ENABLED, "hidden", "v1", 4*day, false)
-	w.remove("hidden", "d2", day)
-	w.wants(w.walk(), Stats{Scanned: 3, Markers: 1, Walks: 1}, "hidden/- hidden/v1")
+	w.putDeleteMarker("hidden", "d2", day)
+	w.checkResult(w.scanOnce(), Stats{Scanned: 3, Markers: 1, Walks: 1}, "hidden/- hidden/v1")
 }
 
 // TestConcurrentOverwriteIsNotExpired overwrites an object after the scan has read it.
-func TestAVersionThatWasReplacedMeanwhileIsNotHidden(t *testing.T) {
-	w := newWorld(t, metapb.Versioning_ENABLED, `<Expiration><Days>3</Days></Expiration>`)
+func TestConcurrentOverwriteIsNotExpired(t *testing.T) {
+	w := newFixture(t, metapb.Versioning_ENABLED, `<Expiration><Days>3</Days></Expiration>`)
 	w.put(metapb.Versioning_ENABLED, "key", "v1", 4*day, false)
 	w.before = func() { w.put(metapb.Versioning_ENABLED, "key", "v2", 0, false) }
-	w.wants(w.walk(), Stats{Scanned: 1, Changed: 1, Walks: 1}, "key/v2 key/v1")
+	w.checkResult(w.scanOnce(), Stats{Scanned: 1, Changed: 1, Walks: 1}, "key/v2 key/v1")
 }
 
 // TestConcurrentTagChangePreventsExpiration changes an object's tags after the scan has read them,
 // so that the rule no longer matches.
-func TestAnObjectWhoseTagsWereChangedMeanwhileStays(t *testing.T) {
+func TestConcurrentTagChangePreventsExpiration(t *testing.T) {
 	for _, state := range []metapb.Versioning{metapb.Versioning_UNVERSIONED, metapb.Versioning_ENABLED} {
-		w := newWorld(t, state, `<Expiration><Days>1</Days></Expiration>`)
+		w := newFixture(t, state, `<Expiration><Days>1</Days></Expiration>`)
 		rule := `<LifecycleConfiguration><Rule><ID>r</ID><Filter><Tag><Key>tmp</Key><Value>1</Value></Tag></Filter><Status>Enabled</Status><Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>`
-		w.apply(0, &metapb.Command{Op: &metapb.Command_UpdateBucket{UpdateBucket: &metapb.UpdateBucket{Name: "b", Id: pad("b"), Documents: map[string][]byte{document: []byte(rule)}}}})
+		w.apply(0, &metapb.Command{Op: &metapb.Command_UpdateBucket{UpdateBucket: &metapb.UpdateBucket{Name: "b", Id: padID("b"), Documents: map[string][]byte{rulesDocument: []byte(rule)}}}})
 		for _, key := range []string{"kept", "tmp"} {
-			w.apply(oneGroup, &metapb.Command{NowMs: w.now.Add(-2 * day).UnixMilli(), Bucket: pad("b"), Key: key, Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{
-				Versioning: state, Manifest: &metapb.Manifest{VersionId: pad("v1"), Etag: "e", Tags: "tmp=1"}}}})
+			w.apply(oneGroup, &metapb.Command{NowMs: w.now.Add(-2 * day).UnixMilli(), Bucket: padID("b"), Key: key, Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{
+				Versioning: state, Manifest: &metapb.Manifest{VersionId: padID("v1"), Etag: "e", Tags: "tmp=1"}}}})
 		}
 		w.before = func() {
-			w.apply(oneGroup, &metapb.Command{Bucket: pad("b"), Key: "kept", Op: &metapb.Command_UpdateVersion{UpdateVersion: &metapb.UpdateVersion{Tags: proto.String("tmp=0")}}})
+			w.apply(oneGroup, &metapb.Command{Bucket: padID("b"), Key: "kept", Op: &metapb.Command_UpdateVersion{UpdateVersion: &metapb.UpdateVersion{Tags: proto.String("tmp=0")}}})
 		}
 		left := "kept/v1"
 		if state == metapb.Versioning_ENABLED {
 			left += " tmp/- tmp/v1"
 		}
-		w.wants(w.walk(), Stats{Scanned: 2, Expired: 1, Changed: 1, Walks: 1}, left)
+		w.checkResult(w.scanOnce(), Stats{Scanned: 2, Expired: 1, Changed: 1, Walks: 1}, left)
 	}
 }
 
 // TestNewLeaderResumesScan checks that a scan continues from the saved cursor after a leader
 // change.
-func TestTheNextLeaderGoesOnWhereAWalkStood(t *testing.T) {
-	w := newWorld(t, metapb.Versioning_UNVERSIONED, `<Expiration><Days>3</Days></Expiration>`)
+func TestNewLeaderResumesScan(t *testing.T) {
+	w := newFixture(t, metapb.Versioning_UNVERSIONED, `<Expiration><Days>3</Days></Expiration>`)
 	for i := range 9 {
 		w.put(metapb.Versioning_UNVERSIONED, fmt.Sprint("key", i), fmt.Sprint("v", i), 2*day, false)
 	}
 	pages := 0
 	first := w.runner(func(c *Config) {
 		// called before the first page and after each page
-		c.Groups = leads(func() bool { pages++; return pages < 5 })
+		c.Groups = leaderFunc(func() bool { pages++; return pages < 5 })
 	})
-	if err := (&walk{Runner: first, group: oneGroup}).goOn(t.Context()); err != errNotLed {
+	if err := (&groupScan{Runner: first, group: oneGroup}).scanIfDue(t.Context()); err != errNotLeader {
 		t.Fatalf("the first leader: %v", err)
 	}
 	seen := first.Stats().Scanned
@@ -221,14 +221,14 @@ func TestTheNextLeaderGoesOnWhereAWalkStood(t *testing.T) {
 		t.Fatalf("the first leader has looked at %d of 9", seen)
 	}
 	// The saved cursor lags by up to one page, so a few keys may be scanned twice.
-	if s := w.walk(); s.Walks != 1 || s.Scanned < 9-seen || s.Scanned > 9-seen+3 {
+	if s := w.scanOnce(); s.Walks != 1 || s.Scanned < 9-seen || s.Scanned > 9-seen+3 {
 		t.Errorf("the next leader looked at %d, after %d of 9", s.Scanned, seen)
 	}
-	if s := w.walk(); s != (Stats{}) {
+	if s := w.scanOnce(); s != (Stats{}) {
 		t.Errorf("a second scan ran in the same interval: %+v", s)
 	}
 }
 
-type leads func() bool
+type leaderFunc func() bool
 
-func (l leads) Leads(uint32) bool { return l() }
+func (l leaderFunc) IsLeader(uint32) bool { return l() }

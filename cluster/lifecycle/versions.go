@@ -9,41 +9,41 @@ import (
 )
 
 // scanVersions processes the bucket's versions in this group, starting after the cursor.
-func (w *walk) versions(ctx context.Context, b *bucket) error {
-	prefix, any := common(b.rules, func(r *lifecycle.Rule) bool {
-		return r.ExpireDays > 0 || !r.ExpireDate.IsZero() || r.Markers == lifecycle.MarkersGo || r.NoncurrentDays > 0
+func (w *groupScan) scanVersions(ctx context.Context, b *bucket) error {
+	prefix, any := commonRulePrefix(b.rules, func(r *lifecycle.Rule) bool {
+		return r.ExpireDays > 0 || !r.ExpireDate.IsZero() || r.Markers == lifecycle.MarkersRemove || r.NoncurrentDays > 0
 	})
 	if !any {
 		return nil
 	}
-	var keys []*keyWalk // this page's keys, including one carried over from the previous page
-	q := &metapb.ListVersions{Prefix: prefix, KeyAfter: w.at.Key, Limit: uint32(w.cfg.page), Details: true}
+	var keys []*keyScan // this page's keys, including one carried over from the previous page
+	q := &metapb.ListVersions{Prefix: prefix, KeyAfter: w.cursor.Key, Limit: uint32(w.cfg.pageSize), Details: true}
 	for {
-		a, err := w.ask(ctx, b, &metapb.Query{Op: &metapb.Query_ListVersions{ListVersions: q}})
+		a, err := w.queryBucket(ctx, b, &metapb.Query{Op: &metapb.Query_ListVersions{ListVersions: q}})
 		if err != nil {
 			return err
 		}
 		for _, e := range a.Entries {
 			if n := len(keys); n == 0 || keys[n-1].key != e.Key {
-				keys = append(keys, &keyWalk{walk: w, b: b, key: e.Key})
+				keys = append(keys, &keyScan{groupScan: w, b: b, key: e.Key})
 			}
 			k := keys[len(keys)-1]
-			k.read = append(k.read, e)
+			k.pending = append(k.pending, e)
 		}
 		more := a.Truncated && len(a.Entries) > 0
-		if err := w.keys(ctx, keys, more); err != nil {
+		if err := w.processKeys(ctx, keys, more); err != nil {
 			return err
 		}
-		w.scanned(a)
+		w.countScanned(a)
 		if !more {
 			return nil
 		}
 		if n := len(keys); n > 1 {
-			w.at.Key, keys = keys[n-2].key, keys[n-1:]
+			w.cursor.Key, keys = keys[n-2].key, keys[n-1:]
 		}
 		last := a.Entries[len(a.Entries)-1]
 		q.KeyAfter, q.SequenceAfter = last.Key, last.Current.GetSequence()
-		if err := w.pace(ctx, len(a.Entries)); err != nil {
+		if err := w.throttle(ctx, len(a.Entries)); err != nil {
 			return err
 		}
 	}
@@ -51,18 +51,18 @@ func (w *walk) versions(ctx context.Context, b *bucket) error {
 
 // commonRulePrefix returns the longest common prefix of the enabled rules that satisfy match, and
 // whether there are any such rules.
-func common(c *lifecycle.Config, of func(*lifecycle.Rule) bool) (prefix string, any bool) {
+func commonRulePrefix(c *lifecycle.Config, match func(*lifecycle.Rule) bool) (prefix string, found bool) {
 	for i := range c.Rules {
 		r := &c.Rules[i]
 		switch {
-		case !r.Enabled || !of(r):
-		case !any:
-			prefix, any = r.Filter.Prefix, true
+		case !r.Enabled || !match(r):
+		case !found:
+			prefix, found = r.Filter.Prefix, true
 		default:
 			for !strings.HasPrefix(r.Filter.Prefix, prefix) {
 				prefix = prefix[:len(prefix)-1]
 			}
 		}
 	}
-	return strings.ToValidUTF8(prefix, ""), any
+	return strings.ToValidUTF8(prefix, ""), found
 }

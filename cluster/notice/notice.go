@@ -44,59 +44,59 @@ type Config struct {
 	// View returns the current view of the cluster.
 	View func() *cluster.View
 	// InvalidateBucket is called when another node has changed or deleted a bucket.
-	Forget func(bucket string)
+	InvalidateBucket func(bucket string)
 	// InvalidateData is called when silently corrupted shards of the given data have been rebuilt.
-	Changed func(data []id.Data)
+	InvalidateData func(data []id.Data)
 	// MarkSuspect is called for data whose shards are inconsistent, when the corrupt shard cannot
 	// be identified.
-	Doubted func(data []id.Data)
+	MarkSuspect func(data []id.Data)
 	// ActiveReads returns the subset of data that requests in this process are currently reading.
-	Reading func(data []id.Data) []id.Data
+	ActiveReads func(data []id.Data) []id.Data
 	// BucketCacheTTL is the longest time for which a node caches a bucket record.
-	Believed time.Duration
+	BucketCacheTTL time.Duration
 }
 
 // Broadcaster sends broadcasts to other nodes and handles those it receives. It is safe for
 // concurrent use.
-type Board struct {
-	cfg             Config
-	changes, doubts telling
-	closed          sync.Once
-	done            chan struct{}
+type Broadcaster struct {
+	cfg               Config
+	changes, suspects retryQueue
+	closed            sync.Once
+	done              chan struct{}
 }
 
 // New returns a Broadcaster.
-func New(cfg Config) (*Board, error) {
-	if cfg.Dialer == nil || cfg.View == nil || cfg.Forget == nil || cfg.Reading == nil || cfg.Changed == nil || cfg.Doubted == nil || cfg.Believed <= 0 {
+func New(cfg Config) (*Broadcaster, error) {
+	if cfg.Dialer == nil || cfg.View == nil || cfg.InvalidateBucket == nil || cfg.ActiveReads == nil || cfg.InvalidateData == nil || cfg.MarkSuspect == nil || cfg.BucketCacheTTL <= 0 {
 		return nil, errors.New("notice: Config requires Dialer, View, InvalidateBucket, InvalidateData, MarkSuspect, ActiveReads and BucketCacheTTL")
 	}
-	b := &Board{cfg: cfg, done: make(chan struct{})}
-	b.changes, b.doubts = telling{call: b.DataChanged, board: b}, telling{call: b.DataDoubted, board: b}
+	b := &Broadcaster{cfg: cfg, done: make(chan struct{})}
+	b.changes, b.suspects = retryQueue{call: b.DataChanged, broadcaster: b}, retryQueue{call: b.DataSuspect, broadcaster: b}
 	return b, nil
 }
 
 // Register adds the broadcast service to s.
-func (b *Board) Register(s *rpc.Server) error {
+func (b *Broadcaster) Register(s *rpc.Server) error {
 	desc := &grpc.ServiceDesc{ServiceName: service, HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
-		rpc.Unary("BucketChanged", (*Board).taken), rpc.Unary("Reading", (*Board).asked),
-		rpc.Unary("DataChanged", (*Board).changed), rpc.Unary("DataDoubted", (*Board).doubted),
+		rpc.Unary("BucketChanged", (*Broadcaster).handleBucketChanged), rpc.Unary("Reading", (*Broadcaster).handleActiveReads),
+		rpc.Unary("DataChanged", (*Broadcaster).handleDataChanged), rpc.Unary("DataDoubted", (*Broadcaster).handleDataSuspect),
 	}}
 	return s.Handle(desc, b, map[string]rpc.Roles{"BucketChanged": rpc.Members, "Reading": rpc.Storage, "DataChanged": rpc.Members, "DataDoubted": rpc.Members})
 }
 
-func (b *Board) taken(_ context.Context, name *wrapperspb.StringValue) (*emptypb.Empty, error) {
-	b.cfg.Forget(name.Value)
+func (b *Broadcaster) handleBucketChanged(_ context.Context, name *wrapperspb.StringValue) (*emptypb.Empty, error) {
+	b.cfg.InvalidateBucket(name.Value)
 	return &emptypb.Empty{}, nil
 }
 
 // BucketChanged invalidates the bucket on all other nodes, and returns once none of them can have a
 // stale cached record.
-func (b *Board) BucketChanged(ctx context.Context, bucket string) error {
-	until := time.NewTimer(b.cfg.Believed)
+func (b *Broadcaster) BucketChanged(ctx context.Context, bucket string) error {
+	until := time.NewTimer(b.cfg.BucketCacheTTL)
 	defer until.Stop()
 	// an unreachable node may still be serving clients
-	missed := slices.ContainsFunc(b.others(), func(n cluster.NodeView) bool { return !n.Alive })
-	if err := b.ask(ctx, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	missed := slices.ContainsFunc(b.otherNodes(), func(n cluster.NodeView) bool { return !n.Alive })
+	if err := b.callAll(ctx, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		_, err := rpc.Call[emptypb.Empty](ctx, conn, "/"+service+"/BucketChanged", wrapperspb.String(bucket))
 		return err
 	}); err == nil && !missed {
@@ -112,59 +112,59 @@ func (b *Board) BucketChanged(ctx context.Context, bucket string) error {
 
 // DataChanged invalidates the given data on all other nodes after corrupt shards were repaired.
 // Nodes with an older release keep their cached blocks until they are evicted.
-func (b *Board) DataChanged(ctx context.Context, data []id.Data) error {
-	return b.tell(ctx, "DataChanged", data)
+func (b *Broadcaster) DataChanged(ctx context.Context, data []id.Data) error {
+	return b.broadcastIDs(ctx, "DataChanged", data)
 }
 
 // DataSuspect notifies all other nodes that the shards of the given data are inconsistent. A reader
 // with the encryption key can then identify the corrupt shards.
-func (b *Board) DataDoubted(ctx context.Context, data []id.Data) error {
-	return b.tell(ctx, "DataDoubted", data)
+func (b *Broadcaster) DataSuspect(ctx context.Context, data []id.Data) error {
+	return b.broadcastIDs(ctx, "DataDoubted", data)
 }
 
 // broadcastIDs sends data IDs to all other live nodes. It ignores nodes that do not implement the
 // method.
-func (b *Board) tell(ctx context.Context, method string, data []id.Data) error {
-	return b.ask(ctx, func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		_, err := rpc.Call[emptypb.Empty](ctx, conn, "/"+service+"/"+method, wrapperspb.Bytes(join(data)))
-		if kind.Is(err, kind.Unbuilt) {
+func (b *Broadcaster) broadcastIDs(ctx context.Context, method string, data []id.Data) error {
+	return b.callAll(ctx, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		_, err := rpc.Call[emptypb.Empty](ctx, conn, "/"+service+"/"+method, wrapperspb.Bytes(encodeIDs(data)))
+		if kind.Is(err, kind.NotImplemented) {
 			return nil
 		}
 		return err
 	})
 }
 
-func (b *Board) changed(_ context.Context, data *wrapperspb.BytesValue) (*emptypb.Empty, error) {
-	return told(data, func(all []id.Data) {
-		b.doubts.drop(all...)
-		b.cfg.Changed(all)
+func (b *Broadcaster) handleDataChanged(_ context.Context, data *wrapperspb.BytesValue) (*emptypb.Empty, error) {
+	return handleDataIDs(data, func(all []id.Data) {
+		b.suspects.cancel(all...)
+		b.cfg.InvalidateData(all)
 	})
 }
 
-func (b *Board) doubted(_ context.Context, data *wrapperspb.BytesValue) (*emptypb.Empty, error) {
-	return told(data, b.cfg.Doubted)
+func (b *Broadcaster) handleDataSuspect(_ context.Context, data *wrapperspb.BytesValue) (*emptypb.Empty, error) {
+	return handleDataIDs(data, b.cfg.MarkSuspect)
 }
 
-func told(data *wrapperspb.BytesValue, take func([]id.Data)) (*emptypb.Empty, error) {
-	ids, err := split(data.Value)
+func handleDataIDs(data *wrapperspb.BytesValue, handle func([]id.Data)) (*emptypb.Empty, error) {
+	ids, err := decodeIDs(data.Value)
 	if err == nil {
-		take(ids)
+		handle(ids)
 	}
 	return &emptypb.Empty{}, err
 }
 
 // ActiveReads returns the subset of data that any node is currently reading for a client. It fails
 // if a live node does not respond.
-func (b *Board) Reading(ctx context.Context, data []id.Data) ([]id.Data, error) {
-	read := b.cfg.Reading(data)
-	question := wrapperspb.Bytes(join(data))
+func (b *Broadcaster) ActiveReads(ctx context.Context, data []id.Data) ([]id.Data, error) {
+	read := b.cfg.ActiveReads(data)
+	question := wrapperspb.Bytes(encodeIDs(data))
 	var mu sync.Mutex
-	err := b.ask(ctx, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	err := b.callAll(ctx, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		a, err := rpc.Call[wrapperspb.BytesValue](ctx, conn, "/"+service+"/Reading", question)
 		if err != nil {
 			return err
 		}
-		theirs, err := split(a.Value)
+		theirs, err := decodeIDs(a.Value)
 		mu.Lock()
 		defer mu.Unlock()
 		read = append(read, theirs...)
@@ -173,16 +173,16 @@ func (b *Board) Reading(ctx context.Context, data []id.Data) ([]id.Data, error) 
 	return read, err
 }
 
-func (b *Board) asked(_ context.Context, data *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
-	ids, err := split(data.Value)
+func (b *Broadcaster) handleActiveReads(_ context.Context, data *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
+	ids, err := decodeIDs(data.Value)
 	if err != nil {
 		return nil, err
 	}
-	return wrapperspb.Bytes(join(b.cfg.Reading(ids))), nil
+	return wrapperspb.Bytes(encodeIDs(b.cfg.ActiveReads(ids))), nil
 }
 
 // encodeIDs concatenates data IDs.
-func join(data []id.Data) []byte {
+func encodeIDs(data []id.Data) []byte {
 	b := make([]byte, 0, len(data)*id.Size)
 	for _, d := range data {
 		b = append(b, d[:]...)
@@ -190,7 +190,7 @@ func join(data []id.Data) []byte {
 	return b
 }
 
-func split(b []byte) ([]id.Data, error) {
+func decodeIDs(b []byte) ([]id.Data, error) {
 	if len(b)%id.Size != 0 {
 		return nil, kind.New(kind.InvalidArgument, "notice: invalid data ID list of %d bytes", len(b))
 	}
@@ -202,7 +202,7 @@ func split(b []byte) ([]id.Data, error) {
 }
 
 // otherNodes returns all other nodes, except removed nodes that are no longer running.
-func (b *Board) others() (nodes []cluster.NodeView) {
+func (b *Broadcaster) otherNodes() (nodes []cluster.NodeView) {
 	for _, n := range b.cfg.View().Nodes {
 		if !n.Local && n.PeerAddress != "" && (n.Alive || n.State != metapb.Node_GONE) {
 			nodes = append(nodes, n)
@@ -212,8 +212,8 @@ func (b *Board) others() (nodes []cluster.NodeView) {
 }
 
 // callAll calls all other live nodes concurrently and returns their joined errors.
-func (b *Board) ask(ctx context.Context, call func(context.Context, grpc.ClientConnInterface) error) error {
-	nodes := b.others()
+func (b *Broadcaster) callAll(ctx context.Context, call func(context.Context, grpc.ClientConnInterface) error) error {
+	nodes := b.otherNodes()
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {

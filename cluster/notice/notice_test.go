@@ -14,17 +14,17 @@ import (
 	"holdfast/proto/metapb"
 )
 
-const believed = 300 * time.Millisecond
+const cacheTTL = 300 * time.Millisecond
 
 // runSimulated runs a test with a fake clock and an in-memory network; see rpctest.Bubble.
-func simulated(t *testing.T, test func(testing.TB)) {
+func runSimulated(t *testing.T, test func(testing.TB)) {
 	t.Helper()
 	rpctest.Bubble(t, sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1"), test)
 }
 
 // newTestNode starts a node with a Broadcaster. The returned channel receives the node's
 // invalidations.
-func front(t testing.TB, view *cluster.View, reads ...id.Data) (*rpctest.Node, *notice.Board, chan string) {
+func newTestNode(t testing.TB, view *cluster.View, reads ...id.Data) (*rpctest.Node, *notice.Broadcaster, chan string) {
 	t.Helper()
 	n, forgotten := rpctest.New(t, nil), make(chan string, 8)
 	told := func(data []id.Data) {
@@ -33,9 +33,9 @@ func front(t testing.TB, view *cluster.View, reads ...id.Data) (*rpctest.Node, *
 		}
 	}
 	b, err := notice.New(notice.Config{
-		Dialer: n.Pool, View: func() *cluster.View { return view }, Forget: func(name string) { forgotten <- name }, Believed: believed,
-		Changed: told, Doubted: told,
-		Reading: func(data []id.Data) (read []id.Data) {
+		Dialer: n.Pool, View: func() *cluster.View { return view }, InvalidateBucket: func(name string) { forgotten <- name }, BucketCacheTTL: cacheTTL,
+		InvalidateData: told, MarkSuspect: told,
+		ActiveReads: func(data []id.Data) (read []id.Data) {
 			return slices.DeleteFunc(slices.Clone(data), func(d id.Data) bool { return !slices.Contains(reads, d) })
 		},
 	})
@@ -48,11 +48,11 @@ func front(t testing.TB, view *cluster.View, reads ...id.Data) (*rpctest.Node, *
 	return n.Serve(t), b, forgotten
 }
 
-func TestABucketIsGoneWhenAllHaveForgottenIt(t *testing.T) {
-	simulated(t, func(t testing.TB) {
+func TestBucketChangedWaitsForAllCaches(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		view := &cluster.View{}
-		_, here, own := front(t, view)
-		b, _, told := front(t, view)
+		_, here, own := newTestNode(t, view)
+		b, _, told := newTestNode(t, view)
 		view.Nodes = []cluster.NodeView{
 			{Local: true, Alive: true, PeerAddress: "127.0.0.1:1"},
 			{Alive: true, PeerAddress: b.Address},
@@ -66,7 +66,7 @@ func TestABucketIsGoneWhenAllHaveForgottenIt(t *testing.T) {
 
 		view.Nodes = append(view.Nodes, cluster.NodeView{State: metapb.Node_GONE, PeerAddress: "127.0.0.1:1"})
 		start := time.Now()
-		if err := here.BucketChanged(t.Context(), "photos"); err != nil || time.Since(start) >= believed {
+		if err := here.BucketChanged(t.Context(), "photos"); err != nil || time.Since(start) >= cacheTTL {
 			t.Errorf("waited for a removed node: %v, %v", time.Since(start), err)
 		}
 
@@ -79,19 +79,19 @@ func TestABucketIsGoneWhenAllHaveForgottenIt(t *testing.T) {
 			if err := here.BucketChanged(t.Context(), "photos"); err != nil {
 				t.Fatal(err)
 			}
-			if took := time.Since(start); took < believed {
-				t.Errorf("%s may cache the bucket for %v, but BucketChanged returned after %v", name, believed, took)
+			if took := time.Since(start); took < cacheTTL {
+				t.Errorf("%s may cache the bucket for %v, but BucketChanged returned after %v", name, cacheTTL, took)
 			}
 		}
 	})
 }
 
 // TestDataChangedReachesLiveNodes checks that an offline node does not make the broadcast fail.
-func TestAllNodesForgetDataThatChanged(t *testing.T) {
-	simulated(t, func(t testing.TB) {
+func TestDataChangedReachesLiveNodes(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		view := &cluster.View{}
-		_, here, own := front(t, view)
-		other, _, told := front(t, view)
+		_, here, own := newTestNode(t, view)
+		other, _, told := newTestNode(t, view)
 		view.Nodes = []cluster.NodeView{
 			{Local: true, Alive: true, PeerAddress: "127.0.0.1:1"}, {Alive: true, PeerAddress: other.Address}, {PeerAddress: "127.0.0.1:1"},
 		}
@@ -104,20 +104,20 @@ func TestAllNodesForgetDataThatChanged(t *testing.T) {
 
 // TestActiveReadsQueriesAllNodes also checks that an unresponsive live node causes an error instead
 // of counting as idle.
-func TestAllNodesSayWhatTheyRead(t *testing.T) {
-	simulated(t, func(t testing.TB) {
+func TestActiveReadsQueriesAllNodes(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		view := &cluster.View{}
-		_, here, _ := front(t, view, id.Data{1})
-		other, _, _ := front(t, view, id.Data{2}, id.Data{9})
+		_, here, _ := newTestNode(t, view, id.Data{1})
+		other, _, _ := newTestNode(t, view, id.Data{2}, id.Data{9})
 		view.Nodes = []cluster.NodeView{
 			{Local: true, Alive: true, PeerAddress: "127.0.0.1:1"}, {Alive: true, PeerAddress: other.Address}, {PeerAddress: "127.0.0.1:1"},
 		}
-		read, err := here.Reading(t.Context(), []id.Data{{1}, {2}, {3}})
+		read, err := here.ActiveReads(t.Context(), []id.Data{{1}, {2}, {3}})
 		if err != nil || !slices.Equal(read, []id.Data{{1}, {2}}) {
 			t.Errorf("ActiveReads = %v, %v", read, err)
 		}
 		view.Nodes = append(view.Nodes, cluster.NodeView{Alive: true, PeerAddress: "127.0.0.1:1"})
-		if _, err := here.Reading(t.Context(), []id.Data{{3}}); err == nil {
+		if _, err := here.ActiveReads(t.Context(), []id.Data{{3}}); err == nil {
 			t.Error("no error although a live node did not respond")
 		}
 	})

@@ -45,10 +45,10 @@ func (o *Operator) Activity(ctx context.Context) Activity {
 			}
 		}
 	}
-	add(o.history())
+	add(o.localHistory())
 	var mu sync.Mutex
-	each(ctx, o.others(), func(ctx context.Context, _ int, n *cluster.NodeView) {
-		samples, err := ask[[]telemetry.Sample](ctx, o, n, methodHistory, nothing{})
+	forEachNode(ctx, o.otherLiveNodes(), func(ctx context.Context, _ int, n *cluster.NodeView) {
+		samples, err := callNode[[]telemetry.Sample](ctx, o, n, methodHistory, emptyMessage{})
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
@@ -65,7 +65,7 @@ func (o *Operator) Activity(ctx context.Context) Activity {
 	return a
 }
 
-func (o *Operator) history() []telemetry.Sample {
+func (o *Operator) localHistory() []telemetry.Sample {
 	if o.cfg.History == nil {
 		return nil
 	}

@@ -8,8 +8,8 @@ import (
 )
 
 // Every node must return the per-interval totals of the whole cluster.
-func TestActivityIsThatOfAllNodes(t *testing.T) {
-	v := newTown(t, 3)
+func TestActivityAggregatesAllNodes(t *testing.T) {
+	v := newRPCCluster(t, 3)
 	at := time.Unix(1_800_000_000, 0).UTC()
 	for n, o := range v.operators {
 		o.cfg.History = func() []telemetry.Sample {

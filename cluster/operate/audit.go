@@ -34,13 +34,13 @@ type AuditPage struct {
 
 // Audit searches the audit logs of all nodes.
 func (o *Operator) Audit(ctx context.Context, f audit.Filter) (AuditPage, error) {
-	if f.Limit <= 0 || f.Limit > audit.MaxFound {
-		f.Limit = audit.MaxFound
+	if f.Limit <= 0 || f.Limit > audit.MaxResults {
+		f.Limit = audit.MaxResults
 	}
-	var all []audit.Found
+	var all []audit.SearchResult
 	var missing []string
 	if o.cfg.Audit == nil {
-		missing = append(missing, o.nameHere())
+		missing = append(missing, o.localNodeName())
 	} else {
 		found, err := o.cfg.Audit.Search(f)
 		if err != nil {
@@ -49,8 +49,8 @@ func (o *Operator) Audit(ctx context.Context, f audit.Filter) (AuditPage, error)
 		all = append(all, found)
 	}
 	var mu sync.Mutex
-	eachWithin(ctx, o.others(), auditTimeout, func(ctx context.Context, _ int, n *cluster.NodeView) {
-		found, err := ask[audit.Found](ctx, o, n, methodAudit, f)
+	forEachNodeWithTimeout(ctx, o.otherLiveNodes(), auditTimeout, func(ctx context.Context, _ int, n *cluster.NodeView) {
+		found, err := callNode[audit.SearchResult](ctx, o, n, methodAudit, f)
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil { // the node is down, runs an older release, or has no audit log
@@ -64,13 +64,13 @@ func (o *Operator) Audit(ctx context.Context, f audit.Filter) (AuditPage, error)
 			missing = append(missing, cmp.Or(n.Name, n.ID.String()))
 		}
 	}
-	page := mergeAudit(all, f.Limit)
+	page := mergeAuditResults(all, f.Limit)
 	slices.Sort(missing)
 	page.Missing = missing
 	return page, nil
 }
 
-func (o *Operator) nameHere() string {
+func (o *Operator) localNodeName() string {
 	for _, n := range o.cfg.Layout.View().Nodes {
 		if n.ID == o.cfg.Node || n.Local {
 			return n.Name
@@ -80,16 +80,16 @@ func (o *Operator) nameHere() string {
 }
 
 // searchLocalAudit searches this node's audit log on behalf of another node.
-func (o *Operator) auditHere(f *audit.Filter) (audit.Found, error) {
+func (o *Operator) searchLocalAudit(f *audit.Filter) (audit.SearchResult, error) {
 	if o.cfg.Audit == nil {
-		return audit.Found{}, kind.New(kind.NotFound, "operate: this node has no audit log")
+		return audit.SearchResult{}, kind.New(kind.NotFound, "operate: this node has no audit log")
 	}
 	return o.cfg.Audit.Search(*f)
 }
 
 // mergeAuditResults merges the nodes' entries, newest first. If a node's result was truncated,
 // entries older than its last one are deferred to the next page so that none are skipped.
-func mergeAudit(all []audit.Found, limit int) AuditPage {
+func mergeAuditResults(all []audit.SearchResult, limit int) AuditPage {
 	type line struct {
 		at   time.Time
 		text json.RawMessage

@@ -10,12 +10,12 @@ import (
 
 // sizedLayout overrides the drive sizes of a fakeCluster.
 type sizedLayout struct {
-	*world
+	*fakeCluster
 	totalMiB, freeMiB []int64
 }
 
 func (l sizedLayout) View() *cluster.View {
-	v := l.world.View()
+	v := l.fakeCluster.View()
 	for i := range v.Drives {
 		d := &v.Drives[i]
 		d.CapacityBytes = l.totalMiB[i] << 20
@@ -38,8 +38,8 @@ func TestUsableCapacityFollowsPlacementAndReserves(t *testing.T) {
 		{"two almost full", unequal, []int64{260, 260, 20000, 20000}, 8, "large writes fail", "cannot be used"},
 		{"one almost full", unequal, []int64{257, 400, 20000, 20000}, 2, "reduced redundancy", "cannot be used"},
 	} {
-		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{4})
-		s := w.operator(func(cfg *Config) { cfg.Layout = sizedLayout{w, c.total, c.free} }).Status(t.Context())
+		w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{4})
+		s := w.newOperator(func(cfg *Config) { cfg.Layout = sizedLayout{w, c.total, c.free} }).Status(t.Context())
 		if got := s.Capacity.UsableFree >> 20; got != c.wantMiB {
 			t.Errorf("%s: %d MiB usable, want %d", c.name, got, c.wantMiB)
 		}

@@ -13,37 +13,37 @@ import (
 	"holdfast/proto/metapb"
 )
 
-func TestDrainingADriveIsRefusedWhenTooFewWouldBeLeft(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1})
-	_, err := w.operator(nil).DrainDrive(t.Context(), driveID(1, 0).String())
-	refusedFor(t, err, CodeTooFewDrives)
+func TestDrainDriveRejectedWithTooFewDrives(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1})
+	_, err := w.newOperator(nil).DrainDrive(t.Context(), driveID(1, 0).String())
+	wantRejection(t, err, CodeTooFewDrives)
 	for _, number := range []string{"2+2 needs 4", "there are 4 now, and only 3 would remain"} {
 		if !strings.Contains(err.Error(), number) {
 			t.Errorf("%q does not contain %q", err, number)
 		}
 	}
-	if s, _ := w.state(driveID(1, 0)); s != metapb.Drive_ACTIVE {
+	if s, _ := w.driveState(driveID(1, 0)); s != metapb.Drive_ACTIVE {
 		t.Errorf("drive state after a rejected drain is %s", s)
 	}
 }
 
-func TestDrainingIsRefusedWhenReplicasWouldHaveNoPlace(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 1, M: 1}, []int{1, 1, 1}) // two shards, three replicas
-	_, err := w.operator(nil).DrainDrive(t.Context(), driveID(1, 0).String())
-	refusedFor(t, err, CodeTooFewDrives)
+func TestDrainRejectedWithTooFewDrivesForReplicas(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 1, M: 1}, []int{1, 1, 1}) // two shards, three replicas
+	_, err := w.newOperator(nil).DrainDrive(t.Context(), driveID(1, 0).String())
+	wantRejection(t, err, CodeTooFewDrives)
 }
 
-func TestADriveIsDrainedAndKept(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
-	o, d := w.operator(nil), driveID(0, 1)
+func TestDrainAndUndrainDrive(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
+	o, d := w.newOperator(nil), driveID(0, 1)
 	for _, changed := range []bool{true, false} {
 		c, err := o.DrainDrive(t.Context(), "node0:/mnt/b")
 		if err != nil || c.Changed != changed || c.State != StateDraining || c.ID != d.String() {
 			t.Fatalf("%+v, %v", c, err)
 		}
 	}
-	if s, removed := w.state(d); s != metapb.Drive_DRAINING || removed || w.nudged != 1 || w.waited != w.View().Version {
-		t.Errorf("%s, removed %v, %d nudges, waited for layout %d", s, removed, w.nudged, w.waited)
+	if s, removed := w.driveState(d); s != metapb.Drive_DRAINING || removed || w.notifications != 1 || w.waited != w.View().Version {
+		t.Errorf("%s, removed %v, %d nudges, waited for layout %d", s, removed, w.notifications, w.waited)
 	}
 	for _, changed := range []bool{true, false} {
 		c, err := o.UndrainDrive(t.Context(), d.String())
@@ -51,23 +51,23 @@ func TestADriveIsDrainedAndKept(t *testing.T) {
 			t.Fatalf("%+v, %v", c, err)
 		}
 	}
-	if s, _ := w.state(d); s != metapb.Drive_ACTIVE {
+	if s, _ := w.driveState(d); s != metapb.Drive_ACTIVE {
 		t.Error(s)
 	}
 }
 
-func TestWhereNothingMovesNothingIsDrained(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 4, M: 2}, []int{8})
-	o := w.operator(func(c *Config) { c.Rebalance = nil })
+func TestDrainRejectedWithoutRebalancer(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 4, M: 2}, []int{8})
+	o := w.newOperator(func(c *Config) { c.Rebalance = nil })
 	_, err := o.DrainDrive(t.Context(), driveID(0, 1).String())
-	refusedFor(t, err, CodeUnsupported)
+	wantRejection(t, err, CodeUnsupported)
 	_, err = o.DrainNode(t.Context(), "node0")
-	refusedFor(t, err, CodeUnsupported)
+	wantRejection(t, err, CodeUnsupported)
 }
 
-func TestTwoDrainsAtTheSameTimeLeaveEnoughDrives(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
-	o := w.operator(nil)
+func TestConcurrentDriveDrainsLeaveEnoughDrives(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
+	o := w.newOperator(nil)
 	other := driveID(0, 1)
 	w.before = func(*metapb.Command) { // runs between the check and the commit
 		if _, err := o.DrainDrive(t.Context(), other.String()); err != nil {
@@ -75,7 +75,7 @@ func TestTwoDrainsAtTheSameTimeLeaveEnoughDrives(t *testing.T) {
 		}
 	}
 	_, err := o.DrainDrive(t.Context(), driveID(1, 0).String())
-	refusedFor(t, err, CodeTooFewDrives)
+	wantRejection(t, err, CodeTooFewDrives)
 	draining := 0
 	for _, d := range w.View().Drives {
 		if d.State == metapb.Drive_DRAINING {
@@ -87,193 +87,193 @@ func TestTwoDrainsAtTheSameTimeLeaveEnoughDrives(t *testing.T) {
 	}
 }
 
-func TestAChangeInBetweenIsSeen(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
-	o, d := w.operator(nil), driveID(1, 0)
+func TestDrainDetectsConcurrentStateChange(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
+	o, d := w.newOperator(nil), driveID(1, 0)
 	w.before = func(*metapb.Command) { // the drive is marked as lost at the same moment
-		if err := o.setDrive(t.Context(), d, false, metapb.Drive_GONE, metapb.Drive_ACTIVE); err != nil {
+		if err := o.setDriveState(t.Context(), d, false, metapb.Drive_GONE, metapb.Drive_ACTIVE); err != nil {
 			t.Error(err)
 		}
 	}
 	_, err := o.DrainDrive(t.Context(), d.String())
-	refusedFor(t, err, CodeGone)
-	if s, _ := w.state(d); s != metapb.Drive_GONE {
+	wantRejection(t, err, CodeGone)
+	if s, _ := w.driveState(d); s != metapb.Drive_GONE {
 		t.Error(s)
 	}
 }
 
-func TestWhatHoldsDataIsNotRemovedWithoutForce(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
-	o, d := w.operator(nil), driveID(0, 1)
+func TestRemoveNonEmptyDriveRequiresForce(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
+	o, d := w.newOperator(nil), driveID(0, 1)
 	if _, err := o.DrainDrive(t.Context(), d.String()); err != nil {
 		t.Fatal(err)
 	}
-	w.name(d)
-	w.vacate(d)
+	w.putObjectOn(d)
+	w.removeReplicas(d)
 	_, err := o.RemoveDrive(t.Context(), d.String(), false)
-	refusedFor(t, err, CodeNotEmpty) // a record references the drive
-	w = newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
+	wantRejection(t, err, CodeNotEmpty) // a record references the drive
+	w = newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
 	w.shards = 0
 	d = w.status[0].Leader
-	_, err = w.operator(nil).RemoveDrive(t.Context(), d.String(), false)
-	refusedFor(t, err, CodeNotEmpty) // the drive is in use
-	if s, _ := w.state(d); s != metapb.Drive_ACTIVE {
+	_, err = w.newOperator(nil).RemoveDrive(t.Context(), d.String(), false)
+	wantRejection(t, err, CodeNotEmpty) // the drive is in use
+	if s, _ := w.driveState(d); s != metapb.Drive_ACTIVE {
 		t.Error(s)
 	}
-	o = w.operator(nil)
+	o = w.newOperator(nil)
 	if _, err := o.DrainDrive(t.Context(), d.String()); err != nil {
 		t.Fatal(err)
 	}
 	_, err = o.RemoveDrive(t.Context(), d.String(), false)
-	refusedFor(t, err, CodeNotEmpty) // the drive holds a replica
-	w.vacate(d)
+	wantRejection(t, err, CodeNotEmpty) // the drive holds a replica
+	w.removeReplicas(d)
 	if _, err := o.RemoveDrive(t.Context(), d.String(), false); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestWhetherADriveIsEmptyIsNotGuessed(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
-	o, d := w.operator(nil), driveID(0, 1)
+func TestRemoveRejectedWhenGroupIsUnavailable(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
+	o, d := w.newOperator(nil), driveID(0, 1)
 	if _, err := o.DrainDrive(t.Context(), d.String()); err != nil {
 		t.Fatal(err)
 	}
-	w.vacate(d)
+	w.removeReplicas(d)
 	w.status[3] = replica.GroupStatus{Group: 3} // the group's members are unknown
 	_, err := o.RemoveDrive(t.Context(), d.String(), false)
-	refusedFor(t, err, CodeNotEmpty)
+	wantRejection(t, err, CodeNotEmpty)
 }
 
-func TestADrainedDriveIsRemoved(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
-	o, d := w.operator(nil), driveID(0, 1)
-	w.name(driveID(0, 0), driveID(1, 0))
+func TestRemoveDrainedDrive(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
+	o, d := w.newOperator(nil), driveID(0, 1)
+	w.putObjectOn(driveID(0, 0), driveID(1, 0))
 	if _, err := o.DrainDrive(t.Context(), d.String()); err != nil {
 		t.Fatal(err)
 	}
-	w.vacate(d)
+	w.removeReplicas(d)
 	for _, changed := range []bool{true, false} {
 		c, err := o.RemoveDrive(t.Context(), d.String(), false)
 		if err != nil || c.Changed != changed || c.State != StateRetired {
 			t.Fatalf("%+v, %v", c, err)
 		}
 	}
-	if s, removed := w.state(d); s != metapb.Drive_RETIRED || !removed {
+	if s, removed := w.driveState(d); s != metapb.Drive_RETIRED || !removed {
 		t.Errorf("%s, removed %v", s, removed)
 	}
 	_, err := o.UndrainDrive(t.Context(), d.String())
-	refusedFor(t, err, CodeGone)
+	wantRejection(t, err, CodeGone)
 	if c, err := o.DrainDrive(t.Context(), d.String()); err != nil || c.Changed || c.State != StateRetired {
 		t.Errorf("%+v, %v", c, err)
 	}
 }
 
-func TestForceGivesADeadDriveUp(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
-	o, d := w.operator(nil), driveID(0, 1)
+func TestForcedRemovalMarksDeadDriveLost(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
+	o, d := w.newOperator(nil), driveID(0, 1)
 	w.kill(d)
 	_, err := o.RemoveDrive(t.Context(), d.String(), false)
-	refusedFor(t, err, CodeNotEmpty)
+	wantRejection(t, err, CodeNotEmpty)
 	for _, changed := range []bool{true, false} {
 		c, err := o.RemoveDrive(t.Context(), d.String(), true)
 		if err != nil || c.Changed != changed || c.State != StateGone {
 			t.Fatalf("%+v, %v", c, err)
 		}
 	}
-	if s, removed := w.state(d); s != metapb.Drive_GONE || !removed {
+	if s, removed := w.driveState(d); s != metapb.Drive_GONE || !removed {
 		t.Errorf("%s, removed %v", s, removed)
 	}
 }
 
-func TestAGivenUpDriveIsRemovedForGood(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
-	o, d := w.operator(nil), driveID(0, 1)
-	if err := o.setDrive(t.Context(), d, false, metapb.Drive_GONE); err != nil {
+func TestRemoveLostDrive(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
+	o, d := w.newOperator(nil), driveID(0, 1)
+	if err := o.setDriveState(t.Context(), d, false, metapb.Drive_GONE); err != nil {
 		t.Fatal(err)
 	}
 	if c, err := o.RemoveDrive(t.Context(), d.String(), false); err != nil || !c.Changed {
 		t.Fatalf("%+v, %v", c, err)
 	}
-	if s, removed := w.state(d); s != metapb.Drive_GONE || !removed {
+	if s, removed := w.driveState(d); s != metapb.Drive_GONE || !removed {
 		t.Errorf("%s, removed %v", s, removed)
 	}
 }
 
 func TestForceDoesNotLoseData(t *testing.T) {
 	t.Run("shards", func(t *testing.T) {
-		w := newWorld(t, erasure.Scheme{K: 4, M: 2}, []int{2, 2, 2, 2})
-		w.elect(5)
+		w := newFakeCluster(t, erasure.Scheme{K: 4, M: 2}, []int{2, 2, 2, 2})
+		w.assignReplicas(5)
 		w.kill(driveID(1, 0), driveID(2, 0))
-		o := w.operator(nil)
-		if err := o.setDrive(t.Context(), driveID(1, 0), false, metapb.Drive_GONE); err != nil {
+		o := w.newOperator(nil)
+		if err := o.setDriveState(t.Context(), driveID(1, 0), false, metapb.Drive_GONE); err != nil {
 			t.Fatal(err)
 		}
 		_, err := o.RemoveDrive(t.Context(), driveID(3, 0).String(), true) // a third missing drive
-		refusedFor(t, err, CodeWouldLoseData)
+		wantRejection(t, err, CodeWouldLoseData)
 		// this drive is already missing
 		if _, err := o.RemoveDrive(t.Context(), driveID(2, 0).String(), true); err != nil {
 			t.Error(err)
 		}
 	})
 	t.Run("while data waits for repair", func(t *testing.T) {
-		w := newWorld(t, erasure.Scheme{K: 3, M: 1}, []int{8})
-		k := &worker{}
-		o := w.operator(func(c *Config) { c.Repair = k })
+		w := newFakeCluster(t, erasure.Scheme{K: 3, M: 1}, []int{8})
+		k := &fakeWorker{}
+		o := w.newOperator(func(c *Config) { c.Repair = k })
 		k.stats.Queued = 5
 		_, err := o.RemoveDrive(t.Context(), driveID(0, 3).String(), true)
-		refusedFor(t, err, CodeWouldLoseData)
+		wantRejection(t, err, CodeWouldLoseData)
 		k.stats.Queued = 0
 		if _, err := o.RemoveDrive(t.Context(), driveID(0, 3).String(), true); err != nil {
 			t.Error(err)
 		}
 	})
 	t.Run("while a node does not say whether data waits", func(t *testing.T) {
-		v := newTown(t, 5)
+		v := newRPCCluster(t, 5)
 		drive := func(n int) string { return driveID(n, 0).String() }
 		if _, err := v.operators[0].RemoveDrive(t.Context(), drive(1), true); err != nil {
 			t.Error(err)
 		}
 		v.hosts[3].Stop()
 		_, err := v.operators[0].RemoveDrive(t.Context(), drive(2), true)
-		refusedFor(t, err, CodeWouldLoseData)
+		wantRejection(t, err, CodeWouldLoseData)
 	})
 	t.Run("of nodes that are all away", func(t *testing.T) {
-		w := newWorld(t, erasure.Scheme{K: 4, M: 2}, []int{4, 4, 4, 4, 4})
-		w.elect(5)
-		o := w.operator(nil)
+		w := newFakeCluster(t, erasure.Scheme{K: 4, M: 2}, []int{4, 4, 4, 4, 4})
+		w.assignReplicas(5)
+		o := w.newOperator(nil)
 		for d := range 4 {
 			w.kill(driveID(3, d))
 		}
 		w.kill(driveID(4, 0), driveID(4, 1))
 		_, err := o.RemoveNode(t.Context(), "node3", true)
-		refusedFor(t, err, CodeWouldLoseData)
+		wantRejection(t, err, CodeWouldLoseData)
 		delete(w.dead, driveID(4, 0))
 		delete(w.dead, driveID(4, 1))
-		w.elect(5)
+		w.assignReplicas(5)
 		if _, err := o.RemoveNode(t.Context(), "node3", true); err != nil {
 			t.Errorf("one dead node of a cluster that is well: %v", err)
 		}
 	})
 	t.Run("a majority", func(t *testing.T) {
-		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2})
+		w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2})
 		g := &w.status[2]
 		g.Members = g.Members[:3]
 		g.Members[1].Lost = true // two of three replicas are healthy
 		g.Leader = g.Members[0].Drive
-		_, err := w.operator(nil).RemoveDrive(t.Context(), g.Members[2].Drive.String(), true)
-		refusedFor(t, err, CodeWouldLoseMajority)
+		_, err := w.newOperator(nil).RemoveDrive(t.Context(), g.Members[2].Drive.String(), true)
+		wantRejection(t, err, CodeWouldLoseMajority)
 	})
 	t.Run("too few drives to rebuild on", func(t *testing.T) {
-		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1})
+		w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1})
 		w.kill(driveID(0, 0))
-		_, err := w.operator(nil).RemoveDrive(t.Context(), driveID(0, 0).String(), true)
-		refusedFor(t, err, CodeTooFewDrives)
+		_, err := w.newOperator(nil).RemoveDrive(t.Context(), driveID(0, 0).String(), true)
+		wantRejection(t, err, CodeTooFewDrives)
 	})
 }
 
 // TestConcurrentForcedRemovalsDoNotLoseData runs two removals that are safe individually but not
 // together.
-func TestTwoForcedRemovalsAtOnceGiveUpNoMoreThanTheSchemeBears(t *testing.T) {
+func TestConcurrentForcedRemovalsDoNotLoseData(t *testing.T) {
 	for name, c := range map[string]struct {
 		scheme  erasure.Scheme
 		perNode []int
@@ -290,16 +290,16 @@ func TestTwoForcedRemovalsAtOnceGiveUpNoMoreThanTheSchemeBears(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, c.scheme, c.perNode)
-			w.elect(5)
-			o := w.operator(nil)
+			w := newFakeCluster(t, c.scheme, c.perNode)
+			w.assignReplicas(5)
+			o := w.newOperator(nil)
 			w.before = func(*metapb.Command) { // runs between the check and the commit
 				if err := c.remove(o, c.drives[1]); err != nil {
 					t.Errorf("the first of two: %v", err)
 				}
 			}
-			refusedFor(t, c.remove(o, c.drives[0]), CodeWouldLoseData)
-			if s, _ := w.state(c.drives[0]); s != metapb.Drive_ACTIVE {
+			wantRejection(t, c.remove(o, c.drives[0]), CodeWouldLoseData)
+			if s, _ := w.driveState(c.drives[0]); s != metapb.Drive_ACTIVE {
 				t.Errorf("the second one is %s", s)
 			}
 		})
@@ -308,9 +308,9 @@ func TestTwoForcedRemovalsAtOnceGiveUpNoMoreThanTheSchemeBears(t *testing.T) {
 
 // TestUndrainDriveRejectedOnDrainingNode covers a drive that was drained individually before its
 // node was.
-func TestADriveOfADrainedNodeDoesNotStay(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
-	o, d := w.operator(nil), driveID(3, 0).String()
+func TestUndrainDriveRejectedOnDrainingNode(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
+	o, d := w.newOperator(nil), driveID(3, 0).String()
 	if _, err := o.DrainDrive(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
@@ -318,12 +318,12 @@ func TestADriveOfADrainedNodeDoesNotStay(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := o.UndrainDrive(t.Context(), d)
-	refusedFor(t, err, CodeInvalid)
+	wantRejection(t, err, CodeInvalid)
 }
 
-func TestANodeIsDrainedAndRemoved(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
-	o, n := w.operator(nil), nodeID(3)
+func TestDrainAndRemoveNode(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
+	o, n := w.newOperator(nil), nodeID(3)
 	for _, changed := range []bool{true, false} {
 		c, err := o.DrainNode(t.Context(), "node3")
 		if err != nil || c.Changed != changed || c.State != StateDraining {
@@ -331,9 +331,9 @@ func TestANodeIsDrainedAndRemoved(t *testing.T) {
 		}
 	}
 	_, err := o.UndrainDrive(t.Context(), driveID(3, 0).String())
-	refusedFor(t, err, CodeInvalid) // the whole node is draining
+	wantRejection(t, err, CodeInvalid) // the whole node is draining
 	_, err = o.RemoveNode(t.Context(), "node3", false)
-	refusedFor(t, err, CodeNotEmpty)
+	wantRejection(t, err, CodeNotEmpty)
 	empty := func() bool {
 		for _, n := range o.Status(t.Context()).Nodes {
 			if n.Name == "node3" {
@@ -346,13 +346,13 @@ func TestANodeIsDrainedAndRemoved(t *testing.T) {
 		if empty() {
 			t.Errorf("node is reported empty with %d of 2 drives retired", d)
 		}
-		if err := o.setDrive(t.Context(), driveID(3, d), true, metapb.Drive_GONE, metapb.Drive_ACTIVE); err != nil {
+		if err := o.setDriveState(t.Context(), driveID(3, d), true, metapb.Drive_GONE, metapb.Drive_ACTIVE); err != nil {
 			t.Fatal(err)
 		}
 		if empty() {
 			t.Errorf("node is reported empty while %d of 2 drives are being rebuilt", d+1)
 		}
-		if err := o.setDrive(t.Context(), driveID(3, d), true, metapb.Drive_RETIRED, metapb.Drive_GONE); err != nil {
+		if err := o.setDriveState(t.Context(), driveID(3, d), true, metapb.Drive_RETIRED, metapb.Drive_GONE); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -369,13 +369,13 @@ func TestANodeIsDrainedAndRemoved(t *testing.T) {
 		t.Errorf("%s, removed %v", s, removed)
 	}
 	_, err = o.UndrainNode(t.Context(), n.String())
-	refusedFor(t, err, CodeGone)
+	wantRejection(t, err, CodeGone)
 }
 
-func TestANodeIsNotDrainedWhenTooFewDrivesWouldBeLeft(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 5, M: 3}, []int{2, 2, 2, 2})
-	_, err := w.operator(nil).DrainNode(t.Context(), "node1")
-	refusedFor(t, err, CodeTooFewDrives)
+func TestDrainNodeRejectedWithTooFewDrives(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 5, M: 3}, []int{2, 2, 2, 2})
+	_, err := w.newOperator(nil).DrainNode(t.Context(), "node1")
+	wantRejection(t, err, CodeTooFewDrives)
 	if !strings.Contains(err.Error(), "there are 8 now, and only 6 would remain") {
 		t.Error(err)
 	}
@@ -384,28 +384,28 @@ func TestANodeIsNotDrainedWhenTooFewDrivesWouldBeLeft(t *testing.T) {
 	}
 }
 
-func TestTwoNodesAreNotDrainedAtTheSameTimeIfOneMayBe(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1, 1})
-	o := w.operator(nil)
+func TestConcurrentNodeDrainsLeaveEnoughDrives(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1, 1})
+	o := w.newOperator(nil)
 	w.before = func(*metapb.Command) {
 		if _, err := o.DrainNode(t.Context(), "node1"); err != nil {
 			t.Error(err)
 		}
 	}
 	_, err := o.DrainNode(t.Context(), "node2")
-	refusedFor(t, err, CodeTooFewDrives)
+	wantRejection(t, err, CodeTooFewDrives)
 	if s, _ := w.nodeState(nodeID(2)); s != metapb.Node_ACTIVE {
 		t.Errorf("the second one is %s", s)
 	}
 }
 
-func TestADrainOfANodeIsCalledOff(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
-	o := w.operator(nil)
+func TestUndrainNode(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
+	o := w.newOperator(nil)
 	if _, err := o.DrainNode(t.Context(), "node1"); err != nil {
 		t.Fatal(err)
 	}
-	if err := o.setDrive(t.Context(), driveID(1, 1), true, metapb.Drive_RETIRED); err != nil {
+	if err := o.setDriveState(t.Context(), driveID(1, 1), true, metapb.Drive_RETIRED); err != nil {
 		t.Fatal(err)
 	}
 	c, err := o.UndrainNode(t.Context(), "node1")
@@ -417,20 +417,20 @@ func TestADrainOfANodeIsCalledOff(t *testing.T) {
 	}
 }
 
-func TestAnInterruptedRemovalOfANodeCanBeSaidAgain(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
-	o, n := w.operator(nil), nodeID(1)
+func TestInterruptedNodeRemovalCanBeRetried(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
+	o, n := w.newOperator(nil), nodeID(1)
 	w.kill(driveID(1, 0), driveID(1, 1))
-	w.store.Fail(func(cmd *metapb.Command) error {
+	w.store.FailCommands(func(cmd *metapb.Command) error {
 		if cmd.GetPutNode() != nil {
-			return errAway
+			return errUnavailable
 		}
 		return nil
 	})
 	if _, err := o.RemoveNode(t.Context(), "node1", true); !kind.Is(err, kind.Unavailable) {
 		t.Fatal(err)
 	}
-	w.store.Fail(nil)
+	w.store.FailCommands(nil)
 	if s, _ := w.nodeState(n); s != metapb.Node_ACTIVE {
 		t.Fatalf("the node was taken out before its drives: %s", s)
 	}
@@ -438,69 +438,69 @@ func TestAnInterruptedRemovalOfANodeCanBeSaidAgain(t *testing.T) {
 		t.Fatalf("%+v, %v", c, err)
 	}
 	for d := range 2 {
-		if s, removed := w.state(driveID(1, d)); s != metapb.Drive_GONE || !removed {
+		if s, removed := w.driveState(driveID(1, d)); s != metapb.Drive_GONE || !removed {
 			t.Errorf("drive %d: %s, removed %v", d, s, removed)
 		}
 	}
 }
 
-func TestAFrontIsTakenOffTheListWhenItIsStopped(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1, 0})
-	o := w.operator(nil)
+func TestRemoveRunningFrontNodeRequiresForce(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1, 0})
+	o := w.newOperator(nil)
 	_, err := o.DrainNode(t.Context(), "node4")
-	refusedFor(t, err, CodeInvalid)
+	wantRejection(t, err, CodeInvalid)
 	_, err = o.RemoveNode(t.Context(), "node4", false)
-	refusedFor(t, err, CodeStillRunning)
+	wantRejection(t, err, CodeStillRunning)
 	if _, err := o.RemoveNode(t.Context(), "node4", true); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestNamesAreUnderstoodOrRefused(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
-	p, err := w.operator(nil).fresh(t.Context())
+func TestDriveAndNodeLookup(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
+	p, err := w.newOperator(nil).latestState(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := driveID(1, 1)
 	for _, name := range []string{want.String(), want.String()[:4], "  " + want.String()[:6] + " ", "node1:/mnt/b", nodeID(1).String()[:8] + ":/mnt/b/", strings.ToUpper(want.String()[:5])} {
-		if d, err := p.drive(name); err != nil || d.ID != want {
+		if d, err := p.lookupDrive(name); err != nil || d.ID != want {
 			t.Errorf("%q: %v", name, err)
 		}
 	}
 	for name, code := range map[string]string{"": CodeInvalid, "a1": CodeUnknownDrive, "node1": CodeUnknownDrive, "node1:/mnt/z": CodeUnknownDrive, "a1d": CodeUnknownDrive} {
-		_, err := p.drive(name)
-		refusedFor(t, err, code)
+		_, err := p.lookupDrive(name)
+		wantRejection(t, err, code)
 	}
 	w.addDrive(1, 1, "")
-	if n, err := p.nodeOf("node2"); err != nil || n.ID != nodeID(2) {
+	if n, err := p.lookupNode("node2"); err != nil || n.ID != nodeID(2) {
 		t.Error(err)
 	}
-	if n, err := p.nodeOf(nodeID(2).String()[:8]); err != nil || n.ID != nodeID(2) {
+	if n, err := p.lookupNode(nodeID(2).String()[:8]); err != nil || n.ID != nodeID(2) {
 		t.Error(err)
 	}
-	_, err = p.nodeOf("node9")
-	refusedFor(t, err, CodeUnknownNode)
+	_, err = p.lookupNode("node9")
+	wantRejection(t, err, CodeUnknownNode)
 	// A wiped node rejoins, so two nodes have the same name.
 	fresh := id.Node{9, 9, 9}
-	w.must(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: fresh[:], Name: "node2", Storage: true}}}})
+	w.mustApply(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: fresh[:], Name: "node2", Storage: true}}}})
 	theirs := id.Drive{9, 9}
-	w.must(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: theirs[:], Node: fresh[:], Path: "/mnt/a"}}}})
+	w.mustApply(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: theirs[:], Node: fresh[:], Path: "/mnt/a"}}}})
 	find := func() (*cluster.NodeView, error) {
 		t.Helper()
-		p, err := w.operator(nil).fresh(t.Context())
+		p, err := w.newOperator(nil).latestState(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		return p.nodeOf("node2")
+		return p.lookupNode("node2")
 	}
 	_, err = find()
-	refusedFor(t, err, CodeAmbiguous)
+	wantRejection(t, err, CodeAmbiguous)
 	// Once the old node is dead and its drives are lost, the name selects the new one.
 	for _, d := range w.View().Drives {
 		if d.Node == nodeID(2) {
 			w.dead[d.ID] = true
-			w.must(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: d.ID[:], State: metapb.Drive_GONE}, StateOnly: true}}})
+			w.mustApply(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: d.ID[:], State: metapb.Drive_GONE}, StateOnly: true}}})
 		}
 	}
 	if n, err := find(); err != nil || n.ID != fresh {
@@ -508,9 +508,9 @@ func TestNamesAreUnderstoodOrRefused(t *testing.T) {
 	}
 }
 
-func TestSettingsAreChangedOneByOne(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1})
-	o := w.operator(nil)
+func TestSettingsUpdatesAreIndependent(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1})
+	o := w.newOperator(nil)
 	if s, err := o.SetRebalanceRate(t.Context(), 64<<20); err != nil || !s.Changed {
 		t.Fatalf("%+v, %v", s, err)
 	}
@@ -534,19 +534,19 @@ func TestSettingsAreChangedOneByOne(t *testing.T) {
 	}
 	for _, rate := range []int64{-1, 1, maxRate + 1} {
 		_, err := o.SetRebalanceRate(t.Context(), rate)
-		refusedFor(t, err, CodeInvalid)
+		wantRejection(t, err, CodeInvalid)
 	}
 	_, err := o.SetRepairAfter(t.Context(), time.Second)
-	refusedFor(t, err, CodeInvalid)
+	wantRejection(t, err, CodeInvalid)
 	if s, err := o.SetRebalanceRate(t.Context(), 0); err != nil || s.RebalanceRate != 0 {
 		t.Errorf("%+v, %v", s, err)
 	}
 }
 
-func TestWithoutTheSystemGroupNothingIsChanged(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2})
-	o := w.operator(nil)
-	w.store.Silence(errAway)
+func TestChangesFailWithoutSystemGroup(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2})
+	o := w.newOperator(nil)
+	w.store.FailQueries(errUnavailable)
 	if _, err := o.DrainDrive(t.Context(), "node0:/mnt/a"); !kind.Is(err, kind.Unavailable) {
 		t.Error(err)
 	}

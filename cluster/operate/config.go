@@ -24,7 +24,7 @@ import (
 type Layout interface {
 	View() *cluster.View
 	// NotifyLayoutChanged makes all nodes reload the layout immediately.
-	Nudge()
+	NotifyLayoutChanged()
 	// WaitLayout blocks until the View has a layout of at least the given version.
 	WaitLayout(ctx context.Context, version uint64) error
 }
@@ -40,7 +40,7 @@ type Repair interface {
 	Stats() repair.Stats
 	Idle() bool
 	Scrub(deep bool)
-	Scrubbing() repair.Scrubbing
+	ScrubProgress() repair.ScrubProgress
 }
 
 // Rebalance controls this node's rebalancing. It is implemented by *rebalance.Rebalancer.
@@ -63,7 +63,7 @@ type Config struct {
 	// is nil on a front node.
 	AddDrive func(ctx context.Context, path string) (id.Drive, error)
 	// Locate describes the file system that contains a local directory. It is nil on a front node.
-	Place func(path string) (Place, error)
+	Locate func(path string) (Location, error)
 	// Dial returns a connection to another node (see rpc.Pool.Conn). It is nil in single-process
 	// mode.
 	Dial func(address string) grpc.ClientConnInterface
@@ -96,12 +96,12 @@ const (
 	// not delay the combined response.
 	nodeTimeout = 3 * time.Second
 	// layoutWaitTimeout is how long to wait for a change to appear in this node's View.
-	seenTimeout = 3 * time.Second
+	layoutWaitTimeout = 3 * time.Second
 	// maxConcurrentCalls is the maximum number of nodes queried concurrently.
-	maxAsked = 32
+	maxConcurrentCalls = 32
 	// maxAttempts is the maximum number of attempts for a change that conflicts with concurrent
 	// changes.
-	maxTries = 5
+	maxAttempts = 5
 )
 
 func (c *Config) validate() error {
@@ -128,8 +128,8 @@ type Operator struct {
 	cfg Config
 	// standaloneUpgradedMs is when a standalone server's version last changed, in Unix
 	// milliseconds, or 0 if it never has.
-	replacedAlone atomic.Int64
-	losses        atomic.Pointer[func() bool]
+	standaloneUpgradedMs atomic.Int64
+	hasLostShards        atomic.Pointer[func() bool]
 }
 
 // New returns an Operator.
@@ -142,4 +142,4 @@ func New(cfg Config) (*Operator, error) {
 
 // SetLostShardsCheck sets a function that reports whether local drives have lost shards that no
 // scrub has identified yet. While it returns true, redundancy is not reported as full.
-func (o *Operator) UseLosses(lost func() bool) { o.losses.Store(&lost) }
+func (o *Operator) SetLostShardsCheck(lost func() bool) { o.hasLostShards.Store(&lost) }

@@ -16,7 +16,7 @@ func TestGapWithMissingVoterCountsAsLostQuorum(t *testing.T) {
 		view.Drives[i].ID, view.Drives[i].Alive = voters[i], true
 	}
 	for gap, want := range map[bool]int{false: 0, true: 1} {
-		p := &picture{Fleet: upkeep.NewFleet(view), groups: []replica.GroupStatus{{Replicas: []replica.ReplicaStatus{
+		p := &clusterState{DriveSet: upkeep.NewDriveSet(view), groups: []replica.GroupStatus{{Replicas: []replica.ReplicaStatus{
 			{Drive: voters[0], Voters: voters, Gap: gap},
 			{Drive: voters[1], Voters: voters},
 		}}}}

@@ -15,15 +15,15 @@ import (
 )
 
 // collectStatus queries all nodes once and combines their reports.
-func (o *Operator) gather(ctx context.Context) Status {
-	p := o.seen(ctx)
+func (o *Operator) collectStatus(ctx context.Context) Status {
+	p := o.cachedState(ctx)
 	v := p.View
 	s := Status{Version: o.cfg.Version, Cluster: v.Cluster.String(), Scheme: v.Scheme.String(), Layout: v.Version, At: o.cfg.Now().UTC()}
-	if n := p.node(o.cfg.Node); n != nil {
+	if n := p.nodeByID(o.cfg.Node); n != nil {
 		s.Asked = p.nodeName(n.ID)
 	}
-	reports := o.reports(ctx, p)
-	unplaced := p.explain(reports)
+	reports := o.collectReports(ctx, p)
+	unplaced := p.applyNodeConditions(reports)
 	s.Groups = p.groupStatus()
 	s.Nodes = p.nodeStatus(reports, s.Groups)
 	s.Drives = p.driveStatus(reports)
@@ -44,14 +44,14 @@ func (o *Operator) gather(ctx context.Context) Status {
 		}
 	}
 	if v.Scheme.K > 0 {
-		s.Placement = append(p.shortcomings(nil), p.strandedSpace(s.Capacity)...)
+		s.Placement = append(p.placementProblems(nil), p.strandedSpace(s.Capacity)...)
 	}
-	s.harm = o.troubles(p, reports, &s)
-	s.Trouble = slices.Concat(s.harm, p.spaceProblems(s.Capacity), unplaced, versions(p, reports))
-	redundant := whole(p, reports, &s)
+	s.dataProblems = o.listProblems(p, reports, &s)
+	s.Trouble = slices.Concat(s.dataProblems, p.spaceProblems(s.Capacity), unplaced, versionMismatch(p, reports))
+	redundant := isFullyRedundant(p, reports, &s)
 	s.moving = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
 		_, learner := upkeep.Learner(&g)
-		return learner || !g.Whole()
+		return learner || !g.Stable()
 	})
 	s.repaired = redundant && !s.moving
 	s.Redundancy.Full = redundant && s.Scrub.Undecided+s.Scrub.DamagedObjects+s.Repair.LostData == 0
@@ -61,10 +61,10 @@ func (o *Operator) gather(ctx context.Context) Status {
 
 // isFullyRedundant reports whether all data and metadata have full redundancy, and all nodes agree
 // on that.
-func whole(p *picture, reports []report, s *Status) bool {
+func isFullyRedundant(p *clusterState, reports []nodeReport, s *Status) bool {
 	for i := range reports {
 		r := &reports[i]
-		if r.err != nil || r.Unreached > 0 || !r.Idle && (r.Works || slices.ContainsFunc(p.drivesOf(r.node.ID), inUse)) {
+		if r.err != nil || r.Unreached > 0 || !r.Idle && (r.Works || slices.ContainsFunc(p.drivesOf(r.node.ID), isInUse)) {
 			return false
 		}
 	}
@@ -76,8 +76,8 @@ func whole(p *picture, reports []report, s *Status) bool {
 	return len(s.Groups) > 0 && len(p.View.Drives) > 0 && s.Repair.Queued == 0 && s.Redundancy.AwayDrives == 0 && s.Redundancy.LostDrives == 0
 }
 
-func (p *picture) nodeStatus(reports []report, groups []GroupStatus) []NodeStatus {
-	at := map[id.Node]*report{}
+func (p *clusterState) nodeStatus(reports []nodeReport, groups []GroupStatus) []NodeStatus {
+	at := map[id.Node]*nodeReport{}
 	for i := range reports {
 		at[reports[i].node.ID] = &reports[i]
 	}
@@ -94,13 +94,13 @@ func (p *picture) nodeStatus(reports []report, groups []GroupStatus) []NodeStatu
 			continue
 		}
 		s := NodeStatus{
-			ID: n.ID.String(), Name: n.Name, Zone: n.Zone, Peer: n.PeerAddress, S3: n.S3Address, State: nodeState(n.State), Removed: n.Removed,
+			ID: n.ID.String(), Name: n.Name, Zone: n.Zone, Peer: n.PeerAddress, S3: n.S3Address, State: nodeStateName(n.State), Removed: n.Removed,
 			Alive: n.Alive, Since: n.Since.UTC(), Storage: n.Storage, Leads: leads[n.ID],
 		}
 		s.Empty = s.Storage && n.State == metapb.Node_DRAINING
 		for _, d := range p.drivesOf(n.ID) {
 			s.Empty = s.Empty && d.State == metapb.Drive_RETIRED // a lost drive's data is still being rebuilt
-			if inUse(d) {
+			if isInUse(d) {
 				s.Drives++
 			}
 		}
@@ -125,7 +125,7 @@ func compareBool(a, b bool) int {
 	return -1
 }
 
-func nodeState(s metapb.Node_State) string {
+func nodeStateName(s metapb.Node_State) string {
 	switch s {
 	case metapb.Node_DRAINING:
 		return StateDraining
@@ -137,34 +137,34 @@ func nodeState(s metapb.Node_State) string {
 
 // driveStateName returns the state to display for a drive. All drives of a draining node are shown
 // as draining.
-func (p *picture) driveState(d *cluster.DriveView) string {
+func (p *clusterState) driveStateName(d *cluster.DriveView) string {
 	switch {
 	case d.State == metapb.Drive_RETIRED:
 		return StateRetired
 	case d.State == metapb.Drive_GONE:
 		return StateGone
-	case p.Fate(d.ID) == upkeep.Leaves:
+	case p.Disposition(d.ID) == upkeep.Leaving:
 		return StateDraining
 	}
 	return StateActive
 }
 
-func (p *picture) driveStatus(reports []report) []DriveStatus {
-	replicas := p.replicas()
-	left, counted := map[string]Left{}, true
+func (p *clusterState) driveStatus(reports []nodeReport) []DriveStatus {
+	replicas := p.replicaCounts()
+	left, counted := map[string]DrainRemainder{}, true
 	for i := range reports {
 		r := &reports[i]
-		counted = counted && p.surveyed(r)
+		counted = counted && p.hasSurveyed(r)
 		for d, l := range r.Leaving {
 			sum := left[d]
-			left[d] = Left{sum.Shards + l.Shards, sum.Bytes + l.Bytes, sum.Replicas + l.Replicas}
+			left[d] = DrainRemainder{sum.Shards + l.Shards, sum.Bytes + l.Bytes, sum.Replicas + l.Replicas}
 		}
 	}
 	all := make([]DriveStatus, 0, len(p.View.Drives))
 	for i := range p.View.Drives {
 		d := &p.View.Drives[i]
 		s := DriveStatus{
-			ID: d.ID.String(), Node: d.Node.String(), NodeName: p.nodeName(d.Node), Zone: d.Zone, Path: d.Status.Path, State: p.driveState(d), Removed: d.Removed,
+			ID: d.ID.String(), Node: d.Node.String(), NodeName: p.nodeName(d.Node), Zone: d.Zone, Path: d.Status.Path, State: p.driveStateName(d), Removed: d.Removed,
 			Alive: d.Alive, Since: d.Since.UTC(), Out: d.Status.Out, Reason: d.Status.Reason, ReadOnly: d.Status.ReadOnly,
 			Total: d.Status.TotalBytes, Free: d.Status.FreeBytes, Shards: d.Status.Shards, Replicas: replicas[d.ID],
 		}
@@ -182,7 +182,7 @@ func (p *picture) driveStatus(reports []report) []DriveStatus {
 }
 
 // replicaCounts returns the number of metadata replicas on each drive.
-func (p *picture) replicas() map[id.Drive]int {
+func (p *clusterState) replicaCounts() map[id.Drive]int {
 	n := map[id.Drive]int{}
 	for i := range p.groups {
 		for _, m := range p.groups[i].Members {
@@ -192,11 +192,11 @@ func (p *picture) replicas() map[id.Drive]int {
 	return n
 }
 
-func (p *picture) groupStatus() []GroupStatus {
+func (p *clusterState) groupStatus() []GroupStatus {
 	all := make([]GroupStatus, 0, len(p.groups))
 	for i := range p.groups {
 		g := &p.groups[i]
-		s := GroupStatus{Number: g.Group, Term: g.Term, Replicas: len(g.Replicas), Joint: g.Joint, Trouble: p.groupTroubles(g)}
+		s := GroupStatus{Number: g.Group, Term: g.Term, Replicas: len(g.Replicas), Joint: g.Joint, Trouble: p.groupProblems(g)}
 		if !g.Leader.IsZero() {
 			s.Leader = g.Leader.String()
 			if d := p.Drive(g.Leader); d != nil {
@@ -214,14 +214,14 @@ func (p *picture) groupStatus() []GroupStatus {
 	return all
 }
 
-func (p *picture) redundancy(queued int64) Redundancy {
-	r := Redundancy{Below: queued, MayFail: p.mayFail(queued > 0)}
+func (p *clusterState) redundancy(queued int64) Redundancy {
+	r := Redundancy{Below: queued, MayFail: p.faultTolerance(queued > 0)}
 	for i := range p.View.Drives {
 		d := &p.View.Drives[i]
 		switch {
 		case d.State == metapb.Drive_GONE:
 			r.LostDrives++
-		case inUse(d) && !p.Alive(d.ID):
+		case isInUse(d) && !p.Alive(d.ID):
 			r.AwayDrives++
 			r.AwayShards += d.Status.Shards
 		}
@@ -230,15 +230,15 @@ func (p *picture) redundancy(queued int64) Redundancy {
 }
 
 // repairDelay returns how long a drive may be offline before it is marked as lost.
-func (o *Operator) after(s *metapb.Settings) time.Duration {
+func (o *Operator) repairDelay(s *metapb.Settings) time.Duration {
 	if ms := s.GetRepairAfterMs(); ms > 0 {
 		return time.Duration(ms) * time.Millisecond
 	}
 	return o.cfg.RepairAfter
 }
 
-func (o *Operator) repairStatus(p *picture, reports []report) RepairStatus {
-	after := o.after(p.View.Settings)
+func (o *Operator) repairStatus(p *clusterState, reports []nodeReport) RepairStatus {
+	after := o.repairDelay(p.View.Settings)
 	s := RepairStatus{AfterSeconds: int64(after / time.Second)}
 	for i := range reports {
 		r := &reports[i].Repair
@@ -255,10 +255,10 @@ func (o *Operator) repairStatus(p *picture, reports []report) RepairStatus {
 		d := &p.View.Drives[i]
 		switch {
 		case d.State == metapb.Drive_GONE:
-			s.Lost = append(s.Lost, Given{Drive: d.ID.String(), Node: p.nodeName(d.Node), Path: d.Status.Path, Removed: d.Removed})
-		case inUse(d) && !p.Alive(d.ID):
-			s.Waiting = append(s.Waiting, Away{Drive: d.ID.String(), Node: p.nodeName(d.Node), Path: d.Status.Path, Since: d.Since.UTC(),
-				GivenUp: d.Since.Add(after).UTC(), Stays: !p.Rebuilds(d.ID), Shards: d.Status.Shards, Error: d.Status.Reason})
+			s.Lost = append(s.Lost, LostDrive{Drive: d.ID.String(), Node: p.nodeName(d.Node), Path: d.Status.Path, Removed: d.Removed})
+		case isInUse(d) && !p.Alive(d.ID):
+			s.Waiting = append(s.Waiting, OfflineDrive{Drive: d.ID.String(), Node: p.nodeName(d.Node), Path: d.Status.Path, Since: d.Since.UTC(),
+				GivenUp: d.Since.Add(after).UTC(), Stays: !p.CanRebuild(d.ID), Shards: d.Status.Shards, Error: d.Status.Reason})
 		}
 	}
 	return s
@@ -266,7 +266,7 @@ func (o *Operator) repairStatus(p *picture, reports []report) RepairStatus {
 
 // hasSurveyed reports whether a node has determined what remains to be moved in the groups that it
 // leads.
-func (p *picture) surveyed(r *report) bool {
+func (p *clusterState) hasSurveyed(r *nodeReport) bool {
 	if r.err != nil {
 		return false
 	}
@@ -278,12 +278,12 @@ func (p *picture) surveyed(r *report) bool {
 	return !r.Moves || !leads || r.Rebalance.Surveyed && (r.Layout == 0 || r.Layout >= p.View.Version)
 }
 
-func (p *picture) rebalanceStatus(reports []report, drives []DriveStatus) RebalanceStatus {
+func (p *clusterState) rebalanceStatus(reports []nodeReport, drives []DriveStatus) RebalanceStatus {
 	s := RebalanceStatus{Paused: p.View.Settings.GetRebalancePaused(), LimitDefault: p.View.Settings.GetRebalanceBytesPerSecond() == 0, Surveyed: true}
 	left := int64(0) // at most one per group, including replicas on draining drives
 	for i := range reports {
 		r := &reports[i]
-		s.Surveyed = s.Surveyed && p.surveyed(r)
+		s.Surveyed = s.Surveyed && p.hasSurveyed(r)
 		if r.err != nil || !r.Moves {
 			continue
 		}
@@ -313,7 +313,7 @@ func (p *picture) rebalanceStatus(reports []report, drives []DriveStatus) Rebala
 	return s
 }
 
-func (f *ScrubFound) add(o *ScrubFound) {
+func (f *ScrubFindings) add(o *ScrubFindings) {
 	f.Verified += o.Verified
 	f.Damaged += o.Damaged
 	f.Wrong += o.Wrong
@@ -325,9 +325,9 @@ func (f *ScrubFound) add(o *ScrubFound) {
 	f.UnreadObjects += o.UnreadObjects
 }
 
-func (p *picture) scrubStatus(reports []report) ScrubStatus {
+func (p *clusterState) scrubStatus(reports []nodeReport) ScrubStatus {
 	var s ScrubStatus
-	never, working := false, p.working()
+	never, working := false, p.activeStorageNodes()
 	for i := range reports {
 		r := &reports[i]
 		// front nodes do not scrub
@@ -337,7 +337,7 @@ func (p *picture) scrubStatus(reports []report) ScrubStatus {
 		n := r.Scrub
 		n.Node, n.Name = r.node.ID.String(), p.nodeName(r.node.ID)
 		s.Nodes = append(s.Nodes, n)
-		s.add(&n.ScrubFound)
+		s.add(&n.ScrubFindings)
 		s.Incomplete = s.Incomplete || n.Incomplete
 		s.Running = s.Running || n.Running
 		never = never || n.Last.IsZero()
@@ -355,24 +355,24 @@ func (p *picture) scrubStatus(reports []report) ScrubStatus {
 
 // placementProblems describes what would prevent proper placement of data without the excluded
 // drives.
-func (p *picture) shortcomings(but map[id.Drive]bool) []string {
+func (p *clusterState) placementProblems(excluded map[id.Drive]bool) []string {
 	s := p.View.Scheme
-	return placement.Shortcomings(p.candidates(but), s.K, s.M, p.members(), p.nodeName)
+	return placement.RedundancyWarnings(p.candidates(excluded), s.K, s.M, p.maxVoters(), p.nodeName)
 }
 
 // fileSystem identifies a file system on a node.
 type fileSystem struct {
 	node id.Node
-	name uint64
+	fsID uint64
 }
 
 // fileSystemSet tracks which file systems have been counted, because several drives may share one.
-type shared map[fileSystem]bool
+type fileSystemSet map[fileSystem]bool
 
 // testAndAdd adds the drive's file system to the set and reports whether it was already present.
-func (s shared) before(d *cluster.DriveView) bool {
+func (s fileSystemSet) testAndAdd(d *cluster.DriveView) bool {
 	f := fileSystem{d.Node, d.Status.FileSystem}
 	known := s[f]
-	s[f] = f.name != 0 // an unknown file system is never treated as shared
+	s[f] = f.fsID != 0 // an unknown file system is never treated as shared
 	return known
 }

@@ -17,15 +17,15 @@ import (
 
 // unscannableMetadata makes scans of data records fail with err or, if err is nil, block until they
 // time out.
-type vast struct {
-	*world
+type unscannableMetadata struct {
+	*fakeCluster
 	err   error
 	scans int
 }
 
-func (v *vast) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (v *unscannableMetadata) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if q.GetScanData() == nil {
-		return v.world.Ask(ctx, group, q)
+		return v.fakeCluster.Query(ctx, group, q)
 	}
 	if q.GetScanData().Limit > 1 { // a limit of 1 is the check for an empty drive
 		v.scans++
@@ -39,7 +39,7 @@ func (v *vast) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.
 
 // TestUncheckedRemovalWarnsOrFails checks that drives are removed without a warning only if their
 // count proves that no data depends on them.
-func TestUncheckedRemovalIsNeverSilent(t *testing.T) {
+func TestUncheckedRemovalWarnsOrFails(t *testing.T) {
 	const proven, warned, refused, failed = "proven", "warned", "refused", "failed"
 	node := []id.Drive{driveID(1, 0), driveID(1, 1), driveID(1, 2)}
 	for name, row := range map[string]struct {
@@ -54,15 +54,15 @@ func TestUncheckedRemovalIsNeverSilent(t *testing.T) {
 		"a node":                 {dead: node, want: warned},
 		"a node and repairs":     {dead: node, queued: 1, want: refused},
 		"a node and crowding":    {dead: node, crowded: 1, want: refused},
-		"a node and an error":    {dead: node, err: errAway, want: failed},
+		"a node and an error":    {dead: node, err: errUnavailable, want: failed},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, erasure.Scheme{K: 4, M: 2}, []int{3, 3, 3, 3})
-			w.elect(5)
+			w := newFakeCluster(t, erasure.Scheme{K: 4, M: 2}, []int{3, 3, 3, 3})
+			w.assignReplicas(5)
 			w.kill(row.dead...)
-			records := &vast{world: w, err: row.err}
-			k := &worker{stats: repair.Stats{Queued: row.queued}, progress: rebalance.Progress{Crowded: row.crowded}}
-			o := w.operator(func(c *Config) { c.Metadata, c.Repair, c.Rebalance, c.Layout = records, k, k, allLocal{w} })
+			records := &unscannableMetadata{fakeCluster: w, err: row.err}
+			k := &fakeWorker{stats: repair.Stats{Queued: row.queued}, progress: rebalance.Progress{Crowded: row.crowded}}
+			o := w.newOperator(func(c *Config) { c.Metadata, c.Repair, c.Rebalance, c.Layout = records, k, k, allLocal{w} })
 			remove, what := o.RemoveDrive, row.dead[0].String()
 			if len(row.dead) == len(node) {
 				remove, what = o.RemoveNode, nodeID(1).String()
@@ -74,7 +74,7 @@ func TestUncheckedRemovalIsNeverSilent(t *testing.T) {
 				refused: err != nil && strings.Contains(err.Error(), "--lose-data"),
 				failed:  kind.Is(err, kind.Unavailable),
 			}
-			if state, _ := w.state(row.dead[0]); !got[row.want] || (state == metapb.Drive_GONE) != (err == nil) {
+			if state, _ := w.driveState(row.dead[0]); !got[row.want] || (state == metapb.Drive_GONE) != (err == nil) {
 				t.Errorf("%s: want %s; the drive is %s after %d scans: %q, %v", name, row.want, state, records.scans, c.Warnings, err)
 			}
 		})
@@ -82,10 +82,10 @@ func TestUncheckedRemovalIsNeverSilent(t *testing.T) {
 }
 
 // allLocal marks all live nodes as local, so that they return this node's report.
-type allLocal struct{ *world }
+type allLocal struct{ *fakeCluster }
 
 func (l allLocal) View() *cluster.View {
-	v := l.world.View()
+	v := l.fakeCluster.View()
 	for i := range v.Nodes {
 		v.Nodes[i].Local = v.Nodes[i].Alive
 	}

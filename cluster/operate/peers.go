@@ -43,12 +43,12 @@ type addRequest struct {
 }
 
 // addResponse returns the ID of the added drive.
-type addAnswer struct {
+type addResponse struct {
 	Drive id.Drive `json:"drive"`
 }
 
 // emptyMessage is a request or response with no fields.
-type nothing struct{}
+type emptyMessage struct{}
 
 // Service handles administrative requests from other nodes. It must be registered before the RPC
 // server starts, which is before an Operator exists, because groups need the same server to elect
@@ -65,22 +65,30 @@ func (s *Service) Register(r *rpc.Server) error {
 		ServiceName: service,
 		HandlerType: (*any)(nil),
 		Methods: []grpc.MethodDesc{
-			method(methodProgress, func(o *Operator, _ context.Context, _ *nothing) (Progress, error) { return o.Progress(), nil }),
-			method(methodScrub, func(o *Operator, _ context.Context, q *scrubOrder) (nothing, error) {
-				return nothing{}, o.scrubHere(*q)
+			jsonMethod(methodProgress, func(o *Operator, _ context.Context, _ *emptyMessage) (Progress, error) { return o.Progress(), nil }),
+			jsonMethod(methodScrub, func(o *Operator, _ context.Context, q *scrubRequest) (emptyMessage, error) {
+				return emptyMessage{}, o.startLocalScrub(*q)
 			}),
-			method(methodKick, func(o *Operator, _ context.Context, _ *nothing) (nothing, error) { return nothing{}, o.kickHere() }),
-			method(methodAddDrive, func(o *Operator, ctx context.Context, q *addRequest) (addAnswer, error) {
-				d, err := o.addHere(ctx, q.Path)
-				return addAnswer{d}, err
+			jsonMethod(methodKick, func(o *Operator, _ context.Context, _ *emptyMessage) (emptyMessage, error) {
+				return emptyMessage{}, o.kickLocalRebalance()
 			}),
-			method(methodPlace, func(o *Operator, _ context.Context, q *addRequest) (Place, error) { return o.placeHere(q.Path) }),
-			method(methodHistory, func(o *Operator, _ context.Context, _ *nothing) ([]telemetry.Sample, error) { return o.history(), nil }),
-			method(methodReplicas, func(o *Operator, _ context.Context, _ *nothing) ([]telemetry.Replicas, error) {
-				return o.replicasHere(), nil
+			jsonMethod(methodAddDrive, func(o *Operator, ctx context.Context, q *addRequest) (addResponse, error) {
+				d, err := o.addLocalDrive(ctx, q.Path)
+				return addResponse{d}, err
 			}),
-			method(methodAudit, func(o *Operator, _ context.Context, f *audit.Filter) (audit.Found, error) { return o.auditHere(f) }),
-			method(methodSecret, func(o *Operator, ctx context.Context, _ *nothing) (keyring.State, error) { return o.secretHere(ctx) }),
+			jsonMethod(methodPlace, func(o *Operator, _ context.Context, q *addRequest) (Location, error) { return o.locateLocal(q.Path) }),
+			jsonMethod(methodHistory, func(o *Operator, _ context.Context, _ *emptyMessage) ([]telemetry.Sample, error) {
+				return o.localHistory(), nil
+			}),
+			jsonMethod(methodReplicas, func(o *Operator, _ context.Context, _ *emptyMessage) ([]telemetry.Replicas, error) {
+				return o.localReplicationStats(), nil
+			}),
+			jsonMethod(methodAudit, func(o *Operator, _ context.Context, f *audit.Filter) (audit.SearchResult, error) {
+				return o.searchLocalAudit(f)
+			}),
+			jsonMethod(methodSecret, func(o *Operator, ctx context.Context, _ *emptyMessage) (keyring.State, error) {
+				return o.localSecretState(ctx)
+			}),
 		},
 	}
 	roles := map[string]rpc.Roles{}
@@ -91,19 +99,19 @@ func (s *Service) Register(r *rpc.Server) error {
 }
 
 // jsonMethod returns a gRPC method descriptor for a handler with a JSON request and response.
-func method[Q, A any](name string, call func(*Operator, context.Context, *Q) (A, error)) grpc.MethodDesc {
+func jsonMethod[Q, A any](name string, call func(*Operator, context.Context, *Q) (A, error)) grpc.MethodDesc {
 	return rpc.Unary(name, func(s *Service, ctx context.Context, q *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
 		o := s.operator.Load()
 		if o == nil {
 			return nil, kind.New(kind.Unavailable, "operate: the node is starting")
 		}
-		question := new(Q)
-		if err := json.Unmarshal(q.Value, question); err != nil {
+		request := new(Q)
+		if err := json.Unmarshal(q.Value, request); err != nil {
 			return nil, kind.Wrap(kind.InvalidArgument, err, "operate: %s", name)
 		}
-		a, err := call(o, ctx, question)
+		a, err := call(o, ctx, request)
 		if err != nil {
-			return nil, overWire(err)
+			return nil, toWireError(err)
 		}
 		text, err := json.Marshal(a)
 		return wrapperspb.Bytes(text), err
@@ -111,38 +119,38 @@ func method[Q, A any](name string, call func(*Operator, context.Context, *Q) (A,
 }
 
 // callNode invokes a method on another node and decodes the JSON response.
-func ask[A any](ctx context.Context, o *Operator, n *cluster.NodeView, name string, question any) (answer A, err error) {
+func callNode[A any](ctx context.Context, o *Operator, n *cluster.NodeView, name string, request any) (response A, err error) {
 	if o.cfg.Dial == nil || n.PeerAddress == "" {
-		return answer, kind.New(kind.Unavailable, "operate: node %s has no known address", n.ID)
+		return response, kind.New(kind.Unavailable, "operate: node %s has no known address", n.ID)
 	}
-	text, err := json.Marshal(question)
+	text, err := json.Marshal(request)
 	if err != nil {
-		return answer, err
+		return response, err
 	}
 	a, err := rpc.Call[wrapperspb.BytesValue](ctx, o.cfg.Dial(n.PeerAddress), "/"+service+"/"+name, wrapperspb.Bytes(text))
 	if err != nil {
-		return answer, err
+		return response, err
 	}
-	if err := json.Unmarshal(a.Value, &answer); err != nil {
-		return answer, kind.Wrap(kind.Unavailable, err, "operate: invalid response from node %s", n.ID)
+	if err := json.Unmarshal(a.Value, &response); err != nil {
+		return response, kind.Wrap(kind.Unavailable, err, "operate: invalid response from node %s", n.ID)
 	}
-	return answer, nil
+	return response, nil
 }
 
 // forEachNode invokes call for every node, with limited concurrency and a timeout of nodeTimeout
 // per call.
-func each(ctx context.Context, nodes []*cluster.NodeView, call func(ctx context.Context, i int, n *cluster.NodeView)) {
-	eachWithin(ctx, nodes, nodeTimeout, call)
+func forEachNode(ctx context.Context, nodes []*cluster.NodeView, call func(ctx context.Context, i int, n *cluster.NodeView)) {
+	forEachNodeWithTimeout(ctx, nodes, nodeTimeout, call)
 }
 
-func eachWithin(ctx context.Context, nodes []*cluster.NodeView, limit time.Duration, call func(ctx context.Context, i int, n *cluster.NodeView)) {
+func forEachNodeWithTimeout(ctx context.Context, nodes []*cluster.NodeView, timeout time.Duration, call func(ctx context.Context, i int, n *cluster.NodeView)) {
 	var wg sync.WaitGroup
-	slots := make(chan struct{}, maxAsked)
+	slots := make(chan struct{}, maxConcurrentCalls)
 	for i, n := range nodes {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			ctx, cancel := context.WithTimeout(ctx, limit)
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			call(ctx, i, n)
 		})
@@ -151,23 +159,23 @@ func eachWithin(ctx context.Context, nodes []*cluster.NodeView, limit time.Durat
 }
 
 // nodeReport holds a node's Progress, or the error that prevented fetching it.
-type report struct {
+type nodeReport struct {
 	node *cluster.NodeView
 	Progress
 	err error
 }
 
 // collectReports fetches the Progress of every node that is alive or has drives in use.
-func (o *Operator) reports(ctx context.Context, p *picture) []report {
-	nodes := p.working()
+func (o *Operator) collectReports(ctx context.Context, p *clusterState) []nodeReport {
+	nodes := p.activeStorageNodes()
 	for i := range p.View.Nodes { // add front nodes and drained nodes
 		if n := &p.View.Nodes[i]; (n.Alive || n.Local) && !slices.Contains(nodes, n) {
 			nodes = append(nodes, n)
 		}
 	}
-	working := len(p.working())
-	all := make([]report, len(nodes))
-	each(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
+	working := len(p.activeStorageNodes())
+	all := make([]nodeReport, len(nodes))
+	forEachNode(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
 		all[i].node = n
 		switch {
 		case n.ID == o.cfg.Node || n.Local:
@@ -175,7 +183,7 @@ func (o *Operator) reports(ctx context.Context, p *picture) []report {
 		case !n.Alive:
 			all[i].err = kind.New(kind.Unavailable, "operate: node %s is unreachable", n.ID)
 		default:
-			all[i].Progress, all[i].err = ask[Progress](ctx, o, n, methodProgress, nothing{})
+			all[i].Progress, all[i].err = callNode[Progress](ctx, o, n, methodProgress, emptyMessage{})
 		}
 	})
 	for i := working; i < len(all); {
@@ -190,10 +198,10 @@ func (o *Operator) reports(ctx context.Context, p *picture) []report {
 
 // activeStorageNodes returns the nodes that have drives in use. The stats are incomplete without
 // any of them.
-func (p *picture) working() (all []*cluster.NodeView) {
+func (p *clusterState) activeStorageNodes() (all []*cluster.NodeView) {
 	for i := range p.View.Nodes {
 		n := &p.View.Nodes[i]
-		if slices.ContainsFunc(p.drivesOf(n.ID), inUse) {
+		if slices.ContainsFunc(p.drivesOf(n.ID), isInUse) {
 			all = append(all, n)
 		}
 	}

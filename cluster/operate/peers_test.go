@@ -21,25 +21,25 @@ import (
 )
 
 // rpcCluster is a fakeCluster whose nodes communicate over loopback RPC.
-type town struct {
-	*world
+type rpcCluster struct {
+	*fakeCluster
 	operators []*Operator
-	workers   []*worker
+	workers   []*fakeWorker
 	hosts     []*rpctest.Node
 	added     []string
 }
 
 // newRPCCluster creates storage nodes with two drives each, followed by one front node.
-func newTown(t *testing.T, nodes int) *town {
+func newRPCCluster(t *testing.T, nodes int) *rpcCluster {
 	perNode := make([]int, nodes+1)
 	for i := range nodes {
 		perNode[i] = 2
 	}
-	v := &town{world: newWorld(t, erasure.Scheme{K: 2, M: 2}, perNode)}
+	v := &rpcCluster{fakeCluster: newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, perNode)}
 	for n := range nodes + 1 {
-		host, k := rpctest.New(t, nil), &worker{}
-		layout := &standpoint{v.world, nodeID(n)}
-		o := v.operator(func(c *Config) {
+		host, k := rpctest.New(t, nil), &fakeWorker{}
+		layout := &nodeLayout{v.fakeCluster, nodeID(n)}
+		o := v.newOperator(func(c *Config) {
 			c.Node, c.Layout = nodeID(n), layout
 			c.Dial = func(address string) grpc.ClientConnInterface { return host.Pool.Conn(address) }
 			c.Healed = func() int64 { return 1 }
@@ -66,12 +66,12 @@ func newTown(t *testing.T, nodes int) *town {
 	return v
 }
 
-func TestAnyNodeAnswersForAll(t *testing.T) {
-	v := newTown(t, 3)
+func TestStatusIsAggregatedOnAnyNode(t *testing.T) {
+	v := newRPCCluster(t, 3)
 	for n, k := range v.workers[:3] {
 		k.stats = repair.Stats{Queued: int64(1 + n), Rebuilt: 10}
 		k.progress = rebalance.Progress{Surveyed: true, MovedBytes: 100, LeftBytes: 50, BytesPerSecond: 10, Limit: 1 << 20,
-			Drives: map[id.Drive]rebalance.Left{driveID(0, 1): {Shards: 5, Bytes: 50}}}
+			Drives: map[id.Drive]rebalance.Remaining{driveID(0, 1): {Shards: 5, Bytes: 50}}}
 	}
 	if _, err := v.operators[1].DrainDrive(t.Context(), driveID(0, 1).String()); err != nil {
 		t.Fatal(err)
@@ -95,19 +95,19 @@ func TestAnyNodeAnswersForAll(t *testing.T) {
 }
 
 // nodeLayout is the Layout as seen from one node.
-type standpoint struct {
-	w    *world
+type nodeLayout struct {
+	w    *fakeCluster
 	node id.Node
 }
 
 // NotifyLayoutChanged implements Layout.
-func (s *standpoint) Nudge() {}
+func (s *nodeLayout) NotifyLayoutChanged() {}
 
 // WaitLayout implements Layout.
-func (s *standpoint) WaitLayout(context.Context, uint64) error { return nil }
+func (s *nodeLayout) WaitLayout(context.Context, uint64) error { return nil }
 
 // View implements Layout.
-func (s *standpoint) View() *cluster.View {
+func (s *nodeLayout) View() *cluster.View {
 	v := s.w.View()
 	for i := range v.Nodes {
 		v.Nodes[i].Local = v.Nodes[i].ID == s.node
@@ -118,8 +118,8 @@ func (s *standpoint) View() *cluster.View {
 	return v
 }
 
-func TestANodeThatDoesNotAnswerIsNamed(t *testing.T) {
-	v := newTown(t, 3)
+func TestStatusListsUnresponsiveNode(t *testing.T) {
+	v := newRPCCluster(t, 3)
 	v.hosts[2].Stop()
 	s := v.operators[0].Status(t.Context())
 	if s.Redundancy.Full || !strings.Contains(strings.Join(s.Trouble, "\n"), "node2 did not respond") {
@@ -130,8 +130,8 @@ func TestANodeThatDoesNotAnswerIsNamed(t *testing.T) {
 	}
 }
 
-func TestAScrubIsStartedOnAllNodes(t *testing.T) {
-	v := newTown(t, 3)
+func TestScrubStartsOnAllNodes(t *testing.T) {
+	v := newRPCCluster(t, 3)
 	got, err := v.operators[3].StartScrub(t.Context(), true) // the front node
 	if err != nil || len(got.Nodes) != 3 || len(got.Failed) > 0 {
 		t.Fatalf("%+v, %v", got, err)
@@ -153,8 +153,8 @@ func TestAScrubIsStartedOnAllNodes(t *testing.T) {
 	}
 }
 
-func TestADriveIsAddedToTheNodeThatHasIt(t *testing.T) {
-	v := newTown(t, 3)
+func TestAddDriveIsForwardedToOwningNode(t *testing.T) {
+	v := newRPCCluster(t, 3)
 	c, err := v.operators[0].AddDrive(t.Context(), "node2", "/mnt/new/")
 	if err != nil || !c.Changed || c.What != "drive" || len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0], "add /mnt/new to the node's --data") {
 		t.Fatalf("%+v, %v", c, err)
@@ -167,20 +167,20 @@ func TestADriveIsAddedToTheNodeThatHasIt(t *testing.T) {
 		t.Errorf("a drive that is in use: %+v, %v", again, err)
 	}
 	_, err = v.operators[0].AddDrive(t.Context(), "node2", "/mnt/bad")
-	refusedFor(t, err, CodeInvalid)
+	wantRejection(t, err, CodeInvalid)
 	if !strings.Contains(err.Error(), "another cluster") {
 		t.Errorf("the reason did not come through: %v", err)
 	}
 	_, err = v.operators[0].AddDrive(t.Context(), "node3", "/mnt/x") // a front node
-	refusedFor(t, err, CodeUnsupported)
+	wantRejection(t, err, CodeUnsupported)
 	_, err = v.operators[0].AddDrive(t.Context(), "node1", "mnt/x")
-	refusedFor(t, err, CodeInvalid)
+	wantRejection(t, err, CodeInvalid)
 	_, err = v.operators[0].AddDrive(t.Context(), "node7", "/mnt/x")
-	refusedFor(t, err, CodeUnknownNode)
+	wantRejection(t, err, CodeUnknownNode)
 }
 
-func TestWhoIsNotOfTheClusterIsNotAnswered(t *testing.T) {
-	v := newTown(t, 1)
+func TestServiceRejectsNonMembers(t *testing.T) {
+	v := newRPCCluster(t, 1)
 	for name, edit := range map[string]func(*rpc.Config){
 		"forming":         func(c *rpc.Config) { c.Role, c.Cluster = rpc.Forming, func() id.Cluster { return id.Cluster{} } },
 		"another cluster": func(c *rpc.Config) { c.Cluster = func() id.Cluster { return id.Cluster{2} } },
@@ -198,8 +198,8 @@ func TestWhoIsNotOfTheClusterIsNotAnswered(t *testing.T) {
 	}
 }
 
-func TestANodeThatStartsIsNotTakenForWhole(t *testing.T) {
-	v := newTown(t, 2)
+func TestStartingNodePreventsFullRedundancy(t *testing.T) {
+	v := newRPCCluster(t, 2)
 	late := rpctest.New(t, nil)
 	if err := (&Service{}).Register(late.Server); err != nil {
 		t.Fatal(err)
@@ -211,8 +211,8 @@ func TestANodeThatStartsIsNotTakenForWhole(t *testing.T) {
 	}
 }
 
-func TestANonsenseQuestionIsRefused(t *testing.T) {
-	v := newTown(t, 1)
+func TestServiceRejectsInvalidRequests(t *testing.T) {
+	v := newRPCCluster(t, 1)
 	_, err := rpc.Call[wrapperspb.BytesValue](t.Context(), v.hosts[1].Pool.Conn(v.hosts[0].Address), "/"+service+"/"+methodAddDrive, wrapperspb.Bytes([]byte("x")))
 	if !kind.Is(err, kind.InvalidArgument) {
 		t.Error(err)
@@ -225,11 +225,11 @@ func TestANonsenseQuestionIsRefused(t *testing.T) {
 
 // TestStatusExplainsUnopenedDrive checks that every node reports the reason, which only the drive's
 // own node knows.
-func TestNodeSaysWhyADriveIsNotOpen(t *testing.T) {
-	v := newTown(t, 3)
+func TestStatusExplainsUnopenedDrive(t *testing.T) {
+	v := newRPCCluster(t, 3)
 	began := time.Unix(1_000_000, 0).Add(-time.Hour)
 	v.operators[1].cfg.Condition = func() Condition {
-		return Condition{Started: began, Problems: []string{"its clock is wrong"}, Unopened: []Unopened{
+		return Condition{Started: began, Problems: []string{"its clock is wrong"}, Unopened: []UnopenedDrive{
 			{Path: "/mnt/a/", Reason: "not mounted", Advice: "Mount it"},
 			{Path: "/mnt/new", Reason: "no such device"},
 		}}
@@ -258,12 +258,12 @@ func TestNodeSaysWhyADriveIsNotOpen(t *testing.T) {
 }
 
 // staleLayout is the Layout of a node that still considers one drive unreachable.
-type behind struct {
+type staleLayout struct {
 	Layout
 	drive id.Drive
 }
 
-func (b behind) View() *cluster.View {
+func (b staleLayout) View() *cluster.View {
 	v := *b.Layout.View()
 	v.Drives = slices.Clone(v.Drives)
 	for i := range v.Drives {
@@ -274,12 +274,12 @@ func (b behind) View() *cluster.View {
 
 // TestFullRedundancyRequiresAllNodesToAgree covers a node with a stale view. Its requests would
 // fail if another node were stopped at that moment.
-func TestRedundancyIsFullWhenAllNodesKnowIt(t *testing.T) {
-	v := newTown(t, 3)
+func TestFullRedundancyRequiresAllNodesToAgree(t *testing.T) {
+	v := newRPCCluster(t, 3)
 	if s := v.operators[0].Status(t.Context()); !s.Redundancy.Full {
 		t.Fatalf("not full: %q", s.Trouble)
 	}
-	v.operators[1].cfg.Layout = behind{v.operators[1].cfg.Layout, driveID(0, 1)}
+	v.operators[1].cfg.Layout = staleLayout{v.operators[1].cfg.Layout, driveID(0, 1)}
 	if s := v.operators[0].Status(t.Context()); s.Redundancy.Full || len(s.Trouble) != 1 || !strings.Contains(s.Trouble[0], "cannot reach") {
 		t.Errorf("full %v, %q", s.Redundancy.Full, s.Trouble)
 	}

@@ -17,16 +17,16 @@ import (
 )
 
 // clusterState is the snapshot of the cluster on which an operation is based.
-type picture struct {
-	*upkeep.Fleet
+type clusterState struct {
+	*upkeep.DriveSet
 	groups []replica.GroupStatus
 	advice map[id.Drive]string // operator advice for drives that failed to open
 }
 
 // latestState reads the current layout from the system group and combines it with the liveness
 // information in the View.
-func (o *Operator) fresh(ctx context.Context) (*picture, error) {
-	a, err := o.cfg.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
+func (o *Operator) latestState(ctx context.Context) (*clusterState, error) {
+	a, err := o.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
 	if err != nil {
 		return nil, err
 	}
@@ -34,26 +34,26 @@ func (o *Operator) fresh(ctx context.Context) (*picture, error) {
 	if l.GetCluster() == nil {
 		return nil, kind.New(kind.Unavailable, "operate: the cluster is not formed yet")
 	}
-	v := housed(overlay(*o.cfg.Layout.View(), l))
-	return &picture{Fleet: upkeep.NewFleet(v), groups: o.cfg.Groups.Status(ctx).Groups}, nil
+	v := withStandaloneNode(mergeLayout(*o.cfg.Layout.View(), l))
+	return &clusterState{DriveSet: upkeep.NewDriveSet(v), groups: o.cfg.Groups.Status(ctx).Groups}, nil
 }
 
 // cachedState returns the cluster state from this node's View, which may be slightly stale.
-func (o *Operator) seen(ctx context.Context) *picture {
-	return &picture{Fleet: upkeep.NewFleet(housed(o.cfg.Layout.View())), groups: o.cfg.Groups.Status(ctx).Groups}
+func (o *Operator) cachedState(ctx context.Context) *clusterState {
+	return &clusterState{DriveSet: upkeep.NewDriveSet(withStandaloneNode(o.cfg.Layout.View())), groups: o.cfg.Groups.Status(ctx).Groups}
 }
 
 // withStandaloneNode assigns drives that have no node to the only node in v. A standalone server
 // does not record a node in the layout.
-func housed(v *cluster.View) *cluster.View {
-	homeless := func(d cluster.DriveView) bool { return d.Node == id.Node{} }
-	if len(v.Nodes) != 1 || !slices.ContainsFunc(v.Drives, homeless) {
+func withStandaloneNode(v *cluster.View) *cluster.View {
+	hasNoNode := func(d cluster.DriveView) bool { return d.Node == id.Node{} }
+	if len(v.Nodes) != 1 || !slices.ContainsFunc(v.Drives, hasNoNode) {
 		return v
 	}
 	c := *v
 	c.Drives = slices.Clone(v.Drives)
 	for i := range c.Drives {
-		if homeless(c.Drives[i]) {
+		if hasNoNode(c.Drives[i]) {
 			c.Drives[i].Node = v.Nodes[0].ID
 		}
 	}
@@ -61,8 +61,8 @@ func housed(v *cluster.View) *cluster.View {
 }
 
 // mergeLayout returns a copy of v, updated with a layout that may be newer.
-func overlay(v cluster.View, l *metapb.ClusterLayout) *cluster.View {
-	v.Version, v.Level = l.Version, fsm.LevelOf(l.Cluster)
+func mergeLayout(v cluster.View, l *metapb.ClusterLayout) *cluster.View {
+	v.Version, v.Level = l.Version, fsm.ClusterLevel(l.Cluster)
 	v.Scheme = erasure.Scheme{K: int(l.Cluster.K), M: int(l.Cluster.M)}
 	v.Settings = l.Settings
 	v.Nodes, v.Drives = slices.Clone(v.Nodes), slices.Clone(v.Drives)
@@ -73,7 +73,7 @@ func overlay(v cluster.View, l *metapb.ClusterLayout) *cluster.View {
 		}
 		i := slices.IndexFunc(v.Nodes, func(x cluster.NodeView) bool { return x.ID == name })
 		if i < 0 {
-			v.Nodes = append(v.Nodes, cluster.NodeOf(name, n))
+			v.Nodes = append(v.Nodes, cluster.NewNodeView(name, n))
 			i = len(v.Nodes) - 1
 		}
 		v.Nodes[i].State, v.Nodes[i].Removed = n.State, n.Removed
@@ -96,7 +96,7 @@ func overlay(v cluster.View, l *metapb.ClusterLayout) *cluster.View {
 	return &v
 }
 
-func (p *picture) node(n id.Node) *cluster.NodeView {
+func (p *clusterState) nodeByID(n id.Node) *cluster.NodeView {
 	for i := range p.View.Nodes {
 		if p.View.Nodes[i].ID == n {
 			return &p.View.Nodes[i]
@@ -106,15 +106,15 @@ func (p *picture) node(n id.Node) *cluster.NodeView {
 }
 
 // nodeName returns a node's display name, or its short ID if it has no name.
-func (p *picture) nodeName(n id.Node) string {
-	if v := p.node(n); v != nil && v.Name != "" {
+func (p *clusterState) nodeName(n id.Node) string {
+	if v := p.nodeByID(n); v != nil && v.Name != "" {
 		return v.Name
 	}
-	return n.String()[:shortID]
+	return n.String()[:shortIDLen]
 }
 
 // drivesOf returns the drives of a node.
-func (p *picture) drivesOf(n id.Node) (all []*cluster.DriveView) {
+func (p *clusterState) drivesOf(n id.Node) (all []*cluster.DriveView) {
 	for i := range p.View.Drives {
 		if d := &p.View.Drives[i]; d.Node == n {
 			all = append(all, d)
@@ -124,9 +124,9 @@ func (p *picture) drivesOf(n id.Node) (all []*cluster.DriveView) {
 }
 
 // filterDrives returns the drives for which match returns true.
-func (p *picture) those(fit func(d *cluster.DriveView) bool) (all []*cluster.DriveView) {
+func (p *clusterState) filterDrives(match func(d *cluster.DriveView) bool) (all []*cluster.DriveView) {
 	for i := range p.View.Drives {
-		if d := &p.View.Drives[i]; fit(d) {
+		if d := &p.View.Drives[i]; match(d) {
 			all = append(all, d)
 		}
 	}
@@ -134,12 +134,12 @@ func (p *picture) those(fit func(d *cluster.DriveView) bool) (all []*cluster.Dri
 }
 
 // candidates returns the placement candidates that are neither leaving the cluster nor excluded.
-func (p *picture) candidates(but map[id.Drive]bool) []placement.Candidate {
-	return p.Candidates(func(d id.Drive) bool { return p.Fate(d) == upkeep.Stays && !but[d] })
+func (p *clusterState) candidates(excluded map[id.Drive]bool) []placement.Candidate {
+	return p.Candidates(func(d id.Drive) bool { return p.Disposition(d) == upkeep.Staying && !excluded[d] })
 }
 
 // maxVoters returns the largest number of voters in any group.
-func (p *picture) members() (n int) {
+func (p *clusterState) maxVoters() (n int) {
 	for i := range p.groups {
 		n = max(n, len(voters(&p.groups[i])))
 	}

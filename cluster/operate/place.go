@@ -10,7 +10,7 @@ import (
 )
 
 // Location describes the file system that contains a directory, or would contain it once created.
-type Place struct {
+type Location struct {
 	Path string `json:"path"`
 	// Mount is the mount point. FileSystem is the file system's type and device, if the operating
 	// system reports them.
@@ -24,50 +24,50 @@ type Place struct {
 
 // Locate describes a directory on the named node before it is added as a drive. An empty node name
 // means this node.
-func (o *Operator) Place(ctx context.Context, node, path string) (Place, error) {
-	n, _, path, err := o.holder(ctx, node, path)
+func (o *Operator) Locate(ctx context.Context, node, path string) (Location, error) {
+	n, _, path, err := o.resolveNodePath(ctx, node, path)
 	if err != nil {
-		return Place{}, err
+		return Location{}, err
 	}
 	if n.Local || n.ID == o.cfg.Node {
-		return o.placeHere(path)
+		return o.locateLocal(path)
 	}
-	place, err := ask[Place](ctx, o, n, methodPlace, addRequest{path})
-	return place, asRefused(err)
+	place, err := callNode[Location](ctx, o, n, methodPlace, addRequest{path})
+	return place, asRejection(err)
 }
 
-func (o *Operator) placeHere(path string) (Place, error) {
-	if o.cfg.Place == nil {
-		return Place{}, refuse(CodeUnsupported, "this is a front node and has no drives")
+func (o *Operator) locateLocal(path string) (Location, error) {
+	if o.cfg.Locate == nil {
+		return Location{}, reject(CodeUnsupported, "this is a front node and has no drives")
 	}
-	return o.cfg.Place(filepath.Clean(path))
+	return o.cfg.Locate(filepath.Clean(path))
 }
 
 // resolveNodePath looks up the named node, or this node if the name is empty. It also returns the
 // cluster state and the cleaned path, which must be absolute.
-func (o *Operator) holder(ctx context.Context, node, path string) (*cluster.NodeView, *picture, string, error) {
+func (o *Operator) resolveNodePath(ctx context.Context, node, path string) (*cluster.NodeView, *clusterState, string, error) {
 	path = filepath.Clean(path)
 	if !filepath.IsAbs(path) {
-		return nil, nil, "", refuse(CodeInvalid, "%q is not an absolute path; use the absolute path of the directory on the node", path)
+		return nil, nil, "", reject(CodeInvalid, "%q is not an absolute path; use the absolute path of the directory on the node", path)
 	}
-	p, err := o.fresh(ctx)
+	p, err := o.latestState(ctx)
 	if err != nil {
 		return nil, nil, "", err
 	}
-	n := p.node(o.cfg.Node)
+	n := p.nodeByID(o.cfg.Node)
 	if node != "" {
-		if n, err = p.nodeOf(node); err != nil {
+		if n, err = p.lookupNode(node); err != nil {
 			return nil, nil, "", err
 		}
 	}
 	if n == nil {
-		return nil, nil, "", refuse(CodeUnknownNode, "set --node to the node that has the directory")
+		return nil, nil, "", reject(CodeUnknownNode, "set --node to the node that has the directory")
 	}
 	return n, p, path, nil
 }
 
 // DrainPlan estimates the cost of draining a drive or node.
-type Drain struct {
+type DrainPlan struct {
 	// Bytes is an upper bound on the data to move, taken from the used space of the file systems.
 	// Free is the space available on the target drives.
 	Bytes    int64    `json:"bytes"`
@@ -77,40 +77,40 @@ type Drain struct {
 
 // PlanDrain estimates the cost of draining a drive or, if drive is empty, a node. It returns an
 // error if the drain would be rejected.
-func (o *Operator) PlanDrain(ctx context.Context, drive, node string) (Drain, error) {
-	if err := o.mover(); err != nil {
-		return Drain{}, err
+func (o *Operator) PlanDrain(ctx context.Context, drive, node string) (DrainPlan, error) {
+	if err := o.checkCanMoveData(); err != nil {
+		return DrainPlan{}, err
 	}
-	p, err := o.fresh(ctx)
+	p, err := o.latestState(ctx)
 	if err != nil {
-		return Drain{}, err
+		return DrainPlan{}, err
 	}
 	leaving := map[id.Drive]bool{}
 	if drive != "" {
-		d, err := p.drive(drive)
+		d, err := p.lookupDrive(drive)
 		if err != nil {
-			return Drain{}, err
+			return DrainPlan{}, err
 		}
-		leaving[d.ID] = p.Fate(d.ID) == upkeep.Stays
+		leaving[d.ID] = p.Disposition(d.ID) == upkeep.Staying
 	} else {
-		n, err := p.nodeOf(node)
+		n, err := p.lookupNode(node)
 		if err != nil {
-			return Drain{}, err
+			return DrainPlan{}, err
 		}
-		leaving = p.staying(n)
+		leaving = p.drainableDrives(n)
 	}
-	if err := p.enough(leaving); err != nil {
-		return Drain{}, err
+	if err := p.checkEnoughDrives(leaving); err != nil {
+		return DrainPlan{}, err
 	}
-	_, free, used := p.room(leaving)
-	return Drain{Bytes: used, Free: free, Warnings: p.warnings(leaving)}, nil
+	_, free, used := p.drainSpace(leaving)
+	return DrainPlan{Bytes: used, Free: free, Warnings: p.drainWarnings(leaving)}, nil
 }
 
 // drainableDrives returns the drives that draining the node would empty.
-func (p *picture) staying(n *cluster.NodeView) map[id.Drive]bool {
+func (p *clusterState) drainableDrives(n *cluster.NodeView) map[id.Drive]bool {
 	all := map[id.Drive]bool{}
 	for _, d := range p.drivesOf(n.ID) {
-		if p.Fate(d.ID) == upkeep.Stays {
+		if p.Disposition(d.ID) == upkeep.Staying {
 			all[d.ID] = true
 		}
 	}
@@ -119,21 +119,21 @@ func (p *picture) staying(n *cluster.NodeView) map[id.Drive]bool {
 
 // drainSpace returns the number of drives that could receive data from the leaving drives, their
 // available space, and the used space on the leaving drives.
-func (p *picture) room(leaving map[id.Drive]bool) (takers int, free, used int64) {
-	emptied, filled := shared{}, shared{}
+func (p *clusterState) drainSpace(leaving map[id.Drive]bool) (targets int, free, used int64) {
+	emptied, filled := fileSystemSet{}, fileSystemSet{}
 	for i := range p.View.Drives {
 		d := &p.View.Drives[i]
 		switch {
 		case leaving[d.ID]:
-			if !emptied.before(d) {
+			if !emptied.testAndAdd(d) {
 				used += d.Status.TotalBytes - d.Status.FreeBytes
 			}
-		case p.Takes(d.ID):
-			takers++
-			if !filled.before(d) {
-				free += available(d)
+		case p.AcceptsShards(d.ID):
+			targets++
+			if !filled.testAndAdd(d) {
+				free += availableBytes(d)
 			}
 		}
 	}
-	return takers, free, used
+	return targets, free, used
 }

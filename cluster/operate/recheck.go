@@ -18,13 +18,13 @@ const (
 // which briefly leaves redundancy unknown. In that case Status retries a few times before
 // returning.
 func (o *Operator) Status(ctx context.Context) Status {
-	s := o.gather(ctx)
+	s := o.collectStatus(ctx)
 	for range maxRechecks {
-		unknown := !s.Redundancy.Full && len(s.harm) == 0 && s.Repair.Queued == 0 && s.Redundancy.LostDrives == 0
-		if !unknown || s.Rebalance.LeftReplicas+s.Rebalance.MovedReplicas == 0 || beat.Pause(ctx, recheckDelay) != nil {
+		unknown := !s.Redundancy.Full && len(s.dataProblems) == 0 && s.Repair.Queued == 0 && s.Redundancy.LostDrives == 0
+		if !unknown || s.Rebalance.LeftReplicas+s.Rebalance.MovedReplicas == 0 || beat.Sleep(ctx, recheckDelay) != nil {
 			break
 		}
-		s = o.gather(ctx)
+		s = o.collectStatus(ctx)
 	}
 	return s
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestReplicaMoveKeepsFullRedundancy(t *testing.T) {
-	w, _, o := alone(t, erasure.Scheme{K: 4, M: 2}, 7)
+	w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
 	w.status[0].Joint = true
 	w.status[1].Members = append(w.status[1].Members, replica.MemberStatus{RaftID: 9, Drive: driveID(0, 6)})
 	s := o.Status(t.Context())
@@ -26,7 +26,7 @@ func TestReplicaMoveKeepsFullRedundancy(t *testing.T) {
 
 func TestStatusMentionsReviveOnlyWithoutQuorum(t *testing.T) {
 	for dead, want := range []bool{false, false, true} {
-		w, _, o := alone(t, erasure.Scheme{K: 4, M: 2}, 7)
+		w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
 		g := &w.status[1]
 		var drives []id.Drive
 		for _, m := range g.Members {
@@ -41,7 +41,7 @@ func TestStatusMentionsReviveOnlyWithoutQuorum(t *testing.T) {
 }
 
 func TestLostDataIsNotFullRedundancy(t *testing.T) {
-	_, k, o := alone(t, erasure.Scheme{K: 4, M: 2}, 7)
+	_, k, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
 	k.stats.Lost = 1
 	if s := o.Status(t.Context()); s.Redundancy.Full || !s.repaired || len(s.Trouble) != 1 {
 		t.Errorf("full %v, repaired %v, problems %q", s.Redundancy.Full, s.repaired, s.Trouble)
@@ -51,7 +51,7 @@ func TestLostDataIsNotFullRedundancy(t *testing.T) {
 // A move transfers leadership, and the new leader needs a moment to check its repair queue.
 func TestStatusWaitsForNewLeaderDuringMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, k, o := alone(t, erasure.Scheme{K: 4, M: 2}, 7)
+		_, k, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
 		k.busy, k.progress.LeftReplicas = true, 1
 		time.AfterFunc(100*time.Millisecond, func() {
 			k.mu.Lock()

@@ -47,39 +47,39 @@ const (
 )
 
 // RejectedError reports why an operation was rejected and what to do instead.
-type Refused struct {
-	Code string
-	Why  string
+type RejectedError struct {
+	Code   string
+	Reason string
 }
 
-func (r *Refused) Error() string { return r.Why }
+func (r *RejectedError) Error() string { return r.Reason }
 
-func refuse(code, format string, args ...any) error {
-	return &Refused{Code: code, Why: fmt.Sprintf(format, args...)}
+func reject(code, format string, args ...any) error {
+	return &RejectedError{Code: code, Reason: fmt.Sprintf(format, args...)}
 }
 
 // asRejection converts err to a *RejectedError if its kind indicates a rejection. Errors from other
 // nodes carry only a kind, not a code.
-func asRefused(err error) error {
-	var r *Refused
+func asRejection(err error) error {
+	var r *RejectedError
 	if err == nil || errors.As(err, &r) {
 		return err
 	}
 	switch kind.Of(err) {
 	case kind.Conflict:
-		return refuse(CodeConflict, "another change happened at the same time; check `holdfast admin status`, and try again (%v)", err)
+		return reject(CodeConflict, "another change happened at the same time; check `holdfast admin status`, and try again (%v)", err)
 	case kind.InvalidArgument:
-		return refuse(CodeInvalid, "%v", err)
-	case kind.Unbuilt:
-		return refuse(CodeUnsupported, "%v", err)
+		return reject(CodeInvalid, "%v", err)
+	case kind.NotImplemented:
+		return reject(CodeUnsupported, "%v", err)
 	}
 	return err
 }
 
 // toWireError converts a *RejectedError to an error with a kind, so that the calling node can
 // distinguish it from a failure.
-func overWire(err error) error {
-	var r *Refused
+func toWireError(err error) error {
+	var r *RejectedError
 	if !errors.As(err, &r) || kind.Of(err) != kind.Unknown {
 		return err
 	}
@@ -88,7 +88,7 @@ func overWire(err error) error {
 	case CodeConflict:
 		k = kind.Conflict
 	case CodeUnsupported:
-		k = kind.Unbuilt
+		k = kind.NotImplemented
 	}
-	return kind.New(k, "%s", r.Why)
+	return kind.New(k, "%s", r.Reason)
 }

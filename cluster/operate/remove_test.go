@@ -12,29 +12,29 @@ import (
 )
 
 // markLost kills a drive and marks it as lost, as happens after a long outage.
-func (w *world) replaced(d id.Drive) {
+func (w *fakeCluster) markLost(d id.Drive) {
 	w.t.Helper()
 	w.kill(d)
-	w.must(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: d[:], State: metapb.Drive_GONE}, StateOnly: true}}})
+	w.mustApply(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: d[:], State: metapb.Drive_GONE}, StateOnly: true}}})
 }
 
 // TestRemovalByNameDoesNotHitReplacement covers a replacement node with the name of a dead node,
 // and a replacement drive with the path of a dead drive.
-func TestARemovalSparesTheReplacement(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
-	o := w.operator(nil)
-	w.replaced(driveID(2, 0))
-	w.replaced(driveID(2, 1))
+func TestRemovalByNameDoesNotHitReplacement(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
+	o := w.newOperator(nil)
+	w.markLost(driveID(2, 0))
+	w.markLost(driveID(2, 1))
 	fresh := id.Node{0x99, 9, 9}
-	w.must(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: fresh[:], Name: "node2", Storage: true}}}})
+	w.mustApply(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: fresh[:], Name: "node2", Storage: true}}}})
 	for n := range 2 {
 		d := id.Drive{0x99, byte(n)}
-		w.must(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: d[:], Node: fresh[:], Path: "/mnt/" + string(rune('a'+n))}}}})
+		w.mustApply(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: d[:], Node: fresh[:], Path: "/mnt/" + string(rune('a'+n))}}}})
 	}
 	both := func(err error, a, b string) {
 		t.Helper()
-		refusedFor(t, err, CodeAmbiguous)
-		if text := err.Error(); !strings.Contains(text, a[:shortID]) || !strings.Contains(text, b[:shortID]) || !strings.Contains(text, "unreachable") {
+		wantRejection(t, err, CodeAmbiguous)
+		if text := err.Error(); !strings.Contains(text, a[:shortIDLen]) || !strings.Contains(text, b[:shortIDLen]) || !strings.Contains(text, "unreachable") {
 			t.Errorf("%q does not list both candidates", text)
 		}
 	}
@@ -44,7 +44,7 @@ func TestARemovalSparesTheReplacement(t *testing.T) {
 		_, err = o.RemoveDrive(t.Context(), "node2:/mnt/b", force)
 		both(err, id.Drive{0x99, 1}.String(), driveID(2, 1).String())
 	}
-	if c, err := o.RemoveNode(t.Context(), nodeID(2).String()[:shortID], true); err != nil || c.ID != nodeID(2).String() {
+	if c, err := o.RemoveNode(t.Context(), nodeID(2).String()[:shortIDLen], true); err != nil || c.ID != nodeID(2).String() {
 		t.Errorf("by its ID: %+v, %v", c, err)
 	}
 	if s, _ := w.nodeState(fresh); s != metapb.Node_ACTIVE {
@@ -58,17 +58,17 @@ func TestARemovalSparesTheReplacement(t *testing.T) {
 
 // TestForcedRemovalRejectedWhileUnbalanced covers data written during an outage, which may have too
 // many shards on the node being removed.
-func TestARunningNodeIsNotGivenUpWhileDataIsUneven(t *testing.T) {
-	v := newTown(t, 4)
-	v.replaced(driveID(3, 0)) // one shard may already be missing
-	v.elect(3)
+func TestForcedRemovalRejectedWhileUnbalanced(t *testing.T) {
+	v := newRPCCluster(t, 4)
+	v.markLost(driveID(3, 0)) // one shard may already be missing
+	v.assignReplicas(3)
 	even := rebalance.Progress{Surveyed: true}
 	for name, p := range map[string]rebalance.Progress{"crowded": {Surveyed: true, Crowded: 1}, "to be moved": {Surveyed: true, LeftShards: 1}, "not known": {}} {
 		for _, k := range v.workers {
 			k.progress = p
 		}
 		_, err := v.operators[0].RemoveNode(t.Context(), "node1", true)
-		if refusedFor(t, err, CodeWouldLoseData); err != nil && !strings.Contains(err.Error(), "Drain instead") {
+		if wantRejection(t, err, CodeWouldLoseData); err != nil && !strings.Contains(err.Error(), "Drain instead") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -82,14 +82,14 @@ func TestARunningNodeIsNotGivenUpWhileDataIsUneven(t *testing.T) {
 }
 
 // TestAddDriveRejectedOnDrainingNode covers a new drive that would be retired immediately.
-func TestADrainedNodeTakesNoNewDrive(t *testing.T) {
-	v := newTown(t, 5)
+func TestAddDriveRejectedOnDrainingNode(t *testing.T) {
+	v := newRPCCluster(t, 5)
 	o := v.operators[0]
 	if _, err := o.DrainNode(t.Context(), "node4"); err != nil {
 		t.Fatal(err)
 	}
 	_, err := o.AddDrive(t.Context(), "node4", "/mnt/new")
-	if refusedFor(t, err, CodeInvalid); len(v.added) > 0 || err != nil && !strings.Contains(err.Error(), "node undrain node4") {
+	if wantRejection(t, err, CodeInvalid); len(v.added) > 0 || err != nil && !strings.Contains(err.Error(), "node undrain node4") {
 		t.Errorf("%v, and %v was added", err, v.added)
 	}
 	if _, err := o.UndrainNode(t.Context(), "node4"); err != nil {
@@ -102,40 +102,40 @@ func TestADrainedNodeTakesNoNewDrive(t *testing.T) {
 
 // TestConcurrentUndrainPreventsRetirement covers a drive that may have received new shards after
 // its drain was canceled.
-func TestADriveWhoseDrainIsCalledOffIsNotRetired(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
-	o, d := w.operator(nil), driveID(3, 0)
+func TestConcurrentUndrainPreventsRetirement(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
+	o, d := w.newOperator(nil), driveID(3, 0)
 	if _, err := o.DrainNode(t.Context(), "node3"); err != nil {
 		t.Fatal(err)
 	}
-	w.vacate(d)
+	w.removeReplicas(d)
 	w.before = func(*metapb.Command) { // runs between the check and the commit
 		if _, err := o.UndrainNode(t.Context(), "node3"); err != nil {
 			t.Error(err)
 		}
 	}
 	_, err := o.RemoveDrive(t.Context(), d.String(), false)
-	refusedFor(t, err, CodeNotEmpty)
-	if s, _ := w.state(d); s != metapb.Drive_ACTIVE {
+	wantRejection(t, err, CodeNotEmpty)
+	if s, _ := w.driveState(d); s != metapb.Drive_ACTIVE {
 		t.Errorf("the drive is %s", s)
 	}
 }
 
 // TestRemoveDeadNodeRejectedIfDataDependsOnIt uses an object written during an outage, with three
 // of its six shards on each of two nodes.
-func TestADeadNodeIsKeptWhileDataNeedsIt(t *testing.T) {
+func TestRemoveDeadNodeRejectedIfDataDependsOnIt(t *testing.T) {
 	for n, needed := range []bool{false, true, true} {
-		w := newWorld(t, erasure.Scheme{K: 4, M: 2}, []int{4, 4, 4})
-		w.elect(5)
-		w.name(driveID(1, 0), driveID(1, 1), driveID(1, 2), driveID(2, 0), driveID(2, 1), driveID(2, 2))
+		w := newFakeCluster(t, erasure.Scheme{K: 4, M: 2}, []int{4, 4, 4})
+		w.assignReplicas(5)
+		w.putObjectOn(driveID(1, 0), driveID(1, 1), driveID(1, 2), driveID(2, 0), driveID(2, 1), driveID(2, 2))
 		for d := range 4 {
 			w.kill(driveID(n, d))
 		}
-		o, node := w.operator(nil), nodeID(n).String()
+		o, node := w.newOperator(nil), nodeID(n).String()
 		_, err := o.RemoveNode(t.Context(), node, true)
 		if needed {
-			refusedFor(t, err, CodeWouldLoseData)
-			_, err = o.LoseNode(t.Context(), node, w.View().Cluster.String())
+			wantRejection(t, err, CodeWouldLoseData)
+			_, err = o.RemoveNodeWithDataLoss(t.Context(), node, w.View().Cluster.String())
 		}
 		if err != nil {
 			t.Errorf("node %d: %v", n, err)
@@ -145,19 +145,19 @@ func TestADeadNodeIsKeptWhileDataNeedsIt(t *testing.T) {
 
 // TestNodeWithLostDriveIsNotEmpty covers a drive that was marked as lost while its node was
 // unreachable. Until it is retired, a group may need it for a quorum, or an object for its shards.
-func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
+func TestNodeWithLostDriveIsNotEmpty(t *testing.T) {
 	for _, c := range []struct {
 		drained, running bool
 		warning          string
 	}{{true, true, "keep it running"}, {false, true, "keep it running"}, {true, false, "keep its disks"}, {false, false, "keep its disks"}} {
-		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1, 1})
-		o, d := w.operator(nil), driveID(3, 0)
+		w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1, 1})
+		o, d := w.newOperator(nil), driveID(3, 0)
 		if c.drained {
 			if _, err := o.DrainNode(t.Context(), "node3"); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := o.setDrive(t.Context(), d, false, metapb.Drive_GONE, metapb.Drive_ACTIVE); err != nil {
+		if err := o.setDriveState(t.Context(), d, false, metapb.Drive_GONE, metapb.Drive_ACTIVE); err != nil {
 			t.Fatal(err)
 		}
 		if !c.running {
@@ -165,7 +165,7 @@ func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
 		}
 		if c.drained {
 			_, err := o.RemoveNode(t.Context(), "node3", false)
-			if refusedFor(t, err, CodeNotEmpty); err != nil && !strings.Contains(err.Error(), "drain "+nodeID(3).String()[:shortID]) {
+			if wantRejection(t, err, CodeNotEmpty); err != nil && !strings.Contains(err.Error(), "drain "+nodeID(3).String()[:shortIDLen]) {
 				t.Errorf("the error should identify the node by ID: %v", err)
 			}
 		}
@@ -173,9 +173,9 @@ func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
 		if err != nil || len(change.Warnings) != 1 || !strings.Contains(change.Warnings[0], c.warning) {
 			t.Errorf("%+v: %+v, %v", c, change, err)
 		}
-		short := nodeID(3).String()[:shortID]
+		short := nodeID(3).String()[:shortIDLen]
 		_, err = o.RemoveNode(t.Context(), "node3", true)
-		if refusedFor(t, err, CodeUnknownNode); err != nil && !strings.Contains(err.Error(), "was removed: its ID is "+short) {
+		if wantRejection(t, err, CodeUnknownNode); err != nil && !strings.Contains(err.Error(), "was removed: its ID is "+short) {
 			t.Errorf("the error should give the removed node's ID: %v", err)
 		}
 		change, err = o.RemoveNode(t.Context(), short, true)
@@ -187,9 +187,9 @@ func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
 
 // TestRemovedNodeIsIncludedUntilRetired checks that neither a secret rotation nor an upgrade locks
 // out a removed node before its drives are retired.
-func TestARemovedNodeCountsWhileItIsNeeded(t *testing.T) {
-	v := newTown(t, 4)
-	restart, _, next := v.keepers(t)
+func TestRemovedNodeIsIncludedUntilRetired(t *testing.T) {
+	v := newRPCCluster(t, 4)
+	restart, _, next := v.setUpKeyrings(t)
 	o, d := v.operators[0], driveID(3, 0)
 	listed := func(when string, want bool) {
 		t.Helper()
@@ -198,7 +198,7 @@ func TestARemovedNodeCountsWhileItIsNeeded(t *testing.T) {
 			t.Fatal(err)
 		}
 		secret := slices.ContainsFunc(s.Nodes, func(n SecretNode) bool { return n.ID == nodeID(3).String() })
-		upgrade := slices.ContainsFunc(o.levels(v.View()).Nodes, func(n ProgramStatus) bool { return n.ID == nodeID(3).String() })
+		upgrade := slices.ContainsFunc(o.upgradeState(v.View()).Nodes, func(n ProgramStatus) bool { return n.ID == nodeID(3).String() })
 		if secret != want || upgrade != want {
 			t.Errorf("%s, it counts for the secret: %v, and for an upgrade: %v", when, secret, upgrade)
 		}
@@ -207,7 +207,7 @@ func TestARemovedNodeCountsWhileItIsNeeded(t *testing.T) {
 		t.Helper()
 		for _, other := range v.View().Drives {
 			if other.Node == nodeID(3) {
-				if err := o.setDrive(t.Context(), other.ID, true, to, from); err != nil {
+				if err := o.setDriveState(t.Context(), other.ID, true, to, from); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -225,7 +225,7 @@ func TestARemovedNodeCountsWhileItIsNeeded(t *testing.T) {
 		restart(n, next)
 	}
 	_, err := o.FinishSecret(t.Context(), false, false)
-	refusedFor(t, err, CodeSecretInUse)
+	wantRejection(t, err, CodeSecretInUse)
 	v.kill(d, driveID(3, 1))
 	listed("while it is dead", false)
 	clear(v.dead)

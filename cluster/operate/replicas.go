@@ -10,11 +10,11 @@ import (
 
 // ReplicationStats returns the bucket replication counters of all nodes that respond. The counters
 // start at each node's startup.
-func (o *Operator) Replicas(ctx context.Context) []telemetry.Replicas {
-	all := o.replicasHere()
+func (o *Operator) ReplicationStats(ctx context.Context) []telemetry.Replicas {
+	all := o.localReplicationStats()
 	var mu sync.Mutex
-	each(ctx, o.others(), func(ctx context.Context, _ int, n *cluster.NodeView) {
-		some, err := ask[[]telemetry.Replicas](ctx, o, n, methodReplicas, nothing{})
+	forEachNode(ctx, o.otherLiveNodes(), func(ctx context.Context, _ int, n *cluster.NodeView) {
+		some, err := callNode[[]telemetry.Replicas](ctx, o, n, methodReplicas, emptyMessage{})
 		if err != nil { // the node is down or runs an older release
 			return
 		}
@@ -25,7 +25,7 @@ func (o *Operator) Replicas(ctx context.Context) []telemetry.Replicas {
 	return all
 }
 
-func (o *Operator) replicasHere() []telemetry.Replicas {
+func (o *Operator) localReplicationStats() []telemetry.Replicas {
 	if o.cfg.Replicas == nil {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (o *Operator) replicasHere() []telemetry.Replicas {
 }
 
 // otherLiveNodes returns all live nodes except this one.
-func (o *Operator) others() (nodes []*cluster.NodeView) {
+func (o *Operator) otherLiveNodes() (nodes []*cluster.NodeView) {
 	view := o.cfg.Layout.View()
 	for i := range view.Nodes {
 		if n := &view.Nodes[i]; n.Alive && !n.Local && n.ID != o.cfg.Node {

@@ -6,8 +6,8 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-func TestReplicasAreThoseOfAllNodes(t *testing.T) {
-	v := newTown(t, 3)
+func TestReplicationStatsAggregateAllNodes(t *testing.T) {
+	v := newRPCCluster(t, 3)
 	for n, o := range v.operators {
 		o.cfg.Replicas = func() []telemetry.Replicas {
 			return []telemetry.Replicas{{Target: "dr", Bucket: "photos", Versions: uint64(n + 1)}}
@@ -15,7 +15,7 @@ func TestReplicasAreThoseOfAllNodes(t *testing.T) {
 	}
 	for n, o := range v.operators {
 		sum, want := uint64(0), uint64(len(v.operators)*(len(v.operators)+1)/2)
-		for _, r := range o.Replicas(t.Context()) {
+		for _, r := range o.ReplicationStats(t.Context()) {
 			sum += r.Versions
 		}
 		if sum != want {

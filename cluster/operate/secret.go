@@ -59,15 +59,15 @@ type SecretNode struct {
 // SecretStatus queries the secret of every node. Each node first refreshes its keyring record.
 func (o *Operator) SecretStatus(ctx context.Context) (SecretStatus, error) {
 	s, _, err := o.secretStatus(ctx)
-	return s, asRefused(err)
+	return s, asRejection(err)
 }
 
 func (o *Operator) secretStatus(ctx context.Context) (SecretStatus, keyring.State, error) {
-	own, err := o.secretHere(ctx)
+	own, err := o.localSecretState(ctx)
 	if err != nil {
 		return SecretStatus{}, own, err
 	}
-	p, err := o.fresh(ctx)
+	p, err := o.latestState(ctx)
 	if err != nil {
 		return SecretStatus{}, own, err
 	}
@@ -79,7 +79,7 @@ func (o *Operator) secretStatus(ctx context.Context) (SecretStatus, keyring.Stat
 		}
 	}
 	s.Nodes = make([]SecretNode, len(nodes))
-	each(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
+	forEachNode(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
 		var state keyring.State
 		err := error(nil)
 		switch {
@@ -88,7 +88,7 @@ func (o *Operator) secretStatus(ctx context.Context) (SecretStatus, keyring.Stat
 		case !n.Alive:
 			err = kind.New(kind.Unavailable, "the node is unreachable")
 		default:
-			state, err = ask[keyring.State](ctx, o, n, methodSecret, nothing{})
+			state, err = callNode[keyring.State](ctx, o, n, methodSecret, emptyMessage{})
 		}
 		s.Nodes[i] = SecretNode{ID: n.ID.String(), Name: p.nodeName(n.ID), Secret: SecretOld, Fingerprint: state.Own}
 		if err != nil {
@@ -98,22 +98,22 @@ func (o *Operator) secretStatus(ctx context.Context) (SecretStatus, keyring.Stat
 		}
 	})
 	slices.SortStableFunc(s.Nodes, func(a, b SecretNode) int { return cmp.Compare(a.Name, b.Name) })
-	s.Ready = len(s.without(SecretNew)) == 0
-	s.Message = s.next()
+	s.Ready = len(s.nodesWithout(SecretNew)) == 0
+	s.Message = s.nextStep()
 	return s, own, nil
 }
 
-func (o *Operator) secretHere(ctx context.Context) (keyring.State, error) {
+func (o *Operator) localSecretState(ctx context.Context) (keyring.State, error) {
 	if o.cfg.Secrets == nil {
-		return keyring.State{}, refuse(CodeUnsupported, "this node cannot change the cluster secret")
+		return keyring.State{}, reject(CodeUnsupported, "this node cannot change the cluster secret")
 	}
 	return o.cfg.Secrets.State(ctx)
 }
 
 // nodesWithout lists the nodes whose Secret is not label, each formatted as "name (secret)".
-func (s *SecretStatus) without(word string) (names []string) {
+func (s *SecretStatus) nodesWithout(label string) (names []string) {
 	for _, n := range s.Nodes {
-		if n.Secret != word {
+		if n.Secret != label {
 			names = append(names, fmt.Sprintf("%s (%s)", n.Name, n.Secret))
 		}
 	}
@@ -121,8 +121,8 @@ func (s *SecretStatus) without(word string) (names []string) {
 }
 
 // nextStep returns a message that tells the operator what to do next.
-func (s *SecretStatus) next() string {
-	missing := s.without(SecretNew)
+func (s *SecretStatus) nextStep() string {
+	missing := s.nodesWithout(SecretNew)
 	switch list := strings.Join(missing, ", "); {
 	case s.Changing && s.Ready:
 		return "All nodes have the new secret. To reject the old one, run: holdfast admin secret finish"
@@ -140,17 +140,17 @@ func (s *SecretStatus) next() string {
 // RotateSecret starts a rotation, after which next is accepted in addition to the current secret.
 // It is idempotent.
 func (o *Operator) RotateSecret(ctx context.Context, next secret.Cluster) (SecretStatus, error) {
-	if _, err := o.secretHere(ctx); err != nil {
-		return SecretStatus{}, asRefused(err)
+	if _, err := o.localSecretState(ctx); err != nil {
+		return SecretStatus{}, asRejection(err)
 	}
 	err := o.cfg.Secrets.Rotate(ctx, next)
 	switch {
-	case errors.Is(err, keyring.ErrSame), errors.Is(err, keyring.ErrOtherSecret):
-		return SecretStatus{}, refuse(CodeInvalid, "%v", err)
-	case errors.Is(err, keyring.ErrUnderWay):
-		return SecretStatus{}, refuse(CodeConflict, "%v", err)
+	case errors.Is(err, keyring.ErrSameSecret), errors.Is(err, keyring.ErrSecretMismatch):
+		return SecretStatus{}, reject(CodeInvalid, "%v", err)
+	case errors.Is(err, keyring.ErrRotationInProgress):
+		return SecretStatus{}, reject(CodeConflict, "%v", err)
 	case err != nil:
-		return SecretStatus{}, asRefused(err)
+		return SecretStatus{}, asRejection(err)
 	}
 	return o.SecretStatus(ctx)
 }
@@ -159,34 +159,34 @@ func (o *Operator) RotateSecret(ctx context.Context, next secret.Cluster) (Secre
 // be locked out, so it fails if there are any unless force is set. If endSessions is set, existing
 // client sessions are revoked. Otherwise they remain valid until they expire.
 func (o *Operator) FinishSecret(ctx context.Context, force, endSessions bool) (SecretStatus, error) {
-	return o.dropSecret(ctx, force, SecretNew, "holdfast admin secret finish", func(ctx context.Context, sequence uint64) error {
+	return o.endRotation(ctx, force, SecretNew, "holdfast admin secret finish", func(ctx context.Context, sequence uint64) error {
 		return o.cfg.Secrets.Finish(ctx, sequence, endSessions)
 	})
 }
 
 // CancelSecret aborts a rotation by dropping the new secret.
 func (o *Operator) CancelSecret(ctx context.Context, force bool) (SecretStatus, error) {
-	return o.dropSecret(ctx, force, SecretOld, "holdfast admin secret cancel", func(ctx context.Context, sequence uint64) error {
+	return o.endRotation(ctx, force, SecretOld, "holdfast admin secret cancel", func(ctx context.Context, sequence uint64) error {
 		return o.cfg.Secrets.Cancel(ctx, sequence)
 	})
 }
 
 // endRotation calls drop after checking that all nodes have the secret identified by keep. force
 // skips the check.
-func (o *Operator) dropSecret(ctx context.Context, force bool, keep, command string, drop func(context.Context, uint64) error) (SecretStatus, error) {
+func (o *Operator) endRotation(ctx context.Context, force bool, keep, command string, drop func(context.Context, uint64) error) (SecretStatus, error) {
 	s, own, err := o.secretStatus(ctx)
 	switch {
 	case err != nil:
-		return s, asRefused(err)
+		return s, asRejection(err)
 	case !s.Changing:
-		return s, refuse(CodeNotChanging, "the cluster secret is not being changed; to change it, run: holdfast admin secret rotate")
+		return s, reject(CodeNotChanging, "the cluster secret is not being changed; to change it, run: holdfast admin secret rotate")
 	}
-	if missing := s.without(keep); len(missing) > 0 && !force {
-		return s, refuse(CodeSecretInUse, "the cluster would reject these nodes: %s. Restart them with the %s secret, and try again. To proceed and lock them out until then, run: %s --force",
+	if missing := s.nodesWithout(keep); len(missing) > 0 && !force {
+		return s, reject(CodeSecretInUse, "the cluster would reject these nodes: %s. Restart them with the %s secret, and try again. To proceed and lock them out until then, run: %s --force",
 			strings.Join(missing, ", "), keep, command)
 	}
 	if err := drop(ctx, own.Sequence); err != nil {
-		return s, asRefused(err)
+		return s, asRejection(err)
 	}
 	return o.SecretStatus(ctx)
 }

@@ -39,12 +39,12 @@ const (
 // PauseRebalance stops moving shards and replicas until ResumeRebalance is called. Repair is not
 // affected.
 func (o *Operator) PauseRebalance(ctx context.Context) (Settings, error) {
-	return o.set(ctx, func(s *metapb.Settings) { s.RebalancePaused = true })
+	return o.updateSettings(ctx, func(s *metapb.Settings) { s.RebalancePaused = true })
 }
 
 // ResumeRebalance resumes data movement and wakes the rebalancer on all nodes.
 func (o *Operator) ResumeRebalance(ctx context.Context) (Settings, error) {
-	s, err := o.set(ctx, func(s *metapb.Settings) { s.RebalancePaused = false })
+	s, err := o.updateSettings(ctx, func(s *metapb.Settings) { s.RebalancePaused = false })
 	if err == nil {
 		_ = o.KickRebalance(ctx) // best effort; nodes also poll the setting
 	}
@@ -55,24 +55,24 @@ func (o *Operator) ResumeRebalance(ctx context.Context) (Settings, error) {
 // the default.
 func (o *Operator) SetRebalanceRate(ctx context.Context, rate int64) (Settings, error) {
 	if rate != 0 && (rate < minRate || rate > maxRate) {
-		return Settings{}, refuse(CodeInvalid, "the rate is out of range: use %d to %d bytes per second, or 0 for the default; to stop data movement, pause it", minRate, int64(maxRate))
+		return Settings{}, reject(CodeInvalid, "the rate is out of range: use %d to %d bytes per second, or 0 for the default; to stop data movement, pause it", minRate, int64(maxRate))
 	}
-	return o.set(ctx, func(s *metapb.Settings) { s.RebalanceBytesPerSecond = uint64(rate) })
+	return o.updateSettings(ctx, func(s *metapb.Settings) { s.RebalanceBytesPerSecond = uint64(rate) })
 }
 
 // SetRepairAfter sets how long a drive may be offline before it is marked as lost. A duration of 0
 // restores the default.
 func (o *Operator) SetRepairAfter(ctx context.Context, d time.Duration) (Settings, error) {
 	if d != 0 && (d < minRepairAfter || d > maxRepairAfter) {
-		return Settings{}, refuse(CodeInvalid, "the duration is out of range: use %s to %s, or 0 for the default", minRepairAfter, maxRepairAfter)
+		return Settings{}, reject(CodeInvalid, "the duration is out of range: use %s to %s, or 0 for the default", minRepairAfter, maxRepairAfter)
 	}
-	return o.set(ctx, func(s *metapb.Settings) { s.RepairAfterMs = d.Milliseconds() })
+	return o.updateSettings(ctx, func(s *metapb.Settings) { s.RepairAfterMs = d.Milliseconds() })
 }
 
 // updateSettings applies edit to the cluster settings, retrying if the layout changes concurrently.
-func (o *Operator) set(ctx context.Context, edit func(*metapb.Settings)) (Settings, error) {
+func (o *Operator) updateSettings(ctx context.Context, edit func(*metapb.Settings)) (Settings, error) {
 	for try := 1; ; try++ {
-		a, err := o.cfg.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
+		a, err := o.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
 		if err != nil {
 			return Settings{}, err
 		}
@@ -88,23 +88,23 @@ func (o *Operator) set(ctx context.Context, edit func(*metapb.Settings)) (Settin
 		}
 		_, err = o.cfg.Metadata.Apply(ctx, meta.SystemGroup, &metapb.Command{NowMs: o.cfg.Now().UnixMilli(),
 			Op: &metapb.Command_PutSettings{PutSettings: &metapb.PutSettings{Settings: next, IfVersion: a.GetLayout().GetVersion()}}})
-		if kind.Is(err, kind.Conflict) && try < maxTries {
+		if kind.Is(err, kind.Conflict) && try < maxAttempts {
 			continue
 		}
 		if err == nil {
-			o.seeChange(ctx)
+			o.awaitLayoutChange(ctx)
 		}
-		return out, asRefused(err)
+		return out, asRejection(err)
 	}
 }
 
 // KickRebalance makes all nodes rescan for data to move immediately.
 func (o *Operator) KickRebalance(ctx context.Context) error {
-	_, err := o.everywhere(ctx, methodKick, nothing{}, o.kickHere)
+	_, err := o.runOnStorageNodes(ctx, methodKick, emptyMessage{}, o.kickLocalRebalance)
 	return err
 }
 
-func (o *Operator) kickHere() error {
+func (o *Operator) kickLocalRebalance() error {
 	if o.cfg.Rebalance != nil {
 		o.cfg.Rebalance.Kick()
 	}
@@ -112,47 +112,47 @@ func (o *Operator) kickHere() error {
 }
 
 // StartResult lists the nodes on which a task was started and those on which it failed.
-type Started struct {
+type StartResult struct {
 	Nodes  []string `json:"nodes"`            // node names
 	Failed []string `json:"failed,omitempty"` // node names, each with its error
 }
 
 // scrubRequest holds the options for a scrub. Releases without deep scrubs ignore it.
-type scrubOrder struct {
+type scrubRequest struct {
 	Deep bool `json:"deep,omitempty"`
 }
 
 // StartScrub makes all nodes read, verify and cross-check every shard. A deep scrub also reads
 // every object that does not require a client's key.
-func (o *Operator) StartScrub(ctx context.Context, deep bool) (Started, error) {
-	order := scrubOrder{Deep: deep}
-	return o.everywhere(ctx, methodScrub, order, func() error { return o.scrubHere(order) })
+func (o *Operator) StartScrub(ctx context.Context, deep bool) (StartResult, error) {
+	request := scrubRequest{Deep: deep}
+	return o.runOnStorageNodes(ctx, methodScrub, request, func() error { return o.startLocalScrub(request) })
 }
 
-func (o *Operator) scrubHere(order scrubOrder) error {
+func (o *Operator) startLocalScrub(request scrubRequest) error {
 	if r := o.cfg.Repair; r != nil {
-		r.Scrub(order.Deep)
+		r.Scrub(request.Deep)
 	}
 	return nil
 }
 
 // runOnStorageNodes invokes the named method on every node with drives in use, calling local for
 // this node. It fails only if all nodes fail.
-func (o *Operator) everywhere(ctx context.Context, name string, order any, here func() error) (Started, error) {
-	p := o.seen(ctx)
-	nodes := p.working()
+func (o *Operator) runOnStorageNodes(ctx context.Context, name string, request any, local func() error) (StartResult, error) {
+	p := o.cachedState(ctx)
+	nodes := p.activeStorageNodes()
 	errs := make([]error, len(nodes))
-	each(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
+	forEachNode(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
 		switch {
 		case n.Local || n.ID == o.cfg.Node:
-			errs[i] = here()
+			errs[i] = local()
 		case !n.Alive:
 			errs[i] = kind.New(kind.Unavailable, "unreachable")
 		default:
-			_, errs[i] = ask[nothing](ctx, o, n, name, order)
+			_, errs[i] = callNode[emptyMessage](ctx, o, n, name, request)
 		}
 	})
-	var out Started
+	var out StartResult
 	for i, n := range nodes {
 		if errs[i] != nil {
 			out.Failed = append(out.Failed, p.nodeName(n.ID)+": "+errs[i].Error())

@@ -30,7 +30,7 @@ type Status struct {
 	// Trouble describes the cluster's problems and how to fix them, in human-readable form.
 	Trouble []string `json:"trouble,omitempty"`
 	// dataProblems is the subset of Trouble that affects stored data.
-	harm []string
+	dataProblems []string
 	// repaired is set if no automatic repairs remain. Some objects may still be corrupt.
 	repaired bool
 	// moving is set if only the move of a metadata replica keeps repaired false.
@@ -142,20 +142,20 @@ type RepairStatus struct {
 	FullRedundancy bool  `json:"full_redundancy"`
 	Queued         int64 `json:"queued"` // objects or parts waiting for repair
 	// objects or parts with too few shards left, queued or abandoned
-	LostData     int64   `json:"lost_data,omitempty"`
-	DisputedData int64   `json:"disputed_data,omitempty"` // queued objects or parts whose shards are inconsistent
-	Rebuilt      int64   `json:"rebuilt_shards"`
-	Failed       int64   `json:"failed_rebuilds"` // failed rebuilds are retried later
-	Garbage      int64   `json:"garbage_data"`    // deleted data whose shards still exist
-	Reclaimed    int64   `json:"reclaimed_data"`
-	Orphans      int64   `json:"orphan_shards"`
-	AfterSeconds int64   `json:"repair_after_seconds"`
-	Waiting      []Away  `json:"waiting,omitempty"` // unreachable drives not yet marked as lost
-	Lost         []Given `json:"lost,omitempty"`    // drives whose data is being rebuilt elsewhere
+	LostData     int64          `json:"lost_data,omitempty"`
+	DisputedData int64          `json:"disputed_data,omitempty"` // queued objects or parts whose shards are inconsistent
+	Rebuilt      int64          `json:"rebuilt_shards"`
+	Failed       int64          `json:"failed_rebuilds"` // failed rebuilds are retried later
+	Garbage      int64          `json:"garbage_data"`    // deleted data whose shards still exist
+	Reclaimed    int64          `json:"reclaimed_data"`
+	Orphans      int64          `json:"orphan_shards"`
+	AfterSeconds int64          `json:"repair_after_seconds"`
+	Waiting      []OfflineDrive `json:"waiting,omitempty"` // unreachable drives not yet marked as lost
+	Lost         []LostDrive    `json:"lost,omitempty"`    // drives whose data is being rebuilt elsewhere
 }
 
 // OfflineDrive describes an unreachable drive that has not been marked as lost yet.
-type Away struct {
+type OfflineDrive struct {
 	Drive   string    `json:"drive"`
 	Since   time.Time `json:"since"`       // as seen by the reporting node
 	GivenUp time.Time `json:"given_up_at"` // when it will be marked as lost, by that node's clock
@@ -168,7 +168,7 @@ type Away struct {
 }
 
 // LostDrive describes a drive that was marked as lost.
-type Given struct {
+type LostDrive struct {
 	Drive   string `json:"drive"`
 	Node    string `json:"node,omitempty"`
 	Path    string `json:"path,omitempty"`
@@ -206,7 +206,7 @@ type ScrubStatus struct {
 	Running bool  `json:"running"`
 	Done    int64 `json:"done_shards"`  // in running scrubs and those that finished alongside them
 	Total   int64 `json:"total_shards"` // total for the same scrubs
-	ScrubFound
+	ScrubFindings
 	// Incomplete is set if the last scrub of any node could not read everything.
 	Incomplete bool `json:"incomplete,omitempty"`
 	// Oldest is the earliest of the times at which each node last completed a scrub. It is omitted
@@ -217,7 +217,7 @@ type ScrubStatus struct {
 
 // ScrubFindings holds scrub results. Verified, Damaged and Wrong count shards since each node
 // started. The other fields refer to the last scrub.
-type ScrubFound struct {
+type ScrubFindings struct {
 	Verified int64 `json:"verified_shards"`
 	Damaged  int64 `json:"damaged_shards"`
 	// silently corrupted, detected by comparing shards; also counted in Damaged
@@ -242,7 +242,7 @@ type NodeScrub struct {
 	Began   time.Time `json:"began,omitzero"`
 	Done    int64     `json:"done_shards"`
 	Total   int64     `json:"total_shards"`
-	ScrubFound
+	ScrubFindings
 	Complete int64 `json:"complete"` // number of completed scrubs
 	// Incomplete is set if the last scrub could not read everything.
 	Incomplete bool      `json:"incomplete,omitempty"`

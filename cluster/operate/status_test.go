@@ -16,34 +16,34 @@ import (
 
 // newSingleNode returns a one-node cluster with the given number of drives, and its worker and
 // Operator.
-func alone(t *testing.T, scheme erasure.Scheme, drives int) (*world, *worker, *Operator) {
-	w, k := newWorld(t, scheme, []int{drives}), &worker{}
-	return w, k, w.operator(func(c *Config) { c.Repair, c.Rebalance, c.Healed = k, k, func() int64 { return 3 } })
+func newSingleNode(t *testing.T, scheme erasure.Scheme, drives int) (*fakeCluster, *fakeWorker, *Operator) {
+	w, k := newFakeCluster(t, scheme, []int{drives}), &fakeWorker{}
+	return w, k, w.newOperator(func(c *Config) { c.Repair, c.Rebalance, c.Healed = k, k, func() int64 { return 3 } })
 }
 
-func TestFullRedundancyIsSaidOnlyWhenEverythingIsWhole(t *testing.T) {
-	for what, harm := range map[string]func(w *world, k *worker, o *Operator){
-		"":                      func(*world, *worker, *Operator) {},
-		"data waits for repair": func(_ *world, k *worker, _ *Operator) { k.stats.Queued = 1 },
-		"repair has not looked": func(_ *world, k *worker, _ *Operator) { k.busy = true },
-		"a drive is away":       func(w *world, _ *worker, _ *Operator) { w.dead[driveID(0, 5)] = true },
-		"a lost drive is not rebuilt": func(w *world, _ *worker, o *Operator) {
-			_ = o.setDrive(w.t.Context(), driveID(0, 5), false, metapb.Drive_GONE)
+func TestAnyFaultPreventsFullRedundancy(t *testing.T) {
+	for what, harm := range map[string]func(w *fakeCluster, k *fakeWorker, o *Operator){
+		"":                      func(*fakeCluster, *fakeWorker, *Operator) {},
+		"data waits for repair": func(_ *fakeCluster, k *fakeWorker, _ *Operator) { k.stats.Queued = 1 },
+		"repair has not looked": func(_ *fakeCluster, k *fakeWorker, _ *Operator) { k.busy = true },
+		"a drive is away":       func(w *fakeCluster, _ *fakeWorker, _ *Operator) { w.dead[driveID(0, 5)] = true },
+		"a lost drive is not rebuilt": func(w *fakeCluster, _ *fakeWorker, o *Operator) {
+			_ = o.setDriveState(w.t.Context(), driveID(0, 5), false, metapb.Drive_GONE)
 		},
-		"a group has no leader":      func(w *world, _ *worker, _ *Operator) { w.status[3].Leader = id.Drive{} },
-		"a replica is silent":        func(w *world, _ *worker, _ *Operator) { w.status[3].Members[0].Active = false },
-		"a replica has lost its log": func(w *world, _ *worker, _ *Operator) { w.status[3].Members[0].Lost = true },
-		"a replica is catching up":   func(w *world, _ *worker, _ *Operator) { w.status[3].Members[0].Uninformed = true },
-		"a replica has stopped": func(w *world, _ *worker, _ *Operator) {
+		"a group has no leader":      func(w *fakeCluster, _ *fakeWorker, _ *Operator) { w.status[3].Leader = id.Drive{} },
+		"a replica is silent":        func(w *fakeCluster, _ *fakeWorker, _ *Operator) { w.status[3].Members[0].Active = false },
+		"a replica has lost its log": func(w *fakeCluster, _ *fakeWorker, _ *Operator) { w.status[3].Members[0].Lost = true },
+		"a replica is catching up":   func(w *fakeCluster, _ *fakeWorker, _ *Operator) { w.status[3].Members[0].Uninformed = true },
+		"a replica has stopped": func(w *fakeCluster, _ *fakeWorker, _ *Operator) {
 			w.status[0].Replicas = []replica.ReplicaStatus{{Drive: w.status[0].Members[0].Drive, Failed: "disk"}}
 		},
-		"a corrupt drive waits": func(_ *world, _ *worker, o *Operator) {
-			o.cfg.Condition = func() Condition { return Condition{Corrupt: []Corrupt{{Path: "/mnt/a", Reason: "no majority"}}} }
+		"a corrupt drive waits": func(_ *fakeCluster, _ *fakeWorker, o *Operator) {
+			o.cfg.Condition = func() Condition { return Condition{Corrupt: []CorruptDrive{{Path: "/mnt/a", Reason: "no majority"}}} }
 		},
-		"a drive has lost shards":        func(_ *world, _ *worker, o *Operator) { o.UseLosses(func() bool { return true }) },
-		"a node with drives is not here": func(w *world, _ *worker, _ *Operator) { w.addNode(1, 1) },
+		"a drive has lost shards":        func(_ *fakeCluster, _ *fakeWorker, o *Operator) { o.SetLostShardsCheck(func() bool { return true }) },
+		"a node with drives is not here": func(w *fakeCluster, _ *fakeWorker, _ *Operator) { w.addNode(1, 1) },
 	} {
-		w, k, o := alone(t, erasure.Scheme{K: 4, M: 2}, 7)
+		w, k, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
 		harm(w, k, o)
 		s := o.Status(t.Context())
 		if full := what == ""; s.Redundancy.Full != full || s.Repair.FullRedundancy != full {
@@ -58,8 +58,8 @@ func TestFullRedundancyIsSaidOnlyWhenEverythingIsWhole(t *testing.T) {
 	}
 }
 
-func TestAStoppedReplicaThatWasReplacedIsNoLoss(t *testing.T) {
-	w, _, o := alone(t, erasure.Scheme{K: 4, M: 2}, 7)
+func TestReplacedFailedReplicaIsIgnored(t *testing.T) {
+	w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
 	w.status[0].Replicas = []replica.ReplicaStatus{{Drive: driveID(9, 9), Failed: "disk"}}
 	if s := o.Status(t.Context()); !s.Redundancy.Full || len(s.Trouble) > 0 {
 		t.Errorf("full %v, %v", s.Redundancy.Full, s.Trouble)
@@ -67,17 +67,17 @@ func TestAStoppedReplicaThatWasReplacedIsNoLoss(t *testing.T) {
 }
 
 // addNode adds an unreachable node with the given number of drives to the layout.
-func (w *world) addNode(n, drives int) {
+func (w *fakeCluster) addNode(n, drives int) {
 	name := nodeID(n)
-	w.must(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: name[:], Name: "late", Storage: true}}}})
+	w.mustApply(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: name[:], Name: "late", Storage: true}}}})
 	for d := range drives {
 		w.addDrive(n, d, "")
 		w.dead[driveID(n, d)] = true
 	}
 }
 
-func TestStatusHasTheFieldsThatProgramsRead(t *testing.T) {
-	_, k, o := alone(t, erasure.Scheme{K: 4, M: 2}, 6)
+func TestStatusJSONFields(t *testing.T) {
+	_, k, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 6)
 	k.stats = repair.Stats{Queued: 5, Rebuilt: 6, Garbage: 7}
 	text, err := json.Marshal(o.Status(t.Context()))
 	if err != nil {
@@ -112,8 +112,8 @@ func TestStatusHasTheFieldsThatProgramsRead(t *testing.T) {
 	}
 }
 
-func TestWhatIsLeftOnADrainedDriveIsToldOnceItWasCounted(t *testing.T) {
-	w, k, o := alone(t, erasure.Scheme{K: 4, M: 2}, 7)
+func TestDrainProgressAppearsAfterSurvey(t *testing.T) {
+	w, k, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
 	d := driveID(0, 3)
 	if _, err := o.DrainDrive(t.Context(), d.String()); err != nil {
 		t.Fatal(err)
@@ -131,9 +131,9 @@ func TestWhatIsLeftOnADrainedDriveIsToldOnceItWasCounted(t *testing.T) {
 		t.Errorf("not counted yet: %+v", v)
 	}
 	k.progress = rebalance.Progress{Surveyed: true, LeftShards: 7, LeftBytes: 700, BytesPerSecond: 100, Limit: 1000,
-		Drives: map[id.Drive]rebalance.Left{d: {Shards: 7, Bytes: 700, Replicas: 1}}}
+		Drives: map[id.Drive]rebalance.Remaining{d: {Shards: 7, Bytes: 700, Replicas: 1}}}
 	s := o.Status(t.Context())
-	if v := of(s); v.ShardsLeft == nil || *v.ShardsLeft != 7 || *v.BytesLeft != 700 || *v.ReplicasLeft != int64(w.seenReplicas(d)) {
+	if v := of(s); v.ShardsLeft == nil || *v.ShardsLeft != 7 || *v.BytesLeft != 700 || *v.ReplicasLeft != int64(w.expectedReplicasLeft(d)) {
 		t.Errorf("%+v", v)
 	}
 	if s.Rebalance.EtaSeconds != 7 || !s.Rebalance.Surveyed || s.Rebalance.LimitPerNode != 1000 || !s.Rebalance.LimitDefault {
@@ -148,14 +148,14 @@ func TestWhatIsLeftOnADrainedDriveIsToldOnceItWasCounted(t *testing.T) {
 	}
 }
 
-func (w *world) seenReplicas(d id.Drive) int {
-	return max(1, (&picture{groups: w.status}).replicas()[d])
+func (w *fakeCluster) expectedReplicasLeft(d id.Drive) int {
+	return max(1, (&clusterState{groups: w.status}).replicaCounts()[d])
 }
 
-func TestDrivesThatAreAwaySayWhenTheyAreGivenUp(t *testing.T) {
-	w, _, o := alone(t, erasure.Scheme{K: 4, M: 2}, 7)
+func TestOfflineDriveReportsRepairDeadline(t *testing.T) {
+	w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
 	w.kill(driveID(0, 1))
-	if err := o.setDrive(t.Context(), driveID(0, 2), true, metapb.Drive_GONE); err != nil {
+	if err := o.setDriveState(t.Context(), driveID(0, 2), true, metapb.Drive_GONE); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := o.SetRepairAfter(t.Context(), time.Hour); err != nil {
@@ -172,10 +172,10 @@ func TestDrivesThatAreAwaySayWhenTheyAreGivenUp(t *testing.T) {
 
 // TestStatusReportsUnrebuildableDrive covers a cluster with only as many drives as shards, where
 // there is no spare drive to rebuild on.
-func TestADriveThatCannotBeRebuiltElsewhereSaysSo(t *testing.T) {
+func TestStatusReportsUnrebuildableDrive(t *testing.T) {
 	for drives, stays := range map[int]bool{6: true, 7: false} {
-		w, _, o := alone(t, erasure.Scheme{K: 4, M: 2}, drives)
-		w.elect(5)
+		w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, drives)
+		w.assignReplicas(5)
 		w.kill(driveID(0, 1))
 		s := o.Status(t.Context())
 		if len(s.Repair.Waiting) != 1 || s.Repair.Waiting[0].Stays != stays {
@@ -189,26 +189,26 @@ func TestADriveThatCannotBeRebuiltElsewhereSaysSo(t *testing.T) {
 
 // TestElectionIsNotReportedAsMissingDrive covers a group without a leader, and a new leader that
 // has not heard from its followers yet.
-func TestANewLeaderIsNoMissingDrive(t *testing.T) {
-	w, _, o := alone(t, erasure.Scheme{K: 4, M: 2}, 6)
-	w.elect(5)
+func TestElectionIsNotReportedAsMissingDrive(t *testing.T) {
+	w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 6)
+	w.assignReplicas(5)
 	for i := range w.status[1].Members {
 		w.status[1].Members[i].Uninformed = i > 0
 	}
 	s := o.Status(t.Context())
-	if may := s.Redundancy.MayFail.Drives; s.Redundancy.Full || may != pair(0, 0) || strings.Contains(strings.Join(s.Trouble, "\n"), "missing") {
+	if may := s.Redundancy.MayFail.Drives; s.Redundancy.Full || may != newTolerance(0, 0) || strings.Contains(strings.Join(s.Trouble, "\n"), "missing") {
 		t.Errorf("a new leader: %+v, %q", s.Redundancy, s.Trouble)
 	}
 	w.status[1] = replica.GroupStatus{Group: 1}
 	s = o.Status(t.Context())
-	if may := s.Redundancy.MayFail.Drives; may != pair(-1, -1) || len(s.Trouble) == 0 || !strings.Contains(s.Trouble[0], "has no leader") {
+	if may := s.Redundancy.MayFail.Drives; may != newTolerance(-1, -1) || len(s.Trouble) == 0 || !strings.Contains(s.Trouble[0], "has no leader") {
 		t.Errorf("no leader: %+v, %q", s.Redundancy, s.Trouble)
 	}
 }
 
-func TestManyTroublesOfOneCauseAreToldOnce(t *testing.T) {
-	w, _, o := alone(t, erasure.Scheme{K: 4, M: 2}, 8)
-	w.elect(5)
+func TestGroupProblemsAreSummarized(t *testing.T) {
+	w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 8)
+	w.assignReplicas(5)
 	w.kill(driveID(0, 1), driveID(0, 2))
 	got := o.Status(t.Context()).Trouble
 	if len(got) != 3 || !strings.Contains(got[0], "not back within 15m") || !strings.Contains(got[2], "5 of 5 metadata groups") {
@@ -220,8 +220,8 @@ func TestManyTroublesOfOneCauseAreToldOnce(t *testing.T) {
 	}
 }
 
-func TestANodeThatLeadsNothingHasNothingToCount(t *testing.T) {
-	v := newTown(t, 3)
+func TestSurveyIgnoresNonLeaders(t *testing.T) {
+	v := newRPCCluster(t, 3)
 	for n, k := range v.workers[:3] {
 		k.progress.Surveyed = n < 2
 	}
@@ -241,8 +241,8 @@ func TestANodeThatLeadsNothingHasNothingToCount(t *testing.T) {
 	}
 }
 
-func TestANodeThatHasNotSeenTheLayoutIsWaitedFor(t *testing.T) {
-	v := newTown(t, 3)
+func TestSurveyRequiresCurrentLayout(t *testing.T) {
+	v := newRPCCluster(t, 3)
 	for n, k := range v.workers[:3] {
 		k.progress.Surveyed, k.progress.Layout = true, v.operators[0].cfg.Layout.View().Version
 		if n == 2 {
@@ -258,8 +258,8 @@ func TestANodeThatHasNotSeenTheLayoutIsWaitedFor(t *testing.T) {
 	}
 }
 
-func TestCapacityIsThatOfDrivesThatStay(t *testing.T) {
-	w, _, o := alone(t, erasure.Scheme{K: 4, M: 2}, 9)
+func TestCapacityExcludesDrainingDrives(t *testing.T) {
+	w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 9)
 	w.kill(driveID(0, 1))
 	if _, err := o.DrainDrive(t.Context(), driveID(0, 2).String()); err != nil {
 		t.Fatal(err)
@@ -271,20 +271,20 @@ func TestCapacityIsThatOfDrivesThatStay(t *testing.T) {
 }
 
 func TestSharedFileSystemCountsOnce(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 4, M: 2}, []int{3, 3})
+	w := newFakeCluster(t, erasure.Scheme{K: 4, M: 2}, []int{3, 3})
 	w.disk = 7 // on each node, all drives share one file system
 	w.kill(driveID(0, 0))
-	k := &worker{}
-	c := w.operator(func(c *Config) { c.Repair, c.Rebalance = k, k }).Status(t.Context()).Capacity
+	k := &fakeWorker{}
+	c := w.newOperator(func(c *Config) { c.Repair, c.Rebalance = k, k }).Status(t.Context()).Capacity
 	if c.Total != 2000 || c.Free != 1200 {
 		t.Errorf("%+v", c)
 	}
 }
 
-func TestAFrontIsNoPartOfTheFigures(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{4, 0})
-	k := &worker{}
-	o := w.operator(func(c *Config) { c.Repair, c.Rebalance = k, k })
+func TestStatsExcludeFrontNodes(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{4, 0})
+	k := &fakeWorker{}
+	o := w.newOperator(func(c *Config) { c.Repair, c.Rebalance = k, k })
 	s := o.Status(t.Context())
 	if !s.Redundancy.Full || len(s.Nodes) != 2 || s.Nodes[1].Storage || s.Nodes[0].Drives != 4 || s.Nodes[1].Name != "node1" {
 		t.Errorf("%+v %+v", s.Redundancy, s.Nodes)
@@ -292,22 +292,22 @@ func TestAFrontIsNoPartOfTheFigures(t *testing.T) {
 }
 
 // TestStatusHidesStaleFrontNodes covers the records left by earlier runs of a front node.
-func TestEarlierLivesOfFrontsAreNotShown(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 1}, []int{1, 1, 1, 0})
-	shown := func() int { return len(w.operator(nil).Status(t.Context()).Nodes) }
+func TestStatusHidesStaleFrontNodes(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 1}, []int{1, 1, 1, 0})
+	shown := func() int { return len(w.newOperator(nil).Status(t.Context()).Nodes) }
 	if n := shown(); n != 4 {
 		t.Errorf("%d nodes, want 4", n)
 	}
 	old := id.Node{1, 2, 3}
-	w.must(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: old[:], Name: "node3", State: metapb.Node_GONE}}}})
+	w.mustApply(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: old[:], Name: "node3", State: metapb.Node_GONE}}}})
 	if n := shown(); n != 4 {
 		t.Errorf("%d nodes, want 4", n)
 	}
 }
 
-func TestStatusBeforeAnythingIsKnownSaysSo(t *testing.T) {
-	w, _, o := alone(t, erasure.Scheme{K: 4, M: 2}, 6)
-	w.store.Silence(errAway)
+func TestStatusWithoutLayout(t *testing.T) {
+	w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 6)
+	w.store.FailQueries(errUnavailable)
 	w.status = nil
 	s := o.Status(t.Context())
 	if s.Redundancy.Full || len(s.Drives) != 0 {
@@ -315,8 +315,8 @@ func TestStatusBeforeAnythingIsKnownSaysSo(t *testing.T) {
 	}
 }
 
-func TestAScrubIsSeenByItsCounters(t *testing.T) {
-	_, k, o := alone(t, erasure.Scheme{K: 4, M: 2}, 6) // 600 shards
+func TestStatusReportsScrubProgress(t *testing.T) {
+	_, k, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 6) // 600 shards
 	scrub := func() NodeScrub { return o.Status(t.Context()).Scrub.Nodes[0] }
 	if s := scrub(); s.Running || s.Total != 600 {
 		t.Errorf("idle: %+v", s)
@@ -328,7 +328,7 @@ func TestAScrubIsSeenByItsCounters(t *testing.T) {
 		t.Errorf("asked for: %+v, %d scrubs", s, k.scrubs)
 	}
 	k.scrub.Done = 0.25
-	k.stats.Wrong = 2
+	k.stats.Inconsistent = 2
 	if s := o.Status(t.Context()).Scrub; !s.Running || s.Done != 150 || s.Total != 600 || s.Wrong != 2 {
 		t.Errorf("under way: %+v", s)
 	}
@@ -336,9 +336,9 @@ func TestAScrubIsSeenByItsCounters(t *testing.T) {
 
 // TestCorruptionPreventsFullRedundancy also checks that the status recommends a deep scrub.
 // Corruption that waiting cannot fix must not block an upgrade.
-func TestWrongBytesAreNoFullRedundancy(t *testing.T) {
-	for _, stats := range []repair.Stats{{Undecided: 2}, {Objects: repair.Objects{Damaged: 2}}, {Queued: 2, Disputed: 2}} {
-		_, k, o := alone(t, erasure.Scheme{K: 4, M: 2}, 6)
+func TestCorruptionPreventsFullRedundancy(t *testing.T) {
+	for _, stats := range []repair.Stats{{Undecided: 2}, {Objects: repair.ObjectCounts{Damaged: 2}}, {Queued: 2, Disputed: 2}} {
+		_, k, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 6)
 		k.stats = stats
 		s := o.Status(t.Context())
 		if s.Redundancy.Full || s.repaired != (stats.Queued == 0) || len(s.Trouble) != 1 || !strings.Contains(s.Trouble[0], "scrub --deep") {

@@ -19,69 +19,69 @@ import (
 
 // failureDomain maps a drive to the unit that fails together with it: the drive itself, its node or
 // its zone.
-type unit func(d *cluster.DriveView) string
+type failureDomain func(d *cluster.DriveView) string
 
-func driveUnit(d *cluster.DriveView) string { return d.ID.String() }
-func nodeUnit(d *cluster.DriveView) string  { return d.Node.String() }
-func zoneUnit(d *cluster.DriveView) string  { return d.Zone }
+func driveDomain(d *cluster.DriveView) string { return d.ID.String() }
+func nodeDomain(d *cluster.DriveView) string  { return d.Node.String() }
+func zoneDomain(d *cluster.DriveView) string  { return d.Zone }
 
-func inUse(d *cluster.DriveView) bool {
+func isInUse(d *cluster.DriveView) bool {
 	return d.State != metapb.Drive_GONE && d.State != metapb.Drive_RETIRED
 }
 
 // faultTolerance returns how many more drives, nodes and zones may fail. queued indicates that some
 // data is waiting for repair.
-func (p *picture) mayFail(queued bool) MayFail {
-	f := MayFail{Drives: p.tolerance(driveUnit, queued)}
+func (p *clusterState) faultTolerance(queued bool) MayFail {
+	f := MayFail{Drives: p.tolerance(driveDomain, queued)}
 	nodes, zones := map[string]bool{}, map[string]bool{}
-	for _, d := range p.those(inUse) {
-		nodes[nodeUnit(d)], zones[zoneUnit(d)] = true, true
+	for _, d := range p.filterDrives(isInUse) {
+		nodes[nodeDomain(d)], zones[zoneDomain(d)] = true, true
 	}
 	if len(nodes) > 1 {
-		t := p.tolerance(nodeUnit, queued)
+		t := p.tolerance(nodeDomain, queued)
 		f.Nodes = &t
 	}
 	if len(zones) > 1 {
-		t := p.tolerance(zoneUnit, queued)
+		t := p.tolerance(zoneDomain, queued)
 		f.Zones = &t
 	}
 	return f
 }
 
-func (p *picture) tolerance(of unit, queued bool) Tolerance {
-	groups := p.groupsTolerate(of)
-	return Tolerance{Reads: min(groups, p.dataTolerates(of, queued)), Writes: min(groups, p.writesTolerate(of))}
+func (p *clusterState) tolerance(domain failureDomain, queued bool) Tolerance {
+	groups := p.metadataTolerance(domain)
+	return Tolerance{Reads: min(groups, p.readTolerance(domain, queued)), Writes: min(groups, p.writeTolerance(domain))}
 }
 
 // readTolerance returns how many failure domains may fail with all data still readable.
-func (p *picture) dataTolerates(of unit, queued bool) int {
-	spread := p.spread()
-	missing, onNode := p.missing(spread, nil)
+func (p *clusterState) readTolerance(domain failureDomain, queued bool) int {
+	spread := p.shardSpread()
+	missing, onNode := p.maxMissingShards(spread, nil)
 	if queued {
 		missing = max(missing, 1)
 	}
 	held, inZone := map[string]int{}, map[string]int{} // shard counts for a worst-case object
-	for _, d := range p.those(inUse) {
-		if !p.Alive(d.ID) || onNode[d.Node] >= max(1, spread.OnNode) || inZone[d.Zone] >= max(1, spread.InZone) {
+	for _, d := range p.filterDrives(isInUse) {
+		if !p.Alive(d.ID) || onNode[d.Node] >= max(1, spread.MaxOnNode) || inZone[d.Zone] >= max(1, spread.MaxInZone) {
 			continue
 		}
 		onNode[d.Node]++
 		inZone[d.Zone]++
-		held[of(d)]++
+		held[domain(d)]++
 	}
-	return worst(held, p.View.Scheme.M-missing)
+	return worstCaseFailures(held, p.View.Scheme.M-missing)
 }
 
 // maxMissingShards returns how many shards of one object could be missing, in total and per node,
 // if the drives in alsoLost failed too.
-func (p *picture) missing(spread placement.Spread, too map[id.Drive]bool) (n int, onNode map[id.Node]int) {
+func (p *clusterState) maxMissingShards(spread placement.Spread, alsoLost map[id.Drive]bool) (n int, onNode map[id.Node]int) {
 	onNode = map[id.Node]int{}
 	for i := range p.View.Drives {
 		d := &p.View.Drives[i]
-		if d.State == metapb.Drive_RETIRED || inUse(d) && p.Alive(d.ID) && !too[d.ID] {
+		if d.State == metapb.Drive_RETIRED || isInUse(d) && p.Alive(d.ID) && !alsoLost[d.ID] {
 			continue
 		}
-		if onNode[d.Node] < max(1, spread.OnNode) {
+		if onNode[d.Node] < max(1, spread.MaxOnNode) {
 			onNode[d.Node]++
 			n++
 		}
@@ -91,29 +91,29 @@ func (p *picture) missing(spread placement.Spread, too map[id.Drive]bool) (n int
 
 // shardSpread returns how placement distributes an object's shards over the active drives, whether
 // or not they are reachable.
-func (p *picture) spread() placement.Spread {
-	all := p.Candidates(func(d id.Drive) bool { return p.Fate(d) == upkeep.Stays })
-	return placement.SpreadOf(all, p.View.Scheme.Shards(), p.View.Scheme.M)
+func (p *clusterState) shardSpread() placement.Spread {
+	all := p.Candidates(func(d id.Drive) bool { return p.Disposition(d) == upkeep.Staying })
+	return placement.ComputeSpread(all, p.View.Scheme.Shards(), p.View.Scheme.M)
 }
 
 // writeTolerance returns how many failure domains may fail with enough drives left for writes.
-func (p *picture) writesTolerate(of unit) int {
+func (p *clusterState) writeTolerance(domain failureDomain) int {
 	usable, total := map[string]int{}, 0
-	for _, d := range p.those(func(d *cluster.DriveView) bool { return p.Takes(d.ID) }) {
-		usable[of(d)]++
+	for _, d := range p.filterDrives(func(d *cluster.DriveView) bool { return p.AcceptsShards(d.ID) }) {
+		usable[domain(d)]++
 		total++
 	}
-	return worst(usable, total-p.View.Scheme.WriteQuorum())
+	return worstCaseFailures(usable, total-p.View.Scheme.WriteQuorum())
 }
 
 // metadataTolerance returns how many failure domains may fail with every group keeping its quorum.
-func (p *picture) groupsTolerate(of unit) int {
+func (p *clusterState) metadataTolerance(domain failureDomain) int {
 	if len(p.groups) == 0 {
 		return -1
 	}
 	least := -1
 	for i := range p.groups {
-		n := p.groupTolerates(&p.groups[i], of)
+		n := p.groupTolerance(&p.groups[i], domain)
 		if i == 0 || n < least {
 			least = n
 		}
@@ -121,17 +121,17 @@ func (p *picture) groupsTolerate(of unit) int {
 	return least
 }
 
-func (p *picture) groupTolerates(g *replica.GroupStatus, of unit) int {
+func (p *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDomain) int {
 	if g.Leader.IsZero() {
 		return -1
 	}
 	well, total, unheard := map[string]int{}, 0, 0
 	all := voters(g)
 	for i := range all {
-		if m := all[i]; !m.Well() {
+		if m := all[i]; !m.Ready() {
 			// A new leader has not heard from its followers yet. The group is available, but no
 			// failure tolerance can be assumed.
-			if m.Uninformed = false; m.Well() {
+			if m.Uninformed = false; m.Ready() {
 				unheard++
 			}
 			continue
@@ -139,7 +139,7 @@ func (p *picture) groupTolerates(g *replica.GroupStatus, of unit) int {
 		total++
 		name := all[i].Drive.String()
 		if d := p.Drive(all[i].Drive); d != nil {
-			name = of(d)
+			name = domain(d)
 		}
 		well[name]++
 	}
@@ -147,17 +147,17 @@ func (p *picture) groupTolerates(g *replica.GroupStatus, of unit) int {
 	if total < quorum && total+unheard >= quorum {
 		return 0
 	}
-	return worst(well, total-quorum)
+	return worstCaseFailures(well, total-quorum)
 }
 
 // worstCaseFailures returns how many domains may fail, largest first, before their total size
 // exceeds spare. It returns -1 if spare is negative.
-func worst(units map[string]int, spare int) (n int) {
+func worstCaseFailures(domainSizes map[string]int, spare int) (n int) {
 	if spare < 0 {
 		return -1
 	}
-	sizes := make([]int, 0, len(units))
-	for _, size := range units {
+	sizes := make([]int, 0, len(domainSizes))
+	for _, size := range domainSizes {
 		sizes = append(sizes, size)
 	}
 	slices.Sort(sizes)
@@ -175,43 +175,43 @@ func worst(units map[string]int, spare int) (n int) {
 // missing, would lose data or a group's quorum. queued is the amount of data waiting for repair.
 // reportsMissing indicates that a node did not report its repair queue, and balanced that all data
 // is known to be placed correctly.
-func (p *picture) harm(lost map[id.Drive]bool, queued int64, unknown, even bool) error {
+func (p *clusterState) checkLossTolerance(lost map[id.Drive]bool, queued int64, reportsMissing, balanced bool) error {
 	m, alive, instead := p.View.Scheme.M, false, "bring other missing drives back first, or wait for the repair (`holdfast admin repair status`)"
 	for d := range lost {
 		if p.Alive(d) {
 			alive, instead = true, "drain it instead, which moves the data first"
 		}
 	}
-	spread := p.spread()
+	spread := p.shardSpread()
 	// a live node may hold more than its share of an object's shards; a dead node's are already
 	// missing
-	if alive && !even {
-		spread.OnNode = p.View.Scheme.Shards()
+	if alive && !balanced {
+		spread.MaxOnNode = p.View.Scheme.Shards()
 	}
-	after, _ := p.missing(spread, lost)
+	after, _ := p.maxMissingShards(spread, lost)
 	// queued data is on drives that responded, so removing dead drives does not affect it
-	if alive && (queued > 0 || unknown) {
+	if alive && (queued > 0 || reportsMissing) {
 		after++
 	}
 	if after > m {
 		if alive && queued > 0 {
-			return refuse(CodeWouldLoseData, "data could be lost: %d objects are waiting for repair, and scheme %s tolerates %d missing shards per object. Wait for the repair (`holdfast admin repair status`), or drain instead", queued, p.View.Scheme, m)
+			return reject(CodeWouldLoseData, "data could be lost: %d objects are waiting for repair, and scheme %s tolerates %d missing shards per object. Wait for the repair (`holdfast admin repair status`), or drain instead", queued, p.View.Scheme, m)
 		}
-		if alive && !even {
-			return refuse(CodeWouldLoseData, "data could be lost: rebalancing has not finished (`holdfast admin rebalance status`), so up to %d shards per object would be missing, and scheme %s tolerates %d. Drain instead, which moves the data first", after, p.View.Scheme, m)
+		if alive && !balanced {
+			return reject(CodeWouldLoseData, "data could be lost: rebalancing has not finished (`holdfast admin rebalance status`), so up to %d shards per object would be missing, and scheme %s tolerates %d. Drain instead, which moves the data first", after, p.View.Scheme, m)
 		}
-		return refuse(CodeWouldLoseData, "data would be lost: up to %d shards per object would be missing, and scheme %s tolerates %d. To avoid this, %s", after, p.View.Scheme, m, instead)
+		return reject(CodeWouldLoseData, "data would be lost: up to %d shards per object would be missing, and scheme %s tolerates %d. To avoid this, %s", after, p.View.Scheme, m, instead)
 	}
 	for i := range p.groups {
 		g := &p.groups[i]
 		all, left := voters(g), 0
 		for j := range all {
-			if all[j].Well() && !lost[all[j].Drive] {
+			if all[j].Ready() && !lost[all[j].Drive] {
 				left++
 			}
 		}
 		if quorum := len(all)/2 + 1; left < quorum {
-			return refuse(CodeWouldLoseMajority, "metadata would be lost: only %d of %d replicas of metadata group %d would remain, and it needs %d. To avoid this, %s", left, len(all), g.Group, quorum, instead)
+			return reject(CodeWouldLoseMajority, "metadata would be lost: only %d of %d replicas of metadata group %d would remain, and it needs %d. To avoid this, %s", left, len(all), g.Group, quorum, instead)
 		}
 	}
 	return nil

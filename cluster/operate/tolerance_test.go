@@ -17,14 +17,14 @@ import (
 	"holdfast/proto/metapb"
 )
 
-func pair(reads, writes int) Tolerance { return Tolerance{Reads: reads, Writes: writes} }
+func newTolerance(reads, writes int) Tolerance { return Tolerance{Reads: reads, Writes: writes} }
 
-func tolerances(t *testing.T, w *world, queued bool) MayFail {
+func computeTolerance(t *testing.T, w *fakeCluster, queued bool) MayFail {
 	t.Helper()
-	return w.operator(nil).seen(t.Context()).mayFail(queued)
+	return w.newOperator(nil).cachedState(t.Context()).faultTolerance(queued)
 }
 
-func TestWhatMayFailIsCountedAsTheSchemesPromise(t *testing.T) {
+func TestFaultToleranceMatchesScheme(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		scheme   erasure.Scheme
@@ -37,22 +37,22 @@ func TestWhatMayFailIsCountedAsTheSchemesPromise(t *testing.T) {
 		nodes    *Tolerance
 		zone     *Tolerance
 	}{
-		{name: "one drive", scheme: erasure.Scheme{K: 1}, perNode: []int{1}, replicas: 1, drives: pair(0, 0)},
-		{name: "six drives of one node", scheme: erasure.Scheme{K: 4, M: 2}, perNode: []int{6}, replicas: 5, drives: pair(2, 1)},
-		{name: "four nodes", scheme: erasure.Scheme{K: 2, M: 2}, perNode: []int{1, 1, 1, 1}, replicas: 3, drives: pair(1, 1), nodes: new(pair(1, 1))},
-		{name: "four nodes of two drives", scheme: erasure.Scheme{K: 5, M: 3}, perNode: []int{2, 2, 2, 2}, replicas: 7, drives: pair(3, 2), nodes: new(pair(1, 1))},
-		{name: "four nodes of two drives, and fronts", scheme: erasure.Scheme{K: 5, M: 3}, perNode: []int{2, 2, 2, 2, 0, 0}, replicas: 7, drives: pair(3, 2), nodes: new(pair(1, 1))},
-		{name: "one of them dead", scheme: erasure.Scheme{K: 5, M: 3}, perNode: []int{2, 2, 2, 2}, replicas: 7, kill: []id.Drive{driveID(2, 0), driveID(2, 1)}, drives: pair(1, 0), nodes: new(pair(0, 0))},
-		{name: "data waits for repair", scheme: erasure.Scheme{K: 4, M: 2}, perNode: []int{6}, replicas: 5, queued: true, drives: pair(1, 1)},
-		{name: "too many dead", scheme: erasure.Scheme{K: 4, M: 2}, perNode: []int{6}, replicas: 5, kill: []id.Drive{driveID(0, 0), driveID(0, 1), driveID(0, 2)}, drives: pair(-1, -1)},
-		{name: "three zones of two nodes", scheme: erasure.Scheme{K: 4, M: 2}, perNode: []int{1, 1, 1, 1, 1, 1}, replicas: 5, zones: []string{"x", "y", "z"}, drives: pair(2, 1), nodes: new(pair(2, 1)), zone: new(pair(1, 0))},
-		{name: "a spare drive a node", scheme: erasure.Scheme{K: 2, M: 2}, perNode: []int{2, 2, 2, 2}, replicas: 3, drives: pair(1, 1), nodes: new(pair(1, 1))},
+		{name: "one drive", scheme: erasure.Scheme{K: 1}, perNode: []int{1}, replicas: 1, drives: newTolerance(0, 0)},
+		{name: "six drives of one node", scheme: erasure.Scheme{K: 4, M: 2}, perNode: []int{6}, replicas: 5, drives: newTolerance(2, 1)},
+		{name: "four nodes", scheme: erasure.Scheme{K: 2, M: 2}, perNode: []int{1, 1, 1, 1}, replicas: 3, drives: newTolerance(1, 1), nodes: new(newTolerance(1, 1))},
+		{name: "four nodes of two drives", scheme: erasure.Scheme{K: 5, M: 3}, perNode: []int{2, 2, 2, 2}, replicas: 7, drives: newTolerance(3, 2), nodes: new(newTolerance(1, 1))},
+		{name: "four nodes of two drives, and fronts", scheme: erasure.Scheme{K: 5, M: 3}, perNode: []int{2, 2, 2, 2, 0, 0}, replicas: 7, drives: newTolerance(3, 2), nodes: new(newTolerance(1, 1))},
+		{name: "one of them dead", scheme: erasure.Scheme{K: 5, M: 3}, perNode: []int{2, 2, 2, 2}, replicas: 7, kill: []id.Drive{driveID(2, 0), driveID(2, 1)}, drives: newTolerance(1, 0), nodes: new(newTolerance(0, 0))},
+		{name: "data waits for repair", scheme: erasure.Scheme{K: 4, M: 2}, perNode: []int{6}, replicas: 5, queued: true, drives: newTolerance(1, 1)},
+		{name: "too many dead", scheme: erasure.Scheme{K: 4, M: 2}, perNode: []int{6}, replicas: 5, kill: []id.Drive{driveID(0, 0), driveID(0, 1), driveID(0, 2)}, drives: newTolerance(-1, -1)},
+		{name: "three zones of two nodes", scheme: erasure.Scheme{K: 4, M: 2}, perNode: []int{1, 1, 1, 1, 1, 1}, replicas: 5, zones: []string{"x", "y", "z"}, drives: newTolerance(2, 1), nodes: new(newTolerance(2, 1)), zone: new(newTolerance(1, 0))},
+		{name: "a spare drive a node", scheme: erasure.Scheme{K: 2, M: 2}, perNode: []int{2, 2, 2, 2}, replicas: 3, drives: newTolerance(1, 1), nodes: new(newTolerance(1, 1))},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld(t, c.scheme, c.perNode, c.zones...)
-			w.elect(c.replicas)
+			w := newFakeCluster(t, c.scheme, c.perNode, c.zones...)
+			w.assignReplicas(c.replicas)
 			w.kill(c.kill...)
-			got := tolerances(t, w, c.queued)
+			got := computeTolerance(t, w, c.queued)
 			for what, both := range map[string][2]*Tolerance{"drives": {&got.Drives, &c.drives}, "nodes": {got.Nodes, c.nodes}, "zones": {got.Zones, c.zone}} {
 				if (both[0] == nil) != (both[1] == nil) || both[0] != nil && *both[0] != *both[1] {
 					t.Errorf("%s: %+v, want %+v", what, both[0], both[1])
@@ -62,10 +62,10 @@ func TestWhatMayFailIsCountedAsTheSchemesPromise(t *testing.T) {
 	}
 }
 
-func TestAGroupWithoutALeaderToleratesNothing(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1})
+func TestLeaderlessGroupHasNoTolerance(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1})
 	w.status[2] = replica.GroupStatus{Group: 2}
-	if got := tolerances(t, w, false); got.Drives != pair(-1, -1) {
+	if got := computeTolerance(t, w, false); got.Drives != newTolerance(-1, -1) {
 		t.Errorf("%+v", got.Drives)
 	}
 }
@@ -73,31 +73,31 @@ func TestAGroupWithoutALeaderToleratesNothing(t *testing.T) {
 // TestFaultToleranceHoldsForAllFailureSets fails every set of drives, nodes and zones within the
 // reported tolerance of random clusters. All sampled data must keep k shards, and every group its
 // quorum.
-func TestWhatMayFailReallyMay(t *testing.T) {
+func TestFaultToleranceHoldsForAllFailureSets(t *testing.T) {
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))
-			w, all := randomWorld(t, rng)
-			placed := sample(w, 60)
+			w, all := newRandomCluster(t, rng)
+			placed := samplePlacements(w, 60)
 			for range rng.IntN(3) { // start with some drives offline
 				w.kill(all[rng.IntN(len(all))])
 			}
-			may := tolerances(t, w, false)
-			p := w.operator(nil).seen(t.Context())
+			may := computeTolerance(t, w, false)
+			p := w.newOperator(nil).cachedState(t.Context())
 			for what, c := range map[string]struct {
-				of unit
+				of failureDomain
 				t  *Tolerance
-			}{"drive": {driveUnit, &may.Drives}, "node": {nodeUnit, may.Nodes}, "zone": {zoneUnit, may.Zones}} {
+			}{"drive": {driveDomain, &may.Drives}, "node": {nodeDomain, may.Nodes}, "zone": {zoneDomain, may.Zones}} {
 				if c.t == nil {
 					continue
 				}
-				checkSets(t, p, placed, what, c.of, *c.t)
+				checkFailureSets(t, p, placed, what, c.of, *c.t)
 			}
 		})
 	}
 }
 
-func randomWorld(t *testing.T, rng *rand.Rand) (*world, []id.Drive) {
+func newRandomCluster(t *testing.T, rng *rand.Rand) (*fakeCluster, []id.Drive) {
 	perNode := make([]int, 1+rng.IntN(6))
 	total := 0
 	for i := range perNode {
@@ -114,8 +114,8 @@ func randomWorld(t *testing.T, rng *rand.Rand) (*world, []id.Drive) {
 	if rng.IntN(2) == 0 {
 		zones = []string{"x", "y", "z"}
 	}
-	w := newWorld(t, erasure.Scheme{K: n - m, M: m}, perNode, zones...)
-	w.elect(replica.ReplicationFactor(total, m))
+	w := newFakeCluster(t, erasure.Scheme{K: n - m, M: m}, perNode, zones...)
+	w.assignReplicas(replica.ReplicationFactor(total, m))
 	var all []id.Drive
 	for n, drives := range perNode {
 		for d := range drives {
@@ -126,7 +126,7 @@ func randomWorld(t *testing.T, rng *rand.Rand) (*world, []id.Drive) {
 }
 
 // samplePlacements returns the drives that placement chooses for a number of data IDs.
-func sample(w *world, pieces int) (all [][]id.Drive) {
+func samplePlacements(w *fakeCluster, pieces int) (all [][]id.Drive) {
 	v := w.View()
 	for n := range pieces {
 		var data id.Data
@@ -138,11 +138,11 @@ func sample(w *world, pieces int) (all [][]id.Drive) {
 }
 
 // checkFailureSets verifies the tolerance against every subset of failure domains.
-func checkSets(t *testing.T, p *picture, placed [][]id.Drive, what string, of unit, may Tolerance) {
+func checkFailureSets(t *testing.T, p *clusterState, placed [][]id.Drive, domainName string, domain failureDomain, tolerance Tolerance) {
 	t.Helper()
 	units := map[string][]id.Drive{}
-	for _, d := range p.those(func(d *cluster.DriveView) bool { return p.Alive(d.ID) }) {
-		units[of(d)] = append(units[of(d)], d.ID)
+	for _, d := range p.filterDrives(func(d *cluster.DriveView) bool { return p.Alive(d.ID) }) {
+		units[domain(d)] = append(units[domain(d)], d.ID)
 	}
 	names := slices.Sorted(maps.Keys(units))
 	for set := range 1 << len(names) {
@@ -157,22 +157,22 @@ func checkSets(t *testing.T, p *picture, placed [][]id.Drive, what string, of un
 			}
 		}
 		gone := func(d id.Drive) bool { return dead[d] || !p.Alive(d) }
-		if size <= may.Reads && !readable(p, placed, gone) {
-			t.Fatalf("any %d %ss may fail for reads, but not %v (%s)", may.Reads, what, dead, p.View.Scheme)
+		if size <= tolerance.Reads && !allReadable(p, placed, gone) {
+			t.Fatalf("any %d %ss may fail for reads, but not %v (%s)", tolerance.Reads, domainName, dead, p.View.Scheme)
 		}
-		if (size <= may.Reads || size <= may.Writes) && !led(p, gone) {
-			t.Fatalf("any %d %ss may fail, but groups stop without %v", size, what, dead)
+		if (size <= tolerance.Reads || size <= tolerance.Writes) && !allGroupsHaveQuorum(p, gone) {
+			t.Fatalf("any %d %ss may fail, but groups stop without %v", size, domainName, dead)
 		}
-		if size <= may.Writes {
-			left := len(p.those(func(d *cluster.DriveView) bool { return !gone(d.ID) && p.Fate(d.ID) == upkeep.Stays }))
+		if size <= tolerance.Writes {
+			left := len(p.filterDrives(func(d *cluster.DriveView) bool { return !gone(d.ID) && p.Disposition(d.ID) == upkeep.Staying }))
 			if want := p.View.Scheme.K + min(1, p.View.Scheme.M); left < want {
-				t.Fatalf("any %d %ss may fail for writes, but without %v there are %d drives and %d are needed", may.Writes, what, dead, left, want)
+				t.Fatalf("any %d %ss may fail for writes, but without %v there are %d drives and %d are needed", tolerance.Writes, domainName, dead, left, want)
 			}
 		}
 	}
 }
 
-func readable(p *picture, placed [][]id.Drive, gone func(id.Drive) bool) bool {
+func allReadable(p *clusterState, placed [][]id.Drive, gone func(id.Drive) bool) bool {
 	for _, drives := range placed {
 		left := 0
 		for _, d := range drives {
@@ -187,7 +187,7 @@ func readable(p *picture, placed [][]id.Drive, gone func(id.Drive) bool) bool {
 	return true
 }
 
-func led(p *picture, gone func(id.Drive) bool) bool {
+func allGroupsHaveQuorum(p *clusterState, gone func(id.Drive) bool) bool {
 	for i := range p.groups {
 		left := 0
 		for _, m := range p.groups[i].Members {
@@ -202,35 +202,35 @@ func led(p *picture, gone func(id.Drive) bool) bool {
 	return true
 }
 
-func TestADriveThatWasGivenUpCountsUntilItIsRebuilt(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 4, M: 2}, []int{7})
-	w.elect(5)
-	o, d := w.operator(nil), driveID(0, 6)
+func TestLostDriveReducesToleranceUntilRebuilt(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 4, M: 2}, []int{7})
+	w.assignReplicas(5)
+	o, d := w.newOperator(nil), driveID(0, 6)
 	w.kill(d)
-	w.vacate(d)
-	if err := o.setDrive(t.Context(), d, false, metapb.Drive_GONE); err != nil {
+	w.removeReplicas(d)
+	if err := o.setDriveState(t.Context(), d, false, metapb.Drive_GONE); err != nil {
 		t.Fatal(err)
 	}
-	if got := tolerances(t, w, false); got.Drives.Reads != 1 {
+	if got := computeTolerance(t, w, false); got.Drives.Reads != 1 {
 		t.Errorf("while it is rebuilt: %+v", got.Drives)
 	}
-	if err := o.setDrive(t.Context(), d, false, metapb.Drive_RETIRED); err != nil {
+	if err := o.setDriveState(t.Context(), d, false, metapb.Drive_RETIRED); err != nil {
 		t.Fatal(err)
 	}
-	w.elect(5)
-	if got := tolerances(t, w, false); got.Drives.Reads != 2 {
+	w.assignReplicas(5)
+	if got := computeTolerance(t, w, false); got.Drives.Reads != 2 {
 		t.Errorf("when it is: %+v", got.Drives)
 	}
 }
 
-func TestShardsWithoutADriveAreMissing(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 4, M: 2}, []int{6})
-	w.elect(5)
-	if err := w.operator(nil).setDrive(t.Context(), driveID(0, 5), true, metapb.Drive_RETIRED); err != nil {
+func TestUnplaceableShardsReduceTolerance(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 4, M: 2}, []int{6})
+	w.assignReplicas(5)
+	if err := w.newOperator(nil).setDriveState(t.Context(), driveID(0, 5), true, metapb.Drive_RETIRED); err != nil {
 		t.Fatal(err)
 	}
-	w.elect(5)
-	if got := tolerances(t, w, false); got.Drives.Reads != 1 {
+	w.assignReplicas(5)
+	if got := computeTolerance(t, w, false); got.Drives.Reads != 1 {
 		t.Errorf("five drives for six shards: %+v", got.Drives)
 	}
 }

@@ -17,7 +17,7 @@ import (
 // applyNodeConditions records in p why drives are not open. Only a drive's own node knows the
 // reason, because such a drive does not appear in polls. It returns messages for unopened
 // directories that are not in the layout, and for the nodes' other problems.
-func (p *picture) explain(reports []report) (rest []string) {
+func (p *clusterState) applyNodeConditions(reports []nodeReport) (rest []string) {
 	v := *p.View // copy, because the View is shared
 	v.Drives = slices.Clone(v.Drives)
 	p.advice = map[id.Drive]string{}
@@ -25,7 +25,7 @@ func (p *picture) explain(reports []report) (rest []string) {
 		r := &reports[i]
 		name := p.nodeName(r.node.ID)
 		for _, u := range r.Unopened {
-			d := missingAt(v.Drives, r.node.ID, u.Path)
+			d := findOfflineDrive(v.Drives, r.node.ID, u.Path)
 			if d == nil {
 				rest = append(rest, fmt.Sprintf("node %s is not using its data directory %s: %s. %s", name, u.Path, u.Reason, cmp.Or(u.Advice, diskAdvice)))
 				continue
@@ -36,13 +36,13 @@ func (p *picture) explain(reports []report) (rest []string) {
 			rest = append(rest, fmt.Sprintf("node %s: %s", name, text))
 		}
 	}
-	p.Fleet = upkeep.NewFleet(&v)
+	p.DriveSet = upkeep.NewDriveSet(&v)
 	return rest
 }
 
 // findOfflineDrive returns the offline, non-retired drive at path on node n, or nil if there is
 // none.
-func missingAt(drives []cluster.DriveView, n id.Node, path string) (found *cluster.DriveView) {
+func findOfflineDrive(drives []cluster.DriveView, n id.Node, path string) (found *cluster.DriveView) {
 	for i := range drives {
 		d := &drives[i]
 		if d.Node != n || d.Alive || d.State == metapb.Drive_RETIRED || filepath.Clean(d.Status.Path) != filepath.Clean(path) {
@@ -56,7 +56,7 @@ func missingAt(drives []cluster.DriveView, n id.Node, path string) (found *clust
 }
 
 // versionMismatch returns a message listing each node's version if the versions differ.
-func versions(p *picture, reports []report) []string {
+func versionMismatch(p *clusterState, reports []nodeReport) []string {
 	names := map[string][]string{}
 	for i := range reports {
 		if r := &reports[i]; r.err == nil && r.Version != "" {

@@ -55,20 +55,20 @@ type ProgramStatus struct {
 
 // rollbackWindow is the time between upgrading the last node and finishing the upgrade
 // automatically. It gives operators time to notice problems and roll back.
-const goBack = 24 * time.Hour
+const rollbackWindow = 24 * time.Hour
 
 // Upgrade reports the version of each node and the next step of the upgrade.
 func (o *Operator) Upgrade(ctx context.Context) Upgrade {
-	u := o.levels(housed(o.cfg.Layout.View()))
+	u := o.upgradeState(withStandaloneNode(o.cfg.Layout.View()))
 	s := o.Status(ctx)
-	u.stops(&s)
+	u.checkMayStop(&s)
 	return u
 }
 
 // upgradeState derives the nodes' versions and the next step from v.
-func (o *Operator) levels(v *cluster.View) Upgrade {
+func (o *Operator) upgradeState(v *cluster.View) Upgrade {
 	u := Upgrade{Level: uint32(v.Level), Nodes: []ProgramStatus{}}
-	common, latest := o.cfg.Levels.Max, time.UnixMilli(o.replacedAlone.Load())
+	common, latest := o.cfg.Levels.Max, time.UnixMilli(o.standaloneUpgradedMs.Load())
 	var programs []cluster.Program
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
@@ -81,7 +81,7 @@ func (o *Operator) levels(v *cluster.View) Upgrade {
 			latest = n.Program.Replaced
 		}
 		u.Nodes = append(u.Nodes, ProgramStatus{
-			ID: n.ID.String(), Name: cmp.Or(n.Name, n.ID.String()[:shortID]), Storage: n.Storage, Alive: n.Alive, Version: cmp.Or(n.Program.Version, "0.1.0"),
+			ID: n.ID.String(), Name: cmp.Or(n.Name, n.ID.String()[:shortIDLen]), Storage: n.Storage, Alive: n.Alive, Version: cmp.Or(n.Program.Version, "0.1.0"),
 			MinLevel: uint32(n.Program.Levels.Min), MaxLevel: uint32(n.Program.Levels.Max), Replaced: n.Program.Replaced,
 		})
 	}
@@ -89,13 +89,13 @@ func (o *Operator) levels(v *cluster.View) Upgrade {
 		return cmp.Or(-compareBool(a.Storage, b.Storage), cmp.Compare(a.Name, b.Name))
 	})
 	u.Common = uint32(common)
-	u.decide(newestProgram(programs, o.cfg.Version), latest)
+	u.setNextStep(newestProgram(programs, o.cfg.Version), latest)
 	return u
 }
 
 // setNextStep sets u.Step and u.Advice, given the target version and the time of the latest version
 // change.
-func (u *Upgrade) decide(newest cluster.Program, latest time.Time) {
+func (u *Upgrade) setNextStep(newest cluster.Program, latest time.Time) {
 	target := newest.Version
 	// builds without a commit hash may share a version string
 	old := slices.IndexFunc(u.Nodes, func(n ProgramStatus) bool {
@@ -110,7 +110,7 @@ func (u *Upgrade) decide(newest cluster.Program, latest time.Time) {
 		u.Advice = "stop " + u.Nodes[old].Name + " (" + u.Nodes[old].Version + "), start it with " + target + "; run this command again before the next node"
 	case u.Common > u.Level:
 		u.Step = StepFinish
-		u.FinishesAt = latest.Add(goBack).UTC()
+		u.FinishesAt = latest.Add(rollbackWindow).UTC()
 		u.Advice = "all nodes run " + target + ". To enable its new features, run `holdfast admin upgrade finish`; after that, no node can be rolled back. This happens automatically at " +
 			u.FinishesAt.Format(time.DateTime) + " UTC"
 	default:
@@ -133,7 +133,7 @@ func newestProgram(all []cluster.Program, own string) cluster.Program {
 
 // checkMayStop sets u.MayStop, u.Wait and u.WritesPause according to whether one more node can be
 // offline now.
-func (u *Upgrade) stops(s *Status) {
+func (u *Upgrade) checkMayStop(s *Status) {
 	nodes := s.Redundancy.MayFail.Nodes
 	switch {
 	case nodes == nil:
@@ -141,8 +141,8 @@ func (u *Upgrade) stops(s *Status) {
 	case s.moving:
 		u.Wait = []string{"a metadata replica is being moved"}
 	case !s.repaired: // data corrupted by 0.2.0 can be repaired only after the upgrade
-		u.Wait = append(s.harm, "redundancy is not full yet: data written while a node was down is still being repaired")
-		if r := s.Redundancy; r.Below > 0 && r.AwayDrives == 0 && u.runs("0.2.0") {
+		u.Wait = append(s.dataProblems, "redundancy is not full yet: data written while a node was down is still being repaired")
+		if r := s.Redundancy; r.Below > 0 && r.AwayDrives == 0 && u.anyNodeRuns("0.2.0") {
 			u.Wait = append(u.Wait, "0.2.0 may have written corrupt shards that it cannot repair. If the count in `holdfast admin repair status` does not fall for 15 minutes, continue with the upgrade; `holdfast admin scrub --deep` repairs them afterwards")
 		}
 	case !s.Rebalance.Surveyed:
@@ -162,65 +162,65 @@ func (u *Upgrade) stops(s *Status) {
 	u.WritesPause = nodes == nil || nodes.Writes < 1
 }
 
-func (u *Upgrade) runs(version string) bool {
+func (u *Upgrade) anyNodeRuns(version string) bool {
 	return slices.ContainsFunc(u.Nodes, func(n ProgramStatus) bool { return strings.HasPrefix(n.Version, version) })
 }
 
 // FinishResult is the result of FinishUpgrade.
-type Finished struct {
+type FinishResult struct {
 	Changed bool   `json:"changed"`
 	Level   uint32 `json:"level"`
 }
 
 // FinishUpgrade raises the cluster's protocol level to the highest level that all nodes support. No
 // node can be rolled back afterwards.
-func (o *Operator) FinishUpgrade(ctx context.Context) (Finished, error) {
-	p, err := o.fresh(ctx)
+func (o *Operator) FinishUpgrade(ctx context.Context) (FinishResult, error) {
+	p, err := o.latestState(ctx)
 	if err != nil {
-		return Finished{}, err
+		return FinishResult{}, err
 	}
-	u := o.levels(p.View)
+	u := o.upgradeState(p.View)
 	switch {
 	case u.Step == StepStopAll, u.Step == StepReplace && u.Common <= u.Level:
-		return Finished{}, refuse(CodeConflict, "not all nodes run the same version yet: %s", u.Advice)
+		return FinishResult{}, reject(CodeConflict, "not all nodes run the same version yet: %s", u.Advice)
 	case u.Common <= u.Level:
-		o.seeChange(ctx) // another node may have just finished the upgrade
-		return Finished{Level: u.Level}, nil
+		o.awaitLayoutChange(ctx) // another node may have just finished the upgrade
+		return FinishResult{Level: u.Level}, nil
 	}
-	if err := o.raise(ctx, u.Level, u.Common); err != nil {
-		return Finished{}, asRefused(err)
+	if err := o.raiseLevel(ctx, u.Level, u.Common); err != nil {
+		return FinishResult{}, asRejection(err)
 	}
-	o.seeChange(ctx)
-	return Finished{Changed: true, Level: u.Common}, nil
+	o.awaitLayoutChange(ctx)
+	return FinishResult{Changed: true, Level: u.Common}, nil
 }
 
-func (o *Operator) raise(ctx context.Context, from, to uint32) error {
+func (o *Operator) raiseLevel(ctx context.Context, from, to uint32) error {
 	_, err := o.cfg.Metadata.Apply(ctx, meta.SystemGroup, &metapb.Command{NowMs: o.cfg.Now().UnixMilli(),
 		Op: &metapb.Command_SetLevel{SetLevel: &metapb.SetLevel{IfLevel: from, Level: to}}})
 	if err == nil {
 		o.cfg.Logger.Info("the cluster uses a new protocol level; nodes with older versions can no longer join", "level", to)
-		o.cfg.Layout.Nudge() // enable the new level's features immediately
+		o.cfg.Layout.NotifyLayoutChanged() // enable the new level's features immediately
 	}
 	return err
 }
 
 // upgradeCheckInterval is the time between checks for an upgrade that is due to be finished.
-const levelInterval = 5 * time.Second
+const upgradeCheckInterval = 5 * time.Second
 
 // AutoFinishUpgrades runs until ctx is done, and finishes each upgrade rollbackWindow after its
 // last node was upgraded. If the nodes have never run another version, there is nothing to roll
 // back to and the level is raised immediately.
-func (o *Operator) KeepLevel(ctx context.Context) {
-	for noted := o.cfg.Dial != nil; ; {
+func (o *Operator) AutoFinishUpgrades(ctx context.Context) {
+	for recorded := o.cfg.Dial != nil; ; {
 		var err error
-		if !noted {
-			if err = o.noteProgram(ctx); err == nil {
-				noted = true
+		if !recorded {
+			if err = o.recordStandaloneVersion(ctx); err == nil {
+				recorded = true
 			}
 		}
 		v := o.cfg.Layout.View()
-		if u := o.levels(v); noted && v.Level != 0 && u.Step == StepFinish && !o.cfg.Now().Before(u.FinishesAt) {
-			err = o.raise(ctx, u.Level, u.Common)
+		if u := o.upgradeState(v); recorded && v.Level != 0 && u.Step == StepFinish && !o.cfg.Now().Before(u.FinishesAt) {
+			err = o.raiseLevel(ctx, u.Level, u.Common)
 		}
 		if err != nil && !kind.Is(err, kind.Conflict) && ctx.Err() == nil {
 			o.cfg.Logger.Warn("cannot check the cluster's protocol level; retrying", "error", err)
@@ -228,7 +228,7 @@ func (o *Operator) KeepLevel(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(levelInterval):
+		case <-time.After(upgradeCheckInterval):
 		}
 	}
 }

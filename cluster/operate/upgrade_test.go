@@ -12,21 +12,21 @@ import (
 )
 
 // setVersion records the version and protocol levels of node n.
-func (w *world) run(n int, version string, low, high uint32, now time.Time) {
+func (w *fakeCluster) setVersion(n int, version string, low, high uint32, now time.Time) {
 	w.t.Helper()
 	name := nodeID(n)
-	w.must(&metapb.Command{NowMs: now.UnixMilli(), Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{
+	w.mustApply(&metapb.Command{NowMs: now.UnixMilli(), Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{
 		Id: name[:], Name: "node" + string('0'+rune(n)), Storage: true, Version: version, MinLevel: low, MaxLevel: high}}}})
 }
 
 // TestUpgradeNodeByNode checks the status at each step of a rolling upgrade.
 func TestUpgradeNodeByNode(t *testing.T) {
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2})
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2})
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-	o := w.operator(func(c *Config) { c.Levels, c.Now = release.Range{Min: 1, Max: 2}, func() time.Time { return now } })
+	o := w.newOperator(func(c *Config) { c.Levels, c.Now = release.Range{Min: 1, Max: 2}, func() time.Time { return now } })
 	look := func(what, step, says string) Upgrade {
 		t.Helper()
-		u := o.levels(w.View())
+		u := o.upgradeState(w.View())
 		if u.Step != step || !strings.Contains(u.Advice, says) || len(u.Nodes) != 3 {
 			t.Errorf("%s: %+v; want step %s that says %q", what, u, step, says)
 		}
@@ -34,34 +34,34 @@ func TestUpgradeNodeByNode(t *testing.T) {
 	}
 	look("of 0.1.0", StepStopAll, "stop all nodes")
 	for n := range 3 {
-		w.run(n, "0.2.0", 1, 1, now)
+		w.setVersion(n, "0.2.0", 1, 1, now)
 	}
 	look("all the same", StepNone, "all nodes run 0.2.0")
 	now = now.Add(time.Hour)
-	w.run(1, "0.3.0", 1, 2, now)
+	w.setVersion(1, "0.3.0", 1, 2, now)
 	look("one replaced", StepReplace, "stop node0 (0.2.0), start it with 0.3.0")
 	if f, err := o.FinishUpgrade(t.Context()); err == nil || f.Changed {
 		t.Errorf("finished too early: %+v, %v", f, err)
 	}
-	w.run(0, "0.3.0", 1, 2, now)
-	w.run(2, "0.3.0", 1, 2, now)
-	if u := look("all replaced", StepFinish, "upgrade finish"); !u.FinishesAt.Equal(now.Add(goBack)) {
+	w.setVersion(0, "0.3.0", 1, 2, now)
+	w.setVersion(2, "0.3.0", 1, 2, now)
+	if u := look("all replaced", StepFinish, "upgrade finish"); !u.FinishesAt.Equal(now.Add(rollbackWindow)) {
 		t.Errorf("finishes at %s", u.FinishesAt)
 	}
 	f, err := o.FinishUpgrade(t.Context())
-	if err != nil || f != (Finished{Changed: true, Level: 2}) {
+	if err != nil || f != (FinishResult{Changed: true, Level: 2}) {
 		t.Fatalf("finish: %+v, %v", f, err)
 	}
 	look("finished", StepNone, "all nodes run 0.3.0")
-	if f, err := o.FinishUpgrade(t.Context()); err != nil || f != (Finished{Level: 2}) {
+	if f, err := o.FinishUpgrade(t.Context()); err != nil || f != (FinishResult{Level: 2}) {
 		t.Errorf("finished twice: %+v, %v", f, err)
 	}
 }
 
 // TestMayStopRequiresHealthyCluster covers the check that upgrade scripts make before stopping each
 // node.
-func TestNoNodeStopsWhileOneIsAway(t *testing.T) {
-	v := newTown(t, 4)
+func TestMayStopRequiresHealthyCluster(t *testing.T) {
+	v := newRPCCluster(t, 4)
 	survey := func(p rebalance.Progress) Upgrade {
 		for _, k := range v.workers[:4] {
 			k.progress = p
@@ -90,11 +90,11 @@ func TestNoNodeStopsWhileOneIsAway(t *testing.T) {
 
 // TestUpgradeAdviceForUnrepairableShards covers shards corrupted by 0.2.0, which stay in its repair
 // queue indefinitely.
-func TestWhatTheLastReleaseCannotRepairDoesNotEndAnUpgrade(t *testing.T) {
+func TestUpgradeAdviceForUnrepairableShards(t *testing.T) {
 	for version, says := range map[string]bool{"0.2.0": true, "0.3.0": false} {
 		u := Upgrade{Nodes: []ProgramStatus{{Version: "0.3.0"}, {Version: version}}}
-		s := Status{Redundancy: Redundancy{Below: 1, MayFail: MayFail{Nodes: new(pair(1, 1))}}}
-		u.stops(&s)
+		s := Status{Redundancy: Redundancy{Below: 1, MayFail: MayFail{Nodes: new(newTolerance(1, 1))}}}
+		u.checkMayStop(&s)
 		if got := strings.Contains(strings.Join(u.Wait, "\n"), "continue with the upgrade"); u.MayStop || got != says {
 			t.Errorf("beside %s: %+v", version, u)
 		}

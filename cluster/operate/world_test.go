@@ -28,20 +28,20 @@ const objectGroups = 4
 
 // fakeCluster simulates a cluster with real state machines but no processes. Its View is built from
 // the stored layout, and the test controls which drives are alive.
-type world struct {
+type fakeCluster struct {
 	store *metatest.Groups
 	t     *testing.T
 
-	mu     sync.Mutex
-	before func(cmd *metapb.Command) // runs once before the next command, to inject a concurrent change
-	dead   map[id.Drive]bool
-	local  id.Node
-	shards int64
-	disk   uint64 // file system ID shared by a node's drives, or 0 if they do not share one
-	status []replica.GroupStatus
-	peers  map[id.Node]string
-	nudged int
-	waited uint64 // last version passed to WaitLayout
+	mu            sync.Mutex
+	before        func(cmd *metapb.Command) // runs once before the next command, to inject a concurrent change
+	dead          map[id.Drive]bool
+	local         id.Node
+	shards        int64
+	disk          uint64 // file system ID shared by a node's drives, or 0 if they do not share one
+	status        []replica.GroupStatus
+	peers         map[id.Node]string
+	notifications int
+	waited        uint64 // last version passed to WaitLayout
 }
 
 func nodeID(n int) id.Node      { return id.Node{0xA0 + byte(n), 1, 2, 3} }
@@ -49,10 +49,10 @@ func driveID(n, d int) id.Drive { return id.Drive{0xA0 + byte(n), 0xD0 + byte(d)
 
 // newFakeCluster creates one node per entry of perNode, with that many drives. Zones, if given, are
 // assigned round-robin.
-func newWorld(t *testing.T, scheme erasure.Scheme, perNode []int, zones ...string) *world {
+func newFakeCluster(t *testing.T, scheme erasure.Scheme, perNode []int, zones ...string) *fakeCluster {
 	t.Helper()
-	w := &world{store: metatest.New(objectGroups), t: t, dead: map[id.Drive]bool{}, shards: 100, local: nodeID(0), peers: map[id.Node]string{}}
-	w.must(&metapb.Command{Op: &metapb.Command_InitCluster{InitCluster: &metapb.InitCluster{Cluster: &metapb.Cluster{
+	w := &fakeCluster{store: metatest.New(objectGroups), t: t, dead: map[id.Drive]bool{}, shards: 100, local: nodeID(0), peers: map[id.Node]string{}}
+	w.mustApply(&metapb.Command{Op: &metapb.Command_InitCluster{InitCluster: &metapb.InitCluster{Cluster: &metapb.Cluster{
 		Id: make([]byte, 15+1), Groups: objectGroups, K: uint32(scheme.K), M: uint32(scheme.M)}}}})
 	for n, drives := range perNode {
 		zone := ""
@@ -60,23 +60,23 @@ func newWorld(t *testing.T, scheme erasure.Scheme, perNode []int, zones ...strin
 			zone = zones[n%len(zones)]
 		}
 		name := nodeID(n)
-		w.must(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: name[:], Name: fmt.Sprintf("node%d", n), Zone: zone, Storage: drives > 0}}}})
+		w.mustApply(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: name[:], Name: fmt.Sprintf("node%d", n), Zone: zone, Storage: drives > 0}}}})
 		for d := range drives {
 			w.addDrive(n, d, zone)
 		}
 	}
-	w.elect(min(3, len(w.View().Drives)))
+	w.assignReplicas(min(3, len(w.View().Drives)))
 	return w
 }
 
-func (w *world) addDrive(n, d int, zone string) id.Drive {
+func (w *fakeCluster) addDrive(n, d int, zone string) id.Drive {
 	node, drive := nodeID(n), driveID(n, d)
-	w.must(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{
+	w.mustApply(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{
 		Id: drive[:], Node: node[:], Zone: zone, Path: fmt.Sprintf("/mnt/%c", 'a'+d), CapacityBytes: 1000}}}})
 	return drive
 }
 
-func (w *world) must(cmd *metapb.Command) {
+func (w *fakeCluster) mustApply(cmd *metapb.Command) {
 	w.t.Helper()
 	if _, err := w.store.Apply(w.t.Context(), meta.SystemGroup, cmd); err != nil {
 		w.t.Fatal(err)
@@ -84,7 +84,7 @@ func (w *world) must(cmd *metapb.Command) {
 }
 
 // Apply runs the before hook, if set, and then applies cmd.
-func (w *world) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (w *fakeCluster) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	w.mu.Lock()
 	before := w.before
 	w.before = nil
@@ -96,15 +96,15 @@ func (w *world) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*
 }
 
 // Ask implements upkeep.Metadata.
-func (w *world) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	return w.store.Ask(ctx, group, q)
+func (w *fakeCluster) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	return w.store.Query(ctx, group, q)
 }
 
 // Groups implements upkeep.Metadata.
-func (w *world) Groups() uint32 { return objectGroups }
+func (w *fakeCluster) Groups() uint32 { return objectGroups }
 
 // assignReplicas gives every group factor replicas, on the drives that placement chooses.
-func (w *world) elect(factor int) {
+func (w *fakeCluster) assignReplicas(factor int) {
 	v := w.View()
 	w.status = nil
 	for g := range uint32(objectGroups + 1) {
@@ -120,7 +120,7 @@ func (w *world) elect(factor int) {
 }
 
 // kill makes the drives unreachable and marks their replicas inactive.
-func (w *world) kill(drives ...id.Drive) {
+func (w *fakeCluster) kill(drives ...id.Drive) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, d := range drives {
@@ -136,7 +136,7 @@ func (w *world) kill(drives ...id.Drive) {
 }
 
 // removeReplicas removes all metadata replicas from a drive.
-func (w *world) vacate(d id.Drive) {
+func (w *fakeCluster) removeReplicas(d id.Drive) {
 	for i := range w.status {
 		g := &w.status[i]
 		g.Members = slices.DeleteFunc(slices.Clone(g.Members), func(m replica.MemberStatus) bool { return m.Drive == d })
@@ -147,7 +147,7 @@ func (w *world) vacate(d id.Drive) {
 }
 
 // Status implements Groups.
-func (w *world) Status(context.Context) replica.Status {
+func (w *fakeCluster) Status(context.Context) replica.Status {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	all := slices.Clone(w.status)
@@ -158,23 +158,23 @@ func (w *world) Status(context.Context) replica.Status {
 }
 
 // NotifyLayoutChanged implements Layout.
-func (w *world) Nudge() { w.nudged++ }
+func (w *fakeCluster) NotifyLayoutChanged() { w.notifications++ }
 
 // WaitLayout implements Layout.
-func (w *world) WaitLayout(_ context.Context, version uint64) error {
+func (w *fakeCluster) WaitLayout(_ context.Context, version uint64) error {
 	w.waited = version
 	return nil
 }
 
 // View implements Layout.
-func (w *world) View() *cluster.View {
-	a, err := w.store.Ask(context.Background(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
+func (w *fakeCluster) View() *cluster.View {
+	a, err := w.store.Query(context.Background(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
 	if err != nil {
 		return &cluster.View{Settings: &metapb.Settings{}}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	v := overlay(cluster.View{}, a.Layout)
+	v := mergeLayout(cluster.View{}, a.Layout)
 	for i := range v.Drives {
 		d := &v.Drives[i]
 		d.Alive, d.Local = !w.dead[d.ID], d.Node == w.local
@@ -192,7 +192,7 @@ func (w *world) View() *cluster.View {
 	return v
 }
 
-func (w *world) state(d id.Drive) (metapb.Drive_State, bool) {
+func (w *fakeCluster) driveState(d id.Drive) (metapb.Drive_State, bool) {
 	w.t.Helper()
 	for _, v := range w.View().Drives {
 		if v.ID == d {
@@ -203,7 +203,7 @@ func (w *world) state(d id.Drive) (metapb.Drive_State, bool) {
 	return 0, false
 }
 
-func (w *world) nodeState(n id.Node) (metapb.Node_State, bool) {
+func (w *fakeCluster) nodeState(n id.Node) (metapb.Node_State, bool) {
 	w.t.Helper()
 	for _, v := range w.View().Nodes {
 		if v.ID == n {
@@ -215,7 +215,7 @@ func (w *world) nodeState(n id.Node) (metapb.Node_State, bool) {
 }
 
 // putObjectOn stores an object whose data record references the given drives.
-func (w *world) name(drives ...id.Drive) {
+func (w *fakeCluster) putObjectOn(drives ...id.Drive) {
 	w.t.Helper()
 	scheme := w.View().Scheme
 	p := &metapb.Placement{Layout: &metapb.Layout{K: uint32(scheme.K), M: uint32(scheme.M), BlockLen: 4096, Length: 100}, Refs: 1}
@@ -236,9 +236,9 @@ func (w *world) name(drives ...id.Drive) {
 
 // newOperator returns an Operator for the cluster. If edit is not nil, it adjusts the
 // configuration.
-func (w *world) operator(edit func(*Config)) *Operator {
+func (w *fakeCluster) newOperator(edit func(*Config)) *Operator {
 	w.t.Helper()
-	cfg := Config{Rebalance: &worker{}, Node: w.local, Metadata: w, Layout: w, Groups: w, Version: "test", Now: func() time.Time { return time.Unix(1_000_060, 0) }}
+	cfg := Config{Rebalance: &fakeWorker{}, Node: w.local, Metadata: w, Layout: w, Groups: w, Version: "test", Now: func() time.Time { return time.Unix(1_000_060, 0) }}
 	if edit != nil {
 		edit(&cfg)
 	}
@@ -250,60 +250,60 @@ func (w *world) operator(edit func(*Config)) *Operator {
 }
 
 // wantRejection fails the test unless err is a *RejectedError with the given code.
-func refusedFor(t *testing.T, err error, code string) {
+func wantRejection(t *testing.T, err error, code string) {
 	t.Helper()
-	var r *Refused
+	var r *RejectedError
 	if !errors.As(err, &r) || r.Code != code {
 		t.Errorf("want a rejection with code %s, got %v", code, err)
 	}
 }
 
 // fakeWorker implements Repair and Rebalance.
-type worker struct {
+type fakeWorker struct {
 	mu       sync.Mutex
 	stats    repair.Stats
 	busy     bool
 	scrubs   int
-	scrub    repair.Scrubbing
+	scrub    repair.ScrubProgress
 	kicks    int
 	progress rebalance.Progress
 }
 
-func (k *worker) Stats() repair.Stats {
+func (k *fakeWorker) Stats() repair.Stats {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.stats
 }
 
-func (k *worker) Idle() bool {
+func (k *fakeWorker) Idle() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return !k.busy
 }
 
-func (k *worker) Scrub(deep bool) {
+func (k *fakeWorker) Scrub(deep bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.scrubs++
 	k.scrub.Running, k.scrub.Deep = true, deep
 }
 
-func (k *worker) Scrubbing() repair.Scrubbing {
+func (k *fakeWorker) ScrubProgress() repair.ScrubProgress {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.scrub
 }
 
-func (k *worker) Kick() {
+func (k *fakeWorker) Kick() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.kicks++
 }
 
-func (k *worker) Progress() rebalance.Progress {
+func (k *fakeWorker) Progress() rebalance.Progress {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.progress
 }
 
-var errAway = kind.New(kind.Unavailable, "no leader")
+var errUnavailable = kind.New(kind.Unavailable, "no leader")

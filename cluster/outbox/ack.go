@@ -10,28 +10,28 @@ import (
 )
 
 // targetUpdate holds a target's delivery results that have not been stored yet.
-type news struct {
+type targetUpdate struct {
 	successMs, errorMs int64
 	reason             string
 }
 
 // requestAck triggers an acknowledgment without waiting for the next interval.
-func (g *group) hurry() {
-	beat.Poke(g.full)
+func (g *group) requestAck() {
+	beat.Signal(g.ackNow)
 }
 
 // acknowledge removes delivered events from the outboxes and stores the state of their targets.
 func (g *group) acknowledge(ctx context.Context) {
 	for {
-		ack, boxes, more := g.delivered()
+		ack, boxes, more := g.buildAck()
 		if len(ack.Acked) == 0 && len(ack.States) == 0 {
 			return
 		}
-		if err := g.apply(ctx, ack); err != nil {
+		if err := g.commitAck(ctx, ack); err != nil {
 			g.r.cfg.Logger.Debug("cannot acknowledge events; will retry", "group", g.number, "error", err)
 			return
 		}
-		g.settle(ack, boxes)
+		g.markAcked(ack, boxes)
 		if !more {
 			return
 		}
@@ -40,7 +40,7 @@ func (g *group) acknowledge(ctx context.Context) {
 
 // buildAck collects as many pending acknowledgments as fit in one command. more reports whether any
 // remain.
-func (g *group) delivered() (ack *metapb.AckEvents, boxes []*box, more bool) {
+func (g *group) buildAck() (ack *metapb.AckEvents, boxes []*outboxState, more bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	ack = &metapb.AckEvents{}
@@ -60,9 +60,9 @@ func (g *group) delivered() (ack *metapb.AckEvents, boxes []*box, more bool) {
 		boxes = append(boxes, b)
 		more = more || b.acked+n < b.next
 	}
-	for target, n := range g.news {
+	for target, n := range g.targetUpdates {
 		ack.States = append(ack.States, &metapb.TargetState{Target: target, SuccessMs: n.successMs, ErrorMs: n.errorMs, Error: n.reason})
-		delete(g.news, target)
+		delete(g.targetUpdates, target)
 		if len(ack.States) == maxStates {
 			break
 		}
@@ -72,41 +72,41 @@ func (g *group) delivered() (ack *metapb.AckEvents, boxes []*box, more bool) {
 
 // markAcked records a committed acknowledgment, and drops the in-memory state of outboxes that are
 // now empty.
-func (g *group) settle(ack *metapb.AckEvents, boxes []*box) {
+func (g *group) markAcked(ack *metapb.AckEvents, boxes []*outboxState) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i, b := range boxes {
 		next := ack.Acked[i].Next
 		if next > b.acked {
-			g.unsaid -= int(min(next-b.acked, uint64(max(g.unsaid, 0))))
+			g.unacked -= int(min(next-b.acked, uint64(max(g.unacked, 0))))
 			b.acked = next
 		}
-		if b.acked == b.next && b.backlog() == 0 && !b.waiting && !b.resting {
-			delete(g.boxes, b.boxName)
+		if b.acked == b.next && b.backlog() == 0 && !b.queued && !b.backingOff {
+			delete(g.boxes, b.outboxKey)
 		}
 	}
 }
 
 // maxErrorBytes is the maximum length of a stored error message.
-const maxReason = 500
+const maxErrorBytes = 500
 
 // recordDelivery records the result of a delivery attempt. denied is nil or wraps ErrDenied. g.mu
 // must be held.
-func (g *group) tell(target string, arrived int, err, denied error) {
-	n := g.news[target]
+func (g *group) recordDelivery(target string, delivered int, err, denied error) {
+	n := g.targetUpdates[target]
 	if n == nil {
-		n = &news{}
-		g.news[target] = n
+		n = &targetUpdate{}
+		g.targetUpdates[target] = n
 	}
 	now := g.r.cfg.Now().UnixMilli()
-	if arrived > 0 && denied == nil {
+	if delivered > 0 && denied == nil {
 		n.successMs = now
 	}
 	if reason := cmp.Or(err, denied); reason != nil && g.ctx.Err() == nil {
 		text := reason.Error()
-		n.errorMs, n.reason = now, strings.ToValidUTF8(text[:min(len(text), maxReason)], "")
+		n.errorMs, n.reason = now, strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "")
 	}
 	if g.ctx.Err() == nil {
-		g.r.note(target, arrived, err)
+		g.r.recordAttempt(target, delivered, err)
 	}
 }

@@ -9,16 +9,16 @@ import (
 const (
 	// MaxEventsPerOutbox is the capacity of an outbox in one group. With 16 groups, a bucket can
 	// queue 320,000 events per target, or about 150 MB.
-	Keep = 20_000
+	MaxEventsPerOutbox = 20_000
 	// MaxEventsPerGroup is the combined capacity of a group's outboxes, about 500 MB. It is divided
 	// equally among them.
-	KeepAll = 1_000_000
+	MaxEventsPerGroup = 1_000_000
 )
 
 // MatchSubscribers returns the subscribers that a bucket's notification rules define for a change
 // to key, or nil if no rule matches. event is the event name, and marker is the name to use if the
 // command creates a delete marker instead.
-func Outgoing(rules *notification.Config, key, event, marker string) *metapb.Outgoing {
+func MatchSubscribers(rules *notification.Config, key, event, marker string) *metapb.Outgoing {
 	var to []*metapb.Subscriber
 	if r := rules.Match(event, key); r != nil {
 		to = append(to, &metapb.Subscriber{Target: r.Target, Rule: r.ID, Name: event})
@@ -29,7 +29,7 @@ func Outgoing(rules *notification.Config, key, event, marker string) *metapb.Out
 	if len(to) == 0 {
 		return nil
 	}
-	return &metapb.Outgoing{Subscribers: to, Keep: Keep, KeepAll: KeepAll}
+	return &metapb.Outgoing{Subscribers: to, Keep: MaxEventsPerOutbox, KeepAll: MaxEventsPerGroup}
 }
 
 // Attach adds the subscribers in o to cmd, so that applying cmd queues their events. It does

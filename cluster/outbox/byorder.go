@@ -8,13 +8,13 @@ import (
 // SendInKeyOrder calls send for n events. Events with the same key are sent in order, and others
 // concurrently. It returns the number of leading events that were delivered, and the error of the
 // first one that failed.
-func InOrder(n, rows int, key func(int) string, send func(int) error) (int, error) {
-	places := make([][]int, rows)
+func SendInKeyOrder(n, concurrency int, key func(int) string, send func(int) error) (int, error) {
+	lanes := make([][]int, concurrency)
 	for i := range n {
 		h := fnv.New32a()
 		_, _ = h.Write([]byte(key(i)))
-		row := int(h.Sum32()) % rows
-		places[row] = append(places[row], i)
+		row := int(h.Sum32()) % concurrency
+		lanes[row] = append(lanes[row], i)
 	}
 	var (
 		mu     sync.Mutex
@@ -22,13 +22,13 @@ func InOrder(n, rows int, key func(int) string, send func(int) error) (int, erro
 		first  = n // index of the first failed event
 		all    sync.WaitGroup
 	)
-	for _, row := range places {
+	for _, row := range lanes {
 		all.Go(func() {
 			for _, i := range row {
 				mu.Lock()
-				late := first < i
+				pastFailure := first < i
 				mu.Unlock()
-				if late { // events after a failure are resent anyway
+				if pastFailure { // events after a failure are resent anyway
 					return
 				}
 				if err := send(i); err != nil {

@@ -12,7 +12,7 @@ import (
 // Metadata is the interface through which this package accesses the metadata groups.
 type Metadata interface {
 	Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error)
-	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
+	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 	Groups() uint32
 }
 
@@ -35,7 +35,7 @@ var ErrNoTarget = errors.New("the target was removed")
 
 // ErrBucketRejected means that a target is working but rejects the events of one bucket. Delivery
 // for other buckets continues.
-var ErrBucket = errors.New("the target rejects events from this bucket")
+var ErrBucketRejected = errors.New("the target rejects events from this bucket")
 
 // ErrDenied means that some events were discarded for lack of permission. They count as arrived and
 // are not retried, but the error is stored as the target's last error.
@@ -48,12 +48,12 @@ type Config struct {
 	Receiver Receiver
 	// AckInterval is the time between acknowledgments in a group (default 1 s). After a crash, the
 	// events of the last interval are delivered again.
-	AckEvery time.Duration
+	AckInterval time.Duration
 	// MinBackoff and MaxBackoff limit the delay between retries while a target is failing. They
 	// default to 500 ms and 15 s.
-	FirstPause, LongestPause time.Duration
-	Now                      func() time.Time
-	Logger                   *slog.Logger
+	MinBackoff, MaxBackoff time.Duration
+	Now                    func() time.Time
+	Logger                 *slog.Logger
 }
 
 func (c *Config) validate() error {
@@ -63,7 +63,7 @@ func (c *Config) validate() error {
 	for _, d := range []struct {
 		field *time.Duration
 		value time.Duration
-	}{{&c.AckEvery, time.Second}, {&c.FirstPause, 500 * time.Millisecond}, {&c.LongestPause, 15 * time.Second}} {
+	}{{&c.AckInterval, time.Second}, {&c.MinBackoff, 500 * time.Millisecond}, {&c.MaxBackoff, 15 * time.Second}} {
 		if *d.field <= 0 {
 			*d.field = d.value
 		}
@@ -82,16 +82,16 @@ const (
 	pageEvents = 256
 	// maxBufferedPerOutbox and maxBufferedPerGroup limit the events kept in memory, to about 5 MB
 	// per group. Further events are read from the group's tables.
-	maxAhead    = 1024
-	maxAheadAll = 8192
+	maxBufferedPerOutbox = 1024
+	maxBufferedPerGroup  = 8192
 	// maxAcked, maxAckedBoxes and maxStates keep an AckEvents command within its size limits.
 	maxAcked      = 2000
 	maxAckedBoxes = 500
 	maxStates     = 50
 	// dropCountRetention is how long an empty outbox keeps its count of dropped events.
-	forgetAfter = 7 * 24 * time.Hour
+	dropCountRetention = 7 * 24 * time.Hour
 	// listPageSize is the number of outboxes listed per query.
-	listPage = 1000
+	listPageSize = 1000
 	// finalAckTimeout is the timeout for the last acknowledgment when delivery for a group stops.
-	lastAck = 2 * time.Second
+	finalAckTimeout = 2 * time.Second
 )

@@ -7,7 +7,7 @@ import (
 
 // TargetStats holds this node's delivery counters for one target since startup. It covers only the
 // groups that this node leads.
-type Counts struct {
+type TargetStats struct {
 	Delivered uint64        // events delivered
 	Failed    uint64        // failed attempts
 	Dropped   uint64        // events discarded without delivery
@@ -15,16 +15,16 @@ type Counts struct {
 	Behind    time.Duration // age of the oldest waiting event
 }
 
-type counts struct {
+type statsByTarget struct {
 	mu      sync.Mutex
-	targets map[string]*Counts
+	targets map[string]*TargetStats
 	failing map[string]bool
 }
 
 // recordAttempt counts a delivery attempt, and logs when a target starts failing or recovers.
-func (r *Runner) note(target string, arrived int, err error) {
-	r.counts.of(target, func(c *Counts) {
-		c.Delivered += uint64(arrived)
+func (r *Runner) recordAttempt(target string, delivered int, err error) {
+	r.counts.update(target, func(c *TargetStats) {
+		c.Delivered += uint64(delivered)
 		if err != nil {
 			c.Failed++
 		}
@@ -40,20 +40,20 @@ func (r *Runner) note(target string, arrived int, err error) {
 	})
 }
 
-func (c *counts) of(target string, change func(*Counts)) {
+func (c *statsByTarget) update(target string, change func(*TargetStats)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := c.targets[target]
 	if t == nil {
-		t = &Counts{}
+		t = &TargetStats{}
 		c.targets[target] = t
 	}
 	change(t)
 }
 
 // Stats returns the delivery counters of each target.
-func (r *Runner) Counts() map[string]Counts {
-	out := map[string]Counts{}
+func (r *Runner) Stats() map[string]TargetStats {
+	out := map[string]TargetStats{}
 	r.counts.mu.Lock()
 	for name, c := range r.counts.targets {
 		out[name] = *c
@@ -68,8 +68,8 @@ func (r *Runner) Counts() map[string]Counts {
 			if n := b.backlog(); n > 0 {
 				c := out[b.target]
 				c.Backlog += n
-				if b.since > 0 {
-					c.Behind = max(c.Behind, now.Sub(time.UnixMilli(b.since)))
+				if b.oldestMs > 0 {
+					c.Behind = max(c.Behind, now.Sub(time.UnixMilli(b.oldestMs)))
 				}
 				out[b.target] = c
 			}

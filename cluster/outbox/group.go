@@ -19,15 +19,15 @@ type group struct {
 	term   uint64
 	ctx    context.Context //nolint:containedctx // a term ends as a request does, and lanes begin and end within it
 	cancel context.CancelFunc
-	all    sync.WaitGroup // running workers
-	full   chan struct{}  // signals that enough events are waiting for acknowledgment
+	wg     sync.WaitGroup // running workers
+	ackNow chan struct{}  // signals that enough events are waiting for acknowledgment
 
-	mu       sync.Mutex
-	boxes    map[boxName]*box
-	couriers map[string]*courier
-	ahead    int              // events in memory
-	unsaid   int              // events delivered but not yet acknowledged
-	news     map[string]*news // stored with the next acknowledgment
+	mu            sync.Mutex
+	boxes         map[outboxKey]*outboxState
+	workers       map[string]*targetWorker
+	buffered      int                      // events in memory
+	unacked       int                      // events delivered but not yet acknowledged
+	targetUpdates map[string]*targetUpdate // stored with the next acknowledgment
 }
 
 // run delivers the group's events until this node loses leadership or ctx is done.
@@ -36,49 +36,49 @@ func (g *group) run(ctx context.Context) {
 		g.mu.Lock() // prevents new workers from starting
 		g.cancel()
 		g.mu.Unlock()
-		g.all.Wait()
-		if g.led() {
-			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastAck)
+		g.wg.Wait()
+		if g.isLeader() {
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalAckTimeout)
 			defer cancel()
 			g.acknowledge(last)
 		}
 	}()
 	for {
-		err := g.list(g.ctx)
+		err := g.loadOutboxes(g.ctx)
 		if err == nil {
 			break
 		}
 		g.r.cfg.Logger.Debug("cannot read the outboxes of a group; will retry", "group", g.number, "error", err)
-		if beat.Pause(g.ctx, beat.In(pollEvery)) != nil || !g.led() {
+		if beat.Sleep(g.ctx, beat.NextTick(leaderPollInterval)) != nil || !g.isLeader() {
 			return
 		}
 	}
-	for g.led() && g.rest() {
+	for g.isLeader() && g.waitForNextAck() {
 		g.acknowledge(g.ctx)
 	}
 }
 
 // waitForNextAck blocks until the next acknowledgment is due. It returns false if the group's
 // context is done.
-func (g *group) rest() bool {
-	t := time.NewTimer(beat.In(g.r.cfg.AckEvery))
+func (g *group) waitForNextAck() bool {
+	t := time.NewTimer(beat.NextTick(g.r.cfg.AckInterval))
 	defer t.Stop()
 	select {
-	case <-g.full:
+	case <-g.ackNow:
 	case <-t.C:
 	case <-g.ctx.Done():
 	}
 	return g.ctx.Err() == nil
 }
 
-func (g *group) led() bool { return g.r.cfg.Groups.Term(g.number) == g.term }
+func (g *group) isLeader() bool { return g.r.cfg.Groups.Term(g.number) == g.term }
 
 // loadOutboxes lists the group's outboxes and schedules the non-empty ones for delivery.
-func (g *group) list(ctx context.Context) error {
-	q := &metapb.ListOutboxes{Limit: listPage}
+func (g *group) loadOutboxes(ctx context.Context) error {
+	q := &metapb.ListOutboxes{Limit: listPageSize}
 	var all []*metapb.Outbox
 	for {
-		a, err := g.r.cfg.Metadata.Ask(ctx, g.number, &metapb.Query{Op: &metapb.Query_ListOutboxes{ListOutboxes: q}})
+		a, err := g.r.cfg.Metadata.Query(ctx, g.number, &metapb.Query{Op: &metapb.Query_ListOutboxes{ListOutboxes: q}})
 		if err != nil {
 			return err
 		}
@@ -87,18 +87,18 @@ func (g *group) list(ctx context.Context) error {
 			break
 		}
 		last := a.Outboxes[len(a.Outboxes)-1]
-		q = &metapb.ListOutboxes{AfterBucket: last.Bucket, AfterTarget: last.Target, Limit: listPage}
+		q = &metapb.ListOutboxes{AfterBucket: last.Bucket, AfterTarget: last.Target, Limit: listPageSize}
 	}
-	g.forgetOld(ctx, all)
+	g.expireDropCounts(ctx, all)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, o := range all {
-		name := boxName{target: o.Target}
+		name := outboxKey{target: o.Target}
 		copy(name.bucket[:], o.Bucket)
 		if o.First == o.Next || g.boxes[name] != nil {
 			continue
 		}
-		b := &box{boxName: name, next: o.First, acked: o.First, tail: o.Next, since: o.OldestMs, lost: o.Dropped}
+		b := &outboxState{outboxKey: name, next: o.First, acked: o.First, tail: o.Next, oldestMs: o.OldestMs, dropped: o.Dropped}
 		g.boxes[name] = b
 		g.enqueue(b)
 	}
@@ -107,21 +107,21 @@ func (g *group) list(ctx context.Context) error {
 
 // expireDropCounts deletes empty outboxes that last dropped events more than dropCountRetention
 // ago.
-func (g *group) forgetOld(ctx context.Context, all []*metapb.Outbox) {
+func (g *group) expireDropCounts(ctx context.Context, all []*metapb.Outbox) {
 	ack := &metapb.AckEvents{}
-	before := g.r.cfg.Now().Add(-forgetAfter).UnixMilli()
+	before := g.r.cfg.Now().Add(-dropCountRetention).UnixMilli()
 	for _, o := range all {
 		if o.First == o.Next && o.DroppedMs < before && len(ack.Acked) < maxAckedBoxes {
 			ack.Acked = append(ack.Acked, &metapb.Acked{Bucket: o.Bucket, Target: o.Target, Forget: true})
 		}
 	}
 	if len(ack.Acked) > 0 {
-		_ = g.apply(ctx, ack) // best effort; the next leader retries
+		_ = g.commitAck(ctx, ack) // best effort; the next leader retries
 	}
 }
 
 // addEvents records newly applied events and schedules them for delivery.
-func (g *group) take(events []fsm.Posted) {
+func (g *group) addEvents(events []fsm.EventRecord) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, p := range events {
@@ -130,18 +130,18 @@ func (g *group) take(events []fsm.Posted) {
 			g.r.cfg.Logger.Error("cannot decode an event", "group", g.number, "error", err)
 			continue
 		}
-		b := g.box(bucket, target)
-		g.ahead += b.take(e, g.ahead < maxAheadAll)
+		b := g.getOrCreateOutbox(bucket, target)
+		g.buffered += b.addEvent(e, g.buffered < maxBufferedPerGroup)
 		g.enqueue(b)
 	}
 }
 
 // getOrCreateOutbox returns the state of an outbox, creating it if necessary. g.mu must be held.
-func (g *group) box(bucket id.Bucket, target string) *box {
-	name := boxName{bucket, target}
+func (g *group) getOrCreateOutbox(bucket id.Bucket, target string) *outboxState {
+	name := outboxKey{bucket, target}
 	b := g.boxes[name]
 	if b == nil {
-		b = &box{boxName: name}
+		b = &outboxState{outboxKey: name}
 		g.boxes[name] = b
 	}
 	return b

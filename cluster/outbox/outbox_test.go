@@ -22,28 +22,28 @@ type groups = *metatest.Groups // the alias keeps the embedded field from collid
 
 // testCluster simulates metadata groups with a changing leader, and a target that records every
 // delivery.
-type world struct {
+type testCluster struct {
 	groups
 	t *testing.T
 
-	mu       sync.Mutex
-	leader   int    // the node that leads all groups
-	term     uint64 // the leader's term
-	nodes    []*node
-	fails    func() error      // called before each event to inject failures
-	refuses  string            // the target rejects this key's bucket
-	hangs    string            // target that never responds
-	targets  []string          // targets that subscribe to every key
-	sequence map[string]int    // highest event number delivered, by key
-	arrived  map[string]int    // delivery count by key and event number
-	missed   []string          // events delivered out of order
-	sent     map[string]int    // number of events created, by key
-	gone     map[string]string // targets that were removed
+	mu          sync.Mutex
+	leader      int    // the node that leads all groups
+	term        uint64 // the leader's term
+	nodes       []*testNode
+	fails       func() error      // called before each event to inject failures
+	rejectedKey string            // the target rejects this key's bucket
+	hungTarget  string            // target that never responds
+	targets     []string          // targets that subscribe to every key
+	sequence    map[string]int    // highest event number delivered, by key
+	arrived     map[string]int    // delivery count by key and event number
+	missed      []string          // events delivered out of order
+	sent        map[string]int    // number of events created, by key
+	gone        map[string]string // targets that were removed
 }
 
 // testNode runs a Runner and implements its Groups and Receiver.
-type node struct {
-	w      *world
+type testNode struct {
+	w      *testCluster
 	n      int
 	runner *Runner
 	cancel context.CancelFunc
@@ -51,7 +51,7 @@ type node struct {
 }
 
 // Term implements Groups.
-func (n *node) Term(uint32) uint64 {
+func (n *testNode) Term(uint32) uint64 {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	if n.w.leader != n.n {
@@ -61,9 +61,9 @@ func (n *node) Term(uint32) uint64 {
 }
 
 // Deliver implements Receiver.
-func (n *node) Deliver(ctx context.Context, target string, events []*metapb.Event) (int, error) {
+func (n *testNode) Deliver(ctx context.Context, target string, events []*metapb.Event) (int, error) {
 	w := n.w
-	if target == w.hangs {
+	if target == w.hungTarget {
 		time.Sleep(time.Minute) // a real sender's timeout
 		return 0, context.DeadlineExceeded
 	}
@@ -77,9 +77,9 @@ func (n *node) Deliver(ctx context.Context, target string, events []*metapb.Even
 			w.mu.Unlock()
 			return i, ErrNoTarget
 		}
-		if e.Key == w.refuses {
+		if e.Key == w.rejectedKey {
 			w.mu.Unlock()
-			return i, ErrBucket
+			return i, ErrBucketRejected
 		}
 		if err := w.fails(); err != nil {
 			w.mu.Unlock()
@@ -96,23 +96,23 @@ func (n *node) Deliver(ctx context.Context, target string, events []*metapb.Even
 	return len(events), nil
 }
 
-func newWorld(t *testing.T, nodes int) *world {
-	w := &world{groups: metatest.New(groupCount), t: t, term: 1, sequence: map[string]int{}, arrived: map[string]int{}, sent: map[string]int{}, gone: map[string]string{}, targets: []string{"hook"}}
+func newTestCluster(t *testing.T, nodes int) *testCluster {
+	w := &testCluster{groups: metatest.New(groupCount), t: t, term: 1, sequence: map[string]int{}, arrived: map[string]int{}, sent: map[string]int{}, gone: map[string]string{}, targets: []string{"hook"}}
 	w.fails = func() error { return nil }
-	w.OnPosted(func(group uint32, events []fsm.Posted) {
+	w.OnEvents(func(group uint32, events []fsm.EventRecord) {
 		w.mu.Lock()
 		leader := w.nodes[w.leader]
 		w.mu.Unlock()
 		leader.runner.Posted(group, events)
 	})
 	for i := range nodes {
-		w.nodes = append(w.nodes, &node{w: w, n: i})
+		w.nodes = append(w.nodes, &testNode{w: w, n: i})
 		w.start(i)
 	}
 	return w
 }
 
-func (w *world) start(i int) {
+func (w *testCluster) start(i int) {
 	n := w.nodes[i]
 	var ctx context.Context
 	ctx, n.cancel = context.WithCancel(w.t.Context())
@@ -127,22 +127,22 @@ func (w *world) start(i int) {
 }
 
 // stop stops node i and waits for it to exit.
-func (w *world) stop(i int) {
+func (w *testCluster) stop(i int) {
 	w.nodes[i].cancel()
 	<-w.nodes[i].done
 }
 
 // setLeader makes node i the leader of all groups in a new term.
-func (w *world) lead(i int) {
+func (w *testCluster) setLeader(i int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.leader, w.term = i, w.term+1
 }
 
-func bucket(n int) []byte { return append(make([]byte, 15), byte(n)) }
+func bucketID(n int) []byte { return append(make([]byte, 15), byte(n)) }
 
 // put writes a new version of an object. The size carries the event's sequence number.
-func (w *world) put(key int, keep uint32) {
+func (w *testCluster) put(key int, keep uint32) {
 	name := fmt.Sprint("key", key)
 	w.sent[name]++
 	version := fmt.Appendf(nil, "%08d%08d", key, w.sent[name])
@@ -150,8 +150,8 @@ func (w *world) put(key int, keep uint32) {
 	for _, target := range w.targets {
 		to = append(to, &metapb.Subscriber{Target: target, Name: "put"})
 	}
-	_, err := w.Apply(w.t.Context(), uint32(key%groupCount)+1, &metapb.Command{NowMs: time.Now().UnixMilli(), Bucket: bucket(key % 2), Key: name,
-		Outgoing: &metapb.Outgoing{Keep: keep, KeepAll: KeepAll, Subscribers: to},
+	_, err := w.Apply(w.t.Context(), uint32(key%groupCount)+1, &metapb.Command{NowMs: time.Now().UnixMilli(), Bucket: bucketID(key % 2), Key: name,
+		Outgoing: &metapb.Outgoing{Keep: keep, KeepAll: MaxEventsPerGroup, Subscribers: to},
 		Op:       &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: &metapb.Manifest{VersionId: version, Size: uint64(w.sent[name])}}}})
 	if err != nil {
 		w.t.Fatal(err)
@@ -159,9 +159,9 @@ func (w *world) put(key int, keep uint32) {
 }
 
 // outboxes returns the stored outboxes and target states of all groups.
-func (w *world) outboxes() (all []*metapb.Outbox, states []*metapb.TargetState) {
+func (w *testCluster) outboxes() (all []*metapb.Outbox, states []*metapb.TargetState) {
 	for g := range uint32(groupCount) {
-		a, err := w.Ask(w.t.Context(), g+1, &metapb.Query{Op: &metapb.Query_ListOutboxes{ListOutboxes: &metapb.ListOutboxes{}}})
+		a, err := w.Query(w.t.Context(), g+1, &metapb.Query{Op: &metapb.Query_ListOutboxes{ListOutboxes: &metapb.ListOutboxes{}}})
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -171,14 +171,14 @@ func (w *world) outboxes() (all []*metapb.Outbox, states []*metapb.TargetState) 
 }
 
 // deliveryCount returns how many times the given event of key0 was delivered.
-func (w *world) times(number int) int {
+func (w *testCluster) deliveryCount(number int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.arrived[fmt.Sprint("key0 ", number)]
 }
 
 // checkAllDelivered verifies that every event was delivered, in order for each key.
-func (w *world) complete() {
+func (w *testCluster) checkAllDelivered() {
 	w.t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -200,12 +200,12 @@ func (w *world) complete() {
 
 // TestDeliverySurvivesRandomFailures checks completeness and ordering while the target fails,
 // leadership changes and nodes restart.
-func TestEventsArriveWhateverFails(t *testing.T) {
+func TestDeliverySurvivesRandomFailures(t *testing.T) {
 	slowtest.Integration(t)
 	for seed := range uint64(8) {
 		synctest.Test(t, func(t *testing.T) {
 			random, chance := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
-			w := newWorld(t, 3)
+			w := newTestCluster(t, 3)
 			w.mu.Lock()
 			w.fails = func() error {
 				if chance.IntN(40) == 0 {
@@ -215,10 +215,10 @@ func TestEventsArriveWhateverFails(t *testing.T) {
 			}
 			w.mu.Unlock()
 			for range 3000 {
-				w.put(random.IntN(10), Keep)
+				w.put(random.IntN(10), MaxEventsPerOutbox)
 				switch random.IntN(150) {
 				case 0:
-					w.lead(random.IntN(3))
+					w.setLeader(random.IntN(3))
 				case 1:
 					i := random.IntN(3)
 					w.stop(i)
@@ -228,7 +228,7 @@ func TestEventsArriveWhateverFails(t *testing.T) {
 				}
 			}
 			time.Sleep(time.Hour)
-			w.complete()
+			w.checkAllDelivered()
 			if all, _ := w.outboxes(); len(all) > 0 {
 				t.Errorf("seed %d: %d outboxes are left, one is %v", seed, len(all), all[0])
 			}
@@ -241,19 +241,19 @@ func TestEventsArriveWhateverFails(t *testing.T) {
 
 // TestFullOutboxDropsOldestEvents checks that a long outage of the target drops the oldest events
 // and counts them.
-func TestFullOutboxDropsTheOldest(t *testing.T) {
+func TestFullOutboxDropsOldestEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newTestCluster(t, 1)
 		away := errors.New("connection refused")
 		w.mu.Lock()
 		w.fails = func() error { return away }
 		w.mu.Unlock()
-		time.Sleep(2 * pollEvery) // wait for delivery to start
+		time.Sleep(2 * leaderPollInterval) // wait for delivery to start
 		for range 50 {
 			w.put(0, 10)
 		}
 		time.Sleep(time.Minute)
-		c := w.nodes[0].runner.Counts()["hook"]
+		c := w.nodes[0].runner.Stats()["hook"]
 		if c.Backlog != 10 || c.Dropped != 40 || c.Failed == 0 || c.Delivered != 0 || c.Behind < time.Minute {
 			t.Errorf("%+v", c)
 		}
@@ -265,14 +265,14 @@ func TestFullOutboxDropsTheOldest(t *testing.T) {
 		away = nil
 		w.mu.Unlock()
 		time.Sleep(time.Minute)
-		if w.times(50) == 0 || w.times(41) == 0 || w.times(40) != 0 {
-			t.Errorf("the newest event arrived %d times, the oldest that was kept %d times, the newest that was dropped %d times", w.times(50), w.times(41), w.times(40))
+		if w.deliveryCount(50) == 0 || w.deliveryCount(41) == 0 || w.deliveryCount(40) != 0 {
+			t.Errorf("the newest event arrived %d times, the oldest that was kept %d times, the newest that was dropped %d times", w.deliveryCount(50), w.deliveryCount(41), w.deliveryCount(40))
 		}
 		if all, states := w.outboxes(); len(all) != 1 || all[0].Dropped != 40 || all[0].First != all[0].Next || states[0].SuccessMs == 0 {
 			t.Errorf("%v, %v", all, states)
 		}
 		w.stop(0)
-		time.Sleep(forgetAfter)
+		time.Sleep(dropCountRetention)
 		w.start(0)
 		time.Sleep(time.Minute)
 		if all, _ := w.outboxes(); len(all) != 0 {
@@ -282,21 +282,21 @@ func TestFullOutboxDropsTheOldest(t *testing.T) {
 	})
 }
 
-func TestEventsOfARemovedTargetAreDropped(t *testing.T) {
+func TestEventsForRemovedTargetAreDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newTestCluster(t, 1)
 		for range 5 {
-			w.put(0, Keep)
+			w.put(0, MaxEventsPerOutbox)
 		}
 		time.Sleep(100 * time.Millisecond)
 		w.mu.Lock()
 		w.gone["hook"] = "removed"
 		w.mu.Unlock()
 		for range 300 {
-			w.put(0, Keep)
+			w.put(0, MaxEventsPerOutbox)
 		}
 		time.Sleep(time.Minute)
-		c := w.nodes[0].runner.Counts()["hook"]
+		c := w.nodes[0].runner.Stats()["hook"]
 		all, _ := w.outboxes()
 		if c.Dropped != 300 || c.Delivered != 5 || len(all) != 1 || all[0].Dropped != 300 || all[0].First != all[0].Next {
 			t.Errorf("%+v, %v", c, all)
@@ -307,27 +307,27 @@ func TestEventsOfARemovedTargetAreDropped(t *testing.T) {
 
 // TestRejectedBucketDoesNotBlockOthers also checks that the rejected bucket's events are delivered
 // once the target accepts them.
-func TestRefusedBucketHoldsUpNoOther(t *testing.T) {
+func TestRejectedBucketDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		w.refuses = "key0"
+		w := newTestCluster(t, 1)
+		w.rejectedKey = "key0"
 		for range 50 {
-			w.put(0, Keep)
+			w.put(0, MaxEventsPerOutbox)
 		}
 		time.Sleep(time.Minute)
 		for range 50 {
-			w.put(0, Keep)
-			w.put(groupCount, Keep) // same group, different bucket
+			w.put(0, MaxEventsPerOutbox)
+			w.put(groupCount, MaxEventsPerOutbox) // same group, different bucket
 			time.Sleep(10 * time.Millisecond)
 		}
 		w.mu.Lock()
 		if n := w.sequence[fmt.Sprint("key", groupCount)]; n < 49 || w.sequence["key0"] > 0 {
 			t.Errorf("%d events of the other bucket have arrived, and %d of the refused one", n, w.sequence["key0"])
 		}
-		w.refuses = ""
+		w.rejectedKey = ""
 		w.mu.Unlock()
 		time.Sleep(time.Minute)
-		w.complete()
+		w.checkAllDelivered()
 		w.stop(0)
 	})
 }

@@ -12,17 +12,17 @@ import (
 
 // TestHungTargetDoesNotBlockOthers checks that a second target of the same buckets receives all
 // events within seconds.
-func TestHangingTargetHoldsUpNoOther(t *testing.T) {
+func TestHungTargetDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		w.hangs, w.targets = "away", []string{"away", "hook"}
-		time.Sleep(2 * pollEvery) // wait for delivery to start
+		w := newTestCluster(t, 1)
+		w.hungTarget, w.targets = "away", []string{"away", "hook"}
+		time.Sleep(2 * leaderPollInterval) // wait for delivery to start
 		for n := range 60 {
-			w.put(n%6, Keep)
+			w.put(n%6, MaxEventsPerOutbox)
 		}
 		time.Sleep(5 * time.Second)
-		w.complete()
-		if c := w.nodes[0].runner.Counts(); c["away"].Backlog != 60 || c["away"].Delivered != 0 || c["hook"].Backlog != 0 {
+		w.checkAllDelivered()
+		if c := w.nodes[0].runner.Stats(); c["away"].Backlog != 60 || c["away"].Delivered != 0 || c["hook"].Backlog != 0 {
 			t.Errorf("%+v", c)
 		}
 		w.stop(0)
@@ -31,18 +31,18 @@ func TestHangingTargetHoldsUpNoOther(t *testing.T) {
 
 // TestGracefulStopCausesNoDuplicates checks that restarting a node, as in an upgrade, does not
 // redeliver events.
-func TestOrderlyStopRepeatsNoEvent(t *testing.T) {
+func TestGracefulStopCausesNoDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 2)
-		time.Sleep(2 * pollEvery) // wait for delivery to start
+		w := newTestCluster(t, 2)
+		time.Sleep(2 * leaderPollInterval) // wait for delivery to start
 		for n := range 60 {
-			w.put(n%6, Keep)
+			w.put(n%6, MaxEventsPerOutbox)
 		}
 		time.Sleep(100 * time.Millisecond) // the events are delivered, but most are not acknowledged yet
 		w.stop(0)
-		w.lead(1)
+		w.setLeader(1)
 		time.Sleep(time.Minute)
-		w.complete()
+		w.checkAllDelivered()
 		for event, times := range w.arrived {
 			if times != 1 {
 				t.Errorf("event %s has arrived %d times", event, times)
@@ -54,7 +54,7 @@ func TestOrderlyStopRepeatsNoEvent(t *testing.T) {
 
 // TestSendInKeyOrder injects random failures. Every event reported as delivered must have been
 // sent, and each key's events must stay in order.
-func TestRowsKeepTheOrderOfKeys(t *testing.T) {
+func TestSendInKeyOrder(t *testing.T) {
 	const events, keys, rows = 60, 7, 4
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
@@ -69,7 +69,7 @@ func TestRowsKeepTheOrderOfKeys(t *testing.T) {
 			}
 			var mu sync.Mutex
 			sent, last, began := map[int]bool{}, map[int]int{}, time.Now()
-			first, err := InOrder(events, rows, func(i int) string { return fmt.Sprint("key", i%keys) }, func(i int) error {
+			first, err := SendInKeyOrder(events, rows, func(i int) string { return fmt.Sprint("key", i%keys) }, func(i int) error {
 				time.Sleep(takes[i])
 				mu.Lock()
 				defer mu.Unlock()

@@ -16,7 +16,7 @@ type Runner struct {
 
 	mu     sync.RWMutex
 	groups map[uint32]*group // groups with delivery running
-	counts counts
+	counts statsByTarget
 }
 
 // New returns a Runner. Call Run to start it.
@@ -24,21 +24,21 @@ func New(cfg Config) (*Runner, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Runner{cfg: cfg, groups: map[uint32]*group{}, counts: counts{targets: map[string]*Counts{}, failing: map[string]bool{}}}, nil
+	return &Runner{cfg: cfg, groups: map[uint32]*group{}, counts: statsByTarget{targets: map[string]*TargetStats{}, failing: map[string]bool{}}}, nil
 }
 
 // Posted accepts events that were just applied by a group that this node leads. It does not block.
-func (r *Runner) Posted(number uint32, events []fsm.Posted) {
+func (r *Runner) Posted(number uint32, events []fsm.EventRecord) {
 	r.mu.RLock()
 	g := r.groups[number]
 	r.mu.RUnlock()
 	if g != nil { // otherwise loadOutboxes finds them later
-		g.take(events)
+		g.addEvents(events)
 	}
 }
 
 // leaderPollInterval is the time between checks of which groups this node leads.
-const pollEvery = time.Second
+const leaderPollInterval = time.Second
 
 // Run delivers events until ctx is done.
 func (r *Runner) Run(ctx context.Context) {
@@ -46,7 +46,7 @@ func (r *Runner) Run(ctx context.Context) {
 	defer all.Wait()
 	for {
 		for n := meta.SystemGroup + 1; n <= r.cfg.Metadata.Groups(); n++ {
-			if g := r.begin(ctx, n); g != nil {
+			if g := r.claimGroup(ctx, n); g != nil {
 				all.Go(func() {
 					g.run(ctx)
 					r.mu.Lock()
@@ -55,7 +55,7 @@ func (r *Runner) Run(ctx context.Context) {
 				})
 			}
 		}
-		if beat.Pause(ctx, beat.In(pollEvery)) != nil {
+		if beat.Sleep(ctx, beat.NextTick(leaderPollInterval)) != nil {
 			return
 		}
 	}
@@ -63,14 +63,14 @@ func (r *Runner) Run(ctx context.Context) {
 
 // claimGroup creates the delivery state for a group. It returns nil if this node is not the leader
 // or delivery is already running.
-func (r *Runner) begin(ctx context.Context, number uint32) *group {
+func (r *Runner) claimGroup(ctx context.Context, number uint32) *group {
 	term := r.cfg.Groups.Term(number)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if term == 0 || r.groups[number] != nil {
 		return nil
 	}
-	g := &group{r: r, number: number, term: term, boxes: map[boxName]*box{}, couriers: map[string]*courier{}, news: map[string]*news{}, full: make(chan struct{}, 1)}
+	g := &group{r: r, number: number, term: term, boxes: map[outboxKey]*outboxState{}, workers: map[string]*targetWorker{}, targetUpdates: map[string]*targetUpdate{}, ackNow: make(chan struct{}, 1)}
 	g.ctx, g.cancel = context.WithCancel(ctx)
 	r.groups[number] = g
 	return g

@@ -69,23 +69,23 @@ type domain struct {
 // shardShares returns the probability with which Choose selects each drive. All drives must be
 // healthy, and there must be at least n.
 func shardShares(drives []Candidate, n, m int) []float64 {
-	var zoneCounts, nodeCounts []count
+	var zoneCounts, nodeCounts []domainCount
 	var nodes []*domain
 	root := &domain{}
 	leaves := make([]domain, len(drives))
 	zoneOf, nodeOf := make([]int32, len(drives)), make([]int32, len(drives))
 	for i := range drives {
-		zoneCounts, zoneOf[i] = slot(zoneCounts, drives, i, sameZone)
-		nodeCounts, nodeOf[i] = slot(nodeCounts, drives, i, sameNode)
+		zoneCounts, zoneOf[i] = addToDomain(zoneCounts, drives, i, sameZone)
+		nodeCounts, nodeOf[i] = addToDomain(nodeCounts, drives, i, sameNode)
 	}
-	most := float64(mostOnNode(nodeCounts, n, m))
+	nodeLimit := float64(maxPerNode(nodeCounts, n, m))
 	for i := range drives {
 		if int(zoneOf[i]) == len(root.children) {
 			root.children = append(root.children, &domain{})
 		}
 		zone := root.children[zoneOf[i]]
 		if int(nodeOf[i]) == len(nodes) {
-			node := &domain{limit: min(most, float64(nodeCounts[nodeOf[i]].drives))}
+			node := &domain{limit: min(nodeLimit, float64(nodeCounts[nodeOf[i]].drives))}
 			nodes, zone.children = append(nodes, node), append(zone.children, node)
 			zone.limit += node.limit
 		}
@@ -115,7 +115,7 @@ func (d *domain) distribute(shards float64) {
 		open = slices.DeleteFunc(open, func(c *domain) bool { return c.share >= c.limit })
 	}
 	if len(open) > 0 && shards > 0 {
-		race(open, shards)
+		distributeByWeight(open, shards)
 	}
 	for _, c := range d.children {
 		c.distribute(c.share)
@@ -125,7 +125,7 @@ func (d *domain) distribute(shards float64) {
 // distributeByWeight distributes fewer shards than there are domains. It models an exponential
 // race, in which a domain has finished by time t with probability 1-exp(-weight·t). Newton's method
 // finds the time at which these probabilities add up to shards.
-func race(domains []*domain, shards float64) {
+func distributeByWeight(domains []*domain, shards float64) {
 	if shards <= 1 { // The probability of finishing first is exactly proportional to the weight.
 		total := 0.0
 		for _, d := range domains {

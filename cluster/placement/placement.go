@@ -22,7 +22,7 @@ type Candidate struct {
 }
 
 // scoredDrive is a candidate with its score for one data ID.
-type entry struct {
+type scoredDrive struct {
 	score      float64 // lower is better
 	drive      int32   // index into the candidates
 	zone, node int32   // indexes into the zone and node counts
@@ -35,11 +35,11 @@ func Choose(drives []Candidate, data id.Data, n, m int) (chosen, spares []id.Dri
 		return nil, nil
 	}
 	var (
-		entryRoom    [32]entry
-		zoneRoom     [32]count
-		nodeRoom     [32]count
-		entries      = entryRoom[:0]
-		zones, nodes = zoneRoom[:0], nodeRoom[:0]
+		entryBuf     [32]scoredDrive
+		zoneBuf      [32]domainCount
+		nodeBuf      [32]domainCount
+		entries      = entryBuf[:0]
+		zones, nodes = zoneBuf[:0], nodeBuf[:0]
 		picked       = make([]id.Drive, n, n+MaxSpares)
 	)
 	for i := range drives {
@@ -47,16 +47,16 @@ func Choose(drives []Candidate, data id.Data, n, m int) (chosen, spares []id.Dri
 		if !c.Healthy || !(c.Weight > 0) {
 			continue
 		}
-		e := entry{score: score(data, c.ID, c.Weight), drive: int32(i)}
-		zones, e.zone = slot(zones, drives, i, sameZone)
-		nodes, e.node = slot(nodes, drives, i, sameNode)
+		e := scoredDrive{score: rendezvousScore(data, c.ID, c.Weight), drive: int32(i)}
+		zones, e.zone = addToDomain(zones, drives, i, sameZone)
+		nodes, e.node = addToDomain(nodes, drives, i, sameNode)
 		entries = append(entries, e)
 	}
-	most := mostOnNode(nodes, n, m)
+	nodeLimit := maxPerNode(nodes, n, m)
 	for i := 0; i < n+MaxSpares && len(entries) > 0; i++ {
 		best := 0
 		for j := 1; j < len(entries); j++ {
-			if better(&entries[j], &entries[best], zones, nodes, most) {
+			if ranksHigher(&entries[j], &entries[best], zones, nodes, nodeLimit) {
 				best = j
 			}
 		}
@@ -81,14 +81,14 @@ func Choose(drives []Candidate, data id.Data, n, m int) (chosen, spares []id.Dri
 // The limit has no effect if the loss of any zone is already tolerated. It matters when a single
 // node forms one of only a few zones. That node would otherwise get as many pieces as a whole zone,
 // and its failure would make the data unreadable.
-func mostOnNode(nodes []count, n, spare int) int {
-	for most := max(1, spare); most < n; most++ {
-		room := 0
+func maxPerNode(nodes []domainCount, n, tolerance int) int {
+	for limit := max(1, tolerance); limit < n; limit++ {
+		capacity := 0
 		for i := range nodes {
-			room += min(nodes[i].drives, most)
+			capacity += min(nodes[i].drives, limit)
 		}
-		if room >= n {
-			return most
+		if capacity >= n {
+			return limit
 		}
 	}
 	return n
@@ -97,8 +97,8 @@ func mostOnNode(nodes []count, n, spare int) int {
 // ranksHigher reports whether a is preferred over b. nodeLimit is the result of maxPerNode. Equal
 // scores require a 53-bit hash collision. Such ties are broken by position, so that each node at
 // least gets a repeatable result.
-func better(a, b *entry, zones, nodes []count, most int) bool {
-	if x, y := nodes[a.node].shards >= most, nodes[b.node].shards >= most; x != y {
+func ranksHigher(a, b *scoredDrive, zones, nodes []domainCount, nodeLimit int) bool {
+	if x, y := nodes[a.node].shards >= nodeLimit, nodes[b.node].shards >= nodeLimit; x != y {
 		return y
 	}
 	if x, y := zones[a.zone].shards, zones[b.zone].shards; x != y {
@@ -115,7 +115,7 @@ func better(a, b *entry, zones, nodes []count, most int) bool {
 
 // rendezvousScore returns an exponentially distributed value with rate weight, derived from the
 // data and drive IDs.
-func score(data id.Data, drive id.Drive, weight float64) float64 {
+func rendezvousScore(data id.Data, drive id.Drive, weight float64) float64 {
 	var name [2 * id.Size]byte
 	copy(name[:], data[:])
 	copy(name[id.Size:], drive[:])
@@ -127,7 +127,7 @@ func score(data id.Data, drive id.Drive, weight float64) float64 {
 
 // domainCount holds the number of drives in a zone or node, and the number of shards assigned to
 // it. first is the index of its first candidate.
-type count struct {
+type domainCount struct {
 	first  int
 	drives int
 	shards int
@@ -138,7 +138,7 @@ func sameNode(a, b *Candidate) bool { return a.Node == b.Node && a.Zone == b.Zon
 
 // addToDomain counts candidate i in the entry for its zone or node, appending a new entry if
 // needed. It returns the updated slice and the index of the entry.
-func slot(seen []count, drives []Candidate, i int, same func(a, b *Candidate) bool) ([]count, int32) {
+func addToDomain(seen []domainCount, drives []Candidate, i int, same func(a, b *Candidate) bool) ([]domainCount, int32) {
 	// The candidates of a node are usually adjacent, so search backwards.
 	for s := len(seen) - 1; s >= 0; s-- {
 		if same(&drives[seen[s].first], &drives[i]) {
@@ -146,5 +146,5 @@ func slot(seen []count, drives []Candidate, i int, same func(a, b *Candidate) bo
 			return seen, int32(s)
 		}
 	}
-	return append(seen, count{first: i, drives: 1}), int32(len(seen))
+	return append(seen, domainCount{first: i, drives: 1}), int32(len(seen))
 }

@@ -20,7 +20,7 @@ func dataID(n int) id.Data {
 
 // makeCluster returns candidates of weight 1 for the given numbers of zones, nodes per zone and
 // drives per node.
-func cluster(zones, nodes, drives int) []Candidate {
+func makeCluster(zones, nodes, drives int) []Candidate {
 	var all []Candidate
 	for z := range zones {
 		for n := range nodes {
@@ -35,7 +35,7 @@ func cluster(zones, nodes, drives int) []Candidate {
 	return all
 }
 
-func counts(drives []Candidate, ids, n int) map[id.Drive]int {
+func countShardsPerDrive(drives []Candidate, ids, n int) map[id.Drive]int {
 	c := map[id.Drive]int{}
 	for i := range ids {
 		chosen, _ := Choose(drives, dataID(i), n, 2)
@@ -46,9 +46,9 @@ func counts(drives []Candidate, ids, n int) map[id.Drive]int {
 	return c
 }
 
-func TestShardsFollowTheWeights(t *testing.T) {
+func TestShardCountsFollowWeights(t *testing.T) {
 	const ids = 40_000
-	drives := cluster(1, 1, 20)
+	drives := makeCluster(1, 1, 20)
 	total := 0.0
 	for i := range drives {
 		drives[i].Weight = float64(1 + i%3) // 1, 2 and 3 TB
@@ -56,7 +56,7 @@ func TestShardsFollowTheWeights(t *testing.T) {
 	}
 	// With one shard per ID, the distribution is exactly proportional. With more, heavy drives get
 	// slightly less because no drive holds two shards of an ID, but equal drives stay equal.
-	for d, n := range counts(drives, ids, 1) {
+	for d, n := range countShardsPerDrive(drives, ids, 1) {
 		i := slices.IndexFunc(drives, func(c Candidate) bool { return c.ID == d })
 		want := ids * drives[i].Weight / total
 		if math.Abs(float64(n)-want) > 5*math.Sqrt(want) {
@@ -66,7 +66,7 @@ func TestShardsFollowTheWeights(t *testing.T) {
 	for i := range drives {
 		drives[i].Weight = 7
 	}
-	for d, n := range counts(drives, ids, 6) {
+	for d, n := range countShardsPerDrive(drives, ids, 6) {
 		if want := float64(ids) * 6 / 20; math.Abs(float64(n)-want) > 0.03*want {
 			t.Errorf("drive %s got %d shards, want %.0f", d, n, want)
 		}
@@ -74,10 +74,10 @@ func TestShardsFollowTheWeights(t *testing.T) {
 }
 
 func TestEqualZonesAreFilledEqually(t *testing.T) {
-	for _, c := range [][]Candidate{cluster(3, 2, 2), cluster(1, 4, 2), cluster(4, 1, 3), cluster(1, 1, 6)} {
+	for _, c := range [][]Candidate{makeCluster(3, 2, 2), makeCluster(1, 4, 2), makeCluster(4, 1, 3), makeCluster(1, 1, 6)} {
 		const ids = 20_000
 		n := min(6, len(c))
-		for d, got := range counts(c, ids, n) {
+		for d, got := range countShardsPerDrive(c, ids, n) {
 			if want := float64(ids*n) / float64(len(c)); math.Abs(float64(got)-want) > 0.04*want {
 				t.Errorf("%d drives: drive %s got %d shards, want %.0f", len(c), d, got, want)
 			}
@@ -91,7 +91,7 @@ func TestShardsSpreadOverZonesThenNodesThenDrives(t *testing.T) {
 	for _, c := range []struct{ zones, nodes, drives, n int }{
 		{3, 3, 2, 6}, {2, 2, 4, 6}, {1, 4, 2, 8}, {6, 1, 1, 6}, {4, 2, 2, 10}, {1, 1, 8, 6}, {3, 1, 4, 12}, {2, 3, 2, 12},
 	} {
-		drives := cluster(c.zones, c.nodes, c.drives)
+		drives := makeCluster(c.zones, c.nodes, c.drives)
 		for i := range 500 {
 			chosen, spares := Choose(drives, dataID(i), c.n, 2)
 			seen := map[id.Drive]bool{}
@@ -106,18 +106,18 @@ func TestShardsSpreadOverZonesThenNodesThenDrives(t *testing.T) {
 				}
 				seen[d] = true
 			}
-			if lo, hi := c.n/c.zones, (c.n+c.zones-1)/c.zones; len(zones) != min(c.n, c.zones) || !within(zones, lo, hi) {
+			if lo, hi := c.n/c.zones, (c.n+c.zones-1)/c.zones; len(zones) != min(c.n, c.zones) || !allWithin(zones, lo, hi) {
 				t.Fatalf("%+v: zones %v", c, zones)
 			}
 			perZone := (c.n + c.zones - 1) / c.zones
-			if !within(nodes, 1, (perZone+c.nodes-1)/c.nodes) {
+			if !allWithin(nodes, 1, (perZone+c.nodes-1)/c.nodes) {
 				t.Fatalf("%+v: nodes %v", c, nodes)
 			}
 		}
 	}
 }
 
-func within[K comparable](m map[K]int, lo, hi int) bool {
+func allWithin[K comparable](m map[K]int, lo, hi int) bool {
 	for _, n := range m {
 		if n < lo || n > hi {
 			return false
@@ -127,8 +127,8 @@ func within[K comparable](m map[K]int, lo, hi int) bool {
 }
 
 // All drives of a zone with few drives must be used.
-func TestUnevenZonesAreUsedAsFarAsTheyGo(t *testing.T) {
-	drives := append(cluster(1, 5, 2), Candidate{ID: id.Drive{9, 1, 1}, Zone: "small", Node: id.Node{9}, Weight: 0.1, Healthy: true})
+func TestSmallZoneIsFullyUsed(t *testing.T) {
+	drives := append(makeCluster(1, 5, 2), Candidate{ID: id.Drive{9, 1, 1}, Zone: "small", Node: id.Node{9}, Weight: 0.1, Healthy: true})
 	for i := range 200 {
 		chosen, _ := Choose(drives, dataID(i), 6, 2)
 		if !slices.Contains(chosen, id.Drive{9, 1, 1}) || slices.Contains(chosen, id.Drive{}) {
@@ -139,8 +139,8 @@ func TestUnevenZonesAreUsedAsFarAsTheyGo(t *testing.T) {
 
 // A node in its own zone joins four nodes without a zone. Spreading by zone alone would give it
 // half of all shards.
-func TestANodeThatIsAZoneByItselfCanBeLost(t *testing.T) {
-	drives := slices.Concat(cluster(1, 4, 2), cluster(2, 1, 4)[4:])
+func TestSingleNodeZoneLossIsTolerated(t *testing.T) {
+	drives := slices.Concat(makeCluster(1, 4, 2), makeCluster(2, 1, 4)[4:])
 	onNew := func(drives []id.Drive) (n int) {
 		for _, d := range drives {
 			if d[0] == 2 {
@@ -154,7 +154,7 @@ func TestANodeThatIsAZoneByItselfCanBeLost(t *testing.T) {
 			t.Fatalf("%d of 8 shards are on the new node, want 3: %v", onNew(chosen), chosen)
 		}
 	}
-	for group, replicas := range ReplicaPlan(drives, round, 7) {
+	for group, replicas := range ReplicaPlan(drives, groupsPerRound, 7) {
 		if onNew(replicas) != 3 {
 			t.Fatalf("%d of 7 replicas of group %d are on the new node, want 3", onNew(replicas), group)
 		}
@@ -163,7 +163,7 @@ func TestANodeThatIsAZoneByItselfCanBeLost(t *testing.T) {
 
 // If spreading by zone already tolerates the loss of any node, the per-node limit must not change
 // the placement.
-func TestNodesAreBoundedOnlyWhereOneCouldNotBeLost(t *testing.T) {
+func TestNodeLimitAppliesOnlyWhenNeeded(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 7))
 	bounded := 0
 	for range 2000 {
@@ -186,7 +186,7 @@ func TestNodesAreBoundedOnlyWhereOneCouldNotBeLost(t *testing.T) {
 			}
 		}
 		switch same := slices.Equal(was, now); {
-		case most(onNode) <= max(1, m) && !same:
+		case maxValue(onNode) <= max(1, m) && !same:
 			t.Fatalf("%d shards of which %d may be lost: %v, and by zones alone %v", n, m, now, was)
 		case !same:
 			bounded++
@@ -197,8 +197,8 @@ func TestNodesAreBoundedOnlyWhereOneCouldNotBeLost(t *testing.T) {
 	}
 }
 
-func TestUnfitDrivesAreNotChosen(t *testing.T) {
-	drives := cluster(1, 3, 2)
+func TestIneligibleDrivesAreNotChosen(t *testing.T) {
+	drives := makeCluster(1, 3, 2)
 	drives[0].Healthy = false
 	drives[3].Weight = 0
 	drives[4].Weight = math.NaN()
@@ -228,8 +228,8 @@ func TestUnfitDrivesAreNotChosen(t *testing.T) {
 }
 
 // Front nodes learn about drives in different orders.
-func TestTheOrderOfCandidatesDoesNotMatter(t *testing.T) {
-	drives := cluster(3, 3, 3)
+func TestChooseIgnoresCandidateOrder(t *testing.T) {
+	drives := makeCluster(3, 3, 3)
 	rng := rand.New(rand.NewPCG(1, 1))
 	for i := range 300 {
 		want, wantSpares := Choose(drives, dataID(i), 6, 2)
@@ -244,7 +244,7 @@ func TestTheOrderOfCandidatesDoesNotMatter(t *testing.T) {
 
 // movedFraction returns the fraction of shards that move when the candidates change from before to
 // after.
-func moved(before, after []Candidate, n int) float64 {
+func movedFraction(before, after []Candidate, n int) float64 {
 	const ids = 5000
 	sum := 0
 	for i := range ids {
@@ -261,20 +261,20 @@ func moved(before, after []Candidate, n int) float64 {
 
 // With one zone and one node, only the shards of the added or removed drive move. With several
 // zones, spreading can force a second shard to move.
-func TestLittleMovesWhenADriveComesOrGoes(t *testing.T) {
+func TestFewShardsMoveWhenDriveIsAddedOrRemoved(t *testing.T) {
 	slowtest.Integration(t)
 	for _, c := range []struct {
 		zones, nodes, drives int
 		slack                float64
 	}{{1, 1, 10, 1.1}, {1, 10, 1, 1.1}, {5, 1, 2, 1.5}, {3, 2, 2, 1.5}, {1, 4, 3, 1.5}} {
-		all := cluster(c.zones, c.nodes, c.drives)
+		all := makeCluster(c.zones, c.nodes, c.drives)
 		for _, victim := range []int{0, len(all) / 2, len(all) - 1} {
 			fewer := slices.Delete(slices.Clone(all), victim, victim+1)
 			share := 1 / float64(len(all))
-			if got := moved(all, fewer, 5); got > c.slack*share || got < 0.7*share {
+			if got := movedFraction(all, fewer, 5); got > c.slack*share || got < 0.7*share {
 				t.Errorf("%+v: %.3f of the shards move when drive %d of %d is removed, want %.3f", c, got, victim, len(all), share)
 			}
-			if got := moved(fewer, all, 5); got > c.slack*share || got < 0.7*share {
+			if got := movedFraction(fewer, all, 5); got > c.slack*share || got < 0.7*share {
 				t.Errorf("%+v: %.3f of the shards move when a drive is added to %d, want %.3f", c, got, len(fewer), share)
 			}
 		}
@@ -283,8 +283,8 @@ func TestLittleMovesWhenADriveComesOrGoes(t *testing.T) {
 
 // With a single failure domain, removing a chosen drive promotes the first spare and leaves the
 // other drives unchanged.
-func TestASpareIsWhereTheShardWouldGo(t *testing.T) {
-	drives := cluster(1, 1, 12)
+func TestFirstSpareMatchesReplacementDrive(t *testing.T) {
+	drives := makeCluster(1, 1, 12)
 	for i := range 300 {
 		chosen, spares := Choose(drives, dataID(i), 6, 2)
 		if len(spares) != MaxSpares {
@@ -300,7 +300,7 @@ func TestASpareIsWhereTheShardWouldGo(t *testing.T) {
 }
 
 func BenchmarkChoose(b *testing.B) {
-	for _, c := range [][]Candidate{cluster(1, 1, 6), cluster(4, 4, 4), cluster(8, 16, 8)} {
+	for _, c := range [][]Candidate{makeCluster(1, 1, 6), makeCluster(4, 4, 4), makeCluster(8, 16, 8)} {
 		b.Run(fmt.Sprint(len(c)), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {

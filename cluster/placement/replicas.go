@@ -13,7 +13,7 @@ import (
 // groupsPerRound is the number of groups after which the drives must be balanced again. It equals
 // the default number of groups, including the system group. Within a round the hash decides, so few
 // replicas move when a drive is added or removed.
-const round = 17
+const groupsPerRound = 17
 
 // Replicas returns the drives for a group's replicas, with the preferred leader first. It returns
 // fewer than factor drives if too few are healthy.
@@ -30,28 +30,28 @@ func Replicas(drives []Candidate, group uint32, factor int) []id.Drive {
 // ReplicaPlan returns the result of Replicas for groups 0 to groups-1. It runs in O(groups × factor
 // × drives) time.
 func ReplicaPlan(drives []Candidate, groups uint32, factor int) [][]id.Drive {
-	d := newDealer(drives)
+	d := newReplicaAssigner(drives)
 	plan := make([][]id.Drive, groups)
 	for g := range groups {
-		plan[g] = d.deal(g, factor)
+		plan[g] = d.assign(g, factor)
 	}
 	return plan
 }
 
 // replicaAssigner assigns replicas to drives one group at a time, tracking the accumulated load.
-type dealer struct {
-	drives       []Candidate // healthy drives, sorted by ID
-	zone, node   []int32     // per drive: indexes into zones and nodes
-	zones, nodes []count     // replica counts for the current group
-	load, leads  []int       // per drive: number of replicas and of leaders
-	nodeLeads    []int
-	left, share  int // groups left in this round; total replicas by the end of the round
-	most         int // result of maxPerNode for the current group
-	scores       []uint64
+type replicaAssigner struct {
+	drives                 []Candidate   // healthy drives, sorted by ID
+	zone, node             []int32       // per drive: indexes into zones and nodes
+	zones, nodes           []domainCount // replica counts for the current group
+	load, leads            []int         // per drive: number of replicas and of leaders
+	nodeLeads              []int
+	groupsLeft, roundTotal int // groups left in this round; total replicas by the end of the round
+	nodeLimit              int // result of maxPerNode for the current group
+	scores                 []uint64
 }
 
-func newDealer(all []Candidate) *dealer {
-	d := &dealer{}
+func newReplicaAssigner(all []Candidate) *replicaAssigner {
+	d := &replicaAssigner{}
 	for _, c := range all {
 		if c.Healthy {
 			d.drives = append(d.drives, c)
@@ -62,20 +62,20 @@ func newDealer(all []Candidate) *dealer {
 	d.zone, d.node = make([]int32, n), make([]int32, n)
 	d.load, d.leads, d.scores = make([]int, n), make([]int, n), make([]uint64, n)
 	for i := range d.drives {
-		d.zones, d.zone[i] = slot(d.zones, d.drives, i, sameZone)
-		d.nodes, d.node[i] = slot(d.nodes, d.drives, i, sameNode)
+		d.zones, d.zone[i] = addToDomain(d.zones, d.drives, i, sameZone)
+		d.nodes, d.node[i] = addToDomain(d.nodes, d.drives, i, sameNode)
 	}
 	d.nodeLeads = make([]int, len(d.nodes))
 	return d
 }
 
-func (d *dealer) deal(group uint32, factor int) []id.Drive {
+func (d *replicaAssigner) assign(group uint32, factor int) []id.Drive {
 	n := len(d.drives)
 	factor = max(0, min(factor, n))
 	if factor == 0 {
 		return nil
 	}
-	d.most = mostOnNode(d.nodes, factor, minority(factor))
+	d.nodeLimit = maxPerNode(d.nodes, factor, faultTolerance(factor))
 	for i := range d.drives {
 		d.scores[i] = groupScore(group, d.drives[i].ID)
 	}
@@ -85,13 +85,13 @@ func (d *dealer) deal(group uint32, factor int) []id.Drive {
 	for i := range d.nodes {
 		d.nodes[i].shards = 0
 	}
-	d.left = round - int(group)%round
-	d.share = (int(group) + d.left) * factor
+	d.groupsLeft = groupsPerRound - int(group)%groupsPerRound
+	d.roundTotal = (int(group) + d.groupsLeft) * factor
 	taken := make([]int, 0, factor)
 	for range factor {
 		best := -1
 		for i := range d.drives {
-			if !slices.Contains(taken, i) && (best < 0 || d.before(i, best)) {
+			if !slices.Contains(taken, i) && (best < 0 || d.ranksHigher(i, best)) {
 				best = i
 			}
 		}
@@ -100,7 +100,7 @@ func (d *dealer) deal(group uint32, factor int) []id.Drive {
 		d.nodes[d.node[best]].shards++
 		d.load[best]++
 	}
-	d.lead(taken)
+	d.chooseLeader(taken)
 	out := make([]id.Drive, factor)
 	for k, i := range taken {
 		out[k] = d.drives[i].ID
@@ -109,11 +109,11 @@ func (d *dealer) deal(group uint32, factor int) []id.Drive {
 }
 
 // faultTolerance returns how many replicas a group can lose without losing its quorum.
-func minority(replicas int) int { return (replicas - 1) / 2 }
+func faultTolerance(replicas int) int { return (replicas - 1) / 2 }
 
 // ranksHigher reports whether drive i is preferred over drive j for the next replica.
-func (d *dealer) before(i, j int) bool {
-	if x, y := d.nodes[d.node[i]].shards >= d.most, d.nodes[d.node[j]].shards >= d.most; x != y {
+func (d *replicaAssigner) ranksHigher(i, j int) bool {
+	if x, y := d.nodes[d.node[i]].shards >= d.nodeLimit, d.nodes[d.node[j]].shards >= d.nodeLimit; x != y {
 		return y
 	}
 	if x, y := d.zones[d.zone[i]].shards, d.zones[d.zone[j]].shards; x != y {
@@ -122,7 +122,7 @@ func (d *dealer) before(i, j int) bool {
 	if x, y := d.nodes[d.node[i]].shards, d.nodes[d.node[j]].shards; x != y {
 		return x < y
 	}
-	if x, y := d.need(i), d.need(j); x != y {
+	if x, y := d.loadPriority(i), d.loadPriority(j); x != y {
 		return x > y
 	}
 	if d.scores[i] != d.scores[j] {
@@ -133,11 +133,11 @@ func (d *dealer) before(i, j int) bool {
 
 // loadPriority returns 1 if drive i must join every remaining group of the round to reach its
 // share, -1 if it has already reached its share, and 0 otherwise.
-func (d *dealer) need(i int) int {
+func (d *replicaAssigner) loadPriority(i int) int {
 	switch n := len(d.drives); {
-	case d.load[i]*n >= d.share:
+	case d.load[i]*n >= d.roundTotal:
 		return -1
-	case d.load[i]+d.left <= d.share/n:
+	case d.load[i]+d.groupsLeft <= d.roundTotal/n:
 		return 1
 	}
 	return 0
@@ -145,7 +145,7 @@ func (d *dealer) need(i int) int {
 
 // chooseLeader moves the preferred leader to the front of taken. It prefers the node that leads the
 // fewest groups, and then the drive that leads the fewest.
-func (d *dealer) lead(taken []int) {
+func (d *replicaAssigner) chooseLeader(taken []int) {
 	best := 0
 	for k := range taken {
 		i, j := taken[k], taken[best]

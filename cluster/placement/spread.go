@@ -13,43 +13,43 @@ type Spread struct {
 	Placed               int // number of pieces that were assigned a drive
 	// MaxInZone and MaxOnNode are the largest numbers of pieces in one zone and on one node. Zone
 	// and Node identify that zone and node.
-	InZone, OnNode int
-	Zone           string
-	Node           id.Node
+	MaxInZone, MaxOnNode int
+	Zone                 string
+	Node                 id.Node
 }
 
 // ComputeSpread simulates how Choose and Replicas place n pieces, of which tolerance may be lost.
-func SpreadOf(drives []Candidate, n, spare int) Spread {
+func ComputeSpread(drives []Candidate, n, tolerance int) Spread {
 	var (
 		s            Spread
-		zones, nodes []count
-		free         []entry
+		zones, nodes []domainCount
+		free         []scoredDrive
 	)
 	for i := range drives {
 		if !drives[i].Healthy {
 			continue
 		}
-		var e entry
-		zones, e.zone = slot(zones, drives, i, sameZone)
-		nodes, e.node = slot(nodes, drives, i, sameNode)
+		var e scoredDrive
+		zones, e.zone = addToDomain(zones, drives, i, sameZone)
+		nodes, e.node = addToDomain(nodes, drives, i, sameNode)
 		free = append(free, e)
 	}
 	s.Zones, s.Nodes, s.Drives = len(zones), len(nodes), len(free)
-	most := mostOnNode(nodes, n, spare)
+	nodeLimit := maxPerNode(nodes, n, tolerance)
 	for s.Placed < n && len(free) > 0 {
 		best := 0
 		for j := 1; j < len(free); j++ {
-			if better(&free[j], &free[best], zones, nodes, most) {
+			if ranksHigher(&free[j], &free[best], zones, nodes, nodeLimit) {
 				best = j
 			}
 		}
 		z, o := &zones[free[best].zone], &nodes[free[best].node]
 		z.shards, o.shards, s.Placed = z.shards+1, o.shards+1, s.Placed+1
-		if z.shards > s.InZone {
-			s.InZone, s.Zone = z.shards, drives[z.first].Zone
+		if z.shards > s.MaxInZone {
+			s.MaxInZone, s.Zone = z.shards, drives[z.first].Zone
 		}
-		if o.shards > s.OnNode {
-			s.OnNode, s.Node = o.shards, drives[o.first].Node
+		if o.shards > s.MaxOnNode {
+			s.MaxOnNode, s.Node = o.shards, drives[o.first].Node
 		}
 		free = slices.Delete(free, best, best+1)
 	}
@@ -59,54 +59,54 @@ func SpreadOf(drives []Candidate, n, spare int) Spread {
 // RedundancyWarnings returns a human-readable warning for each reason why k+m shards and factor
 // replicas cannot be placed to survive the loss of any one zone or node. The name function returns
 // the display name of a node.
-func Shortcomings(drives []Candidate, k, m, factor int, name func(id.Node) string) []string {
+func RedundancyWarnings(drives []Candidate, k, m, factor int, name func(id.Node) string) []string {
 	var out []string
-	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+	warn := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	n := k + m
-	shards, replicas := SpreadOf(drives, n, m), SpreadOf(drives, factor, minority(factor))
+	shards, replicas := ComputeSpread(drives, n, m), ComputeSpread(drives, factor, faultTolerance(factor))
 	if shards.Placed < n {
-		say("too few drives: %d can take data, and each object has %d shards, so %d are missing. Add drives", shards.Drives, n, n-shards.Placed)
+		warn("too few drives: %d can take data, and each object has %d shards, so %d are missing. Add drives", shards.Drives, n, n-shards.Placed)
 	}
-	if unnamed, named := zoneless(drives); unnamed > 0 && named > 0 {
-		say("%d drives have no --zone and count as one zone. Set --zone on all nodes, or on none", unnamed)
+	if unnamed, named := countByZoneLabel(drives); unnamed > 0 && named > 0 {
+		warn("%d drives have no --zone and count as one zone. Set --zone on all nodes, or on none", unnamed)
 	}
 	if shards.Zones > 1 {
-		if shards.InZone > m {
-			say("losing zone %[3]q would stop reads: it has %[1]d of %[2]d shards, and only %[4]d can be missing. Add zones, or more drives in the other zones", shards.InZone, n, shards.Zone, m)
+		if shards.MaxInZone > m {
+			warn("losing zone %[3]q would stop reads: it has %[1]d of %[2]d shards, and only %[4]d can be missing. Add zones, or more drives in the other zones", shards.MaxInZone, n, shards.Zone, m)
 		}
-		if lost := replicas.InZone; lost > 0 && 2*(replicas.Placed-lost) <= replicas.Placed {
-			say("losing zone %[3]q would stop the cluster: it has %[1]d of %[2]d metadata replicas. Add zones, or more drives in the other zones", lost, replicas.Placed, replicas.Zone)
+		if lost := replicas.MaxInZone; lost > 0 && 2*(replicas.Placed-lost) <= replicas.Placed {
+			warn("losing zone %[3]q would stop the cluster: it has %[1]d of %[2]d metadata replicas. Add zones, or more drives in the other zones", lost, replicas.Placed, replicas.Zone)
 		}
 	}
 	if shards.Nodes > 1 {
 		largest, has := largestNode(drives)
 		switch left := shards.Drives - has; {
-		case shards.OnNode > m:
-			say("losing node %[3]s would stop reads: it has %[1]d of %[2]d shards, and only %[4]d can be missing. Add nodes, or more drives to the other nodes", shards.OnNode, n, name(shards.Node), m)
+		case shards.MaxOnNode > m:
+			warn("losing node %[3]s would stop reads: it has %[1]d of %[2]d shards, and only %[4]d can be missing. Add nodes, or more drives to the other nodes", shards.MaxOnNode, n, name(shards.Node), m)
 		case left < k+1 && m > 0:
-			say("losing node %s would stop writes, but not reads: the other nodes have %d drives, and a write needs %d. Add nodes, or more drives to the other nodes", name(largest), left, k+1)
+			warn("losing node %s would stop writes, but not reads: the other nodes have %d drives, and a write needs %d. Add nodes, or more drives to the other nodes", name(largest), left, k+1)
 		}
-		if lost := replicas.OnNode; lost > 0 && 2*(replicas.Placed-lost) <= replicas.Placed {
-			say("losing node %[3]s would stop the cluster: it has %[1]d of %[2]d metadata replicas. Add nodes, or more drives to the other nodes", lost, replicas.Placed, name(replicas.Node))
+		if lost := replicas.MaxOnNode; lost > 0 && 2*(replicas.Placed-lost) <= replicas.Placed {
+			warn("losing node %[3]s would stop the cluster: it has %[1]d of %[2]d metadata replicas. Add nodes, or more drives to the other nodes", lost, replicas.Placed, name(replicas.Node))
 		}
 	}
 	return out
 }
 
 // largestNode returns the node with the most healthy drives, and their number.
-func largestNode(drives []Candidate) (node id.Node, most int) {
+func largestNode(drives []Candidate) (node id.Node, driveCount int) {
 	has := map[id.Node]int{}
 	for i := range drives {
 		if n := drives[i].Node; drives[i].Healthy {
-			if has[n]++; has[n] > most {
-				node, most = n, has[n]
+			if has[n]++; has[n] > driveCount {
+				node, driveCount = n, has[n]
 			}
 		}
 	}
-	return node, most
+	return node, driveCount
 }
 
-func zoneless(drives []Candidate) (unnamed, named int) {
+func countByZoneLabel(drives []Candidate) (unnamed, named int) {
 	for i := range drives {
 		switch {
 		case !drives[i].Healthy:

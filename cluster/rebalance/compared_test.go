@@ -16,10 +16,10 @@ import (
 
 // A draining node that holds two shards of 4+2 is briefly offline, and one of the other four shards
 // is corrupt. Shards rebuilt from those four would be corrupt too, and would replace intact ones.
-func TestAMoveRebuildsNothingThatItCannotCompare(t *testing.T) {
+func TestMoveSkipsUnverifiableRebuild(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 4, 2)
-		w.fill(1, 300_000)
+		w := newTestEnv(t, scheme42, 4, 2)
+		w.putObjects(1, 300_000)
 		ref := w.refs()[0]
 		var leaving []id.Drive
 		for i, d := range ref.Drives {
@@ -29,11 +29,11 @@ func TestAMoveRebuildsNothingThatItCannotCompare(t *testing.T) {
 			}
 		}
 		wrong := slices.IndexFunc(ref.Drives, func(d id.Drive) bool { return !slices.Contains(leaving, d) })
-		w.drives[ref.Drives[wrong]].Forge(node.Shard{Data: ref.Data, Index: uint8(wrong)}, 0)
+		w.drives[ref.Drives[wrong]].ForgeBlock(node.Shard{Data: ref.Data, Index: uint8(wrong)}, 0)
 		down := func(is bool) {
 			for _, name := range leaving {
-				w.drives[name].SetOut(is)
-				w.layout.set(name, func(d *cluster.DriveView) { d.Alive, d.State = !is, metapb.Drive_DRAINING })
+				w.drives[name].SetOffline(is)
+				w.layout.updateDrive(name, func(d *cluster.DriveView) { d.Alive, d.State = !is, metapb.Drive_DRAINING })
 			}
 		}
 		down(true)
@@ -53,17 +53,17 @@ func TestAMoveRebuildsNothingThatItCannotCompare(t *testing.T) {
 }
 
 // With only one parity shard, a rebuild can never be verified.
-func TestARottenShardThatMustLeaveGoesToRepair(t *testing.T) {
+func TestCorruptShardOnDrainingDriveIsQueuedForRepair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, erasure.Scheme{K: 2, M: 1}, 4, 1)
-		w.fill(1, 300_000)
+		w := newTestEnv(t, erasure.Scheme{K: 2, M: 1}, 4, 1)
+		w.putObjects(1, 300_000)
 		ref := w.refs()[0]
-		w.drives[ref.Drives[0]].Flip(node.Shard{Data: ref.Data}, 0, 9)
-		w.layout.set(ref.Drives[0], func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		w.drives[ref.Drives[0]].FlipBit(node.Shard{Data: ref.Data}, 0, 9)
+		w.layout.updateDrive(ref.Drives[0], func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 		_, stop := w.start(w.config())
 		defer stop()
 		time.Sleep(30 * time.Second)
-		if a, err := w.meta.Ask(t.Context(), ref.Data.Group(), upkeep.ScanRepair(nil)); err != nil || len(a.Data) != 1 {
+		if a, err := w.meta.Query(t.Context(), ref.Data.Group(), upkeep.ScanRepair(nil)); err != nil || len(a.Data) != 1 {
 			t.Errorf("on the repair queue: %v, %v", a, err)
 		}
 	})

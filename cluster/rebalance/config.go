@@ -14,14 +14,14 @@ import (
 
 // Shards rebuilds the shards that cannot be copied.
 type Shards interface {
-	RebuildCompared(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error
+	RebuildVerified(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error
 }
 
 // Config holds the dependencies and settings of a Rebalancer.
 type Config struct {
 	Metadata upkeep.Metadata
 	Shards   Shards
-	Drives   upkeep.Ways
+	Drives   upkeep.DriveResolver
 	Layout   upkeep.Layout
 	// Groups manages the metadata replicas and reports which groups this node leads.
 	Groups upkeep.Groups
@@ -33,7 +33,7 @@ type Config struct {
 	ReclaimAfter time.Duration
 	// pollInterval is how often the layout and the pause setting are checked for changes. The
 	// default is 1 second.
-	poll time.Duration
+	pollInterval time.Duration
 	// recordsPerSecond limits the scan rate. The default of 20,000 uses about a tenth of a core,
 	// including the work of the group leader in the same process.
 	recordsPerSecond int
@@ -46,7 +46,7 @@ func (c *Config) validate() error {
 		return errors.New("rebalance: Config requires Metadata, Shards, Drives, Layout, Groups and Members")
 	}
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)
-	c.poll = cmp.Or(c.poll, time.Second)
+	c.pollInterval = cmp.Or(c.pollInterval, time.Second)
 	c.recordsPerSecond = cmp.Or(c.recordsPerSecond, 20_000)
 	if c.Now == nil {
 		c.Now = time.Now
@@ -58,29 +58,29 @@ func (c *Config) validate() error {
 const (
 	// defaultBytesPerSecond is the rate at which this node moves shards unless the cluster settings
 	// override it. It is about a third of the throughput of a disk.
-	bytesPerSecond = 64 << 20
+	defaultBytesPerSecond = 64 << 20
 	// maxConcurrentMoves is the number of shards moved concurrently, each with a one-block buffer.
 	// Concurrency matters for small shards, which mostly wait for a drive commit and a group
 	// commit.
-	parallel = 8
+	maxConcurrentMoves = 8
 	// debounceDelay is how long the cluster must be unchanged before anything moves, so that a node
 	// restart causes no moves. maxDebounceDelay limits the total wait, because a drive can flap or
 	// fill up repeatedly.
-	settle, maxSettle = 10 * time.Second, 100 * time.Second
+	debounceDelay, maxDebounceDelay = 10 * time.Second, 100 * time.Second
 	// newDriveDebounceDelay replaces debounceDelay if the only change is that drives were added.
 	// The drives of a node register one after another.
-	settleNew = 3 * time.Second
+	newDriveDebounceDelay = 3 * time.Second
 	// batchSeconds is how long groups are surveyed before their shards start to move. A small
 	// cluster is fully surveyed within this time, so the total work is known from the start. In a
 	// large cluster each group is its own batch.
 	batchSeconds = 60
 	// maxRetryInterval is the maximum delay before failed work is retried.
-	interval = 10 * time.Minute
+	maxRetryInterval = 10 * time.Minute
 	// surveyInterval is how often records are surveyed when nothing has changed. This is needed
 	// because writes place shards elsewhere when a drive is slow. While a drive is draining,
 	// maxRetryInterval applies instead.
 	surveyInterval = 24 * time.Hour
 	// drainCheckInterval is how often a draining drive is checked for being empty. It is also the
 	// maximum delay between attempts to move pending replicas.
-	drainInterval = 10 * time.Second
+	drainCheckInterval = 10 * time.Second
 )

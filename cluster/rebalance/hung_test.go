@@ -10,7 +10,7 @@ import (
 )
 
 // A hung source or target drive must not block other moves. Its own shards move after it recovers.
-func TestADriveThatHangsHoldsUpNoOtherMoves(t *testing.T) {
+func TestHungDriveDoesNotBlockOtherMoves(t *testing.T) {
 	for how, c := range map[string]struct {
 		op     nodetest.Op
 		joined bool // the hung drive is one of the new drives
@@ -20,10 +20,10 @@ func TestADriveThatHangsHoldsUpNoOtherMoves(t *testing.T) {
 	} {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, scheme42, 3, 3)
-				w.fill(60, 30_000)
+				w := newTestEnv(t, scheme42, 3, 3)
+				w.putObjects(60, 30_000)
 				b, stop := w.start(w.config())
-				w.until("idle", settledNow(w, b))
+				w.waitFor("idle", isBalanced(w, b))
 				hung := w.layout.View().Drives[0].ID
 				var release func()
 				if !c.joined {
@@ -34,9 +34,9 @@ func TestADriveThatHangsHoldsUpNoOtherMoves(t *testing.T) {
 					hung = joined[0]
 					release = w.drives[hung].Hang(c.op)
 				}
-				w.until("other drives are balanced", func() bool { return w.misplacedBut(hung) == 0 })
+				w.waitFor("other drives are balanced", func() bool { return w.countMisplacedExcept(hung) == 0 })
 				release()
-				w.until("level", settledNow(w, b))
+				w.waitFor("level", isBalanced(w, b))
 				stop()
 				w.readAll()
 			})
@@ -45,8 +45,8 @@ func TestADriveThatHangsHoldsUpNoOtherMoves(t *testing.T) {
 }
 
 // countMisplacedExcept counts the misplaced shards, ignoring moves from or to the hung drive.
-func (w *world) misplacedBut(hung id.Drive) (n int) {
-	p := newPlanner(upkeep.NewFleet(w.layout.View()), func(id.Drive) bool { return true })
+func (w *testEnv) countMisplacedExcept(hung id.Drive) (n int) {
+	p := newPlanner(upkeep.NewDriveSet(w.layout.View()), func(id.Drive) bool { return true })
 	for _, ref := range w.refs() {
 		for _, m := range p.plan(ref).moves {
 			if m.from != hung && m.to != hung {

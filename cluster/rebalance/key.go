@@ -10,22 +10,22 @@ import (
 
 // fingerprint is a hash of the cluster state that determines where shards belong and whether they
 // can move there. While it is unchanged, a new survey would give the same result as the last one.
-type situation struct {
-	aim  uint64 // hash of the drives, their dispositions and their liveness
-	room uint64 // hash of the drives that accept shards
+type fingerprint struct {
+	topology uint64 // hash of the drives, their dispositions and their liveness
+	writable uint64 // hash of the drives that accept shards
 }
 
 // driveSnapshot holds a fingerprint together with the hash of each drive.
-type picture struct {
-	key    situation
+type driveSnapshot struct {
+	key    fingerprint
 	drives map[id.Drive]uint64 // hash of each drive's state
 }
 
-func (b *Rebalancer) keyNow() situation { return b.pictureNow().key }
+func (b *Rebalancer) currentFingerprint() fingerprint { return b.snapshotDrives().key }
 
 // isSupersetOf reports whether all drives in old are present and unchanged in p. Drives may have
 // been added.
-func (p *picture) extends(old map[id.Drive]uint64) bool {
+func (p *driveSnapshot) isSupersetOf(old map[id.Drive]uint64) bool {
 	for d, sum := range old {
 		if now, ok := p.drives[d]; !ok || now != sum {
 			return false
@@ -35,22 +35,22 @@ func (p *picture) extends(old map[id.Drive]uint64) bool {
 }
 
 // fingerprintInput is the state of one drive that is hashed into a fingerprint.
-type driveFacts struct {
+type fingerprintInput struct {
 	placement.Candidate // Healthy means that the drive is online
-	fate                upkeep.Fate
+	disposition         upkeep.Disposition
 	// Including the time of the last liveness change detects even brief outages, during which
 	// shards may have been written elsewhere.
 	since int64
 }
 
-func (b *Rebalancer) pictureNow() picture {
-	f := b.eye.Fleet()
-	p, takes := picture{drives: map[id.Drive]uint64{}}, b.takes(f)
+func (b *Rebalancer) snapshotDrives() driveSnapshot {
+	f := b.driveSets.Current()
+	p, accepts := driveSnapshot{drives: map[id.Drive]uint64{}}, b.acceptsShardsFunc(f)
 	for _, c := range f.Candidates(f.Alive) {
-		sum := maphash.Comparable(b.seed, driveFacts{c, f.Fate(c.ID), f.Drive(c.ID).Since.UnixNano()})
-		p.key.aim += sum
-		if takes(c.ID) {
-			p.key.room += sum
+		sum := maphash.Comparable(b.seed, fingerprintInput{c, f.Disposition(c.ID), f.Drive(c.ID).Since.UnixNano()})
+		p.key.topology += sum
+		if accepts(c.ID) {
+			p.key.writable += sum
 			sum = ^sum
 		}
 		p.drives[c.ID] = sum

@@ -15,19 +15,19 @@ import (
 // smallPages limits the page size, so that scans of few records take many queries.
 type smallPages struct{ upkeep.Metadata }
 
-func (m smallPages) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (m smallPages) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if s := q.GetScanData(); s != nil {
 		s.Limit = min(s.Limit, 10)
 	}
-	return m.Metadata.Ask(ctx, group, q)
+	return m.Metadata.Query(ctx, group, q)
 }
 
 // startLargeDrain starts a drain in which the survey of each group takes about 100 seconds.
-func drainLarge(t *testing.T) (w *world, b *Rebalancer, leaving id.Drive) {
-	w = newWorld(t, scheme42, 3, 3)
-	w.fill(100*groupsOfTests, 17_000)
+func startLargeDrain(t *testing.T) (w *testEnv, b *Rebalancer, leaving id.Drive) {
+	w = newTestEnv(t, scheme42, 3, 3)
+	w.putObjects(100*testGroups, 17_000)
 	leaving = w.layout.View().Drives[0].ID
-	w.layout.set(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+	w.layout.updateDrive(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 	cfg := w.config()
 	cfg.Metadata, cfg.recordsPerSecond = smallPages{cfg.Metadata}, 1
 	cfg.Members = func(context.Context) map[uint32][]id.Drive { return nil } // disables the scans for retirement
@@ -37,32 +37,32 @@ func drainLarge(t *testing.T) (w *world, b *Rebalancer, leaving id.Drive) {
 }
 
 // Another drive goes offline and returns during the survey of each group.
-func TestLargeDrainOutlastsAbsences(t *testing.T) {
+func TestLargeDrainCompletesDespiteFlappingDrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, _, leaving := drainLarge(t)
-		for n := 0; w.bytesOn()[leaving] > 0; n++ {
+		w, _, leaving := startLargeDrain(t)
+		for n := 0; w.bytesByDrive()[leaving] > 0; n++ {
 			if n == 30 {
-				t.Fatalf("%d bytes are left", w.bytesOn()[leaving])
+				t.Fatalf("%d bytes are left", w.bytesByDrive()[leaving])
 			}
 			time.Sleep(85 * time.Second)
-			w.layout.set(w.layout.View().Drives[4].ID, func(d *cluster.DriveView) { d.Since = time.Now() })
+			w.layout.updateDrive(w.layout.View().Drives[4].ID, func(d *cluster.DriveView) { d.Since = time.Now() })
 		}
 	})
 }
 
 // Shards start to move after the first group is surveyed, but Surveyed stays false until all groups
 // are.
-func TestLargeDrainMovesBeforeAllIsCounted(t *testing.T) {
+func TestLargeDrainMovesBeforeSurveyCompletes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, b, _ := drainLarge(t)
-		all := int64(w.misplaced())
+		w, b, _ := startLargeDrain(t)
+		all := int64(w.countMisplaced())
 		time.Sleep(200 * time.Second)
 		if p := b.Progress(); p.MovedShards == 0 || p.Surveyed {
 			t.Errorf("after the survey of one group: %+v", p)
 		}
-		w.until("counted", func() bool { return b.Progress().Surveyed })
-		if p := b.Progress(); p.LeftShards != int64(w.misplaced()) || p.MovedShards+p.LeftShards != all {
-			t.Errorf("%d of %d shards are left: %+v", w.misplaced(), all, p)
+		w.waitFor("counted", func() bool { return b.Progress().Surveyed })
+		if p := b.Progress(); p.LeftShards != int64(w.countMisplaced()) || p.MovedShards+p.LeftShards != all {
+			t.Errorf("%d of %d shards are left: %+v", w.countMisplaced(), all, p)
 		}
 	})
 }

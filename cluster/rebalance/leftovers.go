@@ -19,7 +19,7 @@ import (
 // leftover is the old copy of a shard that has been moved.
 type leftover struct {
 	shard node.Shard
-	on    id.Drive
+	drive id.Drive
 }
 
 // maxLeftovers is the maximum number of leftovers awaiting deletion. Any beyond that are left to
@@ -27,32 +27,32 @@ type leftover struct {
 const maxLeftovers = 200_000
 
 // leftoverSet tracks leftovers and the earliest time at which each may be deleted.
-type leftovers struct {
-	mu  sync.Mutex
-	all map[leftover]time.Time
+type leftoverSet struct {
+	mu       sync.Mutex
+	deleteAt map[leftover]time.Time
 }
 
-func (l *leftovers) add(x leftover, due time.Time) {
+func (l *leftoverSet) add(x leftover, due time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.all) < maxLeftovers {
-		l.all[x] = due
+	if len(l.deleteAt) < maxLeftovers {
+		l.deleteAt[x] = due
 	}
 }
 
 // pendingOnTarget reports whether the target of a move still has an old copy of the shard that is
 // about to be deleted. If so, the move must wait.
-func (l *leftovers) holds(ref fanout.Ref, m relocation) bool {
+func (l *leftoverSet) pendingOnTarget(ref fanout.Ref, m relocation) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, is := l.all[leftover{shardOf(ref, m), m.to}]
-	return is
+	_, pending := l.deleteAt[leftover{relocatedShard(ref, m), m.to}]
+	return pending
 }
 
-func (l *leftovers) due(now time.Time) (list []leftover) {
+func (l *leftoverSet) listExpired(now time.Time) (list []leftover) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for x, due := range l.all {
+	for x, due := range l.deleteAt {
 		if !now.Before(due) {
 			list = append(list, x)
 		}
@@ -60,87 +60,87 @@ func (l *leftovers) due(now time.Time) (list []leftover) {
 	return list
 }
 
-func (l *leftovers) forget(page []leftover) {
+func (l *leftoverSet) remove(page []leftover) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, x := range page {
-		delete(l.all, x)
+		delete(l.deleteAt, x)
 	}
 }
 
 func (b *Rebalancer) leftoverLoop(ctx context.Context) {
-	for beat.Pause(ctx, b.cfg.poll) == nil {
-		b.clearLeftovers(ctx)
+	for beat.Sleep(ctx, b.cfg.pollInterval) == nil {
+		b.deleteLeftovers(ctx)
 	}
 }
 
 // deleteLeftovers deletes each expired leftover, provided that its record references a different
 // drive and that drive has the shard. If either cannot be confirmed, the leftover is left to the
 // sweep.
-func (b *Rebalancer) clearLeftovers(ctx context.Context) {
-	for page := range slices.Chunk(b.old.due(b.cfg.Now()), upkeep.PageSize) {
+func (b *Rebalancer) deleteLeftovers(ctx context.Context) {
+	for page := range slices.Chunk(b.leftovers.listExpired(b.cfg.Now()), upkeep.PageSize) {
 		byGroup := map[uint32][]leftover{}
 		for _, x := range page {
 			byGroup[x.shard.Data.Group()] = append(byGroup[x.shard.Data.Group()], x)
 		}
 		for g, list := range byGroup {
-			if err := b.clearGroup(ctx, g, list); err != nil && ctx.Err() == nil {
+			if err := b.deleteGroupLeftovers(ctx, g, list); err != nil && ctx.Err() == nil {
 				b.cfg.Logger.Debug("cannot delete old copies of moved shards; leaving them to the sweep", "group", g, "shards", len(list), "error", err)
 			}
 		}
-		b.old.forget(page)
+		b.leftovers.remove(page)
 	}
 }
 
-func (b *Rebalancer) clearGroup(ctx context.Context, group uint32, list []leftover) error {
+func (b *Rebalancer) deleteGroupLeftovers(ctx context.Context, group uint32, list []leftover) error {
 	moved := make([]node.Shard, len(list))
 	for i := range list {
 		moved[i] = list[i].shard
 	}
-	asked := b.cfg.Now()
-	records, err := upkeep.RecordsOf(ctx, b.cfg.Metadata, group, moved)
+	queriedAt := b.cfg.Now()
+	records, err := upkeep.LookupRecords(ctx, b.cfg.Metadata, group, moved)
 	if err != nil {
 		return err
 	}
 	shards := map[id.Drive][]node.Shard{}
 	var lost [][]byte
 	for i, x := range list {
-		switch useless, err := b.useless(ctx, x, records[i]); {
-		case errors.Is(err, errMislaid):
+		switch deletable, err := b.canDeleteLeftover(ctx, x, records[i]); {
+		case errors.Is(err, errNewCopyMissing):
 			lost = append(lost, moved[i].Data[:])
 		case err != nil:
 			b.cfg.Logger.Debug("cannot confirm that a shard was moved; leaving its old copy to the sweep", "shard", x.shard, "error", err)
-		case useless:
-			shards[x.on] = append(shards[x.on], x.shard)
+		case deletable:
+			shards[x.drive] = append(shards[x.drive], x.shard)
 		}
 	}
 	if len(lost) > 0 {
 		b.cfg.Logger.Warn("shards are missing after a move; rebuilding them", "group", group, "shards", len(lost))
-		if err := b.keeper().QueueRepair(ctx, group, lost); err != nil {
+		if err := b.coordinator().QueueRepair(ctx, group, lost); err != nil {
 			return err
 		}
 	}
-	return b.keeper().Delete(ctx, group, asked, shards)
+	return b.coordinator().Delete(ctx, group, queriedAt, shards)
 }
 
-var errMislaid = errors.New("rebalance: shard is missing from the drive that its record references")
+var errNewCopyMissing = errors.New("rebalance: shard is missing from the drive that its record references")
 
 // canDeleteLeftover reports whether the old copy of a moved shard can be deleted.
-func (b *Rebalancer) useless(ctx context.Context, x leftover, rec *metapb.DataRecord) (bool, error) {
+func (b *Rebalancer) canDeleteLeftover(ctx context.Context, x leftover, rec *metapb.DataRecord) (bool, error) {
 	if rec.GetPlacement().GetLayout() == nil || rec.SinceMs != 0 {
 		return true, nil // The data was deleted. Any remaining readers use the drives in the record.
 	}
-	ref, err := upkeep.RefOf(rec)
+	ref, err := upkeep.RefFromRecord(rec)
 	if err != nil {
 		return false, err
 	}
 	i := int(x.shard.Index)
-	if i >= len(ref.Drives) || ref.Drives[i].IsZero() || ref.Drives[i] == x.on {
+	if i >= len(ref.Drives) || ref.Drives[i].IsZero() || ref.Drives[i] == x.drive {
 		return false, nil
 	}
-	have, err := b.keeper().Stat(ctx, ref.Drives[i], x.shard)
+	have, err := b.coordinator().Stat(ctx, ref.Drives[i], x.shard)
 	if kind.Is(err, kind.NotFound) || err == nil && have != ref.Layout.Spec(ref.Data, i) {
-		return false, errMislaid
+		return false, errNewCopyMissing
 	}
 	return err == nil, err
 }

@@ -13,23 +13,23 @@ import (
 )
 
 // hookedMetadata calls one-shot hooks after a GetData query and before a swap.
-type interrupted struct {
+type hookedMetadata struct {
 	upkeep.Metadata
-	answered, swapping func()
+	afterGetData, beforeSwap func()
 }
 
-func (m *interrupted) Ask(ctx context.Context, g uint32, q *metapb.Query) (*metapb.Answer, error) {
-	a, err := m.Metadata.Ask(ctx, g, q)
-	if then := m.answered; q.GetGetData() != nil && then != nil {
-		m.answered = nil
+func (m *hookedMetadata) Query(ctx context.Context, g uint32, q *metapb.Query) (*metapb.Answer, error) {
+	a, err := m.Metadata.Query(ctx, g, q)
+	if then := m.afterGetData; q.GetGetData() != nil && then != nil {
+		m.afterGetData = nil
 		then()
 	}
 	return a, err
 }
 
-func (m *interrupted) Apply(ctx context.Context, g uint32, cmd *metapb.Command) (*metapb.Result, error) {
-	if first := m.swapping; cmd.GetSwapDrives() != nil && first != nil {
-		m.swapping = nil
+func (m *hookedMetadata) Apply(ctx context.Context, g uint32, cmd *metapb.Command) (*metapb.Result, error) {
+	if first := m.beforeSwap; cmd.GetSwapDrives() != nil && first != nil {
+		m.beforeSwap = nil
 		first()
 	}
 	return m.Metadata.Apply(ctx, g, cmd)
@@ -37,14 +37,14 @@ func (m *interrupted) Apply(ctx context.Context, g uint32, cmd *metapb.Command) 
 
 // Another leader moves a shard back to the drive from which this node is deleting its old copy.
 // Whichever operation finishes last must detect the missing shard.
-func TestAShardThatIsMovedBackWhileItIsDeletedIsRebuilt(t *testing.T) {
+func TestShardMovedBackDuringDeletionIsQueuedForRepair(t *testing.T) {
 	for _, swapFirst := range []bool{true, false} {
-		w := newWorld(t, scheme42, 4, 3)
-		w.fill(1, 30_000)
+		w := newTestEnv(t, scheme42, 4, 3)
+		w.putObjects(1, 30_000)
 		ref := w.refs()[0]
 		s := node.Shard{Data: ref.Data, Index: 0}
 		old, now := ref.Drives[0], id.Drive{}
-		for _, d := range w.names() {
+		for _, d := range w.driveIDs() {
 			if !slices.Contains(ref.Drives, d) {
 				now = d
 			}
@@ -54,25 +54,25 @@ func TestAShardThatIsMovedBackWhileItIsDeletedIsRebuilt(t *testing.T) {
 		ref.Drives = slices.Clone(ref.Drives)
 		ref.Drives[0] = now // the copy on the old drive is now a leftover
 		cfg := w.config()
-		meta := &interrupted{Metadata: cfg.Metadata}
+		meta := &hookedMetadata{Metadata: cfg.Metadata}
 		cfg.Metadata = meta
 		b, err := New(cfg)
 		must(t, err)
 		back := relocation{index: 0, from: now, to: old}
 		if swapFirst {
-			b.old.add(leftover{s, old}, time.Time{})
-			meta.answered = func() { must(t, upkeep.Swap(t.Context(), w.meta, 1, ref, []upkeep.Move{{Index: 0, To: old}})) }
-			b.clearLeftovers(t.Context())
+			b.leftovers.add(leftover{s, old}, time.Time{})
+			meta.afterGetData = func() { must(t, upkeep.Swap(t.Context(), w.meta, 1, ref, []upkeep.Move{{Index: 0, To: old}})) }
+			b.deleteLeftovers(t.Context())
 		} else {
-			meta.swapping = func() { must(t, w.drives[old].Delete(t.Context(), []node.Shard{s})) }
-			f := b.eye.Fleet()
-			must(t, b.relocate(t.Context(), newPlanner(f, b.takes(f)), ref, back))
+			meta.beforeSwap = func() { must(t, w.drives[old].Delete(t.Context(), []node.Shard{s})) }
+			f := b.driveSets.Current()
+			must(t, b.relocate(t.Context(), newPlanner(f, b.acceptsShardsFunc(f)), ref, back))
 		}
 		if _, err := w.drives[old].Stat(t.Context(), s); err == nil {
 			t.Fatal("the shard was not deleted")
 		}
 		queued := 0
-		_, err = upkeep.Each(t.Context(), w.meta, ref.Data.Group(), upkeep.ScanRepair, func(d *metapb.DataRecord) error {
+		_, err = upkeep.EachRecord(t.Context(), w.meta, ref.Data.Group(), upkeep.ScanRepair, func(d *metapb.DataRecord) error {
 			queued++
 			return nil
 		})

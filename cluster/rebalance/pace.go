@@ -10,7 +10,7 @@ import (
 
 // rateLimiter is a token bucket whose rate can change at any time. Its capacity is one second of
 // tokens.
-type pacer struct {
+type rateLimiter struct {
 	rate func() int64 // bytes per second
 
 	mu     sync.Mutex
@@ -19,11 +19,11 @@ type pacer struct {
 }
 
 // waitN blocks until n bytes may be transferred.
-func (p *pacer) take(ctx context.Context, n int) error {
-	return beat.Pause(ctx, p.reserve(n))
+func (p *rateLimiter) waitN(ctx context.Context, n int) error {
+	return beat.Sleep(ctx, p.reserve(n))
 }
 
-func (p *pacer) reserve(n int) time.Duration {
+func (p *rateLimiter) reserve(n int) time.Duration {
 	rate := float64(max(1, p.rate()))
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -39,43 +39,43 @@ func (p *pacer) reserve(n int) time.Duration {
 }
 
 // meterWindowSeconds is the length of the window over which the transfer rate is averaged.
-const meterSeconds = 30
+const meterWindowSeconds = 30
 
 // rateMeter measures a transfer rate using one bucket per second.
-type meter struct {
-	counts [meterSeconds]int64
-	second int64 // Unix time of the newest bucket
-	begun  int64 // Unix time of the first sample
+type rateMeter struct {
+	counts      [meterWindowSeconds]int64
+	second      int64 // Unix time of the newest bucket
+	firstSecond int64 // Unix time of the first sample
 }
 
-func (m *meter) add(now time.Time, n int64) {
-	m.turn(now)
-	m.counts[m.second%meterSeconds] += n
+func (m *rateMeter) add(now time.Time, n int64) {
+	m.advance(now)
+	m.counts[m.second%meterWindowSeconds] += n
 }
 
-func (m *meter) turn(now time.Time) {
+func (m *rateMeter) advance(now time.Time) {
 	s := now.Unix()
 	// The last condition detects that the clock was set back.
-	if m.second == 0 || s-m.second >= meterSeconds || m.second-s >= meterSeconds {
+	if m.second == 0 || s-m.second >= meterWindowSeconds || m.second-s >= meterWindowSeconds {
 		clear(m.counts[:])
-		m.begun, m.second = s, s
+		m.firstSecond, m.second = s, s
 	}
 	for m.second < s {
 		m.second++
-		m.counts[m.second%meterSeconds] = 0
+		m.counts[m.second%meterWindowSeconds] = 0
 	}
 }
 
 // rate returns the average bytes per second over the window, or since the first sample if that is
 // more recent.
-func (m *meter) rate(now time.Time) int64 {
+func (m *rateMeter) rate(now time.Time) int64 {
 	if m.second == 0 {
 		return 0
 	}
-	m.turn(now)
+	m.advance(now)
 	var sum int64
 	for _, n := range m.counts {
 		sum += n
 	}
-	return sum / min(meterSeconds, m.second-m.begun+1)
+	return sum / min(meterWindowSeconds, m.second-m.firstSecond+1)
 }

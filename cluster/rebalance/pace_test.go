@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-func TestTheRateIsOfTheLastHalfMinuteAfterTheClockWasSetToo(t *testing.T) {
+func TestRateMeterHandlesClockJumps(t *testing.T) {
 	for _, jump := range []time.Duration{0, time.Hour, -time.Hour} {
-		m, now := meter{}, time.Unix(1_800_000_000, 0)
+		m, now := rateMeter{}, time.Unix(1_800_000_000, 0)
 		for range 100 {
 			m.add(now, 1000)
 			now = now.Add(time.Second)

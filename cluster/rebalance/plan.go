@@ -11,17 +11,17 @@ import (
 
 // planner determines which shards must move, based on a snapshot of the cluster.
 type planner struct {
-	fleet  *upkeep.Fleet
-	takes  func(id.Drive) bool   // reports whether a drive accepts shards now
-	stay   []placement.Candidate // candidates for the final placement
-	usable []placement.Candidate // candidates that accept shards now
+	drives  *upkeep.DriveSet
+	accepts func(id.Drive) bool   // reports whether a drive accepts shards now
+	staying []placement.Candidate // candidates for the final placement
+	usable  []placement.Candidate // candidates that accept shards now
 }
 
-func newPlanner(f *upkeep.Fleet, takes func(id.Drive) bool) *planner {
+func newPlanner(f *upkeep.DriveSet, accepts func(id.Drive) bool) *planner {
 	return &planner{
-		fleet: f, takes: takes,
-		stay:   f.Candidates(func(d id.Drive) bool { return f.Fate(d) == upkeep.Stays }),
-		usable: f.Candidates(takes),
+		drives: f, accepts: accepts,
+		staying: f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == upkeep.Staying }),
+		usable:  f.Candidates(accepts),
 	}
 }
 
@@ -29,50 +29,50 @@ func newPlanner(f *upkeep.Fleet, takes func(id.Drive) bool) *planner {
 type relocation struct {
 	index    int
 	from, to id.Drive // to is zero if no target is available
-	leaves   bool     // the source drive is being drained
+	draining bool     // the source drive is being drained
 }
 
 // movePlan lists the moves needed for one data ID.
-type plan struct {
+type movePlan struct {
 	moves   []relocation
 	wanted  []id.Drive // drives selected by placement
 	missing int        // number of missing or lost shards
-	held    int        // number of moves that must wait for repair
+	blocked int        // number of moves that must wait for repair
 }
 
 // plan compares the current drives of a data ID with the drives that placement selects.
 //
 // If a shard is missing or lost, repair has priority, because it will use one of the selected
 // drives. Until then only shards on draining drives move, since repair may depend on those moves.
-func (p *planner) plan(ref fanout.Ref) (out plan) {
-	out.wanted, _ = placement.Choose(p.stay, ref.Data, len(ref.Drives), ref.Layout.M)
+func (p *planner) plan(ref fanout.Ref) (out movePlan) {
+	out.wanted, _ = placement.Choose(p.staying, ref.Data, len(ref.Drives), ref.Layout.M)
 	leaving := 0 // shards on draining drives get targets first
 	for i, d := range ref.Drives {
-		switch fate := p.fleet.Fate(d); {
+		switch fate := p.drives.Disposition(d); {
 		case d.IsZero() || fate == upkeep.Lost:
 			out.missing++
 		case fate == upkeep.Unknown || slices.Contains(out.wanted, d):
-		case fate == upkeep.Leaves:
-			out.moves = slices.Insert(out.moves, leaving, relocation{index: i, from: d, leaves: true})
+		case fate == upkeep.Leaving:
+			out.moves = slices.Insert(out.moves, leaving, relocation{index: i, from: d, draining: true})
 			leaving++
 		default:
 			out.moves = append(out.moves, relocation{index: i, from: d})
 		}
 	}
 	if out.missing > 0 {
-		out.held = len(out.moves) - leaving
+		out.blocked = len(out.moves) - leaving
 		out.moves = out.moves[:leaving]
 	}
-	p.assign(ref, out.moves, out.wanted)
+	p.assignTargets(ref, out.moves, out.wanted)
 	return out
 }
 
 // exceedsNodeTolerance reports whether any node holds more than m shards of the data. This can
 // happen to data written while another node was offline.
-func (p *planner) crowded(ref fanout.Ref) bool {
+func (p *planner) exceedsNodeTolerance(ref fanout.Ref) bool {
 	shards := map[id.Node]int{}
 	for _, d := range ref.Drives {
-		if v := p.fleet.Drive(d); v != nil && v.Node != (id.Node{}) {
+		if v := p.drives.Drive(d); v != nil && v.Node != (id.Node{}) {
 			if shards[v.Node]++; shards[v.Node] > ref.Layout.M {
 				return true
 			}
@@ -83,11 +83,11 @@ func (p *planner) crowded(ref fanout.Ref) bool {
 
 // assignTargets assigns each move a wanted drive that has no shard of the data. A shard on a
 // draining drive falls back to any other drive if no wanted drive is available.
-func (p *planner) assign(ref fanout.Ref, moves []relocation, wanted []id.Drive) {
+func (p *planner) assignTargets(ref fanout.Ref, moves []relocation, wanted []id.Drive) {
 	used := slices.Clone(ref.Drives)
 	next := func(from []id.Drive) id.Drive {
 		for _, d := range from {
-			if !d.IsZero() && !slices.Contains(used, d) && p.takes(d) {
+			if !d.IsZero() && !slices.Contains(used, d) && p.accepts(d) {
 				used = append(used, d)
 				return d
 			}
@@ -96,11 +96,11 @@ func (p *planner) assign(ref fanout.Ref, moves []relocation, wanted []id.Drive) 
 	}
 	for i := range moves {
 		m := &moves[i]
-		if !m.leaves && !p.fleet.Alive(m.from) {
+		if !m.draining && !p.drives.Alive(m.from) {
 			continue // Wait for the drive to return, because copying is cheaper than rebuilding.
 		}
 		m.to = next(wanted)
-		if m.to.IsZero() && m.leaves {
+		if m.to.IsZero() && m.draining {
 			chosen, spares := placement.Choose(p.usable, ref.Data, len(ref.Drives), ref.Layout.M)
 			m.to = next(append(chosen, spares...))
 		}

@@ -29,7 +29,7 @@ type Progress struct {
 	Crowded int64
 	// MinBytes is a lower bound on the bytes that the current rebalance must move. It is the total
 	// growth of all drives that gain data.
-	LeastBytes int64
+	MinBytes int64
 	// BytesPerSecond is the recent transfer rate, and Limit is the configured maximum.
 	BytesPerSecond, Limit int64
 	// Eta is the estimated time remaining at the recent rate. It is 0 if nothing remains or nothing
@@ -39,44 +39,44 @@ type Progress struct {
 	// this node that have a replica move pending or in progress.
 	MovedReplicas, LeftReplicas int64
 	// Drives holds the remaining work for each drive that shards or replicas must move off.
-	Drives map[id.Drive]Left
+	Drives map[id.Drive]Remaining
 }
 
 // Remaining counts the shards and replicas that still have to move off a drive.
-type Left struct {
+type Remaining struct {
 	Shards, Bytes int64
 	Replicas      int64
 }
 
 // surveyCounts holds the results of surveying one or more groups.
-type tally struct {
+type surveyCounts struct {
 	scanned       int64
 	shards, bytes int64 // totals for the misplaced shards
 	movable       int64 // misplaced shards that have a target drive
-	held          int64 // shards that must wait for a repair
+	blocked       int64 // shards that must wait for a repair
 	crowded       int64
 	gain          map[id.Drive]int64 // target bytes minus current bytes, per drive
-	left          map[id.Drive]Left
+	remaining     map[id.Drive]Remaining
 }
 
-func newTally() *tally {
-	return &tally{gain: map[id.Drive]int64{}, left: map[id.Drive]Left{}}
+func newSurveyCounts() *surveyCounts {
+	return &surveyCounts{gain: map[id.Drive]int64{}, remaining: map[id.Drive]Remaining{}}
 }
 
-func (t *tally) add(o *tally) {
+func (t *surveyCounts) add(o *surveyCounts) {
 	t.scanned, t.shards, t.bytes = t.scanned+o.scanned, t.shards+o.shards, t.bytes+o.bytes
-	t.movable, t.held, t.crowded = t.movable+o.movable, t.held+o.held, t.crowded+o.crowded
+	t.movable, t.blocked, t.crowded = t.movable+o.movable, t.blocked+o.blocked, t.crowded+o.crowded
 	for d, n := range o.gain {
 		t.gain[d] += n
 	}
-	for d, l := range o.left {
-		t.left[d] = Left{Shards: t.left[d].Shards + l.Shards, Bytes: t.left[d].Bytes + l.Bytes}
+	for d, l := range o.remaining {
+		t.remaining[d] = Remaining{Shards: t.remaining[d].Shards + l.Shards, Bytes: t.remaining[d].Bytes + l.Bytes}
 	}
 }
 
 // minBytesToMove returns the minimum number of bytes that must move for every drive to reach its
 // target size.
-func (t *tally) least() (n int64) {
+func (t *surveyCounts) minBytesToMove() (n int64) {
 	for _, gain := range t.gain {
 		n += max(0, gain)
 	}
@@ -85,20 +85,20 @@ func (t *tally) least() (n int64) {
 
 // Progress returns a snapshot of the rebalancing progress.
 func (b *Rebalancer) Progress() Progress {
-	version, key, led, replicated := b.eye.Fleet().View.Version, b.keyNow(), b.led(), b.ledFrom(meta.SystemGroup)
+	version, key, led, replicated := b.driveSets.Current().View.Version, b.currentFingerprint(), b.ledGroups(), b.ledGroupsFrom(meta.SystemGroup)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	p := b.progress
-	p.Layout, p.Surveyed = version, b.told.holds(key, led) && b.replicasTold.holds(key, replicated)
+	p.Layout, p.Surveyed = version, b.shardCoverage.isCurrent(key, led) && b.replicaCoverage.isCurrent(key, replicated)
 	p.Paused = b.paused()
-	p.Limit = b.limit()
+	p.Limit = b.rateLimit()
 	p.BytesPerSecond = b.meter.rate(b.cfg.Now())
 	if p.BytesPerSecond > 0 && p.LeftBytes > 0 && !p.Paused {
 		p.Eta = time.Duration(float64(p.LeftBytes) / float64(p.BytesPerSecond) * float64(time.Second)).Round(time.Second)
 	}
-	p.Drives = make(map[id.Drive]Left, len(b.left))
-	for d, l := range b.left {
-		if l != (Left{}) {
+	p.Drives = make(map[id.Drive]Remaining, len(b.remaining))
+	for d, l := range b.remaining {
+		if l != (Remaining{}) {
 			p.Drives[d] = l
 		}
 	}

@@ -10,15 +10,15 @@ import (
 )
 
 // A script that waits for the rebalance to finish must not see the results for the previous layout.
-func TestWhatIsLeftIsNotKnownUntilTheChangedLayoutWasSurveyed(t *testing.T) {
+func TestLayoutChangeInvalidatesProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 3)
-		w.fill(20, 30_000)
+		w := newTestEnv(t, scheme42, 3, 3)
+		w.putObjects(20, 30_000)
 		b, stop := w.start(w.config())
 		defer stop()
-		w.until("settled", settledNow(w, b))
+		w.waitFor("settled", isBalanced(w, b))
 		leaving := w.layout.View().Drives[1].ID
-		w.layout.set(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		w.layout.updateDrive(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 		if p := b.Progress(); p.Surveyed || p.Layout != w.layout.View().Version {
 			t.Fatalf("right after the change: surveyed %t, layout %d, want layout %d", p.Surveyed, p.Layout, w.layout.View().Version)
 		}
@@ -32,25 +32,25 @@ func TestWhatIsLeftIsNotKnownUntilTheChangedLayoutWasSurveyed(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		if n := w.misplaced(); n != 0 {
+		if n := w.countMisplaced(); n != 0 {
 			t.Errorf("progress reported completion with %d shards misplaced", n)
 		}
 	})
 }
 
 // Data written while there are too few nodes counts as crowded until it has been rebalanced.
-func TestDataThatNeedsANodeIsCounted(t *testing.T) {
+func TestProgressCountsCrowdedData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 2, 3)
-		w.fill(5, 30_000)
+		w := newTestEnv(t, scheme42, 2, 3)
+		w.putObjects(5, 30_000)
 		b, stop := w.start(w.config())
 		defer stop()
-		w.until("looked", func() bool { return b.Progress().Surveyed })
+		w.waitFor("looked", func() bool { return b.Progress().Surveyed })
 		if n := b.Progress().Crowded; n != 5 {
 			t.Errorf("with two nodes: Crowded = %d, want 5", n)
 		}
 		w.addNode(3)
-		w.until("moved", settledNow(w, b))
+		w.waitFor("moved", isBalanced(w, b))
 		if n := b.Progress().Crowded; n != 0 {
 			t.Errorf("with three nodes: Crowded = %d, want 0", n)
 		}
@@ -59,20 +59,20 @@ func TestDataThatNeedsANodeIsCounted(t *testing.T) {
 
 // Data written during an outage is placed elsewhere, so a survey is needed even though the final
 // state is unchanged.
-func TestAShortAbsenceIsLookedAt(t *testing.T) {
+func TestBriefOutageTriggersSurvey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 4, 3)
-		w.fill(5, 30_000)
+		w := newTestEnv(t, scheme42, 4, 3)
+		w.putObjects(5, 30_000)
 		b, stop := w.start(w.config())
 		defer stop()
-		w.until("looked", func() bool { return b.Progress().Surveyed })
+		w.waitFor("looked", func() bool { return b.Progress().Surveyed })
 		for _, alive := range []bool{false, true} {
-			w.layout.set(w.names()[0], func(d *cluster.DriveView) { d.Alive, d.Since = alive, time.Now() })
+			w.layout.updateDrive(w.driveIDs()[0], func(d *cluster.DriveView) { d.Alive, d.Since = alive, time.Now() })
 			time.Sleep(2 * time.Second)
 		}
 		if b.Progress().Surveyed {
 			t.Error("Surveyed is true before a new survey has run")
 		}
-		w.until("surveyed again", func() bool { return b.Progress().Surveyed })
+		w.waitFor("surveyed again", func() bool { return b.Progress().Surveyed })
 	})
 }

@@ -19,58 +19,58 @@ import (
 
 // Rebalancer runs the background loops described in the package comment.
 type Rebalancer struct {
-	cfg   Config
-	eye   *upkeep.Eye
-	kick  chan struct{}
-	pace  *pacer
-	old   *leftovers
-	hung  upkeep.Held
-	seed  maphash.Seed        // seed for fingerprints
-	known map[uint32]surveyed // last survey of each group that this node leads; accessed only by moveLoop
+	cfg       Config
+	driveSets *upkeep.DriveSetCache
+	kick      chan struct{}
+	limiter   *rateLimiter
+	leftovers *leftoverSet
+	hung      upkeep.HungCalls
+	seed      maphash.Seed            // seed for fingerprints
+	surveys   map[uint32]surveyResult // last survey of each group that this node leads; accessed only by moveLoop
 	// batchRecords counts the records scanned for the current batch. Only moveLoop accesses it.
-	looked int
+	batchRecords int
 
-	mu           sync.Mutex
-	progress     Progress
-	left         map[id.Drive]Left
-	crowded      map[uint32]int64 // per group
-	replicasLeft map[id.Drive]int64
-	meter        meter
-	refused      map[id.Drive]time.Time // when each drive last rejected a shard as full
-	busy         bool                   // a rebalance is in progress
-	told         told                   // scope of the shard counts in progress
-	replicasTold told                   // scope of the replica counts in progress
+	mu              sync.Mutex
+	progress        Progress
+	remaining       map[id.Drive]Remaining
+	crowded         map[uint32]int64 // per group
+	replicasLeft    map[id.Drive]int64
+	meter           rateMeter
+	fullAt          map[id.Drive]time.Time // when each drive last rejected a shard as full
+	busy            bool                   // a rebalance is in progress
+	shardCoverage   surveyCoverage         // scope of the shard counts in progress
+	replicaCoverage surveyCoverage         // scope of the replica counts in progress
 }
 
 // surveyCoverage identifies the cluster state and the groups for which progress counts are valid.
-type told struct {
-	key    situation
+type surveyCoverage struct {
+	key    fingerprint
 	groups []uint32
 }
 
-func (t *told) holds(key situation, led []uint32) bool {
-	return len(led) == 0 || t.key == key && among(led, t.groups)
+func (t *surveyCoverage) isCurrent(key fingerprint, led []uint32) bool {
+	return len(led) == 0 || t.key == key && isSubset(led, t.groups)
 }
 
 // isSubset reports whether every group in sub is also in super.
-func among(some, others []uint32) bool {
-	return !slices.ContainsFunc(some, func(g uint32) bool { return !slices.Contains(others, g) })
+func isSubset(sub, super []uint32) bool {
+	return !slices.ContainsFunc(sub, func(g uint32) bool { return !slices.Contains(super, g) })
 }
 
 // surveyResult is the result of the latest survey of a group.
-type surveyed struct {
-	*tally
-	key     situation
-	at      time.Time
-	settled bool // nothing can be moved until the fingerprint changes
+type surveyResult struct {
+	*surveyCounts
+	key  fingerprint
+	at   time.Time
+	done bool // nothing can be moved until the fingerprint changes
 }
 
 // fullDriveBackoff is how long a drive is skipped after it reports that it is full.
-const refusedFor = time.Minute
+const fullDriveBackoff = time.Minute
 
 var (
-	errNotLed  = errors.New("rebalance: this node no longer leads the group")
-	errChanged = errors.New("rebalance: the layout has changed")
+	errNotLeader     = errors.New("rebalance: this node no longer leads the group")
+	errLayoutChanged = errors.New("rebalance: the layout has changed")
 )
 
 // New creates a Rebalancer. Call Run to start it.
@@ -79,10 +79,10 @@ func New(cfg Config) (*Rebalancer, error) {
 		return nil, err
 	}
 	b := &Rebalancer{
-		cfg: cfg, eye: &upkeep.Eye{Layout: cfg.Layout}, kick: make(chan struct{}, 1), old: &leftovers{all: map[leftover]time.Time{}},
-		known: map[uint32]surveyed{}, left: map[id.Drive]Left{}, replicasLeft: map[id.Drive]int64{}, refused: map[id.Drive]time.Time{},
+		cfg: cfg, driveSets: &upkeep.DriveSetCache{Layout: cfg.Layout}, kick: make(chan struct{}, 1), leftovers: &leftoverSet{deleteAt: map[leftover]time.Time{}},
+		surveys: map[uint32]surveyResult{}, remaining: map[id.Drive]Remaining{}, replicasLeft: map[id.Drive]int64{}, fullAt: map[id.Drive]time.Time{},
 	}
-	b.pace, b.seed = &pacer{rate: b.limit}, maphash.MakeSeed()
+	b.limiter, b.seed = &rateLimiter{rate: b.rateLimit}, maphash.MakeSeed()
 	return b, nil
 }
 
@@ -99,39 +99,39 @@ func (b *Rebalancer) Run(ctx context.Context) {
 
 // Kick triggers an immediate survey of all groups that this node leads.
 func (b *Rebalancer) Kick() {
-	beat.Poke(b.kick)
+	beat.Signal(b.kick)
 }
 
-func (b *Rebalancer) keeper() upkeep.Keeper {
-	return upkeep.Keeper{Metadata: b.cfg.Metadata, Drives: b.cfg.Drives, Held: &b.hung, Now: b.cfg.Now, Logger: b.cfg.Logger}
+func (b *Rebalancer) coordinator() upkeep.Coordinator {
+	return upkeep.Coordinator{Metadata: b.cfg.Metadata, Drives: b.cfg.Drives, HungCalls: &b.hung, Now: b.cfg.Now, Logger: b.cfg.Logger}
 }
 
-func (b *Rebalancer) settings() *metapb.Settings { return b.eye.Fleet().View.Settings }
+func (b *Rebalancer) settings() *metapb.Settings { return b.driveSets.Current().View.Settings }
 
 func (b *Rebalancer) paused() bool { return b.settings().GetRebalancePaused() }
 
 // rateLimit returns the configured transfer rate in bytes per second.
-func (b *Rebalancer) limit() int64 {
+func (b *Rebalancer) rateLimit() int64 {
 	if n := b.settings().GetRebalanceBytesPerSecond(); n > 0 {
 		return int64(min(n, 1<<50))
 	}
-	return bytesPerSecond
+	return defaultBytesPerSecond
 }
 
-func (b *Rebalancer) leads(group uint32) bool { return b.cfg.Groups.Leads(group) }
+func (b *Rebalancer) leads(group uint32) bool { return b.cfg.Groups.IsLeader(group) }
 
 // ledGroups returns the object groups that this node leads.
-func (b *Rebalancer) led() []uint32 { return b.ledFrom(meta.SystemGroup + 1) }
+func (b *Rebalancer) ledGroups() []uint32 { return b.ledGroupsFrom(meta.SystemGroup + 1) }
 
-func (b *Rebalancer) ledFrom(first uint32) []uint32 {
-	return upkeep.Led(b.cfg.Groups, first, b.cfg.Metadata.Groups())
+func (b *Rebalancer) ledGroupsFrom(first uint32) []uint32 {
+	return upkeep.LedGroups(b.cfg.Groups, first, b.cfg.Metadata.Groups())
 }
 
 // acceptsShardsFunc returns a function that reports whether a drive can currently receive a shard.
-func (b *Rebalancer) takes(f *upkeep.Fleet) func(id.Drive) bool {
+func (b *Rebalancer) acceptsShardsFunc(f *upkeep.DriveSet) func(id.Drive) bool {
 	return func(d id.Drive) bool {
 		drive, ok := b.cfg.Drives.Drive(d)
-		if !ok || !f.Takes(d) || b.hung.By(d) {
+		if !ok || !f.AcceptsShards(d) || b.hung.IsHung(d) {
 			return false
 		}
 		if st := drive.Status(); st.Out || st.ReadOnly {
@@ -139,118 +139,118 @@ func (b *Rebalancer) takes(f *upkeep.Fleet) func(id.Drive) bool {
 		}
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		at, full := b.refused[d]
-		return !full || b.cfg.Now().Sub(at) >= refusedFor
+		at, full := b.fullAt[d]
+		return !full || b.cfg.Now().Sub(at) >= fullDriveBackoff
 	}
 }
 
 // moveLoop surveys groups and moves shards whenever a drive joins, leaves, returns or fills up. It
 // retries unfinished work with backoff.
 func (b *Rebalancer) moveLoop(ctx context.Context) {
-	var again time.Time
+	var retryAt time.Time
 	var delay time.Duration
-	steady := steady{}
+	debounce := debouncer{}
 	for ctx.Err() == nil {
-		if key, ok := steady.look(b); ok {
-			if steady.changed {
-				again, delay, steady.changed = time.Time{}, 0, false
+		if key, ok := debounce.poll(b); ok {
+			if debounce.changed {
+				retryAt, delay, debounce.changed = time.Time{}, 0, false
 			}
-			if groups := b.unsettled(key); len(groups) > 0 && !b.cfg.Now().Before(again) {
-				if b.round(ctx, groups, key) {
-					delay = min(interval, max(firstDelay, 2*delay))
-					again = b.cfg.Now().Add(delay)
+			if groups := b.groupsToSurvey(key); len(groups) > 0 && !b.cfg.Now().Before(retryAt) {
+				if b.runRound(ctx, groups, key) {
+					delay = min(maxRetryInterval, max(minRetryInterval, 2*delay))
+					retryAt = b.cfg.Now().Add(delay)
 				}
 			}
 		}
 		select {
 		case <-ctx.Done():
 		case <-b.kick:
-			clear(b.known)
-			again, delay, steady.now = time.Time{}, 0, true
-		case <-time.After(b.cfg.poll):
+			clear(b.surveys)
+			retryAt, delay, debounce.skipWait = time.Time{}, 0, true
+		case <-time.After(b.cfg.pollInterval):
 		}
 	}
 }
 
 // minRetryInterval is the initial delay before failed work is retried. The delay doubles with each
 // failure.
-const firstDelay = 10 * time.Second
+const minRetryInterval = 10 * time.Second
 
 // debouncer detects when the cluster has been unchanged for debounceDelay, or for
 // newDriveDebounceDelay after drives were added.
-type steady struct {
-	key     situation
-	now     bool // skip the delay on the next poll
-	changed bool // the cluster has changed since it was last stable
+type debouncer struct {
+	key      fingerprint
+	skipWait bool // skip the delay on the next poll
+	changed  bool // the cluster has changed since it was last stable
 	// drive hashes when the cluster was last stable or an existing drive changed; nil before the
 	// first poll
-	base   map[id.Drive]uint64
-	until  time.Time // end of the current delay
-	latest time.Time // end of the wait regardless of further changes; zero while stable
+	base     map[id.Drive]uint64
+	until    time.Time // end of the current delay
+	deadline time.Time // end of the wait regardless of further changes; zero while stable
 }
 
-func (s *steady) look(b *Rebalancer) (situation, bool) {
-	p, now := b.pictureNow(), b.cfg.Now()
+func (s *debouncer) poll(b *Rebalancer) (fingerprint, bool) {
+	p, now := b.snapshotDrives(), b.cfg.Now()
 	switch {
-	case s.base == nil || p.key != s.key && !p.extends(s.base):
-		s.base, s.until, s.changed = p.drives, now.Add(settle), true
+	case s.base == nil || p.key != s.key && !p.isSupersetOf(s.base):
+		s.base, s.until, s.changed = p.drives, now.Add(debounceDelay), true
 	case p.key != s.key:
 		s.changed = true
-		if wait := now.Add(settleNew); wait.After(s.until) {
+		if wait := now.Add(newDriveDebounceDelay); wait.After(s.until) {
 			s.until = wait
 		}
 	}
-	if now.Before(s.until) && s.latest.IsZero() {
-		s.latest = now.Add(maxSettle)
+	if now.Before(s.until) && s.deadline.IsZero() {
+		s.deadline = now.Add(maxDebounceDelay)
 	}
-	calm := !now.Before(s.until) || !now.Before(s.latest)
-	if calm {
-		s.base, s.until, s.latest = p.drives, now, time.Time{}
+	stable := !now.Before(s.until) || !now.Before(s.deadline)
+	if stable {
+		s.base, s.until, s.deadline = p.drives, now, time.Time{}
 	}
-	ok := calm || s.now
-	s.key, s.now = p.key, false
+	ok := stable || s.skipWait
+	s.key, s.skipWait = p.key, false
 	return s.key, ok
 }
 
 // groupsToSurvey returns the groups led by this node that need a survey. The least recently
 // surveyed group comes first, so that repeatedly interrupted rounds starve no group. It also
 // discards the results for groups that this node no longer leads.
-func (b *Rebalancer) unsettled(now situation) (groups []uint32) {
-	led, paused, again := b.led(), b.paused(), surveyInterval
-	if f := b.eye.Fleet(); slices.ContainsFunc(f.View.Drives, func(d cluster.DriveView) bool { return f.Fate(d.ID) == upkeep.Leaves }) {
+func (b *Rebalancer) groupsToSurvey(now fingerprint) (groups []uint32) {
+	led, paused, maxAge := b.ledGroups(), b.paused(), surveyInterval
+	if f := b.driveSets.Current(); slices.ContainsFunc(f.View.Drives, func(d cluster.DriveView) bool { return f.Disposition(d.ID) == upkeep.Leaving }) {
 		// A write that started before the drain may have referenced the drive since the last
 		// survey.
-		again = min(again, interval)
+		maxAge = min(maxAge, maxRetryInterval)
 	}
 	for _, g := range led {
-		s, ok := b.known[g]
-		if rests := ok && s.key == now && b.cfg.Now().Sub(s.at) < again && (s.settled || paused); !rests {
+		s, ok := b.surveys[g]
+		if upToDate := ok && s.key == now && b.cfg.Now().Sub(s.at) < maxAge && (s.done || paused); !upToDate {
 			groups = append(groups, g)
 		}
 	}
-	maps.DeleteFunc(b.known, func(g uint32, _ surveyed) bool { return !slices.Contains(led, g) })
-	slices.SortStableFunc(groups, func(x, y uint32) int { return b.known[x].at.Compare(b.known[y].at) })
+	maps.DeleteFunc(b.surveys, func(g uint32, _ surveyResult) bool { return !slices.Contains(led, g) })
+	slices.SortStableFunc(groups, func(x, y uint32) int { return b.surveys[x].at.Compare(b.surveys[y].at) })
 	return groups
 }
 
 // runRound surveys groups in batches and moves their shards, until no survey finds anything left to
 // move. It reports whether work remains that should be retried even if the cluster does not change.
-func (b *Rebalancer) round(ctx context.Context, groups []uint32, key situation) (failed bool) {
+func (b *Rebalancer) runRound(ctx context.Context, groups []uint32, key fingerprint) (failed bool) {
 	for len(groups) > 0 && ctx.Err() == nil {
 		n, found, err := b.survey(ctx, groups, key)
 		if err != nil {
-			return !errors.Is(err, errChanged)
+			return !errors.Is(err, errLayoutChanged)
 		}
 		batch := groups[:n]
 		groups = groups[n:]
-		b.begin(key, groups)
+		b.updateProgress(key, groups)
 		if found.movable == 0 || b.paused() {
-			failed = failed || found.held > 0 // a move is waiting for another shard of its data to be repaired
+			failed = failed || found.blocked > 0 // a move is waiting for another shard of its data to be repaired
 			continue
 		}
-		switch moved, err := b.move(ctx, batch, key); {
+		switch moved, err := b.moveGroups(ctx, batch, key); {
 		case err != nil:
-			return !errors.Is(err, errChanged)
+			return !errors.Is(err, errLayoutChanged)
 		case moved == 0:
 			failed = true
 		default:
@@ -262,43 +262,43 @@ func (b *Rebalancer) round(ctx context.Context, groups []uint32, key situation) 
 
 // updateProgress recomputes the progress counters from the latest surveys. It excludes outdated
 // surveys of the groups in pending.
-func (b *Rebalancer) begin(key situation, toCome []uint32) {
-	t := newTally()
+func (b *Rebalancer) updateProgress(key fingerprint, pending []uint32) {
+	t := newSurveyCounts()
 	outdated := func(g uint32) bool {
-		return slices.Contains(toCome, g) && (b.known[g].key != key || !b.known[g].settled)
+		return slices.Contains(pending, g) && (b.surveys[g].key != key || !b.surveys[g].done)
 	}
-	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(b.known)), outdated)
+	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(b.surveys)), outdated)
 	for _, g := range groups {
-		t.add(b.known[g].tally)
+		t.add(b.surveys[g].surveyCounts)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	p := &b.progress
 	if !b.busy && t.shards > 0 {
-		p.MovedShards, p.MovedBytes, p.LeastBytes = 0, 0, 0
-		b.cfg.Logger.Info("moving shards to balance the drives", "shards", t.shards, "bytes", t.bytes, "least_bytes", t.least(), "without_a_drive", t.shards-t.movable)
+		p.MovedShards, p.MovedBytes, p.MinBytes = 0, 0, 0
+		b.cfg.Logger.Info("moving shards to balance the drives", "shards", t.shards, "bytes", t.bytes, "least_bytes", t.minBytesToMove(), "without_a_drive", t.shards-t.movable)
 	}
-	busy := t.shards > 0 || b.busy && slices.ContainsFunc(toCome, outdated)
+	busy := t.shards > 0 || b.busy && slices.ContainsFunc(pending, outdated)
 	if b.busy && !busy {
-		b.cfg.Logger.Info("all shards are in place", "moved_shards", p.MovedShards, "moved_bytes", p.MovedBytes, "least_bytes", p.LeastBytes)
+		b.cfg.Logger.Info("all shards are in place", "moved_shards", p.MovedShards, "moved_bytes", p.MovedBytes, "least_bytes", p.MinBytes)
 	}
 	// MinBytes comes from the first survey of a rebalance. A different fingerprint or set of groups
 	// counts as a new rebalance.
-	if t.shards > 0 && (!b.busy || key != b.told.key || !slices.Equal(groups, b.told.groups)) {
-		p.LeastBytes = p.MovedBytes + t.least()
+	if t.shards > 0 && (!b.busy || key != b.shardCoverage.key || !slices.Equal(groups, b.shardCoverage.groups)) {
+		p.MinBytes = p.MovedBytes + t.minBytesToMove()
 	}
 	b.busy = busy
 	p.Scanned = t.scanned
-	b.told = told{key, groups}
+	b.shardCoverage = surveyCoverage{key, groups}
 	p.LeftShards, p.LeftBytes, p.WaitingShards = t.shards, t.bytes, t.shards-t.movable
-	b.left, b.crowded = t.left, map[uint32]int64{}
-	for g := range b.known {
-		b.crowded[g] = b.known[g].crowded
+	b.remaining, b.crowded = t.remaining, map[uint32]int64{}
+	for g := range b.surveys {
+		b.crowded[g] = b.surveys[g].crowded
 	}
 }
 
 // recordMove updates the progress counters after a shard has moved.
-func (b *Rebalancer) relocated(m relocation, bytes int64) {
+func (b *Rebalancer) recordMove(m relocation, bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	p := &b.progress
@@ -306,7 +306,7 @@ func (b *Rebalancer) relocated(m relocation, bytes int64) {
 	p.MovedBytes += bytes
 	p.LeftShards = max(0, p.LeftShards-1)
 	p.LeftBytes = max(0, p.LeftBytes-bytes)
-	l := b.left[m.from]
-	b.left[m.from] = Left{Shards: max(0, l.Shards-1), Bytes: max(0, l.Bytes-bytes)}
+	l := b.remaining[m.from]
+	b.remaining[m.from] = Remaining{Shards: max(0, l.Shards-1), Bytes: max(0, l.Bytes-bytes)}
 	b.meter.add(b.cfg.Now(), bytes)
 }

@@ -28,32 +28,32 @@ var scheme42 = erasure.Scheme{K: 4, M: 2}
 
 // Every shard must end up on a drive that placement selects, the old copies must be deleted, and
 // the bytes moved must be close to the minimum.
-func TestANodeThatJoinsTakesItsShareAndNoMore(t *testing.T) {
+func TestNewNodeReceivesProportionalShare(t *testing.T) {
 	slowtest.Integration(t)
 	for _, c := range []struct {
 		scheme        erasure.Scheme
 		nodes, drives int
 	}{{scheme42, 3, 4}, {scheme42, 3, 2}, {erasure.Scheme{K: 5, M: 3}, 4, 2}, {erasure.Scheme{K: 2, M: 2}, 4, 1}, {scheme42, 1, 8}} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, c.scheme, c.nodes, c.drives)
-			w.fill(150, 30_000)
-			before := w.bytesOn()
+			w := newTestEnv(t, c.scheme, c.nodes, c.drives)
+			w.putObjects(150, 30_000)
+			before := w.bytesByDrive()
 			b, stop := w.start(w.config())
-			w.until("idle", settledNow(w, b))
+			w.waitFor("idle", isBalanced(w, b))
 			if p := b.Progress(); p.MovedShards != 0 {
 				t.Errorf("%+v: %d shards moved although nothing had changed", c, p.MovedShards)
 			}
 			joined := w.addNode(c.drives)
-			w.until("level", settledNow(w, b))
+			w.waitFor("level", isBalanced(w, b))
 			time.Sleep(2 * time.Minute)
 			stop()
-			if n := w.census(); n != 0 {
+			if n := w.checkShards(); n != 0 {
 				t.Errorf("%+v: %d shards were left behind", c, n)
 			}
-			after := w.bytesOn()
-			p, must := b.Progress(), least(before, after)
-			t.Logf("%+v: moved %d bytes, the least possible is %d (%.3f), reported %d", c, p.MovedBytes, must, float64(p.MovedBytes)/float64(must), p.LeastBytes)
-			if float64(p.MovedBytes) > 1.1*float64(must) || p.LeastBytes != must || p.LeftShards != 0 || len(p.Drives) != 0 {
+			after := w.bytesByDrive()
+			p, must := b.Progress(), minMovedBytes(before, after)
+			t.Logf("%+v: moved %d bytes, the least possible is %d (%.3f), reported %d", c, p.MovedBytes, must, float64(p.MovedBytes)/float64(must), p.MinBytes)
+			if float64(p.MovedBytes) > 1.1*float64(must) || p.MinBytes != must || p.LeftShards != 0 || len(p.Drives) != 0 {
 				t.Errorf("%+v: %+v, the least possible is %d", c, p, must)
 			}
 			var sum, all int64
@@ -80,42 +80,42 @@ func containsDrive(all []id.Drive, d id.Drive) bool {
 }
 
 // Drained drives must be retired once nothing references them.
-func TestDrainEmptiesADriveAndANode(t *testing.T) {
+func TestDrainEmptiesDriveAndNode(t *testing.T) {
 	for what, whole := range map[string]bool{"a drive": false, "a node": true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, scheme42, 4, 3)
+			w := newTestEnv(t, scheme42, 4, 3)
 			leaving := w.layout.View().Drives[:1]
 			if whole {
 				leaving = w.layout.View().Drives[:3]
 			}
-			w.fill(100, 30_000)
-			before := w.bytesOn()
+			w.putObjects(100, 30_000)
+			before := w.bytesByDrive()
 			b, stop := w.start(w.config())
 			defer stop()
-			w.layout.change(func(v *cluster.View) {
+			w.layout.update(func(v *cluster.View) {
 				if whole {
 					v.Nodes[0].State = metapb.Node_DRAINING
 				}
 			})
 			if !whole {
-				w.layout.set(leaving[0].ID, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+				w.layout.updateDrive(leaving[0].ID, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 				_, err := w.meta.Apply(t.Context(), meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
 					StateOnly: true, Drive: &metapb.Drive{Id: leaving[0].ID[:], State: metapb.Drive_DRAINING}}}})
 				must(t, err)
 			}
 			for i := range leaving {
-				w.until(what+" is retired", func() bool { return w.record(leaving[i].ID).State == metapb.Drive_RETIRED })
-				if !w.record(leaving[i].ID).Removed {
+				w.waitFor(what+" is retired", func() bool { return w.driveRecord(leaving[i].ID).State == metapb.Drive_RETIRED })
+				if !w.driveRecord(leaving[i].ID).Removed {
 					t.Errorf("%s: not marked as removed, so it would register again", what)
 				}
 			}
-			w.until("leftovers are cleared", func() bool { return w.census() == 0 })
+			w.waitFor("leftovers are cleared", func() bool { return w.checkShards() == 0 })
 			for i := range leaving {
-				if shards, _ := w.drives[leaving[i].ID].Census(); len(shards) != 0 {
+				if shards, _ := w.drives[leaving[i].ID].Contents(); len(shards) != 0 {
 					t.Errorf("%s: %d shards are left on it", what, len(shards))
 				}
 			}
-			if moved, need := b.Progress().MovedBytes, least(before, w.bytesOn()); float64(moved) > 1.1*float64(need) {
+			if moved, need := b.Progress().MovedBytes, minMovedBytes(before, w.bytesByDrive()); float64(moved) > 1.1*float64(need) {
 				t.Errorf("%s: moved %d bytes, the least possible is %d", what, moved, need)
 			}
 			w.readAll()
@@ -125,13 +125,13 @@ func TestDrainEmptiesADriveAndANode(t *testing.T) {
 
 // A lost drive is retired only when no record references it and no group has a replica on it. A
 // group that does not respond blocks retirement.
-func TestALostDriveIsRetiredWhenNothingNeedsIt(t *testing.T) {
+func TestLostDriveIsRetiredWhenUnreferenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 4, 3)
-		w.fill(20, 30_000)
+		w := newTestEnv(t, scheme42, 4, 3)
+		w.putObjects(20, 30_000)
 		ref := w.refs()[0]
 		lost, to := ref.Drives[0], id.Drive{}
-		for _, d := range w.names() {
+		for _, d := range w.driveIDs() {
 			if !slices.Contains(ref.Drives, d) {
 				to = d
 			}
@@ -141,8 +141,8 @@ func TestALostDriveIsRetiredWhenNothingNeedsIt(t *testing.T) {
 				must(t, upkeep.Swap(t.Context(), w.meta, 1, r, []upkeep.Move{{Index: i}}))
 			}
 		}
-		w.put(lost, metapb.Drive_GONE)
-		w.layout.set(lost, func(d *cluster.DriveView) { d.State, d.Alive = metapb.Drive_GONE, false })
+		w.setDriveState(lost, metapb.Drive_GONE)
+		w.layout.updateDrive(lost, func(d *cluster.DriveView) { d.State, d.Alive = metapb.Drive_GONE, false })
 		cfg := w.config()
 		var members atomic.Pointer[map[uint32][]id.Drive]
 		all := cfg.Members(t.Context())
@@ -152,7 +152,7 @@ func TestALostDriveIsRetiredWhenNothingNeedsIt(t *testing.T) {
 		defer stop()
 		waits := func(why string) {
 			t.Helper()
-			if time.Sleep(10 * time.Minute); w.record(lost).State != metapb.Drive_GONE {
+			if time.Sleep(10 * time.Minute); w.driveRecord(lost).State != metapb.Drive_GONE {
 				t.Fatalf("retired although %s", why)
 			}
 		}
@@ -167,22 +167,22 @@ func TestALostDriveIsRetiredWhenNothingNeedsIt(t *testing.T) {
 		members.Store(&silent)
 		waits("the members of a group are unknown")
 		members.Store(&all)
-		w.until("it is retired", func() bool { return w.record(lost).State == metapb.Drive_RETIRED })
-		if w.record(lost).Removed {
+		w.waitFor("it is retired", func() bool { return w.driveRecord(lost).State == metapb.Drive_RETIRED })
+		if w.driveRecord(lost).Removed {
 			t.Error("drive is marked as removed although no operator removed it")
 		}
 	})
 }
 
 // slowScanMetadata makes scans for a drive time out after eight seconds, as in a very large group.
-type slowWalk struct {
+type slowScanMetadata struct {
 	upkeep.Metadata
 	walks *atomic.Int64
 }
 
-func (m slowWalk) Ask(ctx context.Context, g uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (m slowScanMetadata) Query(ctx context.Context, g uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if len(q.GetScanData().GetOnDrive()) == 0 {
-		return m.Metadata.Ask(ctx, g, q)
+		return m.Metadata.Query(ctx, g, q)
 	}
 	m.walks.Add(1)
 	time.Sleep(8 * time.Second)
@@ -191,12 +191,12 @@ func (m slowWalk) Ask(ctx context.Context, g uint32, q *metapb.Query) (*metapb.A
 
 // Scans that time out must back off, because the group's leader keeps running them after the caller
 // has stopped waiting.
-func TestWalksForADriveThatIsToBeRetiredRest(t *testing.T) {
+func TestRetirementScansBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 4, 3)
-		w.layout.set(w.names()[0], func(d *cluster.DriveView) { d.State, d.Alive = metapb.Drive_GONE, false })
+		w := newTestEnv(t, scheme42, 4, 3)
+		w.layout.updateDrive(w.driveIDs()[0], func(d *cluster.DriveView) { d.State, d.Alive = metapb.Drive_GONE, false })
 		cfg, walks := w.config(), &atomic.Int64{}
-		cfg.Metadata = slowWalk{cfg.Metadata, walks}
+		cfg.Metadata = slowScanMetadata{cfg.Metadata, walks}
 		_, stop := w.start(cfg)
 		defer stop()
 		time.Sleep(time.Hour)
@@ -208,42 +208,42 @@ func TestWalksForADriveThatIsToBeRetiredRest(t *testing.T) {
 
 // A write to a draining drive commits after the drive was retired. Its shards must be rebuilt on
 // other drives.
-func TestARetiredDriveThatARecordNamesIsLost(t *testing.T) {
+func TestReferencedRetiredDriveIsMarkedLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 4, 3)
-		w.fill(20, 30_000)
+		w := newTestEnv(t, scheme42, 4, 3)
+		w.putObjects(20, 30_000)
 		d := w.layout.View().Drives[0].ID
 		_, err := w.meta.Apply(t.Context(), meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
 			StateOnly: true, Drive: &metapb.Drive{Id: d[:], State: metapb.Drive_RETIRED, Removed: true}}}})
 		must(t, err)
-		w.layout.set(d, func(d *cluster.DriveView) { d.State, d.Removed, d.Changed = metapb.Drive_RETIRED, true, time.Now() })
+		w.layout.updateDrive(d, func(d *cluster.DriveView) { d.State, d.Removed, d.Changed = metapb.Drive_RETIRED, true, time.Now() })
 		_, stop := w.start(w.config())
 		defer stop()
-		w.until("it counts as lost", func() bool { return w.record(d).State == metapb.Drive_GONE })
-		if !w.record(d).Removed {
+		w.waitFor("it counts as lost", func() bool { return w.driveRecord(d).State == metapb.Drive_GONE })
+		if !w.driveRecord(d).Removed {
 			t.Error("drive is not marked as removed, so it would register again")
 		}
 	})
 }
 
 // The drain may have been canceled while the records were being scanned.
-func TestADriveIsNotRetiredAfterTheLayoutChanged(t *testing.T) {
-	w := newWorld(t, scheme42, 4, 3)
+func TestDriveIsNotRetiredAfterLayoutChange(t *testing.T) {
+	w := newTestEnv(t, scheme42, 4, 3)
 	d, other := w.layout.View().Drives[0].ID, w.layout.View().Drives[1].ID
-	looked := w.put(d, metapb.Drive_DRAINING)
-	now := w.put(d, metapb.Drive_ACTIVE)
-	if _, err := upkeep.TakeOut(t.Context(), w.meta, 1, d, metapb.Drive_RETIRED, looked); !kind.Is(err, kind.Conflict) || w.record(d).State != metapb.Drive_ACTIVE {
-		t.Errorf("%v, and it is %s", err, w.record(d).State)
+	looked := w.setDriveState(d, metapb.Drive_DRAINING)
+	now := w.setDriveState(d, metapb.Drive_ACTIVE)
+	if _, err := upkeep.CompleteRemoval(t.Context(), w.meta, 1, d, metapb.Drive_RETIRED, looked); !kind.Is(err, kind.Conflict) || w.driveRecord(d).State != metapb.Drive_ACTIVE {
+		t.Errorf("%v, and it is %s", err, w.driveRecord(d).State)
 	}
-	if next, err := upkeep.TakeOut(t.Context(), w.meta, 1, d, metapb.Drive_RETIRED, now); err != nil || w.record(d).State != metapb.Drive_RETIRED {
-		t.Errorf("%v, and it is %s", err, w.record(d).State)
-	} else if _, err := upkeep.TakeOut(t.Context(), w.meta, 1, other, metapb.Drive_RETIRED, next); err != nil {
+	if next, err := upkeep.CompleteRemoval(t.Context(), w.meta, 1, d, metapb.Drive_RETIRED, now); err != nil || w.driveRecord(d).State != metapb.Drive_RETIRED {
+		t.Errorf("%v, and it is %s", err, w.driveRecord(d).State)
+	} else if _, err := upkeep.CompleteRemoval(t.Context(), w.meta, 1, other, metapb.Drive_RETIRED, next); err != nil {
 		t.Errorf("the returned layout version was rejected by the next call: %v", err)
 	}
 }
 
 // setDriveState changes the recorded state of a drive and returns the new layout version.
-func (w *world) put(d id.Drive, s metapb.Drive_State) uint64 {
+func (w *testEnv) setDriveState(d id.Drive, s metapb.Drive_State) uint64 {
 	w.t.Helper()
 	res, err := w.meta.Apply(w.t.Context(), meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
 		StateOnly: true, Drive: &metapb.Drive{Id: d[:], State: s}}}})
@@ -251,9 +251,9 @@ func (w *world) put(d id.Drive, s metapb.Drive_State) uint64 {
 	return res.LayoutVersion
 }
 
-func (w *world) record(d id.Drive) *metapb.Drive {
+func (w *testEnv) driveRecord(d id.Drive) *metapb.Drive {
 	w.t.Helper()
-	a, err := w.meta.Ask(w.t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDrives{ListDrives: &metapb.ListDrives{}}})
+	a, err := w.meta.Query(w.t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDrives{ListDrives: &metapb.ListDrives{}}})
 	must(w.t, err)
 	for _, rec := range a.Drives {
 		if string(rec.Id) == string(d[:]) {
@@ -265,16 +265,16 @@ func (w *world) record(d id.Drive) *metapb.Drive {
 }
 
 // The transfer rate must follow the configured limit, including changes to it.
-func TestMovingKeepsToTheRateThatIsSet(t *testing.T) {
+func TestMovesRespectRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 2)
-		w.fill(100, 100_000)
-		w.layout.change(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 10_000} })
+		w := newTestEnv(t, scheme42, 3, 2)
+		w.putObjects(100, 100_000)
+		w.layout.update(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 10_000} })
 		b, stop := w.start(w.config())
 		defer stop()
-		w.until("idle", settledNow(w, b))
+		w.waitFor("idle", isBalanced(w, b))
 		w.addNode(2)
-		w.until("moves have started", func() bool { return b.Progress().MovedShards > 3 })
+		w.waitFor("moves have started", func() bool { return b.Progress().MovedShards > 3 })
 		begin, from := time.Now(), b.Progress().MovedBytes
 		time.Sleep(40 * time.Second)
 		p := b.Progress()
@@ -284,25 +284,25 @@ func TestMovingKeepsToTheRateThatIsSet(t *testing.T) {
 		if p.Limit != 10_000 || p.BytesPerSecond < 7_000 || p.BytesPerSecond > 13_000 || p.Eta <= 0 || p.Eta > 10*time.Minute {
 			t.Errorf("%+v", p)
 		}
-		w.layout.change(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 100_000} })
+		w.layout.update(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 100_000} })
 		begin, from = time.Now(), b.Progress().MovedBytes
-		w.until("level", settledNow(w, b))
+		w.waitFor("level", isBalanced(w, b))
 		if rate := float64(b.Progress().MovedBytes-from) / time.Since(begin).Seconds(); rate > 130_000 || rate < 25_000 {
 			t.Errorf("%.0f bytes per second, want up to 100000", rate)
 		}
 	})
 }
 
-func TestPausedItMovesNothingAndResumedItGoesOn(t *testing.T) {
+func TestPauseAndResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 2)
-		w.fill(100, 100_000)
-		w.layout.change(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 50_000} })
+		w := newTestEnv(t, scheme42, 3, 2)
+		w.putObjects(100, 100_000)
+		w.layout.update(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 50_000} })
 		b, stop := w.start(w.config())
 		defer stop()
 		w.addNode(2)
-		w.until("moves have started", func() bool { return b.Progress().MovedShards > 3 })
-		w.layout.change(func(v *cluster.View) {
+		w.waitFor("moves have started", func() bool { return b.Progress().MovedShards > 3 })
+		w.layout.update(func(v *cluster.View) {
 			v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 50_000, RebalancePaused: true}
 		})
 		time.Sleep(time.Minute) // let the moves in progress finish
@@ -314,40 +314,40 @@ func TestPausedItMovesNothingAndResumedItGoesOn(t *testing.T) {
 		if after := b.Progress(); after.MovedShards != before.MovedShards || after.LeftShards == 0 {
 			t.Fatalf("moved %d shards while paused; %d are left", after.MovedShards-before.MovedShards, after.LeftShards)
 		}
-		w.layout.change(func(v *cluster.View) { v.Settings = &metapb.Settings{} })
-		w.until("level", settledNow(w, b))
-		if p := b.Progress(); float64(p.MovedBytes) > 1.1*float64(p.LeastBytes) {
-			t.Errorf("moved %d bytes, the least possible is %d", p.MovedBytes, p.LeastBytes)
+		w.layout.update(func(v *cluster.View) { v.Settings = &metapb.Settings{} })
+		w.waitFor("level", isBalanced(w, b))
+		if p := b.Progress(); float64(p.MovedBytes) > 1.1*float64(p.MinBytes) {
+			t.Errorf("moved %d bytes, the least possible is %d", p.MovedBytes, p.MinBytes)
 		}
 	})
 }
 
 // A new Rebalancer resumes from the records alone, and repeats only the moves that were in
 // progress.
-func TestKilledHalfWayItIsCompletedElsewhere(t *testing.T) {
+func TestInterruptedRebalanceIsResumed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 2)
-		w.fill(100, 100_000)
-		w.layout.change(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 50_000} })
-		before := w.bytesOn()
+		w := newTestEnv(t, scheme42, 3, 2)
+		w.putObjects(100, 100_000)
+		w.layout.update(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 50_000} })
+		before := w.bytesByDrive()
 		w.addNode(2)
 		var moved int64
 		for n := range 4 {
 			b, stop := w.start(w.config())
 			if n < 3 {
-				w.until("moves have started", func() bool { return b.Progress().MovedShards > 5 })
+				w.waitFor("moves have started", func() bool { return b.Progress().MovedShards > 5 })
 			} else {
-				w.until("level", settledNow(w, b))
+				w.waitFor("level", isBalanced(w, b))
 				time.Sleep(2 * time.Minute)
 			}
 			stop()
 			moved += b.Progress().MovedBytes
 		}
-		if need := least(before, w.bytesOn()); float64(moved) > 1.1*float64(need) {
+		if need := minMovedBytes(before, w.bytesByDrive()); float64(moved) > 1.1*float64(need) {
 			t.Errorf("moved %d bytes, the least possible is %d", moved, need)
 		}
 		// The only orphans are the leftovers of the interrupted runs.
-		if n := w.census(); n > 3*(5+8+8) {
+		if n := w.checkShards(); n > 3*(5+8+8) {
 			t.Errorf("%d shards are orphans", n)
 		}
 		w.readAll()
@@ -355,36 +355,36 @@ func TestKilledHalfWayItIsCompletedElsewhere(t *testing.T) {
 }
 
 // Two rebalancers both act as the leader of every group.
-func TestNodesThatMoveAtOnceDoNoHarm(t *testing.T) {
+func TestConcurrentRebalancersAreSafe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 2)
-		w.fill(60, 30_000)
+		w := newTestEnv(t, scheme42, 3, 2)
+		w.putObjects(60, 30_000)
 		w.addNode(2)
 		first, stopFirst := w.start(w.config())
 		second, stopSecond := w.start(w.config())
-		w.until("level", settledNow(w, first))
-		w.until("level", settledNow(w, second))
+		w.waitFor("level", isBalanced(w, first))
+		w.waitFor("level", isBalanced(w, second))
 		time.Sleep(2 * time.Minute)
 		stopFirst()
 		stopSecond()
-		w.census()
+		w.checkShards()
 		w.readAll()
 	})
 }
 
 // Readers look up objects before, during and after their shards move. Within the grace period, no
 // reader may find a shard missing.
-func TestReadersAlwaysGetTheRightBytes(t *testing.T) {
+func TestReadsSucceedDuringRebalance(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 4, 2)
-		w.fill(30, 300_000)
-		w.layout.change(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 20_000} })
+		w := newTestEnv(t, scheme42, 4, 2)
+		w.putObjects(30, 300_000)
+		w.layout.update(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 20_000} })
 		for _, d := range w.drives {
-			d.Slow(nodetest.Read, 20*time.Millisecond)
+			d.SetDelay(nodetest.Read, 20*time.Millisecond)
 		}
 		b, stop := w.start(w.config())
-		w.layout.change(func(v *cluster.View) { v.Nodes[1].State = metapb.Node_DRAINING })
+		w.layout.update(func(v *cluster.View) { v.Nodes[1].State = metapb.Node_DRAINING })
 		ctx, cancel := context.WithCancel(t.Context())
 		var readers sync.WaitGroup
 		reads := make([]int, 12)
@@ -396,7 +396,7 @@ func TestReadersAlwaysGetTheRightBytes(t *testing.T) {
 			readers.Go(func() {
 				for ctx.Err() == nil {
 					for key := range w.bodies {
-						switch err := w.readLate(ctx, key, wait); {
+						switch err := w.readAfterDelay(ctx, key, wait); {
 						case ctx.Err() != nil:
 							return
 						case err != nil:
@@ -408,7 +408,7 @@ func TestReadersAlwaysGetTheRightBytes(t *testing.T) {
 				}
 			})
 		}
-		w.until("level", settledNow(w, b))
+		w.waitFor("level", isBalanced(w, b))
 		time.Sleep(90 * time.Second) // let the leftovers be deleted
 		cancel()
 		readers.Wait()
@@ -416,7 +416,7 @@ func TestReadersAlwaysGetTheRightBytes(t *testing.T) {
 		if n := w.damage.Load(); n != 0 {
 			t.Errorf("readers missed %d shards", n)
 		}
-		if n := w.census(); n != 0 {
+		if n := w.checkShards(); n != 0 {
 			t.Errorf("%d shards were left behind", n)
 		}
 		for n := range reads {
@@ -429,19 +429,19 @@ func TestReadersAlwaysGetTheRightBytes(t *testing.T) {
 
 // Shards destined for a full drive stay in place, unless their drive is draining, in which case
 // they move elsewhere. Placement is corrected once the drive has free space.
-func TestADriveThatFillsUp(t *testing.T) {
+func TestTargetDriveFillsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 3)
-		w.fill(100, 30_000)
+		w := newTestEnv(t, scheme42, 3, 3)
+		w.putObjects(100, 30_000)
 		full := w.addNode(3)[0]
 		w.drives[full].Fail(nodetest.Create, kind.New(kind.Full, "the reserve is reached"), 10)
 		leaving := w.layout.View().Drives[1].ID
-		w.layout.set(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		w.layout.updateDrive(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 		b, stop := w.start(w.config())
 		defer stop()
-		w.until("the draining drive is empty", func() bool { return w.bytesOn()[leaving] == 0 })
+		w.waitFor("the draining drive is empty", func() bool { return w.bytesByDrive()[leaving] == 0 })
 		time.Sleep(10 * time.Minute)
-		if shards, _ := w.drives[full].Census(); len(shards) != 10 {
+		if shards, _ := w.drives[full].Contents(); len(shards) != 10 {
 			t.Errorf("%d shards are on the full drive, want 10", len(shards))
 		}
 		if n := w.drives[full].Calls(nodetest.Create); n > 400 {
@@ -451,10 +451,10 @@ func TestADriveThatFillsUp(t *testing.T) {
 			t.Errorf("%+v", p)
 		}
 		w.drives[full].Fail(nodetest.Create, nil, 0)
-		w.until("level", settledNow(w, b))
+		w.waitFor("level", isBalanced(w, b))
 		time.Sleep(2 * time.Minute)
 		w.readAll()
-		if n := w.census(); n != 0 {
+		if n := w.checkShards(); n != 0 {
 			t.Errorf("%d shards were left behind", n)
 		}
 	})
@@ -462,52 +462,52 @@ func TestADriveThatFillsUp(t *testing.T) {
 
 // An outage alone must not move any shards. Draining an offline drive rebuilds its shards instead
 // of copying them.
-func TestAnAbsentDriveMovesNothing(t *testing.T) {
+func TestOfflineDriveCausesNoMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 4, 2)
-		w.fill(60, 30_000)
+		w := newTestEnv(t, scheme42, 4, 2)
+		w.putObjects(60, 30_000)
 		b, stop := w.start(w.config())
 		defer stop()
 		away := w.layout.View().Drives[3].ID
 		out := func(is bool) {
-			w.drives[away].SetOut(is)
-			w.layout.set(away, func(d *cluster.DriveView) { d.Alive = !is })
+			w.drives[away].SetOffline(is)
+			w.layout.updateDrive(away, func(d *cluster.DriveView) { d.Alive = !is })
 		}
 		out(true)
 		time.Sleep(time.Hour)
 		if p := b.Progress(); p.MovedShards != 0 {
 			t.Fatalf("%d shards were moved because of an outage", p.MovedShards)
 		}
-		w.fill(40, 30_000) // written to other drives
+		w.putObjects(40, 30_000) // written to other drives
 		out(false)
-		w.until("level", settledNow(w, b))
+		w.waitFor("level", isBalanced(w, b))
 		if p := b.Progress(); p.MovedShards == 0 {
 			t.Fatal("data written during the outage was not moved to the drive")
 		}
 		out(true)
-		w.layout.set(away, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
-		w.until("empty", func() bool { return w.bytesOn()[away] == 0 })
+		w.layout.updateDrive(away, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		w.waitFor("empty", func() bool { return w.bytesByDrive()[away] == 0 })
 		w.readAll()
 	})
 }
 
-func TestAShardThatCannotBeReadIsRebuilt(t *testing.T) {
+func TestUnreadableShardIsRebuilt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 3)
-		w.fill(30, 30_000)
+		w := newTestEnv(t, scheme42, 3, 3)
+		w.putObjects(30, 30_000)
 		leaving := w.layout.View().Drives[1].ID
-		shards, _ := w.drives[leaving].Census()
+		shards, _ := w.drives[leaving].Contents()
 		for i, s := range shards {
 			if i%2 == 0 {
-				w.drives[leaving].Flip(s, 0, 9)
+				w.drives[leaving].FlipBit(s, 0, 9)
 			}
 		}
-		w.layout.set(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		w.layout.updateDrive(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 		_, stop := w.start(w.config())
-		w.until("empty", func() bool { return w.bytesOn()[leaving] == 0 })
+		w.waitFor("empty", func() bool { return w.bytesByDrive()[leaving] == 0 })
 		time.Sleep(2 * time.Minute)
 		stop()
-		if n := w.census(); n != 0 {
+		if n := w.checkShards(); n != 0 {
 			t.Errorf("%d shards were left behind", n)
 		}
 		w.readAll()
@@ -515,16 +515,16 @@ func TestAShardThatCannotBeReadIsRebuilt(t *testing.T) {
 }
 
 // A delayed sweep may have deleted the new copy.
-func TestAnOldShardStaysUntilTheNewOneIsSeenToBeThere(t *testing.T) {
+func TestOldCopyIsKeptIfNewCopyIsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 3)
-		w.fill(30, 30_000)
+		w := newTestEnv(t, scheme42, 3, 3)
+		w.putObjects(30, 30_000)
 		leaving := w.layout.View().Drives[1].ID
-		old, _ := w.drives[leaving].Census()
-		w.layout.set(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		old, _ := w.drives[leaving].Contents()
+		w.layout.updateDrive(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 		_, stop := w.start(w.config())
 		defer stop()
-		w.until("empty", func() bool { return w.bytesOn()[leaving] == 0 })
+		w.waitFor("empty", func() bool { return w.bytesByDrive()[leaving] == 0 })
 		lost := 0
 		for _, ref := range w.refs() {
 			for i, d := range ref.Drives {
@@ -536,12 +536,12 @@ func TestAnOldShardStaysUntilTheNewOneIsSeenToBeThere(t *testing.T) {
 			}
 		}
 		time.Sleep(3 * time.Minute)
-		if left, _ := w.drives[leaving].Census(); lost == 0 || len(left) != lost {
+		if left, _ := w.drives[leaving].Contents(); lost == 0 || len(left) != lost {
 			t.Errorf("%d old shards are left, %d new ones were lost", len(left), lost)
 		}
 		queued := 0
-		for g := uint32(1); g <= groupsOfTests; g++ {
-			a, err := w.meta.Ask(t.Context(), g, &metapb.Query{Op: &metapb.Query_ScanRepair{ScanRepair: &metapb.ScanRepair{}}})
+		for g := uint32(1); g <= testGroups; g++ {
+			a, err := w.meta.Query(t.Context(), g, &metapb.Query{Op: &metapb.Query_ScanRepair{ScanRepair: &metapb.ScanRepair{}}})
 			must(t, err)
 			queued += len(a.Data)
 		}
@@ -552,17 +552,17 @@ func TestAnOldShardStaysUntilTheNewOneIsSeenToBeThere(t *testing.T) {
 }
 
 // A shard moves from drive A to drive B, and back to A before the old copy is due for deletion.
-func TestAShardThatHasGoneBackIsKept(t *testing.T) {
+func TestShardMovedBackIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 3)
-		w.fill(20, 30_000)
+		w := newTestEnv(t, scheme42, 3, 3)
+		w.putObjects(20, 30_000)
 		leaving := w.layout.View().Drives[1].ID
 		before := w.refs()
-		w.layout.set(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		w.layout.updateDrive(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 		_, stop := w.start(w.config())
 		defer stop()
-		w.until("empty", func() bool { return w.bytesOn()[leaving] == 0 })
-		w.layout.change(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalancePaused: true} })
+		w.waitFor("empty", func() bool { return w.bytesByDrive()[leaving] == 0 })
+		w.layout.update(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalancePaused: true} })
 		for n, ref := range w.refs() {
 			for i := range ref.Drives {
 				if before[n].Drives[i] == leaving {
@@ -571,49 +571,49 @@ func TestAShardThatHasGoneBackIsKept(t *testing.T) {
 			}
 		}
 		time.Sleep(5 * time.Minute)
-		if left, _ := w.drives[leaving].Census(); len(left) == 0 {
+		if left, _ := w.drives[leaving].Contents(); len(left) == 0 {
 			t.Fatal("no shard went back")
 		}
-		w.census()
+		w.checkShards()
 	})
 }
 
 // A rejected move must not be counted, and must not cause any deletion.
-func TestAMoveIsNotEnteredWhenTheRecordHasChanged(t *testing.T) {
+func TestMoveIsRejectedIfRecordChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 3)
-		w.fill(40, 30_000)
+		w := newTestEnv(t, scheme42, 3, 3)
+		w.putObjects(40, 30_000)
 		leaving := w.layout.View().Drives[1].ID
-		w.layout.set(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		w.layout.updateDrive(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 		cfg := w.config()
-		m := &meddling{world: w}
+		m := &conflictInjector{testEnv: w}
 		cfg.Metadata = m
 		b, stop := w.start(cfg)
-		w.until("empty", func() bool { return w.bytesOn()[leaving] == 0 })
-		w.until("level", settledNow(w, b))
+		w.waitFor("empty", func() bool { return w.bytesByDrive()[leaving] == 0 })
+		w.waitFor("level", isBalanced(w, b))
 		time.Sleep(2 * time.Minute)
 		stop()
-		if p := b.Progress(); m.meddled == 0 || p.MovedShards != int64(m.swapped) {
-			t.Errorf("%d shards were counted, %d were moved; %d conflicts were injected", p.MovedShards, m.swapped, m.meddled)
+		if p := b.Progress(); m.conflicts == 0 || p.MovedShards != int64(m.swapped) {
+			t.Errorf("%d shards were counted, %d were moved; %d conflicts were injected", p.MovedShards, m.swapped, m.conflicts)
 		}
-		w.census() // copies from rejected moves remain as orphans
+		w.checkShards() // copies from rejected moves remain as orphans
 		w.readAll()
 	})
 }
 
 // conflictInjector moves another shard of the same data before every third swap.
-type meddling struct {
-	*world
-	mu               sync.Mutex
-	calls            int
-	meddled, swapped int
+type conflictInjector struct {
+	*testEnv
+	mu                 sync.Mutex
+	calls              int
+	conflicts, swapped int
 }
 
-func (m *meddling) Groups() uint32 { return m.meta.Groups() }
-func (m *meddling) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	return m.meta.Ask(ctx, group, q)
+func (m *conflictInjector) Groups() uint32 { return m.meta.Groups() }
+func (m *conflictInjector) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	return m.meta.Query(ctx, group, q)
 }
-func (m *meddling) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (m *conflictInjector) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	c := cmd.GetSwapDrives()
 	if c == nil {
 		return m.meta.Apply(ctx, group, cmd)
@@ -621,7 +621,7 @@ func (m *meddling) Apply(ctx context.Context, group uint32, cmd *metapb.Command)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.calls++; m.calls%3 == 1 {
-		if err := m.meddle(ctx, group, c); err != nil {
+		if err := m.injectConflict(ctx, group, c); err != nil {
 			return nil, err
 		}
 	}
@@ -633,12 +633,12 @@ func (m *meddling) Apply(ctx context.Context, group uint32, cmd *metapb.Command)
 }
 
 // injectConflict moves a different shard of the data to the target drive of the pending swap.
-func (m *meddling) meddle(ctx context.Context, group uint32, c *metapb.SwapDrives) error {
-	a, err := m.meta.Ask(ctx, group, &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{c.DataId}}}})
+func (m *conflictInjector) injectConflict(ctx context.Context, group uint32, c *metapb.SwapDrives) error {
+	a, err := m.meta.Query(ctx, group, &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{c.DataId}}}})
 	if err != nil {
 		return err
 	}
-	ref, err := upkeep.RefOf(a.Data[0])
+	ref, err := upkeep.RefFromRecord(a.Data[0])
 	if err != nil {
 		return err
 	}
@@ -653,7 +653,7 @@ func (m *meddling) meddle(ctx context.Context, group uint32, c *metapb.SwapDrive
 	if err := m.shards.Rebuild(ctx, ref, []int{stays}, []id.Drive{to}); err != nil {
 		return err
 	}
-	m.meddled++
+	m.conflicts++
 	return upkeep.Swap(ctx, m.meta, 1, ref, []upkeep.Move{{Index: stays, To: to}})
 }
 
@@ -666,35 +666,35 @@ func containsShard(all []node.Shard, s node.Shard) bool {
 	return false
 }
 
-func TestNothingIsDeletedWhileAGroupDoesNotAnswer(t *testing.T) {
+func TestLeftoversAreKeptWhileGroupIsUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 3)
-		w.fill(30, 30_000)
+		w := newTestEnv(t, scheme42, 3, 3)
+		w.putObjects(30, 30_000)
 		leaving := w.layout.View().Drives[1].ID
-		old, _ := w.drives[leaving].Census()
-		w.layout.set(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		old, _ := w.drives[leaving].Contents()
+		w.layout.updateDrive(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 		_, stop := w.start(w.config())
 		defer stop()
-		w.until("empty", func() bool { return w.bytesOn()[leaving] == 0 })
-		w.meta.Silence(errors.New("no leader"))
+		w.waitFor("empty", func() bool { return w.bytesByDrive()[leaving] == 0 })
+		w.meta.FailQueries(errors.New("no leader"))
 		time.Sleep(5 * time.Minute)
-		if left, _ := w.drives[leaving].Census(); len(left) != len(old) {
+		if left, _ := w.drives[leaving].Contents(); len(left) != len(old) {
 			t.Errorf("%d of %d old shards are left", len(left), len(old))
 		}
-		w.meta.Silence(nil)
+		w.meta.FailQueries(nil)
 	})
 }
 
-func TestDataThatIsDeletedWhileItMovesLeavesNoCopy(t *testing.T) {
+func TestDataDeletedDuringMoveLeavesNoCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 3)
-		w.fill(20, 30_000)
+		w := newTestEnv(t, scheme42, 3, 3)
+		w.putObjects(20, 30_000)
 		leaving := w.layout.View().Drives[1].ID
-		w.layout.set(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		w.layout.updateDrive(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 		cfg := w.config()
-		cfg.Metadata = deleting{w}
+		cfg.Metadata = deleteBeforeSwap{w}
 		b, stop := w.start(cfg)
-		w.until("surveyed", func() bool { return b.Progress().Surveyed && b.Progress().LeftShards == 0 })
+		w.waitFor("surveyed", func() bool { return b.Progress().Surveyed && b.Progress().LeftShards == 0 })
 		time.Sleep(2 * time.Minute)
 		stop()
 		if b.Progress().MovedShards != 0 || len(w.refs()) != 0 {
@@ -702,7 +702,7 @@ func TestDataThatIsDeletedWhileItMovesLeavesNoCopy(t *testing.T) {
 		}
 		shards := 0
 		for _, d := range w.drives {
-			s, _ := d.Census()
+			s, _ := d.Contents()
 			shards += len(s)
 		}
 		if shards != 20*6 { // the original shards are left to the reaper
@@ -712,13 +712,13 @@ func TestDataThatIsDeletedWhileItMovesLeavesNoCopy(t *testing.T) {
 }
 
 // deleteBeforeSwap deletes all objects before the first swap.
-type deleting struct{ *world }
+type deleteBeforeSwap struct{ *testEnv }
 
-func (d deleting) Groups() uint32 { return d.meta.Groups() }
-func (d deleting) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	return d.meta.Ask(ctx, group, q)
+func (d deleteBeforeSwap) Groups() uint32 { return d.meta.Groups() }
+func (d deleteBeforeSwap) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	return d.meta.Query(ctx, group, q)
 }
-func (d deleting) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (d deleteBeforeSwap) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	if cmd.GetSwapDrives() != nil {
 		for key := range d.bodies {
 			_, err := d.engine.Delete(ctx, object.DeleteRequest{Bucket: "b", Key: key})

@@ -18,94 +18,94 @@ import (
 // replicas than the target. A new move must improve the balance, whereas a resumed move only must
 // not worsen it.
 const (
-	freshGain = 2
-	begunGain = 1
+	minGainToStart  = 2
+	minGainToResume = 1
 )
 
 func (b *Rebalancer) replicaLoop(ctx context.Context) {
 	var next time.Time
 	var delay time.Duration
-	steady := steady{}
+	debounce := debouncer{}
 	var led []uint32
-	for beat.Pause(ctx, b.cfg.poll) == nil {
+	for beat.Sleep(ctx, b.cfg.pollInterval) == nil {
 		before := led
-		led = b.ledFrom(meta.SystemGroup)
+		led = b.ledGroupsFrom(meta.SystemGroup)
 		// This node has gained a group. The previous leader may have transferred leadership so that
 		// its own replica can move, or may have failed during a move.
-		if !among(led, before) {
+		if !isSubset(led, before) {
 			next, delay = time.Time{}, 0
 		}
-		key, ok := steady.look(b)
-		if !ok || !steady.changed && b.cfg.Now().Before(next) {
+		key, ok := debounce.poll(b)
+		if !ok || !debounce.changed && b.cfg.Now().Before(next) {
 			continue
 		}
-		steady.changed = false
-		switch moved, left := b.levelReplicas(ctx, key); {
+		debounce.changed = false
+		switch moved, left := b.balanceReplicas(ctx, key); {
 		case moved: // a move may enable further moves, so check again without delay
 			next, delay = time.Time{}, 0
 		case left:
-			delay = min(drainInterval, max(b.cfg.poll, 2*delay))
+			delay = min(drainCheckInterval, max(b.cfg.pollInterval, 2*delay))
 			next = b.cfg.Now().Add(delay)
 		default:
-			next, delay = b.cfg.Now().Add(interval), 0
+			next, delay = b.cfg.Now().Add(maxRetryInterval), 0
 		}
 	}
 }
 
 // replicaCounts holds the number of metadata replicas on each drive.
-type spread struct {
-	counts map[id.Drive]int
-	all    bool // all groups responded; otherwise counts is unreliable
+type replicaCounts struct {
+	counts   map[id.Drive]int
+	complete bool // all groups responded; otherwise counts is unreliable
 }
 
-func (b *Rebalancer) spreadNow(ctx context.Context) *spread {
-	s := &spread{counts: map[id.Drive]int{}}
+func (b *Rebalancer) countReplicas(ctx context.Context) *replicaCounts {
+	s := &replicaCounts{counts: map[id.Drive]int{}}
 	members := b.cfg.Members(ctx)
 	for _, drives := range members {
 		for _, d := range drives {
 			s.counts[d]++
 		}
 	}
-	s.all = len(members) == int(b.cfg.Metadata.Groups())+1
+	s.complete = len(members) == int(b.cfg.Metadata.Groups())+1
 	return s
 }
 
 // balanceReplicas moves at most one replica of each group that this node leads. It reports whether
 // any replica moved and whether work remains.
-func (b *Rebalancer) levelReplicas(ctx context.Context, key situation) (moved, left bool) {
-	now := b.spreadNow(ctx)
+func (b *Rebalancer) balanceReplicas(ctx context.Context, key fingerprint) (moved, pending bool) {
+	current := b.countReplicas(ctx)
 	groups := b.cfg.Groups.Status(ctx).Groups
 	groups = slices.DeleteFunc(groups, func(g replica.GroupStatus) bool { return !b.leads(g.Group) || len(g.Members) == 0 })
-	b.countLeaving(b.eye.Fleet(), groups)
-	looked, unsettled := told{key: key}, int64(0)
+	b.countDrainingReplicas(b.driveSets.Current(), groups)
+	coverage, unbalanced := surveyCoverage{key: key}, int64(0)
 	for i := range groups {
 		if ctx.Err() != nil {
 			return moved, true
 		}
-		f, group := b.eye.Fleet(), groups[i].Group
-		step := nextStep(f, &groups[i], now, b.takes(f))
-		looked.groups = append(looked.groups, group)
-		if step.rests {
+		f, group := b.driveSets.Current(), groups[i].Group
+		step := nextReplicaStep(f, &groups[i], current, b.acceptsShardsFunc(f))
+		coverage.groups = append(coverage.groups, group)
+		if step.balanced {
 			continue
 		}
-		unsettled++
+		unbalanced++
 		if b.paused() || !b.leads(group) || step.to.IsZero() || b.moveReplica(ctx, group, step.from, step.to) != nil {
 			continue
 		}
-		moved, now = true, b.spreadNow(ctx) // other nodes may have moved replicas in the meantime
+		moved, current = true, b.countReplicas(ctx) // other nodes may have moved replicas in the meantime
 	}
 	b.mu.Lock()
-	b.replicasTold, b.progress.LeftReplicas = looked, unsettled
+	b.replicaCoverage, b.progress.LeftReplicas = coverage, unbalanced
 	b.mu.Unlock()
-	return moved, unsettled > 0
+	return moved, unbalanced > 0
 }
 
 // countDrainingReplicas records the number of replicas on each draining drive.
-func (b *Rebalancer) countLeaving(f *upkeep.Fleet, groups []replica.GroupStatus) {
+func (b *Rebalancer) countDrainingReplicas(f *upkeep.DriveSet, groups []replica.GroupStatus) {
 	leaving := map[id.Drive]int64{}
 	for _, g := range groups {
 		for _, m := range g.Members {
-			if f.Fate(m.Drive) == upkeep.Leaves {
+			if f.Disposition(m.Drive) == upkeep.Leaving {
 				leaving[m.Drive]++
 			}
 		}
@@ -116,36 +116,36 @@ func (b *Rebalancer) countLeaving(f *upkeep.Fleet, groups []replica.GroupStatus)
 }
 
 // replicaStep is the next action needed to balance a group's replicas.
-type step struct {
-	rests    bool     // no action is needed
+type replicaStep struct {
+	balanced bool     // no action is needed
 	from, to id.Drive // the replica to move; to is zero if no target is available
 }
 
 // nextReplicaStep returns the next action for a group. It resumes a move started by a previous
 // leader if the move is still beneficial.
-func nextStep(f *upkeep.Fleet, g *replica.GroupStatus, now *spread, takes func(id.Drive) bool) step {
-	var s step
+func nextReplicaStep(f *upkeep.DriveSet, g *replica.GroupStatus, current *replicaCounts, accepts func(id.Drive) bool) replicaStep {
+	var s replicaStep
 	learner, begun := upkeep.Learner(g)
 	switch {
 	case g.Joint: // wait for the membership change to finish
-	case !g.Whole(): // Wait until the group recovers or is repaired. A move may be needed afterwards.
-		from, _ := moveOf(f, g, now, freshGain, takes)
-		s.rests = from.IsZero() && !begun
+	case !g.Stable(): // Wait until the group recovers or is repaired. A move may be needed afterwards.
+		from, _ := chooseReplicaMove(f, g, current, minGainToStart, accepts)
+		s.balanced = from.IsZero() && !begun
 	case begun:
-		s.from, s.to = moveOf(f, g, now, begunGain, func(d id.Drive) bool { return d == learner && takes(d) })
+		s.from, s.to = chooseReplicaMove(f, g, current, minGainToResume, func(d id.Drive) bool { return d == learner && accepts(d) })
 		if s.to.IsZero() { // the started move is no longer useful, so look for another
-			s.from, s.to = moveOf(f, g, now, freshGain, takes)
+			s.from, s.to = chooseReplicaMove(f, g, current, minGainToStart, accepts)
 		}
 	default:
-		s.from, s.to = moveOf(f, g, now, freshGain, takes)
-		s.rests = s.from.IsZero()
+		s.from, s.to = chooseReplicaMove(f, g, current, minGainToStart, accepts)
+		s.balanced = s.from.IsZero()
 	}
 	return s
 }
 
 func (b *Rebalancer) moveReplica(ctx context.Context, group uint32, from, to id.Drive) error {
 	begin := b.cfg.Now()
-	if err := upkeep.MoveReplica(ctx, b.cfg.Groups, group, from, to, func() bool { return b.takes(b.eye.Fleet())(to) }); err != nil {
+	if err := upkeep.MoveReplica(ctx, b.cfg.Groups, group, from, to, func() bool { return b.acceptsShardsFunc(b.driveSets.Current())(to) }); err != nil {
 		// after a leader change, the new leader takes over the move
 		if ctx.Err() == nil && !kind.Is(err, kind.NotLeader) {
 			b.cfg.Logger.Warn("cannot move a metadata replica yet; retrying", "group", group, "from", from, "to", to, "error", err)
@@ -165,40 +165,40 @@ func (b *Rebalancer) moveReplica(ctx context.Context, group uint32, from, to id.
 // chooseReplicaMove returns the source and target drives for a group's next replica move. The
 // source is zero if no replica should move, and the target is zero if no drive is currently
 // available. Learners are not counted.
-func moveOf(f *upkeep.Fleet, g *replica.GroupStatus, now *spread, least int, takes func(id.Drive) bool) (from, to id.Drive) {
+func chooseReplicaMove(f *upkeep.DriveSet, g *replica.GroupStatus, current *replicaCounts, minGain int, accepts func(id.Drive) bool) (from, to id.Drive) {
 	members := upkeep.Voters(g)
 	learner, _ := upkeep.Learner(g)
 	count := func(d id.Drive) int {
 		if d == learner {
-			return now.counts[d] - 1
+			return current.counts[d] - 1
 		}
-		return now.counts[d]
+		return current.counts[d]
 	}
-	stay := f.Candidates(func(d id.Drive) bool { return f.Fate(d) == upkeep.Stays })
+	stay := f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == upkeep.Staying })
 	for _, d := range members {
-		if f.Fate(d) == upkeep.Leaves {
-			fit := f.Candidates(func(d id.Drive) bool { return f.Fate(d) == upkeep.Stays && takes(d) })
+		if f.Disposition(d) == upkeep.Leaving {
+			fit := f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == upkeep.Staying && accepts(d) })
 			to, _ = upkeep.ReplicaTarget(fit, g.Group, members, d)
 			return d, to
 		}
 	}
 	wanted := placement.Replicas(stay, g.Group, len(members))
-	dist := upkeep.Crowding(stay)
+	dist := upkeep.CrowdingScorer(stay)
 	before := dist(members)
 	type choice struct{ spread, gain int }
 	best := choice{spread: before}
 	for _, x := range members {
-		if slices.Contains(wanted, x) || f.Fate(x) != upkeep.Stays {
+		if slices.Contains(wanted, x) || f.Disposition(x) != upkeep.Staying {
 			continue
 		}
 		for _, y := range wanted {
-			if slices.Contains(members, y) || !takes(y) {
+			if slices.Contains(members, y) || !accepts(y) {
 				continue
 			}
 			after := slices.Clone(members)
 			after[slices.Index(after, x)] = y
 			c := choice{dist(after), count(x) - count(y)}
-			if c.spread > before || c.spread == before && (c.gain < least || !now.all) {
+			if c.spread > before || c.spread == before && (c.gain < minGain || !current.complete) {
 				continue
 			}
 			if from.IsZero() || c.spread < best.spread || c.spread == best.spread && c.gain > best.gain {

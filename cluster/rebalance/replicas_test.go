@@ -22,22 +22,22 @@ import (
 )
 
 // fakeReplicas simulates the membership of all groups, as seen by their leaders.
-type replicas struct {
-	mu      sync.Mutex
-	t       *testing.T
-	members [][]id.Drive
-	ill     map[uint32]bool
-	moving  map[uint32]bool
-	learner map[uint32]id.Drive // targets of the moves in progress
-	moves   int
-	begun   int // moves that added a new learner
-	took    time.Duration
-	fail    error
+type fakeReplicas struct {
+	mu           sync.Mutex
+	t            *testing.T
+	members      [][]id.Drive
+	degraded     map[uint32]bool
+	moving       map[uint32]bool
+	learner      map[uint32]id.Drive // targets of the moves in progress
+	moves        int
+	begun        int // moves that added a new learner
+	moveDuration time.Duration
+	fail         error
 }
 
 // newFakeReplicas assigns replicas to drives round-robin, as in a newly formed cluster.
-func newReplicas(t *testing.T, groups, factor int, drives []id.Drive) *replicas {
-	r := &replicas{t: t, ill: map[uint32]bool{}, moving: map[uint32]bool{}, learner: map[uint32]id.Drive{}, took: 3 * time.Second}
+func newFakeReplicas(t *testing.T, groups, factor int, drives []id.Drive) *fakeReplicas {
+	r := &fakeReplicas{t: t, degraded: map[uint32]bool{}, moving: map[uint32]bool{}, learner: map[uint32]id.Drive{}, moveDuration: 3 * time.Second}
 	for g := range groups {
 		var members []id.Drive
 		for k := range factor {
@@ -48,7 +48,7 @@ func newReplicas(t *testing.T, groups, factor int, drives []id.Drive) *replicas 
 	return r
 }
 
-func (r *replicas) all(context.Context) map[uint32][]id.Drive {
+func (r *fakeReplicas) allMembers(context.Context) map[uint32][]id.Drive {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all := map[uint32][]id.Drive{}
@@ -62,15 +62,15 @@ func (r *replicas) all(context.Context) map[uint32][]id.Drive {
 }
 
 // moveCount returns the number of moves attempted.
-func (r *replicas) count() int {
+func (r *fakeReplicas) moveCount() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.moves
 }
 
-func (r *replicas) counts() map[id.Drive]int {
+func (r *fakeReplicas) countsByDrive() map[id.Drive]int {
 	n := map[id.Drive]int{}
-	for _, members := range r.all(context.Background()) {
+	for _, members := range r.allMembers(context.Background()) {
 		for _, d := range members {
 			n[d]++
 		}
@@ -79,14 +79,14 @@ func (r *replicas) counts() map[id.Drive]int {
 }
 
 // leaderView implements Groups for a node that leads the groups for which led returns true.
-type at struct {
-	*replicas
+type leaderView struct {
+	*fakeReplicas
 	led func(uint32) bool
 }
 
-func (a at) Leads(g uint32) bool { return a.led(g) }
+func (a leaderView) IsLeader(g uint32) bool { return a.led(g) }
 
-func (a at) Status(context.Context) replica.Status {
+func (a leaderView) Status(context.Context) replica.Status {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var s replica.Status
@@ -95,7 +95,7 @@ func (a at) Status(context.Context) replica.Status {
 		if a.led(uint32(g)) {
 			st.Leader = members[0]
 			for i, d := range members {
-				st.Members = append(st.Members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: d, Voter: true, Active: !a.ill[uint32(g)] || i > 0})
+				st.Members = append(st.Members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: d, Voter: true, Active: !a.degraded[uint32(g)] || i > 0})
 			}
 			if d, ok := a.learner[uint32(g)]; ok {
 				st.Members = append(st.Members, replica.MemberStatus{RaftID: 100, Drive: d})
@@ -106,11 +106,11 @@ func (a at) Status(context.Context) replica.Status {
 	return s
 }
 
-func (a at) MoveReplica(_ context.Context, g uint32, from, to id.Drive) error {
+func (a leaderView) MoveReplica(_ context.Context, g uint32, from, to id.Drive) error {
 	a.mu.Lock()
 	i := slices.Index(a.members[g], from)
-	if !a.led(g) || a.moving[g] || a.ill[g] || i < 0 || slices.Contains(a.members[g], to) {
-		a.t.Errorf("group %d: invalid move from %s to %s, moving %t, degraded %t", g, from, to, a.moving[g], a.ill[g])
+	if !a.led(g) || a.moving[g] || a.degraded[g] || i < 0 || slices.Contains(a.members[g], to) {
+		a.t.Errorf("group %d: invalid move from %s to %s, moving %t, degraded %t", g, from, to, a.moving[g], a.degraded[g])
 	}
 	a.moving[g] = true
 	a.moves++
@@ -119,7 +119,7 @@ func (a at) MoveReplica(_ context.Context, g uint32, from, to id.Drive) error {
 		a.begun++
 	}
 	a.mu.Unlock()
-	for begin := time.Now(); time.Since(begin) < a.took && a.led(g); { // simulate the snapshot transfer
+	for begin := time.Now(); time.Since(begin) < a.moveDuration && a.led(g); { // simulate the snapshot transfer
 		time.Sleep(100 * time.Millisecond)
 	}
 	a.mu.Lock()
@@ -137,7 +137,7 @@ func (a at) MoveReplica(_ context.Context, g uint32, from, to id.Drive) error {
 	return nil
 }
 
-func (w *world) names() (names []id.Drive) {
+func (w *testEnv) driveIDs() (names []id.Drive) {
 	for _, d := range w.layout.View().Drives {
 		names = append(names, d.ID)
 	}
@@ -148,17 +148,17 @@ func (w *world) names() (names []id.Drive) {
 type manyGroups struct{ upkeep.Metadata }
 
 func (manyGroups) Groups() uint32 { return 16 }
-func (m manyGroups) Ask(ctx context.Context, _ uint32, q *metapb.Query) (*metapb.Answer, error) {
-	return m.Metadata.Ask(ctx, 1, q)
+func (m manyGroups) Query(ctx context.Context, _ uint32, q *metapb.Query) (*metapb.Answer, error) {
+	return m.Metadata.Query(ctx, 1, q)
 }
 
 // startLeaders starts a Rebalancer on each of n nodes. Each node leads every nth group.
-func (w *world) leaders(r *replicas, n int) (all []*Rebalancer, stop func()) {
+func (w *testEnv) startLeaders(r *fakeReplicas, n int) (all []*Rebalancer, stop func()) {
 	var stops []func()
 	for i := range n {
 		cfg := w.config()
-		cfg.Metadata, cfg.poll = manyGroups{versioned{w.meta, w.layout}}, 10*time.Second
-		cfg.Groups, cfg.Members = at{r, func(g uint32) bool { return int(g)%n == i }}, r.all
+		cfg.Metadata, cfg.pollInterval = manyGroups{versionedMetadata{w.meta, w.layout}}, 10*time.Second
+		cfg.Groups, cfg.Members = leaderView{r, func(g uint32) bool { return int(g)%n == i }}, r.allMembers
 		b, stop := w.start(cfg)
 		all, stops = append(all, b), append(stops, stop)
 	}
@@ -169,7 +169,7 @@ func (w *world) leaders(r *replicas, n int) (all []*Rebalancer, stop func()) {
 	}
 }
 
-func spreadOfCounts(counts map[id.Drive]int, drives []id.Drive) (lo, hi int) {
+func minMaxCount(counts map[id.Drive]int, drives []id.Drive) (lo, hi int) {
 	lo, hi = 1<<30, 0
 	for _, d := range drives {
 		lo, hi = min(lo, counts[d]), max(hi, counts[d])
@@ -179,7 +179,7 @@ func spreadOfCounts(counts map[id.Drive]int, drives []id.Drive) (lo, hi int) {
 
 // A newly formed cluster needs no moves. After a node joins, the number of moves must be close to
 // the number of replicas that it receives, and the moves must then stop.
-func TestReplicasLevelWhenANodeJoins(t *testing.T) {
+func TestReplicasRebalanceWhenNodeJoins(t *testing.T) {
 	slowtest.Integration(t)
 	for _, c := range []struct {
 		nodes, drives, factor int
@@ -189,32 +189,32 @@ func TestReplicasLevelWhenANodeJoins(t *testing.T) {
 			continue // takes ten times as long under the race detector
 		}
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, erasure.Scheme{K: 2, M: 2}, c.nodes, c.drives)
-			r := newReplicas(t, 17, c.factor, w.spreadNames(c.nodes))
+			w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, c.nodes, c.drives)
+			r := newFakeReplicas(t, 17, c.factor, w.interleavedDriveIDs(c.nodes))
 			if c.planned {
-				f := upkeep.NewFleet(w.layout.View())
-				r.members = placement.ReplicaPlan(f.Candidates(f.Takes), 17, c.factor)
+				f := upkeep.NewDriveSet(w.layout.View())
+				r.members = placement.ReplicaPlan(f.Candidates(f.AcceptsShards), 17, c.factor)
 			}
-			_, stop := w.leaders(r, c.nodes)
+			_, stop := w.startLeaders(r, c.nodes)
 			defer stop()
 			time.Sleep(time.Hour)
-			if n := r.count(); n > 0 {
+			if n := r.moveCount(); n > 0 {
 				t.Errorf("%+v: %d moves in a balanced cluster", c, n)
 			}
 			joined := w.addNode(c.drives)
 			time.Sleep(2 * time.Hour)
-			counts, arrived, moves := r.counts(), 0, r.count()
+			counts, arrived, moves := r.countsByDrive(), 0, r.moveCount()
 			for _, d := range joined {
 				arrived += counts[d]
 			}
 			share := float64(17*c.factor) / float64(c.nodes+1)
-			lo, hi := spreadOfCounts(counts, w.names())
+			lo, hi := minMaxCount(counts, w.driveIDs())
 			t.Logf("%+v: %d moves, the new node has %d replicas, its share is %.1f; the drives have %d to %d", c, moves, arrived, share, lo, hi)
 			if float64(arrived) < share-1.5*float64(c.drives) || moves > arrived+arrived/2+2 {
 				t.Errorf("%+v: %d moves, the new node has %d replicas, its share is %.1f", c, moves, arrived, share)
 			}
 			time.Sleep(6 * time.Hour)
-			if n := r.count(); n != moves {
+			if n := r.moveCount(); n != moves {
 				t.Errorf("%+v: %d more moves in six hours", c, n-moves)
 			}
 		})
@@ -222,8 +222,8 @@ func TestReplicasLevelWhenANodeJoins(t *testing.T) {
 }
 
 // interleavedDriveIDs returns the drive IDs ordered so that adjacent drives are on different nodes.
-func (w *world) spreadNames(nodes int) (names []id.Drive) {
-	all := w.names()
+func (w *testEnv) interleavedDriveIDs(nodes int) (names []id.Drive) {
+	all := w.driveIDs()
 	per := len(all) / nodes
 	for k := range per {
 		for n := range nodes {
@@ -234,79 +234,79 @@ func (w *world) spreadNames(nodes int) (names []id.Drive) {
 }
 
 // The drives must be retired only after their replicas have moved.
-func TestReplicasLeaveANodeThatIsDrained(t *testing.T) {
+func TestReplicasLeaveDrainingNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 2)
-		r := newReplicas(t, 17, 5, w.spreadNames(5))
-		nodes, stop := w.leaders(r, 5)
+		w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 5, 2)
+		r := newFakeReplicas(t, 17, 5, w.interleavedDriveIDs(5))
+		nodes, stop := w.startLeaders(r, 5)
 		defer stop()
-		w.layout.change(func(v *cluster.View) { v.Nodes[2].State = metapb.Node_DRAINING })
-		drained := []id.Drive{w.names()[4], w.names()[5]}
-		need := r.counts()[drained[0]] + r.counts()[drained[1]]
-		w.until("moves have started", func() bool { return r.count() > 0 })
-		w.until("Progress counts what is left", func() bool {
+		w.layout.update(func(v *cluster.View) { v.Nodes[2].State = metapb.Node_DRAINING })
+		drained := []id.Drive{w.driveIDs()[4], w.driveIDs()[5]}
+		need := r.countsByDrive()[drained[0]] + r.countsByDrive()[drained[1]]
+		w.waitFor("moves have started", func() bool { return r.moveCount() > 0 })
+		w.waitFor("Progress counts what is left", func() bool {
 			n := int64(0)
 			for _, b := range nodes {
 				n += b.Progress().Drives[drained[0]].Replicas
 			}
 			return n > 0
 		})
-		w.until("retired", func() bool {
-			retired := w.record(drained[0]).State == metapb.Drive_RETIRED
-			if retired && r.counts()[drained[0]] > 0 {
+		w.waitFor("retired", func() bool {
+			retired := w.driveRecord(drained[0]).State == metapb.Drive_RETIRED
+			if retired && r.countsByDrive()[drained[0]] > 0 {
 				t.Fatal("retired with replicas on it")
 			}
-			return retired && w.record(drained[1]).State == metapb.Drive_RETIRED
+			return retired && w.driveRecord(drained[1]).State == metapb.Drive_RETIRED
 		})
-		if n := r.count(); n < need || n > need+4 { // allow a few extra moves for balancing
+		if n := r.moveCount(); n < need || n > need+4 { // allow a few extra moves for balancing
 			t.Errorf("%d moves, %d were required", n, need)
 		}
 	})
 }
 
 // No replica of a degraded group may move. Failed moves must be retried.
-func TestAGroupThatIsNotWholeLosesNoMember(t *testing.T) {
+func TestDegradedGroupKeepsItsMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
-		r := newReplicas(t, 17, 3, w.names())
-		r.ill[4], r.ill[0] = true, true
-		before := r.all(t.Context())
-		_, stop := w.leaders(r, 2)
+		w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
+		r := newFakeReplicas(t, 17, 3, w.driveIDs())
+		r.degraded[4], r.degraded[0] = true, true
+		before := r.allMembers(t.Context())
+		_, stop := w.startLeaders(r, 2)
 		defer stop()
-		w.layout.set(w.names()[0], func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		w.layout.updateDrive(w.driveIDs()[0], func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 		time.Sleep(time.Hour)
-		for g, members := range r.all(t.Context()) {
-			if r.ill[g] && !slices.Equal(members, before[g]) || !r.ill[g] && slices.Contains(members, w.names()[0]) {
+		for g, members := range r.allMembers(t.Context()) {
+			if r.degraded[g] && !slices.Equal(members, before[g]) || !r.degraded[g] && slices.Contains(members, w.driveIDs()[0]) {
 				t.Errorf("group %d: %v, it had %v", g, members, before[g])
 			}
 		}
 		r.mu.Lock()
-		clear(r.ill)
+		clear(r.degraded)
 		r.fail = errors.New("no majority")
 		r.mu.Unlock()
 		time.Sleep(time.Minute)
 		r.mu.Lock()
 		r.fail = nil
 		r.mu.Unlock()
-		w.until("empty", func() bool { return r.counts()[w.names()[0]] == 0 })
+		w.waitFor("empty", func() bool { return r.countsByDrive()[w.driveIDs()[0]] == 0 })
 	})
 }
 
 // When zones are added, replicas must move to use them even if the drives are balanced.
-func TestReplicasFollowTheSpread(t *testing.T) {
+func TestReplicasSpreadAcrossNewZones(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 6, 1)
-		r := newReplicas(t, 17, 3, w.names())
-		w.layout.change(func(v *cluster.View) {
+		w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 6, 1)
+		r := newFakeReplicas(t, 17, 3, w.driveIDs())
+		w.layout.update(func(v *cluster.View) {
 			for i := range v.Drives {
 				v.Drives[i].Zone = fmt.Sprint("rack", i/2)
 			}
 		})
-		_, stop := w.leaders(r, 3)
+		_, stop := w.startLeaders(r, 3)
 		defer stop()
 		time.Sleep(3 * time.Hour)
-		f := upkeep.NewFleet(w.layout.View())
-		for g, members := range r.all(t.Context()) {
+		f := upkeep.NewDriveSet(w.layout.View())
+		for g, members := range r.allMembers(t.Context()) {
 			zones := map[string]bool{}
 			for _, d := range members {
 				zones[f.Drive(d).Zone] = true
@@ -320,19 +320,19 @@ func TestReplicasFollowTheSpread(t *testing.T) {
 
 // A move from a staying drive must not increase crowding. Its target must accept replicas and must
 // not already be a member.
-func TestAReplicaNeverMovesCloserToTheOthers(t *testing.T) {
+func TestReplicaMoveNeverReducesSpread(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 2))
-	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 3)
+	w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 5, 3)
 	chosen := 0
 	for range 3000 {
-		w.layout.change(func(v *cluster.View) {
+		w.layout.update(func(v *cluster.View) {
 			for i := range v.Drives {
 				v.Drives[i].Alive = rng.IntN(6) > 0
 				v.Drives[i].Zone = fmt.Sprint(v.Drives[i].Node[0] % 3)
 			}
 		})
-		f := upkeep.NewFleet(w.layout.View())
-		names := w.names()
+		f := upkeep.NewDriveSet(w.layout.View())
+		names := w.driveIDs()
 		rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 		g := replica.GroupStatus{Group: uint32(rng.IntN(17)), Leader: names[0]}
 		counts := map[id.Drive]int{}
@@ -341,15 +341,15 @@ func TestAReplicaNeverMovesCloserToTheOthers(t *testing.T) {
 				g.Members = append(g.Members, replica.MemberStatus{Drive: d, Voter: true, Active: true})
 			}
 		}
-		from, to := moveOf(f, &g, &spread{counts, true}, freshGain, f.Takes)
+		from, to := chooseReplicaMove(f, &g, &replicaCounts{counts, true}, minGainToStart, f.AcceptsShards)
 		if from.IsZero() {
 			continue
 		}
 		chosen++
 		members := slices.Clone(names[:5])
-		dist := upkeep.Crowding(f.Candidates(func(id.Drive) bool { return true }))
+		dist := upkeep.CrowdingScorer(f.Candidates(func(id.Drive) bool { return true }))
 		before := dist(members)
-		if i := slices.Index(members, from); i < 0 || slices.Contains(members, to) || !f.Takes(to) {
+		if i := slices.Index(members, from); i < 0 || slices.Contains(members, to) || !f.AcceptsShards(to) {
 			t.Fatalf("from %s to %s", from, to)
 		} else {
 			members[i] = to
@@ -365,13 +365,13 @@ func TestAReplicaNeverMovesCloserToTheOthers(t *testing.T) {
 
 // A planned move must never target a drive that has a shard of the data or does not accept shards.
 // After the plan is applied, no possible move may remain.
-func TestAPlanIsSoundWhateverTheDrives(t *testing.T) {
+func TestPlanIsValidForRandomClusters(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
-	w := newWorld(t, erasure.Scheme{K: 4, M: 2}, 5, 3)
-	w.fill(20, 20_000)
+	w := newTestEnv(t, erasure.Scheme{K: 4, M: 2}, 5, 3)
+	w.putObjects(20, 20_000)
 	refs := w.refs()
 	for range 2000 {
-		w.layout.change(func(v *cluster.View) {
+		w.layout.update(func(v *cluster.View) {
 			for i := range v.Drives {
 				d := &v.Drives[i]
 				d.State = []metapb.Drive_State{0, 0, 0, 0, metapb.Drive_DRAINING, metapb.Drive_GONE}[rng.IntN(6)]
@@ -379,12 +379,12 @@ func TestAPlanIsSoundWhateverTheDrives(t *testing.T) {
 				d.Zone = fmt.Sprint(rng.IntN(3))
 			}
 		})
-		f := upkeep.NewFleet(w.layout.View())
-		p := newPlanner(f, f.Takes)
+		f := upkeep.NewDriveSet(w.layout.View())
+		p := newPlanner(f, f.AcceptsShards)
 		ref := refs[rng.IntN(len(refs))]
 		ref.Drives = slices.Clone(ref.Drives)
 		for i := range ref.Drives { // start from a random placement
-			for d := w.names()[rng.IntN(15)]; ; d = w.names()[rng.IntN(15)] {
+			for d := w.driveIDs()[rng.IntN(15)]; ; d = w.driveIDs()[rng.IntN(15)] {
 				if !slices.Contains(ref.Drives[:i], d) {
 					ref.Drives[i] = d
 					break
@@ -396,7 +396,7 @@ func TestAPlanIsSoundWhateverTheDrives(t *testing.T) {
 			if m.to.IsZero() {
 				continue
 			}
-			if ref.Drives[m.index] != m.from || slices.Contains(ref.Drives, m.to) || !f.Takes(m.to) || f.Fate(m.from) == upkeep.Lost {
+			if ref.Drives[m.index] != m.from || slices.Contains(ref.Drives, m.to) || !f.AcceptsShards(m.to) || f.Disposition(m.from) == upkeep.Lost {
 				t.Fatalf("%+v of %v", m, ref.Drives)
 			}
 			if slices.Contains(plan.wanted, m.from) {
@@ -410,7 +410,7 @@ func TestAPlanIsSoundWhateverTheDrives(t *testing.T) {
 			}
 		}
 		if plan.missing == 0 && len(plan.moves) == 0 {
-			wanted, _ := placement.Choose(p.stay, ref.Data, len(ref.Drives), ref.Layout.M)
+			wanted, _ := placement.Choose(p.staying, ref.Data, len(ref.Drives), ref.Layout.M)
 			for _, d := range ref.Drives {
 				if !slices.Contains(wanted, d) {
 					t.Fatal("the plan is empty, but a shard is misplaced")

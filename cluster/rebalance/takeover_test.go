@@ -14,25 +14,25 @@ import (
 )
 
 // The new leader must resume the move immediately, using the existing learner.
-func TestTheNextLeaderGoesOnWithAMove(t *testing.T) {
-	for what, change := range map[string]func(w *world){
-		"a node joins":       func(w *world) { w.addNode(1) },
-		"a drive is drained": func(w *world) { w.layout.set(w.names()[0], drained) },
+func TestNewLeaderResumesReplicaMove(t *testing.T) {
+	for what, change := range map[string]func(w *testEnv){
+		"a node joins":       func(w *testEnv) { w.addNode(1) },
+		"a drive is drained": func(w *testEnv) { w.layout.updateDrive(w.driveIDs()[0], setDraining) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
-			r := newReplicas(t, 17, 3, w.names())
+			w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
+			r := newFakeReplicas(t, 17, 3, w.driveIDs())
 			var second atomic.Bool
 			for i := range 2 {
 				cfg := w.config()
-				cfg.Metadata, cfg.Groups, cfg.Members = manyGroups{versioned{w.meta, w.layout}}, at{r, func(uint32) bool { return second.Load() == (i == 1) }}, r.all
+				cfg.Metadata, cfg.Groups, cfg.Members = manyGroups{versionedMetadata{w.meta, w.layout}}, leaderView{r, func(uint32) bool { return second.Load() == (i == 1) }}, r.allMembers
 				_, stop := w.start(cfg)
 				defer stop()
 			}
 			time.Sleep(time.Hour)
-			was := r.count()
+			was := r.moveCount()
 			change(w)
-			w.until(what+": a move has begun", func() bool { return r.count() > was })
+			w.waitFor(what+": a move has begun", func() bool { return r.moveCount() > was })
 			time.Sleep(1050 * time.Millisecond) // a move takes three seconds
 			second.Store(true)
 			time.Sleep(3 * time.Second)
@@ -45,56 +45,56 @@ func TestTheNextLeaderGoesOnWithAMove(t *testing.T) {
 	}
 }
 
-func drained(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING }
+func setDraining(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING }
 
 // stuckMoveGroups blocks moves in group 0 until they are canceled.
-type stuck struct{ at }
+type stuckMoveGroups struct{ leaderView }
 
-func (s stuck) MoveReplica(ctx context.Context, g uint32, from, to id.Drive) error {
+func (s stuckMoveGroups) MoveReplica(ctx context.Context, g uint32, from, to id.Drive) error {
 	if g != 0 {
-		return s.at.MoveReplica(ctx, g, from, to)
+		return s.leaderView.MoveReplica(ctx, g, from, to)
 	}
 	<-ctx.Done()
 	return ctx.Err()
 }
 
 // A move to an offline drive is canceled soon, so that other groups can proceed.
-func TestAMoveToADriveThatIsGoneHoldsUpNoOther(t *testing.T) {
+func TestMoveToOfflineDriveDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
-		r := newReplicas(t, 17, 3, w.names())
+		w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
+		r := newFakeReplicas(t, 17, 3, w.driveIDs())
 		cfg := w.config()
-		cfg.Metadata, cfg.Groups, cfg.Members = manyGroups{versioned{w.meta, w.layout}}, stuck{at{r, func(uint32) bool { return true }}}, r.all
+		cfg.Metadata, cfg.Groups, cfg.Members = manyGroups{versionedMetadata{w.meta, w.layout}}, stuckMoveGroups{leaderView{r, func(uint32) bool { return true }}}, r.allMembers
 		_, stop := w.start(cfg)
 		defer stop()
-		w.layout.set(w.names()[0], drained) // this drive has a replica of group 0
+		w.layout.updateDrive(w.driveIDs()[0], setDraining) // this drive has a replica of group 0
 		time.Sleep(20 * time.Second)
-		if r.count() > 0 {
+		if r.moveCount() > 0 {
 			t.Fatal("a replica moved although group 0 comes first and is stuck")
 		}
-		for _, d := range w.names()[3:] { // one of these is the target
-			w.layout.set(d, func(d *cluster.DriveView) { d.Alive = false })
+		for _, d := range w.driveIDs()[3:] { // one of these is the target
+			w.layout.updateDrive(d, func(d *cluster.DriveView) { d.Alive = false })
 		}
 		time.Sleep(30 * time.Second)
-		if r.count() == 0 {
+		if r.moveCount() == 0 {
 			t.Error("the other groups still wait for a move to a drive that is gone")
 		}
 	})
 }
 
-func TestNewDrivesAreNotWaitedForAsLongAsOthersThatChange(t *testing.T) {
+func TestNewDrivesUseShorterDebounce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
-		w.fill(30, 20_000)
-		r := newReplicas(t, 17, 3, w.names())
+		w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
+		w.putObjects(30, 20_000)
+		r := newFakeReplicas(t, 17, 3, w.driveIDs())
 		cfg := w.config()
-		cfg.Metadata, cfg.Groups, cfg.Members = twoKinds{w.meta, manyGroups{versioned{w.meta, w.layout}}}, at{r, func(uint32) bool { return true }}, r.all
+		cfg.Metadata, cfg.Groups, cfg.Members = paddedGroups{w.meta, manyGroups{versionedMetadata{w.meta, w.layout}}}, leaderView{r, func(uint32) bool { return true }}, r.allMembers
 		b, stop := w.start(cfg)
 		defer stop()
 		was := 0
-		begun := func() bool { return r.count() > was && b.Progress().MovedShards+b.Progress().LeftShards > 0 }
+		begun := func() bool { return r.moveCount() > was && b.Progress().MovedShards+b.Progress().LeftShards > 0 }
 		time.Sleep(time.Hour)
-		was = r.count()
+		was = r.moveCount()
 		w.addNode(1)
 		time.Sleep(2 * time.Second)
 		w.addNode(1) // equivalent to another drive of the same node registering
@@ -105,43 +105,43 @@ func TestNewDrivesAreNotWaitedForAsLongAsOthersThatChange(t *testing.T) {
 		if time.Sleep(4 * time.Second); !begun() {
 			t.Error("no move started within 6 s after drives were added")
 		}
-		w.until("level", func() bool { p := b.Progress(); return p.Surveyed && p.LeftShards == 0 && p.LeftReplicas == 0 })
-		moved := r.count()
+		w.waitFor("level", func() bool { p := b.Progress(); return p.Surveyed && p.LeftShards == 0 && p.LeftReplicas == 0 })
+		moved := r.moveCount()
 		time.Sleep(time.Minute)
-		w.layout.set(w.names()[1], func(d *cluster.DriveView) { d.Alive = false })
+		w.layout.updateDrive(w.driveIDs()[1], func(d *cluster.DriveView) { d.Alive = false })
 		time.Sleep(2 * time.Second)
-		w.layout.set(w.names()[1], func(d *cluster.DriveView) { d.State, d.Alive = metapb.Drive_DRAINING, true })
+		w.layout.updateDrive(w.driveIDs()[1], func(d *cluster.DriveView) { d.State, d.Alive = metapb.Drive_DRAINING, true })
 		time.Sleep(2 * time.Second)
 		w.addNode(1) // must not shorten the delay
-		if time.Sleep(6 * time.Second); r.count() != moved {
+		if time.Sleep(6 * time.Second); r.moveCount() != moved {
 			t.Error("moves started too soon after an existing drive changed")
 		}
 	})
 }
 
 // paddedGroups has a few groups with data, followed by empty ones.
-type twoKinds struct {
+type paddedGroups struct {
 	data interface {
 		Groups() uint32
 		Apply(context.Context, uint32, *metapb.Command) (*metapb.Result, error)
-		Ask(context.Context, uint32, *metapb.Query) (*metapb.Answer, error)
+		Query(context.Context, uint32, *metapb.Query) (*metapb.Answer, error)
 	}
 	manyGroups
 }
 
-func (m twoKinds) Ask(ctx context.Context, g uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (m paddedGroups) Query(ctx context.Context, g uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if g > m.data.Groups() {
 		return &metapb.Answer{}, nil
 	}
-	return m.data.Ask(ctx, g, q)
+	return m.data.Query(ctx, g, q)
 }
 
 // Progress must not report completion until the replicas have been surveyed too.
-func TestWhatIsLeftIsNotKnownUntilReplicasWereLookedAt(t *testing.T) {
+func TestProgressWaitsForReplicaSurvey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
-		r := newReplicas(t, 17, 3, w.names())
-		nodes, stop := w.leaders(r, 3)
+		w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
+		r := newFakeReplicas(t, 17, 3, w.driveIDs())
+		nodes, stop := w.startLeaders(r, 3)
 		defer stop()
 		known := func() (left int64, ok bool) {
 			ok = true
@@ -155,7 +155,7 @@ func TestWhatIsLeftIsNotKnownUntilReplicasWereLookedAt(t *testing.T) {
 		if left, ok := known(); left != 0 || !ok {
 			t.Fatalf("in a balanced cluster: %d left, surveyed %t", left, ok)
 		}
-		was := r.count()
+		was := r.moveCount()
 		w.addNode(1)
 		for range 600 {
 			synctest.Wait()
@@ -164,9 +164,9 @@ func TestWhatIsLeftIsNotKnownUntilReplicasWereLookedAt(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		moved := r.count()
-		if time.Sleep(time.Hour); moved == was || r.count() != moved {
-			t.Errorf("%d moves when completion was reported, %d in the end", moved-was, r.count()-was)
+		moved := r.moveCount()
+		if time.Sleep(time.Hour); moved == was || r.moveCount() != moved {
+			t.Errorf("%d moves when completion was reported, %d in the end", moved-was, r.moveCount()-was)
 		}
 	})
 }

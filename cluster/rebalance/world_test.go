@@ -31,19 +31,19 @@ import (
 )
 
 // fakeLayout provides a View that tests can modify.
-type layout struct {
+type fakeLayout struct {
 	mu   sync.Mutex
 	view *cluster.View
 }
 
-func (l *layout) View() *cluster.View {
+func (l *fakeLayout) View() *cluster.View {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.view
 }
 
 // update publishes a modified copy of the View.
-func (l *layout) change(edit func(v *cluster.View)) {
+func (l *fakeLayout) update(edit func(v *cluster.View)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v := *l.view
@@ -53,8 +53,8 @@ func (l *layout) change(edit func(v *cluster.View)) {
 	l.view = &v
 }
 
-func (l *layout) set(d id.Drive, edit func(d *cluster.DriveView)) {
-	l.change(func(v *cluster.View) {
+func (l *fakeLayout) updateDrive(d id.Drive, edit func(d *cluster.DriveView)) {
+	l.update(func(v *cluster.View) {
 		for i := range v.Drives {
 			if v.Drives[i].ID == d {
 				edit(&v.Drives[i])
@@ -64,21 +64,21 @@ func (l *layout) set(d id.Drive, edit func(d *cluster.DriveView)) {
 }
 
 // Place implements object.Placer. It chooses among the drives that accept shards.
-func (l *layout) Place(data id.Data, n int) (chosen, spares []id.Drive) {
-	f := upkeep.NewFleet(l.View())
-	return placement.Choose(f.Candidates(f.Takes), data, n, f.View.Scheme.M)
+func (l *fakeLayout) Place(data id.Data, n int) (chosen, spares []id.Drive) {
+	f := upkeep.NewDriveSet(l.View())
+	return placement.Choose(f.Candidates(f.AcceptsShards), data, n, f.View.Scheme.M)
 }
 
 // versionedMetadata makes the groups use the version of the fake layout. In production the two
 // match because the layout is derived from the groups.
-type versioned struct {
+type versionedMetadata struct {
 	*records
-	layout *layout
+	layout *fakeLayout
 }
 
 type records = metatest.Groups // The alias avoids a conflict between the embedded field and the Groups method.
 
-func (m versioned) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (m versionedMetadata) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	version := m.layout.View().Version
 	if p := cmd.GetPutDrive(); p.GetIfVersion() != 0 {
 		if p.IfVersion != version {
@@ -93,13 +93,13 @@ func (m versioned) Apply(ctx context.Context, group uint32, cmd *metapb.Command)
 	return res, err
 }
 
-const groupsOfTests = 3
+const testGroups = 3
 
-type world struct {
+type testEnv struct {
 	t      *testing.T
 	meta   *metatest.Groups
 	routes *client.Drives
-	layout *layout
+	layout *fakeLayout
 	shards *fanout.Fanout
 	engine *object.Engine
 	drives map[id.Drive]*nodetest.Drive
@@ -116,8 +116,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func newWorld(t *testing.T, scheme erasure.Scheme, nodes, drives int) *world {
-	w := &world{t: t, meta: metatest.New(groupsOfTests), routes: client.NewDrives(), layout: &layout{}, drives: map[id.Drive]*nodetest.Drive{},
+func newTestEnv(t *testing.T, scheme erasure.Scheme, nodes, drives int) *testEnv {
+	w := &testEnv{t: t, meta: metatest.New(testGroups), routes: client.NewDrives(), layout: &fakeLayout{}, drives: map[id.Drive]*nodetest.Drive{},
 		bodies: map[string][]byte{}, rng: rand.New(rand.NewPCG(1, uint64(nodes))), scheme: scheme}
 	w.layout.view = &cluster.View{Version: 1, Cluster: id.Cluster{1}, Scheme: scheme, Settings: &metapb.Settings{}}
 	for range nodes {
@@ -133,9 +133,9 @@ func newWorld(t *testing.T, scheme erasure.Scheme, nodes, drives int) *world {
 }
 
 // addNode adds a node with the given number of drives.
-func (w *world) addNode(drives int) (names []id.Drive) {
+func (w *testEnv) addNode(drives int) (names []id.Drive) {
 	n := id.Node{byte(len(w.layout.View().Nodes) + 1)}
-	w.layout.change(func(v *cluster.View) {
+	w.layout.update(func(v *cluster.View) {
 		v.Nodes = append(v.Nodes, cluster.NodeView{ID: n, Storage: true, Alive: true})
 		for range drives {
 			name := id.Drive{byte(w.rng.Uint32()), byte(w.rng.Uint32()), n[0], byte(len(v.Drives))}
@@ -153,7 +153,7 @@ func (w *world) addNode(drives int) (names []id.Drive) {
 }
 
 // putObjects writes n objects of about size bytes each.
-func (w *world) fill(n, size int) {
+func (w *testEnv) putObjects(n, size int) {
 	w.t.Helper()
 	for range n {
 		body := make([]byte, size/2+w.rng.IntN(size))
@@ -167,16 +167,16 @@ func (w *world) fill(n, size int) {
 	}
 }
 
-func (w *world) read(ctx context.Context, key string) error { return w.readLate(ctx, key, 0) }
+func (w *testEnv) read(ctx context.Context, key string) error { return w.readAfterDelay(ctx, key, 0) }
 
 // readAfterDelay looks up an object, waits, and then reads and verifies it.
-func (w *world) readLate(ctx context.Context, key string, wait time.Duration) error {
+func (w *testEnv) readAfterDelay(ctx context.Context, key string, wait time.Duration) error {
 	r, err := w.engine.Get(ctx, object.GetRequest{Bucket: "b", Key: key})
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	if err := beat.Pause(ctx, wait); err != nil {
+	if err := beat.Sleep(ctx, wait); err != nil {
 		return err
 	}
 	var out bytes.Buffer
@@ -189,7 +189,7 @@ func (w *world) readLate(ctx context.Context, key string, wait time.Duration) er
 	return nil
 }
 
-func (w *world) readAll() {
+func (w *testEnv) readAll() {
 	w.t.Helper()
 	for key := range w.bodies {
 		must(w.t, w.read(w.t.Context(), key))
@@ -197,11 +197,11 @@ func (w *world) readAll() {
 }
 
 // refs returns the Ref of every data record.
-func (w *world) refs() (refs []fanout.Ref) {
+func (w *testEnv) refs() (refs []fanout.Ref) {
 	w.t.Helper()
-	for g := uint32(1); g <= groupsOfTests; g++ {
-		_, err := upkeep.Each(w.t.Context(), w.meta, g, upkeep.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
-			ref, err := upkeep.RefOf(d)
+	for g := uint32(1); g <= testGroups; g++ {
+		_, err := upkeep.EachRecord(w.t.Context(), w.meta, g, upkeep.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
+			ref, err := upkeep.RefFromRecord(d)
 			refs = append(refs, ref)
 			return err
 		})
@@ -211,7 +211,7 @@ func (w *world) refs() (refs []fanout.Ref) {
 }
 
 // bytesByDrive returns the total size of the referenced shards on each drive.
-func (w *world) bytesOn() map[id.Drive]int64 {
+func (w *testEnv) bytesByDrive() map[id.Drive]int64 {
 	n := map[id.Drive]int64{}
 	for _, ref := range w.refs() {
 		for _, d := range ref.Drives {
@@ -223,7 +223,7 @@ func (w *world) bytesOn() map[id.Drive]int64 {
 
 // minMovedBytes returns the minimum number of bytes that must move to turn one distribution into
 // another.
-func least(before, after map[id.Drive]int64) (n int64) {
+func minMovedBytes(before, after map[id.Drive]int64) (n int64) {
 	for d := range after {
 		n += max(0, after[d]-before[d])
 	}
@@ -232,7 +232,7 @@ func least(before, after map[id.Drive]int64) (n int64) {
 
 // checkShards fails the test unless every referenced shard is intact on its drive, and no drive has
 // two shards of the same data. It returns the number of orphans.
-func (w *world) census() (orphans int) {
+func (w *testEnv) checkShards() (orphans int) {
 	w.t.Helper()
 	want := 0
 	for _, ref := range w.refs() {
@@ -252,7 +252,7 @@ func (w *world) census() (orphans int) {
 	}
 	have := 0
 	for _, d := range w.drives {
-		shards, open := d.Census()
+		shards, open := d.Contents()
 		if have += len(shards); open != 0 {
 			w.t.Fatalf("%d writers are open", open)
 		}
@@ -261,9 +261,9 @@ func (w *world) census() (orphans int) {
 }
 
 // countMisplaced returns the number of shards on drives that placement does not select.
-func (w *world) misplaced() (n int) {
-	f := upkeep.NewFleet(w.layout.View())
-	stay := f.Candidates(func(d id.Drive) bool { return f.Fate(d) == upkeep.Stays })
+func (w *testEnv) countMisplaced() (n int) {
+	f := upkeep.NewDriveSet(w.layout.View())
+	stay := f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == upkeep.Staying })
 	for _, ref := range w.refs() {
 		wanted, _ := placement.Choose(stay, ref.Data, len(ref.Drives), ref.Layout.M)
 		for _, d := range ref.Drives {
@@ -275,34 +275,34 @@ func (w *world) misplaced() (n int) {
 	return n
 }
 
-func (w *world) config() Config {
-	return Config{Metadata: versioned{w.meta, w.layout}, Shards: w.shards, Drives: w.routes, Layout: w.layout,
-		Groups: restful{}, Members: restful{}.members}
+func (w *testEnv) config() Config {
+	return Config{Metadata: versionedMetadata{w.meta, w.layout}, Shards: w.shards, Drives: w.routes, Layout: w.layout,
+		Groups: staticGroups{}, Members: staticGroups{}.members}
 }
 
 // staticGroups leads all groups. Their replicas never move, because they are on a drive outside the
 // layout.
-type restful struct{}
+type staticGroups struct{}
 
-func (restful) Leads(uint32) bool { return true }
+func (staticGroups) IsLeader(uint32) bool { return true }
 
-func (restful) Status(context.Context) (s replica.Status) {
-	for g := range uint32(groupsOfTests + 1) {
+func (staticGroups) Status(context.Context) (s replica.Status) {
+	for g := range uint32(testGroups + 1) {
 		s.Groups = append(s.Groups, replica.GroupStatus{Group: g, Leader: id.Drive{99}, Members: []replica.MemberStatus{{RaftID: 1, Drive: id.Drive{99}, Voter: true, Active: true}}})
 	}
 	return s
 }
 
-func (r restful) members(ctx context.Context) map[uint32][]id.Drive {
-	return upkeep.MembersOf(r.Status(ctx).Groups)
+func (r staticGroups) members(ctx context.Context) map[uint32][]id.Drive {
+	return upkeep.MembersByGroup(r.Status(ctx).Groups)
 }
 
-func (restful) MoveReplica(context.Context, uint32, id.Drive, id.Drive) error {
+func (staticGroups) MoveReplica(context.Context, uint32, id.Drive, id.Drive) error {
 	return errors.New("unexpected replica move")
 }
 
 // start runs a Rebalancer until stop is called.
-func (w *world) start(cfg Config) (b *Rebalancer, stop func()) {
+func (w *testEnv) start(cfg Config) (b *Rebalancer, stop func()) {
 	w.t.Helper()
 	b, err := New(cfg)
 	must(w.t, err)
@@ -319,10 +319,10 @@ func (w *world) start(cfg Config) (b *Rebalancer, stop func()) {
 }
 
 // waitFor polls cond until it returns true, for at most an hour of fake time.
-func (w *world) until(what string, is func() bool) {
+func (w *testEnv) waitFor(what string, cond func() bool) {
 	w.t.Helper()
 	for range 3600 {
-		if is() {
+		if cond() {
 			return
 		}
 		time.Sleep(time.Second)
@@ -332,15 +332,15 @@ func (w *world) until(what string, is func() bool) {
 
 // isBalanced returns a condition that is true when an up-to-date survey of all groups has found
 // nothing to move.
-func settledNow(w *world, b *Rebalancer) func() bool {
+func isBalanced(w *testEnv, b *Rebalancer) func() bool {
 	return func() bool {
 		p := b.Progress()
-		return p.Surveyed && p.LeftShards == 0 && w.misplaced() == 0
+		return p.Surveyed && p.LeftShards == 0 && w.countMisplaced() == 0
 	}
 }
 
 // Full implements object.Placer.
-func (l *layout) Full() bool { return false }
+func (l *fakeLayout) Full() bool { return false }
 
 // IsRetiredOrLost implements object.Placer.
-func (l *layout) Left(id.Drive) bool { return false }
+func (l *fakeLayout) IsRetiredOrLost(id.Drive) bool { return false }

@@ -24,7 +24,7 @@ type recovery struct {
 }
 
 // repeatedFailureBackoff returns how long to wait before reopening a drive that has just failed.
-func (o *Opener) relapseBackoff(d id.Drive) time.Duration {
+func (o *Opener) repeatedFailureBackoff(d id.Drive) time.Duration {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	last, ok := o.recoveries[d]

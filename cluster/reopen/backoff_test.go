@@ -17,10 +17,10 @@ func TestFirstOpenIsRetriedOnlyAfterTransientError(t *testing.T) {
 		retry bool
 	}{{syscall.EMFILE, true}, {syscall.EIO, false}, {errors.Join(drive.ErrLocked, syscall.EAGAIN), false}} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newSingle(t)
+			s := newTestNode(t)
 			s.start()
 			tries := 0
-			s.opener.OpenWhenRoom(drive.Config{Path: t.TempDir()}, func(context.Context) (*drive.Drive, error) {
+			s.opener.OpenInBackground(drive.Config{Path: t.TempDir()}, func(context.Context) (*drive.Drive, error) {
 				tries++
 				return nil, row.err
 			})
@@ -35,13 +35,13 @@ func TestFirstOpenIsRetriedOnlyAfterTransientError(t *testing.T) {
 
 func TestReopenBacksOffWhileDriveKeepsFailing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSingle(t)
+		s := newTestNode(t)
 		s.start()
 		d := s.current
 		outage := func() time.Duration {
 			start := time.Now()
 			d.Fail(syscall.EMFILE)
-			d = s.next()
+			d = s.waitServed()
 			return time.Since(start)
 		}
 		first, last := outage(), time.Duration(0)

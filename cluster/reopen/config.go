@@ -25,7 +25,7 @@ type Drives interface {
 type Groups interface {
 	// CheckRemovable returns nil if the group can tolerate losing its replica on drive d, and
 	// otherwise an error that explains why not.
-	Spare(ctx context.Context, group uint32, d id.Drive) error
+	CheckRemovable(ctx context.Context, group uint32, d id.Drive) error
 }
 
 // Config holds the dependencies of an Opener. All fields are required.
@@ -34,7 +34,7 @@ type Config struct {
 	Groups Groups
 	// DriveStatuses returns this node's view of the status of all drives in the cluster, excluding
 	// lost drives.
-	Fleet func() []node.Status
+	DriveStatuses func() []node.Status
 	// Serve puts an open drive into service, replacing the drive with the same ID.
 	Serve func(*drive.Drive)
 	// Logger receives a message for each repair, its cause and any reason for its delay.

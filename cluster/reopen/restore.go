@@ -19,57 +19,57 @@ import (
 const (
 	// readinessPollInterval is the average time between checks whether a drive can be closed.
 	// Jitter is added so that two drives that block each other do not poll in lockstep.
-	sparePoll = time.Second
+	readinessPollInterval = time.Second
 	// minReopenBackoff and maxReopenBackoff limit the delay after a failed reopen. The delay
 	// doubles each time, because the disk may be failing.
-	firstRetry, lastRetry = 100 * time.Millisecond, 10 * time.Minute
+	minReopenBackoff, maxReopenBackoff = 100 * time.Millisecond, 10 * time.Minute
 	// closeTimeout is the timeout for closing a drive, which includes flushing its database.
-	closePatience = time.Minute
+	closeTimeout = time.Minute
 	// maxSlotHoldTime is how long one drive can block the reopening of the node's other drives,
 	// since its disk may hang forever. Reopening two drives concurrently is safe, because each
 	// checks just before closing that the cluster can tolerate it.
-	turnLimit = 2 * time.Minute
+	maxSlotHoldTime = 2 * time.Minute
 )
 
 // restore returns a corrupt or full drive to service. It retries until it succeeds or encounters a
 // permanent error.
-func (o *Opener) restore(ctx context.Context, t *task) error {
+func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 	old := o.cfg.Drives.Find(t.drive)
 	if t.cause == nil {
-		t.cause = verify(ctx, old)
+		t.cause = verifyMetadata(ctx, old)
 	}
-	corrupt := kind.Is(t.cause, kind.Damaged)
-	if old == nil || !corrupt && !old.Recoverable() {
+	corrupt := kind.Is(t.cause, kind.Corrupt)
+	if old == nil || !corrupt && !old.IsRecoverable() {
 		return t.cause
 	}
-	if !corrupt && !old.OutOfRoom() { // a full drive waits for free space instead
-		backoff := o.relapseBackoff(t.drive)
+	if !corrupt && !old.IsOutOfSpace() { // a full drive waits for free space instead
+		backoff := o.repeatedFailureBackoff(t.drive)
 		defer o.recordRecovery(t.drive, backoff)
 		if backoff > 0 {
 			o.cfg.Logger.Warn("a drive failed again soon after it was reopened; backing off", "drive", t.drive, "for", backoff.String())
-			if err := beat.Pause(ctx, backoff); err != nil {
+			if err := beat.Sleep(ctx, backoff); err != nil {
 				return err
 			}
 		}
 	}
-	defer t.waits.Store(nil)
+	defer t.waitReason.Store(nil)
 	for warned := (time.Time{}); ; {
-		pause, err := o.try(ctx, t, old)
+		pause, err := o.tryReopen(ctx, t, old)
 		if pause == 0 || ctx.Err() != nil {
 			return err
 		}
 		if corrupt {
-			t.waits.Store(&err)
+			t.waitReason.Store(&err)
 		}
-		if corrupt && t.retry == 0 && time.Since(warned) > sparePatience {
+		if corrupt && t.backoff == 0 && time.Since(warned) > maxRepairWait {
 			// The corruption was a transient read error, or the file has been deleted.
-			if !warned.IsZero() && verify(ctx, old) == nil && old.Failed() == nil {
+			if !warned.IsZero() && verifyMetadata(ctx, old) == nil && old.Failed() == nil {
 				return nil
 			}
 			warned = time.Now()
 			o.cfg.Logger.Warn("metadata on a drive is corrupt; it will be rebuilt once the drive can safely be taken offline", "drive", t.drive, "waiting", err)
 		}
-		if err := beat.Pause(ctx, pause); err != nil {
+		if err := beat.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}
@@ -77,66 +77,66 @@ func (o *Opener) restore(ctx context.Context, t *task) error {
 
 // tryReopen reopens a drive if that is currently safe. A nonzero retryAfter means that the caller
 // should retry, and err gives the reason. Other drives can be repaired in the meantime.
-func (o *Opener) try(ctx context.Context, t *task, old *drive.Drive) (pause time.Duration, err error) {
-	poll := sparePoll/2 + rand.N(sparePoll)
-	if old.Recoverable() { // this also keeps reopens at least half a second apart
-		if err := old.AwaitRoom(ctx); drive.Temporary(err) {
+func (o *Opener) tryReopen(ctx context.Context, t *recoveryTask, old *drive.Drive) (retryAfter time.Duration, err error) {
+	poll := readinessPollInterval/2 + rand.N(readinessPollInterval)
+	if old.IsRecoverable() { // this also keeps reopens at least half a second apart
+		if err := old.WaitForSpace(ctx); drive.IsTemporary(err) {
 			return poll, err
 		} else if err != nil {
 			return 0, err
 		}
 	}
-	if why := o.needed(ctx, t, old); why != nil {
-		return poll, why
+	if reason := o.checkSafeToClose(ctx, t, old); reason != nil {
+		return poll, reason
 	}
-	end, err := o.turn(ctx)
+	release, err := o.acquireSlot(ctx)
 	if err != nil {
 		return 0, err
 	}
-	defer end()
-	if t.retry == 0 { // after a failed attempt the drive is already closed
+	defer release()
+	if t.backoff == 0 { // after a failed attempt the drive is already closed
 		// confirm the corruption before discarding replicas
-		if err := verify(ctx, old); !kind.Is(err, kind.Damaged) && !old.Recoverable() {
+		if err := verifyMetadata(ctx, old); !kind.Is(err, kind.Corrupt) && !old.IsRecoverable() {
 			return 0, err
 		}
 	}
-	if why := o.needed(ctx, t, old); why != nil { // check again, because the verification can take a while
-		return poll, why
+	if reason := o.checkSafeToClose(ctx, t, old); reason != nil { // check again, because the verification can take a while
+		return poll, reason
 	}
 	switch err = o.reopen(ctx, old, t.cause); {
-	case err == nil, ctx.Err() != nil, lasts(err):
+	case err == nil, ctx.Err() != nil, isPermanent(err):
 		return 0, err
-	case kind.Is(err, kind.Full) && old.OutOfRoom(): // the next attempt waits for free space
-		t.retry = firstRetry
+	case kind.Is(err, kind.Full) && old.IsOutOfSpace(): // the next attempt waits for free space
+		t.backoff = minReopenBackoff
 	default:
-		t.retry = min(max(2*t.retry, firstRetry), lastRetry)
-		o.cfg.Logger.Error("cannot reopen a drive; retrying", "drive", t.drive, "in", t.retry.String(), "error", err)
+		t.backoff = min(max(2*t.backoff, minReopenBackoff), maxReopenBackoff)
+		o.cfg.Logger.Error("cannot reopen a drive; retrying", "drive", t.drive, "in", t.backoff.String(), "error", err)
 	}
-	return t.retry, err
+	return t.backoff, err
 }
 
 // acquireSlot blocks until no other drive on this node is being reopened. The slot is released by
 // calling release, or after maxSlotHoldTime.
-func (o *Opener) turn(ctx context.Context) (end func(), err error) {
+func (o *Opener) acquireSlot(ctx context.Context) (release func(), err error) {
 	select {
-	case o.busy <- struct{}{}:
-		ctx, end = context.WithTimeout(ctx, turnLimit)
-		context.AfterFunc(ctx, func() { <-o.busy })
-		return end, nil
+	case o.reopenSlot <- struct{}{}:
+		ctx, release = context.WithTimeout(ctx, maxSlotHoldTime)
+		context.AfterFunc(ctx, func() { <-o.reopenSlot })
+		return release, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
 // isPermanent reports whether err is an open error that retrying cannot fix.
-func lasts(err error) bool {
-	reasons := []error{replica.ErrClosed, drive.ErrLocked, drive.ErrNotFormatted, drive.ErrForeign, drive.ErrFormat}
+func isPermanent(err error) bool {
+	reasons := []error{replica.ErrClosed, drive.ErrLocked, drive.ErrNotFormatted, drive.ErrWrongCluster, drive.ErrFormat}
 	return slices.ContainsFunc(reasons, func(reason error) bool { return errors.Is(err, reason) })
 }
 
 // checkSafeToClose returns nil if the cluster can tolerate closing the drive now, and otherwise the
 // reason why not. A failed drive is always safe to close, because it serves no requests.
-func (o *Opener) needed(ctx context.Context, t *task, old *drive.Drive) error {
+func (o *Opener) checkSafeToClose(ctx context.Context, t *recoveryTask, old *drive.Drive) error {
 	if old.Failed() != nil {
 		return nil
 	}
@@ -144,7 +144,7 @@ func (o *Opener) needed(ctx context.Context, t *task, old *drive.Drive) error {
 	if scheme == nil {
 		return errors.New("the cluster's erasure coding scheme is not known yet")
 	}
-	others := slices.DeleteFunc(o.cfg.Fleet(), func(st node.Status) bool { return st.ID == t.drive })
+	others := slices.DeleteFunc(o.cfg.DriveStatuses(), func(st node.Status) bool { return st.ID == t.drive })
 	// DriveStatuses omits drives that are not open
 	missing, writable := max(len(others), scheme.Shards()-1, scheme.K), 0
 	for _, st := range others {
@@ -162,10 +162,10 @@ func (o *Opener) needed(ctx context.Context, t *task, old *drive.Drive) error {
 	// After a group allows one drive to close, it rejects other drives for a few seconds. To avoid
 	// needless reservations, start with the group that rejected the last request.
 	for range meta.DefaultGroups + 1 {
-		if err := o.cfg.Groups.Spare(ctx, t.group, t.drive); err != nil {
+		if err := o.cfg.Groups.CheckRemovable(ctx, t.nextGroup, t.drive); err != nil {
 			return err
 		}
-		t.group = (t.group + 1) % (meta.DefaultGroups + 1)
+		t.nextGroup = (t.nextGroup + 1) % (meta.DefaultGroups + 1)
 	}
 	return nil
 }
@@ -174,8 +174,8 @@ func (o *Opener) needed(ctx context.Context, t *task, old *drive.Drive) error {
 // failure the drive stays offline, and its status reports the reason.
 func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) error {
 	d, path, begin, log := old.ID(), old.Status().Path, time.Now(), o.cfg.Logger
-	corrupt := kind.Is(cause, kind.Damaged)
-	transient := !corrupt && !old.OutOfRoom()
+	corrupt := kind.Is(cause, kind.Corrupt)
+	transient := !corrupt && !old.IsOutOfSpace()
 	if transient {
 		log.Info("reopening a drive after a transient error", "drive", d, "path", path)
 	} else if !corrupt {
@@ -207,7 +207,7 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) erro
 		log.Info("a drive is online again after its file system was full", "drive", d, "path", path, "took", took)
 		return nil
 	}
-	o.healed.Add(1)
+	o.repaired.Add(1)
 	log.Info("a corrupt drive is online again; rebuilding its lost metadata replicas from other drives", "drive", d, "path", path, "took", took)
 	return nil
 }
@@ -224,8 +224,8 @@ func (o *Opener) closeAndOpen(ctx context.Context, old *drive.Drive) (*drive.Dri
 		if err != nil {
 			o.cfg.Logger.Warn("a drive did not close cleanly before it was reopened", "drive", old.ID(), "error", err)
 		}
-	case <-time.After(closePatience):
-		return nil, fmt.Errorf("drive did not close within %s", closePatience)
+	case <-time.After(closeTimeout):
+		return nil, fmt.Errorf("drive did not close within %s", closeTimeout)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

@@ -19,12 +19,12 @@ import (
 
 // newCorruptNode returns a node whose drive is corrupt but not yet marked as suspect. Another node
 // has a writable drive.
-func newCorrupt(t *testing.T, fs vfs.FS) (*single, id.Drive) {
+func newCorruptNode(t *testing.T, fs vfs.FS) (*testNode, id.Drive) {
 	t.Helper()
-	s := newSingleOn(t, fs)
+	s := newTestNodeWithFS(t, fs)
 	s.others = []node.Status{{ID: id.Drive{9}}}
 	s.start()
-	s.corrupt()
+	s.corruptRaftLog()
 	return s, s.current.ID()
 }
 
@@ -33,23 +33,23 @@ func newCorrupt(t *testing.T, fs vfs.FS) (*single, id.Drive) {
 func TestWaitingDriveSurvivesFullFileSystem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewFaulty(vfs.OS{}, nil)
-		s, d := newCorrupt(t, fs)
-		s.needed = errors.New("no majority without it")
-		s.opener.Suspect(d, nil)
+		s, d := newCorruptNode(t, fs)
+		s.removalErr = errors.New("no majority without it")
+		s.opener.MarkSuspect(d, nil)
 		time.Sleep(5 * time.Second)
-		fs.Decide(noSpace)
+		fs.SetFaults(noSpace)
 		s.Find(d).Fail(errFull())
 		time.Sleep(5 * time.Second)
-		fs.Decide(nil)
+		fs.SetFaults(nil)
 		time.Sleep(5 * time.Second)
-		if err := s.Find(d).Failed(); err != nil || s.opener.Healed() != 1 {
-			t.Errorf("%d drives were repaired; drive error: %v", s.opener.Healed(), err)
+		if err := s.Find(d).Failed(); err != nil || s.opener.RepairCount() != 1 {
+			t.Errorf("%d drives were repaired; drive error: %v", s.opener.RepairCount(), err)
 		}
 	})
 }
 
 // Every error except a permanent one must be retried.
-func TestFailedOpeningIsTriedAgain(t *testing.T) {
+func TestFailedReopenIsRetried(t *testing.T) {
 	for name, c := range map[string]struct {
 		err   error
 		out   bool
@@ -61,9 +61,9 @@ func TestFailedOpeningIsTriedAgain(t *testing.T) {
 		"locked":                   {drive.ErrLocked, false, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s, d := newCorrupt(t, vfs.OS{})
+			s, d := newCorruptNode(t, vfs.OS{})
 			tries := 0
-			s.refuse = func() error {
+			s.reopenErr = func() error {
 				if tries++; tries < 3 {
 					return c.err
 				}
@@ -72,7 +72,7 @@ func TestFailedOpeningIsTriedAgain(t *testing.T) {
 			if c.out {
 				s.current.Fail(errors.New("a read detected corruption"))
 			}
-			s.opener.Suspect(d, nil)
+			s.opener.MarkSuspect(d, nil)
 			time.Sleep(time.Minute)
 			s.opener.Stop()
 			if err := s.Find(d).Failed(); tries != c.tries || (err == nil) != (c.tries == 3) {
@@ -86,7 +86,7 @@ func TestFailedOpeningIsTriedAgain(t *testing.T) {
 func TestDriveWaitsOnlyForMissingDrives(t *testing.T) {
 	well, full, out := node.Status{}, node.Status{ReadOnly: true}, node.Status{Out: true}
 	synctest.Test(t, func(t *testing.T) {
-		s := newSingle(t)
+		s := newTestNode(t)
 		s.start()
 		for name, c := range map[string]struct {
 			k, m   int
@@ -103,7 +103,7 @@ func TestDriveWaitsOnlyForMissingDrives(t *testing.T) {
 		} {
 			s.others = c.others
 			s.opener.SetScheme(erasure.Scheme{K: c.k, M: c.m})
-			if why := s.opener.needed(t.Context(), &task{drive: s.current.ID()}, s.current); (why != nil) != c.waits {
+			if why := s.opener.checkSafeToClose(t.Context(), &recoveryTask{drive: s.current.ID()}, s.current); (why != nil) != c.waits {
 				t.Errorf("%s: waits %v, want %v: %v", name, why != nil, c.waits, why)
 			}
 		}
@@ -114,9 +114,9 @@ func TestDriveWaitsOnlyForMissingDrives(t *testing.T) {
 // queries must be avoided.
 func TestWaitingDriveReservesNoOtherGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, d := newCorrupt(t, vfs.OS{})
+		s, d := newCorruptNode(t, vfs.OS{})
 		free, reserved := time.Now().Add(30*time.Second), map[uint32]int{}
-		s.spare = func(group uint32) error {
+		s.removalFunc = func(group uint32) error {
 			switch {
 			case !time.Now().Before(free):
 				reserved[group] = 0
@@ -129,8 +129,8 @@ func TestWaitingDriveReservesNoOtherGroup(t *testing.T) {
 			}
 			return nil
 		}
-		s.opener.Suspect(d, nil)
-		s.next()
+		s.opener.MarkSuspect(d, nil)
+		s.waitServed()
 		if reserved[0]+reserved[1] > 0 {
 			t.Error("the drive was closed based on responses that were 30 s old")
 		}
@@ -141,71 +141,71 @@ func TestWaitingDriveReservesNoOtherGroup(t *testing.T) {
 // the repair.
 func TestWaitingDriveIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, d := newCorrupt(t, vfs.OS{})
+		s, d := newCorruptNode(t, vfs.OS{})
 		needed, begin := errors.New("no majority without it"), time.Now()
-		s.spare = func(uint32) error {
-			if time.Since(begin) < sparePatience+time.Second {
+		s.removalFunc = func(uint32) error {
+			if time.Since(begin) < maxRepairWait+time.Second {
 				return needed
 			}
 			return nil
 		}
 		for range 2 {
-			if err := s.opener.Examine(t.Context(), d); !errors.Is(err, needed) || !errors.Is(s.opener.Waiting()[d], needed) {
-				t.Errorf("scrub error = %v, pending repairs = %v", err, s.opener.Waiting())
+			if err := s.opener.VerifyAndRepair(t.Context(), d); !errors.Is(err, needed) || !errors.Is(s.opener.PendingRepairs()[d], needed) {
+				t.Errorf("scrub error = %v, pending repairs = %v", err, s.opener.PendingRepairs())
 			}
 		}
-		s.next()
+		s.waitServed()
 		synctest.Wait()
-		if waiting := s.opener.Waiting(); len(waiting) > 0 {
+		if waiting := s.opener.PendingRepairs(); len(waiting) > 0 {
 			t.Errorf("pending repairs after the repair: %v", waiting)
 		}
 	})
 }
 
 // The corruption disappears while the groups still need the drive.
-func TestDriveThatWasMisreadStopsWaiting(t *testing.T) {
+func TestTransientReadErrorEndsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, d := newCorrupt(t, vfs.OS{})
-		s.needed = errors.New("no majority without it")
-		s.opener.Suspect(d, nil)
-		if synctest.Wait(); len(s.opener.Waiting()) != 1 {
+		s, d := newCorruptNode(t, vfs.OS{})
+		s.removalErr = errors.New("no majority without it")
+		s.opener.MarkSuspect(d, nil)
+		if synctest.Wait(); len(s.opener.PendingRepairs()) != 1 {
 			t.Fatal("the repair is not pending")
 		}
-		s.flip()
-		if time.Sleep(sparePatience + time.Minute); len(s.opener.Waiting()) > 0 {
-			t.Errorf("an intact drive is still waiting for repair: %v", s.opener.Waiting())
+		s.flipRaftLogByte()
+		if time.Sleep(maxRepairWait + time.Minute); len(s.opener.PendingRepairs()) > 0 {
+			t.Errorf("an intact drive is still waiting for repair: %v", s.opener.PendingRepairs())
 		}
 	})
 }
 
 // The file system fills up again after a varying number of free space checks, including between the
 // Opener's check and the one in Close. The drive must not stay offline permanently.
-func TestDriveComesBackWheneverRoomGoes(t *testing.T) {
+func TestDriveRecoversIfSpaceRunsOutDuringReopen(t *testing.T) {
 	slowtest.Integration(t)
 	for _, corrupt := range []bool{false, true} {
 		for looks := range int32(6) {
 			synctest.Test(t, func(t *testing.T) {
 				fs := vfs.NewFaulty(vfs.OS{}, nil)
-				s := newSingleOn(t, fs)
+				s := newTestNodeWithFS(t, fs)
 				s.others = []node.Status{{ID: id.Drive{9}}}
 				old := s.current
 				if corrupt {
-					s.corrupt()
+					s.corruptRaftLog()
 				} else {
 					old.Fail(errFull())
 				}
 				time.Sleep(2 * time.Second) // let the drive's cached free space expire
 				var seen atomic.Int32
-				fs.Decide(func(c vfs.Call) vfs.Fault {
+				fs.SetFaults(func(c vfs.Call) vfs.Fault {
 					if c.Op == vfs.OpSpace && seen.Add(1) > looks {
 						return noSpace(c)
 					}
 					return vfs.Fault{}
 				})
 				s.start()
-				s.opener.Suspect(old.ID(), nil)
+				s.opener.MarkSuspect(old.ID(), nil)
 				time.Sleep(5 * time.Second)
-				fs.Decide(nil)
+				fs.SetFaults(nil)
 				time.Sleep(time.Minute)
 				s.opener.Stop()
 				if now := s.Find(old.ID()); now == old || now.Failed() != nil {
@@ -218,13 +218,13 @@ func TestDriveComesBackWheneverRoomGoes(t *testing.T) {
 
 // A drive that is slow to close goes offline only temporarily. A failed drive gets only a few
 // seconds per attempt.
-func TestDriveThatClosesSlowlyComesBack(t *testing.T) {
+func TestSlowClosingDriveRecovers(t *testing.T) {
 	for _, out := range []error{nil, errors.New("a replica detected corruption")} {
 		synctest.Test(t, func(t *testing.T) {
 			fs := vfs.NewFaulty(vfs.OS{}, nil)
-			s, d := newCorrupt(t, fs)
+			s, d := newCorruptNode(t, fs)
 			old, slow := s.current, make(chan struct{})
-			fs.Decide(func(c vfs.Call) vfs.Fault {
+			fs.SetFaults(func(c vfs.Call) vfs.Fault {
 				if strings.Contains(c.Path, "/blobs/") {
 					return vfs.Fault{Hang: slow}
 				}
@@ -235,19 +235,19 @@ func TestDriveThatClosesSlowlyComesBack(t *testing.T) {
 				spec.Data[0] = 1
 				if w, err := old.Create(t.Context(), spec); err == nil {
 					block := node.AllocBlock(1 << 20)
-					_ = w.WriteBlock(t.Context(), block, node.SumOf(block))
+					_ = w.WriteBlock(t.Context(), block, node.Checksum(block))
 					w.Abort()
 				}
 			}()
 			synctest.Wait()
 			old.Fail(out)
-			s.opener.Suspect(d, nil)
-			time.Sleep(3 * closePatience / 2)
+			s.opener.MarkSuspect(d, nil)
+			time.Sleep(3 * closeTimeout / 2)
 			if s.Find(d).Failed() == nil {
 				t.Error("the drive does not report a failure")
 			}
 			close(slow)
-			time.Sleep(3 * closePatience)
+			time.Sleep(3 * closeTimeout)
 			s.opener.Stop()
 			if now := s.Find(d); now == old || now.Failed() != nil {
 				t.Errorf("failure %v: the drive was not reopened: %v", out, now.Failed())

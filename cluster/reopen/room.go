@@ -12,13 +12,13 @@ import (
 // OpenInBackground opens a drive that was full or failed with a transient error at startup, and
 // puts it into service. It returns immediately, and waits for free space and retries transient
 // errors in the background.
-func (o *Opener) OpenWhenRoom(cfg drive.Config, open func(context.Context) (*drive.Drive, error)) {
-	o.work.Go(func() {
+func (o *Opener) OpenInBackground(cfg drive.Config, open func(context.Context) (*drive.Drive, error)) {
+	o.wg.Go(func() {
 		for backoff := time.Duration(0); ; {
 			var d *drive.Drive
-			err := drive.AwaitRoom(o.life, cfg)
+			err := drive.WaitForSpace(o.ctx, cfg)
 			if err == nil {
-				d, err = open(o.life)
+				d, err = open(o.ctx)
 			}
 			switch {
 			case err == nil:
@@ -26,12 +26,12 @@ func (o *Opener) OpenWhenRoom(cfg drive.Config, open func(context.Context) (*dri
 				o.cfg.Logger.Info("a drive that could not be opened at startup is now online", "drive", d.ID(), "path", cfg.Path)
 			case kind.Is(err, kind.Full):
 				continue
-			case drive.Temporary(err):
+			case drive.IsTemporary(err):
 				backoff = nextBackoff(backoff)
-				if beat.Pause(o.life, backoff) == nil {
+				if beat.Sleep(o.ctx, backoff) == nil {
 					continue
 				}
-			case o.life.Err() == nil:
+			case o.ctx.Err() == nil:
 				o.cfg.Logger.Error("cannot open a drive: check the drive, then restart the server", "path", cfg.Path, "error", err)
 			}
 			return

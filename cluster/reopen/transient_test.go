@@ -16,7 +16,7 @@ func TestDriveIsReopenedOnlyAfterTransientError(t *testing.T) {
 		fmt.Errorf("write: %w", syscall.EIO):           false,
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newSingle(t)
+			s := newTestNode(t)
 			s.start()
 			d := s.current.ID()
 			s.current.Fail(cause)

@@ -7,20 +7,20 @@ import (
 )
 
 // Another drive hangs while it holds the reopen slot. This drive must still be reopened.
-func TestHungDriveLosesItsTurn(t *testing.T) {
+func TestHungDriveReleasesReopenSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSingle(t)
+		s := newTestNode(t)
 		s.start()
-		done, err := s.opener.turn(t.Context())
+		done, err := s.opener.acquireSlot(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		s.current.Fail(errFull())
-		time.Sleep(turnLimit - time.Second)
+		time.Sleep(maxSlotHoldTime - time.Second)
 		if len(s.served) > 0 {
 			t.Error("two drives were reopened concurrently")
 		}
-		if d := s.next(); d.Failed() != nil {
+		if d := s.waitServed(); d.Failed() != nil {
 			t.Errorf("the drive is still offline: %v", d.Failed())
 		}
 		done()

@@ -16,46 +16,46 @@ import (
 // downtimeTracker records how long this process has observed each drive to be offline. Only time
 // during which the process was polling counts, so a pause of the process or a clock jump does not
 // cause drives to be marked as lost. The durations are reset on restart.
-type absences struct {
-	for_ map[id.Drive]time.Duration
-	last time.Time
+type downtimeTracker struct {
+	byDrive   map[id.Drive]time.Duration
+	lastCheck time.Time
 }
 
 // maxGapIntervals is the maximum downtime that one check can add, in multiples of pollInterval.
-const maxGap = 3
+const maxGapIntervals = 3
 
-func (r *Repairer) watchLoop(ctx context.Context) {
-	for wait(ctx, beat.In(interval), nil) {
-		r.watch(ctx)
+func (r *Repairer) monitorLoop(ctx context.Context) {
+	for sleepOrWake(ctx, beat.NextTick(pollInterval), nil) {
+		r.checkOfflineMembers(ctx)
 	}
 }
 
 // checkOfflineMembers updates the downtime of all drives. It marks drives as lost, and removes
 // front nodes, if they have been offline for too long.
-func (r *Repairer) watch(ctx context.Context) {
-	f := r.fleet()
-	r.observe(f)
+func (r *Repairer) checkOfflineMembers(ctx context.Context) {
+	f := r.driveSet()
+	r.updateDowntime(f)
 	for i := range f.View.Drives {
 		d := &f.View.Drives[i]
-		switch fate := f.Fate(d.ID); {
-		case fate == upkeep.Lost:
-			r.warnStale(f, d.ID)
-		case r.awayFor(d.ID) >= r.repairAfter() && r.leads(meta.SystemGroup):
-			r.giveUp(ctx, f, d.ID)
+		switch disposition := f.Disposition(d.ID); {
+		case disposition == upkeep.Lost:
+			r.warnRemovedDrive(f, d.ID)
+		case r.downtime(d.ID) >= r.repairAfter() && r.leads(meta.SystemGroup):
+			r.markLost(ctx, f, d.ID)
 		}
 	}
 	for i := range f.View.Nodes {
 		n := &f.View.Nodes[i]
 		if !n.Storage && !n.Alive && !n.Removed && r.cfg.Now().Sub(n.Since) >= r.repairAfter() && r.leads(meta.SystemGroup) {
-			r.forgetFront(ctx, n)
+			r.removeFrontNode(ctx, n)
 		}
 	}
 }
 
 // removeFrontNode removes an unreachable front node from the layout, so that other nodes stop
 // waiting for it. If the node was only partitioned, gossip registers it again when it reconnects.
-func (r *Repairer) forgetFront(ctx context.Context, n *cluster.NodeView) {
-	cmd := cluster.ForgetFront(n.ID[:])
+func (r *Repairer) removeFrontNode(ctx context.Context, n *cluster.NodeView) {
+	cmd := cluster.RemoveFrontNodeCommand(n.ID[:])
 	cmd.NowMs = r.cfg.Now().UnixMilli()
 	if _, err := r.cfg.Metadata.Apply(ctx, meta.SystemGroup, cmd); err != nil {
 		if ctx.Err() == nil {
@@ -66,38 +66,38 @@ func (r *Repairer) forgetFront(ctx context.Context, n *cluster.NodeView) {
 	r.cfg.Logger.Info("removed a front node that was unreachable for a long time", "node", n.ID, "name", n.Name)
 }
 
-func (r *Repairer) observe(f *upkeep.Fleet) {
+func (r *Repairer) updateDowntime(f *upkeep.DriveSet) {
 	now := r.cfg.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	a := &r.absent
+	a := &r.offline
 	// On the first check no drive is tracked yet, so the value is unused.
-	passed := max(0, min(now.Sub(a.last), maxGap*interval))
-	a.last = now
+	elapsed := max(0, min(now.Sub(a.lastCheck), maxGapIntervals*pollInterval))
+	a.lastCheck = now
 	for i := range f.View.Drives {
 		d := f.View.Drives[i].ID
-		if f.Fate(d) == upkeep.Lost || f.Alive(d) {
-			delete(a.for_, d)
+		if f.Disposition(d) == upkeep.Lost || f.Alive(d) {
+			delete(a.byDrive, d)
 			continue
 		}
-		if since, seen := a.for_[d]; seen {
-			a.for_[d] = since + passed
+		if since, seen := a.byDrive[d]; seen {
+			a.byDrive[d] = since + elapsed
 		} else {
-			a.for_[d] = 0
+			a.byDrive[d] = 0
 		}
 	}
 }
 
 // downtime returns how long drive d has been observed to be offline.
-func (r *Repairer) awayFor(d id.Drive) time.Duration {
+func (r *Repairer) downtime(d id.Drive) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.absent.for_[d]
+	return r.offline.byDrive[d]
 }
 
 // repairAfter returns the cluster-wide setting if there is one, and Config.RepairAfter otherwise.
 func (r *Repairer) repairAfter() time.Duration {
-	if f := r.fleet(); f.View.Settings.GetRepairAfterMs() > 0 {
+	if f := r.driveSet(); f.View.Settings.GetRepairAfterMs() > 0 {
 		return time.Duration(f.View.Settings.GetRepairAfterMs()) * time.Millisecond
 	}
 	return r.cfg.RepairAfter
@@ -106,20 +106,20 @@ func (r *Repairer) repairAfter() time.Duration {
 // markLost marks an offline drive as lost, so that its shards are rebuilt on other drives. If there
 // are too few other drives, it only logs a warning, because marking the drive would merely make its
 // shards stale.
-func (r *Repairer) giveUp(ctx context.Context, f *upkeep.Fleet, d id.Drive) {
-	if !f.Rebuilds(d) {
-		r.say(d, "a drive is offline and its shards cannot be rebuilt; add a drive or bring it back online", "path", f.Drive(d).Status.Path,
-			"for", r.awayFor(d).Round(time.Second).String(), "scheme", f.View.Scheme.String())
+func (r *Repairer) markLost(ctx context.Context, f *upkeep.DriveSet, d id.Drive) {
+	if !f.CanRebuild(d) {
+		r.warnRateLimited(d, "a drive is offline and its shards cannot be rebuilt; add a drive or bring it back online", "path", f.Drive(d).Status.Path,
+			"for", r.downtime(d).Round(time.Second).String(), "scheme", f.View.Scheme.String())
 		return
 	}
 	// A draining drive must stay removed if it comes back. The update is conditional on the state
 	// read here.
 	state := f.Drive(d).State
-	err := upkeep.SetState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d, state == metapb.Drive_DRAINING, metapb.Drive_GONE, state)
+	err := upkeep.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d, state == metapb.Drive_DRAINING, metapb.Drive_GONE, state)
 	switch {
 	case err == nil:
 		r.cfg.Logger.Warn("a drive was unreachable for too long; rebuilding its data on other drives", "drive", d, "path", f.Drive(d).Status.Path,
-			"for", r.awayFor(d).Round(time.Second).String())
+			"for", r.downtime(d).Round(time.Second).String())
 		r.Kick()
 	case ctx.Err() == nil && !kind.Is(err, kind.Conflict):
 		r.cfg.Logger.Debug("cannot mark an offline drive as lost; retrying", "drive", d, "error", err)
@@ -129,33 +129,33 @@ func (r *Repairer) giveUp(ctx context.Context, f *upkeep.Fleet, d id.Drive) {
 // warnRemovedDrive logs instructions for a local drive that was removed from the cluster. Such a
 // drive receives no new shards, and the sweep deletes its shards once they are unreferenced. Until
 // then they may be the only source for a rebuild.
-func (r *Repairer) warnStale(f *upkeep.Fleet, d id.Drive) {
+func (r *Repairer) warnRemovedDrive(f *upkeep.DriveSet, d id.Drive) {
 	v := f.Drive(d)
 	// A drive that was marked as lost only for being offline registers again.
 	if !v.Local || !v.Alive || !v.Removed || v.State == metapb.Drive_RETIRED && v.Status.Shards == 0 {
 		return
 	}
 	if v.State != metapb.Drive_RETIRED {
-		r.say(d, "drive was removed from the cluster and its data is being rebuilt on other drives; leave it as it is until its state is retired", "path", v.Status.Path)
+		r.warnRateLimited(d, "drive was removed from the cluster and its data is being rebuilt on other drives; leave it as it is until its state is retired", "path", v.Status.Path)
 		return
 	}
-	r.say(d, "drive was removed from the cluster, and its data has been rebuilt on other drives and is being deleted; to add it as a new drive, stop the server, empty its directory and restart",
+	r.warnRateLimited(d, "drive was removed from the cluster, and its data has been rebuilt on other drives and is being deleted; to add it as a new drive, stop the server, empty its directory and restart",
 		"path", v.Status.Path)
 }
 
 // warningInterval is the minimum time between repetitions of a warning about a drive.
-const sayAgain = time.Hour
+const warningInterval = time.Hour
 
 type warning struct {
 	drive   id.Drive
 	message string
 }
 
-func (r *Repairer) say(d id.Drive, message string, args ...any) {
-	what := warning{d, message}
-	if at, said := r.warned[what]; said && r.cfg.Now().Sub(at) < sayAgain {
+func (r *Repairer) warnRateLimited(d id.Drive, message string, args ...any) {
+	key := warning{d, message}
+	if at, logged := r.warned[key]; logged && r.cfg.Now().Sub(at) < warningInterval {
 		return
 	}
-	r.warned[what] = r.cfg.Now()
+	r.warned[key] = r.cfg.Now()
 	r.cfg.Logger.Warn(message, append([]any{"drive", d}, args...)...)
 }

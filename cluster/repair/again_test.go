@@ -8,12 +8,12 @@ import (
 )
 
 // beforeAckHook calls a function once, before a repair is acknowledged.
-type meanwhile struct {
+type beforeAckHook struct {
 	Metadata
 	do func()
 }
 
-func (m *meanwhile) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (m *beforeAckHook) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	if do := m.do; do != nil && cmd.GetAckRepair() != nil {
 		m.do = nil
 		do()
@@ -22,8 +22,8 @@ func (m *meanwhile) Apply(ctx context.Context, group uint32, cmd *metapb.Command
 }
 
 // Another node reports new damage to the same data while its repair is being acknowledged.
-func TestDamageThatIsReportedWhileARepairIsAcknowledgedIsRepaired(t *testing.T) {
-	w := newWorld(t, 6)
+func TestDamageReportedDuringAckIsRepaired(t *testing.T) {
+	w := newTestEnv(t, 6)
 	data := w.shards(w.drives[0])[0].Data
 	damage := func(on int) {
 		for _, s := range w.shards(w.drives[on]) {
@@ -31,13 +31,13 @@ func TestDamageThatIsReportedWhileARepairIsAcknowledgedIsRepaired(t *testing.T) 
 				w.drives[on].Drop(s)
 			}
 		}
-		must(t, w.repair.keeper().QueueRepair(t.Context(), data.Group(), [][]byte{data[:]}))
+		must(t, w.repair.coordinator().QueueRepair(t.Context(), data.Group(), [][]byte{data[:]}))
 	}
 	damage(0)
-	w.repair.cfg.Metadata = &meanwhile{Metadata: w.meta, do: func() { damage(1) }}
-	w.repair.look(t.Context())
-	w.repair.look(t.Context())
-	w.census()
+	w.repair.cfg.Metadata = &beforeAckHook{Metadata: w.meta, do: func() { damage(1) }}
+	w.repair.runIteration(t.Context())
+	w.repair.runIteration(t.Context())
+	w.checkShardsMatchRecords()
 	if st := w.repair.Stats(); st.Rebuilt != 2 || st.Queued != 0 {
 		t.Errorf("%d shards were rebuilt and %d are queued", st.Rebuilt, st.Queued)
 	}

@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-func TestAnEmptyListIsNotAskedForUntilItsGroupHasAppliedMore(t *testing.T) {
-	g, b := leading(1, 2), blanks{}
-	g.quiet = true
+func TestEmptyListIsCachedUntilNextApply(t *testing.T) {
+	g, b := newGroupsLeading(1, 2), emptyListCache{}
+	g.frozen = true
 	asked := 0
 	look := func(group uint32, left int64, err error) bool {
 		before := asked
-		n, got := b.look(g, group, func() (int64, error) { asked++; return left, err })
+		n, got := b.scanUnlessEmpty(g, group, func() (int64, error) { asked++; return left, err })
 		if !errors.Is(got, err) && asked > before || asked > before && n != left {
 			t.Fatalf("%d, %v", n, got)
 		}
@@ -43,7 +43,7 @@ func TestAnEmptyListIsNotAskedForUntilItsGroupHasAppliedMore(t *testing.T) {
 	}
 	// Add an entry to the list during a scan.
 	delete(b, 2)
-	_, _ = b.look(g, 2, func() (int64, error) { g.applied++; return 0, nil })
+	_, _ = b.scanUnlessEmpty(g, 2, func() (int64, error) { g.applied++; return 0, nil })
 	if !look(2, 1, nil) {
 		t.Error("entry added during a scan did not trigger another scan")
 	}

@@ -23,12 +23,12 @@ import (
 )
 
 // fakeLayout provides a View that tests can modify.
-type layout struct {
+type fakeLayout struct {
 	mu   sync.Mutex
 	view cluster.View
 }
 
-func (l *layout) View() *cluster.View {
+func (l *fakeLayout) View() *cluster.View {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v := l.view
@@ -36,7 +36,7 @@ func (l *layout) View() *cluster.View {
 	return &v
 }
 
-func (l *layout) set(d id.Drive, change func(*cluster.DriveView)) {
+func (l *fakeLayout) updateDrive(d id.Drive, change func(*cluster.DriveView)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := range l.view.Drives {
@@ -46,16 +46,16 @@ func (l *layout) set(d id.Drive, change func(*cluster.DriveView)) {
 	}
 }
 
-func gone(d *cluster.DriveView)  { d.State = metapb.Drive_GONE }
-func dead(d *cluster.DriveView)  { d.Alive = false }
-func alive(d *cluster.DriveView) { d.Alive = true }
+func setGone(d *cluster.DriveView)    { d.State = metapb.Drive_GONE }
+func setOffline(d *cluster.DriveView) { d.Alive = false }
+func setOnline(d *cluster.DriveView)  { d.Alive = true }
 
 // fakeGroups implements Groups with configurable leadership and members.
-type groups struct {
+type fakeGroups struct {
 	mu      sync.Mutex
 	led     map[uint32]bool
 	applied uint64 // shared by all groups
-	quiet   bool   // stops the applied index from advancing
+	frozen  bool   // stops the applied index from advancing
 	status  replica.Status
 	moves   []move
 }
@@ -65,15 +65,15 @@ type move struct {
 	from, to id.Drive
 }
 
-func (g *groups) Leads(group uint32) bool {
+func (g *fakeGroups) IsLeader(group uint32) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.led[group]
 }
-func (g *groups) Led(group uint32) (uint64, uint64) {
+func (g *fakeGroups) LeaderState(group uint32) (uint64, uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.quiet {
+	if !g.frozen {
 		g.applied++
 	}
 	if !g.led[group] {
@@ -81,21 +81,21 @@ func (g *groups) Led(group uint32) (uint64, uint64) {
 	}
 	return 1, g.applied
 }
-func (g *groups) Status(context.Context) replica.Status { return g.status }
-func (g *groups) MoveReplica(_ context.Context, group uint32, from, to id.Drive) error {
+func (g *fakeGroups) Status(context.Context) replica.Status { return g.status }
+func (g *fakeGroups) MoveReplica(_ context.Context, group uint32, from, to id.Drive) error {
 	g.moves = append(g.moves, move{group, from, to})
 	return nil
 }
 
-func leading(led ...uint32) *groups {
-	g := &groups{led: map[uint32]bool{}}
+func newGroupsLeading(led ...uint32) *fakeGroups {
+	g := &fakeGroups{led: map[uint32]bool{}}
 	for _, n := range led {
 		g.led[n] = true
 	}
 	return g
 }
 
-func (l *layout) add(n cluster.NodeView, d cluster.DriveView) {
+func (l *fakeLayout) add(n cluster.NodeView, d cluster.DriveView) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.view.Nodes, l.view.Drives = append(l.view.Nodes, n), append(l.view.Drives, d)
@@ -103,8 +103,8 @@ func (l *layout) add(n cluster.NodeView, d cluster.DriveView) {
 
 // leadAllGroups returns a fakeGroups that leads every group, each with one member on the second
 // drive.
-func (w *world) leadingAll() *groups {
-	g := leading()
+func (w *testEnv) leadAllGroups() *fakeGroups {
+	g := newGroupsLeading()
 	for n := range w.meta.Groups() + 1 {
 		g.led[n] = true
 		g.status.Groups = append(g.status.Groups, replica.GroupStatus{Group: n, Members: []replica.MemberStatus{{RaftID: 1, Drive: w.drives[1].Status().ID, Voter: true, Active: true}}})
@@ -112,15 +112,15 @@ func (w *world) leadingAll() *groups {
 	return g
 }
 
-func (w *world) putDrive(d id.Drive, state metapb.Drive_State) {
+func (w *testEnv) putDrive(d id.Drive, state metapb.Drive_State) {
 	w.t.Helper()
 	_, err := w.meta.Apply(w.t.Context(), meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: d[:], State: state}}}})
 	must(w.t, err)
 }
 
-func (w *world) state(d id.Drive) metapb.Drive_State {
+func (w *testEnv) driveState(d id.Drive) metapb.Drive_State {
 	w.t.Helper()
-	a, err := w.meta.Ask(w.t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDrives{ListDrives: &metapb.ListDrives{}}})
+	a, err := w.meta.Query(w.t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDrives{ListDrives: &metapb.ListDrives{}}})
 	must(w.t, err)
 	for _, rec := range a.Drives {
 		if string(rec.Id) == string(d[:]) {
@@ -132,17 +132,17 @@ func (w *world) state(d id.Drive) metapb.Drive_State {
 }
 
 // advanceMonitor advances the clock by d, running the offline check at every poll interval.
-func (w *world) pass(r *Repairer, d time.Duration) {
-	for ; d > 0; d -= interval {
-		w.clock.pass(interval)
-		r.watch(w.t.Context())
+func (w *testEnv) advanceMonitor(r *Repairer, d time.Duration) {
+	for ; d > 0; d -= pollInterval {
+		w.clock.advance(pollInterval)
+		r.checkOfflineMembers(w.t.Context())
 	}
 }
 
 // The shard on an offline drive is not rebuilt. Neither is another shard of the same data, because
 // the result could not be verified. The postponed data must not be read repeatedly.
-func TestAnAbsentDriveIsWaitedFor(t *testing.T) {
-	w := newWorld(t, 7)
+func TestRepairWaitsForOfflineDrive(t *testing.T) {
+	w := newTestEnv(t, 7)
 	l := w.layout
 	var victim int
 	var data node.Shard
@@ -154,11 +154,11 @@ func TestAnAbsentDriveIsWaitedFor(t *testing.T) {
 		}
 	}
 	away := w.drives[0]
-	away.SetOut(true)
-	l.set(away.Status().ID, dead)
+	away.SetOffline(true)
+	l.updateDrive(away.Status().ID, setOffline)
 	w.drives[victim].Drop(data)
-	must(t, w.repair.keeper().QueueRepair(t.Context(), data.Data.Group(), [][]byte{data.Data[:]}))
-	w.repair.look(t.Context())
+	must(t, w.repair.coordinator().QueueRepair(t.Context(), data.Data.Group(), [][]byte{data.Data[:]}))
+	w.repair.runIteration(t.Context())
 	if st := w.repair.Stats(); st.Rebuilt != 0 || st.Queued != 1 || w.repair.Idle() {
 		t.Fatalf("%+v: want nothing rebuilt, and the data on the queue", st)
 	}
@@ -170,63 +170,63 @@ func TestAnAbsentDriveIsWaitedFor(t *testing.T) {
 	}
 	before := reads()
 	for range 100 {
-		w.repair.look(t.Context())
+		w.repair.runIteration(t.Context())
 	}
 	if n := reads() - before; n != 0 {
 		t.Errorf("%d shards were verified while the drive was offline", n)
 	}
-	away.SetOut(false)
-	l.set(away.Status().ID, alive)
-	w.repair.look(t.Context())
+	away.SetOffline(false)
+	l.updateDrive(away.Status().ID, setOnline)
+	w.repair.runIteration(t.Context())
 	if st := w.repair.Stats(); st.Queued != 0 || st.Rebuilt != 1 || !w.repair.Idle() {
 		t.Errorf("%+v after the drive came back", st)
 	}
-	w.census()
+	w.checkShardsMatchRecords()
 }
 
 // A drive is marked as lost after the configured time, not counting pauses of the process. Its
 // shards are then rebuilt on other drives until no record references it.
-func TestADriveIsGivenUpOnceByWhoLeadsTheSystemGroup(t *testing.T) {
-	w := newWorld(t, 7)
+func TestOnlySystemLeaderMarksDriveLost(t *testing.T) {
+	w := newTestEnv(t, 7)
 	l := w.layout
 	l.view.Settings = &metapb.Settings{RepairAfterMs: 60_000}
 	r, d := w.repair, w.drives[3]
 	name := d.Status().ID
-	g := leading(1, 2, 3)
+	g := newGroupsLeading(1, 2, 3)
 	r.cfg.Groups, r.cfg.RepairAfter = g, time.Hour
-	d.SetOut(true)
-	l.set(name, dead)
-	w.pass(r, 10*time.Minute)
-	if w.state(name) != metapb.Drive_ACTIVE {
+	d.SetOffline(true)
+	l.updateDrive(name, setOffline)
+	w.advanceMonitor(r, 10*time.Minute)
+	if w.driveState(name) != metapb.Drive_ACTIVE {
 		t.Fatal("drive was marked as lost by a node that does not lead the system group")
 	}
 	g.led[0] = true
-	r.absent = absences{for_: map[id.Drive]time.Duration{}}
-	w.pass(r, 30*time.Second)
-	w.clock.pass(24 * time.Hour) // the process was paused
-	r.watch(t.Context())
-	w.pass(r, 10*time.Second)
-	if w.state(name) != metapb.Drive_ACTIVE {
+	r.offline = downtimeTracker{byDrive: map[id.Drive]time.Duration{}}
+	w.advanceMonitor(r, 30*time.Second)
+	w.clock.advance(24 * time.Hour) // the process was paused
+	r.checkOfflineMembers(t.Context())
+	w.advanceMonitor(r, 10*time.Second)
+	if w.driveState(name) != metapb.Drive_ACTIVE {
 		t.Fatal("drive was marked as lost because the process was paused")
 	}
-	w.pass(r, 30*time.Second)
-	if w.state(name) != metapb.Drive_GONE {
+	w.advanceMonitor(r, 30*time.Second)
+	if w.driveState(name) != metapb.Drive_GONE {
 		t.Fatal("drive was not marked as lost after a minute")
 	}
-	l.set(name, gone)
+	l.updateDrive(name, setGone)
 	for range 3 {
-		r.look(t.Context())
+		r.runIteration(t.Context())
 	}
 	w.readAll()
-	if !r.Idle() || w.named(name) {
-		t.Fatalf("idle = %t, drive still referenced = %t", r.Idle(), w.named(name))
+	if !r.Idle() || w.isReferenced(name) {
+		t.Fatalf("idle = %t, drive still referenced = %t", r.Idle(), w.isReferenced(name))
 	}
 }
 
 // An unreachable front node is removed automatically, so that bucket changes do not wait for it
 // forever.
-func TestAFrontThatStaysAwayIsForgotten(t *testing.T) {
-	w := newWorld(t, 6)
+func TestUnreachableFrontNodeIsRemoved(t *testing.T) {
+	w := newTestEnv(t, 6)
 	l := w.layout
 	away, here := id.Node{1, 1}, id.Node{2, 2}
 	for _, n := range []id.Node{away, here} {
@@ -235,30 +235,30 @@ func TestAFrontThatStaysAwayIsForgotten(t *testing.T) {
 		must(t, err)
 	}
 	known := func() (n int) {
-		a, err := w.meta.Ask(t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListNodes{ListNodes: &metapb.ListNodes{}}})
+		a, err := w.meta.Query(t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListNodes{ListNodes: &metapb.ListNodes{}}})
 		must(t, err)
 		return len(a.Nodes)
 	}
-	w.pass(w.repair, 14*time.Minute)
+	w.advanceMonitor(w.repair, 14*time.Minute)
 	if known() != 2 {
 		t.Fatal("front node was removed too early")
 	}
-	w.pass(w.repair, 2*time.Minute)
+	w.advanceMonitor(w.repair, 2*time.Minute)
 	if n := known(); n != 1 {
 		t.Errorf("%d front nodes are registered, want 1", n)
 	}
 }
 
 // Without a spare drive, marking a drive as lost would only make its shards stale.
-func TestADriveThatCannotBeReplacedIsWaitedFor(t *testing.T) {
-	w := newWorld(t, 6)
+func TestDriveWithoutSpareIsNotMarkedLost(t *testing.T) {
+	w := newTestEnv(t, 6)
 	l := w.layout
 	name := w.drives[1].Status().ID
 	var log bytes.Buffer
 	w.repair.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
-	l.set(name, dead)
-	w.pass(w.repair, time.Hour)
-	if w.state(name) != metapb.Drive_ACTIVE {
+	l.updateDrive(name, setOffline)
+	w.advanceMonitor(w.repair, time.Hour)
+	if w.driveState(name) != metapb.Drive_ACTIVE {
 		t.Fatal("drive was marked as lost")
 	}
 	if n := strings.Count(log.String(), "add a drive"); n < 1 || n > 2 {
@@ -267,35 +267,35 @@ func TestADriveThatCannotBeReplacedIsWaitedFor(t *testing.T) {
 }
 
 // Separate periods of downtime must not accumulate.
-func TestADriveThatFlapsIsNotGivenUp(t *testing.T) {
-	w := newWorld(t, 7)
+func TestFlappingDriveIsNotMarkedLost(t *testing.T) {
+	w := newTestEnv(t, 7)
 	l := w.layout
 	name := w.drives[1].Status().ID
 	for range 10 {
-		l.set(name, dead)
-		w.pass(w.repair, 14*time.Minute)
-		l.set(name, alive)
-		w.pass(w.repair, 2*time.Second)
+		l.updateDrive(name, setOffline)
+		w.advanceMonitor(w.repair, 14*time.Minute)
+		l.updateDrive(name, setOnline)
+		w.advanceMonitor(w.repair, 2*time.Second)
 	}
-	if w.state(name) != metapb.Drive_ACTIVE {
+	if w.driveState(name) != metapb.Drive_ACTIVE {
 		t.Fatal("drive was marked as lost")
 	}
-	l.set(name, dead)
-	w.pass(w.repair, 16*time.Minute)
-	if w.state(name) != metapb.Drive_GONE {
+	l.updateDrive(name, setOffline)
+	w.advanceMonitor(w.repair, 16*time.Minute)
+	if w.driveState(name) != metapb.Drive_GONE {
 		t.Fatal("drive was not marked as lost")
 	}
 }
 
-func TestNodesShareTheWork(t *testing.T) {
-	w := newWorld(t, 6)
+func TestOnlyLeaderProcessesRepairQueue(t *testing.T) {
+	w := newTestEnv(t, 6)
 	for i := range 20 {
 		w.put(string(rune('A'+i)), bytes.Repeat([]byte{byte(i)}, 20_000))
 	}
 	var nodes []*Repairer
 	for n := range uint32(3) {
 		cfg := w.repair.cfg
-		cfg.Groups = leading(n + 1)
+		cfg.Groups = newGroupsLeading(n + 1)
 		r, err := New(cfg)
 		must(t, err)
 		nodes = append(nodes, r)
@@ -303,7 +303,7 @@ func TestNodesShareTheWork(t *testing.T) {
 	dropped := 0
 	for _, s := range w.shards(w.drives[2]) {
 		w.drives[2].Drop(s)
-		nodes[dropped%3].Damage(s, w.drives[2].Status().ID, nil)
+		nodes[dropped%3].ReportDamage(s, w.drives[2].Status().ID, nil)
 		dropped++
 	}
 	for _, r := range nodes { // reports reach a group's queue regardless of its leader
@@ -313,7 +313,7 @@ func TestNodesShareTheWork(t *testing.T) {
 	}
 	var sum int64
 	for n, r := range nodes {
-		r.look(t.Context())
+		r.runIteration(t.Context())
 		st := r.Stats()
 		if st.Rebuilt == 0 || st.Failed != 0 {
 			t.Errorf("node %d: %+v", n, st)
@@ -323,12 +323,12 @@ func TestNodesShareTheWork(t *testing.T) {
 	if int(sum) != dropped {
 		t.Errorf("%d shards were rebuilt, %d were lost", sum, dropped)
 	}
-	w.census()
+	w.checkShardsMatchRecords()
 }
 
 // Each node scrubs its assigned groups, regardless of where their leaders and shards are.
-func TestNodesShareTheScrub(t *testing.T) {
-	w := newWorld(t, 6)
+func TestScrubIsPartitionedAcrossNodes(t *testing.T) {
+	w := newTestEnv(t, 6)
 	l := w.layout
 	for n := range l.view.Nodes { // act as each node in turn; the last one is offline
 		for i := range l.view.Nodes {
@@ -339,18 +339,18 @@ func TestNodesShareTheScrub(t *testing.T) {
 		}
 	}
 	for i, d := range w.drives {
-		if n := d.Calls(nodetest.Verify); n != sharded {
-			t.Errorf("drive %d: %d of %d shards were read", i, n, sharded)
+		if n := d.Calls(nodetest.Verify); n != shardedObjects {
+			t.Errorf("drive %d: %d of %d shards were read", i, n, shardedObjects)
 		}
 	}
-	if n := w.repair.Stats().Verified; n != 6*sharded {
-		t.Errorf("%d shards were read, want %d", n, 6*sharded)
+	if n := w.repair.Stats().Verified; n != 6*shardedObjects {
+		t.Errorf("%d shards were read, want %d", n, 6*shardedObjects)
 	}
 }
 
-func TestSweepWalksTheDrivesOfThisNodeAlone(t *testing.T) {
-	w := newWorld(t, 6)
-	w.repair.cfg.Local = func() []node.Drive { return []node.Drive{w.drives[4]} }
+func TestSweepScansOnlyLocalDrives(t *testing.T) {
+	w := newTestEnv(t, 6)
+	w.repair.cfg.LocalDrives = func() []node.Drive { return []node.Drive{w.drives[4]} }
 	w.repair.sweep(t.Context(), nil)
 	for i, d := range w.drives {
 		if n := d.Calls(nodetest.List); (n > 0) != (i == 4) {
@@ -361,8 +361,8 @@ func TestSweepWalksTheDrivesOfThisNodeAlone(t *testing.T) {
 
 // Shards on a lost drive are kept while records reference them. Unreferenced shards are deleted
 // after two checks.
-func TestADriveThatReturnsAfterItWasGivenUpIsCleared(t *testing.T) {
-	w := newWorld(t, 7)
+func TestReturningLostDriveIsSwept(t *testing.T) {
+	w := newTestEnv(t, 7)
 	l := w.layout
 	back := w.drives[0]
 	name := back.Status().ID
@@ -370,33 +370,33 @@ func TestADriveThatReturnsAfterItWasGivenUpIsCleared(t *testing.T) {
 	if stale == 0 {
 		t.Fatal("the drive has no shard")
 	}
-	l.set(name, gone)
+	l.updateDrive(name, setGone)
 	suspects := w.repair.sweep(t.Context(), nil)
 	w.repair.sweep(t.Context(), suspects)
 	if n := len(w.shards(back)); n != stale {
 		t.Fatalf("%d of %d shards are left although records reference them", n, stale)
 	}
-	w.repair.look(t.Context())
+	w.repair.runIteration(t.Context())
 	w.repair.sweep(t.Context(), w.repair.sweep(t.Context(), nil))
 	if n := len(w.shards(back)); n != 0 {
 		t.Fatalf("%d shards are left", n)
 	}
-	w.census()
+	w.checkShardsMatchRecords()
 	w.readAll()
 }
 
 // A swap must fail if any shard of the data has moved since the record was read.
-func TestASwapIsForTheWholeRecord(t *testing.T) {
-	w := newWorld(t, 8)
+func TestSwapConflictsWithConcurrentMove(t *testing.T) {
+	w := newTestEnv(t, 8)
 	var rec *metapb.DataRecord
 	for g := uint32(1); rec == nil && g <= 3; g++ {
-		a, err := w.meta.Ask(t.Context(), g, &metapb.Query{Op: &metapb.Query_ScanData{ScanData: &metapb.ScanData{}}})
+		a, err := w.meta.Query(t.Context(), g, &metapb.Query{Op: &metapb.Query_ScanData{ScanData: &metapb.ScanData{}}})
 		must(t, err)
 		if len(a.Data) > 0 {
 			rec = a.Data[0]
 		}
 	}
-	old, err := upkeep.RefOf(rec)
+	old, err := upkeep.RefFromRecord(rec)
 	must(t, err)
 	var free []id.Drive
 	for _, d := range w.drives {
@@ -414,7 +414,7 @@ func TestASwapIsForTheWholeRecord(t *testing.T) {
 	}
 }
 
-func TestMissingReplicasMoveWhenTheirDriveWillNotBringThemBack(t *testing.T) {
+func TestMissingReplicaReplacement(t *testing.T) {
 	const heard = "marked as lost but active" // its disk is hung, but heartbeats need no disk
 	for what, c := range map[string]struct {
 		change func(*cluster.DriveView)
@@ -422,20 +422,20 @@ func TestMissingReplicasMoveWhenTheirDriveWillNotBringThemBack(t *testing.T) {
 		after  time.Duration
 		moves  string // expected target: "" (no move), "same" or "other"
 	}{
-		"briefly offline":                    {dead, false, 10 * time.Second, ""},
-		"offline for a long time":            {dead, false, 20 * time.Minute, "other"},
-		"marked as lost":                     {gone, false, 0, "other"},
-		"the drive lost the replica":         {alive, true, 0, "same"},
-		"alive but inactive":                 {alive, false, 10 * time.Second, ""},
-		"alive but inactive for a long time": {alive, false, 20 * time.Minute, "same"},
+		"briefly offline":                    {setOffline, false, 10 * time.Second, ""},
+		"offline for a long time":            {setOffline, false, 20 * time.Minute, "other"},
+		"marked as lost":                     {setGone, false, 0, "other"},
+		"the drive lost the replica":         {setOnline, true, 0, "same"},
+		"alive but inactive":                 {setOnline, false, 10 * time.Second, ""},
+		"alive but inactive for a long time": {setOnline, false, 20 * time.Minute, "same"},
 		"failed a while ago":                 {func(d *cluster.DriveView) { d.Alive, d.Status.Out = false, true }, false, 2 * time.Minute, "other"},
 		"failed just now":                    {func(d *cluster.DriveView) { d.Alive, d.Status.Out = false, true }, false, 10 * time.Second, ""},
 		"draining with lost replica":         {func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING }, true, 0, "other"},
-		heard:                                {gone, false, 0, "other"},
+		heard:                                {setGone, false, 0, "other"},
 	} {
-		w := newWorld(t, 7)
+		w := newTestEnv(t, 7)
 		l := w.layout
-		g := leading(0, 1)
+		g := newGroupsLeading(0, 1)
 		w.repair.cfg.Groups = g
 		name := w.drives[1].Status().ID
 		var members []replica.MemberStatus
@@ -443,12 +443,12 @@ func TestMissingReplicasMoveWhenTheirDriveWillNotBringThemBack(t *testing.T) {
 			members = append(members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: w.drives[i].Status().ID, Voter: true, Active: i != 1 || what == heard, Lost: c.lost && i == 1})
 		}
 		g.status.Groups = []replica.GroupStatus{{Group: 1, Members: members}}
-		l.set(name, c.change)
-		since := map[member]time.Time{}
-		w.repair.lookAtReplicas(t.Context(), since)
+		l.updateDrive(name, c.change)
+		since := map[memberKey]time.Time{}
+		w.repair.repairReplicas(t.Context(), since)
 		g.led[0] = false // prevent the drive from being marked as lost
-		w.pass(w.repair, c.after)
-		w.repair.lookAtReplicas(t.Context(), since)
+		w.advanceMonitor(w.repair, c.after)
+		w.repair.repairReplicas(t.Context(), since)
 		var got string
 		for _, m := range g.moves[:min(1, len(g.moves))] {
 			got = "other"
@@ -465,12 +465,12 @@ func TestMissingReplicasMoveWhenTheirDriveWillNotBringThemBack(t *testing.T) {
 }
 
 // A move started by a previous leader is resumed rather than restarted on another drive.
-func TestAReplicaIsRebuiltWhereTheLastLeaderBegan(t *testing.T) {
+func TestReplicaRebuildReusesExistingLearner(t *testing.T) {
 	for _, n := range []int{5, 6} { // the two drives without a replica
 		for _, takes := range []bool{true, false} {
-			w := newWorld(t, 7)
+			w := newTestEnv(t, 7)
 			l := w.layout
-			g := leading(0, 1)
+			g := newGroupsLeading(0, 1)
 			w.repair.cfg.Groups = g
 			var members []replica.MemberStatus
 			for i := range 5 {
@@ -478,11 +478,11 @@ func TestAReplicaIsRebuiltWhereTheLastLeaderBegan(t *testing.T) {
 			}
 			begun := w.drives[n].Status().ID
 			g.status.Groups = []replica.GroupStatus{{Group: 1, Members: append(members, replica.MemberStatus{RaftID: 6, Drive: begun})}}
-			l.set(w.drives[1].Status().ID, gone)
+			l.updateDrive(w.drives[1].Status().ID, setGone)
 			if !takes {
-				l.set(begun, dead)
+				l.updateDrive(begun, setOffline)
 			}
-			w.repair.lookAtReplicas(t.Context(), map[member]time.Time{})
+			w.repair.repairReplicas(t.Context(), map[memberKey]time.Time{})
 			if len(g.moves) != 1 || (g.moves[0].to == begun) != takes {
 				t.Errorf("drive %d, accepts shards %t: moves = %+v", n, takes, g.moves)
 			}
@@ -490,14 +490,14 @@ func TestAReplicaIsRebuiltWhereTheLastLeaderBegan(t *testing.T) {
 	}
 }
 
-func TestAReplicaGoesWhereItIsFurthestFromTheOthers(t *testing.T) {
-	w := newWorld(t, 9)
+func TestReplicaTargetMaximizesSpread(t *testing.T) {
+	w := newTestEnv(t, 9)
 	l := w.layout
 	for i := range l.view.Drives { // three nodes of three drives
 		l.view.Drives[i].Node = id.Node{byte(i/3 + 1)}
 	}
 	l.view.Nodes = l.view.Nodes[:3]
-	f := upkeep.NewFleet(l.View())
+	f := upkeep.NewDriveSet(l.View())
 	name := func(i int) id.Drive { return w.drives[i].Status().ID }
 	// The members are on nodes 1, 1, 2, 3 and 3. The member on node 2 is lost.
 	members := []id.Drive{name(0), name(1), name(3), name(6), name(7)}
@@ -509,7 +509,7 @@ func TestAReplicaGoesWhereItIsFurthestFromTheOthers(t *testing.T) {
 	}
 	counts := map[id.Drive]int{}
 	for group := range uint32(17) {
-		to, _ := upkeep.ReplicaTarget(f.Candidates(f.Takes), group, members[:4], name(9-1))
+		to, _ := upkeep.ReplicaTarget(f.Candidates(f.AcceptsShards), group, members[:4], name(9-1))
 		counts[to]++
 	}
 	if len(counts) < 2 {

@@ -7,14 +7,14 @@ import (
 )
 
 // driveSet returns the current state of the cluster's drives.
-func (r *Repairer) fleet() *upkeep.Fleet { return r.eye.Fleet() }
+func (r *Repairer) driveSet() *upkeep.DriveSet { return r.driveSets.Current() }
 
 // isLost reports whether drive d and its shards are permanently gone.
-func (r *Repairer) isLost(d id.Drive) bool { return r.fleet().Fate(d) == upkeep.Lost }
+func (r *Repairer) isLost(d id.Drive) bool { return r.driveSet().Disposition(d) == upkeep.Lost }
 
 // isRetired reports whether drive d is retired, in which case no record should reference it.
 func (r *Repairer) isRetired(d id.Drive) bool {
-	v := r.fleet().Drive(d)
+	v := r.driveSet().Drive(d)
 	return v != nil && v.State == metapb.Drive_RETIRED
 }
 
@@ -25,6 +25,6 @@ func (r *Repairer) reachable(d id.Drive) bool {
 }
 
 // acceptsShards reports whether drive d can receive a relocated shard or replica.
-func (r *Repairer) takes(d id.Drive) bool {
-	return r.reachable(d) && !r.held.By(d) && r.fleet().Takes(d)
+func (r *Repairer) acceptsShards(d id.Drive) bool {
+	return r.reachable(d) && !r.hung.IsHung(d) && r.driveSet().AcceptsShards(d)
 }

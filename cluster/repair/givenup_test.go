@@ -16,11 +16,11 @@ import (
 )
 
 // refs returns the Ref of every data record.
-func (w *world) refs() (refs []fanout.Ref) {
+func (w *testEnv) refs() (refs []fanout.Ref) {
 	w.t.Helper()
 	for g := uint32(1); g <= w.meta.Groups(); g++ {
-		_, err := upkeep.Each(w.t.Context(), w.meta, g, upkeep.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
-			ref, err := upkeep.RefOf(d)
+		_, err := upkeep.EachRecord(w.t.Context(), w.meta, g, upkeep.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
+			ref, err := upkeep.RefFromRecord(d)
 			refs = append(refs, ref)
 			return err
 		})
@@ -30,32 +30,32 @@ func (w *world) refs() (refs []fanout.Ref) {
 }
 
 // isReferenced reports whether any record references drive d.
-func (w *world) named(d id.Drive) bool {
+func (w *testEnv) isReferenced(d id.Drive) bool {
 	w.t.Helper()
 	return slices.ContainsFunc(w.refs(), func(r fanout.Ref) bool { return slices.Contains(r.Drives, d) })
 }
 
 // markLost marks the given drives as lost.
-func (w *world) giveUp(l *layout, drives ...id.Drive) {
+func (w *testEnv) markLost(l *fakeLayout, drives ...id.Drive) {
 	w.t.Helper()
 	for _, d := range drives {
 		w.putDrive(d, metapb.Drive_GONE)
-		l.set(d, gone)
+		l.updateDrive(d, setGone)
 	}
-	w.repair.cfg.Groups = leading(0, 1, 2, 3)
+	w.repair.cfg.Groups = newGroupsLeading(0, 1, 2, 3)
 }
 
 // Four of the six drives of a data ID are marked as lost, although 4+2 tolerates only two. Of those
 // four, one is offline and another has lost its shard.
-func TestGivenUpDrivesThatAnswerAreReadWhereTheOthersAreTooFew(t *testing.T) {
-	w := newWorld(t, 12)
+func TestRebuildReadsFromLostDrivesWhenNeeded(t *testing.T) {
+	w := newTestEnv(t, 12)
 	l := w.layout
 	ref := w.refs()[0]
-	w.giveUp(l, ref.Drives[:4]...)
+	w.markLost(l, ref.Drives[:4]...)
 	for i, d := range w.drives {
 		switch d.Status().ID {
 		case ref.Drives[3]:
-			d.SetOut(true)
+			d.SetOffline(true)
 		case ref.Drives[0]:
 			for _, s := range w.shards(w.drives[i]) {
 				if s.Data == ref.Data {
@@ -64,9 +64,9 @@ func TestGivenUpDrivesThatAnswerAreReadWhereTheOthersAreTooFew(t *testing.T) {
 			}
 		}
 	}
-	w.heal()
+	w.repairUntilIdle()
 	for _, d := range ref.Drives[:4] {
-		if w.named(d) {
+		if w.isReferenced(d) {
 			t.Errorf("records still reference lost drive %s", d)
 		}
 	}
@@ -74,33 +74,33 @@ func TestGivenUpDrivesThatAnswerAreReadWhereTheOthersAreTooFew(t *testing.T) {
 }
 
 // A shard was being written to the drive when it was marked as lost.
-func TestARecordThatNamesALostDriveLateIsRepaired(t *testing.T) {
-	w := newWorld(t, 8)
+func TestLateReferenceToLostDriveIsRepaired(t *testing.T) {
+	w := newTestEnv(t, 8)
 	l := w.layout
 	lost := w.drives[2].Status().ID
-	w.giveUp(l, lost)
-	w.heal()
+	w.markLost(l, lost)
+	w.repairUntilIdle()
 	ref := w.refs()[0]
 	must(t, upkeep.Swap(t.Context(), w.meta, 1, ref, []upkeep.Move{{Index: 0, To: lost}}))
 	for range 10 {
-		w.repair.look(t.Context())
-		w.clock.pass(scanAgain / 5)
+		w.repair.runIteration(t.Context())
+		w.clock.advance(rescanInterval / 5)
 	}
-	if w.named(lost) {
+	if w.isReferenced(lost) {
 		t.Errorf("%s still references the lost drive", ref.Data)
 	}
 	w.readAll()
 }
 
 // The data on a removed drive may be needed until the drive is retired.
-func TestADriveIsToBeEmptiedWhenItIsRetiredAndNotBefore(t *testing.T) {
-	w := newWorld(t, 8)
+func TestWipeAdviceIsLoggedOnlyAfterRetirement(t *testing.T) {
+	w := newTestEnv(t, 8)
 	l := w.layout
 	var log bytes.Buffer
 	w.repair.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	set := func(s metapb.Drive_State) {
-		l.set(w.drives[2].Status().ID, func(d *cluster.DriveView) { d.Local, d.Removed, d.State, d.Status.Shards = true, true, s, 5 })
-		w.pass(w.repair, time.Minute)
+		l.updateDrive(w.drives[2].Status().ID, func(d *cluster.DriveView) { d.Local, d.Removed, d.State, d.Status.Shards = true, true, s, 5 })
+		w.advanceMonitor(w.repair, time.Minute)
 	}
 	set(metapb.Drive_GONE)
 	if text := log.String(); strings.Contains(text, "empty its directory") || !strings.Contains(text, "leave it as it is") {
@@ -113,14 +113,14 @@ func TestADriveIsToBeEmptiedWhenItIsRetiredAndNotBefore(t *testing.T) {
 }
 
 // A data record references too few shards for a rebuild, and then another of its drives is lost.
-func TestDataThatWasGivenUpKeepsNoDrive(t *testing.T) {
-	w := newWorld(t, 12)
+func TestAbandonedDataReleasesLostDrive(t *testing.T) {
+	w := newTestEnv(t, 12)
 	ref := w.refs()[0]
 	must(t, upkeep.Swap(t.Context(), w.meta, 1, ref, []upkeep.Move{{Index: 0}, {Index: 1}, {Index: 2}}))
 	lost := ref.Drives[3]
-	w.giveUp(w.layout, lost)
-	w.heal()
-	if w.named(lost) {
+	w.markLost(w.layout, lost)
+	w.repairUntilIdle()
+	if w.isReferenced(lost) {
 		t.Error("a record still references the drive")
 	}
 }

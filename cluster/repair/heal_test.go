@@ -19,14 +19,14 @@ import (
 )
 
 // rebuildHooks calls before and after around each rebuild, passing the number of the call.
-type interrupted struct {
+type rebuildHooks struct {
 	Shards
 	mu            sync.Mutex
 	n             int
 	before, after func(n int, ref fanout.Ref)
 }
 
-func (s *interrupted) Rebuild(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
+func (s *rebuildHooks) Rebuild(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.n++
@@ -42,7 +42,7 @@ func (s *interrupted) Rebuild(ctx context.Context, ref fanout.Ref, missing []int
 
 // putBoundarySizes writes objects of 0 to 4 blocks, plus or minus one byte. Padding is a common
 // source of rebuild bugs.
-func (w *world) putEdges() {
+func (w *testEnv) putBoundarySizes() {
 	block := erasure.LongBlockLen(4)
 	for n := range 5 {
 		for _, size := range []int{n*block - 1, n * block, n*block + 1} {
@@ -59,31 +59,31 @@ func (w *world) putEdges() {
 }
 
 // repairUntilIdle runs the worker until it is idle, advancing the clock past any backoff.
-func (w *world) heal() {
+func (w *testEnv) repairUntilIdle() {
 	w.t.Helper()
 	for range 20 {
-		w.repair.look(w.t.Context())
+		w.repair.runIteration(w.t.Context())
 		if w.repair.Stats().Queued == 0 && w.repair.Idle() {
 			return
 		}
-		w.clock.pass(maxDelay)
+		w.clock.advance(maxBackoff)
 	}
 	w.t.Fatalf("not repaired after 20 iterations: %+v", w.repair.Stats())
 }
 
 // readWithout reads all objects with drives a and b offline, so that every remaining shard is
 // needed.
-func (w *world) readWithout(a, b int) {
+func (w *testEnv) readWithout(a, b int) {
 	w.t.Helper()
 	for _, i := range []int{a, b} {
-		w.drives[i].SetOut(true)
-		defer w.drives[i].SetOut(false)
+		w.drives[i].SetOffline(true)
+		defer w.drives[i].SetOffline(false)
 	}
 	w.readAll()
 }
 
 // countShardWrites returns the number of shard writes started on all drives.
-func (w *world) written() (n int) {
+func (w *testEnv) countShardWrites() (n int) {
 	for _, d := range w.drives {
 		n += d.Calls(nodetest.Create)
 	}
@@ -92,54 +92,54 @@ func (w *world) written() (n int) {
 
 // A second fault occurs while the shards of an emptied drive are being rebuilt. All shards must end
 // up intact, and a further repair must write nothing.
-func TestASecondFaultDuringAHealIsHealedToo(t *testing.T) {
+func TestSecondFaultDuringRepairIsRepaired(t *testing.T) {
 	slowtest.Integration(t)
 	broken := errors.New("input/output error")
 	// Unfinished repairs must stay queued. Damage to data that was already checked is found only by
 	// another scrub.
 	unfinished := map[string]bool{"the new drive does not commit": true, "the new drive is out": true}
-	for name, strike := range map[string]func(w *world) (mend func()){
-		"another drive loses its shards": func(w *world) func() {
+	for name, strike := range map[string]func(w *testEnv) (mend func()){
+		"another drive loses its shards": func(w *testEnv) func() {
 			for _, s := range w.shards(w.drives[3]) {
 				w.drives[3].Drop(s)
 			}
 			return func() {}
 		},
-		"bits flip on another drive": func(w *world) func() {
+		"bits flip on another drive": func(w *testEnv) func() {
 			for _, s := range w.shards(w.drives[3]) {
-				w.drives[3].Flip(s, 0, 0)
+				w.drives[3].FlipBit(s, 0, 0)
 			}
 			return func() {}
 		},
-		"another drive cannot be read": func(w *world) func() {
+		"another drive cannot be read": func(w *testEnv) func() {
 			w.drives[3].Fail(nodetest.Read, broken, 3)
 			return func() { w.drives[3].Fail(nodetest.Read, nil, 0) }
 		},
-		"the new drive does not commit": func(w *world) func() {
+		"the new drive does not commit": func(w *testEnv) func() {
 			w.drives[0].Fail(nodetest.Commit, broken, 1)
 			return func() { w.drives[0].Fail(nodetest.Commit, nil, 0) }
 		},
-		"the new drive is out": func(w *world) func() {
-			w.drives[0].SetOut(true)
-			return func() { w.drives[0].SetOut(false) }
+		"the new drive is out": func(w *testEnv) func() {
+			w.drives[0].SetOffline(true)
+			return func() { w.drives[0].SetOffline(false) }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t, 6)
-			w.putEdges()
+			w := newTestEnv(t, 6)
+			w.putBoundarySizes()
 			for _, s := range w.shards(w.drives[0]) {
 				w.drives[0].Drop(s)
 			}
 			var mend func()
-			w.repair.cfg.parallel = 2
-			w.repair.cfg.Shards = &interrupted{Shards: w.repair.cfg.Shards, before: func(n int, _ fanout.Ref) {
+			w.repair.cfg.concurrency = 2
+			w.repair.cfg.Shards = &rebuildHooks{Shards: w.repair.cfg.Shards, before: func(n int, _ fanout.Ref) {
 				if n == 4 {
 					mend = strike(w)
 				}
 			}}
 			w.repair.scrub(t.Context(), false)
-			w.repair.look(t.Context())
+			w.repair.runIteration(t.Context())
 			if mend == nil {
 				t.Fatal("there was no second fault")
 			}
@@ -147,14 +147,14 @@ func TestASecondFaultDuringAHealIsHealedToo(t *testing.T) {
 			if !unfinished[name] {
 				w.repair.scrub(t.Context(), false)
 			}
-			w.heal()
-			w.census()
+			w.repairUntilIdle()
+			w.checkShardsMatchRecords()
 			w.readWithout(1, 2)
 			w.readWithout(4, 5)
-			before := w.written()
+			before := w.countShardWrites()
 			w.repair.scrub(t.Context(), false)
-			w.heal()
-			if n := w.written() - before; n != 0 {
+			w.repairUntilIdle()
+			if n := w.countShardWrites() - before; n != 0 {
 				t.Errorf("repair of intact data wrote %d shards", n)
 			}
 		})
@@ -163,19 +163,19 @@ func TestASecondFaultDuringAHealIsHealedToo(t *testing.T) {
 
 // Objects are deleted and reclaimed while their shards are being rebuilt, either in place or on
 // another drive.
-func TestAHealBringsNothingBackThatIsDeleted(t *testing.T) {
+func TestRepairDoesNotResurrectDeletedData(t *testing.T) {
 	for name, moved := range map[string]bool{"in place": false, "on another drive": true} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, 7)
-			w.repair.cfg.parallel = 1
+			w := newTestEnv(t, 7)
+			w.repair.cfg.concurrency = 1
 			for _, s := range w.shards(w.drives[0]) {
 				w.drives[0].Drop(s)
 			}
 			if moved {
-				w.lose(w.drives[0])
+				w.loseDrive(w.drives[0])
 			}
 			deleted := false
-			w.repair.cfg.Shards = &interrupted{Shards: w.repair.cfg.Shards, after: func(int, fanout.Ref) {
+			w.repair.cfg.Shards = &rebuildHooks{Shards: w.repair.cfg.Shards, after: func(int, fanout.Ref) {
 				if deleted {
 					return
 				}
@@ -184,26 +184,26 @@ func TestAHealBringsNothingBackThatIsDeleted(t *testing.T) {
 					_, err := w.engine.Delete(t.Context(), object.DeleteRequest{Bucket: "b", Key: key})
 					must(t, err)
 				}
-				w.clock.pass(2 * time.Minute)
+				w.clock.advance(2 * time.Minute)
 				for g := uint32(1); g <= w.meta.Groups(); g++ {
-					_, err := w.repair.reap(t.Context(), g)
+					_, err := w.repair.reapGroup(t.Context(), g)
 					must(t, err)
 				}
 			}}
 			if !moved {
 				w.repair.scrub(t.Context(), false)
 			}
-			w.repair.look(t.Context())
+			w.repair.runIteration(t.Context())
 			if !deleted {
 				t.Fatal("nothing was rebuilt")
 			}
 			if moved { // the new shards must be deleted without waiting for the sweep
-				w.census()
+				w.checkShardsMatchRecords()
 			}
 			w.repair.scrub(t.Context(), false)
-			w.heal()
+			w.repairUntilIdle()
 			w.repair.sweep(t.Context(), w.repair.sweep(t.Context(), nil))
-			w.census()
+			w.checkShardsMatchRecords()
 			for _, d := range w.routes.All() {
 				if left, err := d.List(t.Context(), node.Shard{}, 10); err != nil || len(left) > 0 {
 					t.Errorf("%d shards are left, %v", len(left), err)

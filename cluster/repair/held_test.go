@@ -13,17 +13,17 @@ import (
 
 // A drive hangs in the commit of a 90-minute upload while the sweep runs at its normal interval.
 // The acknowledged object must be readable.
-func TestNoSweepTakesAWriteThatADriveHoldsUp(t *testing.T) {
+func TestSweepSparesWriteBlockedByHungDrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 6)
+		w := newTestEnv(t, 6)
 		release := w.drives[3].Hang(nodetest.Commit)
 		body := bytes.Repeat([]byte("slow"), 400_000)
 		done := make(chan error)
 		go func() {
-			_, err := w.engine.Put(t.Context(), object.PutRequest{Bucket: "b", Key: "z", Body: &trickle{bytes.NewReader(body)}, Size: int64(len(body))})
+			_, err := w.engine.Put(t.Context(), object.PutRequest{Bucket: "b", Key: "z", Body: &slowReader{bytes.NewReader(body)}, Size: int64(len(body))})
 			done <- err
 		}()
-		var suspects map[suspect]struct{}
+		var suspects map[suspectedOrphan]struct{}
 		for waiting := true; waiting; {
 			select {
 			case err := <-done:
@@ -41,9 +41,9 @@ func TestNoSweepTakesAWriteThatADriveHoldsUp(t *testing.T) {
 }
 
 // slowReader returns 20 kB per minute.
-type trickle struct{ io.Reader }
+type slowReader struct{ io.Reader }
 
-func (s *trickle) Read(p []byte) (int, error) {
+func (s *slowReader) Read(p []byte) (int, error) {
 	time.Sleep(time.Minute)
 	return s.Reader.Read(p[:min(len(p), 20_000)])
 }

@@ -14,33 +14,33 @@ import (
 
 // queueState is the worker's progress through the repair queue of a group that this node leads. A
 // pass over the queue can take days, so it is split into batches. It is guarded by Repairer.mu.
-type queue struct {
-	after  []byte    // last data ID visited in this pass; nil between passes
-	passes int       // number of completed passes
-	kept   int64     // data IDs that this pass has left on the queue
-	length int64     // as of the last batch; an estimate during a pass
-	busy   bool      // the last batch was productive, so the next one starts immediately
-	next   time.Time // earliest start of the next batch
+type queueState struct {
+	after     []byte    // last data ID visited in this pass; nil between passes
+	passes    int       // number of completed passes
+	remaining int64     // data IDs that this pass has left on the queue
+	length    int64     // as of the last batch; an estimate during a pass
+	busy      bool      // the last batch was productive, so the next one starts immediately
+	notBefore time.Time // earliest start of the next batch
 
 	// postponed holds the data IDs that cannot be repaired until a drive returns or is added.
 	// Checking them reads every shard, so they are not retried in each pass, but only with backoff
 	// or when the set of drives changes.
-	postponed map[string]delay
+	postponed map[string]postponement
 	// overflow and prevOverflow summarize the data IDs that did not fit into postponed during this
 	// pass and the previous one.
-	overflow, overflowBefore overflow
+	overflow, prevOverflow overflow
 	// abandoned and prevAbandoned count the abandoned data IDs that this pass and the previous one
 	// left on the queue.
-	givenUp, givenUpBefore int64
+	abandoned, prevAbandoned int64
 }
 
-type delay struct {
-	since time.Time // start of the wait for a shard to verify against; zero if not waiting
-	until time.Time
-	last  time.Duration
-	pass  int    // last pass that visited the entry
-	mark  uint64 // queue mark at the last attempt
-	why   error  // errDataLost, errNoTargetDrive, errAwaitingVerification, erasure.ErrContradiction or nil
+type postponement struct {
+	since   time.Time // start of the wait for a shard to verify against; zero if not waiting
+	until   time.Time
+	backoff time.Duration
+	pass    int    // last pass that visited the entry
+	mark    uint64 // queue mark at the last attempt
+	reason  error  // errDataLost, errNoTargetDrive, errAwaitingVerification, erasure.ErrInconsistentShards or nil
 }
 
 type overflow struct {
@@ -50,12 +50,12 @@ type overflow struct {
 }
 
 const (
-	firstDelay = 2 * time.Second
-	maxDelay   = 5 * time.Minute
+	minBackoff = 2 * time.Second
+	maxBackoff = 5 * time.Minute
 	// noTargetRecheckInterval is how often data that only lacks a target drive is checked again. A
 	// new drive or damage report normally ends the wait sooner, but reports from 0.2.0 carry no
 	// mark and cannot be recognized as new.
-	stuckDelay = 24 * time.Hour
+	noTargetRecheckInterval = 24 * time.Hour
 	// maxPostponed is the maximum number of postponed data IDs tracked across all groups.
 	maxPostponed = 100_000
 )
@@ -63,26 +63,26 @@ const (
 // refreshQueues prepares the queues for a worker iteration. It resets all backoffs if the set of
 // writable drives has changed. It discards the state of groups that this node no longer leads,
 // because the new leader may repair their data.
-func (r *Repairer) recall() {
-	var now []id.Drive
+func (r *Repairer) refreshQueues() {
+	var writable []id.Drive
 	for _, d := range r.cfg.Drives.All() {
-		if st := d.Status(); !st.ReadOnly && r.takes(st.ID) {
-			now = append(now, st.ID)
+		if st := d.Status(); !st.ReadOnly && r.acceptsShards(st.ID) {
+			writable = append(writable, st.ID)
 		}
 	}
-	slices.SortFunc(now, compareDrives)
-	led := r.led()
+	slices.SortFunc(writable, compareDrives)
+	led := r.ledGroups()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.queues, func(g uint32, _ *queue) bool { return !slices.Contains(led, g) })
-	if slices.Equal(now, r.takers) {
+	maps.DeleteFunc(r.queues, func(g uint32, _ *queueState) bool { return !slices.Contains(led, g) })
+	if slices.Equal(writable, r.writableDrives) {
 		return
 	}
-	r.takers = now
+	r.writableDrives = writable
 	for _, q := range r.queues {
-		q.next = time.Time{}
+		q.notBefore = time.Time{}
 		for data, p := range q.postponed {
-			p.until, p.last = time.Time{}, 0
+			p.until, p.backoff = time.Time{}, 0
 			q.postponed[data] = p
 		}
 	}
@@ -90,60 +90,60 @@ func (r *Repairer) recall() {
 
 // queueLocked returns the queue state of a group, creating it if necessary. The caller must hold
 // r.mu.
-func (r *Repairer) queueOf(group uint32) *queue {
+func (r *Repairer) queueLocked(group uint32) *queueState {
 	if r.queues[group] == nil {
-		r.queues[group] = &queue{postponed: map[string]delay{}}
+		r.queues[group] = &queueState{postponed: map[string]postponement{}}
 	}
 	return r.queues[group]
 }
 
-func groupOf(d *metapb.DataRecord) uint32 {
+func recordGroup(d *metapb.DataRecord) uint32 {
 	data, _ := id.FromBytes[id.Data](d.DataId) // record keys are always valid data IDs
 	return data.Group()
 }
 
-func (r *Repairer) full(q *queue) bool {
+func (r *Repairer) postponedLimitReached(q *queueState) bool {
 	return len(q.postponed) >= maxPostponed/int(r.cfg.Metadata.Groups())
 }
 
 // isDue reports whether a queued data ID should be processed now.
-func (r *Repairer) due(d *metapb.DataRecord) bool {
-	stuck := r.stuck(d) > 0
+func (r *Repairer) isDue(d *metapb.DataRecord) bool {
+	stuck := r.countUnplaceable(d) > 0
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	q := r.queueOf(groupOf(d))
+	q := r.queueLocked(recordGroup(d))
 	p, known := q.postponed[string(d.DataId)]
 	if !known { // An entry without a mark was queued by a write that could not place all of its shards.
-		return !stuck || d.Mark != 0 || !r.full(q)
+		return !stuck || d.Mark != 0 || !r.postponedLimitReached(q)
 	}
 	p.pass = q.passes
 	q.postponed[string(d.DataId)] = p
-	if stuck && p.why == errStuck && p.mark == d.Mark && r.cfg.Now().Sub(p.until) < stuckDelay {
+	if stuck && p.reason == errNoTargetDrive && p.mark == d.Mark && r.cfg.Now().Sub(p.until) < noTargetRecheckInterval {
 		return false
 	}
 	// After a read repair, the shard is reported again with a new mark.
-	return !r.cfg.Now().Before(p.until) || p.why == erasure.ErrContradiction && p.mark != d.Mark
+	return !r.cfg.Now().Before(p.until) || p.reason == erasure.ErrInconsistentShards && p.mark != d.Mark
 }
 
 // countUnplaceable returns the number of shards that have no drive or are on a lost one, provided
 // that the data is still recoverable and no drive can receive any of them. Otherwise it returns 0.
 // Reading such data repairs nothing unless another shard is also bad.
-func (r *Repairer) stuck(d *metapb.DataRecord) int {
-	ref, err := upkeep.RefOf(d)
+func (r *Repairer) countUnplaceable(d *metapb.DataRecord) int {
+	ref, err := upkeep.RefFromRecord(d)
 	if err != nil {
 		return 0
 	}
-	lacking := r.lacking(ref)
-	if missing, _ := r.destinations(ref, lacking); len(missing) > 0 || len(lacking) > ref.Layout.M {
+	lacking := r.shardsWithoutDrive(ref)
+	if missing, _ := r.chooseTargets(ref, lacking); len(missing) > 0 || len(lacking) > ref.Layout.M {
 		return 0
 	}
 	return len(lacking)
 }
 
 // countPostponed returns the number of data IDs postponed for the given reason.
-func (q *queue) waiting(why error) (n int64) {
+func (q *queueState) countPostponed(reason error) (n int64) {
 	for _, one := range q.postponed {
-		if one.why == why {
+		if one.reason == reason {
 			n++
 		}
 	}
@@ -151,38 +151,38 @@ func (q *queue) waiting(why error) (n int64) {
 }
 
 // postpone delays the next repair attempt for a data ID, with exponential backoff.
-func (r *Repairer) putOff(d *metapb.DataRecord, why error) {
+func (r *Repairer) postpone(d *metapb.DataRecord, reason error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	q, now := r.queueOf(groupOf(d)), r.cfg.Now()
+	q, now := r.queueLocked(recordGroup(d)), r.cfg.Now()
 	p, known := q.postponed[string(d.DataId)]
 	if !known { // the data ID may have been in the overflow
-		p.since = q.overflowBefore.since
+		p.since = q.prevOverflow.since
 	}
-	if p.since = cmp.Or(p.since, now); why != errAwaited {
+	if p.since = cmp.Or(p.since, now); reason != errAwaitingVerification {
 		p.since = time.Time{}
 	}
-	if known || !r.full(q) {
-		p.last = min(maxDelay, max(firstDelay, 2*p.last))
-		p.until, p.pass, p.mark, p.why = now.Add(p.last), q.passes, d.Mark, why
+	if known || !r.postponedLimitReached(q) {
+		p.backoff = min(maxBackoff, max(minBackoff, 2*p.backoff))
+		p.until, p.pass, p.mark, p.reason = now.Add(p.backoff), q.passes, d.Mark, reason
 		q.postponed[string(d.DataId)] = p
 		return
 	}
 	q.overflow.since = cmp.Or(q.overflow.since, p.since)
-	if why == errLost {
+	if reason == errDataLost {
 		q.overflow.lost++
-	} else if ref, err := upkeep.RefOf(d); err == nil {
+	} else if ref, err := upkeep.RefFromRecord(d); err == nil {
 		q.overflow.bytes += ref.Layout.ShardLen() * int64(len(ref.Drives))
 	}
 }
 
 // verificationWait returns how long a data ID has been waiting for a shard to verify its rebuild
 // against.
-func (r *Repairer) delayed(data id.Data) time.Duration {
+func (r *Repairer) verificationWait(data id.Data) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	q := r.queueOf(data.Group())
-	since := q.overflowBefore.since
+	q := r.queueLocked(data.Group())
+	since := q.prevOverflow.since
 	if p, ok := q.postponed[string(data[:])]; ok {
 		since = p.since
 	}
@@ -192,35 +192,35 @@ func (r *Repairer) delayed(data id.Data) time.Duration {
 	return r.cfg.Now().Sub(since)
 }
 
-func (r *Repairer) forget(d *metapb.DataRecord) {
+func (r *Repairer) clearPostponed(d *metapb.DataRecord) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.queueOf(groupOf(d)).postponed, string(d.DataId))
+	delete(r.queueLocked(recordGroup(d)).postponed, string(d.DataId))
 }
 
 // maxAbandoned is the maximum number of abandoned data IDs kept on a group's queue, since every
 // pass reads them. The rest are dequeued, and the next scrub queues them again.
-const maxGivenUp = 4 * pageSize
+const maxAbandoned = 4 * pageSize
 
 // retainAbandoned reports whether abandoned data should stay on the queue. Retained data counts as
 // lost, but not as waiting for repair, until its object is deleted or overwritten.
-func (r *Repairer) retainGivenUp(d *metapb.DataRecord) bool {
+func (r *Repairer) retainAbandoned(d *metapb.DataRecord) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	q := r.queueOf(groupOf(d))
-	if q.givenUp >= maxGivenUp {
+	q := r.queueLocked(recordGroup(d))
+	if q.abandoned >= maxAbandoned {
 		return false
 	}
 	delete(q.postponed, string(d.DataId))
-	q.givenUp++
+	q.abandoned++
 	return true
 }
 
 // endPass resets the state for the next pass. Postponed data IDs that the pass did not visit have
 // been deleted, so it drops them.
-func (q *queue) endPass() {
-	maps.DeleteFunc(q.postponed, func(_ string, p delay) bool { return p.pass != q.passes })
-	q.after, q.kept, q.passes = nil, 0, q.passes+1
-	q.overflowBefore, q.overflow = q.overflow, overflow{}
-	q.givenUpBefore, q.givenUp = q.givenUp, 0
+func (q *queueState) endPass() {
+	maps.DeleteFunc(q.postponed, func(_ string, p postponement) bool { return p.pass != q.passes })
+	q.after, q.remaining, q.passes = nil, 0, q.passes+1
+	q.prevOverflow, q.overflow = q.overflow, overflow{}
+	q.prevAbandoned, q.abandoned = q.abandoned, 0
 }

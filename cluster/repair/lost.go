@@ -22,30 +22,30 @@ type driveGroup struct {
 // lostDriveScan is the state of the latest scan of a group for records that reference a lost drive.
 // It is kept so that the scan is not repeated in every iteration. Only the group's leader scans,
 // normally twice per drive and then periodically until the drive is retired.
-type scan struct {
-	began, ended time.Time  // finishedAt is zero while the scan is in progress
-	after        []byte     // last data ID scanned
-	takers       []id.Drive // drives that accepted shards at the start
-	queued       int64
-	stuck        int64              // data IDs not queued because no drive can receive their shard
-	stuckBefore  int64              // count from the previous scan, until this one finishes
-	sample       *metapb.DataRecord // one of the unplaceable records
+type lostDriveScan struct {
+	startedAt, finishedAt time.Time  // finishedAt is zero while the scan is in progress
+	after                 []byte     // last data ID scanned
+	writableDrives        []id.Drive // drives that accepted shards at the start
+	queued                int64
+	unplaceable           int64              // data IDs not queued because no drive can receive their shard
+	prevUnplaceable       int64              // count from the previous scan, until this one finishes
+	sample                *metapb.DataRecord // one of the unplaceable records
 }
 
 const (
 	// rescanInterval is the minimum time before a scan is repeated if it found nothing or the queue
 	// is not yet empty. New references can only come from writers that had not yet learned that the
 	// drive is lost.
-	scanAgain = 10 * time.Minute
+	rescanInterval = 10 * time.Minute
 	// maxPagesPerIteration is the number of pages that a scan reads from a group in one worker
 	// iteration.
-	scanPages = 16
+	maxPagesPerIteration = 16
 )
 
 // lostDrives returns the lost drives that records may still reference.
 func (r *Repairer) lostDrives() []id.Drive {
 	var all []id.Drive
-	f := r.fleet()
+	f := r.driveSet()
 	for i := range f.View.Drives {
 		if d := &f.View.Drives[i]; d.State == metapb.Drive_GONE {
 			all = append(all, d.ID)
@@ -56,81 +56,81 @@ func (r *Repairer) lostDrives() []id.Drive {
 
 // scanLostDrives continues to queue the data of lost drives in the groups that this node leads. It
 // returns the number of data IDs that were not queued because no drive can receive their shards.
-func (r *Repairer) queueLost(ctx context.Context) (stuck int64) {
+func (r *Repairer) scanLostDrives(ctx context.Context) (unplaceable int64) {
 	lost := r.lostDrives()
 	// Drop the scans of drives that are no longer lost and of groups that this node no longer
 	// leads. A node that regains leadership starts a new scan.
-	maps.DeleteFunc(r.scans, func(k driveGroup, _ *scan) bool { return !slices.Contains(lost, k.drive) || !r.leads(k.group) })
+	maps.DeleteFunc(r.scans, func(k driveGroup, _ *lostDriveScan) bool { return !slices.Contains(lost, k.drive) || !r.leads(k.group) })
 	idle := true
-	for _, g := range r.led() {
+	for _, g := range r.ledGroups() {
 		var most int64 // a maximum, because one data ID may reference several lost drives
 		for _, d := range lost {
-			s := r.scanOf(driveGroup{d, g})
-			if err := r.queueDrive(ctx, d, g, s); err != nil {
+			s := r.currentScan(driveGroup{d, g})
+			if err := r.advanceScan(ctx, d, g, s); err != nil {
 				r.cfg.Logger.Debug("cannot scan for the shards of a lost drive; retrying", "drive", d, "error", err)
 			}
-			idle = idle && !s.ended.IsZero() && s.queued+s.stuck == 0
-			most = max(most, s.stuck, s.stuckBefore)
+			idle = idle && !s.finishedAt.IsZero() && s.queued+s.unplaceable == 0
+			most = max(most, s.unplaceable, s.prevUnplaceable)
 		}
-		stuck += most
+		unplaceable += most
 	}
 	r.mu.Lock()
 	r.idle = idle
 	r.mu.Unlock()
-	return stuck
+	return unplaceable
 }
 
 // currentScan returns the latest scan for a drive and group, or starts a new one if a rescan is
 // due.
-func (r *Repairer) scanOf(key driveGroup) *scan {
+func (r *Repairer) currentScan(key driveGroup) *lostDriveScan {
 	r.mu.Lock()
-	q, takers := *r.queueOf(key.group), r.takers
+	q, writable := *r.queueLocked(key.group), r.writableDrives
 	r.mu.Unlock()
 	s, now := r.scans[key], r.cfg.Now()
 	switch {
 	case s == nil:
-		s = &scan{}
-	case s.ended.IsZero():
+		s = &lostDriveScan{}
+	case s.finishedAt.IsZero():
 		return s
 	// a target drive may be available now
-	case s.stuck > 0 && (!slices.Equal(s.takers, takers) || r.stuck(s.sample) == 0):
+	case s.unplaceable > 0 && (!slices.Equal(s.writableDrives, writable) || r.countUnplaceable(s.sample) == 0):
 	case s.queued > 0 && q.length == 0: // the queued data has been repaired
-	case q.busy || now.Sub(s.ended) < max(scanAgain, repeatRest*s.ended.Sub(s.began)):
+	case q.busy || now.Sub(s.finishedAt) < max(rescanInterval, retryBackoffFactor*s.finishedAt.Sub(s.startedAt)):
 		return s
 	}
-	r.scans[key] = &scan{began: now, takers: takers, stuckBefore: s.stuck}
+	r.scans[key] = &lostDriveScan{startedAt: now, writableDrives: writable, prevUnplaceable: s.unplaceable}
 	return r.scans[key]
 }
 
 // advanceScan continues a scan that adds the group's data with a shard on drive d to the repair
 // queue. Unplaceable data is not queued, because it would be read for nothing and would delay
 // repairable data. The scrub and readers still report damage to its other shards.
-func (r *Repairer) queueDrive(ctx context.Context, d id.Drive, group uint32, s *scan) error {
-	for n := 0; n < scanPages && s.ended.IsZero(); n++ {
-		a, err := r.cfg.Metadata.Ask(ctx, group, upkeep.ScanData(d)(s.after))
+func (r *Repairer) advanceScan(ctx context.Context, d id.Drive, group uint32, s *lostDriveScan) error {
+	for n := 0; n < maxPagesPerIteration && s.finishedAt.IsZero(); n++ {
+		a, err := r.cfg.Metadata.Query(ctx, group, upkeep.ScanData(d)(s.after))
 		if err != nil {
 			return err
 		}
 		var ids [][]byte
 		after := s.after
 		for _, rec := range a.Data {
-			if after = rec.DataId; r.stuck(rec) > 0 {
+			if after = rec.DataId; r.countUnplaceable(rec) > 0 {
 				s.sample = rec
 			} else {
 				ids = append(ids, rec.DataId)
 			}
 		}
-		if err := r.keeper().QueueRepair(ctx, group, ids); err != nil {
+		if err := r.coordinator().QueueRepair(ctx, group, ids); err != nil {
 			return err
 		}
-		s.after, s.queued, s.stuck = after, s.queued+int64(len(ids)), s.stuck+int64(len(a.Data)-len(ids))
+		s.after, s.queued, s.unplaceable = after, s.queued+int64(len(ids)), s.unplaceable+int64(len(a.Data)-len(ids))
 		if len(a.LookedTo) > 0 {
 			s.after = a.LookedTo
 		}
 		if a.Truncated {
 			continue
 		}
-		if s.ended, s.stuckBefore = r.cfg.Now(), 0; s.queued > 0 {
+		if s.finishedAt, s.prevUnplaceable = r.cfg.Now(), 0; s.queued > 0 {
 			r.cfg.Logger.Info("queued the shards of a lost drive for repair", "drive", d, "group", group, "data_ids", s.queued)
 		}
 	}

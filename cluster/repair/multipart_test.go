@@ -16,8 +16,8 @@ import (
 )
 
 // uploadRace is a multipart upload that several requests try to complete or abort concurrently.
-type contest struct {
-	w      *world
+type uploadRace struct {
+	w      *testEnv
 	key    string
 	upload string
 	bodies [2][]byte // two parts; each completion uses one
@@ -25,35 +25,35 @@ type contest struct {
 	errs   [2]error // results of the two completions
 }
 
-func (w *world) contest(key string, r *rand.Rand) *contest {
+func (w *testEnv) newUploadRace(key string, r *rand.Rand) *uploadRace {
 	w.t.Helper()
-	c := &contest{w: w, key: key}
+	c := &uploadRace{w: w, key: key}
 	up, err := w.engine.CreateUpload(w.t.Context(), object.CreateUploadRequest{Bucket: "b", Key: key})
 	must(w.t, err)
 	c.upload = up.UploadID
 	for i := range c.bodies {
 		c.bodies[i] = bytes.Repeat([]byte{byte(r.Uint32()), byte(r.Uint32()), byte(i)}, 5000+r.IntN(3000))
-		p, err := c.part(i+1, c.bodies[i])
+		p, err := c.putPart(i+1, c.bodies[i])
 		must(w.t, err)
 		c.parts[i] = object.CompletePart{Number: i + 1, ETag: p.ETag}
 	}
 	return c
 }
 
-func (c *contest) part(number int, body []byte) (object.PartInfo, error) {
+func (c *uploadRace) putPart(number int, body []byte) (object.PartInfo, error) {
 	return c.w.engine.PutPart(c.w.t.Context(), object.PartRequest{Bucket: "b", Key: c.key, UploadID: c.upload, Number: number, Body: bytes.NewReader(body), Size: int64(len(body))})
 }
 
 // run starts all operations concurrently in random order, and records the acknowledged object in
 // the test environment.
-func (c *contest) run(r *rand.Rand, others ...func()) {
+func (c *uploadRace) run(r *rand.Rand, others ...func()) {
 	t := c.w.t
 	t.Helper()
 	all := append([]func(){
 		// fails if a completion wins the race
 		func() { _ = c.w.engine.AbortUpload(t.Context(), "b", c.key, c.upload) },
 		func() {
-			if _, err := c.part(1, bytes.Repeat([]byte{9}, 12_000)); err != nil && !kind.Is(err, kind.NoSuchUpload) {
+			if _, err := c.putPart(1, bytes.Repeat([]byte{9}, 12_000)); err != nil && !kind.Is(err, kind.NoSuchUpload) {
 				t.Errorf("second upload of a part: %v", err)
 			}
 		},
@@ -82,28 +82,28 @@ func (c *contest) run(r *rand.Rand, others ...func()) {
 // Completions, an abort and a repeated part upload race with the reaper, the sweep and the repair
 // worker. Acknowledged objects must stay readable, and no unreferenced shards may remain at the
 // end.
-func TestNoCleanerTakesPartsOfAnObject(t *testing.T) {
+func TestCleanupDoesNotDeleteLiveParts(t *testing.T) {
 	slowtest.Integration(t)
 	rounds := 300
 	if testing.Short() {
 		rounds = 60
 	}
-	w := newWorld(t, 6)
+	w := newTestEnv(t, 6)
 	r := rand.New(rand.NewPCG(16, uint64(rounds)))
-	var suspects map[suspect]struct{}
+	var suspects map[suspectedOrphan]struct{}
 	won := 0
 	for n := range rounds {
-		c := w.contest(fmt.Sprint("m", n%40), r)
+		c := w.newUploadRace(fmt.Sprint("m", n%40), r)
 		c.run(r,
 			func() { // Suspects are rechecked in the next round, after this round's writes have finished.
 				suspects = w.repair.sweep(t.Context(), suspects)
 			},
 			func() {
 				for g := uint32(1); g <= w.meta.Groups(); g++ {
-					_, err := w.repair.reap(t.Context(), g)
+					_, err := w.repair.reapGroup(t.Context(), g)
 					must(t, err)
 				}
-				w.repair.look(t.Context())
+				w.repair.runIteration(t.Context())
 			})
 		if c.errs[0] == nil || c.errs[1] == nil {
 			won++
@@ -111,19 +111,19 @@ func TestNoCleanerTakesPartsOfAnObject(t *testing.T) {
 		if n%10 == 9 {
 			w.readAll()
 		}
-		w.clock.pass(31 * time.Second) // no reads are in progress
+		w.clock.advance(31 * time.Second) // no reads are in progress
 	}
 	if won == 0 || won == rounds {
 		t.Errorf("%d of %d uploads were completed, want some completed and some aborted", won, rounds)
 	}
-	w.tidy()
-	w.census()
+	w.reapAndSweep()
+	w.checkShardsMatchRecords()
 	w.readAll()
 	for key := range w.bodies {
 		_, err := w.engine.Delete(t.Context(), object.DeleteRequest{Bucket: "b", Key: key})
 		must(t, err)
 	}
-	w.tidy()
+	w.reapAndSweep()
 	for _, d := range w.drives { // An unused part with a leaked reference would remain here.
 		if n := len(w.shards(d)); n != 0 {
 			t.Fatalf("%d shards are left when all objects are deleted", n)
@@ -132,11 +132,11 @@ func TestNoCleanerTakesPartsOfAnObject(t *testing.T) {
 }
 
 // reapAndSweep advances the clock past the grace period, and deletes all garbage and orphans.
-func (w *world) tidy() {
+func (w *testEnv) reapAndSweep() {
 	w.t.Helper()
-	w.clock.pass(2 * time.Minute)
+	w.clock.advance(2 * time.Minute)
 	for g := uint32(1); g <= w.meta.Groups(); g++ {
-		_, err := w.repair.reap(w.t.Context(), g)
+		_, err := w.repair.reapGroup(w.t.Context(), g)
 		must(w.t, err)
 	}
 	w.repair.sweep(w.t.Context(), w.repair.sweep(w.t.Context(), nil))

@@ -9,20 +9,20 @@ import (
 // cluster. It is proportional to the number of local drives, so each drive is read at the
 // configured limit when all nodes scrub.
 func (r *Repairer) scrubRate() float64 {
-	return float64(r.cfg.scrubBytesPerSecond) * float64(max(1, len(r.cfg.Local())))
+	return float64(r.cfg.scrubBytesPerSecond) * float64(max(1, len(r.cfg.LocalDrives())))
 }
 
 // throttleScrub sleeps for the time needed to read the given number of bytes at scrubRate.
-func (r *Repairer) rest(ctx context.Context, bytes float64) {
-	wait(ctx, time.Duration(bytes/r.scrubRate()*float64(time.Second)), nil)
+func (r *Repairer) throttleScrub(ctx context.Context, bytes float64) {
+	sleepOrWake(ctx, time.Duration(bytes/r.scrubRate()*float64(time.Second)), nil)
 }
 
 // throttledSink is an io.Writer that discards the object data read by a deep scrub. It calls itself
 // with the size of each write to enforce the rate limit.
-type pace func(bytes float64)
+type throttledSink func(bytes float64)
 
 // Write implements io.Writer.
-func (p pace) Write(b []byte) (int, error) {
+func (p throttledSink) Write(b []byte) (int, error) {
 	p(float64(len(b)))
 	return len(b), nil
 }

@@ -14,51 +14,51 @@ import (
 	"holdfast/node/sketch"
 )
 
-var errBad = errors.New("repair: shard is missing or corrupt")
+var errBadShard = errors.New("repair: shard is missing or corrupt")
 
 // checkResult is the result of checking all shards of a data ID.
-type findings struct {
-	bad    []int // sorted indexes of the shards that are missing, corrupt or on a lost drive
-	wrong  []int // the subset of bad that was detected only by comparing shards
-	silent []int // shards whose drives did not respond
-	alone  int   // number of shards read on nodes too old to compute sketches
-	blind  bool  // the data has parity, but too few shards were readable to compare
+type checkResult struct {
+	bad             []int // sorted indexes of the shards that are missing, corrupt or on a lost drive
+	inconsistent    []int // the subset of bad that was detected only by comparing shards
+	unreachable     []int // shards whose drives did not respond
+	notCompared     int   // number of shards read on nodes too old to compute sketches
+	tooFewToCompare bool  // the data has parity, but too few shards were readable to compare
 }
 
 // checkAllShards verifies each shard of a data ID on its drive, and compares the shards. It returns
 // an error if they are inconsistent and the corrupt ones cannot be identified. Each drive is
 // queried separately, so a hung drive does not affect the results from the others.
-func (r *Repairer) check(ctx context.Context, ref fanout.Ref) (f findings, err error) {
+func (r *Repairer) checkAllShards(ctx context.Context, ref fanout.Ref) (f checkResult, err error) {
 	verdicts := make([]error, len(ref.Drives))
-	sketches := fanout.Sketches(ref, true)
+	sketches := fanout.NewSketches(ref, true)
 	var wg sync.WaitGroup
 	for i := range ref.Drives {
 		wg.Go(func() {
-			if verdicts[i] = errBad; !ref.Drives[i].IsZero() && !r.isLost(ref.Drives[i]) {
+			if verdicts[i] = errBadShard; !ref.Drives[i].IsZero() && !r.isLost(ref.Drives[i]) {
 				verdicts[i] = r.checkShard(ctx, ref, i, sketches[i])
 			}
 		})
 	}
 	wg.Wait()
-	summed := 0
+	sketched := 0
 	for i, err := range verdicts {
 		if err != nil {
 			sketches[i] = nil // a hung drive may still write to the sketch
 		}
 		switch {
-		case errors.Is(err, errBad):
+		case errors.Is(err, errBadShard):
 			f.bad = append(f.bad, i)
 		case err != nil:
-			f.silent = append(f.silent, i)
+			f.unreachable = append(f.unreachable, i)
 		case sketches[i] != nil && sketches[i].Bytes() != nil:
-			summed++
+			sketched++
 		case sketches[i] != nil && ref.Layout.M > 0 && ref.Layout.Length > 0:
-			f.alone++
+			f.notCompared++
 		}
 	}
-	f.blind = ref.Layout.M > 0 && ref.Layout.Length > 0 && summed <= ref.Layout.K
-	f.wrong, err = r.cfg.Shards.Compare(ref, sketches)
-	f.bad = append(f.bad, f.wrong...)
+	f.tooFewToCompare = ref.Layout.M > 0 && ref.Layout.Length > 0 && sketched <= ref.Layout.K
+	f.inconsistent, err = r.cfg.Shards.Compare(ref, sketches)
+	f.bad = append(f.bad, f.inconsistent...)
 	slices.Sort(f.bad)
 	return f, err
 }
@@ -66,8 +66,8 @@ func (r *Repairer) check(ctx context.Context, ref fanout.Ref) (f findings, err e
 // selectShardsToRebuild returns the bad shards to rebuild in this attempt. If too few other shards
 // can be read and compared, shards on lost drives that still respond are needed as sources. They
 // are rebuilt in a later attempt.
-func (r *Repairer) atOnce(ctx context.Context, ref fanout.Ref, bad []int, unsure int) []int {
-	needed := len(bad) + unsure - ref.Layout.M
+func (r *Repairer) selectShardsToRebuild(ctx context.Context, ref fanout.Ref, bad []int, unreachable int) []int {
+	needed := len(bad) + unreachable - ref.Layout.M
 	if needed+1 < len(bad) {
 		needed++ // one extra source for verification
 	}
@@ -83,30 +83,30 @@ func (r *Repairer) atOnce(ctx context.Context, ref fanout.Ref, bad []int, unsure
 // shouldWaitForVerification reports whether a rebuild should wait for drives that may return soon.
 // Without them the sources cannot be compared. A corrupt source would then produce corrupt shards,
 // which together could outvote the intact shards on the returning drives.
-func (r *Repairer) awaited(ref fanout.Ref, missing int, silent []int) bool {
-	if ref.Layout.M == 0 || ref.Layout.Length == 0 || len(ref.Drives)-missing-len(silent) > ref.Layout.K {
+func (r *Repairer) shouldWaitForVerification(ref fanout.Ref, missing int, unreachable []int) bool {
+	if ref.Layout.M == 0 || ref.Layout.Length == 0 || len(ref.Drives)-missing-len(unreachable) > ref.Layout.K {
 		return false
 	}
-	limit := min(r.repairAfter(), longestWait)
-	if r.delayed(ref.Data) >= limit { // also limits the wait for a flapping drive
+	limit := min(r.repairAfter(), maxVerificationWait)
+	if r.verificationWait(ref.Data) >= limit { // also limits the wait for a flapping drive
 		return false
 	}
-	return slices.ContainsFunc(silent, func(i int) bool { return r.fleet().Alive(ref.Drives[i]) || r.awayFor(ref.Drives[i]) < limit })
+	return slices.ContainsFunc(unreachable, func(i int) bool { return r.driveSet().Alive(ref.Drives[i]) || r.downtime(ref.Drives[i]) < limit })
 }
 
 // maxVerificationWait is the longest time that a rebuild waits for a shard to verify against,
 // regardless of RepairAfter.
-const longestWait = 15 * time.Minute
+const maxVerificationWait = 15 * time.Minute
 
 // checkShard checks shard i on its drive. If to is not nil, the drive reads the whole shard and
 // computes its sketch.
 func (r *Repairer) checkShard(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error {
 	name := ref.Drives[i]
-	err := r.held.Call(ctx, name, upkeep.Patience(ref.Layout.ShardLen()), func(ctx context.Context) error {
-		return r.cfg.Shards.Look(ctx, ref, i, to)
+	err := r.hung.Call(ctx, name, upkeep.TransferTimeout(ref.Layout.ShardLen()), func(ctx context.Context) error {
+		return r.cfg.Shards.CheckShard(ctx, ref, i, to)
 	})
-	if k := kind.Of(err); k == kind.Damaged || k == kind.NotFound {
-		return errBad
+	if k := kind.Of(err); k == kind.Corrupt || k == kind.NotFound {
+		return errBadShard
 	}
 	return err
 }
@@ -116,13 +116,13 @@ func (r *Repairer) checkShard(ctx context.Context, ref fanout.Ref, i int, to *sk
 // drive.
 func (r *Repairer) rebuild(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
 	if len(missing) == 1 {
-		return r.rebuildOn(ctx, ref, missing, to, to...)
+		return r.rebuildWithTimeout(ctx, ref, missing, to, to...)
 	}
-	err := r.rebuildOn(ctx, ref, missing, to)
+	err := r.rebuildWithTimeout(ctx, ref, missing, to)
 	if kind.Is(err, kind.Timeout) {
 		for n := range missing {
-			if ctx.Err() == nil && !r.held.By(to[n]) {
-				err = errors.Join(err, r.rebuildOn(ctx, ref, missing[n:n+1], to[n:n+1], to[n]))
+			if ctx.Err() == nil && !r.hung.IsHung(to[n]) {
+				err = errors.Join(err, r.rebuildWithTimeout(ctx, ref, missing[n:n+1], to[n:n+1], to[n]))
 			}
 		}
 	}
@@ -131,10 +131,10 @@ func (r *Repairer) rebuild(ctx context.Context, ref fanout.Ref, missing []int, t
 
 // rebuildWithTimeout rebuilds shards from the drives that are not hung. If the operation blocks,
 // the drives in suspects are marked as hung.
-func (r *Repairer) rebuildOn(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive, blamed ...id.Drive) error {
-	ctx, cancel := context.WithTimeout(ctx, upkeep.Patience(ref.Layout.ShardLen()))
+func (r *Repairer) rebuildWithTimeout(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive, suspects ...id.Drive) error {
+	ctx, cancel := context.WithTimeout(ctx, upkeep.TransferTimeout(ref.Layout.ShardLen()))
 	defer cancel()
-	return r.held.Do(ctx, upkeep.On(blamed...), func(ctx context.Context) error {
-		return r.cfg.Shards.Rebuild(ctx, r.held.Without(ref), missing, to)
+	return r.hung.Do(ctx, upkeep.FixedDrives(suspects...), func(ctx context.Context) error {
+		return r.cfg.Shards.Rebuild(ctx, r.hung.ExcludeHung(ref), missing, to)
 	})
 }

@@ -15,24 +15,24 @@ import (
 //	             During a scrub, share: its groups; group and after: the last completed data ID;
 //	             deep; and its results so far: failed, unread, undecided, objects
 //	sweep-DRIVE  data and index: the last shard that was checked
-const collection = "repair"
+const positionCollection = "repair"
 
 // loadPosition returns the saved position with the given name, or the zero value if there is none.
-func load[T any](ctx context.Context, m Metadata, name string) (at T, err error) {
-	all, _, err := documents.List(ctx, m, collection, 0)
+func loadPosition[T any](ctx context.Context, m Metadata, name string) (position T, err error) {
+	all, _, err := documents.List(ctx, m, positionCollection, 0)
 	for _, d := range all {
 		var saved T
 		if d.Name == name && json.Unmarshal(d.Value, &saved) == nil {
 			return saved, nil
 		}
 	}
-	return at, err
+	return position, err
 }
 
 // savePosition persists a position. Errors are only logged, since at worst some work is repeated
 // after a restart.
-func (r *Repairer) save(ctx context.Context, name string, at any) {
-	if err := documents.Put(ctx, r.cfg.Metadata, collection, name, at); err != nil && ctx.Err() == nil {
+func (r *Repairer) savePosition(ctx context.Context, name string, position any) {
+	if err := documents.Put(ctx, r.cfg.Metadata, positionCollection, name, position); err != nil && ctx.Err() == nil {
 		r.cfg.Logger.Debug("cannot save the position of a scrub or sweep", "name", name, "error", err)
 	}
 }

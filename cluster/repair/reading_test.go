@@ -11,22 +11,22 @@ import (
 )
 
 // firstWriteHook is a buffer that calls onFirstWrite once, after its first write.
-type reader struct {
+type firstWriteHook struct {
 	bytes.Buffer
-	at func()
+	onFirstWrite func()
 }
 
-func (r *reader) Write(b []byte) (int, error) {
+func (r *firstWriteHook) Write(b []byte) (int, error) {
 	n, err := r.Buffer.Write(b)
-	if f := r.at; f != nil {
-		r.at = nil
+	if f := r.onFirstWrite; f != nil {
+		r.onFirstWrite = nil
 		f()
 	}
 	return n, err
 }
 
 // putTwoPartObject uploads an object with two parts and returns its contents.
-func (w *world) twoParts(key string) []byte {
+func (w *testEnv) putTwoPartObject(key string) []byte {
 	w.t.Helper()
 	up, err := w.engine.CreateUpload(w.t.Context(), object.CreateUploadRequest{Bucket: "b", Key: key})
 	must(w.t, err)
@@ -45,56 +45,56 @@ func (w *world) twoParts(key string) []byte {
 }
 
 // readWithHook reads an object, and calls hook after the first bytes have arrived.
-func (w *world) readWhile(key string, at func()) ([]byte, error) {
+func (w *testEnv) readWithHook(key string, hook func()) ([]byte, error) {
 	w.t.Helper()
 	reading, err := w.engine.Get(w.t.Context(), object.GetRequest{Bucket: "b", Key: key})
 	must(w.t, err)
 	defer reading.Close()
-	to := &reader{at: at}
+	to := &firstWriteHook{onFirstWrite: hook}
 	_, err = reading.WriteTo(w.t.Context(), to)
 	return to.Bytes(), err
 }
 
 // A read of any duration must succeed if its object is deleted or replaced, even though the reaper
 // and the sweep run repeatedly in the meantime.
-func TestAReadUnderWayEndsWellAlthoughItsObjectIsDeleted(t *testing.T) {
-	for name, end := range map[string]func(w *world){
-		"deleted": func(w *world) {
+func TestActiveReadSurvivesDeletion(t *testing.T) {
+	for name, end := range map[string]func(w *testEnv){
+		"deleted": func(w *testEnv) {
 			_, err := w.engine.Delete(t.Context(), object.DeleteRequest{Bucket: "b", Key: "long"})
 			must(t, err)
 		},
-		"replaced": func(w *world) { w.put("long", []byte("new")) },
+		"replaced": func(w *testEnv) { w.put("long", []byte("new")) },
 	} {
-		w := newWorld(t, 6)
-		body := w.twoParts("long")
-		got, err := w.readWhile("long", func() {
+		w := newTestEnv(t, 6)
+		body := w.putTwoPartObject("long")
+		got, err := w.readWithHook("long", func() {
 			end(w)
-			w.tidy()
-			w.tidy()
+			w.reapAndSweep()
+			w.reapAndSweep()
 		})
 		if err != nil || !bytes.Equal(got, body) {
 			t.Errorf("%s: %d bytes of %d were read: %v", name, len(got), len(body), err)
 		}
-		w.tidy()
-		w.census()
+		w.reapAndSweep()
+		w.checkShardsMatchRecords()
 		w.readAll()
 	}
 }
 
 // Deleted data is kept while a node fails to report its active reads, but for no longer than a day.
-func TestDeletedDataWaitsForNodesThatDoNotSayWhatTheyRead(t *testing.T) {
-	w := newWorld(t, 6)
-	w.repair.cfg.Reading = func(context.Context, []id.Data) ([]id.Data, error) { return nil, errors.New("no answer") }
-	body := w.twoParts("long")
-	got, err := w.readWhile("long", func() {
+func TestReaperWaitsWhenActiveReadsAreUnknown(t *testing.T) {
+	w := newTestEnv(t, 6)
+	w.repair.cfg.ActiveReads = func(context.Context, []id.Data) ([]id.Data, error) { return nil, errors.New("no answer") }
+	body := w.putTwoPartObject("long")
+	got, err := w.readWithHook("long", func() {
 		_, err := w.engine.Delete(t.Context(), object.DeleteRequest{Bucket: "b", Key: "long"})
 		must(t, err)
-		w.tidy()
+		w.reapAndSweep()
 	})
 	if err != nil || !bytes.Equal(got, body) {
 		t.Errorf("%d bytes of %d were read: %v", len(got), len(body), err)
 	}
-	w.clock.pass(maxRead)
-	w.tidy()
-	w.census()
+	w.clock.advance(maxReadDuration)
+	w.reapAndSweep()
+	w.checkShardsMatchRecords()
 }

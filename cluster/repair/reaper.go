@@ -13,48 +13,48 @@ import (
 
 // reapsPerGracePeriod is the number of times the garbage lists are polled per ReclaimAfter. Each
 // poll costs every group a round of heartbeats, and garbage has to wait for ReclaimAfter anyway.
-const reapShare = 6
+const reapsPerGracePeriod = 6
 
 func (r *Repairer) reapLoop(ctx context.Context) {
-	nothing := blanks{}
-	for wait(ctx, max(interval, r.cfg.ReclaimAfter/reapShare), nil) {
+	empty := emptyListCache{}
+	for sleepOrWake(ctx, max(pollInterval, r.cfg.ReclaimAfter/reapsPerGracePeriod), nil) {
 		var total int64
-		for _, g := range r.led() {
-			if r.nudgeDue(g) {
-				delete(nothing, g)
+		for _, g := range r.ledGroups() {
+			if r.backlogFlushDue(g) {
+				delete(empty, g)
 			}
-			n, err := nothing.look(r.cfg.Groups, g, func() (int64, error) { return r.reap(ctx, g) })
+			n, err := empty.scanUnlessEmpty(r.cfg.Groups, g, func() (int64, error) { return r.reapGroup(ctx, g) })
 			if err != nil && ctx.Err() == nil {
 				r.cfg.Logger.Debug("cannot reclaim the garbage of a group; retrying", "group", g, "error", err)
 			}
 			total += n
 		}
-		r.count(func(s *Stats) { s.Garbage = total })
+		r.updateStats(func(s *Stats) { s.Garbage = total })
 	}
 }
 
 // backlogFlushInterval is how often an empty acknowledgment is sent to a group to make it continue
 // dropping references. Otherwise the backlog left by one large command would not drain without
 // traffic.
-const nudgeInterval = 10 * time.Minute
+const backlogFlushInterval = 10 * time.Minute
 
-func (r *Repairer) nudgeDue(group uint32) bool {
-	return r.cfg.Now().Sub(r.nudged[group]) >= nudgeInterval
+func (r *Repairer) backlogFlushDue(group uint32) bool {
+	return r.cfg.Now().Sub(r.lastBacklogFlush[group]) >= backlogFlushInterval
 }
 
 // maxReadDuration is the longest time that readers can delay the deletion of data, so that a very
 // slow client cannot retain it forever.
-const maxRead = 24 * time.Hour
+const maxReadDuration = 24 * time.Hour
 
 // reapGroup deletes the shards of a group's expired garbage and removes it from the list. It
 // returns the number of data IDs that remain. Unreachable, failing and hung drives are skipped. The
 // sweep deletes their unreferenced shards after they recover.
-func (r *Repairer) reap(ctx context.Context, group uint32) (left int64, err error) {
+func (r *Repairer) reapGroup(ctx context.Context, group uint32) (left int64, err error) {
 	limit := r.cfg.Now().Add(-r.cfg.ReclaimAfter).UnixMilli()
 	reaped := 0
 	err = upkeep.EachPage(ctx, r.cfg.Metadata, group, upkeep.ScanGarbage, func(page []*metapb.DataRecord) error {
 		left += int64(len(page))
-		ids, err := r.deletePage(ctx, page, limit)
+		ids, err := r.deleteGarbagePage(ctx, page, limit)
 		if err != nil || len(ids) == 0 {
 			return err
 		}
@@ -65,8 +65,8 @@ func (r *Repairer) reap(ctx context.Context, group uint32) (left int64, err erro
 		left -= int64(len(ids))
 		return nil
 	})
-	if err == nil && reaped == 0 && r.nudgeDue(group) {
-		r.nudged[group] = r.cfg.Now()
+	if err == nil && reaped == 0 && r.backlogFlushDue(group) {
+		r.lastBacklogFlush[group] = r.cfg.Now()
 		err = r.ackGarbage(ctx, group, nil)
 	}
 	return left, err
@@ -74,11 +74,11 @@ func (r *Repairer) reap(ctx context.Context, group uint32) (left int64, err erro
 
 // deleteGarbagePage deletes the shards of the data in page that became garbage before cutoffMs and
 // is not being read. It makes one call per drive and returns the deleted data IDs.
-func (r *Repairer) deletePage(ctx context.Context, page []*metapb.DataRecord, limit int64) (ids [][]byte, err error) {
+func (r *Repairer) deleteGarbagePage(ctx context.Context, page []*metapb.DataRecord, cutoffMs int64) (ids [][]byte, err error) {
 	byDrive := map[id.Drive][]node.Shard{}
-	for _, d := range r.unread(ctx, page, limit) {
+	for _, d := range r.selectReclaimable(ctx, page, cutoffMs) {
 		ids = append(ids, d.DataId)
-		ref, err := upkeep.RefOf(d)
+		ref, err := upkeep.RefFromRecord(d)
 		if err != nil {
 			r.cfg.Logger.Warn("cannot decode the record of deleted data; leaving its shards to the orphan sweep", "error", err)
 			continue
@@ -89,7 +89,7 @@ func (r *Repairer) deletePage(ctx context.Context, page []*metapb.DataRecord, li
 			}
 		}
 	}
-	if err := r.held.DeleteShards(ctx, r.cfg.Drives, byDrive); err != nil && ctx.Err() == nil {
+	if err := r.hung.DeleteShards(ctx, r.cfg.Drives, byDrive); err != nil && ctx.Err() == nil {
 		r.cfg.Logger.Debug("cannot delete garbage on some drives; leaving it to the orphan sweep", "error", err)
 	}
 	return ids, ctx.Err()
@@ -101,11 +101,11 @@ func (r *Repairer) deletePage(ctx context.Context, page []*metapb.DataRecord, li
 // SinceMs comes from the clock of the node that handled the deletion, so a slow clock shortens the
 // grace period. This does not affect reads in progress, which are queried explicitly. The grace
 // period only protects requests that have looked up a version and are about to read it.
-func (r *Repairer) unread(ctx context.Context, page []*metapb.DataRecord, limit int64) (garbage []*metapb.DataRecord) {
-	oldest := r.cfg.Now().Add(-maxRead).UnixMilli()
+func (r *Repairer) selectReclaimable(ctx context.Context, page []*metapb.DataRecord, cutoffMs int64) (garbage []*metapb.DataRecord) {
+	oldest := r.cfg.Now().Add(-maxReadDuration).UnixMilli()
 	var recent []id.Data
 	for _, d := range page {
-		if d.SinceMs > limit {
+		if d.SinceMs > cutoffMs {
 			continue
 		}
 		garbage = append(garbage, d)
@@ -113,10 +113,10 @@ func (r *Repairer) unread(ctx context.Context, page []*metapb.DataRecord, limit 
 			recent = append(recent, id.Data(d.DataId))
 		}
 	}
-	if r.cfg.Reading == nil || len(recent) == 0 {
+	if r.cfg.ActiveReads == nil || len(recent) == 0 {
 		return garbage
 	}
-	read, err := r.cfg.Reading(ctx, recent)
+	read, err := r.cfg.ActiveReads(ctx, recent)
 	if err != nil {
 		r.cfg.Logger.Debug("cannot list active reads on all nodes; postponing garbage deletion", "error", err)
 		read = recent
@@ -130,7 +130,7 @@ func (r *Repairer) ackGarbage(ctx context.Context, group uint32, ids [][]byte) e
 	cmd := &metapb.Command{NowMs: r.cfg.Now().UnixMilli(), Op: &metapb.Command_AckGarbage{AckGarbage: &metapb.AckGarbage{DataIds: ids}}}
 	_, err := r.cfg.Metadata.Apply(ctx, group, cmd)
 	if err == nil {
-		r.count(func(s *Stats) { s.Reclaimed += int64(len(ids)) })
+		r.updateStats(func(s *Stats) { s.Reclaimed += int64(len(ids)) })
 	}
 	return err
 }

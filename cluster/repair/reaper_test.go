@@ -22,7 +22,7 @@ func TestGarbageIsReclaimedWhileADriveFailsOrHangs(t *testing.T) {
 	} {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, 6)
+				w := newTestEnv(t, 6)
 				for i := range 20 {
 					w.put(fmt.Sprint("more", i), make([]byte, 10_000))
 				}
@@ -31,11 +31,11 @@ func TestGarbageIsReclaimedWhileADriveFailsOrHangs(t *testing.T) {
 					must(t, err)
 				}
 				clear(w.bodies)
-				w.clock.pass(2 * time.Minute)
+				w.clock.advance(2 * time.Minute)
 				heal := ail(w.drives[0])
 				began := time.Now()
-				for _, g := range w.repair.led() {
-					left, err := w.repair.reap(t.Context(), g)
+				for _, g := range w.repair.ledGroups() {
+					left, err := w.repair.reapGroup(t.Context(), g)
 					if left != 0 || err != nil {
 						t.Errorf("group %d: %d left, %v", g, left, err)
 					}
@@ -51,7 +51,7 @@ func TestGarbageIsReclaimedWhileADriveFailsOrHangs(t *testing.T) {
 				heal()
 				synctest.Wait()
 				w.repair.sweep(t.Context(), w.repair.sweep(t.Context(), nil))
-				w.census()
+				w.checkShardsMatchRecords()
 			})
 		})
 	}

@@ -25,12 +25,12 @@ type Metadata = upkeep.Metadata
 
 // Shards checks and rebuilds erasure-coded data.
 type Shards interface {
-	Look(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error
-	Compare(ref fanout.Ref, sketches []*sketch.Sketch) (wrong []int, err error)
+	CheckShard(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error
+	Compare(ref fanout.Ref, sketches []*sketch.Sketch) (corrupt []int, err error)
 	Rebuild(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error
 	// InvalidateCaches must be called after corrupt shards have been rebuilt, because readers may
 	// have cached their old contents.
-	Changed(data id.Data)
+	InvalidateCaches(data id.Data)
 }
 
 // Drives provides access to the drives that this process can reach.
@@ -52,7 +52,7 @@ type Config struct {
 	Placer   Placer
 	// LocalDrives returns the drives of this node, which the sweep scans. If nil, all drives are
 	// local.
-	Local func() []node.Drive
+	LocalDrives func() []node.Drive
 	// Layout provides the cluster's drives and their states.
 	Layout upkeep.Layout
 	// Groups manages the metadata replicas. Only the queues of the groups that this node leads are
@@ -67,10 +67,10 @@ type Config struct {
 	// ActiveReads returns the subset of data that is being read on any node, or an error if a node
 	// does not respond. Such data is not deleted until the reads finish. If ActiveReads is nil,
 	// reads are assumed to finish within ReclaimAfter.
-	Reading func(ctx context.Context, data []id.Data) ([]id.Data, error)
+	ActiveReads func(ctx context.Context, data []id.Data) ([]id.Data, error)
 	// concurrency is the number of data IDs repaired concurrently. The default is only 4, because
 	// each repair keeps all of its drives busy.
-	parallel int
+	concurrency int
 	// ScrubInterval is the time between full scrubs. The default is 7 days. A negative value
 	// disables periodic scrubs.
 	ScrubInterval time.Duration
@@ -79,10 +79,10 @@ type Config struct {
 	scrubBytesPerSecond int64
 	// ReadObjects is used by deep scrubs to read and verify all objects of a group that do not
 	// require a customer key. It writes the data to sink, which limits the rate. It may be nil.
-	ReadObjects func(ctx context.Context, group uint32, sink io.Writer, report func(part float64)) (Objects, error)
+	ReadObjects func(ctx context.Context, group uint32, sink io.Writer, report func(part float64)) (ObjectCounts, error)
 	// MarkSuspect is called for data with inconsistent shards when the corrupt ones cannot be
 	// identified. A later read with the object's key can identify them. It may be nil.
-	Doubt func(data id.Data)
+	MarkSuspect func(data id.Data)
 	// ScrubDrive verifies the metadata stored on a drive. It may be nil.
 	ScrubDrive func(ctx context.Context, d id.Drive) error
 	Now        func() time.Time
@@ -95,14 +95,14 @@ func (c *Config) validate() error {
 	}
 	c.RepairAfter = cmp.Or(c.RepairAfter, 15*time.Minute)
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)
-	c.parallel = cmp.Or(c.parallel, 4)
+	c.concurrency = cmp.Or(c.concurrency, 4)
 	c.ScrubInterval = cmp.Or(c.ScrubInterval, 7*24*time.Hour)
 	c.scrubBytesPerSecond = cmp.Or(c.scrubBytesPerSecond, 32<<20)
-	if c.Local == nil {
-		c.Local = c.Drives.All
+	if c.LocalDrives == nil {
+		c.LocalDrives = c.Drives.All
 	}
-	if c.Doubt == nil {
-		c.Doubt = func(id.Data) {}
+	if c.MarkSuspect == nil {
+		c.MarkSuspect = func(id.Data) {}
 	}
 	if c.Now == nil {
 		c.Now = time.Now
@@ -114,7 +114,7 @@ func (c *Config) validate() error {
 const (
 	// pollInterval is the time between polls of the garbage lists and repair queues. A damage
 	// report or Kick triggers a poll immediately.
-	interval = 2 * time.Second
+	pollInterval = 2 * time.Second
 	// sweepInterval is the pause between rounds of the orphan sweep, and therefore the minimum time
 	// between the two checks of a shard.
 	sweepInterval = 15 * time.Minute
@@ -125,29 +125,29 @@ const (
 
 // Stats holds the repair counters accumulated since the process started.
 type Stats struct {
-	Queued    int64   // data IDs queued or waiting for a drive at the last poll; estimated for long queues
-	Lost      int64   // data IDs with too few shards left; includes abandoned data, which Queued does not
-	Disputed  int64   // queued data IDs whose shards are inconsistent
-	Garbage   int64   // data IDs on the garbage lists at the last poll
-	Rebuilt   int64   // shards rebuilt
-	Failed    int64   // failed repair attempts, which are retried later
-	Reclaimed int64   // data IDs whose shards were deleted
-	Orphans   int64   // shards deleted by the sweep
-	Verified  int64   // shards read by scrubs
-	Unread    int64   // shards that the last scrub could not read or compare because drives did not respond
-	Damaged   int64   // shards that scrubs found to be corrupt or missing
-	Wrong     int64   // shards found to be inconsistent with the other shards of their data
-	Undecided int64   // inconsistent data IDs whose corrupt shards the last scrub could not identify
-	Objects   Objects // results of the last scrub if it was deep; Damaged persists until the next deep scrub
-	Scrubs    int64   // completed scrubs
-	LastScrub time.Time
-	Resumed   bool // the last scrub started before this process did
+	Queued       int64        // data IDs queued or waiting for a drive at the last poll; estimated for long queues
+	Lost         int64        // data IDs with too few shards left; includes abandoned data, which Queued does not
+	Disputed     int64        // queued data IDs whose shards are inconsistent
+	Garbage      int64        // data IDs on the garbage lists at the last poll
+	Rebuilt      int64        // shards rebuilt
+	Failed       int64        // failed repair attempts, which are retried later
+	Reclaimed    int64        // data IDs whose shards were deleted
+	Orphans      int64        // shards deleted by the sweep
+	Verified     int64        // shards read by scrubs
+	Unread       int64        // shards that the last scrub could not read or compare because drives did not respond
+	Damaged      int64        // shards that scrubs found to be corrupt or missing
+	Inconsistent int64        // shards found to be inconsistent with the other shards of their data
+	Undecided    int64        // inconsistent data IDs whose corrupt shards the last scrub could not identify
+	Objects      ObjectCounts // results of the last scrub if it was deep; Damaged persists until the next deep scrub
+	Scrubs       int64        // completed scrubs
+	LastScrub    time.Time
+	Resumed      bool // the last scrub started before this process did
 	// Incomplete is true if the last scrub could not read everything.
 	Incomplete bool
 }
 
 // ObjectCounts counts the objects examined by a deep scrub.
-type Objects struct {
+type ObjectCounts struct {
 	Read    int64 `json:"read"`    // verified, possibly after rebuilding shards
 	Damaged int64 `json:"damaged"` // data does not match the checksum
 	Closed  int64 `json:"closed"`  // skipped because they require a customer key
@@ -156,19 +156,19 @@ type Objects struct {
 
 // Repairer runs the background loops described in the package comment.
 type Repairer struct {
-	cfg  Config
-	eye  upkeep.Eye
-	kick chan struct{}
-	scrb chan struct{}
+	cfg         Config
+	driveSets   upkeep.DriveSetCache
+	kick        chan struct{}
+	scrubSignal chan struct{}
 	// lastBacklogFlush records when each group was last prompted to process its backlog. Only the
 	// reaper accesses it.
-	nudged map[uint32]time.Time
+	lastBacklogFlush map[uint32]time.Time
 	// warned records when each warning was last logged. Only the monitor loop accesses it.
 	warned map[warning]time.Time
-	scans  map[driveGroup]*scan // accessed only by the worker
+	scans  map[driveGroup]*lostDriveScan // accessed only by the worker
 	// emptyQueues caches which repair queues are empty. Only the worker accesses it.
-	nothing blanks
-	held    upkeep.Held
+	emptyQueues emptyListCache
+	hung        upkeep.HungCalls
 
 	mu       sync.Mutex
 	stats    Stats
@@ -176,16 +176,16 @@ type Repairer struct {
 	recent   map[id.Data]time.Time // damage reports from the last minute
 	// unverified holds, per data ID, the shards that were unreadable during a rebuild that could
 	// not be verified.
-	unverified map[id.Data][]int
-	queues     map[uint32]*queue
-	takers     []id.Drive // drives that accepted shards in the last iteration
-	absent     absences
-	scrubs     scrubbing
-	standing   standing
+	unverified     map[id.Data][]int
+	queues         map[uint32]*queueState
+	writableDrives []id.Drive // drives that accepted shards in the last iteration
+	offline        downtimeTracker
+	scrubs         scrubState
+	unresolved     unresolvedFindings
 	// Idle returns false until this time, so that leaders can see the repairs queued by this node.
-	idleFrom time.Time
-	idle     bool     // the last iteration found no references to lost drives
-	looked   []uint32 // groups checked in the last iteration
+	idleFrom      time.Time
+	idle          bool     // the last iteration found no references to lost drives
+	checkedGroups []uint32 // groups checked in the last iteration
 }
 
 // maxReports is the maximum number of damage reports held in memory. Further reports are dropped,
@@ -194,7 +194,7 @@ const maxReports = 10_000
 
 // reportDedupWindow is how long repeated reports for the same data are ignored, because its repair
 // is already in progress.
-const reportAgain = time.Minute
+const reportDedupWindow = time.Minute
 
 // New creates a Repairer. Call Run to start it.
 func New(cfg Config) (*Repairer, error) {
@@ -202,11 +202,11 @@ func New(cfg Config) (*Repairer, error) {
 		return nil, err
 	}
 	r := &Repairer{
-		cfg: cfg, kick: make(chan struct{}, 1), scrb: make(chan struct{}, 1), nudged: map[uint32]time.Time{}, warned: map[warning]time.Time{}, nothing: blanks{},
-		reported: map[id.Data]struct{}{}, recent: map[id.Data]time.Time{}, absent: absences{for_: map[id.Drive]time.Duration{}},
-		scans: map[driveGroup]*scan{}, queues: map[uint32]*queue{},
+		cfg: cfg, kick: make(chan struct{}, 1), scrubSignal: make(chan struct{}, 1), lastBacklogFlush: map[uint32]time.Time{}, warned: map[warning]time.Time{}, emptyQueues: emptyListCache{},
+		reported: map[id.Data]struct{}{}, recent: map[id.Data]time.Time{}, offline: downtimeTracker{byDrive: map[id.Drive]time.Duration{}},
+		scans: map[driveGroup]*lostDriveScan{}, queues: map[uint32]*queueState{},
 	}
-	r.eye.Layout = cfg.Layout
+	r.driveSets.Layout = cfg.Layout
 	return r, nil
 }
 
@@ -214,15 +214,15 @@ func New(cfg Config) (*Repairer, error) {
 // returned.
 func (r *Repairer) Run(ctx context.Context) {
 	var wg sync.WaitGroup
-	for _, loop := range []func(context.Context){r.reapLoop, r.workLoop, r.scrubLoop, r.sweepLoop, r.watchLoop, r.replicaLoop} {
+	for _, loop := range []func(context.Context){r.reapLoop, r.workLoop, r.scrubLoop, r.sweepLoop, r.monitorLoop, r.replicaLoop} {
 		wg.Go(func() { loop(ctx) })
 	}
 	wg.Wait()
-	r.held.Wait()
+	r.hung.Wait()
 }
 
 // ReportDamage records that a reader found a corrupt or missing shard. It never blocks.
-func (r *Repairer) Damage(s node.Shard, d id.Drive, err error) {
+func (r *Repairer) ReportDamage(s node.Shard, d id.Drive, err error) {
 	if g := s.Data.Group(); g == 0 || g > r.cfg.Metadata.Groups() { // no such group, so there is no queue for it
 		return
 	}
@@ -230,7 +230,7 @@ func (r *Repairer) Damage(s node.Shard, d id.Drive, err error) {
 	r.mu.Lock()
 	at, known := r.recent[s.Data]
 	// A postponed repair may be waiting for this read repair.
-	known = known && now.Sub(at) < reportAgain && !errors.Is(err, fanout.ErrMended)
+	known = known && now.Sub(at) < reportDedupWindow && !errors.Is(err, fanout.ErrReadRepaired)
 	if !known && len(r.reported) < maxReports {
 		if len(r.recent) >= maxReports {
 			clear(r.recent)
@@ -245,17 +245,17 @@ func (r *Repairer) Damage(s node.Shard, d id.Drive, err error) {
 }
 
 // Kick wakes the worker immediately.
-func (r *Repairer) Kick() { beat.Poke(r.kick) }
+func (r *Repairer) Kick() { beat.Signal(r.kick) }
 
 // Stats returns a snapshot of the counters.
 func (r *Repairer) Stats() Stats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.stats
-	s.Undecided, s.Objects.Damaged = max(s.Undecided, r.standing.Undecided), max(s.Objects.Damaged, r.standing.Damaged)
+	s.Undecided, s.Objects.Damaged = max(s.Undecided, r.unresolved.Undecided), max(s.Objects.Damaged, r.unresolved.Damaged)
 	for _, q := range r.queues {
-		s.Lost += max(q.overflow.lost, q.overflowBefore.lost) + q.waiting(errLost) + max(q.givenUp, q.givenUpBefore)
-		s.Disputed += q.waiting(erasure.ErrContradiction)
+		s.Lost += max(q.overflow.lost, q.prevOverflow.lost) + q.countPostponed(errDataLost) + max(q.abandoned, q.prevAbandoned)
+		s.Disputed += q.countPostponed(erasure.ErrInconsistentShards)
 	}
 	return s
 }
@@ -263,28 +263,28 @@ func (r *Repairer) Stats() Stats {
 // Idle reports whether the worker has checked all groups that this node leads and found neither
 // pending repairs nor references to lost drives.
 func (r *Repairer) Idle() bool {
-	led := r.led()
+	led := r.ledGroups()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	unseen := slices.ContainsFunc(led, func(g uint32) bool { return !slices.Contains(r.looked, g) })
+	unseen := slices.ContainsFunc(led, func(g uint32) bool { return !slices.Contains(r.checkedGroups, g) })
 	if unseen { // this node has just become the leader
 		r.Kick()
 	}
 	return !unseen && r.stats.Queued == 0 && len(r.reported) == 0 && r.idle && !r.cfg.Now().Before(r.idleFrom)
 }
 
-func (r *Repairer) count(f func(s *Stats)) {
+func (r *Repairer) updateStats(f func(s *Stats)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f(&r.stats)
 }
 
 // sleepOrWake blocks until d elapses or wake is signaled. It returns false if ctx is done first.
-func wait(ctx context.Context, d time.Duration, early <-chan struct{}) bool {
+func sleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	select {
 	case <-ctx.Done():
 		return false
-	case <-early:
+	case <-wake:
 		return true
 	case <-time.After(d):
 		return true
@@ -292,10 +292,12 @@ func wait(ctx context.Context, d time.Duration, early <-chan struct{}) bool {
 }
 
 // ledGroups returns the object groups that this node leads.
-func (r *Repairer) led() []uint32 { return upkeep.Led(r.cfg.Groups, 1, r.cfg.Metadata.Groups()) }
+func (r *Repairer) ledGroups() []uint32 {
+	return upkeep.LedGroups(r.cfg.Groups, 1, r.cfg.Metadata.Groups())
+}
 
-func (r *Repairer) leads(group uint32) bool { return r.cfg.Groups.Leads(group) }
+func (r *Repairer) leads(group uint32) bool { return r.cfg.Groups.IsLeader(group) }
 
-func (r *Repairer) keeper() upkeep.Keeper {
-	return upkeep.Keeper{Metadata: r.cfg.Metadata, Drives: r.cfg.Drives, Held: &r.held, Now: r.cfg.Now, Logger: r.cfg.Logger}
+func (r *Repairer) coordinator() upkeep.Coordinator {
+	return upkeep.Coordinator{Metadata: r.cfg.Metadata, Drives: r.cfg.Drives, HungCalls: &r.hung, Now: r.cfg.Now, Logger: r.cfg.Logger}
 }

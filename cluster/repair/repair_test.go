@@ -27,41 +27,41 @@ import (
 )
 
 // fakeClock is a clock that tests advance manually.
-type clock struct {
+type fakeClock struct {
 	mu sync.Mutex
 	t  time.Time
 }
 
-func (c *clock) now() time.Time {
+func (c *fakeClock) now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.t
 }
 
-func (c *clock) pass(d time.Duration) {
+func (c *fakeClock) advance(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.t = c.t.Add(d)
 }
 
-type world struct {
+type testEnv struct {
 	t      *testing.T
 	meta   *metatest.Groups
 	routes *client.Drives
 	drives []*nodetest.Drive
 	engine *object.Engine
 	repair *Repairer
-	clock  *clock
+	clock  *fakeClock
 	bodies map[string][]byte
-	layout *layout
+	layout *fakeLayout
 }
 
 // newTestEnv returns an environment with a few objects on the given number of drives. Placement is
 // random, so it retries until the first drive has a shard.
-func newWorld(t *testing.T, drives int) *world {
+func newTestEnv(t *testing.T, drives int) *testEnv {
 	t.Helper()
 	for range 20 {
-		if w := drawWorld(t, drives); len(w.shards(w.drives[0])) > 0 {
+		if w := newRandomTestEnv(t, drives); len(w.shards(w.drives[0])) > 0 {
 			return w
 		}
 	}
@@ -69,22 +69,22 @@ func newWorld(t *testing.T, drives int) *world {
 	return nil
 }
 
-func drawWorld(t *testing.T, drives int) *world {
+func newRandomTestEnv(t *testing.T, drives int) *testEnv {
 	t.Helper()
-	w := &world{t: t, meta: metatest.New(3), routes: client.NewDrives(), clock: &clock{t: time.Unix(1_800_000_000, 0)}, bodies: map[string][]byte{}}
-	w.layout = &layout{view: cluster.View{Version: 1, Cluster: id.Cluster{1}, Scheme: erasure.Scheme{K: 4, M: 2}, Settings: &metapb.Settings{}}}
+	w := &testEnv{t: t, meta: metatest.New(3), routes: client.NewDrives(), clock: &fakeClock{t: time.Unix(1_800_000_000, 0)}, bodies: map[string][]byte{}}
+	w.layout = &fakeLayout{view: cluster.View{Version: 1, Cluster: id.Cluster{1}, Scheme: erasure.Scheme{K: 4, M: 2}, Settings: &metapb.Settings{}}}
 	for range drives {
 		w.addDrive()
 	}
 	var err error
-	shards, err := fanout.New(fanout.Config{Drives: w.routes, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), OnDamage: func(s node.Shard, d id.Drive, err error) { w.repair.Damage(s, d, err) }})
+	shards, err := fanout.New(fanout.Config{Drives: w.routes, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), OnDamage: func(s node.Shard, d id.Drive, err error) { w.repair.ReportDamage(s, d, err) }})
 	must(t, err)
 	placer := cluster.Placer{Drives: w.routes}
 	w.engine, err = object.New(object.Config{Metadata: w.meta, Shards: shards, Placer: placer, Scheme: erasure.Scheme{K: 4, M: 2}, Now: w.clock.now})
 	must(t, err)
 	w.repair, err = New(Config{Metadata: w.meta, Shards: shards, Drives: w.routes, Placer: placer, ReclaimAfter: time.Minute,
-		Layout: w.layout, Groups: w.leadingAll(),
-		Reading:             func(_ context.Context, data []id.Data) ([]id.Data, error) { return w.engine.Reading(data), nil },
+		Layout: w.layout, Groups: w.leadAllGroups(),
+		ActiveReads:         func(_ context.Context, data []id.Data) ([]id.Data, error) { return w.engine.FilterInUse(data), nil },
 		scrubBytesPerSecond: 1 << 50, Now: w.clock.now})
 	must(t, err)
 	must(t, w.engine.CreateBucket(t.Context(), object.CreateBucketRequest{Name: "b", Owner: "root"}))
@@ -101,7 +101,7 @@ func drawWorld(t *testing.T, drives int) *world {
 
 // shardedObjects is the number of objects created by newTestEnv that are large enough to have
 // shards.
-const sharded = 3
+const shardedObjects = 3
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -111,7 +111,7 @@ func must(t *testing.T, err error) {
 }
 
 // addDrive adds a new node with one drive.
-func (w *world) addDrive() {
+func (w *testEnv) addDrive() {
 	n := byte(len(w.drives) + 1)
 	d := nodetest.NewDrive(id.Drive{n})
 	w.drives = append(w.drives, d)
@@ -122,21 +122,21 @@ func (w *world) addDrive() {
 }
 
 // loseDrive makes d unreachable and marks it as lost.
-func (w *world) lose(d *nodetest.Drive) {
+func (w *testEnv) loseDrive(d *nodetest.Drive) {
 	name := d.Status().ID
 	w.routes.Remove(name)
-	w.layout.set(name, gone)
+	w.layout.updateDrive(name, setGone)
 	w.putDrive(name, metapb.Drive_GONE)
 }
 
-func (w *world) put(key string, body []byte) {
+func (w *testEnv) put(key string, body []byte) {
 	w.t.Helper()
 	_, err := w.engine.Put(w.t.Context(), object.PutRequest{Bucket: "b", Key: key, Body: bytes.NewReader(body), Size: int64(len(body))})
 	must(w.t, err)
 	w.bodies[key] = body
 }
 
-func (w *world) readAll() {
+func (w *testEnv) readAll() {
 	w.t.Helper()
 	for key, body := range w.bodies {
 		r, err := w.engine.Get(w.t.Context(), object.GetRequest{Bucket: "b", Key: key})
@@ -153,14 +153,14 @@ func (w *world) readAll() {
 
 // checkShardsMatchRecords fails the test unless the drives hold exactly the shards that the data
 // records reference.
-func (w *world) census() {
+func (w *testEnv) checkShardsMatchRecords() {
 	w.t.Helper()
 	want := 0
 	for g := uint32(1); g <= w.meta.Groups(); g++ {
-		a, err := w.meta.Ask(w.t.Context(), g, &metapb.Query{Op: &metapb.Query_ScanData{ScanData: &metapb.ScanData{Limit: 1000}}})
+		a, err := w.meta.Query(w.t.Context(), g, &metapb.Query{Op: &metapb.Query_ScanData{ScanData: &metapb.ScanData{Limit: 1000}}})
 		must(w.t, err)
 		for _, rec := range a.Data {
-			ref, err := upkeep.RefOf(rec)
+			ref, err := upkeep.RefFromRecord(rec)
 			must(w.t, err)
 			for i, name := range ref.Drives {
 				d, ok := w.routes.Drive(name)
@@ -183,53 +183,53 @@ func (w *world) census() {
 	}
 }
 
-func (w *world) shards(d *nodetest.Drive) []node.Shard {
-	shards, _ := d.Census()
+func (w *testEnv) shards(d *nodetest.Drive) []node.Shard {
+	shards, _ := d.Contents()
 	return shards
 }
 
 func TestScrubFindsAndHealsFlippedAndMissingShards(t *testing.T) {
-	w := newWorld(t, 6)
+	w := newTestEnv(t, 6)
 	for i, s := range w.shards(w.drives[0]) {
 		if i%2 == 0 {
-			w.drives[0].Flip(s, 0, 5)
+			w.drives[0].FlipBit(s, 0, 5)
 		} else {
 			w.drives[0].Drop(s)
 		}
 	}
 	w.repair.scrub(t.Context(), false)
-	w.repair.look(t.Context())
-	w.census()
+	w.repair.runIteration(t.Context())
+	w.checkShardsMatchRecords()
 	w.readAll()
-	if st := w.repair.Stats(); st.Rebuilt != sharded || st.Damaged != sharded {
-		t.Fatalf("%d shards found bad and %d rebuilt, want %d", st.Damaged, st.Rebuilt, sharded)
+	if st := w.repair.Stats(); st.Rebuilt != shardedObjects || st.Damaged != shardedObjects {
+		t.Fatalf("%d shards found bad and %d rebuilt, want %d", st.Damaged, st.Rebuilt, shardedObjects)
 	}
 }
 
 // The shards have valid checksums, so only a comparison with the other shards detects the
 // corruption.
-func TestScrubHealsShardsThatWereStoredWrong(t *testing.T) {
-	w := newWorld(t, 6)
+func TestScrubRepairsSilentCorruption(t *testing.T) {
+	w := newTestEnv(t, 6)
 	for n, s := range w.shards(w.drives[0]) {
-		w.drives[0].Forge(s, n%2)
-		w.drives[0].Forge(s, 0)
+		w.drives[0].ForgeBlock(s, n%2)
+		w.drives[0].ForgeBlock(s, 0)
 	}
 	w.repair.scrub(t.Context(), false)
-	w.repair.look(t.Context())
-	w.census()
+	w.repair.runIteration(t.Context())
+	w.checkShardsMatchRecords()
 	w.readAll()
-	w.drives[1].SetOut(true)
-	w.drives[2].SetOut(true)
+	w.drives[1].SetOffline(true)
+	w.drives[2].SetOffline(true)
 	w.readAll() // requires the rebuilt shards
-	if st := w.repair.Stats(); st.Rebuilt != sharded || st.Wrong == 0 {
-		t.Errorf("%d shards were rebuilt, want %d, and %d were found wrong", st.Rebuilt, sharded, st.Wrong)
+	if st := w.repair.Stats(); st.Rebuilt != shardedObjects || st.Inconsistent == 0 {
+		t.Errorf("%d shards were rebuilt, want %d, and %d were found wrong", st.Rebuilt, shardedObjects, st.Inconsistent)
 	}
 }
 
 // A node that restarts once per scrub interval must still be scrubbed.
-func TestANodeThatIsStartedOnceAnIntervalIsScrubbed(t *testing.T) {
+func TestFirstScrubRunsWithinInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 6)
+		w := newTestEnv(t, 6)
 		ctx, cancel := context.WithTimeout(t.Context(), w.repair.cfg.ScrubInterval-time.Hour)
 		defer cancel()
 		w.repair.scrubLoop(ctx)
@@ -241,9 +241,9 @@ func TestANodeThatIsStartedOnceAnIntervalIsScrubbed(t *testing.T) {
 
 // An incomplete scrub is retried soon, even if it spent a long time waiting for a drive. After a
 // second incomplete scrub the delay increases, because a drive can be offline for days.
-func TestAScrubThatMissedSomethingIsRepeatedSoon(t *testing.T) {
+func TestIncompleteScrubIsRetriedWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 6)
+		w := newTestEnv(t, 6)
 		w.repair.cfg.Now = time.Now
 		var begun []time.Duration
 		start, last := time.Now(), w.drives[5].Status().ID
@@ -255,7 +255,7 @@ func TestAScrubThatMissedSomethingIsRepeatedSoon(t *testing.T) {
 			time.Sleep(time.Minute)
 			return errors.New("drive is being repaired")
 		}
-		w.repair.cfg.Local = func() []node.Drive { return []node.Drive{w.drives[5]} }
+		w.repair.cfg.LocalDrives = func() []node.Drive { return []node.Drive{w.drives[5]} }
 		w.repair.Scrub(false)
 		ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 		defer cancel()
@@ -266,63 +266,63 @@ func TestAScrubThatMissedSomethingIsRepeatedSoon(t *testing.T) {
 	})
 }
 
-func TestReaderReportsDamageAndItIsHealed(t *testing.T) {
-	w := newWorld(t, 6)
+func TestDamageReportedByReaderIsRepaired(t *testing.T) {
+	w := newTestEnv(t, 6)
 	for _, d := range w.drives[:2] {
 		for _, s := range w.shards(d) {
-			w.drives[0].Flip(s, 0, 1)
-			d.Flip(s, 0, 1)
+			w.drives[0].FlipBit(s, 0, 1)
+			d.FlipBit(s, 0, 1)
 		}
 	}
 	w.readAll()
-	w.repair.look(t.Context())
+	w.repair.runIteration(t.Context())
 	w.repair.scrub(t.Context(), false) // finds corrupt parity, which readers skip
-	w.repair.look(t.Context())
-	w.census()
+	w.repair.runIteration(t.Context())
+	w.checkShardsMatchRecords()
 }
 
-func TestLostDriveIsRebuiltOnAnother(t *testing.T) {
-	w := newWorld(t, 6)
+func TestLostDriveIsRebuiltOnNewDrive(t *testing.T) {
+	w := newTestEnv(t, 6)
 	lost := w.drives[2].Status().ID
-	w.lose(w.drives[2])
-	w.repair.look(t.Context())
+	w.loseDrive(w.drives[2])
+	w.repair.runIteration(t.Context())
 	if w.repair.Idle() {
 		t.Fatal("idle although each data ID has a shard without a target drive")
 	}
 	w.readAll()
 	w.addDrive()
 	for range 3 {
-		w.repair.look(t.Context())
+		w.repair.runIteration(t.Context())
 	}
-	w.census()
+	w.checkShardsMatchRecords()
 	w.readAll()
-	if w.named(lost) {
+	if w.isReferenced(lost) {
 		t.Fatal("a record still references the lost drive")
 	}
-	w.layout.set(lost, func(d *cluster.DriveView) { d.State = metapb.Drive_RETIRED })
-	w.repair.look(t.Context())
+	w.layout.updateDrive(lost, func(d *cluster.DriveView) { d.State = metapb.Drive_RETIRED })
+	w.repair.runIteration(t.Context())
 	if !w.repair.Idle() {
 		t.Fatal("not idle in the end")
 	}
 }
 
-func TestWriteWithAMissingDriveIsCompletedLater(t *testing.T) {
-	w := newWorld(t, 5)
+func TestDegradedWriteIsCompletedLater(t *testing.T) {
+	w := newTestEnv(t, 5)
 	w.addDrive()
-	w.repair.look(t.Context())
-	w.census()
+	w.repair.runIteration(t.Context())
+	w.checkShardsMatchRecords()
 	w.readAll()
 }
 
-func TestDeletedDataIsReclaimedAfterTheGraceAndNotBefore(t *testing.T) {
-	w := newWorld(t, 6)
+func TestDeletedDataIsReclaimedAfterGracePeriod(t *testing.T) {
+	w := newTestEnv(t, 6)
 	for key := range w.bodies {
 		_, err := w.engine.Delete(t.Context(), object.DeleteRequest{Bucket: "b", Key: key})
 		must(t, err)
 	}
 	reap := func() (n int) {
 		for g := uint32(1); g <= w.meta.Groups(); g++ {
-			_, err := w.repair.reap(t.Context(), g)
+			_, err := w.repair.reapGroup(t.Context(), g)
 			must(t, err)
 		}
 		for _, d := range w.drives {
@@ -330,78 +330,78 @@ func TestDeletedDataIsReclaimedAfterTheGraceAndNotBefore(t *testing.T) {
 		}
 		return n
 	}
-	w.clock.pass(59 * time.Second)
-	if n := reap(); n != 6*sharded {
-		t.Fatalf("%d shards are left within the grace period, want %d", n, 6*sharded)
+	w.clock.advance(59 * time.Second)
+	if n := reap(); n != 6*shardedObjects {
+		t.Fatalf("%d shards are left within the grace period, want %d", n, 6*shardedObjects)
 	}
-	w.clock.pass(2 * time.Second)
+	w.clock.advance(2 * time.Second)
 	if n := reap(); n != 0 {
 		t.Fatalf("%d shards are left after the grace period", n)
 	}
 }
 
-func TestOrphanIsDeletedOnlyWhenAskedTwice(t *testing.T) {
-	w := newWorld(t, 6)
+func TestOrphanIsDeletedOnlyAfterSecondCheck(t *testing.T) {
+	w := newTestEnv(t, 6)
 	// Write an unreferenced shard in a valid group, as left by a crash between the shard writes and
 	// the commit.
 	data, err := id.NewData(meta.SystemGroup+1, bytes.NewReader(make([]byte, id.Size)))
 	must(t, err)
 	wr, err := w.drives[3].Create(t.Context(), node.Spec{Shard: node.Shard{Data: data, Index: 1}, K: 4, M: 2, BlockLen: 100, Length: 10})
 	must(t, err)
-	must(t, wr.WriteBlock(t.Context(), make([]byte, 10), node.SumOf(make([]byte, 10))))
+	must(t, wr.WriteBlock(t.Context(), make([]byte, 10), node.Checksum(make([]byte, 10))))
 	must(t, wr.Commit(t.Context()))
 	suspects := w.repair.sweep(t.Context(), nil)
-	if len(suspects) != 1 || len(w.shards(w.drives[3])) != sharded+1 {
+	if len(suspects) != 1 || len(w.shards(w.drives[3])) != shardedObjects+1 {
 		t.Fatalf("%d suspects, %d shards after the first check", len(suspects), len(w.shards(w.drives[3])))
 	}
-	w.meta.Silence(errors.New("no leader"))
+	w.meta.FailQueries(errors.New("no leader"))
 	w.repair.sweep(t.Context(), suspects)
-	if len(w.shards(w.drives[3])) != sharded+1 {
+	if len(w.shards(w.drives[3])) != shardedObjects+1 {
 		t.Fatal("a shard was deleted although its group did not respond")
 	}
-	w.meta.Silence(nil)
-	w.repair.cfg.Metadata = slow{w.meta, w.clock} // simulate a pause after the response
+	w.meta.FailQueries(nil)
+	w.repair.cfg.Metadata = slowMetadata{w.meta, w.clock} // simulate a pause after the response
 	w.repair.sweep(t.Context(), suspects)
-	if len(w.shards(w.drives[3])) != sharded+1 {
+	if len(w.shards(w.drives[3])) != shardedObjects+1 {
 		t.Fatal("a shard was deleted based on a stale response")
 	}
 	w.repair.cfg.Metadata = w.meta
 	w.repair.sweep(t.Context(), suspects)
-	w.census()
+	w.checkShardsMatchRecords()
 	w.readAll()
 }
 
 // A write that was proposed long ago commits only after both checks of the sweep.
-func TestAWriteThatWaitsInHangingLogsKeepsItsShards(t *testing.T) {
-	w := newWorld(t, 6)
-	w.repair.cfg.Metadata = &stuck{Metadata: w.meta}
+func TestSweepSparesWriteWithDelayedCommit(t *testing.T) {
+	w := newTestEnv(t, 6)
+	w.repair.cfg.Metadata = &delayedCommitMetadata{Metadata: w.meta}
 	suspects := w.repair.sweep(t.Context(), nil)
 	if len(suspects) == 0 {
 		t.Fatal("the sweep found no suspects")
 	}
 	w.repair.sweep(t.Context(), suspects)
 	w.repair.cfg.Metadata = w.meta
-	w.census()
+	w.checkShardsMatchRecords()
 	w.readAll()
 }
 
 // delayedCommitMetadata hides all records until the next command is applied.
-type stuck struct {
+type delayedCommitMetadata struct {
 	upkeep.Metadata
-	goesOn bool
+	committed bool
 }
 
-func (s *stuck) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+func (s *delayedCommitMetadata) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	if cmd.NowMs == 0 { // Garbage with a zero timestamp would be deleted immediately, even while it is being read.
 		return nil, errors.New("command has no timestamp")
 	}
-	s.goesOn = true
+	s.committed = true
 	return s.Metadata.Apply(ctx, group, cmd)
 }
 
-func (s *stuck) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	a, err := s.Metadata.Ask(ctx, group, q)
-	if !s.goesOn && err == nil {
+func (s *delayedCommitMetadata) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	a, err := s.Metadata.Query(ctx, group, q)
+	if !s.committed && err == nil {
 		for n := range a.Data {
 			a.Data[n] = nil
 		}
@@ -410,12 +410,12 @@ func (s *stuck) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb
 }
 
 // slowMetadata advances the clock by a minute on each query.
-type slow struct {
+type slowMetadata struct {
 	upkeep.Metadata
-	clock *clock
+	clock *fakeClock
 }
 
-func (s slow) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	defer s.clock.pass(time.Minute)
-	return s.Metadata.Ask(ctx, group, q)
+func (s slowMetadata) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	defer s.clock.advance(time.Minute)
+	return s.Metadata.Query(ctx, group, q)
 }

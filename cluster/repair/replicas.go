@@ -20,47 +20,47 @@ type Groups interface {
 	upkeep.Groups
 	// LeaderState returns the current term and the applied index of a group that this node leads.
 	// It returns zeros if this node is not the leader.
-	Led(group uint32) (term, applied uint64)
+	LeaderState(group uint32) (term, applied uint64)
 }
 
 // reopenGracePeriod is how long replicas stay on a drive that was taken offline by an error. Its
 // node reopens the drive if its tables or log were corrupt, and moving the replicas in the meantime
 // would cause needless membership changes.
-const reopenPatience = time.Minute
+const reopenGracePeriod = time.Minute
 
 // missingReplica is a group member that is inactive or whose drive is lost. The latter can still
 // appear active, because a replica on a hung disk responds to heartbeats.
 type missingReplica struct {
 	replica.MemberStatus
-	group uint32
-	why   string
+	group  uint32
+	reason string
 }
 
 // memberKey identifies a group member permanently, since Raft IDs are never reused.
-type member struct {
+type memberKey struct {
 	group  uint32
 	raftID uint64
 }
 
 func (r *Repairer) replicaLoop(ctx context.Context) {
-	since := map[member]time.Time{} // when each member was first found missing
-	for wait(ctx, interval, nil) {
-		r.lookAtReplicas(ctx, since)
+	since := map[memberKey]time.Time{} // when each member was first found missing
+	for sleepOrWake(ctx, pollInterval, nil) {
+		r.repairReplicas(ctx, since)
 	}
 }
 
 // repairReplicas replaces the missing replicas of the groups that this node leads. It replaces them
 // one at a time, because membership changes are sequential anyway and each new replica requires a
 // snapshot transfer.
-func (r *Repairer) lookAtReplicas(ctx context.Context, since map[member]time.Time) {
+func (r *Repairer) repairReplicas(ctx context.Context, since map[memberKey]time.Time) {
 	missing := r.missingReplicas(ctx)
 	before, now := maps.Clone(since), r.cfg.Now()
 	clear(since)
 	r.markAbandonedDrives(ctx, missing)
 	for _, m := range missing {
-		key := member{m.group, m.RaftID}
+		key := memberKey{m.group, m.RaftID}
 		since[key] = cmp.Or(before[key], now)
-		if r.stays(m.Drive, since[key], m.Lost) {
+		if r.shouldWaitForReplica(m.Drive, since[key], m.Lost) {
 			continue
 		}
 		if err := r.moveReplica(ctx, m); err != nil && ctx.Err() == nil {
@@ -72,14 +72,14 @@ func (r *Repairer) lookAtReplicas(ctx context.Context, since map[member]time.Tim
 // markAbandonedDrives marks drives as lost if an operator abandoned them in a forced quorum
 // recovery. Their shards, and their replicas of other groups, are then rebuilt without delay.
 func (r *Repairer) markAbandonedDrives(ctx context.Context, missing []missingReplica) {
-	f, seen := r.fleet(), map[id.Drive]bool{}
+	f, seen := r.driveSet(), map[id.Drive]bool{}
 	for _, m := range missing {
 		d := f.Drive(m.Drive)
-		if !m.Abandoned || d == nil || seen[d.ID] || f.Alive(d.ID) || f.Fate(d.ID) == upkeep.Lost {
+		if !m.Abandoned || d == nil || seen[d.ID] || f.Alive(d.ID) || f.Disposition(d.ID) == upkeep.Lost {
 			continue
 		}
 		seen[d.ID] = true
-		err := upkeep.SetState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, d.State == metapb.Drive_DRAINING, metapb.Drive_GONE, d.State)
+		err := upkeep.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, d.State == metapb.Drive_DRAINING, metapb.Drive_GONE, d.State)
 		if err == nil {
 			r.cfg.Logger.Warn("an operator declared a drive lost; rebuilding its data on other drives", "drive", d.ID, "path", d.Status.Path)
 			r.Kick()
@@ -91,15 +91,15 @@ func (r *Repairer) markAbandonedDrives(ctx context.Context, missing []missingRep
 }
 
 func (r *Repairer) missingReplicas(ctx context.Context) (missing []missingReplica) {
-	f := r.fleet()
+	f := r.driveSet()
 	for _, g := range r.cfg.Groups.Status(ctx).Groups {
 		for _, m := range g.Members {
-			why := m.Missing()
-			if why == "" && f.Fate(m.Drive) == upkeep.Lost {
-				why = "drive was marked as lost"
+			reason := m.UnavailableReason()
+			if reason == "" && f.Disposition(m.Drive) == upkeep.Lost {
+				reason = "drive was marked as lost"
 			}
-			if m.Voter && why != "" {
-				missing = append(missing, missingReplica{m, g.Group, why})
+			if m.Voter && reason != "" {
+				missing = append(missing, missingReplica{m, g.Group, reason})
 			}
 		}
 	}
@@ -108,22 +108,22 @@ func (r *Repairer) missingReplicas(ctx context.Context) (missing []missingReplic
 
 // shouldWaitForReplica reports whether the missing replica on drive d may still return, so that it
 // should not be replaced yet.
-func (r *Repairer) stays(d id.Drive, since time.Time, lost bool) bool {
+func (r *Repairer) shouldWaitForReplica(d id.Drive, since time.Time, lost bool) bool {
 	waited := r.cfg.Now().Sub(since)
-	f := r.fleet()
+	f := r.driveSet()
 	v := f.Drive(d)
 	switch {
-	case f.Fate(d) == upkeep.Lost, lost:
+	case f.Disposition(d) == upkeep.Lost, lost:
 		return false
 	case v != nil && v.Local, v != nil && v.Status.Out && nodeAlive(f, v.Node):
-		return waited < reopenPatience // taken offline by an error
+		return waited < reopenGracePeriod // taken offline by an error
 	case f.Alive(d): // The drive is overloaded or its messages are dropped, so a rebuild would not help.
 		return waited < r.repairAfter()
 	}
-	return r.awayFor(d) < r.repairAfter()
+	return r.downtime(d) < r.repairAfter()
 }
 
-func nodeAlive(f *upkeep.Fleet, n id.Node) bool {
+func nodeAlive(f *upkeep.DriveSet, n id.Node) bool {
 	return slices.ContainsFunc(f.View.Nodes, func(v cluster.NodeView) bool { return v.ID == n && v.Alive })
 }
 
@@ -136,18 +136,18 @@ func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
 		return nil // this node is no longer the leader
 	}
 	// A bug in 0.2.0 could put two voters on one drive, where only one can run.
-	there := slices.DeleteFunc(upkeep.Voters(&groups[i]), func(d id.Drive) bool { return d != to })
-	if f := r.fleet(); len(there) > 1 || !r.reachable(to) || f.Fate(to) != upkeep.Stays || !f.Alive(to) {
+	votersOnDrive := slices.DeleteFunc(upkeep.Voters(&groups[i]), func(d id.Drive) bool { return d != to })
+	if f := r.driveSet(); len(votersOnDrive) > 1 || !r.reachable(to) || f.Disposition(to) != upkeep.Staying || !f.Alive(to) {
 		var ok bool
 		if to, ok = r.replicaTarget(&groups[i], to); !ok {
 			return nil // every healthy drive already has a replica; wait for a new drive
 		}
 	}
 	begin := r.cfg.Now()
-	if err := upkeep.MoveReplica(ctx, r.cfg.Groups, m.group, m.Drive, to, func() bool { return r.reachable(to) && r.fleet().Alive(to) }); err != nil {
+	if err := upkeep.MoveReplica(ctx, r.cfg.Groups, m.group, m.Drive, to, func() bool { return r.reachable(to) && r.driveSet().Alive(to) }); err != nil {
 		return err
 	}
-	r.cfg.Logger.Info("a metadata replica was rebuilt", "group", m.group, "from", m.Drive, "to", to, "why", m.why, "took", r.cfg.Now().Sub(begin).Round(time.Millisecond).String())
+	r.cfg.Logger.Info("a metadata replica was rebuilt", "group", m.group, "from", m.Drive, "to", to, "why", m.reason, "took", r.cfg.Now().Sub(begin).Round(time.Millisecond).String())
 	return nil
 }
 
@@ -155,10 +155,10 @@ func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
 // leader started one. Otherwise it follows placement, so that the replica does not have to move
 // again.
 func (r *Repairer) replicaTarget(g *replica.GroupStatus, from id.Drive) (id.Drive, bool) {
-	f := r.fleet()
-	takes := func(d id.Drive) bool { return f.Takes(d) && r.reachable(d) }
+	f := r.driveSet()
+	takes := func(d id.Drive) bool { return f.AcceptsShards(d) && r.reachable(d) }
 	if learner, begun := upkeep.Learner(g); begun && takes(learner) && !slices.Contains(upkeep.Voters(g), learner) {
 		return learner, true
 	}
-	return upkeep.ReplicaTarget(f.Candidates(takes), g.Group, upkeep.MembersOf([]replica.GroupStatus{*g})[g.Group], from)
+	return upkeep.ReplicaTarget(f.Candidates(takes), g.Group, upkeep.MembersByGroup([]replica.GroupStatus{*g})[g.Group], from)
 }

@@ -12,12 +12,12 @@ import (
 
 // slowReplicaGroups simulates replica moves that take minutes. A move starts over if it is left
 // unattended for 30 seconds, because the leader removes the learner.
-type lateReplicas struct {
-	*groups
+type slowReplicaGroups struct {
+	*fakeGroups
 	begun, left map[uint32]time.Time
 }
 
-func (s *lateReplicas) MoveReplica(ctx context.Context, group uint32, _, _ id.Drive) error {
+func (s *slowReplicaGroups) MoveReplica(ctx context.Context, group uint32, _, _ id.Drive) error {
 	if time.Since(s.left[group]) > 30*time.Second {
 		s.begun[group] = time.Now()
 	}
@@ -32,18 +32,18 @@ func (s *lateReplicas) MoveReplica(ctx context.Context, group uint32, _, _ id.Dr
 }
 
 // Slow moves in several groups must all complete, one after the other.
-func TestLargeReplicasArrive(t *testing.T) {
+func TestSlowReplicaMovesComplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 7)
-		g := &lateReplicas{leading(0, 1, 2, 3), map[uint32]time.Time{}, map[uint32]time.Time{}}
+		w := newTestEnv(t, 7)
+		g := &slowReplicaGroups{newGroupsLeading(0, 1, 2, 3), map[uint32]time.Time{}, map[uint32]time.Time{}}
 		for n := range uint32(4) {
 			lost := replica.MemberStatus{RaftID: 1, Drive: w.drives[1].Status().ID, Voter: true, Active: true, Lost: true}
 			g.status.Groups = append(g.status.Groups, replica.GroupStatus{Group: n, Members: []replica.MemberStatus{lost}})
 		}
 		w.repair.cfg.Groups = g
-		since := map[member]time.Time{}
-		for begin := time.Now(); time.Since(begin) < time.Hour; time.Sleep(interval) {
-			w.repair.lookAtReplicas(t.Context(), since)
+		since := map[memberKey]time.Time{}
+		for begin := time.Now(); time.Since(begin) < time.Hour; time.Sleep(pollInterval) {
+			w.repair.repairReplicas(t.Context(), since)
 		}
 		if missing := w.repair.missingReplicas(t.Context()); len(missing) > 0 {
 			t.Errorf("%d of 4 are still missing after an hour", len(missing))
@@ -52,33 +52,33 @@ func TestLargeReplicasArrive(t *testing.T) {
 }
 
 // moveRecorder records the targets of replica moves.
-type movedReplicas struct {
-	*groups
+type moveRecorder struct {
+	*fakeGroups
 	to []id.Drive
 }
 
-func (s *movedReplicas) MoveReplica(_ context.Context, _ uint32, _, to id.Drive) error {
+func (s *moveRecorder) MoveReplica(_ context.Context, _ uint32, _, to id.Drive) error {
 	s.to = append(s.to, to)
 	return nil
 }
 
 // A group must have at most one replica per drive. The test covers a replica that is being rebuilt
 // in place, and a drive that already has two replicas.
-func TestAGroupGetsOneReplicaADrive(t *testing.T) {
-	w := newWorld(t, 7)
+func TestReplicaTargetAvoidsMemberDrives(t *testing.T) {
+	w := newTestEnv(t, 7)
 	drive := func(n int) id.Drive { return w.drives[n].Status().ID }
 	voter := func(raftID uint64, n int) replica.MemberStatus {
 		return replica.MemberStatus{RaftID: raftID, Drive: drive(n), Voter: true}
 	}
 	rebuilding := []replica.MemberStatus{voter(1, 0), voter(2, 1), voter(3, 2), {RaftID: 4, Drive: drive(2)}}
 	twice := []replica.MemberStatus{voter(1, 0), voter(2, 1), voter(3, 1)}
-	w.drives[0].SetOut(true)
-	w.layout.set(drive(0), dead)
+	w.drives[0].SetOffline(true)
+	w.layout.updateDrive(drive(0), setOffline)
 	for _, c := range []struct {
 		members []replica.MemberStatus
 		missing int
 	}{{rebuilding, 0}, {twice, 1}} {
-		g := &movedReplicas{groups: leading(1)}
+		g := &moveRecorder{fakeGroups: newGroupsLeading(1)}
 		g.status.Groups = []replica.GroupStatus{{Group: 1, Members: c.members}}
 		w.repair.cfg.Groups = g
 		if err := w.repair.moveReplica(t.Context(), missingReplica{c.members[c.missing], 1, "a test"}); err != nil {

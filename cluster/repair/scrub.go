@@ -23,7 +23,7 @@ import (
 )
 
 // ScrubProgress describes the progress of this node's scrub.
-type Scrubbing struct {
+type ScrubProgress struct {
 	Running bool
 	Deep    bool
 	Began   time.Time
@@ -32,10 +32,10 @@ type Scrubbing struct {
 
 // scrubState is shared between the scrub loop and the callers that start or query a scrub. It is
 // guarded by Repairer.mu.
-type scrubbing struct {
-	Scrubbing
-	wanted, wantedDeep bool   // the next scrub should start immediately
-	stopResumed        func() // cancels the running scrub; nil unless it was resumed after a restart
+type scrubState struct {
+	ScrubProgress
+	requested, requestedDeep bool   // the next scrub should start immediately
+	stopResumed              func() // cancels the running scrub; nil unless it was resumed after a restart
 }
 
 // Scrub starts a scrub unless one that is at least as thorough is already running. A deep scrub
@@ -49,17 +49,17 @@ func (r *Repairer) Scrub(deep bool) {
 	} else if s.Running && (s.Deep || !deep) {
 		return
 	}
-	s.wanted, s.wantedDeep = true, s.wantedDeep || deep
-	beat.Poke(r.scrb)
+	s.requested, s.requestedDeep = true, s.requestedDeep || deep
+	beat.Signal(r.scrubSignal)
 }
 
 // ScrubProgress returns the progress of the current scrub. A scrub that has been requested counts
 // as running.
-func (r *Repairer) Scrubbing() Scrubbing {
+func (r *Repairer) ScrubProgress() ScrubProgress {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := r.scrubs.Scrubbing
-	if s.Running = s.Running || r.scrubs.wanted; s.Running && s.Began.IsZero() {
+	s := r.scrubs.ScrubProgress
+	if s.Running = s.Running || r.scrubs.requested; s.Running && s.Began.IsZero() {
 		s.Began = r.cfg.Now()
 	}
 	return s
@@ -68,16 +68,16 @@ func (r *Repairer) Scrubbing() Scrubbing {
 const (
 	// scrubRetryDelay is the delay before an incomplete scrub is repeated. A scrub can be
 	// incomplete, for example, because a drive was being reopened.
-	repeatAfter = 10 * time.Second
+	scrubRetryDelay = 10 * time.Second
 	// retryBackoffFactor is the delay after two consecutive incomplete scrubs, as a multiple of the
 	// scrub's duration. The delay is long because a drive can be offline for days.
-	repeatRest = 9
+	retryBackoffFactor = 9
 	// scrubStartupDelay is the time after startup before an interrupted or overdue scrub runs,
 	// since other nodes may still be starting.
-	resumeAfter = 5 * time.Minute
+	scrubStartupDelay = 5 * time.Minute
 	// checkpointInterval is how often a scrub saves its position, which limits the work repeated
 	// after a restart.
-	saveEvery = time.Minute
+	checkpointInterval = time.Minute
 )
 
 // scrubPosition holds the progress of a node's scrub and its results so far.
@@ -85,27 +85,27 @@ type scrubPosition struct {
 	DueMs int64 `json:"due_ms,omitempty"` // start of the next scrub in Unix milliseconds; set between scrubs
 	Deep  bool  `json:"deep,omitempty"`
 	// groups assigned at the start; the assignment may differ after a restart
-	Share     []uint32 `json:"share,omitempty"`
-	Group     uint32   `json:"group,omitempty"` // current group; lower ones are done, and 0 means not started
-	After     []byte   `json:"after,omitempty"` // last completed data ID in Group
-	Failed    bool     `json:"failed,omitempty"`
-	Unread    int64    `json:"unread,omitempty"`
-	Undecided int64    `json:"undecided,omitempty"`
-	Objects   Objects  `json:"objects,omitzero"`
-	Standing  standing `json:"standing,omitzero"`
+	Share     []uint32           `json:"share,omitempty"`
+	Group     uint32             `json:"group,omitempty"` // current group; lower ones are done, and 0 means not started
+	After     []byte             `json:"after,omitempty"` // last completed data ID in Group
+	Failed    bool               `json:"failed,omitempty"`
+	Unread    int64              `json:"unread,omitempty"`
+	Undecided int64              `json:"undecided,omitempty"`
+	Objects   ObjectCounts       `json:"objects,omitzero"`
+	Standing  unresolvedFindings `json:"standing,omitzero"`
 
 	savedAt time.Time
 }
 
 // unresolvedFindings counts the problems found by earlier scrubs. They are reported until a
 // complete scrub no longer finds them. Only a deep scrub can clear the count of corrupt objects.
-type standing struct {
+type unresolvedFindings struct {
 	Undecided int64 `json:"undecided,omitempty"`
 	Damaged   int64 `json:"damaged,omitempty"`
 }
 
-func (r *Repairer) scrubName() string {
-	nodes := r.fleet().View.Nodes
+func (r *Repairer) scrubPositionName() string {
+	nodes := r.driveSet().View.Nodes
 	if i := slices.IndexFunc(nodes, func(n cluster.NodeView) bool { return n.Local }); i >= 0 {
 		return "scrub-" + nodes[i].ID.String()
 	}
@@ -114,36 +114,36 @@ func (r *Repairer) scrubName() string {
 
 // checkpointScrub saves the scrub position. All damage found before pos must already be on the
 // repair queues.
-func (r *Repairer) saveScrub(ctx context.Context, at *scrubPosition) {
+func (r *Repairer) checkpointScrub(ctx context.Context, pos *scrubPosition) {
 	st := r.Stats()
-	at.Standing, at.savedAt = standing{st.Undecided, st.Objects.Damaged}, r.cfg.Now()
-	r.count(func(s *Stats) { at.Unread, at.Undecided, at.Objects = s.Unread, s.Undecided, s.Objects })
+	pos.Standing, pos.savedAt = unresolvedFindings{st.Undecided, st.Objects.Damaged}, r.cfg.Now()
+	r.updateStats(func(s *Stats) { pos.Unread, pos.Undecided, pos.Objects = s.Unread, s.Undecided, s.Objects })
 	if ctx.Err() == nil { // a canceled scrub may have skipped shards
-		r.save(ctx, r.scrubName(), at)
+		r.savePosition(ctx, r.scrubPositionName(), pos)
 	}
 }
 
 // scheduleFirstScrub returns the position and the delay of the first scrub after startup.
-func (r *Repairer) firstScrub(ctx context.Context, every time.Duration) (at scrubPosition, next time.Duration) {
+func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration) (pos scrubPosition, next time.Duration) {
 	// Run a node's first scrub early, with jitter so that nodes started together do not scrub at
 	// the same time.
-	next = every/2 + rand.N(every/4+1)
-	at, err := load[scrubPosition](ctx, r.cfg.Metadata, r.scrubName())
+	next = period/2 + rand.N(period/4+1)
+	pos, err := loadPosition[scrubPosition](ctx, r.cfg.Metadata, r.scrubPositionName())
 	// Requested scrubs also wait for the load, or they would overwrite earlier findings.
-	for err != nil && wait(ctx, interval, nil) {
-		at, err = load[scrubPosition](ctx, r.cfg.Metadata, r.scrubName())
+	for err != nil && sleepOrWake(ctx, pollInterval, nil) {
+		pos, err = loadPosition[scrubPosition](ctx, r.cfg.Metadata, r.scrubPositionName())
 	}
-	r.count(func(*Stats) { r.standing = at.Standing }) // findings persist across restarts
+	r.updateStats(func(*Stats) { r.unresolved = pos.Standing }) // findings persist across restarts
 	if r.cfg.ScrubInterval < 0 {
 		return scrubPosition{}, next
 	}
-	due := time.UnixMilli(at.DueMs).Sub(r.cfg.Now())
+	due := time.UnixMilli(pos.DueMs).Sub(r.cfg.Now())
 	// Otherwise the interval was shortened or the clock was wrong.
-	if at.Group != 0 || at.DueMs != 0 && due <= every {
-		return at, max(due, min(resumeAfter, next))
+	if pos.Group != 0 || pos.DueMs != 0 && due <= period {
+		return pos, max(due, min(scrubStartupDelay, next))
 	}
-	r.saveScrub(ctx, &scrubPosition{DueMs: r.cfg.Now().Add(next).UnixMilli()})
-	return at, next
+	r.checkpointScrub(ctx, &scrubPosition{DueMs: r.cfg.Now().Add(next).UnixMilli()})
+	return pos, next
 }
 
 func (r *Repairer) scrubLoop(ctx context.Context) {
@@ -151,70 +151,70 @@ func (r *Repairer) scrubLoop(ctx context.Context) {
 	if every < 0 {
 		every = 100 * 365 * 24 * time.Hour // scrub only on request
 	}
-	at, next := r.firstScrub(ctx, every)
-	for inVain := false; wait(ctx, next, r.scrb); {
+	pos, next := r.scheduleFirstScrub(ctx, every)
+	for lastIncomplete := false; sleepOrWake(ctx, next, r.scrubSignal); {
 		run, stop := context.WithCancel(ctx)
 		r.mu.Lock()
 		select {
-		case <-r.scrb: // this scrub also satisfies a pending request
+		case <-r.scrubSignal: // this scrub also satisfies a pending request
 		default:
 		}
 		s := &r.scrubs
-		if s.wanted || !slices.Contains(at.Share, at.Group) {
-			at = scrubPosition{Deep: s.wantedDeep || at.Deep}
+		if s.requested || !slices.Contains(pos.Share, pos.Group) {
+			pos = scrubPosition{Deep: s.requestedDeep || pos.Deep}
 		} else {
 			s.stopResumed = stop
 		}
-		s.Scrubbing = Scrubbing{Running: true, Deep: at.Deep, Began: r.cfg.Now()}
-		s.wanted, s.wantedDeep = false, false
+		s.ScrubProgress = ScrubProgress{Running: true, Deep: pos.Deep, Began: r.cfg.Now()}
+		s.requested, s.requestedDeep = false, false
 		r.mu.Unlock()
-		whole := r.scrubFrom(run, &at)
+		complete := r.scrubFrom(run, &pos)
 		stop()
 		r.mu.Lock()
-		if next = every; !whole {
-			next = min(every, repeatAfter)
-			if inVain {
-				next = min(every, max(repeatAfter, repeatRest*r.cfg.Now().Sub(s.Began)))
+		if next = every; !complete {
+			next = min(every, scrubRetryDelay)
+			if lastIncomplete {
+				next = min(every, max(scrubRetryDelay, retryBackoffFactor*r.cfg.Now().Sub(s.Began)))
 			}
 		}
-		inVain = !whole
-		s.Scrubbing, s.stopResumed = Scrubbing{}, nil
+		lastIncomplete = !complete
+		s.ScrubProgress, s.stopResumed = ScrubProgress{}, nil
 		r.mu.Unlock()
-		at = scrubPosition{DueMs: r.cfg.Now().Add(next).UnixMilli(), Deep: at.Deep && !whole}
-		r.saveScrub(ctx, &at)
+		pos = scrubPosition{DueMs: r.cfg.Now().Add(next).UnixMilli(), Deep: pos.Deep && !complete}
+		r.checkpointScrub(ctx, &pos)
 	}
 }
 
 // scrubFrom verifies and compares all shards in the groups assigned to this node, starting at pos
 // and advancing it. It reports whether everything could be read.
-func (r *Repairer) scrubFrom(ctx context.Context, at *scrubPosition) bool {
-	begin, before, resumed := r.cfg.Now(), r.Stats(), at.Group != 0
-	r.count(func(s *Stats) {
-		r.standing, s.Undecided, s.Unread, s.Objects = standing{before.Undecided, before.Objects.Damaged}, at.Undecided, at.Unread, at.Objects
+func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
+	begin, before, resumed := r.cfg.Now(), r.Stats(), pos.Group != 0
+	r.updateStats(func(s *Stats) {
+		r.unresolved, s.Undecided, s.Unread, s.Objects = unresolvedFindings{before.Undecided, before.Objects.Damaged}, pos.Undecided, pos.Unread, pos.Objects
 	})
 	if !resumed {
-		at.DueMs = begin.UnixMilli()
-		r.saveScrub(ctx, at) // Overwrite the old position, so that a restart does not resume an earlier scrub.
-		at.DueMs, at.Failed = 0, !r.scrubMetadata(ctx)
-		at.Share = r.share()
+		pos.DueMs = begin.UnixMilli()
+		r.checkpointScrub(ctx, pos) // Overwrite the old position, so that a restart does not resume an earlier scrub.
+		pos.DueMs, pos.Failed = 0, !r.scrubMetadata(ctx)
+		pos.Share = r.assignedGroups()
 	} else {
-		r.cfg.Logger.Info("resuming scrub after restart", "group", at.Group, "deep", at.Deep)
+		r.cfg.Logger.Info("resuming scrub after restart", "group", pos.Group, "deep", pos.Deep)
 	}
-	for n, group := range at.Share {
-		if group < at.Group {
+	for n, group := range pos.Share {
+		if group < pos.Group {
 			continue
-		} else if group > at.Group {
-			at.Group, at.After = group, nil
+		} else if group > pos.Group {
+			pos.Group, pos.After = group, nil
 		}
 		report := func(part float64) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			r.scrubs.Done = (float64(n) + part) / float64(len(at.Share))
+			r.scrubs.Done = (float64(n) + part) / float64(len(pos.Share))
 		}
-		if err := r.scrubGroup(ctx, at, report); ctx.Err() != nil {
+		if err := r.scrubGroup(ctx, pos, report); ctx.Err() != nil {
 			return false
 		} else if err != nil {
-			at.Failed = true
+			pos.Failed = true
 			r.cfg.Logger.Warn("scrub of a metadata group failed; retrying soon", "group", group, "error", err)
 		}
 	}
@@ -224,19 +224,19 @@ func (r *Repairer) scrubFrom(ctx context.Context, at *scrubPosition) bool {
 	st := r.Stats()
 	took := r.cfg.Now().Sub(begin).Round(time.Millisecond).String()
 	r.Kick()
-	whole := !at.Failed && st.Unread == 0 && st.Objects.Unread == 0
-	r.count(func(s *Stats) { s.Incomplete = !whole })
-	if !whole {
+	complete := !pos.Failed && st.Unread == 0 && st.Objects.Unread == 0
+	r.updateStats(func(s *Stats) { s.Incomplete = !complete })
+	if !complete {
 		r.cfg.Logger.Warn("scrub could not read all data; retrying soon", "took", took, "unread", st.Unread, "unread_objects", st.Objects.Unread)
 		return false
 	}
-	r.count(func(s *Stats) {
-		s.Scrubs, s.LastScrub, s.Resumed, r.standing.Undecided = s.Scrubs+1, r.cfg.Now(), resumed, 0
-		if at.Deep {
-			r.standing.Damaged = 0
+	r.updateStats(func(s *Stats) {
+		s.Scrubs, s.LastScrub, s.Resumed, r.unresolved.Undecided = s.Scrubs+1, r.cfg.Now(), resumed, 0
+		if pos.Deep {
+			r.unresolved.Damaged = 0
 		}
 	})
-	r.cfg.Logger.Info("scrub completed", "took", took, "shards", st.Verified-before.Verified, "bad", st.Damaged-before.Damaged, "wrong", st.Wrong-before.Wrong, "undecided", r.Stats().Undecided)
+	r.cfg.Logger.Info("scrub completed", "took", took, "shards", st.Verified-before.Verified, "bad", st.Damaged-before.Damaged, "wrong", st.Inconsistent-before.Inconsistent, "undecided", r.Stats().Undecided)
 	return true
 }
 
@@ -244,12 +244,12 @@ func (r *Repairer) scrubFrom(ctx context.Context, at *scrubPosition) bool {
 // number. Assigning them by leadership could skip or duplicate a group when its leader changes, and
 // assigning them by liveness would depend on each node's own view. The groups of an offline node
 // are scrubbed when it returns, or by the other nodes after --repair-after.
-func (r *Repairer) share() []uint32 {
-	view := r.fleet().View
+func (r *Repairer) assignedGroups() []uint32 {
+	view := r.driveSet().View
 	storing := map[id.Node]bool{}
 	for i := range view.Drives {
 		d := &view.Drives[i]
-		if there := d.State == metapb.Drive_ACTIVE || d.State == metapb.Drive_DRAINING; there && (d.Alive || r.awayFor(d.ID) < r.repairAfter()) {
+		if inUse := d.State == metapb.Drive_ACTIVE || d.State == metapb.Drive_DRAINING; inUse && (d.Alive || r.downtime(d.ID) < r.repairAfter()) {
 			storing[d.Node] = true
 		}
 	}
@@ -265,26 +265,26 @@ func (r *Repairer) share() []uint32 {
 }
 
 // scrubMetadata verifies the metadata on this node's drives and reports whether it succeeded.
-func (r *Repairer) scrubMetadata(ctx context.Context) (whole bool) {
-	whole = true
-	for _, drive := range r.cfg.Local() {
+func (r *Repairer) scrubMetadata(ctx context.Context) (ok bool) {
+	ok = true
+	for _, drive := range r.cfg.LocalDrives() {
 		if r.cfg.ScrubDrive == nil || drive.Status().Out {
 			continue
 		}
 		d := drive.Status().ID
 		if err := r.cfg.ScrubDrive(ctx, d); err != nil && ctx.Err() == nil {
-			whole = false
-			r.count(func(st *Stats) { st.Damaged++ })
+			ok = false
+			r.updateStats(func(st *Stats) { st.Damaged++ })
 			r.cfg.Logger.Error("metadata on a drive is corrupt and could not be rebuilt; check the disk (the next scrub will retry)", "drive", d, "error", err)
 		}
 	}
-	return whole
+	return ok
 }
 
 // scrubGroup scrubs the data of one group, starting at pos, and queues any damaged data for repair.
-func (r *Repairer) scrubGroup(ctx context.Context, at *scrubPosition, report func(part float64)) error {
-	group, share := at.Group, 1.0
-	if at.Deep && r.cfg.ReadObjects != nil {
+func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, report func(part float64)) error {
+	group, share := pos.Group, 1.0
+	if pos.Deep && r.cfg.ReadObjects != nil {
 		share = 0.5
 	}
 	var undecided []*metapb.DataRecord
@@ -293,56 +293,56 @@ func (r *Repairer) scrubGroup(ctx context.Context, at *scrubPosition, report fun
 		tasks.Wait()
 		return r.queueReports(ctx, group)
 	}
-	slots := make(chan struct{}, r.cfg.parallel)
-	_, err := upkeep.Each(ctx, r.cfg.Metadata, group, from(at.After, upkeep.ScanData(id.Drive{})), func(d *metapb.DataRecord) error {
+	slots := make(chan struct{}, r.cfg.concurrency)
+	_, err := upkeep.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(pos.After, upkeep.ScanData(id.Drive{})), func(d *metapb.DataRecord) error {
 		slots <- struct{}{}
 		tasks.Go(func() {
 			defer func() { <-slots }()
-			whole, decided := r.scrubData(ctx, d)
+			intact, decided := r.scrubData(ctx, d)
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			if !whole {
+			if !intact {
 				r.reported[id.Data(d.DataId)] = struct{}{}
 			}
 			if !decided && len(undecided) < maxUndecided {
 				undecided = append(undecided, d)
 			}
 		})
-		report(share * placeOf(d.DataId))
-		if r.cfg.Now().Sub(at.savedAt) < saveEvery {
+		report(share * keyspaceFraction(d.DataId))
+		if r.cfg.Now().Sub(pos.savedAt) < checkpointInterval {
 			return ctx.Err()
 		}
 		if err := flush(); err != nil {
 			return err
 		}
-		at.After = d.DataId
-		r.saveScrub(ctx, at)
+		pos.After = d.DataId
+		r.checkpointScrub(ctx, pos)
 		return ctx.Err()
 	})
 	if err = cmp.Or(err, flush()); err != nil || share == 1 {
 		return err
 	}
-	sink := pace(func(bytes float64) { r.rest(ctx, bytes) })
+	sink := throttledSink(func(bytes float64) { r.throttleScrub(ctx, bytes) })
 	objects, err := r.cfg.ReadObjects(ctx, group, sink, func(part float64) { report(share + (1-share)*part) })
-	away := func(d cluster.DriveView) bool { return !r.isLost(d.ID) && !r.reachable(d.ID) }
-	if slices.ContainsFunc(r.fleet().View.Drives, away) { // the intact shards may be on the offline drive
+	isOffline := func(d cluster.DriveView) bool { return !r.isLost(d.ID) && !r.reachable(d.ID) }
+	if slices.ContainsFunc(r.driveSet().View.Drives, isOffline) { // the intact shards may be on the offline drive
 		objects.Unread, objects.Damaged = objects.Unread+objects.Damaged, 0
 	}
-	r.count(func(s *Stats) {
+	r.updateStats(func(s *Stats) {
 		s.Objects.Read += objects.Read
 		s.Objects.Damaged += objects.Damaged
 		s.Objects.Closed += objects.Closed
 		s.Objects.Unread += objects.Unread
 	})
 	for _, d := range undecided { // Reading the objects may have identified and repaired the corrupt shards.
-		if d = r.lookAgain(ctx, d); d != nil {
-			if ref, refErr := upkeep.RefOf(d); refErr != nil {
+		if d = r.reloadRecord(ctx, d); d != nil {
+			if ref, refErr := upkeep.RefFromRecord(d); refErr != nil {
 				continue
-			} else if found, checkErr := r.check(ctx, ref); checkErr != nil || found.blind {
+			} else if found, checkErr := r.checkAllShards(ctx, ref); checkErr != nil || found.tooFewToCompare {
 				continue
 			}
 		}
-		r.count(func(s *Stats) { s.Undecided-- })
+		r.updateStats(func(s *Stats) { s.Undecided-- })
 	}
 	return err
 }
@@ -353,7 +353,7 @@ const maxUndecided = 10_000
 
 // keyspaceFraction estimates the progress of an ordered scan that has reached the given data ID,
 // from 0 to 1. It relies on the bytes after the group number being random.
-func placeOf(data []byte) float64 {
+func keyspaceFraction(data []byte) float64 {
 	if len(data) != id.Size {
 		return 0
 	}
@@ -362,8 +362,8 @@ func placeOf(data []byte) float64 {
 
 // reloadRecord returns the current version of a data record, or nil if the data has been deleted.
 // Shards can be moved or deleted during a scrub.
-func (r *Repairer) lookAgain(ctx context.Context, d *metapb.DataRecord) *metapb.DataRecord {
-	a, err := r.cfg.Metadata.Ask(ctx, groupOf(d), &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{d.DataId}}}})
+func (r *Repairer) reloadRecord(ctx context.Context, d *metapb.DataRecord) *metapb.DataRecord {
+	a, err := r.cfg.Metadata.Query(ctx, recordGroup(d), &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{d.DataId}}}})
 	switch {
 	case err != nil: // fall back to the known record
 		return d
@@ -376,36 +376,36 @@ func (r *Repairer) lookAgain(ctx context.Context, d *metapb.DataRecord) *metapb.
 // scrubData reads and compares the shards of a data ID. It returns intact as false if a shard needs
 // to be rebuilt, and conclusive as false if the shards are inconsistent and the corrupt ones cannot
 // be identified.
-func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (whole, decided bool) {
+func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (intact, conclusive bool) {
 	var (
 		ref   fanout.Ref
-		found findings
+		found checkResult
 		err   error
 	)
 	for d != nil {
-		if ref, err = upkeep.RefOf(d); err != nil {
+		if ref, err = upkeep.RefFromRecord(d); err != nil {
 			r.cfg.Logger.Error("invalid data record", "data", fmt.Sprintf("%x", d.DataId), "error", err)
 			return true, true
 		}
-		if found, err = r.check(ctx, ref); ctx.Err() != nil {
+		if found, err = r.checkAllShards(ctx, ref); ctx.Err() != nil {
 			return true, true
 		}
 		if err == nil && len(found.bad) == 0 {
 			break
 		}
-		was := d.Placement
-		if d = r.lookAgain(ctx, d); d != nil && proto.Equal(d.Placement, was) {
+		oldPlacement := d.Placement
+		if d = r.reloadRecord(ctx, d); d != nil && proto.Equal(d.Placement, oldPlacement) {
 			break
 		}
 	}
 	if d == nil { // deleted in the meantime
 		return true, true
 	}
-	r.count(func(s *Stats) {
-		s.Verified += int64(len(ref.Drives) - len(found.silent) - found.alone)
+	r.updateStats(func(s *Stats) {
+		s.Verified += int64(len(ref.Drives) - len(found.unreachable) - found.notCompared)
 		s.Damaged += int64(len(found.bad))
-		s.Wrong += int64(len(found.wrong))
-		if s.Unread += int64(len(found.silent) + found.alone); len(found.silent)+found.alone == 0 && found.blind && len(found.bad) <= ref.Layout.M {
+		s.Inconsistent += int64(len(found.inconsistent))
+		if s.Unread += int64(len(found.unreachable) + found.notCompared); len(found.unreachable)+found.notCompared == 0 && found.tooFewToCompare && len(found.bad) <= ref.Layout.M {
 			// They can be compared once the bad shards are rebuilt. Lost data is excluded because
 			// it never can be.
 			s.Unread += int64(len(ref.Drives))
@@ -415,17 +415,17 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (whole, 
 		}
 	})
 	if err != nil {
-		r.undecided(ref.Data, err)
+		r.reportInconsistent(ref.Data, err)
 	}
-	r.rest(ctx, float64(ref.Layout.ShardLen())*float64(len(ref.Drives)*r.cfg.parallel))
+	r.throttleScrub(ctx, float64(ref.Layout.ShardLen())*float64(len(ref.Drives)*r.cfg.concurrency))
 	// Unplaceable data need not be queued, because it is found again when a drive is added. The
 	// exception is data on a retired drive, which nothing else scans for.
-	return len(found.bad) == 0 || len(found.bad) == r.stuck(d) && !slices.ContainsFunc(ref.Drives, r.isRetired), err == nil
+	return len(found.bad) == 0 || len(found.bad) == r.countUnplaceable(d) && !slices.ContainsFunc(ref.Drives, r.isRetired), err == nil
 }
 
 // reportInconsistent marks data with inconsistent shards as suspect for readers, and logs an error.
-func (r *Repairer) undecided(data id.Data, err error) {
-	r.cfg.Doubt(data)
+func (r *Repairer) reportInconsistent(data id.Data, err error) {
+	r.cfg.MarkSuspect(data)
 	r.cfg.Logger.Error("shards are inconsistent and too few remain to identify the corrupt ones; run \"holdfast admin scrub start --deep\" or read the object with its key",
 		"data", data, "error", err)
 }

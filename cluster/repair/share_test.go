@@ -3,8 +3,8 @@ package repair
 import "testing"
 
 // Every group must be scrubbed even if the nodes disagree on whether one of them is online.
-func TestEveryGroupIsScrubbedBySomebody(t *testing.T) {
-	w := newWorld(t, 6)
+func TestEveryGroupIsAssignedToScrubber(t *testing.T) {
+	w := newTestEnv(t, 6)
 	nodes := w.layout.view.Nodes[:3]
 	w.layout.view.Nodes = nodes
 	for _, late := range []int{0, 1} { // the node that still sees node 2 as offline
@@ -14,7 +14,7 @@ func TestEveryGroupIsScrubbedBySomebody(t *testing.T) {
 				nodes[i].Local, nodes[i].Alive = i == here, i != 2 || here != late
 			}
 			w.layout.view.Version++
-			for _, g := range w.repair.share() {
+			for _, g := range w.repair.assignedGroups() {
 				seen[g] = true
 			}
 		}

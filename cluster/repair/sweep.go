@@ -17,13 +17,13 @@ import (
 // reached, the scan pauses until the next round. maxSuspectsOnLostDrive is the higher limit for a
 // local drive that was marked as lost, because all of its shards are or will soon be orphans.
 const (
-	maxSuspects = 100_000
-	maxStale    = 1_000_000
+	maxSuspects            = 100_000
+	maxSuspectsOnLostDrive = 1_000_000
 )
 
 // sweepRoundDuration is the maximum scan time per round, shared by all local drives. Suspected
 // orphans are not checked again until the round is over.
-const sweepRound = time.Hour
+const sweepRoundDuration = time.Hour
 
 // sweepPosition identifies the last shard checked on a drive. It is zero between scans.
 type sweepPosition struct {
@@ -31,16 +31,16 @@ type sweepPosition struct {
 	Index uint8         `json:"index"`
 }
 
-type suspect struct {
+type suspectedOrphan struct {
 	drive id.Drive
 	shard node.Shard
 }
 
 func (r *Repairer) sweepLoop(ctx context.Context) {
-	var suspects map[suspect]struct{}
+	var suspects map[suspectedOrphan]struct{}
 	// Add jitter so that nodes started together do not sweep at the same time.
 	pause := rand.N(sweepInterval)
-	for wait(ctx, pause, nil) {
+	for sleepOrWake(ctx, pause, nil) {
 		suspects = r.sweep(ctx, suspects)
 		pause = sweepInterval
 	}
@@ -53,9 +53,9 @@ func (r *Repairer) sweepLoop(ctx context.Context) {
 // A shard that is unreferenced in both checks is an orphan, left by a write that failed before its
 // commit or by a drive that was offline. The time between the checks is far longer than any write
 // takes from its last shard to its commit.
-func (r *Repairer) sweep(ctx context.Context, before map[suspect]struct{}) map[suspect]struct{} {
-	found, again := map[suspect]struct{}{}, map[driveGroup][]node.Shard{}
-	for s := range before {
+func (r *Repairer) sweep(ctx context.Context, previous map[suspectedOrphan]struct{}) map[suspectedOrphan]struct{} {
+	found, again := map[suspectedOrphan]struct{}{}, map[driveGroup][]node.Shard{}
+	for s := range previous {
 		key := driveGroup{s.drive, s.shard.Data.Group()}
 		again[key] = append(again[key], s.shard)
 	}
@@ -63,12 +63,12 @@ func (r *Repairer) sweep(ctx context.Context, before map[suspect]struct{}) map[s
 		var err error
 		for page := range slices.Chunk(shards, pageSize) {
 			if err == nil {
-				err = errors.Join(r.deleteOrphans(ctx, key.drive, key.group, page), sweepPause(ctx, len(page)))
+				err = errors.Join(r.deleteOrphans(ctx, key.drive, key.group, page), throttleSweep(ctx, len(page)))
 			}
 			// Use at most half the capacity, so that a failing drive cannot crowd out the others.
 			if err != nil && len(found) < maxSuspects/2 {
 				for _, s := range page {
-					found[suspect{key.drive, s}] = struct{}{}
+					found[suspectedOrphan{key.drive, s}] = struct{}{}
 				}
 			}
 		}
@@ -76,10 +76,10 @@ func (r *Repairer) sweep(ctx context.Context, before map[suspect]struct{}) map[s
 			r.cfg.Logger.Debug("cannot delete orphan shards; retrying in the next sweep round", "drive", key.drive, "group", key.group, "error", err)
 		}
 	}
-	local := r.cfg.Local()
+	local := r.cfg.LocalDrives()
 	for _, drive := range local {
 		d := drive.Status().ID
-		if err := r.walk(ctx, d, sweepRound/time.Duration(len(local)), found); err != nil && ctx.Err() == nil {
+		if err := r.sweepDrive(ctx, d, sweepRoundDuration/time.Duration(len(local)), found); err != nil && ctx.Err() == nil {
 			r.cfg.Logger.Debug("orphan sweep of a drive failed; resuming in the next round", "drive", d, "error", err)
 		}
 	}
@@ -87,59 +87,59 @@ func (r *Repairer) sweep(ctx context.Context, before map[suspect]struct{}) map[s
 }
 
 // throttleSweep enforces sweepShardsPerSecond after a query for the given number of shards.
-func sweepPause(ctx context.Context, shards int) error {
+func throttleSweep(ctx context.Context, shards int) error {
 	if shards == pageSize {
-		wait(ctx, pageSize*time.Second/sweepShardsPerSecond, nil)
+		sleepOrWake(ctx, pageSize*time.Second/sweepShardsPerSecond, nil)
 	}
 	return ctx.Err()
 }
 
 // sweepDrive continues to scan the shards of a drive in ascending order, and adds unreferenced
 // shards to found. It stops when found is full or the time budget is used up.
-func (r *Repairer) walk(ctx context.Context, d id.Drive, limit time.Duration, found map[suspect]struct{}) error {
+func (r *Repairer) sweepDrive(ctx context.Context, d id.Drive, budget time.Duration, found map[suspectedOrphan]struct{}) error {
 	drive, ok := r.cfg.Drives.Drive(d)
 	if !ok || drive.Status().Out {
 		return nil
 	}
 	name := "sweep-" + d.String()
-	at, err := load[sweepPosition](ctx, r.cfg.Metadata, name)
+	pos, err := loadPosition[sweepPosition](ctx, r.cfg.Metadata, name)
 	if err != nil {
 		return err
 	}
-	defer func(was sweepPosition) {
-		if at != was {
-			r.save(ctx, name, at)
+	defer func(saved sweepPosition) {
+		if pos != saved {
+			r.savePosition(ctx, name, pos)
 		}
-	}(at)
-	room := maxSuspects
+	}(pos)
+	capacity := maxSuspects
 	if r.isLost(d) {
-		room = maxStale
+		capacity = maxSuspectsOnLostDrive
 	}
-	for end := r.cfg.Now().Add(limit); len(found) < room && r.cfg.Now().Before(end); {
+	for end := r.cfg.Now().Add(budget); len(found) < capacity && r.cfg.Now().Before(end); {
 		var page []node.Spec
-		after := node.Shard{Data: at.Data, Index: at.Index}
-		err := r.held.Call(ctx, d, upkeep.Patience(0), func(ctx context.Context) (err error) {
+		after := node.Shard{Data: pos.Data, Index: pos.Index}
+		err := r.hung.Call(ctx, d, upkeep.TransferTimeout(0), func(ctx context.Context) (err error) {
 			page, err = drive.List(ctx, after, pageSize)
 			return err
 		})
 		if err != nil {
 			return err // do not read page: the abandoned call may still write to it
 		}
-		if err := errors.Join(r.question(ctx, d, page, found), sweepPause(ctx, len(page))); err != nil {
+		if err := errors.Join(r.collectSuspects(ctx, d, page, found), throttleSweep(ctx, len(page))); err != nil {
 			return err
 		}
 		if len(page) < pageSize {
-			at = sweepPosition{}
+			pos = sweepPosition{}
 			break
 		}
-		at = sweepPosition{page[pageSize-1].Data, page[pageSize-1].Index}
+		pos = sweepPosition{page[pageSize-1].Data, page[pageSize-1].Index}
 	}
 	return nil
 }
 
 // collectSuspects performs the first check on a page of shards from drive d, and adds the
 // unreferenced ones to found.
-func (r *Repairer) question(ctx context.Context, d id.Drive, page []node.Spec, found map[suspect]struct{}) error {
+func (r *Repairer) collectSuspects(ctx context.Context, d id.Drive, page []node.Spec, found map[suspectedOrphan]struct{}) error {
 	byGroup := map[uint32][]node.Shard{}
 	for _, s := range page {
 		if g := s.Data.Group(); g != 0 && g <= r.cfg.Metadata.Groups() { // never touch shards of unknown groups
@@ -147,12 +147,12 @@ func (r *Repairer) question(ctx context.Context, d id.Drive, page []node.Spec, f
 		}
 	}
 	for g, shards := range byGroup {
-		unnamed, err := r.unnamed(ctx, d, g, shards)
+		unreferenced, err := r.unreferencedShards(ctx, d, g, shards)
 		if err != nil {
 			return err
 		}
-		for _, s := range unnamed {
-			found[suspect{d, s}] = struct{}{}
+		for _, s := range unreferenced {
+			found[suspectedOrphan{d, s}] = struct{}{}
 		}
 	}
 	return nil
@@ -161,9 +161,9 @@ func (r *Repairer) question(ctx context.Context, d id.Drive, page []node.Spec, f
 // deleteOrphans performs the second check on suspected orphans, and deletes those that are still
 // unreferenced.
 func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, suspects []node.Shard) error {
-	orphans, err := r.unnamed(ctx, d, group, suspects)
+	orphans, err := r.unreferencedShards(ctx, d, group, suspects)
 	if err == nil {
-		orphans, err = r.present(ctx, d, orphans)
+		orphans, err = r.existingShards(ctx, d, orphans)
 	}
 	if err != nil || len(orphans) == 0 {
 		return err
@@ -174,26 +174,26 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 	if err := r.ackGarbage(ctx, group, nil); err != nil {
 		return err
 	}
-	asked := r.cfg.Now()
-	if orphans, err = r.unnamed(ctx, d, group, orphans); err != nil || len(orphans) == 0 {
+	queriedAt := r.cfg.Now()
+	if orphans, err = r.unreferencedShards(ctx, d, group, orphans); err != nil || len(orphans) == 0 {
 		return err
 	}
-	if err := r.keeper().Delete(ctx, group, asked, map[id.Drive][]node.Shard{d: orphans}); err != nil {
+	if err := r.coordinator().Delete(ctx, group, queriedAt, map[id.Drive][]node.Shard{d: orphans}); err != nil {
 		return err
 	}
-	r.count(func(s *Stats) { s.Orphans += int64(len(orphans)) })
+	r.updateStats(func(s *Stats) { s.Orphans += int64(len(orphans)) })
 	r.cfg.Logger.Info("deleted orphan shards, which belong to no object", "drive", d, "shards", len(orphans))
 	return nil
 }
 
 // unreferencedShards returns the shards that no record in the group references on drive d.
-func (r *Repairer) unnamed(ctx context.Context, d id.Drive, group uint32, shards []node.Shard) (all []node.Shard, err error) {
-	records, err := upkeep.RecordsOf(ctx, r.cfg.Metadata, group, shards)
+func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uint32, shards []node.Shard) (all []node.Shard, err error) {
+	records, err := upkeep.LookupRecords(ctx, r.cfg.Metadata, group, shards)
 	if err != nil {
 		return nil, err
 	}
 	for i, s := range shards {
-		if !upkeep.Names(records[i], s, d) {
+		if !upkeep.References(records[i], s, d) {
 			all = append(all, s)
 		}
 	}
@@ -202,10 +202,10 @@ func (r *Repairer) unnamed(ctx context.Context, d id.Drive, group uint32, shards
 
 // existingShards returns the shards that still exist on drive d. Moves and failed writes usually
 // delete their own leftovers.
-func (r *Repairer) present(ctx context.Context, d id.Drive, shards []node.Shard) (all []node.Shard, err error) {
+func (r *Repairer) existingShards(ctx context.Context, d id.Drive, shards []node.Shard) (all []node.Shard, err error) {
 	for _, s := range shards {
-		_, err := r.keeper().Stat(ctx, d, s)
-		if err == nil || kind.Is(err, kind.Damaged) {
+		_, err := r.coordinator().Stat(ctx, d, s)
+		if err == nil || kind.Is(err, kind.Corrupt) {
 			all = append(all, s)
 		} else if !kind.Is(err, kind.NotFound) {
 			return nil, err

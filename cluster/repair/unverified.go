@@ -8,20 +8,20 @@ import (
 
 // recordUnverifiedRebuild records which shards were unreadable while other shards of the data were
 // rebuilt from exactly k sources. If any source was corrupt, the rebuilt shards are corrupt too.
-func (r *Repairer) noteUnverified(data id.Data, silent []int) {
+func (r *Repairer) recordUnverifiedRebuild(data id.Data, unreachable []int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.unverified == nil || len(r.unverified) >= maxPostponed {
 		r.unverified = map[id.Data][]int{}
 	}
-	r.unverified[data] = silent
+	r.unverified[data] = unreachable
 }
 
 // outvotedByUnverified reports whether any of the inconsistent shards was unreadable during an
 // unverified rebuild. In that case a majority vote is unreliable. Only the object's checksum can
 // decide, in a deep scrub or when a client reads the object with its key.
-func (r *Repairer) outvoted(data id.Data, wrong []int) bool {
+func (r *Repairer) outvotedByUnverified(data id.Data, inconsistent []int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.ContainsFunc(wrong, func(i int) bool { return slices.Contains(r.unverified[data], i) })
+	return slices.ContainsFunc(inconsistent, func(i int) bool { return slices.Contains(r.unverified[data], i) })
 }

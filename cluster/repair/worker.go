@@ -25,8 +25,8 @@ const pageSize = upkeep.PageSize
 
 func (r *Repairer) workLoop(ctx context.Context) {
 	for {
-		r.look(ctx)
-		if !wait(ctx, beat.In(interval), r.kick) {
+		r.runIteration(ctx)
+		if !sleepOrWake(ctx, beat.NextTick(pollInterval), r.kick) {
 			return
 		}
 	}
@@ -34,27 +34,27 @@ func (r *Repairer) workLoop(ctx context.Context) {
 
 // runIteration queues reported damage and the data of lost drives, and then processes one batch
 // from the repair queue of each group that this node leads.
-func (r *Repairer) look(ctx context.Context) {
+func (r *Repairer) runIteration(ctx context.Context) {
 	for g := uint32(1); g <= r.cfg.Metadata.Groups(); g++ {
 		if err := r.queueReports(ctx, g); err != nil {
 			r.cfg.Logger.Debug("cannot queue corrupt shards for repair; retrying", "group", g, "error", err)
 		}
 	}
-	r.recall()
-	total := r.queueLost(ctx)
-	var looked []uint32 // the queue length of all other groups is unknown
-	for _, g := range r.led() {
-		n, err := r.nothing.look(r.cfg.Groups, g, func() (int64, error) { return r.work(ctx, g) })
+	r.refreshQueues()
+	total := r.scanLostDrives(ctx)
+	var checked []uint32 // the queue length of all other groups is unknown
+	for _, g := range r.ledGroups() {
+		n, err := r.emptyQueues.scanUnlessEmpty(r.cfg.Groups, g, func() (int64, error) { return r.processQueue(ctx, g) })
 		if err != nil {
 			r.cfg.Logger.Debug("cannot process the repair queue of a group; retrying", "group", g, "error", err)
 		} else {
-			looked = append(looked, g)
+			checked = append(checked, g)
 		}
 		total += n
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.looked, r.stats.Queued = looked, total
+	r.checkedGroups, r.stats.Queued = checked, total
 }
 
 // queueReports moves the damage reported by readers and the scrub to the group's repair queue,
@@ -69,7 +69,7 @@ func (r *Repairer) queueReports(ctx context.Context, group uint32) error {
 		}
 	}
 	r.mu.Unlock()
-	if err := r.keeper().QueueRepair(ctx, group, ids); err != nil || len(ids) == 0 {
+	if err := r.coordinator().QueueRepair(ctx, group, ids); err != nil || len(ids) == 0 {
 		return err
 	}
 	r.mu.Lock()
@@ -77,57 +77,57 @@ func (r *Repairer) queueReports(ctx context.Context, group uint32) error {
 	for _, d := range ids {
 		delete(r.reported, id.Data(d))
 	}
-	r.looked, r.idleFrom = nil, r.cfg.Now().Add(2*interval) // The group's leader will have polled its queue by then.
+	r.checkedGroups, r.idleFrom = nil, r.cfg.Now().Add(2*pollInterval) // The group's leader will have polled its queue by then.
 	return nil
 }
 
 var (
-	errNotLed   = errors.New("repair: this node no longer leads the group")
-	errTurnOver = errors.New("repair: batch limit reached")
+	errNotLeader = errors.New("repair: this node no longer leads the group")
+	errBatchDone = errors.New("repair: batch limit reached")
 )
 
 const (
 	// batchDuration is how long a batch keeps starting repairs. It limits the delay for damage
 	// reports, lost drives and other groups.
-	turnTime = 5 * time.Second
+	batchDuration = 5 * time.Second
 	// maxSkippedPerBatch is the number of unrepaired data IDs after which a batch stops. It limits
 	// the scan rate of a queue that is waiting for a drive.
-	maxInVain = 4 * pageSize
+	maxSkippedPerBatch = 4 * pageSize
 )
 
 // processQueue runs one batch of repairs from a group's queue and returns the remaining queue
 // length.
-func (r *Repairer) work(ctx context.Context, group uint32) (int64, error) {
+func (r *Repairer) processQueue(ctx context.Context, group uint32) (int64, error) {
 	r.mu.Lock()
-	q, rebuilt := r.queueOf(group), r.stats.Rebuilt
-	was := *q
+	q, rebuilt := r.queueLocked(group), r.stats.Rebuilt
+	prev := *q
 	r.mu.Unlock()
 	began := r.cfg.Now()
-	if began.Before(was.next) {
-		return was.length, nil
+	if began.Before(prev.notBefore) {
+		return prev.length, nil
 	}
-	after, met, acked, err := r.turn(ctx, group, was.after)
-	rate := r.scrubRate() / float64(max(1, len(r.led())))
+	after, visited, acked, err := r.runBatch(ctx, group, prev.after)
+	rate := r.scrubRate() / float64(max(1, len(r.ledGroups())))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	q.after, q.kept = after, q.kept+met-acked
+	q.after, q.remaining = after, q.remaining+visited-acked
 	useful := max(acked, r.stats.Rebuilt-rebuilt)
-	if q.busy = useful >= pageSize || useful > 0 && r.cfg.Now().Sub(began) >= turnTime; q.busy {
+	if q.busy = useful >= pageSize || useful > 0 && r.cfg.Now().Sub(began) >= batchDuration; q.busy {
 		r.Kick()
 	}
 	if useful == 0 { // Overflow data is read in every pass, so limit it to the scrub rate.
-		q.next = r.cfg.Now().Add(min(maxDelay, time.Duration(float64(q.overflow.bytes)/rate)*time.Second))
+		q.notBefore = r.cfg.Now().Add(min(maxBackoff, time.Duration(float64(q.overflow.bytes)/rate)*time.Second))
 	}
 	q.overflow.bytes = 0
 	if err == nil {
-		if q.length = q.kept; was.after != nil {
-			q.length = max(1, q.kept) // Entries may have been added before the current position during the pass.
+		if q.length = q.remaining; prev.after != nil {
+			q.length = max(1, q.remaining) // Entries may have been added before the current position during the pass.
 		}
 		q.endPass()
-	} else if start, end := placeOf(was.after), placeOf(after); end > start { // Assume that the rest of the key space is equally dense.
-		q.length = q.kept + 1 + int64(min(float64(met)*(1-end)/(end-start), maxEstimate))
+	} else if start, end := keyspaceFraction(prev.after), keyspaceFraction(after); end > start { // Assume that the rest of the key space is equally dense.
+		q.length = q.remaining + 1 + int64(min(float64(visited)*(1-end)/(end-start), maxQueueEstimate))
 	}
-	if err == errTurnOver {
+	if err == errBatchDone {
 		q.length, err = max(1, q.length), nil
 	}
 	return q.length, err
@@ -135,47 +135,47 @@ func (r *Repairer) work(ctx context.Context, group uint32) (int64, error) {
 
 // maxQueueEstimate caps the estimated queue length, which a few closely spaced data IDs could
 // otherwise inflate.
-const maxEstimate = 1e9
+const maxQueueEstimate = 1e9
 
 // runBatch repairs the queued data IDs that follow after. It returns the last data ID visited, the
 // number visited and the number dequeued.
-func (r *Repairer) turn(ctx context.Context, group uint32, after []byte) (last []byte, met, acked int64, err error) {
+func (r *Repairer) runBatch(ctx context.Context, group uint32, after []byte) (last []byte, visited, acked int64, err error) {
 	var mu sync.Mutex
 	var done []*metapb.DataRecord // size is limited by batchDuration
 	var tasks sync.WaitGroup
-	slots := make(chan struct{}, r.cfg.parallel)
-	var inVain atomic.Int64
-	last, end := after, r.cfg.Now().Add(turnTime)
+	slots := make(chan struct{}, r.cfg.concurrency)
+	var skipped atomic.Int64
+	last, end := after, r.cfg.Now().Add(batchDuration)
 	var retained int64
-	met, err = upkeep.Each(ctx, r.cfg.Metadata, group, from(after, upkeep.ScanRepair), func(d *metapb.DataRecord) error {
+	visited, err = upkeep.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(after, upkeep.ScanRepair), func(d *metapb.DataRecord) error {
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case !r.leads(group):
-			return errNotLed
-		case inVain.Load() >= maxInVain, !bytes.Equal(last, after) && r.cfg.Now().After(end):
-			return errTurnOver
+			return errNotLeader
+		case skipped.Load() >= maxSkippedPerBatch, !bytes.Equal(last, after) && r.cfg.Now().After(end):
+			return errBatchDone
 		}
 		last = d.DataId
-		if ref, err := upkeep.RefOf(d); err == nil && givenUp(ref) && r.retainGivenUp(d) {
+		if ref, err := upkeep.RefFromRecord(d); err == nil && isAbandoned(ref) && r.retainAbandoned(d) {
 			retained++
-			if err := r.forgetLost(ctx, ref); err != nil {
+			if err := r.unlinkLostDrives(ctx, ref); err != nil {
 				r.cfg.Logger.Debug("cannot remove lost drives from a record; retrying", "data", ref.Data, "error", err)
 				retained-- // counts as queued until it succeeds
 			}
 			return nil
 		}
-		if !r.due(d) {
-			inVain.Add(1)
+		if !r.isDue(d) {
+			skipped.Add(1)
 			return nil
 		}
 		// the previous iteration may have found an empty queue
-		r.count(func(s *Stats) { s.Queued = max(1, s.Queued) })
+		r.updateStats(func(s *Stats) { s.Queued = max(1, s.Queued) })
 		slots <- struct{}{}
 		tasks.Go(func() {
 			defer func() { <-slots }()
-			if !r.workOn(ctx, d) {
-				inVain.Add(1)
+			if !r.repairOrPostpone(ctx, d) {
+				skipped.Add(1)
 				return
 			}
 			mu.Lock()
@@ -185,23 +185,23 @@ func (r *Repairer) turn(ctx context.Context, group uint32, after []byte) (last [
 		return nil
 	})
 	tasks.Wait()
-	met -= retained
+	visited -= retained
 	for page := range slices.Chunk(done, pageSize) {
 		if ackErr := r.ackRepair(ctx, group, page); ackErr != nil {
-			return last, met, acked, errors.Join(err, ackErr)
+			return last, visited, acked, errors.Join(err, ackErr)
 		}
 		acked += int64(len(page))
 	}
-	return last, met, acked, err
+	return last, visited, acked, err
 }
 
 // scanStartingAfter wraps scan so that it starts after the given data ID.
-func from(start []byte, walk upkeep.Scan) upkeep.Scan {
+func scanStartingAfter(start []byte, scan upkeep.Scan) upkeep.Scan {
 	return func(after []byte) *metapb.Query {
 		if after == nil {
 			after = start
 		}
-		return walk(after)
+		return scan(after)
 	}
 }
 
@@ -218,45 +218,45 @@ func (r *Repairer) ackRepair(ctx context.Context, group uint32, done []*metapb.D
 
 // repairOrPostpone repairs a data ID, and postpones it if the repair cannot be completed. It
 // reports whether the data is now intact.
-func (r *Repairer) workOn(ctx context.Context, d *metapb.DataRecord) bool {
-	whole, err := r.repair(ctx, d)
+func (r *Repairer) repairOrPostpone(ctx context.Context, d *metapb.DataRecord) bool {
+	intact, err := r.repairData(ctx, d)
 	switch {
 	case ctx.Err() != nil:
 		return false
-	case err == errLost, err == errStuck, err == errAwaited:
-		r.putOff(d, err)
+	case err == errDataLost, err == errNoTargetDrive, err == errAwaitingVerification:
+		r.postpone(d, err)
 		return false
-	case errors.Is(err, erasure.ErrContradiction):
-		r.count(func(s *Stats) { s.Failed++ })
-		r.undecided(id.Data(d.DataId), err)
-		r.putOff(d, erasure.ErrContradiction)
+	case errors.Is(err, erasure.ErrInconsistentShards):
+		r.updateStats(func(s *Stats) { s.Failed++ })
+		r.reportInconsistent(id.Data(d.DataId), err)
+		r.postpone(d, erasure.ErrInconsistentShards)
 		return false
 	// Conflict and NotFound mean that the data was changed or deleted concurrently.
 	case err != nil && !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.NotFound):
-		r.count(func(s *Stats) { s.Failed++ })
+		r.updateStats(func(s *Stats) { s.Failed++ })
 		r.cfg.Logger.Warn("a repair failed; retrying later", "data", fmt.Sprintf("%x", d.DataId), "error", err)
 	}
-	if !whole || err != nil {
-		r.putOff(d, nil)
+	if !intact || err != nil {
+		r.postpone(d, nil)
 		return false
 	}
-	r.forget(d)
+	r.clearPostponed(d)
 	return true
 }
 
 // errDataLost indicates that too few shards remain, and that no offline drive can supply more.
-var errLost = errors.New("repair: data is lost")
+var errDataLost = errors.New("repair: data is lost")
 
 // errNoTargetDrive indicates that no drive can receive the missing shards. All other shards are
 // intact.
-var errStuck = errors.New("repair: no drive is available for the missing shards")
+var errNoTargetDrive = errors.New("repair: no drive is available for the missing shards")
 
 // errAwaitingVerification indicates that a rebuild could not be verified, and is waiting for a
 // drive that has another shard.
-var errAwaited = errors.New("repair: waiting for another shard to verify the rebuild")
+var errAwaitingVerification = errors.New("repair: waiting for another shard to verify the rebuild")
 
 // shardsWithoutDrive returns the indexes of the shards that have no drive or are on a lost drive.
-func (r *Repairer) lacking(ref fanout.Ref) (shards []int) {
+func (r *Repairer) shardsWithoutDrive(ref fanout.Ref) (shards []int) {
 	for i, d := range ref.Drives {
 		if d.IsZero() || r.isLost(d) {
 			shards = append(shards, i)
@@ -267,7 +267,7 @@ func (r *Repairer) lacking(ref fanout.Ref) (shards []int) {
 
 // countReadable returns the number of shards that are not known to be bad. If there are fewer than
 // k, it also counts shards that can still be read from lost drives.
-func (r *Repairer) readable(ctx context.Context, ref fanout.Ref, bad []int) int {
+func (r *Repairer) countReadable(ctx context.Context, ref fanout.Ref, bad []int) int {
 	n := len(ref.Drives) - len(bad)
 	for _, i := range bad {
 		if n < ref.Layout.K && r.reachable(ref.Drives[i]) && r.checkShard(ctx, ref, i, sketch.New(1)) == nil {
@@ -279,13 +279,13 @@ func (r *Repairer) readable(ctx context.Context, ref fanout.Ref, bad []int) int 
 
 // isAbandoned reports whether an operator has declared so many shards lost that the data cannot be
 // rebuilt.
-func givenUp(ref fanout.Ref) bool {
+func isAbandoned(ref fanout.Ref) bool {
 	return len(slices.DeleteFunc(slices.Clone(ref.Drives), id.Drive.IsZero)) < ref.Layout.K
 }
 
 // unlinkLostDrives removes lost drives from the record of abandoned data, so that they can be
 // retired.
-func (r *Repairer) forgetLost(ctx context.Context, ref fanout.Ref) error {
+func (r *Repairer) unlinkLostDrives(ctx context.Context, ref fanout.Ref) error {
 	var moves []upkeep.Move
 	for i, d := range ref.Drives {
 		if !d.IsZero() && r.isLost(d) {
@@ -300,63 +300,63 @@ func (r *Repairer) forgetLost(ctx context.Context, ref fanout.Ref) error {
 
 // repairData checks all shards of a data ID and rebuilds the bad ones. It returns intact as false
 // if a shard has no target drive yet, or is on an unresponsive drive that may return.
-func (r *Repairer) repair(ctx context.Context, d *metapb.DataRecord) (whole bool, err error) {
+func (r *Repairer) repairData(ctx context.Context, d *metapb.DataRecord) (intact bool, err error) {
 	if d.Placement == nil || d.Placement.Layout == nil {
 		return true, nil // deleted since it was queued
 	}
-	ref, err := upkeep.RefOf(d)
+	ref, err := upkeep.RefFromRecord(d)
 	if err != nil {
 		return false, err
 	}
-	if givenUp(ref) {
-		return true, r.forgetLost(ctx, ref)
+	if isAbandoned(ref) {
+		return true, r.unlinkLostDrives(ctx, ref)
 	}
-	if r.readable(ctx, ref, r.lacking(ref)) < ref.Layout.K { // no need to read the remaining shards
-		return false, errLost
+	if r.countReadable(ctx, ref, r.shardsWithoutDrive(ref)) < ref.Layout.K { // no need to read the remaining shards
+		return false, errDataLost
 	}
-	found, err := r.check(ctx, ref)
+	found, err := r.checkAllShards(ctx, ref)
 	if err != nil {
 		return false, err
 	}
-	if r.readable(ctx, ref, found.bad) < ref.Layout.K {
-		return false, errLost
+	if r.countReadable(ctx, ref, found.bad) < ref.Layout.K {
+		return false, errDataLost
 	}
-	if r.outvoted(ref.Data, found.wrong) {
-		return false, fmt.Errorf("repair: %s has unverified rebuilt shards that are inconsistent with shards that were offline: %w", ref.Data, erasure.ErrContradiction)
+	if r.outvotedByUnverified(ref.Data, found.inconsistent) {
+		return false, fmt.Errorf("repair: %s has unverified rebuilt shards that are inconsistent with shards that were offline: %w", ref.Data, erasure.ErrInconsistentShards)
 	}
-	missing, to := r.destinations(ref, r.atOnce(ctx, ref, found.bad, len(found.silent)))
+	missing, to := r.chooseTargets(ref, r.selectShardsToRebuild(ctx, ref, found.bad, len(found.unreachable)))
 	if len(missing) == 0 {
-		if len(found.bad) > 0 && len(found.silent) == 0 && len(found.bad) == r.stuck(d) {
-			return false, errStuck
+		if len(found.bad) > 0 && len(found.unreachable) == 0 && len(found.bad) == r.countUnplaceable(d) {
+			return false, errNoTargetDrive
 		}
-		return len(found.bad) == 0 && len(found.silent) == 0, nil
+		return len(found.bad) == 0 && len(found.unreachable) == 0, nil
 	}
-	if r.awaited(ref, len(missing), found.silent) {
-		return false, errAwaited
+	if r.shouldWaitForVerification(ref, len(missing), found.unreachable) {
+		return false, errAwaitingVerification
 	}
-	if len(found.wrong) > 0 {
-		defer r.cfg.Shards.Changed(ref.Data) // even on error, because some shards may have been written
+	if len(found.inconsistent) > 0 {
+		defer r.cfg.Shards.InvalidateCaches(ref.Data) // even on error, because some shards may have been written
 	}
 	if err := r.rebuild(ctx, ref, missing, to); err != nil {
 		return false, err
 	}
-	if found.blind && len(found.silent) > 0 {
-		r.noteUnverified(ref.Data, found.silent)
+	if found.tooFewToCompare && len(found.unreachable) > 0 {
+		r.recordUnverifiedRebuild(ref.Data, found.unreachable)
 	}
-	if err := r.swap(ctx, ref, missing, to); err != nil {
+	if err := r.swapInRebuilt(ctx, ref, missing, to); err != nil {
 		return false, err
 	}
-	if len(found.wrong) > 0 {
-		r.cfg.Logger.Error("rebuilt silently corrupted shards that were inconsistent with the rest of their object", "data", ref.Data, "shards", found.wrong)
+	if len(found.inconsistent) > 0 {
+		r.cfg.Logger.Error("rebuilt silently corrupted shards that were inconsistent with the rest of their object", "data", ref.Data, "shards", found.inconsistent)
 	}
-	r.count(func(s *Stats) { s.Rebuilt += int64(len(missing)) })
-	return len(missing) == len(found.bad) && len(found.silent) == 0, nil
+	r.updateStats(func(s *Stats) { s.Rebuilt += int64(len(missing)) })
+	return len(missing) == len(found.bad) && len(found.unreachable) == 0, nil
 }
 
 // chooseTargets selects a drive for each bad shard. It prefers the shard's current drive if that
 // accepts shards, and then a drive that holds no shard of the data. As a last resort it uses the
 // current drive even if it is draining.
-func (r *Repairer) destinations(ref fanout.Ref, bad []int) (missing []int, to []id.Drive) {
+func (r *Repairer) chooseTargets(ref fanout.Ref, bad []int) (missing []int, to []id.Drive) {
 	if len(bad) == 0 {
 		return nil, nil
 	}
@@ -364,11 +364,11 @@ func (r *Repairer) destinations(ref fanout.Ref, bad []int) (missing []int, to []
 	free := append(chosen, spares...)
 	for _, i := range bad {
 		own := ref.Drives[i]
-		if !own.IsZero() && r.takes(own) {
+		if !own.IsZero() && r.acceptsShards(own) {
 			missing, to = append(missing, i), append(to, own)
 			continue
 		}
-		for len(free) > 0 && (free[0].IsZero() || slices.Contains(ref.Drives, free[0]) || slices.Contains(to, free[0]) || !r.takes(free[0])) {
+		for len(free) > 0 && (free[0].IsZero() || slices.Contains(ref.Drives, free[0]) || slices.Contains(to, free[0]) || !r.acceptsShards(free[0])) {
 			free = free[1:]
 		}
 		switch {
@@ -382,7 +382,7 @@ func (r *Repairer) destinations(ref fanout.Ref, bad []int) (missing []int, to []
 }
 
 // swapInRebuilt updates the data record for the shards that were rebuilt on a different drive.
-func (r *Repairer) swap(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
+func (r *Repairer) swapInRebuilt(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
 	var moves []upkeep.Move
 	for n, i := range missing {
 		if to[n] != ref.Drives[i] {
@@ -392,6 +392,6 @@ func (r *Repairer) swap(ctx context.Context, ref fanout.Ref, missing []int, to [
 	if len(moves) == 0 {
 		return nil
 	}
-	_, err := r.keeper().SwapIn(ctx, ref, moves)
+	_, err := r.coordinator().SwapIn(ctx, ref, moves)
 	return err
 }

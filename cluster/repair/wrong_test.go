@@ -19,50 +19,50 @@ import (
 
 // corruptSilently overwrites all shards on the given drives with different data and matching
 // checksums.
-func (w *world) forge(drives ...int) {
+func (w *testEnv) corruptSilently(drives ...int) {
 	w.t.Helper()
 	for _, n := range drives {
 		for _, s := range w.shards(w.drives[n]) {
 			for block := range 8 {
-				w.drives[n].Forge(s, block)
+				w.drives[n].ForgeBlock(s, block)
 			}
 		}
 	}
 }
 
-func (w *world) readObjects() {
-	w.repair.cfg.Doubt = func(data id.Data) { w.engine.Doubt([]id.Data{data}) }
-	w.repair.cfg.ReadObjects = func(ctx context.Context, group uint32, sink io.Writer, report func(float64)) (Objects, error) {
-		x, err := w.engine.Examine(ctx, group, sink, report)
-		return Objects{Read: x.Read, Damaged: x.Damaged, Closed: x.Customer, Unread: x.Unread}, err
+func (w *testEnv) enableDeepScrub() {
+	w.repair.cfg.MarkSuspect = func(data id.Data) { w.engine.MarkSuspect([]id.Data{data}) }
+	w.repair.cfg.ReadObjects = func(ctx context.Context, group uint32, sink io.Writer, report func(float64)) (ObjectCounts, error) {
+		x, err := w.engine.VerifyObjects(ctx, group, sink, report)
+		return ObjectCounts{Read: x.Read, Damaged: x.Damaged, Closed: x.KeyUnavailable, Unread: x.Unreadable}, err
 	}
 }
 
 // With two of six shards corrupt, exactly k are intact, so a vote cannot identify the corrupt ones.
-func TestDeepScrubDecidesByChecksums(t *testing.T) {
-	w := newWorld(t, 6)
-	w.readObjects()
-	w.forge(1, 4)
+func TestDeepScrubIdentifiesCorruptShardsByChecksum(t *testing.T) {
+	w := newTestEnv(t, 6)
+	w.enableDeepScrub()
+	w.corruptSilently(1, 4)
 	w.repair.scrub(t.Context(), false)
-	if n := w.repair.Stats().Undecided; n != sharded {
-		t.Fatalf("%d data IDs are undecided, want %d", n, sharded)
+	if n := w.repair.Stats().Undecided; n != shardedObjects {
+		t.Fatalf("%d data IDs are undecided, want %d", n, shardedObjects)
 	}
 	w.repair.scrub(t.Context(), true)
-	if st := w.repair.Stats(); st.Undecided != 0 || st.Objects != (Objects{Read: int64(len(w.bodies))}) {
+	if st := w.repair.Stats(); st.Undecided != 0 || st.Objects != (ObjectCounts{Read: int64(len(w.bodies))}) {
 		t.Errorf("%d data IDs are undecided, of objects %+v", st.Undecided, st.Objects)
 	}
-	w.census()
+	w.checkShardsMatchRecords()
 	w.readAll()
-	w.drives[0].SetOut(true)
-	w.drives[5].SetOut(true)
+	w.drives[0].SetOffline(true)
+	w.drives[5].SetOffline(true)
 	w.readAll() // requires the rebuilt shards
 }
 
 // A read of corrupt data must fail before the last byte, and the client's retry must return the
 // correct data.
-func TestWrongBytesAreNoCompleteAnswer(t *testing.T) {
-	w := newWorld(t, 6)
-	w.forge(1, 4)
+func TestCorruptReadFailsBeforeCompletion(t *testing.T) {
+	w := newTestEnv(t, 6)
+	w.corruptSilently(1, 4)
 	for key, body := range w.bodies {
 		for attempt := 1; ; attempt++ {
 			r, err := w.engine.Get(t.Context(), object.GetRequest{Bucket: "b", Key: key})
@@ -84,30 +84,30 @@ func TestWrongBytesAreNoCompleteAnswer(t *testing.T) {
 }
 
 // Three of six shards are corrupt.
-func TestDeepScrubTellsWhatIsLost(t *testing.T) {
-	w := newWorld(t, 6)
-	w.readObjects()
-	w.forge(0, 2, 3)
+func TestDeepScrubReportsLostObjects(t *testing.T) {
+	w := newTestEnv(t, 6)
+	w.enableDeepScrub()
+	w.corruptSilently(0, 2, 3)
 	w.repair.scrub(t.Context(), true)
-	if st := w.repair.Stats(); st.Undecided != sharded || st.Objects.Damaged != sharded || st.Objects.Read != int64(len(w.bodies))-sharded {
+	if st := w.repair.Stats(); st.Undecided != shardedObjects || st.Objects.Damaged != shardedObjects || st.Objects.Read != int64(len(w.bodies))-shardedObjects {
 		t.Errorf("%d data IDs are undecided, of objects %+v", st.Undecided, st.Objects)
 	}
 }
 
 // A read with the customer key identifies the corrupt shards and triggers their rebuild. It never
 // returns unauthenticated data.
-func TestReaderWithItsKeyFindsTheRightShards(t *testing.T) {
-	w := newWorld(t, 6)
-	w.readObjects()
+func TestSSECReadRepairsCorruptShards(t *testing.T) {
+	w := newTestEnv(t, 6)
+	w.enableDeepScrub()
 	raw := bytes.Repeat([]byte{7}, 32)
 	sum := md5.Sum(raw)
-	key, err := seal.ParseCustomer("AES256", base64.StdEncoding.EncodeToString(raw), base64.StdEncoding.EncodeToString(sum[:]))
+	key, err := seal.ParseCustomerKey("AES256", base64.StdEncoding.EncodeToString(raw), base64.StdEncoding.EncodeToString(sum[:]))
 	must(t, err)
 	body := make([]byte, 5_000_000) // several stripes
 	rand.NewChaCha8([32]byte{5}).Read(body)
 	_, err = w.engine.Put(t.Context(), object.PutRequest{Bucket: "b", Key: "sealed", Body: bytes.NewReader(body), Size: int64(len(body)), Customer: key})
 	must(t, err)
-	w.forge(1, 4) // These may be parity shards, which readers check only if the data is marked as suspect.
+	w.corruptSilently(1, 4) // These may be parity shards, which readers check only if the data is marked as suspect.
 	w.repair.scrub(t.Context(), false)
 	read := func(first, last int64) {
 		t.Helper()
@@ -123,33 +123,33 @@ func TestReaderWithItsKeyFindsTheRightShards(t *testing.T) {
 	read(1_000_000, 3_999_999)
 	for _, s := range w.shards(w.drives[0]) {
 		must(t, w.repair.cfg.Shards.(interface {
-			Mended(context.Context, id.Data) error
-		}).Mended(t.Context(), s.Data))
+			WaitForReadRepair(context.Context, id.Data) error
+		}).WaitForReadRepair(t.Context(), s.Data))
 	}
 	w.repair.scrub(t.Context(), true)
 	if st := w.repair.Stats(); st.Undecided != 0 || st.Objects.Closed != 1 {
 		t.Errorf("%d data IDs are undecided, of objects %+v", st.Undecided, st.Objects)
 	}
-	w.forge(0, 1, 2)
+	w.corruptSilently(0, 1, 2)
 	r, err := w.engine.Get(t.Context(), object.GetRequest{Bucket: "b", Key: "sealed", Customer: key})
 	must(t, err)
 	var out bytes.Buffer
-	if _, err := r.WriteTo(t.Context(), &out); !kind.Is(err, kind.Damaged) || !bytes.HasPrefix(body, out.Bytes()) {
+	if _, err := r.WriteTo(t.Context(), &out); !kind.Is(err, kind.Corrupt) || !bytes.HasPrefix(body, out.Bytes()) {
 		t.Errorf("three corrupt shards: read %d bytes, err = %v", out.Len(), err)
 	}
 }
 
 // Three of six shards are corrupt, and two drives go offline while the objects are being read.
-func TestUndecidedDataIsNotForgotten(t *testing.T) {
-	w := newWorld(t, 6)
-	w.readObjects()
+func TestInconsistentDataStaysReported(t *testing.T) {
+	w := newTestEnv(t, 6)
+	w.enableDeepScrub()
 	read := w.repair.cfg.ReadObjects
-	w.repair.cfg.ReadObjects = func(ctx context.Context, group uint32, sink io.Writer, report func(float64)) (Objects, error) {
-		defer w.drives[4].SetOut(true)
-		defer w.drives[5].SetOut(true)
+	w.repair.cfg.ReadObjects = func(ctx context.Context, group uint32, sink io.Writer, report func(float64)) (ObjectCounts, error) {
+		defer w.drives[4].SetOffline(true)
+		defer w.drives[5].SetOffline(true)
 		return read(ctx, group, sink, report)
 	}
-	w.forge(0, 2, 3)
+	w.corruptSilently(0, 2, 3)
 	w.repair.scrub(t.Context(), true)
 	if st := w.repair.Stats(); st.Undecided == 0 && st.Scrubs > 0 {
 		t.Errorf("scrub completed without undecided data: objects %+v, %d shards unread", st.Objects, st.Unread)
@@ -157,8 +157,8 @@ func TestUndecidedDataIsNotForgotten(t *testing.T) {
 }
 
 // Requesting a scrub has no effect while an equivalent one is running.
-func TestScrubThatRunsIsNotStartedAgain(t *testing.T) {
-	w := newWorld(t, 6)
+func TestScrubRequestIsIgnoredWhileRunning(t *testing.T) {
+	w := newTestEnv(t, 6)
 	begun, goOn := make(chan struct{}, 100), make(chan struct{})
 	w.repair.cfg.ScrubDrive = func(context.Context, id.Drive) error {
 		begun <- struct{}{}
@@ -171,7 +171,7 @@ func TestScrubThatRunsIsNotStartedAgain(t *testing.T) {
 	w.repair.Scrub(false)
 	<-begun
 	w.repair.Scrub(false)
-	if w.repair.scrubs.wanted || len(w.repair.scrb) > 0 {
+	if w.repair.scrubs.requested || len(w.repair.scrubSignal) > 0 {
 		t.Error("a second scrub was scheduled")
 	}
 	close(goOn)
@@ -180,11 +180,11 @@ func TestScrubThatRunsIsNotStartedAgain(t *testing.T) {
 }
 
 // A deep scrub reads the shards and then the objects. Both phases must respect the rate limit.
-func TestDeepScrubKeepsTheLimit(t *testing.T) {
+func TestDeepScrubRespectsRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 6)
+		w := newTestEnv(t, 6)
 		w.put("large", make([]byte, 30<<20))
-		w.readObjects()
+		w.enableDeepScrub()
 		w.repair.cfg.scrubBytesPerSecond = 1 << 20
 		took := func(deep bool) time.Duration {
 			begun := time.Now()

@@ -19,12 +19,12 @@ var errFlush = errors.New("flush failed")
 // failingFlush simulates one group in which forcing a quorum takes effect immediately, but the
 // first calls return an error.
 type failingFlush struct {
-	groups
+	fakeGroups
 	failures int
 	durable  bool
 }
 
-func (f *failingFlush) GoOn(_ context.Context, _ uint32, drive id.Drive, lost []id.Drive) error {
+func (f *failingFlush) ForceQuorum(_ context.Context, _ uint32, drive id.Drive, lost []id.Drive) error {
 	g := &f.status.Groups[0]
 	g.Leader, g.Replicas[0].VotesFor = drive, lost
 	if f.failures--; f.failures >= 0 {
@@ -41,10 +41,10 @@ func TestReviveSucceedsOnlyWhenDurable(t *testing.T) {
 			f := &failingFlush{failures: failures}
 			f.status.Groups = []replica.GroupStatus{{Replicas: []replica.ReplicaStatus{{Drive: a, RaftID: 1, Voters: []id.Drive{a, {8}, {9}}}}}}
 			r := New(Config{
-				Groups: f, Forgive: func(context.Context) error { return nil },
+				Groups: f, ResetStartTokens: func(context.Context) error { return nil },
 				View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
 			})
-			code := r.look(t.Context()).Code
+			code := r.assessGroups(t.Context()).Code
 			for attempt := range 2 {
 				_, err := r.Revive(t.Context(), code)
 				if f.durable != (failures == 2) || f.durable != (err == nil) || err != nil && !strings.Contains(err.Error(), errFlush.Error()) {
@@ -73,7 +73,7 @@ func TestLossOfGroupWithGaps(t *testing.T) {
 				g.Replicas = append(g.Replicas, replica.ReplicaStatus{Drive: all[i], RaftID: 1, Voters: all, Gap: state == 'g'})
 			}
 		}
-		if got, lost := lossOf(&g); lost != (wantGone != nil) || !slices.Equal(got.Gone, wantGone) {
+		if got, lost := detectQuorumLoss(&g); lost != (wantGone != nil) || !slices.Equal(got.Gone, wantGone) {
 			t.Errorf("%s: lost %t without %v, want %v", voters, lost, got.Gone, wantGone)
 		}
 	}

@@ -42,10 +42,10 @@ func TestRepeatedReviveFlushesEarlierDecision(t *testing.T) {
 					}
 				}
 				r := New(Config{
-					Groups: f, Forgive: func(context.Context) error { return nil },
+					Groups: f, ResetStartTokens: func(context.Context) error { return nil },
 					View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
 				})
-				_, err := r.Revive(t.Context(), codeOf(r.look(t.Context())))
+				_, err := r.Revive(t.Context(), confirmationCode(r.assessGroups(t.Context())))
 				if tc.electedAt == never && !kind.Is(err, kind.Timeout) || tc.electedAt != never && (err != nil || !f.durable) {
 					t.Errorf("got error %v; the decision is durable: %t", err, f.durable)
 				}

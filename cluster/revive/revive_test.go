@@ -13,23 +13,23 @@ import (
 )
 
 // fakeGroups implements Groups. A group gets a leader after its quorum has been forced three times.
-type groups struct {
-	status replica.Status
-	told   map[uint32][]id.Drive
-	looks  int
-	change func(look int) // optional hook that runs before each Status call
+type fakeGroups struct {
+	status      replica.Status
+	forcedFrom  map[uint32][]id.Drive
+	statusCalls int
+	change      func(look int) // optional hook that runs before each Status call
 }
 
-func (g *groups) Status(context.Context) replica.Status {
-	if g.looks++; g.change != nil {
-		g.change(g.looks)
+func (g *fakeGroups) Status(context.Context) replica.Status {
+	if g.statusCalls++; g.change != nil {
+		g.change(g.statusCalls)
 	}
 	return g.status
 }
 
-func (g *groups) GoOn(_ context.Context, group uint32, drive id.Drive, _ []id.Drive) error {
-	g.told[group] = append(g.told[group], drive)
-	if len(g.told[group]) > 2 { // simulate a slow election
+func (g *fakeGroups) ForceQuorum(_ context.Context, group uint32, drive id.Drive, _ []id.Drive) error {
+	g.forcedFrom[group] = append(g.forcedFrom[group], drive)
+	if len(g.forcedFrom[group]) > 2 { // simulate a slow election
 		g.status.Groups[group].Leader = drive
 	}
 	return nil
@@ -37,12 +37,12 @@ func (g *groups) GoOn(_ context.Context, group uint32, drive id.Drive, _ []id.Dr
 
 // TestReviveUsesOneReplicaPerLostGroup checks that only lost groups are recovered, each from a
 // single replica. Forcing two replicas would produce two leaders.
-func TestOnlyLostGroupsGoOnAndAlwaysFromTheSameReplica(t *testing.T) {
+func TestReviveUsesOneReplicaPerLostGroup(t *testing.T) {
 	a, b, c, gone, away := id.Drive{1}, id.Drive{2}, id.Drive{3}, id.Drive{8}, id.Drive{9}
 	has := func(d id.Drive, last uint64, voters ...id.Drive) replica.ReplicaStatus {
 		return replica.ReplicaStatus{Drive: d, RaftID: 1, Last: last, LastTerm: 1, Voters: voters}
 	}
-	g := &groups{told: map[uint32][]id.Drive{}, status: replica.Status{
+	g := &fakeGroups{forcedFrom: map[uint32][]id.Drive{}, status: replica.Status{
 		Drives: []replica.DriveStatus{{Drive: a}, {Drive: b}, {Drive: c}, {Drive: away, Out: "an I/O error"}},
 		Groups: []replica.GroupStatus{
 			{Group: 0, Leader: a},
@@ -58,16 +58,16 @@ func TestOnlyLostGroupsGoOnAndAlwaysFromTheSameReplica(t *testing.T) {
 		},
 	}}
 	synctest.Test(t, func(t *testing.T) {
-		r := New(Config{Cluster: id.Cluster{1}, Groups: g, Forgive: func(context.Context) error { return nil }, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
-		l, err := r.Losses(t.Context())
+		r := New(Config{Cluster: id.Cluster{1}, Groups: g, ResetStartTokens: func(context.Context) error { return nil }, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
+		l, err := r.FindLosses(t.Context())
 		if err != nil || len(l.Lost) != 3 || l.Lost[0].Number != 2 || l.Lost[1].Number != 3 || l.Lost[2].Number != 5 || len(l.Missing) != 3 {
 			t.Errorf("%+v, %v", l, err)
 		}
 		g.status.Groups[3].Replicas = g.status.Groups[3].Replicas[:1] // another drive goes offline
-		if _, err := r.Revive(t.Context(), l.Code); err == nil || len(g.told) > 0 {
-			t.Errorf("Revive accepted a stale code: %v, %v", err, g.told)
+		if _, err := r.Revive(t.Context(), l.Code); err == nil || len(g.forcedFrom) > 0 {
+			t.Errorf("Revive accepted a stale code: %v, %v", err, g.forcedFrom)
 		}
-		if l, err = r.Losses(t.Context()); err != nil {
+		if l, err = r.FindLosses(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := r.Revive(t.Context(), ""); err == nil {
@@ -78,26 +78,26 @@ func TestOnlyLostGroupsGoOnAndAlwaysFromTheSameReplica(t *testing.T) {
 			t.Errorf("%+v, %v", l, err)
 		}
 		for group, from := range map[uint32]id.Drive{2: a, 3: b} {
-			for _, d := range g.told[group] {
+			for _, d := range g.forcedFrom[group] {
 				if d != from {
-					t.Errorf("group %d was recovered from %v", group, g.told[group])
+					t.Errorf("group %d was recovered from %v", group, g.forcedFrom[group])
 				}
 			}
 		}
-		if len(g.told) != 2 {
-			t.Errorf("recovered groups: %v", g.told)
+		if len(g.forcedFrom) != 2 {
+			t.Errorf("recovered groups: %v", g.forcedFrom)
 		}
 	})
 }
 
 // TestReviveAbortsIfDriveReturns covers a returning drive that has newer data than the replica
 // chosen for recovery.
-func TestADriveThatComesBackIsNotOverridden(t *testing.T) {
+func TestReviveAbortsIfDriveReturns(t *testing.T) {
 	a, b := id.Drive{1}, id.Drive{2}
 	has := func(d id.Drive, last uint64) replica.ReplicaStatus {
 		return replica.ReplicaStatus{Drive: d, RaftID: 1, Last: last, LastTerm: 1, Voters: []id.Drive{a, b, {3}, {4}, {5}}}
 	}
-	g := &groups{told: map[uint32][]id.Drive{}, status: replica.Status{
+	g := &fakeGroups{forcedFrom: map[uint32][]id.Drive{}, status: replica.Status{
 		Drives: []replica.DriveStatus{{Drive: a}},
 		Groups: []replica.GroupStatus{{Group: 0, Replicas: []replica.ReplicaStatus{has(a, 5)}}},
 	}}
@@ -108,34 +108,34 @@ func TestADriveThatComesBackIsNotOverridden(t *testing.T) {
 		}
 	}
 	synctest.Test(t, func(t *testing.T) {
-		r := New(Config{Cluster: id.Cluster{1}, Groups: g, Forgive: func(context.Context) error { return nil }, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
-		l, err := r.Losses(t.Context())
+		r := New(Config{Cluster: id.Cluster{1}, Groups: g, ResetStartTokens: func(context.Context) error { return nil }, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
+		l, err := r.FindLosses(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.Revive(t.Context(), l.Code); err == nil || len(g.told) > 0 {
-			t.Errorf("got error %v, recovered groups %v", err, g.told)
+		if _, err := r.Revive(t.Context(), l.Code); err == nil || len(g.forcedFrom) > 0 {
+			t.Errorf("got error %v, recovered groups %v", err, g.forcedFrom)
 		}
-		if l, err = r.Losses(t.Context()); err != nil || len(l.Lost) != 1 || l.Lost[0].From != b {
+		if l, err = r.FindLosses(t.Context()); err != nil || len(l.Lost) != 1 || l.Lost[0].From != b {
 			t.Fatalf("%+v, %v", l, err)
 		}
-		if _, err := r.Revive(t.Context(), l.Code); err != nil || len(g.told[0]) == 0 || g.told[0][0] != b {
-			t.Errorf("second attempt: got error %v, recovered groups %v", err, g.told)
+		if _, err := r.Revive(t.Context(), l.Code); err != nil || len(g.forcedFrom[0]) == 0 || g.forcedFrom[0][0] != b {
+			t.Errorf("second attempt: got error %v, recovered groups %v", err, g.forcedFrom)
 		}
 	})
 }
 
 // TestReviveTimeoutIncludesCause covers the case where all groups recover but ResetStartTokens
 // keeps failing.
-func TestATimeoutNamesItsCause(t *testing.T) {
+func TestReviveTimeoutIncludesCause(t *testing.T) {
 	a := id.Drive{1}
-	g := &groups{told: map[uint32][]id.Drive{}, status: replica.Status{
+	g := &fakeGroups{forcedFrom: map[uint32][]id.Drive{}, status: replica.Status{
 		Drives: []replica.DriveStatus{{Drive: a}},
 		Groups: []replica.GroupStatus{{Replicas: []replica.ReplicaStatus{{Drive: a, RaftID: 1, Last: 1, LastTerm: 1, Voters: []id.Drive{a, {8}, {9}}}}}},
 	}}
 	synctest.Test(t, func(t *testing.T) {
-		r := New(Config{Cluster: id.Cluster{1}, Groups: g, Forgive: func(context.Context) error { return replica.ErrOverloaded }, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
-		l, err := r.Losses(t.Context())
+		r := New(Config{Cluster: id.Cluster{1}, Groups: g, ResetStartTokens: func(context.Context) error { return replica.ErrOverloaded }, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
+		l, err := r.FindLosses(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

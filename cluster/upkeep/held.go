@@ -16,17 +16,17 @@ import (
 
 const (
 	// cancelGracePeriod is how long an operation may take to return after its context is done.
-	lenience = time.Second
+	cancelGracePeriod = time.Second
 	// deleteTimeout is the timeout for deleting one page of shards from one drive.
 	deleteTimeout = 10 * time.Second
 	// The timeout for a transfer is baseIOTimeout plus one second per minTransferRate bytes.
-	patienceBase = time.Minute
-	patienceRate = 256 << 10
+	baseIOTimeout   = time.Minute
+	minTransferRate = 256 << 10
 )
 
 // TransferTimeout returns the timeout for reading or writing the given number of bytes on a drive.
-func Patience(bytes int64) time.Duration {
-	return patienceBase + time.Duration(bytes/patienceRate)*time.Second
+func TransferTimeout(bytes int64) time.Duration {
+	return baseIOTimeout + time.Duration(bytes/minTransferRate)*time.Second
 }
 
 // HungCalls runs drive operations, and abandons them if they block after their context is done. A
@@ -35,81 +35,81 @@ func Patience(bytes int64) time.Duration {
 // hung.
 //
 // The zero value is ready to use. HungCalls is safe for concurrent use.
-type Held struct {
-	mu    sync.Mutex
-	by    map[id.Drive]int
-	tasks sync.WaitGroup
+type HungCalls struct {
+	mu      sync.Mutex
+	byDrive map[id.Drive]int
+	tasks   sync.WaitGroup
 }
 
 // IsHung reports whether an abandoned operation is still blocked on d.
-func (h *Held) By(d id.Drive) bool {
+func (h *HungCalls) IsHung(d id.Drive) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.by[d] > 0
+	return h.byDrive[d] > 0
 }
 
 // Do runs work and waits until it returns, or until shortly after ctx is done. In the latter case
 // work keeps running in the background, and the caller must not access any memory that it writes.
 // The drives returned by blockedOn count as hung until work returns.
-func (h *Held) Do(ctx context.Context, on func() []id.Drive, work func(context.Context) error) error {
+func (h *HungCalls) Do(ctx context.Context, blockedOn func() []id.Drive, work func(context.Context) error) error {
 	var err error // owned by the goroutine until done is closed
-	ended := make(chan struct{})
+	done := make(chan struct{})
 	h.tasks.Go(func() {
-		defer close(ended)
+		defer close(done)
 		err = work(ctx)
 	})
 	select {
-	case <-ended:
+	case <-done:
 		return err
 	case <-ctx.Done():
 	}
 	select {
-	case <-ended:
+	case <-done:
 		return err
-	case <-time.After(lenience):
+	case <-time.After(cancelGracePeriod):
 	}
-	drives := on()
-	h.count(drives, 1)
+	drives := blockedOn()
+	h.addHung(drives, 1)
 	h.tasks.Go(func() {
-		<-ended
-		h.count(drives, -1)
+		<-done
+		h.addHung(drives, -1)
 	})
 	return kind.Wrap(kind.Timeout, ctx.Err(), "shardmove: operation is blocked on drives %s", drives)
 }
 
-func (h *Held) count(drives []id.Drive, n int) {
+func (h *HungCalls) addHung(drives []id.Drive, n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.by == nil {
-		h.by = map[id.Drive]int{}
+	if h.byDrive == nil {
+		h.byDrive = map[id.Drive]int{}
 	}
 	for _, d := range drives {
-		if h.by[d] += n; h.by[d] == 0 {
-			delete(h.by, d)
+		if h.byDrive[d] += n; h.byDrive[d] == 0 {
+			delete(h.byDrive, d)
 		}
 	}
 }
 
 // Call is like Do for an operation on a single drive, with a timeout. It fails immediately if the
 // drive is hung.
-func (h *Held) Call(ctx context.Context, d id.Drive, limit time.Duration, work func(context.Context) error) error {
-	if h.By(d) {
+func (h *HungCalls) Call(ctx context.Context, d id.Drive, timeout time.Duration, work func(context.Context) error) error {
+	if h.IsHung(d) {
 		return kind.New(kind.Unavailable, "shardmove: drive %s is still blocked on an earlier operation", d)
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return h.Do(ctx, On(d), work)
+	return h.Do(ctx, FixedDrives(d), work)
 }
 
 // Wait blocks until all operations have returned, including abandoned ones.
-func (h *Held) Wait() { h.tasks.Wait() }
+func (h *HungCalls) Wait() { h.tasks.Wait() }
 
 // ExcludeHung returns a copy of ref with the hung drives cleared, so that a reader does not wait
 // for them.
-func (h *Held) Without(ref fanout.Ref) fanout.Ref {
+func (h *HungCalls) ExcludeHung(ref fanout.Ref) fanout.Ref {
 	ref.Drives = slices.Clone(ref.Drives)
 	for i, d := range ref.Drives {
-		if h.By(d) {
+		if h.IsHung(d) {
 			ref.Drives[i] = id.Drive{}
 		}
 	}
@@ -117,18 +117,18 @@ func (h *Held) Without(ref fanout.Ref) fanout.Ref {
 }
 
 // FixedDrives returns a blockedOn function for Do that always returns the given drives.
-func On(drives ...id.Drive) func() []id.Drive { return func() []id.Drive { return drives } }
+func FixedDrives(drives ...id.Drive) func() []id.Drive { return func() []id.Drive { return drives } }
 
 // DeleteShards deletes shards from several drives concurrently, skipping unreachable drives. The
 // error lists the drives that failed or are hung. The orphan sweep deletes any shards that remain.
-func (h *Held) DeleteShards(ctx context.Context, ways Ways, shards map[id.Drive][]node.Shard) error {
+func (h *HungCalls) DeleteShards(ctx context.Context, drives DriveResolver, shards map[id.Drive][]node.Shard) error {
 	var (
 		wg   sync.WaitGroup
 		mu   sync.Mutex
 		errs []error
 	)
 	for name, list := range shards {
-		drive, ok := ways.Drive(name)
+		drive, ok := drives.Drive(name)
 		if !ok {
 			continue
 		}

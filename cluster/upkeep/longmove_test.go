@@ -14,7 +14,7 @@ import (
 type slowMover time.Duration
 
 func (m slowMover) MoveReplica(ctx context.Context, _ uint32, _, _ id.Drive) error {
-	return beat.Pause(ctx, time.Duration(m))
+	return beat.Sleep(ctx, time.Duration(m))
 }
 
 func TestMoveHasNoTimeLimit(t *testing.T) {

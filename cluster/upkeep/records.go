@@ -16,7 +16,7 @@ import (
 // Metadata is the interface to the metadata groups.
 type Metadata interface {
 	Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error)
-	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
+	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 	Groups() uint32
 }
 
@@ -26,12 +26,12 @@ const (
 	// maxRecordsExamined is the number of records that a group examines per page of a filtered
 	// scan, which takes a few milliseconds. Without this limit, a scan of a very large group would
 	// time out.
-	lookSize = 4096
+	maxRecordsExamined = 4096
 	// pageRetries is the number of times a failed page is retried, pageRetryDelay apart. This is
 	// enough to outlast a leader change or brief overload. A longer outage of one group must not
 	// delay work on the others.
-	pageRetries = 2
-	retryPause  = time.Second
+	pageRetries    = 2
+	pageRetryDelay = time.Second
 )
 
 // Scan builds the query for the page of at most PageSize data records that follows the given data
@@ -46,7 +46,7 @@ func ScanData(onDrive id.Drive) Scan {
 		on = onDrive[:]
 	}
 	return func(after []byte) *metapb.Query {
-		return &metapb.Query{Op: &metapb.Query_ScanData{ScanData: &metapb.ScanData{After: after, Limit: PageSize, OnDrive: on, Look: lookSize}}}
+		return &metapb.Query{Op: &metapb.Query_ScanData{ScanData: &metapb.ScanData{After: after, Limit: PageSize, OnDrive: on, Look: maxRecordsExamined}}}
 	}
 }
 
@@ -65,10 +65,10 @@ func ScanRepair(after []byte) *metapb.Query {
 // page is retried if ctx has a deadline, since a caller is then waiting for the result.
 func EachPage(ctx context.Context, m Metadata, group uint32, scan Scan, fn func([]*metapb.DataRecord) error) error {
 	for after, more := []byte(nil), true; more; {
-		a, err := m.Ask(ctx, group, scan(after))
-		_, hurried := ctx.Deadline()
-		for try := 0; err != nil && after != nil && !hurried && try < pageRetries && beat.Pause(ctx, retryPause) == nil; try++ {
-			a, err = m.Ask(ctx, group, scan(after))
+		a, err := m.Query(ctx, group, scan(after))
+		_, hasDeadline := ctx.Deadline()
+		for try := 0; err != nil && after != nil && !hasDeadline && try < pageRetries && beat.Sleep(ctx, pageRetryDelay) == nil; try++ {
+			a, err = m.Query(ctx, group, scan(after))
 		}
 		if err != nil {
 			return err
@@ -88,7 +88,7 @@ func EachPage(ctx context.Context, m Metadata, group uint32, scan Scan, fn func(
 }
 
 // EachRecord calls fn for each record of a scan and returns the number of records processed.
-func Each(ctx context.Context, m Metadata, group uint32, scan Scan, fn func(*metapb.DataRecord) error) (n int64, err error) {
+func EachRecord(ctx context.Context, m Metadata, group uint32, scan Scan, fn func(*metapb.DataRecord) error) (n int64, err error) {
 	err = EachPage(ctx, m, group, scan, func(page []*metapb.DataRecord) error {
 		for _, d := range page {
 			if err := fn(d); err != nil {
@@ -103,32 +103,32 @@ func Each(ctx context.Context, m Metadata, group uint32, scan Scan, fn func(*met
 
 // LookupRecords queries a group for the data record of each shard. The record for an unknown data
 // ID has no placement.
-func RecordsOf(ctx context.Context, m Metadata, group uint32, shards []node.Shard) ([]*metapb.DataRecord, error) {
+func LookupRecords(ctx context.Context, m Metadata, group uint32, shards []node.Shard) ([]*metapb.DataRecord, error) {
 	ids := make([][]byte, len(shards))
 	for i := range shards {
 		ids[i] = shards[i].Data[:]
 	}
-	a, err := m.Ask(ctx, group, &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: ids}}})
+	a, err := m.Query(ctx, group, &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: ids}}})
 	if err != nil {
 		return nil, err
 	}
 	if len(a.Data) != len(ids) {
-		return nil, kind.New(kind.Damaged, "shardmove: group %d returned %d records for %d data IDs", group, len(a.Data), len(ids))
+		return nil, kind.New(kind.Corrupt, "shardmove: group %d returned %d records for %d data IDs", group, len(a.Data), len(ids))
 	}
 	return a.Data, nil
 }
 
 // RefFromRecord returns the fanout.Ref described by a data record.
-func RefOf(d *metapb.DataRecord) (fanout.Ref, error) {
+func RefFromRecord(d *metapb.DataRecord) (fanout.Ref, error) {
 	data, err := id.FromBytes[id.Data](d.DataId)
 	if err != nil {
-		return fanout.Ref{}, kind.Wrap(kind.Damaged, err, "invalid data record")
+		return fanout.Ref{}, kind.Wrap(kind.Corrupt, err, "invalid data record")
 	}
 	return fanout.NewRef(data, d.Placement)
 }
 
 // GroupReferencesDrive reports whether any record in the group references drive d.
-func Named(ctx context.Context, m Metadata, group uint32, d id.Drive) (bool, error) {
+func GroupReferencesDrive(ctx context.Context, m Metadata, group uint32, d id.Drive) (bool, error) {
 	one := func(after []byte) *metapb.Query {
 		q := ScanData(d)(after)
 		q.GetScanData().Limit = 1
@@ -145,13 +145,13 @@ func Named(ctx context.Context, m Metadata, group uint32, d id.Drive) (bool, err
 // AnyGroupReferencesDrive reports whether a record in any group references drive d. Querying all
 // groups scans every record, so the group that matched is cached in lastGroup and queried first on
 // the next call.
-func NamedAnywhere(ctx context.Context, m Metadata, d id.Drive, last map[id.Drive]uint32) (bool, error) {
-	first := max(1, last[d])
+func AnyGroupReferencesDrive(ctx context.Context, m Metadata, d id.Drive, lastGroup map[id.Drive]uint32) (bool, error) {
+	first := max(1, lastGroup[d])
 	for n := range m.Groups() {
 		g := (first-1+n)%m.Groups() + 1
-		if named, err := Named(ctx, m, g, d); named || err != nil {
-			last[d] = g
-			return named, err
+		if referenced, err := GroupReferencesDrive(ctx, m, g, d); referenced || err != nil {
+			lastGroup[d] = g
+			return referenced, err
 		}
 	}
 	return false, nil
@@ -173,14 +173,14 @@ func Swap(ctx context.Context, m Metadata, nowMs int64, ref fanout.Ref, moves []
 	}
 	swaps := make([]*metapb.Swap, len(to))
 	for i := range to { // Include the shards that do not move, so that the swap is conditional on them too.
-		swaps[i] = &metapb.Swap{Index: uint32(i), From: bytesOf(&ref.Drives[i]), To: bytesOf(&to[i])}
+		swaps[i] = &metapb.Swap{Index: uint32(i), From: driveIDBytes(&ref.Drives[i]), To: driveIDBytes(&to[i])}
 	}
 	cmd := &metapb.Command{NowMs: nowMs, Op: &metapb.Command_SwapDrives{SwapDrives: &metapb.SwapDrives{DataId: ref.Data[:], Swaps: swaps}}}
 	_, err := m.Apply(ctx, ref.Data.Group(), cmd)
 	return err
 }
 
-func bytesOf(d *id.Drive) []byte {
+func driveIDBytes(d *id.Drive) []byte {
 	if d.IsZero() {
 		return nil
 	}

@@ -15,28 +15,28 @@ import (
 
 // queryCounter counts data record queries. With oldLeader set, it simulates a leader that ignores
 // the limit on examined records.
-type asked struct {
+type queryCounter struct {
 	Metadata
-	old bool
-	n   int
+	oldLeader bool
+	n         int
 }
 
-func (m *asked) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (m *queryCounter) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	m.n++
-	if s := q.GetScanData(); s.GetLook() == 0 || s.Look > lookSize {
+	if s := q.GetScanData(); s.GetLook() == 0 || s.Look > maxRecordsExamined {
 		return nil, fmt.Errorf("invalid limit on examined records: %d", s.GetLook())
 	}
-	if m.old {
+	if m.oldLeader {
 		q = proto.CloneOf(q)
 		q.GetScanData().Look = 0
 	}
-	return m.Metadata.Ask(ctx, group, q)
+	return m.Metadata.Query(ctx, group, q)
 }
 
 // A drive must count as empty only after all records have been examined, even if that takes several
 // queries.
-func TestOneRecordAmongManyKeepsADrive(t *testing.T) {
-	const records = 2*lookSize + 100
+func TestSingleReferenceIsFoundInLargeGroup(t *testing.T) {
+	const records = 2*maxRecordsExamined + 100
 	groups := metatest.New(2)
 	other, last, unused := id.Drive{1}, id.Drive{2}, id.Drive{3}
 	for i := range records {
@@ -58,13 +58,13 @@ func TestOneRecordAmongManyKeepsADrive(t *testing.T) {
 		old     bool
 		queries int
 	}{{other, true, false, 2}, {last, true, false, 4}, {unused, false, false, 4}, {other, true, true, 2}, {last, true, true, 2}, {unused, false, true, 2}} {
-		m := &asked{Metadata: groups, old: row.old}
-		named, err := NamedAnywhere(t.Context(), m, row.drive, map[id.Drive]uint32{})
+		m := &queryCounter{Metadata: groups, oldLeader: row.old}
+		named, err := AnyGroupReferencesDrive(t.Context(), m, row.drive, map[id.Drive]uint32{})
 		if err != nil || named != row.named || m.n != row.queries {
 			t.Errorf("drive %s, old leader %v: referenced = %v after %d queries, err = %v", row.drive, row.old, named, m.n, err)
 		}
 	}
-	n, err := Each(t.Context(), &asked{Metadata: groups}, 2, ScanData(last), func(*metapb.DataRecord) error { return nil })
+	n, err := EachRecord(t.Context(), &queryCounter{Metadata: groups}, 2, ScanData(last), func(*metapb.DataRecord) error { return nil })
 	if n != 1 || err != nil {
 		t.Errorf("scan found %d records for the drive, want 1; err = %v", n, err)
 	}

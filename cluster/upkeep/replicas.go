@@ -15,7 +15,7 @@ import (
 // unhealthyTargetTimeout is how long the target of a move may be unhealthy before the move is
 // canceled so that other moves can proceed. The leader then removes the learner, and the move has
 // to start over.
-const targetPatience = 10 * time.Second
+const unhealthyTargetTimeout = 10 * time.Second
 
 // Mover moves replicas of the groups that this node leads. It is implemented by *replica.Host.
 type Mover interface {
@@ -27,16 +27,16 @@ type Mover interface {
 // Groups provides access to the metadata groups hosted on this node.
 type Groups interface {
 	// IsLeader reports whether this node is the leader of the group.
-	Leads(group uint32) bool
+	IsLeader(group uint32) bool
 	// Status returns the status of the groups that this node leads.
 	Status(ctx context.Context) replica.Status
 	Mover
 }
 
 // LedGroups returns the groups in the range [first, last] that this node leads.
-func Led(groups Groups, first, last uint32) (led []uint32) {
+func LedGroups(groups Groups, first, last uint32) (led []uint32) {
 	for g := first; g <= last; g++ {
-		if groups.Leads(g) {
+		if groups.IsLeader(g) {
 			led = append(led, g)
 		}
 	}
@@ -45,12 +45,12 @@ func Led(groups Groups, first, last uint32) (led []uint32) {
 
 // MoveReplica moves a replica, and cancels the move if its target stays unhealthy for
 // unhealthyTargetTimeout.
-func MoveReplica(ctx context.Context, groups Mover, group uint32, from, to id.Drive, well func() bool) error {
+func MoveReplica(ctx context.Context, groups Mover, group uint32, from, to id.Drive, targetHealthy func() bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		for last := time.Now(); time.Since(last) < targetPatience && beat.Pause(ctx, time.Second) == nil; {
-			if well() {
+		for last := time.Now(); time.Since(last) < unhealthyTargetTimeout && beat.Sleep(ctx, time.Second) == nil; {
+			if targetHealthy() {
 				last = time.Now()
 			}
 		}
@@ -60,7 +60,7 @@ func MoveReplica(ctx context.Context, groups Mover, group uint32, from, to id.Dr
 }
 
 // MembersByGroup returns the drives of each group's members, as reported by the group's leader.
-func MembersOf(groups []replica.GroupStatus) map[uint32][]id.Drive {
+func MembersByGroup(groups []replica.GroupStatus) map[uint32][]id.Drive {
 	members := map[uint32][]id.Drive{}
 	for _, g := range groups {
 		for _, m := range g.Members {
@@ -115,7 +115,7 @@ func ReplicaTarget(candidates []placement.Candidate, group uint32, members []id.
 			others = append(others, c.ID)
 		}
 	}
-	crowding := Crowding(candidates)
+	crowding := CrowdingScorer(candidates)
 	for factor := max(1, len(members)); factor <= len(candidates) && !ok; factor++ {
 		for _, d := range placement.Replicas(candidates, group, factor) {
 			if d == from || slices.Contains(members, d) {
@@ -131,7 +131,7 @@ func ReplicaTarget(candidates []placement.Candidate, group uint32, members []id.
 
 // CrowdingScorer returns a function that scores how concentrated a set of drives is in zones and
 // nodes. A lower score is better, and zones outweigh nodes.
-func Crowding(candidates []placement.Candidate) func([]id.Drive) int {
+func CrowdingScorer(candidates []placement.Candidate) func([]id.Drive) int {
 	at := make(map[id.Drive]*placement.Candidate, len(candidates))
 	for i := range candidates {
 		at[candidates[i].ID] = &candidates[i]

@@ -12,13 +12,13 @@ import (
 
 // flakyMetadata serves five pages of one record each. Starting at page first, each page fails the
 // given number of times.
-type flaky struct {
+type flakyMetadata struct {
 	Metadata
 	first, times int
 	failed       [5]int
 }
 
-func (m *flaky) Ask(_ context.Context, _ uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (m *flakyMetadata) Query(_ context.Context, _ uint32, q *metapb.Query) (*metapb.Answer, error) {
 	page := len(q.GetScanRepair().After)
 	if page >= m.first && m.failed[page] < m.times {
 		m.failed[page]++
@@ -28,16 +28,16 @@ func (m *flaky) Ask(_ context.Context, _ uint32, q *metapb.Query) (*metapb.Answe
 }
 
 // A failed page is retried only if the scan has made progress and has no deadline.
-func TestWalkRetriesFailedPages(t *testing.T) {
+func TestScanRetriesFailedPages(t *testing.T) {
 	for name, row := range map[string]struct {
-		flaky
+		flakyMetadata
 		deadline, waits bool
 		records         int64
 	}{
-		"each page fails twice": {flaky{first: 1, times: 2}, false, true, 5},
-		"permanent failure":     {flaky{first: 2, times: 100}, false, true, 2},
-		"first page fails":      {flaky{times: 1}, false, false, 0},
-		"with deadline":         {flaky{first: 2, times: 1}, true, false, 2},
+		"each page fails twice": {flakyMetadata{first: 1, times: 2}, false, true, 5},
+		"permanent failure":     {flakyMetadata{first: 2, times: 100}, false, true, 2},
+		"first page fails":      {flakyMetadata{times: 1}, false, false, 0},
+		"with deadline":         {flakyMetadata{first: 2, times: 1}, true, false, 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, begin := t.Context(), time.Now()
@@ -46,7 +46,7 @@ func TestWalkRetriesFailedPages(t *testing.T) {
 				ctx, cancel = context.WithTimeout(ctx, time.Minute)
 				defer cancel()
 			}
-			n, err := Each(ctx, &row.flaky, 1, ScanRepair, func(*metapb.DataRecord) error { return nil })
+			n, err := EachRecord(ctx, &row.flakyMetadata, 1, ScanRepair, func(*metapb.DataRecord) error { return nil })
 			if n != row.records || (err == nil) != (n == 5) || (time.Since(begin) > 0) != row.waits {
 				t.Errorf("%s: %d records after %s, %v", name, n, time.Since(begin), err)
 			}

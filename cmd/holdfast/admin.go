@@ -13,23 +13,23 @@ import (
 
 // adminFlags holds the flags shared by all "holdfast admin" commands.
 type adminFlags struct {
-	endpoints       []string
-	ca              string
-	accessKey       string
-	secretKeyFile   string
-	credentialsFile string
-	region          string
-	json            bool
-	interval        time.Duration
-	installed       installed
-	ofPackage       bool // the credentials were read from the installed package
+	endpoints              []string
+	ca                     string
+	accessKey              string
+	secretKeyFile          string
+	credentialsFile        string
+	region                 string
+	json                   bool
+	interval               time.Duration
+	installed              installedPaths
+	usesPackageCredentials bool // the credentials were read from the installed package
 }
 
 // minInterval is the shortest allowed --interval. It keeps polling from overloading the cluster.
 const minInterval = 200 * time.Millisecond
 
-func newAdmin() *cobra.Command {
-	f := &adminFlags{installed: byPackage()}
+func newAdminCmd() *cobra.Command {
+	f := &adminFlags{installed: packagePaths()}
 	cmd := &cobra.Command{
 		Use:   "admin",
 		Short: "Administer a cluster: status, nodes, drives, users and settings",
@@ -68,7 +68,7 @@ Specify a drive by its ID, a prefix of its ID, or NODE:PATH. Specify a node by i
 	p.StringVar(&f.region, "region", "us-east-1", "region of the server, used to sign requests")
 	boolVar(p, &f.json, "json", false, "print JSON; with --watch or --wait, one object per line")
 	durationVar(p, &f.interval, "interval", 2*time.Second, "refresh interval for --watch and --wait")
-	cmd.AddCommand(f.newStatus(), f.newDrive(), f.newNode(), f.newRebalance(), f.newRepair(), f.newScrub(), f.newAccount(), f.newAudit(), f.newUser(), f.newGroup(), f.newRole(), f.newPolicy(), f.newAccessKey(), f.newOIDC(), f.newBucket(), f.newUsage(), f.newImport(), f.newTarget(), f.newReplication(), f.newMasterKey(), f.newUpgrade(), f.newRevive(), f.newLost(), f.newSecret(), f.newCA())
+	cmd.AddCommand(f.newStatusCmd(), f.newDriveCmd(), f.newNodeCmd(), f.newRebalanceCmd(), f.newRepairCmd(), f.newScrubCmd(), f.newAccountCmd(), f.newAuditCmd(), f.newUserCmd(), f.newGroupCmd(), f.newRoleCmd(), f.newPolicyCmd(), f.newAccessKeyCmd(), f.newOIDCCmd(), f.newBucketCmd(), f.newUsageCmd(), f.newImportCmd(), f.newTargetCmd(), f.newReplicationCmd(), f.newMasterKeyCmd(), f.newUpgradeCmd(), f.newReviveCmd(), f.newLostCmd(), f.newSecretCmd(), f.newCACmd())
 	return cmd
 }
 
@@ -77,19 +77,19 @@ type session struct {
 	*adminFlags
 	client *adminClient
 	out    *screen
-	people asker
+	prompt prompter
 }
 
 // withSession returns a cobra RunE function that sets up a session and calls fn with it.
-func (f *adminFlags) run(do func(ctx context.Context, s *session, args []string) error) func(*cobra.Command, []string) error {
+func (f *adminFlags) withSession(fn func(ctx context.Context, s *session, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		// Only the shared flags are read from the environment, never flags such as --force.
 		connection := cmd.InheritedFlags()
-		if err := fromEnv(connection); err != nil {
+		if err := applyEnv(connection); err != nil {
 			return err
 		}
 		// A misspelled endpoint variable could send the command to the wrong cluster.
-		for _, text := range strangeVariables(os.Environ(), true) {
+		for _, text := range envWarnings(os.Environ(), true) {
 			fmt.Fprintln(cmd.ErrOrStderr(), "holdfast: warning:", text)
 		}
 		if f.interval < minInterval {
@@ -100,12 +100,12 @@ func (f *adminFlags) run(do func(ctx context.Context, s *session, args []string)
 			return err
 		}
 		defer client.close()
-		s := &session{adminFlags: f, client: client, out: newScreen(cmd.OutOrStdout()), people: asker{cmd.InOrStdin(), cmd.ErrOrStderr()}}
-		err = do(cmd.Context(), s, args)
-		var told *apiError
-		if f.json && errors.As(err, &told) { // Scripts read the error code from stdout.
-			if printed := s.printJSON(told); printed != nil {
-				return printed
+		s := &session{adminFlags: f, client: client, out: newScreen(cmd.OutOrStdout()), prompt: prompter{cmd.InOrStdin(), cmd.ErrOrStderr()}}
+		err = fn(cmd.Context(), s, args)
+		var apiErr *apiError
+		if f.json && errors.As(err, &apiErr) { // Scripts read the error code from stdout.
+			if printErr := s.printJSON(apiErr); printErr != nil {
+				return printErr
 			}
 		}
 		return err

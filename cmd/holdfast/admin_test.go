@@ -31,7 +31,7 @@ import (
 var update = flag.Bool("update", false, "update the golden files in testdata")
 
 // checkGolden compares got with testdata/<name>.golden. With -update, it rewrites the file first.
-func golden(t *testing.T, name, got string) {
+func checkGolden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name+".golden")
 	if *update {
@@ -45,23 +45,23 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-var clock = time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC)
+var testTime = time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC)
 
 // healthyStatus returns the status of a healthy cluster with one front node and four storage nodes
 // of two drives each.
 func healthyStatus() *operate.Status {
 	s := &operate.Status{
-		Version: "0.3.0", Cluster: "3f2a91c07b1d4e5f8a9b0c1d2e3f4a5b", Scheme: "5+3", Layout: 412, At: clock, Asked: "node1",
+		Version: "0.3.0", Cluster: "3f2a91c07b1d4e5f8a9b0c1d2e3f4a5b", Scheme: "5+3", Layout: 412, At: testTime, Asked: "node1",
 		Redundancy: operate.Redundancy{Full: true, MayFail: operate.MayFail{Drives: operate.Tolerance{Reads: 3, Writes: 2}, Nodes: &operate.Tolerance{Reads: 1, Writes: 1}}},
 		Repair:     operate.RepairStatus{FullRedundancy: true, Rebuilt: 12, Reclaimed: 4_210, AfterSeconds: 900},
 		Rebalance:  operate.RebalanceStatus{LimitPerNode: 64 << 20, LimitDefault: true, Surveyed: true, Scanned: 12_000, MovedReplicas: 3},
-		Scrub:      operate.ScrubStatus{ScrubFound: operate.ScrubFound{Verified: 96_000}, Oldest: clock.Add(-26 * time.Hour)},
+		Scrub:      operate.ScrubStatus{ScrubFindings: operate.ScrubFindings{Verified: 96_000}, Oldest: testTime.Add(-26 * time.Hour)},
 		Capacity:   operate.Capacity{Total: 8 << 40, Free: 5 << 40, Usable: 5 << 40, UsableFree: 25 << 40 / 8},
 	}
 	for n := 1; n <= 5; n++ {
 		node := operate.NodeStatus{
 			ID: fmt.Sprintf("%d%031x", n, 0xabc), Name: fmt.Sprintf("node%d", n), Zone: fmt.Sprintf("rack%d", n), S3: fmt.Sprintf("10.0.0.%d:9000", n), Peer: fmt.Sprintf("10.0.0.%d:9001", n),
-			State: operate.StateActive, Alive: true, Storage: n < 5, Since: clock.Add(-time.Hour), Version: "0.3.0", Answered: true,
+			State: operate.StateActive, Alive: true, Storage: n < 5, Since: testTime.Add(-time.Hour), Version: "0.3.0", Answered: true,
 		}
 		if n == 5 {
 			node.Name = "front1"
@@ -76,10 +76,10 @@ func healthyStatus() *operate.Status {
 		for d := range 2 {
 			s.Drives = append(s.Drives, operate.DriveStatus{
 				ID: fmt.Sprintf("%d%d%030x", n, d, 0xd0d0), Node: node.ID, NodeName: node.Name, Zone: node.Zone, Path: fmt.Sprintf("/mnt/%c", 'a'+d), State: operate.StateActive,
-				Alive: true, Since: clock.Add(-time.Hour), Total: 1 << 40, Free: 5 << 37, Shards: 12_000, Replicas: 11,
+				Alive: true, Since: testTime.Add(-time.Hour), Total: 1 << 40, Free: 5 << 37, Shards: 12_000, Replicas: 11,
 			})
 		}
-		s.Scrub.Nodes = append(s.Scrub.Nodes, operate.NodeScrub{Node: node.ID, Name: node.Name, Total: 24_000, ScrubFound: operate.ScrubFound{Verified: 24_000}, Complete: 1, Last: clock.Add(-26 * time.Hour)})
+		s.Scrub.Nodes = append(s.Scrub.Nodes, operate.NodeScrub{Node: node.ID, Name: node.Name, Total: 24_000, ScrubFindings: operate.ScrubFindings{Verified: 24_000}, Complete: 1, Last: testTime.Add(-26 * time.Hour)})
 	}
 	for g := range uint32(17) {
 		n := int(g % 4)
@@ -90,16 +90,16 @@ func healthyStatus() *operate.Status {
 
 // degradedStatus returns healthyStatus with several problems added, including an unreachable node
 // and draining drives.
-func troubledStatus() *operate.Status {
+func degradedStatus() *operate.Status {
 	s := healthyStatus()
 	s.Redundancy = operate.Redundancy{Below: 1_234, AwayDrives: 2, AwayShards: 24_000, LostDrives: 1,
 		MayFail: operate.MayFail{Drives: operate.Tolerance{Reads: 1, Writes: 0}, Nodes: &operate.Tolerance{Reads: 0, Writes: 0}, Zones: &operate.Tolerance{Reads: -1, Writes: -1}}}
-	s.Nodes[3].Alive, s.Nodes[3].Answered, s.Nodes[3].Since, s.Nodes[3].Version = false, false, clock.Add(-95*time.Second), ""
+	s.Nodes[3].Alive, s.Nodes[3].Answered, s.Nodes[3].Since, s.Nodes[3].Version = false, false, testTime.Add(-95*time.Second), ""
 	for i := 6; i < 8; i++ {
-		s.Drives[i].Alive, s.Drives[i].Since = false, clock.Add(-95*time.Second)
-		s.Repair.Waiting = append(s.Repair.Waiting, operate.Away{Drive: s.Drives[i].ID, Node: "node4", Path: s.Drives[i].Path, Since: clock.Add(-95 * time.Second), GivenUp: clock.Add(805 * time.Second), Shards: 12_000})
+		s.Drives[i].Alive, s.Drives[i].Since = false, testTime.Add(-95*time.Second)
+		s.Repair.Waiting = append(s.Repair.Waiting, operate.OfflineDrive{Drive: s.Drives[i].ID, Node: "node4", Path: s.Drives[i].Path, Since: testTime.Add(-95 * time.Second), GivenUp: testTime.Add(805 * time.Second), Shards: 12_000})
 	}
-	s.Repair.Lost = []operate.Given{{Drive: "ffff0000", Node: "node2", Path: "/mnt/x"}, {Drive: "eeee0000", Node: "node2", Path: "/mnt/y", Removed: true}}
+	s.Repair.Lost = []operate.LostDrive{{Drive: "ffff0000", Node: "node2", Path: "/mnt/x"}, {Drive: "eeee0000", Node: "node2", Path: "/mnt/y", Removed: true}}
 	s.Repair.Queued, s.Repair.Failed, s.Repair.FullRedundancy = 1_234, 1, false
 	d := &s.Drives[1]
 	d.State, d.ShardsLeft, d.BytesLeft, d.ReplicasLeft = operate.StateDraining, new(int64(3_210)), new(int64(7<<30)), new(int64(2))
@@ -110,7 +110,7 @@ func troubledStatus() *operate.Status {
 	s.Rebalance.LeftShards, s.Rebalance.LeftBytes, s.Rebalance.MovedShards, s.Rebalance.MovedBytes, s.Rebalance.LeastBytes = 3_210, 7<<30, 1_000, 2<<30, 9<<30
 	s.Rebalance.LeftReplicas, s.Rebalance.BytesPerSecond, s.Rebalance.EtaSeconds, s.Rebalance.WaitingShards, s.Rebalance.Surveyed = 2, 128<<20, 56, 10, false
 	s.Scrub.Running, s.Scrub.Done, s.Scrub.Total, s.Scrub.Damaged = true, 6_000, 24_000, 3
-	s.Scrub.Nodes[0].Running, s.Scrub.Nodes[0].Began, s.Scrub.Nodes[0].Done, s.Scrub.Nodes[0].Damaged = true, clock.Add(-time.Minute), 6_000, 3
+	s.Scrub.Nodes[0].Running, s.Scrub.Nodes[0].Began, s.Scrub.Nodes[0].Done, s.Scrub.Nodes[0].Damaged = true, testTime.Add(-time.Minute), 6_000, 3
 	s.Scrub.Nodes[1].Last = time.Time{}
 	s.Groups[4].Healthy, s.Groups[4].Trouble = 4, []string{"the replica on drive 41000000 (node4:/mnt/b) is not responding"}
 	s.Groups[5].Leader, s.Groups[5].LeaderNode, s.Groups[5].Healthy, s.Groups[5].Trouble = "", "", 0, []string{"no leader"}
@@ -119,7 +119,7 @@ func troubledStatus() *operate.Status {
 	return s
 }
 
-func printed(t *testing.T, print func(io.Writer, *operate.Status) error, s *operate.Status) string {
+func renderStatus(t *testing.T, print func(io.Writer, *operate.Status) error, s *operate.Status) string {
 	t.Helper()
 	var b bytes.Buffer
 	if err := print(&b, s); err != nil {
@@ -128,61 +128,61 @@ func printed(t *testing.T, print func(io.Writer, *operate.Status) error, s *oper
 	return b.String()
 }
 
-func TestTablesForPeople(t *testing.T) {
-	status := func(l looks) func(io.Writer, *operate.Status) error {
+func TestStatusOutputMatchesGolden(t *testing.T) {
+	status := func(l statusOptions) func(io.Writer, *operate.Status) error {
 		return func(w io.Writer, s *operate.Status) error { return printStatus(w, s, l) }
 	}
-	golden(t, "admin-status", printed(t, status(looks{}), healthyStatus()))
-	golden(t, "admin-status-trouble", printed(t, status(looks{all: true, groups: true}), troubledStatus()))
-	golden(t, "admin-rebalance", printed(t, printRebalance, healthyStatus()))
-	golden(t, "admin-rebalance-busy", printed(t, printRebalance, troubledStatus()))
-	golden(t, "admin-repair", printed(t, printRepair, healthyStatus()))
-	golden(t, "admin-repair-busy", printed(t, printRepair, troubledStatus()))
-	golden(t, "admin-scrub", printed(t, printScrub, healthyStatus()))
-	golden(t, "admin-scrub-busy", printed(t, printScrub, troubledStatus()))
+	checkGolden(t, "admin-status", renderStatus(t, status(statusOptions{}), healthyStatus()))
+	checkGolden(t, "admin-status-trouble", renderStatus(t, status(statusOptions{all: true, groups: true}), degradedStatus()))
+	checkGolden(t, "admin-rebalance", renderStatus(t, printRebalance, healthyStatus()))
+	checkGolden(t, "admin-rebalance-busy", renderStatus(t, printRebalance, degradedStatus()))
+	checkGolden(t, "admin-repair", renderStatus(t, printRepair, healthyStatus()))
+	checkGolden(t, "admin-repair-busy", renderStatus(t, printRepair, degradedStatus()))
+	checkGolden(t, "admin-scrub", renderStatus(t, printScrub, healthyStatus()))
+	checkGolden(t, "admin-scrub-busy", renderStatus(t, printScrub, degradedStatus()))
 }
 
-func TestTablesAreAligned(t *testing.T) {
-	for _, s := range []*operate.Status{healthyStatus(), troubledStatus()} {
-		for _, tab := range []*table{nodeTable(s, looks{all: true}), driveTable(s, looks{all: true}), groupTable(s)} {
+func TestTableRowsMatchHeaders(t *testing.T) {
+	for _, s := range []*operate.Status{healthyStatus(), degradedStatus()} {
+		for _, tab := range []*table{nodeTable(s, statusOptions{all: true}), driveTable(s, statusOptions{all: true}), groupTable(s)} {
 			for _, row := range tab.rows {
-				if len(row) != len(tab.head) {
-					t.Errorf("row %v does not match the headers %v", row, tab.head)
+				if len(row) != len(tab.headers) {
+					t.Errorf("row %v does not match the headers %v", row, tab.headers)
 				}
 			}
 		}
 	}
 }
 
-func TestUnitsForPeople(t *testing.T) {
+func TestFormatAndParseUnits(t *testing.T) {
 	for n, want := range map[int64]string{0: "0 B", 1023: "1023 B", 1024: "1.00 KiB", 10 << 20: "10.0 MiB", 1023 << 20: "1.00 GiB", 150 << 30: "150 GiB", 1 << 60: "1.00 EiB"} {
-		if got := bytesText(n); got != want {
+		if got := formatBytes(n); got != want {
 			t.Errorf("%d: %s, want %s", n, got, want)
 		}
 	}
 	for d, want := range map[time.Duration]string{0: "0 s", -time.Second: "0 s", 59*time.Second + 600*time.Millisecond: "1 min", 200 * time.Second: "3 min 20 s", 2 * time.Hour: "2 h", 47*time.Hour + 59*time.Minute: "47 h 59 min", 76 * time.Hour: "3 d 4 h"} {
-		if got := timeText(d); got != want {
+		if got := formatDuration(d); got != want {
 			t.Errorf("%s: %s, want %s", d, got, want)
 		}
 	}
 	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567", -1000: "-1,000", -100: "-100"} {
-		if got := countText(n); got != want {
+		if got := formatCount(n); got != want {
 			t.Errorf("%d: %s, want %s", n, got, want)
 		}
 	}
 	for text, want := range map[string]int64{"default": 0, "Default": 0, "64MiB": 64 << 20, "1GiB/s": 1 << 30, "64 MB/s": 64e6} {
-		if n, err := rateOf(text); err != nil || n != want {
+		if n, err := parseRate(text); err != nil || n != want {
 			t.Errorf("%s: %d, %v", text, n, err)
 		}
 	}
 	for _, text := range []string{"0", "fast", "-1", "64Mbit/s"} {
-		if n, err := rateOf(text); err == nil {
+		if n, err := parseRate(text); err == nil {
 			t.Errorf("%s: %d", text, n)
 		}
 	}
 }
 
-func TestTheToleranceIsToldInWords(t *testing.T) {
+func TestFormatTolerance(t *testing.T) {
 	for _, c := range []struct {
 		r, w int
 		want string
@@ -192,7 +192,7 @@ func TestTheToleranceIsToldInWords(t *testing.T) {
 		{2, -1, "loss of any 2 nodes for reads; writes already fail"}, {0, -1, "no node failure: writes already fail"},
 		{-1, 2, "no node failure: some data may already be unreadable"}, {0, 1, "loss of any 1 node for writes, none for reads"},
 	} {
-		if got := toleranceText("node", operate.Tolerance{Reads: c.r, Writes: c.w}); got != c.want {
+		if got := formatTolerance("node", operate.Tolerance{Reads: c.r, Writes: c.w}); got != c.want {
 			t.Errorf("%d, %d: %s", c.r, c.w, got)
 		}
 	}
@@ -201,65 +201,65 @@ func TestTheToleranceIsToldInWords(t *testing.T) {
 // fakeCluster is an admin.Operator that records calls and returns canned responses.
 type fakeCluster struct {
 	admin.Operator
-	mu     sync.Mutex
-	calls  []string
-	looked int
-	status func(look int) *operate.Status
-	change operate.Change
-	refuse error
+	mu          sync.Mutex
+	calls       []string
+	statusCalls int
+	status      func(look int) *operate.Status
+	change      operate.Change
+	err         error
 	// allNodesUp makes StartScrub succeed on every node.
-	allThere bool
+	allNodesUp bool
 }
 
-func (f *fakeCluster) Place(context.Context, string, string) (operate.Place, error) {
-	return operate.Place{}, nil
+func (f *fakeCluster) Locate(context.Context, string, string) (operate.Location, error) {
+	return operate.Location{}, nil
 }
 
 func (f *fakeCluster) Status(context.Context) operate.Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.looked++
-	return *f.status(f.looked)
+	f.statusCalls++
+	return *f.status(f.statusCalls)
 }
 
-func (f *fakeCluster) note(format string, args ...any) (operate.Change, error) {
+func (f *fakeCluster) recordCall(format string, args ...any) (operate.Change, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.calls = append(f.calls, fmt.Sprintf(format, args...))
-	return f.change, f.refuse
+	return f.change, f.err
 }
 
 func (f *fakeCluster) AddDrive(_ context.Context, node, path string) (operate.Change, error) {
-	return f.note("add %s to %q", path, node)
+	return f.recordCall("add %s to %q", path, node)
 }
 func (f *fakeCluster) DrainDrive(_ context.Context, name string) (operate.Change, error) {
-	return f.note("drain drive %s", name)
+	return f.recordCall("drain drive %s", name)
 }
 func (f *fakeCluster) DrainNode(_ context.Context, name string) (operate.Change, error) {
-	return f.note("drain node %s", name)
+	return f.recordCall("drain node %s", name)
 }
 func (f *fakeCluster) UndrainNode(_ context.Context, name string) (operate.Change, error) {
-	return f.note("undrain node %s", name)
+	return f.recordCall("undrain node %s", name)
 }
 func (f *fakeCluster) RemoveDrive(_ context.Context, name string, force bool) (operate.Change, error) {
-	return f.note("remove drive %s force %v", name, force)
+	return f.recordCall("remove drive %s force %v", name, force)
 }
 func (f *fakeCluster) SetRebalanceRate(_ context.Context, n int64) (operate.Settings, error) {
-	_, err := f.note("rate %d", n)
+	_, err := f.recordCall("rate %d", n)
 	return operate.Settings{Changed: true, RebalanceRate: n}, err
 }
 func (f *fakeCluster) PauseRebalance(context.Context) (operate.Settings, error) {
-	_, err := f.note("pause")
+	_, err := f.recordCall("pause")
 	return operate.Settings{Changed: true, Paused: true}, err
 }
 func (f *fakeCluster) SetRepairAfter(_ context.Context, d time.Duration) (operate.Settings, error) {
-	_, err := f.note("after %s", d)
+	_, err := f.recordCall("after %s", d)
 	return operate.Settings{Changed: true, RepairAfterSeconds: int64(d / time.Second)}, err
 }
-func (f *fakeCluster) StartScrub(_ context.Context, deep bool) (operate.Started, error) {
-	_, err := f.note("scrub deep=%t", deep)
-	out := operate.Started{Nodes: []string{"node1", "node2"}}
-	if !f.allThere {
+func (f *fakeCluster) StartScrub(_ context.Context, deep bool) (operate.StartResult, error) {
+	_, err := f.recordCall("scrub deep=%t", deep)
+	out := operate.StartResult{Nodes: []string{"node1", "node2"}}
+	if !f.allNodesUp {
 		out.Failed = []string{"node3: it is not there"}
 	}
 	return out, err
@@ -267,7 +267,7 @@ func (f *fakeCluster) StartScrub(_ context.Context, deep bool) (operate.Started,
 
 // startFakeAdminServer serves the admin API for f over TLS, and sets the environment variables that
 // point admin commands to it.
-func office(t *testing.T, f *fakeCluster) *httptest.Server {
+func startFakeAdminServer(t *testing.T, f *fakeCluster) *httptest.Server {
 	t.Helper()
 	if f.status == nil {
 		f.status = func(int) *operate.Status { return healthyStatus() }
@@ -293,21 +293,21 @@ func office(t *testing.T, f *fakeCluster) *httptest.Server {
 }
 
 // runAdmin runs "holdfast admin" with args and returns its exit code and output.
-func tool(t *testing.T, args ...string) (code int, stdout, stderr string) {
+func runAdmin(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	// Interrupt a hung command, so that the test fails instead of hanging.
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	reach, _ := reached.Load(t.Name())
+	reach, _ := adminFlagsByTest.Load(t.Name())
 	flags, _ := reach.([]string)
 	code = run(ctx, slices.Concat([]string{"admin"}, flags, args), &out, &errs)
 	return code, out.String(), errs.String()
 }
 
-func TestCommandsDoWhatTheySay(t *testing.T) {
+func TestAdminCommandsCallOperator(t *testing.T) {
 	f := &fakeCluster{change: operate.Change{Changed: true, What: "drive", ID: "x", Message: "drive x is fine", Warnings: []string{"mind the gap"}}}
-	office(t, f)
+	startFakeAdminServer(t, f)
 	for _, c := range []struct {
 		args string
 		want string
@@ -328,71 +328,71 @@ func TestCommandsDoWhatTheySay(t *testing.T) {
 		{"scrub --deep", "scrub deep=true", "A scrub is running on 2 nodes.\nNote: no scrub on node3: it is not there\n"},
 	} {
 		f.calls = nil
-		code, out, errs := tool(t, strings.Fields(c.args)...)
+		code, out, errs := runAdmin(t, strings.Fields(c.args)...)
 		if code != 0 || !slices.Equal(f.calls, []string{c.want}) || !strings.Contains(out, c.out) {
 			t.Errorf("%s: exit %d, %q\n%s%s", c.args, code, f.calls, out, errs)
 		}
-		if _, out, _ = tool(t, append(strings.Fields(c.args), "--json")...); !json.Valid([]byte(out)) {
+		if _, out, _ = runAdmin(t, append(strings.Fields(c.args), "--json")...); !json.Valid([]byte(out)) {
 			t.Errorf("%s --json: %s", c.args, out)
 		}
 	}
 }
 
-func TestForceIsNotTakenFromTheEnvironment(t *testing.T) {
+func TestForceFlagIgnoresEnvironment(t *testing.T) {
 	f := &fakeCluster{}
-	office(t, f)
+	startFakeAdminServer(t, f)
 	t.Setenv("HOLDFAST_FORCE", "true")
 	t.Setenv("HOLDFAST_WAIT", "true")
-	if code, _, errs := tool(t, "drive", "remove", "abcd"); code != 0 || !slices.Equal(f.calls, []string{"remove drive abcd force false"}) {
+	if code, _, errs := runAdmin(t, "drive", "remove", "abcd"); code != 0 || !slices.Equal(f.calls, []string{"remove drive abcd force false"}) {
 		t.Errorf("exit %d, %q %s", code, f.calls, errs)
 	}
 }
 
-func TestStatusForPeopleAndForPrograms(t *testing.T) {
-	office(t, &fakeCluster{})
-	code, out, errs := tool(t, "status")
+func TestStatusTextAndJSONOutput(t *testing.T) {
+	startFakeAdminServer(t, &fakeCluster{})
+	code, out, errs := runAdmin(t, "status")
 	if code != 0 || !strings.Contains(out, "scheme 5+3") || !strings.Contains(out, "node4") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
 	var s operate.Status
-	if code, out, errs = tool(t, "status", "--json"); code != 0 || json.Unmarshal([]byte(out), &s) != nil || len(s.Drives) != 8 || !s.Redundancy.Full {
+	if code, out, errs = runAdmin(t, "status", "--json"); code != 0 || json.Unmarshal([]byte(out), &s) != nil || len(s.Drives) != 8 || !s.Redundancy.Full {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
 	for _, what := range []string{"rebalance", "repair", "scrub"} {
-		if code, out, errs := tool(t, what, "status"); code != 0 || len(out) < 50 {
+		if code, out, errs := runAdmin(t, what, "status"); code != 0 || len(out) < 50 {
 			t.Errorf("%s: exit %d\n%s%s", what, code, out, errs)
 		}
 	}
 }
 
 // TestListDrivesAndNodes checks "drive list" and "node list", and that an unknown subcommand fails.
-func TestDrivesAndNodesAreListed(t *testing.T) {
-	office(t, &fakeCluster{})
+func TestListDrivesAndNodes(t *testing.T) {
+	startFakeAdminServer(t, &fakeCluster{})
 	for what, n := range map[string]int{"drive": 8, "node": 5} {
 		var all []struct{ ID string }
-		code, out, errs := tool(t, what, "list")
+		code, out, errs := runAdmin(t, what, "list")
 		if code != 0 || strings.Count(out, "\n") != n+1 {
 			t.Errorf("%s: exit %d\n%s%s", what, code, out, errs)
 		}
-		if code, out, errs = tool(t, what, "list", "--json"); code != 0 || json.Unmarshal([]byte(out), &all) != nil || len(all) != n || all[0].ID == "" {
+		if code, out, errs = runAdmin(t, what, "list", "--json"); code != 0 || json.Unmarshal([]byte(out), &all) != nil || len(all) != n || all[0].ID == "" {
 			t.Errorf("%s: exit %d\n%s%s", what, code, out, errs)
 		}
-		if code, out, errs = tool(t, what, "lst"); code != 1 || out != "" || !strings.Contains(errs, `unknown command "holdfast admin `+what+` lst"`) {
+		if code, out, errs = runAdmin(t, what, "lst"); code != 1 || out != "" || !strings.Contains(errs, `unknown command "holdfast admin `+what+` lst"`) {
 			t.Errorf("%s: exit %d\n%s%s", what, code, out, errs)
 		}
-		if code, out, errs = tool(t, what); code != 0 || !strings.Contains(out, "drain") || errs != "" {
+		if code, out, errs = runAdmin(t, what); code != 0 || !strings.Contains(out, "drain") || errs != "" {
 			t.Errorf("%s without a command: exit %d\n%s%s", what, code, out, errs)
 		}
 	}
 }
 
-func TestARefusalIsToldWithItsReasonAndItsCode(t *testing.T) {
-	office(t, &fakeCluster{refuse: &operate.Refused{Code: operate.CodeNotEmpty, Why: "this drive still holds 5 shards"}})
-	code, out, errs := tool(t, "drive", "remove", "abcd")
+func TestAPIErrorIncludesMessageAndCode(t *testing.T) {
+	startFakeAdminServer(t, &fakeCluster{err: &operate.RejectedError{Code: operate.CodeNotEmpty, Reason: "this drive still holds 5 shards"}})
+	code, out, errs := runAdmin(t, "drive", "remove", "abcd")
 	if code != 1 || out != "" || !strings.Contains(errs, "this drive still holds 5 shards (NotEmpty)") {
 		t.Errorf("exit %d %q %q", code, out, errs)
 	}
-	code, out, _ = tool(t, "drive", "remove", "abcd", "--json")
+	code, out, _ = runAdmin(t, "drive", "remove", "abcd", "--json")
 	var e struct {
 		Status        int
 		Code, Message string
@@ -402,18 +402,18 @@ func TestARefusalIsToldWithItsReasonAndItsCode(t *testing.T) {
 	}
 }
 
-func TestWhatIsMissingIsAskedFor(t *testing.T) {
+func TestConnectionErrorsSuggestFix(t *testing.T) {
 	f := &fakeCluster{}
-	srv := office(t, f)
+	srv := startFakeAdminServer(t, f)
 	t.Run("trust", func(t *testing.T) {
 		t.Setenv("HOLDFAST_CA", "")
-		if code, _, errs := tool(t, "status"); code != 1 || !strings.Contains(errs, "--ca") {
+		if code, _, errs := runAdmin(t, "status"); code != 1 || !strings.Contains(errs, "--ca") {
 			t.Errorf("exit %d %s", code, errs)
 		}
 	})
 	t.Run("the right password", func(t *testing.T) {
 		t.Setenv(secret.EnvPassword, "another-password")
-		code, _, errs := tool(t, "status")
+		code, _, errs := runAdmin(t, "status")
 		if code != 1 || !strings.Contains(errs, "root credentials?") || strings.Contains(errs, "another-password") {
 			t.Errorf("exit %d %s", code, errs)
 		}
@@ -421,23 +421,23 @@ func TestWhatIsMissingIsAskedFor(t *testing.T) {
 	t.Run("a password", func(t *testing.T) {
 		t.Setenv(secret.EnvUser, "")
 		t.Setenv(secret.EnvPassword, "")
-		if code, _, errs := tool(t, "status"); code != 1 || !strings.Contains(errs, secret.EnvUser) {
+		if code, _, errs := runAdmin(t, "status"); code != 1 || !strings.Contains(errs, secret.EnvUser) {
 			t.Errorf("exit %d %s", code, errs)
 		}
 	})
 	t.Run("both keys", func(t *testing.T) {
-		if code, _, errs := tool(t, "status", "--access-key", "operator"); code != 1 || !strings.Contains(errs, "--secret-key-file") {
+		if code, _, errs := runAdmin(t, "status", "--access-key", "operator"); code != 1 || !strings.Contains(errs, "--secret-key-file") {
 			t.Errorf("exit %d %s", code, errs)
 		}
 	})
 	t.Run("a server", func(t *testing.T) {
-		if code, _, errs := tool(t, "status", "--endpoint", "127.0.0.1:1"); code != 1 || !strings.Contains(errs, "--endpoint") {
+		if code, _, errs := runAdmin(t, "status", "--endpoint", "127.0.0.1:1"); code != 1 || !strings.Contains(errs, "--endpoint") {
 			t.Errorf("exit %d %s", code, errs)
 		}
 	})
 	t.Run("an address", func(t *testing.T) {
 		for _, bad := range []string{"ftp://x", "https://x/y", "https://u:p@x"} {
-			if code, _, errs := tool(t, "status", "--endpoint", bad); code != 1 || !strings.Contains(errs, "HOST:PORT") {
+			if code, _, errs := runAdmin(t, "status", "--endpoint", bad); code != 1 || !strings.Contains(errs, "HOST:PORT") {
 				t.Errorf("%s: exit %d %s", bad, code, errs)
 			}
 		}
@@ -453,24 +453,24 @@ func TestWhatIsMissingIsAskedFor(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, args := range [][]string{{"--access-key", "operator", "--secret-key-file", key}, {"--credentials-file", both}} {
-			if code, _, errs := tool(t, append([]string{"status"}, args...)...); code != 0 {
+			if code, _, errs := runAdmin(t, append([]string{"status"}, args...)...); code != 0 {
 				t.Errorf("%v: %s", args, errs)
 			}
 		}
 	})
 	t.Run("another node", func(t *testing.T) {
-		if code, _, errs := tool(t, "status", "--endpoint", "127.0.0.1:1,"+srv.URL); code != 0 {
+		if code, _, errs := runAdmin(t, "status", "--endpoint", "127.0.0.1:1,"+srv.URL); code != 0 {
 			t.Errorf("did not fail over to the next endpoint: %s", errs)
 		}
 	})
 }
 
-func TestAStartingServerIsToldFromARefusal(t *testing.T) {
-	office(t, &fakeCluster{})
+func TestStatusReportsServerNotReady(t *testing.T) {
+	startFakeAdminServer(t, &fakeCluster{})
 	f := servertest.New(t, 1, erasure.Scheme{})
 	f.Config.Address = f.Listen(t)
-	f.Config.Network = server.Network{Expect: 2, Join: []string{servertest.Address(t)}, Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0", Advertise: "127.0.0.1"}
-	f.Boot(t)
+	f.Config.Network = server.Network{Expect: 2, Join: []string{servertest.ReserveAddress(t)}, Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0", Advertise: "127.0.0.1"}
+	f.StartAsync(t)
 	url := "http://" + f.Config.Address
 	servertest.Eventually(t, "the port is open", func() bool {
 		resp, err := http.Get(url + server.OperationsPrefix + "live")
@@ -479,7 +479,7 @@ func TestAStartingServerIsToldFromARefusal(t *testing.T) {
 		}
 		return err == nil
 	})
-	if code, _, errs := tool(t, "status", "--endpoint", url); code != 1 || !strings.Contains(errs, "is not ready yet") {
+	if code, _, errs := runAdmin(t, "status", "--endpoint", url); code != 1 || !strings.Contains(errs, "is not ready yet") {
 		t.Errorf("exit %d %s", code, errs)
 	}
 }
@@ -487,29 +487,29 @@ func TestAStartingServerIsToldFromARefusal(t *testing.T) {
 // drainingStatusFunc returns a status function that simulates a drain. Each poll reports the next
 // value of shardsLeft, where a negative value means not counted yet. After the last value, the
 // drive is retired.
-func emptying(drive int, lefts ...int64) func(int) *operate.Status {
-	return func(look int) *operate.Status {
+func drainingStatusFunc(drive int, shardsLeft ...int64) func(int) *operate.Status {
+	return func(poll int) *operate.Status {
 		s := healthyStatus()
-		s.At = clock.Add(time.Duration(look) * time.Second)
+		s.At = testTime.Add(time.Duration(poll) * time.Second)
 		d := &s.Drives[drive]
-		if look > len(lefts) {
+		if poll > len(shardsLeft) {
 			d.State = operate.StateRetired
 			return s
 		}
 		d.State = operate.StateDraining
-		if left := lefts[look-1]; left >= 0 {
+		if left := shardsLeft[poll-1]; left >= 0 {
 			d.ShardsLeft, d.BytesLeft, d.ReplicasLeft = new(left), new(left<<20), new(int64(1))
 		}
 		return s
 	}
 }
 
-func TestADrainIsWaitedForWithRateAndTimeLeft(t *testing.T) {
+func TestDrainWaitShowsRateAndETA(t *testing.T) {
 	slowtest.Integration(t)
-	f := &fakeCluster{status: emptying(1, -1, 300, 200, 100)}
+	f := &fakeCluster{status: drainingStatusFunc(1, -1, 300, 200, 100)}
 	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
-	office(t, f)
-	code, out, errs := tool(t, "drive", "drain", "node1:/mnt/b", "--wait")
+	startFakeAdminServer(t, f)
+	code, out, errs := runAdmin(t, "drive", "drain", "node1:/mnt/b", "--wait")
 	want := `it is being emptied
 counting the data to move
 300 shards (300 MiB) and 1 metadata replica to move
@@ -520,66 +520,66 @@ the drive is empty: you can unplug it
 	if code != 0 || out != want {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
-	f.looked = 0
-	_, out, _ = tool(t, "drive", "drain", "node1:/mnt/b", "--wait", "--json")
+	f.statusCalls = 0
+	_, out, _ = runAdmin(t, "drive", "drain", "node1:/mnt/b", "--wait", "--json")
 	lines := strings.Split(strings.TrimSpace(out), "\n")
-	var last drained
+	var last drainProgress
 	if err := json.Unmarshal([]byte(lines[len(lines)-1]), &last); err != nil || !last.Done || len(lines) != 6 {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
 
-func TestWaitingForANodeWaitsForAllItsDrives(t *testing.T) {
+func TestNodeDrainWaitsForAllDrives(t *testing.T) {
 	f := &fakeCluster{}
 	f.status = func(look int) *operate.Status {
-		s := emptying(0, 50, 20)(look)
+		s := drainingStatusFunc(0, 50, 20)(look)
 		s.Drives[1].State = operate.StateRetired
 		return s
 	}
 	f.change = operate.Change{Changed: true, What: "node", ID: healthyStatus().Nodes[0].ID, Message: "it is being emptied"}
-	office(t, f)
-	code, out, errs := tool(t, "node", "drain", "node1", "--wait")
-	if code != 0 || f.looked != 3 || !strings.Contains(out, "the node is empty") {
-		t.Errorf("exit %d after %d polls\n%s%s", code, f.looked, out, errs)
+	startFakeAdminServer(t, f)
+	code, out, errs := runAdmin(t, "node", "drain", "node1", "--wait")
+	if code != 0 || f.statusCalls != 3 || !strings.Contains(out, "the node is empty") {
+		t.Errorf("exit %d after %d polls\n%s%s", code, f.statusCalls, out, errs)
 	}
 }
 
-func TestWaitingEndsWhenTheDrainIsCalledOff(t *testing.T) {
+func TestDrainWaitFailsWhenCanceled(t *testing.T) {
 	f := &fakeCluster{status: func(look int) *operate.Status {
 		if look < 2 {
-			return emptying(1, 100)(1)
+			return drainingStatusFunc(1, 100)(1)
 		}
 		return healthyStatus()
 	}}
 	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID}
-	office(t, f)
-	if code, _, errs := tool(t, "drive", "drain", "x", "--wait"); code != 1 || !strings.Contains(errs, "canceled") {
+	startFakeAdminServer(t, f)
+	if code, _, errs := runAdmin(t, "drive", "drain", "x", "--wait"); code != 1 || !strings.Contains(errs, "canceled") {
 		t.Errorf("exit %d %s", code, errs)
 	}
 }
 
 // TestDrainWaitToleratesStaleStatus checks that --wait keeps polling a node that has not seen the
 // drain yet, as can happen when the node that accepted the request crashes.
-func TestANodeThatHasNotHeardOfTheDrainYetIsAskedAgain(t *testing.T) {
+func TestDrainWaitToleratesStaleStatus(t *testing.T) {
 	f := &fakeCluster{status: func(look int) *operate.Status {
 		if look < 3 {
 			return healthyStatus()
 		}
-		return emptying(1, 100)(look - 2)
+		return drainingStatusFunc(1, 100)(look - 2)
 	}}
 	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
-	office(t, f)
-	if code, out, errs := tool(t, "drive", "drain", "x", "--wait"); code != 0 || !strings.Contains(out, "you can unplug it") {
+	startFakeAdminServer(t, f)
+	if code, out, errs := runAdmin(t, "drive", "drain", "x", "--wait"); code != 0 || !strings.Contains(out, "you can unplug it") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
 }
 
 // TestDrainWaitFailsOverToNextEndpoint checks that --wait continues on another endpoint when the
 // first node crashes.
-func TestAWatchOutlivesTheNodeThatWasAsked(t *testing.T) {
-	f := &fakeCluster{status: emptying(1, 300, 200)}
+func TestDrainWaitFailsOverToNextEndpoint(t *testing.T) {
+	f := &fakeCluster{status: drainingStatusFunc(1, 300, 200)}
 	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
-	srv := office(t, f)
+	srv := startFakeAdminServer(t, f)
 	var asked int
 	dying := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked++
@@ -590,16 +590,16 @@ func TestAWatchOutlivesTheNodeThatWasAsked(t *testing.T) {
 		panic(http.ErrAbortHandler) // simulate a crashed node
 	}))
 	t.Cleanup(dying.Close)
-	code, out, errs := tool(t, "drive", "drain", "x", "--wait", "--endpoint", dying.URL, "--endpoint", srv.URL)
+	code, out, errs := runAdmin(t, "drive", "drain", "x", "--wait", "--endpoint", dying.URL, "--endpoint", srv.URL)
 	if code != 0 || !strings.Contains(out, "you can unplug it") || asked < 2 {
 		t.Errorf("exit %d after %d requests\n%s%s", code, asked, out, errs)
 	}
 }
 
-func TestAWatchWaitsForAServerThatIsAway(t *testing.T) {
-	f := &fakeCluster{status: emptying(1, 300)}
+func TestDrainWaitRetriesUnavailableServer(t *testing.T) {
+	f := &fakeCluster{status: drainingStatusFunc(1, 300)}
 	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
-	srv := office(t, f)
+	srv := startFakeAdminServer(t, f)
 	var asked int
 	flaky := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if asked++; asked == 2 || asked == 3 {
@@ -610,7 +610,7 @@ func TestAWatchWaitsForAServerThatIsAway(t *testing.T) {
 		srv.Config.Handler.ServeHTTP(w, r)
 	}))
 	t.Cleanup(flaky.Close)
-	code, out, errs := tool(t, "drive", "drain", "x", "--wait", "--endpoint", flaky.URL)
+	code, out, errs := runAdmin(t, "drive", "drain", "x", "--wait", "--endpoint", flaky.URL)
 	if code != 0 || !strings.Contains(out, "you can unplug it") || strings.Count(out, "retrying") != 1 {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
@@ -618,63 +618,63 @@ func TestAWatchWaitsForAServerThatIsAway(t *testing.T) {
 
 // TestNodeDrainWaitsForDriveRebuild checks that a node is not reported as empty while one of its
 // drives is being rebuilt, because the drive may still be needed.
-func TestADrainedNodeIsNotEmptyWhileADriveOfItIsRebuilt(t *testing.T) {
+func TestNodeDrainWaitsForDriveRebuild(t *testing.T) {
 	f := &fakeCluster{}
 	f.status = func(look int) *operate.Status {
-		s := emptying(0, 50)(look)
+		s := drainingStatusFunc(0, 50)(look)
 		if s.Drives[1].State = operate.StateRetired; look < 4 {
 			s.Drives[1].State = operate.StateGone
 		}
 		return s
 	}
 	f.change = operate.Change{Changed: true, What: "node", ID: healthyStatus().Nodes[0].ID, Message: "it is being emptied"}
-	office(t, f)
-	code, out, errs := tool(t, "node", "drain", "node1", "--wait")
-	if code != 0 || f.looked != 4 || !strings.Contains(out, "1 drive failed; the data is being rebuilt") || !strings.HasPrefix(out[strings.LastIndex(strings.TrimSpace(out), "\n")+1:], "the node is empty") {
-		t.Errorf("exit %d after %d polls\n%s%s", code, f.looked, out, errs)
+	startFakeAdminServer(t, f)
+	code, out, errs := runAdmin(t, "node", "drain", "node1", "--wait")
+	if code != 0 || f.statusCalls != 4 || !strings.Contains(out, "1 drive failed; the data is being rebuilt") || !strings.HasPrefix(out[strings.LastIndex(strings.TrimSpace(out), "\n")+1:], "the node is empty") {
+		t.Errorf("exit %d after %d polls\n%s%s", code, f.statusCalls, out, errs)
 	}
 }
 
 // TestDriveAddRequiresNodeWithMultipleEndpoints checks that a drive is not added to whichever node
 // happens to respond, because the directory is on a specific node.
-func TestADriveIsNotAddedToWhateverNodeAnswers(t *testing.T) {
+func TestDriveAddRequiresNodeWithMultipleEndpoints(t *testing.T) {
 	f := &fakeCluster{}
-	srv := office(t, f)
+	srv := startFakeAdminServer(t, f)
 	both := []string{"drive", "add", "/mnt/g", "--endpoint", srv.URL, "--endpoint", srv.URL}
-	if code, _, errs := tool(t, both...); code != 1 || len(f.calls) > 0 || !strings.Contains(errs, "--node") {
+	if code, _, errs := runAdmin(t, both...); code != 1 || len(f.calls) > 0 || !strings.Contains(errs, "--node") {
 		t.Errorf("exit %d, %q %s", code, f.calls, errs)
 	}
-	if code, _, errs := tool(t, append(both, "--node", "node2")...); code != 0 {
+	if code, _, errs := runAdmin(t, append(both, "--node", "node2")...); code != 0 {
 		t.Errorf("exit %d %s", code, errs)
 	}
 }
 
 // TestInterruptedWaitExitsNonZero checks that an interrupted --wait fails and reports that the
 // drain continues. A script must not proceed as if the drive were empty.
-func TestAnInterruptedWaitFailsAndSaysThatTheWorkGoesOn(t *testing.T) {
-	f := &fakeCluster{status: func(int) *operate.Status { return emptying(1, 100)(1) }}
+func TestInterruptedWaitExitsNonZero(t *testing.T) {
+	f := &fakeCluster{status: func(int) *operate.Status { return drainingStatusFunc(1, 100)(1) }}
 	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID}
-	office(t, f)
+	startFakeAdminServer(t, f)
 	ctx, cancel := context.WithCancel(t.Context())
-	out := &watched{until: "100 shards", then: cancel}
+	out := &triggerWriter{trigger: "100 shards", onTrigger: cancel}
 	var errs bytes.Buffer
 	if code := run(ctx, []string{"admin", "drive", "drain", "x", "--wait"}, out, &errs); code != 1 || !strings.Contains(errs.String(), "continues in the cluster") {
 		t.Errorf("exit %d\n%s%s", code, out, errs.String())
 	}
 }
 
-func TestAWatchGoesOnUntilItIsInterrupted(t *testing.T) {
+func TestStatusWatchRunsUntilInterrupted(t *testing.T) {
 	f := &fakeCluster{}
-	office(t, f)
+	startFakeAdminServer(t, f)
 	ctx, cancel := context.WithCancel(t.Context())
-	out := &watched{until: "Cluster", times: 2, then: cancel}
+	out := &triggerWriter{trigger: "Cluster", times: 2, onTrigger: cancel}
 	var errs bytes.Buffer
-	if code := run(ctx, []string{"admin", "status", "--watch"}, out, &errs); code != 0 || strings.Contains(out.String(), "\x1b") || f.looked < 2 {
-		t.Errorf("exit %d after %d polls\n%s%s", code, f.looked, out, errs.String())
+	if code := run(ctx, []string{"admin", "status", "--watch"}, out, &errs); code != 0 || strings.Contains(out.String(), "\x1b") || f.statusCalls < 2 {
+		t.Errorf("exit %d after %d polls\n%s%s", code, f.statusCalls, out, errs.String())
 	}
 }
 
-func TestAScrubIsWaitedFor(t *testing.T) {
+func TestScrubWait(t *testing.T) {
 	slowtest.Integration(t)
 	// The node is back up and idle, and has not completed a scrub since it restarted.
 	restarted := func(s *operate.Status) {
@@ -690,9 +690,9 @@ func TestAScrubIsWaitedFor(t *testing.T) {
 		"a node was restarted":    {true, restarted, 1, "a node was restarted before its scrub finished"},
 		"a node does not respond": {false, func(*operate.Status) {}, 1, "1 node did not start the scrub"},
 	} {
-		f := &fakeCluster{allThere: c.allThere, status: func(look int) *operate.Status {
+		f := &fakeCluster{allNodesUp: c.allThere, status: func(look int) *operate.Status {
 			s := healthyStatus()
-			s.At = clock.Add(time.Duration(look) * time.Second)
+			s.At = testTime.Add(time.Duration(look) * time.Second)
 			if look < 3 {
 				s.Scrub.Running, s.Scrub.Total, s.Scrub.Done = true, 1000, int64(look)*250
 			} else {
@@ -700,8 +700,8 @@ func TestAScrubIsWaitedFor(t *testing.T) {
 			}
 			return s
 		}}
-		office(t, f)
-		code, out, errs := tool(t, "scrub", "start", "--wait")
+		startFakeAdminServer(t, f)
+		code, out, errs := runAdmin(t, "scrub", "start", "--wait")
 		if code != c.code || !strings.Contains(out, "500 of about 1,000 shards, 50%, 250 shards/s, about 2 s left") || !strings.Contains(out+errs, c.says) {
 			t.Errorf("%s: exit %d\n%s%s", name, code, out, errs)
 		}
@@ -710,39 +710,39 @@ func TestAScrubIsWaitedFor(t *testing.T) {
 
 // TestScrubWaitFailsIfIncomplete checks that scripts get a non-zero exit status if a scrub could
 // not read all data.
-func TestScrubThatCouldNotReadAllIsAnError(t *testing.T) {
+func TestScrubWaitFailsIfIncomplete(t *testing.T) {
 	f := &fakeCluster{status: func(int) *operate.Status {
 		s := healthyStatus()
 		s.Scrub.Incomplete, s.Scrub.Unread = true, 7
 		return s
 	}}
-	office(t, f)
-	if code, out, errs := tool(t, "scrub", "start", "--wait"); code != 1 || strings.Contains(out, "completed") || !strings.Contains(out, "7 shards could not be read") {
+	startFakeAdminServer(t, f)
+	if code, out, errs := runAdmin(t, "scrub", "start", "--wait"); code != 1 || strings.Contains(out, "completed") || !strings.Contains(out, "7 shards could not be read") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
 }
 
 // TestScrubWaitFailsOnUnrepairedCorruption checks the exit status with and without --json. Repaired
 // shards and objects skipped for lack of a key are not errors.
-func TestScrubThatLeavesDamageIsAnError(t *testing.T) {
+func TestScrubWaitFailsOnUnrepairedCorruption(t *testing.T) {
 	for _, c := range []struct {
 		args  string
-		found operate.ScrubFound
+		found operate.ScrubFindings
 		code  int
 		says  string
 	}{
-		{"--deep", operate.ScrubFound{DamagedObjects: 2}, 1, "found 2 corrupt objects (listed in the node logs): restore them"},
-		{"--deep", operate.ScrubFound{Undecided: 1, ClosedObjects: 1}, 1, "read the SSE-C objects with their keys"},
-		{"start", operate.ScrubFound{Undecided: 1}, 1, `run "holdfast admin scrub --deep --wait"`},
-		{"--deep", operate.ScrubFound{Damaged: 3, Wrong: 3, ClosedObjects: 5}, 0, ""},
+		{"--deep", operate.ScrubFindings{DamagedObjects: 2}, 1, "found 2 corrupt objects (listed in the node logs): restore them"},
+		{"--deep", operate.ScrubFindings{Undecided: 1, ClosedObjects: 1}, 1, "read the SSE-C objects with their keys"},
+		{"start", operate.ScrubFindings{Undecided: 1}, 1, `run "holdfast admin scrub --deep --wait"`},
+		{"--deep", operate.ScrubFindings{Damaged: 3, Wrong: 3, ClosedObjects: 5}, 0, ""},
 	} {
-		office(t, &fakeCluster{allThere: true, status: func(int) *operate.Status {
+		startFakeAdminServer(t, &fakeCluster{allNodesUp: true, status: func(int) *operate.Status {
 			s := healthyStatus()
-			s.Scrub.ScrubFound = c.found
+			s.Scrub.ScrubFindings = c.found
 			return s
 		}})
 		for _, asJSON := range []string{"--json=false", "--json"} {
-			if code, out, errs := tool(t, "scrub", c.args, "--wait", asJSON); code != c.code || !strings.Contains(errs, c.says) {
+			if code, out, errs := runAdmin(t, "scrub", c.args, "--wait", asJSON); code != c.code || !strings.Contains(errs, c.says) {
 				t.Errorf("%s %s, %+v: exit %d\n%s%s", c.args, asJSON, c.found, code, out, errs)
 			}
 		}
@@ -751,40 +751,40 @@ func TestScrubThatLeavesDamageIsAnError(t *testing.T) {
 
 // triggerWriter is an io.Writer that calls onTrigger once its output contains trigger the given
 // number of times.
-type watched struct {
-	mu    sync.Mutex
-	b     bytes.Buffer
-	until string
-	times int
-	then  func()
+type triggerWriter struct {
+	mu        sync.Mutex
+	b         bytes.Buffer
+	trigger   string
+	times     int
+	onTrigger func()
 }
 
-func (w *watched) Write(p []byte) (int, error) {
+func (w *triggerWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n, err := w.b.Write(p)
-	if strings.Count(w.b.String(), w.until) >= max(1, w.times) {
-		w.then()
+	if strings.Count(w.b.String(), w.trigger) >= max(1, w.times) {
+		w.onTrigger()
 	}
 	return n, err
 }
 
-func (w *watched) String() string {
+func (w *triggerWriter) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.b.String()
 }
 
-func (f *fakeCluster) LoseDrive(context.Context, string, string) (operate.Change, error) {
+func (f *fakeCluster) RemoveDriveWithDataLoss(context.Context, string, string) (operate.Change, error) {
 	return operate.Change{}, nil
 }
-func (f *fakeCluster) LoseNode(context.Context, string, string) (operate.Change, error) {
+func (f *fakeCluster) RemoveNodeWithDataLoss(context.Context, string, string) (operate.Change, error) {
 	return operate.Change{}, nil
 }
 
 // TestDrainProgressReportsBlockers checks that the progress message explains when a drain is
 // waiting for an unresponsive node or for free space.
-func TestADrainSaysWhatItWaitsFor(t *testing.T) {
+func TestDrainProgressReportsBlockers(t *testing.T) {
 	for name, c := range map[string]struct {
 		left, waiting, all int64
 		silent             bool
@@ -795,11 +795,11 @@ func TestADrainSaysWhatItWaitsFor(t *testing.T) {
 		"blocked shards may all be on other drives":  {left: 100, waiting: 40, all: 140, want: "1 metadata replica to move"},
 		"some blocked shards may be on other drives": {left: 100, waiting: 50, all: 140, want: "no drive can accept 10 of the shards"},
 	} {
-		s := emptying(1, c.left)(1)
+		s := drainingStatusFunc(1, c.left)(1)
 		s.Nodes[3].Answered = !c.silent
 		s.Rebalance.WaitingShards, s.Rebalance.LeftShards = c.waiting, c.all
-		d := &draining{what: "drive", id: s.Drives[1].ID}
-		if text, done, err := d.progress(s); err != nil || done || !strings.Contains(text, c.want) || strings.Contains(text, "no drive") != strings.Contains(c.want, "no drive") {
+		d := &drainTracker{kind: "drive", id: s.Drives[1].ID}
+		if text, done, err := d.update(s); err != nil || done || !strings.Contains(text, c.want) || strings.Contains(text, "no drive") != strings.Contains(c.want, "no drive") {
 			t.Errorf("%s: %q, %v, %v", name, text, done, err)
 		}
 	}

@@ -29,17 +29,17 @@ const (
 
 // installedPaths holds the paths of the CA certificate and the root credentials of a locally
 // installed server.
-type installed struct{ ca, credentials string }
+type installedPaths struct{ ca, credentials string }
 
 // packagePaths returns the paths configured in the holdfast.yaml that ships with the OS packages.
-func byPackage() installed {
-	return installed{ca: "/var/lib/holdfast/certs/ca.pem", credentials: "/etc/holdfast/credentials"}
+func packagePaths() installedPaths {
+	return installedPaths{ca: "/var/lib/holdfast/certs/ca.pem", credentials: "/etc/holdfast/credentials"}
 }
 
 // loadCredentials returns the credentials for signing requests. It tries the flags, then the
 // environment, then the files of a server started in the current directory, and finally those of
 // the installed package.
-func (f *adminFlags) credentials() (sigv4.Credentials, error) {
+func (f *adminFlags) loadCredentials() (sigv4.Credentials, error) {
 	if f.accessKey != "" || f.secretKeyFile != "" {
 		if f.accessKey == "" || f.secretKeyFile == "" {
 			return sigv4.Credentials{}, errors.New("--access-key and --secret-key-file must be set together")
@@ -53,18 +53,18 @@ func (f *adminFlags) credentials() (sigv4.Credentials, error) {
 	file := f.credentialsFile
 	if file == "" && os.Getenv(secret.EnvUser) == "" && os.Getenv(secret.EnvPassword) == "" {
 		switch {
-		case there(devCredentials):
+		case fileExists(devCredentials):
 			file = devCredentials
-		case names(composeCredentials, secret.EnvUser):
+		case fileContains(composeCredentials, secret.EnvUser):
 			file = composeCredentials
-		case there(f.installed.credentials):
-			file, f.ofPackage = f.installed.credentials, true
+		case fileExists(f.installed.credentials):
+			file, f.usesPackageCredentials = f.installed.credentials, true
 		default:
 			return sigv4.Credentials{}, fmt.Errorf("no root credentials found: pass the nodes' credentials file with --credentials-file, or set %s and %s", secret.EnvUser, secret.EnvPassword)
 		}
 	}
-	root, err := rootCredentials(file)
-	if errors.Is(err, fs.ErrPermission) && f.ofPackage {
+	root, err := loadRootCredentials(file)
+	if errors.Is(err, fs.ErrPermission) && f.usesPackageCredentials {
 		err = fmt.Errorf("%w; run the command with sudo", err)
 	}
 	if err != nil {
@@ -74,12 +74,12 @@ func (f *adminFlags) credentials() (sigv4.Credentials, error) {
 }
 
 // fileContains reports whether the file at path is readable and contains word.
-func names(path, word string) bool {
+func fileContains(path, word string) bool {
 	b, err := os.ReadFile(path)
 	return err == nil && strings.Contains(string(b), word)
 }
 
-func there(path string) bool {
+func fileExists(path string) bool {
 	_, err := os.Stat(filepath.FromSlash(path))
 	return err == nil
 }
@@ -87,7 +87,7 @@ func there(path string) bool {
 // rootCAs returns the CA certificates to trust, or nil to use the system pool. If --ca is set, only
 // that file is trusted. Otherwise, any readable CA files in the default locations are added to the
 // system pool.
-func (f *adminFlags) roots() (*x509.CertPool, error) {
+func (f *adminFlags) rootCAs() (*x509.CertPool, error) {
 	if f.ca != "" {
 		pool := x509.NewCertPool()
 		if err := pki.AddCertificates(pool, f.ca); err != nil {
@@ -97,7 +97,7 @@ func (f *adminFlags) roots() (*x509.CertPool, error) {
 	}
 	var pool *x509.CertPool
 	for _, file := range []string{devCA, composeCA, f.installed.ca} {
-		if !there(file) {
+		if !fileExists(file) {
 			continue
 		}
 		if pool == nil {

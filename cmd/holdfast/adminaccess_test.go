@@ -15,14 +15,14 @@ import (
 
 // TestAdminUsesInstalledServerFiles checks that "sudo holdfast admin" needs no configuration when
 // Holdfast is installed as a package.
-func TestAdminFindsTheInstalledServer(t *testing.T) {
+func TestAdminUsesInstalledServerFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv(secret.EnvUser, "")
 	t.Setenv(secret.EnvPassword, "")
 	srv := httptest.NewTLSServer(http.NotFoundHandler())
 	defer srv.Close()
 	dir := t.TempDir()
-	f := &adminFlags{endpoints: []string{srv.URL}, installed: installed{ca: filepath.Join(dir, "ca.pem"), credentials: filepath.Join(dir, "credentials")}}
+	f := &adminFlags{endpoints: []string{srv.URL}, installed: installedPaths{ca: filepath.Join(dir, "ca.pem"), credentials: filepath.Join(dir, "credentials")}}
 	if _, err := f.connect(); err == nil || strings.Contains(err.Error(), "openssl") || !strings.Contains(err.Error(), "--credentials-file") {
 		// The error must not suggest generating new credentials, which would not work.
 		t.Errorf("with no local server: %v", err)
@@ -48,19 +48,19 @@ func TestAdminFindsTheInstalledServer(t *testing.T) {
 	resp.Body.Close()
 
 	var out bytes.Buffer
-	cmd := f.newCA()
+	cmd := f.newCACmd()
 	cmd.SetOut(&out)
 	if err := cmd.RunE(cmd, nil); err != nil || !bytes.Equal(out.Bytes(), ca) {
 		t.Errorf("admin ca: %v, %s", err, out.Bytes())
 	}
 }
 
-func TestPackagePathsFitThePackage(t *testing.T) {
+func TestPackagePathsMatchPackageConfig(t *testing.T) {
 	text, err := os.ReadFile("../../deploy/package/holdfast.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := byPackage()
+	at := packagePaths()
 	for _, line := range []string{"\ncerts-dir: " + filepath.Dir(at.ca) + "\n", "\ncredentials-file: " + at.credentials + "\n"} {
 		if !strings.Contains(string(text), line) {
 			t.Errorf("the packaged holdfast.yaml does not contain %q", strings.TrimSpace(line))
@@ -68,13 +68,13 @@ func TestPackagePathsFitThePackage(t *testing.T) {
 	}
 }
 
-func TestMissingDataNamesTheConfigFile(t *testing.T) {
+func TestMissingDataErrorMentionsConfigFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "holdfast.yaml")
 	for _, settings := range []string{"region: us-east-1\n", "join: [node1, node2]\nexpect: 2\nadvertise: node1\n"} {
 		if err := os.WriteFile(path, []byte(settings), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if code, _, errs := command(t, "server", "--config", path); code != 1 || !strings.Contains(errs, `set "data" in `+path) {
+		if code, _, errs := runHoldfast(t, "server", "--config", path); code != 1 || !strings.Contains(errs, `set "data" in `+path) {
 			t.Errorf("%s: exit %d %s", settings, code, errs)
 		}
 	}

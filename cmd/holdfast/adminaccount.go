@@ -14,7 +14,7 @@ import (
 	"holdfast/api/admin"
 )
 
-func (f *adminFlags) newAccount() *cobra.Command {
+func (f *adminFlags) newAccountCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "account",
 		Short: "Manage accounts, which isolate buckets, users and policies",
@@ -28,22 +28,22 @@ other account has its own root user, who has full access within that account and
   holdfast admin account disable research`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(f.newAccountList(), f.newAccountCreate(), f.newAccountKey(), f.newAccountEmail(),
-		f.newAccountSwitch("disable", "Disable an account: reject all requests with its keys and sessions", true),
-		f.newAccountSwitch("enable", "Enable a disabled account", false), f.newAccountDelete())
+	cmd.AddCommand(f.newAccountListCmd(), f.newAccountCreateCmd(), f.newAccountNewKeyCmd(), f.newAccountEmailCmd(),
+		f.newAccountToggleCmd("disable", "Disable an account: reject all requests with its keys and sessions", true),
+		f.newAccountToggleCmd("enable", "Enable a disabled account", false), f.newAccountDeleteCmd())
 	return cmd
 }
 
-func (f *adminFlags) newAccountList() *cobra.Command {
+func (f *adminFlags) newAccountListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the accounts", Long: "Lists all accounts. The first account is listed first; the others are sorted by name.",
 		Example: "  holdfast admin account list\n  holdfast admin account list --json | jq -r .accounts[].name",
 		Args:    cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var all struct {
 				Accounts []admin.Account `json:"accounts"`
 			}
-			if err := s.client.look(ctx, "accounts", nil, &all); err != nil {
+			if err := s.client.get(ctx, "accounts", nil, &all); err != nil {
 				return err
 			}
 			if s.json {
@@ -52,21 +52,21 @@ func (f *adminFlags) newAccountList() *cobra.Command {
 			t := newTable("NAME", "ID", "E-MAIL", "CREATED", "STATE")
 			for i := range all.Accounts {
 				a := &all.Accounts[i]
-				state, made := "enabled", ""
+				state, created := "enabled", ""
 				if a.Disabled {
 					state = "DISABLED"
 				}
 				if !a.Created.IsZero() {
-					made = a.Created.Format(time.DateOnly)
+					created = a.Created.Format(time.DateOnly)
 				}
-				t.add(a.Name, a.ID, orDash(a.Email), orDash(made), state)
+				t.addRow(a.Name, a.ID, orDash(a.Email), orDash(created), state)
 			}
 			return t.write(s.out)
 		}),
 	}
 }
 
-func (f *adminFlags) newAccountCreate() *cobra.Command {
+func (f *adminFlags) newAccountCreateCmd() *cobra.Command {
 	var email, id string
 	cmd := &cobra.Command{
 		Use:   "create NAME",
@@ -77,8 +77,8 @@ lose it, create a new key with "holdfast admin account new-key".`,
   holdfast admin account create research --email research@example.com
   holdfast admin account create moved --id 123456789012`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			return s.newRoot(ctx, "accounts/create", url.Values{"name": args[:1], "email": {email}, "id": {id}})
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			return s.createRootKey(ctx, "accounts/create", url.Values{"name": args[:1], "email": {email}, "id": {id}})
 		}),
 	}
 	cmd.Flags().StringVar(&email, "email", "", "e-mail `address` that ACLs can use to refer to the account")
@@ -86,89 +86,89 @@ lose it, create a new key with "holdfast admin account new-key".`,
 	return cmd
 }
 
-func (f *adminFlags) newAccountKey() *cobra.Command {
+func (f *adminFlags) newAccountNewKeyCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "new-key ACCOUNT", Short: "Create and print a new access key for an account's root user",
 		Long:    `Creates an access key for the root user of an account. Existing keys stay valid. The secret key is shown only once.`,
 		Example: "  holdfast admin account new-key research",
 		Args:    cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			return s.newRoot(ctx, "accounts/key", url.Values{"name": args[:1]})
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			return s.createRootKey(ctx, "accounts/key", url.Values{"name": args[:1]})
 		}),
 	}
 }
 
 // createRootKey calls an admin API path that creates an access key for an account's root user, and
 // prints the account and the key.
-func (s *session) newRoot(ctx context.Context, call string, args url.Values) error {
-	var made admin.NewAccount
-	if err := s.client.change(ctx, call, args, &made); err != nil {
+func (s *session) createRootKey(ctx context.Context, path string, args url.Values) error {
+	var created admin.NewAccount
+	if err := s.client.post(ctx, path, args, &created); err != nil {
 		return err
 	}
 	if s.json {
-		return s.printJSON(&made)
+		return s.printJSON(&created)
 	}
 	fmt.Fprintf(s.out, "account       %s\naccount ID    %s\ncanonical ID  %s\naccess key    %s\nsecret key    %s\n",
-		made.Name, made.ID, made.Canonical, made.AccessKey, made.SecretKey)
+		created.Name, created.ID, created.Canonical, created.AccessKey, created.SecretKey)
 	return nil
 }
 
-func (f *adminFlags) newAccountEmail() *cobra.Command {
+func (f *adminFlags) newAccountEmailCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "email ACCOUNT ADDRESS", Short: "Set an account's e-mail address", Args: cobra.ExactArgs(2),
 		Long:    `Sets the e-mail address that ACLs can use to refer to the account. Use "" to remove it.`,
 		Example: "  holdfast admin account email research research@example.com",
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			return s.setAccount(ctx, url.Values{"name": args[:1], "email": args[1:]})
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			return s.updateAccount(ctx, url.Values{"name": args[:1], "email": args[1:]})
 		}),
 	}
 }
 
-func (f *adminFlags) newAccountSwitch(use, short string, disabled bool) *cobra.Command {
+func (f *adminFlags) newAccountToggleCmd(use, short string, disabled bool) *cobra.Command {
 	return &cobra.Command{
 		Use: use + " ACCOUNT", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds. The account's buckets are not affected.",
 		Example: "  holdfast admin account " + use + " research", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			return s.setAccount(ctx, url.Values{"name": args, "disabled": {strconv.FormatBool(disabled)}})
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			return s.updateAccount(ctx, url.Values{"name": args, "disabled": {strconv.FormatBool(disabled)}})
 		}),
 	}
 }
 
-func (s *session) setAccount(ctx context.Context, args url.Values) error {
-	var now admin.Account
-	if err := s.client.change(ctx, "accounts/set", args, &now); err != nil {
+func (s *session) updateAccount(ctx context.Context, args url.Values) error {
+	var updated admin.Account
+	if err := s.client.post(ctx, "accounts/set", args, &updated); err != nil {
 		return err
 	}
 	if s.json {
-		return s.printJSON(&now)
+		return s.printJSON(&updated)
 	}
 	state := "enabled"
-	if now.Disabled {
+	if updated.Disabled {
 		state = "DISABLED"
 	}
-	fmt.Fprintf(s.out, "Account %s (%s) is %s. E-mail address: %s.\n", now.Name, now.ID, state, orDash(now.Email))
+	fmt.Fprintf(s.out, "Account %s (%s) is %s. E-mail address: %s.\n", updated.Name, updated.ID, state, orDash(updated.Email))
 	return nil
 }
 
-func (f *adminFlags) newAccountDelete() *cobra.Command {
+func (f *adminFlags) newAccountDeleteCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "delete ACCOUNT", Short: "Delete an empty account", Args: cobra.ExactArgs(1),
 		Long:    "Deletes an account and its root user's keys. Fails if the account still has buckets, users, groups, roles or policies.",
 		Example: "  holdfast admin account delete research",
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			var gone admin.Account
-			err := s.client.change(ctx, "accounts/delete", url.Values{"name": args}, &gone)
-			var told *apiError
-			if errors.As(err, &told) && told.Status == http.StatusNotFound {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			var deleted admin.Account
+			err := s.client.post(ctx, "accounts/delete", url.Values{"name": args}, &deleted)
+			var apiErr *apiError
+			if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound {
 				return fmt.Errorf(`%w; run "holdfast admin account list" to see all accounts`, err)
 			}
 			if err != nil || s.json {
 				if err == nil {
-					err = s.printJSON(&gone)
+					err = s.printJSON(&deleted)
 				}
 				return err
 			}
-			fmt.Fprintf(s.out, "Deleted account %s (%s).\n", gone.Name, gone.ID)
+			fmt.Fprintf(s.out, "Deleted account %s (%s).\n", deleted.Name, deleted.ID)
 			return nil
 		}),
 	}

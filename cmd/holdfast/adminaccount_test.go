@@ -16,7 +16,7 @@ import (
 )
 
 // setAdminEnv sets the environment variables that point admin commands to r.
-func operateWith(t *testing.T, r *servertest.Server) {
+func setAdminEnv(t *testing.T, r *servertest.Server) {
 	t.Helper()
 	t.Setenv("HOLDFAST_ENDPOINT", "https://"+r.Address)
 	t.Setenv("HOLDFAST_CA", r.CA)
@@ -26,9 +26,9 @@ func operateWith(t *testing.T, r *servertest.Server) {
 
 // createAccountClient runs an "admin account" command that creates a root key, and returns the
 // account and an S3 client that uses the key.
-func makeAccount(t *testing.T, r *servertest.Server, args ...string) (admin.NewAccount, *minio.Client) {
+func createAccountClient(t *testing.T, r *servertest.Server, args ...string) (admin.NewAccount, *minio.Client) {
 	t.Helper()
-	code, out, errs := tool(t, append([]string{"account"}, append(args, "--json")...)...)
+	code, out, errs := runAdmin(t, append([]string{"account"}, append(args, "--json")...)...)
 	var a admin.NewAccount
 	if code != 0 || json.Unmarshal([]byte(out), &a) != nil {
 		t.Fatalf("account %q: %d %s", args, code, errs)
@@ -42,10 +42,10 @@ func makeAccount(t *testing.T, r *servertest.Server, args ...string) (admin.NewA
 	return a, c
 }
 
-func TestAccountsOwnTheirBuckets(t *testing.T) {
+func TestAccountLifecycleAndIsolation(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
-	operateWith(t, r)
-	made, research := makeAccount(t, r, "create", "research", "--email", "research@example.com")
+	setAdminEnv(t, r)
+	made, research := createAccountClient(t, r, "create", "research", "--email", "research@example.com")
 	if len(made.ID) != 12 || len(made.Canonical) != 64 || made.Email != "research@example.com" {
 		t.Errorf("unexpected account %+v", made.Account)
 	}
@@ -71,27 +71,27 @@ func TestAccountsOwnTheirBuckets(t *testing.T) {
 		if err := put(name); err != nil {
 			t.Errorf("the owner of %s cannot write it: %v", name, err)
 		}
-		if err := put(see.other); !servertest.Denied(err) {
+		if err := put(see.other); !servertest.IsAccessDenied(err) {
 			t.Errorf("the owner of %s may write %s: %v", name, see.other, err)
 		}
-		if _, err := see.as.GetBucketPolicy(ctx, see.other); !servertest.Denied(err) {
+		if _, err := see.as.GetBucketPolicy(ctx, see.other); !servertest.IsAccessDenied(err) {
 			t.Errorf("the owner of %s may read the policy of %s: %v", name, see.other, err)
 		}
 	}
 	// The root user of another account cannot use the admin API.
 	t.Setenv(secret.EnvUser, made.AccessKey)
 	t.Setenv(secret.EnvPassword, made.SecretKey)
-	if code, _, errs := tool(t, "account", "list"); code == 0 || !strings.Contains(errs, "root credentials") {
+	if code, _, errs := runAdmin(t, "account", "list"); code == 0 || !strings.Contains(errs, "root credentials") {
 		t.Errorf("another account's root user was not denied the account list: %d %s", code, errs)
 	}
-	operateWith(t, r)
+	setAdminEnv(t, r)
 
-	_, second := makeAccount(t, r, "new-key", "research")
+	_, second := createAccountClient(t, r, "new-key", "research")
 	servertest.Eventually(t, "the new key works", func() bool {
 		_, err := second.StatObject(ctx, "theirs", "key", minio.StatObjectOptions{})
 		return err == nil
 	})
-	if code, out, errs := tool(t, "account", "disable", "RESEARCH"); code != 0 || !strings.Contains(out, "is DISABLED") {
+	if code, out, errs := runAdmin(t, "account", "disable", "RESEARCH"); code != 0 || !strings.Contains(out, "is DISABLED") {
 		t.Errorf("disable: %d %s%s", code, out, errs)
 	}
 	for _, c := range []*minio.Client{research, second} {
@@ -100,10 +100,10 @@ func TestAccountsOwnTheirBuckets(t *testing.T) {
 			return minio.ToErrorResponse(err).StatusCode == http.StatusForbidden
 		})
 	}
-	if code, _, errs := tool(t, "account", "delete", "research"); code == 0 || !strings.Contains(errs, "still owns buckets") {
+	if code, _, errs := runAdmin(t, "account", "delete", "research"); code == 0 || !strings.Contains(errs, "still owns buckets") {
 		t.Errorf("an account with a bucket was deleted: %d %s", code, errs)
 	}
-	if code, _, errs := tool(t, "account", "enable", "research"); code != 0 {
+	if code, _, errs := runAdmin(t, "account", "enable", "research"); code != 0 {
 		t.Errorf("enable: %s", errs)
 	}
 	servertest.Eventually(t, "an enabled account works", func() bool {
@@ -112,10 +112,10 @@ func TestAccountsOwnTheirBuckets(t *testing.T) {
 	if err := research.RemoveBucket(ctx, "theirs"); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errs := tool(t, "account", "delete", "research"); code != 0 {
+	if code, _, errs := runAdmin(t, "account", "delete", "research"); code != 0 {
 		t.Errorf("delete: %s", errs)
 	}
-	if code, out, _ := tool(t, "account", "list"); code != 0 || strings.Contains(out, "research") {
+	if code, out, _ := runAdmin(t, "account", "list"); code != 0 || strings.Contains(out, "research") {
 		t.Errorf("list after the deletion: %d %s", code, out)
 	}
 	servertest.Eventually(t, "a deleted account's key is unknown", func() bool {

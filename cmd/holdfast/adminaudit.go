@@ -18,21 +18,21 @@ import (
 	"holdfast/internal/audit"
 )
 
-func (f *adminFlags) newAudit() *cobra.Command {
+func (f *adminFlags) newAuditCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "audit", Short: "Search the audit logs", Example: "  holdfast admin audit search --bucket photos --changes", Args: cobra.NoArgs}
-	cmd.AddCommand(f.newAuditSearch())
+	cmd.AddCommand(f.newAuditSearchCmd())
 	return cmd
 }
 
 // auditQuery holds the filters of "audit search".
-type auditSearch struct {
+type auditQuery struct {
 	bucket, key, user, operation, since, until string
 	changes                                    bool
 	limit                                      int
 }
 
-func (f *adminFlags) newAuditSearch() *cobra.Command {
-	var q auditSearch
+func (f *adminFlags) newAuditSearchCmd() *cobra.Command {
+	var q auditQuery
 	cmd := &cobra.Command{
 		Use:   "search",
 		Short: "Search the audit logs of all nodes for requests and changes",
@@ -44,7 +44,7 @@ matching entries. With --json, prints the full entries.
   holdfast admin audit search --user backup --since 7d
   holdfast admin audit search --operation DeleteObject --since 2026-12-20 --until "2026-12-21 12:00"`,
 		Args: cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			found, err := s.searchAudit(ctx, &q, time.Now())
 			if err != nil {
 				return err
@@ -52,7 +52,7 @@ matching entries. With --json, prints the full entries.
 			if s.json {
 				return s.printJSON(found)
 			}
-			return s.printAudit(found, q.key)
+			return s.printAuditEntries(found, q.key)
 		}),
 	}
 	flags := cmd.Flags()
@@ -69,7 +69,7 @@ matching entries. With --json, prints the full entries.
 
 // searchAudit fetches pages of matching audit entries, newest first, until it has q.limit entries
 // or there are no more.
-func (s *session) searchAudit(ctx context.Context, q *auditSearch, now time.Time) (*operate.AuditPage, error) {
+func (s *session) searchAudit(ctx context.Context, q *auditQuery, now time.Time) (*operate.AuditPage, error) {
 	if q.limit < 1 {
 		return nil, fmt.Errorf("--limit %d is too low: use at least 1", q.limit)
 	}
@@ -86,7 +86,7 @@ func (s *session) searchAudit(ctx context.Context, q *auditSearch, now time.Time
 		if text == "" {
 			continue
 		}
-		t, err := moment(text, now)
+		t, err := parseTimeArg(text, now)
 		if err != nil {
 			return nil, fmt.Errorf("--%s: %w", name, err)
 		}
@@ -95,9 +95,9 @@ func (s *session) searchAudit(ctx context.Context, q *auditSearch, now time.Time
 	all := &operate.AuditPage{Lines: []json.RawMessage{}}
 	seen := map[string]bool{} // Entries with the last timestamp of a page are repeated on the next page.
 	for {
-		args.Set("limit", strconv.Itoa(min(audit.MaxFound, q.limit-len(all.Lines)+len(seen))))
+		args.Set("limit", strconv.Itoa(min(audit.MaxResults, q.limit-len(all.Lines)+len(seen))))
 		var page operate.AuditPage
-		if err := s.client.look(ctx, "audit", args, &page); err != nil {
+		if err := s.client.get(ctx, "audit", args, &page); err != nil {
 			return nil, err
 		}
 		all.More, all.Complete, all.Missing = page.More, page.Complete, page.Missing
@@ -107,7 +107,7 @@ func (s *session) searchAudit(ctx context.Context, q *auditSearch, now time.Time
 			if seen[string(line)] {
 				continue
 			}
-			e := auditLine(line)
+			e := parseAuditEntry(line)
 			if !e.Time.Equal(last) {
 				clear(seen)
 			}
@@ -126,7 +126,7 @@ func (s *session) searchAudit(ctx context.Context, q *auditSearch, now time.Time
 }
 
 // formatRequestArgs formats the arguments of an admin request as sorted name=value pairs.
-func argumentsText(request map[string]string) string {
+func formatRequestArgs(request map[string]string) string {
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(request)) {
 		all = append(all, name+"="+request[name])
@@ -134,7 +134,7 @@ func argumentsText(request map[string]string) string {
 	return strings.Join(all, " ")
 }
 
-func auditLine(line json.RawMessage) *audit.Entry {
+func parseAuditEntry(line json.RawMessage) *audit.Entry {
 	e := &audit.Entry{}
 	if json.Unmarshal(line, e) != nil || e.API == nil {
 		e.API = &audit.API{}
@@ -144,10 +144,10 @@ func auditLine(line json.RawMessage) *audit.Entry {
 
 // printAuditEntries prints the search results as a table. For multi-object requests, it shows only
 // the objects whose keys have the prefix key.
-func (s *session) printAudit(found *operate.AuditPage, key string) error {
+func (s *session) printAuditEntries(found *operate.AuditPage, key string) error {
 	t := newTable("TIME", "ACCOUNT", "USER", "OPERATION", "OBJECT", "VERSION", ">STATUS", "FROM", "NODE")
 	for _, line := range found.Lines {
-		e := auditLine(line)
+		e := parseAuditEntry(line)
 		status := strconv.Itoa(e.API.StatusCode)
 		if e.API.StatusCode == 0 {
 			status = "-"
@@ -165,7 +165,7 @@ func (s *session) printAudit(found *operate.AuditPage, key string) error {
 			case o.Name != "":
 				name += "/" + o.Name
 			case name == "":
-				name = argumentsText(e.Request)
+				name = formatRequestArgs(e.Request)
 			}
 			switch {
 			case o.DeleteMarker && o.Removed:
@@ -175,7 +175,7 @@ func (s *session) printAudit(found *operate.AuditPage, key string) error {
 			case o.Removed:
 				version += " (removed)"
 			}
-			t.add(e.Time.Local().Format(time.DateTime), cmp.Or(e.Account, "-"), e.Caller(), e.API.Name, printable(name), version, strings.TrimSpace(status+" "+o.Error), e.RemoteHost, e.Node)
+			t.addRow(e.Time.Local().Format(time.DateTime), cmp.Or(e.Account, "-"), e.Caller(), e.API.Name, printable(name), version, strings.TrimSpace(status+" "+o.Error), e.RemoteHost, e.Node)
 		}
 	}
 	if len(found.Lines) > 0 {

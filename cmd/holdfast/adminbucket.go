@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/quantity"
 )
 
-func (f *adminFlags) newBucket() *cobra.Command {
+func (f *adminFlags) newBucketCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bucket",
 		Short: "List buckets, show their size, set quotas and restore objects",
@@ -27,22 +27,22 @@ to an earlier point in time. For all other bucket settings, use the S3 API.`,
   holdfast admin bucket restore photos --to yesterday --dry-run`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(f.newBucketList(), f.newBucketUsage(), f.newBucketQuota(), f.newBucketRestore())
+	cmd.AddCommand(f.newBucketListCmd(), f.newBucketUsageCmd(), f.newBucketQuotaCmd(), f.newBucketRestoreCmd())
 	return cmd
 }
 
-func (f *adminFlags) newBucketList() *cobra.Command {
+func (f *adminFlags) newBucketListCmd() *cobra.Command {
 	var prefix string
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the buckets of all accounts",
 		Long:    "Lists the buckets of all accounts, sorted by name, with each owner's canonical ID. With --json,\nprints one JSON object per page of results.",
 		Example: "  holdfast admin bucket list\n  holdfast admin bucket list --prefix photo",
 		Args:    cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			t := newTable("NAME", "OWNER", "CREATED")
 			for args := (url.Values{"prefix": {prefix}}); ; {
 				var page admin.BucketPage
-				if err := s.client.look(ctx, "buckets", args, &page); err != nil {
+				if err := s.client.get(ctx, "buckets", args, &page); err != nil {
 					return err
 				}
 				if s.json {
@@ -51,7 +51,7 @@ func (f *adminFlags) newBucketList() *cobra.Command {
 					}
 				}
 				for _, b := range page.Buckets {
-					t.add(b.Name, b.Owner, b.Created.Format(time.DateOnly))
+					t.addRow(b.Name, b.Owner, b.Created.Format(time.DateOnly))
 				}
 				if page.After == "" {
 					break
@@ -68,7 +68,7 @@ func (f *adminFlags) newBucketList() *cobra.Command {
 	return cmd
 }
 
-func (f *adminFlags) newBucketUsage() *cobra.Command {
+func (f *adminFlags) newBucketUsageCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "usage BUCKET", Short: "Show the number of objects in a bucket and their size",
 		Long: `Shows the number of objects and versions in a bucket, and their size before encryption and erasure
@@ -76,17 +76,17 @@ coding. The numbers are exact and are returned immediately, even for large bucke
 multipart uploads are shown separately.`,
 		Example: "  holdfast admin bucket usage photos\n  holdfast admin bucket usage photos --json | jq .bytes",
 		Args:    cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var u admin.BucketUsage
-			if err := s.client.look(ctx, "buckets/usage", url.Values{"name": args}, &u); err != nil {
+			if err := s.client.get(ctx, "buckets/usage", url.Values{"name": args}, &u); err != nil {
 				return err
 			}
-			return s.printUsage(&u)
+			return s.printBucketUsage(&u)
 		}),
 	}
 }
 
-func (f *adminFlags) newBucketQuota() *cobra.Command {
+func (f *adminFlags) newBucketQuotaCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "quota BUCKET SIZE|none", Short: "Limit the size of a bucket",
 		Long: `Limits the total size of all versions and incomplete multipart uploads in a bucket, measured before
@@ -97,11 +97,11 @@ quota.
 Use "none" to remove the quota.`,
 		Example: "  holdfast admin bucket quota photos 500GiB\n  holdfast admin bucket quota photos none",
 		Args:    cobra.ExactArgs(2),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			size := int64(0)
 			if !strings.EqualFold(args[1], "none") {
 				var err error
-				if size, err = quantity.Bytes(args[1]); err != nil {
+				if size, err = quantity.ParseBytes(args[1]); err != nil {
 					return err
 				}
 				if size == 0 {
@@ -109,23 +109,23 @@ Use "none" to remove the quota.`,
 				}
 			}
 			var u admin.BucketUsage
-			if err := s.client.change(ctx, "buckets/quota", url.Values{"name": args[:1], "bytes": {strconv.FormatInt(size, 10)}}, &u); err != nil {
+			if err := s.client.post(ctx, "buckets/quota", url.Values{"name": args[:1], "bytes": {strconv.FormatInt(size, 10)}}, &u); err != nil {
 				return err
 			}
-			return s.printUsage(&u)
+			return s.printBucketUsage(&u)
 		}),
 	}
 }
 
-func (s *session) printUsage(u *admin.BucketUsage) error {
+func (s *session) printBucketUsage(u *admin.BucketUsage) error {
 	if s.json {
 		return s.printJSON(u)
 	}
 	quota := "none"
 	if u.Quota > 0 {
-		quota = fmt.Sprintf("%s, %.1f %% used", bytesText(u.Quota), 100*float64(u.Bytes+u.UploadBytes)/float64(u.Quota))
+		quota = fmt.Sprintf("%s, %.1f %% used", formatBytes(u.Quota), 100*float64(u.Bytes+u.UploadBytes)/float64(u.Quota))
 	}
 	_, err := io.WriteString(s.out, fmt.Sprintf("bucket          %s\nobjects         %s\nversions        %s\ndelete markers  %s\nbytes           %s\nupload bytes    %s\nquota           %s\n",
-		u.Name, countText(u.Objects), countText(u.Versions), countText(u.DeleteMarkers), bytesText(u.Bytes), bytesText(u.UploadBytes), quota))
+		u.Name, formatCount(u.Objects), formatCount(u.Versions), formatCount(u.DeleteMarkers), formatBytes(u.Bytes), formatBytes(u.UploadBytes), quota))
 	return err
 }

@@ -10,12 +10,12 @@ import (
 	"holdfast/server/servertest"
 )
 
-func TestBucketsAreCountedAndLimited(t *testing.T) {
+func TestBucketUsageAndQuota(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
-	operateWith(t, r)
+	setAdminEnv(t, r)
 	do := func(want string, args ...string) {
 		t.Helper()
-		if code, out, errs := tool(t, append([]string{"bucket"}, args...)...); !strings.Contains(out+errs, want) || (code == 0) != (errs == "") {
+		if code, out, errs := runAdmin(t, append([]string{"bucket"}, args...)...); !strings.Contains(out+errs, want) || (code == 0) != (errs == "") {
 			t.Errorf("bucket %q: %d %s%s, want %q", args, code, out, errs, want)
 		}
 	}
@@ -53,7 +53,7 @@ func TestBucketsAreCountedAndLimited(t *testing.T) {
 		t.Fatal(err)
 	}
 	do("upload bytes    4 B\nquota           10 B, 40.0 % used", "quota", "other", "10")
-	if _, out, errs := tool(t, "usage", "--by-account", "--json"); !strings.Contains(out, `"upload_bytes":4`) {
+	if _, out, errs := runAdmin(t, "usage", "--by-account", "--json"); !strings.Contains(out, `"upload_bytes":4`) {
 		t.Errorf("usage omits the incomplete upload: %s%s", out, errs)
 	}
 	do(`{"buckets":[{"name":"other"`, "list", "--prefix", "ot", "--json")

@@ -12,7 +12,7 @@ import (
 
 // newCACmd returns the command that prints the CA certificates for clients to trust. The container
 // image has no shell, so there is no other way to print the file.
-func (f *adminFlags) newCA() *cobra.Command {
+func (f *adminFlags) newCACmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "ca",
 		Short: "Print the CA certificates that clients need",
@@ -24,12 +24,12 @@ In pods deployed by the Helm chart, HOLDFAST_CA points to the cluster's CA.`,
   kubectl exec holdfast-0 -- /holdfast admin ca > ca.pem`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := fromEnv(cmd.InheritedFlags()); err != nil {
+			if err := applyEnv(cmd.InheritedFlags()); err != nil {
 				return err
 			}
 			file := f.ca
 			// Do not fall back to ./ca.pem, because the output is usually redirected there.
-			if file == "" && there(f.installed.credentials) {
+			if file == "" && fileExists(f.installed.credentials) {
 				file = f.installed.ca
 			}
 			if file == "" {

@@ -27,13 +27,13 @@ const defaultEndpoint = "https://127.0.0.1:9000"
 const (
 	// getTimeout is the timeout for read-only requests. The server waits at most 3 s for the other
 	// nodes.
-	lookTimeout = 15 * time.Second
+	getTimeout = 15 * time.Second
 	// postTimeout is the timeout for requests that change the cluster. It exceeds the server's own
 	// timeout of one minute.
-	changeTimeout = 70 * time.Second
+	postTimeout = 70 * time.Second
 	// maxResponseSize is the maximum size of a response in bytes. It is enough for the status of
 	// 1,000 nodes with ten drives each.
-	maxAnswer = 64 << 20
+	maxResponseSize = 64 << 20
 )
 
 // adminClient is a client for the admin API that fails over between endpoints.
@@ -63,12 +63,12 @@ func (e *apiError) Error() string {
 }
 
 // isPermanent reports whether retrying the request cannot help.
-func (e *apiError) final() bool { return e.Status < 500 }
+func (e *apiError) isPermanent() bool { return e.Status < 500 }
 
 func (f *adminFlags) connect() (*adminClient, error) {
 	c := &adminClient{region: f.region}
-	for _, text := range hostList(f.endpoints) {
-		u, err := endpointURL(text)
+	for _, text := range splitHosts(f.endpoints) {
+		u, err := parseEndpoint(text)
 		if err != nil {
 			return nil, fmt.Errorf("--endpoint %s: %w", text, err)
 		}
@@ -78,10 +78,10 @@ func (f *adminFlags) connect() (*adminClient, error) {
 		return nil, errors.New("--endpoint is empty: use https://HOST:PORT")
 	}
 	var err error
-	if c.credentials, err = f.credentials(); err != nil {
+	if c.credentials, err = f.loadCredentials(); err != nil {
 		return nil, err
 	}
-	roots, err := f.roots()
+	roots, err := f.rootCAs()
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (f *adminFlags) connect() (*adminClient, error) {
 
 func (c *adminClient) close() { c.http.CloseIdleConnections() }
 
-func endpointURL(text string) (*url.URL, error) {
+func parseEndpoint(text string) (*url.URL, error) {
 	if !strings.Contains(text, "://") {
 		text = "https://" + text
 	}
@@ -115,56 +115,56 @@ func endpointURL(text string) (*url.URL, error) {
 
 // status fetches the cluster status.
 func (c *adminClient) status(ctx context.Context) (s operate.Status, err error) {
-	return s, c.look(ctx, "status", nil, &s)
+	return s, c.get(ctx, "status", nil, &s)
 }
 
 // get sends a GET request to the admin API and decodes the JSON response into result.
-func (c *adminClient) look(ctx context.Context, what string, args url.Values, answer any) error {
-	return c.call(ctx, lookTimeout, http.MethodGet, what, args, answer)
+func (c *adminClient) get(ctx context.Context, path string, args url.Values, result any) error {
+	return c.call(ctx, getTimeout, http.MethodGet, path, args, result)
 }
 
 // getSlow is like get, but uses a longer timeout for expensive queries.
-func (c *adminClient) lookLong(ctx context.Context, what string, args url.Values, answer any) error {
-	return c.call(ctx, changeTimeout, http.MethodGet, what, args, answer)
+func (c *adminClient) getSlow(ctx context.Context, path string, args url.Values, result any) error {
+	return c.call(ctx, postTimeout, http.MethodGet, path, args, result)
 }
 
 // post sends a POST request to the admin API and decodes the JSON response into result. All admin
 // operations are safe to repeat, so the request may be retried on another endpoint.
-func (c *adminClient) change(ctx context.Context, what string, args url.Values, answer any) error {
-	return c.call(ctx, changeTimeout, http.MethodPost, what, args, answer)
+func (c *adminClient) post(ctx context.Context, path string, args url.Values, result any) error {
+	return c.call(ctx, postTimeout, http.MethodPost, path, args, result)
 }
 
-func (c *adminClient) call(ctx context.Context, limit time.Duration, method, what string, args url.Values, answer any) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+func (c *adminClient) call(ctx context.Context, timeout time.Duration, method, path string, args url.Values, result any) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return c.any(ctx, func(endpoint *url.URL) error { return c.ask(ctx, endpoint, method, what, args, "", answer) })
+	return c.tryEndpoints(ctx, func(endpoint *url.URL) error { return c.callEndpoint(ctx, endpoint, method, path, args, "", result) })
 }
 
 // tryEndpoints calls try with each endpoint in turn, starting with the one that responded last,
 // until a call succeeds or fails with a permanent API error.
-func (c *adminClient) any(ctx context.Context, ask func(endpoint *url.URL) error) error {
-	var failed error
+func (c *adminClient) tryEndpoints(ctx context.Context, try func(endpoint *url.URL) error) error {
+	var bestErr error
 	for n := range c.endpoints {
-		at := (c.current + n) % len(c.endpoints)
-		err := ask(c.endpoints[at])
-		var told *apiError
-		if err == nil || errors.As(err, &told) && told.final() {
-			c.current = at
+		index := (c.current + n) % len(c.endpoints)
+		err := try(c.endpoints[index])
+		var apiErr *apiError
+		if err == nil || errors.As(err, &apiErr) && apiErr.isPermanent() {
+			c.current = index
 			return err
 		}
-		if failed == nil || told != nil { // An API error is more informative than a connection error.
-			failed = err
+		if bestErr == nil || apiErr != nil { // An API error is more informative than a connection error.
+			bestErr = err
 		}
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return failed
+	return bestErr
 }
 
-func (c *adminClient) ask(ctx context.Context, endpoint *url.URL, method, what string, args url.Values, body string, answer any) error {
+func (c *adminClient) callEndpoint(ctx context.Context, endpoint *url.URL, method, path string, args url.Values, body string, result any) error {
 	u := *endpoint
-	u.Path, u.RawQuery = admin.Prefix+what, strings.ReplaceAll(args.Encode(), "+", "%20")
+	u.Path, u.RawQuery = admin.Prefix+path, strings.ReplaceAll(args.Encode(), "+", "%20")
 	// an empty body becomes http.NoBody
 	r, err := http.NewRequestWithContext(ctx, method, u.String(), strings.NewReader(body))
 	if err != nil {
@@ -179,12 +179,12 @@ func (c *adminClient) ask(ctx context.Context, endpoint *url.URL, method, what s
 	if status >= 300 {
 		e := &apiError{}
 		if json.Unmarshal(text, e) != nil && status == http.StatusServiceUnavailable {
-			e.Code, e.Message = "ServiceUnavailable", endpoint.String()+" is not ready yet: "+c.waitsFor(ctx, endpoint)
+			e.Code, e.Message = "ServiceUnavailable", endpoint.String()+" is not ready yet: "+c.notReadyReason(ctx, endpoint)
 		}
 		e.Status = status
 		return e
 	}
-	if err := json.Unmarshal(text, answer); err != nil {
+	if err := json.Unmarshal(text, result); err != nil {
 		return fmt.Errorf("%s sent an invalid response; check that it is the S3 address of a Holdfast node: %w", endpoint, err)
 	}
 	return nil
@@ -192,37 +192,37 @@ func (c *adminClient) ask(ctx context.Context, endpoint *url.URL, method, what s
 
 // notReadyReason queries the readiness endpoint of a starting server and returns the reasons why it
 // is not ready.
-func (c *adminClient) waitsFor(ctx context.Context, endpoint *url.URL) string {
+func (c *adminClient) notReadyReason(ctx context.Context, endpoint *url.URL) string {
 	u := *endpoint
 	u.Path, u.RawQuery = server.OperationsPrefix+"ready", ""
-	var is server.Readiness
+	var readiness server.Readiness
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), http.NoBody)
 	if err == nil {
 		var text []byte
 		if _, text, err = c.send(endpoint, r); err == nil {
-			err = json.Unmarshal(text, &is)
+			err = json.Unmarshal(text, &readiness)
 		}
 	}
-	if err != nil || len(is.Reasons) == 0 {
+	if err != nil || len(readiness.Reasons) == 0 {
 		return "see " + u.String()
 	}
-	return strings.Join(is.Reasons, "; ")
+	return strings.Join(readiness.Reasons, "; ")
 }
 
-func (c *adminClient) send(endpoint *url.URL, r *http.Request) (status int, text []byte, err error) {
+func (c *adminClient) send(endpoint *url.URL, r *http.Request) (status int, body []byte, err error) {
 	resp, err := c.http.Do(r)
 	if err != nil {
-		return 0, nil, unreached(endpoint, err)
+		return 0, nil, explainConnectionError(endpoint, err)
 	}
 	defer resp.Body.Close()
-	if text, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer)); err != nil {
-		return 0, nil, unreached(endpoint, err)
+	if body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseSize)); err != nil {
+		return 0, nil, explainConnectionError(endpoint, err)
 	}
-	return resp.StatusCode, text, nil
+	return resp.StatusCode, body, nil
 }
 
 // explainConnectionError converts a transport error into an error that suggests a fix.
-func unreached(endpoint *url.URL, err error) error {
+func explainConnectionError(endpoint *url.URL, err error) error {
 	var unknown x509.UnknownAuthorityError
 	var name x509.HostnameError
 	var invalid x509.CertificateInvalidError

@@ -9,9 +9,9 @@ import (
 
 // TestExpiredCertificateErrorMessage checks that an expired certificate is not reported as a node
 // that is down.
-func TestExpiredCertificateIsNoNodeThatIsDown(t *testing.T) {
+func TestExpiredCertificateErrorMessage(t *testing.T) {
 	at := &url.URL{Scheme: "https", Host: "node1:9000"}
-	err := unreached(at, &url.Error{Op: "Get", URL: at.String(), Err: x509.CertificateInvalidError{Reason: x509.Expired}})
+	err := explainConnectionError(at, &url.Error{Op: "Get", URL: at.String(), Err: x509.CertificateInvalidError{Reason: x509.Expired}})
 	if text := err.Error(); !strings.Contains(text, "has expired or is not yet valid: replace it on that node") || strings.Contains(text, "cannot connect") {
 		t.Error(text)
 	}

@@ -20,19 +20,19 @@ import (
 )
 
 // iamFields maps XML element names to their text content.
-type fields map[string]string
+type iamFields map[string]string
 
 // callIAM calls an IAM action and follows pagination markers. It returns the list members from all
 // pages and the remaining fields of the last response.
-func (c *adminClient) iam(ctx context.Context, action string, args url.Values) (members []fields, rest fields, err error) {
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+func (c *adminClient) callIAM(ctx context.Context, action string, args url.Values) (members []iamFields, rest iamFields, err error) {
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
 	maps.Copy(form, args)
 	for {
-		var page []fields
-		if err := c.any(ctx, func(endpoint *url.URL) (err error) {
-			page, rest, err = c.askIAM(ctx, endpoint, form.Encode())
+		var page []iamFields
+		if err := c.tryEndpoints(ctx, func(endpoint *url.URL) (err error) {
+			page, rest, err = c.callIAMEndpoint(ctx, endpoint, form.Encode())
 			return err
 		}); err != nil {
 			return nil, nil, err
@@ -45,7 +45,7 @@ func (c *adminClient) iam(ctx context.Context, action string, args url.Values) (
 	}
 }
 
-func (c *adminClient) askIAM(ctx context.Context, endpoint *url.URL, body string) (members []fields, rest fields, err error) {
+func (c *adminClient) callIAMEndpoint(ctx context.Context, endpoint *url.URL, body string) (members []iamFields, rest iamFields, err error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint.String()+"/", strings.NewReader(body))
 	if err != nil {
 		return nil, nil, err
@@ -57,7 +57,7 @@ func (c *adminClient) askIAM(ctx context.Context, endpoint *url.URL, body string
 	if err != nil {
 		return nil, nil, err
 	}
-	if members, rest, err = readIAM(text); err != nil {
+	if members, rest, err = parseIAMResponse(text); err != nil {
 		return nil, nil, fmt.Errorf("%s sent an invalid response; check that it is the S3 address of a Holdfast node: %w", endpoint, err)
 	}
 	if status >= 300 {
@@ -68,9 +68,9 @@ func (c *adminClient) askIAM(ctx context.Context, endpoint *url.URL, body string
 
 // parseIAMResponse flattens an IAM XML response. It returns the fields of each outermost <member>
 // element, and the fields outside any member.
-func readIAM(text []byte) (members []fields, rest fields, err error) {
-	d := xml.NewDecoder(bytes.NewReader(text))
-	rest = fields{}
+func parseIAMResponse(body []byte) (members []iamFields, rest iamFields, err error) {
+	d := xml.NewDecoder(bytes.NewReader(body))
+	rest = iamFields{}
 	into, depth, member := rest, 0, 0
 	var value strings.Builder
 	for {
@@ -86,14 +86,14 @@ func readIAM(text []byte) (members []fields, rest fields, err error) {
 			depth++
 			value.Reset()
 			if t.Name.Local == "member" && member == 0 {
-				member, into = depth, fields{}
+				member, into = depth, iamFields{}
 				members = append(members, into)
 			}
 		case xml.CharData:
 			value.Write(t)
 		case xml.EndElement:
-			if text := strings.TrimSpace(value.String()); text != "" {
-				into[t.Name.Local] = text
+			if body := strings.TrimSpace(value.String()); body != "" {
+				into[t.Name.Local] = body
 			}
 			value.Reset()
 			if depth == member {

@@ -17,8 +17,8 @@ import (
 	"holdfast/internal/shell"
 )
 
-func (f *adminFlags) newImport() *cobra.Command {
-	return family("import", "Import buckets from Holdfast, MinIO or another S3 store", `Copies buckets from another store, including all versions, while clients continue to use that store:
+func (f *adminFlags) newImportCmd() *cobra.Command {
+	return newCommandGroup("import", "Import buckets from Holdfast, MinIO or another S3 store", `Copies buckets from another store, including all versions, while clients continue to use that store:
 
   1. Add the old store as a source: "holdfast admin import source add".
   2. If it is Holdfast or MinIO, copy its users and access keys: "holdfast admin import users".
@@ -38,17 +38,17 @@ The old store is never modified. The imported buckets are read-only for clients 
   holdfast admin import switch old
   holdfast admin import verify old
   holdfast admin import finish old`,
-		f.newImportSource(), f.newImportPlan(), f.newImportUsers(), f.newImportStart(), f.newImportStatus(),
-		f.newImportChange("stop", "Pause an import", "Pauses an import. Objects that have already been copied are kept. To resume, run\n\"holdfast admin import start\"."),
-		f.newImportSkip(), f.newImportSwitch(), f.newImportVerify(), f.newImportFinish())
+		f.newImportSourceCmd(), f.newImportPlanCmd(), f.newImportUsersCmd(), f.newImportStartCmd(), f.newImportStatusCmd(),
+		f.newImportActionCmd("stop", "Pause an import", "Pauses an import. Objects that have already been copied are kept. To resume, run\n\"holdfast admin import start\"."),
+		f.newImportSkipCmd(), f.newImportSwitchCmd(), f.newImportVerifyCmd(), f.newImportFinishCmd())
 }
 
-func (f *adminFlags) newImportSource() *cobra.Command {
-	return family("source", "Add and list import sources", "Adds and lists the stores from which buckets are imported. Their secret keys are stored encrypted.",
-		"  holdfast admin import source list", f.newSourceAdd(), f.newSourceList())
+func (f *adminFlags) newImportSourceCmd() *cobra.Command {
+	return newCommandGroup("source", "Add and list import sources", "Adds and lists the stores from which buckets are imported. Their secret keys are stored encrypted.",
+		"  holdfast admin import source list", f.newImportSourceAddCmd(), f.newImportSourceListCmd())
 }
 
-func (f *adminFlags) newSourceAdd() *cobra.Command {
+func (f *adminFlags) newImportSourceAddCmd() *cobra.Command {
 	var address, credentials, ca, region string
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Add a store to import from",
@@ -64,8 +64,8 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 		Example: "  holdfast admin import source add old --url https://minio:9000 --credentials-file old.env --ca old-ca.pem",
 		Args:    cobra.ExactArgs(1),
 	}
-	send := f.run(func(ctx context.Context, s *session, args []string) error {
-		keys, err := sourceKeys(credentials, ca)
+	send := f.withSession(func(ctx context.Context, s *session, args []string) error {
+		keys, err := loadSourceKeys(credentials, ca)
 		if err != nil {
 			return err
 		}
@@ -74,15 +74,15 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 			return err
 		}
 		var added importer.Source
-		if err := s.client.sendSecret(ctx, "imports/sources/add", url.Values{"source": args, "url": {address}, "region": {region}}, string(body), &added); err != nil {
+		if err := s.client.postSecret(ctx, "imports/sources/add", url.Values{"source": args, "url": {address}, "region": {region}}, string(body), &added); err != nil {
 			return err
 		}
-		return s.tell(&added, "Added source %s (%s).", added.Name, added.URL)
+		return s.printResult(&added, "Added source %s (%s).", added.Name, added.URL)
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		// Read the shared flags that this command's flags shadow from the environment.
 		for up := cmd.Parent(); up != nil; up = up.Parent() {
-			if err := fromEnv(up.PersistentFlags()); err != nil {
+			if err := applyEnv(up.PersistentFlags()); err != nil {
 				return err
 			}
 		}
@@ -98,7 +98,7 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 	return cmd
 }
 
-func sourceKeys(credentials, ca string) (k admin.SourceKeys, err error) {
+func loadSourceKeys(credentials, ca string) (k admin.SourceKeys, err error) {
 	if k.AccessKey, k.SecretKey, err = secret.LoadKeys(credentials); err != nil || ca == "" {
 		return k, err
 	}
@@ -108,12 +108,12 @@ func sourceKeys(credentials, ca string) (k admin.SourceKeys, err error) {
 	return k, nil
 }
 
-func (f *adminFlags) newSourceList() *cobra.Command {
+func (f *adminFlags) newImportSourceListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the import sources", Long: "Lists the import sources with their URLs and access keys.", Example: "  holdfast admin import source list", Args: cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var all []importer.Source
-			if err := s.client.look(ctx, "imports/sources", nil, &all); err != nil {
+			if err := s.client.get(ctx, "imports/sources", nil, &all); err != nil {
 				return err
 			}
 			if s.json {
@@ -121,24 +121,24 @@ func (f *adminFlags) newSourceList() *cobra.Command {
 			}
 			t := newTable("NAME", "URL", "ACCESS KEY", "ADDED")
 			for i := range all {
-				t.add(all[i].Name, all[i].URL, all[i].AccessKey, pointText(all[i].Added))
+				t.addRow(all[i].Name, all[i].URL, all[i].AccessKey, formatTimestamp(all[i].Added))
 			}
 			return t.write(s.out)
 		}),
 	}
 }
 
-func (f *adminFlags) newImportPlan() *cobra.Command {
+func (f *adminFlags) newImportPlanCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "plan SOURCE [BUCKET...]", Short: "Show what an import would copy",
 		Long:    "Counts the keys, versions and bytes in the source's buckets for up to 40 seconds, and lists anything\nthat cannot be imported. Makes no changes.",
 		Example: "  holdfast admin import plan old\n  holdfast admin import plan old photos backups", Args: cobra.MinimumNArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			if !s.json {
 				fmt.Fprintln(s.out, "Scanning the source. This takes up to 40 seconds.")
 			}
 			var all []importer.PlannedBucket
-			if err := s.client.lookLong(ctx, "imports/plan", importArgs(args), &all); err != nil {
+			if err := s.client.getSlow(ctx, "imports/plan", importQuery(args), &all); err != nil {
 				return err
 			}
 			if s.json {
@@ -155,15 +155,15 @@ func (f *adminFlags) newImportPlan() *cobra.Command {
 					notes = append(notes, b.Problem)
 				}
 				if b.Renamed > 0 {
-					notes = append(notes, countText(b.Renamed)+" versions will get a new version ID")
+					notes = append(notes, formatCount(b.Renamed)+" versions will get a new version ID")
 				}
-				t.add(b.Name, countText(b.Keys)+more, countText(b.Versions)+more, bytesText(b.Bytes)+more, strings.Join(notes, "; "))
+				t.addRow(b.Name, formatCount(b.Keys)+more, formatCount(b.Versions)+more, formatBytes(b.Bytes)+more, strings.Join(notes, "; "))
 			}
 			if err := t.write(s.out); err != nil {
 				return err
 			}
 			for i := range all {
-				printSettings(s.out, all[i].Name, all[i].Settings, all[i].Notes)
+				printSettingNotes(s.out, all[i].Name, all[i].Settings, all[i].Notes)
 			}
 			return nil
 		}),
@@ -171,7 +171,7 @@ func (f *adminFlags) newImportPlan() *cobra.Command {
 }
 
 // importQuery converts the arguments SOURCE [BUCKET...] to query parameters.
-func importArgs(args []string) url.Values {
+func importQuery(args []string) url.Values {
 	q := url.Values{"source": args[:1]}
 	if len(args) > 1 {
 		q.Set("buckets", strings.Join(args[1:], ","))
@@ -179,7 +179,7 @@ func importArgs(args []string) url.Values {
 	return q
 }
 
-func (f *adminFlags) newImportUsers() *cobra.Command {
+func (f *adminFlags) newImportUsersCmd() *cobra.Command {
 	var root string
 	cmd := &cobra.Command{
 		Use: "users SOURCE", Short: "Copy users, groups, policies and access keys from Holdfast or MinIO",
@@ -201,19 +201,19 @@ The source's root user is not copied. To copy its additional access keys or serv
 its name to --root. They become keys of a user with that name, who can access all buckets but has no
 administrative permissions.`,
 		Example: "  holdfast admin import users old\n  holdfast admin import users old --root minioadmin", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			q := url.Values{"source": args}
 			if root != "" { // Send it only when set, because 0.2.0 nodes do not support this parameter.
 				q.Set("root", root)
 			}
 			var u importer.ImportedUsers
-			if err := s.client.change(ctx, "imports/users", q, &u); err != nil {
+			if err := s.client.post(ctx, "imports/users", q, &u); err != nil {
 				return err
 			}
 			if s.json {
 				return s.printJSON(&u)
 			}
-			fmt.Fprintf(s.out, "Copied %s. %d already existed.\n", countedUsers(&u), u.Kept)
+			fmt.Fprintf(s.out, "Copied %s. %d already existed.\n", formatImportedCounts(&u), u.Kept)
 			for _, text := range u.Notes {
 				fmt.Fprintf(s.out, "- %s\n", printable(text))
 			}
@@ -226,27 +226,27 @@ administrative permissions.`,
 
 // formatImportedCounts summarizes the number of imported IAM entities. Accounts, roles and identity
 // providers are omitted if there are none, because only Holdfast sources have them.
-func countedUsers(u *importer.ImportedUsers) string {
+func formatImportedCounts(u *importer.ImportedUsers) string {
 	var more []string
 	for _, m := range []struct {
 		n    int
 		what string
 	}{{u.Accounts, "account"}, {u.Roles, "role"}, {u.Providers, "identity provider"}} {
 		if m.n > 0 {
-			more = append(more, plural(m.n, m.what)+", ")
+			more = append(more, pluralize(m.n, m.what)+", ")
 		}
 	}
-	return strings.Join(more, "") + fmt.Sprintf("%s, %s, %s and %s", plural(u.Users, "user"), plural(u.Groups, "group"), countedPolicies(u.Policies), plural(u.AccessKeys, "access key"))
+	return strings.Join(more, "") + fmt.Sprintf("%s, %s, %s and %s", pluralize(u.Users, "user"), pluralize(u.Groups, "group"), formatPolicyCount(u.Policies), pluralize(u.AccessKeys, "access key"))
 }
 
-func countedPolicies(n int) string {
+func formatPolicyCount(n int) string {
 	if n == 1 {
 		return "1 policy"
 	}
 	return strconv.Itoa(n) + " policies"
 }
 
-func (f *adminFlags) newImportStart() *cobra.Command {
+func (f *adminFlags) newImportStartCmd() *cobra.Command {
 	var parallel int
 	var rate string
 	cmd := &cobra.Command{
@@ -258,22 +258,22 @@ The import runs in the cluster and makes repeated passes until the switch. Each 
 changed at the source. Until the switch, clients can read the imported buckets but cannot write to
 them.`,
 		Example: "  holdfast admin import start old\n  holdfast admin import start old photos --parallel 8 --rate 50MiB", Args: cobra.MinimumNArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			q := importArgs(args)
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			q := importQuery(args)
 			bytes := int64(0)
 			if rate != "" && rate != "0" {
 				var err error
-				if bytes, err = rateOf(rate); err != nil {
+				if bytes, err = parseRate(rate); err != nil {
 					return fmt.Errorf("--rate: %w", err)
 				}
 			}
 			q.Set("bytes_per_second", strconv.FormatInt(bytes, 10))
 			q.Set("parallel", strconv.Itoa(parallel))
 			var j importer.Job
-			if err := s.client.change(ctx, "imports/start", q, &j); err != nil {
+			if err := s.client.post(ctx, "imports/start", q, &j); err != nil {
 				return err
 			}
-			return s.tell(&j, "Importing %s from %s. To follow the progress, run: holdfast admin import status %s --watch", plural(len(j.Buckets), "bucket"), j.Source, shell.Word(j.Source, "SOURCE"))
+			return s.printResult(&j, "Importing %s from %s. To follow the progress, run: holdfast admin import status %s --watch", pluralize(len(j.Buckets), "bucket"), j.Source, shell.Word(j.Source, "SOURCE"))
 		}),
 	}
 	cmd.Flags().IntVar(&parallel, "parallel", 0, "number of keys to copy concurrently, up to 64 (default: the previous value, or 16)")
@@ -283,37 +283,37 @@ them.`,
 
 // newImportActionCmd returns a command that applies verb to an import and prints the resulting
 // state.
-func (f *adminFlags) newImportChange(verb, short, long string) *cobra.Command {
+func (f *adminFlags) newImportActionCmd(verb, short, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " SOURCE", Short: short, Long: long, Example: "  holdfast admin import " + verb + " old", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
-			if err := s.client.change(ctx, "imports/"+verb, url.Values{"source": args}, &j); err != nil {
+			if err := s.client.post(ctx, "imports/"+verb, url.Values{"source": args}, &j); err != nil {
 				return err
 			}
-			return s.tell(&j, "The import from %s is %s.", j.Source, j.State)
+			return s.printResult(&j, "The import from %s is %s.", j.Source, j.State)
 		}),
 	}
 }
 
-func (f *adminFlags) newImportSkip() *cobra.Command {
+func (f *adminFlags) newImportSkipCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "skip SOURCE BUCKET...", Short: "Exclude buckets from an import",
 		Long: `Excludes buckets from an import, for example because a bucket with the same name already exists in
 this cluster. Objects that have already been copied are kept, and the buckets become writable. To
 include them again, pass them to "holdfast admin import start".`,
 		Example: "  holdfast admin import skip old photos", Args: cobra.MinimumNArgs(2),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
-			if err := s.client.change(ctx, "imports/skip", importArgs(args), &j); err != nil {
+			if err := s.client.post(ctx, "imports/skip", importQuery(args), &j); err != nil {
 				return err
 			}
-			return s.tell(&j, "%s left in the import from %s.", plural(len(j.Buckets), "bucket"), j.Source)
+			return s.printResult(&j, "%s left in the import from %s.", pluralize(len(j.Buckets), "bucket"), j.Source)
 		}),
 	}
 }
 
-func (f *adminFlags) newImportSwitch() *cobra.Command {
+func (f *adminFlags) newImportSwitchCmd() *cobra.Command {
 	var force, compare bool
 	cmd := &cobra.Command{
 		Use: "switch SOURCE", Short: "Run a final pass and enable writes to the imported buckets",
@@ -336,13 +336,13 @@ copied. With --compare, the final pass detects these too. It then takes as long 
 If some keys cannot be copied, the command lists them and waits while further passes retry them. Use
 --force to switch without them.`,
 		Example: "  holdfast admin import switch old\n  holdfast admin import switch old --compare", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
 			q := url.Values{"source": args, "force": {strconv.FormatBool(force)}}
 			if compare { // Send it only when set, because older nodes do not support this parameter.
 				q.Set("compare", "true")
 			}
-			if err := s.client.change(ctx, "imports/switch", q, &j); err != nil {
+			if err := s.client.post(ctx, "imports/switch", q, &j); err != nil {
 				return err
 			}
 			return s.watchImport(ctx, args[0], func(st *importer.Status) bool { return st.State == importer.Switched })
@@ -353,7 +353,7 @@ If some keys cannot be copied, the command lists them and waits while further pa
 	return cmd
 }
 
-func (f *adminFlags) newImportFinish() *cobra.Command {
+func (f *adminFlags) newImportFinishCmd() *cobra.Command {
 	var abandon bool
 	cmd := &cobra.Command{
 		Use: "finish SOURCE", Short: "Remove an import and its source after the switch",
@@ -362,14 +362,14 @@ kept.
 
 Fails if the data of any imported object still exists only in the old store.`,
 		Example: "  holdfast admin import finish old", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var done struct {
 				Finished bool `json:"finished"`
 			}
-			if err := s.client.change(ctx, "imports/finish", url.Values{"source": args, "abandon": {strconv.FormatBool(abandon)}}, &done); err != nil {
+			if err := s.client.post(ctx, "imports/finish", url.Values{"source": args, "abandon": {strconv.FormatBool(abandon)}}, &done); err != nil {
 				return err
 			}
-			return s.tell(done, "Removed source %s and its import.", args[0])
+			return s.printResult(done, "Removed source %s and its import.", args[0])
 		}),
 	}
 	boolVar(cmd.Flags(), &abandon, "abandon", false, "end the import now: keep the copied objects, enable writes, and lose access to data that exists only at the source")

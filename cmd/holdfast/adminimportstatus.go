@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/beat"
 )
 
-func (f *adminFlags) newImportStatus() *cobra.Command {
+func (f *adminFlags) newImportStatusCmd() *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use: "status [SOURCE]", Short: "Show the progress of imports",
@@ -27,12 +27,12 @@ read them, because the data is fetched from the source.
 SSE-C is the number of versions at the source that are encrypted with a customer-provided key. Only
 the client has that key, so each version is copied when a client reads it.`,
 		Example: "  holdfast admin import status\n  holdfast admin import status old --watch", Args: cobra.MaximumNArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			source := strings.Join(args, "")
 			if watch {
 				return s.watchImport(ctx, source, func(*importer.Status) bool { return false })
 			}
-			all, err := s.imports(ctx, source)
+			all, err := s.fetchImports(ctx, source)
 			if err != nil {
 				return err
 			}
@@ -55,20 +55,20 @@ the client has that key, so each version is copied when a client reads it.`,
 	return cmd
 }
 
-func (s *session) imports(ctx context.Context, source string) (all []importer.Status, err error) {
+func (s *session) fetchImports(ctx context.Context, source string) (all []importer.Status, err error) {
 	q := url.Values{}
 	if source != "" {
 		q.Set("source", source)
 	}
-	return all, s.client.look(ctx, "imports", q, &all)
+	return all, s.client.get(ctx, "imports", q, &all)
 }
 
 // watchImport prints the status of the imports periodically, until done returns true for all of
 // them or ctx is canceled.
 func (s *session) watchImport(ctx context.Context, source string, done func(*importer.Status) bool) error {
-	paces := map[string]*pace{}
+	estimators := map[string]*rateEstimator{}
 	for {
-		all, err := s.imports(ctx, source)
+		all, err := s.fetchImports(ctx, source)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -83,18 +83,18 @@ func (s *session) watchImport(ctx context.Context, source string, done func(*imp
 		ended := len(all) > 0
 		for i := range all {
 			st := &all[i]
-			if paces[st.Source] == nil {
-				paces[st.Source] = &pace{}
+			if estimators[st.Source] == nil {
+				estimators[st.Source] = &rateEstimator{}
 			}
 			if !s.json && err == nil {
-				err = printImport(s.out, st, paces[st.Source])
+				err = printImport(s.out, st, estimators[st.Source])
 			}
 			ended = ended && done(st)
 		}
 		if err != nil || ended {
 			return err
 		}
-		if beat.Pause(ctx, s.interval) != nil {
+		if beat.Sleep(ctx, s.interval) != nil {
 			return nil
 		}
 	}
@@ -102,11 +102,11 @@ func (s *session) watchImport(ctx context.Context, source string, done func(*imp
 
 // printImport prints the status of one import. p estimates the transfer rate across calls, and is
 // nil if the status is printed only once.
-func printImport(w io.Writer, st *importer.Status, p *pace) error {
+func printImport(w io.Writer, st *importer.Status, p *rateEstimator) error {
 	state := st.State
 	switch st.State {
 	case importer.Switched:
-		state = "done: the buckets have been writable since " + pointText(st.Switched)
+		state = "done: the buckets have been writable since " + formatTimestamp(st.Switched)
 	case importer.Switching:
 		state = "switching: the final pass is in progress"
 	}
@@ -132,19 +132,19 @@ func printImport(w io.Writer, st *importer.Status, p *pace) error {
 			done = "100 %"
 		}
 		bytes += m.Bytes
-		customer, away := m.Now.Customer, "-"
+		customer, atSource := m.Now.Customer, "-"
 		if m.Left != nil {
-			customer, away = m.Left.Customer, countText(m.Left.Versions)
+			customer, atSource = m.Left.Customer, formatCount(m.Left.Versions)
 			left += m.Left.Bytes
 		}
-		t.add(m.Bucket, fmt.Sprint(m.Now.Number), countText(m.Versions), bytesText(m.Bytes), done, countText(m.Now.Failed), away, countText(customer), orDash(m.Waiting))
+		t.addRow(m.Bucket, fmt.Sprint(m.Now.Number), formatCount(m.Versions), formatBytes(m.Bytes), done, formatCount(m.Now.Failed), atSource, formatCount(customer), orDash(m.Waiting))
 	}
-	fmt.Fprintf(w, "%s: %s, %s copied", st.Source, state, bytesText(bytes))
+	fmt.Fprintf(w, "%s: %s, %s copied", st.Source, state, formatBytes(bytes))
 	if p != nil {
-		if rate, ok := p.add(time.Now(), -bytes); ok {
-			fmt.Fprintf(w, ", %s", rateText(int64(rate)))
+		if rate, ok := p.observe(time.Now(), -bytes); ok {
+			fmt.Fprintf(w, ", %s", formatRate(int64(rate)))
 			if known && left > 0 {
-				fmt.Fprintf(w, ", %s left", timeText(timeLeft(left, rate)))
+				fmt.Fprintf(w, ", %s left", formatDuration(estimateTimeLeft(left, rate)))
 			}
 		}
 	}
@@ -154,7 +154,7 @@ func printImport(w io.Writer, st *importer.Status, p *pace) error {
 	}
 	for i := range st.Moved {
 		m := &st.Moved[i]
-		printSettings(w, m.Bucket, m.Settings, m.Notes)
+		printSettingNotes(w, m.Bucket, m.Settings, m.Notes)
 		for _, text := range m.Differs {
 			fmt.Fprintf(w, "\n%s: setting differs from the source: %s\n", m.Bucket, printable(text))
 		}
@@ -171,8 +171,8 @@ func printImport(w io.Writer, st *importer.Status, p *pace) error {
 }
 
 // printSettingNotes prints the bucket settings that cannot be imported, followed by any notes.
-func printSettings(w io.Writer, bucket string, lost, notes []string) {
-	for _, text := range lost {
+func printSettingNotes(w io.Writer, bucket string, unsupported, notes []string) {
+	for _, text := range unsupported {
 		fmt.Fprintf(w, "\n%s: setting cannot be imported: %s\n", bucket, printable(text))
 	}
 	for _, text := range notes {

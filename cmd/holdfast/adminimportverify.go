@@ -12,7 +12,7 @@ import (
 	"holdfast/exchange/importer"
 )
 
-func (f *adminFlags) newImportVerify() *cobra.Command {
+func (f *adminFlags) newImportVerifyCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "verify SOURCE", Short: "Compare the imported buckets with the source",
 		Long: `Compares every version in the imported buckets with the source: ID, order, size, ETag, timestamp,
@@ -26,21 +26,21 @@ makes no changes, because clients may have modified or deleted objects in the me
 The command also lists source buckets that are not being imported, for example because they were
 created after the import started.`,
 		Example: "  holdfast admin import verify old", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
-			if err := s.client.change(ctx, "imports/verify", url.Values{"source": args}, &j); err != nil {
+			if err := s.client.post(ctx, "imports/verify", url.Values{"source": args}, &j); err != nil {
 				return err
 			}
 			var last *importer.Status
 			err := s.watchImport(ctx, args[0], func(st *importer.Status) bool {
 				last = st
-				compared := func(m importer.Moved) bool { return m.Verified != nil && !m.Verified.Began.Before(j.Verify) }
-				return len(st.Moved) == len(st.Buckets) && !slices.ContainsFunc(st.Moved, func(m importer.Moved) bool { return !compared(m) })
+				compared := func(m importer.BucketState) bool { return m.Verified != nil && !m.Verified.Began.Before(j.Verify) }
+				return len(st.Moved) == len(st.Buckets) && !slices.ContainsFunc(st.Moved, func(m importer.BucketState) bool { return !compared(m) })
 			})
 			if err != nil || last == nil || s.json || ctx.Err() != nil {
 				return err
 			}
-			_, err = fmt.Fprint(s.out, verdict(last))
+			_, err = fmt.Fprint(s.out, formatVerifyResult(last))
 			return err
 		}),
 	}
@@ -48,16 +48,16 @@ created after the import started.`,
 
 // settingDiffCounts counts the bucket settings that differ from the source, grouped by the action
 // that the operator has to take.
-type otherSettings struct{ lost, targets, quotas, extra int }
+type settingDiffCounts struct{ lost, targets, quotas, extra int }
 
-func (o *otherSettings) add(differences []string) {
+func (o *settingDiffCounts) add(differences []string) {
 	for _, d := range differences {
 		switch {
-		case importer.OnlyHere(d):
+		case importer.IsLocalOnly(d):
 			o.extra++
-		case importer.NamesTarget(d):
+		case importer.IsTargetDifference(d):
 			o.targets++
-		case importer.IsQuota(d):
+		case importer.IsQuotaDifference(d):
 			o.quotas++
 		default:
 			o.lost++
@@ -65,7 +65,7 @@ func (o *otherSettings) add(differences []string) {
 	}
 }
 
-func (o *otherSettings) text() (text string) {
+func (o *settingDiffCounts) summary() (text string) {
 	for _, x := range []struct {
 		n    int
 		what string
@@ -83,33 +83,33 @@ func (o *otherSettings) text() (text string) {
 }
 
 // formatVerifyResult summarizes the result of "import verify".
-func verdict(st *importer.Status) string {
+func formatVerifyResult(st *importer.Status) string {
 	var all importer.Pass
-	var settings otherSettings
-	away := int64(0)
+	var settings settingDiffCounts
+	atSource := int64(0)
 	for i := range st.Moved {
 		m, p := &st.Moved[i], st.Moved[i].Verified
 		settings.add(m.Differs)
 		all.Seen, all.Settled, all.Missing, all.Failed = all.Seen+p.Seen, all.Settled+p.Settled, all.Missing+p.Missing, all.Failed+p.Failed
 		if m.Left != nil {
-			away, all.Customer = away+m.Left.Versions, all.Customer+m.Left.Customer
+			atSource, all.Customer = atSource+m.Left.Versions, all.Customer+m.Left.Customer
 		} else {
 			all.Customer += p.Customer
 		}
 	}
 	text := fmt.Sprintf("Compared %s versions in %s: %s had their tags or locks updated, %s are missing, %s keys differ.\n",
-		countText(all.Seen), plural(len(st.Moved), "bucket"), countText(all.Settled), countText(all.Missing), countText(all.Failed)) + settings.text()
+		formatCount(all.Seen), pluralize(len(st.Moved), "bucket"), formatCount(all.Settled), formatCount(all.Missing), formatCount(all.Failed)) + settings.summary()
 	if len(st.Missed) > 0 {
 		text += fmt.Sprintf("Source buckets that were not imported: %s.\n", printable(strings.Join(st.Missed, ", ")))
 	}
-	if away > 0 {
-		text += fmt.Sprintf("The data of %s versions is still being copied. Clients can read it.\n", countText(away))
+	if atSource > 0 {
+		text += fmt.Sprintf("The data of %s versions is still being copied. Clients can read it.\n", formatCount(atSource))
 	}
 	if all.Customer > 0 {
-		text += fmt.Sprintf("The data of %s SSE-C versions is still at the source, because only clients have the keys. Each version is copied when a client reads it.\n", countText(all.Customer))
+		text += fmt.Sprintf("The data of %s SSE-C versions is still at the source, because only clients have the keys. Each version is copied when a client reads it.\n", formatCount(all.Customer))
 	}
 	switch {
-	case all.Missing+all.Failed+all.Customer+away > 0 || settings.lost > 0 || st.All && len(st.Missed) > 0:
+	case all.Missing+all.Failed+all.Customer+atSource > 0 || settings.lost > 0 || st.All && len(st.Missed) > 0:
 		return text + "The import is incomplete.\n"
 	case settings.targets+settings.quotas+len(st.Missed) > 0:
 		return text + "Everything else has been imported.\n"

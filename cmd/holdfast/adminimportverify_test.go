@@ -9,7 +9,7 @@ import (
 
 // TestFormatVerifyResult checks that an import is reported as complete only if nothing from the
 // source is missing or unverified.
-func TestVerdictNamesWhatIsMissing(t *testing.T) {
+func TestFormatVerifyResult(t *testing.T) {
 	const all, rest, not = "Everything has been imported.", "Everything else has been imported.", "The import is incomplete."
 	for name, row := range map[string]struct {
 		differs, missed []string
@@ -25,8 +25,8 @@ func TestVerdictNamesWhatIsMissing(t *testing.T) {
 		"bucket created after the start": {missed: []string{"late"}, want: not},
 		"bucket not selected":            {missed: []string{"late"}, named: true, want: rest},
 	} {
-		st := &importer.Status{Job: importer.Job{State: importer.Switched, All: !row.named, Missed: row.missed}, Moved: []importer.Moved{{Bucket: "b", Differs: row.differs, Verified: &importer.Pass{}, Left: &importer.Left{}}}}
-		got := verdict(st)
+		st := &importer.Status{Job: importer.Job{State: importer.Switched, All: !row.named, Missed: row.missed}, Moved: []importer.BucketState{{Bucket: "b", Differs: row.differs, Verified: &importer.Pass{}, Left: &importer.Remaining{}}}}
+		got := formatVerifyResult(st)
 		if !strings.HasSuffix(got, "\n"+row.want+"\n") || len(row.missed) > 0 && !strings.Contains(got, "late") {
 			t.Errorf("%s: %s", name, got)
 		}

@@ -18,7 +18,7 @@ import (
 // versions.
 var errUnreadable = errors.New("some versions cannot be read")
 
-func (f *adminFlags) newLost() *cobra.Command {
+func (f *adminFlags) newLostCmd() *cobra.Command {
 	var bucket, cluster string
 	cmd := &cobra.Command{
 		Use:   "lost",
@@ -37,20 +37,20 @@ versions were marked as lost; 1 if some are "away".`,
 		Example: `  holdfast admin lost
   holdfast admin lost --bucket photos --json | jq -r '.versions[].key'`,
 		Args: cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
-			all, err := s.findLost(ctx, bucket, cluster)
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+			all, err := s.fetchLostVersions(ctx, bucket, cluster)
 			if err != nil {
 				return err
 			}
 			if s.json {
 				err = s.printJSON(all)
 			} else {
-				err = s.printLost(all)
+				err = s.printLostVersions(all)
 			}
 			if err != nil {
 				return err
 			}
-			return s.finishLost(all.Versions, cluster != "")
+			return s.summarizeLostVersions(all.Versions, cluster != "")
 		}),
 	}
 	cmd.Flags().StringVar(&bucket, "bucket", "", "only scan this `bucket`")
@@ -60,17 +60,17 @@ versions were marked as lost; 1 if some are "away".`,
 
 // summarizeLostVersions prints how many versions --give-up marked as permanently lost. It returns
 // errUnreadable if any unreadable version was not marked.
-func (s *session) finishLost(versions []object.LostVersion, giveUp bool) error {
-	givenUp := 0
+func (s *session) summarizeLostVersions(versions []object.LostVersion, giveUp bool) error {
+	marked := 0
 	for _, v := range versions {
 		if giveUp && !v.Away {
-			givenUp++
+			marked++
 		}
 	}
-	if givenUp > 0 && !s.json {
-		fmt.Fprintf(s.out, "\nMarked %s as permanently lost. The cluster status reports lost objects until you delete or overwrite them.\n", plural(givenUp, "version"))
+	if marked > 0 && !s.json {
+		fmt.Fprintf(s.out, "\nMarked %s as permanently lost. The cluster status reports lost objects until you delete or overwrite them.\n", pluralize(marked, "version"))
 	}
-	if givenUp < len(versions) {
+	if marked < len(versions) {
 		return errUnreadable
 	}
 	return nil
@@ -78,35 +78,35 @@ func (s *session) finishLost(versions []object.LostVersion, giveUp bool) error {
 
 // fetchLostVersions collects all pages of the scan for unreadable versions. If the cluster ID is
 // not empty, it also marks the lost versions as permanently lost.
-func (s *session) findLost(ctx context.Context, bucket, cluster string) (*admin.LostPage, error) {
+func (s *session) fetchLostVersions(ctx context.Context, bucket, cluster string) (*admin.LostPage, error) {
 	all := &admin.LostPage{Versions: []object.LostVersion{}}
 	line := &progressLine{s: s}
-	defer line.end()
+	defer line.finish()
 	for args := (url.Values{"bucket": {bucket}}); ; args.Set("after", all.After) {
 		var page admin.LostPage
 		var err error
 		if cluster == "" {
-			err = s.client.look(ctx, "lost", args, &page)
+			err = s.client.get(ctx, "lost", args, &page)
 		} else {
 			args.Set("cluster", cluster)
-			err = s.client.change(ctx, "lost/give-up", args, &page)
+			err = s.client.post(ctx, "lost/give-up", args, &page)
 		}
 		if err != nil {
 			return nil, err
 		}
-		all.Versions, all.Looked, all.After = append(all.Versions, page.Versions...), all.Looked+page.Looked, page.After
+		all.Versions, all.Scanned, all.After = append(all.Versions, page.Versions...), all.Scanned+page.Scanned, page.After
 		if all.After == "" {
 			return all, nil
 		}
 		if !s.json {
-			line.show(fmt.Sprintf("%s scanned, %d unreadable", plural(int64(all.Looked), "version"), len(all.Versions)))
+			line.show(fmt.Sprintf("%s scanned, %d unreadable", pluralize(int64(all.Scanned), "version"), len(all.Versions)))
 		}
 	}
 }
 
-func (s *session) printLost(all *admin.LostPage) error {
+func (s *session) printLostVersions(all *admin.LostPage) error {
 	if len(all.Versions) == 0 {
-		_, err := fmt.Fprintf(s.out, "Scanned %s. All have enough shards on reachable drives.\n", plural(int64(all.Looked), "version"))
+		_, err := fmt.Fprintf(s.out, "Scanned %s. All have enough shards on reachable drives.\n", pluralize(int64(all.Scanned), "version"))
 		return err
 	}
 	t := newTable("BUCKET", "KEY", "VERSION", ">SIZE", "MODIFIED", ">SHARDS", "STATE")
@@ -115,7 +115,7 @@ func (s *session) printLost(all *admin.LostPage) error {
 		if v.Away {
 			state = "away"
 		}
-		t.add(v.Bucket, strconv.Quote(v.Key), v.VersionID, bytesText(v.Size), v.Modified.UTC().Format(time.DateTime), fmt.Sprintf("%d of %d", v.Shards, v.Needed), state)
+		t.addRow(v.Bucket, strconv.Quote(v.Key), v.VersionID, formatBytes(v.Size), v.Modified.UTC().Format(time.DateTime), fmt.Sprintf("%d of %d", v.Shards, v.Needed), state)
 	}
 	return t.write(s.out)
 }

@@ -11,7 +11,7 @@ func TestLostGiveUpExitStatus(t *testing.T) {
 	for _, c := range []struct{ giveUp, away, fails bool }{{true, false, false}, {true, true, true}, {false, false, true}} {
 		s := &session{adminFlags: &adminFlags{}}
 		s.json = true // suppress the summary
-		if err := s.finishLost([]object.LostVersion{{}, {Away: c.away}}, c.giveUp); (err != nil) != c.fails {
+		if err := s.summarizeLostVersions([]object.LostVersion{{}, {Away: c.away}}, c.giveUp); (err != nil) != c.fails {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
@@ -19,7 +19,7 @@ func TestLostGiveUpExitStatus(t *testing.T) {
 
 func TestStatusOmitsUnknownShardCount(t *testing.T) {
 	s := &operate.Status{Redundancy: operate.Redundancy{AwayDrives: 2}}
-	if got, want := redundancyText(s), "NOT full: 2 drives offline"; got != want {
+	if got, want := formatRedundancy(s), "NOT full: 2 drives offline"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"holdfast/api/admin"
 )
 
-func (f *adminFlags) newMasterKey() *cobra.Command {
+func (f *adminFlags) newMasterKeyCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "master-key",
 		Short: "Manage master keys for SSE-S3 and SSE-KMS",
@@ -31,30 +31,30 @@ A master key cannot be deleted, because its objects would become unreadable. Dis
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(
-		f.newMasterKeyList(),
-		f.newMasterKeyChange("create", "Create a master key", `Creates a random 256-bit master key. Requests can refer to it as NAME, alias/NAME, or
+		f.newMasterKeyListCmd(),
+		f.newMasterKeyActionCmd("create", "Create a master key", `Creates a random 256-bit master key. Requests can refer to it as NAME, alias/NAME, or
 arn:aws:kms:REGION:ACCOUNT:key/NAME, where REGION is the server's region and ACCOUNT is the ID of
 the first account.`),
-		f.newMasterKeyChange("rotate", "Create a new version of a master key", `Creates a new version of a master key, which is used for new objects. Existing objects keep their
+		f.newMasterKeyActionCmd("rotate", "Create a new version of a master key", `Creates a new version of a master key, which is used for new objects. Existing objects keep their
 key version and remain readable. Takes effect on all nodes within 5 seconds, or within 5 minutes for
 buckets that use bucket keys.`),
-		f.newMasterKeyChange("disable", "Disable a master key", `Disables a master key. Reads and writes that need it fail with KMS.DisabledException. Takes effect
+		f.newMasterKeyActionCmd("disable", "Disable a master key", `Disables a master key. Reads and writes that need it fail with KMS.DisabledException. Takes effect
 on all nodes within 5 seconds, or within 5 minutes for buckets that use bucket keys.`),
-		f.newMasterKeyChange("enable", "Enable a disabled master key", "Enables a disabled master key."),
+		f.newMasterKeyActionCmd("enable", "Enable a disabled master key", "Enables a disabled master key."),
 	)
 	return cmd
 }
 
-func (f *adminFlags) newMasterKeyList() *cobra.Command {
+func (f *adminFlags) newMasterKeyListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the master keys", Long: "Lists the master keys, sorted by name. The keys sse-s3 and aws/s3 are created on first use.",
 		Example: "  holdfast admin master-key list\n  holdfast admin master-key list --json | jq -r .master_keys[].name",
 		Args:    cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var all struct {
 				MasterKeys []admin.MasterKey `json:"master_keys"`
 			}
-			if err := s.client.look(ctx, "master-keys", nil, &all); err != nil {
+			if err := s.client.get(ctx, "master-keys", nil, &all); err != nil {
 				return err
 			}
 			if s.json {
@@ -63,14 +63,14 @@ func (f *adminFlags) newMasterKeyList() *cobra.Command {
 			t := newTable("NAME", "STATE", ">VERSIONS", "CREATED", "ROTATED")
 			for i := range all.MasterKeys {
 				k := &all.MasterKeys[i]
-				t.add(k.Name, masterKeyState(k), strconv.Itoa(k.Versions), k.Created.Format(time.DateOnly), k.Rotated.Format(time.DateOnly))
+				t.addRow(k.Name, formatMasterKeyState(k), strconv.Itoa(k.Versions), k.Created.Format(time.DateOnly), k.Rotated.Format(time.DateOnly))
 			}
 			return t.write(s.out)
 		}),
 	}
 }
 
-func masterKeyState(k *admin.MasterKey) string {
+func formatMasterKeyState(k *admin.MasterKey) string {
 	switch {
 	case k.Damaged != "":
 		return "DAMAGED: " + k.Damaged
@@ -80,18 +80,18 @@ func masterKeyState(k *admin.MasterKey) string {
 	return "enabled"
 }
 
-func (f *adminFlags) newMasterKeyChange(verb, short, long string) *cobra.Command {
+func (f *adminFlags) newMasterKeyActionCmd(verb, short, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " NAME", Short: short, Long: long, Example: "  holdfast admin master-key " + verb + " payroll", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var k admin.MasterKey
-			if err := s.client.change(ctx, "master-keys/"+verb, url.Values{"name": args}, &k); err != nil {
+			if err := s.client.post(ctx, "master-keys/"+verb, url.Values{"name": args}, &k); err != nil {
 				return err
 			}
 			if s.json {
 				return s.printJSON(&k)
 			}
-			fmt.Fprintf(s.out, "Master key %s is %s and has %s.\n", k.Name, masterKeyState(&k), plural(k.Versions, "version"))
+			fmt.Fprintf(s.out, "Master key %s is %s and has %s.\n", k.Name, formatMasterKeyState(&k), pluralize(k.Versions, "version"))
 			return nil
 		}),
 	}

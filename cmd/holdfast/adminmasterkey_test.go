@@ -13,12 +13,12 @@ import (
 	"holdfast/server/servertest"
 )
 
-func TestMasterKeysAreAdministered(t *testing.T) {
+func TestMasterKeyCommands(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
-	operateWith(t, r)
+	setAdminEnv(t, r)
 	do := func(want string, args ...string) {
 		t.Helper()
-		if code, out, errs := tool(t, append([]string{"master-key"}, args...)...); !strings.Contains(out+errs, want) || (code == 0) != (errs == "") {
+		if code, out, errs := runAdmin(t, append([]string{"master-key"}, args...)...); !strings.Contains(out+errs, want) || (code == 0) != (errs == "") {
 			t.Errorf("master-key %q: %d %s%s, want %q", args, code, out, errs, want)
 		}
 	}
@@ -59,7 +59,7 @@ func TestMasterKeysAreAdministered(t *testing.T) {
 	text := bytes.Repeat([]byte("a secret of the firm "), 10_000)
 	r.Put(t, "object", text, sse("payroll"))
 	do("has 2 versions", "rotate", "payroll")
-	r.Wants(t, "object", text, nil)
+	r.CheckObject(t, "object", text, nil)
 	if err := put("alias/payroll"); err != nil {
 		t.Errorf("after the rotation: %v", err)
 	}
@@ -72,6 +72,6 @@ func TestMasterKeysAreAdministered(t *testing.T) {
 	do("DISABLED", "list")
 	do("cannot be disabled", "disable", "sse-s3")
 	do("is enabled", "enable", "payroll")
-	r.Wants(t, "object", text, nil)
+	r.CheckObject(t, "object", text, nil)
 	do(`"name":"payroll","enabled":true`, "list", "--json")
 }

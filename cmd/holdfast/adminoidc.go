@@ -18,22 +18,22 @@ import (
 
 // maxTokenFileSize is the maximum size of a token file in bytes. The server accepts tokens of up to
 // 20,000 bytes.
-const maxTokenFile = 64 << 10
+const maxTokenFileSize = 64 << 10
 
-func (f *adminFlags) newOIDC() *cobra.Command {
-	return family("oidc", "Manage OpenID Connect identity providers and test their tokens", `Manages the identity providers whose users can sign in. A role's trust policy determines which of
+func (f *adminFlags) newOIDCCmd() *cobra.Command {
+	return newCommandGroup("oidc", "Manage OpenID Connect identity providers and test their tokens", `Manages the identity providers whose users can sign in. A role's trust policy determines which of
 these users can assume the role. Create roles with "holdfast admin role". See docs/oidc.md for a
 step-by-step guide.`, `  holdfast admin oidc create https://id.example.com/realms/staff holdfast
   holdfast admin oidc test token.jwt`,
-		f.newIAMList("list", "List the identity providers", "Lists the identity providers of the account.", "oidc list", "ListOpenIDConnectProviders", nil, []string{"ARN=Arn"}),
-		f.newIAM("create ISSUER CLIENT-ID", "Register an identity provider", "Registers an identity provider. Its tokens are accepted if they were issued for CLIENT-ID.",
+		f.newIAMListCmd("list", "List the identity providers", "Lists the identity providers of the account.", "oidc list", "ListOpenIDConnectProviders", nil, []string{"ARN=Arn"}),
+		f.newIAMActionCmd("create ISSUER CLIENT-ID", "Register an identity provider", "Registers an identity provider. Its tokens are accepted if they were issued for CLIENT-ID.",
 			"oidc create https://id.example.com/realms/staff holdfast", "CreateOpenIDConnectProvider", "Registered %s with client ID %s.", "Url", "ClientIDList.member.1"),
-		f.newIAM("delete ARN", "Delete an identity provider", "Deletes an identity provider. Its users can no longer sign in, but existing sessions remain valid\nuntil they expire.",
+		f.newIAMActionCmd("delete ARN", "Delete an identity provider", "Deletes an identity provider. Its users can no longer sign in, but existing sessions remain valid\nuntil they expire.",
 			"oidc delete arn:aws:iam::123456789012:oidc-provider/id.example.com/realms/staff", "DeleteOpenIDConnectProvider", "Deleted %s.", "OpenIDConnectProviderArn"),
-		f.newOIDCTest())
+		f.newOIDCTestCmd())
 }
 
-func (f *adminFlags) newOIDCTest() *cobra.Command {
+func (f *adminFlags) newOIDCTestCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "test TOKEN-FILE", Short: "Show which roles a token can assume, and why others are denied",
 		Long: `Verifies a token and checks it against every role that trusts its provider. For each role that the
@@ -49,13 +49,13 @@ Exit status:
   kubectl create token backup --namespace apps --audience holdfast | holdfast admin oidc test -`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.run(func(ctx context.Context, s *session, args []string) error {
+			return f.withSession(func(ctx context.Context, s *session, args []string) error {
 				token, err := readToken(args[0], cmd.InOrStdin())
 				if err != nil {
 					return err
 				}
 				var t admin.TokenTest
-				if err := s.client.sendSecret(ctx, "oidc/test", nil, token, &t); err != nil {
+				if err := s.client.postSecret(ctx, "oidc/test", nil, token, &t); err != nil {
 					return err
 				}
 				return s.printTokenTest(&t)
@@ -70,9 +70,9 @@ func readToken(path string, stdin io.Reader) (string, error) {
 	var text []byte
 	var err error
 	if path == "-" {
-		text, err = io.ReadAll(io.LimitReader(stdin, maxTokenFile))
+		text, err = io.ReadAll(io.LimitReader(stdin, maxTokenFileSize))
 	} else {
-		text, err = plaintext.ReadFile(path, maxTokenFile)
+		text, err = plaintext.ReadFile(path, maxTokenFileSize)
 	}
 	token := strings.TrimSpace(string(text))
 	if strings.HasPrefix(token, "{") { // output of "kubectl create token -o json"
@@ -82,9 +82,9 @@ func readToken(path string, stdin io.Reader) (string, error) {
 		}
 		token = request.Status.Token
 	}
-	_, isToken := oidc.ClaimedIssuer(path)
+	_, parseErr := oidc.UnverifiedIssuer(path)
 	switch {
-	case err != nil && isToken == nil: // The argument is itself a token, and err would leak it.
+	case err != nil && parseErr == nil: // The argument is itself a token, and err would leak it.
 		return "", errors.New("expected a file name, got a token; use - as the file name and pass the token on standard input")
 	case err != nil:
 		return "", fmt.Errorf("read the token: %w", err)
@@ -95,21 +95,21 @@ func readToken(path string, stdin io.Reader) (string, error) {
 }
 
 func (s *session) printTokenTest(t *admin.TokenTest) error {
-	good := len(t.Policies) > 0
-	var may, mayNot strings.Builder
+	usable := len(t.Policies) > 0
+	var allowed, denied strings.Builder
 	for i := range t.Roles {
 		r := &t.Roles[i]
 		if r.Allowed {
-			good = true
-			fmt.Fprintf(&may, "  %s\n", r.Role)
+			usable = true
+			fmt.Fprintf(&allowed, "  %s\n", r.Role)
 			continue
 		}
-		fmt.Fprintf(&mayNot, "  %s\n", r.Role)
+		fmt.Fprintf(&denied, "  %s\n", r.Role)
 		for _, m := range r.Failed {
-			fmt.Fprintf(&mayNot, "    statement %d, %s %s: the policy requires %s, the token has %s\n", m.Statement, m.Operator, m.Key, quotedList(m.Want), quotedList(m.Have))
+			fmt.Fprintf(&denied, "    statement %d, %s %s: the policy requires %s, the token has %s\n", m.Statement, m.Operator, m.Key, formatQuotedList(m.Want), formatQuotedList(m.Have))
 		}
 		if r.Reason != "" {
-			fmt.Fprintf(&mayNot, "    %s\n", printable(r.Reason))
+			fmt.Fprintf(&denied, "    %s\n", printable(r.Reason))
 		}
 	}
 	if s.json {
@@ -117,20 +117,20 @@ func (s *session) printTokenTest(t *admin.TokenTest) error {
 			return err
 		}
 	} else {
-		fmt.Fprintf(s.out, "issuer    %s\nuser      %s\naudience  %s\nexpires   %s\n", t.Issuer, strconv.Quote(t.Subject), quotedList(t.Audience), pointText(t.Expires))
+		fmt.Fprintf(s.out, "issuer    %s\nuser      %s\naudience  %s\nexpires   %s\n", t.Issuer, strconv.Quote(t.Subject), formatQuotedList(t.Audience), formatTimestamp(t.Expires))
 		if len(t.Policies) > 0 {
 			fmt.Fprintf(s.out, "policies  %s, listed by the token\n", printable(strings.Join(t.Policies, ", ")))
 		}
-		for _, part := range [][2]string{{"May assume", may.String()}, {"May not assume", mayNot.String()}} {
+		for _, part := range [][2]string{{"May assume", allowed.String()}, {"May not assume", denied.String()}} {
 			if part[1] != "" {
 				fmt.Fprintf(s.out, "\n%s:\n%s", part[0], part[1])
 			}
 		}
-		if len(t.Roles) == 0 && !good {
+		if len(t.Roles) == 0 && !usable {
 			fmt.Fprintln(s.out, "\nNo role trusts this provider.")
 		}
 	}
-	if !good {
+	if !usable {
 		return exitStatus(1)
 	}
 	return nil
@@ -138,7 +138,7 @@ func (s *session) printTokenTest(t *admin.TokenTest) error {
 
 // formatQuotedList quotes values and joins them with "or". Quoting is needed because token claims
 // can contain arbitrary characters.
-func quotedList(values []string) string {
+func formatQuotedList(values []string) string {
 	if len(values) == 0 {
 		return "nothing"
 	}

@@ -19,20 +19,20 @@ import (
 
 // TestOIDCSignInAndTestCommand signs in with minio-go, both with a MinIO-style policy claim and by
 // assuming a role. It then checks that "oidc test" explains why other tokens are denied.
-func TestSignInAndItsTest(t *testing.T) {
+func TestOIDCSignInAndTestCommand(t *testing.T) {
 	idp, f := oidctest.New(t), servertest.New(t, 1, erasure.Scheme{})
 	f.Config.SignIn = oidc.SignIn{Issuer: idp.Issuer, ClientID: "app", PolicyClaim: "policy"}
 	r := f.Start(t)
-	operateWith(t, r)
-	if code, _, errs := tool(t, "oidc", "create", idp.Issuer, "app"); code != 0 {
+	setAdminEnv(t, r)
+	if code, _, errs := runAdmin(t, "oidc", "create", idp.Issuer, "app"); code != 0 {
 		t.Fatal(errs)
 	}
-	_, list, _ := tool(t, "oidc", "list")
+	_, list, _ := runAdmin(t, "oidc", "list")
 	arn := strings.Fields(list)[1]
 	_, host, _ := strings.Cut(arn, ":oidc-provider/")
-	role := servertest.Element(r.IAM(t, "CreateRole", "RoleName", "reader", "AssumeRolePolicyDocument", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Federated":"`+arn+`"},
+	role := servertest.XMLElement(r.CallIAM(t, "CreateRole", "RoleName", "reader", "AssumeRolePolicyDocument", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Federated":"`+arn+`"},
 		"Action":"sts:AssumeRoleWithWebIdentity","Condition":{"StringEquals":{"`+host+`:sub":"ann"}}}]}`), "Arn")
-	r.IAM(t, "AttachRolePolicy", "RoleName", "reader", "PolicyArn", "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess")
+	r.CallIAM(t, "AttachRolePolicy", "RoleName", "reader", "PolicyArn", "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess")
 	if err := r.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func TestSignInAndItsTest(t *testing.T) {
 		if found, err := client.BucketExists(t.Context(), "photos"); err != nil || !found {
 			t.Errorf("%s: %v", name, err)
 		}
-		if err := client.MakeBucket(t.Context(), "mine", minio.MakeBucketOptions{}); !servertest.Denied(err) {
+		if err := client.MakeBucket(t.Context(), "mine", minio.MakeBucketOptions{}); !servertest.IsAccessDenied(err) {
 			t.Errorf("%s: read-only credentials created a bucket: %v", name, err)
 		}
 	}
@@ -77,11 +77,11 @@ func TestSignInAndItsTest(t *testing.T) {
 		if err := os.WriteFile(file, []byte(c.token+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if code, out, errs := tool(t, "oidc", "test", file); code != c.code || !strings.Contains(out+errs, c.want) {
+		if code, out, errs := runAdmin(t, "oidc", "test", file); code != c.code || !strings.Contains(out+errs, c.want) {
 			t.Errorf("%d %s%s\nwant %d %s", code, out, errs, c.code, c.want)
 		}
 	}
-	if _, out, errs := tool(t, "oidc", "test", byClaim); !strings.Contains(errs, "standard input") || strings.Contains(out+errs, byClaim[:40]) {
+	if _, out, errs := runAdmin(t, "oidc", "test", byClaim); !strings.Contains(errs, "standard input") || strings.Contains(out+errs, byClaim[:40]) {
 		t.Errorf("a token as argument: %s%s", out, errs)
 	}
 }

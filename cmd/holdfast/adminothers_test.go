@@ -20,9 +20,9 @@ import (
 
 // TestCheckNodeCredentialsReportsMismatch covers an operator who copied the cluster secret to all
 // nodes but forgot to copy the root credentials.
-func TestNodesWithOtherCredentialsAreNamed(t *testing.T) {
+func TestCheckNodeCredentialsReportsMismatch(t *testing.T) {
 	f := &fakeCluster{}
-	same := office(t, f)
+	same := startFakeAdminServer(t, f)
 	api, err := admin.New(admin.Config{Operator: f, Credentials: func(_ context.Context, key string) (sigv4.Credentials, bool, error) {
 		return sigv4.Credentials{AccessKey: key, SecretKey: "its-own-password"}, true, nil
 	}})
@@ -51,15 +51,15 @@ func TestNodesWithOtherCredentialsAreNamed(t *testing.T) {
 		defer c.close()
 		c.http.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) }
 		away := operate.NodeStatus{Name: "away", Alive: true, S3: "127.0.0.1:1"}
-		if text := c.otherCredentials(t.Context(), []operate.NodeStatus{node1, away}); text != "" {
+		if text := c.checkNodeCredentials(t.Context(), []operate.NodeStatus{node1, away}); text != "" {
 			t.Error(text)
 		}
-		text := c.otherCredentials(t.Context(), []operate.NodeStatus{node1, node2, away})
+		text := c.checkNodeCredentials(t.Context(), []operate.NodeStatus{node1, node2, away})
 		if !strings.Contains(text, " on node2: ") {
 			t.Errorf("%q", text)
 		}
-		if f.looked != 0 {
-			t.Errorf("the credential check caused %d status calls, want 0", f.looked)
+		if f.statusCalls != 0 {
+			t.Errorf("the credential check caused %d status calls, want 0", f.statusCalls)
 		}
 	})
 }

@@ -17,14 +17,14 @@ import (
 )
 
 // prompter asks the user for confirmation on a terminal.
-type asker struct {
+type prompter struct {
 	in  io.Reader
 	out io.Writer // receives prompts and warnings
 }
 
 // isInteractive reports whether both input and output are terminals. It queries the window size,
 // which fails for other files such as /dev/null.
-func (a asker) there() bool {
+func (a prompter) isInteractive() bool {
 	for _, end := range []any{a.in, a.out} {
 		f, ok := end.(*os.File)
 		if !ok {
@@ -39,12 +39,12 @@ func (a asker) there() bool {
 
 // promptTimeout is how long to wait for the user's response before assuming that a script controls
 // the terminal.
-const answerWithin = time.Minute
+const promptTimeout = time.Minute
 
 // confirm asks a yes/no question and reports whether the user entered "y" or "yes". If there is no
 // response within promptTimeout, it returns true, so that the command proceeds as it would in a
 // script.
-func (a asker) yes(ctx context.Context, question string) (bool, error) {
+func (a prompter) confirm(ctx context.Context, question string) (bool, error) {
 	fmt.Fprint(a.out, question, " [y/N] ")
 	answer := make(chan string, 1)
 	go func() {
@@ -56,7 +56,7 @@ func (a asker) yes(ctx context.Context, question string) (bool, error) {
 		return text == "y" || text == "yes", nil
 	case <-ctx.Done():
 		return false, ctx.Err()
-	case <-time.After(answerWithin):
+	case <-time.After(promptTimeout):
 		fmt.Fprintln(a.out, "\nholdfast: warning: the prompt timed out; continuing")
 		return true, nil
 	}
@@ -64,19 +64,19 @@ func (a asker) yes(ctx context.Context, question string) (bool, error) {
 
 // confirmDriveLocation warns if a directory looks unsuitable for a drive, and asks the user for
 // confirmation. Non-interactive runs only print the warning.
-func (s *session) checkPlace(ctx context.Context, place url.Values) error {
-	var p operate.Place
-	if err := s.client.look(ctx, "drives/add", place, &p); err != nil || len(p.Doubts) == 0 {
+func (s *session) confirmDriveLocation(ctx context.Context, query url.Values) error {
+	var p operate.Location
+	if err := s.client.get(ctx, "drives/add", query, &p); err != nil || len(p.Doubts) == 0 {
 		return nil //nolint:nilerr // older servers lack this check, and the add request reports any other error
 	}
-	for _, doubt := range p.Doubts {
-		fmt.Fprintln(s.people.out, "holdfast: warning:", printable(doubt))
+	for _, warning := range p.Doubts {
+		fmt.Fprintln(s.prompt.out, "holdfast: warning:", printable(warning))
 	}
-	if s.json || !s.people.there() {
+	if s.json || !s.prompt.isInteractive() {
 		return nil
 	}
-	fmt.Fprintf(s.people.out, "The file system at %s has %s free of %s.\n", printable(p.Mount), bytesText(p.Free), bytesText(p.Total))
-	if yes, err := s.people.yes(ctx, "Add the drive there?"); err != nil {
+	fmt.Fprintf(s.prompt.out, "The file system at %s has %s free of %s.\n", printable(p.Mount), formatBytes(p.Free), formatBytes(p.Total))
+	if yes, err := s.prompt.confirm(ctx, "Add the drive there?"); err != nil {
 		return err
 	} else if !yes {
 		return errors.New("canceled; no changes were made: specify a directory on a dedicated disk")

@@ -10,8 +10,8 @@ import (
 	"holdfast/internal/shell"
 )
 
-func (f *adminFlags) newReplication() *cobra.Command {
-	return family("replication", "Replicate buckets to another store", `Replicates buckets to another Holdfast cluster or any other S3 store:
+func (f *adminFlags) newReplicationCmd() *cobra.Command {
+	return newCommandGroup("replication", "Replicate buckets to another store", `Replicates buckets to another Holdfast cluster or any other S3 store:
 
   1. If the destination is a Holdfast cluster, register this cluster there:
      "holdfast admin replication source add".
@@ -24,15 +24,15 @@ A rule specifies the target and the destination bucket with the ARN arn:aws:s3::
 there is only one target, you can also use arn:aws:s3:::BUCKET.`,
 		`  holdfast admin replication target add dr --url https://dr.example.com:9000 --target-credentials dr.env --target-ca dr-ca.pem
   holdfast admin replication status`,
-		f.newReplicationSource(), f.newReplicationTarget(), f.newReplicationStatus())
+		f.newReplicationSourceCmd(), f.newReplicationTargetCmd(), f.newReplicationStatusCmd())
 }
 
-func (f *adminFlags) newReplicationTarget() *cobra.Command {
-	return family("target", "Add, test and remove replication targets", "Adds, tests and removes the stores that buckets are replicated to.",
-		"  holdfast admin replication target test dr", f.newStoreAdd(), f.newTargetTest(), f.newTargetAllow(), f.newTargetDeny(), f.newTargetRemove())
+func (f *adminFlags) newReplicationTargetCmd() *cobra.Command {
+	return newCommandGroup("target", "Add, test and remove replication targets", "Adds, tests and removes the stores that buckets are replicated to.",
+		"  holdfast admin replication target test dr", f.newReplicationTargetAddCmd(), f.newTargetTestCmd(), f.newTargetAllowCmd(), f.newTargetDenyCmd(), f.newTargetRemoveCmd())
 }
 
-func (f *adminFlags) newStoreAdd() *cobra.Command {
+func (f *adminFlags) newReplicationTargetAddCmd() *cobra.Command {
 	t := targets.Target{Kind: targets.S3}
 	var files targetFiles
 	cmd := &cobra.Command{
@@ -45,8 +45,8 @@ AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=... lines. For a Holdfast cluste
 with "holdfast admin replication source add". For any other store, the key needs the permissions
 s3:ListBucket, s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.`,
 		Example: "  holdfast admin replication target add dr --url https://dr.example.com:9000 --target-credentials dr.env --target-ca dr-ca.pem", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			body, err := files.body(&t)
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			body, err := files.marshalSecrets(&t)
 			if err != nil {
 				return err
 			}
@@ -58,10 +58,10 @@ s3:ListBucket, s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.`,
 				q.Set("allow_http", "true")
 			}
 			var added targets.Status
-			if err := s.client.sendSecret(ctx, "targets/add", q, string(body), &added); err != nil {
+			if err := s.client.postSecret(ctx, "targets/add", q, string(body), &added); err != nil {
 				return err
 			}
-			return s.tell(&added, "Added replication target %s. In replication rules, refer to its buckets as %s. To test it, run: holdfast admin replication target test %s", added.Name, added.ARN, shell.Word(added.Name, "NAME"))
+			return s.printResult(&added, "Added replication target %s. In replication rules, refer to its buckets as %s. To test it, run: holdfast admin replication target test %s", added.Name, added.ARN, shell.Word(added.Name, "NAME"))
 		}),
 	}
 	cmd.Flags().StringVar(&t.URL, "url", "", "`URL` of the store, for example https://dr.example.com:9000")

@@ -19,7 +19,7 @@ type replicationStatus struct {
 	Versions []*replicator.Tally `json:"versions,omitempty"` // set only with --count
 }
 
-func (f *adminFlags) newReplicationStatus() *cobra.Command {
+func (f *adminFlags) newReplicationStatusCmd() *cobra.Command {
 	var count bool
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the replication lag of each target",
@@ -31,9 +31,9 @@ With --count, the command also scans the metadata of every version in buckets wi
 rules. It counts the versions that have been replicated and those that will not be: failed versions
 (with the reason), SSE-C versions, and versions that match no rule.`,
 		Example: "  holdfast admin replication status\n  holdfast admin replication status --count", Args: cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			out := replicationStatus{Targets: []targets.Status{}}
-			all, err := s.targets(ctx, "")
+			all, err := s.fetchTargets(ctx, "")
 			if err != nil {
 				return err
 			}
@@ -42,14 +42,14 @@ rules. It counts the versions that have been replicated and those that will not 
 					out.Targets = append(out.Targets, all[i])
 				}
 			}
-			if err := s.client.look(ctx, "replication", nil, &out.Existing); err != nil {
+			if err := s.client.get(ctx, "replication", nil, &out.Existing); err != nil {
 				return err
 			}
 			for _, b := range out.Existing {
 				if !count || b.Idle {
 					continue
 				}
-				t, err := s.tally(ctx, b.Bucket)
+				t, err := s.countReplicatedVersions(ctx, b.Bucket)
 				if err != nil {
 					return err
 				}
@@ -67,41 +67,41 @@ rules. It counts the versions that have been replicated and those that will not 
 
 // countReplicatedVersions counts the versions in a bucket by replication state, printing progress
 // as it goes.
-func (s *session) tally(ctx context.Context, bucket string) (*replicator.Tally, error) {
-	sum, p := &replicator.Tally{Bucket: bucket}, &pace{}
-	p.add(time.Now(), 0)
+func (s *session) countReplicatedVersions(ctx context.Context, bucket string) (*replicator.Tally, error) {
+	sum, p := &replicator.Tally{Bucket: bucket}, &rateEstimator{}
+	p.observe(time.Now(), 0)
 	for after := ""; ; {
 		q := url.Values{"bucket": {bucket}}
 		if after != "" {
 			q.Set("after", after)
 		}
 		var t replicator.Tally
-		if err := s.client.lookLong(ctx, "replication/versions", q, &t); err != nil {
+		if err := s.client.getSlow(ctx, "replication/versions", q, &t); err != nil {
 			return nil, err
 		}
 		sum.Total, sum.Versions, sum.Arrived, sum.Waiting = t.Total, sum.Versions+t.Versions, sum.Arrived+t.Arrived, sum.Waiting+t.Waiting
 		sum.Failed, sum.Customer, sum.Uncovered = sum.Failed+t.Failed, sum.Customer+t.Customer, sum.Uncovered+t.Uncovered
-		if sum.Examples = append(sum.Examples, t.Examples...); len(sum.Examples) > shownFailures {
-			sum.Examples = sum.Examples[:shownFailures]
+		if sum.Examples = append(sum.Examples, t.Examples...); len(sum.Examples) > maxShownFailures {
+			sum.Examples = sum.Examples[:maxShownFailures]
 		}
 		if after = t.After; after == "" {
 			return sum, nil
 		}
-		if rate, ok := p.add(time.Now(), -sum.Versions); ok && !s.json {
-			fmt.Fprintf(s.out, "%s: %s of %s versions counted, %s left\n", bucket, countText(sum.Versions), countText(sum.Total), timeText(timeLeft(max(0, sum.Total-sum.Versions), rate)))
+		if rate, ok := p.observe(time.Now(), -sum.Versions); ok && !s.json {
+			fmt.Fprintf(s.out, "%s: %s of %s versions counted, %s left\n", bucket, formatCount(sum.Versions), formatCount(sum.Total), formatDuration(estimateTimeLeft(max(0, sum.Total-sum.Versions), rate)))
 		}
 	}
 }
 
 // maxShownFailures is the maximum number of failed versions listed per bucket.
-const shownFailures = 20
+const maxShownFailures = 20
 
 // printVersionCounts prints the version counts of each bucket, followed by examples of failed
 // versions.
-func printTallies(s *session, all []*replicator.Tally) error {
+func printVersionCounts(s *session, all []*replicator.Tally) error {
 	t := newTable("BUCKET", ">VERSIONS", ">ARRIVED", ">WAITING", ">FAILED", ">SSE-C", ">NO RULE")
 	for _, b := range all {
-		t.add(b.Bucket, countText(b.Versions), countText(b.Arrived), countText(b.Waiting), countText(b.Failed), countText(b.Customer), countText(b.Uncovered))
+		t.addRow(b.Bucket, formatCount(b.Versions), formatCount(b.Arrived), formatCount(b.Waiting), formatCount(b.Failed), formatCount(b.Customer), formatCount(b.Uncovered))
 	}
 	fmt.Fprintln(s.out)
 	if err := t.write(s.out); err != nil {
@@ -130,9 +130,9 @@ func (r *replicationStatus) print(s *session) error {
 		one := &r.Targets[i]
 		last := "-"
 		if !one.LastSuccess.IsZero() {
-			last = pointText(one.LastSuccess)
+			last = formatTimestamp(one.LastSuccess)
 		}
-		t.add(one.Name, one.URL, timeText(time.Duration(one.Behind)*time.Second), countText(int64(one.Backlog)), last, orDash(one.LastError))
+		t.addRow(one.Name, one.URL, formatDuration(time.Duration(one.BacklogSeconds)*time.Second), formatCount(int64(one.Backlog)), last, orDash(one.LastError))
 	}
 	if err := t.write(s.out); err != nil {
 		return err
@@ -141,7 +141,7 @@ func (r *replicationStatus) print(s *session) error {
 	for _, b := range r.Existing {
 		if b.Ended.IsZero() {
 			left++
-			t.add(b.Bucket, countText(b.Total), countText(b.Seen))
+			t.addRow(b.Bucket, formatCount(b.Total), formatCount(b.Seen))
 		}
 	}
 	if left > 0 {
@@ -153,5 +153,5 @@ func (r *replicationStatus) print(s *session) error {
 	if len(r.Versions) == 0 {
 		return nil
 	}
-	return printTallies(s, r.Versions)
+	return printVersionCounts(s, r.Versions)
 }

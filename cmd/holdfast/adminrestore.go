@@ -24,7 +24,7 @@ type restoreFlags struct {
 	parallel        int
 }
 
-func (f *adminFlags) newBucketRestore() *cobra.Command {
+func (f *adminFlags) newBucketRestoreCmd() *cobra.Command {
 	q := &restoreFlags{}
 	cmd := &cobra.Command{
 		Use:   "restore BUCKET --to TIME",
@@ -56,8 +56,8 @@ restored.`,
   holdfast admin bucket restore photos --to "2026-12-20 18:00"
   holdfast admin bucket restore photos --prefix 2026/ --to 2h --keep-new`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			return s.restore(ctx, args[0], q, time.Now())
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			return s.restoreBucket(ctx, args[0], q, time.Now())
 		}),
 	}
 	flags := cmd.Flags()
@@ -70,11 +70,11 @@ restored.`,
 	return cmd
 }
 
-func (s *session) restore(ctx context.Context, bucket string, q *restoreFlags, now time.Time) error {
+func (s *session) restoreBucket(ctx context.Context, bucket string, q *restoreFlags, now time.Time) error {
 	if q.to == "" {
 		return errors.New("--to is required: specify the time to restore to, such as --to 2026-12-20")
 	}
-	to, err := moment(q.to, now)
+	to, err := parseTimeArg(q.to, now)
 	switch {
 	case err != nil:
 		return fmt.Errorf("--to: %w", err)
@@ -83,7 +83,7 @@ func (s *session) restore(ctx context.Context, bucket string, q *restoreFlags, n
 	case q.parallel < 1:
 		return errors.New("--parallel must be at least 1")
 	}
-	if err := s.existed(ctx, bucket, to); err != nil {
+	if err := s.checkBucketExistedAt(ctx, bucket, to); err != nil {
 		return err
 	}
 	cfg := restore.Config{Bucket: bucket, Prefix: q.prefix, To: to, KeepNew: q.keepNew, DryRun: q.dryRun, Parallel: q.parallel, Now: time.Now}
@@ -93,9 +93,9 @@ func (s *session) restore(ctx context.Context, bucket string, q *restoreFlags, n
 			return fmt.Errorf("--sse-c-key: %w", err)
 		}
 		defer key.Zero()
-		cfg.Customer = append(cfg.Customer, key)
+		cfg.CustomerKeys = append(cfg.CustomerKeys, key)
 	}
-	roots, err := s.roots()
+	roots, err := s.rootCAs()
 	if err != nil {
 		return err
 	}
@@ -107,31 +107,31 @@ func (s *session) restore(ctx context.Context, bucket string, q *restoreFlags, n
 		defer c.Close()
 		cfg.Nodes = append(cfg.Nodes, c)
 	}
-	shown := &restoreProgress{screen: s.out, quiet: s.json, began: now, last: now}
-	cfg.Progress = shown.looked
+	shown := &restoreProgress{screen: s.out, quiet: s.json, start: now, last: now}
+	cfg.Progress = shown.reportScan
 	if shown.total, err = restore.Count(ctx, cfg); err != nil {
 		return err
 	}
-	shown.began, cfg.Progress = time.Now(), shown.changed
+	shown.start, cfg.Progress = time.Now(), shown.reportRestore
 	report, err := restore.Run(ctx, cfg)
-	shown.end()
+	shown.finish()
 	if err != nil {
 		return err
 	}
-	if err := s.printRestored(&report, bucket+"/"+q.prefix, to, q.dryRun); err != nil {
+	if err := s.printRestoreReport(&report, bucket+"/"+q.prefix, to, q.dryRun); err != nil {
 		return err
 	}
 	if report.Failed > 0 {
-		return exitPartly
+		return exitIncomplete
 	}
 	return nil
 }
 
 // checkBucketExistedAt returns an error if the bucket was created after the given time. Restoring
 // to such a time would treat every object as new and delete it.
-func (s *session) existed(ctx context.Context, bucket string, to time.Time) error {
+func (s *session) checkBucketExistedAt(ctx context.Context, bucket string, to time.Time) error {
 	var page admin.BucketPage
-	if err := s.client.look(ctx, "buckets", url.Values{"prefix": {bucket}}, &page); err != nil {
+	if err := s.client.get(ctx, "buckets", url.Values{"prefix": {bucket}}, &page); err != nil {
 		return err
 	}
 	for _, b := range page.Buckets { // An exact match sorts first, so one page is enough.
@@ -146,12 +146,12 @@ func (s *session) existed(ctx context.Context, bucket string, to time.Time) erro
 type restoreProgress struct {
 	screen      *screen
 	quiet       bool
-	began, last time.Time
+	start, last time.Time
 	total       int64
 }
 
 func (p *restoreProgress) show(text func() string) {
-	every := lineEvery
+	every := rescueProgressInterval
 	if p.screen.terminal {
 		every = 200 * time.Millisecond
 	}
@@ -166,28 +166,28 @@ func (p *restoreProgress) show(text func() string) {
 	}
 }
 
-func (p *restoreProgress) looked(r restore.Report) {
-	p.show(func() string { return "Scanned " + plural(r.Objects, "object") })
+func (p *restoreProgress) reportScan(r restore.Report) {
+	p.show(func() string { return "Scanned " + pluralize(r.Objects, "object") })
 }
 
-func (p *restoreProgress) changed(r restore.Report) {
+func (p *restoreProgress) reportRestore(r restore.Report) {
 	p.show(func() string {
-		left := time.Duration(float64(time.Since(p.began)) * float64(max(0, p.total-r.Objects)) / float64(r.Objects))
-		return fmt.Sprintf("%s of %s, about %s left", countText(r.Objects), plural(p.total, "object"), timeText(left))
+		left := time.Duration(float64(time.Since(p.start)) * float64(max(0, p.total-r.Objects)) / float64(r.Objects))
+		return fmt.Sprintf("%s of %s, about %s left", formatCount(r.Objects), pluralize(p.total, "object"), formatDuration(left))
 	})
 }
 
-func (p *restoreProgress) end() {
+func (p *restoreProgress) finish() {
 	if !p.quiet && p.screen.terminal {
 		p.screen.replaceLine("")
 	}
 }
 
-func (s *session) printRestored(r *restore.Report, where string, to time.Time, dryRun bool) error {
+func (s *session) printRestoreReport(r *restore.Report, location string, to time.Time, dryRun bool) error {
 	if s.json {
 		return s.printJSON(r)
 	}
-	where = printable(strings.TrimSuffix(where, "/"))
+	location = printable(strings.TrimSuffix(location, "/"))
 	head := "Restored %s to its state at %s, except for versions that no longer exist.\n"
 	switch {
 	case dryRun:
@@ -197,18 +197,18 @@ func (s *session) printRestored(r *restore.Report, where string, to time.Time, d
 	case r.Failed > 0:
 		head = "Could not fully restore %s to its state at %s.\n"
 	}
-	if _, err := fmt.Fprintf(s.out, head, where, to.Local().Format(time.DateTime)); err != nil {
+	if _, err := fmt.Fprintf(s.out, head, location, to.Local().Format(time.DateTime)); err != nil {
 		return err
 	}
 	t := newTable("", ">OBJECTS", "")
-	t.add("restored", countText(r.Restored), "reverted to their earlier content, "+bytesText(r.Bytes))
-	t.add("deleted", countText(r.Deleted), "no version from that time exists; other versions are kept behind a delete marker")
+	t.addRow("restored", formatCount(r.Restored), "reverted to their earlier content, "+formatBytes(r.Bytes))
+	t.addRow("deleted", formatCount(r.Deleted), "no version from that time exists; other versions are kept behind a delete marker")
 	if r.Kept > 0 {
-		t.add("kept", countText(r.Kept), "no version from that time exists")
+		t.addRow("kept", formatCount(r.Kept), "no version from that time exists")
 	}
-	t.add("unchanged", countText(r.Unchanged), "")
+	t.addRow("unchanged", formatCount(r.Unchanged), "")
 	if r.Failed > 0 {
-		t.add("failed", countText(r.Failed), "")
+		t.addRow("failed", formatCount(r.Failed), "")
 	}
 	if err := t.write(s.out); err != nil {
 		return err
@@ -218,19 +218,19 @@ func (s *session) printRestored(r *restore.Report, where string, to time.Time, d
 			return err
 		}
 	}
-	list(io.Writer(s.out), "Not restored:", namedObjects(r.Problems, r.Failed))
-	list(io.Writer(s.out), "Notes:", namedObjects(r.Notes, r.Noted))
+	printList(io.Writer(s.out), "Not restored:", formatObjectProblems(r.Problems, r.Failed))
+	printList(io.Writer(s.out), "Notes:", formatObjectProblems(r.Notes, r.Noted))
 	return nil
 }
 
 // formatObjectProblems returns one line per problem. If total is larger than len(problems), a final
 // line gives the number of omitted objects.
-func namedObjects(first []restore.Problem, all int64) (lines []string) {
-	for _, p := range first {
+func formatObjectProblems(problems []restore.Problem, total int64) (lines []string) {
+	for _, p := range problems {
 		lines = append(lines, printable(p.Key+": "+p.Reason))
 	}
-	if more := all - int64(len(first)); more > 0 {
-		lines = append(lines, "and "+plural(more, "other object"))
+	if more := total - int64(len(problems)); more > 0 {
+		lines = append(lines, "and "+pluralize(more, "other object"))
 	}
 	return lines
 }

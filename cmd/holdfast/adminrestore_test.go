@@ -23,10 +23,10 @@ import (
 
 // TestBucketRestore checks that overwrites, deletions, metadata changes and uploads after the
 // restore time are undone, for each encryption mode.
-func TestABucketIsBroughtBack(t *testing.T) {
+func TestBucketRestore(t *testing.T) {
 	slowtest.Integration(t)
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
-	operateWith(t, r)
+	setAdminEnv(t, r)
 	ctx := t.Context()
 	if err := r.MakeBucket(ctx, "photos", minio.MakeBucketOptions{ObjectLocking: true}); err != nil {
 		t.Fatal(err)
@@ -74,7 +74,7 @@ func TestABucketIsBroughtBack(t *testing.T) {
 	}
 	run := func(want string, args ...string) restore.Report {
 		t.Helper()
-		code, out, errs := tool(t, append([]string{"bucket", "restore", "photos", "--json", "--to", then.Format(time.RFC3339Nano)}, args...)...)
+		code, out, errs := runAdmin(t, append([]string{"bucket", "restore", "photos", "--json", "--to", then.Format(time.RFC3339Nano)}, args...)...)
 		var got restore.Report
 		if err := json.Unmarshal([]byte(out), &got); err != nil {
 			t.Fatalf("%v: %s%s", err, out, errs)
@@ -123,7 +123,7 @@ func TestABucketIsBroughtBack(t *testing.T) {
 		}
 	}
 	for _, c := range [][]string{{"--to is required"}, {"invalid time", "--to", "soon"}, {"in the future", "--to", "2100-01-01"}, {"was created later", "--to", "2020-01-01"}} {
-		if code, out, errs := tool(t, append([]string{"bucket", "restore", "photos"}, c[1:]...)...); code == 0 || !strings.Contains(out+errs, c[0]) {
+		if code, out, errs := runAdmin(t, append([]string{"bucket", "restore", "photos"}, c[1:]...)...); code == 0 || !strings.Contains(out+errs, c[0]) {
 			t.Errorf("%q: %d %s%s", c, code, out, errs)
 		}
 	}
@@ -133,7 +133,7 @@ func TestABucketIsBroughtBack(t *testing.T) {
 	if err := r.MakeBucket(ctx, "plain", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, errs := tool(t, "bucket", "restore", "plain", "--to", time.Now().Format(time.DateTime)); code == 0 || !strings.Contains(out+errs, "no versioning") {
+	if code, out, errs := runAdmin(t, "bucket", "restore", "plain", "--to", time.Now().Format(time.DateTime)); code == 0 || !strings.Contains(out+errs, "no versioning") {
 		t.Errorf("%d %s%s", code, out, errs)
 	}
 }

@@ -18,9 +18,9 @@ import (
 
 // errLeaderlessGroups makes the command exit with a non-zero status after it has reported metadata
 // groups without a leader.
-var errLost = errors.New("some metadata groups have no leader")
+var errLeaderlessGroups = errors.New("some metadata groups have no leader")
 
-func (f *adminFlags) newRevive() *cobra.Command {
+func (f *adminFlags) newReviveCmd() *cobra.Command {
 	var code string
 	cmd := &cobra.Command{
 		Use:   "revive",
@@ -40,16 +40,16 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
 		Example: `  holdfast admin revive                          # show the missing drives and a confirmation code
   holdfast admin revive --confirm 5a1f0c…-3b…    # recover without those drives`,
 		Args: cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
-			var l revive.Losses
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+			var l revive.LossReport
 			var err error
 			if code == "" {
-				err = s.client.look(ctx, "metadata", nil, &l)
+				err = s.client.get(ctx, "metadata", nil, &l)
 			} else {
 				if !s.json {
 					fmt.Fprintln(s.out, "Recovering the metadata groups. This can take up to a minute.")
 				}
-				err = s.client.change(ctx, "metadata/revive", url.Values{"code": {code}}, &l)
+				err = s.client.post(ctx, "metadata/revive", url.Values{"code": {code}}, &l)
 			}
 			if err != nil {
 				return err
@@ -57,10 +57,10 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
 			if s.json {
 				err = s.printJSON(&l)
 			} else {
-				err = printLosses(s.out, &l, code != "")
+				err = printReviveStatus(s.out, &l, code != "")
 			}
 			if err == nil && l.Leaderless > 0 {
-				return errLost
+				return errLeaderlessGroups
 			}
 			return err
 		}),
@@ -69,7 +69,7 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
 	return cmd
 }
 
-func printLosses(out io.Writer, l *revive.Losses, revived bool) error {
+func printReviveStatus(out io.Writer, l *revive.LossReport, revived bool) error {
 	var w bytes.Buffer
 	switch {
 	case len(l.Lost) == 0 && l.Leaderless > 0:
@@ -79,32 +79,32 @@ func printLosses(out io.Writer, l *revive.Losses, revived bool) error {
 	case len(l.Lost) == 0:
 		fmt.Fprintf(&w, "All %d metadata groups have a leader. There is nothing to do.\n", l.Groups)
 	default:
-		losses(&w, l)
+		printLostGroups(&w, l)
 	}
 	_, err := out.Write(w.Bytes())
 	return err
 }
 
-func losses(w *bytes.Buffer, l *revive.Losses) {
-	fmt.Fprintf(w, "%d of %d metadata groups have lost quorum and are unavailable. %s responded.\n\n", len(l.Lost), l.Groups, plural(int64(l.Drives), "drive"))
+func printLostGroups(w *bytes.Buffer, l *revive.LossReport) {
+	fmt.Fprintf(w, "%d of %d metadata groups have lost quorum and are unavailable. %s responded.\n\n", len(l.Lost), l.Groups, pluralize(int64(l.Drives), "drive"))
 	t := newTable("MISSING DRIVE", "NODE", "PATH")
 	for _, d := range l.Missing {
-		t.add(d.ID.String(), cmp.Or(d.Node, "-"), cmp.Or(d.Path, "-"))
+		t.addRow(d.ID.String(), cmp.Or(d.Node, "-"), cmp.Or(d.Path, "-"))
 	}
 	_ = t.write(w) // writing to a bytes.Buffer cannot fail
 	w.WriteString("\n")
 	t = newTable("GROUP", ">REPLICAS LEFT", "CAN GO ON")
-	able := 0
+	recoverable := 0
 	for _, g := range l.Lost {
 		can := "no: all its metadata is lost"
 		if !g.From.IsZero() {
 			can = "yes"
-			able++
+			recoverable++
 		}
-		t.add(strconv.FormatUint(uint64(g.Number), 10), fmt.Sprintf("%d of %d", g.Left, g.Replicas), can)
+		t.addRow(strconv.FormatUint(uint64(g.Number), 10), fmt.Sprintf("%d of %d", g.Left, g.Replicas), can)
 	}
 	_ = t.write(w)
-	if able > 0 {
+	if recoverable > 0 {
 		fmt.Fprintf(w, `
 If you can bring the missing drives back online, do that, and no data will be lost.
 

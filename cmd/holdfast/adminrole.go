@@ -13,21 +13,21 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func (f *adminFlags) newRole() *cobra.Command {
-	return family("role", "Manage roles, which users and applications assume temporarily", `Manages the roles of the account that your credentials belong to. A role's trust policy specifies
+func (f *adminFlags) newRoleCmd() *cobra.Command {
+	return newCommandGroup("role", "Manage roles, which users and applications assume temporarily", `Manages the roles of the account that your credentials belong to. A role's trust policy specifies
 who can assume the role, and its other policies specify what the temporary credentials can do.
 
 Users of the account assume a role with "aws sts assume-role". Pods and external users assume it
 with a token from an identity provider; see "holdfast admin oidc --help".`, `  holdfast admin role create backup trust.json
   holdfast admin policy attach AmazonS3ReadOnlyAccess --role backup
   holdfast admin role show backup`,
-		f.newIAMList("list", "List the roles", "Lists the roles by name.", "role list", "ListRoles", nil, []string{"NAME=RoleName", "ARN=Arn", "CREATED=CreateDate"}),
-		f.newRoleCreate(), f.newRoleShow(),
-		f.newIAMDelete("role", "backup", "Role", "Deletes a role. Fails if the role still has policies, unless you use --force to remove them first.\nThe role's credentials stop working within 2 seconds.",
-			"remove the role's policies first", rolePossessions))
+		f.newIAMListCmd("list", "List the roles", "Lists the roles by name.", "role list", "ListRoles", nil, []string{"NAME=RoleName", "ARN=Arn", "CREATED=CreateDate"}),
+		f.newRoleCreateCmd(), f.newRoleShowCmd(),
+		f.newIAMDeleteCmd("role", "backup", "Role", "Deletes a role. Fails if the role still has policies, unless you use --force to remove them first.\nThe role's credentials stop working within 2 seconds.",
+			"remove the role's policies first", roleDependencies))
 }
 
-func (f *adminFlags) newRoleCreate() *cobra.Command {
+func (f *adminFlags) newRoleCreateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "create NAME TRUST-FILE", Short: "Create a role or update its trust policy", Args: cobra.ExactArgs(2),
 		Long: `Creates a role with no permissions. TRUST-FILE contains its trust policy in the AWS JSON format. If
@@ -40,29 +40,29 @@ assume the role:
 
 To find a user's ARN, run "holdfast admin user list".`,
 		Example: "  holdfast admin role create backup trust.json",
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			document, err := readPolicy(args[1])
 			if err != nil {
 				return err
 			}
-			_, made, err := s.client.iam(ctx, "CreateRole", url.Values{"RoleName": args[:1], "AssumeRolePolicyDocument": {document}})
-			var told *apiError
-			if errors.As(err, &told) && told.Code == "EntityAlreadyExists" {
-				if _, _, err := s.client.iam(ctx, "UpdateAssumeRolePolicy", url.Values{"RoleName": args[:1], "PolicyDocument": {document}}); err != nil {
+			_, created, err := s.client.callIAM(ctx, "CreateRole", url.Values{"RoleName": args[:1], "AssumeRolePolicyDocument": {document}})
+			var apiErr *apiError
+			if errors.As(err, &apiErr) && apiErr.Code == "EntityAlreadyExists" {
+				if _, _, err := s.client.callIAM(ctx, "UpdateAssumeRolePolicy", url.Values{"RoleName": args[:1], "PolicyDocument": {document}}); err != nil {
 					return err
 				}
-				return s.tell(fields{"updated": args[0]}, "Role %s now trusts the principals in %s.", args[0], args[1])
+				return s.printResult(iamFields{"updated": args[0]}, "Role %s now trusts the principals in %s.", args[0], args[1])
 			}
 			if err != nil {
 				return err
 			}
-			return s.tell(fields{"created": args[0], "arn": made["Arn"]}, "Created role %s with no permissions. Its ARN is %s.", args[0], made["Arn"])
+			return s.printResult(iamFields{"created": args[0], "arn": created["Arn"]}, "Created role %s with no permissions. Its ARN is %s.", args[0], created["Arn"])
 		}),
 	}
 }
 
 // roleDetails is the output of "role show --json". The JSON field names follow the IAM API.
-type role struct {
+type roleDetails struct {
 	Name       string          `json:"RoleName"`
 	ARN        string          `json:"Arn"`
 	Created    string          `json:"CreateDate"`
@@ -72,12 +72,12 @@ type role struct {
 	Trust      json.RawMessage `json:"AssumeRolePolicyDocument"`
 }
 
-func (f *adminFlags) newRoleShow() *cobra.Command {
+func (f *adminFlags) newRoleShowCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "show NAME", Short: "Show a role and its policies", Long: "Shows a role's ARN, its policies, and the trust policy that specifies who can assume it.",
 		Example: "  holdfast admin role show backup", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			r, err := s.role(ctx, args[0])
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			r, err := s.fetchRole(ctx, args[0])
 			if err != nil {
 				return err
 			}
@@ -90,29 +90,29 @@ func (f *adminFlags) newRoleShow() *cobra.Command {
 				return err
 			}
 			_, err = fmt.Fprintf(s.out, "name      %s\narn       %s\ncreated   %s\nsessions  up to %s\npolicies  %s\n\nTrust policy:\n%s\n", r.Name, r.ARN, r.Created,
-				timeText(time.Duration(seconds)*time.Second), orDash(strings.Join(append(r.Policies, r.Inline...), ", ")), trust.String())
+				formatDuration(time.Duration(seconds)*time.Second), orDash(strings.Join(append(r.Policies, r.Inline...), ", ")), trust.String())
 			return err
 		}),
 	}
 }
 
 // fetchRole fetches a role and the names of its attached and inline policies from the IAM API.
-func (s *session) role(ctx context.Context, name string) (*role, error) {
+func (s *session) fetchRole(ctx context.Context, name string) (*roleDetails, error) {
 	q := url.Values{"RoleName": {name}}
-	_, about, err := s.client.iam(ctx, "GetRole", q)
+	_, attrs, err := s.client.callIAM(ctx, "GetRole", q)
 	if err != nil {
 		return nil, err
 	}
-	trust, err := url.PathUnescape(about["AssumeRolePolicyDocument"])
+	trust, err := url.PathUnescape(attrs["AssumeRolePolicyDocument"])
 	if err != nil {
 		return nil, fmt.Errorf("read the trust policy of role %s: %w", name, err)
 	}
-	r := &role{Name: about["RoleName"], ARN: about["Arn"], Created: about["CreateDate"], MaxSession: json.Number(about["MaxSessionDuration"]), Trust: json.RawMessage(trust), Policies: []string{}, Inline: []string{}}
+	r := &roleDetails{Name: attrs["RoleName"], ARN: attrs["Arn"], Created: attrs["CreateDate"], MaxSession: json.Number(attrs["MaxSessionDuration"]), Trust: json.RawMessage(trust), Policies: []string{}, Inline: []string{}}
 	for _, one := range []struct {
 		list, element string
 		into          *[]string
 	}{{"ListAttachedRolePolicies", "PolicyName", &r.Policies}, {"ListRolePolicies", "member", &r.Inline}} {
-		members, _, err := s.client.iam(ctx, one.list, q)
+		members, _, err := s.client.callIAM(ctx, one.list, q)
 		if err != nil {
 			return nil, err
 		}

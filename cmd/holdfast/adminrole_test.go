@@ -16,12 +16,12 @@ import (
 
 // TestRoleCommands checks that a trusted principal gets the role's permissions, and loses them when
 // the role is deleted.
-func TestRolesAreAdministered(t *testing.T) {
+func TestRoleCommands(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
-	operateWith(t, r)
+	setAdminEnv(t, r)
 	do := func(want string, args ...string) string {
 		t.Helper()
-		code, out, errs := tool(t, args...)
+		code, out, errs := runAdmin(t, args...)
 		if !strings.Contains(out+errs, want) || (code == 0) != (errs == "") {
 			t.Errorf("%q: %d %s%s, want %q", args, code, out, errs, want)
 		}
@@ -70,13 +70,13 @@ func TestRolesAreAdministered(t *testing.T) {
 	if show(); len(shown.AttachedPolicies) != 0 {
 		t.Errorf("a new role has the policies %q", shown.AttachedPolicies)
 	}
-	may := func(want bool) {
+	checkAccess := func(want bool) {
 		t.Helper()
-		who, err := credentials.NewSTSAssumeRole("https://"+r.Address, credentials.STSAssumeRoleOptions{AccessKey: key.Access, SecretKey: key.Secret, RoleARN: shown.Arn, RoleSessionName: "job", Location: "us-east-1"})
+		creds, err := credentials.NewSTSAssumeRole("https://"+r.Address, credentials.STSAssumeRoleOptions{AccessKey: key.Access, SecretKey: key.Secret, RoleARN: shown.Arn, RoleSessionName: "job", Location: "us-east-1"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := minio.New(r.Address, &minio.Options{Creds: who, Secure: true, Transport: r.HTTP.Transport, Region: "us-east-1"})
+		c, err := minio.New(r.Address, &minio.Options{Creds: creds, Secure: true, Transport: r.HTTP.Transport, Region: "us-east-1"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -86,21 +86,21 @@ func TestRolesAreAdministered(t *testing.T) {
 		}
 	}
 	do("Role backup now has policy AmazonS3FullAccess", "policy", "attach", "AmazonS3FullAccess", "--role", "backup")
-	may(false) // The role trusts the account, but no policy allows ann to assume roles.
+	checkAccess(false) // The role trusts the account, but no policy allows ann to assume roles.
 	write(ann)
 	do("Role backup now trusts", "role", "create", "backup", trust)
 	if show(); shown.AssumeRolePolicyDocument.Statement[0].Principal.AWS != ann || len(shown.AttachedPolicies) != 1 || shown.AttachedPolicies[0] != "AmazonS3FullAccess" {
 		t.Errorf("%+v", shown)
 	}
-	may(true)
+	checkAccess(true)
 	do(ann, "role", "show", "backup")
 	do(shown.Arn, "role", "list")
 	do("no longer has", "policy", "detach", "AmazonS3FullAccess", "--role", "backup")
-	may(false)
+	checkAccess(false)
 	do("now has", "policy", "attach", "AmazonS3FullAccess", "--role", "backup")
 	do("DeleteConflict", "role", "delete", "backup")
 	do("Deleted role backup", "role", "delete", "backup", "--force")
-	may(false)
+	checkAccess(false)
 	do("NoSuchEntity", "role", "show", "backup")
 	do("only one of", "policy", "attach", "AmazonS3FullAccess", "--role", "backup", "--user", "ann")
 	if out := do("", "role", "list", "--json"); strings.TrimSpace(out) != "[]" {

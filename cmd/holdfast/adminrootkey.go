@@ -10,7 +10,7 @@ import (
 
 // withRootFlag adds --root to a key command whose first argument is USER. The flag replaces that
 // argument with an empty name, which IAM interprets as the caller.
-func (f *adminFlags) orRoot(cmd *cobra.Command) *cobra.Command {
+func (f *adminFlags) withRootFlag(cmd *cobra.Command) *cobra.Command {
 	root := cmd.Flags().Bool("root", false, "manage the keys of the account's root user; omit USER")
 	checkArgs, run := cmd.Args, cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
@@ -26,7 +26,7 @@ func (f *adminFlags) orRoot(cmd *cobra.Command) *cobra.Command {
 		if !*root {
 			return run(cmd, args)
 		}
-		if err := f.run(requireRoot)(cmd, nil); err != nil {
+		if err := f.withSession(requireRoot)(cmd, nil); err != nil {
 			return err
 		}
 		return run(cmd, append([]string{""}, args...))
@@ -36,7 +36,7 @@ func (f *adminFlags) orRoot(cmd *cobra.Command) *cobra.Command {
 
 // requireRoot returns an error unless the session's credentials belong to an account's root user.
 func requireRoot(ctx context.Context, s *session, _ []string) error {
-	_, caller, err := s.client.iam(ctx, "GetUser", nil)
+	_, caller, err := s.client.callIAM(ctx, "GetUser", nil)
 	if err == nil && !strings.HasSuffix(caller["Arn"], ":root") {
 		return fmt.Errorf("--root requires the account's root credentials, but the caller is %s", caller["Arn"])
 	}
@@ -45,7 +45,7 @@ func requireRoot(ctx context.Context, s *session, _ []string) error {
 
 // formatKeyOwner describes the owner of a key for use in messages. An empty name means the root
 // user.
-func keyOwner(user string) string {
+func formatKeyOwner(user string) string {
 	if user == "" {
 		return "the root user"
 	}

@@ -13,11 +13,11 @@ import (
 
 func TestKeyCommandsManageRootKeys(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
-	operateWith(t, r)
-	id := servertest.Element(r.IAM(t, "CreateAccessKey"), "AccessKeyId")
+	setAdminEnv(t, r)
+	id := servertest.XMLElement(r.CallIAM(t, "CreateAccessKey"), "AccessKeyId")
 	run := func(wantOK bool, want string, args ...string) string {
 		t.Helper()
-		code, out, errs := tool(t, append([]string{"key"}, args...)...)
+		code, out, errs := runAdmin(t, append([]string{"key"}, args...)...)
 		if (code == 0) != wantOK || !strings.Contains(out+errs, want) {
 			t.Errorf("key %q: exit code %d, output %q, want %q", args, code, out+errs, want)
 		}
@@ -36,10 +36,10 @@ func TestKeyCommandsManageRootKeys(t *testing.T) {
 
 	// With a user's credentials, IAM would return that user's keys, which could be mistaken for the
 	// root user's keys.
-	r.IAM(t, "CreateUser", "UserName", "ann")
-	r.IAM(t, "AttachUserPolicy", "UserName", "ann", "PolicyArn", "arn:aws:iam::aws:policy/IAMFullAccess")
-	key := r.IAM(t, "CreateAccessKey", "UserName", "ann")
-	t.Setenv(secret.EnvUser, servertest.Element(key, "AccessKeyId"))
-	t.Setenv(secret.EnvPassword, servertest.Element(key, "SecretAccessKey"))
+	r.CallIAM(t, "CreateUser", "UserName", "ann")
+	r.CallIAM(t, "AttachUserPolicy", "UserName", "ann", "PolicyArn", "arn:aws:iam::aws:policy/IAMFullAccess")
+	key := r.CallIAM(t, "CreateAccessKey", "UserName", "ann")
+	t.Setenv(secret.EnvUser, servertest.XMLElement(key, "AccessKeyId"))
+	t.Setenv(secret.EnvPassword, servertest.XMLElement(key, "SecretAccessKey"))
 	run(false, "--root requires", "list", "--root")
 }

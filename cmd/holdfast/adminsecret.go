@@ -18,11 +18,11 @@ import (
 // Exit statuses of "holdfast admin secret status" during a rotation. Status 0 means that no
 // rotation is in progress.
 const (
-	exitFinish  exitStatus = 2 // every node has the new secret
-	exitRestart exitStatus = 3 // some nodes still need the new secret
+	exitReadyToFinish exitStatus = 2 // every node has the new secret
+	exitRestartNeeded exitStatus = 3 // some nodes still need the new secret
 )
 
-func (f *adminFlags) newSecret() *cobra.Command {
+func (f *adminFlags) newSecretCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "secret",
 		Short: "Rotate the cluster secret",
@@ -40,22 +40,22 @@ re-encrypted.`,
   holdfast admin secret finish`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(f.newSecretStatus(), f.newSecretRotate(),
-		f.newSecretDrop("finish", "Finish the rotation and reject the old secret", `Finishes the rotation. The cluster then rejects nodes that still have the old secret, and their logs
+	cmd.AddCommand(f.newSecretStatusCmd(), f.newSecretRotateCmd(),
+		f.newSecretEndRotationCmd("finish", "Finish the rotation and reject the old secret", `Finishes the rotation. The cluster then rejects nodes that still have the old secret, and their logs
 explain what to do. Fails if any node is unreachable or is still configured with the old secret.
 
 Temporary credentials (STS) remain valid until they expire, which takes at most 36 hours. If the old
 secret has leaked, use --end-sessions, because anyone who has the secret can forge temporary
 credentials.`,
 			"finish even if nodes are unreachable or have the old secret; the cluster rejects them until they restart with the new one"),
-		f.newSecretDrop("cancel", "Cancel the rotation and keep the old secret", `Cancels an unfinished rotation. The cluster keeps the old secret and rejects the new one. Fails if
+		f.newSecretEndRotationCmd("cancel", "Cancel the rotation and keep the old secret", `Cancels an unfinished rotation. The cluster keeps the old secret and rejects the new one. Fails if
 any node is unreachable or is already configured with the new secret.`,
 			"cancel even if nodes are unreachable or have the new secret; the cluster rejects them until they restart with the old one"),
 	)
 	return cmd
 }
 
-func (f *adminFlags) newSecretStatus() *cobra.Command {
+func (f *adminFlags) newSecretStatusCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "Show which secret each node has",
 		Long: `Shows the fingerprint of the secret that each node is configured with, and the next step.
@@ -67,26 +67,26 @@ Exit status:
   3  Some nodes still need to be restarted with the new secret.`,
 		Example: "  holdfast admin secret status\n  holdfast admin secret status --json | jq -r '.nodes[] | select(.secret != \"new\") | .name'",
 		Args:    cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var st operate.SecretStatus
-			if err := s.client.look(ctx, "secret", nil, &st); err != nil {
+			if err := s.client.get(ctx, "secret", nil, &st); err != nil {
 				return err
 			}
-			if err := s.printSecret(&st); err != nil {
+			if err := s.printSecretStatus(&st); err != nil {
 				return err
 			}
 			switch {
 			case st.Changing && st.Ready:
-				return exitFinish
+				return exitReadyToFinish
 			case st.Changing:
-				return exitRestart
+				return exitRestartNeeded
 			}
 			return nil
 		}),
 	}
 }
 
-func (f *adminFlags) newSecretRotate() *cobra.Command {
+func (f *adminFlags) newSecretRotateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "rotate FILE", Short: "Accept a new secret in addition to the current one",
 		Long: `Reads the new secret from FILE. If FILE does not exist, it is created with a random secret and mode
@@ -95,7 +95,7 @@ func (f *adminFlags) newSecretRotate() *cobra.Command {
 If restarting all nodes takes longer than a week, run the command again. It is safe to repeat.`,
 		Example: "  holdfast admin secret rotate new.secret",
 		Args:    cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			next, created, err := secret.LoadOrCreate(args[0], rand.Reader)
 			if err != nil {
 				return err
@@ -105,7 +105,7 @@ If restarting all nodes takes longer than a week, run the command again. It is s
 				return err
 			}
 			var st operate.SecretStatus
-			if err := s.client.sendSecret(ctx, "secret/rotate", nil, text, &st); err != nil {
+			if err := s.client.postSecret(ctx, "secret/rotate", nil, text, &st); err != nil {
 				return err
 			}
 			if !s.json {
@@ -114,25 +114,25 @@ If restarting all nodes takes longer than a week, run the command again. It is s
 				}
 				fmt.Fprintf(s.out, "The cluster now accepts the secret in %s (fingerprint %s) and the current one.\n\n", args[0], next.Fingerprint())
 			}
-			return s.printSecret(&st)
+			return s.printSecretStatus(&st)
 		}),
 	}
 }
 
-func (f *adminFlags) newSecretDrop(verb, short, long, forceHelp string) *cobra.Command {
+func (f *adminFlags) newSecretEndRotationCmd(verb, short, long, forceHelp string) *cobra.Command {
 	var force, endSessions bool
 	cmd := &cobra.Command{
 		Use: verb, Short: short, Long: long, Example: "  holdfast admin secret " + verb, Args: cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var st operate.SecretStatus
 			args := url.Values{"force": {strconv.FormatBool(force)}}
 			if endSessions {
 				args.Set("end_sessions", "true")
 			}
-			if err := s.client.change(ctx, "secret/"+verb, args, &st); err != nil {
+			if err := s.client.post(ctx, "secret/"+verb, args, &st); err != nil {
 				return err
 			}
-			return s.printSecret(&st)
+			return s.printSecretStatus(&st)
 		}),
 	}
 	boolVar(cmd.Flags(), &force, "force", false, forceHelp)
@@ -142,7 +142,7 @@ func (f *adminFlags) newSecretDrop(verb, short, long, forceHelp string) *cobra.C
 	return cmd
 }
 
-func (s *session) printSecret(st *operate.SecretStatus) error {
+func (s *session) printSecretStatus(st *operate.SecretStatus) error {
 	if s.json {
 		return s.printJSON(st)
 	}
@@ -153,7 +153,7 @@ func (s *session) printSecret(st *operate.SecretStatus) error {
 		if !st.Changing && word == operate.SecretNew {
 			word = "current"
 		}
-		t.add(n.Name, word, n.Fingerprint, n.Error)
+		t.addRow(n.Name, word, n.Fingerprint, n.Error)
 	}
 	if err := t.write(s.out); err != nil {
 		return err
@@ -164,14 +164,14 @@ func (s *session) printSecret(st *operate.SecretStatus) error {
 
 // postSecret sends a POST request whose body contains a secret. It rejects endpoints that do not
 // use HTTPS.
-func (c *adminClient) sendSecret(ctx context.Context, what string, args url.Values, text string, answer any) error {
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+func (c *adminClient) postSecret(ctx context.Context, path string, args url.Values, body string, result any) error {
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
-	return c.any(ctx, func(endpoint *url.URL) error {
+	return c.tryEndpoints(ctx, func(endpoint *url.URL) error {
 		if endpoint.Scheme != "https" {
 			return errors.New("secrets can only be sent over HTTPS: set --endpoint to https://HOST:PORT")
 		}
-		return c.ask(ctx, endpoint, "POST", what, args, text, answer)
+		return c.callEndpoint(ctx, endpoint, "POST", path, args, body, result)
 	})
 }
 

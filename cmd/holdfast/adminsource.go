@@ -16,15 +16,15 @@ import (
 	"holdfast/internal/shell"
 )
 
-func (f *adminFlags) newReplicationSource() *cobra.Command {
-	return family("source", "Manage the clusters that can replicate to this cluster", `Registers the clusters that can replicate to buckets in this cluster, and generates their
+func (f *adminFlags) newReplicationSourceCmd() *cobra.Command {
+	return newCommandGroup("source", "Manage the clusters that can replicate to this cluster", `Registers the clusters that can replicate to buckets in this cluster, and generates their
 credentials. Ordinary users cannot write replicas, regardless of their policies.`,
 		`  holdfast admin replication source add home --buckets photos > home.env
   holdfast admin replication source list`,
-		f.newReplicationSourceAdd(), f.newReplicationSourceList(), f.newReplicationSourceRemove())
+		f.newReplicationSourceAddCmd(), f.newReplicationSourceListCmd(), f.newReplicationSourceRemoveCmd())
 }
 
-func (f *adminFlags) newReplicationSourceAdd() *cobra.Command {
+func (f *adminFlags) newReplicationSourceAddCmd() *cobra.Command {
 	var buckets []string
 	var lift bool
 	cmd := &cobra.Command{
@@ -41,19 +41,19 @@ By default, replication never weakens an object lock. If two clusters replicate 
 retention is then replicated too. Compliance retention is never shortened.`,
 		Example: `  (umask 077; holdfast admin replication source add home --buckets photos,videos > home.env)
   holdfast admin replication source add home --buckets music`, Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var added admin.AddedSource
 			q := url.Values{"source": args, "buckets": {strings.Join(buckets, ",")}, "lift_locks": {strconv.FormatBool(lift)}}
-			if err := s.client.change(ctx, "replication/sources/add", q, &added); err != nil {
+			if err := s.client.post(ctx, "replication/sources/add", q, &added); err != nil {
 				return err
 			}
 			if added.SecretKey == "" {
-				return s.tell(&added, "Source %s can replicate to %s. Its credentials are unchanged.", added.Name, strings.Join(added.Buckets, ", "))
+				return s.printResult(&added, "Source %s can replicate to %s. Its credentials are unchanged.", added.Name, strings.Join(added.Buckets, ", "))
 			}
-			if text := s.upgradeFirst(ctx); text != "" && !s.json {
+			if text := s.pendingUpgradeWarning(ctx); text != "" && !s.json {
 				fmt.Fprintf(s.out, "# Note: %s.\n", printable(text))
 			}
-			return s.tell(&added, "# Credentials for replication source %s. On that cluster, run: holdfast admin replication target add NAME --url URL --target-credentials FILE\nAWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s",
+			return s.printResult(&added, "# Credentials for replication source %s. On that cluster, run: holdfast admin replication target add NAME --url URL --target-credentials FILE\nAWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s",
 				added.Name, added.AccessKey, added.SecretKey)
 		}),
 	}
@@ -63,13 +63,13 @@ retention is then replicated too. Compliance retention is never shortened.`,
 	return cmd
 }
 
-func (f *adminFlags) newReplicationSourceList() *cobra.Command {
+func (f *adminFlags) newReplicationSourceListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the clusters that can replicate to this cluster", Long: "Lists the sources and their buckets, and any clusters that were rejected in the last hour.",
 		Example: "  holdfast admin replication source list", Args: cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var all admin.SourceList
-			if err := s.client.look(ctx, "replication/sources", nil, &all); err != nil {
+			if err := s.client.get(ctx, "replication/sources", nil, &all); err != nil {
 				return err
 			}
 			if s.json {
@@ -77,46 +77,46 @@ func (f *adminFlags) newReplicationSourceList() *cobra.Command {
 			}
 			t := newTable("NAME", "ACCESS KEY", "BUCKETS", "LIFTS LOCKS")
 			for _, one := range all.Sources {
-				t.add(one.Name, one.AccessKey, strings.Join(one.Buckets, ","), map[bool]string{true: "yes", false: "no"}[one.LiftLocks])
+				t.addRow(one.Name, one.AccessKey, strings.Join(one.Buckets, ","), map[bool]string{true: "yes", false: "no"}[one.LiftLocks])
 			}
 			if err := t.write(s.out); err != nil {
 				return err
 			}
-			list(s.out, "Refused", refusedSources(&all))
+			printList(s.out, "Refused", rejectedSourceWarnings(&all))
 			return nil
 		}),
 	}
 }
 
-func (f *adminFlags) newReplicationSourceRemove() *cobra.Command {
+func (f *adminFlags) newReplicationSourceRemoveCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "remove NAME", Short: "Stop accepting replicas from a cluster", Long: "Deletes a source and its credentials. Objects that it has already replicated are kept.",
 		Example: "  holdfast admin replication source remove home", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var done map[string]string
-			if err := s.client.change(ctx, "replication/sources/remove", url.Values{"source": args}, &done); err != nil {
+			if err := s.client.post(ctx, "replication/sources/remove", url.Values{"source": args}, &done); err != nil {
 				return err
 			}
-			return s.tell(done, "Removed source %s.", args[0])
+			return s.printResult(done, "Removed source %s.", args[0])
 		}),
 	}
 }
 
 // rejectedSourceWarnings returns a warning for each cluster that was rejected because it tried to
 // replicate with an ordinary user's access key.
-func refusedSources(all *admin.SourceList) (texts []string) {
-	for _, one := range all.Refused {
-		texts = append(texts, fmt.Sprintf("another cluster tried to replicate to bucket %s with user access key %s: run \"holdfast admin replication source add NAME --buckets %s\" and configure that cluster with the new credentials",
+func rejectedSourceWarnings(sources *admin.SourceList) (warnings []string) {
+	for _, one := range sources.Refused {
+		warnings = append(warnings, fmt.Sprintf("another cluster tried to replicate to bucket %s with user access key %s: run \"holdfast admin replication source add NAME --buckets %s\" and configure that cluster with the new credentials",
 			one.Bucket, printable(one.AccessKey), shell.Word(one.Bucket, "BUCKET")))
 	}
-	return texts
+	return warnings
 }
 
 // pendingUpgradeWarning returns a warning if the cluster cannot accept replicas until its upgrade
 // is finished, and "" otherwise.
-func (s *session) upgradeFirst(ctx context.Context) string {
+func (s *session) pendingUpgradeWarning(ctx context.Context) string {
 	var u operate.Upgrade
-	if s.client.look(ctx, "upgrade", nil, &u) != nil || u.Level >= uint32(release.Replication) {
+	if s.client.get(ctx, "upgrade", nil, &u) != nil || u.Level >= uint32(release.Replication) {
 		return ""
 	}
 	return `replicas from other clusters are not accepted until the upgrade is finished: run "holdfast admin upgrade finish"`
@@ -124,19 +124,19 @@ func (s *session) upgradeFirst(ctx context.Context) string {
 
 // replicationProblems returns a message for each problem that blocks incoming or outgoing
 // replication.
-func (s *session) replicationTrouble(ctx context.Context) (texts []string) {
-	ctx, cancel := context.WithTimeout(ctx, othersPatience)
+func (s *session) replicationProblems(ctx context.Context) (problems []string) {
+	ctx, cancel := context.WithTimeout(ctx, statusCheckTimeout)
 	defer cancel()
 	var sources admin.SourceList
-	if s.client.look(ctx, "replication/sources", nil, &sources) == nil { // older nodes do not support this request
-		texts = refusedSources(&sources)
-		if text := s.upgradeFirst(ctx); text != "" && len(sources.Sources) > 0 {
-			texts = append(texts, text)
+	if s.client.get(ctx, "replication/sources", nil, &sources) == nil { // older nodes do not support this request
+		problems = rejectedSourceWarnings(&sources)
+		if text := s.pendingUpgradeWarning(ctx); text != "" && len(sources.Sources) > 0 {
+			problems = append(problems, text)
 		}
 	}
-	all, err := s.targets(ctx, "")
+	all, err := s.fetchTargets(ctx, "")
 	if err != nil {
-		return texts
+		return problems
 	}
 	for i := range all {
 		if one := &all[i]; one.Kind == targets.S3 && one.LastError != "" {
@@ -144,8 +144,8 @@ func (s *session) replicationTrouble(ctx context.Context) (texts []string) {
 			if one.Denied() {
 				state = "has failed"
 			}
-			texts = append(texts, fmt.Sprintf("replication to target %s %s: %s", one.Name, state, printable(one.LastError)))
+			problems = append(problems, fmt.Sprintf("replication to target %s %s: %s", one.Name, state, printable(one.LastError)))
 		}
 	}
-	return texts
+	return problems
 }

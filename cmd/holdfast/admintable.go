@@ -14,14 +14,14 @@ import (
 // table renders rows of text in aligned columns. A column is right-aligned if its header starts
 // with ">".
 type table struct {
-	head []string
-	rows [][]string
+	headers []string
+	rows    [][]string
 }
 
-func newTable(head ...string) *table { return &table{head: head} }
+func newTable(headers ...string) *table { return &table{headers: headers} }
 
 // addRow appends a row. It escapes unprintable characters, so cells may contain untrusted text.
-func (t *table) add(cells ...string) {
+func (t *table) addRow(cells ...string) {
 	row := make([]string, len(cells))
 	for i, cell := range cells {
 		row[i] = printable(cell)
@@ -33,10 +33,10 @@ func (t *table) add(cells ...string) {
 const columnGap = "  "
 
 func (t *table) write(w io.Writer) error {
-	right := make([]bool, len(t.head))
-	width := make([]int, len(t.head))
-	head := make([]string, len(t.head))
-	for i, h := range t.head {
+	right := make([]bool, len(t.headers))
+	width := make([]int, len(t.headers))
+	head := make([]string, len(t.headers))
+	for i, h := range t.headers {
 		head[i], right[i] = strings.CutPrefix(h, ">")
 	}
 	all := append([][]string{head}, t.rows...)
@@ -65,12 +65,12 @@ func (t *table) write(w io.Writer) error {
 	return err
 }
 
-func bytesText(n int64) string { return quantity.Text(n) }
+func formatBytes(n int64) string { return quantity.FormatBytes(n) }
 
-func rateText(n int64) string { return bytesText(n) + "/s" }
+func formatRate(n int64) string { return formatBytes(n) + "/s" }
 
 // formatCount formats n with thousands separators.
-func countText(n int64) string {
+func formatCount(n int64) string {
 	text := strconv.FormatInt(n, 10)
 	start := 0
 	if n < 0 {
@@ -83,7 +83,7 @@ func countText(n int64) string {
 }
 
 // formatDuration formats d using at most its two most significant units, such as "3 min 20 s".
-func timeText(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	s := int64(max(0, d.Round(time.Second)) / time.Second)
 	two := func(a int64, unitA string, b int64, unitB string) string {
 		if b == 0 {
@@ -103,18 +103,18 @@ func timeText(d time.Duration) string {
 }
 
 // formatTimestamp formats t in UTC, to the minute.
-func pointText(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+func formatTimestamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
 // pluralize returns n followed by noun, adding an "s" unless n is 1.
-func plural[N int | int64](n N, what string) string {
+func pluralize[N int | int64](n N, noun string) string {
 	if n == 1 {
-		return "1 " + what
+		return "1 " + noun
 	}
-	return countText(int64(n)) + " " + what + "s"
+	return formatCount(int64(n)) + " " + noun + "s"
 }
 
 // shortID returns the first eight characters of id, for display.
-func shortText(id string) string { return id[:min(8, len(id))] }
+func shortID(id string) string { return id[:min(8, len(id))] }
 
 func orDash(text string) string {
 	if text == "" {
@@ -124,11 +124,11 @@ func orDash(text string) string {
 }
 
 // printList prints items as a bulleted list under heading. It prints nothing if there are no items.
-func list(w io.Writer, head string, items []string) {
+func printList(w io.Writer, heading string, items []string) {
 	if len(items) == 0 {
 		return
 	}
-	fmt.Fprintf(w, "\n%s\n", head)
+	fmt.Fprintf(w, "\n%s\n", heading)
 	for _, item := range items {
 		fmt.Fprintf(w, "  - %s\n", printable(item))
 	}

@@ -18,8 +18,8 @@ import (
 	"holdfast/internal/shell"
 )
 
-func (f *adminFlags) newTarget() *cobra.Command {
-	return family("target", "Send bucket events to webhooks and message queues", `Manages the targets that receive bucket events: webhooks, Kafka, NATS, AMQP (RabbitMQ) and Redis.
+func (f *adminFlags) newTargetCmd() *cobra.Command {
+	return newCommandGroup("target", "Send bucket events to webhooks and message queues", `Manages the targets that receive bucket events: webhooks, Kafka, NATS, AMQP (RabbitMQ) and Redis.
 
 To use a target, a bucket owner adds its ARN, arn:aws:sqs:REGION::NAME, to the bucket's notification
 configuration. "holdfast admin target list" shows the ARNs. Only buckets of the first account can
@@ -29,13 +29,13 @@ use a target, unless you grant access to other accounts with "holdfast admin tar
   holdfast admin target list
   holdfast admin target status orders
   holdfast admin target remove orders`,
-		f.newTargetAdd(), f.newTargetList(), f.newTargetStatus(), f.newTargetTest(), f.newTargetAllow(), f.newTargetDeny(), f.newTargetRemove())
+		f.newTargetAddCmd(), f.newTargetListCmd(), f.newTargetStatusCmd(), f.newTargetTestCmd(), f.newTargetAllowCmd(), f.newTargetDenyCmd(), f.newTargetRemoveCmd())
 }
 
 // targetFiles holds the paths of a target's credentials and TLS files.
 type targetFiles struct{ credentials, ca, cert, key string }
 
-func (f *adminFlags) newTargetAdd() *cobra.Command {
+func (f *adminFlags) newTargetAddCmd() *cobra.Command {
 	var t targets.Target
 	var files targetFiles
 	cmd := &cobra.Command{
@@ -62,8 +62,8 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
   holdfast admin target add log --kind kafka --url kafka://kafka1:9092,kafka2:9092 --topic s3-events
   holdfast admin target add old --kind redis --url redis://redis:6379/0 --topic uploads --format minio`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			body, err := files.body(&t)
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			body, err := files.marshalSecrets(&t)
 			if err != nil {
 				return err
 			}
@@ -73,10 +73,10 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 				q.Set("allow_http", "true")
 			}
 			var added targets.Status
-			if err := s.client.sendSecret(ctx, "targets/add", q, string(body), &added); err != nil {
+			if err := s.client.postSecret(ctx, "targets/add", q, string(body), &added); err != nil {
 				return err
 			}
-			return s.tell(&added, "Added target %s. Its ARN is %s. To test it, run: holdfast admin target test %s", added.Name, added.ARN, shell.Word(added.Name, "NAME"))
+			return s.printResult(&added, "Added target %s. Its ARN is %s. To test it, run: holdfast admin target test %s", added.Name, added.ARN, shell.Word(added.Name, "NAME"))
 		}),
 	}
 	flags := cmd.Flags()
@@ -100,11 +100,11 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 
 // marshalSecrets reads the files and returns the JSON request body with the target's URL,
 // credentials and TLS material. These values are sensitive and must not appear in the query string.
-func (t *targetFiles) body(of *targets.Target) ([]byte, error) {
-	s := admin.TargetSecrets{URL: of.URL}
+func (t *targetFiles) marshalSecrets(target *targets.Target) ([]byte, error) {
+	s := admin.TargetSecrets{URL: target.URL}
 	switch {
 	case t.credentials == "":
-	case of.Kind == targets.S3:
+	case target.Kind == targets.S3:
 		var err error
 		if s.User, s.Password, err = loadS3Keys(t.credentials); err != nil {
 			return nil, err
@@ -146,9 +146,9 @@ func loadS3Keys(path string) (accessKey, secretKey string, err error) {
 }
 
 // fetchTargets returns the status of the named target, or of all targets if name is empty.
-func (s *session) targets(ctx context.Context, name string) ([]targets.Status, error) {
+func (s *session) fetchTargets(ctx context.Context, name string) ([]targets.Status, error) {
 	var all []targets.Status
-	if err := s.client.look(ctx, "targets", nil, &all); err != nil || name == "" {
+	if err := s.client.get(ctx, "targets", nil, &all); err != nil || name == "" {
 		return all, err
 	}
 	for i := range all {
@@ -159,12 +159,12 @@ func (s *session) targets(ctx context.Context, name string) ([]targets.Status, e
 	return nil, fmt.Errorf("target %q does not exist; run \"holdfast admin target list\" to see all targets", name)
 }
 
-func (f *adminFlags) newTargetList() *cobra.Command {
+func (f *adminFlags) newTargetListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the targets and their ARNs", Long: "Lists the targets and the ARNs to use for them in notification configurations.",
 		Example: "  holdfast admin target list", Args: cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
-			all, err := s.targets(ctx, "")
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+			all, err := s.fetchTargets(ctx, "")
 			if err != nil {
 				return err
 			}
@@ -177,14 +177,14 @@ func (f *adminFlags) newTargetList() *cobra.Command {
 			}
 			t := newTable("NAME", "KIND", "ADDRESS", "FORMAT", "ARN", "ACCOUNTS")
 			for i := range all {
-				t.add(all[i].Name, all[i].Kind, all[i].URL, all[i].Format, all[i].ARN, grantsText(all[i].Allow))
+				t.addRow(all[i].Name, all[i].Kind, all[i].URL, all[i].Format, all[i].ARN, formatGrants(all[i].Allow))
 			}
 			return t.write(s.out)
 		}),
 	}
 }
 
-func (f *adminFlags) newTargetStatus() *cobra.Command {
+func (f *adminFlags) newTargetStatusCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "status [NAME]", Short: "Show the delivery status and backlog of targets",
 		Long: `Shows, for each target, the time of the last delivery, the number of pending events and the age of
@@ -192,12 +192,12 @@ the oldest one, the number of dropped events, and the last error.
 
 Events are dropped if a target does not accept them for so long that a bucket's backlog fills up.`,
 		Example: "  holdfast admin target status\n  holdfast admin target status orders", Args: cobra.MaximumNArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			name := ""
 			if len(args) > 0 {
 				name = args[0]
 			}
-			all, err := s.targets(ctx, name)
+			all, err := s.fetchTargets(ctx, name)
 			if err != nil {
 				return err
 			}
@@ -209,12 +209,12 @@ Events are dropped if a target does not accept them for so long that a bucket's 
 				one := &all[i]
 				last, behind := "-", "-"
 				if !one.LastSuccess.IsZero() {
-					last = pointText(one.LastSuccess)
+					last = formatTimestamp(one.LastSuccess)
 				}
 				if one.Backlog > 0 {
-					behind = timeText(time.Duration(one.Behind) * time.Second)
+					behind = formatDuration(time.Duration(one.BacklogSeconds) * time.Second)
 				}
-				t.add(one.Name, last, countText(int64(one.Backlog)), behind, countText(int64(one.Dropped)), orDash(one.LastError))
+				t.addRow(one.Name, last, formatCount(int64(one.Backlog)), behind, formatCount(int64(one.Dropped)), orDash(one.LastError))
 			}
 			if err := t.write(s.out); err != nil || name == "" || len(all[0].Buckets) == 0 {
 				return err
@@ -222,28 +222,28 @@ Events are dropped if a target does not accept them for so long that a bucket's 
 			fmt.Fprintln(s.out)
 			t = newTable("BUCKET", ">WAITING", ">DROPPED")
 			for _, b := range all[0].Buckets {
-				t.add(b.Bucket, countText(int64(b.Events)), countText(int64(b.Dropped)))
+				t.addRow(b.Bucket, formatCount(int64(b.Events)), formatCount(int64(b.Dropped)))
 			}
 			return t.write(s.out)
 		}),
 	}
 }
 
-func (f *adminFlags) newTargetTest() *cobra.Command {
+func (f *adminFlags) newTargetTestCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "test NAME", Short: "Send a test event to a target", Long: `Sends an s3:TestEvent to a target and reports whether it was delivered.`,
 		Example: "  holdfast admin target test orders", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var done map[string]string
-			if err := s.client.change(ctx, "targets/test", url.Values{"target": args}, &done); err != nil {
+			if err := s.client.post(ctx, "targets/test", url.Values{"target": args}, &done); err != nil {
 				return err
 			}
-			return s.tell(done, "Target %s accepted the test event.", args[0])
+			return s.printResult(done, "Target %s accepted the test event.", args[0])
 		}),
 	}
 }
 
-func (f *adminFlags) newTargetAllow() *cobra.Command {
+func (f *adminFlags) newTargetAllowCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "allow NAME ACCOUNT [BUCKET...]", Short: "Allow an account's buckets to use a target",
 		Long: `Allows an account to use the target in the notification and replication rules of its buckets.
@@ -252,42 +252,42 @@ Deliveries use the target's credentials.
 If you specify buckets, the account can replicate only to those buckets in the destination store,
 plus any that you allowed earlier.`,
 		Example: "  holdfast admin target allow orders research\n  holdfast admin target allow dr research research-copies", Args: cobra.MinimumNArgs(2),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			q := url.Values{"target": args[:1], "account": args[1:2]}
 			if len(args) > 2 {
 				q.Set("buckets", strings.Join(args[2:], ","))
 			}
-			return s.changeGrants(ctx, "targets/allow", q)
+			return s.updateGrants(ctx, "targets/allow", q)
 		}),
 	}
 }
 
-func (f *adminFlags) newTargetDeny() *cobra.Command {
+func (f *adminFlags) newTargetDenyCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "deny NAME ACCOUNT", Short: "Revoke an account's access to a target",
 		Long:    "Revokes the access granted by \"holdfast admin target allow\". The account's rules are kept, and their\nevents are queued but not delivered.",
 		Example: "  holdfast admin target deny orders research", Args: cobra.ExactArgs(2),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			return s.changeGrants(ctx, "targets/deny", url.Values{"target": args[:1], "account": args[1:]})
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			return s.updateGrants(ctx, "targets/deny", url.Values{"target": args[:1], "account": args[1:]})
 		}),
 	}
 }
 
-func (s *session) changeGrants(ctx context.Context, call string, q url.Values) error {
-	var now targets.Status
-	if err := s.client.change(ctx, call, q, &now); err != nil {
+func (s *session) updateGrants(ctx context.Context, path string, q url.Values) error {
+	var updated targets.Status
+	if err := s.client.post(ctx, path, q, &updated); err != nil {
 		return err
 	}
-	return s.tell(&now, "Target %s can be used by %s.", now.Name, grantsText(now.Allow))
+	return s.printResult(&updated, "Target %s can be used by %s.", updated.Name, formatGrants(updated.Allow))
 }
 
 // formatGrants describes the accounts that can use a target.
-func grantsText(all []targets.Grant) string {
-	if len(all) == 0 {
+func formatGrants(grants []targets.Grant) string {
+	if len(grants) == 0 {
 		return "the first account, and accounts whose rules already use it"
 	}
 	var texts []string
-	for _, g := range all {
+	for _, g := range grants {
 		text := g.Account
 		if len(g.Buckets) > 0 {
 			text += " (" + strings.Join(g.Buckets, ", ") + ")"
@@ -297,19 +297,19 @@ func grantsText(all []targets.Grant) string {
 	return strings.Join(texts, ", ")
 }
 
-func (f *adminFlags) newTargetRemove() *cobra.Command {
+func (f *adminFlags) newTargetRemoveCmd() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "remove NAME", Short: "Remove a target",
 		Long: `Deletes a target and its credentials. From then on, events are discarded for buckets whose
 notification configuration still refers to the target.`,
 		Example: "  holdfast admin target remove orders", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var done map[string]string
-			if err := s.client.change(ctx, "targets/remove", url.Values{"target": args, "force": {strconv.FormatBool(force)}}, &done); err != nil {
+			if err := s.client.post(ctx, "targets/remove", url.Values{"target": args, "force": {strconv.FormatBool(force)}}, &done); err != nil {
 				return err
 			}
-			return s.tell(done, "Removed target %s.", args[0])
+			return s.printResult(done, "Removed target %s.", args[0])
 		}),
 	}
 	boolVar(cmd.Flags(), &force, "force", false, "discard the target's pending events")

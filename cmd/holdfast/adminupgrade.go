@@ -15,9 +15,9 @@ import (
 
 // errUnsafeToStop makes "admin upgrade status" exit with a non-zero status after it has explained
 // why no node can be stopped.
-var errWait = errors.New("do not stop a node now")
+var errUnsafeToStop = errors.New("do not stop a node now")
 
-func (f *adminFlags) newUpgrade() *cobra.Command {
+func (f *adminFlags) newUpgradeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Upgrade the nodes one by one, without downtime",
@@ -45,20 +45,20 @@ Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node 
 		Example: `  holdfast admin upgrade status
   holdfast admin upgrade status --json | jq -r .step`,
 		Args: cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			var u operate.Upgrade
-			if err := s.client.look(ctx, "upgrade", nil, &u); err != nil {
+			if err := s.client.get(ctx, "upgrade", nil, &u); err != nil {
 				return err
 			}
 			if s.json {
 				if err := s.printJSON(&u); err != nil {
 					return err
 				}
-			} else if err := printUpgrade(s.out, &u); err != nil {
+			} else if err := printUpgradeStatus(s.out, &u); err != nil {
 				return err
 			}
 			if !u.MayStop {
-				return errWait
+				return errUnsafeToStop
 			}
 			return nil
 		}),
@@ -69,9 +69,9 @@ Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node 
 with older versions cannot join. Fails if any node, even a stopped one, still has an older version.`,
 		Example: "  holdfast admin upgrade finish",
 		Args:    cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
-			var done operate.Finished
-			if err := s.client.change(ctx, "upgrade/finish", nil, &done); err != nil {
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+			var done operate.FinishResult
+			if err := s.client.post(ctx, "upgrade/finish", nil, &done); err != nil {
 				return err
 			}
 			if s.json {
@@ -88,7 +88,7 @@ with older versions cannot join. Fails if any node, even a stopped one, still ha
 	return cmd
 }
 
-func printUpgrade(out io.Writer, u *operate.Upgrade) error {
+func printUpgradeStatus(out io.Writer, u *operate.Upgrade) error {
 	var w bytes.Buffer
 	t := newTable("NODE", "HEALTH", "VERSION", ">LEVELS", "UPGRADED")
 	for _, n := range u.Nodes {
@@ -105,7 +105,7 @@ func printUpgrade(out io.Writer, u *operate.Upgrade) error {
 		if !n.Replaced.IsZero() {
 			replaced = n.Replaced.UTC().Format("2006-01-02 15:04 UTC")
 		}
-		t.add(n.Name, health, n.Version, levels, replaced)
+		t.addRow(n.Name, health, n.Version, levels, replaced)
 	}
 	if err := t.write(&w); err != nil {
 		return err
@@ -117,7 +117,7 @@ func printUpgrade(out io.Writer, u *operate.Upgrade) error {
 	case u.MayStop:
 		fmt.Fprintln(&w, "You can stop one node now. Reads and writes continue.")
 	default:
-		list(&w, "Do not stop a node now:", u.Wait)
+		printList(&w, "Do not stop a node now:", u.Wait)
 	}
 	_, err := out.Write(w.Bytes())
 	return err

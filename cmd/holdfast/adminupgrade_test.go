@@ -8,22 +8,22 @@ import (
 	"holdfast/cluster/operate"
 )
 
-func TestUpgradeForPeople(t *testing.T) {
+func TestUpgradeStatusMatchesGolden(t *testing.T) {
 	u := operate.Upgrade{
 		Level: 3, Common: 3, Step: operate.StepReplace, Advice: "stop node2 (0.3.0+0123456789ab), start it with 0.4.0, and ask again before the next node", MayStop: true,
 		Nodes: []operate.ProgramStatus{
-			{Name: "node1", Storage: true, Alive: true, Version: "0.4.0", MinLevel: 3, MaxLevel: 4, Replaced: clock},
-			{Name: "node2", Storage: true, Alive: true, Version: "0.3.0+0123456789ab", MinLevel: 2, MaxLevel: 3, Replaced: clock.Add(-90 * 24 * time.Hour)},
+			{Name: "node1", Storage: true, Alive: true, Version: "0.4.0", MinLevel: 3, MaxLevel: 4, Replaced: testTime},
+			{Name: "node2", Storage: true, Alive: true, Version: "0.3.0+0123456789ab", MinLevel: 2, MaxLevel: 3, Replaced: testTime.Add(-90 * 24 * time.Hour)},
 			{Name: "node3", Storage: true, Version: "0.4.0", MinLevel: 4, MaxLevel: 4},
 		},
 	}
 	show := func(name string) {
 		t.Helper()
 		var b bytes.Buffer
-		if err := printUpgrade(&b, &u); err != nil {
+		if err := printUpgradeStatus(&b, &u); err != nil {
 			t.Fatal(err)
 		}
-		golden(t, name, b.String())
+		checkGolden(t, name, b.String())
 	}
 	show("admin-upgrade")
 	u.MayStop, u.Wait = false, []string{"node node3 is unreachable: start it, or check its log and its network. The figures here do not include it"}

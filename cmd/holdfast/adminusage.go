@@ -29,10 +29,10 @@ type usageRow struct {
 	Quota         int64  `json:"quota_bytes,omitempty"`
 	// Growth is the change in bytes since the oldest sample from the last 30 days, or nil if
 	// unknown.
-	Grown *int64 `json:"grown_bytes,omitempty"`
+	Growth *int64 `json:"grown_bytes,omitempty"`
 }
 
-func (f *adminFlags) newUsage() *cobra.Command {
+func (f *adminFlags) newUsageCmd() *cobra.Command {
 	var prefix string
 	var byAccount, byUser, asCSV bool
 	cmd := &cobra.Command{
@@ -53,7 +53,7 @@ imported, or stored before version 0.3.0.`,
   holdfast admin usage --by-user --prefix backup-
   holdfast admin usage --csv > usage.csv`,
 		Args: cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			if asCSV && s.json {
 				return errors.New("use --csv or --json, not both")
 			}
@@ -61,18 +61,18 @@ imported, or stored before version 0.3.0.`,
 				return errors.New("use --by-user or --by-account, not both")
 			}
 			if byUser {
-				return s.userUsage(ctx, prefix, asCSV)
+				return s.printUserUsage(ctx, prefix, asCSV)
 			}
-			rows, err := s.usage(ctx, prefix)
+			rows, err := s.fetchUsageRows(ctx, prefix)
 			if err != nil {
 				return err
 			}
-			g, err := s.growth(ctx, rows, prefix)
+			g, err := s.fetchGrowth(ctx, rows, prefix)
 			if err != nil {
 				return err
 			}
 			if byAccount {
-				rows = perAccount(rows)
+				rows = sumByAccount(rows)
 			}
 			slices.SortFunc(rows, func(a, b usageRow) int {
 				return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.AccountID, b.AccountID))
@@ -80,13 +80,13 @@ imported, or stored before version 0.3.0.`,
 			switch {
 			case s.json:
 				return s.printJSON(struct {
-					Usage  []usageRow `json:"usage"`
-					Growth *grown     `json:"growth,omitempty"`
+					Usage  []usageRow   `json:"usage"`
+					Growth *usageGrowth `json:"growth,omitempty"`
 				}{rows, g})
 			case asCSV:
 				return writeUsageCSV(s, rows, byAccount)
 			}
-			if err := s.printUsages(rows, byAccount); err != nil {
+			if err := s.printUsageTable(rows, byAccount); err != nil {
 				return err
 			}
 			return g.print(s.out)
@@ -99,23 +99,23 @@ imported, or stored before version 0.3.0.`,
 	return cmd
 }
 
-func (s *session) accounts(ctx context.Context) ([]admin.Account, error) {
+func (s *session) fetchAccounts(ctx context.Context) ([]admin.Account, error) {
 	var known struct {
 		Accounts []admin.Account `json:"accounts"`
 	}
-	err := s.client.look(ctx, "accounts", nil, &known)
+	err := s.client.get(ctx, "accounts", nil, &known)
 	return known.Accounts, err
 }
 
 // forEachBucketUsage fetches all pages of bucket usage and calls fn for each bucket.
-func (s *session) eachUsage(ctx context.Context, args url.Values, use func(*admin.OwnedUsage)) error {
+func (s *session) forEachBucketUsage(ctx context.Context, args url.Values, fn func(*admin.OwnedUsage)) error {
 	for {
 		var page admin.UsagePage
-		if err := s.client.look(ctx, "usage", args, &page); err != nil {
+		if err := s.client.get(ctx, "usage", args, &page); err != nil {
 			return err
 		}
 		for i := range page.Buckets {
-			use(&page.Buckets[i])
+			fn(&page.Buckets[i])
 		}
 		if page.After == "" {
 			return nil
@@ -124,8 +124,8 @@ func (s *session) eachUsage(ctx context.Context, args url.Values, use func(*admi
 	}
 }
 
-func (s *session) usage(ctx context.Context, prefix string) ([]usageRow, error) {
-	accounts, err := s.accounts(ctx)
+func (s *session) fetchUsageRows(ctx context.Context, prefix string) ([]usageRow, error) {
+	accounts, err := s.fetchAccounts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func (s *session) usage(ctx context.Context, prefix string) ([]usageRow, error) 
 		owners[a.Canonical] = a
 	}
 	rows := []usageRow{}
-	err = s.eachUsage(ctx, url.Values{"prefix": {prefix}}, func(b *admin.OwnedUsage) {
+	err = s.forEachBucketUsage(ctx, url.Values{"prefix": {prefix}}, func(b *admin.OwnedUsage) {
 		owner := owners[b.Owner]
 		rows = append(rows, usageRow{
 			Bucket: b.Name, Account: owner.Name, AccountID: owner.ID, Objects: b.Objects, Versions: b.Versions, DeleteMarkers: b.DeleteMarkers, Bytes: b.Bytes, Quota: b.Quota,
@@ -145,7 +145,7 @@ func (s *session) usage(ctx context.Context, prefix string) ([]usageRow, error) 
 }
 
 // sumByAccount aggregates per-bucket rows into one row per account.
-func perAccount(rows []usageRow) []usageRow {
+func sumByAccount(rows []usageRow) []usageRow {
 	sums := map[string]*usageRow{}
 	for _, r := range rows {
 		sum := sums[r.AccountID]
@@ -160,12 +160,12 @@ func perAccount(rows []usageRow) []usageRow {
 		sum.Bytes += r.Bytes
 		sum.UploadBytes += r.UploadBytes
 		if sum.Buckets == 1 {
-			sum.Grown = new(int64)
+			sum.Growth = new(int64)
 		}
-		if sum.Grown != nil && r.Grown != nil {
-			*sum.Grown += *r.Grown
+		if sum.Growth != nil && r.Growth != nil {
+			*sum.Growth += *r.Growth
 		} else {
-			sum.Grown = nil // the total is unknown if any bucket's growth is unknown
+			sum.Growth = nil // the total is unknown if any bucket's growth is unknown
 		}
 	}
 	all := make([]usageRow, 0, len(sums))
@@ -175,7 +175,7 @@ func perAccount(rows []usageRow) []usageRow {
 	return all
 }
 
-func (s *session) printUsages(rows []usageRow, byAccount bool) error {
+func (s *session) printUsageTable(rows []usageRow, byAccount bool) error {
 	head, name := "BUCKET", func(r *usageRow) string { return r.Bucket }
 	if byAccount {
 		head, name = ">BUCKETS", func(r *usageRow) string { return strconv.Itoa(r.Buckets) }
@@ -186,10 +186,10 @@ func (s *session) printUsages(rows []usageRow, byAccount bool) error {
 		r := &rows[i]
 		quota := "-"
 		if r.Quota > 0 {
-			quota = bytesText(r.Quota)
+			quota = formatBytes(r.Quota)
 		}
-		t.add(name(r), r.Account, countText(r.Objects), countText(r.Versions), countText(r.DeleteMarkers), bytesText(r.Bytes), grownText(r.Grown), quota,
-			bytesText(r.UploadBytes))
+		t.addRow(name(r), r.Account, formatCount(r.Objects), formatCount(r.Versions), formatCount(r.DeleteMarkers), formatBytes(r.Bytes), formatGrowth(r.Growth), quota,
+			formatBytes(r.UploadBytes))
 		sum.UploadBytes += r.UploadBytes
 		sum.Buckets += max(1, r.Buckets)
 		sum.Objects, sum.Versions, sum.DeleteMarkers, sum.Bytes = sum.Objects+r.Objects, sum.Versions+r.Versions, sum.DeleteMarkers+r.DeleteMarkers, sum.Bytes+r.Bytes
@@ -198,7 +198,7 @@ func (s *session) printUsages(rows []usageRow, byAccount bool) error {
 	if byAccount {
 		total = strconv.Itoa(sum.Buckets)
 	}
-	t.add(total, "all", countText(sum.Objects), countText(sum.Versions), countText(sum.DeleteMarkers), bytesText(sum.Bytes), "", "", bytesText(sum.UploadBytes))
+	t.addRow(total, "all", formatCount(sum.Objects), formatCount(sum.Versions), formatCount(sum.DeleteMarkers), formatBytes(sum.Bytes), "", "", formatBytes(sum.UploadBytes))
 	return t.write(s.out)
 }
 
@@ -217,7 +217,7 @@ func writeUsageCSV(s *session, rows []usageRow, byAccount bool) error {
 		}
 		n := func(v int64) string { return strconv.FormatInt(v, 10) }
 		// errors are reported by w.Error below
-		_ = w.Write([]string{csvText(name), csvText(r.Account), r.AccountID, n(r.Objects), n(r.Versions), n(r.DeleteMarkers), n(r.Bytes), n(r.Quota), n(r.UploadBytes)})
+		_ = w.Write([]string{escapeCSVFormula(name), escapeCSVFormula(r.Account), r.AccountID, n(r.Objects), n(r.Versions), n(r.DeleteMarkers), n(r.Bytes), n(r.Quota), n(r.UploadBytes)})
 	}
 	w.Flush()
 	return w.Error()
@@ -225,7 +225,7 @@ func writeUsageCSV(s *session, rows []usageRow, byAccount bool) error {
 
 // escapeCSVFormula prefixes text with a single quote if a spreadsheet would otherwise interpret it
 // as a formula.
-func csvText(text string) string {
+func escapeCSVFormula(text string) string {
 	if text != "" && strings.ContainsRune("=+-@\t\r", rune(text[0])) {
 		return "'" + text
 	}

@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/secret"
 )
 
-func TestUsageTellsHowFastTheClusterGrows(t *testing.T) {
+func TestUsageReportsGrowthRate(t *testing.T) {
 	now := time.Now().UTC()
 	answers := map[string]string{
 		"accounts":   `{"accounts": []}`,
@@ -31,31 +31,31 @@ func TestUsageTellsHowFastTheClusterGrows(t *testing.T) {
 	t.Setenv(secret.EnvUser, "tester")
 	t.Setenv(secret.EnvPassword, "tester-password")
 	full := now.Add(89 * 24 * time.Hour).Local().Format(time.DateOnly) // at 2 KiB per day
-	_, out, errs := tool(t, "usage")
+	_, out, errs := runAdmin(t, "usage")
 	for _, want := range []string{"+20.0 KiB", "+1.00 KiB", "-1.00 KiB", ": +20.0 KiB, +2.00 KiB per day. At this rate, the cluster will be full around " + full} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in\n%s%s", want, out, errs)
 		}
 	}
-	if _, out, _ := tool(t, "usage", "--json"); !strings.Contains(out, `"grown_bytes":-1024`) || !strings.Contains(out, `"bytes_per_day":20`) {
+	if _, out, _ := runAdmin(t, "usage", "--json"); !strings.Contains(out, `"grown_bytes":-1024`) || !strings.Contains(out, `"bytes_per_day":20`) {
 		t.Error(out)
 	}
 	delete(answers, "usage/days") // simulate an older server
-	if code, out, errs := tool(t, "usage"); code != 0 || strings.Contains(out, "per day") {
+	if code, out, errs := runAdmin(t, "usage"); code != 0 || strings.Contains(out, "per day") {
 		t.Errorf("%d %s%s", code, out, errs)
 	}
 }
 
-func TestTextStaysTextInSpreadsheets(t *testing.T) {
+func TestEscapeCSVFormula(t *testing.T) {
 	for text, want := range map[string]string{"": "", "photos": "photos", "=1+1": "'=1+1", "+49": "'+49", "-5": "'-5", "@sum": "'@sum", "\tx": "'\tx", "a=b": "a=b"} {
-		if got := csvText(text); got != want {
+		if got := escapeCSVFormula(text); got != want {
 			t.Errorf("%q is %q, want %q", text, got, want)
 		}
 	}
 }
 
-func TestAccountsAddUpTheirBuckets(t *testing.T) {
-	all := perAccount([]usageRow{{Bucket: "a", AccountID: "1", Bytes: 5, Objects: 1, Versions: 2}, {Bucket: "b", AccountID: "1", Bytes: 7, Objects: 3, Versions: 3}, {Bucket: "c", AccountID: "2"}})
+func TestSumByAccount(t *testing.T) {
+	all := sumByAccount([]usageRow{{Bucket: "a", AccountID: "1", Bytes: 5, Objects: 1, Versions: 2}, {Bucket: "b", AccountID: "1", Bytes: 7, Objects: 3, Versions: 3}, {Bucket: "c", AccountID: "2"}})
 	if len(all) != 2 {
 		t.Fatalf("%d accounts", len(all))
 	}

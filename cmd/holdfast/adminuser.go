@@ -10,35 +10,35 @@ import (
 )
 
 // newCommandGroup returns a command that only groups subcommands.
-func family(use, short, long, example string, below ...*cobra.Command) *cobra.Command {
+func newCommandGroup(use, short, long, example string, subcommands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Long: long, Example: example, Args: cobra.NoArgs}
-	cmd.AddCommand(below...)
+	cmd.AddCommand(subcommands...)
 	return cmd
 }
 
 // newIAMActionCmd returns a command that calls one IAM action, passing its positional arguments as
 // the named parameters. On success, it prints successFormat, formatted with the same arguments.
-func (f *adminFlags) newIAM(use, short, long, example, action, done string, parameters ...string) *cobra.Command {
+func (f *adminFlags) newIAMActionCmd(use, short, long, example, action, successFormat string, parameters ...string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(parameters)),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			form, told := url.Values{}, make([]any, len(args))
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			form, values := url.Values{}, make([]any, len(args))
 			for i, p := range parameters {
 				form.Set(p, args[i])
-				told[i] = args[i]
+				values[i] = args[i]
 			}
-			if _, _, err := s.client.iam(ctx, action, form); err != nil {
+			if _, _, err := s.client.callIAM(ctx, action, form); err != nil {
 				return err
 			}
-			return s.tell(fields{"done": fmt.Sprintf(done, told...)}, done, told...)
+			return s.printResult(iamFields{"done": fmt.Sprintf(successFormat, values...)}, successFormat, values...)
 		}),
 	}
 }
 
 // printResult prints the formatted message, or prints result as JSON if --json is set.
-func (s *session) tell(about any, format string, args ...any) error {
+func (s *session) printResult(result any, format string, args ...any) error {
 	if s.json {
-		return s.printJSON(about)
+		return s.printJSON(result)
 	}
 	_, err := fmt.Fprintf(s.out, format+"\n", args...)
 	return err
@@ -46,20 +46,20 @@ func (s *session) tell(about any, format string, args ...any) error {
 
 // newIAMListCmd returns a command that calls an IAM list action and prints one table row per
 // member. Each column has the form "HEADER=XMLElement".
-func (f *adminFlags) newIAMList(use, short, long, example, action string, parameters, columns []string) *cobra.Command {
+func (f *adminFlags) newIAMListCmd(use, short, long, example, action string, parameters, columns []string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(parameters)),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			form := url.Values{}
 			for i, p := range parameters {
 				form.Set(p, args[i])
 			}
-			members, _, err := s.client.iam(ctx, action, form)
+			members, _, err := s.client.callIAM(ctx, action, form)
 			if err != nil {
 				return err
 			}
 			if s.json {
-				return s.printJSON(append([]fields{}, members...))
+				return s.printJSON(append([]iamFields{}, members...))
 			}
 			heads, elements := make([]string, len(columns)), make([]string, len(columns))
 			for i, c := range columns {
@@ -71,59 +71,59 @@ func (f *adminFlags) newIAMList(use, short, long, example, action string, parame
 				for i, e := range elements {
 					cells[i] = orDash(m[e])
 				}
-				t.add(cells...)
+				t.addRow(cells...)
 			}
 			return t.write(s.out)
 		}),
 	}
 }
 
-func (f *adminFlags) newUser() *cobra.Command {
-	return family("user", "Manage users", `Manages the users of the account that your credentials belong to. A new user has no permissions
+func (f *adminFlags) newUserCmd() *cobra.Command {
+	return newCommandGroup("user", "Manage users", `Manages the users of the account that your credentials belong to. A new user has no permissions
 until you attach a policy or add the user to a group. You can also manage users with AWS tools,
 through the IAM API on the S3 endpoint.`, `  holdfast admin user create ann
   holdfast admin key create ann
   holdfast admin policy attach AmazonS3ReadOnlyAccess --user ann`,
-		f.newIAMList("list", "List the users", "Lists the users by name.", "user list", "ListUsers", nil, []string{"NAME=UserName", "ARN=Arn", "CREATED=CreateDate"}),
-		f.newIAM("create NAME", "Create a user", "Creates a user with no access keys and no permissions.", "user create ann", "CreateUser", "Created user %s with no access keys and no permissions.", "UserName"),
-		f.newIAMDelete("user", "ann", "User", `Deletes a user. Fails if the user still has access keys, policies or group memberships, unless you
-use --force to remove them first. Objects that the user uploaded are kept.`, "remove the user's keys, policies and group memberships first", userPossessions))
+		f.newIAMListCmd("list", "List the users", "Lists the users by name.", "user list", "ListUsers", nil, []string{"NAME=UserName", "ARN=Arn", "CREATED=CreateDate"}),
+		f.newIAMActionCmd("create NAME", "Create a user", "Creates a user with no access keys and no permissions.", "user create ann", "CreateUser", "Created user %s with no access keys and no permissions.", "UserName"),
+		f.newIAMDeleteCmd("user", "ann", "User", `Deletes a user. Fails if the user still has access keys, policies or group memberships, unless you
+use --force to remove them first. Objects that the user uploaded are kept.`, "remove the user's keys, policies and group memberships first", userDependencies))
 }
 
 // newIAMDeleteCmd returns a command that deletes a user or a role.
-func (f *adminFlags) newIAMDelete(what, example, kind, long, forced string, all []possession) *cobra.Command {
+func (f *adminFlags) newIAMDeleteCmd(noun, example, kind, long, forceHelp string, deps []iamDependency) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
-		Use: "delete NAME", Short: "Delete a " + what, Long: long, Example: "  holdfast admin " + what + " delete " + example + " --force", Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		Use: "delete NAME", Short: "Delete a " + noun, Long: long, Example: "  holdfast admin " + noun + " delete " + example + " --force", Args: cobra.ExactArgs(1),
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			if force {
-				if err := s.strip(ctx, kind+"Name", args[0], all); err != nil {
+				if err := s.removeDependencies(ctx, kind+"Name", args[0], deps); err != nil {
 					return err
 				}
 			}
-			if _, _, err := s.client.iam(ctx, "Delete"+kind, url.Values{kind + "Name": args}); err != nil {
+			if _, _, err := s.client.callIAM(ctx, "Delete"+kind, url.Values{kind + "Name": args}); err != nil {
 				return err
 			}
-			return s.tell(fields{"deleted": args[0]}, "Deleted %s %s.", what, args[0])
+			return s.printResult(iamFields{"deleted": args[0]}, "Deleted %s %s.", noun, args[0])
 		}),
 	}
-	boolVar(cmd.Flags(), &force, "force", false, forced)
+	boolVar(cmd.Flags(), &force, "force", false, forceHelp)
 	return cmd
 }
 
 // iamDependency describes a kind of resource that blocks the deletion of a user or role. The list
 // action returns each resource's identifier in element, and action removes the resource given in
 // parameter.
-type possession struct{ list, element, action, parameter string }
+type iamDependency struct{ list, element, action, parameter string }
 
 var (
-	userPossessions = []possession{
+	userDependencies = []iamDependency{
 		{"ListAccessKeys", "AccessKeyId", "DeleteAccessKey", "AccessKeyId"},
 		{"ListAttachedUserPolicies", "PolicyArn", "DetachUserPolicy", "PolicyArn"},
 		{"ListUserPolicies", "member", "DeleteUserPolicy", "PolicyName"},
 		{"ListGroupsForUser", "GroupName", "RemoveUserFromGroup", "GroupName"},
 	}
-	rolePossessions = []possession{
+	roleDependencies = []iamDependency{
 		{"ListAttachedRolePolicies", "PolicyArn", "DetachRolePolicy", "PolicyArn"},
 		{"ListRolePolicies", "member", "DeleteRolePolicy", "PolicyName"},
 	}
@@ -131,14 +131,14 @@ var (
 
 // removeDependencies removes all resources that block the deletion of a user or role. nameParam is
 // the IAM parameter that identifies it: "UserName" or "RoleName".
-func (s *session) strip(ctx context.Context, whose, name string, all []possession) error {
-	for _, one := range all {
-		members, _, err := s.client.iam(ctx, one.list, url.Values{whose: {name}})
+func (s *session) removeDependencies(ctx context.Context, nameParam, name string, deps []iamDependency) error {
+	for _, dep := range deps {
+		members, _, err := s.client.callIAM(ctx, dep.list, url.Values{nameParam: {name}})
 		if err != nil {
 			return err
 		}
 		for _, m := range members {
-			if _, _, err := s.client.iam(ctx, one.action, url.Values{whose: {name}, one.parameter: {m[one.element]}}); err != nil {
+			if _, _, err := s.client.callIAM(ctx, dep.action, url.Values{nameParam: {name}, dep.parameter: {m[dep.element]}}); err != nil {
 				return err
 			}
 		}
@@ -146,14 +146,14 @@ func (s *session) strip(ctx context.Context, whose, name string, all []possessio
 	return nil
 }
 
-func (f *adminFlags) newGroup() *cobra.Command {
-	return family("group", "Manage groups of users", "Manages groups and their members. Users inherit the permissions of their groups.", `  holdfast admin group create staff
+func (f *adminFlags) newGroupCmd() *cobra.Command {
+	return newCommandGroup("group", "Manage groups of users", "Manages groups and their members. Users inherit the permissions of their groups.", `  holdfast admin group create staff
   holdfast admin group add staff ann
   holdfast admin policy attach AmazonS3FullAccess --group staff`,
-		f.newIAMList("list", "List the groups", "Lists the groups by name.", "group list", "ListGroups", nil, []string{"NAME=GroupName", "ARN=Arn", "CREATED=CreateDate"}),
-		f.newIAMList("show NAME", "List the users in a group", "Lists the users in a group.", "group show staff", "GetGroup", []string{"GroupName"}, []string{"USER=UserName", "ARN=Arn"}),
-		f.newIAM("create NAME", "Create a group", "Creates a group with no members and no permissions.", "group create staff", "CreateGroup", "Created group %s.", "GroupName"),
-		f.newIAM("delete NAME", "Delete a group", "Deletes a group. Fails if the group still has members or policies.", "group delete staff", "DeleteGroup", "Deleted group %s.", "GroupName"),
-		f.newIAM("add GROUP USER", "Add a user to a group", "Adds a user to a group. The user gains the group's permissions within 2 seconds.", "group add staff ann", "AddUserToGroup", "Group %s now has user %s.", "GroupName", "UserName"),
-		f.newIAM("remove GROUP USER", "Remove a user from a group", "Removes a user from a group. The user loses the group's permissions within 2 seconds.", "group remove staff ann", "RemoveUserFromGroup", "Group %s no longer has user %s.", "GroupName", "UserName"))
+		f.newIAMListCmd("list", "List the groups", "Lists the groups by name.", "group list", "ListGroups", nil, []string{"NAME=GroupName", "ARN=Arn", "CREATED=CreateDate"}),
+		f.newIAMListCmd("show NAME", "List the users in a group", "Lists the users in a group.", "group show staff", "GetGroup", []string{"GroupName"}, []string{"USER=UserName", "ARN=Arn"}),
+		f.newIAMActionCmd("create NAME", "Create a group", "Creates a group with no members and no permissions.", "group create staff", "CreateGroup", "Created group %s.", "GroupName"),
+		f.newIAMActionCmd("delete NAME", "Delete a group", "Deletes a group. Fails if the group still has members or policies.", "group delete staff", "DeleteGroup", "Deleted group %s.", "GroupName"),
+		f.newIAMActionCmd("add GROUP USER", "Add a user to a group", "Adds a user to a group. The user gains the group's permissions within 2 seconds.", "group add staff ann", "AddUserToGroup", "Group %s now has user %s.", "GroupName", "UserName"),
+		f.newIAMActionCmd("remove GROUP USER", "Remove a user from a group", "Removes a user from a group. The user loses the group's permissions within 2 seconds.", "group remove staff ann", "RemoveUserFromGroup", "Group %s no longer has user %s.", "GroupName", "UserName"))
 }

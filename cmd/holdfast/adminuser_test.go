@@ -17,12 +17,12 @@ import (
 
 // TestUserGroupAndPolicyCommands checks that a user gains permissions from an attached policy or a
 // group, and loses them when they are revoked.
-func TestUsersAreAdministered(t *testing.T) {
+func TestUserGroupAndPolicyCommands(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
-	operateWith(t, r)
+	setAdminEnv(t, r)
 	do := func(want string, args ...string) string {
 		t.Helper()
-		code, out, errs := tool(t, args...)
+		code, out, errs := runAdmin(t, args...)
 		if !strings.Contains(out+errs, want) || (code == 0) != (errs == "") {
 			t.Errorf("%q: %d %s%s, want %q", args, code, out, errs, want)
 		}
@@ -44,14 +44,14 @@ func TestUsersAreAdministered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	may := func(want bool) {
+	checkAccess := func(want bool) {
 		t.Helper()
 		_, err := ann.PutObject(t.Context(), "bucket", "key", strings.NewReader("x"), 1, minio.PutObjectOptions{})
 		if (err == nil) != want {
 			t.Errorf("PutObject as ann: got error %v, want success = %v", err, want)
 		}
 	}
-	may(false)
+	checkAccess(false)
 	document := filepath.Join(t.TempDir(), "policy.json")
 	// The first iteration creates the policy, and the others update it.
 	for _, effect := range []string{"Allow", "Deny", "Allow", "Deny", "Allow", "Deny", "Allow"} {
@@ -61,26 +61,26 @@ func TestUsersAreAdministered(t *testing.T) {
 		}
 		do("Saved policy all from", "policy", "create", "all", document)
 		do("User ann now has policy all", "policy", "attach", "all", "--user", "ann")
-		may(effect == "Allow")
+		checkAccess(effect == "Allow")
 	}
 	if versions := policyVersions(t, r, "all"); versions != "v7 v6 v5 v4 v3" {
 		t.Errorf("after seven changes there are versions %s", versions)
 	}
 	do("no longer has", "policy", "detach", "all", "--user", "ann")
-	may(false)
+	checkAccess(false)
 	do("Created group staff", "group", "create", "staff")
 	do("Group staff now has user ann", "group", "add", "staff", "ann")
 	do("Group staff now has policy AmazonS3FullAccess", "policy", "attach", "AmazonS3FullAccess", "--group", "staff")
-	may(true)
+	checkAccess(true)
 	do("ann", "group", "show", "staff")
 	do("is now inactive", "key", "disable", "ann", key.Access)
-	may(false)
+	checkAccess(false)
 	do("Inactive", "key", "list", "ann")
 	do("is now active", "key", "enable", "ann", key.Access)
-	may(true)
+	checkAccess(true)
 	do("DeleteConflict", "user", "delete", "ann")
 	do("Deleted user ann", "user", "delete", "ann", "--force")
-	may(false)
+	checkAccess(false)
 	do("does not exist", "policy", "attach", "nothing", "--group", "staff")
 	do("set --user, --group or --role", "policy", "attach", "all")
 	do("AmazonS3FullAccess", "policy", "list")
@@ -100,11 +100,11 @@ func policyVersions(t *testing.T, r *servertest.Server, name string) string {
 	}
 	defer c.close()
 	s := &session{adminFlags: f, client: c}
-	arn, err := s.policyARN(t.Context(), name)
+	arn, err := s.resolvePolicyARN(t.Context(), name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, _, err := c.iam(t.Context(), "ListPolicyVersions", url.Values{"PolicyArn": {arn}})
+	all, _, err := c.callIAM(t.Context(), "ListPolicyVersions", url.Values{"PolicyArn": {arn}})
 	if err != nil {
 		t.Fatal(err)
 	}

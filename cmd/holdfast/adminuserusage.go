@@ -37,8 +37,8 @@ func (r *userUsageRow) add(objects, versions, bytes int64) {
 }
 
 // printUserUsage prints the storage usage of each user, largest first.
-func (s *session) userUsage(ctx context.Context, prefix string, asCSV bool) error {
-	rows, err := s.perUser(ctx, prefix)
+func (s *session) printUserUsage(ctx context.Context, prefix string, asCSV bool) error {
+	rows, err := s.fetchUserUsageRows(ctx, prefix)
 	switch {
 	case err != nil:
 		return err
@@ -59,13 +59,13 @@ func (s *session) userUsage(ctx context.Context, prefix string, asCSV bool) erro
 		case name == "":
 			name = r.UserID + " (deleted)"
 		}
-		t.add(name, cmp.Or(r.Account, "-"), strconv.Itoa(r.Buckets), countText(r.Objects), countText(r.Versions), bytesText(r.Bytes))
+		t.addRow(name, cmp.Or(r.Account, "-"), strconv.Itoa(r.Buckets), formatCount(r.Objects), formatCount(r.Versions), formatBytes(r.Bytes))
 	}
 	return t.write(s.out)
 }
 
-func (s *session) perUser(ctx context.Context, prefix string) ([]userUsageRow, error) {
-	accounts, err := s.accounts(ctx)
+func (s *session) fetchUserUsageRows(ctx context.Context, prefix string) ([]userUsageRow, error) {
+	accounts, err := s.fetchAccounts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -74,24 +74,24 @@ func (s *session) perUser(ctx context.Context, prefix string) ([]userUsageRow, e
 		names[a.ID] = a.Name
 	}
 	sums := map[string]*userUsageRow{}
-	of := func(u *admin.UserUsage) *userUsageRow {
+	rowFor := func(u *admin.UserUsage) *userUsageRow {
 		if sums[u.ID] == nil {
 			r := &userUsageRow{UserID: u.ID}
-			r.User, r.AccountID = userOf(u)
+			r.User, r.AccountID = userDisplayName(u)
 			r.Account = names[r.AccountID]
 			sums[u.ID] = r
 		}
 		return sums[u.ID]
 	}
-	err = s.eachUsage(ctx, url.Values{"prefix": {prefix}, "users": {"true"}}, func(b *admin.OwnedUsage) {
+	err = s.forEachBucketUsage(ctx, url.Values{"prefix": {prefix}, "users": {"true"}}, func(b *admin.OwnedUsage) {
 		rest := b.BucketUsage
 		for i := range b.Users {
 			u := &b.Users[i]
-			of(u).add(u.Objects, u.Versions, u.Bytes)
+			rowFor(u).add(u.Objects, u.Versions, u.Bytes)
 			rest.Objects, rest.Versions, rest.Bytes = rest.Objects-u.Objects, rest.Versions-u.Versions, rest.Bytes-u.Bytes
 		}
 		if rest.Versions > 0 {
-			of(&admin.UserUsage{}).add(rest.Objects, rest.Versions, rest.Bytes)
+			rowFor(&admin.UserUsage{}).add(rest.Objects, rest.Versions, rest.Bytes)
 		}
 	})
 	rows := make([]userUsageRow, 0, len(sums))
@@ -105,26 +105,26 @@ func (s *session) perUser(ctx context.Context, prefix string) ([]userUsageRow, e
 }
 
 // userDisplayName returns the user's display name and account ID.
-func userOf(u *admin.UserUsage) (name, account string) {
+func userDisplayName(u *admin.UserUsage) (name, account string) {
 	switch u.ID {
 	case object.AnonymousWriter:
 		return "anonymous", ""
 	case policy.LogDelivery:
 		return "(access logs)", ""
 	}
-	account, what, name, ok := access.CutARN(u.ARN)
+	account, kind, name, ok := access.ParseARN(u.ARN)
 	switch {
 	case !ok: // a federated or deleted user
 		if part := strings.SplitN(u.ARN, ":", 6); len(part) == 6 {
 			return part[5], part[4]
 		}
 		return "", ""
-	case what == "user":
+	case kind == "user":
 		return name, account
 	case name == "":
-		return what, account // the account's root user
+		return kind, account // the account's root user
 	}
-	return what + "/" + name, account
+	return kind + "/" + name, account
 }
 
 func (s *session) writeUserCSV(rows []userUsageRow) error {
@@ -134,7 +134,7 @@ func (s *session) writeUserCSV(rows []userUsageRow) error {
 	for _, r := range rows {
 		n := func(v int64) string { return strconv.FormatInt(v, 10) }
 		// errors are reported by w.Error below
-		_ = w.Write([]string{csvText(r.User), csvText(r.UserID), csvText(r.Account), r.AccountID, strconv.Itoa(r.Buckets), n(r.Objects), n(r.Versions), n(r.Bytes)})
+		_ = w.Write([]string{escapeCSVFormula(r.User), escapeCSVFormula(r.UserID), escapeCSVFormula(r.Account), r.AccountID, strconv.Itoa(r.Buckets), n(r.Objects), n(r.Versions), n(r.Bytes)})
 	}
 	w.Flush()
 	return w.Error()

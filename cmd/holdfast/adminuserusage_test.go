@@ -15,10 +15,10 @@ import (
 // owner.
 func TestUsagePerUser(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
-	operateWith(t, r)
+	setAdminEnv(t, r)
 	servertest.Eventually(t, "the new cluster uses its protocol level", func() bool {
 		// This fails with a conflict if the server is finishing the upgrade concurrently.
-		code, _, _ := tool(t, "upgrade", "finish")
+		code, _, _ := runAdmin(t, "upgrade", "finish")
 		return code == 0
 	})
 	if err := r.MakeBucket(t.Context(), "bucket", minio.MakeBucketOptions{}); err != nil {
@@ -39,11 +39,11 @@ func TestUsagePerUser(t *testing.T) {
 	}
 	res.Body.Close()
 	for _, want := range []string{`{"user":"root","user_id":"`, `"buckets":1,"objects":1,"versions":1,"bytes":3000}`, `{"user":"anonymous","user_id":"anonymous","buckets":1,"objects":1,"versions":1,"bytes":700}]}`} {
-		if code, out, errs := tool(t, "usage", "--by-user", "--json"); code != 0 || !strings.Contains(out, want) {
+		if code, out, errs := runAdmin(t, "usage", "--by-user", "--json"); code != 0 || !strings.Contains(out, want) {
 			t.Errorf("%d %s%s, want %s", code, out, errs, want)
 		}
 	}
-	if code, out, errs := tool(t, "usage", "--by-user", "--csv", "--prefix", "other"); code != 0 || out != "user,user_id,account,account_id,buckets,objects,versions,bytes\n" {
+	if code, out, errs := runAdmin(t, "usage", "--by-user", "--csv", "--prefix", "other"); code != 0 || out != "user,user_id,account,account_id,buckets,objects,versions,bytes\n" {
 		t.Errorf("%d %s%s", code, out, errs)
 	}
 }

@@ -13,28 +13,28 @@ import (
 // pollStatus fetches the cluster status and passes it to fn. If repeat is set, it keeps polling
 // until fn reports that it is done or ctx is canceled. Transient errors are then retried, because
 // the operation being watched continues in the cluster.
-func (s *session) look(ctx context.Context, again bool, use func(*operate.Status) (done bool, err error)) error {
-	complained := ""
+func (s *session) pollStatus(ctx context.Context, repeat bool, fn func(*operate.Status) (done bool, err error)) error {
+	lastMessage := ""
 	for {
 		st, err := s.client.status(ctx)
-		var told *apiError
+		var apiErr *apiError
 		switch {
-		case ctx.Err() != nil && again:
+		case ctx.Err() != nil && repeat:
 			return nil
-		case err != nil && (!again || errors.As(err, &told) && told.final()):
+		case err != nil && (!repeat || errors.As(err, &apiErr) && apiErr.isPermanent()):
 			return err
 		case err != nil:
-			if text := err.Error(); text != complained && !s.json {
-				complained = text
+			if text := err.Error(); text != lastMessage && !s.json {
+				lastMessage = text
 				fmt.Fprintf(s.out, "%s; retrying\n", text)
 			}
 		default:
-			complained = ""
-			if done, err := use(&st); done || err != nil || !again {
+			lastMessage = ""
+			if done, err := fn(&st); done || err != nil || !repeat {
 				return err
 			}
 		}
-		if beat.Pause(ctx, s.interval) != nil {
+		if beat.Sleep(ctx, s.interval) != nil {
 			return nil
 		}
 	}
@@ -46,10 +46,10 @@ var errInterrupted = errors.New("interrupted; the operation continues in the clu
 
 // waitUntil polls the cluster status until fn reports that it is done. It returns errInterrupted if
 // ctx is canceled first.
-func (s *session) wait(ctx context.Context, use func(*operate.Status) (done bool, err error)) error {
+func (s *session) waitUntil(ctx context.Context, fn func(*operate.Status) (done bool, err error)) error {
 	ended := false
-	err := s.look(ctx, true, func(st *operate.Status) (done bool, err error) {
-		ended, err = use(st)
+	err := s.pollStatus(ctx, true, func(st *operate.Status) (done bool, err error) {
+		ended, err = fn(st)
 		return ended, err
 	})
 	if err == nil && !ended {
@@ -76,31 +76,31 @@ func (p *progressLine) show(text string) {
 }
 
 // finish ends the progress line, so that later output does not overwrite it.
-func (p *progressLine) end() {
+func (p *progressLine) finish() {
 	if p.s.out.terminal && p.last != "" {
 		fmt.Fprintln(p.s.out)
 	}
 }
 
 // rateWindow is the length of the sliding window over which rates are averaged.
-const paceWindow = time.Minute
+const rateWindow = time.Minute
 
 // rateEstimator estimates the rate of progress from samples of the remaining work.
-type pace struct{ seen []sample }
+type rateEstimator struct{ samples []rateSample }
 
-type sample struct {
+type rateSample struct {
 	at   time.Time
 	left int64
 }
 
 // observe records the amount of remaining work and returns the rate per second at which it is
 // decreasing. ok is false if the rate is not known yet.
-func (p *pace) add(at time.Time, left int64) (rate float64, ok bool) {
-	p.seen = append(p.seen, sample{at, left})
-	for len(p.seen) > 2 && at.Sub(p.seen[0].at) > paceWindow {
-		p.seen = p.seen[1:]
+func (p *rateEstimator) observe(at time.Time, left int64) (rate float64, ok bool) {
+	p.samples = append(p.samples, rateSample{at, left})
+	for len(p.samples) > 2 && at.Sub(p.samples[0].at) > rateWindow {
+		p.samples = p.samples[1:]
 	}
-	first := p.seen[0]
+	first := p.samples[0]
 	seconds := at.Sub(first.at).Seconds()
 	if seconds <= 0 || left >= first.left {
 		return 0, false
@@ -110,6 +110,6 @@ func (p *pace) add(at time.Time, left int64) (rate float64, ok bool) {
 
 // estimateTimeLeft returns the time needed to finish the remaining work at the given rate per
 // second.
-func timeLeft(left int64, rate float64) time.Duration {
+func estimateTimeLeft(left int64, rate float64) time.Duration {
 	return time.Duration(min(float64(left)/rate, 1e9) * float64(time.Second))
 }

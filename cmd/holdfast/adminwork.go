@@ -17,7 +17,7 @@ import (
 	"holdfast/internal/quantity"
 )
 
-func (f *adminFlags) newRebalance() *cobra.Command {
+func (f *adminFlags) newRebalanceCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rebalance",
 		Short: "Monitor, pause and throttle data movement between drives",
@@ -29,26 +29,26 @@ limit the rate. The limit does not apply to repairs.`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(
-		f.newView("rebalance", "Show the progress of data movement", printRebalance),
-		f.newSetting("pause", "Pause data movement", "rebalance pause", "rebalance/pause", "Pauses the movement of shards and metadata replicas on all nodes until you run\n\"holdfast admin rebalance resume\". Drains are also paused. Repairs continue."),
-		f.newSetting("resume", "Resume data movement", "rebalance resume", "rebalance/resume", "Resumes data movement from where it was paused."),
-		f.newRate(),
+		f.newTaskStatusCmd("rebalance", "Show the progress of data movement", printRebalance),
+		f.newSettingCmd("pause", "Pause data movement", "rebalance pause", "rebalance/pause", "Pauses the movement of shards and metadata replicas on all nodes until you run\n\"holdfast admin rebalance resume\". Drains are also paused. Repairs continue."),
+		f.newSettingCmd("resume", "Resume data movement", "rebalance resume", "rebalance/resume", "Resumes data movement from where it was paused."),
+		f.newRebalanceRateCmd(),
 	)
 	return cmd
 }
 
 // newTaskStatusCmd returns the "status" subcommand for a background task (rebalance, repair or
 // scrub). It formats the output with print and supports --watch.
-func (f *adminFlags) newView(what, short string, print func(io.Writer, *operate.Status) error) *cobra.Command {
+func (f *adminFlags) newTaskStatusCmd(task, short string, print func(io.Writer, *operate.Status) error) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:     "status",
 		Short:   short,
 		Long:    short + ".\nShows totals for all nodes that respond. With --json, prints the full cluster status.",
-		Example: "  holdfast admin " + what + " status\n  holdfast admin " + what + " status --watch\n  holdfast admin " + what + " status --json | jq ." + what,
+		Example: "  holdfast admin " + task + " status\n  holdfast admin " + task + " status --watch\n  holdfast admin " + task + " status --json | jq ." + task,
 		Args:    cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
-			return s.show(ctx, watch, print)
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
+			return s.showStatus(ctx, watch, print)
 		}),
 	}
 	boolVar(cmd.Flags(), &watch, "watch", false, "refresh the output until you press Ctrl-C")
@@ -56,14 +56,14 @@ func (f *adminFlags) newView(what, short string, print func(io.Writer, *operate.
 }
 
 // newSettingCmd returns a command that takes no arguments and changes a cluster setting.
-func (f *adminFlags) newSetting(use, short, example, call, long string) *cobra.Command {
+func (f *adminFlags) newSettingCmd(use, short, example, path, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.NoArgs,
-		RunE: f.run(func(ctx context.Context, s *session, _ []string) error { return s.set(ctx, call, nil) }),
+		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error { return s.updateSetting(ctx, path, nil) }),
 	}
 }
 
-func (f *adminFlags) newRate() *cobra.Command {
+func (f *adminFlags) newRebalanceRateCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "rate BYTES-PER-SECOND",
 		Short: "Limit the rate at which each node moves data",
@@ -73,23 +73,23 @@ clients.`,
 		Example: `  holdfast admin rebalance rate 200MiB
   holdfast admin rebalance rate default`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
-			n, err := rateOf(args[0])
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
+			n, err := parseRate(args[0])
 			if err != nil {
 				return err
 			}
-			return s.set(ctx, "rebalance/rate", url.Values{"bytes_per_second": {strconv.FormatInt(n, 10)}})
+			return s.updateSetting(ctx, "rebalance/rate", url.Values{"bytes_per_second": {strconv.FormatInt(n, 10)}})
 		}),
 	}
 }
 
 // parseRate parses a rate such as "64MiB" or "64MiB/s" into bytes per second. It returns 0 for
 // "default".
-func rateOf(text string) (int64, error) {
+func parseRate(text string) (int64, error) {
 	if strings.EqualFold(text, "default") {
 		return 0, nil
 	}
-	n, err := quantity.Bytes(strings.TrimSuffix(text, "/s"))
+	n, err := quantity.ParseBytes(strings.TrimSuffix(text, "/s"))
 	switch {
 	case err != nil:
 		return 0, err
@@ -100,44 +100,44 @@ func rateOf(text string) (int64, error) {
 }
 
 // updateSetting changes a cluster setting and prints the resulting settings.
-func (s *session) set(ctx context.Context, call string, args url.Values) error {
-	var now operate.Settings
-	if err := s.client.change(ctx, call, args, &now); err != nil {
+func (s *session) updateSetting(ctx context.Context, path string, args url.Values) error {
+	var settings operate.Settings
+	if err := s.client.post(ctx, path, args, &settings); err != nil {
 		return err
 	}
 	if s.json {
-		return s.printJSON(&now)
+		return s.printJSON(&settings)
 	}
 	rate, after := "default", "default"
-	if now.RebalanceRate > 0 {
-		rate = rateText(now.RebalanceRate) + " per node"
+	if settings.RebalanceRate > 0 {
+		rate = formatRate(settings.RebalanceRate) + " per node"
 	}
-	if now.RepairAfterSeconds > 0 {
-		after = timeText(time.Duration(now.RepairAfterSeconds) * time.Second)
+	if settings.RepairAfterSeconds > 0 {
+		after = formatDuration(time.Duration(settings.RepairAfterSeconds) * time.Second)
 	}
 	state := "on"
-	if now.Paused {
+	if settings.Paused {
 		state = `PAUSED; run "holdfast admin rebalance resume" to continue`
 	}
 	fmt.Fprintf(s.out, "Data movement  %s\nRate limit     %s\nRepair after   %s\n", state, rate, after)
 	return nil
 }
 
-func rebalanceLine(r *operate.RebalanceStatus) string {
+func formatRebalanceSummary(r *operate.RebalanceStatus) string {
 	switch {
 	case r.Paused:
-		return "PAUSED; " + plural(r.LeftShards, "shard") + " to move"
+		return "PAUSED; " + pluralize(r.LeftShards, "shard") + " to move"
 	case r.LeftShards == 0 && r.LeftReplicas == 0 && !r.Surveyed:
 		return "calculating"
 	case r.LeftShards == 0 && r.LeftReplicas == 0:
 		return "nothing to move"
 	}
-	text := fmt.Sprintf("%s (%s) to move", plural(r.LeftShards, "shard"), bytesText(r.LeftBytes))
+	text := fmt.Sprintf("%s (%s) to move", pluralize(r.LeftShards, "shard"), formatBytes(r.LeftBytes))
 	if r.LeftReplicas > 0 {
-		text += ", " + plural(r.LeftReplicas, "metadata replica")
+		text += ", " + pluralize(r.LeftReplicas, "metadata replica")
 	}
 	if r.BytesPerSecond > 0 && r.LeftBytes > 0 {
-		text += fmt.Sprintf(", %s, about %s left", rateText(r.BytesPerSecond), timeText(time.Duration(r.EtaSeconds)*time.Second))
+		text += fmt.Sprintf(", %s, about %s left", formatRate(r.BytesPerSecond), formatDuration(time.Duration(r.EtaSeconds)*time.Second))
 	}
 	return text
 }
@@ -145,22 +145,22 @@ func rebalanceLine(r *operate.RebalanceStatus) string {
 func printRebalance(w io.Writer, s *operate.Status) error {
 	r := &s.Rebalance
 	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, printable(text)) }
-	line("Rebalance", rebalanceLine(r))
-	rate := "at most " + rateText(r.LimitPerNode) + " per node"
+	line("Rebalance", formatRebalanceSummary(r))
+	rate := "at most " + formatRate(r.LimitPerNode) + " per node"
 	if r.LimitDefault {
 		rate += " (default)"
 	}
 	line("Rate", rate)
 	if total := r.MovedBytes + r.LeftBytes; r.LeftShards > 0 && total > 0 {
-		line("Done", fmt.Sprintf("%.0f%%: %s of %s", 100*float64(r.MovedBytes)/float64(total), bytesText(r.MovedBytes), bytesText(total)))
+		line("Done", fmt.Sprintf("%.0f%%: %s of %s", 100*float64(r.MovedBytes)/float64(total), formatBytes(r.MovedBytes), formatBytes(total)))
 	}
-	moved := fmt.Sprintf("%s (%s) and %s", plural(r.MovedShards, "shard"), bytesText(r.MovedBytes), plural(r.MovedReplicas, "metadata replica"))
+	moved := fmt.Sprintf("%s (%s) and %s", pluralize(r.MovedShards, "shard"), formatBytes(r.MovedBytes), pluralize(r.MovedReplicas, "metadata replica"))
 	if r.LeastBytes > 0 {
-		moved += fmt.Sprintf("; the minimum for this change is %s", bytesText(r.LeastBytes))
+		moved += fmt.Sprintf("; the minimum for this change is %s", formatBytes(r.LeastBytes))
 	}
 	line("Moved", moved)
 	if r.WaitingShards > 0 {
-		line("Waiting", plural(r.WaitingShards, "shard")+": no drive can accept them; add drives, or bring failed drives back online")
+		line("Waiting", pluralize(r.WaitingShards, "shard")+": no drive can accept them; add drives, or bring failed drives back online")
 	}
 	if !r.Surveyed {
 		line("", "incomplete: some nodes are still calculating")
@@ -168,7 +168,7 @@ func printRebalance(w io.Writer, s *operate.Status) error {
 	t := newTable("DRIVE", "NODE", "PATH", ">SHARDS", ">LEFT")
 	for i := range s.Drives {
 		if d := &s.Drives[i]; d.State == operate.StateDraining {
-			t.add(shortText(d.ID), orDash(d.NodeName), d.Path, countText(d.Shards), leftText(d))
+			t.addRow(shortID(d.ID), orDash(d.NodeName), d.Path, formatCount(d.Shards), formatDrainRemaining(d))
 		}
 	}
 	if len(t.rows) == 0 {
@@ -178,7 +178,7 @@ func printRebalance(w io.Writer, s *operate.Status) error {
 	return t.write(w)
 }
 
-func (f *adminFlags) newRepair() *cobra.Command {
+func (f *adminFlags) newRepairCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repair",
 		Short: "Monitor repairs and configure when they start",
@@ -189,7 +189,7 @@ and rebuilds its data on other drives.`,
   holdfast admin repair after 30m`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(f.newView("repair", "Show repair progress and unreachable drives", printRepair), &cobra.Command{
+	cmd.AddCommand(f.newTaskStatusCmd("repair", "Show repair progress and unreachable drives", printRepair), &cobra.Command{
 		Use:   "after DURATION",
 		Short: "Set how long a drive can be unreachable before its data is rebuilt",
 		Long: `Sets how long a drive can be unreachable before its data is rebuilt on other drives, for example 30m
@@ -198,18 +198,18 @@ or 2h. The setting applies to the whole cluster. Use "default" to return to each
 		Example: `  holdfast admin repair after 2h
   holdfast admin repair after default`,
 		Args: cobra.ExactArgs(1),
-		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var d time.Duration
 			if !strings.EqualFold(args[0], "default") {
 				var err error
-				if d, err = quantity.Duration(args[0]); err != nil {
+				if d, err = quantity.ParseDuration(args[0]); err != nil {
 					return err
 				}
 				if d < time.Second {
 					return fmt.Errorf("%s is too short: use at least 1s", args[0])
 				}
 			}
-			return s.set(ctx, "repair/after", url.Values{"seconds": {strconv.FormatInt(int64(d/time.Second), 10)}})
+			return s.updateSetting(ctx, "repair/after", url.Values{"seconds": {strconv.FormatInt(int64(d/time.Second), 10)}})
 		}),
 	})
 	return cmd
@@ -218,28 +218,28 @@ or 2h. The setting applies to the whole cluster. Use "default" to return to each
 func printRepair(w io.Writer, s *operate.Status) error {
 	r := &s.Repair
 	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, printable(text)) }
-	line("Redundancy", redundancyText(s))
-	line("To repair", plural(r.Queued, "object"))
-	rebuilt := plural(r.Rebuilt, "shard") + " since the nodes started"
+	line("Redundancy", formatRedundancy(s))
+	line("To repair", pluralize(r.Queued, "object"))
+	rebuilt := pluralize(r.Rebuilt, "shard") + " since the nodes started"
 	if r.Failed > 0 {
-		rebuilt += "; " + plural(r.Failed, "failure") + ", retrying"
+		rebuilt += "; " + pluralize(r.Failed, "failure") + ", retrying"
 	}
 	line("Rebuilt", rebuilt)
-	line("Deleted", fmt.Sprintf("%s removed from the drives, %s waiting; %s removed", plural(r.Reclaimed, "object"), countText(r.Garbage), plural(r.Orphans, "orphan shard")))
-	line("Wait", timeText(time.Duration(r.AfterSeconds)*time.Second)+" until the data of an unreachable drive is rebuilt")
+	line("Deleted", fmt.Sprintf("%s removed from the drives, %s waiting; %s removed", pluralize(r.Reclaimed, "object"), formatCount(r.Garbage), pluralize(r.Orphans, "orphan shard")))
+	line("Wait", formatDuration(time.Duration(r.AfterSeconds)*time.Second)+" until the data of an unreachable drive is rebuilt")
 	if len(r.Waiting) > 0 {
 		fmt.Fprintf(w, "\nUnreachable drives\n")
 		t := newTable("DRIVE", "NODE", "PATH", "UNREACHABLE FOR", "REBUILD IN", ">SHARDS")
 		for _, d := range r.Waiting {
-			begins := timeText(d.GivenUp.Sub(s.At))
+			begins := formatDuration(d.GivenUp.Sub(s.At))
 			if d.Stays {
 				begins = "too few drives"
 			}
 			shards := "-" // the count is unknown since the node started
 			if d.Shards > 0 {
-				shards = countText(d.Shards)
+				shards = formatCount(d.Shards)
 			}
-			t.add(shortText(d.Drive), orDash(d.Node), orDash(d.Path), timeText(s.At.Sub(d.Since)), begins, shards)
+			t.addRow(shortID(d.Drive), orDash(d.Node), orDash(d.Path), formatDuration(s.At.Sub(d.Since)), begins, shards)
 		}
 		if err := t.write(w); err != nil {
 			return err
@@ -251,18 +251,18 @@ func printRepair(w io.Writer, s *operate.Status) error {
 	fmt.Fprintf(w, "\nLost drives being rebuilt\n")
 	t := newTable("DRIVE", "NODE", "PATH", "REASON")
 	for _, d := range r.Lost {
-		why := "unreachable for too long, or replaced"
+		reason := "unreachable for too long, or replaced"
 		if d.Removed {
-			why = "removed by an operator"
+			reason = "removed by an operator"
 		}
-		t.add(shortText(d.Drive), orDash(d.Node), orDash(d.Path), why)
+		t.addRow(shortID(d.Drive), orDash(d.Node), orDash(d.Path), reason)
 	}
 	return t.write(w)
 }
 
-func (f *adminFlags) newScrub() *cobra.Command {
+func (f *adminFlags) newScrubCmd() *cobra.Command {
 	var wait, deep bool
-	run := f.run(func(ctx context.Context, s *session, _ []string) error { return s.startScrub(ctx, deep, wait) })
+	run := f.withSession(func(ctx context.Context, s *session, _ []string) error { return s.startScrub(ctx, deep, wait) })
 	flags := func(c *cobra.Command) {
 		boolVar(c.Flags(), &deep, "deep", false, "also read every object, except SSE-C objects, and verify its checksum")
 		boolVar(c.Flags(), &wait, "wait", false, "show progress and wait until the scrub is complete")
@@ -304,24 +304,24 @@ inconsistent; 0 otherwise.`,
 		RunE:    run,
 	}
 	flags(start)
-	cmd.AddCommand(start, f.newView("scrub", "Show scrub progress and when the last scrub finished", printScrub))
+	cmd.AddCommand(start, f.newTaskStatusCmd("scrub", "Show scrub progress and when the last scrub finished", printScrub))
 	return cmd
 }
 
 func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
-	var started operate.Started
+	var started operate.StartResult
 	var q url.Values
 	if deep {
 		q = url.Values{"deep": {"true"}}
 	}
-	if err := s.client.change(ctx, "scrub", q, &started); err != nil {
+	if err := s.client.post(ctx, "scrub", q, &started); err != nil {
 		return err
 	}
 	if s.json && !wait {
 		return s.printJSON(&started)
 	}
 	if !s.json {
-		fmt.Fprintf(s.out, "A scrub is running on %s.\n", plural(len(started.Nodes), "node"))
+		fmt.Fprintf(s.out, "A scrub is running on %s.\n", pluralize(len(started.Nodes), "node"))
 		for _, n := range started.Failed {
 			fmt.Fprintln(s.out, "Note: no scrub on", n)
 		}
@@ -330,20 +330,20 @@ func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
 		return nil
 	}
 	line := &progressLine{s: s}
-	defer line.end()
-	var speed pace
-	return s.wait(ctx, func(st *operate.Status) (bool, error) {
+	defer line.finish()
+	var speed rateEstimator
+	return s.waitUntil(ctx, func(st *operate.Status) (bool, error) {
 		var failed error
 		if !st.Scrub.Running {
-			failed = errors.Join(scrubGaps(st, &started), scrubDamage(&st.Scrub.ScrubFound, deep))
+			failed = errors.Join(checkScrubComplete(st, &started), checkScrubCorruption(&st.Scrub.ScrubFindings, deep))
 		}
 		if s.json {
 			return !st.Scrub.Running, errors.Join(s.printJSON(&st.Scrub), failed)
 		}
-		text := scrubLine(&st.Scrub)
+		text := formatScrubSummary(&st.Scrub)
 		left := st.Scrub.Total - st.Scrub.Done
-		if rate, known := speed.add(st.At, left); known && st.Scrub.Running && left > 0 {
-			text += fmt.Sprintf(", %s shards/s, about %s left", countText(int64(rate)), timeText(timeLeft(left, rate)))
+		if rate, known := speed.observe(st.At, left); known && st.Scrub.Running && left > 0 {
+			text += fmt.Sprintf(", %s shards/s, about %s left", formatCount(int64(rate)), formatDuration(estimateTimeLeft(left, rate)))
 		}
 		line.show(text)
 		return !st.Scrub.Running, failed
@@ -351,7 +351,7 @@ func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
 }
 
 // checkScrubComplete returns an error if a finished scrub did not cover all data.
-func scrubGaps(st *operate.Status, started *operate.Started) error {
+func checkScrubComplete(st *operate.Status, started *operate.StartResult) error {
 	switch r := &st.Scrub; {
 	case r.Incomplete && slices.ContainsFunc(st.Nodes, func(n operate.NodeStatus) bool { return strings.HasPrefix(n.Version, "0.2.0") }):
 		return errors.New("the scrub cannot compare shards on nodes running 0.2.0; run it again after all nodes are upgraded")
@@ -363,18 +363,18 @@ func scrubGaps(st *operate.Status, started *operate.Started) error {
 	case r.Oldest.IsZero():
 		return errors.New("a node was restarted before its scrub finished; wait for it to resume five minutes after startup, or run the scrub again now")
 	case len(started.Failed) > 0:
-		return fmt.Errorf("%s did not start the scrub; run it again when all nodes are reachable", plural(len(started.Failed), "node"))
+		return fmt.Errorf("%s did not start the scrub; run it again when all nodes are reachable", pluralize(len(started.Failed), "node"))
 	}
 	return nil
 }
 
 // checkScrubCorruption returns an error if a scrub found corruption that the cluster cannot repair
 // automatically.
-func scrubDamage(r *operate.ScrubFound, deep bool) error {
+func checkScrubCorruption(r *operate.ScrubFindings, deep bool) error {
 	var damaged, undecided error
 	if r.DamagedObjects > 0 {
 		damaged = fmt.Errorf("the last deep scrub found %s (listed in the node logs): restore them from a backup, upload them again, or delete them, then run the deep scrub again",
-			plural(r.DamagedObjects, "corrupt object"))
+			pluralize(r.DamagedObjects, "corrupt object"))
 	}
 	if r.Undecided > 0 {
 		advice := `run "holdfast admin scrub --deep --wait" to identify the corrupt shards using object checksums`
@@ -382,65 +382,65 @@ func scrubDamage(r *operate.ScrubFound, deep bool) error {
 			advice = "read the SSE-C objects with their keys (they are listed in the node logs), enable disabled KMS keys, " +
 				"and complete or abort unfinished uploads, then run the scrub again"
 		}
-		undecided = fmt.Errorf("the shards of %s are still inconsistent; %s", plural(r.Undecided, "object"), advice)
+		undecided = fmt.Errorf("the shards of %s are still inconsistent; %s", pluralize(r.Undecided, "object"), advice)
 	}
 	return errors.Join(damaged, undecided)
 }
 
-func scrubLine(r *operate.ScrubStatus) string {
-	damaged := ""
+func formatScrubSummary(r *operate.ScrubStatus) string {
+	findings := ""
 	if r.Damaged > 0 {
-		damaged = "; " + plural(r.Damaged, "shard") + " found corrupt or missing since the nodes started"
+		findings = "; " + pluralize(r.Damaged, "shard") + " found corrupt or missing since the nodes started"
 	}
 	if r.Wrong > 0 {
-		damaged += fmt.Sprintf(" (%s with silent corruption)", countText(r.Wrong))
+		findings += fmt.Sprintf(" (%s with silent corruption)", formatCount(r.Wrong))
 	}
 	if r.Undecided > 0 {
-		damaged += "; " + plural(r.Undecided, "object") + " with inconsistent shards"
+		findings += "; " + pluralize(r.Undecided, "object") + " with inconsistent shards"
 	}
 	if r.ReadObjects > 0 {
-		damaged += "; " + plural(r.ReadObjects, "object") + " read"
+		findings += "; " + pluralize(r.ReadObjects, "object") + " read"
 	}
 	if r.DamagedObjects > 0 {
-		damaged += "; " + plural(r.DamagedObjects, "object") + " corrupt (see the node logs)"
+		findings += "; " + pluralize(r.DamagedObjects, "object") + " corrupt (see the node logs)"
 	}
 	if r.ClosedObjects > 0 {
-		damaged += "; " + plural(r.ClosedObjects, "object") + " skipped (SSE-C, or the KMS denied access to the key)"
+		findings += "; " + pluralize(r.ClosedObjects, "object") + " skipped (SSE-C, or the KMS denied access to the key)"
 	}
 	if r.UnreadObjects > 0 {
-		damaged += "; " + plural(r.UnreadObjects, "object") + " could not be read"
+		findings += "; " + pluralize(r.UnreadObjects, "object") + " could not be read"
 	}
 	if r.Unread > 0 {
-		damaged += "; " + plural(r.Unread, "shard") + " could not be read"
+		findings += "; " + pluralize(r.Unread, "shard") + " could not be read"
 	}
 	switch {
 	case r.Running && r.Total > 0:
-		return fmt.Sprintf("running: %s of about %s shards, %.0f%%", countText(r.Done), countText(r.Total), min(99, 100*float64(r.Done)/float64(r.Total))) + damaged
+		return fmt.Sprintf("running: %s of about %s shards, %.0f%%", formatCount(r.Done), formatCount(r.Total), min(99, 100*float64(r.Done)/float64(r.Total))) + findings
 	case r.Running:
-		return "running" + damaged
+		return "running" + findings
 	case r.Incomplete:
-		return "finished, but some data could not be read: run it again when all drives are reachable" + damaged
+		return "finished, but some data could not be read: run it again when all drives are reachable" + findings
 	case r.Oldest.IsZero():
-		return "not yet completed on all nodes since they started" + damaged
+		return "not yet completed on all nodes since they started" + findings
 	}
-	return "completed on all nodes, last at " + pointText(r.Oldest) + damaged
+	return "completed on all nodes, last at " + formatTimestamp(r.Oldest) + findings
 }
 
 func printScrub(w io.Writer, s *operate.Status) error {
-	fmt.Fprintf(w, "%-12s%s\n", "Scrub", scrubLine(&s.Scrub))
+	fmt.Fprintf(w, "%-12s%s\n", "Scrub", formatScrubSummary(&s.Scrub))
 	t := newTable("NODE", "STATE", ">DONE", ">SHARDS", ">DAMAGED", "TIME LEFT", "LAST COMPLETED")
 	for _, n := range s.Scrub.Nodes {
 		state, done, left, last := "idle", "-", "-", "none since startup"
 		if n.Running {
-			state, done = "running", countText(n.Done)
+			state, done = "running", formatCount(n.Done)
 			if took := s.At.Sub(n.Began); n.Done > 0 && took > 0 {
-				left = "about " + timeText(timeLeft(max(0, n.Total-n.Done), float64(n.Done)/took.Seconds()))
+				left = "about " + formatDuration(estimateTimeLeft(max(0, n.Total-n.Done), float64(n.Done)/took.Seconds()))
 			}
 		}
 		if !n.Last.IsZero() {
-			last = pointText(n.Last)
+			last = formatTimestamp(n.Last)
 		}
-		t.add(orDash(n.Name), state, done, countText(n.Total), countText(n.Damaged), left, last)
+		t.addRow(orDash(n.Name), state, done, formatCount(n.Total), formatCount(n.Damaged), left, last)
 	}
 	fmt.Fprintln(w)
 	return t.write(w)

@@ -15,7 +15,7 @@ import (
 )
 
 // healthySeries returns the metrics of two healthy nodes, in promtool's series notation.
-func healthy() map[string]string {
+func healthySeries() map[string]string {
 	all := map[string]string{}
 	for _, node := range []string{"a", "b"} {
 		for series, values := range map[string]string{
@@ -29,7 +29,7 @@ func healthy() map[string]string {
 
 			"holdfast_audit_coverage_seconds": "700000x%d", "holdfast_audit_changes_coverage_seconds": "9000000x%d", "holdfast_audit_min_coverage_seconds": "604800x%d",
 		} {
-			all[seriesOf(series, node)] = values
+			all[nodeSeries(series, node)] = values
 		}
 	}
 	return all
@@ -37,7 +37,7 @@ func healthy() map[string]string {
 
 // nodeSeries adds a node's labels to series. For example, up becomes
 // up{instance="a",job="holdfast"}.
-func seriesOf(series, node string) string {
+func nodeSeries(series, node string) string {
 	name, labels, _ := strings.Cut(strings.TrimSuffix(series, "}"), "{")
 	text := fmt.Sprintf("%s{instance=%q,job=%q", name, node, "holdfast")
 	if label, value, found := strings.Cut(labels, "="); found {
@@ -60,7 +60,7 @@ func TestAlertsFire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wrong := map[string]map[string]string{ // series overrides for node a, by alert
+	faults := map[string]map[string]string{ // series overrides for node a, by alert
 		"NodeDown":           {"up": "0x%d"},
 		"DriveOut":           {"holdfast_drive_up{path=/d}": "0x%d"},
 		"RedundancyNotFull":  {"holdfast_full_redundancy": "0x%d"},
@@ -87,19 +87,19 @@ func TestAlertsFire(t *testing.T) {
 	dir, files := t.TempDir(), []string{}
 	test := func(name string, series map[string]string, want int) {
 		files = append(files, filepath.Join(dir, name+".yaml"))
-		if err := os.WriteFile(files[len(files)-1], []byte(alertTest(rules, name, series, want)), 0o600); err != nil {
+		if err := os.WriteFile(files[len(files)-1], []byte(promtoolTestFile(rules, name, series, want)), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	test("", healthy(), 0)
+	test("", healthySeries(), 0)
 	for _, found := range regexp.MustCompile(`alert: Holdfast(\w+)`).FindAllStringSubmatch(string(text), -1) {
-		series, name := healthy(), found[1]
-		for changed, values := range wrong[name] {
-			series[seriesOf(changed, "a")] = values
+		series, name := healthySeries(), found[1]
+		for changed, values := range faults[name] {
+			series[nodeSeries(changed, "a")] = values
 		}
 		if name == "GroupWithoutLeader" { // requires that no node reports a leader
 			for _, node := range []string{"a", "b"} {
-				series[seriesOf("holdfast_group_leader{group=1}", node)] = "0x%d"
+				series[nodeSeries("holdfast_group_leader{group=1}", node)] = "0x%d"
 			}
 		}
 		test(name, series, 1)
@@ -111,7 +111,7 @@ func TestAlertsFire(t *testing.T) {
 
 // promtoolTestFile returns a promtool test that checks whether the named alert is firing at the end
 // of the series. An empty name matches any alert.
-func alertTest(rules, name string, series map[string]string, want int) string {
+func promtoolTestFile(rules, name string, series map[string]string, want int) string {
 	// The longest "for" duration is one hour, and rates use a five-minute window.
 	step, end, count := "2m", "90m", 90/2
 	if name == "ScrubOverdue" { // takes weeks to fire

@@ -16,15 +16,15 @@ import (
 
 // errAuditVerifyFailed makes "holdfast audit verify" exit with status 1 after it has printed the
 // details.
-var errAltered = errors.New("the audit log is incomplete or has been modified")
+var errAuditVerifyFailed = errors.New("the audit log is incomplete or has been modified")
 
-func newAudit() *cobra.Command {
+func newAuditCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "audit", Short: "Verify audit log files", Example: "  holdfast audit verify /var/log/holdfast", Args: cobra.NoArgs}
-	cmd.AddCommand(newAuditVerify())
+	cmd.AddCommand(newAuditVerifyCmd())
 	return cmd
 }
 
-func newAuditVerify() *cobra.Command {
+func newAuditVerifyCmd() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "verify FILE...",
@@ -45,7 +45,7 @@ be written by the node.`,
   holdfast audit verify audit-*.log --json`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			files, err := auditFiles(args)
+			files, err := findAuditFiles(args)
 			if err != nil {
 				return err
 			}
@@ -56,11 +56,11 @@ be written by the node.`,
 			if asJSON {
 				err = json.NewEncoder(newScreen(cmd.OutOrStdout())).Encode(reports)
 			} else {
-				err = printReports(newScreen(cmd.OutOrStdout()), reports)
+				err = printAuditReports(newScreen(cmd.OutOrStdout()), reports)
 			}
 			for _, r := range reports {
 				if err == nil && (len(r.Faults) > 0 || r.Lost > 0) {
-					err = errAltered
+					err = errAuditVerifyFailed
 				}
 			}
 			return err
@@ -72,7 +72,7 @@ be written by the node.`,
 
 // findAuditFiles expands each directory in args to the audit log files that it contains, including
 // archives. Other paths are returned unchanged.
-func auditFiles(args []string) (files []string, err error) {
+func findAuditFiles(args []string) (files []string, err error) {
 	for _, path := range args {
 		info, err := os.Stat(path)
 		if err != nil {
@@ -82,7 +82,7 @@ func auditFiles(args []string) (files []string, err error) {
 			files = append(files, path)
 			continue
 		}
-		some, err := filepath.Glob(filepath.Join(path, "audit-*.log"))
+		matches, err := filepath.Glob(filepath.Join(path, "audit-*.log"))
 		if err != nil {
 			return nil, err
 		}
@@ -91,29 +91,29 @@ func auditFiles(args []string) (files []string, err error) {
 			if err != nil {
 				return nil, err
 			}
-			some = append(some, archived...)
+			matches = append(matches, archived...)
 		}
-		if len(some) == 0 {
+		if len(matches) == 0 {
 			return nil, fmt.Errorf("no audit log files found in %s", path)
 		}
-		files = append(files, some...)
+		files = append(files, matches...)
 	}
 	return files, nil
 }
 
-func printReports(w io.Writer, reports []*audit.Report) error {
+func printAuditReports(w io.Writer, reports []*audit.Report) error {
 	for _, r := range reports {
 		name := printable(r.Node)
 		if r.Archive {
 			name += ", archive of " + r.ArchiveName()
 		}
-		fmt.Fprintf(w, "%s: %s, sequence numbers %d to %d, from %s to %s\n", name, plural(int64(r.Lines), "line"), r.First, r.Last, r.From.Local().Format(time.DateTime), r.To.Local().Format(time.DateTime))
-		printStart(w, r)
+		fmt.Fprintf(w, "%s: %s, sequence numbers %d to %d, from %s to %s\n", name, pluralize(int64(r.Lines), "line"), r.First, r.Last, r.From.Local().Format(time.DateTime), r.To.Local().Format(time.DateTime))
+		printMissingStart(w, r)
 		for _, f := range r.Faults {
 			fmt.Fprintf(w, "  %s, line %d: %s\n", printable(f.File), f.Line, printable(f.What))
 		}
 		if r.Lost > 0 {
-			fmt.Fprintf(w, "  The node failed to write %s.\n", plural(int64(r.Lost), "line"))
+			fmt.Fprintf(w, "  The node failed to write %s.\n", pluralize(int64(r.Lost), "line"))
 		}
 		for _, t := range r.Crashes {
 			fmt.Fprintf(w, "  The node restarted at %s after an unclean shutdown. If it lost power, the last second of lines before the shutdown may be missing.\n", t.Local().Format(time.DateTime))
@@ -133,11 +133,11 @@ func printReports(w io.Writer, reports []*audit.Report) error {
 
 // printMissingStart prints a note if the log does not start at line 1, and reports whether the node
 // recorded deleting the earlier lines.
-func printStart(w io.Writer, r *audit.Report) {
+func printMissingStart(w io.Writer, r *audit.Report) {
 	if r.First <= 1 {
 		return
 	}
-	fmt.Fprintf(w, "  The log does not start at line 1: the %s before sequence number %d cannot be verified.\n", plural(int64(r.First-1), "line"), r.First)
+	fmt.Fprintf(w, "  The log does not start at line 1: the %s before sequence number %d cannot be verified.\n", pluralize(int64(r.First-1), "line"), r.First)
 	switch {
 	case r.Archive:
 	case r.TrimmedThrough >= r.First-1:

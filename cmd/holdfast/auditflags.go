@@ -29,22 +29,22 @@ func (a *auditFlags) bind(f *pflag.FlagSet) {
 }
 
 // minAuditLogSize is the smallest allowed --audit-log-size, in bytes.
-const leastAudit = 128 << 20
+const minAuditLogSize = 128 << 20
 
 func (a *auditFlags) config() (audit.Config, error) {
 	size, err := int64(0), error(nil) // zero selects the default
 	if a.size != "" {
-		size, err = quantity.Bytes(a.size)
+		size, err = quantity.ParseBytes(a.size)
 	}
 	switch {
 	case err != nil:
 		return audit.Config{}, fmt.Errorf("--audit-log-size: %w", err)
-	case a.size != "" && size < leastAudit:
-		return audit.Config{}, fmt.Errorf("--audit-log-size %s is too small: use at least %dMiB", a.size, leastAudit>>20)
+	case a.size != "" && size < minAuditLogSize:
+		return audit.Config{}, fmt.Errorf("--audit-log-size %s is too small: use at least %dMiB", a.size, minAuditLogSize>>20)
 	case a.coverage < 0:
 		return audit.Config{}, fmt.Errorf("--audit-log-min-coverage must not be negative, got %s", a.coverage)
 	case a.dir == "" && (a.required || len(a.targets) > 0):
 		return audit.Config{}, errors.New("--audit-log-required and --audit-target require --audit-log DIRECTORY")
 	}
-	return audit.Config{Dir: a.dir, TotalBytes: size, MinCoverage: a.coverage, Required: a.required, Targets: listOf(a.targets...)}, nil
+	return audit.Config{Dir: a.dir, TotalBytes: size, MinCoverage: a.coverage, Required: a.required, Targets: splitCommaList(a.targets...)}, nil
 }

@@ -19,7 +19,7 @@ func TestAuditVerifyReportsLateStart(t *testing.T) {
 		"archive":        {audit.Report{First: 11, Archive: true, LogID: "ID-changes"}, "archive of changes"},
 	} {
 		var out strings.Builder
-		if err := printReports(&out, []*audit.Report{&c.report}); err != nil {
+		if err := printAuditReports(&out, []*audit.Report{&c.report}); err != nil {
 			t.Fatal(err)
 		}
 		late := strings.Contains(out.String(), "does not start at line 1")

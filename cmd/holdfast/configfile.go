@@ -17,7 +17,7 @@ const maxConfigFile = 1 << 20
 // applyConfigFile sets flags from a YAML file whose keys are flag names. It skips flags that were
 // already set on the command line or in the environment. Repeatable flags accept a list. A null
 // value (null, ~ or empty) leaves the flag unchanged.
-func fromFile(f *pflag.FlagSet, path string) error {
+func applyConfigFile(f *pflag.FlagSet, path string) error {
 	if path == "" {
 		return nil
 	}
@@ -37,7 +37,7 @@ func fromFile(f *pflag.FlagSet, path string) error {
 		name := value.Name
 		flag := f.Lookup(name)
 		if flag == nil || name == configFlag {
-			return fmt.Errorf("--config %s, line %d: unknown setting %q%s; settings have the same names as the flags in \"holdfast server --help\"", path, value.Line, name, suggested(f, name))
+			return fmt.Errorf("--config %s, line %d: unknown setting %q%s; settings have the same names as the flags in \"holdfast server --help\"", path, value.Line, name, suggestSetting(f, name))
 		}
 		if flag.Changed {
 			continue
@@ -58,10 +58,10 @@ func fromFile(f *pflag.FlagSet, path string) error {
 
 // suggestSetting returns a "did you mean" hint for a misspelled setting, or "" if no flag has a
 // similar name.
-func suggested(f *pflag.FlagSet, name string) string {
+func suggestSetting(f *pflag.FlagSet, name string) string {
 	var names []string
 	f.VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
-	if near := nearest(strings.ToLower(strings.ReplaceAll(name, "_", "-")), names); near != "" && near != configFlag {
+	if near := closestName(strings.ToLower(strings.ReplaceAll(name, "_", "-")), names); near != "" && near != configFlag {
 		return fmt.Sprintf(" (did you mean %q?)", near)
 	}
 	return ""

@@ -12,7 +12,7 @@ import (
 
 // parseServerFlags parses args, the environment and the given configuration file contents as
 // "holdfast server" would.
-func settingsFrom(t *testing.T, file string, args ...string) (serverFlags, error) {
+func parseServerFlags(t *testing.T, file string, args ...string) (serverFlags, error) {
 	t.Helper()
 	var f serverFlags
 	flags := pflag.NewFlagSet("server", pflag.ContinueOnError)
@@ -29,12 +29,12 @@ func settingsFrom(t *testing.T, file string, args ...string) (serverFlags, error
 	if err := flags.Parse(args); err != nil {
 		t.Fatal(err)
 	}
-	return f, f.fromElsewhere(flags)
+	return f, f.applyEnvAndFile(flags)
 }
 
-func TestFlagsComeBeforeEnvironmentBeforeFile(t *testing.T) {
+func TestSettingsPrecedence(t *testing.T) {
 	t.Setenv("HOLDFAST_REGION", "from-env")
-	f, err := settingsFrom(t, "zone: file\nregion: file\nscheme: 2+2\ndata: [/a, /b]\nexpect: 4\nreclaim-after: 5m\n", "--zone", "flag")
+	f, err := parseServerFlags(t, "zone: file\nregion: file\nscheme: 2+2\ndata: [/a, /b]\nexpect: 4\nreclaim-after: 5m\n", "--zone", "flag")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestFlagsComeBeforeEnvironmentBeforeFile(t *testing.T) {
 	}
 }
 
-func TestAWrongConfigFileIsRefusedByLine(t *testing.T) {
+func TestInvalidConfigFileReportsLine(t *testing.T) {
 	for file, want := range map[string]string{
 		"zone: a\nzoen: b\n":             `line 2: unknown setting "zoen" (did you mean "zone"?)`,
 		"log_level: debug\n":             `did you mean "log-level"?`,
@@ -61,36 +61,36 @@ func TestAWrongConfigFileIsRefusedByLine(t *testing.T) {
 		"zone: \"unterminated\n":          "--config",
 		"zone: a\nnode-name: M\xfcller\n": "line 2, column 13: the file is not UTF-8",
 	} {
-		if _, err := settingsFrom(t, file); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := parseServerFlags(t, file); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", file, err, want)
 		}
 	}
-	if _, err := settingsFrom(t, "", "--config", "/nowhere"); err == nil {
+	if _, err := parseServerFlags(t, "", "--config", "/nowhere"); err == nil {
 		t.Error("a nonexistent config file was accepted")
 	}
 }
 
 // TestConfigFileIgnoresNullValues checks that null values keep the defaults, so that a template
 // with a missing value cannot lock clients out.
-func TestNullsInTheFileSetNothing(t *testing.T) {
+func TestConfigFileIgnoresNullValues(t *testing.T) {
 	for _, null := range []string{"null", "~", "", "Null", "# nothing"} {
-		f, err := settingsFrom(t, "region: "+null+"\nexpect: "+null+"\ndata: "+null+"\ndomain: [a.test, ~]\n")
+		f, err := parseServerFlags(t, "region: "+null+"\nexpect: "+null+"\ndata: "+null+"\ndomain: [a.test, ~]\n")
 		if err != nil || f.region != "us-east-1" || f.expect != 0 || len(f.data) > 0 || !slices.Equal(f.domains, []string{"a.test"}) {
 			t.Errorf("%q: region %q, expect %d, data %q, domains %q, %v", null, f.region, f.expect, f.data, f.domains, err)
 		}
 	}
-	f, err := settingsFrom(t, "\uFEFF---\r\nregion: &here 'null'\r\nzone: *here\r\n---\r\n# nothing\r\n")
+	f, err := parseServerFlags(t, "\uFEFF---\r\nregion: &here 'null'\r\nzone: *here\r\n---\r\n# nothing\r\n")
 	if err != nil || f.region != "null" || f.zone != "null" {
 		t.Errorf("a region named null: %q, zone %q, %v", f.region, f.zone, err)
 	}
 }
 
-func TestJoinAddressesGetTheirPort(t *testing.T) {
-	f, err := settingsFrom(t, "", "--join", "a,b:7000, [::1] ", "--join", "10.0.0.3", "--expect", "4", "--advertise", "me")
+func TestJoinAddsDefaultPort(t *testing.T) {
+	f, err := parseServerFlags(t, "", "--join", "a,b:7000, [::1] ", "--join", "10.0.0.3", "--expect", "4", "--advertise", "me")
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := f.network()
+	n, err := f.networkConfig()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,9 +104,9 @@ func TestJoinAddressesGetTheirPort(t *testing.T) {
 		{"--expect", "4"}, {"--expect", "-1"}, {"--join", "a:b"}, {"--join", "a:0"}, {"--repair-after", "0s"},
 		{"--join", "a", "--read-cache", "much"}, {"--join", "a", "--read-cache", "1MiB"},
 	} {
-		f, err := settingsFrom(t, "", append(wrong, "--advertise", "me")...)
+		f, err := parseServerFlags(t, "", append(wrong, "--advertise", "me")...)
 		if err == nil {
-			_, err = f.network()
+			_, err = f.networkConfig()
 		}
 		if err == nil {
 			t.Errorf("%q was accepted", wrong)

@@ -14,19 +14,19 @@ import (
 const dataFlag = "data"
 
 // resolveDataDirs expands and validates the values of --data, and returns them as absolute paths.
-func dataDirectories(given []string) ([]string, error) {
+func resolveDataDirs(paths []string) ([]string, error) {
 	var all []string
-	given, err := withoutRanges(given)
+	paths, err := expandDataDirs(paths)
 	if err != nil {
 		return nil, err
 	}
-	first := !slices.ContainsFunc(given, func(d string) bool { return there(filepath.Join(d, "drive.json")) })
-	for _, d := range given {
-		d, err := homePath(d)
+	firstStart := !slices.ContainsFunc(paths, func(d string) bool { return fileExists(filepath.Join(d, "drive.json")) })
+	for _, d := range paths {
+		d, err := expandHome(d)
 		if err != nil {
 			return nil, fmt.Errorf("--data %w", err)
 		}
-		if d == "" || !there(d) && server.SeveralPaths(filepath.Clean(d), first) {
+		if d == "" || !fileExists(d) && server.LooksLikePathList(filepath.Clean(d), firstStart) {
 			return nil, fmt.Errorf("--data %q is not a directory: repeat --data for each drive, or separate the paths with commas in HOLDFAST_DATA; if this is really one directory, create it first", d)
 		}
 		path, err := filepath.Abs(d) // The cluster stores this path, so it must not depend on the working directory.
@@ -43,10 +43,10 @@ func dataDirectories(given []string) ([]string, error) {
 
 // expandDataDirs expands ranges such as {1...4} in paths. A path that already exists is kept as is,
 // because release 0.1.0 did not expand ranges and may have created it.
-func withoutRanges(given []string) (all []string, err error) {
-	for _, d := range given {
+func expandDataDirs(paths []string) (all []string, err error) {
+	for _, d := range paths {
 		names := []string{d}
-		if home, err := homePath(d); err != nil || !there(home) {
+		if home, err := expandHome(d); err != nil || !fileExists(home) {
 			if names, err = expandRanges(d); err != nil {
 				return nil, fmt.Errorf("--data: %w", err)
 			}
@@ -58,7 +58,7 @@ func withoutRanges(given []string) (all []string, err error) {
 
 // warnAboutJoinedPaths logs a warning for each path that looks like a list of directories. Release
 // 0.1.0 treated such a list as a single drive, so its data has no redundancy.
-func warnOfOneForSeveral(dirs []string, log *slog.Logger) {
+func warnAboutJoinedPaths(dirs []string, log *slog.Logger) {
 	for _, d := range dirs {
 		if regexp.MustCompile(`[\s,;:]+[/~]`).MatchString(d) {
 			log.Warn("drive path looks like several directories but is one drive without redundancy; create a new cluster with one --data flag per drive and copy the data to it", "path", d)

@@ -10,10 +10,10 @@ import (
 	"testing"
 )
 
-func TestSeveralDrivesInOneNameAreRefused(t *testing.T) {
+func TestDataDirsRejectJoinedPaths(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range []string{"/a /b /c", "a b c", "a\nb", "/a,/b", "/a;/b", "/a:/b", "/mnt/disk{1,2}", "/mnt/*", `"/a"`, "http://n1/a", "my disk", ""} {
-		if dirs, err := dataDirectories([]string{name}); err == nil || !strings.Contains(err.Error(), "repeat --data for each drive") {
+		if dirs, err := resolveDataDirs([]string{name}); err == nil || !strings.Contains(err.Error(), "repeat --data for each drive") {
 			t.Errorf("%q became %q, %v", name, dirs, err)
 		}
 		if name == "" {
@@ -23,10 +23,10 @@ func TestSeveralDrivesInOneNameAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		here, _ := filepath.Abs(strings.TrimPrefix(name, "/"))
-		if dirs, err := dataDirectories([]string{strings.TrimPrefix(name, "/")}); err != nil || !slices.Equal(dirs, []string{here}) {
+		if dirs, err := resolveDataDirs([]string{strings.TrimPrefix(name, "/")}); err != nil || !slices.Equal(dirs, []string{here}) {
 			t.Errorf("existing directory %q resolved to %q, %v", name, dirs, err)
 		}
-		if dirs, err := dataDirectories([]string{here + "/new"}); err != nil || len(dirs) != 1 {
+		if dirs, err := resolveDataDirs([]string{here + "/new"}); err != nil || len(dirs) != 1 {
 			t.Errorf("a directory below %q became %q, %v", name, dirs, err)
 		}
 	}
@@ -34,7 +34,7 @@ func TestSeveralDrivesInOneNameAreRefused(t *testing.T) {
 
 // TestDataDirsAcceptMissingPathWithSpace checks that a node still starts when an unmounted drive's
 // directory is missing and has a space in its name.
-func TestAMissingDriveWithASpaceIsPassedOver(t *testing.T) {
+func TestDataDirsAcceptMissingPathWithSpace(t *testing.T) {
 	dir := t.TempDir()
 	formatted, away := filepath.Join(dir, "disk 1"), filepath.Join(dir, "Ann's disk")
 	if err := os.Mkdir(formatted, 0o700); err != nil {
@@ -43,18 +43,18 @@ func TestAMissingDriveWithASpaceIsPassedOver(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(formatted, "drive.json"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if dirs, err := dataDirectories([]string{formatted, away}); err != nil || !slices.Equal(dirs, []string{formatted, away}) {
+	if dirs, err := resolveDataDirs([]string{formatted, away}); err != nil || !slices.Equal(dirs, []string{formatted, away}) {
 		t.Errorf("%q, %v", dirs, err)
 	}
-	if dirs, err := dataDirectories([]string{formatted, filepath.Join(dir, "b") + " " + filepath.Join(dir, "c")}); err == nil {
+	if dirs, err := resolveDataDirs([]string{formatted, filepath.Join(dir, "b") + " " + filepath.Join(dir, "c")}); err == nil {
 		t.Errorf("two joined paths were accepted: %q", dirs)
 	}
 }
 
-func TestOneDriveMadeOfSeveralIsLogged(t *testing.T) {
+func TestJoinedPathsLogWarning(t *testing.T) {
 	for dir, want := range map[string]bool{"/a /b /c": true, "/a,/b": true, "/mnt/my disk/a": false, "/mnt/a": false} {
 		var log bytes.Buffer
-		warnOfOneForSeveral([]string{dir}, slog.New(slog.NewTextHandler(&log, nil)))
+		warnAboutJoinedPaths([]string{dir}, slog.New(slog.NewTextHandler(&log, nil)))
 		if strings.Contains(log.String(), "looks like several directories") != want {
 			t.Errorf("%q: %q", dir, log.String())
 		}

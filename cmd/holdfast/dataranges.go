@@ -8,7 +8,7 @@ import (
 
 // maxExpandedPaths limits range expansion, so that a typo cannot generate millions of paths. It
 // exceeds the number of drives in any one machine.
-const maxRange = 1024
+const maxExpandedPaths = 1024
 
 // expandRanges expands MinIO-style ranges, so that /mnt/disk{1...4} yields four paths. The bounds
 // are numbers or single letters. Numbers are zero-padded if the lower bound has a leading zero. The
@@ -23,7 +23,7 @@ func expandRanges(path string) ([]string, error) {
 	if !ok {
 		from, to, _ = strings.Cut(text, "..")
 	}
-	names, err := rangeOf(strings.TrimSpace(from), strings.TrimSpace(to))
+	names, err := rangeValues(strings.TrimSpace(from), strings.TrimSpace(to))
 	if err != nil {
 		return nil, fmt.Errorf("{%s} in %q: %w", text, path, err)
 	}
@@ -31,8 +31,8 @@ func expandRanges(path string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(names)*len(ends) > maxRange {
-		return nil, fmt.Errorf("%q expands to more than %d directories", path, maxRange)
+	if len(names)*len(ends) > maxExpandedPaths {
+		return nil, fmt.Errorf("%q expands to more than %d directories", path, maxExpandedPaths)
 	}
 	var all []string
 	for _, name := range names {
@@ -44,12 +44,12 @@ func expandRanges(path string) ([]string, error) {
 }
 
 // rangeValues returns the numbers or letters in the inclusive range [from, to].
-func rangeOf(from, to string) (names []string, err error) {
+func rangeValues(from, to string) (names []string, err error) {
 	low, err := strconv.ParseUint(from, 10, 31)
 	high, err2 := strconv.ParseUint(to, 10, 31)
 	if err == nil && err2 == nil {
-		if low > high || high-low >= maxRange {
-			return nil, fmt.Errorf("a range must be ascending and contain at most %d numbers, such as 1...4", maxRange)
+		if low > high || high-low >= maxExpandedPaths {
+			return nil, fmt.Errorf("a range must be ascending and contain at most %d numbers, such as 1...4", maxExpandedPaths)
 		}
 		width := 0
 		if from[0] == '0' {
@@ -60,7 +60,7 @@ func rangeOf(from, to string) (names []string, err error) {
 		}
 		return names, nil
 	}
-	if len(from) != 1 || len(to) != 1 || from > to || !sameAlphabet(from[0], to[0]) {
+	if len(from) != 1 || len(to) != 1 || from > to || !areSameCaseLetters(from[0], to[0]) {
 		return nil, fmt.Errorf("invalid range: use numbers such as 1...4, or letters such as a...f")
 	}
 	for c := from[0]; c <= to[0]; c++ {
@@ -69,8 +69,8 @@ func rangeOf(from, to string) (names []string, err error) {
 	return names, nil
 }
 
-func sameAlphabet(a, b byte) bool {
-	small := func(c byte) bool { return 'a' <= c && c <= 'z' }
-	large := func(c byte) bool { return 'A' <= c && c <= 'Z' }
-	return small(a) && small(b) || large(a) && large(b)
+func areSameCaseLetters(a, b byte) bool {
+	isLower := func(c byte) bool { return 'a' <= c && c <= 'z' }
+	isUpper := func(c byte) bool { return 'A' <= c && c <= 'Z' }
+	return isLower(a) && isLower(b) || isUpper(a) && isUpper(b)
 }

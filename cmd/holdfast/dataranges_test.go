@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestRangesOfDirectories(t *testing.T) {
+func TestExpandRanges(t *testing.T) {
 	for _, c := range []struct{ path, want string }{
 		{"/mnt/disk{1...4}", "/mnt/disk1 /mnt/disk2 /mnt/disk3 /mnt/disk4"},
 		{"/mnt/{a...c}/hf", "/mnt/a/hf /mnt/b/hf /mnt/c/hf"},
@@ -31,7 +31,7 @@ func TestRangesOfDirectories(t *testing.T) {
 
 // TestExpandRangesIsBounded checks that any input is either rejected or expands to a limited number
 // of paths that keep its prefix.
-func TestRangesStayWithinLimits(t *testing.T) {
+func TestExpandRangesIsBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		path := rapid.StringMatching(`(/?[a-c0-9]{0,2}(\{[0-9a-c]{0,3}\.{1,4}[0-9a-c]{0,3}\})?){0,3}`).Draw(t, "path")
 		got, err := expandRanges(path)
@@ -39,8 +39,8 @@ func TestRangesStayWithinLimits(t *testing.T) {
 			return
 		}
 		begin, _, _ := strings.Cut(path, "{")
-		strange := func(name string) bool { return !strings.HasPrefix(name, begin) }
-		if len(got) == 0 || len(got) > maxRange || slices.ContainsFunc(got, strange) {
+		lacksPrefix := func(name string) bool { return !strings.HasPrefix(name, begin) }
+		if len(got) == 0 || len(got) > maxExpandedPaths || slices.ContainsFunc(got, lacksPrefix) {
 			t.Fatalf("%q became %d names, such as %q", path, len(got), got[:min(len(got), 3)])
 		}
 	})

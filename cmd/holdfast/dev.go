@@ -31,7 +31,7 @@ type devFlags struct {
 	dir    string
 }
 
-func newDev() *cobra.Command {
+func newDevCmd() *cobra.Command {
 	var f devFlags
 	cmd := &cobra.Command{
 		Use:   "dev",
@@ -48,10 +48,10 @@ All drives are directories on the same disk, so the data is lost if that disk fa
   HOLDFAST_ROOT_USER=me HOLDFAST_ROOT_PASSWORD=mysecret holdfast dev`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := f.fromElsewhere(cmd.Flags()); err != nil {
+			if err := f.applyEnvAndFile(cmd.Flags()); err != nil {
 				return err
 			}
-			if err := f.checkDir(cmd.Context(), asker{cmd.InOrStdin(), cmd.ErrOrStderr()}); err != nil {
+			if err := f.confirmNewDir(cmd.Context(), prompter{cmd.InOrStdin(), cmd.ErrOrStderr()}); err != nil {
 				return err
 			}
 			cfg, fromEnvironment, err := f.config(cmd.Flags().Changed("drives"))
@@ -59,7 +59,7 @@ All drives are directories on the same disk, so the data is lost if that disk fa
 				return err
 			}
 			return server.Run(cmd.Context(), cfg, func(s server.Ready) error {
-				return f.guide(cmd.OutOrStdout(), cfg, s, fromEnvironment)
+				return f.printBanner(cmd.OutOrStdout(), cfg, s, fromEnvironment)
 			})
 		},
 	}
@@ -74,11 +74,11 @@ All drives are directories on the same disk, so the data is lost if that disk fa
 
 // config returns the server configuration, and creates any missing files in the directory.
 // drivesSet indicates that the user passed --drives.
-func (f *devFlags) config(asked bool) (cfg server.Config, fromEnvironment bool, err error) {
+func (f *devFlags) config(drivesSet bool) (cfg server.Config, fromEnvironment bool, err error) {
 	if f.drives < 1 || f.drives > maxDevDrives {
 		return server.Config{}, false, fmt.Errorf("--drives %d is out of range: use 1 to %d", f.drives, maxDevDrives)
 	}
-	if cfg, err = f.common(); err != nil {
+	if cfg, err = f.baseConfig(); err != nil {
 		return server.Config{}, false, err
 	}
 	if f.dir, err = filepath.Abs(f.dir); err != nil {
@@ -87,13 +87,13 @@ func (f *devFlags) config(asked bool) (cfg server.Config, fromEnvironment bool, 
 	if err = os.MkdirAll(f.dir, 0o700); err != nil {
 		return server.Config{}, false, err
 	}
-	if err = f.remember(asked); err != nil {
+	if err = f.syncDriveCount(drivesSet); err != nil {
 		return server.Config{}, false, err
 	}
 	for n := 1; n <= f.drives; n++ {
 		cfg.Data = append(cfg.Data, f.drivePath(n))
 	}
-	cfg.Added, cfg.OneDisk = f.added, true
+	cfg.OnDriveAdded, cfg.OneDisk = f.recordAddedDrive, true
 	cfg.CertsDir = filepath.Join(f.dir, "certs")
 	if cfg.Secret, _, err = secret.LoadOrCreate(filepath.Join(f.dir, "cluster.secret"), rand.Reader); err != nil {
 		return server.Config{}, false, err
@@ -104,7 +104,7 @@ func (f *devFlags) config(asked bool) (cfg server.Config, fromEnvironment bool, 
 
 // syncDriveCount saves the number of drives on the first start and loads it on later starts, so
 // that a deleted drive directory is replaced with a new one.
-func (f *devFlags) remember(asked bool) error {
+func (f *devFlags) syncDriveCount(drivesSet bool) error {
 	path := filepath.Join(f.dir, "drives")
 	text, err := os.ReadFile(path)
 	// an earlier first start may have failed
@@ -118,7 +118,7 @@ func (f *devFlags) remember(asked bool) error {
 	switch {
 	case err != nil || n < 1 || n > maxDevDrives:
 		return fmt.Errorf("%s is corrupt: it must contain the number of drives (1 to %d); fix the file, or use a different --dir", path, maxDevDrives)
-	case asked && n != f.drives:
+	case drivesSet && n != f.drives:
 		return fmt.Errorf("%s was created with %d drives and cannot be started with --drives %d; omit --drives, or use a different --dir", f.dir, n, f.drives)
 	}
 	f.drives = n
@@ -127,7 +127,7 @@ func (f *devFlags) remember(asked bool) error {
 
 // recordAddedDrive increments the saved drive count if path is the next drive directory in
 // sequence. A drive at any other path is not opened on the next start.
-func (f *devFlags) added(path string) error {
+func (f *devFlags) recordAddedDrive(path string) error {
 	if path != f.drivePath(f.drives+1) {
 		return nil
 	}
@@ -142,7 +142,7 @@ func (f *devFlags) credentialsPath() string { return filepath.Join(f.dir, "crede
 // credentials returns the root credentials from the environment if they are set. Otherwise it loads
 // the credentials file, creating it if necessary.
 func (f *devFlags) credentials() (root secret.Root, fromEnvironment bool, err error) {
-	user, password := environmentCredentials()
+	user, password := credentialsFromEnv()
 	if user != "" || password != "" {
 		root, err = secret.NewRoot(user, password)
 		return root, true, err
@@ -153,7 +153,7 @@ func (f *devFlags) credentials() (root secret.Root, fromEnvironment bool, err er
 
 // localDialAddress returns the address that a local client should dial to reach the given listen
 // address. It replaces an unspecified IP address with 127.0.0.1.
-func reachable(address string) string {
+func localDialAddress(address string) string {
 	host, port, err := net.SplitHostPort(address)
 	if ip := net.ParseIP(host); err == nil && ip != nil && ip.IsUnspecified() {
 		return net.JoinHostPort("127.0.0.1", port)
@@ -161,10 +161,10 @@ func reachable(address string) string {
 	return address
 }
 
-func (f *devFlags) guide(w io.Writer, cfg server.Config, s server.Ready, fromEnvironment bool) error {
+func (f *devFlags) printBanner(w io.Writer, cfg server.Config, s server.Ready, fromEnvironment bool) error {
 	key, _ := newCustomerKey()
-	g := guide{
-		Version: versionText(), Endpoint: "https://" + reachable(s.Address), Region: cfg.Region, Drives: s.Drives, Scheme: s.Scheme.String(), Parity: s.Scheme.M,
+	g := devBanner{
+		Version: versionString(), Endpoint: "https://" + localDialAddress(s.Address), Region: cfg.Region, Drives: s.Drives, Scheme: s.Scheme.String(), Parity: s.Scheme.M,
 		Console: cfg.Console, Dir: f.dir, CA: s.CA, Access: cfg.Root.User, FromEnvironment: fromEnvironment, CredentialsFile: f.credentialsPath(), Key: key,
 	}
 	switch {

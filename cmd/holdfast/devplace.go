@@ -10,25 +10,25 @@ import (
 
 // confirmNewDir asks for confirmation before a --dir that looks mistyped is created as a new, empty
 // server. Without a terminal it only prints a warning, so that scripts continue.
-func (f *devFlags) checkDir(ctx context.Context, people asker) error {
+func (f *devFlags) confirmNewDir(ctx context.Context, prompt prompter) error {
 	dir, err := filepath.Abs(f.dir)
-	if err != nil || there(dir) {
+	if err != nil || fileExists(dir) {
 		return err
 	}
-	parent, doubt := filepath.Dir(dir), ""
-	if near := similarServer(dir); near != "" {
-		doubt = "but there is a test server in " + near
-	} else if !there(parent) {
-		doubt = "and neither does " + parent
+	parent, hint := filepath.Dir(dir), ""
+	if near := findSimilarDevDir(dir); near != "" {
+		hint = "but there is a test server in " + near
+	} else if !fileExists(parent) {
+		hint = "and neither does " + parent
 	}
-	if doubt == "" {
+	if hint == "" {
 		return nil
 	}
-	fmt.Fprintf(people.out, "holdfast: warning: %s does not exist, %s\n", dir, doubt)
-	if !people.there() {
+	fmt.Fprintf(prompt.out, "holdfast: warning: %s does not exist, %s\n", dir, hint)
+	if !prompt.isInteractive() {
 		return nil
 	}
-	if yes, err := people.yes(ctx, "Create it and start a new, empty server?"); err != nil {
+	if yes, err := prompt.confirm(ctx, "Create it and start a new, empty server?"); err != nil {
 		return err
 	} else if !yes {
 		return errors.New("canceled; use --dir to specify the directory")
@@ -38,12 +38,12 @@ func (f *devFlags) checkDir(ctx context.Context, people asker) error {
 
 // findSimilarDevDir returns a sibling of dir that holds a test server and whose name differs only
 // by a typo, or "" if there is none. Digits are ignored, so try1 and try2 do not count as a typo.
-func similarServer(dir string) string {
+func findSimilarDevDir(dir string) string {
 	// the pattern is always valid
-	made, _ := filepath.Glob(filepath.Join(globQuoted(filepath.Dir(dir)), "*", "drive1", "drive.json"))
-	for _, drive := range made {
+	matches, _ := filepath.Glob(filepath.Join(escapeGlob(filepath.Dir(dir)), "*", "drive1", "drive.json"))
+	for _, drive := range matches {
 		near := filepath.Dir(filepath.Dir(drive))
-		if a, b := withoutDigits(filepath.Base(dir)), withoutDigits(filepath.Base(near)); a != b && slips(a, b) <= mostSlips {
+		if a, b := stripDigits(filepath.Base(dir)), stripDigits(filepath.Base(near)); a != b && levenshtein(a, b) <= maxTypoDistance {
 			return near
 		}
 	}
@@ -51,13 +51,13 @@ func similarServer(dir string) string {
 }
 
 // maxTypoDistance is the largest edit distance at which a name is considered a typo.
-const mostSlips = 2
+const maxTypoDistance = 2
 
-func globQuoted(path string) string {
+func escapeGlob(path string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(path)
 }
 
-func withoutDigits(name string) string {
+func stripDigits(name string) string {
 	return strings.Map(func(r rune) rune {
 		if r >= '0' && r <= '9' {
 			return -1
@@ -68,7 +68,7 @@ func withoutDigits(name string) string {
 
 // levenshtein returns the number of single-byte insertions, deletions and substitutions needed to
 // turn a into b.
-func slips(a, b string) int {
+func levenshtein(a, b string) int {
 	row := make([]int, len(b)+1)
 	for i := range row {
 		row[i] = i

@@ -10,7 +10,7 @@ import (
 
 // TestDevConfirmsMistypedDir checks that a mistyped --dir requires confirmation in a terminal, and
 // only causes a warning in a script.
-func TestDevAsksAboutMistypedDirectory(t *testing.T) {
+func TestDevConfirmsMistypedDir(t *testing.T) {
 	top := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(top, "photos1", "drive1"), 0o700); err != nil {
 		t.Fatal(err)
@@ -18,23 +18,23 @@ func TestDevAsksAboutMistypedDirectory(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(top, "photos1", "drive1", "drive.json"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	hand, screen := openTerminal(t)
-	for dir, doubt := range map[string]string{
+	keyboard, screen := openTerminal(t)
+	for dir, hint := range map[string]string{
 		"photos1": "", "photos2": "", "films": "", "phtos1": "but there is a test server in " + filepath.Join(top, "photos1"), "Photos1": "but there is a test server",
 		"new/photos": "and neither does " + filepath.Join(top, "new"),
 	} {
 		f := devFlags{dir: filepath.Join(top, dir)}
 		var log bytes.Buffer
-		if err := f.checkDir(t.Context(), asker{strings.NewReader(""), &log}); err != nil {
+		if err := f.confirmNewDir(t.Context(), prompter{strings.NewReader(""), &log}); err != nil {
 			t.Errorf("a script cannot use %s: %v", dir, err)
 		}
-		if !strings.Contains(log.String(), doubt) || doubt == "" && log.Len() > 0 {
-			t.Errorf("%s: %q, want %q", dir, log.String(), doubt)
+		if !strings.Contains(log.String(), hint) || hint == "" && log.Len() > 0 {
+			t.Errorf("%s: %q, want %q", dir, log.String(), hint)
 		}
-		if _, err := hand.WriteString("n\n"); err != nil {
+		if _, err := keyboard.WriteString("n\n"); err != nil {
 			t.Fatal(err)
 		}
-		if err := f.checkDir(t.Context(), asker{screen, screen}); (err != nil) != (doubt != "") {
+		if err := f.confirmNewDir(t.Context(), prompter{screen, screen}); (err != nil) != (hint != "") {
 			t.Errorf("%s: after answering no: %v", dir, err)
 		}
 	}

@@ -15,9 +15,9 @@ import (
 )
 
 // defaultSchemes lists the schemes that are shown if --scheme is not set.
-const usualSchemes = "2+2,4+2,6+2,5+3,8+3,8+4,12+4,16+4"
+const defaultSchemes = "2+2,4+2,6+2,5+3,8+3,8+4,12+4,16+4"
 
-func newDurability() *cobra.Command {
+func newDurabilityCmd() *cobra.Command {
 	var schemes string
 	var afr, nodeAFR float64
 	c := durability.Cluster{}
@@ -44,7 +44,7 @@ to rebuild one drive.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&schemes, "scheme", usualSchemes, "comma-separated list of schemes (data+parity shards), for example 8+4")
+	f.StringVar(&schemes, "scheme", defaultSchemes, "comma-separated list of schemes (data+parity shards), for example 8+4")
 	f.IntVar(&c.Drives, "drives", 24, "`number` of drives in the cluster")
 	f.IntVar(&c.Nodes, "nodes", 0, "`number` of nodes (default: one per drive)")
 	f.Float64Var(&afr, "afr", 1.5, "annual failure rate of drives, in `percent`")
@@ -62,14 +62,14 @@ func printDurability(w io.Writer, c durability.Cluster, schemes string) error {
 			return err
 		}
 		n := c.Scheme.K + c.Scheme.M
-		if n > c.Drives && schemes == usualSchemes {
+		if n > c.Drives && schemes == defaultSchemes {
 			continue
 		}
 		e, err := c.Estimate()
 		if err != nil {
 			return err
 		}
-		t.add(c.Scheme.String(), fmt.Sprintf("%.2fx", float64(n)/float64(c.Scheme.K)), plural(c.Scheme.M, "drive"),
+		t.addRow(c.Scheme.String(), fmt.Sprintf("%.2fx", float64(n)/float64(c.Scheme.K)), pluralize(c.Scheme.M, "drive"),
 			fmt.Sprintf("%.1e", e.Object), fmt.Sprintf("%.0f", math.Floor(-math.Log10(e.Object))), fmt.Sprintf("%.1e", e.Any))
 	}
 	if len(t.rows) == 0 {
@@ -83,6 +83,6 @@ func printDurability(w io.Writer, c durability.Cluster, schemes string) error {
 		nodes = fmt.Sprintf(", of nodes %.3g%%", 100*c.NodeAFR)
 	}
 	_, err := fmt.Fprintf(w, "\nAssumptions: %s on %s, %.0e objects; annual failure rate of drives %.3g%%%s; repair time %s.\n",
-		plural(c.Drives, "drive"), plural(c.Nodes, "node"), c.Objects, 100*c.AFR, nodes, c.Repair)
+		pluralize(c.Drives, "drive"), pluralize(c.Nodes, "node"), c.Objects, 100*c.AFR, nodes, c.Repair)
 	return err
 }

@@ -22,30 +22,30 @@ func envName(flag string) string {
 
 // applyEnv sets flags from their environment variables. It skips flags that were set on the command
 // line.
-func fromEnv(f *pflag.FlagSet) error {
-	var failed error
+func applyEnv(f *pflag.FlagSet) error {
+	var setErr error
 	f.VisitAll(func(flag *pflag.Flag) {
 		value, ok := os.LookupEnv(envName(flag.Name))
-		if !ok || flag.Changed || failed != nil {
+		if !ok || flag.Changed || setErr != nil {
 			return
 		}
 		values := []string{unquote(value)}
 		if _, many := flag.Value.(pflag.SliceValue); many {
-			values = listOf(value)
+			values = splitCommaList(value)
 			// keep quotes in paths that release 0.1.0 created
-			if flag.Name != dataFlag || !slices.ContainsFunc(values, there) {
-				values = listOf(unquote(value))
+			if flag.Name != dataFlag || !slices.ContainsFunc(values, fileExists) {
+				values = splitCommaList(unquote(value))
 			}
 		} else if values[0] == "" && flag.DefValue != "" { // Docker Compose passes unset variables as empty
 			return
 		}
 		for _, v := range values {
 			if err := f.Set(flag.Name, v); err != nil {
-				failed = fmt.Errorf("%s: %w", envName(flag.Name), err)
+				setErr = fmt.Errorf("%s: %w", envName(flag.Name), err)
 			}
 		}
 	})
-	return failed
+	return setErr
 }
 
 // unquote removes surrounding quotes from value. A shell strips them, but "docker run --env-file"
@@ -59,9 +59,9 @@ func unquote(value string) string {
 }
 
 // splitCommaList splits each value at commas and returns the trimmed, non-empty items.
-func listOf(texts ...string) []string {
+func splitCommaList(values ...string) []string {
 	var all []string
-	for _, text := range texts {
+	for _, text := range values {
 		for v := range strings.SplitSeq(text, ",") {
 			if v = strings.TrimSpace(v); v != "" {
 				all = append(all, v)
@@ -78,8 +78,8 @@ const kubernetesPattern = `^HOLDFAST_(.+_)?(SERVICE_(HOST|PORT(_.+)?)|PORT_[0-9]
 // envWarnings returns a warning for each unknown HOLDFAST_ variable in environ, and for a quoted
 // root password. environ has the format of os.Environ. The warnings never include values, which may
 // be secret. If typosOnly is set, unknown variables are reported only if they resemble a known one.
-func strangeVariables(environ []string, likely bool) []string {
-	known := variables()
+func envWarnings(environ []string, typosOnly bool) []string {
+	known := knownEnvVars()
 	kubernetes := regexp.MustCompile(kubernetesPattern)
 	var all []string
 	for _, v := range environ {
@@ -92,10 +92,10 @@ func strangeVariables(environ []string, likely bool) []string {
 			continue
 		}
 		text := "unknown environment variable " + name + " is ignored"
-		near := nearest(name, known)
+		near := closestName(name, known)
 		if near != "" {
 			text += "; did you mean " + near + "?"
-		} else if likely {
+		} else if typosOnly {
 			continue
 		}
 		all = append(all, text)
@@ -105,29 +105,29 @@ func strangeVariables(environ []string, likely bool) []string {
 }
 
 // knownEnvVars returns the names of the environment variables that the commands read.
-func variables() []string {
+func knownEnvVars() []string {
 	names := []string{secret.EnvUser, secret.EnvPassword, envSecret}
 	add := func(f *pflag.Flag) { names = append(names, envName(f.Name)) }
-	newServer().Flags().VisitAll(add)
-	newDev().Flags().VisitAll(add)
-	newAdmin().PersistentFlags().VisitAll(add)
+	newServerCmd().Flags().VisitAll(add)
+	newDevCmd().Flags().VisitAll(add)
+	newAdminCmd().PersistentFlags().VisitAll(add)
 	return names
 }
 
 // maxSuggestionInput is the maximum length, in bytes, of a name that closestName compares. It
 // limits the cost, because a key in a configuration file can be a megabyte long.
-const maxName = 64
+const maxSuggestionInput = 64
 
 // closestName returns the entry of names with the smallest edit distance to name, or "" if none is
 // similar enough.
-func nearest(name string, names []string) string {
+func closestName(name string, names []string) string {
 	name = strings.TrimPrefix(name, envPrefix)
-	if len(name) > maxName {
+	if len(name) > maxSuggestionInput {
 		return ""
 	}
 	best, edits := "", 1+max(2, len(name)/4)
 	for _, n := range names {
-		if d := distance(name, strings.TrimPrefix(n, envPrefix)); d < edits {
+		if d := editDistance(name, strings.TrimPrefix(n, envPrefix)); d < edits {
 			best, edits = n, d
 		}
 	}
@@ -136,7 +136,7 @@ func nearest(name string, names []string) string {
 
 // editDistance returns the number of insertions, deletions, substitutions and swaps of adjacent
 // bytes needed to turn a into b.
-func distance(a, b string) int {
+func editDistance(a, b string) int {
 	rows := make([][]int, len(a)+1) // rows[i][j] is the distance from a[:i] to b[:j]
 	for i := range rows {
 		rows[i] = make([]int, len(b)+1)

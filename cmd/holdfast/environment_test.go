@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/secret"
 )
 
-func TestUnknownVariablesAreNamed(t *testing.T) {
+func TestEnvWarnings(t *testing.T) {
 	for variable, want := range map[string]string{
 		"HOLDFAST_REGOIN=canary":             "unknown environment variable HOLDFAST_REGOIN is ignored; did you mean HOLDFAST_REGION?",
 		"HOLDFAST_ROOT_PASWORD=canary":       "did you mean HOLDFAST_ROOT_PASSWORD?",
@@ -31,7 +31,7 @@ func TestUnknownVariablesAreNamed(t *testing.T) {
 		"HOLDFAST_PEERS_SERVICE_HOST=canary": "",
 		"HOLDFAST_PEERS_PORT=tcp://10.0.0.1": "",
 	} {
-		got := strings.Join(strangeVariables([]string{"PATH=/bin", variable}, false), "|")
+		got := strings.Join(envWarnings([]string{"PATH=/bin", variable}, false), "|")
 		if got == "" != (want == "") || !strings.Contains(got, want) || strings.Contains(got, "canary") {
 			t.Errorf("%s: %q, want %q", variable, got, want)
 		}
@@ -39,42 +39,42 @@ func TestUnknownVariablesAreNamed(t *testing.T) {
 }
 
 // TestEnvValuesAreUnquoted covers "docker run --env-file", which does not strip quotes.
-func TestVariablesLoseTheirQuotes(t *testing.T) {
+func TestEnvValuesAreUnquoted(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("HOLDFAST_REGION", `"eu-north-1"`)
 	t.Setenv("HOLDFAST_DATA", `"/a,/b"`)
 	t.Setenv("HOLDFAST_DOMAIN", `'a.test'`)
 	t.Setenv("HOLDFAST_DRAIN_TIMEOUT", "") // Docker Compose passes unset variables as empty
 	t.Setenv("HOLDFAST_LOG_LEVEL", " ")
-	f, err := settingsFrom(t, "")
-	if err != nil || f.region != "eu-north-1" || !slices.Equal(f.data, []string{"/a", "/b"}) || !slices.Equal(f.domains, []string{"a.test"}) || f.drain.Seconds() != 20 || f.logLevel != "info" {
-		t.Errorf("%q %q %q %v %q, %v", f.region, f.data, f.domains, f.drain, f.logLevel, err)
+	f, err := parseServerFlags(t, "")
+	if err != nil || f.region != "eu-north-1" || !slices.Equal(f.data, []string{"/a", "/b"}) || !slices.Equal(f.domains, []string{"a.test"}) || f.drainTimeout.Seconds() != 20 || f.logLevel != "info" {
+		t.Errorf("%q %q %q %v %q, %v", f.region, f.data, f.domains, f.drainTimeout, f.logLevel, err)
 	}
 	if err := os.MkdirAll(`"/a`, 0o700); err != nil { // as created by release 0.1.0
 		t.Fatal(err)
 	}
-	if f, err := settingsFrom(t, ""); err != nil || !slices.Equal(f.data, []string{`"/a`, `/b"`}) {
+	if f, err := parseServerFlags(t, ""); err != nil || !slices.Equal(f.data, []string{`"/a`, `/b"`}) {
 		t.Errorf("existing directories: %q, %v", f.data, err)
 	}
 }
 
-func TestCredentialsInTheEnvironmentMayEndWithALine(t *testing.T) {
+func TestEnvCredentialsAllowTrailingNewline(t *testing.T) {
 	t.Setenv(secret.EnvUser, "admin\n")
 	t.Setenv(secret.EnvPassword, "password1\r\n")
-	if r, err := rootCredentials(""); err != nil || r.User != "admin" || r.Password() != "password1" {
+	if r, err := loadRootCredentials(""); err != nil || r.User != "admin" || r.Password() != "password1" {
 		t.Errorf("%v, %v", r, err)
 	}
 }
 
 // TestAdminWarnsAboutMisspelledEnvVars checks for a warning on standard error. With a misspelled
 // endpoint variable, a command could modify the wrong cluster.
-func TestAdminWarnsOfMisspeltVariables(t *testing.T) {
+func TestAdminWarnsAboutMisspelledEnvVars(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv(secret.EnvUser, "")
 	t.Setenv(secret.EnvPassword, "")
 	t.Setenv("HOLDFAST_ENDPIONT", "https://n1:9000")
 	t.Setenv("HOLDFAST_BACKUP_WINDOW_OF_OURS", "night")
-	_, out, errs := command(t, "admin", "status")
+	_, out, errs := runHoldfast(t, "admin", "status")
 	if out != "" || !strings.Contains(errs, "did you mean HOLDFAST_ENDPOINT?") || strings.Contains(errs, "OF_OURS") {
 		t.Errorf("%q, %q", out, errs)
 	}

@@ -16,18 +16,18 @@ import (
 // The flag types in this file accept more input formats than their pflag equivalents. They report
 // the same type names and defaults, so help and shell completion are unaffected.
 
-// durationFlag is a duration flag that is parsed by quantity.Duration.
+// durationFlag is a duration flag that is parsed by quantity.ParseDuration.
 type durationFlag time.Duration
 
 func durationVar(f *pflag.FlagSet, p *time.Duration, name string, value time.Duration, usage string) {
 	*p = value
 	flag := f.VarPF((*durationFlag)(p), name, "", usage)
-	flag.DefValue = shortDuration(value)
+	flag.DefValue = formatFlagDuration(value)
 }
 
 // formatFlagDuration formats d compactly for help output, for example 7d instead of 168h0m0s. Zero
 // is formatted as "0", which pflag does not print as a default.
-func shortDuration(d time.Duration) string {
+func formatFlagDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case d == 0:
@@ -50,7 +50,7 @@ func (*durationFlag) Type() string { return "duration" }
 
 // Set implements pflag.Value.
 func (d *durationFlag) Set(text string) error {
-	v, err := quantity.Duration(text)
+	v, err := quantity.ParseDuration(text)
 	if err == nil {
 		*d = durationFlag(v)
 	}
@@ -115,7 +115,7 @@ func (*pathFlag) Type() string { return "string" }
 
 // Set implements pflag.Value.
 func (p *pathFlag) Set(text string) error {
-	path, err := homePath(text)
+	path, err := expandHome(text)
 	if err != nil {
 		return err
 	}
@@ -131,9 +131,9 @@ func (p *pathFlag) Set(text string) error {
 
 // expandHome replaces a leading ~ in path with the home directory. A shell only expands ~ at the
 // start of a word, so it is left unexpanded in --flag=~/file, in lists and in YAML files.
-func homePath(path string) (string, error) {
+func expandHome(path string) (string, error) {
 	rest, home := strings.CutPrefix(path, "~")
-	if !home || rest != "" && rest[0] != '/' || there("~") { // a directory named "~" takes precedence
+	if !home || rest != "" && rest[0] != '/' || fileExists("~") { // a directory named "~" takes precedence
 		return path, nil
 	}
 	dir, err := os.UserHomeDir()

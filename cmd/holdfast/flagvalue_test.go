@@ -14,7 +14,7 @@ import (
 
 // TestFlagHelpMatchesPflag checks that the custom flag types print the same type names and defaults
 // as pflag's, except that durations are shorter.
-func TestFlagHelpIsThatOfPflag(t *testing.T) {
+func TestFlagHelpMatchesPflag(t *testing.T) {
 	var d time.Duration
 	var b bool
 	var s string
@@ -38,20 +38,20 @@ func TestFlagHelpIsThatOfPflag(t *testing.T) {
 	}
 }
 
-func TestBooleansAsPeopleWriteThem(t *testing.T) {
+func TestBoolFlagFormats(t *testing.T) {
 	for text, want := range map[string]bool{"yes": true, "On": true, "TRUE": true, "tRue": true, "y": true, " 1 ": true, "no": false, "off": false, "N": false, "0": false, "False": false} {
 		t.Setenv("HOLDFAST_BLOCK_SSE_C", text)
-		if f, err := settingsFrom(t, ""); err != nil || f.blockSSEC != want {
+		if f, err := parseServerFlags(t, ""); err != nil || f.blockSSEC != want {
 			t.Errorf("environment %q: %v, %v", text, f.blockSSEC, err)
 		}
-		if f, err := settingsFrom(t, "", "--presign-signature-v2="+text); err != nil || f.presignV2 != want {
+		if f, err := parseServerFlags(t, "", "--presign-signature-v2="+text); err != nil || f.presignV2 != want {
 			t.Errorf("flag %q: %v, %v", text, f.presignV2, err)
 		}
-		if f, err := settingsFrom(t, "post-signature-v2: "+text+"\n"); err != nil || f.postV2 != want {
+		if f, err := parseServerFlags(t, "post-signature-v2: "+text+"\n"); err != nil || f.postV2 != want {
 			t.Errorf("file %q: %v, %v", text, f.postV2, err)
 		}
 	}
-	if f, err := settingsFrom(t, "", "--post-signature-v2"); err != nil || !f.postV2 {
+	if f, err := parseServerFlags(t, "", "--post-signature-v2"); err != nil || !f.postV2 {
 		t.Errorf("a flag without a value: %v, %v", f.postV2, err)
 	}
 	rapid.Check(t, func(t *rapid.T) {
@@ -80,14 +80,14 @@ func FuzzBool(f *testing.F) {
 	})
 }
 
-func TestPathsStartAtHomeOrHere(t *testing.T) {
+func TestPathFlagExpandsHomeAndRelativePaths(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
 	t.Setenv("HOME", "/home/ann")
 	for given, want := range map[string]string{
 		"~/token": "/home/ann/token", "~": "/home/ann", "~bob/token": dir + "/~bob/token", "token": dir + "/token", "link/../token": dir + "/link/../token", "/a//b/": "/a//b/", "": "",
 	} {
-		f, err := settingsFrom(t, "", "--metrics-token-file="+given)
+		f, err := parseServerFlags(t, "", "--metrics-token-file="+given)
 		if err != nil || f.metricsToken != want {
 			t.Errorf("%q: %q, %v; want %q", given, f.metricsToken, err, want)
 		}
@@ -95,14 +95,14 @@ func TestPathsStartAtHomeOrHere(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "~"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if f, err := settingsFrom(t, "vault-ca: ~/ca.pem\n"); err != nil || f.vault.ca != dir+"/~/ca.pem" {
+	if f, err := parseServerFlags(t, "vault-ca: ~/ca.pem\n"); err != nil || f.vault.ca != dir+"/~/ca.pem" {
 		t.Errorf("a directory named ~: %q, %v", f.vault.ca, err)
 	}
 	if err := os.Remove(filepath.Join(dir, "~")); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("HOME", "")
-	if _, err := settingsFrom(t, "vault-ca: ~/ca.pem\n"); err == nil || !strings.Contains(err.Error(), "use an absolute path") {
+	if _, err := parseServerFlags(t, "vault-ca: ~/ca.pem\n"); err == nil || !strings.Contains(err.Error(), "use an absolute path") {
 		t.Errorf("without a home directory: %v", err)
 	}
 }

@@ -14,24 +14,24 @@ import (
 
 // usageGrowth describes how the stored data has grown since the oldest daily sample of the past
 // month.
-type grown struct {
+type usageGrowth struct {
 	Since  time.Time `json:"since"`
 	Bytes  int64     `json:"bytes"`
 	PerDay int64     `json:"bytes_per_day"`
 	// FullAt is the projected time at which the cluster fills up. It is nil if that time is unknown
 	// or far in the future.
-	Full *time.Time   `json:"full_at,omitempty"`
-	Days []growth.Day `json:"days"`
+	FullAt *time.Time   `json:"full_at,omitempty"`
+	Days   []growth.Day `json:"days"`
 }
 
 // fetchGrowth sets the growth of each row from the oldest daily sample, and returns the growth of
 // the whole cluster. It returns nil if there is less than a day of history, or if prefix selects a
 // subset of the buckets.
-func (s *session) growth(ctx context.Context, rows []usageRow, prefix string) (*grown, error) {
-	var known admin.UsageDays
-	err := s.client.look(ctx, "usage/days", nil, &known)
-	var told *apiError
-	if errors.As(err, &told) && told.Status == http.StatusNotFound { // the server runs an older release
+func (s *session) fetchGrowth(ctx context.Context, rows []usageRow, prefix string) (*usageGrowth, error) {
+	var history admin.UsageDays
+	err := s.client.get(ctx, "usage/days", nil, &history)
+	var apiErr *apiError
+	if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound { // the server runs an older release
 		return nil, nil
 	}
 	if err != nil {
@@ -41,14 +41,14 @@ func (s *session) growth(ctx context.Context, rows []usageRow, prefix string) (*
 	for i := range rows {
 		now.Bytes += rows[i].Bytes
 	}
-	if len(known.Days) == 0 || now.At.Sub(known.Days[0].At) < 24*time.Hour {
+	if len(history.Days) == 0 || now.At.Sub(history.Days[0].At) < 24*time.Hour {
 		return nil, nil
 	}
-	then := &known.Days[0]
+	oldest := &history.Days[0]
 	for i := range rows {
-		if had, ok := then.Of(rows[i].Bucket); ok {
+		if had, ok := oldest.BucketBytes(rows[i].Bucket); ok {
 			n := rows[i].Bytes - had
-			rows[i].Grown = &n
+			rows[i].Growth = &n
 		}
 	}
 	if prefix != "" {
@@ -59,33 +59,33 @@ func (s *session) growth(ctx context.Context, rows []usageRow, prefix string) (*
 		return nil, err
 	}
 	if status.Capacity.Away == 0 {
-		now.Room = growth.Room{Usable: status.Capacity.Usable, Free: status.Capacity.UsableFree}
+		now.Capacity = growth.Capacity{Usable: status.Capacity.Usable, Free: status.Capacity.UsableFree}
 	}
-	g := &grown{Since: then.At, Bytes: now.Bytes - then.Bytes, Days: known.Days}
+	g := &usageGrowth{Since: oldest.At, Bytes: now.Bytes - oldest.Bytes, Days: history.Days}
 	var full time.Time
-	if g.PerDay, full = growth.Rate(then, &now); !full.IsZero() {
-		g.Full = &full
+	if g.PerDay, full = growth.Rate(oldest, &now); !full.IsZero() {
+		g.FullAt = &full
 	}
 	return g, nil
 }
 
-func grownText(n *int64) string {
+func formatGrowth(n *int64) string {
 	switch {
 	case n == nil:
 		return "-"
 	case *n < 0:
-		return "-" + bytesText(-*n)
+		return "-" + formatBytes(-*n)
 	}
-	return "+" + bytesText(*n)
+	return "+" + formatBytes(*n)
 }
 
-func (g *grown) print(w io.Writer) error {
+func (g *usageGrowth) print(w io.Writer) error {
 	if g == nil {
 		return nil
 	}
-	text := fmt.Sprintf("\nGrowth since %s: %s, %s per day.", g.Since.Local().Format(time.DateOnly), grownText(&g.Bytes), grownText(&g.PerDay))
-	if g.Full != nil {
-		text += fmt.Sprintf(" At this rate, the cluster will be full around %s.", g.Full.Local().Format(time.DateOnly))
+	text := fmt.Sprintf("\nGrowth since %s: %s, %s per day.", g.Since.Local().Format(time.DateOnly), formatGrowth(&g.Bytes), formatGrowth(&g.PerDay))
+	if g.FullAt != nil {
+		text += fmt.Sprintf(" At this rate, the cluster will be full around %s.", g.FullAt.Local().Format(time.DateOnly))
 	}
 	_, err := fmt.Fprintln(w, text)
 	return err

@@ -8,7 +8,7 @@ import (
 
 // devBanner holds the data for the message that "holdfast dev" prints when it is ready, which
 // includes client commands to copy and paste.
-type guide struct {
+type devBanner struct {
 	Version  string
 	Endpoint string // for example https://127.0.0.1:9000
 	Console  bool
@@ -31,9 +31,9 @@ type guide struct {
 }
 
 // RawKey returns Key without base64 padding, as mc requires.
-func (g guide) RawKey() string { return strings.TrimRight(g.Key, "=") }
+func (g devBanner) RawKey() string { return strings.TrimRight(g.Key, "=") }
 
-const guideText = `
+const devBannerTemplate = `
 Holdfast {{.Version}} is ready. {{.Drives}} drive{{if ne .Drives 1}}s{{end}} in {{.Dir}}, scheme {{.Scheme}} ({{if .Parity}}any {{.Parity}}{{else}}no drive{{end}} can fail). Press Ctrl-C to stop the server; the data is kept for the next start.
 
   endpoint     {{.Endpoint}}      (HTTP works on the same port, but not for SSE-C)
@@ -89,8 +89,8 @@ The example SSE-C key above changes on every start, and Holdfast does not store 
 
 `
 
-func (g guide) print(w io.Writer) error {
-	t, err := template.New("guide").Parse(strings.TrimPrefix(guideText, "\n"))
+func (g devBanner) print(w io.Writer) error {
+	t, err := template.New("guide").Parse(strings.TrimPrefix(devBannerTemplate, "\n"))
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ const healthTimeout = 5 * time.Second
 
 // newHealthCmd returns the command that probes the local server. Container images without a shell
 // use it as their health check.
-func newHealth() *cobra.Command {
+func newHealthCmd() *cobra.Command {
 	var address string
 	cmd := &cobra.Command{
 		Use:   "health live|ready",
@@ -39,7 +39,7 @@ credentials are required.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			own := pflag.NewFlagSet("", pflag.ContinueOnError)
 			own.AddFlag(cmd.Flags().Lookup("address"))
-			if err := fromEnv(own); err != nil {
+			if err := applyEnv(own); err != nil {
 				return err
 			}
 			return checkHealth(cmd.Context(), address, args[0])
@@ -51,10 +51,10 @@ credentials are required.
 
 // checkHealth returns nil if the probe returns 200 OK. It uses plain HTTP, which is served on the
 // same port as HTTPS, so no CA certificate is needed.
-func checkHealth(ctx context.Context, address, what string) error {
+func checkHealth(ctx context.Context, address, probe string) error {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	url := "http://" + reachable(address) + server.OperationsPrefix + what
+	url := "http://" + localDialAddress(address) + server.OperationsPrefix + probe
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
 		return err
@@ -69,10 +69,10 @@ func checkHealth(ctx context.Context, address, what string) error {
 	if resp.StatusCode == http.StatusOK {
 		return nil
 	}
-	var is server.Readiness
+	var readiness server.Readiness
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
-	if err != nil || json.Unmarshal(text, &is) != nil || len(is.Reasons) == 0 {
+	if err != nil || json.Unmarshal(text, &readiness) != nil || len(readiness.Reasons) == 0 {
 		return fmt.Errorf("%s returned status %d", url, resp.StatusCode)
 	}
-	return fmt.Errorf("not %s: %s", what, strings.Join(is.Reasons, "; "))
+	return fmt.Errorf("not %s: %s", probe, strings.Join(readiness.Reasons, "; "))
 }

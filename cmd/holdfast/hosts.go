@@ -15,9 +15,9 @@ import (
 
 // splitHosts splits the values of a repeatable flag into host names or addresses. Commas,
 // semicolons and white space are all separators, because none can occur in a host.
-func hostList(texts []string) []string {
+func splitHosts(values []string) []string {
 	var all []string
-	for _, text := range texts {
+	for _, text := range values {
 		all = append(all, strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) })...)
 	}
 	return all
@@ -25,9 +25,9 @@ func hostList(texts []string) []string {
 
 // parseTrustedProxies parses the values of --trusted-proxy, which are CIDR networks or IP
 // addresses.
-func prefixes(texts []string) ([]netip.Prefix, error) {
+func parseTrustedProxies(values []string) ([]netip.Prefix, error) {
 	var all []netip.Prefix
-	for _, text := range hostList(texts) {
+	for _, text := range splitHosts(values) {
 		p, err := netip.ParsePrefix(text)
 		if err != nil {
 			addr, errAddr := netip.ParseAddr(text)
@@ -42,8 +42,8 @@ func prefixes(texts []string) ([]netip.Prefix, error) {
 }
 
 // parseDomains parses the values of --domain.
-func domainNames(texts []string) ([]string, error) {
-	all, err := s3.ParseDomains(hostList(texts))
+func parseDomains(values []string) ([]string, error) {
+	all, err := s3.ParseDomains(splitHosts(values))
 	if err != nil {
 		return nil, fmt.Errorf("--domain: %w", err)
 	}

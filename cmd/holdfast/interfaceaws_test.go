@@ -16,7 +16,7 @@ import (
 // TestReleasedOperationsRemainSupported checks that every released S3, IAM and STS operation is
 // still implemented. S3 operations come from the route table that the api/s3 tests generate. The
 // others are probed on a running server.
-func TestReleasedOperationsStay(t *testing.T) {
+func TestReleasedOperationsRemainSupported(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	text, err := os.ReadFile("../../api/s3/testdata/routes.txt")
@@ -41,9 +41,9 @@ func TestReleasedOperationsStay(t *testing.T) {
 		}
 		slices.Sort(actions)
 		for _, action := range slices.Compact(actions) {
-			code, text := r.Ask(t, servertest.Root, service, "POST", "/", "Action="+action+"&Version="+version, "Content-Type", "application/x-www-form-urlencoded")
-			switch refusal := servertest.Element(text, "Code"); {
-			case refusal == "InvalidAction" || refusal == "NotImplemented":
+			code, text := r.SendRequest(t, servertest.Root, service, "POST", "/", "Action="+action+"&Version="+version, "Content-Type", "application/x-www-form-urlencoded")
+			switch errorCode := servertest.XMLElement(text, "Code"); {
+			case errorCode == "InvalidAction" || errorCode == "NotImplemented":
 			case code < http.StatusInternalServerError:
 				lines = append(lines, service+" "+action)
 			default:
@@ -51,5 +51,5 @@ func TestReleasedOperationsStay(t *testing.T) {
 			}
 		}
 	}
-	stay(t, "operations", lines)
+	checkReleasedInterfaces(t, "operations", lines)
 }

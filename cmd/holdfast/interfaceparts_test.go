@@ -23,14 +23,14 @@ import (
 // checkAdminCoverage fails the test if an admin route or command is missing from adminRequests or
 // adminCommands. The other tests would still pass, but the release's interface lists would be
 // incomplete.
-func checkComplete(t *testing.T, calls map[string]bool) {
+func checkAdminCoverage(t *testing.T, calls map[string]bool) {
 	t.Helper()
-	for _, c := range adminCalls(t) {
+	for _, c := range adminRoutesFromSource(t) {
 		if !calls[c] {
 			t.Errorf("add %s to adminRequests", c)
 		}
 	}
-	eachCommand(newAdmin(), func(c *cobra.Command) {
+	walkCommands(newAdminCmd(), func(c *cobra.Command) {
 		name := strings.TrimPrefix(c.CommandPath(), "admin ")
 		if !c.HasSubCommands() && name != "ca" && !strings.Contains("\n"+strings.ReplaceAll(adminCommands, "!", ""), "\n"+name) {
 			t.Errorf("add %q to adminCommands", name) // "ca" is exempt because it prints no JSON
@@ -41,7 +41,7 @@ func checkComplete(t *testing.T, calls map[string]bool) {
 // probeQueryParams discovers which query parameters each admin route accepts, without executing the
 // route. It sends each parameter twice, which is rejected with a different message than an unknown
 // parameter.
-func listArguments(t *testing.T, r *servertest.Server, calls []string) (lines []string) {
+func probeQueryParams(t *testing.T, r *servertest.Server, calls []string) (lines []string) {
 	t.Helper()
 	var names []string
 	for _, m := range regexp.MustCompile(`[?&](\w+)=`).FindAllStringSubmatch(adminRequests, -1) {
@@ -51,16 +51,16 @@ func listArguments(t *testing.T, r *servertest.Server, calls []string) (lines []
 	names = slices.Compact(names)
 	for _, call := range calls {
 		method, target, _ := strings.Cut(call, " ")
-		refusal := func(name string) string {
-			code, text := r.Ask(t, servertest.Root, "s3", method, admin.Prefix+target+"?"+name+"=&"+name+"=", "")
+		rejection := func(name string) string {
+			code, text := r.SendRequest(t, servertest.Root, "s3", method, admin.Prefix+target+"?"+name+"=&"+name+"=", "")
 			if code != http.StatusBadRequest {
 				t.Fatalf("%s with %s twice: %d %s", call, name, code, text)
 			}
 			return strings.ReplaceAll(text, `"`+name+`\"`, "NAME")
 		}
-		unknown := refusal("nonsense")
+		unknown := rejection("nonsense")
 		for _, name := range names {
-			if refusal(name) != unknown {
+			if rejection(name) != unknown {
 				lines = append(lines, call+" takes "+name)
 			}
 		}
@@ -70,7 +70,7 @@ func listArguments(t *testing.T, r *servertest.Server, calls []string) (lines []
 
 // decodeLastJSON decodes the last JSON value in text. Commands that wait print their state
 // repeatedly.
-func lastJSON(text string, into *any) error {
+func decodeLastJSON(text string, dst *any) error {
 	err := io.ErrUnexpectedEOF
 	for d := json.NewDecoder(strings.NewReader(text)); ; {
 		var v any
@@ -79,13 +79,13 @@ func lastJSON(text string, into *any) error {
 		} else if next != nil {
 			return next
 		}
-		*into, err = v, nil
+		*dst, err = v, nil
 	}
 }
 
 // describeJSON returns one line for each field of the JSON value v, consisting of prefix, the
 // field's path and its type. It records the last string value of each field in seen.
-func shape(prefix string, v any, seen map[string]string) []string {
+func describeJSON(prefix string, v any, seen map[string]string) []string {
 	var lines []string
 	var visit func(path string, v any)
 	visit = func(path string, v any) {
@@ -112,7 +112,7 @@ func shape(prefix string, v any, seen map[string]string) []string {
 			lines = append(lines, path+" "+map[reflect.Kind]string{reflect.Float64: "number", reflect.Bool: "bool", reflect.String: "string"}[reflect.TypeOf(v).Kind()])
 		}
 	}
-	visit("", steady(v))
+	visit("", stripVolatileStatus(v))
 	for i, line := range lines {
 		lines[i] = prefix + " " + strings.TrimLeft(line, " .")
 	}
@@ -121,7 +121,7 @@ func shape(prefix string, v any, seen map[string]string) []string {
 
 // stripVolatileStatus removes the timing-dependent parts of a cluster status, and returns other
 // values unchanged. describeJSONType covers the full status type.
-func steady(v any) any {
+func stripVolatileStatus(v any) any {
 	m, ok := v.(map[string]any)
 	if _, status := m["layout_version"]; !ok || !status {
 		return v
@@ -145,7 +145,7 @@ func steady(v any) any {
 }
 
 // describeJSONType returns one line for each JSON field of v's type, including nested fields.
-func fieldsOf(prefix string, v any) (lines []string) {
+func describeJSONType(prefix string, v any) (lines []string) {
 	var visit func(path string, t reflect.Type)
 	visit = func(path string, t reflect.Type) {
 		switch kind := t.Kind(); {

@@ -32,15 +32,15 @@ import (
 	"holdfast/server/servertest"
 )
 
-var listed = flag.String("release", "", "record the current interfaces as those of the given release")
+var recordRelease = flag.String("release", "", "record the current interfaces as those of the given release")
 
 // checkReleasedInterfaces checks that lines contains every entry of the named interface list of
 // every release. An entry may be removed from a release's list only if it recorded incorrect
 // behavior.
-func stay(t *testing.T, name string, lines []string) {
+func checkReleasedInterfaces(t *testing.T, name string, lines []string) {
 	t.Helper()
-	if *listed != "" {
-		dir := filepath.Join("testdata/released", *listed)
+	if *recordRelease != "" {
+		dir := filepath.Join("testdata/released", *recordRelease)
 		slices.Sort(lines)
 		text := strings.Join(slices.Compact(lines), "\n") + "\n"
 		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name+".txt"), []byte(text), 0o644)); err != nil {
@@ -65,36 +65,36 @@ func stay(t *testing.T, name string, lines []string) {
 }
 
 // walkCommands calls fn for c and all its subcommands, recursively.
-func eachCommand(c *cobra.Command, do func(*cobra.Command)) {
-	do(c)
+func walkCommands(c *cobra.Command, fn func(*cobra.Command)) {
+	fn(c)
 	for _, sub := range c.Commands() {
-		eachCommand(sub, do)
+		walkCommands(sub, fn)
 	}
 }
 
 // TestReleasedFlagsAreUnchanged checks that every released command and flag still exists, with the
 // same type and default.
-func TestReleasedFlagsStay(t *testing.T) {
+func TestReleasedFlagsAreUnchanged(t *testing.T) {
 	var lines []string
-	eachCommand(newRoot(), func(c *cobra.Command) {
+	walkCommands(newRootCmd(), func(c *cobra.Command) {
 		lines = append(lines, c.CommandPath())
-		note := func(f *pflag.Flag) {
+		addFlag := func(f *pflag.Flag) {
 			lines = append(lines, fmt.Sprintf("%s --%s %s, default %q", c.CommandPath(), f.Name, f.Value.Type(), f.Value.String()))
 		}
-		c.LocalNonPersistentFlags().VisitAll(note)
-		c.PersistentFlags().VisitAll(note)
+		c.LocalNonPersistentFlags().VisitAll(addFlag)
+		c.PersistentFlags().VisitAll(addFlag)
 	})
-	stay(t, "flags", lines)
+	checkReleasedInterfaces(t, "flags", lines)
 }
 
 // TestReleasedSettingsAreUnchanged checks that every released setting can still be set through its
 // environment variable and the configuration file.
-func TestReleasedSettingsStay(t *testing.T) {
+func TestReleasedSettingsAreUnchanged(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.yaml")
 	var lines []string
 	for name, flags := range map[string]func() *pflag.FlagSet{
-		"server": func() *pflag.FlagSet { return newServer().Flags() }, "dev": func() *pflag.FlagSet { return newDev().Flags() },
-		"admin": func() *pflag.FlagSet { return newAdmin().PersistentFlags() },
+		"server": func() *pflag.FlagSet { return newServerCmd().Flags() }, "dev": func() *pflag.FlagSet { return newDevCmd().Flags() },
+		"admin": func() *pflag.FlagSet { return newAdminCmd().PersistentFlags() },
 	} {
 		flags().VisitAll(func(f *pflag.Flag) {
 			value := map[string]string{"bool": "true", "duration": "3h", "int": "3"}[f.Value.Type()]
@@ -109,7 +109,7 @@ func TestReleasedSettingsStay(t *testing.T) {
 			variable := "HOLDFAST_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
 			t.Setenv(variable, value)
 			set := flags()
-			if err := fromEnv(set); err == nil && set.Lookup(f.Name).Value.String() == want {
+			if err := applyEnv(set); err == nil && set.Lookup(f.Name).Value.String() == want {
 				lines = append(lines, fmt.Sprintf("%s reads %s (%s)", name, variable, f.Value.Type()))
 			}
 			os.Unsetenv(variable) // t.Setenv restores the original value at the end
@@ -117,26 +117,26 @@ func TestReleasedSettingsStay(t *testing.T) {
 				t.Fatal(err)
 			}
 			set = flags()
-			if err := fromFile(set, file); name != "admin" && err == nil && set.Lookup(f.Name).Value.String() == want {
+			if err := applyConfigFile(set, file); name != "admin" && err == nil && set.Lookup(f.Name).Value.String() == want {
 				lines = append(lines, fmt.Sprintf("%s --config reads %s (%s)", name, f.Name, f.Value.Type()))
 			}
 		})
 	}
 	t.Setenv("HOLDFAST_ROOT_USER", "somebody")
 	t.Setenv("HOLDFAST_ROOT_PASSWORD", "some-password")
-	if root, err := rootCredentials(""); err == nil && root.User == "somebody" && root.Password() == "some-password" {
+	if root, err := loadRootCredentials(""); err == nil && root.User == "somebody" && root.Password() == "some-password" {
 		lines = append(lines, "server reads HOLDFAST_ROOT_USER", "server reads HOLDFAST_ROOT_PASSWORD")
 	}
-	_, text, _ := command(t, "secret", "new")
+	_, text, _ := runHoldfast(t, "secret", "new")
 	t.Setenv("HOLDFAST_CLUSTER_SECRET", text)
-	if _, err := clusterSecret(""); err == nil {
+	if _, err := loadClusterSecret(""); err == nil {
 		lines = append(lines, "server reads HOLDFAST_CLUSTER_SECRET")
 	}
-	stay(t, "settings", lines)
+	checkReleasedInterfaces(t, "settings", lines)
 }
 
 // expandPlaceholders replaces each {name} in text with seen[name].
-func fill(text string, seen map[string]string) string {
+func expandPlaceholders(text string, seen map[string]string) string {
 	return regexp.MustCompile(`{(\w+)}`).ReplaceAllStringFunc(text, func(name string) string { return seen[name[1:len(name)-1]] })
 }
 
@@ -323,10 +323,10 @@ target list`
 
 // TestReleasedAdminResponsesAreUnchanged checks that the admin API, the JSON output of the admin
 // commands and the metrics of a running server still have every released field.
-func TestReleasedAnswersStay(t *testing.T) {
+func TestReleasedAdminResponsesAreUnchanged(t *testing.T) {
 	slowtest.Integration(t)
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 1})
-	f.Config.Network = server.Network{Expect: 1, Peer: f.Listen(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1", Name: "here", Zone: "z", ReadCache: 64 << 20}
+	f.Config.Network = server.Network{Expect: 1, Peer: f.Listen(t), Gossip: servertest.ReserveAddress(t), Advertise: "127.0.0.1", Name: "here", Zone: "z", ReadCache: 64 << 20}
 	f.Config.Audit.Dir = t.TempDir()
 	r := f.Start(t)
 	for _, put := range [][2]string{
@@ -334,23 +334,23 @@ func TestReleasedAnswersStay(t *testing.T) {
 		{"/history?versioning=", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"},
 		{"/history/key", "content"},
 	} {
-		if code, text := r.Ask(t, servertest.Root, "s3", "PUT", put[0], put[1]); code != http.StatusOK {
+		if code, text := r.SendRequest(t, servertest.Root, "s3", "PUT", put[0], put[1]); code != http.StatusOK {
 			t.Fatalf("PUT %s: %d %s", put[0], code, text)
 		}
 	}
 	// Bucket metrics are computed shortly after a start, and then only every ten minutes.
-	if err := r.End(); err != nil {
+	if err := r.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	r = f.Start(t)
 	servertest.Eventually(t, "bucket metrics", func() bool {
 		return slices.Contains(listMetrics(t, r), "holdfast_bucket_objects gauge")
 	})
-	operateWith(t, r)
-	given := surroundings(t, r)
+	setAdminEnv(t, r)
+	given := startExternalServices(t, r)
 	given["added"] = filepath.Join(f.Dir, "added")
 	var status operate.Status
-	if _, text := r.Ask(t, servertest.Root, "s3", "GET", admin.Prefix+"status", ""); json.Unmarshal([]byte(text), &status) != nil || len(status.Drives) == 0 {
+	if _, text := r.SendRequest(t, servertest.Root, "s3", "GET", admin.Prefix+"status", ""); json.Unmarshal([]byte(text), &status) != nil || len(status.Drives) == 0 {
 		t.Fatal(text)
 	}
 	given["drive"], given["cluster"] = status.Drives[0].ID, status.Cluster
@@ -361,9 +361,9 @@ func TestReleasedAnswersStay(t *testing.T) {
 	for request := range strings.SplitSeq(adminRequests, "\n") {
 		request, refused := strings.CutPrefix(request, "!")
 		maps.Copy(seen, given)
-		method, target, _ := strings.Cut(fill(request, seen), " ")
+		method, target, _ := strings.Cut(expandPlaceholders(request, seen), " ")
 		target, body, _ := strings.Cut(target, " ")
-		code, text := r.Ask(t, servertest.Root, "s3", method, admin.Prefix+target, body)
+		code, text := r.SendRequest(t, servertest.Root, "s3", method, admin.Prefix+target, body)
 		var answer any
 		if err := json.Unmarshal([]byte(text), &answer); err != nil || (code/100 != 2) != refused {
 			t.Errorf("%s: %d %s", request, code, text)
@@ -371,41 +371,41 @@ func TestReleasedAnswersStay(t *testing.T) {
 		}
 		call := regexp.MustCompile(`^\w+ [^? ]+`).FindString(request)
 		calls[call] = true
-		lines = append(append(lines, call), shape(call+" answers", answer, seen)...)
+		lines = append(append(lines, call), describeJSON(call+" answers", answer, seen)...)
 	}
-	lines = append(lines, listArguments(t, r, slices.Sorted(maps.Keys(calls)))...)
+	lines = append(lines, probeQueryParams(t, r, slices.Sorted(maps.Keys(calls)))...)
 	for name, v := range map[string]any{ // also covers fields that are omitted when empty
-		"status": operate.Status{}, "change": operate.Change{}, "settings": operate.Settings{}, "scrub": operate.Started{}, "upgrade": operate.Upgrade{},
+		"status": operate.Status{}, "change": operate.Change{}, "settings": operate.Settings{}, "scrub": operate.StartResult{}, "upgrade": operate.Upgrade{},
 		"activity": operate.Activity{}, "secret status": operate.SecretStatus{}, "token test": admin.TokenTest{}, "target": targets.Status{}, "replication": replicator.Scan{},
 		"import source": importer.Source{}, "import plan": importer.PlannedBucket{}, "import job": importer.Job{}, "import": importer.Status{}, "imported users": importer.ImportedUsers{},
-		"account": admin.Account{}, "buckets": admin.BucketPage{}, "usage": admin.BucketUsage{}, "master key": admin.MasterKey{}, "drain --wait": drained{},
+		"account": admin.Account{}, "buckets": admin.BucketPage{}, "usage": admin.BucketUsage{}, "master key": admin.MasterKey{}, "drain --wait": drainProgress{},
 		"audit page": operate.AuditPage{}, "audit line": audit.Entry{}, "audit verify": audit.Report{},
-		"usage page": admin.UsagePage{}, "usage days": admin.UsageDays{}, "usage growth": grown{},
+		"usage page": admin.UsagePage{}, "usage days": admin.UsageDays{}, "usage growth": usageGrowth{},
 		"usage row": usageRow{}, "user usage row": userUsageRow{}, "replication sources": admin.SourceList{},
-		"lost": admin.LostPage{}, "revive": revive.Losses{}, "restore": restore.Report{},
+		"lost": admin.LostPage{}, "revive": revive.LossReport{}, "restore": restore.Report{},
 		"rescue": rescue.Report{}, "rescue entry": rescue.Entry{},
 	} {
-		lines = append(lines, fieldsOf("type "+name, v)...)
+		lines = append(lines, describeJSONType("type "+name, v)...)
 	}
-	stay(t, "admin", lines)
+	checkReleasedInterfaces(t, "admin", lines)
 
 	lines = nil
 	for text := range strings.SplitSeq(adminCommands, "\n") {
 		maps.Copy(seen, given)
 		text, refused := strings.CutPrefix(text, "!")
-		code, out, errs := tool(t, append(strings.Fields(fill(text, seen)), "--json")...)
+		code, out, errs := runAdmin(t, append(strings.Fields(expandPlaceholders(text, seen)), "--json")...)
 		var answer any
-		if err := lastJSON(out, &answer); err != nil || (code != 0) != refused {
+		if err := decodeLastJSON(out, &answer); err != nil || (code != 0) != refused {
 			t.Errorf("%s: %d %s%s", text, code, out, errs)
 		}
 		words := strings.Fields(text)
-		lines = append(lines, shape(strings.Join(words[:min(2, len(words))], " ")+" --json prints", answer, seen)...)
+		lines = append(lines, describeJSON(strings.Join(words[:min(2, len(words))], " ")+" --json prints", answer, seen)...)
 	}
-	stay(t, "json", lines)
+	checkReleasedInterfaces(t, "json", lines)
 	now := listMetrics(t, r)
-	stay(t, "metrics", now)
-	documentedMetrics(t, now)
-	if *listed != "" {
-		checkComplete(t, calls)
+	checkReleasedInterfaces(t, "metrics", now)
+	checkMetricsDocumented(t, now)
+	if *recordRelease != "" {
+		checkAdminCoverage(t, calls)
 	}
 }

@@ -27,13 +27,13 @@ const envJournal = "JOURNAL_STREAM"
 
 // isJournalStream reports whether f is the journal stream identified by stream, the value of
 // JOURNAL_STREAM.
-func inJournal(f *os.File, stream string) bool {
+func isJournalStream(f *os.File, stream string) bool {
 	info, err := f.Stat()
 	if err != nil || stream == "" {
 		return false
 	}
-	at, ok := info.Sys().(*syscall.Stat_t)
-	return ok && stream == fmt.Sprintf("%d:%d", at.Dev, at.Ino)
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	return ok && stream == fmt.Sprintf("%d:%d", stat.Dev, stat.Ino)
 }
 
 // newLogger returns a logger that writes to w. If journal is set, each line is prefixed with its
@@ -44,7 +44,7 @@ func newLogger(w io.Writer, journal bool, format, level string) (*slog.Logger, e
 	}
 	h := journalHandler{}
 	for _, priority := range []string{journalError, journalWarning, journalInfo, journalDebug} {
-		l, err := telemetry.NewLogger(prefixed{w, priority}, format, level)
+		l, err := telemetry.NewLogger(prefixWriter{w, priority}, format, level)
 		if err != nil {
 			return nil, err
 		}
@@ -54,12 +54,12 @@ func newLogger(w io.Writer, journal bool, format, level string) (*slog.Logger, e
 }
 
 // prefixWriter adds a prefix to every line. Each write must consist of complete lines.
-type prefixed struct {
+type prefixWriter struct {
 	io.Writer
 	prefix string
 }
 
-func (p prefixed) Write(b []byte) (int, error) {
+func (p prefixWriter) Write(b []byte) (int, error) {
 	text := make([]byte, 0, len(b)+len(p.prefix))
 	for line := range bytes.Lines(b) {
 		text = append(append(text, p.prefix...), line...)
@@ -74,7 +74,7 @@ func (p prefixed) Write(b []byte) (int, error) {
 // priority.
 type journalHandler map[string]slog.Handler
 
-func (h journalHandler) of(l slog.Level) slog.Handler {
+func (h journalHandler) forLevel(l slog.Level) slog.Handler {
 	switch {
 	case l >= slog.LevelError:
 		return h[journalError]
@@ -87,25 +87,25 @@ func (h journalHandler) of(l slog.Level) slog.Handler {
 }
 
 func (h journalHandler) Enabled(ctx context.Context, l slog.Level) bool {
-	return h.of(l).Enabled(ctx, l)
+	return h.forLevel(l).Enabled(ctx, l)
 }
 
 func (h journalHandler) Handle(ctx context.Context, r slog.Record) error {
-	return h.of(r.Level).Handle(ctx, r)
+	return h.forLevel(r.Level).Handle(ctx, r)
 }
 
 func (h journalHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return h.each(func(o slog.Handler) slog.Handler { return o.WithAttrs(attrs) })
+	return h.mapHandlers(func(o slog.Handler) slog.Handler { return o.WithAttrs(attrs) })
 }
 
 func (h journalHandler) WithGroup(name string) slog.Handler {
-	return h.each(func(o slog.Handler) slog.Handler { return o.WithGroup(name) })
+	return h.mapHandlers(func(o slog.Handler) slog.Handler { return o.WithGroup(name) })
 }
 
-func (h journalHandler) each(change func(slog.Handler) slog.Handler) journalHandler {
+func (h journalHandler) mapHandlers(fn func(slog.Handler) slog.Handler) journalHandler {
 	changed := journalHandler{}
 	for priority, o := range h {
-		changed[priority] = change(o)
+		changed[priority] = fn(o)
 	}
 	return changed
 }

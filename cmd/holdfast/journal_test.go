@@ -12,7 +12,7 @@ import (
 
 // TestJournalLoggerAddsPriorities checks the prefixes that "journalctl -u holdfast -p warning"
 // depends on.
-func TestJournalKnowsPriorities(t *testing.T) {
+func TestJournalLoggerAddsPriorities(t *testing.T) {
 	var out bytes.Buffer
 	log, err := newLogger(&out, true, "text", "info")
 	if err != nil {
@@ -45,12 +45,12 @@ func TestJournalKnowsPriorities(t *testing.T) {
 
 func TestJournalPrefixesEachLine(t *testing.T) {
 	var out bytes.Buffer
-	if n, err := fmt.Fprintln(prefixed{&out, journalError}, "holdfast: two\n  lines"); err != nil || n != 22 || out.String() != "<3>holdfast: two\n<3>  lines\n" {
+	if n, err := fmt.Fprintln(prefixWriter{&out, journalError}, "holdfast: two\n  lines"); err != nil || n != 22 || out.String() != "<3>holdfast: two\n<3>  lines\n" {
 		t.Errorf("%d, %v: %q", n, err, out.String())
 	}
 }
 
-func TestJournalIsRecognised(t *testing.T) {
+func TestIsJournalStream(t *testing.T) {
 	f, err := os.Create(filepath.Join(t.TempDir(), "stream"))
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func TestJournalIsRecognised(t *testing.T) {
 		t.Fatal(err)
 	}
 	stream := fmt.Sprintf("%d:%d", at.Dev, at.Ino)
-	if !inJournal(f, stream) || inJournal(f, "") || inJournal(f, "1:2") {
+	if !isJournalStream(f, stream) || isJournalStream(f, "") || isJournalStream(f, "1:2") {
 		t.Errorf("journal stream %s was not identified correctly", stream)
 	}
 }

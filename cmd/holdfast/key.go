@@ -10,18 +10,18 @@ import (
 )
 
 // customerKeySize is the size of an SSE-C (AES-256) key, in bytes.
-const keyBytes = 32
+const customerKeySize = 32
 
 // newCustomerKey generates an SSE-C key and returns it with its MD5 digest. Both are
 // base64-encoded, as the S3 headers require.
-func newCustomerKey() (key, sum string) {
-	var raw [keyBytes]byte
+func newCustomerKey() (key, keyMD5 string) {
+	var raw [customerKeySize]byte
 	rand.Read(raw[:]) //nolint:errcheck // it cannot fail: crypto/rand ends the process instead
 	digest := md5.Sum(raw[:])
 	return base64.StdEncoding.EncodeToString(raw[:]), base64.StdEncoding.EncodeToString(digest[:])
 }
 
-func newKey() *cobra.Command {
+func newKeyCmd() *cobra.Command {
 	key := &cobra.Command{
 		Use:     "key",
 		Short:   "Generate SSE-C keys",

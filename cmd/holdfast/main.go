@@ -18,25 +18,25 @@ import (
 )
 
 func main() {
-	spareClock()
+	disableAVX512()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	// Restore the default handler after the first signal, so that a second signal kills the process
 	// immediately.
 	context.AfterFunc(ctx, stop)
 	var errs io.Writer = os.Stderr
-	if inJournal(os.Stderr, os.Getenv(envJournal)) {
-		errs = prefixed{os.Stderr, journalError}
+	if isJournalStream(os.Stderr, os.Getenv(envJournal)) {
+		errs = prefixWriter{os.Stderr, journalError}
 	}
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, errs))
 }
 
 // run executes the command line args and returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	root := newRoot()
+	root := newRootCmd()
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	err := unknownCommand(root, args)
+	err := checkSubcommand(root, args)
 	if err == nil {
 		err = root.ExecuteContext(ctx)
 	}
@@ -53,7 +53,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 // checkSubcommand returns an error if args names an unknown subcommand of a command group. Cobra
 // would print the group's help and exit with status 0, so a script would not notice the mistake.
-func unknownCommand(root *cobra.Command, args []string) error {
+func checkSubcommand(root *cobra.Command, args []string) error {
 	cmd, rest, err := root.Find(args)
 	if err != nil || cmd.Runnable() || !cmd.HasSubCommands() || cmd.ParseFlags(rest) != nil || cmd.Flags().NArg() == 0 {
 		return nil // leave these cases to cobra
@@ -61,7 +61,7 @@ func unknownCommand(root *cobra.Command, args []string) error {
 	return fmt.Errorf("unknown command %q; see %q", cmd.CommandPath()+" "+cmd.Flags().Arg(0), cmd.CommandPath()+" --help")
 }
 
-func newRoot() *cobra.Command {
+func newRootCmd() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "holdfast",
 		Short: "Run and administer an S3-compatible object store",
@@ -76,6 +76,6 @@ Clients can supply their own encryption key with each request (SSE-C), which Hol
 		DisableAutoGenTag: true,
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(newDev(), newServer(), newAdmin(), newKey(), newSecret(), newRescue(), newAudit(), newDurability(), newHealth(), newManual(), newVersion())
+	root.AddCommand(newDevCmd(), newServerCmd(), newAdminCmd(), newKeyCmd(), newSecretCmd(), newRescueCmd(), newAuditCmd(), newDurabilityCmd(), newHealthCmd(), newManCmd(), newVersionCmd())
 	return root
 }

@@ -25,7 +25,7 @@ import (
 )
 
 // runHoldfast runs the program with args and returns its exit status and output.
-func command(t *testing.T, args ...string) (code int, stdout, stderr string) {
+func runHoldfast(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	ctx, cancel := context.WithCancel(context.Background())
@@ -34,10 +34,10 @@ func command(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
-func TestKeyNewPrintsAKeyAndItsMD5(t *testing.T) {
+func TestKeyNewPrintsKeyAndMD5(t *testing.T) {
 	seen := map[string]bool{}
 	for range 3 {
-		code, out, _ := command(t, "key", "new")
+		code, out, _ := runHoldfast(t, "key", "new")
 		m := regexp.MustCompile(`^key  (\S+)\nMD5  (\S+)\n$`).FindStringSubmatch(out)
 		if code != 0 || m == nil {
 			t.Fatalf("exit %d: %q", code, out)
@@ -51,20 +51,20 @@ func TestKeyNewPrintsAKeyAndItsMD5(t *testing.T) {
 	}
 }
 
-func TestSecretNewMakesWhatTheServerTakes(t *testing.T) {
-	_, out, _ := command(t, "secret", "new")
+func TestSecretNewGeneratesValidSecret(t *testing.T) {
+	_, out, _ := runHoldfast(t, "secret", "new")
 	if _, err := secret.Parse(out); err != nil {
 		t.Errorf("secret new printed %q: %v", out, err)
 	}
 	path := filepath.Join(t.TempDir(), "cluster.secret")
-	if code, out, errs := command(t, "secret", "new", "--file", path); code != 0 || out != "" {
+	if code, out, errs := runHoldfast(t, "secret", "new", "--file", path); code != 0 || out != "" {
 		t.Fatalf("exit %d: %s%s", code, out, errs)
 	}
 	before, err := secret.Load(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errs := command(t, "secret", "new", "--file", path); code == 0 || !strings.Contains(errs, "was not changed") {
+	if code, _, errs := runHoldfast(t, "secret", "new", "--file", path); code == 0 || !strings.Contains(errs, "was not changed") {
 		t.Errorf("a secret was replaced: exit %d, %s", code, errs)
 	}
 	after, _ := secret.Load(path)
@@ -77,13 +77,13 @@ func TestSecretNewMakesWhatTheServerTakes(t *testing.T) {
 
 // TestSecretNewRestrictsRedirectedFile checks that the documented "secret new > file" produces a
 // private file. The server rejects a secret file that other users can read.
-func TestSecretRedirectedByTheShellIsPrivate(t *testing.T) {
+func TestSecretNewRestrictsRedirectedFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "cluster.secret")
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := makeSecret(f, ""); err != nil {
+	if err := generateSecret(f, ""); err != nil {
 		t.Fatal(err)
 	}
 	f.Close()
@@ -95,10 +95,10 @@ func TestSecretRedirectedByTheShellIsPrivate(t *testing.T) {
 	}
 }
 
-func TestAttack_A13_TheServerRefusesToStartWithoutWhatItNeeds(t *testing.T) {
+func TestAttack_A13_ServerRejectsMissingOrInvalidSettings(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "cluster.secret")
-	command(t, "secret", "new", "--file", path)
+	runHoldfast(t, "secret", "new", "--file", path)
 	data := "--data=" + filepath.Join(dir, "d")
 	for _, c := range []struct {
 		name           string
@@ -120,7 +120,7 @@ func TestAttack_A13_TheServerRefusesToStartWithoutWhatItNeeds(t *testing.T) {
 	} {
 		t.Setenv(secret.EnvUser, c.user)
 		t.Setenv(secret.EnvPassword, c.password)
-		code, _, errs := command(t, append([]string{"server"}, c.args...)...)
+		code, _, errs := runHoldfast(t, append([]string{"server"}, c.args...)...)
 		if code == 0 {
 			t.Errorf("%s: the server started", c.name)
 		}
@@ -135,7 +135,7 @@ func TestAttack_A13_TheServerRefusesToStartWithoutWhatItNeeds(t *testing.T) {
 	}
 }
 
-func TestFlagsComeFromTheEnvironment(t *testing.T) {
+func TestFlagsFromEnvironment(t *testing.T) {
 	var f serverFlags
 	flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
 	f.settings.bind(flags)
@@ -146,19 +146,19 @@ func TestFlagsComeFromTheEnvironment(t *testing.T) {
 	if err := flags.Parse([]string{"--region", "here"}); err != nil {
 		t.Fatal(err)
 	}
-	if err := fromEnv(flags); err != nil {
+	if err := applyEnv(flags); err != nil {
 		t.Fatal(err)
 	}
 	if strings.Join(f.data, "|") != "/a|/b" || f.logLevel != "debug" || f.region != "here" {
 		t.Errorf("data %q, level %q, region %q", f.data, f.logLevel, f.region)
 	}
 	t.Setenv("HOLDFAST_DRAIN_TIMEOUT", "soon")
-	if err := fromEnv(flags); err == nil || !strings.Contains(err.Error(), "HOLDFAST_DRAIN_TIMEOUT") {
+	if err := applyEnv(flags); err == nil || !strings.Contains(err.Error(), "HOLDFAST_DRAIN_TIMEOUT") {
 		t.Errorf("a bad value: %v", err)
 	}
 }
 
-func TestEveryCommandIsExplained(t *testing.T) {
+func TestEveryCommandHasHelp(t *testing.T) {
 	var visit func(c *cobra.Command)
 	visit = func(c *cobra.Command) {
 		if c.Short == "" || c.Example == "" {
@@ -173,29 +173,29 @@ func TestEveryCommandIsExplained(t *testing.T) {
 			visit(sub)
 		}
 	}
-	visit(newRoot())
+	visit(newRootCmd())
 }
 
-func TestSizesAndNetworksAreRead(t *testing.T) {
+func TestParseSizesAndNetworks(t *testing.T) {
 	for text, want := range map[string]int64{"0": 0, "1024": 1024, "64KiB": 64 << 10, "512MiB": 512 << 20, "2 GiB": 2 << 30, "1TiB": 1 << 40} {
-		if n, err := quantity.Bytes(text); err != nil || n != want {
+		if n, err := quantity.ParseBytes(text); err != nil || n != want {
 			t.Errorf("quantity.Bytes(%q) = %d, %v", text, n, err)
 		}
 	}
 	for _, text := range []string{"", "MiB", "-1", "1.5", "9999999999TiB", "5MX"} {
-		if n, err := quantity.Bytes(text); err == nil {
+		if n, err := quantity.ParseBytes(text); err == nil {
 			t.Errorf("quantity.Bytes(%q) = %d", text, n)
 		}
 	}
-	nets, err := prefixes([]string{"10.1.2.3/8", "192.0.2.7", "2001:db8::/32"})
+	nets, err := parseTrustedProxies([]string{"10.1.2.3/8", "192.0.2.7", "2001:db8::/32"})
 	if err != nil || len(nets) != 3 || nets[0].String() != "10.0.0.0/8" || nets[1].String() != "192.0.2.7/32" {
 		t.Errorf("%v, %v", nets, err)
 	}
 }
 
-func TestTheGuideHidesAPasswordFromTheEnvironment(t *testing.T) {
+func TestDevBannerHidesPasswordFromEnv(t *testing.T) {
 	for _, fromEnvironment := range []bool{false, true} {
-		g := guide{Endpoint: "https://127.0.0.1:9000", Access: "root", FromEnvironment: fromEnvironment, Key: "a2V5a2V5", CA: "/x/ca.pem", Drives: 6, Scheme: "4+2", Parity: 2}
+		g := devBanner{Endpoint: "https://127.0.0.1:9000", Access: "root", FromEnvironment: fromEnvironment, Key: "a2V5a2V5", CA: "/x/ca.pem", Drives: 6, Scheme: "4+2", Parity: 2}
 		if !fromEnvironment {
 			g.Secret = "pass-word"
 		}
@@ -217,14 +217,14 @@ func TestTheGuideHidesAPasswordFromTheEnvironment(t *testing.T) {
 
 // TestDevBannerHidesPasswordWithoutTerminal checks that the password is not written to output that
 // may end up in a log.
-func TestDevPrintsNoPasswordToFiles(t *testing.T) {
+func TestDevBannerHidesPasswordWithoutTerminal(t *testing.T) {
 	root, err := secret.NewRoot("root", "pass-word")
 	if err != nil {
 		t.Fatal(err)
 	}
 	f := devFlags{dir: "/x"}
 	var b bytes.Buffer
-	if err := f.guide(&b, server.Config{Root: root}, server.Ready{Address: "127.0.0.1:9000", CA: "/x/ca.pem"}, false); err != nil {
+	if err := f.printBanner(&b, server.Config{Root: root}, server.Ready{Address: "127.0.0.1:9000", CA: "/x/ca.pem"}, false); err != nil {
 		t.Fatal(err)
 	}
 	if text := b.String(); strings.Contains(text, "pass-word") || !strings.Contains(text, ". '/x/credentials'") || !strings.Contains(text, "$HOLDFAST_ROOT_PASSWORD") {
@@ -232,7 +232,7 @@ func TestDevPrintsNoPasswordToFiles(t *testing.T) {
 	}
 }
 
-func TestDevRemembersItsDrives(t *testing.T) {
+func TestDevPersistsDriveCount(t *testing.T) {
 	t.Setenv(secret.EnvUser, "") // the README tells users to export these
 	t.Setenv(secret.EnvPassword, "")
 	dir := t.TempDir()
@@ -268,14 +268,14 @@ func TestDevRemembersItsDrives(t *testing.T) {
 
 // TestServerRejectsInvalidFlags checks that implausible flag values are rejected before anything is
 // created.
-func TestFlagsThatCannotBeMeantAreRefused(t *testing.T) {
+func TestServerRejectsInvalidFlags(t *testing.T) {
 	for want, args := range map[string][]string{
 		"repeat --data for each drive": {"--data", "/mnt/a,/mnt/b"},
 		`--data "" is not a directory`: {"--data", ""},
 		"is specified twice":           {"--data", "/mnt/a", "--data", "/mnt/a/"},
 		"a host without a port":        {"--data", "/mnt/a", "--join", "n1", "--advertise", "n2:9001"},
 	} {
-		cmd := newServer()
+		cmd := newServerCmd()
 		cmd.SetArgs(args)
 		cmd.SilenceUsage, cmd.SilenceErrors = true, true
 		if err := cmd.Execute(); err == nil || !strings.Contains(err.Error(), want) {
@@ -286,32 +286,32 @@ func TestFlagsThatCannotBeMeantAreRefused(t *testing.T) {
 
 // TestPickLocalAddressUsesRouteToPeers covers machines with extra addresses, such as a Docker
 // bridge or a floating IP.
-func TestAMachineWithSeveralAddressesIsReachedByTheOneTowardsTheOthers(t *testing.T) {
+func TestPickLocalAddressUsesRouteToPeers(t *testing.T) {
 	own := []string{"10.0.0.1", "172.17.0.1"}
 	// n1 is this machine, and n2 does not resolve.
 	routes := map[string]net.IP{"n1:9001": net.IPv4(127, 0, 1, 1), "n3:9001": net.IPv4(10, 0, 0, 1)}
 	source := func(other string) net.IP { return routes[other] }
-	if got, err := ownAddress(own, []string{"n1:9001", "n2:9001", "n3:9001"}, source); err != nil || got != "10.0.0.1" {
+	if got, err := pickLocalAddress(own, []string{"n1:9001", "n2:9001", "n3:9001"}, source); err != nil || got != "10.0.0.1" {
 		t.Errorf("%q, %v", got, err)
 	}
-	if got, err := ownAddress(own, []string{"n1:9001", "n2:9001"}, source); err == nil || !strings.Contains(err.Error(), "--advertise") {
+	if got, err := pickLocalAddress(own, []string{"n1:9001", "n2:9001"}, source); err == nil || !strings.Contains(err.Error(), "--advertise") {
 		t.Errorf("without a route to a peer: got %q, %v; want an error that mentions --advertise", got, err)
 	}
-	if got := sourceTowards("127.0.0.1:9001"); !got.IsLoopback() {
+	if got := sourceIPFor("127.0.0.1:9001"); !got.IsLoopback() {
 		t.Errorf("source address for loopback is %s", got)
 	}
 }
 
 // TestServerIgnoresSIGHUP checks that the server survives the SIGHUP that certificate renewal tools
 // send.
-func TestAHangUpDoesNotEndTheServer(t *testing.T) {
+func TestServerIgnoresSIGHUP(t *testing.T) {
 	defer signal.Reset(syscall.SIGHUP)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "cluster.secret")
-	command(t, "secret", "new", "--file", path)
+	runHoldfast(t, "secret", "new", "--file", path)
 	t.Setenv(secret.EnvUser, "admin")
 	t.Setenv(secret.EnvPassword, "password1")
-	if code, _, errs := command(t, "server", "--data", t.TempDir(), "--address", "127.0.0.1:0", "--cluster-secret-file", path); code != 0 {
+	if code, _, errs := runHoldfast(t, "server", "--data", t.TempDir(), "--address", "127.0.0.1:0", "--cluster-secret-file", path); code != 0 {
 		t.Fatalf("exit %d: %s", code, errs)
 	}
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -321,10 +321,10 @@ func TestAHangUpDoesNotEndTheServer(t *testing.T) {
 
 // TestEmptyEnvListHasNoValues checks that an empty HOLDFAST_DATA, as on a front node, specifies no
 // drives.
-func TestAnEmptyVariableIsNoValue(t *testing.T) {
+func TestEmptyEnvListHasNoValues(t *testing.T) {
 	t.Setenv("HOLDFAST_DATA", " ,")
-	cmd := newServer()
-	if err := fromEnv(cmd.Flags()); err != nil {
+	cmd := newServerCmd()
+	if err := applyEnv(cmd.Flags()); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := cmd.Flags().GetStringArray("data"); err != nil || len(got) > 0 {

@@ -10,14 +10,14 @@ import (
 
 // timeArgLayouts lists the accepted formats for absolute times. A time without a zone is local
 // time.
-var momentLayouts = []string{
+var timeArgLayouts = []string{
 	time.RFC3339Nano, "2006-01-02T15:04:05.999999999", "2006-01-02T15:04", "2006-01-02 15:04:05.999999999", "2006-01-02 15:04:05 -0700", "2006-01-02 15:04:05 MST", "2006-01-02 15:04", time.DateOnly,
 	"2.1.2006 15:04:05", "2.1.2006 15:04", "2.1.2006",
 }
 
 // parseTimeArg parses an absolute or relative time from the command line, such as "2026-12-24",
 // "2026-12-24 18:00", an RFC 3339 timestamp, "yesterday", or "2d" for two days ago.
-func moment(text string, now time.Time) (time.Time, error) {
+func parseTimeArg(text string, now time.Time) (time.Time, error) {
 	text = strings.Join(strings.Fields(text), " ")
 	switch strings.ToLower(text) {
 	case "now":
@@ -30,10 +30,10 @@ func moment(text string, now time.Time) (time.Time, error) {
 		return time.Date(y, m, d, 0, 0, 0, 0, now.Location()), nil
 	}
 	ago := strings.TrimSuffix(text, " ago")
-	if d, err := quantity.Duration(ago); err == nil && d >= 0 {
+	if d, err := quantity.ParseDuration(ago); err == nil && d >= 0 {
 		return now.Add(-d), nil
 	}
-	for _, layout := range momentLayouts {
+	for _, layout := range timeArgLayouts {
 		if t, err := time.ParseInLocation(layout, strings.ToUpper(text), now.Location()); err == nil {
 			return t, nil
 		}

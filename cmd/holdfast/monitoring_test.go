@@ -10,7 +10,7 @@ import (
 
 // checkMetricsDocumented checks that docs/monitoring.md documents every metric, and that it and the
 // alert rules refer only to metrics that exist.
-func documentedMetrics(t *testing.T, lines []string) {
+func checkMetricsDocumented(t *testing.T, lines []string) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/monitoring.md")
 	if err != nil {
@@ -27,13 +27,13 @@ func documentedMetrics(t *testing.T, lines []string) {
 			t.Errorf("docs/monitoring.md does not explain %s", name)
 		}
 	}
-	asked := regexp.MustCompile(`holdfast_\w+`).FindAllString(string(rules), -1)
-	for _, name := range append(asked, regexp.MustCompile("`(holdfast_\\w+)`").FindAllString(string(page), -1)...) {
+	referenced := regexp.MustCompile(`holdfast_\w+`).FindAllString(string(rules), -1)
+	for _, name := range append(referenced, regexp.MustCompile("`(holdfast_\\w+)`").FindAllString(string(page), -1)...) {
 		if !slices.Contains(names, strings.Trim(name, "`")) {
 			t.Errorf("there is no metric %s", name)
 		}
 	}
-	if len(asked) == 0 {
+	if len(referenced) == 0 {
 		t.Error("the alert rules reference no metrics")
 	}
 }

@@ -48,10 +48,10 @@ func (n *networkFlags) bind(f *pflag.FlagSet) {
 // maxExpect is the largest allowed --expect. A larger value is almost certainly a typo.
 const maxExpect = 1000
 
-func (n *networkFlags) network() (server.Network, error) {
+func (n *networkFlags) networkConfig() (server.Network, error) {
 	out := server.Network{Expect: n.expect, Zone: n.zone, Name: n.name, Peer: n.peer, Gossip: n.gossip, RepairAfter: n.repairAfter}
-	for _, text := range hostList(n.join) {
-		address, err := withPort(text, peerPort)
+	for _, text := range splitHosts(n.join) {
+		address, err := withDefaultPort(text, peerPort)
 		if err != nil {
 			return server.Network{}, fmt.Errorf("--join %s: %w", text, err)
 		}
@@ -69,7 +69,7 @@ func (n *networkFlags) network() (server.Network, error) {
 		return out, nil
 	}
 	var err error
-	if out.ReadCache, err = quantity.Bytes(n.readCache); err != nil {
+	if out.ReadCache, err = quantity.ParseBytes(n.readCache); err != nil {
 		return server.Network{}, fmt.Errorf("--read-cache: %w", err)
 	}
 	if out.ReadCache > 0 && out.ReadCache < cache.MinBytes {
@@ -79,12 +79,12 @@ func (n *networkFlags) network() (server.Network, error) {
 	if out.Name == "" {
 		out.Name, _ = os.Hostname() // on error, the node is displayed by its ID
 	}
-	out.Advertise, err = advertised(n.advertise, n.peer, out.Join)
+	out.Advertise, err = resolveAdvertiseHost(n.advertise, n.peer, out.Join)
 	return out, err
 }
 
 // withDefaultPort validates a HOST or HOST:PORT value, and appends port if it has none.
-func withPort(text, port string) (string, error) {
+func withDefaultPort(text, port string) (string, error) {
 	if strings.Contains(text, "/") || isPort(text) {
 		return "", errors.New("specify the peer address as HOST or HOST:PORT, without https://")
 	}
@@ -101,12 +101,12 @@ func withPort(text, port string) (string, error) {
 // resolveAdvertiseHost returns the host that other nodes use to reach this one. It is the first
 // available of --advertise, the host of the listen address, and a local IP address chosen by
 // pickLocalAddress.
-func advertised(given, listen string, others []string) (string, error) {
-	if _, _, err := net.SplitHostPort(given); err == nil || strings.Contains(given, "/") {
-		return "", fmt.Errorf("--advertise %s: use a host without a port; --peer-address and --gossip-address set the ports", given)
+func resolveAdvertiseHost(advertise, listen string, peers []string) (string, error) {
+	if _, _, err := net.SplitHostPort(advertise); err == nil || strings.Contains(advertise, "/") {
+		return "", fmt.Errorf("--advertise %s: use a host without a port; --peer-address and --gossip-address set the ports", advertise)
 	}
-	if given != "" {
-		return strings.Trim(given, "[]"), nil
+	if advertise != "" {
+		return strings.Trim(advertise, "[]"), nil
 	}
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
@@ -125,30 +125,30 @@ func advertised(given, listen string, others []string) (string, error) {
 			own = append(own, n.IP.String())
 		}
 	}
-	return ownAddress(own, others, sourceTowards)
+	return pickLocalAddress(own, peers, sourceIPFor)
 }
 
 // pickLocalAddress returns the machine's address if it has exactly one. Otherwise it returns the
 // source address of the route to the first peer for which sourceIP finds one.
-func ownAddress(own, others []string, source func(other string) net.IP) (string, error) {
-	if len(own) == 1 {
-		return own[0], nil
+func pickLocalAddress(local, peers []string, sourceIP func(other string) net.IP) (string, error) {
+	if len(local) == 1 {
+		return local[0], nil
 	}
-	for _, other := range others {
-		if ip := source(other); ip != nil && !ip.IsLoopback() { // this machine's own name may resolve to loopback
+	for _, other := range peers {
+		if ip := sourceIP(other); ip != nil && !ip.IsLoopback() { // this machine's own name may resolve to loopback
 			return ip.String(), nil
 		}
 	}
-	return "", fmt.Errorf("this machine has %d addresses (%s): set --advertise to the one that other nodes can reach", len(own), strings.Join(own, ", "))
+	return "", fmt.Errorf("this machine has %d addresses (%s): set --advertise to the one that other nodes can reach", len(local), strings.Join(local, ", "))
 }
 
 // peerLookupTimeout is the timeout for resolving a peer's host name.
-const sourcePatience = 2 * time.Second
+const peerLookupTimeout = 2 * time.Second
 
 // sourceIPFor returns the local IP address that packets to address would be sent from, or nil if
 // there is no route. It sends no packets to that address.
-func sourceTowards(address string) net.IP {
-	c, err := net.DialTimeout("udp", address, sourcePatience)
+func sourceIPFor(address string) net.IP {
+	c, err := net.DialTimeout("udp", address, peerLookupTimeout)
 	if err != nil {
 		return nil
 	}

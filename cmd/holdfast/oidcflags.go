@@ -32,5 +32,5 @@ func (o *oidcFlags) config() (oidc.SignIn, error) {
 	}
 	s := o.signIn
 	s.Scopes = strings.FieldsFunc(strings.Join(o.signIn.Scopes, " "), func(r rune) bool { return r == ' ' || r == ',' })
-	return s, s.Check()
+	return s, s.Validate()
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-func TestScopesAreSeparatedByCommasAndSpaces(t *testing.T) {
+func TestOIDCScopesSplitOnCommasAndSpaces(t *testing.T) {
 	var o oidcFlags
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	o.bind(f)
@@ -23,7 +23,7 @@ func TestScopesAreSeparatedByCommasAndSpaces(t *testing.T) {
 
 // TestReadTokenAcceptsKubectlOutput covers both a plain token and the output of "kubectl create
 // token -o json".
-func TestTokenOfKubectlIsRead(t *testing.T) {
+func TestReadTokenAcceptsKubectlOutput(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
 	for text, want := range map[string]string{
 		"a.b.c\n": "a.b.c", `{"kind": "TokenRequest", "status": {"token": "a.b.c"}}`: "a.b.c", `{"kind": "TokenRequest"}`: "",

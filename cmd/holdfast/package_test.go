@@ -12,7 +12,7 @@ import (
 
 // TestPackagedConfigMatchesFlags checks that every setting in the packaged configuration file
 // exists and has a valid example value. If the flag has a default, the example must equal it.
-func TestPackagedConfigFitsTheServer(t *testing.T) {
+func TestPackagedConfigMatchesFlags(t *testing.T) {
 	text, err := os.ReadFile("../../deploy/package/holdfast.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -22,8 +22,8 @@ func TestPackagedConfigFitsTheServer(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		flags := newServer().Flags()
-		if err := fromFile(flags, path); err != nil {
+		flags := newServerCmd().Flags()
+		if err := applyConfigFile(flags, path); err != nil {
 			t.Fatal(err)
 		}
 		return flags
@@ -31,7 +31,7 @@ func TestPackagedConfigFitsTheServer(t *testing.T) {
 	fresh(string(text))
 	shown := regexp.MustCompile(`(?m)^#(\S)`).ReplaceAllString(string(text), "$1")
 	shown = strings.ReplaceAll(shown, "\n#  - ", "\n  - ")
-	set, defaults := 0, newServer().Flags()
+	set, defaults := 0, newServerCmd().Flags()
 	fresh(shown).Visit(func(f *pflag.Flag) {
 		usual := defaults.Lookup(f.Name).Value.String()
 		if _, list := f.Value.(pflag.SliceValue); !list && f.DefValue != "" && f.DefValue != "0" && f.Value.String() != usual {
@@ -44,9 +44,9 @@ func TestPackagedConfigFitsTheServer(t *testing.T) {
 	}
 }
 
-func TestManualHasAPagePerCommand(t *testing.T) {
+func TestManWritesPagePerCommand(t *testing.T) {
 	dir := t.TempDir()
-	if code, _, errs := command(t, "man", dir); code != 0 {
+	if code, _, errs := runHoldfast(t, "man", dir); code != 0 {
 		t.Fatal(errs)
 	}
 	for name, want := range map[string][]string{
@@ -68,7 +68,7 @@ func TestManualHasAPagePerCommand(t *testing.T) {
 
 // TestSystemdUnitDisablesSwapAndCoreDumps checks that client keys in the server's memory cannot
 // reach the disk, and that the server's files are private to its user.
-func TestServiceKeepsMemoryOffDisks(t *testing.T) {
+func TestSystemdUnitDisablesSwapAndCoreDumps(t *testing.T) {
 	text, err := os.ReadFile("../../deploy/package/holdfast.service")
 	if err != nil {
 		t.Fatal(err)

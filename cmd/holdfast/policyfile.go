@@ -22,7 +22,7 @@ func readPolicy(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := checkJSON(text); err != nil {
+	if err := checkJSONObject(text); err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	return string(text), nil
@@ -30,8 +30,8 @@ func readPolicy(path string) (string, error) {
 
 // checkJSONObject returns an error if text is not a JSON object. Syntax errors include the line and
 // column.
-func checkJSON(text []byte) error {
-	if err := plaintext.Check(text); err != nil {
+func checkJSONObject(text []byte) error {
+	if err := plaintext.ValidateUTF8(text); err != nil {
 		return err
 	}
 	var document map[string]json.RawMessage

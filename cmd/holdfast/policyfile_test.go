@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestPolicyFilesAreCheckedByPlace(t *testing.T) {
+func TestReadPolicyReportsErrorPosition(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "policy.json")
 	read := func(text string) (string, error) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

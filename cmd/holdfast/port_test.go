@@ -20,7 +20,7 @@ import (
 )
 
 // No shipped file may contain a password or cluster secret that the server would accept.
-func TestAttack_A13_NoFileHasASecretThatWorks(t *testing.T) {
+func TestAttack_A13_ShippedFilesContainNoUsableSecret(t *testing.T) {
 	seen := 0
 	for _, pattern := range []string{"../../*.md", "../../*.yml", "../../Dockerfile", "../../docs/*", "../../scripts/*/*"} {
 		files, _ := filepath.Glob(pattern)
@@ -49,19 +49,19 @@ func TestAttack_A13_NoFileHasASecretThatWorks(t *testing.T) {
 
 // The golden file lists every route under /-/, and whether it is public or restricted to the first
 // account's root. No route may leak secrets or the process environment.
-func TestAttack_A12_WhatThePortHasIsKnownAndClosed(t *testing.T) {
+func TestAttack_A12_OperationalRoutesAreListedAndProtected(t *testing.T) {
 	t.Setenv("HOLDFAST_CANARY", "canary-of-the-environment")
 	f := servertest.New(t, 1, erasure.Scheme{})
 	f.Config.Console = true
 	r := f.Start(t)
-	operateWith(t, r)
-	made, _ := makeAccount(t, r, "create", "research")
+	setAdminEnv(t, r)
+	made, _ := createAccountClient(t, r, "create", "research")
 	shared, err := os.ReadFile(filepath.Join(f.Dir, "cluster.secret"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	strangers := map[string]sigv4.Credentials{"nobody": {}, "another root": {AccessKey: made.AccessKey, SecretKey: made.SecretKey},
-		"a user": r.User(t, "all", servertest.Statements(`{"Effect":"Allow","Action":"*","Resource":"*"}`))}
+	unauthorized := map[string]sigv4.Credentials{"nobody": {}, "another root": {AccessKey: made.AccessKey, SecretKey: made.SecretKey},
+		"a user": r.CreateUser(t, "all", servertest.PolicyDocument(`{"Effect":"Allow","Action":"*","Resource":"*"}`))}
 	canaries := []string{"canary", servertest.Root.SecretKey, strings.TrimSpace(string(shared)), made.SecretKey, "goroutine "}
 	check := func(what, text string) {
 		for _, c := range canaries {
@@ -73,22 +73,22 @@ func TestAttack_A12_WhatThePortHasIsKnownAndClosed(t *testing.T) {
 	var routes []string
 	for _, open := range []string{"live everybody", "ready everybody", "oidc everybody", "metrics bearers of the metrics token; this machine, if none is set"} {
 		name, _, _ := strings.Cut(open, " ")
-		_, text := r.Ask(t, sigv4.Credentials{}, "s3", "GET", server.OperationsPrefix+name, "")
+		_, text := r.SendRequest(t, sigv4.Credentials{}, "s3", "GET", server.OperationsPrefix+name, "")
 		check(name, text)
 		routes = append(routes, "GET "+server.OperationsPrefix+open)
 	}
-	_, page := r.Ask(t, sigv4.Credentials{}, "s3", "GET", console.Prefix+"config.json", "")
+	_, page := r.SendRequest(t, sigv4.Credentials{}, "s3", "GET", console.Prefix+"config.json", "")
 	check("the console", page)
 	routes = append(routes, "GET "+console.Prefix+" everybody, with --console")
-	for _, c := range adminCalls(t) {
+	for _, c := range adminRoutesFromSource(t) {
 		method, what, _ := strings.Cut(c, " ")
-		for who, key := range strangers {
-			if code, text := r.Ask(t, key, "s3", method, admin.Prefix+what, ""); code != http.StatusForbidden {
+		for who, key := range unauthorized {
+			if code, text := r.SendRequest(t, key, "s3", method, admin.Prefix+what, ""); code != http.StatusForbidden {
 				t.Errorf("%s by %s: %d %s", c, who, code, text)
 			}
 		}
 		if method == http.MethodGet {
-			code, text := r.Ask(t, servertest.Root, "s3", method, admin.Prefix+what, "")
+			code, text := r.SendRequest(t, servertest.Root, "s3", method, admin.Prefix+what, "")
 			if check(c, text); code == http.StatusForbidden || code == http.StatusNotFound && !strings.Contains(text, "NoSuchBucket") && !strings.Contains(text, "There is no source") {
 				t.Errorf("%s by the root: %d %s", c, code, text)
 			}
@@ -97,7 +97,7 @@ func TestAttack_A12_WhatThePortHasIsKnownAndClosed(t *testing.T) {
 	}
 	for _, path := range []string{"debug/pprof/", "debug/vars", "env", "bootstrap", "admin/v2/status", "admin/", "admin", "..%2flive", ""} {
 		for _, method := range []string{"GET", "PUT", "POST"} { // objects cannot be stored under /-/ either
-			if code, text := r.Ask(t, servertest.Root, "s3", method, server.OperationsPrefix+path, ""); code != http.StatusNotFound && code != http.StatusMethodNotAllowed {
+			if code, text := r.SendRequest(t, servertest.Root, "s3", method, server.OperationsPrefix+path, ""); code != http.StatusNotFound && code != http.StatusMethodNotAllowed {
 				t.Errorf("%s /-/%s: %d %s", method, path, code, text)
 			}
 		}
@@ -105,11 +105,11 @@ func TestAttack_A12_WhatThePortHasIsKnownAndClosed(t *testing.T) {
 	if _, pattern := http.DefaultServeMux.Handler(httptest.NewRequest("GET", "/debug/pprof/", nil)); pattern != "" {
 		t.Errorf("the profiler is registered at %s", pattern)
 	}
-	golden(t, "port", strings.Join(routes, "\n")+"\n")
+	checkGolden(t, "port", strings.Join(routes, "\n")+"\n")
 }
 
 // adminRoutesFromSource extracts the routes of the admin API from its source code.
-func adminCalls(t *testing.T) []string {
+func adminRoutesFromSource(t *testing.T) []string {
 	t.Helper()
 	files, _ := filepath.Glob("../../api/admin/*.go")
 	var all []string

@@ -22,22 +22,22 @@ import (
 	"holdfast/cluster/operate"
 )
 
-const reference = "../../docs/reference.md"
+const referencePage = "../../docs/reference.md"
 
 // TestReferencePageIsUpToDate checks docs/reference.md against the commands, flags, constants and
 // error codes that it is generated from. To regenerate the page, run:
 //
 //	go test ./cmd/holdfast -run TestReferencePage -update
-func TestReferencePageMatchesTheCode(t *testing.T) {
+func TestReferencePageIsUpToDate(t *testing.T) {
 	page := template.New("reference.tmpl").Funcs(template.FuncMap{
 		"commands": commandRows,
-		"flags":    func(command string) []flagRow { return flagRows(flagsOf(command), nil) },
-		"extra":    func(command, than string) []flagRow { return flagRows(flagsOf(command), flagsOf(than)) },
-		"limit":    func(file, name string) string { return countText(constantIn(t, file, name)) },
+		"flags":    func(command string) []flagRow { return flagRows(commandFlags(command), nil) },
+		"extra":    func(command, than string) []flagRow { return flagRows(commandFlags(command), commandFlags(than)) },
+		"limit":    func(file, name string) string { return formatCount(evalConstant(t, file, name)) },
 		"size": func(file, name string) string {
-			return strings.Replace(strings.Replace(bytesText(constantIn(t, file, name)), ".00", "", 1), ".0", "", 1)
+			return strings.Replace(strings.Replace(formatBytes(evalConstant(t, file, name)), ".00", "", 1), ".0", "", 1)
 		},
-		"refusals": func() []refusalRow { return refusalRows(t) },
+		"refusals": func() []errorCodeRow { return errorCodeRows(t) },
 	})
 	page, err := page.ParseFiles("testdata/reference.tmpl")
 	if err != nil {
@@ -48,11 +48,11 @@ func TestReferencePageMatchesTheCode(t *testing.T) {
 		t.Fatal(err)
 	}
 	if *update {
-		if err := os.WriteFile(reference, got.Bytes(), 0o644); err != nil {
+		if err := os.WriteFile(referencePage, got.Bytes(), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	want, err := os.ReadFile(reference)
+	want, err := os.ReadFile(referencePage)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,11 +68,11 @@ type commandRow struct{ Use, Short, Flags string }
 
 // commandRows returns a table row for each runnable, visible command. Inherited flags are omitted.
 func commandRows() (rows []commandRow) {
-	eachCommand(newRoot(), func(c *cobra.Command) {
+	walkCommands(newRootCmd(), func(c *cobra.Command) {
 		if !c.Runnable() || c.Hidden {
 			return
 		}
-		row := commandRow{Use: cell(strings.TrimSuffix(c.UseLine(), " [flags]")), Short: cell(c.Short)}
+		row := commandRow{Use: escapeTableCell(strings.TrimSuffix(c.UseLine(), " [flags]")), Short: escapeTableCell(c.Short)}
 		switch c.Name() {
 		case "server", "dev":
 			row.Flags = "[below](#server-settings)"
@@ -88,26 +88,26 @@ func commandRows() (rows []commandRow) {
 	return rows
 }
 
-func flagsOf(command string) *pflag.FlagSet {
+func commandFlags(command string) *pflag.FlagSet {
 	switch command {
 	case "server":
-		return newServer().Flags()
+		return newServerCmd().Flags()
 	case "dev":
-		return newDev().Flags()
+		return newDevCmd().Flags()
 	}
-	return newAdmin().PersistentFlags()
+	return newAdminCmd().PersistentFlags()
 }
 
 type flagRow struct{ Name, Default, Usage string }
 
 // flagRows returns a table row for each flag in flags that is not in exclude.
-func flagRows(flags, others *pflag.FlagSet) (rows []flagRow) {
+func flagRows(flags, exclude *pflag.FlagSet) (rows []flagRow) {
 	flags.VisitAll(func(f *pflag.Flag) {
-		if others != nil && others.Lookup(f.Name) != nil {
+		if exclude != nil && exclude.Lookup(f.Name) != nil {
 			return
 		}
 		_, usage := pflag.UnquoteUsage(f)
-		row := flagRow{Name: f.Name, Usage: regexp.MustCompile(`--[a-z][a-z0-9-]*`).ReplaceAllString(cell(usage), "`$0`")}
+		row := flagRow{Name: f.Name, Usage: regexp.MustCompile(`--[a-z][a-z0-9-]*`).ReplaceAllString(escapeTableCell(usage), "`$0`")}
 		if value := strings.Trim(f.DefValue, "[]"); value != "" {
 			row.Default = "`" + value + "`"
 		}
@@ -117,11 +117,11 @@ func flagRows(flags, others *pflag.FlagSet) (rows []flagRow) {
 }
 
 // escapeTableCell escapes text for use in a Markdown table cell.
-func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
+func escapeTableCell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
 
 // evalConstant returns the value of an integer constant by parsing its source file, so that limits
 // need not be exported just for the reference page.
-func constantIn(t *testing.T, file, name string) int64 {
+func evalConstant(t *testing.T, file, name string) int64 {
 	t.Helper()
 	parsed, err := parser.ParseFile(token.NewFileSet(), "../../"+file, nil, parser.SkipObjectResolution)
 	if err != nil {
@@ -151,37 +151,37 @@ func constantIn(t *testing.T, file, name string) int64 {
 	return 0
 }
 
-type refusalRow struct {
+type errorCodeRow struct {
 	Code, Meaning string
 	Status        int
 }
 
 // errorCodeRows returns a table row for each error code of package operations, with its doc comment
 // and the HTTP status that the API returns for it.
-func refusalRows(t *testing.T) (rows []refusalRow) {
+func errorCodeRows(t *testing.T) (rows []errorCodeRow) {
 	t.Helper()
 	parsed, err := parser.ParseFile(token.NewFileSet(), "../../cluster/operate/refused.go", nil, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
 		t.Fatal(err)
 	}
 	f := &fakeCluster{}
-	office(t, f)
+	startFakeAdminServer(t, f)
 	ast.Inspect(parsed, func(n ast.Node) bool {
 		v, ok := n.(*ast.ValueSpec)
 		if !ok || !strings.HasPrefix(v.Names[0].Name, "Code") {
 			return true
 		}
-		_, meaning, said := strings.Cut(strings.Join(strings.Fields(v.Doc.Text()), " "), ": ")
+		_, meaning, found := strings.Cut(strings.Join(strings.Fields(v.Doc.Text()), " "), ": ")
 		code, err := strconv.Unquote(v.Values[0].(*ast.BasicLit).Value)
-		if !said || err != nil {
+		if !found || err != nil {
 			t.Fatalf("%s must have a doc comment that starts with its name and a colon", v.Names[0].Name)
 		}
-		f.refuse = &operate.Refused{Code: code, Why: "no"}
-		var told apiError
-		if _, out, errs := tool(t, "drive", "remove", "x", "--json"); json.Unmarshal([]byte(out), &told) != nil || told.Code != code {
+		f.err = &operate.RejectedError{Code: code, Reason: "no"}
+		var apiErr apiError
+		if _, out, errs := runAdmin(t, "drive", "remove", "x", "--json"); json.Unmarshal([]byte(out), &apiErr) != nil || apiErr.Code != code {
 			t.Fatalf("%s: %s%s", code, out, errs)
 		}
-		rows = append(rows, refusalRow{Code: code, Meaning: cell(meaning), Status: told.Status})
+		rows = append(rows, errorCodeRow{Code: code, Meaning: escapeTableCell(meaning), Status: apiErr.Status})
 		return false
 	})
 	return rows

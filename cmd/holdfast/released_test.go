@@ -40,7 +40,7 @@ func TestReleasedDataOpens(t *testing.T) {
 			}
 			checkReleasedAudit(t, s, dir, false)
 			var later []*set.Object // objects written by the current version
-			reopen(t, s, dir, func(c *set.Client) error {
+			withReleasedCluster(t, s, dir, func(c *set.Client) error {
 				if err := errors.Join(
 					checkReleasedStarts(s, dir), checkReleasedLevel(t.Context(), s, c),
 					s.Check(t.Context(), c), checkReleasedAccessLog(t.Context(), s, c),
@@ -61,7 +61,7 @@ func TestReleasedDataOpens(t *testing.T) {
 				later = append(later, o)
 				return err
 			})
-			reopen(t, s, dir, func(c *set.Client) error {
+			withReleasedCluster(t, s, dir, func(c *set.Client) error {
 				err := s.Check(t.Context(), c)
 				for _, o := range later {
 					err = errors.Join(err, o.Check(t.Context(), c))
@@ -75,7 +75,7 @@ func TestReleasedDataOpens(t *testing.T) {
 
 // finishUpgrade finishes the upgrade, retrying until all nodes have learned each other's versions.
 func finishUpgrade(ctx context.Context, c *set.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, servertest.Patience)
+	ctx, cancel := context.WithTimeout(ctx, servertest.Timeout)
 	defer cancel()
 	for {
 		r, err := c.Do(ctx, set.Request{As: set.Root, Method: "POST", Target: admin.Prefix + "upgrade/finish"})
@@ -93,7 +93,7 @@ func finishUpgrade(ctx context.Context, c *set.Client) error {
 // withReleasedCluster starts a server for each node of s, calls fn with a client for one of them,
 // and stops them all. The ports and directories differ from those that the release used, so the
 // nodes find each other through --join.
-func reopen(t *testing.T, s *set.Set, dir string, do func(*set.Client) error) {
+func withReleasedCluster(t *testing.T, s *set.Set, dir string, fn func(*set.Client) error) {
 	t.Helper()
 	shared, err := secret.Load(filepath.Join(dir, set.SecretName))
 	if err != nil {
@@ -105,13 +105,13 @@ func reopen(t *testing.T, s *set.Set, dir string, do func(*set.Client) error) {
 	}
 	var peers []string
 	for range s.Nodes {
-		peers = append(peers, servertest.Address(t))
+		peers = append(peers, servertest.ReserveAddress(t))
 	}
 	var nodes []*servertest.Process
 	for n, drives := range s.Nodes {
 		f := &servertest.Fixture{Config: server.Config{
 			Address: "127.0.0.1:0", Secret: shared, Root: root, Region: defaultRegion,
-			ReclaimAfter: time.Second, ScrubInterval: -1, Drain: 5 * time.Second,
+			ReclaimAfter: time.Second, ScrubInterval: -1, DrainTimeout: 5 * time.Second,
 		}}
 		for _, d := range drives {
 			f.Config.Data = append(f.Config.Data, filepath.Join(dir, d))
@@ -120,22 +120,22 @@ func reopen(t *testing.T, s *set.Set, dir string, do func(*set.Client) error) {
 			f.Config.Audit.Dir, f.Config.Network.Name = filepath.Join(dir, s.AuditDir(n)), s.NodeDir(n)
 		}
 		if len(s.Nodes) > 1 {
-			f.Config.Network = server.Network{Join: peers, Peer: peers[n], Gossip: servertest.Address(t), Advertise: "127.0.0.1", Name: s.NodeDir(n)}
+			f.Config.Network = server.Network{Join: peers, Peer: peers[n], Gossip: servertest.ReserveAddress(t), Advertise: "127.0.0.1", Name: s.NodeDir(n)}
 		}
-		nodes = append(nodes, f.Boot(t))
+		nodes = append(nodes, f.StartAsync(t))
 	}
 	var first *servertest.Server
 	for _, n := range nodes {
-		first = n.Ready(t)
+		first = n.WaitReady(t)
 	}
 	c := s.Client(first.Address)
-	if err := do(c); err != nil {
+	if err := fn(c); err != nil {
 		t.Error(err)
 	}
 	c.Close()
 	ended := make(chan error, len(nodes))
 	for _, n := range nodes {
-		go func() { ended <- n.End() }()
+		go func() { ended <- n.Stop() }()
 	}
 	for range nodes {
 		if err := <-ended; err != nil {

@@ -82,7 +82,7 @@ func checkReleasedAccessLog(ctx context.Context, s *set.Set, c *set.Client) erro
 	if l == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, servertest.Patience)
+	ctx, cancel := context.WithTimeout(ctx, servertest.Timeout)
 	defer cancel()
 	const key = "requested-after-the-upgrade"
 	logged := set.Request{As: set.Root, Method: "HEAD", Target: set.ObjectTarget(l.Bucket, key, "", "padding="+strings.Repeat("x", 7000))}

@@ -22,8 +22,8 @@ import (
 const (
 	// Exit statuses of "holdfast rescue". exitFailed means that the rescue could not start or
 	// finish, and exitIncomplete that some versions were not recovered.
-	exitFailed exitStatus = 2
-	exitPartly exitStatus = 1
+	exitFailed     exitStatus = 2
+	exitIncomplete exitStatus = 1
 )
 
 // rescueFlags holds the flags of "holdfast rescue".
@@ -36,7 +36,7 @@ type rescueFlags struct {
 	vault                vaultFlags
 }
 
-func newRescue() *cobra.Command {
+func newRescueCmd() *cobra.Command {
 	r := &rescueFlags{}
 	cmd := &cobra.Command{
 		Use:   "rescue DRIVE-DIR...",
@@ -69,30 +69,30 @@ could not start or finish.`,
   holdfast rescue /mnt/a /mnt/b /mnt/c --to /backup --sse-c-key my.key --bucket photos`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return failed(cmd, errors.New("at least one data directory is required: holdfast rescue DRIVE-DIR..."))
+				return reportRescueError(cmd, errors.New("at least one data directory is required: holdfast rescue DRIVE-DIR..."))
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := fromEnv(cmd.Flags()); err != nil {
-				return failed(cmd, err)
+			if err := applyEnv(cmd.Flags()); err != nil {
+				return reportRescueError(cmd, err)
 			}
 			report, err := r.run(cmd.Context(), args, newScreen(cmd.ErrOrStderr()))
 			if report != nil {
-				if printed := r.print(newScreen(cmd.OutOrStdout()), report, err == nil); err == nil {
+				if printed := r.printReport(newScreen(cmd.OutOrStdout()), report, err == nil); err == nil {
 					err = printed
 				}
 			}
 			if err != nil {
-				return failed(cmd, err)
+				return reportRescueError(cmd, err)
 			}
-			if !report.Whole() {
-				return exitPartly
+			if !report.IsComplete() {
+				return exitIncomplete
 			}
 			return nil
 		},
 	}
-	cmd.SetFlagErrorFunc(failed)
+	cmd.SetFlagErrorFunc(reportRescueError)
 	f := cmd.Flags()
 	f.StringVar(&r.to, "to", "", "`target` for the objects: a directory, s3://, or s3://BUCKET to combine all buckets into one")
 	pathVar(f, &r.secretFile, "cluster-secret-file", "", "`file` with the cluster secret, mode 0600")
@@ -108,7 +108,7 @@ could not start or finish.`,
 }
 
 // reportRescueError prints err and returns exitFailed.
-func failed(cmd *cobra.Command, err error) error {
+func reportRescueError(cmd *cobra.Command, err error) error {
 	printError(cmd.ErrOrStderr(), err)
 	return exitFailed
 }
@@ -124,7 +124,7 @@ func (r *rescueFlags) run(ctx context.Context, drives []string, screen *screen) 
 			return nil, err
 		}
 	} else if r.secretFile != "" || os.Getenv(envSecret) != "" {
-		if cfg.Secret, err = clusterSecret(r.secretFile); err != nil {
+		if cfg.Secret, err = loadClusterSecret(r.secretFile); err != nil {
 			return nil, err
 		}
 	}
@@ -134,7 +134,7 @@ func (r *rescueFlags) run(ctx context.Context, drives []string, screen *screen) 
 			return nil, fmt.Errorf("--sse-c-key: %w", err)
 		}
 		defer key.Zero()
-		cfg.Customer = append(cfg.Customer, key)
+		cfg.CustomerKeys = append(cfg.CustomerKeys, key)
 	}
 	if r.vault.address != "" {
 		r.vault.key = "none"
@@ -149,15 +149,15 @@ func (r *rescueFlags) run(ctx context.Context, drives []string, screen *screen) 
 		defer client.Close()
 		cfg.Vault = client
 	}
-	end, err := r.target(&cfg)
+	closeTarget, err := r.openTarget(&cfg)
 	if err != nil {
 		return nil, err
 	}
-	shown := time.Now()
-	cfg.Progress = func(p rescue.Progress) { showProgress(screen, p, &shown) }
+	lastShown := time.Now()
+	cfg.Progress = func(p rescue.Progress) { showRescueProgress(screen, p, &lastShown) }
 	fmt.Fprintln(screen, "Reading metadata. This can take a while if there are many objects.")
 	var report *rescue.Report
-	if len(drives) == 1 && rescue.IsSaved(drives[0]) {
+	if len(drives) == 1 && rescue.IsRescueDir(drives[0]) {
 		if cfg.Target == nil {
 			return nil, fmt.Errorf("%s contains previously rescued objects; use --to to specify where to send them", drives[0])
 		}
@@ -168,21 +168,21 @@ func (r *rescueFlags) run(ctx context.Context, drives []string, screen *screen) 
 	if screen.terminal {
 		screen.replaceLine("")
 	}
-	return report, errors.Join(err, end())
+	return report, errors.Join(err, closeTarget())
 }
 
 // openTarget opens the destination given by --to, stores it in cfg, and returns a function that
 // closes it.
-func (r *rescueFlags) target(cfg *rescue.Config) (end func() error, err error) {
-	end = func() error { return nil }
+func (r *rescueFlags) openTarget(cfg *rescue.Config) (closeTarget func() error, err error) {
+	closeTarget = func() error { return nil }
 	store, remote := strings.CutPrefix(r.to, "s3://")
 	switch {
 	case r.to == "":
-		return end, nil
+		return closeTarget, nil
 	case !remote:
-		dir, err := homePath(r.to)
+		dir, err := expandHome(r.to)
 		if err == nil {
-			err = rescue.Apart(dir, cfg.Drives)
+			err = rescue.CheckNoOverlap(dir, cfg.Drives)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("--to %w", err)
@@ -191,19 +191,19 @@ func (r *rescueFlags) target(cfg *rescue.Config) (end func() error, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("--to %w", err)
 		}
-		cfg.Target, cfg.Has, cfg.List = f, f.Has, filepath.Join(dir, rescue.Aside)
+		cfg.Target, cfg.Has, cfg.List = f, f.Has, filepath.Join(dir, rescue.AuxDirName)
 		return f.Close, nil
 	}
 	if cfg.List = r.list; r.list == "" {
 		cfg.List = "holdfast-rescue"
 	}
-	if err := rescue.Apart(cfg.List, cfg.Drives); err != nil {
+	if err := rescue.CheckNoOverlap(cfg.List, cfg.Drives); err != nil {
 		return nil, fmt.Errorf("--list %w", err)
 	}
 	if err := os.MkdirAll(cfg.List, 0o700); err != nil {
 		return nil, fmt.Errorf("--list %w", err)
 	}
-	c, region, err := storeFromEnv()
+	c, region, err := s3ClientFromEnv()
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +215,7 @@ func (r *rescueFlags) target(cfg *rescue.Config) (end func() error, err error) {
 
 // s3ClientFromEnv returns an S3 client and its region, configured from the standard AWS environment
 // variables.
-func storeFromEnv() (*client.Client, string, error) {
+func s3ClientFromEnv() (*client.Client, string, error) {
 	first := func(names ...string) string {
 		for _, name := range names {
 			if value := unquote(os.Getenv(name)); value != "" {

@@ -18,7 +18,7 @@ import (
 // loadCustomerKey reads an SSE-C key from a file. It accepts raw bytes (as "aws s3 cp" does),
 // base64, hexadecimal, or the output of "holdfast key new".
 func loadCustomerKey(path string) (*seal.CustomerKey, error) {
-	path, err := homePath(path)
+	path, err := expandHome(path)
 	if err != nil {
 		return nil, err
 	}
@@ -28,42 +28,42 @@ func loadCustomerKey(path string) (*seal.CustomerKey, error) {
 	}
 	defer clear(raw)
 	if f := bytes.Fields(raw); len(f) == 4 && string(f[0]) == "key" && string(f[2]) == "MD5" {
-		key, err := seal.ParseCustomer(seal.Algorithm, string(f[1]), string(f[3]))
+		key, err := seal.ParseCustomerKey(seal.Algorithm, string(f[1]), string(f[3]))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		return key, nil
 	}
 	key := raw
-	if text := bytes.TrimSpace(raw); len(raw) != keyBytes {
+	if text := bytes.TrimSpace(raw); len(raw) != customerKeySize {
 		decoded := make([]byte, 2*len(text))
 		defer clear(decoded)
 		n, err := base64.StdEncoding.Decode(decoded, text)
-		if len(text) == hex.EncodedLen(keyBytes) {
+		if len(text) == hex.EncodedLen(customerKeySize) {
 			n, err = hex.Decode(decoded, text)
 		}
-		if key = decoded[:n]; err != nil || n != keyBytes {
+		if key = decoded[:n]; err != nil || n != customerKeySize {
 			return nil, fmt.Errorf("%s is not an SSE-C key: it must contain 32 bytes (raw, base64 or hexadecimal) or the output of \"holdfast key new\"", path)
 		}
 	}
 	sum := md5.Sum(key)
-	return seal.ParseCustomer(seal.Algorithm, base64.StdEncoding.EncodeToString(key), base64.StdEncoding.EncodeToString(sum[:]))
+	return seal.ParseCustomerKey(seal.Algorithm, base64.StdEncoding.EncodeToString(key), base64.StdEncoding.EncodeToString(sum[:]))
 }
 
 // rescueProgressInterval is the time between progress lines when the output is not a terminal.
-const lineEvery = 30 * time.Second
+const rescueProgressInterval = 30 * time.Second
 
-func showProgress(s *screen, p rescue.Progress, shown *time.Time) {
-	if !s.terminal && time.Since(*shown) < lineEvery {
+func showRescueProgress(s *screen, p rescue.Progress, lastShown *time.Time) {
+	if !s.terminal && time.Since(*lastShown) < rescueProgressInterval {
 		return
 	}
-	*shown = time.Now()
+	*lastShown = time.Now()
 	left := "…"
-	if p.Left > 0 {
-		left = timeText(p.Left)
+	if p.Remaining > 0 {
+		left = formatDuration(p.Remaining)
 	}
-	text := fmt.Sprintf("%s of %s versions, %s of %s, %s left", countText(p.Done.Versions), countText(p.Total.Versions),
-		bytesText(p.Done.Bytes), bytesText(p.Total.Bytes), left)
+	text := fmt.Sprintf("%s of %s versions, %s of %s, %s left", formatCount(p.Done.Versions), formatCount(p.Total.Versions),
+		formatBytes(p.Done.Bytes), formatBytes(p.Total.Bytes), left)
 	if s.terminal {
 		s.replaceLine(text)
 	} else {
@@ -72,71 +72,71 @@ func showProgress(s *screen, p rescue.Progress, shown *time.Time) {
 }
 
 // stateDescriptions returns each rescue state with its description, in display order.
-func (r *rescueFlags) states() [][2]string {
-	came, sealed := "saved", "saved in encrypted form: the key is missing"
+func (r *rescueFlags) stateDescriptions() [][2]string {
+	saved, sealed := "saved", "saved in encrypted form: the key is missing"
 	if r.to == "" {
-		came, sealed = "can be saved", "encrypted: the key is missing"
+		saved, sealed = "can be saved", "encrypted: the key is missing"
 	}
 	return [][2]string{
-		{string(rescue.Came), came}, {string(rescue.Sealed), sealed},
+		{string(rescue.Recovered), saved}, {string(rescue.Sealed), sealed},
 		{string(rescue.Damaged), "corrupt: too few intact shards"}, {string(rescue.Lost), "lost: too few shards"},
-		{string(rescue.Elsewhere), "not yet imported from its source"}, {string(rescue.Refused), "rejected by the target"},
+		{string(rescue.NotImported), "not yet imported from its source"}, {string(rescue.Refused), "rejected by the target"},
 		{string(rescue.Deleted), "already deleted"},
 	}
 }
 
 // maxProblemsShown is the maximum number of problem versions that the report lists individually.
-const maxShown = 30
+const maxProblemsShown = 30
 
 // printReport prints the result of a rescue. done indicates that the run completed.
-func (r *rescueFlags) print(w io.Writer, report *rescue.Report, done bool) error {
+func (r *rescueFlags) printReport(w io.Writer, report *rescue.Report, done bool) error {
 	if r.json {
 		return json.NewEncoder(w).Encode(report)
 	}
 	t := newTable("STATE", ">VERSIONS", ">SIZE", "")
-	for _, s := range r.states() {
-		if c := report.States[rescue.State(s[0])]; c.Versions > 0 || s[0] == string(rescue.Came) {
-			t.add(s[0], countText(c.Versions), bytesText(c.Bytes), s[1])
+	for _, s := range r.stateDescriptions() {
+		if c := report.States[rescue.State(s[0])]; c.Versions > 0 || s[0] == string(rescue.Recovered) {
+			t.addRow(s[0], formatCount(c.Versions), formatBytes(c.Bytes), s[1])
 		}
 	}
 	if err := t.write(w); err != nil {
 		return err
 	}
-	if report.Before.Versions > 0 {
-		fmt.Fprintf(w, "\nAlready saved by an earlier run: %s.\n", plural(report.Before.Versions, "version"))
+	if report.PreviouslyRecovered.Versions > 0 {
+		fmt.Fprintf(w, "\nAlready saved by an earlier run: %s.\n", pluralize(report.PreviouslyRecovered.Versions, "version"))
 	}
 	var problems []string
 	for i, e := range report.Problems {
-		if i == maxShown {
+		if i == maxProblemsShown {
 			problems = append(problems, "see versions.jsonl for the rest")
 			break
 		}
 		problems = append(problems, fmt.Sprintf("%s %s/%s version %s: %s", e.State, e.Bucket, e.Key, e.Version, e.Reason))
 	}
-	list(w, "Not saved, or saved incompletely:", problems)
+	printList(w, "Not saved, or saved incompletely:", problems)
 	var drives []string
-	for _, d := range report.Drives {
+	for _, d := range report.MissingDrives {
 		if d.Node != "" {
 			d.Path += " on " + d.Node
 		}
 		drives = append(drives, d.Path)
 	}
-	list(w, "Missing drives (including them may recover more objects):", drives)
-	list(w, "Problems found on the drives:", report.Notes)
-	if len(report.Groups) > 0 {
+	printList(w, "Missing drives (including them may recover more objects):", drives)
+	printList(w, "Problems found on the drives:", report.Notes)
+	if len(report.LostGroups) > 0 {
 		fmt.Fprintf(w, "\nThese drives have no replica of %s. The affected object names are lost, along with %s.\n",
-			plural(len(report.Groups), "metadata group"), plural(report.Unnamed, "piece")+" of data")
+			pluralize(len(report.LostGroups), "metadata group"), pluralize(report.Unnamed, "piece")+" of data")
 	}
-	if len(report.Unsure) > 0 {
+	if len(report.DamagedGroups) > 0 {
 		fmt.Fprintf(w, "\nAll available replicas of %s are corrupt. Some objects may be lost without appearing in the list of versions.\n",
-			plural(len(report.Unsure), "metadata group"))
+			pluralize(len(report.DamagedGroups), "metadata group"))
 	}
-	if len(report.Few) > 0 {
+	if len(report.MinorityGroups) > 0 {
 		fmt.Fprintf(w, "\nThese drives hold only a minority of the replicas of %s. The most recent changes may be missing.\n",
-			plural(len(report.Few), "metadata group"))
+			pluralize(len(report.MinorityGroups), "metadata group"))
 	}
-	if report.Unlocked > 0 {
-		fmt.Fprintf(w, "\nRetention and legal hold were not applied to %s, because the target bucket does not have Object Lock enabled.\n", plural(report.Unlocked, "version"))
+	if report.WithoutLock > 0 {
+		fmt.Fprintf(w, "\nRetention and legal hold were not applied to %s, because the target bucket does not have Object Lock enabled.\n", pluralize(report.WithoutLock, "version"))
 	}
 	if done && r.to == "" {
 		fmt.Fprintln(w, "\nNothing was written. To save the objects, use --to.")

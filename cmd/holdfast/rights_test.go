@@ -15,61 +15,61 @@ import (
 	"holdfast/server/servertest"
 )
 
-const rightsPage = "../../docs/rights.md"
+const permissionsPage = "../../docs/rights.md"
 
 // permissionTable is the table of permissions for one API in docs/rights.md.
-type rightsOfAPI struct {
+type permissionTable struct {
 	Name string
-	Rows []rightsLine
+	Rows []permissionRow
 }
 
 // permissionRow lists the routes of an API that require one permission.
-type rightsLine struct{ Right, On, Routes string }
+type permissionRow struct{ Right, On, Routes string }
 
 // TestRightsPageIsUpToDate checks docs/rights.md against the routes of a running server. To
 // regenerate the page, run:
 //
 //	go test ./cmd/holdfast -run TestRightsPage -update
-func TestRightsPageMatchesTheServer(t *testing.T) {
+func TestRightsPageIsUpToDate(t *testing.T) {
 	f := servertest.New(t, 1, erasure.Scheme{})
 	f.Config.Console = true
 	r := f.Start(t)
 	var page bytes.Buffer
-	if err := template.Must(template.ParseFiles("testdata/rights.tmpl")).Execute(&page, tablesOfRights(t, r.Rights)); err != nil {
+	if err := template.Must(template.ParseFiles("testdata/rights.tmpl")).Execute(&page, buildPermissionTables(t, r.Permissions)); err != nil {
 		t.Fatal(err)
 	}
 	if *update {
-		if err := os.WriteFile(rightsPage, page.Bytes(), 0o644); err != nil {
+		if err := os.WriteFile(permissionsPage, page.Bytes(), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	want, err := os.ReadFile(rightsPage)
+	want, err := os.ReadFile(permissionsPage)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(want, page.Bytes()) {
 		t.Error("docs/rights.md is out of date. Run: go test ./cmd/holdfast -run TestRightsPage -update")
 	}
-	strangersAreRefused(t, r)
+	checkOperatorRoutesDenied(t, r)
 }
 
-func tablesOfRights(t *testing.T, rows []rights.Row) (tables []rightsOfAPI) {
+func buildPermissionTables(t *testing.T, rows []rights.Row) (tables []permissionTable) {
 	for _, row := range rows {
-		if row.API == "" || row.Route == "" || row.Right == "" || row.On == "" {
+		if row.API == "" || row.Route == "" || row.Permission == "" || row.Resource == "" {
 			t.Errorf("route is missing its permission or resource: %+v", row)
 		}
-		if len(row.With) > 0 {
-			row.Right += " for `" + strings.ToLower(strings.Join(row.With, "`, `")) + "`"
+		if len(row.Headers) > 0 {
+			row.Permission += " for `" + strings.ToLower(strings.Join(row.Headers, "`, `")) + "`"
 		}
-		at := slices.IndexFunc(tables, func(a rightsOfAPI) bool { return a.Name == row.API })
+		at := slices.IndexFunc(tables, func(a permissionTable) bool { return a.Name == row.API })
 		if at < 0 {
-			at, tables = len(tables), append(tables, rightsOfAPI{Name: row.API})
+			at, tables = len(tables), append(tables, permissionTable{Name: row.API})
 		}
 		lines := &tables[at].Rows
-		i := slices.IndexFunc(*lines, func(l rightsLine) bool { return l.Right == row.Right && l.On == row.On })
+		i := slices.IndexFunc(*lines, func(l permissionRow) bool { return l.Right == row.Permission && l.On == row.Resource })
 		switch {
 		case i < 0:
-			*lines = append(*lines, rightsLine{row.Right, row.On, row.Route})
+			*lines = append(*lines, permissionRow{row.Permission, row.Resource, row.Route})
 		// a route can appear more than once
 		case !slices.Contains(strings.Split((*lines)[i].Routes, ", "), row.Route):
 			(*lines)[i].Routes += ", " + row.Route
@@ -79,22 +79,22 @@ func tablesOfRights(t *testing.T, rows []rights.Row) (tables []rightsOfAPI) {
 		t.Errorf("the server has %d APIs, want 8", len(tables))
 	}
 	for _, table := range tables {
-		slices.SortStableFunc(table.Rows, func(a, b rightsLine) int { return strings.Compare(a.Right, b.Right) })
+		slices.SortStableFunc(table.Rows, func(a, b permissionRow) int { return strings.Compare(a.Right, b.Right) })
 	}
 	return tables
 }
 
 // checkOperatorRoutesDenied checks that operator-only routes deny both anonymous requests and a
 // user whose policy allows everything.
-func strangersAreRefused(t *testing.T, r *servertest.Server) {
-	user := r.User(t, "all", servertest.Statements(`{"Effect":"Allow","Action":"*","Resource":"*"}`))
-	for _, row := range r.Rights {
-		if row.Right != rights.Operator {
+func checkOperatorRoutesDenied(t *testing.T, r *servertest.Server) {
+	user := r.CreateUser(t, "all", servertest.PolicyDocument(`{"Effect":"Allow","Action":"*","Resource":"*"}`))
+	for _, row := range r.Permissions {
+		if row.Permission != rights.Operator {
 			continue
 		}
 		method, target, _ := strings.Cut(row.Route, " ")
 		for _, key := range []sigv4.Credentials{user, {}} {
-			if code, text := r.Ask(t, key, "s3", method, strings.Replace(target, "BUCKET", "bucket", 1), ""); code != http.StatusForbidden {
+			if code, text := r.SendRequest(t, key, "s3", method, strings.Replace(target, "BUCKET", "bucket", 1), ""); code != http.StatusForbidden {
 				t.Errorf("%s %s by a non-operator: %d %s", row.API, row.Route, code, text)
 			}
 		}

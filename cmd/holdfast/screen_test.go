@@ -27,8 +27,8 @@ func checkTerminalSafe(t *testing.T, out string) {
 func TestTableEscapesCells(t *testing.T) {
 	var out bytes.Buffer
 	table := newTable("A", "B")
-	table.add(hostileText, "x")
-	table.add("grüße\u3000日本", "y")
+	table.addRow(hostileText, "x")
+	table.addRow("grüße\u3000日本", "y")
 	if err := table.write(&out); err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestTableEscapesCells(t *testing.T) {
 
 func TestListItemsAndServerErrorsStayOnOneLine(t *testing.T) {
 	var out bytes.Buffer
-	list(&out, "Problems:", []string{hostileText})
+	printList(&out, "Problems:", []string{hostileText})
 	out.WriteString((&apiError{Code: hostileText, Message: hostileText}).Error())
 	checkTerminalSafe(t, out.String())
 	if strings.Contains(out.String(), "\nforged") {
@@ -57,7 +57,7 @@ func TestCommandErrorsAreEscaped(t *testing.T) {
 	run(t.Context(), []string{"audit", "verify", "missing" + hostileText}, &out, &out)
 	cmd := &cobra.Command{}
 	cmd.SetErr(&out)
-	_ = failed(cmd, errors.New(hostileText))
+	_ = reportRescueError(cmd, errors.New(hostileText))
 	checkTerminalSafe(t, out.String())
 	if got := strings.Count(out.String(), "holdfast: "); got != 2 || strings.Contains(out.String(), "\nforged") {
 		t.Errorf("got %q", &out)
@@ -77,7 +77,7 @@ func TestScreenEscapesJSONWithoutChangingItsValue(t *testing.T) {
 	}
 }
 
-func TestScreenKeepsTextThatIsSplitAcrossWrites(t *testing.T) {
+func TestScreenHandlesRunesSplitAcrossWrites(t *testing.T) {
 	const want = "grüße\t日本 😀\r\nnext\n"
 	var out bytes.Buffer
 	s := newScreen(&out)

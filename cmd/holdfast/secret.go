@@ -15,7 +15,7 @@ import (
 	"holdfast/rescue"
 )
 
-func newSecret() *cobra.Command {
+func newSecretCmd() *cobra.Command {
 	root := &cobra.Command{
 		Use:     "secret",
 		Short:   "Generate a cluster secret or export the root key",
@@ -35,14 +35,14 @@ If the output is redirected to a file, the file's mode is set to 0600, as the se
   holdfast secret new --file cluster.secret      # never overwrites a file
   export HOLDFAST_CLUSTER_SECRET="$(holdfast secret new)"`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return makeSecret(cmd.OutOrStdout(), file) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return generateSecret(cmd.OutOrStdout(), file) },
 	}
 	pathVar(create.Flags(), &file, "file", "", "write the secret to this new `file`, with mode 0600 (default: print it)")
-	root.AddCommand(create, newRootKey())
+	root.AddCommand(create, newRootKeyCmd())
 	return root
 }
 
-func newRootKey() *cobra.Command {
+func newRootKeyCmd() *cobra.Command {
 	var file, secretFile string
 	cmd := &cobra.Command{
 		Use:   "root-key DRIVE-DIR...",
@@ -56,7 +56,7 @@ It is safe to run this command while the servers are running.`,
 		Example: "  holdfast secret root-key /mnt/a --cluster-secret-file cluster.secret --file root.key",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s, err := clusterSecret(secretFile)
+			s, err := loadClusterSecret(secretFile)
 			if err != nil {
 				return err
 			}
@@ -64,7 +64,7 @@ It is safe to run this command while the servers are running.`,
 			if err != nil {
 				return err
 			}
-			return giveSecret(cmd.OutOrStdout(), key.Reveal()+"\n", file)
+			return writeSecret(cmd.OutOrStdout(), key.Reveal()+"\n", file)
 		},
 	}
 	pathVar(cmd.Flags(), &secretFile, "cluster-secret-file", "", "`file` with the cluster secret, mode 0600")
@@ -72,14 +72,14 @@ It is safe to run this command while the servers are running.`,
 	return cmd
 }
 
-func makeSecret(stdout io.Writer, file string) error {
+func generateSecret(stdout io.Writer, file string) error {
 	var raw [secret.Size]byte
 	rand.Read(raw[:]) //nolint:errcheck // it cannot fail: crypto/rand ends the process instead
-	return giveSecret(stdout, base64.StdEncoding.EncodeToString(raw[:])+"\n", file)
+	return writeSecret(stdout, base64.StdEncoding.EncodeToString(raw[:])+"\n", file)
 }
 
 // writeSecret writes text to a new file with mode 0600, or to stdout if file is empty.
-func giveSecret(stdout io.Writer, text, file string) error {
+func writeSecret(stdout io.Writer, text, file string) error {
 	if file != "" {
 		err := keyfile.Create(file, []byte(text), keyfile.Private)
 		if errors.Is(err, os.ErrExist) {

@@ -37,21 +37,21 @@ import (
 )
 
 // testNode is an in-process cluster node that can be started and stopped repeatedly.
-type member struct {
+type testNode struct {
 	*servertest.Fixture
 	process *servertest.Process
 }
 
 // newTestNodes configures the given number of single-drive storage nodes, followed by one front
 // node.
-func newMembers(t *testing.T, storage int) (all []*member) {
+func newTestNodes(t *testing.T, storage int) (all []*testNode) {
 	t.Helper()
 	var join []string
 	for n := range storage + 1 {
-		m := &member{Fixture: servertest.New(t, 1, erasure.Scheme{})}
+		m := &testNode{Fixture: servertest.New(t, 1, erasure.Scheme{})}
 		m.Config.Address = m.Listen(t)
-		m.Config.Network = server.Network{Expect: storage, Peer: m.Listen(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1", Name: "node" + string(rune('1'+n))}
-		m.Config.ElectionPatience = servertest.Patience
+		m.Config.Network = server.Network{Expect: storage, Peer: m.Listen(t), Gossip: servertest.ReserveAddress(t), Advertise: "127.0.0.1", Name: "node" + string(rune('1'+n))}
+		m.Config.ElectionTimeout = servertest.Timeout
 		if join = append(join, m.Config.Network.Peer); n == storage {
 			m.Config.Data, m.Config.Network.Expect, m.Config.Network.Name = nil, 0, "front"
 		}
@@ -64,33 +64,33 @@ func newMembers(t *testing.T, storage int) (all []*member) {
 }
 
 // boot starts the node without waiting for it to become ready.
-func (m *member) boot(t *testing.T) {
+func (m *testNode) boot(t *testing.T) {
 	t.Helper()
-	m.process = m.Boot(t)
+	m.process = m.StartAsync(t)
 }
 
 // waitReady waits until the node is serving clients.
-func (m *member) ready(t *testing.T) *servertest.Server {
+func (m *testNode) waitReady(t *testing.T) *servertest.Server {
 	t.Helper()
-	return m.process.Ready(t)
+	return m.process.WaitReady(t)
 }
 
-func (m *member) stop() error { return m.process.End() }
+func (m *testNode) stop() error { return m.process.Stop() }
 
 // restartWithSecret restarts the node with the cluster secret s.
-func (m *member) again(t *testing.T, s secret.Cluster) *servertest.Server {
+func (m *testNode) restartWithSecret(t *testing.T, s secret.Cluster) *servertest.Server {
 	t.Helper()
 	if err := m.stop(); err != nil {
 		t.Fatal(err)
 	}
 	m.Config.Secret = s
 	m.boot(t)
-	return m.ready(t)
+	return m.waitReady(t)
 }
 
 // startWorkload writes and reads objects through r, with retries, until stop is called. stop
 // returns the number of successful round trips.
-func busy(t *testing.T, r *servertest.Server) (stop func() int64) {
+func startWorkload(t *testing.T, r *servertest.Server) (stop func() int64) {
 	client, err := minio.New(r.Address, &minio.Options{
 		Creds: credentials.NewStaticV4("tester", "tester-password", ""), Secure: true, Transport: r.HTTP.Transport, Region: "us-east-1", MaxRetries: 20,
 	})
@@ -131,7 +131,7 @@ func busy(t *testing.T, r *servertest.Server) (stop func() int64) {
 
 // clientResources holds data and credentials that are created before a secret rotation and must
 // still work after it.
-type belongings struct {
+type clientResources struct {
 	sealed    []byte // contents of an SSE-S3 object
 	user      sigv4.Credentials
 	session   sigv4.Credentials
@@ -139,16 +139,16 @@ type belongings struct {
 	account   string
 }
 
-func furnish(t *testing.T, r *servertest.Server) (b belongings) {
+func createClientResources(t *testing.T, r *servertest.Server) (b clientResources) {
 	t.Helper()
 	if err := r.MakeBucket(t.Context(), "bucket", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	b.sealed = servertest.Payload(300_000)
 	r.Put(t, "sealed", b.sealed, encrypt.NewSSE())
-	b.user = r.User(t, "ada", servertest.Statements(`{"Effect":"Allow","Action":"s3:*","Resource":"*"}`))
-	code, text := r.Ask(t, b.user, "sts", "POST", "/", "Action=GetSessionToken&Version=2011-06-15", "Content-Type", "application/x-www-form-urlencoded")
-	b.session = sigv4.Credentials{AccessKey: servertest.Element(text, "AccessKeyId"), SecretKey: servertest.Element(text, "SecretAccessKey"), SessionToken: servertest.Element(text, "SessionToken")}
+	b.user = r.CreateUser(t, "ada", servertest.PolicyDocument(`{"Effect":"Allow","Action":"s3:*","Resource":"*"}`))
+	code, text := r.SendRequest(t, b.user, "sts", "POST", "/", "Action=GetSessionToken&Version=2011-06-15", "Content-Type", "application/x-www-form-urlencoded")
+	b.session = sigv4.Credentials{AccessKey: servertest.XMLElement(text, "AccessKeyId"), SecretKey: servertest.XMLElement(text, "SecretAccessKey"), SessionToken: servertest.XMLElement(text, "SessionToken")}
 	if code != http.StatusOK || b.session.SessionToken == "" {
 		t.Fatalf("%d %s", code, text)
 	}
@@ -157,35 +157,35 @@ func furnish(t *testing.T, r *servertest.Server) (b belongings) {
 		t.Fatal(err)
 	}
 	b.presigned = u.String()
-	b.account = callersAccount(t, r)
+	b.account = rootAccountID(t, r)
 	return b
 }
 
 // rootAccountID returns the ID of the root user's account.
-func callersAccount(t *testing.T, r *servertest.Server) string {
+func rootAccountID(t *testing.T, r *servertest.Server) string {
 	t.Helper()
-	_, text := r.Ask(t, servertest.Root, "sts", "POST", "/", "Action=GetCallerIdentity&Version=2011-06-15", "Content-Type", "application/x-www-form-urlencoded")
-	return servertest.Element(text, "Account")
+	_, text := r.SendRequest(t, servertest.Root, "sts", "POST", "/", "Action=GetCallerIdentity&Version=2011-06-15", "Content-Type", "application/x-www-form-urlencoded")
+	return servertest.XMLElement(text, "Account")
 }
 
 // checkClientResources checks that the object is readable with every credential in b, and that the
 // account ID is unchanged.
-func checkBelongings(t *testing.T, r *servertest.Server, b belongings) {
+func checkClientResources(t *testing.T, r *servertest.Server, b clientResources) {
 	t.Helper()
-	r.Wants(t, "sealed", b.sealed, nil)
+	r.CheckObject(t, "sealed", b.sealed, nil)
 	for name, c := range map[string]sigv4.Credentials{"user": b.user, "session": b.session} {
 		var more []string
 		if c.SessionToken != "" {
 			more = []string{"X-Amz-Security-Token", c.SessionToken}
 		}
-		if code, text := r.Ask(t, c, "s3", "GET", "/bucket/sealed", "", more...); code != http.StatusOK || text != string(b.sealed) {
+		if code, text := r.SendRequest(t, c, "s3", "GET", "/bucket/sealed", "", more...); code != http.StatusOK || text != string(b.sealed) {
 			t.Errorf("GET as %s: status %d, %d bytes", name, code, len(text))
 		}
 	}
 	if code, text := r.Fetch(t, b.presigned); code != http.StatusOK || text != string(b.sealed) {
 		t.Errorf("GET with presigned URL: status %d, %d bytes", code, len(text))
 	}
-	if account := callersAccount(t, r); account != b.account || account == "" {
+	if account := rootAccountID(t, r); account != b.account || account == "" {
 		t.Errorf("account ID is %q, want %q", account, b.account)
 	}
 }
@@ -193,10 +193,10 @@ func checkBelongings(t *testing.T, r *servertest.Server, b belongings) {
 // waitForSecretStatus runs "secret status" until it reaches every node and exits with status want,
 // and returns the last result. Retries are needed because gossip takes a moment to discover a
 // restarted node.
-func secrets(t *testing.T, want int) (s operate.SecretStatus) {
+func waitForSecretStatus(t *testing.T, want int) (s operate.SecretStatus) {
 	t.Helper()
 	servertest.Eventually(t, fmt.Sprintf("the exit status %d of secret status", want), func() bool {
-		code, out, _ := tool(t, "secret", "status", "--json")
+		code, out, _ := runAdmin(t, "secret", "status", "--json")
 		s = operate.SecretStatus{}
 		err := json.Unmarshal([]byte(out), &s)
 		return err == nil && code == want && !slices.ContainsFunc(s.Nodes, func(n operate.SecretNode) bool { return n.Error != "" })
@@ -207,63 +207,63 @@ func secrets(t *testing.T, want int) (s operate.SecretStatus) {
 // TestClusterSecretRotationUnderLoad rotates the secret while a client reads and writes. One node
 // is down when the rotation starts, and returns with the old secret. The front node switches to the
 // new secret before all other nodes.
-func TestClusterSecretChangesUnderLoad(t *testing.T) {
+func TestClusterSecretRotationUnderLoad(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	all := newMembers(t, 3)
-	former := all[0].Config.Secret
+	all := newTestNodes(t, 3)
+	oldSecret := all[0].Config.Secret
 	for _, m := range all {
 		m.boot(t)
 	}
 	for _, m := range all[:3] {
-		m.ready(t)
+		m.waitReady(t)
 	}
-	front := all[3].ready(t)
-	things := furnish(t, front)
-	operateBeside(t, front)
-	stop := busy(t, front)
+	front := all[3].waitReady(t)
+	resources := createClientResources(t, front)
+	useServerInParallelTest(t, front)
+	stop := startWorkload(t, front)
 
 	if err := all[2].stop(); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "new.secret")
-	code, told, errs := tool(t, "secret", "rotate", file)
-	if code != 0 || !strings.Contains(told, "0 of 4 nodes have the new secret") {
-		t.Fatalf("rotate: %d %s%s", code, told, errs)
+	code, output, errs := runAdmin(t, "secret", "rotate", file)
+	if code != 0 || !strings.Contains(output, "0 of 4 nodes have the new secret") {
+		t.Fatalf("rotate: %d %s%s", code, output, errs)
 	}
 	next, err := secret.Load(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	all[2].boot(t) // this node missed the start of the rotation
-	all[2].ready(t)
-	if s := secrets(t, int(exitRestart)); !s.Changing || s.Ready || len(s.Nodes) != 4 || slices.ContainsFunc(s.Nodes, func(n operate.SecretNode) bool { return n.Secret != operate.SecretOld }) {
+	all[2].waitReady(t)
+	if s := waitForSecretStatus(t, int(exitRestartNeeded)); !s.Changing || s.Ready || len(s.Nodes) != 4 || slices.ContainsFunc(s.Nodes, func(n operate.SecretNode) bool { return n.Secret != operate.SecretOld }) {
 		t.Errorf("with all nodes on the old secret: %+v", s)
 	}
-	if code, _, errs := tool(t, "secret", "finish"); code != 1 || !strings.Contains(errs, "node1 (old)") || !strings.Contains(errs, "SecretInUse") {
+	if code, _, errs := runAdmin(t, "secret", "finish"); code != 1 || !strings.Contains(errs, "node1 (old)") || !strings.Contains(errs, "SecretInUse") {
 		t.Errorf("finish too early: %d %s", code, errs)
 	}
 	if n := stop(); n == 0 {
 		t.Error("the workload made no progress")
 	}
-	front = all[3].again(t, next)
-	stop = busy(t, front)
+	front = all[3].restartWithSecret(t, next)
+	stop = startWorkload(t, front)
 	for _, m := range all[:3] {
-		m.again(t, next)
+		m.restartWithSecret(t, next)
 	}
-	s := secrets(t, int(exitFinish))
-	if !s.Ready || s.New != next.Fingerprint() || s.Current != former.Fingerprint() {
+	s := waitForSecretStatus(t, int(exitReadyToFinish))
+	if !s.Ready || s.New != next.Fingerprint() || s.Current != oldSecret.Fingerprint() {
 		t.Errorf("with all nodes on the new secret: %+v", s)
 	}
-	checkBelongings(t, front, things)
-	if code, out, errs := tool(t, "secret", "finish"); code != 0 || !strings.Contains(out, "You can delete the old one") {
+	checkClientResources(t, front, resources)
+	if code, out, errs := runAdmin(t, "secret", "finish"); code != 0 || !strings.Contains(out, "You can delete the old one") {
 		t.Fatalf("finish: %d %s%s", code, out, errs)
 	}
-	if s := secrets(t, 0); s.Changing || !s.Ready || s.Current != next.Fingerprint() {
+	if s := waitForSecretStatus(t, 0); s.Changing || !s.Ready || s.Current != next.Fingerprint() {
 		t.Errorf("after finish: %+v", s)
 	}
 
-	for _, m := range []*member{all[1], all[3]} { // a storage node stores the keyring; a front node does not
+	for _, m := range []*testNode{all[1], all[3]} { // a storage node stores the keyring; a front node does not
 		if m == all[3] {
 			if n := stop(); n == 0 {
 				t.Error("the workload made no progress")
@@ -272,23 +272,23 @@ func TestClusterSecretChangesUnderLoad(t *testing.T) {
 		if err := m.stop(); err != nil {
 			t.Fatal(err)
 		}
-		m.Config.Secret = former
-		ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
+		m.Config.Secret = oldSecret
+		ctx, cancel := context.WithTimeout(t.Context(), servertest.Timeout)
 		err := server.Run(ctx, m.Config, func(server.Ready) error { return errors.New("the node was admitted") })
-		if cancel(); !errors.Is(err, rpc.ErrReplaced) || !strings.Contains(err.Error(), "start it with the new secret, using --cluster-secret-file") {
+		if cancel(); !errors.Is(err, rpc.ErrSecretReplaced) || !strings.Contains(err.Error(), "start it with the new secret, using --cluster-secret-file") {
 			t.Errorf("%s with the old secret: %v", m.Config.Network.Name, err)
 		}
 		m.Config.Secret = next
 		m.boot(t)
-		front = m.ready(t)
+		front = m.waitReady(t)
 	}
-	checkBelongings(t, front, things)
-	nowhere(t, all, told, filepath.Join(all[0].Dir, "cluster.secret"), file)
+	checkClientResources(t, front, resources)
+	checkSecretsNotLeaked(t, all, output, filepath.Join(all[0].Dir, "cluster.secret"), file)
 }
 
 // checkSecretsNotLeaked checks that the secrets in files do not appear in the nodes' logs, their
 // data directories or the printed output.
-func nowhere(t *testing.T, all []*member, printed string, files ...string) {
+func checkSecretsNotLeaked(t *testing.T, all []*testNode, printed string, files ...string) {
 	t.Helper()
 	var forms []string
 	for _, file := range files {
@@ -302,22 +302,22 @@ func nowhere(t *testing.T, all []*member, printed string, files ...string) {
 		}
 		forms = append(forms, text, string(raw), hex.EncodeToString(raw))
 	}
-	look := func(where, text string) {
+	check := func(where, text string) {
 		for _, form := range forms {
 			if strings.Contains(text, form) {
 				t.Errorf("a cluster secret is in %s", where)
 			}
 		}
 	}
-	look("the command output", printed)
+	check("the command output", printed)
 	for _, m := range all {
-		look("the log of "+m.Config.Network.Name, m.Log.String())
+		check("the log of "+m.Config.Network.Name, m.Log.String())
 		_ = filepath.WalkDir(m.Dir, func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() || d.Name() == "cluster.secret" || d.Type() != 0 {
 				return err
 			}
 			text, err := os.ReadFile(path)
-			look(path, string(text))
+			check(path, string(text))
 			return err
 		})
 	}
@@ -326,19 +326,19 @@ func nowhere(t *testing.T, all []*member, printed string, files ...string) {
 // TestNodeRejoinsAfterMissingSecretFinish checks that a node can rejoin if it was down when the
 // rotation finished. Its keyring still lists both secrets, while the other nodes accept only the
 // new one.
-func TestNodeThatMissedTheEndOfAChangeComesBack(t *testing.T) {
+func TestNodeRejoinsAfterMissingSecretFinish(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	all := newMembers(t, 3)[:3]
+	all := newTestNodes(t, 3)[:3]
 	for _, m := range all {
 		m.boot(t)
 	}
-	first := all[0].ready(t)
-	all[1].ready(t)
-	all[2].ready(t)
-	operateBeside(t, first)
+	first := all[0].waitReady(t)
+	all[1].waitReady(t)
+	all[2].waitReady(t)
+	useServerInParallelTest(t, first)
 	file := filepath.Join(t.TempDir(), "new.secret")
-	if code, _, errs := tool(t, "secret", "rotate", file); code != 0 {
+	if code, _, errs := runAdmin(t, "secret", "rotate", file); code != 0 {
 		t.Fatal(errs)
 	}
 	next, err := secret.Load(file)
@@ -346,14 +346,14 @@ func TestNodeThatMissedTheEndOfAChangeComesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, m := range all {
-		m.again(t, next)
+		m.restartWithSecret(t, next)
 	}
 	if err := all[2].stop(); err != nil {
 		t.Fatal(err)
 	}
 	unanswered := false // a request that timed out may have taken effect
 	servertest.Eventually(t, "the change is finished", func() bool {
-		code, _, errs := tool(t, "secret", "finish", "--force")
+		code, _, errs := runAdmin(t, "secret", "finish", "--force")
 		switch {
 		case code == 0, unanswered && strings.Contains(errs, operate.CodeNotChanging):
 			return true
@@ -370,11 +370,11 @@ func TestNodeThatMissedTheEndOfAChangeComesBack(t *testing.T) {
 	}
 	all[0].boot(t)
 	all[2].boot(t) // these two nodes form a quorum
-	all[0].ready(t)
-	all[2].ready(t)
+	all[0].waitReady(t)
+	all[2].waitReady(t)
 	// waitForSecretStatus would block on node2
 	servertest.Eventually(t, "the node has learned that the rotation finished", func() bool {
-		code, out, _ := tool(t, "secret", "status", "--json")
+		code, out, _ := runAdmin(t, "secret", "status", "--json")
 		var s operate.SecretStatus
 		return code == 0 && json.Unmarshal([]byte(out), &s) == nil && s.Nodes[2].Secret == operate.SecretNew
 	})

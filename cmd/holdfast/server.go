@@ -25,7 +25,7 @@ type serverFlags struct {
 	credentialsFile string
 }
 
-func newServer() *cobra.Command {
+func newServerCmd() *cobra.Command {
 	var f serverFlags
 	cmd := &cobra.Command{
 		Use:   "server",
@@ -74,7 +74,7 @@ Durations: 30s, 15m, 12h, 7d.`,
 }
 
 func (f *serverFlags) serve(cmd *cobra.Command) error {
-	if err := f.fromElsewhere(cmd.Flags()); err != nil {
+	if err := f.applyEnvAndFile(cmd.Flags()); err != nil {
 		return err
 	}
 	cfg, err := f.config()
@@ -87,36 +87,36 @@ func (f *serverFlags) serve(cmd *cobra.Command) error {
 }
 
 func (f *serverFlags) config() (server.Config, error) {
-	network, err := f.network()
+	network, err := f.networkConfig()
 	if err != nil {
 		return server.Config{}, err
 	}
 	if len(f.data) == 0 && (len(network.Join) == 0 || network.Expect > 0) { // only a front node has no drives
-		return server.Config{}, noData(f.configFile)
+		return server.Config{}, missingDataDirError(f.configFile)
 	}
 	if (f.tlsCert == "") != (f.tlsKey == "") {
 		return server.Config{}, errors.New("--tls-cert and --tls-key must be set together")
 	}
-	cfg, err := f.common()
+	cfg, err := f.baseConfig()
 	if err != nil {
 		return server.Config{}, err
 	}
 	cfg.Network = network
 	cfg.TLSCert, cfg.TLSKey, cfg.CertsDir = f.tlsCert, f.tlsKey, f.certsDir
-	if cfg.Data, err = dataDirectories(f.data); err != nil {
+	if cfg.Data, err = resolveDataDirs(f.data); err != nil {
 		return server.Config{}, err
 	}
-	warnOfOneForSeveral(cfg.Data, cfg.Logger)
-	if cfg.Root, err = rootCredentials(f.credentialsFile); err != nil {
+	warnAboutJoinedPaths(cfg.Data, cfg.Logger)
+	if cfg.Root, err = loadRootCredentials(f.credentialsFile); err != nil {
 		return server.Config{}, err
 	}
-	cfg.Secret, err = clusterSecret(f.secretFile)
+	cfg.Secret, err = loadClusterSecret(f.secretFile)
 	return cfg, err
 }
 
 // missingDataDirError returns the error for a storage node without --data. It refers to the
 // configuration file if one is in use.
-func noData(configFile string) error {
+func missingDataDirError(configFile string) error {
 	if configFile != "" {
 		return fmt.Errorf("no data directory is set: set \"data\" in %s, one directory per drive", configFile)
 	}
@@ -125,11 +125,11 @@ func noData(configFile string) error {
 
 // loadRootCredentials reads the root credentials from file, or from the environment if file is
 // empty.
-func rootCredentials(file string) (secret.Root, error) {
+func loadRootCredentials(file string) (secret.Root, error) {
 	if file != "" {
 		return secret.LoadRoot(file)
 	}
-	user, password := environmentCredentials()
+	user, password := credentialsFromEnv()
 	if user == "" && password == "" {
 		return secret.Root{}, fmt.Errorf(`the root credentials are missing. Set them in the environment, for example:
   export %s=admin %s="$(openssl rand -hex 20)"
@@ -140,7 +140,7 @@ or use --credentials-file with a file (mode 0600) that contains both as NAME=VAL
 
 // credentialsFromEnv returns the root user name and password from the environment. It trims white
 // space, because Kubernetes secrets often end with a newline.
-func environmentCredentials() (user, password string) {
+func credentialsFromEnv() (user, password string) {
 	return unquote(os.Getenv(secret.EnvUser)), strings.TrimSpace(os.Getenv(secret.EnvPassword))
 }
 
@@ -148,7 +148,7 @@ func environmentCredentials() (user, password string) {
 // name.
 const envSecret = envPrefix + "CLUSTER_SECRET"
 
-func clusterSecret(file string) (secret.Cluster, error) {
+func loadClusterSecret(file string) (secret.Cluster, error) {
 	if file != "" {
 		return secret.Load(file)
 	}

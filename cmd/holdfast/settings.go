@@ -19,33 +19,33 @@ import (
 
 // settings holds the raw values of the flags that "holdfast dev" and "holdfast server" share.
 type settings struct {
-	address        string
-	scheme         string
-	trustedProxies []string
-	domains        []string
-	postV2         bool
-	presignV2      bool
-	blockSSEC      bool
-	vault          vaultFlags
-	oidc           oidcFlags
-	plainSecrets   bool
-	region         string
-	logFormat      string
-	logLevel       string
-	reclaimAfter   time.Duration
-	scrubInterval  time.Duration
-	lifecycle      lifecycleFlags
-	audit          auditFlags
-	shutdownDelay  time.Duration
-	drain          time.Duration
-	memoryLimit    string
-	metricsToken   string
-	ownership      string
-	bootstrap      string
-	buckets        []string
-	console        bool
-	configFile     string
-	strange        []string // from envWarnings, logged once the logger exists
+	address         string
+	scheme          string
+	trustedProxies  []string
+	domains         []string
+	postV2          bool
+	presignV2       bool
+	blockSSEC       bool
+	vault           vaultFlags
+	oidc            oidcFlags
+	secretsOverHTTP bool
+	region          string
+	logFormat       string
+	logLevel        string
+	reclaimAfter    time.Duration
+	scrubInterval   time.Duration
+	lifecycle       lifecycleFlags
+	audit           auditFlags
+	shutdownDelay   time.Duration
+	drainTimeout    time.Duration
+	memoryLimit     string
+	metricsToken    string
+	ownership       string
+	bootstrap       string
+	buckets         []string
+	console         bool
+	configFile      string
+	warnings        []string // from envWarnings, logged once the logger exists
 }
 
 // configFlag is the name of the flag that specifies the configuration file.
@@ -55,7 +55,7 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	pathVar(f, &s.configFile, configFlag, "", "YAML `file` with settings that have the same names as the flags; flags and environment variables override it")
 	f.StringVar(&s.scheme, "scheme", "", "data and parity shards per object, for example 4+2; fixed when the cluster is created (default: depends on the number of drives)")
 	f.StringArrayVar(&s.trustedProxies, "trusted-proxy", nil, "`network` (CIDR) or address of a reverse proxy whose X-Forwarded-Proto header is trusted; repeatable")
-	boolVar(f, &s.plainSecrets, "secrets-over-http", false, "allow responses with new secret keys (IAM, STS, accounts) over plain HTTP; always allowed for local clients")
+	boolVar(f, &s.secretsOverHTTP, "secrets-over-http", false, "allow responses with new secret keys (IAM, STS, accounts) over plain HTTP; always allowed for local clients")
 	f.StringArrayVar(&s.domains, "domain", nil, "base `domain` for virtual-host-style requests, BUCKET.DOMAIN; repeatable")
 	boolVar(f, &s.postV2, "post-signature-v2", false, "accept browser upload forms signed with Signature Version 2 (HMAC-SHA1)")
 	boolVar(f, &s.presignV2, "presign-signature-v2", true, "accept presigned URLs with Signature Version 2, the default of boto3 and the AWS CLI")
@@ -75,19 +75,19 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	s.audit.bind(f)
 	durationVar(f, &s.shutdownDelay, "shutdown-delay", 0, "how long to keep serving after a stop signal, while /-/ready returns 503 so that load balancers can remove the node")
 	// Kubernetes kills the process after 30 seconds by default.
-	durationVar(f, &s.drain, "drain-timeout", 20*time.Second, "maximum time to wait for in-flight requests at shutdown")
+	durationVar(f, &s.drainTimeout, "drain-timeout", 20*time.Second, "maximum time to wait for in-flight requests at shutdown")
 	f.StringVar(&s.memoryLimit, "memory-limit", "", "soft limit for the Go heap, at least 64MiB (default: GOMEMLIMIT if set; otherwise 512MiB, raised under load but kept below the cgroup limit)")
 	pathVar(f, &s.metricsToken, "metrics-token-file", "", "`file` with the bearer token that all clients must send to /-/metrics (default: no token, and only local clients can read metrics)")
 }
 
 // applyEnvAndFile fills in the flags that were not set on the command line, first from the
 // environment and then from the configuration file.
-func (s *settings) fromElsewhere(f *pflag.FlagSet) error {
-	if err := fromEnv(f); err != nil {
+func (s *settings) applyEnvAndFile(f *pflag.FlagSet) error {
+	if err := applyEnv(f); err != nil {
 		return err
 	}
-	s.strange = strangeVariables(os.Environ(), false)
-	return fromFile(f, s.configFile)
+	s.warnings = envWarnings(os.Environ(), false)
+	return applyConfigFile(f, s.configFile)
 }
 
 // defaultRegion is used if --region is unset or empty.
@@ -128,29 +128,29 @@ func parseScheme(text string) (erasure.Scheme, error) {
 }
 
 // minMetricsTokenLen is the minimum length of a metrics token. Shorter tokens could be guessed.
-const minMetricsToken = 16
+const minMetricsTokenLen = 16
 
 // baseConfig builds the part of the server configuration that "holdfast dev" and "holdfast server"
 // share.
-func (s *settings) common() (cfg server.Config, err error) {
+func (s *settings) baseConfig() (cfg server.Config, err error) {
 	if err := s.normalize(); err != nil {
 		return server.Config{}, err
 	}
 	cfg = server.Config{
-		Version: versionText(),
+		Version: versionString(),
 		Address: s.address, Region: s.region, ReclaimAfter: s.reclaimAfter, ScrubInterval: s.scrubInterval,
-		ShutdownDelay: s.shutdownDelay, Drain: s.drain, Console: s.console,
+		ShutdownDelay: s.shutdownDelay, DrainTimeout: s.drainTimeout, Console: s.console,
 	}
-	if cfg.Logger, err = newLogger(os.Stderr, inJournal(os.Stderr, os.Getenv(envJournal)), s.logFormat, s.logLevel); err != nil {
+	if cfg.Logger, err = newLogger(os.Stderr, isJournalStream(os.Stderr, os.Getenv(envJournal)), s.logFormat, s.logLevel); err != nil {
 		return server.Config{}, err
 	}
-	for _, text := range s.strange {
+	for _, text := range s.warnings {
 		cfg.Logger.Warn(text)
 	}
-	if cfg.Domains, err = domainNames(s.domains); err != nil {
+	if cfg.Domains, err = parseDomains(s.domains); err != nil {
 		return server.Config{}, err
 	}
-	if cfg.DefaultOwnership = acl.Ownership(s.ownership); s.ownership != "" && !cfg.DefaultOwnership.Known() {
+	if cfg.DefaultOwnership = acl.Ownership(s.ownership); s.ownership != "" && !cfg.DefaultOwnership.IsValid() {
 		return server.Config{}, fmt.Errorf("--default-object-ownership %q is invalid: use %s, %s or %s", s.ownership, acl.Enforced, acl.Preferred, acl.Writer)
 	}
 	if s.scheme != "" {
@@ -158,8 +158,8 @@ func (s *settings) common() (cfg server.Config, err error) {
 			return server.Config{}, err
 		}
 	}
-	cfg.Bootstrap = bootstrap.Source{Path: s.bootstrap, Buckets: listOf(s.buckets...)}
-	if cfg.MemoryLimit, err = memoryLimit(s.memoryLimit); err != nil {
+	cfg.Bootstrap = bootstrap.Source{Path: s.bootstrap, Buckets: splitCommaList(s.buckets...)}
+	if cfg.MemoryLimit, err = parseMemoryLimit(s.memoryLimit); err != nil {
 		return server.Config{}, err
 	}
 	if cfg.Vault, err = s.vault.config(); err != nil {
@@ -170,8 +170,8 @@ func (s *settings) common() (cfg server.Config, err error) {
 	}
 	cfg.OIDCCAFile = s.oidc.ca
 	cfg.PostSignatureV2, cfg.PresignSignatureV2, cfg.BlockSSEC = s.postV2, s.presignV2, s.blockSSEC
-	cfg.SecretsOverHTTP = s.plainSecrets
-	if cfg.TrustedProxies, err = prefixes(s.trustedProxies); err != nil {
+	cfg.SecretsOverHTTP = s.secretsOverHTTP
+	if cfg.TrustedProxies, err = parseTrustedProxies(s.trustedProxies); err != nil {
 		return server.Config{}, err
 	}
 	if s.reclaimAfter <= 0 {
@@ -190,8 +190,8 @@ func (s *settings) common() (cfg server.Config, err error) {
 		if cfg.MetricsToken, err = keyfile.ReadLine(s.metricsToken); err != nil {
 			return server.Config{}, fmt.Errorf("--metrics-token-file: %w", err)
 		}
-		if len(cfg.MetricsToken) < minMetricsToken {
-			return server.Config{}, fmt.Errorf("--metrics-token-file: the token is too short; use at least %d characters", minMetricsToken)
+		if len(cfg.MetricsToken) < minMetricsTokenLen {
+			return server.Config{}, fmt.Errorf("--metrics-token-file: the token is too short; use at least %d characters", minMetricsTokenLen)
 		}
 	}
 	return cfg, nil
@@ -203,11 +203,11 @@ const minMemoryLimit = 64 << 20
 
 // parseMemoryLimit parses the value of --memory-limit. It returns 0, which selects the default, if
 // text is empty.
-func memoryLimit(text string) (int64, error) {
+func parseMemoryLimit(text string) (int64, error) {
 	if text == "" {
 		return 0, nil
 	}
-	n, err := quantity.Bytes(text)
+	n, err := quantity.ParseBytes(text)
 	if err != nil {
 		return 0, fmt.Errorf("--memory-limit: %w", err)
 	}

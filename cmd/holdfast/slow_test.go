@@ -16,16 +16,16 @@ func TestMain(m *testing.M) { slowtest.Main(m) }
 // adminFlagsByTest maps the name of a parallel test to the flags that connect admin commands to its
 // server. Other tests use environment variables instead, because some commands have their own flags
 // with the same names.
-var reached sync.Map
+var adminFlagsByTest sync.Map
 
 // useServerInParallelTest points the test's admin commands at r. It does not set environment
 // variables, so it is safe in parallel tests.
-func operateBeside(t *testing.T, r *servertest.Server) {
+func useServerInParallelTest(t *testing.T, r *servertest.Server) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "root.env")
 	if err := os.WriteFile(file, []byte(secret.EnvUser+"=tester\n"+secret.EnvPassword+"=tester-password\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	reached.Store(t.Name(), []string{"--endpoint=https://" + r.Address, "--ca=" + r.CA, "--credentials-file=" + file})
-	t.Cleanup(func() { reached.Delete(t.Name()) })
+	adminFlagsByTest.Store(t.Name(), []string{"--endpoint=https://" + r.Address, "--ca=" + r.CA, "--credentials-file=" + file})
+	t.Cleanup(func() { adminFlagsByTest.Delete(t.Name()) })
 }

@@ -20,14 +20,14 @@ import (
 // startExternalServices starts a second S3 store, an event receiver and an identity provider. It
 // returns the placeholder values for adminRequests and adminCommands: addresses, request bodies and
 // paths of input files.
-func surroundings(t *testing.T, r *servertest.Server) map[string]string {
+func startExternalServices(t *testing.T, r *servertest.Server) map[string]string {
 	t.Helper()
 	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(receiver.Close)
 
 	store := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
 	for _, bucket := range []string{"/photos", "/videos"} {
-		if code, text := store.Ask(t, servertest.Root, "s3", "PUT", bucket, ""); code != http.StatusOK {
+		if code, text := store.SendRequest(t, servertest.Root, "s3", "PUT", bucket, ""); code != http.StatusOK {
 			t.Fatalf("%d %s", code, text)
 		}
 	}
@@ -41,13 +41,13 @@ func surroundings(t *testing.T, r *servertest.Server) map[string]string {
 	}
 
 	var source admin.AddedSource
-	_, text := store.Ask(t, servertest.Root, "s3", "POST", admin.Prefix+"replication/sources/add?source=here&buckets=photos", "")
+	_, text := store.SendRequest(t, servertest.Root, "s3", "POST", admin.Prefix+"replication/sources/add?source=here&buckets=photos", "")
 	if err := json.Unmarshal([]byte(text), &source); err != nil || source.SecretKey == "" {
 		t.Fatalf("no credentials of a replication source: %v", err)
 	}
 
 	provider := oidctest.New(t)
-	r.IAM(t, "CreateOpenIDConnectProvider", "Url", provider.Issuer, "ClientIDList.member.1", "app")
+	r.CallIAM(t, "CreateOpenIDConnectProvider", "Url", provider.Issuer, "ClientIDList.member.1", "app")
 	token := provider.Sign(t, time.Now(), nil)
 
 	exportKey, err := access.NewImporter()
@@ -55,12 +55,12 @@ func surroundings(t *testing.T, r *servertest.Server) map[string]string {
 		t.Fatal(err)
 	}
 
-	_, secret, _ := command(t, "secret", "new")
+	_, secret, _ := runHoldfast(t, "secret", "new")
 	all := map[string]string{
 		"receiver": receiver.URL, "hook": `{"url":"` + receiver.URL + `"}`,
 		"store": "https://" + store.Address, "storeca": store.CA, "keys": string(keys),
 		"issuer": provider.Issuer, "token": token, "secret": secret,
-		"exportkey": base64.RawURLEncoding.EncodeToString(exportKey.Public()),
+		"exportkey": base64.RawURLEncoding.EncodeToString(exportKey.PublicKey()),
 	}
 	dir := t.TempDir()
 	for name, text := range map[string]string{

@@ -25,7 +25,7 @@ func TestS3TargetCredentialsFile(t *testing.T) {
 			if err := os.WriteFile(files.credentials, []byte(row.text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			body, err := files.body(&targets.Target{Kind: targets.S3})
+			body, err := files.marshalSecrets(&targets.Target{Kind: targets.S3})
 			if (err == nil) != row.valid {
 				t.Fatalf("got error %v, want valid = %t", err, row.valid)
 			}

@@ -41,7 +41,7 @@ func (v *vaultFlags) config() (*server.Vault, error) {
 		}
 		return nil, nil
 	}
-	if v.key == "" || strings.Contains(v.key, "/") || !kms.ValidName(v.key) {
+	if v.key == "" || strings.Contains(v.key, "/") || !kms.IsValidName(v.key) {
 		return nil, errors.New("--vault-key is missing or invalid: set it to the master key for requests without a key ID, for example holdfast")
 	}
 	c := vault.Config{

@@ -21,7 +21,7 @@ import (
 // serveFakeTransit implements the documented Vault Transit API for a single key, using base64 in
 // place of encryption. It only serves to test the wiring, because package vault tests the client
 // itself.
-func transit(w http.ResponseWriter, r *http.Request) {
+func serveFakeTransit(w http.ResponseWriter, r *http.Request) {
 	type fields struct {
 		Plaintext  []byte `json:"plaintext,omitempty"`
 		AAD        []byte `json:"associated_data,omitempty"`
@@ -54,7 +54,7 @@ func transit(w http.ResponseWriter, r *http.Request) {
 // TestSSEKMSMigrationToVault checks that objects encrypted with the cluster's own keys stay
 // readable after Vault is configured, and that new objects use Vault. Without Vault, reading those
 // must report the missing configuration rather than corruption.
-func TestSSEKMSCanMoveToAVault(t *testing.T) {
+func TestSSEKMSMigrationToVault(t *testing.T) {
 	f := servertest.New(t, 1, erasure.Scheme{})
 	r := f.Start(t)
 	if err := r.MakeBucket(t.Context(), "bucket", minio.MakeBucketOptions{}); err != nil {
@@ -66,11 +66,11 @@ func TestSSEKMSCanMoveToAVault(t *testing.T) {
 	}
 	before, after := servertest.Payload(100_000), servertest.Payload(90_000)
 	r.Put(t, "before", before, sse)
-	if err := r.End(); err != nil {
+	if err := r.Stop(); err != nil {
 		t.Fatal(err)
 	}
 
-	remote := httptest.NewServer(http.HandlerFunc(transit))
+	remote := httptest.NewServer(http.HandlerFunc(serveFakeTransit))
 	defer remote.Close()
 	token := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(token, []byte("a-token-of-the-vault\n"), 0o600); err != nil {
@@ -81,9 +81,9 @@ func TestSSEKMSCanMoveToAVault(t *testing.T) {
 		t.Fatal(err)
 	}
 	r = f.Start(t)
-	r.Wants(t, "before", before, nil)
+	r.CheckObject(t, "before", before, nil)
 	r.Put(t, "after", after, sse)
-	r.Wants(t, "after", after, nil)
+	r.CheckObject(t, "after", after, nil)
 	info, err := r.StatObject(t.Context(), "bucket", "after", minio.StatObjectOptions{})
 	if err != nil || !strings.HasSuffix(info.Metadata.Get("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"), ":key/firm") {
 		t.Errorf("%v %v", info.Metadata, err)
@@ -95,13 +95,13 @@ func TestSSEKMSCanMoveToAVault(t *testing.T) {
 	if _, err := r.PutObject(t.Context(), "bucket", "refused", strings.NewReader("x"), 1, minio.PutObjectOptions{ServerSideEncryption: other}); err == nil {
 		t.Error("PUT succeeded with a key that Vault denies")
 	}
-	if err := r.End(); err != nil {
+	if err := r.Stop(); err != nil {
 		t.Fatal(err)
 	}
 
 	f.Config.Vault = nil
 	r = f.Start(t)
-	r.Wants(t, "before", before, nil)
+	r.CheckObject(t, "before", before, nil)
 	got, err := r.GetObject(t.Context(), "bucket", "after", minio.GetObjectOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func TestSSEKMSCanMoveToAVault(t *testing.T) {
 	}
 }
 
-func TestVaultFlagsAreChecked(t *testing.T) {
+func TestVaultFlagValidation(t *testing.T) {
 	for want, f := range map[string]vaultFlags{
 		"--vault-address is missing":    {key: "firm"},
 		"--vault-key":                   {address: "https://127.0.0.1:8200"},

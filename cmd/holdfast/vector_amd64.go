@@ -1,6 +1,6 @@
 package main
 
-// spareClock disables AVX-512 in xxh3. It must be called before any other work starts.
+// disableAVX512 disables AVX-512 in xxh3. It must be called before any other work starts.
 //
 // AVX-512 multiplications make many Xeon CPUs lower their clock speed for almost a millisecond.
 // Even occasional block checksums made MD5 and AES take 25% longer, whereas AVX2 costs almost
@@ -8,4 +8,4 @@ package main
 //
 // The library has no option for this, so the function is written in assembly to set an unexported
 // variable. Linking fails if that variable is removed.
-func spareClock()
+func disableAVX512()

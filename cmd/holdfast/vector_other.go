@@ -2,4 +2,4 @@
 
 package main
 
-func spareClock() {}
+func disableAVX512() {}

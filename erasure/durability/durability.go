@@ -62,18 +62,18 @@ func (c *Cluster) Estimate() (Estimate, error) {
 	case !(c.AFR > 0 && c.AFR < 10) || !(c.NodeAFR >= 0 && c.NodeAFR < 10) || c.Repair <= 0 || !(c.Objects >= 1):
 		return Estimate{}, errors.New("durability: failure rates, repair time and number of objects must be positive")
 	}
-	rate := c.rate(spread(n, c.Nodes), m)
-	e := Estimate{Object: yearly(rate)}
-	e.Any = yearly(min(rate*c.Objects, c.anyRate(n, m)+c.nodesOnly(rate, n, m)*c.Objects))
+	rate := c.objectLossRate(spreadEvenly(n, c.Nodes), m)
+	e := Estimate{Object: annualProbability(rate)}
+	e.Any = annualProbability(min(rate*c.Objects, c.anyObjectLossRate(n, m)+c.nodeFailureLossRate(rate, n, m)*c.Objects))
 	return e, nil
 }
 
 // annualProbability converts a rate per year to the probability of at least one event in a year.
-func yearly(rate float64) float64 { return -math.Expm1(-rate) }
+func annualProbability(rate float64) float64 { return -math.Expm1(-rate) }
 
 // spreadEvenly distributes n items over the bins and returns the count in each non-empty bin.
-func spread(n, boxes int) []int {
-	out := make([]int, min(n, boxes))
+func spreadEvenly(n, bins int) []int {
+	out := make([]int, min(n, bins))
 	for i := range n {
 		out[i%len(out)]++
 	}
@@ -82,32 +82,32 @@ func spread(n, boxes int) []int {
 
 // unavailability returns the fraction of time that a component with the given annual failure rate
 // is down.
-func (c *Cluster) away(rate float64) float64 {
+func (c *Cluster) unavailability(rate float64) float64 {
 	repair := float64(c.Repair) / float64(Year)
 	return repair * rate / (1 + repair*rate)
 }
 
 // objectLossRate returns the annual rate at which an object with shards[i] shards on node i loses
 // more than m of them.
-func (c *Cluster) rate(shards []int, m int) (sum float64) {
-	u, v := c.away(c.AFR), c.away(c.NodeAFR)
+func (c *Cluster) objectLossRate(shards []int, m int) (sum float64) {
+	u, v := c.unavailability(c.AFR), c.unavailability(c.NodeAFR)
 	for i, s := range shards {
 		others := []float64{1} // probabilities that 0, 1, … shards on the other nodes are unavailable
 		for j, o := range shards {
 			if j != i {
-				others = convolve(others, onNode(o, u, v))
+				others = convolve(others, nodeLossDistribution(o, u, v))
 			}
 		}
-		for here := range s + 1 { // number of failed drives on this node while it is up
-			state := (1 - v) * binomial(s, here, u)
-			for there, p := range others {
-				if here+there > m {
+		for localDown := range s + 1 { // number of failed drives on this node while it is up
+			state := (1 - v) * binomial(s, localDown, u)
+			for remoteDown, p := range others {
+				if localDown+remoteDown > m {
 					break // the data is already lost in this state
 				}
-				if here+there == m {
-					sum += state * p * float64(s-here) * c.AFR
+				if localDown+remoteDown == m {
+					sum += state * p * float64(s-localDown) * c.AFR
 				}
-				if there+s > m {
+				if remoteDown+s > m {
 					sum += state * p * c.NodeAFR
 				}
 			}
@@ -118,7 +118,7 @@ func (c *Cluster) rate(shards []int, m int) (sum float64) {
 
 // nodeLossDistribution returns the probabilities that 0, 1, … of the s shards on a node are
 // unavailable.
-func onNode(s int, u, v float64) []float64 {
+func nodeLossDistribution(s int, u, v float64) []float64 {
 	out := make([]float64, s+1)
 	for i := range out {
 		out[i] = (1 - v) * binomial(s, i, u)
@@ -139,8 +139,8 @@ func convolve(a, b []float64) []float64 {
 
 // anyObjectLossRate returns the annual rate at which drive failures alone make more than m shards
 // of any object unavailable.
-func (c *Cluster) anyRate(n, m int) (sum float64) {
-	u := c.away(c.AFR)
+func (c *Cluster) anyObjectLossRate(n, m int) (sum float64) {
+	u := c.unavailability(c.AFR)
 	// Compute the probability that a set of m+1 drives holds m+1 shards of a given object, and then
 	// of at least one object.
 	one := math.Exp(logChoose(n, m+1) - logChoose(c.Drives, m+1))
@@ -154,13 +154,13 @@ func (c *Cluster) anyRate(n, m int) (sum float64) {
 }
 
 // nodeFailureLossRate returns the part of an object's loss rate that is due to node failures.
-func (c *Cluster) nodesOnly(rate float64, n, m int) float64 {
+func (c *Cluster) nodeFailureLossRate(rate float64, n, m int) float64 {
 	if c.NodeAFR == 0 {
 		return 0
 	}
 	alone := *c
 	alone.NodeAFR = 0
-	return max(0, rate-alone.rate(spread(n, c.Nodes), m))
+	return max(0, rate-alone.objectLossRate(spreadEvenly(n, c.Nodes), m))
 }
 
 // binomial returns the probability of i successes in n trials with success probability p.

@@ -35,7 +35,7 @@ func (d nullDrive) Delete(context.Context, []node.Shard) error                  
 func (d nullDrive) List(context.Context, node.Shard, int) (specs []node.Spec, err error) { return }
 func (d nullDrive) Status() node.Status                                                  { return node.Status{ID: d.name} }
 
-func nullRig(b *testing.B, s erasure.Scheme) (*Fanout, []id.Drive) {
+func newNullFanout(b *testing.B, s erasure.Scheme) (*Fanout, []id.Drive) {
 	router := client.NewDrives()
 	var names []id.Drive
 	for i := range s.Shards() {
@@ -50,7 +50,7 @@ func nullRig(b *testing.B, s erasure.Scheme) (*Fanout, []id.Drive) {
 }
 
 // cpuSeconds returns the CPU time used by this process.
-func cpu() float64 {
+func cpuSeconds() float64 {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0
@@ -59,7 +59,7 @@ func cpu() float64 {
 }
 
 func reportCPU(b *testing.B, start float64, size int) {
-	b.ReportMetric((cpu()-start)/(float64(size)*float64(b.N)/1e9), "cpu-s/GB")
+	b.ReportMetric((cpuSeconds()-start)/(float64(size)*float64(b.N)/1e9), "cpu-s/GB")
 }
 
 func BenchmarkPut(b *testing.B) {
@@ -67,12 +67,12 @@ func BenchmarkPut(b *testing.B) {
 		for _, inspect := range []bool{false, true} {
 			b.Run(fmt.Sprintf("%dKiB/md5=%v", size>>10, inspect), func(b *testing.B) {
 				s := erasure.Scheme{K: 4, M: 2}
-				f, names := nullRig(b, s)
+				f, names := newNullFanout(b, s)
 				data := make([]byte, size)
 				spec := PutSpec{Scheme: s, Length: int64(size), Drives: names, Margin: 1}
 				b.SetBytes(int64(size))
 				b.ReportAllocs()
-				start := cpu()
+				start := cpuSeconds()
 				for b.Loop() {
 					if inspect {
 						h := md5.New()
@@ -93,14 +93,14 @@ func BenchmarkGet(b *testing.B) {
 		for _, lost := range []int{0, 2} {
 			b.Run(fmt.Sprintf("%dKiB/lost=%d", size>>10, lost), func(b *testing.B) {
 				s := erasure.Scheme{K: 4, M: 2}
-				f, names := nullRig(b, s)
+				f, names := newNullFanout(b, s)
 				for i := range lost {
 					names[i] = id.Drive{}
 				}
 				ref := Ref{Layout: erasure.Layout{Scheme: s, BlockLen: erasure.BlockLen(4), Length: int64(size)}, Drives: names}
 				b.SetBytes(int64(size))
 				b.ReportAllocs()
-				start := cpu()
+				start := cpuSeconds()
 				for b.Loop() {
 					if err := f.Get(context.Background(), ref, 0, int64(size), func([]byte) error { return nil }); err != nil {
 						b.Fatal(err)

@@ -12,7 +12,7 @@ import (
 
 // NewSketches returns one sketch per shard, for CheckShard to fill and Compare to evaluate. If
 // compare is false, all elements are nil.
-func Sketches(ref Ref, compare bool) []*sketch.Sketch {
+func NewSketches(ref Ref, compare bool) []*sketch.Sketch {
 	all := make([]*sketch.Sketch, len(ref.Drives))
 	for i, seed := 0, 1+rand.Uint64N(math.MaxUint64); compare && i < len(all); i++ {
 		all[i] = sketch.New(seed)
@@ -22,7 +22,7 @@ func Sketches(ref Ref, compare bool) []*sketch.Sketch {
 
 // CheckShard checks that shard i exists on its drive with the expected geometry. If to is not nil,
 // the drive also reads and verifies the whole shard, and computes its sketch.
-func (f *Fanout) Look(ctx context.Context, ref Ref, i int, to *sketch.Sketch) error {
+func (f *Fanout) CheckShard(ctx context.Context, ref Ref, i int, to *sketch.Sketch) error {
 	name := ref.Drives[i]
 	if name.IsZero() {
 		return kind.New(kind.NotFound, "shard was never written")
@@ -37,7 +37,7 @@ func (f *Fanout) Look(ctx context.Context, ref Ref, i int, to *sketch.Sketch) er
 		return err
 	}
 	if have != want {
-		return kind.New(kind.Damaged, "shard geometry mismatch: got %+v, want %+v", have, want)
+		return kind.New(kind.Corrupt, "shard geometry mismatch: got %+v, want %+v", have, want)
 	}
 	if to == nil {
 		return nil
@@ -48,7 +48,7 @@ func (f *Fanout) Look(ctx context.Context, ref Ref, i int, to *sketch.Sketch) er
 // Compare returns the shards that have valid checksums but are inconsistent with the other shards,
 // which indicates silent corruption. Shards without a sketch are ignored. An error of kind Damaged
 // means that the shards are inconsistent, but too few remain to identify the corrupt ones.
-func (f *Fanout) Compare(ref Ref, sketches []*sketch.Sketch) (wrong []int, err error) {
+func (f *Fanout) Compare(ref Ref, sketches []*sketch.Sketch) (corrupt []int, err error) {
 	codec, err := f.codecs.Get(ref.Layout.Scheme)
 	if err != nil {
 		return nil, err
@@ -59,13 +59,13 @@ func (f *Fanout) Compare(ref Ref, sketches []*sketch.Sketch) (wrong []int, err e
 			sums[i] = s.Bytes()
 		}
 	}
-	wrong, err = codec.Judge(sums)
+	corrupt, err = codec.FindCorruptBlocks(sums)
 	// With K = 1 the shards are plain copies, and two copies of the same wrong object also agree.
-	if err == nil && ref.Layout.K == 1 && len(wrong) > 0 {
-		wrong, err = nil, erasure.ErrContradiction
+	if err == nil && ref.Layout.K == 1 && len(corrupt) > 0 {
+		corrupt, err = nil, erasure.ErrInconsistentShards
 	}
 	if err != nil {
-		return nil, kind.Wrap(kind.Damaged, err, "fanout: compare %s", ref.Data)
+		return nil, kind.Wrap(kind.Corrupt, err, "fanout: compare %s", ref.Data)
 	}
-	return wrong, nil
+	return corrupt, nil
 }

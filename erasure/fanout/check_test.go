@@ -18,16 +18,16 @@ func (f *Fanout) Check(ctx context.Context, ref Ref, deep bool) (bad []int, err 
 		return nil, err
 	}
 	verdicts := make([]error, len(ref.Drives))
-	sketches := Sketches(ref, deep)
+	sketches := NewSketches(ref, deep)
 	var wg sync.WaitGroup
 	for i := range ref.Drives {
-		wg.Go(func() { verdicts[i] = f.Look(ctx, ref, i, sketches[i]) })
+		wg.Go(func() { verdicts[i] = f.CheckShard(ctx, ref, i, sketches[i]) })
 	}
 	wg.Wait()
 	var unsure []error
 	for i, v := range verdicts {
 		switch kind.Of(v) {
-		case kind.Damaged, kind.NotFound:
+		case kind.Corrupt, kind.NotFound:
 			bad, sketches[i] = append(bad, i), nil
 		default:
 			if v != nil {

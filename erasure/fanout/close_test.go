@@ -9,14 +9,14 @@ import (
 
 // Requests can run concurrently with Close, because a server that is shutting down does not wait
 // for requests blocked on a hung disk.
-func TestRequestsMayGoOnBesideClose(t *testing.T) {
+func TestCloseIsSafeDuringRequests(t *testing.T) {
 	const requests = 2000
-	f := newRig(t, 3, nil).f
+	f := newTestEnv(t, 3, nil).f
 	var late sync.WaitGroup
 	var cleaned atomic.Int64
 	late.Go(func() {
 		for range requests {
-			f.clean(t.Context(), func(context.Context) { cleaned.Add(1) })
+			f.runCleanup(t.Context(), func(context.Context) { cleaned.Add(1) })
 		}
 	})
 	for cleaned.Load() < requests {

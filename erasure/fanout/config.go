@@ -28,15 +28,15 @@ type Config struct {
 	Drives Drives
 	// OnMemoryPressure is called shortly after a write starts to wait for memory, and then every
 	// second. It can be used to abort slow uploads. It must not block, and may be nil.
-	Crowded func()
+	OnMemoryPressure func()
 	// IsLocal reports whether a drive is on this machine, so that reading it needs no network
 	// transfer. If nil, all drives are local.
-	Near func(id.Drive) bool
+	IsLocal func(id.Drive) bool
 	// Cache holds blocks read from remote drives for later reads. If nil, nothing is cached.
 	Cache *cache.Cache
 	// BroadcastInvalidation makes all nodes evict their cached blocks of a data ID, which may be
 	// corrupt (see EvictCached). It must not block, and may be nil.
-	Tell func(id.Data)
+	BroadcastInvalidation func(id.Data)
 	// OnDamage is called for each corrupt or missing shard, at most once per request. It may be
 	// called concurrently, and after the request has returned if the drive responds late. It must
 	// not block, and may be nil.
@@ -55,33 +55,33 @@ type Config struct {
 	// readAheadBytes is the usage of either budget up to which a request may have more than one
 	// stripe in flight. The default is 96 stripes of 4+2. Higher values did not improve throughput
 	// with 64 clients.
-	aheadBytes int64
+	readAheadBytes int64
 	// hedgeMin and hedgeMax limit the delay before a hedged read is sent to another shard.
 	// hedgeInitial is the delay used until latencies have been measured. hedgeMax is also how long
 	// a late read may continue after its Get has returned.
 	//
 	// The defaults are 5 ms, 1 s and 50 ms. A lower minimum is counterproductive: on a busy machine
 	// even a fast disk often takes 2 ms, and every needless decode adds to the load.
-	hedgeMin, hedgeMax, hedgeFirst time.Duration
+	hedgeMin, hedgeMax, hedgeInitial time.Duration
 }
 
 const (
 	// putMemoryTimeout is how long a write waits for memory before it fails with kind.Unavailable.
 	// Slow uploads can hold all memory for hours, and a rejected client can try another node.
-	putPatience = 30 * time.Second
+	putMemoryTimeout = 30 * time.Second
 	// stallTimeout is how long a sink may take for one stripe before the read releases its memory
 	// and continues in small chunks.
-	stallAfter = time.Second
+	stallTimeout = time.Second
 	// stripesInFlight is the number of stripes buffered per write. One is read while the other is
 	// written.
 	stripesInFlight = 2
 	// slowDriveGrace is how long a write waits for slow drives once enough shards are durable. The
 	// wait is extended by slowDriveGraceFraction of the time that the write has taken.
-	grace      = 500 * time.Millisecond
-	graceShare = 0.5
+	slowDriveGrace         = 500 * time.Millisecond
+	slowDriveGraceFraction = 0.5
 	// maxCommitGrace limits that wait after the body has been read, regardless of the write's
 	// duration. Until a record references them, the durable shards look like orphans to the sweep.
-	graceMax = 10 * time.Second
+	maxCommitGrace = 10 * time.Second
 	// maxStuck is the number of outstanding abandoned writes at which a drive is skipped, and the
 	// number of outstanding late reads at which it is tried last. Each of these operations pins a
 	// block buffer.
@@ -94,13 +94,13 @@ func (c *Config) validate() error {
 	}
 	c.maxPutBytes = cmp.Or(c.maxPutBytes, 512<<20)
 	c.maxGetBytes = cmp.Or(c.maxGetBytes, 512<<20)
-	c.aheadBytes = cmp.Or(c.aheadBytes, 96*6*65*node.BlockAlign) // 96 stripes of six blocks of 65 pages
+	c.readAheadBytes = cmp.Or(c.readAheadBytes, 96*6*65*node.BlockAlign) // 96 stripes of six blocks of 65 pages
 	if n := c.BufferLimit; n > 0 {
-		c.maxPutBytes, c.maxGetBytes, c.aheadBytes = min(c.maxPutBytes, n), min(c.maxGetBytes, n), min(c.aheadBytes, n/2)
+		c.maxPutBytes, c.maxGetBytes, c.readAheadBytes = min(c.maxPutBytes, n), min(c.maxGetBytes, n), min(c.readAheadBytes, n/2)
 	}
 	c.hedgeMin = cmp.Or(c.hedgeMin, 5*time.Millisecond)
 	c.hedgeMax = cmp.Or(c.hedgeMax, time.Second)
-	c.hedgeFirst = cmp.Or(c.hedgeFirst, 50*time.Millisecond)
+	c.hedgeInitial = cmp.Or(c.hedgeInitial, 50*time.Millisecond)
 	if c.OnDamage == nil {
 		c.OnDamage = func(node.Shard, id.Drive, error) {}
 	}
@@ -110,20 +110,20 @@ func (c *Config) validate() error {
 
 // Fanout writes and reads erasure-coded data on many drives. It is safe for concurrent use.
 type Fanout struct {
-	cfg    Config
-	codecs erasure.Codecs
-	blocks blockPool
-	shells sync.Pool // *stripe values without buffers
-	puts   *budget.Budget
-	gets   *budget.Budget
+	cfg        Config
+	codecs     erasure.CodecCache
+	blocks     blockPool
+	stripePool sync.Pool // *stripe values without buffers
+	putBudget  *budget.Budget
+	getBudget  *budget.Budget
 	// stalledBudget accounts for the memory of stalled readers, each of which holds one block.
-	stalled *budget.Budget
-	health  health
-	stats   counters
+	stalledBudget *budget.Budget
+	health        healthTracker
+	stats         counters
 	// background tracks goroutines that outlive their request because they are blocked on a drive.
-	background underway.Count
-	mending    atomic.Int32 // number of read repairs in progress
-	mended     sync.Map     // maps each id.Data under read repair to a chan struct{} that is closed on completion
+	background    underway.Counter
+	activeRepairs atomic.Int32 // number of read repairs in progress
+	repairDone    sync.Map     // maps each id.Data under read repair to a chan struct{} that is closed on completion
 }
 
 // New creates a Fanout.
@@ -132,12 +132,12 @@ func New(cfg Config) (*Fanout, error) {
 		return nil, err
 	}
 	f := &Fanout{
-		cfg:     cfg,
-		puts:    budget.New(budget.Config{Bytes: cfg.maxPutBytes, Ahead: cfg.aheadBytes, Patience: putPatience, Crowded: cfg.Crowded}),
-		gets:    budget.New(budget.Config{Bytes: cfg.maxGetBytes, Ahead: cfg.aheadBytes}),
-		stalled: budget.New(budget.Config{}),
+		cfg:           cfg,
+		putBudget:     budget.New(budget.Config{Bytes: cfg.maxPutBytes, TryLimit: cfg.readAheadBytes, MaxWait: putMemoryTimeout, OnContention: cfg.OnMemoryPressure}),
+		getBudget:     budget.New(budget.Config{Bytes: cfg.maxGetBytes, TryLimit: cfg.readAheadBytes}),
+		stalledBudget: budget.New(budget.Config{}),
 	}
-	f.shells.New = func() any { return new(stripe) }
+	f.stripePool.New = func() any { return new(stripe) }
 	return f, nil
 }
 
@@ -152,7 +152,7 @@ type Ref struct {
 func NewRef(data id.Data, p *metapb.Placement) (Ref, error) {
 	layout, err := erasure.FromProto(p.GetLayout())
 	if err != nil {
-		return Ref{}, kind.Wrap(kind.Damaged, err, "fanout: invalid placement for %s", data)
+		return Ref{}, kind.Wrap(kind.Corrupt, err, "fanout: invalid placement for %s", data)
 	}
 	ref := Ref{Data: data, Layout: layout, Drives: make([]id.Drive, len(p.GetDrives()))}
 	for i, b := range p.GetDrives() {
@@ -160,7 +160,7 @@ func NewRef(data id.Data, p *metapb.Placement) (Ref, error) {
 			continue
 		}
 		if ref.Drives[i], err = id.FromBytes[id.Drive](b); err != nil {
-			return Ref{}, kind.Wrap(kind.Damaged, err, "fanout: invalid drive ID for shard %d of %s", i, data)
+			return Ref{}, kind.Wrap(kind.Corrupt, err, "fanout: invalid drive ID for shard %d of %s", i, data)
 		}
 	}
 	return ref, ref.validate()
@@ -168,10 +168,10 @@ func NewRef(data id.Data, p *metapb.Placement) (Ref, error) {
 
 func (r *Ref) validate() error {
 	if err := r.Layout.Validate(); err != nil {
-		return kind.Wrap(kind.Damaged, err, "fanout: invalid placement for %s", r.Data)
+		return kind.Wrap(kind.Corrupt, err, "fanout: invalid placement for %s", r.Data)
 	}
 	if len(r.Drives) != r.Layout.Shards() {
-		return kind.New(kind.Damaged, "fanout: placement for %s has %d drives, which does not match scheme %s", r.Data, len(r.Drives), r.Layout.Scheme)
+		return kind.New(kind.Corrupt, "fanout: placement for %s has %d drives, which does not match scheme %s", r.Data, len(r.Drives), r.Layout.Scheme)
 	}
 	return nil
 }

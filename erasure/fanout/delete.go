@@ -17,17 +17,17 @@ const (
 	cleanupTimeout = 10 * time.Second
 	// maxCleanupWait is how long a failed request waits for its cleanup. The shards should normally
 	// be gone when the client sees the error, but the client must not wait for a hung drive.
-	cleanupPatience = 300 * time.Millisecond
+	maxCleanupWait = 300 * time.Millisecond
 )
 
 // Discard is a best-effort Delete for shards that no record will reference, such as those of a
 // failed write. It ignores the cancellation of ctx, and returns after a short time even if the
 // deletion is still running. Shards that it cannot delete are left to the orphan sweep.
 func (f *Fanout) Discard(ctx context.Context, data id.Data, drives []id.Drive) {
-	f.clean(ctx, func(ctx context.Context) { f.discard(ctx, data, drives) })
+	f.runCleanup(ctx, func(ctx context.Context) { f.deleteOrLog(ctx, data, drives) })
 }
 
-func (f *Fanout) discard(ctx context.Context, data id.Data, drives []id.Drive) {
+func (f *Fanout) deleteOrLog(ctx context.Context, data id.Data, drives []id.Drive) {
 	if err := f.Delete(ctx, data, drives); err != nil {
 		f.cfg.Logger.Warn("cannot delete all shards of a failed write; leaving them to the orphan sweep", "data", data, "error", err)
 	}
@@ -35,7 +35,7 @@ func (f *Fanout) discard(ctx context.Context, data id.Data, drives []id.Drive) {
 
 // runCleanup runs work in the background with a timeout of cleanupTimeout, and waits for it for at
 // most maxCleanupWait.
-func (f *Fanout) clean(ctx context.Context, work func(context.Context)) {
+func (f *Fanout) runCleanup(ctx context.Context, work func(context.Context)) {
 	done := make(chan struct{})
 	f.background.Go(func() {
 		defer close(done)
@@ -43,11 +43,11 @@ func (f *Fanout) clean(ctx context.Context, work func(context.Context)) {
 		defer cancel()
 		work(ctx)
 	})
-	patience := time.NewTimer(cleanupPatience)
-	defer patience.Stop()
+	timeout := time.NewTimer(maxCleanupWait)
+	defer timeout.Stop()
 	select {
 	case <-done:
-	case <-patience.C:
+	case <-timeout.C:
 	}
 }
 

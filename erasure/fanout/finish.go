@@ -10,24 +10,24 @@ import (
 )
 
 // lagTimer measures how long a write has been waiting for drives that are slower than the others.
-type lagWatch struct {
+type lagTimer struct {
 	start time.Time // zero while no drive is lagging
 	timer *time.Timer
 }
 
-func (l *lagWatch) watch(behind bool) {
+func (l *lagTimer) update(lagging bool) {
 	switch {
-	case !behind:
+	case !lagging:
 		l.start = time.Time{}
 	case l.start.IsZero():
 		l.start = time.Now()
 	}
 }
 
-func (l *lagWatch) on() bool { return !l.start.IsZero() }
+func (l *lagTimer) active() bool { return !l.start.IsZero() }
 
-func (l *lagWatch) since() time.Duration {
-	if !l.on() {
+func (l *lagTimer) elapsed() time.Duration {
+	if !l.active() {
 		return 0
 	}
 	return time.Since(l.start)
@@ -35,13 +35,13 @@ func (l *lagWatch) since() time.Duration {
 
 // wait blocks until wake is signaled or ctx is done. While drives are lagging, it also returns
 // after timeout.
-func (l *lagWatch) wait(ctx context.Context, wake <-chan struct{}, patience time.Duration) error {
+func (l *lagTimer) wait(ctx context.Context, wake <-chan struct{}, timeout time.Duration) error {
 	var expired <-chan time.Time
-	if l.on() {
+	if l.active() {
 		if l.timer == nil {
-			l.timer = time.NewTimer(patience)
+			l.timer = time.NewTimer(timeout)
 		} else {
-			l.timer.Reset(patience)
+			l.timer.Reset(timeout)
 		}
 		expired = l.timer.C
 	}
@@ -54,7 +54,7 @@ func (l *lagWatch) wait(ctx context.Context, wake <-chan struct{}, patience time
 	return nil
 }
 
-func (l *lagWatch) stop() {
+func (l *lagTimer) stop() {
 	if l.timer != nil {
 		l.timer.Stop()
 	}
@@ -62,31 +62,31 @@ func (l *lagWatch) stop() {
 
 // remainingGrace returns how much longer the write may wait for slow drives, given that the current
 // wait has lasted for lag.
-func (p *put) patience(lag time.Duration) time.Duration {
+func (p *putOp) remainingGrace(lag time.Duration) time.Duration {
 	waited := p.lagged + lag
 	worked := time.Since(p.began) - waited
-	return grace + time.Duration(graceShare*float64(worked)) - waited
+	return slowDriveGrace + time.Duration(slowDriveGraceFraction*float64(worked)) - waited
 }
 
 // waitForCommits blocks until every shard is durable or lost. Once a quorum is durable, it abandons
 // the remaining shards when the grace period expires.
-func (p *put) wait(ctx context.Context) error {
-	var lag lagWatch
+func (p *putOp) waitForCommits(ctx context.Context) error {
+	var lag lagTimer
 	defer lag.stop()
 	for {
 		p.mu.Lock()
-		if err := p.fatal(); err != nil {
+		if err := p.fatalError(); err != nil {
 			p.mu.Unlock()
 			return err
 		}
-		if p.count(writing) == 0 {
+		if p.countShards(shardWriting) == 0 {
 			p.mu.Unlock()
 			return nil
 		}
-		lag.watch(p.count(committed) >= p.quorum)
-		left := min(p.patience(lag.since()), graceMax-lag.since())
-		if lag.on() && left <= 0 {
-			p.abandon(func(*shard) bool { return true })
+		lag.update(p.countShards(shardCommitted) >= p.quorum)
+		left := min(p.remainingGrace(lag.elapsed()), maxCommitGrace-lag.elapsed())
+		if lag.active() && left <= 0 {
+			p.abandon(func(*shardWrite) bool { return true })
 			p.mu.Unlock()
 			return nil
 		}
@@ -99,22 +99,22 @@ func (p *put) wait(ctx context.Context) error {
 
 // finish completes the write and releases its buffers, rolling back if err is not nil. Afterwards
 // only abandoned shards may access a block, and only the one that they own.
-func (p *put) finish(ctx context.Context, err error) ([]id.Drive, error) {
+func (p *putOp) finish(ctx context.Context, err error) ([]id.Drive, error) {
 	if err != nil {
-		p.retreat()
+		p.abortShards()
 	}
 	p.helpers.Wait()
 	p.mu.Lock()
-	p.over = true
+	p.finished = true
 	for _, st := range p.stripes {
-		p.reclaim(st)
+		p.reclaimStripe(st)
 		p.f.freeStripe(st)
 	}
-	p.f.puts.Release(int64(len(p.stripes)) * p.stripeBytes())
+	p.f.putBudget.Release(int64(len(p.stripes)) * p.stripeBytes())
 	drives := make([]id.Drive, len(p.shards))
 	missed := 0
 	for i := range p.shards {
-		if p.shards[i].state == committed {
+		if p.shards[i].state == shardCommitted {
 			drives[i] = p.shards[i].drive
 		} else {
 			missed++
@@ -122,7 +122,7 @@ func (p *put) finish(ctx context.Context, err error) ([]id.Drive, error) {
 	}
 	p.mu.Unlock()
 	if err != nil {
-		p.undo(ctx, drives)
+		p.rollback(ctx, drives)
 		return nil, err
 	}
 	p.f.stats.missed.Add(uint64(missed))
@@ -131,26 +131,26 @@ func (p *put) finish(ctx context.Context, err error) ([]id.Drive, error) {
 
 // abortShards cancels the shards of a failed write and waits for their drives to discard them.
 // Drives that take longer than slowDriveGrace finish in the background.
-func (p *put) retreat() {
+func (p *putOp) abortShards() {
 	p.cancel()
 	p.mu.Lock()
-	p.over, p.stop, p.failed = true, true, true
-	p.encode.Signal()
-	p.inspect.Signal()
-	p.work.Broadcast()
+	p.finished, p.stop, p.failed = true, true, true
+	p.encodeCond.Signal()
+	p.inspectCond.Signal()
+	p.writeCond.Broadcast()
 	running := p.running
 	p.mu.Unlock()
 	if running == 0 {
 		return
 	}
-	patience := time.NewTimer(grace)
-	defer patience.Stop()
+	timeout := time.NewTimer(slowDriveGrace)
+	defer timeout.Stop()
 	for running > 0 {
 		select {
 		case <-p.wake:
-		case <-patience.C:
+		case <-timeout.C:
 			p.mu.Lock()
-			p.abandon(func(*shard) bool { return true })
+			p.abandon(func(*shardWrite) bool { return true })
 			p.mu.Unlock()
 			return
 		}
@@ -161,29 +161,29 @@ func (p *put) retreat() {
 }
 
 // rollback deletes the shards that a failed write has or may have committed.
-func (p *put) undo(ctx context.Context, drives []id.Drive) {
-	p.f.clean(ctx, func(ctx context.Context) { p.withdrawAll(ctx, drives) })
+func (p *putOp) rollback(ctx context.Context, drives []id.Drive) {
+	p.f.runCleanup(ctx, func(ctx context.Context) { p.deleteAllShards(ctx, drives) })
 }
 
-func (p *put) withdrawAll(ctx context.Context, drives []id.Drive) {
-	p.f.discard(ctx, p.spec.Data, drives)
+func (p *putOp) deleteAllShards(ctx context.Context, drives []id.Drive) {
+	p.f.deleteOrLog(ctx, p.spec.Data, drives)
 	p.mu.Lock()
-	doubtful := p.doubtful
+	uncertain := p.uncertain
 	p.mu.Unlock()
-	for _, d := range doubtful {
-		p.f.withdraw(ctx, d.drive, d.shard)
+	for _, d := range uncertain {
+		p.f.deleteUnusedShard(ctx, d.drive, d.shard)
 	}
 }
 
 // uncertainShard is a shard whose Commit failed, but which may nevertheless be durable.
-type doubt struct {
+type uncertainShard struct {
 	drive node.Drive
 	shard node.Shard
 }
 
 // deleteUnusedShard deletes a shard that no record will reference. On failure the shard is left to
 // the orphan sweep.
-func (f *Fanout) withdraw(ctx context.Context, drive node.Drive, s node.Shard) {
+func (f *Fanout) deleteUnusedShard(ctx context.Context, drive node.Drive, s node.Shard) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if err := drive.Delete(ctx, []node.Shard{s}); err != nil {

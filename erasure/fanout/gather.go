@@ -23,49 +23,49 @@ func (s span) hull(o span) span {
 
 // stripeFetch is the state of reading one stripe. It fetches either specific spans of the data
 // blocks, or a number of whole blocks from any shards. It is guarded by getOp.mu.
-type gather struct {
-	g     *get
-	n     int                  // stripe number
-	size  int                  // block size
-	want  [node.MaxShards]span // wanted span of each data block; empty if none
-	hull  span                 // smallest span that covers all wanted spans; decoding needs it from K blocks
-	quota int                  // number of hull spans to fetch from any shards
-	reads []*read
-	few   [8]*read // backing array for reads
-	left  int64    // bytes of the granted memory not yet used
-	err   error
-	out   [node.MaxShards][]byte // result: the wanted bytes of each data block
-	own   [node.MaxShards]lease  // buffers of the decoded blocks
+type stripeFetch struct {
+	g           *getOp
+	n           int                  // stripe number
+	size        int                  // block size
+	want        [node.MaxShards]span // wanted span of each data block; empty if none
+	hull        span                 // smallest span that covers all wanted spans; decoding needs it from K blocks
+	quota       int                  // number of hull spans to fetch from any shards
+	reads       []*blockRead
+	readsBuf    [8]*blockRead // backing array for reads
+	unusedGrant int64         // bytes of the granted memory not yet used
+	err         error
+	out         [node.MaxShards][]byte // result: the wanted bytes of each data block
+	decoded     [node.MaxShards]lease  // buffers of the decoded blocks
 }
 
 // blockRead is a single ReadBlock call.
-type read struct {
-	g     *get
-	st    *gather // must not be accessed once detached
-	n     int     // stripe number
-	shard int
-	span  span
-	buf   lease
-	began time.Time
-	took  time.Duration // set when the drive responds; 0 for a cache hit
-	state readState
-	slow  bool // hedged or a probe, so the fetch does not wait for it
-	gone  bool // the stripe was released, so the goroutine must free the buffer
+type blockRead struct {
+	g        *getOp
+	st       *stripeFetch // must not be accessed once detached
+	n        int          // stripe number
+	shard    int
+	span     span
+	buf      lease
+	began    time.Time
+	latency  time.Duration // set when the drive responds; 0 for a cache hit
+	state    readState
+	slow     bool // hedged or a probe, so the fetch does not wait for it
+	detached bool // the stripe was released, so the goroutine must free the buffer
 }
 
 type readState uint8
 
 const (
-	pending readState = iota
-	arrived
-	failed
+	readPending readState = iota
+	readArrived
+	readFailed
 )
 
-func (r *read) bytes() []byte { return (*r.buf.block)[:r.span.to-r.span.from] }
+func (r *blockRead) bytes() []byte { return (*r.buf.block)[:r.span.to-r.span.from] }
 
 // startRead reads a span of a shard's block in a new goroutine.
-func (st *gather) launch(shard int, sp span) *read {
-	r := &read{g: st.g, st: st, n: st.n, shard: shard, span: sp, buf: st.buffer(sp.to - sp.from), began: time.Now()}
+func (st *stripeFetch) startRead(shard int, sp span) *blockRead {
+	r := &blockRead{g: st.g, st: st, n: st.n, shard: shard, span: sp, buf: st.allocBuffer(sp.to - sp.from), began: time.Now()}
 	st.reads = append(st.reads, r)
 	st.g.f.background.Add(1)
 	go r.run()
@@ -74,9 +74,9 @@ func (st *gather) launch(shard int, sp span) *read {
 
 // allocBuffer allocates a block from the memory granted for the stripe. Hedged reads and decoded
 // blocks can exceed the grant by at most M blocks, which are charged without waiting.
-func (st *gather) buffer(size int) lease {
+func (st *stripeFetch) allocBuffer(size int) lease {
 	b := lease{block: st.g.f.blocks.get(size)}
-	if st.left -= b.bytes(); st.left < 0 {
+	if st.unusedGrant -= b.bytes(); st.unusedGrant < 0 {
 		b.charge(st.g.budget)
 	}
 	return b
@@ -93,11 +93,11 @@ func (b *lease) bytes() int64 { return int64(cap(*b.block)) }
 func (b *lease) charge(to *budget.Budget) {
 	if b.charged == nil {
 		b.charged = to
-		to.Force(b.bytes())
+		to.ForceAcquire(b.bytes())
 	}
 }
 
-func (b *lease) free(g *get) {
+func (b *lease) free(g *getOp) {
 	if b.charged != nil {
 		b.charged.Release(b.bytes())
 	}
@@ -105,54 +105,54 @@ func (b *lease) free(g *get) {
 	*b = lease{}
 }
 
-func (r *read) run() {
+func (r *blockRead) run() {
 	g := r.g
 	defer g.f.background.Done()
 	s := &g.shards[r.shard]
-	asked, err := r.fetch(s)
-	took, ended := time.Since(r.began), err != nil && g.ctx.Err() != nil
+	fromDrive, err := r.fetch(s)
+	took, canceled := time.Since(r.began), err != nil && g.ctx.Err() != nil
 	g.mu.Lock()
-	if asked && (err == nil || ended && r.slow) { // a read that was canceled early is not a valid sample
-		s.health.sample(took)
+	if fromDrive && (err == nil || canceled && r.slow) { // a read that was canceled early is not a valid sample
+		s.health.recordLatency(took)
 	}
 	report := false
-	if r.state = arrived; asked {
-		r.took = took
+	if r.state = readArrived; fromDrive {
+		r.latency = took
 	}
 	if err != nil {
-		r.state = failed
-		report = !ended && s.blame(err)
+		r.state = readFailed
+		report = !canceled && s.recordError(err)
 	}
-	if r.gone {
-		s.health.late.Add(-1)
+	if r.detached {
+		s.health.lateReads.Add(-1)
 		r.buf.free(g)
 	} else {
-		r.st.step()
+		r.st.issueReads()
 		if r.st.ready() {
 			g.notify()
 		}
 	}
 	g.mu.Unlock()
 	if report {
-		g.damaged(r.shard, err)
+		g.reportDamage(r.shard, err)
 	}
 }
 
 // fetch reads the span from the cache or, on a miss, from the drive.
-func (r *read) fetch(s *source) (asked bool, err error) {
+func (r *blockRead) fetch(s *shardSource) (fromDrive bool, err error) {
 	dst := r.bytes()
 	if s.cached && r.g.f.cfg.Cache.Read(r.g.ref.Drives[r.shard], s.spec.Shard, r.n, r.span.from, dst) {
 		return false, nil
 	}
 	_, err = s.drive.ReadBlock(r.g.ctx, s.spec, r.n, r.span.from, dst)
-	if s.cached && err == nil && r.whole(s) {
+	if s.cached && err == nil && r.coversBlock(s) {
 		r.g.f.cfg.Cache.Offer(r.g.ref.Drives[r.shard], s.spec.Shard, r.n, dst)
 	}
 	return true, err
 }
 
 // coversBlock reports whether the read covers the whole block, ignoring padding.
-func (r *read) whole(s *source) bool {
+func (r *blockRead) coversBlock(s *shardSource) bool {
 	size := s.spec.BlockSize(r.n)
 	if l := &r.g.layout; r.shard < l.K {
 		_, size = l.Span(r.n, r.shard, 0, l.Length)
@@ -161,50 +161,50 @@ func (r *read) whole(s *source) bool {
 }
 
 // start issues the initial reads.
-func (st *gather) start() {
-	st.left = st.g.room
+func (st *stripeFetch) start() {
+	st.unusedGrant = st.g.stripeBytes
 	direct := st.quota == 0
 	for i := range st.want {
 		if !st.want[i].empty() {
 			st.hull = st.hull.hull(st.want[i])
-			direct = direct && st.g.shards[i].good()
+			direct = direct && st.g.shards[i].isPreferred()
 		}
 	}
 	for i := range st.want {
-		if st.want[i].empty() || !st.g.shards[i].good() {
+		if st.want[i].empty() || !st.g.shards[i].isPreferred() {
 			continue
 		}
 		if direct {
-			st.launch(i, st.want[i])
+			st.startRead(i, st.want[i])
 		} else {
-			st.launch(i, st.hull) // decoding needs the same span of every block
+			st.startRead(i, st.hull) // decoding needs the same span of every block
 		}
 	}
 	for i := range st.g.shards {
 		if s := &st.g.shards[i]; s.probe && !st.want[i].empty() {
 			s.probe = false
-			st.launch(i, st.hull).slow = true
+			st.startRead(i, st.hull).slow = true
 		}
 	}
-	st.step()
+	st.issueReads()
 }
 
 // ready reports whether the wanted spans have arrived or can be decoded, or the fetch has failed.
-func (st *gather) ready() bool {
+func (st *stripeFetch) ready() bool {
 	if st.err != nil {
 		return true
 	}
-	if st.quota == 0 && st.direct() {
+	if st.quota == 0 && st.allWantedArrived() {
 		return true
 	}
-	return st.have(arrived) >= max(st.quota, st.g.layout.K)
+	return st.countShards(readArrived) >= max(st.quota, st.g.layout.K)
 }
 
 // allWantedArrived reports whether every wanted span has been read directly, so that no decoding is
 // needed.
-func (st *gather) direct() bool {
+func (st *stripeFetch) allWantedArrived() bool {
 	for i := range st.want {
-		if !st.want[i].empty() && st.find(i, st.want[i], arrived) == nil {
+		if !st.want[i].empty() && st.findRead(i, st.want[i], readArrived) == nil {
 			return false
 		}
 	}
@@ -213,7 +213,7 @@ func (st *gather) direct() bool {
 
 // findRead returns a read of the shard that is in the given state and covers sp, or nil if there is
 // none.
-func (st *gather) find(shard int, sp span, state readState) *read {
+func (st *stripeFetch) findRead(shard int, sp span, state readState) *blockRead {
 	for _, r := range st.reads {
 		if r.shard == shard && r.state == state && r.span.covers(sp) {
 			return r
@@ -224,10 +224,10 @@ func (st *gather) find(shard int, sp span, state readState) *read {
 
 // countShards returns the number of shards that have a read in the given state covering the hull.
 // Slow reads do not count as pending.
-func (st *gather) have(state readState) int {
+func (st *stripeFetch) countShards(state readState) int {
 	n := 0
 	for i := range st.g.shards {
-		if r := st.find(i, st.hull, state); r != nil && !(state == pending && r.slow) {
+		if r := st.findRead(i, st.hull, state); r != nil && !(state == readPending && r.slow) {
 			n++
 		}
 	}
@@ -236,15 +236,15 @@ func (st *gather) have(state readState) int {
 
 // allWantedInFlight reports whether every wanted span has arrived or has a pending read that is not
 // slow. If so, no further reads are needed.
-func (st *gather) hopeful() bool {
+func (st *stripeFetch) allWantedInFlight() bool {
 	if st.quota > 0 {
 		return false
 	}
 	for i := range st.want {
-		if st.want[i].empty() || st.find(i, st.want[i], arrived) != nil {
+		if st.want[i].empty() || st.findRead(i, st.want[i], readArrived) != nil {
 			continue
 		}
-		if r := st.find(i, st.want[i], pending); r == nil || r.slow {
+		if r := st.findRead(i, st.want[i], readPending); r == nil || r.slow {
 			return false
 		}
 	}
@@ -253,42 +253,42 @@ func (st *gather) hopeful() bool {
 
 // issueReads starts more reads if the reads in flight cannot complete the stripe. It fails the
 // fetch if no shards are left to try.
-func (st *gather) step() {
-	if st.err != nil || st.ready() || st.hopeful() {
+func (st *stripeFetch) issueReads() {
+	if st.err != nil || st.ready() || st.allWantedInFlight() {
 		return
 	}
 	goal := max(st.quota, st.g.layout.K)
-	for st.have(arrived)+st.have(pending) < goal {
-		shard := st.candidate()
+	for st.countShards(readArrived)+st.countShards(readPending) < goal {
+		shard := st.nextCandidate()
 		if shard < 0 {
 			break
 		}
-		st.launch(shard, st.hull)
+		st.startRead(shard, st.hull)
 	}
 	for _, r := range st.reads {
-		if r.state == pending {
+		if r.state == readPending {
 			return
 		}
 	}
-	switch have := st.have(arrived); {
+	switch have := st.countShards(readArrived); {
 	case have >= goal:
 	case have >= st.g.layout.K:
 		st.quota = min(st.quota, have) // an extra block was requested, but none is available
 	default:
-		st.err = st.g.shortage(st.n, have)
+		st.err = st.g.tooFewBlocksError(st.n, have)
 	}
 }
 
 // nextCandidate returns the best shard from which the hull has not been requested yet, or -1 if
 // there is none.
-func (st *gather) candidate() int {
+func (st *stripeFetch) nextCandidate() int {
 	best, bestRank := -1, rankNever
 	for i := range st.g.shards {
-		if st.asked(i) {
+		if st.alreadyTried(i) {
 			continue
 		}
 		rank := st.g.shards[i].rank()
-		if st.late(i) && rank < rankNever {
+		if st.hasLateRead(i) && rank < rankNever {
 			rank = rankSuspect // use only as a last resort
 		}
 		if rank < bestRank {
@@ -300,18 +300,18 @@ func (st *gather) candidate() int {
 
 // hasLateRead reports whether the shard already has a late read, in which case another read would
 // probably be late too.
-func (st *gather) late(shard int) bool {
+func (st *stripeFetch) hasLateRead(shard int) bool {
 	for _, r := range st.reads {
-		if r.shard == shard && r.state == pending && r.slow {
+		if r.shard == shard && r.state == readPending && r.slow {
 			return true
 		}
 	}
 	return false
 }
 
-func (st *gather) asked(shard int) bool {
+func (st *stripeFetch) alreadyTried(shard int) bool {
 	for _, r := range st.reads {
-		if r.shard == shard && (r.state == failed || r.span.covers(st.hull)) {
+		if r.shard == shard && (r.state == readFailed || r.span.covers(st.hull)) {
 			return true
 		}
 	}
@@ -320,7 +320,7 @@ func (st *gather) asked(shard int) bool {
 
 // assemble fills out with the wanted spans of a ready stripe, decoding them if necessary. The
 // caller must not hold the lock. Pending reads do not touch the buffers that it uses.
-func (st *gather) settle() error {
+func (st *stripeFetch) assemble() error {
 	g := st.g
 	g.mu.Lock()
 	if st.err != nil {
@@ -331,18 +331,18 @@ func (st *gather) settle() error {
 	var missing [node.MaxShards]bool
 	decode := st.quota > 0
 	for i := range g.shards {
-		if r := st.find(i, st.hull, arrived); r != nil {
+		if r := st.findRead(i, st.hull, readArrived); r != nil {
 			blocks[i] = r.bytes()
 		}
 		if st.want[i].empty() {
 			continue
 		}
-		if r := st.find(i, st.want[i], arrived); r != nil {
+		if r := st.findRead(i, st.want[i], readArrived); r != nil {
 			st.out[i] = r.bytes()[st.want[i].from-r.span.from : st.want[i].to-r.span.from]
 			continue
 		}
 		missing[i], decode = true, true
-		if st.find(i, st.want[i], pending) != nil {
+		if st.findRead(i, st.want[i], readPending) != nil {
 			g.f.stats.hedgeWon.Add(1)
 		}
 	}
@@ -355,17 +355,17 @@ func (st *gather) settle() error {
 }
 
 // decode reconstructs the hull span of each missing data block.
-func (st *gather) decode(blocks [][]byte, missing []bool) error {
+func (st *stripeFetch) decode(blocks [][]byte, missing []bool) error {
 	g := st.g
 	size := st.hull.to - st.hull.from
 	for i := range missing {
 		if missing[i] {
-			st.own[i] = st.buffer(size)
-			blocks[i] = *st.own[i].block
+			st.decoded[i] = st.allocBuffer(size)
+			blocks[i] = *st.decoded[i].block
 		}
 	}
 	if err := g.codec.Reconstruct(blocks, missing); err != nil {
-		return kind.Wrap(kind.Damaged, err, "fanout: decode stripe %d of %s", st.n, g.ref.Data)
+		return kind.Wrap(kind.Corrupt, err, "fanout: decode stripe %d of %s", st.n, g.ref.Data)
 	}
 	for i := range missing {
 		if missing[i] {
@@ -376,37 +376,37 @@ func (st *gather) decode(blocks [][]byte, missing []bool) error {
 }
 
 // release frees the buffers of the stripe. Pending reads free their buffers when they complete.
-func (st *gather) release() {
+func (st *stripeFetch) release() {
 	st.g.mu.Lock()
-	st.releaseBut(-1)
+	st.releaseExcept(-1)
 	st.g.mu.Unlock()
 }
 
 // releaseExcept frees all buffers except the one that backs out[keep].
-func (st *gather) releaseBut(keep int) {
+func (st *stripeFetch) releaseExcept(keep int) {
 	g := st.g
 	reads := st.reads
 	st.reads = reads[:0]
 	for _, r := range reads {
 		switch {
-		case r.state == pending:
-			r.gone = true
-			g.shards[r.shard].health.late.Add(1)
+		case r.state == readPending:
+			r.detached = true
+			g.shards[r.shard].health.lateReads.Add(1)
 			r.buf.charge(g.budget) // the grant is reused for the next stripe
-		case r.shard == keep && r.state == arrived && st.own[keep].block == nil:
+		case r.shard == keep && r.state == readArrived && st.decoded[keep].block == nil:
 			st.reads = append(st.reads, r)
 		default:
 			r.buf.free(g)
 		}
 	}
-	for i := range st.own {
-		if i != keep && st.own[i].block != nil {
-			st.own[i].free(g)
+	for i := range st.decoded {
+		if i != keep && st.decoded[i].block != nil {
+			st.decoded[i].free(g)
 		}
 	}
 }
 
-func (g *get) damaged(shard int, err error) {
+func (g *getOp) reportDamage(shard int, err error) {
 	s := &g.shards[shard]
 	g.f.stats.damaged.Add(1)
 	g.f.cfg.Logger.Warn("a shard is damaged or missing", "shard", s.spec.Shard, "drive", g.ref.Drives[shard], "error", err)

@@ -12,27 +12,27 @@ import (
 )
 
 // getOp is the state of one Get, or of the read side of a rebuild.
-type get struct {
-	f      *Fanout
-	ref    Ref
-	layout erasure.Layout
-	codec  *erasure.Codec
-	ctx    context.Context // context for drive calls; canceled after the Get returns
-	wake   chan struct{}
-	timer  *time.Timer
-	delay  time.Duration // delay before a hedged read is issued
-	idle   *gather       // a finished fetch that can be reused
+type getOp struct {
+	f          *Fanout
+	ref        Ref
+	layout     erasure.Layout
+	codec      *erasure.Codec
+	ctx        context.Context // context for drive calls; canceled after the Get returns
+	wake       chan struct{}
+	timer      *time.Timer
+	hedgeDelay time.Duration // delay before a hedged read is issued
+	reusable   *stripeFetch  // a finished fetch that can be reused
 
-	mu      sync.Mutex
-	shards  []source
-	budget  *budget.Budget // budget to which buffers are charged
-	room    int64          // bytes granted for one stripe
-	granted int64          // total bytes granted
-	cur     *gather        // the stripe being passed to the sink
-	next    *gather        // the stripe being prefetched, or nil
-	lent    int            // index of the data block that the sink is using, or -1
-	stalled bool           // the sink timed out; cur and next are released except for its block
-	late    bool           // a stripe completed without waiting for one of its reads
+	mu           sync.Mutex
+	shards       []shardSource
+	budget       *budget.Budget // budget to which buffers are charged
+	stripeBytes  int64          // bytes granted for one stripe
+	granted      int64          // total bytes granted
+	cur          *stripeFetch   // the stripe being passed to the sink
+	next         *stripeFetch   // the stripe being prefetched, or nil
+	sinkBlock    int            // index of the data block that the sink is using, or -1
+	stalled      bool           // the sink timed out; cur and next are released except for its block
+	hasLateReads bool           // a stripe completed without waiting for one of its reads
 }
 
 // Get reads bytes [off, off+n) of the data and passes them to sink in order, in pieces of at most
@@ -51,21 +51,21 @@ func (f *Fanout) Get(ctx context.Context, ref Ref, off, n int64, sink func(b []b
 	if n == 0 {
 		return nil
 	}
-	g, stop, err := f.newGet(ctx, ref)
+	g, stop, err := f.newGetOp(ctx, ref)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	g.remember()
-	g.weigh()
+	g.enableCache()
+	g.applyLatencyEstimates()
 	if n >= ref.Layout.StripeLen() {
-		g.preferNear()
+		g.preferLocalParity()
 	}
 	for pos, end := off, off+n; pos < end; {
-		if pos, err = g.stream(ctx, pos, end, sink); err == nil || err != errStalled {
+		if pos, err = g.streamStripes(ctx, pos, end, sink); err == nil || err != errStalled {
 			return err
 		}
-		if pos, err = g.trickle(ctx, pos, end, sink); err != nil {
+		if pos, err = g.streamChunks(ctx, pos, end, sink); err != nil {
 			return err
 		}
 	}
@@ -73,8 +73,8 @@ func (f *Fanout) Get(ctx context.Context, ref Ref, off, n int64, sink func(b []b
 }
 
 // planRange returns a function that configures a fetch to read the range [off, end) of the data.
-func (g *get) plan(off, end int64) func(*gather) {
-	return func(st *gather) {
+func (g *getOp) planRange(off, end int64) func(*stripeFetch) {
+	return func(st *stripeFetch) {
 		for i := range g.layout.K {
 			from, to := g.layout.Span(st.n, i, off, end)
 			st.want[i] = span{from, to}
@@ -82,18 +82,18 @@ func (g *get) plan(off, end int64) func(*gather) {
 	}
 }
 
-func (f *Fanout) newGet(ctx context.Context, ref Ref) (*get, func(), error) {
+func (f *Fanout) newGetOp(ctx context.Context, ref Ref) (*getOp, func(), error) {
 	codec, err := f.codecs.Get(ref.Layout.Scheme)
 	if err != nil {
 		return nil, nil, err
 	}
-	g := &get{f: f, ref: ref, layout: ref.Layout, codec: codec, wake: make(chan struct{}, 1), delay: f.cfg.hedgeFirst, budget: f.gets, lent: -1}
+	g := &getOp{f: f, ref: ref, layout: ref.Layout, codec: codec, wake: make(chan struct{}, 1), hedgeDelay: f.cfg.hedgeInitial, budget: f.getBudget, sinkBlock: -1}
 	reads, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	g.ctx = reads
-	g.open()
+	g.resolveDrives()
 	return g, func() {
 		g.mu.Lock()
-		late := g.late
+		late := g.hasLateReads
 		g.mu.Unlock()
 		if late && ctx.Err() == nil {
 			// Let late reads finish, or the latency of a slow drive would never be measured.
@@ -101,7 +101,7 @@ func (f *Fanout) newGet(ctx context.Context, ref Ref) (*get, func(), error) {
 		} else {
 			cancel()
 		}
-		g.giveBack() // streamChunks may have reserved a stripe just as the read finished.
+		g.releaseMemory() // streamChunks may have reserved a stripe just as the read finished.
 		if g.timer != nil {
 			g.timer.Stop()
 		}
@@ -111,35 +111,35 @@ func (f *Fanout) newGet(ctx context.Context, ref Ref) (*get, func(), error) {
 // forEachStripe fetches stripes first through last as configured by plan, and passes them to use in
 // order. It waits for memory only for the first stripe. It prefetches a second one only if memory
 // is available, so a read that has started never waits for another read.
-func (g *get) each(ctx context.Context, first, last int, plan func(*gather), use func(*gather) error) error {
-	cur := g.prepare(first, plan)
-	room := cur.bytes()
+func (g *getOp) forEachStripe(ctx context.Context, first, last int, plan func(*stripeFetch), use func(*stripeFetch) error) error {
+	cur := g.newFetch(first, plan)
+	stripeBytes := cur.bufferBytes()
 	if last > first {
-		g.idle = g.prepare(first+1, plan)
-		room = max(room, g.idle.bytes())
+		g.reusable = g.newFetch(first+1, plan)
+		stripeBytes = max(stripeBytes, g.reusable.bufferBytes())
 	}
-	if err := g.reserve(ctx, room); err != nil {
+	if err := g.reserve(ctx, stripeBytes); err != nil {
 		return err
 	}
-	defer g.giveBack()
-	g.begin(cur)
+	defer g.releaseMemory()
+	g.startFetch(cur)
 	for n, ahead := first, false; ; n++ {
-		if err := g.await(ctx, cur); err != nil {
+		if err := g.awaitStripe(ctx, cur); err != nil {
 			cur.release()
 			return err
 		}
-		var next *gather
-		if n < last && (ahead || g.f.gets.Try(room)) {
-			next = g.prepare(n+1, plan)
+		var next *stripeFetch
+		if n < last && (ahead || g.f.getBudget.TryAcquire(stripeBytes)) {
+			next = g.newFetch(n+1, plan)
 			g.mu.Lock()
 			if !ahead {
 				ahead = true
-				g.granted += room
+				g.granted += stripeBytes
 			}
 			next.start()
 			g.mu.Unlock()
 		}
-		err := cur.settle()
+		err := cur.assemble()
 		if err == nil {
 			g.mu.Lock()
 			g.cur, g.next = cur, next
@@ -147,7 +147,7 @@ func (g *get) each(ctx context.Context, first, last int, plan func(*gather), use
 			err = use(cur)
 		}
 		cur.release()
-		g.idle = cur // safe, because pending reads have been detached
+		g.reusable = cur // safe, because pending reads have been detached
 		if err != nil || n == last {
 			if next != nil {
 				next.release()
@@ -155,51 +155,51 @@ func (g *get) each(ctx context.Context, first, last int, plan func(*gather), use
 			return err
 		}
 		if next == nil {
-			next = g.prepare(n+1, plan)
-			g.begin(next)
+			next = g.newFetch(n+1, plan)
+			g.startFetch(next)
 		}
 		cur = next
 	}
 }
 
 // reserve blocks until the memory for one stripe has been granted.
-func (g *get) reserve(ctx context.Context, room int64) error {
+func (g *getOp) reserve(ctx context.Context, stripeBytes int64) error {
 	g.mu.Lock()
 	granted := g.granted
-	g.room = room
+	g.stripeBytes = stripeBytes
 	g.mu.Unlock()
-	if granted >= room {
+	if granted >= stripeBytes {
 		return nil
 	}
-	if err := g.f.gets.Acquire(ctx, room-granted); err != nil {
+	if err := g.f.getBudget.Acquire(ctx, stripeBytes-granted); err != nil {
 		return err
 	}
 	g.mu.Lock()
-	g.granted = room
+	g.granted = stripeBytes
 	g.mu.Unlock()
 	return nil
 }
 
-func (g *get) giveBack() {
+func (g *getOp) releaseMemory() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.f.gets.Release(g.granted)
+	g.f.getBudget.Release(g.granted)
 	g.granted = 0
 }
 
-func (g *get) prepare(n int, plan func(*gather)) *gather {
-	st := g.idle
-	if g.idle = nil; st == nil {
-		st = new(gather)
+func (g *getOp) newFetch(n int, plan func(*stripeFetch)) *stripeFetch {
+	st := g.reusable
+	if g.reusable = nil; st == nil {
+		st = new(stripeFetch)
 	}
-	*st = gather{g: g, n: n, size: g.layout.BlockSize(n)}
-	st.reads = st.few[:0]
+	*st = stripeFetch{g: g, n: n, size: g.layout.BlockSize(n)}
+	st.reads = st.readsBuf[:0]
 	plan(st)
 	return st
 }
 
 // bufferBytes returns the buffer memory that the fetch needs if no read fails or is hedged.
-func (st *gather) bytes() int64 {
+func (st *stripeFetch) bufferBytes() int64 {
 	if st.quota > 0 {
 		return int64(st.quota) * blockBytes(st.size)
 	}
@@ -212,24 +212,24 @@ func (st *gather) bytes() int64 {
 	return sum
 }
 
-func (g *get) begin(st *gather) {
+func (g *getOp) startFetch(st *stripeFetch) {
 	g.mu.Lock()
 	defer g.mu.Unlock() // unlock even on a panic, because other goroutines wait for the lock
 	st.start()
 }
 
-func (g *get) notify() {
-	beat.Poke(g.wake)
+func (g *getOp) notify() {
+	beat.Signal(g.wake)
 }
 
 // awaitStripe blocks until a stripe is ready, hedging reads that are late.
-func (g *get) await(ctx context.Context, st *gather) error {
+func (g *getOp) awaitStripe(ctx context.Context, st *stripeFetch) error {
 	for {
 		g.mu.Lock()
 		ready := st.ready()
 		var next time.Duration
 		if ready {
-			st.demote()
+			st.demoteSlowShards()
 		} else {
 			next = st.hedge()
 		}
@@ -239,7 +239,7 @@ func (g *get) await(ctx context.Context, st *gather) error {
 		}
 		select {
 		case <-g.wake:
-		case <-g.alarm(next):
+		case <-g.timerChan(next):
 		case <-ctx.Done():
 			return kind.Wrap(kind.Canceled, ctx.Err(), "fanout: read %s", g.ref.Data)
 		}
@@ -247,7 +247,7 @@ func (g *get) await(ctx context.Context, st *gather) error {
 }
 
 // timerChan returns a channel that fires after d, or nil if d is 0.
-func (g *get) alarm(d time.Duration) <-chan time.Time {
+func (g *getOp) timerChan(d time.Duration) <-chan time.Time {
 	switch {
 	case d == 0:
 		return nil

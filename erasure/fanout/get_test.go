@@ -18,9 +18,9 @@ import (
 )
 
 // defaultHedge restores the production hedge delays. Use it only with a fake clock.
-func defaultHedge(c *Config) { c.hedgeMin, c.hedgeMax, c.hedgeFirst = 0, 0, 0 }
+func defaultHedge(c *Config) { c.hedgeMin, c.hedgeMax, c.hedgeInitial = 0, 0, 0 }
 
-func (r *rig) reads() []int {
+func (r *testEnv) readCounts() []int {
 	n := make([]int, len(r.drives))
 	for i, d := range r.drives {
 		n[i] = d.Calls(nodetest.Read)
@@ -28,31 +28,31 @@ func (r *rig) reads() []int {
 	return n
 }
 
-func TestARangeReadsOnlyItsBlocks(t *testing.T) {
-	r := newRig(t, 6, nil)
-	data := randomBytes(3*4*tiny-50, 1) // last stripe: blocks of ceil(142/4) = 36
-	ref := r.put(r.small(scheme42, len(data)), data)
+func TestRangeReadsOnlyNeededBlocks(t *testing.T) {
+	r := newTestEnv(t, 6, nil)
+	data := randomBytes(3*4*tinyBlock-50, 1) // last stripe: blocks of ceil(142/4) = 36
+	ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 	for _, c := range []struct {
 		off, n int64
 		want   [6]int
 	}{
 		{0, 1, [6]int{1}},
-		{tiny - 1, 1, [6]int{1}},
-		{tiny, tiny, [6]int{0, 1}},
-		{tiny - 1, 2, [6]int{1, 1}},
-		{0, 4 * tiny, [6]int{1, 1, 1, 1}},
-		{4*tiny - 1, 2, [6]int{1, 0, 0, 1}},
-		{8*tiny + 36, 36, [6]int{0, 1}},
+		{tinyBlock - 1, 1, [6]int{1}},
+		{tinyBlock, tinyBlock, [6]int{0, 1}},
+		{tinyBlock - 1, 2, [6]int{1, 1}},
+		{0, 4 * tinyBlock, [6]int{1, 1, 1, 1}},
+		{4*tinyBlock - 1, 2, [6]int{1, 0, 0, 1}},
+		{8*tinyBlock + 36, 36, [6]int{0, 1}},
 		{int64(len(data)) - 1, 1, [6]int{0, 0, 0, 1}},
 		{0, int64(len(data)), [6]int{3, 3, 3, 3}},
 		{5, 0, [6]int{}},
 	} {
-		before := r.reads()
+		before := r.readCounts()
 		got, err := r.get(ref, c.off, c.n)
 		if err != nil || !bytes.Equal(got, data[c.off:c.off+c.n]) {
 			t.Fatalf("range %d+%d: wrong bytes or %v", c.off, c.n, err)
 		}
-		for i, n := range r.reads() {
+		for i, n := range r.readCounts() {
 			if n-before[i] != c.want[i] {
 				t.Errorf("range %d+%d: %d reads of shard %d, want %d", c.off, c.n, n-before[i], i, c.want[i])
 			}
@@ -61,18 +61,18 @@ func TestARangeReadsOnlyItsBlocks(t *testing.T) {
 }
 
 // When decoding is needed, direct reads are widened so that they also serve as input for decoding.
-func TestADegradedRangeReadsEachBlockOnce(t *testing.T) {
-	r := newRig(t, 6, nil)
-	data := randomBytes(4*tiny, 1)
-	ref := r.put(r.small(scheme42, len(data)), data)
+func TestDegradedRangeReadsEachBlockOnce(t *testing.T) {
+	r := newTestEnv(t, 6, nil)
+	data := randomBytes(4*tinyBlock, 1)
+	ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 	ref.Drives[1] = id.Drive{}
-	before := r.reads()
-	got, err := r.get(ref, tiny-5, tiny+20)
-	if err != nil || !bytes.Equal(got, data[tiny-5:2*tiny+15]) {
+	before := r.readCounts()
+	got, err := r.get(ref, tinyBlock-5, tinyBlock+20)
+	if err != nil || !bytes.Equal(got, data[tinyBlock-5:2*tinyBlock+15]) {
 		t.Fatalf("wrong bytes or %v", err)
 	}
 	sum := 0
-	for i, n := range r.reads() {
+	for i, n := range r.readCounts() {
 		if n -= before[i]; n > 1 {
 			t.Errorf("%d reads of shard %d", n, i)
 		}
@@ -84,14 +84,14 @@ func TestADegradedRangeReadsEachBlockOnce(t *testing.T) {
 }
 
 // A drive that is known to be missing causes no delay and no damage report.
-func TestAMissingDriveIsNotAsked(t *testing.T) {
+func TestGetSkipsMissingDrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, func(c *Config) {
+		r := newTestEnv(t, 6, func(c *Config) {
 			defaultHedge(c)
 			c.OnDamage = func(s node.Shard, _ id.Drive, _ error) { t.Errorf("shard %d was reported", s.Index) }
 		})
-		data := randomBytes(3*4*tiny, 1)
-		ref := r.put(r.small(scheme42, len(data)), data)
+		data := randomBytes(3*4*tinyBlock, 1)
+		ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 		ref.Drives[1] = id.Drive{}
 		r.router.Remove(ref.Drives[3])
 		start := time.Now()
@@ -99,18 +99,18 @@ func TestAMissingDriveIsNotAsked(t *testing.T) {
 		if time.Since(start) > 0 {
 			t.Errorf("waited %v", time.Since(start))
 		}
-		if n := r.reads(); n[1] != 0 || n[3] != 0 || n[4] != 3 || n[5] != 3 {
+		if n := r.readCounts(); n[1] != 0 || n[3] != 0 || n[4] != 3 || n[5] != 3 {
 			t.Errorf("reads %v", n)
 		}
 	})
 }
 
 // The damage affects every stripe, but must be reported only once.
-func TestDamageIsReportedOnceARequest(t *testing.T) {
+func TestDamageIsReportedOncePerRequest(t *testing.T) {
 	reports := make(chan node.Shard, 100)
-	r := newRig(t, 6, func(c *Config) { c.OnDamage = func(s node.Shard, _ id.Drive, _ error) { reports <- s } })
-	data := randomBytes(8*4*tiny, 1)
-	ref := r.put(r.small(scheme42, len(data)), data)
+	r := newTestEnv(t, 6, func(c *Config) { c.OnDamage = func(s node.Shard, _ id.Drive, _ error) { reports <- s } })
+	data := randomBytes(8*4*tinyBlock, 1)
+	ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 	r.drives[0].Zero(shardOf(ref, 0))
 	r.drives[2].Drop(shardOf(ref, 2))
 	for n := 1; n <= 2; n++ {
@@ -124,31 +124,31 @@ func TestDamageIsReportedOnceARequest(t *testing.T) {
 
 // A hung drive costs one hedge delay regardless of the number of stripes, and no delay once it is
 // known to be slow.
-func TestASlowDriveIsHedged(t *testing.T) {
+func TestSlowDriveIsHedged(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, defaultHedge)
+		r := newTestEnv(t, 6, defaultHedge)
 		for i, d := range r.drives {
-			d.Slow(nodetest.Read, time.Duration(900+100*i)*time.Microsecond)
+			d.SetDelay(nodetest.Read, time.Duration(900+100*i)*time.Microsecond)
 		}
-		data := randomBytes(20*4*tiny, 1)
-		ref := r.put(r.small(scheme42, len(data)), data)
+		data := randomBytes(20*4*tinyBlock, 1)
+		ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 		for range 5 {
 			r.mustGet(ref, data)
 		}
-		healthy := r.timed(func() { r.mustGet(ref, data) })
+		healthy := r.measure(func() { r.mustGet(ref, data) })
 		if s := r.f.Stats(); s.Hedged != 0 {
 			t.Errorf("hedged without need: %+v", s)
 		}
-		r.drives[1].Slow(nodetest.Read, 10*time.Second)
-		first := r.timed(func() { r.mustGet(ref, data) })
+		r.drives[1].SetDelay(nodetest.Read, 10*time.Second)
+		first := r.measure(func() { r.mustGet(ref, data) })
 		if first > healthy+20*time.Millisecond {
 			t.Errorf("the first read took %v, a healthy one %v", first, healthy)
 		}
 		worst := time.Duration(0)
 		for range 100 {
-			worst = max(worst, r.timed(func() { r.mustGet(ref, data) }))
+			worst = max(worst, r.measure(func() { r.mustGet(ref, data) }))
 		}
 		if worst > healthy+20*time.Millisecond {
 			t.Errorf("the worst read took %v, a healthy one %v", worst, healthy)
@@ -156,38 +156,38 @@ func TestASlowDriveIsHedged(t *testing.T) {
 		if s := r.f.Stats(); s.Hedged > 30 {
 			t.Errorf("too many hedged reads for a drive known to be slow: %+v", s)
 		}
-		r.drives[1].Slow(nodetest.Read, time.Millisecond)
+		r.drives[1].SetDelay(nodetest.Read, time.Millisecond)
 		for range 800 {
 			r.mustGet(ref, data)
 		}
-		before := r.reads()[1]
+		before := r.readCounts()[1]
 		r.mustGet(ref, data)
-		if n := r.reads()[1] - before; n != 20 {
+		if n := r.readCounts()[1] - before; n != 20 {
 			t.Errorf("a recovered drive served %d of 20 blocks", n)
 		}
 		r.f.Close()
 	})
 }
 
-func (r *rig) timed(f func()) time.Duration {
+func (r *testEnv) measure(f func()) time.Duration {
 	start := time.Now()
 	f()
 	return time.Since(start)
 }
 
 // All drives are slow in this test.
-func TestAtMostMSparesAStripe(t *testing.T) {
+func TestAtMostMHedgedReadsPerStripe(t *testing.T) {
 	for _, scheme := range []erasure.Scheme{{K: 1}, {K: 1, M: 2}, {K: 4, M: 2}, {K: 3, M: 1}} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t, scheme.Shards(), defaultHedge)
+			r := newTestEnv(t, scheme.Shards(), defaultHedge)
 			for _, d := range r.drives {
-				d.Slow(nodetest.Read, time.Minute)
+				d.SetDelay(nodetest.Read, time.Minute)
 			}
-			data := randomBytes(scheme.K*tiny, 1)
-			ref := r.put(r.small(scheme, len(data)), data)
+			data := randomBytes(scheme.K*tinyBlock, 1)
+			ref := r.put(r.smallBlockSpec(scheme, len(data)), data)
 			r.mustGet(ref, data)
 			sum := 0
-			for _, n := range r.reads() {
+			for _, n := range r.readCounts() {
 				sum += n
 			}
 			if sum > scheme.Shards() {
@@ -199,28 +199,28 @@ func TestAtMostMSparesAStripe(t *testing.T) {
 }
 
 // After an error, parity is read without waiting for the hedge delay.
-func TestAnErrorIsAnsweredAtOnce(t *testing.T) {
+func TestReadErrorFailsOverImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, defaultHedge)
-		data := randomBytes(5*4*tiny, 1)
-		ref := r.put(r.small(scheme42, len(data)), data)
+		r := newTestEnv(t, 6, defaultHedge)
+		data := randomBytes(5*4*tinyBlock, 1)
+		ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 		r.drives[0].Fail(nodetest.Read, errEIO, 0)
-		r.drives[3].Flip(shardOf(ref, 3), 2, 2)
-		if took := r.timed(func() { r.mustGet(ref, data) }); took != 0 {
+		r.drives[3].FlipBit(shardOf(ref, 3), 2, 2)
+		if took := r.measure(func() { r.mustGet(ref, data) }); took != 0 {
 			t.Errorf("took %v", took)
 		}
 	})
 }
 
-func TestTheNextStripeIsFetchedWhileTheSinkRuns(t *testing.T) {
+func TestGetPrefetchesNextStripe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, nil)
+		r := newTestEnv(t, 6, nil)
 		for _, d := range r.drives {
-			d.Slow(nodetest.Read, 10*time.Millisecond)
+			d.SetDelay(nodetest.Read, 10*time.Millisecond)
 		}
-		data := randomBytes(10*4*tiny, 1)
-		ref := r.put(r.small(scheme42, len(data)), data)
-		took := r.timed(func() {
+		data := randomBytes(10*4*tinyBlock, 1)
+		ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
+		took := r.measure(func() {
 			err := r.f.Get(context.Background(), ref, 0, int64(len(data)), func([]byte) error {
 				time.Sleep(2500 * time.Microsecond) // called four times per stripe
 				return nil
@@ -235,10 +235,10 @@ func TestTheNextStripeIsFetchedWhileTheSinkRuns(t *testing.T) {
 	})
 }
 
-func TestTheSinksErrorEndsTheRead(t *testing.T) {
-	r := newRig(t, 6, nil)
-	data := randomBytes(10*4*tiny, 1)
-	ref := r.put(r.small(scheme42, len(data)), data)
+func TestSinkErrorStopsGet(t *testing.T) {
+	r := newTestEnv(t, 6, nil)
+	data := randomBytes(10*4*tinyBlock, 1)
+	ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 	full, calls := errors.New("the client left"), 0
 	err := r.f.Get(context.Background(), ref, 0, int64(len(data)), func([]byte) error {
 		if calls++; calls == 6 {
@@ -255,14 +255,14 @@ func TestTheSinksErrorEndsTheRead(t *testing.T) {
 	}
 }
 
-func TestACanceledReadEnds(t *testing.T) {
+func TestCanceledGetReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var damage atomic.Int32
-		r := newRig(t, 6, func(c *Config) { c.OnDamage = func(node.Shard, id.Drive, error) { damage.Add(1) } })
-		data := randomBytes(10*4*tiny, 1)
-		ref := r.put(r.small(scheme42, len(data)), data)
+		r := newTestEnv(t, 6, func(c *Config) { c.OnDamage = func(node.Shard, id.Drive, error) { damage.Add(1) } })
+		data := randomBytes(10*4*tinyBlock, 1)
+		ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 		for _, d := range r.drives {
-			d.Slow(nodetest.Read, time.Hour)
+			d.SetDelay(nodetest.Read, time.Hour)
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
@@ -277,26 +277,26 @@ func TestACanceledReadEnds(t *testing.T) {
 	})
 }
 
-func TestImpossibleReadsAreRefused(t *testing.T) {
-	r := newRig(t, 6, nil)
-	ref := r.put(r.small(scheme42, 100), make([]byte, 100))
+func TestGetRejectsInvalidArguments(t *testing.T) {
+	r := newTestEnv(t, 6, nil)
+	ref := r.put(r.smallBlockSpec(scheme42, 100), make([]byte, 100))
 	for _, c := range [][2]int64{{-1, 1}, {0, 101}, {100, 1}, {0, -1}, {1 << 62, 1 << 62}} {
 		if _, err := r.get(ref, c[0], c[1]); !kind.Is(err, kind.InvalidRange) {
 			t.Errorf("range %v: %v", c, err)
 		}
 	}
 	ref.Drives = ref.Drives[:5]
-	if _, err := r.get(ref, 0, 1); !kind.Is(err, kind.Damaged) {
+	if _, err := r.get(ref, 0, 1); !kind.Is(err, kind.Corrupt) {
 		t.Error(err)
 	}
 }
 
 // An abandoned read on a hung drive completes while other requests are using pooled buffers.
-func TestALateReadTouchesNobodysBytes(t *testing.T) {
+func TestLateReadDoesNotCorruptOtherBuffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, defaultHedge)
-		data, other := randomBytes(3*4*tiny, 1), randomBytes(3*4*tiny, 2)
-		ref, refOther := r.put(r.small(scheme42, len(data)), data), r.put(r.small(scheme42, len(other)), other)
+		r := newTestEnv(t, 6, defaultHedge)
+		data, other := randomBytes(3*4*tinyBlock, 1), randomBytes(3*4*tinyBlock, 2)
+		ref, refOther := r.put(r.smallBlockSpec(scheme42, len(data)), data), r.put(r.smallBlockSpec(scheme42, len(other)), other)
 		for range 20 {
 			release := r.drives[1].Hang(nodetest.Read)
 			r.mustGet(ref, data)

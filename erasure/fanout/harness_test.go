@@ -16,29 +16,29 @@ import (
 )
 
 // testEnv is a Fanout backed by in-memory drives.
-type rig struct {
-	t      testing.TB
-	f      *Fanout
-	drives []*nodetest.Drive
-	router *client.Drives
-	names  []id.Drive
-	next   byte
+type testEnv struct {
+	t        testing.TB
+	f        *Fanout
+	drives   []*nodetest.Drive
+	router   *client.Drives
+	driveIDs []id.Drive
+	next     byte
 }
 
-func newRig(t testing.TB, drives int, change func(*Config)) *rig {
+func newTestEnv(t testing.TB, drives int, configure func(*Config)) *testEnv {
 	t.Helper()
-	r := &rig{t: t, router: client.NewDrives()}
+	r := &testEnv{t: t, router: client.NewDrives()}
 	for i := range drives {
 		name := id.Drive{0xD0, byte(i + 1)}
 		d := nodetest.NewDrive(name)
 		r.drives = append(r.drives, d)
-		r.names = append(r.names, name)
+		r.driveIDs = append(r.driveIDs, name)
 		r.router.Add(d)
 	}
 	// Disable hedging unless a test enables it, because the test machine may be busy.
-	cfg := Config{Drives: r.router, hedgeMin: time.Hour, hedgeMax: time.Hour, hedgeFirst: time.Hour}
-	if change != nil {
-		change(&cfg)
+	cfg := Config{Drives: r.router, hedgeMin: time.Hour, hedgeMax: time.Hour, hedgeInitial: time.Hour}
+	if configure != nil {
+		configure(&cfg)
 	}
 	f, err := New(cfg)
 	if err != nil {
@@ -49,9 +49,9 @@ func newRig(t testing.TB, drives int, change func(*Config)) *rig {
 }
 
 // drive returns the fake drive with the given ID.
-func (r *rig) drive(name id.Drive) *nodetest.Drive {
-	for i := range r.names {
-		if r.names[i] == name {
+func (r *testEnv) drive(name id.Drive) *nodetest.Drive {
+	for i := range r.driveIDs {
+		if r.driveIDs[i] == name {
 			return r.drives[i]
 		}
 	}
@@ -59,11 +59,11 @@ func (r *rig) drive(name id.Drive) *nodetest.Drive {
 	return nil
 }
 
-func (r *rig) spec(s erasure.Scheme, length int64) PutSpec {
+func (r *testEnv) spec(s erasure.Scheme, length int64) PutSpec {
 	r.next++
 	return PutSpec{
 		Data: id.Data{0, 0, 0, 1, r.next}, Scheme: s, Length: length,
-		Drives: r.names[:s.Shards()], Spares: r.names[s.Shards():], Margin: min(1, s.M),
+		Drives: r.driveIDs[:s.Shards()], Spares: r.driveIDs[s.Shards():], Margin: min(1, s.M),
 	}
 }
 
@@ -75,7 +75,7 @@ func (spec PutSpec) ref(drives []id.Drive) Ref {
 	return Ref{Data: spec.Data, Layout: l, Drives: drives}
 }
 
-func (r *rig) put(spec PutSpec, data []byte) Ref {
+func (r *testEnv) put(spec PutSpec, data []byte) Ref {
 	r.t.Helper()
 	drives, err := r.f.Put(context.Background(), spec, bytes.NewReader(data))
 	if err != nil {
@@ -84,7 +84,7 @@ func (r *rig) put(spec PutSpec, data []byte) Ref {
 	return spec.ref(drives)
 }
 
-func (r *rig) get(ref Ref, off, n int64) ([]byte, error) {
+func (r *testEnv) get(ref Ref, off, n int64) ([]byte, error) {
 	var out bytes.Buffer
 	err := r.f.Get(context.Background(), ref, off, n, func(b []byte) error {
 		out.Write(b)
@@ -96,7 +96,7 @@ func (r *rig) get(ref Ref, off, n int64) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-func (r *rig) mustGet(ref Ref, want []byte) {
+func (r *testEnv) mustGet(ref Ref, want []byte) {
 	r.t.Helper()
 	got, err := r.get(ref, 0, ref.Layout.Length)
 	if err != nil {
@@ -109,11 +109,11 @@ func (r *rig) mustGet(ref Ref, want []byte) {
 
 // countShards returns the number of shards on all drives. It fails the test if a writer was left
 // open.
-func (r *rig) census() int {
+func (r *testEnv) countShards() int {
 	r.t.Helper()
 	n := 0
 	for i, d := range r.drives {
-		shards, open := d.Census()
+		shards, open := d.Contents()
 		n += len(shards)
 		if open != 0 {
 			r.t.Errorf("drive %d: %d writers left open", i, open)

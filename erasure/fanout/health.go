@@ -10,20 +10,20 @@ import (
 
 // healthTracker tracks the recent responsiveness of each drive. Entries are never evicted, because
 // a cluster has few drives and IDs are not reused.
-type health struct {
+type healthTracker struct {
 	drives sync.Map // id.Drive → *driveHealth
 }
 
 // driveHealth holds a drive's smoothed read latency and its deviation, estimated like TCP
 // round-trip times (RFC 6298). It also counts the abandoned operations that are still outstanding.
 type driveHealth struct {
-	meanNS, devNS atomic.Int64
-	stuck         atomic.Int32
-	asked         atomic.Uint32
-	late          atomic.Int32 // detached reads that have not returned
+	meanNS, devNS   atomic.Int64
+	abandonedWrites atomic.Int32
+	slowUses        atomic.Uint32
+	lateReads       atomic.Int32 // detached reads that have not returned
 }
 
-func (h *health) of(d id.Drive) *driveHealth {
+func (h *healthTracker) forDrive(d id.Drive) *driveHealth {
 	if v, ok := h.drives.Load(d); ok {
 		return v.(*driveHealth)
 	}
@@ -33,19 +33,19 @@ func (h *health) of(d id.Drive) *driveHealth {
 
 // recordLatency adds the duration of a read to the estimate. Concurrent calls may lose a sample,
 // which is acceptable.
-func (d *driveHealth) sample(took time.Duration) {
+func (d *driveHealth) recordLatency(latency time.Duration) {
 	mean, dev := d.meanNS.Load(), d.devNS.Load()
 	if mean == 0 {
-		d.meanNS.Store(max(1, int64(took)))
-		d.devNS.Store(int64(took) / 2)
+		d.meanNS.Store(max(1, int64(latency)))
+		d.devNS.Store(int64(latency) / 2)
 		return
 	}
-	diff := int64(took) - mean
+	diff := int64(latency) - mean
 	d.meanNS.Store(max(1, mean+diff/8))
 	d.devNS.Store(dev + (max(diff, -diff)-dev)/4)
 }
 
 // expectedLatency returns a latency that reads rarely exceed, or 0 if there are no samples.
-func (d *driveHealth) expected() time.Duration {
+func (d *driveHealth) expectedLatency() time.Duration {
 	return time.Duration(d.meanNS.Load() + 4*d.devNS.Load())
 }

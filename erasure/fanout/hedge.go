@@ -5,16 +5,16 @@ import "time"
 // hedge issues reads to other shards in place of late ones. It returns the time until it should be
 // called again, or 0 if there is nothing to wait for. Each shard is tried once, so there are at
 // most M more reads than decoding requires.
-func (st *gather) hedge() (next time.Duration) {
-	patience := st.patience()
+func (st *stripeFetch) hedge() (next time.Duration) {
+	threshold := st.hedgeThreshold()
 	// include the reads added by issueReads, because a hedged read can be late too
 	for i := 0; i < len(st.reads); i++ {
 		r := st.reads[i]
-		if r.state != pending || r.slow || st.candidate() < 0 {
+		if r.state != readPending || r.slow || st.nextCandidate() < 0 {
 			continue
 		}
 		waited := time.Since(r.began)
-		if left := patience - waited; left > 0 {
+		if left := threshold - waited; left > 0 {
 			// Arriving reads lower the threshold without waking this goroutine, so poll at doubling
 			// intervals.
 			left = min(left, max(waited, st.g.f.cfg.hedgeMin))
@@ -25,7 +25,7 @@ func (st *gather) hedge() (next time.Duration) {
 		}
 		r.slow = true
 		st.g.f.stats.hedged.Add(1)
-		st.step()
+		st.issueReads()
 	}
 	return next
 }
@@ -33,30 +33,30 @@ func (st *gather) hedge() (next time.Duration) {
 // hedgeThreshold returns how long a read may take before it counts as late. The latency history may
 // be stale, so it also considers the completed reads of the same stripe, which reflect the current
 // load.
-func (st *gather) patience() time.Duration {
+func (st *stripeFetch) hedgeThreshold() time.Duration {
 	g, n, longest := st.g, 0, time.Duration(0)
 	for _, r := range st.reads {
-		if r.state == arrived && r.took > 0 {
+		if r.state == readArrived && r.latency > 0 {
 			n++
-			longest = max(longest, r.took)
+			longest = max(longest, r.latency)
 		}
 	}
 	if 2*n < g.layout.K {
-		return g.delay
+		return g.hedgeDelay
 	}
-	return min(g.delay, max(peersFactor*longest, g.f.cfg.hedgeMin))
+	return min(g.hedgeDelay, max(peerLatencyFactor*longest, g.f.cfg.hedgeMin))
 }
 
 // peerLatencyFactor is how long a read may take, as a multiple of the time in which half of its
 // stripe arrived.
-const peersFactor = 3
+const peerLatencyFactor = 3
 
 // demoteSlowShards marks shards with late reads as slow, so that they are tried last from the next
 // stripe on.
-func (st *gather) demote() {
+func (st *stripeFetch) demoteSlowShards() {
 	for _, r := range st.reads {
-		if r.state == pending && r.slow {
-			st.g.shards[r.shard].slow, st.g.late = true, true
+		if r.state == readPending && r.slow {
+			st.g.shards[r.shard].slow, st.g.hasLateReads = true, true
 		}
 	}
 }

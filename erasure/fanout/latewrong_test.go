@@ -13,22 +13,22 @@ import (
 // Two shards of 2+2 are silently corrupted. One is offline while a reader identifies the other, and
 // is back during the repair. Using it as a source would produce consistent corrupt shards that
 // outvote an intact one.
-func TestMendUsesOnlyVerifiedShards(t *testing.T) {
+func TestReadRepairUsesOnlyVerifiedShards(t *testing.T) {
 	for what, gone := range map[string][]int{"all intact shards are readable": nil, "an intact shard is offline": {3}} {
-		r := newRig(t, 4, nil)
-		data := randomBytes(2*tiny, 1)
-		ref := r.put(r.small(erasure.Scheme{K: 2, M: 2}, len(data)), data)
-		r.drives[0].Forge(shardOf(ref, 0), 0)
-		r.drives[1].Forge(shardOf(ref, 1), 0)
+		r := newTestEnv(t, 4, nil)
+		data := randomBytes(2*tinyBlock, 1)
+		ref := r.put(r.smallBlockSpec(erasure.Scheme{K: 2, M: 2}, len(data)), data)
+		r.drives[0].ForgeBlock(shardOf(ref, 0), 0)
+		r.drives[1].ForgeBlock(shardOf(ref, 1), 0)
 
 		r.drives[0].Fail(nodetest.Read, kind.New(kind.Unavailable, "away"), 0)
-		verdict := r.verdict(ref, data)
+		verdict := r.firstStripeVerdict(ref, data)
 		r.drives[0].Fail(nodetest.Read, nil, 0)
 		for _, i := range gone {
 			r.drives[i].Fail(nodetest.Read, kind.New(kind.Unavailable, "away"), 0)
 		}
-		r.f.Mend(ref, map[int]Verdict{0: verdict})
-		if err := r.f.Mended(t.Context(), ref.Data); err != nil {
+		r.f.StartReadRepair(ref, map[int]Verdict{0: verdict})
+		if err := r.f.WaitForReadRepair(t.Context(), ref.Data); err != nil {
 			t.Fatal(err)
 		}
 		for _, i := range gone {
@@ -44,19 +44,19 @@ func TestMendUsesOnlyVerifiedShards(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		r.verdict(ref, data)
+		r.firstStripeVerdict(ref, data)
 	}
 }
 
 // firstStripeVerdict returns the verdict for the decoding of the first stripe that matches data.
-func (r *rig) verdict(ref Ref, data []byte) Verdict {
+func (r *testEnv) firstStripeVerdict(ref Ref, data []byte) Verdict {
 	r.t.Helper()
 	s, err := r.f.ReadStripe(r.t.Context(), ref, 0)
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	defer s.Close()
-	for version, v := range s.Versions() {
+	for version, v := range s.Candidates() {
 		if bytes.Equal(version, data) { // stands in for checking authentication tags or the MD5
 			return v
 		}

@@ -12,29 +12,29 @@ import (
 
 // blockWatchDrive holds each written block until released is closed, and counts the blocks that
 // changed in the meantime.
-type witness struct {
+type blockWatchDrive struct {
 	node.Drive
 	released chan struct{}
 	blocks   atomic.Int64
 	changed  atomic.Int64
 }
 
-func (w *witness) Create(ctx context.Context, spec node.Spec) (node.Writer, error) {
+func (w *blockWatchDrive) Create(ctx context.Context, spec node.Spec) (node.Writer, error) {
 	inner, err := w.Drive.Create(ctx, spec)
-	return &witnessWriter{inner, w}, err
+	return &blockWatchWriter{inner, w}, err
 }
 
-type witnessWriter struct {
+type blockWatchWriter struct {
 	node.Writer
-	of *witness
+	drive *blockWatchDrive
 }
 
-func (w *witnessWriter) WriteBlock(ctx context.Context, block []byte, sum uint64) error {
+func (w *blockWatchWriter) WriteBlock(ctx context.Context, block []byte, sum uint64) error {
 	before := bytes.Clone(block)
-	<-w.of.released
-	w.of.blocks.Add(1)
+	<-w.drive.released
+	w.drive.blocks.Add(1)
 	if !bytes.Equal(block, before) {
-		w.of.changed.Add(1)
+		w.drive.changed.Add(1)
 	}
 	return w.Writer.WriteBlock(ctx, block, sum)
 }
@@ -43,11 +43,11 @@ func (w *witnessWriter) WriteBlock(ctx context.Context, block []byte, sum uint64
 func TestSlowDriveKeepsItsBlock(t *testing.T) {
 	for _, stripes := range []int{1, 8} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t, 6, nil)
-			slow := &witness{Drive: r.drives[1], released: make(chan struct{})}
+			r := newTestEnv(t, 6, nil)
+			slow := &blockWatchDrive{Drive: r.drives[1], released: make(chan struct{})}
 			r.router.Add(slow)
-			data := randomBytes(stripes*4*tiny, 1)
-			r.mustGet(r.put(r.small(scheme42, len(data)), data), data)
+			data := randomBytes(stripes*4*tinyBlock, 1)
+			r.mustGet(r.put(r.smallBlockSpec(scheme42, len(data)), data), data)
 			close(slow.released)
 			r.f.Close()
 			if slow.blocks.Load() == 0 || slow.changed.Load() > 0 {

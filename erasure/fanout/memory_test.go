@@ -17,7 +17,7 @@ import (
 	"holdfast/node/nodetest"
 )
 
-func TestEveryBlockSizeHasABuffer(t *testing.T) {
+func TestBlockPoolSupportsAllBlockSizes(t *testing.T) {
 	var p blockPool
 	sizes := []int{1, 64, 4096 - node.BlockTrailer, 4096 - node.BlockTrailer + 1, node.MaxBlockLen}
 	for k := 1; k <= 16; k++ {
@@ -26,7 +26,7 @@ func TestEveryBlockSizeHasABuffer(t *testing.T) {
 	for _, size := range sizes {
 		b := p.get(size)
 		buf := (*b)[:size]
-		if !node.Aligned(buf) {
+		if !node.IsAligned(buf) {
 			t.Errorf("%d bytes: buffer is not aligned or has no space for a trailer", size)
 		}
 		if int64(cap(buf)) != blockBytes(size) {
@@ -44,17 +44,17 @@ func TestEveryBlockSizeHasABuffer(t *testing.T) {
 }
 
 // A write gets short blocks if long ones would leave no memory for reading ahead.
-func TestBlocksAreLongWhileFewWrite(t *testing.T) {
+func TestBlockLenShrinksUnderLoad(t *testing.T) {
 	long, short := erasure.LongBlockLen(4), erasure.BlockLen(4)
 	each := 2 * 6 * blockBytes(long) // memory in flight per write
-	r := newRig(t, 6, func(c *Config) { c.aheadBytes = 3 * each })
+	r := newTestEnv(t, 6, func(c *Config) { c.readAheadBytes = 3 * each })
 	for n, want := range []int{long, long, long, short, short} {
 		if got := r.f.BlockLen(scheme42); got != want {
 			t.Errorf("%d writes in progress: blocks of %d bytes, want %d", n, got, want)
 		}
-		r.f.puts.Force(each)
+		r.f.putBudget.ForceAcquire(each)
 	}
-	r.f.puts.Release(5 * each)
+	r.f.putBudget.Release(5 * each)
 	if got := r.f.BlockLen(scheme42); got != long {
 		t.Errorf("no writes in progress: blocks of %d bytes, want %d", got, long)
 	}
@@ -62,14 +62,14 @@ func TestBlocksAreLongWhileFewWrite(t *testing.T) {
 
 // The test runs 64 concurrent writes and reads with random delays and a budget of a few stripes. It
 // checks the memory usage on every read of a body.
-func TestMemoryStaysBelowItsCap(t *testing.T) {
+func TestMemoryStaysWithinBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		class := blockBytes(tiny)
+		class := blockBytes(tinyBlock)
 		const stripes = 5
-		r := newRig(t, 6, func(c *Config) { c.maxPutBytes, c.maxGetBytes = stripes*6*class, stripes*4*class })
+		r := newTestEnv(t, 6, func(c *Config) { c.maxPutBytes, c.maxGetBytes = stripes*6*class, stripes*4*class })
 		for _, d := range r.drives {
-			d.Slow(nodetest.Write, time.Millisecond)
-			d.Slow(nodetest.Read, time.Millisecond)
+			d.SetDelay(nodetest.Write, time.Millisecond)
+			d.SetDelay(nodetest.Read, time.Millisecond)
 		}
 		var most, mostGet atomic.Int64
 		look := func() {
@@ -83,10 +83,10 @@ func TestMemoryStaysBelowItsCap(t *testing.T) {
 		}
 		var wg sync.WaitGroup
 		for n := range 64 {
-			data := randomBytes(1+n*97%(7*4*tiny), uint64(n))
-			spec := r.small(scheme42, len(data))
+			data := randomBytes(1+n*97%(7*4*tinyBlock), uint64(n))
+			spec := r.smallBlockSpec(scheme42, len(data))
 			wg.Go(func() {
-				drives, err := r.f.Put(context.Background(), spec, &watched{bytes.NewReader(data), look})
+				drives, err := r.f.Put(context.Background(), spec, &hookedReader{bytes.NewReader(data), look})
 				if err != nil {
 					t.Error(err)
 					return
@@ -116,13 +116,13 @@ func TestMemoryStaysBelowItsCap(t *testing.T) {
 	})
 }
 
-type watched struct {
+type hookedReader struct {
 	io.Reader
-	look func()
+	onRead func()
 }
 
-func (w *watched) Read(p []byte) (int, error) {
-	w.look()
+func (w *hookedReader) Read(p []byte) (int, error) {
+	w.onRead()
 	return w.Reader.Read(p)
 }
 
@@ -130,13 +130,13 @@ func (w *watched) Read(p []byte) (int, error) {
 // and reads start before their writes have memory.
 func TestCopiesDoNotDeadlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		class := blockBytes(tiny)
-		r := newRig(t, 6, func(c *Config) { c.maxPutBytes, c.maxGetBytes = 6*class, 4*class })
-		data := randomBytes(9*4*tiny, 1)
-		src := r.put(r.small(scheme42, len(data)), data)
+		class := blockBytes(tinyBlock)
+		r := newTestEnv(t, 6, func(c *Config) { c.maxPutBytes, c.maxGetBytes = 6*class, 4*class })
+		data := randomBytes(9*4*tinyBlock, 1)
+		src := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 		var wg sync.WaitGroup
 		for range 16 {
-			spec := r.small(scheme42, len(data))
+			spec := r.smallBlockSpec(scheme42, len(data))
 			wg.Go(func() {
 				pr, pw := io.Pipe()
 				go func() {
@@ -159,14 +159,14 @@ func TestCopiesDoNotDeadlock(t *testing.T) {
 
 // When slow uploads hold all memory, another write must fail in bounded time and must not leak any
 // of the budget.
-func TestAWriteIsRefusedWhenNoMemoryComesFree(t *testing.T) {
+func TestPutTimesOutWaitingForMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, func(c *Config) { c.maxPutBytes = 6 * blockBytes(tiny) })
+		r := newTestEnv(t, 6, func(c *Config) { c.maxPutBytes = 6 * blockBytes(tinyBlock) })
 		hold := make(chan struct{})
 		var wg sync.WaitGroup
-		slow := r.small(scheme42, 4*tiny)
+		slow := r.smallBlockSpec(scheme42, 4*tinyBlock)
 		wg.Go(func() {
-			if _, err := r.f.Put(t.Context(), slow, &watched{bytes.NewReader(make([]byte, slow.Length)), func() { <-hold }}); err != nil {
+			if _, err := r.f.Put(t.Context(), slow, &hookedReader{bytes.NewReader(make([]byte, slow.Length)), func() { <-hold }}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -174,13 +174,13 @@ func TestAWriteIsRefusedWhenNoMemoryComesFree(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		start := time.Now()
-		_, err := r.f.Put(ctx, r.small(scheme42, 10), bytes.NewReader(make([]byte, 10)))
+		_, err := r.f.Put(ctx, r.smallBlockSpec(scheme42, 10), bytes.NewReader(make([]byte, 10)))
 		if took := time.Since(start); !kind.Is(err, kind.Unavailable) || took > time.Minute {
 			t.Errorf("after %v: %v", took, err)
 		}
 		close(hold)
 		wg.Wait()
-		r.put(r.small(scheme42, 10), make([]byte, 10))
+		r.put(r.smallBlockSpec(scheme42, 10), make([]byte, 10))
 		r.f.Close()
 		if s := r.f.Stats(); s.PutBytes != 0 {
 			t.Errorf("still charged: %+v", s)

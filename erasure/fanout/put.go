@@ -53,7 +53,7 @@ func (s *PutSpec) validate() (erasure.Layout, error) {
 // under high concurrency.
 func (f *Fanout) BlockLen(s erasure.Scheme) int {
 	long := erasure.LongBlockLen(s.K)
-	if f.puts.Leaves(int64(stripesInFlight*s.Shards()) * blockBytes(long)) {
+	if f.putBudget.CanAcquire(int64(stripesInFlight*s.Shards()) * blockBytes(long)) {
 		return long
 	}
 	return erasure.BlockLen(s.K)
@@ -61,38 +61,38 @@ func (f *Fanout) BlockLen(s erasure.Scheme) int {
 
 // putOp is the state of one Put. The caller's goroutine reads stripes, and one goroutine per shard
 // writes them. A write of several stripes also has an encoder goroutine.
-type put struct {
-	f      *Fanout
-	spec   PutSpec
-	layout erasure.Layout
-	codec  *erasure.Codec
-	total  int
-	quorum int // number of shards that must be durable
-	began  time.Time
-	ctx    context.Context // context for drive calls; canceled when Put returns
-	cancel context.CancelFunc
+type putOp struct {
+	f          *Fanout
+	spec       PutSpec
+	layout     erasure.Layout
+	codec      *erasure.Codec
+	numStripes int
+	quorum     int // number of shards that must be durable
+	began      time.Time
+	ctx        context.Context // context for drive calls; canceled when Put returns
+	cancel     context.CancelFunc
 
 	wake    chan struct{} // wakes the caller's goroutine after a state change
 	helpers sync.WaitGroup
 
-	mu       sync.Mutex
-	encode   sync.Cond // the encoder waits here for a filled stripe
-	inspect  sync.Cond // the inspector waits here for bytes
-	work     sync.Cond // shard goroutines wait here for an encoded stripe
-	stripes  []*stripe // at most stripesInFlight
-	filled   int       // stripes read
-	encoded  int       // stripes encoded
-	readable int64     // bytes available for inspection
-	seen     int64     // bytes inspected
-	shards   []shard
-	spares   []id.Drive
-	over     bool // blocks must no longer be accessed, and shards must not be committed
-	stop     bool // tells the encoder and the inspector to exit early
-	failed   bool // the write failed, so no record will reference its shards
-	err      error
-	lagged   time.Duration // total time spent waiting for slow drives
-	running  int           // number of shard goroutines still running
-	doubtful []doubt
+	mu          sync.Mutex
+	encodeCond  sync.Cond // the encoder waits here for a filled stripe
+	inspectCond sync.Cond // the inspector waits here for bytes
+	writeCond   sync.Cond // shard goroutines wait here for an encoded stripe
+	stripes     []*stripe // at most stripesInFlight
+	filled      int       // stripes read
+	encoded     int       // stripes encoded
+	readable    int64     // bytes available for inspection
+	inspected   int64     // bytes inspected
+	shards      []shardWrite
+	spares      []id.Drive
+	finished    bool // blocks must no longer be accessed, and shards must not be committed
+	stop        bool // tells the encoder and the inspector to exit early
+	failed      bool // the write failed, so no record will reference its shards
+	err         error
+	lagged      time.Duration // total time spent waiting for slow drives
+	running     int           // number of shard goroutines still running
+	uncertain   []uncertainShard
 }
 
 // Put reads exactly spec.Length bytes from src and writes them as shards. It returns the drive of
@@ -108,42 +108,42 @@ func (f *Fanout) Put(ctx context.Context, spec PutSpec, src io.Reader) ([]id.Dri
 	if err != nil {
 		return nil, err
 	}
-	p := &put{
-		f: f, spec: spec, layout: layout, codec: codec, total: layout.Stripes(),
+	p := &putOp{
+		f: f, spec: spec, layout: layout, codec: codec, numStripes: layout.Stripes(),
 		quorum: spec.Scheme.K + spec.Margin, began: time.Now(), wake: make(chan struct{}, 1),
-		shards: make([]shard, spec.Scheme.Shards()), spares: spec.Spares,
+		shards: make([]shardWrite, spec.Scheme.Shards()), spares: spec.Spares,
 	}
-	p.encode.L, p.inspect.L, p.work.L = &p.mu, &p.mu, &p.mu
+	p.encodeCond.L, p.inspectCond.L, p.writeCond.L = &p.mu, &p.mu, &p.mu
 	for i := range p.shards {
 		p.shards[i].next = spec.Drives[i]
 	}
-	if p.total > 0 {
-		if err := f.puts.Acquire(ctx, p.stripeBytes()); err != nil {
+	if p.numStripes > 0 {
+		if err := f.putBudget.Acquire(ctx, p.stripeBytes()); err != nil {
 			return nil, err
 		}
 		p.stripes = append(make([]*stripe, 0, stripesInFlight), f.newStripe(len(p.shards), layout.BlockSize(0)))
 	}
 	p.ctx, p.cancel = context.WithCancel(ctx)
 	defer p.cancel()
-	if p.total <= 1 {
-		err = p.single(src)
+	if p.numStripes <= 1 {
+		err = p.writeSingleStripe(src)
 	} else {
-		err = p.stream(ctx, src)
+		err = p.writeStripes(ctx, src)
 	}
 	if err == nil {
-		err = p.wait(ctx)
+		err = p.waitForCommits(ctx)
 	}
 	return p.finish(ctx, err)
 }
 
-func (p *put) stripeBytes() int64 { return int64(len(p.shards)) * blockBytes(p.layout.BlockSize(0)) }
+func (p *putOp) stripeBytes() int64 { return int64(len(p.shards)) * blockBytes(p.layout.BlockSize(0)) }
 
 // writeSingleStripe writes data of at most one stripe. It reads and encodes the data before
 // contacting any drive, and calls Inspect in the caller's goroutine.
-func (p *put) single(src io.Reader) error {
-	if p.total == 1 {
+func (p *putOp) writeSingleStripe(src io.Reader) error {
+	if p.numStripes == 1 {
 		st := p.stripes[0]
-		st.begin(0, p.layout.StripeData(0), p.layout.BlockSize(0))
+		st.reset(0, p.layout.StripeData(0), p.layout.BlockSize(0))
 		if err := st.fill(src, p.spec.Scheme.K, func(int) {}); err != nil {
 			return bodyError(err)
 		}
@@ -152,11 +152,11 @@ func (p *put) single(src io.Reader) error {
 		}
 	}
 	p.mu.Lock()
-	p.filled, p.encoded, p.readable, p.seen = p.total, p.total, p.layout.Length, p.layout.Length
+	p.filled, p.encoded, p.readable, p.inspected = p.numStripes, p.numStripes, p.layout.Length, p.layout.Length
 	p.mu.Unlock()
 	p.startShards()
 	if p.spec.Inspect != nil {
-		for i := 0; p.total == 1 && i < p.spec.Scheme.K; i++ {
+		for i := 0; p.numStripes == 1 && i < p.spec.Scheme.K; i++ {
 			if data := p.stripes[0].data(i); len(data) > 0 {
 				p.spec.Inspect(data)
 			}
@@ -167,7 +167,7 @@ func (p *put) single(src io.Reader) error {
 
 // writeStripes writes data of several stripes. It reads stripe n+1 while stripe n is being encoded,
 // inspected and written.
-func (p *put) stream(ctx context.Context, src io.Reader) error {
+func (p *putOp) writeStripes(ctx context.Context, src io.Reader) error {
 	p.startShards()
 	p.helpers.Add(1)
 	go p.runEncoder()
@@ -181,11 +181,11 @@ func (p *put) stream(ctx context.Context, src io.Reader) error {
 		}
 		p.mu.Lock()
 		p.readable += int64(bytes)
-		p.inspect.Signal()
+		p.inspectCond.Signal()
 		p.mu.Unlock()
 	}
-	for n := range p.total {
-		st, err := p.take(ctx, n)
+	for n := range p.numStripes {
+		st, err := p.acquireStripe(ctx, n)
 		if err != nil {
 			return err
 		}
@@ -194,7 +194,7 @@ func (p *put) stream(ctx context.Context, src io.Reader) error {
 		}
 		p.mu.Lock()
 		p.filled++
-		p.encode.Signal()
+		p.encodeCond.Signal()
 		p.mu.Unlock()
 	}
 	return nil
@@ -202,44 +202,44 @@ func (p *put) stream(ctx context.Context, src io.Reader) error {
 
 func bodyError(err error) error { return fmt.Errorf("fanout: read source data: %w", err) }
 
-func (p *put) startShards() {
+func (p *putOp) startShards() {
 	p.f.background.Add(len(p.shards))
 	p.running = len(p.shards)
 	for i := range p.shards {
-		go p.run(i)
+		go p.runShard(i)
 	}
 }
 
 // acquireStripe returns buffers for stripe n. It allocates new ones if the budget allows, and
 // otherwise waits to reuse a stripe that every live shard has written. A write keeps its memory
 // until it finishes, so once started it never waits for another write.
-func (p *put) take(ctx context.Context, n int) (*stripe, error) {
-	var lag lagWatch
+func (p *putOp) acquireStripe(ctx context.Context, n int) (*stripe, error) {
+	var lag lagTimer
 	defer lag.stop()
 	for {
 		p.mu.Lock()
-		if err := p.fatal(); err != nil {
+		if err := p.fatalError(); err != nil {
 			p.mu.Unlock()
 			return nil, err
 		}
-		st := p.idle(n)
+		st := p.findFreeStripe(n)
 		if st == nil {
 			// Only a drive that is slower than a quorum of the others counts as lagging.
-			lag.watch(p.lagging())
-			if lag.on() && p.patience(lag.since()) <= 0 {
-				tail := p.tail()
-				p.abandon(func(s *shard) bool { return s.pos <= tail })
-				st = p.idle(n)
+			lag.update(p.isLagging())
+			if lag.active() && p.remainingGrace(lag.elapsed()) <= 0 {
+				tail := p.minStripesWritten()
+				p.abandon(func(s *shardWrite) bool { return s.pos <= tail })
+				st = p.findFreeStripe(n)
 			}
 		}
 		if st != nil {
-			p.lagged += lag.since()
-			p.reclaim(st)
-			st.begin(n, p.layout.StripeData(n), p.layout.BlockSize(n))
+			p.lagged += lag.elapsed()
+			p.reclaimStripe(st)
+			st.reset(n, p.layout.StripeData(n), p.layout.BlockSize(n))
 			p.mu.Unlock()
 			return st, nil
 		}
-		left := p.patience(lag.since())
+		left := p.remainingGrace(lag.elapsed())
 		p.mu.Unlock()
 		if err := lag.wait(ctx, p.wake, left); err != nil {
 			return nil, err
@@ -248,16 +248,16 @@ func (p *put) take(ctx context.Context, n int) (*stripe, error) {
 }
 
 // findFreeStripe returns an unused or newly allocated stripe, or nil if none is available.
-func (p *put) idle(n int) *stripe {
+func (p *putOp) findFreeStripe(n int) *stripe {
 	if n == 0 {
 		return p.stripes[0]
 	}
-	if len(p.stripes) < stripesInFlight && p.f.puts.Try(p.stripeBytes()) {
+	if len(p.stripes) < stripesInFlight && p.f.putBudget.TryAcquire(p.stripeBytes()) {
 		st := p.f.newStripe(len(p.shards), p.layout.BlockSize(0))
 		p.stripes = append(p.stripes, st)
 		return st
 	}
-	tail := min(p.tail(), p.used())
+	tail := min(p.minStripesWritten(), p.processedStripes())
 	for _, st := range p.stripes {
 		if st.n < tail {
 			return st
@@ -268,15 +268,15 @@ func (p *put) idle(n int) *stripe {
 
 // processedStripes returns the number of stripes that both the encoder and the inspector have
 // finished.
-func (p *put) used() int {
+func (p *putOp) processedStripes() int {
 	if p.spec.Inspect == nil {
 		return p.encoded
 	}
-	return min(p.encoded, int(p.seen/p.layout.StripeLen()))
+	return min(p.encoded, int(p.inspected/p.layout.StripeLen()))
 }
 
 // findStripe returns the in-flight stripe with number n.
-func (p *put) find(n int) *stripe {
+func (p *putOp) findStripe(n int) *stripe {
 	for _, st := range p.stripes {
 		if st.n == n {
 			return st
@@ -285,22 +285,22 @@ func (p *put) find(n int) *stripe {
 	panic("fanout: stripe was reused while still in use")
 }
 
-func (p *put) notify() {
-	beat.Poke(p.wake)
+func (p *putOp) notify() {
+	beat.Signal(p.wake)
 }
 
-func (p *put) runEncoder() {
+func (p *putOp) runEncoder() {
 	defer p.helpers.Done()
-	for n := range p.total {
+	for n := range p.numStripes {
 		p.mu.Lock()
 		for p.filled <= n && !p.stop {
-			p.encode.Wait()
+			p.encodeCond.Wait()
 		}
 		if p.stop {
 			p.mu.Unlock()
 			return
 		}
-		st := p.find(n)
+		st := p.findStripe(n)
 		p.mu.Unlock()
 		err := st.encode(p.codec)
 		p.mu.Lock()
@@ -311,42 +311,42 @@ func (p *put) runEncoder() {
 			return
 		}
 		p.encoded++
-		p.work.Broadcast()
+		p.writeCond.Broadcast()
 		p.mu.Unlock()
 	}
 }
 
-func (p *put) runInspector() {
+func (p *putOp) runInspector() {
 	defer p.helpers.Done()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.seen < p.layout.Length {
-		for p.seen == p.readable && !p.stop {
-			p.inspect.Wait()
+	for p.inspected < p.layout.Length {
+		for p.inspected == p.readable && !p.stop {
+			p.inspectCond.Wait()
 		}
 		if p.stop {
 			return
 		}
-		n := p.layout.Stripe(p.seen)
-		st := p.find(n)
-		at := int(p.seen - int64(n)*p.layout.StripeLen())
+		n := p.layout.Stripe(p.inspected)
+		st := p.findStripe(n)
+		at := int(p.inspected - int64(n)*p.layout.StripeLen())
 		data := st.data(at / st.size)[at%st.size:]
-		data = data[:min(int64(len(data)), p.readable-p.seen)]
+		data = data[:min(int64(len(data)), p.readable-p.inspected)]
 		p.mu.Unlock()
 		p.spec.Inspect(data)
 		p.mu.Lock()
-		p.seen += int64(len(data))
-		if p.seen%p.layout.StripeLen() == 0 {
+		p.inspected += int64(len(data))
+		if p.inspected%p.layout.StripeLen() == 0 {
 			p.notify()
 		}
 	}
 }
 
 // shardID returns the identifier of shard i.
-func (p *put) shardName(i int) node.Shard { return node.Shard{Data: p.spec.Data, Index: uint8(i)} }
+func (p *putOp) shardID(i int) node.Shard { return node.Shard{Data: p.spec.Data, Index: uint8(i)} }
 
 // quorumError returns the error for a write that could not store enough shards.
-func (p *put) shortage() error {
+func (p *putOp) quorumError() error {
 	k, causes := kind.Full, 0
 	var last error
 	for i := range p.shards {

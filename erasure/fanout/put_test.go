@@ -8,13 +8,13 @@ import (
 	"holdfast/erasure"
 )
 
-func TestWhatWasPutIsGot(t *testing.T) {
+func TestPutGetRoundTrip(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("skipping exhaustive test in short mode")
 	}
 	for _, s := range []erasure.Scheme{{K: 1}, {K: 1, M: 2}, {K: 4, M: 2}, {K: 3, M: 2}, {K: 8, M: 4}, {K: 16, M: 16}} {
-		r := newRig(t, s.Shards(), nil)
+		r := newTestEnv(t, s.Shards(), nil)
 		b := erasure.BlockLen(s.K)
 		stripe := b * s.K
 		for _, size := range []int{0, 1, 2, 5, erasure.SealedChunk - 1, erasure.SealedChunk, erasure.SealedChunk + 1, b - 1, b, b + 1, stripe - 1, stripe, stripe + 1, 2*stripe + b + 7, 5 * stripe} {
@@ -40,7 +40,7 @@ func TestWhatWasPutIsGot(t *testing.T) {
 			if err := r.f.Delete(context.Background(), ref.Data, ref.Drives); err != nil {
 				t.Fatal(err)
 			}
-			if n := r.census(); n != 0 {
+			if n := r.countShards(); n != 0 {
 				t.Fatalf("%d shards left after delete", n)
 			}
 		}

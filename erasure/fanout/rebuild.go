@@ -20,7 +20,7 @@ import (
 // If more than K blocks of a stripe are readable, one extra block is used for verification. On a
 // mismatch all blocks are read, and those outvoted by the others are excluded and reported. If only
 // K blocks are readable, the result is compared with any surviving blocks of the missing shards,
-// and a mismatch returns erasure.ErrContradiction.
+// and a mismatch returns erasure.ErrInconsistentShards.
 func (f *Fanout) Rebuild(ctx context.Context, ref Ref, missing []int, to []id.Drive) error {
 	return f.rebuild(ctx, ref, missing, to, false)
 }
@@ -28,11 +28,11 @@ func (f *Fanout) Rebuild(ctx context.Context, ref Ref, missing []int, to []id.Dr
 // RebuildVerified is like Rebuild, but fails with kind.Unavailable if only K blocks of a stripe are
 // readable. Use it for shards that are not lost, which must not be replaced by a shard built from a
 // corrupt source.
-func (f *Fanout) RebuildCompared(ctx context.Context, ref Ref, missing []int, to []id.Drive) error {
+func (f *Fanout) RebuildVerified(ctx context.Context, ref Ref, missing []int, to []id.Drive) error {
 	return f.rebuild(ctx, ref, missing, to, true)
 }
 
-func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, to []id.Drive, compared bool) error {
+func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, to []id.Drive, mustVerify bool) error {
 	if err := ref.validate(); err != nil {
 		return err
 	}
@@ -42,28 +42,28 @@ func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, to []id.Dr
 	if len(missing) == 0 {
 		return nil
 	}
-	g, stop, err := f.newGet(ctx, ref)
+	g, stop, err := f.newGetOp(ctx, ref)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	b := &rebuild{g: g, missing: missing, want: make([]bool, len(g.shards)), compared: compared}
+	b := &rebuildOp{g: g, missing: missing, want: make([]bool, len(g.shards)), mustVerify: mustVerify}
 	for _, i := range missing {
 		if i < 0 || i >= len(g.shards) || b.want[i] {
 			return kind.New(kind.InvalidArgument, "fanout: rebuild %s: shard index %d is out of range or duplicated", ref.Data, i)
 		}
 		b.want[i] = true
-		if s := &g.shards[i]; !s.dead && !s.drive.Status().Out {
-			b.remains = append(b.remains, i)
+		if s := &g.shards[i]; !s.unusable && !s.drive.Status().Out {
+			b.partlyReadable = append(b.partlyReadable, i)
 		}
-		g.shards[i].dead, g.shards[i].unreachable = true, false
+		g.shards[i].unusable, g.shards[i].unreachable = true, false
 	}
 	defer b.abort()
-	if err := b.create(ctx, to); err != nil {
+	if err := b.createWriters(ctx, to); err != nil {
 		return err
 	}
 	if n := ref.Layout.Stripes(); n > 0 {
-		err := g.each(ctx, 0, n-1, b.plan, func(st *gather) error { return b.stripe(ctx, st) })
+		err := g.forEachStripe(ctx, 0, n-1, b.planStripe, func(st *stripeFetch) error { return b.rebuildStripe(ctx, st) })
 		if err != nil {
 			return err
 		}
@@ -71,23 +71,23 @@ func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, to []id.Dr
 	return b.commit(ctx)
 }
 
-type rebuild struct {
-	g        *get
-	missing  []int
-	want     []bool
-	compared bool          // see RebuildVerified
-	remains  []int         // missing shards that may still have readable blocks
-	old      []byte        // buffer for reading those blocks
-	writers  []node.Writer // one per missing shard
+type rebuildOp struct {
+	g              *getOp
+	missing        []int
+	want           []bool
+	mustVerify     bool          // see RebuildVerified
+	partlyReadable []int         // missing shards that may still have readable blocks
+	oldBlock       []byte        // buffer for reading those blocks
+	writers        []node.Writer // one per missing shard
 }
 
 // createWriters opens a writer on each target drive. It rejects a drive with an outstanding
 // abandoned write, because that drive is hung.
-func (b *rebuild) create(ctx context.Context, to []id.Drive) error {
+func (b *rebuildOp) createWriters(ctx context.Context, to []id.Drive) error {
 	f := b.g.f
 	for j, i := range b.missing {
 		drive, ok := f.cfg.Drives.Drive(to[j])
-		if !ok || f.health.of(to[j]).stuck.Load() > 0 {
+		if !ok || f.health.forDrive(to[j]).abandonedWrites.Load() > 0 {
 			return kind.New(kind.Unavailable, "fanout: rebuild %s: drive %s is unreachable", b.g.ref.Data, to[j])
 		}
 		w, err := drive.Create(ctx, b.g.shards[i].spec)
@@ -99,27 +99,27 @@ func (b *rebuild) create(ctx context.Context, to []id.Drive) error {
 	return nil
 }
 
-func (b *rebuild) abort() {
+func (b *rebuildOp) abort() {
 	for _, w := range b.writers {
 		w.Abort()
 	}
 }
 
 // planStripe requests K whole blocks, plus one for verification if available.
-func (b *rebuild) plan(st *gather) {
+func (b *rebuildOp) planStripe(st *stripeFetch) {
 	st.quota = min(b.g.layout.K+1, b.g.layout.Shards()-len(b.missing))
 	st.hull = span{0, st.size}
 }
 
 // rebuildStripe decodes and writes the missing blocks of one stripe.
-func (b *rebuild) stripe(ctx context.Context, st *gather) error {
+func (b *rebuildOp) rebuildStripe(ctx context.Context, st *stripeFetch) error {
 	g := b.g
 	blocks := make([][]byte, len(g.shards))
 	want := slices.Clone(b.want)
 	check, checkBlock, have := -1, []byte(nil), 0
 	g.mu.Lock()
 	for i := range g.shards {
-		r := st.find(i, st.hull, arrived)
+		r := st.findRead(i, st.hull, readArrived)
 		switch {
 		case r == nil:
 		case have < g.layout.K:
@@ -132,45 +132,45 @@ func (b *rebuild) stripe(ctx context.Context, st *gather) error {
 	g.mu.Unlock()
 	for i := range blocks {
 		if want[i] {
-			st.own[i] = st.buffer(st.size)
-			blocks[i] = *st.own[i].block
+			st.decoded[i] = st.allocBuffer(st.size)
+			blocks[i] = *st.decoded[i].block
 		}
 	}
 	if err := g.codec.Reconstruct(blocks, want); err != nil {
-		return kind.Wrap(kind.Damaged, err, "fanout: rebuild stripe %d of %s", st.n, g.ref.Data)
+		return kind.Wrap(kind.Corrupt, err, "fanout: rebuild stripe %d of %s", st.n, g.ref.Data)
 	}
 	var err error
 	switch {
-	case check < 0 && b.compared:
+	case check < 0 && b.mustVerify:
 		err = kind.New(kind.Unavailable, "too few shards are readable to verify the rebuild")
 	case check < 0:
-		err = b.compareRemains(ctx, st, blocks)
+		err = b.compareWithOldBlocks(ctx, st, blocks)
 	case !bytes.Equal(blocks[check], checkBlock):
-		err = b.dispute(ctx, st.n, blocks)
+		err = b.decodeInconsistentStripe(ctx, st.n, blocks)
 	}
 	if err != nil {
 		return fmt.Errorf("fanout: rebuild stripe %d of %s: %w", st.n, g.ref.Data, err)
 	}
-	return b.all(func(j int) error {
+	return b.forEachMissing(func(j int) error {
 		block := blocks[b.missing[j]]
-		return b.writers[j].WriteBlock(ctx, block, node.SumOf(block))
+		return b.writers[j].WriteBlock(ctx, block, node.Checksum(block))
 	})
 }
 
 // compareWithOldBlocks compares blocks that were decoded from exactly K sources with the blocks
 // that they replace. A shard with one corrupt block still has intact ones, and they may be the only
 // evidence that a source is corrupt.
-func (b *rebuild) compareRemains(ctx context.Context, st *gather, made [][]byte) error {
-	for _, i := range slices.Clone(b.remains) {
-		if b.old == nil {
-			b.old = node.AllocBlock(st.size) // the first block is the largest
+func (b *rebuildOp) compareWithOldBlocks(ctx context.Context, st *stripeFetch, rebuilt [][]byte) error {
+	for _, i := range slices.Clone(b.partlyReadable) {
+		if b.oldBlock == nil {
+			b.oldBlock = node.AllocBlock(st.size) // the first block is the largest
 		}
-		s, old := &b.g.shards[i], b.old[:st.size]
+		s, old := &b.g.shards[i], b.oldBlock[:st.size]
 		switch _, err := s.drive.ReadBlock(ctx, s.spec, st.n, 0, old); {
-		case err == nil && !bytes.Equal(old, made[i]):
-			return kind.Wrap(kind.Damaged, erasure.ErrContradiction, "existing block of shard %d differs from the decoded block", i)
-		case err != nil && !kind.Is(err, kind.Damaged):
-			b.remains = slices.DeleteFunc(b.remains, func(j int) bool { return j == i })
+		case err == nil && !bytes.Equal(old, rebuilt[i]):
+			return kind.Wrap(kind.Corrupt, erasure.ErrInconsistentShards, "existing block of shard %d differs from the decoded block", i)
+		case err != nil && !kind.Is(err, kind.Corrupt):
+			b.partlyReadable = slices.DeleteFunc(b.partlyReadable, func(j int) bool { return j == i })
 		}
 	}
 	return nil
@@ -178,59 +178,59 @@ func (b *rebuild) compareRemains(ctx context.Context, st *gather, made [][]byte)
 
 // decodeInconsistentStripe reads all blocks of an inconsistent stripe, excludes the corrupt ones,
 // and decodes the missing blocks into rebuilt.
-func (b *rebuild) dispute(ctx context.Context, n int, made [][]byte) error {
+func (b *rebuildOp) decodeInconsistentStripe(ctx context.Context, n int, rebuilt [][]byte) error {
 	g := b.g
-	st := g.prepare(n, func(st *gather) {
+	st := g.newFetch(n, func(st *stripeFetch) {
 		st.quota = len(g.shards) - len(b.missing)
 		st.hull = span{0, st.size}
 	})
-	g.begin(st)
+	g.startFetch(st)
 	defer st.release()
-	if err := g.await(ctx, st); err != nil {
+	if err := g.awaitStripe(ctx, st); err != nil {
 		return err
 	}
-	if err := st.settle(); err != nil {
+	if err := st.assemble(); err != nil {
 		return err
 	}
 	blocks, have := make([][]byte, len(g.shards)), 0
 	g.mu.Lock()
 	for i := range blocks {
-		if r := st.find(i, st.hull, arrived); r != nil {
+		if r := st.findRead(i, st.hull, readArrived); r != nil {
 			blocks[i] = r.bytes()
 			have++
 		}
 	}
 	g.mu.Unlock()
 	if have <= g.layout.K { // The blocks were inconsistent, and too few are readable now to identify the corrupt one.
-		return kind.Wrap(kind.Damaged, erasure.ErrContradiction, "only %d of %d blocks are readable", have, len(blocks))
+		return kind.Wrap(kind.Corrupt, erasure.ErrInconsistentShards, "only %d of %d blocks are readable", have, len(blocks))
 	}
-	wrong, err := g.codec.Judge(blocks)
+	corrupt, err := g.codec.FindCorruptBlocks(blocks)
 	if err != nil {
-		return kind.Wrap(kind.Damaged, err, "cannot identify the corrupt block with %d of %d blocks readable", st.quota, len(blocks))
+		return kind.Wrap(kind.Corrupt, err, "cannot identify the corrupt block with %d of %d blocks readable", st.quota, len(blocks))
 	}
-	for _, i := range wrong {
+	for _, i := range corrupt {
 		blocks[i] = nil
-		g.damaged(i, errOutvoted)
+		g.reportDamage(i, errInconsistentShard)
 	}
 	for _, i := range b.missing {
-		blocks[i] = made[i][:0] // decoded in place
+		blocks[i] = rebuilt[i][:0] // decoded in place
 	}
 	if err := g.codec.Reconstruct(blocks, b.want); err != nil {
-		return kind.Wrap(kind.Damaged, err, "decode")
+		return kind.Wrap(kind.Corrupt, err, "decode")
 	}
 	return nil
 }
 
 // errInconsistentShard is reported for a shard that has valid checksums but is outvoted by the
 // other shards.
-var errOutvoted = errors.New("silent corruption: shard is inconsistent with the other shards")
+var errInconsistentShard = errors.New("silent corruption: shard is inconsistent with the other shards")
 
-func (b *rebuild) commit(ctx context.Context) error {
-	return b.all(func(j int) error { return b.writers[j].Commit(ctx) })
+func (b *rebuildOp) commit(ctx context.Context) error {
+	return b.forEachMissing(func(j int) error { return b.writers[j].Commit(ctx) })
 }
 
 // forEachMissing calls step concurrently for each missing shard, and returns the first error.
-func (b *rebuild) all(step func(j int) error) error {
+func (b *rebuildOp) forEachMissing(step func(j int) error) error {
 	errs := make([]error, len(b.missing))
 	var wg sync.WaitGroup
 	for j := 1; j < len(b.missing); j++ {

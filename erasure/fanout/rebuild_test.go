@@ -19,13 +19,13 @@ import (
 func TestRebuildRestoresEveryShard(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	for _, scheme := range []erasure.Scheme{{K: 1, M: 2}, {K: 3, M: 2}, {K: 4, M: 2}, {K: 8, M: 4}} {
-		for _, size := range []int{0, 1, tiny, tiny*scheme.K + 1, 3*tiny*scheme.K - 1} {
+		for _, size := range []int{0, 1, tinyBlock, tinyBlock*scheme.K + 1, 3*tinyBlock*scheme.K - 1} {
 			for range 20 {
-				r := newRig(t, scheme.Shards()+scheme.M, nil)
+				r := newTestEnv(t, scheme.Shards()+scheme.M, nil)
 				data := randomBytes(size, uint64(size))
-				ref := r.put(r.small(scheme, size), data)
+				ref := r.put(r.smallBlockSpec(scheme, size), data)
 				lost := rng.Perm(scheme.Shards())[:1+rng.IntN(scheme.M)]
-				to := r.names[scheme.Shards():][:len(lost)]
+				to := r.driveIDs[scheme.Shards():][:len(lost)]
 				for _, i := range lost {
 					r.router.Remove(ref.Drives[i])
 				}
@@ -33,9 +33,9 @@ func TestRebuildRestoresEveryShard(t *testing.T) {
 					t.Fatalf("%s, %d bytes, lost %v: %v", scheme, size, lost, err)
 				}
 				for n, i := range lost {
-					sameShard(t, r.drive(ref.Drives[i]), r.drive(to[n]), ref.Layout.Spec(ref.Data, i))
+					checkSameShard(t, r.drive(ref.Drives[i]), r.drive(to[n]), ref.Layout.Spec(ref.Data, i))
 				}
-				if n := r.census(); n != scheme.Shards()+len(lost) {
+				if n := r.countShards(); n != scheme.Shards()+len(lost) {
 					t.Fatalf("%d shards", n)
 				}
 			}
@@ -43,7 +43,7 @@ func TestRebuildRestoresEveryShard(t *testing.T) {
 	}
 }
 
-func sameShard(t *testing.T, a, b *nodetest.Drive, spec node.Spec) {
+func checkSameShard(t *testing.T, a, b *nodetest.Drive, spec node.Spec) {
 	t.Helper()
 	ctx := context.Background()
 	for n := range spec.Blocks() {
@@ -65,57 +65,57 @@ func sameShard(t *testing.T, a, b *nodetest.Drive, spec node.Spec) {
 
 // A shard can have valid checksums but be inconsistent with the others, because of a bug or a
 // memory error. Such corruption must not spread.
-func TestRebuildRefusesContradictingShards(t *testing.T) {
-	r := newRig(t, 7, nil)
-	data := randomBytes(3*4*tiny, 1)
-	ref := r.put(r.small(scheme42, len(data)), data)
+func TestRebuildRejectsInconsistentShards(t *testing.T) {
+	r := newTestEnv(t, 7, nil)
+	data := randomBytes(3*4*tinyBlock, 1)
+	ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 	spec := ref.Layout.Spec(ref.Data, 2)
 	w, err := r.drives[2].Create(context.Background(), spec)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range spec.Blocks() {
-		if err := w.WriteBlock(context.Background(), make([]byte, tiny), node.SumOf(make([]byte, tiny))); err != nil {
+		if err := w.WriteBlock(context.Background(), make([]byte, tinyBlock), node.Checksum(make([]byte, tinyBlock))); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := w.Commit(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	err = r.f.Rebuild(context.Background(), ref, []int{0}, r.names[6:7])
-	if !kind.Is(err, kind.Damaged) {
+	err = r.f.Rebuild(context.Background(), ref, []int{0}, r.driveIDs[6:7])
+	if !kind.Is(err, kind.Corrupt) {
 		t.Errorf("got %v", err)
 	}
-	if shards, open := r.drives[6].Census(); len(shards) != 0 || open != 0 {
+	if shards, open := r.drives[6].Contents(); len(shards) != 0 || open != 0 {
 		t.Errorf("%v, %d open", shards, open)
 	}
 }
 
 // Each stripe has a different corrupt shard, and enough intact shards to outvote it.
-func TestRebuildLeavesOutWrongShards(t *testing.T) {
+func TestRebuildExcludesCorruptShards(t *testing.T) {
 	scheme := erasure.Scheme{K: 4, M: 4}
-	r := newRig(t, 9, nil)
-	data := randomBytes(3*4*tiny, 1)
-	ref := r.put(r.small(scheme, len(data)), data)
+	r := newTestEnv(t, 9, nil)
+	data := randomBytes(3*4*tinyBlock, 1)
+	ref := r.put(r.smallBlockSpec(scheme, len(data)), data)
 	for n, i := range []int{1, 5, 2} {
-		r.drives[i].Forge(shardOf(ref, i), n)
+		r.drives[i].ForgeBlock(shardOf(ref, i), n)
 	}
-	if err := r.f.Rebuild(t.Context(), ref, []int{0}, r.names[8:]); err != nil {
+	if err := r.f.Rebuild(t.Context(), ref, []int{0}, r.driveIDs[8:]); err != nil {
 		t.Fatal(err)
 	}
-	sameShard(t, r.drives[0], r.drives[8], ref.Layout.Spec(ref.Data, 0))
-	r.drives[0].SetOut(true)
+	checkSameShard(t, r.drives[0], r.drives[8], ref.Layout.Spec(ref.Data, 0))
+	r.drives[0].SetOffline(true)
 	if n := r.f.Stats().Damaged; n != 3 {
 		t.Errorf("%d shards were reported, want 3", n)
 	}
 }
 
 // The test fails the target in each operation, and also fails the sources.
-func TestARebuildThatFailsLeavesNoWriterOpen(t *testing.T) {
-	for _, op := range append(putOps, nodetest.Read) {
-		r := newRig(t, 8, nil)
-		data := randomBytes(3*4*tiny, 1)
-		ref := r.put(r.small(scheme42, len(data)), data)
+func TestFailedRebuildLeavesNoOpenWriter(t *testing.T) {
+	for _, op := range append(driveWriteOps, nodetest.Read) {
+		r := newTestEnv(t, 8, nil)
+		data := randomBytes(3*4*tinyBlock, 1)
+		ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 		if op == nodetest.Read {
 			for _, d := range r.drives[2:5] {
 				d.Fail(op, errEIO, 1)
@@ -123,69 +123,69 @@ func TestARebuildThatFailsLeavesNoWriterOpen(t *testing.T) {
 		} else {
 			r.drives[7].Fail(op, errEIO, 0)
 		}
-		if err := r.f.Rebuild(context.Background(), ref, []int{0, 5}, r.names[6:]); err == nil {
+		if err := r.f.Rebuild(context.Background(), ref, []int{0, 5}, r.driveIDs[6:]); err == nil {
 			t.Errorf("op %d: no error", op)
 		}
 		r.f.Close()
 		if s := r.f.Stats(); s.GetBytes+s.HeldBytes != 0 {
 			t.Errorf("op %d: %+v", op, s)
 		}
-		if shards, _ := r.drives[7].Census(); len(shards) != 0 {
+		if shards, _ := r.drives[7].Contents(); len(shards) != 0 {
 			t.Errorf("op %d: the failed drive holds %v", op, shards)
 		}
-		r.census()
+		r.countShards()
 	}
 }
 
 // The late shard may be deleted by its ID, which would also delete the rebuilt shard.
-func TestRebuildAvoidsADriveThatHoldsALateShard(t *testing.T) {
+func TestRebuildRejectsDriveWithAbandonedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, nil)
+		r := newTestEnv(t, 6, nil)
 		release := r.drives[1].Hang(nodetest.Commit)
 		data := randomBytes(100, 1)
-		ref := r.put(r.small(scheme42, len(data)), data)
-		if err := r.f.Rebuild(context.Background(), ref, []int{1}, r.names[1:2]); !kind.Is(err, kind.Unavailable) {
+		ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
+		if err := r.f.Rebuild(context.Background(), ref, []int{1}, r.driveIDs[1:2]); !kind.Is(err, kind.Unavailable) {
 			t.Errorf("got %v", err)
 		}
 		release()
 		r.f.Close()
-		if err := r.f.Rebuild(context.Background(), ref, []int{1}, r.names[1:2]); err != nil {
+		if err := r.f.Rebuild(context.Background(), ref, []int{1}, r.driveIDs[1:2]); err != nil {
 			t.Error(err)
 		}
-		if n := r.census(); n != 6 {
+		if n := r.countShards(); n != 6 {
 			t.Errorf("%d shards", n)
 		}
 	})
 }
 
-func TestImpossibleRebuildsAreRefused(t *testing.T) {
-	r := newRig(t, 9, nil)
-	ref := r.put(r.small(scheme42, 100), make([]byte, 100))
+func TestRebuildRejectsInvalidArguments(t *testing.T) {
+	r := newTestEnv(t, 9, nil)
+	ref := r.put(r.smallBlockSpec(scheme42, 100), make([]byte, 100))
 	for _, c := range []struct {
 		missing []int
 		to      []id.Drive
 	}{
-		{[]int{1}, nil}, {[]int{6}, r.names[6:7]}, {[]int{-1}, r.names[6:7]}, {[]int{1, 1}, r.names[6:8]},
-		{[]int{0, 1, 2}, r.names[6:9]}, {[]int{1}, []id.Drive{{}}},
+		{[]int{1}, nil}, {[]int{6}, r.driveIDs[6:7]}, {[]int{-1}, r.driveIDs[6:7]}, {[]int{1, 1}, r.driveIDs[6:8]},
+		{[]int{0, 1, 2}, r.driveIDs[6:9]}, {[]int{1}, []id.Drive{{}}},
 	} {
 		if err := r.f.Rebuild(context.Background(), ref, c.missing, c.to); err == nil {
 			t.Errorf("rebuild of %v onto %v succeeded, want an error", c.missing, c.to)
 		}
 	}
-	if n := r.census(); n != 6 {
+	if n := r.countShards(); n != 6 {
 		t.Errorf("%d shards", n)
 	}
 }
 
 // A shard on an unreachable drive must not be reported as bad.
-func TestCheckTellsBadFromUnknown(t *testing.T) {
-	r := newRig(t, 6, nil)
-	ref := r.put(r.small(scheme42, 3*4*tiny), make([]byte, 3*4*tiny))
+func TestCheckDistinguishesBadFromUnreachable(t *testing.T) {
+	r := newTestEnv(t, 6, nil)
+	ref := r.put(r.smallBlockSpec(scheme42, 3*4*tinyBlock), make([]byte, 3*4*tinyBlock))
 	r.drives[0].Drop(shardOf(ref, 0))
-	r.drives[1].SetOut(true)
-	r.router.Remove(r.names[2])
-	r.drives[3].Flip(shardOf(ref, 3), 1, 1)
-	r.drives[4].Restamp(shardOf(ref, 4), func(s *node.Spec) { s.Length-- })
+	r.drives[1].SetOffline(true)
+	r.router.Remove(r.driveIDs[2])
+	r.drives[3].FlipBit(shardOf(ref, 3), 1, 1)
+	r.drives[4].ModifySpec(shardOf(ref, 4), func(s *node.Spec) { s.Length-- })
 	bad, err := r.f.Check(context.Background(), ref, false)
 	if len(bad) != 2 || bad[0] != 0 || bad[1] != 4 || !kind.Is(err, kind.Unavailable) {
 		t.Errorf("shallow: %v, %v", bad, err)
@@ -196,21 +196,21 @@ func TestCheckTellsBadFromUnknown(t *testing.T) {
 	}
 }
 
-func TestDeleteNamesTheDrivesThatDidNot(t *testing.T) {
+func TestDeleteReportsFailedDrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, nil)
+		r := newTestEnv(t, 6, nil)
 		for _, d := range r.drives {
-			d.Slow(nodetest.Delete, time.Second)
+			d.SetDelay(nodetest.Delete, time.Second)
 		}
-		ref := r.put(r.small(scheme42, 100), make([]byte, 100))
-		r.drives[2].SetOut(true)
+		ref := r.put(r.smallBlockSpec(scheme42, 100), make([]byte, 100))
+		r.drives[2].SetOffline(true)
 		ref.Drives[4] = id.Drive{0xFF}
 		start := time.Now()
 		err := r.f.Delete(context.Background(), ref.Data, ref.Drives)
 		if !kind.Is(err, kind.Unavailable) || time.Since(start) != time.Second {
 			t.Errorf("%v after %v", err, time.Since(start))
 		}
-		if n := r.census(); n != 2 {
+		if n := r.countShards(); n != 2 {
 			t.Errorf("%d shards are left", n)
 		}
 	})

@@ -9,48 +9,48 @@ import (
 )
 
 // shardWrite is the state of one shard of a write. It is guarded by putOp.mu.
-type shard struct {
-	state  shardState
-	pos    int      // number of stripes written
-	next   id.Drive // drive to try next; zero means use a spare
-	drive  id.Drive // drive that holds the shard or is writing it
-	health *driveHealth
-	tried  bool    // Commit was called, so the shard may be durable on drive
-	busy   *stripe // stripe whose block the drive is currently writing
-	owned  block   // block handed over to an abandoned write
-	err    error   // most recent failure
+type shardWrite struct {
+	state        shardState
+	pos          int      // number of stripes written
+	next         id.Drive // drive to try next; zero means use a spare
+	drive        id.Drive // drive that holds the shard or is writing it
+	health       *driveHealth
+	commitCalled bool    // Commit was called, so the shard may be durable on drive
+	busy         *stripe // stripe whose block the drive is currently writing
+	owned        block   // block handed over to an abandoned write
+	err          error   // most recent failure
 }
 
 type shardState uint8
 
 const (
-	writing shardState = iota
-	committed
-	lost      // no drive accepted the shard
-	abandoned // the drive was too slow; the goroutine may still be blocked
+	shardWriting shardState = iota
+	shardCommitted
+	shardLost      // no drive accepted the shard
+	shardAbandoned // the drive was too slow; the goroutine may still be blocked
 )
 
 // runShard writes shard i to its drive, falling back to spares on failure.
-func (p *put) run(i int) {
-	defer p.ended(i)
+func (p *putOp) runShard(i int) {
+	defer p.onShardExit(i)
 	s := &p.shards[i]
 	for {
-		drive := p.pick(s)
+		drive := p.nextDrive(s)
 		if drive == nil {
 			return
 		}
-		err := p.serve(i, drive)
-		if p.settle(i, drive, err) {
+		err := p.writeToDrive(i, drive)
+		if p.recordResult(i, drive, err) {
 			return
 		}
 	}
 }
 
-func (p *put) ended(i int) {
+func (p *putOp) onShardExit(i int) {
 	p.mu.Lock()
 	p.running--
-	if s := &p.shards[i]; s.state == writing {
-		s.state = lost
+	if s := &p.shards[i]; s.state == shardWriting {
+		s.state = shardLost
 	}
 	p.notify()
 	p.mu.Unlock()
@@ -58,28 +58,28 @@ func (p *put) ended(i int) {
 }
 
 // nextDrive returns the next drive to try for s, or nil if none is left or the write has finished.
-func (p *put) pick(s *shard) node.Drive {
+func (p *putOp) nextDrive(s *shardWrite) node.Drive {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for !p.over && s.state == writing {
+	for !p.finished && s.state == shardWriting {
 		want := s.next
 		if s.next = (id.Drive{}); want.IsZero() {
 			if len(p.spares) == 0 {
-				p.lose(s)
+				p.markLost(s)
 				return nil
 			}
 			want, p.spares = p.spares[0], p.spares[1:]
 			p.f.stats.spared.Add(1)
 		}
-		health := p.f.health.of(want)
+		health := p.f.health.forDrive(want)
 		drive, ok := p.f.cfg.Drives.Drive(want)
 		switch {
 		case !ok:
 			s.err = kind.New(kind.Unavailable, "drive %s is unreachable", want)
-		case int(health.stuck.Load()) >= maxStuck:
+		case int(health.abandonedWrites.Load()) >= maxStuck:
 			s.err = kind.New(kind.Unavailable, "drive %s is not responding", want)
 		default:
-			s.drive, s.health, s.pos, s.tried = want, health, 0, false
+			s.drive, s.health, s.pos, s.commitCalled = want, health, 0, false
 			return drive
 		}
 	}
@@ -87,35 +87,35 @@ func (p *put) pick(s *shard) node.Drive {
 }
 
 // markLost marks a shard as permanently failed.
-func (p *put) lose(s *shard) {
-	if s.state != writing {
+func (p *putOp) markLost(s *shardWrite) {
+	if s.state != shardWriting {
 		return
 	}
-	s.state, s.drive = lost, id.Drive{}
+	s.state, s.drive = shardLost, id.Drive{}
 	p.notify()
 }
 
 // writeToDrive writes all stripes of shard i to one drive and commits the shard.
-func (p *put) serve(i int, drive node.Drive) error {
+func (p *putOp) writeToDrive(i int, drive node.Drive) error {
 	w, err := drive.Create(p.ctx, p.layout.Spec(p.spec.Data, i))
 	if err != nil {
 		return err
 	}
-	for n := range p.total {
-		block, sum := p.await(i, n)
+	for n := range p.numStripes {
+		block, sum := p.borrowBlock(i, n)
 		if block == nil {
 			w.Abort()
-			return errOver
+			return errWriteFinished
 		}
 		err := w.WriteBlock(p.ctx, block, sum)
-		if alive := p.wrote(i, err == nil); !alive || err != nil {
+		if alive := p.returnBlock(i, err == nil); !alive || err != nil {
 			w.Abort()
 			return err
 		}
 	}
-	if !p.mayCommit(i) {
+	if !p.beginCommit(i) {
 		w.Abort()
-		return errOver
+		return errWriteFinished
 	}
 	if err := w.Commit(p.ctx); err != nil {
 		w.Abort()
@@ -126,38 +126,38 @@ func (p *put) serve(i int, drive node.Drive) error {
 
 // errWriteFinished stops a shard goroutine after its write has finished. It is never returned to
 // the caller.
-var errOver = fmt.Errorf("fanout: write has already finished")
+var errWriteFinished = fmt.Errorf("fanout: write has already finished")
 
 // borrowBlock waits until stripe n is encoded, and returns the block for shard i. It returns nil if
 // the shard should no longer be written. It does not return the stripe, which may be reused as soon
 // as the lock is released.
-func (p *put) await(i, n int) (block []byte, sum uint64) {
+func (p *putOp) borrowBlock(i, n int) (block []byte, sum uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.encoded <= n && !p.over && p.shards[i].state == writing {
-		p.work.Wait()
+	for p.encoded <= n && !p.finished && p.shards[i].state == shardWriting {
+		p.writeCond.Wait()
 	}
-	if p.over || p.shards[i].state != writing {
+	if p.finished || p.shards[i].state != shardWriting {
 		return nil, 0
 	}
-	st := p.find(n)
+	st := p.findStripe(n)
 	p.shards[i].busy = st
 	return st.slices[i], st.sums[i]
 }
 
 // returnBlock ends the use of a block obtained from borrowBlock. It returns false if the shard was
 // abandoned or the write finished in the meantime.
-func (p *put) wrote(i int, ok bool) bool {
+func (p *putOp) returnBlock(i int, ok bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := &p.shards[i]
 	s.busy = nil
 	if s.owned != nil {
-		p.f.puts.Release(int64(cap(*s.owned)))
+		p.f.putBudget.Release(int64(cap(*s.owned)))
 		p.f.blocks.put(s.owned)
 		s.owned = nil
 	}
-	if p.over || s.state != writing {
+	if p.finished || s.state != shardWriting {
 		return false
 	}
 	if !ok {
@@ -165,18 +165,18 @@ func (p *put) wrote(i int, ok bool) bool {
 	}
 	s.pos++
 	// Wake the caller if a stripe has become free, or if only slow drives are delaying it.
-	if p.tail() == s.pos || p.lagging() {
+	if p.minStripesWritten() == s.pos || p.isLagging() {
 		p.notify()
 	}
 	return true
 }
 
-func (p *put) mayCommit(i int) bool {
+func (p *putOp) beginCommit(i int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := &p.shards[i]
-	s.tried = !p.over && s.state == writing
-	return s.tried
+	s.commitCalled = !p.finished && s.state == shardWriting
+	return s.commitCalled
 }
 
 // recordResult records the outcome of writing shard i to a drive. It returns false if the shard
@@ -186,51 +186,51 @@ func (p *put) mayCommit(i int) bool {
 // will ever reference it then. After a successful write, repair may have rebuilt the same shard on
 // that drive, and the record may reference it. The shard is therefore kept. If repair chose another
 // drive, the sweep deletes it as an orphan.
-func (p *put) settle(i int, drive node.Drive, err error) bool {
+func (p *putOp) recordResult(i int, drive node.Drive, err error) bool {
 	p.mu.Lock()
 	s := &p.shards[i]
-	if p.over || s.state != writing {
-		if s.state == abandoned {
-			s.health.stuck.Add(-1)
-		} else if s.state == writing {
+	if p.finished || s.state != shardWriting {
+		if s.state == shardAbandoned {
+			s.health.abandonedWrites.Add(-1)
+		} else if s.state == shardWriting {
 			// Deleting the shard takes time, and abandon must not count a write that has already
 			// returned.
-			s.state = lost
+			s.state = shardLost
 		}
-		late := s.tried
+		late := s.commitCalled
 		if late && !p.failed { // if the write still fails, rollback deletes this shard too
-			p.doubtful = append(p.doubtful, doubt{drive: drive, shard: p.shardName(i)})
+			p.uncertain = append(p.uncertain, uncertainShard{drive: drive, shard: p.shardID(i)})
 			late = false
 		}
 		p.mu.Unlock()
 		if late {
-			p.f.withdraw(p.ctx, drive, p.shardName(i))
+			p.f.deleteUnusedShard(p.ctx, drive, p.shardID(i))
 		}
 		return true
 	}
 	defer p.mu.Unlock()
 	if err == nil {
-		s.state = committed
+		s.state = shardCommitted
 		p.notify()
 		return true
 	}
 	s.err = fmt.Errorf("drive %s: %w", s.drive, err)
-	p.f.cfg.Logger.Warn("shard write failed on a drive", "shard", p.shardName(i), "drive", s.drive, "error", err)
-	if s.tried {
-		p.doubtful = append(p.doubtful, doubt{drive: drive, shard: p.shardName(i)})
+	p.f.cfg.Logger.Warn("shard write failed on a drive", "shard", p.shardID(i), "drive", s.drive, "error", err)
+	if s.commitCalled {
+		p.uncertain = append(p.uncertain, uncertainShard{drive: drive, shard: p.shardID(i)})
 	}
 	// A spare needs all stripes, so retry only if the first one is still buffered.
-	if s.pos == 0 || p.total == 1 {
+	if s.pos == 0 || p.numStripes == 1 {
 		s.pos, s.health = 0, nil
 		return false
 	}
-	p.lose(s)
+	p.markLost(s)
 	return true
 }
 
 // The methods below are called by the caller's goroutine with putOp.mu held.
 
-func (p *put) count(state shardState) int {
+func (p *putOp) countShards(state shardState) int {
 	n := 0
 	for i := range p.shards {
 		if p.shards[i].state == state {
@@ -241,21 +241,21 @@ func (p *put) count(state shardState) int {
 }
 
 // fatalError returns a non-nil error if the write can no longer succeed.
-func (p *put) fatal() error {
+func (p *putOp) fatalError() error {
 	if p.err != nil {
 		return p.err
 	}
-	if p.count(writing)+p.count(committed) < p.quorum {
-		return p.shortage()
+	if p.countShards(shardWriting)+p.countShards(shardCommitted) < p.quorum {
+		return p.quorumError()
 	}
 	return nil
 }
 
 // minStripesWritten returns the number of stripes that every live shard has written.
-func (p *put) tail() int {
-	tail := p.total
+func (p *putOp) minStripesWritten() int {
+	tail := p.numStripes
 	for i := range p.shards {
-		if p.shards[i].state == writing {
+		if p.shards[i].state == shardWriting {
 			tail = min(tail, p.shards[i].pos)
 		}
 	}
@@ -266,13 +266,13 @@ func (p *put) tail() int {
 // has written all encoded stripes, and the encoder and inspector are ahead of the slowest drive.
 // Being one stripe behind does not count, because even a marginally slower drive ends up there and
 // causes only a marginal delay.
-func (p *put) lagging() bool {
-	if p.used() <= p.tail() {
+func (p *putOp) isLagging() bool {
+	if p.processedStripes() <= p.minStripesWritten() {
 		return false
 	}
 	idle := 0
 	for i := range p.shards {
-		if s := &p.shards[i]; s.state == writing && s.pos == p.encoded || s.state == committed {
+		if s := &p.shards[i]; s.state == shardWriting && s.pos == p.encoded || s.state == shardCommitted {
 			idle++
 		}
 	}
@@ -280,33 +280,33 @@ func (p *put) lagging() bool {
 }
 
 // abandon stops waiting for the live shards for which match returns true.
-func (p *put) abandon(match func(*shard) bool) {
+func (p *putOp) abandon(match func(*shardWrite) bool) {
 	for i := range p.shards {
 		s := &p.shards[i]
-		if s.state != writing || !match(s) {
+		if s.state != shardWriting || !match(s) {
 			continue
 		}
-		s.state = abandoned
+		s.state = shardAbandoned
 		s.err = kind.New(kind.Timeout, "drive %s is too slow", s.drive)
 		p.f.stats.abandoned.Add(1)
 		if s.health != nil {
-			s.health.stuck.Add(1)
+			s.health.abandonedWrites.Add(1)
 		}
-		p.f.cfg.Logger.Warn("abandoned a shard write on a slow drive", "shard", p.shardName(i), "drive", s.drive)
+		p.f.cfg.Logger.Warn("abandoned a shard write on a slow drive", "shard", p.shardID(i), "drive", s.drive)
 	}
-	p.work.Broadcast()
+	p.writeCond.Broadcast()
 }
 
 // reclaimStripe prepares a stripe for reuse. If a slow drive is still using a block, its shard
 // takes ownership of the block and the stripe gets a new one.
-func (p *put) reclaim(st *stripe) {
+func (p *putOp) reclaimStripe(st *stripe) {
 	for i := range p.shards {
 		s := &p.shards[i]
 		if s.busy != st || s.owned != nil {
 			continue
 		}
 		s.owned = st.bufs[i]
-		p.f.puts.Force(int64(cap(*s.owned)))
+		p.f.putBudget.ForceAcquire(int64(cap(*s.owned)))
 		st.bufs[i] = p.f.blocks.get(p.layout.BlockSize(0))
 	}
 }

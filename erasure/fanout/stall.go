@@ -15,20 +15,20 @@ var errStalled = errors.New("fanout: the sink stalled")
 // takes longer than stallTimeout for a stripe, it releases all memory except the sink's current
 // block and returns errStalled. Otherwise a few slow clients could hold the whole budget and block
 // all reads.
-func (g *get) stream(ctx context.Context, pos, end int64, sink func([]byte) error) (int64, error) {
+func (g *getOp) streamStripes(ctx context.Context, pos, end int64, sink func([]byte) error) (int64, error) {
 	g.mu.Lock()
-	g.budget, g.stalled, g.lent = g.f.gets, false, -1
+	g.budget, g.stalled, g.sinkBlock = g.f.getBudget, false, -1
 	g.mu.Unlock()
 	var watch *time.Timer
-	err := g.each(ctx, g.layout.Stripe(pos), g.layout.Stripe(end-1), g.plan(pos, end), func(st *gather) error {
+	err := g.forEachStripe(ctx, g.layout.Stripe(pos), g.layout.Stripe(end-1), g.planRange(pos, end), func(st *stripeFetch) error {
 		if watch == nil {
-			watch = time.AfterFunc(stallAfter, g.letGo)
+			watch = time.AfterFunc(stallTimeout, g.onStall)
 		} else {
-			watch.Reset(stallAfter)
+			watch.Reset(stallTimeout)
 		}
 		defer watch.Stop()
 		for i := range g.layout.K {
-			piece, err := g.lend(st, i)
+			piece, err := g.lendBlock(st, i)
 			if err == nil && len(piece) > 0 {
 				err = sink(piece)
 				pos += int64(len(piece))
@@ -37,7 +37,7 @@ func (g *get) stream(ctx context.Context, pos, end int64, sink func([]byte) erro
 				return err
 			}
 		}
-		_, err := g.lend(st, -1)
+		_, err := g.lendBlock(st, -1)
 		return err
 	})
 	return pos, err
@@ -45,10 +45,10 @@ func (g *get) stream(ctx context.Context, pos, end int64, sink func([]byte) erro
 
 // lendBlock returns data block i and marks it as in use by the sink. A negative i marks no block as
 // in use.
-func (g *get) lend(st *gather, i int) ([]byte, error) {
+func (g *getOp) lendBlock(st *stripeFetch, i int) ([]byte, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.lent = i
+	g.sinkBlock = i
 	switch {
 	case g.stalled:
 		return nil, errStalled
@@ -60,53 +60,53 @@ func (g *get) lend(st *gather, i int) ([]byte, error) {
 
 // onStall frees all buffers except the one that the stalled sink is using, which it charges to the
 // budget for stalled readers.
-func (g *get) letGo() {
+func (g *getOp) onStall() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.lent < 0 || g.stalled {
+	if g.sinkBlock < 0 || g.stalled {
 		return
 	}
 	g.stalled = true
 	g.f.stats.stalled.Add(1)
 	if g.next != nil {
-		g.next.releaseBut(-1)
+		g.next.releaseExcept(-1)
 	}
-	g.cur.releaseBut(g.lent)
+	g.cur.releaseExcept(g.sinkBlock)
 	for _, r := range g.cur.reads {
-		r.buf.charge(g.f.stalled)
+		r.buf.charge(g.f.stalledBudget)
 	}
-	if own := &g.cur.own[g.lent]; own.block != nil {
-		own.charge(g.f.stalled)
+	if own := &g.cur.decoded[g.sinkBlock]; own.block != nil {
+		own.charge(g.f.stalledBudget)
 	}
-	g.f.gets.Release(g.granted)
+	g.f.getBudget.Release(g.granted)
 	g.granted = 0
 }
 
 // streamChunks serves a stalled sink one sealed chunk at a time, using at most one block outside
 // the read budget. It returns early once the sink has kept up for a whole stripe and memory is
 // available.
-func (g *get) trickle(ctx context.Context, pos, end int64, sink func([]byte) error) (int64, error) {
+func (g *getOp) streamChunks(ctx context.Context, pos, end int64, sink func([]byte) error) (int64, error) {
 	g.mu.Lock()
-	g.budget, g.room = g.f.stalled, 0
+	g.budget, g.stripeBytes = g.f.stalledBudget, 0
 	g.mu.Unlock()
-	kept := int64(0) // consecutive bytes that the sink accepted fast enough
+	fastBytes := int64(0) // consecutive bytes that the sink accepted fast enough
 	for pos < end {
 		to := min(end, g.chunkEnd(pos))
 		began := time.Now()
-		if err := g.piece(ctx, pos, to, sink); err != nil {
+		if err := g.readChunk(ctx, pos, to, sink); err != nil {
 			return pos, err
 		}
 		// Require twice the rate at which the sink would stall again.
-		if stripe := g.layout.StripeLen(); time.Since(began) > time.Duration(float64(stallAfter)/2*float64(to-pos)/float64(stripe)) {
-			kept = 0
-		} else if kept += to - pos; kept >= stripe {
-			if room := g.stripeRoom(); g.f.gets.Try(room) {
+		if stripe := g.layout.StripeLen(); time.Since(began) > time.Duration(float64(stallTimeout)/2*float64(to-pos)/float64(stripe)) {
+			fastBytes = 0
+		} else if fastBytes += to - pos; fastBytes >= stripe {
+			if stripeBytes := g.fullStripeBytes(); g.f.getBudget.TryAcquire(stripeBytes) {
 				g.mu.Lock()
-				g.granted = room
+				g.granted = stripeBytes
 				g.mu.Unlock()
 				return to, nil
 			}
-			kept = 0
+			fastBytes = 0
 		}
 		pos = to
 	}
@@ -114,23 +114,23 @@ func (g *get) trickle(ctx context.Context, pos, end int64, sink func([]byte) err
 }
 
 // readChunk reads a range within a single block and passes it to sink.
-func (g *get) piece(ctx context.Context, pos, to int64, sink func([]byte) error) error {
-	st := g.prepare(g.layout.Stripe(pos), g.plan(pos, to))
-	g.begin(st)
+func (g *getOp) readChunk(ctx context.Context, pos, to int64, sink func([]byte) error) error {
+	st := g.newFetch(g.layout.Stripe(pos), g.planRange(pos, to))
+	g.startFetch(st)
 	defer func() {
 		st.release()
-		g.idle = st
+		g.reusable = st
 	}()
-	if err := g.await(ctx, st); err != nil {
+	if err := g.awaitStripe(ctx, st); err != nil {
 		return err
 	}
-	if err := st.settle(); err != nil {
+	if err := st.assemble(); err != nil {
 		return err
 	}
 	for i := range g.layout.K {
 		if len(st.out[i]) > 0 {
 			g.mu.Lock()
-			st.releaseBut(i)
+			st.releaseExcept(i)
 			g.mu.Unlock()
 			return sink(st.out[i])
 		}
@@ -139,7 +139,7 @@ func (g *get) piece(ctx context.Context, pos, to int64, sink func([]byte) error)
 }
 
 // chunkEnd returns the end of the sealed chunk that contains pos, limited to the end of its block.
-func (g *get) chunkEnd(pos int64) int64 {
+func (g *getOp) chunkEnd(pos int64) int64 {
 	n := g.layout.Stripe(pos)
 	size := int64(g.layout.BlockSize(n))
 	start := int64(n) * g.layout.StripeLen()
@@ -149,6 +149,6 @@ func (g *get) chunkEnd(pos int64) int64 {
 }
 
 // fullStripeBytes returns the buffer memory needed for the data blocks of one stripe.
-func (g *get) stripeRoom() int64 {
+func (g *getOp) fullStripeBytes() int64 {
 	return int64(g.layout.K) * blockBytes(min(g.layout.BlockLen, g.layout.BlockSize(0)))
 }

@@ -14,14 +14,14 @@ import (
 
 // There are far more slow readers than the budget has stripes for. A fast reader must still be
 // served, and the buffers of the slow readers must not be modified.
-func TestSlowReadersDoNotStopTheOthers(t *testing.T) {
+func TestSlowReadersDoNotBlockOthers(t *testing.T) {
 	for _, missing := range []int{0, 2} {
 		synctest.Test(t, func(t *testing.T) {
-			class := blockBytes(tiny)
+			class := blockBytes(tinyBlock)
 			const readers = 100
-			r := newRig(t, 6, func(c *Config) { c.maxGetBytes = 5 * 4 * class })
-			data := randomBytes(12*4*tiny-7, 1)
-			ref := r.put(r.small(scheme42, len(data)), data)
+			r := newTestEnv(t, 6, func(c *Config) { c.maxGetBytes = 5 * 4 * class })
+			data := randomBytes(12*4*tinyBlock-7, 1)
+			ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 			for i := range missing {
 				ref.Drives[i] = id.Drive{}
 			}
@@ -69,20 +69,20 @@ func TestSlowReadersDoNotStopTheOthers(t *testing.T) {
 }
 
 // After recovering from a stall, the read must use prefetching again.
-func TestAReaderThatStalledOnceGetsBackToSpeed(t *testing.T) {
+func TestStalledReaderRegainsFullSpeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, nil)
+		r := newTestEnv(t, 6, nil)
 		for _, d := range r.drives {
-			d.Slow(nodetest.Read, 10*time.Millisecond)
+			d.SetDelay(nodetest.Read, 10*time.Millisecond)
 		}
-		data := randomBytes(60*4*tiny, 1)
-		ref := r.put(r.small(scheme42, len(data)), data)
+		data := randomBytes(60*4*tinyBlock, 1)
+		ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 		var out bytes.Buffer
 		start := time.Now()
 		err := r.f.Get(context.Background(), ref, 0, int64(len(data)), func(b []byte) error {
-			if out.Len() == 5*tiny {
+			if out.Len() == 5*tinyBlock {
 				time.Sleep(time.Minute)
-				if s := r.f.Stats(); s.GetBytes != 0 || s.HeldBytes != s.SlowBytes || s.HeldBytes != blockBytes(tiny) {
+				if s := r.f.Stats(); s.GetBytes != 0 || s.HeldBytes != s.SlowBytes || s.HeldBytes != blockBytes(tinyBlock) {
 					t.Errorf("while the reader sleeps: %+v", s)
 				}
 			}
@@ -103,9 +103,9 @@ func TestAReaderThatStalledOnceGetsBackToSpeed(t *testing.T) {
 }
 
 // Aligned pieces let a decrypting reader process each chunk without buffering it.
-func TestPiecesFollowTheSealedChunks(t *testing.T) {
+func TestStalledReadsAlignWithSealedChunks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, nil)
+		r := newTestEnv(t, 6, nil)
 		const chunk = 64<<10 + 16
 		data := randomBytes(20*chunk+100, 1) // one full stripe of 16 chunks and a short stripe
 		ref := r.put(r.spec(scheme42, int64(len(data))), data)
@@ -137,14 +137,14 @@ func TestPiecesFollowTheSealedChunks(t *testing.T) {
 }
 
 // The reader recovers and is granted memory for a stripe just as the data ends.
-func TestAReaderThatCatchesUpAtTheEndLeavesNothingCharged(t *testing.T) {
+func TestRecoveryOnLastStripeLeaksNoMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, nil)
-		data := randomBytes(2*4*tiny, 1)
-		ref := r.put(r.small(scheme42, len(data)), data)
+		r := newTestEnv(t, 6, nil)
+		data := randomBytes(2*4*tinyBlock, 1)
+		ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
 		pos := 0
 		err := r.f.Get(t.Context(), ref, 0, int64(len(data)), func(b []byte) error {
-			if pos == 3*tiny {
+			if pos == 3*tinyBlock {
 				time.Sleep(2 * time.Second)
 			}
 			pos += len(b)

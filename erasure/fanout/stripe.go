@@ -20,7 +20,7 @@ type stripe struct {
 
 // newStripe allocates a stripe with count blocks of up to size bytes.
 func (f *Fanout) newStripe(count, size int) *stripe {
-	s := f.shells.Get().(*stripe)
+	s := f.stripePool.Get().(*stripe)
 	s.count = count
 	for i := range count {
 		s.bufs[i] = f.blocks.get(size)
@@ -33,11 +33,11 @@ func (f *Fanout) freeStripe(s *stripe) {
 		f.blocks.put(s.bufs[i])
 		s.bufs[i], s.slices[i] = nil, nil
 	}
-	f.shells.Put(s)
+	f.stripePool.Put(s)
 }
 
 // reset prepares the buffers to hold stripe n.
-func (s *stripe) begin(n, dataLen, size int) {
+func (s *stripe) reset(n, dataLen, size int) {
 	s.n, s.dataLen, s.size = n, dataLen, size
 	for i := range s.count {
 		s.slices[i] = (*s.bufs[i])[:size]
@@ -53,7 +53,7 @@ func (s *stripe) encode(c *erasure.Codec) error {
 		return err
 	}
 	for i, b := range s.blocks() {
-		s.sums[i] = node.SumOf(b)
+		s.sums[i] = node.Checksum(b)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 
 // RawStripe holds all readable blocks of one stripe. Readers use it to identify corrupt shards when
 // the data fails verification even though every block has a valid checksum.
-type Stripe struct {
+type RawStripe struct {
 	codec  *erasure.Codec
 	layout erasure.Layout
 	n      int
@@ -32,15 +32,15 @@ type Stripe struct {
 
 // Verdict lists the intact and the corrupt shards of a stripe, assuming that a particular decoding
 // is correct. Unreadable shards are in neither list.
-type Verdict struct{ Right, Wrong []int }
+type Verdict struct{ Intact, Corrupt []int }
 
 // extraBlockTimeout is how long to wait for the remaining blocks of a stripe once enough have
 // arrived to decode it.
-const lateBlock = 2 * time.Second
+const extraBlockTimeout = 2 * time.Second
 
 // ReadStripe reads stripe n from all drives. Its memory is charged to the read budget until Close,
 // so the caller must not hold other memory from that budget in the meantime.
-func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*Stripe, error) {
+func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*RawStripe, error) {
 	if err := ref.validate(); err != nil {
 		return nil, err
 	}
@@ -48,11 +48,11 @@ func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*Stripe, error
 	if err != nil {
 		return nil, err
 	}
-	s := &Stripe{codec: codec, layout: ref.Layout, n: n, blocks: make([][]byte, len(ref.Drives)), f: f, budget: f.gets}
+	s := &RawStripe{codec: codec, layout: ref.Layout, n: n, blocks: make([][]byte, len(ref.Drives)), f: f, budget: f.getBudget}
 	// Reserve memory for all blocks, for the blocks decoded for comparison, and for two copies of
 	// the data.
 	memory := blockBytes(ref.Layout.BlockSize(n)) * int64(2*ref.Layout.Shards()+ref.Layout.K)
-	if err := f.gets.Acquire(ctx, memory); err != nil {
+	if err := f.getBudget.Acquire(ctx, memory); err != nil {
 		return nil, fmt.Errorf("fanout: read stripe %d of %s: %w", n, ref.Data, err)
 	}
 	s.memory = memory
@@ -62,32 +62,32 @@ func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*Stripe, error
 			s.Close()
 		}
 	}()
-	type answer struct {
+	type result struct {
 		shard int
 		block []byte
 	}
-	answers, asked := make(chan answer, len(ref.Drives)), 0
+	results, outstanding := make(chan result, len(ref.Drives)), 0
 	for i, name := range ref.Drives {
 		drive, ok := f.cfg.Drives.Drive(name)
 		if !ok {
 			continue
 		}
-		asked++
+		outstanding++
 		f.background.Go(func() {
 			block := node.AllocBlock(ref.Layout.BlockSize(n))
 			if _, err := drive.ReadBlock(ctx, ref.Layout.Spec(ref.Data, i), n, 0, block); err != nil {
 				block = nil
 			}
-			answers <- answer{i, block}
+			results <- result{i, block}
 		})
 	}
 	var late <-chan time.Time // set once enough blocks have arrived to decode
-	for ; asked > 0; asked-- {
-		if late == nil && bits.OnesCount32(s.here()) >= ref.Layout.K {
-			late = time.After(lateBlock)
+	for ; outstanding > 0; outstanding-- {
+		if late == nil && bits.OnesCount32(s.readableMask()) >= ref.Layout.K {
+			late = time.After(extraBlockTimeout)
 		}
 		select {
-		case a := <-answers:
+		case a := <-results:
 			s.blocks[a.shard] = a.block
 			continue
 		case <-late:
@@ -96,15 +96,15 @@ func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*Stripe, error
 		}
 		break
 	}
-	if here := bits.OnesCount32(s.here()); here < ref.Layout.K {
-		return nil, kind.New(kind.Unavailable, "fanout: stripe %d of %s: only %d of %d required blocks are reachable", n, ref.Data, here, ref.Layout.K)
+	if readable := bits.OnesCount32(s.readableMask()); readable < ref.Layout.K {
+		return nil, kind.New(kind.Unavailable, "fanout: stripe %d of %s: only %d of %d required blocks are reachable", n, ref.Data, readable, ref.Layout.K)
 	}
 	read = true
 	return s, nil
 }
 
 // Close releases the stripe's memory.
-func (s *Stripe) Close() {
+func (s *RawStripe) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stalled != nil {
@@ -117,23 +117,23 @@ func (s *Stripe) Close() {
 // ReleaseBlocks frees everything except the memory for the decoded data. Call it before sending
 // that data to a client. If the client is slow, the remaining memory is moved out of the read
 // budget so that other reads do not wait for it.
-func (s *Stripe) Lend() {
+func (s *RawStripe) ReleaseBlocks() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.blocks = nil
 	rest := blockBytes(s.layout.BlockSize(s.n)) * int64(s.layout.K)
 	s.budget.Release(s.memory - rest)
 	s.memory = rest
-	s.stalled = time.AfterFunc(stallAfter, func() {
+	s.stalled = time.AfterFunc(stallTimeout, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.f.stalled.Force(s.memory)
+		s.f.stalledBudget.ForceAcquire(s.memory)
 		s.budget.Release(s.memory)
-		s.budget = s.f.stalled
+		s.budget = s.f.stalledBudget
 	})
 }
 
-func (s *Stripe) here() (set uint32) {
+func (s *RawStripe) readableMask() (set uint32) {
 	for i, b := range s.blocks {
 		if b != nil {
 			set |= 1 << i
@@ -144,55 +144,55 @@ func (s *Stripe) here() (set uint32) {
 
 // DecodeByMajority returns the data on which more than K blocks agree. If there is no such data, ok
 // is false.
-func (s *Stripe) Agreed() (data []byte, v Verdict, sure bool) {
-	here := s.here()
-	if bits.OnesCount32(here) <= s.layout.K {
+func (s *RawStripe) DecodeByMajority() (data []byte, v Verdict, ok bool) {
+	readable := s.readableMask()
+	if bits.OnesCount32(readable) <= s.layout.K {
 		return nil, v, false
 	}
-	wrong, err := s.codec.Judge(s.blocks)
+	wrong, err := s.codec.FindCorruptBlocks(s.blocks)
 	// With K = 1 the shards are plain copies, and two copies of the same wrong object also agree.
 	if err != nil || s.layout.K == 1 && len(wrong) > 0 {
 		return nil, v, false
 	}
 	for _, i := range wrong {
-		here &^= 1 << i
+		readable &^= 1 << i
 	}
-	data, v, err = s.By(erasure.Members(here)[:s.layout.K])
+	data, v, err = s.DecodeFrom(erasure.Members(readable)[:s.layout.K])
 	return data, v, err == nil
 }
 
 // DecodeUnambiguous returns the data of the stripe if only one decoding is possible, either because
 // all blocks agree or because only K are readable. If allowMajority is true, it also accepts data
 // on which more than K blocks agree.
-func (s *Stripe) Only(votes bool) (data []byte, v Verdict, one bool) {
-	if here := s.here(); bits.OnesCount32(here) == s.layout.K {
-		data, v, err := s.By(erasure.Members(here))
+func (s *RawStripe) DecodeUnambiguous(allowMajority bool) (data []byte, v Verdict, ok bool) {
+	if readable := s.readableMask(); bits.OnesCount32(readable) == s.layout.K {
+		data, v, err := s.DecodeFrom(erasure.Members(readable))
 		return data, v, err == nil
 	}
-	data, v, one = s.Agreed()
-	return data, v, one && (votes || len(v.Wrong) == 0)
+	data, v, ok = s.DecodeByMajority()
+	return data, v, ok && (allowMajority || len(v.Corrupt) == 0)
 }
 
 // Candidates yields each distinct decoding of the stripe from K of its blocks, with the
 // corresponding verdict. The majority decoding, if any, comes first.
-func (s *Stripe) Versions() iter.Seq2[[]byte, Verdict] {
+func (s *RawStripe) Candidates() iter.Seq2[[]byte, Verdict] {
 	return func(yield func([]byte, Verdict) bool) {
 		var seen [][]int
-		try := func(set []int) (goOn bool) {
-			data, v, err := s.By(set)
-			if err != nil || slices.ContainsFunc(seen, func(w []int) bool { return slices.Equal(w, v.Wrong) }) {
+		try := func(set []int) (more bool) {
+			data, v, err := s.DecodeFrom(set)
+			if err != nil || slices.ContainsFunc(seen, func(w []int) bool { return slices.Equal(w, v.Corrupt) }) {
 				return true
 			}
-			seen = append(seen, v.Wrong)
+			seen = append(seen, v.Corrupt)
 			return yield(data, v)
 		}
-		if data, v, sure := s.Agreed(); sure {
-			seen = append(seen, v.Wrong)
+		if data, v, sure := s.DecodeByMajority(); sure {
+			seen = append(seen, v.Corrupt)
 			if !yield(data, v) {
 				return
 			}
 		}
-		for set := range Choices(s.layout.Scheme) {
+		for set := range ShardSubsets(s.layout.Scheme) {
 			if !try(set) {
 				return
 			}
@@ -202,12 +202,12 @@ func (s *Stripe) Versions() iter.Seq2[[]byte, Verdict] {
 
 // maxShardSubsets is the maximum number of shard combinations tried. It covers all combinations of
 // 12+4 and takes a few seconds of CPU time.
-const maxChoices = 2000
+const maxShardSubsets = 2000
 
 // ShardSubsets yields the subsets of K shards of a scheme, up to maxShardSubsets.
-func Choices(s erasure.Scheme) iter.Seq[[]int] {
+func ShardSubsets(s erasure.Scheme) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
-		left := maxChoices
+		left := maxShardSubsets
 		for set := range erasure.Subsets(1<<s.Shards()-1, s.K) {
 			if left--; left < 0 || !yield(erasure.Members(set)) {
 				return
@@ -218,7 +218,7 @@ func Choices(s erasure.Scheme) iter.Seq[[]int] {
 
 // DecodeFrom decodes the stripe from the blocks in set. The verdict reports which of the readable
 // blocks match the result.
-func (s *Stripe) By(set []int) (data []byte, v Verdict, err error) {
+func (s *RawStripe) DecodeFrom(set []int) (data []byte, v Verdict, err error) {
 	blocks, want := make([][]byte, len(s.blocks)), make([]bool, len(s.blocks))
 	for i := range want {
 		want[i] = true
@@ -235,9 +235,9 @@ func (s *Stripe) By(set []int) (data []byte, v Verdict, err error) {
 		switch {
 		case b == nil:
 		case want[i] && string(b) != string(blocks[i]):
-			v.Wrong = append(v.Wrong, i)
+			v.Corrupt = append(v.Corrupt, i)
 		default:
-			v.Right = append(v.Right, i)
+			v.Intact = append(v.Intact, i)
 		}
 	}
 	for _, b := range blocks[:s.layout.K] {

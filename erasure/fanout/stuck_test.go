@@ -12,16 +12,16 @@ import (
 
 // The delay must not grow with the duration of the upload. The other shards are unreferenced in the
 // meantime, and the orphan sweep could delete them.
-func TestADriveThatHangsInCommitCostsSeconds(t *testing.T) {
+func TestHungCommitDelayIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, nil)
+		r := newTestEnv(t, 6, nil)
 		release := r.drives[2].Hang(nodetest.Commit)
 		var last time.Time
-		body := &watched{bytes.NewReader(make([]byte, 8*tiny)), func() {
+		body := &hookedReader{bytes.NewReader(make([]byte, 8*tinyBlock)), func() {
 			time.Sleep(10 * time.Minute)
 			last = time.Now()
 		}}
-		drives, err := r.f.Put(t.Context(), r.small(scheme42, 8*tiny), body)
+		drives, err := r.f.Put(t.Context(), r.smallBlockSpec(scheme42, 8*tinyBlock), body)
 		if err != nil || !drives[2].IsZero() {
 			t.Errorf("%v, %v", drives, err)
 		}
@@ -35,20 +35,20 @@ func TestADriveThatHangsInCommitCostsSeconds(t *testing.T) {
 
 // Each read on a hung drive pins a buffer, so their number must be limited. The drive must be used
 // again after it recovers.
-func TestReadsGoOnWhileADriveHangs(t *testing.T) {
+func TestReadsContinueWhileDriveHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, func(c *Config) {
+		r := newTestEnv(t, 6, func(c *Config) {
 			defaultHedge(c)
-			c.maxGetBytes = 20 * 4 * blockBytes(tiny)
+			c.maxGetBytes = 20 * 4 * blockBytes(tinyBlock)
 		})
-		data := randomBytes(4*tiny, 1)
-		ref := r.put(r.small(scheme42, len(data)), data)
-		r.drives[0].Slow(nodetest.Read, 100*time.Millisecond) // a drive marked as slow is probed periodically
+		data := randomBytes(4*tinyBlock, 1)
+		ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
+		r.drives[0].SetDelay(nodetest.Read, 100*time.Millisecond) // a drive marked as slow is probed periodically
 		for range 20 {
 			r.mustGet(ref, data)
 			time.Sleep(time.Second)
 		}
-		r.drives[0].Slow(nodetest.Read, 0)
+		r.drives[0].SetDelay(nodetest.Read, 0)
 		release := r.drives[0].Hang(nodetest.Read)
 		before := r.drives[0].Calls(nodetest.Read)
 		for n := range 500 {
@@ -66,7 +66,7 @@ func TestReadsGoOnWhileADriveHangs(t *testing.T) {
 		release()
 		r.f.Close()
 		before = r.drives[0].Calls(nodetest.Read)
-		for range 2 * probeEvery {
+		for range 2 * probePeriod {
 			r.mustGet(ref, data)
 		}
 		if r.drives[0].Calls(nodetest.Read) == before {
@@ -76,18 +76,18 @@ func TestReadsGoOnWhileADriveHangs(t *testing.T) {
 }
 
 // If all drives have late reads, a small range must still be served from a single block.
-func TestABusyMachineDoesNotDecodeMore(t *testing.T) {
-	r := newRig(t, 6, nil)
-	data := randomBytes(4*tiny, 1)
-	ref := r.put(r.small(scheme42, len(data)), data)
-	for _, name := range r.names {
-		r.f.health.of(name).late.Store(int32(maxStuck))
+func TestOverloadDoesNotCauseExtraDecoding(t *testing.T) {
+	r := newTestEnv(t, 6, nil)
+	data := randomBytes(4*tinyBlock, 1)
+	ref := r.put(r.smallBlockSpec(scheme42, len(data)), data)
+	for _, name := range r.driveIDs {
+		r.f.health.forDrive(name).lateReads.Store(int32(maxStuck))
 	}
 	if _, err := r.get(ref, 0, 1); err != nil {
 		t.Fatal(err)
 	}
 	sum := 0
-	for _, n := range r.reads() {
+	for _, n := range r.readCounts() {
 		sum += n
 	}
 	if sum != 1 {
@@ -96,26 +96,26 @@ func TestABusyMachineDoesNotDecodeMore(t *testing.T) {
 }
 
 // Writes that failed while a drive was slow must not count against it permanently.
-func TestADriveThatAnswersLateIsUsedAgain(t *testing.T) {
+func TestRecoveredDriveIsUsedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, nil)
-		data := randomBytes(4*tiny, 1)
-		r.drives[0].Slow(nodetest.Commit, 10*time.Second)
-		r.drives[0].Slow(nodetest.Delete, time.Second)
+		r := newTestEnv(t, 6, nil)
+		data := randomBytes(4*tinyBlock, 1)
+		r.drives[0].SetDelay(nodetest.Commit, 10*time.Second)
+		r.drives[0].SetDelay(nodetest.Delete, time.Second)
 		for _, d := range r.drives[1:3] {
 			d.Fail(nodetest.Commit, errEIO, 0)
 		}
 		for range maxStuck {
-			if _, err := r.f.Put(t.Context(), r.small(scheme42, len(data)), bytes.NewReader(data)); err == nil {
+			if _, err := r.f.Put(t.Context(), r.smallBlockSpec(scheme42, len(data)), bytes.NewReader(data)); err == nil {
 				t.Fatal("a write without a quorum succeeded")
 			}
 			r.f.Close()
 		}
-		r.drives[0].Slow(nodetest.Commit, 0)
+		r.drives[0].SetDelay(nodetest.Commit, 0)
 		for _, d := range r.drives[1:3] {
 			d.Fail(nodetest.Commit, nil, 0)
 		}
-		if ref := r.put(r.small(scheme42, len(data)), data); ref.Drives[0].IsZero() {
+		if ref := r.put(r.smallBlockSpec(scheme42, len(data)), data); ref.Drives[0].IsZero() {
 			t.Error("a healthy drive was skipped")
 		}
 	})

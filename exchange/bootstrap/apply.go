@@ -25,24 +25,24 @@ import (
 )
 
 // retryInterval is the delay between attempts to apply the file.
-const retryAfter = 10 * time.Second
+const retryInterval = 10 * time.Second
 
 // Users stores users, groups, policies and access keys. It is implemented by *access.Store.
 type Users interface {
-	First() access.Account
+	FirstAccount() access.Account
 	HasSecret(ctx context.Context, accessKey, secretKey string) (bool, error)
 	ChangeKey(ctx context.Context, account, user, accessKey string, want access.KeyChange) error
 	Get(ctx context.Context, account string, k access.Kind, name string) (*access.Entity, error)
 	Create(ctx context.Context, e access.Entity) (*access.Entity, error)
-	CreatePolicy(ctx context.Context, m access.Managed, doc string) (*access.Managed, error)
-	PolicyByName(ctx context.Context, account, name string) (*access.Managed, error)
-	Replace(ctx context.Context, account, arn, doc string) error
+	CreatePolicy(ctx context.Context, m access.ManagedPolicy, doc string) (*access.ManagedPolicy, error)
+	PolicyByName(ctx context.Context, account, name string) (*access.ManagedPolicy, error)
+	ReplacePolicy(ctx context.Context, account, arn, doc string) error
 	Attach(ctx context.Context, account string, k access.Kind, name, arn string) error
-	Join(ctx context.Context, account, group, user string) error
+	AddUserToGroup(ctx context.Context, account, group, user string) error
 	GroupsOf(ctx context.Context, u *access.Entity) ([]*access.Entity, error)
-	PutKey(ctx context.Context, account, user string, given access.GivenKey) error
+	PutKey(ctx context.Context, account, user string, given access.KeySpec) error
 	Key(ctx context.Context, accessKey string) (*access.Key, error)
-	Find(ctx context.Context, id string) (*access.Entity, bool, error)
+	FindByID(ctx context.Context, id string) (*access.Entity, bool, error)
 	DeleteKey(ctx context.Context, account, user, accessKey string) error
 }
 
@@ -62,17 +62,17 @@ type Source struct {
 func (s Source) IsZero() bool { return s.Path == "" && len(s.Buckets) == 0 }
 
 // load reads the source. Entries that cannot be read are reported in File.Problems.
-func (s Source) read() *File {
+func (s Source) load() *File {
 	f := &File{}
 	if s.Path != "" {
 		read, err := Load(s.Path)
 		if err != nil {
-			f.problem("the file", err)
+			f.addProblem("the file", err)
 		} else {
 			f = read
 		}
 	}
-	f.Add(s.Buckets)
+	f.AddBuckets(s.Buckets)
 	return f
 }
 
@@ -101,7 +101,7 @@ func (a *Applier) Run(ctx context.Context) {
 		if a.Apply(ctx) && last != nil && last.text == a.file.text && (a.Source.Path == "" || strings.TrimSpace(a.file.text) != "") {
 			return
 		}
-		if beat.Pause(ctx, retryAfter) != nil {
+		if beat.Sleep(ctx, retryInterval) != nil {
 			return
 		}
 	}
@@ -116,94 +116,94 @@ func (a *Applier) Problems() []Problem {
 
 // Apply makes one attempt to apply the source and reports whether every entry was applied. Each
 // problem is logged only once.
-func (a *Applier) Apply(ctx context.Context) (all bool) {
-	f := a.Source.read()
+func (a *Applier) Apply(ctx context.Context) (complete bool) {
+	f := a.Source.load()
 	if a.file == nil || a.file.text != f.text {
 		a.done = map[string]bool{}
 	}
 	a.file = f
-	var left []Problem
+	var problems []Problem
 	for _, p := range f.Problems {
 		if a.Explain != nil {
-			p.Why = a.Explain(p.Why)
+			p.Err = a.Explain(p.Err)
 		}
-		left = append(left, p)
+		problems = append(problems, p)
 	}
-	left = append(left, a.steps(ctx)...)
+	problems = append(problems, a.runSteps(ctx)...)
 	if ctx.Err() != nil {
 		return false
 	}
 	known := a.Problems()
-	for _, p := range left {
+	for _, p := range problems {
 		if !slices.ContainsFunc(known, func(old Problem) bool { return old.String() == p.String() }) {
-			a.Logger.Error("cannot apply bootstrap entry; will retry", "what", p.What, "error", p.Why)
+			a.Logger.Error("cannot apply bootstrap entry; will retry", "what", p.Entry, "error", p.Err)
 		}
 	}
-	if len(known) > 0 && len(left) == 0 {
+	if len(known) > 0 && len(problems) == 0 {
 		a.Logger.Info("bootstrap file fully applied")
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.problems = left
-	return len(left) == 0
+	a.problems = problems
+	return len(problems) == 0
 }
 
 // runSteps runs the steps that have not completed yet and returns the failures.
-func (a *Applier) steps(ctx context.Context) (left []Problem) {
+func (a *Applier) runSteps(ctx context.Context) (problems []Problem) {
 	var steps []step
-	for _, name := range sorted(a.file.Buckets) {
+	for _, name := range sortedKeys(a.file.Buckets) {
 		steps = append(steps, a.bucketSteps(name)...)
 	}
 	refusedBucket := "\x00"
 	for _, s := range append(steps, a.userSteps()...) {
-		if a.done[s.what] || strings.HasPrefix(s.what, refusedBucket+":") {
+		if a.done[s.name] || strings.HasPrefix(s.name, refusedBucket+":") {
 			continue
 		}
-		changed, err := s.do(ctx)
+		changed, err := s.apply(ctx)
 		refused := &client.Error{}
 		_, access := access.AsError(err)
 		switch {
 		case err == nil:
-			a.done[s.what] = true
+			a.done[s.name] = true
 			if changed {
-				a.Logger.Info("bootstrap change applied", "what", s.what)
+				a.Logger.Info("bootstrap change applied", "what", s.name)
 			}
 		case errors.As(err, &refused) || access:
-			left = append(left, Problem{s.what, err})
-			if strings.HasPrefix(s.what, "bucket ") {
-				refusedBucket = s.what // skip its settings, which would be rejected too
+			problems = append(problems, Problem{s.name, err})
+			if strings.HasPrefix(s.name, "bucket ") {
+				refusedBucket = s.name // skip its settings, which would be rejected too
 			}
 		default: // the cluster is unavailable, so the remaining steps would fail too
-			return append(left, Problem{s.what, err})
+			return append(problems, Problem{s.name, err})
 		}
 	}
-	return left
+	return problems
 }
 
 // step applies one entry of the file. Its apply function reports whether it changed anything.
 type step struct {
-	what string
-	do   func(ctx context.Context) (changed bool, err error)
+	name  string
+	apply func(ctx context.Context) (changed bool, err error)
 }
 
-func sorted[T any](m map[string]T) []string { return slices.Sorted(maps.Keys(m)) }
+func sortedKeys[T any](m map[string]T) []string { return slices.Sorted(maps.Keys(m)) }
 
 func (a *Applier) bucketSteps(name string) []step {
 	b := a.file.Buckets[name]
-	steps := []step{{"bucket " + name, func(ctx context.Context) (bool, error) { return a.makeBucket(ctx, name, &b) }}}
+	steps := []step{{"bucket " + name, func(ctx context.Context) (bool, error) { return a.ensureBucket(ctx, name, &b) }}}
 	for _, s := range b.settings() {
 		steps = append(steps, step{"bucket " + name + ": " + s.name, func(ctx context.Context) (bool, error) {
 			q := url.Values{s.name: {""}}
-			old, err := a.S3.Document(ctx, http.MethodGet, name, "", q, nil)
+			old, err := a.S3.DoDocument(ctx, http.MethodGet, name, "", q, nil)
 			switch {
-			case isNone(err) && s.text == "":
+			case isSettingAbsent(err) && s.document == "":
 				return false, nil
-			case err != nil && !isNone(err), err == nil && s.is(string(old)):
+			case err != nil && !isSettingAbsent(err), err == nil && s.matches(string(old)):
 				return false, err
-			case s.text == "":
-				_, err = a.S3.Document(ctx, http.MethodDelete, name, "", q, nil)
+			case s.document == "":
+				_, err = a.S3.DoDocument(ctx, http.MethodDelete, name, "", q, nil)
 			default:
-				_, err = a.S3.Document(ctx, http.MethodPut, name, "", q, []byte(s.text))
+				_, err = a.S3.DoDocument(ctx, http.MethodPut, name, "", q, []byte(s.document))
 			}
 			return err == nil, err
 		}})
@@ -221,13 +221,13 @@ func (a *Applier) bucketSteps(name string) []step {
 }
 
 // isSettingAbsent reports whether err means that the bucket exists but lacks the requested setting.
-func isNone(err error) bool {
+func isSettingAbsent(err error) bool {
 	var e *client.Error
 	return errors.As(err, &e) && e.Status == http.StatusNotFound && e.Code != "NoSuchBucket"
 }
 
-func (a *Applier) makeBucket(ctx context.Context, name string, b *Bucket) (bool, error) {
-	res, err := a.S3.Ask(ctx, http.MethodHead, name, "", nil, nil, nil)
+func (a *Applier) ensureBucket(ctx context.Context, name string, b *Bucket) (bool, error) {
+	res, err := a.S3.Do(ctx, http.MethodHead, name, "", nil, nil, nil)
 	var e *client.Error
 	switch {
 	case err == nil:
@@ -241,7 +241,7 @@ func (a *Applier) makeBucket(ctx context.Context, name string, b *Bucket) (bool,
 	if b.ObjectLock {
 		h.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
 	}
-	if res, err = a.S3.Ask(ctx, http.MethodPut, name, "", nil, h, nil); client.IsCode(err, "InvalidBucketName") {
+	if res, err = a.S3.Do(ctx, http.MethodPut, name, "", nil, h, nil); client.IsCode(err, "InvalidBucketName") {
 		return false, fmt.Errorf("%w Bucket names must consist of 3 to 63 lower-case letters, digits, dots and hyphens", err)
 	} else if err != nil {
 		return false, err
@@ -252,8 +252,8 @@ func (a *Applier) makeBucket(ctx context.Context, name string, b *Bucket) (bool,
 
 // setting is a bucket configuration document. An empty document removes the setting.
 type setting struct {
-	name, text string
-	is         func(old string) bool // reports whether the current document needs no change
+	name, document string
+	matches        func(old string) bool // reports whether the current document needs no change
 }
 
 // settings returns the configuration documents that the file specifies for the bucket.
@@ -261,7 +261,7 @@ func (b *Bucket) settings() (list []setting) {
 	add := func(name string, doc xmlio.Writable) {
 		text := ""
 		if doc != nil {
-			text = xmlio.Document(doc)
+			text = xmlio.Marshal(doc)
 		}
 		list = append(list, setting{name, text, func(old string) bool { return strings.TrimSpace(old) == strings.TrimSpace(text) }})
 	}
@@ -284,7 +284,7 @@ func (b *Bucket) settings() (list []setting) {
 		add("tagging", nil)
 	} else if b.Tags != nil {
 		set := tagging.Set{}
-		for _, k := range sorted(b.Tags) {
+		for _, k := range sortedKeys(b.Tags) {
 			set = append(set, tagging.Tag{Key: k, Value: b.Tags[k]})
 		}
 		add("tagging", set)
@@ -300,7 +300,7 @@ func (b *Bucket) settings() (list []setting) {
 		c := &lifecycle.Config{}
 		for i, e := range b.Expire {
 			c.Rules = append(c.Rules, lifecycle.Rule{ID: fmt.Sprintf("bootstrap-%d", i+1), Enabled: true,
-				Filter:     filter.Filter{HasPrefix: true, Prefix: e.Prefix, Greater: filter.None, Less: filter.None},
+				Filter:     filter.Filter{HasPrefix: true, Prefix: e.Prefix, Greater: filter.NoSize, Less: filter.NoSize},
 				ExpireDays: e.Days, NoncurrentDays: e.Noncurrent, AbortDays: e.Uploads})
 		}
 		add("lifecycle", c)

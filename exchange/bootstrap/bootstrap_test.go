@@ -56,7 +56,7 @@ func must(t *testing.T, err error) {
 }
 
 // writeSource writes a bootstrap file and its secret file to a temporary directory.
-func source(t *testing.T, text, secret string) bootstrap.Source {
+func writeSource(t *testing.T, text, secret string) bootstrap.Source {
 	t.Helper()
 	dir := t.TempDir()
 	key, path := filepath.Join(dir, "secret"), filepath.Join(dir, "bootstrap.yaml")
@@ -66,16 +66,16 @@ func source(t *testing.T, text, secret string) bootstrap.Source {
 }
 
 // newApplier returns an Applier for the store and the buffer that it logs to.
-func applier(s *storetest.Store, from bootstrap.Source) (*bootstrap.Applier, *bytes.Buffer) {
+func newApplier(s *storetest.Store, from bootstrap.Source) (*bootstrap.Applier, *bytes.Buffer) {
 	log := &bytes.Buffer{}
-	return &bootstrap.Applier{Source: from, Users: s.Who, Quotas: s.Engine, Logger: slog.New(slog.NewTextHandler(log, nil)),
-		S3: client.Local(s.API, sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}, "us-east-1")}, log
+	return &bootstrap.Applier{Source: from, Users: s.Access, Quotas: s.Engine, Logger: slog.New(slog.NewTextHandler(log, nil)),
+		S3: client.NewLocal(s.API, sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}, "us-east-1")}, log
 }
 
 // apply applies a source once and returns the log output.
 func apply(t *testing.T, s *storetest.Store, from bootstrap.Source) string {
 	t.Helper()
-	a, log := applier(s, from)
+	a, log := newApplier(s, from)
 	a.Apply(t.Context())
 	return log.String()
 }
@@ -84,7 +84,7 @@ func apply(t *testing.T, s *storetest.Store, from bootstrap.Source) string {
 // nothing, and a new secret replaces the old one.
 func TestFileIsAppliedOnce(t *testing.T) {
 	s := storetest.New(t)
-	f := source(t, file, "secret-of-app")
+	f := writeSource(t, file, "secret-of-app")
 	f.Buckets = []string{"photos", "extra"}
 	if log := apply(t, s, f); strings.Contains(log, "ERROR") || strings.Count(log, "change applied") != 15 {
 		t.Errorf("the first start:\n%s", log)
@@ -93,7 +93,7 @@ func TestFileIsAppliedOnce(t *testing.T) {
 		t.Errorf("the second start:\n%s", log)
 	}
 	for _, secret := range []string{"secret-of-app", "another-secret"} {
-		if log := apply(t, s, source(t, file, secret)); strings.Contains(log, secret) {
+		if log := apply(t, s, writeSource(t, file, secret)); strings.Contains(log, secret) {
 			t.Error("a secret is in the log")
 		}
 		app, err := minio.New(s.HTTP.Listener.Addr().String(), &minio.Options{Creds: credentials.NewStaticV4("app-key", secret, ""), Secure: true, Transport: s.HTTP.Client().Transport, MaxRetries: 1, Region: "us-east-1"})
@@ -112,9 +112,9 @@ func TestFileIsAppliedOnce(t *testing.T) {
 
 // TestRejectedEntryDoesNotBlockOthers checks that a rejected entry is logged by name and that the
 // other entries are applied.
-func TestMistakeStopsNothingElse(t *testing.T) {
+func TestRejectedEntryDoesNotBlockOthers(t *testing.T) {
 	s := storetest.New(t)
-	f := source(t, "buckets:\n  Wrong_Name: {}\n  right: {tags: {\"aws:x\": y}}\nusers:\n  app: {policies: [missing, readwrite]}\n", "")
+	f := writeSource(t, "buckets:\n  Wrong_Name: {}\n  right: {tags: {\"aws:x\": y}}\nusers:\n  app: {policies: [missing, readwrite]}\n", "")
 	log := apply(t, s, f)
 	for _, what := range []string{"bucket Wrong_Name", "bucket right: tagging", "user app: policy missing"} {
 		if !strings.Contains(log, `level=ERROR msg="cannot apply bootstrap entry; will retry" what="`+what) {
@@ -128,7 +128,7 @@ func TestMistakeStopsNothingElse(t *testing.T) {
 
 // TestLoadReportsInvalidEntries checks that errors such as misspelled settings are reported instead
 // of ignored, and that the messages do not echo invalid values.
-func TestMistakeIsNamed(t *testing.T) {
+func TestLoadReportsInvalidEntries(t *testing.T) {
 	for text, want := range map[string]string{
 		"buckets:\n  a: {version: true}\n  b: {}\n":                                                     "bucket a: line 2: unknown setting \"version\"",
 		"buckets:\n  a: {quota: much}\n  b: {}\n":                                                       "bucket a: quota",
@@ -143,7 +143,7 @@ func TestMistakeIsNamed(t *testing.T) {
 		`{"buckets": {"a": {"version": true}, "b": {}}, "users": {"u": {}}}`:                            "bucket a: line 1: unknown setting",
 		"buckets: {b: {}}\nusers:\n  u: {access_keys: {access_key: k, secret_key_file: SECRET}}\n  w: {access_keys: {access_key: k, secret_key_file: SECRET}}\n": "user w: access key k is also assigned to user u",
 	} {
-		f, err := bootstrap.Load(source(t, text, "secret").Path)
+		f, err := bootstrap.Load(writeSource(t, text, "secret").Path)
 		must(t, err)
 		if _, there := f.Buckets["b"]; len(f.Problems) != 1 || !strings.HasPrefix(f.Problems[0].String(), want) || len(f.Buckets) != 1 || !there || strings.Contains(f.Problems[0].String(), "hidden") {
 			t.Errorf("%q: %v, %v", text, f.Problems, f.Buckets)
@@ -153,25 +153,25 @@ func TestMistakeIsNamed(t *testing.T) {
 		"buckets: {a\n": "line 1", "buckets: {}\n---\nbuckets: {a: {}}\n": "starts a second YAML document",
 		"policies:\n  p: &p\n    Statement: *p\n": "contains itself", "policies:\n  p:\n    Action: a\n    Action: b\n": "line 4: Action is given twice",
 	} {
-		if _, err := bootstrap.Load(source(t, text, "").Path); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := bootstrap.Load(writeSource(t, text, "").Path); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
-	if f, err := bootstrap.Load(source(t, "", "").Path); err != nil || len(f.Buckets)+len(f.Problems) != 0 {
+	if f, err := bootstrap.Load(writeSource(t, "", "").Path); err != nil || len(f.Buckets)+len(f.Problems) != 0 {
 		t.Errorf("an empty file: %v", err)
 	}
 }
 
 // TestMissingSecretIsAppliedOnRetry checks that a secret file created later is picked up, and that
 // the retry preserves an operator's changes.
-func TestSecretThatComesLaterIsApplied(t *testing.T) {
+func TestMissingSecretIsAppliedOnRetry(t *testing.T) {
 	s := storetest.New(t)
-	from := source(t, file, "")
+	from := writeSource(t, file, "")
 	secret := filepath.Join(filepath.Dir(from.Path), "secret")
 	must(t, os.Remove(secret))
-	a, log := applier(s, from)
+	a, log := newApplier(s, from)
 	for range 2 {
-		if a.Apply(t.Context()) || len(a.Problems()) != 1 || a.Problems()[0].What != "user app" {
+		if a.Apply(t.Context()) || len(a.Problems()) != 1 || a.Problems()[0].Entry != "user app" {
 			t.Fatalf("problems: %v", a.Problems())
 		}
 	}
@@ -183,7 +183,7 @@ func TestSecretThatComesLaterIsApplied(t *testing.T) {
 	if !a.Apply(t.Context()) || len(a.Problems()) != 0 {
 		t.Errorf("problems: %v", a.Problems())
 	}
-	c, there, err := s.Who.Lookup(t.Context(), "app-key")
+	c, there, err := s.Access.Lookup(t.Context(), "app-key")
 	if err != nil || !there || c.SecretKey != "secret-of-app" {
 		t.Errorf("key exists: %t, %v", there, err)
 	}
@@ -194,37 +194,37 @@ func TestSecretThatComesLaterIsApplied(t *testing.T) {
 
 // TestDisabledKeyStaysDisabled checks that a restart does not re-enable an access key that an
 // administrator disabled, even if its secret changed.
-func TestAKeyStaysSwitchedOff(t *testing.T) {
+func TestDisabledKeyStaysDisabled(t *testing.T) {
 	s := storetest.New(t)
 	text := "users:\n  ann: {access_keys: [{access_key: app-key, secret_key_file: SECRET}]}\n"
-	apply(t, s, source(t, text, "secret-of-app"))
-	must(t, s.Who.SetKey(t.Context(), s.Who.First().ID, "ann", "app-key", false))
+	apply(t, s, writeSource(t, text, "secret-of-app"))
+	must(t, s.Access.SetKeyActive(t.Context(), s.Access.FirstAccount().ID, "ann", "app-key", false))
 	for _, secret := range []string{"secret-of-app", "another-secret"} {
-		if log := apply(t, s, source(t, text, secret)); strings.Contains(log, "ERROR") {
+		if log := apply(t, s, writeSource(t, text, secret)); strings.Contains(log, "ERROR") {
 			t.Error(log)
 		}
-		if k, err := s.Who.Key(t.Context(), "app-key"); err != nil || k.Active {
+		if k, err := s.Access.Key(t.Context(), "app-key"); err != nil || k.Active {
 			t.Errorf("key was re-enabled with secret %q: %v", secret, err)
 		}
 	}
-	if same, err := s.Who.HasSecret(t.Context(), "app-key", "another-secret"); err != nil || !same {
+	if same, err := s.Access.HasSecret(t.Context(), "app-key", "another-secret"); err != nil || !same {
 		t.Errorf("key does not have the secret from the file: %v", err)
 	}
 }
 
 // TestFileRevertsSettings checks that the file can turn settings off and move an access key to
 // another user.
-func TestFileTakesSettingsBack(t *testing.T) {
+func TestFileRevertsSettings(t *testing.T) {
 	s := storetest.New(t)
 	on := "buckets:\n  photos: {versioning: \"true\", quota: 1GiB, tags: {team: red}, encryption: aes256, expire: {prefix: tmp/, days: \"3\"}}\n" +
 		"users:\n  ann: {policies: readwrite, access_keys: [{access_key: app-key, secret_key_file: SECRET}]}\n  bob: {}\n"
-	if log := apply(t, s, source(t, on, "secret-of-app")); strings.Contains(log, "ERROR") {
+	if log := apply(t, s, writeSource(t, on, "secret-of-app")); strings.Contains(log, "ERROR") {
 		t.Fatal(log)
 	}
 	off := "buckets:\n  photos: {versioning: false, quota: 0, tags: {}, encryption: none, expire: []}\n" +
 		"users:\n  ann: {}\n  bob: {access_keys: [{access_key: app-key, secret_key_file: SECRET}]}\n"
 	for _, changes := range []int{6, 0} {
-		if log := apply(t, s, source(t, off, "secret-of-app")); strings.Contains(log, "ERROR") || strings.Count(log, "change applied") != changes {
+		if log := apply(t, s, writeSource(t, off, "secret-of-app")); strings.Contains(log, "ERROR") || strings.Count(log, "change applied") != changes {
 			t.Errorf("want %d changes:\n%s", changes, log)
 		}
 	}
@@ -237,9 +237,9 @@ func TestFileTakesSettingsBack(t *testing.T) {
 	if v.Status != "Suspended" || u.Quota != 0 || noTags == nil || noRules == nil {
 		t.Errorf("versioning %s, quota %d, %v, %v", v.Status, u.Quota, noTags, noRules)
 	}
-	k, err := s.Who.Key(t.Context(), "app-key")
+	k, err := s.Access.Key(t.Context(), "app-key")
 	must(t, err)
-	if owner, _, err := s.Who.Find(t.Context(), k.User); err != nil || owner.Name != "bob" {
+	if owner, _, err := s.Access.FindByID(t.Context(), k.User); err != nil || owner.Name != "bob" {
 		t.Errorf("key owner is %+v, %v", owner, err)
 	}
 }

@@ -28,7 +28,7 @@ type Expiration struct {
 }
 
 func parseBucket(v yamlfile.Value) (b Bucket, err error) {
-	err = fields(v, map[string]func(yamlfile.Value) error{
+	err = parseFields(v, map[string]func(yamlfile.Value) error{
 		"versioning":  func(v yamlfile.Value) error { on, err := v.Bool(); b.Versioning = &on; return err },
 		"object_lock": func(v yamlfile.Value) (err error) { b.ObjectLock, err = v.Bool(); return err },
 		"quota": func(v yamlfile.Value) error {
@@ -36,7 +36,7 @@ func parseBucket(v yamlfile.Value) (b Bucket, err error) {
 			if err != nil {
 				return err
 			}
-			n, err := quantity.Bytes(text)
+			n, err := quantity.ParseBytes(text)
 			b.Quota = &n
 			return err
 		},
@@ -45,7 +45,7 @@ func parseBucket(v yamlfile.Value) (b Bucket, err error) {
 			entries, err := v.Entries()
 			b.Tags = map[string]string{}
 			for _, e := range entries {
-				if e.Null() {
+				if e.IsNull() {
 					b.Tags[e.Name] = ""
 				} else if b.Tags[e.Name], err = e.Text(); err != nil {
 					return err
@@ -96,7 +96,7 @@ func parseExpiration(v yamlfile.Value) (e Expiration, err error) {
 	days := func(n *int64) func(yamlfile.Value) error {
 		return func(v yamlfile.Value) (err error) { *n, err = v.Count(); return err }
 	}
-	err = fields(v, map[string]func(yamlfile.Value) error{
+	err = parseFields(v, map[string]func(yamlfile.Value) error{
 		"prefix": func(v yamlfile.Value) (err error) { e.Prefix, err = v.Text(); return err },
 		"days":   days(&e.Days), "noncurrent_days": days(&e.Noncurrent), "unfinished_upload_days": days(&e.Uploads),
 	})

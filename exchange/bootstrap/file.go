@@ -12,7 +12,7 @@ import (
 )
 
 // maxFileSize is the maximum size of a bootstrap file in bytes.
-const maxFile = 4 << 20
+const maxFileSize = 4 << 20
 
 // File is a parsed bootstrap file. Its maps are keyed by name.
 type File struct {
@@ -29,21 +29,21 @@ type File struct {
 
 // Problem describes an entry of the file that could not be applied.
 type Problem struct {
-	What string
-	Why  error
+	Entry string
+	Err   error
 }
 
-func (p Problem) String() string { return p.What + ": " + p.Why.Error() }
+func (p Problem) String() string { return p.Entry + ": " + p.Err.Error() }
 
-func (f *File) problem(what string, why error) {
-	f.Problems = append(f.Problems, Problem{what, why})
+func (f *File) addProblem(entry string, err error) {
+	f.Problems = append(f.Problems, Problem{entry, err})
 }
 
 // Load reads a bootstrap file and the secret files it references. An invalid entry is skipped
 // entirely and reported in Problems, because a partly configured user or bucket may be worse than
 // none. Load returns an error only if the file as a whole is unreadable.
 func Load(path string) (*File, error) {
-	text, err := plaintext.ReadFile(path, maxFile)
+	text, err := plaintext.ReadFile(path, maxFileSize)
 	if err != nil {
 		return nil, err
 	}
@@ -52,11 +52,11 @@ func Load(path string) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	f.fields("the file", root, map[string]func(yamlfile.Value) error{
-		"buckets":  func(v yamlfile.Value) error { return section(f, "bucket", v, f.Buckets, parseBucket) },
-		"policies": func(v yamlfile.Value) error { return section(f, "policy", v, f.Policies, parsePolicy) },
-		"groups":   func(v yamlfile.Value) error { return section(f, "group", v, f.Groups, parseGroup) },
-		"users":    func(v yamlfile.Value) error { return section(f, "user", v, f.Users, parseUser) },
+	f.parseTopLevel("the file", root, map[string]func(yamlfile.Value) error{
+		"buckets":  func(v yamlfile.Value) error { return parseSection(f, "bucket", v, f.Buckets, parseBucket) },
+		"policies": func(v yamlfile.Value) error { return parseSection(f, "policy", v, f.Policies, parsePolicy) },
+		"groups":   func(v yamlfile.Value) error { return parseSection(f, "group", v, f.Groups, parseGroup) },
+		"users":    func(v yamlfile.Value) error { return parseSection(f, "user", v, f.Users, parseUser) },
 	})
 	f.readSecrets()
 	return f, nil
@@ -64,11 +64,11 @@ func Load(path string) (*File, error) {
 
 // parseSection parses the entries of a section independently, so that an invalid entry does not
 // affect the others.
-func section[T any](f *File, what string, v yamlfile.Value, into map[string]T, parse func(yamlfile.Value) (T, error)) error {
+func parseSection[T any](f *File, entryType string, v yamlfile.Value, into map[string]T, parse func(yamlfile.Value) (T, error)) error {
 	entries, err := v.Entries()
 	for _, e := range entries {
 		if value, err := parse(e.Value); err != nil {
-			f.problem(what+" "+e.Name, err)
+			f.addProblem(entryType+" "+e.Name, err)
 		} else {
 			into[e.Name] = value
 		}
@@ -77,16 +77,16 @@ func section[T any](f *File, what string, v yamlfile.Value, into map[string]T, p
 }
 
 // parseTopLevel parses the fields of v and records each error as a problem.
-func (f *File) fields(what string, v yamlfile.Value, known map[string]func(yamlfile.Value) error) {
-	if err := fields(v, known); err != nil {
+func (f *File) parseTopLevel(entry string, v yamlfile.Value, known map[string]func(yamlfile.Value) error) {
+	if err := parseFields(v, known); err != nil {
 		for _, err := range unjoin(err) {
-			f.problem(what, err)
+			f.addProblem(entry, err)
 		}
 	}
 }
 
 // parseFields calls the matching parser in known for each field of v. Null fields are skipped.
-func fields(v yamlfile.Value, known map[string]func(yamlfile.Value) error) error {
+func parseFields(v yamlfile.Value, known map[string]func(yamlfile.Value) error) error {
 	entries, err := v.Entries()
 	errs := []error{err}
 	for _, e := range entries {
@@ -94,7 +94,7 @@ func fields(v yamlfile.Value, known map[string]func(yamlfile.Value) error) error
 		switch {
 		case parse == nil:
 			errs = append(errs, fmt.Errorf("line %d: unknown setting %q; valid settings are %s", e.Line, e.Name, strings.Join(slices.Sorted(maps.Keys(known)), ", ")))
-		case !e.Null():
+		case !e.IsNull():
 			if err := parse(e.Value); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", e.Name, err))
 			}
@@ -111,9 +111,9 @@ func unjoin(err error) []error {
 }
 
 // AddBuckets adds buckets with default settings, unless the file already defines them.
-func (f *File) Add(buckets []string) {
+func (f *File) AddBuckets(buckets []string) {
 	for _, name := range buckets {
-		if _, there := f.Buckets[name]; there {
+		if _, exists := f.Buckets[name]; exists {
 			continue
 		}
 		if f.Buckets == nil {

@@ -20,18 +20,18 @@ import (
 // noUsers is a Users stub for files that define no users.
 type noUsers struct{ bootstrap.Users }
 
-func (noUsers) First() access.Account { return access.Account{ID: "1"} }
+func (noUsers) FirstAccount() access.Account { return access.Account{ID: "1"} }
 
 // fakeS3 is a minimal S3 API that creates buckets and can be made unavailable.
-type buckets struct {
-	names []string
-	away  atomic.Bool
+type fakeS3 struct {
+	names       []string
+	unavailable atomic.Bool
 }
 
-func (b *buckets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (b *fakeS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Path[1:]
 	switch {
-	case b.away.Load():
+	case b.unavailable.Load():
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case r.Method == http.MethodPut:
 		b.names = append(b.names, name)
@@ -41,23 +41,23 @@ func (b *buckets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // startApplier runs an Applier in the background. The returned channel is closed when Run returns.
-func running(t *testing.T, from bootstrap.Source, s *buckets) (ended chan struct{}) {
-	a := &bootstrap.Applier{Source: from, Users: noUsers{}, S3: client.Local(s, sigv4.Credentials{AccessKey: "a", SecretKey: "s"}, "us-east-1"), Logger: slog.New(slog.DiscardHandler)}
+func startApplier(t *testing.T, from bootstrap.Source, s *fakeS3) (done chan struct{}) {
+	a := &bootstrap.Applier{Source: from, Users: noUsers{}, S3: client.NewLocal(s, sigv4.Credentials{AccessKey: "a", SecretKey: "s"}, "us-east-1"), Logger: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(t.Context())
-	ended = make(chan struct{})
-	go func() { defer close(ended); a.Run(ctx) }()
-	t.Cleanup(func() { cancel(); <-ended })
-	return ended
+	done = make(chan struct{})
+	go func() { defer close(done); a.Run(ctx) }()
+	t.Cleanup(func() { cancel(); <-done })
+	return done
 }
 
 // TestHalfSavedFileIsReadAgain checks that buckets are also created if an editor finishes writing
 // the file after the first read.
 func TestHalfSavedFileIsReadAgain(t *testing.T) {
 	for _, begin := range []string{"", "buckets: {a: {}}\n"} {
-		from := source(t, begin, "")
+		from := writeSource(t, begin, "")
 		synctest.Test(t, func(t *testing.T) {
-			s := &buckets{}
-			ended := running(t, from, s)
+			s := &fakeS3{}
+			ended := startApplier(t, from, s)
 			time.Sleep(time.Second)
 			must(t, os.WriteFile(from.Path, []byte("buckets: {a: {}, b: {}}\n"), 0o600))
 			select {
@@ -74,12 +74,12 @@ func TestHalfSavedFileIsReadAgain(t *testing.T) {
 
 // TestRunRetriesWhileClusterIsUnavailable checks that the file is applied without a restart once
 // the cluster becomes available.
-func TestFileWaitsForTheCluster(t *testing.T) {
-	from := source(t, "buckets: {a: {}}\n", "")
+func TestRunRetriesWhileClusterIsUnavailable(t *testing.T) {
+	from := writeSource(t, "buckets: {a: {}}\n", "")
 	synctest.Test(t, func(t *testing.T) {
-		s := &buckets{}
-		s.away.Store(true)
-		ended := running(t, from, s)
+		s := &fakeS3{}
+		s.unavailable.Store(true)
+		ended := startApplier(t, from, s)
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		select {
@@ -87,7 +87,7 @@ func TestFileWaitsForTheCluster(t *testing.T) {
 			t.Fatal("Run returned before the file was applied")
 		default:
 		}
-		s.away.Store(false)
+		s.unavailable.Store(false)
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if !slices.Equal(s.names, []string{"a"}) {

@@ -30,28 +30,28 @@ func parsePolicy(v yamlfile.Value) (string, error) {
 	if text, err := v.Text(); err == nil && json.Valid([]byte(text)) {
 		return text, nil
 	}
-	if _, err := v.Entries(); err != nil || v.Null() {
+	if _, err := v.Entries(); err != nil || v.IsNull() {
 		return "", fmt.Errorf("line %d: a policy must be a mapping with Version and Statement, or a JSON string", v.Line())
 	}
 	b, err := json.Marshal(v.Any())
 	return string(b), err
 }
 
-func texts(to *[]string) func(yamlfile.Value) error {
+func stringListParser(to *[]string) func(yamlfile.Value) error {
 	return func(v yamlfile.Value) (err error) { *to, err = v.Texts(); return err }
 }
 
 func parseGroup(v yamlfile.Value) (g Group, err error) {
-	return g, fields(v, map[string]func(yamlfile.Value) error{"policies": texts(&g.Policies)})
+	return g, parseFields(v, map[string]func(yamlfile.Value) error{"policies": stringListParser(&g.Policies)})
 }
 
 func parseUser(v yamlfile.Value) (u User, err error) {
-	err = fields(v, map[string]func(yamlfile.Value) error{
-		"policies": texts(&u.Policies), "groups": texts(&u.Groups),
+	err = parseFields(v, map[string]func(yamlfile.Value) error{
+		"policies": stringListParser(&u.Policies), "groups": stringListParser(&u.Groups),
 		"access_keys": func(v yamlfile.Value) error {
 			for _, key := range v.List() {
 				k := AccessKey{}
-				if err := fields(key, map[string]func(yamlfile.Value) error{
+				if err := parseFields(key, map[string]func(yamlfile.Value) error{
 					"access_key":      func(v yamlfile.Value) (err error) { k.AccessKey, err = v.Text(); return err },
 					"secret_key_file": func(v yamlfile.Value) (err error) { k.SecretKeyFile, err = v.Text(); return err },
 				}); err != nil {
@@ -69,16 +69,16 @@ func parseUser(v yamlfile.Value) (u User, err error) {
 // keys that are already assigned to another user.
 func (f *File) readSecrets() {
 	owners := map[string]string{}
-	for _, name := range sorted(f.Users) {
+	for _, name := range sortedKeys(f.Users) {
 		u := f.Users[name]
 		var readable []AccessKey
 		for _, k := range u.AccessKeys {
-			err := k.read()
+			err := k.readSecret()
 			if owner, taken := owners[k.AccessKey]; err == nil && taken {
 				err = fmt.Errorf("access key %s is also assigned to user %s", k.AccessKey, owner)
 			}
 			if err != nil {
-				f.problem("user "+name, err)
+				f.addProblem("user "+name, err)
 				continue
 			}
 			owners[k.AccessKey] = name
@@ -90,7 +90,7 @@ func (f *File) readSecrets() {
 }
 
 // readSecret loads the secret key from SecretKeyFile.
-func (k *AccessKey) read() (err error) {
+func (k *AccessKey) readSecret() (err error) {
 	if k.AccessKey == "" || k.SecretKeyFile == "" {
 		return errors.New("an access key needs access_key and secret_key_file")
 	}

@@ -9,31 +9,31 @@ import (
 )
 
 func (a *Applier) userSteps() (steps []step) {
-	account := a.Users.First().ID
-	for _, name := range sorted(a.file.Policies) {
-		steps = append(steps, step{"policy " + name, func(ctx context.Context) (bool, error) { return a.makePolicy(ctx, account, name) }})
+	account := a.Users.FirstAccount().ID
+	for _, name := range sortedKeys(a.file.Policies) {
+		steps = append(steps, step{"policy " + name, func(ctx context.Context) (bool, error) { return a.ensurePolicy(ctx, account, name) }})
 	}
-	for _, name := range sorted(a.file.Groups) {
+	for _, name := range sortedKeys(a.file.Groups) {
 		steps = append(steps, a.entitySteps(account, access.Group, name, a.file.Groups[name].Policies)...)
 	}
-	for _, name := range sorted(a.file.Users) {
+	for _, name := range sortedKeys(a.file.Users) {
 		u := a.file.Users[name]
 		steps = append(steps, a.entitySteps(account, access.User, name, u.Policies)...)
 		for _, group := range u.Groups {
-			steps = append(steps, step{"user " + name + " in group " + group, func(ctx context.Context) (bool, error) { return a.join(ctx, account, group, name) }})
+			steps = append(steps, step{"user " + name + " in group " + group, func(ctx context.Context) (bool, error) { return a.ensureMembership(ctx, account, group, name) }})
 		}
 		for _, k := range u.AccessKeys {
-			steps = append(steps, step{"access key " + k.AccessKey, func(ctx context.Context) (bool, error) { return a.makeKey(ctx, account, name, &k) }})
+			steps = append(steps, step{"access key " + k.AccessKey, func(ctx context.Context) (bool, error) { return a.ensureAccessKey(ctx, account, name, &k) }})
 		}
 	}
 	return steps
 }
 
-func (a *Applier) makePolicy(ctx context.Context, account, name string) (bool, error) {
+func (a *Applier) ensurePolicy(ctx context.Context, account, name string) (bool, error) {
 	doc := a.file.Policies[name]
 	m, err := a.Users.PolicyByName(ctx, account, name)
-	if access.IsAbsent(err) {
-		_, err = a.Users.CreatePolicy(ctx, access.Managed{Account: account, Name: name}, doc)
+	if access.IsNotFound(err) {
+		_, err = a.Users.CreatePolicy(ctx, access.ManagedPolicy{Account: account, Name: name}, doc)
 		return err == nil, err
 	}
 	if err != nil {
@@ -42,14 +42,14 @@ func (a *Applier) makePolicy(ctx context.Context, account, name string) (bool, e
 	if v, ok := m.Version(m.Default); ok && string(policy.Compact([]byte(v.Document))) == string(policy.Compact([]byte(doc))) {
 		return false, nil
 	}
-	return true, a.Users.Replace(ctx, account, m.ARN(), doc)
+	return true, a.Users.ReplacePolicy(ctx, account, m.ARN(), doc)
 }
 
 // entitySteps returns the steps that create a user or group and attach its policies.
 func (a *Applier) entitySteps(account string, k access.Kind, name string, policies []string) []step {
 	what := k.String() + " " + name
 	steps := []step{{what, func(ctx context.Context) (bool, error) {
-		if _, err := a.Users.Get(ctx, account, k, name); !access.IsAbsent(err) {
+		if _, err := a.Users.Get(ctx, account, k, name); !access.IsNotFound(err) {
 			return false, err
 		}
 		_, err := a.Users.Create(ctx, access.Entity{Kind: k, Account: account, Name: name})
@@ -71,7 +71,7 @@ func (a *Applier) entitySteps(account string, k access.Kind, name string, polici
 	return steps
 }
 
-func (a *Applier) join(ctx context.Context, account, group, user string) (bool, error) {
+func (a *Applier) ensureMembership(ctx context.Context, account, group, user string) (bool, error) {
 	u, err := a.Users.Get(ctx, account, access.User, user)
 	if err != nil {
 		return false, err
@@ -80,13 +80,13 @@ func (a *Applier) join(ctx context.Context, account, group, user string) (bool, 
 	if err != nil || slices.ContainsFunc(groups, func(g *access.Entity) bool { return g.Name == group }) {
 		return false, err
 	}
-	return true, a.Users.Join(ctx, account, group, user)
+	return true, a.Users.AddUserToGroup(ctx, account, group, user)
 }
 
 // ensureAccessKey ensures that the access key exists, belongs to user and has the secret from the
 // file. A key that belongs to another user is reassigned.
-func (a *Applier) makeKey(ctx context.Context, account, user string, k *AccessKey) (bool, error) {
-	moved, err := a.takeKey(ctx, account, user, k.AccessKey)
+func (a *Applier) ensureAccessKey(ctx context.Context, account, user string, k *AccessKey) (bool, error) {
+	moved, err := a.deleteKeyOfOtherUser(ctx, account, user, k.AccessKey)
 	if err != nil {
 		return moved, err
 	}
@@ -100,24 +100,24 @@ func (a *Applier) makeKey(ctx context.Context, account, user string, k *AccessKe
 		err = a.Users.ChangeKey(ctx, account, user, k.AccessKey, access.KeyChange{SecretKey: k.secret})
 		return moved || err == nil, err
 	}
-	if err != nil && !access.IsAbsent(err) {
+	if err != nil && !access.IsNotFound(err) {
 		return moved, err
 	}
-	err = a.Users.PutKey(ctx, account, user, access.GivenKey{AccessKey: k.AccessKey, SecretKey: k.secret})
+	err = a.Users.PutKey(ctx, account, user, access.KeySpec{AccessKey: k.AccessKey, SecretKey: k.secret})
 	return moved || err == nil, err
 }
 
 // deleteKeyOfOtherUser deletes the access key if it belongs to a different user in the account.
-func (a *Applier) takeKey(ctx context.Context, account, user, accessKey string) (taken bool, err error) {
+func (a *Applier) deleteKeyOfOtherUser(ctx context.Context, account, user, accessKey string) (deleted bool, err error) {
 	k, err := a.Users.Key(ctx, accessKey)
-	if access.IsAbsent(err) {
+	if access.IsNotFound(err) {
 		return false, nil
 	}
 	if err != nil || k.Account != account || k.User == "" { // PutKey rejects root keys and keys of other accounts
 		return false, err
 	}
-	owner, there, err := a.Users.Find(ctx, k.User)
-	if err != nil || !there || owner.Name == user {
+	owner, exists, err := a.Users.FindByID(ctx, k.User)
+	if err != nil || !exists || owner.Name == user {
 		return false, err
 	}
 	err = a.Users.DeleteKey(ctx, account, owner.Name, accessKey)

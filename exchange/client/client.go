@@ -29,24 +29,24 @@ import (
 )
 
 const (
-	dialTimeout   = 10 * time.Second
-	answerTimeout = time.Minute // maximum wait for response headers
+	dialTimeout     = 10 * time.Second
+	responseTimeout = time.Minute // maximum wait for response headers
 	// completeUploadTimeout replaces responseTimeout for CompleteMultipartUpload, because the store
 	// may assemble a large object before it responds.
-	finishTimeout = 30 * time.Minute
+	completeUploadTimeout = 30 * time.Minute
 	// A connection is probed after it has been idle for keepAliveIdle, and closed if data remains
 	// unacknowledged for deadPeerTimeout.
-	quietFor  = 10 * time.Second
-	deadAfter = 30 * time.Second
+	keepAliveIdle   = 10 * time.Second
+	deadPeerTimeout = 30 * time.Second
 	// MaxDocumentSize is the maximum size of an XML or JSON response in bytes. A listing of 1,000
 	// versions with long keys takes 3 MiB.
-	MaxDocument = 16 << 20
+	MaxDocumentSize = 16 << 20
 	// maxErrorSize is the maximum number of bytes read from an error response.
-	maxError = 64 << 10
+	maxErrorSize = 64 << 10
 )
 
 // ErrUnavailable indicates that the store is unreachable or temporarily unable to serve requests.
-var ErrAway = errors.New("the store is not reachable")
+var ErrUnavailable = errors.New("the store is not reachable")
 
 // Error is an error response from a store.
 type Error struct {
@@ -70,11 +70,11 @@ func IsCode(err error, codes ...string) bool {
 
 // Client sends path-style requests to an S3 store. It does not follow redirects.
 type Client struct {
-	base        *url.URL
-	transport   http.RoundTripper
-	patient     http.RoundTripper // used by completeUpload
-	credentials sigv4.Credentials
-	region      string
+	base          *url.URL
+	transport     http.RoundTripper
+	slowTransport http.RoundTripper // used by completeUpload
+	credentials   sigv4.Credentials
+	region        string
 }
 
 // New returns a Client for the store at address. The ca argument holds PEM-encoded root
@@ -93,22 +93,22 @@ func New(address, ca, region string, credentials sigv4.Credentials, connections 
 
 // NewWithRoots is like New but takes a certificate pool. A nil pool selects the system roots.
 func NewWithRoots(address string, roots *x509.CertPool, region string, credentials sigv4.Credentials, connections int) (*Client, error) {
-	base, err := endpoint(address)
+	base, err := parseEndpoint(address)
 	if err != nil {
 		return nil, err
 	}
 	t := &http.Transport{
-		DialContext:           (&deadpeer.Dialer{Dialer: net.Dialer{Timeout: dialTimeout}, Idle: quietFor, Limit: deadAfter}).DialContext,
+		DialContext:           (&deadpeer.Dialer{Dialer: net.Dialer{Timeout: dialTimeout}, Idle: keepAliveIdle, Limit: deadPeerTimeout}).DialContext,
 		TLSHandshakeTimeout:   dialTimeout,
-		ResponseHeaderTimeout: answerTimeout,
+		ResponseHeaderTimeout: responseTimeout,
 		MaxIdleConnsPerHost:   connections,
 		IdleConnTimeout:       time.Minute,
 		DisableCompression:    true, // return compressed objects exactly as stored
 		TLSClientConfig:       &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
 	}
-	patient := t.Clone()
-	patient.ResponseHeaderTimeout = finishTimeout
-	return &Client{base: base, transport: t, patient: patient, credentials: credentials, region: region}, nil
+	slow := t.Clone()
+	slow.ResponseHeaderTimeout = completeUploadTimeout
+	return &Client{base: base, transport: t, slowTransport: slow, credentials: credentials, region: region}, nil
 }
 
 // LimitConnections caps the number of open connections at the idle limit, so that additional
@@ -127,8 +127,8 @@ func (c *Client) Address() string { return c.base.String() }
 func (c *Client) Secure() bool { return c.base.Scheme == "https" }
 
 // parseEndpoint parses and validates the address of a store.
-func endpoint(text string) (*url.URL, error) {
-	u, err := url.Parse(strings.TrimSpace(text))
+func parseEndpoint(address string) (*url.URL, error) {
+	u, err := url.Parse(strings.TrimSpace(address))
 	switch {
 	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http":
 		return nil, errors.New("the store address must be http://HOST:PORT or https://HOST:PORT")
@@ -140,7 +140,7 @@ func endpoint(text string) (*url.URL, error) {
 
 // Do sends a signed request. The caller must close the response body. Unless ctx is done, any error
 // is an *Error or wraps ErrUnavailable.
-func (c *Client) Ask(ctx context.Context, method, bucket, key string, query url.Values, header http.Header, body []byte) (*http.Response, error) {
+func (c *Client) Do(ctx context.Context, method, bucket, key string, query url.Values, header http.Header, body []byte) (*http.Response, error) {
 	sum := sha256.Sum256(body)
 	var r io.Reader
 	if body != nil {
@@ -151,11 +151,11 @@ func (c *Client) Ask(ctx context.Context, method, bucket, key string, query url.
 
 // PutStream uploads an object or part of size bytes. The payload is unsigned and relies on TLS for
 // integrity.
-func (c *Client) Send(ctx context.Context, bucket, key string, query url.Values, header http.Header, body io.Reader, size int64) (*http.Response, error) {
+func (c *Client) PutStream(ctx context.Context, bucket, key string, query url.Values, header http.Header, body io.Reader, size int64) (*http.Response, error) {
 	return c.send(ctx, http.MethodPut, bucket, key, query, header, body, size, "UNSIGNED-PAYLOAD")
 }
 
-func (c *Client) send(ctx context.Context, method, bucket, key string, query url.Values, header http.Header, body io.Reader, size int64, sum string) (*http.Response, error) {
+func (c *Client) send(ctx context.Context, method, bucket, key string, query url.Values, header http.Header, body io.Reader, size int64, payloadHash string) (*http.Response, error) {
 	path := "/" + bucket
 	if key != "" {
 		path += "/" + key
@@ -166,25 +166,25 @@ func (c *Client) send(ctx context.Context, method, bucket, key string, query url
 		req.Body, req.ContentLength = io.NopCloser(body), size
 	}
 	maps.Copy(req.Header, header)
-	sigv4.Sign(req, c.credentials, c.region, "s3", time.Now(), sum)
+	sigv4.Sign(req, c.credentials, c.region, "s3", time.Now(), payloadHash)
 	res, err := c.transport.RoundTrip(req)
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		return nil, fmt.Errorf("%w: %w", ErrAway, err)
+		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	if res.StatusCode < 300 {
 		return res, nil
 	}
 	defer res.Body.Close()
-	return nil, refusal(res)
+	return nil, responseError(res)
 }
 
 // responseError converts an unsuccessful response to an error.
-func refusal(res *http.Response) error {
+func responseError(res *http.Response) error {
 	e := &Error{Status: res.StatusCode}
-	text, _ := io.ReadAll(io.LimitReader(res.Body, maxError))
+	text, _ := io.ReadAll(io.LimitReader(res.Body, maxErrorSize))
 	_ = xml.Unmarshal(text, e) // may fail: HEAD responses have no body, and proxies may send HTML
 	if e.Code == "" {
 		_ = json.Unmarshal(text, e) // the admin API returns JSON errors
@@ -193,7 +193,7 @@ func refusal(res *http.Response) error {
 	case res.StatusCode < 400:
 		e.Code, e.Message = "Redirect", fmt.Sprintf("the store redirects to %q; redirects are not followed, so use that address instead", res.Header.Get("Location"))
 	case res.StatusCode >= 500 && res.StatusCode != http.StatusNotImplemented || res.StatusCode == http.StatusTooManyRequests:
-		return fmt.Errorf("%w: %w", ErrAway, e)
+		return fmt.Errorf("%w: %w", ErrUnavailable, e)
 	case e.Code == "" && res.StatusCode == http.StatusNotFound:
 		e.Code, e.Message = "NotFound", "the resource does not exist"
 	}
@@ -202,43 +202,43 @@ func refusal(res *http.Response) error {
 
 // completeUpload sends a CompleteMultipartUpload request with an extended timeout, because large
 // uploads can take minutes to complete.
-func (c *Client) finish(ctx context.Context, bucket, key string, upload url.Values, parts []byte) ([]byte, error) {
-	patient := *c
-	patient.transport = c.patient
-	return patient.document(ctx, finishTimeout, http.MethodPost, bucket, key, upload, parts)
+func (c *Client) completeUpload(ctx context.Context, bucket, key string, upload url.Values, parts []byte) ([]byte, error) {
+	slow := *c
+	slow.transport = c.slowTransport
+	return slow.doDocumentWithTimeout(ctx, completeUploadTimeout, http.MethodPost, bucket, key, upload, parts)
 }
 
 // DoDocument sends a request and returns the response body, which must not exceed MaxDocumentSize.
-func (c *Client) Document(ctx context.Context, method, bucket, key string, query url.Values, body []byte) ([]byte, error) {
-	return c.document(ctx, answerTimeout, method, bucket, key, query, body)
+func (c *Client) DoDocument(ctx context.Context, method, bucket, key string, query url.Values, body []byte) ([]byte, error) {
+	return c.doDocumentWithTimeout(ctx, responseTimeout, method, bucket, key, query, body)
 }
 
-func (c *Client) document(ctx context.Context, limit time.Duration, method, bucket, key string, query url.Values, body []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+func (c *Client) doDocumentWithTimeout(ctx context.Context, timeout time.Duration, method, bucket, key string, query url.Values, body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var header http.Header
 	if body != nil { // some bucket configuration APIs require Content-MD5
 		sum := md5.Sum(body) //nolint:gosec // by definition
 		header = http.Header{"Content-Md5": {base64.StdEncoding.EncodeToString(sum[:])}}
 	}
-	res, err := c.Ask(ctx, method, bucket, key, query, header, body)
+	res, err := c.Do(ctx, method, bucket, key, query, header, body)
 	if err != nil {
 		return nil, err
 	}
 	defer res.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(res.Body, MaxDocument+1))
+	text, err := io.ReadAll(io.LimitReader(res.Body, MaxDocumentSize+1))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("%w: %w", ErrAway, err)
-	case len(text) > MaxDocument:
-		return nil, fmt.Errorf("the store's response exceeds %d MiB", MaxDocument>>20)
+		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+	case len(text) > MaxDocumentSize:
+		return nil, fmt.Errorf("the store's response exceeds %d MiB", MaxDocumentSize>>20)
 	}
 	return text, nil
 }
 
 // Close closes idle connections.
 func (c *Client) Close() {
-	for _, r := range []http.RoundTripper{c.transport, c.patient} {
+	for _, r := range []http.RoundTripper{c.transport, c.slowTransport} {
 		if t, ok := r.(*http.Transport); ok {
 			t.CloseIdleConnections()
 		}

@@ -11,15 +11,15 @@ import (
 
 // localTransport calls the S3 handler of this process directly, so that settings are parsed and
 // validated exactly as they are for external clients.
-type local struct{ handler http.Handler }
+type localTransport struct{ handler http.Handler }
 
 // NewLocal returns a Client that calls handler in process, without using the network.
-func Local(handler http.Handler, root sigv4.Credentials, region string) *Client {
-	return &Client{base: &url.URL{Scheme: "http", Host: "127.0.0.1"}, transport: local{handler}, credentials: root, region: region}
+func NewLocal(handler http.Handler, root sigv4.Credentials, region string) *Client {
+	return &Client{base: &url.URL{Scheme: "http", Host: "127.0.0.1"}, transport: localTransport{handler}, credentials: root, region: region}
 }
 
 // RoundTrip implements http.RoundTripper.
-func (l local) RoundTrip(r *http.Request) (*http.Response, error) {
+func (l localTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r.RequestURI, r.RemoteAddr = r.URL.RequestURI(), "127.0.0.1:0"
 	if r.Body == nil {
 		r.Body = http.NoBody

@@ -26,27 +26,27 @@ type part struct {
 }
 
 // CreateMultipartUpload starts a multipart upload.
-func (c *Client) Begin(ctx context.Context, bucket, key string, header http.Header) (*Upload, error) {
-	res, err := c.Ask(ctx, http.MethodPost, bucket, key, url.Values{"uploads": {""}}, header, nil)
+func (c *Client) CreateMultipartUpload(ctx context.Context, bucket, key string, header http.Header) (*Upload, error) {
+	res, err := c.Do(ctx, http.MethodPost, bucket, key, url.Values{"uploads": {""}}, header, nil)
 	if err != nil {
 		return nil, err
 	}
 	defer res.Body.Close()
 	var begun struct{ UploadId string } //nolint:revive,staticcheck // the name of the XML element
-	if err := xml.NewDecoder(io.LimitReader(res.Body, MaxDocument)).Decode(&begun); err != nil || begun.UploadId == "" {
-		return nil, fmt.Errorf("%w: the response has no upload ID", ErrAway)
+	if err := xml.NewDecoder(io.LimitReader(res.Body, MaxDocumentSize)).Decode(&begun); err != nil || begun.UploadId == "" {
+		return nil, fmt.Errorf("%w: the response has no upload ID", ErrUnavailable)
 	}
 	return &Upload{client: c, bucket: bucket, key: key, id: begun.UploadId}, nil
 }
 
 // NextPartQuery returns the query parameters for uploading the next part. The part number advances
 // only when AddPart is called.
-func (u *Upload) Next() url.Values {
+func (u *Upload) NextPartQuery() url.Values {
 	return url.Values{"uploadId": {u.id}, "partNumber": {strconv.Itoa(len(u.parts) + 1)}}
 }
 
 // AddPart records the ETag of a successfully uploaded part.
-func (u *Upload) Sent(etag string) { u.parts = append(u.parts, part{len(u.parts) + 1, etag}) }
+func (u *Upload) AddPart(etag string) { u.parts = append(u.parts, part{len(u.parts) + 1, etag}) }
 
 // Complete assembles the uploaded parts into an object.
 func (u *Upload) Complete(ctx context.Context) error {
@@ -57,22 +57,22 @@ func (u *Upload) Complete(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	answer, err := u.client.finish(ctx, u.bucket, u.key, url.Values{"uploadId": {u.id}}, list)
+	answer, err := u.client.completeUpload(ctx, u.bucket, u.key, url.Values{"uploadId": {u.id}}, list)
 	if err != nil {
 		return err
 	}
-	return late(answer, "cannot complete multipart upload: ")
+	return embeddedError(answer, "cannot complete multipart upload: ")
 }
 
 // embeddedError returns the error in the body of a 200 response, if any. S3 reports errors this way
 // for long-running operations.
-func late(answer []byte, what string) error {
-	refused := struct {
+func embeddedError(body []byte, prefix string) error {
+	response := struct {
 		XMLName xml.Name
 		Error
 	}{}
-	if xml.Unmarshal(answer, &refused) != nil || refused.XMLName.Local == "Error" {
-		return &Error{Status: http.StatusOK, Code: refused.Code, Message: what + refused.Message}
+	if xml.Unmarshal(body, &response) != nil || response.XMLName.Local == "Error" {
+		return &Error{Status: http.StatusOK, Code: response.Code, Message: prefix + response.Message}
 	}
 	return nil
 }
@@ -81,21 +81,21 @@ func late(answer []byte, what string) error {
 // header carries any additional copy options.
 func (c *Client) Copy(ctx context.Context, bucket, key string, from *Version, header http.Header) (string, error) {
 	header.Set("X-Amz-Copy-Source", sigv4.EscapePath("/"+bucket+"/"+from.Key)+"?versionId="+url.QueryEscape(from.ID))
-	res, err := c.Ask(ctx, http.MethodPut, bucket, key, nil, header, nil)
+	res, err := c.Do(ctx, http.MethodPut, bucket, key, nil, header, nil)
 	if err != nil {
 		return "", err
 	}
 	defer res.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(res.Body, maxError))
+	answer, err := io.ReadAll(io.LimitReader(res.Body, maxErrorSize))
 	if err != nil {
-		return "", fmt.Errorf("%w: %w", ErrAway, err)
+		return "", fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
-	return res.Header.Get("X-Amz-Version-Id"), late(answer, "")
+	return res.Header.Get("X-Amz-Version-Id"), embeddedError(answer, "")
 }
 
 // Abort cancels the upload and discards its parts.
 func (u *Upload) Abort(ctx context.Context) error {
-	res, err := u.client.Ask(ctx, http.MethodDelete, u.bucket, u.key, url.Values{"uploadId": {u.id}}, nil, nil)
+	res, err := u.client.Do(ctx, http.MethodDelete, u.bucket, u.key, url.Values{"uploadId": {u.id}}, nil, nil)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // versionsPageSize is the number of versions requested per listing page.
-const versionsPage = 1000
+const versionsPageSize = 1000
 
 // NullVersion is the version ID of objects written while versioning was not enabled.
 const NullVersion = "null"
@@ -57,20 +57,20 @@ type listVersionsResult struct {
 
 // WalkVersions calls fn in key order for each key that sorts after the given key, passing all of
 // its versions, newest first.
-func (c *Client) Histories(ctx context.Context, bucket, prefix, after string, use func([]Version) error) error {
+func (c *Client) WalkVersions(ctx context.Context, bucket, prefix, after string, fn func([]Version) error) error {
 	q := VersionsQuery(prefix)
 	if after != "" {
 		q.Set("key-marker", after)
 	}
 	var all []Version
-	give := func() error {
+	flush := func() error {
 		if len(all) == 0 || all[0].Key == after {
 			return nil
 		}
-		return use(all)
+		return fn(all)
 	}
 	for {
-		page, err := c.Versions(ctx, bucket, q)
+		page, err := c.ListVersions(ctx, bucket, q)
 		if err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func (c *Client) Histories(ctx context.Context, bucket, prefix, after string, us
 				if v.Key < all[0].Key {
 					return fmt.Errorf("the store listed %q after %q: listings must be sorted in UTF-8 byte order", v.Key, all[0].Key)
 				}
-				if err := give(); err != nil {
+				if err := flush(); err != nil {
 					return err
 				}
 				all = nil
@@ -88,9 +88,9 @@ func (c *Client) Histories(ctx context.Context, bucket, prefix, after string, us
 			all = append(all, *v)
 		}
 		if !page.More {
-			return give()
+			return flush()
 		}
-		if !page.Next(q) {
+		if !page.AdvanceQuery(q) {
 			return errors.New("the store returned the same listing page twice")
 		}
 	}
@@ -98,7 +98,7 @@ func (c *Client) Histories(ctx context.Context, bucket, prefix, after string, us
 
 // VersionsQuery returns the query for the first page of versions with the given key prefix.
 func VersionsQuery(prefix string) url.Values {
-	q := url.Values{"versions": {""}, "max-keys": {strconv.Itoa(versionsPage)}, "encoding-type": {"url"}}
+	q := url.Values{"versions": {""}, "max-keys": {strconv.Itoa(versionsPageSize)}, "encoding-type": {"url"}}
 	if prefix != "" {
 		q.Set("prefix", prefix)
 	}
@@ -106,7 +106,7 @@ func VersionsQuery(prefix string) url.Values {
 }
 
 // AdvanceQuery updates q to request the next page and reports whether there is one.
-func (p *VersionsPage) Next(q url.Values) bool {
+func (p *VersionsPage) AdvanceQuery(q url.Values) bool {
 	if !p.More || p.KeyMarker == q.Get("key-marker") && p.VersionMarker == q.Get("version-id-marker") {
 		return false
 	}
@@ -119,21 +119,21 @@ func (p *VersionsPage) Next(q url.Values) bool {
 }
 
 // ListVersions returns one page of a version listing.
-func (c *Client) Versions(ctx context.Context, bucket string, q url.Values) (*VersionsPage, error) {
-	text, err := c.Document(ctx, http.MethodGet, bucket, "", q, nil)
+func (c *Client) ListVersions(ctx context.Context, bucket string, q url.Values) (*VersionsPage, error) {
+	text, err := c.DoDocument(ctx, http.MethodGet, bucket, "", q, nil)
 	if err != nil {
 		return nil, err
 	}
-	page, err := readVersions(text)
+	page, err := parseVersionsPage(text)
 	if err != nil {
 		return nil, fmt.Errorf("parse version listing: %w", err)
 	}
 	return page, nil
 }
 
-func readVersions(text []byte) (*VersionsPage, error) {
+func parseVersionsPage(body []byte) (*VersionsPage, error) {
 	var l listVersionsResult
-	if err := xml.Unmarshal(text, &l); err != nil {
+	if err := xml.Unmarshal(body, &l); err != nil {
 		return nil, err
 	}
 	decode := func(s string) (string, error) { return s, nil }

@@ -27,39 +27,41 @@ const abandonedSetting = "import-abandoned"
 
 // abandonMarker records that the import of a bucket was abandoned. Versions older than Ended came
 // from the source, so the same import can be restarted.
-type abandoned struct {
+type abandonMarker struct {
 	Source string    `json:"source"`
 	Ended  time.Time `json:"ended"`
 }
 
 // maxClockSkew is the largest possible clock difference between nodes; beyond it, certificate
 // validation fails. Versions written within this margin are checked against the source.
-const clockError = time.Hour
+const maxClockSkew = time.Hour
 
 // checkResumable returns an error unless an abandoned import can be resumed in the non-empty bucket
 // b. It cannot be resumed if clients have written to the bucket since.
-func (r *remote) again(ctx context.Context, here Engine, b *object.BucketInfo) error {
-	var a abandoned
+func (r *remote) checkResumable(ctx context.Context, engine Engine, b *object.BucketInfo) error {
+	var a abandonMarker
 	if text := b.Documents[abandonedSetting]; len(text) == 0 || json.Unmarshal(text, &a) != nil || a.Source != r.name {
 		return errors.New("a bucket with this name already exists and has objects")
 	}
-	s := &shelf{engine: here, bucket: b.Name}
+	s := &localLister{engine: engine, bucket: b.Name}
 	for {
-		versions, err := s.next(ctx)
+		versions, err := s.peekKey(ctx)
 		if err != nil || len(versions) == 0 {
 			return err
 		}
-		s.read = s.read[len(versions):]
-		younger := slices.DeleteFunc(slices.Clone(versions), func(e object.VersionEntry) bool { return e.Modified.Before(a.Ended.Add(-clockError)) || isCopy(&e) })
-		if len(younger) == 0 {
+		s.buffered = s.buffered[len(versions):]
+		recent := slices.DeleteFunc(slices.Clone(versions), func(e object.VersionEntry) bool {
+			return e.Modified.Before(a.Ended.Add(-maxClockSkew)) || isImportedNullVersion(&e)
+		})
+		if len(recent) == 0 {
 			continue
 		}
-		there, err := r.history(ctx, b.Name, younger[0].Key)
+		sourceVersions, err := r.listKeyVersions(ctx, b.Name, recent[0].Key)
 		if err != nil {
 			return err
 		}
-		for _, e := range younger {
-			if !slices.ContainsFunc(there, func(v version) bool { return v.ID == e.Identity }) {
+		for _, e := range recent {
+			if !slices.ContainsFunc(sourceVersions, func(v version) bool { return v.ID == e.Identity }) {
 				return fmt.Errorf("a client changed %q after the import was abandoned, and version %s does not exist at the source: copy it to the source, then delete that version or the whole bucket from this cluster", e.Key, e.VersionID)
 			}
 		}
@@ -68,17 +70,17 @@ func (r *remote) again(ctx context.Context, here Engine, b *object.BucketInfo) e
 
 // isImportedNullVersion reports whether e is a null version that was copied from a source. Such a
 // version has an ID derived from its attributes, whereas client writes get random IDs.
-func isCopy(e *object.VersionEntry) bool {
+func isImportedNullVersion(e *object.VersionEntry) bool {
 	v := version{Key: e.Key, Name: e.VersionID, Marker: e.DeleteMarker, Modified: e.Modified, ETag: e.ETag, Size: e.Size}
-	v.identify()
+	v.assignID()
 	return v.Null && v.ID == e.Identity
 }
 
 // listKeyVersions returns the versions of one key, newest first.
-func (r *remote) history(ctx context.Context, bucket, key string) (all []version, err error) {
+func (r *remote) listKeyVersions(ctx context.Context, bucket, key string) (all []version, err error) {
 	q := client.VersionsQuery(key)
 	for {
-		page, err := r.Versions(ctx, bucket, q)
+		page, err := r.ListVersions(ctx, bucket, q)
 		if err != nil {
 			return nil, err
 		}
@@ -86,9 +88,9 @@ func (r *remote) history(ctx context.Context, bucket, key string) (all []version
 			if page.Versions[i].Key != key { // longer keys with this prefix sort after the key itself
 				return all, nil
 			}
-			all = append(all, listed(&page.Versions[i]))
+			all = append(all, newVersion(&page.Versions[i]))
 		}
-		if !page.Next(q) {
+		if !page.AdvanceQuery(q) {
 			return all, nil
 		}
 	}
@@ -96,15 +98,15 @@ func (r *remote) history(ctx context.Context, bucket, key string) (all []version
 
 // abandonBuckets opens the given buckets for writes if they are being imported from source, and
 // marks them so that the import can be restarted.
-func (i *Importer) giveUp(ctx context.Context, source string, buckets []string) error {
-	text, err := json.Marshal(abandoned{Source: source, Ended: time.Now().UTC()})
+func (i *Importer) abandonBuckets(ctx context.Context, source string, buckets []string) error {
+	text, err := json.Marshal(abandonMarker{Source: source, Ended: time.Now().UTC()})
 	if err != nil {
 		return err
 	}
 	for _, name := range buckets {
-		closed, err := i.closed(ctx, source, name)
+		closed, err := i.isImporting(ctx, source, name)
 		if err == nil && closed {
-			err = i.release(ctx, name, text)
+			err = i.allowWrites(ctx, name, text)
 		}
 		if err != nil {
 			return err
@@ -114,7 +116,7 @@ func (i *Importer) giveUp(ctx context.Context, source string, buckets []string) 
 }
 
 // isImporting reports whether the bucket is read-only because it is being imported from source.
-func (i *Importer) closed(ctx context.Context, source, bucket string) (bool, error) {
+func (i *Importer) isImporting(ctx context.Context, source, bucket string) (bool, error) {
 	b, err := i.cfg.Engine.HeadBucket(ctx, bucket)
 	if kind.Is(err, kind.NoSuchBucket) {
 		return false, nil
@@ -124,7 +126,7 @@ func (i *Importer) closed(ctx context.Context, source, bucket string) (bool, err
 
 // allowWrites opens a bucket for client writes. If mark is not nil, it is stored as the marker of
 // an abandoned import.
-func (i *Importer) release(ctx context.Context, bucket string, mark []byte) error {
+func (i *Importer) allowWrites(ctx context.Context, bucket string, mark []byte) error {
 	_, err := i.cfg.Engine.UpdateBucket(ctx, bucket, object.BucketChange{Documents: map[string][]byte{Setting: nil, abandonedSetting: mark}})
 	return err
 }

@@ -13,19 +13,19 @@ import (
 // TestAbandonedImportCanRestart checks that an abandoned import can be restarted even if the source
 // has changed. A bucket that clients wrote to in the meantime is not imported, and the error names
 // the conflicting key.
-func TestTrialCanBeRepeated(t *testing.T) {
+func TestAbandonedImportCanRestart(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	from, to, i := begin(t)
+	from, to, i := startFullImport(t)
 	ctx := t.Context()
-	await(t, i, "a pass", passed(1))
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	must(t, i.Finish(ctx, "old", true))
 	to.put(t, "mixed", "of a client", []byte("x"), minio.PutObjectOptions{})
 	from.put(t, "plain", "a b", []byte("replaced"), minio.PutObjectOptions{})
 	must(t, from.RemoveObject(ctx, "plain", "a+b", minio.RemoveObjectOptions{}))
 	must(t, to.RemoveObject(ctx, "plain", "large", minio.RemoveObjectOptions{}))
 
-	add(t, i, from)
+	addSource(t, i, from)
 	plan, err := i.Plan(ctx, "old", []string{"kept", "mixed"})
 	must(t, err)
 	if plan[0].Problem != "" || !strings.Contains(plan[1].Problem, `"of a client"`) {
@@ -33,7 +33,7 @@ func TestTrialCanBeRepeated(t *testing.T) {
 	}
 	_, err = i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
-	arrived(t, i, "kept", "plain")
+	waitForBuckets(t, i, "kept", "plain")
 	if _, err := i.Switch(ctx, "old", false, false); err == nil || !strings.Contains(err.Error(), `"of a client"`) {
 		t.Errorf("the switch: %v", err)
 	}
@@ -41,8 +41,8 @@ func TestTrialCanBeRepeated(t *testing.T) {
 		must(t, o.Err)
 		must(t, to.RemoveObject(ctx, "mixed", o.Key, minio.RemoveObjectOptions{VersionID: o.VersionID}))
 	}
-	arrived(t, i, "mixed")
+	waitForBuckets(t, i, "mixed")
 	switchOver(t, i)
-	same(t, from, to, nothing)
-	await(t, i, "the end", func(s *importer.Status) bool { return s.State == importer.Switched })
+	assertStoresEqual(t, from, to, ignoreNone)
+	waitForStatus(t, i, "the end", func(s *importer.Status) bool { return s.State == importer.Switched })
 }

@@ -18,33 +18,33 @@ import (
 
 // claimBucket creates the local bucket if necessary, with the source's object lock mode, and blocks
 // client writes to it.
-func (r *run) makeBucket(ctx context.Context, m *Moved) error {
-	ours, err := r.i.free(ctx, r.from, m.Bucket)
+func (r *jobRunner) claimBucket(ctx context.Context, m *BucketState) error {
+	ours, err := r.i.checkDestination(ctx, r.from, m.Bucket)
 	if ours || err != nil && !kind.Is(err, kind.NoSuchBucket) {
 		return err
 	}
 	if err != nil {
 		header := http.Header{}
-		lock := objectLock()
-		if f, err := r.from.setting(ctx, m.Bucket, &lock); err != nil {
+		lock := objectLockSetting()
+		if f, err := r.from.fetchSetting(ctx, m.Bucket, &lock); err != nil {
 			return fmt.Errorf("read %s setting from the source: %w", lock.name, err)
 		} else if f.text != nil {
 			header.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
 		}
-		res, err := r.here.Ask(ctx, http.MethodPut, m.Bucket, "", nil, header, nil)
+		res, err := r.local.Do(ctx, http.MethodPut, m.Bucket, "", nil, header, nil)
 		if err != nil {
 			return fmt.Errorf("create bucket: %w", err)
 		}
 		res.Body.Close()
 	}
-	*m = Moved{Source: m.Source, Bucket: m.Bucket} // discard the progress of any earlier import
-	return r.close(ctx, m.Bucket)
+	*m = BucketState{Source: m.Source, Bucket: m.Bucket} // discard the progress of any earlier import
+	return r.blockWrites(ctx, m.Bucket)
 }
 
 // checkDestination reports whether the local bucket is already being imported from this source. It
 // returns an error if the bucket belongs to another import or account, or contains objects written
 // by clients.
-func (i *Importer) free(ctx context.Context, from *remote, name string) (ours bool, err error) {
+func (i *Importer) checkDestination(ctx context.Context, from *remote, name string) (claimed bool, err error) {
 	b, err := i.cfg.Engine.HeadBucket(ctx, name)
 	if err != nil || string(b.Documents[Setting]) == from.name {
 		return err == nil, err
@@ -57,39 +57,39 @@ func (i *Importer) free(ctx context.Context, from *remote, name string) (ours bo
 	}
 	page, err := i.cfg.Engine.ListVersions(ctx, object.ListVersionsRequest{Bucket: name, Limit: 1})
 	if err == nil && len(page.Entries) > 0 {
-		err = from.again(ctx, i.cfg.Engine, &b)
+		err = from.checkResumable(ctx, i.cfg.Engine, &b)
 	}
 	return false, err
 }
 
 // blockWrites makes a bucket read-only for clients. It undoes this and returns an error if an
 // operator has skipped the bucket or stopped the import in the meantime.
-func (r *run) close(ctx context.Context, name string) error {
+func (r *jobRunner) blockWrites(ctx context.Context, name string) error {
 	if _, err := r.i.cfg.Engine.UpdateBucket(ctx, name, object.BucketChange{Documents: map[string][]byte{Setting: []byte(r.source.Name)}}); err != nil {
 		return err
 	}
-	j, err := r.i.job(ctx, r.source.Name)
+	j, err := r.i.loadJob(ctx, r.source.Name)
 	if err == nil && j.State != Stopped && slices.Contains(j.Buckets, name) {
 		return nil
 	}
-	return errors.Join(errors.New("the bucket is no longer part of an active import"), err, r.i.giveUp(ctx, r.source.Name, []string{name}))
+	return errors.Join(errors.New("the bucket is no longer part of an active import"), err, r.i.abandonBuckets(ctx, r.source.Name, []string{name}))
 }
 
 // checkImportable returns an error if any bucket of the job cannot be copied, so that the operator
 // does not wait for an import that can never finish.
-func (i *Importer) possible(ctx context.Context, j *Job) error {
+func (i *Importer) checkImportable(ctx context.Context, j *Job) error {
 	from, err := i.connect(ctx, j.Source)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
 	for _, name := range j.Buckets {
-		_, err := i.free(ctx, from, name)
+		_, err := i.checkDestination(ctx, from, name)
 		if err == nil || kind.Is(err, kind.NoSuchBucket) {
-			err = from.keeps(ctx, name)
+			err = from.checkRequiredSettings(ctx, name)
 		}
-		if err != nil && !errors.Is(err, client.ErrAway) {
-			return invalid("The bucket %q cannot be imported: %v. Fix the problem, or skip the bucket with: holdfast admin import skip %s %s",
+		if err != nil && !errors.Is(err, client.ErrUnavailable) {
+			return invalidArgument("The bucket %q cannot be imported: %v. Fix the problem, or skip the bucket with: holdfast admin import skip %s %s",
 				name, err, shell.Word(j.Source, "SOURCE"), shell.Word(name, "BUCKET"))
 		}
 	}
@@ -97,30 +97,30 @@ func (i *Importer) possible(ctx context.Context, j *Job) error {
 }
 
 // unselectedBuckets returns the source buckets that are neither imported nor skipped.
-func (i *Importer) missed(ctx context.Context, j *Job) ([]string, error) {
+func (i *Importer) unselectedBuckets(ctx context.Context, j *Job) ([]string, error) {
 	from, err := i.connect(ctx, j.Source)
 	if err != nil {
 		return nil, err
 	}
 	defer from.Close()
-	names, err := from.buckets(ctx)
+	names, err := from.bucketNames(ctx)
 	if err != nil {
-		return nil, invalid("Cannot list the buckets of the source: %v. Retry when the source is available.", err)
+		return nil, invalidArgument("Cannot list the buckets of the source: %v. Retry when the source is available.", err)
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(j.Buckets, name) || slices.Contains(j.Skipped, name) }), nil
 }
 
 // checkAllBucketsSelected returns an error if the job should import all buckets but new ones have
 // been created at the source since it started.
-func (i *Importer) whole(ctx context.Context, j *Job) error {
+func (i *Importer) checkAllBucketsSelected(ctx context.Context, j *Job) error {
 	if !j.All {
 		return nil
 	}
-	missed, err := i.missed(ctx, j)
+	missed, err := i.unselectedBuckets(ctx, j)
 	if err != nil || len(missed) == 0 {
 		return err
 	}
-	return invalid("The source has buckets that are not imported: %s. To copy them, run: holdfast admin import start %s. To skip one, run: holdfast admin import skip %s %s",
+	return invalidArgument("The source has buckets that are not imported: %s. To copy them, run: holdfast admin import start %s. To skip one, run: holdfast admin import skip %s %s",
 		strings.Join(missed, ", "), shell.Word(j.Source, "SOURCE"), shell.Word(j.Source, "SOURCE"), shell.Word(missed[0], "BUCKET"))
 }
 
@@ -128,29 +128,29 @@ func (i *Importer) whole(ctx context.Context, j *Job) error {
 // opened for writes.
 func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*Job, error) {
 	if len(buckets) == 0 {
-		return nil, invalid("Specify the buckets to skip.")
+		return nil, invalidArgument("Specify the buckets to skip.")
 	}
-	j, err := i.change(ctx, source, func(j *Job) error {
-		if j.over() {
-			return invalid("The import has ended: clients already write to the buckets in this cluster.")
+	j, err := i.modifyJob(ctx, source, func(j *Job) error {
+		if j.isPastFinalPass() {
+			return invalidArgument("The import has ended: clients already write to the buckets in this cluster.")
 		}
-		if err := i.offered(ctx, j, buckets); err != nil {
+		if err := i.checkBucketsKnown(ctx, j, buckets); err != nil {
 			return err
 		}
 		j.Skipped = union(j.Skipped, buckets)
 		j.Buckets = slices.DeleteFunc(j.Buckets, func(name string) bool { return slices.Contains(buckets, name) })
 		if len(j.Buckets) == 0 {
-			return invalid("Cannot skip every bucket. To abandon the import, run: holdfast admin import finish %s --abandon", shell.Word(source, "SOURCE"))
+			return invalidArgument("Cannot skip every bucket. To abandon the import, run: holdfast admin import finish %s --abandon", shell.Word(source, "SOURCE"))
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	if err := i.giveUp(ctx, source, buckets); err != nil {
+	if err := i.abandonBuckets(ctx, source, buckets); err != nil {
 		return nil, err
 	}
-	moved, err := i.moved(ctx, source)
+	moved, err := i.loadBucketStates(ctx, source)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*
 		if m := moved[name]; m == nil || m.Now.Number > 0 {
 			continue
 		}
-		if _, err := documents.Change(ctx, i.cfg.Metadata, &metapb.DocumentChange{Collection: movedCollection, Name: source + "/" + name}); err != nil {
+		if _, err := documents.ApplyChanges(ctx, i.cfg.Metadata, &metapb.DocumentChange{Collection: bucketStateCollection, Name: source + "/" + name}); err != nil {
 			return nil, err
 		}
 	}
@@ -168,19 +168,19 @@ func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*
 
 // checkBucketsKnown returns an error if a bucket is neither part of the job nor present at the
 // source.
-func (i *Importer) offered(ctx context.Context, j *Job, buckets []string) error {
+func (i *Importer) checkBucketsKnown(ctx context.Context, j *Job, buckets []string) error {
 	all := slices.Concat(j.Buckets, j.Skipped)
-	strange := func(name string) bool { return !slices.Contains(all, name) }
-	if !slices.ContainsFunc(buckets, strange) {
+	isUnknown := func(name string) bool { return !slices.Contains(all, name) }
+	if !slices.ContainsFunc(buckets, isUnknown) {
 		return nil
 	}
-	missed, err := i.missed(ctx, j)
+	missed, err := i.unselectedBuckets(ctx, j)
 	if err != nil {
 		return err
 	}
 	all = append(all, missed...)
-	if n := slices.IndexFunc(buckets, strange); n >= 0 {
-		return invalid("The bucket %q is not being imported from %s.", buckets[n], j.Source)
+	if n := slices.IndexFunc(buckets, isUnknown); n >= 0 {
+		return invalidArgument("The bucket %q is not being imported from %s.", buckets[n], j.Source)
 	}
 	return nil
 }

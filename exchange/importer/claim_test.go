@@ -16,7 +16,7 @@ import (
 
 // startSmallImport creates three source buckets with one object each, calls prepare, and starts the
 // import.
-func small(t *testing.T, prepare func(from, to *store), edit ...func(*importer.Config)) (from, to *store, i *importer.Importer) {
+func startSmallImport(t *testing.T, prepare func(from, to *store), edit ...func(*importer.Config)) (from, to *store, i *importer.Importer) {
 	t.Helper()
 	from, to = newStore(t), newStore(t)
 	for _, name := range []string{"aaa", "bbb", "ccc"} {
@@ -24,19 +24,19 @@ func small(t *testing.T, prepare func(from, to *store), edit ...func(*importer.C
 		from.put(t, name, "k", []byte(name), minio.PutObjectOptions{})
 	}
 	prepare(from, to)
-	leads := &leader{}
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i = to.start(t, leads, edit...)
-	add(t, i, from)
+	i = to.startImporter(t, leads, edit...)
+	addSource(t, i, from)
 	_, err := i.Start(t.Context(), "old", nil, 0, 0)
 	must(t, err)
 	return from, to, i
 }
 
 // waitForBuckets waits until each of the given buckets has completed a pass.
-func arrived(t *testing.T, i *importer.Importer, buckets ...string) {
+func waitForBuckets(t *testing.T, i *importer.Importer, buckets ...string) {
 	t.Helper()
-	await(t, i, strings.Join(buckets, " and "), func(s *importer.Status) bool {
+	waitForStatus(t, i, strings.Join(buckets, " and "), func(s *importer.Status) bool {
 		n := 0
 		for _, m := range s.Moved {
 			if slices.Contains(buckets, m.Bucket) && m.Last != nil {
@@ -49,12 +49,12 @@ func arrived(t *testing.T, i *importer.Importer, buckets ...string) {
 
 // TestNameConflictDoesNotBlockOtherBuckets checks that the other buckets are copied, and that the
 // switch is rejected immediately until the conflicting bucket is skipped.
-func TestTakenNameHoldsNothingUp(t *testing.T) {
-	_, to, i := small(t, func(_, to *store) {
+func TestNameConflictDoesNotBlockOtherBuckets(t *testing.T) {
+	_, to, i := startSmallImport(t, func(_, to *store) {
 		must(t, to.MakeBucket(t.Context(), "aaa", minio.MakeBucketOptions{}))
 		to.put(t, "aaa", "mine", []byte("x"), minio.PutObjectOptions{})
 	})
-	arrived(t, i, "bbb", "ccc")
+	waitForBuckets(t, i, "bbb", "ccc")
 	if _, err := i.Switch(t.Context(), "old", false, false); err == nil || !strings.Contains(err.Error(), `"aaa"`) || !strings.Contains(err.Error(), "import skip old aaa") {
 		t.Fatalf("switch with a conflicting bucket: %v", err)
 	}
@@ -77,13 +77,13 @@ func TestTakenNameHoldsNothingUp(t *testing.T) {
 // TestBucketOfAnotherAccountStaysEmpty checks that nothing is imported into a bucket owned by
 // another account, which would gain access to the data.
 func TestBucketOfAnotherAccountStaysEmpty(t *testing.T) {
-	_, to, i := small(t, func(_, to *store) {
-		_, key, err := to.Who.CreateAccount(t.Context(), access.NewAccount{Name: "other"})
+	_, to, i := startSmallImport(t, func(_, to *store) {
+		_, key, err := to.Access.CreateAccount(t.Context(), access.AccountSpec{Name: "other"})
 		must(t, err)
-		must(t, to.as(t, key.AccessKey, key.SecretKey).MakeBucket(t.Context(), "aaa", minio.MakeBucketOptions{}))
+		must(t, to.clientAs(t, key.AccessKey, key.SecretKey).MakeBucket(t.Context(), "aaa", minio.MakeBucketOptions{}))
 		must(t, to.MakeBucket(t.Context(), "bbb", minio.MakeBucketOptions{}))
 	})
-	arrived(t, i, "bbb", "ccc")
+	waitForBuckets(t, i, "bbb", "ccc")
 	if _, err := i.Switch(t.Context(), "old", false, false); err == nil || !strings.Contains(err.Error(), "another account") {
 		t.Errorf("the switch: %v", err)
 	}
@@ -94,11 +94,11 @@ func TestBucketOfAnotherAccountStaysEmpty(t *testing.T) {
 }
 
 // TestUnreachableBucketDoesNotBlockOthers uses a source that always returns 503 for one bucket.
-func TestUnreachableBucketHoldsNothingUp(t *testing.T) {
+func TestUnreachableBucketDoesNotBlockOthers(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	_, to, i := small(t, func(from, _ *store) {
-		from.in(func(w http.ResponseWriter, r *http.Request) {
+	_, to, i := startSmallImport(t, func(from, _ *store) {
+		from.intercept(func(w http.ResponseWriter, r *http.Request) {
 			if strings.HasPrefix(r.URL.Path, "/aaa") {
 				w.WriteHeader(http.StatusServiceUnavailable)
 				return
@@ -106,11 +106,11 @@ func TestUnreachableBucketHoldsNothingUp(t *testing.T) {
 			from.API.ServeHTTP(w, r)
 		})
 	})
-	arrived(t, i, "bbb", "ccc")
+	waitForBuckets(t, i, "bbb", "ccc")
 	_, err := i.Skip(t.Context(), "old", []string{"aaa", "bbb"})
 	must(t, err)
 	to.put(t, "bbb", "new", []byte("x"), minio.PutObjectOptions{})
-	await(t, i, "another pass", func(s *importer.Status) bool { return len(s.Moved) == 1 && s.Moved[0].Last.Number > 2 })
+	waitForStatus(t, i, "another pass", func(s *importer.Status) bool { return len(s.Moved) == 1 && s.Moved[0].Last.Number > 2 })
 	if _, err := to.StatObject(t.Context(), "bbb", "new", minio.StatObjectOptions{}); err != nil {
 		t.Error(err)
 	}
@@ -121,15 +121,15 @@ func TestUnreachableBucketHoldsNothingUp(t *testing.T) {
 
 // TestMissingPermissionBlocksBucket checks that an unreadable setting is not treated as absent. The
 // error names the missing permission, and the import resumes once it is granted.
-func TestWeakCredentialsStopTheBucket(t *testing.T) {
+func TestMissingPermissionBlocksBucket(t *testing.T) {
 	for setting, right := range map[string]string{
 		"object-lock": "s3:GetBucketObjectLockConfiguration", "versioning": "s3:GetBucketVersioning", "retention": "s3:GetObjectRetention",
 	} {
 		t.Run(setting, func(t *testing.T) {
-			from, to, i := small(t, func(from, _ *store) {
+			from, to, i := startSmallImport(t, func(from, _ *store) {
 				must(t, from.MakeBucket(t.Context(), "locked", minio.MakeBucketOptions{ObjectLocking: true}))
 				from.put(t, "locked", "k", []byte("x"), minio.PutObjectOptions{})
-				from.in(func(w http.ResponseWriter, r *http.Request) {
+				from.intercept(func(w http.ResponseWriter, r *http.Request) {
 					if strings.HasPrefix(r.URL.Path, "/locked") && r.URL.Query().Has(setting) {
 						w.WriteHeader(http.StatusForbidden)
 						_, _ = w.Write([]byte("<Error><Code>AccessDenied</Code><Message>Access Denied.</Message></Error>"))
@@ -138,8 +138,8 @@ func TestWeakCredentialsStopTheBucket(t *testing.T) {
 					from.API.ServeHTTP(w, r)
 				})
 			})
-			arrived(t, i, "aaa", "bbb", "ccc")
-			s := await(t, i, "the reason", func(s *importer.Status) bool { return len(s.Moved) == 4 && s.Moved[3].Waiting != "" })
+			waitForBuckets(t, i, "aaa", "bbb", "ccc")
+			s := waitForStatus(t, i, "the reason", func(s *importer.Status) bool { return len(s.Moved) == 4 && s.Moved[3].Waiting != "" })
 			if m := s.Moved[3]; !strings.Contains(m.Waiting, right) || m.Versions != 0 {
 				t.Errorf("%+v", m)
 			}
@@ -153,8 +153,8 @@ func TestWeakCredentialsStopTheBucket(t *testing.T) {
 					t.Errorf("the switch: %v", err)
 				}
 			}
-			from.in(nil)
-			arrived(t, i, "locked")
+			from.intercept(nil)
+			waitForBuckets(t, i, "locked")
 			if b, err := to.Engine.HeadBucket(t.Context(), "locked"); err != nil || !b.ObjectLock {
 				t.Errorf("%+v, %v", b, err)
 			}

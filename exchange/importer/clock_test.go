@@ -17,7 +17,7 @@ import (
 )
 
 // editDocument modifies a system group document to simulate a write by a node with a skewed clock.
-func edit[T any](t *testing.T, s *store, collection, name string, change func(*T)) {
+func editDocument[T any](t *testing.T, s *store, collection, name string, change func(*T)) {
 	t.Helper()
 	_, err := documents.Update(t.Context(), s.Meta, collection, name, func(v *T, _ bool) error {
 		change(v)
@@ -28,7 +28,7 @@ func edit[T any](t *testing.T, s *store, collection, name string, change func(*T
 
 // TestFinalPassRestartsDespiteClockSkew requests the switch during a pass, from a node whose clock
 // is an hour behind. Changes to keys that the pass had already copied must still be imported.
-func TestLastPassBeginsAnew(t *testing.T) {
+func TestFinalPassRestartsDespiteClockSkew(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	must(t, from.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}))
 	for _, key := range []string{"a", "z"} {
@@ -36,7 +36,7 @@ func TestLastPassBeginsAnew(t *testing.T) {
 	}
 	held := make(chan struct{})
 	var once sync.Once
-	from.in(func(w http.ResponseWriter, r *http.Request) {
+	from.intercept(func(w http.ResponseWriter, r *http.Request) {
 		first := false
 		if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/z") {
 			once.Do(func() { first = true })
@@ -48,30 +48,30 @@ func TestLastPassBeginsAnew(t *testing.T) {
 		}
 		from.API.ServeHTTP(w, r)
 	})
-	leads := &leader{}
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i := to.start(t, leads)
-	add(t, i, from)
+	i := to.startImporter(t, leads)
+	addSource(t, i, from)
 	_, err := i.Start(t.Context(), "old", nil, 1, 0)
 	must(t, err)
 	<-held
 	from.put(t, "photos", "a", []byte("after"), minio.PutObjectOptions{})
-	edit(t, to, "imports", "old", func(j *importer.Job) { j.State, j.Asked = importer.Switching, time.Now().Add(-time.Hour) })
-	await(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
-	to.holds(t, "photos", "a", []byte("after"))
+	editDocument(t, to, "imports", "old", func(j *importer.Job) { j.State, j.Asked = importer.Switching, time.Now().Add(-time.Hour) })
+	waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
+	to.assertObject(t, "photos", "a", []byte("after"))
 }
 
 // TestVerificationFollowsRequestDespiteClockSkew checks that a verification counts only if it
 // started after the request, whichever clock is ahead.
-func TestComparisonIsForItsRequest(t *testing.T) {
-	from, to, i := small(t, func(_, _ *store) {}, oncePerHour)
+func TestVerificationFollowsRequestDespiteClockSkew(t *testing.T) {
+	from, to, i := startSmallImport(t, func(_, _ *store) {}, oncePerHour)
 	ctx := t.Context()
-	arrived(t, i, "aaa", "bbb", "ccc")
+	waitForBuckets(t, i, "aaa", "bbb", "ccc")
 	_, err := i.Verify(ctx, "old")
 	must(t, err)
-	await(t, i, "a comparison", compared)
+	waitForStatus(t, i, "a comparison", allVerified)
 	for _, name := range []string{"aaa", "bbb", "ccc"} {
-		edit(t, to, "import-buckets", "old/"+name, func(m *importer.Moved) {
+		editDocument(t, to, "import-buckets", "old/"+name, func(m *importer.BucketState) {
 			m.Now.Began = m.Now.Began.Add(time.Hour)
 			m.Verified.Began = m.Now.Began
 		})
@@ -81,31 +81,31 @@ func TestComparisonIsForItsRequest(t *testing.T) {
 	must(t, from.PutObjectTagging(ctx, "aaa", "k", set, minio.PutObjectTaggingOptions{}))
 	_, err = i.Verify(ctx, "old")
 	must(t, err)
-	if s := await(t, i, "the next comparison", compared); s.Moved[0].Verified.Settled != 1 {
+	if s := waitForStatus(t, i, "the next comparison", allVerified); s.Moved[0].Verified.Settled != 1 {
 		t.Errorf("got the result of an earlier verification: %+v", s.Moved[0].Verified)
 	}
-	edit(t, to, "imports", "old", func(j *importer.Job) { j.Verify = j.Verify.Add(time.Hour) })
-	await(t, i, "a verification requested by a node with a fast clock", compared)
+	editDocument(t, to, "imports", "old", func(j *importer.Job) { j.Verify = j.Verify.Add(time.Hour) })
+	waitForStatus(t, i, "a verification requested by a node with a fast clock", allVerified)
 }
 
 // TestClockSkewDoesNotLoseClientWrites writes an object after an import was abandoned, through a
 // node whose clock is 30 minutes behind. The restarted import must not mistake the object for one
 // that was deleted at the source.
-func TestLateClockCostsNothing(t *testing.T) {
-	from, to, i := small(t, func(from, _ *store) { must(t, from.EnableVersioning(t.Context(), "aaa")) })
+func TestClockSkewDoesNotLoseClientWrites(t *testing.T) {
+	from, to, i := startSmallImport(t, func(from, _ *store) { must(t, from.EnableVersioning(t.Context(), "aaa")) })
 	ctx := t.Context()
-	arrived(t, i, "aaa", "bbb", "ccc")
+	waitForBuckets(t, i, "aaa", "bbb", "ccc")
 	must(t, i.Finish(ctx, "old", true))
 	to.put(t, "aaa", "mine", []byte("x"), minio.PutObjectOptions{})
 	ended, err := time.Now().Add(30 * time.Minute).UTC().MarshalText()
 	must(t, err)
 	_, err = to.Engine.UpdateBucket(ctx, "aaa", object.BucketChange{Documents: map[string][]byte{"import-abandoned": fmt.Appendf(nil, `{"source":"old","ended":%q}`, ended)}})
 	must(t, err)
-	add(t, i, from)
+	addSource(t, i, from)
 	_, err = i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
-	await(t, i, "the reason", func(s *importer.Status) bool {
+	waitForStatus(t, i, "the reason", func(s *importer.Status) bool {
 		return len(s.Moved) == 3 && strings.Contains(s.Moved[0].Waiting, `"mine"`)
 	})
-	to.holds(t, "aaa", "mine", []byte("x"))
+	to.assertObject(t, "aaa", "mine", []byte("x"))
 }

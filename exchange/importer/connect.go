@@ -13,7 +13,7 @@ import (
 )
 
 // loadSource returns the named source and its decrypted secret key.
-func (i *Importer) source(ctx context.Context, name string) (*Source, string, error) {
+func (i *Importer) loadSource(ctx context.Context, name string) (*Source, string, error) {
 	all, err := documents.Read[Source](ctx, i.cfg.Metadata, sourceCollection)
 	if err != nil {
 		return nil, "", err
@@ -28,7 +28,7 @@ func (i *Importer) source(ctx context.Context, name string) (*Source, string, er
 }
 
 func (i *Importer) connect(ctx context.Context, name string) (*remote, error) {
-	s, key, err := i.source(ctx, name)
+	s, key, err := i.loadSource(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -40,27 +40,27 @@ func (i *Importer) connectTo(ctx context.Context, s *Source, key string) (*remot
 	if err != nil {
 		return nil, err
 	}
-	r.as = i.here
+	r.ownerClient = i.local
 	if i.cfg.Users == nil {
 		return r, nil
 	}
-	r.here = i.cfg.Users.First()
-	r.owner = r.here.Canonical
-	return r, i.findOwner(ctx, r, s, key)
+	r.localAccount = i.cfg.Users.FirstAccount()
+	r.owner = r.localAccount.Canonical
+	return r, i.selectOwner(ctx, r, s, key)
 }
 
 // selectOwner chooses the owner of the imported buckets. This is the local account whose root
 // credentials match the source's credentials, or the first account if there is no match.
-func (i *Importer) findOwner(ctx context.Context, r *remote, s *Source, key string) error {
+func (i *Importer) selectOwner(ctx context.Context, r *remote, s *Source, key string) error {
 	c, ok, err := i.cfg.Users.Lookup(ctx, s.AccessKey)
 	if err != nil || !ok || subtle.ConstantTimeCompare([]byte(c.SecretKey), []byte(key)) != 1 {
 		return err
 	}
-	who, known := c.Who.(*access.Identity)
-	if !known || !who.IsRoot() || who.Account.ID == i.cfg.Users.First().ID {
+	identity, known := c.Who.(*access.Identity)
+	if !known || !identity.IsRoot() || identity.Account.ID == i.cfg.Users.FirstAccount().ID {
 		return nil
 	}
-	r.owner = who.Account.Canonical
-	r.as = client.Local(i.cfg.S3, sigv4.Credentials{AccessKey: s.AccessKey, SecretKey: key}, i.cfg.Region)
+	r.owner = identity.Account.Canonical
+	r.ownerClient = client.NewLocal(i.cfg.S3, sigv4.Credentials{AccessKey: s.AccessKey, SecretKey: key}, i.cfg.Region)
 	return nil
 }

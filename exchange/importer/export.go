@@ -27,7 +27,7 @@ type (
 	exportedMapping struct {
 		Policy string `json:"policy"` // comma-separated policy names
 	}
-	exportedService struct {
+	exportedServiceAccount struct {
 		Parent        string          `json:"parent"`
 		SecretKey     string          `json:"secretKey"`
 		SessionPolicy json.RawMessage `json:"sessionPolicy"`
@@ -37,25 +37,25 @@ type (
 )
 
 // minioExport holds the IAM data exported by MinIO.
-type export struct {
-	policies map[string]json.RawMessage
-	users    map[string]exportedUser
-	groups   map[string]exportedGroup
-	services map[string]exportedService
-	ofUser   map[string]exportedMapping
-	ofGroup  map[string]exportedMapping
+type minioExport struct {
+	policies        map[string]json.RawMessage
+	users           map[string]exportedUser
+	groups          map[string]exportedGroup
+	serviceAccounts map[string]exportedServiceAccount
+	userPolicies    map[string]exportedMapping
+	groupPolicies   map[string]exportedMapping
 }
 
 // parseMinIOExport parses the ZIP archive returned by MinIO's export-iam API.
-func readExport(text []byte) (*export, error) {
-	z, err := zip.NewReader(bytes.NewReader(text), int64(len(text)))
+func parseMinIOExport(archive []byte) (*minioExport, error) {
+	z, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
 	if err != nil {
 		return nil, fmt.Errorf("the source's IAM export is not a ZIP archive: %w", err)
 	}
-	e := &export{}
+	e := &minioExport{}
 	files := map[string]any{
-		"policies.json": &e.policies, "users.json": &e.users, "groups.json": &e.groups, "svcaccts.json": &e.services,
-		"user_mappings.json": &e.ofUser, "group_mappings.json": &e.ofGroup,
+		"policies.json": &e.policies, "users.json": &e.users, "groups.json": &e.groups, "svcaccts.json": &e.serviceAccounts,
+		"user_mappings.json": &e.userPolicies, "group_mappings.json": &e.groupPolicies,
 	}
 	for _, f := range z.File {
 		to := files[path.Base(f.Name)]
@@ -66,10 +66,10 @@ func readExport(text []byte) (*export, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", f.Name, err)
 		}
-		b, err := io.ReadAll(io.LimitReader(r, client.MaxDocument+1))
+		b, err := io.ReadAll(io.LimitReader(r, client.MaxDocumentSize+1))
 		r.Close()
-		if err == nil && len(b) > client.MaxDocument {
-			err = fmt.Errorf("file exceeds %d MiB", client.MaxDocument>>20)
+		if err == nil && len(b) > client.MaxDocumentSize {
+			err = fmt.Errorf("file exceeds %d MiB", client.MaxDocumentSize>>20)
 		}
 		if err == nil && json.Unmarshal(b, to) != nil { // discard the JSON error, which could quote a secret
 			err = errors.New("file is not in MinIO's export format")

@@ -21,70 +21,70 @@ import (
 )
 
 // errCustomerKeyRequired indicates that the object cannot be read without the client's SSE-C key.
-var errCustomer = errors.New("the object is encrypted with a customer-provided key (SSE-C)")
+var errCustomerKeyRequired = errors.New("the object is encrypted with a customer-provided key (SSE-C)")
 
 // errSourceChanged indicates that the object changed after it was listed. The next pass picks up
 // the change.
-var errChanged = errors.New("the object changed at the source")
+var errSourceChanged = errors.New("the object changed at the source")
 
 // multipartETag matches the ETag of a multipart object.
-var partsSuffix = regexp.MustCompile(`^[0-9a-f]{32}-([0-9]{1,5})$`)
+var multipartETag = regexp.MustCompile(`^[0-9a-f]{32}-([0-9]{1,5})$`)
 
 // plainETag matches an ETag that has the form of an MD5 digest.
 var plainETag = regexp.MustCompile(`^[0-9a-f]{32}$`)
 
 // openVersion returns an Adoption that streams a version from the source as the data is stored. The
 // caller must call done to close the response.
-func (r *remote) adoption(ctx context.Context, bucket string, v *version) (a *object.Adoption, done func(), err error) {
+func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a *object.Adoption, done func(), err error) {
 	a = &object.Adoption{Key: v.Key, ID: v.ID, Null: v.Null, DeleteMarker: v.Marker, Modified: v.Modified, ETag: v.ETag, Size: v.Size}
 	if v.Marker {
 		return a, func() {}, nil
 	}
 	first := 0 // part number of the first request; 0 reads the whole object
-	if m := partsSuffix.FindStringSubmatch(v.ETag); m != nil {
+	if m := multipartETag.FindStringSubmatch(v.ETag); m != nil {
 		first = 1
 	}
-	res, err := r.get(ctx, bucket, v, first)
+	res, err := r.getObject(ctx, bucket, v, first)
 	if first == 1 && client.IsCode(err, "InvalidPartNumber", "InvalidPart", "InvalidRange", "NotImplemented", "InvalidArgument") {
 		first = 0 // the store does not support reading individual parts
-		res, err = r.get(ctx, bucket, v, first)
+		res, err = r.getObject(ctx, bucket, v, first)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 	done = func() { res.Body.Close() }
-	if err := r.describe(ctx, bucket, v, res.Header, a); err != nil {
+	if err := r.loadAttributes(ctx, bucket, v, res.Header, a); err != nil {
 		done()
 		return nil, nil, err
 	}
 	parts, _ := strconv.Atoi(res.Header.Get("X-Amz-Mp-Parts-Count"))
 	a.Multipart = first == 1 && parts > 0 && parts <= object.MaxParts
 	a.Customer = v.customer
-	a.VerifyETag = v.customer == nil && (a.Multipart || first == 0 && plainETag.MatchString(v.ETag) && hasMD5(res.Header))
+	a.VerifyETag = v.customer == nil && (a.Multipart || first == 0 && plainETag.MatchString(v.ETag) && isETagMD5(res.Header))
 	if !a.Multipart {
 		if res.ContentLength != v.Size {
 			done()
-			return nil, nil, fmt.Errorf("%w: size is %d bytes, but the listing reported %d", errChanged, res.ContentLength, v.Size)
+			return nil, nil, fmt.Errorf("%w: size is %d bytes, but the listing reported %d", errSourceChanged, res.ContentLength, v.Size)
 		}
-		a.Checksum = checksumOf(res.Header)
+		a.Checksum = parseChecksum(res.Header)
 		// a composite checksum is unusable without the part boundaries
 		if a.Checksum != nil && a.Checksum.Type == metapb.Checksum_COMPOSITE {
 			a.Checksum = nil
 		}
-		a.Parts = []object.AdoptedPart{{Number: 1, Open: opened(res)}}
+		a.Parts = []object.AdoptedPart{{Number: 1, Open: bodyOpener(res)}}
 		return a, done, nil
 	}
-	if checksumOf(res.Header) != nil { // this checksum covers only the first part
-		if a.Checksum, err = r.checksum(ctx, bucket, v); err != nil {
+	if parseChecksum(res.Header) != nil { // this checksum covers only the first part
+		if a.Checksum, err = r.fetchChecksum(ctx, bucket, v); err != nil {
 			done()
 			return nil, nil, err
 		}
 	}
 	a.Parts = make([]object.AdoptedPart, parts)
-	a.Parts[0] = object.AdoptedPart{Number: 1, Open: opened(res)}
+	a.Parts[0] = object.AdoptedPart{Number: 1, Open: bodyOpener(res)}
 	for n := 2; n <= parts; n++ {
 		a.Parts[n-1] = object.AdoptedPart{Number: n, Open: func(ctx context.Context) (io.ReadCloser, int64, error) {
-			res, err := r.get(ctx, bucket, v, n)
+			res, err := r.getObject(ctx, bucket, v, n)
 			if err != nil {
 				return nil, 0, err
 			}
@@ -96,31 +96,31 @@ func (r *remote) adoption(ctx context.Context, bucket string, v *version) (a *ob
 
 // isObjectUnreadable reports whether an error that looks like an outage affects only one object.
 // For example, MinIO returns SlowDownRead when too many shards of an object are corrupt.
-func (r *remote) unreadable(ctx context.Context, err error) bool {
-	var refused *client.Error
-	if !errors.As(err, &refused) || refused.Code == "" {
+func (r *remote) isObjectUnreadable(ctx context.Context, err error) bool {
+	var s3Err *client.Error
+	if !errors.As(err, &s3Err) || s3Err.Code == "" {
 		return false
 	}
-	_, err = r.buckets(ctx)
+	_, err = r.bucketNames(ctx)
 	return err == nil
 }
 
 // bodyOpener returns an Open function that yields the body of an existing response.
-func opened(res *http.Response) func(context.Context) (io.ReadCloser, int64, error) {
+func bodyOpener(res *http.Response) func(context.Context) (io.ReadCloser, int64, error) {
 	return func(context.Context) (io.ReadCloser, int64, error) { return res.Body, res.ContentLength, nil }
 }
 
 // getObject requests a version, or one of its parts if part is positive.
-func (r *remote) get(ctx context.Context, bucket string, v *version, part int) (*http.Response, error) {
+func (r *remote) getObject(ctx context.Context, bucket string, v *version, part int) (*http.Response, error) {
 	q := url.Values{"versionId": {v.Name}}
 	if part > 0 {
 		q.Set("partNumber", strconv.Itoa(part))
 	}
-	h, err := r.headers(v)
+	h, err := r.requestHeaders(v)
 	if err != nil {
 		return nil, err
 	}
-	res, err := r.Ask(ctx, http.MethodGet, bucket, v.Key, q, h, nil)
+	res, err := r.Do(ctx, http.MethodGet, bucket, v.Key, q, h, nil)
 	switch {
 	case err == nil && res.ContentLength < 0:
 		res.Body.Close()
@@ -128,15 +128,15 @@ func (r *remote) get(ctx context.Context, bucket string, v *version, part int) (
 	case v.customer != nil && client.IsCode(err, "AccessDenied", "InvalidArgument", "InvalidRequest"):
 		return nil, seal.ErrWrongKey()
 	case client.IsCode(err, "PreconditionFailed", "NoSuchKey", "NoSuchVersion"):
-		return nil, fmt.Errorf("%w: %w", errChanged, err)
+		return nil, fmt.Errorf("%w: %w", errSourceChanged, err)
 	case client.IsCode(err, "InvalidRequest", "InvalidArgument", "MissingSecurityHeader") && strings.Contains(strings.ToLower(err.Error()), "encrypt"):
-		return nil, errCustomer
+		return nil, errCustomerKeyRequired
 	}
 	return res, err
 }
 
 // requestHeaders returns the headers for a GET or HEAD request for v.
-func (r *remote) headers(v *version) (http.Header, error) {
+func (r *remote) requestHeaders(v *version) (http.Header, error) {
 	h := http.Header{"X-Amz-Checksum-Mode": {"ENABLED"}}
 	if v.Null { // a client can overwrite a null version at any time
 		h.Set("If-Match", `"`+v.ETag+`"`)
@@ -147,7 +147,7 @@ func (r *remote) headers(v *version) (http.Header, error) {
 	if !r.Secure() {
 		return nil, kind.New(kind.InvalidRequest, "This object is still stored at %q and is encrypted with your key, which can only be sent over TLS. The source must be added with an https:// address.", r.name)
 	}
-	return h, v.customer.Forward(func(algorithm, key, keyMD5 string) {
+	return h, v.customer.ExportHeaders(func(algorithm, key, keyMD5 string) {
 		const prefix = "X-Amz-Server-Side-Encryption-Customer-"
 		h.Set(prefix+"Algorithm", algorithm)
 		h.Set(prefix+"Key", key)
@@ -156,18 +156,18 @@ func (r *remote) headers(v *version) (http.Header, error) {
 }
 
 // fetchChecksum returns the checksum of an entire multipart object.
-func (r *remote) checksum(ctx context.Context, bucket string, v *version) (*object.ChecksumValue, error) {
-	h, err := r.head(ctx, bucket, v)
-	return checksumOf(h), err
+func (r *remote) fetchChecksum(ctx context.Context, bucket string, v *version) (*object.ChecksumValue, error) {
+	h, err := r.headObject(ctx, bucket, v)
+	return parseChecksum(h), err
 }
 
 // headObject returns the response headers of a HEAD request for v.
-func (r *remote) head(ctx context.Context, bucket string, v *version) (http.Header, error) {
-	h, err := r.headers(v)
+func (r *remote) headObject(ctx context.Context, bucket string, v *version) (http.Header, error) {
+	h, err := r.requestHeaders(v)
 	if err != nil {
 		return nil, err
 	}
-	res, err := r.Ask(ctx, http.MethodHead, bucket, v.Key, url.Values{"versionId": {v.Name}}, h, nil)
+	res, err := r.Do(ctx, http.MethodHead, bucket, v.Key, url.Values{"versionId": {v.Name}}, h, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -176,19 +176,19 @@ func (r *remote) head(ctx context.Context, bucket string, v *version) (http.Head
 
 // isETagMD5 reports whether the object's ETag is the MD5 of its data, which is not the case with
 // SSE-KMS.
-func hasMD5(h http.Header) bool {
+func isETagMD5(h http.Header) bool {
 	return !strings.HasPrefix(h.Get("X-Amz-Server-Side-Encryption"), "aws:kms")
 }
 
 // loadAttributes fills in a from the response headers h and fetches the version's tags, if it has
 // any.
-func (r *remote) describe(ctx context.Context, bucket string, v *version, h http.Header, a *object.Adoption) error {
-	a.Attributes = attributes(h)
+func (r *remote) loadAttributes(ctx context.Context, bucket string, v *version, h http.Header, a *object.Adoption) error {
+	a.Attributes = parseAttributes(h)
 	if h.Get("X-Amz-Server-Side-Encryption") != "" {
 		a.SSE = seal.SSE{Method: seal.SSES3}
 	}
 	if n := h.Get("X-Amz-Tagging-Count"); n != "" && n != "0" {
-		tags, err := r.tags(ctx, bucket, v)
+		tags, err := r.fetchTags(ctx, bucket, v)
 		if err != nil {
 			return err
 		}
@@ -197,8 +197,8 @@ func (r *remote) describe(ctx context.Context, bucket string, v *version, h http
 	return nil
 }
 
-func (r *remote) tags(ctx context.Context, bucket string, v *version) (string, error) {
-	text, err := r.Document(ctx, http.MethodGet, bucket, v.Key, url.Values{"tagging": {""}, "versionId": {v.Name}}, nil)
+func (r *remote) fetchTags(ctx context.Context, bucket string, v *version) (string, error) {
+	text, err := r.DoDocument(ctx, http.MethodGet, bucket, v.Key, url.Values{"tagging": {""}, "versionId": {v.Name}}, nil)
 	if err != nil {
 		return "", err
 	}
@@ -212,7 +212,7 @@ func (r *remote) tags(ctx context.Context, bucket string, v *version) (string, e
 const metadataPrefix = "X-Amz-Meta-"
 
 // parseAttributes extracts all object attributes except tags from response headers.
-func attributes(h http.Header) object.Attributes {
+func parseAttributes(h http.Header) object.Attributes {
 	a := object.Attributes{Headers: map[string]string{}, Metadata: map[string]string{}}
 	for _, name := range []string{"Content-Type", "Content-Encoding", "Content-Disposition", "Content-Language", "Cache-Control", "Expires"} {
 		if v := h.Get(name); v != "" {
@@ -242,7 +242,7 @@ func attributes(h http.Header) object.Attributes {
 
 // parseChecksum returns the checksum in the response headers, or nil if there is none with a
 // supported algorithm.
-func checksumOf(h http.Header) *object.ChecksumValue {
+func parseChecksum(h http.Header) *object.ChecksumValue {
 	for name, algorithm := range metapb.Checksum_Algorithm_value {
 		v := h.Get("X-Amz-Checksum-" + name)
 		if v == "" {

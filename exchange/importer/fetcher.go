@@ -20,48 +20,48 @@ import (
 const (
 	// maxSyncFetchSize is the size in bytes of the largest object that is copied while the client
 	// waits. Larger objects are streamed from the source and copied in the background.
-	promptSize = 8 << 20
+	maxSyncFetchSize = 8 << 20
 	// fetchWorkers is the maximum number of concurrent background copies triggered by client reads.
-	fetchers = 4
+	fetchWorkers = 4
 	// sourceCacheTTL is how long the address and credentials of a source are cached.
-	knownFor = 10 * time.Second
+	sourceCacheTTL = 10 * time.Second
 )
 
 // fetcher copies objects on demand when clients read them before their data has been imported.
 type fetcher struct {
-	later chan fetch
+	queue chan fetchRequest
 
-	mu      sync.Mutex
-	known   map[string]*knownSource
-	running map[id.Version]chan struct{} // closed when the copy finishes
+	mu          sync.Mutex
+	sourceCache map[string]*cachedSource
+	running     map[id.Version]chan struct{} // closed when the copy finishes
 }
 
-type fetch struct {
+type fetchRequest struct {
 	from *remote
-	v    *object.AwayVersion
+	v    *object.RemoteVersion
 	key  *seal.CustomerKey // a private copy of the SSE-C key, or nil
 }
 
-type knownSource struct {
+type cachedSource struct {
 	*remote
-	until time.Time
+	expires time.Time
 }
 
 func newFetcher() fetcher {
-	return fetcher{later: make(chan fetch), known: map[string]*knownSource{}, running: map[id.Version]chan struct{}{}}
+	return fetcher{queue: make(chan fetchRequest), sourceCache: map[string]*cachedSource{}, running: map[id.Version]chan struct{}{}}
 }
 
 // RunFetchWorkers copies large objects that clients have read, until ctx is done. It runs on every
 // node that serves clients.
-func (i *Importer) ServeReads(ctx context.Context) {
+func (i *Importer) RunFetchWorkers(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
-	for range fetchers {
+	for range fetchWorkers {
 		all.Go(func() {
 			for {
 				select {
-				case f := <-i.later:
-					if err := i.bring(ctx, f.from, f.v, f.key); err != nil && ctx.Err() == nil {
+				case f := <-i.queue:
+					if err := i.fetchData(ctx, f.from, f.v, f.key); err != nil && ctx.Err() == nil {
 						i.cfg.Logger.Warn("cannot copy object from import source; will retry on the next read", "source", f.from.name, "bucket", f.v.Bucket, "error", err)
 					}
 					f.key.Zero()
@@ -74,44 +74,44 @@ func (i *Importer) ServeReads(ctx context.Context) {
 }
 
 // Fetch implements object.Origins.
-func (i *Importer) Fetch(ctx context.Context, v *object.AwayVersion, customer *seal.CustomerKey, all bool) (*object.Elsewhere, error) {
-	from, err := i.remoteOf(ctx, v.Origin.Source)
+func (i *Importer) Fetch(ctx context.Context, v *object.RemoteVersion, customer *seal.CustomerKey, all bool) (*object.RemoteObject, error) {
+	from, err := i.cachedRemote(ctx, v.Origin.Source)
 	if kind.Is(err, kind.NotFound) {
 		return nil, kind.New(kind.NoSuchKey, "The data of this object was not copied from %q before the import was finished.", v.Origin.Source)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if all || v.Size <= promptSize {
-		return nil, i.explain(i.bring(ctx, from, v, customer), from, customer)
+	if all || v.Size <= maxSyncFetchSize {
+		return nil, i.toClientError(i.fetchData(ctx, from, v, customer), from, customer)
 	}
-	at := versionOf(v)
+	at := sourceVersion(v)
 	at.customer = customer
-	h, err := from.head(ctx, v.Bucket, at)
+	h, err := from.headObject(ctx, v.Bucket, at)
 	if err != nil {
-		return nil, i.explain(err, from, customer)
+		return nil, i.toClientError(err, from, customer)
 	}
-	f := fetch{from: from, v: v}
+	f := fetchRequest{from: from, v: v}
 	if customer != nil {
 		if f.key, err = customer.Clone(); err != nil {
 			return nil, err
 		}
 	}
 	select {
-	case i.later <- f:
+	case i.queue <- f:
 	default: // all workers are busy; try again on the next read
 		f.key.Zero()
 	}
-	a := attributes(h)
-	return &object.Elsewhere{Headers: a.Headers, Metadata: a.Metadata, StorageClass: a.StorageClass, Checksum: checksumOf(h),
+	a := parseAttributes(h)
+	return &object.RemoteObject{Headers: a.Headers, Metadata: a.Metadata, StorageClass: a.StorageClass, Checksum: parseChecksum(h),
 		Read: func(ctx context.Context, off, n int64, w io.Writer) error {
-			return i.explain(from.read(ctx, v.Bucket, at, off, n, w), from, customer)
+			return i.toClientError(from.readRange(ctx, v.Bucket, at, off, n, w), from, customer)
 		}}, nil
 }
 
 // fetchData copies the data of a stub from the source. If another goroutine is already copying it,
 // fetchData waits for that copy first.
-func (i *Importer) bring(ctx context.Context, from *remote, v *object.AwayVersion, customer *seal.CustomerKey) error {
+func (i *Importer) fetchData(ctx context.Context, from *remote, v *object.RemoteVersion, customer *seal.CustomerKey) error {
 	for {
 		i.mu.Lock()
 		other := i.running[v.ID]
@@ -127,7 +127,7 @@ func (i *Importer) bring(ctx context.Context, from *remote, v *object.AwayVersio
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if left, err := i.cfg.Engine.Away(ctx, v.Bucket, v.Key, v.ID); err != nil || left == nil {
+		if left, err := i.cfg.Engine.LookupRemoteVersion(ctx, v.Bucket, v.Key, v.ID); err != nil || left == nil {
 			return err
 		}
 	}
@@ -137,42 +137,42 @@ func (i *Importer) bring(ctx context.Context, from *remote, v *object.AwayVersio
 		delete(i.running, v.ID)
 		i.mu.Unlock()
 	}()
-	at := versionOf(v)
+	at := sourceVersion(v)
 	at.customer = customer
-	a, done, err := from.adoption(ctx, v.Bucket, at)
+	a, done, err := from.openVersion(ctx, v.Bucket, at)
 	if err != nil {
 		return err
 	}
 	defer done()
 	a.Bucket = v.Bucket
-	if err = i.cfg.Engine.Fill(ctx, a); kind.Is(err, kind.Conflict) { // another node copied it first
+	if err = i.cfg.Engine.FillData(ctx, a); kind.Is(err, kind.Conflict) { // another node copied it first
 		err = nil
 	}
 	return err
 }
 
 // toClientError converts an error from a source to the error that is returned to the S3 client.
-func (i *Importer) explain(err error, from *remote, customer *seal.CustomerKey) error {
-	var refused *client.Error
+func (i *Importer) toClientError(err error, from *remote, customer *seal.CustomerKey) error {
+	var s3Err *client.Error
 	switch {
-	case errors.Is(err, client.ErrAway):
+	case errors.Is(err, client.ErrUnavailable):
 		return kind.Wrap(kind.Unavailable, err, "the data of this object has not been imported yet, and source %q is unavailable", from.name)
-	case errors.Is(err, errChanged):
+	case errors.Is(err, errSourceChanged):
 		return kind.Wrap(kind.NoSuchKey, err, "the data of this object no longer exists at source %q", from.name)
-	case errors.As(err, &refused) && customer != nil:
+	case errors.As(err, &s3Err) && customer != nil:
 		return seal.ErrWrongKey()
-	case errors.As(err, &refused):
+	case errors.As(err, &s3Err):
 		return kind.Wrap(kind.Unavailable, err, "source %q rejected the request for the data of this object, which is still being imported", from.name)
 	}
 	return err
 }
 
 // cachedRemote returns a connection to the named source, reusing it for sourceCacheTTL.
-func (i *Importer) remoteOf(ctx context.Context, name string) (*remote, error) {
+func (i *Importer) cachedRemote(ctx context.Context, name string) (*remote, error) {
 	i.mu.Lock()
-	k := i.known[name]
+	k := i.sourceCache[name]
 	i.mu.Unlock()
-	if k != nil && time.Now().Before(k.until) {
+	if k != nil && time.Now().Before(k.expires) {
 		return k.remote, nil
 	}
 	r, err := i.connect(ctx, name)
@@ -180,7 +180,7 @@ func (i *Importer) remoteOf(ctx context.Context, name string) (*remote, error) {
 		return nil, err
 	}
 	i.mu.Lock()
-	i.known[name] = &knownSource{r, time.Now().Add(knownFor)}
+	i.sourceCache[name] = &cachedSource{r, time.Now().Add(sourceCacheTTL)}
 	i.mu.Unlock()
 	if k != nil {
 		k.Close()
@@ -189,16 +189,16 @@ func (i *Importer) remoteOf(ctx context.Context, name string) (*remote, error) {
 }
 
 // readRange copies n bytes of a version to w, starting at offset off.
-func (r *remote) read(ctx context.Context, bucket string, v *version, off, n int64, w io.Writer) error {
+func (r *remote) readRange(ctx context.Context, bucket string, v *version, off, n int64, w io.Writer) error {
 	if n == 0 {
 		return nil
 	}
-	h, err := r.headers(v)
+	h, err := r.requestHeaders(v)
 	if err != nil {
 		return err
 	}
 	h.Set("Range", fmt.Sprintf("bytes=%d-%d", off, off+n-1))
-	res, err := r.Ask(ctx, http.MethodGet, bucket, v.Key, url.Values{"versionId": {v.Name}}, h, nil)
+	res, err := r.Do(ctx, http.MethodGet, bucket, v.Key, url.Values{"versionId": {v.Name}}, h, nil)
 	if err != nil {
 		return err
 	}
@@ -207,7 +207,7 @@ func (r *remote) read(ctx context.Context, bucket string, v *version, off, n int
 		return errors.New("the source does not support range requests")
 	}
 	if got, err := io.CopyN(w, res.Body, n); err != nil {
-		return fmt.Errorf("%w: received %d of %d bytes: %w", client.ErrAway, got, n, err)
+		return fmt.Errorf("%w: received %d of %d bytes: %w", client.ErrUnavailable, got, n, err)
 	}
 	return nil
 }

@@ -17,29 +17,29 @@ import (
 
 // adminAPI and accountsPath form the path of Holdfast's admin API for accounts. They are passed to
 // the client in place of a bucket and a key.
-const adminAPI, accountsCall = "-", "admin/v1/accounts"
+const adminAPI, accountsPath = "-", "admin/v1/accounts"
 
 // clusterInfo records whether a source is a Holdfast cluster.
-type cluster struct {
-	is    bool
-	first access.Account // set only if the source credentials are the cluster's root
+type clusterInfo struct {
+	isHoldfast   bool
+	firstAccount access.Account // set only if the source credentials are the cluster's root
 }
 
 // detectCluster determines whether the source is a Holdfast cluster and caches the result. It
 // checks both the Server header and the admin API, because a proxy may strip the header or return
 // an arbitrary response for an unknown path.
-func (r *remote) cluster(ctx context.Context) (*cluster, error) {
-	if r.kind != nil {
-		return r.kind, nil
+func (r *remote) detectCluster(ctx context.Context) (*clusterInfo, error) {
+	if r.cluster != nil {
+		return r.cluster, nil
 	}
-	res, err := r.Ask(ctx, http.MethodGet, "", "", nil, nil, nil)
+	res, err := r.Do(ctx, http.MethodGet, "", "", nil, nil, nil)
 	if err != nil {
 		return nil, err
 	}
 	res.Body.Close()
-	found := &cluster{is: res.Header.Get("Server") == "Holdfast"}
-	text, err := r.Document(ctx, http.MethodGet, adminAPI, accountsCall, url.Values{}, nil)
-	if found.is && errors.Is(err, client.ErrAway) || ctx.Err() != nil {
+	found := &clusterInfo{isHoldfast: res.Header.Get("Server") == "Holdfast"}
+	text, err := r.DoDocument(ctx, http.MethodGet, adminAPI, accountsPath, url.Values{}, nil)
+	if found.isHoldfast && errors.Is(err, client.ErrUnavailable) || ctx.Err() != nil {
 		return nil, errors.Join(err, ctx.Err())
 	}
 	var list struct {
@@ -49,35 +49,35 @@ func (r *remote) cluster(ctx context.Context) (*cluster, error) {
 		} `json:"accounts"`
 	}
 	if err == nil && json.Unmarshal(text, &list) == nil && len(list.Accounts) > 0 {
-		found.is, found.first = true, access.Account{ID: list.Accounts[0].ID, Canonical: list.Accounts[0].Canonical}
+		found.isHoldfast, found.firstAccount = true, access.Account{ID: list.Accounts[0].ID, Canonical: list.Accounts[0].Canonical}
 	}
-	r.kind = found
+	r.cluster = found
 	return found, nil
 }
 
 // rewriteAccountID replaces references to the source's first account in a document with references
 // to the first account of this cluster.
-func (r *remote) renumbered(ctx context.Context, text []byte) ([]byte, error) {
-	c, err := r.cluster(ctx)
+func (r *remote) rewriteAccountID(ctx context.Context, text []byte) ([]byte, error) {
+	c, err := r.detectCluster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return []byte(access.Renumbered(string(text), c.first, r.here)), nil
+	return []byte(access.ReplaceAccount(string(text), c.firstAccount, r.localAccount)), nil
 }
 
 // convertACL adapts a bucket ACL from the source to this cluster.
-func fitList(ctx context.Context, from *remote, text []byte) (fitted, error) {
-	text, err := from.renumbered(ctx, text)
-	return fitted{text: text}, err
+func convertACL(ctx context.Context, from *remote, text []byte) (convertedSetting, error) {
+	text, err := from.rewriteAccountID(ctx, text)
+	return convertedSetting{text: text}, err
 }
 
 // exportUsers fetches the IAM data of a Holdfast source, encrypted for a newly generated key.
-func (r *remote) export(ctx context.Context) (*access.Importer, []byte, error) {
+func (r *remote) exportUsers(ctx context.Context) (*access.Importer, []byte, error) {
 	key, err := access.NewImporter()
 	if err != nil {
 		return nil, nil, err
 	}
-	text, err := r.Document(ctx, http.MethodPost, adminAPI, accountsCall+"/export", url.Values{"to": {base64.RawURLEncoding.EncodeToString(key.Public())}}, nil)
+	text, err := r.DoDocument(ctx, http.MethodPost, adminAPI, accountsPath+"/export", url.Values{"to": {base64.RawURLEncoding.EncodeToString(key.PublicKey())}}, nil)
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot export users from the source: %w", err)
 	}
@@ -91,21 +91,21 @@ func (r *remote) export(ctx context.Context) (*access.Importer, []byte, error) {
 }
 
 // importHoldfastUsers imports accounts, users and access keys from a Holdfast cluster.
-func (i *Importer) importCluster(ctx context.Context, r *remote, root string) (*ImportedUsers, error) {
-	if r.kind.first.ID == r.here.ID {
-		return nil, invalid("Cannot import users from a cluster into itself.")
+func (i *Importer) importHoldfastUsers(ctx context.Context, r *remote, root string) (*ImportedUsers, error) {
+	if r.cluster.firstAccount.ID == r.localAccount.ID {
+		return nil, invalidArgument("Cannot import users from a cluster into itself.")
 	}
 	out := &ImportedUsers{Notes: []string{}}
-	key, sealed, err := r.export(ctx)
+	key, sealed, err := r.exportUsers(ctx)
 	if err != nil {
-		return nil, invalid("Cannot import users: %v", err)
+		return nil, invalidArgument("Cannot import users: %v", err)
 	}
 	o := access.ImportOptions{Update: true}
-	if j, err := i.job(ctx, r.name); err == nil && j.over() { // after the switch, users are managed in this cluster
+	if j, err := i.loadJob(ctx, r.name); err == nil && j.isPastFinalPass() { // after the switch, users are managed in this cluster
 		o.Update = false
 	}
 	if root != "" {
-		if o.RootUser, err = i.rootUser(ctx, root, out); err != nil {
+		if o.RootUser, err = i.ensureRootKeyUser(ctx, root, out); err != nil {
 			return nil, err
 		}
 	}
@@ -122,8 +122,8 @@ func (i *Importer) importCluster(ctx context.Context, r *remote, root string) (*
 // ensureRootKeyUser returns the unique ID of the user that receives the access keys of the source's
 // root. If the user does not exist, it is created with access to all buckets and no administrative
 // permissions.
-func (i *Importer) rootUser(ctx context.Context, name string, out *ImportedUsers) (string, error) {
-	account := i.cfg.Users.First().ID
+func (i *Importer) ensureRootKeyUser(ctx context.Context, name string, out *ImportedUsers) (string, error) {
+	account := i.cfg.Users.FirstAccount().ID
 	canned, _ := policy.FindCanned(rootPolicy)
 	e, err := i.cfg.Users.Get(ctx, account, access.User, name)
 	if refused, ok := access.AsError(err); ok && refused.Code == access.CodeNoSuchEntity {
@@ -140,7 +140,7 @@ func (i *Importer) rootUser(ctx context.Context, name string, out *ImportedUsers
 		return "", err
 	}
 	if len(e.Inline)+len(e.Groups) > 0 || slices.ContainsFunc(e.Attached, func(a access.Attachment) bool { return a.ARN != canned.ARN }) {
-		return "", invalid("User %q already exists and has permissions other than %s. Choose a different name for --root.", name, rootPolicy)
+		return "", invalidArgument("User %q already exists and has permissions other than %s. Choose a different name for --root.", name, rootPolicy)
 	}
 	return e.ID, nil
 }

@@ -19,11 +19,11 @@ import (
 )
 
 // serveAdminAPI makes the store serve the admin API as well, like a Holdfast cluster.
-func (s *store) operated(t *testing.T) {
+func (s *store) serveAdminAPI(t *testing.T) {
 	t.Helper()
-	operators, err := admin.New(admin.Config{Credentials: s.Who.Lookup, Region: "us-east-1", Operator: &operate.Operator{}, Accounts: s.Who, Buckets: s.Engine})
+	operators, err := admin.New(admin.Config{Credentials: s.Access.Lookup, Region: "us-east-1", Operator: &operate.Operator{}, Accounts: s.Access, Buckets: s.Engine})
 	must(t, err)
-	s.in(func(w http.ResponseWriter, r *http.Request) {
+	s.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, admin.Prefix) {
 			operators.ServeHTTP(w, r)
 			return
@@ -40,24 +40,24 @@ const (
 
 // TestImportFromHoldfastCopiesUsersAndSettings checks that users, access keys and Holdfast-only
 // settings are imported, and that verification finds no differences.
-func TestHoldfastBringsEverything(t *testing.T) {
+func TestImportFromHoldfastCopiesUsersAndSettings(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	from, to := newStore(t), newStore(t)
-	from.furnish(t)
-	from.operated(t)
-	ctx, account := t.Context(), from.Who.First().ID
-	_, err := from.Who.Create(ctx, access.Entity{Kind: access.User, Account: account, Name: "ann"})
+	from.populate(t)
+	from.serveAdminAPI(t)
+	ctx, account := t.Context(), from.Access.FirstAccount().ID
+	_, err := from.Access.Create(ctx, access.Entity{Kind: access.User, Account: account, Name: "ann"})
 	must(t, err)
-	_, _, err = from.Who.CreateKey(ctx, account, "ann", &access.GivenKey{AccessKey: "ann-key", SecretKey: "secret-of-ann"}, time.Time{})
+	_, _, err = from.Access.CreateKey(ctx, account, "ann", &access.KeySpec{AccessKey: "ann-key", SecretKey: "secret-of-ann"}, time.Time{})
 	must(t, err)
 	must(t, from.SetBucketPolicy(ctx, "kept", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::`+account+`:user/ann"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::kept/*"}]}`))
-	from.document(t, "mixed", "ownershipControls", listedOwnership)
-	from.document(t, "plain", "publicAccessBlock", blocked) // must follow the bucket's public policy
-	leads := &leader{}
+	from.getOrPutSetting(t, "mixed", "ownershipControls", listedOwnership)
+	from.getOrPutSetting(t, "plain", "publicAccessBlock", blocked) // must follow the bucket's public policy
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i := to.start(t, leads)
-	add(t, i, from)
+	i := to.startImporter(t, leads)
+	addSource(t, i, from)
 	u, err := i.ImportUsers(ctx, "old", "")
 	must(t, err)
 	if u.Users != 1 || u.AccessKeys != 1 || len(u.Notes) > 0 {
@@ -65,18 +65,18 @@ func TestHoldfastBringsEverything(t *testing.T) {
 	}
 	_, err = i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
-	await(t, i, "two passes", passed(2))
-	if _, err := to.as(t, "ann-key", "secret-of-ann").StatObject(ctx, "kept", "checked", minio.StatObjectOptions{}); err != nil {
+	waitForStatus(t, i, "two passes", hasCompletedPasses(2))
+	if _, err := to.clientAs(t, "ann-key", "secret-of-ann").StatObject(ctx, "kept", "checked", minio.StatObjectOptions{}); err != nil {
 		t.Errorf("ann cannot read an object that the bucket policy allows: %v", err)
 	}
 	for bucket, setting := range map[string]string{"mixed": "ownershipControls", "plain": "publicAccessBlock"} {
-		if want, got := from.document(t, bucket, setting, ""), to.document(t, bucket, setting, ""); want != got {
+		if want, got := from.getOrPutSetting(t, bucket, setting, ""), to.getOrPutSetting(t, bucket, setting, ""); want != got {
 			t.Errorf("%s of %s: %s", setting, bucket, got)
 		}
 	}
 	_, err = i.Verify(ctx, "old")
 	must(t, err)
-	s := await(t, i, "the comparison", compared)
+	s := waitForStatus(t, i, "the comparison", allVerified)
 	for _, m := range s.Moved {
 		if v := m.Verified; len(m.Differs) > 0 || v.Failed+v.Settled > 0 || len(m.Settings) > 0 {
 			t.Errorf("%+v %+v", m, v)
@@ -85,20 +85,20 @@ func TestHoldfastBringsEverything(t *testing.T) {
 }
 
 // getOrPutSetting writes a bucket setting, or reads it if text is empty.
-func (s *store) document(t *testing.T, bucket, setting, text string) string {
+func (s *store) getOrPutSetting(t *testing.T, bucket, setting, text string) string {
 	t.Helper()
 	method, body := http.MethodGet, []byte(nil)
 	if text != "" {
 		method, body = http.MethodPut, []byte(text)
 	}
-	c := client.Local(s.API, sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey}, "us-east-1")
-	got, err := c.Document(t.Context(), method, bucket, "", url.Values{setting: {""}}, body)
+	c := client.NewLocal(s.API, sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey}, "us-east-1")
+	got, err := c.DoDocument(t.Context(), method, bucket, "", url.Values{setting: {""}}, body)
 	must(t, err)
 	return string(got)
 }
 
 // allVerified reports whether all buckets have been verified since the last request.
-func compared(s *importer.Status) bool {
+func allVerified(s *importer.Status) bool {
 	for _, m := range s.Moved {
 		if m.Verified == nil || m.Verified.Began.Before(s.Verify) {
 			return false
@@ -109,14 +109,14 @@ func compared(s *importer.Status) bool {
 
 // TestVerifyReportsChangedSettings checks that verification reports a setting that was changed
 // locally after the switch.
-func TestComparisonFindsSettings(t *testing.T) {
-	_, to, i := begin(t, "mixed", "plain")
-	await(t, i, "a pass", passed(1))
+func TestVerifyReportsChangedSettings(t *testing.T) {
+	_, to, i := startFullImport(t, "mixed", "plain")
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	switchOver(t, i)
 	must(t, to.RemoveBucketTagging(t.Context(), "mixed"))
 	_, err := i.Verify(t.Context(), "old")
 	must(t, err)
-	for _, m := range await(t, i, "the comparison", compared).Moved {
+	for _, m := range waitForStatus(t, i, "the comparison", allVerified).Moved {
 		if got := strings.Join(m.Differs, ","); got != map[string]string{"mixed": "tagging"}[m.Bucket] {
 			t.Errorf("%s differs in %q", m.Bucket, got)
 		}
@@ -125,81 +125,81 @@ func TestComparisonFindsSettings(t *testing.T) {
 
 // TestPolicyWithConflictingPrincipalIsRejected checks that an unrelated local user with the same
 // name as a source user gains no permissions from an imported bucket policy.
-func TestPolicyNamesNoStranger(t *testing.T) {
+func TestPolicyWithConflictingPrincipalIsRejected(t *testing.T) {
 	from, to := newStore(t), newStore(t)
-	from.operated(t)
+	from.serveAdminAPI(t)
 	ctx := t.Context()
 	for _, s := range []*store{from, to} {
-		_, err := s.Who.Create(ctx, access.Entity{Kind: access.User, Account: s.Who.First().ID, Name: "ann"})
+		_, err := s.Access.Create(ctx, access.Entity{Kind: access.User, Account: s.Access.FirstAccount().ID, Name: "ann"})
 		must(t, err)
 	}
-	_, _, err := to.Who.CreateKey(ctx, to.Who.First().ID, "ann", &access.GivenKey{AccessKey: "ann-here", SecretKey: "secret-of-ann"}, time.Time{})
+	_, _, err := to.Access.CreateKey(ctx, to.Access.FirstAccount().ID, "ann", &access.KeySpec{AccessKey: "ann-here", SecretKey: "secret-of-ann"}, time.Time{})
 	must(t, err)
 	must(t, from.MakeBucket(ctx, "kept", minio.MakeBucketOptions{}))
 	from.put(t, "kept", "k", []byte("x"), minio.PutObjectOptions{})
-	must(t, from.SetBucketPolicy(ctx, "kept", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::`+from.Who.First().ID+`:user/ann"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::kept/*"}]}`))
-	leads := &leader{}
+	must(t, from.SetBucketPolicy(ctx, "kept", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::`+from.Access.FirstAccount().ID+`:user/ann"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::kept/*"}]}`))
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i := to.start(t, leads)
-	add(t, i, from)
+	i := to.startImporter(t, leads)
+	addSource(t, i, from)
 	_, err = i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
-	s := await(t, i, "two passes", passed(2))
-	if text := strings.Join(s.Moved[0].Settings, ""); !strings.HasPrefix(text, "policy: arn:aws:iam::"+to.Who.First().ID+":user/ann is a different identity in this cluster") {
+	s := waitForStatus(t, i, "two passes", hasCompletedPasses(2))
+	if text := strings.Join(s.Moved[0].Settings, ""); !strings.HasPrefix(text, "policy: arn:aws:iam::"+to.Access.FirstAccount().ID+":user/ann is a different identity in this cluster") {
 		t.Errorf("the reason is %q", text)
 	}
-	if _, err := to.as(t, "ann-here", "secret-of-ann").StatObject(ctx, "kept", "k", minio.StatObjectOptions{}); err == nil {
+	if _, err := to.clientAs(t, "ann-here", "secret-of-ann").StatObject(ctx, "kept", "k", minio.StatObjectOptions{}); err == nil {
 		t.Error("the unrelated local user ann can read the imported object")
 	}
 }
 
 // TestSettingsRemovedAtSourceAreRemoved checks that settings removed at the source before the
 // switch are removed locally. Local-only settings are kept and reported by verification.
-func TestRemovedSettingsGo(t *testing.T) {
+func TestSettingsRemovedAtSourceAreRemoved(t *testing.T) {
 	from, to := newStore(t), newStore(t)
-	from.furnish(t)
-	from.operated(t)
+	from.populate(t)
+	from.serveAdminAPI(t)
 	ctx := t.Context()
-	from.document(t, "mixed", "ownershipControls", listedOwnership)
-	from.document(t, "plain", "publicAccessBlock", blocked)
-	from.document(t, "mixed", "requestPayment", requesterPays)
+	from.getOrPutSetting(t, "mixed", "ownershipControls", listedOwnership)
+	from.getOrPutSetting(t, "plain", "publicAccessBlock", blocked)
+	from.getOrPutSetting(t, "mixed", "requestPayment", requesterPays)
 	public := http.Header{"X-Amz-Acl": {"public-read"}}
 	list := func(h http.Header) {
 		t.Helper()
-		res, err := client.Local(from.API, sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey}, "us-east-1").Ask(ctx, http.MethodPut, "mixed", "", url.Values{"acl": {""}}, h, nil)
+		res, err := client.NewLocal(from.API, sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey}, "us-east-1").Do(ctx, http.MethodPut, "mixed", "", url.Values{"acl": {""}}, h, nil)
 		must(t, err)
 		must(t, res.Body.Close())
 	}
 	list(public)
-	leads := &leader{}
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i := to.start(t, leads)
-	add(t, i, from)
+	i := to.startImporter(t, leads)
+	addSource(t, i, from)
 	_, err := i.Start(ctx, "old", []string{"mixed", "plain"}, 0, 0)
 	must(t, err)
-	await(t, i, "a pass", passed(1))
-	if text := to.document(t, "mixed", "acl", ""); !strings.Contains(text, "AllUsers") {
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
+	if text := to.getOrPutSetting(t, "mixed", "acl", ""); !strings.Contains(text, "AllUsers") {
 		t.Errorf("before: %s", text)
 	}
 	must(t, from.SetBucketPolicy(ctx, "plain", ""))
 	must(t, from.RemoveBucketTagging(ctx, "mixed"))
 	list(http.Header{"X-Amz-Acl": {"private"}})
-	from.document(t, "mixed", "requestPayment", strings.Replace(requesterPays, "Requester", "BucketOwner", 1))
-	to.document(t, "plain", "tagging", `<Tagging><TagSet><Tag><Key>own</Key><Value>1</Value></Tag></TagSet></Tagging>`)
+	from.getOrPutSetting(t, "mixed", "requestPayment", strings.Replace(requesterPays, "Requester", "BucketOwner", 1))
+	to.getOrPutSetting(t, "plain", "tagging", `<Tagging><TagSet><Tag><Key>own</Key><Value>1</Value></Tag></TagSet></Tagging>`)
 	switchOver(t, i)
 	if p, err := to.GetBucketPolicy(ctx, "plain"); err != nil || p != "" {
 		t.Errorf("the policy that the source has removed: %q, %v", p, err)
 	}
 	for _, setting := range []string{"acl", "requestPayment"} {
-		if text := to.document(t, "mixed", setting, ""); strings.Contains(text, "AllUsers") || strings.Contains(text, "Requester") {
+		if text := to.getOrPutSetting(t, "mixed", setting, ""); strings.Contains(text, "AllUsers") || strings.Contains(text, "Requester") {
 			t.Errorf("setting was not removed: %s", text)
 		}
 	}
 	_, err = i.Verify(ctx, "old")
 	must(t, err)
-	for _, m := range await(t, i, "the comparison", compared).Moved {
+	for _, m := range waitForStatus(t, i, "the comparison", allVerified).Moved {
 		want := map[string]string{"plain": "tagging: the source has none"}[m.Bucket]
-		if got := strings.Join(m.Differs, ","); got != want || want != "" && !importer.OnlyHere(got) {
+		if got := strings.Join(m.Differs, ","); got != want || want != "" && !importer.IsLocalOnly(got) {
 			t.Errorf("%s differs in %q", m.Bucket, got)
 		}
 	}
@@ -209,24 +209,24 @@ func TestRemovedSettingsGo(t *testing.T) {
 // belong to the same account locally.
 func TestAccountsKeepTheirBuckets(t *testing.T) {
 	from, to := newStore(t), newStore(t)
-	from.operated(t)
+	from.serveAdminAPI(t)
 	ctx := t.Context()
-	shop, key, err := from.Who.CreateAccount(ctx, access.NewAccount{Name: "shop"})
+	shop, key, err := from.Access.CreateAccount(ctx, access.AccountSpec{Name: "shop"})
 	must(t, err)
-	must(t, from.as(t, key.AccessKey, key.SecretKey).MakeBucket(ctx, "goods", minio.MakeBucketOptions{}))
-	leads := &leader{}
+	must(t, from.clientAs(t, key.AccessKey, key.SecretKey).MakeBucket(ctx, "goods", minio.MakeBucketOptions{}))
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i := to.start(t, leads)
-	add(t, i, from)
+	i := to.startImporter(t, leads)
+	addSource(t, i, from)
 	u, err := i.ImportUsers(ctx, "old", "")
 	must(t, err)
 	if u.Accounts != 1 || u.AccessKeys != 1 {
 		t.Errorf("%+v", u)
 	}
-	addAs(t, i, from, sigv4.Credentials{AccessKey: key.AccessKey, SecretKey: key.SecretKey})
+	addSourceAs(t, i, from, sigv4.Credentials{AccessKey: key.AccessKey, SecretKey: key.SecretKey})
 	_, err = i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
-	await(t, i, "a pass", passed(1))
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	if b, err := to.Engine.HeadBucket(ctx, "goods"); err != nil || b.Owner != shop.Canonical {
 		t.Errorf("the bucket belongs to %s: %v", b.Owner, err)
 	}
@@ -234,18 +234,18 @@ func TestAccountsKeepTheirBuckets(t *testing.T) {
 
 // TestHoldfastRootKeysLoseRootAccess checks that an access key of the source's root is assigned to
 // the named user, who can only use buckets. A user with other permissions is rejected.
-func TestHoldfastRootKeysGetNoRoot(t *testing.T) {
+func TestHoldfastRootKeysLoseRootAccess(t *testing.T) {
 	from, to := newStore(t), newStore(t)
-	from.operated(t)
+	from.serveAdminAPI(t)
 	ctx := t.Context()
-	_, _, err := from.Who.CreateKey(ctx, from.Who.First().ID, "", &access.GivenKey{AccessKey: "root-app", SecretKey: "secret-of-app"}, time.Time{})
+	_, _, err := from.Access.CreateKey(ctx, from.Access.FirstAccount().ID, "", &access.KeySpec{AccessKey: "root-app", SecretKey: "secret-of-app"}, time.Time{})
 	must(t, err)
-	i := to.start(t, &leader{})
-	add(t, i, from)
-	account := to.Who.First().ID
-	_, err = to.Who.Create(ctx, access.Entity{Kind: access.User, Account: account, Name: "boss"})
+	i := to.startImporter(t, &fakeLeader{})
+	addSource(t, i, from)
+	account := to.Access.FirstAccount().ID
+	_, err = to.Access.Create(ctx, access.Entity{Kind: access.User, Account: account, Name: "boss"})
 	must(t, err)
-	must(t, to.Who.PutInline(ctx, account, access.User, "boss", "all", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}`))
+	must(t, to.Access.PutInline(ctx, account, access.User, "boss", "all", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}`))
 	for _, row := range []struct {
 		root        string
 		keys, notes int
@@ -256,9 +256,9 @@ func TestHoldfastRootKeysGetNoRoot(t *testing.T) {
 			t.Errorf("--root %q: %+v, %v", row.root, u, err)
 		}
 	}
-	app := to.as(t, "root-app", "secret-of-app")
+	app := to.clientAs(t, "root-app", "secret-of-app")
 	must(t, app.MakeBucket(ctx, "photos", minio.MakeBucketOptions{}))
-	if k, err := to.Who.Key(ctx, "root-app"); err != nil || k.User == "" {
+	if k, err := to.Access.Key(ctx, "root-app"); err != nil || k.User == "" {
 		t.Errorf("the key belongs to root: %v, %v", k, err)
 	}
 }

@@ -27,7 +27,7 @@ type Config struct {
 	Metadata documents.Group
 	// Groups reports whether this node leads the system group. Jobs run only on the leader. If
 	// Groups is nil, this node never runs jobs.
-	Groups interface{ Leads(group uint32) bool }
+	Groups interface{ IsLeader(group uint32) bool }
 	// S3 is the S3 API of this process, and Root holds its root credentials. Required.
 	S3   http.Handler
 	Root sigv4.Credentials
@@ -38,9 +38,9 @@ type Config struct {
 	// Secret is the cluster's root key, used to encrypt the secret keys of sources. Required.
 	Secret secret.Cluster
 	// PassInterval is the pause between passes. The default is 30 s.
-	Rest time.Duration
+	PassInterval time.Duration
 	// PollInterval is how often the jobs are checked for changes. The default is 2 s.
-	Poll time.Duration
+	PollInterval time.Duration
 	// Rand is the source of randomness. The default is crypto/rand.Reader.
 	Rand   io.Reader
 	Logger *slog.Logger
@@ -50,8 +50,8 @@ func (c *Config) validate() error {
 	if c.Engine == nil || c.Metadata == nil || c.S3 == nil || c.Secret.IsZero() {
 		return errors.New("importer: Config requires Engine, Metadata, S3 and Secret")
 	}
-	c.Rest = cmp.Or(c.Rest, 30*time.Second)
-	c.Poll = cmp.Or(c.Poll, 2*time.Second)
+	c.PassInterval = cmp.Or(c.PassInterval, 30*time.Second)
+	c.PollInterval = cmp.Or(c.PollInterval, 2*time.Second)
 	if c.Rand == nil {
 		c.Rand = rand.Reader
 	}
@@ -61,9 +61,9 @@ func (c *Config) validate() error {
 
 // Importer manages import sources and runs import jobs on the leader of the system group.
 type Importer struct {
-	cfg  Config
-	here *client.Client
-	box  access.Box
+	cfg   Config
+	local *client.Client
+	box   access.Box
 	fetcher
 }
 
@@ -76,7 +76,7 @@ func New(cfg Config) (*Importer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Importer{cfg: cfg, here: client.Local(cfg.S3, cfg.Root, cfg.Region), box: box, fetcher: newFetcher()}, nil
+	return &Importer{cfg: cfg, local: client.NewLocal(cfg.S3, cfg.Root, cfg.Region), box: box, fetcher: newFetcher()}, nil
 }
 
 // Run runs the import jobs whenever this node leads the system group. It returns when ctx is done.
@@ -84,40 +84,40 @@ func (i *Importer) Run(ctx context.Context) {
 	if i.cfg.Groups == nil {
 		return
 	}
-	runs := map[string]*run{}
-	var led time.Time // zero while this node is not the leader
+	runs := map[string]*jobRunner{}
+	var leaderSince time.Time // zero while this node is not the leader
 	var all sync.WaitGroup
 	defer all.Wait()
-	tick := time.NewTicker(i.cfg.Poll)
+	tick := time.NewTicker(i.cfg.PollInterval)
 	defer tick.Stop()
 	for {
 		var jobs []Job
-		switch leads := i.cfg.Groups.Leads(meta.SystemGroup); {
+		switch leads := i.cfg.Groups.IsLeader(meta.SystemGroup); {
 		case !leads:
-			led = time.Time{}
-		case led.IsZero():
-			led = time.Now()
-		case time.Since(led) >= handover*i.cfg.Poll:
-			jobs = i.jobs(ctx)
+			leaderSince = time.Time{}
+		case leaderSince.IsZero():
+			leaderSince = time.Now()
+		case time.Since(leaderSince) >= leaderGracePolls*i.cfg.PollInterval:
+			jobs = i.loadJobs(ctx)
 		}
 		active := map[string]bool{}
 		for _, j := range jobs {
-			if j.State != Copying && j.State != Switching && !i.continues(ctx, &j) {
+			if j.State != Copying && j.State != Switching && !i.hasWorkAfterSwitch(ctx, &j) {
 				continue
 			}
 			active[j.Source] = true
 			if r := runs[j.Source]; r != nil {
-				r.tell(j)
+				r.updateJob(j)
 				continue
 			}
-			r := &run{i: i, name: j.Source, done: make(chan struct{}), wake: make(chan struct{}, 1)}
-			r.tell(j)
+			r := &jobRunner{i: i, name: j.Source, done: make(chan struct{}), wake: make(chan struct{}, 1)}
+			r.updateJob(j)
 			runs[j.Source] = r
-			all.Go(func() { r.work(ctx) })
+			all.Go(func() { r.loop(ctx) })
 		}
 		for name, r := range runs {
 			if !active[name] {
-				r.end()
+				r.stop()
 			}
 			select {
 			case <-r.done:
@@ -135,12 +135,12 @@ func (i *Importer) Run(ctx context.Context) {
 
 // leaderGracePolls is the number of poll intervals that a new leader waits, so that the previous
 // leader has time to stop its jobs.
-const handover = 5
+const leaderGracePolls = 5
 
 // loadJobs returns all import jobs. On an error or timeout it returns none, which stops the running
 // jobs, because another node may have become the leader.
-func (i *Importer) jobs(ctx context.Context) []Job {
-	ctx, cancel := context.WithTimeout(ctx, 2*i.cfg.Poll+time.Second)
+func (i *Importer) loadJobs(ctx context.Context) []Job {
+	ctx, cancel := context.WithTimeout(ctx, 2*i.cfg.PollInterval+time.Second)
 	defer cancel()
 	jobs, err := documents.Read[Job](ctx, i.cfg.Metadata, jobCollection)
 	if err != nil {
@@ -151,16 +151,16 @@ func (i *Importer) jobs(ctx context.Context) []Job {
 
 // hasWorkAfterSwitch reports whether a switched job still has data to backfill or a verification to
 // run.
-func (i *Importer) continues(ctx context.Context, j *Job) bool {
+func (i *Importer) hasWorkAfterSwitch(ctx context.Context, j *Job) bool {
 	if j.State != Switched {
 		return false
 	}
-	moved, err := i.moved(ctx, j.Source)
+	moved, err := i.loadBucketStates(ctx, j.Source)
 	if err != nil {
 		return false
 	}
 	for _, m := range moved {
-		if !m.Left.None() || m.unverified(j) {
+		if !m.Left.IsEmpty() || m.needsVerification(j) {
 			return true
 		}
 	}

@@ -45,40 +45,40 @@ func must(t *testing.T, err error) {
 }
 
 // fakeLeader controls whether a node considers itself the leader of the system group.
-type leader struct{ atomic.Bool }
+type fakeLeader struct{ atomic.Bool }
 
-func (l *leader) Leads(uint32) bool { return l.Load() }
+func (l *fakeLeader) IsLeader(uint32) bool { return l.Load() }
 
 // startImporter runs an Importer for the store until the test ends.
-func (s *store) start(t *testing.T, leads *leader, edit ...func(*importer.Config)) *importer.Importer {
+func (s *store) startImporter(t *testing.T, leads *fakeLeader, edit ...func(*importer.Config)) *importer.Importer {
 	t.Helper()
 	cfg := importer.Config{
-		Engine: s.Engine, Metadata: s.Meta, Groups: leads, S3: s.API, Root: sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey}, Secret: s.Secret, Users: s.Who,
-		Rest: 10 * time.Millisecond, Poll: 5 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Engine: s.Engine, Metadata: s.Meta, Groups: leads, S3: s.API, Root: sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey}, Secret: s.Secret, Users: s.Access,
+		PassInterval: 10 * time.Millisecond, PollInterval: 5 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	}
 	for _, f := range edit {
 		f(&cfg)
 	}
 	i, err := importer.New(cfg)
 	must(t, err)
-	s.Engine.UseOrigins(i)
+	s.Engine.SetOrigins(i)
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	work.Go(func() { i.Run(ctx) })
-	work.Go(func() { i.ServeReads(ctx) })
+	work.Go(func() { i.RunFetchWorkers(ctx) })
 	t.Cleanup(func() { cancel(); work.Wait() })
 	return i
 }
 
 // startFullImport starts an import from a source filled by populate.
-func begin(t *testing.T, buckets ...string) (from, to *store, i *importer.Importer) {
+func startFullImport(t *testing.T, buckets ...string) (from, to *store, i *importer.Importer) {
 	t.Helper()
 	from, to = newStore(t), newStore(t)
-	from.furnish(t)
-	leads := &leader{}
+	from.populate(t)
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i = to.start(t, leads)
-	add(t, i, from)
+	i = to.startImporter(t, leads)
+	addSource(t, i, from)
 	_, err := i.Start(t.Context(), "old", buckets, 0, 0)
 	must(t, err)
 	return from, to, i
@@ -89,16 +89,16 @@ func switchOver(t *testing.T, i *importer.Importer) {
 	t.Helper()
 	_, err := i.Switch(t.Context(), "old", false, false)
 	must(t, err)
-	await(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
+	waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
 }
 
 // addSource registers a store as the source "old".
-func add(t *testing.T, i *importer.Importer, from *store) {
+func addSource(t *testing.T, i *importer.Importer, from *store) {
 	t.Helper()
-	addAs(t, i, from, sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey})
+	addSourceAs(t, i, from, sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey})
 }
 
-func addAs(t *testing.T, i *importer.Importer, from *store, c sigv4.Credentials) {
+func addSourceAs(t *testing.T, i *importer.Importer, from *store, c sigv4.Credentials) {
 	t.Helper()
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: from.HTTP.Certificate().Raw})
 	_, err := i.AddSource(t.Context(), importer.Source{Name: "old", URL: from.HTTP.URL, CA: string(ca), AccessKey: c.AccessKey}, c.SecretKey)
@@ -106,27 +106,27 @@ func addAs(t *testing.T, i *importer.Importer, from *store, c sigv4.Credentials)
 }
 
 // waitTimeout is the maximum wait for one step of an import. It allows for a busy machine.
-const patience = 5 * time.Minute
+const waitTimeout = 5 * time.Minute
 
 // waitForStatus polls the import status until cond returns true.
-func await(t *testing.T, i *importer.Importer, what string, is func(*importer.Status) bool) *importer.Status {
+func waitForStatus(t *testing.T, i *importer.Importer, description string, cond func(*importer.Status) bool) *importer.Status {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
 		all, err := i.Status(t.Context(), "old")
 		must(t, err)
-		if is(&all[0]) {
+		if cond(&all[0]) {
 			return &all[0]
 		}
 		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s: %+v", what, all[0])
+			t.Fatalf("timed out waiting for %s: %+v", description, all[0])
 		}
 	}
 }
 
 // hasCompletedPasses returns a condition that holds once every bucket has completed n passes.
-func passed(n int) func(*importer.Status) bool {
+func hasCompletedPasses(n int) func(*importer.Status) bool {
 	return func(s *importer.Status) bool {
-		return len(s.Moved) == len(s.Buckets) && !slices.ContainsFunc(s.Moved, func(m importer.Moved) bool { return m.Last == nil || m.Last.Number < n })
+		return len(s.Moved) == len(s.Buckets) && !slices.ContainsFunc(s.Moved, func(m importer.BucketState) bool { return m.Last == nil || m.Last.Number < n })
 	}
 }
 
@@ -145,12 +145,12 @@ func (s *store) put(t *testing.T, bucket, key string, body []byte, o minio.PutOb
 }
 
 // unusualKeys returns keys that expose escaping and normalization bugs.
-func oddNames() []string {
+func unusualKeys() []string {
 	return []string{"a b", "a+b", "a%2Fb", "ä/ö ü", "\u65e5\u672c", "q?x=1&y", "<&>'\"", "dir/", "dir//x", "trailing.", "../up", "x\x01y", "~tilde*", "a#b", "back\\slash", " leading"}
 }
 
 // populate creates buckets and objects that cover all supported object attributes.
-func (s *store) furnish(t *testing.T) {
+func (s *store) populate(t *testing.T) {
 	t.Helper()
 	ctx := t.Context()
 	must(t, s.MakeBucket(ctx, "plain", minio.MakeBucketOptions{}))
@@ -158,7 +158,7 @@ func (s *store) furnish(t *testing.T) {
 	must(t, s.MakeBucket(ctx, "mixed", minio.MakeBucketOptions{}))
 	large := bytes.Repeat([]byte("0123456789abcdef"), 700_000) // two 5 MiB parts and a shorter final part
 	for _, bucket := range []string{"plain", "kept"} {
-		for n, key := range oddNames() {
+		for n, key := range unusualKeys() {
 			s.put(t, bucket, key, []byte(strings.Repeat(key, n*1000)), minio.PutObjectOptions{ContentType: "text/x-" + fmt.Sprint(n), UserMetadata: map[string]string{"Name": fmt.Sprint("n ", n)}, UserTags: map[string]string{"nr": fmt.Sprint(n), "a b": "c+d"}})
 		}
 		s.put(t, bucket, "large", large, minio.PutObjectOptions{PartSize: 5 << 20, ContentEncoding: "gzip", CacheControl: "no-cache"})
@@ -185,7 +185,7 @@ func (s *store) furnish(t *testing.T) {
 }
 
 // snapshot describes all client-visible state of a store, except for per-request headers.
-func (s *store) seen(t *testing.T) []string {
+func (s *store) snapshot(t *testing.T) []string {
 	t.Helper()
 	var all []string
 	buckets, err := s.ListBuckets(t.Context())
@@ -200,7 +200,7 @@ func (s *store) seen(t *testing.T) []string {
 			must(t, o.Err)
 			text := fmt.Sprintf("%s %q %s %s %d %s latest=%t marker=%t", b.Name, o.Key, strings.ReplaceAll(o.VersionID, "-", ""), o.ETag, o.Size, o.LastModified.Format(time.RFC3339), o.IsLatest, o.IsDeleteMarker)
 			if !o.IsDeleteMarker {
-				text += s.look(t, b.Name, &o)
+				text += s.describeObject(t, b.Name, &o)
 			}
 			all = append(all, text)
 		}
@@ -208,7 +208,7 @@ func (s *store) seen(t *testing.T) []string {
 	return all
 }
 
-func (s *store) look(t *testing.T, bucket string, o *minio.ObjectInfo) string {
+func (s *store) describeObject(t *testing.T, bucket string, o *minio.ObjectInfo) string {
 	t.Helper()
 	options := minio.GetObjectOptions{VersionID: o.VersionID, Checksum: true}
 	if o.Key == "customer" {
@@ -227,10 +227,10 @@ func (s *store) look(t *testing.T, bucket string, o *minio.ObjectInfo) string {
 	for _, name := range []string{"Date", "X-Amz-Request-Id", "X-Amz-Id-2"} {
 		delete(headers, name)
 	}
-	return fmt.Sprintf(" %d %x %v %v", len(data), sum(data), set, headers)
+	return fmt.Sprintf(" %d %x %v %v", len(data), hashBytes(data), set, headers)
 }
 
-func sum(b []byte) (n uint64) {
+func hashBytes(b []byte) (n uint64) {
 	for _, c := range b {
 		n = n*1099511628211 + uint64(c)
 	}
@@ -238,9 +238,9 @@ func sum(b []byte) (n uint64) {
 }
 
 // assertStoresEqual compares the snapshots of two stores line by line.
-func same(t *testing.T, from, to *store, without func(line string) bool) {
+func assertStoresEqual(t *testing.T, from, to *store, ignore func(line string) bool) {
 	t.Helper()
-	want, got := slices.DeleteFunc(from.seen(t), without), to.seen(t)
+	want, got := slices.DeleteFunc(from.snapshot(t), ignore), to.snapshot(t)
 	for _, line := range want {
 		if !slices.Contains(got, line) {
 			t.Errorf("lost or changed:\n%s", line)
@@ -253,15 +253,15 @@ func same(t *testing.T, from, to *store, without func(line string) bool) {
 	}
 }
 
-func nothing(string) bool { return false }
+func ignoreNone(string) bool { return false }
 
 // TestImportPreservesVersionsAndSettings checks that versions, IDs, times, ETags, metadata, tags,
 // locks, checksums and settings match on both sides.
-func TestImportKeepsEverything(t *testing.T) {
+func TestImportPreservesVersionsAndSettings(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	from, to, i := begin(t)
-	s := await(t, i, "two passes", passed(2))
+	from, to, i := startFullImport(t)
+	s := waitForStatus(t, i, "two passes", hasCompletedPasses(2))
 	for _, m := range s.Moved {
 		customer := int64(0)
 		if m.Bucket == "plain" {
@@ -271,7 +271,7 @@ func TestImportKeepsEverything(t *testing.T) {
 			t.Errorf("%+v", m)
 		}
 	}
-	same(t, from, to, nothing)
+	assertStoresEqual(t, from, to, ignoreNone)
 }
 
 // TestClientsWriteAfterSwitch checks that writes are rejected until the switch, and that changes
@@ -279,8 +279,8 @@ func TestImportKeepsEverything(t *testing.T) {
 func TestClientsWriteAfterSwitch(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	from, to, i := begin(t, "kept", "plain")
-	await(t, i, "a pass", passed(1))
+	from, to, i := startFullImport(t, "kept", "plain")
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	_, err := to.PutObject(t.Context(), "plain", "new", strings.NewReader("x"), 1, minio.PutObjectOptions{})
 	var refused minio.ErrorResponse
 	if !errors.As(err, &refused) || refused.StatusCode != http.StatusServiceUnavailable || !strings.Contains(refused.Message, "import") {
@@ -290,7 +290,7 @@ func TestClientsWriteAfterSwitch(t *testing.T) {
 	from.put(t, "kept", "again", []byte("once more"), minio.PutObjectOptions{})
 	must(t, from.RemoveObject(t.Context(), "plain", "a+b", minio.RemoveObjectOptions{}))
 	switchOver(t, i)
-	same(t, from, to, func(line string) bool { return strings.HasPrefix(line, "mixed") })
+	assertStoresEqual(t, from, to, func(line string) bool { return strings.HasPrefix(line, "mixed") })
 	to.put(t, "plain", "new", []byte("x"), minio.PutObjectOptions{})
 	must(t, i.Finish(t.Context(), "old", false))
 	if left, err := i.Sources(t.Context()); err != nil || len(left) != 0 {

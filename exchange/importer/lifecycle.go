@@ -12,9 +12,9 @@ import (
 // convertLifecycle drops the lifecycle rules that this cluster does not support, such as those with
 // MinIO-specific elements. It drops whole rules, because a rule stripped of an element could delete
 // the wrong objects.
-func fitLifecycle(_ context.Context, _ *remote, text []byte) (fitted, error) {
+func convertLifecycle(_ context.Context, _ *remote, text []byte) (convertedSetting, error) {
 	if _, err := lifecycle.Parse(string(text)); err == nil {
-		return fitted{text: text}, nil
+		return convertedSetting{text: text}, nil
 	}
 	var c struct {
 		Rules []struct {
@@ -24,10 +24,10 @@ func fitLifecycle(_ context.Context, _ *remote, text []byte) (fitted, error) {
 		} `xml:"Rule"`
 	}
 	if err := xml.Unmarshal(text, &c); err != nil {
-		return fitted{}, fmt.Errorf("parse lifecycle rules: %w", err)
+		return convertedSetting{}, fmt.Errorf("parse lifecycle rules: %w", err)
 	}
 	const begin, end = "<LifecycleConfiguration>", "</LifecycleConfiguration>"
-	f, left := fitted{}, ""
+	f, left := convertedSetting{}, ""
 	for i, r := range c.Rules {
 		rule := "<Rule>" + r.Inner + "</Rule>"
 		if _, err := lifecycle.Parse(begin + rule + end); err != nil {

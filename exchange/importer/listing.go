@@ -17,11 +17,11 @@ import (
 // remote is a connection to an import source.
 type remote struct {
 	*client.Client
-	name  string
-	here  access.Account // first account of this cluster
-	owner string         // canonical ID of the local bucket owner; empty disables the ownership check
-	as    *client.Client // local S3 API, authenticated as the owner
-	kind  *cluster       // nil until detectCluster is called
+	name         string
+	localAccount access.Account // first account of this cluster
+	owner        string         // canonical ID of the local bucket owner; empty disables the ownership check
+	ownerClient  *client.Client // local S3 API, authenticated as the owner
+	cluster      *clusterInfo   // nil until detectCluster is called
 }
 
 func newRemote(s *Source, secretKey string) (*remote, error) {
@@ -45,32 +45,32 @@ type version struct {
 }
 
 // keyHistory holds a key and its versions, oldest first.
-type history struct {
+type keyHistory struct {
 	key      string
 	versions []version
 }
 
 // walkKeys calls fn in key order for each key that sorts after the given key.
-func (r *remote) histories(ctx context.Context, bucket, after string, use func(history) error) error {
-	return r.Histories(ctx, bucket, "", after, func(all []client.Version) error {
-		h := history{all[0].Key, make([]version, len(all))}
+func (r *remote) walkKeys(ctx context.Context, bucket, after string, fn func(keyHistory) error) error {
+	return r.WalkVersions(ctx, bucket, "", after, func(all []client.Version) error {
+		h := keyHistory{all[0].Key, make([]version, len(all))}
 		for i := range all {
-			h.versions[len(all)-1-i] = listed(&all[i])
+			h.versions[len(all)-1-i] = newVersion(&all[i])
 		}
-		return use(h)
+		return fn(h)
 	})
 }
 
-func listed(v *client.Version) version {
+func newVersion(v *client.Version) version {
 	own := version{Key: v.Key, Name: v.ID, Marker: v.Marker, Modified: v.Modified, ETag: v.ETag, Size: v.Size, Class: v.Class}
-	own.identify()
+	own.assignID()
 	return own
 }
 
 // assignID derives the local version ID. MinIO's IDs are UUIDs and are preserved. Other IDs do not
 // fit and are hashed. The ID of a null version is a hash of its attributes, so that an overwrite
 // yields a different ID.
-func (v *version) identify() {
+func (v *version) assignID() {
 	v.Null = v.Name == client.NullVersion
 	if v.Null {
 		sum := sha256.Sum256(fmt.Appendf(nil, "null %q %s %d %d %t", v.Key, v.ETag, v.Size, v.Modified.UnixMilli(), v.Marker))
@@ -85,6 +85,6 @@ func (v *version) identify() {
 }
 
 // keepsID reports whether the version has the same ID locally as at the source.
-func (v *version) keeps() bool {
+func (v *version) keepsID() bool {
 	return v.Null || strings.EqualFold(strings.ReplaceAll(v.Name, "-", ""), v.ID.String())
 }

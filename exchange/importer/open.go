@@ -13,8 +13,8 @@ import (
 // completeSwitch opens the buckets for writes after the final pass. It first persists that the
 // switch is irreversible, so that after an interruption the next leader opens the remaining buckets
 // instead of running a pass that would overwrite client writes.
-func (r *run) open(ctx context.Context, passed *Job) error {
-	job, err := r.i.change(ctx, passed.Source, func(j *Job) error {
+func (r *jobRunner) completeSwitch(ctx context.Context, passed *Job) error {
+	job, err := r.i.modifyJob(ctx, passed.Source, func(j *Job) error {
 		if j.State != Switching || !j.Asked.Equal(passed.Asked) || !slices.Equal(j.Buckets, passed.Buckets) {
 			return errors.New("an operator changed the import during the final pass")
 		}
@@ -29,8 +29,8 @@ func (r *run) open(ctx context.Context, passed *Job) error {
 	for {
 		err := r.openBuckets(ctx, job)
 		if err == nil {
-			_, err = r.i.change(ctx, job.Source, func(j *Job) error {
-				if j.opening() {
+			_, err = r.i.modifyJob(ctx, job.Source, func(j *Job) error {
+				if j.isOpeningBuckets() {
 					j.State, j.Switched = Switched, time.Now().UTC()
 				}
 				return nil
@@ -40,24 +40,24 @@ func (r *run) open(ctx context.Context, passed *Job) error {
 			return err
 		}
 		r.i.cfg.Logger.Warn("cannot open all imported buckets for writes; will retry", "source", job.Source, "error", err)
-		_ = beat.Pause(ctx, firstWait)
+		_ = beat.Sleep(ctx, initialBackoff)
 	}
 }
 
 // openBuckets opens the buckets that are still read-only. A failure in one bucket does not block
 // the others.
-func (r *run) openBuckets(ctx context.Context, job *Job) error {
+func (r *jobRunner) openBuckets(ctx context.Context, job *Job) error {
 	if err := r.connect(ctx, job.Source); err != nil {
 		return err
 	}
-	states, err := r.i.moved(ctx, job.Source)
+	states, err := r.i.loadBucketStates(ctx, job.Source)
 	if err != nil {
 		return err
 	}
 	for _, name := range job.Buckets {
 		m := states[name]
 		if m == nil {
-			m = &Moved{Source: job.Source, Bucket: name}
+			m = &BucketState{Source: job.Source, Bucket: name}
 		}
 		if failed := r.openBucket(ctx, m); failed != nil {
 			err = fmt.Errorf("bucket %s: %w", name, failed)
@@ -66,28 +66,28 @@ func (r *run) openBuckets(ctx context.Context, job *Job) error {
 	return err
 }
 
-func (r *run) openBucket(ctx context.Context, m *Moved) error {
-	closed, err := r.i.closed(ctx, m.Source, m.Bucket)
+func (r *jobRunner) openBucket(ctx context.Context, m *BucketState) error {
+	closed, err := r.i.isImporting(ctx, m.Source, m.Bucket)
 	if err != nil || !closed {
 		return err
 	}
-	err = r.patiently(ctx, m, func() error { return r.conclude(ctx, m) })
-	if err != nil && r.forced() && ctx.Err() == nil {
+	err = r.retryWhileUnavailable(ctx, m, func() error { return r.importFinalSettings(ctx, m) })
+	if err != nil && r.isForced() && ctx.Err() == nil {
 		m.Settings, err = union(m.Settings, []string{fmt.Sprintf("lifecycle, notification, logging, replication or quota: %v", err)}), nil
 	}
 	if err != nil {
 		return err
 	}
 	m.Waiting = ""
-	if err := r.i.note(ctx, m); err != nil { // save first, so that the bucket's stubs are backfilled later
+	if err := r.i.saveBucketState(ctx, m); err != nil { // save first, so that the bucket's stubs are backfilled later
 		return err
 	}
-	return r.i.release(ctx, m.Bucket, nil)
+	return r.i.allowWrites(ctx, m.Bucket, nil)
 }
 
 // isForced reports whether the operator has asked to switch even if some keys or settings cannot be
 // copied.
-func (r *run) forced() bool {
+func (r *jobRunner) isForced() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.job.Force

@@ -24,12 +24,12 @@ import (
 )
 
 // failingOpenEngine fails every attempt to open one bucket for writes.
-type stubborn struct {
+type failingOpenEngine struct {
 	importer.Engine
 	bucket atomic.Value
 }
 
-func (s *stubborn) UpdateBucket(ctx context.Context, name string, c object.BucketChange) (object.BucketInfo, error) {
+func (s *failingOpenEngine) UpdateBucket(ctx context.Context, name string, c object.BucketChange) (object.BucketInfo, error) {
 	if source, changes := c.Documents[importer.Setting]; changes && source == nil && name == s.bucket.Load() {
 		return object.BucketInfo{}, errors.New("the system group has no leader")
 	}
@@ -37,12 +37,12 @@ func (s *stubborn) UpdateBucket(ctx context.Context, name string, c object.Bucke
 }
 
 // oncePerHour sets the pass interval so long that only one pass runs before the switch.
-func oncePerHour(c *importer.Config) { c.Rest = time.Hour }
+func oncePerHour(c *importer.Config) { c.PassInterval = time.Hour }
 
 // makeUnreadable makes reads of one object fail with the error that MinIO returns for corrupt
 // objects.
-func (s *store) damage(key string) {
-	s.in(func(w http.ResponseWriter, r *http.Request) {
+func (s *store) makeUnreadable(key string) {
+	s.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/"+key) {
 			http.Error(w, "<Error><Code>SlowDownRead</Code><Message>Resource requested is unreadable</Message></Error>", http.StatusServiceUnavailable)
 			return
@@ -52,9 +52,9 @@ func (s *store) damage(key string) {
 }
 
 // finishImport retries Finish until all data has been copied.
-func finished(t *testing.T, i *importer.Importer) {
+func finishImport(t *testing.T, i *importer.Importer) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
 		err := i.Finish(t.Context(), "old", false)
 		if err == nil {
 			return
@@ -65,7 +65,7 @@ func finished(t *testing.T, i *importer.Importer) {
 	}
 }
 
-func (s *store) holds(t *testing.T, bucket, key string, want []byte) {
+func (s *store) assertObject(t *testing.T, bucket, key string, want []byte) {
 	t.Helper()
 	body, err := s.GetObject(t.Context(), bucket, key, minio.GetObjectOptions{})
 	must(t, err)
@@ -77,30 +77,30 @@ func (s *store) holds(t *testing.T, bucket, key string, want []byte) {
 
 // TestInterruptedSwitchResumes stops the leader after it has opened the first bucket. The next
 // leader must open the others, preserve client writes and backfill the remaining data.
-func TestInterruptedSwitchGoesOn(t *testing.T) {
+func TestInterruptedSwitchResumes(t *testing.T) {
 	t.Parallel()
 	from, to, ctx := newStore(t), newStore(t), t.Context()
 	for _, name := range []string{"aaa", "bbb", "ccc"} {
 		must(t, from.MakeBucket(ctx, name, minio.MakeBucketOptions{}))
 		from.put(t, name, "k", []byte(name), minio.PutObjectOptions{})
 	}
-	first, second := &leader{}, &leader{}
+	first, second := &fakeLeader{}, &fakeLeader{}
 	first.Store(true)
-	i := to.start(t, first, oncePerHour, func(c *importer.Config) {
-		e := &stubborn{Engine: c.Engine}
+	i := to.startImporter(t, first, oncePerHour, func(c *importer.Config) {
+		e := &failingOpenEngine{Engine: c.Engine}
 		e.bucket.Store("bbb")
 		c.Engine = e
 	})
-	to.start(t, second, oncePerHour)
-	add(t, i, from)
+	to.startImporter(t, second, oncePerHour)
+	addSource(t, i, from)
 	_, err := i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
-	arrived(t, i, "aaa", "bbb", "ccc")
+	waitForBuckets(t, i, "aaa", "bbb", "ccc")
 	large := bytes.Repeat([]byte("0123456789abcdef"), 200_000)
 	from.put(t, "aaa", "large", large, minio.PutObjectOptions{})
 	_, err = i.Switch(ctx, "old", false, false)
 	must(t, err)
-	await(t, i, "an open bucket", func(*importer.Status) bool {
+	waitForStatus(t, i, "an open bucket", func(*importer.Status) bool {
 		b, err := to.Engine.HeadBucket(ctx, "aaa")
 		return err == nil && b.Documents[importer.Setting] == nil
 	})
@@ -114,13 +114,13 @@ func TestInterruptedSwitchGoesOn(t *testing.T) {
 	}
 	first.Store(false)
 	second.Store(true)
-	await(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
+	waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
 	for _, name := range []string{"aaa", "bbb", "ccc"} {
 		to.put(t, name, "new", []byte("x"), minio.PutObjectOptions{})
 	}
-	finished(t, i)
-	to.holds(t, "aaa", "large", large)
-	to.holds(t, "aaa", "mine", []byte("of a client"))
+	finishImport(t, i)
+	to.assertObject(t, "aaa", "large", large)
+	to.assertObject(t, "aaa", "mine", []byte("of a client"))
 	if _, err := to.StatObject(ctx, "aaa", "k", minio.StatObjectOptions{}); err == nil {
 		t.Error("an object deleted by a client was restored")
 	}
@@ -128,50 +128,50 @@ func TestInterruptedSwitchGoesOn(t *testing.T) {
 
 // TestSkippedBucketIsBackfilled skips a bucket after the final pass has created stubs in it. The
 // source must not be removed until their data has been copied.
-func TestSkippedBucketGetsItsData(t *testing.T) {
-	from, to, i := small(t, func(_, _ *store) {}, oncePerHour)
-	arrived(t, i, "aaa", "bbb", "ccc")
+func TestSkippedBucketIsBackfilled(t *testing.T) {
+	from, to, i := startSmallImport(t, func(_, _ *store) {}, oncePerHour)
+	waitForBuckets(t, i, "aaa", "bbb", "ccc")
 	large := bytes.Repeat([]byte("0123456789abcdef"), 200_000)
 	from.put(t, "aaa", "large", large, minio.PutObjectOptions{})
 	from.put(t, "aaa", "damaged", []byte("x"), minio.PutObjectOptions{})
-	from.damage("damaged")
+	from.makeUnreadable("damaged")
 	_, err := i.Switch(t.Context(), "old", false, false)
 	must(t, err)
-	await(t, i, "the failure", func(s *importer.Status) bool { return s.Moved[0].Last.Failed == 1 })
+	waitForStatus(t, i, "the failure", func(s *importer.Status) bool { return s.Moved[0].Last.Failed == 1 })
 	_, err = i.Skip(t.Context(), "old", []string{"aaa"})
 	must(t, err)
-	await(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
-	finished(t, i)
-	to.holds(t, "aaa", "large", large)
+	waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
+	finishImport(t, i)
+	to.assertObject(t, "aaa", "large", large)
 }
 
 // TestFinishOpensAllBuckets checks that Finish also opens a bucket that Skip failed to open.
 func TestFinishOpensAllBuckets(t *testing.T) {
-	var e *stubborn
-	_, to, i := small(t, func(_, _ *store) {}, func(c *importer.Config) {
-		e = &stubborn{Engine: c.Engine}
+	var e *failingOpenEngine
+	_, to, i := startSmallImport(t, func(_, _ *store) {}, func(c *importer.Config) {
+		e = &failingOpenEngine{Engine: c.Engine}
 		c.Engine = e
 	})
-	arrived(t, i, "aaa", "bbb", "ccc")
+	waitForBuckets(t, i, "aaa", "bbb", "ccc")
 	e.bucket.Store("aaa")
 	if _, err := i.Skip(t.Context(), "old", []string{"aaa"}); err == nil {
 		t.Fatal("Skip succeeded although the bucket cannot be opened")
 	}
 	e.bucket.Store("")
 	switchOver(t, i)
-	finished(t, i)
+	finishImport(t, i)
 	to.put(t, "aaa", "new", []byte("x"), minio.PutObjectOptions{})
 }
 
 // scanRecorder records the number of versions in a bucket each time replication rules are set.
-type scans struct {
+type scanRecorder struct {
 	to *store
 
 	mu    sync.Mutex
 	found []int
 }
 
-func (s *scans) Begin(ctx context.Context, bucket string, _ bool) error {
+func (s *scanRecorder) Begin(ctx context.Context, bucket string, _ bool) error {
 	page, err := s.to.Engine.ListVersions(ctx, object.ListVersionsRequest{Bucket: bucket, Limit: object.MaxListKeys})
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,17 +179,17 @@ func (s *scans) Begin(ctx context.Context, bucket string, _ bool) error {
 	return err
 }
 
-func (*scans) Find(context.Context, string) (string, error)         { return "dr", nil }
-func (*scans) Permit(context.Context, string, string, string) error { return nil }
-func (*scans) Release(context.Context, string) error                { return nil }
+func (*scanRecorder) Find(context.Context, string) (string, error)         { return "dr", nil }
+func (*scanRecorder) Permit(context.Context, string, string, string) error { return nil }
+func (*scanRecorder) Release(context.Context, string) error                { return nil }
 
 // TestReplicationRulesApplyAfterFinalPass checks that replication rules are set only after all
 // objects are copied, because setting them triggers the scan of existing objects.
-func TestReplicationRulesMissNothing(t *testing.T) {
+func TestReplicationRulesApplyAfterFinalPass(t *testing.T) {
 	const rules = `<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><Rule><Priority>1</Priority><Filter/><Status>Enabled</Status>` +
 		`<ExistingObjectReplication><Status>Enabled</Status></ExistingObjectReplication><DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>` +
 		`<Destination><Bucket>arn:aws:s3::dr:photos</Bucket></Destination></Rule></ReplicationConfiguration>`
-	seen := &scans{}
+	seen := &scanRecorder{}
 	from := newStore(t)
 	to := &store{storetest.New(t, func(c *s3.Config) { c.Replicas = seen })}
 	seen.to = to
@@ -198,10 +198,10 @@ func TestReplicationRulesMissNothing(t *testing.T) {
 	for _, key := range []string{"a", "damaged"} {
 		from.put(t, "photos", key, []byte(key), minio.PutObjectOptions{})
 	}
-	from.damage("damaged")
+	from.makeUnreadable("damaged")
 	damaged := *from.Handler.Load()
 	var mended atomic.Bool
-	from.in(func(w http.ResponseWriter, r *http.Request) {
+	from.intercept(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Query().Has("replication"):
 			_, _ = io.WriteString(w, rules)
@@ -211,18 +211,18 @@ func TestReplicationRulesMissNothing(t *testing.T) {
 			damaged(w, r)
 		}
 	})
-	leads := &leader{}
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i := to.start(t, leads)
-	add(t, i, from)
+	i := to.startImporter(t, leads)
+	addSource(t, i, from)
 	_, err := i.Start(t.Context(), "old", nil, 0, 0)
 	must(t, err)
-	await(t, i, "a pass", passed(1))
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	_, err = i.Switch(t.Context(), "old", false, false)
 	must(t, err)
-	await(t, i, "the failure", func(s *importer.Status) bool { return s.Moved[0].Last.Began.After(s.Asked) })
+	waitForStatus(t, i, "the failure", func(s *importer.Status) bool { return s.Moved[0].Last.Began.After(s.Asked) })
 	mended.Store(true)
-	await(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
+	waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
 	seen.mu.Lock()
 	defer seen.mu.Unlock()
 	if !slices.Equal(seen.found, []int{2}) {
@@ -232,21 +232,21 @@ func TestReplicationRulesMissNothing(t *testing.T) {
 
 // TestSettingIsRecordedBeforeItIsApplied checks that a policy is recorded as imported before it is
 // set, so that after a crash the next leader can still remove it if the source does.
-func TestSettingIsNotedFirst(t *testing.T) {
+func TestSettingIsRecordedBeforeItIsApplied(t *testing.T) {
 	var known atomic.Bool
-	_, _, i := small(t, func(from, _ *store) {
+	_, _, i := startSmallImport(t, func(from, _ *store) {
 		must(t, from.SetBucketPolicy(t.Context(), "aaa", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::aaa/*"}]}`))
 	}, func(c *importer.Config) {
 		api, group := c.S3, c.Metadata
 		c.S3 = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodPut && r.URL.Query().Has("policy") {
-				all, err := documents.Read[importer.Moved](r.Context(), group, "import-buckets")
-				known.Store(err == nil && slices.ContainsFunc(all, func(m importer.Moved) bool { return slices.Contains(m.Taken, "policy") }))
+				all, err := documents.Read[importer.BucketState](r.Context(), group, "import-buckets")
+				known.Store(err == nil && slices.ContainsFunc(all, func(m importer.BucketState) bool { return slices.Contains(m.Taken, "policy") }))
 			}
 			api.ServeHTTP(w, r)
 		})
 	})
-	arrived(t, i, "aaa")
+	waitForBuckets(t, i, "aaa")
 	if !known.Load() {
 		t.Error("the policy was set before it was recorded as imported")
 	}
@@ -254,12 +254,12 @@ func TestSettingIsNotedFirst(t *testing.T) {
 
 // TestForcedSwitchSkipsUnreadableSettings checks that a bucket whose final settings cannot be read
 // stays read-only and reports the reason, until the switch is forced.
-func TestForcedSwitchNeedsNoSettings(t *testing.T) {
+func TestForcedSwitchSkipsUnreadableSettings(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	from, to, i := small(t, func(_, _ *store) {})
-	arrived(t, i, "aaa", "bbb", "ccc")
-	from.in(func(w http.ResponseWriter, r *http.Request) {
+	from, to, i := startSmallImport(t, func(_, _ *store) {})
+	waitForBuckets(t, i, "aaa", "bbb", "ccc")
+	from.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/aaa") && r.URL.Query().Has("lifecycle") {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
@@ -268,7 +268,7 @@ func TestForcedSwitchNeedsNoSettings(t *testing.T) {
 	})
 	_, err := i.Switch(t.Context(), "old", false, false)
 	must(t, err)
-	await(t, i, "the other buckets", func(s *importer.Status) bool {
+	waitForStatus(t, i, "the other buckets", func(s *importer.Status) bool {
 		b, err := to.Engine.HeadBucket(t.Context(), "ccc")
 		return err == nil && b.Documents[importer.Setting] == nil && s.Moved[0].Waiting != ""
 	})
@@ -277,7 +277,7 @@ func TestForcedSwitchNeedsNoSettings(t *testing.T) {
 	}
 	_, err = i.Switch(t.Context(), "old", true, false)
 	must(t, err)
-	s := await(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
+	s := waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
 	if m := s.Moved[0]; len(m.Settings) != 1 || m.Waiting != "" {
 		t.Errorf("%+v", m)
 	}

@@ -24,28 +24,28 @@ const DefaultParallel = 16
 
 // planTimeout limits the time spent counting objects. Counts that do not finish are reported as
 // incomplete.
-const planTime = 40 * time.Second
+const planTimeout = 40 * time.Second
 
 // sourceNamePattern restricts source names to short strings that need no shell quoting.
-var sourceName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
+var sourceNamePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
-func invalid(format string, args ...any) error {
+func invalidArgument(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, format, args...)
 }
 
 // AddSource verifies that the source's buckets can be listed and then stores the source, replacing
 // any source with the same name.
 func (i *Importer) AddSource(ctx context.Context, s Source, secretKey string) (*Source, error) {
-	if !sourceName.MatchString(s.Name) {
-		return nil, invalid("A source name must start with a letter or digit and contain only lower-case letters, digits, '.', '_' and '-'.")
+	if !sourceNamePattern.MatchString(s.Name) {
+		return nil, invalidArgument("A source name must start with a letter or digit and contain only lower-case letters, digits, '.', '_' and '-'.")
 	}
 	r, err := newRemote(&s, secretKey)
 	if err != nil {
-		return nil, invalid("%v", err)
+		return nil, invalidArgument("%v", err)
 	}
 	defer r.Close()
-	if _, err := r.buckets(ctx); err != nil {
-		return nil, invalid("Cannot list the buckets of the source: %v", err)
+	if _, err := r.bucketNames(ctx); err != nil {
+		return nil, invalidArgument("Cannot list the buckets of the source: %v", err)
 	}
 	if s.Sealed, err = i.box.Seal([]byte(secretKey), s.Name); err != nil {
 		return nil, err
@@ -74,8 +74,8 @@ type bucketList struct {
 	Names   []string `xml:"Buckets>Bucket>Name"`
 }
 
-func (r *remote) list(ctx context.Context) (l bucketList, err error) {
-	text, err := r.Document(ctx, http.MethodGet, "", "", url.Values{}, nil)
+func (r *remote) listBuckets(ctx context.Context) (l bucketList, err error) {
+	text, err := r.DoDocument(ctx, http.MethodGet, "", "", url.Values{}, nil)
 	if err != nil {
 		return l, err
 	}
@@ -86,19 +86,19 @@ func (r *remote) list(ctx context.Context) (l bucketList, err error) {
 }
 
 // bucketNames returns the names of the source's buckets.
-func (r *remote) buckets(ctx context.Context) ([]string, error) {
-	l, err := r.list(ctx)
+func (r *remote) bucketNames(ctx context.Context) ([]string, error) {
+	l, err := r.listBuckets(ctx)
 	return l.Names, err
 }
 
 // minioOwnerID is the fixed owner ID that MinIO reports for all buckets. Unlike the Server header,
 // it is not altered by proxies.
-const ownerAtMinIO = "02d6176db174dc93cb1b899f7c6078f08654445fe8cf1b6ce98d8855f66bdbf4"
+const minioOwnerID = "02d6176db174dc93cb1b899f7c6078f08654445fe8cf1b6ce98d8855f66bdbf4"
 
 // isMinIO reports whether the source is MinIO, which interprets policies differently.
 func (r *remote) isMinIO(ctx context.Context) (bool, error) {
-	l, err := r.list(ctx)
-	return l.Owner == ownerAtMinIO, err
+	l, err := r.listBuckets(ctx)
+	return l.Owner == minioOwnerID, err
 }
 
 // PlannedBucket summarizes what importing a bucket would copy.
@@ -123,20 +123,20 @@ func (i *Importer) Plan(ctx context.Context, source string, only []string) ([]Pl
 		return nil, err
 	}
 	defer r.Close()
-	names, err := r.choose(ctx, only)
+	names, err := r.selectBuckets(ctx, only)
 	if err != nil {
 		return nil, err
 	}
-	counting, cancel := context.WithTimeout(ctx, planTime)
+	counting, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
 	out := make([]PlannedBucket, len(names))
-	expected := make([]*Moved, len(names)) // check settings first, because counting may use up the timeout
+	expected := make([]*BucketState, len(names)) // check settings first, because counting may use up the timeout
 	problems := make([]error, len(names))
 	for n, name := range names {
-		expected[n], problems[n] = r.foresee(counting, name)
+		expected[n], problems[n] = r.previewSettings(counting, name)
 	}
 	for n, name := range names {
-		out[n] = r.count(counting, name)
+		out[n] = r.countBucket(counting, name)
 		out[n].Settings, out[n].Notes = expected[n].Settings, expected[n].Notes
 		switch {
 		case counting.Err() != nil && problems[n] != nil:
@@ -144,7 +144,7 @@ func (i *Importer) Plan(ctx context.Context, source string, only []string) ([]Pl
 		case problems[n] != nil:
 			out[n].Problem = problems[n].Error()
 		}
-		if _, err := i.free(ctx, r, name); err != nil && !kind.Is(err, kind.NoSuchBucket) {
+		if _, err := i.checkDestination(ctx, r, name); err != nil && !kind.Is(err, kind.NoSuchBucket) {
 			out[n].Problem = err.Error()
 		}
 	}
@@ -152,14 +152,14 @@ func (i *Importer) Plan(ctx context.Context, source string, only []string) ([]Pl
 }
 
 // countBucket counts the keys, versions and bytes of a bucket, stopping early if ctx is done.
-func (r *remote) count(ctx context.Context, bucket string) PlannedBucket {
+func (r *remote) countBucket(ctx context.Context, bucket string) PlannedBucket {
 	b := PlannedBucket{Name: bucket}
-	err := r.histories(ctx, bucket, "", func(h history) error {
+	err := r.walkKeys(ctx, bucket, "", func(h keyHistory) error {
 		b.Keys++
 		for k := range h.versions {
 			b.Versions++
 			b.Bytes += h.versions[k].Size
-			if !h.versions[k].keeps() {
+			if !h.versions[k].keepsID() {
 				b.Renamed++
 			}
 		}
@@ -174,8 +174,8 @@ func (r *remote) count(ctx context.Context, bucket string) PlannedBucket {
 
 // selectBuckets returns the buckets in only, after checking that they exist at the source. If only
 // is empty, it returns all buckets.
-func (r *remote) choose(ctx context.Context, only []string) ([]string, error) {
-	all, err := r.buckets(ctx)
+func (r *remote) selectBuckets(ctx context.Context, only []string) ([]string, error) {
+	all, err := r.bucketNames(ctx)
 	if err != nil || len(only) == 0 {
 		return all, err
 	}
@@ -189,12 +189,12 @@ func (r *remote) choose(ctx context.Context, only []string) ([]string, error) {
 
 // featureWaitTimeout is a generous limit on the time that the nodes of a new cluster need to agree
 // on their common features.
-const agreeTime = 20 * time.Second
+const featureWaitTimeout = 20 * time.Second
 
 // waitForStubSupport waits until all nodes are known to support versions without data. It returns
 // false on timeout or cancellation.
-func (i *Importer) agreed(ctx context.Context) bool {
-	for end := time.Now().Add(agreeTime); !i.cfg.Engine.HoldsOrigins(); _ = beat.Pause(ctx, i.cfg.Poll) {
+func (i *Importer) waitForStubSupport(ctx context.Context) bool {
+	for end := time.Now().Add(featureWaitTimeout); !i.cfg.Engine.SupportsRemoteVersions(); _ = beat.Sleep(ctx, i.cfg.PollInterval) {
 		if ctx.Err() != nil || time.Now().After(end) {
 			return false
 		}
@@ -206,9 +206,9 @@ func (i *Importer) agreed(ctx context.Context) bool {
 // the job.
 func (i *Importer) Start(ctx context.Context, source string, only []string, parallel int, rate int64) (*Job, error) {
 	if parallel < 0 || parallel > maxParallel || rate < 0 {
-		return nil, invalid("Parallelism must be between 1 and %d, and the rate must be 0 (unlimited) or a positive number of bytes per second.", maxParallel)
+		return nil, invalidArgument("Parallelism must be between 1 and %d, and the rate must be 0 (unlimited) or a positive number of bytes per second.", maxParallel)
 	}
-	if !i.agreed(ctx) {
+	if !i.waitForStubSupport(ctx) {
 		return nil, kind.New(kind.Conflict, "Some nodes run a version that does not support imports. Finish the upgrade first: see \"holdfast admin upgrade status\".")
 	}
 	r, err := i.connect(ctx, source)
@@ -216,19 +216,19 @@ func (i *Importer) Start(ctx context.Context, source string, only []string, para
 		return nil, err
 	}
 	defer r.Close()
-	names, err := r.choose(ctx, only)
+	names, err := r.selectBuckets(ctx, only)
 	if err != nil {
 		return nil, err
 	}
 	if len(names) == 0 {
-		return nil, invalid("No buckets at the source are visible with these credentials.")
+		return nil, invalidArgument("No buckets at the source are visible with these credentials.")
 	}
 	return documents.Update(ctx, i.cfg.Metadata, jobCollection, source, func(j *Job, there bool) error {
 		if !there {
 			*j = Job{Source: source, State: Stopped, Started: time.Now().UTC()}
 		}
-		if j.over() {
-			return invalid("Clients already write to the imported buckets in this cluster. Run \"holdfast admin import finish %s\" before importing from this source again.", shell.Word(source, "SOURCE"))
+		if j.isPastFinalPass() {
+			return invalidArgument("Clients already write to the imported buckets in this cluster. Run \"holdfast admin import finish %s\" before importing from this source again.", shell.Word(source, "SOURCE"))
 		}
 		if j.State == Stopped {
 			j.State = Copying
@@ -247,9 +247,9 @@ func (i *Importer) Start(ctx context.Context, source string, only []string, para
 
 // Stop pauses an import. The objects copied so far are kept.
 func (i *Importer) Stop(ctx context.Context, source string) (*Job, error) {
-	return i.change(ctx, source, func(j *Job) error {
-		if j.over() {
-			return invalid("The import has ended: clients already write to the buckets in this cluster.")
+	return i.modifyJob(ctx, source, func(j *Job) error {
+		if j.isPastFinalPass() {
+			return invalidArgument("The import has ended: clients already write to the buckets in this cluster.")
 		}
 		j.State = Stopped
 		return nil
@@ -259,16 +259,16 @@ func (i *Importer) Stop(ctx context.Context, source string) (*Job, error) {
 // Switch requests the final pass. If force is set, keys that cannot be copied do not block the
 // switch. If compare is set, the pass also runs a full verification.
 func (i *Importer) Switch(ctx context.Context, source string, force, compare bool) (*Job, error) {
-	return i.change(ctx, source, func(j *Job) error {
+	return i.modifyJob(ctx, source, func(j *Job) error {
 		// restart a final pass that lacks the requested verification
-		if !j.over() && (j.State != Switching || compare && !j.Verify.Equal(j.Asked)) {
-			if err := i.possible(ctx, j); err != nil {
+		if !j.isPastFinalPass() && (j.State != Switching || compare && !j.Verify.Equal(j.Asked)) {
+			if err := i.checkImportable(ctx, j); err != nil {
 				return err
 			}
-			if err := i.whole(ctx, j); err != nil {
+			if err := i.checkAllBucketsSelected(ctx, j); err != nil {
 				return err
 			}
-			now, err := i.now(ctx, source)
+			now, err := i.requestTime(ctx, source)
 			if err != nil {
 				return err
 			}
@@ -285,20 +285,20 @@ func (i *Importer) Switch(ctx context.Context, source string, force, compare boo
 // Verify requests a full comparison with the source. Before the switch, differences are copied
 // again. After the switch, they are only counted.
 func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
-	return i.change(ctx, source, func(j *Job) error {
+	return i.modifyJob(ctx, source, func(j *Job) error {
 		if j.State == Stopped {
-			return invalid("The import is stopped. Run \"holdfast admin import start %s\" first.", shell.Word(source, "SOURCE"))
+			return invalidArgument("The import is stopped. Run \"holdfast admin import start %s\" first.", shell.Word(source, "SOURCE"))
 		}
-		if !j.over() {
-			if err := i.possible(ctx, j); err != nil {
+		if !j.isPastFinalPass() {
+			if err := i.checkImportable(ctx, j); err != nil {
 				return err
 			}
 		}
 		var err error
-		if j.Missed, err = i.missed(ctx, j); err != nil {
+		if j.Missed, err = i.unselectedBuckets(ctx, j); err != nil {
 			return err
 		}
-		j.Verify, err = i.now(ctx, source)
+		j.Verify, err = i.requestTime(ctx, source)
 		return err
 	})
 }
@@ -306,9 +306,9 @@ func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 // requestTime returns a timestamp for an operator request. It is later than the start of every pass
 // so far, regardless of clock skew between nodes, so that only a later pass can satisfy the
 // request.
-func (i *Importer) now(ctx context.Context, source string) (time.Time, error) {
+func (i *Importer) requestTime(ctx context.Context, source string) (time.Time, error) {
 	now := time.Now().UTC()
-	moved, err := i.moved(ctx, source)
+	moved, err := i.loadBucketStates(ctx, source)
 	for _, m := range moved {
 		for _, p := range []*Pass{&m.Now, m.Verified} {
 			if p != nil && !p.Began.Before(now) {
@@ -322,86 +322,86 @@ func (i *Importer) now(ctx context.Context, source string) (time.Time, error) {
 // Finish removes a source and its import job. Before the switch it requires abandon, which keeps
 // the objects copied so far and opens the buckets for writes.
 func (i *Importer) Finish(ctx context.Context, source string, abandon bool) error {
-	j, err := i.job(ctx, source)
+	j, err := i.loadJob(ctx, source)
 	switch {
 	case kind.Is(err, kind.NotFound):
-		if _, _, err := i.source(ctx, source); err != nil {
+		if _, _, err := i.loadSource(ctx, source); err != nil {
 			return err
 		}
-		return i.forget(ctx, source)
+		return i.deleteSource(ctx, source)
 	case err != nil:
 		return err
 	case j.State != Switched && !abandon:
-		return invalid("The import has not been switched, so clients cannot write to its buckets yet. Run \"holdfast admin import switch %s\" first, or finish with --abandon to keep the objects copied so far.", shell.Word(source, "SOURCE"))
+		return invalidArgument("The import has not been switched, so clients cannot write to its buckets yet. Run \"holdfast admin import switch %s\" first, or finish with --abandon to keep the objects copied so far.", shell.Word(source, "SOURCE"))
 	case !abandon:
-		if err := i.complete(ctx, source); err != nil {
+		if err := i.checkBackfillComplete(ctx, source); err != nil {
 			return err
 		}
-	case !j.over():
+	case !j.isPastFinalPass():
 		if j, err = i.Stop(ctx, source); err != nil {
 			return err
 		}
 	}
 	// Include skipped buckets. An interrupted Skip may have left one read-only, and it could not be
 	// opened once the job is gone.
-	if err := i.giveUp(ctx, source, slices.Concat(j.Buckets, j.Skipped)); err != nil {
+	if err := i.abandonBuckets(ctx, source, slices.Concat(j.Buckets, j.Skipped)); err != nil {
 		return err
 	}
-	return i.forget(ctx, source)
+	return i.deleteSource(ctx, source)
 }
 
 // checkBackfillComplete returns an error if any local version still depends on data at the source.
-func (i *Importer) complete(ctx context.Context, source string) error {
-	moved, err := i.moved(ctx, source)
+func (i *Importer) checkBackfillComplete(ctx context.Context, source string) error {
+	moved, err := i.loadBucketStates(ctx, source)
 	if err != nil {
 		return err
 	}
-	var left Left
+	var left Remaining
 	var buckets []string
 	for _, m := range moved {
-		if m.Left.None() {
+		if m.Left.IsEmpty() {
 			continue
 		}
-		l, err := countAway(ctx, i.cfg.Engine, m.Bucket) // recount, because client reads may have copied the rest
+		l, err := countStubs(ctx, i.cfg.Engine, m.Bucket) // recount, because client reads may have copied the rest
 		if err != nil && !kind.Is(err, kind.NoSuchBucket) {
 			return err
 		}
 		left.Versions += l.Versions
 		left.Customer += l.Customer
-		if !l.None() {
+		if !l.IsEmpty() {
 			buckets = append(buckets, m.Bucket)
 		}
 	}
 	if left.Versions+left.Customer == 0 {
 		return nil
 	}
-	return invalid("%d objects are still being copied from %s, and %d SSE-C objects are copied only when clients read them. Affected buckets: %s. Finishing with --abandon loses the data of these objects.",
+	return invalidArgument("%d objects are still being copied from %s, and %d SSE-C objects are copied only when clients read them. Affected buckets: %s. Finishing with --abandon loses the data of these objects.",
 		left.Versions, source, left.Customer, strings.Join(union(buckets, nil), ", "))
 }
 
 // deleteSource deletes a source, its job and its bucket states.
-func (i *Importer) forget(ctx context.Context, source string) error {
-	moved, err := i.moved(ctx, source)
+func (i *Importer) deleteSource(ctx context.Context, source string) error {
+	moved, err := i.loadBucketStates(ctx, source)
 	if err != nil {
 		return err
 	}
 	for name := range moved {
-		if _, err := documents.Change(ctx, i.cfg.Metadata, &metapb.DocumentChange{Collection: movedCollection, Name: source + "/" + name}); err != nil {
+		if _, err := documents.ApplyChanges(ctx, i.cfg.Metadata, &metapb.DocumentChange{Collection: bucketStateCollection, Name: source + "/" + name}); err != nil {
 			return err
 		}
 	}
-	_, err = documents.Change(ctx, i.cfg.Metadata,
+	_, err = documents.ApplyChanges(ctx, i.cfg.Metadata,
 		&metapb.DocumentChange{Collection: jobCollection, Name: source}, &metapb.DocumentChange{Collection: sourceCollection, Name: source})
 	return err
 }
 
 // loadBucketStates returns the progress of each bucket of an import, keyed by bucket name.
-func (i *Importer) moved(ctx context.Context, source string) (map[string]*Moved, error) {
-	all, err := documents.Read[Moved](ctx, i.cfg.Metadata, movedCollection)
+func (i *Importer) loadBucketStates(ctx context.Context, source string) (map[string]*BucketState, error) {
+	all, err := documents.Read[BucketState](ctx, i.cfg.Metadata, bucketStateCollection)
 	if err != nil {
 		return nil, err
 	}
-	out := map[string]*Moved{}
+	out := map[string]*BucketState{}
 	for n := range all {
 		if all[n].Source == source {
 			out[all[n].Bucket] = &all[n]
@@ -413,7 +413,7 @@ func (i *Importer) moved(ctx context.Context, source string) (map[string]*Moved,
 // Status holds an import job and the progress of its buckets.
 type Status struct {
 	Job
-	Moved []Moved `json:"moved"`
+	Moved []BucketState `json:"moved"`
 }
 
 // Status returns the status of the import from source, or of all imports if source is empty.
@@ -427,11 +427,11 @@ func (i *Importer) Status(ctx context.Context, source string) ([]Status, error) 
 		if source != "" && j.Source != source {
 			continue
 		}
-		moved, err := i.moved(ctx, j.Source)
+		moved, err := i.loadBucketStates(ctx, j.Source)
 		if err != nil {
 			return nil, err
 		}
-		s := Status{Job: j, Moved: []Moved{}}
+		s := Status{Job: j, Moved: []BucketState{}}
 		for _, name := range j.Buckets {
 			if m := moved[name]; m != nil {
 				s.Moved = append(s.Moved, *m)

@@ -15,34 +15,34 @@ const (
 	// maxParallel is the maximum number of keys that are copied concurrently.
 	maxParallel = 64
 	// saveInterval is how often the progress of a pass is saved.
-	saveEvery = 5 * time.Second
+	saveInterval = 5 * time.Second
 	// maxFailures is the maximum number of failures per pass that are recorded in detail.
 	maxFailures = 20
 )
 
 // runPass synchronizes a bucket with the source and calls report periodically. It resumes after the
 // key p.After and clears p.After on success.
-func (c *copier) pass(ctx context.Context, p *Pass, parallel int, report func(Pass)) error {
+func (c *copier) runPass(ctx context.Context, p *Pass, parallel int, report func(Pass)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	w := &walk{copier: c, pass: p, report: report, slots: make(chan struct{}, parallel), stop: cancel}
-	here := &shelf{engine: c.to, bucket: c.bucket, after: p.After}
-	err := c.from.histories(ctx, c.bucket, p.After, func(h history) error {
-		gone, held, err := here.upTo(ctx, h.key)
+	w := &passRunner{copier: c, pass: p, report: report, slots: make(chan struct{}, parallel), stop: cancel}
+	lister := &localLister{engine: c.to, bucket: c.bucket, after: p.After}
+	err := c.from.walkKeys(ctx, c.bucket, p.After, func(h keyHistory) error {
+		gone, local, err := lister.advanceTo(ctx, h.key)
 		if err != nil {
 			return err
 		}
 		for _, g := range gone {
-			w.start(ctx, history{key: g[0].Key}, g)
+			w.start(ctx, keyHistory{key: g[0].Key}, g)
 		}
-		w.start(ctx, h, held)
+		w.start(ctx, h, local)
 		return context.Cause(ctx)
 	})
 	if err == nil { // handle local keys that sort after the source's last key
 		var gone [][]object.VersionEntry
-		if gone, _, err = here.upTo(ctx, ""); err == nil {
+		if gone, _, err = lister.advanceTo(ctx, ""); err == nil {
 			for _, g := range gone {
-				w.start(ctx, history{key: g[0].Key}, g)
+				w.start(ctx, keyHistory{key: g[0].Key}, g)
 			}
 		}
 	}
@@ -58,48 +58,48 @@ func (c *copier) pass(ctx context.Context, p *Pass, parallel int, report func(Pa
 }
 
 // passRunner copies keys concurrently and tracks the key up to which all of them are done.
-type walk struct {
+type passRunner struct {
 	*copier
 	slots   chan struct{}
 	running sync.WaitGroup
 	stop    context.CancelCauseFunc
 	report  func(Pass)
 
-	mu     sync.Mutex
-	pass   *Pass
-	order  []*underWay // in the order they were started
-	stored time.Time
+	mu         sync.Mutex
+	pass       *Pass
+	order      []*pendingKey // in the order they were started
+	lastReport time.Time
 }
 
-type underWay struct {
+type pendingKey struct {
 	key  string
 	done bool
 }
 
 // start waits for a free slot and then copies a key in the background.
-func (w *walk) start(ctx context.Context, h history, held []object.VersionEntry) {
+func (w *passRunner) start(ctx context.Context, h keyHistory, local []object.VersionEntry) {
 	select {
 	case w.slots <- struct{}{}:
 	case <-ctx.Done():
 		return
 	}
-	u := &underWay{key: h.key}
+	u := &pendingKey{key: h.key}
 	w.mu.Lock()
 	w.order = append(w.order, u)
 	w.mu.Unlock()
 	w.running.Go(func() {
 		defer func() { <-w.slots }()
-		out := w.key(ctx, h, held)
+		out := w.syncKey(ctx, h, local)
 		// abort the pass; the job later resumes at this key
-		if errors.Is(out.err, client.ErrAway) && !w.from.unreadable(ctx, out.err) || ctx.Err() != nil {
+		if errors.Is(out.err, client.ErrUnavailable) && !w.from.isObjectUnreadable(ctx, out.err) || ctx.Err() != nil {
 			w.stop(out.err)
 			return
 		}
-		w.finish(u, &h, &out)
+		w.recordResult(u, &h, &out)
 	})
 }
 
-func (w *walk) finish(u *underWay, h *history, out *copied) {
+func (w *passRunner) recordResult(u *pendingKey, h *keyHistory, out *keyResult) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	u.done = true
@@ -107,36 +107,36 @@ func (w *walk) finish(u *underWay, h *history, out *copied) {
 		w.pass.After = w.order[0].key
 		w.order = w.order[1:]
 	}
-	w.pass.add(h, out)
-	if now := time.Now(); now.Sub(w.stored) >= saveEvery {
-		w.stored = now
+	w.pass.addResult(h, out)
+	if now := time.Now(); now.Sub(w.lastReport) >= saveInterval {
+		w.lastReport = now
 		w.report(*w.pass)
 	}
 }
 
 // localLister iterates over the versions of a local bucket in step with the source listing.
-type shelf struct {
-	engine  Engine
-	bucket  string
-	after   string // key marker
-	version string // version marker, because a page can end within a key
-	ended   bool
-	read    []object.VersionEntry
+type localLister struct {
+	engine    Engine
+	bucket    string
+	after     string // key marker
+	version   string // version marker, because a page can end within a key
+	exhausted bool
+	buffered  []object.VersionEntry
 }
 
 // advanceTo consumes the listing up to and including key. It returns the versions of the preceding
 // keys, grouped by key, and the versions of key itself, all oldest first. An empty key consumes the
 // rest of the listing.
-func (s *shelf) upTo(ctx context.Context, key string) (before [][]object.VersionEntry, same []object.VersionEntry, err error) {
+func (s *localLister) advanceTo(ctx context.Context, key string) (before [][]object.VersionEntry, same []object.VersionEntry, err error) {
 	for {
-		h, err := s.next(ctx)
+		h, err := s.peekKey(ctx)
 		switch {
 		case err != nil:
 			return nil, nil, err
 		case len(h) == 0 || key != "" && h[0].Key > key:
 			return before, nil, nil
 		}
-		s.read = s.read[len(h):]
+		s.buffered = s.buffered[len(h):]
 		slices.Reverse(h)
 		if h[0].Key == key {
 			return before, h, nil
@@ -146,23 +146,23 @@ func (s *shelf) upTo(ctx context.Context, key string) (before [][]object.Version
 }
 
 // peekKey returns the versions of the next key, newest first, without consuming them.
-func (s *shelf) next(ctx context.Context) ([]object.VersionEntry, error) {
+func (s *localLister) peekKey(ctx context.Context) ([]object.VersionEntry, error) {
 	for {
-		n := slices.IndexFunc(s.read, func(e object.VersionEntry) bool { return e.Key != s.read[0].Key })
+		n := slices.IndexFunc(s.buffered, func(e object.VersionEntry) bool { return e.Key != s.buffered[0].Key })
 		if n > 0 {
-			return s.read[:n:n], nil
+			return s.buffered[:n:n], nil
 		}
-		if s.ended {
-			return s.read, nil
+		if s.exhausted {
+			return s.buffered, nil
 		}
 		page, err := s.engine.ListVersions(ctx, object.ListVersionsRequest{Bucket: s.bucket, KeyAfter: s.after, VersionAfter: s.version, Limit: object.MaxListKeys})
 		if err != nil {
 			return nil, err
 		}
-		s.ended = !page.More
+		s.exhausted = !page.More
 		if n := len(page.Entries); n > 0 {
 			s.after, s.version = page.Entries[n-1].Key, page.NextVersion
 		}
-		s.read = append(slices.Clone(s.read), page.Entries...)
+		s.buffered = append(slices.Clone(s.buffered), page.Entries...)
 	}
 }

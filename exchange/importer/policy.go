@@ -10,12 +10,12 @@ import (
 )
 
 // translatedPolicy is a MinIO policy rewritten to have the same meaning in Holdfast.
-type translated struct {
-	text      string // empty if no statements remain
-	plain     string // without the added entries, as earlier releases imported it
-	withAdmin bool   // MinIO admin statements were removed because they have no effect here
-	added     []string
-	skipped   []string // resources for which no safe bucket pattern exists
+type translatedPolicy struct {
+	text       string // empty if no statements remain
+	unexpanded string // without the added entries, as earlier releases imported it
+	withAdmin  bool   // MinIO admin statements were removed because they have no effect here
+	added      []string
+	skipped    []string // resources for which no safe bucket pattern exists
 }
 
 // translateMinIOPolicy rewrites a policy to account for these differences in MinIO:
@@ -26,8 +26,8 @@ type translated struct {
 //   - The Id element is spelled ID.
 //
 // Deny statements are translated too. Where the meaning is uncertain, the result allows less.
-func translate(doc []byte, ofBucket bool) translated {
-	t := translated{text: string(doc), plain: string(doc)}
+func translateMinIOPolicy(doc []byte, isBucketPolicy bool) translatedPolicy {
+	t := translatedPolicy{text: string(doc), unexpanded: string(doc)}
 	var p map[string]json.RawMessage
 	var statements []map[string]json.RawMessage
 	if json.Unmarshal(doc, &p) != nil {
@@ -45,7 +45,9 @@ func translate(doc []byte, ofBucket bool) translated {
 		}
 		statements = []map[string]json.RawMessage{one}
 	}
-	left := slices.DeleteFunc(slices.Clone(statements), func(s map[string]json.RawMessage) bool { return !ofBucket && adminOnly(listOf(s["Action"])) })
+	left := slices.DeleteFunc(slices.Clone(statements), func(s map[string]json.RawMessage) bool {
+		return !isBucketPolicy && isAdminOnly(parseStringList(s["Action"]))
+	})
 	if t.withAdmin = len(left) < len(statements); len(left) == 0 && t.withAdmin {
 		t.text = ""
 		return t
@@ -56,11 +58,11 @@ func translate(doc []byte, ofBucket bool) translated {
 		return string(b)
 	}
 	if changed || t.withAdmin {
-		t.plain = print()
-		t.text = t.plain
+		t.unexpanded = print()
+		t.text = t.unexpanded
 	}
 	for _, s := range left {
-		t.widen(s, ofBucket)
+		t.expandStatement(s, isBucketPolicy)
 	}
 	if len(t.added) > 0 {
 		slices.Sort(t.added)
@@ -72,7 +74,7 @@ func translate(doc []byte, ofBucket bool) translated {
 // impliedActions maps each action that MinIO also applies to versioned requests to the separate
 // action that Holdfast requires. Version deletion is never granted implicitly, because some MinIO
 // releases and forks require s3:DeleteObjectVersion.
-var byVersion = []struct {
+var impliedActions = []struct {
 	right, here string
 	given       bool
 }{
@@ -85,30 +87,30 @@ var byVersion = []struct {
 }
 
 // expandStatement adds the actions and resources that the statement implies in MinIO.
-func (t *translated) widen(s map[string]json.RawMessage, ofBucket bool) {
+func (t *translatedPolicy) expandStatement(s map[string]json.RawMessage, isBucketPolicy bool) {
 	var effect string
 	_ = json.Unmarshal(s["Effect"], &effect) // validation reports the error later
 	for _, field := range []string{"Action", "NotAction"} {
 		gives := (effect == "Allow") == (field == "Action") // whether extending the list grants more access
-		list := listOf(s[field])
-		was := len(list)
-		for _, v := range byVersion {
-			if names(list, v.right) && !names(list, v.here) && (v.given || !gives) {
+		list := parseStringList(s[field])
+		oldLen := len(list)
+		for _, v := range impliedActions {
+			if matchesAction(list, v.right) && !matchesAction(list, v.here) && (v.given || !gives) {
 				list = append(list, v.here)
 			}
 		}
-		t.replace(s, field, list, was)
+		t.updateList(s, field, list, oldLen)
 	}
-	actions := listOf(s["Action"])
-	if ofBucket || len(actions) > 0 && !slices.ContainsFunc(actions, policy.OnBuckets) {
+	actions := parseStringList(s["Action"])
+	if isBucketPolicy || len(actions) > 0 && !slices.ContainsFunc(actions, policy.MatchesBucketAction) {
 		return
 	}
 	for _, field := range []string{"Resource", "NotResource"} {
 		gives := (effect == "Allow") == (field == "Resource")
-		list := listOf(s[field])
-		was := len(list)
-		for _, text := range list[:was:was] {
-			bucket, exact := itself(text)
+		list := parseStringList(s[field])
+		oldLen := len(list)
+		for _, text := range list[:oldLen:oldLen] {
+			bucket, exact := bucketResource(text)
 			if bucket == "" || slices.Contains(list, bucket) || slices.Contains(list, "*") || slices.Contains(list, s3ARN+"*") {
 				continue
 			}
@@ -118,15 +120,15 @@ func (t *translated) widen(s map[string]json.RawMessage, ofBucket bool) {
 			}
 			list = append(list, bucket)
 		}
-		t.replace(s, field, list, was)
+		t.updateList(s, field, list, oldLen)
 	}
 }
 
 // updateList stores list in the statement if it has grown beyond oldLen, and records the additions.
-func (t *translated) replace(s map[string]json.RawMessage, field string, list []string, was int) {
-	if len(list) > was {
+func (t *translatedPolicy) updateList(s map[string]json.RawMessage, field string, list []string, oldLen int) {
+	if len(list) > oldLen {
 		s[field], _ = json.Marshal(list)
-		t.added = append(t.added, list[was:]...)
+		t.added = append(t.added, list[oldLen:]...)
 	}
 }
 
@@ -135,7 +137,7 @@ const s3ARN = "arn:aws:s3:::"
 // bucketResource returns the bucket ARN for a resource of the form BUCKET/*, or "" for any other
 // resource. The result is exact if it matches no additional objects. A wildcard in the middle of
 // the name is not exact, because it can match across a slash.
-func itself(resource string) (bucket string, exact bool) {
+func bucketResource(resource string) (bucket string, exact bool) {
 	text, ok := strings.CutPrefix(resource, s3ARN)
 	name, all := strings.CutSuffix(strings.TrimRight(text, "*"), "/")
 	if !ok || !all || name == "" || strings.Contains(name, "/") {
@@ -146,7 +148,7 @@ func itself(resource string) (bucket string, exact bool) {
 }
 
 // matchesAction reports whether any name or pattern in list matches action.
-func names(list []string, action string) bool {
+func matchesAction(list []string, action string) bool {
 	return slices.ContainsFunc(list, func(pattern string) bool {
 		ok, err := path.Match(strings.ToLower(pattern), strings.ToLower(action))
 		return ok && err == nil
@@ -154,22 +156,22 @@ func names(list []string, action string) bool {
 }
 
 // parseStringList decodes a JSON string or array of strings.
-func listOf(raw json.RawMessage) []string {
+func parseStringList(raw json.RawMessage) []string {
 	var v any
 	if json.Unmarshal(raw, &v) != nil {
 		return nil
 	}
-	return texts(v)
+	return toStrings(v)
 }
 
 // isAdminOnly reports whether all actions are MinIO admin actions. Such statements have no Resource
 // element, which Holdfast requires.
-func adminOnly(actions []string) bool {
+func isAdminOnly(actions []string) bool {
 	return len(actions) > 0 && !slices.ContainsFunc(actions, func(a string) bool { return !strings.HasPrefix(strings.ToLower(a), "admin:") })
 }
 
 // notes describes the changes that the translation made.
-func (t *translated) notes() (all []string) {
+func (t *translatedPolicy) notes() (all []string) {
 	if t.withAdmin {
 		all = append(all, "MinIO admin permissions (admin:…) were removed because they have no effect in Holdfast")
 	}

@@ -9,13 +9,13 @@ import (
 )
 
 // singleStatementPolicy returns a policy document with one statement.
-func statement(rest string) string {
+func singleStatementPolicy(rest string) string {
 	return `{"Version":"2012-10-17","Statement":[{` + rest + `}]}`
 }
 
 // TestTranslationPreservesPolicyMeaning checks that translation adds exactly what MinIO implies, in
 // both Allow and Deny statements.
-func TestPoliciesMeanTheSame(t *testing.T) {
+func TestTranslationPreservesPolicyMeaning(t *testing.T) {
 	for _, row := range []struct {
 		name, from, want string
 		ofBucket         bool
@@ -43,12 +43,12 @@ func TestPoliciesMeanTheSame(t *testing.T) {
 		{name: "a bucket's own policy", ofBucket: true, from: `"Effect":"Allow","Principal":"*","Action":["s3:*"],"Resource":["arn:aws:s3:::b/*"]`,
 			want: `"Effect":"Allow","Principal":"*","Action":["s3:*"],"Resource":["arn:aws:s3:::b/*"]`},
 	} {
-		got := translate([]byte(statement(row.from)), row.ofBucket)
+		got := translateMinIOPolicy([]byte(singleStatementPolicy(row.from)), row.ofBucket)
 		var a, b any
 		if err := json.Unmarshal([]byte(got.text), &a); err != nil {
 			t.Fatal(err)
 		}
-		if err := json.Unmarshal([]byte(statement(row.want)), &b); err != nil {
+		if err := json.Unmarshal([]byte(singleStatementPolicy(row.want)), &b); err != nil {
 			t.Fatal(err)
 		}
 		if !reflect.DeepEqual(a, b) {
@@ -62,12 +62,12 @@ func TestPoliciesMeanTheSame(t *testing.T) {
 
 // TestUnsupportedLifecycleRulesAreReported checks that rules with MinIO-specific elements are
 // dropped and reported without affecting the other rules.
-func TestRulesOfTheirOwnAreNamed(t *testing.T) {
+func TestUnsupportedLifecycleRulesAreReported(t *testing.T) {
 	const good = `<Rule><ID>tmp</ID><Status>Enabled</Status><Filter><Prefix>tmp/</Prefix></Filter><Expiration><Days>7</Days></Expiration></Rule>`
 	rule := func(id, action string) string {
 		return `<Rule><ID>` + id + `</ID><Status>Enabled</Status><Filter></Filter>` + action + `</Rule>`
 	}
-	f, err := fitLifecycle(t.Context(), nil, []byte(`<?xml version="1.0" encoding="UTF-8"?><LifecycleConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/">`+
+	f, err := convertLifecycle(t.Context(), nil, []byte(`<?xml version="1.0" encoding="UTF-8"?><LifecycleConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/">`+
 		rule("newest", `<NoncurrentVersionExpiration><NewerNoncurrentVersions>5</NewerNoncurrentVersions></NoncurrentVersionExpiration>`)+good+
 		rule("markers", `<DelMarkerExpiration><Days>1</Days></DelMarkerExpiration>`)+
 		rule("versions", `<Expiration><Days>1</Days><ExpiredObjectAllVersions>true</ExpiredObjectAllVersions></Expiration>`)+
@@ -81,7 +81,7 @@ func TestRulesOfTheirOwnAreNamed(t *testing.T) {
 			t.Errorf("missing %s in %q", id, f.lost)
 		}
 	}
-	if f, err := fitLifecycle(t.Context(), nil, []byte(`<LifecycleConfiguration>`+rule("markers", `<DelMarkerExpiration><Days>1</Days></DelMarkerExpiration>`)+`</LifecycleConfiguration>`)); err != nil || f.text != nil || len(f.lost) != 1 {
+	if f, err := convertLifecycle(t.Context(), nil, []byte(`<LifecycleConfiguration>`+rule("markers", `<DelMarkerExpiration><Days>1</Days></DelMarkerExpiration>`)+`</LifecycleConfiguration>`)); err != nil || f.text != nil || len(f.lost) != 1 {
 		t.Errorf("%+v", f)
 	}
 }

@@ -18,10 +18,10 @@ const quotaName = "quota"
 // fetchQuota returns the quota of a source bucket in bytes, or 0 if it has none. S3 has no quota
 // API, so it uses MinIO's admin API, which Holdfast also implements. Other stores are assumed to
 // have no quotas.
-func (r *remote) quota(ctx context.Context, bucket string) (int64, error) {
-	text, err := r.Document(ctx, http.MethodGet, "minio", "admin/v3/get-bucket-quota", url.Values{"bucket": {bucket}}, nil)
-	var refused *client.Error
-	if errors.As(err, &refused) && !client.IsCode(err, "AccessDenied") && !errors.Is(err, client.ErrAway) {
+func (r *remote) fetchQuota(ctx context.Context, bucket string) (int64, error) {
+	text, err := r.DoDocument(ctx, http.MethodGet, "minio", "admin/v3/get-bucket-quota", url.Values{"bucket": {bucket}}, nil)
+	var s3Err *client.Error
+	if errors.As(err, &s3Err) && !client.IsCode(err, "AccessDenied") && !errors.Is(err, client.ErrUnavailable) {
 		return 0, nil
 	}
 	if err != nil {
@@ -38,8 +38,8 @@ func (r *remote) quota(ctx context.Context, bucket string) (int64, error) {
 }
 
 // importQuota copies the quota of a source bucket.
-func (r *run) takeQuota(ctx context.Context, bucket string) error {
-	bytes, err := r.from.quota(ctx, bucket)
+func (r *jobRunner) importQuota(ctx context.Context, bucket string) error {
+	bytes, err := r.from.fetchQuota(ctx, bucket)
 	if err != nil || bytes <= 0 {
 		return err
 	}
@@ -48,10 +48,10 @@ func (r *run) takeQuota(ctx context.Context, bucket string) error {
 
 // quotaDifference describes how the local quota differs from the source's. It returns "" if they
 // match or the source has none.
-func (r *run) otherQuota(ctx context.Context, bucket string) (string, error) {
-	want, err := r.from.quota(ctx, bucket)
+func (r *jobRunner) quotaDifference(ctx context.Context, bucket string) (string, error) {
+	want, err := r.from.fetchQuota(ctx, bucket)
 	switch {
-	case errors.Is(err, client.ErrAway):
+	case errors.Is(err, client.ErrUnavailable):
 		return "", err
 	case err != nil:
 		return fmt.Sprintf("%s: cannot read from the source: %v", quotaName, err), nil

@@ -17,14 +17,14 @@ import (
 
 // isSameUser reports whether an existing local user can be treated as the source's user. This is
 // the case if they share a secret key, or if the local user has no keys, policies or groups.
-func (u *userImport) theirs(ctx context.Context, name string) (bool, error) {
+func (u *userImport) isSameUser(ctx context.Context, name string) (bool, error) {
 	keys, err := u.to.Keys(ctx, u.account, name)
 	if err != nil {
 		return false, err
 	}
 	for _, k := range keys {
-		service, ok := u.from.services[k.AccessKey]
-		if ok && service.Parent == name && k.Has(service.SecretKey) || k.AccessKey == name && k.Has(u.from.users[name].SecretKey) {
+		service, ok := u.from.serviceAccounts[k.AccessKey]
+		if ok && service.Parent == name && k.HasSecret(service.SecretKey) || k.AccessKey == name && k.HasSecret(u.from.users[name].SecretKey) {
 			return true, nil
 		}
 	}
@@ -34,7 +34,7 @@ func (u *userImport) theirs(ctx context.Context, name string) (bool, error) {
 
 // isSameGroup reports whether an existing local group has no policies or members beyond those of
 // the source's group.
-func (u *userImport) sameGroup(ctx context.Context, name string) (bool, error) {
+func (u *userImport) isSameGroup(ctx context.Context, name string) (bool, error) {
 	g, err := u.to.Get(ctx, u.account, access.Group, name)
 	if err != nil {
 		return false, err
@@ -49,7 +49,7 @@ func (u *userImport) sameGroup(ctx context.Context, name string) (bool, error) {
 		}
 	}
 	var arns []string
-	for _, p := range policyNames(u.from.ofGroup[name].Policy) {
+	for _, p := range policyNames(u.from.groupPolicies[name].Policy) {
 		arns = append(arns, u.policies[p])
 	}
 	return !slices.ContainsFunc(g.Attached, func(a access.Attachment) bool { return !slices.Contains(arns, a.ARN) }), nil
@@ -62,21 +62,21 @@ func policyNames(list string) []string {
 
 // isSamePolicy reports whether the local policy equals the source's document or, for a built-in
 // policy, allows no more than it.
-func samePolicy(here *access.Managed, doc string) bool {
-	if here.Account == "aws" {
-		return coversCanned(doc, here.Name)
+func isSamePolicy(local *access.ManagedPolicy, doc string) bool {
+	if local.Account == "aws" {
+		return coversCannedPolicy(doc, local.Name)
 	}
-	v, ok := here.Version(here.Default)
+	v, ok := local.Version(local.Default)
 	var a, b any
 	return ok && json.Unmarshal([]byte(v.Document), &a) == nil && json.Unmarshal([]byte(doc), &b) == nil && reflect.DeepEqual(a, b)
 }
 
 // coversCannedPolicy reports whether doc allows everything that the named built-in policy allows.
 // The source's policy of that name may have been modified.
-func coversCanned(doc, name string) bool {
+func coversCannedPolicy(doc, name string) bool {
 	canned, ok := policy.FindCanned(name)
-	there, plain := plainActions(doc)
-	here, _ := plainActions(canned.Document)
+	there, plain := unconditionalActions(doc)
+	here, _ := unconditionalActions(canned.Document)
 	return ok && plain && !slices.ContainsFunc(here, func(action string) bool {
 		service, _, _ := strings.Cut(action, ":")
 		// MinIO uses admin: actions to manage users, sessions and keys.
@@ -87,7 +87,7 @@ func coversCanned(doc, name string) bool {
 
 // unconditionalActions returns the actions that a policy allows on all resources. It returns false
 // if the policy has a Deny statement or a condition, or is limited to specific resources.
-func plainActions(doc string) (actions []string, plain bool) {
+func unconditionalActions(doc string) (actions []string, plain bool) {
 	var p struct{ Statement []map[string]any }
 	if json.Unmarshal([]byte(doc), &p) != nil {
 		return nil, false
@@ -95,7 +95,7 @@ func plainActions(doc string) (actions []string, plain bool) {
 	everything := func(r string) bool { return r == "*" || r == "arn:aws:s3:::*" }
 	for _, s := range p.Statement {
 		for field, v := range s {
-			switch values := texts(v); {
+			switch values := toStrings(v); {
 			case field == "Action":
 				actions = append(actions, values...)
 			case field == "Sid", field == "Effect" && v == "Allow", field == "Resource" && !slices.ContainsFunc(values, func(r string) bool { return !everything(r) }):
@@ -108,7 +108,7 @@ func plainActions(doc string) (actions []string, plain bool) {
 }
 
 // toStrings converts a decoded JSON string or array of strings to a slice.
-func texts(v any) (out []string) {
+func toStrings(v any) (out []string) {
 	if one, ok := v.(string); ok {
 		return []string{one}
 	}

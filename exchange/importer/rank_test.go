@@ -11,12 +11,12 @@ import (
 )
 
 // importUsersFrom imports users from a fake MinIO export and returns the result and its notes.
-func importFrom(t *testing.T, to *store, files map[string]string, root string) (*importer.ImportedUsers, string) {
+func importUsersFrom(t *testing.T, to *store, files map[string]string, root string) (*importer.ImportedUsers, string) {
 	t.Helper()
 	from := newStore(t)
-	from.exports(t, files)
-	i := to.start(t, &leader{})
-	add(t, i, from)
+	from.serveExport(t, files)
+	i := to.startImporter(t, &fakeLeader{})
+	addSource(t, i, from)
 	u, err := i.ImportUsers(t.Context(), "old", root)
 	must(t, err)
 	return u, strings.Join(u.Notes, "\n")
@@ -24,9 +24,9 @@ func importFrom(t *testing.T, to *store, files map[string]string, root string) (
 
 // accessKeys returns the access keys of a user in the first account. An empty name selects the
 // root.
-func (s *store) keysOf(t *testing.T, user string) (names []string) {
+func (s *store) accessKeys(t *testing.T, user string) (names []string) {
 	t.Helper()
-	keys, err := s.Who.Keys(t.Context(), s.Who.First().ID, user)
+	keys, err := s.Access.Keys(t.Context(), s.Access.FirstAccount().ID, user)
 	must(t, err)
 	for _, k := range keys {
 		names = append(names, k.AccessKey)
@@ -39,26 +39,26 @@ func (s *store) keysOf(t *testing.T, user string) (names []string) {
 func TestImportAddsNoRootKeys(t *testing.T) {
 	for _, root := range []string{"", "rooter"} {
 		to := newStore(t)
-		_, notes := importFrom(t, to, exported(), root)
-		if keys := to.keysOf(t, ""); len(keys) > 0 {
+		_, notes := importUsersFrom(t, to, sampleExport(), root)
+		if keys := to.accessKeys(t, ""); len(keys) > 0 {
 			t.Errorf("with the root %q, the root here has the keys %v", root, keys)
 		}
 		if !strings.Contains(notes, "SERVICE2") != (root != "") || root == "" && !strings.Contains(notes, "--root") {
 			t.Errorf("with the root %q, the notes are:\n%s", root, notes)
 		}
-		if root != "" && !slices.Equal(to.keysOf(t, "rooter"), []string{"SERVICE2"}) {
-			t.Errorf("the user %s has the keys %v", root, to.keysOf(t, root))
+		if root != "" && !slices.Equal(to.accessKeys(t, "rooter"), []string{"SERVICE2"}) {
+			t.Errorf("the user %s has the keys %v", root, to.accessKeys(t, root))
 		}
 	}
 }
 
 // TestImportDisablesKeysOfDisabledUsers checks that the service accounts of a disabled user stay
 // unusable, as they are in MinIO.
-func TestImportKeepsDisabledUsersOut(t *testing.T) {
-	to, files := newStore(t), exported()
+func TestImportDisablesKeysOfDisabledUsers(t *testing.T) {
+	to, files := newStore(t), sampleExport()
 	files["svcaccts.json"] = `{"SERVICE4":{"parent":"bob","accessKey":"SERVICE4","secretKey":"secret-of-service4","status":"on","sessionPolicy":null}}`
-	_, notes := importFrom(t, to, files, "")
-	keys, err := to.Who.Keys(t.Context(), to.Who.First().ID, "bob")
+	_, notes := importUsersFrom(t, to, files, "")
+	keys, err := to.Access.Keys(t.Context(), to.Access.FirstAccount().ID, "bob")
 	must(t, err)
 	for _, k := range keys {
 		if k.Active {
@@ -71,22 +71,22 @@ func TestImportKeepsDisabledUsersOut(t *testing.T) {
 }
 
 // TestImportReportsLegacyRootKeys covers service accounts that release 0.2.0 imported as root keys.
-func TestImportShowsRootKeys(t *testing.T) {
+func TestImportReportsLegacyRootKeys(t *testing.T) {
 	to := newStore(t)
-	_, _, err := to.Who.CreateKey(t.Context(), to.Who.First().ID, "", &access.GivenKey{AccessKey: "SERVICE2", SecretKey: "secret-of-service2"}, time.Time{})
+	_, _, err := to.Access.CreateKey(t.Context(), to.Access.FirstAccount().ID, "", &access.KeySpec{AccessKey: "SERVICE2", SecretKey: "secret-of-service2"}, time.Time{})
 	must(t, err)
-	if _, notes := importFrom(t, to, exported(), "rooter"); !strings.Contains(notes, "SERVICE2 is a key of the root") {
+	if _, notes := importUsersFrom(t, to, sampleExport(), "rooter"); !strings.Contains(notes, "SERVICE2 is a key of the root") {
 		t.Errorf("missing root key warning in:\n%s", notes)
 	}
 }
 
 // TestImportRejectsInvalidRootName checks that a regular user or service account is not accepted as
 // the source's root.
-func TestImportRefusesWrongRoots(t *testing.T) {
+func TestImportRejectsInvalidRootName(t *testing.T) {
 	from, to := newStore(t), newStore(t)
-	from.exports(t, exported())
-	i := to.start(t, &leader{})
-	add(t, i, from)
+	from.serveExport(t, sampleExport())
+	i := to.startImporter(t, &fakeLeader{})
+	addSource(t, i, from)
 	for _, root := range []string{"ann", "uid=x,dc=example,dc=org", "SERVICE1"} {
 		if _, err := i.ImportUsers(t.Context(), "old", root); err == nil || !strings.Contains(err.Error(), "root") {
 			t.Errorf("%s was accepted as root: %v", root, err)
@@ -96,36 +96,36 @@ func TestImportRefusesWrongRoots(t *testing.T) {
 
 // TestImportDoesNotMergeUnrelatedIdentities checks that local users, groups and policies neither
 // grant nor gain permissions just because the source uses the same name.
-func TestImportKeepsStrangersApart(t *testing.T) {
+func TestImportDoesNotMergeUnrelatedIdentities(t *testing.T) {
 	to := newStore(t)
-	account, ctx := to.Who.First().ID, t.Context()
+	account, ctx := to.Access.FirstAccount().ID, t.Context()
 	const all = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}`
 	for _, e := range []access.Entity{{Kind: access.User, Name: "ann"}, {Kind: access.User, Name: "eve"}, {Kind: access.Group, Name: "team"}} {
 		e.Account = account
-		_, err := to.Who.Create(ctx, e)
+		_, err := to.Access.Create(ctx, e)
 		must(t, err)
-		must(t, to.Who.PutInline(ctx, account, e.Kind, e.Name, "all", all))
+		must(t, to.Access.PutInline(ctx, account, e.Kind, e.Name, "all", all))
 	}
-	must(t, to.Who.Join(ctx, account, "team", "eve"))
-	_, _, err := to.Who.CreateKey(ctx, account, "ann", &access.GivenKey{AccessKey: "ann", SecretKey: "another-secret"}, time.Time{})
+	must(t, to.Access.AddUserToGroup(ctx, account, "team", "eve"))
+	_, _, err := to.Access.CreateKey(ctx, account, "ann", &access.KeySpec{AccessKey: "ann", SecretKey: "another-secret"}, time.Time{})
 	must(t, err)
-	_, err = to.Who.CreatePolicy(ctx, access.Managed{Account: account, Name: "photos"}, all)
+	_, err = to.Access.CreatePolicy(ctx, access.ManagedPolicy{Account: account, Name: "photos"}, all)
 	must(t, err)
 
-	files := exported()
+	files := sampleExport()
 	files["user_mappings.json"] = `{"ann":{"policy":"ops"},"bob":{"policy":"photos,readwrite"}}`
 	// narrows the readwrite policy
 	files["policies.json"] = strings.Replace(files["policies.json"], `"s3:*"`, `"s3:ListBucket"`, 1)
-	_, notes := importFrom(t, to, files, "")
+	_, notes := importUsersFrom(t, to, files, "")
 
-	if keys := to.keysOf(t, "ann"); !slices.Equal(keys, []string{"ann"}) {
+	if keys := to.accessKeys(t, "ann"); !slices.Equal(keys, []string{"ann"}) {
 		t.Errorf("ann received keys of an unrelated user: %v", keys)
 	}
 	for _, row := range []struct {
 		kind access.Kind
 		name string
 	}{{access.User, "ann"}, {access.User, "bob"}, {access.Group, "team"}} {
-		e, err := to.Who.Get(ctx, account, row.kind, row.name)
+		e, err := to.Access.Get(ctx, account, row.kind, row.name)
 		must(t, err)
 		if len(e.Attached) > 0 || len(e.Groups) > 0 {
 			t.Errorf("%s has the policies %v and the groups %v", row.name, e.Attached, e.Groups)

@@ -19,51 +19,51 @@ import (
 // maxSwitchCopySize is the size in bytes of the largest object that is copied in full during the
 // switch. Up to this size, copying is about as fast as reading the metadata. Larger objects are
 // first imported as stubs.
-const quickSize = 1 << 20
+const maxSwitchCopySize = 1 << 20
 
 // buildStub returns an Adoption for a version whose data stays at the source for now. The
 // objectLock argument specifies whether the bucket has object lock enabled.
-func (r *remote) record(ctx context.Context, bucket string, v *version, locks bool) (*object.Adoption, error) {
+func (r *remote) buildStub(ctx context.Context, bucket string, v *version, objectLock bool) (*object.Adoption, error) {
 	a := &object.Adoption{Key: v.Key, ID: v.ID, Null: v.Null, Modified: v.Modified, ETag: v.ETag, Size: v.Size,
 		Origin: &metapb.Origin{Source: r.name, Version: v.Name}}
-	h, err := r.head(ctx, bucket, v)
-	var refused *client.Error
+	h, err := r.headObject(ctx, bucket, v)
+	var s3Err *client.Error
 	// implies SSE-C; HEAD responses carry no error code
-	if errors.As(err, &refused) && refused.Status == http.StatusBadRequest {
+	if errors.As(err, &s3Err) && s3Err.Status == http.StatusBadRequest {
 		a.Origin.Customer = true
-		a.Attributes, err = r.visible(ctx, bucket, v, locks)
+		a.Attributes, err = r.attributesWithoutKey(ctx, bucket, v, objectLock)
 		return a, err
 	}
 	if err != nil {
 		return nil, err
 	}
-	err = r.describe(ctx, bucket, v, h, a)
+	err = r.loadAttributes(ctx, bucket, v, h, a)
 	a.SSE = seal.SSE{} // encryption is chosen when the data is copied
 	return a, err
 }
 
 // attributesWithoutKey returns the attributes of an SSE-C object that can be read without its key.
-func (r *remote) visible(ctx context.Context, bucket string, v *version, locks bool) (a object.Attributes, err error) {
-	tags, err := r.tags(ctx, bucket, v)
+func (r *remote) attributesWithoutKey(ctx context.Context, bucket string, v *version, objectLock bool) (a object.Attributes, err error) {
+	tags, err := r.fetchTags(ctx, bucket, v)
 	if err != nil && !client.IsCode(err, "NoSuchTagSet") {
 		return a, err
 	}
 	h := http.Header{"X-Amz-Storage-Class": {v.Class}}
-	if locks {
-		if err := r.locks(ctx, bucket, v, h); err != nil {
+	if objectLock {
+		if err := r.fetchLockHeaders(ctx, bucket, v, h); err != nil {
 			return a, err
 		}
 	}
-	a = attributes(h)
+	a = parseAttributes(h)
 	a.Tags = tags
 	return a, nil
 }
 
 // fetchLockHeaders fetches the retention and legal hold of a version and sets the equivalent
 // headers in h.
-func (r *remote) locks(ctx context.Context, bucket string, v *version, h http.Header) error {
+func (r *remote) fetchLockHeaders(ctx context.Context, bucket string, v *version, h http.Header) error {
 	for _, what := range []string{"retention", "legal-hold"} {
-		text, err := r.Document(ctx, http.MethodGet, bucket, v.Key, url.Values{what: {""}, "versionId": {v.Name}}, nil)
+		text, err := r.DoDocument(ctx, http.MethodGet, bucket, v.Key, url.Values{what: {""}, "versionId": {v.Name}}, nil)
 		if client.IsCode(err, "NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError", "InvalidRequest") {
 			continue // not set on this version
 		}
@@ -90,8 +90,8 @@ func (r *remote) locks(ctx context.Context, bucket string, v *version, h http.He
 // checkTagAndLockAccess uses a sample object to check that the credentials can read tags and locks,
 // because stores silently omit them when the permission is missing. Unreadable tags are reported in
 // lost. Unreadable locks are an error that blocks the import.
-func (r *remote) showsAll(ctx context.Context, bucket string) (lost []string, err error) {
-	page, err := r.Versions(ctx, bucket, client.VersionsQuery(""))
+func (r *remote) checkTagAndLockAccess(ctx context.Context, bucket string) (lost []string, err error) {
+	page, err := r.ListVersions(ctx, bucket, client.VersionsQuery(""))
 	if err != nil {
 		return nil, err
 	}
@@ -99,20 +99,20 @@ func (r *remote) showsAll(ctx context.Context, bucket string) (lost []string, er
 	if n < 0 {
 		return nil, nil
 	}
-	example := listed(&page.Versions[n])
+	example := newVersion(&page.Versions[n])
 	v := &example
-	if _, err := r.tags(ctx, bucket, v); lacks(err, "") != nil {
-		lost = append(lost, fmt.Sprintf("object tags: %v", lacks(err, policy.GetObjectTagging+" or "+policy.GetObjectVersionTagging)))
+	if _, err := r.fetchTags(ctx, bucket, v); permissionError(err, "") != nil {
+		lost = append(lost, fmt.Sprintf("object tags: %v", permissionError(err, policy.GetObjectTagging+" or "+policy.GetObjectVersionTagging)))
 	}
-	lock := objectLock()
-	if f, err := r.setting(ctx, bucket, &lock); err != nil || f.text == nil {
+	lock := objectLockSetting()
+	if f, err := r.fetchSetting(ctx, bucket, &lock); err != nil || f.text == nil {
 		return lost, err
 	}
-	err = r.locks(ctx, bucket, v, http.Header{})
-	if refused := lacks(err, policy.GetObjectRetention+" or "+policy.GetObjectLegalHold); refused != nil {
+	err = r.fetchLockHeaders(ctx, bucket, v, http.Header{})
+	if refused := permissionError(err, policy.GetObjectRetention+" or "+policy.GetObjectLegalHold); refused != nil {
 		return lost, fmt.Errorf("read object lock: %w", refused)
 	}
-	if errors.Is(err, client.ErrAway) {
+	if errors.Is(err, client.ErrUnavailable) {
 		return lost, err
 	}
 	return lost, nil

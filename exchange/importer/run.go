@@ -18,47 +18,47 @@ import (
 const (
 	// While the source is unreachable, each bucket is tried maxAttempts times before the job moves
 	// on to the next. The delay starts at initialBackoff and doubles after each attempt.
-	firstWait, attempts = time.Second, 3
+	initialBackoff, maxAttempts = time.Second, 3
 	// saveTimeout is the timeout for saving the progress of a bucket.
-	noteTimeout = 20 * time.Second
+	saveTimeout = 20 * time.Second
 )
 
 // jobRunner runs one import job on this node.
-type run struct {
-	i        *Importer
-	name     string // name of the source
-	done     chan struct{}
-	source   *Source
-	from     *remote
-	here     *client.Client // local S3 API, authenticated as the bucket owner
-	limit    limiter
-	counting time.Duration // time spent counting stubs since the last pause
-	people   *people       // nil until a bucket policy refers to a user or role
-	wake     chan struct{} // interrupts sleep when the job changes
+type jobRunner struct {
+	i             *Importer
+	name          string // name of the source
+	done          chan struct{}
+	source        *Source
+	from          *remote
+	local         *client.Client // local S3 API, authenticated as the bucket owner
+	limit         limiter
+	countDuration time.Duration // time spent counting stubs since the last pause
+	userExport    *userExport   // nil until a bucket policy refers to a user or role
+	wake          chan struct{} // interrupts sleep when the job changes
 
-	mu     sync.Mutex
-	job    Job
-	cancel context.CancelFunc // cancels the current round
-	ended  bool
+	mu      sync.Mutex
+	job     Job
+	cancel  context.CancelFunc // cancels the current round
+	stopped bool
 }
 
 // updateJob applies the latest job definition, interrupting the current round or pause if
 // necessary.
-func (r *run) tell(j Job) {
+func (r *jobRunner) updateJob(j Job) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if (j.State == Switching && !j.Asked.Equal(r.job.Asked) || len(j.Buckets) < len(r.job.Buckets)) && r.cancel != nil {
 		r.cancel() // start the final pass immediately, or stop writing to a skipped bucket
 	}
 	if !j.Verify.Equal(r.job.Verify) || len(j.Buckets) > len(r.job.Buckets) {
-		beat.Poke(r.wake)
+		beat.Signal(r.wake)
 	}
 	r.job = j
-	r.limit.set(j.Rate)
+	r.limit.setRate(j.Rate)
 }
 
 // sleep pauses between passes. It returns early if an operator changes the job.
-func (r *run) rest(ctx context.Context, d time.Duration) {
+func (r *jobRunner) sleep(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -68,10 +68,10 @@ func (r *run) rest(ctx context.Context, d time.Duration) {
 	}
 }
 
-func (r *run) end() {
+func (r *jobRunner) stop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ended = true
+	r.stopped = true
 	if r.cancel != nil {
 		r.cancel()
 	}
@@ -79,42 +79,42 @@ func (r *run) end() {
 
 // beginRound returns the current job and a context that is canceled when a job change invalidates
 // the round. It returns false if the runner has been stopped.
-func (r *run) now(ctx context.Context) (Job, context.Context, context.CancelFunc, bool) {
+func (r *jobRunner) beginRound(ctx context.Context) (Job, context.Context, context.CancelFunc, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	ctx, r.cancel = context.WithCancel(ctx)
-	return r.job, ctx, r.cancel, !r.ended
+	return r.job, ctx, r.cancel, !r.stopped
 }
 
 // loop runs rounds of passes until the job finishes or is stopped.
-func (r *run) work(ctx context.Context) {
+func (r *jobRunner) loop(ctx context.Context) {
 	defer close(r.done)
 	log := r.i.cfg.Logger.With("source", r.name)
 	log.Info("import running on this node")
 	for ctx.Err() == nil {
-		job, round, cancel, ok := r.now(ctx)
+		job, round, cancel, ok := r.beginRound(ctx)
 		if !ok {
 			cancel()
 			return
 		}
 		failed, err := int64(0), error(nil)
-		if !job.opening() { // once buckets are being opened, a pass would overwrite client writes
-			failed, err = r.round(round, &job)
+		if !job.isOpeningBuckets() { // once buckets are being opened, a pass would overwrite client writes
+			failed, err = r.runRound(round, &job)
 		}
 		switch {
 		case err == nil && job.State == Switched:
-			if r.rested(round, job.Source) {
+			if r.waitForNextBackfill(round, job.Source) {
 				cancel()
 				return
 			}
 		case round.Err() != nil:
 		case err != nil:
 			log.Warn("import round failed; will retry", "error", err)
-			r.rest(round, r.i.cfg.Rest)
+			r.sleep(round, r.i.cfg.PassInterval)
 		case job.State == Switching && (failed == 0 || job.Force):
-			if err := r.open(round, &job); err != nil {
+			if err := r.completeSwitch(round, &job); err != nil {
 				log.Warn("import switch failed; will retry", "error", err)
-				_ = beat.Pause(round, firstWait)
+				_ = beat.Sleep(round, initialBackoff)
 				break
 			}
 			log.Info("imported buckets opened for writes")
@@ -122,17 +122,17 @@ func (r *run) work(ctx context.Context) {
 			return
 		case job.State == Switching:
 			log.Warn("import switch blocked by keys that cannot be copied", "keys", failed)
-			r.rest(round, r.i.cfg.Rest)
+			r.sleep(round, r.i.cfg.PassInterval)
 		default:
-			r.rest(round, r.i.cfg.Rest)
+			r.sleep(round, r.i.cfg.PassInterval)
 		}
 		cancel()
 	}
 }
 
 // connect reloads the source definition and replaces the connection.
-func (r *run) connect(ctx context.Context, name string) error {
-	s, key, err := r.i.source(ctx, name)
+func (r *jobRunner) connect(ctx context.Context, name string) error {
+	s, key, err := r.i.loadSource(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -143,17 +143,17 @@ func (r *run) connect(ctx context.Context, name string) error {
 	if r.from != nil {
 		r.from.Close()
 	}
-	r.source, r.from, r.here = s, from, from.as
+	r.source, r.from, r.local = s, from, from.ownerClient
 	return nil
 }
 
 // runRound runs one pass over each bucket. It returns the number of keys that could not be copied
 // and the first bucket error. An error in one bucket does not block the others.
-func (r *run) round(ctx context.Context, job *Job) (failed int64, err error) {
+func (r *jobRunner) runRound(ctx context.Context, job *Job) (failed int64, err error) {
 	if err := r.connect(ctx, job.Source); err != nil {
 		return 0, err
 	}
-	states, err := r.i.moved(ctx, job.Source)
+	states, err := r.i.loadBucketStates(ctx, job.Source)
 	if err != nil {
 		return 0, err
 	}
@@ -165,16 +165,16 @@ func (r *run) round(ctx context.Context, job *Job) (failed int64, err error) {
 	for _, name := range names {
 		m := states[name]
 		if m == nil {
-			m = &Moved{Source: job.Source, Bucket: name}
+			m = &BucketState{Source: job.Source, Bucket: name}
 		}
 		if job.State == Switching && m.Now.Ended.IsZero() && !m.Now.Asked.Equal(job.Asked) {
 			m.Now = Pass{Number: m.Now.Number} // restart, because keys already compared may have changed
 		}
-		step := r.bucket
+		step := r.syncBucket
 		if job.State == Switched {
-			step = r.after
+			step = r.backfillBucket
 		}
-		if err := r.patiently(ctx, m, func() error { return step(ctx, job, m) }); err != nil {
+		if err := r.retryWhileUnavailable(ctx, m, func() error { return step(ctx, job, m) }); err != nil {
 			if ctx.Err() != nil {
 				return failed, ctx.Err()
 			}
@@ -192,17 +192,17 @@ func (r *run) round(ctx context.Context, job *Job) (failed int64, err error) {
 
 // retryWhileUnavailable calls try up to maxAttempts times while the source is unreachable, and
 // records each error in the bucket's status.
-func (r *run) patiently(ctx context.Context, m *Moved, try func() error) error {
-	for n, wait := 1, firstWait; ; n, wait = n+1, 2*wait {
+func (r *jobRunner) retryWhileUnavailable(ctx context.Context, m *BucketState, try func() error) error {
+	for n, wait := 1, initialBackoff; ; n, wait = n+1, 2*wait {
 		err := try()
 		if err != nil && ctx.Err() == nil {
 			m.Waiting = err.Error()
-			r.note(ctx, m)
+			r.saveProgress(ctx, m)
 		}
-		if !errors.Is(err, client.ErrAway) || n == attempts {
+		if !errors.Is(err, client.ErrUnavailable) || n == maxAttempts {
 			return err
 		}
-		_ = beat.Pause(ctx, wait)
+		_ = beat.Sleep(ctx, wait)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -210,37 +210,37 @@ func (r *run) patiently(ctx context.Context, m *Moved, try func() error) error {
 }
 
 // syncBucket starts or resumes a pass over a bucket.
-func (r *run) bucket(ctx context.Context, job *Job, m *Moved) error {
+func (r *jobRunner) syncBucket(ctx context.Context, job *Job, m *BucketState) error {
 	if job.State != Switched {
-		if err := r.makeBucket(ctx, m); err != nil {
+		if err := r.claimBucket(ctx, m); err != nil {
 			return err
 		}
 	}
 	if m.Now.Began.IsZero() || !m.Now.Ended.IsZero() {
-		next := m.next(job)
-		if err := r.prepare(ctx, job, m); err != nil {
+		next := m.nextPass(job)
+		if err := r.preparePass(ctx, job, m); err != nil {
 			return err
 		}
 		m.Now = next
 	}
 	if m.Total == nil {
-		counting, cancel := context.WithTimeout(ctx, planTime)
-		total := r.from.count(counting, m.Bucket)
+		counting, cancel := context.WithTimeout(ctx, planTimeout)
+		total := r.from.countBucket(counting, m.Bucket)
 		cancel()
 		m.Total = &total
 	}
 	m.Waiting = ""
-	r.note(ctx, m)
-	c, err := r.copier(ctx, job, m)
+	r.saveProgress(ctx, m)
+	c, err := r.newCopier(ctx, job, m)
 	if err != nil {
 		return err
 	}
 	before := m.Now
-	err = c.pass(ctx, &m.Now, job.Parallel, func(p Pass) {
+	err = c.runPass(ctx, &m.Now, job.Parallel, func(p Pass) {
 		m.Now = p
 		m.Versions, m.Bytes = m.Versions+p.Versions-before.Versions, m.Bytes+p.Bytes-before.Bytes
 		before = p
-		r.note(ctx, m)
+		r.saveProgress(ctx, m)
 	})
 	if err != nil {
 		return err
@@ -249,26 +249,26 @@ func (r *run) bucket(ctx context.Context, job *Job, m *Moved) error {
 	last := m.Now
 	m.Last = &last
 	if last.Whole {
-		if m.Differs, err = r.differences(ctx, m.Bucket, job.State == Switched); err != nil {
+		if m.Differs, err = r.diffSettings(ctx, m.Bucket, job.State == Switched); err != nil {
 			return err
 		}
 		m.Verified = &last
 	}
-	r.note(ctx, m)
+	r.saveProgress(ctx, m)
 	return nil
 }
 
-func (r *run) copier(ctx context.Context, job *Job, m *Moved) (*copier, error) {
+func (r *jobRunner) newCopier(ctx context.Context, job *Job, m *BucketState) (*copier, error) {
 	b, err := r.i.cfg.Engine.HeadBucket(ctx, m.Bucket)
-	return &copier{from: r.from, to: r.i.cfg.Engine, bucket: m.Bucket, source: job.Source, pace: r.limit.take, whole: m.Now.Whole,
-		closed: job.State == Switched, quick: job.State == Switching, locks: b.ObjectLock}, err
+	return &copier{from: r.from, to: r.i.cfg.Engine, bucket: m.Bucket, source: job.Source, throttle: r.limit.wait, verify: m.Now.Whole,
+		verifyOnly: job.State == Switched, deferLargeObjects: job.State == Switching, objectLock: b.ObjectLock}, err
 }
 
 // nextPass returns the initial state of the next pass. Its start time is never before job.Verify,
 // which may come from another node's clock, because callers wait for a verification that started
 // after their request.
-func (m *Moved) next(job *Job) Pass {
-	p := Pass{Number: m.Now.Number + 1, Began: time.Now().UTC(), Whole: m.unverified(job), Asked: job.Asked}
+func (m *BucketState) nextPass(job *Job) Pass {
+	p := Pass{Number: m.Now.Number + 1, Began: time.Now().UTC(), Whole: m.needsVerification(job), Asked: job.Asked}
 	if p.Began.Before(job.Verify) {
 		p.Began = job.Verify
 	}
@@ -278,7 +278,7 @@ func (m *Moved) next(job *Job) Pass {
 // needsVerification reports whether a requested full verification is still outstanding. A
 // verification that is part of the switch counts only if it had no failures, because a regular pass
 // would not detect them again.
-func (m *Moved) unverified(job *Job) bool {
+func (m *BucketState) needsVerification(job *Job) bool {
 	if job.Verify.IsZero() || !slices.Contains(job.Buckets, m.Bucket) {
 		return false
 	}
@@ -287,30 +287,30 @@ func (m *Moved) unverified(job *Job) bool {
 
 // preparePass aborts stale uploads, imports the bucket settings and checks permissions before a
 // pass. It does nothing after the switch.
-func (r *run) prepare(ctx context.Context, job *Job, m *Moved) error {
+func (r *jobRunner) preparePass(ctx context.Context, job *Job, m *BucketState) error {
 	if job.State == Switched {
 		return nil
 	}
-	if err := r.abandoned(ctx, m.Bucket); err != nil {
+	if err := r.abortStaleUploads(ctx, m.Bucket); err != nil {
 		return err
 	}
-	if err := r.settle(ctx, m, job.State == Switching); err != nil {
+	if err := r.importInitialSettings(ctx, m, job.State == Switching); err != nil {
 		return err
 	}
-	lost, err := r.from.showsAll(ctx, m.Bucket)
+	lost, err := r.from.checkTagAndLockAccess(ctx, m.Bucket)
 	m.Settings = append(m.Settings, lost...)
 	return err
 }
 
 // abortStaleUploads aborts the multipart uploads left behind by a node that crashed while importing
 // an object.
-func (r *run) abandoned(ctx context.Context, bucket string) error {
+func (r *jobRunner) abortStaleUploads(ctx context.Context, bucket string) error {
 	page, err := r.i.cfg.Engine.ListUploads(ctx, object.ListUploadsRequest{Bucket: bucket, Limit: object.MaxListKeys})
 	if err != nil {
 		return err
 	}
 	for _, u := range page.Entries {
-		if u.Initiator != object.Adopter {
+		if u.Initiator != object.AdoptionInitiator {
 			continue
 		}
 		if err := r.i.cfg.Engine.AbortUpload(ctx, bucket, u.Key, u.UploadID); err != nil && !kind.Is(err, kind.NoSuchUpload) {
@@ -322,43 +322,43 @@ func (r *run) abandoned(ctx context.Context, bucket string) error {
 
 // saveProgress persists the state of a bucket, even if ctx is canceled. A failure is harmless and
 // only causes work to be repeated.
-func (r *run) note(ctx context.Context, m *Moved) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteTimeout)
+func (r *jobRunner) saveProgress(ctx context.Context, m *BucketState) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()
-	if err := r.i.note(ctx, m); err != nil {
+	if err := r.i.saveBucketState(ctx, m); err != nil {
 		r.i.cfg.Logger.Debug("cannot save import progress", "bucket", m.Bucket, "error", err)
 	}
 }
 
 // limiter limits the copy rate in bytes per second.
 type limiter struct {
-	mu   sync.Mutex
-	rate int64     // bytes per second; 0 means unlimited
-	free time.Time // earliest start of the next transfer
+	mu        sync.Mutex
+	rate      int64     // bytes per second; 0 means unlimited
+	nextStart time.Time // earliest start of the next transfer
 }
 
-func (l *limiter) set(rate int64) {
+func (l *limiter) setRate(rate int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.rate = rate
 }
 
 // wait blocks until a transfer of n bytes may start.
-func (l *limiter) take(ctx context.Context, n int64) error {
+func (l *limiter) wait(ctx context.Context, n int64) error {
 	l.mu.Lock()
 	if l.rate == 0 {
 		l.mu.Unlock()
 		return ctx.Err()
 	}
 	now := time.Now()
-	if l.free.Before(now) {
-		l.free = now
+	if l.nextStart.Before(now) {
+		l.nextStart = now
 	}
-	wait := l.free.Sub(now)
-	l.free = l.free.Add(time.Duration(float64(n) / float64(l.rate) * float64(time.Second)))
+	wait := l.nextStart.Sub(now)
+	l.nextStart = l.nextStart.Add(time.Duration(float64(n) / float64(l.rate) * float64(time.Second)))
 	l.mu.Unlock()
 	if wait > 0 {
-		_ = beat.Pause(ctx, wait)
+		_ = beat.Sleep(ctx, wait)
 	}
 	return ctx.Err()
 }

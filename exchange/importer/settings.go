@@ -27,41 +27,41 @@ import (
 // setting describes how to import one bucket configuration document, identified by its S3
 // subresource name.
 type setting struct {
-	name  string
-	right string   // needed to read it at the source
-	none  []string // error codes meaning that it is not set
-	has   string   // substring that a non-empty configuration contains
-	last  bool     // imported only during the switch
-	ours  bool     // imported only from Holdfast; other stores interpret it differently or return a listing
-	vital bool     // affects how objects are stored, so the import cannot proceed without it
+	name           string
+	permission     string   // needed to read it at the source
+	absentCodes    []string // error codes meaning that it is not set
+	presenceMarker string   // substring that a non-empty configuration contains
+	atSwitch       bool     // imported only during the switch
+	holdfastOnly   bool     // imported only from Holdfast; other stores interpret it differently or return a listing
+	required       bool     // affects how objects are stored, so the import cannot proceed without it
 	// convert adapts a document to this cluster. If nil, the document is used unchanged.
-	fit func(ctx context.Context, from *remote, text []byte) (fitted, error)
+	convert func(ctx context.Context, from *remote, text []byte) (convertedSetting, error)
 	// validate checks a document in advance. If nil, errors surface when the document is applied.
-	check func(bucket, text string) error
+	validate func(bucket, text string) error
 	// normalize formats a document as this cluster stores it. If nil, the document is stored as
 	// sent, apart from white space.
-	spell func(text string) (string, error)
+	normalize func(text string) (string, error)
 }
 
 // convertedSetting is a source document adapted to this cluster.
-type fitted struct {
-	text  []byte   // nil if there is nothing to apply
-	none  bool     // the source confirmed that the setting is not set
-	lost  []string // parts that cannot be imported, with reasons
-	notes []string // parts that were rewritten
+type convertedSetting struct {
+	text   []byte   // nil if there is nothing to apply
+	absent bool     // the source confirmed that the setting is not set
+	lost   []string // parts that cannot be imported, with reasons
+	notes  []string // parts that were rewritten
 }
 
 // withParser returns s with normalize and, unless already set, validate derived from parse.
-func parsed[T xmlio.Writable](s setting, parse func(string) (T, error)) setting {
-	s.spell = func(text string) (string, error) {
+func withParser[T xmlio.Writable](s setting, parse func(string) (T, error)) setting {
+	s.normalize = func(text string) (string, error) {
 		w, err := parse(text)
 		if err != nil {
 			return "", err
 		}
-		return xmlio.Document(w), nil
+		return xmlio.Marshal(w), nil
 	}
-	if s.check == nil {
-		s.check = func(_, text string) error {
+	if s.validate == nil {
+		s.validate = func(_, text string) error {
 			_, err := parse(text)
 			return err
 		}
@@ -69,49 +69,49 @@ func parsed[T xmlio.Writable](s setting, parse func(string) (T, error)) setting 
 	return s
 }
 
-func objectLock() setting {
-	return parsed(setting{name: "object-lock", right: policy.GetBucketObjectLockConfiguration, none: []string{"ObjectLockConfigurationNotFoundError"}, vital: true}, lock.Parse)
+func objectLockSetting() setting {
+	return withParser(setting{name: "object-lock", permission: policy.GetBucketObjectLockConfiguration, absentCodes: []string{"ObjectLockConfigurationNotFoundError"}, required: true}, lock.Parse)
 }
 
 // bucketSettings returns the importable settings in the order in which they must be applied.
-func settings() []setting {
+func bucketSettings() []setting {
 	needsTarget := func(string, string) error {
 		return errors.New("these rules are imported only if you define targets with the same names before the switch: holdfast admin target add")
 	}
 	return []setting{
-		parsed(setting{name: "versioning", right: policy.GetBucketVersioning, has: "<Status>", vital: true}, versioning.Parse),
-		objectLock(),
-		parsed(setting{name: "encryption", right: policy.GetEncryptionConfiguration, none: []string{"ServerSideEncryptionConfigurationNotFoundError"}}, encryption.Parse),
-		parsed(setting{name: "tagging", right: policy.GetBucketTagging, none: []string{"NoSuchTagSet", "NoSuchTagSetError"}}, tagging.ParseBucket),
-		parsed(setting{name: "cors", right: policy.GetBucketCORS, none: []string{"NoSuchCORSConfiguration"}}, cors.Parse),
-		parsed(setting{name: "requestPayment", right: policy.GetBucketRequestPayment, has: "<Payer>Requester", ours: true}, payer.Parse),
-		parsed(setting{name: "ownershipControls", right: policy.GetBucketOwnershipControls, none: []string{"OwnershipControlsNotFoundError"}, ours: true}, acl.ParseOwnership),
-		{name: "acl", right: policy.GetBucketAcl, ours: true, fit: fitList},
-		{name: "policy", right: policy.GetBucketPolicy, none: []string{"NoSuchBucketPolicy"}, fit: fitPolicy, check: checkPolicy},
+		withParser(setting{name: "versioning", permission: policy.GetBucketVersioning, presenceMarker: "<Status>", required: true}, versioning.Parse),
+		objectLockSetting(),
+		withParser(setting{name: "encryption", permission: policy.GetEncryptionConfiguration, absentCodes: []string{"ServerSideEncryptionConfigurationNotFoundError"}}, encryption.Parse),
+		withParser(setting{name: "tagging", permission: policy.GetBucketTagging, absentCodes: []string{"NoSuchTagSet", "NoSuchTagSetError"}}, tagging.ParseBucket),
+		withParser(setting{name: "cors", permission: policy.GetBucketCORS, absentCodes: []string{"NoSuchCORSConfiguration"}}, cors.Parse),
+		withParser(setting{name: "requestPayment", permission: policy.GetBucketRequestPayment, presenceMarker: "<Payer>Requester", holdfastOnly: true}, payer.Parse),
+		withParser(setting{name: "ownershipControls", permission: policy.GetBucketOwnershipControls, absentCodes: []string{"OwnershipControlsNotFoundError"}, holdfastOnly: true}, acl.ParseOwnership),
+		{name: "acl", permission: policy.GetBucketAcl, holdfastOnly: true, convert: convertACL},
+		{name: "policy", permission: policy.GetBucketPolicy, absentCodes: []string{"NoSuchBucketPolicy"}, convert: convertPolicy, validate: checkPolicy},
 		// This setting rejects new public policies and ACLs, so it must be applied after them.
-		parsed(setting{name: "publicAccessBlock", right: policy.GetBucketPublicAccessBlock, none: []string{"NoSuchPublicAccessBlockConfiguration"}, ours: true}, acl.ParsePublicAccessBlock),
+		withParser(setting{name: "publicAccessBlock", permission: policy.GetBucketPublicAccessBlock, absentCodes: []string{"NoSuchPublicAccessBlockConfiguration"}, holdfastOnly: true}, acl.ParsePublicAccessBlock),
 		// Before the switch, the two sides would expire objects at different times, and each pass
 		// would restore those that the source still has.
-		parsed(setting{name: "lifecycle", right: policy.GetLifecycleConfiguration, none: []string{"NoSuchLifecycleConfiguration"}, last: true, fit: fitLifecycle}, lifecycle.Parse),
+		withParser(setting{name: "lifecycle", permission: policy.GetLifecycleConfiguration, absentCodes: []string{"NoSuchLifecycleConfiguration"}, atSwitch: true, convert: convertLifecycle}, lifecycle.Parse),
 		// These rules refer to targets. If the operator has not defined them in this cluster, the
 		// status lists the rules as not imported.
-		parsed(setting{name: "notification", right: policy.GetBucketNotification, has: "<Event>", last: true, check: needsTarget}, notification.Parse),
+		withParser(setting{name: "notification", permission: policy.GetBucketNotification, presenceMarker: "<Event>", atSwitch: true, validate: needsTarget}, notification.Parse),
 		// By the time of the switch, the log bucket and its policy exist if they are part of the
 		// import.
-		parsed(setting{name: "logging", right: policy.GetBucketLogging, has: "<LoggingEnabled>", last: true}, logging.Parse),
-		parsed(setting{name: "replication", right: policy.GetReplicationConfiguration, none: []string{"ReplicationConfigurationNotFoundError"}, last: true, check: needsTarget}, replication.Parse),
+		withParser(setting{name: "logging", permission: policy.GetBucketLogging, presenceMarker: "<LoggingEnabled>", atSwitch: true}, logging.Parse),
+		withParser(setting{name: "replication", permission: policy.GetReplicationConfiguration, absentCodes: []string{"ReplicationConfigurationNotFoundError"}, atSwitch: true, validate: needsTarget}, replication.Parse),
 	}
 }
 
-func fitPolicy(ctx context.Context, from *remote, text []byte) (fitted, error) {
+func convertPolicy(ctx context.Context, from *remote, text []byte) (convertedSetting, error) {
 	if is, err := from.isMinIO(ctx); err != nil || !is {
 		if err == nil {
-			text, err = from.renumbered(ctx, text)
+			text, err = from.rewriteAccountID(ctx, text)
 		}
-		return fitted{text: text}, err
+		return convertedSetting{text: text}, err
 	}
-	t := translate(text, true)
-	return fitted{text: []byte(t.text), notes: t.notes()}, nil
+	t := translateMinIOPolicy(text, true)
+	return convertedSetting{text: []byte(t.text), notes: t.notes()}, nil
 }
 
 func checkPolicy(bucket, text string) error {
@@ -121,46 +121,46 @@ func checkPolicy(bucket, text string) error {
 
 // permissionError returns an error naming the missing permission if err is a 403 response, and nil
 // otherwise.
-func lacks(err error, right string) error {
-	var refused *client.Error
-	if errors.As(err, &refused) && refused.Status == http.StatusForbidden {
-		return fmt.Errorf("the source credentials lack the permission %s (%w)", right, err)
+func permissionError(err error, permission string) error {
+	var s3Err *client.Error
+	if errors.As(err, &s3Err) && s3Err.Status == http.StatusForbidden {
+		return fmt.Errorf("the source credentials lack the permission %s (%w)", permission, err)
 	}
 	return nil
 }
 
 // isAbsent reports whether a response means that the setting is not configured on the bucket.
-func (s *setting) absent(text []byte, err error) bool {
+func (s *setting) isAbsent(text []byte, err error) bool {
 	if s.name == "acl" && err == nil { // every bucket has an ACL, and a single grant is the owner's default
 		return bytes.Count(text, []byte("<Grant>")) < 2
 	}
-	return err == nil && !bytes.Contains(text, []byte(s.has)) || client.IsCode(err, s.none...)
+	return err == nil && !bytes.Contains(text, []byte(s.presenceMarker)) || client.IsCode(err, s.absentCodes...)
 }
 
 // fetchSetting reads a bucket setting from the source and adapts it to this cluster.
-func (r *remote) setting(ctx context.Context, bucket string, s *setting) (fitted, error) {
-	if s.ours {
-		if c, err := r.cluster(ctx); err != nil || !c.is {
-			return fitted{}, err
+func (r *remote) fetchSetting(ctx context.Context, bucket string, s *setting) (convertedSetting, error) {
+	if s.holdfastOnly {
+		if c, err := r.detectCluster(ctx); err != nil || !c.isHoldfast {
+			return convertedSetting{}, err
 		}
 	}
-	text, err := r.Document(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
-	if refused := lacks(err, s.right); refused != nil {
-		return fitted{}, refused
+	text, err := r.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
+	if refused := permissionError(err, s.permission); refused != nil {
+		return convertedSetting{}, refused
 	}
 	switch {
-	case s.absent(text, err):
-		return fitted{none: true}, nil
+	case s.isAbsent(text, err):
+		return convertedSetting{absent: true}, nil
 	case client.IsCode(err, "NotImplemented", "MethodNotAllowed"):
-		return fitted{}, nil
-	case err == nil && s.fit != nil:
-		return s.fit(ctx, r, text)
+		return convertedSetting{}, nil
+	case err == nil && s.convert != nil:
+		return s.convert(ctx, r, text)
 	}
-	return fitted{text: text}, err
+	return convertedSetting{text: text}, err
 }
 
 // addSettingNotes records the parts of a setting that were dropped or rewritten.
-func (m *Moved) add(name string, f *fitted) {
+func (m *BucketState) addSettingNotes(name string, f *convertedSetting) {
 	for _, text := range f.lost {
 		m.Settings = append(m.Settings, name+": "+text)
 	}
@@ -170,34 +170,34 @@ func (m *Moved) add(name string, f *fitted) {
 }
 
 // previewSettings reports which settings of a bucket would be dropped or rewritten by an import.
-func (r *remote) foresee(ctx context.Context, bucket string) (*Moved, error) {
-	m := &Moved{Bucket: bucket}
-	for _, s := range settings() {
-		f, err := r.setting(ctx, bucket, &s)
-		if err != nil && (s.vital || errors.Is(err, client.ErrAway)) {
+func (r *remote) previewSettings(ctx context.Context, bucket string) (*BucketState, error) {
+	m := &BucketState{Bucket: bucket}
+	for _, s := range bucketSettings() {
+		f, err := r.fetchSetting(ctx, bucket, &s)
+		if err != nil && (s.required || errors.Is(err, client.ErrUnavailable)) {
 			return m, fmt.Errorf("read %s setting: %w", s.name, err)
 		}
-		if err == nil && f.text != nil && s.check != nil {
-			err = s.check(bucket, string(f.text))
+		if err == nil && f.text != nil && s.validate != nil {
+			err = s.validate(bucket, string(f.text))
 		}
 		if err != nil {
 			f.lost = append(f.lost, err.Error())
 		}
-		m.add(s.name, &f)
+		m.addSettingNotes(s.name, &f)
 	}
-	lost, err := r.showsAll(ctx, bucket)
+	lost, err := r.checkTagAndLockAccess(ctx, bucket)
 	m.Settings = append(m.Settings, lost...)
 	return m, err
 }
 
 // checkRequiredSettings returns an error if the versioning or object lock configuration of a source
 // bucket cannot be read.
-func (r *remote) keeps(ctx context.Context, bucket string) error {
-	for _, s := range settings() {
-		if !s.vital {
+func (r *remote) checkRequiredSettings(ctx context.Context, bucket string) error {
+	for _, s := range bucketSettings() {
+		if !s.required {
 			continue
 		}
-		if _, err := r.setting(ctx, bucket, &s); err != nil {
+		if _, err := r.fetchSetting(ctx, bucket, &s); err != nil {
 			return fmt.Errorf("read %s setting from the source: %w", s.name, err)
 		}
 	}

@@ -15,20 +15,20 @@ import (
 )
 
 // importInitialSettings imports the bucket settings that must be in place while objects are copied.
-func (r *run) settle(ctx context.Context, m *Moved, last bool) error {
+func (r *jobRunner) importInitialSettings(ctx context.Context, m *BucketState, finalPass bool) error {
 	m.Settings, m.Notes = nil, nil
-	return r.takeOver(ctx, m, slices.DeleteFunc(settings(), func(s setting) bool { return s.last }), last)
+	return r.importSettings(ctx, m, slices.DeleteFunc(bucketSettings(), func(s setting) bool { return s.atSwitch }), finalPass)
 }
 
 // importFinalSettings imports the settings that must wait until after the final pass. If they were
 // applied earlier, replication rules would miss objects copied later, a quota could reject them,
 // and lifecycle rules would delete objects that the next pass restores.
-func (r *run) conclude(ctx context.Context, m *Moved) error {
+func (r *jobRunner) importFinalSettings(ctx context.Context, m *BucketState) error {
 	lost, notes := m.Settings, m.Notes
 	m.Settings, m.Notes = nil, nil
-	err := r.takeOver(ctx, m, slices.DeleteFunc(settings(), func(s setting) bool { return !s.last }), true)
+	err := r.importSettings(ctx, m, slices.DeleteFunc(bucketSettings(), func(s setting) bool { return !s.atSwitch }), true)
 	if err == nil {
-		err = m.lose(ctx, quotaName, r.takeQuota(ctx, m.Bucket))
+		err = m.recordLostSetting(ctx, quotaName, r.importQuota(ctx, m.Bucket))
 	}
 	// deduplicate, because this step may be repeated
 	m.Settings, m.Notes = union(lost, m.Settings), union(notes, m.Notes)
@@ -37,8 +37,8 @@ func (r *run) conclude(ctx context.Context, m *Moved) error {
 
 // recordLostSetting records a permanent error as a setting that could not be imported. A transient
 // error is returned instead.
-func (m *Moved) lose(ctx context.Context, name string, err error) error {
-	if err == nil || errors.Is(err, client.ErrAway) || ctx.Err() != nil {
+func (m *BucketState) recordLostSetting(ctx context.Context, name string, err error) error {
+	if err == nil || errors.Is(err, client.ErrUnavailable) || ctx.Err() != nil {
 		return err
 	}
 	m.Settings = append(m.Settings, fmt.Sprintf("%s: %v", name, err))
@@ -47,49 +47,49 @@ func (m *Moved) lose(ctx context.Context, name string, err error) error {
 
 // importSettings copies the given settings from the source and records those that cannot be
 // applied.
-func (r *run) takeOver(ctx context.Context, m *Moved, all []setting, last bool) error {
-	found := make([]fitted, len(all))
+func (r *jobRunner) importSettings(ctx context.Context, m *BucketState, all []setting, finalPass bool) error {
+	found := make([]convertedSetting, len(all))
 	for n := range all {
 		s, err := &all[n], error(nil)
-		if found[n], err = r.from.setting(ctx, m.Bucket, s); err != nil && s.vital {
+		if found[n], err = r.from.fetchSetting(ctx, m.Bucket, s); err != nil && s.required {
 			return fmt.Errorf("read %s setting from the source: %w", s.name, err)
 		}
 		// remove it first, because it may forbid other settings
-		if err == nil && found[n].none && slices.Contains(m.Taken, s.name) {
-			err = r.unset(ctx, m, s)
+		if err == nil && found[n].absent && slices.Contains(m.Taken, s.name) {
+			err = r.removeSetting(ctx, m, s)
 		}
-		if err := m.lose(ctx, s.name, err); err != nil {
+		if err := m.recordLostSetting(ctx, s.name, err); err != nil {
 			return err
 		}
 	}
 	for n := range all {
 		if found[n].text != nil {
-			if err := m.lose(ctx, all[n].name, r.set(ctx, m, &all[n], found[n].text, last)); err != nil {
+			if err := m.recordLostSetting(ctx, all[n].name, r.applySetting(ctx, m, &all[n], found[n].text, finalPass)); err != nil {
 				return err
 			}
 		}
-		m.add(all[n].name, &found[n])
+		m.addSettingNotes(all[n].name, &found[n])
 	}
 	return nil
 }
 
 // applySetting applies a source setting to the local bucket. Replication rules are reapplied even
 // if unchanged, because that triggers replication of the objects copied since.
-func (r *run) set(ctx context.Context, m *Moved, s *setting, text []byte, last bool) error {
+func (r *jobRunner) applySetting(ctx context.Context, m *BucketState, s *setting, text []byte, finalPass bool) error {
 	before := m.Taken
 	m.Taken = union(before, []string{s.name})
-	if !s.last && r.has(ctx, m.Bucket, s, text) {
+	if !s.atSwitch && r.settingMatches(ctx, m.Bucket, s, text) {
 		return nil
 	}
 	var err error
 	if s.name == "policy" {
-		err = r.identify(ctx, m.Bucket, text, last)
+		err = r.checkPrincipals(ctx, m.Bucket, text, finalPass)
 	}
-	if err == nil && !s.last && len(m.Taken) > len(before) {
-		r.note(ctx, m) // save first, so that after a crash the next leader knows that the setting was imported
+	if err == nil && !s.atSwitch && len(m.Taken) > len(before) {
+		r.saveProgress(ctx, m) // save first, so that after a crash the next leader knows that the setting was imported
 	}
 	if err == nil {
-		_, err = r.here.Document(ctx, http.MethodPut, m.Bucket, "", url.Values{s.name: {""}}, text)
+		_, err = r.local.DoDocument(ctx, http.MethodPut, m.Bucket, "", url.Values{s.name: {""}}, text)
 	}
 	if err != nil {
 		m.Taken = before
@@ -98,7 +98,7 @@ func (r *run) set(ctx context.Context, m *Moved, s *setting, text []byte, last b
 }
 
 // removeSetting removes a previously imported setting that the source no longer has.
-func (r *run) unset(ctx context.Context, m *Moved, s *setting) error {
+func (r *jobRunner) removeSetting(ctx context.Context, m *BucketState, s *setting) error {
 	method, header, body := http.MethodDelete, http.Header{}, []byte(nil)
 	switch s.name {
 	case "versioning", "object-lock": // these cannot be removed
@@ -113,7 +113,7 @@ func (r *run) unset(ctx context.Context, m *Moved, s *setting) error {
 	case "notification":
 		method, body = http.MethodPut, []byte("<NotificationConfiguration/>")
 	}
-	res, err := r.here.Ask(ctx, method, m.Bucket, "", url.Values{s.name: {""}}, header, body)
+	res, err := r.local.Do(ctx, method, m.Bucket, "", url.Values{s.name: {""}}, header, body)
 	if err != nil {
 		return fmt.Errorf("the setting was removed at the source but cannot be removed locally: %w", err)
 	}
@@ -122,36 +122,36 @@ func (r *run) unset(ctx context.Context, m *Moved, s *setting) error {
 }
 
 // settingMatches reports whether the local bucket's setting is equivalent to text.
-func (r *run) has(ctx context.Context, bucket string, s *setting, text []byte) bool {
-	here, err := r.here.Document(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
+func (r *jobRunner) settingMatches(ctx context.Context, bucket string, s *setting, text []byte) bool {
+	here, err := r.local.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
 	if err != nil {
 		return false
 	}
-	if s.spell == nil {
+	if s.normalize == nil {
 		return bytes.Equal(policy.Compact(here), policy.Compact(text))
 	}
-	want, err := s.spell(string(text))
+	want, err := s.normalize(string(text))
 	return err == nil && strings.TrimSpace(want) == strings.TrimSpace(string(here))
 }
 
 // hasSetting reports whether the setting is configured on the local bucket, with any value.
-func (r *run) hasAny(ctx context.Context, bucket string, s *setting) bool {
-	text, err := r.here.Document(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
-	return err == nil && !s.absent(text, nil)
+func (r *jobRunner) hasSetting(ctx context.Context, bucket string, s *setting) bool {
+	text, err := r.local.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
+	return err == nil && !s.isAbsent(text, nil)
 }
 
 // localOnlySuffix marks a difference in which a setting exists only in this cluster.
-const onlyHere = ": the source has none"
+const localOnlySuffix = ": the source has none"
 
 // diffSettings lists the bucket settings that differ between this cluster and the source. Settings
 // that are imported during the switch are compared only if switched is true.
-func (r *run) differences(ctx context.Context, bucket string, switched bool) (all []string, err error) {
-	for _, s := range settings() {
-		if s.last && !switched {
+func (r *jobRunner) diffSettings(ctx context.Context, bucket string, switched bool) (all []string, err error) {
+	for _, s := range bucketSettings() {
+		if s.atSwitch && !switched {
 			continue
 		}
-		f, err := r.from.setting(ctx, bucket, &s)
-		if errors.Is(err, client.ErrAway) {
+		f, err := r.from.fetchSetting(ctx, bucket, &s)
+		if errors.Is(err, client.ErrUnavailable) {
 			return nil, err
 		}
 		switch {
@@ -159,20 +159,20 @@ func (r *run) differences(ctx context.Context, bucket string, switched bool) (al
 			all = append(all, fmt.Sprintf("%s: cannot read from the source: %v", s.name, err))
 		case len(f.lost) > 0:
 			all = append(all, s.name+": "+strings.Join(f.lost, "; "))
-		case f.text != nil && !r.has(ctx, bucket, &s, f.text):
+		case f.text != nil && !r.settingMatches(ctx, bucket, &s, f.text):
 			all = append(all, s.name)
-		case f.none && r.hasAny(ctx, bucket, &s):
-			all = append(all, s.name+onlyHere)
+		case f.absent && r.hasSetting(ctx, bucket, &s):
+			all = append(all, s.name+localOnlySuffix)
 		}
 	}
-	lost, err := r.from.showsAll(ctx, bucket)
-	if err != nil && !errors.Is(err, client.ErrAway) && ctx.Err() == nil {
+	lost, err := r.from.checkTagAndLockAccess(ctx, bucket)
+	if err != nil && !errors.Is(err, client.ErrUnavailable) && ctx.Err() == nil {
 		lost, err = append(lost, err.Error()), nil
 	}
 	if all = append(all, lost...); err != nil || !switched {
 		return all, err
 	}
-	quota, err := r.otherQuota(ctx, bucket)
+	quota, err := r.quotaDifference(ctx, bucket)
 	if quota != "" {
 		all = append(all, quota)
 	}
@@ -181,16 +181,16 @@ func (r *run) differences(ctx context.Context, bucket string, switched bool) (al
 
 // IsTargetDifference reports whether a difference concerns rules that refer to targets, which are
 // defined separately in each cluster.
-func NamesTarget(difference string) bool {
+func IsTargetDifference(difference string) bool {
 	name, _, _ := strings.Cut(difference, ":")
 	return name == "notification" || name == "replication"
 }
 
 // IsLocalOnly reports whether a difference is a setting that exists only in this cluster.
-func OnlyHere(difference string) bool { return strings.HasSuffix(difference, onlyHere) }
+func IsLocalOnly(difference string) bool { return strings.HasSuffix(difference, localOnlySuffix) }
 
 // IsQuotaDifference reports whether a difference concerns the bucket quota, which operators manage.
-func IsQuota(difference string) bool {
+func IsQuotaDifference(difference string) bool {
 	name, _, _ := strings.Cut(difference, ":")
 	return name == quotaName
 }

@@ -45,27 +45,27 @@ type Job struct {
 
 // isOpeningBuckets reports whether the final pass has ended and the buckets are being opened for
 // writes.
-func (j *Job) opening() bool { return j.State == Switching && !j.Switched.IsZero() }
+func (j *Job) isOpeningBuckets() bool { return j.State == Switching && !j.Switched.IsZero() }
 
 // isPastFinalPass reports whether the final pass has ended, after which the import can no longer be
 // changed.
-func (j *Job) over() bool { return j.State == Switched || j.opening() }
+func (j *Job) isPastFinalPass() bool { return j.State == Switched || j.isOpeningBuckets() }
 
 // BucketState holds the import progress of one bucket. It is written by the node that runs the job.
-type Moved struct {
-	Source   string   `json:"source"`
-	Bucket   string   `json:"bucket"`
-	Waiting  string   `json:"waiting,omitempty"`  // why copying is currently blocked
-	Settings []string `json:"settings,omitempty"` // settings that could not be imported, with reasons
-	Notes    []string `json:"notes,omitempty"`    // settings that were rewritten
-	Taken    []string `json:"taken,omitempty"`    // imported settings; removed when the source drops them
-	Now      Pass     `json:"now"`
-	Last     *Pass    `json:"last,omitempty"` // last completed pass
-	Versions int64    `json:"versions"`       // total copied by all passes
-	Bytes    int64    `json:"bytes"`
-	Verified *Pass    `json:"verified,omitempty"` // last completed full verification
-	Differs  []string `json:"differs,omitempty"`  // settings that differed in that verification
-	Left     *Left    `json:"left,omitempty"`     // data still to be copied after the switch
+type BucketState struct {
+	Source   string     `json:"source"`
+	Bucket   string     `json:"bucket"`
+	Waiting  string     `json:"waiting,omitempty"`  // why copying is currently blocked
+	Settings []string   `json:"settings,omitempty"` // settings that could not be imported, with reasons
+	Notes    []string   `json:"notes,omitempty"`    // settings that were rewritten
+	Taken    []string   `json:"taken,omitempty"`    // imported settings; removed when the source drops them
+	Now      Pass       `json:"now"`
+	Last     *Pass      `json:"last,omitempty"` // last completed pass
+	Versions int64      `json:"versions"`       // total copied by all passes
+	Bytes    int64      `json:"bytes"`
+	Verified *Pass      `json:"verified,omitempty"` // last completed full verification
+	Differs  []string   `json:"differs,omitempty"`  // settings that differed in that verification
+	Left     *Remaining `json:"left,omitempty"`     // data still to be copied after the switch
 	// Total is the size of the source bucket when the import started. The count is incomplete if it
 	// timed out.
 	Total *PlannedBucket `json:"total,omitempty"`
@@ -95,7 +95,7 @@ type Pass struct {
 
 // Remaining counts the stubs of a bucket: versions that are visible locally while their data is
 // still at the source.
-type Left struct {
+type Remaining struct {
 	Versions int64     `json:"versions"` // being copied in the background
 	Bytes    int64     `json:"bytes"`
 	Customer int64     `json:"customer"` // SSE-C versions, copied only when a client reads them
@@ -110,11 +110,11 @@ type Failure struct {
 }
 
 // addResult adds the result for one key to the totals of the pass.
-func (p *Pass) add(h *history, out *copied) {
+func (p *Pass) addResult(h *keyHistory, out *keyResult) {
 	p.Keys++
 	p.Seen += int64(len(h.versions))
 	for i := range h.versions {
-		if !h.versions[i].keeps() {
+		if !h.versions[i].keepsID() {
 			p.Renamed++
 		}
 	}
@@ -122,7 +122,7 @@ func (p *Pass) add(h *history, out *copied) {
 	p.Bytes += out.bytes
 	p.Removed += out.removed
 	p.Customer += out.customer
-	p.Settled += out.settled
+	p.Settled += out.updated
 	p.Missing += out.missing
 	if out.err == nil {
 		return
@@ -139,6 +139,6 @@ const Setting = "import"
 
 // WriteBlockedError returns the error for a client write before the switch. SDKs retry this error,
 // so writes that arrive during the switch eventually succeed.
-func Refusal(source string) error {
+func WriteBlockedError(source string) error {
 	return kind.New(kind.Importing, "This bucket is being imported from %q. Write to that store until \"holdfast admin import switch\" has completed.", source)
 }

@@ -10,13 +10,13 @@ import (
 
 // Names of the document collections in the system group.
 const (
-	sourceCollection = "import-sources"
-	jobCollection    = "imports"
-	movedCollection  = "import-buckets"
+	sourceCollection      = "import-sources"
+	jobCollection         = "imports"
+	bucketStateCollection = "import-buckets"
 )
 
 // loadJob returns the job for a source, or a kind.NotFound error.
-func (i *Importer) job(ctx context.Context, source string) (*Job, error) {
+func (i *Importer) loadJob(ctx context.Context, source string) (*Job, error) {
 	all, err := documents.Read[Job](ctx, i.cfg.Metadata, jobCollection)
 	if err != nil {
 		return nil, err
@@ -26,24 +26,24 @@ func (i *Importer) job(ctx context.Context, source string) (*Job, error) {
 			return &all[n], nil
 		}
 	}
-	return nil, noJob(source)
+	return nil, jobNotFoundError(source)
 }
 
-func noJob(source string) error {
+func jobNotFoundError(source string) error {
 	return kind.New(kind.NotFound, "There is no import from %q. Start one with: holdfast admin import start %s", source, shell.Word(source, "SOURCE"))
 }
 
 // modifyJob applies modify to an existing job and stores the result.
-func (i *Importer) change(ctx context.Context, source string, decide func(*Job) error) (*Job, error) {
+func (i *Importer) modifyJob(ctx context.Context, source string, modify func(*Job) error) (*Job, error) {
 	return documents.Update(ctx, i.cfg.Metadata, jobCollection, source, func(j *Job, there bool) error {
 		if !there {
-			return noJob(source)
+			return jobNotFoundError(source)
 		}
-		return decide(j)
+		return modify(j)
 	})
 }
 
 // saveBucketState persists the import progress of a bucket.
-func (i *Importer) note(ctx context.Context, m *Moved) error {
-	return documents.Put(ctx, i.cfg.Metadata, movedCollection, m.Source+"/"+m.Bucket, m)
+func (i *Importer) saveBucketState(ctx context.Context, m *BucketState) error {
+	return documents.Put(ctx, i.cfg.Metadata, bucketStateCollection, m.Source+"/"+m.Bucket, m)
 }

@@ -22,10 +22,10 @@ import (
 // TestImportWithConcurrentWrites imports 1,040 objects, more than one listing page, while a client
 // continuously writes and deletes. The client changes only its endpoint. No version may be lost or
 // reordered.
-func TestClientKeepsWriting(t *testing.T) {
+func TestImportWithConcurrentWrites(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	from, to, i := begin(t)
+	from, to, i := startFullImport(t)
 	ctx := t.Context()
 	must(t, from.MakeBucket(ctx, "busy", minio.MakeBucketOptions{}))
 	must(t, from.EnableVersioning(ctx, "busy"))
@@ -72,13 +72,13 @@ func TestClientKeepsWriting(t *testing.T) {
 	})
 	_, err := i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
-	await(t, i, "a pass", func(s *importer.Status) bool { return len(s.Moved) == 4 && passed(1)(s) })
+	waitForStatus(t, i, "a pass", func(s *importer.Status) bool { return len(s.Moved) == 4 && hasCompletedPasses(1)(s) })
 	writing.Lock()
 	at = to // writes are rejected until the switch
 	writing.Unlock()
 	switchOver(t, i)
-	await(t, i, "no data left", func(s *importer.Status) bool {
-		return !slices.ContainsFunc(s.Moved, func(m importer.Moved) bool { return m.Left == nil || m.Left.Versions > 0 })
+	waitForStatus(t, i, "no data left", func(s *importer.Status) bool {
+		return !slices.ContainsFunc(s.Moved, func(m importer.BucketState) bool { return m.Left == nil || m.Left.Versions > 0 })
 	})
 	close(stop)
 	client.Wait()
@@ -87,10 +87,10 @@ func TestClientKeepsWriting(t *testing.T) {
 		return func(line string) string { return strings.Replace(line, latest, "", 1) }
 	}
 	got := map[string]bool{}
-	for _, line := range to.seen(t) {
+	for _, line := range to.snapshot(t) {
 		got[without("latest=true")(without("latest=false")(line))] = true
 	}
-	for _, line := range from.seen(t) {
+	for _, line := range from.snapshot(t) {
 		if line = without("latest=true")(without("latest=false")(line)); !got[line] {
 			t.Errorf("lost or changed: %s", line)
 		}
@@ -103,12 +103,12 @@ func TestClientKeepsWriting(t *testing.T) {
 func TestReadsWhileDataIsAtSource(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	from, to, i := begin(t)
+	from, to, i := startFullImport(t)
 	ctx := t.Context()
-	await(t, i, "a pass", passed(1))
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	var held atomic.Bool // blocks full reads of large objects; set early so that no pass copies them
 	held.Store(true)
-	from.in(func(w http.ResponseWriter, r *http.Request) {
+	from.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if held.Load() && r.Method == http.MethodGet && r.URL.Query().Has("partNumber") {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
@@ -151,8 +151,8 @@ func TestReadsWhileDataIsAtSource(t *testing.T) {
 			t.Errorf("%s: %d bytes, %v", key, len(got), err)
 		}
 	}
-	await(t, i, "no data left", func(s *importer.Status) bool {
-		return !slices.ContainsFunc(s.Moved, func(m importer.Moved) bool { return !m.Left.None() })
+	waitForStatus(t, i, "no data left", func(s *importer.Status) bool {
+		return !slices.ContainsFunc(s.Moved, func(m importer.BucketState) bool { return !m.Left.IsEmpty() })
 	})
 	if _, err := to.StatObject(context.WithoutCancel(ctx), "plain", "deleted", minio.StatObjectOptions{}); minio.ToErrorResponse(err).StatusCode != http.StatusNotFound {
 		t.Errorf("a deleted object was restored: %v", err)

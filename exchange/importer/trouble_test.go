@@ -16,39 +16,39 @@ import (
 )
 
 // intercept routes the store's requests through handler. A nil handler restores the default.
-func (s *store) in(front func(w http.ResponseWriter, r *http.Request)) {
-	if front == nil {
+func (s *store) intercept(handler func(w http.ResponseWriter, r *http.Request)) {
+	if handler == nil {
 		s.Handler.Store(nil)
 		return
 	}
-	h := http.HandlerFunc(front)
+	h := http.HandlerFunc(handler)
 	s.Handler.Store(&h)
 }
 
 // TestImportResumesOnNewLeader checks that the next leader resumes an import that was interrupted
 // midway.
-func TestImportContinuesElsewhere(t *testing.T) {
+func TestImportResumesOnNewLeader(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	from, to := newStore(t), newStore(t)
-	from.furnish(t)
-	first, second := &leader{}, &leader{}
+	from.populate(t)
+	first, second := &fakeLeader{}, &fakeLeader{}
 	first.Store(true)
 	var reads atomic.Int64
-	from.in(func(w http.ResponseWriter, r *http.Request) {
+	from.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Has("versionId") && reads.Add(1) == 20 {
 			first.Store(false)
 			second.Store(true)
 		}
 		from.API.ServeHTTP(w, r)
 	})
-	i := to.start(t, first)
-	to.start(t, second)
-	add(t, i, from)
+	i := to.startImporter(t, first)
+	to.startImporter(t, second)
+	addSource(t, i, from)
 	_, err := i.Start(t.Context(), "old", nil, 2, 0)
 	must(t, err)
-	await(t, i, "two passes", passed(2))
-	same(t, from, to, nothing)
+	waitForStatus(t, i, "two passes", hasCompletedPasses(2))
+	assertStoresEqual(t, from, to, ignoreNone)
 }
 
 // TestImportWaitsForSource checks that the import reports an unreachable source and resumes when it
@@ -57,12 +57,12 @@ func TestImportWaitsForSource(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	from, to := newStore(t), newStore(t)
-	from.furnish(t)
-	leads := &leader{}
+	from.populate(t)
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i := to.start(t, leads)
-	add(t, i, from)
-	from.in(func(w http.ResponseWriter, r *http.Request) {
+	i := to.startImporter(t, leads)
+	addSource(t, i, from)
+	from.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Has("versionId") {
 			http.Error(w, "the proxy's page", http.StatusBadGateway)
 			return
@@ -71,11 +71,11 @@ func TestImportWaitsForSource(t *testing.T) {
 	})
 	_, err := i.Start(t.Context(), "old", []string{"plain"}, 0, 0)
 	must(t, err)
-	await(t, i, "the waiting status", func(s *importer.Status) bool {
+	waitForStatus(t, i, "the waiting status", func(s *importer.Status) bool {
 		return len(s.Moved) == 1 && strings.Contains(s.Moved[0].Waiting, "not reachable")
 	})
-	from.in(nil)
-	s := await(t, i, "a pass", passed(1))
+	from.intercept(nil)
+	s := waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	if m := s.Moved[0]; m.Last.Failed != 0 || m.Waiting != "" {
 		t.Errorf("%+v", m)
 	}
@@ -83,26 +83,26 @@ func TestImportWaitsForSource(t *testing.T) {
 
 // TestCorruptObjectDoesNotBlockOthers checks that the remaining objects are copied when the source
 // returns 503 for one unreadable object.
-func TestDamagedObjectHoldsNothingUp(t *testing.T) {
+func TestCorruptObjectDoesNotBlockOthers(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	must(t, from.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}))
 	for _, key := range []string{"a", "damaged", "z"} {
 		from.put(t, "photos", key, []byte(key), minio.PutObjectOptions{})
 	}
-	from.in(func(w http.ResponseWriter, r *http.Request) {
+	from.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "damaged") {
 			http.Error(w, "<Error><Code>SlowDownRead</Code><Message>Resource requested is unreadable</Message></Error>", http.StatusServiceUnavailable)
 			return
 		}
 		from.API.ServeHTTP(w, r)
 	})
-	leads := &leader{}
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i := to.start(t, leads)
-	add(t, i, from)
+	i := to.startImporter(t, leads)
+	addSource(t, i, from)
 	_, err := i.Start(t.Context(), "old", nil, 0, 0)
 	must(t, err)
-	m := await(t, i, "a pass", passed(1)).Moved[0]
+	m := waitForStatus(t, i, "a pass", hasCompletedPasses(1)).Moved[0]
 	if m.Versions != 2 || m.Last.Failed != 1 || len(m.Last.Failures) != 1 || m.Last.Failures[0].Key != "damaged" {
 		t.Errorf("%+v", m.Last)
 	}
@@ -110,13 +110,13 @@ func TestDamagedObjectHoldsNothingUp(t *testing.T) {
 
 // TestImportRejectsMismatchedData checks that objects whose data does not match the listed size or
 // ETag never become visible, and that the rest are copied.
-func TestImportRefusesLies(t *testing.T) {
+func TestImportRejectsMismatchedData(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	must(t, from.MakeBucket(t.Context(), "lies", minio.MakeBucketOptions{}))
 	for _, key := range []string{"flipped", "honest", "short"} {
 		from.put(t, "lies", key, []byte(strings.Repeat(key, 10_000)), minio.PutObjectOptions{})
 	}
-	from.in(func(w http.ResponseWriter, r *http.Request) {
+	from.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if !r.URL.Query().Has("versionId") || strings.HasSuffix(r.URL.Path, "honest") {
 			from.API.ServeHTTP(w, r)
 			return
@@ -137,46 +137,46 @@ func TestImportRefusesLies(t *testing.T) {
 		w.WriteHeader(got.Code)
 		_, _ = w.Write(body)
 	})
-	leads := &leader{}
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i := to.start(t, leads)
-	add(t, i, from)
+	i := to.startImporter(t, leads)
+	addSource(t, i, from)
 	_, err := i.Start(t.Context(), "old", nil, 0, 0)
 	must(t, err)
-	s := await(t, i, "a pass", passed(1))
+	s := waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	if m := s.Moved[0]; m.Last.Failed != 2 || len(m.Last.Failures) != 2 || m.Versions != 1 {
 		t.Errorf("%+v", m.Last)
 	}
-	if lines := to.seen(t); len(lines) != 2 || !strings.Contains(lines[1], "honest") {
+	if lines := to.snapshot(t); len(lines) != 2 || !strings.Contains(lines[1], "honest") {
 		t.Errorf("%q", lines)
 	}
 	_, err = i.Switch(t.Context(), "old", false, false)
 	must(t, err)
-	await(t, i, "another pass", func(s *importer.Status) bool { return s.Moved[0].Last.Began.After(s.Asked) })
+	waitForStatus(t, i, "another pass", func(s *importer.Status) bool { return s.Moved[0].Last.Began.After(s.Asked) })
 	if all, err := i.Status(t.Context(), "old"); err != nil || all[0].State != importer.Switching {
 		t.Errorf("switched although two keys failed: %+v, %v", all, err)
 	}
 	_, err = i.Switch(t.Context(), "old", true, false)
 	must(t, err)
-	await(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
+	waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
 }
 
 // TestStalePassPreservesClientWrites checks that a pass that started before the import ended does
 // not delete objects that clients have written since.
-func TestPassSparesWhatClientsWrite(t *testing.T) {
+func TestStalePassPreservesClientWrites(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	must(t, from.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}))
 	from.put(t, "photos", "a", []byte("x"), minio.PutObjectOptions{})
-	leads := &leader{}
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i := to.start(t, leads)
-	add(t, i, from)
+	i := to.startImporter(t, leads)
+	addSource(t, i, from)
 	_, err := i.Start(t.Context(), "old", nil, 0, 0)
 	must(t, err)
-	await(t, i, "a pass", passed(1))
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	held, free := make(chan struct{}), make(chan struct{})
 	var once sync.Once
-	from.in(func(w http.ResponseWriter, r *http.Request) {
+	from.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Has("versions") {
 			once.Do(func() { close(held) })
 			<-free
@@ -190,7 +190,7 @@ func TestPassSparesWhatClientsWrite(t *testing.T) {
 	must(t, err)
 	to.put(t, "photos", "new", []byte("of a client"), minio.PutObjectOptions{})
 	close(free)
-	await(t, i, "the failure", func(s *importer.Status) bool {
+	waitForStatus(t, i, "the failure", func(s *importer.Status) bool {
 		m := s.Moved[0]
 		return m.Last.Failed > 0 || strings.Contains(m.Waiting, "has objects")
 	})
@@ -201,16 +201,16 @@ func TestPassSparesWhatClientsWrite(t *testing.T) {
 
 // TestMissingVersionIsRestoredInOrder checks that the versions newer than a missing one are copied
 // again, because versions can only be appended.
-func TestMissingVersionIsCopiedInItsPlace(t *testing.T) {
+func TestMissingVersionIsRestoredInOrder(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	from, to, i := begin(t, "kept")
-	await(t, i, "a pass", passed(1))
+	from, to, i := startFullImport(t, "kept")
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	page, err := to.Engine.ListVersions(t.Context(), object.ListVersionsRequest{Bucket: "kept", Prefix: "again", Limit: 10})
 	must(t, err)
 	_, err = to.Engine.Delete(t.Context(), object.DeleteRequest{Bucket: "kept", Key: "again", VersionID: page.Entries[2].VersionID})
 	must(t, err)
-	s := await(t, i, "the next pass", passed(2))
-	await(t, i, "one more", passed(s.Moved[0].Last.Number+2))
-	same(t, from, to, func(line string) bool { return !strings.HasPrefix(line, "kept") })
+	s := waitForStatus(t, i, "the next pass", hasCompletedPasses(2))
+	waitForStatus(t, i, "one more", hasCompletedPasses(s.Moved[0].Last.Number+2))
+	assertStoresEqual(t, from, to, func(line string) bool { return !strings.HasPrefix(line, "kept") })
 }

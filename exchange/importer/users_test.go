@@ -14,7 +14,7 @@ import (
 )
 
 // sampleExport returns the files of a sample MinIO IAM export.
-func exported() map[string]string {
+func sampleExport() map[string]string {
 	return map[string]string{
 		"policies.json": `{"readwrite":{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::*"]}]},
 			"photos":{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetObject","s3:PutObject"],"Resource":["arn:aws:s3:::photos/*"]}]},
@@ -33,8 +33,8 @@ func exported() map[string]string {
 }
 
 // serveExport makes the store serve files from MinIO's export-iam endpoint.
-func (s *store) exports(t *testing.T, files map[string]string) {
-	s.in(func(w http.ResponseWriter, r *http.Request) {
+func (s *store) serveExport(t *testing.T, files map[string]string) {
+	s.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/minio/admin/v3/export-iam" {
 			s.API.ServeHTTP(w, r)
 			return
@@ -56,7 +56,7 @@ func (s *store) exports(t *testing.T, files map[string]string) {
 }
 
 // clientAs returns a client for the store that uses the given credentials.
-func (s *store) as(t *testing.T, access, key string) *minio.Client {
+func (s *store) clientAs(t *testing.T, access, key string) *minio.Client {
 	t.Helper()
 	c, err := minio.New(s.HTTP.Listener.Addr().String(), &minio.Options{Creds: credentials.NewStaticV4(access, key, ""), Secure: true, Transport: s.HTTP.Client().Transport, MaxRetries: 1, Region: "us-east-1"})
 	must(t, err)
@@ -67,9 +67,9 @@ func (s *store) as(t *testing.T, access, key string) *minio.Client {
 // permissions, and that anything not imported is reported.
 func TestUsersKeepTheirKeys(t *testing.T) {
 	from, to := newStore(t), newStore(t)
-	from.exports(t, exported())
-	i := to.start(t, &leader{})
-	add(t, i, from)
+	from.serveExport(t, sampleExport())
+	i := to.startImporter(t, &fakeLeader{})
+	addSource(t, i, from)
 	must(t, to.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}))
 	for round, kept := range []int{0, 10} {
 		u, err := i.ImportUsers(t.Context(), "old", "rooter")
@@ -95,7 +95,7 @@ func TestUsersKeepTheirKeys(t *testing.T) {
 		if strings.HasPrefix(access, "service") {
 			access = strings.ToUpper(access)
 		}
-		c := to.as(t, access, "secret-of-"+row.user)
+		c := to.clientAs(t, access, "secret-of-"+row.user)
 		_, err := c.PutObject(t.Context(), "photos", "x", strings.NewReader("x"), 1, minio.PutObjectOptions{})
 		if (err == nil) != row.write {
 			t.Errorf("%s writes: %v", access, err)
@@ -108,11 +108,11 @@ func TestUsersKeepTheirKeys(t *testing.T) {
 
 // TestQuotaIsImportedAtSwitch checks that the quota is applied only at the switch, because a bucket
 // may already exceed it.
-func TestQuotaComesAlong(t *testing.T) {
+func TestQuotaIsImportedAtSwitch(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	from, to, i := begin(t)
-	from.in(func(w http.ResponseWriter, r *http.Request) {
+	from, to, i := startFullImport(t)
+	from.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/minio/admin/v3/get-bucket-quota" || r.URL.Query().Get("bucket") != "plain" {
 			from.API.ServeHTTP(w, r)
 			return
@@ -121,7 +121,7 @@ func TestQuotaComesAlong(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	await(t, i, "a pass", passed(1))
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	switchOver(t, i)
 	for bucket, want := range map[string]int64{"plain": 1000, "kept": 0} {
 		if u, err := to.Engine.Usage(t.Context(), bucket); err != nil || u.Quota != want {
@@ -133,8 +133,8 @@ func TestQuotaComesAlong(t *testing.T) {
 // TestRulesWithoutTargetsAreListed checks that a notification rule with an undefined target is
 // reported and does not block the switch.
 func TestRulesWithoutTargetsAreListed(t *testing.T) {
-	from, _, i := begin(t, "plain")
-	from.in(func(w http.ResponseWriter, r *http.Request) {
+	from, _, i := startFullImport(t, "plain")
+	from.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if !r.URL.Query().Has("notification") {
 			from.API.ServeHTTP(w, r)
 			return
@@ -144,9 +144,9 @@ func TestRulesWithoutTargetsAreListed(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	await(t, i, "a pass", passed(1))
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	switchOver(t, i)
-	s := await(t, i, "the bucket", func(s *importer.Status) bool { return len(s.Moved) == 1 })
+	s := waitForStatus(t, i, "the bucket", func(s *importer.Status) bool { return len(s.Moved) == 1 })
 	if lost := s.Moved[0].Settings; len(lost) != 1 || !strings.HasPrefix(lost[0], "notification: ") {
 		t.Errorf("lost settings: %q", lost)
 	}
@@ -154,21 +154,21 @@ func TestRulesWithoutTargetsAreListed(t *testing.T) {
 
 // TestMinIOPoliciesKeepTheirPermissions checks that users can still list buckets and read versions,
 // and that user and bucket policies with an ID element are imported.
-func TestPoliciesOfMinIOKeepTheirRights(t *testing.T) {
+func TestMinIOPoliciesKeepTheirPermissions(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	ctx := t.Context()
-	files := exported()
+	files := sampleExport()
 	files["policies.json"] = `{"readonly":{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetBucketLocation","s3:GetObject"],"Resource":["arn:aws:s3:::*"]}]},
 		"all":{"ID":"Policy1771234567890","Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::photos/*"]}]},
 		"read":{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetObject"],"Resource":["arn:aws:s3:::photos/*"]}]}}`
 	files["user_mappings.json"] = `{"ann":{"version":1,"policy":"all"},"carl":{"version":1,"policy":"read"}}`
 	files["users.json"] = `{"ann":{"secretKey":"secret-of-ann","status":"enabled"},"carl":{"secretKey":"secret-of-carl","status":"enabled"}}`
 	delete(files, "groups.json")
-	from.exports(t, files)
-	leads := &leader{}
+	from.serveExport(t, files)
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i := to.start(t, leads)
-	add(t, i, from)
+	i := to.startImporter(t, leads)
+	addSource(t, i, from)
 	u, err := i.ImportUsers(ctx, "old", "")
 	must(t, err)
 	if notes := strings.Join(u.Notes, "\n"); u.Policies != 2 || !strings.Contains(notes, "s3:GetObjectVersion") || !strings.Contains(notes, "arn:aws:s3:::photos") || !strings.Contains(notes, "policy readonly is built in here") {
@@ -177,7 +177,7 @@ func TestPoliciesOfMinIOKeepTheirRights(t *testing.T) {
 	must(t, from.MakeBucket(ctx, "photos", minio.MakeBucketOptions{}))
 	must(t, from.EnableVersioning(ctx, "photos"))
 	from.put(t, "photos", "k", []byte("x"), minio.PutObjectOptions{})
-	from.in(func(w http.ResponseWriter, r *http.Request) {
+	from.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/" {
 			_, err := w.Write([]byte(`<ListAllMyBucketsResult><Owner><ID>02d6176db174dc93cb1b899f7c6078f08654445fe8cf1b6ce98d8855f66bdbf4</ID></Owner><Buckets><Bucket><Name>photos</Name></Bucket></Buckets></ListAllMyBucketsResult>`))
 			if err != nil {
@@ -196,7 +196,7 @@ func TestPoliciesOfMinIOKeepTheirRights(t *testing.T) {
 	})
 	_, err = i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
-	m := await(t, i, "a pass", passed(1)).Moved[0]
+	m := waitForStatus(t, i, "a pass", hasCompletedPasses(1)).Moved[0]
 	if len(m.Settings) > 0 || len(m.Notes) != 1 || !strings.Contains(m.Notes[0], "s3:GetObjectVersion") {
 		t.Errorf("%q, %q", m.Settings, m.Notes)
 	}
@@ -204,9 +204,9 @@ func TestPoliciesOfMinIOKeepTheirRights(t *testing.T) {
 		t.Errorf("the bucket's policy: %s, %v", text, err)
 	}
 	must(t, to.SetBucketPolicy(ctx, "photos", ""))
-	for o := range to.as(t, "ann", "secret-of-ann").ListObjects(ctx, "photos", minio.ListObjectsOptions{WithVersions: true}) {
+	for o := range to.clientAs(t, "ann", "secret-of-ann").ListObjects(ctx, "photos", minio.ListObjectsOptions{WithVersions: true}) {
 		must(t, o.Err)
-		if _, err := to.as(t, "carl", "secret-of-carl").StatObject(ctx, "photos", o.Key, minio.StatObjectOptions{VersionID: o.VersionID}); err != nil {
+		if _, err := to.clientAs(t, "carl", "secret-of-carl").StatObject(ctx, "photos", o.Key, minio.StatObjectOptions{VersionID: o.VersionID}); err != nil {
 			t.Errorf("carl reads a version: %v", err)
 		}
 	}

@@ -13,38 +13,38 @@ import (
 
 // timeTolerance is the allowed difference between modification times. Some stores list times in
 // whole seconds, and versions within the same second get distinct times locally.
-const sameTime = time.Second
+const timeTolerance = time.Second
 
 // verifyKey compares the versions of a key that exist on both sides. Tags and locks can change at
 // the source without creating a version, so until the switch it also updates them locally.
-func (c *copier) compare(ctx context.Context, h history, held []object.VersionEntry, out *copied) error {
+func (c *copier) verifyKey(ctx context.Context, h keyHistory, local []object.VersionEntry, out *keyResult) error {
 	last := -1
 	for i := range h.versions {
 		v := &h.versions[i]
-		at := slices.IndexFunc(held, func(e object.VersionEntry) bool { return e.Identity == v.ID })
+		at := slices.IndexFunc(local, func(e object.VersionEntry) bool { return e.Identity == v.ID })
 		switch {
-		case at < 0 && c.closed:
+		case at < 0 && c.verifyOnly:
 			out.missing++
 			continue
 		case at < 0:
 			continue
 		case at < last:
-			return fmt.Errorf("version %s is at a different position in the local version history: %w", v.Name, errDiffers)
-		case held[at].DeleteMarker != v.Marker, held[at].Modified.Sub(v.Modified).Abs() >= sameTime:
-			return fmt.Errorf("version %s has a different modification time locally: %w", v.Name, errDiffers)
+			return fmt.Errorf("version %s is at a different position in the local version history: %w", v.Name, errMismatch)
+		case local[at].DeleteMarker != v.Marker, local[at].Modified.Sub(v.Modified).Abs() >= timeTolerance:
+			return fmt.Errorf("version %s has a different modification time locally: %w", v.Name, errMismatch)
 		}
 		if last = at; v.Marker {
 			continue
 		}
-		if err := c.compareVersion(ctx, v, &held[at], out); err != nil {
+		if err := c.verifyVersion(ctx, v, &local[at], out); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *copier) compareVersion(ctx context.Context, v *version, e *object.VersionEntry, out *copied) error {
-	a, err := c.from.record(ctx, c.bucket, v, c.locks)
+func (c *copier) verifyVersion(ctx context.Context, v *version, e *object.VersionEntry, out *keyResult) error {
+	a, err := c.from.buildStub(ctx, c.bucket, v, c.objectLock)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (c *copier) compareVersion(ctx context.Context, v *version, e *object.Versi
 	// The metadata of an SSE-C object cannot be read without the client's key.
 	same := a.Origin.Customer || maps.Equal(a.Headers, here.Headers) && maps.Equal(a.Metadata, here.Metadata)
 	if !same || here.Size != v.Size || here.ETag != v.ETag {
-		return fmt.Errorf("version %s has different metadata locally: %w", v.Name, errDiffers)
+		return fmt.Errorf("version %s has different metadata locally: %w", v.Name, errMismatch)
 	}
 	u := object.UpdateRequest{Bucket: c.bucket, Key: v.Key, VersionID: e.VersionID, BypassGovernance: true}
 	if a.Tags != here.Tags {
@@ -73,17 +73,17 @@ func (c *copier) compareVersion(ctx context.Context, v *version, e *object.Versi
 	switch {
 	case u.Tags == nil && u.Retention == nil && u.LegalHold == nil:
 		return nil
-	case c.closed:
-		return fmt.Errorf("version %s has different tags or locks locally: %w", v.Name, errDiffers)
+	case c.verifyOnly:
+		return fmt.Errorf("version %s has different tags or locks locally: %w", v.Name, errMismatch)
 	}
-	out.settled++
+	out.updated++
 	_, err = c.to.Update(ctx, u)
 	return err
 }
 
 // errMismatch indicates that a version differs from the source. After the switch, a client may have
 // changed it.
-var errDiffers = errors.New("mismatch with the source")
+var errMismatch = errors.New("mismatch with the source")
 
 func sameRetention(a, b *object.Retention) bool {
 	if a == nil || b == nil {

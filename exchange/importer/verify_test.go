@@ -20,8 +20,8 @@ import (
 func TestVerifyFindsChangedTags(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	from, to, i := begin(t, "kept")
-	await(t, i, "a pass", passed(1))
+	from, to, i := startFullImport(t, "kept")
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	retag := func(value string) {
 		set, err := tags.NewTags(map[string]string{"new": value}, true)
 		must(t, err)
@@ -33,7 +33,7 @@ func TestVerifyFindsChangedTags(t *testing.T) {
 	verify := func() *importer.Pass {
 		j, err := i.Verify(t.Context(), "old")
 		must(t, err)
-		s := await(t, i, "a comparison", func(s *importer.Status) bool {
+		s := waitForStatus(t, i, "a comparison", func(s *importer.Status) bool {
 			return s.Moved[0].Verified != nil && !s.Moved[0].Verified.Began.Before(j.Verify)
 		})
 		return s.Moved[0].Verified
@@ -42,9 +42,9 @@ func TestVerifyFindsChangedTags(t *testing.T) {
 		t.Errorf("before the switch: %+v", p)
 	}
 	switchOver(t, i)
-	same(t, from, to, func(line string) bool { return !strings.HasPrefix(line, "kept") })
+	assertStoresEqual(t, from, to, func(line string) bool { return !strings.HasPrefix(line, "kept") })
 	retag("2")
-	must(t, to.RemoveObject(t.Context(), "kept", "empty", minio.RemoveObjectOptions{GovernanceBypass: true, VersionID: versionOf(t, to, "kept", "empty")}))
+	must(t, to.RemoveObject(t.Context(), "kept", "empty", minio.RemoveObjectOptions{GovernanceBypass: true, VersionID: currentVersionID(t, to, "kept", "empty")}))
 	if p := verify(); p.Settled != 0 || p.Failed != 1 || p.Missing != 1 {
 		t.Errorf("after the switch: %+v", p)
 	}
@@ -55,8 +55,8 @@ func TestVerifyFindsChangedTags(t *testing.T) {
 func TestSwitchFindsChangedTags(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	from, to, i := begin(t, "kept")
-	await(t, i, "a pass", passed(1))
+	from, to, i := startFullImport(t, "kept")
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
 	set, err := tags.NewTags(map[string]string{"late": "1"}, true)
 	must(t, err)
 	must(t, from.PutObjectTagging(t.Context(), "kept", "again", set, minio.PutObjectTaggingOptions{}))
@@ -66,18 +66,18 @@ func TestSwitchFindsChangedTags(t *testing.T) {
 	}
 	_, err = i.Switch(t.Context(), "old", false, true)
 	must(t, err)
-	await(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
-	same(t, from, to, func(line string) bool { return !strings.HasPrefix(line, "kept") })
+	waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
+	assertStoresEqual(t, from, to, func(line string) bool { return !strings.HasPrefix(line, "kept") })
 }
 
 // TestMismatchBlocksSwitch checks that a later, less thorough pass does not hide a mismatch found
 // by verification.
-func TestSwitchWaitsForWhatDiffers(t *testing.T) {
+func TestMismatchBlocksSwitch(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	from, _, i := begin(t, "kept")
-	await(t, i, "a pass", passed(1))
-	from.in(func(w http.ResponseWriter, r *http.Request) { // change the metadata of one version
+	from, _, i := startFullImport(t, "kept")
+	waitForStatus(t, i, "a pass", hasCompletedPasses(1))
+	from.intercept(func(w http.ResponseWriter, r *http.Request) { // change the metadata of one version
 		if r.Method == http.MethodHead && r.URL.Path == "/kept/checked" {
 			w.Header().Set("X-Amz-Meta-Late", "1")
 		}
@@ -86,7 +86,7 @@ func TestSwitchWaitsForWhatDiffers(t *testing.T) {
 	_, err := i.Switch(t.Context(), "old", false, true)
 	must(t, err)
 	first := 0
-	s := await(t, i, "two more passes", func(s *importer.Status) bool {
+	s := waitForStatus(t, i, "two more passes", func(s *importer.Status) bool {
 		m := &s.Moved[0]
 		if first == 0 && m.Verified != nil && !m.Verified.Began.Before(s.Asked) {
 			first = m.Verified.Number
@@ -98,20 +98,20 @@ func TestSwitchWaitsForWhatDiffers(t *testing.T) {
 	}
 	_, err = i.Switch(t.Context(), "old", true, true)
 	must(t, err)
-	await(t, i, "the forced switch", func(s *importer.Status) bool { return s.State == importer.Switched })
+	waitForStatus(t, i, "the forced switch", func(s *importer.Status) bool { return s.State == importer.Switched })
 }
 
 // TestBlockedSwitchCanAddVerification requests a switch again, with compare, while it is blocked on
 // a key. Tags that changed in the meantime must be imported.
-func TestWaitingSwitchCompares(t *testing.T) {
-	from, to, i := small(t, func(_, _ *store) {})
+func TestBlockedSwitchCanAddVerification(t *testing.T) {
+	from, to, i := startSmallImport(t, func(_, _ *store) {})
 	ctx := t.Context()
-	arrived(t, i, "aaa", "bbb", "ccc")
+	waitForBuckets(t, i, "aaa", "bbb", "ccc")
 	from.put(t, "bbb", "damaged", []byte("x"), minio.PutObjectOptions{})
-	from.damage("damaged")
+	from.makeUnreadable("damaged")
 	_, err := i.Switch(ctx, "old", false, false)
 	must(t, err)
-	await(t, i, "the failure", func(s *importer.Status) bool {
+	waitForStatus(t, i, "the failure", func(s *importer.Status) bool {
 		return s.Moved[1].Last.Failed == 1 && s.Moved[1].Last.Began.After(s.Asked)
 	})
 	set, err := tags.NewTags(map[string]string{"late": "1"}, true)
@@ -119,14 +119,14 @@ func TestWaitingSwitchCompares(t *testing.T) {
 	must(t, from.PutObjectTagging(ctx, "aaa", "k", set, minio.PutObjectTaggingOptions{}))
 	_, err = i.Switch(ctx, "old", false, true)
 	must(t, err)
-	from.in(nil)
-	await(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
+	from.intercept(nil)
+	waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
 	if got, err := to.GetObjectTagging(ctx, "aaa", "k", minio.GetObjectTaggingOptions{}); err != nil || got.ToMap()["late"] != "1" {
 		t.Errorf("the tags are %v: %v", got, err)
 	}
 }
 
-func versionOf(t *testing.T, s *store, bucket, key string) string {
+func currentVersionID(t *testing.T, s *store, bucket, key string) string {
 	t.Helper()
 	info, err := s.StatObject(t.Context(), bucket, key, minio.StatObjectOptions{})
 	must(t, err)
@@ -135,28 +135,28 @@ func versionOf(t *testing.T, s *store, bucket, key string) string {
 
 // TestAddedBucketStartsImmediately checks that a bucket added to an import does not wait for the
 // pass interval.
-func TestNewBucketStartsAtOnce(t *testing.T) {
+func TestAddedBucketStartsImmediately(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	for _, name := range []string{"first", "second"} {
 		must(t, from.MakeBucket(t.Context(), name, minio.MakeBucketOptions{}))
 		from.put(t, name, "a", []byte("x"), minio.PutObjectOptions{})
 	}
-	leads := &leader{}
+	leads := &fakeLeader{}
 	leads.Store(true)
-	i := to.start(t, leads, func(c *importer.Config) { c.Rest = time.Hour })
-	add(t, i, from)
+	i := to.startImporter(t, leads, func(c *importer.Config) { c.PassInterval = time.Hour })
+	addSource(t, i, from)
 	for _, name := range []string{"first", "second"} {
 		_, err := i.Start(t.Context(), "old", []string{name}, 0, 0)
 		must(t, err)
-		await(t, i, "a pass over "+name, passed(1))
+		waitForStatus(t, i, "a pass over "+name, hasCompletedPasses(1))
 	}
 }
 
 // TestVerifyFinishesForDeletedBucket checks that verification finishes if a bucket was deleted on
 // either side after the switch.
-func TestVerifyEndsWithoutTheBucket(t *testing.T) {
-	from, to, i := small(t, func(_, _ *store) {})
-	arrived(t, i, "aaa", "bbb", "ccc")
+func TestVerifyFinishesForDeletedBucket(t *testing.T) {
+	from, to, i := startSmallImport(t, func(_, _ *store) {})
+	waitForBuckets(t, i, "aaa", "bbb", "ccc")
 	switchOver(t, i)
 	for bucket, s := range map[string]*store{"aaa": to, "bbb": from} {
 		must(t, s.RemoveObject(t.Context(), bucket, "k", minio.RemoveObjectOptions{}))
@@ -164,7 +164,7 @@ func TestVerifyEndsWithoutTheBucket(t *testing.T) {
 	}
 	_, err := i.Verify(t.Context(), "old")
 	must(t, err)
-	s := await(t, i, "the comparison", compared)
+	s := waitForStatus(t, i, "the comparison", allVerified)
 	if here, there := s.Moved[0], s.Moved[1]; len(here.Notes) != 1 || here.Verified.Failed != 0 || there.Verified.Failed != 1 {
 		t.Errorf("%+v\n%+v", here, there)
 	}
@@ -172,9 +172,9 @@ func TestVerifyEndsWithoutTheBucket(t *testing.T) {
 
 // TestNewSourceBucketsBlockSwitch checks that an import of all buckets cannot switch until buckets
 // created since its start are imported or skipped.
-func TestLaterBucketsAreMissed(t *testing.T) {
-	from, _, i := small(t, func(_, _ *store) {})
-	arrived(t, i, "aaa", "bbb", "ccc")
+func TestNewSourceBucketsBlockSwitch(t *testing.T) {
+	from, _, i := startSmallImport(t, func(_, _ *store) {})
+	waitForBuckets(t, i, "aaa", "bbb", "ccc")
 	for _, name := range []string{"late", "later"} {
 		must(t, from.MakeBucket(t.Context(), name, minio.MakeBucketOptions{}))
 	}

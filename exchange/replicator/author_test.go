@@ -36,25 +36,25 @@ const (
 		`<DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication></Rule></ReplicationConfiguration>`
 )
 
-func policyOf(statements ...string) string {
+func policyDocument(statements ...string) string {
 	return `{"Version":"2012-10-17","Statement":[` + strings.Join(statements, ",") + `]}`
 }
 
 // createUser creates the user "author" and returns its access key.
 func (s *site) createUser(t *testing.T, statements ...string) sigv4.Credentials {
 	t.Helper()
-	account := s.Who.First().ID
-	_, err := s.Who.Create(t.Context(), access.Entity{Kind: access.User, Account: account, Name: "author",
-		Inline: map[string]string{"p": policyOf(statements...)}})
+	account := s.Access.FirstAccount().ID
+	_, err := s.Access.Create(t.Context(), access.Entity{Kind: access.User, Account: account, Name: "author",
+		Inline: map[string]string{"p": policyDocument(statements...)}})
 	must(t, err)
-	_, key, err := s.Who.CreateKey(t.Context(), account, "author", nil, time.Time{})
+	_, key, err := s.Access.CreateKey(t.Context(), account, "author", nil, time.Time{})
 	must(t, err)
 	return key
 }
 
 func (s *site) setUserPolicy(t *testing.T, statements ...string) {
 	t.Helper()
-	must(t, s.Who.PutInline(t.Context(), s.Who.First().ID, access.User, "author", "p", policyOf(statements...)))
+	must(t, s.Access.PutInline(t.Context(), s.Access.FirstAccount().ID, access.User, "author", "p", policyDocument(statements...)))
 }
 
 // putRulesAs puts replicateAll with the given credentials.
@@ -64,7 +64,7 @@ func (s *site) putRulesAs(t *testing.T, author sigv4.Credentials) {
 	c, err := client.New(s.HTTP.URL, string(ca), "us-east-1", author, 1)
 	must(t, err)
 	defer c.Close()
-	_, err = c.Document(t.Context(), http.MethodPut, "bucket", "", url.Values{"replication": {""}}, []byte(replicateAll))
+	_, err = c.DoDocument(t.Context(), http.MethodPut, "bucket", "", url.Values{"replication": {""}}, []byte(replicateAll))
 	must(t, err)
 }
 
@@ -72,7 +72,7 @@ func (s *site) putRulesAs(t *testing.T, author sigv4.Credentials) {
 // that the destination does not have that version.
 func (s *site) wantFailed(t *testing.T, destination *site, key, reason string) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		i, err := s.Engine.Stat(t.Context(), "bucket", key, "")
 		if !i.DeleteMarker {
 			must(t, err)
@@ -97,15 +97,15 @@ func TestVersionFailsIfAuthorMayNotReadIt(t *testing.T) {
 			return s.createUser(t, allowS3, "{"+denyByTag+"}")
 		},
 		"bucket policy": func(t *testing.T, s *site) sigv4.Credentials {
-			must(t, s.SetBucketPolicy(t.Context(), "bucket", policyOf(`{"Principal":"*",`+denyByTag+"}")))
+			must(t, s.SetBucketPolicy(t.Context(), "bucket", policyDocument(`{"Principal":"*",`+denyByTag+"}")))
 			return s.createUser(t, allowS3)
 		},
 		"session policy": func(t *testing.T, s *site) sigv4.Credentials {
 			key := s.createUser(t, allowS3)
-			found, _, err := s.Who.Lookup(t.Context(), key.AccessKey)
+			found, _, err := s.Access.Lookup(t.Context(), key.AccessKey)
 			must(t, err)
-			terms := access.Terms{Policy: policyOf(allowButSecrets), Duration: time.Hour}
-			session, err := s.Who.SessionOf(t.Context(), found.Who.(*access.Identity), key.AccessKey, terms)
+			terms := access.SessionOptions{Policy: policyDocument(allowButSecrets), Duration: time.Hour}
+			session, err := s.Access.NewUserSession(t.Context(), found.Who.(*access.Identity), key.AccessKey, terms)
 			must(t, err)
 			return session.Credentials
 		},
@@ -115,18 +115,18 @@ func TestVersionFailsIfAuthorMayNotReadIt(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a, b := pair(t, false)
+			a, b := newSitePair(t, false)
 			a.putRulesAs(t, author(t, a))
 			a.put(t, "secret", "x", minio.PutObjectOptions{UserTags: map[string]string{"class": "secret"}})
 			a.put(t, "public", "x", minio.PutObjectOptions{})
 			a.wantFailed(t, b, "secret", readDenied)
-			a.status(t, "public", "COMPLETED", minio.StatObjectOptions{})
+			a.waitForStatus(t, "public", "COMPLETED", minio.StatObjectOptions{})
 		})
 	}
 }
 
 func TestReplicationFollowsAuthorPermissions(t *testing.T) {
-	a, b := pair(t, false)
+	a, b := newSitePair(t, false)
 	resync := func() { must(t, a.scanner.Begin(t.Context(), "bucket", true)) }
 	a.putRulesAs(t, a.createUser(t, allowS3))
 
@@ -143,24 +143,24 @@ func TestReplicationFollowsAuthorPermissions(t *testing.T) {
 
 	a.setUserPolicy(t, allowS3)
 	resync()
-	a.status(t, "secret", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForStatus(t, "secret", "COMPLETED", minio.StatObjectOptions{})
 }
 
 func TestVersionFailsAfterAuthorIsDeleted(t *testing.T) {
-	a, b := pair(t, false)
-	account := a.Who.First().ID
+	a, b := newSitePair(t, false)
+	account := a.Access.FirstAccount().ID
 	a.putRulesAs(t, a.createUser(t, allowS3))
-	must(t, a.Who.Delete(t.Context(), account, access.User, "author", true))
+	must(t, a.Access.Delete(t.Context(), account, access.User, "author", true))
 	a.createUser(t, allowS3) // a new user with the same name is not the author
 	a.put(t, "k", "x", minio.PutObjectOptions{})
 	a.wantFailed(t, b, "k", authorDeleted)
 
 	a.putRulesAs(t, root)
-	a.status(t, "k", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForStatus(t, "k", "COMPLETED", minio.StatObjectOptions{})
 }
 
 func TestRulesOfEarlierReleasesKeepReplicating(t *testing.T) {
-	a, _ := pair(t, false)
+	a, _ := newSitePair(t, false)
 	author := a.createUser(t, allowButSecrets)
 	for key, documents := range map[string]map[string][]byte{
 		"secret, rules replaced by an old node": {object.DocumentReplication: []byte(replicateAll)},
@@ -170,14 +170,14 @@ func TestRulesOfEarlierReleasesKeepReplicating(t *testing.T) {
 		_, err := a.Engine.UpdateBucket(t.Context(), "bucket", object.BucketChange{Documents: documents})
 		must(t, err)
 		a.put(t, key, "x", minio.PutObjectOptions{})
-		a.status(t, key, "COMPLETED", minio.StatObjectOptions{})
+		a.waitForStatus(t, key, "COMPLETED", minio.StatObjectOptions{})
 	}
 }
 
 func TestDenialKeepsStatusOfReplicatedVersion(t *testing.T) {
-	a, _ := pair(t, false)
+	a, _ := newSitePair(t, false)
 	a.put(t, "secret", "x", minio.PutObjectOptions{})
-	a.status(t, "secret", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForStatus(t, "secret", "COMPLETED", minio.StatObjectOptions{})
 	deny := func(context.Context, *object.BucketInfo, *object.Info, string) error {
 		return &replication.Denial{Code: replication.ReadDenied, Reason: "denied"}
 	}
@@ -185,7 +185,7 @@ func TestDenialKeepsStatusOfReplicatedVersion(t *testing.T) {
 	store, err := client.New(a.HTTP.URL, string(ca), "us-east-1", root, 1) // receives no version
 	must(t, err)
 	var log strings.Builder
-	peer := replicator.NewPeer(a.Engine, "other", store, replicator.Rights{CheckAuthor: deny}, slog.New(slog.NewTextHandler(&log, nil)))
+	peer := replicator.NewPeer(a.Engine, "other", store, replicator.Permissions{CheckAuthor: deny}, slog.New(slog.NewTextHandler(&log, nil)))
 	defer peer.Close()
 	i, err := a.Engine.Stat(t.Context(), "bucket", "secret", "")
 	must(t, err)
@@ -194,18 +194,18 @@ func TestDenialKeepsStatusOfReplicatedVersion(t *testing.T) {
 	must(t, err)
 	i, err = a.Engine.Stat(t.Context(), "bucket", "secret", "")
 	must(t, err)
-	if i.Replication != "COMPLETED" || peer.Failed() != 0 || !strings.Contains(log.String(), "denied") {
-		t.Errorf("status %s, %d failures, log %q; want COMPLETED and only a warning", i.Replication, peer.Failed(), &log)
+	if i.Replication != "COMPLETED" || peer.FailureCount() != 0 || !strings.Contains(log.String(), "denied") {
+		t.Errorf("status %s, %d failures, log %q; want COMPLETED and only a warning", i.Replication, peer.FailureCount(), &log)
 	}
 }
 
 func TestDeletedAuthorIsRecordedAsTargetError(t *testing.T) {
-	a, b := pair(t, false)
+	a, b := newSitePair(t, false)
 	a.putRulesAs(t, a.createUser(t, allowS3))
-	must(t, a.Who.Delete(t.Context(), a.Who.First().ID, access.User, "author", true))
+	must(t, a.Access.Delete(t.Context(), a.Access.FirstAccount().ID, access.User, "author", true))
 	a.put(t, "k", "x", minio.PutObjectOptions{})
 	a.wantFailed(t, b, "k", authorDeleted)
-	a.sent(t) // the acknowledgment also stores the target's state
+	a.waitForEmptyOutbox(t) // the acknowledgment also stores the target's state
 	status, err := a.Engine.EventsStatus(t.Context())
 	must(t, err)
 	if !slices.ContainsFunc(status.Targets, func(s *metapb.TargetState) bool { return strings.Contains(s.Error, "was deleted") }) {

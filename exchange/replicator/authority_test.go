@@ -34,12 +34,12 @@ func newReceiver(t *testing.T) *receiver {
 	s := &receiver{Store: storetest.New(t), t: t}
 	must(t, s.MakeBucket(t.Context(), "bucket", minio.MakeBucketOptions{ObjectLocking: true}))
 	must(t, s.MakeBucket(t.Context(), "other", minio.MakeBucketOptions{ObjectLocking: true}))
-	s.source = s.NameSource(t, "home", false, "bucket")
+	s.source = s.AddReplicationSource(t, "home", false, "bucket")
 	return s
 }
 
 // signedRequest returns a request signed with c.
-func (s *receiver) request(c sigv4.Credentials, method, target, body string, header ...string) *http.Request {
+func (s *receiver) signedRequest(c sigv4.Credentials, method, target, body string, header ...string) *http.Request {
 	s.t.Helper()
 	r, err := http.NewRequestWithContext(s.t.Context(), method, s.HTTP.URL+target, strings.NewReader(body))
 	must(s.t, err)
@@ -63,14 +63,14 @@ func (s *receiver) send(r *http.Request) (int, string) {
 
 // replicaDescriptor returns the descriptor of a one-byte version with ID n and additional JSON
 // fields.
-func replica(n int, fields string) string {
+func replicaDescriptor(n int, fields string) string {
 	return base64.StdEncoding.EncodeToString(fmt.Appendf(nil, `{"id":"%032x","modified_ms":%d,"etag":"e","size":1%s}`, n, time.Now().UnixMilli(), fields))
 }
 
 // putReplica writes a replica with the source's credentials.
-func (s *receiver) deliver(key string, n int, fields string) {
+func (s *receiver) putReplica(key string, n int, fields string) {
 	s.t.Helper()
-	if status, text := s.send(s.request(s.source, http.MethodPut, "/bucket/"+key, "x", headerReplica, replica(n, fields))); status != http.StatusOK {
+	if status, text := s.send(s.signedRequest(s.source, http.MethodPut, "/bucket/"+key, "x", headerReplica, replicaDescriptor(n, fields))); status != http.StatusOK {
 		s.t.Fatalf("replica rejected: %d %s", status, text)
 	}
 }
@@ -84,9 +84,9 @@ func (s *receiver) stat(key, version string) object.Info {
 
 // TestOnlySourcesCanWriteReplicas checks that users cannot write replicas regardless of their
 // permissions, and that sources can do nothing else.
-func TestOnlySourcesDeliver(t *testing.T) {
+func TestOnlySourcesCanWriteReplicas(t *testing.T) {
 	s := newReceiver(t)
-	put := []string{headerReplica, replica(1, "")}
+	put := []string{headerReplica, replicaDescriptor(1, "")}
 	presigned := func(c sigv4.Credentials, signed ...string) *http.Request {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, s.HTTP.URL+"/bucket/k", strings.NewReader("x"))
 		must(t, err)
@@ -97,25 +97,25 @@ func TestOnlySourcesDeliver(t *testing.T) {
 		r.Header.Set(headerReplica, put[1])
 		return r
 	}
-	unsigned := s.request(s.source, http.MethodPut, "/bucket/k", "x")
+	unsigned := s.signedRequest(s.source, http.MethodPut, "/bucket/k", "x")
 	unsigned.Header.Set(headerReplica, put[1])
 	for name, r := range map[string]*http.Request{
-		"root":                     s.request(root, http.MethodPut, "/bucket/k", "x", put...),
+		"root":                     s.signedRequest(root, http.MethodPut, "/bucket/k", "x", put...),
 		"a presigned URL of root":  presigned(root),
 		"a presigned URL":          presigned(s.source),
 		"one with the header":      presigned(s.source, put[1]),
 		"an unsigned header":       unsigned,
-		"another bucket":           s.request(s.source, http.MethodPut, "/other/k", "x", put...),
-		"no bucket":                s.request(s.source, http.MethodPut, "/missing/k", "x", put...),
-		"an upload":                s.request(s.source, http.MethodPut, "/bucket/k", "x"),
-		"a part":                   s.request(s.source, http.MethodPut, "/bucket/k?partNumber=1&uploadId=x", "x", put...),
-		"a copy":                   s.request(s.source, http.MethodPut, "/bucket/k", "", headerReplica, put[1], "X-Amz-Copy-Source", "/bucket/k"),
-		"a read":                   s.request(s.source, http.MethodGet, "/bucket/k", "", put...),
-		"a list":                   s.request(s.source, http.MethodGet, "/bucket", ""),
-		"a deletion":               s.request(s.source, http.MethodDelete, "/bucket/k", "", put...),
-		"a bucket":                 s.request(s.source, http.MethodPut, "/new", ""),
-		"a policy":                 s.request(s.source, http.MethodPut, "/bucket?policy", "{}"),
-		"a look at another bucket": s.request(s.source, http.MethodGet, "/other?versioning", ""),
+		"another bucket":           s.signedRequest(s.source, http.MethodPut, "/other/k", "x", put...),
+		"no bucket":                s.signedRequest(s.source, http.MethodPut, "/missing/k", "x", put...),
+		"an upload":                s.signedRequest(s.source, http.MethodPut, "/bucket/k", "x"),
+		"a part":                   s.signedRequest(s.source, http.MethodPut, "/bucket/k?partNumber=1&uploadId=x", "x", put...),
+		"a copy":                   s.signedRequest(s.source, http.MethodPut, "/bucket/k", "", headerReplica, put[1], "X-Amz-Copy-Source", "/bucket/k"),
+		"a read":                   s.signedRequest(s.source, http.MethodGet, "/bucket/k", "", put...),
+		"a list":                   s.signedRequest(s.source, http.MethodGet, "/bucket", ""),
+		"a deletion":               s.signedRequest(s.source, http.MethodDelete, "/bucket/k", "", put...),
+		"a bucket":                 s.signedRequest(s.source, http.MethodPut, "/new", ""),
+		"a policy":                 s.signedRequest(s.source, http.MethodPut, "/bucket?policy", "{}"),
+		"a look at another bucket": s.signedRequest(s.source, http.MethodGet, "/other?versioning", ""),
 	} {
 		if status, text := s.send(r); status != http.StatusForbidden {
 			t.Errorf("%s: %d %s", name, status, text)
@@ -125,31 +125,31 @@ func TestOnlySourcesDeliver(t *testing.T) {
 		t.Errorf("unexpected version %s %s, %v", o.Key, o.VersionID, o.Err)
 	}
 	for _, target := range []string{"/", "/bucket?versioning"} {
-		if status, text := s.send(s.request(s.source, http.MethodGet, target, "")); status != http.StatusOK || strings.Contains(text, "other") {
+		if status, text := s.send(s.signedRequest(s.source, http.MethodGet, target, "")); status != http.StatusOK || strings.Contains(text, "other") {
 			t.Errorf("GET %s: %d %s", target, status, text)
 		}
 	}
-	s.deliver("k", 1, "")
-	must(t, s.Who.RemoveSource(t.Context(), "Home"))
-	if status, text := s.send(s.request(s.source, http.MethodPut, "/bucket/k", "x", put...)); status != http.StatusForbidden {
+	s.putReplica("k", 1, "")
+	must(t, s.Access.RemoveSource(t.Context(), "Home"))
+	if status, text := s.send(s.signedRequest(s.source, http.MethodPut, "/bucket/k", "x", put...)); status != http.StatusForbidden {
 		t.Errorf("a source that was removed: %d %s", status, text)
 	}
 }
 
 // TestReplicationWithUserKeyIsReported checks that the operators of both clusters are told how to
 // fix replication that uses a user's key.
-func TestRefusedKeysAreTold(t *testing.T) {
+func TestReplicationWithUserKeyIsReported(t *testing.T) {
 	s := newReceiver(t)
-	_, text := s.send(s.request(root, http.MethodPut, "/other/k", "x", headerReplica, replica(1, "")))
+	_, text := s.send(s.signedRequest(root, http.MethodPut, "/other/k", "x", headerReplica, replicaDescriptor(1, "")))
 	if !strings.Contains(text, "holdfast admin replication source add NAME --buckets other") {
 		t.Error(text)
 	}
-	refused, err := s.Who.RefusedSources(t.Context())
+	refused, err := s.Access.RejectedSources(t.Context())
 	if err != nil || len(refused) != 1 || refused[0].Bucket != "other" || refused[0].AccessKey != storetest.User {
 		t.Errorf("%v, %v", refused, err)
 	}
-	s.NameSource(t, "home", false, "other")
-	if refused, err = s.Who.RefusedSources(t.Context()); err != nil || len(refused) != 0 {
+	s.AddReplicationSource(t, "home", false, "other")
+	if refused, err = s.Access.RejectedSources(t.Context()); err != nil || len(refused) != 0 {
 		t.Errorf("after the command: %v, %v", refused, err)
 	}
 }
@@ -169,7 +169,7 @@ func TestReplicasKeepRetention(t *testing.T) {
 	future := fmt.Sprint(until.Add(4 * time.Minute).UnixMilli()) // later dates would be deferred
 	marker := func(n int, more string) {
 		text := base64.StdEncoding.EncodeToString(fmt.Appendf(nil, `{"id":"%032x","delete_marker":true,"modified_ms":%s%s}`, n, future, more))
-		if status, text := s.send(s.request(s.source, http.MethodPut, "/bucket/k", "", headerReplica, text)); status != http.StatusOK {
+		if status, text := s.send(s.signedRequest(s.source, http.MethodPut, "/bucket/k", "", headerReplica, text)); status != http.StatusOK {
 			t.Errorf("%d %s", status, text)
 		}
 	}
@@ -177,7 +177,7 @@ func TestReplicasKeepRetention(t *testing.T) {
 	marker(2, `,"null":true`)
 	// Send the same version again without its locks.
 	text := base64.StdEncoding.EncodeToString(fmt.Appendf(nil, `{"id":"%s","modified_ms":1,"changed_ms":%s,"etag":"e","size":1,"tags":"a=b"}`, info.VersionID, future))
-	if status, text := s.send(s.request(s.source, http.MethodPut, "/bucket/k", "", headerReplica, text)); status != http.StatusOK {
+	if status, text := s.send(s.signedRequest(s.source, http.MethodPut, "/bucket/k", "", headerReplica, text)); status != http.StatusOK {
 		t.Errorf("%d %s", status, text)
 	}
 	if i := s.stat("k", info.VersionID); i.Retention == nil || i.Retention.Mode != metapb.Retention_COMPLIANCE || i.Retention.Until.Unix() != until.Unix() || !i.LegalHold || i.Tags != "a=b" {
@@ -187,12 +187,12 @@ func TestReplicasKeepRetention(t *testing.T) {
 
 // TestReplicasFollowUploadRules checks that replicas are subject to the same bucket defaults and
 // validation as uploads.
-func TestReplicasAreUploads(t *testing.T) {
+func TestReplicasFollowUploadRules(t *testing.T) {
 	s := newReceiver(t)
 	must(t, s.SetBucketEncryption(t.Context(), "bucket", sse.NewConfigurationSSES3()))
 	days, mode, unit := uint(10), minio.Compliance, minio.Days
 	must(t, s.SetObjectLockConfig(t.Context(), "bucket", &mode, &days, &unit))
-	s.deliver("k", 1, `,"headers":{"Set-Cookie":"a=b","content-type":"text/html","Content-Type":"text/plain"},"retention_mode":"GOVERNANCE","retain_until_ms":`+fmt.Sprint(time.Now().Add(time.Minute).UnixMilli()))
+	s.putReplica("k", 1, `,"headers":{"Set-Cookie":"a=b","content-type":"text/html","Content-Type":"text/plain"},"retention_mode":"GOVERNANCE","retain_until_ms":`+fmt.Sprint(time.Now().Add(time.Minute).UnixMilli()))
 	i := s.stat("k", "")
 	if len(i.Headers) != 1 || i.Headers["Content-Type"] != "text/plain" {
 		t.Errorf("it has the headers %q", i.Headers)
@@ -204,7 +204,7 @@ func TestReplicasAreUploads(t *testing.T) {
 		t.Errorf("it has the retention %+v", i.Retention)
 	}
 	for n, fields := range []string{`,"storage_class":"NONE"`, `,"tags":"a=b&a=c"`, `,"metadata":{"a\nb":"c"}`, `,"metadata":{"a":"c\nd"}`, `,"headers":{"Expires":"\u0001"}`} {
-		if status, text := s.send(s.request(s.source, http.MethodPut, "/bucket/bad", "x", headerReplica, replica(2+n, fields))); status != http.StatusBadRequest {
+		if status, text := s.send(s.signedRequest(s.source, http.MethodPut, "/bucket/bad", "x", headerReplica, replicaDescriptor(2+n, fields))); status != http.StatusBadRequest {
 			t.Errorf("%s: %d %s", fields, status, text)
 		}
 	}

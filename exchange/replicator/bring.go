@@ -16,22 +16,22 @@ import (
 const (
 	// maxPartsPerRequest limits the number of parts per request, because their sizes are sent in a
 	// header.
-	partsAtOnce = 500
+	maxPartsPerRequest = 500
 	// maxBytesPerRequest limits the size of a request, because proxies may abort long requests. A
 	// single larger part is still sent in one request.
-	bytesAtOnce = 1 << 30
+	maxBytesPerRequest = 1 << 30
 )
 
 // replicateVersion copies a version to a bucket of the destination store.
-func (p *Peer) bring(ctx context.Context, to string, same bool, i *object.Info, version, event string) error {
+func (p *Peer) replicateVersion(ctx context.Context, destBucket string, isHoldfast bool, i *object.Info, version, event string) error {
 	if i.Sealed {
-		return &never{"SrcObjectNotEligible", "only the client has its key (SSE-C)"}
+		return &permanentError{"SrcObjectNotEligible", "only the client has its key (SSE-C)"}
 	}
-	if !same {
-		return p.bringCurrent(ctx, to, i, version, event)
+	if !isHoldfast {
+		return p.replicateCurrent(ctx, destBucket, i, version, event)
 	}
 	if i.DeleteMarker {
-		_, err := p.offer(ctx, to, i, 0)
+		_, err := p.offerVersion(ctx, destBucket, i, 0)
 		return err
 	}
 	rd, err := p.engine.Get(ctx, object.GetRequest{Bucket: i.Bucket, Key: i.Key, VersionID: version, WithParts: true})
@@ -41,23 +41,23 @@ func (p *Peer) bring(ctx context.Context, to string, same bool, i *object.Info, 
 	defer rd.Close()
 	rd.Bucket, rd.Key = i.Bucket, i.Key
 	missing := 1
-	if i.Size == 0 || i.Size >= offerSize(event) {
-		if missing, err = p.offer(ctx, to, &rd.Info, len(rd.PartList)); missing == 0 || err != nil {
+	if i.Size == 0 || i.Size >= offerThreshold(event) {
+		if missing, err = p.offerVersion(ctx, destBucket, &rd.Info, len(rd.PartList)); missing == 0 || err != nil {
 			return err
 		}
 	}
 	if len(rd.PartList) > 0 {
-		return p.bringParts(ctx, to, rd, version, missing)
+		return p.replicateParts(ctx, destBucket, rd, version, missing)
 	}
-	text, err := object.ReplicaText(&rd.Info, 0, nil)
+	text, err := object.EncodeReplica(&rd.Info, 0, nil)
 	if err != nil {
 		return err
 	}
-	answer, err := p.upload(ctx, to, i.Key, nil, http.Header{headerReplica: {text}}, rd)
+	answer, err := p.streamUpload(ctx, destBucket, i.Key, nil, http.Header{headerReplica: {text}}, rd)
 	if err != nil {
 		return err
 	}
-	if missing, err = p.lacks(to, answer); missing > 0 {
+	if missing, err = p.parseMissingPart(destBucket, answer); missing > 0 {
 		return errors.New("the target did not store the object")
 	}
 	return err
@@ -65,12 +65,12 @@ func (p *Peer) bring(ctx context.Context, to string, same bool, i *object.Info, 
 
 // replicateMetadata sends the tags and locks of a version without its data. It has no effect if the
 // destination does not have the version.
-func (p *Peer) bringChanges(ctx context.Context, to string, same bool, i *object.Info, event string) error {
-	if !same {
-		if err := p.newest(ctx, i); err != nil {
+func (p *Peer) replicateMetadata(ctx context.Context, destBucket string, isHoldfast bool, i *object.Info, event string) error {
+	if !isHoldfast {
+		if err := p.checkNewest(ctx, i); err != nil {
 			return err
 		}
-		_, err := p.tagCopy(ctx, to, i)
+		_, err := p.syncTagsIfPresent(ctx, destBucket, i)
 		return err
 	}
 	// Make sure that the offer cannot create the version. No release creates a version from a
@@ -83,29 +83,29 @@ func (p *Peer) bringChanges(ctx context.Context, to string, same bool, i *object
 	if event == eventExisting {
 		known.Changed = known.Changed.Add(-time.Millisecond)
 	}
-	_, err := p.offer(ctx, to, &known, 0)
+	_, err := p.offerVersion(ctx, destBucket, &known, 0)
 	return err
 }
 
 // replicateParts sends the parts of an object in batches, starting with the first part that the
 // destination is missing. Parts that it already has are not resent after a failure.
-func (p *Peer) bringParts(ctx context.Context, to string, whole *object.Reading, version string, missing int) error {
+func (p *Peer) replicateParts(ctx context.Context, destBucket string, obj *object.Reader, version string, missing int) error {
 	for missing > 0 {
-		if missing > len(whole.PartList) {
-			return fmt.Errorf("the target requested part %d of %d", missing, len(whole.PartList))
+		if missing > len(obj.PartList) {
+			return fmt.Errorf("the target requested part %d of %d", missing, len(obj.PartList))
 		}
-		first, length, parts := int64(0), int64(0), whole.PartList[missing-1:]
-		for _, part := range whole.PartList[:missing-1] {
+		first, length, parts := int64(0), int64(0), obj.PartList[missing-1:]
+		for _, part := range obj.PartList[:missing-1] {
 			first += part.Size
 		}
 		for n, part := range parts {
-			if n > 0 && (n == partsAtOnce || length+part.Size > bytesAtOnce) {
+			if n > 0 && (n == maxPartsPerRequest || length+part.Size > maxBytesPerRequest) {
 				parts = parts[:n]
 				break
 			}
 			length += part.Size
 		}
-		next, err := p.bringSome(ctx, to, whole, version, parts, &object.Range{First: first, Last: first + length - 1})
+		next, err := p.sendPartRange(ctx, destBucket, obj, version, parts, &object.Range{First: first, Last: first + length - 1})
 		if err != nil {
 			return err
 		}
@@ -119,38 +119,38 @@ func (p *Peer) bringParts(ctx context.Context, to string, whole *object.Reading,
 
 // sendPartRange sends the parts that make up the byte range r. It returns the first part that the
 // destination is still missing, or 0 if the version is complete.
-func (p *Peer) bringSome(ctx context.Context, to string, whole *object.Reading, version string, parts []object.PartInfo, r *object.Range) (missing int, err error) {
-	text, err := object.ReplicaText(&whole.Info, len(whole.PartList), parts)
+func (p *Peer) sendPartRange(ctx context.Context, destBucket string, obj *object.Reader, version string, parts []object.PartInfo, r *object.Range) (missing int, err error) {
+	text, err := object.EncodeReplica(&obj.Info, len(obj.PartList), parts)
 	if err != nil {
 		return 0, err
 	}
 	if r.Last < r.First { // all parts are empty
-		return p.describe(ctx, to, whole.Key, text)
+		return p.sendDescriptor(ctx, destBucket, obj.Key, text)
 	}
-	rd, err := p.engine.Get(ctx, object.GetRequest{Bucket: whole.Bucket, Key: whole.Key, VersionID: version, Range: r})
+	rd, err := p.engine.Get(ctx, object.GetRequest{Bucket: obj.Bucket, Key: obj.Key, VersionID: version, Range: r})
 	if err != nil {
 		return 0, err
 	}
 	defer rd.Close()
-	answer, err := p.upload(ctx, to, whole.Key, nil, http.Header{headerReplica: {text}}, rd)
+	answer, err := p.streamUpload(ctx, destBucket, obj.Key, nil, http.Header{headerReplica: {text}}, rd)
 	if err != nil {
 		return 0, err
 	}
-	return p.lacks(to, answer)
+	return p.parseMissingPart(destBucket, answer)
 }
 
 // offerVersion sends the descriptor of a version to a Holdfast destination. It returns the first
 // part that the destination needs, or 0 if it needs no data.
-func (p *Peer) offer(ctx context.Context, to string, i *object.Info, parts int) (missing int, err error) {
-	text, err := object.ReplicaText(i, parts, nil)
+func (p *Peer) offerVersion(ctx context.Context, destBucket string, i *object.Info, parts int) (missing int, err error) {
+	text, err := object.EncodeReplica(i, parts, nil)
 	if err != nil {
 		return 0, err
 	}
-	return p.describe(ctx, to, i.Key, text)
+	return p.sendDescriptor(ctx, destBucket, i.Key, text)
 }
 
 // streamUpload streams the data of rd to the destination and returns the response headers.
-func (p *Peer) upload(ctx context.Context, bucket, key string, query url.Values, h http.Header, rd *object.Reading) (http.Header, error) {
+func (p *Peer) streamUpload(ctx context.Context, bucket, key string, query url.Values, h http.Header, rd *object.Reader) (http.Header, error) {
 	r, w := io.Pipe()
 	read := make(chan error, 1)
 	go func() {
@@ -158,10 +158,10 @@ func (p *Peer) upload(ctx context.Context, bucket, key string, query url.Values,
 		w.CloseWithError(err)
 		read <- err
 	}()
-	res, err := p.store.Send(ctx, bucket, key, query, h, r, rd.Length)
+	res, err := p.store.PutStream(ctx, bucket, key, query, h, r, rd.Length)
 	r.Close()
-	if here := <-read; kind.Is(here, kind.Damaged) { // wait for the reader, because the caller closes rd next
-		err = &never{"SrcObjectDamaged", here.Error()}
+	if readErr := <-read; kind.Is(readErr, kind.Corrupt) { // wait for the reader, because the caller closes rd next
+		err = &permanentError{"SrcObjectDamaged", readErr.Error()}
 	}
 	if err != nil {
 		return nil, err

@@ -8,7 +8,7 @@ import (
 )
 
 // bucketStats holds a Peer's replication counters for one bucket.
-type counts struct {
+type bucketStats struct {
 	versions, bytes, failed uint64
 	denialLogged            map[string]time.Time // time of the last log message, by reason
 	recent                  [60]struct {         // ring buffer of failures per minute
@@ -18,33 +18,33 @@ type counts struct {
 }
 
 // statsFor returns the counters of a bucket, creating them if necessary. p.mu must be held.
-func (p *Peer) count(bucket string) *counts {
-	c := p.counts[bucket]
+func (p *Peer) statsFor(bucket string) *bucketStats {
+	c := p.stats[bucket]
 	if c == nil {
-		c = &counts{denialLogged: map[string]time.Time{}}
-		p.counts[bucket] = c
+		c = &bucketStats{denialLogged: map[string]time.Time{}}
+		p.stats[bucket] = c
 	}
 	return c
 }
 
-func (p *Peer) minute() int64 { return int64(time.Since(p.made) / time.Minute) }
+func (p *Peer) minutesSinceStart() int64 { return int64(time.Since(p.created) / time.Minute) }
 
 // recordReplicated counts a replicated version if err is nil. Updates to tags and locks are not
 // counted.
-func (p *Peer) noteArrived(i *object.Info, event string, err error) {
+func (p *Peer) recordReplicated(i *object.Info, event string, err error) {
 	if err != nil || event != eventPut && event != eventExisting && !i.DeleteMarker {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c := p.count(i.Bucket)
+	c := p.statsFor(i.Bucket)
 	c.versions++
 	c.bytes += uint64(max(0, i.Size))
 }
 
 // incrementFailures counts a version that failed permanently. p.mu must be held.
-func (p *Peer) countFailed(bucket string) {
-	c, now := p.count(bucket), p.minute()
+func (p *Peer) incrementFailures(bucket string) {
+	c, now := p.statsFor(bucket), p.minutesSinceStart()
 	c.failed++
 	at := &c.recent[now%int64(len(c.recent))]
 	if at.minute != now {
@@ -57,8 +57,8 @@ func (p *Peer) countFailed(bucket string) {
 func (p *Peer) Counts() (all []telemetry.Replicas) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now := p.minute()
-	for bucket, c := range p.counts {
+	now := p.minutesSinceStart()
+	for bucket, c := range p.stats {
 		one := telemetry.Replicas{Target: p.name, Bucket: bucket, Versions: c.versions, Bytes: c.bytes, Failed: c.failed}
 		for _, r := range c.recent {
 			if age := now - r.minute; age < int64(len(c.recent)) {

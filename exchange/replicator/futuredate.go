@@ -15,12 +15,12 @@ const maxFutureWait = time.Hour
 // permanent failure, if the version would wait longer than maxFutureWait. It returns other errors
 // unchanged.
 func failIfFarFuture(err error, i *object.Info) error {
-	date := i.Exact
+	date := i.ExactModified
 	if i.Changed.After(date) {
 		date = i.Changed
 	}
 	if !client.IsCode(err, "InvalidBucketState") || time.Until(date) <= maxFutureWait {
 		return err
 	}
-	return &never{"SrcObjectNotEligible", "the version or its latest change is dated in the future: " + date.Format(time.RFC3339)}
+	return &permanentError{"SrcObjectNotEligible", "the version or its latest change is dated in the future: " + date.Format(time.RFC3339)}
 }

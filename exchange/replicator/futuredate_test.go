@@ -19,21 +19,21 @@ import (
 )
 
 // postdatedEngine reports the versions that it reads as dated in the future.
-type postdated struct {
+type postdatedEngine struct {
 	replicator.Engine
 	ahead time.Duration
 }
 
-func (p *postdated) Stat(ctx context.Context, bucket, key, version string) (object.Info, error) {
+func (p *postdatedEngine) Stat(ctx context.Context, bucket, key, version string) (object.Info, error) {
 	i, err := p.Engine.Stat(ctx, bucket, key, version)
-	i.Exact = time.Now().Add(p.ahead)
+	i.ExactModified = time.Now().Add(p.ahead)
 	return i, err
 }
 
-func (p *postdated) Get(ctx context.Context, r object.GetRequest) (*object.Reading, error) {
+func (p *postdatedEngine) Get(ctx context.Context, r object.GetRequest) (*object.Reader, error) {
 	rd, err := p.Engine.Get(ctx, r)
 	if err == nil {
-		rd.Exact = time.Now().Add(p.ahead)
+		rd.ExactModified = time.Now().Add(p.ahead)
 	}
 	return rd, err
 }
@@ -41,12 +41,12 @@ func (p *postdated) Get(ctx context.Context, r object.GetRequest) (*object.Readi
 func TestFutureVersionWaitsOrFails(t *testing.T) {
 	a, b := &site{Store: newReceiver(t).Store}, newReceiver(t)
 	a.put(t, "k", "x", minio.PutObjectOptions{})
-	a.changes(t)
+	a.enableReplicaModifications(t)
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: b.HTTP.Certificate().Raw})
 	store, err := client.New(b.HTTP.URL, string(ca), "us-east-1", b.source, 1)
 	must(t, err)
-	engine := &postdated{Engine: a.Engine}
-	peer := replicator.NewPeer(engine, "other", store, replicator.Rights{}, slog.New(slog.DiscardHandler))
+	engine := &postdatedEngine{Engine: a.Engine}
+	peer := replicator.NewPeer(engine, "other", store, replicator.Permissions{}, slog.New(slog.DiscardHandler))
 	defer peer.Close()
 	stat := func() object.Info {
 		i, err := a.Engine.Stat(t.Context(), "bucket", "k", "")
@@ -61,7 +61,7 @@ func TestFutureVersionWaitsOrFails(t *testing.T) {
 		})
 	}
 
-	if n, err := send(45 * time.Minute); n != 0 || !errors.Is(err, outbox.ErrBucket) || stat().Replication == "FAILED" {
+	if n, err := send(45 * time.Minute); n != 0 || !errors.Is(err, outbox.ErrBucketRejected) || stat().Replication == "FAILED" {
 		t.Fatalf("a version that is due soon: %d sent, %v; want it to stay queued", n, err)
 	}
 	n, err := send(365 * 24 * time.Hour)

@@ -9,7 +9,7 @@ import (
 )
 
 // bucketPageSize is the number of buckets requested per listing page.
-const idlePage = 1000
+const bucketPageSize = 1000
 
 // Report returns all scans, plus an Idle entry for each bucket whose rules specify no target and
 // therefore replicate nothing. Such rules were accepted by releases that stored replication rules
@@ -18,7 +18,7 @@ func (s *Scanner) Report(ctx context.Context) ([]Scan, error) {
 	all, err := s.Scans(ctx)
 	for after, more := "", true; more && err == nil; {
 		var buckets []object.BucketInfo
-		if buckets, more, err = s.cfg.Store.ListBuckets(ctx, "", after, idlePage); len(buckets) == 0 {
+		if buckets, more, err = s.cfg.Store.ListBuckets(ctx, "", after, bucketPageSize); len(buckets) == 0 {
 			break
 		}
 		for i := range buckets {
@@ -29,7 +29,7 @@ func (s *Scanner) Report(ctx context.Context) ([]Scan, error) {
 			if err != nil {
 				return nil, err
 			}
-			stores, enabled, err := storesOf(&b)
+			stores, enabled, err := enabledTargets(&b)
 			if err == nil && (!enabled || len(stores) > 0) { // unparsable rules are reported as idle too
 				continue
 			}

@@ -13,7 +13,7 @@ import (
 
 // TestRulesWithoutTargetAreReportedIdle covers rules stored by release 0.1.0, which accepted any
 // rules but replicated nothing. They appear enabled, so the report must flag them.
-func TestRulesWithoutAStoreAreNamed(t *testing.T) {
+func TestRulesWithoutTargetAreReportedIdle(t *testing.T) {
 	s := storetest.New(t)
 	scanner, err := replicator.NewScanner(replicator.ScannerConfig{Store: s.Engine, Metadata: s.Meta})
 	must(t, err)

@@ -18,37 +18,37 @@ import (
 	"holdfast/internal/shell"
 )
 
-func invalid(format string, args ...any) error {
+func invalidArgument(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, format, args...)
 }
 
 // Probe checks that a destination bucket can receive replicas. If it cannot, the error explains how
 // to fix the problem.
 func Probe(ctx context.Context, to *client.Client, bucket string) error {
-	text, err := to.Document(ctx, http.MethodGet, bucket, "", url.Values{"versioning": {""}}, nil)
+	text, err := to.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{"versioning": {""}}, nil)
 	if client.IsCode(err, "AccessDenied") { // the key may lack permission to read bucket settings
-		_, err = to.Document(ctx, http.MethodHead, bucket, "", nil, nil)
+		_, err = to.DoDocument(ctx, http.MethodHead, bucket, "", nil, nil)
 	}
-	var refused *client.Error
+	var s3Err *client.Error
 	switch authority := (x509.UnknownAuthorityError{}); {
 	case errors.As(err, &authority):
-		return invalid("The certificate of %s is signed by an unknown authority. Add the target with its CA certificate, then retry: holdfast admin replication target add NAME --url %s --target-credentials FILE --target-ca ca.pem", to.Address(), shell.Word(to.Address(), "URL"))
+		return invalidArgument("The certificate of %s is signed by an unknown authority. Add the target with its CA certificate, then retry: holdfast admin replication target add NAME --url %s --target-credentials FILE --target-ca ca.pem", to.Address(), shell.Word(to.Address(), "URL"))
 	case client.IsCode(err, "NoSuchBucket", "NotFound"):
-		return invalid("The bucket %q does not exist at %s. Create it with versioning enabled: mc mb --with-versioning ALIAS/%s", bucket, to.Address(), shell.Word(bucket, "BUCKET"))
-	case errors.As(err, &refused) && !errors.Is(err, client.ErrAway):
-		return invalid("%s denied access to the bucket %q. Check the access key, secret key, policies and region. The response was: %v", to.Address(), bucket, refused)
+		return invalidArgument("The bucket %q does not exist at %s. Create it with versioning enabled: mc mb --with-versioning ALIAS/%s", bucket, to.Address(), shell.Word(bucket, "BUCKET"))
+	case errors.As(err, &s3Err) && !errors.Is(err, client.ErrUnavailable):
+		return invalidArgument("%s denied access to the bucket %q. Check the access key, secret key, policies and region. The response was: %v", to.Address(), bucket, s3Err)
 	case err != nil:
-		return invalid("Cannot reach %s from this server: %v", to.Address(), err)
+		return invalidArgument("Cannot reach %s from this server: %v", to.Address(), err)
 	}
 	var state struct{ Status versioning.State } // ignore the extra elements that other stores return
 	if len(text) > 0 && xml.Unmarshal(text, &state) == nil && state.Status != versioning.Enabled {
-		return invalid("The bucket %q at %s does not have versioning enabled. Enable it with: mc version enable ALIAS/%s", bucket, to.Address(), shell.Word(bucket, "BUCKET"))
+		return invalidArgument("The bucket %q at %s does not have versioning enabled. Enable it with: mc version enable ALIAS/%s", bucket, to.Address(), shell.Word(bucket, "BUCKET"))
 	}
 	return nil
 }
 
 // sourceCredentials is the admin API's response to adding a replication source; see api/admin.
-type added struct {
+type sourceCredentials struct {
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"secret_key"`
 }
@@ -59,8 +59,8 @@ type added struct {
 //
 // The lookupSecret function returns the secret key of a source that is already configured in this
 // cluster, or "" if it is unknown.
-func Introduce(ctx context.Context, to *client.Client, cluster, bucket string, known func(accessKey string) (secretKey string)) (*sigv4.Credentials, error) {
-	res, err := to.Ask(ctx, http.MethodGet, "", "", nil, http.Header{"X-Holdfast-Replica": {"?"}}, nil)
+func RegisterSource(ctx context.Context, to *client.Client, cluster, bucket string, lookupSecret func(accessKey string) (secretKey string)) (*sigv4.Credentials, error) {
+	res, err := to.Do(ctx, http.MethodGet, "", "", nil, http.Header{"X-Holdfast-Replica": {"?"}}, nil)
 	if err != nil {
 		return nil, nil //nolint:nilerr // the key need not have the right to list buckets
 	}
@@ -69,32 +69,32 @@ func Introduce(ctx context.Context, to *client.Client, cluster, bucket string, k
 		return nil, nil
 	}
 	q := url.Values{"source": {"cluster-" + cluster}, "buckets": {bucket}}
-	made, err := nameSource(ctx, to, "add", q)
-	if err == nil && made.SecretKey == "" { // already registered for another bucket
-		if made.SecretKey = known(made.AccessKey); made.SecretKey == "" {
-			if _, err = nameSource(ctx, to, "remove", url.Values{"source": q["source"]}); err == nil {
-				made, err = nameSource(ctx, to, "add", q)
+	creds, err := callSourcesAPI(ctx, to, "add", q)
+	if err == nil && creds.SecretKey == "" { // already registered for another bucket
+		if creds.SecretKey = lookupSecret(creds.AccessKey); creds.SecretKey == "" {
+			if _, err = callSourcesAPI(ctx, to, "remove", url.Values{"source": q["source"]}); err == nil {
+				creds, err = callSourcesAPI(ctx, to, "add", q)
 			}
 		}
 	}
-	if refused := new(client.Error); errors.As(err, &refused) && !errors.Is(err, client.ErrAway) {
-		return nil, invalid("%s accepts replicas only from registered replication sources. Its operator can create credentials over HTTPS with: holdfast admin replication source add NAME --buckets %s. "+
+	if refused := new(client.Error); errors.As(err, &refused) && !errors.Is(err, client.ErrUnavailable) {
+		return nil, invalidArgument("%s accepts replicas only from registered replication sources. Its operator can create credentials over HTTPS with: holdfast admin replication source add NAME --buckets %s. "+
 			"Use them for the remote bucket: https://KEY:SECRET@HOST/%s", to.Address(), shell.Word(bucket, "BUCKET"), bucket)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &sigv4.Credentials{AccessKey: made.AccessKey, SecretKey: made.SecretKey}, nil
+	return &sigv4.Credentials{AccessKey: creds.AccessKey, SecretKey: creds.SecretKey}, nil
 }
 
-func nameSource(ctx context.Context, to *client.Client, what string, q url.Values) (made added, err error) {
-	res, err := to.Ask(ctx, http.MethodPost, "-", "admin/v1/replication/sources/"+what, q, nil, nil)
+func callSourcesAPI(ctx context.Context, to *client.Client, action string, q url.Values) (creds sourceCredentials, err error) {
+	res, err := to.Do(ctx, http.MethodPost, "-", "admin/v1/replication/sources/"+action, q, nil, nil)
 	if err != nil {
-		return made, err
+		return creds, err
 	}
 	defer res.Body.Close()
-	if err := json.NewDecoder(io.LimitReader(res.Body, client.MaxDocument)).Decode(&made); err != nil {
-		return made, fmt.Errorf("%w: invalid response to the replication source request", client.ErrAway)
+	if err := json.NewDecoder(io.LimitReader(res.Body, client.MaxDocumentSize)).Decode(&creds); err != nil {
+		return creds, fmt.Errorf("%w: invalid response to the replication source request", client.ErrUnavailable)
 	}
-	return made, nil
+	return creds, nil
 }

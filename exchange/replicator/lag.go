@@ -13,7 +13,7 @@ import (
 
 // updateFromOutboxes updates a scan from the state of its bucket's outboxes. It returns the number
 // of queued versions and whether the scan changed.
-func (s *Scan) look(all []*metapb.Outbox, now time.Time) (waiting uint64, changed bool) {
+func (s *Scan) updateFromOutboxes(all []*metapb.Outbox, now time.Time) (waiting uint64, changed bool) {
 	oldest, dropped := now, false
 	for _, box := range all {
 		if box.BucketName != s.Bucket || !slices.Contains(s.Stores, box.Target) {
@@ -43,10 +43,10 @@ func (s *Scan) look(all []*metapb.Outbox, now time.Time) (waiting uint64, change
 }
 
 // Scans returns the scans of all buckets that have ever had replication rules.
-func (s *Scanner) Scans(ctx context.Context) ([]Scan, error) { return Scans(ctx, s.cfg.Metadata) }
+func (s *Scanner) Scans(ctx context.Context) ([]Scan, error) { return LoadScans(ctx, s.cfg.Metadata) }
 
 // LoadScans reads the scans of all buckets that have ever had replication rules.
-func Scans(ctx context.Context, m documents.Asker) ([]Scan, error) {
+func LoadScans(ctx context.Context, m documents.Querier) ([]Scan, error) {
 	stored, _, err := documents.List(ctx, m, collection, 0)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func Scans(ctx context.Context, m documents.Asker) ([]Scan, error) {
 	all := make([]Scan, len(stored))
 	for i, d := range stored {
 		if err := json.Unmarshal(d.Value, &all[i]); err != nil {
-			return nil, kind.Wrap(kind.Damaged, err, "invalid %s record %q", collection, d.Name)
+			return nil, kind.Wrap(kind.Corrupt, err, "invalid %s record %q", collection, d.Name)
 		}
 		all[i].revision = d.Revision
 	}
@@ -64,7 +64,7 @@ func Scans(ctx context.Context, m documents.Asker) ([]Scan, error) {
 // LagStartTimes returns, for each target with an unfinished scan, the time since which it may be
 // missing versions. A scan is unfinished until all of its versions have been delivered. Any other
 // lag is tracked by the outboxes.
-func Since(scans []Scan) map[string]time.Time {
+func LagStartTimes(scans []Scan) map[string]time.Time {
 	all := map[string]time.Time{}
 	for i := range scans {
 		for _, store := range scans[i].Stores {
@@ -76,10 +76,10 @@ func Since(scans []Scan) map[string]time.Time {
 	return all
 }
 
-func (s *Scanner) noteLags(scans []Scan) {
+func (s *Scanner) recordLags(scans []Scan) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lags = Since(scans)
+	s.lags = LagStartTimes(scans)
 }
 
 // Lags returns the replication lag of each target that is caused by scans running on this node.

@@ -9,7 +9,7 @@ import (
 
 // TestLagIncludesDroppedEvents checks that after an outage has caused events to be dropped, the lag
 // keeps growing until the bucket has been rescanned and all versions are delivered.
-func TestLagKnowsWhatWasDropped(t *testing.T) {
+func TestLagIncludesDroppedEvents(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(1_800_000_000+second, 0).UTC() }
 	box := &metapb.Outbox{BucketName: "b", Target: "dr"}
 	s := Scan{Bucket: "b", Stores: []string{"dr"}, Began: at(0), Ended: at(1), Arrived: at(2), Since: at(0)}
@@ -36,8 +36,8 @@ func TestLagKnowsWhatWasDropped(t *testing.T) {
 		if step.ended > 0 {
 			s.Ended = at(step.ended)
 		}
-		s.look([]*metapb.Outbox{box, {BucketName: "other", Target: "dr", OldestMs: 1, DroppedMs: at(999).UnixMilli()}}, at(step.now))
-		got := Since([]Scan{s})["dr"]
+		s.updateFromOutboxes([]*metapb.Outbox{box, {BucketName: "other", Target: "dr", OldestMs: 1, DroppedMs: at(999).UnixMilli()}}, at(step.now))
+		got := LagStartTimes([]Scan{s})["dr"]
 		if want := at(step.want); step.want == 0 && !got.IsZero() || step.want > 0 && got != want {
 			t.Errorf("after %d s the store may lack versions since %v, want %d s", step.now, got, step.want)
 		}

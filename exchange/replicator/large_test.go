@@ -16,13 +16,13 @@ import (
 )
 
 // breakingReader simulates a connection that breaks after a given number of bytes.
-type cutter struct {
+type breakingReader struct {
 	io.ReadCloser
 	sent *atomic.Int64
 	left int64
 }
 
-func (c *cutter) Read(b []byte) (int, error) {
+func (c *breakingReader) Read(b []byte) (int, error) {
 	n, err := c.ReadCloser.Read(b[:min(int64(len(b)), c.left)])
 	c.sent.Add(int64(n))
 	if c.left -= int64(n); c.left == 0 {
@@ -33,23 +33,23 @@ func (c *cutter) Read(b []byte) (int, error) {
 
 // TestMultipartResumesAfterBrokenConnection breaks each request in the middle of a part and checks
 // that the next request resumes with that part.
-func TestPartsArriveOverABrokenLink(t *testing.T) {
+func TestMultipartResumesAfterBrokenConnection(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	a, b := pair(t, false)
+	a, b := newSitePair(t, false)
 	const part, count = 5 << 20, 6
 	sent := new(atomic.Int64)
 	broken := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength > part {
-			r.Body = &cutter{ReadCloser: r.Body, sent: sent, left: part + part/2}
+			r.Body = &breakingReader{ReadCloser: r.Body, sent: sent, left: part + part/2}
 		}
 		b.API.ServeHTTP(w, r)
 	})
 	b.Handler.Store(&broken)
 	_, err := a.PutObject(t.Context(), "bucket", "large", bytes.NewReader(make([]byte, part*count+1)), part*count+1, minio.PutObjectOptions{PartSize: part})
 	must(t, err)
-	a.status(t, "large", "COMPLETED", minio.StatObjectOptions{})
-	settle(t, a, b)
+	a.waitForStatus(t, "large", "COMPLETED", minio.StatObjectOptions{})
+	waitUntilEqual(t, a, b)
 	if n := sent.Load(); n > 2*part*count {
 		t.Errorf("%d bytes were sent for an object of %d", n, part*count+1)
 	}
@@ -60,7 +60,7 @@ func TestPartsArriveOverABrokenLink(t *testing.T) {
 
 // signAsRoot re-signs a request as root, because generic stores receive replicas with ordinary user
 // credentials.
-func byRoot(r *http.Request) *http.Request {
+func signAsRoot(r *http.Request) *http.Request {
 	r.Header.Del("Authorization")
 	sigv4.Sign(r, root, "us-east-1", "s3", time.Now(), r.Header.Get("X-Amz-Content-Sha256"))
 	return r
@@ -68,17 +68,17 @@ func byRoot(r *http.Request) *http.Request {
 
 // TestTargetReplacedByGenericStore checks that a store that replaces a Holdfast destination
 // receives whole objects instead of descriptors.
-func TestTargetBecomesAnotherStore(t *testing.T) {
-	a, b := pair(t, false)
-	a.status(t, "before", "COMPLETED", minio.StatObjectOptions{}) // replicated to Holdfast
+func TestTargetReplacedByGenericStore(t *testing.T) {
+	a, b := newSitePair(t, false)
+	a.waitForStatus(t, "before", "COMPLETED", minio.StatObjectOptions{}) // replicated to Holdfast
 	plain := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("X-Holdfast-Replica") == "" {
-			b.API.ServeHTTP(w, byRoot(r))
+			b.API.ServeHTTP(w, signAsRoot(r))
 		}
 	})
 	b.Handler.Store(&plain)
 	a.put(t, "after", "x", minio.PutObjectOptions{})
-	a.status(t, "after", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForStatus(t, "after", "COMPLETED", minio.StatObjectOptions{})
 	info, err := b.StatObject(t.Context(), "bucket", "after", minio.StatObjectOptions{})
 	must(t, err)
 	if info.Size != 1 {
@@ -87,10 +87,10 @@ func TestTargetBecomesAnotherStore(t *testing.T) {
 }
 
 // TestLargeObjectReachesGenericStore checks a multipart upload in which one part fails once.
-func TestLargeObjectsReachOtherStores(t *testing.T) {
+func TestLargeObjectReachesGenericStore(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	a, b := pair(t, false)
+	a, b := newSitePair(t, false)
 	failed := new(atomic.Bool)
 	plain := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("X-Holdfast-Replica") != "" { // generic stores ignore the protocol probe
@@ -100,14 +100,14 @@ func TestLargeObjectsReachOtherStores(t *testing.T) {
 			w.WriteHeader(http.StatusBadGateway)
 			return
 		}
-		b.API.ServeHTTP(w, byRoot(r))
+		b.API.ServeHTTP(w, signAsRoot(r))
 	})
 	b.Handler.Store(&plain)
 	body := bytes.Repeat([]byte("0123456789abcdef"), 65<<16) // slightly more than one part
 	_, err := a.PutObject(t.Context(), "bucket", "large", bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{
 		PartSize: 16 << 20, ContentType: "text/x", UserMetadata: map[string]string{"Name": "ä"}, UserTags: map[string]string{"k": "v"}})
 	must(t, err)
-	a.status(t, "large", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForStatus(t, "large", "COMPLETED", minio.StatObjectOptions{})
 	o, err := b.Core.Client.GetObject(t.Context(), "bucket", "large", minio.GetObjectOptions{})
 	must(t, err)
 	got, err := io.ReadAll(o)

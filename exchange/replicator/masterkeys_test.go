@@ -16,16 +16,16 @@ import (
 
 // TestReplicationRequiresKMSDecryptPermission checks that a user who may not decrypt an object
 // cannot replicate it to a place where it is readable.
-func TestRulesDoNotBorrowMasterKeys(t *testing.T) {
-	a, _ := pair(t, false)
+func TestReplicationRequiresKMSDecryptPermission(t *testing.T) {
+	a, _ := newSitePair(t, false)
 	must(t, a.Keys.Create(t.Context(), "payroll"))
-	first := a.Who.First().ID
+	first := a.Access.FirstAccount().ID
 	user := func(name, statements string) sigv4.Credentials {
 		t.Helper()
-		_, err := a.Who.Create(t.Context(), access.Entity{Kind: access.User, Account: first, Name: name, Tags: []access.Tag{{Key: "team", Value: "external"}},
+		_, err := a.Access.Create(t.Context(), access.Entity{Kind: access.User, Account: first, Name: name, Tags: []access.Tag{{Key: "team", Value: "external"}},
 			Inline: map[string]string{"p": `{"Version":"2012-10-17","Statement":[` + statements + `]}`}})
 		must(t, err)
-		_, key, err := a.Who.CreateKey(t.Context(), first, name, nil, time.Time{})
+		_, key, err := a.Access.CreateKey(t.Context(), first, name, nil, time.Time{})
 		must(t, err)
 		return key
 	}
@@ -43,11 +43,11 @@ func TestRulesDoNotBorrowMasterKeys(t *testing.T) {
 	}{{clerk, "payroll", "1", "FAILED"}, {clerk, "", "2", "COMPLETED"}, {root, "payroll", "3", "COMPLETED"}, {guest, "payroll", "4", "FAILED"}, {bookkeeper, "payroll", "5", "COMPLETED"}} {
 		to, err := client.New(a.HTTP.URL, ca, "us-east-1", row.by, 1)
 		must(t, err)
-		_, err = to.Document(t.Context(), http.MethodPut, "bucket", "", map[string][]string{"replication": {""}}, []byte(rules))
+		_, err = to.DoDocument(t.Context(), http.MethodPut, "bucket", "", map[string][]string{"replication": {""}}, []byte(rules))
 		must(t, err)
 		sse, err := encrypt.NewSSEKMS(row.key, nil)
 		must(t, err)
 		a.put(t, row.version, "salaries", minio.PutObjectOptions{ServerSideEncryption: sse})
-		a.status(t, row.version, row.want, minio.StatObjectOptions{})
+		a.waitForStatus(t, row.version, row.want, minio.StatObjectOptions{})
 	}
 }

@@ -28,36 +28,36 @@ var errNotNewest = errors.New("a newer version exists")
 
 // replicateCurrent replicates a version to a store that assigns its own version IDs. Such stores
 // receive only the newest version.
-func (p *Peer) bringCurrent(ctx context.Context, to string, i *object.Info, version, event string) error {
-	if err := p.newest(ctx, i); err != nil {
+func (p *Peer) replicateCurrent(ctx context.Context, destBucket string, i *object.Info, version, event string) error {
+	if err := p.checkNewest(ctx, i); err != nil {
 		return err
 	}
 	// a multipart upload may have completed even though its response was lost
-	if event == eventExisting || !i.DeleteMarker && (event != eventPut || i.Size > leastPart) {
-		if there, err := p.tagCopy(ctx, to, i); there || err != nil {
+	if event == eventExisting || !i.DeleteMarker && (event != eventPut || i.Size > minPartSize) {
+		if exists, err := p.syncTagsIfPresent(ctx, destBucket, i); exists || err != nil {
 			return err
 		}
 	}
-	if err := p.spare(ctx, to, i); err != nil {
+	if err := p.protectImportSource(ctx, destBucket, i); err != nil {
 		return err
 	}
 	if i.DeleteMarker {
-		return closed(p.store.Ask(ctx, http.MethodDelete, to, i.Key, nil, nil, nil))
+		return closeResponse(p.store.Do(ctx, http.MethodDelete, destBucket, i.Key, nil, nil, nil))
 	}
 	get := object.GetRequest{Bucket: i.Bucket, Key: i.Key, VersionID: version}
-	h := headersOf(i)
+	h := objectHeaders(i)
 	send := func() error {
-		if i.Size > leastPart {
-			return p.uploadParts(ctx, to, i, version, h)
+		if i.Size > minPartSize {
+			return p.uploadMultipart(ctx, destBucket, i, version, h)
 		}
-		_, err := p.deliver(ctx, to, i.Key, nil, h, get)
+		_, err := p.uploadWithMD5(ctx, destBucket, i.Key, nil, h, get)
 		return err
 	}
 	err := send()
 	if i.Tags != "" && client.IsCode(err, "NotImplemented") {
 		h.Del("X-Amz-Tagging")
 		if err = send(); err == nil {
-			return &never{"NotImplemented", "the store takes no tags: it has the object without them"}
+			return &permanentError{"NotImplemented", "the store takes no tags: it has the object without them"}
 		}
 	}
 	return err
@@ -65,7 +65,7 @@ func (p *Peer) bringCurrent(ctx context.Context, to string, i *object.Info, vers
 
 // checkNewest returns errNotNewest if the key has a newer version, which is replicated by a
 // separate event.
-func (p *Peer) newest(ctx context.Context, i *object.Info) error {
+func (p *Peer) checkNewest(ctx context.Context, i *object.Info) error {
 	newest, err := p.engine.Stat(ctx, i.Bucket, i.Key, "")
 	switch {
 	case err != nil && !newest.DeleteMarker && !kind.Is(err, kind.NoSuchKey):
@@ -78,12 +78,12 @@ func (p *Peer) newest(ctx context.Context, i *object.Info) error {
 
 // syncTagsIfPresent updates the tags on the destination's copy of a version and reports whether
 // that copy exists. The destination may hold a different version of the key.
-func (p *Peer) tagCopy(ctx context.Context, to string, i *object.Info) (there bool, err error) {
-	there, err = p.there(ctx, to, i)
-	if err != nil || !there || i.DeleteMarker || i.Tags == "" && i.Changed.IsZero() {
-		return there, err
+func (p *Peer) syncTagsIfPresent(ctx context.Context, destBucket string, i *object.Info) (exists bool, err error) {
+	exists, err = p.destinationHasVersion(ctx, destBucket, i)
+	if err != nil || !exists || i.DeleteMarker || i.Tags == "" && i.Changed.IsZero() {
+		return exists, err
 	}
-	err = p.retag(ctx, to, i)
+	err = p.putTags(ctx, destBucket, i)
 	switch {
 	case client.IsCode(err, "NoSuchKey", "NotFound"):
 		return false, nil
@@ -94,7 +94,7 @@ func (p *Peer) tagCopy(ctx context.Context, to string, i *object.Info) (there bo
 }
 
 // objectHeaders returns the headers that carry an object's attributes to a non-Holdfast store.
-func headersOf(i *object.Info) http.Header {
+func objectHeaders(i *object.Info) http.Header {
 	h, size := http.Header{}, len(headerVersion)+2*len(i.Identity)
 	for name, v := range i.Headers {
 		h.Set(name, v)
@@ -118,13 +118,13 @@ func headersOf(i *object.Info) http.Header {
 // The originals of imported objects and copies sent by release 0.2.0 lack headerVersion and are
 // compared by size and ETag. Such an object does not count if it is older than the version, because
 // the metadata may differ.
-func (p *Peer) there(ctx context.Context, to string, i *object.Info) (bool, error) {
-	res, err := p.store.Ask(ctx, http.MethodHead, to, i.Key, nil, nil, nil)
-	refused := new(client.Error)
+func (p *Peer) destinationHasVersion(ctx context.Context, destBucket string, i *object.Info) (bool, error) {
+	res, err := p.store.Do(ctx, http.MethodHead, destBucket, i.Key, nil, nil, nil)
+	s3Err := new(client.Error)
 	switch {
 	case client.IsCode(err, "NotFound", "NoSuchKey"):
 		return i.DeleteMarker, nil
-	case errors.As(err, &refused) && (refused.Status == http.StatusForbidden || refused.Status == http.StatusBadRequest):
+	case errors.As(err, &s3Err) && (s3Err.Status == http.StatusForbidden || s3Err.Status == http.StatusBadRequest):
 		return false, nil // the key may lack read permission (403), or the object uses SSE-C and is not a copy (400)
 	case err != nil:
 		return false, err
@@ -134,33 +134,33 @@ func (p *Peer) there(ctx context.Context, to string, i *object.Info) (bool, erro
 		return id == i.Identity.String() && !i.DeleteMarker, nil
 	}
 	at, err := http.ParseTime(res.Header.Get("Last-Modified"))
-	return err == nil && i.Exact.Sub(at) < clocksDiffer && res.ContentLength == i.Size && res.Header.Get("Etag") == `"`+i.ETag+`"`, nil
+	return err == nil && i.ExactModified.Sub(at) < maxClockSkew && res.ContentLength == i.Size && res.Header.Get("Etag") == `"`+i.ETag+`"`, nil
 }
 
 // maxClockSkew is the largest possible clock difference between two stores. S3 rejects requests
 // with a larger skew.
-const clocksDiffer = 15 * time.Minute
+const maxClockSkew = 15 * time.Minute
 
 // maxBufferedSize is the size in bytes up to which data is buffered in memory instead of being read
 // twice.
-const atOnce = 1 << 20
+const maxBufferedSize = 1 << 20
 
 // uploadWithMD5 uploads data with a Content-MD5 header, which many stores require for buckets with
 // Object Lock. It returns the response headers.
-func (p *Peer) deliver(ctx context.Context, to, key string, query url.Values, h http.Header, get object.GetRequest) (http.Header, error) {
+func (p *Peer) uploadWithMD5(ctx context.Context, destBucket, key string, query url.Values, h http.Header, get object.GetRequest) (http.Header, error) {
 	rd, err := p.engine.Get(ctx, get)
 	if err != nil {
 		return nil, err
 	}
 	sum, kept := md5.New(), &bytes.Buffer{} //nolint:gosec // by definition
 	into := io.Writer(sum)
-	if rd.Length <= atOnce {
+	if rd.Length <= maxBufferedSize {
 		into = io.MultiWriter(sum, kept)
 	}
 	_, err = rd.WriteTo(ctx, into)
 	rd.Close()
-	if kind.Is(err, kind.Damaged) {
-		return nil, &never{"SrcObjectDamaged", err.Error()}
+	if kind.Is(err, kind.Corrupt) {
+		return nil, &permanentError{"SrcObjectDamaged", err.Error()}
 	}
 	if err != nil {
 		return nil, err
@@ -170,8 +170,8 @@ func (p *Peer) deliver(ctx context.Context, to, key string, query url.Values, h 
 		h = http.Header{}
 	}
 	h.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum.Sum(nil)))
-	if rd.Length <= atOnce {
-		res, err := p.store.Send(ctx, to, key, query, h, kept, rd.Length)
+	if rd.Length <= maxBufferedSize {
+		res, err := p.store.PutStream(ctx, destBucket, key, query, h, kept, rd.Length)
 		if err != nil {
 			return nil, err
 		}
@@ -181,22 +181,22 @@ func (p *Peer) deliver(ctx context.Context, to, key string, query url.Values, h 
 		return nil, err
 	}
 	defer rd.Close()
-	return p.upload(ctx, to, key, query, h, rd)
+	return p.streamUpload(ctx, destBucket, key, query, h, rd)
 }
 
 // closeResponse closes a response whose body is not needed and returns any error.
-func closed(res *http.Response, err error) error {
+func closeResponse(res *http.Response, err error) error {
 	if err != nil {
 		return err
 	}
 	return res.Body.Close()
 }
 
-func (p *Peer) retag(ctx context.Context, to string, i *object.Info) error {
+func (p *Peer) putTags(ctx context.Context, destBucket string, i *object.Info) error {
 	set, err := tagging.ParseHeader(i.Tags)
 	if err != nil {
 		return err
 	}
-	_, err = p.store.Document(ctx, http.MethodPut, to, i.Key, url.Values{"tagging": {""}}, []byte(xmlio.Document(set)))
+	_, err = p.store.DoDocument(ctx, http.MethodPut, destBucket, i.Key, url.Values{"tagging": {""}}, []byte(xmlio.Marshal(set)))
 	return err
 }

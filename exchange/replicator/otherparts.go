@@ -15,70 +15,70 @@ import (
 const (
 	// minPartSize is the minimum part size in bytes for non-Holdfast stores. Objects larger than
 	// this use a multipart upload.
-	leastPart = 64 << 20
+	minPartSize = 64 << 20
 	// maxPartAttempts is the number of attempts per part before the upload is abandoned and the
 	// whole object is retried later.
-	partTries = 5
-	partPause = 3 * time.Second
+	maxPartAttempts = 5
+	partRetryDelay  = 3 * time.Second
 	// abortTimeout is the timeout for aborting a failed upload.
-	abortTime = 10 * time.Second
+	abortTimeout = 10 * time.Second
 )
 
 // uploadMultipart uploads a large object in equal-sized parts and aborts the upload on failure.
-func (p *Peer) uploadParts(ctx context.Context, to string, i *object.Info, version string, h http.Header) error {
-	upload, err := p.store.Begin(ctx, to, i.Key, h)
+func (p *Peer) uploadMultipart(ctx context.Context, destBucket string, i *object.Info, version string, h http.Header) error {
+	upload, err := p.store.CreateMultipartUpload(ctx, destBucket, i.Key, h)
 	if err != nil {
 		return err
 	}
-	err = p.eachPart(ctx, to, i, version, upload)
+	err = p.sendPartsAndComplete(ctx, destBucket, i, version, upload)
 	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
 		if abort := upload.Abort(ctx); abort != nil {
-			p.log.Warn("cannot abort multipart upload at the target", "target", p.name, "bucket", to, "error", abort)
+			p.log.Warn("cannot abort multipart upload at the target", "target", p.name, "bucket", destBucket, "error", abort)
 		}
 	}
 	return err
 }
 
 // partSize returns a part size that splits an object into at most object.MaxParts parts.
-func partSize(size int64) int64 { return max(leastPart, (size+object.MaxParts-1)/object.MaxParts) }
+func partSize(size int64) int64 { return max(minPartSize, (size+object.MaxParts-1)/object.MaxParts) }
 
-func (p *Peer) eachPart(ctx context.Context, to string, i *object.Info, version string, upload *client.Upload) error {
+func (p *Peer) sendPartsAndComplete(ctx context.Context, destBucket string, i *object.Info, version string, upload *client.Upload) error {
 	each := partSize(i.Size)
 	for first := int64(0); first < i.Size; first += each {
 		get := object.GetRequest{Bucket: i.Bucket, Key: i.Key, VersionID: version, Range: &object.Range{First: first, Last: min(first+each, i.Size) - 1}}
-		if err := stubborn(ctx, func() error {
-			h, err := p.deliver(ctx, to, i.Key, upload.Next(), nil, get)
+		if err := retryWhileUnavailable(ctx, func() error {
+			h, err := p.uploadWithMD5(ctx, destBucket, i.Key, upload.NextPartQuery(), nil, get)
 			if err == nil {
-				upload.Sent(h.Get("Etag"))
+				upload.AddPart(h.Get("Etag"))
 			}
 			return err
 		}); err != nil {
 			return err
 		}
 	}
-	err := stubborn(ctx, func() error {
+	err := retryWhileUnavailable(ctx, func() error {
 		err := upload.Complete(ctx)
 		// an error in a 200 response may be transient
 		if refused := new(client.Error); errors.As(err, &refused) && refused.Status == http.StatusOK {
-			return fmt.Errorf("%w: %w", client.ErrAway, err)
+			return fmt.Errorf("%w: %w", client.ErrUnavailable, err)
 		}
 		return err
 	})
 	if client.IsCode(err, "NoSuchUpload") { // the upload may have completed even though the response was lost
-		if there, known := p.there(ctx, to, i); there || known != nil {
-			return known
+		if exists, checkErr := p.destinationHasVersion(ctx, destBucket, i); exists || checkErr != nil {
+			return checkErr
 		}
 	}
 	return err
 }
 
 // retryWhileUnavailable calls fn up to maxPartAttempts times while the store is unreachable.
-func stubborn(ctx context.Context, do func() error) error {
+func retryWhileUnavailable(ctx context.Context, fn func() error) error {
 	for try := 1; ; try++ {
-		err := do()
-		if !errors.Is(err, client.ErrAway) || try == partTries || beat.Pause(ctx, partPause) != nil {
+		err := fn()
+		if !errors.Is(err, client.ErrUnavailable) || try == maxPartAttempts || beat.Sleep(ctx, partRetryDelay) != nil {
 			return err
 		}
 	}

@@ -21,32 +21,32 @@ import (
 type Engine interface {
 	HeadBucket(ctx context.Context, name string) (object.BucketInfo, error)
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
-	Get(ctx context.Context, r object.GetRequest) (*object.Reading, error)
-	Away(ctx context.Context, bucket, key string, version id.Version) (*object.AwayVersion, error)
+	Get(ctx context.Context, r object.GetRequest) (*object.Reader, error)
+	LookupRemoteVersion(ctx context.Context, bucket, key string, version id.Version) (*object.RemoteVersion, error)
 	Update(ctx context.Context, r object.UpdateRequest) (object.Info, error)
-	NoteReplicated(ctx context.Context, bucket string, all []object.UpdateRequest) error
+	RecordReplicationStatus(ctx context.Context, bucket string, all []object.UpdateRequest) error
 }
 
 const (
 	// maxConcurrentKeys is the number of keys that are replicated concurrently.
-	lanes = 8
+	maxConcurrentKeys = 8
 	// headerReplica is the header of the replication protocol implemented by api/s3.
 	headerReplica = "X-Holdfast-Replica"
 	// replicaRefused is the headerReplica value that Holdfast returns if the credentials belong to
 	// a user instead of a replication source.
-	refused = "refused"
+	replicaRefused = "refused"
 )
 
 // Permissions holds the authorization checks for replication. They are needed because rules run
 // with the target's credentials and the cluster's keys, not with the credentials of the user who
 // set them.
-type Rights struct {
+type Permissions struct {
 	// CheckDestination returns an error if the source bucket's owner, given by canonical ID, may
 	// not replicate to the destination bucket. If nil, all destinations are allowed.
-	Reaches func(owner, bucket string) error
+	CheckDestination func(owner, bucket string) error
 	// CanDecrypt reports whether a principal, given by unique ID, may decrypt data keys with an
 	// SSE-KMS master key.
-	Decrypts func(ctx context.Context, principal, key string) (bool, error)
+	CanDecrypt func(ctx context.Context, principal, key string) (bool, error)
 	// CheckAuthor checks each version before it is sent. nil allows all versions.
 	CheckAuthor AuthorCheck
 }
@@ -58,34 +58,34 @@ type AuthorCheck func(ctx context.Context, b *object.BucketInfo, i *object.Info,
 
 // Peer replicates versions to one destination store. It is safe for concurrent use.
 type Peer struct {
-	engine Engine
-	name   string // target name
-	store  *client.Client
-	rights Rights
-	log    *slog.Logger
-	made   time.Time
+	engine      Engine
+	name        string // target name
+	store       *client.Client
+	permissions Permissions
+	log         *slog.Logger
+	created     time.Time
 
-	mu     sync.Mutex
-	known  map[string]spoken  // by destination bucket
-	counts map[string]*counts // by source bucket
-	logged time.Time          // when a permanent failure was last logged
-	unsaid uint64             // failures not logged since then
-	parsed map[string]parsed
+	mu             sync.Mutex
+	protocolCache  map[string]protocolInfo // by destination bucket
+	stats          map[string]*bucketStats // by source bucket
+	lastFailureLog time.Time               // when a permanent failure was last logged
+	suppressedLogs uint64                  // failures not logged since then
+	rulesCache     map[string]bucketRules
 }
 
 // bucketRules holds the parsed replication configuration of a bucket.
-type parsed struct {
-	bucket *object.BucketInfo
-	config *replication.Config
-	store  string               // target for rules that do not specify one
-	by     string               // user who set the rules for SSE-KMS objects; empty if set by release 0.2.0
-	events *notification.Config // nil if the bucket has no event notifications
-	source *metapb.EventSource
+type bucketRules struct {
+	bucket        *object.BucketInfo
+	config        *replication.Config
+	defaultTarget string               // target for rules that do not specify one
+	kmsPrincipal  string               // user who set the rules for SSE-KMS objects; empty if set by release 0.2.0
+	events        *notification.Config // nil if the bucket has no event notifications
+	source        *metapb.EventSource
 }
 
 // NewPeer returns a Peer for the named target. It does not connect to the store.
-func NewPeer(engine Engine, name string, store *client.Client, rights Rights, log *slog.Logger) *Peer {
-	return &Peer{engine: engine, name: name, store: store, rights: rights, log: log, made: time.Now(), counts: map[string]*counts{}, known: map[string]spoken{}, parsed: map[string]parsed{}}
+func NewPeer(engine Engine, name string, store *client.Client, permissions Permissions, log *slog.Logger) *Peer {
+	return &Peer{engine: engine, name: name, store: store, permissions: permissions, log: log, created: time.Now(), stats: map[string]*bucketStats{}, protocolCache: map[string]protocolInfo{}, rulesCache: map[string]bucketRules{}}
 }
 
 // Close closes idle connections.
@@ -94,14 +94,14 @@ func (p *Peer) Close() { p.store.Close() }
 // Test checks the connection by listing the store's buckets. For a Holdfast store, it also checks
 // that the credentials may write replicas.
 func (p *Peer) Test(ctx context.Context) error {
-	res, err := p.store.Ask(ctx, http.MethodGet, "", "", nil, http.Header{headerReplica: {"?"}}, nil)
+	res, err := p.store.Do(ctx, http.MethodGet, "", "", nil, http.Header{headerReplica: {"?"}}, nil)
 	if client.IsCode(err, "AccessDenied") { // the key is valid and does not need permission to list buckets
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if res.Header.Get(headerReplica) == refused {
+	if res.Header.Get(headerReplica) == replicaRefused {
 		err = errors.New("the target is a Holdfast cluster, which accepts replicas only from registered sources, but this access key belongs to a user. " +
 			"On that cluster, run: holdfast admin replication source add NAME --buckets BUCKET. Then add the target again with the credentials that it prints")
 	}
@@ -110,29 +110,29 @@ func (p *Peer) Test(ctx context.Context) error {
 
 // loadRules returns the replication rules of a bucket, or the zero value if it has none. Results
 // are cached by bucket revision.
-func (p *Peer) rules(ctx context.Context, bucket string) (parsed, error) {
+func (p *Peer) loadRules(ctx context.Context, bucket string) (bucketRules, error) {
 	b, err := p.engine.HeadBucket(ctx, bucket)
 	if kind.Is(err, kind.NoSuchBucket) {
-		return parsed{}, nil
+		return bucketRules{}, nil
 	}
 	doc := b.Documents[object.DocumentReplication]
 	if err != nil || len(doc) == 0 {
-		return parsed{}, err
+		return bucketRules{}, err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if known := p.parsed[bucket]; known.config != nil && known.bucket.Revision == b.Revision {
+	if known := p.rulesCache[bucket]; known.config != nil && known.bucket.Revision == b.Revision {
 		return known, nil
 	}
 	config, err := replication.Parse(string(doc))
 	if err != nil {
-		return parsed{}, err
+		return bucketRules{}, err
 	}
-	known := parsed{bucket: &b, config: config, store: string(b.Documents[object.DocumentReplicaStore]), by: string(b.Documents[object.DocumentReplicaBy]),
+	known := bucketRules{bucket: &b, config: config, defaultTarget: string(b.Documents[object.DocumentReplicaStore]), kmsPrincipal: string(b.Documents[object.DocumentReplicaBy]),
 		source: &metapb.EventSource{Bucket: bucket, BucketOwner: b.Owner, Region: b.Region, Principal: "s3.amazonaws.com"}}
 	if doc := b.Documents[object.DocumentEvents]; len(doc) > 0 {
 		known.events, _ = notification.Parse(string(doc)) // api/s3 reports an invalid configuration
 	}
-	p.parsed[bucket] = known
-	return p.parsed[bucket], nil
+	p.rulesCache[bucket] = known
+	return p.rulesCache[bucket], nil
 }

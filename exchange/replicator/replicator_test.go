@@ -34,55 +34,55 @@ import (
 )
 
 // waitTimeout is the maximum wait for a condition. It allows for a busy machine.
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 // site is a cluster that replicates to another one.
 type site struct {
 	*storetest.Store
-	scanner *replicator.Scanner
-	peer    *replicator.Peer
-	hook    chan string  // receives the events for target "hook"
-	dropped atomic.Int64 // events dropped for the removed target "gone"
-	back    atomic.Bool  // target "gone" has been added again
+	scanner  *replicator.Scanner
+	peer     *replicator.Peer
+	hook     chan string  // receives the events for target "hook"
+	dropped  atomic.Int64 // events dropped for the removed target "gone"
+	restored atomic.Bool  // target "gone" has been added again
 }
 
 // fakeReplicas provides the S3 API with a single replication target named "other".
-type stores struct{ s *site }
+type fakeReplicas struct{ s *site }
 
-func (f stores) Find(_ context.Context, name string) (string, error) {
+func (f fakeReplicas) Find(_ context.Context, name string) (string, error) {
 	if name == "" || name == "other" {
 		return "other", nil
 	}
 	return "", nil
 }
 
-func (stores) Permit(context.Context, string, string, string) error { return nil }
+func (fakeReplicas) Permit(context.Context, string, string, string) error { return nil }
 
-func (f stores) Begin(ctx context.Context, bucket string, existing bool) error {
+func (f fakeReplicas) Begin(ctx context.Context, bucket string, existing bool) error {
 	return f.s.scanner.Begin(ctx, bucket, existing)
 }
 
-func (f stores) Release(context.Context, string) error { return nil }
+func (f fakeReplicas) Release(context.Context, string) error { return nil }
 
 // fakeTargets reports that every target exists, except for "gone" until it is restored.
-type standing struct{ s *site }
+type fakeTargets struct{ s *site }
 
-func (f standing) Find(_ context.Context, name string) (string, error) {
-	if name == "gone" && !f.s.back.Load() {
+func (f fakeTargets) Find(_ context.Context, name string) (string, error) {
+	if name == "gone" && !f.s.restored.Load() {
 		return "", nil
 	}
 	return name, nil
 }
 
 // Term, Leads and Deliver simulate a node that leads all groups.
-func (s *site) Term(uint32) uint64 { return 1 }
-func (s *site) Leads(uint32) bool  { return true }
+func (s *site) Term(uint32) uint64   { return 1 }
+func (s *site) IsLeader(uint32) bool { return true }
 func (s *site) Deliver(ctx context.Context, target string, events []*metapb.Event) (int, error) {
 	switch target {
 	case "dead":
 		return 0, errors.New("this webhook is dead")
 	case "gone":
-		if !s.back.Load() {
+		if !s.restored.Load() {
 			s.dropped.Add(int64(len(events)))
 			return 0, outbox.ErrNoTarget
 		}
@@ -95,13 +95,13 @@ func (s *site) Deliver(ctx context.Context, target string, events []*metapb.Even
 	return s.peer.SendAll(ctx, events)
 }
 
-func (s *site) decrypts(ctx context.Context, principal, key string) (bool, error) {
-	who, err := s.Who.Principal(ctx, principal)
-	return err == nil && who != nil && s3.MayDecrypt(kms.Names{}, who, key, time.Now()), err
+func (s *site) canDecrypt(ctx context.Context, principal, key string) (bool, error) {
+	who, err := s.Access.Principal(ctx, principal)
+	return err == nil && who != nil && s3.CanDecrypt(kms.Names{}, who, key, time.Now()), err
 }
 
 func (s *site) checkAuthor(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error {
-	return s.API.CheckReplication(ctx, s.Who, b, i, destination)
+	return s.API.CheckReplication(ctx, s.Access, b, i, destination)
 }
 
 func must(t *testing.T, err error) {
@@ -113,26 +113,26 @@ func must(t *testing.T, err error) {
 
 // newSitePair creates two clusters with one bucket each. The first replicates to the second, and
 // vice versa if bidirectional is set.
-func pair(t *testing.T, both bool) (a, b *site) {
+func newSitePair(t *testing.T, bidirectional bool) (a, b *site) {
 	t.Helper()
 	sites := []*site{{hook: make(chan string, 100)}, {hook: make(chan string, 100)}}
 	for _, s := range sites {
-		s.Store = storetest.New(t, func(c *s3.Config) { c.Replicas = stores{s} })
+		s.Store = storetest.New(t, func(c *s3.Config) { c.Replicas = fakeReplicas{s} })
 		must(t, s.MakeBucket(t.Context(), "bucket", minio.MakeBucketOptions{ObjectLocking: true}))
 	}
 	for i, s := range sites {
 		other := sites[1-i]
 		ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: other.HTTP.Certificate().Raw})
-		store, err := client.New(other.HTTP.URL, string(ca), "us-east-1", other.NameSource(t, "other", true, "bucket"), 8)
+		store, err := client.New(other.HTTP.URL, string(ca), "us-east-1", other.AddReplicationSource(t, "other", true, "bucket"), 8)
 		must(t, err)
 		log := slog.New(slog.NewTextHandler(t.Output(), nil))
-		s.peer = replicator.NewPeer(s.Engine, "other", store, replicator.Rights{Decrypts: s.decrypts, CheckAuthor: s.checkAuthor}, log)
-		s.scanner, err = replicator.NewScanner(replicator.ScannerConfig{Store: s.Engine, Metadata: s.Meta, Groups: s, Targets: standing{s}, Poll: 10 * time.Millisecond, Settle: time.Millisecond, Logger: log})
+		s.peer = replicator.NewPeer(s.Engine, "other", store, replicator.Permissions{CanDecrypt: s.canDecrypt, CheckAuthor: s.checkAuthor}, log)
+		s.scanner, err = replicator.NewScanner(replicator.ScannerConfig{Store: s.Engine, Metadata: s.Meta, Groups: s, Targets: fakeTargets{s}, PollInterval: 10 * time.Millisecond, StartDelay: time.Millisecond, Logger: log})
 		must(t, err)
-		runner, err := outbox.New(outbox.Config{Logger: log, Metadata: s.Meta, Groups: s, Receiver: s, AckEvery: 10 * time.Millisecond, FirstPause: 10 * time.Millisecond, LongestPause: 50 * time.Millisecond})
+		runner, err := outbox.New(outbox.Config{Logger: log, Metadata: s.Meta, Groups: s, Receiver: s, AckInterval: 10 * time.Millisecond, MinBackoff: 10 * time.Millisecond, MaxBackoff: 50 * time.Millisecond})
 		must(t, err)
 		ctx, cancel := context.WithCancel(context.Background())
-		s.Meta.OnPosted(runner.Posted)
+		s.Meta.OnEvents(runner.Posted)
 		var work sync.WaitGroup
 		work.Go(func() { runner.Run(ctx) })
 		work.Go(func() { s.scanner.Run(ctx) })
@@ -142,16 +142,16 @@ func pair(t *testing.T, both bool) (a, b *site) {
 	sites[0].put(t, "before", "x", minio.PutObjectOptions{})
 	page, err := sites[0].Engine.ListVersions(t.Context(), object.ListVersionsRequest{Bucket: "bucket", Limit: 1})
 	must(t, err)
-	must(t, sites[0].Engine.PostReplicas(t.Context(), "bucket", "dead", slices.Repeat(page.Entries, 10_000)))
-	sites[0].replicate(t)
-	if both {
-		sites[1].replicate(t)
+	must(t, sites[0].Engine.QueueForReplication(t.Context(), "bucket", "dead", slices.Repeat(page.Entries, 10_000)))
+	sites[0].enableReplication(t)
+	if bidirectional {
+		sites[1].enableReplication(t)
 	}
 	return sites[0], sites[1]
 }
 
 // enableReplication sets rules that replicate everything.
-func (s *site) replicate(t *testing.T) {
+func (s *site) enableReplication(t *testing.T) {
 	t.Helper()
 	s.replicateTo(t, "bucket")
 }
@@ -164,12 +164,12 @@ func (s *site) replicateTo(t *testing.T, bucket string) {
 		`<Destination><Bucket>arn:aws:s3:::` + bucket + `</Bucket></Destination><DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication></Rule></ReplicationConfiguration>`
 	store, err := client.New(s.HTTP.URL, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.HTTP.Certificate().Raw})), "us-east-1", sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}, 8)
 	must(t, err)
-	_, err = store.Document(t.Context(), http.MethodPut, "bucket", "", map[string][]string{"replication": {""}}, []byte(doc))
+	_, err = store.DoDocument(t.Context(), http.MethodPut, "bucket", "", map[string][]string{"replication": {""}}, []byte(doc))
 	must(t, err)
 }
 
 // snapshot describes all versions, newest first, without their replication status.
-func (s *site) seen(t *testing.T) (all []string) {
+func (s *site) snapshot(t *testing.T) (all []string) {
 	t.Helper()
 	for o := range s.ListObjects(t.Context(), "bucket", minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {
 		must(t, o.Err)
@@ -192,10 +192,10 @@ func (s *site) seen(t *testing.T) (all []string) {
 }
 
 // waitUntilEqual waits until both sites have identical contents.
-func settle(t *testing.T, a, b *site) {
+func waitUntilEqual(t *testing.T, a, b *site) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
-		x, y := a.seen(t), b.seen(t)
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
+		x, y := a.snapshot(t), b.snapshot(t)
 		if slices.Equal(x, y) {
 			return
 		}
@@ -213,9 +213,9 @@ func (s *site) put(t *testing.T, key, body string, o minio.PutObjectOptions) str
 }
 
 // waitForStatus waits until a version has the given replication status.
-func (s *site) status(t *testing.T, key, want string, o minio.StatObjectOptions) {
+func (s *site) waitForStatus(t *testing.T, key, want string, o minio.StatObjectOptions) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		info, err := s.StatObject(t.Context(), "bucket", key, o)
 		must(t, err)
 		got := info.ReplicationStatus
@@ -230,8 +230,8 @@ func (s *site) status(t *testing.T, key, want string, o minio.StatObjectOptions)
 
 // TestReplicationPreservesVersions checks that new and existing versions keep their IDs, times,
 // ETags, metadata, tags, locks, parts and delete markers.
-func TestVersionsArriveWhole(t *testing.T) {
-	a, b := pair(t, false)
+func TestReplicationPreservesVersions(t *testing.T) {
+	a, b := newSitePair(t, false)
 	a.put(t, "small", "x", minio.PutObjectOptions{UserMetadata: map[string]string{"Name": "ä b"}, UserTags: map[string]string{"k": "v"}, ContentType: "text/x"})
 	a.put(t, "empty", "", minio.PutObjectOptions{})
 	a.put(t, "odd/ä+b %2F", "odd", minio.PutObjectOptions{})
@@ -242,9 +242,9 @@ func TestVersionsArriveWhole(t *testing.T) {
 		a.put(t, "again", fmt.Sprint(n), minio.PutObjectOptions{})
 	}
 	must(t, a.RemoveObject(t.Context(), "bucket", "again", minio.RemoveObjectOptions{}))
-	settle(t, a, b)
-	a.status(t, "large", "COMPLETED", minio.StatObjectOptions{})
-	b.status(t, "large", "REPLICA", minio.StatObjectOptions{})
+	waitUntilEqual(t, a, b)
+	a.waitForStatus(t, "large", "COMPLETED", minio.StatObjectOptions{})
+	b.waitForStatus(t, "large", "REPLICA", minio.StatObjectOptions{})
 	if n := a.peer.Counts(); len(n) != 1 || n[0].Bucket != "bucket" || n[0].Versions < 10 || n[0].Bytes < 12_000_000 || n[0].Failed != 0 {
 		t.Errorf("counted %+v", n)
 	}
@@ -253,20 +253,20 @@ func TestVersionsArriveWhole(t *testing.T) {
 	must(t, a.PutObjectTagging(t.Context(), "bucket", "small", set, minio.PutObjectTaggingOptions{}))
 	off := minio.LegalHoldDisabled
 	must(t, a.PutObjectLegalHold(t.Context(), "bucket", "locked", minio.PutObjectLegalHoldOptions{Status: &off}))
-	settle(t, a, b)
+	waitUntilEqual(t, a, b)
 }
 
 // TestSSECObjectIsNotReplicated checks that an SSE-C object fails to replicate and that its status
 // reports why.
-func TestClientsKeyStaysHere(t *testing.T) {
-	a, b := pair(t, false)
+func TestSSECObjectIsNotReplicated(t *testing.T) {
+	a, b := newSitePair(t, false)
 	const rule = `<NotificationConfiguration><QueueConfiguration><Queue>arn:aws:sqs:::hook</Queue><Event>s3:Replication:*</Event></QueueConfiguration></NotificationConfiguration>`
 	_, err := a.Engine.UpdateBucket(t.Context(), "bucket", object.BucketChange{Documents: map[string][]byte{object.DocumentEvents: []byte(rule)}})
 	must(t, err)
 	sse, err := encrypt.NewSSEC(bytes.Repeat([]byte("k"), 32))
 	must(t, err)
 	a.put(t, "secret", "x", minio.PutObjectOptions{ServerSideEncryption: sse})
-	a.status(t, "secret", "FAILED", minio.StatObjectOptions{ServerSideEncryption: sse})
+	a.waitForStatus(t, "secret", "FAILED", minio.StatObjectOptions{ServerSideEncryption: sse})
 	h := http.Header{}
 	sse.Marshal(h)
 	u, err := a.PresignHeader(t.Context(), http.MethodHead, "bucket", "secret", time.Minute, nil, h)
@@ -278,12 +278,12 @@ func TestClientsKeyStaysHere(t *testing.T) {
 		t.Errorf("the reason is %q", got)
 	}
 	a.put(t, "after", "x", minio.PutObjectOptions{})
-	a.status(t, "after", "COMPLETED", minio.StatObjectOptions{})
-	a.status(t, "before", "COMPLETED", minio.StatObjectOptions{})
-	if len(b.seen(t)) != 2 {
-		t.Errorf("the other has %q", b.seen(t))
+	a.waitForStatus(t, "after", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForStatus(t, "before", "COMPLETED", minio.StatObjectOptions{})
+	if len(b.snapshot(t)) != 2 {
+		t.Errorf("the other has %q", b.snapshot(t))
 	}
-	late := time.After(patience)
+	late := time.After(waitTimeout)
 	for left := []string{"Replication:OperationFailedReplication secret SrcObjectNotEligible", "Replication:OperationCompletedReplication after"}; len(left) > 0; {
 		select {
 		case e := <-a.hook:
@@ -295,7 +295,7 @@ func TestClientsKeyStaysHere(t *testing.T) {
 }
 
 // allowMissing fails the test on any error except a missing key or a delete marker.
-func mayLack(t *testing.T, err error) {
+func allowMissing(t *testing.T, err error) {
 	t.Helper()
 	if status := minio.ToErrorResponse(err).StatusCode; err != nil && status != http.StatusNotFound && status != http.StatusMethodNotAllowed {
 		t.Error(err)
@@ -305,13 +305,13 @@ func mayLack(t *testing.T, err error) {
 // TestLockedVersionsNeedObjectLock checks that a locked version stays pending until the destination
 // bucket has object lock enabled.
 func TestLockedVersionsNeedObjectLock(t *testing.T) {
-	a, b := pair(t, false)
+	a, b := newSitePair(t, false)
 	must(t, b.MakeBucket(t.Context(), "plain", minio.MakeBucketOptions{}))
 	must(t, b.EnableVersioning(t.Context(), "plain"))
-	b.NameSource(t, "other", true, "plain")
+	b.AddReplicationSource(t, "other", true, "plain")
 	a.replicateTo(t, "plain")
 	a.put(t, "free", "x", minio.PutObjectOptions{})
-	a.status(t, "free", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForStatus(t, "free", "COMPLETED", minio.StatObjectOptions{})
 	tried := make(chan struct{}, 1)
 	counting := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/plain/locked" {
@@ -326,10 +326,10 @@ func TestLockedVersionsNeedObjectLock(t *testing.T) {
 	a.put(t, "locked", "x", minio.PutObjectOptions{LegalHold: minio.LegalHoldEnabled, SendContentMd5: true})
 	<-tried
 	<-tried // a second attempt means that the first was rejected
-	a.status(t, "locked", "PENDING", minio.StatObjectOptions{})
+	a.waitForStatus(t, "locked", "PENDING", minio.StatObjectOptions{})
 	_, err := b.Engine.UpdateBucket(t.Context(), "plain", object.BucketChange{ObjectLock: true})
 	must(t, err)
-	a.status(t, "locked", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForStatus(t, "locked", "COMPLETED", minio.StatObjectOptions{})
 	if hold, err := b.GetObjectLegalHold(t.Context(), "plain", "locked", minio.GetObjectLegalHoldOptions{}); err != nil || *hold != minio.LegalHoldEnabled {
 		t.Errorf("%v, %v", hold, err)
 	}
@@ -337,10 +337,10 @@ func TestLockedVersionsNeedObjectLock(t *testing.T) {
 
 // TestBidirectionalReplicationConverges writes, deletes and tags the same keys on both sites over
 // an unreliable link.
-func TestBothSitesEndUpEqual(t *testing.T) {
+func TestBidirectionalReplicationConverges(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	a, b := pair(t, true)
+	a, b := newSitePair(t, true)
 	for _, s := range []*site{a, b} { // fail a third of the replication requests, before or after processing them
 		n := new(atomic.Int64)
 		flaky := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -367,10 +367,10 @@ func TestBothSitesEndUpEqual(t *testing.T) {
 				case 4:
 					set, err := tags.NewTags(map[string]string{"n": fmt.Sprint(n, s == a)}, true)
 					must(t, err)
-					mayLack(t, s.PutObjectTagging(t.Context(), "bucket", fmt.Sprint("k", (n+2)%4), set, minio.PutObjectTaggingOptions{}))
+					allowMissing(t, s.PutObjectTagging(t.Context(), "bucket", fmt.Sprint("k", (n+2)%4), set, minio.PutObjectTaggingOptions{}))
 				case 5:
 					hold := []minio.LegalHoldStatus{minio.LegalHoldDisabled, minio.LegalHoldEnabled}[n/6%2]
-					mayLack(t, s.PutObjectLegalHold(t.Context(), "bucket", fmt.Sprint("k", (n+1)%4), minio.PutObjectLegalHoldOptions{Status: &hold}))
+					allowMissing(t, s.PutObjectLegalHold(t.Context(), "bucket", fmt.Sprint("k", (n+1)%4), minio.PutObjectLegalHoldOptions{Status: &hold}))
 				default:
 					s.put(t, key, fmt.Sprint(n, s == a), minio.PutObjectOptions{})
 				}
@@ -380,8 +380,8 @@ func TestBothSitesEndUpEqual(t *testing.T) {
 	writing.Wait()
 	a.Handler.Store(nil)
 	b.Handler.Store(nil)
-	settle(t, a, b)
-	if n := len(a.seen(t)); n < 90 {
+	waitUntilEqual(t, a, b)
+	if n := len(a.snapshot(t)); n < 90 {
 		t.Errorf("only %d versions", n)
 	}
 }

@@ -22,16 +22,16 @@ const (
 	// collection holds one document per bucket that is or has been scanned.
 	collection = "replication-scans"
 	// scanPageSize is the number of versions enqueued at a time.
-	scanPage = 1000
+	scanPageSize = 1000
 	// maxQueuedEvents is the backlog of a bucket at which its scan pauses, so that the outbox does
 	// not overflow and drop events.
-	maxWaiting = 10_000
+	maxQueuedEvents = 10_000
 	// maxVersionsPerKeyBatch limits how many versions of one key are enqueued at a time, because
 	// they all go to the same outbox.
-	keyAtOnce = 5000
+	maxVersionsPerKeyBatch = 5000
 	// ruleGracePeriod is how long a scan waits for its rules to appear. They are stored after the
 	// scan is created.
-	settleTime = time.Minute
+	ruleGracePeriod = time.Minute
 )
 
 // Scan tracks the replication of a bucket's existing versions.
@@ -62,7 +62,7 @@ type Store interface {
 	HeadBucket(ctx context.Context, name string) (object.BucketInfo, error)
 	ListBuckets(ctx context.Context, prefix, after string, limit int) ([]object.BucketInfo, bool, error)
 	ListVersions(ctx context.Context, r object.ListVersionsRequest) (object.VersionsPage, error)
-	PostReplicas(ctx context.Context, bucket, store string, versions []object.VersionEntry) error
+	QueueForReplication(ctx context.Context, bucket, store string, versions []object.VersionEntry) error
 	EventsStatus(ctx context.Context) (object.EventsStatus, error)
 	Usage(ctx context.Context, bucket string) (object.Usage, error)
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
@@ -74,19 +74,19 @@ type ScannerConfig struct {
 	Metadata documents.Group
 	// Groups reports whether this node leads the system group. Scans run only on the leader. If
 	// Groups is nil, this node never runs scans.
-	Groups interface{ Leads(group uint32) bool }
+	Groups interface{ IsLeader(group uint32) bool }
 	// Targets looks up a target by name and returns "" if it does not exist. If Targets is nil, all
 	// targets are assumed to exist.
 	Targets interface {
 		Find(ctx context.Context, name string) (string, error)
 	}
 	// PollInterval is how often the Scanner checks for work. The default is 5 s.
-	Poll time.Duration
+	PollInterval time.Duration
 	// StartDelay is the delay before a new scan starts, which lets all nodes learn the new rules.
 	// The default is 5 s.
-	Settle time.Duration
-	Now    func() time.Time
-	Logger *slog.Logger
+	StartDelay time.Duration
+	Now        func() time.Time
+	Logger     *slog.Logger
 }
 
 // Scanner enqueues the existing versions of buckets for replication.
@@ -101,8 +101,8 @@ func NewScanner(cfg ScannerConfig) (*Scanner, error) {
 	if cfg.Store == nil || cfg.Metadata == nil {
 		return nil, errors.New("replicator: ScannerConfig requires Store and Metadata")
 	}
-	cfg.Poll = cmp.Or(cfg.Poll, 5*time.Second)
-	cfg.Settle = cmp.Or(cfg.Settle, 5*time.Second)
+	cfg.PollInterval = cmp.Or(cfg.PollInterval, 5*time.Second)
+	cfg.StartDelay = cmp.Or(cfg.StartDelay, 5*time.Second)
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
@@ -135,7 +135,7 @@ func (s *Scanner) save(ctx context.Context, scan *Scan) error {
 	if err != nil {
 		return err
 	}
-	revision, err := documents.Change(ctx, s.cfg.Metadata, &metapb.DocumentChange{Collection: collection, Name: scan.Bucket, Value: value, IfRevision: scan.revision})
+	revision, err := documents.ApplyChanges(ctx, s.cfg.Metadata, &metapb.DocumentChange{Collection: collection, Name: scan.Bucket, Value: value, IfRevision: scan.revision})
 	if err == nil {
 		scan.revision = revision
 	}
@@ -144,12 +144,12 @@ func (s *Scanner) save(ctx context.Context, scan *Scan) error {
 
 // Run processes scans whenever this node leads the system group. It returns when ctx is done.
 func (s *Scanner) Run(ctx context.Context) {
-	tick := time.NewTicker(s.cfg.Poll)
+	tick := time.NewTicker(s.cfg.PollInterval)
 	defer tick.Stop()
 	for {
-		if s.cfg.Groups == nil || !s.cfg.Groups.Leads(meta.SystemGroup) {
-			s.noteLags(nil)
-		} else if err := s.round(ctx); err != nil && ctx.Err() == nil {
+		if s.cfg.Groups == nil || !s.cfg.Groups.IsLeader(meta.SystemGroup) {
+			s.recordLags(nil)
+		} else if err := s.runRound(ctx); err != nil && ctx.Err() == nil {
 			s.cfg.Logger.Warn("replication scan failed; will retry", "error", err)
 		}
 		select {
@@ -161,7 +161,7 @@ func (s *Scanner) Run(ctx context.Context) {
 }
 
 // runRound advances every scan by one step.
-func (s *Scanner) round(ctx context.Context) error {
+func (s *Scanner) runRound(ctx context.Context) error {
 	scans, err := s.Scans(ctx)
 	if err != nil || len(scans) == 0 {
 		return err
@@ -173,28 +173,28 @@ func (s *Scanner) round(ctx context.Context) error {
 	var errs []error
 	for i := range scans {
 		// on conflict, the next round picks up the new scan
-		if err := s.visit(ctx, &scans[i], events.Outboxes); !kind.Is(err, kind.Conflict) {
+		if err := s.processScan(ctx, &scans[i], events.Outboxes); !kind.Is(err, kind.Conflict) {
 			errs = append(errs, err)
 		}
 	}
-	s.noteLags(scans)
+	s.recordLags(scans)
 	return errors.Join(errs...)
 }
 
 // processScan updates the state of a scan and advances it if the outboxes have capacity.
-func (s *Scanner) visit(ctx context.Context, scan *Scan, boxes []*metapb.Outbox) error {
+func (s *Scanner) processScan(ctx context.Context, scan *Scan, boxes []*metapb.Outbox) error {
 	b, err := s.cfg.Store.HeadBucket(ctx, scan.Bucket)
 	switch {
 	// the bucket may have just been created
-	case kind.Is(err, kind.NoSuchBucket) && s.cfg.Now().Sub(scan.Began) < settleTime:
+	case kind.Is(err, kind.NoSuchBucket) && s.cfg.Now().Sub(scan.Began) < ruleGracePeriod:
 		return nil
 	case kind.Is(err, kind.NoSuchBucket):
-		_, err = documents.Change(ctx, s.cfg.Metadata, &metapb.DocumentChange{Collection: collection, Name: scan.Bucket, IfRevision: scan.revision})
+		_, err = documents.ApplyChanges(ctx, s.cfg.Metadata, &metapb.DocumentChange{Collection: collection, Name: scan.Bucket, IfRevision: scan.revision})
 		return err
 	case err != nil:
 		return err
 	}
-	stores, _, err := storesOf(&b)
+	stores, _, err := enabledTargets(&b)
 	if err != nil {
 		return err
 	}
@@ -204,13 +204,13 @@ func (s *Scanner) visit(ctx context.Context, scan *Scan, boxes []*metapb.Outbox)
 		scan.After, scan.Version, scan.Seen, scan.Bytes, scan.Ended, scan.Arrived = "", "", 0, 0, time.Time{}, time.Time{}
 	}
 	scan.Stores = stores
-	waiting, news := scan.look(boxes, s.cfg.Now().UTC())
-	if changed || news {
+	waiting, updated := scan.updateFromOutboxes(boxes, s.cfg.Now().UTC())
+	if changed || updated {
 		if err := s.save(ctx, scan); err != nil {
 			return err
 		}
 	}
-	if !scan.Ended.IsZero() || waiting >= maxWaiting {
+	if !scan.Ended.IsZero() || waiting >= maxQueuedEvents {
 		return nil
 	}
 	return s.advance(ctx, scan)
@@ -220,11 +220,11 @@ func (s *Scanner) visit(ctx context.Context, scan *Scan, boxes []*metapb.Outbox)
 func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 	switch age := s.cfg.Now().Sub(scan.Began); {
 	// keep the record, so that future rules pick up pending versions; see Begin
-	case len(scan.Stores) == 0 && age > settleTime:
+	case len(scan.Stores) == 0 && age > ruleGracePeriod:
 		scan.Ended = s.cfg.Now().UTC()
 		scan.Arrived = scan.Ended
 		return s.save(ctx, scan)
-	case len(scan.Stores) == 0 || age < s.cfg.Settle:
+	case len(scan.Stores) == 0 || age < s.cfg.StartDelay:
 		return nil
 	}
 	// events for a removed target are dropped, which would trigger endless rescans
@@ -243,8 +243,8 @@ func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 		}
 		scan.Total = u.Versions + u.DeleteMarkers
 	}
-	for before := scan.Seen; scan.Seen < before+maxWaiting && scan.Ended.IsZero(); {
-		if err := s.announce(ctx, scan); err != nil {
+	for before := scan.Seen; scan.Seen < before+maxQueuedEvents && scan.Ended.IsZero(); {
+		if err := s.enqueuePage(ctx, scan); err != nil {
 			return err
 		}
 		if scan.Version != "" { // continue with this key once the batch has been delivered
@@ -255,17 +255,17 @@ func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 }
 
 // enqueuePage enqueues the next page of versions for every target and saves the scan.
-func (s *Scanner) announce(ctx context.Context, scan *Scan) error {
+func (s *Scanner) enqueuePage(ctx context.Context, scan *Scan) error {
 	after := scan.After
-	page, more, err := s.next(ctx, scan)
+	page, more, err := s.nextPage(ctx, scan)
 	if err != nil {
 		return err
 	}
-	if page = scan.portion(page); scan.Version != "" {
+	if page = scan.limitBatch(page); scan.Version != "" {
 		scan.After, more = after, true
 	}
 	for _, store := range scan.Stores {
-		if err := s.cfg.Store.PostReplicas(ctx, scan.Bucket, store, page); err != nil {
+		if err := s.cfg.Store.QueueForReplication(ctx, scan.Bucket, store, page); err != nil {
 			return err
 		}
 	}
@@ -281,8 +281,8 @@ func (s *Scanner) announce(ctx context.Context, scan *Scan) error {
 
 // nextPage returns the next keys after scan.After, each with all of its versions, oldest first, and
 // advances scan.After.
-func (s *Scanner) next(ctx context.Context, scan *Scan) (all []object.VersionEntry, more bool, err error) {
-	r := object.ListVersionsRequest{Bucket: scan.Bucket, KeyAfter: scan.After, Limit: scanPage}
+func (s *Scanner) nextPage(ctx context.Context, scan *Scan) (all []object.VersionEntry, more bool, err error) {
+	r := object.ListVersionsRequest{Bucket: scan.Bucket, KeyAfter: scan.After, Limit: scanPageSize}
 	for {
 		page, err := s.cfg.Store.ListVersions(ctx, r)
 		if err != nil {
@@ -313,22 +313,22 @@ func (s *Scanner) next(ctx context.Context, scan *Scan) (all []object.VersionEnt
 // limitBatch returns the part of a page that can be enqueued in one batch. This is the whole page,
 // unless it consists of one key with too many versions. Then it is the oldest versions that have
 // not been enqueued yet.
-func (s *Scan) portion(page []object.VersionEntry) []object.VersionEntry {
+func (s *Scan) limitBatch(page []object.VersionEntry) []object.VersionEntry {
 	announced := s.Version
 	s.Version = ""
-	if len(page) <= keyAtOnce {
+	if len(page) <= maxVersionsPerKeyBatch {
 		return page
 	}
 	page = page[slices.IndexFunc(page, func(e object.VersionEntry) bool { return e.VersionID == announced })+1:]
-	if len(page) > keyAtOnce {
-		page = page[:keyAtOnce]
-		s.Version = page[keyAtOnce-1].VersionID
+	if len(page) > maxVersionsPerKeyBatch {
+		page = page[:maxVersionsPerKeyBatch]
+		s.Version = page[maxVersionsPerKeyBatch-1].VersionID
 	}
 	return page
 }
 
 // enabledTargets returns the targets of a bucket's enabled rules and whether any rule is enabled.
-func storesOf(b *object.BucketInfo) (all []string, enabled bool, err error) {
+func enabledTargets(b *object.BucketInfo) (all []string, enabled bool, err error) {
 	doc := b.Documents[object.DocumentReplication]
 	if len(doc) == 0 {
 		return nil, false, nil
@@ -342,7 +342,7 @@ func storesOf(b *object.BucketInfo) (all []string, enabled bool, err error) {
 			continue
 		}
 		enabled = true
-		store := cmp.Or(config.Rules[i].Destination.Store(), string(b.Documents[object.DocumentReplicaStore]))
+		store := cmp.Or(config.Rules[i].Destination.TargetName(), string(b.Documents[object.DocumentReplicaStore]))
 		if store != "" && !slices.Contains(all, store) {
 			all = append(all, store)
 		}

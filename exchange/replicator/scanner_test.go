@@ -16,7 +16,7 @@ import (
 
 // fakeStore is a bucket that replicates to the target "dr". Enqueued versions are delivered
 // immediately.
-type shelf struct {
+type fakeStore struct {
 	Store
 	versions []object.VersionEntry // newest first
 	posted   []object.VersionEntry
@@ -25,13 +25,13 @@ type shelf struct {
 }
 
 // addVersions adds versions of a key. Their IDs end in an index, where 0 is the newest.
-func (s *shelf) add(key string, count int) {
+func (s *fakeStore) addVersions(key string, count int) {
 	for n := range count {
 		s.versions = append(s.versions, object.VersionEntry{ListEntry: object.ListEntry{Key: key, Size: 1}, VersionID: fmt.Sprint(key, "-", n)})
 	}
 }
 
-func (s *shelf) HeadBucket(context.Context, string) (object.BucketInfo, error) {
+func (s *fakeStore) HeadBucket(context.Context, string) (object.BucketInfo, error) {
 	if s.idle {
 		return object.BucketInfo{}, nil
 	}
@@ -40,7 +40,7 @@ func (s *shelf) HeadBucket(context.Context, string) (object.BucketInfo, error) {
 			`<Destination><Bucket>arn:aws:s3:::bucket</Bucket></Destination></Rule></ReplicationConfiguration>`)}}, nil
 }
 
-func (s *shelf) ListVersions(_ context.Context, r object.ListVersionsRequest) (object.VersionsPage, error) {
+func (s *fakeStore) ListVersions(_ context.Context, r object.ListVersionsRequest) (object.VersionsPage, error) {
 	from := slices.IndexFunc(s.versions, func(e object.VersionEntry) bool { return e.Key > r.KeyAfter })
 	if r.VersionAfter != "" {
 		from, _ = strconv.Atoi(r.VersionAfter)
@@ -52,7 +52,7 @@ func (s *shelf) ListVersions(_ context.Context, r object.ListVersionsRequest) (o
 	return object.VersionsPage{Entries: slices.Clone(s.versions[from:to]), More: to < len(s.versions), NextVersion: strconv.Itoa(to)}, nil
 }
 
-func (s *shelf) PostReplicas(_ context.Context, _, _ string, versions []object.VersionEntry) error {
+func (s *fakeStore) QueueForReplication(_ context.Context, _, _ string, versions []object.VersionEntry) error {
 	s.posted = append(s.posted, versions...)
 	if s.onPost != nil {
 		s.onPost()
@@ -60,16 +60,16 @@ func (s *shelf) PostReplicas(_ context.Context, _, _ string, versions []object.V
 	return nil
 }
 
-func (s *shelf) EventsStatus(context.Context) (object.EventsStatus, error) {
+func (s *fakeStore) EventsStatus(context.Context) (object.EventsStatus, error) {
 	return object.EventsStatus{}, nil
 }
 
-func (s *shelf) Usage(context.Context, string) (object.Usage, error) {
+func (s *fakeStore) Usage(context.Context, string) (object.Usage, error) {
 	return object.Usage{Versions: int64(len(s.versions))}, nil
 }
 
 // startScan returns a Scanner with a new scan. Its clock advances by one minute on every read.
-func (s *shelf) scanner(t *testing.T) *Scanner {
+func (s *fakeStore) startScan(t *testing.T) *Scanner {
 	t.Helper()
 	now := time.Unix(1_800_000_000, 0)
 	all, err := NewScanner(ScannerConfig{Store: s, Metadata: metatest.New(1), Now: func() time.Time { now = now.Add(time.Minute); return now }})
@@ -84,20 +84,20 @@ func (s *shelf) scanner(t *testing.T) *Scanner {
 
 // runToCompletion runs rounds until the scan ends and returns the largest number of versions
 // enqueued in one round.
-func (s *shelf) finish(t *testing.T, all *Scanner) (most int) {
+func (s *fakeStore) runToCompletion(t *testing.T, scanner *Scanner) (maxPerRound int) {
 	t.Helper()
 	for range 100 {
 		before := len(s.posted)
-		if err := all.round(t.Context()); err != nil {
+		if err := scanner.runRound(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		most = max(most, len(s.posted)-before)
-		scans, err := all.Scans(t.Context())
+		maxPerRound = max(maxPerRound, len(s.posted)-before)
+		scans, err := scanner.Scans(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if !scans[0].Ended.IsZero() {
-			return most
+			return maxPerRound
 		}
 	}
 	t.Fatal("the scan did not finish")
@@ -106,13 +106,13 @@ func (s *shelf) finish(t *testing.T, all *Scanner) (most int) {
 
 // TestKeyWithManyVersionsFitsOutbox checks that the versions of one key are enqueued in batches.
 // They share one outbox, and an overflow would cause endless rescans.
-func TestAKeyOfManyVersionsFitsItsOutbox(t *testing.T) {
+func TestKeyWithManyVersionsFitsOutbox(t *testing.T) {
 	slowtest.Integration(t)
-	s := &shelf{}
-	s.add("a", 2)
-	s.add("b", 2*outbox.Keep+1)
-	s.add("c", 3)
-	if most := s.finish(t, s.scanner(t)); most > outbox.Keep/2 {
+	s := &fakeStore{}
+	s.addVersions("a", 2)
+	s.addVersions("b", 2*outbox.MaxEventsPerOutbox+1)
+	s.addVersions("c", 3)
+	if most := s.runToCompletion(t, s.startScan(t)); most > outbox.MaxEventsPerOutbox/2 {
 		t.Errorf("%d versions were enqueued in one round", most)
 	}
 	var older *object.VersionEntry
@@ -132,22 +132,22 @@ func TestAKeyOfManyVersionsFitsItsOutbox(t *testing.T) {
 }
 
 // TestRuleChangeRestartsScan checks that rules set during a scan are applied to all keys.
-func TestNewRulesAreForAllKeys(t *testing.T) {
-	s := &shelf{}
-	for n := range 3 * scanPage {
-		s.add(fmt.Sprintf("%05d", n), 1)
+func TestRuleChangeRestartsScan(t *testing.T) {
+	s := &fakeStore{}
+	for n := range 3 * scanPageSize {
+		s.addVersions(fmt.Sprintf("%05d", n), 1)
 	}
-	all := s.scanner(t)
+	all := s.startScan(t)
 	earlier := 0
 	s.onPost = func() {
-		if earlier == 0 && len(s.posted) > scanPage {
+		if earlier == 0 && len(s.posted) > scanPageSize {
 			earlier = len(s.posted)
 			if err := all.Begin(t.Context(), "bucket", true); err != nil {
 				t.Error(err)
 			}
 		}
 	}
-	s.finish(t, all)
+	s.runToCompletion(t, all)
 	if n := len(s.posted) - earlier; earlier == 0 || n != len(s.versions) {
 		t.Errorf("%d of %d versions were enqueued for the new rules", n, len(s.versions))
 	}
@@ -155,16 +155,16 @@ func TestNewRulesAreForAllKeys(t *testing.T) {
 
 // TestScanRecordOutlivesRemovedRules checks that new rules trigger a scan for versions left pending
 // by rules that were removed.
-func TestRemovedRulesAreRemembered(t *testing.T) {
-	s := &shelf{idle: true}
-	s.add("k", 1)
-	all := s.scanner(t)
-	s.finish(t, all)
+func TestScanRecordOutlivesRemovedRules(t *testing.T) {
+	s := &fakeStore{idle: true}
+	s.addVersions("k", 1)
+	all := s.startScan(t)
+	s.runToCompletion(t, all)
 	s.idle = false
 	if err := all.Begin(t.Context(), "bucket", false); err != nil {
 		t.Fatal(err)
 	}
-	s.finish(t, all)
+	s.runToCompletion(t, all)
 	if len(s.posted) != 1 {
 		t.Errorf("%d versions were enqueued", len(s.posted))
 	}

@@ -43,28 +43,28 @@ type outcome struct {
 // the rules was denied access to a version, the error wraps outbox.ErrDenied.
 func (p *Peer) SendAll(ctx context.Context, events []*metapb.Event) (int, error) {
 	var (
-		mu     sync.Mutex
-		noted  []object.UpdateRequest
-		denied error
+		mu      sync.Mutex
+		updates []object.UpdateRequest
+		denied  error
 	)
-	n, err := outbox.InOrder(len(events), lanes, func(i int) string { return events[i].Key }, func(i int) error {
+	n, err := outbox.SendInKeyOrder(len(events), maxConcurrentKeys, func(i int) string { return events[i].Key }, func(i int) error {
 		var out outcome
-		u, err := p.send(ctx, events[i], &out)
+		u, err := p.replicateEvent(ctx, events[i], &out)
 		mu.Lock()
 		defer mu.Unlock()
 		if u != nil {
-			noted = append(noted, *u)
+			updates = append(updates, *u)
 		}
 		denied = cmp.Or(denied, out.denied)
 		return err
 	})
-	if len(noted) > 0 {
-		if err := p.engine.NoteReplicated(ctx, events[0].GetSource().GetBucket(), noted); err != nil && !kind.Is(err, kind.NoSuchBucket) {
+	if len(updates) > 0 {
+		if err := p.engine.RecordReplicationStatus(ctx, events[0].GetSource().GetBucket(), updates); err != nil && !kind.Is(err, kind.NoSuchBucket) {
 			return 0, err // all events are redelivered, and the destination ignores duplicates
 		}
 	}
-	if refused := new(client.Error); errors.As(err, &refused) && !errors.Is(err, client.ErrAway) {
-		err = fmt.Errorf("%w: %w", outbox.ErrBucket, err)
+	if refused := new(client.Error); errors.As(err, &refused) && !errors.Is(err, client.ErrUnavailable) {
+		err = fmt.Errorf("%w: %w", outbox.ErrBucketRejected, err)
 	}
 	if err == nil && denied != nil {
 		err = fmt.Errorf("%w in bucket %s: %w", outbox.ErrDenied, events[0].GetSource().GetBucket(), denied)
@@ -74,12 +74,12 @@ func (p *Peer) SendAll(ctx context.Context, events []*metapb.Event) (int, error)
 
 // replicateEvent replicates the version referenced by an event and stores the result in out. It
 // returns a status update if the caller needs to persist one.
-func (p *Peer) send(ctx context.Context, e *metapb.Event, out *outcome) (*object.UpdateRequest, error) {
+func (p *Peer) replicateEvent(ctx context.Context, e *metapb.Event, out *outcome) (*object.UpdateRequest, error) {
 	bucket, version := e.GetSource().GetBucket(), "null"
 	if len(e.VersionId) > 0 {
 		version = hex.EncodeToString(e.VersionId)
 	}
-	rules, err := p.rules(ctx, bucket)
+	rules, err := p.loadRules(ctx, bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -95,22 +95,22 @@ func (p *Peer) send(ctx context.Context, e *metapb.Event, out *outcome) (*object
 		return nil, err
 	}
 	i.Bucket, i.Key = bucket, e.Key
-	for _, r := range p.destinations(rules, &i, e.Name) {
-		same, err := p.speaks(ctx, r.Destination.Name())
+	for _, r := range p.applicableRules(rules, &i, e.Name) {
+		isHoldfast, err := p.supportsReplicaProtocol(ctx, r.Destination.BucketName())
 		if err != nil {
 			return nil, err // this error is not specific to the version
 		}
-		err = p.permit(ctx, &rules, &i, r.Destination.Name())
+		err = p.authorize(ctx, &rules, &i, r.Destination.BucketName())
 		switch {
 		case err != nil:
-		case changesAlone(r, &i, e.Name):
-			err = p.bringChanges(ctx, r.Destination.Name(), same, &i, e.Name)
+		case isMetadataOnly(r, &i, e.Name):
+			err = p.replicateMetadata(ctx, r.Destination.BucketName(), isHoldfast, &i, e.Name)
 		default:
-			err = p.bring(ctx, r.Destination.Name(), same, &i, version, e.Name)
-			p.noteArrived(&i, e.Name, err)
+			err = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &i, version, e.Name)
+			p.recordReplicated(&i, e.Name, err)
 		}
 		err = failIfFarFuture(err, &i)
-		code := failure(err)
+		code := failureCode(err)
 		denial := new(replication.Denial)
 		denied := errors.As(err, &denial)
 		if denied {
@@ -122,18 +122,18 @@ func (p *Peer) send(ctx context.Context, e *metapb.Event, out *outcome) (*object
 		case denied:
 			*out = outcome{replication.Failed, r, code, err.Error(), err}
 			p.mu.Lock()
-			p.countFailed(bucket)
+			p.incrementFailures(bucket)
 			p.mu.Unlock()
 		case err == nil && out.status == "":
 			*out = outcome{status: replication.Completed, rule: r}
 		case code != "":
 			*out = outcome{replication.Failed, r, code, err.Error(), out.denied}
-			p.noteFailure(bucket, err)
+			p.recordFailure(bucket, err)
 		case err != nil:
 			return nil, err
 		}
 	}
-	return p.settle(ctx, &rules, &i, e, version, out)
+	return p.recordOutcome(ctx, &rules, &i, e, version, out)
 }
 
 // alreadyReplicated reports whether an event merely repeats a completed replication.
@@ -142,22 +142,22 @@ func alreadyReplicated(i *object.Info, event string) bool {
 }
 
 // authorize returns an error if the rules are not permitted to replicate the version to destBucket.
-func (p *Peer) permit(ctx context.Context, rules *parsed, i *object.Info, to string) error {
-	if p.rights.Reaches != nil {
-		if err := p.rights.Reaches(rules.source.BucketOwner, to); err != nil {
+func (p *Peer) authorize(ctx context.Context, rules *bucketRules, i *object.Info, destBucket string) error {
+	if p.permissions.CheckDestination != nil {
+		if err := p.permissions.CheckDestination(rules.source.BucketOwner, destBucket); err != nil {
 			return err
 		}
 	}
-	if p.rights.CheckAuthor != nil {
-		if err := p.rights.CheckAuthor(ctx, rules.bucket, i, to); err != nil {
+	if p.permissions.CheckAuthor != nil {
+		if err := p.permissions.CheckAuthor(ctx, rules.bucket, i, destBucket); err != nil {
 			return err
 		}
 	}
-	if i.SSE.Method != seal.SSEKMS || rules.by == "" {
+	if i.SSE.Method != seal.SSEKMS || rules.kmsPrincipal == "" {
 		return nil
 	}
-	may, err := p.rights.Decrypts(ctx, rules.by, i.SSE.KeyID)
-	if err == nil && !may {
+	allowed, err := p.permissions.CanDecrypt(ctx, rules.kmsPrincipal, i.SSE.KeyID)
+	if err == nil && !allowed {
 		err = &replication.Denial{Code: replication.ReadDenied, Reason: "the user that set the replication rules may not decrypt it (kms:Decrypt)"}
 	}
 	return err
@@ -166,13 +166,13 @@ func (p *Peer) permit(ctx context.Context, rules *parsed, i *object.Info, to str
 // recordOutcome determines the new replication status of a version. If the change triggers event
 // notifications, it is stored immediately. Otherwise the update is returned so that the caller can
 // batch it.
-func (p *Peer) settle(ctx context.Context, rules *parsed, i *object.Info, e *metapb.Event, version string, out *outcome) (*object.UpdateRequest, error) {
-	all := stores(*rules, i, e.Name)
+func (p *Peer) recordOutcome(ctx context.Context, rules *bucketRules, i *object.Info, e *metapb.Event, version string, out *outcome) (*object.UpdateRequest, error) {
+	all := targetsFor(*rules, i, e.Name)
 	gets := slices.Contains(all, p.name)
 	waits := i.Replication == replication.Pending || i.Replication == replication.Failed && gets
 	reason := ""
 	if out.code != "" {
-		reason = headerText(out.code + ": " + out.reason)
+		reason = sanitizeHeaderValue(out.code + ": " + out.reason)
 	}
 	switch {
 	case i.Replication == replication.Replica, i.DeleteMarker && i.Replication == "":
@@ -188,7 +188,7 @@ func (p *Peer) settle(ctx context.Context, rules *parsed, i *object.Info, e *met
 	u := object.UpdateRequest{Bucket: i.Bucket, Key: i.Key, VersionID: version, Replication: out.status, Store: p.name, Stores: all}
 	u.ReplicationError = reason
 	if out.rule != nil && !i.DeleteMarker {
-		u.Events = rules.outgoing(e, out)
+		u.Events = rules.statusNotification(e, out)
 	}
 	if u.Events == nil {
 		return &u, nil
@@ -201,28 +201,28 @@ func (p *Peer) settle(ctx context.Context, rules *parsed, i *object.Info, e *met
 }
 
 // maxReasonLength is the maximum length of a failure reason in bytes.
-const maxReason = 200
+const maxReasonLength = 200
 
 // sanitizeHeaderValue replaces characters that are not printable ASCII and truncates text to
 // maxReasonLength.
-func headerText(text string) string {
+func sanitizeHeaderValue(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
 			return '?'
 		}
 		return r
 	}, text)
-	return text[:min(len(text), maxReason)]
+	return text[:min(len(text), maxReasonLength)]
 }
 
 // statusNotification returns the notification for a change of replication status, or nil if no rule
 // subscribes to it.
-func (r *parsed) outgoing(e *metapb.Event, out *outcome) *metapb.Outgoing {
+func (r *bucketRules) statusNotification(e *metapb.Event, out *outcome) *metapb.Outgoing {
 	event := notification.ReplicationCompleted
 	if out.status == replication.Failed {
 		event = notification.ReplicationFailed
 	}
-	o := object.Outgoing(r.events, e.Key, event, "")
+	o := object.MatchEventRules(r.events, e.Key, event, "")
 	if o == nil {
 		return nil
 	}
@@ -231,26 +231,26 @@ func (r *parsed) outgoing(e *metapb.Event, out *outcome) *metapb.Outgoing {
 		operation = "OBJECT_UPDATE"
 	}
 	o.Source = proto.CloneOf(r.source)
-	o.Source.Replicated = &metapb.Replicated{Rule: out.rule.ID, Destination: "arn:aws:s3:::" + out.rule.Destination.Name(), Operation: operation, Reason: out.code}
+	o.Source.Replicated = &metapb.Replicated{Rule: out.rule.ID, Destination: "arn:aws:s3:::" + out.rule.Destination.BucketName(), Operation: operation, Reason: out.code}
 	return o
 }
 
 // permanentError reports that a version can never be replicated.
-type never struct{ code, reason string }
+type permanentError struct{ code, reason string }
 
-func (n *never) Error() string { return n.reason }
+func (n *permanentError) Error() string { return n.reason }
 
 // failureCode returns the failure code for a permanent error that is specific to one version, or ""
 // if the error may be transient. See
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/replication-failure-codes.html
-func failure(err error) string {
-	if n := new(never); errors.As(err, &n) {
+func failureCode(err error) string {
+	if n := new(permanentError); errors.As(err, &n) {
 		return n.code
 	}
 	if d := new(replication.Denial); errors.As(err, &d) {
 		return d.Code
 	}
-	if e := new(client.Error); errors.As(err, &e) && !passing(e) {
+	if e := new(client.Error); errors.As(err, &e) && !isRetryable(e) {
 		return cmp.Or(e.Code, "Status"+strconv.Itoa(e.Status))
 	}
 	return ""
@@ -258,7 +258,7 @@ func failure(err error) string {
 
 // isRetryable reports whether an error response concerns the store, the bucket or the connection
 // rather than a single object.
-func passing(e *client.Error) bool {
+func isRetryable(e *client.Error) bool {
 	switch e.Code {
 	case "IncompleteBody", "RequestTimeout", "OperationAborted", "InvalidBucketState",
 		// the target is misconfigured
@@ -276,19 +276,19 @@ func passing(e *client.Error) bool {
 
 // logInterval is the minimum interval between log messages about permanent failures. Every SSE-C
 // object causes one, so they can be numerous.
-const logEvery = time.Minute
+const logInterval = time.Minute
 
 // recordFailure counts a permanent failure and logs it, at most once per logInterval.
-func (p *Peer) noteFailure(bucket string, err error) {
+func (p *Peer) recordFailure(bucket string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.countFailed(bucket)
-	if time.Since(p.logged) < logEvery {
-		p.unsaid++
+	p.incrementFailures(bucket)
+	if time.Since(p.lastFailureLog) < logInterval {
+		p.suppressedLogs++
 		return
 	}
-	p.log.Warn("cannot replicate version", "bucket", bucket, "target", p.name, "error", err, "others_since_last_message", p.unsaid)
-	p.logged, p.unsaid = time.Now(), 0
+	p.log.Warn("cannot replicate version", "bucket", bucket, "target", p.name, "error", err, "others_since_last_message", p.suppressedLogs)
+	p.lastFailureLog, p.suppressedLogs = time.Now(), 0
 }
 
 // logDenial logs a denial at most once per logInterval for each bucket and reason, so that other
@@ -296,17 +296,17 @@ func (p *Peer) noteFailure(bucket string, err error) {
 func (p *Peer) logDenial(bucket string, d *replication.Denial) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if logged := p.count(bucket).denialLogged; time.Since(logged[d.Reason]) >= logEvery {
+	if logged := p.statsFor(bucket).denialLogged; time.Since(logged[d.Reason]) >= logInterval {
 		logged[d.Reason] = time.Now()
 		p.log.Warn("replication is denied", "bucket", bucket, "target", p.name, "error", d)
 	}
 }
 
 // FailureCount returns the number of permanent failures since the Peer was created.
-func (p *Peer) Failed() (n uint64) {
+func (p *Peer) FailureCount() (n uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, c := range p.counts {
+	for _, c := range p.stats {
 		n += c.failed
 	}
 	return n

@@ -10,9 +10,9 @@ import (
 )
 
 // waitForEmptyOutbox waits until no events are queued for the other site.
-func (s *site) sent(t *testing.T) {
+func (s *site) waitForEmptyOutbox(t *testing.T) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		status, err := s.Engine.EventsStatus(t.Context())
 		must(t, err)
 		waiting := uint64(0)
@@ -33,29 +33,29 @@ func (s *site) sent(t *testing.T) {
 // TestDeletedVersionsStayDeleted checks that tagging a replica does not recreate its deleted
 // original.
 func TestDeletedVersionsStayDeleted(t *testing.T) {
-	a, b := pair(t, true)
+	a, b := newSitePair(t, true)
 	bodies := map[string]string{"small": "x", "empty": ""}
 	for key, body := range bodies {
 		version := a.put(t, key, body, minio.PutObjectOptions{})
-		a.status(t, key, "COMPLETED", minio.StatObjectOptions{})
+		a.waitForStatus(t, key, "COMPLETED", minio.StatObjectOptions{})
 		must(t, a.RemoveObject(t.Context(), "bucket", key, minio.RemoveObjectOptions{VersionID: version}))
-		b.tag(t, key, "new")
+		b.setTag(t, key, "new")
 	}
-	b.sent(t)
-	b.replicate(t)
-	b.scanned(t)
-	b.sent(t)
+	b.waitForEmptyOutbox(t)
+	b.enableReplication(t)
+	b.waitForScan(t)
+	b.waitForEmptyOutbox(t)
 	for key := range bodies {
-		if n := a.versions(t)[key]; n != 0 {
+		if n := a.countVersions(t)[key]; n != 0 {
 			t.Errorf("%s was recreated", key)
 		}
-		b.status(t, key, "REPLICA", minio.StatObjectOptions{})
+		b.waitForStatus(t, key, "REPLICA", minio.StatObjectOptions{})
 	}
 }
 
 // enableReplicaModifications sets rules that replicate changes to replicas but not existing
 // objects.
-func (s *site) changes(t *testing.T) {
+func (s *site) enableReplicaModifications(t *testing.T) {
 	t.Helper()
 	_, err := s.Engine.UpdateBucket(t.Context(), "bucket", object.BucketChange{Documents: map[string][]byte{object.DocumentReplication: []byte(
 		`<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><Rule><Priority>1</Priority><Filter/><Status>Enabled</Status><SourceSelectionCriteria><ReplicaModifications><Status>Enabled</Status></ReplicaModifications></SourceSelectionCriteria>` +
@@ -65,53 +65,53 @@ func (s *site) changes(t *testing.T) {
 
 // TestRescanRecoversLostChanges checks that a scan replicates tag and legal hold changes whose
 // events were lost.
-func TestLostChangesAreFound(t *testing.T) {
-	a, b := pair(t, true)
+func TestRescanRecoversLostChanges(t *testing.T) {
+	a, b := newSitePair(t, true)
 	a.put(t, "held", "x", minio.PutObjectOptions{})
 	a.put(t, "tagged", "x", minio.PutObjectOptions{})
-	a.status(t, "held", "COMPLETED", minio.StatObjectOptions{})
-	a.status(t, "tagged", "COMPLETED", minio.StatObjectOptions{})
-	a.scanned(t)
-	b.scanned(t)
+	a.waitForStatus(t, "held", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForStatus(t, "tagged", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForScan(t)
+	b.waitForScan(t)
 	for _, s := range []*site{a, b} { // changes made without rules produce no events
 		must(t, s.RemoveBucketReplication(t.Context(), "bucket"))
 	}
 	on := minio.LegalHoldEnabled
 	must(t, a.PutObjectLegalHold(t.Context(), "bucket", "held", minio.PutObjectLegalHoldOptions{Status: &on}))
-	b.tag(t, "tagged", "new")
+	b.setTag(t, "tagged", "new")
 	a.put(t, "quiet", "x", minio.PutObjectOptions{})
 	for _, s := range []*site{a, b} {
-		s.changes(t)
+		s.enableReplicaModifications(t)
 		must(t, s.scanner.Begin(t.Context(), "bucket", false))
-		s.scanned(t)
+		s.waitForScan(t)
 	}
-	a.tagged(t, "tagged", "new")
+	a.assertTag(t, "tagged", "new")
 	if hold, err := b.GetObjectLegalHold(t.Context(), "bucket", "held", minio.GetObjectLegalHoldOptions{}); err != nil || *hold != on {
 		t.Errorf("the other site has the legal hold %v, %v", hold, err)
 	}
-	if n := b.versions(t)["quiet"]; n != 0 {
+	if n := b.countVersions(t)["quiet"]; n != 0 {
 		t.Error("an object that predates the rules was replicated")
 	}
 }
 
 // TestRescanDoesNotPropagateDefaultRetention covers a destination with a default retention and a
 // replica whose tags came from the source. A rescan must not lock the original.
-func TestARescanLocksNothing(t *testing.T) {
-	a, b := pair(t, true)
+func TestRescanDoesNotPropagateDefaultRetention(t *testing.T) {
+	a, b := newSitePair(t, true)
 	days, mode, unit := uint(10), minio.Governance, minio.Days
 	must(t, b.SetObjectLockConfig(t.Context(), "bucket", &mode, &days, &unit))
 	// send the tags with the version; a later update would also clear the replica's retention
 	must(t, a.RemoveBucketReplication(t.Context(), "bucket"))
 	a.put(t, "k", "x", minio.PutObjectOptions{})
-	a.tag(t, "k", "new")
-	a.replicate(t)
-	a.scanned(t)
-	a.sent(t)
-	b.tagged(t, "k", "new")
+	a.setTag(t, "k", "new")
+	a.enableReplication(t)
+	a.waitForScan(t)
+	a.waitForEmptyOutbox(t)
+	b.assertTag(t, "k", "new")
 	for _, s := range []*site{b, a} {
 		time.Sleep(5 * time.Millisecond) // scans are distinguished by their start time
-		s.replicate(t)
-		s.scanned(t)
+		s.enableReplication(t)
+		s.waitForScan(t)
 	}
 	here, err := a.Engine.Stat(t.Context(), "bucket", "k", "")
 	must(t, err)

@@ -19,7 +19,7 @@ import (
 // protectImportSource returns an error if a write would destroy data that this cluster still needs.
 // This happens when a version of the key was imported from the destination and its data has not
 // been copied yet. Only null versions in buckets without versioning are at risk.
-func (p *Peer) spare(ctx context.Context, to string, i *object.Info) error {
+func (p *Peer) protectImportSource(ctx context.Context, destBucket string, i *object.Info) error {
 	null, err := p.engine.Stat(ctx, i.Bucket, i.Key, client.NullVersion)
 	if null.DeleteMarker || kind.Is(err, kind.NoSuchVersion) || kind.Is(err, kind.NoSuchKey) {
 		return nil
@@ -27,29 +27,29 @@ func (p *Peer) spare(ctx context.Context, to string, i *object.Info) error {
 	if err != nil {
 		return err
 	}
-	away, err := p.engine.Away(ctx, i.Bucket, i.Key, null.Identity)
-	if away == nil || err != nil {
+	stub, err := p.engine.LookupRemoteVersion(ctx, i.Bucket, i.Key, null.Identity)
+	if stub == nil || err != nil {
 		return err
 	}
-	text, err := p.store.Document(ctx, http.MethodGet, to, "", url.Values{"versioning": {""}}, nil)
+	text, err := p.store.DoDocument(ctx, http.MethodGet, destBucket, "", url.Values{"versioning": {""}}, nil)
 	var state struct{ Status versioning.State } // ignore the extra elements that other stores return
 	if err == nil && xml.Unmarshal(text, &state) == nil && state.Status == versioning.Enabled {
 		return nil
 	}
-	res, err := p.store.Ask(ctx, http.MethodHead, to, i.Key, url.Values{"versionId": {client.NullVersion}}, nil, nil)
-	refused := new(client.Error)
+	res, err := p.store.Do(ctx, http.MethodHead, destBucket, i.Key, url.Values{"versionId": {client.NullVersion}}, nil, nil)
+	s3Err := new(client.Error)
 	switch {
 	case err == nil:
 		res.Body.Close()
-		if res.Header.Get("Etag") != `"`+away.ETag+`"` || res.Header.Get(headerVersion) == null.Identity.String() {
+		if res.Header.Get("Etag") != `"`+stub.ETag+`"` || res.Header.Get(headerVersion) == null.Identity.String() {
 			return nil // a different object, or a replica of the local one
 		}
-	case !errors.As(err, &refused) || errors.Is(err, client.ErrAway):
+	case !errors.As(err, &s3Err) || errors.Is(err, client.ErrUnavailable):
 		return err
 	// no such object, or a delete marker
-	case refused.Status == http.StatusNotFound || refused.Status == http.StatusMethodNotAllowed:
+	case s3Err.Status == http.StatusNotFound || s3Err.Status == http.StatusMethodNotAllowed:
 		return nil
 	}
 	return fmt.Errorf("%w: destination bucket %s is not versioned and holds the only copy of data that has not been imported yet. This write would destroy it. Enable versioning: mc version enable ALIAS/%s",
-		outbox.ErrBucket, to, shell.Word(to, "BUCKET"))
+		outbox.ErrBucketRejected, destBucket, shell.Word(destBucket, "BUCKET"))
 }

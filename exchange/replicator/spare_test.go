@@ -23,9 +23,9 @@ import (
 
 // TestReplicationPreservesUnimportedData replicates a bucket back to its import source, which still
 // holds the only copy of some data.
-func TestTheOnlyCopyIsSpared(t *testing.T) {
-	a, b := pair(t, false)
-	otherKind(b, nil)
+func TestReplicationPreservesUnimportedData(t *testing.T) {
+	a, b := newSitePair(t, false)
+	actAsGenericStore(b, nil)
 	for _, s := range []*site{a, b} {
 		must(t, s.MakeBucket(t.Context(), "old", minio.MakeBucketOptions{}))
 	}
@@ -51,7 +51,7 @@ func TestTheOnlyCopyIsSpared(t *testing.T) {
 
 	store, err := client.New(b.HTTP.URL, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: b.HTTP.Certificate().Raw})), "us-east-1", root, 1)
 	must(t, err)
-	peer := replicator.NewPeer(a.Engine, "third", store, replicator.Rights{}, slog.New(slog.DiscardHandler))
+	peer := replicator.NewPeer(a.Engine, "third", store, replicator.Permissions{}, slog.New(slog.DiscardHandler))
 	defer peer.Close()
 	send := func(key string) error {
 		page, err := a.Engine.ListVersions(t.Context(), object.ListVersionsRequest{Bucket: "old", Prefix: key, Limit: 1})
@@ -69,7 +69,7 @@ func TestTheOnlyCopyIsSpared(t *testing.T) {
 	}
 	must(t, send("new"))
 	for key := range options {
-		if err := send(key); !errors.Is(err, outbox.ErrBucket) || !strings.Contains(err.Error(), "mc version enable ALIAS/old") {
+		if err := send(key); !errors.Is(err, outbox.ErrBucketRejected) || !strings.Contains(err.Error(), "mc version enable ALIAS/old") {
 			t.Errorf("%s: %v", key, err)
 		}
 		original(key)

@@ -12,11 +12,11 @@ import (
 
 const (
 	// tallyTimeLimit limits the duration of one Tally call. The next call resumes where it stopped.
-	tallyTime = 15 * time.Second
+	tallyTimeLimit = 15 * time.Second
 	// tallyConcurrency is the number of versions that are read concurrently.
-	tallyReaders = 32
+	tallyConcurrency = 32
 	// maxTallyExamples is the maximum number of failed versions that are listed.
-	tallyExamples = 20
+	maxTallyExamples = 20
 )
 
 // Tally counts the versions of a bucket by replication status.
@@ -50,12 +50,12 @@ func (s *Scanner) Tally(ctx context.Context, bucket, after string) (*Tally, erro
 	}
 	t := &Tally{Bucket: bucket, Total: u.Versions + u.DeleteMarkers, Examples: []TallyItem{}}
 	at := &Scan{Bucket: bucket, After: after}
-	for end := time.Now().Add(tallyTime); ; {
-		page, more, err := s.next(ctx, at)
+	for end := time.Now().Add(tallyTimeLimit); ; {
+		page, more, err := s.nextPage(ctx, at)
 		if err != nil {
 			return nil, err
 		}
-		if err := s.count(ctx, t, page); err != nil {
+		if err := s.tallyPage(ctx, t, page); err != nil {
 			return nil, err
 		}
 		if !more {
@@ -69,14 +69,14 @@ func (s *Scanner) Tally(ctx context.Context, bucket, after string) (*Tally, erro
 }
 
 // tallyPage reads the replication status of each version in page and adds it to t.
-func (s *Scanner) count(ctx context.Context, t *Tally, page []object.VersionEntry) error {
+func (s *Scanner) tallyPage(ctx context.Context, t *Tally, page []object.VersionEntry) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var mu sync.Mutex
 	var all sync.WaitGroup
-	for n := range tallyReaders {
+	for n := range tallyConcurrency {
 		all.Go(func() {
-			for at := n; at < len(page) && ctx.Err() == nil; at += tallyReaders {
+			for at := n; at < len(page) && ctx.Err() == nil; at += tallyConcurrency {
 				i, err := s.cfg.Store.Stat(ctx, t.Bucket, page[at].Key, page[at].VersionID)
 				if kind.Is(err, kind.NoSuchVersion) || kind.Is(err, kind.NoSuchKey) { // deleted since it was listed
 					continue
@@ -107,7 +107,7 @@ func (t *Tally) add(e *object.VersionEntry, i *object.Info) {
 		t.Waiting++
 	case replication.Failed:
 		t.Failed++
-		if len(t.Examples) < tallyExamples {
+		if len(t.Examples) < maxTallyExamples {
 			t.Examples = append(t.Examples, TallyItem{e.Key, e.VersionID, i.ReplicationError})
 		}
 	default:

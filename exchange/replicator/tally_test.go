@@ -11,15 +11,15 @@ import (
 
 // TestTallyCountsByStatus checks that SSE-C objects are counted and listed as failures, and that
 // replicated versions are counted on both sides.
-func TestTallySaysWhatIsMissing(t *testing.T) {
-	a, b := pair(t, false)
+func TestTallyCountsByStatus(t *testing.T) {
+	a, b := newSitePair(t, false)
 	sse, err := encrypt.NewSSEC(bytes.Repeat([]byte("k"), 32))
 	must(t, err)
 	a.put(t, "sealed", "secret", minio.PutObjectOptions{ServerSideEncryption: sse})
 	a.put(t, "plain", "x", minio.PutObjectOptions{})
 	must(t, a.RemoveObject(t.Context(), "bucket", "plain", minio.RemoveObjectOptions{}))
-	a.status(t, "sealed", "FAILED", minio.StatObjectOptions{ServerSideEncryption: sse})
-	a.status(t, "before", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForStatus(t, "sealed", "FAILED", minio.StatObjectOptions{ServerSideEncryption: sse})
+	a.waitForStatus(t, "before", "COMPLETED", minio.StatObjectOptions{})
 	for {
 		got, err := a.scanner.Tally(t.Context(), "bucket", "")
 		must(t, err)

@@ -22,12 +22,12 @@ import (
 
 const (
 	// retryTimeout is how long a request is retried while no node responds.
-	patience = 2 * time.Minute
+	retryTimeout = 2 * time.Minute
 	// maxBackoff is the maximum delay between retries.
-	maxPause = 10 * time.Second
+	maxBackoff = 10 * time.Second
 	// maxConsecutiveTimeouts is the number of objects in a row that may time out before the restore
 	// is aborted.
-	maxStuck = 3
+	maxConsecutiveTimeouts = 3
 	// maxProblems is the maximum number of objects listed with a failure reason or note. All of
 	// them are counted.
 	maxProblems = 100
@@ -48,7 +48,7 @@ type Config struct {
 	// DryRun reports what would change without modifying anything.
 	DryRun bool
 	// CustomerKeys holds the keys to try for SSE-C objects.
-	Customer []*seal.CustomerKey
+	CustomerKeys []*seal.CustomerKey
 	// Parallel is the number of objects processed concurrently. Required.
 	Parallel int
 	// Now returns the current time. Required.
@@ -72,10 +72,10 @@ type Report struct {
 }
 
 // addNote records a caveat about an object that was restored or deleted.
-func (n *Report) remark(key, what string) {
+func (n *Report) addNote(key, reason string) {
 	n.Noted++
 	if len(n.Notes) < maxProblems {
-		n.Notes = append(n.Notes, Problem{key, what})
+		n.Notes = append(n.Notes, Problem{key, reason})
 	}
 }
 
@@ -85,13 +85,13 @@ type Problem struct {
 	Reason string `json:"reason"`
 }
 
-type run struct {
-	cfg     Config
-	expires time.Duration // shortest lifecycle expiration of noncurrent versions; 0 if none
-	spares  time.Duration // the same, for rules with a tag or size filter
-	stop    context.CancelCauseFunc
-	node    atomic.Int64 // selects the node that last responded
-	stuck   atomic.Int64 // objects in a row for which no node responded
+type restorer struct {
+	cfg                 Config
+	minExpiry           time.Duration // shortest lifecycle expiration of noncurrent versions; 0 if none
+	minFilteredExpiry   time.Duration // the same, for rules with a tag or size filter
+	stop                context.CancelCauseFunc
+	node                atomic.Int64 // selects the node that last responded
+	consecutiveTimeouts atomic.Int64 // objects in a row for which no node responded
 
 	mu     sync.Mutex
 	report Report
@@ -103,12 +103,12 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.To = cfg.To.Truncate(time.Second)
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	r := &run{cfg: cfg, stop: stop, report: Report{Problems: []Problem{}, Notes: []Problem{}}}
-	if err := r.check(ctx); err != nil {
+	r := &restorer{cfg: cfg, stop: stop, report: Report{Problems: []Problem{}, Notes: []Problem{}}}
+	if err := r.checkBucket(ctx); err != nil {
 		return r.report, err
 	}
 	slots, all := make(chan struct{}, cfg.Parallel), sync.WaitGroup{}
-	err := r.list(ctx, func(versions []client.Version) error {
+	err := r.walkObjects(ctx, func(versions []client.Version) error {
 		select {
 		case slots <- struct{}{}:
 		case <-ctx.Done():
@@ -116,7 +116,7 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 		}
 		all.Go(func() {
 			defer func() { <-slots }()
-			r.object(ctx, versions)
+			r.restoreObject(ctx, versions)
 		})
 		return nil
 	})
@@ -129,8 +129,8 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 
 // Count returns the number of objects that Run would examine.
 func Count(ctx context.Context, cfg Config) (n int64, err error) {
-	r := &run{cfg: cfg}
-	return n, r.list(ctx, func([]client.Version) error {
+	r := &restorer{cfg: cfg}
+	return n, r.walkObjects(ctx, func([]client.Version) error {
 		n++
 		if cfg.Progress != nil {
 			cfg.Progress(Report{Objects: n})
@@ -141,14 +141,14 @@ func Count(ctx context.Context, cfg Config) (n int64, err error) {
 
 // walkObjects calls fn with the versions of each object. If a node fails during the listing, it
 // continues on another node.
-func (r *run) list(ctx context.Context, use func([]client.Version) error) (err error) {
+func (r *restorer) walkObjects(ctx context.Context, fn func([]client.Version) error) (err error) {
 	after := ""
-	for before, first := "", true; first || errors.Is(err, client.ErrAway) && after != before; first = false {
+	for before, first := "", true; first || errors.Is(err, client.ErrUnavailable) && after != before; first = false {
 		before = after
-		err = r.ask(ctx, func(c *client.Client) error {
-			return c.Histories(ctx, r.cfg.Bucket, r.cfg.Prefix, after, func(versions []client.Version) error {
+		err = r.withFailover(ctx, func(c *client.Client) error {
+			return c.WalkVersions(ctx, r.cfg.Bucket, r.cfg.Prefix, after, func(versions []client.Version) error {
 				after = versions[0].Key
-				return use(versions)
+				return fn(versions)
 			})
 		})
 	}
@@ -157,10 +157,10 @@ func (r *run) list(ctx context.Context, use func([]client.Version) error) (err e
 
 // checkBucket verifies that versioning is enabled, because otherwise a restore would overwrite
 // current versions. It then loads the lifecycle rules.
-func (r *run) check(ctx context.Context) error {
+func (r *restorer) checkBucket(ctx context.Context) error {
 	var v struct{ Status string }
-	err := r.ask(ctx, func(c *client.Client) error {
-		text, err := c.Document(ctx, http.MethodGet, r.cfg.Bucket, "", url.Values{"versioning": {""}}, nil)
+	err := r.withFailover(ctx, func(c *client.Client) error {
+		text, err := c.DoDocument(ctx, http.MethodGet, r.cfg.Bucket, "", url.Values{"versioning": {""}}, nil)
 		if err == nil {
 			err = xml.Unmarshal(text, &v)
 		}
@@ -174,21 +174,21 @@ func (r *run) check(ctx context.Context) error {
 	case v.Status != "Enabled":
 		return errSuspended
 	}
-	return r.readRules(ctx)
+	return r.loadLifecycleRules(ctx)
 }
 
 var errSuspended = errors.New("bucket versioning is suspended, so a restore would permanently overwrite objects; enable versioning first")
 
 // loadLifecycleRules determines the shortest periods after which lifecycle rules delete noncurrent
 // versions.
-func (r *run) readRules(ctx context.Context) error {
-	err := r.ask(ctx, func(c *client.Client) error {
-		text, err := c.Document(ctx, http.MethodGet, r.cfg.Bucket, "", url.Values{"lifecycle": {""}}, nil)
+func (r *restorer) loadLifecycleRules(ctx context.Context) error {
+	err := r.withFailover(ctx, func(c *client.Client) error {
+		text, err := c.DoDocument(ctx, http.MethodGet, r.cfg.Bucket, "", url.Values{"lifecycle": {""}}, nil)
 		if client.IsCode(err, "NoSuchLifecycleConfiguration") {
 			return nil
 		}
 		if err == nil {
-			err = r.takeRules(text)
+			err = r.parseLifecycleRules(text)
 		}
 		return err
 	})
@@ -198,7 +198,7 @@ func (r *run) readRules(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) takeRules(text []byte) error {
+func (r *restorer) parseLifecycleRules(text []byte) error {
 	var rules struct {
 		Rule []struct {
 			Status string
@@ -216,11 +216,11 @@ func (r *run) takeRules(text []byte) error {
 		if rule.Status != "Enabled" || d <= 0 {
 			continue
 		}
-		if r.expires == 0 || d < r.expires {
-			r.expires = d
+		if r.minExpiry == 0 || d < r.minExpiry {
+			r.minExpiry = d
 		}
-		if some := strings.Contains(rule.Filter.Text, "<Tag>") || strings.Contains(rule.Filter.Text, "<ObjectSize"); some && (r.spares == 0 || d < r.spares) {
-			r.spares = d
+		if some := strings.Contains(rule.Filter.Text, "<Tag>") || strings.Contains(rule.Filter.Text, "<ObjectSize"); some && (r.minFilteredExpiry == 0 || d < r.minFilteredExpiry) {
+			r.minFilteredExpiry = d
 		}
 	}
 	return nil
@@ -228,19 +228,19 @@ func (r *run) takeRules(text []byte) error {
 
 // withFailover calls fn with one node after another until a node responds or retryTimeout has
 // elapsed.
-func (r *run) ask(ctx context.Context, what func(*client.Client) error) error {
+func (r *restorer) withFailover(ctx context.Context, fn func(*client.Client) error) error {
 	var until time.Time // deadline, set at the first failure
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, maxPause) {
+	for pause := 100 * time.Millisecond; ; pause = min(2*pause, maxBackoff) {
 		n := r.node.Load()
-		err := what(r.cfg.Nodes[int(n)%len(r.cfg.Nodes)])
-		if !errors.Is(err, client.ErrAway) || !until.IsZero() && time.Now().After(until) {
+		err := fn(r.cfg.Nodes[int(n)%len(r.cfg.Nodes)])
+		if !errors.Is(err, client.ErrUnavailable) || !until.IsZero() && time.Now().After(until) {
 			return err
 		}
 		if until.IsZero() {
-			until = time.Now().Add(patience)
+			until = time.Now().Add(retryTimeout)
 		}
 		r.node.CompareAndSwap(n, n+1)
-		if beat.Pause(ctx, pause) != nil {
+		if beat.Sleep(ctx, pause) != nil {
 			return err
 		}
 	}
@@ -248,7 +248,7 @@ func (r *run) ask(ctx context.Context, what func(*client.Client) error) error {
 
 // checkNewVersion aborts the restore if a write did not create a new version, which means that
 // versioning was suspended and an object was overwritten.
-func (r *run) made(version string, err error) error {
+func (r *restorer) checkNewVersion(version string, err error) error {
 	if err == nil && (version == "" || version == client.NullVersion) {
 		r.stop(errSuspended)
 		return errSuspended
@@ -257,18 +257,18 @@ func (r *run) made(version string, err error) error {
 }
 
 // recordObject counts an object, applies update to the report and reports progress.
-func (r *run) note(count func(*Report)) {
+func (r *restorer) recordObject(update func(*Report)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.report.Objects++
-	count(&r.report)
+	update(&r.report)
 	if r.cfg.Progress != nil {
 		r.cfg.Progress(r.report)
 	}
 }
 
-func (r *run) failed(key string, err error) {
-	r.note(func(n *Report) {
+func (r *restorer) recordFailure(key string, err error) {
+	r.recordObject(func(n *Report) {
 		n.Failed++
 		if len(n.Problems) < maxProblems {
 			n.Problems = append(n.Problems, Problem{key, err.Error()})

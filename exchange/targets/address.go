@@ -22,10 +22,10 @@ type address struct {
 }
 
 // parseURL parses t.URL and rewrites it in normalized form.
-func (t *Target) parse() error {
+func (t *Target) parseURL() error {
 	known := schemes[t.Kind]
 	if known == nil {
-		return invalid("The target kind must be %s, %s, %s, %s, %s or %s, not %q.", Webhook, Kafka, NATS, AMQP, Redis, S3, t.Kind)
+		return invalidArgument("The target kind must be %s, %s, %s, %s, %s or %s, not %q.", Webhook, Kafka, NATS, AMQP, Redis, S3, t.Kind)
 	}
 	text, more := strings.TrimSpace(t.URL), ""
 	if t.Kind == Kafka { // a list of brokers is not a valid URL
@@ -34,54 +34,54 @@ func (t *Target) parse() error {
 	u, err := url.Parse(text) // converts the scheme to lower case
 	switch {
 	case err != nil || u.Host == "" || !slices.Contains(known, u.Scheme): // omit err, which would quote the address
-		return invalid("The address of a target of kind %s must start with %s:// (or %s:// for TLS) and include a host.", t.Kind, known[0], known[1])
+		return invalidArgument("The address of a target of kind %s must start with %s:// (or %s:// for TLS) and include a host.", t.Kind, known[0], known[1])
 	case u.User != nil || strings.Contains(more, "@"):
-		return invalid("A target address must not contain a user or password. Provide them in a file with --target-credentials.")
+		return invalidArgument("A target address must not contain a user or password. Provide them in a file with --target-credentials.")
 	case u.Fragment != "":
-		return invalid("A target address must not contain a '#' fragment.")
+		return invalidArgument("A target address must not contain a '#' fragment.")
 	case strings.Contains(more, "://"):
-		return invalid("The address of a target of kind %s must contain the scheme only once: %s://HOST:PORT,HOST:PORT.", t.Kind, u.Scheme)
+		return invalidArgument("The address of a target of kind %s must contain the scheme only once: %s://HOST:PORT,HOST:PORT.", t.Kind, u.Scheme)
 	}
-	t.at = &address{url: u, secure: u.Scheme == known[1]}
+	t.addr = &address{url: u, secure: u.Scheme == known[1]}
 	_, rest, _ := strings.Cut(text, "://")
 	t.URL = u.Scheme + "://" + rest
 	if t.Kind == Kafka {
 		if more != "" {
 			t.URL += "," + more
 		}
-		t.at.brokers = strings.FieldsFunc(rest+","+more, func(r rune) bool { return r == ',' || r == '/' || r == ' ' })
+		t.addr.brokers = strings.FieldsFunc(rest+","+more, func(r rune) bool { return r == ',' || r == '/' || r == ' ' })
 	}
 	return nil
 }
 
 // isInsecureRemote reports whether the target is an S3 store that is reached over the network
 // without TLS.
-func (t *Target) exposed() bool {
-	return t.Kind == S3 && t.at != nil && !t.at.secure && !loopback.Host(t.at.url.Hostname())
+func (t *Target) isInsecureRemote() bool {
+	return t.Kind == S3 && t.addr != nil && !t.addr.secure && !loopback.IsHost(t.addr.url.Hostname())
 }
 
 // requireTLS rejects an S3 target that would send objects over the network unencrypted, unless
 // AllowHTTP is set or the address is already in use.
-func (t *Targets) refuseHTTP(target Target) error {
-	if err := target.parse(); err != nil {
+func (t *Targets) requireTLS(target Target) error {
+	if err := target.parseURL(); err != nil {
 		return err
 	}
-	if !target.exposed() || target.AllowHTTP {
+	if !target.isInsecureRemote() || target.AllowHTTP {
 		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.all {
-		if e.Kind == S3 && plainAddress(e.URL) == plainAddress(target.URL) {
+		if e.Kind == S3 && normalizeAddress(e.URL) == normalizeAddress(target.URL) {
 			return nil
 		}
 	}
-	return invalid("Objects would be sent to this store in clear text. Use an https:// address. " +
+	return invalidArgument("Objects would be sent to this store in clear text. Use an https:// address. " +
 		"On a trusted network, an operator can add the store with \"holdfast admin replication target add\" and --allow-http.")
 }
 
 // RedactedURL returns the address without its query string, which may contain a token.
-func (t *Target) Shown() string {
+func (t *Target) RedactedURL() string {
 	address, _, _ := strings.Cut(t.URL, "?")
 	return address
 }

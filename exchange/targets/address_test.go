@@ -17,20 +17,20 @@ import (
 )
 
 // schemeSpellings returns the TLS scheme of a kind in lower, upper and title case.
-func typed(kind string) []string {
+func schemeSpellings(kind string) []string {
 	secure := schemes[kind][1]
 	return []string{secure, strings.ToUpper(secure), strings.ToUpper(secure[:1]) + secure[1:]}
 }
 
 // TestUpperCaseSchemeUsesTLS checks that a TLS address performs a handshake with the target's CA
 // regardless of the scheme's case, even if an earlier release stored it unnormalized.
-func TestCapitalsKeepTLS(t *testing.T) {
+func TestUpperCaseSchemeUsesTLS(t *testing.T) {
 	ts := httptest.NewUnstartedServer(http.NotFoundHandler()) // used only for its certificate
 	ts.StartTLS()
 	defer ts.Close()
 	ca := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ts.Certificate().Raw}))
 	for _, kind := range []string{Webhook, Kafka, NATS, AMQP, Redis} {
-		for _, scheme := range typed(kind) {
+		for _, scheme := range schemeSpellings(kind) {
 			for _, stored := range []bool{false, true} {
 				l, err := net.Listen("tcp", "127.0.0.1:0")
 				if err != nil {
@@ -53,7 +53,7 @@ func TestCapitalsKeepTLS(t *testing.T) {
 				if kind != Webhook {
 					target.Topic = "t"
 				}
-				one := node(t, metatest.New(1), newRoot(t), &outboxes{})
+				one := newTestTargets(t, metatest.New(1), newClusterSecret(t), &fakeOutboxes{})
 				if stored {
 					text, err := json.Marshal(target)
 					if err != nil {

@@ -35,19 +35,19 @@ type Grant struct {
 	Buckets []string `json:"buckets,omitempty"`
 }
 
-func (g *Grant) covers(account, bucket string) bool {
+func (g *Grant) allows(account, bucket string) bool {
 	return g.Account == account && (len(g.Buckets) == 0 || bucket == "" || slices.Contains(g.Buckets, bucket))
 }
 
-func covered(all []Grant, account, bucket string) bool {
-	return slices.ContainsFunc(all, func(g Grant) bool { return g.covers(account, bucket) })
+func isGranted(all []Grant, account, bucket string) bool {
+	return slices.ContainsFunc(all, func(g Grant) bool { return g.allows(account, bucket) })
 }
 
 // Permit returns an error unless the account may use the target and the destination bucket. This
 // check is needed because rules run with the target's credentials instead of the account's. For
 // event targets, bucket is empty.
 func (t *Targets) Permit(ctx context.Context, name, account, bucket string) error {
-	if err := t.read(ctx, refreshEvery); err != nil {
+	if err := t.refresh(ctx, refreshInterval); err != nil {
 		return err
 	}
 	t.mu.Lock()
@@ -56,17 +56,17 @@ func (t *Targets) Permit(ctx context.Context, name, account, bucket string) erro
 	if e == nil {
 		return notFound(name)
 	}
-	if len(e.Allow) == 0 && account == t.first {
+	if len(e.Allow) == 0 && account == t.firstAccountID {
 		return nil
 	}
-	all, err := t.grants(ctx, &e.Target)
-	if err == nil && !covered(all, account, bucket) {
-		err = kind.New(kind.AccessDenied, "%s", denial(name, account, bucket))
+	all, err := t.effectiveGrants(ctx, &e.Target)
+	if err == nil && !isGranted(all, account, bucket) {
+		err = kind.New(kind.AccessDenied, "%s", denialMessage(name, account, bucket))
 	}
 	return err
 }
 
-func denial(target, account, bucket string) string {
+func denialMessage(target, account, bucket string) string {
 	command := "holdfast admin target allow " + shell.Word(target, "TARGET") + " " + shell.Word(account, "ACCOUNT")
 	if bucket != "" {
 		command += " " + shell.Word(bucket, "BUCKET")
@@ -77,30 +77,30 @@ func denial(target, account, bucket string) string {
 // checkOwnerAccess is like Permit but runs at delivery time and takes the bucket owner's canonical
 // ID. Denied events stay queued. Targets stored by release 0.2.0 are not checked, because their
 // grants are inferred from existing rules.
-func (t *Targets) permitOwner(target *Target, owner, bucket string) error {
+func (t *Targets) checkOwnerAccess(target *Target, owner, bucket string) error {
 	if len(target.Allow) == 0 {
 		return nil
 	}
 	a, _ := t.cfg.Accounts.Account(owner)
-	if !covered(target.Allow, a.ID, bucket) {
-		return fmt.Errorf("%w: %s", outbox.ErrBucket, denial(target.Name, a.ID, bucket))
+	if !isGranted(target.Allow, a.ID, bucket) {
+		return fmt.Errorf("%w: %s", outbox.ErrBucketRejected, denialMessage(target.Name, a.ID, bucket))
 	}
 	return nil
 }
 
 // effectiveGrants returns the grants of a target. A target stored by release 0.2.0 has none and is
 // implicitly granted to the first account and to all accounts whose buckets already use it.
-func (t *Targets) grants(ctx context.Context, target *Target) ([]Grant, error) {
+func (t *Targets) effectiveGrants(ctx context.Context, target *Target) ([]Grant, error) {
 	if len(target.Allow) > 0 {
 		return target.Allow, nil
 	}
-	all := []Grant{{Account: t.first}}
-	err := t.eachBucket(ctx, func(b *object.BucketInfo) {
+	all := []Grant{{Account: t.firstAccountID}}
+	err := t.forEachBucket(ctx, func(b *object.BucketInfo) {
 		a, known := t.cfg.Accounts.Account(b.Owner)
-		if !known || a.ID == t.first {
+		if !known || a.ID == t.firstAccountID {
 			return
 		}
-		to, used := uses(b, target)
+		to, used := targetUsage(b, target)
 		at := slices.IndexFunc(all, func(g Grant) bool { return g.Account == a.ID })
 		switch {
 		case !used:
@@ -119,7 +119,7 @@ func (t *Targets) grants(ctx context.Context, target *Target) ([]Grant, error) {
 
 // targetUsage reports whether a bucket's rules use a target, and returns the destination buckets
 // that they refer to.
-func uses(b *object.BucketInfo, target *Target) (to []string, used bool) {
+func targetUsage(b *object.BucketInfo, target *Target) (destBuckets []string, used bool) {
 	if target.Kind != S3 {
 		config, err := notification.Parse(string(b.Documents[object.DocumentEvents]))
 		return nil, len(b.Documents[object.DocumentEvents]) > 0 && err == nil &&
@@ -138,17 +138,17 @@ func uses(b *object.BucketInfo, target *Target) (to []string, used bool) {
 		if !config.Rules[i].Enabled { // storing a disabled rule requires no grant
 			continue
 		}
-		if cmp.Or(d.Store(), string(b.Documents[object.DocumentReplicaStore])) == target.Name {
-			to = append(to, d.Name())
+		if cmp.Or(d.TargetName(), string(b.Documents[object.DocumentReplicaStore])) == target.Name {
+			destBuckets = append(destBuckets, d.BucketName())
 		}
 	}
-	return to, len(to) > 0
+	return destBuckets, len(destBuckets) > 0
 }
 
 // Allow grants an account access to a target. The given destination buckets are added to its grant.
 // If there are none, all buckets are allowed.
 func (t *Targets) Allow(ctx context.Context, name, account string, buckets []string) (*Status, error) {
-	return t.regrant(ctx, name, account, func(old []string) *Grant {
+	return t.updateGrant(ctx, name, account, func(old []string) *Grant {
 		if len(buckets) > 0 {
 			buckets = slices.Concat(old, buckets)
 			slices.Sort(buckets)
@@ -160,13 +160,13 @@ func (t *Targets) Allow(ctx context.Context, name, account string, buckets []str
 // Deny revokes an account's access to a target. The account's rules are kept, and their events stay
 // queued.
 func (t *Targets) Deny(ctx context.Context, name, account string) (*Status, error) {
-	return t.regrant(ctx, name, account, func([]string) *Grant { return nil })
+	return t.updateGrant(ctx, name, account, func([]string) *Grant { return nil })
 }
 
 // updateGrant replaces an account's grant for a target. The change function receives the currently
 // granted buckets and returns the new grant, or nil to revoke it.
-func (t *Targets) regrant(ctx context.Context, name, account string, change func(old []string) *Grant) (*Status, error) {
-	if err := t.read(ctx, 0); err != nil {
+func (t *Targets) updateGrant(ctx context.Context, name, account string, change func(old []string) *Grant) (*Status, error) {
+	if err := t.refresh(ctx, 0); err != nil {
 		return nil, err
 	}
 	a, err := t.cfg.Accounts.FindAccount(ctx, account)
@@ -180,7 +180,7 @@ func (t *Targets) regrant(ctx context.Context, name, account string, change func
 		return nil, notFound(name)
 	}
 	target := e.Target
-	all, err := t.grants(ctx, &target)
+	all, err := t.effectiveGrants(ctx, &target)
 	if err != nil {
 		return nil, err
 	}
@@ -197,35 +197,35 @@ func (t *Targets) regrant(ctx context.Context, name, account string, change func
 		g.Account = a.ID
 		target.Allow = append(target.Allow, *g)
 	}
-	if err := target.checkGrants(); err != nil {
+	if err := target.validateGrants(); err != nil {
 		return nil, err
 	}
 	value, err := json.Marshal(target)
 	if err == nil {
-		err = t.change(ctx, &metapb.DocumentChange{Name: name, Value: value, IfRevision: e.revision})
+		err = t.changeDocument(ctx, &metapb.DocumentChange{Name: name, Value: value, IfRevision: e.revision})
 	}
 	if kind.Is(err, kind.Conflict) {
-		return nil, invalid("The target %q was modified concurrently. Run the command again.", name)
+		return nil, invalidArgument("The target %q was modified concurrently. Run the command again.", name)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return t.status(target), nil
+	return t.newStatus(target), nil
 }
 
-func (t *Target) checkGrants() error {
+func (t *Target) validateGrants() error {
 	if len(t.Allow) == 0 {
-		return invalid("No account would be left with access to the target %q. Allow another account first, or remove the target.", t.Name)
+		return invalidArgument("No account would be left with access to the target %q. Allow another account first, or remove the target.", t.Name)
 	}
 	if len(t.Allow) > maxGrants {
-		return invalid("A target can be granted to at most %d accounts.", maxGrants)
+		return invalidArgument("A target can be granted to at most %d accounts.", maxGrants)
 	}
 	for _, g := range t.Allow {
 		if len(g.Buckets) > maxGrants {
-			return invalid("A grant can list at most %d buckets. Specify no buckets to allow all of them.", maxGrants)
+			return invalidArgument("A grant can list at most %d buckets. Specify no buckets to allow all of them.", maxGrants)
 		}
 		if len(g.Buckets) > 0 && t.Kind != S3 {
-			return invalid("The target %q receives events and has no buckets. Specify only the account.", t.Name)
+			return invalidArgument("The target %q receives events and has no buckets. Specify only the account.", t.Name)
 		}
 	}
 	return nil

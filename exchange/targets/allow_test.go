@@ -18,9 +18,9 @@ import (
 )
 
 // noScanTargets adapts Targets for api/s3 without starting replication scans.
-type rules struct{ *Targets }
+type noScanTargets struct{ *Targets }
 
-func (*rules) Begin(context.Context, string, bool) error { return nil }
+func (*noScanTargets) Begin(context.Context, string, bool) error { return nil }
 
 // tenants is a test store with targets and several accounts.
 type tenants struct {
@@ -31,16 +31,16 @@ type tenants struct {
 
 func newTenants(t *testing.T) *tenants {
 	t.Helper()
-	r := &rules{}
+	r := &noScanTargets{}
 	s := &tenants{Store: storetest.New(t, func(c *s3.Config) { c.Replicas, c.Targets = r, r }), t: t}
 	var err error
-	s.all, err = New(Config{Metadata: s.Meta, Outboxes: s.Engine, Versions: s.Engine, Buckets: s.Engine, Accounts: s.Who, Secret: s.Secret, Region: "us-east-1"})
+	s.all, err = New(Config{Metadata: s.Meta, Outboxes: s.Engine, Versions: s.Engine, Buckets: s.Engine, Accounts: s.Access, Secret: s.Secret, Region: "us-east-1"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.all.Close)
 	r.Targets = s.all
-	for _, target := range []Target{{Name: "dr", Kind: S3, URL: "https://127.0.0.1:1"}, {Name: "hook", Kind: Webhook, URL: newHook(t).URL}} {
+	for _, target := range []Target{{Name: "dr", Kind: S3, URL: "https://127.0.0.1:1"}, {Name: "hook", Kind: Webhook, URL: newFakeWebhook(t).URL}} {
 		if _, err := s.all.Add(t.Context(), target, Credentials{User: "operator", Password: "the-key-of-the-target"}); err != nil {
 			t.Fatal(err)
 		}
@@ -49,28 +49,28 @@ func newTenants(t *testing.T) *tenants {
 }
 
 // createAccount creates an account and a versioned bucket with the same name.
-func (s *tenants) account(name string) sigv4.Credentials {
+func (s *tenants) createAccount(name string) sigv4.Credentials {
 	s.t.Helper()
-	_, key, err := s.Who.CreateAccount(s.t.Context(), access.NewAccount{Name: name})
+	_, key, err := s.Access.CreateAccount(s.t.Context(), access.AccountSpec{Name: name})
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.ask(key, "", "", http.StatusOK)
-	s.ask(key, "?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>", http.StatusOK)
+	s.putSetting(key, "", "", http.StatusOK)
+	s.putSetting(key, "?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>", http.StatusOK)
 	return key
 }
 
 // createUser creates a user in the account "research".
-func (s *tenants) user(name, statement string) sigv4.Credentials {
+func (s *tenants) createUser(name, statement string) sigv4.Credentials {
 	s.t.Helper()
-	a, err := s.Who.FindAccount(s.t.Context(), "research")
+	a, err := s.Access.FindAccount(s.t.Context(), "research")
 	if err == nil {
-		_, err = s.Who.Create(s.t.Context(), access.Entity{Kind: access.User, Account: a.ID, Name: name, Inline: map[string]string{"p": `{"Version":"2012-10-17","Statement":[` + statement + `]}`}})
+		_, err = s.Access.Create(s.t.Context(), access.Entity{Kind: access.User, Account: a.ID, Name: name, Inline: map[string]string{"p": `{"Version":"2012-10-17","Statement":[` + statement + `]}`}})
 	}
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	_, key, err := s.Who.CreateKey(s.t.Context(), a.ID, name, nil, time.Time{})
+	_, key, err := s.Access.CreateKey(s.t.Context(), a.ID, name, nil, time.Time{})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -78,14 +78,14 @@ func (s *tenants) user(name, statement string) sigv4.Credentials {
 }
 
 // putSetting sends a PUT to the bucket named after c's account and checks the response status.
-func (s *tenants) ask(c sigv4.Credentials, query, body string, want int) string {
+func (s *tenants) putSetting(c sigv4.Credentials, query, body string, want int) string {
 	s.t.Helper()
-	return s.call(http.MethodPut, c, query, body, want)
+	return s.doRequest(http.MethodPut, c, query, body, want)
 }
 
-func (s *tenants) call(method string, c sigv4.Credentials, query, body string, want int) string {
+func (s *tenants) doRequest(method string, c sigv4.Credentials, query, body string, want int) string {
 	s.t.Helper()
-	found, _, err := s.Who.Lookup(s.t.Context(), c.AccessKey)
+	found, _, err := s.Access.Lookup(s.t.Context(), c.AccessKey)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func (s *tenants) call(method string, c sigv4.Credentials, query, body string, w
 	return string(text)
 }
 
-func replicateTo(bucket, status string) string {
+func replicationConfig(bucket, status string) string {
 	return `<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><Rule><Priority>1</Priority><Filter/><Status>` + status + `</Status><DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>` +
 		`<Destination><Bucket>arn:aws:s3::dr:` + bucket + `</Bucket></Destination></Rule></ReplicationConfiguration>`
 }
@@ -116,13 +116,13 @@ const notifyHook = `<NotificationConfiguration><QueueConfiguration><Queue>arn:aw
 
 // TestRulesRequireGrant checks that an account can use only the targets and destination buckets
 // granted to it.
-func TestRulesDoNotBorrowTargets(t *testing.T) {
+func TestRulesRequireGrant(t *testing.T) {
 	s := newTenants(t)
-	research := s.account("research")
-	if text := s.ask(research, "?replication", replicateTo("copies", "Enabled"), http.StatusForbidden); !strings.Contains(text, "holdfast admin target allow dr ") {
+	research := s.createAccount("research")
+	if text := s.putSetting(research, "?replication", replicationConfig("copies", "Enabled"), http.StatusForbidden); !strings.Contains(text, "holdfast admin target allow dr ") {
 		t.Error(text)
 	}
-	if text := s.ask(research, "?notification", notifyHook, http.StatusBadRequest); !strings.Contains(text, "holdfast admin target allow hook ") {
+	if text := s.putSetting(research, "?notification", notifyHook, http.StatusBadRequest); !strings.Contains(text, "holdfast admin target allow hook ") {
 		t.Error(text)
 	}
 	for target, buckets := range map[string][]string{"dr": {"copies"}, "hook": nil} {
@@ -130,31 +130,31 @@ func TestRulesDoNotBorrowTargets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.ask(research, "?replication", replicateTo("copies", "Enabled"), http.StatusOK)
-	s.ask(research, "?replication", replicateTo("of-others", "Enabled"), http.StatusForbidden)
-	s.ask(research, "?notification", notifyHook, http.StatusOK)
-	s.ask(s.account("other"), "?replication", replicateTo("copies", "Enabled"), http.StatusForbidden)
+	s.putSetting(research, "?replication", replicationConfig("copies", "Enabled"), http.StatusOK)
+	s.putSetting(research, "?replication", replicationConfig("of-others", "Enabled"), http.StatusForbidden)
+	s.putSetting(research, "?notification", notifyHook, http.StatusOK)
+	s.putSetting(s.createAccount("other"), "?replication", replicationConfig("copies", "Enabled"), http.StatusForbidden)
 
 	// A user cannot replicate to a destination bucket that the user's policies do not cover.
-	own := s.user("ann", `{"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::research","arn:aws:s3:::research/*","arn:aws:s3:::copies/*"]}`)
+	own := s.createUser("ann", `{"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::research","arn:aws:s3:::research/*","arn:aws:s3:::copies/*"]}`)
 	if _, err := s.all.Allow(t.Context(), "dr", "research", nil); err != nil {
 		t.Fatal(err)
 	}
-	s.ask(own, "?replication", replicateTo("copies", "Enabled"), http.StatusOK)
-	if text := s.ask(own, "?replication", replicateTo("of-others", "Enabled"), http.StatusForbidden); !strings.Contains(text, "s3:ReplicateObject") || !strings.Contains(text, "of-others") {
+	s.putSetting(own, "?replication", replicationConfig("copies", "Enabled"), http.StatusOK)
+	if text := s.putSetting(own, "?replication", replicationConfig("of-others", "Enabled"), http.StatusForbidden); !strings.Contains(text, "s3:ReplicateObject") || !strings.Contains(text, "of-others") {
 		t.Error(text)
 	}
 
 	// A user cannot replicate objects without permission to read them.
-	blind := s.user("bob", `{"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::research","arn:aws:s3:::copies/*"]}`)
-	if text := s.ask(blind, "?replication", replicateTo("copies", "Enabled"), http.StatusForbidden); !strings.Contains(text, "s3:GetObjectVersion") {
+	blind := s.createUser("bob", `{"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::research","arn:aws:s3:::copies/*"]}`)
+	if text := s.putSetting(blind, "?replication", replicationConfig("copies", "Enabled"), http.StatusForbidden); !strings.Contains(text, "s3:GetObjectVersion") {
 		t.Error(text)
 	}
 
 	// The same applies if only some source or destination objects are denied.
 	for _, secret := range []string{"research/secret/*", "copies/secret/*"} {
-		partly := s.user("c"+secret[:1], `{"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::research","arn:aws:s3:::research/*","arn:aws:s3:::copies/*"]},{"Effect":"Deny","Action":"s3:*","Resource":"arn:aws:s3:::`+secret+`"}`)
-		if text := s.ask(partly, "?replication", replicateTo("copies", "Enabled"), http.StatusForbidden); !strings.Contains(text, "secret") {
+		partly := s.createUser("c"+secret[:1], `{"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::research","arn:aws:s3:::research/*","arn:aws:s3:::copies/*"]},{"Effect":"Deny","Action":"s3:*","Resource":"arn:aws:s3:::`+secret+`"}`)
+		if text := s.putSetting(partly, "?replication", replicationConfig("copies", "Enabled"), http.StatusForbidden); !strings.Contains(text, "secret") {
 			t.Error(text)
 		}
 	}
@@ -171,40 +171,40 @@ func TestRulesDoNotBorrowTargets(t *testing.T) {
 	if _, err := s.all.Deny(t.Context(), "hook", "research"); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := s.all.Deliver(t.Context(), "hook", events); n != 0 || !isBucket(err) {
+	if n, err := s.all.Deliver(t.Context(), "hook", events); n != 0 || !isBucketError(err) {
 		t.Errorf("an event of an account that is denied: %d, %v", n, err)
 	}
 }
 
-func isBucket(err error) bool {
-	return err != nil && strings.Contains(err.Error(), outbox.ErrBucket.Error())
+func isBucketError(err error) bool {
+	return err != nil && strings.Contains(err.Error(), outbox.ErrBucketRejected.Error())
 }
 
 // TestLegacyTargetKeepsExistingAccounts checks that a target stored by release 0.2.0 remains
 // available only to the accounts that already use it.
-func TestTargetsOf020KeepTheirAccounts(t *testing.T) {
+func TestLegacyTargetKeepsExistingAccounts(t *testing.T) {
 	s := newTenants(t)
-	research, other := s.account("research"), s.account("other")
+	research, other := s.createAccount("research"), s.createAccount("other")
 	if _, err := s.all.Allow(t.Context(), "dr", "research", nil); err != nil {
 		t.Fatal(err)
 	}
-	s.ask(research, "?replication", replicateTo("copies", "Enabled"), http.StatusOK)
+	s.putSetting(research, "?replication", replicationConfig("copies", "Enabled"), http.StatusOK)
 	// a disabled rule neither requires nor confers a grant
-	s.ask(other, "?replication", replicateTo("copies", "Disabled"), http.StatusOK)
+	s.putSetting(other, "?replication", replicationConfig("copies", "Disabled"), http.StatusOK)
 	s.all.mu.Lock()
 	old := s.all.all["dr"].Target
 	s.all.mu.Unlock()
 	old.Allow = nil
 	value, err := json.Marshal(old)
 	if err == nil {
-		err = s.all.put(t.Context(), "dr", value)
+		err = s.all.putDocument(t.Context(), "dr", value)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.ask(research, "?replication", replicateTo("copies", "Enabled"), http.StatusOK)
-	s.ask(research, "?replication", replicateTo("of-others", "Enabled"), http.StatusForbidden)
-	s.ask(other, "?replication", replicateTo("copies", "Enabled"), http.StatusForbidden)
+	s.putSetting(research, "?replication", replicationConfig("copies", "Enabled"), http.StatusOK)
+	s.putSetting(research, "?replication", replicationConfig("of-others", "Enabled"), http.StatusForbidden)
+	s.putSetting(other, "?replication", replicationConfig("copies", "Enabled"), http.StatusForbidden)
 	// Granting another account or changing the key preserves the inferred grants.
 	if _, err := s.all.Allow(t.Context(), "dr", "other", []string{"of-other"}); err != nil {
 		t.Fatal(err)
@@ -212,6 +212,6 @@ func TestTargetsOf020KeepTheirAccounts(t *testing.T) {
 	if _, err := s.all.Add(t.Context(), Target{Name: "dr", Kind: S3, URL: "https://127.0.0.1:1"}, Credentials{User: "operator", Password: "a-new-key-of-the-target"}); err != nil {
 		t.Fatal(err)
 	}
-	s.ask(research, "?replication", replicateTo("copies", "Enabled"), http.StatusOK)
-	s.ask(other, "?replication", replicateTo("of-other", "Enabled"), http.StatusOK)
+	s.putSetting(research, "?replication", replicationConfig("copies", "Enabled"), http.StatusOK)
+	s.putSetting(other, "?replication", replicationConfig("of-other", "Enabled"), http.StatusOK)
 }

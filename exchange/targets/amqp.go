@@ -23,20 +23,20 @@ type amqpSender struct {
 
 	socket atomic.Pointer[net.Conn] // underlying socket of conn
 
-	mu       sync.Mutex // serializes batches, because a channel is not safe for concurrent use
-	conn     *amqp.Connection
-	channel  *amqp.Channel
-	returned chan amqp.Return
-	refused  chan *amqp.Error // receives the reason when the broker closes the channel
-	blocked  chan error       // receives the reason when the broker blocks publishers
+	mu          sync.Mutex // serializes batches, because a channel is not safe for concurrent use
+	conn        *amqp.Connection
+	channel     *amqp.Channel
+	returned    chan amqp.Return
+	closeErrors chan *amqp.Error // receives the reason when the broker closes the channel
+	blocked     chan error       // receives the reason when the broker blocks publishers
 }
 
 func newAMQP(t *Target, c *Credentials) (sender, error) {
-	config, err := t.tls(c)
+	config, err := t.tlsConfig(c)
 	if err != nil {
 		return nil, err
 	}
-	a := &amqpSender{url: t.at.url.String(), exchange: t.Exchange, key: t.Topic, config: amqp.Config{TLSClientConfig: config, Heartbeat: sendTimeout}}
+	a := &amqpSender{url: t.addr.url.String(), exchange: t.Exchange, key: t.Topic, config: amqp.Config{TLSClientConfig: config, Heartbeat: sendTimeout}}
 	a.config.Dial = func(network, address string) (net.Conn, error) {
 		conn, err := amqp.DefaultDial(dialTimeout)(network, address)
 		if err == nil {
@@ -52,7 +52,7 @@ func newAMQP(t *Target, c *Credentials) (sender, error) {
 		user, password = "guest", "guest" // RabbitMQ's default for local connections
 	}
 	a.config.SASL = []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}
-	if u := t.at.url; strings.Trim(u.Path, "/") != "" {
+	if u := t.addr.url; strings.Trim(u.Path, "/") != "" {
 		a.config.Vhost = strings.TrimPrefix(u.Path, "/")
 	}
 	return a, nil
@@ -60,7 +60,7 @@ func newAMQP(t *Target, c *Credentials) (sender, error) {
 
 // startWatchdog closes the socket after sendTimeout unless stop is called first. A broker that is
 // low on memory stops reading, and the library would block indefinitely, even in Close.
-func (a *amqpSender) limit() (stop func() bool) {
+func (a *amqpSender) startWatchdog() (stop func() bool) {
 	return time.AfterFunc(sendTimeout, func() {
 		if conn := a.socket.Load(); conn != nil {
 			(*conn).Close()
@@ -73,7 +73,7 @@ func (a *amqpSender) connect() error {
 	if a.channel != nil && !a.channel.IsClosed() {
 		return nil
 	}
-	a.hangUp()
+	a.disconnect()
 	conn, err := amqp.DialConfig(a.url, a.config)
 	if err != nil {
 		return err
@@ -87,22 +87,22 @@ func (a *amqpSender) connect() error {
 		return err
 	}
 	a.conn, a.channel = conn, channel
-	a.returned = channel.NotifyReturn(make(chan amqp.Return, pageMessages))
-	a.refused = channel.NotifyClose(make(chan *amqp.Error, 1))
+	a.returned = channel.NotifyReturn(make(chan amqp.Return, returnBufferSize))
+	a.closeErrors = channel.NotifyClose(make(chan *amqp.Error, 1))
 	a.blocked = make(chan error, 1)
-	go cutBlocked(conn.NotifyBlocked(make(chan amqp.Blocking, 1)), *a.socket.Load(), a.blocked)
+	go closeWhenBlocked(conn.NotifyBlocked(make(chan amqp.Blocking, 1)), *a.socket.Load(), a.blocked)
 	return nil
 }
 
 // closeWhenBlocked closes conn as soon as the broker reports that it is low on memory or disk
 // space, because it then stops confirming messages. It returns when the connection is closed.
-func cutBlocked(news <-chan amqp.Blocking, conn net.Conn, why chan<- error) {
-	for b := range news {
+func closeWhenBlocked(notifications <-chan amqp.Blocking, conn net.Conn, reason chan<- error) {
+	for b := range notifications {
 		if !b.Active {
 			continue
 		}
 		select {
-		case why <- fmt.Errorf("the broker is not accepting messages: %s", b.Reason):
+		case reason <- fmt.Errorf("the broker is not accepting messages: %s", b.Reason):
 		default: // already reported
 		}
 		conn.Close()
@@ -111,14 +111,14 @@ func cutBlocked(news <-chan amqp.Blocking, conn net.Conn, why chan<- error) {
 
 // failureCause returns the broker's reason for a failure, or err if it gave none. a.mu must be
 // held.
-func (a *amqpSender) why(err error) error {
+func (a *amqpSender) failureCause(err error) error {
 	select {
 	case err := <-a.blocked:
 		return err
 	default:
 	}
 	select {
-	case refused := <-a.refused:
+	case refused := <-a.closeErrors:
 		if refused != nil {
 			return refused
 		}
@@ -129,10 +129,10 @@ func (a *amqpSender) why(err error) error {
 
 // returnBufferSize exceeds the largest outbox batch, because the library blocks when the buffer for
 // returned messages is full.
-const pageMessages = 1024
+const returnBufferSize = 1024
 
-func (a *amqpSender) hangUp() {
-	defer a.limit()()
+func (a *amqpSender) disconnect() {
+	defer a.startWatchdog()()
 	if a.conn != nil {
 		a.conn.Close()
 	}
@@ -147,7 +147,7 @@ func (a *amqpSender) send(ctx context.Context, m *message) error {
 func (a *amqpSender) sendAll(ctx context.Context, all []message) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	defer a.limit()()
+	defer a.startWatchdog()()
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	if err := a.connect(); err != nil {
@@ -160,22 +160,22 @@ func (a *amqpSender) sendAll(ctx context.Context, all []message) (int, error) {
 		pending[i], err = a.channel.PublishWithDeferredConfirmWithContext(ctx, a.exchange, a.key, true, false,
 			amqp.Publishing{ContentType: "application/json", DeliveryMode: amqp.Persistent, Body: all[i].body})
 		if err != nil {
-			err = a.why(err)
-			a.hangUp()
+			err = a.failureCause(err)
+			a.disconnect()
 			return 0, err
 		}
 	}
 	for i, one := range pending {
 		ok, err := one.WaitContext(ctx)
 		if err != nil || !ok {
-			err = a.why(cmp.Or(err, errors.New("the broker did not confirm a message")))
-			a.hangUp() // messages still in flight must not arrive after the retry
+			err = a.failureCause(cmp.Or(err, errors.New("the broker did not confirm a message")))
+			a.disconnect() // messages still in flight must not arrive after the retry
 			return i, err
 		}
 	}
 	select {
 	case r := <-a.returned: // a return always precedes the confirmation
-		a.hangUp()
+		a.disconnect()
 		return 0, fmt.Errorf("the messages were not routed to any queue: %s", strings.ToLower(r.ReplyText))
 	default:
 		return len(all), nil
@@ -185,5 +185,5 @@ func (a *amqpSender) sendAll(ctx context.Context, all []message) (int, error) {
 func (a *amqpSender) close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.hangUp()
+	a.disconnect()
 }

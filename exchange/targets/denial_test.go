@@ -10,10 +10,10 @@ import (
 
 func TestRecentDenialIsShownDespiteLaterSuccess(t *testing.T) {
 	now := time.Now()
-	for age, want := range map[time.Duration]bool{denialShown / 2: true, 2 * denialShown: false} {
+	for age, want := range map[time.Duration]bool{denialDisplayPeriod / 2: true, 2 * denialDisplayPeriod: false} {
 		s := Status{Target: Target{Name: "x"}}
 		state := &metapb.TargetState{Target: "x", SuccessMs: now.UnixMilli(), ErrorMs: now.Add(-age).UnixMilli(), Error: outbox.ErrDenied.Error() + " in bucket b"}
-		if s.fill([]*metapb.TargetState{state}, nil, time.Time{}, now); s.Denied() != want {
+		if s.aggregate([]*metapb.TargetState{state}, nil, time.Time{}, now); s.Denied() != want {
 			t.Errorf("%s after a denial, the last error is %q", age, s.LastError)
 		}
 	}

@@ -26,20 +26,20 @@ import (
 
 // freezingProxy forwards connections to a server. Once frozen, it keeps them open but forwards
 // nothing.
-type freezer struct {
+type freezingProxy struct {
 	listener net.Listener
 	frozen   atomic.Bool
 	thaw     chan struct{}
 	work     sync.WaitGroup
 }
 
-func freeze(t *testing.T, server string) *freezer {
+func newFreezingProxy(t *testing.T, server string) *freezingProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &freezer{listener: l, thaw: make(chan struct{})}
+	f := &freezingProxy{listener: l, thaw: make(chan struct{})}
 	f.work.Go(func() {
 		for {
 			client, err := l.Accept()
@@ -51,15 +51,15 @@ func freeze(t *testing.T, server string) *freezer {
 				client.Close()
 				continue
 			}
-			f.work.Go(func() { f.pass(client, to) })
-			f.work.Go(func() { f.pass(to, client) })
+			f.work.Go(func() { f.forward(client, to) })
+			f.work.Go(func() { f.forward(to, client) })
 		}
 	})
 	t.Cleanup(func() { close(f.thaw); l.Close(); f.work.Wait() })
 	return f
 }
 
-func (f *freezer) pass(from, to net.Conn) {
+func (f *freezingProxy) forward(from, to net.Conn) {
 	defer to.Close()
 	defer from.Close()
 	stop := make(chan struct{})
@@ -85,7 +85,7 @@ func (f *freezer) pass(from, to net.Conn) {
 
 // TestHungReceiverTimesOut checks that delivery to a hung receiver fails in bounded time, and that
 // closing the connection does not block.
-func TestHangingReceiversHoldNobodyUp(t *testing.T) {
+func TestHungReceiverTimesOut(t *testing.T) {
 	for kind, start := range map[string]func(*testing.T) receiver{Webhook: webhookReceiver, Redis: redisReceiver, NATS: natsReceiver, AMQP: amqpReceiver} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -94,16 +94,16 @@ func TestHangingReceiversHoldNobodyUp(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			f := freeze(t, u.Host)
+			f := newFreezingProxy(t, u.Host)
 			u.Host = f.listener.Addr().String()
 			r.target.Name, r.target.URL = "x", u.String()
-			hangs(t, &r.target, func() { f.frozen.Store(true) })
+			checkHungDelivery(t, &r.target, func() { f.frozen.Store(true) })
 		})
 	}
 }
 
 // TestKafkaBrokerFailureTimesOut covers a broker that fails after it has received a record.
-func TestKafkaThatGoesAwayIsGivenUp(t *testing.T) {
+func TestKafkaBrokerFailureTimesOut(t *testing.T) {
 	if os.Getenv("HOLDFAST_TEST_KAFKA") != "" {
 		t.Skip("cannot stop an external broker")
 	}
@@ -113,7 +113,7 @@ func TestKafkaThatGoesAwayIsGivenUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(cluster.Close)
-	hangs(t, &Target{Name: "x", Kind: Kafka, URL: "kafka://" + strings.Join(cluster.ListenAddrs(), ","), Topic: "events"}, func() {
+	checkHungDelivery(t, &Target{Name: "x", Kind: Kafka, URL: "kafka://" + strings.Join(cluster.ListenAddrs(), ","), Topic: "events"}, func() {
 		cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 			cluster.KeepControl()
 			return nil, errors.New("the broker goes away"), true // after receiving the record
@@ -123,23 +123,23 @@ func TestKafkaThatGoesAwayIsGivenUp(t *testing.T) {
 
 // checkHungDelivery delivers one event, calls hang, and checks that the next delivery fails instead
 // of blocking.
-func hangs(t *testing.T, target *Target, hang func()) {
+func checkHungDelivery(t *testing.T, target *Target, hang func()) {
 	t.Helper()
-	if err := target.check(); err != nil {
+	if err := target.validate(); err != nil {
 		t.Fatal(err)
 	}
 	s, err := openReceiver(target, &Credentials{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n, err := deliver(t.Context(), s, target, []*metapb.Event{event("a", 1)}); n != 1 || err != nil {
+	if n, err := deliver(t.Context(), s, target, []*metapb.Event{newEvent("a", 1)}); n != 1 || err != nil {
 		t.Fatalf("%d arrived, %v", n, err)
 	}
 	hang()
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		if n, err := deliver(t.Context(), s, target, []*metapb.Event{event("a", 2)}); n != 0 || err == nil {
+		if n, err := deliver(t.Context(), s, target, []*metapb.Event{newEvent("a", 2)}); n != 0 || err == nil {
 			t.Errorf("reported %d events as delivered, %v", n, err)
 		}
 		s.close()
@@ -153,7 +153,7 @@ func hangs(t *testing.T, target *Target, hang func()) {
 
 // TestNATSReportsPermissionViolation checks that the server's asynchronous error is returned for a
 // denied publish, which gets no reply.
-func TestNATSThatRefusesSaysWhy(t *testing.T) {
+func TestNATSReportsPermissionViolation(t *testing.T) {
 	t.Parallel()
 	port, dir := freePort(t), t.TempDir()
 	config := filepath.Join(dir, "nats.conf")
@@ -164,14 +164,14 @@ func TestNATSThatRefusesSaysWhy(t *testing.T) {
 	runServer(t, port, nil, "nats-server", "-c", config)
 	for _, core := range []bool{false, true} {
 		target := Target{Name: "x", Kind: NATS, URL: "nats://127.0.0.1:" + port, Topic: "events", Core: core}
-		if err := target.check(); err != nil {
+		if err := target.validate(); err != nil {
 			t.Fatal(err)
 		}
 		s, err := openReceiver(&target, &Credentials{User: "me", Password: "hidden"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n, err := deliver(t.Context(), s, &target, []*metapb.Event{event("a", 1)}); n != 0 || !errors.Is(err, nats.ErrPermissionViolation) {
+		if n, err := deliver(t.Context(), s, &target, []*metapb.Event{newEvent("a", 1)}); n != 0 || !errors.Is(err, nats.ErrPermissionViolation) {
 			t.Errorf("core %t: reported %d events as delivered, %v", core, n, err)
 		}
 		s.close()
@@ -179,7 +179,7 @@ func TestNATSThatRefusesSaysWhy(t *testing.T) {
 }
 
 // TestRecreatedKafkaTopicReceivesEvents covers a topic whose ID changes because it was recreated.
-func TestATopicThatIsMadeAgainGetsEvents(t *testing.T) {
+func TestRecreatedKafkaTopicReceivesEvents(t *testing.T) {
 	t.Parallel()
 	port := freePort(t)
 	number, err := strconv.Atoi(port)
@@ -187,7 +187,7 @@ func TestATopicThatIsMadeAgainGetsEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	target := Target{Name: "x", Kind: Kafka, URL: "kafka://127.0.0.1:" + port, Topic: "events"}
-	if err := target.check(); err != nil {
+	if err := target.validate(); err != nil {
 		t.Fatal(err)
 	}
 	s, err := openReceiver(&target, &Credentials{})
@@ -198,7 +198,7 @@ func TestATopicThatIsMadeAgainGetsEvents(t *testing.T) {
 	for again := range 2 {
 		cluster := startKafka(t, number)
 		for try := 0; ; try++ { // the first attempt detects the change
-			n, err := deliver(t.Context(), s, &target, []*metapb.Event{event("a", 1)})
+			n, err := deliver(t.Context(), s, &target, []*metapb.Event{newEvent("a", 1)})
 			if n == 1 && err == nil {
 				break
 			}
@@ -230,7 +230,7 @@ func startKafka(t *testing.T, port int) *kfake.Cluster {
 
 // TestRabbitMQReportsRejectionReason checks that the error includes the broker's reason for
 // rejecting messages.
-func TestRabbitMQSaysWhy(t *testing.T) {
+func TestRabbitMQReportsRejectionReason(t *testing.T) {
 	t.Parallel()
 	port, eval := runRabbitMQ(t)
 	for _, c := range []struct{ setting, why string }{
@@ -239,14 +239,14 @@ func TestRabbitMQSaysWhy(t *testing.T) {
 	} {
 		eval(c.setting)
 		target := Target{Name: "x", Kind: AMQP, URL: "amqp://127.0.0.1:" + port, Topic: "events"}
-		if err := target.check(); err != nil {
+		if err := target.validate(); err != nil {
 			t.Fatal(err)
 		}
 		s, err := openReceiver(&target, &Credentials{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n, err := deliver(t.Context(), s, &target, []*metapb.Event{event("a", 1)}); n != 0 || err == nil || !strings.Contains(err.Error(), c.why) {
+		if n, err := deliver(t.Context(), s, &target, []*metapb.Event{newEvent("a", 1)}); n != 0 || err == nil || !strings.Contains(err.Error(), c.why) {
 			t.Errorf("reported %d events as delivered, %v; want %s", n, err, c.why)
 		}
 		s.close()

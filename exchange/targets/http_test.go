@@ -17,10 +17,10 @@ import (
 
 // TestS3TargetRequiresTLS checks that objects are sent over the network without TLS only if an
 // operator allows it or the target predates the check.
-func TestStoresNeedTLS(t *testing.T) {
+func TestS3TargetRequiresTLS(t *testing.T) {
 	here := storetest.New(t)
 	var log strings.Builder
-	all, err := New(Config{Metadata: here.Meta, Outboxes: here.Engine, Versions: here.Engine, Buckets: here.Engine, Accounts: here.Who, Secret: here.Secret, Region: "us-east-1", Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	all, err := New(Config{Metadata: here.Meta, Outboxes: here.Engine, Versions: here.Engine, Buckets: here.Engine, Accounts: here.Access, Secret: here.Secret, Region: "us-east-1", Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}

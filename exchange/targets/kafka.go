@@ -10,14 +10,14 @@ import (
 
 // kafkaSender produces events to a Kafka topic. Events for the same key go to the same partition,
 // in order.
-type kafka struct {
+type kafkaSender struct {
 	options []kgo.Opt
 	topic   string
 
-	mu     sync.Mutex
-	client *kafkaClient // created on demand
-	closed bool
-	ending sync.WaitGroup // failed clients that are being closed
+	mu      sync.Mutex
+	client  *kafkaClient // created on demand
+	closed  bool
+	closing sync.WaitGroup // failed clients that are being closed
 }
 
 // kafkaClient is a shared client that is replaced after any failure. Otherwise it would keep using
@@ -28,12 +28,12 @@ type kafkaClient struct {
 }
 
 func newKafka(t *Target, c *Credentials) (sender, error) {
-	config, err := t.tls(c)
+	config, err := t.tlsConfig(c)
 	if err != nil {
 		return nil, err
 	}
 	options := []kgo.Opt{
-		kgo.SeedBrokers(t.at.brokers...),
+		kgo.SeedBrokers(t.addr.brokers...),
 		kgo.ClientID("holdfast"),
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.RecordDeliveryTimeout(sendTimeout),
@@ -51,11 +51,11 @@ func newKafka(t *Target, c *Credentials) (sender, error) {
 	if err := kgo.ValidateOpts(options...); err != nil {
 		return nil, err
 	}
-	return &kafka{options: options, topic: t.Topic}, nil
+	return &kafkaSender{options: options, topic: t.Topic}, nil
 }
 
 // acquireClient returns the shared client. The caller must call users.Done when it is finished.
-func (k *kafka) connect() (*kafkaClient, error) {
+func (k *kafkaSender) acquireClient() (*kafkaClient, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.closed {
@@ -73,14 +73,14 @@ func (k *kafka) connect() (*kafkaClient, error) {
 }
 
 // retireClient stops using c and closes it once its pending requests have finished.
-func (k *kafka) hangUp(c *kafkaClient) {
+func (k *kafkaSender) retireClient(c *kafkaClient) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.client != c {
 		return
 	}
 	k.client = nil
-	k.ending.Go(func() {
+	k.closing.Go(func() {
 		c.users.Wait()
 		c.Close()
 	})
@@ -88,28 +88,28 @@ func (k *kafka) hangUp(c *kafkaClient) {
 
 // send is used only for test events. It creates a separate client, because a record that times out
 // fails all other records queued for the same partition.
-func (k *kafka) send(ctx context.Context, m *message) error {
+func (k *kafkaSender) send(ctx context.Context, m *message) error {
 	client, err := kgo.NewClient(k.options...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	return client.ProduceSync(ctx, k.record(m)).FirstErr()
+	return client.ProduceSync(ctx, k.newRecord(m)).FirstErr()
 }
 
-func (k *kafka) record(m *message) *kgo.Record {
+func (k *kafkaSender) newRecord(m *message) *kgo.Record {
 	return &kgo.Record{Topic: k.topic, Key: []byte(m.key), Value: m.body}
 }
 
-func (k *kafka) sendAll(ctx context.Context, all []message) (int, error) {
-	client, err := k.connect()
+func (k *kafkaSender) sendAll(ctx context.Context, all []message) (int, error) {
+	client, err := k.acquireClient()
 	if err != nil {
 		return 0, err
 	}
 	defer client.users.Done()
 	records := make([]*kgo.Record, len(all))
 	for i := range all {
-		records[i] = k.record(&all[i])
+		records[i] = k.newRecord(&all[i])
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*sendTimeout)
 	defer cancel()
@@ -120,14 +120,14 @@ func (k *kafka) sendAll(ctx context.Context, all []message) (int, error) {
 	}
 	for i, r := range records {
 		if err := failed[r]; err != nil {
-			k.hangUp(client)
+			k.retireClient(client)
 			return i, err
 		}
 	}
 	return len(all), nil
 }
 
-func (k *kafka) close() {
+func (k *kafkaSender) close() {
 	k.mu.Lock()
 	client := k.client
 	k.client, k.closed = nil, true
@@ -135,5 +135,5 @@ func (k *kafka) close() {
 	if client != nil {
 		client.Close()
 	}
-	k.ending.Wait()
+	k.closing.Wait()
 }

@@ -12,7 +12,7 @@ import (
 // receives several newline-separated lines per request. Receivers that preserve per-key order use
 // key as the ordering key. SendLines returns the number of leading lines that were delivered.
 func (t *Targets) SendLines(ctx context.Context, name, key string, lines [][]byte) (int, error) {
-	target, s, err := t.find(ctx, name)
+	target, s, err := t.lookup(ctx, name)
 	if err == outbox.ErrNoTarget { //nolint:errorlint // it comes as it is
 		return 0, notFound(name)
 	}

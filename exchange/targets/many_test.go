@@ -13,7 +13,7 @@ import (
 
 // TestTargetsSpanningSeveralPagesAreLoaded uses large CA certificates to exceed one response page.
 // Events for a target that is not loaded would be dropped.
-func TestTargetsWithLargeCAsAreAllKnown(t *testing.T) {
+func TestTargetsSpanningSeveralPagesAreLoaded(t *testing.T) {
 	groups := metatest.New(1)
 	for i := range 12 {
 		name := fmt.Sprint("t", i)
@@ -21,12 +21,12 @@ func TestTargetsWithLargeCAsAreAllKnown(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := documents.Change(t.Context(), groups, &metapb.DocumentChange{Collection: collection, Name: name, Value: value}); err != nil {
+		if _, err := documents.ApplyChanges(t.Context(), groups, &metapb.DocumentChange{Collection: collection, Name: name, Value: value}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	n := node(t, groups, newRoot(t), &outboxes{})
-	if err := n.read(t.Context(), 0); err != nil || len(n.Names()) != 12 {
+	n := newTestTargets(t, groups, newClusterSecret(t), &fakeOutboxes{})
+	if err := n.refresh(t.Context(), 0); err != nil || len(n.Names()) != 12 {
 		t.Errorf("loaded %q, %v", n.Names(), err)
 	}
 }

@@ -19,20 +19,20 @@ type message struct {
 
 // eventRecord is an S3 event record in AWS's format, version 2.1. The fields are in the order of
 // the AWS documentation.
-type record struct {
-	EventVersion string      `json:"eventVersion"`
-	EventSource  string      `json:"eventSource"`
-	AWSRegion    string      `json:"awsRegion"`
-	EventTime    string      `json:"eventTime"`
-	EventName    string      `json:"eventName"`
-	UserIdentity identity    `json:"userIdentity"`
-	Request      parameters  `json:"requestParameters"`
-	Response     elements    `json:"responseElements"`
-	S3           subject     `json:"s3"`
-	Replication  *replicated `json:"replicationEventData,omitempty"`
+type eventRecord struct {
+	EventVersion string                `json:"eventVersion"`
+	EventSource  string                `json:"eventSource"`
+	AWSRegion    string                `json:"awsRegion"`
+	EventTime    string                `json:"eventTime"`
+	EventName    string                `json:"eventName"`
+	UserIdentity identity              `json:"userIdentity"`
+	Request      requestParameters     `json:"requestParameters"`
+	Response     responseElements      `json:"responseElements"`
+	S3           s3Entity              `json:"s3"`
+	Replication  *replicationEventData `json:"replicationEventData,omitempty"`
 }
 
-type replicated struct {
+type replicationEventData struct {
 	RuleID      string `json:"replicationRuleId"`
 	Destination string `json:"destinationBucket"`
 	Operation   string `json:"s3Operation"`
@@ -40,13 +40,13 @@ type replicated struct {
 	Reason      string `json:"failureReason,omitempty"`
 }
 
-type parameters struct {
+type requestParameters struct {
 	PrincipalID string `json:"principalId,omitempty"` // this field and Region are used only in MinIO's format
 	Region      string `json:"region,omitempty"`
 	SourceIP    string `json:"sourceIPAddress"`
 }
 
-type elements struct {
+type responseElements struct {
 	RequestID string `json:"x-amz-request-id"`
 	HostID    string `json:"x-amz-id-2"`
 }
@@ -55,7 +55,7 @@ type identity struct {
 	PrincipalID string `json:"principalId"`
 }
 
-type subject struct {
+type s3Entity struct {
 	SchemaVersion   string `json:"s3SchemaVersion"`
 	ConfigurationID string `json:"configurationId"`
 	Bucket          struct {
@@ -63,10 +63,10 @@ type subject struct {
 		OwnerIdentity identity `json:"ownerIdentity"`
 		ARN           string   `json:"arn"`
 	} `json:"bucket"`
-	Object described `json:"object"`
+	Object objectEntity `json:"object"`
 }
 
-type described struct {
+type objectEntity struct {
 	Key         string `json:"key"`
 	Size        *int64 `json:"size,omitempty"`
 	ETag        string `json:"eTag,omitempty"`
@@ -79,16 +79,16 @@ type described struct {
 const timeFormat = "2006-01-02T15:04:05.000Z"
 
 // newEventRecord converts an event to AWS's record format.
-func recordOf(e *metapb.Event) record {
+func newEventRecord(e *metapb.Event) eventRecord {
 	src := e.GetSource()
-	r := record{
+	r := eventRecord{
 		EventVersion: "2.1", EventSource: "aws:s3", AWSRegion: src.GetRegion(), EventTime: time.UnixMilli(e.TimeMs).UTC().Format(timeFormat), EventName: e.Name,
 		UserIdentity: identity{src.GetPrincipal()},
-		Request:      parameters{SourceIP: src.GetSourceIp()},
-		Response:     elements{src.GetRequestId(), src.GetHostId()},
+		Request:      requestParameters{SourceIP: src.GetSourceIp()},
+		Response:     responseElements{src.GetRequestId(), src.GetHostId()},
 	}
 	if d := src.GetReplicated(); d != nil {
-		r.EventVersion, r.Replication = "2.2", &replicated{d.Rule, d.Destination, d.Operation, r.EventTime, d.Reason}
+		r.EventVersion, r.Replication = "2.2", &replicationEventData{d.Rule, d.Destination, d.Operation, r.EventTime, d.Reason}
 	}
 	r.S3.SchemaVersion, r.S3.ConfigurationID = "1.0", e.Rule
 	r.S3.Bucket.Name, r.S3.Bucket.OwnerIdentity.PrincipalID, r.S3.Bucket.ARN = src.GetBucket(), src.GetBucketOwner(), "arn:aws:s3:::"+src.GetBucket()
@@ -107,40 +107,40 @@ func recordOf(e *metapb.Event) record {
 }
 
 // minioEnvelope is the envelope in which MinIO wraps a record.
-type minioNotice struct {
+type minioEnvelope struct {
 	EventName string
 	Key       string
-	Records   []record
+	Records   []eventRecord
 }
 
 // minioRedisEntry is the entry that MinIO appends to a Redis list.
-type minioAccess struct {
-	Event     []record
+type minioRedisEntry struct {
+	Event     []eventRecord
 	EventTime string
 }
 
 // encodeEvents encodes events in the target's format. MinIO's format allows only one event per
 // message.
-func encode(t *Target, events []*metapb.Event) ([]byte, error) {
-	records := make([]record, len(events))
+func encodeEvents(t *Target, events []*metapb.Event) ([]byte, error) {
+	records := make([]eventRecord, len(events))
 	for i, e := range events {
-		records[i] = recordOf(e)
+		records[i] = newEventRecord(e)
 	}
 	if t.Format != FormatMinIO {
-		return json.Marshal(struct{ Records []record }{records})
+		return json.Marshal(struct{ Records []eventRecord }{records})
 	}
 	e, r := events[0], &records[0]
 	r.EventVersion, r.EventSource, r.EventName = "2.0", "minio:s3", "s3:"+e.Name
 	r.S3.Object.ContentType, r.S3.Object.Key = e.ContentType, url.QueryEscape(e.Key) // MinIO also escapes slashes
 	r.Request.PrincipalID, r.Request.Region = e.GetSource().GetPrincipal(), e.GetSource().GetRegion()
 	if t.Kind == Redis {
-		return json.Marshal([]minioAccess{{records, r.EventTime}})
+		return json.Marshal([]minioRedisEntry{{records, r.EventTime}})
 	}
-	return json.Marshal(minioNotice{EventName: r.EventName, Key: e.GetSource().GetBucket() + "/" + e.Key, Records: records})
+	return json.Marshal(minioEnvelope{EventName: r.EventName, Key: e.GetSource().GetBucket() + "/" + e.Key, Records: records})
 }
 
 // newTestMessage returns the s3:TestEvent message that AWS sends to a new target.
-func testMessage(src *metapb.EventSource, now time.Time) (message, error) {
+func newTestMessage(src *metapb.EventSource, now time.Time) (message, error) {
 	body, err := json.Marshal(struct {
 		Service, Event, Time, Bucket string
 		RequestID                    string `json:"RequestId"`

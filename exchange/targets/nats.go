@@ -18,33 +18,33 @@ type natsSender struct {
 	options      []nats.Option
 
 	mu   sync.Mutex
-	link *natsLink
+	link *natsConn
 }
 
 // natsConn is a connection to a NATS server.
-type natsLink struct {
+type natsConn struct {
 	*nats.Conn
 	stream jetstream.JetStream
 	// denied is closed when the server denies a publish. NATS reports this asynchronously instead
 	// of replying to the request.
-	refused chan struct{}
-	once    sync.Once
+	denied chan struct{}
+	once   sync.Once
 }
 
 // handleAsyncError handles asynchronous server errors. Without a handler, the library would write
 // them to standard error.
-func (l *natsLink) note(_ *nats.Conn, _ *nats.Subscription, err error) {
+func (l *natsConn) handleAsyncError(_ *nats.Conn, _ *nats.Subscription, err error) {
 	if errors.Is(err, nats.ErrPermissionViolation) {
-		l.once.Do(func() { close(l.refused) })
+		l.once.Do(func() { close(l.denied) })
 	}
 }
 
 func newNATS(t *Target, c *Credentials) (sender, error) {
-	config, err := t.tls(c)
+	config, err := t.tlsConfig(c)
 	if err != nil {
 		return nil, err
 	}
-	n := &natsSender{url: t.at.url.String(), subject: t.Topic, core: t.Core,
+	n := &natsSender{url: t.addr.url.String(), subject: t.Topic, core: t.Core,
 		options: []nats.Option{nats.Name("Holdfast"), nats.Timeout(dialTimeout), nats.NoReconnect(), nats.NoEcho(), nats.FlusherTimeout(sendTimeout),
 			nats.PingInterval(sendTimeout), nats.MaxPingsOutstanding(2)}} // no reconnects, because the outbox retries
 	if config != nil {
@@ -60,7 +60,7 @@ func newNATS(t *Target, c *Credentials) (sender, error) {
 }
 
 // connect returns the current connection, or a new one if it has been lost.
-func (n *natsSender) connect() (*natsLink, error) {
+func (n *natsSender) connect() (*natsConn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.link != nil && n.link.IsConnected() {
@@ -70,8 +70,8 @@ func (n *natsSender) connect() (*natsLink, error) {
 		n.link.Close()
 		n.link = nil
 	}
-	l := &natsLink{refused: make(chan struct{})}
-	conn, err := nats.Connect(n.url, append(slices.Clone(n.options), nats.ErrorHandler(l.note))...)
+	l := &natsConn{denied: make(chan struct{})}
+	conn, err := nats.Connect(n.url, append(slices.Clone(n.options), nats.ErrorHandler(l.handleAsyncError))...)
 	if err != nil {
 		return nil, err
 	}
@@ -100,15 +100,15 @@ func (n *natsSender) sendAll(ctx context.Context, all []message) (done int, err 
 	defer cancel()
 	go func() {
 		select {
-		case <-l.refused:
+		case <-l.denied:
 			cancel()
 		case <-ctx.Done():
 		}
 	}()
 	if n.core {
-		done, err = n.publish(ctx, l.Conn, all)
+		done, err = n.publishCore(ctx, l.Conn, all)
 	} else {
-		done, err = n.publishTo(ctx, l.stream, all)
+		done, err = n.publishJetStream(ctx, l.stream, all)
 	}
 	switch last := l.LastError(); {
 	case err == nil:
@@ -124,7 +124,7 @@ func (n *natsSender) sendAll(ctx context.Context, all []message) (done int, err 
 
 // publishCore publishes messages without acknowledgments. The server reports any rejection before
 // it responds to the flush.
-func (n *natsSender) publish(ctx context.Context, conn *nats.Conn, all []message) (done int, err error) {
+func (n *natsSender) publishCore(ctx context.Context, conn *nats.Conn, all []message) (done int, err error) {
 	for i := range all {
 		if err := conn.Publish(n.subject, all[i].body); err != nil {
 			return 0, err
@@ -141,7 +141,7 @@ func (n *natsSender) publish(ctx context.Context, conn *nats.Conn, all []message
 
 // publishJetStream publishes messages one at a time, because a stream does not preserve the order
 // of retried messages.
-func (n *natsSender) publishTo(ctx context.Context, stream jetstream.JetStream, all []message) (done int, err error) {
+func (n *natsSender) publishJetStream(ctx context.Context, stream jetstream.JetStream, all []message) (done int, err error) {
 	for i := range all {
 		if _, err := stream.Publish(ctx, n.subject, all[i].body); err != nil {
 			return i, err

@@ -19,14 +19,14 @@ import (
 // Status describes a target and its delivery state for operators.
 type Status struct {
 	Target
-	ARN         string    `json:"arn"`
-	LastSuccess time.Time `json:"last_success,omitzero"`
-	LastError   string    `json:"last_error,omitempty"` // empty once deliveries succeed again
-	FailedAt    time.Time `json:"failed_at,omitzero"`
-	Backlog     uint64    `json:"backlog"`         // number of queued events
-	Behind      int64     `json:"backlog_seconds"` // age of the oldest queued event
-	Dropped     uint64    `json:"dropped"`         // events dropped in the last few days
-	Buckets     []Backlog `json:"buckets"`         // buckets with queued or dropped events
+	ARN            string    `json:"arn"`
+	LastSuccess    time.Time `json:"last_success,omitzero"`
+	LastError      string    `json:"last_error,omitempty"` // empty once deliveries succeed again
+	FailedAt       time.Time `json:"failed_at,omitzero"`
+	Backlog        uint64    `json:"backlog"`         // number of queued events
+	BacklogSeconds int64     `json:"backlog_seconds"` // age of the oldest queued event
+	Dropped        uint64    `json:"dropped"`         // events dropped in the last few days
+	Buckets        []Backlog `json:"buckets"`         // buckets with queued or dropped events
 }
 
 // Backlog counts a bucket's queued and dropped events for one target.
@@ -36,43 +36,43 @@ type Backlog struct {
 	Dropped uint64 `json:"dropped"`
 }
 
-func (t *Targets) put(ctx context.Context, name string, value []byte) error {
-	return t.change(ctx, &metapb.DocumentChange{Name: name, Value: value})
+func (t *Targets) putDocument(ctx context.Context, name string, value []byte) error {
+	return t.changeDocument(ctx, &metapb.DocumentChange{Name: name, Value: value})
 }
 
-func (t *Targets) change(ctx context.Context, d *metapb.DocumentChange) error {
+func (t *Targets) changeDocument(ctx context.Context, d *metapb.DocumentChange) error {
 	d.Collection = collection
-	_, err := documents.Change(ctx, t.cfg.Metadata, d)
+	_, err := documents.ApplyChanges(ctx, t.cfg.Metadata, d)
 	if err == nil {
-		err = t.read(ctx, 0)
+		err = t.refresh(ctx, 0)
 	}
 	return err
 }
 
 // Add stores a target. If it replaces a target with the same name, the backlog and grants are kept.
 func (t *Targets) Add(ctx context.Context, target Target, c Credentials) (*Status, error) {
-	if err := target.check(); err != nil {
+	if err := target.validate(); err != nil {
 		return nil, err
 	}
-	if err := t.read(ctx, 0); err != nil {
+	if err := t.refresh(ctx, 0); err != nil {
 		return nil, err
 	}
-	if err := t.refuseHTTP(target); err != nil {
+	if err := t.requireTLS(target); err != nil {
 		return nil, err
 	}
 	t.mu.Lock()
-	old, there := t.all[target.Name]
-	full := !there && len(t.all) >= MaxTargets
+	old, exists := t.all[target.Name]
+	full := !exists && len(t.all) >= MaxTargets
 	t.mu.Unlock()
-	if target.Allow = []Grant{{Account: t.first}}; there {
+	if target.Allow = []Grant{{Account: t.firstAccountID}}; exists {
 		target.Allow = old.Allow
 	}
 	if full {
-		return nil, invalid("A cluster can have at most %d targets. Remove one first.", MaxTargets)
+		return nil, invalidArgument("A cluster can have at most %d targets. Remove one first.", MaxTargets)
 	}
-	s, err := t.open(&target, &c)
+	s, err := t.newSender(&target, &c)
 	if err != nil {
-		return nil, invalid("%v", err)
+		return nil, invalidArgument("%v", err)
 	}
 	s.close()
 	target.Sealed = nil
@@ -90,14 +90,14 @@ func (t *Targets) Add(ctx context.Context, target Target, c Credentials) (*Statu
 	if err != nil {
 		return nil, fmt.Errorf("targets: encode: %w", err)
 	}
-	if err := t.put(ctx, target.Name, value); err != nil {
+	if err := t.putDocument(ctx, target.Name, value); err != nil {
 		return nil, err
 	}
-	return t.status(target), nil
+	return t.newStatus(target), nil
 }
 
-func (t *Targets) status(target Target) *Status {
-	target.Sealed, target.CA, target.URL = nil, "", target.Shown()
+func (t *Targets) newStatus(target Target) *Status {
+	target.Sealed, target.CA, target.URL = nil, "", target.RedactedURL()
 	arn := "arn:aws:sqs:" + t.cfg.Region + "::" + target.Name
 	if target.Kind == S3 {
 		arn = "arn:aws:s3::" + target.Name + ":BUCKET"
@@ -117,16 +117,16 @@ func (t *Targets) Remove(ctx context.Context, name string, force bool) error {
 	case at < 0:
 		return notFound(name)
 	case all[at].Backlog > 0 && !force:
-		return invalid("%d events are queued for the target %q. Wait until they are delivered, or drop them with --force.", all[at].Backlog, name)
+		return invalidArgument("%d events are queued for the target %q. Wait until they are delivered, or drop them with --force.", all[at].Backlog, name)
 	}
-	if err := t.put(ctx, name, nil); err != nil {
+	if err := t.putDocument(ctx, name, nil); err != nil {
 		return err
 	}
-	return t.cfg.Outboxes.ForgetTarget(ctx, name)
+	return t.cfg.Outboxes.DeleteTargetState(ctx, name)
 }
 
 // SendTestEvent sends a test event to a target at an operator's request.
-func (t *Targets) TestFor(ctx context.Context, name string) error {
+func (t *Targets) SendTestEvent(ctx context.Context, name string) error {
 	err := t.Test(ctx, name, &metapb.EventSource{Bucket: "test", Region: t.cfg.Region})
 	if err == nil || kind.Is(err, kind.NotFound) {
 		return err
@@ -136,27 +136,27 @@ func (t *Targets) TestFor(ctx context.Context, name string) error {
 
 // Status returns the status of all targets, sorted by name.
 func (t *Targets) Status(ctx context.Context) ([]Status, error) {
-	if err := t.read(ctx, 0); err != nil {
+	if err := t.refresh(ctx, 0); err != nil {
 		return nil, err
 	}
 	known, err := t.cfg.Outboxes.EventsStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
-	scans, err := replicator.Scans(ctx, t.cfg.Metadata)
+	scans, err := replicator.LoadScans(ctx, t.cfg.Metadata)
 	if err != nil {
 		return nil, err
 	}
 	t.mu.Lock()
 	all := []Status{}
 	for _, e := range t.all {
-		all = append(all, *t.status(e.Target))
+		all = append(all, *t.newStatus(e.Target))
 	}
 	t.mu.Unlock()
 	slices.SortFunc(all, func(a, b Status) int { return cmp.Compare(a.Name, b.Name) })
-	since := replicator.Since(scans)
+	since := replicator.LagStartTimes(scans)
 	for i := range all {
-		all[i].fill(known.Targets, known.Outboxes, since[all[i].Name], t.cfg.Now())
+		all[i].aggregate(known.Targets, known.Outboxes, since[all[i].Name], t.cfg.Now())
 	}
 	return all, nil
 }
@@ -164,18 +164,18 @@ func (t *Targets) Status(ctx context.Context) ([]Status, error) {
 // errorDisplayPeriod is how long an error stays visible despite later successes, as long as events
 // from before the error are still queued. A target may reject only some events. The period is
 // longer than the retry interval.
-const stillFails = time.Minute
+const errorDisplayPeriod = time.Minute
 
 // denialDisplayPeriod is how long a denial stays visible despite later successes. Denied events
 // leave no backlog, so a busy bucket would otherwise hide the denials of another.
-const denialShown = 15 * time.Minute
+const denialDisplayPeriod = 15 * time.Minute
 
 // Denied reports whether LastError is about events that were discarded for lack of permission.
 func (s *Status) Denied() bool { return strings.HasPrefix(s.LastError, outbox.ErrDenied.Error()) }
 
 // aggregate fills in s from the target states and outboxes of all groups. If since is not zero, an
 // unfinished scan means that the target may be missing versions from that time on.
-func (s *Status) fill(states []*metapb.TargetState, boxes []*metapb.Outbox, since, now time.Time) {
+func (s *Status) aggregate(states []*metapb.TargetState, boxes []*metapb.Outbox, since, now time.Time) {
 	var success, failed int64
 	for _, one := range states {
 		if one.Target != s.Name {
@@ -208,7 +208,7 @@ func (s *Status) fill(states []*metapb.TargetState, boxes []*metapb.Outbox, sinc
 		}
 	}
 	age := now.Sub(time.UnixMilli(failed))
-	if failed > success || oldest > 0 && oldest < failed && age < stillFails || s.Denied() && age < denialShown {
+	if failed > success || oldest > 0 && oldest < failed && age < errorDisplayPeriod || s.Denied() && age < denialDisplayPeriod {
 		s.FailedAt = time.UnixMilli(failed).UTC()
 	} else {
 		s.LastError = ""
@@ -217,7 +217,7 @@ func (s *Status) fill(states []*metapb.TargetState, boxes []*metapb.Outbox, sinc
 		oldest = at
 	}
 	if oldest > 0 {
-		s.Behind = max(0, int64(now.Sub(time.UnixMilli(oldest))/time.Second))
+		s.BacklogSeconds = max(0, int64(now.Sub(time.UnixMilli(oldest))/time.Second))
 	}
 	slices.SortFunc(s.Buckets, func(a, b Backlog) int { return cmp.Compare(a.Bucket, b.Bucket) })
 }

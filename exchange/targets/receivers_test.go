@@ -34,8 +34,8 @@ import (
 
 // receiver is a test server that accepts events and returns the received messages in order.
 type receiver struct {
-	target Target
-	has    func(t *testing.T, n int) []string
+	target   Target
+	messages func(t *testing.T, n int) []string
 }
 
 // freePort reserves a loopback port until the test ends.
@@ -243,13 +243,13 @@ func amqpReceiver(t *testing.T) receiver {
 }
 
 // TestReceiversGetAllEventsInOrder sends the same events to each kind of target.
-func TestReceiversGetAllInOrder(t *testing.T) {
+func TestReceiversGetAllEventsInOrder(t *testing.T) {
 	for kind, start := range map[string]func(*testing.T) receiver{Webhook: webhookReceiver, Redis: redisReceiver, NATS: natsReceiver, Kafka: kafkaReceiver, AMQP: amqpReceiver} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			r := start(t)
 			r.target.Name = "x"
-			if err := r.target.check(); err != nil {
+			if err := r.target.validate(); err != nil {
 				t.Fatal(err)
 			}
 			s, err := openReceiver(&r.target, &Credentials{})
@@ -260,14 +260,14 @@ func TestReceiversGetAllInOrder(t *testing.T) {
 			const keys, each = 5, 20
 			var events []*metapb.Event
 			for n := range keys * each {
-				events = append(events, event(fmt.Sprint("key ", n%keys), n+1))
+				events = append(events, newEvent(fmt.Sprint("key ", n%keys), n+1))
 			}
 			if n, err := deliver(t.Context(), s, &r.target, events); n != len(events) || err != nil {
 				t.Fatalf("%d of %d arrived: %v", n, len(events), err)
 			}
-			last, all := map[string]string{}, r.has(t, len(events))
+			last, all := map[string]string{}, r.messages(t, len(events))
 			for _, text := range all {
-				var m struct{ Records []record }
+				var m struct{ Records []eventRecord }
 				if err := json.Unmarshal([]byte(text), &m); err != nil || len(m.Records) != 1 {
 					t.Fatalf("%s: %v", text, err)
 				}
@@ -293,14 +293,14 @@ func TestUnreachableReceiversFail(t *testing.T) {
 		if kind != Webhook {
 			target.Topic = "events"
 		}
-		if err := target.check(); err != nil {
+		if err := target.validate(); err != nil {
 			t.Fatal(err)
 		}
 		s, err := openReceiver(&target, &Credentials{User: "me", Password: "hidden"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		n, err := deliver(t.Context(), s, &target, []*metapb.Event{event("a", 1)})
+		n, err := deliver(t.Context(), s, &target, []*metapb.Event{newEvent("a", 1)})
 		if n != 0 || err == nil || errors.Is(err, context.DeadlineExceeded) || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%s: %d arrived, %v", kind, n, err)
 		}

@@ -27,11 +27,11 @@ type redisSender struct {
 }
 
 func newRedis(t *Target, c *Credentials) (sender, error) {
-	config, err := t.tls(c)
+	config, err := t.tlsConfig(c)
 	if err != nil {
 		return nil, err
 	}
-	o, err := parseRedisURL(t.at)
+	o, err := parseRedisURL(t.addr)
 	if err != nil {
 		return nil, err
 	}

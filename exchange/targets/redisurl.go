@@ -54,7 +54,7 @@ func parseRedisURL(at *address) (*redisOptions, error) {
 	var errDatabase, errAuth, errIdle, errLifetime error
 	o.database, errDatabase = strconv.Atoi(cmp.Or(take("db"), strings.Trim(u.Path, "/"), "0"))
 	if errDatabase != nil || o.database < 0 {
-		return nil, invalid("The address of a Redis target must be redis://HOST:PORT/DATABASE, where DATABASE is a number.")
+		return nil, invalidArgument("The address of a Redis target must be redis://HOST:PORT/DATABASE, where DATABASE is a number.")
 	}
 	o.authEmptyPassword, errAuth = strconv.ParseBool(cmp.Or(take("auth_empty_password"), "false"))
 	o.maxIdleTime, errIdle = parseRedisDuration(take("conn_max_idle_time", "idle_timeout"), defaultRedisIdleTime)
@@ -64,7 +64,7 @@ func parseRedisURL(at *address) (*redisOptions, error) {
 	}
 	maps.DeleteFunc(query, func(name string, _ []string) bool { return slices.Contains(ignoredRedisOptions, name) })
 	if len(query) > 0 || cmp.Or(errAuth, errIdle, errLifetime) != nil {
-		return nil, invalid("The address of a Redis target has an unknown or invalid option after '?'. " +
+		return nil, invalidArgument("The address of a Redis target has an unknown or invalid option after '?'. " +
 			"The options are db, client_name, auth_empty_password, conn_max_idle_time and conn_max_lifetime.")
 	}
 	return o, nil

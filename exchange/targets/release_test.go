@@ -10,15 +10,15 @@ import (
 
 // TestImplicitTargetIsKeptWhileReferenced checks that a target created by "mc replicate add" is
 // removed only with the last rule that refers to it, even if that rule is disabled.
-func TestAStoreStaysWhileRulesNameIt(t *testing.T) {
+func TestImplicitTargetIsKeptWhileReferenced(t *testing.T) {
 	s := newTenants(t)
 	if _, err := s.all.Add(t.Context(), Target{Name: "dr", Kind: S3, URL: "https://127.0.0.1:1", Implicit: true}, Credentials{User: "operator", Password: "the-key-of-the-target"}); err != nil {
 		t.Fatal(err)
 	}
 	keys := map[string]sigv4.Credentials{}
 	for _, account := range []string{"research", "other"} {
-		keys[account] = s.account(account)
-		s.ask(keys[account], "?replication", replicateTo("copies", "Disabled"), http.StatusOK)
+		keys[account] = s.createAccount(account)
+		s.putSetting(keys[account], "?replication", replicationConfig("copies", "Disabled"), http.StatusOK)
 	}
 	gone := func() bool {
 		t.Helper()
@@ -39,7 +39,7 @@ func TestAStoreStaysWhileRulesNameIt(t *testing.T) {
 		if gone() {
 			t.Fatalf("target was removed although %q have rules", used)
 		}
-		s.call(http.MethodDelete, keys[used[0]], "?replication", "", http.StatusNoContent)
+		s.doRequest(http.MethodDelete, keys[used[0]], "?replication", "", http.StatusNoContent)
 	}
 	if !gone() {
 		t.Error("target was kept although no rule refers to it")

@@ -32,45 +32,45 @@ type Remote struct {
 // access key, it creates an implicit one, which Release removes later. If name is not empty,
 // Connect updates that target instead.
 func (t *Targets) Connect(ctx context.Context, name string, r Remote) (string, error) {
-	if err := t.read(ctx, 0); err != nil {
+	if err := t.refresh(ctx, 0); err != nil {
 		return "", err
 	}
-	r.URL = plainAddress(r.URL)
-	target, known, err := t.match(name, &r)
+	r.URL = normalizeAddress(r.URL)
+	target, unchanged, err := t.matchTarget(name, &r)
 	if err != nil {
 		return "", err
 	}
-	if name != "" && plainAddress(target.URL) != r.URL {
+	if name != "" && normalizeAddress(target.URL) != r.URL {
 		others, err := t.UsedBy(ctx, name)
 		if err != nil {
 			return "", err
 		}
 		if others = slices.DeleteFunc(others, func(b string) bool { return b == r.From }); len(others) > 0 {
-			return "", invalid("The address of the target %q cannot be changed because the bucket %s also uses it. Add a rule for the new address with \"mc replicate add\", and remove the old rule.", name, others[0])
+			return "", invalidArgument("The address of the target %q cannot be changed because the bucket %s also uses it. Add a rule for the new address with \"mc replicate add\", and remove the old rule.", name, others[0])
 		}
 	}
 	target.Kind, target.URL, target.Region = S3, r.URL, cmp.Or(r.Region, target.Region)
 	given := r.User
-	if err := t.try(ctx, &target, &r); err != nil {
+	if err := t.probeAndRegister(ctx, &target, &r); err != nil {
 		return "", err
 	}
 	if name == "" && r.User != given {
-		if target, known, err = t.match("", &r); err != nil {
+		if target, unchanged, err = t.matchTarget("", &r); err != nil {
 			return "", err
 		}
 		target.Kind, target.URL, target.Region = S3, r.URL, cmp.Or(r.Region, target.Region)
 	}
-	if !known {
+	if !unchanged {
 		if _, err = t.Add(ctx, target, r.Credentials); err != nil {
 			return "", err
 		}
 	}
-	return target.Name, t.allowOwner(ctx, target.Name, &r)
+	return target.Name, t.grantBucketOwner(ctx, target.Name, &r)
 }
 
 // grantBucketOwner allows the owner of the source bucket to replicate to the remote bucket. This is
 // safe because the request comes from an operator.
-func (t *Targets) allowOwner(ctx context.Context, name string, r *Remote) error {
+func (t *Targets) grantBucketOwner(ctx context.Context, name string, r *Remote) error {
 	b, err := t.cfg.Buckets.HeadBucket(ctx, r.From)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (t *Targets) allowOwner(ctx context.Context, name string, r *Remote) error 
 
 // matchTarget returns the existing target for a remote bucket, or prepares a new one. It also
 // reports whether the stored target is already up to date.
-func (t *Targets) match(name string, r *Remote) (target Target, known bool, err error) {
+func (t *Targets) matchTarget(name string, r *Remote) (target Target, unchanged bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if name != "" {
@@ -96,21 +96,21 @@ func (t *Targets) match(name string, r *Remote) (target Target, known bool, err 
 	}
 	target.Implicit = true
 	for _, e := range t.all {
-		if e.Kind != S3 || plainAddress(e.URL) != r.URL {
+		if e.Kind != S3 || normalizeAddress(e.URL) != r.URL {
 			continue
 		}
 		target.CA = e.CA // the store's CA also applies to other access keys
-		c, err := t.credentials(e)
+		c, err := t.decryptCredentials(e)
 		if err == nil && c.User == r.User {
 			return e.Target, c.Password == r.Password && (r.Region == "" || r.Region == e.Region), nil
 		}
 	}
-	target.Name = t.freeName(r.URL)
+	target.Name = t.uniqueName(r.URL)
 	return target, false, nil
 }
 
 // uniqueName derives an unused target name from an address. t.mu must be held.
-func (t *Targets) freeName(address string) string {
+func (t *Targets) uniqueName(address string) string {
 	_, host, _ := strings.Cut(address, "://")
 	host = strings.Trim(strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
@@ -127,7 +127,7 @@ func (t *Targets) freeName(address string) string {
 }
 
 // normalizeAddress returns the scheme and lower-case host of an address, without the default port.
-func plainAddress(address string) string {
+func normalizeAddress(address string) string {
 	u, err := url.Parse(strings.TrimSpace(address))
 	if err != nil || u.Host == "" {
 		return address
@@ -140,16 +140,16 @@ func plainAddress(address string) string {
 
 // probeAndRegister checks that the remote bucket can receive replicas. If the store is a Holdfast
 // cluster, it registers this cluster as a source and replaces the credentials in r.
-func (t *Targets) try(ctx context.Context, target *Target, r *Remote) error {
+func (t *Targets) probeAndRegister(ctx context.Context, target *Target, r *Remote) error {
 	if r.User == "" || r.Password == "" {
-		return invalid("The remote bucket requires an access key and a secret key.")
+		return invalidArgument("The remote bucket requires an access key and a secret key.")
 	}
-	if err := t.refuseHTTP(*target); err != nil {
+	if err := t.requireTLS(*target); err != nil {
 		return err
 	}
 	to, err := client.New(target.URL, target.CA, cmp.Or(target.Region, t.cfg.Region), sigv4.Credentials{AccessKey: r.User, SecretKey: r.Password}, 1)
 	if err != nil {
-		return invalid("%v", err)
+		return invalidArgument("%v", err)
 	}
 	defer to.Close()
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
@@ -157,7 +157,7 @@ func (t *Targets) try(ctx context.Context, target *Target, r *Remote) error {
 	if err := replicator.Probe(ctx, to, r.Bucket); err != nil {
 		return err
 	}
-	source, err := replicator.Introduce(ctx, to, t.first, r.Bucket, t.secretOf)
+	source, err := replicator.RegisterSource(ctx, to, t.firstAccountID, r.Bucket, t.lookupSecretKey)
 	if source != nil {
 		r.User, r.Password = source.AccessKey, source.SecretKey
 	}
@@ -166,14 +166,14 @@ func (t *Targets) try(ctx context.Context, target *Target, r *Remote) error {
 
 // lookupSecretKey returns the secret key that any S3 target uses with accessKey, or "". It searches
 // all targets because a store may have several addresses.
-func (t *Targets) secretOf(accessKey string) string {
+func (t *Targets) lookupSecretKey(accessKey string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.all {
 		if e.Kind != S3 {
 			continue
 		}
-		if c, err := t.credentials(e); err == nil && c.User == accessKey {
+		if c, err := t.decryptCredentials(e); err == nil && c.User == accessKey {
 			return c.Password
 		}
 	}
@@ -182,13 +182,13 @@ func (t *Targets) secretOf(accessKey string) string {
 
 // Ping measures the response time of a store. An error response also counts as a response.
 func (t *Targets) Ping(ctx context.Context, name string) (time.Duration, error) {
-	_, s, err := t.find(ctx, name)
+	_, s, err := t.lookup(ctx, name)
 	if err != nil {
 		return 0, err
 	}
 	began := t.cfg.Now()
 	err = s.send(ctx, &message{})
-	if refused := new(client.Error); errors.As(err, &refused) && !errors.Is(err, client.ErrAway) {
+	if refused := new(client.Error); errors.As(err, &refused) && !errors.Is(err, client.ErrUnavailable) {
 		err = nil
 	}
 	return t.cfg.Now().Sub(began), err
@@ -196,8 +196,8 @@ func (t *Targets) Ping(ctx context.Context, name string) (time.Duration, error) 
 
 // UsedBy returns the buckets whose replication rules refer to the named target.
 func (t *Targets) UsedBy(ctx context.Context, name string) (used []string, err error) {
-	err = t.eachBucket(ctx, func(b *object.BucketInfo) {
-		if names(b, name) {
+	err = t.forEachBucket(ctx, func(b *object.BucketInfo) {
+		if referencesTarget(b, name) {
 			used = append(used, b.Name)
 		}
 	})
@@ -205,9 +205,9 @@ func (t *Targets) UsedBy(ctx context.Context, name string) (used []string, err e
 }
 
 // forEachBucket calls fn with the full configuration of every bucket.
-func (t *Targets) eachBucket(ctx context.Context, look func(*object.BucketInfo)) error {
+func (t *Targets) forEachBucket(ctx context.Context, fn func(*object.BucketInfo)) error {
 	for after := ""; ; {
-		page, more, err := t.cfg.Buckets.ListBuckets(ctx, "", after, bucketPage)
+		page, more, err := t.cfg.Buckets.ListBuckets(ctx, "", after, bucketPageSize)
 		if err != nil {
 			return err
 		}
@@ -220,7 +220,7 @@ func (t *Targets) eachBucket(ctx context.Context, look func(*object.BucketInfo))
 			if err != nil {
 				return err
 			}
-			look(&b)
+			fn(&b)
 		}
 		if !more || len(page) == 0 {
 			return nil
@@ -229,10 +229,10 @@ func (t *Targets) eachBucket(ctx context.Context, look func(*object.BucketInfo))
 }
 
 // bucketPageSize is the number of buckets requested per listing page.
-const bucketPage = 1000
+const bucketPageSize = 1000
 
 // referencesTarget reports whether a bucket has a replication rule for the target, enabled or not.
-func names(b *object.BucketInfo, store string) bool {
+func referencesTarget(b *object.BucketInfo, store string) bool {
 	doc := b.Documents[object.DocumentReplication]
 	if len(doc) == 0 {
 		return false
@@ -242,13 +242,13 @@ func names(b *object.BucketInfo, store string) bool {
 		return true // assume that unparsable rules do
 	}
 	return slices.ContainsFunc(config.Rules, func(r replication.Rule) bool {
-		return cmp.Or(r.Destination.Store(), string(b.Documents[object.DocumentReplicaStore])) == store
+		return cmp.Or(r.Destination.TargetName(), string(b.Documents[object.DocumentReplicaStore])) == store
 	})
 }
 
 // Release removes a target that Connect created, unless a rule still refers to it.
 func (t *Targets) Release(ctx context.Context, name string) error {
-	if err := t.read(ctx, 0); err != nil {
+	if err := t.refresh(ctx, 0); err != nil {
 		return err
 	}
 	t.mu.Lock()
@@ -264,7 +264,7 @@ func (t *Targets) Release(ctx context.Context, name string) error {
 }
 
 // decryptCredentials returns the credentials of a target.
-func (t *Targets) credentials(e *entry) (c Credentials, err error) {
+func (t *Targets) decryptCredentials(e *entry) (c Credentials, err error) {
 	if len(e.Sealed) == 0 {
 		return c, nil
 	}
@@ -273,7 +273,7 @@ func (t *Targets) credentials(e *entry) (c Credentials, err error) {
 		err = json.Unmarshal(text, &c)
 	}
 	if err != nil {
-		return Credentials{}, kind.New(kind.Damaged, "targets: cannot decrypt the credentials of %q: add the target again", e.Name)
+		return Credentials{}, kind.New(kind.Corrupt, "targets: cannot decrypt the credentials of %q: add the target again", e.Name)
 	}
 	return c, nil
 }

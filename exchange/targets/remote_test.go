@@ -16,12 +16,12 @@ import (
 
 // TestConnectReusesTarget checks that rules for the same store and access key share one target, and
 // that a store's CA is reused for other keys.
-func TestConnectFindsTheStore(t *testing.T) {
+func TestConnectReusesTarget(t *testing.T) {
 	here, there := storetest.New(t), storetest.New(t)
 	if err := there.MakeBucket(t.Context(), "copies", minio.MakeBucketOptions{ObjectLocking: true}); err != nil {
 		t.Fatal(err)
 	}
-	all, err := New(Config{Metadata: here.Meta, Outboxes: here.Engine, Versions: here.Engine, Buckets: here.Engine, Accounts: here.Who, Secret: here.Secret, Region: "us-east-1"})
+	all, err := New(Config{Metadata: here.Meta, Outboxes: here.Engine, Versions: here.Engine, Buckets: here.Engine, Accounts: here.Access, Secret: here.Secret, Region: "us-east-1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestConnectFindsTheStore(t *testing.T) {
 	if _, err := all.Add(t.Context(), Target{Name: "dr", Kind: S3, URL: there.HTTP.URL, CA: ca}, Credentials{User: "other", Password: "other-secret"}); err != nil {
 		t.Fatal(err)
 	}
-	there.AnswerSources()
+	there.ServeSourceAdminCalls()
 	made, err := all.Connect(t.Context(), "", r)
 	if err != nil || made == "dr" || !strings.HasPrefix(made, "127-0-0-1-") {
 		t.Fatal(made, err)
@@ -47,12 +47,12 @@ func TestConnectFindsTheStore(t *testing.T) {
 		t.Errorf("the second rule has the target %q, %v", again, err)
 	}
 	// The other cluster has registered this one as a source, and the root key is not stored.
-	sources, err := there.Who.Sources(t.Context())
+	sources, err := there.Access.Sources(t.Context())
 	if err != nil || len(sources) != 1 || !slices.Equal(sources[0].Buckets, []string{"copies"}) {
 		t.Fatalf("%+v, %v", sources, err)
 	}
-	keys := Credentials{User: sources[0].AccessKey, Password: all.secretOf(sources[0].AccessKey)}
-	if keys.Password == "" || all.secretOf(storetest.User) != "" || all.TestFor(t.Context(), made) != nil {
+	keys := Credentials{User: sources[0].AccessKey, Password: all.lookupSecretKey(sources[0].AccessKey)}
+	if keys.Password == "" || all.lookupSecretKey(storetest.User) != "" || all.SendTestEvent(t.Context(), made) != nil {
 		t.Error("the target does not have the credentials of the source")
 	}
 	plain := httptest.NewServer(there.API)
@@ -80,10 +80,10 @@ func TestConnectFindsTheStore(t *testing.T) {
 
 // TestStoreWithTwoAddressesSharesSource checks that two targets for the same store share one source
 // registration and both keep working.
-func TestAStoreWithTwoAddresses(t *testing.T) {
+func TestStoreWithTwoAddressesSharesSource(t *testing.T) {
 	here, there := storetest.New(t), storetest.New(t)
-	there.AnswerSources()
-	all, err := New(Config{Metadata: here.Meta, Outboxes: here.Engine, Versions: here.Engine, Buckets: here.Engine, Accounts: here.Who, Secret: here.Secret, Region: "us-east-1"})
+	there.ServeSourceAdminCalls()
+	all, err := New(Config{Metadata: here.Meta, Outboxes: here.Engine, Versions: here.Engine, Buckets: here.Engine, Accounts: here.Access, Secret: here.Secret, Region: "us-east-1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func TestAStoreWithTwoAddresses(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	sources, err := there.Who.Sources(t.Context())
+	sources, err := there.Access.Sources(t.Context())
 	if err != nil || len(sources) != 1 || len(sources[0].Buckets) != 2 {
 		t.Errorf("%+v, %v", sources, err)
 	}
@@ -113,16 +113,16 @@ func TestAStoreWithTwoAddresses(t *testing.T) {
 		t.Errorf("%+v, %v", known, err)
 	}
 	for i := range known {
-		if err := all.TestFor(t.Context(), known[i].Name); known[i].Implicit && err != nil {
+		if err := all.SendTestEvent(t.Context(), known[i].Name); known[i].Implicit && err != nil {
 			t.Errorf("%s: %v", known[i].URL, err)
 		}
 	}
 }
 
 // TestS3TargetSignsForItsRegion checks that requests are signed for the target's region.
-func TestStoresHaveTheirRegion(t *testing.T) {
+func TestS3TargetSignsForItsRegion(t *testing.T) {
 	here, there := storetest.New(t), storetest.New(t, func(c *s3.Config) { c.Region = "eu-west-1" })
-	all, err := New(Config{Metadata: here.Meta, Outboxes: here.Engine, Versions: here.Engine, Buckets: here.Engine, Accounts: here.Who, Secret: here.Secret, Region: "us-east-1"})
+	all, err := New(Config{Metadata: here.Meta, Outboxes: here.Engine, Versions: here.Engine, Buckets: here.Engine, Accounts: here.Access, Secret: here.Secret, Region: "us-east-1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,24 +130,24 @@ func TestStoresHaveTheirRegion(t *testing.T) {
 	if err := there.MakeBucket(t.Context(), "copies", minio.MakeBucketOptions{Region: "eu-west-1"}); err != nil {
 		t.Fatal(err)
 	}
-	key := there.NameSource(t, "home", false, "copies")
+	key := there.AddReplicationSource(t, "home", false, "copies")
 	plain := httptest.NewServer(there.API)
 	defer plain.Close()
 	for region, want := range map[string]bool{"": false, "eu-west-1": true} {
 		if _, err := all.Add(t.Context(), Target{Name: "dr", Kind: S3, URL: plain.URL, Region: region}, Credentials{User: key.AccessKey, Password: key.SecretKey}); err != nil {
 			t.Fatal(err)
 		}
-		if err := all.TestFor(t.Context(), "dr"); (err == nil) != want {
+		if err := all.SendTestEvent(t.Context(), "dr"); (err == nil) != want {
 			t.Errorf("region %q: %v", region, err)
 		}
 	}
 }
 
-func TestPlainAddress(t *testing.T) {
+func TestNormalizeAddress(t *testing.T) {
 	for in, want := range map[string]string{
 		"https://DR.example.com:443/": "https://dr.example.com", "http://dr:80": "http://dr", "https://dr:80": "https://dr:80", " http://[::1]:9000": "http://[::1]:9000",
 	} {
-		if got := plainAddress(in); got != want {
+		if got := normalizeAddress(in); got != want {
 			t.Errorf("%q became %q, want %q", in, got, want)
 		}
 	}

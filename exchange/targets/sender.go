@@ -28,15 +28,15 @@ type eventSender interface {
 }
 
 // newSender returns a sender for a target. It does not connect to the target.
-func (t *Targets) open(target *Target, c *Credentials) (sender, error) {
+func (t *Targets) newSender(target *Target, c *Credentials) (sender, error) {
 	if target.Kind == S3 {
-		return t.newStore(target, c)
+		return t.newS3Sender(target, c)
 	}
 	return openReceiver(target, c)
 }
 
 func openReceiver(t *Target, c *Credentials) (sender, error) {
-	if t.at == nil {
+	if t.addr == nil {
 		return nil, errors.New("the address of the target " + t.Name + " is invalid: add the target again")
 	}
 	switch t.Kind {
@@ -55,7 +55,7 @@ func openReceiver(t *Target, c *Credentials) (sender, error) {
 }
 
 // stripURL removes the URL from a net/http error, because it may contain a token.
-func plainError(err error) error {
+func stripURL(err error) error {
 	var u *url.Error
 	if errors.As(err, &u) {
 		return u.Err
@@ -71,27 +71,27 @@ func deliver(ctx context.Context, s sender, t *Target, events []*metapb.Event) (
 	if bulk, ok := s.(bulkSender); ok {
 		all := make([]message, len(events))
 		for i, e := range events {
-			body, err := encode(t, events[i:i+1])
+			body, err := encodeEvents(t, events[i:i+1])
 			if err != nil {
 				return 0, err
 			}
-			all[i] = message{key: orderOf(e), body: body}
+			all[i] = message{key: orderingKey(e), body: body}
 		}
 		return bulk.sendAll(ctx, all)
 	}
 	if t.Batch > 1 && t.Format != FormatMinIO {
 		return deliverBatches(ctx, s, t, events)
 	}
-	return deliverKeys(ctx, s, t, events)
+	return deliverByKey(ctx, s, t, events)
 }
 
 // orderingKey returns the key within which events must stay in order.
-func orderOf(e *metapb.Event) string { return e.GetSource().GetBucket() + "/" + e.Key }
+func orderingKey(e *metapb.Event) string { return e.GetSource().GetBucket() + "/" + e.Key }
 
 func deliverBatches(ctx context.Context, s sender, t *Target, events []*metapb.Event) (int, error) {
 	for done := 0; done < len(events); {
 		n := min(t.Batch, len(events)-done)
-		body, err := encode(t, events[done:done+n])
+		body, err := encodeEvents(t, events[done:done+n])
 		if err == nil {
 			err = s.send(ctx, &message{body: body})
 		}
@@ -105,12 +105,12 @@ func deliverBatches(ctx context.Context, s sender, t *Target, events []*metapb.E
 
 // deliverByKey sends each event as a separate message. Events for the same key are sent in order,
 // and different keys concurrently.
-func deliverKeys(ctx context.Context, s sender, t *Target, events []*metapb.Event) (int, error) {
+func deliverByKey(ctx context.Context, s sender, t *Target, events []*metapb.Event) (int, error) {
 	if len(events) == 1 {
 		return deliverBatches(ctx, s, &Target{Batch: 1, Format: t.Format}, events)
 	}
-	return outbox.InOrder(len(events), webhookConnections, func(i int) string { return orderOf(events[i]) }, func(i int) error {
-		body, err := encode(t, events[i:i+1])
+	return outbox.SendInKeyOrder(len(events), webhookConnections, func(i int) string { return orderingKey(events[i]) }, func(i int) error {
+		body, err := encodeEvents(t, events[i:i+1])
 		if err != nil {
 			return err
 		}

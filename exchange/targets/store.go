@@ -14,44 +14,44 @@ import (
 
 // maxS3Connections is the maximum number of versions sent to one S3 target concurrently. Across all
 // groups many more may be ready, and opening a connection costs more than sending a small version.
-const storeConnections = 64
+const maxS3Connections = 64
 
 // s3Sender replicates versions to an S3 target. It does not deliver messages.
-type store struct{ *replicator.Peer }
+type s3Sender struct{ *replicator.Peer }
 
-func (t *Targets) newStore(target *Target, c *Credentials) (sender, error) {
+func (t *Targets) newS3Sender(target *Target, c *Credentials) (sender, error) {
 	if t.cfg.Versions == nil {
 		return nil, errors.New("replication is not available on this node")
 	}
 	if c.User == "" || c.Password == "" {
 		return nil, errors.New("a target of kind s3 requires an access key and a secret key: provide them in a file with --target-credentials")
 	}
-	to, err := client.New(target.URL, target.CA, cmp.Or(target.Region, t.cfg.Region), sigv4.Credentials{AccessKey: c.User, SecretKey: c.Password}, storeConnections)
+	to, err := client.New(target.URL, target.CA, cmp.Or(target.Region, t.cfg.Region), sigv4.Credentials{AccessKey: c.User, SecretKey: c.Password}, maxS3Connections)
 	if err != nil {
 		return nil, err
 	}
 	to.LimitConnections()
-	return store{replicator.NewPeer(t.cfg.Versions, target.Name, to, replicator.Rights{
-		Reaches: func(owner, bucket string) error { return t.permitOwner(target, owner, bucket) }, Decrypts: t.cfg.Decrypts,
+	return s3Sender{replicator.NewPeer(t.cfg.Versions, target.Name, to, replicator.Permissions{
+		CheckDestination: func(owner, bucket string) error { return t.checkOwnerAccess(target, owner, bucket) }, CanDecrypt: t.cfg.CanDecrypt,
 		CheckAuthor: t.cfg.CheckAuthor}, t.cfg.Logger)}, nil
 }
 
 // send only checks the connection, because the only messages sent to S3 targets are test events.
-func (s store) send(ctx context.Context, _ *message) error { return s.Test(ctx) }
+func (s s3Sender) send(ctx context.Context, _ *message) error { return s.Test(ctx) }
 
-func (s store) sendEvents(ctx context.Context, events []*metapb.Event) (int, error) {
+func (s s3Sender) sendEvents(ctx context.Context, events []*metapb.Event) (int, error) {
 	return s.SendAll(ctx, events)
 }
 
-func (s store) close() { s.Close() }
+func (s s3Sender) close() { s.Close() }
 
 // ReplicationStats returns this node's replication counters for each S3 target, since it connected
 // to that target.
-func (t *Targets) Replicated() (all []telemetry.Replicas) {
+func (t *Targets) ReplicationStats() (all []telemetry.Replicas) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.all {
-		if s, ok := e.sender.(store); ok {
+		if s, ok := e.sender.(s3Sender); ok {
 			all = append(all, s.Counts()...)
 		}
 	}
@@ -61,7 +61,7 @@ func (t *Targets) Replicated() (all []telemetry.Replicas) {
 // Find returns the name of the matching S3 target, or "" if there is none. An empty name matches
 // the only S3 target if exactly one exists.
 func (t *Targets) Find(ctx context.Context, name string) (string, error) {
-	if err := t.read(ctx, 0); err != nil {
+	if err := t.refresh(ctx, 0); err != nil {
 		return "", err
 	}
 	t.mu.Lock()

@@ -64,7 +64,7 @@ type Target struct {
 	Added  time.Time `json:"added"`
 	Sealed []byte    `json:"sealed,omitempty"` // encrypted JSON encoding of Credentials
 
-	at *address // parsed form of URL
+	addr *address // parsed form of URL
 }
 
 // Credentials authenticate this cluster to a target. All fields are optional.
@@ -79,41 +79,41 @@ type Credentials struct {
 	Key         string `json:"key,omitempty"`
 }
 
-func invalid(format string, args ...any) error {
+func invalidArgument(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, format, args...)
 }
 
 // validate checks the target's settings and fills in defaults.
-func (t *Target) check() error {
-	if err := t.parse(); err != nil {
+func (t *Target) validate() error {
+	if err := t.parseURL(); err != nil {
 		return err
 	}
-	if !notification.ValidTarget(t.Name) {
-		return invalid("A target name must consist of at most 80 letters, digits, '-' and '_'.")
+	if !notification.IsValidTargetName(t.Name) {
+		return invalidArgument("A target name must consist of at most 80 letters, digits, '-' and '_'.")
 	}
 	switch t.Format {
 	case "":
 		t.Format = FormatAWS
 	case FormatAWS, FormatMinIO:
 	default:
-		return invalid("The target format must be %s or %s, not %q.", FormatAWS, FormatMinIO, t.Format)
+		return invalidArgument("The target format must be %s or %s, not %q.", FormatAWS, FormatMinIO, t.Format)
 	}
 	messages := t.Kind != Webhook && t.Kind != S3
 	switch {
 	case t.Kind != S3 && (t.Region != "" || t.AllowHTTP) || !messages && t.Topic != "" || t.Kind != AMQP && t.Exchange != "" || t.Kind != NATS && t.Core || t.Kind != Webhook && t.Batch > 1:
-		return invalid("One of these options is not supported for targets of kind %s: see \"holdfast admin target add --help\".", t.Kind)
+		return invalidArgument("One of these options is not supported for targets of kind %s: see \"holdfast admin target add --help\".", t.Kind)
 	case messages && t.Topic == "" && (t.Kind != AMQP || t.Exchange == ""):
-		return invalid("A target of kind %s requires --topic.", t.Kind)
+		return invalidArgument("A target of kind %s requires --topic.", t.Kind)
 	case t.Batch < 0 || t.Batch > maxBatch:
-		return invalid("The batch size must be between 1 and %d events.", maxBatch)
+		return invalidArgument("The batch size must be between 1 and %d events.", maxBatch)
 	}
 	t.Batch = max(1, t.Batch)
 	return nil
 }
 
 // tlsConfig returns the TLS configuration for the target, or nil if it does not use TLS.
-func (t *Target) tls(c *Credentials) (*tls.Config, error) {
-	if !t.at.secure {
+func (t *Target) tlsConfig(c *Credentials) (*tls.Config, error) {
+	if !t.addr.secure {
 		return nil, nil
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12}

@@ -30,7 +30,7 @@ const collection = "event-targets"
 // Outboxes provides access to the event queues of all groups. It is implemented by *object.Engine.
 type Outboxes interface {
 	EventsStatus(ctx context.Context) (object.EventsStatus, error)
-	ForgetTarget(ctx context.Context, target string) error
+	DeleteTargetState(ctx context.Context, target string) error
 }
 
 // Buckets provides access to the buckets of all accounts. It is implemented by *object.Engine.
@@ -40,7 +40,7 @@ type Buckets interface {
 }
 
 // refreshInterval is how long a node caches the list of targets.
-const refreshEvery = 5 * time.Second
+const refreshInterval = 5 * time.Second
 
 // Config configures Targets.
 type Config struct {
@@ -58,7 +58,7 @@ type Config struct {
 	Accounts Accounts
 	// CanDecrypt reports whether a principal, given by unique ID, may decrypt data keys with a
 	// master key. If it is nil, no principal may.
-	Decrypts func(ctx context.Context, principal, key string) (bool, error)
+	CanDecrypt func(ctx context.Context, principal, key string) (bool, error)
 	// CheckAuthor checks each version before it is replicated. nil allows all versions.
 	CheckAuthor replicator.AuthorCheck
 	// Region is the region used in target ARNs.
@@ -73,8 +73,8 @@ func (c *Config) validate() error {
 	if c.Metadata == nil || c.Outboxes == nil || c.Secret.IsZero() || c.Buckets == nil || c.Accounts == nil {
 		return errors.New("targets: Config requires Metadata, Outboxes, Secret, Buckets and Accounts")
 	}
-	if c.Decrypts == nil {
-		c.Decrypts = func(context.Context, string, string) (bool, error) { return false, nil }
+	if c.CanDecrypt == nil {
+		c.CanDecrypt = func(context.Context, string, string) (bool, error) { return false, nil }
 	}
 	if c.Rand == nil {
 		c.Rand = rand.Reader
@@ -88,14 +88,14 @@ func (c *Config) validate() error {
 
 // Targets manages the cluster's targets and this node's connections to them.
 type Targets struct {
-	cfg   Config
-	box   access.Box
-	first string
+	cfg            Config
+	box            access.Box
+	firstAccountID string
 
-	mu       sync.Mutex
-	all      map[string]*entry
-	revision uint64    // revision of the cached collection
-	asked    time.Time // time of the last refresh
+	mu        sync.Mutex
+	all       map[string]*entry
+	revision  uint64    // revision of the cached collection
+	refreshed time.Time // time of the last refresh
 
 	closing sync.WaitGroup // senders that are being closed
 }
@@ -120,17 +120,17 @@ func New(cfg Config) (*Targets, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Targets{cfg: cfg, box: box, first: first.ID, all: map[string]*entry{}}, nil
+	return &Targets{cfg: cfg, box: box, firstAccountID: first.ID, all: map[string]*entry{}}, nil
 }
 
 // closeTimeout is how long Close waits for unresponsive receivers.
-const closeTime = 5 * time.Second
+const closeTimeout = 5 * time.Second
 
 // Close closes all connections.
 func (t *Targets) Close() {
 	t.mu.Lock()
 	for _, e := range t.all {
-		t.hangUp(e)
+		t.closeSenderAsync(e)
 	}
 	clear(t.all)
 	t.revision = 0
@@ -142,44 +142,44 @@ func (t *Targets) Close() {
 	}()
 	select {
 	case <-done:
-	case <-time.After(closeTime):
+	case <-time.After(closeTimeout):
 	}
 }
 
 // closeSenderAsync closes a target's sender in the background, so that a hung receiver does not
 // block the others.
-func (t *Targets) hangUp(e *entry) {
+func (t *Targets) closeSenderAsync(e *entry) {
 	if s := e.sender; s != nil {
 		t.closing.Go(s.close)
 	}
 }
 
 // refresh reloads the targets if the cache is older than maxAge.
-func (t *Targets) read(ctx context.Context, age time.Duration) error {
+func (t *Targets) refresh(ctx context.Context, maxAge time.Duration) error {
 	now := t.cfg.Now()
 	t.mu.Lock()
-	revision, fresh := t.revision, !t.asked.IsZero() && now.Sub(t.asked) < age
+	revision, fresh := t.revision, !t.refreshed.IsZero() && now.Sub(t.refreshed) < maxAge
 	t.mu.Unlock()
 	if fresh {
 		return nil
 	}
-	all, is, err := documents.List(ctx, t.cfg.Metadata, collection, revision)
+	all, latest, err := documents.List(ctx, t.cfg.Metadata, collection, revision)
 	if err != nil {
 		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.asked = now
-	if is == revision && is != 0 || is < t.revision { // unchanged, or a concurrent refresh loaded a newer revision
+	t.refreshed = now
+	if latest == revision && latest != 0 || latest < t.revision { // unchanged, or a concurrent refresh loaded a newer revision
 		return nil
 	}
-	t.revision = is
-	return t.take(all)
+	t.revision = latest
+	return t.replaceEntries(all)
 }
 
 // replaceEntries replaces the cached targets. Unchanged targets keep their connections. t.mu must
 // be held.
-func (t *Targets) take(documents []*metapb.Document) error {
+func (t *Targets) replaceEntries(documents []*metapb.Document) error {
 	all := map[string]*entry{}
 	for _, d := range documents {
 		if old := t.all[d.Name]; old != nil && old.revision == d.Revision {
@@ -188,19 +188,19 @@ func (t *Targets) take(documents []*metapb.Document) error {
 		}
 		e := &entry{revision: d.Revision}
 		if err := json.Unmarshal(d.Value, &e.Target); err != nil {
-			return kind.Wrap(kind.Damaged, err, "targets: invalid record for %q", d.Name)
+			return kind.Wrap(kind.Corrupt, err, "targets: invalid record for %q", d.Name)
 		}
-		if err := e.parse(); err != nil { // may be a kind added by a later release
+		if err := e.parseURL(); err != nil { // may be a kind added by a later release
 			t.cfg.Logger.Error("cannot use event or replication target", "target", d.Name, "error", err)
 		}
-		if e.exposed() && !e.AllowHTTP {
+		if e.isInsecureRemote() && !e.AllowHTTP {
 			t.cfg.Logger.Warn("replicating without TLS; give the target an https:// address, or add it again with --allow-http", "target", d.Name)
 		}
 		all[d.Name] = e
 	}
 	for name, old := range t.all {
 		if all[name] != old {
-			t.hangUp(old)
+			t.closeSenderAsync(old)
 		}
 	}
 	t.all = all
@@ -209,16 +209,16 @@ func (t *Targets) take(documents []*metapb.Document) error {
 
 // lookup returns a target and its sender. On a cache miss it reloads the targets before returning
 // outbox.ErrNoTarget.
-func (t *Targets) find(ctx context.Context, name string) (*Target, sender, error) {
-	if err := t.read(ctx, refreshEvery); err != nil {
+func (t *Targets) lookup(ctx context.Context, name string) (*Target, sender, error) {
+	if err := t.refresh(ctx, refreshInterval); err != nil {
 		return nil, nil, err
 	}
-	e, s, err := t.known(name)
+	e, s, err := t.lookupCached(name)
 	if e == nil && err == nil {
-		if err := t.read(ctx, 0); err != nil {
+		if err := t.refresh(ctx, 0); err != nil {
 			return nil, nil, err
 		}
-		e, s, err = t.known(name)
+		e, s, err = t.lookupCached(name)
 	}
 	if e == nil && err == nil {
 		err = outbox.ErrNoTarget
@@ -226,7 +226,7 @@ func (t *Targets) find(ctx context.Context, name string) (*Target, sender, error
 	return e, s, err
 }
 
-func (t *Targets) known(name string) (*Target, sender, error) {
+func (t *Targets) lookupCached(name string) (*Target, sender, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.all[name]
@@ -234,11 +234,11 @@ func (t *Targets) known(name string) (*Target, sender, error) {
 		return nil, nil, nil
 	}
 	if e.sender == nil {
-		c, err := t.credentials(e)
+		c, err := t.decryptCredentials(e)
 		if err != nil {
 			return nil, nil, err
 		}
-		if e.sender, err = t.open(&e.Target, &c); err != nil {
+		if e.sender, err = t.newSender(&e.Target, &c); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -254,12 +254,12 @@ func (t *Targets) Names() []string {
 
 // FailureCount returns the number of versions that permanently failed to replicate to a target
 // since this node connected to it.
-func (t *Targets) Refused(name string) uint64 {
+func (t *Targets) FailureCount(name string) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if e := t.all[name]; e != nil {
-		if s, ok := e.sender.(store); ok {
-			return s.Failed()
+		if s, ok := e.sender.(s3Sender); ok {
+			return s.FailureCount()
 		}
 	}
 	return 0
@@ -267,12 +267,12 @@ func (t *Targets) Refused(name string) uint64 {
 
 // Deliver implements outbox.Receiver.
 func (t *Targets) Deliver(ctx context.Context, name string, events []*metapb.Event) (int, error) {
-	target, s, err := t.find(ctx, name)
+	target, s, err := t.lookup(ctx, name)
 	if err != nil {
 		return 0, err
 	}
 	if target.Kind != S3 { // S3 targets are checked later, when the destination bucket is known
-		if err := t.permitOwner(target, events[0].GetSource().GetBucketOwner(), ""); err != nil {
+		if err := t.checkOwnerAccess(target, events[0].GetSource().GetBucketOwner(), ""); err != nil {
 			return 0, err
 		}
 	}
@@ -281,7 +281,7 @@ func (t *Targets) Deliver(ctx context.Context, name string, events []*metapb.Eve
 
 // Known reports whether an event target with the given name exists. S3 targets do not count.
 func (t *Targets) Known(ctx context.Context, name string) (bool, error) {
-	target, _, err := t.find(ctx, name)
+	target, _, err := t.lookup(ctx, name)
 	if errors.Is(err, outbox.ErrNoTarget) {
 		return false, nil
 	}
@@ -290,14 +290,14 @@ func (t *Targets) Known(ctx context.Context, name string) (bool, error) {
 
 // Test sends s3:TestEvent to a target.
 func (t *Targets) Test(ctx context.Context, name string, src *metapb.EventSource) error {
-	_, s, err := t.find(ctx, name)
+	_, s, err := t.lookup(ctx, name)
 	if errors.Is(err, outbox.ErrNoTarget) {
 		return notFound(name)
 	}
 	if err != nil {
 		return err
 	}
-	m, err := testMessage(src, t.cfg.Now())
+	m, err := newTestMessage(src, t.cfg.Now())
 	if err != nil {
 		return err
 	}

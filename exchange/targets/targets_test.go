@@ -30,7 +30,7 @@ import (
 )
 
 // fakeWebhook records requests and responds with a configurable status.
-type hook struct {
+type fakeWebhook struct {
 	*httptest.Server
 	mu      sync.Mutex
 	status  func(n int, body string) int
@@ -38,8 +38,8 @@ type hook struct {
 	arrived []string // bodies of the requests that got status 200
 }
 
-func newHook(t *testing.T) *hook {
-	h := &hook{status: func(int, string) int { return http.StatusOK }}
+func newFakeWebhook(t *testing.T) *fakeWebhook {
+	h := &fakeWebhook{status: func(int, string) int { return http.StatusOK }}
 	h.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		h.mu.Lock()
@@ -56,39 +56,39 @@ func newHook(t *testing.T) *hook {
 	return h
 }
 
-type outboxes struct{ known object.EventsStatus }
+type fakeOutboxes struct{ known object.EventsStatus }
 
-func (o *outboxes) EventsStatus(context.Context) (object.EventsStatus, error) {
+func (o *fakeOutboxes) EventsStatus(context.Context) (object.EventsStatus, error) {
 	return o.known, nil
 }
 
-func (o *outboxes) ForgetTarget(context.Context, string) error {
+func (o *fakeOutboxes) DeleteTargetState(context.Context, string) error {
 	o.known = object.EventsStatus{}
 	return nil
 }
 
 // singleAccount simulates a cluster in which the first account owns everything.
-type onlyFirst struct{ first access.Account }
+type singleAccount struct{ first access.Account }
 
-func (f onlyFirst) Account(string) (access.Account, bool) { return f.first, true }
-func (f onlyFirst) FindAccount(context.Context, string) (access.Account, error) {
+func (f singleAccount) Account(string) (access.Account, bool) { return f.first, true }
+func (f singleAccount) FindAccount(context.Context, string) (access.Account, error) {
 	return f.first, nil
 }
-func (onlyFirst) HeadBucket(context.Context, string) (object.BucketInfo, error) {
+func (singleAccount) HeadBucket(context.Context, string) (object.BucketInfo, error) {
 	return object.BucketInfo{}, nil
 }
-func (onlyFirst) ListBuckets(context.Context, string, string, int) ([]object.BucketInfo, bool, error) {
+func (singleAccount) ListBuckets(context.Context, string, string, int) ([]object.BucketInfo, bool, error) {
 	return nil, false, nil
 }
 
 // newTestTargets returns the Targets of one node in a test cluster.
-func node(t *testing.T, groups *metatest.Groups, root secret.Cluster, boxes Outboxes) *Targets {
+func newTestTargets(t *testing.T, groups *metatest.Groups, root secret.Cluster, boxes Outboxes) *Targets {
 	t.Helper()
 	first, err := access.FirstAccount(access.Config{Secret: root})
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, err := New(Config{Metadata: groups, Outboxes: boxes, Buckets: onlyFirst{first}, Accounts: onlyFirst{first}, Secret: root, Region: "us-east-1"})
+	all, err := New(Config{Metadata: groups, Outboxes: boxes, Buckets: singleAccount{first}, Accounts: singleAccount{first}, Secret: root, Region: "us-east-1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func node(t *testing.T, groups *metatest.Groups, root secret.Cluster, boxes Outb
 	return all
 }
 
-func newRoot(t *testing.T) secret.Cluster {
+func newClusterSecret(t *testing.T) secret.Cluster {
 	root, err := secret.Generate(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -106,9 +106,9 @@ func newRoot(t *testing.T) secret.Cluster {
 
 // TestCredentialsAreSentOnlyToWebhook checks that credentials appear in webhook requests but not in
 // stored records, status output or errors.
-func TestCredentialsReachTheWebhookAlone(t *testing.T) {
-	h, groups, root := newHook(t), metatest.New(1), newRoot(t)
-	one, other := node(t, groups, root, &outboxes{}), node(t, groups, root, &outboxes{})
+func TestCredentialsAreSentOnlyToWebhook(t *testing.T) {
+	h, groups, root := newFakeWebhook(t), metatest.New(1), newClusterSecret(t)
+	one, other := newTestTargets(t, groups, root, &fakeOutboxes{}), newTestTargets(t, groups, root, &fakeOutboxes{})
 	if known, err := other.Known(t.Context(), "hook"); known || err != nil {
 		t.Fatal(known, err)
 	}
@@ -120,21 +120,21 @@ func TestCredentialsReachTheWebhookAlone(t *testing.T) {
 		t.Error(s.ARN)
 	}
 	// Another node loads the target on first use.
-	if n, err := other.Deliver(t.Context(), "hook", []*metapb.Event{event("a", 1)}); n != 1 || err != nil {
+	if n, err := other.Deliver(t.Context(), "hook", []*metapb.Event{newEvent("a", 1)}); n != 1 || err != nil {
 		t.Fatal(n, err)
 	}
 	if got := h.header[0].Get("Authorization"); got != "Bearer in-token" {
 		t.Errorf("the webhook got %q", got)
 	}
 	h.status = func(int, string) int { return http.StatusInternalServerError }
-	testErr := one.TestFor(t.Context(), "hook")
+	testErr := one.SendTestEvent(t.Context(), "hook")
 	h.Close()
-	_, gone := one.Deliver(t.Context(), "hook", []*metapb.Event{event("a", 2)})
+	_, gone := one.Deliver(t.Context(), "hook", []*metapb.Event{newEvent("a", 2)})
 	all, err := one.Status(t.Context())
 	if testErr == nil || gone == nil || err != nil || len(all) != 1 {
 		t.Fatal(testErr, gone, err, all)
 	}
-	a, err := groups.Ask(t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: &metapb.ListDocuments{Collection: collection, Limit: 9}}})
+	a, err := groups.Query(t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: &metapb.ListDocuments{Collection: collection, Limit: 9}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,11 +147,11 @@ func TestCredentialsReachTheWebhookAlone(t *testing.T) {
 
 // TestWebhookFailuresPreserveOrder checks that an event counts as delivered only after all earlier
 // ones, and that events for the same key are never reordered.
-func TestWebhookFailuresKeepTheOrder(t *testing.T) {
-	h := newHook(t)
+func TestWebhookFailuresPreserveOrder(t *testing.T) {
+	h := newFakeWebhook(t)
 	h.status = func(n int, _ string) int { return []int{200, 200, 500, 200, 302, 200, 404}[n%7] }
 	target := Target{Name: "x", Kind: Webhook, URL: h.URL}
-	if err := target.check(); err != nil {
+	if err := target.validate(); err != nil {
 		t.Fatal(err)
 	}
 	s, err := openReceiver(&target, &Credentials{})
@@ -161,7 +161,7 @@ func TestWebhookFailuresKeepTheOrder(t *testing.T) {
 	defer s.close()
 	var events []*metapb.Event
 	for n := range 200 {
-		events = append(events, event(fmt.Sprint(n%7), n+1))
+		events = append(events, newEvent(fmt.Sprint(n%7), n+1))
 	}
 	for left := events; len(left) > 0; {
 		n, err := deliver(t.Context(), s, &target, left)
@@ -172,7 +172,7 @@ func TestWebhookFailuresKeepTheOrder(t *testing.T) {
 	}
 	newest, seen := map[string]string{}, map[string]bool{}
 	for _, text := range h.arrived {
-		var m struct{ Records []record }
+		var m struct{ Records []eventRecord }
 		if err := json.Unmarshal([]byte(text), &m); err != nil {
 			t.Fatal(err)
 		}
@@ -190,9 +190,9 @@ func TestWebhookFailuresKeepTheOrder(t *testing.T) {
 	}
 }
 
-func TestTargetsWithBacklogNeedForce(t *testing.T) {
-	groups, boxes := metatest.New(1), &outboxes{}
-	all := node(t, groups, newRoot(t), boxes)
+func TestRemovingTargetWithBacklogRequiresForce(t *testing.T) {
+	groups, boxes := metatest.New(1), &fakeOutboxes{}
+	all := newTestTargets(t, groups, newClusterSecret(t), boxes)
 	add := func(target Target) error { _, err := all.Add(t.Context(), target, Credentials{}); return err }
 	if err := add(Target{Name: "old", Kind: Redis, URL: "redis://127.0.0.1:1/0", Topic: "t"}); err != nil {
 		t.Fatal(err)
@@ -200,7 +200,7 @@ func TestTargetsWithBacklogNeedForce(t *testing.T) {
 	boxes.known.Outboxes = []*metapb.Outbox{{Target: "old", BucketName: "b", First: 3, Next: 8, Dropped: 2, OldestMs: 1}, {Target: "old", BucketName: "b", First: 1, Next: 2}}
 	boxes.known.Targets = []*metapb.TargetState{{Target: "old", SuccessMs: 5, ErrorMs: 4, Error: "gone by now"}, {Target: "old", ErrorMs: 9, Error: "refused"}}
 	s, err := all.Status(t.Context())
-	if err != nil || len(s) != 1 || s[0].Backlog != 6 || s[0].Dropped != 2 || s[0].LastError != "refused" || s[0].Behind == 0 || len(s[0].Buckets) != 1 {
+	if err != nil || len(s) != 1 || s[0].Backlog != 6 || s[0].Dropped != 2 || s[0].LastError != "refused" || s[0].BacklogSeconds == 0 || len(s[0].Buckets) != 1 {
 		t.Errorf("%+v, %v", s, err)
 	}
 	if err := all.Remove(t.Context(), "old", false); !kind.Is(err, kind.InvalidArgument) || !strings.Contains(err.Error(), "--force") {
@@ -217,7 +217,7 @@ func TestTargetsWithBacklogNeedForce(t *testing.T) {
 	}
 }
 
-func TestWrongTargetsAreRefused(t *testing.T) {
+func TestInvalidTargetsAreRejected(t *testing.T) {
 	for _, row := range []struct {
 		target Target
 		says   string
@@ -233,27 +233,27 @@ func TestWrongTargetsAreRefused(t *testing.T) {
 		{Target{Name: "a", Kind: Webhook, URL: "http://x", Format: "xml"}, "format"},
 		{Target{Name: "a", Kind: Webhook, URL: "http://x", Batch: 1001}, "batch"},
 	} {
-		if err := row.target.check(); !kind.Is(err, kind.InvalidArgument) || !strings.Contains(err.Error(), row.says) || strings.Contains(err.Error(), "hidden") {
+		if err := row.target.validate(); !kind.Is(err, kind.InvalidArgument) || !strings.Contains(err.Error(), row.says) || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%+v: %v", row.target, err)
 		}
 	}
 	several := Target{Name: "a", Kind: Kafka, URL: "kafka://a:9092,b:9093", Topic: "t"}
-	if err := several.check(); err != nil || !slices.Equal(several.at.brokers, []string{"a:9092", "b:9093"}) {
+	if err := several.validate(); err != nil || !slices.Equal(several.addr.brokers, []string{"a:9092", "b:9093"}) {
 		t.Error(err, several.URL)
 	}
 }
 
 // TestKeyEncodingRoundTrip checks that any key survives encoding in both formats, and that the
 // message is valid JSON.
-func TestKeysSurviveTheirEncoding(t *testing.T) {
+func TestKeyEncodingRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		e := event(rapid.String().Draw(t, "key"), 1)
+		e := newEvent(rapid.String().Draw(t, "key"), 1)
 		for _, format := range []string{FormatAWS, FormatMinIO} {
-			text, err := encode(&Target{Format: format}, []*metapb.Event{e})
+			text, err := encodeEvents(&Target{Format: format}, []*metapb.Event{e})
 			if err != nil || !json.Valid(text) || bytes.ContainsRune(text, '\n') {
 				t.Fatalf("%s, %v", text, err)
 			}
-			var m minioNotice
+			var m minioEnvelope
 			if err := json.Unmarshal(text, &m); err != nil {
 				t.Fatal(err)
 			}
@@ -265,7 +265,7 @@ func TestKeysSurviveTheirEncoding(t *testing.T) {
 }
 
 func TestMinIOFormat(t *testing.T) {
-	text, err := encode(&Target{Format: FormatMinIO}, []*metapb.Event{event("in/a b", 255)})
+	text, err := encodeEvents(&Target{Format: FormatMinIO}, []*metapb.Event{newEvent("in/a b", 255)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -275,7 +275,7 @@ func TestMinIOFormat(t *testing.T) {
 			t.Errorf("%s lacks %s", text, part)
 		}
 	}
-	text, err = encode(&Target{Format: FormatMinIO, Kind: Redis}, []*metapb.Event{event("a", 1)})
+	text, err = encodeEvents(&Target{Format: FormatMinIO, Kind: Redis}, []*metapb.Event{newEvent("a", 1)})
 	if err != nil || !strings.HasPrefix(string(text), `[{"Event":[{"eventVersion":"2.0"`) || !strings.HasSuffix(string(text), `}],"EventTime":"2023-11-14T22:13:20.123Z"}]`) {
 		t.Errorf("%s, %v", text, err)
 	}
@@ -283,7 +283,7 @@ func TestMinIOFormat(t *testing.T) {
 
 // TestErrorIsShownWhileEventsAreQueued checks that an error stays visible even if other events are
 // delivered.
-func TestErrorsAreShownWhileEventsWait(t *testing.T) {
+func TestErrorIsShownWhileEventsAreQueued(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
 	ago := func(d time.Duration) int64 { return now.Add(-d).UnixMilli() }
 	for _, c := range []struct {
@@ -300,7 +300,7 @@ func TestErrorsAreShownWhileEventsWait(t *testing.T) {
 		if c.oldest > 0 {
 			boxes = append(boxes, &metapb.Outbox{Target: "x", BucketName: "b", Next: 2, First: 1, OldestMs: ago(c.oldest)})
 		}
-		s.fill([]*metapb.TargetState{{Target: "x", SuccessMs: ago(c.arrived)}, {Target: "x", ErrorMs: ago(c.failed), Error: "refused"}}, boxes, time.Time{}, now)
+		s.aggregate([]*metapb.TargetState{{Target: "x", SuccessMs: ago(c.arrived)}, {Target: "x", ErrorMs: ago(c.failed), Error: "refused"}}, boxes, time.Time{}, now)
 		if s.LastError != c.want || s.FailedAt.IsZero() != (c.want == "") {
 			t.Errorf("%+v: the last error is %q at %s", c, s.LastError, s.FailedAt)
 		}
@@ -308,7 +308,7 @@ func TestErrorsAreShownWhileEventsWait(t *testing.T) {
 }
 
 // newEvent returns the nth event for a key.
-func event(key string, n int) *metapb.Event {
+func newEvent(key string, n int) *metapb.Event {
 	return &metapb.Event{Name: "ObjectCreated:Put", Rule: "r", TimeMs: 1_700_000_000_123, Sequence: uint64(n), Key: key, Size: 3, Etag: "e", ContentType: "text/plain",
 		Source: &metapb.EventSource{Bucket: "photos", Region: "us-east-1", Principal: "AWS:me"}}
 }

@@ -21,7 +21,7 @@ const (
 	webhookConnections = 4
 	// maxDrainSize is the maximum number of response bytes that are read so that the connection can
 	// be reused.
-	maxAnswer = 64 << 10
+	maxDrainSize = 64 << 10
 )
 
 // webhook sends events as POST requests.
@@ -35,11 +35,11 @@ type webhook struct {
 }
 
 func newWebhook(t *Target, c *Credentials) (sender, error) {
-	config, err := t.tls(c)
+	config, err := t.tlsConfig(c)
 	if err != nil {
 		return nil, err
 	}
-	w := &webhook{url: t.at.url, header: http.Header{"Content-Type": {"application/json"}, "User-Agent": {"Holdfast"}}}
+	w := &webhook{url: t.addr.url, header: http.Header{"Content-Type": {"application/json"}, "User-Agent": {"Holdfast"}}}
 	switch token := strings.TrimSpace(c.Token); {
 	case strings.Contains(token, " "):
 		w.header.Set("Authorization", token)
@@ -63,10 +63,10 @@ func (w *webhook) send(ctx context.Context, m *message) error {
 	req.Body, _ = body()
 	res, err := w.transport.RoundTrip(req)
 	if err != nil {
-		return plainError(err)
+		return stripURL(err)
 	}
 	defer res.Body.Close()
-	_, _ = io.CopyN(io.Discard, res.Body, maxAnswer)
+	_, _ = io.CopyN(io.Discard, res.Body, maxDrainSize)
 	switch {
 	case res.StatusCode < 200 || res.StatusCode >= 400:
 		return fmt.Errorf("the webhook returned %d %s", res.StatusCode, http.StatusText(res.StatusCode))

@@ -14,7 +14,7 @@ import (
 
 // Accounts returns the first account, followed by all other accounts sorted by name.
 func (s *Store) Accounts(ctx context.Context) ([]Account, error) {
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -39,44 +39,44 @@ func (s *Store) FindAccount(ctx context.Context, name string) (Account, error) {
 			return a, nil
 		}
 	}
-	if s.isFirst(name) {
+	if s.isFirstAccount(name) {
 		return all[0], nil
 	}
-	return Account{}, missing("account", name)
+	return Account{}, errNotFound("account", name)
 }
 
 // isFirstAccount reports whether name refers to the first account, whose former name was the root
 // access key. An older account may also be named "root", so callers must search the other accounts
 // first.
-func (s *Store) isFirst(name string) bool {
+func (s *Store) isFirstAccount(name string) bool {
 	a := &s.root.Account
 	return strings.EqualFold(name, a.Name) || strings.EqualFold(name, s.cfg.Root.User) || name == a.ID || name == a.Canonical
 }
 
-func checkEmail(email string) error {
+func validateEmail(email string) error {
 	name, host, ok := strings.Cut(email, "@")
 	if !ok || name == "" || host == "" || len(email) > maxEmail || strings.ContainsFunc(email, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`<>"\,;:`, r) }) {
-		return refuse(CodeValidation, "%q is not a valid email address.", email)
+		return newError(CodeValidation, "%q is not a valid email address.", email)
 	}
 	return nil
 }
 
 // AccountSpec holds the parameters of CreateAccount.
-type NewAccount struct {
+type AccountSpec struct {
 	Name, Email string
-	ID          string    // 12 digits, to preserve the ID of a migrated account; generated if empty
-	Key         *GivenKey // the root access key; generated if nil
+	ID          string   // 12 digits, to preserve the ID of a migrated account; generated if empty
+	Key         *KeySpec // the root access key; generated if nil
 }
 
 // CreateAccount creates an account and an access key for its root. The secret key cannot be
 // retrieved later.
-func (s *Store) CreateAccount(ctx context.Context, a NewAccount) (Account, sigv4.Credentials, error) {
+func (s *Store) CreateAccount(ctx context.Context, a AccountSpec) (Account, sigv4.Credentials, error) {
 	var none sigv4.Credentials
-	if err := checkName("name", a.Name, 64); err != nil {
+	if err := validateName("name", a.Name, 64); err != nil {
 		return Account{}, none, err
 	}
 	if a.Email != "" {
-		if err := checkEmail(a.Email); err != nil {
+		if err := validateEmail(a.Email); err != nil {
 			return Account{}, none, err
 		}
 	}
@@ -85,9 +85,9 @@ func (s *Store) CreateAccount(ctx context.Context, a NewAccount) (Account, sigv4
 		return Account{}, none, fmt.Errorf("access: read random bytes: %w", err)
 	}
 	if a.ID == "" {
-		a.ID = accountNumber(random[:8])
+		a.ID = formatAccountID(random[:8])
 	} else if len(a.ID) != 12 || strings.Trim(a.ID, "0123456789") != "" {
-		return Account{}, none, refuse(CodeValidation, "An account ID must have 12 digits.")
+		return Account{}, none, newError(CodeValidation, "An account ID must have 12 digits.")
 	}
 	g, key, err := s.newKey(a.Key, time.Time{})
 	if err != nil {
@@ -95,19 +95,19 @@ func (s *Store) CreateAccount(ctx context.Context, a NewAccount) (Account, sigv4
 	}
 	d := accountDoc{ID: a.ID, Canonical: hex.EncodeToString(random[8:]), Name: a.Name, Email: a.Email, Created: s.cfg.Now().UTC()}
 	key.Account = d.ID
-	err = s.change(ctx, func(c *edit) error {
+	err = s.transact(ctx, func(c *changeSet) error {
 		low := strings.ToLower(a.Name)
-		_, there := c.n.tables[tableAccounts].docs[low]
+		_, exists := c.n.tables[tableAccounts].docs[low]
 		_, taken := c.n.accounts[d.ID]
 		switch {
-		case there || s.isFirst(a.Name):
-			return alreadyThere("account", a.Name)
+		case exists || s.isFirstAccount(a.Name):
+			return errAlreadyExists("account", a.Name)
 		case taken:
-			return alreadyThere("account", a.ID)
+			return errAlreadyExists("account", a.ID)
 		case len(c.n.tables[tableAccounts].docs) >= maxAccounts:
-			return quota("Accounts", maxAccounts)
+			return errQuotaExceeded("Accounts", maxAccounts)
 		}
-		if err := c.takeEmail(a.Email, d.ID); err != nil {
+		if err := c.reserveEmail(a.Email, d.ID); err != nil {
 			return err
 		}
 		c.put(tableAccounts, low, &d)
@@ -121,13 +121,13 @@ func (s *Store) CreateAccount(ctx context.Context, a NewAccount) (Account, sigv4
 }
 
 // reserveEmail records account as the owner of email. It fails if the address is in use.
-func (c *edit) takeEmail(email, account string) error {
+func (c *changeSet) reserveEmail(email, account string) error {
 	if email == "" {
 		return nil
 	}
 	low := strings.ToLower(email)
 	if _, taken := c.n.tables[tableEmails].docs[low]; taken {
-		return refuse(CodeAlreadyExists, "The email address is already used by another account.")
+		return newError(CodeAlreadyExists, "The email address is already used by another account.")
 	}
 	c.put(tableEmails, low, &emailDoc{account})
 	return nil
@@ -135,24 +135,24 @@ func (c *edit) takeEmail(email, account string) error {
 
 // UpdateAccount sets an account's email address and whether it is disabled. Nil arguments leave the
 // setting unchanged. Disabling an account disables all its keys and sessions.
-func (s *Store) SetAccount(ctx context.Context, name string, email *string, disabled *bool) error {
+func (s *Store) UpdateAccount(ctx context.Context, name string, email *string, disabled *bool) error {
 	if email != nil && *email != "" {
-		if err := checkEmail(*email); err != nil {
+		if err := validateEmail(*email); err != nil {
 			return err
 		}
 	}
-	return s.change(ctx, func(c *edit) error {
-		low, old, err := s.ownAccount(c.n, name)
+	return s.transact(ctx, func(c *changeSet) error {
+		low, old, err := s.findAccountDoc(c.n, name)
 		if err != nil {
 			return err
 		}
 		d := *old
 		if email != nil && !strings.EqualFold(*email, d.Email) {
-			if err := c.takeEmail(*email, d.ID); err != nil {
+			if err := c.reserveEmail(*email, d.ID); err != nil {
 				return err
 			}
 			if d.Email != "" {
-				c.drop(tableEmails, strings.ToLower(d.Email))
+				c.delete(tableEmails, strings.ToLower(d.Email))
 			}
 		}
 		if email != nil {
@@ -168,37 +168,37 @@ func (s *Store) SetAccount(ctx context.Context, name string, email *string, disa
 
 // findAccountDoc returns the document name and document of the account with the given name or ID.
 // It fails for the first account, which has no document.
-func (s *Store) ownAccount(n *snapshot, name string) (string, *accountDoc, error) {
+func (s *Store) findAccountDoc(n *snapshot, name string) (string, *accountDoc, error) {
 	for low, r := range n.tables[tableAccounts].docs {
 		if d, ok := r.value.(*accountDoc); ok && (strings.EqualFold(d.Name, name) || d.ID == name || d.Canonical == name) {
 			return low, d, nil
 		}
 	}
-	if s.isFirst(name) {
-		return "", nil, refuse(CodeUnmodifiable, "The first account belongs to the server's root credentials and cannot be modified.")
+	if s.isFirstAccount(name) {
+		return "", nil, newError(CodeUnmodifiable, "The first account belongs to the server's root credentials and cannot be modified.")
 	}
-	return "", nil, missing("account", name)
+	return "", nil, errNotFound("account", name)
 }
 
 // DeleteAccount deletes an account and its root keys. The account must have no users, groups, roles
 // or policies. The caller must check that it owns no buckets.
 func (s *Store) DeleteAccount(ctx context.Context, name string) error {
-	return s.change(ctx, func(c *edit) error {
-		low, d, err := s.ownAccount(c.n, name)
+	return s.transact(ctx, func(c *changeSet) error {
+		low, d, err := s.findAccountDoc(c.n, name)
 		if err != nil {
 			return err
 		}
-		if len(list(c.n, tableUsers, d.ID, all[*Entity]))+len(list(c.n, tableGroups, d.ID, all[*Entity]))+
-			len(list(c.n, tableRoles, d.ID, all[*Entity]))+len(list(c.n, tablePolicies, d.ID, all[*Managed])) > 0 {
-			return refuse(CodeDeleteConflict, "The account still has users, groups, roles or policies.")
+		if len(listInAccount(c.n, tableUsers, d.ID, matchAll[*Entity]))+len(listInAccount(c.n, tableGroups, d.ID, matchAll[*Entity]))+
+			len(listInAccount(c.n, tableRoles, d.ID, matchAll[*Entity]))+len(listInAccount(c.n, tablePolicies, d.ID, matchAll[*ManagedPolicy])) > 0 {
+			return newError(CodeDeleteConflict, "The account still has users, groups, roles or policies.")
 		}
 		for _, k := range c.n.keysOf(d.ID, "") {
-			c.dropKey(k.AccessKey)
+			c.deleteKey(k.AccessKey)
 		}
 		if d.Email != "" {
-			c.drop(tableEmails, strings.ToLower(d.Email))
+			c.delete(tableEmails, strings.ToLower(d.Email))
 		}
-		c.drop(tableAccounts, low)
+		c.delete(tableAccounts, low)
 		return nil
 	})
 }

@@ -17,29 +17,29 @@ type Bearer struct {
 
 // VerifyBearer verifies a token against the account's identity providers. If the token is rejected,
 // the error is an *Error or an *oidc.Error.
-func (s *Store) Bearer(ctx context.Context, account, raw string) (*Bearer, error) {
+func (s *Store) VerifyBearer(ctx context.Context, account, raw string) (*Bearer, error) {
 	raw = strings.TrimSpace(raw)
-	issuer, err := oidc.ClaimedIssuer(raw)
+	issuer, err := oidc.UnverifiedIssuer(raw)
 	if err != nil {
 		return nil, err
 	}
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	_, open := n.account(account)
-	for _, p := range list(n, tableProviders, account, all[*Provider]) {
+	_, open := n.enabledAccount(account)
+	for _, p := range listInAccount(n, tableProviders, account, matchAll[*Provider]) {
 		if open && oidc.SameIssuer(p.Issuer, issuer) {
 			t, err := s.cfg.Tokens.Verify(ctx, &p.Provider, raw)
 			return &Bearer{t, p}, err
 		}
 	}
-	return nil, refuse(oidc.CodeInvalidToken, "No OpenIDConnect provider found in your account for %.300s", issuer)
+	return nil, newError(oidc.CodeInvalidToken, "No OpenIDConnect provider found in your account for %.300s", issuer)
 }
 
 // ConditionKeys returns the condition keys for the bearer's request to assume a role.
-func (b *Bearer) Keys() map[string][]string {
-	keys := claimKeys(b.Provider.Name(), b.Claims)
+func (b *Bearer) ConditionKeys() map[string][]string {
+	keys := claimConditionKeys(b.Provider.Name(), b.Claims)
 	keys["aws:federatedprovider"] = []string{b.Provider.ARN()}
 	for _, t := range b.Tags {
 		keys["aws:requesttag/"+strings.ToLower(t.Key)] = t.Values
@@ -51,7 +51,7 @@ func (b *Bearer) Keys() map[string][]string {
 // claimConditionKeys returns a lower-case condition key PROVIDER:CLAIM for each claim. It adds each
 // key with and without a slash after the provider, because the issuer and the policy may differ in
 // a trailing slash.
-func claimKeys(provider string, claims map[string][]string) map[string][]string {
+func claimConditionKeys(provider string, claims map[string][]string) map[string][]string {
 	provider = strings.ToLower(strings.TrimSuffix(provider, "/"))
 	keys := make(map[string][]string, 2*len(claims)+2)
 	for name, values := range claims {
@@ -62,8 +62,8 @@ func claimKeys(provider string, claims map[string][]string) map[string][]string 
 
 // NewBearerRequest returns a policy request by the bearer to perform action on role. It adds keys
 // to the bearer's condition keys, which take precedence.
-func (s *Store) Request(b *Bearer, role *Entity, action string, keys map[string][]string) *policy.Request {
-	all := b.Keys()
+func (s *Store) NewBearerRequest(b *Bearer, role *Entity, action string, keys map[string][]string) *policy.Request {
+	all := b.ConditionKeys()
 	for k, v := range keys {
 		if _, there := all[k]; !there {
 			all[k] = v
@@ -76,7 +76,7 @@ func (s *Store) Request(b *Bearer, role *Entity, action string, keys map[string]
 }
 
 // webIdentity holds the parts of an identity provider's token that are stored in a session.
-type web struct {
+type webIdentity struct {
 	Provider string              `json:"provider"`         // ARN of the provider
 	Claims   map[string][]string `json:"claims,omitempty"` // the claims that policies can use
 	Tags     []oidc.Tag          `json:"tags,omitempty"`
@@ -85,24 +85,24 @@ type web struct {
 }
 
 // roleSessionClaims lists the claims that a role's policies can use in conditions, as on AWS.
-var keptClaims = []string{"sub", "aud", "azp", "amr"}
+var roleSessionClaims = []string{"sub", "aud", "azp", "amr"}
 
 // newWebIdentity returns the bearer's provider, session tags and the given claims, for storage in a
 // session token.
-func (b *Bearer) kept(claims []string) (*web, error) {
-	w := &web{Provider: b.Provider.ARN(), Claims: map[string][]string{}, Tags: b.Tags}
+func (b *Bearer) newWebIdentity(claims []string) (*webIdentity, error) {
+	w := &webIdentity{Provider: b.Provider.ARN(), Claims: map[string][]string{}, Tags: b.Tags}
 	for _, name := range claims {
 		if v := b.Claims[name]; len(v) > 0 {
 			w.Claims[name] = v
 		}
 	}
 	if len(b.Tags) > maxTags {
-		return nil, refuse(CodePackedPolicyTooLarge, "The token has %d session tags, but the maximum is %d.", len(b.Tags), maxTags)
+		return nil, newError(CodePackedPolicyTooLarge, "The token has %d session tags, but the maximum is %d.", len(b.Tags), maxTags)
 	}
 	for _, t := range b.Tags {
 		for _, v := range t.Values {
-			if e, wrong := AsError(checkTags([]Tag{{t.Key, v}})); wrong {
-				return nil, refuse(oidc.CodeInvalidToken, "The token has an invalid session tag. %s", e.Message)
+			if e, wrong := AsError(validateTags([]Tag{{t.Key, v}})); wrong {
+				return nil, newError(oidc.CodeInvalidToken, "The token has an invalid session tag. %s", e.Message)
 			}
 		}
 	}
@@ -110,15 +110,15 @@ func (b *Bearer) kept(claims []string) (*web, error) {
 }
 
 // conditionKeys returns the condition keys for requests made with the session.
-func (w *web) keys() map[string][]string {
+func (w *webIdentity) conditionKeys() map[string][]string {
 	_, name, _ := strings.Cut(w.Provider, ":"+providerKind)
-	keys := claimKeys(name, w.Claims)
+	keys := claimConditionKeys(name, w.Claims)
 	keys["aws:federatedprovider"] = []string{w.Provider}
 	for _, t := range w.Tags {
 		keys[principalTag+strings.ToLower(t.Key)] = t.Values
 	}
 	if len(w.Policies) > 0 {
-		maps.Copy(keys, jwtKeys(w.Claims))
+		maps.Copy(keys, jwtConditionKeys(w.Claims))
 	}
 	return keys
 }

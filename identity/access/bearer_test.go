@@ -12,26 +12,26 @@ import (
 )
 
 // newStoreWithPolicyClaim returns a Store whose policy claim is "Groups".
-func (b *bench) claimed(t *testing.T, idp *oidctest.Provider) *Store {
+func (b *fixture) newStoreWithPolicyClaim(t *testing.T, idp *oidctest.Provider) *Store {
 	t.Helper()
-	s := b.store(t)
+	s := b.newStore(t)
 	s.cfg.SignIn = oidc.SignIn{Issuer: idp.Issuer, ClientID: "app", PolicyClaim: "Groups"}
 	return s
 }
 
 func TestClaimListsPolicies(t *testing.T) {
-	b, idp := newBench(t), oidctest.New(t)
-	s := b.claimed(t, idp)
-	ctx, account := t.Context(), s.First().ID
-	must[*Managed](t)(s.CreatePolicy(ctx, Managed{Account: account, Name: "home"},
+	b, idp := newFixture(t), oidctest.New(t)
+	s := b.newStoreWithPolicyClaim(t, idp)
+	ctx, account := t.Context(), s.FirstAccount().ID
+	must[*ManagedPolicy](t)(s.CreatePolicy(ctx, ManagedPolicy{Account: account, Name: "home"},
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:PutObject","Resource":"arn:aws:s3:::${jwt:preferred_username}/*"}]}`))
 	for name, groups := range map[string]any{"text": "home, readonly,unknown", "list": []string{"unknown", "home", "readonly"}} {
 		raw := idp.Sign(t, b.clock(), oidctest.Claims{"groups": groups, "preferred_username": "ann", "sub": "a|1"})
-		bearer, session, err := s.SessionByClaim(ctx, raw, Terms{Duration: time.Hour})
+		bearer, session, err := s.NewClaimSession(ctx, raw, SessionOptions{Duration: time.Hour})
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := s.open(ctx, session.AccessKey, session.SessionToken)
+		c, err := s.lookupSession(ctx, session.AccessKey, session.SessionToken)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,23 +49,23 @@ func TestClaimListsPolicies(t *testing.T) {
 			t.Errorf("%+v", who.Principal)
 		}
 		s.cfg.SignIn.PolicyClaim = ""
-		if _, err := s.open(ctx, session.AccessKey, session.SessionToken); code(err) != "InvalidToken" {
+		if _, err := s.lookupSession(ctx, session.AccessKey, session.SessionToken); errorCode(err) != "InvalidToken" {
 			t.Errorf("%s: session is still valid after the policy claim was unset: %v", name, err)
 		}
 		s.cfg.SignIn.PolicyClaim = "groups"
 	}
 }
 
-func TestClaimWithoutPoliciesIsRefused(t *testing.T) {
-	b, idp, other := newBench(t), oidctest.New(t), oidctest.New(t)
-	s := b.claimed(t, idp)
+func TestClaimWithoutPoliciesIsRejected(t *testing.T) {
+	b, idp, other := newFixture(t), oidctest.New(t), oidctest.New(t)
+	s := b.newStoreWithPolicyClaim(t, idp)
 	for cause, raw := range map[string]string{
 		"no claim Groups": idp.Sign(t, b.clock(), nil),
 		`None of the policies in the claim Groups exists`: idp.Sign(t, b.clock(), oidctest.Claims{"groups": "staff"}),
 		"issued by": other.Sign(t, b.clock(), oidctest.Claims{"groups": "readwrite"}),
 		"audience":  idp.Sign(t, b.clock(), oidctest.Claims{"groups": "readwrite", "aud": "other"}),
 	} {
-		if _, _, err := s.SessionByClaim(t.Context(), raw, Terms{Duration: time.Hour}); err == nil || !strings.Contains(err.Error(), cause) {
+		if _, _, err := s.NewClaimSession(t.Context(), raw, SessionOptions{Duration: time.Hour}); err == nil || !strings.Contains(err.Error(), cause) {
 			t.Errorf("%v; want %q", err, cause)
 		}
 	}
@@ -73,10 +73,10 @@ func TestClaimWithoutPoliciesIsRefused(t *testing.T) {
 
 // Release 0.1.0 opens tokens with only the access key as additional data. It must fail to open this
 // one, because it would mistake a session without a role for a root session.
-func TestOlderVersionsRefuseSessionsByToken(t *testing.T) {
-	b, idp := newBench(t), oidctest.New(t)
-	s := b.claimed(t, idp)
-	_, session, err := s.SessionByClaim(t.Context(), idp.Sign(t, b.clock(), oidctest.Claims{"groups": "readwrite"}), Terms{Duration: time.Hour})
+func TestOlderVersionsRejectWebIdentitySessions(t *testing.T) {
+	b, idp := newFixture(t), oidctest.New(t)
+	s := b.newStoreWithPolicyClaim(t, idp)
+	_, session, err := s.NewClaimSession(t.Context(), idp.Sign(t, b.clock(), oidctest.Claims{"groups": "readwrite"}), SessionOptions{Duration: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,40 +8,40 @@ import (
 )
 
 // The default version of a policy applies to every user that it is attached to, on all nodes.
-func TestPolicyGoesBackToAnEarlierVersion(t *testing.T) {
-	b := newBench(t)
-	s, other := b.store(t), b.store(t)
-	a := s.First().ID
-	c := b.user(t, s, a, "ann")
+func TestPolicyVersionRollback(t *testing.T) {
+	b := newFixture(t)
+	s, other := b.newStore(t), b.newStore(t)
+	a := s.FirstAccount().ID
+	c := b.createUser(t, s, a, "ann")
 	const reads = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:ListBucket","Resource":"*"}]}`
-	m := must[*Managed](t)(s.CreatePolicy(t.Context(), Managed{Account: a, Name: "p"}, reads))
+	m := must[*ManagedPolicy](t)(s.CreatePolicy(t.Context(), ManagedPolicy{Account: a, Name: "p"}, reads))
 	if err := s.Attach(t.Context(), a, User, "ann", m.ARN()); err != nil {
 		t.Fatal(err)
 	}
 	deletes := func(when string, want bool) {
 		t.Helper()
 		for _, s := range []*Store{s, other} {
-			if _, err := s.fresh(t.Context()); err != nil {
+			if _, err := s.freshSnapshot(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if i := who(t, s, c.AccessKey); !i.may(policy.ListBucket, "b") || i.may(policy.DeleteBucket, "b") != want {
-				t.Errorf("%s: may list: %t, may delete: %t", when, i.may(policy.ListBucket, "b"), i.may(policy.DeleteBucket, "b"))
+			if i := lookupIdentity(t, s, c.AccessKey); !i.isAllowed(policy.ListBucket, "b") || i.isAllowed(policy.DeleteBucket, "b") != want {
+				t.Errorf("%s: may list: %t, may delete: %t", when, i.isAllowed(policy.ListBucket, "b"), i.isAllowed(policy.DeleteBucket, "b"))
 			}
 		}
 	}
 	v := must[Version](t)(s.AddVersion(t.Context(), a, m.ARN(), allowAll, false))
 	deletes("with a version that is not used yet", false)
-	if err := s.UseVersion(t.Context(), a, m.ARN(), v.ID); err != nil {
+	if err := s.SetDefaultVersion(t.Context(), a, m.ARN(), v.ID); err != nil {
 		t.Fatal(err)
 	}
 	deletes("with the new version", true)
 	wantCode(t, s.DeleteVersion(t.Context(), a, m.ARN(), v.ID), CodeDeleteConflict)
-	if err := s.UseVersion(t.Context(), a, m.ARN(), "v1"); err != nil {
+	if err := s.SetDefaultVersion(t.Context(), a, m.ARN(), "v1"); err != nil {
 		t.Fatal(err)
 	}
 	deletes("after the rollback", false)
 	for range maxVersions + 2 { // scripts replace the policy on every run
-		if err := s.Replace(t.Context(), a, m.ARN(), allowAll); err != nil {
+		if err := s.ReplacePolicy(t.Context(), a, m.ARN(), allowAll); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -49,11 +49,11 @@ func TestPolicyGoesBackToAnEarlierVersion(t *testing.T) {
 }
 
 // After a rejected change, the key keeps its secret and permissions.
-func TestRefusedChangeOfAKeyChangesNothing(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
-	a := s.First().ID
-	if _, _, err := s.CreateKey(t.Context(), a, "", &GivenKey{AccessKey: "service", SecretKey: "service-secret"}, time.Time{}); err != nil {
+func TestRejectedKeyChangeHasNoEffect(t *testing.T) {
+	b := newFixture(t)
+	s := b.newStore(t)
+	a := s.FirstAccount().ID
+	if _, _, err := s.CreateKey(t.Context(), a, "", &KeySpec{AccessKey: "service", SecretKey: "service-secret"}, time.Time{}); err != nil {
 		t.Fatal(err)
 	}
 	const nothing = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"*","Resource":"*"}]}`
@@ -72,25 +72,25 @@ func TestRefusedChangeOfAKeyChangesNothing(t *testing.T) {
 			t.Errorf("%s was accepted", what)
 		}
 		c, ok, err := s.Lookup(t.Context(), "service")
-		if err != nil || !ok || c.SecretKey != "service-secret" || !who(t, s, "service").may(policy.DeleteBucket, "b") {
+		if err != nil || !ok || c.SecretKey != "service-secret" || !lookupIdentity(t, s, "service").isAllowed(policy.DeleteBucket, "b") {
 			t.Errorf("after %s the key has changed: %t, %v", what, ok, err)
 		}
 	}
 	if err := s.ChangeKey(t.Context(), a, "", "service", KeyChange{SecretKey: "another-secret", Policy: &limits}); err != nil {
 		t.Fatal(err)
 	}
-	if c, ok, err := s.Lookup(t.Context(), "service"); err != nil || !ok || c.SecretKey != "another-secret" || who(t, s, "service").may(policy.DeleteBucket, "b") {
+	if c, ok, err := s.Lookup(t.Context(), "service"); err != nil || !ok || c.SecretKey != "another-secret" || lookupIdentity(t, s, "service").isAllowed(policy.DeleteBucket, "b") {
 		t.Errorf("the valid change was not applied: %t, %v", ok, err)
 	}
 }
 
 // A changed secret must be detected, so that requests signed with the old one can be aborted.
-func TestAnotherSecretIsSeen(t *testing.T) {
-	s := newBench(t).store(t)
-	a := s.First().ID
+func TestSameSecretDetectsChangedSecret(t *testing.T) {
+	s := newFixture(t).newStore(t)
+	a := s.FirstAccount().ID
 	put := func(secret string) *Identity {
 		t.Helper()
-		if err := s.PutKey(t.Context(), a, "", GivenKey{AccessKey: "service", SecretKey: secret}); err != nil {
+		if err := s.PutKey(t.Context(), a, "", KeySpec{AccessKey: "service", SecretKey: secret}); err != nil {
 			t.Fatal(err)
 		}
 		c, ok, err := s.Lookup(t.Context(), "service")

@@ -15,9 +15,9 @@ import (
 
 // federatedSessionClaims lists the claims that such policies can use as jwt:NAME. They identify the
 // user.
-var namedClaims = []string{"sub", "aud", "azp", "iss", "preferred_username", "upn", "email", "name", "given_name", "family_name"}
+var federatedSessionClaims = []string{"sub", "aud", "azp", "iss", "preferred_username", "upn", "email", "name", "given_name", "family_name"}
 
-func jwtKeys(claims map[string][]string) map[string][]string {
+func jwtConditionKeys(claims map[string][]string) map[string][]string {
 	keys := make(map[string][]string, len(claims))
 	for name, v := range claims {
 		keys["jwt:"+name] = v
@@ -26,23 +26,23 @@ func jwtKeys(claims map[string][]string) map[string][]string {
 }
 
 // HasPolicyClaim reports whether the operator has configured a claim that lists policies.
-func (s *Store) TakesPolicyClaim() bool { return s.cfg.SignIn.PolicyClaim != "" }
+func (s *Store) HasPolicyClaim() bool { return s.cfg.SignIn.PolicyClaim != "" }
 
 // NewClaimSession creates a session with the policies listed in the token's policy claim. It skips
 // names that match no policy, because the claim may be a list of groups.
-func (s *Store) SessionByClaim(ctx context.Context, raw string, t Terms) (*Bearer, Session, error) {
-	b, policies, err := s.claimedPolicies(ctx, raw)
+func (s *Store) NewClaimSession(ctx context.Context, raw string, t SessionOptions) (*Bearer, Session, error) {
+	b, policies, err := s.resolvePolicyClaim(ctx, raw)
 	if err != nil {
 		return nil, Session{}, err
 	}
-	if t.web, err = b.kept(namedClaims); err != nil {
+	if t.web, err = b.newWebIdentity(federatedSessionClaims); err != nil {
 		return nil, Session{}, err
 	}
 	for _, m := range policies {
 		t.web.Policies = append(t.web.Policies, Attachment{m.ARN(), m.ID})
 	}
 	t.Name, t.Lineage = federatedName(b.Subject), b.Lineage()
-	session, err := s.sessionFor(ctx, claims{Account: s.First().ID}, t)
+	session, err := s.newSession(ctx, claims{Account: s.FirstAccount().ID}, t)
 	who := federatedPrincipal(&s.root.Account, t.Name)
 	session.ARN, session.ID = who.ARN, who.ID
 	return b, session, err
@@ -50,10 +50,10 @@ func (s *Store) SessionByClaim(ctx context.Context, raw string, t Terms) (*Beare
 
 // resolvePolicyClaim verifies a token from the configured provider and returns the policies listed
 // in its policy claim.
-func (s *Store) claimedPolicies(ctx context.Context, raw string) (*Bearer, []*Managed, error) {
-	account, signIn := s.First().ID, s.cfg.SignIn
+func (s *Store) resolvePolicyClaim(ctx context.Context, raw string) (*Bearer, []*ManagedPolicy, error) {
+	account, signIn := s.FirstAccount().ID, s.cfg.SignIn
 	p := &Provider{Account: account, Provider: oidc.Provider{Issuer: signIn.Issuer, ClientIDs: []string{signIn.ClientID}}}
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -65,23 +65,23 @@ func (s *Store) claimedPolicies(ctx context.Context, raw string) (*Bearer, []*Ma
 		return nil, nil, err
 	}
 	var names []string
-	var policies []*Managed
+	var policies []*ManagedPolicy
 	for _, v := range token.Claims[strings.ToLower(signIn.PolicyClaim)] {
 		for name := range strings.SplitSeq(v, ",") {
 			if name = strings.TrimSpace(name); name == "" {
 				continue
 			}
 			names = append(names, name)
-			if m, err := n.policyNamed(account, name); err == nil {
+			if m, err := n.policyByName(account, name); err == nil {
 				policies = append(policies, m)
 			}
 		}
 	}
 	switch {
 	case len(names) == 0:
-		return nil, nil, refuse(CodeNoPolicies, "The token has no claim %s, which must list the user's policies. Configure the provider to add it to ID tokens.", signIn.PolicyClaim)
+		return nil, nil, newError(CodeNoPolicies, "The token has no claim %s, which must list the user's policies. Configure the provider to add it to ID tokens.", signIn.PolicyClaim)
 	case len(policies) == 0:
-		return nil, nil, refuse(CodeNoPolicies, "None of the policies in the claim %s exists: %.300q.", signIn.PolicyClaim, names)
+		return nil, nil, newError(CodeNoPolicies, "None of the policies in the claim %s exists: %.300q.", signIn.PolicyClaim, names)
 	}
 	return &Bearer{token, p}, policies, nil
 }
@@ -90,7 +90,7 @@ func (s *Store) claimedPolicies(ctx context.Context, raw string) (*Bearer, []*Ma
 // has invalid characters is replaced by "~" and its hash, which cannot collide with a valid
 // subject.
 func federatedName(subject string) string {
-	if isWord(subject, nameMarks, 128) {
+	if isValidName(subject, namePunctuation, 128) {
 		return subject
 	}
 	sum := sha256.Sum256([]byte(subject))
@@ -99,11 +99,11 @@ func federatedName(subject string) string {
 
 // federatedIdentity returns the identity of a session that has no role. It returns nil if the
 // policy claim is no longer configured.
-func (s *Store) federated(n *snapshot, a *Account, c *claims) *Identity {
-	if !s.TakesPolicyClaim() {
+func (s *Store) federatedIdentity(n *snapshot, a *Account, c *claims) *Identity {
+	if !s.HasPolicyClaim() {
 		return nil
 	}
-	return &Identity{Principal: federatedPrincipal(a, c.Name), Account: *a, Policies: n.attached(a.ID, c.Web.Policies)}
+	return &Identity{Principal: federatedPrincipal(a, c.Name), Account: *a, Policies: n.attachedPolicies(a.ID, c.Web.Policies)}
 }
 
 func federatedPrincipal(a *Account, name string) policy.Principal {

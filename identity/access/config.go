@@ -15,11 +15,11 @@ import (
 
 const (
 	// pollInterval is how often a Store checks for changes.
-	pollEvery = time.Second
+	pollInterval = time.Second
 	// maxSnapshotAge is the maximum age of a snapshot that is used for authorization.
-	maxAge = 2 * time.Second
+	maxSnapshotAge = 2 * time.Second
 	// refreshTimeout limits how long a request waits for a snapshot refresh.
-	askTimeout = 5 * time.Second
+	refreshTimeout = 5 * time.Second
 	// applyTimeout limits the duration of a write, including retries.
 	applyTimeout = 20 * time.Second
 )

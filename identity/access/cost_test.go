@@ -14,23 +14,23 @@ import (
 )
 
 // countingGroup counts the documents that are read from a group.
-type counted struct {
+type countingGroup struct {
 	documents.Group
 	read atomic.Int64
 }
 
-func (c *counted) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	a, err := c.Group.Ask(ctx, group, q)
+func (c *countingGroup) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	a, err := c.Group.Query(ctx, group, q)
 	c.read.Add(int64(len(a.GetDocuments())))
 	return a, err
 }
 
 // checkSnapshotCurrent compares the snapshot of s with the snapshot of a new Store that has read
 // all documents.
-func (b *bench) same(t *testing.T, s *Store) {
+func (b *fixture) checkSnapshotCurrent(t *testing.T, s *Store) {
 	t.Helper()
-	other := b.store(t)
-	want, err := other.fresh(t.Context())
+	other := b.newStore(t)
+	want, err := other.freshSnapshot(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,29 +42,29 @@ func (b *bench) same(t *testing.T, s *Store) {
 			t.Errorf("%s: revision %d with %v, want %d with %v", collections[i], a.revision, a.names, b.revision, b.names)
 		}
 	}
-	if got.changes != want.changes || !slices.Equal(slices.Sorted(maps.Keys(got.byID)), slices.Sorted(maps.Keys(want.byID))) {
+	if got.changeRevision != want.changeRevision || !slices.Equal(slices.Sorted(maps.Keys(got.byID)), slices.Sorted(maps.Keys(want.byID))) {
 		t.Error("the snapshot's revision or ID index is out of date")
 	}
 }
 
 // After changing a user, a node must not reread the other users.
-func TestAChangeReadsNothingAgain(t *testing.T) {
-	b := newBench(t)
-	c := &counted{Group: b.groups}
-	s := b.store(t)
+func TestWriteDoesNotRereadDocuments(t *testing.T) {
+	b := newFixture(t)
+	c := &countingGroup{Group: b.groups}
+	s := b.newStore(t)
 	s.cfg.Metadata = c
-	a := s.First().ID
+	a := s.FirstAccount().ID
 	for i := range 200 {
-		b.user(t, s, a, fmt.Sprintf("User%03d", i))
+		b.createUser(t, s, a, fmt.Sprintf("User%03d", i))
 	}
 	must[*Entity](t)(s.Create(t.Context(), Entity{Kind: Group, Account: a, Name: "staff"}))
-	m := must[*Managed](t)(s.CreatePolicy(t.Context(), Managed{Account: a, Name: "p"}, allowAll))
+	m := must[*ManagedPolicy](t)(s.CreatePolicy(t.Context(), ManagedPolicy{Account: a, Name: "p"}, allowAll))
 	for what, change := range map[string]func() error{
 		"attach":  func() error { return s.Attach(t.Context(), a, User, "user007", m.ARN()) },
-		"join":    func() error { return s.Join(t.Context(), a, "staff", "user008") },
+		"join":    func() error { return s.AddUserToGroup(t.Context(), a, "staff", "user008") },
 		"rename":  func() error { return s.Rename(t.Context(), a, User, "user009", "Zoe", "") },
 		"delete":  func() error { return s.Delete(t.Context(), a, User, "user010", true) },
-		"replace": func() error { return s.Replace(t.Context(), a, m.ARN(), allowAll) },
+		"replace": func() error { return s.ReplacePolicy(t.Context(), a, m.ARN(), allowAll) },
 	} {
 		if err := change(); err != nil {
 			t.Fatalf("%s: %v", what, err)
@@ -73,14 +73,14 @@ func TestAChangeReadsNothingAgain(t *testing.T) {
 	if n := c.read.Load(); n > 0 {
 		t.Errorf("%d documents were read", n)
 	}
-	b.same(t, s)
+	b.checkSnapshotCurrent(t, s)
 }
 
 // Each node must see the changes that other nodes made concurrently.
-func TestChangesOfSeveralNodesAreAllSeen(t *testing.T) {
-	b := newBench(t)
-	nodes := []*Store{b.store(t), b.store(t), b.store(t)}
-	a := nodes[0].First().ID
+func TestConcurrentWritesAreVisibleOnAllNodes(t *testing.T) {
+	b := newFixture(t)
+	nodes := []*Store{b.newStore(t), b.newStore(t), b.newStore(t)}
+	a := nodes[0].FirstAccount().ID
 	var wg sync.WaitGroup
 	for n, s := range nodes {
 		for i := range 20 {
@@ -93,10 +93,10 @@ func TestChangesOfSeveralNodesAreAllSeen(t *testing.T) {
 	}
 	wg.Wait()
 	for _, s := range nodes {
-		if _, err := s.fresh(t.Context()); err != nil {
+		if _, err := s.freshSnapshot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		b.same(t, s)
+		b.checkSnapshotCurrent(t, s)
 		if all, err := s.List(t.Context(), a, User, ""); err != nil || len(all) != 60 {
 			t.Errorf("%d users, %v", len(all), err)
 		}
@@ -104,23 +104,23 @@ func TestChangesOfSeveralNodesAreAllSeen(t *testing.T) {
 }
 
 // Attachments are counted once per snapshot, not for every page of a listing.
-func TestAPageOfPoliciesCountsNothingAgain(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
-	a := s.First().ID
+func TestAttachmentCountsAreCached(t *testing.T) {
+	b := newFixture(t)
+	s := b.newStore(t)
+	a := s.FirstAccount().ID
 	for i := range 100 {
-		m := must[*Managed](t)(s.CreatePolicy(t.Context(), Managed{Account: a, Name: fmt.Sprint("p", i)}, allowAll))
+		m := must[*ManagedPolicy](t)(s.CreatePolicy(t.Context(), ManagedPolicy{Account: a, Name: fmt.Sprint("p", i)}, allowAll))
 		must[*Entity](t)(s.Create(t.Context(), Entity{Kind: User, Account: a, Name: fmt.Sprint("u", i)}))
 		if err := s.Attach(t.Context(), a, User, fmt.Sprint("u", i), m.ARN()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	count := must[map[Attachment]int](t)(s.Attached(t.Context(), a))
-	if n := testing.AllocsPerRun(10, func() { count, _ = s.Attached(t.Context(), a) }); n > 5 || len(count) != 100 {
+	count := must[map[Attachment]int](t)(s.AttachmentCounts(t.Context(), a))
+	if n := testing.AllocsPerRun(10, func() { count, _ = s.AttachmentCounts(t.Context(), a) }); n > 5 || len(count) != 100 {
 		t.Errorf("got %d attached policies and %.0f allocations per repeated call, want 100 and at most 5", len(count), n)
 	}
-	all := must[[]*Managed](t)(s.Policies(t.Context(), a, "", true, true))
-	if !slices.IsSortedFunc(all, byName) || len(all) <= 100 {
+	all := must[[]*ManagedPolicy](t)(s.Policies(t.Context(), a, "", true, true))
+	if !slices.IsSortedFunc(all, comparePolicyNames) || len(all) <= 100 {
 		t.Errorf("%d policies, not in order", len(all))
 	}
 }

@@ -57,24 +57,24 @@ type Identity struct {
 	// Lineage records the origin of a session. It is zero for an access key.
 	Lineage Lineage
 
-	brought map[string][]string // the subset of Tags that comes from the session
+	sessionTags map[string][]string // the subset of Tags that comes from the session
 
 	key    *Key    // the stored access key, or the one that created the session; see Reference
 	claims *claims // nil unless the identity is a session
 
-	use  *use   // last use of the access key; nil for sessions
-	mark []byte // MAC of the secret key; stored in session tokens to detect a changed secret
+	usage     *keyUsage // last use of the access key; nil for sessions
+	secretMAC []byte    // MAC of the secret key; stored in session tokens to detect a changed secret
 }
 
 // SameSecret reports whether two identities of the same access key were authenticated with the same
 // secret. It is always true for sessions, because their secret is part of the token.
-func (i *Identity) SameSecret(as *Identity) bool { return bytes.Equal(i.mark, as.mark) }
+func (i *Identity) SameSecret(other *Identity) bool { return bytes.Equal(i.secretMAC, other.secretMAC) }
 
 // anonymous is the shared empty Identity. It must not be modified.
-var nobody = &Identity{}
+var anonymous = &Identity{}
 
 // Anonymous returns the identity of an unauthenticated request.
-func Nobody() *Identity { return nobody }
+func Anonymous() *Identity { return anonymous }
 
 // Directory looks up accounts and principals. It is implemented by *Store.
 type Directory interface {
@@ -84,7 +84,7 @@ type Directory interface {
 	AccountByEmail(email string) (Account, bool)
 	// PrincipalID resolves a principal in a policy, and reports whether it exists. It returns the
 	// unique ID of a user, role or role session, and "" for an account.
-	PrincipalID(ctx context.Context, who policy.Named) (string, bool, error)
+	PrincipalID(ctx context.Context, principal policy.PrincipalRef) (string, bool, error)
 	// PrincipalName returns the current ARN for a unique ID from PrincipalID. It returns false if
 	// the principal has been deleted.
 	PrincipalName(ctx context.Context, id string) (string, bool, error)

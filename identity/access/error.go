@@ -31,7 +31,7 @@ const (
 )
 
 // IsNotFound reports whether err has the code CodeNoSuchEntity.
-func IsAbsent(err error) bool {
+func IsNotFound(err error) bool {
 	e, ok := AsError(err)
 	return ok && e.Code == CodeNoSuchEntity
 }
@@ -50,17 +50,17 @@ func AsError(err error) (*Error, bool) {
 		return &Error{t.Code, t.Message}, true
 	}
 	if p, ok := policy.AsError(err); ok {
-		return &Error{p.Code, p.Told()}, true
+		return &Error{p.Code, p.ClientMessage()}, true
 	}
 	return nil, false
 }
 
-func refuse(code, format string, args ...any) error {
+func newError(code, format string, args ...any) error {
 	return &Error{code, fmt.Sprintf(format, args...)}
 }
 
-func missing(what, name string) error {
-	return refuse(CodeNoSuchEntity, "The %s with name %s cannot be found.", what, name)
+func errNotFound(resource, name string) error {
+	return newError(CodeNoSuchEntity, "The %s with name %s cannot be found.", resource, name)
 }
 
 // SecretsNeedTLS is the error message for a request whose response would send a new secret key in

@@ -20,20 +20,20 @@ const (
 	// version.
 	exportInfo = "holdfast/accounts/v1"
 	// maxExportSize is the maximum uncompressed size of an export in bytes.
-	maxExport = 256 << 20
+	maxExportSize = 256 << 20
 )
 
 // Export holds all IAM data of a cluster, including secret keys. It is always encrypted for an
 // Importer before it leaves the cluster.
 type Export struct {
-	First     string         `json:"first"`     // ID of the first account, which differs in every cluster
-	Canonical string         `json:"canonical"` // canonical ID of the first account
-	Accounts  []*accountDoc  `json:"accounts"`
-	Entities  [3][]*Entity   `json:"entities"` // indexed by Kind
-	Policies  []*Managed     `json:"policies"`
-	Providers []*Provider    `json:"providers"`
-	Keys      []*exportedKey `json:"keys"`
-	Unread    []string       `json:"unread,omitempty"` // records that were omitted because they are unreadable
+	First     string           `json:"first"`     // ID of the first account, which differs in every cluster
+	Canonical string           `json:"canonical"` // canonical ID of the first account
+	Accounts  []*accountDoc    `json:"accounts"`
+	Entities  [3][]*Entity     `json:"entities"` // indexed by Kind
+	Policies  []*ManagedPolicy `json:"policies"`
+	Providers []*Provider      `json:"providers"`
+	Keys      []*exportedKey   `json:"keys"`
+	Unread    []string         `json:"unread,omitempty"` // records that were omitted because they are unreadable
 }
 
 type exportedKey struct {
@@ -68,19 +68,19 @@ func NewImporter() (*Importer, error) {
 }
 
 // PublicKey returns the public key to pass to Store.Export.
-func (i *Importer) Public() []byte { return i.key.PublicKey().Bytes() }
+func (i *Importer) PublicKey() []byte { return i.key.PublicKey().Bytes() }
 
 // Format implements fmt.Formatter. It redacts the key for all verbs.
 func (i *Importer) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "importer (REDACTED)") }
 
 // Export returns all accounts, users, groups, roles, policies, identity providers and access keys,
 // encrypted with publicKey.
-func (s *Store) Export(ctx context.Context, to []byte) ([]byte, error) {
-	public, err := hpke.DHKEM(ecdh.X25519()).NewPublicKey(to)
+func (s *Store) Export(ctx context.Context, publicKey []byte) ([]byte, error) {
+	public, err := hpke.DHKEM(ecdh.X25519()).NewPublicKey(publicKey)
 	if err != nil {
-		return nil, refuse(CodeInvalidInput, "The public key of the other cluster is not valid.")
+		return nil, newError(CodeInvalidInput, "The public key of the other cluster is not valid.")
 	}
-	n, err := s.fresh(ctx)
+	n, err := s.freshSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -95,11 +95,11 @@ func (s *Store) Export(ctx context.Context, to []byte) ([]byte, error) {
 
 func (n *snapshot) export(first *Account) *Export {
 	e := &Export{First: first.ID, Canonical: first.Canonical,
-		Accounts: every[*accountDoc](n, tableAccounts), Policies: every[*Managed](n, tablePolicies), Providers: every[*Provider](n, tableProviders), Unread: n.unreadable()}
+		Accounts: listAll[*accountDoc](n, tableAccounts), Policies: listAll[*ManagedPolicy](n, tablePolicies), Providers: listAll[*Provider](n, tableProviders), Unread: n.unreadableRecords()}
 	for k := range traits {
-		e.Entities[k] = every[*Entity](n, traits[k].table)
+		e.Entities[k] = listAll[*Entity](n, traits[k].table)
 	}
-	for _, k := range every[*Key](n, tableKeys) {
+	for _, k := range listAll[*Key](n, tableKeys) {
 		e.Keys = append(e.Keys, &exportedKey{AccessKey: k.AccessKey, SecretKey: k.secret, Account: k.Account, User: k.User, Off: !k.Active, Created: k.Created, Expires: k.Expires, Policy: k.Policy})
 	}
 	return e
@@ -107,7 +107,7 @@ func (n *snapshot) export(first *Account) *Export {
 
 // unreadableRecords returns the names of the records that cannot be decoded, as TABLE/NAME. Exports
 // omit these records.
-func (n *snapshot) unreadable() (all []string) {
+func (n *snapshot) unreadableRecords() (all []string) {
 	for t := range n.tables {
 		for name, r := range n.tables[t].docs {
 			if r.value == nil {
@@ -120,7 +120,7 @@ func (n *snapshot) unreadable() (all []string) {
 }
 
 // decryptExport decrypts an export and replaces the source cluster's first account with first.
-func (i *Importer) open(sealed []byte, first *Account) (*Export, error) {
+func (i *Importer) decryptExport(sealed []byte, first *Account) (*Export, error) {
 	packed, err := hpke.Open(i.key, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(exportInfo), sealed)
 	if err != nil {
 		return nil, errors.New("access: cannot decrypt the source cluster's export")
@@ -130,9 +130,9 @@ func (i *Importer) open(sealed []byte, first *Account) (*Export, error) {
 	if err != nil {
 		return nil, fmt.Errorf("access: read export: %w", err)
 	}
-	text, err := io.ReadAll(io.LimitReader(z, maxExport+1))
-	if err == nil && len(text) > maxExport {
-		err = fmt.Errorf("size exceeds %d MiB", maxExport>>20)
+	text, err := io.ReadAll(io.LimitReader(z, maxExportSize+1))
+	if err == nil && len(text) > maxExportSize {
+		err = fmt.Errorf("size exceeds %d MiB", maxExportSize>>20)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("access: read export: %w", err)
@@ -143,7 +143,7 @@ func (i *Importer) open(sealed []byte, first *Account) (*Export, error) {
 		return nil, errors.New("access: the source cluster's export has an unknown format")
 	}
 	from := Account{ID: e.First, Canonical: e.Canonical}
-	if json.Unmarshal([]byte(Renumbered(string(text), from, *first)), &e) != nil {
+	if json.Unmarshal([]byte(ReplaceAccount(string(text), from, *first)), &e) != nil {
 		return nil, errors.New("access: the source cluster's export has an unknown format")
 	}
 	return &e, nil
@@ -151,7 +151,7 @@ func (i *Importer) open(sealed []byte, first *Account) (*Export, error) {
 
 // ReplaceAccount replaces all references to one account with another in a policy, ACL or other
 // document. It also handles policies that are embedded in JSON strings.
-func Renumbered(doc string, from, to Account) string {
+func ReplaceAccount(doc string, from, to Account) string {
 	if from.ID == "" || from.Canonical == "" {
 		return doc
 	}

@@ -14,30 +14,30 @@ import (
 // if the request is unsigned or was verified with a different Lookup. This is the only way to get
 // the identity of a session, because it cannot be looked up by access key.
 func From(id sigv4.Identity) *Identity {
-	if who, ok := id.Who.(*Identity); ok && !id.Anonymous {
-		return who
+	if identity, ok := id.Who.(*Identity); ok && !id.Anonymous {
+		return identity
 	}
-	return Nobody()
+	return Anonymous()
 }
 
 // CallerARN returns the session ARN for a role session, and the principal's ARN otherwise.
-func (i *Identity) Caller() string { return cmp.Or(i.SessionARN, i.ARN) }
+func (i *Identity) CallerARN() string { return cmp.Or(i.SessionARN, i.ARN) }
 
 // keyUsage records the last use of an access key on this node.
-type use struct {
-	at   atomic.Int64 // Unix seconds; 0 if never used
-	what atomic.Pointer[string]
+type keyUsage struct {
+	lastUsed      atomic.Int64 // Unix seconds; 0 if never used
+	serviceRegion atomic.Pointer[string]
 }
 
-// Authenticated implements sigv4.Witness. It records that the access key was used.
+// Authenticated implements sigv4.AuthObserver. It records that the access key was used.
 func (i *Identity) Authenticated(service, region string, at time.Time) {
-	if i.use == nil || i.use.at.Load() == at.Unix() {
+	if i.usage == nil || i.usage.lastUsed.Load() == at.Unix() {
 		return
 	}
-	i.use.at.Store(at.Unix())
+	i.usage.lastUsed.Store(at.Unix())
 	what := service + "/" + region
-	if old := i.use.what.Load(); old == nil || *old != what {
-		i.use.what.Store(&what)
+	if old := i.usage.serviceRegion.Load(); old == nil || *old != what {
+		i.usage.serviceRegion.Store(&what)
 	}
 }
 
@@ -55,7 +55,7 @@ func ARN(account, kind, path, name string) string {
 
 // ParseARN splits an IAM ARN into the account, the resource type (such as user, role or policy) and
 // the name without its path. The name is empty for a root.
-func CutARN(arn string) (account, kind, name string, ok bool) {
+func ParseARN(arn string) (account, kind, name string, ok bool) {
 	part := strings.SplitN(arn, ":", 6)
 	if len(part) != 6 || part[0] != "arn" || part[1] != "aws" || part[2] != "iam" || part[3] != "" {
 		return "", "", "", false
@@ -67,7 +67,7 @@ func CutARN(arn string) (account, kind, name string, ok bool) {
 	return part[4], kind, rest[strings.LastIndexByte(rest, '/')+1:], ok
 }
 
-func tagKeys(prefix string, tags []Tag) map[string][]string {
+func tagConditionKeys(prefix string, tags []Tag) map[string][]string {
 	if len(tags) == 0 {
 		return nil
 	}

@@ -16,14 +16,14 @@ import (
 const (
 	// maxImportBatch is the number of records at which a command is full. It leaves space for the
 	// second record of an account and for the change marker.
-	importBatch = 40
+	maxImportBatch = 40
 	// maxImportBatchBytes is the size at which a command is full. A command must fit in one message
 	// between nodes.
-	importBytes = 512 << 10
+	maxImportBatchBytes = 512 << 10
 )
 
 // ImportResult summarizes an import.
-type Imported struct {
+type ImportResult struct {
 	Accounts, Policies, Groups, Users, Roles, Providers, Keys int // number of records created or updated
 
 	Same  int      // number of records that already existed and are identical
@@ -41,23 +41,23 @@ type ImportOptions struct {
 }
 
 // importJob holds the state of an import in progress.
-type arriving struct {
+type importJob struct {
 	ImportOptions
-	s       *Store
-	from    *Export
-	ids     map[string]string // source ID to local ID; "" if the record was not imported
-	refused map[string]bool   // accounts that are invalid or conflict with a local account
-	out     *Imported
+	s                *Store
+	source           *Export
+	ids              map[string]string // source ID to local ID; "" if the record was not imported
+	rejectedAccounts map[string]bool   // accounts that are invalid or conflict with a local account
+	result           *ImportResult
 }
 
 // importOutcome is the result of importing one record: a counter to increment, or a note.
-type outcome struct {
+type importOutcome struct {
 	count *int
 	note  string
 }
 
 // An importStep imports one record.
-type step func(c *edit) (outcome, error)
+type importStep func(c *changeSet) (importOutcome, error)
 
 // Import imports the IAM data of another cluster. It preserves unique IDs and uses them to
 // recognize records from earlier imports. An unrelated local record with the same name is left
@@ -65,34 +65,34 @@ type step func(c *edit) (outcome, error)
 //
 // A user is skipped if any of its policies or groups cannot be imported, because a missing Deny
 // statement could give it more permissions than it has at the source.
-func (s *Store) Import(ctx context.Context, key *Importer, sealed []byte, o ImportOptions) (*Imported, error) {
-	from, err := key.open(sealed, &s.root.Account)
+func (s *Store) Import(ctx context.Context, key *Importer, sealed []byte, o ImportOptions) (*ImportResult, error) {
+	from, err := key.decryptExport(sealed, &s.root.Account)
 	if err != nil {
 		return nil, err
 	}
 	if len(from.Unread) > 0 { // an unreadable record may contain a Deny statement
-		return nil, refuse(CodeUnmodifiable, "The source cluster cannot read these records: %s. Delete these users, groups, policies or keys at the source, and try again.", strings.Join(from.Unread, ", "))
+		return nil, newError(CodeUnmodifiable, "The source cluster cannot read these records: %s. Delete these users, groups, policies or keys at the source, and try again.", strings.Join(from.Unread, ", "))
 	}
-	a := &arriving{ImportOptions: o, s: s, from: from, ids: map[string]string{}, refused: map[string]bool{}, out: &Imported{Notes: []string{}}}
-	for _, steps := range [][]step{a.accounts(), a.policies(), a.entities(Group), a.entities(User), a.entities(Role), a.providers(), a.keys()} {
-		if err := a.write(ctx, steps); err != nil {
-			return a.out, err
+	a := &importJob{ImportOptions: o, s: s, source: from, ids: map[string]string{}, rejectedAccounts: map[string]bool{}, result: &ImportResult{Notes: []string{}}}
+	for _, steps := range [][]importStep{a.accountSteps(), a.policySteps(), a.entitySteps(Group), a.entitySteps(User), a.entitySteps(Role), a.providerSteps(), a.keySteps()} {
+		if err := a.runSteps(ctx, steps); err != nil {
+			return a.result, err
 		}
 	}
 	if o.Update {
-		return a.out, a.extraKeys(ctx)
+		return a.result, a.reportExtraKeys(ctx)
 	}
-	return a.out, nil
+	return a.result, nil
 }
 
 // runSteps runs the steps, batching their writes into as few commands as the limits allow.
-func (a *arriving) write(ctx context.Context, steps []step) error {
+func (a *importJob) runSteps(ctx context.Context, steps []importStep) error {
 	for len(steps) > 0 {
-		var done []outcome
-		err := a.s.change(ctx, func(c *edit) error { // may run more than once
+		var done []importOutcome
+		err := a.s.transact(ctx, func(c *changeSet) error { // may run more than once
 			done = done[:0]
 			for _, do := range steps {
-				if len(c.changes) >= importBatch || sizeOf(c.changes) >= importBytes {
+				if len(c.changes) >= maxImportBatch || totalValueSize(c.changes) >= maxImportBatchBytes {
 					break
 				}
 				o, err := do(c)
@@ -110,7 +110,7 @@ func (a *arriving) write(ctx context.Context, steps []step) error {
 		}
 		for _, o := range done {
 			if o.note != "" {
-				a.out.Notes = append(a.out.Notes, o.note)
+				a.result.Notes = append(a.result.Notes, o.note)
 			} else {
 				*o.count++
 			}
@@ -120,7 +120,7 @@ func (a *arriving) write(ctx context.Context, steps []step) error {
 	return nil
 }
 
-func sizeOf(changes []*metapb.DocumentChange) (n int) {
+func totalValueSize(changes []*metapb.DocumentChange) (n int) {
 	for _, c := range changes {
 		n += len(c.Value)
 	}
@@ -129,15 +129,15 @@ func sizeOf(changes []*metapb.DocumentChange) (n int) {
 
 // putRecord writes want if the record is new, or if it differs and Update is set. have is the local
 // record, or nil.
-func (a *arriving) put(c *edit, table int, at, what string, have, want any, count *int) outcome {
+func (a *importJob) putRecord(c *changeSet, table int, docName, label string, have, want any, count *int) importOutcome {
 	switch {
 	case have != nil && sameRecord(have, want):
-		return outcome{count: &a.out.Same}
+		return importOutcome{count: &a.result.Same}
 	case have != nil && !a.Update:
-		return outcome{note: what + " has changed here or at the source since it was imported, and was left unchanged"}
+		return importOutcome{note: label + " has changed here or at the source since it was imported, and was left unchanged"}
 	}
-	c.put(table, at, want)
-	return outcome{count: count}
+	c.put(table, docName, want)
+	return importOutcome{count: count}
 }
 
 // sameRecord reports whether a and b have the same JSON encoding.
@@ -147,147 +147,147 @@ func sameRecord(a, b any) bool {
 	return errX == nil && errY == nil && bytes.Equal(x, y)
 }
 
-func (a *arriving) accounts() (steps []step) {
-	for _, d := range a.from.Accounts {
-		steps = append(steps, func(c *edit) (outcome, error) {
+func (a *importJob) accountSteps() (steps []importStep) {
+	for _, d := range a.source.Accounts {
+		steps = append(steps, func(c *changeSet) (importOutcome, error) {
 			what, at := "account "+d.Name, strings.ToLower(d.Name)
-			if err := checkName("name", d.Name, 64); err != nil {
-				a.refused[d.ID] = true
-				return outcome{note: what}, err
+			if err := validateName("name", d.Name, 64); err != nil {
+				a.rejectedAccounts[d.ID] = true
+				return importOutcome{note: what}, err
 			}
-			old, there := c.n.tables[tableAccounts].docs[at]
+			old, exists := c.n.tables[tableAccounts].docs[at]
 			have, _ := old.value.(*accountDoc)
-			if other, taken := c.n.accounts[d.ID]; there && (have == nil || have.ID != d.ID || have.Canonical != d.Canonical) || taken && have == nil && other.ID == d.ID || a.s.isFirst(d.Name) {
-				a.refused[d.ID] = true
-				return outcome{note: what + " conflicts with an existing account, so none of its records were imported: rename one of them and try again"}, nil
+			if other, taken := c.n.accounts[d.ID]; exists && (have == nil || have.ID != d.ID || have.Canonical != d.Canonical) || taken && have == nil && other.ID == d.ID || a.s.isFirstAccount(d.Name) {
+				a.rejectedAccounts[d.ID] = true
+				return importOutcome{note: what + " conflicts with an existing account, so none of its records were imported: rename one of them and try again"}, nil
 			}
 			if have != nil {
 				d := *d
 				d.Email = have.Email // keep the local address, because the source's may be in use
-				return a.put(c, tableAccounts, at, what, have, &d, &a.out.Accounts), nil
+				return a.putRecord(c, tableAccounts, at, what, have, &d, &a.result.Accounts), nil
 			}
 			if _, taken := c.n.tables[tableEmails].docs[strings.ToLower(d.Email)]; taken {
 				without := *d
 				without.Email = ""
 				d = &without
 			}
-			if err := c.takeEmail(d.Email, d.ID); err != nil {
-				return outcome{note: what}, err
+			if err := c.reserveEmail(d.Email, d.ID); err != nil {
+				return importOutcome{note: what}, err
 			}
-			return a.put(c, tableAccounts, at, what, nil, d, &a.out.Accounts), nil
+			return a.putRecord(c, tableAccounts, at, what, nil, d, &a.result.Accounts), nil
 		})
 	}
 	return steps
 }
 
 // isAccountMissing reports whether the account was rejected or does not exist in this cluster.
-func (a *arriving) strange(c *edit, account string) bool {
-	_, there := c.n.accounts[account]
-	return a.refused[account] || !there
+func (a *importJob) isAccountMissing(c *changeSet, account string) bool {
+	_, exists := c.n.accounts[account]
+	return a.rejectedAccounts[account] || !exists
 }
 
-func (a *arriving) policies() (steps []step) {
-	for _, m := range a.from.Policies {
-		steps = append(steps, func(c *edit) (outcome, error) {
-			what, at := "policy "+m.Name, place(m.Account, m.Name)
-			if a.strange(c, m.Account) {
-				return outcome{note: what + " was not imported because its account was not imported"}, nil
+func (a *importJob) policySteps() (steps []importStep) {
+	for _, m := range a.source.Policies {
+		steps = append(steps, func(c *changeSet) (importOutcome, error) {
+			what, at := "policy "+m.Name, documentName(m.Account, m.Name)
+			if a.isAccountMissing(c, m.Account) {
+				return importOutcome{note: what + " was not imported because its account was not imported"}, nil
 			}
 			v, _ := m.Version(m.Default)
-			if err := errors.Join(checkName("policyName", m.Name, 128), checkPath(&m.Path), checkTags(m.Tags), valid(v.Document, policy.Rules{Name: m.Name})); err != nil {
+			if err := errors.Join(validateName("policyName", m.Name, 128), validatePath(&m.Path), validateTags(m.Tags), validateStoredPolicy(v.Document, policy.Rules{Name: m.Name})); err != nil {
 				a.ids[m.ID] = ""
-				return outcome{note: what}, err
+				return importOutcome{note: what}, err
 			}
-			old, there := c.n.tables[tablePolicies].docs[at]
-			have, _ := old.value.(*Managed)
+			old, exists := c.n.tables[tablePolicies].docs[at]
+			have, _ := old.value.(*ManagedPolicy)
 			switch {
-			case !there:
-				return a.put(c, tablePolicies, at, what, nil, m, &a.out.Policies), nil
+			case !exists:
+				return a.putRecord(c, tablePolicies, at, what, nil, m, &a.result.Policies), nil
 			case have != nil && have.ID == m.ID:
-				return a.put(c, tablePolicies, at, what, have, m, &a.out.Policies), nil
+				return a.putRecord(c, tablePolicies, at, what, have, m, &a.result.Policies), nil
 			case have != nil && have.ARN() == m.ARN():
 				if h, ok := have.Version(have.Default); ok && bytes.Equal(policy.Compact([]byte(h.Document)), policy.Compact([]byte(v.Document))) {
 					a.ids[m.ID] = have.ID
-					return outcome{count: &a.out.Same}, nil
+					return importOutcome{count: &a.result.Same}, nil
 				}
 			}
 			a.ids[m.ID] = ""
-			return another(what), nil
+			return nameConflict(what), nil
 		})
 	}
 	return steps
 }
 
 // nameConflict returns the outcome for a record whose name is used by an unrelated local record.
-func another(what string) outcome {
-	return outcome{note: what + " conflicts with an existing one, which was left unchanged: delete or rename one of them and try again"}
+func nameConflict(label string) importOutcome {
+	return importOutcome{note: label + " conflicts with an existing one, which was left unchanged: delete or rename one of them and try again"}
 }
 
 // validateStoredPolicy compiles doc with the size limit for stored policies and returns any error.
-func valid(doc string, r policy.Rules) error {
+func validateStoredPolicy(doc string, r policy.Rules) error {
 	r.MaxSize = maxDocumentLen
 	_, err := policy.Compile([]byte(doc), r)
 	return err
 }
 
-func (a *arriving) entities(k Kind) (steps []step) {
-	t, count := traits[k], [...]*int{User: &a.out.Users, Group: &a.out.Groups, Role: &a.out.Roles}[k]
-	for _, e := range a.from.Entities[k] {
+func (a *importJob) entitySteps(k Kind) (steps []importStep) {
+	t, count := traits[k], [...]*int{User: &a.result.Users, Group: &a.result.Groups, Role: &a.result.Roles}[k]
+	for _, e := range a.source.Entities[k] {
 		e.Kind = k
-		steps = append(steps, func(c *edit) (outcome, error) {
-			what, at := t.word+" "+e.Name, place(e.Account, e.Name)
-			if a.strange(c, e.Account) {
-				return outcome{note: what + " was not imported because its account was not imported"}, nil
+		steps = append(steps, func(c *changeSet) (importOutcome, error) {
+			what, at := t.name+" "+e.Name, documentName(e.Account, e.Name)
+			if a.isAccountMissing(c, e.Account) {
+				return importOutcome{note: what + " was not imported because its account was not imported"}, nil
 			}
-			if err := errors.Join(checkName(t.field, e.Name, t.longest), checkPath(&e.Path), e.checkRest(), e.checkDocuments()); err != nil {
+			if err := errors.Join(validateName(t.field, e.Name, t.maxNameLen), validatePath(&e.Path), e.validateAttributes(), e.validatePolicies()); err != nil {
 				a.ids[e.ID] = ""
-				return outcome{note: what}, err
+				return importOutcome{note: what}, err
 			}
-			e, whole := a.here(e)
-			if !whole {
+			e, complete := a.withLocalIDs(e)
+			if !complete {
 				a.ids[e.ID] = ""
-				return outcome{note: what + " was not imported because one of its policies or groups was not imported"}, nil
+				return importOutcome{note: what + " was not imported because one of its policies or groups was not imported"}, nil
 			}
-			old, there := c.n.tables[t.table].docs[at]
+			old, exists := c.n.tables[t.table].docs[at]
 			have, _ := old.value.(*Entity)
 			switch {
 			case have != nil && have.ID == e.ID:
-				return a.put(c, t.table, at, what, have, e, count), nil
-			case have != nil && have.alike(e) && (k != User || a.from.sharesKey(c.n, have.ID, e.ID)):
+				return a.putRecord(c, t.table, at, what, have, e, count), nil
+			case have != nil && have.isEquivalent(e) && (k != User || a.source.sharesKey(c.n, have.ID, e.ID)):
 				a.ids[e.ID] = have.ID
-				return outcome{count: &a.out.Same}, nil
-			case there:
+				return importOutcome{count: &a.result.Same}, nil
+			case exists:
 				a.ids[e.ID] = ""
-				return another(what), nil
+				return nameConflict(what), nil
 			}
-			if was := c.n.byID[e.ID]; was != nil { // renamed at the source
-				if !a.Update || was.Kind != k {
-					return outcome{note: what + " is named " + was.Name + " in this cluster and was not renamed"}, nil
+			if existing := c.n.byID[e.ID]; existing != nil { // renamed at the source
+				if !a.Update || existing.Kind != k {
+					return importOutcome{note: what + " is named " + existing.Name + " in this cluster and was not renamed"}, nil
 				}
-				c.drop(t.table, place(was.Account, was.Name))
+				c.delete(t.table, documentName(existing.Account, existing.Name))
 			}
-			return a.put(c, t.table, at, what, nil, e, count), nil
+			return a.putRecord(c, t.table, at, what, nil, e, count), nil
 		})
 	}
 	return steps
 }
 
 // validatePolicies validates the entity's inline policies and, for a role, its trust policy.
-func (e *Entity) checkDocuments() error {
+func (e *Entity) validatePolicies() error {
 	for _, name := range e.InlineNames() {
-		if err := valid(e.Inline[name], policy.Rules{Name: "inline/" + name}); err != nil {
+		if err := validateStoredPolicy(e.Inline[name], policy.Rules{Name: "inline/" + name}); err != nil {
 			return err
 		}
 	}
 	if e.Kind != Role {
 		return nil
 	}
-	return valid(e.Trust, e.trustRules())
+	return validateStoredPolicy(e.Trust, e.trustRules())
 }
 
 // isEquivalent reports whether two entities are equal except for their ID, creation time and group
 // order.
-func (e *Entity) alike(other *Entity) bool {
+func (e *Entity) isEquivalent(other *Entity) bool {
 	c := *e
 	c.ID, c.Created = other.ID, other.Created
 	c.Groups = slices.Sorted(slices.Values(e.Groups))
@@ -298,92 +298,92 @@ func (e *Entity) alike(other *Entity) bool {
 
 // withLocalIDs returns a copy of a source entity that references groups, policies and users by
 // their local IDs. complete reports whether all of its policies and groups were imported.
-func (a *arriving) here(from *Entity) (e *Entity, whole bool) {
-	e = from.copied()
-	whole = true
+func (a *importJob) withLocalIDs(from *Entity) (e *Entity, complete bool) {
+	e = from.clone()
+	complete = true
 	for i, id := range e.Groups {
-		e.Groups[i] = a.id(id)
-		whole = whole && e.Groups[i] != ""
+		e.Groups[i] = a.localID(id)
+		complete = complete && e.Groups[i] != ""
 	}
 	for i := range e.Attached {
-		e.Attached[i].ID = a.id(e.Attached[i].ID)
-		whole = whole && e.Attached[i].ID != ""
+		e.Attached[i].ID = a.localID(e.Attached[i].ID)
+		complete = complete && e.Attached[i].ID != ""
 	}
 	if len(from.TrustIDs) > 0 {
 		e.TrustIDs = map[string]string{}
 		for arn, id := range from.TrustIDs {
 			// a skipped principal keeps its source ID, so it cannot match a local one with the same
 			// name
-			e.TrustIDs[arn] = cmp.Or(a.id(id), id)
+			e.TrustIDs[arn] = cmp.Or(a.localID(id), id)
 		}
 	}
-	return e, whole
+	return e, complete
 }
 
 // localID maps a unique ID at the source to the local ID. It returns "" if the record was rejected.
-func (a *arriving) id(there string) string {
-	if here, known := a.ids[there]; known {
-		return here
+func (a *importJob) localID(sourceID string) string {
+	if local, known := a.ids[sourceID]; known {
+		return local
 	}
-	return there
+	return sourceID
 }
 
-func (a *arriving) providers() (steps []step) {
-	for _, p := range a.from.Providers {
-		steps = append(steps, func(c *edit) (outcome, error) {
-			what, at := "identity provider "+p.Name(), place(p.Account, p.Name())
-			if a.strange(c, p.Account) {
-				return outcome{note: what + " was not imported because its account was not imported"}, nil
+func (a *importJob) providerSteps() (steps []importStep) {
+	for _, p := range a.source.Providers {
+		steps = append(steps, func(c *changeSet) (importOutcome, error) {
+			what, at := "identity provider "+p.Name(), documentName(p.Account, p.Name())
+			if a.isAccountMissing(c, p.Account) {
+				return importOutcome{note: what + " was not imported because its account was not imported"}, nil
 			}
-			if err := p.check(); err != nil {
-				return outcome{note: what}, err
+			if err := p.validate(); err != nil {
+				return importOutcome{note: what}, err
 			}
-			old, there := c.n.tables[tableProviders].docs[at]
+			old, exists := c.n.tables[tableProviders].docs[at]
 			have, _ := old.value.(*Provider)
-			if there && (have == nil || !have.Created.Equal(p.Created)) {
-				return another(what), nil
+			if exists && (have == nil || !have.Created.Equal(p.Created)) {
+				return nameConflict(what), nil
 			}
 			if have == nil {
-				return a.put(c, tableProviders, at, what, nil, p, &a.out.Providers), nil
+				return a.putRecord(c, tableProviders, at, what, nil, p, &a.result.Providers), nil
 			}
-			return a.put(c, tableProviders, at, what, have, p, &a.out.Providers), nil
+			return a.putRecord(c, tableProviders, at, what, have, p, &a.result.Providers), nil
 		})
 	}
 	return steps
 }
 
-func (a *arriving) keys() (steps []step) {
-	for _, x := range a.from.Keys {
-		steps = append(steps, func(c *edit) (outcome, error) {
-			what, user := "access key "+x.AccessKey, a.id(x.User)
+func (a *importJob) keySteps() (steps []importStep) {
+	for _, x := range a.source.Keys {
+		steps = append(steps, func(c *changeSet) (importOutcome, error) {
+			what, user := "access key "+x.AccessKey, a.localID(x.User)
 			if x.User == "" && x.Account == a.s.root.Account.ID {
 				if user = a.RootUser; user == "" {
-					return outcome{note: what + " belongs to the root of the source cluster: to import it, specify a user to receive it"}, nil
+					return importOutcome{note: what + " belongs to the root of the source cluster: to import it, specify a user to receive it"}, nil
 				}
-			} else if x.User != "" && c.n.byID[user] == nil || a.strange(c, x.Account) {
-				return outcome{note: what + " was not imported because its owner was not imported"}, nil
+			} else if x.User != "" && c.n.byID[user] == nil || a.isAccountMissing(c, x.Account) {
+				return importOutcome{note: what + " was not imported because its owner was not imported"}, nil
 			}
 			d := keyDoc{Account: x.Account, User: user, Off: x.Off, Created: x.Created, Expires: x.Expires, Policy: x.Policy}
-			old, there := c.n.tables[tableKeys].docs[x.AccessKey]
+			old, exists := c.n.tables[tableKeys].docs[x.AccessKey]
 			have, _ := old.value.(*Key)
-			if x.AccessKey == a.s.cfg.Root.User || there && (have == nil || have.Account != x.Account || have.User != user) {
-				return another(what), nil
+			if x.AccessKey == a.s.cfg.Root.User || exists && (have == nil || have.Account != x.Account || have.User != user) {
+				return nameConflict(what), nil
 			}
-			if err := errors.Join(a.s.checkGiven(GivenKey{AccessKey: x.AccessKey, SecretKey: x.SecretKey}), a.s.checkTerms(&d, false)); err != nil {
-				return outcome{note: what}, err
+			if err := errors.Join(a.s.validateKeySpec(KeySpec{AccessKey: x.AccessKey, SecretKey: x.SecretKey}), a.s.validateKeyLimits(&d, false)); err != nil {
+				return importOutcome{note: what}, err
 			}
-			if have != nil && have.Has(x.SecretKey) && have.Active != x.Off && have.Expires.Equal(x.Expires) && have.Policy == x.Policy {
-				return outcome{count: &a.out.Same}, nil
+			if have != nil && have.HasSecret(x.SecretKey) && have.Active != x.Off && have.Expires.Equal(x.Expires) && have.Policy == x.Policy {
+				return importOutcome{count: &a.result.Same}, nil
 			}
 			if have != nil && !a.Update {
-				return outcome{note: what + " has changed here or at the source since it was imported, and was left unchanged"}, nil
+				return importOutcome{note: what + " has changed here or at the source since it was imported, and was left unchanged"}, nil
 			}
 			var err error
-			if d.Secret, err = a.s.secrets.seal([]byte(x.SecretKey), d.bound(x.AccessKey)); err != nil {
-				return outcome{}, err
+			if d.Secret, err = a.s.secrets.seal([]byte(x.SecretKey), d.additionalData(x.AccessKey)); err != nil {
+				return importOutcome{}, err
 			}
 			c.put(tableKeys, x.AccessKey, &d)
-			return outcome{count: &a.out.Keys}, nil
+			return importOutcome{count: &a.result.Keys}, nil
 		})
 	}
 	return steps

@@ -11,73 +11,73 @@ import (
 
 // sharesKey reports whether a local user and a source user have an access key and secret in common.
 // That proves they are the same user, whereas names and policies can match by chance.
-func (e *Export) sharesKey(n *snapshot, here, there string) bool {
-	own := collect(n, tableKeys, n.tables[tableKeys].names, func(k *Key) bool { return k.User == here })
-	return there != "" && here != "" && slices.ContainsFunc(e.Keys, func(x *exportedKey) bool {
-		return x.User == there && slices.ContainsFunc(own, func(k *Key) bool { return k.AccessKey == x.AccessKey && k.Has(x.SecretKey) })
+func (e *Export) sharesKey(n *snapshot, localID, sourceID string) bool {
+	own := collectRecords(n, tableKeys, n.tables[tableKeys].names, func(k *Key) bool { return k.User == localID })
+	return sourceID != "" && localID != "" && slices.ContainsFunc(e.Keys, func(x *exportedKey) bool {
+		return x.User == sourceID && slices.ContainsFunc(own, func(k *Key) bool { return k.AccessKey == x.AccessKey && k.HasSecret(x.SecretKey) })
 	})
 }
 
 // ConflictingPrincipals returns the principals in a source cluster's policy whose names belong to
 // different users or roles in this cluster. The account IDs in named must already be translated to
 // this cluster's.
-func (s *Store) Strangers(ctx context.Context, key *Importer, sealed []byte, named []policy.Named) ([]string, error) {
-	from, err := key.open(sealed, &s.root.Account)
+func (s *Store) ConflictingPrincipals(ctx context.Context, key *Importer, sealed []byte, named []policy.PrincipalRef) ([]string, error) {
+	from, err := key.decryptExport(sealed, &s.root.Account)
 	if err != nil {
 		return nil, err
 	}
-	n, err := s.fresh(ctx)
+	n, err := s.freshSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	there := map[string]string{} // unique IDs by ARN
+	sourceIDs := map[string]string{} // unique IDs by ARN
 	for _, k := range []Kind{User, Role} {
 		for _, e := range from.Entities[k] {
 			e.Kind = k
-			there[e.ARN()] = e.ID
+			sourceIDs[e.ARN()] = e.ID
 		}
 	}
-	var strangers []string
-	for _, who := range named {
-		id, _ := n.principalID(who)
+	var conflicts []string
+	for _, principal := range named {
+		id, _ := n.principalID(principal)
 		id, _, _ = strings.Cut(id, ":")
 		e := n.byID[id]
 		if e == nil { // an account or an unknown principal
 			continue
 		}
-		if was := there[e.ARN()]; was != id && (e.Kind != User || !from.sharesKey(n, id, was)) {
-			strangers = append(strangers, who.Name)
+		if sourceID := sourceIDs[e.ARN()]; sourceID != id && (e.Kind != User || !from.sharesKey(n, id, sourceID)) {
+			conflicts = append(conflicts, principal.Name)
 		}
 	}
-	return strangers, nil
+	return conflicts, nil
 }
 
 // reportExtraKeys adds a note for each access key of an imported user that does not exist at the
 // source. Only an operator knows whether such a key was deleted at the source or created locally.
-func (a *arriving) extraKeys(ctx context.Context) error {
-	n, err := a.s.fresh(ctx)
+func (a *importJob) reportExtraKeys(ctx context.Context) error {
+	n, err := a.s.freshSnapshot(ctx)
 	if err != nil {
 		return err
 	}
-	there, owners := map[string]bool{}, map[string]bool{}
-	for _, x := range a.from.Keys {
-		there[x.AccessKey] = true
+	atSource, owners := map[string]bool{}, map[string]bool{}
+	for _, x := range a.source.Keys {
+		atSource[x.AccessKey] = true
 	}
-	for _, e := range a.from.Entities[User] {
-		owners[a.id(e.ID)] = true
+	for _, e := range a.source.Entities[User] {
+		owners[a.localID(e.ID)] = true
 	}
 	owners[a.RootUser] = true
 	delete(owners, "")
-	for _, d := range a.from.Accounts {
-		if !a.refused[d.ID] {
+	for _, d := range a.source.Accounts {
+		if !a.rejectedAccounts[d.ID] {
 			owners[d.ID] = true // the account's root
 		}
 	}
-	for _, k := range every[*Key](n, tableKeys) {
+	for _, k := range listAll[*Key](n, tableKeys) {
 		owner := k.User
 		owner = cmp.Or(owner, k.Account)
-		if owners[owner] && !there[k.AccessKey] {
-			a.out.Notes = append(a.out.Notes, "access key "+k.AccessKey+" exists here but not at the source: delete it here if it was deleted there")
+		if owners[owner] && !atSource[k.AccessKey] {
+			a.result.Notes = append(a.result.Notes, "access key "+k.AccessKey+" exists here but not at the source: delete it here if it was deleted there")
 		}
 	}
 	return nil

@@ -30,7 +30,7 @@ func (n *snapshot) keysOf(account, user string) []*Key {
 
 // userID returns the unique ID of the named user. An empty name stands for the root and yields an
 // empty ID.
-func (n *snapshot) owner(account, user string) (string, error) {
+func (n *snapshot) userID(account, user string) (string, error) {
 	if user == "" {
 		return "", nil
 	}
@@ -43,11 +43,11 @@ func (n *snapshot) owner(account, user string) (string, error) {
 
 // Keys returns the access keys of the named user, or of the account's root if user is empty.
 func (s *Store) Keys(ctx context.Context, account, user string) ([]*Key, error) {
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	id, err := n.owner(account, user)
+	id, err := n.userID(account, user)
 	if err != nil {
 		return nil, err
 	}
@@ -56,143 +56,143 @@ func (s *Store) Keys(ctx context.Context, account, user string) ([]*Key, error) 
 
 // Key returns the access key with the given ID.
 func (s *Store) Key(ctx context.Context, accessKey string) (*Key, error) {
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if k, ok := n.tables[tableKeys].docs[accessKey].value.(*Key); ok {
 		return k, nil
 	}
-	return nil, noKey(accessKey)
+	return nil, errKeyNotFound(accessKey)
 }
 
-func noKey(accessKey string) error {
-	return refuse(CodeNoSuchEntity, "The Access Key with id %s cannot be found.", accessKey)
+func errKeyNotFound(accessKey string) error {
+	return newError(CodeNoSuchEntity, "The Access Key with id %s cannot be found.", accessKey)
 }
 
 // KeySpec describes an access key to create. If both AccessKey and SecretKey are empty, they are
 // generated.
-type GivenKey struct {
+type KeySpec struct {
 	AccessKey, SecretKey string
 	Policy               string // optional; restricts the key to a subset of its user's permissions
-	Off                  bool
+	Disabled             bool
 }
 
 // Format implements fmt.Formatter. It redacts the secret key.
-func (g GivenKey) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("REDACTED")) }
+func (g KeySpec) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("REDACTED")) }
 
-func (s *Store) checkGiven(g GivenKey) error {
+func (s *Store) validateKeySpec(g KeySpec) error {
 	k, secret := g.AccessKey, g.SecretKey
 	switch {
-	case len(k) < minAccessKey || !isWord(k, "._@+-", maxAccessKey):
-		return refuse(CodeInvalidInput, "An access key must consist of %d to %d letters, digits or the characters . _ @ + -", minAccessKey, maxAccessKey)
+	case len(k) < minAccessKey || !isValidName(k, "._@+-", maxAccessKey):
+		return newError(CodeInvalidInput, "An access key must consist of %d to %d letters, digits or the characters . _ @ + -", minAccessKey, maxAccessKey)
 	case strings.HasPrefix(k, prefixSession):
-		return refuse(CodeInvalidInput, "Access keys that start with %s are reserved for sessions.", prefixSession)
+		return newError(CodeInvalidInput, "Access keys that start with %s are reserved for sessions.", prefixSession)
 	case len(secret) < minSecret || len(secret) > maxSecret || strings.ContainsFunc(secret, func(r rune) bool { return r <= ' ' || r > '~' }):
-		return refuse(CodeInvalidInput, "A secret key must consist of %d to %d printable ASCII characters without spaces.", minSecret, maxSecret)
+		return newError(CodeInvalidInput, "A secret key must consist of %d to %d printable ASCII characters without spaces.", minSecret, maxSecret)
 	case k == s.cfg.Root.User:
-		return refuse(CodeAlreadyExists, "The access key is already in use.")
+		return newError(CodeAlreadyExists, "The access key is already in use.")
 	}
 	return nil
 }
 
 // newKey validates or generates the credentials of a key, and returns them with a document that
 // holds the sealed secret.
-func (s *Store) newKey(given *GivenKey, expires time.Time) (GivenKey, keyDoc, error) {
-	var g GivenKey
+func (s *Store) newKey(spec *KeySpec, expires time.Time) (KeySpec, keyDoc, error) {
+	var g KeySpec
 	var err error
-	if given != nil {
-		g = *given
+	if spec != nil {
+		g = *spec
 	}
 	if g.AccessKey == "" && g.SecretKey == "" {
-		if g.AccessKey, err = draw(s.cfg.Rand, prefixUserKey, capitals, idLetters); err == nil {
-			g.SecretKey, err = draw(s.cfg.Rand, "", letters, secretLetters)
+		if g.AccessKey, err = randomString(s.cfg.Rand, prefixUserKey, idAlphabet, idLen); err == nil {
+			g.SecretKey, err = randomString(s.cfg.Rand, "", secretAlphabet, secretKeyLen)
 		}
 	} else {
-		err = s.checkGiven(g)
+		err = s.validateKeySpec(g)
 	}
 	if err != nil {
 		return g, keyDoc{}, err
 	}
-	d := keyDoc{Created: s.cfg.Now().UTC(), Expires: expires, Policy: g.Policy, Off: g.Off}
-	if err := s.checkTerms(&d, true); err != nil {
+	d := keyDoc{Created: s.cfg.Now().UTC(), Expires: expires, Policy: g.Policy, Off: g.Disabled}
+	if err := s.validateKeyLimits(&d, true); err != nil {
 		return g, d, err
 	}
-	d.Secret, err = s.secrets.seal([]byte(g.SecretKey), d.bound(g.AccessKey))
+	d.Secret, err = s.secrets.seal([]byte(g.SecretKey), d.additionalData(g.AccessKey))
 	return g, d, err
 }
 
 // validateKeyLimits validates a key's policy. If checkExpiry is set, it also rejects an expiry in
 // the past.
-func (s *Store) checkTerms(d *keyDoc, end bool) error {
-	if end && !d.Expires.IsZero() && !d.Expires.After(s.cfg.Now()) {
-		return refuse(CodeInvalidInput, "The expiration time of the key must be in the future.")
+func (s *Store) validateKeyLimits(d *keyDoc, checkExpiry bool) error {
+	if checkExpiry && !d.Expires.IsZero() && !d.Expires.After(s.cfg.Now()) {
+		return newError(CodeInvalidInput, "The expiration time of the key must be in the future.")
 	}
 	if d.Policy == "" {
 		return nil
 	}
-	_, err := policy.Compile([]byte(d.Policy), keyRules())
+	_, err := policy.Compile([]byte(d.Policy), keyPolicyRules())
 	return err
 }
 
 // addKey adds a new access key to the change set. It fails if the key already exists.
-func (c *edit) addKey(g GivenKey, d keyDoc) error {
-	if _, there := c.n.tables[tableKeys].docs[g.AccessKey]; there {
-		return refuse(CodeAlreadyExists, "The access key is already in use.")
+func (c *changeSet) addKey(g KeySpec, d keyDoc) error {
+	if _, exists := c.n.tables[tableKeys].docs[g.AccessKey]; exists {
+		return newError(CodeAlreadyExists, "The access key is already in use.")
 	}
 	c.put(tableKeys, g.AccessKey, &d)
 	return nil
 }
 
 // deleteKey deletes an access key and its usage record.
-func (c *edit) dropKey(accessKey string) {
-	c.drop(tableKeys, accessKey)
+func (c *changeSet) deleteKey(accessKey string) {
+	c.delete(tableKeys, accessKey)
 	c.changes = append(c.changes, &metapb.DocumentChange{Collection: usageCollection, Name: accessKey})
 }
 
 // CreateKey creates an access key for a user, or for the account's root if user is empty. A
 // generated secret key cannot be retrieved later.
-func (s *Store) CreateKey(ctx context.Context, account, user string, given *GivenKey, expires time.Time) (*Key, sigv4.Credentials, error) {
-	return s.writeKey(ctx, account, user, given, expires, false)
+func (s *Store) CreateKey(ctx context.Context, account, user string, spec *KeySpec, expires time.Time) (*Key, sigv4.Credentials, error) {
+	return s.writeKey(ctx, account, user, spec, expires, false)
 }
 
 // PutKey creates an access key, or replaces it if the user already owns it. If PutKey fails, the
 // existing key remains valid.
-func (s *Store) PutKey(ctx context.Context, account, user string, given GivenKey) error {
-	_, _, err := s.writeKey(ctx, account, user, &given, time.Time{}, true)
+func (s *Store) PutKey(ctx context.Context, account, user string, spec KeySpec) error {
+	_, _, err := s.writeKey(ctx, account, user, &spec, time.Time{}, true)
 	return err
 }
 
-func (s *Store) writeKey(ctx context.Context, account, user string, given *GivenKey, expires time.Time, replace bool) (*Key, sigv4.Credentials, error) {
-	g, d, err := s.newKey(given, expires)
+func (s *Store) writeKey(ctx context.Context, account, user string, spec *KeySpec, expires time.Time, replace bool) (*Key, sigv4.Credentials, error) {
+	g, d, err := s.newKey(spec, expires)
 	if err != nil {
 		return nil, sigv4.Credentials{}, err
 	}
-	err = s.change(ctx, func(c *edit) error {
-		if _, ok := c.n.account(account); !ok {
-			return missing("account", account)
+	err = s.transact(ctx, func(c *changeSet) error {
+		if _, ok := c.n.enabledAccount(account); !ok {
+			return errNotFound("account", account)
 		}
-		id, err := c.n.owner(account, user)
+		id, err := c.n.userID(account, user)
 		if err != nil {
 			return err
 		}
 		d.Account, d.User = account, id
-		if _, err := c.n.ownKey(account, user, g.AccessKey); replace && err == nil {
+		if _, err := c.n.findOwnedKey(account, user, g.AccessKey); replace && err == nil {
 			c.put(tableKeys, g.AccessKey, &d)
 			return nil
 		}
 		limit := maxKeys
-		if given != nil {
-			limit = maxOwnKeys
+		if spec != nil {
+			limit = maxKeysWithImported
 		}
 		if all := c.n.keysOf(account, id); len(all) >= limit {
 			// Evict the key that expired first, if any. Keys supplied by the caller are never
 			// evicted, because a bootstrap file might recreate them.
-			old := slices.MinFunc(all, func(a, b *Key) int { return cmp.Compare(a.end(), b.end()) })
-			if old.end() > s.cfg.Now().Unix() {
-				return quota("AccessKeysPerUser", limit)
+			old := slices.MinFunc(all, func(a, b *Key) int { return cmp.Compare(a.evictableAt(), b.evictableAt()) })
+			if old.evictableAt() > s.cfg.Now().Unix() {
+				return errQuotaExceeded("AccessKeysPerUser", limit)
 			}
-			c.dropKey(old.AccessKey)
+			c.deleteKey(old.AccessKey)
 		}
 		return c.addKey(g, d)
 	})
@@ -205,7 +205,7 @@ func (s *Store) writeKey(ctx context.Context, account, user string, given *Given
 
 // evictableAt returns the expiry of a generated key in Unix seconds. It returns math.MaxInt64 for a
 // key that never expires or was supplied by the caller.
-func (k *Key) end() int64 {
+func (k *Key) evictableAt() int64 {
 	if k.Expires.IsZero() || !strings.HasPrefix(k.AccessKey, prefixUserKey) {
 		return math.MaxInt64
 	}
@@ -221,14 +221,14 @@ func (s *Store) HasSecret(ctx context.Context, accessKey, secretKey string) (boo
 
 // findOwnedKey returns the access key if it belongs to the named user, or to the root if user is
 // empty.
-func (n *snapshot) ownKey(account, user, accessKey string) (*Key, error) {
-	id, err := n.owner(account, user)
+func (n *snapshot) findOwnedKey(account, user, accessKey string) (*Key, error) {
+	id, err := n.userID(account, user)
 	if err != nil {
 		return nil, err
 	}
 	k, ok := n.tables[tableKeys].docs[accessKey].value.(*Key)
 	if !ok || k.Account != account || k.User != id {
-		return nil, noKey(accessKey)
+		return nil, errKeyNotFound(accessKey)
 	}
 	return k, nil
 }
@@ -245,37 +245,37 @@ type KeyChange struct {
 func (k KeyChange) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("REDACTED")) }
 
 // SetKeyActive enables or disables an access key.
-func (s *Store) SetKey(ctx context.Context, account, user, accessKey string, active bool) error {
+func (s *Store) SetKeyActive(ctx context.Context, account, user, accessKey string, active bool) error {
 	return s.ChangeKey(ctx, account, user, accessKey, KeyChange{Active: &active})
 }
 
 // ChangeKey updates an access key of a user, or of the account's root if user is empty.
-func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, want KeyChange) error {
-	return s.change(ctx, func(c *edit) error {
-		k, err := c.n.ownKey(account, user, accessKey)
+func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, change KeyChange) error {
+	return s.transact(ctx, func(c *changeSet) error {
+		k, err := c.n.findOwnedKey(account, user, accessKey)
 		if err != nil {
 			return err
 		}
-		d := docOf(k)
-		given := GivenKey{AccessKey: accessKey, SecretKey: cmp.Or(want.SecretKey, k.secret)}
-		if want.Active != nil {
-			d.Off, d.Paused = !*want.Active, false
+		d := newKeyDoc(k)
+		given := KeySpec{AccessKey: accessKey, SecretKey: cmp.Or(change.SecretKey, k.secret)}
+		if change.Active != nil {
+			d.Off, d.Paused = !*change.Active, false
 		}
-		if want.Expires != nil {
-			d.Expires = *want.Expires
+		if change.Expires != nil {
+			d.Expires = *change.Expires
 		}
-		if want.Policy != nil {
-			d.Policy = *want.Policy
+		if change.Policy != nil {
+			d.Policy = *change.Policy
 		}
-		if want.SecretKey != "" {
-			if err := s.checkGiven(given); err != nil {
+		if change.SecretKey != "" {
+			if err := s.validateKeySpec(given); err != nil {
 				return err
 			}
 		}
-		if err := s.checkTerms(d, want.Expires != nil); err != nil {
+		if err := s.validateKeyLimits(d, change.Expires != nil); err != nil {
 			return err
 		}
-		if d.Secret, err = s.secrets.seal([]byte(given.SecretKey), d.bound(accessKey)); err != nil {
+		if d.Secret, err = s.secrets.seal([]byte(given.SecretKey), d.additionalData(accessKey)); err != nil {
 			return err
 		}
 		c.put(tableKeys, accessKey, d)
@@ -283,16 +283,16 @@ func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, 
 	})
 }
 
-func docOf(k *Key) *keyDoc {
+func newKeyDoc(k *Key) *keyDoc {
 	return &keyDoc{Account: k.Account, User: k.User, Off: !k.Active, Paused: k.Paused, Created: k.Created, Expires: k.Expires, Policy: k.Policy}
 }
 
 // SetUserActive emulates MinIO's user status by enabling or disabling all of a user's keys. Keys
 // that were disabled individually stay disabled when the user is enabled again. The exception is
 // the key with the user's name, which represents the user in MinIO and is always enabled.
-func (s *Store) SetKeys(ctx context.Context, account, user string, active bool) error {
-	return s.change(ctx, func(c *edit) error {
-		id, err := c.n.owner(account, user)
+func (s *Store) SetUserActive(ctx context.Context, account, user string, active bool) error {
+	return s.transact(ctx, func(c *changeSet) error {
+		id, err := c.n.userID(account, user)
 		if err != nil {
 			return err
 		}
@@ -300,9 +300,9 @@ func (s *Store) SetKeys(ctx context.Context, account, user string, active bool) 
 			if k.Active == active || active && !k.Paused && k.AccessKey != user {
 				continue
 			}
-			d := docOf(k)
+			d := newKeyDoc(k)
 			d.Off, d.Paused = !active, !active
-			if d.Secret, err = s.secrets.seal([]byte(k.secret), d.bound(k.AccessKey)); err != nil {
+			if d.Secret, err = s.secrets.seal([]byte(k.secret), d.additionalData(k.AccessKey)); err != nil {
 				return err
 			}
 			c.put(tableKeys, k.AccessKey, d)
@@ -313,11 +313,11 @@ func (s *Store) SetKeys(ctx context.Context, account, user string, active bool) 
 
 // DeleteKey deletes an access key of a user, or of the account's root if user is empty.
 func (s *Store) DeleteKey(ctx context.Context, account, user, accessKey string) error {
-	return s.change(ctx, func(c *edit) error {
-		if _, err := c.n.ownKey(account, user, accessKey); err != nil {
+	return s.transact(ctx, func(c *changeSet) error {
+		if _, err := c.n.findOwnedKey(account, user, accessKey); err != nil {
 			return err
 		}
-		c.dropKey(accessKey)
+		c.deleteKey(accessKey)
 		return nil
 	})
 }

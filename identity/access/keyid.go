@@ -12,7 +12,7 @@ import (
 // and for any string in the format of generated IDs. It returns false if lookup fails.
 func IsKeyID(ctx context.Context, lookup sigv4.Lookup, text string) bool {
 	for _, prefix := range []string{prefixUserKey, prefixSession, prefixSource} {
-		if id, ok := strings.CutPrefix(text, prefix); ok && len(id) == idLetters && strings.Trim(id, capitals) == "" {
+		if id, ok := strings.CutPrefix(text, prefix); ok && len(id) == idLen && strings.Trim(id, idAlphabet) == "" {
 			return true
 		}
 	}

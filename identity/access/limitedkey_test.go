@@ -12,16 +12,16 @@ import (
 // A key's policy restricts the key and its sessions, and survives disabling and enabling the key. A
 // release without key policies cannot use the key.
 func TestKeyWithPolicyStaysLimited(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
+	b := newFixture(t)
+	s := b.newStore(t)
 	limits := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetObject","Resource":"*"}]}`
-	first := s.First().ID
-	_, _, err := s.CreateKey(t.Context(), first, "", &GivenKey{AccessKey: "service", SecretKey: "service-secret", Policy: limits}, time.Time{})
+	first := s.FirstAccount().ID
+	_, _, err := s.CreateKey(t.Context(), first, "", &KeySpec{AccessKey: "service", SecretKey: "service-secret", Policy: limits}, time.Time{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, on := range []bool{false, true} {
-		if err := s.SetKey(t.Context(), first, "", "service", on); err != nil {
+		if err := s.SetKeyActive(t.Context(), first, "", "service", on); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -29,31 +29,31 @@ func TestKeyWithPolicyStaysLimited(t *testing.T) {
 		r := policy.Request{Action: action, Principal: who.Principal, Resource: policy.Resource{Bucket: "b", Key: "k", BucketOwner: first}}
 		return policy.Evaluate(&r, &policy.Policies{Identity: who.Policies, Session: who.Session}).Allowed()
 	}
-	service := who(t, s, "service")
+	service := lookupIdentity(t, s, "service")
 	if service == nil || !may(service, policy.GetObject) || may(service, policy.PutObject) {
 		t.Fatal("the key's permissions do not match its policy")
 	}
-	session, err := s.SessionOf(t.Context(), service, "service", Terms{Duration: time.Hour})
+	session, err := s.NewUserSession(t.Context(), service, "service", SessionOptions{Duration: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := s.open(t.Context(), session.AccessKey, session.SessionToken)
+	c, err := s.lookupSession(t.Context(), session.AccessKey, session.SessionToken)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if of := c.Who.(*Identity); !may(of, policy.GetObject) || may(of, policy.PutObject) {
 		t.Error("a session of the key may do more than the key")
 	}
-	if _, err := s.SessionOf(t.Context(), service, "service", Terms{Duration: time.Hour, Policy: strings.Replace(limits, "s3:GetObject", "*", 1)}); err == nil {
+	if _, err := s.NewUserSession(t.Context(), service, "service", SessionOptions{Duration: time.Hour, Policy: strings.Replace(limits, "s3:GetObject", "*", 1)}); err == nil {
 		t.Error("a session of the key has a policy that allows more")
 	}
-	n, err := s.fresh(t.Context())
+	n, err := s.freshSnapshot(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	k := n.tables[tableKeys].docs["service"].value.(*Key)
 	d := keyDoc{Account: first, Policy: limits}
-	if d.Secret, err = s.secrets.seal([]byte(k.secret), d.bound("service")); err != nil {
+	if d.Secret, err = s.secrets.seal([]byte(k.secret), d.additionalData("service")); err != nil {
 		t.Fatal(err)
 	}
 	d.Policy = "" // simulate an older release, which ignores the field
@@ -61,7 +61,7 @@ func TestKeyWithPolicyStaysLimited(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.decode(tableKeys, "service", text) != nil {
+	if s.decodeDocument(tableKeys, "service", text) != nil {
 		t.Error("the key works without its policy")
 	}
 }

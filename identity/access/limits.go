@@ -5,18 +5,18 @@ import "strings"
 // IAM quotas. Where AWS has an equivalent, the value is its default or the maximum that it grants
 // on request. The quotas keep the snapshot that every node caches small.
 const (
-	maxAccounts   = 1000
-	maxUsers      = 5000
-	maxGroups     = 500
-	maxRoles      = 1000
-	maxPolicies   = 1500
-	maxVersions   = 5
-	maxKeys       = 10  // generated keys per user; AWS allows 2
-	maxOwnKeys    = 100 // keys per user including imported keys, since a MinIO user can have many service accounts
-	maxAttached   = 20
-	maxUserGroups = 10
-	maxTags       = 50
-	maxInline     = 100 // inline policies per entity, regardless of size
+	maxAccounts         = 1000
+	maxUsers            = 5000
+	maxGroups           = 500
+	maxRoles            = 1000
+	maxPolicies         = 1500
+	maxVersions         = 5
+	maxKeys             = 10  // generated keys per user; AWS allows 2
+	maxKeysWithImported = 100 // keys per user including imported keys, since a MinIO user can have many service accounts
+	maxAttached         = 20
+	maxUserGroups       = 10
+	maxTags             = 50
+	maxInline           = 100 // inline policies per entity, regardless of size
 
 	maxPath        = 512
 	maxDescription = 1000
@@ -31,14 +31,14 @@ const (
 
 // namePunctuation lists the characters that IAM names may contain in addition to letters and
 // digits.
-const nameMarks = "_+=,.@-"
+const namePunctuation = "_+=,.@-"
 
-func isWord(s, marks string, longest int) bool {
-	if s == "" || len(s) > longest {
+func isValidName(s, punctuation string, maxLen int) bool {
+	if s == "" || len(s) > maxLen {
 		return false
 	}
 	for _, c := range []byte(s) {
-		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && strings.IndexByte(marks, c) < 0 {
+		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && strings.IndexByte(punctuation, c) < 0 {
 			return false
 		}
 	}
@@ -47,24 +47,24 @@ func isWord(s, marks string, longest int) bool {
 
 // validateName returns an error unless name is a valid IAM name of at most maxLen characters. The
 // limit is 64 for users and roles, and 128 for groups and policies.
-func checkName(field, name string, longest int) error {
+func validateName(field, name string, maxLen int) error {
 	switch {
-	case name == "" || len(name) > longest:
-		return refuse(CodeValidation, "Value at '%s' failed to satisfy constraint: Member must have length between 1 and %d", field, longest)
-	case !isWord(name, nameMarks, longest):
-		return refuse(CodeValidation, "The specified value for %s is invalid. It must contain only alphanumeric characters and/or the following: +=,.@_-", field)
+	case name == "" || len(name) > maxLen:
+		return newError(CodeValidation, "Value at '%s' failed to satisfy constraint: Member must have length between 1 and %d", field, maxLen)
+	case !isValidName(name, namePunctuation, maxLen):
+		return newError(CodeValidation, "The specified value for %s is invalid. It must contain only alphanumeric characters and/or the following: +=,.@_-", field)
 	}
 	return nil
 }
 
 // validatePath validates an IAM path. It replaces an empty path with "/".
-func checkPath(path *string) error {
+func validatePath(path *string) error {
 	if *path == "" {
 		*path = "/"
 	}
 	p := *path
 	if len(p) > maxPath || p[0] != '/' || p[len(p)-1] != '/' || strings.ContainsFunc(p, func(r rune) bool { return r < '!' || r > '~' }) {
-		return refuse(CodeValidation, "The specified value for path is invalid. It must begin and end with / and contain only alphanumeric characters and/or / characters.")
+		return newError(CodeValidation, "The specified value for path is invalid. It must begin and end with / and contain only alphanumeric characters and/or / characters.")
 	}
 	return nil
 }
@@ -75,20 +75,20 @@ type Tag struct {
 	Value string `json:"value"`
 }
 
-func checkTags(tags []Tag) error {
+func validateTags(tags []Tag) error {
 	if len(tags) > maxTags {
-		return refuse(CodeLimitExceeded, "The number of tags has reached the maximum limit of %d.", maxTags)
+		return newError(CodeLimitExceeded, "The number of tags has reached the maximum limit of %d.", maxTags)
 	}
 	seen := map[string]bool{}
 	for _, t := range tags {
 		low := strings.ToLower(t.Key)
 		switch {
 		case t.Key == "" || len(t.Key) > 128 || len(t.Value) > 256 || strings.HasPrefix(low, "aws:"):
-			return refuse(CodeInvalidInput, "A tag key must have 1 to 128 characters and must not start with aws:. A tag value must have at most 256 characters.")
+			return newError(CodeInvalidInput, "A tag key must have 1 to 128 characters and must not start with aws:. A tag value must have at most 256 characters.")
 		case seen[low]:
-			return refuse(CodeInvalidInput, "Duplicate tag keys found. Please note that Tag keys are case insensitive.")
+			return newError(CodeInvalidInput, "Duplicate tag keys found. Please note that Tag keys are case insensitive.")
 		case strings.ContainsFunc(t.Key+t.Value, func(r rune) bool { return r < ' ' || r == 0x7f }):
-			return refuse(CodeInvalidInput, "A tag must not contain control characters.")
+			return newError(CodeInvalidInput, "A tag must not contain control characters.")
 		}
 		seen[low] = true
 	}
@@ -96,13 +96,13 @@ func checkTags(tags []Tag) error {
 }
 
 // MergeTags returns list with the tags in more added, replacing any tags with the same keys.
-func SetTags(list, more []Tag) []Tag {
-	out := DropTags(list, more)
+func MergeTags(list, more []Tag) []Tag {
+	out := RemoveTags(list, more)
 	return append(out, more...)
 }
 
 // RemoveTags returns list without the tags whose keys appear in drop. Keys are case-insensitive.
-func DropTags(list, drop []Tag) []Tag {
+func RemoveTags(list, drop []Tag) []Tag {
 	var out []Tag
 	for _, t := range list {
 		gone := false

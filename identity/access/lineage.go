@@ -35,7 +35,7 @@ func (l Lineage) Extend(accessKey string) Lineage {
 
 // Lineage returns the lineage of a session that is created with the bearer's token.
 func (b *Bearer) Lineage() Lineage {
-	return Lineage{Issuer: b.Issuer, Subject: kind.Clip(b.Subject, maxSubject)}
+	return Lineage{Issuer: b.Issuer, Subject: kind.TruncateMessage(b.Subject, maxSubject)}
 }
 
 // lineage returns the session's lineage. For a session of a user or root, it consists only of the

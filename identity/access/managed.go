@@ -12,92 +12,92 @@ import (
 
 // CreatePolicy creates a managed policy with doc as its first version. The account, name, path,
 // description and tags are taken from m.
-func (s *Store) CreatePolicy(ctx context.Context, m Managed, doc string) (*Managed, error) {
-	if err := checkName("policyName", m.Name, 128); err != nil {
+func (s *Store) CreatePolicy(ctx context.Context, m ManagedPolicy, doc string) (*ManagedPolicy, error) {
+	if err := validateName("policyName", m.Name, 128); err != nil {
 		return nil, err
 	}
-	if err := checkPath(&m.Path); err != nil {
+	if err := validatePath(&m.Path); err != nil {
 		return nil, err
 	}
-	if err := checkTags(m.Tags); err != nil {
+	if err := validateTags(m.Tags); err != nil {
 		return nil, err
 	}
 	if len(m.Description) > maxDescription {
-		return nil, refuse(CodeValidation, "Value at 'description' failed to satisfy constraint: Member must have length less than or equal to %d", maxDescription)
+		return nil, newError(CodeValidation, "Value at 'description' failed to satisfy constraint: Member must have length less than or equal to %d", maxDescription)
 	}
 	if _, err := policy.Compile([]byte(doc), policy.Rules{Name: m.Name}); err != nil {
 		return nil, err
 	}
-	id, err := draw(s.cfg.Rand, prefixPolicy, capitals, idLetters)
+	id, err := randomString(s.cfg.Rand, prefixPolicy, idAlphabet, idLen)
 	if err != nil {
 		return nil, err
 	}
 	now := s.cfg.Now().UTC()
 	m.ID, m.Created, m.Updated, m.Default, m.Last = id, now, now, "v1", 1
 	m.Versions = []Version{{"v1", now, doc}}
-	return &m, s.change(ctx, func(c *edit) error {
-		if _, ok := c.n.account(m.Account); !ok {
-			return missing("account", m.Account)
+	return &m, s.transact(ctx, func(c *changeSet) error {
+		if _, ok := c.n.enabledAccount(m.Account); !ok {
+			return errNotFound("account", m.Account)
 		}
-		if _, there := c.n.tables[tablePolicies].docs[place(m.Account, m.Name)]; there {
-			return refuse(CodeAlreadyExists, "A policy called %s already exists. Duplicate names are not allowed.", m.Name)
+		if _, exists := c.n.tables[tablePolicies].docs[documentName(m.Account, m.Name)]; exists {
+			return newError(CodeAlreadyExists, "A policy called %s already exists. Duplicate names are not allowed.", m.Name)
 		}
-		if len(list(c.n, tablePolicies, m.Account, all[*Managed])) >= maxPolicies {
-			return quota("PoliciesPerAccount", maxPolicies)
+		if len(listInAccount(c.n, tablePolicies, m.Account, matchAll[*ManagedPolicy])) >= maxPolicies {
+			return errQuotaExceeded("PoliciesPerAccount", maxPolicies)
 		}
-		c.put(tablePolicies, place(m.Account, m.Name), &m)
+		c.put(tablePolicies, documentName(m.Account, m.Name), &m)
 		return nil
 	})
 }
 
 // Policy returns the managed policy with the given ARN, which must be built in or belong to the
 // account.
-func (s *Store) Policy(ctx context.Context, account, arn string) (*Managed, error) {
-	n, err := s.current(ctx)
+func (s *Store) Policy(ctx context.Context, account, arn string) (*ManagedPolicy, error) {
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return n.managed(account, arn)
+	return n.managedPolicy(account, arn)
 }
 
 // PolicyByName returns the managed policy with the given name or ARN. The account's own policies
 // take precedence over built-in ones.
-func (s *Store) PolicyByName(ctx context.Context, account, name string) (*Managed, error) {
+func (s *Store) PolicyByName(ctx context.Context, account, name string) (*ManagedPolicy, error) {
 	if strings.HasPrefix(name, "arn:") {
 		return s.Policy(ctx, account, name)
 	}
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return n.policyNamed(account, name)
+	return n.policyByName(account, name)
 }
 
-func (n *snapshot) policyNamed(account, name string) (*Managed, error) {
-	if m, ok := n.tables[tablePolicies].docs[place(account, name)].value.(*Managed); ok {
+func (n *snapshot) policyByName(account, name string) (*ManagedPolicy, error) {
+	if m, ok := n.tables[tablePolicies].docs[documentName(account, name)].value.(*ManagedPolicy); ok {
 		return m, nil
 	}
 	if c, ok := policy.FindCanned(name); ok {
 		return n.canned[c.ARN], nil
 	}
-	return nil, missing("policy", name)
+	return nil, errNotFound("policy", name)
 }
 
 // Policies returns the managed policies whose path starts with pathPrefix, sorted by name without
 // regard to case. own selects the account's policies, and canned selects the built-in ones.
-func (s *Store) Policies(ctx context.Context, account, pathPrefix string, own, canned bool) ([]*Managed, error) {
-	n, err := s.current(ctx)
+func (s *Store) Policies(ctx context.Context, account, pathPrefix string, own, canned bool) ([]*ManagedPolicy, error) {
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var out []*Managed
+	var out []*ManagedPolicy
 	if own {
-		out = list(n, tablePolicies, account, func(m *Managed) bool { return strings.HasPrefix(m.Path, pathPrefix) })
+		out = listInAccount(n, tablePolicies, account, func(m *ManagedPolicy) bool { return strings.HasPrefix(m.Path, pathPrefix) })
 	}
 	if canned {
 		for _, m := range n.canned {
 			if strings.HasPrefix(m.Path, pathPrefix) {
-				i, _ := slices.BinarySearchFunc(out, m, byName)
+				i, _ := slices.BinarySearchFunc(out, m, comparePolicyNames)
 				out = slices.Insert(out, i, m)
 			}
 		}
@@ -106,22 +106,22 @@ func (s *Store) Policies(ctx context.Context, account, pathPrefix string, own, c
 }
 
 // comparePolicyNames orders policies by case-insensitive name, which matches the order of a table.
-func byName(a, b *Managed) int {
+func comparePolicyNames(a, b *ManagedPolicy) int {
 	return cmp.Or(strings.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name)), strings.Compare(a.Name, b.Name))
 }
 
 // EntitiesWithPolicy returns the account's entities to which m is attached.
-func (s *Store) Holders(ctx context.Context, account string, m *Managed) ([]*Entity, error) {
-	n, err := s.current(ctx)
+func (s *Store) EntitiesWithPolicy(ctx context.Context, account string, m *ManagedPolicy) ([]*Entity, error) {
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return n.holders(account, m), nil
+	return n.entitiesWithPolicy(account, m), nil
 }
 
-func (n *snapshot) holders(account string, m *Managed) (out []*Entity) {
+func (n *snapshot) entitiesWithPolicy(account string, m *ManagedPolicy) (out []*Entity) {
 	for k := range traits {
-		out = append(out, list(n, traits[k].table, account, func(e *Entity) bool {
+		out = append(out, listInAccount(n, traits[k].table, account, func(e *Entity) bool {
 			return slices.Contains(e.Attached, Attachment{m.ARN(), m.ID})
 		})...)
 	}
@@ -130,40 +130,40 @@ func (n *snapshot) holders(account string, m *Managed) (out []*Entity) {
 
 // AttachmentCounts returns the number of the account's entities that each policy is attached to.
 // The caller must not modify the map.
-func (s *Store) Attached(ctx context.Context, account string) (map[Attachment]int, error) {
-	n, err := s.current(ctx)
+func (s *Store) AttachmentCounts(ctx context.Context, account string) (map[Attachment]int, error) {
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if known, ok := n.held.Load(account); ok { // cached, so that a paginated listing counts only once
+	if known, ok := n.attachmentCounts.Load(account); ok { // cached, so that a paginated listing counts only once
 		return known.(map[Attachment]int), nil
 	}
 	count := map[Attachment]int{}
 	for k := range traits {
-		for _, e := range list(n, traits[k].table, account, all[*Entity]) {
+		for _, e := range listInAccount(n, traits[k].table, account, matchAll[*Entity]) {
 			for _, a := range e.Attached {
 				count[a]++
 			}
 		}
 	}
-	n.held.Store(account, count)
+	n.attachmentCounts.Store(account, count)
 	return count, nil
 }
 
 // AddVersion adds a version to a managed policy, and optionally makes it the default.
-func (s *Store) AddVersion(ctx context.Context, account, arn, doc string, use bool) (Version, error) {
+func (s *Store) AddVersion(ctx context.Context, account, arn, doc string, setDefault bool) (Version, error) {
 	if _, err := policy.Compile([]byte(doc), policy.Rules{}); err != nil {
 		return Version{}, err
 	}
 	var v Version
-	return v, s.edit(ctx, account, arn, func(m *Managed) error {
+	return v, s.updatePolicy(ctx, account, arn, func(m *ManagedPolicy) error {
 		if len(m.Versions) >= maxVersions {
-			return refuse(CodeLimitExceeded, "A managed policy can have up to %d versions. Before you create a new version, you must delete an existing version.", maxVersions)
+			return newError(CodeLimitExceeded, "A managed policy can have up to %d versions. Before you create a new version, you must delete an existing version.", maxVersions)
 		}
 		m.Last++
 		v = Version{"v" + strconv.Itoa(m.Last), s.cfg.Now().UTC(), doc}
 		m.Versions, m.Updated = append(m.Versions, v), v.Created
-		if use {
+		if setDefault {
 			m.Default = v.ID
 		}
 		return nil
@@ -172,11 +172,11 @@ func (s *Store) AddVersion(ctx context.Context, account, arn, doc string, use bo
 
 // ReplacePolicy adds a version to a managed policy and makes it the default. If the policy already
 // has maxVersions versions, the oldest is deleted.
-func (s *Store) Replace(ctx context.Context, account, arn, doc string) error {
+func (s *Store) ReplacePolicy(ctx context.Context, account, arn, doc string) error {
 	if _, err := policy.Compile([]byte(doc), policy.Rules{}); err != nil {
 		return err
 	}
-	return s.edit(ctx, account, arn, func(m *Managed) error {
+	return s.updatePolicy(ctx, account, arn, func(m *ManagedPolicy) error {
 		if len(m.Versions) >= maxVersions {
 			m.Versions = slices.Delete(m.Versions, 0, 1)
 		}
@@ -188,10 +188,10 @@ func (s *Store) Replace(ctx context.Context, account, arn, doc string) error {
 }
 
 // SetDefaultVersion sets the default version of a managed policy.
-func (s *Store) UseVersion(ctx context.Context, account, arn, version string) error {
-	return s.edit(ctx, account, arn, func(m *Managed) error {
+func (s *Store) SetDefaultVersion(ctx context.Context, account, arn, version string) error {
+	return s.updatePolicy(ctx, account, arn, func(m *ManagedPolicy) error {
 		if _, ok := m.Version(version); !ok {
-			return noVersion(arn, version)
+			return errVersionNotFound(arn, version)
 		}
 		m.Default, m.Updated = version, s.cfg.Now().UTC()
 		return nil
@@ -200,51 +200,51 @@ func (s *Store) UseVersion(ctx context.Context, account, arn, version string) er
 
 // DeleteVersion deletes a version of a managed policy. The default version cannot be deleted.
 func (s *Store) DeleteVersion(ctx context.Context, account, arn, version string) error {
-	return s.edit(ctx, account, arn, func(m *Managed) error {
+	return s.updatePolicy(ctx, account, arn, func(m *ManagedPolicy) error {
 		if _, ok := m.Version(version); !ok {
-			return noVersion(arn, version)
+			return errVersionNotFound(arn, version)
 		}
 		if m.Default == version {
-			return refuse(CodeDeleteConflict, "Cannot delete the default version of a policy.")
+			return newError(CodeDeleteConflict, "Cannot delete the default version of a policy.")
 		}
 		m.Versions = slices.DeleteFunc(m.Versions, func(v Version) bool { return v.ID == version })
 		return nil
 	})
 }
 
-func noVersion(arn, version string) error {
-	return refuse(CodeNoSuchEntity, "Policy %s version %s does not exist or is not attachable.", arn, version)
+func errVersionNotFound(arn, version string) error {
+	return newError(CodeNoSuchEntity, "Policy %s version %s does not exist or is not attachable.", arn, version)
 }
 
 // UpdatePolicyTags replaces the tags of a managed policy with the result of f.
-func (s *Store) RetagPolicy(ctx context.Context, account, arn string, f func([]Tag) []Tag) error {
-	return s.edit(ctx, account, arn, func(m *Managed) error {
+func (s *Store) UpdatePolicyTags(ctx context.Context, account, arn string, f func([]Tag) []Tag) error {
+	return s.updatePolicy(ctx, account, arn, func(m *ManagedPolicy) error {
 		m.Tags = f(m.Tags)
-		return checkTags(m.Tags)
+		return validateTags(m.Tags)
 	})
 }
 
 // updatePolicy applies f to a copy of one of the account's policies and stores the result.
-func (s *Store) edit(ctx context.Context, account, arn string, f func(m *Managed) error) error {
-	return s.change(ctx, func(c *edit) error {
-		old, err := c.n.own(account, arn)
+func (s *Store) updatePolicy(ctx context.Context, account, arn string, f func(m *ManagedPolicy) error) error {
+	return s.transact(ctx, func(c *changeSet) error {
+		old, err := c.n.modifiablePolicy(account, arn)
 		if err != nil {
 			return err
 		}
-		m := old.copied()
+		m := old.clone()
 		if err := f(m); err != nil {
 			return err
 		}
-		c.put(tablePolicies, place(account, m.Name), m)
+		c.put(tablePolicies, documentName(account, m.Name), m)
 		return nil
 	})
 }
 
 // modifiablePolicy returns the account's policy with the given ARN. It fails for a built-in policy.
-func (n *snapshot) own(account, arn string) (*Managed, error) {
-	m, err := n.managed(account, arn)
+func (n *snapshot) modifiablePolicy(account, arn string) (*ManagedPolicy, error) {
+	m, err := n.managedPolicy(account, arn)
 	if err == nil && m.Account != account {
-		return nil, refuse(CodeUnmodifiable, "Policy %s is built in and cannot be modified.", arn)
+		return nil, newError(CodeUnmodifiable, "Policy %s is built in and cannot be modified.", arn)
 	}
 	return m, err
 }
@@ -252,20 +252,20 @@ func (n *snapshot) own(account, arn string) (*Managed, error) {
 // DeletePolicy deletes a managed policy. Unless force is set, the policy must be unattached and
 // have only one version.
 func (s *Store) DeletePolicy(ctx context.Context, account, arn string, force bool) error {
-	return s.change(ctx, func(c *edit) error {
-		m, err := c.n.own(account, arn)
+	return s.transact(ctx, func(c *changeSet) error {
+		m, err := c.n.modifiablePolicy(account, arn)
 		if e, refused := AsError(err); refused && e.Code == CodeNoSuchEntity {
-			return refuse(CodeNoSuchEntity, "Policy %s was not found.", arn)
+			return newError(CodeNoSuchEntity, "Policy %s was not found.", arn)
 		}
 		switch {
 		case err != nil:
 			return err
-		case !force && len(c.n.holders(account, m)) > 0:
-			return refuse(CodeDeleteConflict, "Cannot delete a policy attached to entities.")
+		case !force && len(c.n.entitiesWithPolicy(account, m)) > 0:
+			return newError(CodeDeleteConflict, "Cannot delete a policy attached to entities.")
 		case !force && len(m.Versions) > 1:
-			return refuse(CodeDeleteConflict, "This policy has more than one version. Before you delete a policy, you must delete the policy's versions. The default version is deleted with the policy.")
+			return newError(CodeDeleteConflict, "This policy has more than one version. Before you delete a policy, you must delete the policy's versions. The default version is deleted with the policy.")
 		}
-		c.drop(tablePolicies, place(account, m.Name))
+		c.delete(tablePolicies, documentName(account, m.Name))
 		return nil
 	})
 }

@@ -7,30 +7,30 @@ import (
 )
 
 // NamedIdentity is a user or role together with the Identity used to authorize its requests.
-type Person struct {
+type NamedIdentity struct {
 	Kind string // "user" or "role"
 	Name string
 	*Identity
 }
 
 // UsersAndRoles returns all users and roles of an account, even if the account is disabled.
-func (s *Store) People(ctx context.Context, account string) ([]Person, error) {
-	n, err := s.current(ctx)
+func (s *Store) UsersAndRoles(ctx context.Context, account string) ([]NamedIdentity, error) {
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	a := n.accounts[account]
 	if a == nil {
-		return nil, missing("account", account)
+		return nil, errNotFound("account", account)
 	}
-	var all []Person
+	var all []NamedIdentity
 	for _, k := range []Kind{User, Role} {
-		for _, e := range list(n, traits[k].table, account, func(*Entity) bool { return true }) {
-			who := n.userOf(a, e, nil)
+		for _, e := range listInAccount(n, traits[k].table, account, func(*Entity) bool { return true }) {
+			identity := n.userIdentity(a, e, nil)
 			if k == Role {
-				who.Type, who.Name, who.SessionARN = policy.AssumedRole, "", sessionARN(e, "any")
+				identity.Type, identity.Name, identity.SessionARN = policy.AssumedRole, "", sessionARN(e, "any")
 			}
-			all = append(all, Person{k.String(), e.Name, who})
+			all = append(all, NamedIdentity{k.String(), e.Name, identity})
 		}
 	}
 	return all, nil

@@ -9,11 +9,11 @@ import (
 )
 
 // principalID resolves a principal in a policy. See Directory.PrincipalID.
-func (n *snapshot) principalID(who policy.Named) (id string, known bool) {
-	if a := n.accounts[who.Name]; a != nil {
-		return "", (who.Provider == "CanonicalUser") == (who.Name == a.Canonical)
+func (n *snapshot) principalID(principal policy.PrincipalRef) (id string, known bool) {
+	if a := n.accounts[principal.Name]; a != nil {
+		return "", (principal.Provider == "CanonicalUser") == (principal.Name == a.Canonical)
 	}
-	part := strings.SplitN(who.Name, ":", 6)
+	part := strings.SplitN(principal.Name, ":", 6)
 	if len(part) != 6 {
 		return "", false
 	}
@@ -30,7 +30,7 @@ func (n *snapshot) principalID(who policy.Named) (id string, known bool) {
 			k = Role
 		}
 		e, err := n.entity(part[4], k, name[strings.LastIndexByte(name, '/')+1:])
-		if err != nil || e.ARN() != who.Name {
+		if err != nil || e.ARN() != principal.Name {
 			return "", false
 		}
 		return e.ID, true
@@ -66,20 +66,20 @@ func sessionARN(role *Entity, session string) string {
 // Principal returns the identity with the given unique ID (see Identity.ID) and its current
 // permissions. It returns nil if there is none.
 func (s *Store) Principal(ctx context.Context, id string) (*Identity, error) {
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if a, ok := n.account(id); ok {
-		return rootOf(a, nil), nil
+	if a, ok := n.enabledAccount(id); ok {
+		return rootIdentity(a, nil), nil
 	}
 	entity, session, _ := strings.Cut(id, ":")
 	e := n.byID[entity]
 	if e == nil {
 		return nil, nil
 	}
-	if a, ok := n.account(e.Account); ok && e.Kind == User {
-		return n.userOf(a, e, nil), nil
+	if a, ok := n.enabledAccount(e.Account); ok && e.Kind == User {
+		return n.userIdentity(a, e, nil), nil
 	}
 	return s.sessionIdentity(n, &claims{Account: e.Account, Entity: e.ID, Name: session}), nil
 }
@@ -87,31 +87,31 @@ func (s *Store) Principal(ctx context.Context, id string) (*Identity, error) {
 // OutlivesSession reports whether Store.Principal returns the same permissions for this identity
 // after its session has expired. That is not the case if they depend on session policies or on the
 // session's condition keys.
-func (i *Identity) Lasts() bool {
+func (i *Identity) OutlivesSession() bool {
 	return len(i.Session) == 0 && i.Type != policy.Federated && !slices.ContainsFunc(i.Policies, func(p *policy.Policy) bool {
-		return slices.ContainsFunc(p.Keys(), func(key string) bool { return i.brought[key] != nil })
+		return slices.ContainsFunc(p.ConditionKeys(), func(key string) bool { return i.sessionTags[key] != nil })
 	})
 }
 
 // PrincipalID implements Directory. It also finds a principal that another node has just created.
-func (s *Store) PrincipalID(ctx context.Context, who policy.Named) (string, bool, error) {
-	n, err := s.current(ctx)
+func (s *Store) PrincipalID(ctx context.Context, principal policy.PrincipalRef) (string, bool, error) {
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return "", false, err
 	}
-	id, known := n.principalID(who)
+	id, known := n.principalID(principal)
 	if !known {
-		if n, err = s.fresh(ctx); err != nil {
+		if n, err = s.freshSnapshot(ctx); err != nil {
 			return "", false, err
 		}
-		id, known = n.principalID(who)
+		id, known = n.principalID(principal)
 	}
 	return id, known, nil
 }
 
 // PrincipalName implements Directory.
 func (s *Store) PrincipalName(ctx context.Context, id string) (string, bool, error) {
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return "", false, err
 	}
@@ -121,22 +121,22 @@ func (s *Store) PrincipalName(ctx context.Context, id string) (string, bool, err
 
 // resolveTrustPrincipals stores the unique IDs of the trust policy's principals in TrustIDs. It
 // fails if a principal does not exist.
-func (e *Entity) pinTrust(n *snapshot) error {
+func (e *Entity) resolveTrustPrincipals(n *snapshot) error {
 	p, err := policy.Compile([]byte(e.Trust), policy.Rules{Kind: policy.Trust, Account: e.Account, Strict: true})
 	if err != nil {
 		return err
 	}
 	e.TrustIDs = nil
-	for _, who := range p.Principals() {
-		id, known := n.principalID(who)
+	for _, principal := range p.Principals() {
+		id, known := n.principalID(principal)
 		if !known {
-			return policy.RefusePrincipal(policy.Trust, who)
+			return policy.UnknownPrincipalError(policy.Trust, principal)
 		}
 		if id != "" {
 			if e.TrustIDs == nil {
 				e.TrustIDs = map[string]string{}
 			}
-			e.TrustIDs[who.Name] = id
+			e.TrustIDs[principal.Name] = id
 		}
 	}
 	return nil
@@ -148,9 +148,9 @@ func (s *Store) TrustDocument(ctx context.Context, role *Entity) string {
 	if len(role.TrustIDs) == 0 {
 		return role.Trust
 	}
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil { // the current names are unavailable
 		return role.Trust
 	}
-	return policy.Shown(role.Trust, role.trustRules(), n.principalName)
+	return policy.WithCurrentNames(role.Trust, role.trustRules(), n.principalName)
 }

@@ -8,15 +8,15 @@ import (
 	"holdfast/identity/policy"
 )
 
-func trusting(principal string) string {
+func trustPolicyFor(principal string) string {
 	return `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"` + principal + `"},"Action":"sts:AssumeRole"}]}`
 }
 
-func TestPrincipalsAreFound(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
-	first := s.First()
-	other, _, err := s.CreateAccount(t.Context(), NewAccount{Name: "other"})
+func TestPrincipalID(t *testing.T) {
+	b := newFixture(t)
+	s := b.newStore(t)
+	first := s.FirstAccount()
+	other, _, err := s.CreateAccount(t.Context(), AccountSpec{Name: "other"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestPrincipalsAreFound(t *testing.T) {
 		{"AWS", sts + other.ID + ":assumed-role/builder/job", role.ID + ":job", true}, {"AWS", sts + other.ID + ":assumed-role/Builder/job", "", false},
 		{"AWS", "ann", "", false}, {"AWS", iam + first.ID + ":group/staff", "", false},
 	} {
-		id, known, err := s.PrincipalID(t.Context(), policy.Named{Provider: row.provider, Name: row.name})
+		id, known, err := s.PrincipalID(t.Context(), policy.PrincipalRef{Provider: row.provider, Name: row.name})
 		if err != nil || id != row.id || known != row.known {
 			t.Errorf("%s %s: %q, %v, %v", row.provider, row.name, id, known, err)
 		}
@@ -50,32 +50,32 @@ func TestPrincipalsAreFound(t *testing.T) {
 }
 
 // A policy can reference a user that another node has just created.
-func TestPrincipalsOfOtherNodesAreFound(t *testing.T) {
-	b := newBench(t)
-	here, there := b.store(t), b.store(t)
-	first := here.First()
+func TestPrincipalIDFindsUserCreatedOnAnotherNode(t *testing.T) {
+	b := newFixture(t)
+	here, there := b.newStore(t), b.newStore(t)
+	first := here.FirstAccount()
 	must[[]Account](t)(here.Accounts(t.Context()))
 	ann := must[*Entity](t)(there.Create(t.Context(), Entity{Kind: User, Account: first.ID, Name: "ann"}))
-	if id, known, err := here.PrincipalID(t.Context(), policy.Named{Provider: "AWS", Name: ann.ARN()}); id != ann.ID || !known || err != nil {
+	if id, known, err := here.PrincipalID(t.Context(), policy.PrincipalRef{Provider: "AWS", Name: ann.ARN()}); id != ann.ID || !known || err != nil {
 		t.Errorf("%q, %v, %v", id, known, err)
 	}
 }
 
-func TestTrustNamesWhoExists(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
-	account := s.First().ID
+func TestTrustPolicyRequiresExistingPrincipals(t *testing.T) {
+	b := newFixture(t)
+	s := b.newStore(t)
+	account := s.FirstAccount().ID
 	ann := must[*Entity](t)(s.Create(t.Context(), Entity{Kind: User, Account: account, Name: "ann"}))
-	_, err := s.Create(t.Context(), Entity{Kind: Role, Account: account, Name: "r", Trust: trusting("arn:aws:iam::" + account + ":user/Ann")})
+	_, err := s.Create(t.Context(), Entity{Kind: Role, Account: account, Name: "r", Trust: trustPolicyFor("arn:aws:iam::" + account + ":user/Ann")})
 	wantCode(t, err, policy.CodeMalformedPolicyDocument)
 	if e, _ := AsError(err); e == nil || !strings.HasPrefix(e.Message, `Invalid principal in policy: "AWS":"arn:aws:iam::`+account+`:user/Ann"`) {
 		t.Error(err)
 	}
-	must[*Entity](t)(s.Create(t.Context(), Entity{Kind: Role, Account: account, Name: "r", Trust: trusting(ann.ARN())}))
+	must[*Entity](t)(s.Create(t.Context(), Entity{Kind: Role, Account: account, Name: "r", Trust: trustPolicyFor(ann.ARN())}))
 	shows := func(principal string) {
 		t.Helper()
 		role := must[*Entity](t)(s.Get(t.Context(), account, Role, "r"))
-		if got := s.TrustDocument(t.Context(), role); got != trusting(principal) {
+		if got := s.TrustDocument(t.Context(), role); got != trustPolicyFor(principal) {
 			t.Errorf("got %s, want %s", got, principal)
 		}
 	}
@@ -83,7 +83,7 @@ func TestTrustNamesWhoExists(t *testing.T) {
 		t.Helper()
 		role := must[*Entity](t)(s.Get(t.Context(), account, Role, "r"))
 		who := policy.Principal{Type: policy.User, Account: account, ARN: arn, ID: id}
-		d := policy.MayAssume(&policy.Request{Action: "sts:AssumeRole", Resource: policy.Resource{ARN: role.ARN(), BucketOwner: account}, Principal: who}, role.TrustPolicy(), nil, nil)
+		d := policy.EvaluateAssumeRole(&policy.Request{Action: "sts:AssumeRole", Resource: policy.Resource{ARN: role.ARN(), BucketOwner: account}, Principal: who}, role.TrustPolicy(), nil, nil)
 		if d.Allowed() != want {
 			t.Errorf("%s %s may assume the role: %v", arn, id, d.Effect)
 		}
@@ -103,35 +103,35 @@ func TestTrustNamesWhoExists(t *testing.T) {
 	shows(ann.ID)
 	may(false, next.ID, next.ARN())
 	// Other role settings can be changed even though a trusted principal has been deleted.
-	if err := s.SetRole(t.Context(), account, "r", func(e *Entity) { e.Description = "d" }); err != nil {
+	if err := s.UpdateRole(t.Context(), account, "r", func(e *Entity) { e.Description = "d" }); err != nil {
 		t.Error(err)
 	}
-	wantCode(t, s.SetRole(t.Context(), account, "r", func(e *Entity) { e.Trust = trusting(renamed) }), policy.CodeMalformedPolicyDocument)
+	wantCode(t, s.UpdateRole(t.Context(), account, "r", func(e *Entity) { e.Trust = trustPolicyFor(renamed) }), policy.CodeMalformedPolicyDocument)
 }
 
 // White space in a session policy does not count toward the token size.
 func TestIndentedSessionPoliciesFit(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
-	account := s.First().ID
+	b := newFixture(t)
+	s := b.newStore(t)
+	account := s.FirstAccount().ID
 	role := must[*Entity](t)(s.Create(t.Context(), Entity{Kind: Role, Account: account, Name: "r", Trust: trustAll}))
 	indented := strings.ReplaceAll(allowAll, `"Effect"`, strings.Repeat(" ", 20<<10)+`"Effect"`)
-	if _, err := s.SessionFor(t.Context(), role, Terms{Name: "job", Policy: indented, Duration: defaultMaxSession * 1e9}); err != nil {
+	if _, err := s.NewRoleSession(t.Context(), role, SessionOptions{Name: "job", Policy: indented, Duration: defaultMaxSession * 1e9}); err != nil {
 		t.Error(err)
 	}
 }
 
 // Permissions that depend on session policies or session tags cannot be reconstructed after the
 // session expires.
-func TestOnlyLastingIdentitiesLast(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
-	role, _ := b.role(t, s, Terms{Name: "me", Duration: time.Hour})
-	lasts := func(terms Terms) bool {
+func TestOutlivesSession(t *testing.T) {
+	b := newFixture(t)
+	s := b.newStore(t)
+	role, _ := b.createRoleSession(t, s, SessionOptions{Name: "me", Duration: time.Hour})
+	lasts := func(terms SessionOptions) bool {
 		t.Helper()
 		terms.Name, terms.Duration = "me", time.Hour
-		session := must[Session](t)(s.SessionFor(t.Context(), role, terms))
-		c, err := s.open(t.Context(), session.AccessKey, session.SessionToken)
+		session := must[Session](t)(s.NewRoleSession(t.Context(), role, terms))
+		c, err := s.lookupSession(t.Context(), session.AccessKey, session.SessionToken)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,16 +140,16 @@ func TestOnlyLastingIdentitiesLast(t *testing.T) {
 		if later == nil || later.ARN != i.ARN || len(later.Policies) != len(i.Policies) {
 			t.Errorf("Principal(%s) = %+v", i.ID, later)
 		}
-		return i.Lasts()
+		return i.OutlivesSession()
 	}
-	tags := Terms{Tags: []Tag{{"team", "red"}}}
-	if !lasts(Terms{}) || !lasts(tags) || lasts(Terms{Policy: allowAll}) {
+	tags := SessionOptions{Tags: []Tag{{"team", "red"}}}
+	if !lasts(SessionOptions{}) || !lasts(tags) || lasts(SessionOptions{Policy: allowAll}) {
 		t.Error("OutlivesSession must be true exactly when there is no session policy")
 	}
 	if err := s.PutInline(t.Context(), role.Account, Role, "role", "red", `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"kms:Decrypt","Resource":"*","Condition":{"StringEquals":{"aws:PrincipalTag/team":"red"}}}]}`); err != nil {
 		t.Fatal(err)
 	}
-	if !lasts(Terms{}) || lasts(tags) {
+	if !lasts(SessionOptions{}) || lasts(tags) {
 		t.Error("OutlivesSession must be true exactly when no policy depends on the session's tags")
 	}
 }

@@ -11,11 +11,11 @@ import (
 
 // Quotas for identity providers, matching AWS.
 const (
-	maxProviders    = 100
-	maxClientIDs    = 100
-	maxClientID     = 255
-	maxThumbprints  = 5
-	thumbprintHexes = 40
+	maxProviders   = 100
+	maxClientIDs   = 100
+	maxClientID    = 255
+	maxThumbprints = 5
+	thumbprintLen  = 40
 )
 
 // Provider is an identity provider whose users can assume roles in an account. Providers returned
@@ -40,68 +40,68 @@ func (p *Provider) ARN() string { return ARN(p.Account, "oidc-provider", "/", p.
 
 // validate checks the provider's settings. It also removes colons from thumbprints, to match the
 // AWS format.
-func (p *Provider) check() error {
+func (p *Provider) validate() error {
 	for i, t := range p.Thumbprints {
 		p.Thumbprints[i] = strings.ReplaceAll(strings.TrimSpace(t), ":", "")
-		if !isWord(p.Thumbprints[i], "", thumbprintHexes) || len(p.Thumbprints[i]) != thumbprintHexes {
-			return refuse(CodeValidation, "Value at 'thumbprintList' failed to satisfy constraint: Member must have length 40, the SHA-1 hash of a certificate in hex")
+		if !isValidName(p.Thumbprints[i], "", thumbprintLen) || len(p.Thumbprints[i]) != thumbprintLen {
+			return newError(CodeValidation, "Value at 'thumbprintList' failed to satisfy constraint: Member must have length 40, the SHA-1 hash of a certificate in hex")
 		}
 	}
 	for _, c := range p.ClientIDs {
 		if c == "" || len(c) > maxClientID || strings.ContainsFunc(c, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-			return refuse(CodeValidation, "Value at 'clientID' failed to satisfy constraint: Member must have length between 1 and %d", maxClientID)
+			return newError(CodeValidation, "Value at 'clientID' failed to satisfy constraint: Member must have length between 1 and %d", maxClientID)
 		}
 	}
 	switch {
 	case len(p.Thumbprints) > maxThumbprints:
-		return refuse(CodeInvalidInput, "Thumbprint list must contain fewer than %d entries.", maxThumbprints+1)
+		return newError(CodeInvalidInput, "Thumbprint list must contain fewer than %d entries.", maxThumbprints+1)
 	case len(p.ClientIDs) > maxClientIDs:
-		return quota("ClientIdsPerOpenIdConnectProvider", maxClientIDs)
+		return errQuotaExceeded("ClientIdsPerOpenIdConnectProvider", maxClientIDs)
 	}
-	return checkTags(p.Tags)
+	return validateTags(p.Tags)
 }
 
 func (n *snapshot) provider(account, arn string) (*Provider, error) {
 	_, name, ok := strings.Cut(arn, ":"+providerKind)
 	if !ok || !strings.HasPrefix(arn, "arn:aws:iam::") {
-		return nil, refuse(CodeValidation, "Invalid ARN: use the ARN of an OpenID Connect provider, such as arn:aws:iam::%s:%sid.example.com", account, providerKind)
+		return nil, newError(CodeValidation, "Invalid ARN: use the ARN of an OpenID Connect provider, such as arn:aws:iam::%s:%sid.example.com", account, providerKind)
 	}
-	if p, ok := n.tables[tableProviders].docs[place(account, name)].value.(*Provider); ok && p.ARN() == arn {
+	if p, ok := n.tables[tableProviders].docs[documentName(account, name)].value.(*Provider); ok && p.ARN() == arn {
 		return p, nil
 	}
-	return nil, refuse(CodeNoSuchEntity, "OpenIDConnect Provider not found for arn %s", arn)
+	return nil, newError(CodeNoSuchEntity, "OpenIDConnect Provider not found for arn %s", arn)
 }
 
 // CreateProvider registers a provider with the account, issuer, client IDs, thumbprints and tags in
 // p.
 func (s *Store) CreateProvider(ctx context.Context, p Provider) (*Provider, error) {
-	if err := p.check(); err != nil {
+	if err := p.validate(); err != nil {
 		return nil, err
 	}
 	p.Created = s.cfg.Now().UTC()
-	return &p, s.change(ctx, func(c *edit) error {
-		if _, ok := c.n.account(p.Account); !ok {
-			return missing("account", p.Account)
+	return &p, s.transact(ctx, func(c *changeSet) error {
+		if _, ok := c.n.enabledAccount(p.Account); !ok {
+			return errNotFound("account", p.Account)
 		}
 		// Condition keys ignore case and a trailing slash, so policies could not distinguish
 		// issuers that differ only in these.
 		same := func(have *Provider) bool {
 			return strings.EqualFold(strings.TrimSuffix(have.Name(), "/"), strings.TrimSuffix(p.Name(), "/"))
 		}
-		if len(list(c.n, tableProviders, p.Account, same)) > 0 {
-			return refuse(CodeAlreadyExists, "Provider with url %s already exists.", p.Issuer)
+		if len(listInAccount(c.n, tableProviders, p.Account, same)) > 0 {
+			return newError(CodeAlreadyExists, "Provider with url %s already exists.", p.Issuer)
 		}
-		if len(list(c.n, tableProviders, p.Account, all[*Provider])) >= maxProviders {
-			return quota("OpenIdConnectProvidersPerAccount", maxProviders)
+		if len(listInAccount(c.n, tableProviders, p.Account, matchAll[*Provider])) >= maxProviders {
+			return errQuotaExceeded("OpenIdConnectProvidersPerAccount", maxProviders)
 		}
-		c.put(tableProviders, place(p.Account, p.Name()), &p)
+		c.put(tableProviders, documentName(p.Account, p.Name()), &p)
 		return nil
 	})
 }
 
 // Provider returns the identity provider with the given ARN.
 func (s *Store) Provider(ctx context.Context, account, arn string) (*Provider, error) {
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -110,16 +110,16 @@ func (s *Store) Provider(ctx context.Context, account, arn string) (*Provider, e
 
 // Providers returns the account's identity providers, sorted by name.
 func (s *Store) Providers(ctx context.Context, account string) ([]*Provider, error) {
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return list(n, tableProviders, account, all[*Provider]), nil
+	return listInAccount(n, tableProviders, account, matchAll[*Provider]), nil
 }
 
 // UpdateProvider applies f to a copy of a provider and stores the result.
-func (s *Store) SetProvider(ctx context.Context, account, arn string, f func(p *Provider)) error {
-	return s.change(ctx, func(c *edit) error {
+func (s *Store) UpdateProvider(ctx context.Context, account, arn string, f func(p *Provider)) error {
+	return s.transact(ctx, func(c *changeSet) error {
 		old, err := c.n.provider(account, arn)
 		if err != nil {
 			return err
@@ -127,10 +127,10 @@ func (s *Store) SetProvider(ctx context.Context, account, arn string, f func(p *
 		p := *old
 		p.ClientIDs, p.Thumbprints, p.Tags = slices.Clone(old.ClientIDs), slices.Clone(old.Thumbprints), slices.Clone(old.Tags)
 		f(&p)
-		if err := p.check(); err != nil {
+		if err := p.validate(); err != nil {
 			return err
 		}
-		c.put(tableProviders, place(account, p.Name()), &p)
+		c.put(tableProviders, documentName(account, p.Name()), &p)
 		return nil
 	})
 }
@@ -138,10 +138,10 @@ func (s *Store) SetProvider(ctx context.Context, account, arn string, f func(p *
 // DeleteProvider deletes a provider, which prevents new sign-ins through it. Roles that reference
 // it are not changed.
 func (s *Store) DeleteProvider(ctx context.Context, account, arn string) error {
-	return s.change(ctx, func(c *edit) error {
+	return s.transact(ctx, func(c *changeSet) error {
 		p, err := c.n.provider(account, arn)
 		if err == nil {
-			c.drop(tableProviders, place(account, p.Name()))
+			c.delete(tableProviders, documentName(account, p.Name()))
 		}
 		return err
 	})

@@ -38,14 +38,14 @@ const (
 	tableKeys
 	tableProviders
 	tableSources
-	tables
+	numTables
 
 	usageCollection   = "key-usage"
 	changesCollection = "access"
 	changesName       = "changed"
 )
 
-var collections = [tables]string{"accounts", "emails", "users", "groups", "roles", "policies", "access-keys", "oidc-providers", "replication-sources"}
+var collections = [numTables]string{"accounts", "emails", "users", "groups", "roles", "policies", "access-keys", "oidc-providers", "replication-sources"}
 
 type accountDoc struct {
 	ID        string    `json:"id"`
@@ -74,7 +74,7 @@ type keyDoc struct {
 // additionalData returns the authenticated data that the secret is sealed with. It includes the
 // key's policy, so that a release without key policies cannot decrypt the secret and use the key
 // unrestricted.
-func (d *keyDoc) bound(accessKey string) string {
+func (d *keyDoc) additionalData(accessKey string) string {
 	if d.Policy == "" {
 		return accessKey
 	}
@@ -97,14 +97,14 @@ const (
 
 // kindTraits holds the properties that depend on an entity's Kind.
 type kindTraits struct {
-	table   int
-	word    string // used in ARNs and messages
-	prefix  string // prefix of unique IDs
-	field   string // name of the request parameter, for validation errors
-	longest int
-	limit   int // per account
-	quota   string
-	inline  int // total bytes of inline policies
+	table         int
+	name          string // used in ARNs and messages
+	prefix        string // prefix of unique IDs
+	field         string // name of the request parameter, for validation errors
+	maxNameLen    int
+	maxCount      int // per account
+	quotaName     string
+	maxInlineSize int // total bytes of inline policies
 }
 
 var traits = [...]kindTraits{
@@ -114,7 +114,7 @@ var traits = [...]kindTraits{
 }
 
 // String returns "user", "group" or "role".
-func (k Kind) String() string { return traits[k].word }
+func (k Kind) String() string { return traits[k].name }
 
 // Attachment references a managed policy. The ID distinguishes it from a later policy with the same
 // ARN.
@@ -145,8 +145,8 @@ type Entity struct {
 	// OAuth sign-in duration in seconds, stored but unused; 0 if unset
 	MaxSignin int `json:"max_signin,omitempty"`
 
-	own   []*policy.Policy // compiled from Inline, sorted by name
-	trust *policy.Policy
+	inlinePolicies []*policy.Policy // compiled from Inline, sorted by name
+	trust          *policy.Policy
 }
 
 // ARN returns the entity's ARN.
@@ -162,9 +162,9 @@ func (e *Entity) InlineNames() []string {
 }
 
 // clone returns a copy of the entity for modification, without its compiled policies.
-func (e *Entity) copied() *Entity {
+func (e *Entity) clone() *Entity {
 	c := *e
-	c.own, c.trust = nil, nil
+	c.inlinePolicies, c.trust = nil, nil
 	c.Attached, c.Tags, c.Groups = slices.Clone(e.Attached), slices.Clone(e.Tags), slices.Clone(e.Groups)
 	c.Inline = make(map[string]string, len(e.Inline))
 	maps.Copy(c.Inline, e.Inline)
@@ -175,10 +175,10 @@ func (e *Entity) copied() *Entity {
 // denies everything.
 func (e *Entity) compile(log *slog.Logger) {
 	for _, name := range e.InlineNames() {
-		e.own = append(e.own, compiled(log, e.Inline[name], policy.Rules{Name: "inline/" + name, MaxSize: maxDocumentLen}))
+		e.inlinePolicies = append(e.inlinePolicies, compileOrDenyAll(log, e.Inline[name], policy.Rules{Name: "inline/" + name, MaxSize: maxDocumentLen}))
 	}
 	if e.Kind == Role {
-		e.trust = compiled(log, e.Trust, e.trustRules())
+		e.trust = compileOrDenyAll(log, e.Trust, e.trustRules())
 	}
 }
 
@@ -187,7 +187,7 @@ func (e *Entity) trustRules() policy.Rules {
 	return policy.Rules{Kind: policy.Trust, Name: e.Name, Account: e.Account, IDs: e.TrustIDs, MaxSize: maxDocumentLen}
 }
 
-func compiled(log *slog.Logger, doc string, r policy.Rules) *policy.Policy {
+func compileOrDenyAll(log *slog.Logger, doc string, r policy.Rules) *policy.Policy {
 	p, err := policy.Compile([]byte(doc), r)
 	if err != nil {
 		log.Error("stored policy cannot be read; it denies all requests until it is replaced", "policy", r.Name, "error", err)
@@ -204,7 +204,7 @@ type Version struct {
 }
 
 // ManagedPolicy is a policy that can be attached to any number of entities in its account.
-type Managed struct {
+type ManagedPolicy struct {
 	Account     string    `json:"account"` // "aws" for built-in policies
 	Name        string    `json:"name"`
 	Path        string    `json:"path"`
@@ -221,10 +221,10 @@ type Managed struct {
 }
 
 // ARN returns the policy's ARN.
-func (m *Managed) ARN() string { return ARN(m.Account, "policy", m.Path, m.Name) }
+func (m *ManagedPolicy) ARN() string { return ARN(m.Account, "policy", m.Path, m.Name) }
 
 // Version returns the version with the given ID.
-func (m *Managed) Version(id string) (Version, bool) {
+func (m *ManagedPolicy) Version(id string) (Version, bool) {
 	for _, v := range m.Versions {
 		if v.ID == id {
 			return v, true
@@ -233,15 +233,15 @@ func (m *Managed) Version(id string) (Version, bool) {
 	return Version{}, false
 }
 
-func (m *Managed) copied() *Managed {
+func (m *ManagedPolicy) clone() *ManagedPolicy {
 	c := *m
 	c.Versions, c.Tags, c.compiled = slices.Clone(m.Versions), slices.Clone(m.Tags), nil
 	return &c
 }
 
-func (m *Managed) compile(log *slog.Logger) {
+func (m *ManagedPolicy) compile(log *slog.Logger) {
 	v, _ := m.Version(m.Default)
-	m.compiled = compiled(log, v.Document, policy.Rules{Name: m.Name, MaxSize: maxDocumentLen})
+	m.compiled = compileOrDenyAll(log, v.Document, policy.Rules{Name: m.Name, MaxSize: maxDocumentLen})
 }
 
 // Key describes an access key. It does not expose the secret.
@@ -255,10 +255,10 @@ type Key struct {
 	Expires   time.Time // zero means never
 	Policy    string    // optional; restricts the key to a subset of its user's permissions
 
-	limits []*policy.Policy // compiled from Policy
-	secret string
-	mark   []byte // see Identity.secretMAC
-	use    *use
+	limits    []*policy.Policy // compiled from Policy
+	secret    string
+	secretMAC []byte // see Identity.secretMAC
+	usage     *keyUsage
 }
 
 // Format implements fmt.Formatter. It redacts the secret key for all verbs.
@@ -268,18 +268,18 @@ func (k Key) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "key "+k.Acc
 func (k Key) LogValue() slog.Value { return slog.StringValue("key " + k.AccessKey + " (REDACTED)") }
 
 // HasSecret reports whether secret is the key's secret.
-func (k *Key) Has(secret string) bool {
+func (k *Key) HasSecret(secret string) bool {
 	return k.secret != "" && subtle.ConstantTimeCompare([]byte(k.secret), []byte(secret)) == 1
 }
 
 // isUsable reports whether the key is active and has not expired.
-func (k *Key) works(now time.Time) bool {
+func (k *Key) isUsable(now time.Time) bool {
 	return k.Active && (k.Expires.IsZero() || now.Before(k.Expires))
 }
 
 // decodeDocument decodes a document of table t. It logs an error and returns nil if the document is
 // unreadable.
-func (s *Store) decode(t int, name string, value []byte) any {
+func (s *Store) decodeDocument(t int, name string, value []byte) any {
 	var v any
 	switch t {
 	case tableAccounts:
@@ -287,7 +287,7 @@ func (s *Store) decode(t int, name string, value []byte) any {
 	case tableEmails:
 		v = &emailDoc{}
 	case tablePolicies:
-		v = &Managed{}
+		v = &ManagedPolicy{}
 	case tableKeys:
 		v = &keyDoc{}
 	case tableProviders:
@@ -305,25 +305,25 @@ func (s *Store) decode(t int, name string, value []byte) any {
 	case *Entity:
 		v.Kind = Kind(t - tableUsers)
 		v.compile(s.cfg.Logger)
-	case *Managed:
+	case *ManagedPolicy:
 		v.compile(s.cfg.Logger)
 	case *sourceDoc:
-		one, err := s.openSource(v)
+		source, err := s.decryptSource(v)
 		if err != nil {
 			s.cfg.Logger.Error("cannot decrypt the secret of a replication source; remove the source and add it again", "source", v.Name)
 			return nil
 		}
-		return one
+		return source
 	case *keyDoc:
-		secret, err := s.secrets.open(v.Secret, v.bound(name))
+		secret, err := s.secrets.open(v.Secret, v.additionalData(name))
 		if err != nil {
 			s.cfg.Logger.Error("cannot decrypt the secret of an access key; the cluster secret may have changed", "key", name)
 			return nil
 		}
 		k := &Key{AccessKey: name, Account: v.Account, User: v.User, Active: !v.Off, Paused: v.Paused, Created: v.Created, Expires: v.Expires, Policy: v.Policy,
-			secret: string(secret), mark: s.marks.mark(secret), use: s.useOf(name)}
+			secret: string(secret), secretMAC: s.macs.secretMAC(secret), usage: s.usageForKey(name)}
 		if k.Policy != "" {
-			k.limits = []*policy.Policy{compiled(s.cfg.Logger, k.Policy, keyRules())}
+			k.limits = []*policy.Policy{compileOrDenyAll(s.cfg.Logger, k.Policy, keyPolicyRules())}
 		}
 		return k
 	}
@@ -331,9 +331,9 @@ func (s *Store) decode(t int, name string, value []byte) any {
 }
 
 // keyPolicyRules returns the rules for compiling the policy of an access key.
-func keyRules() policy.Rules {
+func keyPolicyRules() policy.Rules {
 	return policy.Rules{Kind: policy.Session, Name: "access key", MaxSize: maxDocumentLen}
 }
 
 // documentName returns the name under which an account's entity, policy or provider is stored.
-func place(account, name string) string { return account + "/" + strings.ToLower(name) }
+func documentName(account, name string) string { return account + "/" + strings.ToLower(name) }

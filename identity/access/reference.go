@@ -43,21 +43,21 @@ func (i *Identity) Reference() Reference {
 // If check fails, CheckAs calls it again with IAM data read from the system group, so that an
 // outdated cache on this node cannot cause a permanent failure.
 func (s *Store) CheckAs(ctx context.Context, ref *Reference, check func(*Identity) error) error {
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return err
 	}
-	if check(s.resolve(n, ref)) == nil {
+	if check(s.resolveReference(n, ref)) == nil {
 		return nil
 	}
-	if n, err = s.fresh(ctx); err != nil {
+	if n, err = s.freshSnapshot(ctx); err != nil {
 		return err
 	}
-	return check(s.resolve(n, ref))
+	return check(s.resolveReference(n, ref))
 }
 
 // resolveReference returns the identity for ref in snapshot n, or nil if there is none.
-func (s *Store) resolve(n *snapshot, ref *Reference) *Identity {
+func (s *Store) resolveReference(n *snapshot, ref *Reference) *Identity {
 	user := ref.User
 	if ref.Session != nil {
 		user = ref.Session.Entity
@@ -72,7 +72,7 @@ func (s *Store) resolve(n *snapshot, ref *Reference) *Identity {
 		c.outlivesKey = true
 		return s.sessionIdentity(n, &c)
 	case exists:
-		return n.identity(k)
+		return n.keyIdentity(k)
 	}
-	return n.make(ref.Account, ref.User, nil)
+	return n.newIdentity(ref.Account, ref.User, nil)
 }

@@ -28,7 +28,7 @@ func storedReference(t *testing.T, i *Identity, secrets ...string) *Reference {
 
 func sessionReference(t *testing.T, s *Store, session Session) *Reference {
 	t.Helper()
-	c, err := s.open(t.Context(), session.AccessKey, session.SessionToken)
+	c, err := s.lookupSession(t.Context(), session.AccessKey, session.SessionToken)
 	noError(t, err)
 	return storedReference(t, c.Who.(*Identity), session.SecretKey)
 }
@@ -69,15 +69,15 @@ func TestReferenceAfterKeyIsDeleted(t *testing.T) {
 		{"key with a policy", allowOnlyGet, "s3:GetObject", "invalid"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			s := newBench(t).store(t)
-			account := s.First().ID
+			s := newFixture(t).newStore(t)
+			account := s.FirstAccount().ID
 			must[*Entity](t)(s.Create(t.Context(), Entity{Kind: User, Account: account, Name: "ann",
 				Inline: map[string]string{"all": allowAll}}))
-			given := &GivenKey{AccessKey: "service", SecretKey: "service-secret", Policy: row.policy}
+			given := &KeySpec{AccessKey: "service", SecretKey: "service-secret", Policy: row.policy}
 			_, _, err := s.CreateKey(t.Context(), account, "ann", given, time.Time{})
 			noError(t, err)
-			ann := who(t, s, "service")
-			session := must[Session](t)(s.SessionOf(t.Context(), ann, "service", Terms{Duration: time.Hour}))
+			ann := lookupIdentity(t, s, "service")
+			session := must[Session](t)(s.NewUserSession(t.Context(), ann, "service", SessionOptions{Duration: time.Hour}))
 			refs := []*Reference{storedReference(t, ann, given.SecretKey), sessionReference(t, s, session)}
 			wantAll := func(want string) {
 				t.Helper()
@@ -95,9 +95,9 @@ func TestReferenceAfterKeyIsDeleted(t *testing.T) {
 }
 
 func TestReferenceKeepsSessionPolicyAfterExpiry(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
-	role, session := b.role(t, s, Terms{Name: "job", Policy: allowOnlyGet, Duration: time.Hour})
+	b := newFixture(t)
+	s := b.newStore(t)
+	role, session := b.createRoleSession(t, s, SessionOptions{Name: "job", Policy: allowOnlyGet, Duration: time.Hour})
 	ref := sessionReference(t, s, session)
 	b.mu.Lock()
 	b.now = b.now.Add(48 * time.Hour)
@@ -108,10 +108,10 @@ func TestReferenceKeepsSessionPolicyAfterExpiry(t *testing.T) {
 }
 
 func TestCheckAsFindsUserCreatedOnAnotherNode(t *testing.T) {
-	b := newBench(t)
-	here, there := b.store(t), b.store(t)
-	must[*snapshot](t)(here.current(t.Context()))
-	user := must[*Entity](t)(there.Create(t.Context(), Entity{Kind: User, Account: there.First().ID, Name: "ann"}))
+	b := newFixture(t)
+	here, there := b.newStore(t), b.newStore(t)
+	must[*snapshot](t)(here.currentSnapshot(t.Context()))
+	user := must[*Entity](t)(there.Create(t.Context(), Entity{Kind: User, Account: there.FirstAccount().ID, Name: "ann"}))
 	noError(t, here.CheckAs(t.Context(), &Reference{Account: user.Account, User: user.ID}, func(i *Identity) error {
 		if i == nil {
 			return errors.New("the user was not found")

@@ -21,8 +21,8 @@ func TestReleasedExportsImport(t *testing.T) {
 			continue
 		}
 		exports++
-		ctx, s := t.Context(), newBench(t).store(t)
-		got := must[*Imported](t)(s.Import(ctx, key, released.Export, ImportOptions{}))
+		ctx, s := t.Context(), newFixture(t).newStore(t)
+		got := must[*ImportResult](t)(s.Import(ctx, key, released.Export, ImportOptions{}))
 		if got.Accounts != 2 || got.Users != 2 || got.Groups != 1 || got.Roles != 2 || got.Policies != 1 || got.Providers != 1 || got.Keys != 5 || len(got.Notes) > 0 {
 			t.Errorf("%s: imported %+v", path, got)
 		}
@@ -33,7 +33,7 @@ func TestReleasedExportsImport(t *testing.T) {
 				t.Errorf("%s: key of %s: found %t, want %t with the released secret; error: %v", path, name, ok, active, err)
 			}
 		}
-		first := s.First().ID
+		first := s.FirstAccount().ID
 		alice := must[*Entity](t)(s.Get(ctx, first, User, "alice"))
 		bob := must[*Entity](t)(s.Get(ctx, first, User, "bob"))
 		if len(alice.Inline) != 1 || len(alice.Attached) != 1 || len(bob.Groups) != 1 {

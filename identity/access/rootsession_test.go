@@ -7,13 +7,13 @@ import (
 
 // Release 0.3.0 issued root sessions for up to a week, and still does during a rolling upgrade.
 func TestWeekLongRootTokenExpiresAfter36Hours(t *testing.T) {
-	s := newBench(t).store(t)
+	s := newFixture(t).newStore(t)
 	latest := s.cfg.Now().Add(36*time.Hour + time.Minute)
-	session, err := s.issue(claims{Account: s.First().ID, Of: s.cfg.Root.User, Mark: s.root.mark}, 7*24*time.Hour, 0)
+	session, err := s.issueSession(claims{Account: s.FirstAccount().ID, Of: s.cfg.Root.User, Mark: s.root.secretMAC}, 7*24*time.Hour, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := s.open(t.Context(), session.AccessKey, session.SessionToken)
+	c, err := s.lookupSession(t.Context(), session.AccessKey, session.SessionToken)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,12 +29,12 @@ const (
 	boxOverhead = 1 + boxSalt + 16
 )
 
-var errSealed = errors.New("access: decryption failed")
+var errDecrypt = errors.New("access: decryption failed")
 
 // Format implements fmt.Formatter. It redacts the key for all verbs.
 func (b box) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "REDACTED") }
 
-func (b box) gcm(salt []byte) (cipher.AEAD, []byte, error) {
+func (b box) deriveCipher(salt []byte) (cipher.AEAD, []byte, error) {
 	out, err := hkdf.Key(sha256.New, b.key, salt, "holdfast/access/v1", 32+12)
 	if err != nil {
 		return nil, nil, fmt.Errorf("access: derive key: %w", err)
@@ -47,45 +47,45 @@ func (b box) gcm(salt []byte) (cipher.AEAD, []byte, error) {
 	return g, out[32:], err
 }
 
-func (b box) seal(plain []byte, bound string) ([]byte, error) {
+func (b box) seal(plain []byte, additionalData string) ([]byte, error) {
 	out := make([]byte, 1+boxSalt, boxOverhead+len(plain))
 	out[0] = boxVersion
 	if _, err := io.ReadFull(b.rand, out[1:]); err != nil {
 		return nil, fmt.Errorf("access: read random bytes: %w", err)
 	}
-	g, nonce, err := b.gcm(out[1:])
+	g, nonce, err := b.deriveCipher(out[1:])
 	if err != nil {
 		return nil, err
 	}
-	return g.Seal(out, nonce, plain, []byte(bound)), nil
+	return g.Seal(out, nonce, plain, []byte(additionalData)), nil
 }
 
-func (b box) open(sealed []byte, bound string) ([]byte, error) {
+func (b box) open(sealed []byte, additionalData string) ([]byte, error) {
 	if len(sealed) < boxOverhead || sealed[0] != boxVersion {
-		return nil, errSealed
+		return nil, errDecrypt
 	}
-	g, nonce, err := b.gcm(sealed[1 : 1+boxSalt])
+	g, nonce, err := b.deriveCipher(sealed[1 : 1+boxSalt])
 	if err != nil {
 		return nil, err
 	}
-	plain, err := g.Open(nil, nonce, sealed[1+boxSalt:], []byte(bound))
+	plain, err := g.Open(nil, nonce, sealed[1+boxSalt:], []byte(additionalData))
 	if err != nil {
-		return nil, errSealed
+		return nil, errDecrypt
 	}
 	return plain, nil
 }
 
 // secretMAC returns an HMAC of secret. It detects a changed secret without revealing anything to a
 // party that lacks the box's key.
-func (b box) mark(secret []byte) []byte {
+func (b box) secretMAC(secret []byte) []byte {
 	h := hmac.New(sha256.New, b.key)
 	h.Write(secret)
 	return h.Sum(nil)
 }
 
 const (
-	capitals = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"                                 // 5 bits per character
-	letters  = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/" // 6 bits per character
+	idAlphabet     = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"                                 // 5 bits per character
+	secretAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/" // 6 bits per character
 
 	prefixUserKey = "AKIA"
 	prefixSession = "ASIA"
@@ -94,13 +94,13 @@ const (
 	prefixRole    = "AROA"
 	prefixPolicy  = "ANPA"
 
-	idLetters     = 16 // 80 bits
-	secretLetters = 40 // 240 bits
+	idLen        = 16 // 80 bits
+	secretKeyLen = 40 // 240 bits
 )
 
 // randomString returns prefix followed by n random characters from alphabet. The length of alphabet
 // must divide 256, to avoid bias.
-func draw(rand io.Reader, prefix, alphabet string, n int) (string, error) {
+func randomString(rand io.Reader, prefix, alphabet string, n int) (string, error) {
 	b := make([]byte, n)
 	if _, err := io.ReadFull(rand, b); err != nil {
 		return "", fmt.Errorf("access: read random bytes: %w", err)

@@ -23,17 +23,17 @@ type table struct {
 }
 
 // withChanges returns a copy of the table at the given revision, with changes applied.
-func (t table) with(changes []*metapb.DocumentChange, revision uint64, decode func(name string, value []byte) any) table {
+func (t table) withChanges(changes []*metapb.DocumentChange, revision uint64, decode func(name string, value []byte) any) table {
 	next := table{revision: revision, docs: maps.Clone(t.docs), names: slices.Clone(t.names)}
 	for _, c := range changes {
-		i, there := slices.BinarySearch(next.names, c.Name)
+		i, exists := slices.BinarySearch(next.names, c.Name)
 		switch {
 		case len(c.Value) > 0:
 			next.docs[c.Name] = record{revision, decode(c.Name, c.Value)}
-			if !there {
+			if !exists {
 				next.names = slices.Insert(next.names, i, c.Name)
 			}
-		case there:
+		case exists:
 			delete(next.docs, c.Name)
 			next.names = slices.Delete(next.names, i, i+1)
 		}
@@ -42,7 +42,7 @@ func (t table) with(changes []*metapb.DocumentChange, revision uint64, decode fu
 }
 
 // namesInAccount returns the sorted names of the account's documents.
-func (t table) of(account string) []string {
+func (t table) namesInAccount(account string) []string {
 	begin, _ := slices.BinarySearch(t.names, account+"/")
 	end, _ := slices.BinarySearch(t.names, account+"0") // '0' follows '/' in ASCII
 	return t.names[begin:end]
@@ -51,20 +51,20 @@ func (t table) of(account string) []string {
 // snapshot holds all IAM data at one point in time. It is immutable except for its lazily filled
 // caches.
 type snapshot struct {
-	changes uint64 // revision of changesCollection
-	tables  [tables]table
+	changeRevision uint64 // revision of changesCollection
+	tables         [numTables]table
 
-	accounts map[string]*Account // by ID and by canonical ID
-	emails   map[string]*Account
-	byID     map[string]*Entity
-	canned   map[string]*Managed // by ARN
-	unread   map[string]bool     // by account ID
-	byKey    sync.Map            // cache from access key to *Identity
-	held     sync.Map            // cache from account ID to map[Attachment]int
+	accounts           map[string]*Account // by ID and by canonical ID
+	emails             map[string]*Account
+	byID               map[string]*Entity
+	canned             map[string]*ManagedPolicy // by ARN
+	hasUnreadableGroup map[string]bool           // by account ID
+	byKey              sync.Map                  // cache from access key to *Identity
+	attachmentCounts   sync.Map                  // cache from account ID to map[Attachment]int
 }
 
 // buildIndexes builds the snapshot's lookup maps from its tables.
-func (s *Store) index(n *snapshot) {
+func (s *Store) buildIndexes(n *snapshot) {
 	n.accounts, n.emails, n.byID, n.canned = map[string]*Account{}, map[string]*Account{}, map[string]*Entity{}, s.canned
 	add := func(a *Account) {
 		n.accounts[a.ID], n.accounts[a.Canonical] = a, a
@@ -79,10 +79,10 @@ func (s *Store) index(n *snapshot) {
 	}
 	root := s.root.Account
 	add(&root)
-	n.unread = map[string]bool{}
+	n.hasUnreadableGroup = map[string]bool{}
 	for name, r := range n.tables[tableGroups].docs {
 		if account, _, ok := strings.Cut(name, "/"); ok && r.value == nil {
-			n.unread[account] = true
+			n.hasUnreadableGroup[account] = true
 		}
 	}
 	for _, k := range traits {
@@ -95,37 +95,37 @@ func (s *Store) index(n *snapshot) {
 }
 
 func (n *snapshot) entity(account string, kind Kind, name string) (*Entity, error) {
-	if e, ok := n.tables[traits[kind].table].docs[place(account, name)].value.(*Entity); ok {
+	if e, ok := n.tables[traits[kind].table].docs[documentName(account, name)].value.(*Entity); ok {
 		return e, nil
 	}
-	return nil, missing(kind.String(), name)
+	return nil, errNotFound(kind.String(), name)
 }
 
 // managedPolicy returns the policy with the given ARN, which must be built in or belong to the
 // account.
-func (n *snapshot) managed(account, arn string) (*Managed, error) {
+func (n *snapshot) managedPolicy(account, arn string) (*ManagedPolicy, error) {
 	if m, ok := n.canned[arn]; ok {
 		return m, nil
 	}
-	of, kind, name, ok := CutARN(arn)
+	owner, kind, name, ok := ParseARN(arn)
 	if !ok || kind != "policy" {
-		return nil, refuse(CodeValidation, "Invalid ARN:  Could not be parsed!")
+		return nil, newError(CodeValidation, "Invalid ARN:  Could not be parsed!")
 	}
-	if m, ok := n.tables[tablePolicies].docs[place(of, name)].value.(*Managed); ok && of == account && m.ARN() == arn {
+	if m, ok := n.tables[tablePolicies].docs[documentName(owner, name)].value.(*ManagedPolicy); ok && owner == account && m.ARN() == arn {
 		return m, nil
 	}
-	return nil, refuse(CodeNoSuchEntity, "Policy %s does not exist or is not attachable.", arn)
+	return nil, newError(CodeNoSuchEntity, "Policy %s does not exist or is not attachable.", arn)
 }
 
 // attachedPolicies returns the compiled policies for a list of attachments. Deleted policies are
 // skipped.
-func (n *snapshot) attached(account string, list []Attachment) []*policy.Policy {
+func (n *snapshot) attachedPolicies(account string, list []Attachment) []*policy.Policy {
 	var all []*policy.Policy
 	for _, a := range list {
-		_, _, name, _ := CutARN(a.ARN)
-		if m, err := n.managed(account, a.ARN); err == nil && m.ID == a.ID {
+		_, _, name, _ := ParseARN(a.ARN)
+		if m, err := n.managedPolicy(account, a.ARN); err == nil && m.ID == a.ID {
 			all = append(all, m.compiled)
-		} else if r, there := n.tables[tablePolicies].docs[place(account, name)]; there && r.value == nil {
+		} else if r, exists := n.tables[tablePolicies].docs[documentName(account, name)]; exists && r.value == nil {
 			all = append(all, policy.DenyAll(policy.Identity, name)) // an unreadable policy might deny anything
 		}
 	}
@@ -134,12 +134,12 @@ func (n *snapshot) attached(account string, list []Attachment) []*policy.Policy 
 
 // effectivePolicies returns all policies that apply to an entity, including the policies of a
 // user's groups.
-func (n *snapshot) policies(e *Entity) []*policy.Policy {
-	all := append(slices.Clone(e.own), n.attached(e.Account, e.Attached)...)
+func (n *snapshot) effectivePolicies(e *Entity) []*policy.Policy {
+	all := append(slices.Clone(e.inlinePolicies), n.attachedPolicies(e.Account, e.Attached)...)
 	for _, id := range e.Groups {
 		if g := n.byID[id]; g != nil && g.Kind == Group && g.Account == e.Account {
-			all = append(append(all, g.own...), n.attached(g.Account, g.Attached)...)
-		} else if g == nil && n.unread[e.Account] {
+			all = append(append(all, g.inlinePolicies...), n.attachedPolicies(g.Account, g.Attached)...)
+		} else if g == nil && n.hasUnreadableGroup[e.Account] {
 			all = append(all, policy.DenyAll(policy.Identity, "group"))
 		}
 	}
@@ -148,72 +148,72 @@ func (n *snapshot) policies(e *Entity) []*policy.Policy {
 
 // enabledAccount returns the account with the given ID, and reports whether it exists and is
 // enabled.
-func (n *snapshot) account(id string) (*Account, bool) {
+func (n *snapshot) enabledAccount(id string) (*Account, bool) {
 	a, ok := n.accounts[id]
 	return a, ok && !a.Disabled
 }
 
 // rootIdentity returns the identity of an account's root.
-func rootOf(a *Account, u *use) *Identity {
+func rootIdentity(a *Account, u *keyUsage) *Identity {
 	return &Identity{
 		Principal: policy.Principal{Type: policy.Root, Account: a.ID, CanonicalID: a.Canonical, ARN: RootARN(a.ID), ID: a.ID},
-		Account:   *a, use: u,
+		Account:   *a, usage: u,
 	}
 }
 
 // userIdentity returns the identity of a user.
-func (n *snapshot) userOf(a *Account, e *Entity, u *use) *Identity {
+func (n *snapshot) userIdentity(a *Account, e *Entity, u *keyUsage) *Identity {
 	return &Identity{
 		Principal: policy.Principal{Type: policy.User, Account: a.ID, CanonicalID: a.Canonical, ARN: e.ARN(), Name: e.Name, ID: e.ID},
-		Account:   *a, Policies: n.policies(e), Tags: tagKeys(principalTag, e.Tags), use: u,
+		Account:   *a, Policies: n.effectivePolicies(e), Tags: tagConditionKeys(principalTag, e.Tags), usage: u,
 	}
 }
 
 // keyIdentity returns the identity of the key's owner, or nil if the owner is deleted or its
 // account is disabled.
-func (n *snapshot) identity(k *Key) *Identity {
+func (n *snapshot) keyIdentity(k *Key) *Identity {
 	if i, ok := n.byKey.Load(k.AccessKey); ok {
 		return i.(*Identity)
 	}
-	i := n.make(k.Account, k.User, k.use)
+	i := n.newIdentity(k.Account, k.User, k.usage)
 	if i != nil {
-		i.mark, i.Session, i.Ends = k.mark, k.limits, k.Expires
+		i.secretMAC, i.Session, i.Ends = k.secretMAC, k.limits, k.Expires
 		i.key = k
 	}
 	n.byKey.Store(k.AccessKey, i)
 	return i
 }
 
-func (n *snapshot) make(account, user string, u *use) *Identity {
-	a, ok := n.account(account)
+func (n *snapshot) newIdentity(account, user string, u *keyUsage) *Identity {
+	a, ok := n.enabledAccount(account)
 	if !ok {
 		return nil
 	}
 	if user == "" {
-		return rootOf(a, u)
+		return rootIdentity(a, u)
 	}
 	e := n.byID[user]
 	if e == nil || e.Kind != User || e.Account != account {
 		return nil
 	}
-	return n.userOf(a, e, u)
+	return n.userIdentity(a, e, u)
 }
 
 // listInAccount returns the account's records in a table that satisfy match, sorted by
 // case-insensitive name.
-func list[T any](n *snapshot, table int, account string, want func(T) bool) []T {
-	return collect(n, table, n.tables[table].of(account), want)
+func listInAccount[T any](n *snapshot, table int, account string, match func(T) bool) []T {
+	return collectRecords(n, table, n.tables[table].namesInAccount(account), match)
 }
 
 // listAll returns a table's records for all accounts, sorted by document name.
-func every[T any](n *snapshot, table int) []T {
-	return collect(n, table, n.tables[table].names, all[T])
+func listAll[T any](n *snapshot, table int) []T {
+	return collectRecords(n, table, n.tables[table].names, matchAll[T])
 }
 
-func collect[T any](n *snapshot, table int, names []string, want func(T) bool) []T {
+func collectRecords[T any](n *snapshot, table int, names []string, match func(T) bool) []T {
 	out := make([]T, 0, len(names))
 	for _, name := range names {
-		if v, ok := n.tables[table].docs[name].value.(T); ok && want(v) {
+		if v, ok := n.tables[table].docs[name].value.(T); ok && match(v) {
 			out = append(out, v)
 		}
 	}

@@ -23,10 +23,10 @@ const (
 	maxSources, maxSourceBuckets = 100, 1000
 	// rejectedCollection records recent attempts to replicate with a user's key, in up to
 	// rejectedSlots documents. A hash of the bucket name selects the document.
-	refusedCollection, refusedNotes = "replication-refused", 64
+	rejectedCollection, rejectedSlots = "replication-refused", 64
 	// rejectedWriteInterval is the minimum time between writes to one such document, and
 	// rejectedTTL is how long an attempt is reported.
-	refusedEvery, refusedFor = 10 * time.Minute, time.Hour
+	rejectedWriteInterval, rejectedTTL = 10 * time.Minute, time.Hour
 )
 
 // Source is another cluster whose only permission is to replicate to specific buckets. It is not a
@@ -51,13 +51,13 @@ func (s Source) Format(f fmt.State, _ rune) {
 
 // CanReplicateTo reports whether the source may replicate to a bucket. The owner must match, so a
 // bucket that another account recreates under the same name is excluded.
-func (s *Source) Takes(bucket, owner string) bool {
+func (s *Source) CanReplicateTo(bucket, owner string) bool {
 	own, ok := s.owners[bucket]
 	return ok && own == owner
 }
 
 // RejectedSource records an attempt by another cluster to replicate with a user's access key.
-type RefusedSource struct {
+type RejectedSource struct {
 	Bucket    string    `json:"bucket"`
 	AccessKey string    `json:"access_key"`
 	At        time.Time `json:"at"`
@@ -88,10 +88,10 @@ type sourceDoc struct {
 	Changed   time.Time         `json:"changed"`
 }
 
-func (d *sourceDoc) bound() string { return "source\n" + d.AccessKey }
+func (d *sourceDoc) additionalData() string { return "source\n" + d.AccessKey }
 
-func (s *Store) openSource(d *sourceDoc) (*Source, error) {
-	secret, err := s.secrets.open(d.Secret, d.bound())
+func (s *Store) decryptSource(d *sourceDoc) (*Source, error) {
+	secret, err := s.secrets.open(d.Secret, d.additionalData())
 	if err != nil {
 		return nil, err
 	}
@@ -114,14 +114,14 @@ func (n *snapshot) sources() []*Source {
 
 // LookupSource is a sigv4.Lookup that finds only replication sources. The resulting
 // sigv4.Identity.Who is a *Source.
-func (s *Store) Source(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error) {
+func (s *Store) LookupSource(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error) {
 	if !strings.HasPrefix(accessKey, prefixSource) {
 		return sigv4.Credentials{}, false, nil
 	}
 	// Operators test a source right after creating it, so refresh the snapshot on a miss. Refreshes
 	// are serialized.
-	for _, look := range []func(context.Context) (*snapshot, error){s.current, s.fresh} {
-		n, err := look(ctx)
+	for _, load := range []func(context.Context) (*snapshot, error){s.currentSnapshot, s.freshSnapshot} {
+		n, err := load(ctx)
 		if err != nil {
 			return sigv4.Credentials{}, false, err
 		}
@@ -136,7 +136,7 @@ func (s *Store) Source(ctx context.Context, accessKey string) (sigv4.Credentials
 
 // Sources returns all replication sources, sorted by name.
 func (s *Store) Sources(ctx context.Context) ([]*Source, error) {
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -147,35 +147,35 @@ func (s *Store) Sources(ctx context.Context) ([]*Source, error) {
 // to the canonical IDs of their owners. If the source already exists, the buckets are added to it,
 // it keeps its credentials, and the returned secret key is empty.
 func (s *Store) AddSource(ctx context.Context, name string, owners map[string]string, liftLocks bool) (*Source, sigv4.Credentials, error) {
-	if err := checkName("source", name, 64); err != nil {
+	if err := validateName("source", name, 64); err != nil {
 		return nil, sigv4.Credentials{}, err
 	}
-	var made sigv4.Credentials
+	var creds sigv4.Credentials
 	var d sourceDoc
 	at := strings.ToLower(name)
-	err := s.change(ctx, func(c *edit) (err error) {
-		made = sigv4.Credentials{}
-		old, there := c.n.tables[tableSources].docs[at]
+	err := s.transact(ctx, func(c *changeSet) (err error) {
+		creds = sigv4.Credentials{}
+		old, exists := c.n.tables[tableSources].docs[at]
 		switch one, ok := old.value.(*Source); {
 		case ok:
-			made.AccessKey = one.AccessKey
+			creds.AccessKey = one.AccessKey
 			d = sourceDoc{Name: one.Name, AccessKey: one.AccessKey, Buckets: map[string]string{}, LiftLocks: one.LiftLocks, Created: one.Created}
 			maps.Copy(d.Buckets, one.owners)
-			d.Secret, err = s.secrets.seal([]byte(one.secret), d.bound())
-		case there:
-			return refuse(CodeUnmodifiable, "The record of source %s cannot be read. Remove the source and add it again.", name)
+			d.Secret, err = s.secrets.seal([]byte(one.secret), d.additionalData())
+		case exists:
+			return newError(CodeUnmodifiable, "The record of source %s cannot be read. Remove the source and add it again.", name)
 		case len(c.n.tables[tableSources].docs) >= maxSources:
-			return quota("ReplicationSources", maxSources)
+			return errQuotaExceeded("ReplicationSources", maxSources)
 		default:
 			d = sourceDoc{Name: name, Buckets: map[string]string{}, Created: s.cfg.Now().UTC()}
-			made, err = s.drawSource(&d)
+			creds, err = s.generateSourceKey(&d)
 		}
 		if err != nil {
 			return err
 		}
 		maps.Copy(d.Buckets, owners)
 		if len(d.Buckets) > maxSourceBuckets {
-			return quota("BucketsPerReplicationSource", maxSourceBuckets)
+			return errQuotaExceeded("BucketsPerReplicationSource", maxSourceBuckets)
 		}
 		d.LiftLocks, d.Changed = d.LiftLocks || liftLocks, s.cfg.Now().UTC()
 		c.put(tableSources, at, &d)
@@ -184,70 +184,70 @@ func (s *Store) AddSource(ctx context.Context, name string, owners map[string]st
 	if err != nil {
 		return nil, sigv4.Credentials{}, err
 	}
-	one, err := s.openSource(&d)
-	return one, made, err
+	one, err := s.decryptSource(&d)
+	return one, creds, err
 }
 
 // generateSourceKey generates credentials for a new source and stores them in d.
-func (s *Store) drawSource(d *sourceDoc) (c sigv4.Credentials, err error) {
-	if c.AccessKey, err = draw(s.cfg.Rand, prefixSource, capitals, idLetters); err != nil {
+func (s *Store) generateSourceKey(d *sourceDoc) (c sigv4.Credentials, err error) {
+	if c.AccessKey, err = randomString(s.cfg.Rand, prefixSource, idAlphabet, idLen); err != nil {
 		return c, err
 	}
-	if c.SecretKey, err = draw(s.cfg.Rand, "", letters, secretLetters); err != nil {
+	if c.SecretKey, err = randomString(s.cfg.Rand, "", secretAlphabet, secretKeyLen); err != nil {
 		return c, err
 	}
 	d.AccessKey = c.AccessKey
-	d.Secret, err = s.secrets.seal([]byte(c.SecretKey), d.bound())
+	d.Secret, err = s.secrets.seal([]byte(c.SecretKey), d.additionalData())
 	return c, err
 }
 
 // RemoveSource deletes a replication source, which revokes its credentials.
 func (s *Store) RemoveSource(ctx context.Context, name string) error {
-	return s.change(ctx, func(c *edit) error {
+	return s.transact(ctx, func(c *changeSet) error {
 		at := strings.ToLower(name)
-		if _, there := c.n.tables[tableSources].docs[at]; !there {
-			return missing("replication source", name)
+		if _, exists := c.n.tables[tableSources].docs[at]; !exists {
+			return errNotFound("replication source", name)
 		}
-		c.drop(tableSources, at)
+		c.delete(tableSources, at)
 		return nil
 	})
 }
 
 // RecordRejectedSource records, for operators, that another cluster tried to replicate to a bucket
 // with a user's key. It is best effort.
-func (s *Store) NoteRefused(ctx context.Context, bucket, accessKey string) {
+func (s *Store) RecordRejectedSource(ctx context.Context, bucket, accessKey string) {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(bucket))
-	at, now := h.Sum32()%refusedNotes, s.cfg.Now()
+	at, now := h.Sum32()%rejectedSlots, s.cfg.Now()
 	s.mu.Lock()
-	fresh := now.Sub(s.refused[at]) < refusedEvery
-	if !fresh {
-		s.refused[at] = now
+	recent := now.Sub(s.rejectedAt[at]) < rejectedWriteInterval
+	if !recent {
+		s.rejectedAt[at] = now
 	}
 	s.mu.Unlock()
-	if fresh {
+	if recent {
 		return
 	}
-	note := RefusedSource{Bucket: bucket, AccessKey: accessKey, At: now.UTC()}
-	if err := documents.Put(ctx, s.cfg.Metadata, refusedCollection, strconv.Itoa(int(at)), note); err != nil {
+	note := RejectedSource{Bucket: bucket, AccessKey: accessKey, At: now.UTC()}
+	if err := documents.Put(ctx, s.cfg.Metadata, rejectedCollection, strconv.Itoa(int(at)), note); err != nil {
 		s.cfg.Logger.Debug("cannot record rejected replication source", "bucket", bucket, "error", err)
 	}
 }
 
 // RejectedSources returns the attempts that were rejected in the last hour, except for buckets that
 // have since been given a source.
-func (s *Store) RefusedSources(ctx context.Context) ([]RefusedSource, error) {
-	n, err := s.current(ctx)
+func (s *Store) RejectedSources(ctx context.Context) ([]RejectedSource, error) {
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	noted, err := documents.Read[RefusedSource](ctx, s.cfg.Metadata, refusedCollection)
+	noted, err := documents.Read[RejectedSource](ctx, s.cfg.Metadata, rejectedCollection)
 	if err != nil {
 		return nil, err
 	}
-	all := []RefusedSource{}
+	all := []RejectedSource{}
 	for _, one := range noted {
-		if s.cfg.Now().Sub(one.At) < refusedFor &&
+		if s.cfg.Now().Sub(one.At) < rejectedTTL &&
 			!slices.ContainsFunc(n.sources(), func(to *Source) bool { return to.Changed.After(one.At) && slices.Contains(to.Buckets, one.Bucket) }) {
 			all = append(all, one)
 		}

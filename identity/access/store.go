@@ -22,27 +22,27 @@ import (
 // Store manages the IAM documents in the system group and implements Directory. It is safe for
 // concurrent use.
 type Store struct {
-	cfg            Config
-	secrets, marks box
-	root           *Identity // root of the first account
-	rootSecret     string
-	canned         map[string]*Managed
+	cfg           Config
+	secrets, macs box
+	root          *Identity // root of the first account
+	rootSecret    string
+	canned        map[string]*ManagedPolicy
 
-	state atomic.Pointer[state] // nil until the first refresh
-	busy  chan struct{}         // held during a refresh
-	turn  chan struct{}         // held during a write
+	state       atomic.Pointer[timedSnapshot] // nil until the first refresh
+	refreshLock chan struct{}                 // held during a refresh
+	writeLock   chan struct{}                 // held during a write
 
-	mu   sync.Mutex
-	uses map[string]*use // by access key
-	told map[string]int64
+	mu         sync.Mutex
+	usage      map[string]*keyUsage // by access key
+	savedUsage map[string]int64
 	// rejectedAt holds the time of the last write to each document in rejectedCollection.
-	refused [refusedNotes]time.Time
+	rejectedAt [rejectedSlots]time.Time
 }
 
 // timedSnapshot is a snapshot and the time at which it was last known to be current.
-type state struct {
+type timedSnapshot struct {
 	*snapshot
-	at time.Time
+	validAt time.Time
 }
 
 // Format implements fmt.Formatter. It prints only the type name, because a Store contains secrets.
@@ -53,8 +53,8 @@ func New(cfg Config) (*Store, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	s := &Store{cfg: cfg, busy: make(chan struct{}, 1), turn: make(chan struct{}, 1), uses: map[string]*use{}, told: map[string]int64{}, rootSecret: cfg.Root.Password()}
-	for purpose, to := range map[string]*box{"access-keys": &s.secrets, purposeTokens: &s.marks} {
+	s := &Store{cfg: cfg, refreshLock: make(chan struct{}, 1), writeLock: make(chan struct{}, 1), usage: map[string]*keyUsage{}, savedUsage: map[string]int64{}, rootSecret: cfg.Root.Password()}
+	for purpose, to := range map[string]*box{"access-keys": &s.secrets, purposeTokens: &s.macs} {
 		key, err := cfg.Secret.Derive(purpose, 32)
 		if err != nil {
 			return nil, fmt.Errorf("access: %w", err)
@@ -65,11 +65,11 @@ func New(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.root = rootOf(&a, nil)
-	s.root.mark = s.marks.mark([]byte(s.rootSecret))
-	s.canned = map[string]*Managed{}
+	s.root = rootIdentity(&a, nil)
+	s.root.secretMAC = s.macs.secretMAC([]byte(s.rootSecret))
+	s.canned = map[string]*ManagedPolicy{}
 	for _, c := range policy.CannedPolicies() {
-		m := &Managed{Account: "aws", Name: c.Name, Path: "/", ID: "canned/" + c.Name, Default: "v1", Last: 1, Versions: []Version{{ID: "v1", Document: c.Document}}}
+		m := &ManagedPolicy{Account: "aws", Name: c.Name, Path: "/", ID: "canned/" + c.Name, Default: "v1", Last: 1, Versions: []Version{{ID: "v1", Document: c.Document}}}
 		m.compile(cfg.Logger)
 		s.canned[c.ARN] = m
 	}
@@ -78,7 +78,7 @@ func New(cfg Config) (*Store, error) {
 
 // firstAccountName is the name of the first account. It appears in listings of public buckets, so
 // it must not be the root access key.
-const nameOfFirst = "root"
+const firstAccountName = "root"
 
 // FirstAccount returns the account of the configured root. Its IDs are derived from the cluster
 // secret, so they are the same on every node and reveal nothing about the credentials.
@@ -91,11 +91,11 @@ func FirstAccount(cfg Config) (Account, error) {
 	if err != nil {
 		return Account{}, fmt.Errorf("access: %w", err)
 	}
-	return Account{ID: accountNumber(number), Canonical: hex.EncodeToString(canonical), Name: nameOfFirst}, nil
+	return Account{ID: formatAccountID(number), Canonical: hex.EncodeToString(canonical), Name: firstAccountName}, nil
 }
 
 // formatAccountID converts eight bytes to a 12-digit account ID with no leading zero.
-func accountNumber(b []byte) string {
+func formatAccountID(b []byte) string {
 	var n uint64
 	for _, x := range b {
 		n = n<<8 | uint64(x)
@@ -104,20 +104,20 @@ func accountNumber(b []byte) string {
 }
 
 // FirstAccount returns the first account, whose root has all permissions.
-func (s *Store) First() Account { return s.root.Account }
+func (s *Store) FirstAccount() Account { return s.root.Account }
 
 // Run polls for changes and periodically saves key usage, until ctx is done.
 func (s *Store) Run(ctx context.Context) {
 	for n := 0; ; n++ {
-		asking, cancel := context.WithTimeout(ctx, askTimeout)
-		if err := s.refresh(asking); err != nil && ctx.Err() == nil {
+		pollCtx, cancel := context.WithTimeout(ctx, refreshTimeout)
+		if err := s.refresh(pollCtx); err != nil && ctx.Err() == nil {
 			s.cfg.Logger.Debug("cannot refresh IAM data", "error", err)
 		}
-		if n%usageEvery == usageEvery-1 {
-			s.saveUsage(asking)
+		if n%pollsPerUsageSave == pollsPerUsageSave-1 {
+			s.saveUsage(pollCtx)
 		}
 		cancel()
-		if beat.Pause(ctx, beat.In(pollEvery)) != nil {
+		if beat.Sleep(ctx, beat.NextTick(pollInterval)) != nil {
 			return
 		}
 	}
@@ -125,16 +125,16 @@ func (s *Store) Run(ctx context.Context) {
 
 // currentSnapshot returns a snapshot that is no older than maxSnapshotAge, refreshing it if
 // necessary.
-func (s *Store) current(ctx context.Context) (*snapshot, error) {
-	if n := s.state.Load(); n != nil && s.cfg.Now().Sub(n.at) <= maxAge {
+func (s *Store) currentSnapshot(ctx context.Context) (*snapshot, error) {
+	if n := s.state.Load(); n != nil && s.cfg.Now().Sub(n.validAt) <= maxSnapshotAge {
 		return n.snapshot, nil
 	}
-	return s.fresh(ctx)
+	return s.freshSnapshot(ctx)
 }
 
 // freshSnapshot refreshes the snapshot from the system group and returns it.
-func (s *Store) fresh(ctx context.Context) (*snapshot, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (s *Store) freshSnapshot(ctx context.Context) (*snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
 	if err := s.refresh(ctx); err != nil {
 		return nil, kind.Wrap(kind.Unavailable, err, "access: IAM data is unavailable")
@@ -145,90 +145,90 @@ func (s *Store) fresh(ctx context.Context) (*snapshot, error) {
 // refresh updates the snapshot to include all changes committed before the call.
 func (s *Store) refresh(ctx context.Context) error {
 	called := s.cfg.Now()
-	done, err := hold(ctx, s.busy)
+	done, err := acquireLock(ctx, s.refreshLock)
 	if err != nil {
 		return err
 	}
 	defer done()
 	old := s.state.Load()
-	if old != nil && old.at.After(called) { // another goroutine refreshed it while we waited
+	if old != nil && old.validAt.After(called) { // another goroutine refreshed it while we waited
 		return nil
 	}
 	at := s.cfg.Now()
-	a, err := s.ask(ctx, &metapb.ListDocuments{Collection: changesCollection})
+	a, err := s.listDocuments(ctx, &metapb.ListDocuments{Collection: changesCollection})
 	if err != nil {
 		return err
 	}
-	if old != nil && a.Revision == old.changes {
-		s.state.Store(&state{old.snapshot, at})
+	if old != nil && a.Revision == old.changeRevision {
+		s.state.Store(&timedSnapshot{old.snapshot, at})
 		return nil
 	}
-	n := &snapshot{changes: a.Revision}
+	n := &snapshot{changeRevision: a.Revision}
 	for t := range n.tables {
 		var known table
 		if old != nil {
 			known = old.tables[t]
 		}
-		if n.tables[t], err = s.read(ctx, t, known); err != nil {
+		if n.tables[t], err = s.readTable(ctx, t, known); err != nil {
 			return err
 		}
 	}
-	s.index(n)
-	s.state.Store(&state{n, at})
+	s.buildIndexes(n)
+	s.state.Store(&timedSnapshot{n, at})
 	return nil
 }
 
 // acquireLock acquires a lock that is implemented as a channel of capacity one. It fails if ctx is
 // done first.
-func hold(ctx context.Context, one chan struct{}) (done func(), err error) {
+func acquireLock(ctx context.Context, lock chan struct{}) (release func(), err error) {
 	select {
-	case one <- struct{}{}:
-		return func() { <-one }, nil
+	case lock <- struct{}{}:
+		return func() { <-lock }, nil
 	case <-ctx.Done():
 		return nil, kind.Wrap(kind.Unavailable, ctx.Err(), "access: waiting for concurrent IAM operations")
 	}
 }
 
-func (s *Store) ask(ctx context.Context, q *metapb.ListDocuments) (*metapb.Answer, error) {
-	return s.cfg.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: q}})
+func (s *Store) listDocuments(ctx context.Context, q *metapb.ListDocuments) (*metapb.Answer, error) {
+	return s.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: q}})
 }
 
 // pageSize is the maximum number of documents per query. The group also limits their total size.
 const pageSize = 1000
 
 // readTable reads a collection. It returns cached if the collection has not changed.
-func (s *Store) read(ctx context.Context, t int, known table) (table, error) {
-	all, revision, err := documents.List(ctx, s.cfg.Metadata, collections[t], known.revision)
+func (s *Store) readTable(ctx context.Context, t int, cached table) (table, error) {
+	all, revision, err := documents.List(ctx, s.cfg.Metadata, collections[t], cached.revision)
 	if err != nil {
 		return table{}, fmt.Errorf("access: %w", err)
 	}
-	if known.docs != nil && revision == known.revision {
-		return known, nil
+	if cached.docs != nil && revision == cached.revision {
+		return cached, nil
 	}
 	out := table{docs: make(map[string]record, len(all)), names: make([]string, len(all)), revision: revision}
 	for i, d := range all {
 		out.names[i] = d.Name
-		if r, ok := known.docs[d.Name]; ok && r.revision == d.Revision {
+		if r, ok := cached.docs[d.Name]; ok && r.revision == d.Revision {
 			out.docs[d.Name] = r
 			continue
 		}
-		out.docs[d.Name] = record{d.Revision, s.decode(t, d.Name, d.Value)}
+		out.docs[d.Name] = record{d.Revision, s.decodeDocument(t, d.Name, d.Value)}
 	}
 	return out, nil
 }
 
 // applyToSnapshot installs a snapshot that is n with changes applied, which avoids rereading the
 // tables after a write. No other write may have been committed since n was read.
-func (s *Store) adopt(ctx context.Context, n *snapshot, changes []*metapb.DocumentChange, revision uint64, at time.Time) error {
-	done, err := hold(ctx, s.busy)
+func (s *Store) applyToSnapshot(ctx context.Context, n *snapshot, changes []*metapb.DocumentChange, revision uint64, at time.Time) error {
+	done, err := acquireLock(ctx, s.refreshLock)
 	if err != nil {
 		return err
 	}
 	defer done()
-	if s.state.Load().changes >= revision { // a concurrent refresh already saw this write
+	if s.state.Load().changeRevision >= revision { // a concurrent refresh already saw this write
 		return nil
 	}
-	next := &snapshot{changes: revision, tables: n.tables}
+	next := &snapshot{changeRevision: revision, tables: n.tables}
 	for t := range next.tables {
 		var own []*metapb.DocumentChange
 		for _, c := range changes {
@@ -237,67 +237,67 @@ func (s *Store) adopt(ctx context.Context, n *snapshot, changes []*metapb.Docume
 			}
 		}
 		if len(own) > 0 {
-			next.tables[t] = n.tables[t].with(own, revision, func(name string, value []byte) any { return s.decode(t, name, value) })
+			next.tables[t] = n.tables[t].withChanges(own, revision, func(name string, value []byte) any { return s.decodeDocument(t, name, value) })
 		}
 	}
-	s.index(next)
-	s.state.Store(&state{next, at})
+	s.buildIndexes(next)
+	s.state.Store(&timedSnapshot{next, at})
 	return nil
 }
 
 // changeSet collects document changes that are committed atomically.
-type edit struct {
+type changeSet struct {
 	n       *snapshot
 	changes []*metapb.DocumentChange
 	err     error
 }
 
 // put writes a document, on condition that it has not changed since the snapshot.
-func (e *edit) put(t int, name string, value any) {
+func (e *changeSet) put(t int, name string, value any) {
 	b, err := json.Marshal(value)
 	if err != nil && e.err == nil {
 		e.err = fmt.Errorf("access: encode %s: %w", collections[t], err)
 	}
-	old, there := e.n.tables[t].docs[name]
-	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[t], Name: name, Value: b, IfRevision: old.revision, IfAbsent: !there})
+	old, exists := e.n.tables[t].docs[name]
+	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[t], Name: name, Value: b, IfRevision: old.revision, IfAbsent: !exists})
 }
 
 // delete deletes a document, on condition that it has not changed since the snapshot.
-func (e *edit) drop(t int, name string) {
+func (e *changeSet) delete(t int, name string) {
 	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[t], Name: name, IfRevision: e.n.tables[t].docs[name].revision})
 }
 
 // transact calls build with a fresh snapshot and commits the resulting changes. It retries if any
 // of the affected documents changed in the meantime, so build may be called several times.
-func (s *Store) change(ctx context.Context, decide func(e *edit) error) error {
+func (s *Store) transact(ctx context.Context, build func(e *changeSet) error) error {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	done, err := hold(ctx, s.turn)
+	done, err := acquireLock(ctx, s.writeLock)
 	if err != nil {
 		return err
 	}
 	defer done()
-	for try := 0; try == 0 || documents.Again(ctx, try); try++ {
-		n, err := s.fresh(ctx)
+	for try := 0; try == 0 || documents.WaitToRetry(ctx, try); try++ {
+		n, err := s.freshSnapshot(ctx)
 		if err != nil {
 			return err
 		}
-		e := &edit{n: n}
-		if err := decide(e); err != nil {
+		e := &changeSet{n: n}
+		if err := build(e); err != nil {
 			return err
 		}
 		if e.err != nil || len(e.changes) == 0 {
 			return e.err
 		}
-		told := &metapb.DocumentChange{Collection: changesCollection, Name: changesName, Value: []byte{1}}
+		marker := &metapb.DocumentChange{Collection: changesCollection, Name: changesName, Value: []byte{1}}
 		// the first attempt requires that nothing else changed, so the new state is known without a
 		// read
-		alone := try == 0
-		if alone {
-			told.IfRevision, told.IfAbsent = n.changes, n.changes == 0
+		optimistic := try == 0
+		if optimistic {
+			marker.IfRevision, marker.IfAbsent = n.changeRevision, n.changeRevision == 0
 		}
 		at := s.cfg.Now()
-		revision, err := documents.Change(ctx, s.cfg.Metadata, append(e.changes, told)...)
+		revision, err := documents.ApplyChanges(ctx, s.cfg.Metadata, append(e.changes, marker)...)
 		switch kind.Of(err) {
 		case kind.Conflict, kind.Exists, kind.NotFound:
 			continue
@@ -307,42 +307,42 @@ func (s *Store) change(ctx context.Context, decide func(e *edit) error) error {
 		}
 		// Make the write visible on this node immediately. If that fails, mark the snapshot as
 		// stale, so that it is not used until a refresh succeeds.
-		if alone {
-			err = s.adopt(ctx, n, e.changes, revision, at)
+		if optimistic {
+			err = s.applyToSnapshot(ctx, n, e.changes, revision, at)
 		} else {
 			err = s.refresh(ctx)
 		}
 		if err != nil {
-			s.state.Store(&state{n, time.Time{}})
+			s.state.Store(&timedSnapshot{n, time.Time{}})
 		}
 		return nil
 	}
-	return refuse(CodeConcurrent, "The request was rejected because multiple requests to change this object were submitted simultaneously. Wait a few minutes and submit your request again.")
+	return newError(CodeConcurrent, "The request was rejected because multiple requests to change this object were submitted simultaneously. Wait a few minutes and submit your request again.")
 }
 
 // Account implements Directory.
 func (s *Store) Account(id string) (Account, bool) {
-	return s.find(func(n *snapshot) *Account { return n.accounts[id] })
+	return s.lookupAccount(func(n *snapshot) *Account { return n.accounts[id] })
 }
 
 // AccountByEmail implements Directory.
 func (s *Store) AccountByEmail(email string) (Account, bool) {
-	return s.find(func(n *snapshot) *Account { return n.emails[strings.ToLower(email)] })
+	return s.lookupAccount(func(n *snapshot) *Account { return n.emails[strings.ToLower(email)] })
 }
 
 // lookupAccount finds an account with the given lookup function. If the system group is
 // unavailable, it uses the last snapshot, or else one that has only the first account. This is safe
 // because an account's IDs never change and grant no permissions. Without the fallback, a bucket
 // owner would be denied access instead of getting a retryable error.
-func (s *Store) find(by func(*snapshot) *Account) (Account, bool) {
-	n, err := s.current(context.Background())
+func (s *Store) lookupAccount(lookup func(*snapshot) *Account) (Account, bool) {
+	n, err := s.currentSnapshot(context.Background())
 	if last := s.state.Load(); err != nil && last != nil {
 		n = last.snapshot
 	} else if err != nil {
 		n = &snapshot{}
-		s.index(n)
+		s.buildIndexes(n)
 	}
-	if a := by(n); a != nil {
+	if a := lookup(n); a != nil {
 		return *a, true
 	}
 	return Account{}, false
@@ -356,12 +356,12 @@ func (s *Store) Lookup(ctx context.Context, accessKey string) (sigv4.Credentials
 	switch {
 	case accessKey == s.cfg.Root.User:
 		return sigv4.Credentials{AccessKey: accessKey, SecretKey: s.rootSecret, Who: s.root}, true, nil
-	case isSession(accessKey):
+	case isSessionKey(accessKey):
 		return sigv4.Credentials{AccessKey: accessKey, Session: func(ctx context.Context, token string) (sigv4.Credentials, error) {
-			return s.open(ctx, accessKey, token)
+			return s.lookupSession(ctx, accessKey, token)
 		}}, true, nil
 	}
-	n, err := s.current(ctx)
+	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return sigv4.Credentials{}, false, err
 	}
@@ -369,9 +369,9 @@ func (s *Store) Lookup(ctx context.Context, accessKey string) (sigv4.Credentials
 	if !ok {
 		return sigv4.Credentials{}, false, nil
 	}
-	who := n.identity(k)
-	if who == nil || !k.works(s.cfg.Now()) {
+	identity := n.keyIdentity(k)
+	if identity == nil || !k.isUsable(s.cfg.Now()) {
 		return sigv4.Credentials{AccessKey: accessKey}, false, nil
 	}
-	return sigv4.Credentials{AccessKey: accessKey, SecretKey: k.secret, Who: who}, true, nil
+	return sigv4.Credentials{AccessKey: accessKey, SecretKey: k.secret, Who: identity}, true, nil
 }

@@ -26,7 +26,7 @@ import (
 const allowAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}`
 
 // fixture provides a system group and a fake clock for the Stores of a test.
-type bench struct {
+type fixture struct {
 	groups *metatest.Groups
 	secret secret.Cluster
 	mu     sync.Mutex
@@ -35,7 +35,7 @@ type bench struct {
 	rand   io.Reader // crypto/rand if nil
 }
 
-func newBench(t testing.TB) *bench {
+func newFixture(t testing.TB) *fixture {
 	t.Helper()
 	raw := make([]byte, secret.Size)
 	for i := range raw {
@@ -45,28 +45,28 @@ func newBench(t testing.TB) *bench {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &bench{groups: metatest.New(1), secret: c, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)}
+	return &fixture{groups: metatest.New(1), secret: c, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)}
 }
 
-func (b *bench) clock() time.Time {
+func (b *fixture) clock() time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.now = b.now.Add(time.Nanosecond)
 	return b.now
 }
 
-func (b *bench) pass(d time.Duration) {
+func (b *fixture) advanceClock(d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.now = b.now.Add(d)
 }
 
-func (b *bench) store(t testing.TB) *Store {
+func (b *fixture) newStore(t testing.TB) *Store {
 	t.Helper()
-	return b.storeOf(t, "the-password-of-root")
+	return b.newStoreWithPassword(t, "the-password-of-root")
 }
 
-func (b *bench) storeOf(t testing.TB, password string) *Store {
+func (b *fixture) newStoreWithPassword(t testing.TB, password string) *Store {
 	t.Helper()
 	root, err := secret.NewRoot("rooter", password)
 	if err != nil {
@@ -97,7 +97,7 @@ func wantCode(t testing.TB, err error, code string) {
 }
 
 // createUser creates a user with an access key.
-func (b *bench) user(t testing.TB, s *Store, account, name string) sigv4.Credentials {
+func (b *fixture) createUser(t testing.TB, s *Store, account, name string) sigv4.Credentials {
 	t.Helper()
 	must[*Entity](t)(s.Create(t.Context(), Entity{Kind: User, Account: account, Name: name}))
 	_, c, err := s.CreateKey(t.Context(), account, name, nil, time.Time{})
@@ -107,30 +107,30 @@ func (b *bench) user(t testing.TB, s *Store, account, name string) sigv4.Credent
 	return c
 }
 
-func who(t testing.TB, s *Store, accessKey string) *Identity {
+func lookupIdentity(t testing.TB, s *Store, accessKey string) *Identity {
 	t.Helper()
 	c, _, _ := s.Lookup(t.Context(), accessKey) // an error yields a nil identity
 	i, _ := c.Who.(*Identity)
 	return i
 }
 
-func (i *Identity) may(action, bucket string) bool {
+func (i *Identity) isAllowed(action, bucket string) bool {
 	return policy.Evaluate(&policy.Request{Action: action, Resource: policy.Resource{Bucket: bucket}, Principal: i.Principal},
 		&policy.Policies{Identity: i.Policies, Session: i.Session}).Allowed()
 }
 
-func TestTheFirstAccountNeedsNoDocumentAndIsTheSameOnEveryNode(t *testing.T) {
-	b := newBench(t)
-	s, other := b.store(t), b.store(t)
+func TestFirstAccountIsDerivedFromSecret(t *testing.T) {
+	b := newFixture(t)
+	s, other := b.newStore(t), b.newStore(t)
 	c, ok, err := s.Lookup(t.Context(), "rooter")
 	if err != nil || !ok || c.SecretKey != "the-password-of-root" {
 		t.Fatalf("%v %v %v", c, ok, err)
 	}
-	i := who(t, s, "rooter")
+	i := lookupIdentity(t, s, "rooter")
 	if !i.IsRoot() || len(i.Account.ID) != 12 || len(i.Account.Canonical) != 64 || i.ARN != "arn:aws:iam::"+i.Account.ID+":root" {
 		t.Errorf("%+v", i)
 	}
-	if o := who(t, other, "rooter"); o.Account != i.Account {
+	if o := lookupIdentity(t, other, "rooter"); o.Account != i.Account {
 		t.Errorf("another node has %+v", o.Account)
 	}
 	want, _ := b.secret.Derive("owner", 32)
@@ -140,32 +140,32 @@ func TestTheFirstAccountNeedsNoDocumentAndIsTheSameOnEveryNode(t *testing.T) {
 	if a, ok := s.Account(i.Account.Canonical); !ok || a != i.Account {
 		t.Error("the first account is not found by its canonical ID")
 	}
-	b.groups.Silence(kind.New(kind.Unavailable, "no leader")) // the root can authenticate without the system group
-	if _, ok, err := b.store(t).Lookup(t.Context(), "rooter"); !ok || err != nil {
+	b.groups.FailQueries(kind.New(kind.Unavailable, "no leader")) // the root can authenticate without the system group
+	if _, ok, err := b.newStore(t).Lookup(t.Context(), "rooter"); !ok || err != nil {
 		t.Errorf("without the system group: %v %v", ok, err)
 	}
-	b.pass(maxAge + time.Second)
-	for when, s := range map[string]*Store{"with no snapshot": b.store(t), "with a stale snapshot": s} {
+	b.advanceClock(maxSnapshotAge + time.Second)
+	for when, s := range map[string]*Store{"with no snapshot": b.newStore(t), "with a stale snapshot": s} {
 		if a, ok := s.Account(i.Account.Canonical); !ok || a != i.Account {
 			t.Errorf("first account not found without the system group, %s", when)
 		}
 	}
 }
 
-func TestAUserMayWhatItsPoliciesAndItsGroupsAllow(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
-	a := s.First().ID
-	c := b.user(t, s, a, "Ann")
+func TestUserAndGroupPoliciesGrantPermissions(t *testing.T) {
+	b := newFixture(t)
+	s := b.newStore(t)
+	a := s.FirstAccount().ID
+	c := b.createUser(t, s, a, "Ann")
 	if !strings.HasPrefix(c.AccessKey, "AKIA") || len(c.AccessKey) != 20 || len(c.SecretKey) != 40 {
 		t.Errorf("key %s, secret of %d", c.AccessKey, len(c.SecretKey))
 	}
-	ann := who(t, s, c.AccessKey)
-	if ann.may("s3:GetObject", "x") || ann.ARN != "arn:aws:iam::"+a+":user/Ann" || ann.Name != "Ann" || !strings.HasPrefix(ann.ID, "AIDA") {
+	ann := lookupIdentity(t, s, c.AccessKey)
+	if ann.isAllowed("s3:GetObject", "x") || ann.ARN != "arn:aws:iam::"+a+":user/Ann" || ann.Name != "Ann" || !strings.HasPrefix(ann.ID, "AIDA") {
 		t.Fatalf("%+v", ann)
 	}
 	ctx := t.Context()
-	own := must[*Managed](t)(s.CreatePolicy(ctx, Managed{Account: a, Name: "reader"}, `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"s3:Get*","Resource":"*"}}`))
+	own := must[*ManagedPolicy](t)(s.CreatePolicy(ctx, ManagedPolicy{Account: a, Name: "reader"}, `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"s3:Get*","Resource":"*"}}`))
 	grants := []struct {
 		name    string
 		on, off func() error
@@ -174,17 +174,17 @@ func TestAUserMayWhatItsPoliciesAndItsGroupsAllow(t *testing.T) {
 		{"inline", func() error { return s.PutInline(ctx, a, User, "ann", "p", allowAll) }, func() error { return s.DeleteInline(ctx, a, User, "ann", "p") }, "s3:PutObject"},
 		{"managed", func() error { return s.Attach(ctx, a, User, "ANN", own.ARN()) }, func() error { return s.Detach(ctx, a, User, "ann", own.ARN()) }, "s3:GetObject"},
 		{"canned", func() error { return s.Attach(ctx, a, User, "ann", "arn:aws:iam::aws:policy/readwrite") }, func() error { return s.Detach(ctx, a, User, "ann", "arn:aws:iam::aws:policy/readwrite") }, "s3:PutObject"},
-		{"group", func() error { return s.Join(ctx, a, "team", "ann") }, func() error { return s.Leave(ctx, a, "team", "ann") }, "s3:PutObject"},
+		{"group", func() error { return s.AddUserToGroup(ctx, a, "team", "ann") }, func() error { return s.RemoveUserFromGroup(ctx, a, "team", "ann") }, "s3:PutObject"},
 	}
 	must[*Entity](t)(s.Create(ctx, Entity{Kind: Group, Account: a, Name: "Team"}))
 	if err := s.PutInline(ctx, a, Group, "team", "all", allowAll); err != nil {
 		t.Fatal(err)
 	}
 	for _, g := range grants {
-		if err := g.on(); err != nil || !who(t, s, c.AccessKey).may(g.action, "x") {
+		if err := g.on(); err != nil || !lookupIdentity(t, s, c.AccessKey).isAllowed(g.action, "x") {
 			t.Errorf("%s: %v, not allowed", g.name, err)
 		}
-		if err := g.off(); err != nil || who(t, s, c.AccessKey).may(g.action, "x") {
+		if err := g.off(); err != nil || lookupIdentity(t, s, c.AccessKey).isAllowed(g.action, "x") {
 			t.Errorf("%s: %v, still allowed", g.name, err)
 		}
 	}
@@ -193,15 +193,15 @@ func TestAUserMayWhatItsPoliciesAndItsGroupsAllow(t *testing.T) {
 }
 
 // Attachments, memberships and keys reference unique IDs, not names.
-func TestWhatIsMadeAgainUnderAnOldNameInheritsNothing(t *testing.T) {
-	b := newBench(t)
-	s, ctx := b.store(t), context.Background()
-	a := s.First().ID
-	c := b.user(t, s, a, "ann")
+func TestRecreatedEntityInheritsNothing(t *testing.T) {
+	b := newFixture(t)
+	s, ctx := b.newStore(t), context.Background()
+	a := s.FirstAccount().ID
+	c := b.createUser(t, s, a, "ann")
 	must[*Entity](t)(s.Create(ctx, Entity{Kind: Group, Account: a, Name: "g"}))
-	m := must[*Managed](t)(s.CreatePolicy(ctx, Managed{Account: a, Name: "p"}, allowAll))
+	m := must[*ManagedPolicy](t)(s.CreatePolicy(ctx, ManagedPolicy{Account: a, Name: "p"}, allowAll))
 	for _, err := range []error{
-		s.PutInline(ctx, a, Group, "g", "all", allowAll), s.Join(ctx, a, "g", "ann"), s.Attach(ctx, a, User, "ann", m.ARN()),
+		s.PutInline(ctx, a, Group, "g", "all", allowAll), s.AddUserToGroup(ctx, a, "g", "ann"), s.Attach(ctx, a, User, "ann", m.ARN()),
 		s.Delete(ctx, a, Group, "g", true), s.DeletePolicy(ctx, a, m.ARN(), true),
 	} {
 		if err != nil {
@@ -209,63 +209,63 @@ func TestWhatIsMadeAgainUnderAnOldNameInheritsNothing(t *testing.T) {
 		}
 	}
 	must[*Entity](t)(s.Create(ctx, Entity{Kind: Group, Account: a, Name: "g"}))
-	must[*Managed](t)(s.CreatePolicy(ctx, Managed{Account: a, Name: "p"}, allowAll))
+	must[*ManagedPolicy](t)(s.CreatePolicy(ctx, ManagedPolicy{Account: a, Name: "p"}, allowAll))
 	if err := s.PutInline(ctx, a, Group, "g", "all", allowAll); err != nil {
 		t.Fatal(err)
 	}
-	if who(t, s, c.AccessKey).may("s3:GetObject", "x") {
+	if lookupIdentity(t, s, c.AccessKey).isAllowed("s3:GetObject", "x") {
 		t.Error("a recreated policy or group applies to the user")
 	}
-	session := must[Session](t)(s.SessionOf(t.Context(), who(t, s, c.AccessKey), c.AccessKey, Terms{Duration: time.Hour}))
+	session := must[Session](t)(s.NewUserSession(t.Context(), lookupIdentity(t, s, c.AccessKey), c.AccessKey, SessionOptions{Duration: time.Hour}))
 	if err := s.Delete(ctx, a, User, "ann", true); err != nil {
 		t.Fatal(err)
 	}
-	b.user(t, s, a, "ann")
-	if i := who(t, s, c.AccessKey); i != nil {
+	b.createUser(t, s, a, "ann")
+	if i := lookupIdentity(t, s, c.AccessKey); i != nil {
 		t.Errorf("the key of a deleted user resolves to %+v", i.Principal)
 	}
-	if _, err := s.open(ctx, session.AccessKey, session.SessionToken); err == nil {
+	if _, err := s.lookupSession(ctx, session.AccessKey, session.SessionToken); err == nil {
 		t.Error("the session of a deleted user is still valid")
 	}
 }
 
-func TestALostPermissionIsLostOnEveryFrontWithinTwoSeconds(t *testing.T) {
-	b := newBench(t)
-	s, other := b.store(t), b.store(t)
-	a, ctx := s.First().ID, t.Context()
-	c := b.user(t, s, a, "ann")
+func TestRevocationReachesAllNodesWithinTwoSeconds(t *testing.T) {
+	b := newFixture(t)
+	s, other := b.newStore(t), b.newStore(t)
+	a, ctx := s.FirstAccount().ID, t.Context()
+	c := b.createUser(t, s, a, "ann")
 	if err := s.PutInline(ctx, a, User, "ann", "p", allowAll); err != nil {
 		t.Fatal(err)
 	}
-	if !who(t, other, c.AccessKey).may("s3:GetObject", "x") {
+	if !lookupIdentity(t, other, c.AccessKey).isAllowed("s3:GetObject", "x") {
 		t.Fatal("the other node does not allow the user")
 	}
 	if err := s.DeleteInline(ctx, a, User, "ann", "p"); err != nil {
 		t.Fatal(err)
 	}
-	if who(t, s, c.AccessKey).may("s3:GetObject", "x") {
+	if lookupIdentity(t, s, c.AccessKey).isAllowed("s3:GetObject", "x") {
 		t.Error("the node that revoked the permission still allows it")
 	}
-	b.pass(maxAge + time.Millisecond) // the other node has not polled
-	if who(t, other, c.AccessKey).may("s3:GetObject", "x") {
+	b.advanceClock(maxSnapshotAge + time.Millisecond) // the other node has not polled
+	if lookupIdentity(t, other, c.AccessKey).isAllowed("s3:GetObject", "x") {
 		t.Error("a node with a stale snapshot still allows the revoked permission")
 	}
-	b.pass(maxAge + time.Millisecond)
-	b.groups.Silence(kind.New(kind.Unavailable, "no leader"))
+	b.advanceClock(maxSnapshotAge + time.Millisecond)
+	b.groups.FailQueries(kind.New(kind.Unavailable, "no leader"))
 	if _, _, err := other.Lookup(ctx, c.AccessKey); kind.Of(err) != kind.Unavailable {
 		t.Errorf("Lookup without the system group = %v, want Unavailable", err)
 	}
-	if i := who(t, other, c.AccessKey); i != nil {
+	if i := lookupIdentity(t, other, c.AccessKey); i != nil {
 		t.Error("a node that cannot refresh still returns the identity")
 	}
-	b.groups.Silence(nil)
-	if err := s.SetKey(ctx, a, "ann", c.AccessKey, false); err != nil {
+	b.groups.FailQueries(nil)
+	if err := s.SetKeyActive(ctx, a, "ann", c.AccessKey, false); err != nil {
 		t.Fatal(err)
 	}
 	if _, ok, _ := s.Lookup(ctx, c.AccessKey); ok {
 		t.Error("a disabled key was accepted")
 	}
-	if err := s.SetKey(ctx, a, "ann", c.AccessKey, true); err != nil {
+	if err := s.SetKeyActive(ctx, a, "ann", c.AccessKey, true); err != nil {
 		t.Fatal(err)
 	}
 	if k, ok, _ := s.Lookup(ctx, c.AccessKey); !ok || k.SecretKey != c.SecretKey {
@@ -273,23 +273,23 @@ func TestALostPermissionIsLostOnEveryFrontWithinTwoSeconds(t *testing.T) {
 	}
 }
 
-func TestKeysExpireAndAreBounded(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
-	a, ctx := s.First().ID, t.Context()
+func TestKeyExpiryAndLimits(t *testing.T) {
+	b := newFixture(t)
+	s := b.newStore(t)
+	a, ctx := s.FirstAccount().ID, t.Context()
 	must[*Entity](t)(s.Create(ctx, Entity{Kind: User, Account: a, Name: "ann"}))
-	_, c, err := s.CreateKey(ctx, a, "ann", &GivenKey{AccessKey: "mine", SecretKey: "my-own-secret"}, b.clock().Add(time.Minute))
+	_, c, err := s.CreateKey(ctx, a, "ann", &KeySpec{AccessKey: "mine", SecretKey: "my-own-secret"}, b.clock().Add(time.Minute))
 	if err != nil || c.SecretKey != "my-own-secret" {
 		t.Fatal(err)
 	}
 	if _, ok, _ := s.Lookup(ctx, "mine"); !ok {
 		t.Error("a supplied key was not found")
 	}
-	b.pass(time.Minute)
+	b.advanceClock(time.Minute)
 	if _, ok, _ := s.Lookup(ctx, "mine"); ok {
 		t.Error("an expired key was accepted")
 	}
-	for g, code := range map[GivenKey]string{
+	for g, code := range map[KeySpec]string{
 		{AccessKey: "mine", SecretKey: "my-own-secret"}: CodeAlreadyExists, {AccessKey: "rooter", SecretKey: "my-own-secret"}: CodeAlreadyExists, {AccessKey: "ab", SecretKey: "my-own-secret"}: CodeInvalidInput,
 		{AccessKey: "ASIAABCDEFGHIJKLMNOP", SecretKey: "my-own-secret"}: CodeInvalidInput, {AccessKey: "slash/ed", SecretKey: "my-own-secret"}: CodeInvalidInput, {AccessKey: "short", SecretKey: "secret"}: CodeInvalidInput,
 		{AccessKey: "spaced", SecretKey: "my own secret"}: CodeInvalidInput,
@@ -307,16 +307,16 @@ func TestKeysExpireAndAreBounded(t *testing.T) {
 }
 
 // A job that creates an expiring key every night must never reach the quota.
-func TestEndedKeysMakeRoom(t *testing.T) {
-	b := newBench(t)
-	s, ctx := b.store(t), t.Context()
-	a := s.First().ID
-	b.user(t, s, a, "job") // creates a key that never expires
+func TestExpiredKeysAreEvictedAtQuota(t *testing.T) {
+	b := newFixture(t)
+	s, ctx := b.newStore(t), t.Context()
+	a := s.FirstAccount().ID
+	b.createUser(t, s, a, "job") // creates a key that never expires
 	for night := range 2 * maxKeys {
 		if _, _, err := s.CreateKey(ctx, a, "job", nil, b.clock().Add(time.Hour)); err != nil {
 			t.Fatalf("night %d: %v", night, err)
 		}
-		b.pass(24 * time.Hour)
+		b.advanceClock(24 * time.Hour)
 	}
 	keys := must[[]*Key](t)(s.Keys(ctx, a, "job"))
 	if len(keys) != maxKeys || !slices.ContainsFunc(keys, func(k *Key) bool { return k.Expires.IsZero() }) {
@@ -325,18 +325,18 @@ func TestEndedKeysMakeRoom(t *testing.T) {
 }
 
 func TestNoSecretIsStoredOrPrinted(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
-	c := b.user(t, s, s.First().ID, "ann")
-	session := must[Session](t)(s.SessionOf(t.Context(), who(t, s, c.AccessKey), c.AccessKey, Terms{Duration: time.Hour}))
-	a, err := b.groups.Ask(t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: &metapb.ListDocuments{Collection: "access-keys", Limit: 10}}})
+	b := newFixture(t)
+	s := b.newStore(t)
+	c := b.createUser(t, s, s.FirstAccount().ID, "ann")
+	session := must[Session](t)(s.NewUserSession(t.Context(), lookupIdentity(t, s, c.AccessKey), c.AccessKey, SessionOptions{Duration: time.Hour}))
+	a, err := b.groups.Query(t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: &metapb.ListDocuments{Collection: "access-keys", Limit: 10}}})
 	if err != nil || len(a.Documents) != 1 {
 		t.Fatal(err, len(a.Documents))
 	}
 	k := must[*Key](t)(s.Key(t.Context(), c.AccessKey))
-	said := fmt.Sprintf("%v %+v %#v %s %v %+v %v %#v %v %+v", k, k, *k, *k, s, s, session, session, GivenKey{AccessKey: "a", SecretKey: c.SecretKey}, s.secrets) + b.log.String() + string(a.Documents[0].Value)
+	output := fmt.Sprintf("%v %+v %#v %s %v %+v %v %#v %v %+v", k, k, *k, *k, s, s, session, session, KeySpec{AccessKey: "a", SecretKey: c.SecretKey}, s.secrets) + b.log.String() + string(a.Documents[0].Value)
 	for what, text := range map[string]string{"key": c.SecretKey, "root": "the-password-of-root", "session": session.SecretKey, "raw": string(s.secrets.key)} {
-		if strings.Contains(said, text) {
+		if strings.Contains(output, text) {
 			t.Errorf("the %s secret was leaked", what)
 		}
 	}
@@ -354,10 +354,10 @@ func TestNoSecretIsStoredOrPrinted(t *testing.T) {
 	}
 }
 
-func TestNamesAreTakenWhateverTheirCaseUnderAnyRace(t *testing.T) {
-	b := newBench(t)
-	fronts := []*Store{b.store(t), b.store(t), b.store(t), b.store(t)}
-	a := fronts[0].First().ID
+func TestConcurrentCreateKeepsNamesUnique(t *testing.T) {
+	b := newFixture(t)
+	fronts := []*Store{b.newStore(t), b.newStore(t), b.newStore(t), b.newStore(t)}
+	a := fronts[0].FirstAccount().ID
 	var wins, exists int
 	var mu sync.Mutex
 	var wait sync.WaitGroup
@@ -380,7 +380,7 @@ func TestNamesAreTakenWhateverTheirCaseUnderAnyRace(t *testing.T) {
 		t.Errorf("got %d successes and %d EntityAlreadyExists errors, want 1 and 3", wins, exists)
 	}
 	for len(fronts) < 12 {
-		fronts = append(fronts, b.store(t))
+		fronts = append(fronts, b.newStore(t))
 	}
 	const each = 2
 	for _, s := range fronts { // concurrent writes must neither overwrite nor starve each other
@@ -393,60 +393,60 @@ func TestNamesAreTakenWhateverTheirCaseUnderAnyRace(t *testing.T) {
 		})
 	}
 	wait.Wait()
-	b.pass(maxAge + time.Second)
+	b.advanceClock(maxSnapshotAge + time.Second)
 	if e := must[*Entity](t)(fronts[0].Get(t.Context(), a, User, "ann")); len(e.Inline) != each*len(fronts) {
 		t.Errorf("found %d of %d policies", len(e.Inline), each*len(fronts))
 	}
 }
 
-func TestAccountsAreApart(t *testing.T) {
-	b := newBench(t)
-	s, ctx := b.store(t), t.Context()
-	one, key, err := s.CreateAccount(ctx, NewAccount{Name: "one", Email: "One@example.org"})
+func TestAccountsAreIsolated(t *testing.T) {
+	b := newFixture(t)
+	s, ctx := b.newStore(t), t.Context()
+	one, key, err := s.CreateAccount(ctx, AccountSpec{Name: "one", Email: "One@example.org"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	two, _, err := s.CreateAccount(ctx, NewAccount{Name: "two", Email: "two@example.org", Key: &GivenKey{AccessKey: "two-key", SecretKey: "two-secret"}})
+	two, _, err := s.CreateAccount(ctx, AccountSpec{Name: "two", Email: "two@example.org", Key: &KeySpec{AccessKey: "two-key", SecretKey: "two-secret"}})
 	if err != nil || one.ID == two.ID || one.Canonical == two.Canonical {
 		t.Fatal(err, one, two)
 	}
-	if i := who(t, s, key.AccessKey); i == nil || !i.IsRoot() || i.Account.ID != one.ID || i.Account.Email != "One@example.org" {
+	if i := lookupIdentity(t, s, key.AccessKey); i == nil || !i.IsRoot() || i.Account.ID != one.ID || i.Account.Email != "One@example.org" {
 		t.Errorf("%+v", i)
 	}
 	if a, ok := s.AccountByEmail("ONE@example.org"); !ok || a.ID != one.ID {
 		t.Error("not found by e-mail")
 	}
-	for _, n := range []NewAccount{{Name: "ONE"}, {Name: "rooter"}, {Name: "three", Email: "one@EXAMPLE.org"}, {Name: "three", ID: two.ID}, {Name: "three", Key: &GivenKey{AccessKey: "two-key", SecretKey: "other-secret"}}} {
+	for _, n := range []AccountSpec{{Name: "ONE"}, {Name: "rooter"}, {Name: "three", Email: "one@EXAMPLE.org"}, {Name: "three", ID: two.ID}, {Name: "three", Key: &KeySpec{AccessKey: "two-key", SecretKey: "other-secret"}}} {
 		_, _, err := s.CreateAccount(ctx, n)
 		wantCode(t, err, CodeAlreadyExists)
 	}
-	c := b.user(t, s, one.ID, "ann")
-	b.user(t, s, two.ID, "ann") // the same name in another account
+	c := b.createUser(t, s, one.ID, "ann")
+	b.createUser(t, s, two.ID, "ann") // the same name in another account
 	wantCode(t, s.DeleteAccount(ctx, "one"), CodeDeleteConflict)
 	off, free := true, "free@example.org"
-	if err := s.SetAccount(ctx, "one", &free, &off); err != nil {
+	if err := s.UpdateAccount(ctx, "one", &free, &off); err != nil {
 		t.Fatal(err)
 	}
-	if who(t, s, c.AccessKey) != nil || who(t, s, key.AccessKey) != nil {
+	if lookupIdentity(t, s, c.AccessKey) != nil || lookupIdentity(t, s, key.AccessKey) != nil {
 		t.Error("the keys of a disabled account still work")
 	}
 	if _, ok := s.AccountByEmail("one@example.org"); ok {
 		t.Error("the old address still finds it")
 	}
-	wantCode(t, s.SetAccount(ctx, "rooter", nil, &off), CodeUnmodifiable)
+	wantCode(t, s.UpdateAccount(ctx, "rooter", nil, &off), CodeUnmodifiable)
 	if err := errors.Join(s.Delete(ctx, one.ID, User, "ann", true), s.DeleteAccount(ctx, "one")); err != nil {
 		t.Fatal(err)
 	}
-	if who(t, s, key.AccessKey) != nil {
+	if lookupIdentity(t, s, key.AccessKey) != nil {
 		t.Error("the root key outlives its account")
 	}
 }
 
 // An account's name is visible to anyone who can list a public bucket.
-func TestAttack_A15_TheFirstAccountDoesNotTellItsKey(t *testing.T) {
-	b := newBench(t)
-	s, ctx := b.store(t), t.Context()
-	first := s.First()
+func TestAttack_A15_FirstAccountNameHidesRootKey(t *testing.T) {
+	b := newFixture(t)
+	s, ctx := b.newStore(t), t.Context()
+	first := s.FirstAccount()
 	if strings.Contains(first.Name, "rooter") {
 		t.Errorf("account name %s contains the root access key", first.Name)
 	}
@@ -455,15 +455,15 @@ func TestAttack_A15_TheFirstAccountDoesNotTellItsKey(t *testing.T) {
 			t.Errorf("%s is %+v", name, a)
 		}
 	}
-	_, _, err := s.CreateAccount(ctx, NewAccount{Name: "root"})
+	_, _, err := s.CreateAccount(ctx, AccountSpec{Name: "root"})
 	wantCode(t, err, CodeAlreadyExists)
 	// An account that an older release created with that name keeps it.
 	old := accountDoc{ID: "111122223333", Canonical: strings.Repeat("0e", 32), Name: "root"}
-	if err := s.change(ctx, func(c *edit) error { c.put(tableAccounts, "root", &old); return nil }); err != nil {
+	if err := s.transact(ctx, func(c *changeSet) error { c.put(tableAccounts, "root", &old); return nil }); err != nil {
 		t.Fatal(err)
 	}
 	off := true
-	if err := s.SetAccount(ctx, "root", nil, &off); err != nil {
+	if err := s.UpdateAccount(ctx, "root", nil, &off); err != nil {
 		t.Fatal(err)
 	}
 	if a := must[Account](t)(s.FindAccount(ctx, "root")); a.ID != old.ID || !a.Disabled {
@@ -472,17 +472,17 @@ func TestAttack_A15_TheFirstAccountDoesNotTellItsKey(t *testing.T) {
 	wantCode(t, s.DeleteAccount(ctx, "rooter"), CodeUnmodifiable)
 }
 
-func TestWhatCannotBeReadDenies(t *testing.T) {
-	b := newBench(t)
-	s, ctx := b.store(t), t.Context()
-	a := s.First().ID
-	c := b.user(t, s, a, "ann")
+func TestUnreadableRecordDeniesAccess(t *testing.T) {
+	b := newFixture(t)
+	s, ctx := b.newStore(t), t.Context()
+	a := s.FirstAccount().ID
+	c := b.createUser(t, s, a, "ann")
 	must[*Entity](t)(s.Create(ctx, Entity{Kind: Group, Account: a, Name: "g"}))
-	m := must[*Managed](t)(s.CreatePolicy(ctx, Managed{Account: a, Name: "p"}, allowAll))
-	if err := errors.Join(s.PutInline(ctx, a, User, "ann", "own", allowAll), s.Attach(ctx, a, User, "ann", m.ARN()), s.Join(ctx, a, "g", "ann")); err != nil {
+	m := must[*ManagedPolicy](t)(s.CreatePolicy(ctx, ManagedPolicy{Account: a, Name: "p"}, allowAll))
+	if err := errors.Join(s.PutInline(ctx, a, User, "ann", "own", allowAll), s.Attach(ctx, a, User, "ann", m.ARN()), s.AddUserToGroup(ctx, a, "g", "ann")); err != nil {
 		t.Fatal(err)
 	}
-	spoil := func(collection, name, value string) {
+	corrupt := func(collection, name, value string) {
 		t.Helper()
 		_, err := b.groups.Apply(ctx, meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDocuments{PutDocuments: &metapb.PutDocuments{Changes: []*metapb.DocumentChange{
 			{Collection: collection, Name: name, Value: []byte(value)}, {Collection: changesCollection, Name: changesName, Value: []byte{1}},
@@ -490,20 +490,20 @@ func TestWhatCannotBeReadDenies(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.pass(maxAge + time.Second)
+		b.advanceClock(maxSnapshotAge + time.Second)
 	}
-	if !who(t, s, c.AccessKey).may("s3:GetObject", "x") {
+	if !lookupIdentity(t, s, c.AccessKey).isAllowed("s3:GetObject", "x") {
 		t.Fatal("not allowed before")
 	}
-	spoil("policies", a+"/p", "{")
-	if who(t, s, c.AccessKey).may("s3:GetObject", "x") {
+	corrupt("policies", a+"/p", "{")
+	if lookupIdentity(t, s, c.AccessKey).isAllowed("s3:GetObject", "x") {
 		t.Error("allowed with an attached policy that cannot be read")
 	}
-	if err := s.Detach(ctx, a, User, "ann", m.ARN()); err != nil || !who(t, s, c.AccessKey).may("s3:GetObject", "x") {
+	if err := s.Detach(ctx, a, User, "ann", m.ARN()); err != nil || !lookupIdentity(t, s, c.AccessKey).isAllowed("s3:GetObject", "x") {
 		t.Fatal("not allowed again", err)
 	}
-	spoil("groups", a+"/g", "[]")
-	if who(t, s, c.AccessKey).may("s3:GetObject", "x") {
+	corrupt("groups", a+"/g", "[]")
+	if lookupIdentity(t, s, c.AccessKey).isAllowed("s3:GetObject", "x") {
 		t.Error("allowed with a group that cannot be read")
 	}
 	if !strings.Contains(b.log.String(), "cannot be read") {
@@ -511,18 +511,18 @@ func TestWhatCannotBeReadDenies(t *testing.T) {
 	}
 }
 
-func TestUseOfKeysIsWrittenDownCoarsely(t *testing.T) {
-	b := newBench(t)
-	s, other := b.store(t), b.store(t)
-	c := b.user(t, s, s.First().ID, "ann")
+func TestKeyUsageWritesAreThrottled(t *testing.T) {
+	b := newFixture(t)
+	s, other := b.newStore(t), b.newStore(t)
+	c := b.createUser(t, s, s.FirstAccount().ID, "ann")
 	ctx := t.Context()
 	if l := must[LastUse](t)(s.LastUsed(ctx, c.AccessKey)); !l.At.IsZero() {
 		t.Error("a new key has a last use")
 	}
-	use := func() { who(t, s, c.AccessKey).Authenticated("s3", "eu-1", b.clock()) }
+	use := func() { lookupIdentity(t, s, c.AccessKey).Authenticated("s3", "eu-1", b.clock()) }
 	use()
 	commands := 0
-	b.groups.Fail(func(*metapb.Command) error { commands++; return nil })
+	b.groups.FailCommands(func(*metapb.Command) error { commands++; return nil })
 	for range 3 {
 		s.saveUsage(ctx)
 		use()
@@ -533,7 +533,7 @@ func TestUseOfKeysIsWrittenDownCoarsely(t *testing.T) {
 	if l := must[LastUse](t)(other.LastUsed(ctx, c.AccessKey)); l.What != "s3/eu-1" || b.clock().Sub(l.At) > time.Minute {
 		t.Errorf("%+v", l)
 	}
-	if err := s.DeleteKey(ctx, s.First().ID, "ann", c.AccessKey); err != nil {
+	if err := s.DeleteKey(ctx, s.FirstAccount().ID, "ann", c.AccessKey); err != nil {
 		t.Fatal(err)
 	}
 	if l := must[LastUse](t)(other.LastUsed(ctx, c.AccessKey)); !l.At.IsZero() {

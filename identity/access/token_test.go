@@ -15,18 +15,18 @@ import (
 const trustAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"*"},"Action":["sts:AssumeRole","sts:TagSession"]}]}`
 
 // createRoleSession creates a role with all permissions and a session for it.
-func (b *bench) role(t testing.TB, s *Store, terms Terms) (*Entity, Session) {
+func (b *fixture) createRoleSession(t testing.TB, s *Store, terms SessionOptions) (*Entity, Session) {
 	t.Helper()
-	a := s.First().ID
+	a := s.FirstAccount().ID
 	must[*Entity](t)(s.Create(t.Context(), Entity{Kind: Role, Account: a, Name: "role", Path: "/x/", Trust: trustAll, Tags: []Tag{{"Team", "blue"}, {"site", "a"}}}))
 	if err := s.PutInline(t.Context(), a, Role, "role", "all", allowAll); err != nil {
 		t.Fatal(err)
 	}
 	r := must[*Entity](t)(s.Get(t.Context(), a, Role, "role"))
-	return r, must[Session](t)(s.SessionFor(t.Context(), r, terms))
+	return r, must[Session](t)(s.NewRoleSession(t.Context(), r, terms))
 }
 
-func code(err error) string {
+func errorCode(err error) string {
 	var e *sigv4.Error
 	if errors.As(err, &e) {
 		return e.Code
@@ -37,13 +37,13 @@ func code(err error) string {
 	return ""
 }
 
-func TestASessionIsOfItsRoleWithinItsPolicies(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
+func TestRoleSessionIsLimitedBySessionPolicies(t *testing.T) {
+	b := newFixture(t)
+	s := b.newStore(t)
 	ctx := t.Context()
-	r, session := b.role(t, s, Terms{Name: "me", Duration: time.Hour, Tags: []Tag{{"team", "red"}},
+	r, session := b.createRoleSession(t, s, SessionOptions{Name: "me", Duration: time.Hour, Tags: []Tag{{"team", "red"}},
 		Policy: `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetObject","Resource":"*"}]}`})
-	c, err := b.store(t).open(ctx, session.AccessKey, session.SessionToken) // on another node
+	c, err := b.newStore(t).lookupSession(ctx, session.AccessKey, session.SessionToken) // on another node
 	if err != nil || c.SecretKey != session.SecretKey {
 		t.Fatal(err)
 	}
@@ -54,57 +54,57 @@ func TestASessionIsOfItsRoleWithinItsPolicies(t *testing.T) {
 	if i.Tags["aws:principaltag/team"][0] != "red" || i.Tags["aws:principaltag/site"][0] != "a" {
 		t.Errorf("%v", i.Tags)
 	}
-	if !i.may("s3:GetObject", "x") || i.may("s3:PutObject", "x") {
+	if !i.isAllowed("s3:GetObject", "x") || i.isAllowed("s3:PutObject", "x") {
 		t.Error("the session policy does not restrict the session")
 	}
 	if err := s.DeleteInline(ctx, r.Account, Role, "role", "all"); err != nil {
 		t.Fatal(err)
 	}
-	if c, _ = s.open(ctx, session.AccessKey, session.SessionToken); c.Who.(*Identity).may("s3:GetObject", "x") {
+	if c, _ = s.lookupSession(ctx, session.AccessKey, session.SessionToken); c.Who.(*Identity).isAllowed("s3:GetObject", "x") {
 		t.Error("the session kept a permission that was removed from its role")
 	}
-	m := must[*Managed](t)(s.CreatePolicy(ctx, Managed{Account: r.Account, Name: "p"}, allowAll))
-	bound := must[Session](t)(s.SessionFor(ctx, r, Terms{Name: "x", Duration: time.Hour, PolicyARNs: []string{m.ARN()}}))
+	m := must[*ManagedPolicy](t)(s.CreatePolicy(ctx, ManagedPolicy{Account: r.Account, Name: "p"}, allowAll))
+	bound := must[Session](t)(s.NewRoleSession(ctx, r, SessionOptions{Name: "x", Duration: time.Hour, PolicyARNs: []string{m.ARN()}}))
 	if err := errors.Join(s.PutInline(ctx, r.Account, Role, "role", "all", allowAll), s.DeletePolicy(ctx, r.Account, m.ARN(), true)); err != nil {
 		t.Fatal(err)
 	}
-	if c, _ = s.open(ctx, bound.AccessKey, bound.SessionToken); c.Who.(*Identity).may("s3:GetObject", "x") {
+	if c, _ = s.lookupSession(ctx, bound.AccessKey, bound.SessionToken); c.Who.(*Identity).isAllowed("s3:GetObject", "x") {
 		t.Error("the session is unrestricted after its session policy was deleted")
 	}
 	if err := s.Delete(ctx, r.Account, Role, "role", true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err = s.open(ctx, session.AccessKey, session.SessionToken); code(err) != "InvalidToken" {
+	if _, err = s.lookupSession(ctx, session.AccessKey, session.SessionToken); errorCode(err) != "InvalidToken" {
 		t.Errorf("the session of a role that was deleted: %v", err)
 	}
 }
 
 // Changing a leaked secret must also invalidate the sessions that were created with it.
-func TestAttack_A15_ASessionEndsWithTheSecretThatMadeIt(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
-	a, ctx := s.First().ID, t.Context()
+func TestAttack_A15_SecretChangeInvalidatesSessions(t *testing.T) {
+	b := newFixture(t)
+	s := b.newStore(t)
+	a, ctx := s.FirstAccount().ID, t.Context()
 	works := func(s *Store, one Session) bool {
-		_, err := s.open(ctx, one.AccessKey, one.SessionToken)
+		_, err := s.lookupSession(ctx, one.AccessKey, one.SessionToken)
 		return err == nil
 	}
-	root := must[Session](t)(s.SessionOf(t.Context(), who(t, s, "rooter"), "rooter", Terms{Duration: time.Hour}))
-	if !works(b.store(t), root) {
+	root := must[Session](t)(s.NewUserSession(t.Context(), lookupIdentity(t, s, "rooter"), "rooter", SessionOptions{Duration: time.Hour}))
+	if !works(b.newStore(t), root) {
 		t.Error("another node does not know the root's session")
 	}
-	if works(b.storeOf(t, "another-password-of-root"), root) {
+	if works(b.newStoreWithPassword(t, "another-password-of-root"), root) {
 		t.Error("the root's session outlives its password")
 	}
 	must[*Entity](t)(s.Create(ctx, Entity{Kind: User, Account: a, Name: "ann"}))
 	made := func(secret string) {
 		t.Helper()
-		if _, _, err := s.CreateKey(ctx, a, "ann", &GivenKey{AccessKey: "mine", SecretKey: secret}, time.Time{}); err != nil {
+		if _, _, err := s.CreateKey(ctx, a, "ann", &KeySpec{AccessKey: "mine", SecretKey: secret}, time.Time{}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	made("my-first-secret")
-	ann := must[Session](t)(s.SessionOf(t.Context(), who(t, s, "mine"), "mine", Terms{Duration: time.Hour}))
-	if err := errors.Join(s.SetKey(ctx, a, "ann", "mine", false), s.SetKey(ctx, a, "ann", "mine", true)); err != nil || !works(s, ann) {
+	ann := must[Session](t)(s.NewUserSession(t.Context(), lookupIdentity(t, s, "mine"), "mine", SessionOptions{Duration: time.Hour}))
+	if err := errors.Join(s.SetKeyActive(ctx, a, "ann", "mine", false), s.SetKeyActive(ctx, a, "ann", "mine", true)); err != nil || !works(s, ann) {
 		t.Errorf("the session of a key that was switched off and on: %v", err)
 	}
 	if err := s.DeleteKey(ctx, a, "ann", "mine"); err != nil {
@@ -119,12 +119,12 @@ func TestAttack_A15_ASessionEndsWithTheSecretThatMadeIt(t *testing.T) {
 // A token must be rejected if it is modified, truncated, or used with a different access key or
 // secret.
 func TestAttack_A15_SessionTokensAreAuthentic(t *testing.T) {
-	b := newBench(t)
-	s := b.store(t)
-	r, one := b.role(t, s, Terms{Name: "me", Duration: time.Hour})
-	two := must[Session](t)(s.SessionFor(t.Context(), r, Terms{Name: "me", Duration: time.Hour}))
+	b := newFixture(t)
+	s := b.newStore(t)
+	r, one := b.createRoleSession(t, s, SessionOptions{Name: "me", Duration: time.Hour})
+	two := must[Session](t)(s.NewRoleSession(t.Context(), r, SessionOptions{Name: "me", Duration: time.Hour}))
 	verifier := sigv4.New(sigv4.Config{Lookup: s.Lookup, Now: b.clock})
-	ask := func(c sigv4.Credentials) string {
+	verify := func(c sigv4.Credentials) string {
 		t.Helper()
 		q, err := http.NewRequest("GET", "https://h/b/k", nil)
 		if err != nil {
@@ -135,9 +135,9 @@ func TestAttack_A15_SessionTokensAreAuthentic(t *testing.T) {
 		if err == nil && From(id).SessionARN == "" {
 			t.Fatal("the verified request has no session identity")
 		}
-		return code(err)
+		return errorCode(err)
 	}
-	if got := ask(one.Credentials); got != "" {
+	if got := verify(one.Credentials); got != "" {
 		t.Fatal(got)
 	}
 	with := func(token string) sigv4.Credentials {
@@ -146,7 +146,7 @@ func TestAttack_A15_SessionTokensAreAuthentic(t *testing.T) {
 	raw, _ := base64.RawURLEncoding.DecodeString(one.SessionToken)
 	for bit := range 8 * len(raw) {
 		raw[bit/8] ^= 1 << (bit % 8)
-		if got := ask(with(base64.RawURLEncoding.EncodeToString(raw))); got != "InvalidToken" {
+		if got := verify(with(base64.RawURLEncoding.EncodeToString(raw))); got != "InvalidToken" {
 			t.Fatalf("bit %d: %q", bit, got)
 		}
 		raw[bit/8] ^= 1 << (bit % 8)
@@ -155,49 +155,49 @@ func TestAttack_A15_SessionTokensAreAuthentic(t *testing.T) {
 		for _, x := range []byte{1, 2, 4, 8, 16, 32} {
 			text := []byte(one.SessionToken)
 			text[n] ^= x
-			if got := ask(with(string(text))); got != "InvalidToken" {
+			if got := verify(with(string(text))); got != "InvalidToken" {
 				t.Fatalf("character %d: %q", n, got)
 			}
 		}
 	}
 	for what, c := range map[string]sigv4.Credentials{
 		"another key's": with(two.SessionToken), "cut": with(one.SessionToken[:len(one.SessionToken)-1]), "longer": with(one.SessionToken + "A"),
-		"padded": with(one.SessionToken + "="), "long": with(strings.Repeat("A", maxToken)), "alg none": with("eyJhbGciOiJub25lIn0.e30."),
+		"padded": with(one.SessionToken + "="), "long": with(strings.Repeat("A", maxTokenLen)), "alg none": with("eyJhbGciOiJub25lIn0.e30."),
 	} {
-		if got := ask(c); got != "InvalidToken" {
+		if got := verify(c); got != "InvalidToken" {
 			t.Errorf("%s: %q", what, got)
 		}
 	}
-	if got := ask(with("")); got != "InvalidAccessKeyId" {
+	if got := verify(with("")); got != "InvalidAccessKeyId" {
 		t.Errorf("without a token: %q", got)
 	}
-	long := b.user(t, s, s.First().ID, "ann")
+	long := b.createUser(t, s, s.FirstAccount().ID, "ann")
 	long.SessionToken = one.SessionToken
-	if got := ask(long); got != "InvalidToken" {
+	if got := verify(long); got != "InvalidToken" {
 		t.Errorf("a user's key with a session's token: %q", got)
 	}
 	guess := one.Credentials
 	guess.SecretKey = "guess"
-	if got := ask(guess); got != "SignatureDoesNotMatch" {
+	if got := verify(guess); got != "SignatureDoesNotMatch" {
 		t.Errorf("a stolen token without its secret: %q", got)
 	}
-	b.pass(time.Hour)
-	if got := ask(one.Credentials); got != "ExpiredToken" {
+	b.advanceClock(time.Hour)
+	if got := verify(one.Credentials); got != "ExpiredToken" {
 		t.Errorf("after expiry: %q", got)
 	}
 }
 
 func FuzzToken(f *testing.F) {
-	b := newBench(f)
+	b := newFixture(f)
 	b.rand = rand.NewChaCha8([32]byte{}) // give every fuzz worker the same session
-	s := b.store(f)
-	_, one := b.role(f, s, Terms{Name: "me", Duration: time.Hour})
+	s := b.newStore(f)
+	_, one := b.createRoleSession(f, s, SessionOptions{Name: "me", Duration: time.Hour})
 	f.Add(one.AccessKey, one.SessionToken)
 	f.Add(one.AccessKey, "")
 	f.Add("ASIA", "AQAA")
-	f.Add(one.AccessKey, strings.Repeat("A", maxToken))
+	f.Add(one.AccessKey, strings.Repeat("A", maxTokenLen))
 	f.Fuzz(func(t *testing.T, key, token string) {
-		if _, ok := s.readToken(key, token); ok && (key != one.AccessKey || token != one.SessionToken) {
+		if _, ok := s.decodeToken(key, token); ok && (key != one.AccessKey || token != one.SessionToken) {
 			t.Errorf("%q opens for %q", token, key)
 		}
 	})

@@ -8,11 +8,11 @@ import (
 )
 
 // TrustCheck is the result of evaluating a role's trust policy for a token.
-type Trial struct {
+type TrustCheck struct {
 	Role    string `json:"role_arn"`
 	Allowed bool   `json:"allowed"`
 	// Failed lists the conditions that were not met.
-	Failed []policy.Miss `json:"failed,omitempty"`
+	Failed []policy.FailedCondition `json:"failed,omitempty"`
 	// Reason explains a denial that is not caused by a failed condition.
 	Reason string `json:"reason,omitempty"`
 }
@@ -20,8 +20,8 @@ type Trial struct {
 // CheckToken verifies a token and evaluates it against every role in the account whose trust policy
 // references the token's provider. Only the token's claims are available, so conditions on the
 // client's address fail.
-func (s *Store) Try(ctx context.Context, account, raw string) (*Bearer, []Trial, error) {
-	b, err := s.Bearer(ctx, account, raw)
+func (s *Store) CheckToken(ctx context.Context, account, raw string) (*Bearer, []TrustCheck, error) {
+	b, err := s.VerifyBearer(ctx, account, raw)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -29,23 +29,23 @@ func (s *Store) Try(ctx context.Context, account, raw string) (*Bearer, []Trial,
 	if err != nil {
 		return nil, nil, err
 	}
-	trials := []Trial{}
+	trials := []TrustCheck{}
 	for _, role := range roles {
-		if t, named := s.try(b, role); named {
+		if t, named := s.checkRoleTrust(b, role); named {
 			trials = append(trials, t)
 		}
 	}
 	return b, trials, nil
 }
 
-func (s *Store) try(b *Bearer, role *Entity) (t Trial, named bool) {
-	r := s.Request(b, role, policy.AssumeRoleWithWebIdentity, map[string][]string{"aws:securetransport": {"true"}})
+func (s *Store) checkRoleTrust(b *Bearer, role *Entity) (t TrustCheck, named bool) {
+	r := s.NewBearerRequest(b, role, policy.AssumeRoleWithWebIdentity, map[string][]string{"aws:securetransport": {"true"}})
 	t.Role = role.ARN()
-	t.Failed, named = role.TrustPolicy().Misses(r)
-	d := policy.MayAssumeByToken(r, role.TrustPolicy())
+	t.Failed, named = role.TrustPolicy().FailedConditions(r)
+	d := policy.EvaluateWebIdentity(r, role.TrustPolicy())
 	if d.Allowed() && len(b.Tags) > 0 {
 		r.Action = policy.TagSession
-		if d = policy.MayAssumeByToken(r, role.TrustPolicy()); !d.Allowed() {
+		if d = policy.EvaluateWebIdentity(r, role.TrustPolicy()); !d.Allowed() {
 			t.Reason = "The token has session tags, and the trust policy does not allow " + policy.TagSession + "."
 		}
 	}
@@ -64,7 +64,7 @@ func (s *Store) try(b *Bearer, role *Entity) (t Trial, named bool) {
 // ClaimedPolicies verifies a token and returns the names of the existing policies listed in its
 // policy claim. See NewClaimSession.
 func (s *Store) ClaimedPolicies(ctx context.Context, raw string) (*Bearer, []string, error) {
-	b, policies, err := s.claimedPolicies(ctx, raw)
+	b, policies, err := s.resolvePolicyClaim(ctx, raw)
 	names := make([]string, len(policies))
 	for i, m := range policies {
 		names[i] = m.Name

@@ -9,10 +9,10 @@ import (
 	"holdfast/identity/oidc/oidctest"
 )
 
-func TestTrialSaysWhyNot(t *testing.T) {
-	b, idp := newBench(t), oidctest.New(t)
-	s := b.store(t)
-	account := s.First().ID
+func TestCheckTokenExplainsDenials(t *testing.T) {
+	b, idp := newFixture(t), oidctest.New(t)
+	s := b.newStore(t)
+	account := s.FirstAccount().ID
 	p := must[*Provider](t)(s.CreateProvider(t.Context(), Provider{Account: account, Provider: oidc.Provider{Issuer: idp.Issuer, ClientIDs: []string{"app"}}}))
 	statement := func(effect, action, condition string) string {
 		return `{"Effect":"` + effect + `","Principal":{"Federated":"` + p.ARN() + `"},"Action":"sts:` + action + `","Condition":{"StringEquals":{"` + p.Name() + ":" + condition + `}}}`
@@ -25,7 +25,7 @@ func TestTrialSaysWhyNot(t *testing.T) {
 		must[*Entity](t)(s.Create(t.Context(), Entity{Kind: Role, Account: account, Name: name, Trust: `{"Version":"2012-10-17","Statement":[` + statements + `]}`}))
 	}
 	tags := map[string]any{"principal_tags": map[string]string{"a": "b"}}
-	_, trials, err := s.Try(t.Context(), account, idp.Sign(t, b.clock(), oidctest.Claims{"https://aws.amazon.com/tags": tags}))
+	_, trials, err := s.CheckToken(t.Context(), account, idp.Sign(t, b.clock(), oidctest.Claims{"https://aws.amazon.com/tags": tags}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,11 +11,11 @@ import (
 
 const (
 	// pollsPerUsageSave is the number of polls between calls to saveUsage.
-	usageEvery = 60
+	pollsPerUsageSave = 60
 	// usageGranularity is the minimum time between two saved uses of a key.
-	usageGrain = 15 * time.Minute
+	usageGranularity = 15 * time.Minute
 	// maxUsageBatch is the maximum number of documents per save. Any others wait for the next save.
-	usageBatch = 50
+	maxUsageBatch = 50
 )
 
 // LastUse describes the last use of an access key, accurate to 15 minutes.
@@ -25,19 +25,19 @@ type LastUse struct {
 }
 
 // usageForKey returns the usage record of an access key. The record is shared by all snapshots.
-func (s *Store) useOf(accessKey string) *use {
+func (s *Store) usageForKey(accessKey string) *keyUsage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	u := s.uses[accessKey]
+	u := s.usage[accessKey]
 	if u == nil {
-		u = &use{}
-		s.uses[accessKey] = u
+		u = &keyUsage{}
+		s.usage[accessKey] = u
 	}
 	return u
 }
 
-func (u *use) last() (LastUse, bool) {
-	at, what := u.at.Load(), u.what.Load()
+func (u *keyUsage) lastUse() (LastUse, bool) {
+	at, what := u.lastUsed.Load(), u.serviceRegion.Load()
 	if at == 0 || what == nil {
 		return LastUse{}, false
 	}
@@ -53,26 +53,26 @@ func (s *Store) saveUsage(ctx context.Context) {
 	}
 	var changes []*metapb.DocumentChange
 	s.mu.Lock()
-	for name, u := range s.uses {
-		if _, there := st.tables[tableKeys].docs[name]; !there {
-			delete(s.uses, name)
-			delete(s.told, name)
+	for name, u := range s.usage {
+		if _, exists := st.tables[tableKeys].docs[name]; !exists {
+			delete(s.usage, name)
+			delete(s.savedUsage, name)
 			continue
 		}
-		l, ok := u.last()
-		if !ok || l.At.Unix()-s.told[name] < int64(usageGrain/time.Second) || len(changes) == usageBatch {
+		l, ok := u.lastUse()
+		if !ok || l.At.Unix()-s.savedUsage[name] < int64(usageGranularity/time.Second) || len(changes) == maxUsageBatch {
 			continue
 		}
 		if b, err := json.Marshal(usageDoc(l)); err == nil {
 			changes = append(changes, &metapb.DocumentChange{Collection: usageCollection, Name: name, Value: b})
-			s.told[name] = l.At.Unix()
+			s.savedUsage[name] = l.At.Unix()
 		}
 	}
 	s.mu.Unlock()
 	if len(changes) == 0 {
 		return
 	}
-	_, err := documents.Change(ctx, s.cfg.Metadata, changes...)
+	_, err := documents.ApplyChanges(ctx, s.cfg.Metadata, changes...)
 	if err != nil {
 		s.cfg.Logger.Debug("cannot save access key usage", "error", err)
 	}
@@ -88,7 +88,7 @@ func (s *Store) LastUsed(ctx context.Context, accessKey string) (LastUse, error)
 	if q.After == "" {
 		return found, nil
 	}
-	a, err := s.ask(ctx, q)
+	a, err := s.listDocuments(ctx, q)
 	if err != nil {
 		return found, err
 	}
@@ -101,11 +101,11 @@ func (s *Store) LastUsed(ctx context.Context, accessKey string) (LastUse, error)
 		}
 	}
 	s.mu.Lock()
-	u := s.uses[accessKey]
+	u := s.usage[accessKey]
 	s.mu.Unlock()
 	if u != nil {
-		if here, ok := u.last(); ok && here.At.After(found.At) {
-			found = here
+		if local, ok := u.lastUse(); ok && local.At.After(found.At) {
+			found = local
 		}
 	}
 	return found, nil

@@ -37,6 +37,6 @@ func AsError(err error) (*Error, bool) {
 	return e, ok
 }
 
-func refuse(code, format string, args ...any) error {
+func newError(code, format string, args ...any) error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }

@@ -26,13 +26,13 @@ const (
 	// sign-in waits for them.
 	fetchTimeout = 5 * time.Second
 	// maxResponseSize is the maximum size of a provider's response in bytes.
-	maxDocument = 256 << 10
+	maxResponseSize = 256 << 10
 )
 
 // fetchKeys fetches the provider's discovery document and then its signing keys.
 func (v *Verifier) fetchKeys(ctx context.Context, p *Provider) ([]crypto.PublicKey, error) {
-	at := strings.TrimSuffix(p.Issuer, "/") + discoveryPath
-	text, err := v.get(ctx, p, at)
+	discoveryURL := strings.TrimSuffix(p.Issuer, "/") + discoveryPath
+	text, err := v.fetchDocument(ctx, p, discoveryURL)
 	if err != nil {
 		return nil, err
 	}
@@ -41,28 +41,28 @@ func (v *Verifier) fetchKeys(ctx context.Context, p *Provider) ([]crypto.PublicK
 		Keys   string `json:"jwks_uri"`
 	}
 	if err := json.Unmarshal(text, &settings); err != nil {
-		return nil, fmt.Errorf("%s is not a valid OpenID Connect discovery document", at)
+		return nil, fmt.Errorf("%s is not a valid OpenID Connect discovery document", discoveryURL)
 	}
 	if !SameIssuer(settings.Issuer, p.Issuer) {
-		return nil, fmt.Errorf("%s belongs to the issuer %.300q: register the provider with that URL", at, settings.Issuer)
+		return nil, fmt.Errorf("%s belongs to the issuer %.300q: register the provider with that URL", discoveryURL, settings.Issuer)
 	}
 	u, err := url.Parse(settings.Keys)
 	local := strings.HasPrefix(p.Issuer, "http://") // ParseIssuer allows plain HTTP only for loopback hosts
-	if err != nil || u.Host == "" || u.Scheme != "https" && (!local || u.Scheme != "http" || !loopback.Host(u.Hostname())) {
-		return nil, fmt.Errorf("%s has the jwks_uri %.300q, which is not an https:// URL", at, settings.Keys)
+	if err != nil || u.Host == "" || u.Scheme != "https" && (!local || u.Scheme != "http" || !loopback.IsHost(u.Hostname())) {
+		return nil, fmt.Errorf("%s has the jwks_uri %.300q, which is not an https:// URL", discoveryURL, settings.Keys)
 	}
-	if text, err = v.get(ctx, p, settings.Keys); err != nil {
+	if text, err = v.fetchDocument(ctx, p, settings.Keys); err != nil {
 		return nil, err
 	}
-	return readKeys(text)
+	return parseKeySet(text)
 }
 
 // newHTTPClient returns a client for one host. It does not follow redirects, so that only the
 // provider determines where its keys come from.
-func (v *Verifier) client(p *Provider, host string) *http.Client {
+func (v *Verifier) newHTTPClient(p *Provider, host string) *http.Client {
 	conf := &tls.Config{
 		MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, // VerifyConnection verifies the certificate
-		VerifyConnection: v.trust(host, p.Thumbprints),
+		VerifyConnection: v.certificateVerifier(host, p.Thumbprints),
 	}
 	return &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -73,19 +73,19 @@ func (v *Verifier) client(p *Provider, host string) *http.Client {
 	}
 }
 
-func (v *Verifier) get(ctx context.Context, p *Provider, address string) ([]byte, error) {
+func (v *Verifier) fetchDocument(ctx context.Context, p *Provider, address string) ([]byte, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
 	if err != nil {
 		return nil, fmt.Errorf("invalid URL %.300q", address)
 	}
-	client := v.client(p, r.URL.Hostname())
+	client := v.newHTTPClient(p, r.URL.Hostname())
 	defer client.CloseIdleConnections()
 	resp, err := client.Do(r)
 	if err != nil {
 		return nil, err // already includes the URL
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxDocument+1))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize+1))
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("read %s: %w", address, err)
@@ -95,8 +95,8 @@ func (v *Verifier) get(ctx context.Context, p *Provider, address string) ([]byte
 		return nil, fmt.Errorf("%s returned status %d for anonymous requests: make the provider's discovery document and keys publicly readable", address, resp.StatusCode)
 	case resp.StatusCode != http.StatusOK:
 		return nil, fmt.Errorf("%s returned status %d", address, resp.StatusCode)
-	case len(text) > maxDocument:
-		return nil, fmt.Errorf("response from %s exceeds %d bytes", address, maxDocument)
+	case len(text) > maxResponseSize:
+		return nil, fmt.Errorf("response from %s exceeds %d bytes", address, maxResponseSize)
 	}
 	return text, nil
 }
@@ -104,7 +104,7 @@ func (v *Verifier) get(ctx context.Context, p *Provider, address string) ([]byte
 // certificateVerifier returns a function for tls.Config.VerifyConnection. It accepts a certificate
 // that chains to a trusted CA, or to a presented certificate with one of the thumbprints. host is
 // passed explicitly, because the connection's ServerName is empty for an IP address.
-func (v *Verifier) trust(host string, thumbprints []string) func(tls.ConnectionState) error {
+func (v *Verifier) certificateVerifier(host string, thumbprints []string) func(tls.ConnectionState) error {
 	return func(c tls.ConnectionState) error {
 		if len(c.PeerCertificates) == 0 {
 			return errors.New("the provider presented no certificate")
@@ -121,9 +121,9 @@ func (v *Verifier) trust(host string, thumbprints []string) func(tls.ConnectionS
 		var have []string
 		for _, cert := range c.PeerCertificates {
 			sum := sha1.Sum(cert.Raw) // see the comment on the import
-			print := hex.EncodeToString(sum[:])
-			have = append(have, print)
-			if slices.ContainsFunc(thumbprints, func(t string) bool { return strings.EqualFold(t, print) }) {
+			thumbprint := hex.EncodeToString(sum[:])
+			have = append(have, thumbprint)
+			if slices.ContainsFunc(thumbprints, func(t string) bool { return strings.EqualFold(t, thumbprint) }) {
 				options.Roots = x509.NewCertPool()
 				options.Roots.AddCert(cert)
 				if _, err = leaf.Verify(options); err == nil {

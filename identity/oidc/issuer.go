@@ -11,11 +11,11 @@ import (
 )
 
 // maxIssuerLen is the maximum length of an issuer in bytes, as on AWS.
-const maxIssuer = 255
+const maxIssuerLen = 255
 
 // reservedKeyPrefixes lists the prefixes of built-in condition keys, such as aws in aws:SourceIp.
 // An issuer's host and path, which prefix its own condition keys, must differ from them.
-var services = []string{"aws", "iam", "jwt", "kms", "s3", "sts"}
+var reservedKeyPrefixes = []string{"aws", "iam", "jwt", "kms", "s3", "sts"}
 
 // discoveryPath is appended to the issuer to form the URL of its discovery document.
 const discoveryPath = "/.well-known/openid-configuration"
@@ -35,8 +35,8 @@ func ParseIssuer(text string) (string, error) {
 	switch {
 	case text == "":
 		return "", errors.New("the issuer is empty; use the URL of the provider, such as https://id.example.com")
-	case len(text) > maxIssuer:
-		return "", fmt.Errorf("the issuer has %d characters, but the maximum is %d", len(text), maxIssuer)
+	case len(text) > maxIssuerLen:
+		return "", fmt.Errorf("the issuer has %d characters, but the maximum is %d", len(text), maxIssuerLen)
 	case err != nil || u.Host == "" || u.Opaque != "":
 		return "", errors.New("the issuer is not a valid URL; use a URL such as https://id.example.com/realms/staff")
 	case u.User != nil:
@@ -45,9 +45,9 @@ func ParseIssuer(text string) (string, error) {
 		return "", errors.New("the issuer must not contain a query or fragment; remove the ? or # and everything after it")
 	case strings.ContainsAny(text, "*\"\\") || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }):
 		return "", errors.New("the issuer contains characters that are not allowed in an ARN; percent-encode them")
-	case slices.Contains(services, strings.ToLower(strings.Trim(u.Host+u.Path, "/"))):
+	case slices.Contains(reservedKeyPrefixes, strings.ToLower(strings.Trim(u.Host+u.Path, "/"))):
 		return "", fmt.Errorf("the issuer cannot be %s, because its claims would conflict with the condition keys that start with %s:; use the fully qualified host name", u.Host, u.Host)
-	case u.Scheme == "http" && !loopback.Host(u.Hostname()):
+	case u.Scheme == "http" && !loopback.IsHost(u.Hostname()):
 		return "", errors.New("the issuer must start with https://; plain HTTP is only allowed for localhost, because an attacker could forge the provider's keys")
 	case u.Scheme != "https" && u.Scheme != "http":
 		return "", fmt.Errorf("the issuer must start with https://, not %s://", u.Scheme)

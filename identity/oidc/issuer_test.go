@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestParseIssuerTakesWhatPeopleType(t *testing.T) {
+func TestParseIssuerNormalizesInput(t *testing.T) {
 	for text, want := range map[string]string{
 		"https://id.example.com":                             "https://id.example.com",
 		" https://id.example.com/realms/staff \n":            "https://id.example.com/realms/staff",
@@ -25,7 +25,7 @@ func TestParseIssuerTakesWhatPeopleType(t *testing.T) {
 	}
 }
 
-func TestParseIssuerErrorsNameTheCause(t *testing.T) {
+func TestParseIssuerErrors(t *testing.T) {
 	for text, cause := range map[string]string{
 		"":                                          "empty",
 		"http://id.example.com":                     "https://",
@@ -58,7 +58,7 @@ func FuzzParseIssuer(f *testing.F) {
 		}
 		again, err := ParseIssuer(got)
 		u, bad := url.Parse(got)
-		if err != nil || again != got || bad != nil || u.Host == "" || strings.ContainsAny(got, " *?#") || len(got) > maxIssuer {
+		if err != nil || again != got || bad != nil || u.Host == "" || strings.ContainsAny(got, " *?#") || len(got) > maxIssuerLen {
 			t.Errorf("ParseIssuer(%q) = %q; parsing that again = %q, %v", text, got, again, err)
 		}
 	})
@@ -66,7 +66,7 @@ func FuzzParseIssuer(f *testing.F) {
 
 func TestSignInNeedsIssuerAndClientID(t *testing.T) {
 	s := SignIn{Issuer: "id.example.com", ClientID: " holdfast ", Scopes: []string{"groups email", "openid"}}
-	if err := s.Check(); err != nil || s.Issuer != "https://id.example.com" || s.ClientID != "holdfast" || !slices.Equal(s.Scopes, []string{"openid", "groups", "email"}) {
+	if err := s.Validate(); err != nil || s.Issuer != "https://id.example.com" || s.ClientID != "holdfast" || !slices.Equal(s.Scopes, []string{"openid", "groups", "email"}) {
 		t.Errorf("%+v, %v", s, err)
 	}
 	s.Issuer += ":8443/realms/staff"
@@ -74,7 +74,7 @@ func TestSignInNeedsIssuerAndClientID(t *testing.T) {
 		t.Errorf("the origin is %s", got)
 	}
 	var off SignIn
-	if err := off.Check(); err != nil || off.Scopes != nil || off.Origin() != "" {
+	if err := off.Validate(); err != nil || off.Scopes != nil || off.Origin() != "" {
 		t.Errorf("without settings: %+v, %v", off, err)
 	}
 	for cause, s := range map[string]SignIn{
@@ -83,7 +83,7 @@ func TestSignInNeedsIssuerAndClientID(t *testing.T) {
 		"--oidc-issuer: ":             {Issuer: "http://id.example.com", ClientID: "holdfast"},
 		"--oidc-role staff":           {Issuer: "id.example.com", ClientID: "holdfast", Role: "staff"},
 	} {
-		if err := s.Check(); err == nil || !strings.Contains(err.Error(), cause) {
+		if err := s.Validate(); err == nil || !strings.Contains(err.Error(), cause) {
 			t.Errorf("%+v: %v; want %q", s, err, cause)
 		}
 	}

@@ -20,83 +20,83 @@ import (
 const (
 	// keyRefreshInterval is the age at which keys are fetched again, so that revoked keys stop
 	// working.
-	refreshAfter = 5 * time.Minute
+	keyRefreshInterval = 5 * time.Minute
 	// maxKeyAge is how long cached keys remain valid while the provider is unreachable.
-	keepFor = 24 * time.Hour
+	maxKeyAge = 24 * time.Hour
 	// minFetchInterval is the minimum time between fetches. It is needed because anyone can send
 	// tokens signed with unknown keys.
-	retryAfter = 10 * time.Second
+	minFetchInterval = 10 * time.Second
 	// staleRetryInterval is the time between refresh attempts while the cached keys are still
 	// valid. A hung provider therefore delays only one sign-in per minute.
-	retryOld = time.Minute
+	staleRetryInterval = time.Minute
 	// maxKeys is the maximum number of keys per provider. Verification tries each of them.
 	maxKeys = 50
 	// maxKeyCaches is the maximum number of providers whose keys are cached.
-	maxSources = 1000
+	maxKeyCaches = 1000
 )
 
 // keyCache caches the signing keys of one provider.
-type source struct {
-	v        *Verifier
-	provider Provider
-	busy     chan struct{} // held during a fetch
+type keyCache struct {
+	v         *Verifier
+	provider  Provider
+	fetchLock chan struct{} // held during a fetch
 
-	mu      sync.Mutex
-	keys    []crypto.PublicKey
-	fetched time.Time // time of the last successful fetch
-	tried   time.Time // time of the last fetch
-	why     error     // error from the last fetch
+	mu          sync.Mutex
+	keys        []crypto.PublicKey
+	fetchedAt   time.Time // time of the last successful fetch
+	lastAttempt time.Time // time of the last fetch
+	lastErr     error     // error from the last fetch
 }
 
-func (v *Verifier) source(p *Provider) *source {
+func (v *Verifier) keyCacheFor(p *Provider) *keyCache {
 	name := p.Issuer + "\n" + strings.Join(p.Thumbprints, "\n")
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	s := v.sources[name]
+	s := v.caches[name]
 	if s == nil {
-		if len(v.sources) >= maxSources {
-			clear(v.sources)
+		if len(v.caches) >= maxKeyCaches {
+			clear(v.caches)
 		}
-		s = &source{v: v, provider: *p, busy: make(chan struct{}, 1)}
-		v.sources[name] = s
+		s = &keyCache{v: v, provider: *p, fetchLock: make(chan struct{}, 1)}
+		v.caches[name] = s
 	}
 	return s
 }
 
 // cachedKeys returns the keys that are still valid, whether a refresh is due, and the error from
 // the last fetch.
-func (s *source) known() (keys []crypto.PublicKey, due bool, why error) {
+func (s *keyCache) cachedKeys() (keys []crypto.PublicKey, refreshDue bool, lastErr error) {
 	now := s.v.cfg.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	age, pause := now.Sub(s.fetched), retryAfter
-	if len(s.keys) > 0 && age < keepFor {
-		keys, pause = s.keys, retryOld
+	age, retryInterval := now.Sub(s.fetchedAt), minFetchInterval
+	if len(s.keys) > 0 && age < maxKeyAge {
+		keys, retryInterval = s.keys, staleRetryInterval
 	}
-	return keys, age >= refreshAfter && now.Sub(s.tried) >= pause, s.why
+	return keys, age >= keyRefreshInterval && now.Sub(s.lastAttempt) >= retryInterval, s.lastErr
 }
 
 // fetch refreshes the keys, unless another fetch finished after since. If a fetch is in progress
 // and wait is false, it returns immediately.
-func (s *source) fetch(ctx context.Context, since time.Time, wait bool) {
+func (s *keyCache) fetch(ctx context.Context, since time.Time, wait bool) {
 	if wait {
 		select {
-		case s.busy <- struct{}{}:
+		case s.fetchLock <- struct{}{}:
 		case <-ctx.Done():
 			return
 		}
 	} else {
 		select {
-		case s.busy <- struct{}{}:
+		case s.fetchLock <- struct{}{}:
 		default:
 			return
 		}
 	}
-	defer func() { <-s.busy }()
+	defer func() { <-s.fetchLock }()
 	s.mu.Lock()
-	asked := s.tried.After(since)
+	attempted := s.lastAttempt.After(since)
 	s.mu.Unlock()
-	if asked {
+	if attempted {
 		return
 	}
 	// Other requests need the result too, so do not cancel the fetch with this request.
@@ -109,54 +109,54 @@ func (s *source) fetch(ctx context.Context, since time.Time, wait bool) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.tried, s.why = now, err; err == nil {
-		s.keys, s.fetched = keys, now
+	if s.lastAttempt, s.lastErr = now, err; err == nil {
+		s.keys, s.fetchedAt = keys, now
 	}
 }
 
 // keySet is an oidclib.KeySet that verifies a single token with the keys in a keyCache. It records
 // the outcome, because the library flattens errors to strings.
 type keySet struct {
-	source   *source
+	cache    *keyCache
 	verified bool
 	err      error
 }
 
 // VerifySignature implements oidclib.KeySet.
 func (k *keySet) VerifySignature(ctx context.Context, jwt string) ([]byte, error) {
-	s := k.source
+	s := k.cache
 	now := s.v.cfg.Now()
-	keys, due, _ := s.known()
+	keys, due, _ := s.cachedKeys()
 	if due {
 		s.fetch(ctx, now, len(keys) == 0)
-		keys, _, _ = s.known()
+		keys, _, _ = s.cachedKeys()
 	}
 	payload, err := (&oidclib.StaticKeySet{PublicKeys: keys}).VerifySignature(ctx, jwt)
-	if err != nil && s.mayRetry() { // the provider may have a new key
+	if err != nil && s.canRefetch() { // the provider may have a new key
 		s.fetch(ctx, now, true)
-		keys, _, _ = s.known()
+		keys, _, _ = s.cachedKeys()
 		payload, err = (&oidclib.StaticKeySet{PublicKeys: keys}).VerifySignature(ctx, jwt)
 	}
-	switch _, _, why := s.known(); {
+	switch _, _, fetchErr := s.cachedKeys(); {
 	case err == nil:
 		k.verified = true
 	case len(keys) == 0:
-		k.err = &Error{Code: CodeUnreachable, Message: "Couldn't retrieve verification key from your identity provider " + s.provider.Issuer + ".", Cause: why}
+		k.err = &Error{Code: CodeUnreachable, Message: "Couldn't retrieve verification key from your identity provider " + s.provider.Issuer + ".", Cause: fetchErr}
 	default:
-		k.err = refuse(CodeInvalidToken, "The token's signature matches none of the keys that %s publishes.", s.provider.Issuer)
+		k.err = newError(CodeInvalidToken, "The token's signature matches none of the keys that %s publishes.", s.provider.Issuer)
 	}
 	return payload, err
 }
 
-func (s *source) mayRetry() bool {
+func (s *keyCache) canRefetch() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.v.cfg.Now().Sub(s.tried) >= retryAfter
+	return s.v.cfg.Now().Sub(s.lastAttempt) >= minFetchInterval
 }
 
 // parseKeySet parses a JSON Web Key Set. It skips encryption keys, secret keys and keys of unknown
 // types.
-func readKeys(text []byte) ([]crypto.PublicKey, error) {
+func parseKeySet(text []byte) ([]crypto.PublicKey, error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}

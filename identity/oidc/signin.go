@@ -24,7 +24,7 @@ type SignIn struct {
 }
 
 // Validate checks and normalizes the settings. Its errors refer to fields by their flag names.
-func (s *SignIn) Check() (err error) {
+func (s *SignIn) Validate() (err error) {
 	if s.Issuer == "" {
 		if s.ClientID != "" || s.Role != "" || s.PolicyClaim != "" || len(s.Scopes) > 0 {
 			return errors.New("--oidc-issuer is missing: it is required by --oidc-client-id, --oidc-role, --oidc-policy-claim and --oidc-scope")

@@ -15,7 +15,7 @@ import (
 
 const (
 	// maxTokenLen is the maximum length of a token in bytes, as on AWS.
-	maxToken = 20000
+	maxTokenLen = 20000
 	// maxNesting is the maximum depth to which nested claims are read.
 	maxNesting = 5
 	// tagsClaim is the claim that AWS defines for session tags.
@@ -42,11 +42,11 @@ type Tag struct {
 }
 
 // signingAlgorithms lists the accepted signature algorithms, all of which are asymmetric.
-var algorithms = []string{oidclib.RS256, oidclib.RS384, oidclib.RS512, oidclib.ES256, oidclib.ES384, oidclib.ES512, oidclib.PS256, oidclib.PS384, oidclib.PS512, oidclib.EdDSA}
+var signingAlgorithms = []string{oidclib.RS256, oidclib.RS384, oidclib.RS512, oidclib.ES256, oidclib.ES384, oidclib.ES512, oidclib.PS256, oidclib.PS384, oidclib.PS512, oidclib.EdDSA}
 
 // UnverifiedIssuer returns a token's iss claim without verifying the token. Use it only to select
 // the provider.
-func ClaimedIssuer(raw string) (string, error) {
+func UnverifiedIssuer(raw string) (string, error) {
 	part := strings.Split(raw, ".")
 	var header struct {
 		Algorithm string `json:"alg"`
@@ -55,16 +55,16 @@ func ClaimedIssuer(raw string) (string, error) {
 		Issuer string `json:"iss"`
 	}
 	switch {
-	case len(raw) > maxToken:
-		return "", refuse(CodeInvalidToken, "The token is longer than %d characters.", maxToken)
+	case len(raw) > maxTokenLen:
+		return "", newError(CodeInvalidToken, "The token is longer than %d characters.", maxTokenLen)
 	case len(part) == 5:
-		return "", refuse(CodeInvalidToken, "The token is encrypted. Configure the provider to sign tokens without encrypting them.")
+		return "", newError(CodeInvalidToken, "The token is encrypted. Configure the provider to sign tokens without encrypting them.")
 	case len(part) != 3 || !decodePart(part[0], &header) || !decodePart(part[1], &payload):
-		return "", refuse(CodeInvalidToken, "The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)")
-	case !slices.Contains(algorithms, header.Algorithm):
-		return "", refuse(CodeInvalidToken, "The token is signed with %.20q. Configure the provider to use an asymmetric algorithm such as RS256.", header.Algorithm)
+		return "", newError(CodeInvalidToken, "The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)")
+	case !slices.Contains(signingAlgorithms, header.Algorithm):
+		return "", newError(CodeInvalidToken, "The token is signed with %.20q. Configure the provider to use an asymmetric algorithm such as RS256.", header.Algorithm)
 	case payload.Issuer == "":
-		return "", refuse(CodeInvalidToken, "The token has no issuer (iss) claim.")
+		return "", newError(CodeInvalidToken, "The token has no issuer (iss) claim.")
 	}
 	return payload.Issuer, nil
 }
@@ -81,50 +81,50 @@ func SameIssuer(a, b string) bool { return trimIssuer(a) == trimIssuer(b) }
 func trimIssuer(s string) string { return strings.TrimSuffix(strings.TrimPrefix(s, "https://"), "/") }
 
 // parseClaims parses the JSON payload of a token.
-func readClaims(payload []byte) (*Token, error) {
+func parseClaims(payload []byte) (*Token, error) {
 	d := json.NewDecoder(bytes.NewReader(payload))
 	d.UseNumber()
 	var all map[string]any
 	if err := d.Decode(&all); err != nil {
-		return nil, refuse(CodeInvalidToken, "The token's claims are malformed.")
+		return nil, newError(CodeInvalidToken, "The token's claims are malformed.")
 	}
-	t := &Token{Claims: map[string][]string{}, Audience: scalars(all["aud"])}
+	t := &Token{Claims: map[string][]string{}, Audience: scalarStrings(all["aud"])}
 	t.Issuer, _ = all["iss"].(string)
 	t.Subject, _ = all["sub"].(string)
 	if t.Subject == "" {
-		return nil, refuse(CodeInvalidToken, "The token has no subject (sub) claim.")
+		return nil, newError(CodeInvalidToken, "The token has no subject (sub) claim.")
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if name == tagsClaim || strings.HasPrefix(name, tagsClaim+"/") {
-			t.readTags(strings.TrimPrefix(name[len(tagsClaim):], "/"), all[name])
+			t.parseTags(strings.TrimPrefix(name[len(tagsClaim):], "/"), all[name])
 			continue
 		}
-		t.flatten(name, all[name], 0)
+		t.addClaim(name, all[name], 0)
 	}
 	return t, nil
 }
 
 // addClaim adds a claim to t.Claims, flattening nested objects. If two names differ only in case,
 // the lower-case one wins, because standard claims are in lower case.
-func (t *Token) flatten(name string, v any, depth int) {
+func (t *Token) addClaim(name string, v any, depth int) {
 	if o, ok := v.(map[string]any); ok {
 		if depth < maxNesting {
 			for _, inner := range slices.Sorted(maps.Keys(o)) {
-				t.flatten(name+"."+inner, o[inner], depth+1)
+				t.addClaim(name+"."+inner, o[inner], depth+1)
 			}
 		}
 		return
 	}
 	key := strings.ToLower(name)
-	_, there := t.Claims[key]
-	if values := scalars(v); len(values) > 0 && (!there || depth == 0 && key == name) {
+	_, exists := t.Claims[key]
+	if values := scalarStrings(v); len(values) > 0 && (!exists || depth == 0 && key == name) {
 		t.Claims[key] = values
 	}
 }
 
 // scalarStrings converts a JSON scalar, or the scalars in an array, to strings. It returns nil for
 // other values.
-func scalars(v any) []string {
+func scalarStrings(v any) []string {
 	switch v := v.(type) {
 	case string:
 		return []string{v}
@@ -136,7 +136,7 @@ func scalars(v any) []string {
 		var all []string
 		for _, one := range v {
 			if _, list := one.([]any); !list {
-				all = append(all, scalars(one)...)
+				all = append(all, scalarStrings(one)...)
 			}
 		}
 		return all
@@ -150,28 +150,28 @@ func scalars(v any) []string {
 //   - an array of such objects, as Keycloak produces;
 //   - one claim per tag (https://aws.amazon.com/tags/principal_tags/KEY), for providers that cannot
 //     nest claims.
-func (t *Token) readTags(below string, v any) {
+func (t *Token) parseTags(subpath string, v any) {
 	const principalTags = "principal_tags"
-	if list, ok := v.([]any); ok && below == "" {
+	if list, ok := v.([]any); ok && subpath == "" {
 		for _, one := range list {
 			if _, nested := one.([]any); !nested {
-				t.readTags("", one)
+				t.parseTags("", one)
 			}
 		}
 		return
 	}
-	if key, ok := strings.CutPrefix(below, principalTags+"/"); ok {
-		t.addTag(key, scalars(v))
+	if key, ok := strings.CutPrefix(subpath, principalTags+"/"); ok {
+		t.addTag(key, scalarStrings(v))
 		return
 	}
 	o, _ := v.(map[string]any)
-	if below == "" {
+	if subpath == "" {
 		o, _ = o[principalTags].(map[string]any)
-	} else if below != principalTags {
+	} else if subpath != principalTags {
 		return // ignore transitive_tag_keys, because role sessions do not pass on tags
 	}
 	for _, key := range slices.Sorted(maps.Keys(o)) {
-		t.addTag(key, scalars(o[key]))
+		t.addTag(key, scalarStrings(o[key]))
 	}
 }
 

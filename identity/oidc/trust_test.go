@@ -21,7 +21,7 @@ func TestThumbprintKeepsHostCheck(t *testing.T) {
 	sum := sha1.Sum(s.Certificate().Raw)
 	state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{s.Certificate()}}
 	for host, good := range map[string]bool{"127.0.0.1": true, "example.com": true, "127.0.0.2": false, "example.org": false} {
-		if err := v.trust(host, []string{hex.EncodeToString(sum[:])})(state); (err == nil) != good {
+		if err := v.certificateVerifier(host, []string{hex.EncodeToString(sum[:])})(state); (err == nil) != good {
 			t.Errorf("%s: %v", host, err)
 		}
 	}
@@ -34,10 +34,10 @@ func FuzzToken(f *testing.F) {
 	f.Add("a.b.c.d.e", `{"sub":"b","https://aws.amazon.com/tags":[{"principal_tags":{"a":["b"]}}],"https://aws.amazon.com/tags/principal_tags/c":"d"}`)
 	f.Add("..", `{"sub":"b","https://aws.amazon.com/tags":[[[]]],"A":1,"a":2}`)
 	f.Fuzz(func(t *testing.T, raw, payload string) {
-		if issuer, err := ClaimedIssuer(raw); (err == nil) != (issuer != "") {
+		if issuer, err := UnverifiedIssuer(raw); (err == nil) != (issuer != "") {
 			t.Errorf("issuer %q, %v", issuer, err)
 		}
-		got, err := readClaims([]byte(payload))
+		got, err := parseClaims([]byte(payload))
 		if err != nil {
 			return
 		}

@@ -59,8 +59,8 @@ type Verifier struct {
 	cfg   Config
 	roots *x509.CertPool // nil means the system roots
 
-	mu      sync.Mutex
-	sources map[string]*source // by issuer and thumbprints
+	mu     sync.Mutex
+	caches map[string]*keyCache // by issuer and thumbprints
 }
 
 // New returns a Verifier. Keys are fetched on first use.
@@ -69,51 +69,51 @@ func New(cfg Config) (*Verifier, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Verifier{cfg: cfg, roots: roots, sources: map[string]*source{}}, nil
+	return &Verifier{cfg: cfg, roots: roots, caches: map[string]*keyCache{}}, nil
 }
 
 // Verify verifies and parses a token issued by p. If the token is rejected, the error is an *Error.
 func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Token, error) {
-	claimed, err := ClaimedIssuer(raw)
+	claimed, err := UnverifiedIssuer(raw)
 	if err != nil {
 		return nil, err
 	}
 	if !SameIssuer(claimed, p.Issuer) {
-		return nil, refuse(CodeInvalidToken, "The token was issued by %.300q, not by %s.", claimed, p.Issuer)
+		return nil, newError(CodeInvalidToken, "The token was issued by %.300q, not by %s.", claimed, p.Issuer)
 	}
-	keys := &keySet{source: v.source(p)}
-	payload, expires, err := v.check(ctx, claimed, keys, raw)
+	keys := &keySet{cache: v.keyCacheFor(p)}
+	payload, expires, err := v.verifySignatureAndTimes(ctx, claimed, keys, raw)
 	if err != nil {
 		return nil, err
 	}
-	t, err := readClaims(payload)
+	t, err := parseClaims(payload)
 	if err != nil {
 		return nil, err
 	}
 	t.Expires = expires
 	if !slices.ContainsFunc(t.Audience, func(a string) bool { return slices.Contains(p.ClientIDs, a) }) {
-		return nil, refuse(CodeInvalidToken, "Incorrect token audience (the token is for %.300q, which is not a registered client ID of the provider)", t.Audience)
+		return nil, newError(CodeInvalidToken, "Incorrect token audience (the token is for %.300q, which is not a registered client ID of the provider)", t.Audience)
 	}
 	return t, nil
 }
 
 // verifySignatureAndTimes verifies a token's signature and validity period, and returns its claims
 // as JSON. It discards the library's error messages, because they may quote the token.
-func (v *Verifier) check(ctx context.Context, issuer string, keys *keySet, raw string) (payload json.RawMessage, expires time.Time, err error) {
+func (v *Verifier) verifySignatureAndTimes(ctx context.Context, issuer string, keys *keySet, raw string) (payload json.RawMessage, expires time.Time, err error) {
 	now := v.cfg.Now()
 	token, err := oidclib.NewVerifier(issuer, keys, &oidclib.Config{
-		SkipClientIDCheck: true, SupportedSigningAlgs: algorithms, Now: func() time.Time { return now },
+		SkipClientIDCheck: true, SupportedSigningAlgs: signingAlgorithms, Now: func() time.Time { return now },
 	}).Verify(ctx, raw)
 	var expired *oidclib.TokenExpiredError
 	switch {
 	case keys.err != nil:
 		return nil, expires, keys.err
 	case errors.As(err, &expired):
-		return nil, expires, refuse(CodeExpired, "Token expired: current date/time %d must be before the expiration date/time %d", now.Unix(), expired.Expiry.Unix())
+		return nil, expires, newError(CodeExpired, "Token expired: current date/time %d must be before the expiration date/time %d", now.Unix(), expired.Expiry.Unix())
 	case err != nil && keys.verified:
-		return nil, expires, refuse(CodeRejected, "The token is not valid yet, or its claims are malformed. Compare the clocks of the provider and of this server (%s).", now.UTC().Format(time.RFC3339))
+		return nil, expires, newError(CodeRejected, "The token is not valid yet, or its claims are malformed. Compare the clocks of the provider and of this server (%s).", now.UTC().Format(time.RFC3339))
 	case err != nil || token.Claims(&payload) != nil:
-		return nil, expires, refuse(CodeInvalidToken, "The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)")
+		return nil, expires, newError(CodeInvalidToken, "The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)")
 	}
 	return payload, token.Expiry, nil
 }

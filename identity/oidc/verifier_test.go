@@ -20,16 +20,16 @@ import (
 )
 
 // fixture is a Verifier with a fake clock.
-type bench struct {
+type fixture struct {
 	*oidc.Verifier
 	log bytes.Buffer
 	mu  sync.Mutex
 	now time.Time
 }
 
-func newBench(t *testing.T, ca string) *bench {
+func newFixture(t *testing.T, ca string) *fixture {
 	t.Helper()
-	b := &bench{now: time.Now()}
+	b := &fixture{now: time.Now()}
 	var err error
 	if b.Verifier, err = oidc.New(oidc.Config{CAFile: ca, Now: b.clock, Logger: slog.New(slog.NewTextHandler(&b.log, nil))}); err != nil {
 		t.Fatal(err)
@@ -37,21 +37,21 @@ func newBench(t *testing.T, ca string) *bench {
 	return b
 }
 
-func (b *bench) clock() time.Time {
+func (b *fixture) clock() time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.now = b.now.Add(time.Nanosecond)
 	return b.now
 }
 
-func (b *bench) pass(d time.Duration) {
+func (b *fixture) advanceClock(d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.now = b.now.Add(d)
 }
 
 // wantRejected checks that err has the given code, contains part, and does not leak the token.
-func refused(t *testing.T, err error, raw, code, part string) {
+func wantRejected(t *testing.T, err error, raw, code, part string) {
 	t.Helper()
 	e, ok := oidc.AsError(err)
 	if !ok || e.Code != code || !strings.Contains(e.Error(), part) {
@@ -66,7 +66,7 @@ func refused(t *testing.T, err error, raw, code, part string) {
 }
 
 func TestVerifyReadsClaims(t *testing.T) {
-	idp, b := oidctest.New(t), newBench(t, "")
+	idp, b := oidctest.New(t), newFixture(t, "")
 	p := &oidc.Provider{Issuer: idp.Issuer, ClientIDs: []string{"other", "app"}}
 	raw := idp.Sign(t, b.clock(), oidctest.Claims{
 		"aud": []string{"app", "x"}, "email_verified": true, "uid": 1234567890123456789, "Groups": []any{"staff", "ops"}, "realm_access": map[string]any{"roles": []string{"admin"}},
@@ -88,8 +88,8 @@ func TestVerifyReadsClaims(t *testing.T) {
 	}
 }
 
-func TestVerifyRefusesWithAWSCodes(t *testing.T) {
-	idp, other, b := oidctest.New(t), oidctest.New(t), newBench(t, "")
+func TestVerifyRejectsWithAWSCodes(t *testing.T) {
+	idp, other, b := oidctest.New(t), oidctest.New(t), newFixture(t, "")
 	p := &oidc.Provider{Issuer: idp.Issuer, ClientIDs: []string{"app"}}
 	now := b.clock()
 	forged := other.Sign(t, now, oidctest.Claims{"iss": idp.Issuer})
@@ -115,7 +115,7 @@ func TestVerifyRefusesWithAWSCodes(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := b.Verify(t.Context(), p, c.raw)
-			refused(t, err, c.raw, c.code, c.part)
+			wantRejected(t, err, c.raw, c.code, c.part)
 		})
 	}
 	if _, err := b.Verify(t.Context(), p, good); err != nil {
@@ -125,8 +125,8 @@ func TestVerifyRefusesWithAWSCodes(t *testing.T) {
 
 // Sign-in keeps working during a provider outage. After a key rotation, the new key soon works and
 // the old one does not.
-func TestKeysOutliveTheProvider(t *testing.T) {
-	idp, b := oidctest.New(t), newBench(t, "")
+func TestKeyCacheDuringOutageAndRotation(t *testing.T) {
+	idp, b := oidctest.New(t), newFixture(t, "")
 	p := &oidc.Provider{Issuer: idp.Issuer, ClientIDs: []string{"app"}}
 	down := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) })
 	verify := func() error {
@@ -136,43 +136,43 @@ func TestKeysOutliveTheProvider(t *testing.T) {
 	idp.Handler.Store(&down)
 	raw := idp.Sign(t, b.clock(), nil)
 	_, err := b.Verify(t.Context(), p, raw)
-	refused(t, err, raw, oidc.CodeUnreachable, "returned status 502")
+	wantRejected(t, err, raw, oidc.CodeUnreachable, "returned status 502")
 	idp.Handler.Store(nil)
-	b.pass(time.Minute)
+	b.advanceClock(time.Minute)
 	if err := verify(); err != nil {
 		t.Fatal(err)
 	}
 	idp.Handler.Store(&down)
-	b.pass(23 * time.Hour)
+	b.advanceClock(23 * time.Hour)
 	if err := verify(); err != nil {
 		t.Errorf("a provider that is down stopped a sign-in: %v", err)
 	}
-	b.pass(2 * time.Hour)
-	refused(t, verify(), "", oidc.CodeUnreachable, "502")
+	b.advanceClock(2 * time.Hour)
+	wantRejected(t, verify(), "", oidc.CodeUnreachable, "502")
 	idp.Handler.Store(nil)
-	b.pass(time.Minute)
+	b.advanceClock(time.Minute)
 	old := idp.Sign(t, b.clock(), nil)
 	if err := verify(); err != nil {
 		t.Fatal(err)
 	}
 	idp.Rotate(t)
-	before := idp.Asked.Load()
+	before := idp.Requests.Load()
 	for range 5 { // tokens with unknown keys must not each trigger a fetch
-		refused(t, verify(), "", oidc.CodeInvalidToken, "none of the keys")
+		wantRejected(t, verify(), "", oidc.CodeInvalidToken, "none of the keys")
 	}
-	if n := idp.Asked.Load() - before; n != 0 {
+	if n := idp.Requests.Load() - before; n != 0 {
 		t.Errorf("the provider received %d requests, want 0", n)
 	}
-	b.pass(11 * time.Second)
+	b.advanceClock(11 * time.Second)
 	if err := verify(); err != nil {
 		t.Errorf("with a new key: %v", err)
 	}
 	_, err = b.Verify(t.Context(), p, old)
-	refused(t, err, old, oidc.CodeInvalidToken, "none of the keys")
+	wantRejected(t, err, old, oidc.CodeInvalidToken, "none of the keys")
 }
 
-func TestProviderCannotSendTheServerElsewhere(t *testing.T) {
-	idp, elsewhere, b := oidctest.New(t), oidctest.New(t), newBench(t, "")
+func TestInvalidProviderResponsesAreRejected(t *testing.T) {
+	idp, elsewhere, b := oidctest.New(t), oidctest.New(t), newFixture(t, "")
 	p := &oidc.Provider{Issuer: idp.Issuer, ClientIDs: []string{"app"}}
 	for part, answer := range map[string]http.HandlerFunc{
 		"redirects are not followed": func(w http.ResponseWriter, r *http.Request) {
@@ -190,16 +190,16 @@ func TestProviderCannotSendTheServerElsewhere(t *testing.T) {
 				_, _ = w.Write([]byte(`{"keys":[{"kty":"oct","k":"c2VjcmV0"},{"kty":"new"},7]}`))
 				return
 			}
-			idp.Answer(w, r)
+			idp.ServeDefault(w, r)
 		},
 	} {
 		idp.Handler.Store(&answer)
-		b.pass(time.Minute)
+		b.advanceClock(time.Minute)
 		raw := idp.Sign(t, b.clock(), nil)
 		_, err := b.Verify(t.Context(), p, raw)
-		refused(t, err, raw, oidc.CodeUnreachable, part)
+		wantRejected(t, err, raw, oidc.CodeUnreachable, part)
 	}
-	if n := elsewhere.Asked.Load(); n != 0 {
+	if n := elsewhere.Requests.Load(); n != 0 {
 		t.Errorf("another host received %d requests", n)
 	}
 	if !strings.Contains(b.log.String(), "cannot fetch the keys of an identity provider") {
@@ -207,7 +207,7 @@ func TestProviderCannotSendTheServerElsewhere(t *testing.T) {
 	}
 }
 
-func TestPrivateAuthorities(t *testing.T) {
+func TestPrivateCertificateAuthorities(t *testing.T) {
 	idp := oidctest.NewTLS(t)
 	cert := idp.Certificate()
 	sum := sha1.Sum(cert.Raw)
@@ -217,14 +217,14 @@ func TestPrivateAuthorities(t *testing.T) {
 		t.Fatal(err)
 	}
 	verify := func(ca, issuer string, prints ...string) error {
-		b := newBench(t, ca)
+		b := newFixture(t, ca)
 		idp.Issuer = issuer
 		_, err := b.Verify(t.Context(), &oidc.Provider{Issuer: issuer, ClientIDs: []string{"app"}, Thumbprints: prints}, idp.Sign(t, b.clock(), nil))
 		return err
 	}
 	good := idp.Issuer
-	refused(t, verify("", good), "", oidc.CodeUnreachable, "certificate")
-	refused(t, verify("", good, strings.Repeat("ab", 20)), "", oidc.CodeUnreachable, strings.ToLower(print))
+	wantRejected(t, verify("", good), "", oidc.CodeUnreachable, "certificate")
+	wantRejected(t, verify("", good, strings.Repeat("ab", 20)), "", oidc.CodeUnreachable, strings.ToLower(print))
 	if err := verify("", good, strings.Repeat("ab", 20), print); err != nil {
 		t.Errorf("with the thumbprint: %v", err)
 	}
@@ -233,12 +233,12 @@ func TestPrivateAuthorities(t *testing.T) {
 	}
 	// The certificate is for 127.0.0.1 and example.com. A thumbprint does not make it valid for
 	// other names.
-	refused(t, verify("", strings.Replace(good, "127.0.0.1", "localhost", 1), print), "", oidc.CodeUnreachable, "localhost")
+	wantRejected(t, verify("", strings.Replace(good, "127.0.0.1", "localhost", 1), print), "", oidc.CodeUnreachable, "localhost")
 }
 
 // Concurrent verifications with an empty cache must share one fetch.
 func TestFirstTokensShareOneFetch(t *testing.T) {
-	idp, b := oidctest.New(t), newBench(t, "")
+	idp, b := oidctest.New(t), newFixture(t, "")
 	p := &oidc.Provider{Issuer: idp.Issuer, ClientIDs: []string{"app"}}
 	raw := idp.Sign(t, b.clock(), nil)
 	var all sync.WaitGroup
@@ -250,7 +250,7 @@ func TestFirstTokensShareOneFetch(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if n := idp.Asked.Load(); n != 2 {
+	if n := idp.Requests.Load(); n != 2 {
 		t.Errorf("the provider received %d requests, want 2 (discovery and keys)", n)
 	}
 }

@@ -16,7 +16,7 @@ type Access struct {
 // ListAccess returns a principal's permissions in a bucket. It evaluates an example key for each
 // resource pattern in the Allow statements, so it never reports access that would be denied.
 // Conditions are evaluated with the keys in r.
-func Accesses(r *Request, p *Policies, bucket string) []Access {
+func ListAccess(r *Request, p *Policies, bucket string) []Access {
 	q := *r
 	try := func(keys, key string) Access {
 		allowed := func(action string) bool {
@@ -25,20 +25,20 @@ func Accesses(r *Request, p *Policies, bucket string) []Access {
 		}
 		return Access{Keys: keys, Read: allowed(GetObject), Write: allowed(PutObject) || allowed(DeleteObject)}
 	}
-	whole := try("*", "x")
-	all := []Access{whole}
+	bucketWide := try("*", "x")
+	all := []Access{bucketWide}
 	e := newEnv(r)
 	policies := slices.Clone(p.Identity)
 	if p.Bucket != nil {
 		policies = append(policies, p.Bucket)
 	}
-	for named := range allowedPatterns(policies) {
-		key := named.exampleKey(&e)
-		if matches, _ := named.matches(&e, bucket+"/"+key); !matches {
+	for candidate := range allowedPatterns(policies) {
+		key := candidate.exampleKey(&e)
+		if matches, _ := candidate.matches(&e, bucket+"/"+key); !matches {
 			continue
 		}
-		a := try(named.keys(&e), key)
-		more := a.Read && !whole.Read || a.Write && !whole.Write
+		a := try(candidate.keyPattern(&e), key)
+		more := a.Read && !bucketWide.Read || a.Write && !bucketWide.Write
 		if more && !slices.Contains(all, a) {
 			all = append(all, a)
 		}
@@ -47,8 +47,8 @@ func Accesses(r *Request, p *Policies, bucket string) []Access {
 }
 
 // keyPattern returns the part of an object resource pattern that follows the bucket name.
-func (p pattern) keys(e *env) string {
-	tokens, _ := e.resolve(p.tokens, nil)
+func (p pattern) keyPattern(e *env) string {
+	tokens, _ := e.expandVariables(p.tokens, nil)
 	var text strings.Builder
 	for _, t := range tokens {
 		switch t.kind {

@@ -7,7 +7,7 @@ import (
 
 // The result must agree with Evaluate. It omits patterns that a broader grant covers, and respects
 // Deny statements.
-func TestAccessesAreWhatIsAllowed(t *testing.T) {
+func TestListAccess(t *testing.T) {
 	for _, row := range []struct{ name, own, bucket, want string }{
 		{name: "all buckets", own: `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`, want: "[{* true true}]"},
 		{name: "a folder", own: `{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::photos/2026/*"}`, want: "[{2026/* true false}]"},
@@ -35,7 +35,7 @@ func TestAccessesAreWhatIsAllowed(t *testing.T) {
 			p.Bucket = compile(row.bucket, Rules{Kind: Bucket, Bucket: "photos", Account: "123456789012"})
 		}
 		r := &Request{Principal: Principal{Type: User, Account: "123456789012", Name: "ann", ARN: "arn:aws:iam::123456789012:user/ann"}, Resource: Resource{BucketOwner: "123456789012"}}
-		if got := fmt.Sprint(Accesses(r, &p, "photos")); got != row.want {
+		if got := fmt.Sprint(ListAccess(r, &p, "photos")); got != row.want {
 			t.Errorf("%s: %s, want %s", row.name, got, row.want)
 		}
 	}

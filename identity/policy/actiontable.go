@@ -6,11 +6,11 @@ import (
 )
 
 // resourceLevel is the type of resource that an action applies to.
-type level uint8
+type resourceLevel uint8
 
 const (
-	onAccount level = 0
-	onBucket  level = 1 << iota
+	onAccount resourceLevel = 0
+	onBucket  resourceLevel = 1 << iota
 	onObject
 )
 
@@ -19,7 +19,7 @@ const (
 type s3Action struct {
 	name      string
 	lowerName string
-	level     level
+	level     resourceLevel
 	keys      keySet
 }
 
@@ -30,7 +30,7 @@ func sorted(s []string) []string {
 
 // MatchesBucketAction reports whether an action, or a pattern such as s3:List*, matches any
 // bucket-level S3 action.
-func OnBuckets(action string) bool {
+func MatchesBucketAction(action string) bool {
 	p, err := parsePattern(strings.ToLower(action), true, false)
 	return err == nil && slices.ContainsFunc(s3Actions, func(a s3Action) bool { return a.level&onBucket != 0 && matchTokens(p.tokens, a.lowerName) })
 }
@@ -43,7 +43,7 @@ const (
 // s3Actions is the table from "Actions, resources, and condition keys for Amazon S3".
 var s3Actions = func() []s3Action {
 	var all []s3Action
-	add := func(l level, keys keySet, names ...string) {
+	add := func(l resourceLevel, keys keySet, names ...string) {
 		for _, n := range names {
 			n = "s3:" + strings.TrimPrefix(n, "s3:")
 			all = append(all, s3Action{name: n, lowerName: strings.ToLower(n), level: l, keys: keys | keysAll})

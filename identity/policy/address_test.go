@@ -29,7 +29,7 @@ func TestUnknownAddressNeverSatisfiesOrEscapesCondition(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, key := range []string{"a", "unknown"} {
-				r := Request{Action: GetObject, Principal: cast()["alice"], Resource: tableResource("own/" + key)}
+				r := Request{Action: GetObject, Principal: testPrincipals()["alice"], Resource: tableResource("own/" + key)}
 				r.Keys = map[string][]string{"aws:sourceip": {"unknown"}, "aws:referer": {key}}
 				if got := Evaluate(&r, &Policies{Identity: []*Policy{p}}).Effect; got != want {
 					t.Errorf("%s with %s for key %q: got %s, want %s", effect, clause, key, got, want)

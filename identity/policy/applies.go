@@ -4,21 +4,21 @@ import "strings"
 
 // validateAction checks the syntax of an action. In bucket and trust policies, it also checks that
 // the action is allowed there.
-func (r Rules) checkAction(a action) error {
+func (r Rules) validateAction(a action) error {
 	switch {
 	case r.Kind == Bucket:
-		if !knownAction(a) {
-			return r.refuse(faultAction, a.text, "S3 has no action "+quoted(a.text)+"; use an action such as s3:GetObject, s3:Get* or s3:*")
+		if !matchesS3Action(a) {
+			return r.newError(faultAction, a.text, "S3 has no action "+quoted(a.text)+"; use an action such as s3:GetObject, s3:Get* or s3:*")
 		}
 		return nil
 	case strings.Count(a.text, ":") > 1:
 		return &Error{CodeMalformedPolicyDocument, "Actions/Condition can contain only one colon.", "Action is " + quoted(a.text)}
-	case !isAction(a.text):
-		return r.refuse(faultAction, a.text, "Action is "+quoted(a.text)+`; it must be "*" or start with a service prefix, as in s3:GetObject`)
+	case !isValidAction(a.text):
+		return r.newError(faultAction, a.text, "Action is "+quoted(a.text)+`; it must be "*" or start with a service prefix, as in s3:GetObject`)
 	}
 	vendor, _, _ := strings.Cut(a.text, ":")
 	if a.text != "*" && strings.Trim(vendor, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-.") != "" {
-		return &Error{CodeMalformedPolicyDocument, quote("Vendor %s is not valid", short(vendor)), "Action is " + quoted(a.text)}
+		return &Error{CodeMalformedPolicyDocument, fillTemplate("Vendor %s is not valid", truncate(vendor)), "Action is " + quoted(a.text)}
 	}
 	if r.Kind == Trust && !strings.EqualFold(vendor, "sts") {
 		return &Error{CodeMalformedPolicyDocument, "AssumeRole policy may only specify STS AssumeRole actions.", "Action is " + quoted(a.text) + "; the allowed actions are sts:AssumeRole, sts:AssumeRoleWithWebIdentity and sts:TagSession"}
@@ -27,7 +27,7 @@ func (r Rules) checkAction(a action) error {
 }
 
 // matchesS3Action reports whether the pattern matches at least one S3 action.
-func knownAction(a action) bool {
+func matchesS3Action(a action) bool {
 	vendor, _, ok := strings.Cut(a.text, ":")
 	if a.text != "*" && (!ok || !strings.EqualFold(vendor, "s3")) {
 		return false
@@ -42,22 +42,22 @@ func knownAction(a action) bool {
 
 // validateApplicability performs the checks that S3 applies to a new bucket policy. Each action
 // must apply to one of the statement's resources, and each S3 condition key to one of its actions.
-func (r Rules) checkApplies(s *statement) error {
+func (r Rules) validateApplicability(s *statement) error {
 	if s.notAction || s.notResource {
 		return nil
 	}
-	var levels level
+	var levels resourceLevel
 	for i := range s.resources {
-		if s.resources[i].rest.can(r.Bucket) {
+		if s.resources[i].rest.canMatch(r.Bucket) {
 			levels |= onBucket
 		}
-		if s.resources[i].rest.reaches(r.Bucket + "/") {
+		if s.resources[i].rest.canMatchPrefix(r.Bucket + "/") {
 			levels |= onObject
 		}
 	}
 	var keys keySet
 	for _, a := range s.actions {
-		var needs level
+		var needs resourceLevel
 		applies := false
 		for _, k := range s3Actions {
 			if !matchTokens(a.pattern.tokens, k.lowerName) {
@@ -70,19 +70,19 @@ func (r Rules) checkApplies(s *statement) error {
 			}
 		}
 		if !applies {
-			return r.refuse(faultActionApplies, a.text, r.levelCause(a.text, needs))
+			return r.newError(faultActionApplies, a.text, r.resourceLevelHint(a.text, needs))
 		}
 	}
 	for i := range s.conditions {
-		if group, ok := keyGroup(s.conditions[i].key); ok && group&(keys|keysAll) == 0 {
-			return r.refuse(faultKeyApplies, s.conditions[i].keyText, "Condition: no action in the statement supports the key "+quoted(s.conditions[i].keyText)+"; move it to a separate statement")
+		if group, ok := conditionKeyGroup(s.conditions[i].key); ok && group&(keys|keysAll) == 0 {
+			return r.newError(faultKeyApplies, s.conditions[i].keyText, "Condition: no action in the statement supports the key "+quoted(s.conditions[i].keyText)+"; move it to a separate statement")
 		}
 	}
 	return nil
 }
 
 // resourceLevelHint returns a message that names the resource an action requires.
-func (r Rules) levelCause(action string, needs level) string {
+func (r Rules) resourceLevelHint(action string, needs resourceLevel) string {
 	switch needs {
 	case onBucket:
 		return action + " applies to the bucket: Resource must include " + quoted(s3Prefix+r.Bucket)
@@ -93,7 +93,7 @@ func (r Rules) levelCause(action string, needs level) string {
 }
 
 // conditionKeyHint returns a message that explains why a condition key is invalid.
-func (r Rules) keyCause(name string) string {
+func (r Rules) conditionKeyHint(name string) string {
 	if r.Kind != Bucket {
 		return quoted(name) + " must start with a service prefix, as in aws:SourceIp"
 	}
@@ -103,7 +103,7 @@ func (r Rules) keyCause(name string) string {
 // isValidConditionKey reports whether a lower-case condition key is allowed in the document. Bucket
 // policies accept all aws: keys and known S3 keys. Other policies accept any key with a service
 // prefix.
-func (r Rules) knowsKey(key string) bool {
+func (r Rules) isValidConditionKey(key string) bool {
 	vendor, name, ok := strings.Cut(key, ":")
 	if !ok || vendor == "" || name == "" {
 		return false
@@ -111,12 +111,12 @@ func (r Rules) knowsKey(key string) bool {
 	if r.Kind != Bucket || vendor == "aws" {
 		return true
 	}
-	_, ok = keyGroup(key)
+	_, ok = conditionKeyGroup(key)
 	return ok
 }
 
 // conditionKeyGroup returns the group of an S3 condition key.
-func keyGroup(key string) (keySet, bool) {
+func conditionKeyGroup(key string) (keySet, bool) {
 	if front, tag, ok := strings.Cut(key, "/"); ok {
 		if tag == "" {
 			return 0, false

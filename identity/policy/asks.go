@@ -5,11 +5,11 @@ import "slices"
 // ConditionKeys returns the condition keys that the policy uses in conditions and variables, in
 // lower case, sorted and without duplicates. No other keys of a Request affect the policy. The
 // caller must not modify the slice.
-func (p *Policy) Keys() []string { return p.keys }
+func (p *Policy) ConditionKeys() []string { return p.keys }
 
-func (p *Policy) gatherKeys() []string {
+func (p *Policy) collectConditionKeys() []string {
 	var all []string
-	p.eachToken(func(t *token) {
+	p.forEachToken(func(t *token) {
 		if t.kind == variable {
 			all = append(all, t.key)
 		}
@@ -25,8 +25,8 @@ func (p *Policy) gatherKeys() []string {
 // countQuestionMarks returns the number of ? wildcards in the policy. Their number is limited
 // because each may be tried at every position of a key, for every policy and for each of the 1000
 // keys in a delete request.
-func (p *Policy) singles() (n int) {
-	p.eachToken(func(t *token) {
+func (p *Policy) countQuestionMarks() (n int) {
+	p.forEachToken(func(t *token) {
 		if t.kind == anyOne {
 			n++
 		}
@@ -35,7 +35,7 @@ func (p *Policy) singles() (n int) {
 }
 
 // forEachToken calls f for every token of every pattern in the policy.
-func (p *Policy) eachToken(f func(*token)) {
+func (p *Policy) forEachToken(f func(*token)) {
 	in := func(list ...pattern) {
 		for _, q := range list {
 			for i := range q.tokens {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestKeysAreThoseOfConditionsAndVariables(t *testing.T) {
+func TestConditionKeysIncludeVariables(t *testing.T) {
 	p, err := Compile([]byte(`{"Version":"2012-10-17","Statement":[
 		{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::b/${aws:username}/*",
 		 "Condition":{"StringLike":{"S3:Prefix":["${aws:PrincipalTag/Team, 'none'}/*","x"]},"Bool":{"aws:SecureTransport":"true"}}},
@@ -16,10 +16,10 @@ func TestKeysAreThoseOfConditionsAndVariables(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{"aws:principalarn", "aws:principaltag/team", "aws:securetransport", "aws:username", "s3:existingobjecttag/owner", "s3:prefix"}
-	if !slices.Equal(p.Keys(), want) {
-		t.Errorf("%q", p.Keys())
+	if !slices.Equal(p.ConditionKeys(), want) {
+		t.Errorf("%q", p.ConditionKeys())
 	}
-	if k := DenyAll(Bucket, "x").Keys(); len(k) > 0 {
+	if k := DenyAll(Bucket, "x").ConditionKeys(); len(k) > 0 {
 		t.Errorf("%q", k)
 	}
 }

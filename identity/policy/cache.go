@@ -18,29 +18,29 @@ type Cache struct {
 
 type cachedResult struct {
 	inputs [][]string // the values of condition.reads
-	holds  bool
+	result bool
 }
 
 // evaluate returns the result of cond, from the cache if possible. A nil Cache caches nothing.
-func (c *Cache) holds(cond *condition, e *env) bool {
+func (c *Cache) evaluate(cond *condition, e *env) bool {
 	if c == nil {
-		return cond.holds(e)
+		return cond.evaluate(e)
 	}
 	known := c.results[cond]
 	for _, r := range known {
-		if slices.EqualFunc(cond.reads, r.inputs, func(key string, was []string) bool { return slices.Equal(e.lookup(key), was) }) {
-			return r.holds
+		if slices.EqualFunc(cond.reads, r.inputs, func(key string, cached []string) bool { return slices.Equal(e.lookupKey(key), cached) }) {
+			return r.result
 		}
 	}
-	r := cachedResult{holds: cond.holds(e)}
+	r := cachedResult{result: cond.evaluate(e)}
 	if len(known) < maxCachedResults {
 		for _, key := range cond.reads {
-			r.inputs = append(r.inputs, slices.Clone(e.lookup(key))) // lookup reuses its result
+			r.inputs = append(r.inputs, slices.Clone(e.lookupKey(key))) // lookup reuses its result
 		}
 		if c.results == nil {
 			c.results = map[*condition][]cachedResult{}
 		}
 		c.results[cond] = append(known, r)
 	}
-	return r.holds
+	return r.result
 }

@@ -31,7 +31,7 @@ func TestCacheComparesVariables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := Request{Action: DeleteObjectVersion, Principal: cast()["alice"], Resource: tableResource("own/a"), Cache: new(Cache)}
+	r := Request{Action: DeleteObjectVersion, Principal: testPrincipals()["alice"], Resource: tableResource("own/a"), Cache: new(Cache)}
 	for _, version := range []string{"v1", "v2", "v1"} {
 		r.Keys = map[string][]string{"aws:referer": {"v1"}, "s3:versionid": {version}}
 		if got := Evaluate(&r, &Policies{Identity: []*Policy{compiled}}).Allowed(); got != (version == "v1") {

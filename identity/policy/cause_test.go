@@ -6,7 +6,7 @@ import (
 )
 
 // An error starts with AWS's exact message, followed by the location of the problem and a hint.
-func TestErrorsNameTheCause(t *testing.T) {
+func TestErrorsIncludeCause(t *testing.T) {
 	const good = `{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::own/*"}`
 	second := func(statement string) string {
 		return `{"Version":"2012-10-17","Statement":[` + good + "," + statement + "]}"
@@ -46,11 +46,11 @@ func TestErrorsNameTheCause(t *testing.T) {
 			t.Errorf("%s is accepted", row.doc)
 			continue
 		}
-		rest := e.Told()
+		rest := e.ClientMessage()
 		for _, part := range row.want {
 			_, after, found := strings.Cut(rest, part)
 			if !found {
-				t.Errorf("%s: %q is missing or out of order in %q", row.doc, part, e.Told())
+				t.Errorf("%s: %q is missing or out of order in %q", row.doc, part, e.ClientMessage())
 				break
 			}
 			rest = after
@@ -69,7 +69,7 @@ func TestErrorsStayShort(t *testing.T) {
 	} {
 		for _, k := range []Kind{Bucket, Identity, Trust} {
 			_, err := Compile([]byte(`{"Statement":`+statement+"}"), Rules{Kind: k, Bucket: "own"})
-			if e, ok := AsError(err); !ok || len(e.Told()) > 1200 || strings.ToValidUTF8(e.Told(), "") != e.Told() {
+			if e, ok := AsError(err); !ok || len(e.ClientMessage()) > 1200 || strings.ToValidUTF8(e.ClientMessage(), "") != e.ClientMessage() {
 				t.Errorf("%.40s: an error of %d bytes", statement, len(err.Error()))
 			}
 		}
@@ -78,9 +78,9 @@ func TestErrorsStayShort(t *testing.T) {
 
 // A principal with an ID keeps its permissions when renamed, and a new principal with the old name
 // gets none.
-func TestPrincipalsAreKnownByTheirIDs(t *testing.T) {
-	alice := cast()["alice"]
-	role := cast()["role"]
+func TestPrincipalsMatchByUniqueID(t *testing.T) {
+	alice := testPrincipals()["alice"]
+	role := testPrincipals()["role"]
 	renamed, successor := alice, alice
 	renamed.ARN, renamed.Name = strings.Replace(alice.ARN, "alice", "alicia", 1), "alicia"
 	successor.ID = "AIDAANOTHER"
@@ -100,8 +100,8 @@ func TestPrincipalsAreKnownByTheirIDs(t *testing.T) {
 		{newRole, role.ARN, map[string]string{role.ARN: "AROABUILDER"}, false},
 		{role, role.SessionARN, map[string]string{role.SessionARN: role.ID}, true},
 		{newRole, role.SessionARN, map[string]string{role.SessionARN: role.ID}, false},
-		{cast()["anon"], alice.ARN, map[string]string{alice.ARN: alice.ID}, false},
-		{cast()["ghost"], alice.ARN, map[string]string{alice.ARN: alice.ID}, false},
+		{testPrincipals()["anon"], alice.ARN, map[string]string{alice.ARN: alice.ID}, false},
+		{testPrincipals()["ghost"], alice.ARN, map[string]string{alice.ARN: alice.ID}, false},
 	} {
 		for _, element := range []string{"Principal", "NotPrincipal"} {
 			p := compile(t, `{"Statement":{"Effect":"Deny","`+element+`":{"AWS":"`+row.name+`"},"Action":"s3:*","Resource":"arn:aws:s3:::own"}}`, Rules{Kind: Bucket, Bucket: "own", IDs: row.ids})
@@ -113,18 +113,18 @@ func TestPrincipalsAreKnownByTheirIDs(t *testing.T) {
 	}
 }
 
-func TestShownRenamesPrincipalsAlone(t *testing.T) {
+func TestWithCurrentNamesChangesOnlyPrincipals(t *testing.T) {
 	const name, other = "arn:aws:iam::111111111111:user/alice", "arn:aws:iam::111111111111:user/alicia"
 	text := `{"Version":"2012-10-17","Statement":[{"Sid":"` + name + `","Effect":"Deny","Principal":{"AWS":"` + name + `"},"Action":"s3:*","Resource":"arn:aws:s3:::own",` +
 		`"Condition":{"StringEquals":{"aws:PrincipalArn":"` + name + `"}}}]}`
 	r := Rules{Kind: Bucket, Bucket: "own", IDs: map[string]string{name: "AIDAALICE"}}
 	for now, want := range map[string]string{name: name, other: other, "": "AIDAALICE"} {
-		got := Shown(text, r, func(string) (string, bool) { return now, now != "" })
+		got := WithCurrentNames(text, r, func(string) (string, bool) { return now, now != "" })
 		if got != strings.Replace(text, `{"AWS":"`+name, `{"AWS":"`+want, 1) {
 			t.Errorf("current name %q: got %s", now, got)
 		}
 	}
-	if got := Shown("{unreadable", r, func(string) (string, bool) { return "", false }); got != "{unreadable" {
+	if got := WithCurrentNames("{unreadable", r, func(string) (string, bool) { return "", false }); got != "{unreadable" {
 		t.Errorf("got %s", got)
 	}
 }

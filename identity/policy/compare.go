@@ -11,11 +11,11 @@ import (
 )
 
 // evaluate reports whether the request satisfies the condition.
-func (c *condition) holds(e *env) bool {
-	have := e.lookup(c.key)
+func (c *condition) evaluate(e *env) bool {
+	have := e.lookupKey(c.key)
 	if c.class == classNull {
 		for i := range c.values {
-			if c.values[i].truth == (len(have) == 0) {
+			if c.values[i].boolean == (len(have) == 0) {
 				return true
 			}
 		}
@@ -56,7 +56,7 @@ func (c *condition) matchesAny(e *env, have string) bool {
 	return false
 }
 
-func (c *condition) matchesOne(e *env, v *value, have string) bool {
+func (c *condition) matchesOne(e *env, v *conditionValue, have string) bool {
 	switch c.class {
 	case classString, classLike:
 		match, _ := v.pattern.matches(e, have)
@@ -64,13 +64,13 @@ func (c *condition) matchesOne(e *env, v *value, have string) bool {
 	case classFold:
 		return v.pattern.equalFold(e, have)
 	case classNumeric:
-		n, ok := readNumber(have)
-		return ok && c.order.holds(n.compare(v.number))
+		n, ok := parseNumber(have)
+		return ok && c.order.accepts(n.compare(v.number))
 	case classDate:
-		t, ok := readDate(have)
-		return ok && c.order.holds(t.Compare(v.time))
+		t, ok := parseDate(have)
+		return ok && c.order.accepts(t.Compare(v.time))
 	case classBool:
-		return v.truth && strings.EqualFold(have, "true") || !v.truth && strings.EqualFold(have, "false")
+		return v.boolean && strings.EqualFold(have, "true") || !v.boolean && strings.EqualFold(have, "false")
 	case classBinary:
 		b, err := base64.StdEncoding.DecodeString(have)
 		return err == nil && bytes.Equal(b, v.binary)
@@ -83,7 +83,7 @@ func (c *condition) matchesOne(e *env, v *value, have string) bool {
 	return false
 }
 
-func (v *value) matchesARN(e *env, have string) bool {
+func (v *conditionValue) matchesARN(e *env, have string) bool {
 	if !strings.HasPrefix(have, "arn:") || strings.Count(have, ":") < 5 {
 		return false
 	}
@@ -107,7 +107,7 @@ func (p pattern) equalFold(e *env, text string) bool {
 	if len(p.tokens) == 1 && p.tokens[0].kind == literal {
 		return strings.EqualFold(p.tokens[0].text, text)
 	}
-	tokens, ok := e.resolve(p.tokens, nil)
+	tokens, ok := e.expandVariables(p.tokens, nil)
 	if !ok {
 		return false
 	}
@@ -119,7 +119,7 @@ func (p pattern) equalFold(e *env, text string) bool {
 }
 
 // accepts reports whether a comparison result (-1, 0 or 1) satisfies the operator.
-func (o order) holds(result int) bool {
+func (o ordering) accepts(result int) bool {
 	switch o {
 	case less:
 		return result < 0
@@ -135,12 +135,12 @@ func (o order) holds(result int) bool {
 
 // number is a decimal number. Integers are compared exactly.
 type number struct {
-	whole   int64
-	isWhole bool
-	float   float64
+	integer   int64
+	isInteger bool
+	float     float64
 }
 
-func readNumber(s string) (number, bool) {
+func parseNumber(s string) (number, bool) {
 	if strings.Trim(s, "0123456789+-.eE") != "" || len(s) > 64 {
 		return number{}, false // reject Inf, hexadecimal and underscores
 	}
@@ -149,18 +149,18 @@ func readNumber(s string) (number, bool) {
 		return number{}, false
 	}
 	i, err := strconv.ParseInt(s, 10, 64)
-	return number{whole: i, isWhole: err == nil, float: f}, true
+	return number{integer: i, isInteger: err == nil, float: f}, true
 }
 
 func (n number) compare(m number) int {
-	if n.isWhole && m.isWhole {
-		return cmp.Compare(n.whole, m.whole)
+	if n.isInteger && m.isInteger {
+		return cmp.Compare(n.integer, m.integer)
 	}
 	return cmp.Compare(n.float, m.float)
 }
 
 // dateLayouts lists the formats of the W3C profile of ISO 8601.
-var dateForms = [...]string{
+var dateLayouts = [...]string{
 	"2006-01-02T15:04:05Z07:00", // also accepts fractional seconds
 	"2006-01-02T15:04Z07:00",
 	"2006-01-02",
@@ -169,17 +169,17 @@ var dateForms = [...]string{
 }
 
 // parseDate parses a date. A number that is not a four-digit year is treated as Unix seconds.
-func readDate(s string) (time.Time, bool) {
-	for _, form := range dateForms {
+func parseDate(s string) (time.Time, bool) {
+	for _, form := range dateLayouts {
 		if t, err := time.Parse(form, s); err == nil {
 			return t, true
 		}
 	}
-	n, ok := readNumber(s)
+	n, ok := parseNumber(s)
 	switch {
 	case !ok:
-	case n.isWhole:
-		return time.Unix(n.whole, 0), n.whole > -maxEpoch && n.whole < maxEpoch
+	case n.isInteger:
+		return time.Unix(n.integer, 0), n.integer > -maxEpoch && n.integer < maxEpoch
 	case n.float > -maxEpoch && n.float < maxEpoch:
 		return time.UnixMilli(int64(n.float * 1000)), true
 	}
@@ -190,7 +190,7 @@ func readDate(s string) (time.Time, bool) {
 const maxEpoch = 1 << 38
 
 // parseNetwork parses an IP address or a CIDR prefix. Host bits are ignored.
-func readNetwork(s string) (netip.Prefix, bool) {
+func parseNetwork(s string) (netip.Prefix, bool) {
 	p, err := netip.ParsePrefix(s)
 	if err != nil {
 		a, err := netip.ParseAddr(s)

@@ -10,27 +10,27 @@ import (
 
 // condition applies one operator to one condition key.
 type condition struct {
-	test
-	set      set
+	comparison
+	set      setQualifier
 	ifExists bool
 	key      string // in lower case
-	values   []value
+	values   []conditionValue
 	reads    []string // key and the keys of all variables in values
 
 	operatorText, keyText string // as written in the document
 }
 
 // comparison describes a condition operator without its set prefix and IfExists suffix.
-type test struct {
-	class  class
-	order  order // for numbers and dates
+type comparison struct {
+	class  valueClass
+	order  ordering // for numbers and dates
 	negate bool
 }
 
-type class uint8
+type valueClass uint8
 
 const (
-	classString class = iota
+	classString valueClass = iota
 	classFold
 	classLike
 	classNumeric
@@ -43,7 +43,7 @@ const (
 )
 
 // describe returns a description of the class's valid values, for error messages.
-func (c class) wants() string {
+func (c valueClass) describe() string {
 	switch c {
 	case classNumeric:
 		return "number"
@@ -61,27 +61,27 @@ func (c class) wants() string {
 	return "string with well-formed variables such as ${aws:username}"
 }
 
-type order uint8
+type ordering uint8
 
 const (
-	equal order = iota
+	equal ordering = iota
 	less
 	lessEqual
 	greater
 	greaterEqual
 )
 
-type set uint8
+type setQualifier uint8
 
 const (
-	setNone set = iota
-	setAll      // ForAllValues:
-	setAny      // ForAnyValue:
+	setNone setQualifier = iota
+	setAll               // ForAllValues:
+	setAny               // ForAnyValue:
 )
 
 // operators lists all condition operators, without the ForAllValues: and ForAnyValue: prefixes and
 // the IfExists suffix.
-var operators = map[string]test{
+var operators = map[string]comparison{
 	"StringEquals":              {class: classString},
 	"StringNotEquals":           {class: classString, negate: true},
 	"StringEqualsIgnoreCase":    {class: classFold},
@@ -112,43 +112,43 @@ var operators = map[string]test{
 }
 
 // conditionValue is one value of a condition. The condition's class determines which field is set.
-type value struct {
+type conditionValue struct {
 	text    string // as written in the document
 	pattern pattern
 	arn     []pattern // the six parts of an ARN; nil matches any ARN
 	number  number
 	time    time.Time
-	truth   bool
+	boolean bool
 	binary  []byte
 	network netip.Prefix
 }
 
 // parseConditions compiles a Condition element.
-func (r Rules) readConditions(n node, variables bool) ([]condition, error) {
-	if n.form != formObject {
-		return nil, r.refuse(faultSyntax, "Condition", "Condition must be an object whose keys are operators")
+func (r Rules) parseConditions(n node, variables bool) ([]condition, error) {
+	if n.typ != jsonObject {
+		return nil, r.newError(faultSyntax, "Condition", "Condition must be an object whose keys are operators")
 	}
 	var all []condition
 	for _, m := range n.members {
-		c, ok := readOperator(m.name)
+		c, ok := parseOperator(m.name)
 		if !ok {
-			return nil, r.refuse(faultOperator, m.name, "Condition has "+quoted(m.name)+", which is not a valid operator; names are case-sensitive, as in StringEquals")
+			return nil, r.newError(faultOperator, m.name, "Condition has "+quoted(m.name)+", which is not a valid operator; names are case-sensitive, as in StringEquals")
 		}
-		if m.value.form != formObject {
-			return nil, r.refuse(faultSyntax, m.name, "Condition, "+short(m.name)+": the value must be an object whose keys are condition keys")
+		if m.value.typ != jsonObject {
+			return nil, r.newError(faultSyntax, m.name, "Condition, "+truncate(m.name)+": the value must be an object whose keys are condition keys")
 		}
 		seen := map[string]bool{}
 		for _, k := range m.value.members {
 			c := c
 			c.key, c.keyText = strings.ToLower(k.name), k.name
 			if seen[c.key] {
-				return nil, r.refuse(faultJSON, k.name, "Condition, "+m.name+": the key "+quoted(k.name)+" appears twice; condition keys are case-insensitive")
+				return nil, r.newError(faultJSON, k.name, "Condition, "+m.name+": the key "+quoted(k.name)+" appears twice; condition keys are case-insensitive")
 			}
 			seen[c.key] = true
-			if !r.knowsKey(c.key) {
-				return nil, r.refuse(faultKey, k.name, "Condition, "+m.name+": "+r.keyCause(k.name))
+			if !r.isValidConditionKey(c.key) {
+				return nil, r.newError(faultKey, k.name, "Condition, "+m.name+": "+r.conditionKeyHint(k.name))
 			}
-			if err := r.readValues(&c, k.value, variables); err != nil {
+			if err := r.parseValues(&c, k.value, variables); err != nil {
 				return nil, err
 			}
 			all = append(all, c)
@@ -157,7 +157,7 @@ func (r Rules) readConditions(n node, variables bool) ([]condition, error) {
 	return all, nil
 }
 
-func readOperator(name string) (c condition, ok bool) {
+func parseOperator(name string) (c condition, ok bool) {
 	c.operatorText = name
 	if rest, ok := strings.CutPrefix(name, "ForAllValues:"); ok {
 		name, c.set = rest, setAll
@@ -165,23 +165,23 @@ func readOperator(name string) (c condition, ok bool) {
 		name, c.set = rest, setAny
 	}
 	name, c.ifExists = strings.CutSuffix(name, "IfExists")
-	c.test, ok = operators[name]
+	c.comparison, ok = operators[name]
 	return c, ok && (c.class != classNull || c.set == setNone && !c.ifExists)
 }
 
-func (r Rules) readValues(c *condition, n node, variables bool) error {
-	texts, ok := n.scalars()
+func (r Rules) parseValues(c *condition, n node, variables bool) error {
+	texts, ok := n.scalarValues()
 	if !ok {
-		return r.refuse(faultSyntax, c.keyText, "Condition, "+c.operatorText+", "+short(c.keyText)+": the value must be a string, a number, a Boolean, or a list of these")
+		return r.newError(faultSyntax, c.keyText, "Condition, "+c.operatorText+", "+truncate(c.keyText)+": the value must be a string, a number, a Boolean, or a list of these")
 	}
-	c.values = make([]value, 0, len(texts))
+	c.values = make([]conditionValue, 0, len(texts))
 	for _, text := range texts {
-		v, ok := c.readValue(text, variables)
+		v, ok := c.parseValue(text, variables)
 		if !ok && c.class == classAddress {
-			return r.refuse(faultAddress, text, "Condition, "+c.operatorText+", "+short(c.keyText)+": "+quoted(text)+" is not a valid "+c.class.wants())
+			return r.newError(faultAddress, text, "Condition, "+c.operatorText+", "+truncate(c.keyText)+": "+quoted(text)+" is not a valid "+c.class.describe())
 		}
 		if !ok {
-			return r.refuse(faultValue, text, "Condition, "+c.operatorText+", "+short(c.keyText)+": "+quoted(text)+" is not a valid "+c.class.wants())
+			return r.newError(faultValue, text, "Condition, "+c.operatorText+", "+truncate(c.keyText)+": "+quoted(text)+" is not a valid "+c.class.describe())
 		}
 		c.values = append(c.values, v)
 		c.reads = append(c.reads, variableKeys(v.pattern)...)
@@ -191,7 +191,7 @@ func (r Rules) readValues(c *condition, n node, variables bool) error {
 	return nil
 }
 
-func (c *condition) readValue(text string, variables bool) (v value, ok bool) {
+func (c *condition) parseValue(text string, variables bool) (v conditionValue, ok bool) {
 	v.text = text
 	var err error
 	switch c.class {
@@ -200,28 +200,28 @@ func (c *condition) readValue(text string, variables bool) (v value, ok bool) {
 	case classLike:
 		v.pattern, err = parsePattern(text, true, variables)
 	case classNumeric:
-		v.number, ok = readNumber(text)
+		v.number, ok = parseNumber(text)
 		return v, ok
 	case classDate:
-		v.time, ok = readDate(text)
+		v.time, ok = parseDate(text)
 		return v, ok
 	case classBool, classNull:
-		v.truth = strings.EqualFold(text, "true")
-		return v, v.truth || strings.EqualFold(text, "false")
+		v.boolean = strings.EqualFold(text, "true")
+		return v, v.boolean || strings.EqualFold(text, "false")
 	case classBinary:
 		v.binary, err = base64.StdEncoding.DecodeString(text)
 	case classAddress:
-		v.network, ok = readNetwork(text)
+		v.network, ok = parseNetwork(text)
 		return v, ok
 	case classARN:
-		v.arn, ok = readARN(text, variables)
+		v.arn, ok = parseARNPattern(text, variables)
 		return v, ok
 	}
 	return v, err == nil
 }
 
 // parseARNPattern compiles the six parts of an ARN. It returns nil for "*", which matches any ARN.
-func readARN(text string, variables bool) ([]pattern, bool) {
+func parseARNPattern(text string, variables bool) ([]pattern, bool) {
 	if text == "*" {
 		return nil, true
 	}

@@ -14,11 +14,11 @@ type Error struct {
 	Cause   string // the location of the problem and how to fix it; reveals nothing beyond the document
 }
 
-func (e *Error) Error() string { return "policy: " + e.Code + ": " + e.Told() }
+func (e *Error) Error() string { return "policy: " + e.Code + ": " + e.ClientMessage() }
 
 // ClientMessage returns the message for the client. It starts with AWS's message, which programs
 // match on, and appends the cause.
-func (e *Error) Told() string {
+func (e *Error) ClientMessage() string {
 	if e.Cause == "" {
 		return e.Message
 	}
@@ -52,7 +52,7 @@ const (
 	faultMissing // %s is the missing element
 	faultEmpty   // %s is the empty element
 	faultEffect  // %s is the effect
-	faultSidTwice
+	faultDuplicateSid
 	faultSid
 	faultPrincipal // %s is the principal
 	faultAction    // %s is the action
@@ -63,11 +63,11 @@ const (
 	faultValue     // %s is a value that is invalid for its operator
 	faultActionApplies
 	faultKeyApplies
-	faultMany // too many statements or ? wildcards
+	faultTooMany // too many statements or ? wildcards
 )
 
 // s3Messages holds the error messages that S3 returns for bucket policies.
-var bucketWords = [...]string{
+var s3Messages = [...]string{
 	faultNotJSON:       "Policies must be valid JSON and the first byte must be '{'",
 	faultJSON:          "This policy contains invalid Json",
 	faultSyntax:        "Invalid policy syntax.",
@@ -76,7 +76,7 @@ var bucketWords = [...]string{
 	faultMissing:       "Missing required field %s",
 	faultEmpty:         "Missing required field %s cannot be empty!",
 	faultEffect:        "Invalid effect: %s",
-	faultSidTwice:      "Invalid policy syntax.",
+	faultDuplicateSid:  "Invalid policy syntax.",
 	faultSid:           "Invalid policy syntax.",
 	faultPrincipal:     "Invalid principal in policy",
 	faultAction:        "Policy has invalid action",
@@ -87,11 +87,11 @@ var bucketWords = [...]string{
 	faultValue:         "Invalid value in Conditions",
 	faultActionApplies: "Action does not apply to any resource(s) in statement",
 	faultKeyApplies:    "Conditions do not apply to combination of actions and resources in statement",
-	faultMany:          "Invalid policy syntax.",
+	faultTooMany:       "Invalid policy syntax.",
 }
 
 // iamMessages holds the error messages that IAM returns.
-var identityWords = [...]string{
+var iamMessages = [...]string{
 	faultNotJSON:       "Syntax errors in policy.",
 	faultJSON:          "Syntax errors in policy.",
 	faultSyntax:        "Syntax errors in policy.",
@@ -100,7 +100,7 @@ var identityWords = [...]string{
 	faultMissing:       "Syntax errors in policy.",
 	faultEmpty:         "Syntax errors in policy.",
 	faultEffect:        "Syntax errors in policy.",
-	faultSidTwice:      "Statement IDs (SID) in a single policy must be unique.",
+	faultDuplicateSid:  "Statement IDs (SID) in a single policy must be unique.",
 	faultSid:           "Statement IDs (SID) must be alpha-numeric. Check that your input satisfies the regular expression [0-9A-Za-z]*",
 	faultPrincipal:     "Invalid principal in policy: %s",
 	faultAction:        "Actions/Conditions must be prefaced by a vendor, e.g., iam, sdb, ec2, etc.",
@@ -111,76 +111,76 @@ var identityWords = [...]string{
 	faultValue:         "Syntax errors in policy.",
 	faultActionApplies: "Syntax errors in policy.",
 	faultKeyApplies:    "Syntax errors in policy.",
-	faultMany:          "Syntax errors in policy.",
+	faultTooMany:       "Syntax errors in policy.",
 }
 
 // maxQuotedLen is the maximum number of bytes of a document that an error quotes at a time.
-const maxQuoted = 200
+const maxQuotedLen = 200
 
 // truncate shortens text to maxQuotedLen bytes for use in an error message.
-func short(text string) string {
-	if len(text) > maxQuoted {
-		text = strings.ToValidUTF8(text[:maxQuoted], "") + "…"
+func truncate(text string) string {
+	if len(text) > maxQuotedLen {
+		text = strings.ToValidUTF8(text[:maxQuotedLen], "") + "…"
 	}
 	return text
 }
 
-func quoted(text string) string { return `"` + short(text) + `"` }
+func quoted(text string) string { return `"` + truncate(text) + `"` }
 
 // newError returns the Error for a fault. subject is the offending name or value, for messages that
 // quote it. cause explains the problem and how to fix it.
-func (r Rules) refuse(f fault, what, cause string) error {
-	what = short(what)
-	code, words := CodeMalformedPolicyDocument, identityWords[f]
+func (r Rules) newError(f fault, subject, cause string) error {
+	subject = truncate(subject)
+	code, message := CodeMalformedPolicyDocument, iamMessages[f]
 	switch {
 	case r.Kind == Bucket:
-		code, words = CodeMalformedPolicy, bucketWords[f]
+		code, message = CodeMalformedPolicy, s3Messages[f]
 	case f == faultMissing || f == faultEmpty:
-		words = missingWords(r.Kind, what)
+		message = missingElementMessage(r.Kind, subject)
 	case r.Kind == Trust && f == faultJSON:
-		words = bucketWords[f]
+		message = s3Messages[f]
 	}
-	return &Error{Code: code, Message: quote(words, what), Cause: cause}
+	return &Error{Code: code, Message: fillTemplate(message, subject), Cause: cause}
 }
 
 // withStatement prefixes the cause of an Error with the statement's 1-based number and its Sid.
-func at(err error, index int, sid string) error {
+func withStatement(err error, index int, sid string) error {
 	if e, ok := AsError(err); ok {
-		place := "statement " + strconv.Itoa(index+1)
+		location := "statement " + strconv.Itoa(index+1)
 		if sid != "" {
-			place += " " + quoted(sid)
+			location += " " + quoted(sid)
 		}
 		if e.Cause != "" {
-			place += ": "
+			location += ": "
 		}
-		e.Cause = place + e.Cause
+		e.Cause = location + e.Cause
 	}
 	return err
 }
 
-func missingWords(k Kind, what string) string {
+func missingElementMessage(k Kind, element string) string {
 	switch {
-	case what == "Action":
+	case element == "Action":
 		return "Policy statement must contain actions."
-	case what == "Resource":
+	case element == "Resource":
 		return "Policy statement must contain resources."
-	case what == "Principal" && k == Trust:
+	case element == "Principal" && k == Trust:
 		return "Missing required field Principal"
 	}
 	return "Syntax errors in policy."
 }
 
-func quote(words, what string) string {
-	for i := 0; i+1 < len(words); i++ {
-		if words[i] == '%' && words[i+1] == 's' {
-			return words[:i] + what + words[i+2:]
+func fillTemplate(template, arg string) string {
+	for i := 0; i+1 < len(template); i++ {
+		if template[i] == '%' && template[i+1] == 's' {
+			return template[:i] + arg + template[i+2:]
 		}
 	}
-	return words
+	return template
 }
 
 // errTooLarge returns the error for a document that exceeds limit bytes, excluding white space.
-func (r Rules) tooLarge(limit int, cause string) error {
+func (r Rules) errTooLarge(limit int, cause string) error {
 	switch r.Kind {
 	case Bucket:
 		return &Error{CodeMalformedPolicy, fmt.Sprintf("Normalized policy document exceeds the maximum allowed size of %d bytes", limit), cause}

@@ -20,7 +20,7 @@ type Policies struct {
 	RestrictPublicBuckets bool
 	// RootAccessRemoved reports whether the bucket policy was set with
 	// x-amz-confirm-remove-self-bucket-access. The policy can then lock out the owner's root too.
-	RootGaveUp bool
+	RootAccessRemoved bool
 }
 
 // Effect is the outcome of an evaluation.
@@ -74,57 +74,57 @@ const (
 )
 
 // statementMatch identifies a statement that applies to the request.
-type hit struct {
+type statementMatch struct {
 	policy *Policy
 	index  int
-	grade  grade
+	grade  matchGrade
 }
 
-func (h hit) decision(effect Effect) Decision {
+func (h statementMatch) decision(effect Effect) Decision {
 	return Decision{Effect: effect, By: h.policy.kind.String(), Policy: h.policy.name, Sid: h.policy.statements[h.index].sid, Statement: h.index}
 }
 
-func implied(effect Effect, by string) Decision {
+func implicitDecision(effect Effect, by string) Decision {
 	return Decision{Effect: effect, By: by, Statement: -1}
 }
 
 // findMatches stores the policy's first matching Deny statement in deny. It updates allow with the
 // Allow statement that matches the principal most specifically.
-func (p *Policy) scan(e *env, deny, allow *hit) {
+func (p *Policy) findMatches(e *env, deny, allow *statementMatch) {
 	for i := range p.statements {
 		s := &p.statements[i]
 		if s.allow && allow.grade >= gradeEntity && (s.principals == nil || allow.grade == gradeSession) {
 			continue // cannot improve on the existing Allow
 		}
-		g := s.applies(e)
+		g := s.match(e)
 		switch {
 		case g == gradeNone:
 		case !s.allow:
-			*deny = hit{p, i, g}
+			*deny = statementMatch{p, i, g}
 			return
 		case g > allow.grade:
-			*allow = hit{p, i, g}
+			*allow = statementMatch{p, i, g}
 		}
 	}
 }
 
 // matchSet holds the matching statements for each kind of policy.
-type verdicts struct {
-	bucketDeny, deny, bucket, identity, session hit
+type matchSet struct {
+	bucketDeny, deny, bucket, identity, session statementMatch
 }
 
-func gather(e *env, p *Policies) (v verdicts) {
+func collectMatches(e *env, p *Policies) (v matchSet) {
 	if p.Bucket != nil {
-		p.Bucket.scan(e, &v.bucketDeny, &v.bucket)
+		p.Bucket.findMatches(e, &v.bucketDeny, &v.bucket)
 	}
 	for _, q := range p.Identity {
 		if v.deny.policy == nil {
-			q.scan(e, &v.deny, &v.identity)
+			q.findMatches(e, &v.deny, &v.identity)
 		}
 	}
 	for _, q := range p.Session {
 		if v.deny.policy == nil {
-			q.scan(e, &v.deny, &v.session)
+			q.findMatches(e, &v.deny, &v.session)
 		}
 	}
 	return v
@@ -133,30 +133,30 @@ func gather(e *env, p *Policies) (v verdicts) {
 // Evaluate reports whether the policies allow or deny a request.
 func Evaluate(r *Request, p *Policies) Decision {
 	e := newEnv(r)
-	v := gather(&e, p)
+	v := collectMatches(&e, p)
 	if v.deny.policy != nil {
 		return v.deny.decision(ExplicitDeny)
 	}
-	if v.bucketDeny.policy != nil && !keepsPolicy(&e, p) {
+	if v.bucketDeny.policy != nil && !isOwnerManagingPolicy(&e, p) {
 		return v.bucketDeny.decision(ExplicitDeny)
 	}
-	if !bucketCounts(r, p) {
-		v.bucket = hit{}
+	if !canBucketPolicyAllow(r, p) {
+		v.bucket = statementMatch{}
 	}
 	switch {
 	case r.Principal.Type == Anonymous || r.Principal.Type == Service:
-		return v.withoutAccount(p)
+		return v.decideWithoutAccount(p)
 	case r.Resource.owner() == "" || r.Resource.owner() == r.Principal.Account:
-		return v.within(r, p)
+		return v.decideSameAccount(r, p)
 	}
-	return v.across(r, p)
+	return v.decideCrossAccount(r, p)
 }
 
 // isOwnerManagingPolicy reports whether the root of the bucket's owner is getting, putting or
 // deleting the bucket policy. The policy cannot deny this unless RootAccessRemoved is set, so the
 // owner can always repair it.
-func keepsPolicy(e *env, p *Policies) bool {
-	if e.Principal.Type != Root || e.Principal.Account == "" || e.Principal.Account != e.Resource.BucketOwner || p.RootGaveUp {
+func isOwnerManagingPolicy(e *env, p *Policies) bool {
+	if e.Principal.Type != Root || e.Principal.Account == "" || e.Principal.Account != e.Resource.BucketOwner || p.RootAccessRemoved {
 		return false
 	}
 	for _, a := range [...]string{GetBucketPolicy, PutBucketPolicy, DeleteBucketPolicy} {
@@ -168,7 +168,7 @@ func keepsPolicy(e *env, p *Policies) bool {
 }
 
 // canBucketPolicyAllow reports whether the bucket policy's Allow statements apply to the request.
-func bucketCounts(r *Request, p *Policies) bool {
+func canBucketPolicyAllow(r *Request, p *Policies) bool {
 	if p.Bucket == nil || r.Resource.BucketOwner == "" || r.Resource.owner() != r.Resource.BucketOwner {
 		return false
 	}
@@ -178,64 +178,64 @@ func bucketCounts(r *Request, p *Policies) bool {
 
 // decideWithoutAccount decides a request by an anonymous or service principal, which has no
 // identity policies.
-func (v *verdicts) withoutAccount(p *Policies) Decision {
+func (v *matchSet) decideWithoutAccount(p *Policies) Decision {
 	switch {
 	case v.bucket.policy != nil:
 		return v.bucket.decision(Allow)
 	case p.ACL:
-		return implied(Allow, ByACL)
+		return implicitDecision(Allow, ByACL)
 	}
-	return implied(ImplicitDeny, Bucket.String())
+	return implicitDecision(ImplicitDeny, Bucket.String())
 }
 
 // decideSameAccount decides a request by a principal in the account that owns the resource.
-func (v *verdicts) within(r *Request, p *Policies) Decision {
+func (v *matchSet) decideSameAccount(r *Request, p *Policies) Decision {
 	switch {
 	case v.bucket.grade == gradeSession:
 		return v.bucket.decision(Allow)
 	case len(p.Session) > 0 && v.session.policy == nil:
-		return implied(ImplicitDeny, Session.String())
+		return implicitDecision(ImplicitDeny, Session.String())
 	case v.identity.policy != nil:
 		return v.identity.decision(Allow)
 	case v.bucket.grade >= gradeEntity:
 		return v.bucket.decision(Allow)
 	case r.Principal.Type == Root:
-		return implied(Allow, byRoot)
+		return implicitDecision(Allow, byRoot)
 	}
-	return implied(ImplicitDeny, Identity.String())
+	return implicitDecision(ImplicitDeny, Identity.String())
 }
 
 // decideCrossAccount decides a request by a principal in another account. Both accounts must allow
 // it.
-func (v *verdicts) across(r *Request, p *Policies) Decision {
+func (v *matchSet) decideCrossAccount(r *Request, p *Policies) Decision {
 	switch {
 	case v.identity.policy == nil && r.Principal.Type != Root:
-		return implied(ImplicitDeny, Identity.String())
+		return implicitDecision(ImplicitDeny, Identity.String())
 	case len(p.Session) > 0 && v.session.policy == nil:
-		return implied(ImplicitDeny, Session.String())
+		return implicitDecision(ImplicitDeny, Session.String())
 	case v.bucket.policy != nil:
 		return v.bucket.decision(Allow)
 	case p.ACL:
-		return implied(Allow, ByACL)
+		return implicitDecision(Allow, ByACL)
 	}
-	return implied(ImplicitDeny, Bucket.String())
+	return implicitDecision(ImplicitDeny, Bucket.String())
 }
 
 // EvaluateAssumeRole decides whether a principal can assume a role. It works like Evaluate, with
 // the trust policy in place of the bucket policy. r.Resource must hold the role's ARN, and the
 // role's account as BucketOwner.
-func MayAssume(r *Request, trust *Policy, own []*Policy, session []*Policy) Decision {
+func EvaluateAssumeRole(r *Request, trust *Policy, identity []*Policy, session []*Policy) Decision {
 	if r.Principal.Type == Anonymous {
-		return implied(ImplicitDeny, Trust.String())
+		return implicitDecision(ImplicitDeny, Trust.String())
 	}
-	d := Evaluate(r, &Policies{Identity: own, Session: session, Bucket: trust})
+	d := Evaluate(r, &Policies{Identity: identity, Session: session, Bucket: trust})
 	// An identity policy alone cannot allow assuming a role, even in the same account.
 	if d.Effect == Allow && d.By != Trust.String() {
 		e := newEnv(r)
-		var deny, allow hit
-		trust.scan(&e, &deny, &allow)
+		var deny, allow statementMatch
+		trust.findMatches(&e, &deny, &allow)
 		if allow.policy == nil {
-			return implied(ImplicitDeny, Trust.String())
+			return implicitDecision(ImplicitDeny, Trust.String())
 		}
 	}
 	return d

@@ -12,39 +12,39 @@ const (
 )
 
 // providerARNMarker separates the account from the provider name in a provider's ARN.
-const providerPart = ":oidc-provider/"
+const providerARNMarker = ":oidc-provider/"
 
 // EvaluateWebIdentity decides whether a caller with an identity provider's token can assume a role
 // or tag its session. Only the role's trust policy applies. It must name the provider, because "*"
 // matches only principals with credentials. r.Principal must hold the provider's ARN, and r.Keys
 // the claims.
-func MayAssumeByToken(r *Request, trust *Policy) Decision {
+func EvaluateWebIdentity(r *Request, trust *Policy) Decision {
 	e := newEnv(r)
 	allowed := -1
 	for i := range trust.statements {
 		s := &trust.statements[i]
 		switch {
-		case s.applies(&e) == gradeNone:
+		case s.match(&e) == gradeNone:
 		case !s.allow:
-			return hit{trust, i, gradeEntity}.decision(ExplicitDeny)
-		case allowed < 0 && s.admits(&e):
+			return statementMatch{trust, i, gradeEntity}.decision(ExplicitDeny)
+		case allowed < 0 && s.trustsProviderUser(&e):
 			allowed = i
 		}
 	}
 	if allowed < 0 {
-		return implied(ImplicitDeny, Trust.String())
+		return implicitDecision(ImplicitDeny, Trust.String())
 	}
-	return hit{trust, allowed, gradeEntity}.decision(Allow)
+	return statementMatch{trust, allowed, gradeEntity}.decision(Allow)
 }
 
 // trustsProviderUser reports whether the statement names the token's provider and is restricted to
 // some of its users. Policies stored by releases without OpenID Connect may lack that restriction.
-func (s *statement) admits(e *env) bool {
-	return s.principals.hasEntity(&e.Principal) && (e.Action != AssumeRoleWithWebIdentity || s.narrows(e.Principal.ARN))
+func (s *statement) trustsProviderUser(e *env) bool {
+	return s.principals.hasEntity(&e.Principal) && (e.Action != AssumeRoleWithWebIdentity || s.restrictsUsers(e.Principal.ARN))
 }
 
 // FailedCondition is a trust policy condition that a token does not satisfy.
-type Miss struct {
+type FailedCondition struct {
 	Statement int      `json:"statement"` // 1-based
 	Sid       string   `json:"sid,omitempty"`
 	Operator  string   `json:"operator"`
@@ -55,20 +55,20 @@ type Miss struct {
 
 // FailedConditions returns the unmet conditions of the Allow statements that match the request's
 // action and name its provider. named reports whether there is any such statement.
-func (p *Policy) Misses(r *Request) (all []Miss, named bool) {
+func (p *Policy) FailedConditions(r *Request) (all []FailedCondition, named bool) {
 	e := newEnv(r)
 	for i := range p.statements {
 		s := &p.statements[i]
-		if !s.allow || s.hasAction(e.action) == s.notAction || !s.principals.hasEntity(&r.Principal) {
+		if !s.allow || s.matchesAction(e.action) == s.notAction || !s.principals.hasEntity(&r.Principal) {
 			continue
 		}
 		named = true
 		for j := range s.conditions {
 			c := &s.conditions[j]
-			if c.holds(&e) {
+			if c.evaluate(&e) {
 				continue
 			}
-			m := Miss{Statement: i + 1, Sid: s.sid, Operator: c.operatorText, Key: c.keyText, Have: append([]string{}, e.lookup(c.key)...)}
+			m := FailedCondition{Statement: i + 1, Sid: s.sid, Operator: c.operatorText, Key: c.keyText, Have: append([]string{}, e.lookupKey(c.key)...)}
 			for _, v := range c.values {
 				m.Want = append(m.Want, v.text)
 			}
@@ -79,13 +79,13 @@ func (p *Policy) Misses(r *Request) (all []Miss, named bool) {
 }
 
 // validateFederated rejects a statement that allows every user of an identity provider.
-func (r Rules) checkFederated(s *statement) error {
-	if !s.allow || s.hasAction(strings.ToLower(AssumeRoleWithWebIdentity)) == s.notAction {
+func (r Rules) validateFederated(s *statement) error {
+	if !s.allow || s.matchesAction(strings.ToLower(AssumeRoleWithWebIdentity)) == s.notAction {
 		return nil
 	}
 	for _, arn := range s.principals.arns {
-		if _, provider, ok := strings.Cut(arn, providerPart); ok && !s.narrows(arn) {
-			return &Error{CodeMalformedPolicyDocument, "The trust policy lets every user of the identity provider " + short(provider) + " assume the role.",
+		if _, provider, ok := strings.Cut(arn, providerARNMarker); ok && !s.restrictsUsers(arn) {
+			return &Error{CodeMalformedPolicyDocument, "The trust policy lets every user of the identity provider " + truncate(provider) + " assume the role.",
 				"add a condition on a claim that identifies users, such as StringEquals with " + quoted(provider+":sub") + "; the audience is the same for all users of an application"}
 		}
 	}
@@ -97,21 +97,21 @@ var sharedClaims = []string{"aud", "iss", "exp", "iat", "nbf", "auth_time", "jti
 
 // restrictsUsers reports whether the statement has a condition on a claim that excludes some of the
 // provider's users.
-func (s *statement) narrows(arn string) bool {
-	_, provider, _ := strings.Cut(arn, providerPart)
+func (s *statement) restrictsUsers(arn string) bool {
+	_, provider, _ := strings.Cut(arn, providerARNMarker)
 	provider = strings.ToLower(strings.TrimSuffix(provider, "/"))
 	return slices.ContainsFunc(s.conditions, func(c condition) bool {
 		claim, ok := strings.CutPrefix(c.key, provider)
 		claim, colon := strings.CutPrefix(strings.TrimPrefix(claim, "/"), ":")
 		ok = ok && colon && !slices.Contains(sharedClaims, claim)
 		// The tags of a web identity session come only from the token, so they count as claims.
-		return (ok || c.key == "aws:tagkeys" || strings.HasPrefix(c.key, "aws:requesttag/")) && c.selects()
+		return (ok || c.key == "aws:tagkeys" || strings.HasPrefix(c.key, "aws:requesttag/")) && c.isSelective()
 	})
 }
 
 // isSelective reports whether the condition requires the key to be present and to match a specific
 // number or some literal text.
-func (c *condition) selects() bool {
+func (c *condition) isSelective() bool {
 	if c.negate || c.ifExists || c.set == setAll || len(c.values) == 0 {
 		return false
 	}
@@ -119,7 +119,7 @@ func (c *condition) selects() bool {
 	case classNumeric:
 		return c.order == equal
 	case classString, classFold, classLike:
-		return !slices.ContainsFunc(c.values, func(v value) bool {
+		return !slices.ContainsFunc(c.values, func(v conditionValue) bool {
 			return !slices.ContainsFunc(v.pattern.tokens, func(t token) bool { return t.kind == literal && t.text != "" })
 		})
 	}

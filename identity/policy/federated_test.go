@@ -15,14 +15,14 @@ const (
 	idpARN  = "arn:aws:iam::111111111111:oidc-provider/" + idpName
 )
 
-func trustOf(t testing.TB, statements string, strict bool) (*Policy, error) {
+func compileTrust(t testing.TB, statements string, strict bool) (*Policy, error) {
 	t.Helper()
 	statements = strings.NewReplacer("IDP:", idpName+":", "IDPARN", idpARN).Replace(statements)
 	return Compile([]byte(`{"Version":"2012-10-17","Statement":[`+statements+`]}`), Rules{Kind: Trust, Account: "111111111111", Strict: strict})
 }
 
 // bearerRequest returns a web identity request. claims holds alternating names and values.
-func bearer(action string, claims ...string) *Request {
+func bearerRequest(action string, claims ...string) *Request {
 	r := &Request{Action: action, Resource: Resource{ARN: "arn:aws:iam::111111111111:role/r", BucketOwner: "111111111111"},
 		Principal: Principal{Type: Federated, ARN: idpARN}, Keys: map[string][]string{}}
 	for i := 0; i < len(claims); i += 2 {
@@ -37,7 +37,7 @@ func bearer(action string, claims ...string) *Request {
 
 const federated = `{"Effect":"Allow","Principal":{"Federated":"IDPARN"},"Action":"sts:AssumeRoleWithWebIdentity","Condition":`
 
-func TestMayAssumeByToken(t *testing.T) {
+func TestEvaluateWebIdentity(t *testing.T) {
 	for _, c := range []struct {
 		name, statements string
 		claims           []string
@@ -56,25 +56,25 @@ func TestMayAssumeByToken(t *testing.T) {
 		{"denied to all", federated + `{"StringEquals":{"IDP:sub":"ann"}}},{"Effect":"Deny","Principal":"*","Action":"sts:*","Condition":{"StringEquals":{"IDP:email":"a@b"}}}`, []string{"sub", "ann", "email", "a@b"}, false},
 		{"denied to others", federated + `{"StringEquals":{"IDP:sub":"ann"}}},{"Effect":"Deny","NotPrincipal":{"Federated":"IDPARN"},"Action":"sts:*"}`, []string{"sub", "ann"}, true},
 	} {
-		p, err := trustOf(t, c.statements, false)
+		p, err := compileTrust(t, c.statements, false)
 		if err != nil {
 			t.Fatalf("%s: %v", c.name, err)
 		}
-		if d := MayAssumeByToken(bearer(AssumeRoleWithWebIdentity, c.claims...), p); d.Allowed() != c.want {
+		if d := EvaluateWebIdentity(bearerRequest(AssumeRoleWithWebIdentity, c.claims...), p); d.Allowed() != c.want {
 			t.Errorf("%s: %+v", c.name, d)
 		}
 	}
 }
 
 // A statement for an identity provider grants nothing to principals with credentials.
-func TestFederatedStatementIsForTokensAlone(t *testing.T) {
-	p, err := trustOf(t, strings.Replace(federated, "AssumeRoleWithWebIdentity", "*", 1)+`{"StringLike":{"aws:RequestTag/Team":"a*"}}}`, true)
+func TestFederatedStatementAppliesOnlyToTokens(t *testing.T) {
+	p, err := compileTrust(t, strings.Replace(federated, "AssumeRoleWithWebIdentity", "*", 1)+`{"StringLike":{"aws:RequestTag/Team":"a*"}}}`, true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := bearer("sts:AssumeRole", "aws:requesttag/team", "a")
+	r := bearerRequest("sts:AssumeRole", "aws:requesttag/team", "a")
 	r.Principal = Principal{Type: User, Account: "111111111111", ARN: "arn:aws:iam::111111111111:user/ann", ID: "AIDA"}
-	if d := MayAssume(r, p, []*Policy{allowEverything(t)}, nil); d.Allowed() {
+	if d := EvaluateAssumeRole(r, p, []*Policy{allowEverything(t)}, nil); d.Allowed() {
 		t.Errorf("%+v", d)
 	}
 }
@@ -89,7 +89,7 @@ func allowEverything(t *testing.T) *Policy {
 	return p
 }
 
-func TestTrustInAllUsersIsRefused(t *testing.T) {
+func TestTrustingAllProviderUsersIsRejected(t *testing.T) {
 	for conditions, good := range map[string]bool{
 		`{}`:                                                        false,
 		`{"StringEquals":{"IDP:aud":"app"}}`:                        false,
@@ -110,21 +110,21 @@ func TestTrustInAllUsersIsRefused(t *testing.T) {
 		`{"ForAnyValue:StringEquals":{"IDP:groups":["a","b"]}}`:     true,
 		`{"StringEquals":{"aws:RequestTag/Team":"a"}}`:              true,
 	} {
-		p, err := trustOf(t, federated+conditions+`}`, true)
+		p, err := compileTrust(t, federated+conditions+`}`, true)
 		if (err == nil) != good {
 			t.Errorf("%s: %v", conditions, err)
 		}
-		if e, ok := AsError(err); !good && (!ok || e.Code != CodeMalformedPolicyDocument || !strings.Contains(e.Told(), "every user of the identity provider "+idpName) || !strings.Contains(e.Told(), idpName+":sub")) {
+		if e, ok := AsError(err); !good && (!ok || e.Code != CodeMalformedPolicyDocument || !strings.Contains(e.ClientMessage(), "every user of the identity provider "+idpName) || !strings.Contains(e.ClientMessage(), idpName+":sub")) {
 			t.Errorf("%s: error %v does not explain the cause", conditions, err)
 		}
-		if old, err := trustOf(t, federated+conditions+`}`, false); err != nil || good && old.String() != p.String() {
+		if old, err := compileTrust(t, federated+conditions+`}`, false); err != nil || good && old.String() != p.String() {
 			t.Errorf("%s does not compile as a stored policy: %v", conditions, err)
 		}
 	}
 }
 
 // No trust policy that passes the strict checks may allow a user that it does not list.
-func TestNoNewTrustPolicyAdmitsStrangers(t *testing.T) {
+func TestStrictTrustPolicyDeniesUnlistedUsers(t *testing.T) {
 	accepted := 0
 	rapid.Check(t, func(t *rapid.T) {
 		operators := map[string]map[string]any{}
@@ -147,7 +147,7 @@ func TestNoNewTrustPolicyAdmitsStrangers(t *testing.T) {
 			return
 		}
 		accepted++
-		r := bearer(AssumeRoleWithWebIdentity, "sub", "stranger", "aud", "app", "groups", "zz", "aws:requesttag/team", "zz", "aws:sourceip", "10.0.0.1")
+		r := bearerRequest(AssumeRoleWithWebIdentity, "sub", "stranger", "aud", "app", "groups", "zz", "aws:requesttag/team", "zz", "aws:sourceip", "10.0.0.1")
 		if rapid.Bool().Draw(t, "no groups") {
 			delete(r.Keys, strings.ToLower(idpName)+":groups")
 		}
@@ -156,7 +156,7 @@ func TestNoNewTrustPolicyAdmitsStrangers(t *testing.T) {
 			slashed[strings.Replace(k, strings.ToLower(idpName)+":", strings.ToLower(idpName)+"/:", 1)] = v
 		}
 		r.Keys = slashed
-		if d := MayAssumeByToken(r, p); d.Allowed() {
+		if d := EvaluateWebIdentity(r, p); d.Allowed() {
 			t.Fatalf("%s allows an unlisted user", text)
 		}
 	})
@@ -165,17 +165,17 @@ func TestNoNewTrustPolicyAdmitsStrangers(t *testing.T) {
 	}
 }
 
-func TestMissesHaveBothValues(t *testing.T) {
-	p, err := trustOf(t, `{"Sid":"Pods","Effect":"Allow","Principal":{"Federated":"IDPARN"},"Action":"sts:AssumeRoleWithWebIdentity","Condition":{"StringEquals":{"IDP:sub":["ann","bob"],"IDP:aud":"app"},"StringLike":{"IDP:team":"a*"}}}`, true)
+func TestFailedConditionsReportBothValues(t *testing.T) {
+	p, err := compileTrust(t, `{"Sid":"Pods","Effect":"Allow","Principal":{"Federated":"IDPARN"},"Action":"sts:AssumeRoleWithWebIdentity","Condition":{"StringEquals":{"IDP:sub":["ann","bob"],"IDP:aud":"app"},"StringLike":{"IDP:team":"a*"}}}`, true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	misses, named := p.Misses(bearer(AssumeRoleWithWebIdentity, "sub", "eve", "aud", "app"))
+	misses, named := p.FailedConditions(bearerRequest(AssumeRoleWithWebIdentity, "sub", "eve", "aud", "app"))
 	want := fmt.Sprintf("[{1 Pods StringEquals %[1]s:sub [ann bob] [eve]} {1 Pods StringLike %[1]s:team [a*] []}]", idpName)
 	if got := fmt.Sprint(misses); !named || got != want {
 		t.Errorf("%v %s\nwant %s", named, got, want)
 	}
-	if _, named := p.Misses(bearer("sts:AssumeRole")); named {
+	if _, named := p.FailedConditions(bearerRequest("sts:AssumeRole")); named {
 		t.Error("a statement for a different action was matched")
 	}
 }

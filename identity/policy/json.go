@@ -15,7 +15,7 @@ import (
 const maxDepth = 6
 
 var (
-	errDepth     = errors.New("nesting is too deep for a policy")
+	errTooDeep   = errors.New("nesting is too deep for a policy")
 	errDuplicate = errors.New("duplicate key in object")
 	errEncoding  = errors.New("invalid UTF-8; save the document as UTF-8")
 	errTrailing  = errors.New("unexpected text after the closing brace")
@@ -25,19 +25,19 @@ var (
 // node is a JSON value. Numbers and Booleans are kept as text, because AWS treats them as strings
 // in conditions.
 type node struct {
-	form    form
+	typ     jsonType
 	text    string   // for a string or scalar
 	items   []node   // for an array
 	members []member // for an object, in document order
 }
 
-type form uint8
+type jsonType uint8
 
 const (
-	formString form = iota
-	formScalar
-	formArray
-	formObject
+	jsonString jsonType = iota
+	jsonScalar
+	jsonArray
+	jsonObject
 )
 
 type member struct {
@@ -48,13 +48,13 @@ type member struct {
 // parseJSON parses a document that consists of exactly one JSON value. It rejects duplicate object
 // keys, compared exactly, because parsers disagree on which one applies. On error it also returns
 // the byte offset of the problem.
-func readJSON(doc []byte) (node, int, error) {
+func parseJSON(doc []byte) (node, int, error) {
 	if !utf8.Valid(doc) {
-		return node{}, len(doc) - len(afterUTF8(doc)), errEncoding
+		return node{}, len(doc) - len(skipValidUTF8(doc)), errEncoding
 	}
 	d := json.NewDecoder(bytes.NewReader(doc))
 	d.UseNumber()
-	n, err := readValue(d, 0)
+	n, err := decodeValue(d, 0)
 	if err == nil {
 		if _, more := d.Token(); !errors.Is(more, io.EOF) {
 			err = errTrailing
@@ -69,7 +69,7 @@ func readJSON(doc []byte) (node, int, error) {
 }
 
 // skipValidUTF8 returns the rest of text, starting at its first invalid UTF-8 byte.
-func afterUTF8(text []byte) []byte {
+func skipValidUTF8(text []byte) []byte {
 	for len(text) > 0 {
 		r, size := utf8.DecodeRune(text)
 		if r == utf8.RuneError && size == 1 {
@@ -80,37 +80,37 @@ func afterUTF8(text []byte) []byte {
 	return text
 }
 
-func readValue(d *json.Decoder, depth int) (node, error) {
+func decodeValue(d *json.Decoder, depth int) (node, error) {
 	t, err := d.Token()
 	if err != nil {
 		return node{}, err
 	}
 	switch t := t.(type) {
 	case string:
-		return node{form: formString, text: t}, nil
+		return node{typ: jsonString, text: t}, nil
 	case json.Number:
-		return node{form: formScalar, text: t.String()}, nil
+		return node{typ: jsonScalar, text: t.String()}, nil
 	case bool:
 		if t {
-			return node{form: formScalar, text: "true"}, nil
+			return node{typ: jsonScalar, text: "true"}, nil
 		}
-		return node{form: formScalar, text: "false"}, nil
+		return node{typ: jsonScalar, text: "false"}, nil
 	case json.Delim:
 		if depth++; depth > maxDepth {
-			return node{}, errDepth
+			return node{}, errTooDeep
 		}
 		if t == '[' {
-			return readArray(d, depth)
+			return decodeArray(d, depth)
 		}
-		return readObject(d, depth)
+		return decodeObject(d, depth)
 	}
 	return node{}, errNull
 }
 
-func readArray(d *json.Decoder, depth int) (node, error) {
-	n := node{form: formArray}
+func decodeArray(d *json.Decoder, depth int) (node, error) {
+	n := node{typ: jsonArray}
 	for d.More() {
-		v, err := readValue(d, depth)
+		v, err := decodeValue(d, depth)
 		if err != nil {
 			return node{}, err
 		}
@@ -120,8 +120,8 @@ func readArray(d *json.Decoder, depth int) (node, error) {
 	return n, err
 }
 
-func readObject(d *json.Decoder, depth int) (node, error) {
-	n := node{form: formObject}
+func decodeObject(d *json.Decoder, depth int) (node, error) {
+	n := node{typ: jsonObject}
 	seen := map[string]bool{}
 	for d.More() {
 		t, err := d.Token()
@@ -133,7 +133,7 @@ func readObject(d *json.Decoder, depth int) (node, error) {
 			return node{}, fmt.Errorf("%w: %s", errDuplicate, quoted(name))
 		}
 		seen[name] = true
-		v, err := readValue(d, depth)
+		v, err := decodeValue(d, depth)
 		if err != nil {
 			return node{}, err
 		}
@@ -144,14 +144,14 @@ func readObject(d *json.Decoder, depth int) (node, error) {
 }
 
 // stringValues returns the values of a string or an array of strings.
-func (n node) strings() ([]string, bool) {
-	switch n.form {
-	case formString:
+func (n node) stringValues() ([]string, bool) {
+	switch n.typ {
+	case jsonString:
 		return []string{n.text}, true
-	case formArray:
+	case jsonArray:
 		all := make([]string, 0, len(n.items))
 		for _, i := range n.items {
-			if i.form != formString {
+			if i.typ != jsonString {
 				return nil, false
 			}
 			all = append(all, i.text)
@@ -163,14 +163,14 @@ func (n node) strings() ([]string, bool) {
 
 // scalarValues returns the text of a string, number or Boolean, or of each element in an array of
 // these.
-func (n node) scalars() ([]string, bool) {
-	switch n.form {
-	case formString, formScalar:
+func (n node) scalarValues() ([]string, bool) {
+	switch n.typ {
+	case jsonString, jsonScalar:
 		return []string{n.text}, true
-	case formArray:
+	case jsonArray:
 		all := make([]string, 0, len(n.items))
 		for _, i := range n.items {
-			if i.form != formString && i.form != formScalar {
+			if i.typ != jsonString && i.typ != jsonScalar {
 				return nil, false
 			}
 			all = append(all, i.text)
@@ -181,13 +181,13 @@ func (n node) scalars() ([]string, bool) {
 }
 
 // describe formats the value for an error message.
-func (n node) shown() string {
-	switch n.form {
-	case formString:
+func (n node) describe() string {
+	switch n.typ {
+	case jsonString:
 		return quoted(n.text)
-	case formScalar:
-		return short(n.text)
-	case formArray:
+	case jsonScalar:
+		return truncate(n.text)
+	case jsonArray:
 		return "a list"
 	}
 	return "an object"
@@ -195,7 +195,7 @@ func (n node) shown() string {
 
 // describeStart returns an error detail that quotes the start of a document that is not a JSON
 // object.
-func beginning(text []byte) string {
+func describeStart(text []byte) string {
 	if len(text) == 0 {
 		return "the document is empty"
 	}
@@ -206,7 +206,7 @@ func beginning(text []byte) string {
 }
 
 // describeSyntaxError returns an error detail with the line and column of a JSON error.
-func position(doc []byte, offset int, err error) string {
+func describeSyntaxError(doc []byte, offset int, err error) string {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return "the document ends before its closing brace"
 	}

@@ -85,7 +85,7 @@ var s3Keys = map[string]keySet{
 
 // SupportsConditionKey reports whether an action supports an S3 condition key. Both are
 // case-insensitive.
-func HasKey(action, key string) bool {
+func SupportsConditionKey(action, key string) bool {
 	key = strings.ToLower(key)
 	groups, ok := s3Keys[key]
 	if at := strings.IndexByte(key, '/'); !ok && at > 0 {

@@ -11,99 +11,99 @@ import (
 // with AWS's code and message.
 func Compile(doc []byte, r Rules) (*Policy, error) {
 	if len(doc) > MaxRaw {
-		return nil, r.tooLong(int64(len(doc)))
+		return nil, r.errTooLong(int64(len(doc)))
 	}
 	trimmed := bytes.TrimLeft(doc, " \t\r\n")
 	if len(trimmed) == 0 || trimmed[0] != '{' {
-		return nil, r.refuse(faultNotJSON, "", beginning(trimmed))
+		return nil, r.newError(faultNotJSON, "", describeStart(trimmed))
 	}
-	n, at, err := readJSON(trimmed)
+	n, offset, err := parseJSON(trimmed)
 	if err != nil {
-		return nil, r.refuse(faultJSON, "", position(doc, len(doc)-len(trimmed)+at, err))
+		return nil, r.newError(faultJSON, "", describeSyntaxError(doc, len(doc)-len(trimmed)+offset, err))
 	}
 	var compact bytes.Buffer
 	if err := json.Compact(&compact, trimmed); err != nil {
-		return nil, r.refuse(faultJSON, "", err.Error())
+		return nil, r.newError(faultJSON, "", err.Error())
 	}
-	if compact.Len() > r.limit() {
-		return nil, r.tooLarge(r.limit(), fmt.Sprintf("the document has %d bytes, excluding white space", compact.Len()))
+	if compact.Len() > r.sizeLimit() {
+		return nil, r.errTooLarge(r.sizeLimit(), fmt.Sprintf("the document has %d bytes, excluding white space", compact.Len()))
 	}
 	p := &Policy{kind: r.Kind, name: r.Name, size: compact.Len()}
-	statements, err := r.readDocument(p, n)
+	statements, err := r.parseDocument(p, n)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.readStatements(p, statements); err != nil {
+	if err := r.parseStatements(p, statements); err != nil {
 		return nil, err
 	}
 	p.public = p.isPublic()
-	if n := p.singles(); n > maxSingles {
-		return nil, r.refuse(faultMany, "", fmt.Sprintf("the document has %d ? wildcards, but the maximum is %d", n, maxSingles))
+	if n := p.countQuestionMarks(); n > maxQuestionMarks {
+		return nil, r.newError(faultTooMany, "", fmt.Sprintf("the document has %d ? wildcards, but the maximum is %d", n, maxQuestionMarks))
 	}
-	p.keys = p.gatherKeys()
+	p.keys = p.collectConditionKeys()
 	return p, nil
 }
 
 // parseDocument parses the top-level elements and returns the unparsed statements. Their meaning
 // depends on Version, which may come after them.
-func (r Rules) readDocument(p *Policy, n node) ([]node, error) {
+func (r Rules) parseDocument(p *Policy, n node) ([]node, error) {
 	var statements *node
 	for i := range n.members {
 		switch m := &n.members[i]; m.name {
 		case "Version":
-			if p.version = m.value.text; m.value.form != formString || p.version != version2008 && p.version != version2012 {
-				return nil, r.refuse(faultVersion, m.value.text, "Version must be "+quoted(version2012)+" or "+quoted(version2008)+", but is "+m.value.shown())
+			if p.version = m.value.text; m.value.typ != jsonString || p.version != version2008 && p.version != version2012 {
+				return nil, r.newError(faultVersion, m.value.text, "Version must be "+quoted(version2012)+" or "+quoted(version2008)+", but is "+m.value.describe())
 			}
 		case "Id":
-			if p.id = m.value.text; m.value.form != formString {
-				return nil, r.refuse(faultSyntax, m.name, "Id must be a string")
+			if p.id = m.value.text; m.value.typ != jsonString {
+				return nil, r.newError(faultSyntax, m.name, "Id must be a string")
 			}
 		case "Statement":
 			statements = &m.value
 		default:
-			return nil, r.refuse(faultUnknown, m.name, "the allowed elements are Version, Id and Statement (case-sensitive), but the policy has "+quoted(m.name))
+			return nil, r.newError(faultUnknown, m.name, "the allowed elements are Version, Id and Statement (case-sensitive), but the policy has "+quoted(m.name))
 		}
 	}
 	switch {
 	case statements == nil:
-		return nil, r.refuse(faultMissing, "Statement", r.noStatement())
-	case statements.form == formObject:
+		return nil, r.newError(faultMissing, "Statement", r.missingStatementHint())
+	case statements.typ == jsonObject:
 		return []node{*statements}, nil
-	case statements.form != formArray:
-		return nil, r.refuse(faultSyntax, "Statement", "Statement must be an object or a list of objects")
+	case statements.typ != jsonArray:
+		return nil, r.newError(faultSyntax, "Statement", "Statement must be an object or a list of objects")
 	case len(statements.items) == 0 && r.Kind == Bucket:
 		return nil, &Error{CodeMalformedPolicy, "Could not parse the policy: Statement is empty!", ""}
 	case len(statements.items) == 0:
-		return nil, r.refuse(faultEmpty, "Statement", "Statement is empty")
+		return nil, r.newError(faultEmpty, "Statement", "Statement is empty")
 	case len(statements.items) > maxStatements:
-		return nil, r.refuse(faultMany, "", fmt.Sprintf("the document has %d statements, but the maximum is %d", len(statements.items), maxStatements))
+		return nil, r.newError(faultTooMany, "", fmt.Sprintf("the document has %d statements, but the maximum is %d", len(statements.items), maxStatements))
 	}
 	return statements.items, nil
 }
 
 // missingStatementHint returns the cause for a missing Statement. It is empty for bucket policies,
 // whose AWS message already names the element.
-func (r Rules) noStatement() string {
+func (r Rules) missingStatementHint() string {
 	if r.Kind == Bucket {
 		return ""
 	}
 	return "the document has no Statement"
 }
 
-func (r Rules) readStatements(p *Policy, nodes []node) error {
+func (r Rules) parseStatements(p *Policy, nodes []node) error {
 	sids := map[string]bool{}
 	for i, n := range nodes {
-		s, err := r.readStatement(n, p.version == version2012)
+		s, err := r.parseStatement(n, p.version == version2012)
 		if err != nil {
-			return at(err, i, s.sid)
+			return withStatement(err, i, s.sid)
 		}
 		// S3 accepts duplicate Sids and Sids with spaces, but IAM does not.
 		if r.Kind != Bucket && s.sid != "" {
 			if !isAlphanumeric(s.sid) {
-				return at(r.refuse(faultSid, s.sid, ""), i, s.sid)
+				return withStatement(r.newError(faultSid, s.sid, ""), i, s.sid)
 			}
 			if sids[s.sid] {
-				return at(r.refuse(faultSidTwice, s.sid, ""), i, s.sid)
+				return withStatement(r.newError(faultDuplicateSid, s.sid, ""), i, s.sid)
 			}
 			sids[s.sid] = true
 		}
@@ -117,9 +117,9 @@ type elements struct {
 	sid, effect, principal, notPrincipal, action, notAction, resource, notResource, condition *node
 }
 
-func (r Rules) readElements(n node) (e elements, err error) {
-	if n.form != formObject {
-		return e, r.refuse(faultSyntax, "Statement", "a statement must be an object")
+func (r Rules) parseElements(n node) (e elements, err error) {
+	if n.typ != jsonObject {
+		return e, r.newError(faultSyntax, "Statement", "a statement must be an object")
 	}
 	for i := range n.members {
 		v := &n.members[i].value
@@ -143,64 +143,64 @@ func (r Rules) readElements(n node) (e elements, err error) {
 		case "Condition":
 			e.condition = v
 		default:
-			return e, r.refuse(faultUnknown, n.members[i].name, "unknown element "+quoted(n.members[i].name)+"; the allowed elements (case-sensitive) are Sid, Effect, "+
+			return e, r.newError(faultUnknown, n.members[i].name, "unknown element "+quoted(n.members[i].name)+"; the allowed elements (case-sensitive) are Sid, Effect, "+
 				"Principal, NotPrincipal, Action, NotAction, Resource, NotResource and Condition")
 		}
 	}
 	for name, both := range map[string]bool{"Principal": e.principal != nil && e.notPrincipal != nil, "Action": e.action != nil && e.notAction != nil,
 		"Resource": e.resource != nil && e.notResource != nil} {
 		if both {
-			return e, r.refuse(faultSyntax, "", "a statement cannot have both "+name+" and Not"+name)
+			return e, r.newError(faultSyntax, "", "a statement cannot have both "+name+" and Not"+name)
 		}
 	}
 	return e, nil
 }
 
-func (r Rules) readStatement(n node, variables bool) (s statement, err error) {
-	e, err := r.readElements(n)
+func (r Rules) parseStatement(n node, variables bool) (s statement, err error) {
+	e, err := r.parseElements(n)
 	if err != nil {
 		return s, err
 	}
 	if e.sid != nil {
-		if s.sid = e.sid.text; e.sid.form != formString {
-			return s, r.refuse(faultSyntax, "Sid", "Sid must be a string")
+		if s.sid = e.sid.text; e.sid.typ != jsonString {
+			return s, r.newError(faultSyntax, "Sid", "Sid must be a string")
 		}
 	}
-	if err := r.readEffect(&s, e.effect); err != nil {
+	if err := r.parseEffect(&s, e.effect); err != nil {
 		return s, err
 	}
-	if err := r.readWho(&s, e.principal, e.notPrincipal); err != nil {
+	if err := r.parsePrincipalElement(&s, e.principal, e.notPrincipal); err != nil {
 		return s, err
 	}
-	if err := r.readActions(&s, e.action, e.notAction); err != nil {
+	if err := r.parseActions(&s, e.action, e.notAction); err != nil {
 		return s, err
 	}
-	if err := r.readResources(&s, e.resource, e.notResource, variables); err != nil {
+	if err := r.parseResources(&s, e.resource, e.notResource, variables); err != nil {
 		return s, err
 	}
 	if e.condition != nil {
 		s.hasCondition = true
-		if s.conditions, err = r.readConditions(*e.condition, variables); err != nil {
+		if s.conditions, err = r.parseConditions(*e.condition, variables); err != nil {
 			return s, err
 		}
 	}
 	switch {
 	case r.Strict && r.Kind == Bucket:
-		return s, r.checkApplies(&s)
+		return s, r.validateApplicability(&s)
 	case r.Strict && r.Kind == Trust:
-		return s, r.checkFederated(&s)
+		return s, r.validateFederated(&s)
 	}
 	return s, nil
 }
 
-func (r Rules) readEffect(s *statement, n *node) error {
+func (r Rules) parseEffect(s *statement, n *node) error {
 	switch {
 	case n == nil:
-		return r.refuse(faultMissing, "Effect", "Effect is missing")
-	case n.form != formString:
-		return r.refuse(faultSyntax, "Effect", `Effect must be "Allow" or "Deny"`)
+		return r.newError(faultMissing, "Effect", "Effect is missing")
+	case n.typ != jsonString:
+		return r.newError(faultSyntax, "Effect", `Effect must be "Allow" or "Deny"`)
 	case n.text != "Allow" && n.text != "Deny":
-		return r.refuse(faultEffect, n.text, `Effect must be "Allow" or "Deny" (case-sensitive), but is `+quoted(n.text))
+		return r.newError(faultEffect, n.text, `Effect must be "Allow" or "Deny" (case-sensitive), but is `+quoted(n.text))
 	}
 	s.allow = n.text == "Allow"
 	return nil
@@ -209,7 +209,7 @@ func (r Rules) readEffect(s *statement, n *node) error {
 // parsePrincipalElement parses Principal or NotPrincipal. Bucket and trust policies require one of
 // them, and other policies must have neither. NotPrincipal is only valid with Deny, because with
 // Allow it would grant access to everyone who is not listed.
-func (r Rules) readWho(s *statement, principal, notPrincipal *node) (err error) {
+func (r Rules) parsePrincipalElement(s *statement, principal, notPrincipal *node) (err error) {
 	named := r.Kind == Bucket || r.Kind == Trust
 	switch {
 	case !named && (principal != nil || notPrincipal != nil):
@@ -217,36 +217,36 @@ func (r Rules) readWho(s *statement, principal, notPrincipal *node) (err error) 
 	case !named:
 		return nil
 	case principal == nil && notPrincipal == nil:
-		return r.refuse(faultMissing, "Principal", "Principal is missing")
+		return r.newError(faultMissing, "Principal", "Principal is missing")
 	case notPrincipal != nil && s.allow:
-		return r.refuse(faultPrincipal, quoted("NotPrincipal"), "NotPrincipal can only be used with Deny")
+		return r.newError(faultPrincipal, quoted("NotPrincipal"), "NotPrincipal can only be used with Deny")
 	case notPrincipal != nil:
-		s.principals, err = r.readPrincipals(*notPrincipal, true)
+		s.principals, err = r.parsePrincipals(*notPrincipal, true)
 		return err
 	}
-	s.principals, err = r.readPrincipals(*principal, false)
+	s.principals, err = r.parsePrincipals(*principal, false)
 	return err
 }
 
-func (r Rules) readActions(s *statement, n, not *node) error {
+func (r Rules) parseActions(s *statement, n, not *node) error {
 	name := "Action"
 	if not != nil {
 		n, name, s.notAction = not, "NotAction", true
 	}
 	if n == nil {
-		return r.refuse(faultMissing, "Action", "Action is missing")
+		return r.newError(faultMissing, "Action", "Action is missing")
 	}
-	texts, ok := n.strings()
+	texts, ok := n.stringValues()
 	switch {
 	case !ok:
-		return r.refuse(faultSyntax, name, name+" must be a string or a list of strings")
+		return r.newError(faultSyntax, name, name+" must be a string or a list of strings")
 	case len(texts) == 0:
-		return r.refuse(faultEmpty, "Action", name+" is empty")
+		return r.newError(faultEmpty, "Action", name+" is empty")
 	}
 	for _, text := range texts {
 		a := action{text: text}
 		a.pattern, _ = parsePattern(strings.ToLower(text), true, false) // cannot fail without variables
-		if err := r.checkAction(a); err != nil {
+		if err := r.validateAction(a); err != nil {
 			return err
 		}
 		s.actions = append(s.actions, a)
@@ -254,7 +254,7 @@ func (r Rules) readActions(s *statement, n, not *node) error {
 	return nil
 }
 
-func (r Rules) readResources(s *statement, n, not *node, variables bool) error {
+func (r Rules) parseResources(s *statement, n, not *node, variables bool) error {
 	if r.Kind == Trust {
 		if n != nil || not != nil {
 			return &Error{CodeMalformedPolicyDocument, "Has prohibited field Resource", "a trust policy always applies to its own role"}
@@ -267,17 +267,17 @@ func (r Rules) readResources(s *statement, n, not *node, variables bool) error {
 		n, name, s.notResource = not, "NotResource", true
 	}
 	if n == nil {
-		return r.refuse(faultMissing, "Resource", "Resource is missing")
+		return r.newError(faultMissing, "Resource", "Resource is missing")
 	}
-	texts, ok := n.strings()
+	texts, ok := n.stringValues()
 	switch {
 	case !ok:
-		return r.refuse(faultSyntax, name, name+" must be a string or a list of strings")
+		return r.newError(faultSyntax, name, name+" must be a string or a list of strings")
 	case len(texts) == 0:
-		return r.refuse(faultEmpty, "Resource", name+" is empty")
+		return r.newError(faultEmpty, "Resource", name+" is empty")
 	}
 	for _, text := range texts {
-		one, err := r.readResource(text, variables)
+		one, err := r.parseResource(text, variables)
 		if err != nil {
 			return err
 		}

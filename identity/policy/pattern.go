@@ -42,7 +42,7 @@ func parsePattern(text string, wildcards, variables bool) (pattern, error) {
 			if err != nil {
 				return pattern{}, err
 			}
-			p.add(t)
+			p.appendToken(t)
 			text = rest
 			continue
 		}
@@ -51,7 +51,7 @@ func parsePattern(text string, wildcards, variables bool) (pattern, error) {
 			if text[0] == '*' {
 				kind = anyRun
 			}
-			p.add(token{kind: kind})
+			p.appendToken(token{kind: kind})
 			text = text[1:]
 			continue
 		}
@@ -59,14 +59,14 @@ func parsePattern(text string, wildcards, variables bool) (pattern, error) {
 		for n < len(text) && !(wildcards && (text[n] == '*' || text[n] == '?')) && !(variables && strings.HasPrefix(text[n:], "${")) {
 			n++
 		}
-		p.add(token{kind: literal, text: text[:n]})
+		p.appendToken(token{kind: literal, text: text[:n]})
 		text = text[n:]
 	}
 	return p, nil
 }
 
 // appendToken appends t to the pattern, merging adjacent literals and adjacent stars.
-func (p *pattern) add(t token) {
+func (p *pattern) appendToken(t token) {
 	n := len(p.tokens)
 	switch {
 	case t.kind == literal && n > 0 && p.tokens[n-1].kind == literal:
@@ -121,7 +121,7 @@ func variableKeys(patterns ...pattern) (keys []string) {
 }
 
 // isLiteral reports whether the pattern has no wildcards or variables.
-func (p pattern) fixed() bool {
+func (p pattern) isLiteral() bool {
 	for _, t := range p.tokens {
 		if t.kind != literal {
 			return false
@@ -136,17 +136,17 @@ func (p pattern) matches(e *env, text string) (match, resolved bool) {
 	if !p.dynamic {
 		return matchTokens(p.tokens, text), true
 	}
-	var few [16]token
-	tokens, ok := e.resolve(p.tokens, few[:0])
+	var buf [16]token
+	tokens, ok := e.expandVariables(p.tokens, buf[:0])
 	return ok && matchTokens(tokens, text), ok
 }
 
 // expandVariables appends tokens to buf, replacing variables with their values. Wildcard characters
 // in a value are treated as literals.
-func (e *env) resolve(tokens, buf []token) ([]token, bool) {
+func (e *env) expandVariables(tokens, buf []token) ([]token, bool) {
 	for _, t := range tokens {
 		if t.kind == variable {
-			switch values := e.lookup(t.key); {
+			switch values := e.lookupKey(t.key); {
 			case len(values) == 1:
 				t = token{kind: literal, text: values[0]}
 			case len(values) == 0 && t.hasDefault:
@@ -164,29 +164,29 @@ func (e *env) resolve(tokens, buf []token) ([]token, bool) {
 // a prefix, and the tokens after the last star a suffix. Each run between stars is matched at its
 // leftmost position. That leaves the most text for later runs, so no backtracking is needed.
 func matchTokens(tokens []token, text string) bool {
-	first := star(tokens)
+	first := indexStar(tokens)
 	if first < 0 {
-		n, ok := matchFront(tokens, text)
+		n, ok := matchPrefix(tokens, text)
 		return ok && n == len(text)
 	}
-	n, ok := matchFront(tokens[:first], text)
+	n, ok := matchPrefix(tokens[:first], text)
 	if !ok {
 		return false
 	}
 	text, tokens = text[n:], tokens[first+1:]
 	for {
-		next := star(tokens)
+		next := indexStar(tokens)
 		if next < 0 {
-			return matchBack(tokens, text)
+			return matchSuffix(tokens, text)
 		}
-		if n, ok = find(tokens[:next], text); !ok {
+		if n, ok = findRun(tokens[:next], text); !ok {
 			return false
 		}
 		text, tokens = text[n:], tokens[next+1:]
 	}
 }
 
-func star(tokens []token) int {
+func indexStar(tokens []token) int {
 	for i := range tokens {
 		if tokens[i].kind == anyRun {
 			return i
@@ -197,7 +197,7 @@ func star(tokens []token) int {
 
 // matchPrefix matches a run of tokens without stars at the start of text, and returns the number of
 // bytes matched.
-func matchFront(run []token, text string) (n int, ok bool) {
+func matchPrefix(run []token, text string) (n int, ok bool) {
 	for i := range run {
 		if run[i].kind == literal {
 			if !strings.HasPrefix(text[n:], run[i].text) {
@@ -216,7 +216,7 @@ func matchFront(run []token, text string) (n int, ok bool) {
 }
 
 // matchSuffix reports whether a run of tokens without stars matches the end of text.
-func matchBack(run []token, text string) bool {
+func matchSuffix(run []token, text string) bool {
 	for i := len(run) - 1; i >= 0; i-- {
 		if run[i].kind == literal {
 			var ok bool
@@ -235,7 +235,7 @@ func matchBack(run []token, text string) bool {
 }
 
 // findRun finds the first match of a run in text, and returns the offset of its end.
-func find(run []token, text string) (n int, ok bool) {
+func findRun(run []token, text string) (n int, ok bool) {
 	if len(run) == 0 {
 		return 0, true
 	}
@@ -247,7 +247,7 @@ func find(run []token, text string) (n int, ok bool) {
 			}
 			at += i
 		}
-		if n, ok := matchFront(run, text[at:]); ok {
+		if n, ok := matchPrefix(run, text[at:]); ok {
 			return at + n, true
 		}
 		_, w := utf8.DecodeRuneInString(text[at:])
@@ -258,7 +258,7 @@ func find(run []token, text string) (n int, ok bool) {
 
 // canMatchPrefix reports whether the pattern can match a string that starts with prefix, for some
 // values of its variables.
-func (p pattern) reaches(prefix string) bool {
+func (p pattern) canMatchPrefix(prefix string) bool {
 	for _, t := range p.tokens {
 		switch t.kind {
 		case anyRun, variable:
@@ -283,7 +283,7 @@ func (p pattern) reaches(prefix string) bool {
 }
 
 // canMatch reports whether the pattern can match text for some values of its variables.
-func (p pattern) can(text string) bool {
+func (p pattern) canMatch(text string) bool {
 	if !p.dynamic {
 		return matchTokens(p.tokens, text)
 	}

@@ -42,8 +42,8 @@ const (
 	// MaxRaw is the maximum size of a document including white space, as in IAM.
 	MaxRaw = 128 << 10
 
-	maxStatements = 512 // about 20 KiB of minimal statements
-	maxSingles    = 128 // each ? wildcard may be tried at every position of a key
+	maxStatements    = 512 // about 20 KiB of minimal statements
+	maxQuestionMarks = 128 // each ? wildcard may be tried at every position of a key
 )
 
 // Rules holds the options for compiling a document.
@@ -72,7 +72,7 @@ type Rules struct {
 	MaxSize int
 }
 
-func (r Rules) limit() int {
+func (r Rules) sizeLimit() int {
 	switch {
 	case r.MaxSize > 0:
 		return r.MaxSize
@@ -122,22 +122,22 @@ type action struct {
 func (p *Policy) Size() int { return p.size }
 
 // PrincipalRef is a reference to a principal in a policy document.
-type Named struct {
-	Provider string // AWS or CanonicalUser
-	Name     string
-	at       int
-	sid      string
+type PrincipalRef struct {
+	Provider       string // AWS or CanonicalUser
+	Name           string
+	statementIndex int
+	sid            string
 }
 
 // Principals returns the AWS and CanonicalUser principals in the document, except for "*". Callers
 // use it to check that they exist before storing the policy, as AWS does.
-func (p *Policy) Principals() []Named {
-	var all []Named
+func (p *Policy) Principals() []PrincipalRef {
+	var all []PrincipalRef
 	for i := range p.statements {
 		if s := p.statements[i].principals; s != nil {
-			for _, w := range s.written {
+			for _, w := range s.entries {
 				if w.name != "*" && (w.provider == "AWS" || w.provider == "CanonicalUser") {
-					all = append(all, Named{w.provider, w.name, i, p.statements[i].sid})
+					all = append(all, PrincipalRef{w.provider, w.name, i, p.statements[i].sid})
 				}
 			}
 		}
@@ -146,44 +146,44 @@ func (p *Policy) Principals() []Named {
 }
 
 // UnknownPrincipalError returns the Error for a principal that does not exist.
-func RefusePrincipal(k Kind, who Named) error {
-	err := Rules{Kind: k}.refuse(faultPrincipal, quoted(who.Provider)+":"+quoted(who.Name),
-		"Principal, "+who.Provider+": "+quoted(who.Name)+" does not exist; names are case-sensitive, and ARNs must include the path")
-	return at(err, who.at, who.sid)
+func UnknownPrincipalError(k Kind, ref PrincipalRef) error {
+	err := Rules{Kind: k}.newError(faultPrincipal, quoted(ref.Provider)+":"+quoted(ref.Name),
+		"Principal, "+ref.Provider+": "+quoted(ref.Name)+" does not exist; names are case-sensitive, and ARNs must include the path")
+	return withStatement(err, ref.statementIndex, ref.sid)
 }
 
 // WithCurrentNames returns a stored document with up-to-date principal names. r.IDs holds the
 // principals' unique IDs, and name returns the current ARN for an ID. A deleted principal is shown
 // as its ID. If nothing has changed, text is returned as is.
-func Shown(text string, r Rules, name func(id string) (string, bool)) string {
-	now := map[string]string{}
+func WithCurrentNames(text string, r Rules, name func(id string) (string, bool)) string {
+	renames := map[string]string{}
 	for old, id := range r.IDs {
 		if current, known := name(id); !known {
-			now[old] = id
+			renames[old] = id
 		} else if current != old {
-			now[old] = current
+			renames[old] = current
 		}
 	}
-	if len(now) == 0 {
+	if len(renames) == 0 {
 		return text
 	}
 	p, err := Compile([]byte(text), r)
 	if err != nil { // return an invalid document unchanged, so that its owner can inspect it
 		return text
 	}
-	return p.renamed(func(old string) string { return cmp.Or(now[old], old) })
+	return p.formatWithNames(func(old string) string { return cmp.Or(renames[old], old) })
 }
 
 // formatWithNames formats the document with each principal replaced by the result of name.
-func (p *Policy) renamed(name func(string) string) string {
+func (p *Policy) formatWithNames(name func(string) string) string {
 	c := *p
 	c.statements = slices.Clone(p.statements)
 	for i := range c.statements {
 		if s := c.statements[i].principals; s != nil {
 			other := *s
-			other.written = slices.Clone(s.written)
-			for j := range other.written {
-				other.written[j].name = name(other.written[j].name)
+			other.entries = slices.Clone(s.entries)
+			for j := range other.entries {
+				other.entries[j].name = name(other.entries[j].name)
 			}
 			c.statements[i].principals = &other
 		}
@@ -197,7 +197,7 @@ func DenyAll(k Kind, name string) *Policy {
 	every := []action{{text: "*", pattern: pattern{tokens: []token{{kind: anyRun}}}}}
 	s := statement{sid: "unreadable", actions: every, resources: []resource{{text: "*", all: true}}}
 	if k == Bucket || k == Trust {
-		s.principals = &principals{everyone: true, written: []principal{{name: "*"}}}
+		s.principals = &principals{everyone: true, entries: []principal{{name: "*"}}}
 	}
 	return &Policy{kind: k, name: name, version: version2012, statements: []statement{s}}
 }
@@ -209,18 +209,18 @@ const (
 
 // match returns how specifically the statement matches the request's principal, or gradeNone if the
 // statement does not apply to the request.
-func (s *statement) applies(e *env) grade {
+func (s *statement) match(e *env) matchGrade {
 	g := gradeEntity
 	if s.principals != nil {
-		if g = s.principals.grade(&e.Principal); g == gradeNone {
+		if g = s.principals.match(&e.Principal); g == gradeNone {
 			return gradeNone
 		}
 	}
-	if s.hasAction(e.action) == s.notAction || !s.hasResource(e) {
+	if s.matchesAction(e.action) == s.notAction || !s.matchesResource(e) {
 		return gradeNone
 	}
 	for i := range s.conditions {
-		if !s.meets(&s.conditions[i], e) {
+		if !s.isConditionMet(&s.conditions[i], e) {
 			return gradeNone
 		}
 	}
@@ -228,14 +228,14 @@ func (s *statement) applies(e *env) grade {
 }
 
 // isConditionMet reports whether the request meets one of the statement's conditions.
-func (s *statement) meets(c *condition, e *env) bool {
+func (s *statement) isConditionMet(c *condition, e *env) bool {
 	if e.readsUnknownAddress(c.reads) {
 		return !s.allow
 	}
-	return e.Cache.holds(c, e)
+	return e.Cache.evaluate(c, e)
 }
 
-func (s *statement) hasAction(lower string) bool {
+func (s *statement) matchesAction(lower string) bool {
 	for i := range s.actions {
 		if matchTokens(s.actions[i].pattern.tokens, lower) {
 			return true
@@ -246,7 +246,7 @@ func (s *statement) hasAction(lower string) bool {
 
 // matchesResource evaluates Resource or NotResource. A resource with an unresolved variable matches
 // nothing. That would widen an Allow with NotResource, so such a statement does not match.
-func (s *statement) hasResource(e *env) bool {
+func (s *statement) matchesResource(e *env) bool {
 	if s.anyResource {
 		return true
 	}
@@ -265,7 +265,7 @@ func (s *statement) hasResource(e *env) bool {
 }
 
 // isValidAction reports whether text is "*" or has the form service:name.
-func isAction(text string) bool {
+func isValidAction(text string) bool {
 	vendor, name, ok := strings.Cut(text, ":")
 	return text == "*" || ok && vendor != "" && name != "" && !strings.Contains(name, ":")
 }

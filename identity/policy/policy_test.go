@@ -19,7 +19,7 @@ func compile(t testing.TB, doc string, r Rules) *Policy {
 }
 
 // Size limits exclude white space and are inclusive.
-func TestDocumentsAreBounded(t *testing.T) {
+func TestDocumentSizeLimits(t *testing.T) {
 	frame := `{"Statement":{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::own/%s"}}`
 	fill := func(n int) string { return fmt.Sprintf(frame, strings.Repeat("a", n-len(frame)+2)) }
 	bucket := Rules{Kind: Bucket, Bucket: "own"}
@@ -49,7 +49,7 @@ func TestDocumentsAreBounded(t *testing.T) {
 
 // Matching must take O(len(pattern) * len(text)) time. A backtracking matcher would never finish on
 // these patterns.
-func TestHostilePatternsAreMatchedInTime(t *testing.T) {
+func TestPathologicalPatternsMatchQuickly(t *testing.T) {
 	text := strings.Repeat("a", 1024)
 	for _, glob := range []string{
 		strings.Repeat("*a", 500) + "b", strings.Repeat("a*", 500) + "b", strings.Repeat("*a?", 300) + "*b", strings.Repeat("**?*", 250) + "b",
@@ -89,7 +89,7 @@ func TestCannedPoliciesCompile(t *testing.T) {
 		}
 		resource := Resource{Bucket: "own", Key: "k", BucketOwner: mainAccount}
 		for action, want := range map[string]bool{allowed[c.Name]: true, refused[c.Name]: false} {
-			d := Evaluate(&Request{Action: action, Resource: resource, Principal: cast()["alice"]}, &Policies{Identity: []*Policy{p}})
+			d := Evaluate(&Request{Action: action, Resource: resource, Principal: testPrincipals()["alice"]}, &Policies{Identity: []*Policy{p}})
 			if action != "" && d.Allowed() != want {
 				t.Errorf("%s: %s is %s", c.Name, action, d.Effect)
 			}
@@ -105,7 +105,7 @@ func TestCannedPoliciesCompile(t *testing.T) {
 
 // The trust policy determines who can assume a role. If it names an account, an identity policy
 // must also allow the request.
-func TestMayAssume(t *testing.T) {
+func TestEvaluateAssumeRole(t *testing.T) {
 	trust := func(principal string) *Policy {
 		return compile(t, `{"Statement":{"Sid":"T","Effect":"Allow","Principal":`+principal+`,"Action":"sts:AssumeRole"}}`, Rules{Kind: Trust})
 	}
@@ -130,8 +130,8 @@ func TestMayAssume(t *testing.T) {
 		{`"*"`, "alice", nil, true},
 		{`{"Federated":"idp"}`, "alice", []*Policy{own}, false},
 	} {
-		r := Request{Action: "sts:AssumeRole", Principal: cast()[c.who], Resource: Resource{ARN: "arn:aws:iam::111111111111:role/builder", BucketOwner: mainAccount}}
-		if d := MayAssume(&r, trust(c.trust), c.own, nil); d.Allowed() != c.want {
+		r := Request{Action: "sts:AssumeRole", Principal: testPrincipals()[c.who], Resource: Resource{ARN: "arn:aws:iam::111111111111:role/builder", BucketOwner: mainAccount}}
+		if d := EvaluateAssumeRole(&r, trust(c.trust), c.own, nil); d.Allowed() != c.want {
 			t.Errorf("%s by %s (%d own): %s by %s", c.who, c.trust, len(c.own), d.Effect, d.By)
 		}
 	}
@@ -140,7 +140,7 @@ func TestMayAssume(t *testing.T) {
 // DenyAll applies to every principal and overrides other policies.
 func TestDenyAllDenies(t *testing.T) {
 	all := compile(t, `{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`, Rules{})
-	r := Request{Action: GetObject, Resource: Resource{Bucket: "own", Key: "k", BucketOwner: mainAccount}, Principal: cast()["main"]}
+	r := Request{Action: GetObject, Resource: Resource{Bucket: "own", Key: "k", BucketOwner: mainAccount}, Principal: testPrincipals()["main"]}
 	for _, p := range []Policies{
 		{Bucket: DenyAll(Bucket, "b")}, {Identity: []*Policy{all, DenyAll(Identity, "i")}}, {Session: []*Policy{all, DenyAll(Session, "s")}},
 	} {
@@ -150,9 +150,9 @@ func TestDenyAllDenies(t *testing.T) {
 	}
 }
 
-func TestDecisionsTellWhatDecided(t *testing.T) {
+func TestDecisionIdentifiesStatement(t *testing.T) {
 	named := compile(t, `{"Statement":[{"Effect":"Allow","Action":"s3:PutObject","Resource":"*"},{"Sid":"Get","Effect":"Allow","Action":"s3:GetObject","Resource":"*"}]}`, Rules{Name: "readers"})
-	r := Request{Action: GetObject, Resource: Resource{Bucket: "own", Key: "k", BucketOwner: mainAccount}, Principal: cast()["alice"]}
+	r := Request{Action: GetObject, Resource: Resource{Bucket: "own", Key: "k", BucketOwner: mainAccount}, Principal: testPrincipals()["alice"]}
 	d := Evaluate(&r, &Policies{Identity: []*Policy{named}})
 	if want := (Decision{Effect: Allow, By: "identity policy", Policy: "readers", Sid: "Get", Statement: 1}); d != want || d.Reason(GetObject) != "" {
 		t.Errorf("got %+v, want %+v", d, want)
@@ -168,11 +168,11 @@ func TestDecisionsTellWhatDecided(t *testing.T) {
 }
 
 // AWS's example policies for restricting source addresses exempt AWS services with these keys.
-func TestADenialThatSparesServicesHoldsForOthers(t *testing.T) {
+func TestDenyWithServiceExemptionAppliesToUsers(t *testing.T) {
 	deny := compile(t, `{"Statement":[{"Effect":"Allow","Action":"*","Resource":"*"},{"Effect":"Deny","Action":"*","Resource":"*","Condition":{
 		"NotIpAddress":{"aws:SourceIp":"10.0.0.0/8"},"Bool":{"aws:ViaAWSService":"false","aws:PrincipalIsAWSService":"false"}}}]}`, Rules{})
 	for address, want := range map[string]bool{"10.1.2.3": true, "192.0.2.1": false} {
-		r := Request{Action: GetObject, Resource: Resource{Bucket: "own", Key: "k", BucketOwner: mainAccount}, Principal: cast()["alice"],
+		r := Request{Action: GetObject, Resource: Resource{Bucket: "own", Key: "k", BucketOwner: mainAccount}, Principal: testPrincipals()["alice"],
 			Keys: map[string][]string{"aws:sourceip": {address}}}
 		if d := Evaluate(&r, &Policies{Identity: []*Policy{deny}}); d.Allowed() != want {
 			t.Errorf("from %s: %+v", address, d)
@@ -210,7 +210,7 @@ func TestServicesAreAllowedByName(t *testing.T) {
 
 // lookupKey computes the derived keys itself, and takes all other keys from Request.Keys.
 func TestDerivedKeysAreComputed(t *testing.T) {
-	r := Request{Principal: cast()["alice"], Resource: Resource{Bucket: "own", BucketOwner: mainAccount}, Time: tableTime(), Keys: map[string][]string{"aws:sourceip": {"forged"}}}
+	r := Request{Principal: testPrincipals()["alice"], Resource: Resource{Bucket: "own", BucketOwner: mainAccount}, Time: tableTime(), Keys: map[string][]string{"aws:sourceip": {"forged"}}}
 	derived := []string{
 		"aws:currenttime", "aws:epochtime", "aws:principalaccount", "aws:principalarn", "aws:principaltype",
 		"aws:principalisawsservice", "aws:resourceaccount", "aws:userid", "aws:username", "aws:viaawsservice", "s3:resourceaccount",
@@ -220,22 +220,22 @@ func TestDerivedKeysAreComputed(t *testing.T) {
 	}
 	e := newEnv(&r)
 	for _, k := range derived {
-		if got := e.lookup(k); len(got) != 1 || got[0] == "forged" {
+		if got := e.lookupKey(k); len(got) != 1 || got[0] == "forged" {
 			t.Errorf("%s is %q", k, got)
 		}
 	}
-	if got := e.lookup("aws:sourceip"); got[0] != "forged" {
+	if got := e.lookupKey("aws:sourceip"); got[0] != "forged" {
 		t.Errorf("aws:sourceip is %q", got)
 	}
 	zero := newEnv(&Request{})
 	for _, k := range derived {
-		if got := zero.lookup(k); len(got) != 0 && k != "aws:userid" && k != "aws:principaltype" && k != "aws:viaawsservice" {
+		if got := zero.lookupKey(k); len(got) != 0 && k != "aws:userid" && k != "aws:principaltype" && k != "aws:viaawsservice" {
 			t.Errorf("%s of an empty request is %q", k, got)
 		}
 	}
 }
 
-func TestActionsAndTheirKeys(t *testing.T) {
+func TestSupportsConditionKey(t *testing.T) {
 	for _, a := range []string{GetObject, PutObjectRetention, BypassGovernanceRetention, PutBucketPolicy, ListAllMyBuckets, GetIntelligentTiering,
 		"s3:PutObjectAnnotation", "s3:GetIncompleteUpload", "s3:PutBucketDefaultStorageClass"} {
 		if lowerActions[a] == "" {
@@ -249,7 +249,7 @@ func TestActionsAndTheirKeys(t *testing.T) {
 		{ListBucket, "s3:prefix", true}, {ListBucket, "s3:x-amz-acl", false},
 		{PutObject, "s3:x-amz-server-side-encryption-customer-algorithm", true}, {PutObject, "s3:prefix", false},
 	} {
-		if HasKey(row.action, row.key) != row.want {
+		if SupportsConditionKey(row.action, row.key) != row.want {
 			t.Errorf("%s has %s: %v", row.action, row.key, !row.want)
 		}
 	}
@@ -261,7 +261,7 @@ func TestPrincipalsAreListed(t *testing.T) {
 	if len(got) != 2 || got[0].Name != "111111111111" || got[1].Name != "c1" || p.id != "I" || p.name != "N" || p.kind != Bucket || len(p.statements) != 2 {
 		t.Fatalf("got %+v", got)
 	}
-	if err := RefusePrincipal(Bucket, got[1]); !strings.HasPrefix(err.Error(), `policy: MalformedPolicy: Invalid principal in policy (statement 2 "S": Principal, CanonicalUser: "c1" does not exist`) {
+	if err := UnknownPrincipalError(Bucket, got[1]); !strings.HasPrefix(err.Error(), `policy: MalformedPolicy: Invalid principal in policy (statement 2 "S": Principal, CanonicalUser: "c1" does not exist`) {
 		t.Error(err)
 	}
 }
@@ -278,7 +278,7 @@ func FuzzCompile(f *testing.F) {
 		}
 	}
 	requests := []Request{
-		{Action: GetObject, Resource: Resource{Bucket: "own", Key: "a/é", BucketOwner: mainAccount}, Principal: cast()["alice"], Time: tableTime(),
+		{Action: GetObject, Resource: Resource{Bucket: "own", Key: "a/é", BucketOwner: mainAccount}, Principal: testPrincipals()["alice"], Time: tableTime(),
 			Keys: map[string][]string{"aws:sourceip": {"10.0.0.1"}, "aws:tagkeys": {"a", "b"}, "s3:max-keys": {"1"}}},
 		{Action: "s3:ListBucket", Resource: Resource{Bucket: "own", BucketOwner: mainAccount}},
 		{},
@@ -287,7 +287,7 @@ func FuzzCompile(f *testing.F) {
 		r := Rules{Kind: Kind(kind % 4), Bucket: "own", Strict: kind&4 != 0, MaxSize: MaxRaw}
 		p, err := Compile(doc, r)
 		if err != nil {
-			if e, ok := AsError(err); !ok || e.Code == "" || e.Message == "" || len(e.Told()) > 2000 {
+			if e, ok := AsError(err); !ok || e.Code == "" || e.Message == "" || len(e.ClientMessage()) > 2000 {
 				t.Fatalf("error has no code, no message or too long a message: %v", err)
 			}
 			return
@@ -316,7 +316,7 @@ func BenchmarkEvaluate(b *testing.B) {
 		{"Sid":"Net","Effect":"Deny","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::own/*","Condition":{"NotIpAddress":{"aws:SourceIp":["10.0.0.0/8","192.168.0.0/16"]}}},
 		{"Sid":"Img","Effect":"Allow","Principal":"*","Action":"s3:Get*","Resource":"arn:aws:s3:::own/*/public/*.jpg"}]}`, Rules{Kind: Bucket, Bucket: "own"})
 	r := Request{
-		Action: GetObject, Resource: Resource{Bucket: "own", Key: "some/where/public/in/it/picture.jpg", BucketOwner: mainAccount}, Principal: cast()["alice"], Time: tableTime(),
+		Action: GetObject, Resource: Resource{Bucket: "own", Key: "some/where/public/in/it/picture.jpg", BucketOwner: mainAccount}, Principal: testPrincipals()["alice"], Time: tableTime(),
 		Keys: map[string][]string{"aws:securetransport": {"true"}, "aws:sourceip": {"10.1.2.3"}},
 	}
 	b.ReportAllocs()

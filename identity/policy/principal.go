@@ -14,7 +14,7 @@ type principals struct {
 	arns      []string // users, roles, sessions and identity providers
 	ids       []string // unique IDs of the principals that are in Rules.IDs
 	services  []string
-	written   []principal
+	entries   []principal
 }
 
 // principal is one principal as written in the document.
@@ -24,19 +24,19 @@ type principal struct {
 }
 
 // matchGrade ranks how specifically a statement matches the request's principal.
-type grade uint8
+type matchGrade uint8
 
 const (
-	gradeNone    grade = iota
-	gradeAccount       // the statement names the principal's account
-	gradeEntity        // the statement names the user, the role or everyone
-	gradeSession       // the statement names the role session
+	gradeNone    matchGrade = iota
+	gradeAccount            // the statement names the principal's account
+	gradeEntity             // the statement names the user, the role or everyone
+	gradeSession            // the statement names the role session
 )
 
-func (s *principals) grade(p *Principal) grade {
+func (s *principals) match(p *Principal) matchGrade {
 	switch {
 	case s.not:
-		if s.excepts(p) {
+		if s.isExcluded(p) {
 			return gradeNone
 		}
 		return gradeEntity
@@ -60,7 +60,7 @@ func (s *principals) grade(p *Principal) grade {
 
 // isExcluded reports whether NotPrincipal lists p itself. As on AWS, listing an account excludes
 // only its root, so users and roles must be listed separately.
-func (s *principals) excepts(p *Principal) bool {
+func (s *principals) isExcluded(p *Principal) bool {
 	switch {
 	case s.everyone:
 		return true
@@ -91,35 +91,35 @@ func (s *principals) hasAccount(p *Principal) bool {
 }
 
 // parsePrincipals compiles a Principal or NotPrincipal element.
-func (r Rules) readPrincipals(n node, not bool) (*principals, error) {
+func (r Rules) parsePrincipals(n node, not bool) (*principals, error) {
 	s := &principals{not: not}
-	if n.form == formString && n.text == "*" {
+	if n.typ == jsonString && n.text == "*" {
 		s.everyone = true
-		s.written = append(s.written, principal{name: "*"})
+		s.entries = append(s.entries, principal{name: "*"})
 		return s, nil
 	}
-	if n.form != formObject {
-		return nil, r.refuse(faultPrincipal, quoted(n.text), `Principal must be "*" or an object such as {"AWS": …}`)
+	if n.typ != jsonObject {
+		return nil, r.newError(faultPrincipal, quoted(n.text), `Principal must be "*" or an object such as {"AWS": …}`)
 	}
 	for _, m := range n.members {
-		names, ok := m.value.strings()
+		names, ok := m.value.stringValues()
 		if !ok {
-			return nil, r.refuse(faultPrincipal, quoted(m.name), "Principal, "+short(m.name)+": the value must be a string or a list of strings")
+			return nil, r.newError(faultPrincipal, quoted(m.name), "Principal, "+truncate(m.name)+": the value must be a string or a list of strings")
 		}
 		for _, name := range names {
-			if !s.add(m.name, r.owned(name), r.IDs) {
-				return nil, r.refuse(faultPrincipal, quoted(m.name)+":"+quoted(name), principalCause(m.name, name))
+			if !s.add(m.name, r.withDefaultAccount(name), r.IDs) {
+				return nil, r.newError(faultPrincipal, quoted(m.name)+":"+quoted(name), principalHint(m.name, name))
 			}
 		}
 	}
-	if len(s.written) == 0 {
-		return nil, r.refuse(faultEmpty, "Principal", "Principal is empty")
+	if len(s.entries) == 0 {
+		return nil, r.newError(faultEmpty, "Principal", "Principal is empty")
 	}
 	return s, nil
 }
 
 // principalHint returns a message that explains why a principal is invalid.
-func principalCause(provider, name string) string {
+func principalHint(provider, name string) string {
 	allowed := ""
 	switch provider {
 	case "AWS":
@@ -143,7 +143,7 @@ func principalCause(provider, name string) string {
 }
 
 // withDefaultAccount inserts r.Account into an ARN that has no account.
-func (r Rules) owned(name string) string {
+func (r Rules) withDefaultAccount(name string) string {
 	if r.Account == "" {
 		return name
 	}
@@ -157,10 +157,10 @@ func (r Rules) owned(name string) string {
 
 // add adds a principal and reports whether it is well formed.
 func (s *principals) add(provider, name string, ids map[string]string) bool {
-	if name == "" || len(name) > maxPrincipal {
+	if name == "" || len(name) > maxPrincipalLen {
 		return false
 	}
-	s.written = append(s.written, principal{provider, name})
+	s.entries = append(s.entries, principal{provider, name})
 	switch provider {
 	case "AWS":
 		return s.addAWS(name, ids[name])
@@ -178,7 +178,7 @@ func (s *principals) add(provider, name string, ids map[string]string) bool {
 }
 
 // maxPrincipalLen is the maximum length of a principal in bytes. The longest role ARN has about 600.
-const maxPrincipal = 2048
+const maxPrincipalLen = 2048
 
 func (s *principals) addAWS(name, id string) bool {
 	if name == "*" {
@@ -189,7 +189,7 @@ func (s *principals) addAWS(name, id string) bool {
 		s.accounts = append(s.accounts, name)
 		return true
 	}
-	service, account, entity, ok := cutPrincipal(name)
+	service, account, entity, ok := splitPrincipalARN(name)
 	if !ok {
 		return false
 	}
@@ -216,7 +216,7 @@ func (s *principals) addAWS(name, id string) bool {
 }
 
 // splitPrincipalARN splits a principal's ARN. It rejects wildcards.
-func cutPrincipal(arn string) (service, account, entity string, ok bool) {
+func splitPrincipalARN(arn string) (service, account, entity string, ok bool) {
 	part := strings.SplitN(arn, ":", 6)
 	if len(part) != 6 || part[0] != "arn" || part[1] != "aws" || part[3] != "" || strings.ContainsAny(arn, "*? ${}") {
 		return "", "", "", false

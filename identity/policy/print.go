@@ -17,12 +17,12 @@ func (p *Policy) String() string {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = p.statements[i].append(b)
+		b = p.statements[i].appendJSON(b)
 	}
 	return string(append(b, "]}"...))
 }
 
-func (s *statement) append(b []byte) []byte {
+func (s *statement) appendJSON(b []byte) []byte {
 	b = append(b, '{')
 	if s.sid != "" {
 		b = append(appendString(append(b, `"Sid":`...), s.sid), ',')
@@ -32,7 +32,7 @@ func (s *statement) append(b []byte) []byte {
 		b = append(b[:len(b)-len(`"Deny"`)], `"Allow"`...)
 	}
 	if s.principals != nil {
-		b = s.principals.append(b)
+		b = s.principals.appendJSON(b)
 	}
 	texts := make([]string, 0, len(s.actions))
 	for i := range s.actions {
@@ -53,20 +53,20 @@ func (s *statement) append(b []byte) []byte {
 }
 
 // appendJSON appends the Principal or NotPrincipal element, grouping entries by principal type.
-func (s *principals) append(b []byte) []byte {
+func (s *principals) appendJSON(b []byte) []byte {
 	b = appendName(b, "Principal", s.not)
-	if s.written[0].provider == "" {
+	if s.entries[0].provider == "" {
 		return append(b, `"*"`...)
 	}
 	b = append(b, '{')
-	for i := 0; i < len(s.written); {
-		provider := s.written[i].provider
+	for i := 0; i < len(s.entries); {
+		provider := s.entries[i].provider
 		if i > 0 {
 			b = append(b, ',')
 		}
 		var names []string
-		for ; i < len(s.written) && s.written[i].provider == provider; i++ {
-			names = append(names, s.written[i].name)
+		for ; i < len(s.entries) && s.entries[i].provider == provider; i++ {
+			names = append(names, s.entries[i].name)
 		}
 		b = appendList(append(appendString(b, provider), ':'), names)
 	}

@@ -11,23 +11,23 @@ import (
 
 // sampleActions returns the actions for generated policies. The sample sets are small, so that
 // statements often match requests.
-func someActions() []string {
+func sampleActions() []string {
 	return []string{"*", "s3:*", "s3:GetObject", "s3:Get*", "s3:?utObject", "S3:putobject", "s3:*BucketPolicy", "s3:ListBucket", "s3:DeleteObject"}
 }
 
-func someResources() []string {
+func sampleResources() []string {
 	return []string{"arn:aws:s3:::own", "arn:aws:s3:::own/*", "arn:aws:s3:::own/a*", "arn:aws:s3:::*", "arn:aws:s3:::own/a/?", "arn:aws:s3:::own/${aws:username}/*",
 		"arn:aws:s3:::own/${aws:PrincipalTag/t, 'a'}/*", "arn:aws:s3:::own/${*}*", "arn:aws:s3:::own/*a?b*"}
 }
 
-func somePrincipals() []string {
+func samplePrincipals() []string {
 	return []string{`"*"`, `{"AWS":"*"}`, `{"AWS":"111111111111"}`, `{"AWS":"arn:aws:iam::222222222222:root"}`, `{"AWS":["arn:aws:iam::111111111111:user/alice","222222222222"]}`,
 		`{"AWS":"arn:aws:iam::222222222222:user/carol"}`, `{"CanonicalUser":"c111111111111"}`, `{"AWS":"arn:aws:iam::111111111111:role/builder"}`,
 		`{"AWS":["arn:aws:iam::111111111111:role/builder","arn:aws:sts::111111111111:assumed-role/builder/job1"]}`, `{"Service":"x.amazonaws.com"}`}
 }
 
 // sampleConditions returns groups of operators with keys and values of the matching type.
-func someConditions() []struct{ operators, keys, values string } {
+func sampleConditions() []struct{ operators, keys, values string } {
 	return []struct{ operators, keys, values string }{
 		{"StringEquals StringNotEquals StringEqualsIgnoreCase StringNotEqualsIgnoreCase StringLike StringNotLike",
 			"s3:prefix aws:TagKeys aws:username s3:ExistingObjectTag/t aws:PrincipalTag/t", "a A a* ?b ${aws:username} ${aws:PrincipalTag/t} ${aws:PrincipalTag/u,'b'} alice ${*}"},
@@ -42,27 +42,29 @@ func someConditions() []struct{ operators, keys, values string } {
 	}
 }
 
-func one(t *rapid.T, name string, from []string) string { return rapid.SampledFrom(from).Draw(t, name) }
+func drawOne(t *rapid.T, name string, from []string) string {
+	return rapid.SampledFrom(from).Draw(t, name)
+}
 
-func few(t *rapid.T, name string, from []string, least int) []string {
-	return rapid.SliceOfN(rapid.SampledFrom(from), least, 3).Draw(t, name)
+func drawFew(t *rapid.T, name string, from []string, minLen int) []string {
+	return rapid.SliceOfN(rapid.SampledFrom(from), minLen, 3).Draw(t, name)
 }
 
 func drawCondition(t *rapid.T) string {
 	var operators []string
 	used := map[string]bool{}
 	for range rapid.IntRange(0, 2).Draw(t, "conditions") {
-		of := rapid.SampledFrom(someConditions()).Draw(t, "class")
-		o := one(t, "operator", strings.Fields(of.operators))
+		of := rapid.SampledFrom(sampleConditions()).Draw(t, "class")
+		o := drawOne(t, "operator", strings.Fields(of.operators))
 		if o != "Null" {
-			o = one(t, "set", []string{"", "", "", "ForAllValues:", "ForAnyValue:"}) + o + one(t, "suffix", []string{"", "", "IfExists"})
+			o = drawOne(t, "set", []string{"", "", "", "ForAllValues:", "ForAnyValue:"}) + o + drawOne(t, "suffix", []string{"", "", "IfExists"})
 		}
 		if used[o] {
 			continue
 		}
 		used[o] = true
-		values, _ := json.Marshal(few(t, "values", strings.Fields(of.values), 0))
-		operators = append(operators, fmt.Sprintf("%q:{%q:%s}", o, one(t, "key", strings.Fields(of.keys)), values))
+		values, _ := json.Marshal(drawFew(t, "values", strings.Fields(of.values), 0))
+		operators = append(operators, fmt.Sprintf("%q:{%q:%s}", o, drawOne(t, "key", strings.Fields(of.keys)), values))
 	}
 	return "{" + strings.Join(operators, ",") + "}"
 }
@@ -70,33 +72,33 @@ func drawCondition(t *rapid.T) string {
 func drawPolicy(t *rapid.T, k Kind) string {
 	var all []string
 	for i := range rapid.IntRange(1, 4).Draw(t, "statements") {
-		effect := one(t, "effect", []string{"Allow", "Allow", "Deny"})
+		effect := drawOne(t, "effect", []string{"Allow", "Allow", "Deny"})
 		s := fmt.Sprintf(`{"Sid":"S%d","Effect":%q`, i, effect)
 		if k == Bucket {
 			name := "Principal"
 			if effect == "Deny" {
-				name = one(t, "not principal", []string{name, "NotPrincipal"})
+				name = drawOne(t, "not principal", []string{name, "NotPrincipal"})
 			}
-			s += fmt.Sprintf(",%q:%s", name, one(t, "principal", somePrincipals()))
+			s += fmt.Sprintf(",%q:%s", name, drawOne(t, "principal", samplePrincipals()))
 		}
-		actions, _ := json.Marshal(few(t, "actions", someActions(), 1))
-		resources := someResources()
+		actions, _ := json.Marshal(drawFew(t, "actions", sampleActions(), 1))
+		resources := sampleResources()
 		if k != Bucket {
 			resources = append(resources, "*", "arn:aws:s*:::own/*", "arn:aws:s3:::far/*")
 		}
-		resource, _ := json.Marshal(few(t, "resources", resources, 1))
-		s += fmt.Sprintf(`,%q:%s,%q:%s`, one(t, "not action", []string{"Action", "Action", "NotAction"}), actions,
-			one(t, "not resource", []string{"Resource", "Resource", "NotResource"}), resource)
+		resource, _ := json.Marshal(drawFew(t, "resources", resources, 1))
+		s += fmt.Sprintf(`,%q:%s,%q:%s`, drawOne(t, "not action", []string{"Action", "Action", "NotAction"}), actions,
+			drawOne(t, "not resource", []string{"Resource", "Resource", "NotResource"}), resource)
 		all = append(all, s+`,"Condition":`+drawCondition(t)+"}")
 	}
-	return fmt.Sprintf(`{"Version":%q,"Statement":[%s]}`, one(t, "version", []string{version2012, version2012, version2008}), strings.Join(all, ","))
+	return fmt.Sprintf(`{"Version":%q,"Statement":[%s]}`, drawOne(t, "version", []string{version2012, version2012, version2008}), strings.Join(all, ","))
 }
 
 func drawRequest(t *rapid.T) *Request {
 	r := &Request{Keys: map[string][]string{}, Time: tableTime()}
-	r.Action = one(t, "action", []string{GetObject, PutObject, ListBucket, DeleteObject, PutBucketPolicy, GetBucketPolicy, ListAllMyBuckets, "s3:getobject"})
-	r.Resource = tableResource(one(t, "resource", []string{"own", "own/a", "own/a/b", "own/alice/x", "own/xaéb", "own/*", "own2/a", "far/a", "foreign/a", "-"}))
-	r.Principal = cast()[one(t, "principal", []string{"main", "alt", "alice", "bob", "carol", "role", "altrole", "anon"})]
+	r.Action = drawOne(t, "action", []string{GetObject, PutObject, ListBucket, DeleteObject, PutBucketPolicy, GetBucketPolicy, ListAllMyBuckets, "s3:getobject"})
+	r.Resource = tableResource(drawOne(t, "resource", []string{"own", "own/a", "own/a/b", "own/alice/x", "own/xaéb", "own/*", "own2/a", "far/a", "foreign/a", "-"}))
+	r.Principal = testPrincipals()[drawOne(t, "principal", []string{"main", "alt", "alice", "bob", "carol", "role", "altrole", "anon"})]
 	for key, values := range map[string][]string{
 		"s3:prefix": {"a", "ab", "b", ""}, "aws:tagkeys": {"a", "A", "b", "alice"}, "s3:existingobjecttag/t": {"a", "alice", "*"}, "aws:principaltag/t": {"a", "b", "*"},
 		"s3:max-keys": {"0", "1", "2", "1.5", "x"}, "s3:object-lock-retain-until-date": {"2026-05-06", "2027-01-01T00:00:00Z", "x"},
@@ -115,7 +117,7 @@ func TestEvaluateAgreesWithReference(t *testing.T) {
 	seen := map[Effect]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		var p Policies
-		var w written
+		var w rawPolicies
 		add := func(k Kind) *Policy {
 			doc := drawPolicy(t, k)
 			c, err := Compile([]byte(doc), Rules{Kind: k, Bucket: "own", MaxSize: MaxBucket})
@@ -142,10 +144,10 @@ func TestEvaluateAgreesWithReference(t *testing.T) {
 		if rapid.Bool().Draw(t, "bucket") {
 			p.Bucket = add(Bucket)
 		}
-		p.ACL, p.RestrictPublicBuckets, p.RootGaveUp = rapid.Bool().Draw(t, "acl"), rapid.Bool().Draw(t, "restrict"), rapid.Bool().Draw(t, "gave up")
-		w.acl, w.restrict, w.gaveUp = p.ACL, p.RestrictPublicBuckets, p.RootGaveUp
+		p.ACL, p.RestrictPublicBuckets, p.RootAccessRemoved = rapid.Bool().Draw(t, "acl"), rapid.Bool().Draw(t, "restrict"), rapid.Bool().Draw(t, "gave up")
+		w.acl, w.restrict, w.rootAccessRemoved = p.ACL, p.RestrictPublicBuckets, p.RootAccessRemoved
 		d := Evaluate(r, &p)
-		if slow := reference(r, &w); slow != d.Effect {
+		if slow := referenceEvaluate(r, &w); slow != d.Effect {
 			t.Fatalf("%s, and the reference says %s\n%+v\n%+v", d.Effect, slow, r, w)
 		}
 		seen[d.Effect]++
@@ -164,11 +166,11 @@ func TestPatternAgreesWithReference(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, want := matchTokens(p.tokens, text), refGlob(refExact(glob, true), text); got != want {
+		if got, want := matchTokens(p.tokens, text), refGlob(refPattern(glob, true), text); got != want {
 			t.Fatalf("%q matches %q: %v, want %v", glob, text, got, want)
 		}
 		for i := range text {
-			if refGlob(refExact(glob, true), text) && !p.reaches(text[:i]) {
+			if refGlob(refPattern(glob, true), text) && !p.canMatchPrefix(text[:i]) {
 				t.Fatalf("%q matches %q, but canMatchPrefix(%q) is false", glob, text, text[:i])
 			}
 		}

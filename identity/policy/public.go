@@ -16,16 +16,16 @@ func (p *Policy) isPublic() bool {
 		return false
 	}
 	for i := range p.statements {
-		if s := &p.statements[i]; s.allow && s.principals.everyone && !s.confined() {
+		if s := &p.statements[i]; s.allow && s.principals.everyone && !s.hasRestrictingCondition() {
 			return true
 		}
 	}
 	return false
 }
 
-func (s *statement) confined() bool {
+func (s *statement) hasRestrictingCondition() bool {
 	for i := range s.conditions {
-		if s.conditions[i].confines() {
+		if s.conditions[i].restrictsPublicAccess() {
 			return true
 		}
 	}
@@ -34,7 +34,7 @@ func (s *statement) confined() bool {
 
 // restrictingKeys lists the keys whose fixed values make a policy non-public. aws:sourceip is
 // handled separately.
-var confiningKeys = map[string]bool{
+var restrictingKeys = map[string]bool{
 	"aws:principalaccount":      true,
 	"aws:principalarn":          true,
 	"aws:principalorgid":        true,
@@ -49,18 +49,18 @@ var confiningKeys = map[string]bool{
 	"s3:x-amz-server-side-encryption-aws-kms-key-id": true,
 }
 
-func (c *condition) confines() bool {
+func (c *condition) restrictsPublicAccess() bool {
 	if c.negate || c.ifExists || c.set == setAll {
 		return false
 	}
 	if c.key == "aws:sourceip" {
-		return c.class == classAddress && c.narrow()
+		return c.class == classAddress && c.hasOnlyNarrowNetworks()
 	}
-	if !confiningKeys[c.key] {
+	if !restrictingKeys[c.key] {
 		return false
 	}
 	for i := range c.values {
-		if !c.fixedValue(&c.values[i]) {
+		if !c.isFixedValue(&c.values[i]) {
 			return false
 		}
 	}
@@ -69,16 +69,16 @@ func (c *condition) confines() bool {
 
 // hasOnlyNarrowNetworks reports whether no network in the condition is broader than /8 (IPv4) or
 // /32 (IPv6).
-func (c *condition) narrow() bool {
+func (c *condition) hasOnlyNarrowNetworks() bool {
 	for i := range c.values {
-		if n := c.values[i].network; n.Bits() < broadest(n.Addr()) {
+		if n := c.values[i].network; n.Bits() < minPrefixLen(n.Addr()) {
 			return false
 		}
 	}
 	return true
 }
 
-func broadest(a netip.Addr) int {
+func minPrefixLen(a netip.Addr) int {
 	if a.Is4() {
 		return 8
 	}
@@ -87,20 +87,20 @@ func broadest(a netip.Addr) int {
 
 // isFixedValue reports whether v matches exactly one string. As an exception, an access point ARN
 // only needs a fixed account.
-func (c *condition) fixedValue(v *value) bool {
+func (c *condition) isFixedValue(v *conditionValue) bool {
 	switch c.class {
 	case classString, classFold, classLike:
 		if c.key == "s3:dataaccesspointarn" && c.class == classLike {
-			arn, ok := readARN(v.text, false)
-			return ok && arn != nil && arn[4].fixed() && v.text == strings.ReplaceAll(v.text, "${", "")
+			arn, ok := parseARNPattern(v.text, false)
+			return ok && arn != nil && arn[4].isLiteral() && v.text == strings.ReplaceAll(v.text, "${", "")
 		}
-		return v.pattern.fixed() && !strings.ContainsAny(v.text, "*?")
+		return v.pattern.isLiteral() && !strings.ContainsAny(v.text, "*?")
 	case classARN:
 		if c.key == "s3:dataaccesspointarn" {
-			return len(v.arn) == 6 && v.arn[4].fixed() && len(v.arn[4].tokens) > 0
+			return len(v.arn) == 6 && v.arn[4].isLiteral() && len(v.arn[4].tokens) > 0
 		}
 		for _, p := range v.arn {
-			if !p.fixed() {
+			if !p.isLiteral() {
 				return false
 			}
 		}

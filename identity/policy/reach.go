@@ -13,7 +13,7 @@ import (
 //
 // It evaluates example requests derived from the policies. It has no false positives, but unusual
 // patterns or conditions can cause false negatives.
-func Reaches(r *Request, p *Policies, bucket string) bool {
+func IsBucketVisible(r *Request, p *Policies, bucket string) bool {
 	own := Policies{Identity: p.Identity, Session: p.Session}
 	q := *r
 	allowed := func(key string, actions ...string) bool {
@@ -29,12 +29,12 @@ func Reaches(r *Request, p *Policies, bucket string) bool {
 		return true
 	}
 	e := newEnv(r)
-	for named := range allowedPatterns(slices.Concat(p.Identity, p.Session)) {
-		if !named.begins() {
+	for candidate := range allowedPatterns(slices.Concat(p.Identity, p.Session)) {
+		if !candidate.hasFixedStart() {
 			continue
 		}
-		key := named.exampleKey(&e)
-		if matches, _ := named.matches(&e, bucket+"/"+key); matches && allowed(key, GetObject, PutObject, DeleteObject) {
+		key := candidate.exampleKey(&e)
+		if matches, _ := candidate.matches(&e, bucket+"/"+key); matches && allowed(key, GetObject, PutObject, DeleteObject) {
 			return true
 		}
 	}
@@ -62,16 +62,16 @@ func allowedPatterns(policies []*Policy) iter.Seq[pattern] {
 
 // hasFixedStart reports whether the pattern starts with a literal or a variable, rather than a
 // wildcard.
-func (p pattern) begins() bool {
+func (p pattern) hasFixedStart() bool {
 	return len(p.tokens) > 0 && (p.tokens[0].kind == literal || p.tokens[0].kind == variable)
 }
 
 // IsAllowedOnAnyBucket reports whether the principal's own policies allow r.Action on some bucket.
 // It tries one example bucket name per resource pattern.
-func Somewhere(r *Request, p *Policies) bool {
+func IsAllowedOnAnyBucket(r *Request, p *Policies) bool {
 	q, e := *r, newEnv(r)
-	for named := range allowedPatterns(p.Identity) {
-		bucket, _, _ := strings.Cut(named.example(&e), "/")
+	for candidate := range allowedPatterns(p.Identity) {
+		bucket, _, _ := strings.Cut(candidate.example(&e), "/")
 		if q.Resource = (Resource{Bucket: bucket, BucketOwner: r.Principal.Account}); bucket != "" && Evaluate(&q, p).Allowed() {
 			return true
 		}
@@ -90,7 +90,7 @@ func (p pattern) exampleKey(e *env) string {
 
 // example returns a string that the pattern matches.
 func (p pattern) example(e *env) string {
-	tokens, _ := e.resolve(p.tokens, nil)
+	tokens, _ := e.expandVariables(p.tokens, nil)
 	var text strings.Builder
 	for _, t := range tokens {
 		switch t.kind {
@@ -106,7 +106,7 @@ func (p pattern) example(e *env) string {
 // DeniedKeyCandidates returns example keys under prefix that a Deny statement might match, one or
 // two for each resource in such a statement. Use Evaluate to check whether they are actually
 // denied.
-func Denied(r *Request, p *Policies, bucket, prefix string) (keys []string) {
+func DeniedKeyCandidates(r *Request, p *Policies, bucket, prefix string) (keys []string) {
 	e := newEnv(r)
 	all := slices.Concat(p.Identity, p.Session)
 	if p.Bucket != nil {
@@ -116,7 +116,7 @@ func Denied(r *Request, p *Policies, bucket, prefix string) (keys []string) {
 		for i := range policy.statements {
 			s := &policy.statements[i]
 			for n := range s.resources {
-				if s.allow || !s.resources[n].s3 || !s.resources[n].rest.reaches(bucket+"/") {
+				if s.allow || !s.resources[n].s3 || !s.resources[n].rest.canMatchPrefix(bucket+"/") {
 					continue
 				}
 				key := s.resources[n].rest.exampleKey(&e)

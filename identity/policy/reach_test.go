@@ -4,7 +4,7 @@ import "testing"
 
 // A bucket is visible if the policies allow listing it, or name it and allow access to one of its
 // objects.
-func TestReachIsWhatIsAllowed(t *testing.T) {
+func TestIsBucketVisible(t *testing.T) {
 	const all = `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`
 	for _, row := range []struct {
 		name, statements, session string
@@ -36,10 +36,10 @@ func TestReachIsWhatIsAllowed(t *testing.T) {
 		}
 		p := &Policies{Identity: compile(row.statements, Identity), Session: compile(row.session, Session)}
 		r := &Request{Principal: Principal{Type: User, Account: "123456789012", Name: "ann"}, Keys: map[string][]string{"aws:sourceip": {"192.0.2.7"}}}
-		if row.in != "" && !Reaches(r, p, row.in) {
+		if row.in != "" && !IsBucketVisible(r, p, row.in) {
 			t.Errorf("%s: %s is not visible", row.name, row.in)
 		}
-		if Reaches(r, p, row.out) {
+		if IsBucketVisible(r, p, row.out) {
 			t.Errorf("%s: %s is visible", row.name, row.out)
 		}
 	}

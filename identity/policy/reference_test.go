@@ -15,34 +15,34 @@ import (
 // big rationals.
 
 // rawPolicies holds the source documents of a Policies value.
-type written struct {
-	identity, session     []string
-	bucket                string
-	acl, restrict, gaveUp bool
-	public                bool
+type rawPolicies struct {
+	identity, session                []string
+	bucket                           string
+	acl, restrict, rootAccessRemoved bool
+	public                           bool
 }
 
-func reference(r *Request, w *written) Effect {
+func referenceEvaluate(r *Request, w *rawPolicies) Effect {
 	var identity, session []refStatement
 	for _, d := range w.identity {
-		identity = append(identity, refRead(d)...)
+		identity = append(identity, refParse(d)...)
 	}
 	for _, d := range w.session {
-		session = append(session, refRead(d)...)
+		session = append(session, refParse(d)...)
 	}
-	bucket := refRead(w.bucket)
+	bucket := refParse(w.bucket)
 	c := refContext(r)
 
 	// Step 1: check for explicit denies.
 	for _, s := range append(append([]refStatement{}, identity...), session...) {
-		if s.Effect == "Deny" && s.about(r, c) {
+		if s.Effect == "Deny" && s.applies(r, c) {
 			return ExplicitDeny
 		}
 	}
 	ownRoot := r.Principal.Type == Root && r.Principal.Account == r.Resource.BucketOwner
-	repairs := ownRoot && !w.gaveUp && strings.Contains(" s3:getbucketpolicy s3:putbucketpolicy s3:deletebucketpolicy ", " "+strings.ToLower(r.Action)+" ")
+	repairs := ownRoot && !w.rootAccessRemoved && strings.Contains(" s3:getbucketpolicy s3:putbucketpolicy s3:deletebucketpolicy ", " "+strings.ToLower(r.Action)+" ")
 	for _, s := range bucket {
-		if s.Effect == "Deny" && !repairs && s.names(r) != "" && s.about(r, c) {
+		if s.Effect == "Deny" && !repairs && s.matchPrincipal(r) != "" && s.applies(r, c) {
 			return ExplicitDeny
 		}
 	}
@@ -52,33 +52,33 @@ func reference(r *Request, w *written) Effect {
 	if r.Resource.ObjectOwner != "" {
 		owner = r.Resource.ObjectOwner
 	}
-	says := map[string]bool{} // how the bucket policy's Allow statements match the principal
+	allowedAs := map[string]bool{} // how the bucket policy's Allow statements match the principal
 	for _, s := range bucket {
-		if s.Effect == "Allow" && s.about(r, c) {
-			says[s.names(r)] = true
+		if s.Effect == "Allow" && s.applies(r, c) {
+			allowedAs[s.matchPrincipal(r)] = true
 		}
 	}
-	delete(says, "")
-	stranger := r.Principal.Type == Anonymous || r.Principal.Account != r.Resource.BucketOwner
-	if r.Resource.BucketOwner == "" || owner != r.Resource.BucketOwner || w.restrict && w.public && stranger {
-		says = nil
+	delete(allowedAs, "")
+	crossAccount := r.Principal.Type == Anonymous || r.Principal.Account != r.Resource.BucketOwner
+	if r.Resource.BucketOwner == "" || owner != r.Resource.BucketOwner || w.restrict && w.public && crossAccount {
+		allowedAs = nil
 	}
 	identityAllows := r.Principal.Type == Root
 	for _, s := range identity {
-		identityAllows = identityAllows || s.Effect == "Allow" && s.about(r, c)
+		identityAllows = identityAllows || s.Effect == "Allow" && s.applies(r, c)
 	}
 	sessionAllows := len(w.session) == 0
 	for _, s := range session {
-		sessionAllows = sessionAllows || s.Effect == "Allow" && s.about(r, c)
+		sessionAllows = sessionAllows || s.Effect == "Allow" && s.applies(r, c)
 	}
 	allowed := false
 	switch {
 	case r.Principal.Type == Anonymous:
-		allowed = len(says) > 0 || w.acl
+		allowed = len(allowedAs) > 0 || w.acl
 	case owner == "" || owner == r.Principal.Account:
-		allowed = sessionAllows && (identityAllows || says["entity"]) || says["session"]
+		allowed = sessionAllows && (identityAllows || allowedAs["entity"]) || allowedAs["session"]
 	default:
-		allowed = sessionAllows && identityAllows && (len(says) > 0 || w.acl)
+		allowed = sessionAllows && identityAllows && (len(allowedAs) > 0 || w.acl)
 	}
 	if allowed {
 		return Allow
@@ -95,7 +95,7 @@ type refStatement struct {
 	variables               bool
 }
 
-func refRead(doc string) []refStatement {
+func refParse(doc string) []refStatement {
 	if doc == "" {
 		return nil
 	}
@@ -167,7 +167,7 @@ func refContext(r *Request) map[string][]string {
 
 // matchPrincipal returns how a bucket policy statement matches the principal: "session", "entity",
 // "account" or "".
-func (s refStatement) names(r *Request) string {
+func (s refStatement) matchPrincipal(r *Request) string {
 	p := r.Principal
 	if s.NotPrincipal != nil {
 		for _, n := range refPrincipals(s.NotPrincipal) {
@@ -214,10 +214,10 @@ func refPrincipals(v any) []string {
 }
 
 // applies reports whether the action, the resource and all conditions match.
-func (s refStatement) about(r *Request, c map[string][]string) bool {
+func (s refStatement) applies(r *Request, c map[string][]string) bool {
 	listed := func(list any) bool {
 		for _, a := range refList(list) {
-			if refGlob(refExact(strings.ToLower(a), true), strings.ToLower(r.Action)) {
+			if refGlob(refPattern(strings.ToLower(a), true), strings.ToLower(r.Action)) {
 				return true
 			}
 		}
@@ -226,7 +226,7 @@ func (s refStatement) about(r *Request, c map[string][]string) bool {
 	if s.NotAction != nil && listed(s.NotAction) || s.NotAction == nil && !listed(s.Action) {
 		return false
 	}
-	if !s.reaches(r, c) {
+	if !s.matchesResource(r, c) {
 		return false
 	}
 	for operator, keys := range s.Condition {
@@ -245,7 +245,7 @@ func (s refStatement) about(r *Request, c map[string][]string) bool {
 	return true
 }
 
-func (s refStatement) reaches(r *Request, c map[string][]string) bool {
+func (s refStatement) matchesResource(r *Request, c map[string][]string) bool {
 	arn := r.Resource.ARN
 	if arn == "" {
 		arn = "arn:aws:s3:::*"
@@ -269,7 +269,7 @@ func (s refStatement) reaches(r *Request, c map[string][]string) bool {
 		pattern, have := strings.SplitN(text, ":", 6), strings.SplitN(arn, ":", 6)
 		all := true
 		for i := range 5 {
-			all = all && refGlob(refExact(pattern[i], true), have[i])
+			all = all && refGlob(refPattern(pattern[i], true), have[i])
 		}
 		last, ok := refExpand(pattern[5], true, s.variables, c)
 		lost = lost || !ok
@@ -398,7 +398,7 @@ type refRune struct {
 	wild bool
 }
 
-func refExact(text string, wildcards bool) []refRune {
+func refPattern(text string, wildcards bool) []refRune {
 	var all []refRune
 	for _, c := range text {
 		all = append(all, refRune{c, wildcards && (c == '*' || c == '?')})
@@ -410,7 +410,7 @@ func refExact(text string, wildcards bool) []refRune {
 func refExpand(text string, wildcards, variables bool, c map[string][]string) ([]refRune, bool) {
 	front, rest, found := strings.Cut(text, "${")
 	if !variables || !found {
-		return refExact(text, wildcards), true
+		return refPattern(text, wildcards), true
 	}
 	name, rest, _ := strings.Cut(rest, "}")
 	value := name
@@ -426,7 +426,7 @@ func refExpand(text string, wildcards, variables bool, c map[string][]string) ([
 		}
 	}
 	after, ok := refExpand(rest, wildcards, variables, c)
-	return append(append(refExact(front, wildcards), refExact(value, false)...), after...), ok
+	return append(append(refPattern(front, wildcards), refPattern(value, false)...), after...), ok
 }
 
 // refGlob matches by dynamic programming. fits[i] reports whether the pattern so far matches the

@@ -104,10 +104,10 @@ type Principal struct {
 // env holds a request and the values derived from it during evaluation.
 type env struct {
 	*Request
-	action   string // in lower case
-	resource string // the S3 resource ARN without s3Prefix; see resource.matches
-	arn      string
-	one      [1]string // backs the slice that lookupKey returns for derived keys
+	action       string // in lower case
+	resource     string // the S3 resource ARN without s3Prefix; see resource.matches
+	arn          string
+	derivedValue [1]string // backs the slice that lookupKey returns for derived keys
 }
 
 func newEnv(r *Request) env {
@@ -126,7 +126,7 @@ func newEnv(r *Request) env {
 }
 
 // lookupKey returns the values of a condition key, or nil if the request does not have it.
-func (e *env) lookup(key string) []string {
+func (e *env) lookupKey(key string) []string {
 	v := ""
 	switch key {
 	case "aws:currenttime":
@@ -169,6 +169,6 @@ func (e *env) lookup(key string) []string {
 	if v == "" {
 		return nil
 	}
-	e.one[0] = v
-	return e.one[:]
+	e.derivedValue[0] = v
+	return e.derivedValue[:]
 }

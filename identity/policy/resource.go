@@ -39,7 +39,7 @@ func (s *resource) matches(e *env) (match, resolved bool) {
 
 // parseResource compiles one resource. variables indicates whether the policy's version supports
 // variables.
-func (r Rules) readResource(text string, variables bool) (resource, error) {
+func (r Rules) parseResource(text string, variables bool) (resource, error) {
 	s := resource{text: text}
 	if text == "*" && r.Kind != Bucket {
 		s.all = true
@@ -47,40 +47,40 @@ func (r Rules) readResource(text string, variables bool) (resource, error) {
 	}
 	part, ok := splitARN(text, variables)
 	if !ok || part[0] != "arn" || part[2] == "" || part[5] == "" {
-		return s, r.refuse(faultResource, text, r.resourceCause(text))
+		return s, r.newError(faultResource, text, r.resourceHint(text))
 	}
 	if part[1] != "aws" && part[1] != "*" {
-		return s, r.refuseResource(`Partition "`+part[1]+`" is not valid for resource "`+text+`".`, text)
+		return s, r.resourceError(`Partition "`+part[1]+`" is not valid for resource "`+text+`".`, text)
 	}
 	var err error
 	if s.rest, err = parsePattern(part[5], true, variables); err != nil {
-		return s, r.refuse(faultResource, text, "Resource "+quoted(text)+": "+err.Error())
+		return s, r.newError(faultResource, text, "Resource "+quoted(text)+": "+err.Error())
 	}
 	s.reads = variableKeys(s.rest)
 	if part[2] == "s3" && part[1] == "aws" {
 		if part[3] != "" || part[4] != "" {
-			return s, r.refuseResource("Resource "+text+" can not contain region information.", text)
+			return s, r.resourceError("Resource "+text+" can not contain region information.", text)
 		}
 		s.s3 = true
-		if r.Kind == Bucket && !s.in(r.Bucket) {
-			return s, r.refuse(faultResource, text, r.resourceCause(text))
+		if r.Kind == Bucket && !s.canMatchBucket(r.Bucket) {
+			return s, r.newError(faultResource, text, r.resourceHint(text))
 		}
 		return s, nil
 	}
 	if r.Kind == Bucket {
-		return s, r.refuse(faultResource, text, r.resourceCause(text))
+		return s, r.newError(faultResource, text, r.resourceHint(text))
 	}
 	for i := range s.head {
 		// Variables are only allowed in the last part.
 		if s.head[i], err = parsePattern(part[i], true, variables); err != nil || s.head[i].dynamic {
-			return s, r.refuse(faultResource, text, "Resource "+quoted(text)+": variables are only allowed in the last part of an ARN")
+			return s, r.newError(faultResource, text, "Resource "+quoted(text)+": variables are only allowed in the last part of an ARN")
 		}
 	}
 	return s, nil
 }
 
 // resourceHint returns a message that describes the valid resources.
-func (r Rules) resourceCause(text string) string {
+func (r Rules) resourceHint(text string) string {
 	if r.Kind != Bucket {
 		return `Resource must be "*" or an ARN such as ` + quoted(s3Prefix+"BUCKET/*")
 	}
@@ -90,14 +90,14 @@ func (r Rules) resourceCause(text string) string {
 
 // resourceError returns an error for an invalid resource. Bucket policies get S3's generic message,
 // and other policies get the given one.
-func (r Rules) refuseResource(words, text string) error {
+func (r Rules) resourceError(message, text string) error {
 	if r.Kind == Bucket {
-		return r.refuse(faultResource, text, r.resourceCause(text))
+		return r.newError(faultResource, text, r.resourceHint(text))
 	}
-	return &Error{Code: CodeMalformedPolicyDocument, Message: short(words), Cause: r.resourceCause(text)}
+	return &Error{Code: CodeMalformedPolicyDocument, Message: truncate(message), Cause: r.resourceHint(text)}
 }
 
 // canMatchBucket reports whether an S3 resource can match the bucket or an object in it.
-func (s *resource) in(bucket string) bool {
-	return s.rest.can(bucket) || s.rest.reaches(bucket+"/")
+func (s *resource) canMatchBucket(bucket string) bool {
+	return s.rest.canMatch(bucket) || s.rest.canMatchPrefix(bucket+"/")
 }

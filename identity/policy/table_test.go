@@ -36,7 +36,7 @@ const (
 	altAccount  = "222222222222"
 )
 
-func cast() map[string]Principal {
+func testPrincipals() map[string]Principal {
 	user := func(account, name string) Principal {
 		return Principal{Type: User, Account: account, CanonicalID: "c" + account, ARN: "arn:aws:iam::" + account + ":user/" + name, Name: name, ID: "AIDA" + strings.ToUpper(name)}
 	}
@@ -78,12 +78,12 @@ func tableResource(s string) Resource {
 }
 
 // tableRunner runs the commands in one testdata file.
-type table struct {
+type tableRunner struct {
 	*testing.T
 	lines    []string
-	at       int // index into lines
+	nextLine int // index into lines
 	policies Policies
-	written  written // the same policies, for the reference evaluator
+	raw      rawPolicies // the same policies, for the reference evaluator
 	cases    int
 }
 
@@ -99,10 +99,10 @@ func TestTable(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			tb := &table{T: t, lines: strings.Split(string(text), "\n")}
-			for tb.at < len(tb.lines) {
-				line := strings.TrimSpace(tb.lines[tb.at])
-				tb.at++
+			tb := &tableRunner{T: t, lines: strings.Split(string(text), "\n")}
+			for tb.nextLine < len(tb.lines) {
+				line := strings.TrimSpace(tb.lines[tb.nextLine])
+				tb.nextLine++
 				tb.run(line)
 			}
 			total += tb.cases
@@ -113,30 +113,30 @@ func TestTable(t *testing.T) {
 	}
 }
 
-func (t *table) fail(format string, args ...any) {
+func (t *tableRunner) fail(format string, args ...any) {
 	t.Helper()
-	t.Errorf("line %d: %s", t.at, fmt.Sprintf(format, args...))
+	t.Errorf("line %d: %s", t.nextLine, fmt.Sprintf(format, args...))
 }
 
-func (t *table) run(line string) {
+func (t *tableRunner) run(line string) {
 	word := strings.Fields(line)
 	if len(word) == 0 || strings.HasPrefix(line, "#") {
 		return
 	}
 	switch word[0] {
 	case "==", "clear":
-		t.policies, t.written = Policies{}, written{}
+		t.policies, t.raw = Policies{}, rawPolicies{}
 	case "set":
 		t.policies.ACL = t.policies.ACL || word[1] == "acl"
 		t.policies.RestrictPublicBuckets = t.policies.RestrictPublicBuckets || word[1] == "restrict"
-		t.policies.RootGaveUp = t.policies.RootGaveUp || word[1] == "gaveup"
-		t.written.acl, t.written.restrict, t.written.gaveUp = t.policies.ACL, t.policies.RestrictPublicBuckets, t.policies.RootGaveUp
+		t.policies.RootAccessRemoved = t.policies.RootAccessRemoved || word[1] == "gaveup"
+		t.raw.acl, t.raw.restrict, t.raw.rootAccessRemoved = t.policies.ACL, t.policies.RestrictPublicBuckets, t.policies.RootAccessRemoved
 	case "policy":
-		t.add(word[1:])
+		t.addPolicy(word[1:])
 	case "refuse", "accept":
-		t.verdict(word)
+		t.checkCompile(word)
 	case "public":
-		p, err := Compile(t.document(), Rules{Kind: Bucket, Bucket: "own"})
+		p, err := Compile(t.readDocument(), Rules{Kind: Bucket, Bucket: "own"})
 		if t.cases++; err != nil || p.IsPublic() != (word[1] == "yes") {
 			t.fail("public is not %s (%v)", word[1], err)
 		}
@@ -150,21 +150,21 @@ func (t *table) run(line string) {
 			t.fail("%s matches %q is not %s (%v)", word[2], text, word[1], err)
 		}
 	default:
-		t.request(line)
+		t.checkRequest(line)
 	}
 }
 
 // readDocument consumes the lines up to the next empty line.
-func (t *table) document() []byte {
-	from := t.at
-	for t.at < len(t.lines) && strings.TrimSpace(t.lines[t.at]) != "" {
-		t.at++
+func (t *tableRunner) readDocument() []byte {
+	from := t.nextLine
+	for t.nextLine < len(t.lines) && strings.TrimSpace(t.lines[t.nextLine]) != "" {
+		t.nextLine++
 	}
-	return []byte(strings.Join(t.lines[from:t.at], "\n"))
+	return []byte(strings.Join(t.lines[from:t.nextLine], "\n"))
 }
 
 // parseRules parses a policy kind and its options, and returns the remaining words.
-func rules(word []string) (Rules, []string) {
+func parseRules(word []string) (Rules, []string) {
 	kinds := map[string]Kind{"bucket": Bucket, "identity": Identity, "session": Session, "trust": Trust}
 	r := Rules{Kind: kinds[word[0]], Bucket: "own"}
 	for word = word[1:]; len(word) > 0; word = word[1:] {
@@ -181,9 +181,9 @@ func rules(word []string) (Rules, []string) {
 	return r, word
 }
 
-func (t *table) add(word []string) {
-	r, _ := rules(word)
-	doc := t.document()
+func (t *tableRunner) addPolicy(word []string) {
+	r, _ := parseRules(word)
+	doc := t.readDocument()
 	p, err := Compile(doc, r)
 	if err != nil {
 		t.fail("%v", err)
@@ -195,20 +195,20 @@ func (t *table) add(word []string) {
 	switch r.Kind {
 	case Bucket:
 		t.policies.Bucket = p
-		t.written.bucket, t.written.public = string(doc), p.IsPublic()
+		t.raw.bucket, t.raw.public = string(doc), p.IsPublic()
 	case Session:
 		t.policies.Session = append(t.policies.Session, p)
-		t.written.session = append(t.written.session, string(doc))
+		t.raw.session = append(t.raw.session, string(doc))
 	default:
 		t.policies.Identity = append(t.policies.Identity, p)
-		t.written.identity = append(t.written.identity, string(doc))
+		t.raw.identity = append(t.raw.identity, string(doc))
 	}
 }
 
-func (t *table) verdict(word []string) {
-	at := t.at
-	r, want := rules(word[1:])
-	_, err := Compile(t.document(), r)
+func (t *tableRunner) checkCompile(word []string) {
+	at := t.nextLine
+	r, want := parseRules(word[1:])
+	_, err := Compile(t.readDocument(), r)
 	t.cases++
 	got := "accepted"
 	if e, ok := AsError(err); ok {
@@ -222,14 +222,14 @@ func (t *table) verdict(word []string) {
 	}
 }
 
-func (t *table) request(line string) {
+func (t *tableRunner) checkRequest(line string) {
 	ask, want, ok := strings.Cut(line, " -> ")
 	word, wanted := strings.Fields(ask), strings.Fields(want)
 	if !ok || len(word) < 3 || len(wanted) == 0 {
 		t.fail("not a command: %s", line)
 		return
 	}
-	who, ok := cast()[word[0]]
+	who, ok := testPrincipals()[word[0]]
 	if !ok {
 		t.fail("no principal %s", word[0])
 	}
@@ -248,7 +248,7 @@ func (t *table) request(line string) {
 	if names[d.Effect] != wanted[0] || len(wanted) > 1 && d.Sid != wanted[1] {
 		t.fail("%s\n got %s %q by %s", line, names[d.Effect], d.Sid, d.By)
 	}
-	if slow := reference(&r, &t.written); slow != d.Effect {
+	if slow := referenceEvaluate(&r, &t.raw); slow != d.Effect {
 		t.fail("%s\n the reference says %s", line, slow)
 	}
 }

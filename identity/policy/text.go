@@ -10,20 +10,20 @@ import (
 
 // DecodeText converts a document to plain UTF-8 for Compile. It accepts a byte order mark and
 // UTF-16, as written by some editors and PowerShell.
-func Text(saved []byte, k Kind) ([]byte, error) {
-	text, err := plaintext.UTF8(saved)
+func DecodeText(saved []byte, k Kind) ([]byte, error) {
+	text, err := plaintext.ToUTF8(saved)
 	if err != nil {
-		return nil, Rules{Kind: k}.refuse(faultJSON, "", err.Error())
+		return nil, Rules{Kind: k}.newError(faultJSON, "", err.Error())
 	}
 	return text, nil
 }
 
 // TooLongError returns the error for a document whose size exceeds MaxRaw, so that callers need not
 // read it.
-func TooLong(k Kind, size int64) error { return Rules{Kind: k}.tooLong(size) }
+func TooLongError(k Kind, size int64) error { return Rules{Kind: k}.errTooLong(size) }
 
-func (r Rules) tooLong(size int64) error {
-	return r.tooLarge(r.limit(), fmt.Sprintf("the document has %d bytes including white space, but the maximum is %d", size, MaxRaw))
+func (r Rules) errTooLong(size int64) error {
+	return r.errTooLarge(r.sizeLimit(), fmt.Sprintf("the document has %d bytes including white space, but the maximum is %d", size, MaxRaw))
 }
 
 // Compact removes the white space between a document's elements. It returns invalid JSON unchanged.

@@ -25,38 +25,38 @@ const (
 // VersionFour is the Identity.Version of requests signed with Signature Version 4.
 const VersionFour = "AWS4-HMAC-SHA256"
 
-type form uint8
+type authMethod uint8
 
 const (
-	formNone form = iota
-	formHeader
-	formQuery
+	authNone authMethod = iota
+	authHeader
+	authQuery
 )
 
 // auth holds a request's parsed but unverified authentication data.
 type auth struct {
-	form      form
-	accessKey string
-	day       string // yyyymmdd from the credential scope
-	region    string
-	service   string
-	scope     string // day/region/service/aws4_request
-	signed    []string
-	signature [64]byte // hex
-	date      time.Time
-	dateText  string // the date as it appears in the string to sign
-	expires   time.Duration
-	token     string
+	method        authMethod
+	accessKey     string
+	day           string // yyyymmdd from the credential scope
+	region        string
+	service       string
+	scope         string // day/region/service/aws4_request
+	signedHeaders []string
+	signature     [64]byte // hex
+	date          time.Time
+	dateText      string // the date as it appears in the string to sign
+	expires       time.Duration
+	token         string
 }
 
 // singletonHeaders lists the headers that would be ambiguous if repeated.
-var once = [...]string{
+var singletonHeaders = [...]string{
 	"Authorization", "X-Amz-Date", "Date", "X-Amz-Content-Sha256", "X-Amz-Security-Token",
 	"X-Amz-Decoded-Content-Length", "Content-Length", "Content-Md5",
 }
 
-func checkOnce(h http.Header) *Error {
-	for _, name := range once {
+func checkSingletonHeaders(h http.Header) *Error {
+	for _, name := range singletonHeaders {
 		if len(h[name]) > 1 {
 			e := invalidRequest("The request has more than one " + name + " header.")
 			e.Header = name
@@ -68,11 +68,11 @@ func checkOnce(h http.Header) *Error {
 
 // parseAuth parses the authentication data in the request's header or query. Incomplete data is an
 // error, so that a malformed request is never treated as anonymous.
-func findAuth(r *http.Request, query []param) (auth, *Error) {
-	if err := checkOnce(r.Header); err != nil {
+func parseAuth(r *http.Request, query []param) (auth, *Error) {
+	if err := checkSingletonHeaders(r.Header); err != nil {
 		return auth{}, err
 	}
-	args, inQuery, err := authArgs(query)
+	args, inQuery, err := findAuthParams(query)
 	if err != nil {
 		return auth{}, err
 	}
@@ -81,19 +81,19 @@ func findAuth(r *http.Request, query []param) (auth, *Error) {
 	case inHeader && inQuery:
 		return auth{}, invalidArgument(msgTwoMechanisms, "Authorization")
 	case inHeader:
-		return headerAuth(r, header[0])
+		return parseHeaderAuth(r, header[0])
 	case inQuery:
-		return queryAuth(&args)
+		return parseQueryAuth(&args)
 	}
 	return auth{}, nil
 }
 
 // queryAuthParams holds the authentication parameters of a presigned URL.
-type arguments struct{ algorithm, credential, date, expires, headers, signature, token *string }
+type queryAuthParams struct{ algorithm, credential, date, expires, headers, signature, token *string }
 
 // findAuthParams extracts the authentication parameters from a query. It rejects duplicates and
 // names in the wrong case.
-func authArgs(query []param) (a arguments, found bool, _ *Error) {
+func findAuthParams(query []param) (a queryAuthParams, found bool, _ *Error) {
 	for i := range query {
 		p := &query[i]
 		var at **string
@@ -120,7 +120,7 @@ func authArgs(query []param) (a arguments, found bool, _ *Error) {
 			continue
 		}
 		found = true
-		if *at != nil || !exactArg(p.name) {
+		if *at != nil || !isExactAuthParam(p.name) {
 			return a, true, queryMalformed("An authentication parameter in the query is duplicated or has the wrong case.", p.name)
 		}
 		*at = &p.value
@@ -128,7 +128,7 @@ func authArgs(query []param) (a arguments, found bool, _ *Error) {
 	return a, found, nil
 }
 
-func exactArg(name string) bool {
+func isExactAuthParam(name string) bool {
 	switch name {
 	case argAlgorithm, argCredential, argDate, argExpires, argHeaders, argSignature, argToken:
 		return true
@@ -138,15 +138,15 @@ func exactArg(name string) bool {
 
 // parseHeaderAuth parses "AWS4-HMAC-SHA256 Credential=…, SignedHeaders=…, Signature=…" and the
 // request date.
-func headerAuth(r *http.Request, value string) (auth, *Error) {
-	a := auth{form: formHeader}
+func parseHeaderAuth(r *http.Request, value string) (auth, *Error) {
+	a := auth{method: authHeader}
 	kind, rest, _ := strings.Cut(value, " ")
 	switch {
 	case kind == algorithm:
 	case kind == "AWS":
 		return a, invalidRequest(msgSignatureV2)
 	case strings.HasPrefix(kind, "AWS4-ECDSA-P256-SHA256"):
-		return a, notBuilt("Signature Version 4A is not implemented.")
+		return a, notImplemented("Signature Version 4A is not implemented.")
 	default:
 		return a, invalidArgument(msgUnsupported, "Authorization")
 	}
@@ -176,7 +176,7 @@ func headerAuth(r *http.Request, value string) (auth, *Error) {
 	if !a.parseCredential(credential) {
 		return a, headerMalformed(msgCredential)
 	}
-	if !a.parseSigned(headers) {
+	if !a.parseSignedHeaders(headers) {
 		return a, headerMalformed("the SignedHeaders are mal-formed; expecting sorted lower-case names, separated by semicolons and including host.")
 	}
 	if !a.parseSignature(signature) {
@@ -186,11 +186,11 @@ func headerAuth(r *http.Request, value string) (auth, *Error) {
 	if len(a.token) > maxTokenLen {
 		return a, invalidToken()
 	}
-	return a, a.headerDate(r)
+	return a, a.parseHeaderDate(r)
 }
 
 // parseHeaderDate parses the x-amz-date header, or the Date header if there is no x-amz-date.
-func (a *auth) headerDate(r *http.Request) *Error {
+func (a *auth) parseHeaderDate(r *http.Request) *Error {
 	if v, ok := r.Header["X-Amz-Date"]; ok {
 		if !a.parseDate(v[0]) {
 			return accessDenied(msgNoDate)
@@ -213,15 +213,15 @@ func (a *auth) headerDate(r *http.Request) *Error {
 }
 
 // parseQueryAuth parses the authentication parameters of a presigned request.
-func queryAuth(q *arguments) (auth, *Error) {
-	a := auth{form: formQuery}
+func parseQueryAuth(q *queryAuthParams) (auth, *Error) {
+	a := auth{method: authQuery}
 	if q.algorithm == nil || q.credential == nil || q.signature == nil || q.date == nil || q.headers == nil || q.expires == nil {
 		return a, queryMalformed(msgMissingQuery, "")
 	}
 	switch *q.algorithm {
 	case algorithm:
 	case "AWS4-ECDSA-P256-SHA256":
-		return a, notBuilt("Signature Version 4A is not implemented.")
+		return a, notImplemented("Signature Version 4A is not implemented.")
 	default:
 		return a, queryMalformed(msgQueryAlgo, argAlgorithm)
 	}
@@ -243,7 +243,7 @@ func queryAuth(q *arguments) (auth, *Error) {
 		return a, accessDenied(msgExpired)
 	}
 	a.expires = time.Duration(seconds) * time.Second
-	if !a.parseSigned(*q.headers) {
+	if !a.parseSignedHeaders(*q.headers) {
 		return a, queryMalformed("X-Amz-SignedHeaders must be sorted lower-case names, separated by semicolons and including host", argHeaders)
 	}
 	if !a.parseSignature(*q.signature) {

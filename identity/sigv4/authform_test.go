@@ -9,7 +9,7 @@ import (
 )
 
 // A4: the request date is checked against the server's clock.
-func TestAttack_A4_DateIsHeldAgainstTheClock(t *testing.T) {
+func TestAttack_A4_ClockSkewIsLimited(t *testing.T) {
 	for _, c := range []struct {
 		presigned bool
 		clock     time.Duration // server time relative to the signing time
@@ -30,21 +30,21 @@ func TestAttack_A4_DateIsHeldAgainstTheClock(t *testing.T) {
 	}
 }
 
-func TestAttack_A4_ExpiresIsBounded(t *testing.T) {
+func TestAttack_A4_ExpiresIsValidated(t *testing.T) {
 	const denied, malformed = "AccessDenied", "AuthorizationQueryParametersError"
 	for expires, code := range map[string]string{"1": "", "604800": "", "0": denied, "-1": malformed, "604801": malformed,
 		"1e3": malformed, "+5": malformed, " 5": malformed, "": malformed, "99999999999999999999": malformed} {
-		r := request(t, "GET", "https://h/b/k")
+		r := newRequest(t, "GET", "https://h/b/k")
 		r.URL = Presign(r, docCreds, "", "", testTime, time.Minute)
 		q := r.URL.Query()
 		q.Set(argExpires, expires)
 		q.Del(argSignature)
 		r.URL.RawQuery = q.Encode()
-		a := newAuth(formQuery, docCreds, "", "", testTime.Format(isoBasic))
-		a.signed = []string{"host"}
-		chain := signWith(r, &a, docCreds.SecretKey, UnsignedPayload) // the signature itself is valid
+		a := newAuth(authQuery, docCreds, "", "", testTime.Format(isoBasic))
+		a.signedHeaders = []string{"host"}
+		chain := computeSignature(r, &a, docCreds.SecretKey, UnsignedPayload) // the signature itself is valid
 		r.URL.RawQuery += "&X-Amz-Signature=" + string(chain.prev[:])
-		_, _, err := verifierAt(testTime).Verify(onWire(t, r))
+		_, _, err := verifierAt(testTime).Verify(toServerRequest(t, r))
 		if code != "" {
 			wantCode(t, err, code)
 		} else if err != nil {
@@ -53,21 +53,21 @@ func TestAttack_A4_ExpiresIsBounded(t *testing.T) {
 	}
 }
 
-func TestDateHeaderServesWithoutAmzDate(t *testing.T) {
+func TestDateHeaderIsUsedWithoutAmzDate(t *testing.T) {
 	for name, date := range map[string]string{
 		"http":  testTime.Format(http.TimeFormat),
 		"basic": testTime.Format(isoBasic),
 		"zone":  testTime.Format(time.RFC1123Z),
 		"none":  "", "rubbish": "yesterday", "fraction": "20260301T120000.5Z", "long": "2026-03-01T12:00:00Z",
 	} {
-		r := r2(request(t, "GET", "https://h/b", "X-Amz-Content-Sha256: "+UnsignedPayload))
+		r := withHost(newRequest(t, "GET", "https://h/b", "X-Amz-Content-Sha256: "+UnsignedPayload))
 		if date != "" {
 			r.Header.Set("Date", date)
 		}
-		a := newAuth(formHeader, docCreds, "", "", testTime.Format(isoBasic))
-		a.signed = signedHeaders(r.Header)
-		chain := signWith(r, &a, docCreds.SecretKey, UnsignedPayload)
-		r.Header.Set("Authorization", fmt.Sprintf("%s Credential=%s/%s,SignedHeaders=%s,Signature=%s", algorithm, a.accessKey, a.scope, strings.Join(a.signed, ";"), chain.prev[:]))
+		a := newAuth(authHeader, docCreds, "", "", testTime.Format(isoBasic))
+		a.signedHeaders = headersToSign(r.Header)
+		chain := computeSignature(r, &a, docCreds.SecretKey, UnsignedPayload)
+		r.Header.Set("Authorization", fmt.Sprintf("%s Credential=%s/%s,SignedHeaders=%s,Signature=%s", algorithm, a.accessKey, a.scope, strings.Join(a.signedHeaders, ";"), chain.prev[:]))
 		_, _, err := verifierAt(testTime).Verify(r)
 		if name == "http" || name == "basic" || name == "zone" {
 			if err != nil {
@@ -79,21 +79,21 @@ func TestDateHeaderServesWithoutAmzDate(t *testing.T) {
 	}
 }
 
-func TestRegionIsCheckedAndNamed(t *testing.T) {
-	r := request(t, "GET", "https://h/b")
+func TestWrongRegionReportsExpectedRegion(t *testing.T) {
+	r := newRequest(t, "GET", "https://h/b")
 	Sign(r, docCreds, "eu-west-1", "s3", testTime, UnsignedPayload)
-	_, _, err := verifierAt(testTime, "", "us-west-2").Verify(onWire(t, r))
+	_, _, err := verifierAt(testTime, "", "us-west-2").Verify(toServerRequest(t, r))
 	if e := wantCode(t, err, "AuthorizationHeaderMalformed"); e.Region != "us-east-1" ||
 		e.Message != "The authorization header is malformed; the region 'eu-west-1' is wrong; expecting 'us-east-1'" {
 		t.Fatalf("%+v", e)
 	}
-	if _, _, err := verifierAt(testTime, "us-west-2", "eu-west-1").Verify(onWire(t, r)); err != nil {
+	if _, _, err := verifierAt(testTime, "us-west-2", "eu-west-1").Verify(toServerRequest(t, r)); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // A4: duplicate, mixed, incomplete and obsolete authentication data is rejected.
-func TestAttack_A4_AmbiguousAuthenticationIsRefused(t *testing.T) {
+func TestAttack_A4_AmbiguousAuthenticationIsRejected(t *testing.T) {
 	add := func(name, value string) func(*http.Request) {
 		return func(r *http.Request) { r.Header[name] = append(r.Header[name], value) }
 	}
@@ -144,7 +144,7 @@ func TestAttack_A4_AmbiguousAuthenticationIsRefused(t *testing.T) {
 }
 
 // Streaming upload headers that are added to a presigned request are rejected as unsigned.
-func TestPresignedURLRefusesUnsignedStreaming(t *testing.T) {
+func TestPresignedURLRejectsUnsignedStreaming(t *testing.T) {
 	r := signedRequest(t, true)
 	r.Header.Set("X-Amz-Content-Sha256", StreamingPayload)
 	r.Header.Set("X-Amz-Date", "20211122T191045Z")

@@ -16,7 +16,7 @@ func BenchmarkVerify(b *testing.B) {
 			name = "presigned"
 		}
 		b.Run(name, func(b *testing.B) {
-			r := request(b, "PUT", "https://127.0.0.1:9000/bucket/some/key-0001", "Content-Type: application/octet-stream",
+			r := newRequest(b, "PUT", "https://127.0.0.1:9000/bucket/some/key-0001", "Content-Type: application/octet-stream",
 				"X-Amz-Server-Side-Encryption-Customer-Algorithm: AES256",
 				"X-Amz-Server-Side-Encryption-Customer-Key: MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=",
 				"X-Amz-Server-Side-Encryption-Customer-Key-Md5: AAAAAAAAAAAAAAAAAAAAAA==")
@@ -25,7 +25,7 @@ func BenchmarkVerify(b *testing.B) {
 			} else {
 				Sign(r, docCreds, "", "", testTime, UnsignedPayload)
 			}
-			r = onWire(b, r)
+			r = toServerRequest(b, r)
 			v := verifierAt(testTime)
 			b.ReportAllocs()
 			for b.Loop() {
@@ -40,7 +40,7 @@ func BenchmarkVerify(b *testing.B) {
 // BenchmarkBody reads 10 MiB in pieces of 64 KiB. The cost of framing is the difference between
 // "unsigned chunks" and "plain".
 func BenchmarkBody(b *testing.B) {
-	data := noise(10 << 20)
+	data := randomBytes(10 << 20)
 	buf := make([]byte, 64<<10)
 	sum := sha256.Sum256(data)
 	run := func(name string, open func() io.Reader) {
@@ -59,10 +59,10 @@ func BenchmarkBody(b *testing.B) {
 	}
 	plain := func(hash string) func() io.Reader {
 		return func() io.Reader {
-			r := r2(request(b, "PUT", "https://h/b/k"))
+			r := withHost(newRequest(b, "PUT", "https://h/b/k"))
 			Sign(r, docCreds, "", "", testTime, hash)
 			r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(data)), int64(len(data))
-			body, _, err := readAll2(verifierAt(testTime), r)
+			body, _, err := openBody(verifierAt(testTime), r)
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -38,7 +38,7 @@ func (v *Verifier) Body(r *http.Request, id Identity, p Payload) (body io.Reader
 		}
 		return c, func() map[string]string { return c.trailers }, nil
 	}
-	f := &plainReader{src: src, left: p.DecodedLength}
+	f := &plainReader{src: src, remaining: p.DecodedLength}
 	if p.Kind == SignedSHA256 {
 		if _, err := hex.Decode(f.want[:], []byte(p.SHA256)); err != nil {
 			return nil, nil, invalidArgument(msgBadSHA256, "x-amz-content-sha256")
@@ -46,7 +46,7 @@ func (v *Verifier) Body(r *http.Request, id Identity, p Payload) (body io.Reader
 		f.hash = sha256.New()
 	}
 	if p.DecodedLength == 0 {
-		if err := f.check(); err != nil {
+		if err := f.verifyHash(); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -55,44 +55,44 @@ func (v *Verifier) Body(r *http.Request, id Identity, p Payload) (body io.Reader
 
 // plainReader reads a body that is not chunked, and verifies its hash if that was signed.
 type plainReader struct {
-	src  io.Reader
-	left int64
-	hash hash.Hash // nil if the body is unsigned
-	want [sha256.Size]byte
-	err  error
+	src       io.Reader
+	remaining int64
+	hash      hash.Hash // nil if the body is unsigned
+	want      [sha256.Size]byte
+	err       error
 }
 
 func (f *plainReader) Read(p []byte) (int, error) {
 	if f.err != nil {
 		return 0, f.err
 	}
-	if f.left == 0 {
+	if f.remaining == 0 {
 		return 0, io.EOF
 	}
-	if int64(len(p)) > f.left {
-		p = p[:f.left]
+	if int64(len(p)) > f.remaining {
+		p = p[:f.remaining]
 	}
 	n, err := f.src.Read(p)
-	f.left -= int64(n)
+	f.remaining -= int64(n)
 	if f.hash != nil {
 		touch.Reads(p[:n])
 		f.hash.Write(p[:n])
 	}
-	if f.left == 0 {
-		if e := f.check(); e != nil {
+	if f.remaining == 0 {
+		if e := f.verifyHash(); e != nil {
 			f.err = e
 			return 0, e
 		}
 		return n, nil
 	}
 	if err != nil {
-		f.err = readError(err)
+		f.err = translateReadError(err)
 	}
 	return n, f.err
 }
 
 // verifyHash compares the hash of the data read with the signed hash.
-func (f *plainReader) check() error {
+func (f *plainReader) verifyHash() error {
 	if f.hash == nil {
 		return nil
 	}
@@ -106,15 +106,15 @@ func (f *plainReader) check() error {
 
 // translateReadError converts an error from reading the body to an S3 error. An error that already
 // has a kind is returned unchanged.
-func readError(err error) error {
+func translateReadError(err error) error {
 	var timeout net.Error
 	switch {
 	case kind.Of(err) != kind.Unknown:
 		return err
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return incomplete(msgIncomplete, nil)
+		return incompleteBody(msgIncomplete, nil)
 	case errors.As(err, &timeout) && timeout.Timeout():
 		return &Error{Code: "RequestTimeout", Kind: kind.RequestTimeout, Message: msgTimeout, err: err}
 	}
-	return incomplete(msgIncomplete, err)
+	return incompleteBody(msgIncomplete, err)
 }

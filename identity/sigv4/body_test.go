@@ -32,7 +32,7 @@ type upload struct {
 
 func newUpload(t testing.TB, form string, data []byte, chunk int) *upload {
 	u := &upload{form: form, data: data}
-	r := request(t, "PUT", "https://h/b/k", "X-Amz-Decoded-Content-Length: "+itoa(len(data)), "Content-Encoding: aws-chunked")
+	r := newRequest(t, "PUT", "https://h/b/k", "X-Amz-Decoded-Content-Length: "+itoa(len(data)), "Content-Encoding: aws-chunked")
 	var trailers map[string]string
 	if form != StreamingPayload {
 		r.Header.Set("X-Amz-Trailer", crc)
@@ -41,9 +41,9 @@ func newUpload(t testing.TB, form string, data []byte, chunk int) *upload {
 	Sign(r, docCreds, "", "", testTime, form)
 	var chain *sigv4test.Chain
 	if form != StreamingUnsigned {
-		chain = sigv4test.ChainOf(r, docCreds.SecretKey)
+		chain = sigv4test.NewChain(r, docCreds.SecretKey)
 	}
-	u.wire, u.req = []byte(sigv4test.Chunks(string(data), chain, chunk, trailers)), r2(r)
+	u.wire, u.req = []byte(sigv4test.EncodeChunks(string(data), chain, chunk, trailers)), withHost(r)
 	return u
 }
 
@@ -58,9 +58,9 @@ func (u *upload) open(t testing.TB, src io.Reader) (io.Reader, func() map[string
 	return v.Body(u.req, id, p)
 }
 
-var forms3 = []string{StreamingPayload, StreamingTrailer, StreamingUnsigned}
+var streamingForms = []string{StreamingPayload, StreamingTrailer, StreamingUnsigned}
 
-func noise(n int) []byte {
+func randomBytes(n int) []byte {
 	b := make([]byte, n)
 	_, _ = rand.NewChaCha8([32]byte{byte(n)}).Read(b)
 	return b
@@ -68,11 +68,11 @@ func noise(n int) []byte {
 
 // Bodies of boundary sizes must decode correctly for all chunk sizes, buffer sizes and read
 // patterns.
-func TestChunkedBodyComesOutWhole(t *testing.T) {
-	for _, form := range forms3 {
+func TestChunkedBodyRoundTrip(t *testing.T) {
+	for _, form := range streamingForms {
 		for _, size := range []int{0, 1, 1023, 1024, 1025, 65535, 65536, 65537, 200_000} {
 			for _, chunk := range []int{1000, 8192, 65536, 1 << 20} {
-				u := newUpload(t, form, noise(size), chunk)
+				u := newUpload(t, form, randomBytes(size), chunk)
 				for _, buf := range []int{100, 4096, 65536, 1 << 20} {
 					for name, src := range map[string]io.Reader{
 						"all": bytes.NewReader(u.wire), "halves": iotest.HalfReader(bytes.NewReader(u.wire)), "eof with data": iotest.DataErrReader(bytes.NewReader(u.wire)),
@@ -81,7 +81,7 @@ func TestChunkedBodyComesOutWhole(t *testing.T) {
 						if err != nil {
 							t.Fatal(err)
 						}
-						got, err := io.ReadAll(&smallReads{body, buf})
+						got, err := io.ReadAll(&shortReader{body, buf})
 						if err != nil || !bytes.Equal(got, u.data) {
 							t.Fatalf("%s, %d bytes in chunks of %d, %s, buffer %d: got %d: %v", form, size, chunk, name, buf, len(got), err)
 						}
@@ -96,16 +96,16 @@ func TestChunkedBodyComesOutWhole(t *testing.T) {
 }
 
 // shortReader reads at most n bytes per call.
-type smallReads struct {
+type shortReader struct {
 	r io.Reader
 	n int
 }
 
-func (s *smallReads) Read(p []byte) (int, error) { return s.r.Read(p[:min(len(p), s.n)]) }
+func (s *shortReader) Read(p []byte) (int, error) { return s.r.Read(p[:min(len(p), s.n)]) }
 
 // A signed chunk of typical size is returned only after its signature has been verified.
-func TestAttack_A3_NothingUnauthenticatedIsHandedOn(t *testing.T) {
-	data := noise(5*8192 + 100)
+func TestAttack_A3_UnverifiedDataIsNotReturned(t *testing.T) {
+	data := randomBytes(5*8192 + 100)
 	for _, form := range []string{StreamingPayload, StreamingTrailer} {
 		for _, buf := range []int{1, 777, 8192, 65536} {
 			for chunk := range 6 {
@@ -120,7 +120,7 @@ func TestAttack_A3_NothingUnauthenticatedIsHandedOn(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				got, err := io.ReadAll(&smallReads{body, buf})
+				got, err := io.ReadAll(&shortReader{body, buf})
 				wantCode(t, err, "SignatureDoesNotMatch")
 				if len(got) != chunk*8192 || !bytes.Equal(got, data[:len(got)]) {
 					t.Fatalf("%s: %d bytes were returned, but only %d were authentic", form, len(got), chunk*8192)
@@ -131,8 +131,8 @@ func TestAttack_A3_NothingUnauthenticatedIsHandedOn(t *testing.T) {
 }
 
 // A corrupt chunk that is too large to buffer must fail before its last byte.
-func TestAttack_A3_HugeChunkEndsInTheErrorNotInItsLastByte(t *testing.T) {
-	data := noise(3 * maxStaged)
+func TestAttack_A3_CorruptHugeChunkFailsBeforeLastByte(t *testing.T) {
+	data := randomBytes(3 * maxStaged)
 	u := newUpload(t, StreamingPayload, data, len(data))
 	u.wire[len(u.wire)/2] ^= 1
 	for _, buf := range []int{1000, 65536, 4 * maxStaged} {
@@ -152,9 +152,9 @@ func TestAttack_A3_HugeChunkEndsInTheErrorNotInItsLastByte(t *testing.T) {
 }
 
 // A3: every corruption of the framing must be rejected before DecodedLength bytes are returned.
-func TestAttack_A3_BrokenFramingIsRefused(t *testing.T) {
+func TestAttack_A3_BrokenFramingIsRejected(t *testing.T) {
 	const incompleteBody, malformed, mismatch, trailer = "IncompleteBody", "InvalidRequest", "SignatureDoesNotMatch", "MalformedTrailerError"
-	any3, signed, unsigned, trailing := forms3, forms3[:2], forms3[2:], forms3[1:]
+	any3, signed, unsigned, trailing := streamingForms, streamingForms[:2], streamingForms[2:], streamingForms[1:]
 	re := func(pattern, with string) func([]byte) []byte {
 		x := regexp.MustCompile(pattern)
 		return func(b []byte) []byte {
@@ -213,22 +213,22 @@ func TestAttack_A3_BrokenFramingIsRefused(t *testing.T) {
 		"trailer with spaces":            {trailing, re(crc+`:`, crc+" :"), trailer},
 		"trailer folded":                 {trailing, re(crc+`:`, crc+":\r\n "), trailer},
 		"trailer endless":                {trailing, re(crc+`:`, crc+":"+strings.Repeat("A", 5000)), malformed},
-		"trailer changed":                {forms3[1:2], re(crc+`:A`, crc+":B"), mismatch},
-		"trailer signature changed":      {forms3[1:2], re(`x-amz-trailer-signature:.`, "x-amz-trailer-signature:g"), mismatch},
-		"trailer signature gone":         {forms3[1:2], re(`x-amz-trailer-signature:[^\r]*\r\n`, ""), incompleteBody},
-		"trailer signature first":        {forms3[1:2], re(`(`+crc+`:[^\r]*\r\n)(x-amz-trailer-sig[^\r]*\r\n)`, "$2$1"), trailer},
+		"trailer changed":                {streamingForms[1:2], re(crc+`:A`, crc+":B"), mismatch},
+		"trailer signature changed":      {streamingForms[1:2], re(`x-amz-trailer-signature:.`, "x-amz-trailer-signature:g"), mismatch},
+		"trailer signature gone":         {streamingForms[1:2], re(`x-amz-trailer-signature:[^\r]*\r\n`, ""), incompleteBody},
+		"trailer signature first":        {streamingForms[1:2], re(`(`+crc+`:[^\r]*\r\n)(x-amz-trailer-sig[^\r]*\r\n)`, "$2$1"), trailer},
 		"trailer signature unasked":      {unsigned, re(`(`+crc+`:[^\r]*\r\n)`, "${1}x-amz-trailer-signature:"+strings.Repeat("0", 64)+"\r\n"), trailer},
-		"trailer where none is declared": {forms3[:1], re(`\r\n$`, crc+":AAAAAA==\r\n\r\n"), malformed},
+		"trailer where none is declared": {streamingForms[:1], re(`\r\n$`, crc+":AAAAAA==\r\n\r\n"), malformed},
 		"three blank lines":              {unsigned, re(`\r\n$`, "\r\n\r\n\r\n"), incompleteBody},
 	} {
 		for _, form := range c.forms {
 			for _, buf := range []int{1, 1024, 65536} {
-				u := newUpload(t, form, noise(4*1024+5), 1024)
+				u := newUpload(t, form, randomBytes(4*1024+5), 1024)
 				u.wire = c.edit(u.wire)
 				body, _, err := u.open(t, bytes.NewReader(u.wire))
 				var got []byte
 				if err == nil {
-					got, err = io.ReadAll(&smallReads{body, buf})
+					got, err = io.ReadAll(&shortReader{body, buf})
 				}
 				var e *Error
 				if !errors.As(err, &e) || !strings.Contains(c.code, e.Code) || len(got) >= len(u.data) {
@@ -252,7 +252,7 @@ func swapChunks(b []byte) []byte {
 
 // An empty body also has a final chunk, which must be verified even if the caller never reads.
 func TestEmptyChunkedBodyIsCheckedBeforeItIsRead(t *testing.T) {
-	for _, form := range forms3 {
+	for _, form := range streamingForms {
 		u := newUpload(t, form, nil, 1024)
 		if _, _, err := u.open(t, bytes.NewReader(u.wire)); err != nil {
 			t.Fatal(err)
@@ -260,24 +260,24 @@ func TestEmptyChunkedBodyIsCheckedBeforeItIsRead(t *testing.T) {
 		_, _, err := u.open(t, bytes.NewReader(append(u.wire, 'x')))
 		wantCode(t, err, "IncompleteBody")
 	}
-	r := request(t, "PUT", "https://h/b/k")
+	r := newRequest(t, "PUT", "https://h/b/k")
 	Sign(r, docCreds, "", "", testTime, hex.EncodeToString(make([]byte, 32)))
-	_, _, err := readAll(verifierAt(testTime), onWire(t, r))
+	_, _, err := readAll(verifierAt(testTime), toServerRequest(t, r))
 	wantCode(t, err, "XAmzContentSHA256Mismatch")
 }
 
-func TestWrongHashIsRefusedInsteadOfTheLastByte(t *testing.T) {
-	data := noise(100_000)
+func TestWrongHashFailsBeforeLastByte(t *testing.T) {
+	data := randomBytes(100_000)
 	sum := sha256.Sum256(data)
 	for _, flip := range []int{-1, 0, 50_000, 99_999} {
 		sent := bytes.Clone(data)
 		if flip >= 0 {
 			sent[flip] ^= 0x80
 		}
-		r := request(t, "PUT", "https://h/b/k")
+		r := newRequest(t, "PUT", "https://h/b/k")
 		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(sent)), int64(len(sent))
 		Sign(r, docCreds, "", "", testTime, hex.EncodeToString(sum[:]))
-		got, _, err := readAll(verifierAt(testTime), onWire(t, r))
+		got, _, err := readAll(verifierAt(testTime), toServerRequest(t, r))
 		if flip < 0 {
 			if err != nil || !bytes.Equal(got, data) {
 				t.Fatal(err)
@@ -290,7 +290,7 @@ func TestWrongHashIsRefusedInsteadOfTheLastByte(t *testing.T) {
 	}
 }
 
-func TestShortAndBrokenBodiesSayWhy(t *testing.T) {
+func TestBodyReadErrorsAreTranslated(t *testing.T) {
 	broken := errors.New("connection reset by peer")
 	own := kind.New(kind.Canceled, "the client went away")
 	for _, form := range []string{UnsignedPayload, StreamingPayload, StreamingUnsigned} {
@@ -298,20 +298,20 @@ func TestShortAndBrokenBodiesSayWhy(t *testing.T) {
 			end  error
 			code string
 		}{{io.EOF, "IncompleteBody"}, {io.ErrUnexpectedEOF, "IncompleteBody"}, {broken, "IncompleteBody"}, {os.ErrDeadlineExceeded, "RequestTimeout"}} {
-			_, err := readBroken(t, form, c.end)
+			_, err := readFailingBody(t, form, c.end)
 			wantCode(t, err, c.code)
 			if c.end == broken && !errors.Is(err, broken) {
 				t.Fatal("the cause is lost")
 			}
 		}
-		if _, err := readBroken(t, form, own); !errors.Is(err, own) {
+		if _, err := readFailingBody(t, form, own); !errors.Is(err, own) {
 			t.Fatalf("the kind that the reader gave is lost: %v", err)
 		}
 	}
 }
 
-func readBroken(t *testing.T, form string, end error) ([]byte, error) {
-	data := noise(50_000)
+func readFailingBody(t *testing.T, form string, end error) ([]byte, error) {
+	data := randomBytes(50_000)
 	src := func(b []byte) io.Reader { return io.MultiReader(bytes.NewReader(b[:30_000]), iotest.ErrReader(end)) }
 	if form != UnsignedPayload {
 		u := newUpload(t, form, data, 8192)
@@ -321,14 +321,14 @@ func readBroken(t *testing.T, form string, end error) ([]byte, error) {
 		}
 		return io.ReadAll(body)
 	}
-	r := r2(request(t, "PUT", "https://h/b/k"))
+	r := withHost(newRequest(t, "PUT", "https://h/b/k"))
 	Sign(r, docCreds, "", "", testTime, form)
 	r.Body, r.ContentLength = io.NopCloser(src(data)), int64(len(data))
 	got, _, err := readAll(verifierAt(testTime), r)
 	return got, err
 }
 
-func TestDeclarationsOfTheBodyAreChecked(t *testing.T) {
+func TestInvalidPayloadHeadersAreRejected(t *testing.T) {
 	for name, c := range map[string]struct {
 		form    string
 		headers []string
@@ -349,7 +349,7 @@ func TestDeclarationsOfTheBodyAreChecked(t *testing.T) {
 		"nine trailers":            {StreamingTrailer, []string{"X-Amz-Decoded-Content-Length: 1", "X-Amz-Trailer: " + strings.Repeat(crc+"x,", 9)}, 100, "InvalidRequest"},
 		"signature 4A":             {streamingECDSA, nil, 100, "NotImplemented"},
 	} {
-		r := r2(request(t, "PUT", "https://h/b/k", c.headers...))
+		r := withHost(newRequest(t, "PUT", "https://h/b/k", c.headers...))
 		r.ContentLength = c.length
 		Sign(r, docCreds, "", "", testTime, c.form)
 		_, _, err := verifierAt(testTime).Verify(r)
@@ -358,14 +358,14 @@ func TestDeclarationsOfTheBodyAreChecked(t *testing.T) {
 		}
 		wantCode(t, err, c.code)
 	}
-	r := r2(request(t, "PUT", "https://h/b/k"))
+	r := withHost(newRequest(t, "PUT", "https://h/b/k"))
 	r.ContentLength = -1
 	Sign(r, docCreds, "", "", testTime, UnsignedPayload)
-	_, _, err := readAll2(verifierAt(testTime), r)
+	_, _, err := openBody(verifierAt(testTime), r)
 	wantCode(t, err, "MissingContentLength")
 }
 
-func readAll2(v *Verifier, r *http.Request) (io.Reader, func() map[string]string, error) {
+func openBody(v *Verifier, r *http.Request) (io.Reader, func() map[string]string, error) {
 	id, p, err := v.Verify(r)
 	if err != nil {
 		return nil, nil, err
@@ -380,7 +380,7 @@ func TestMemoryDoesNotGrowWithTheBody(t *testing.T) {
 		form  string
 		chunk int
 	}{{StreamingPayload, 65536}, {StreamingPayload, 8 << 20}, {StreamingUnsigned, 32 << 20}} {
-		u := newUpload(t, c.form, noise(32<<20), c.chunk)
+		u := newUpload(t, c.form, randomBytes(32<<20), c.chunk)
 		buf := make([]byte, 65536)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -401,16 +401,16 @@ func TestMemoryDoesNotGrowWithTheBody(t *testing.T) {
 // Large reads must go directly into the caller's buffer.
 func TestLargeReadsAreNotCopied(t *testing.T) {
 	for _, form := range []string{UnsignedPayload, StreamingPayload, StreamingUnsigned} {
-		data := noise(4 << 20)
-		src := &watched{}
+		data := randomBytes(4 << 20)
+		src := &directReadCounter{}
 		var body io.Reader
 		var err error
 		if form == UnsignedPayload {
-			r := r2(request(t, "PUT", "https://h/b/k"))
+			r := withHost(newRequest(t, "PUT", "https://h/b/k"))
 			Sign(r, docCreds, "", "", testTime, form)
 			src.Reader = bytes.NewReader(data)
 			r.Body, r.ContentLength = io.NopCloser(src), int64(len(data))
-			body, _, err = readAll2(verifierAt(testTime), r)
+			body, _, err = openBody(verifierAt(testTime), r)
 		} else {
 			u := newUpload(t, form, data, 64<<10)
 			src.Reader = bytes.NewReader(u.wire)
@@ -432,13 +432,13 @@ func TestLargeReadsAreNotCopied(t *testing.T) {
 }
 
 // directReadCounter counts the bytes that are read directly into buf.
-type watched struct {
+type directReadCounter struct {
 	io.Reader
 	buf    []byte
 	direct int64
 }
 
-func (w *watched) Read(p []byte) (int, error) {
+func (w *directReadCounter) Read(p []byte) (int, error) {
 	n, err := w.Reader.Read(p)
 	for i := range w.buf {
 		if len(p) > 0 && &w.buf[i] == &p[0] {

@@ -17,15 +17,15 @@ import (
 type param struct{ name, value string }
 
 // encodedParam is a query parameter in canonical encoding. Both slices point into scratch.enc.
-type encoded struct{ name, value []byte }
+type encodedParam struct{ name, value []byte }
 
 // scratch holds the temporary buffers for one call to Verify.
 type scratch struct {
-	room  *[]byte // initial backing array of buf and enc
-	buf   []byte  // canonical request, then string to sign
-	enc   []byte  // encoded query
-	query []param
-	sort  []encoded
+	pooled *[]byte // initial backing array of buf and enc
+	buf    []byte  // canonical request, then string to sign
+	enc    []byte  // encoded query
+	query  []param
+	sorted []encodedParam
 }
 
 // scratchPool holds scratch values without their byte buffers, which come from package buffer.
@@ -34,29 +34,29 @@ var scratchPool = sync.Pool{New: func() any { return new(scratch) }}
 const (
 	// scratchSize is a buffer size that suffices for most requests, and encodedQuerySize is the
 	// part reserved for the query.
-	roomLen, encLen = 4 << 10, 1 << 10
+	scratchSize, encodedQuerySize = 4 << 10, 1 << 10
 	// maxPooledParams is the largest parameter capacity with which a scratch is returned to the
 	// pool.
-	maxParams = 1 << 10
+	maxPooledParams = 1 << 10
 )
 
 func newScratch() *scratch {
 	s := scratchPool.Get().(*scratch)
-	s.room = buffer.Get(roomLen)
-	s.enc, s.buf = (*s.room)[:0:encLen], (*s.room)[encLen:encLen]
+	s.pooled = buffer.Get(scratchSize)
+	s.enc, s.buf = (*s.pooled)[:0:encodedQuerySize], (*s.pooled)[encodedQuerySize:encodedQuerySize]
 	return s
 }
 
 func (s *scratch) release() {
-	clear(*s.room) // canonical requests contain signed headers, which may include an SSE-C key
-	if cap(s.buf) > roomLen-encLen {
+	clear(*s.pooled) // canonical requests contain signed headers, which may include an SSE-C key
+	if cap(s.buf) > scratchSize-encodedQuerySize {
 		clear(s.buf[:cap(s.buf)]) // buf has outgrown the pooled buffer
 	}
-	buffer.Put(s.room)
-	s.room, s.buf, s.enc = nil, nil, nil
+	buffer.Put(s.pooled)
+	s.pooled, s.buf, s.enc = nil, nil, nil
 	clear(s.query[:cap(s.query)])
-	clear(s.sort[:cap(s.sort)])
-	if cap(s.query) <= maxParams {
+	clear(s.sorted[:cap(s.sorted)])
+	if cap(s.query) <= maxPooledParams {
 		scratchPool.Put(s)
 	}
 }
@@ -96,7 +96,7 @@ func unescape(s string) (string, bool) {
 
 // isUnreserved reports whether c needs no escaping in the canonical encoding (RFC 3986, section
 // 2.3).
-func unreserved(c byte) bool {
+func isUnreserved(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' ||
 		c == '-' || c == '_' || c == '.' || c == '~'
 }
@@ -109,7 +109,7 @@ func EscapePath(path string) string { return string(appendEscaped(nil, path, tru
 func appendEscaped(b []byte, s string, path bool) []byte {
 	const digits = "0123456789ABCDEF"
 	for i := 0; i < len(s); i++ {
-		if c := s[i]; unreserved(c) || c == '/' && path {
+		if c := s[i]; isUnreserved(c) || c == '/' && path {
 			b = append(b, c)
 		} else {
 			b = append(b, '%', digits[c>>4], digits[c&15])
@@ -129,17 +129,17 @@ func appendCanonical(b []byte, r *http.Request, a *auth, s *scratch, payloadHash
 	}
 	b = appendEscaped(b, r.URL.Path, true)
 	b = append(b, '\n')
-	b = appendQuery(b, s, a.form == formQuery)
+	b = appendQuery(b, s, a.method == authQuery)
 	b = append(b, '\n')
-	for _, name := range a.signed {
-		if v, ok := movedHeader(r, a, s, name); ok {
+	for _, name := range a.signedHeaders {
+		if v, ok := hoistedHeader(r, a, s, name); ok {
 			b = append(appendFolded(append(append(b, name...), ':'), v), '\n')
 			continue
 		}
 		b = appendHeader(b, r, name)
 	}
 	b = append(b, '\n')
-	for i, name := range a.signed {
+	for i, name := range a.signedHeaders {
 		if i > 0 {
 			b = append(b, ';')
 		}
@@ -157,7 +157,7 @@ func appendQuery(b []byte, s *scratch, presigned bool) []byte {
 		need += 3 * (len(p.name) + len(p.value))
 	}
 	s.enc = slices.Grow(s.enc[:0], need) // grow first, so that slices into s.enc stay valid
-	s.sort = s.sort[:0]
+	s.sorted = s.sorted[:0]
 	for _, p := range s.query {
 		if presigned && p.name == argSignature {
 			continue
@@ -166,15 +166,15 @@ func appendQuery(b []byte, s *scratch, presigned bool) []byte {
 		s.enc = appendEscaped(s.enc, p.name, false)
 		mid := len(s.enc)
 		s.enc = appendEscaped(s.enc, p.value, false)
-		s.sort = append(s.sort, encoded{s.enc[at:mid:mid], s.enc[mid:]})
+		s.sorted = append(s.sorted, encodedParam{s.enc[at:mid:mid], s.enc[mid:]})
 	}
-	slices.SortFunc(s.sort, func(x, y encoded) int {
+	slices.SortFunc(s.sorted, func(x, y encodedParam) int {
 		if c := bytes.Compare(x.name, y.name); c != 0 {
 			return c
 		}
 		return bytes.Compare(x.value, y.value)
 	})
-	for i, e := range s.sort {
+	for i, e := range s.sorted {
 		if i > 0 {
 			b = append(b, '&')
 		}
@@ -187,8 +187,8 @@ func appendQuery(b []byte, s *scratch, presigned bool) []byte {
 
 // hoistedHeader returns the value of a signed header that a presigned URL carries as a query
 // parameter. SDKs that move headers into the query may still list them as signed.
-func movedHeader(r *http.Request, a *auth, s *scratch, name string) (value string, ok bool) {
-	if a.form != formQuery || !strings.HasPrefix(name, "x-amz-") || len(r.Header[textproto.CanonicalMIMEHeaderKey(name)]) > 0 {
+func hoistedHeader(r *http.Request, a *auth, s *scratch, name string) (value string, ok bool) {
+	if a.method != authQuery || !strings.HasPrefix(name, "x-amz-") || len(r.Header[textproto.CanonicalMIMEHeaderKey(name)]) > 0 {
 		return "", false
 	}
 	i := slices.IndexFunc(s.query, func(p param) bool { return strings.EqualFold(p.name, name) })
@@ -241,7 +241,7 @@ func appendFolded(b []byte, v string) []byte {
 
 // findUnsignedHeader returns the name of an x-amz-* header that the signature does not cover, or ""
 // if there is none.
-func unsignedHeader(h http.Header, signed []string) string {
+func findUnsignedHeader(h http.Header, signed []string) string {
 	const prefix = "x-amz-"
 	for name := range h {
 		if len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) && !isSigned(signed, name) {
@@ -256,7 +256,7 @@ func unsignedHeader(h http.Header, signed []string) string {
 // other value is an error.
 func dropUnsignedHash(h http.Header, a *auth) *Error {
 	hash := h.Get(argSHA256)
-	if a.form != formQuery || hash == "" || isSigned(a.signed, argSHA256) {
+	if a.method != authQuery || hash == "" || isSigned(a.signedHeaders, argSHA256) {
 		return nil
 	}
 	if hash != UnsignedPayload {
@@ -267,15 +267,15 @@ func dropUnsignedHash(h http.Header, a *auth) *Error {
 }
 
 // listHeaders lists the x-amz-* headers that clients repeat for each list element.
-var lists = [...]string{"X-Amz-Trailer", "X-Amz-Object-Attributes", "X-Amz-Optional-Object-Attributes"}
+var listHeaders = [...]string{"X-Amz-Trailer", "X-Amz-Object-Attributes", "X-Amz-Optional-Object-Attributes"}
 
 // checkRepeatedAmzHeaders rejects repeated x-amz-* headers. The value "a,b" has the same signature
 // as two headers "a" and "b", so an intermediary could truncate a value by splitting it. Metadata
 // headers are exempt because they are joined again, and repeated checksum headers are rejected
 // where they are parsed.
-func checkSingle(h http.Header) *Error {
+func checkRepeatedAmzHeaders(h http.Header) *Error {
 	for name, values := range h {
-		if len(values) < 2 || !strings.HasPrefix(name, "X-Amz-") || slices.Contains(lists[:], name) ||
+		if len(values) < 2 || !strings.HasPrefix(name, "X-Amz-") || slices.Contains(listHeaders[:], name) ||
 			strings.HasPrefix(name, "X-Amz-Meta-") || strings.HasPrefix(name, "X-Amz-Checksum-") {
 			continue
 		}
@@ -288,7 +288,7 @@ func checkSingle(h http.Header) *Error {
 func isSigned(signed []string, name string) bool {
 	_, found := slices.BinarySearchFunc(signed, name, func(e, t string) int {
 		for i := 0; i < len(e) && i < len(t); i++ {
-			if c := int(e[i]) - int(lower(t[i])); c != 0 {
+			if c := int(e[i]) - int(toLowerASCII(t[i])); c != 0 {
 				return c
 			}
 		}
@@ -297,7 +297,7 @@ func isSigned(signed []string, name string) bool {
 	return found
 }
 
-func lower(c byte) byte {
+func toLowerASCII(c byte) byte {
 	if 'A' <= c && c <= 'Z' {
 		return c + 'a' - 'A'
 	}

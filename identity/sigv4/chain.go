@@ -19,24 +19,28 @@ type Chain struct {
 func (c *Chain) String() string { return "signatures for " + c.scope }
 
 // chainSigner computes the successive signatures of a Chain.
-type chainer struct {
+type chainSigner struct {
 	Chain
-	mac  hash.Hash // keyed with the signing key, and reset for each signature
-	text []byte    // reused buffer
+	mac          hash.Hash // keyed with the signing key, and reset for each signature
+	stringToSign []byte    // reused buffer
 }
 
-func newChainer(c *Chain) *chainer {
-	return &chainer{Chain: *c, mac: hmac.New(sha256.New, c.key[:]), text: make([]byte, 0, 512)}
+func newChainSigner(c *Chain) *chainSigner {
+	return &chainSigner{Chain: *c, mac: hmac.New(sha256.New, c.key[:]), stringToSign: make([]byte, 0, 512)}
 }
 
 // signChunk advances the chain with the signature of a chunk that has the given hash.
-func (c *chainer) chunk(sum *[sha256.Size]byte) { c.link("AWS4-HMAC-SHA256-PAYLOAD", EmptySHA256, sum) }
+func (c *chainSigner) signChunk(sum *[sha256.Size]byte) {
+	c.signNext("AWS4-HMAC-SHA256-PAYLOAD", EmptySHA256, sum)
+}
 
 // signTrailer advances the chain with the signature of trailers that have the given hash.
-func (c *chainer) trailer(sum *[sha256.Size]byte) { c.link("AWS4-HMAC-SHA256-TRAILER", "", sum) }
+func (c *chainSigner) signTrailer(sum *[sha256.Size]byte) {
+	c.signNext("AWS4-HMAC-SHA256-TRAILER", "", sum)
+}
 
-func (c *chainer) link(name, empty string, sum *[sha256.Size]byte) {
-	b := append(c.text[:0], name...)
+func (c *chainSigner) signNext(name, empty string, sum *[sha256.Size]byte) {
+	b := append(c.stringToSign[:0], name...)
 	b = append(b, '\n')
 	b = append(b, c.date...)
 	b = append(b, '\n')
@@ -49,7 +53,7 @@ func (c *chainer) link(name, empty string, sum *[sha256.Size]byte) {
 		b = append(b, '\n')
 	}
 	b = hex.AppendEncode(b, sum[:])
-	c.text = b
+	c.stringToSign = b
 	c.mac.Reset()
 	c.mac.Write(b)
 	var raw [sha256.Size]byte

@@ -13,38 +13,38 @@ import (
 
 // chunkReader decodes an aws-chunked body.
 type chunkReader struct {
-	src  *bufio.Reader
-	left int64 // decoded bytes not yet read from src
+	src       *bufio.Reader
+	remaining int64 // decoded bytes not yet read from src
 
-	chain *chainer // nil if chunks are unsigned
-	hash  hash.Hash
-	claim [64]byte // from the current chunk's header
+	chain            *chainSigner // nil if chunks are unsigned
+	hash             hash.Hash
+	claimedSignature [64]byte // from the current chunk's header
 
-	chunk  int64 // unread bytes in the current chunk
-	inside bool  // whether the next chunk header is preceded by CRLF
-	staged []byte
-	pooled *[]byte // backing array of staged
+	chunkRemaining int64 // unread bytes in the current chunk
+	started        bool  // whether the next chunk header is preceded by CRLF
+	staged         []byte
+	pooled         *[]byte // backing array of staged
 
-	declared []string
-	signed   bool
-	trailers map[string]string
+	declaredTrailers []string
+	trailersSigned   bool
+	trailers         map[string]string
 
 	err error
 }
 
 func newChunkReader(src io.Reader, chain *Chain, p Payload) (*chunkReader, error) {
-	c := &chunkReader{src: bufio.NewReaderSize(src, maxLine), left: p.DecodedLength, declared: p.Trailers}
+	c := &chunkReader{src: bufio.NewReaderSize(src, maxLineLen), remaining: p.DecodedLength, declaredTrailers: p.Trailers}
 	if p.Kind != StreamingUnsignedTrailer {
 		if chain == nil {
 			return nil, signatureMismatch()
 		}
-		c.chain, c.hash = newChainer(chain), sha256.New()
+		c.chain, c.hash = newChainSigner(chain), sha256.New()
 	}
 	if p.Kind.HasTrailers() {
 		c.trailers = make(map[string]string, len(p.Trailers))
 	}
-	c.signed = p.Kind == StreamingSignedTrailer
-	if c.left == 0 {
+	c.trailersSigned = p.Kind == StreamingSignedTrailer
+	if c.remaining == 0 {
 		if err := c.finish(); err != nil {
 			return nil, err
 		}
@@ -60,8 +60,8 @@ func (c *chunkReader) Read(p []byte) (int, error) {
 	case len(p) == 0:
 		return 0, nil
 	case len(c.staged) > 0:
-		return c.unstage(p), nil
-	case c.left == 0:
+		return c.readStaged(p), nil
+	case c.remaining == 0:
 		return 0, io.EOF
 	}
 	n, err := c.read(p)
@@ -74,50 +74,50 @@ func (c *chunkReader) Read(p []byte) (int, error) {
 }
 
 func (c *chunkReader) read(p []byte) (int, error) {
-	if c.chunk == 0 {
-		if err := c.next(); err != nil {
+	if c.chunkRemaining == 0 {
+		if err := c.nextChunk(); err != nil {
 			return 0, err
 		}
-		if c.chain != nil && c.chunk > int64(len(p)) && c.chunk <= maxStaged {
-			c.pooled = buffer.Get(int(c.chunk))
+		if c.chain != nil && c.chunkRemaining > int64(len(p)) && c.chunkRemaining <= maxStaged {
+			c.pooled = buffer.Get(int(c.chunkRemaining))
 			c.staged = *c.pooled
-			if err := c.whole(c.staged); err != nil {
+			if err := c.readFullChunk(c.staged); err != nil {
 				return 0, err
 			}
-			return c.unstage(p), nil
+			return c.readStaged(p), nil
 		}
-		if c.chain != nil && c.chunk <= int64(len(p)) {
-			n := int(c.chunk)
-			return n, c.whole(p[:n])
+		if c.chain != nil && c.chunkRemaining <= int64(len(p)) {
+			n := int(c.chunkRemaining)
+			return n, c.readFullChunk(p[:n])
 		}
 	}
 	// The chunk is unsigned or too large to buffer, so stream it.
-	if int64(len(p)) > c.chunk {
-		p = p[:c.chunk]
+	if int64(len(p)) > c.chunkRemaining {
+		p = p[:c.chunkRemaining]
 	}
 	n, err := c.src.Read(p)
 	if err != nil && n == 0 {
-		return 0, readError(err)
+		return 0, translateReadError(err)
 	}
-	return n, c.took(p[:n])
+	return n, c.consume(p[:n])
 }
 
 // readFullChunk reads the entire current chunk into b and verifies it. It hashes each piece while
 // it is still in the CPU cache.
-func (c *chunkReader) whole(b []byte) error {
+func (c *chunkReader) readFullChunk(b []byte) error {
 	for idle := 0; len(b) > 0; {
 		n, err := c.src.Read(b)
 		switch {
 		case n > 0:
 			idle = 0
-			if e := c.took(b[:n]); e != nil {
+			if e := c.consume(b[:n]); e != nil {
 				return e
 			}
 		case err != nil:
-			return readError(err)
+			return translateReadError(err)
 		default:
 			if idle++; idle == maxIdleReads {
-				return readError(io.ErrNoProgress)
+				return translateReadError(io.ErrNoProgress)
 			}
 		}
 		b = b[n:]
@@ -127,26 +127,26 @@ func (c *chunkReader) whole(b []byte) error {
 
 // consume hashes and accounts for data that was just read. It verifies the signature at the end of
 // a chunk, and calls finish at the end of the data.
-func (c *chunkReader) took(b []byte) error {
-	c.chunk -= int64(len(b))
-	c.left -= int64(len(b))
+func (c *chunkReader) consume(b []byte) error {
+	c.chunkRemaining -= int64(len(b))
+	c.remaining -= int64(len(b))
 	if c.chain != nil {
 		touch.Reads(b)
 		c.hash.Write(b)
-		if c.chunk == 0 {
-			if err := c.verify(); err != nil {
+		if c.chunkRemaining == 0 {
+			if err := c.verifyChunk(); err != nil {
 				return err
 			}
 		}
 	}
-	if c.left == 0 {
+	if c.remaining == 0 {
 		return c.finish()
 	}
 	return nil
 }
 
 // readStaged copies verified bytes from the staging buffer to p.
-func (c *chunkReader) unstage(p []byte) int {
+func (c *chunkReader) readStaged(p []byte) int {
 	n := copy(p, c.staged)
 	if c.staged = c.staged[n:]; len(c.staged) == 0 {
 		c.release()
@@ -163,12 +163,12 @@ func (c *chunkReader) release() {
 }
 
 // verifyChunk compares the computed signature of the current chunk with the one in its header.
-func (c *chunkReader) verify() error {
+func (c *chunkReader) verifyChunk() error {
 	var sum [sha256.Size]byte
 	c.hash.Sum(sum[:0])
 	c.hash.Reset()
-	c.chain.chunk(&sum)
-	if subtle.ConstantTimeCompare(c.claim[:], c.chain.prev[:]) != 1 {
+	c.chain.signChunk(&sum)
+	if subtle.ConstantTimeCompare(c.claimedSignature[:], c.chain.prev[:]) != 1 {
 		return signatureMismatch()
 	}
 	return nil

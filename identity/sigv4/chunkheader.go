@@ -7,23 +7,23 @@ import (
 )
 
 // nextChunk reads the header of the next chunk, which must not be empty.
-func (c *chunkReader) next() error {
-	size, err := c.header()
+func (c *chunkReader) nextChunk() error {
+	size, err := c.readChunkHeader()
 	if err != nil {
 		return err
 	}
-	if size == 0 || size > c.left {
-		return incomplete(msgWrongLength, nil)
+	if size == 0 || size > c.remaining {
+		return incompleteBody(msgWrongLength, nil)
 	}
-	c.chunk = size
+	c.chunkRemaining = size
 	return nil
 }
 
 // readChunkHeader reads the CRLF that ends the previous chunk, followed by
 // "hex-size[;chunk-signature=…]CRLF". It returns the size.
-func (c *chunkReader) header() (int64, error) {
-	if c.inside {
-		line, err := c.line()
+func (c *chunkReader) readChunkHeader() (int64, error) {
+	if c.started {
+		line, err := c.readLine()
 		if err != nil {
 			return 0, err
 		}
@@ -31,8 +31,8 @@ func (c *chunkReader) header() (int64, error) {
 			return 0, malformedChunk()
 		}
 	}
-	c.inside = true
-	line, err := c.line()
+	c.started = true
+	line, err := c.readLine()
 	if err != nil {
 		return 0, err
 	}
@@ -43,35 +43,35 @@ func (c *chunkReader) header() (int64, error) {
 	if c.chain != nil {
 		const ext = ";chunk-signature="
 		i := strings.IndexByte(line, ';')
-		if i < 0 || !strings.HasPrefix(line[i:], ext) || len(line)-i-len(ext) != len(c.claim) {
+		if i < 0 || !strings.HasPrefix(line[i:], ext) || len(line)-i-len(ext) != len(c.claimedSignature) {
 			return 0, malformedChunk()
 		}
-		copy(c.claim[:], line[i+len(ext):])
+		copy(c.claimedSignature[:], line[i+len(ext):])
 		line = line[:i]
 	}
-	return parseHex(line)
+	return parseChunkSize(line)
 }
 
 // readLine reads a line of at most maxLineLen bytes, including the LF.
-func (c *chunkReader) line() (string, error) {
+func (c *chunkReader) readLine() (string, error) {
 	b, err := c.src.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
 		return "", malformedChunk()
 	}
 	if err != nil {
-		return "", readError(err)
+		return "", translateReadError(err)
 	}
 	return string(b), nil
 }
 
 // parseChunkSize parses a hexadecimal chunk size.
-func parseHex(s string) (int64, error) {
+func parseChunkSize(s string) (int64, error) {
 	if len(s) == 0 || len(s) > maxHexSize {
 		return 0, malformedChunk()
 	}
 	var n uint64
 	for i := 0; i < len(s); i++ {
-		d := lower(s[i])
+		d := toLowerASCII(s[i])
 		switch {
 		case '0' <= d && d <= '9':
 			d -= '0'

@@ -29,7 +29,7 @@ import (
 //   - The path is sent in AWS's encoding, because the AWS signer signs it as sent.
 //   - Parameters are repeated only if repeat is set, because the MinIO signer does not sort the
 //     values of a name.
-func anyRequest(t *rapid.T, repeat bool) *http.Request {
+func drawRequest(t *rapid.T, repeat bool) *http.Request {
 	path := "/" + rapid.StringOf(rapid.OneOf(rapid.RuneFrom([]rune("ab/.. +%~$&?#*()'\"\\;=,:@é世")), rapid.Rune())).Draw(t, "path")
 	u := &url.URL{Scheme: "https", Host: rapid.SampledFrom([]string{"127.0.0.1:9000", "bucket.s3.example.org", "[::1]:9000"}).Draw(t, "host"), Path: path}
 	u.RawPath = string(appendEscaped(nil, path, true))
@@ -65,7 +65,7 @@ func awsCreds(c Credentials) aws.Credentials {
 }
 
 // Header and query signatures from this package and from the AWS SDK must verify.
-func TestWhatAnySignerSignsVerifies(t *testing.T) {
+func TestVerifyAcceptsOwnAndAWSSignatures(t *testing.T) {
 	now := time.Date(2026, 2, 28, 23, 59, 59, 0, time.UTC)
 	v := verifierAt(now.Add(time.Minute), "eu-north-1")
 	signers := map[string]func(r *http.Request, c Credentials) *http.Request{
@@ -102,8 +102,8 @@ func TestWhatAnySignerSignsVerifies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			rapid.Check(t, func(rt *rapid.T) {
 				c := rapid.SampledFrom([]Credentials{docCreds, stsCreds}).Draw(rt, "credentials")
-				r := sign(anyRequest(rt, true), c)
-				id, _, err := v.Verify(onWire(t, r))
+				r := sign(drawRequest(rt, true), c)
+				id, _, err := v.Verify(toServerRequest(t, r))
 				if err != nil || id.AccessKey != c.AccessKey || id.Presigned != strings.Contains(name, "presigned") {
 					rt.Fatalf("%s %s %v: %v", r.Method, r.URL, r.Header, err)
 				}
@@ -113,18 +113,18 @@ func TestWhatAnySignerSignsVerifies(t *testing.T) {
 }
 
 // The MinIO signer reads the system clock, so the Verifier must use it too.
-func TestWhatMinioGoSignsVerifies(t *testing.T) {
+func TestVerifyAcceptsMinioGoSignatures(t *testing.T) {
 	v := New(Config{Lookup: lookup, Now: time.Now})
 	rapid.Check(t, func(rt *rapid.T) {
 		c := rapid.SampledFrom([]Credentials{docCreds, stsCreds}).Draw(rt, "credentials")
-		r := anyRequest(rt, false)
+		r := drawRequest(rt, false)
 		if rapid.Bool().Draw(rt, "presigned") {
 			r = signer.PreSignV4(*r, c.AccessKey, c.SecretKey, c.SessionToken, "us-east-1", 600)
 		} else {
 			r.Header.Set("X-Amz-Content-Sha256", UnsignedPayload)
 			r = signer.SignV4(*r, c.AccessKey, c.SecretKey, c.SessionToken, "us-east-1")
 		}
-		if _, _, err := v.Verify(onWire(t, r)); err != nil {
+		if _, _, err := v.Verify(toServerRequest(t, r)); err != nil {
 			rt.Fatalf("%s %s %v: %v", r.Method, r.URL, r.Header, err)
 		}
 	})
@@ -136,13 +136,13 @@ func (plainSHA) Close() {}
 
 // This covers minio-go's streaming bodies: signed with and without a trailer, and unsigned with a
 // trailer.
-func TestWhatMinioGoStreamsVerifies(t *testing.T) {
+func TestVerifyAcceptsMinioGoStreams(t *testing.T) {
 	now := time.Date(2026, 2, 28, 12, 0, 0, 0, time.UTC)
 	v := verifierAt(now)
 	for _, size := range []int{0, 1, 65535, 65536, 65537, 300_000} {
 		for _, form := range []string{StreamingPayload, StreamingTrailer, StreamingUnsigned} {
 			data := bytes.Repeat([]byte("0123456789"), size/10+1)[:size]
-			r := request(t, "PUT", "https://127.0.0.1:9000/bucket/key")
+			r := newRequest(t, "PUT", "https://127.0.0.1:9000/bucket/key")
 			r.Body = io.NopCloser(bytes.NewReader(data))
 			if form != StreamingPayload {
 				r.Trailer = http.Header{"X-Amz-Checksum-Crc32c": {"sOO8/Q=="}}
@@ -156,7 +156,7 @@ func TestWhatMinioGoStreamsVerifies(t *testing.T) {
 			} else {
 				r = signer.StreamingSignV4(r, docCreds.AccessKey, docCreds.SecretKey, "", "us-east-1", int64(size), now, plainSHA{sha256.New()})
 			}
-			got, trailers, err := readAll(v, onWire(t, r))
+			got, trailers, err := readAll(v, toServerRequest(t, r))
 			if err != nil || !bytes.Equal(got, data) {
 				t.Fatalf("%s of %d bytes: got %d: %v", form, size, len(got), err)
 			}
@@ -168,12 +168,12 @@ func TestWhatMinioGoStreamsVerifies(t *testing.T) {
 }
 
 // Sign must produce exactly the same Authorization header as the AWS signer.
-func TestOurSignatureIsTheOneOfTheAWSSigner(t *testing.T) {
+func TestSignMatchesAWSSigner(t *testing.T) {
 	now := time.Date(2026, 2, 28, 12, 0, 0, 0, time.UTC)
 	sum := sha256.Sum256([]byte("body"))
 	payload := hex.EncodeToString(sum[:])
 	rapid.Check(t, func(rt *rapid.T) {
-		ours := anyRequest(rt, true)
+		ours := drawRequest(rt, true)
 		theirs := ours.Clone(context.Background())
 		theirs.Header.Set("X-Amz-Content-Sha256", payload)
 		Sign(ours, docCreds, "us-west-2", "s3", now, payload)

@@ -82,7 +82,7 @@ func signatureMismatch() *Error {
 
 // CodeAndMessage returns the code and message to send to a client. It reports an unknown key as a
 // signature mismatch, so that clients cannot probe for valid keys.
-func (e *Error) Told() (code, message string) {
+func (e *Error) CodeAndMessage() (code, message string) {
 	if e.Code == unknownKey().Code {
 		e = signatureMismatch()
 	}
@@ -93,7 +93,7 @@ func unknownKey() *Error {
 	return &Error{Code: "InvalidAccessKeyId", Kind: kind.InvalidAccessKeyID, Message: msgAccessKey}
 }
 
-func skewed() *Error {
+func timeTooSkewed() *Error {
 	return &Error{Code: "RequestTimeTooSkewed", Kind: kind.TimeTooSkewed, Message: msgSkewed}
 }
 
@@ -128,7 +128,7 @@ func malformedTrailer() *Error {
 	return &Error{Code: "MalformedTrailerError", Kind: kind.MalformedTrailer, Message: msgTrailer}
 }
 
-func incomplete(msg string, err error) *Error {
+func incompleteBody(msg string, err error) *Error {
 	return &Error{Code: "IncompleteBody", Kind: kind.IncompleteBody, Message: msg, err: err}
 }
 
@@ -144,6 +144,6 @@ func expiredToken() *Error {
 // authentic or belongs to another key.
 func InvalidToken() error { return invalidToken() }
 
-func notBuilt(msg string) *Error {
+func notImplemented(msg string) *Error {
 	return &Error{Code: "NotImplemented", Kind: kind.SignatureNotImplemented, Message: msg}
 }

@@ -18,11 +18,11 @@ func (v *Verifier) VerifyForm(r *http.Request, body []byte) (Identity, error) {
 	if s.query, err = parseQuery(s.query[:0], r.URL.RawQuery); err != nil {
 		return Identity{}, err
 	}
-	a, err := findAuth(r, s.query)
+	a, err := parseAuth(r, s.query)
 	switch {
 	case err != nil:
 		return Identity{}, err
-	case a.form == formNone:
+	case a.method == authNone:
 		return Identity{Anonymous: true}, nil
 	case r.URL.Path != "/":
 		return Identity{}, invalidURI()
@@ -35,10 +35,10 @@ func (v *Verifier) VerifyForm(r *http.Request, body []byte) (Identity, error) {
 	}
 	sum := sha256.Sum256(body)
 	hash := hex.EncodeToString(sum[:])
-	if said, there := r.Header["X-Amz-Content-Sha256"]; there && said[0] != hash {
+	if declared, ok := r.Header["X-Amz-Content-Sha256"]; ok && declared[0] != hash {
 		return Identity{}, invalidArgument(msgSHA256, "x-amz-content-sha256")
 	}
-	if name := unsignedHeader(r.Header, a.signed); name != "" {
+	if name := findUnsignedHeader(r.Header, a.signedHeaders); name != "" {
 		return Identity{}, notSigned(name)
 	}
 	return v.authenticate(r, &a, s, hash)
@@ -47,12 +47,12 @@ func (v *Verifier) VerifyForm(r *http.Request, body []byte) (Identity, error) {
 // ClaimedService returns the service in the request's Authorization header, or "" if the header is
 // missing or malformed. The result is unverified: the request must still be checked by that
 // service's Verifier.
-func ClaimedService(r *http.Request) string { return claimed(r).service }
+func ClaimedService(r *http.Request) string { return parseClaimedCredential(r).service }
 
 // ClaimedKey returns the unverified access key in a request's Authorization header or presigned
 // URL, or "". The result may be a secret key if the client swapped its two keys.
 func ClaimedKey(r *http.Request) string {
-	a := claimed(r)
+	a := parseClaimedCredential(r)
 	if a.accessKey != "" || r.URL.RawQuery == "" {
 		return a.accessKey
 	}
@@ -63,7 +63,7 @@ func ClaimedKey(r *http.Request) string {
 	return query.Get(argV2AccessKey)
 }
 
-func claimed(r *http.Request) (a auth) {
+func parseClaimedCredential(r *http.Request) (a auth) {
 	header := r.Header["Authorization"]
 	if len(header) != 1 {
 		return auth{}

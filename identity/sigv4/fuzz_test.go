@@ -96,19 +96,19 @@ func FuzzVerify(f *testing.F) {
 // The reader must not panic or exceed the declared length. It must agree with a simple decoder on
 // unsigned bodies, and return only verified bytes of signed ones.
 func FuzzChunkReader(f *testing.F) {
-	for i, form := range forms3 {
-		u := newUpload(f, form, noise(700), 300)
+	for i, form := range streamingForms {
+		u := newUpload(f, form, randomBytes(700), 300)
 		f.Add(u.wire, int64(700), uint8(i), uint16(128))
 		f.Add(u.wire, int64(700), uint8(i), uint16(4096))
 	}
 	f.Add([]byte("0\r\n"+crc+":AAAAAA==\n\r\n\r\n"), int64(0), uint8(2), uint16(1))
 	f.Add([]byte("ffffffffffffffff\r\n"), int64(1), uint8(2), uint16(1))
 	signed := map[string]*upload{}
-	for _, form := range forms3 {
-		signed[form] = newUpload(f, form, noise(700), 300)
+	for _, form := range streamingForms {
+		signed[form] = newUpload(f, form, randomBytes(700), 300)
 	}
 	f.Fuzz(func(t *testing.T, wire []byte, decoded int64, form uint8, buf uint16) {
-		u := signed[forms3[int(form)%3]]
+		u := signed[streamingForms[int(form)%3]]
 		if decoded < 0 || decoded > 1<<20 {
 			return
 		}
@@ -122,7 +122,7 @@ func FuzzChunkReader(f *testing.F) {
 		body, _, err := v.Body(u.req, id, p)
 		var got []byte
 		if err == nil {
-			got, err = io.ReadAll(&smallReads{body, int(buf) + 1})
+			got, err = io.ReadAll(&shortReader{body, int(buf) + 1})
 		}
 		if int64(len(got)) > decoded || err == nil && int64(len(got)) != decoded {
 			t.Fatalf("%d bytes of %d: %v", len(got), decoded, err)
@@ -167,7 +167,7 @@ func decodeUnsigned(s string, decoded int64) (string, bool) {
 	line, rest, found := strings.Cut(s, "\n")
 	name, value, colon := strings.Cut(strings.TrimSuffix(line, "\r"), ":")
 	value = strings.Trim(value, " \t")
-	ok := found && colon && strings.EqualFold(name, crc) && value != "" && len(line) < maxLine &&
+	ok := found && colon && strings.EqualFold(name, crc) && value != "" && len(line) < maxLineLen &&
 		slices.Contains([]string{"\r\n", "\r\n\r\n"}, rest) && !strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' || r > '~' })
 	return out.String(), ok
 }

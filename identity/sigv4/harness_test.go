@@ -35,7 +35,7 @@ func verifierAt(now time.Time, regions ...string) *Verifier {
 }
 
 // newRequest returns a client request. Each header has the form "Name: value".
-func request(t testing.TB, method, url string, headers ...string) *http.Request {
+func newRequest(t testing.TB, method, url string, headers ...string) *http.Request {
 	t.Helper()
 	r, err := http.NewRequest(method, url, nil)
 	if err != nil {
@@ -50,7 +50,7 @@ func request(t testing.TB, method, url string, headers ...string) *http.Request 
 
 // toServerRequest serializes r and parses it again with net/http. The result is what a server sees:
 // Host is not in the header map, the path is decoded, and the length is as sent.
-func onWire(t testing.TB, r *http.Request) *http.Request {
+func toServerRequest(t testing.TB, r *http.Request) *http.Request {
 	t.Helper()
 	var b bytes.Buffer
 	if err := r.Write(&b); err != nil {

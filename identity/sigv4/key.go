@@ -19,13 +19,13 @@ func (signingKey) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("REDACTED"
 
 // deriveKey computes the signing key with the four HMACs described in "Calculate Signature".
 func deriveKey(secret, day, region, service string) signingKey {
-	k := mac([]byte("AWS4"+secret), day)
-	k = mac(k[:], region)
-	k = mac(k[:], service)
-	return mac(k[:], "aws4_request")
+	k := hmacSHA256([]byte("AWS4"+secret), day)
+	k = hmacSHA256(k[:], region)
+	k = hmacSHA256(k[:], service)
+	return hmacSHA256(k[:], "aws4_request")
 }
 
-func mac(key []byte, msg string) (out signingKey) {
+func hmacSHA256(key []byte, msg string) (out signingKey) {
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte(msg))
 	h.Sum(out[:0])
@@ -34,17 +34,17 @@ func mac(key []byte, msg string) (out signingKey) {
 
 // keyCacheKey identifies a signing key by its inputs. It includes the secret, so that changing the
 // secret invalidates cached keys.
-type keyName struct{ access, secret, day, region string }
+type keyCacheKey struct{ access, secret, day, region string }
 
 // keyCache caches signing keys in two generations of keyCacheSize entries each. When the young
 // generation is full, the old one is discarded. Keys are added only after successful verification,
 // so unauthenticated clients cannot evict them.
 type keyCache struct {
 	mu         sync.RWMutex
-	young, old map[keyName]*signingKey
+	young, old map[keyCacheKey]*signingKey
 }
 
-func (c *keyCache) get(n keyName) *signingKey {
+func (c *keyCache) get(n keyCacheKey) *signingKey {
 	c.mu.RLock()
 	k, young := c.young[n]
 	if !young {
@@ -57,19 +57,19 @@ func (c *keyCache) get(n keyName) *signingKey {
 	return k
 }
 
-func (c *keyCache) put(n keyName, k *signingKey) {
+func (c *keyCache) put(n keyCacheKey, k *signingKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.young) >= keyCacheSize || c.young == nil {
 		c.old = c.young
-		c.young = make(map[keyName]*signingKey)
+		c.young = make(map[keyCacheKey]*signingKey)
 	}
 	c.young[n] = k
 }
 
 // authenticate verifies the signature of the canonical request.
 func (v *Verifier) authenticate(r *http.Request, a *auth, s *scratch, payloadHash string) (Identity, error) {
-	return v.prove(r.Context(), a, func(c *Chain) {
+	return v.verifySignature(r.Context(), a, func(c *Chain) {
 		s.buf = appendCanonical(s.buf[:0], r, a, s, payloadHash)
 		s.buf = c.sign(s.buf)
 	})
@@ -78,7 +78,7 @@ func (v *Verifier) authenticate(r *http.Request, a *auth, s *scratch, payloadHas
 // verifySignature looks up the secret key, calls sign to compute the expected signature, and
 // compares it with the request's. To avoid timing leaks, every failure costs one lookup, one key
 // derivation and one HMAC, whether the key is unknown, known or cached.
-func (v *Verifier) prove(ctx context.Context, a *auth, sign func(*Chain)) (Identity, error) {
+func (v *Verifier) verifySignature(ctx context.Context, a *auth, sign func(*Chain)) (Identity, error) {
 	creds, known, err := v.cfg.Lookup(ctx, a.accessKey)
 	if err == nil && known && creds.Session != nil {
 		creds, err = creds.Session(ctx, a.token)
@@ -89,7 +89,7 @@ func (v *Verifier) prove(ctx context.Context, a *auth, sign func(*Chain)) (Ident
 	if known = known && creds.SecretKey != ""; !known { // anyone could sign with an empty secret
 		creds = Credentials{SecretKey: "an access key that does not exist, as long as a real one"}
 	}
-	name := keyName{a.accessKey, creds.SecretKey, a.day, a.region}
+	name := keyCacheKey{a.accessKey, creds.SecretKey, a.day, a.region}
 	key := v.keys.get(name)
 	cached := key != nil
 	if !cached {
@@ -118,12 +118,12 @@ func (v *Verifier) prove(ctx context.Context, a *auth, sign func(*Chain)) (Ident
 	if !cached {
 		v.keys.put(name, key)
 	}
-	if w, ok := creds.Who.(Witness); ok {
+	if w, ok := creds.Who.(AuthObserver); ok {
 		w.Authenticated(a.service, a.region, now)
 	}
 	return Identity{
-		AccessKey: a.accessKey, Version: VersionFour, Presigned: a.form == formQuery, Signed: a.date, Region: a.region,
-		SignedHeaders: a.signed, Who: creds.Who, chain: c,
+		AccessKey: a.accessKey, Version: VersionFour, Presigned: a.method == authQuery, Signed: a.date, Region: a.region,
+		SignedHeaders: a.signedHeaders, Who: creds.Who, chain: c,
 	}, nil
 }
 

@@ -58,8 +58,8 @@ type Payload struct {
 // presigned request, the hash may also be in the query. a is nil for an anonymous request.
 func parsePayload(r *http.Request, a *auth, query []param) (Payload, *Error) {
 	p := Payload{DecodedLength: r.ContentLength, hash: r.Header.Get(argSHA256)}
-	if a != nil && a.form == formQuery {
-		if err := p.presigned(query); err != nil {
+	if a != nil && a.method == authQuery {
+		if err := p.parsePresignedHash(query); err != nil {
 			return p, err
 		}
 	}
@@ -75,7 +75,7 @@ func parsePayload(r *http.Request, a *auth, query []param) (Payload, *Error) {
 	case p.hash == StreamingUnsigned:
 		p.Kind = StreamingUnsignedTrailer
 	case strings.HasPrefix(p.hash, streamingECDSA):
-		return p, notBuilt("Signature Version 4A is not implemented.")
+		return p, notImplemented("Signature Version 4A is not implemented.")
 	default:
 		if raw, err := hex.DecodeString(p.hash); err != nil || len(raw) != 32 {
 			return p, invalidArgument(msgBadSHA256, "x-amz-content-sha256")
@@ -83,19 +83,19 @@ func parsePayload(r *http.Request, a *auth, query []param) (Payload, *Error) {
 		p.Kind, p.SHA256 = SignedSHA256, p.hash
 	}
 	if p.Kind == StreamingSigned || p.Kind == StreamingSignedTrailer {
-		if a == nil || a.form == formQuery {
+		if a == nil || a.method == authQuery {
 			return p, invalidRequest("A body with signed chunks requires a signature in the Authorization header.")
 		}
 	}
-	if err := p.trailers(r); err != nil {
+	if err := p.parseTrailerNames(r); err != nil {
 		return p, err
 	}
-	return p, p.decodedLength(r)
+	return p, p.parseDecodedLength(r)
 }
 
 // parsePresignedHash takes the payload hash from the query if it is present. The default is
 // UNSIGNED-PAYLOAD.
-func (p *Payload) presigned(query []param) *Error {
+func (p *Payload) parsePresignedHash(query []param) *Error {
 	header, found := p.hash, false
 	for i := range query {
 		if !strings.EqualFold(query[i].name, argSHA256) {
@@ -114,7 +114,7 @@ func (p *Payload) presigned(query []param) *Error {
 // parseTrailerNames parses x-amz-trailer, and rejects trailers that would not be verified. If the
 // payload kind has no trailers, each name must be present as a regular header, which is what the
 // AWS SDK for Java 2 sends over plain HTTP.
-func (p *Payload) trailers(r *http.Request) *Error {
+func (p *Payload) parseTrailerNames(r *http.Request) *Error {
 	declared := r.Header["X-Amz-Trailer"]
 	if len(declared) == 0 {
 		return nil
@@ -124,7 +124,7 @@ func (p *Payload) trailers(r *http.Request) *Error {
 			var name string
 			name, line, more = strings.Cut(line, ",")
 			name = strings.ToLower(strings.Trim(name, " \t"))
-			if !strings.HasPrefix(name, checksumPrefix) || !headerToken(name) ||
+			if !strings.HasPrefix(name, checksumPrefix) || !isLowerHeaderName(name) ||
 				slices.Contains(p.Trailers, name) || len(p.Trailers) == maxTrailers {
 				e := invalidRequest("The value specified in the x-amz-trailer header is not supported")
 				e.Header = "x-amz-trailer"
@@ -144,7 +144,7 @@ func (p *Payload) trailers(r *http.Request) *Error {
 	return nil
 }
 
-func (p *Payload) decodedLength(r *http.Request) *Error {
+func (p *Payload) parseDecodedLength(r *http.Request) *Error {
 	if !p.Kind.Chunked() {
 		return nil
 	}
@@ -153,11 +153,11 @@ func (p *Payload) decodedLength(r *http.Request) *Error {
 		return missingLength()
 	}
 	n, err := strconv.ParseInt(v, 10, 64)
-	if err != nil || !digits(v) {
+	if err != nil || !isAllDigits(v) {
 		return invalidArgument("x-amz-decoded-content-length must be a number of bytes.", "x-amz-decoded-content-length")
 	}
 	if r.ContentLength >= 0 && r.ContentLength < n {
-		return incomplete(msgWrongLength, nil)
+		return incompleteBody(msgWrongLength, nil)
 	}
 	p.DecodedLength = n
 	return nil

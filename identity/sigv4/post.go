@@ -17,7 +17,7 @@ type Form struct {
 // VerifyPost authenticates a browser upload by the signature of its policy. Nothing else is signed,
 // so the caller must check every form field against the policy.
 func (v *Verifier) VerifyPost(ctx context.Context, f Form) (Identity, error) {
-	a := auth{form: formQuery, token: f.Token, expires: maxExpires * time.Second}
+	a := auth{method: authQuery, token: f.Token, expires: maxExpires * time.Second}
 	switch {
 	case f.Algorithm != algorithm:
 		return Identity{}, invalidArgument("X-Amz-Algorithm only supports \"AWS4-HMAC-SHA256\"", "x-amz-algorithm")
@@ -36,7 +36,7 @@ func (v *Verifier) VerifyPost(ctx context.Context, f Form) (Identity, error) {
 	if err := v.checkTime(&a); err != nil {
 		return Identity{}, err
 	}
-	return v.prove(ctx, &a, func(c *Chain) {
+	return v.verifySignature(ctx, &a, func(c *Chain) {
 		h := hmac.New(sha256.New, c.key[:])
 		h.Write([]byte(f.Policy))
 		hex.Encode(c.prev[:], h.Sum(nil))
@@ -46,7 +46,7 @@ func (v *Verifier) VerifyPost(ctx context.Context, f Form) (Identity, error) {
 // VerifyPostV2 authenticates a browser upload with a Version 2 signature, which is
 // base64(HMAC-SHA1(secret, policy)).
 func (v *Verifier) VerifyPostV2(ctx context.Context, accessKey, signature, token, policy string) (Identity, error) {
-	id, err := v.proveV2(ctx, accessKey, signature, token, []byte(policy))
+	id, err := v.verifySignatureV2(ctx, accessKey, signature, token, []byte(policy))
 	if err == nil {
 		id.Signed = v.cfg.Now()
 	}

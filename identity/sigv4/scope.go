@@ -22,28 +22,28 @@ func (a *auth) parseCredential(s string) bool {
 	a.day, rest, _ = strings.Cut(rest, "/")
 	a.region, rest, _ = strings.Cut(rest, "/")
 	a.service, rest, _ = strings.Cut(rest, "/")
-	return rest == terminator && len(a.day) == 8 && digits(a.day) &&
-		len(a.region) <= maxRegionLen && graphic(a.region) &&
-		a.accessKey != "" && len(a.accessKey) <= maxAccessKeyLen && graphic(a.accessKey)
+	return rest == terminator && len(a.day) == 8 && isAllDigits(a.day) &&
+		len(a.region) <= maxRegionLen && isGraphicASCII(a.region) &&
+		a.accessKey != "" && len(a.accessKey) <= maxAccessKeyLen && isGraphicASCII(a.accessKey)
 }
 
 // parseSignedHeaders parses the list of signed headers. The names must be in lower case and
 // strictly ascending, and must include host.
-func (a *auth) parseSigned(s string) bool {
+func (a *auth) parseSignedHeaders(s string) bool {
 	n := strings.Count(s, ";") + 1
-	if n > maxSigned {
+	if n > maxSignedHeaders {
 		return false
 	}
-	a.signed = make([]string, 0, n)
+	a.signedHeaders = make([]string, 0, n)
 	for more := true; more; {
 		var name string
 		name, s, more = strings.Cut(s, ";")
-		if !headerToken(name) || len(a.signed) > 0 && a.signed[len(a.signed)-1] >= name {
+		if !isLowerHeaderName(name) || len(a.signedHeaders) > 0 && a.signedHeaders[len(a.signedHeaders)-1] >= name {
 			return false
 		}
-		a.signed = append(a.signed, name)
+		a.signedHeaders = append(a.signedHeaders, name)
 	}
-	_, host := slices.BinarySearch(a.signed, "host")
+	_, host := slices.BinarySearch(a.signedHeaders, "host")
 	return host
 }
 
@@ -73,7 +73,7 @@ func (a *auth) parseDate(s string) bool {
 // regions.
 func (v *Verifier) checkScope(a *auth) *Error {
 	fail := headerMalformed
-	if a.form == formQuery {
+	if a.method == authQuery {
 		fail = func(detail string) *Error {
 			return queryMalformed("Error parsing the X-Amz-Credential parameter; "+detail, argCredential)
 		}
@@ -95,9 +95,9 @@ func (v *Verifier) checkScope(a *auth) *Error {
 // checkTime rejects a signature that has expired or is dated too far in the future.
 func (v *Verifier) checkTime(a *auth) *Error {
 	age := v.cfg.Now().Sub(a.date)
-	if a.form == formHeader {
+	if a.method == authHeader {
 		if age > maxSkew || age < -maxSkew {
-			return skewed()
+			return timeTooSkewed()
 		}
 		return nil
 	}
@@ -110,7 +110,7 @@ func (v *Verifier) checkTime(a *auth) *Error {
 	return nil
 }
 
-func digits(s string) bool {
+func isAllDigits(s string) bool {
 	for i := 0; i < len(s); i++ {
 		if s[i] < '0' || s[i] > '9' {
 			return false
@@ -120,7 +120,7 @@ func digits(s string) bool {
 }
 
 // isGraphicASCII reports whether s consists of printable ASCII characters other than space.
-func graphic(s string) bool {
+func isGraphicASCII(s string) bool {
 	for i := 0; i < len(s); i++ {
 		if s[i] <= ' ' || s[i] > '~' {
 			return false
@@ -131,10 +131,10 @@ func graphic(s string) bool {
 
 // isLowerHeaderName reports whether s is a valid header name (RFC 9110, section 5.6.2) in lower
 // case.
-func headerToken(s string) bool {
+func isLowerHeaderName(s string) bool {
 	for i := 0; i < len(s); i++ {
 		c := s[i]
-		if 'A' <= c && c <= 'Z' || !unreserved(c) && !strings.ContainsRune("!#$%&'*+^`|", rune(c)) {
+		if 'A' <= c && c <= 'Z' || !isUnreserved(c) && !strings.ContainsRune("!#$%&'*+^`|", rune(c)) {
 			return false
 		}
 	}

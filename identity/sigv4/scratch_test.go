@@ -6,8 +6,8 @@ import (
 )
 
 // A canonical request may contain an SSE-C key, so its buffer must be cleared even if it has grown.
-func TestSecretsLeaveNoTrace(t *testing.T) {
-	for _, size := range []int{100, roomLen - encLen, roomLen - encLen + 1, 4 * roomLen} {
+func TestScratchIsClearedOnRelease(t *testing.T) {
+	for _, size := range []int{100, scratchSize - encodedQuerySize, scratchSize - encodedQuerySize + 1, 4 * scratchSize} {
 		s := newScratch()
 		s.buf = append(s.buf, bytes.Repeat([]byte("k"), size)...)
 		buf := s.buf

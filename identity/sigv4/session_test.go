@@ -13,9 +13,9 @@ import (
 )
 
 // recordingObserver records calls to Authenticated.
-type witness struct{ seen []string }
+type recordingObserver struct{ seen []string }
 
-func (w *witness) Authenticated(service, region string, _ time.Time) {
+func (w *recordingObserver) Authenticated(service, region string, _ time.Time) {
 	w.seen = append(w.seen, service+" "+region)
 }
 
@@ -37,8 +37,8 @@ func sessionVerifier(service string, now time.Time, who any) *Verifier {
 	}})
 }
 
-func TestASessionIsKnownByItsTokenAlone(t *testing.T) {
-	who := &witness{}
+func TestSessionIsResolvedFromToken(t *testing.T) {
+	who := &recordingObserver{}
 	for _, c := range []struct {
 		name  string
 		creds Credentials
@@ -52,10 +52,10 @@ func TestASessionIsKnownByItsTokenAlone(t *testing.T) {
 		{"expired", stsCreds, time.Minute, "ExpiredToken"},
 		{"expired, and not its owner", Credentials{AccessKey: stsCreds.AccessKey, SecretKey: "guess", SessionToken: stsCreds.SessionToken}, time.Minute, "SignatureDoesNotMatch"},
 	} {
-		r := request(t, "GET", "https://h/b/k")
+		r := newRequest(t, "GET", "https://h/b/k")
 		Sign(r, c.creds, "eu-1", "", testTime, UnsignedPayload)
 		before := len(who.seen)
-		id, _, err := sessionVerifier("", testTime.Add(c.clock), who).Verify(onWire(t, r))
+		id, _, err := sessionVerifier("", testTime.Add(c.clock), who).Verify(toServerRequest(t, r))
 		if c.code != "" {
 			wantCode(t, err, c.code)
 			if len(who.seen) != before {
@@ -82,14 +82,14 @@ func formRequest(t *testing.T, creds Credentials, service string, body []byte, d
 	if declare {
 		r.Header.Set("X-Amz-Content-Sha256", hash)
 	}
-	a := newAuth(formHeader, creds, "", service, date)
-	a.signed = signedHeaders(r.Header)
-	chain := signWith(r, &a, creds.SecretKey, hash)
-	r.Header.Set("Authorization", algorithm+" Credential="+a.accessKey+"/"+a.scope+", SignedHeaders="+strings.Join(a.signed, ";")+", Signature="+string(chain.prev[:]))
+	a := newAuth(authHeader, creds, "", service, date)
+	a.signedHeaders = headersToSign(r.Header)
+	chain := computeSignature(r, &a, creds.SecretKey, hash)
+	r.Header.Set("Authorization", algorithm+" Credential="+a.accessKey+"/"+a.scope+", SignedHeaders="+strings.Join(a.signedHeaders, ";")+", Signature="+string(chain.prev[:]))
 	return r
 }
 
-func TestTheBodyOfAFormIsSigned(t *testing.T) {
+func TestVerifyFormCoversBody(t *testing.T) {
 	v := New(Config{Service: "iam", Lookup: lookup, Now: func() time.Time { return testTime }})
 	body := []byte("Action=ListUsers&Version=2010-05-08")
 	for _, declare := range []bool{false, true} {
@@ -122,7 +122,7 @@ func TestTheBodyOfAFormIsSigned(t *testing.T) {
 	wantCode(t, err, "InvalidURI")
 }
 
-func TestTheClaimedServiceIsThatOfTheScope(t *testing.T) {
+func TestClaimedService(t *testing.T) {
 	for header, want := range map[string]string{
 		"": "", "AWS a:b": "", "AWS4-HMAC-SHA256 Credential=": "",
 		"AWS4-HMAC-SHA256 Credential=k/20260301/us-east-1/iam/aws4_request, SignedHeaders=host, Signature=00": "iam",

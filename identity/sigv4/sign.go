@@ -29,26 +29,26 @@ func Sign(r *http.Request, c Credentials, region, service string, now time.Time,
 	if c.SessionToken != "" {
 		r.Header["X-Amz-Security-Token"] = []string{c.SessionToken}
 	}
-	a := newAuth(formHeader, c, region, service, date)
-	a.signed = signedHeaders(r.Header)
-	chain := signWith(r, &a, c.SecretKey, payloadHash)
+	a := newAuth(authHeader, c, region, service, date)
+	a.signedHeaders = headersToSign(r.Header)
+	chain := computeSignature(r, &a, c.SecretKey, payloadHash)
 	r.Header["Authorization"] = []string{algorithm + " Credential=" + a.accessKey + "/" + a.scope +
-		", SignedHeaders=" + strings.Join(a.signed, ";") + ", Signature=" + string(chain.prev[:])}
+		", SignedHeaders=" + strings.Join(a.signedHeaders, ";") + ", Signature=" + string(chain.prev[:])}
 }
 
 // Presign returns a presigned URL for r that is valid for the given duration, at most seven days.
 // The headers of r must be sent unchanged with the URL. Presign does not modify r.
 func Presign(r *http.Request, c Credentials, region, service string, now time.Time, expires time.Duration) *url.URL {
 	date := now.UTC().Format(isoBasic)
-	a := newAuth(formQuery, c, region, service, date)
-	a.signed = signedHeaders(r.Header)
+	a := newAuth(authQuery, c, region, service, date)
+	a.signedHeaders = headersToSign(r.Header)
 	u := *r.URL
 	q := u.Query()
 	q.Set(argAlgorithm, algorithm)
 	q.Set(argCredential, a.accessKey+"/"+a.scope)
 	q.Set(argDate, date)
 	q.Set(argExpires, strconv.FormatInt(int64(expires/time.Second), 10))
-	q.Set(argHeaders, strings.Join(a.signed, ";"))
+	q.Set(argHeaders, strings.Join(a.signedHeaders, ";"))
 	if c.SessionToken != "" {
 		q.Set(argToken, c.SessionToken)
 	}
@@ -57,22 +57,22 @@ func Presign(r *http.Request, c Credentials, region, service string, now time.Ti
 	signed.URL = &u
 	hash := r.Header.Get("X-Amz-Content-Sha256")
 	hash = cmp.Or(hash, UnsignedPayload)
-	chain := signWith(&signed, &a, c.SecretKey, hash)
+	chain := computeSignature(&signed, &a, c.SecretKey, hash)
 	u.RawQuery += "&" + argSignature + "=" + string(chain.prev[:])
 	return &u
 }
 
-func newAuth(f form, c Credentials, region, service, date string) auth {
+func newAuth(f authMethod, c Credentials, region, service, date string) auth {
 	region = cmp.Or(region, "us-east-1")
 	service = cmp.Or(service, "s3")
 	day := date[:8]
 	return auth{
-		form: f, accessKey: c.AccessKey, day: day, region: region, service: service, dateText: date,
+		method: f, accessKey: c.AccessKey, day: day, region: region, service: service, dateText: date,
 		scope: day + "/" + region + "/" + service + "/" + terminator,
 	}
 }
 
-func signWith(r *http.Request, a *auth, secret, payloadHash string) *Chain {
+func computeSignature(r *http.Request, a *auth, secret, payloadHash string) *Chain {
 	key := deriveKey(secret, a.day, a.region, a.service)
 	chain := &Chain{key: &key, date: a.dateText, scope: a.scope}
 	s := newScratch()
@@ -90,7 +90,7 @@ func signWith(r *http.Request, a *auth, secret, payloadHash string) *Chain {
 
 // headersToSign returns the sorted lower-case names of host and all headers in h that are not in
 // neverSigned.
-func signedHeaders(h http.Header) []string {
+func headersToSign(h http.Header) []string {
 	names := append(make([]string, 0, len(h)+1), "host")
 	for name := range h {
 		if name = strings.ToLower(name); !slices.Contains(neverSigned[:], name) && name != "host" {

@@ -11,18 +11,18 @@ import (
 
 // Limits on requests. They apply before authentication, so they are kept small.
 const (
-	maxAccessKeyLen = 128              // bytes, as on AWS
-	maxRegionLen    = 64               // bytes
-	maxTokenLen     = 8 << 10          // bytes per session token
-	maxSigned       = 256              // per request; AWS allows 8 KiB of headers
-	maxExpires      = 604800           // lifetime of a presigned URL in seconds (seven days)
-	maxTrailers     = 8                // declared trailers per request
-	maxLine         = 1 << 10          // bytes per chunk header or trailer line
-	maxStaged       = 1 << 20          // largest signed chunk that is verified before any of it is returned
-	maxHexSize      = 16               // digits in a chunk size
-	maxIdleReads    = 100              // consecutive empty reads, as in bufio
-	keyCacheSize    = 1024             // signing keys per cache generation
-	maxSkew         = 15 * time.Minute // allowed clock skew, as on AWS
+	maxAccessKeyLen  = 128              // bytes, as on AWS
+	maxRegionLen     = 64               // bytes
+	maxTokenLen      = 8 << 10          // bytes per session token
+	maxSignedHeaders = 256              // per request; AWS allows 8 KiB of headers
+	maxExpires       = 604800           // lifetime of a presigned URL in seconds (seven days)
+	maxTrailers      = 8                // declared trailers per request
+	maxLineLen       = 1 << 10          // bytes per chunk header or trailer line
+	maxStaged        = 1 << 20          // largest signed chunk that is verified before any of it is returned
+	maxHexSize       = 16               // digits in a chunk size
+	maxIdleReads     = 100              // consecutive empty reads, as in bufio
+	keyCacheSize     = 1024             // signing keys per cache generation
+	maxSkew          = 15 * time.Minute // allowed clock skew, as on AWS
 )
 
 // Credentials holds the keys with which a client signs requests.
@@ -44,7 +44,7 @@ type Credentials struct {
 
 // An AuthObserver is notified of each request that is authenticated with its credentials.
 // Authenticated must return quickly.
-type Witness interface {
+type AuthObserver interface {
 	Authenticated(service, region string, at time.Time)
 }
 
@@ -120,7 +120,7 @@ type Identity struct {
 }
 
 // IsHeaderSigned reports whether the signature covers the given header.
-func (id Identity) HasSigned(header string) bool { return isSigned(id.SignedHeaders, header) }
+func (id Identity) IsHeaderSigned(header string) bool { return isSigned(id.SignedHeaders, header) }
 
 // Verify authenticates r by its Authorization header or its query, and returns how the body must be
 // verified. It does not read the body. A request with no authentication data is Anonymous, whereas
@@ -132,14 +132,14 @@ func (v *Verifier) Verify(r *http.Request) (Identity, Payload, error) {
 	if s.query, err = parseQuery(s.query[:0], r.URL.RawQuery); err != nil {
 		return Identity{}, Payload{}, err
 	}
-	if v.cfg.QueryV2 != nil && signedV2(s.query) {
+	if v.cfg.QueryV2 != nil && hasV2Signature(s.query) {
 		return v.verifyV2(r, s)
 	}
-	a, err := findAuth(r, s.query)
+	a, err := parseAuth(r, s.query)
 	if err != nil {
 		return Identity{}, Payload{}, err
 	}
-	if a.form == formNone {
+	if a.method == authNone {
 		p, err := parsePayload(r, nil, nil)
 		if err != nil {
 			return Identity{}, Payload{}, err
@@ -159,14 +159,14 @@ func (v *Verifier) Verify(r *http.Request) (Identity, Payload, error) {
 	if err != nil {
 		return Identity{}, Payload{}, err
 	}
-	if name := unsignedHeader(r.Header, a.signed); name != "" {
+	if name := findUnsignedHeader(r.Header, a.signedHeaders); name != "" {
 		return Identity{}, Payload{}, notSigned(name)
 	}
 	id, lerr := v.authenticate(r, &a, s, p.hash)
 	if lerr != nil {
 		return Identity{}, Payload{}, lerr
 	}
-	if err := checkSingle(r.Header); err != nil {
+	if err := checkRepeatedAmzHeaders(r.Header); err != nil {
 		return Identity{}, Payload{}, err
 	}
 	return id, p, nil

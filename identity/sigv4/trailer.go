@@ -11,75 +11,75 @@ import (
 // finish reads and verifies everything after the last data byte: the final empty chunk, the
 // trailers and the end of the stream.
 func (c *chunkReader) finish() error {
-	size, err := c.header()
+	size, err := c.readChunkHeader()
 	if err != nil {
 		return err
 	}
 	if size != 0 {
-		return incomplete(msgWrongLength, nil)
+		return incompleteBody(msgWrongLength, nil)
 	}
 	if c.chain != nil {
-		if err := c.verify(); err != nil { // signature of the empty chunk
+		if err := c.verifyChunk(); err != nil { // signature of the empty chunk
 			return err
 		}
 	}
 	if c.trailers != nil {
 		return c.readTrailers()
 	}
-	if err := c.blank(malformedChunk); err != nil {
+	if err := c.expectBlankLine(malformedChunk); err != nil {
 		return err
 	}
-	return c.end()
+	return c.expectEOF()
 }
 
 // readTrailers reads the trailers in any of the forms described in doc.go.
 func (c *chunkReader) readTrailers() error {
-	claim := ""
-	for claim == "" {
-		name, value, err := c.trailerLine()
+	signature := ""
+	for signature == "" {
+		name, value, err := c.readTrailerLine()
 		if err != nil {
 			return err
 		}
 		if name == "" {
 			break
 		}
-		if name == trailerSignatureName && c.signed {
-			claim = value
+		if name == trailerSignatureName && c.trailersSigned {
+			signature = value
 		} else if err := c.addTrailer(name, value); err != nil {
 			return err
 		}
 	}
 	switch {
-	case !c.signed:
+	case !c.trailersSigned:
 		if _, err := c.src.Peek(1); err != io.EOF { //nolint:errorlint // as in expectEOF
-			if err := c.blank(asError(malformedTrailer)); err != nil {
+			if err := c.expectBlankLine(asError(malformedTrailer)); err != nil {
 				return err
 			}
 		}
-	case claim == "": // a blank line preceded the signature
-		name, value, err := c.trailerLine()
+	case signature == "": // a blank line preceded the signature
+		name, value, err := c.readTrailerLine()
 		if err != nil {
 			return err
 		}
 		if name != trailerSignatureName {
 			return malformedTrailer()
 		}
-		claim = value
+		signature = value
 		fallthrough
 	default:
-		if err := c.blank(asError(malformedTrailer)); err != nil {
+		if err := c.expectBlankLine(asError(malformedTrailer)); err != nil {
 			return err
 		}
 	}
-	if err := c.end(); err != nil {
+	if err := c.expectEOF(); err != nil {
 		return err
 	}
-	return c.checkTrailers(claim)
+	return c.verifyTrailers(signature)
 }
 
 // readTrailerLine reads a "name:value" line. It returns an empty name for a blank line.
-func (c *chunkReader) trailerLine() (name, value string, _ error) {
-	line, err := c.line()
+func (c *chunkReader) readTrailerLine() (name, value string, _ error) {
+	line, err := c.readLine()
 	if err != nil {
 		return "", "", err
 	}
@@ -89,7 +89,7 @@ func (c *chunkReader) trailerLine() (name, value string, _ error) {
 	line = strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")
 	name, value, found := strings.Cut(line, ":")
 	name, value = strings.ToLower(name), strings.Trim(value, " \t")
-	if !found || !headerToken(name) || value == "" || !graphic(value) {
+	if !found || !isLowerHeaderName(name) || value == "" || !isGraphicASCII(value) {
 		return "", "", malformedTrailer()
 	}
 	return name, value, nil
@@ -97,7 +97,7 @@ func (c *chunkReader) trailerLine() (name, value string, _ error) {
 
 // addTrailer stores a trailer. It rejects duplicate and undeclared trailers.
 func (c *chunkReader) addTrailer(name, value string) error {
-	if _, twice := c.trailers[name]; twice || !slices.Contains(c.declared, name) {
+	if _, twice := c.trailers[name]; twice || !slices.Contains(c.declaredTrailers, name) {
 		return malformedTrailer()
 	}
 	c.trailers[name] = value
@@ -105,14 +105,14 @@ func (c *chunkReader) addTrailer(name, value string) error {
 }
 
 // verifyTrailers checks that all declared trailers were received, and verifies their signature.
-func (c *chunkReader) checkTrailers(claim string) error {
-	if len(c.trailers) != len(c.declared) {
+func (c *chunkReader) verifyTrailers(signature string) error {
+	if len(c.trailers) != len(c.declaredTrailers) {
 		return malformedTrailer()
 	}
-	if !c.signed {
+	if !c.trailersSigned {
 		return nil
 	}
-	names := slices.Sorted(slices.Values(c.declared))
+	names := slices.Sorted(slices.Values(c.declaredTrailers))
 	var text []byte
 	for _, name := range names {
 		text = append(text, name...)
@@ -121,16 +121,16 @@ func (c *chunkReader) checkTrailers(claim string) error {
 		text = append(text, '\n')
 	}
 	sum := sha256.Sum256(text)
-	c.chain.trailer(&sum)
-	if subtle.ConstantTimeCompare([]byte(claim), c.chain.prev[:]) != 1 {
+	c.chain.signTrailer(&sum)
+	if subtle.ConstantTimeCompare([]byte(signature), c.chain.prev[:]) != 1 {
 		return signatureMismatch()
 	}
 	return nil
 }
 
 // expectBlankLine reads a line and returns fail() unless it is just CRLF.
-func (c *chunkReader) blank(fail func() error) error {
-	line, err := c.line()
+func (c *chunkReader) expectBlankLine(fail func() error) error {
+	line, err := c.readLine()
 	if err != nil {
 		return err
 	}
@@ -141,14 +141,14 @@ func (c *chunkReader) blank(fail func() error) error {
 }
 
 // expectEOF returns an error unless the body has ended.
-func (c *chunkReader) end() error {
+func (c *chunkReader) expectEOF() error {
 	switch _, err := c.src.ReadByte(); {
 	case err == nil:
-		return incomplete("The body has unexpected data after its last chunk.", nil)
+		return incompleteBody("The body has unexpected data after its last chunk.", nil)
 	case err == io.EOF: //nolint:errorlint // a wrapped EOF is not a clean end of stream
 		return nil
 	default:
-		return readError(err)
+		return translateReadError(err)
 	}
 }
 

@@ -31,12 +31,12 @@ func TestDocumentedHeaderSignatures(t *testing.T) {
 		{"list", "GET", "/?max-keys=2&prefix=J", []string{empty}, "34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := request(t, c.method, host+c.url, c.headers...)
+			r := newRequest(t, c.method, host+c.url, c.headers...)
 			Sign(r, docCreds, "us-east-1", "s3", docTime, r.Header.Get("X-Amz-Content-Sha256"))
 			if auth := r.Header.Get("Authorization"); !strings.HasSuffix(auth, "Signature="+c.signature) {
 				t.Fatalf("signed as %s", auth)
 			}
-			id, _, err := verifierAt(docTime, "us-east-1").Verify(onWire(t, r))
+			id, _, err := verifierAt(docTime, "us-east-1").Verify(toServerRequest(t, r))
 			if err != nil || id.AccessKey != docCreds.AccessKey || !id.Signed.Equal(docTime) || id.Presigned || id.Anonymous {
 				t.Fatalf("%v: %v", id, err)
 			}
@@ -48,12 +48,12 @@ func TestDocumentedHeaderSignatures(t *testing.T) {
 func TestDocumentedPresignedURL(t *testing.T) {
 	const want = "https://examplebucket.s3.amazonaws.com/test.txt?X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=AKIAIOSFODNN7EXAMPLE%2F20130524%2Fus-east-1%2Fs3%2Faws4_request" +
 		"&X-Amz-Date=20130524T000000Z&X-Amz-Expires=86400&X-Amz-SignedHeaders=host&X-Amz-Signature=aeeed9bbccd4d02ee5c0109b86d86835f995330da4c265957d157751f604d404"
-	r := request(t, "GET", "https://examplebucket.s3.amazonaws.com/test.txt")
+	r := newRequest(t, "GET", "https://examplebucket.s3.amazonaws.com/test.txt")
 	u := Presign(r, docCreds, "us-east-1", "s3", docTime, 24*time.Hour)
 	if u.String() != want {
 		t.Fatalf("got %s", u)
 	}
-	got := onWire(t, request(t, "GET", want))
+	got := toServerRequest(t, newRequest(t, "GET", want))
 	id, p, err := verifierAt(docTime.Add(24 * time.Hour)).Verify(got)
 	if err != nil || !id.Presigned || p.Kind != Unsigned {
 		t.Fatalf("%v %v: %v", id, p, err)
@@ -77,14 +77,14 @@ func checkDocChunked(t *testing.T, r *http.Request, seed string, body []byte) ma
 	if a := r.Header.Get("Authorization"); !strings.HasSuffix(a, "="+seed) {
 		t.Fatalf("%s, want the seed signature %s", a, seed)
 	}
-	chain := sigv4test.ChainOf(r, docCreds.SecretKey)
+	chain := sigv4test.NewChain(r, docCreds.SecretKey)
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 	r.Header.Del("Content-Length")
-	got, trailers, err := readAll(verifierAt(docTime), onWire(t, r))
+	got, trailers, err := readAll(verifierAt(docTime), toServerRequest(t, r))
 	if err != nil || !bytes.Equal(got, bytes.Repeat([]byte("a"), 66560)) {
 		t.Fatalf("%d bytes: %v", len(got), err)
 	}
-	ours := sigv4test.Chunks(string(got), chain, 65536, trailers) // also validates the test encoder
+	ours := sigv4test.EncodeChunks(string(got), chain, 65536, trailers) // also validates the test encoder
 	if trailers == nil && ours != string(body) {
 		t.Fatal("sigv4test's framing differs from the example")
 	}
@@ -97,7 +97,7 @@ func checkDocChunked(t *testing.T, r *http.Request, seed string, body []byte) ma
 // The test vector is from "Signature Calculations for the Authorization Header: Transferring
 // Payload in Multiple Chunks".
 func TestDocumentedChunkedUpload(t *testing.T) {
-	r := request(t, "PUT", "https://s3.amazonaws.com/examplebucket/chunkObject.txt", "x-amz-storage-class: REDUCED_REDUNDANCY",
+	r := newRequest(t, "PUT", "https://s3.amazonaws.com/examplebucket/chunkObject.txt", "x-amz-storage-class: REDUCED_REDUNDANCY",
 		"Content-Encoding: aws-chunked", "x-amz-decoded-content-length: 66560", "Content-Length: 66824", "x-amz-content-sha256: "+StreamingPayload)
 	body := docChunked([3]string{
 		"ad80c730a21e5b8d04586a2213dd63b9a0e99e0e2307b0ade35a65485a288648",
@@ -113,7 +113,7 @@ func TestDocumentedChunkedUpload(t *testing.T) {
 // The test vector is from "Transferring Payload in Multiple Chunks, with Trailing Headers". It ends
 // the trailer with a lone LF and an empty line.
 func TestDocumentedChunkedUploadWithTrailer(t *testing.T) {
-	r := request(t, "PUT", "https://s3.amazonaws.com/examplebucket/chunkObject.txt", "x-amz-storage-class: REDUCED_REDUNDANCY",
+	r := newRequest(t, "PUT", "https://s3.amazonaws.com/examplebucket/chunkObject.txt", "x-amz-storage-class: REDUCED_REDUNDANCY",
 		"Content-Encoding: aws-chunked", "x-amz-decoded-content-length: 66560", "x-amz-trailer: x-amz-checksum-crc32c", "x-amz-content-sha256: "+StreamingTrailer)
 	body := docChunked([3]string{
 		"b474d8862b1487a5145d686f57f013e54db672cee1c953b3010fb58501ef5aa2",

@@ -22,18 +22,18 @@ var testTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // signedRequest returns a server-side PUT request that is signed in the header or the query.
 func signedRequest(t testing.TB, presigned bool) *http.Request {
-	r := request(t, "PUT", "https://s3.example.org:9000/bucket/some/key%20x?partNumber=7&uploadId=abc&tagging",
+	r := newRequest(t, "PUT", "https://s3.example.org:9000/bucket/some/key%20x?partNumber=7&uploadId=abc&tagging",
 		"Content-Type: text/plain", "X-Amz-Meta-Color: red", "X-Amz-Meta-Color: green", "X-Amz-Acl: private")
 	if presigned {
 		r.URL = Presign(r, docCreds, "eu-west-1", "s3", testTime, time.Hour)
 	} else {
 		Sign(r, docCreds, "eu-west-1", "s3", testTime, UnsignedPayload)
 	}
-	return onWire(t, r)
+	return toServerRequest(t, r)
 }
 
 // forEachAuthMethod runs f once for header signatures and once for presigned URLs.
-func forms(t *testing.T, f func(t *testing.T, presigned bool)) {
+func forEachAuthMethod(t *testing.T, f func(t *testing.T, presigned bool)) {
 	t.Run("header", func(t *testing.T) { f(t, false) })
 	t.Run("presigned", func(t *testing.T) { f(t, true) })
 }
@@ -47,8 +47,8 @@ func editAuth(r *http.Request, presigned bool, old, new string) {
 	r.Header.Set("Authorization", strings.Replace(r.Header.Get("Authorization"), old, new, 1))
 }
 
-func TestUntouchedRequestVerifies(t *testing.T) {
-	forms(t, func(t *testing.T, presigned bool) {
+func TestUnmodifiedRequestVerifies(t *testing.T) {
+	forEachAuthMethod(t, func(t *testing.T, presigned bool) {
 		r := signedRequest(t, presigned)
 		r.Header.Set("User-Agent", "changed on the way") // neither signed nor x-amz-*
 		r.Header.Set("X-Forwarded-For", "192.0.2.1")
@@ -56,27 +56,27 @@ func TestUntouchedRequestVerifies(t *testing.T) {
 		if err != nil || id.Anonymous || id.Region != "eu-west-1" || p.Kind != Unsigned {
 			t.Fatalf("%v %v: %v", id, p, err)
 		}
-		if !id.HasSigned("x-amz-acl") || !id.HasSigned("X-Amz-Meta-Color") || id.HasSigned("user-agent") {
+		if !id.IsHeaderSigned("x-amz-acl") || !id.IsHeaderSigned("X-Amz-Meta-Color") || id.IsHeaderSigned("user-agent") {
 			t.Fatalf("signed headers %v", id.SignedHeaders)
 		}
 	})
 }
 
 // A1: changing any digit of the signature must fail, for every payload kind.
-func TestAttack_A1_EveryDigitOfTheSignatureCounts(t *testing.T) {
+func TestAttack_A1_EverySignatureDigitIsChecked(t *testing.T) {
 	v := verifierAt(testTime)
 	for _, payload := range []string{UnsignedPayload, EmptySHA256, StreamingPayload, StreamingTrailer, StreamingUnsigned} {
 		for _, presigned := range []bool{false, true} {
 			if presigned && (payload == StreamingPayload || payload == StreamingTrailer) {
 				continue // always rejected; see TestNoAuthenticationIsAnonymous
 			}
-			r := request(t, "PUT", "https://h/b/k", "X-Amz-Decoded-Content-Length: 0", "X-Amz-Content-Sha256: "+payload)
+			r := newRequest(t, "PUT", "https://h/b/k", "X-Amz-Decoded-Content-Length: 0", "X-Amz-Content-Sha256: "+payload)
 			if presigned {
 				r.URL = Presign(r, docCreds, "", "", testTime, time.Hour)
 			} else {
 				Sign(r, docCreds, "", "", testTime, payload)
 			}
-			r = onWire(t, r)
+			r = toServerRequest(t, r)
 			if payload != UnsignedPayload && payload != EmptySHA256 {
 				r.ContentLength = -1
 			}
@@ -104,8 +104,8 @@ func TestAttack_A1_EveryDigitOfTheSignatureCounts(t *testing.T) {
 }
 
 // A2: x-amz-* headers that the signature does not cover must be rejected.
-func TestAttack_A2_UnsignedAmzHeadersAreRefused(t *testing.T) {
-	forms(t, func(t *testing.T, presigned bool) {
+func TestAttack_A2_UnsignedAmzHeadersAreRejected(t *testing.T) {
+	forEachAuthMethod(t, func(t *testing.T, presigned bool) {
 		v := verifierAt(testTime)
 		for _, name := range []string{
 			"x-amz-copy-source", "x-amz-copy-source-range", "x-amz-copy-source-if-match", "x-amz-metadata-directive", "x-amz-grant-read", "x-amz-tagging",
@@ -140,7 +140,7 @@ func TestAttack_A2_UnsignedAmzHeadersAreRefused(t *testing.T) {
 }
 
 // Modifying any signed part of a request must make verification fail.
-func TestChangedRequestIsRefused(t *testing.T) {
+func TestModifiedRequestIsRejected(t *testing.T) {
 	set := func(name string, values ...string) func(*http.Request, bool) {
 		return func(r *http.Request, _ bool) { r.Header[name] = values }
 	}
@@ -186,10 +186,10 @@ func TestChangedRequestIsRefused(t *testing.T) {
 		"signed headers twice":        {auth("host;", "host;host;"), either},
 		"signed headers not in order": {auth("content-type;host;", "host;content-type;"), either},
 		"signed headers upper case":   {auth("content-type;", "Content-Type;"), either},
-		"signature short":             {func(r *http.Request, p bool) { cutLast(r, p) }, either},
+		"signature short":             {func(r *http.Request, p bool) { truncateSignature(r, p) }, either},
 	} {
 		t.Run(name, func(t *testing.T) {
-			forms(t, func(t *testing.T, presigned bool) {
+			forEachAuthMethod(t, func(t *testing.T, presigned bool) {
 				r := signedRequest(t, presigned)
 				c.edit(r, presigned)
 				code := c.code
@@ -206,7 +206,7 @@ func TestChangedRequestIsRefused(t *testing.T) {
 	}
 }
 
-func cutLast(r *http.Request, presigned bool) {
+func truncateSignature(r *http.Request, presigned bool) {
 	if presigned {
 		r.URL.RawQuery = r.URL.RawQuery[:len(r.URL.RawQuery)-1]
 		return
@@ -215,8 +215,8 @@ func cutLast(r *http.Request, presigned bool) {
 	r.Header.Set("Authorization", a[:len(a)-1])
 }
 
-func TestUnknownKeyAndBadSignatureAreBothRefused(t *testing.T) {
-	forms(t, func(t *testing.T, presigned bool) {
+func TestUnknownKeyIsRejected(t *testing.T) {
+	forEachAuthMethod(t, func(t *testing.T, presigned bool) {
 		v := verifierAt(testTime)
 		r := signedRequest(t, presigned)
 		editAuth(r, presigned, docCreds.AccessKey, "AKIANOBODY")
@@ -225,24 +225,24 @@ func TestUnknownKeyAndBadSignatureAreBothRefused(t *testing.T) {
 		// The key stays unknown even if the request is signed with the placeholder secret for
 		// unknown keys.
 		stand := Credentials{AccessKey: "AKIANOBODY", SecretKey: "an access key that does not exist, as long as a real one"}
-		r = request(t, "GET", "https://h/")
+		r = newRequest(t, "GET", "https://h/")
 		Sign(r, stand, "", "", testTime, UnsignedPayload)
-		_, _, err = v.Verify(onWire(t, r))
+		_, _, err = v.Verify(toServerRequest(t, r))
 		wantCode(t, err, "InvalidAccessKeyId")
 	})
 }
 
-func TestEmptySecretSignsNothing(t *testing.T) {
+func TestEmptySecretIsRejected(t *testing.T) {
 	v := New(Config{Now: func() time.Time { return testTime }, Lookup: func(context.Context, string) (Credentials, bool, error) {
 		return Credentials{AccessKey: "disabled"}, true, nil
 	}})
-	r := request(t, "GET", "https://h/")
+	r := newRequest(t, "GET", "https://h/")
 	Sign(r, Credentials{AccessKey: "disabled"}, "", "", testTime, UnsignedPayload)
-	_, _, err := v.Verify(onWire(t, r))
+	_, _, err := v.Verify(toServerRequest(t, r))
 	wantCode(t, err, "InvalidAccessKeyId")
 }
 
-func TestLookupErrorIsPassedOn(t *testing.T) {
+func TestLookupErrorIsReturned(t *testing.T) {
 	down := kind.New(kind.Unavailable, "no quorum")
 	v := New(Config{Now: func() time.Time { return testTime }, Lookup: func(context.Context, string) (Credentials, bool, error) { return Credentials{}, false, down }})
 	if _, _, err := v.Verify(signedRequest(t, false)); !errors.Is(err, down) {
@@ -251,7 +251,7 @@ func TestLookupErrorIsPassedOn(t *testing.T) {
 }
 
 // A signing key that was derived from an old secret must not be served from the cache.
-func TestChangedSecretEndsTheOldOne(t *testing.T) {
+func TestSecretChangeInvalidatesCachedKey(t *testing.T) {
 	secret := docCreds.SecretKey
 	v := New(Config{Now: func() time.Time { return testTime }, Lookup: func(context.Context, string) (Credentials, bool, error) {
 		return Credentials{AccessKey: docCreds.AccessKey, SecretKey: secret}, true, nil
@@ -267,19 +267,19 @@ func TestChangedSecretEndsTheOldOne(t *testing.T) {
 	wantCode(t, err, "SignatureDoesNotMatch")
 }
 
-func TestKeyCacheIsBoundedAndTakesOnlyVerifiedKeys(t *testing.T) {
+func TestKeyCacheIsBoundedAndHoldsOnlyVerifiedKeys(t *testing.T) {
 	v := verifierAt(testTime)
 	for i := range 5 * keyCacheSize {
-		r := request(t, "GET", "https://h/")
+		r := newRequest(t, "GET", "https://h/")
 		Sign(r, docCreds, "r"+itoa(i), "s3", testTime, UnsignedPayload)
 		if i%3 == 2 {
 			r.Method = "PUT"
 		}
-		_, _, err := v.Verify(r2(r))
+		_, _, err := v.Verify(withHost(r))
 		if (err != nil) != (i%3 == 2) {
 			t.Fatal(i, err)
 		}
-		if k := v.keys.get(keyName{docCreds.AccessKey, docCreds.SecretKey, "20260301", "r" + itoa(i)}); (k == nil) != (i%3 == 2) {
+		if k := v.keys.get(keyCacheKey{docCreds.AccessKey, docCreds.SecretKey, "20260301", "r" + itoa(i)}); (k == nil) != (i%3 == 2) {
 			t.Fatalf("request %d: the cache has %v", i, k)
 		}
 	}
@@ -289,9 +289,9 @@ func TestKeyCacheIsBoundedAndTakesOnlyVerifiedKeys(t *testing.T) {
 }
 
 // withHost sets r.Host, so that a client request can be verified without being serialized.
-func r2(r *http.Request) *http.Request { r.Host = r.URL.Host; return r }
+func withHost(r *http.Request) *http.Request { r.Host = r.URL.Host; return r }
 
-func TestSessionTokenMustBeTheOneOfTheKey(t *testing.T) {
+func TestSessionTokenMustMatchKey(t *testing.T) {
 	for _, presigned := range []bool{false, true} {
 		for name, c := range map[string]Credentials{
 			"none":      {AccessKey: stsCreds.AccessKey, SecretKey: stsCreds.SecretKey},
@@ -299,13 +299,13 @@ func TestSessionTokenMustBeTheOneOfTheKey(t *testing.T) {
 			"unasked":   {AccessKey: docCreds.AccessKey, SecretKey: docCreds.SecretKey, SessionToken: "other"},
 			"too large": {AccessKey: docCreds.AccessKey, SecretKey: docCreds.SecretKey, SessionToken: strings.Repeat("x", maxTokenLen+1)},
 		} {
-			r := request(t, "GET", "https://h/b")
+			r := newRequest(t, "GET", "https://h/b")
 			if presigned {
 				r.URL = Presign(r, c, "", "", testTime, time.Hour)
 			} else {
 				Sign(r, c, "", "", testTime, UnsignedPayload)
 			}
-			_, _, err := verifierAt(testTime).Verify(onWire(t, r))
+			_, _, err := verifierAt(testTime).Verify(toServerRequest(t, r))
 			if err == nil {
 				t.Fatalf("token %s, presigned %v: accepted", name, presigned)
 			}
@@ -315,31 +315,31 @@ func TestSessionTokenMustBeTheOneOfTheKey(t *testing.T) {
 }
 
 func TestNoAuthenticationIsAnonymous(t *testing.T) {
-	r := onWire(t, request(t, "GET", "https://h/b/k?versionId=1"))
+	r := toServerRequest(t, newRequest(t, "GET", "https://h/b/k?versionId=1"))
 	id, p, err := verifierAt(testTime).Verify(r)
 	if err != nil || !id.Anonymous || id.AccessKey != "" || p.Kind != Unsigned {
 		t.Fatalf("%+v %v", id, err)
 	}
 	// signed chunks are invalid in an anonymous request
 	for _, form := range []string{StreamingPayload, StreamingTrailer} {
-		r := onWire(t, request(t, "PUT", "https://h/b/k", "X-Amz-Decoded-Content-Length: 0", "X-Amz-Content-Sha256: "+form))
+		r := toServerRequest(t, newRequest(t, "PUT", "https://h/b/k", "X-Amz-Decoded-Content-Length: 0", "X-Amz-Content-Sha256: "+form))
 		_, _, err := verifierAt(testTime).Verify(r)
 		wantCode(t, err, "InvalidRequest")
 	}
-	r = request(t, "PUT", "https://h/b/k", "X-Amz-Content-Sha256: "+StreamingPayload)
+	r = newRequest(t, "PUT", "https://h/b/k", "X-Amz-Content-Sha256: "+StreamingPayload)
 	r.URL = Presign(r, docCreds, "", "", testTime, time.Hour)
-	_, _, err = verifierAt(testTime).Verify(onWire(t, r))
+	_, _, err = verifierAt(testTime).Verify(toServerRequest(t, r))
 	wantCode(t, err, "InvalidRequest")
 }
 
 // A5: the signature and the caller use the same path, which is decoded once and never cleaned.
-func TestAttack_A5_PathIsSignedAsItIsUsed(t *testing.T) {
+func TestAttack_A5_PathIsNotNormalized(t *testing.T) {
 	v := verifierAt(testTime)
 	for _, path := range []string{"/b/../c", "/b//c", "/b/./c", "/b/%2e%2e/c", "/b/a\x00b", `/b/a\b`, "/b/\xff\xfe", "/b/ä+ ~", "//b/c", "/"} {
-		r := request(t, "GET", "https://h/")
+		r := newRequest(t, "GET", "https://h/")
 		r.URL.Path = path
 		Sign(r, docCreds, "", "", testTime, UnsignedPayload)
-		got := onWire(t, r)
+		got := toServerRequest(t, r)
 		if got.URL.Path != path {
 			t.Fatalf("path %q was received as %q", path, got.URL.Path)
 		}
@@ -357,16 +357,16 @@ func TestAttack_A5_PathIsSignedAsItIsUsed(t *testing.T) {
 
 // net/http may remove Expect, Host and Content-Length from the header map, but clients can sign
 // them.
-func TestHeadersThatTheServerTakesAwayCanBeSigned(t *testing.T) {
-	r := request(t, "PUT", "https://h/b/k", "X-Amz-Content-Sha256: "+UnsignedPayload, "X-Amz-Date: "+testTime.Format(isoBasic),
+func TestHeadersRemovedByNetHTTPCanBeSigned(t *testing.T) {
+	r := newRequest(t, "PUT", "https://h/b/k", "X-Amz-Content-Sha256: "+UnsignedPayload, "X-Amz-Date: "+testTime.Format(isoBasic),
 		"Expect: 100-continue", "Content-Length: 5")
-	a := newAuth(formHeader, docCreds, "", "", testTime.Format(isoBasic))
-	a.signed = []string{"content-length", "expect", "host", "x-amz-content-sha256", "x-amz-date"}
-	chain := signWith(r, &a, docCreds.SecretKey, UnsignedPayload)
-	r.Header.Set("Authorization", algorithm+" Credential="+a.accessKey+"/"+a.scope+", SignedHeaders="+strings.Join(a.signed, ";")+", Signature="+string(chain.prev[:]))
+	a := newAuth(authHeader, docCreds, "", "", testTime.Format(isoBasic))
+	a.signedHeaders = []string{"content-length", "expect", "host", "x-amz-content-sha256", "x-amz-date"}
+	chain := computeSignature(r, &a, docCreds.SecretKey, UnsignedPayload)
+	r.Header.Set("Authorization", algorithm+" Credential="+a.accessKey+"/"+a.scope+", SignedHeaders="+strings.Join(a.signedHeaders, ";")+", Signature="+string(chain.prev[:]))
 	r.Body, r.ContentLength = io.NopCloser(strings.NewReader("hello")), 5
 	r.Header.Del("Content-Length")
-	got := onWire(t, r)
+	got := toServerRequest(t, r)
 	got.Header.Del("Expect")
 	got.Header.Del("Content-Length")
 	if _, _, err := verifierAt(testTime).Verify(got); err != nil {
@@ -378,7 +378,7 @@ func TestHeadersThatTheServerTakesAwayCanBeSigned(t *testing.T) {
 }
 
 // A21: formatting must not reveal secrets or derived keys.
-func TestNothingPrintsASecret(t *testing.T) {
+func TestFormattingRedactsSecrets(t *testing.T) {
 	v := verifierAt(testTime)
 	r := signedRequest(t, false)
 	id, p, err := v.Verify(r)
@@ -401,14 +401,14 @@ func TestNothingPrintsASecret(t *testing.T) {
 	}
 }
 
-func TestVerifierServesManyAtOnce(t *testing.T) {
+func TestVerifierConcurrentUse(t *testing.T) {
 	v := verifierAt(testTime)
 	done := make(chan error)
 	for i := range 8 {
 		go func() {
-			r := request(t, "GET", "https://h/b/k")
+			r := newRequest(t, "GET", "https://h/b/k")
 			Sign(r, docCreds, "r"+itoa(i%3), "", testTime, UnsignedPayload)
-			r2(r)
+			withHost(r)
 			var err error
 			for range 50 {
 				if _, _, e := v.Verify(r); e != nil {

@@ -41,35 +41,35 @@ type QueryV2 struct {
 }
 
 // hasV2Signature reports whether a query contains a complete or partial Version 2 signature.
-func signedV2(query []param) bool {
+func hasV2Signature(query []param) bool {
 	return slices.ContainsFunc(query, func(p param) bool { return p.name == argV2AccessKey || p.name == argV2Signature })
 }
 
 // verifyV2 implements Verify for a URL that is presigned with Signature Version 2.
 func (v *Verifier) verifyV2(r *http.Request, s *scratch) (Identity, Payload, error) {
-	key, signature, expires, err := argumentsV2(r, s.query)
+	key, signature, expires, err := parseAuthParamsV2(r, s.query)
 	if err != nil {
 		return Identity{}, Payload{}, err
 	}
 	if err := v.checkExpires(expires); err != nil {
 		return Identity{}, Payload{}, err
 	}
-	p, err := parsePayload(r, &auth{form: formQuery}, s.query)
+	p, err := parsePayload(r, &auth{method: authQuery}, s.query)
 	if err != nil {
 		return Identity{}, Payload{}, err
 	}
-	text := textV2{method: r.Method, expires: expires}
-	if text.headers, err = headersV2(r.Header, s.query); err != nil {
+	text := stringToSignV2{method: r.Method, expires: expires}
+	if text.headers, err = signedHeadersV2(r.Header, s.query); err != nil {
 		return Identity{}, Payload{}, err
 	}
-	if text.args, err = v.cfg.QueryV2.signed(s.query); err != nil {
+	if text.args, err = v.cfg.QueryV2.signedParams(s.query); err != nil {
 		return Identity{}, Payload{}, err
 	}
-	id, lookupErr := v.proveV2(r.Context(), key, signature, text.header("x-amz-security-token"), text.spell(s, v.cfg.QueryV2.resources(r))...)
+	id, lookupErr := v.verifySignatureV2(r.Context(), key, signature, text.header("x-amz-security-token"), text.buildCandidates(s, v.cfg.QueryV2.resourceCandidates(r))...)
 	if lookupErr != nil {
 		return Identity{}, Payload{}, lookupErr
 	}
-	if err := checkSingle(r.Header); err != nil {
+	if err := checkRepeatedAmzHeaders(r.Header); err != nil {
 		return Identity{}, Payload{}, err
 	}
 	for _, h := range text.headers {
@@ -83,11 +83,11 @@ func (v *Verifier) verifyV2(r *http.Request, s *scratch) (Identity, Payload, err
 }
 
 // parseAuthParamsV2 extracts the access key, signature and expiry from the query.
-func argumentsV2(r *http.Request, query []param) (key, signature, expires string, _ *Error) {
-	if err := checkOnce(r.Header); err != nil {
+func parseAuthParamsV2(r *http.Request, query []param) (key, signature, expires string, _ *Error) {
+	if err := checkSingletonHeaders(r.Header); err != nil {
 		return "", "", "", err
 	}
-	if _, there := r.Header["Authorization"]; there {
+	if _, ok := r.Header["Authorization"]; ok {
 		return "", "", "", invalidArgument(msgTwoMechanisms, "Authorization")
 	}
 	found := 0
@@ -115,7 +115,7 @@ func argumentsV2(r *http.Request, query []param) (key, signature, expires string
 func (v *Verifier) checkExpires(expires string) *Error {
 	seconds, err := strconv.ParseInt(expires, 10, 64)
 	switch {
-	case err != nil || !digits(expires) || seconds > maxExpiresV2:
+	case err != nil || !isAllDigits(expires) || seconds > maxExpiresV2:
 		return accessDenied(msgExpiresV2 + expires)
 	case v.cfg.Now().Unix() > seconds:
 		return accessDenied(msgExpired)
@@ -126,10 +126,10 @@ func (v *Verifier) checkExpires(expires string) *Error {
 // signedHeadersV2 returns the Content-MD5, Content-Type and x-amz-* headers, sorted by lower-case
 // name. Clients move these into the query when they presign. A request header takes precedence over
 // such a parameter.
-func headersV2(h http.Header, query []param) ([]param, *Error) {
+func signedHeadersV2(h http.Header, query []param) ([]param, *Error) {
 	var all []param
 	for name, values := range h {
-		if name = strings.ToLower(name); headerV2(name) {
+		if name = strings.ToLower(name); isSignedHeaderV2(name) {
 			trimmed := make([]string, len(values))
 			for i, v := range values {
 				trimmed[i] = strings.Trim(v, " \t\r\n")
@@ -140,13 +140,13 @@ func headersV2(h http.Header, query []param) ([]param, *Error) {
 	sent := len(all)
 	for _, p := range query {
 		name := strings.ToLower(p.name)
-		if !headerV2(name) {
+		if !isSignedHeaderV2(name) {
 			continue
 		}
 		same := func(h param) bool { return h.name == name }
 		switch {
 		// A newline would let the holder of a URL merge two signed headers into one.
-		case !headerToken(name) || strings.ContainsFunc(p.value, func(c rune) bool { return c < ' ' && c != '\t' || c == 0x7f }):
+		case !isLowerHeaderName(name) || strings.ContainsFunc(p.value, func(c rune) bool { return c < ' ' && c != '\t' || c == 0x7f }):
 			return nil, invalidArgument("A header in the query contains invalid characters.", "")
 		case slices.ContainsFunc(all[sent:], same):
 			return nil, invalidRequest("The query has " + name + " more than once.")
@@ -158,21 +158,21 @@ func headersV2(h http.Header, query []param) ([]param, *Error) {
 	return all, nil
 }
 
-func headerV2(name string) bool {
+func isSignedHeaderV2(name string) bool {
 	return strings.HasPrefix(name, "x-amz-") || name == "content-md5" || name == "content-type"
 }
 
 // signedParams returns the query parameters that the signature covers, sorted by name.
-func (q *QueryV2) signed(query []param) ([]param, *Error) {
+func (q *QueryV2) signedParams(query []param) ([]param, *Error) {
 	var all []param
 	for _, p := range query {
-		if !q.covers(p.name) {
+		if !q.isSignedParam(p.name) {
 			continue
 		}
 		// Values are signed unescaped, so "a&versionId=1" has the same signature as two parameters.
 		// The holder of the URL could use that to drop one.
 		for i, part := range strings.Split(p.value, "&") {
-			if name, _, _ := strings.Cut(part, "="); i > 0 && q.covers(name) {
+			if name, _, _ := strings.Cut(part, "="); i > 0 && q.isSignedParam(name) {
 				return nil, invalidArgument("The value of "+p.name+" is ambiguous, because it contains another signed parameter. Sign this URL with Signature Version 4.", p.name)
 			}
 		}
@@ -182,7 +182,7 @@ func (q *QueryV2) signed(query []param) ([]param, *Error) {
 	return all, nil
 }
 
-func (q *QueryV2) covers(argument string) bool {
+func (q *QueryV2) isSignedParam(argument string) bool {
 	switch argument {
 	case "response-cache-control", "response-content-disposition", "response-content-encoding", "response-content-language",
 		"response-content-type", "response-expires":
@@ -194,7 +194,7 @@ func (q *QueryV2) covers(argument string) bool {
 // resourceCandidates returns the forms of the path that a client may have signed: the path as sent,
 // its canonical encoding in case a proxy re-encoded it, and for a bucket the path with a trailing
 // slash. All of them identify the same bucket or object.
-func (q *QueryV2) resources(r *http.Request) []string {
+func (q *QueryV2) resourceCandidates(r *http.Request) []string {
 	prefix := ""
 	if bucket := q.Bucket(r.Host); bucket != "" {
 		prefix = "/" + bucket
@@ -210,12 +210,12 @@ func (q *QueryV2) resources(r *http.Request) []string {
 }
 
 // stringToSignV2 holds the parts of a Version 2 string to sign, except for the resource.
-type textV2 struct {
+type stringToSignV2 struct {
 	method, expires string
 	headers, args   []param
 }
 
-func (t *textV2) header(name string) string {
+func (t *stringToSignV2) header(name string) string {
 	for _, h := range t.headers {
 		if h.name == name {
 			return h.value
@@ -226,12 +226,12 @@ func (t *textV2) header(name string) string {
 
 // buildCandidates returns the string to sign for each of the resources. The results use the buffer
 // of s.
-func (t *textV2) spell(s *scratch, resources []string) [][]byte {
+func (t *stringToSignV2) buildCandidates(s *scratch, resources []string) [][]byte {
 	texts := make([][]byte, 0, len(resources))
 	s.buf = s.buf[:0]
 	for _, resource := range resources {
 		n := len(s.buf)
-		s.buf = t.append(s.buf, resource)
+		s.buf = t.appendTo(s.buf, resource)
 		texts = append(texts, s.buf[n:])
 	}
 	return texts
@@ -239,7 +239,7 @@ func (t *textV2) spell(s *scratch, resources []string) [][]byte {
 
 // appendTo appends the string to sign. It has one line each for the method, Content-MD5,
 // Content-Type, the expiry and every x-amz-* header, followed by the resource with its parameters.
-func (t *textV2) append(b []byte, resource string) []byte {
+func (t *stringToSignV2) appendTo(b []byte, resource string) []byte {
 	for _, line := range [...]string{t.method, t.header("content-md5"), t.header("content-type"), t.expires} {
 		b = append(append(b, line...), '\n')
 	}
@@ -260,7 +260,7 @@ func (t *textV2) append(b []byte, resource string) []byte {
 
 // verifySignatureV2 looks up an access key and checks that signature is the HMAC-SHA1 of one of the
 // texts.
-func (v *Verifier) proveV2(ctx context.Context, accessKey, signature, token string, texts ...[]byte) (Identity, error) {
+func (v *Verifier) verifySignatureV2(ctx context.Context, accessKey, signature, token string, texts ...[]byte) (Identity, error) {
 	if len(accessKey) > maxAccessKeyLen || len(token) > maxTokenLen {
 		return Identity{}, unknownKey()
 	}
@@ -272,25 +272,25 @@ func (v *Verifier) proveV2(ctx context.Context, accessKey, signature, token stri
 		return Identity{}, err
 	}
 	known = known && creds.SecretKey != "" // anyone could sign with an empty secret
-	right := false
+	matched := false
 	for _, text := range texts {
 		h := hmac.New(sha1.New, []byte(creds.SecretKey))
 		h.Write(text)
 		sum := base64.StdEncoding.EncodeToString(h.Sum(nil))
-		right = right || subtle.ConstantTimeCompare([]byte(sum), []byte(signature)) == 1
+		matched = matched || subtle.ConstantTimeCompare([]byte(sum), []byte(signature)) == 1
 	}
 	now := v.cfg.Now()
 	switch {
 	case !known:
 		return Identity{}, unknownKey()
-	case !right:
+	case !matched:
 		return Identity{}, signatureMismatch()
 	case subtle.ConstantTimeCompare([]byte(creds.SessionToken), []byte(token)) != 1:
 		return Identity{}, invalidToken()
 	case !creds.Expires.IsZero() && !now.Before(creds.Expires):
 		return Identity{}, expiredToken()
 	}
-	if w, ok := creds.Who.(Witness); ok {
+	if w, ok := creds.Who.(AuthObserver); ok {
 		w.Authenticated(v.cfg.Service, "", now)
 	}
 	return Identity{AccessKey: accessKey, Version: VersionTwo, Who: creds.Who}, nil

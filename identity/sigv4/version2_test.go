@@ -54,9 +54,9 @@ var botocoreV2 = []struct{ method, url string }{
 
 var botocoreTime = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 
-func TestVersionTwoAcceptsURLsOfBotocore(t *testing.T) {
+func TestVersionTwoAcceptsBotocoreURLs(t *testing.T) {
 	for _, c := range botocoreV2 {
-		r := onWire(t, request(t, c.method, c.url))
+		r := toServerRequest(t, newRequest(t, c.method, c.url))
 		id, p, err := verifierV2(botocoreTime).Verify(r)
 		if err != nil || id.Anonymous || !id.Presigned || id.Version != VersionTwo || p.Kind != Unsigned {
 			t.Errorf("%s %s: %+v, %v", c.method, c.url, id, err)
@@ -64,34 +64,36 @@ func TestVersionTwoAcceptsURLsOfBotocore(t *testing.T) {
 		if want := r.URL.Query().Get("content-type"); r.Header.Get("Content-Type") != want {
 			t.Errorf("Content-Type %q, signed as %q", r.Header.Get("Content-Type"), want)
 		}
-		_, _, err = verifierAt(botocoreTime).Verify(onWire(t, request(t, c.method, c.url)))
+		_, _, err = verifierAt(botocoreTime).Verify(toServerRequest(t, newRequest(t, c.method, c.url)))
 		wantCode(t, err, "InvalidRequest") // this Verifier has no QueryV2
 	}
 }
 
 // Changing anything that selects an operation, an object or a header must invalidate the signature.
-func TestVersionTwoRefusesAlteredURLs(t *testing.T) {
+func TestVersionTwoRejectsAlteredURLs(t *testing.T) {
 	put, get := botocoreV2[3], botocoreV2[6]
 	for name, alter := range map[string]func() *http.Request{
-		"another method":         func() *http.Request { return request(t, "HEAD", get.url) },
-		"another key":            func() *http.Request { return request(t, "GET", strings.Replace(get.url, "/k?", "/l?", 1)) },
-		"another bucket by host": func() *http.Request { return request(t, "GET", strings.Replace(get.url, "//", "//a.", 1)) },
-		"another override":       func() *http.Request { return request(t, "GET", strings.Replace(get.url, "plain", "html", 1)) },
+		"another method":         func() *http.Request { return newRequest(t, "HEAD", get.url) },
+		"another key":            func() *http.Request { return newRequest(t, "GET", strings.Replace(get.url, "/k?", "/l?", 1)) },
+		"another bucket by host": func() *http.Request { return newRequest(t, "GET", strings.Replace(get.url, "//", "//a.", 1)) },
+		"another override":       func() *http.Request { return newRequest(t, "GET", strings.Replace(get.url, "plain", "html", 1)) },
 		"an override less": func() *http.Request {
-			return request(t, "GET", strings.Replace(get.url, "response-content-type=", "x=", 1))
+			return newRequest(t, "GET", strings.Replace(get.url, "response-content-type=", "x=", 1))
 		},
-		"a sub-resource more":      func() *http.Request { return request(t, "PUT", put.url+"&acl") },
-		"a version":                func() *http.Request { return request(t, "GET", get.url+"&versionId=1") },
-		"another header by query":  func() *http.Request { return request(t, "PUT", strings.Replace(put.url, "private", "public-read", 1)) },
-		"a header more by query":   func() *http.Request { return request(t, "PUT", put.url+"&x-amz-meta-b=1") },
-		"a header more":            func() *http.Request { return request(t, "PUT", put.url, "X-Amz-Meta-B: 1") },
-		"another header":           func() *http.Request { return request(t, "PUT", put.url, "X-Amz-Acl: public-read") },
-		"another type":             func() *http.Request { return request(t, "PUT", put.url, "Content-Type: text/html") },
-		"another sum":              func() *http.Request { return request(t, "PUT", put.url, "Content-Md5: AAAAAAAAAAAAAAAAAAAAAA==") },
-		"another time":             func() *http.Request { return request(t, "GET", strings.Replace(get.url, "6800", "6801", 1)) },
-		"the signature of another": func() *http.Request { return request(t, "GET", strings.Replace(get.url, "rLEJ", "rLEK", 1)) },
+		"a sub-resource more": func() *http.Request { return newRequest(t, "PUT", put.url+"&acl") },
+		"a version":           func() *http.Request { return newRequest(t, "GET", get.url+"&versionId=1") },
+		"another header by query": func() *http.Request {
+			return newRequest(t, "PUT", strings.Replace(put.url, "private", "public-read", 1))
+		},
+		"a header more by query":   func() *http.Request { return newRequest(t, "PUT", put.url+"&x-amz-meta-b=1") },
+		"a header more":            func() *http.Request { return newRequest(t, "PUT", put.url, "X-Amz-Meta-B: 1") },
+		"another header":           func() *http.Request { return newRequest(t, "PUT", put.url, "X-Amz-Acl: public-read") },
+		"another type":             func() *http.Request { return newRequest(t, "PUT", put.url, "Content-Type: text/html") },
+		"another sum":              func() *http.Request { return newRequest(t, "PUT", put.url, "Content-Md5: AAAAAAAAAAAAAAAAAAAAAA==") },
+		"another time":             func() *http.Request { return newRequest(t, "GET", strings.Replace(get.url, "6800", "6801", 1)) },
+		"the signature of another": func() *http.Request { return newRequest(t, "GET", strings.Replace(get.url, "rLEJ", "rLEK", 1)) },
 	} {
-		_, _, err := verifierV2(botocoreTime).Verify(onWire(t, alter()))
+		_, _, err := verifierV2(botocoreTime).Verify(toServerRequest(t, alter()))
 		if err == nil {
 			t.Errorf("accepted with %s", name)
 			continue
@@ -100,16 +102,16 @@ func TestVersionTwoRefusesAlteredURLs(t *testing.T) {
 	}
 	// As on AWS, the signature does not cover these changes.
 	for _, r := range []*http.Request{
-		request(t, "GET", strings.Replace(botocoreV2[9].url, "prefix=x", "prefix=y", 1)),
-		request(t, "PUT", put.url, "Content-Encoding: gzip", "X-Amz-Acl: private", "Content-Type: text/plain; charset=utf-8"),
+		newRequest(t, "GET", strings.Replace(botocoreV2[9].url, "prefix=x", "prefix=y", 1)),
+		newRequest(t, "PUT", put.url, "Content-Encoding: gzip", "X-Amz-Acl: private", "Content-Type: text/plain; charset=utf-8"),
 	} {
-		if _, _, err := verifierV2(botocoreTime).Verify(onWire(t, r)); err != nil {
+		if _, _, err := verifierV2(botocoreTime).Verify(toServerRequest(t, r)); err != nil {
 			t.Errorf("%s: %v", r.URL, err)
 		}
 	}
 }
 
-func TestVersionTwoErrorsAreThoseOfAWS(t *testing.T) {
+func TestVersionTwoErrorsMatchAWS(t *testing.T) {
 	const url = "https://s3.example.com/docs/k?"
 	for query, want := range map[string]string{
 		"AWSAccessKeyId=a&Signature=b":                                             "AccessDenied: " + msgMissingV2,
@@ -126,17 +128,17 @@ func TestVersionTwoErrorsAreThoseOfAWS(t *testing.T) {
 		"AWSAccessKeyId=a&Signature=b&X-Amz-Signature=1":                           "InvalidArgument: " + msgTwoMechanisms,
 		"AWSAccessKeyId=" + docCreds.AccessKey + "&Signature=b&Expires=1772323200": "SignatureDoesNotMatch: " + msgSignature,
 	} {
-		_, _, err := verifierV2(botocoreTime).Verify(onWire(t, request(t, "GET", url+query)))
+		_, _, err := verifierV2(botocoreTime).Verify(toServerRequest(t, newRequest(t, "GET", url+query)))
 		code, message, _ := strings.Cut(want, ": ")
 		if e := wantCode(t, err, code); e.Message != message {
 			t.Errorf("%s: %q, want %q", query, e.Message, message)
 		}
 	}
-	r := request(t, "GET", url+"AWSAccessKeyId=a&Signature=b&Expires=1772323200", "Authorization: AWS a:b")
-	_, _, err := verifierV2(botocoreTime).Verify(onWire(t, r))
+	r := newRequest(t, "GET", url+"AWSAccessKeyId=a&Signature=b&Expires=1772323200", "Authorization: AWS a:b")
+	_, _, err := verifierV2(botocoreTime).Verify(toServerRequest(t, r))
 	wantCode(t, err, "InvalidArgument")
 	// Version 2 is still rejected in the Authorization header.
-	_, _, err = verifierV2(botocoreTime).Verify(onWire(t, request(t, "GET", "https://s3.example.com/docs/k", "Authorization: AWS a:b")))
+	_, _, err = verifierV2(botocoreTime).Verify(toServerRequest(t, newRequest(t, "GET", "https://s3.example.com/docs/k", "Authorization: AWS a:b")))
 	wantCode(t, err, "InvalidRequest")
 }
 
@@ -183,12 +185,12 @@ func FuzzVersionTwo(f *testing.F) {
 		}
 		contentType, meta = strings.TrimSpace(contentType), strings.TrimSpace(meta) // as net/http does
 		args, err := parseQuery(nil, query)
-		if !headerToken(strings.ToLower(method)) || !strings.HasPrefix(path, "/") || err != nil || strings.ContainsFunc(contentType+meta, func(c rune) bool { return c < ' ' }) {
+		if !isLowerHeaderName(strings.ToLower(method)) || !strings.HasPrefix(path, "/") || err != nil || strings.ContainsFunc(contentType+meta, func(c rune) bool { return c < ' ' }) {
 			return
 		}
 		seen := map[string]bool{}
 		for _, p := range args {
-			if name := strings.ToLower(p.name); seen[name] || headerV2(name) || strings.HasPrefix(name, "response-") || strings.HasPrefix(name, "aws") || name == "signature" || name == "expires" {
+			if name := strings.ToLower(p.name); seen[name] || isSignedHeaderV2(name) || strings.HasPrefix(name, "response-") || strings.HasPrefix(name, "aws") || name == "signature" || name == "expires" {
 				return
 			}
 			seen[strings.ToLower(p.name)] = true
@@ -200,20 +202,20 @@ func FuzzVersionTwo(f *testing.F) {
 		signature := signV2(r, bucket, expires)
 		r.URL.RawQuery += "&AWSAccessKeyId=" + docCreds.AccessKey + "&Expires=" + expires + "&Signature=" + url.QueryEscape(signature)
 		v := verifierV2(botocoreTime)
-		signed, ambiguous := v.cfg.QueryV2.signed(args)
+		signed, ambiguous := v.cfg.QueryV2.signedParams(args)
 		if _, _, err := v.Verify(r); (err == nil) != (ambiguous == nil) {
 			t.Fatalf("%s %s: %v, ambiguous: %v", method, r.URL, err, ambiguous)
 		}
 		if ambiguous != nil {
 			return
 		}
-		text := textV2{method: method, expires: expires, headers: []param{{"content-type", contentType}, {"x-amz-meta-a", meta}}, args: signed}
-		readBackV2(t, string(text.append(nil, v.cfg.QueryV2.resources(r)[0])), &text, bucket+r.URL.EscapedPath())
+		text := stringToSignV2{method: method, expires: expires, headers: []param{{"content-type", contentType}, {"x-amz-meta-a", meta}}, args: signed}
+		checkStringToSignV2(t, string(text.appendTo(nil, v.cfg.QueryV2.resourceCandidates(r)[0])), &text, bucket+r.URL.EscapedPath())
 	})
 }
 
 // checkStringToSignV2 parses a string to sign and compares its parts with want and resource.
-func readBackV2(t *testing.T, s string, want *textV2, resource string) {
+func checkStringToSignV2(t *testing.T, s string, want *stringToSignV2, resource string) {
 	t.Helper()
 	lines := strings.SplitN(s, "\n", 6)
 	name, value, _ := strings.Cut(lines[4], ":")
@@ -237,7 +239,7 @@ func readBackV2(t *testing.T, s string, want *textV2, resource string) {
 }
 
 // The holder of a URL must not be able to merge two headers or two parameters into one.
-func TestVersionTwoRefusesLinesInsideValues(t *testing.T) {
+func TestVersionTwoRejectsSeparatorsInValues(t *testing.T) {
 	for query, code := range map[string]string{
 		"x-amz-meta-a=1%0Ax-amz-tagging:a":      "InvalidArgument",
 		"x-amz-meta-a:1%0Ax-amz-tagging=a":      "InvalidArgument",
@@ -247,8 +249,8 @@ func TestVersionTwoRefusesLinesInsideValues(t *testing.T) {
 		"response-content-type=a%26versionId=2": "InvalidArgument",
 		"x-amz-meta-a=1&X-Amz-Meta-A=2":         "InvalidRequest",
 	} {
-		r := request(t, "PUT", "https://s3.example.com/docs/k?AWSAccessKeyId=a&Signature=b&Expires=1772323200&"+query)
-		_, _, err := verifierV2(botocoreTime).Verify(onWire(t, r))
+		r := newRequest(t, "PUT", "https://s3.example.com/docs/k?AWSAccessKeyId=a&Signature=b&Expires=1772323200&"+query)
+		_, _, err := verifierV2(botocoreTime).Verify(toServerRequest(t, r))
 		wantCode(t, err, code)
 	}
 }

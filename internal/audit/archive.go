@@ -26,7 +26,7 @@ type archiveKind struct {
 	// dir is the subdirectory. The archive's ID is the log's ID, a hyphen and dir.
 	dir string
 	// parseIfKept parses a line and reports whether it belongs in the archive.
-	keeps func(line []byte) (written, bool)
+	parseIfKept func(line []byte) (storedLine, bool)
 }
 
 var changeArchive = archiveKind{ArchiveDir, parseProtected}
@@ -41,8 +41,8 @@ type archive struct {
 	w    writer
 	// coveredSince is the timestamp for the next file header. The archive is complete from that
 	// time on.
-	at      time.Time
-	pending []byte
+	coveredSince time.Time
+	pending      []byte
 }
 
 // archiveFile copies the lines selected by kind from the log file at path to the archive, and syncs
@@ -53,44 +53,44 @@ type archive struct {
 // verified while it is copied, and a failure is recorded as a line that Verify reports.
 func archiveFile(cfg Config, kind archiveKind, logID, path, next string) (*Entry, error) {
 	first := firstLine(path)
-	a := &archive{kind: kind, cfg: cfg, at: first.Time}
-	if a.at.IsZero() {
-		a.at = cfg.Now()
+	a := &archive{kind: kind, cfg: cfg, coveredSince: first.Time}
+	if a.coveredSince.IsZero() {
+		a.coveredSince = cfg.Now()
 	}
-	a.cfg.Dir, a.cfg.Now = filepath.Join(cfg.Dir, kind.dir), func() time.Time { return a.at }
+	a.cfg.Dir, a.cfg.Now = filepath.Join(cfg.Dir, kind.dir), func() time.Time { return a.coveredSince }
 	a.w = writer{cfg: &a.cfg, id: logID + kind.idSuffix(), complete: first.Seq == 1}
 	if err := os.MkdirAll(a.cfg.Dir, 0o750); err != nil {
 		return nil, err
 	}
-	if _, err := a.w.find(tail{}); err != nil {
+	if _, err := a.w.openNewestFile(trailer{}); err != nil {
 		return nil, errors.Join(err, a.close())
 	}
-	trim, err := a.copy(path, first, firstLine(next))
+	trim, err := a.copyLines(path, first, firstLine(next))
 	return trim, errors.Join(err, a.close())
 }
 
 // copyLines appends the selected lines of the file at path to the archive. first is the file's
 // first line, and following is the first line of the next file.
-func (a *archive) copy(path string, first, following written) (*Entry, error) {
-	skip, err := a.copiedBefore(path, first)
+func (a *archive) copyLines(path string, first, following storedLine) (*Entry, error) {
+	skip, err := a.countCopiedLines(path, first)
 	if err != nil {
 		return nil, err
 	}
-	trim := &Entry{Event: EventTrim, Trigger: Own, Trimmed: &Trimmed{First: first.Seq}}
+	trim := &Entry{Event: EventTrim, Trigger: Self, Trimmed: &Trimmed{First: first.Seq}}
 	chain, number, damaged := first.Chain, 0, false
 	var writeErr error
-	err = lines(path, func(line []byte) bool {
+	err = scanLines(path, func(line []byte) bool {
 		number++
-		end, ok := parseEnd(line)
+		end, ok := parseTrailer(line)
 		known := number > 1 || first.Event == EventFile
-		if !ok || known && link(chain, line[:bytes.LastIndex(line, []byte(chainKey))]) != end.ChainSum {
+		if !ok || known && chainHash(chain, line[:bytes.LastIndex(line, []byte(chainKey))]) != end.ChainSum {
 			damaged = true
 		}
 		if !ok {
 			return true
 		}
 		chain, trim.Trimmed.Last = end.ChainSum, end.Seq
-		w, keep := a.kind.keeps(line)
+		w, keep := a.kind.parseIfKept(line)
 		if !keep {
 			trim.Trimmed.Dropped++
 			return true
@@ -104,21 +104,21 @@ func (a *archive) copy(path string, first, following written) (*Entry, error) {
 		err = a.flush()
 	}
 	if damaged = damaged || number > 0 && following.Event == EventFile && following.Chain != chain; damaged && err == nil {
-		err = a.w.own(&Entry{Event: EventDamage, Trimmed: trim.Trimmed})
+		err = a.w.writeEvent(&Entry{Event: EventDamage, Trimmed: trim.Trimmed})
 	}
 	return trim, err
 }
 
 // countCopiedLines returns the number of lines at the start of a file that an interrupted attempt
 // has already processed.
-func (a *archive) copiedBefore(path string, first written) (n int, err error) {
-	all, err := files(a.cfg.Dir)
+func (a *archive) countCopiedLines(path string, first storedLine) (n int, err error) {
+	all, err := listLogFiles(a.cfg.Dir)
 	if err != nil {
 		return 0, err
 	}
-	var last tail
+	var last trailer
 	for _, file := range slices.Backward(all[max(0, len(all)-2):]) { // The newest file may contain only a header.
-		if last, err = lastLineOf(file); err == nil && last.Original != nil {
+		if last, err = readLastTrailer(file); err == nil && last.Original != nil {
 			break
 		}
 	}
@@ -126,7 +126,7 @@ func (a *archive) copiedBefore(path string, first written) (n int, err error) {
 		return 0, nil
 	}
 	number := 0
-	err = lines(path, func(line []byte) bool {
+	err = scanLines(path, func(line []byte) bool {
 		if number++; bytes.Contains(line, []byte(chainKey+last.Original.ChainSum)) {
 			n = number
 		}
@@ -135,10 +135,10 @@ func (a *archive) copiedBefore(path string, first written) (n int, err error) {
 	return n, err
 }
 
-func lastLineOf(path string) (tail, error) {
+func readLastTrailer(path string) (trailer, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return tail{}, err
+		return trailer{}, err
 	}
 	defer f.Close()
 	last, _, err := lastLine(f)
@@ -153,7 +153,7 @@ func (a *archive) add(line []byte, at time.Time) error {
 		}
 	}
 	if len(a.pending) == 0 {
-		a.at = at
+		a.coveredSince = at
 	}
 	a.pending = append(a.pending, line...)
 	return nil
@@ -177,17 +177,17 @@ func (a *archive) close() error {
 }
 
 // parseProtected parses a line if it is protected. Most other lines are rejected without parsing.
-func parseProtected(line []byte) (written, bool) {
+func parseProtected(line []byte) (storedLine, bool) {
 	if !bytes.Contains(line, []byte(`"changes":true`)) && !bytes.Contains(line, []byte(`"event":"`)) {
-		return written{}, false
+		return storedLine{}, false
 	}
-	w, err := parse(line)
-	return w, err == nil && w.protected()
+	w, err := parseLine(line)
+	return w, err == nil && w.isProtected()
 }
 
 // trailerOffset returns the offset of the log ID, sequence number and chain hash that the writer
 // appended to line, or -1.
-func endStart(line []byte) int {
+func trailerOffset(line []byte) int {
 	seq := bytes.LastIndex(line, []byte(`,"seq":`))
 	if seq < 0 {
 		return -1
@@ -199,8 +199,8 @@ func endStart(line []byte) int {
 }
 
 // parseTrailer parses only the fields that the writer appended to line.
-func parseEnd(line []byte) (t tail, ok bool) {
-	cut := endStart(line)
+func parseTrailer(line []byte) (t trailer, ok bool) {
+	cut := trailerOffset(line)
 	if cut < 0 || !bytes.Contains(line[cut:], []byte(chainKey)) {
 		return t, false
 	}
@@ -210,13 +210,13 @@ func parseEnd(line []byte) (t tail, ok bool) {
 
 // toArchived moves the ID, number and chain of a valid line into the field "original".
 func toArchived(line []byte) []byte {
-	cut := endStart(line)
+	cut := trailerOffset(line)
 	return fmt.Appendf(nil, "%s%s%s}\n", line[:cut], originalKey, line[cut+1:])
 }
 
 // fromArchived returns a line of the archive exactly as it was in the log.
 func fromArchived(line []byte) []byte {
-	cut, end := bytes.LastIndex(line, []byte(originalKey)), endStart(line)
+	cut, end := bytes.LastIndex(line, []byte(originalKey)), trailerOffset(line)
 	if cut < 0 || end < cut+len(originalKey) {
 		return slices.Clone(line)
 	}

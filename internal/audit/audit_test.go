@@ -18,7 +18,7 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-func open(t *testing.T, cfg Config) *Log {
+func openLog(t *testing.T, cfg Config) *Log {
 	t.Helper()
 	if cfg.Dir == "" {
 		cfg.Dir = t.TempDir()
@@ -32,20 +32,20 @@ func open(t *testing.T, cfg Config) *Log {
 	return l
 }
 
-func put(key string) *Entry {
+func putEntry(key string) *Entry {
 	return &Entry{Trigger: Incoming, Changes: true, User: "arn:aws:iam::1:user/staff/ann", AccessKey: "AKANN", API: &API{Name: "PutObject", Bucket: "photos", Object: key, StatusCode: 200}}
 }
 
-func all(t *testing.T, l *Log) []string {
+func logFiles(t *testing.T, l *Log) []string {
 	t.Helper()
-	paths, err := files(l.cfg.Dir)
+	paths, err := listLogFiles(l.cfg.Dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return paths
 }
 
-func verified(t *testing.T, paths []string) *Report {
+func verifySingleLog(t *testing.T, paths []string) *Report {
 	t.Helper()
 	r, err := Verify(paths)
 	if err != nil || len(r) != 1 {
@@ -55,25 +55,25 @@ func verified(t *testing.T, paths []string) *Report {
 }
 
 // Each change must be logged exactly once, across file rotations, concurrent writers and a crash.
-func TestEachChangeIsInTheLogOnce(t *testing.T) {
-	l := open(t, Config{fileBytes: 20_000, TotalBytes: 1 << 30})
+func TestEachChangeLoggedOnce(t *testing.T) {
+	l := openLog(t, Config{fileBytes: 20_000, TotalBytes: 1 << 30})
 	var wg sync.WaitGroup
 	const writers, each = 8, 50
 	for w := range writers {
 		wg.Go(func() {
 			for n := range each {
-				if err := l.Changed(put(fmt.Sprintf("%d/%d", w, n))); err != nil {
+				if err := l.RecordChange(putEntry(fmt.Sprintf("%d/%d", w, n))); err != nil {
 					t.Error(err)
 				}
 			}
 		})
 	}
 	wg.Wait()
-	paths := all(t, l) // The log is still open, as it would be in a crash.
+	paths := logFiles(t, l) // The log is still open, as it would be in a crash.
 	seen := map[string]int{}
 	for _, p := range paths {
-		if err := lines(p, func(line []byte) bool {
-			w, err := parse(line)
+		if err := scanLines(p, func(line []byte) bool {
+			w, err := parseLine(line)
 			if err != nil {
 				t.Errorf("%s: %v", line, err)
 			}
@@ -93,21 +93,21 @@ func TestEachChangeIsInTheLogOnce(t *testing.T) {
 	if len(seen) != writers*each || len(paths) < 3 {
 		t.Errorf("%d changes in %d files", len(seen), len(paths))
 	}
-	if r := verified(t, paths); len(r.Faults) > 0 || r.Lost > 0 || r.First != 1 {
+	if r := verifySingleLog(t, paths); len(r.Faults) > 0 || r.Lost > 0 || r.First != 1 {
 		t.Errorf("%+v", r)
 	}
 }
 
 // The start event must also record whether the previous shutdown was clean.
-func TestTheChainGoesOnAfterAStart(t *testing.T) {
+func TestChainContinuesAfterRestart(t *testing.T) {
 	dir := t.TempDir()
 	for n, want := range []int{0, 0, 1} {
-		l := open(t, Config{Dir: dir})
-		if err := l.Changed(put(fmt.Sprint(n))); err != nil {
+		l := openLog(t, Config{Dir: dir})
+		if err := l.RecordChange(putEntry(fmt.Sprint(n))); err != nil {
 			t.Fatal(err)
 		}
 		if n == 1 { // Simulate a crash in the middle of a line.
-			f, err := os.OpenFile(all(t, l)[0], os.O_APPEND|os.O_WRONLY, 0)
+			f, err := os.OpenFile(logFiles(t, l)[0], os.O_APPEND|os.O_WRONLY, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -115,30 +115,30 @@ func TestTheChainGoesOnAfterAStart(t *testing.T) {
 				t.Fatal(err)
 			}
 			f.Close()
-			l.writer.locked.Close() // Release the lock, as process exit would.
+			l.writer.lockedDir.Close() // Release the lock, as process exit would.
 			continue
 		}
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if r := verified(t, all(t, l)); len(r.Faults) > 0 || len(r.Crashes) != want {
+		if r := verifySingleLog(t, logFiles(t, l)); len(r.Faults) > 0 || len(r.Crashes) != want {
 			t.Errorf("after start %d: %+v", n, r)
 		}
 	}
 }
 
 // Verify must report each kind of tampering with its position.
-func TestVerifyNamesWhatWasAltered(t *testing.T) {
-	l := open(t, Config{})
+func TestVerifyReportsTampering(t *testing.T) {
+	l := openLog(t, Config{})
 	for n := range 10 {
-		if err := l.Changed(put(fmt.Sprint("key", n))); err != nil {
+		if err := l.RecordChange(putEntry(fmt.Sprint("key", n))); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	path := all(t, l)[0]
+	path := logFiles(t, l)[0]
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestVerifyNamesWhatWasAltered(t *testing.T) {
 		if err := os.WriteFile(other, bytes.Join(c.rows, nil), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r := verified(t, []string{other})
+		r := verifySingleLog(t, []string{other})
 		if c.want == "" && len(r.Faults) > 0 || c.want != "" && (len(r.Faults) == 0 || !strings.Contains(r.Faults[0].What, c.want) || len(r.Faults) > 2) {
 			t.Errorf("%s: %+v, want %q", name, r.Faults, c.want)
 		}
@@ -168,35 +168,35 @@ func TestVerifyNamesWhatWasAltered(t *testing.T) {
 }
 
 // A full queue drops lines instead of blocking, and the log records the gap.
-func TestWhatCannotBeWrittenIsCounted(t *testing.T) {
-	l := open(t, Config{maxQueue: 2000})
+func TestDroppedLinesAreCounted(t *testing.T) {
+	l := openLog(t, Config{maxQueue: 2000})
 	for range 100 {
-		l.Read(put(strings.Repeat("x", 500)))
+		l.RecordRead(putEntry(strings.Repeat("x", 500)))
 	}
-	if err := l.Changed(put("last")); err != nil {
+	if err := l.RecordChange(putEntry("last")); err != nil {
 		t.Error(err)
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
 	_, lost, _ := l.Counts()
-	if r := verified(t, all(t, l)); lost == 0 || r.Lost != lost || len(r.Faults) > 0 {
+	if r := verifySingleLog(t, logFiles(t, l)); lost == 0 || r.Lost != lost || len(r.Faults) > 0 {
 		t.Errorf("%d were lost, and the log says %+v", lost, r)
 	}
 }
 
 // A file written by a target interleaves the lines of several nodes.
-func TestAReceiversFileIsVerified(t *testing.T) {
+func TestVerifyInterleavedNodes(t *testing.T) {
 	var of [2][][]byte
 	for i := range of {
-		l := open(t, Config{})
+		l := openLog(t, Config{})
 		for n := range 20 {
 			l.cfg.Node = fmt.Sprint("node", i)
-			if err := l.Changed(put(fmt.Sprint("key", n))); err != nil {
+			if err := l.RecordChange(putEntry(fmt.Sprint("key", n))); err != nil {
 				t.Fatal(err)
 			}
 		}
-		text, err := os.ReadFile(all(t, l)[0])
+		text, err := os.ReadFile(logFiles(t, l)[0])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -223,27 +223,27 @@ func TestAReceiversFileIsVerified(t *testing.T) {
 }
 
 // Lines that were queued for a full disk when the process was killed are reported as lost.
-func TestLinesOfAKilledProcessAreCounted(t *testing.T) {
+func TestQueuedLinesCountedAfterKill(t *testing.T) {
 	dir := t.TempDir()
-	u, err := openUnwritten(dir)
+	u, err := openUnwrittenCounter(dir)
 	if err == nil {
-		err = errors.Join(u.say(10), u.file.Close())
+		err = errors.Join(u.store(10), u.file.Close())
 	}
 	if err == nil { // The next process also cannot write, and is also killed.
-		u, err = openUnwritten(dir)
+		u, err = openUnwrittenCounter(dir)
 	}
 	if err == nil {
-		err = errors.Join(u.say(20), u.file.Close())
+		err = errors.Join(u.store(20), u.file.Close())
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 2 { // The loss must be reported only once.
-		l := open(t, Config{Dir: dir})
+		l := openLog(t, Config{Dir: dir})
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if r := verified(t, all(t, l)); r.Lost != 30 || len(r.Faults) > 0 {
+		if r := verifySingleLog(t, logFiles(t, l)); r.Lost != 30 || len(r.Faults) > 0 {
 			t.Errorf("%+v", r)
 		}
 	}
@@ -251,28 +251,28 @@ func TestLinesOfAKilledProcessAreCounted(t *testing.T) {
 
 func TestOldFilesAreDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, Config{fileBytes: 10_000, TotalBytes: 50_000})
+		l := openLog(t, Config{fileBytes: 10_000, TotalBytes: 50_000})
 		for n := range 300 {
-			must(t, l.Changed(put(fmt.Sprint(n))))
+			must(t, l.RecordChange(putEntry(fmt.Sprint(n))))
 		}
 		synctest.Wait() // files are deleted in the background
 		if total := diskUsage(t, l.cfg.Dir); total > 50_000 || total < 20_000 {
 			t.Errorf("the files have %d bytes", total)
 		}
-		if r := verified(t, all(t, l)); len(r.Faults) > 0 || r.First == 1 {
+		if r := verifySingleLog(t, logFiles(t, l)); len(r.Faults) > 0 || r.First == 1 {
 			t.Errorf("%+v", r)
 		}
 	})
 }
 
-func TestSearchFindsTheNewestFirst(t *testing.T) {
-	l := open(t, Config{fileBytes: 5000, TotalBytes: 1 << 30})
+func TestSearchReturnsNewestFirst(t *testing.T) {
+	l := openLog(t, Config{fileBytes: 5000, TotalBytes: 1 << 30})
 	for n := range 100 {
-		e := put(fmt.Sprintf("a<b/%02d", n))
+		e := putEntry(fmt.Sprintf("a<b/%02d", n))
 		if n%10 == 0 {
 			e.API.Name, e.Changes = "GetObject", false
 		}
-		if err := l.Changed(e); err != nil {
+		if err := l.RecordChange(e); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -307,13 +307,13 @@ func TestSearchFindsTheNewestFirst(t *testing.T) {
 
 // Sequence numbers restart at 1 after the files are deleted, and the target must still get the new
 // lines.
-func TestAReceiverGetsNewLinesAfterTheFilesWereDeleted(t *testing.T) {
+func TestShipAfterFilesDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		for life := range 2 {
-			l := open(t, Config{Dir: dir})
+			l := openLog(t, Config{Dir: dir})
 			for n := range 20 - 10*life {
-				l.Read(put(fmt.Sprint(life, n)))
+				l.RecordRead(putEntry(fmt.Sprint(life, n)))
 			}
 			time.Sleep(time.Second)
 			got := 0
@@ -329,7 +329,7 @@ func TestAReceiverGetsNewLinesAfterTheFilesWereDeleted(t *testing.T) {
 			if err := l.Close(); err != nil {
 				t.Error(err)
 			}
-			for _, p := range all(t, l) {
+			for _, p := range logFiles(t, l) {
 				if err := os.Remove(p); err != nil {
 					t.Error(err)
 				}
@@ -338,34 +338,34 @@ func TestAReceiverGetsNewLinesAfterTheFilesWereDeleted(t *testing.T) {
 	})
 }
 
-func TestTwoProcessesDoNotShareADirectory(t *testing.T) {
-	l := open(t, Config{})
+func TestOpenLocksDirectory(t *testing.T) {
+	l := openLog(t, Config{})
 	if other, err := Open(Config{Dir: l.cfg.Dir, Node: "node2", Required: true}); err == nil {
 		t.Error("a second log was opened")
 		_ = other.Close()
 	}
 }
 
-func TestARequiredLogRefusesWhatItCannotWrite(t *testing.T) {
+func TestRequiredLogRejectsUnwrittenChange(t *testing.T) {
 	slowtest.Integration(t)
-	l := open(t, Config{Required: true})
-	if err := l.Changed(put("before")); err != nil || l.Refuses() {
+	l := openLog(t, Config{Required: true})
+	if err := l.RecordChange(putEntry("before")); err != nil || l.RejectsChanges() {
 		t.Fatal(err)
 	}
 	if err := l.Close(); err != nil { // Closing the file makes the next write fail.
 		t.Fatal(err)
 	}
-	if err := l.Changed(put("after")); err == nil {
+	if err := l.RecordChange(putEntry("after")); err == nil {
 		t.Error("an unlogged change was accepted")
 	}
 }
 
 // Lines must arrive in order despite intermittent failures, restarts and deleted files.
-func TestAReceiverGetsEachLineInOrder(t *testing.T) {
+func TestShipDeliversInOrder(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		l := open(t, Config{Dir: dir, fileBytes: 20_000, TotalBytes: 1 << 30})
+		l := openLog(t, Config{Dir: dir, fileBytes: 20_000, TotalBytes: 1 << 30})
 		var got []uint64
 		turn := 0
 		receive := func(_ context.Context, lines [][]byte) (int, error) {
@@ -374,7 +374,7 @@ func TestAReceiverGetsEachLineInOrder(t *testing.T) {
 			}
 			some := lines[:(len(lines)+1)/2]
 			for _, line := range some {
-				w, err := parse(line)
+				w, err := parseLine(line)
 				if err != nil {
 					t.Error(err)
 				}
@@ -388,12 +388,12 @@ func TestAReceiverGetsEachLineInOrder(t *testing.T) {
 			l.Ship(ctx, "siem", receive)
 		}
 		for n := range 300 {
-			l.Read(put(fmt.Sprint(n)))
+			l.RecordRead(putEntry(fmt.Sprint(n)))
 		}
 		time.Sleep(time.Second)
 		ship()
 		for n := range 300 {
-			l.Read(put(fmt.Sprint("later", n)))
+			l.RecordRead(putEntry(fmt.Sprint("later", n)))
 			time.Sleep(time.Second)
 		}
 		ship()
@@ -406,10 +406,10 @@ func TestAReceiverGetsEachLineInOrder(t *testing.T) {
 			}
 		}
 		for n := range 300 {
-			l.Read(put(fmt.Sprint("deleted", n)))
+			l.RecordRead(putEntry(fmt.Sprint("deleted", n)))
 			time.Sleep(time.Second)
 		}
-		paths := all(t, l)
+		paths := logFiles(t, l)
 		for _, p := range paths[:len(paths)-1] {
 			if err := os.Remove(p); err != nil {
 				t.Fatal(err)
@@ -436,7 +436,7 @@ func BenchmarkChanged(b *testing.B) {
 	b.ReportAllocs()
 	b.RunParallel(func(p *testing.PB) {
 		for p.Next() {
-			_ = l.Changed(put("a/b/c/0001"))
+			_ = l.RecordChange(putEntry("a/b/c/0001"))
 		}
 	})
 }

@@ -55,7 +55,7 @@ func isReserved(name string) bool {
 func lastElement(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
 
 // matchesUser reports whether the entry matches name, a non-empty Filter.User.
-func (e *Entry) involves(name string) bool {
+func (e *Entry) matchesUser(name string) bool {
 	if name == e.AccessKey || name == e.ClaimedAccessKey || name == e.NewAccessKey || slices.Contains(e.ParentKeys, name) {
 		return true
 	}

@@ -22,7 +22,7 @@ func TestCallerName(t *testing.T) {
 		`{"accessKey":"ann"}`:                               "(unverified:ann)", // written by 0.3.0
 		`{}`:                                                "anonymous",
 	} {
-		w, err := parse([]byte(line))
+		w, err := parseLine([]byte(line))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -39,11 +39,11 @@ func (c *Config) saveState(name string, v any) error {
 
 // loadCheckpoint returns the end of the chain as of the last start or stop, or the zero trailer if
 // there is no checkpoint.
-func (w *writer) loadCheckpoint() tail {
-	var saved tail
+func (w *writer) loadCheckpoint() trailer {
+	var saved trailer
 	if err := w.cfg.loadState(checkpointFile, &saved); err != nil {
 		w.cfg.Logger.Warn("ignoring unreadable audit log checkpoint", "directory", w.cfg.Dir, "error", err)
-		return tail{}
+		return trailer{}
 	}
 	return saved
 }
@@ -53,7 +53,7 @@ func (w *writer) loadCheckpoint() tail {
 func (w *writer) saveCheckpoint(event string) {
 	err := w.file.Sync() // the checkpoint must never be ahead of the durable lines
 	if err == nil {
-		err = w.cfg.saveState(checkpointFile, tail{Event: event, LogID: w.id, Seq: w.seq, ChainSum: w.chain})
+		err = w.cfg.saveState(checkpointFile, trailer{Event: event, LogID: w.id, Seq: w.seq, ChainSum: w.chain})
 	}
 	if err != nil {
 		w.cfg.Logger.Warn("cannot save audit log checkpoint", "directory", w.cfg.Dir, "error", err)

@@ -20,14 +20,14 @@ const (
 	// may use half of it.
 	maxQueue = 16 << 20
 	// flushDelay is how long asynchronous lines may be buffered in memory.
-	flushAfter = 100 * time.Millisecond
+	flushDelay = 100 * time.Millisecond
 	// syncInterval is how often the file is synced. A power failure can lose the lines of one
 	// interval.
-	syncEvery = time.Second
+	syncInterval = time.Second
 	// writeTimeout is how long the response to a change waits for its line to be written.
-	patience = 2 * time.Second
+	writeTimeout = 2 * time.Second
 	// retryDelay is the delay after a failed write.
-	retryAfter = time.Second
+	retryDelay = time.Second
 )
 
 // Config configures a Log.

@@ -52,7 +52,7 @@
 // lines. Its line 1 has "complete":true if it starts with line 1 of the log. A "damage" event
 // records that a file failed verification when it was archived.
 //
-// Lines that have "newAccessKey" but not "changes" record a new session. They go to a separate
+// Lines that have "newAccessKeyCmd" but not "changes" record a new session. They go to a separate
 // archive of the same format in the subdirectory sessions, whose ID ends in "-sessions".
 //
 // Anyone with write access to the files can recompute the chain. To detect that, send the lines to

@@ -14,7 +14,7 @@ const Version = "1"
 const (
 	Incoming = "incoming" // a client's request
 	Internal = "internal" // background work of the server
-	Own      = "audit"    // the log itself
+	Self     = "audit"    // the log itself
 )
 
 // Values of Entry.Event, for lines about the log itself.
@@ -100,15 +100,15 @@ type API struct {
 	VersionID    string `json:"versionId,omitempty"`
 	DeleteMarker bool   `json:"deleteMarker,omitempty"` // VersionID refers to a delete marker
 	// The version was permanently deleted. Removing a delete marker restores the object.
-	Removed    bool     `json:"removed,omitempty"`
-	Objects    []Object `json:"objects,omitempty"` // set for multi-object operations
-	Source     *Source  `json:"source,omitempty"`  // set for copies
-	Status     string   `json:"status,omitempty"`
-	StatusCode int      `json:"statusCode,omitempty"`
-	Received   int64    `json:"rx"` // body bytes
-	Sent       int64    `json:"tx"`
-	Took       Took     `json:"timeToResponse"`
-	TookNS     NS       `json:"timeToResponseInNS"`
+	Removed    bool        `json:"removed,omitempty"`
+	Objects    []Object    `json:"objects,omitempty"` // set for multi-object operations
+	Source     *Source     `json:"source,omitempty"`  // set for copies
+	Status     string      `json:"status,omitempty"`
+	StatusCode int         `json:"statusCode,omitempty"`
+	Received   int64       `json:"rx"` // body bytes
+	Sent       int64       `json:"tx"`
+	Took       Duration    `json:"timeToResponse"`
+	TookNS     Nanoseconds `json:"timeToResponseInNS"`
 }
 
 // Source is the object that a copy reads.
@@ -128,35 +128,35 @@ type Object struct {
 }
 
 // Duration is a time.Duration that is encoded in MinIO's format, such as "1234ns".
-type Took time.Duration
+type Duration time.Duration
 
 // MarshalText implements encoding.TextMarshaler.
-func (t Took) MarshalText() ([]byte, error) {
+func (t Duration) MarshalText() ([]byte, error) {
 	return append(strconv.AppendInt(nil, int64(t), 10), "ns"...), nil
 }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (t *Took) UnmarshalText(b []byte) error {
+func (t *Duration) UnmarshalText(b []byte) error {
 	d, err := time.ParseDuration(string(b))
-	*t = Took(d)
+	*t = Duration(d)
 	return err
 }
 
 // Nanoseconds is a duration that is encoded as a quoted integer.
-type NS int64
+type Nanoseconds int64
 
 // MarshalText implements encoding.TextMarshaler.
-func (n NS) MarshalText() ([]byte, error) { return strconv.AppendInt(nil, int64(n), 10), nil }
+func (n Nanoseconds) MarshalText() ([]byte, error) { return strconv.AppendInt(nil, int64(n), 10), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (n *NS) UnmarshalText(b []byte) error {
+func (n *Nanoseconds) UnmarshalText(b []byte) error {
 	v, err := strconv.ParseInt(string(b), 10, 64)
-	*n = NS(v)
+	*n = Nanoseconds(v)
 	return err
 }
 
 // SetOperator records that the caller of an admin API is the cluster's root user.
-func (e *Entry) Operator(accessKey string) { e.AccessKey, e.User = accessKey, "root" }
+func (e *Entry) SetOperator(accessKey string) { e.AccessKey, e.User = accessKey, "root" }
 
 // encode appends the entry as a single newline-terminated line, without the sequence number and
 // chain hash.

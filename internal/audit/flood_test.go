@@ -12,25 +12,27 @@ import (
 )
 
 // modifiedEntry returns the entry of a successful upload, modified by edit.
-func variant(edit func(e *Entry)) *Entry {
-	e := put("noise")
+func modifiedEntry(edit func(e *Entry)) *Entry {
+	e := putEntry("noise")
 	edit(e)
 	return e
 }
 
-func read() *Entry { return variant(func(e *Entry) { e.Changes, e.API.Name = false, "GetObject" }) }
+func readEntry() *Entry {
+	return modifiedEntry(func(e *Entry) { e.Changes, e.API.Name = false, "GetObject" })
+}
 
 // flood logs n entries, 20 per simulated hour. It must run in a synctest bubble.
 func flood(l *Log, n int, entry func() *Entry) {
 	for i := range n {
-		if l.Read(entry()); i%20 == 19 {
+		if l.RecordRead(entry()); i%20 == 19 {
 			time.Sleep(time.Hour)
 		}
 	}
 	time.Sleep(time.Hour)
 }
 
-func search(t *testing.T, l *Log, f Filter) Found {
+func search(t *testing.T, l *Log, f Filter) SearchResult {
 	t.Helper()
 	found, err := l.Search(f)
 	must(t, err)
@@ -58,10 +60,10 @@ func TestFloodCannotEvictChanges(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l := open(t, Config{fileBytes: 20_000, TotalBytes: 100_000})
-				must(t, l.Changed(put("evidence")))
+				l := openLog(t, Config{fileBytes: 20_000, TotalBytes: 100_000})
+				must(t, l.RecordChange(putEntry("evidence")))
 				before := search(t, l, Filter{Key: "evidence"}).Lines
-				flood(l, 600, func() *Entry { return variant(edit) })
+				flood(l, 600, func() *Entry { return modifiedEntry(edit) })
 				if after := search(t, l, Filter{Key: "evidence"}).Lines; len(after) != 1 || string(after[0]) != string(before[0]) {
 					t.Errorf("got %s, want %s", after, before)
 				}
@@ -75,11 +77,11 @@ func TestFloodCannotEvictChanges(t *testing.T) {
 
 func TestFloodCannotFillQueueOfChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, Config{maxQueue: 10_000, Required: true})
+		l := openLog(t, Config{maxQueue: 10_000, Required: true})
 		for range 100 {
-			l.Read(read())
+			l.RecordRead(readEntry())
 		}
-		must(t, l.Changed(put(strings.Repeat("k", 1000))))
+		must(t, l.RecordChange(putEntry(strings.Repeat("k", 1000))))
 	})
 }
 
@@ -105,12 +107,12 @@ func TestLongLinesAreShortened(t *testing.T) {
 				e.API.Objects = append(e.API.Objects, Object{Name: "key", Error: "AccessDenied"})
 			}
 		}},
-		"change": {maxWritten, func(e *Entry) { e.After = json.RawMessage(`{"policy":"` + strings.Repeat("x", maxLine) + `"}`) }},
+		"change": {maxStoredLine, func(e *Entry) { e.After = json.RawMessage(`{"policy":"` + strings.Repeat("x", maxLine) + `"}`) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l := open(t, Config{})
-				l.Read(variant(c.edit))
+				l := openLog(t, Config{})
+				l.RecordRead(modifiedEntry(c.edit))
 				found := search(t, l, Filter{Bucket: "photos", Key: "noise", Whole: true, User: "ann", Operation: "PutObject"})
 				if len(found.Lines) != 1 {
 					t.Fatalf("found %d lines, want 1", len(found.Lines))

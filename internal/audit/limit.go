@@ -26,7 +26,7 @@ const (
 // isProtected reports whether the entry records a change that the server or an authenticated client
 // has made, or may have made. Only protected entries can evict a protected entry from the log,
 // because a client without write permission can generate all other kinds.
-func (e *Entry) protected() bool {
+func (e *Entry) isProtected() bool {
 	if e.API == nil {
 		return e.Event == EventStart && e.Clean != nil && !*e.Clean || e.Lost > e.LostUnprotected
 	}
@@ -48,7 +48,7 @@ func (o Object) maybeDeleted() bool {
 // truncateEntry returns a copy of the entry encoded in line whose encoding has at most limit bytes.
 // It truncates the longest values first. It operates on the JSON, so it covers every field of
 // Entry.
-func shorten(line []byte, limit int) (*Entry, error) {
+func truncateEntry(line []byte, limit int) (*Entry, error) {
 	var tree map[string]any
 	dec := json.NewDecoder(bytes.NewReader(line))
 	dec.UseNumber()
@@ -61,7 +61,7 @@ func shorten(line []byte, limit int) (*Entry, error) {
 	enc.SetEscapeHTML(false)
 	for size := limit / 2; size >= minValueBytes; size /= 2 {
 		for name, v := range tree {
-			tree[name] = clip(v, size)
+			tree[name] = truncateValue(v, size)
 		}
 		text.Reset()
 		if err := enc.Encode(tree); err != nil {
@@ -77,14 +77,14 @@ func shorten(line []byte, limit int) (*Entry, error) {
 
 // truncateValue shortens the strings and lists in a decoded JSON value to about size encoded bytes
 // each.
-func clip(v any, size int) any {
+func truncateValue(v any, size int) any {
 	switch v := v.(type) {
 	case string:
-		return clipString(v, size)
+		return truncateString(v, size)
 	case []any:
 		used := 0
 		for i := range v {
-			v[i] = clip(v[i], size)
+			v[i] = truncateValue(v[i], size)
 			text, _ := json.Marshal(v[i]) // cannot fail: it was decoded from JSON
 			if used += len(text) + 1; used > size && i > 0 {
 				return v[:i]
@@ -94,10 +94,10 @@ func clip(v any, size int) any {
 		// No struct has this many fields or such long names, so only maps lose members.
 		const maxMembers = 48
 		for i, name := range slices.Sorted(maps.Keys(v)) {
-			if i >= maxMembers || clipString(name, size) != name {
+			if i >= maxMembers || truncateString(name, size) != name {
 				delete(v, name)
 			} else {
-				v[name] = clip(v[name], size)
+				v[name] = truncateValue(v[name], size)
 			}
 		}
 	}
@@ -105,7 +105,7 @@ func clip(v any, size int) any {
 }
 
 // truncateString returns the longest prefix of s that needs at most size bytes in JSON.
-func clipString(s string, size int) string {
+func truncateString(s string, size int) string {
 	for i, r := range s {
 		switch {
 		case r < ' ' || r == '\u2028' || r == '\u2029':

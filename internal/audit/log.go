@@ -13,7 +13,7 @@ import (
 // ErrNotWritten is returned if Config.Required is set and the line for a change is not durable.
 var ErrNotWritten = errors.New("audit: the audit log cannot be written")
 
-var errSlow = errors.New("disk write timed out")
+var errWriteTimeout = errors.New("disk write timed out")
 
 // Log writes the audit log of a node. It is safe for concurrent use. A nil Log discards all
 // entries.
@@ -26,20 +26,20 @@ type Log struct {
 	mu      sync.Mutex
 	next    *batch
 	line    bytes.Buffer // scratch buffer for enqueue
-	lost    losses       // lines dropped since the last batch
+	lost    lossCounts   // lines dropped since the last batch
 	timer   *time.Timer
 	shipped map[string]bool // targets for which Ship has been called
 
-	wake   chan struct{}
-	closed sync.Once
-	quit   chan struct{}
-	ended  chan struct{}
-	stuck  atomic.Bool // the last write failed
-	counts struct{ written, lost, unsent, dropped atomic.Uint64 }
+	wake    chan struct{}
+	closed  sync.Once
+	quit    chan struct{}
+	done    chan struct{}
+	failing atomic.Bool // the last write failed
+	counts  struct{ written, lost, unsent, dropped atomic.Uint64 }
 }
 
 // lossCounts counts lines that could not be written, and the unprotected lines among them.
-type losses struct{ all, unprotected uint64 }
+type lossCounts struct{ all, unprotected uint64 }
 
 // batch is a group of lines that are written together.
 type batch struct {
@@ -50,7 +50,7 @@ type batch struct {
 	failed bool // valid once done is closed
 }
 
-func newBatch(room []byte) *batch { return &batch{lines: room[:0], done: make(chan struct{})} }
+func newBatch(buf []byte) *batch { return &batch{lines: buf[:0], done: make(chan struct{})} }
 
 // Open opens the log and continues after its last line. If the files cannot be written, Open fails
 // if Config.Required is set. Otherwise it succeeds and the log retries later.
@@ -58,13 +58,13 @@ func Open(cfg Config) (*Log, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	l := &Log{cfg: cfg, next: newBatch(nil), wake: make(chan struct{}, 1), quit: make(chan struct{}), ended: make(chan struct{})}
+	l := &Log{cfg: cfg, next: newBatch(nil), wake: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{})}
 	l.writer.cfg, l.writer.rotated = &l.cfg, l.startTrim
 	if err := l.writer.open(); err != nil {
 		if cfg.Required {
 			return nil, err
 		}
-		l.trouble(err)
+		l.reportFailure(err)
 	}
 	l.timer = time.AfterFunc(time.Hour, l.signal)
 	l.timer.Stop()
@@ -78,12 +78,12 @@ func (l *Log) Close() error {
 		return nil
 	}
 	l.closed.Do(func() { close(l.quit) })
-	<-l.ended
+	<-l.done
 	return l.writer.close()
 }
 
 // Enabled reports whether audit logging is enabled.
-func (l *Log) On() bool { return l != nil }
+func (l *Log) Enabled() bool { return l != nil }
 
 // Counts returns the number of lines that were written, that were lost because they could not be
 // written, and that were deleted before a target received them.
@@ -96,25 +96,25 @@ func (l *Log) Counts() (written, lost, unsent uint64) {
 
 // RejectsChanges reports whether changes must currently be rejected because the log is required but
 // cannot be written.
-func (l *Log) Refuses() bool { return l != nil && l.cfg.Required && l.stuck.Load() }
+func (l *Log) RejectsChanges() bool { return l != nil && l.cfg.Required && l.failing.Load() }
 
 // RecordRead logs a request that changed nothing. It does not wait for the write.
-func (l *Log) Read(e *Entry) {
+func (l *Log) RecordRead(e *Entry) {
 	if l != nil {
-		l.add(e, false)
+		l.enqueue(e, false)
 	}
 }
 
 // RecordChange logs a change and waits until the line is in the file, where it survives a process
 // crash. It waits at most writeTimeout. If the disk hangs, the line is written later or counted as
 // lost. If Config.Required is set, it returns an error unless the line is durable.
-func (l *Log) Changed(e *Entry) error {
+func (l *Log) RecordChange(e *Entry) error {
 	if l == nil {
 		return nil
 	}
-	b := l.add(e, true)
-	if b != nil && (l.cfg.Required || !l.stuck.Load()) {
-		wait := time.NewTimer(patience)
+	b := l.enqueue(e, true)
+	if b != nil && (l.cfg.Required || !l.failing.Load()) {
+		wait := time.NewTimer(writeTimeout)
 		defer wait.Stop()
 		select {
 		case <-b.done:
@@ -122,7 +122,7 @@ func (l *Log) Changed(e *Entry) error {
 				return nil
 			}
 		case <-wait.C:
-			l.trouble(errSlow)
+			l.reportFailure(errWriteTimeout)
 		}
 	}
 	if l.cfg.Required {
@@ -137,22 +137,22 @@ func (l *Log) flush() {
 	b := l.next
 	l.mu.Unlock()
 	l.signal()
-	wait := time.NewTimer(patience)
+	wait := time.NewTimer(writeTimeout)
 	defer wait.Stop()
 	select {
 	case <-b.done:
-	case <-l.ended:
+	case <-l.done:
 	case <-wait.C:
 	}
 }
 
 // enqueue adds a line to the next batch and returns that batch. It returns nil if the line was
 // dropped.
-func (l *Log) add(e *Entry, wait bool) *batch {
+func (l *Log) enqueue(e *Entry, wait bool) *batch {
 	e.redact()
 	e.Version, e.Deployment, e.Node = Version, l.cfg.Deployment, l.cfg.Node
-	protected, lineLimit, queueLimit := e.protected(), maxLine, l.cfg.maxQueue
-	if !protected && e.Trigger != Own {
+	protected, lineLimit, queueLimit := e.isProtected(), maxLine, l.cfg.maxQueue
+	if !protected && e.Trigger != Self {
 		lineLimit, queueLimit = maxUnprotectedLine, queueLimit/2
 	}
 	l.mu.Lock()
@@ -174,7 +174,7 @@ func (l *Log) add(e *Entry, wait bool) *batch {
 		b.sync = b.sync || l.cfg.Required
 		l.signal()
 	case first:
-		l.timer.Reset(flushAfter)
+		l.timer.Reset(flushDelay)
 	}
 	return b
 }
@@ -192,7 +192,7 @@ func (l *Log) encodeWithin(e *Entry, limit int) (err error) {
 		func() {
 			l.mu.Unlock()
 			defer l.mu.Lock()
-			e, err = shorten(long, limit)
+			e, err = truncateEntry(long, limit)
 		}()
 		if err != nil {
 			return err
@@ -201,24 +201,24 @@ func (l *Log) encodeWithin(e *Entry, limit int) (err error) {
 }
 
 func (l *Log) signal() {
-	beat.Poke(l.wake)
+	beat.Signal(l.wake)
 }
 
 // takeBatch removes and returns the pending batch, along with the counts of lines dropped before
 // it. The next batch reuses buf.
-func (l *Log) take(room []byte) (b *batch, lost losses) {
+func (l *Log) takeBatch(buf []byte) (b *batch, lost lossCounts) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b, lost = l.next, l.lost
-	l.next, l.lost = newBatch(room), losses{}
+	l.next, l.lost = newBatch(buf), lossCounts{}
 	return b, lost
 }
 
 // run writes batches until the log is closed.
 func (l *Log) run() {
-	defer close(l.ended)
+	defer close(l.done)
 	defer l.waitForTrim()
-	var room []byte
+	var buf []byte
 	dirty := time.NewTimer(time.Hour)
 	dirty.Stop()
 	armed := false
@@ -234,27 +234,27 @@ func (l *Log) run() {
 		case <-l.quit:
 			last = true
 			l.waitForTrim()
-			l.add(&Entry{Event: EventStop, Trigger: Own}, false)
+			l.enqueue(&Entry{Event: EventStop, Trigger: Self}, false)
 		}
-		b, lost := l.take(room)
+		b, lost := l.takeBatch(buf)
 		if lost.all > 0 {
-			l.gap(b, lost)
+			l.prependGap(b, lost)
 		}
 		if len(b.lines) > 0 {
-			l.write(b, last)
+			l.writeBatch(b, last)
 			if !armed { // Resetting an armed timer would postpone the sync indefinitely under load.
 				armed = true
-				dirty.Reset(syncEvery)
+				dirty.Reset(syncInterval)
 			}
 		}
 		close(b.done)
-		room = b.lines
+		buf = b.lines
 	}
 }
 
 // prependGap inserts a line at the start of b that records the lost lines.
-func (l *Log) gap(b *batch, lost losses) {
-	e := Entry{Version: Version, Deployment: l.cfg.Deployment, Node: l.cfg.Node, Time: l.cfg.Now().UTC(), Event: EventGap, Trigger: Own, Lost: lost.all}
+func (l *Log) prependGap(b *batch, lost lossCounts) {
+	e := Entry{Version: Version, Deployment: l.cfg.Deployment, Node: l.cfg.Node, Time: l.cfg.Now().UTC(), Event: EventGap, Trigger: Self, Lost: lost.all}
 	e.LostUnprotected = lost.unprotected
 	var line bytes.Buffer
 	if e.encode(&line) == nil {
@@ -264,8 +264,8 @@ func (l *Log) gap(b *batch, lost losses) {
 }
 
 // reportFailure marks the log as failing, and logs the first error of each outage.
-func (l *Log) trouble(err error) {
-	if !l.stuck.Swap(true) {
+func (l *Log) reportFailure(err error) {
+	if !l.failing.Swap(true) {
 		l.cfg.Logger.Error("cannot write audit log; free up space or repair the disk (lines are queued in memory, and counted as lost once the queue is full)",
 			"directory", l.cfg.Dir, "changes_are_refused", l.cfg.Required, "error", err)
 	}
@@ -273,41 +273,41 @@ func (l *Log) trouble(err error) {
 
 // persistQueuedCount records how many lines would be lost if the process were killed now: the given
 // number plus all lines queued or dropped since. Zero clears the count.
-func (l *Log) noteWaiting(lines uint64) {
+func (l *Log) persistQueuedCount(lines uint64) {
 	if lines > 0 {
 		l.mu.Lock()
 		lines += l.next.count + l.lost.all
 		l.mu.Unlock()
 	}
-	if err := l.writer.waiting.say(lines); err != nil {
+	if err := l.writer.unwritten.store(lines); err != nil {
 		l.cfg.Logger.Error("cannot record the number of queued audit lines; if the process is killed now, their loss will go undetected", "error", err)
 	}
 }
 
 // writeBatch writes b, and retries until it succeeds or the log is closed.
-func (l *Log) write(b *batch, last bool) {
+func (l *Log) writeBatch(b *batch, last bool) {
 	for {
 		err := l.writer.write(b.lines)
 		if err == nil && b.sync {
 			if err = l.writer.file.Sync(); err != nil {
-				err = errors.Join(err, l.writer.takeBack())
+				err = errors.Join(err, l.writer.undoAppend())
 			}
 		}
 		if err == nil {
-			if l.stuck.Swap(false) {
+			if l.failing.Swap(false) {
 				l.cfg.Logger.Info("audit log is writable again")
-				l.noteWaiting(0)
+				l.persistQueuedCount(0)
 			}
 			l.counts.written.Add(b.count)
 			return
 		}
-		l.trouble(err)
-		l.noteWaiting(b.count)
+		l.reportFailure(err)
+		l.persistQueuedCount(b.count)
 		if !last {
 			select {
 			case <-l.quit:
 				last = true
-			case <-time.After(retryAfter):
+			case <-time.After(retryDelay):
 			}
 			continue
 		}

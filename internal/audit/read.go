@@ -11,7 +11,7 @@ import (
 
 // scanLines calls f for each line of a file, without its newline, until f returns false. The last
 // line may be incomplete.
-func lines(path string, f func(line []byte) bool) error {
+func scanLines(path string, f func(line []byte) bool) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
@@ -25,7 +25,7 @@ func lines(path string, f func(line []byte) bool) error {
 			part = bytes.TrimLeft(part, "\x00")
 		}
 		switch {
-		case errors.Is(err, bufio.ErrBufferFull) && len(long)+len(part) <= maxWritten:
+		case errors.Is(err, bufio.ErrBufferFull) && len(long)+len(part) <= maxStoredLine:
 			long = append(long, part...)
 			continue
 		case errors.Is(err, io.EOF) && len(part)+len(long) == 0:
@@ -45,23 +45,23 @@ func lines(path string, f func(line []byte) bool) error {
 }
 
 // storedLine is a parsed line of a log file, including its trailer.
-type written struct {
+type storedLine struct {
 	Entry
-	Seq      uint64 `json:"seq"`
-	ChainSum string `json:"chain"`
-	Original *tail  `json:"original"` // for archived lines, the trailer from the main log
+	Seq      uint64   `json:"seq"`
+	ChainSum string   `json:"chain"`
+	Original *trailer `json:"original"` // for archived lines, the trailer from the main log
 }
 
-func parse(line []byte) (w written, err error) {
+func parseLine(line []byte) (w storedLine, err error) {
 	err = json.Unmarshal(line, &w)
 	return w, err
 }
 
 // firstLine returns the first line of a file. The result is zero if the file is missing or empty,
 // or if the line is corrupt.
-func firstLine(path string) (w written) {
-	_ = lines(path, func(line []byte) bool {
-		w, _ = parse(line)
+func firstLine(path string) (w storedLine) {
+	_ = scanLines(path, func(line []byte) bool {
+		w, _ = parseLine(line)
 		return false
 	})
 	return w

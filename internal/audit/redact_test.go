@@ -8,13 +8,13 @@ import (
 
 func TestPresignedURLIsRedactedButStillFound(t *testing.T) {
 	const s = "k%3FX-Amz-Signature%3Dcanary"
-	l := open(t, Config{})
-	e := put(s)
+	l := openLog(t, Config{})
+	e := putEntry(s)
 	e.UserAgent, e.AccessKey, e.Request = s, s, map[string]string{"name": s}
 	e.API.Bucket, e.API.VersionID = s, s
 	e.API.Source = &Source{Bucket: s, Object: s, VersionID: s}
 	e.API.Objects = []Object{{Name: s, VersionID: s}}
-	if err := l.Changed(e); err != nil {
+	if err := l.RecordChange(e); err != nil {
 		t.Fatal(err)
 	}
 	found, err := l.Search(Filter{Key: s, Whole: true, Limit: 10})
@@ -24,7 +24,7 @@ func TestPresignedURLIsRedactedButStillFound(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(all(t, l)[0])
+	text, err := os.ReadFile(logFiles(t, l)[0])
 	if err != nil || strings.Contains(string(text), "canary") {
 		t.Errorf("log: %s, %v", text, err)
 	}

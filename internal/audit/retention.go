@@ -43,15 +43,15 @@ func (l *Log) trim(logID string) error {
 			return nil
 		default:
 		}
-		recent, recentBytes, err := usage(l.cfg.Dir)
+		recent, recentBytes, err := dirUsage(l.cfg.Dir)
 		if err != nil {
 			return err
 		}
-		archived, archivedBytes, err := usage(filepath.Join(l.cfg.Dir, ArchiveDir))
+		archived, archivedBytes, err := dirUsage(filepath.Join(l.cfg.Dir, ArchiveDir))
 		if err != nil {
 			l.cfg.Logger.Error("cannot read audit log archive", "error", err)
 		}
-		sessions, sessionBytes, _ := usage(filepath.Join(l.cfg.Dir, SessionDir)) // archiveSessions logs the error
+		sessions, sessionBytes, _ := dirUsage(filepath.Join(l.cfg.Dir, SessionDir)) // archiveSessions logs the error
 		switch total := recentBytes + archivedBytes + sessionBytes; {
 		case total <= l.cfg.TotalBytes-2*l.cfg.fileBytes:
 			return nil
@@ -82,7 +82,7 @@ func (l *Log) trimFile(logID, path, next string, force bool) error {
 			"file", path, "directory", filepath.Join(l.cfg.Dir, ArchiveDir), "error", err)
 		first, end := firstLine(path).Seq, firstLine(next).Seq
 		n := end - min(first, end)
-		e = &Entry{Event: EventTrim, Trigger: Own, Error: "ArchiveFailed", Trimmed: &Trimmed{First: first, Last: first + n - 1, Dropped: n}}
+		e = &Entry{Event: EventTrim, Trigger: Self, Error: "ArchiveFailed", Trimmed: &Trimmed{First: first, Last: first + n - 1, Dropped: n}}
 	}
 	sessions := min(l.archiveSessions(logID, path, next), e.Trimmed.Dropped)
 	e.Trimmed.Kept, e.Trimmed.Dropped = e.Trimmed.Kept+sessions, e.Trimmed.Dropped-sessions
@@ -91,14 +91,14 @@ func (l *Log) trimFile(logID, path, next string, force bool) error {
 	}
 	if e.Trimmed.Last > 0 {
 		l.counts.dropped.Add(e.Trimmed.Dropped)
-		l.add(e, false)
+		l.enqueue(e, false)
 	}
 	return nil
 }
 
 // dirUsage returns the log files in dir, oldest first, and their total size.
-func usage(dir string) (all []string, size int64, err error) {
-	if all, err = files(dir); errors.Is(err, fs.ErrNotExist) {
+func dirUsage(dir string) (all []string, size int64, err error) {
+	if all, err = listLogFiles(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, 0, nil
 	}
 	for _, path := range all {
@@ -126,27 +126,27 @@ func (l *Log) Coverage() (all, changes float64) {
 	if l == nil {
 		return math.Inf(1), math.Inf(1)
 	}
-	seconds := func(w written) float64 {
+	seconds := func(w storedLine) float64 {
 		if w.Seq == 0 || w.Complete {
 			return math.Inf(1)
 		}
 		return l.cfg.Now().Sub(w.Time).Seconds()
 	}
-	recent, archived := l.oldest()
+	recent, archived := l.oldestLines()
 	return seconds(recent), seconds(archived)
 }
 
 // oldestLines returns the first line of the log and the first line of the archive. Without an
 // archive, both are the first line of the log. Complete is set if there were no earlier lines.
-func (l *Log) oldest() (recent, archived written) {
-	first := func(dir string) written {
-		all, _ := files(dir) // the writer reports a directory that cannot be read
+func (l *Log) oldestLines() (recent, archived storedLine) {
+	first := func(dir string) storedLine {
+		all, _ := listLogFiles(dir) // the writer reports a directory that cannot be read
 		for _, path := range all {
 			if w := firstLine(path); w.Seq > 0 {
 				return w
 			}
 		}
-		return written{}
+		return storedLine{}
 	}
 	recent = first(l.cfg.Dir)
 	recent.Complete = recent.Seq == 1

@@ -20,9 +20,9 @@ func smallLog(dir string) Config { return Config{Dir: dir, fileBytes: 10_000, To
 func verifyWithArchive(t *testing.T, l *Log) (log, archive *Report) {
 	t.Helper()
 	must(t, l.Close())
-	archived, err := files(filepath.Join(l.cfg.Dir, ArchiveDir))
+	archived, err := listLogFiles(filepath.Join(l.cfg.Dir, ArchiveDir))
 	must(t, err)
-	reports, err := Verify(append(all(t, l), archived...))
+	reports, err := Verify(append(logFiles(t, l), archived...))
 	if err != nil || len(reports) != 2 || reports[0].Archive || !reports[1].Archive {
 		t.Fatalf("got %d reports, want one for the log and one for the archive; error: %v", len(reports), err)
 	}
@@ -36,18 +36,18 @@ func TestProtectedEntries(t *testing.T) {
 		want  bool
 	}{
 		"lifecycle":        {&Entry{Trigger: Internal, Changes: true, User: "lifecycle", API: &API{Bucket: "b"}}, true},
-		"timeout":          {variant(func(e *Entry) { e.API.StatusCode = 503 }), true},
-		"disconnect":       {variant(func(e *Entry) { e.API.StatusCode = 499 }), true},
-		"early disconnect": {variant(func(e *Entry) { e.API.StatusCode, e.NoEffect = 499, true }), false},
+		"timeout":          {modifiedEntry(func(e *Entry) { e.API.StatusCode = 503 }), true},
+		"disconnect":       {modifiedEntry(func(e *Entry) { e.API.StatusCode = 499 }), true},
+		"early disconnect": {modifiedEntry(func(e *Entry) { e.API.StatusCode, e.NoEffect = 499, true }), false},
 		"anonymous 503":    {&Entry{Changes: true, API: &API{StatusCode: 503}}, false},
-		"partly denied":    {variant(func(e *Entry) { e.API.Objects = []Object{{Error: "AccessDenied"}, {}} }), true},
-		"object timeout":   {variant(func(e *Entry) { e.API.Objects = []Object{{Error: "ServiceUnavailable"}} }), true},
+		"partly denied":    {modifiedEntry(func(e *Entry) { e.API.Objects = []Object{{Error: "AccessDenied"}, {}} }), true},
+		"object timeout":   {modifiedEntry(func(e *Entry) { e.API.Objects = []Object{{Error: "ServiceUnavailable"}} }), true},
 		"crash":            {&Entry{Event: EventStart, Clean: &crashed}, true},
 		"lost changes":     {&Entry{Event: EventGap, Lost: 3, LostUnprotected: 2}, true},
 		"lost reads":       {&Entry{Event: EventGap, Lost: 3, LostUnprotected: 3}, false},
 		"trim":             {&Entry{Event: EventTrim, Trimmed: &Trimmed{}}, false},
 	} {
-		if got := c.entry.protected(); got != c.want {
+		if got := c.entry.isProtected(); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
 		}
 	}
@@ -55,12 +55,12 @@ func TestProtectedEntries(t *testing.T) {
 
 func TestFloodDoesNotGrowArchive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, smallLog(""))
-		must(t, l.Changed(put("evidence")))
+		l := openLog(t, smallLog(""))
+		must(t, l.RecordChange(putEntry("evidence")))
 		if recent, changes := l.Coverage(); !math.IsInf(recent, 1) || !math.IsInf(changes, 1) {
 			t.Errorf("coverage of a new log is %v and %v, want +Inf", recent, changes)
 		}
-		flood(l, 600, read)
+		flood(l, 600, readEntry)
 		if recent, changes := l.Coverage(); recent < 3600 || recent > 12*3600 || !math.IsInf(changes, 1) {
 			t.Errorf("coverage is %v and %v, want some hours and +Inf", recent, changes)
 		}
@@ -69,7 +69,7 @@ func TestFloodDoesNotGrowArchive(t *testing.T) {
 			t.Errorf("log: %+v, archive: %+v", log, archive)
 		}
 		trim := `"event":"trim","trigger":"audit","trimmed":{"first":`
-		if !slices.ContainsFunc(all(t, l), func(path string) bool { return bytes.Contains(readFile(t, path), []byte(trim)) }) {
+		if !slices.ContainsFunc(logFiles(t, l), func(path string) bool { return bytes.Contains(readFile(t, path), []byte(trim)) }) {
 			t.Error("the log does not record the deleted files")
 		}
 		if want := log.First - 2; l.Dropped() != want { // all deleted lines except for the change
@@ -80,11 +80,11 @@ func TestFloodDoesNotGrowArchive(t *testing.T) {
 
 func TestChangesEvictOldestChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, n := open(t, smallLog("")), 0
-		flood(l, 400, func() *Entry { n++; return put(fmt.Sprint(n)) })
+		l, n := openLog(t, smallLog("")), 0
+		flood(l, 400, func() *Entry { n++; return putEntry(fmt.Sprint(n)) })
 		found := search(t, l, Filter{})
 		for i, line := range found.Lines {
-			if w, _ := parse(line); w.API.Object != fmt.Sprint(n-i) || w.Time.Before(found.ChangesBegin) {
+			if w, _ := parseLine(line); w.API.Object != fmt.Sprint(n-i) || w.Time.Before(found.ChangesBegin) {
 				t.Fatalf("result %d is %s; changes begin at %v", i, line, found.ChangesBegin)
 			}
 		}
@@ -105,17 +105,17 @@ func TestChangesEvictOldestChanges(t *testing.T) {
 
 func TestInterruptedTrimArchivesEachChangeOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, smallLog(""))
-		must(t, l.Changed(put("evidence")))
-		flood(l, 60, read)
-		paths := all(t, l)
+		l := openLog(t, smallLog(""))
+		must(t, l.RecordChange(putEntry("evidence")))
+		flood(l, 60, readEntry)
+		paths := logFiles(t, l)
 		_, err := archiveFile(l.cfg, changeArchive, "ID", paths[0], paths[1]) // Simulate a crash before the deletion.
 		must(t, err)
 		for range 2 {
 			if n := len(search(t, l, Filter{Key: "evidence"}).Lines); n != 1 {
 				t.Errorf("found the change %d times", n)
 			}
-			flood(l, 300, read)
+			flood(l, 300, readEntry)
 		}
 	})
 }
@@ -131,12 +131,12 @@ func TestArchiveRecordsTampering(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l := open(t, smallLog(""))
-				must(t, l.Changed(put("evidence")))
-				flood(l, 60, read)
-				path := all(t, l)[0]
+				l := openLog(t, smallLog(""))
+				must(t, l.RecordChange(putEntry("evidence")))
+				flood(l, 60, readEntry)
+				path := logFiles(t, l)[0]
 				must(t, os.WriteFile(path, bytes.Join(edit(slices.Collect(bytes.Lines(readFile(t, path)))), nil), 0o600))
-				flood(l, 300, read)
+				flood(l, 300, readEntry)
 				if _, archive := verifyWithArchive(t, l); len(archive.Faults) != 1 || !strings.Contains(archive.Faults[0].What, "altered") {
 					t.Errorf("faults of the archive: %+v", archive.Faults)
 				}
@@ -155,13 +155,13 @@ func TestArchiveKeepsLinesWithoutLogID(t *testing.T) {
 
 func TestLogStaysBoundedIfArchiveIsBroken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, smallLog(""))
+		l := openLog(t, smallLog(""))
 		must(t, os.WriteFile(filepath.Join(l.cfg.Dir, ArchiveDir), nil, 0o600))
-		flood(l, 600, read)
+		flood(l, 600, readEntry)
 		if used := diskUsage(t, l.cfg.Dir); used > l.cfg.TotalBytes+2*l.cfg.fileBytes {
 			t.Errorf("the log uses %d bytes, the limit is %d", used, l.cfg.TotalBytes)
 		}
-		if r := verified(t, all(t, l)); len(r.Faults) == 0 || !strings.Contains(r.Faults[0].What, "could not archive") {
+		if r := verifySingleLog(t, logFiles(t, l)); len(r.Faults) == 0 || !strings.Contains(r.Faults[0].What, "could not archive") {
 			t.Errorf("faults: %+v", r.Faults)
 		}
 	})

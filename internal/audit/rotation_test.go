@@ -40,26 +40,26 @@ func TestChainContinuesAfterCopyTruncate(t *testing.T) {
 	for _, stopped := range []bool{false, true} {
 		t.Run(fmt.Sprint("stopped=", stopped), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l := open(t, Config{})
-				must(t, l.Changed(put("before")))
+				l := openLog(t, Config{})
+				must(t, l.RecordChange(putEntry("before")))
 				if stopped {
 					must(t, l.Close())
 				}
-				rotated := copyTruncate(t, all(t, l)[0])
+				rotated := copyTruncate(t, logFiles(t, l)[0])
 				if stopped {
-					l = open(t, Config{Dir: l.cfg.Dir})
+					l = openLog(t, Config{Dir: l.cfg.Dir})
 				}
-				must(t, l.Changed(put("after")))
+				must(t, l.RecordChange(putEntry("after")))
 				if found, err := l.Search(Filter{Key: "after"}); err != nil || len(found.Lines) != 1 {
 					t.Errorf("search found %d lines, want 1; error: %v", len(found.Lines), err)
 				}
 				must(t, l.Close())
-				for _, path := range all(t, l) {
+				for _, path := range logFiles(t, l) {
 					if bytes.Contains(readFile(t, path), []byte{0}) {
 						t.Errorf("%s contains zero bytes", path)
 					}
 				}
-				r := verified(t, append(all(t, l), rotated))
+				r := verifySingleLog(t, append(logFiles(t, l), rotated))
 				if len(r.Faults) > 0 || len(r.Crashes) > 0 || r.First != 1 || r.Lines != r.Last {
 					t.Errorf("want one complete chain, got %+v", r)
 				}
@@ -69,21 +69,21 @@ func TestChainContinuesAfterCopyTruncate(t *testing.T) {
 }
 
 func TestVerifyAcceptsEmptyFileWithRotatedCopy(t *testing.T) {
-	l := open(t, Config{})
+	l := openLog(t, Config{})
 	must(t, l.Close())
-	path := all(t, l)[0]
-	if r := verified(t, []string{path, copyTruncate(t, path)}); len(r.Faults) > 0 {
+	path := logFiles(t, l)[0]
+	if r := verifySingleLog(t, []string{path, copyTruncate(t, path)}); len(r.Faults) > 0 {
 		t.Errorf("faults: %+v", r.Faults)
 	}
 }
 
 // Release 0.3.0 left a hole of zero bytes at the start of a truncated file.
 func TestSearchSkipsHoleAtStartOfFile(t *testing.T) {
-	l := open(t, Config{})
-	must(t, l.Changed(put("key")))
+	l := openLog(t, Config{})
+	must(t, l.RecordChange(putEntry("key")))
 	must(t, l.Close())
-	path := all(t, l)[0]
-	must(t, os.WriteFile(path, append(make([]byte, 2*maxWritten), readFile(t, path)...), 0o600))
+	path := logFiles(t, l)[0]
+	must(t, os.WriteFile(path, append(make([]byte, 2*maxStoredLine), readFile(t, path)...), 0o600))
 	if found, err := l.Search(Filter{Key: "key"}); err != nil || len(found.Lines) != 1 {
 		t.Errorf("search found %d lines, want 1; error: %v", len(found.Lines), err)
 	}
@@ -91,7 +91,7 @@ func TestSearchSkipsHoleAtStartOfFile(t *testing.T) {
 
 func TestShipPositionSurvivesPowerCut(t *testing.T) {
 	mem := vfs.NewMem()
-	l := open(t, Config{stateFS: mem})
+	l := openLog(t, Config{stateFS: mem})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	l.Ship(ctx, "siem", func(_ context.Context, lines [][]byte) (int, error) {

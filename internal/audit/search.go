@@ -18,8 +18,8 @@ import (
 const (
 	// MaxResults and maxResultBytes limit the lines and bytes of a search result, because results
 	// are sent between nodes. The first line is always included.
-	MaxFound      = 1000
-	maxFoundBytes = 2 << 20
+	MaxResults     = 1000
+	maxResultBytes = 2 << 20
 )
 
 // Filter selects the lines that Search returns. Empty fields match everything.
@@ -42,7 +42,7 @@ type Filter struct {
 }
 
 // SearchResult is the result of Search.
-type Found struct {
+type SearchResult struct {
 	// Lines holds the matching lines, newest first.
 	Lines []json.RawMessage `json:"lines"`
 	// More is set if there are older matches.
@@ -55,15 +55,15 @@ type Found struct {
 
 // Search returns the lines that match f. It reads this node's files from newest to oldest, and then
 // the archives.
-func (l *Log) Search(f Filter) (Found, error) {
+func (l *Log) Search(f Filter) (SearchResult, error) {
 	f.Key = redact.Text(f.Key) // Stored keys are redacted in the same way.
-	s := searcher{filter: f, hints: f.hints(), room: maxFoundBytes, found: Found{Lines: []json.RawMessage{}}}
+	s := searcher{filter: f, substrings: f.requiredSubstrings(), bytesLeft: maxResultBytes, found: SearchResult{Lines: []json.RawMessage{}}}
 	if l == nil {
 		return s.found, nil
 	}
 	l.flush()
-	if f.Limit <= 0 || f.Limit > MaxFound {
-		s.filter.Limit = MaxFound
+	if f.Limit <= 0 || f.Limit > MaxResults {
+		s.filter.Limit = MaxResults
 	}
 	done, err := s.searchDir(l.cfg.Dir)
 	if err == nil && !done {
@@ -71,24 +71,24 @@ func (l *Log) Search(f Filter) (Found, error) {
 		// search.
 		err = s.searchArchives(filepath.Join(l.cfg.Dir, ArchiveDir), filepath.Join(l.cfg.Dir, SessionDir))
 	}
-	recent, archived := l.oldest()
+	recent, archived := l.oldestLines()
 	s.found.Begins, s.found.ChangesBegin = recent.Time, archived.Time
 	return s.found, err
 }
 
 // searcher holds the state of one search.
 type searcher struct {
-	filter Filter
-	hints  [][]byte
-	room   int // bytes left in the result
-	found  Found
+	filter     Filter
+	substrings [][]byte
+	bytesLeft  int // bytes left in the result
+	found      SearchResult
 	// oldest is the first line of the oldest file that was searched outside the archive.
-	oldest written
+	oldest storedLine
 }
 
 // add appends a line to the result. It returns false if the result is full.
 func (s *searcher) add(line []byte) bool {
-	if s.room -= len(line); len(s.found.Lines) == s.filter.Limit || s.room < 0 && len(s.found.Lines) > 0 {
+	if s.bytesLeft -= len(line); len(s.found.Lines) == s.filter.Limit || s.bytesLeft < 0 && len(s.found.Lines) > 0 {
 		s.found.More = true
 		return false
 	}
@@ -107,12 +107,12 @@ func (s *searcher) searchArchives(dirs ...string) error {
 	}
 	var matches []match
 	for _, dir := range dirs {
-		one := searcher{filter: s.filter, hints: s.hints, room: maxFoundBytes, oldest: s.oldest}
+		one := searcher{filter: s.filter, substrings: s.substrings, bytesLeft: maxResultBytes, oldest: s.oldest}
 		if _, err := one.searchDir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		for i, line := range one.found.Lines {
-			w, _ := parse(line) // searchFile has parsed it
+			w, _ := parseLine(line) // searchFile has parsed it
 			matches = append(matches, match{line, w.Time, w.Seq, one.found.More && i == len(one.found.Lines)-1})
 		}
 	}
@@ -128,19 +128,19 @@ func (s *searcher) searchArchives(dirs ...string) error {
 
 // searchDir searches the files in dir, and reports whether the search is complete.
 func (s *searcher) searchDir(dir string) (done bool, err error) {
-	all, err := files(dir)
+	all, err := listLogFiles(dir)
 	if err != nil {
 		return false, err
 	}
 	for _, file := range slices.Backward(all) {
-		first, here, err := s.searchFile(file)
+		first, matches, err := s.searchFile(file)
 		if errors.Is(err, fs.ErrNotExist) { // The oldest file was deleted concurrently.
 			break
 		}
 		if err != nil {
 			return false, err
 		}
-		for _, line := range slices.Backward(here) {
+		for _, line := range slices.Backward(matches) {
 			if !s.add(line) {
 				return true, nil
 			}
@@ -151,7 +151,7 @@ func (s *searcher) searchDir(dir string) (done bool, err error) {
 		if first.Time.Before(s.filter.Since) {
 			return true, nil
 		}
-		if !inArchive(&first) {
+		if !isArchived(&first) {
 			s.oldest = first
 		}
 	}
@@ -159,38 +159,38 @@ func (s *searcher) searchDir(dir string) (done bool, err error) {
 }
 
 // searchFile returns the first line of a file, and its newest matching lines in the file's order.
-func (s *searcher) searchFile(file string) (first written, here []json.RawMessage, err error) {
+func (s *searcher) searchFile(file string) (first storedLine, matches []json.RawMessage, err error) {
 	limit, started := s.filter.Limit, false
-	err = lines(file, func(line []byte) bool {
+	err = scanLines(file, func(line []byte) bool {
 		if !started {
-			first, _ = parse(line) // a corrupt line matches nothing
+			first, _ = parseLine(line) // a corrupt line matches nothing
 			started = true
 		}
-		for _, h := range s.hints {
+		for _, h := range s.substrings {
 			if !bytes.Contains(line, h) {
 				return true
 			}
 		}
-		w, err := parse(line)
+		w, err := parseLine(line)
 		switch {
 		case err != nil || !s.filter.match(&w.Entry):
 		case w.Original == nil:
-			here = append(here, slices.Clone(line))
+			matches = append(matches, slices.Clone(line))
 		// Otherwise the line was already found in the main log.
 		case s.oldest.Seq == 0 || w.Original.Seq < s.oldest.Seq || w.Time.Before(s.oldest.Time):
-			here = append(here, fromArchived(line))
+			matches = append(matches, fromArchived(line))
 		}
-		if len(here) > 2*limit+1 {
-			here = slices.Delete(here, 0, len(here)-limit-1)
+		if len(matches) > 2*limit+1 {
+			matches = slices.Delete(matches, 0, len(matches)-limit-1)
 		}
 		return true
 	})
-	return first, here, err
+	return first, matches, err
 }
 
 // requiredSubstrings returns strings that every matching line contains. Lines that lack one can be
 // skipped without parsing.
-func (f *Filter) hints() (all [][]byte) {
+func (f *Filter) requiredSubstrings() (all [][]byte) {
 	for _, text := range []string{f.Bucket, f.Key, path.Base(f.User)} {
 		if text == "" || text == "." || text == "/" {
 			continue
@@ -212,7 +212,7 @@ func (f *Filter) match(e *Entry) bool {
 	if f.Operation != "" && !strings.EqualFold(e.API.Name, f.Operation) || f.Changes && !e.Changes {
 		return false
 	}
-	return (f.User == "" || e.involves(f.User)) && (f.matchTarget(e.API) || f.matchSource(e.API))
+	return (f.User == "" || e.matchesUser(f.User)) && (f.matchTarget(e.API) || f.matchSource(e.API))
 }
 
 // matchTarget reports whether the request was addressed to the filter's bucket and key.

@@ -10,13 +10,13 @@ import (
 // names of those that a filter finds.
 func matchingLines(t *testing.T, entries map[string]string) func(Filter) []string {
 	t.Helper()
-	l := open(t, Config{})
+	l := openLog(t, Config{})
 	for name, text := range entries {
 		e := &Entry{Trigger: Incoming, RequestID: name, API: &API{}}
 		if err := json.Unmarshal([]byte(text), e); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.Changed(e); err != nil {
+		if err := l.RecordChange(e); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -26,7 +26,7 @@ func matchingLines(t *testing.T, entries map[string]string) func(Filter) []strin
 			t.Fatal(err)
 		}
 		for _, line := range found.Lines {
-			w, err := parse(line)
+			w, err := parseLine(line)
 			if err != nil {
 				t.Fatal(err)
 			}

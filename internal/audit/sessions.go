@@ -18,11 +18,11 @@ var sessionArchive = archiveKind{SessionDir, parseSessionCreation}
 
 // parseSessionCreation parses a line if it records a new session. The creation of a permanent key
 // is a change.
-func parseSessionCreation(line []byte) (written, bool) {
+func parseSessionCreation(line []byte) (storedLine, bool) {
 	if !bytes.Contains(line, []byte(`"newAccessKey":"`)) {
-		return written{}, false
+		return storedLine{}, false
 	}
-	w, err := parse(line)
+	w, err := parseLine(line)
 	return w, err == nil && w.NewAccessKey != "" && !w.Changes
 }
 
@@ -30,7 +30,7 @@ func parseSessionCreation(line []byte) (written, bool) {
 // number. A failure is only logged, because it must not stop the archiving of changes.
 func (l *Log) archiveSessions(logID, path, next string) uint64 {
 	found := false
-	err := lines(path, func(line []byte) bool {
+	err := scanLines(path, func(line []byte) bool {
 		_, found = parseSessionCreation(line)
 		return !found
 	})

@@ -12,17 +12,17 @@ import (
 
 // newSession returns the entry of a call that created the session with the given ID.
 func newSession(id string) *Entry {
-	return variant(func(e *Entry) {
+	return modifiedEntry(func(e *Entry) {
 		e.Changes, e.NewAccessKey, e.API = false, id, &API{Name: "sts:GetSessionToken", StatusCode: 200}
 	})
 }
 
 func TestFloodDoesNotEvictSessionCreation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, smallLog(""))
-		l.Read(newSession("ASIAEVIDENCE"))
+		l := openLog(t, smallLog(""))
+		l.RecordRead(newSession("ASIAEVIDENCE"))
 		before := search(t, l, Filter{User: "ASIAEVIDENCE"}).Lines
-		flood(l, 600, read)
+		flood(l, 600, readEntry)
 		after := search(t, l, Filter{User: "ASIAEVIDENCE"}).Lines
 		if len(after) != 1 || !bytes.Equal(after[0], before[0]) {
 			t.Fatalf("after the flood the search found %s, want %s", after, before)
@@ -30,7 +30,7 @@ func TestFloodDoesNotEvictSessionCreation(t *testing.T) {
 		must(t, l.Close())
 		archived, err := filepath.Glob(filepath.Join(l.cfg.Dir, "*", "audit-*.log"))
 		must(t, err)
-		reports, err := Verify(append(all(t, l), archived...))
+		reports, err := Verify(append(logFiles(t, l), archived...))
 		if err != nil || len(reports) != 3 {
 			t.Fatalf("got %d reports, want 3; error: %v", len(reports), err)
 		}
@@ -47,9 +47,9 @@ func TestFloodDoesNotEvictSessionCreation(t *testing.T) {
 
 func TestSessionFloodDoesNotEvictChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, smallLog(""))
+		l := openLog(t, smallLog(""))
 		const changes = 50
-		flood(l, changes, func() *Entry { return put("evidence") })
+		flood(l, changes, func() *Entry { return putEntry("evidence") })
 		flood(l, 1000, func() *Entry { return newSession("ASIANOISE") })
 		if got := len(search(t, l, Filter{Changes: true}).Lines); got != changes {
 			t.Errorf("found %d changes, want %d", got, changes)
@@ -62,23 +62,23 @@ func TestSessionFloodDoesNotEvictChanges(t *testing.T) {
 
 func TestSearchMergesArchivesNewestFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, smallLog(""))
+		l := openLog(t, smallLog(""))
 		var want []string
 		for i := range 10 {
 			e := newSession(fmt.Sprint("ASIA", i))
 			if i%3 == 0 {
-				e = put("evidence")
+				e = putEntry("evidence")
 			}
 			e.AccessKey, e.RequestID = "AKIAANN", fmt.Sprint(i)
-			l.Read(e)
+			l.RecordRead(e)
 			want = slices.Insert(want, 0, e.RequestID)
 		}
-		flood(l, 600, read)
+		flood(l, 600, readEntry)
 		for limit := 1; limit <= len(want); limit++ {
 			found := search(t, l, Filter{User: "AKIAANN", Limit: limit})
 			var got []string
 			for _, line := range found.Lines {
-				w, _ := parse(line)
+				w, _ := parseLine(line)
 				got = append(got, w.RequestID)
 			}
 			if !slices.Equal(got, want[:limit]) || found.More != (limit < len(want)) {
@@ -90,11 +90,11 @@ func TestSearchMergesArchivesNewestFirst(t *testing.T) {
 
 func TestBrokenSessionArchiveDoesNotAffectChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, smallLog(""))
+		l := openLog(t, smallLog(""))
 		must(t, os.WriteFile(filepath.Join(l.cfg.Dir, "sessions"), nil, 0o600))
-		l.Read(newSession("ASIALOST"))
-		must(t, l.Changed(put("evidence")))
-		flood(l, 600, read)
+		l.RecordRead(newSession("ASIALOST"))
+		must(t, l.RecordChange(putEntry("evidence")))
+		flood(l, 600, readEntry)
 		if log, archive := verifyWithArchive(t, l); len(log.Faults)+len(archive.Faults) > 0 || archive.Lines != 2 {
 			t.Errorf("log: %+v, archive: %+v", log, archive)
 		}

@@ -10,16 +10,16 @@ import (
 
 const (
 	// maxShipLines and maxShipBytes limit the size of one batch sent to a target.
-	shipLines = 500
-	shipBytes = 1 << 20
+	maxShipLines = 500
+	maxShipBytes = 1 << 20
 	// shipPollInterval is how often Ship checks for new lines. maxShipBackoff is the longest delay
 	// after a failure.
-	shipPoll     = time.Second
-	shipPatience = time.Minute
+	shipPollInterval = time.Second
+	maxShipBackoff   = time.Minute
 )
 
 // shipPosition holds the sequence number of the last line that a target has received.
-type sent struct {
+type shipPosition struct {
 	Seq uint64 `json:"seq"`
 }
 
@@ -28,26 +28,26 @@ type sent struct {
 // returns how many leading lines were delivered. After a failure, the target may receive
 // duplicates.
 func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Context, lines [][]byte) (int, error)) {
-	note := "sent-" + name + ".json"
-	var at sent
-	if err := l.cfg.loadState(note, &at); err != nil {
-		l.cfg.Logger.Error("cannot read audit target position; resending all lines", "target", name, "file", note, "error", err)
+	stateFile := "sent-" + name + ".json"
+	var at shipPosition
+	if err := l.cfg.loadState(stateFile, &at); err != nil {
+		l.cfg.Logger.Error("cannot read audit target position; resending all lines", "target", name, "file", stateFile, "error", err)
 	}
-	pause, failing, known := shipPoll, false, l.shipsAgain(name)
+	pause, failing, known := shipPollInterval, false, l.markShipping(name)
 	for {
-		if found := l.writer.found.Load(); found > 0 && !known {
+		if found := l.writer.initialSeq.Load(); found > 0 && !known {
 			known = true
 			if at.Seq >= found { // Files were deleted or truncated, so sequence numbers have been reused.
 				l.cfg.Logger.Warn("audit target is ahead of the log; resending from the end of the log", "target", name, "has", at.Seq, "log", found-1)
 				at.Seq = found - 1
 			}
 		} else if !known {
-			if beat.Pause(ctx, pause) != nil {
+			if beat.Sleep(ctx, pause) != nil {
 				return
 			}
 			continue
 		}
-		lines, missing, err := l.after(at.Seq)
+		lines, missing, err := l.readLinesAfter(at.Seq)
 		if missing > 0 {
 			at.Seq += missing
 			l.counts.unsent.Add(missing)
@@ -58,8 +58,8 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 			done, err = send(ctx, lines)
 		}
 		if done > 0 {
-			at.Seq += uint64(done) //nolint:gosec // at most shipLines
-			if err := l.cfg.saveState(note, at); err != nil {
+			at.Seq += uint64(done) //nolint:gosec // at most maxShipLines
+			if err := l.cfg.saveState(stateFile, at); err != nil {
 				l.cfg.Logger.Error("cannot save audit target position; lines will be resent after a restart", "target", name, "error", err)
 			}
 		}
@@ -70,16 +70,16 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 			if !failing {
 				l.cfg.Logger.Warn("cannot send audit log to target; will retry", "target", name, "error", err)
 			}
-			failing, pause = true, min(2*pause, shipPatience)
+			failing, pause = true, min(2*pause, maxShipBackoff)
 		default:
 			if failing {
 				l.cfg.Logger.Info("audit target is accepting lines again", "target", name)
 			}
-			if failing, pause = false, shipPoll; len(lines) > 0 {
+			if failing, pause = false, shipPollInterval; len(lines) > 0 {
 				continue
 			}
 		}
-		if beat.Pause(ctx, pause) != nil {
+		if beat.Sleep(ctx, pause) != nil {
 			return
 		}
 	}
@@ -87,7 +87,7 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 
 // markShipping records that Ship was called for a target, and reports whether this process had
 // called it before.
-func (l *Log) shipsAgain(name string) bool {
+func (l *Log) markShipping(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	before := l.shipped[name]
@@ -100,32 +100,32 @@ func (l *Log) shipsAgain(name string) bool {
 
 // readLinesAfter returns the next batch of lines after seq, and the number of lines between seq and
 // the batch that no longer exist.
-func (l *Log) after(seq uint64) (next [][]byte, missing uint64, err error) {
-	all, err := files(l.cfg.Dir)
+func (l *Log) readLinesAfter(seq uint64) (next [][]byte, missing uint64, err error) {
+	all, err := listLogFiles(l.cfg.Dir)
 	if err != nil || len(all) == 0 {
 		return nil, 0, err
 	}
 	// Start at the last file that begins at or before the next line, or else at the oldest file.
 	i := len(all) - 1
 	for ; i > 0; i-- {
-		if first, _ := firstOf(all[i]); first <= seq+1 {
+		if first, _ := parseFileName(all[i]); first <= seq+1 {
 			break
 		}
 	}
 	size := 0
 	for _, path := range all[i:] {
-		err := lines(path, func(line []byte) bool {
-			t, ok := parseEnd(line)
+		err := scanLines(path, func(line []byte) bool {
+			t, ok := parseTrailer(line)
 			if !ok || t.Seq <= seq { // incomplete or already sent
-				return endStart(line) >= 0
+				return trailerOffset(line) >= 0
 			}
 			if len(next) == 0 {
 				missing = t.Seq - seq - 1
 			}
 			next, size = append(next, slices.Clone(line)), size+len(line)
-			return len(next) < shipLines && size < shipBytes
+			return len(next) < maxShipLines && size < maxShipBytes
 		})
-		if err != nil || len(next) >= shipLines || size >= shipBytes {
+		if err != nil || len(next) >= maxShipLines || size >= maxShipBytes {
 			return next, missing, err
 		}
 	}

@@ -48,27 +48,27 @@ const maxFaults = 100
 // order. A file written by a target may interleave the lines of several nodes and contain
 // duplicates. Verify returns an error only if a file cannot be read.
 func Verify(paths []string) ([]*Report, error) {
-	parts, err := inOrder(paths)
+	parts, err := sortFiles(paths)
 	if err != nil {
 		return nil, err
 	}
-	var c chains
+	var c chainSet
 	for _, p := range parts {
 		var v *verifier // A corrupt line is attributed to the chain of the previous line.
 		number := 0
-		if err := lines(p.path, func(line []byte) bool {
+		if err := scanLines(p.path, func(line []byte) bool {
 			number++
-			w, err := parse(line)
-			if v == nil || err == nil && w.Seq > 0 && !p.single {
-				v = c.find(line, &w)
+			w, err := parseLine(line)
+			if v == nil || err == nil && w.Seq > 0 && !p.singleChain {
+				v = c.verifierFor(line, &w)
 			}
 			v.file, v.line = p.path, number
-			v.next(line, &w, err)
+			v.verifyLine(line, &w, err)
 			return true
 		}); err != nil {
 			return nil, err
 		}
-		if number == 0 && !rotated(p.path, paths) {
+		if number == 0 && !hasRotatedCopy(p.path, paths) {
 			c.reports = append(c.reports, &Report{Node: p.path, Faults: []Fault{{p.path, 0, "the file is empty"}}, Crashes: []time.Time{}})
 		}
 	}
@@ -79,7 +79,7 @@ func Verify(paths []string) ([]*Report, error) {
 
 // hasRotatedCopy reports whether paths includes another generation of the file at path, such as
 // audit-N.log.1 for audit-N.log. If so, the file may legitimately be empty.
-func rotated(path string, paths []string) bool {
+func hasRotatedCopy(path string, paths []string) bool {
 	stem, _, ok := strings.Cut(filepath.Base(path), suffix)
 	return ok && slices.ContainsFunc(paths, func(other string) bool {
 		name := filepath.Base(other)
@@ -88,7 +88,7 @@ func rotated(path string, paths []string) bool {
 }
 
 // chainSet assigns lines to the logs that they belong to.
-type chains struct {
+type chainSet struct {
 	verifiers []*verifier
 	reports   []*Report
 }
@@ -97,7 +97,7 @@ type chains struct {
 //
 // Lines written by release 0.3.0 have no log ID. If the line or the chain has none, the line
 // belongs to the chain that its hash continues, or else to the chain with the same node name.
-func (c *chains) find(line []byte, w *written) *verifier {
+func (c *chainSet) verifierFor(line []byte, w *storedLine) *verifier {
 	var named *verifier
 	cut := bytes.LastIndex(line, []byte(chainKey))
 	for _, v := range c.verifiers {
@@ -107,8 +107,8 @@ func (c *chains) find(line []byte, w *written) *verifier {
 	}
 	for _, v := range c.verifiers {
 		switch {
-		case w.LogID != "" && v.LogID != "", v.Archive != inArchive(w):
-		case cut >= 0 && w.Seq == v.Last+1 && link(v.chain, line[:cut]) == w.ChainSum:
+		case w.LogID != "" && v.LogID != "", v.Archive != isArchived(w):
+		case cut >= 0 && w.Seq == v.Last+1 && chainHash(v.chain, line[:cut]) == w.ChainSum:
 			return v
 		case named == nil && (v.Node == w.Node || v.names[w.Node]):
 			named = v
@@ -118,14 +118,14 @@ func (c *chains) find(line []byte, w *written) *verifier {
 		return named
 	}
 	v := &verifier{
-		Report: &Report{Node: w.Node, Archive: inArchive(w), Faults: []Fault{}, Crashes: []time.Time{}},
+		Report: &Report{Node: w.Node, Archive: isArchived(w), Faults: []Fault{}, Crashes: []time.Time{}},
 		names:  map[string]bool{}, recent: map[uint64]uint64{}, seed: maphash.MakeSeed(),
 	}
 	c.verifiers, c.reports = append(c.verifiers, v), append(c.reports, v.Report)
 	return v
 }
 
-func inArchive(w *written) bool { return archiveName(w.LogID) != "" }
+func isArchived(w *storedLine) bool { return archiveName(w.LogID) != "" }
 
 // archiveName returns the directory name of the archive with the given ID, or "" for a log's ID.
 func archiveName(logID string) string {
@@ -142,51 +142,51 @@ func (r *Report) ArchiveName() string { return archiveName(r.LogID) }
 
 // fileHead holds the path of a file, and the node, log ID, sequence number and time of its first
 // line.
-type part struct {
+type fileHead struct {
 	path     string
 	node, id string
 	first    uint64
 	at       time.Time
 	// singleChain is set for a file written by a node, which holds exactly one chain.
-	single bool
+	singleChain bool
 }
 
 // sortFiles orders files by time. Files of the same node are ordered by sequence number, because
 // its clock may have jumped.
-func inOrder(paths []string) ([]part, error) {
-	var parts []part
+func sortFiles(paths []string) ([]fileHead, error) {
+	var parts []fileHead
 	for _, path := range paths {
-		p := part{path: path}
-		if err := lines(path, func(line []byte) bool {
-			w, _ := parse(line) // Verify reports a corrupt line later.
+		p := fileHead{path: path}
+		if err := scanLines(path, func(line []byte) bool {
+			w, _ := parseLine(line) // Verify reports a corrupt line later.
 			p.node, p.id, p.first, p.at = w.Node, w.LogID, w.Seq, w.Time
-			p.single = w.Event == EventFile && filepath.Base(path) == fileName(w.Seq)
+			p.singleChain = w.Event == EventFile && filepath.Base(path) == fileName(w.Seq)
 			return false
 		}); err != nil {
 			return nil, err
 		}
 		parts = append(parts, p)
 	}
-	slices.SortStableFunc(parts, func(a, b part) int { return a.at.Compare(b.at) })
-	sortGroups(parts, func(p part) string { return p.node })
-	sortGroups(parts, func(p part) string { return p.id })
+	slices.SortStableFunc(parts, func(a, b fileHead) int { return a.at.Compare(b.at) })
+	sortGroups(parts, func(p fileHead) string { return p.node })
+	sortGroups(parts, func(p fileHead) string { return p.id })
 	return parts, nil
 }
 
 // sortGroups sorts each group of files with the same non-empty key by sequence number, reusing the
 // positions that the group occupies.
-func sortGroups(parts []part, key func(part) string) {
+func sortGroups(parts []fileHead, key func(fileHead) string) {
 	places := map[string][]int{}
 	for i, p := range parts {
 		places[key(p)] = append(places[key(p)], i)
 	}
 	delete(places, "")
 	for _, at := range places {
-		var own []part
+		var own []fileHead
 		for _, i := range at {
 			own = append(own, parts[i])
 		}
-		slices.SortStableFunc(own, func(a, b part) int { return cmp.Compare(a.first, b.first) })
+		slices.SortStableFunc(own, func(a, b fileHead) int { return cmp.Compare(a.first, b.first) })
 		for n, i := range at {
 			parts[i] = own[n]
 		}
@@ -195,7 +195,7 @@ func sortGroups(parts []part, key func(part) string) {
 
 // duplicateWindow is the number of recent lines that a verifier recognizes as duplicates. After a
 // failure, a target can receive up to one batch twice.
-const remembered = 2 * shipLines
+const duplicateWindow = 2 * maxShipLines
 
 type verifier struct {
 	*Report
@@ -208,16 +208,16 @@ type verifier struct {
 	seed   maphash.Seed
 }
 
-func (v *verifier) fault(format string, args ...any) {
+func (v *verifier) addFault(format string, args ...any) {
 	if len(v.Faults) < maxFaults {
 		v.Faults = append(v.Faults, Fault{v.file, v.line, fmt.Sprintf(format, args...)})
 	}
 }
 
-func (v *verifier) next(line []byte, w *written, err error) {
+func (v *verifier) verifyLine(line []byte, w *storedLine, err error) {
 	cut := bytes.LastIndex(line, []byte(chainKey))
 	if err != nil || cut < 0 || w.Seq == 0 {
-		v.fault("not a complete audit log line")
+		v.addFault("not a complete audit log line")
 		return
 	}
 	text := maphash.Bytes(v.seed, line)
@@ -231,10 +231,10 @@ func (v *verifier) next(line []byte, w *written, err error) {
 		v.First, v.From = w.Seq, w.Time
 		before = w.Chain // the chain before this file; "" at the start of the log
 	case w.Seq <= v.Last:
-		v.fault("line number %d comes after number %d", w.Seq, v.Last)
+		v.addFault("line number %d comes after number %d", w.Seq, v.Last)
 		return
 	case w.Seq > v.Last+1:
-		v.fault("%d lines are missing before this line (numbers %d to %d)", w.Seq-v.Last-1, v.Last+1, w.Seq-1)
+		v.addFault("%d lines are missing before this line (numbers %d to %d)", w.Seq-v.Last-1, v.Last+1, w.Seq-1)
 		before = w.Chain
 	}
 	known := before != "" || w.Seq == 1
@@ -242,20 +242,20 @@ func (v *verifier) next(line []byte, w *written, err error) {
 	if v.Last == 0 && w.Event != EventFile {
 		known = false
 	}
-	if known && link(before, line[:cut]) != w.ChainSum {
-		v.fault("number %d was altered, or does not follow number %d", w.Seq, w.Seq-1)
+	if known && chainHash(before, line[:cut]) != w.ChainSum {
+		v.addFault("number %d was altered, or does not follow number %d", w.Seq, w.Seq-1)
 	}
 	v.Last, v.To, v.chain = w.Seq, w.Time, w.ChainSum
 	v.Node, v.LogID, v.names[w.Node] = w.Node, cmp.Or(w.LogID, v.LogID), true
 	v.recent[w.Seq] = text
-	delete(v.recent, w.Seq-remembered)
+	delete(v.recent, w.Seq-duplicateWindow)
 	switch {
 	case w.Event == EventDamage && w.Trimmed != nil:
-		v.fault("lines %d to %d of the log were altered or incomplete when their changes were archived", w.Trimmed.First, w.Trimmed.Last)
+		v.addFault("lines %d to %d of the log were altered or incomplete when their changes were archived", w.Trimmed.First, w.Trimmed.Last)
 	case w.Event == EventTrim && w.Trimmed != nil:
 		v.TrimmedThrough = w.Trimmed.Last
 		if w.Error != "" {
-			v.fault("the node deleted lines %d to %d, but could not archive their changes", w.Trimmed.First, w.Trimmed.Last)
+			v.addFault("the node deleted lines %d to %d, but could not archive their changes", w.Trimmed.First, w.Trimmed.Last)
 		}
 	case w.Event == EventGap:
 		v.Lost += w.Lost

@@ -14,7 +14,7 @@ import (
 // appendLegacy appends lines in the format of release 0.3.0, one for each node name.
 func appendLegacy(rows [][]byte, names ...string) [][]byte {
 	for _, name := range names {
-		var last tail
+		var last trailer
 		event := `"event":"file",`
 		if len(rows) > 0 {
 			_ = json.Unmarshal(rows[len(rows)-1], &last)
@@ -22,7 +22,7 @@ func appendLegacy(rows [][]byte, names ...string) [][]byte {
 		}
 		line := fmt.Appendf(nil, `{"version":"1","time":"2020-01-01T00:00:00Z","node":%q,%s"trigger":"audit","seq":%d`,
 			name, event, last.Seq+1)
-		rows = append(rows, fmt.Appendf(line, "%s%s\"}\n", chainKey, link(last.ChainSum, line)))
+		rows = append(rows, fmt.Appendf(line, "%s%s\"}\n", chainKey, chainHash(last.ChainSum, line)))
 	}
 	return rows
 }
@@ -37,7 +37,7 @@ func continueAs(t *testing.T, rows [][]byte, names ...string) [][]byte {
 	for _, name := range names {
 		l, err := Open(Config{Dir: filepath.Dir(path), Node: name})
 		must(t, err)
-		must(t, l.Changed(put("key")))
+		must(t, l.RecordChange(putEntry("key")))
 		must(t, l.Close())
 	}
 	return slices.Collect(bytes.Lines(readFile(t, path)))
@@ -67,13 +67,13 @@ func TestVerifyFollowsRenamedNode(t *testing.T) {
 	} {
 		for _, file := range []string{fileName(1), "received"} {
 			t.Run(c.name+"/"+file, func(t *testing.T) {
-				if r := verified(t, writeRows(t, file, c.rows)); len(r.Faults) > 0 || r.Lines != uint64(len(c.rows)) {
+				if r := verifySingleLog(t, writeRows(t, file, c.rows)); len(r.Faults) > 0 || r.Lines != uint64(len(c.rows)) {
 					t.Errorf("untouched log: %+v", r)
 				}
 				if !c.linked && file == "received" {
 					return
 				}
-				r := verified(t, writeRows(t, file, c.rows[:3], c.rows[5:]))
+				r := verifySingleLog(t, writeRows(t, file, c.rows[:3], c.rows[5:]))
 				if len(r.Faults) != 1 || !strings.Contains(r.Faults[0].What, "numbers 4 to 5") {
 					t.Errorf("lines 4 and 5 were removed, got %+v", r.Faults)
 				}
@@ -96,13 +96,13 @@ func TestVerifySeparatesNodesWithSameName(t *testing.T) {
 }
 
 func TestVerifyDetectsLinesRemovedWhileStopped(t *testing.T) {
-	l := open(t, Config{})
-	must(t, l.Changed(put("evidence")))
+	l := openLog(t, Config{})
+	must(t, l.RecordChange(putEntry("evidence")))
 	must(t, l.Close())
-	path := all(t, l)[0]
+	path := logFiles(t, l)[0]
 	must(t, os.WriteFile(path, bytes.Join(slices.Collect(bytes.Lines(readFile(t, path)))[:2], nil), 0o600))
-	must(t, open(t, Config{Dir: l.cfg.Dir}).Close())
-	if r := verified(t, all(t, l)); len(r.Faults) != 1 || !strings.Contains(r.Faults[0].What, "numbers 3 to 4") {
+	must(t, openLog(t, Config{Dir: l.cfg.Dir}).Close())
+	if r := verifySingleLog(t, logFiles(t, l)); len(r.Faults) != 1 || !strings.Contains(r.Faults[0].What, "numbers 3 to 4") {
 		t.Errorf("lines 3 and 4 were removed, got %+v", r.Faults)
 	}
 }

@@ -26,22 +26,22 @@ const (
 	// maxLine is the maximum size of a line in bytes. Targets accept messages of up to a megabyte.
 	maxLine = 900 << 10
 	// maxStoredLine is the maximum size of a line including its trailer.
-	maxWritten = maxLine + 1<<10
+	maxStoredLine = maxLine + 1<<10
 )
 
 // writer appends lines to the log files, adding a sequence number and a chain hash to each.
 type writer struct {
-	cfg    *Config
-	file   *os.File
-	locked *os.File // holds the directory lock
+	cfg       *Config
+	file      *os.File
+	lockedDir *os.File // holds the directory lock
 	// unwritten counts the lines that are queued while the disk is failing. It is nil until the
 	// files have been opened.
-	waiting *unwritten
-	id      string // the log ID, which append adds to each line
-	size    int64  // file size up to the end of the last complete line
-	seq     uint64 // sequence number of the last line
-	chain   string // chain hash of the last line
-	out     []byte
+	unwritten *unwrittenCounter
+	id        string // the log ID, which append adds to each line
+	size      int64  // file size up to the end of the last complete line
+	seq       uint64 // sequence number of the last line
+	chain     string // chain hash of the last line
+	out       []byte
 	// rotated, if not nil, is called after a full file has been replaced by a new one.
 	rotated func()
 	// complete is the value of Entry.Complete in line 1.
@@ -54,14 +54,14 @@ type writer struct {
 	}
 	// initialSeq is 1 plus the number of the last line that existed at startup, or 0 until the
 	// files have been opened.
-	found atomic.Uint64
+	initialSeq atomic.Uint64
 }
 
 func fileName(first uint64) string { return fmt.Sprintf("%s%012d%s", prefix, first, suffix) }
 
 // parseFileName returns the sequence number in the name of a log file, and reports whether the name
 // is valid.
-func firstOf(path string) (uint64, bool) {
+func parseFileName(path string) (uint64, bool) {
 	text, ours := strings.CutPrefix(filepath.Base(path), prefix)
 	text, ours2 := strings.CutSuffix(text, suffix)
 	n, err := strconv.ParseUint(text, 10, 64)
@@ -70,14 +70,14 @@ func firstOf(path string) (uint64, bool) {
 
 // listLogFiles returns the log files in dir, oldest first. It relies on ReadDir sorting the
 // fixed-width names.
-func files(dir string) ([]string, error) {
+func listLogFiles(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
 	var all []string
 	for _, e := range entries {
-		if _, ours := firstOf(e.Name()); ours && e.Type().IsRegular() {
+		if _, ours := parseFileName(e.Name()); ours && e.Type().IsRegular() {
 			all = append(all, filepath.Join(dir, e.Name()))
 		}
 	}
@@ -90,18 +90,18 @@ func (w *writer) open() error {
 	if err := w.lock(); err != nil {
 		return err
 	}
-	if w.waiting == nil {
+	if w.unwritten == nil {
 		var err error
-		if w.waiting, err = openUnwritten(w.cfg.Dir); err != nil {
+		if w.unwritten, err = openUnwrittenCounter(w.cfg.Dir); err != nil {
 			return err
 		}
 	}
-	clean, err := w.find(w.loadCheckpoint())
+	clean, err := w.openNewestFile(w.loadCheckpoint())
 	if err == nil {
-		err = w.own(&Entry{Event: EventStart, Clean: &clean})
+		err = w.writeEvent(&Entry{Event: EventStart, Clean: &clean})
 	}
 	if err == nil {
-		err = w.settle()
+		err = w.recordInheritedLoss()
 	}
 	if err == nil {
 		w.saveCheckpoint(EventStart)
@@ -115,19 +115,19 @@ func (w *writer) open() error {
 
 // recordInheritedLoss writes a gap event if the previous process was killed while lines were
 // queued.
-func (w *writer) settle() error {
-	if w.waiting.before > 0 {
-		if err := w.own(&Entry{Event: EventGap, Lost: w.waiting.before}); err != nil {
+func (w *writer) recordInheritedLoss() error {
+	if w.unwritten.inherited > 0 {
+		if err := w.writeEvent(&Entry{Event: EventGap, Lost: w.unwritten.inherited}); err != nil {
 			return err
 		}
-		w.waiting.before = 0
+		w.unwritten.inherited = 0
 	}
-	return w.waiting.say(0)
+	return w.unwritten.store(0)
 }
 
 // writeEvent writes a line about the log itself.
-func (w *writer) own(e *Entry) error {
-	e.Version, e.Deployment, e.Node, e.Time, e.Trigger = Version, w.cfg.Deployment, w.cfg.Node, w.cfg.Now().UTC(), Own
+func (w *writer) writeEvent(e *Entry) error {
+	e.Version, e.Deployment, e.Node, e.Time, e.Trigger = Version, w.cfg.Deployment, w.cfg.Node, w.cfg.Now().UTC(), Self
 	var line bytes.Buffer
 	if err := e.encode(&line); err != nil {
 		return err
@@ -138,14 +138,14 @@ func (w *writer) own(e *Entry) error {
 // openNewestFile opens the newest file and continues the chain after its last line, or after the
 // checkpoint saved if that is further ahead. clean reports whether the previous shutdown was clean
 // or the log is new.
-func (w *writer) find(saved tail) (clean bool, err error) {
-	all, err := files(w.cfg.Dir)
+func (w *writer) openNewestFile(saved trailer) (clean bool, err error) {
+	all, err := listLogFiles(w.cfg.Dir)
 	if err != nil {
 		return false, fmt.Errorf("audit: read directory: %w", err)
 	}
 	if len(all) == 0 {
 		w.resume(saved)
-		return saved.Seq == 0 || saved.Event == EventStop, w.begin()
+		return saved.Seq == 0 || saved.Event == EventStop, w.startFile()
 	}
 	newest := all[len(all)-1]
 	f, err := os.OpenFile(newest, os.O_RDWR|os.O_APPEND, 0)
@@ -156,7 +156,7 @@ func (w *writer) find(saved tail) (clean bool, err error) {
 	if err != nil {
 		return false, errors.Join(fmt.Errorf("audit: %w", err), f.Close())
 	}
-	first, _ := firstOf(newest)
+	first, _ := parseFileName(newest)
 	last, end, err := lastLine(f)
 	intact := err == nil && last.Seq > 0 && len(last.ChainSum) == 2*sha256.Size
 	switch {
@@ -171,43 +171,43 @@ func (w *writer) find(saved tail) (clean bool, err error) {
 	case info.Size() == 0 && saved.Seq >= first: // truncated while the node was stopped
 		w.file, w.size = f, 0
 		w.resume(saved)
-		return saved.Event == EventStop, w.header()
+		return saved.Event == EventStop, w.writeHeader()
 	case intact:
 		w.cfg.Logger.Warn("the last lines of the audit log were removed or moved while the node was stopped",
 			"file", newest, "ends_at", last.Seq, "expected", saved.Seq)
 		w.resume(saved)
 	default: // The end of the chain is unknown. Skip all numbers that the file can have used.
 		w.cfg.Logger.Error("newest audit log file is corrupt; starting a new file", "file", newest)
-		w.resume(tail{LogID: saved.LogID, Seq: max(saved.Seq, first+uint64(info.Size()))}) //nolint:gosec // a size
+		w.resume(trailer{LogID: saved.LogID, Seq: max(saved.Seq, first+uint64(info.Size()))}) //nolint:gosec // a size
 	}
 	if err := f.Close(); err != nil {
 		return false, fmt.Errorf("audit: %w", err)
 	}
-	return intact && saved.Event == EventStop, w.begin()
+	return intact && saved.Event == EventStop, w.startFile()
 }
 
 // resume makes the next line follow last. It generates a log ID if there is none yet.
-func (w *writer) resume(last tail) {
+func (w *writer) resume(last trailer) {
 	w.id, w.seq, w.chain = cmp.Or(last.LogID, w.id, rand.Text()[:idLength]), last.Seq, last.ChainSum
-	w.found.CompareAndSwap(0, last.Seq+1)
+	w.initialSeq.CompareAndSwap(0, last.Seq+1)
 }
 
 // trailer holds the fields that link a line into the hash chain.
-type tail struct {
-	Event    string `json:"event"`
-	LogID    string `json:"logid"`
-	Seq      uint64 `json:"seq"`
-	ChainSum string `json:"chain"`
-	Original *tail  `json:"original,omitempty"` // see storedLine.Original
+type trailer struct {
+	Event    string   `json:"event"`
+	LogID    string   `json:"logid"`
+	Seq      uint64   `json:"seq"`
+	ChainSum string   `json:"chain"`
+	Original *trailer `json:"original,omitempty"` // see storedLine.Original
 }
 
 // lastLine returns the trailer and the end offset of the last complete line of f.
-func lastLine(f *os.File) (t tail, end int64, err error) {
+func lastLine(f *os.File) (t trailer, end int64, err error) {
 	info, err := f.Stat()
 	if err != nil {
 		return t, 0, err
 	}
-	from := max(0, info.Size()-maxWritten-1)
+	from := max(0, info.Size()-maxStoredLine-1)
 	b, err := io.ReadAll(io.NewSectionReader(f, from, info.Size()-from))
 	if err != nil {
 		return t, 0, err
@@ -221,14 +221,14 @@ func lastLine(f *os.File) (t tail, end int64, err error) {
 }
 
 // startFile starts a new file, whose header repeats the current chain hash.
-func (w *writer) begin() error {
+func (w *writer) startFile() error {
 	f, err := os.OpenFile(filepath.Join(w.cfg.Dir, fileName(w.seq+1)), os.O_CREATE|os.O_RDWR|os.O_APPEND|os.O_TRUNC, 0o640)
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)
 	}
 	old, size := w.file, w.size
 	w.file, w.size = f, 0
-	if err := w.header(); err != nil {
+	if err := w.writeHeader(); err != nil {
 		w.file, w.size = old, size
 		return errors.Join(err, f.Close(), os.Remove(f.Name()))
 	}
@@ -243,8 +243,8 @@ func (w *writer) begin() error {
 
 // writeHeader writes a line that repeats the chain hash, so that the lines after it can be verified
 // independently.
-func (w *writer) header() error {
-	return w.own(&Entry{Event: EventFile, Chain: w.chain, Complete: w.complete && w.seq == 0})
+func (w *writer) writeHeader() error {
+	return w.writeEvent(&Entry{Event: EventFile, Chain: w.chain, Complete: w.complete && w.seq == 0})
 }
 
 // checkSize handles a file whose size another program has changed. If the file was emptied, as by
@@ -260,10 +260,10 @@ func (w *writer) checkSize() error {
 		return err
 	case info.Size() == 0:
 		w.size = 0
-		return w.header()
+		return w.writeHeader()
 	}
 	w.cfg.Logger.Warn("another program has changed the current file of the audit log; starting a new file", "file", w.file.Name())
-	return w.begin()
+	return w.startFile()
 }
 
 // write appends lines, first rotating the file if it is full.
@@ -277,7 +277,7 @@ func (w *writer) write(lines []byte) error {
 		return err
 	}
 	if w.size >= w.cfg.fileBytes {
-		if err := w.begin(); err != nil {
+		if err := w.startFile(); err != nil {
 			return err
 		}
 		if w.rotated != nil {
@@ -298,13 +298,13 @@ func (w *writer) append(lines []byte) error {
 		out = append(append(out, `,"logid":"`...), w.id...)
 		out = append(out, `","seq":`...)
 		out = strconv.AppendUint(out, seq, 10)
-		chain = link(chain, out[begin:])
+		chain = chainHash(chain, out[begin:])
 		out = append(out, chainKey...)
 		out = append(append(out, chain...), "\"}\n"...)
 	}
 	w.out = out
 	if _, err := w.file.Write(out); err != nil {
-		return errors.Join(err, w.cutExcess())
+		return errors.Join(err, w.truncateToLastLine())
 	}
 	w.before.size, w.before.seq, w.before.chain = w.size, w.seq, w.chain
 	w.size += int64(len(out))
@@ -313,14 +313,14 @@ func (w *writer) append(lines []byte) error {
 }
 
 // undoAppend reverts the last append.
-func (w *writer) takeBack() error {
+func (w *writer) undoAppend() error {
 	w.size, w.seq, w.chain = w.before.size, w.before.seq, w.before.chain
-	return w.cutExcess()
+	return w.truncateToLastLine()
 }
 
 // truncateToLastLine removes the bytes after the last complete line. It does not extend a file that
 // another program has truncated.
-func (w *writer) cutExcess() error {
+func (w *writer) truncateToLastLine() error {
 	info, err := w.file.Stat()
 	if err != nil || info.Size() <= w.size {
 		return err
@@ -331,7 +331,7 @@ func (w *writer) cutExcess() error {
 // lock locks the directory, so that a second process cannot corrupt the log. It succeeds if the
 // file system does not support locks.
 func (w *writer) lock() error {
-	if w.locked != nil {
+	if w.lockedDir != nil {
 		return nil
 	}
 	if err := os.MkdirAll(w.cfg.Dir, 0o750); err != nil {
@@ -344,15 +344,15 @@ func (w *writer) lock() error {
 	if errors.Is(syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		return errors.Join(fmt.Errorf("audit: another process is using the audit log directory %s; each node needs its own directory", w.cfg.Dir), dir.Close())
 	}
-	w.locked = dir
+	w.lockedDir = dir
 	return nil
 }
 
 // chainHash returns the chain hash of line, given the hash of the previous line.
-func link(before string, line []byte) string {
+func chainHash(prev string, line []byte) string {
 	h := sha256.New()
-	_, _ = io.WriteString(h, before) // never fails
-	_, _ = h.Write(line)             // never fails
+	_, _ = io.WriteString(h, prev) // never fails
+	_, _ = h.Write(line)           // never fails
 	return hex.EncodeToString(h.Sum(nil))
 }
 
@@ -364,7 +364,7 @@ func (w *writer) sync() error {
 	if errIs == nil && errWas == nil && os.SameFile(is, was) {
 		return err
 	}
-	return errors.Join(err, w.begin())
+	return errors.Join(err, w.startFile())
 }
 
 func (w *writer) close() (err error) {
@@ -374,12 +374,12 @@ func (w *writer) close() (err error) {
 		}
 		err = errors.Join(err, w.file.Close())
 	}
-	if w.waiting != nil {
-		err = errors.Join(err, w.waiting.file.Close())
+	if w.unwritten != nil {
+		err = errors.Join(err, w.unwritten.file.Close())
 	}
-	if w.locked != nil {
+	if w.lockedDir != nil {
 		// Unlock explicitly, because a child process that is starting may share the descriptor.
-		err = errors.Join(err, syscall.Flock(int(w.locked.Fd()), syscall.LOCK_UN), w.locked.Close())
+		err = errors.Join(err, syscall.Flock(int(w.lockedDir.Fd()), syscall.LOCK_UN), w.lockedDir.Close())
 	}
 	return err
 }

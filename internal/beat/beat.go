@@ -14,18 +14,18 @@ import (
 // NextTick returns the time until the wall clock next reaches a multiple of interval. If that is
 // less than half an interval away, it skips to the following tick. The result never exceeds 1.5
 // intervals, even if the clock is adjusted.
-func In(every time.Duration) time.Duration { return after(time.Now(), every) }
+func NextTick(interval time.Duration) time.Duration { return untilNextTick(time.Now(), interval) }
 
-func after(now time.Time, every time.Duration) time.Duration {
-	left := every - time.Duration(now.UnixNano())%every
-	if left < every/2 {
-		left += every
+func untilNextTick(now time.Time, interval time.Duration) time.Duration {
+	left := interval - time.Duration(now.UnixNano())%interval
+	if left < interval/2 {
+		left += interval
 	}
 	return left
 }
 
 // Sleep waits for d. It returns ctx.Err() if ctx is done first.
-func Pause(ctx context.Context, d time.Duration) error {
+func Sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return ctx.Err()
 	}
@@ -41,7 +41,7 @@ func Pause(ctx context.Context, d time.Duration) error {
 
 // Signal does a non-blocking send on c, which should have a buffer of one. It has no effect if a
 // signal is already pending.
-func Poke(c chan<- struct{}) {
+func Signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

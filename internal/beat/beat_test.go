@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestAllFallTogether(t *testing.T) {
+func TestTicksAlignToWallClock(t *testing.T) {
 	full := time.Unix(1_800_000_000, 0)
 	for _, c := range []struct{ past, want time.Duration }{
 		{0, time.Second},
@@ -14,7 +14,7 @@ func TestAllFallTogether(t *testing.T) {
 		{501 * time.Millisecond, 1499 * time.Millisecond},
 		{time.Second - 1, time.Second + 1},
 	} {
-		if got := after(full.Add(c.past), time.Second); got != c.want {
+		if got := untilNextTick(full.Add(c.past), time.Second); got != c.want {
 			t.Errorf("%v past the second: %v, want %v", c.past, got, c.want)
 		}
 	}

@@ -2,7 +2,7 @@ package browsertest
 
 // finderScript defines helpers that find visible elements by their accessible name: aria-label,
 // label, placeholder or text. If a dialog is open, only its elements are considered.
-const finder = `globalThis.findByName = (name, kinds) => {
+const finderScript = `globalThis.findByName = (name, kinds) => {
 	const nameOf = (e) => (e.getAttribute('aria-label') ?? e.labels?.[0]?.innerText ?? e.innerText ?? '').replace(/\s+/g, ' ').trim();
 	const scope = document.querySelector('dialog[open]') ?? document;
 	const all = [...scope.querySelectorAll(kinds)].filter((e) => e.checkVisibility() && !e.disabled);
@@ -23,8 +23,8 @@ globalThis.stillPlace = async (name, kinds) => {
 };`
 
 const (
-	buttons = "button, a, summary, input[type=checkbox], input[type=radio]"
-	inputs  = "input, textarea, select"
+	buttonSelector = "button, a, summary, input[type=checkbox], input[type=radio]"
+	inputSelector  = "input, textarea, select"
 )
 
 // Click clicks a button, link or checkbox with the mouse. It waits until the element is visible,
@@ -34,7 +34,7 @@ func (p *Page) Click(name string) {
 	// hit is undefined if the click loaded another page
 	for hit := false; !hit; p.Eval("globalThis.hit !== false", &hit) {
 		place := struct{ X, Y float64 }{}
-		p.Until("globalThis.place = await stillPlace(" + quote(name) + ", " + quote(buttons) + ")")
+		p.WaitUntil("globalThis.place = await stillPlace(" + quote(name) + ", " + quote(buttonSelector) + ")")
 		p.Eval("globalThis.place", &place)
 		for _, kind := range []string{"mousePressed", "mouseReleased"} {
 			p.call("Input.dispatchMouseEvent", values{"type": kind, "x": place.X, "y": place.Y, "button": "left", "clickCount": 1}, nil)
@@ -45,17 +45,17 @@ func (p *Page) Click(name string) {
 // Fill replaces the text of a field as if a user had typed it.
 func (p *Page) Fill(name, text string) {
 	p.t.Helper()
-	at := "findByName(" + quote(name) + ", " + quote(inputs) + ")"
-	p.Until(at)
+	at := "findByName(" + quote(name) + ", " + quote(inputSelector) + ")"
+	p.WaitUntil(at)
 	p.Eval("(() => { const e = "+at+"; e.focus(); e.select?.(); })()", nil)
 	p.call("Input.insertText", values{"text": text}, nil)
 }
 
 // SelectOption selects the first option of a field whose text starts with option.
-func (p *Page) Choose(name, option string) {
+func (p *Page) SelectOption(name, option string) {
 	p.t.Helper()
-	at := "findByName(" + quote(name) + ", " + quote(inputs) + ")"
-	p.Until("[..." + at + ".options].some((o) => o.text.startsWith(" + quote(option) + "))")
+	at := "findByName(" + quote(name) + ", " + quote(inputSelector) + ")"
+	p.WaitUntil("[..." + at + ".options].some((o) => o.text.startsWith(" + quote(option) + "))")
 	p.Eval("(() => { const e = "+at+"; e.value = [...e.options].find((o) => o.text.startsWith("+quote(option)+")).value; e.dispatchEvent(new Event('change', {bubbles: true})); })()", nil)
 }
 
@@ -71,10 +71,10 @@ func (p *Page) Press(key string, code int) {
 }
 
 // SetFiles sets the files of the file input that matches selector.
-func (p *Page) Files(selector string, files ...string) {
+func (p *Page) SetFiles(selector string, files ...string) {
 	p.t.Helper()
-	p.Until("document.querySelector(" + quote(selector) + ")")
-	var e evaluated
+	p.WaitUntil("document.querySelector(" + quote(selector) + ")")
+	var e evalResult
 	p.call("Runtime.evaluate", values{"expression": "document.querySelector(" + quote(selector) + ")"}, &e)
 	p.call("DOM.setFileInputFiles", values{"objectId": e.Result.ObjectID, "files": files}, nil)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // Timeout is the maximum time that a test waits for one step in the browser.
-const Patience = time.Minute
+const Timeout = time.Minute
 
 // Browser is a running browser.
 type Browser struct {
@@ -30,10 +30,10 @@ type Browser struct {
 
 // BrowserEnvVar is the environment variable that selects the browser. The value "firefox" selects
 // Firefox, and any other selects Chromium.
-const Choice = "TEST_BROWSER"
+const BrowserEnvVar = "TEST_BROWSER"
 
 // findExecutable returns the path of the first installed program in names, or "".
-func find(names ...string) string {
+func findExecutable(names ...string) string {
 	for _, name := range names {
 		if path, err := exec.LookPath(name); name != "" && err == nil {
 			return path
@@ -46,9 +46,9 @@ func find(names ...string) string {
 // test, or fails it in CI.
 func Start(t *testing.T) *Browser {
 	t.Helper()
-	name, path, start := "Chromium", find(os.Getenv("CHROMIUM"), "chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"), startChromium
-	if os.Getenv(Choice) == "firefox" {
-		name, path, start = "Firefox", find("firefox-esr", "firefox"), startFirefox
+	name, path, start := "Chromium", findExecutable(os.Getenv("CHROMIUM"), "chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"), startChromium
+	if os.Getenv(BrowserEnvVar) == "firefox" {
+		name, path, start = "Firefox", findExecutable("firefox-esr", "firefox"), startFirefox
 	}
 	if path == "" {
 		if os.Getenv("CI_MUST_RUN") != "" {
@@ -67,7 +67,7 @@ func Start(t *testing.T) *Browser {
 		shared.browser = start(t, path, shared.dir)
 	}
 	shared.users++
-	t.Cleanup(shared.leave)
+	t.Cleanup(shared.release)
 	b := *shared.browser
 	if name == "Chromium" { // Firefox uses one download directory for all pages
 		b.downloads = filepath.Join(shared.dir, "downloads", strings.ReplaceAll(t.Name(), "/", "-"))
@@ -77,9 +77,9 @@ func Start(t *testing.T) *Browser {
 
 // shared is the browser used by all concurrently running tests, because starting one takes longer
 // than most tests. Their pages are isolated from each other.
-var shared running
+var shared sharedBrowser
 
-type running struct {
+type sharedBrowser struct {
 	mu      sync.Mutex
 	browser *Browser
 	dir     string
@@ -87,7 +87,7 @@ type running struct {
 }
 
 // release drops a reference to the browser and closes it after the last test.
-func (r *running) leave() {
+func (r *sharedBrowser) release() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.users--; r.users > 0 {
@@ -98,7 +98,7 @@ func (r *running) leave() {
 	_ = os.RemoveAll(r.dir)
 }
 
-func (b *Browser) must(t *testing.T, session, method string, params values, result any) {
+func (b *Browser) mustCall(t *testing.T, session, method string, params values, result any) {
 	t.Helper()
 	if err := b.call(session, method, params, result); err != nil {
 		t.Fatal(err)
@@ -107,10 +107,10 @@ func (b *Browser) must(t *testing.T, session, method string, params values, resu
 
 // WaitForDownload waits until the named file has been downloaded and opens it. It also matches
 // names in which the browser replaced characters with underscores.
-func (b *Browser) Saved(t *testing.T, name string) *os.File {
+func (b *Browser) WaitForDownload(t *testing.T, name string) *os.File {
 	t.Helper()
-	for end := time.Now().Add(Patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if written := b.downloaded(name); written != "" {
+	for end := time.Now().Add(Timeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		if written := b.findDownload(name); written != "" {
 			f, err := os.Open(filepath.Join(b.downloads, written))
 			if err != nil {
 				t.Fatal(err)
@@ -124,7 +124,7 @@ func (b *Browser) Saved(t *testing.T, name string) *os.File {
 
 // findDownload searches the events for a completed download and returns its file name, or "" if
 // there is none.
-func (b *Browser) downloaded(name string) string {
+func (b *Browser) findDownload(name string) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	names := map[string]string{}

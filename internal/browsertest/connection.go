@@ -17,10 +17,10 @@ type message struct {
 	Method  string          `json:"method,omitempty"`
 	Params  json.RawMessage `json:"params,omitempty"`
 	Result  json.RawMessage `json:"result,omitempty"`
-	Error   *failure        `json:"error,omitempty"`
+	Error   *protocolError  `json:"error,omitempty"`
 }
 
-type failure struct {
+type protocolError struct {
 	Message string `json:"message"`
 }
 
@@ -29,33 +29,33 @@ type connection struct {
 	send func(text []byte) error
 
 	mu      sync.Mutex
-	last    int
-	waiting map[int]chan message
+	lastID  int
+	pending map[int]chan message
 	events  []message
 }
 
 // connect returns a connection that writes commands with send, and reads responses and events from
 // next until it fails.
 func connect(send func(text []byte) error, next func() (message, error)) *connection {
-	c := &connection{send: send, waiting: map[int]chan message{}}
-	go c.read(next)
+	c := &connection{send: send, pending: map[int]chan message{}}
+	go c.readLoop(next)
 	return c
 }
 
-func (c *connection) read(next func() (message, error)) {
+func (c *connection) readLoop(next func() (message, error)) {
 	for {
 		m, err := next()
 		c.mu.Lock()
 		if err != nil { // the browser has exited
-			for _, answer := range c.waiting {
+			for _, answer := range c.pending {
 				close(answer)
 			}
-			c.waiting = nil
+			c.pending = nil
 			c.mu.Unlock()
 			return
 		}
-		if answer := c.waiting[m.ID]; answer != nil {
-			delete(c.waiting, m.ID)
+		if answer := c.pending[m.ID]; answer != nil {
+			delete(c.pending, m.ID)
 			answer <- m
 		} else {
 			c.events = append(c.events, m)
@@ -73,13 +73,13 @@ func (c *connection) call(session, method string, params values, result any) err
 	}
 	answer := make(chan message, 1)
 	c.mu.Lock()
-	if c.waiting == nil {
+	if c.pending == nil {
 		c.mu.Unlock()
 		return errors.New(method + ": browser has exited")
 	}
-	c.last++
-	c.waiting[c.last] = answer
-	text, err = json.Marshal(message{ID: c.last, Session: session, Method: method, Params: text})
+	c.lastID++
+	c.pending[c.lastID] = answer
+	text, err = json.Marshal(message{ID: c.lastID, Session: session, Method: method, Params: text})
 	if err == nil {
 		err = c.send(text)
 	}
@@ -98,7 +98,7 @@ func (c *connection) call(session, method string, params values, result any) err
 			return json.Unmarshal(m.Result, result)
 		}
 		return nil
-	case <-time.After(Patience):
+	case <-time.After(Timeout):
 		return errors.New(method + ": timed out waiting for the browser")
 	}
 }

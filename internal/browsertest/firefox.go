@@ -17,7 +17,7 @@ import (
 // firefoxPrefs holds the preferences of the test profile. Focus test mode makes unfocused windows
 // behave like focused ones. The proxy address is deliberately unreachable, so the browser can
 // connect only to localhost.
-const settings = `user_pref("focusmanager.testmode", true);
+const firefoxPrefs = `user_pref("focusmanager.testmode", true);
 user_pref("dom.disable_window_flip", false);
 user_pref("ui.prefersReducedMotion", 1);
 user_pref("layout.css.prefers-color-scheme.content-override", 1);
@@ -36,19 +36,19 @@ type firefox struct{ *connection }
 
 func startFirefox(t *testing.T, path, dir string) *Browser {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(dir, "user.js"), []byte(settings), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "user.js"), []byte(firefoxPrefs), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(path, "--headless", "--no-remote", "--profile", dir, "--remote-debugging-port", "0", "about:blank")
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	s, err := listening(filepath.Join(dir, "WebDriverBiDiServer.json"))
+	s, err := dialWhenReady(filepath.Join(dir, "WebDriverBiDiServer.json"))
 	if err != nil {
 		_ = cmd.Process.Kill()
 		t.Fatal(err)
 	}
-	f := firefox{connect(s.send, func() (message, error) { return incoming(s) })}
+	f := firefox{connect(s.send, func() (message, error) { return readBiDiMessage(s) })}
 	b := &Browser{connection: f.connection, call: f.call, process: cmd, downloads: filepath.Join(dir, "downloads")}
 	for _, first := range []struct {
 		method string
@@ -67,8 +67,8 @@ func startFirefox(t *testing.T, path, dir string) *Browser {
 
 // dialWhenReady waits until the browser has written its listening address to file, and connects to
 // it.
-func listening(file string) (*socket, error) {
-	for end := time.Now().Add(Patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+func dialWhenReady(file string) (*socket, error) {
+	for end := time.Now().Add(Timeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		var at struct {
 			Host string `json:"ws_host"`
 			Port int    `json:"ws_port"`
@@ -82,10 +82,10 @@ func listening(file string) (*socket, error) {
 
 // canceledDownloadMessage is part of the error that Firefox logs when a service worker download is
 // aborted. Chromium logs nothing in that case.
-const canceled = "A ServiceWorker intercepted the request"
+const canceledDownloadMessage = "A ServiceWorker intercepted the request"
 
 // readBiDiMessage reads the next response or event and converts it to the DevTools format.
-func incoming(s *socket) (m message, err error) {
+func readBiDiMessage(s *socket) (m message, err error) {
 	text, err := s.receive()
 	if err != nil {
 		return m, err
@@ -106,22 +106,22 @@ func incoming(s *socket) (m message, err error) {
 	}
 	m.ID, m.Result = in.ID, in.Result
 	if in.Error != "" {
-		m.Error = &failure{Message: in.Error + ": " + in.Message}
+		m.Error = &protocolError{Message: in.Error + ": " + in.Message}
 	}
 	switch p := in.Params; in.Method {
 	case "log.entryAdded":
-		if p.Level == "error" && !strings.Contains(p.Text, canceled) {
+		if p.Level == "error" && !strings.Contains(p.Text, canceledDownloadMessage) {
 			m.Method, m.Session, m.Params = "Runtime.exceptionThrown", p.Source.Context, text
 		}
 	case "browsingContext.downloadEnd":
 		if p.Status == "complete" {
-			m.Method, m.Params = "Browser.downloadProgress", encoded(values{"guid": p.Navigation, "suggestedFilename": filepath.Base(p.Filepath), "state": "completed"})
+			m.Method, m.Params = "Browser.downloadProgress", mustMarshal(values{"guid": p.Navigation, "suggestedFilename": filepath.Base(p.Filepath), "state": "completed"})
 		}
 	}
 	return m, nil
 }
 
-func encoded(v any) json.RawMessage {
+func mustMarshal(v any) json.RawMessage {
 	text, err := json.Marshal(v)
 	if err != nil { // this package passes only encodable values
 		panic(err)
@@ -191,10 +191,10 @@ func (f firefox) call(session, method string, params values, result any) error {
 			_, err = f.evaluate(session, "new Promise((done) => { const look = (n) => document.hasFocus() || !n ? done() : (window.focus(), setTimeout(look, 10, n - 1)); look(200); })")
 		}
 		if err == nil {
-			err = do("input.performActions", values{"actions": []values{action(params)}}, nil)
+			err = do("input.performActions", values{"actions": []values{inputAction(params)}}, nil)
 		}
 	case "Input.dispatchMouseEvent":
-		err = do("input.performActions", values{"actions": []values{action(params)}}, nil)
+		err = do("input.performActions", values{"actions": []values{inputAction(params)}}, nil)
 	case "Page.enable", "Runtime.enable", "Log.enable", "DOM.enable", "Browser.setDownloadBehavior":
 	default:
 		err = errors.New("command not supported in Firefox: " + method)
@@ -202,18 +202,18 @@ func (f firefox) call(session, method string, params values, result any) error {
 	if err != nil || result == nil {
 		return err
 	}
-	return json.Unmarshal(encoded(out), result)
+	return json.Unmarshal(mustMarshal(out), result)
 }
 
 // specialKeys maps the names of non-printing keys to their WebDriver codes.
-var keys = map[string]string{"Tab": "\ue004", "Enter": "\ue007", "Escape": "\ue00c", "ArrowLeft": "\ue012", "ArrowUp": "\ue013", "ArrowRight": "\ue014", "ArrowDown": "\ue015"}
+var specialKeys = map[string]string{"Tab": "\ue004", "Enter": "\ue007", "Escape": "\ue00c", "ArrowLeft": "\ue012", "ArrowUp": "\ue013", "ArrowRight": "\ue014", "ArrowDown": "\ue015"}
 
 // inputAction converts a DevTools mouse or keyboard event to a WebDriver action.
-func action(params values) values {
+func inputAction(params values) values {
 	kind := params["type"].(string)
 	if key, ok := params["key"].(string); ok {
-		if keys[key] != "" {
-			key = keys[key]
+		if specialKeys[key] != "" {
+			key = specialKeys[key]
 		}
 		return values{"type": "key", "id": "keyboard", "actions": []values{{"type": kind, "value": key}}}
 	}
@@ -225,23 +225,23 @@ func action(params values) values {
 }
 
 // remoteValue is a JavaScript value as serialized by BiDi.
-type remote struct {
+type remoteValue struct {
 	Type     string
 	Value    json.RawMessage
 	SharedID string
 }
 
 // toJSONValue converts r to a plain JSON value.
-func (r remote) plain() any {
+func (r remoteValue) toJSONValue() any {
 	switch r.Type {
 	case "string", "number", "boolean":
 		return r.Value
 	case "array":
-		var list []remote
+		var list []remoteValue
 		_ = json.Unmarshal(r.Value, &list) // a missing list stays empty
 		all := make([]any, len(list))
 		for i, item := range list {
-			all[i] = item.plain()
+			all[i] = item.toJSONValue()
 		}
 		return all
 	case "object":
@@ -250,9 +250,9 @@ func (r remote) plain() any {
 		all := map[string]any{}
 		for _, pair := range pairs {
 			var name string
-			var value remote
+			var value remoteValue
 			if json.Unmarshal(pair[0], &name) == nil && json.Unmarshal(pair[1], &value) == nil {
-				all[name] = value.plain()
+				all[name] = value.toJSONValue()
 			}
 		}
 		return all
@@ -263,7 +263,7 @@ func (r remote) plain() any {
 // evaluate evaluates an expression and returns the result in the format of Runtime.evaluate.
 func (f firefox) evaluate(session, expression string) (values, error) {
 	var got struct {
-		Result           remote
+		Result           remoteValue
 		ExceptionDetails *struct{ Text string }
 	}
 	err := f.connection.call("", "script.evaluate", values{"expression": expression, "target": values{"context": session}, "awaitPromise": true, "userActivation": true}, &got)
@@ -274,7 +274,7 @@ func (f firefox) evaluate(session, expression string) (values, error) {
 		return values{"exceptionDetails": values{"exception": values{"description": got.ExceptionDetails.Text}}}, nil
 	}
 	result := values{"objectId": got.Result.SharedID}
-	if value := got.Result.plain(); value != nil {
+	if value := got.Result.toJSONValue(); value != nil {
 		result["value"] = value
 	}
 	return values{"result": result}, nil

@@ -17,19 +17,21 @@ type Page struct {
 }
 
 // WithTest returns a copy of p that reports failures to t, for use in a subtest.
-func (p *Page) With(t *testing.T) *Page { return &Page{t: t, browser: p.browser, session: p.session} }
+func (p *Page) WithTest(t *testing.T) *Page {
+	return &Page{t: t, browser: p.browser, session: p.session}
+}
 
 // Open opens a URL in a new, isolated tab.
 func (b *Browser) Open(t *testing.T, address string) *Page {
 	t.Helper()
 	var context struct{ BrowserContextID string }
-	b.must(t, "", "Target.createBrowserContext", nil, &context)
-	b.must(t, "", "Browser.setDownloadBehavior", values{"behavior": "allow", "downloadPath": b.downloads, "browserContextId": context.BrowserContextID, "eventsEnabled": true}, nil)
+	b.mustCall(t, "", "Target.createBrowserContext", nil, &context)
+	b.mustCall(t, "", "Browser.setDownloadBehavior", values{"behavior": "allow", "downloadPath": b.downloads, "browserContextId": context.BrowserContextID, "eventsEnabled": true}, nil)
 	return b.openIn(t, context.BrowserContextID, address)
 }
 
 // OpenSiblingTab opens a URL in a new tab that shares cookies and storage with p.
-func (p *Page) Beside(address string) *Page {
+func (p *Page) OpenSiblingTab(address string) *Page {
 	p.t.Helper()
 	var target struct {
 		TargetInfo struct{ BrowserContextID string }
@@ -41,26 +43,26 @@ func (p *Page) Beside(address string) *Page {
 func (b *Browser) openIn(t *testing.T, context, address string) *Page {
 	t.Helper()
 	var target struct{ TargetID string }
-	b.must(t, "", "Target.createTarget", values{"url": "about:blank", "browserContextId": context}, &target)
+	b.mustCall(t, "", "Target.createTarget", values{"url": "about:blank", "browserContextId": context}, &target)
 	var attached struct{ SessionID string }
-	b.must(t, "", "Target.attachToTarget", values{"targetId": target.TargetID, "flatten": true}, &attached)
+	b.mustCall(t, "", "Target.attachToTarget", values{"targetId": target.TargetID, "flatten": true}, &attached)
 	p := &Page{t: t, browser: b, session: attached.SessionID}
 	for _, domain := range []string{"Page", "Runtime", "Log", "DOM"} {
 		p.call(domain+".enable", nil, nil)
 	}
-	p.Look("light", 1280, 800)
-	p.call("Page.addScriptToEvaluateOnNewDocument", values{"source": finder}, nil)
+	p.SetAppearance("light", 1280, 800)
+	p.call("Page.addScriptToEvaluateOnNewDocument", values{"source": finderScript}, nil)
 	p.call("Page.navigate", values{"url": address}, nil)
 	return p
 }
 
 func (p *Page) call(method string, params values, result any) {
 	p.t.Helper()
-	p.browser.must(p.t, p.session, method, params, result)
+	p.browser.mustCall(p.t, p.session, method, params, result)
 }
 
 // SetAppearance sets the color scheme ("light" or "dark") and the window size.
-func (p *Page) Look(theme string, width, height int) {
+func (p *Page) SetAppearance(theme string, width, height int) {
 	p.t.Helper()
 	p.call("Emulation.setDeviceMetricsOverride", values{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
 	p.call("Emulation.setEmulatedMedia", values{"features": []values{{"name": "prefers-color-scheme", "value": theme}, {"name": "prefers-reduced-motion", "value": "reduce"}}}, nil)
@@ -83,7 +85,7 @@ func (p *Page) Screenshot(file string) {
 }
 
 // evalResult is the response to Runtime.evaluate.
-type evaluated struct {
+type evalResult struct {
 	Result struct {
 		Value    json.RawMessage
 		ObjectID string
@@ -94,8 +96,8 @@ type evaluated struct {
 }
 
 // tryEval is like Eval, but returns a description of any error instead of failing the test.
-func (p *Page) try(expression string, result any) (failure string) {
-	var e evaluated
+func (p *Page) tryEval(expression string, result any) (failure string) {
+	var e evalResult
 	if err := p.browser.call(p.session, "Runtime.evaluate", values{"expression": expression, "awaitPromise": true, "returnByValue": true, "userGesture": true}, &e); err != nil {
 		return err.Error()
 	}
@@ -114,35 +116,35 @@ func (p *Page) try(expression string, result any) (failure string) {
 // which may be nil.
 func (p *Page) Eval(expression string, result any) {
 	p.t.Helper()
-	if failure := p.try(expression, result); failure != "" {
+	if failure := p.tryEval(expression, result); failure != "" {
 		p.t.Fatalf("%s: %s", expression, failure)
 	}
 }
 
 // WaitUntil waits until an expression is true.
-func (p *Page) Until(expression string) {
+func (p *Page) WaitUntil(expression string) {
 	p.t.Helper()
 	failure := ""
-	for end := time.Now().Add(Patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(Timeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		done := false
-		if failure = p.try("(async () => !!("+expression+"))()", &done); done {
+		if failure = p.tryEval("(async () => !!("+expression+"))()", &done); done {
 			return
 		}
 	}
 	text := ""
-	p.try("document.body.innerText", &text)
-	p.t.Fatalf("timed out waiting for: %s %s\nPage text:\n%s\nErrors: %s", expression, failure, text, p.Problems())
+	p.tryEval("document.body.innerText", &text)
+	p.t.Fatalf("timed out waiting for: %s %s\nPage text:\n%s\nErrors: %s", expression, failure, text, p.Errors())
 }
 
 // WaitForText waits until the page shows text.
-func (p *Page) See(text string) {
+func (p *Page) WaitForText(text string) {
 	p.t.Helper()
-	p.Until("document.body.innerText.includes(" + quote(text) + ")")
+	p.WaitUntil("document.body.innerText.includes(" + quote(text) + ")")
 }
 
 // Errors returns the page's script errors and Content-Security-Policy violations. It ignores HTTP
 // error responses.
-func (p *Page) Problems() (all []string) {
+func (p *Page) Errors() (all []string) {
 	p.browser.mu.Lock()
 	defer p.browser.mu.Unlock()
 	for _, e := range p.browser.events {
@@ -165,10 +167,10 @@ func quote(text string) string {
 }
 
 // ForceReload reloads a page that prompts before unloading, and accepts the prompt.
-func (p *Page) ReloadAnyway() {
+func (p *Page) ForceReload() {
 	p.t.Helper()
 	p.Eval("setTimeout(() => location.reload())", nil)
-	for end := time.Now().Add(Patience); p.browser.call(p.session, "Page.handleJavaScriptDialog", values{"accept": true}, nil) != nil; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(Timeout); p.browser.call(p.session, "Page.handleJavaScriptDialog", values{"accept": true}, nil) != nil; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			p.t.Fatal("page did not prompt before unloading")
 		}
@@ -176,14 +178,14 @@ func (p *Page) ReloadAnyway() {
 }
 
 // SetTimeZone sets the time zone, such as America/New_York.
-func (p *Page) Zone(name string) {
+func (p *Page) SetTimeZone(name string) {
 	p.t.Helper()
 	p.call("Emulation.setTimezoneOverride", values{"timezoneId": name}, nil)
 }
 
 // SetLanguages sets the browser's preferred languages, such as "de-DE,en". It affects pages that
 // are loaded afterwards.
-func (p *Page) Prefer(languages string) {
+func (p *Page) SetLanguages(languages string) {
 	p.t.Helper()
 	var agent string
 	p.Eval("navigator.userAgent", &agent)

@@ -35,30 +35,30 @@ func dial(address, path string) (*socket, error) {
 }
 
 const (
-	last   = 0x80 // marks the final frame of a message
-	text   = 0x01
-	ended  = 0x08
-	masked = 0x80
+	finBit  = 0x80 // marks the final frame of a message
+	opText  = 0x01
+	opClose = 0x08
+	maskBit = 0x80
 )
 
 // maskByte is repeated to form the masking key of client frames. Masking only protects against
 // faulty proxies, so a constant is sufficient here, but Firefox rejects an all-zero key.
-const mask = 1
+const maskByte = 1
 
 // send writes a text message as a single masked frame.
 func (s *socket) send(message []byte) error {
-	frame := []byte{last | text}
+	frame := []byte{finBit | opText}
 	switch n := len(message); {
 	case n < 126:
-		frame = append(frame, masked|byte(n))
+		frame = append(frame, maskBit|byte(n))
 	case n < 1<<16:
-		frame = binary.BigEndian.AppendUint16(append(frame, masked|126), uint16(n))
+		frame = binary.BigEndian.AppendUint16(append(frame, maskBit|126), uint16(n))
 	default:
-		frame = binary.BigEndian.AppendUint64(append(frame, masked|127), uint64(n))
+		frame = binary.BigEndian.AppendUint64(append(frame, maskBit|127), uint64(n))
 	}
-	frame = append(frame, mask, mask, mask, mask)
+	frame = append(frame, maskByte, maskByte, maskByte, maskByte)
 	for _, b := range message {
-		frame = append(frame, b^mask)
+		frame = append(frame, b^maskByte)
 	}
 	_, err := s.Write(frame)
 	return err
@@ -83,11 +83,11 @@ func (s *socket) receive() (message []byte, err error) {
 		if _, err := io.ReadFull(s.in, part); err != nil {
 			return nil, err
 		}
-		if head[0]&0x0f == ended {
+		if head[0]&0x0f == opClose {
 			return nil, io.EOF
 		}
 		message = append(message, part...)
-		if head[0]&last != 0 {
+		if head[0]&finBit != 0 {
 			return message, nil
 		}
 	}

@@ -13,14 +13,14 @@ import (
 const (
 	// contentionDelay is how long a request waits before it first calls OnContention. Most requests
 	// are granted sooner.
-	crowdedAfter = 200 * time.Millisecond
+	contentionDelay = 200 * time.Millisecond
 	// contentionInterval is the interval between further calls.
-	crowdedEvery = time.Second
+	contentionInterval = time.Second
 	// congestionStart and congestionEnd are divisors of Config.MaxWait. While the oldest waiter has
 	// waited between MaxWait/congestionStart and MaxWait/congestionEnd, grants alternate between
 	// the oldest and the newest waiter, because the queue may be full of clients that will stall in
 	// turn. After that, the oldest waiters are close to timing out and have priority again.
-	jamFrom, jamUntil = 10, 2
+	congestionStart, congestionEnd = 10, 2
 )
 
 // Config configures a Budget.
@@ -28,22 +28,22 @@ type Config struct {
 	// Bytes is the total size of the budget.
 	Bytes int64
 	// TryLimit is the usage up to which TryAcquire succeeds. Zero disables TryAcquire.
-	Ahead int64
+	TryLimit int64
 	// MaxWait is how long Acquire waits. Zero means until the context is done.
-	Patience time.Duration
+	MaxWait time.Duration
 	// OnContention, if not nil, is called by each waiting request after a short delay and then
 	// every second, so that the owner can free memory.
-	Crowded func()
+	OnContention func()
 }
 
 // Budget limits the number of bytes in use. Requests are granted in arrival order, so that small
 // ones do not starve large ones. Under congestion, every second grant goes to the newest request.
 type Budget struct {
-	cfg    Config
-	mu     sync.Mutex
-	used   int64
-	queue  list.List // of *waiter
-	newest bool      // under congestion, the next grant goes to the newest waiter
+	cfg        Config
+	mu         sync.Mutex
+	used       int64
+	queue      list.List // of *waiter
+	newestNext bool      // under congestion, the next grant goes to the newest waiter
 }
 
 type waiter struct {
@@ -79,23 +79,23 @@ func (b *Budget) Acquire(ctx context.Context, n int64) error {
 	default:
 		b.queue.Remove(place)
 	}
-	b.serve()
+	b.grantWaiters()
 	return err
 }
 
 func (b *Budget) wait(ctx context.Context, w *waiter) error {
 	var expired, tick <-chan time.Time
 	var again func()
-	if b.cfg.Patience > 0 {
-		timer := time.NewTimer(b.cfg.Patience)
+	if b.cfg.MaxWait > 0 {
+		timer := time.NewTimer(b.cfg.MaxWait)
 		defer timer.Stop()
 		expired = timer.C
 	}
-	if b.cfg.Crowded != nil {
-		ticker := time.NewTicker(crowdedAfter)
+	if b.cfg.OnContention != nil {
+		ticker := time.NewTicker(contentionDelay)
 		defer ticker.Stop()
 		tick = ticker.C
-		again = func() { ticker.Reset(crowdedEvery) }
+		again = func() { ticker.Reset(contentionInterval) }
 	}
 	for {
 		select {
@@ -103,9 +103,9 @@ func (b *Budget) wait(ctx context.Context, w *waiter) error {
 			return nil
 		case <-tick:
 			again()
-			b.cfg.Crowded()
+			b.cfg.OnContention()
 		case <-expired:
-			return kind.New(kind.Unavailable, "timed out waiting for memory after %v", b.cfg.Patience)
+			return kind.New(kind.Unavailable, "timed out waiting for memory after %v", b.cfg.MaxWait)
 		case <-ctx.Done():
 			return kind.Wrap(kind.Canceled, ctx.Err(), "waiting for memory")
 		}
@@ -114,10 +114,10 @@ func (b *Budget) wait(ctx context.Context, w *waiter) error {
 
 // TryAcquire reserves n bytes if no request is waiting and usage stays within Config.TryLimit. It
 // reports whether it succeeded.
-func (b *Budget) Try(n int64) bool {
+func (b *Budget) TryAcquire(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.spares(n) {
+	if !b.hasSpare(n) {
 		return false
 	}
 	b.used += n
@@ -125,19 +125,19 @@ func (b *Budget) Try(n int64) bool {
 }
 
 // CanAcquire reports whether TryAcquire(n) would currently succeed.
-func (b *Budget) Leaves(n int64) bool {
+func (b *Budget) CanAcquire(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.spares(n)
+	return b.hasSpare(n)
 }
 
-func (b *Budget) spares(n int64) bool {
-	return b.queue.Len() == 0 && b.used+n <= min(b.cfg.Ahead, b.cfg.Bytes)
+func (b *Budget) hasSpare(n int64) bool {
+	return b.queue.Len() == 0 && b.used+n <= min(b.cfg.TryLimit, b.cfg.Bytes)
 }
 
 // ForceAcquire reserves n bytes even if that exceeds the budget. It is for the few requests that
 // others depend on to make progress.
-func (b *Budget) Force(n int64) {
+func (b *Budget) ForceAcquire(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used += n
@@ -148,7 +148,7 @@ func (b *Budget) Release(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used -= n
-	b.serve()
+	b.grantWaiters()
 }
 
 // InUse returns the number of reserved bytes.
@@ -160,24 +160,24 @@ func (b *Budget) InUse() int64 {
 
 func (b *Budget) fits(n int64) bool { return b.used+min(n, b.cfg.Bytes) <= b.cfg.Bytes }
 
-func (b *Budget) serve() {
+func (b *Budget) grantWaiters() {
 	for b.queue.Len() > 0 {
-		e, jam := b.queue.Front(), b.jam()
-		if jam && b.newest {
+		e, congested := b.queue.Front(), b.isCongested()
+		if congested && b.newestNext {
 			e = b.queue.Back()
 		}
 		w := e.Value.(*waiter)
 		if !b.fits(w.bytes) {
 			return
 		}
-		b.newest = jam && !b.newest
+		b.newestNext = congested && !b.newestNext
 		b.used += w.bytes
 		b.queue.Remove(e)
 		close(w.ready)
 	}
 }
 
-func (b *Budget) jam() bool {
+func (b *Budget) isCongested() bool {
 	waited := time.Since(b.queue.Front().Value.(*waiter).since)
-	return waited > b.cfg.Patience/jamFrom && waited < b.cfg.Patience/jamUntil
+	return waited > b.cfg.MaxWait/congestionStart && waited < b.cfg.MaxWait/congestionEnd
 }

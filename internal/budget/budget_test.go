@@ -14,9 +14,9 @@ import (
 	"holdfast/internal/kind"
 )
 
-func TestUseStaysWithinBytes(t *testing.T) {
+func TestUsageStaysWithinLimit(t *testing.T) {
 	const limit = 100
-	b := New(Config{Bytes: limit, Patience: time.Minute})
+	b := New(Config{Bytes: limit, MaxWait: time.Minute})
 	var held, most atomic.Int64
 	var wg sync.WaitGroup
 	for range 32 {
@@ -42,10 +42,10 @@ func TestUseStaysWithinBytes(t *testing.T) {
 }
 
 // An Acquire that times out or is canceled must not leak any bytes.
-func TestWaitingEnds(t *testing.T) {
+func TestAcquireTimeoutAndCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
-		b := New(Config{Bytes: 10, Patience: 3500 * time.Millisecond, Crowded: func() { calls++ }})
+		b := New(Config{Bytes: 10, MaxWait: 3500 * time.Millisecond, OnContention: func() { calls++ }})
 		// An oversized request is granted when nothing is in use.
 		if err := b.Acquire(t.Context(), 1000); err != nil {
 			t.Fatal(err)
@@ -68,7 +68,7 @@ func TestWaitingEnds(t *testing.T) {
 // Small requests must not overtake a large one.
 func TestServedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := New(Config{Bytes: 10, Patience: time.Minute})
+		b := New(Config{Bytes: 10, MaxWait: time.Minute})
 		_ = b.Acquire(t.Context(), 9)
 		var order []int64
 		for _, n := range []int64{10, 1} {
@@ -90,14 +90,14 @@ func TestServedInOrder(t *testing.T) {
 
 // A new request behind a congested queue is granted second, unless the old requests are about to
 // time out.
-func TestNewestHasItsTurnInJam(t *testing.T) {
+func TestCongestionAlternatesWithNewest(t *testing.T) {
 	for waited, want := range map[time.Duration][]int{
 		time.Second:      {0, 1, 2, 3, 4},
 		5 * time.Second:  {0, 4, 1, 3, 2},
 		20 * time.Second: {0, 1, 2, 3, 4},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := New(Config{Bytes: 1, Patience: 30 * time.Second})
+			b := New(Config{Bytes: 1, MaxWait: 30 * time.Second})
 			_ = b.Acquire(t.Context(), 1)
 			var order []int
 			for i := range want {
@@ -124,11 +124,11 @@ func TestNewestHasItsTurnInJam(t *testing.T) {
 
 // Requests are granted in arrival order, usage stays within the limit, and canceled waiters leak
 // nothing.
-func TestTheBudgetIsFairAndExact(t *testing.T) {
+func TestFairnessAndAccounting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := New(Config{Bytes: 10, Ahead: 10})
+		b := New(Config{Bytes: 10, TryLimit: 10})
 		ctx, cancel := context.WithCancel(context.Background())
-		if err := b.Acquire(ctx, 10); err != nil || b.Try(1) {
+		if err := b.Acquire(ctx, 10); err != nil || b.TryAcquire(1) {
 			t.Fatal("not exact")
 		}
 		var order []int
@@ -148,7 +148,7 @@ func TestTheBudgetIsFairAndExact(t *testing.T) {
 		}
 		b.Release(2)
 		synctest.Wait()
-		if len(order) != 0 || b.Try(1) {
+		if len(order) != 0 || b.TryAcquire(1) {
 			t.Fatal("a small one overtook a large one")
 		}
 		cancel()
@@ -166,34 +166,34 @@ func TestTheBudgetIsFairAndExact(t *testing.T) {
 			t.Fatalf("%d in use", b.InUse())
 		}
 		b.Release(100)
-		if b.InUse() != 0 || !b.Try(10) {
+		if b.InUse() != 0 || !b.TryAcquire(10) {
 			t.Fatal("the budget leaked bytes")
 		}
 	})
 }
 
 // A waiter calls OnContention after a short delay and then every second, until memory is freed.
-func TestWhoWaitsForMemorySaysSo(t *testing.T) {
+func TestWaiterReportsContention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began, calls := time.Now(), 0
 		var b *Budget
-		b = New(Config{Bytes: 1, Patience: time.Minute, Crowded: func() {
+		b = New(Config{Bytes: 1, MaxWait: time.Minute, OnContention: func() {
 			if calls++; calls == 3 {
 				b.Release(1)
 			}
 		}})
-		b.Force(1)
-		if err := b.Acquire(t.Context(), 1); err != nil || time.Since(began) != crowdedAfter+2*crowdedEvery || calls != 3 {
+		b.ForceAcquire(1)
+		if err := b.Acquire(t.Context(), 1); err != nil || time.Since(began) != contentionDelay+2*contentionInterval || calls != 3 {
 			t.Errorf("%v after %v and %d calls", err, time.Since(began), calls)
 		}
 	})
 }
 
-func TestAWaiterThatIsServedAndLeavesGivesBack(t *testing.T) {
+func TestCancelRacingWithGrantReleases(t *testing.T) {
 	for range 50 {
 		synctest.Test(t, func(t *testing.T) {
-			b := New(Config{Bytes: 1, Ahead: 1})
-			b.Force(1)
+			b := New(Config{Bytes: 1, TryLimit: 1})
+			b.ForceAcquire(1)
 			ctx, cancel := context.WithCancel(context.Background())
 			served := make(chan error, 1)
 			go func() { served <- b.Acquire(ctx, 1) }()

@@ -11,8 +11,8 @@ import (
 // Meter measures how fast a request body arrives. A Sender embeds it, and other goroutines may
 // query it.
 type Meter struct {
-	Got  atomic.Int64
-	Late atomic.Bool // the body was too slow; further reads fail
+	BytesRead atomic.Int64
+	Aborted   atomic.Bool // the body was too slow; further reads fail
 
 	// waited is the total duration of completed reads. since is the start time of the read in
 	// progress, or 0. Both are in nanoseconds.
@@ -21,20 +21,20 @@ type Meter struct {
 
 // Measure reads from r into p, and records the byte count and the time spent waiting.
 func (m *Meter) Measure(r io.Reader, p []byte, now time.Time) (int, error) {
-	if m.Late.Load() {
+	if m.Aborted.Load() {
 		return 0, kind.New(kind.RequestTimeout, "the client sent data too slowly while other requests were waiting for memory")
 	}
 	m.since.Store(now.UnixNano())
 	n, err := r.Read(p)
 	m.since.Store(0)
 	m.waited.Add(int64(time.Since(now)))
-	m.Got.Add(int64(n))
+	m.BytesRead.Add(int64(n))
 	return n, err
 }
 
 // Pace returns the progress so far. It is safe to call concurrently with Measure.
 func (m *Meter) Pace(now time.Time) Pace {
-	p := Pace{Bytes: m.Got.Load(), Waited: time.Duration(m.waited.Load())}
+	p := Pace{Bytes: m.BytesRead.Load(), Waited: time.Duration(m.waited.Load())}
 	if since := m.since.Load(); since != 0 {
 		p.Waited += time.Duration(now.UnixNano() - since)
 	}

@@ -10,14 +10,14 @@ import (
 const (
 	// minRate is the minimum upload rate, in bytes per second, while other requests are waiting for
 	// memory.
-	leastRate = 64 << 10
+	minRate = 64 << 10
 	// defaultGracePeriod is the default for Senders.GracePeriod.
-	defaultSlowFor = 5 * time.Second
+	defaultGracePeriod = 5 * time.Second
 	// packetSize is the typical payload of one network packet, in bytes.
-	packet = 1460
+	packetSize = 1460
 	// contentionResetDelay is how long no request must have waited for a period of contention to
 	// end.
-	crowdedGap = 3 * time.Second
+	contentionResetDelay = 3 * time.Second
 	// maxDoublings limits the uploads aborted per call to 1,024.
 	maxDoublings = 10
 )
@@ -26,7 +26,7 @@ const (
 type Sender interface {
 	Pace(now time.Time) Pace
 	// Abort interrupts the read in progress and makes further reads fail.
-	End()
+	Abort()
 }
 
 // Pace holds the number of body bytes received and the time spent waiting for the client.
@@ -40,12 +40,12 @@ type Pace struct {
 type Senders struct {
 	// GracePeriod is how long the server waits for a client before it checks the client's rate. The
 	// default is 5 s.
-	SlowFor time.Duration
+	GracePeriod time.Duration
 
 	mu  sync.Mutex
 	all map[Sender]Pace // progress at the last successful rate check
 
-	crowdedSince, crowdedAt time.Time // start and latest report of the current contention
+	contendedSince, lastContended time.Time // start and latest report of the current contention
 }
 
 // Add starts tracking b.
@@ -76,25 +76,25 @@ func (s *Senders) Len() int {
 // request that is waiting for memory calls it once per second. It aborts one upload at first, and
 // doubles that number for each second of contention, because a slow upload may hold far less memory
 // than the waiter needs.
-func (s *Senders) EndSlowest(now time.Time) {
+func (s *Senders) AbortSlowest(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	most := s.share(now)
-	slow := s.slow(now)
+	limit := s.abortLimit(now)
+	slow := s.findSlow(now)
 	slices.SortFunc(slow, func(a, b slowBody) int { return cmp.Compare(a.rate, b.rate) })
-	for _, b := range slow[:min(len(slow), most)] {
+	for _, b := range slow[:min(len(slow), limit)] {
 		delete(s.all, b.Sender)
-		b.End()
+		b.Abort()
 	}
 }
 
 // abortLimit records contention at now, and returns how many uploads one call may abort.
-func (s *Senders) share(now time.Time) int {
-	if now.Sub(s.crowdedAt) > crowdedGap {
-		s.crowdedSince = now
+func (s *Senders) abortLimit(now time.Time) int {
+	if now.Sub(s.lastContended) > contentionResetDelay {
+		s.contendedSince = now
 	}
-	s.crowdedAt = now
-	return 1 << min(now.Sub(s.crowdedSince)/time.Second, maxDoublings)
+	s.lastContended = now
+	return 1 << min(now.Sub(s.contendedSince)/time.Second, maxDoublings)
 }
 
 type slowBody struct {
@@ -103,15 +103,15 @@ type slowBody struct {
 }
 
 // findSlow returns the uploads that are too slow, and records the progress of the others.
-func (s *Senders) slow(now time.Time) (list []slowBody) {
-	long := now.Sub(s.crowdedSince) >= s.slowFor()
+func (s *Senders) findSlow(now time.Time) (list []slowBody) {
+	long := now.Sub(s.contendedSince) >= s.baseGracePeriod()
 	for b, before := range s.all {
 		pace := b.Pace(now)
 		waited, bytes := pace.Waited-before.Waited, pace.Bytes-before.Bytes
-		if waited < s.patience(long, bytes) {
+		if waited < s.gracePeriodFor(long, bytes) {
 			continue
 		}
-		if rate := float64(bytes) / waited.Seconds(); rate >= leastRate {
+		if rate := float64(bytes) / waited.Seconds(); rate >= minRate {
 			s.all[b] = pace
 		} else {
 			list = append(list, slowBody{b, rate})
@@ -123,14 +123,14 @@ func (s *Senders) slow(now time.Time) (list []slowBody) {
 // gracePeriodFor returns the grace period for a client that has sent the given number of bytes. It
 // is shorter under sustained contention. Freed memory may go to more slow uploads, and each round
 // of them must not cost a full grace period.
-func (s *Senders) patience(crowdedLong bool, bytes int64) time.Duration {
+func (s *Senders) gracePeriodFor(sustained bool, bytes int64) time.Duration {
 	switch {
-	case !crowdedLong:
-		return s.slowFor()
-	case bytes < packet: // Nothing has arrived since the packet with the headers.
-		return s.slowFor() / 5
+	case !sustained:
+		return s.baseGracePeriod()
+	case bytes < packetSize: // Nothing has arrived since the packet with the headers.
+		return s.baseGracePeriod() / 5
 	}
-	return s.slowFor() * 2 / 5
+	return s.baseGracePeriod() * 2 / 5
 }
 
-func (s *Senders) slowFor() time.Duration { return cmp.Or(s.SlowFor, defaultSlowFor) }
+func (s *Senders) baseGracePeriod() time.Duration { return cmp.Or(s.GracePeriod, defaultGracePeriod) }

@@ -19,9 +19,9 @@ var pools [len(classes)]sync.Pool
 
 // Get returns a buffer of n bytes with arbitrary contents.
 func Get(n int) *[]byte {
-	class := classOf(n)
-	if hostile {
-		return hostileGet(class, n)
+	class := sizeClass(n)
+	if poisoning {
+		return poisoningGet(class, n)
 	}
 	if class < len(classes) {
 		if b, ok := pools[class].Get().(*[]byte); ok {
@@ -35,9 +35,9 @@ func Get(n int) *[]byte {
 
 // Put returns a buffer obtained from Get to the pool. Its length may have changed.
 func Put(b *[]byte) {
-	class := classOf(cap(*b))
-	if hostile {
-		hostilePut(class, b)
+	class := sizeClass(cap(*b))
+	if poisoning {
+		poisoningPut(class, b)
 		return
 	}
 	if class < len(classes) && classes[class]*Align == cap(*b) {
@@ -47,7 +47,7 @@ func Put(b *[]byte) {
 
 // sizeClass returns the smallest class that holds n bytes, or len(classes) if n is too large to be
 // pooled.
-func classOf(n int) int {
+func sizeClass(n int) int {
 	for c, pages := range classes {
 		if n <= pages*Align {
 			return c
@@ -58,7 +58,7 @@ func classOf(n int) int {
 
 // Size returns the capacity of the buffer that Get returns for n bytes.
 func Size(n int) int {
-	if c := classOf(n); c < len(classes) {
+	if c := sizeClass(n); c < len(classes) {
 		return classes[c] * Align
 	}
 	return (n + Align - 1) / Align * Align

@@ -41,8 +41,8 @@ func TestSealedChunksFitTheirClass(t *testing.T) {
 	}
 }
 
-func TestLastReturnedIsNextTaken(t *testing.T) {
-	needHostile(t)
+func TestBuffersReusedInLIFOOrder(t *testing.T) {
+	requirePoisoning(t)
 	for _, n := range []int{100, 50_000, 2 << 20} { // No other test in this package runs concurrently.
 		a, b := Get(n), Get(n)
 		first, last := &(*a)[0], &(*b)[0]
@@ -54,13 +54,13 @@ func TestLastReturnedIsNextTaken(t *testing.T) {
 	}
 }
 
-func TestReturnedBuffersHoldGarbage(t *testing.T) {
-	needHostile(t)
+func TestPutPoisonsBuffer(t *testing.T) {
+	requirePoisoning(t)
 	b := Get(100)
 	clear(*b)
 	kept := (*b)[:100]
 	Put(b)
-	if kept[0] != garbage[0] || kept[99] != garbage[0] {
+	if kept[0] != poisonPage[0] || kept[99] != poisonPage[0] {
 		t.Errorf("a returned buffer holds %x", kept)
 	}
 }
@@ -81,7 +81,7 @@ func TestNextOwnerDoesNotRace(t *testing.T) {
 }
 
 // misuseCases returns ways to misuse the pool, each with the strings expected in the crash output.
-func faults() map[string]struct {
+func misuseCases() map[string]struct {
 	commit func()
 	words  []string
 } {
@@ -134,8 +134,8 @@ func faults() map[string]struct {
 }
 
 // requirePoisoning skips the test if poisoning is disabled.
-func needHostile(t *testing.T) {
-	if !hostile {
+func requirePoisoning(t *testing.T) {
+	if !poisoning {
 		t.Skip("poisoning is disabled when benchmarks run")
 	}
 }
@@ -148,10 +148,10 @@ func TestFaultsEndTheProcess(t *testing.T) {
 	const variable = "HOLDFAST_BUFFER_FAULT"
 	if name := os.Getenv(variable); name != "" {
 		defer func() { _ = recover() }()
-		faults()[name].commit()
+		misuseCases()[name].commit()
 		return
 	}
-	for name, f := range faults() {
+	for name, f := range misuseCases() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cmd := exec.Command(os.Args[0], "-test.run=^TestFaultsEndTheProcess$")

@@ -15,13 +15,13 @@ const (
 	// maxReturns and minReturns limit the number of Put calls tracked per size class.
 	// maxQuarantineBytes limits the total size of their buffers.
 	maxReturns, minReturns = 64, 4
-	maxResting             = 8 << 20
+	maxQuarantineBytes     = 8 << 20
 
 	stackDepth = 24
 )
 
 // poisonPage is the pattern that returned buffers are filled with.
-var garbage = func() (page [Align]byte) {
+var poisonPage = func() (page [Align]byte) {
 	for i := range page {
 		page[i] = 0xDB
 	}
@@ -30,65 +30,65 @@ var garbage = func() (page [Align]byte) {
 
 // quarantines holds the returned buffers of each size class. It is unused unless poisoning is
 // enabled.
-var shelves [len(classes)]shelf
+var quarantines [len(classes)]quarantine
 
 // mode is set by the linker: -ldflags=-X=holdfast/internal/buffer.mode=hostile. Unlike a build tag,
 // that does not recompile the packages that import this one.
 var mode string
 
 // poisoning is enabled by mode, and in test binaries that do not run benchmarks.
-var hostile = func() bool {
+var poisoning = func() bool {
 	bench := func(arg string) bool { return strings.HasPrefix(arg, "-test.bench=") }
 	return mode == "hostile" || testing.Testing() && !slices.ContainsFunc(os.Args, bench)
 }()
 
 // Poisoning reports whether buffers are poisoned to detect ownership bugs.
-func Hostile() bool { return hostile }
+func Poisoning() bool { return poisoning }
 
 // poisoningGet implements Get when poisoning is enabled. It reuses the most recently returned
 // buffer.
-func hostileGet(class, n int) *[]byte {
+func poisoningGet(class, n int) *[]byte {
 	if class < len(classes) {
-		if r := shelves[class].pop(); r.rests {
-			acquire(r.full)
-			r.check()
+		if r := quarantines[class].pop(); r.isFree {
+			raceAcquire(r.full)
+			r.checkUnmodified()
 			b := r.full[:n] // Use a new slice header, since the previous owner may still point to the old one.
 			return &b
 		}
 	}
 	full := New(Size(n))
-	fill(full)
+	fillPoison(full)
 	b := full[:n]
 	return &b
 }
 
 // poisoningPut implements Put when poisoning is enabled. It terminates the process on a double Put.
-func hostilePut(class int, b *[]byte) {
-	r := returned{slice: b, full: (*b)[:cap(*b)], rests: true}
+func poisoningPut(class int, b *[]byte) {
+	r := freedBuffer{slice: b, full: (*b)[:cap(*b)], isFree: true}
 	runtime.Callers(3, r.stack[:])
 	if class == len(classes) {
-		fill(r.full)
+		fillPoison(r.full)
 		return
 	}
 	if classes[class]*Align != len(r.full) || uintptr(unsafe.Pointer(unsafe.SliceData(r.full)))%Align != 0 {
-		Fail("Put of a %d-byte buffer that Get did not return, called from\n%s", len(r.full), r.by())
+		Fatalf("Put of a %d-byte buffer that Get did not return, called from\n%s", len(r.full), r.formatStack())
 	}
-	first, old := shelves[class].push(r)
+	first, old := quarantines[class].push(r)
 	if first.slice != nil {
-		Fail("buffer of %d bytes was returned twice, first by\n%s\nand then by\n%s", len(r.full), first.by(), r.by())
+		Fatalf("buffer of %d bytes was returned twice, first by\n%s\nand then by\n%s", len(r.full), first.formatStack(), r.formatStack())
 	}
-	if old.rests {
-		acquire(old.full)
-		old.check()
+	if old.isFree {
+		raceAcquire(old.full)
+		old.checkUnmodified()
 	}
 }
 
 // Poison marks the contents of b as invalid, for memory that is reused without the pool. If
 // poisoning is enabled, it overwrites b with the poison pattern.
-func Spoil(b []byte) {
-	if hostile {
-		fill(b)
-		mark(b)
+func Poison(b []byte) {
+	if poisoning {
+		fillPoison(b)
+		markWritten(b)
 	}
 }
 
@@ -97,40 +97,40 @@ func Spoil(b []byte) {
 // instrument.
 //
 //go:norace
-func fill(b []byte) {
+func fillPoison(b []byte) {
 	for ; len(b) >= Align; b = b[Align:] {
-		*(*[Align]byte)(b) = garbage
+		*(*[Align]byte)(b) = poisonPage
 	}
 	for i := range b {
-		b[i] = garbage[i]
+		b[i] = poisonPage[i]
 	}
 }
 
 // Fatalf terminates the process because of an ownership bug. It panics on a new goroutine, so that
 // the caller cannot recover.
-func Fail(format string, args ...any) {
+func Fatalf(format string, args ...any) {
 	go panic("buffer: " + fmt.Sprintf(format, args...))
 	select {}
 }
 
 // freedBuffer records one call to Put.
-type returned struct {
-	slice *[]byte
-	full  []byte // nil once the buffer has a new owner
-	rests bool   // the buffer has no owner
-	stack [stackDepth]uintptr
+type freedBuffer struct {
+	slice  *[]byte
+	full   []byte // nil once the buffer has a new owner
+	isFree bool   // the buffer has no owner
+	stack  [stackDepth]uintptr
 }
 
 // checkUnmodified terminates the process if the buffer was modified after Put.
-func (r *returned) check() {
-	at := changed(r.full)
+func (r *freedBuffer) checkUnmodified() {
+	at := firstModifiedByte(r.full)
 	if at < 0 {
-		mark(r.full)
+		markWritten(r.full)
 		return
 	}
 	found := fmt.Sprintf("%x", r.full[at:min(at+32, len(r.full))])
-	mark(r.full) // lets the race detector identify the writer
-	Fail("buffer of %d bytes was written to after Put, at offset %d: %s. It was returned by\n%s", len(r.full), at, found, r.by())
+	markWritten(r.full) // lets the race detector identify the writer
+	Fatalf("buffer of %d bytes was written to after Put, at offset %d: %s. It was returned by\n%s", len(r.full), at, found, r.formatStack())
 }
 
 // firstModifiedByte returns the index of the first byte that differs from the poison pattern, or
@@ -138,15 +138,15 @@ func (r *returned) check() {
 // would instrument array comparisons.
 //
 //go:norace
-func changed(full []byte) int {
-	page := garbage
+func firstModifiedByte(full []byte) int {
+	page := poisonPage
 	want := unsafe.String(&page[0], Align)
 	for at := 0; at < len(full); at += Align {
 		if unsafe.String(&full[at], Align) == want {
 			continue
 		}
-		for i := range garbage {
-			if full[at+i] != garbage[i] {
+		for i := range poisonPage {
+			if full[at+i] != poisonPage[i] {
 				return at + i
 			}
 		}
@@ -155,7 +155,7 @@ func changed(full []byte) int {
 }
 
 // formatStack returns the stack trace of the Put call.
-func (r *returned) by() string {
+func (r *freedBuffer) formatStack() string {
 	var s strings.Builder
 	frames := runtime.CallersFrames(r.stack[:])
 	for {
@@ -172,56 +172,56 @@ func (r *returned) by() string {
 // quarantine is a ring of the most recently returned buffers of one size class. It is hidden from
 // the race detector, because its lock would order all buffer uses and so mask races that exist in
 // production.
-type shelf struct {
+type quarantine struct {
 	mu   sync.Mutex
-	ring [maxReturns]returned
+	ring [maxReturns]freedBuffer
 	last int // index of the most recent entry
 }
 
 // quarantineLen returns how many Put calls are tracked for buffers of the given size.
-func limit(size int) int { return max(minReturns, min(maxReturns, maxResting/size)) }
+func quarantineLen(size int) int { return max(minReturns, min(maxReturns, maxQuarantineBytes/size)) }
 
 // push poisons a buffer and stores it, evicting the oldest entry, which it returns as old. If the
 // buffer was already returned, push leaves it untouched and returns the earlier entry as first.
 //
 //go:norace
-func (s *shelf) push(r returned) (first, old returned) {
-	ignoreSync()
-	defer heedSync()
+func (s *quarantine) push(r freedBuffer) (first, old freedBuffer) {
+	raceDisable()
+	defer raceEnable()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.ring {
 		was := &s.ring[i]
-		if was.slice == r.slice || was.rests && unsafe.SliceData(was.full) == unsafe.SliceData(r.full) {
-			return *was, returned{}
+		if was.slice == r.slice || was.isFree && unsafe.SliceData(was.full) == unsafe.SliceData(r.full) {
+			return *was, freedBuffer{}
 		}
 	}
-	fill(r.full)
-	mark(r.full)
-	heedSync()
-	release(r.full)
-	ignoreSync()
-	s.last = (s.last + 1) % limit(len(r.full))
+	fillPoison(r.full)
+	markWritten(r.full)
+	raceEnable()
+	raceRelease(r.full)
+	raceDisable()
+	s.last = (s.last + 1) % quarantineLen(len(r.full))
 	old = s.ring[s.last]
 	s.ring[s.last] = r
-	return returned{}, old
+	return freedBuffer{}, old
 }
 
 // pop removes and returns the most recently returned buffer.
 //
 //go:norace
-func (s *shelf) pop() returned {
-	ignoreSync()
-	defer heedSync()
+func (s *quarantine) pop() freedBuffer {
+	raceDisable()
+	defer raceEnable()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.ring {
 		r := &s.ring[(s.last-i+maxReturns)%maxReturns]
-		if r.rests {
+		if r.isFree {
 			taken := *r
-			r.full, r.rests = nil, false
+			r.full, r.isFree = nil, false
 			return taken
 		}
 	}
-	return returned{}
+	return freedBuffer{}
 }

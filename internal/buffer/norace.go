@@ -2,8 +2,8 @@
 
 package buffer
 
-func mark([]byte)    {}
-func release([]byte) {}
-func acquire([]byte) {}
-func ignoreSync()    {}
-func heedSync()      {}
+func markWritten([]byte) {}
+func raceRelease([]byte) {}
+func raceAcquire([]byte) {}
+func raceDisable()       {}
+func raceEnable()        {}

@@ -13,18 +13,18 @@ const markEvery = 128
 // markWritten writes to b at intervals, so that the race detector reports any concurrent use.
 //
 //go:noinline
-func mark(b []byte) {
+func markWritten(b []byte) {
 	for i := 0; i < len(b); i += markEvery {
-		b[i] = garbage[0]
+		b[i] = poisonPage[0]
 	}
 }
 
 // raceRelease tells the race detector that the caller's use of b happens before the next owner's.
-func release(b []byte) { runtime.RaceReleaseMerge(unsafe.Pointer(unsafe.SliceData(b))) }
+func raceRelease(b []byte) { runtime.RaceReleaseMerge(unsafe.Pointer(unsafe.SliceData(b))) }
 
 // raceAcquire tells the race detector that the caller is the next owner of b.
-func acquire(b []byte) { runtime.RaceAcquire(unsafe.Pointer(unsafe.SliceData(b))) }
+func raceAcquire(b []byte) { runtime.RaceAcquire(unsafe.Pointer(unsafe.SliceData(b))) }
 
 // raceDisable makes the race detector ignore synchronization until raceEnable is called.
-func ignoreSync() { runtime.RaceDisable() }
-func heedSync()   { runtime.RaceEnable() }
+func raceDisable() { runtime.RaceDisable() }
+func raceEnable()  { runtime.RaceEnable() }

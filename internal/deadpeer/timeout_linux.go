@@ -8,6 +8,6 @@ import (
 
 // setUserTimeout makes the kernel close the connection if data stays unacknowledged or unsent for
 // longer than timeout.
-func endUnacknowledged(fd uintptr, after time.Duration) error {
-	return unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(after.Milliseconds()))
+func setUserTimeout(fd uintptr, timeout time.Duration) error {
+	return unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(timeout.Milliseconds()))
 }

@@ -6,4 +6,4 @@ import "time"
 
 // setUserTimeout is a no-op outside Linux, where the default TCP timeout of several minutes
 // applies.
-func endUnacknowledged(uintptr, time.Duration) error { return nil }
+func setUserTimeout(uintptr, time.Duration) error { return nil }

@@ -18,7 +18,7 @@ func Watch(c *net.TCPConn, idle, limit time.Duration) error {
 		return err
 	}
 	var set error
-	err = raw.Control(func(fd uintptr) { set = endUnacknowledged(fd, limit) })
+	err = raw.Control(func(fd uintptr) { set = setUserTimeout(fd, limit) })
 	if err == nil {
 		err = set
 	}

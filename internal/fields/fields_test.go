@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAFieldThatIsCutOffEndsIt(t *testing.T) {
+func TestTruncatedFieldStopsReader(t *testing.T) {
 	whole := []byte{1, 2, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 'r', 'e', 's', 't'}
 	for n := range len(whole) + 1 {
 		r := Reader{Buf: whole[:n]}

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-func TestTextAndBytesLeadBack(t *testing.T) {
+func TestTextAndBytesRoundTrip(t *testing.T) {
 	d, err := Random[Drive](rand.Reader)
 	if err != nil || d.IsZero() {
 		t.Fatal(d, err)
@@ -32,7 +32,7 @@ func TestTextAndBytesLeadBack(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoIdentifierIsRefused(t *testing.T) {
+func TestInvalidIDsRejected(t *testing.T) {
 	for _, text := range []string{"", "00", strings.Repeat("g", 2*Size), strings.Repeat("0", 2*Size+1), strings.Repeat("0", 2*Size-2)} {
 		if v, err := Parse[Version](text); !errors.Is(err, ErrInvalid) || !v.IsZero() {
 			t.Errorf("%q: %s, %v", text, v, err)
@@ -45,7 +45,7 @@ func TestWhatIsNoIdentifierIsRefused(t *testing.T) {
 	}
 }
 
-func TestDataSaysItsGroup(t *testing.T) {
+func TestDataIDEmbedsGroup(t *testing.T) {
 	a, err := NewData(0xA1B2C3D4, rand.Reader)
 	if err != nil || a.Group() != 0xA1B2C3D4 || !strings.HasPrefix(a.String(), "a1b2c3d4") {
 		t.Fatal(a, err)

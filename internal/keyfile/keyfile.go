@@ -27,7 +27,7 @@ const (
 )
 
 // ErrInsecureMode is returned for a secret file that users other than its owner can read or write.
-var ErrOpen = errors.New("other users can read it")
+var ErrInsecureMode = errors.New("other users can read it")
 
 // Create atomically creates a file, or returns fs.ErrExist if it already exists. If two processes
 // race, one succeeds and neither sees a partial file.
@@ -71,16 +71,16 @@ func syncDir(dir string) error {
 
 // Permission bits that a secret file must not have.
 const (
-	notPrivate fs.FileMode = 0o077
-	notGroup   fs.FileMode = 0o037 // allows group read access
+	forbiddenForPrivate fs.FileMode = 0o077
+	forbiddenForGroup   fs.FileMode = 0o037 // allows group read access
 )
 
 // forbiddenPermissions returns the permission bits that a secret file must not have. This is
 // normally forbidden, but a file owned by another user may be group-readable, because Kubernetes
 // mounts secrets that way.
-func closed(info fs.FileInfo, forbidden fs.FileMode) fs.FileMode {
+func forbiddenPermissions(info fs.FileInfo, forbidden fs.FileMode) fs.FileMode {
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok && int64(stat.Uid) != int64(os.Geteuid()) {
-		return notGroup
+		return forbiddenForGroup
 	}
 	return forbidden
 }
@@ -88,17 +88,17 @@ func closed(info fs.FileInfo, forbidden fs.FileMode) fs.FileMode {
 // Read returns the text of a secret file as UTF-8 without a byte order mark, converting from UTF-16
 // if necessary. It rejects files that other users can access (ErrInsecureMode), non-regular files,
 // and files larger than MaxSize.
-func Read(path string) ([]byte, error) { return read(path, notPrivate) }
+func Read(path string) ([]byte, error) { return read(path, forbiddenForPrivate) }
 
 // ReadBytes is like Read, but returns the raw bytes. Use it for binary keys.
-func ReadBytes(path string) ([]byte, error) { return readBytes(path, notPrivate) }
+func ReadBytes(path string) ([]byte, error) { return readBytes(path, forbiddenForPrivate) }
 
 func read(path string, forbidden fs.FileMode) ([]byte, error) {
 	b, err := readBytes(path, forbidden)
 	if err != nil {
 		return nil, err
 	}
-	text, err := plaintext.UTF8(b)
+	text, err := plaintext.ToUTF8(b)
 	if err != nil {
 		clear(b)
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -122,8 +122,8 @@ func readBytes(path string, forbidden fs.FileMode) ([]byte, error) {
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
-	if perm := info.Mode().Perm(); perm&closed(info, forbidden) != 0 {
-		return nil, fmt.Errorf("%s has mode %04o: %w; run: chmod %o %s", path, perm, ErrOpen, 0o666&^forbidden, path)
+	if perm := info.Mode().Perm(); perm&forbiddenPermissions(info, forbidden) != 0 {
+		return nil, fmt.Errorf("%s has mode %04o: %w; run: chmod %o %s", path, perm, ErrInsecureMode, 0o666&^forbidden, path)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, MaxSize+1))
 	if err != nil {
@@ -138,11 +138,11 @@ func readBytes(path string, forbidden fs.FileMode) ([]byte, error) {
 
 // ReadLine returns the single line of a file that holds a token, key or password. Errors never
 // include the content.
-func ReadLine(path string) (string, error) { return readLine(path, notPrivate) }
+func ReadLine(path string) (string, error) { return readLine(path, forbiddenForPrivate) }
 
 // ReadGroupLine is like ReadLine, but also accepts group-readable files. Vault Agent, for example,
 // creates token files with mode 0640.
-func ReadGroupLine(path string) (string, error) { return readLine(path, notGroup) }
+func ReadGroupLine(path string) (string, error) { return readLine(path, forbiddenForGroup) }
 
 func readLine(path string, forbidden fs.FileMode) (string, error) {
 	b, err := read(path, forbidden)

@@ -33,10 +33,10 @@ func TestCreateNeverReplaces(t *testing.T) {
 	if err != nil || won.Load() != 1 || len(b) != 1000 || len(bytes.Trim(b, string(b[:1]))) != 0 {
 		t.Fatalf("%d writers won, %d bytes, %v", won.Load(), len(b), err)
 	}
-	onlyFile(t, path, 0o600)
+	checkSingleFile(t, path, 0o600)
 }
 
-func TestReplaceLeavesOneFileOfTheGivenMode(t *testing.T) {
+func TestReplaceSetsModeAndCleansUp(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "cert")
 	for _, content := range []string{"one", "two, longer", ""} {
 		if err := keyfile.Replace(path, []byte(content), keyfile.Public); err != nil {
@@ -45,11 +45,11 @@ func TestReplaceLeavesOneFileOfTheGivenMode(t *testing.T) {
 		if b, err := os.ReadFile(path); err != nil || string(b) != content {
 			t.Fatalf("%q, %v", b, err)
 		}
-		onlyFile(t, path, 0o644)
+		checkSingleFile(t, path, 0o644)
 	}
 }
 
-func onlyFile(t *testing.T, path string, mode fs.FileMode) {
+func checkSingleFile(t *testing.T, path string, mode fs.FileMode) {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Dir(path))
 	if err != nil || len(entries) != 1 {
@@ -61,7 +61,7 @@ func onlyFile(t *testing.T, path string, mode fs.FileMode) {
 	}
 }
 
-func TestReadRefusesWhatOthersMayRead(t *testing.T) {
+func TestReadRejectsInsecureMode(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	if err := keyfile.Create(path, []byte("x"), keyfile.Private); err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func TestReadRefusesWhatOthersMayRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := keyfile.Read(path)
-		if !errors.Is(err, keyfile.ErrOpen) || !strings.Contains(err.Error(), "chmod 600 "+path) {
+		if !errors.Is(err, keyfile.ErrInsecureMode) || !strings.Contains(err.Error(), "chmod 600 "+path) {
 			t.Errorf("mode %o: %v", mode, err)
 		}
 	}
@@ -86,7 +86,7 @@ func TestReadRefusesWhatOthersMayRead(t *testing.T) {
 }
 
 // Kubernetes mounts secrets as owned by root and readable by the container's group.
-func TestReadTakesASecretThroughItsGroup(t *testing.T) {
+func TestReadAcceptsGroupAccessForOtherOwner(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	if err := keyfile.Create(path, []byte("x"), keyfile.Private); err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestReadTakesASecretThroughItsGroup(t *testing.T) {
 }
 
 // Vault Agent writes group-readable token files.
-func TestReadGroupLineTakesWhatTheGroupMayRead(t *testing.T) {
+func TestReadGroupLineAcceptsGroupReadable(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
 	if err := keyfile.Create(path, []byte("token\n"), keyfile.Private); err != nil {
 		t.Fatal(err)
@@ -115,13 +115,13 @@ func TestReadGroupLineTakesWhatTheGroupMayRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		line, err := keyfile.ReadGroupLine(path)
-		if taken && (err != nil || line != "token") || !taken && (!errors.Is(err, keyfile.ErrOpen) || !strings.Contains(err.Error(), "chmod 640 "+path)) {
+		if taken && (err != nil || line != "token") || !taken && (!errors.Is(err, keyfile.ErrInsecureMode) || !strings.Contains(err.Error(), "chmod 640 "+path)) {
 			t.Errorf("mode %o: %q, %v", mode, line, err)
 		}
 	}
 }
 
-func TestReadRefusesWhatIsNoFileOfSecrets(t *testing.T) {
+func TestReadRejectsInvalidFiles(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := keyfile.Read(dir); err == nil {
 		t.Error("a directory was read")
@@ -150,7 +150,7 @@ func TestReadDecodesText(t *testing.T) {
 	}
 }
 
-func TestReadLineTakesOneLine(t *testing.T) {
+func TestReadLineRequiresSingleLine(t *testing.T) {
 	for saved, want := range map[string]string{"token": "token", " token \r\n\n": "token", "\uFEFFtwo words": "two words"} {
 		path := filepath.Join(t.TempDir(), "secret")
 		if err := keyfile.Create(path, []byte(saved), keyfile.Private); err != nil {

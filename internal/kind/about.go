@@ -3,20 +3,20 @@ package kind
 import "errors"
 
 // detailedError is an error with attached details.
-type about struct {
+type detailedError struct {
 	error
 	pairs []string
 }
 
-func (a *about) Unwrap() error { return a.error }
+func (a *detailedError) Unwrap() error { return a.error }
 
 // WithDetails attaches name-value pairs to err, which become elements of the S3 error response. The
 // kind and message are unchanged. Clients see the details, so they must not contain secrets.
-func About(err error, pairs ...string) error {
+func WithDetails(err error, pairs ...string) error {
 	if err == nil {
 		return nil
 	}
-	return &about{err, pairs}
+	return &detailedError{err, pairs}
 }
 
 // Details returns the name-value pairs attached to err. It stops at the outermost Error, so that a
@@ -25,7 +25,7 @@ func Details(err error) []string {
 	var all []string
 	for err != nil {
 		switch e := err.(type) { //nolint:errorlint // each link of the chain is looked at
-		case *about:
+		case *detailedError:
 			all = append(all, e.pairs...)
 		case *Error:
 			return all

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-func TestDetailsStayWithTheirError(t *testing.T) {
-	inner := About(New(InvalidPart, "part %d", 2), "PartNumber", "2")
+func TestDetailsStopAtOutermostKind(t *testing.T) {
+	inner := WithDetails(New(InvalidPart, "part %d", 2), "PartNumber", "2")
 	for _, row := range []struct {
 		err  error
 		want []string
@@ -19,15 +19,15 @@ func TestDetailsStayWithTheirError(t *testing.T) {
 		{New(NoSuchKey, "no key"), nil},
 		{inner, []string{"PartNumber", "2"}},
 		{fmt.Errorf("complete: %w", inner), []string{"PartNumber", "2"}},
-		{About(inner, "ETag", "x"), []string{"ETag", "x", "PartNumber", "2"}},
+		{WithDetails(inner, "ETag", "x"), []string{"ETag", "x", "PartNumber", "2"}},
 		{Wrap(AccessDenied, inner, "Access Denied"), nil}, // the inner details must not leak
-		{About(nil, "Key", "k"), nil},
+		{WithDetails(nil, "Key", "k"), nil},
 	} {
 		if got := Details(row.err); !slices.Equal(got, row.want) {
 			t.Errorf("%v has %q, want %q", row.err, got, row.want)
 		}
 	}
-	if !Is(inner, InvalidPart) || inner.Error() != "part 2" || !errors.Is(About(io.EOF, "a", "b"), io.EOF) {
+	if !Is(inner, InvalidPart) || inner.Error() != "part 2" || !errors.Is(WithDetails(io.EOF, "a", "b"), io.EOF) {
 		t.Error("details change the error")
 	}
 }

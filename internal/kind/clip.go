@@ -7,13 +7,13 @@ import (
 
 // TruncateMessage prepares an error message for sending to another node. The result is valid UTF-8,
 // as protobuf requires, and is cut at a character boundary to at most maxBytes.
-func Clip(text string, most int) string {
+func TruncateMessage(text string, maxBytes int) string {
 	text = strings.ToValidUTF8(text, "\uFFFD")
-	if len(text) <= most {
+	if len(text) <= maxBytes {
 		return text
 	}
-	for most > 0 && !utf8.RuneStart(text[most]) {
-		most--
+	for maxBytes > 0 && !utf8.RuneStart(text[maxBytes]) {
+		maxBytes--
 	}
-	return text[:most]
+	return text[:maxBytes]
 }

@@ -22,13 +22,13 @@ const (
 	NotLeader Kind = 2
 	// NotImplemented indicates a documented operation that this version of Holdfast does not
 	// support.
-	Unbuilt Kind = 3
+	NotImplemented Kind = 3
 	// Timeout means that a deadline expired. The operation may or may not have taken effect.
 	Timeout Kind = 4
 	// Full means that too many drives are out of space.
 	Full Kind = 5
 	// Corrupt means that stored data failed its checksum and could not be reconstructed.
-	Damaged Kind = 6
+	Corrupt Kind = 6
 	// NotFound means that a shard, record or drive does not exist. It is internal; the S3 kinds are
 	// below.
 	NotFound Kind = 7

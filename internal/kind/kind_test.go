@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestTheOutermostKindCounts(t *testing.T) {
+func TestOfReturnsOutermostKind(t *testing.T) {
 	inner := New(NotFound, "no shard %d", 7)
 	outer := Wrap(Unavailable, fmt.Errorf("drive: read: %w", inner), "object %s", "x")
 	for err, want := range map[error]Kind{

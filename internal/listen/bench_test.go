@@ -38,7 +38,7 @@ func BenchmarkTransfer(b *testing.B) {
 				})
 				client, url := benchServer(b, kind, handler)
 				b.SetBytes(size)
-				before := cpu()
+				before := cpuTime()
 				for b.Loop() {
 					req, _ := http.NewRequest(verb, url, nil)
 					if verb == http.MethodPut {
@@ -53,7 +53,7 @@ func BenchmarkTransfer(b *testing.B) {
 					}
 					_ = res.Body.Close()
 				}
-				b.ReportMetric((cpu()-before).Seconds()/(float64(b.N)*size/1e9), "cpu-s/GB")
+				b.ReportMetric((cpuTime()-before).Seconds()/(float64(b.N)*size/1e9), "cpu-s/GB")
 			})
 		}
 	}
@@ -87,7 +87,7 @@ func benchServer(b *testing.B, kind string, h http.Handler) (*http.Client, strin
 	return &http.Client{Transport: transport}, "https://" + inner.Addr().String()
 }
 
-func cpu() time.Duration {
+func cpuTime() time.Duration {
 	var r syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &r)
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())

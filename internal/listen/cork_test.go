@@ -25,9 +25,9 @@ func readAll(r io.Reader, n int) chan error {
 	return done
 }
 
-func TestFullRecordsAreJoinedToOneWrite(t *testing.T) {
+func TestFullRecordsCoalesced(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: time.Hour})
-	client, server, under := f.pair(t)
+	client, server, under := f.connectTLS(t)
 	for _, c := range []struct {
 		bytes, writes int
 		held          bool
@@ -46,16 +46,16 @@ func TestFullRecordsAreJoinedToOneWrite(t *testing.T) {
 		if n, err := server.Write(make([]byte, c.bytes)); n != c.bytes || err != nil {
 			t.Fatalf("%d bytes: %d, %v", c.bytes, n, err)
 		}
-		if got := under.take(); len(got) != c.writes {
+		if got := under.takeWrites(); len(got) != c.writes {
 			t.Errorf("%d bytes: writes %v, want %d", c.bytes, got, c.writes)
 		}
 		if c.held {
 			f.ConnState(server, http.StateActive)
-			if got := under.take(); len(got) != 0 {
+			if got := under.takeWrites(); len(got) != 0 {
 				t.Errorf("%d bytes: an active connection sent what it holds", c.bytes)
 			}
 			f.ConnState(server, http.StateIdle)
-			if got := under.take(); len(got) != 1 {
+			if got := under.takeWrites(); len(got) != 1 {
 				t.Errorf("%d bytes: idle: writes %v, want 1", c.bytes, got)
 			}
 		}
@@ -66,18 +66,18 @@ func TestFullRecordsAreJoinedToOneWrite(t *testing.T) {
 }
 
 // Buffered records must be flushed before net/http clears the handler's deadline.
-func TestHeldRecordsLeaveUnderTheirDeadline(t *testing.T) {
+func TestClearingDeadlineFlushes(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: time.Hour})
-	client, server, under := f.pair(t)
+	client, server, under := f.connectTLS(t)
 	done := readAll(client, record)
 	if _, err := server.Write(make([]byte, record)); err != nil {
 		t.Fatal(err)
 	}
-	under.take()
-	if err := server.SetWriteDeadline(time.Now().Add(time.Minute)); err != nil || len(under.take()) != 0 {
+	under.takeWrites()
+	if err := server.SetWriteDeadline(time.Now().Add(time.Minute)); err != nil || len(under.takeWrites()) != 0 {
 		t.Fatalf("a new deadline sends what is held: %v", err)
 	}
-	if err := server.SetWriteDeadline(time.Time{}); err != nil || len(under.take()) != 1 {
+	if err := server.SetWriteDeadline(time.Time{}); err != nil || len(under.takeWrites()) != 1 {
 		t.Errorf("a record is held without a deadline, %v", err)
 	}
 	if err := <-done; err != nil {
@@ -86,9 +86,9 @@ func TestHeldRecordsLeaveUnderTheirDeadline(t *testing.T) {
 }
 
 // Buffered data must arrive even if the handler blocks.
-func TestHeldRecordsLeaveAfterTheHoldTime(t *testing.T) {
+func TestFlushAfterHoldTime(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: time.Millisecond})
-	client, server, _ := f.pair(t)
+	client, server, _ := f.connectTLS(t)
 	for range 5 { // the timer must be reusable
 		done := readAll(client, 2*record)
 		if _, err := server.Write(make([]byte, 2*record)); err != nil {
@@ -101,7 +101,7 @@ func TestHeldRecordsLeaveAfterTheHoldTime(t *testing.T) {
 }
 
 // A response whose last record is full must not wait for the timer.
-func TestResponseThatEndsWithAFullRecordLeavesAtOnce(t *testing.T) {
+func TestResponseEndingInFullRecordIsFlushed(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: time.Hour})
 	f.serve(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Length", fmt.Sprint(10<<20))
@@ -121,7 +121,7 @@ func TestResponseThatEndsWithAFullRecordLeavesAtOnce(t *testing.T) {
 		_ = res.Body.Close()
 	}
 	under := <-f.inner.conns
-	if writes := len(under.take()); writes > 3*(80+10) {
+	if writes := len(under.takeWrites()); writes > 3*(80+10) {
 		t.Errorf("%d writes for three responses of 640 records", writes)
 	}
 }
@@ -148,7 +148,7 @@ func TestSmallResponseTakesOneWrite(t *testing.T) {
 	}
 	get(1)
 	under := <-f.inner.conns
-	under.take()
+	under.takeWrites()
 	sizes := []int{8 << 10, 16 << 10, 64 << 10}
 	// For one of these sizes, the header and body fill the buffer exactly.
 	for size := 4<<10 - 200; size <= 4<<10; size++ {
@@ -156,15 +156,15 @@ func TestSmallResponseTakesOneWrite(t *testing.T) {
 	}
 	for _, size := range sizes {
 		get(size)
-		if writes := under.take(); len(writes) != 1 {
+		if writes := under.takeWrites(); len(writes) != 1 {
 			t.Errorf("%d bytes: writes %v", size, writes)
 		}
 	}
 }
 
-func TestCloseOfATLSConnectionSendsWhatIsHeld(t *testing.T) {
+func TestCloseFlushesBufferedRecords(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: time.Hour})
-	client, server, _ := f.pair(t)
+	client, server, _ := f.connectTLS(t)
 	want := bytes.Repeat([]byte("0123456789abcdef"), 3*record/16)
 	go func() {
 		_, _ = server.Write(want)
@@ -176,9 +176,9 @@ func TestCloseOfATLSConnectionSendsWhatIsHeld(t *testing.T) {
 }
 
 // The error from a background flush must be returned by all later writes.
-func TestFailedWriteOfHeldRecordsShows(t *testing.T) {
+func TestFlushErrorIsSticky(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: time.Hour})
-	_, server, under := f.pair(t)
+	_, server, under := f.connectTLS(t)
 	if _, err := server.Write(make([]byte, record)); err != nil {
 		t.Fatal(err)
 	}
@@ -186,22 +186,22 @@ func TestFailedWriteOfHeldRecordsShows(t *testing.T) {
 	under.failWith(broken)
 	f.ConnState(server, http.StateIdle)
 	under.failWith(nil)
-	under.take()
+	under.takeWrites()
 	for range 2 {
 		if _, err := server.Write([]byte("x")); !errors.Is(err, broken) {
 			t.Errorf("write after a lost one: %v", err)
 		}
 	}
-	if got := under.take(); len(got) != 0 {
+	if got := under.takeWrites(); len(got) != 0 {
 		t.Errorf("a broken stream went on: %v", got)
 	}
 }
 
 // Buffers are pooled, but two connections must never use the same one concurrently.
-func TestConnectionsDoNotShareWhatTheyHold(t *testing.T) {
+func TestConnectionsDoNotShareBuffers(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: time.Hour})
-	clientA, a, _ := f.pair(t)
-	clientB, b, _ := f.pair(t)
+	clientA, a, _ := f.connectTLS(t)
+	clientB, b, _ := f.connectTLS(t)
 	for range 5 {
 		doneA, doneB := readAll(clientA, 2*record), readAll(clientB, record)
 		for _, step := range []func() error{

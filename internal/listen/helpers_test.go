@@ -46,14 +46,14 @@ func selfSigned(t testing.TB) (tls.Certificate, *x509.CertPool) {
 }
 
 // recordingConn records the size of each write, and can inject write errors.
-type counted struct {
+type recordingConn struct {
 	net.Conn
 	mu     sync.Mutex
 	writes []int
 	fail   error
 }
 
-func (c *counted) Write(b []byte) (int, error) {
+func (c *recordingConn) Write(b []byte) (int, error) {
 	c.mu.Lock()
 	c.writes = append(c.writes, len(b))
 	err := c.fail
@@ -64,10 +64,10 @@ func (c *counted) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func (c *counted) CloseWrite() error { return c.Conn.(*net.TCPConn).CloseWrite() }
+func (c *recordingConn) CloseWrite() error { return c.Conn.(*net.TCPConn).CloseWrite() }
 
 // takeWrites returns the sizes of the writes since the last call.
-func (c *counted) take() []int {
+func (c *recordingConn) takeWrites() []int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := c.writes
@@ -75,7 +75,7 @@ func (c *counted) take() []int {
 	return w
 }
 
-func (c *counted) failWith(err error) {
+func (c *recordingConn) failWith(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.fail = err
@@ -83,13 +83,13 @@ func (c *counted) failWith(err error) {
 
 // recordingListener wraps each connection in a recordingConn. Accept first returns any errors
 // queued in errs.
-type counting struct {
+type recordingListener struct {
 	net.Listener
-	conns chan *counted
+	conns chan *recordingConn
 	errs  chan error
 }
 
-func (l *counting) Accept() (net.Conn, error) {
+func (l *recordingListener) Accept() (net.Conn, error) {
 	select {
 	case err := <-l.errs:
 		return nil, err
@@ -99,7 +99,7 @@ func (l *counting) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &counted{Conn: c}
+	k := &recordingConn{Conn: c}
 	l.conns <- k
 	return k, nil
 }
@@ -107,7 +107,7 @@ func (l *counting) Accept() (net.Conn, error) {
 // fixture is a Listener on loopback, or in memory.
 type fixture struct {
 	*listen.Listener
-	inner *counting
+	inner *recordingListener
 	roots *x509.CertPool
 	addr  string
 
@@ -141,7 +141,7 @@ func setUpOn(t testing.TB, cfg listen.Config, inner net.Listener, connect func(c
 	if cfg.TLS == nil {
 		cfg.TLS = &tls.Config{Certificates: []tls.Certificate{cert}}
 	}
-	f := &fixture{inner: &counting{inner, make(chan *counted, 1000), make(chan error, 10)}, roots: roots, addr: inner.Addr().String(), connect: connect}
+	f := &fixture{inner: &recordingListener{inner, make(chan *recordingConn, 1000), make(chan error, 10)}, roots: roots, addr: inner.Addr().String(), connect: connect}
 	var err error
 	if f.Listener, err = listen.New(f.inner, cfg); err != nil {
 		t.Fatal(err)
@@ -184,7 +184,7 @@ func (f *fixture) dial(t testing.TB) net.Conn {
 }
 
 // connectTLS dials the fixture and returns both ends of the TLS connection.
-func (f *fixture) pair(t testing.TB) (client, server *tls.Conn, under *counted) {
+func (f *fixture) connectTLS(t testing.TB) (client, server *tls.Conn, under *recordingConn) {
 	t.Helper()
 	client = tls.Client(f.dial(t), &tls.Config{RootCAs: f.roots, ServerName: "127.0.0.1"})
 	done := make(chan error, 1)
@@ -202,7 +202,7 @@ func (f *fixture) pair(t testing.TB) (client, server *tls.Conn, under *counted) 
 		t.Fatal(err)
 	}
 	under = <-f.inner.conns
-	under.take()
+	under.takeWrites()
 	return client, server, under
 }
 

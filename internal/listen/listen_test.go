@@ -49,7 +49,7 @@ func TestOnePortServesTLSAndPlainHTTP(t *testing.T) {
 			}
 		}
 	}
-	if open, silent, shed := f.Counts(); open != 2 || silent != 0 || shed != (listen.Shed{}) {
+	if open, silent, shed := f.Counts(); open != 2 || silent != 0 || shed != (listen.ShedCounts{}) {
 		t.Errorf("counts: %d %d %v", open, silent, shed)
 	}
 }
@@ -69,7 +69,7 @@ func TestTLSBefore12IsRefused(t *testing.T) {
 	}
 }
 
-func TestNewLeavesTheCallersTLSConfigAlone(t *testing.T) {
+func TestNewDoesNotModifyTLSConfig(t *testing.T) {
 	cert, _ := selfSigned(t)
 	cfg := &tls.Config{Certificates: []tls.Certificate{cert}, NextProtos: []string{"h2"}}
 	setUp(t, listen.Config{TLS: cfg})
@@ -78,7 +78,7 @@ func TestNewLeavesTheCallersTLSConfigAlone(t *testing.T) {
 	}
 }
 
-func TestWithoutTLSAHandshakeIsClosedAndPlainIsServed(t *testing.T) {
+func TestHandshakeRejectedWithoutTLSConfig(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -125,7 +125,7 @@ func TestPlainRequestMayArriveByteByByte(t *testing.T) {
 
 // Clients that connect but send nothing must not delay others, and must be closed after
 // PeekTimeout.
-func TestSilentClientsNeitherBlockNorStay(t *testing.T) {
+func TestSilentClientsTimeOutWithoutBlocking(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := setUpInMemory(t, listen.Config{PeekTimeout: time.Second})
 		f.serve(t, func(http.ResponseWriter, *http.Request) {})
@@ -176,7 +176,7 @@ func TestPeekTimeoutEndsWithTheFirstByte(t *testing.T) {
 	})
 }
 
-func TestOneSilentConnectionTooManyClosesTheOldest(t *testing.T) {
+func TestMaxPendingEvictsOldest(t *testing.T) {
 	var log syncBuffer
 	f := setUp(t, listen.Config{MaxPending: 3, PeekTimeout: time.Hour, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	f.serve(t, func(http.ResponseWriter, *http.Request) {})
@@ -202,7 +202,7 @@ func TestOneSilentConnectionTooManyClosesTheOldest(t *testing.T) {
 	}
 }
 
-func TestConnectionsBeyondTheBoundAreClosedUntilOneEnds(t *testing.T) {
+func TestMaxConnsEnforced(t *testing.T) {
 	f := setUp(t, listen.Config{MaxConns: 2})
 	f.serve(t, func(http.ResponseWriter, *http.Request) {})
 	a, b := f.dial(t), f.dial(t)
@@ -238,7 +238,7 @@ func TestConnectionsBeyondTheBoundAreClosedUntilOneEnds(t *testing.T) {
 	}
 }
 
-func TestCloseEndsAcceptAndWhatWasNotHandedOut(t *testing.T) {
+func TestCloseStopsAcceptAndPendingConns(t *testing.T) {
 	f := setUp(t, listen.Config{PeekTimeout: time.Hour})
 	silent, spoken := f.dial(t), f.dial(t)
 	if _, err := spoken.Write([]byte("GET")); err != nil { // classified, but never accepted
@@ -264,7 +264,7 @@ func TestCloseEndsAcceptAndWhatWasNotHandedOut(t *testing.T) {
 	_ = f.Close()
 }
 
-func TestShutdownOfTheServerIsClean(t *testing.T) {
+func TestGracefulServerShutdown(t *testing.T) {
 	f := setUp(t, listen.Config{})
 	started, finish := make(chan struct{}), make(chan struct{})
 	srv := f.serve(t, func(w http.ResponseWriter, r *http.Request) {
@@ -291,18 +291,18 @@ func TestShutdownOfTheServerIsClean(t *testing.T) {
 	}
 }
 
-type passing struct{ error }
+type temporaryError struct{ error }
 
-func (passing) Temporary() bool { return true }
+func (temporaryError) Temporary() bool { return true }
 
-func TestAcceptErrorsThatPassArePassedOver(t *testing.T) {
+func TestTemporaryAcceptErrorsRetried(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &counting{inner, make(chan *counted, 10), make(chan error, 10)}
+	c := &recordingListener{inner, make(chan *recordingConn, 10), make(chan error, 10)}
 	for range 3 {
-		c.errs <- &net.OpError{Op: "accept", Err: passing{syscall.EMFILE}}
+		c.errs <- &net.OpError{Op: "accept", Err: temporaryError{syscall.EMFILE}}
 	}
 	l, err := listen.New(c, listen.Config{})
 	if err != nil {
@@ -352,7 +352,7 @@ func TestPlainConnectionsCanBeHalfClosed(t *testing.T) {
 	}
 }
 
-func TestLargeBodiesArriveWholeBothWays(t *testing.T) {
+func TestLargeBodyRoundTrip(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: 100 * time.Microsecond}) // makes the flush timer fire often
 	f.serve(t, func(w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
@@ -386,7 +386,7 @@ func TestLargeBodiesArriveWholeBothWays(t *testing.T) {
 	wait.Wait()
 }
 
-func TestClosingTwiceGivesOnePlaceBack(t *testing.T) {
+func TestDoubleCloseReleasesOneSlot(t *testing.T) {
 	f := setUp(t, listen.Config{})
 	for range 2 {
 		if _, err := f.dial(t).Write([]byte("G")); err != nil {
@@ -406,7 +406,7 @@ func TestClosingTwiceGivesOnePlaceBack(t *testing.T) {
 	}
 }
 
-func TestNegativeBoundsAreRefused(t *testing.T) {
+func TestNegativeLimitsRejected(t *testing.T) {
 	for _, cfg := range []listen.Config{{PeekTimeout: -1}, {MaxPending: -1}, {MaxConns: -1}, {HoldTime: -1}} {
 		if _, err := listen.New(nil, cfg); err == nil {
 			t.Errorf("%+v was taken", cfg)

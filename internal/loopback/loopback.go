@@ -7,13 +7,13 @@ import (
 )
 
 // IsHost reports whether host is "localhost" or a loopback IP address.
-func Host(host string) bool {
+func IsHost(host string) bool {
 	a, err := netip.ParseAddr(strings.Trim(host, "[]"))
 	return strings.EqualFold(host, "localhost") || err == nil && a.Unmap().IsLoopback()
 }
 
 // IsPeer reports whether a remote address of the form HOST:PORT is a loopback address.
-func Peer(address string) bool {
+func IsPeer(address string) bool {
 	a, err := netip.ParseAddrPort(address)
 	return err == nil && a.Addr().Unmap().IsLoopback()
 }

@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	organization = "Holdfast"
-	caInfo       = "holdfast/ca/v1"
-	caLifetime   = 20 * 365 * 24 * time.Hour
-	clockSlack   = time.Hour // Certificates are backdated to tolerate slow client clocks.
+	organization       = "Holdfast"
+	caInfo             = "holdfast/ca/v1"
+	caLifetime         = 20 * 365 * 24 * time.Hour
+	clockSkewAllowance = time.Hour // Certificates are backdated to tolerate slow client clocks.
 )
 
 // ErrForeignCA is returned if the certificate files belong to another cluster.
@@ -36,7 +36,7 @@ type authority struct {
 
 // deriveAuthorityKey derives the authority's key from secret. If a scalar exceeds the curve order
 // (a chance of 1 in 2^32), it tries the next one.
-func authorityKey(secret []byte) (*ecdsa.PrivateKey, error) {
+func deriveAuthorityKey(secret []byte) (*ecdsa.PrivateKey, error) {
 	for n := range 16 {
 		scalar, err := hkdf.Key(sha256.New, secret, nil, fmt.Sprintf("%s/%d", caInfo, n), 32)
 		if err != nil {
@@ -53,7 +53,7 @@ func authorityKey(secret []byte) (*ecdsa.PrivateKey, error) {
 
 // openAuthority loads ca.pem, or creates it if it does not exist.
 func openAuthority(path string, secret []byte, now time.Time, rand io.Reader) (*authority, error) {
-	key, err := authorityKey(secret)
+	key, err := deriveAuthorityKey(secret)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (a *authority) read(path string, b []byte, now time.Time) (err error) {
 }
 
 func (a *authority) create(path string, now time.Time, rand io.Reader) error {
-	if err := a.make("Holdfast cluster CA", now, rand); err != nil {
+	if err := a.selfSign("Holdfast cluster CA", now, rand); err != nil {
 		return err
 	}
 	if err := keyfile.Replace(path, certPEM(a.cert.Raw), keyfile.Public); err != nil {
@@ -92,7 +92,7 @@ func (a *authority) create(path string, now time.Time, rand io.Reader) error {
 }
 
 // selfSign creates the authority's self-signed certificate.
-func (a *authority) make(name string, now time.Time, rand io.Reader) error {
+func (a *authority) selfSign(name string, now time.Time, rand io.Reader) error {
 	serial, err := newSerial(rand)
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (a *authority) make(name string, now time.Time, rand io.Reader) error {
 	template := &x509.Certificate{
 		SerialNumber:          serial,
 		Subject:               pkix.Name{Organization: []string{organization}, CommonName: name},
-		NotBefore:             now.Add(-clockSlack),
+		NotBefore:             now.Add(-clockSkewAllowance),
 		NotAfter:              now.Add(caLifetime),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,
@@ -118,7 +118,7 @@ func (a *authority) make(name string, now time.Time, rand io.Reader) error {
 }
 
 // hasIssued reports whether the authority signed c.
-func (a *authority) issued(c *x509.Certificate) bool { return c.CheckSignatureFrom(a.cert) == nil }
+func (a *authority) hasIssued(c *x509.Certificate) bool { return c.CheckSignatureFrom(a.cert) == nil }
 
 func newSerial(rand io.Reader) (*big.Int, error) {
 	var b [16]byte

@@ -31,16 +31,16 @@ const (
 // Errors returned when a peer's certificate is rejected.
 var (
 	// ErrSecretMismatch means that the certificate was not issued with this cluster's secret.
-	ErrOtherSecret = errors.New("pki: cluster secret mismatch")
+	ErrSecretMismatch = errors.New("pki: cluster secret mismatch")
 	// ErrPeerTime means that the certificate is not valid according to this node's clock.
 	ErrPeerTime = errors.New("pki: the certificate is not valid at this time; check whether the clocks differ by an hour or more")
 	// ErrNotPeer means that the certificate does not identify a node.
 	ErrNotPeer = errors.New("pki: not a node certificate")
 	// ErrSecretReplaced means that the cluster secret was rotated and this node still has the
 	// previous one.
-	ErrReplaced = errors.New("pki: the cluster secret was changed, and this node was started with the former one")
+	ErrSecretReplaced = errors.New("pki: the cluster secret was changed, and this node was started with the former one")
 	// ErrFormerSecret means that the peer still has the previous cluster secret.
-	ErrFormerSecret = fmt.Errorf("%w: the peer was started with the former cluster secret, which is no longer accepted", ErrOtherSecret)
+	ErrFormerSecret = fmt.Errorf("%w: the peer was started with the former cluster secret, which is no longer accepted", ErrSecretMismatch)
 )
 
 // PeerConfig configures this node's identity toward other nodes.
@@ -63,7 +63,7 @@ type Peer struct {
 	mu      sync.Mutex
 	role    string
 	issuers []*issuer
-	trusted []trusted // includes the authorities in issuers
+	trusted []trustedAuthority // includes the authorities in issuers
 	// introductions is set until the first call to SetTrust. See PeerTrust.
 	introductions bool
 }
@@ -123,12 +123,12 @@ func (p *Peer) Renew() {
 
 // Certificate returns this node's certificate, renewing it after half of its lifetime.
 func (p *Peer) Certificate() (*tls.Certificate, error) {
-	return p.certificate(func(*issuer) bool { return true })
+	return p.selectCertificate(func(*issuer) bool { return true })
 }
 
 // selectCertificate returns a certificate from the first issuer that accepted approves, or else
 // from the first issuer.
-func (p *Peer) certificate(accepted func(*issuer) bool) (*tls.Certificate, error) {
+func (p *Peer) selectCertificate(accepted func(*issuer) bool) (*tls.Certificate, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i := p.issuers[max(0, slices.IndexFunc(p.issuers, accepted))]
@@ -157,11 +157,11 @@ func (p *Peer) issue(ca *PeerAuthority, now time.Time) (*tls.Certificate, error)
 	template := &x509.Certificate{
 		SerialNumber: serial,
 		Subject:      pkix.Name{Organization: []string{organization}},
-		NotBefore:    now.Add(-clockSlack),
+		NotBefore:    now.Add(-clockSkewAllowance),
 		NotAfter:     now.Add(PeerLifetime),
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		URIs:         []*url.URL{{Scheme: peerScheme, Host: p.cfg.Node.String(), Path: "/" + p.role, RawQuery: programQuery(p.cfg.Program())}},
+		URIs:         []*url.URL{{Scheme: peerScheme, Host: p.cfg.Node.String(), Path: "/" + p.role, RawQuery: encodeProgramQuery(p.cfg.Program())}},
 
 		BasicConstraintsValid: true,
 	}
@@ -183,7 +183,7 @@ func (p *Peer) Verify(chain []*x509.Certificate) (PeerName, error) {
 		return PeerName{}, ErrNotPeer
 	}
 	leaf, now := chain[0], p.cfg.Now()
-	ca, err := p.authorityOf(chain, now)
+	ca, err := p.findAuthority(chain, now)
 	if err != nil {
 		return PeerName{}, err
 	}
@@ -196,7 +196,7 @@ func (p *Peer) Verify(chain []*x509.Certificate) (PeerName, error) {
 	if _, err := leaf.Verify(opts); err != nil {
 		return PeerName{}, fmt.Errorf("%w: %w", ErrNotPeer, err)
 	}
-	name, err := peerName(leaf)
-	name.Authority = ca.mark
+	name, err := parsePeerName(leaf)
+	name.Authority = ca.fingerprint
 	return name, err
 }

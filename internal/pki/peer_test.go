@@ -28,7 +28,7 @@ func program() release.Peer {
 }
 
 // currentChain returns the certificate chain that p currently presents.
-func chain(t *testing.T, p *pki.Peer) []*x509.Certificate {
+func currentChain(t *testing.T, p *pki.Peer) []*x509.Certificate {
 	t.Helper()
 	c, err := p.Certificate()
 	if err != nil {
@@ -37,22 +37,22 @@ func chain(t *testing.T, p *pki.Peer) []*x509.Certificate {
 	return []*x509.Certificate{c.Leaf}
 }
 
-func TestPeersOfOneSecretKnowEachOther(t *testing.T) {
+func TestPeersWithSameSecretVerify(t *testing.T) {
 	c := &clock{now: start()}
 	a := newPeer(t, 1, c)
 	c.add(3 * 365 * day) // b starts long after a
 	b := newPeer(t, 1, c)
 	for _, pair := range [][2]*pki.Peer{{a, b}, {b, a}} {
-		got, err := pair[0].Verify(chain(t, pair[1]))
+		got, err := pair[0].Verify(currentChain(t, pair[1]))
 		if err != nil || got != (pki.PeerName{Node: id.Node{1, 7}, Role: "storage", Program: program(), Authority: got.Authority}) || !pair[0].Trusts(got.Authority) {
 			t.Errorf("got %v, %v", got, err)
 		}
 	}
 	b.SetRole("front")
-	if got, err := a.Verify(chain(t, b)); err != nil || got.Role != "front" {
+	if got, err := a.Verify(currentChain(t, b)); err != nil || got.Role != "front" {
 		t.Errorf("after a change of role: %v, %v", got, err)
 	}
-	if _, err := a.Verify(chain(t, newPeer(t, 2, c))); !errors.Is(err, pki.ErrOtherSecret) {
+	if _, err := a.Verify(currentChain(t, newPeer(t, 2, c))); !errors.Is(err, pki.ErrSecretMismatch) {
 		t.Errorf("another secret: %v", err)
 	}
 	if _, err := a.Verify(nil); !errors.Is(err, pki.ErrNotPeer) {
@@ -61,13 +61,13 @@ func TestPeersOfOneSecretKnowEachOther(t *testing.T) {
 }
 
 // A presented certificate must be valid for at least half a day, and must expire within a day.
-func TestAPeersCertificateIsRenewedInTime(t *testing.T) {
+func TestPeerCertificateRenewal(t *testing.T) {
 	c := &clock{now: start()}
 	a := newPeer(t, 1, c)
-	first := chain(t, a)
+	first := currentChain(t, a)
 	for range 20 {
 		c.add(5 * time.Hour)
-		shown := chain(t, a)
+		shown := currentChain(t, a)
 		if left := shown[0].NotAfter.Sub(c.Now()); left < pki.PeerLifetime/2 || left > pki.PeerLifetime {
 			t.Errorf("a certificate that ends in %v", left)
 		}
@@ -79,17 +79,17 @@ func TestAPeersCertificateIsRenewedInTime(t *testing.T) {
 		t.Errorf("a certificate of four days ago: %v", err)
 	}
 	c.add(-20 * 365 * day / 4)
-	if _, err := a.Verify(chain(t, a)); err != nil {
+	if _, err := a.Verify(currentChain(t, a)); err != nil {
 		t.Errorf("after a step back of the clock: %v", err)
 	}
 }
 
 // Certificates for S3 clients must not be accepted as peer certificates, even if both authorities
 // are derived from the same bytes.
-func TestAServersCertificateMakesNoPeer(t *testing.T) {
+func TestServerCertificateRejectedAsPeer(t *testing.T) {
 	c := &clock{now: start()}
 	s := open(t, config(filepath.Join(t.TempDir(), "certs"), 1, c))
-	if _, err := newPeer(t, 1, c).Verify([]*x509.Certificate{leaf(t, s)}); !errors.Is(err, pki.ErrNotPeer) && !errors.Is(err, pki.ErrOtherSecret) {
+	if _, err := newPeer(t, 1, c).Verify([]*x509.Certificate{leaf(t, s)}); !errors.Is(err, pki.ErrNotPeer) && !errors.Is(err, pki.ErrSecretMismatch) {
 		t.Errorf("got %v", err)
 	}
 }

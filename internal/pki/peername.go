@@ -19,7 +19,7 @@ const (
 	queryActive  = "active"
 )
 
-func programQuery(p release.Peer) string {
+func encodeProgramQuery(p release.Peer) string {
 	if p.Levels.IsZero() { // Release 0.1.0 sends no parameters.
 		return ""
 	}
@@ -32,7 +32,7 @@ func programQuery(p release.Peer) string {
 
 // parsePeerName extracts the identity from a peer certificate. It ignores unknown parameters, which
 // later releases may add.
-func peerName(leaf *x509.Certificate) (PeerName, error) {
+func parsePeerName(leaf *x509.Certificate) (PeerName, error) {
 	if len(leaf.URIs) != 1 || leaf.URIs[0].Scheme != peerScheme {
 		return PeerName{}, ErrNotPeer
 	}
@@ -41,14 +41,14 @@ func peerName(leaf *x509.Certificate) (PeerName, error) {
 	if err != nil {
 		return PeerName{}, fmt.Errorf("%w: %w", ErrNotPeer, err)
 	}
-	program, err := programOf(u.RawQuery)
+	program, err := parseProgramQuery(u.RawQuery)
 	if err != nil {
 		return PeerName{}, fmt.Errorf("%w: %w", ErrNotPeer, err)
 	}
 	return PeerName{Node: node, Role: strings.TrimPrefix(u.Path, "/"), Program: program}, nil
 }
 
-func programOf(query string) (p release.Peer, err error) {
+func parseProgramQuery(query string) (p release.Peer, err error) {
 	if query == "" {
 		return p, nil
 	}

@@ -65,7 +65,7 @@ func leaf(t *testing.T, s *pki.Server) *x509.Certificate {
 }
 
 // loadCertPool returns a pool with the certificates in a PEM file.
-func pool(t *testing.T, path string) *x509.CertPool {
+func loadCertPool(t *testing.T, path string) *x509.CertPool {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -102,10 +102,10 @@ func handshake(s *pki.Server, roots *x509.CertPool, name string, now func() time
 	return tls.Client(b, &tls.Config{RootCAs: roots, ServerName: name, Time: now}).Handshake()
 }
 
-func TestClientsThatTrustTheCAReachTheServerByEveryName(t *testing.T) {
+func TestCertificateCoversAllHosts(t *testing.T) {
 	c := &clock{now: start()}
 	s := open(t, config(filepath.Join(t.TempDir(), "certs"), 1, c, "s3.example.com", "*.s3.example.com", "192.0.2.7", "2001:db8::1", "S3.Example.COM."))
-	roots := pool(t, s.CAPath())
+	roots := loadCertPool(t, s.CAPath())
 	for _, name := range []string{"localhost", "127.0.0.1", "::1", "s3.example.com", "bucket.s3.example.com", "192.0.2.7", "2001:db8::1"} {
 		if err := handshake(s, roots, name, c.Now); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -119,12 +119,12 @@ func TestClientsThatTrustTheCAReachTheServerByEveryName(t *testing.T) {
 	if err := handshake(s, x509.NewCertPool(), "localhost", c.Now); err == nil {
 		t.Error("a client that trusts nobody connected")
 	}
-	if !s.Own() {
+	if !s.IsSelfIssued() {
 		t.Error("the certificate is not the cluster's own")
 	}
 }
 
-func TestFilesHaveTheirModes(t *testing.T) {
+func TestFileModes(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
 	open(t, config(dir, 1, &clock{now: start()}))
 	for name, mode := range map[string]fs.FileMode{"ca.pem": 0o644, "public.crt": 0o644, "private.key": 0o600, ".": fs.ModeDir | 0o700} {
@@ -137,18 +137,18 @@ func TestFilesHaveTheirModes(t *testing.T) {
 	}
 }
 
-func TestSecondStartFindsTheSameCertificates(t *testing.T) {
+func TestRestartReusesCertificates(t *testing.T) {
 	dir, c := t.TempDir(), &clock{now: start()}
 	first := leaf(t, open(t, config(dir, 1, c, "a.example")))
-	before := files(t, dir)
+	before := readCertFiles(t, dir)
 	c.add(300 * day)
 	again := leaf(t, open(t, config(dir, 1, c)))
-	if !first.Equal(again) || files(t, dir) != before {
+	if !first.Equal(again) || readCertFiles(t, dir) != before {
 		t.Error("certificates were regenerated")
 	}
 }
 
-func files(t *testing.T, dir string) (all [3]string) {
+func readCertFiles(t *testing.T, dir string) (all [3]string) {
 	t.Helper()
 	for n, name := range []string{"ca.pem", "public.crt", "private.key"} {
 		b, err := os.ReadFile(filepath.Join(dir, name))
@@ -160,11 +160,11 @@ func files(t *testing.T, dir string) (all [3]string) {
 	return all
 }
 
-func TestCertificateIsRenewedThirtyDaysBeforeItsEnd(t *testing.T) {
+func TestRenewalThirtyDaysBeforeExpiry(t *testing.T) {
 	dir, c := t.TempDir(), &clock{now: start()}
 	s := open(t, config(dir, 1, c))
 	first := leaf(t, s)
-	roots := pool(t, s.CAPath())
+	roots := loadCertPool(t, s.CAPath())
 	c.add(pki.Lifetime - pki.RenewBefore)
 	if !leaf(t, open(t, config(dir, 1, c))).Equal(first) {
 		t.Error("renewed at a start with thirty days left")
@@ -182,7 +182,7 @@ func TestCertificateIsRenewedThirtyDaysBeforeItsEnd(t *testing.T) {
 func TestRunningServerRenewsItsCertificate(t *testing.T) {
 	dir, c := t.TempDir(), &clock{now: start()}
 	s := open(t, config(dir, 1, c))
-	roots, first := pool(t, s.CAPath()), leaf(t, s)
+	roots, first := loadCertPool(t, s.CAPath()), leaf(t, s)
 	c.add(pki.Lifetime - pki.RenewBefore + 2*time.Hour)
 	var wait sync.WaitGroup
 	for range 8 {
@@ -237,39 +237,39 @@ func TestFailedRenewalServesTheOldCertificate(t *testing.T) {
 	}
 }
 
-func TestNewHostNameMakesANewCertificate(t *testing.T) {
+func TestNewHostTriggersReissue(t *testing.T) {
 	dir, c := t.TempDir(), &clock{now: start()}
 	first := leaf(t, open(t, config(dir, 1, c, "a.example")))
 	s := open(t, config(dir, 1, c, "a.example", "10.1.2.3"))
 	if leaf(t, s).Equal(first) {
 		t.Fatal("the certificate lacks the new address")
 	}
-	if err := handshake(s, pool(t, s.CAPath()), "10.1.2.3", c.Now); err != nil {
+	if err := handshake(s, loadCertPool(t, s.CAPath()), "10.1.2.3", c.Now); err != nil {
 		t.Error(err)
 	}
 }
 
 // A client needs only one ca.pem for all nodes that share a secret.
-func TestNodesOfOneClusterAreUnderOneAuthority(t *testing.T) {
+func TestClusterNodesShareAuthority(t *testing.T) {
 	c := &clock{now: start()}
 	a, b := open(t, config(t.TempDir(), 1, c)), open(t, config(t.TempDir(), 1, c))
 	other := open(t, config(t.TempDir(), 2, c))
-	if err := handshake(b, pool(t, a.CAPath()), "localhost", c.Now); err != nil {
+	if err := handshake(b, loadCertPool(t, a.CAPath()), "localhost", c.Now); err != nil {
 		t.Errorf("the other node: %v", err)
 	}
-	if err := handshake(other, pool(t, a.CAPath()), "localhost", c.Now); err == nil {
+	if err := handshake(other, loadCertPool(t, a.CAPath()), "localhost", c.Now); err == nil {
 		t.Error("a node with another secret verified")
 	}
 }
 
-func TestFilesOfAnotherSecretAreRefusedAndKept(t *testing.T) {
+func TestForeignFilesRejectedAndPreserved(t *testing.T) {
 	dir, c := t.TempDir(), &clock{now: start()}
 	open(t, config(dir, 1, c))
-	before := files(t, dir)
+	before := readCertFiles(t, dir)
 	if _, err := pki.Open(config(dir, 2, c)); !errors.Is(err, pki.ErrForeignCA) {
 		t.Errorf("another secret: %v", err)
 	}
-	if files(t, dir) != before {
+	if readCertFiles(t, dir) != before {
 		t.Error("files were changed")
 	}
 	if err := os.Remove(filepath.Join(dir, "ca.pem")); err != nil {
@@ -281,7 +281,7 @@ func TestFilesOfAnotherSecretAreRefusedAndKept(t *testing.T) {
 }
 
 // The next start must recover from a crash between the two writes.
-func TestTornPairOfOurOwnIsMadeAnew(t *testing.T) {
+func TestTornKeyPairRegenerated(t *testing.T) {
 	c := &clock{now: start()}
 	for name, damage := range map[string]func(dir string) error{
 		"no key": func(dir string) error { return os.Remove(filepath.Join(dir, "private.key")) },
@@ -299,14 +299,14 @@ func TestTornPairOfOurOwnIsMadeAnew(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := open(t, config(dir, 1, c))
-		if err := handshake(s, pool(t, s.CAPath()), "localhost", c.Now); err != nil {
+		if err := handshake(s, loadCertPool(t, s.CAPath()), "localhost", c.Now); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
 // installExternalCert writes an externally issued certificate and its key to dir.
-func foreign(t *testing.T, dir string, c *clock) (roots *x509.CertPool) {
+func installExternalCert(t *testing.T, dir string, c *clock) (roots *x509.CertPool) {
 	t.Helper()
 	other := t.TempDir()
 	s := open(t, config(other, 9, c, "their.example"))
@@ -335,23 +335,23 @@ func foreign(t *testing.T, dir string, c *clock) (roots *x509.CertPool) {
 	return roots
 }
 
-func TestCertificateOfSomebodyElseIsServedAndNeverReplaced(t *testing.T) {
+func TestExternalCertificateNeverReplaced(t *testing.T) {
 	dir, c := t.TempDir(), &clock{now: start()}
-	roots := foreign(t, dir, c)
+	roots := installExternalCert(t, dir, c)
 	s := open(t, config(dir, 1, c, "not.in.it"))
-	before := files(t, dir)
-	if err := handshake(s, roots, "their.example", c.Now); err != nil || s.Own() {
-		t.Fatalf("own %v, %v", s.Own(), err)
+	before := readCertFiles(t, dir)
+	if err := handshake(s, roots, "their.example", c.Now); err != nil || s.IsSelfIssued() {
+		t.Fatalf("own %v, %v", s.IsSelfIssued(), err)
 	}
 	c.add(pki.Lifetime + day)
 	leaf(t, s)
 	open(t, config(dir, 1, c))
-	if files(t, dir) != before {
+	if readCertFiles(t, dir) != before {
 		t.Error("files were replaced")
 	}
 }
 
-func TestRunningServerTakesTheCertificateThatIsPutThere(t *testing.T) {
+func TestRunningServerReloadsCertificate(t *testing.T) {
 	for name, wait := range map[string]time.Duration{"soon": 2 * time.Hour, "when its own is to be renewed": pki.Lifetime - 10*day} {
 		dir, c := t.TempDir(), &clock{now: start()}
 		s := open(t, config(dir, 1, c))
@@ -363,23 +363,23 @@ func TestRunningServerTakesTheCertificateThatIsPutThere(t *testing.T) {
 		}
 		for range 2 { // First replace the self-issued certificate, then the external one.
 			their, served := t.TempDir(), leaf(t, s)
-			roots := foreign(t, their, c)
+			roots := installExternalCert(t, their, c)
 			put(their, "private.key")
 			c.add(2 * time.Hour)
 			if !leaf(t, s).Equal(served) {
 				t.Errorf("%s: another certificate is served before both files are there", name)
 			}
 			put(their, "public.crt")
-			before := files(t, dir)
+			before := readCertFiles(t, dir)
 			c.add(wait)
-			if err := handshake(s, roots, "their.example", c.Now); err != nil || s.Own() || files(t, dir) != before {
-				t.Errorf("%s: own %v, replaced %v, %v", name, s.Own(), files(t, dir) != before, err)
+			if err := handshake(s, roots, "their.example", c.Now); err != nil || s.IsSelfIssued() || readCertFiles(t, dir) != before {
+				t.Errorf("%s: own %v, replaced %v, %v", name, s.IsSelfIssued(), readCertFiles(t, dir) != before, err)
 			}
 		}
 	}
 }
 
-func TestBrokenFilesAreClearErrors(t *testing.T) {
+func TestInvalidFilesReturnErrors(t *testing.T) {
 	c := &clock{now: start()}
 	for name, damage := range map[string]func(dir string) error{
 		"key without certificate": func(dir string) error { return os.Remove(filepath.Join(dir, "public.crt")) },
@@ -413,15 +413,15 @@ func TestBrokenFilesAreClearErrors(t *testing.T) {
 	}
 }
 
-func TestSecretOrAuthorityKeyIsInNoFile(t *testing.T) {
+func TestSecretAndCAKeyNotStored(t *testing.T) {
 	dir := t.TempDir()
 	open(t, config(dir, 1, &clock{now: start()}))
-	for _, b := range files(t, dir) {
+	for _, b := range readCertFiles(t, dir) {
 		if strings.Contains(b, string(bytes.Repeat([]byte{1}, 8))) {
 			t.Error("the secret is in a file")
 		}
 	}
-	if _, rest := pem.Decode([]byte(files(t, dir)[2])); len(bytes.TrimSpace(rest)) > 0 {
+	if _, rest := pem.Decode([]byte(readCertFiles(t, dir)[2])); len(bytes.TrimSpace(rest)) > 0 {
 		t.Error("private.key holds more than one key")
 	}
 }

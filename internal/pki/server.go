@@ -28,7 +28,7 @@ const (
 	Lifetime    = 397 * 24 * time.Hour // the maximum that browsers accept
 	RenewBefore = 30 * 24 * time.Hour
 
-	checkEvery = time.Hour // how often a running server checks the certificate
+	checkInterval = time.Hour // how often a running server checks the certificate
 )
 
 // Config configures a Server.
@@ -60,15 +60,15 @@ type Server struct {
 	hosts hosts
 	ca    *authority
 
-	current atomic.Pointer[held]
+	current atomic.Pointer[activeCert]
 	renewal sync.Mutex // held while checking or renewing the certificate
 }
 
 // activeCert is the certificate being served.
-type held struct {
-	tls     *tls.Certificate
-	own     bool
-	checkAt time.Time
+type activeCert struct {
+	tls        *tls.Certificate
+	selfIssued bool
+	checkAt    time.Time
 }
 
 // Open loads the certificates from cfg.Dir, creating them if necessary.
@@ -87,7 +87,7 @@ func Open(cfg Config) (*Server, error) {
 	if s.ca, err = openAuthority(s.CAPath(), cfg.Secret, cfg.Now(), cfg.Rand); err != nil {
 		return nil, err
 	}
-	found, err := s.find()
+	found, err := s.loadFromDisk()
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func Open(cfg Config) (*Server, error) {
 			return nil, err
 		}
 	}
-	s.keep(found)
+	s.install(found)
 	return s, nil
 }
 
@@ -111,7 +111,7 @@ func (s *Server) Leaf() *x509.Certificate { return s.current.Load().tls.Leaf }
 
 // IsSelfIssued reports whether the current certificate was issued by the cluster's authority, in
 // which case clients need ca.pem.
-func (s *Server) Own() bool { return s.current.Load().own }
+func (s *Server) IsSelfIssued() bool { return s.current.Load().selfIssued }
 
 // GetCertificate implements tls.Config.GetCertificate. About once an hour it reloads the
 // certificate from disk, and renews a self-issued one if necessary. If that fails, it keeps serving
@@ -125,52 +125,52 @@ func (s *Server) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) 
 	if h = s.current.Load(); s.cfg.Now().Before(h.checkAt) { // Another goroutine has just checked.
 		return h.tls, nil
 	}
-	fresh, err := s.look(h)
+	fresh, err := s.refresh(h)
 	if err != nil {
 		s.cfg.Logger.LogAttrs(context.Background(), slog.LevelError, "could not renew the certificate",
 			slog.Time("expires", h.tls.Leaf.NotAfter), slog.Any("error", err))
 		fresh = h
 	}
-	s.keep(fresh)
+	s.install(fresh)
 	return fresh.tls, nil
 }
 
 // refresh returns the certificate to serve from now on. An externally issued certificate on disk
 // takes precedence and is never overwritten.
-func (s *Server) look(now *held) (*held, error) {
-	found, err := s.find()
+func (s *Server) refresh(current *activeCert) (*activeCert, error) {
+	found, err := s.loadFromDisk()
 	if found != nil || err != nil {
 		return found, err
 	}
-	if now.own && !s.due(now.tls.Leaf) {
-		return now, nil // The files are missing or do not match. An operator may be replacing them.
+	if current.selfIssued && !s.needsRenewal(current.tls.Leaf) {
+		return current, nil // The files are missing or do not match. An operator may be replacing them.
 	}
 	return s.issue()
 }
 
 // install starts serving h, and warns if an externally issued certificate is invalid or expires
 // soon.
-func (s *Server) keep(h *held) {
+func (s *Server) install(h *activeCert) {
 	now := s.cfg.Now()
-	if !h.own {
+	if !h.selfIssued {
 		c := h.tls.Leaf
-		if fault := OutOfTime(c, now); fault != "" {
+		if fault := ValidityProblem(c, now); fault != "" {
 			s.cfg.Logger.LogAttrs(context.Background(), slog.LevelWarn, "clients will reject the certificate: "+fault+"; replace the file, and it will be reloaded within an hour", slog.String("path", s.certPath()))
 		} else if c.NotAfter.Sub(now) < RenewBefore {
 			s.cfg.Logger.LogAttrs(context.Background(), slog.LevelWarn, "the certificate expires soon; renew it",
 				slog.String("path", s.certPath()), slog.Time("expires", c.NotAfter))
 		}
 	}
-	s.current.Store(&held{tls: h.tls, own: h.own, checkAt: now.Add(checkEvery)})
+	s.current.Store(&activeCert{tls: h.tls, selfIssued: h.selfIssued, checkAt: now.Add(checkInterval)})
 }
 
-func (s *Server) due(c *x509.Certificate) bool {
+func (s *Server) needsRenewal(c *x509.Certificate) bool {
 	return c.NotAfter.Sub(s.cfg.Now()) < RenewBefore || !s.hosts.coveredBy(c)
 }
 
 // loadFromDisk loads the certificate files. It returns nil if there are none, or if they are
 // self-issued and must be regenerated.
-func (s *Server) find() (*held, error) {
+func (s *Server) loadFromDisk() (*activeCert, error) {
 	chain, err := readPEM(s.certPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Lstat(s.keyPath()); err == nil {
@@ -185,11 +185,11 @@ func (s *Server) find() (*held, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pki: %s: %w", s.certPath(), err)
 	}
-	own := s.ca.issued(leaf)
+	own := s.ca.hasIssued(leaf)
 	if !own && leaf.Issuer.String() == s.ca.cert.Subject.String() {
 		return nil, fmt.Errorf("%w (%s)", ErrForeignCA, s.certPath())
 	}
-	if own && s.due(leaf) {
+	if own && s.needsRenewal(leaf) {
 		return nil, nil
 	}
 	key, err := keyfile.Read(s.keyPath())
@@ -200,20 +200,20 @@ func (s *Server) find() (*held, error) {
 		return nil, fmt.Errorf("pki: read key: %w", err)
 	}
 	defer clear(key)
-	text := tidyPEM(key)
+	text := normalizePEM(key)
 	defer clear(text)
-	pair, err := keyPair(chain, text)
+	pair, err := parseKeyPair(chain, text)
 	if own && err != nil {
 		return nil, nil // A crash occurred between writing the two files.
 	}
 	if err != nil {
 		return nil, fmt.Errorf("pki: %s and %s: %w", s.certPath(), s.keyPath(), err)
 	}
-	return &held{tls: &pair, own: own}, nil
+	return &activeCert{tls: &pair, selfIssued: own}, nil
 }
 
 // issue generates a key and a certificate, and writes both to disk.
-func (s *Server) issue() (*held, error) {
+func (s *Server) issue() (*activeCert, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), s.cfg.Rand)
 	if err != nil {
 		return nil, fmt.Errorf("pki: generate key: %w", err)
@@ -226,7 +226,7 @@ func (s *Server) issue() (*held, error) {
 	template := &x509.Certificate{
 		SerialNumber: serial,
 		Subject:      pkix.Name{Organization: []string{organization}, CommonName: s.hosts.names[0]},
-		NotBefore:    now.Add(-clockSlack),
+		NotBefore:    now.Add(-clockSkewAllowance),
 		NotAfter:     earlier(now.Add(Lifetime), s.ca.cert.NotAfter),
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
@@ -258,7 +258,7 @@ func (s *Server) issue() (*held, error) {
 	}
 	s.cfg.Logger.LogAttrs(context.Background(), slog.LevelInfo, "issued a certificate",
 		slog.Any("names", s.hosts.names), slog.Time("expires", template.NotAfter))
-	return &held{tls: &pair, own: true}, nil
+	return &activeCert{tls: &pair, selfIssued: true}, nil
 }
 
 func earlier(a, b time.Time) time.Time {

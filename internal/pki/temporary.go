@@ -16,7 +16,7 @@ const temporaryLifetime = 10 * 365 * 24 * time.Hour
 
 // NewTemporaryCertificate returns a self-signed certificate. It is never stored, because a
 // container may have no writable directory.
-func Temporary(hosts []string, now time.Time, rand io.Reader) (*tls.Certificate, error) {
+func NewTemporaryCertificate(hosts []string, now time.Time, rand io.Reader) (*tls.Certificate, error) {
 	h, err := newHosts(hosts)
 	if err != nil {
 		return nil, err
@@ -31,7 +31,7 @@ func Temporary(hosts []string, now time.Time, rand io.Reader) (*tls.Certificate,
 	}
 	template := &x509.Certificate{
 		SerialNumber: serial, Subject: pkix.Name{Organization: []string{organization}, CommonName: "Holdfast, before there is a cluster"},
-		NotBefore: now.Add(-clockSlack), NotAfter: now.Add(temporaryLifetime),
+		NotBefore: now.Add(-clockSkewAllowance), NotAfter: now.Add(temporaryLifetime),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		DNSNames: h.names, IPAddresses: h.ips,
 	}

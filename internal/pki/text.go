@@ -15,13 +15,13 @@ import (
 
 // maxPEMSize is the maximum size of a PEM file. A bundle of all public CAs is about a quarter of
 // this.
-const maxPEM = 1 << 20
+const maxPEMSize = 1 << 20
 
 const certificateBlock = "CERTIFICATE"
 
 // normalizePEM undoes common copy-and-paste damage: indentation from YAML, and quotes and literal
 // \n escapes from JSON. encoding/pem would silently skip such blocks.
-func tidyPEM(text []byte) []byte {
+func normalizePEM(text []byte) []byte {
 	text = bytes.ReplaceAll(text, []byte(`\r`), nil)
 	text = bytes.ReplaceAll(text, []byte(`\n`), []byte("\n"))
 	lines := bytes.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
@@ -41,17 +41,17 @@ func ReadPEM(path string) (string, error) {
 func ReadCertificates(path string) (string, error) {
 	text, err := readPEM(path)
 	if err == nil && !x509.NewCertPool().AppendCertsFromPEM(text) {
-		err = fmt.Errorf("%s: %w", path, noCertificate(text))
+		err = fmt.Errorf("%s: %w", path, noCertificateError(text))
 	}
 	return string(text), err
 }
 
 func readPEM(path string) ([]byte, error) {
-	text, err := plaintext.ReadFile(path, maxPEM)
+	text, err := plaintext.ReadFile(path, maxPEMSize)
 	if err != nil {
 		return nil, err
 	}
-	return tidyPEM(text), nil
+	return normalizePEM(text), nil
 }
 
 // AddCertificates adds the certificates in a PEM file to a pool.
@@ -61,7 +61,7 @@ func AddCertificates(pool *x509.CertPool, path string) error {
 		return err
 	}
 	if !pool.AppendCertsFromPEM(text) {
-		return fmt.Errorf("%s: %w", path, noCertificate(text))
+		return fmt.Errorf("%s: %w", path, noCertificateError(text))
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func LoadKeyPair(certPath, keyPath string) (tls.Certificate, error) {
 		return tls.Certificate{}, err
 	}
 	defer clear(key)
-	pair, err := keyPair(chain, key)
+	pair, err := parseKeyPair(chain, key)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("certificate %s with key %s: %w", certPath, keyPath, err)
 	}
@@ -86,7 +86,7 @@ func LoadKeyPair(certPath, keyPath string) (tls.Certificate, error) {
 }
 
 // parseKeyPair is like tls.X509KeyPair, but its errors explain common mistakes.
-func keyPair(chain, key []byte) (tls.Certificate, error) {
+func parseKeyPair(chain, key []byte) (tls.Certificate, error) {
 	pair, err := tls.X509KeyPair(chain, key)
 	if err == nil {
 		return pair, nil
@@ -95,7 +95,7 @@ func keyPair(chain, key []byte) (tls.Certificate, error) {
 	if certErr != nil {
 		return tls.Certificate{}, certErr
 	}
-	block := keyBlock(key)
+	block := findKeyBlock(key)
 	switch {
 	case block == nil:
 		return tls.Certificate{}, errors.New("the key file contains no private key in PEM form")
@@ -111,7 +111,7 @@ func keyPair(chain, key []byte) (tls.Certificate, error) {
 	return tls.Certificate{}, err
 }
 
-func keyBlock(text []byte) *pem.Block {
+func findKeyBlock(text []byte) *pem.Block {
 	for {
 		block, rest := pem.Decode(text)
 		if block == nil || strings.HasSuffix(block.Type, "PRIVATE KEY") {
@@ -147,12 +147,12 @@ func parseCerts(text []byte) ([]*x509.Certificate, error) {
 	case failed != nil:
 		return nil, failed
 	}
-	return nil, noCertificate(text)
+	return nil, noCertificateError(text)
 }
 
 // noCertificateError returns an error that describes what text contains instead of a PEM
 // certificate.
-func noCertificate(text []byte) error {
+func noCertificateError(text []byte) error {
 	if block, _ := pem.Decode(text); block != nil {
 		return fmt.Errorf("expected a certificate in PEM form, found a %s", strings.ToLower(block.Type))
 	}
@@ -164,7 +164,7 @@ func noCertificate(text []byte) error {
 
 // ValidityProblem returns the reason why c is outside its validity period at now, or "" if it is
 // within it.
-func OutOfTime(c *x509.Certificate, now time.Time) string {
+func ValidityProblem(c *x509.Certificate, now time.Time) string {
 	switch {
 	case now.After(c.NotAfter):
 		return "it expired on " + c.NotAfter.UTC().Format(time.DateTime) + " UTC"

@@ -53,7 +53,7 @@ func loadPair(t *testing.T, cert, key []byte) (*x509.Certificate, error) {
 	return pair.Leaf, err
 }
 
-func utf16Text(text []byte) []byte {
+func encodeUTF16(text []byte) []byte {
 	out := []byte{0xFF, 0xFE}
 	for _, u := range utf16.Encode([]rune(string(text))) {
 		out = binary.LittleEndian.AppendUint16(out, u)
@@ -62,30 +62,30 @@ func utf16Text(text []byte) []byte {
 }
 
 // Editors, PowerShell, YAML and JSON can change the white space and encoding of a PEM file.
-func TestKeyPairHoweverSaved(t *testing.T) {
+func TestLoadKeyPairToleratesEncodings(t *testing.T) {
 	cert, key := selfSigned(t, time.Now())
 	other, _ := selfSigned(t, time.Now())
 	chain := append(bytes.Clone(cert), other...)
 	for name, save := range map[string]func([]byte) []byte{
 		"as made":     bytes.Clone,
 		"UTF-8 mark":  func(b []byte) []byte { return append([]byte("\uFEFF"), b...) },
-		"UTF-16":      utf16Text,
+		"UTF-16":      encodeUTF16,
 		"CRLF":        func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("\n"), []byte("\r\n")) },
 		"indented":    func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("\n"), []byte("\n    ")) },
 		"JSON string": func(b []byte) []byte { return []byte(`"` + strings.ReplaceAll(string(b), "\n", `\n`) + `"`) },
 	} {
-		if leaf, err := loadPair(t, save(chain), save(key)); err != nil || !bytes.Equal(leaf.Raw, decoded(cert)) {
+		if leaf, err := loadPair(t, save(chain), save(key)); err != nil || !bytes.Equal(leaf.Raw, decodePEM(cert)) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-func decoded(text []byte) []byte {
+func decodePEM(text []byte) []byte {
 	block, _ := pem.Decode(text)
 	return block.Bytes
 }
 
-func TestKeyPairErrorsNameTheMistake(t *testing.T) {
+func TestLoadKeyPairErrors(t *testing.T) {
 	cert, key := selfSigned(t, time.Now())
 	other, otherKey := selfSigned(t, time.Now())
 	locked := pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: []byte("sealed")})
@@ -95,7 +95,7 @@ func TestKeyPairErrorsNameTheMistake(t *testing.T) {
 		"encrypted with a passphrase": {cert, locked},
 		"no private key":              {cert, cert},
 		"found a private key":         {key, key},
-		"openssl x509 -inform der":    {decoded(cert), key},
+		"openssl x509 -inform der":    {decodePEM(cert), key},
 		"no certificate in PEM form":  {nil, key},
 		"is UTF-32":                   {append([]byte{0xFF, 0xFE, 0, 0}, cert...), key},
 		"larger than":                 {bytes.Repeat(cert, 4000), key},
@@ -109,17 +109,17 @@ func TestKeyPairErrorsNameTheMistake(t *testing.T) {
 	}
 }
 
-func TestCertificatesOutOfTimeSayWhy(t *testing.T) {
+func TestValidityProblem(t *testing.T) {
 	from := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	cert, _ := selfSigned(t, from)
-	c, err := x509.ParseCertificate(decoded(cert))
+	c, err := x509.ParseCertificate(decodePEM(cert))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for after, want := range map[time.Duration]string{
 		-time.Minute: "not valid before 2026-03-01 12:00:00 UTC", 0: "", time.Minute: "", 2 * time.Hour: "expired on 2026-03-01 13:00:00 UTC",
 	} {
-		if got := pki.OutOfTime(c, from.Add(after)); got != want && (want == "" || !strings.Contains(got, want)) {
+		if got := pki.ValidityProblem(c, from.Add(after)); got != want && (want == "" || !strings.Contains(got, want)) {
 			t.Errorf("after %v: %q, want %q", after, got, want)
 		}
 	}

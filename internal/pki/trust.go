@@ -34,7 +34,7 @@ const (
 	// the previous one.
 	IntroductionLifetime = 7 * 24 * time.Hour
 
-	markSize = 8
+	fingerprintSize = 8
 	// sniSuffix turns the list of fingerprints into a host name, because crypto/tls sends only host
 	// names.
 	sniSuffix = ".holdfast"
@@ -45,7 +45,7 @@ const (
 // PeerAuthority is the authority that issues peer certificates for one cluster secret.
 type PeerAuthority struct {
 	*authority
-	mark string
+	fingerprint string
 }
 
 // NewPeerAuthority derives an authority from secret, which must be 32 bytes derived from the
@@ -54,30 +54,30 @@ func NewPeerAuthority(secret []byte, now time.Time, rand io.Reader) (*PeerAuthor
 	if len(secret) != 32 {
 		return nil, fmt.Errorf("pki: secret must be 32 bytes, got %d", len(secret))
 	}
-	key, err := authorityKey(secret)
+	key, err := deriveAuthorityKey(secret)
 	if err != nil {
 		return nil, err
 	}
 	a := &authority{key: key}
 	// Backdate the certificate by years. It lasts as long as the process and must survive clock
 	// jumps.
-	if err := a.make(peerAuthName, now.Add(-caLifetime/2), rand); err != nil {
+	if err := a.selfSign(peerAuthName, now.Add(-caLifetime/2), rand); err != nil {
 		return nil, err
 	}
-	return &PeerAuthority{a, mark(a.cert)}, nil
+	return &PeerAuthority{a, fingerprint(a.cert)}, nil
 }
 
 // fingerprint returns a public identifier for an authority. All peer authorities have the same
 // name.
-func mark(ca *x509.Certificate) string {
+func fingerprint(ca *x509.Certificate) string {
 	sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)
-	return hex.EncodeToString(sum[:markSize])
+	return hex.EncodeToString(sum[:fingerprintSize])
 }
 
 // trustedAuthority is an authority whose certificates are accepted.
-type trusted struct {
+type trustedAuthority struct {
 	*x509.Certificate
-	mark string
+	fingerprint string
 }
 
 // Certificate returns the authority's DER-encoded certificate, which can verify peers but not issue
@@ -85,16 +85,16 @@ type trusted struct {
 func (a *PeerAuthority) Certificate() []byte { return a.cert.Raw }
 
 // IssueIntroduction returns a voucher in which a introduces the previous authority.
-func (a *PeerAuthority) Introduce(former *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
-	return a.vouch(former, vouchIntroduction, now, IntroductionLifetime, rand)
+func (a *PeerAuthority) IssueIntroduction(former *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
+	return a.issueVoucher(former, vouchIntroduction, now, IntroductionLifetime, rand)
 }
 
 // IssueSuccession returns a voucher in which a declares that successor has replaced it.
-func (a *PeerAuthority) Resign(successor *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
-	return a.vouch(successor, vouchSuccessor, now, caLifetime, rand)
+func (a *PeerAuthority) IssueSuccession(successor *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
+	return a.issueVoucher(successor, vouchSuccessor, now, caLifetime, rand)
 }
 
-func (a *PeerAuthority) vouch(other *PeerAuthority, what string, now time.Time, lifetime time.Duration, rand io.Reader) ([]byte, error) {
+func (a *PeerAuthority) issueVoucher(other *PeerAuthority, voucherPath string, now time.Time, lifetime time.Duration, rand io.Reader) ([]byte, error) {
 	serial, err := newSerial(rand)
 	if err != nil {
 		return nil, err
@@ -102,14 +102,14 @@ func (a *PeerAuthority) vouch(other *PeerAuthority, what string, now time.Time, 
 	template := &x509.Certificate{
 		SerialNumber:          serial,
 		Subject:               pkix.Name{Organization: []string{organization}, CommonName: peerAuthName},
-		NotBefore:             now.Add(-clockSlack),
+		NotBefore:             now.Add(-clockSkewAllowance),
 		NotAfter:              now.Add(lifetime),
 		KeyUsage:              x509.KeyUsageCertSign,
 		BasicConstraintsValid: true,
 		IsCA:                  true,
 		MaxPathLenZero:        true,
 		AuthorityKeyId:        a.cert.SubjectKeyId, // crypto/x509 omits it if the names are equal
-		URIs:                  []*url.URL{{Scheme: peerScheme, Host: voucherHost, Path: what}},
+		URIs:                  []*url.URL{{Scheme: peerScheme, Host: voucherHost, Path: voucherPath}},
 	}
 	der, err := x509.CreateCertificate(rand, template, a.cert, &other.key.PublicKey, a.key)
 	if err != nil {
@@ -141,20 +141,20 @@ func (p *Peer) SetTrust(t PeerTrust) error {
 		return errors.New("pki: PeerTrust.Own must not be empty")
 	}
 	var issuers []*issuer
-	var accepted []trusted
+	var accepted []trustedAuthority
 	for _, o := range t.Own {
 		a, err := NewPeerAuthority(o.Secret, p.cfg.Now(), p.cfg.Rand)
 		if err != nil {
 			return err
 		}
-		issuers, accepted = append(issuers, &issuer{PeerAuthority: a, chain: o.Vouchers}), append(accepted, trusted{a.cert, a.mark})
+		issuers, accepted = append(issuers, &issuer{PeerAuthority: a, chain: o.Vouchers}), append(accepted, trustedAuthority{a.cert, a.fingerprint})
 	}
 	for _, der := range t.Accepted {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
 			return fmt.Errorf("pki: parse authority certificate: %w", err)
 		}
-		accepted = append(accepted, trusted{c, mark(c)})
+		accepted = append(accepted, trustedAuthority{c, fingerprint(c)})
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -167,7 +167,7 @@ func (p *Peer) SetTrust(t PeerTrust) error {
 func (p *Peer) Trusts(authority string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.introductions || slices.ContainsFunc(p.trusted, func(c trusted) bool { return c.mark == authority })
+	return p.introductions || slices.ContainsFunc(p.trusted, func(c trustedAuthority) bool { return c.fingerprint == authority })
 }
 
 // ServerName returns the TLS server name in which a client advertises the authorities that it
@@ -177,7 +177,7 @@ func (p *Peer) ServerName() string {
 	defer p.mu.Unlock()
 	var marks []string
 	for _, c := range p.trusted {
-		marks = append(marks, c.mark)
+		marks = append(marks, c.fingerprint)
 	}
 	return strings.Join(marks, ".") + sniSuffix
 }
@@ -190,13 +190,13 @@ func (p *Peer) Authorities() *x509.CertPool {
 	defer p.mu.Unlock()
 	pool := x509.NewCertPool()
 	for _, c := range p.trusted {
-		pool.AddCert(&x509.Certificate{Raw: []byte(c.mark), RawSubject: subject(c.mark)})
+		pool.AddCert(&x509.Certificate{Raw: []byte(c.fingerprint), RawSubject: encodeSubject(c.fingerprint)})
 	}
 	return pool
 }
 
-func subject(mark string) []byte {
-	b, err := asn1.Marshal(pkix.Name{CommonName: mark}.ToRDNSequence())
+func encodeSubject(name string) []byte {
+	b, err := asn1.Marshal(pkix.Name{CommonName: name}.ToRDNSequence())
 	if err != nil { // An alphanumeric name can always be encoded.
 		panic(err)
 	}
@@ -206,24 +206,24 @@ func subject(mark string) []byte {
 // ServerCertificate implements tls.Config.GetCertificate.
 func (p *Peer) ServerCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	marks := strings.Split(strings.TrimSuffix(hello.ServerName, sniSuffix), ".")
-	return p.certificate(func(i *issuer) bool { return slices.Contains(marks, i.mark) })
+	return p.selectCertificate(func(i *issuer) bool { return slices.Contains(marks, i.fingerprint) })
 }
 
 // ClientCertificate implements tls.Config.GetClientCertificate.
-func (p *Peer) ClientCertificate(asked *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-	return p.certificate(func(i *issuer) bool {
-		return slices.ContainsFunc(asked.AcceptableCAs, func(name []byte) bool { return string(name) == string(subject(i.mark)) })
+func (p *Peer) ClientCertificate(req *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	return p.selectCertificate(func(i *issuer) bool {
+		return slices.ContainsFunc(req.AcceptableCAs, func(name []byte) bool { return string(name) == string(encodeSubject(i.fingerprint)) })
 	})
 }
 
 // findAuthority returns the trusted authority that issued a peer's certificate.
-func (p *Peer) authorityOf(chain []*x509.Certificate, now time.Time) (trusted, error) {
+func (p *Peer) findAuthority(chain []*x509.Certificate, now time.Time) (trustedAuthority, error) {
 	p.mu.Lock()
 	known, issuers, introductions := p.trusted, p.issuers, p.introductions
 	p.mu.Unlock()
 	leaf := chain[0]
 	signer := func(c *x509.Certificate) int {
-		return slices.IndexFunc(known, func(ca trusted) bool { return c.CheckSignatureFrom(ca.Certificate) == nil })
+		return slices.IndexFunc(known, func(ca trustedAuthority) bool { return c.CheckSignatureFrom(ca.Certificate) == nil })
 	}
 	if n := signer(leaf); n >= 0 {
 		return known[n], nil
@@ -234,10 +234,10 @@ func (p *Peer) authorityOf(chain []*x509.Certificate, now time.Time) (trusted, e
 		}
 		switch v.URIs[0].Path {
 		case vouchSuccessor:
-			return trusted{}, ErrReplaced
+			return trustedAuthority{}, ErrSecretReplaced
 		case vouchIntroduction:
 			if introductions {
-				return trusted{v, mark(v)}, nil
+				return trustedAuthority{v, fingerprint(v)}, nil
 			}
 		}
 	}
@@ -245,9 +245,9 @@ func (p *Peer) authorityOf(chain []*x509.Certificate, now time.Time) (trusted, e
 	for _, i := range issuers {
 		for _, der := range i.chain {
 			if v, err := x509.ParseCertificate(der); err == nil && len(leaf.AuthorityKeyId) > 0 && string(v.AuthorityKeyId) == string(leaf.AuthorityKeyId) {
-				return trusted{}, ErrFormerSecret
+				return trustedAuthority{}, ErrFormerSecret
 			}
 		}
 	}
-	return trusted{}, ErrOtherSecret
+	return trustedAuthority{}, ErrSecretMismatch
 }

@@ -27,10 +27,10 @@ func rotate(t *testing.T, c *clock) (r rotation) {
 	}
 	r.former, r.next = made(1), made(2)
 	if err == nil {
-		r.introduction, err = r.next.Introduce(r.former, c.Now(), rand.Reader)
+		r.introduction, err = r.next.IssueIntroduction(r.former, c.Now(), rand.Reader)
 	}
 	if err == nil {
-		r.successor, err = r.former.Resign(r.next, c.Now(), rand.Reader)
+		r.successor, err = r.former.IssueSuccession(r.next, c.Now(), rand.Reader)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -38,12 +38,12 @@ func rotate(t *testing.T, c *clock) (r rotation) {
 	return r
 }
 
-func own(secret byte, vouchers ...[]byte) pki.OwnAuthority {
+func ownAuthority(secret byte, vouchers ...[]byte) pki.OwnAuthority {
 	return pki.OwnAuthority{Secret: bytes.Repeat([]byte{secret}, 32), Vouchers: vouchers}
 }
 
 // simulateHandshake exchanges and verifies certificates between a client and a server, without TLS.
-func meet(t *testing.T, client, server *pki.Peer) (ofClient, ofServer error) {
+func simulateHandshake(t *testing.T, client, server *pki.Peer) (clientErr, serverErr error) {
 	t.Helper()
 	shown, err := server.ServerCertificate(&tls.ClientHelloInfo{ServerName: client.ServerName()})
 	if err != nil {
@@ -53,12 +53,12 @@ func meet(t *testing.T, client, server *pki.Peer) (ofClient, ofServer error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, ofClient = client.Verify(parsed(t, shown))
-	_, ofServer = server.Verify(parsed(t, answer))
-	return ofClient, ofServer
+	_, clientErr = client.Verify(parseChain(t, shown))
+	_, serverErr = server.Verify(parseChain(t, answer))
+	return clientErr, serverErr
 }
 
-func parsed(t *testing.T, c *tls.Certificate) (chain []*x509.Certificate) {
+func parseChain(t *testing.T, c *tls.Certificate) (chain []*x509.Certificate) {
 	t.Helper()
 	for _, der := range c.Certificate {
 		x, err := x509.ParseCertificate(der)
@@ -71,7 +71,7 @@ func parsed(t *testing.T, c *tls.Certificate) (chain []*x509.Certificate) {
 }
 
 // The table covers every pair of node states that can coexist during a rotation.
-func TestPeersMeetWhileTheSecretChanges(t *testing.T) {
+func TestHandshakesDuringSecretRotation(t *testing.T) {
 	c := &clock{now: start()}
 	r := rotate(t, c)
 	with := func(secret byte, trust *pki.PeerTrust) *pki.Peer {
@@ -84,11 +84,11 @@ func TestPeersMeetWhileTheSecretChanges(t *testing.T) {
 		return p
 	}
 	nodes := map[string]*pki.Peer{
-		"was down":       with(1, &pki.PeerTrust{Own: []pki.OwnAuthority{own(1)}}),
-		"former secret":  with(1, &pki.PeerTrust{Own: []pki.OwnAuthority{own(1, r.introduction)}, Accepted: [][]byte{r.next.Certificate()}}),
-		"both":           with(2, &pki.PeerTrust{Own: []pki.OwnAuthority{own(1, r.introduction), own(2, r.successor)}}),
+		"was down":       with(1, &pki.PeerTrust{Own: []pki.OwnAuthority{ownAuthority(1)}}),
+		"former secret":  with(1, &pki.PeerTrust{Own: []pki.OwnAuthority{ownAuthority(1, r.introduction)}, Accepted: [][]byte{r.next.Certificate()}}),
+		"both":           with(2, &pki.PeerTrust{Own: []pki.OwnAuthority{ownAuthority(1, r.introduction), ownAuthority(2, r.successor)}}),
 		"new and joins":  with(2, nil),
-		"former dropped": with(2, &pki.PeerTrust{Own: []pki.OwnAuthority{own(2, r.successor)}}),
+		"former dropped": with(2, &pki.PeerTrust{Own: []pki.OwnAuthority{ownAuthority(2, r.successor)}}),
 	}
 	for _, test := range []struct {
 		client, server     string
@@ -107,40 +107,40 @@ func TestPeersMeetWhileTheSecretChanges(t *testing.T) {
 		{"both", "former dropped", nil, nil},
 		{"former dropped", "both", nil, nil},
 		// until the server learns of the rotation
-		{"new and joins", "was down", pki.ErrOtherSecret, pki.ErrOtherSecret},
-		{"was down", "former dropped", pki.ErrReplaced, pki.ErrFormerSecret},
+		{"new and joins", "was down", pki.ErrSecretMismatch, pki.ErrSecretMismatch},
+		{"was down", "former dropped", pki.ErrSecretReplaced, pki.ErrFormerSecret},
 		{"former secret", "former dropped", nil, pki.ErrFormerSecret},
 		{"former dropped", "former secret", pki.ErrFormerSecret, nil},
 	} {
-		ofClient, ofServer := meet(t, nodes[test.client], nodes[test.server])
+		ofClient, ofServer := simulateHandshake(t, nodes[test.client], nodes[test.server])
 		if !errors.Is(ofClient, test.ofClient) || !errors.Is(ofServer, test.ofServer) {
 			t.Errorf("%s calls %s: %v and %v, want %v and %v", test.client, test.server, ofClient, ofServer, test.ofClient, test.ofServer)
 		}
 	}
 	c.add(pki.IntroductionLifetime + day)
-	if ofClient, _ := meet(t, nodes["new and joins"], nodes["former secret"]); !errors.Is(ofClient, pki.ErrOtherSecret) {
+	if ofClient, _ := simulateHandshake(t, nodes["new and joins"], nodes["former secret"]); !errors.Is(ofClient, pki.ErrSecretMismatch) {
 		t.Errorf("an introduction that has ended: %v", ofClient)
 	}
 }
 
 // An untrusted authority cannot introduce itself.
-func TestVouchersNeedTheirAuthority(t *testing.T) {
+func TestForgedVouchersRejected(t *testing.T) {
 	c := &clock{now: start()}
 	r := rotate(t, c)
 	foreign, err := pki.NewPeerAuthority(bytes.Repeat([]byte{3}, 32), c.Now(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	forged, err := foreign.Introduce(foreign, c.Now(), rand.Reader)
+	forged, err := foreign.IssueIntroduction(foreign, c.Now(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, vouchers := range map[string][][]byte{"own": {forged}, "of another": {r.introduction}, "both": {forged, r.introduction}} {
 		p := newPeer(t, 3, c)
-		if err := p.SetTrust(pki.PeerTrust{Own: []pki.OwnAuthority{own(3, vouchers...)}}); err != nil {
+		if err := p.SetTrust(pki.PeerTrust{Own: []pki.OwnAuthority{ownAuthority(3, vouchers...)}}); err != nil {
 			t.Fatal(err)
 		}
-		if ofClient, _ := meet(t, newPeer(t, 2, c), p); !errors.Is(ofClient, pki.ErrOtherSecret) {
+		if ofClient, _ := simulateHandshake(t, newPeer(t, 2, c), p); !errors.Is(ofClient, pki.ErrSecretMismatch) {
 			t.Errorf("an introduction, %s: %v", name, ofClient)
 		}
 	}

@@ -20,7 +20,7 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 	if int64(len(b)) > limit {
 		return nil, fmt.Errorf("%s is larger than %d bytes", path, limit)
 	}
-	text, err := UTF8(b)
+	text, err := ToUTF8(b)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestReadFileDecodesAndBounds(t *testing.T) {
+func TestReadFileDecodesAndLimitsSize(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "text")
 	for saved, want := range map[string]string{"plain\r\n": "plain\r\n", "\xef\xbb\xbfmark": "mark", "\xff\xfea\x00b\x00": "ab", "": ""} {
 		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {

@@ -18,7 +18,7 @@ var ErrUTF32 = errors.New("the text is UTF-32; save it as UTF-8")
 
 // ToUTF8 removes a byte order mark, and converts the text if the mark indicates UTF-16. Other input
 // is returned unchanged, even if it is not valid UTF-8. The result may alias b.
-func UTF8(b []byte) ([]byte, error) {
+func ToUTF8(b []byte) ([]byte, error) {
 	var order binary.ByteOrder
 	switch {
 	case bytes.HasPrefix(b, []byte{0xFF, 0xFE, 0, 0}), bytes.HasPrefix(b, []byte{0, 0, 0xFE, 0xFF}):

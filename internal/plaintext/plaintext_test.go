@@ -17,7 +17,7 @@ func encode(order binary.AppendByteOrder, s string) []byte {
 	return b
 }
 
-func TestUTF8DecodesEveryMarkedEncoding(t *testing.T) {
+func TestToUTF8DecodesWithBOM(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := rapid.String().Draw(t, "text")
 		for name, saved := range map[string][]byte{
@@ -28,22 +28,22 @@ func TestUTF8DecodesEveryMarkedEncoding(t *testing.T) {
 			if name == "UTF-16LE" && len(want) > 0 && want[0] == 0 {
 				continue // indistinguishable from a UTF-32 byte order mark
 			}
-			if got, err := UTF8(saved); err != nil || string(got) != want {
+			if got, err := ToUTF8(saved); err != nil || string(got) != want {
 				t.Fatalf("%s: %q, %v; want %q", name, got, err, want)
 			}
 		}
 	})
 }
 
-func TestUTF8KeepsUnmarkedBytes(t *testing.T) {
+func TestToUTF8KeepsInputWithoutBOM(t *testing.T) {
 	for _, s := range []string{"", "a", "M\xfcller", "\x00\xff"} {
-		if got, err := UTF8([]byte(s)); err != nil || string(got) != s {
+		if got, err := ToUTF8([]byte(s)); err != nil || string(got) != s {
 			t.Errorf("%q became %q, %v", s, got, err)
 		}
 	}
 }
 
-func TestUTF8RefusesDamagedText(t *testing.T) {
+func TestToUTF8RejectsMalformedText(t *testing.T) {
 	for text, want := range map[string]error{
 		"\xff\xfea":                     ErrUTF16, // half a character
 		"\xff\xfe\x00\xd8":              ErrUTF16, // half a surrogate pair
@@ -51,7 +51,7 @@ func TestUTF8RefusesDamagedText(t *testing.T) {
 		"\xff\xfe\x00\xdc\x00\xd8":      ErrUTF16, // surrogates in the wrong order
 		"\xff\xfe\x00\x00a\x00\x00\x00": ErrUTF32,
 	} {
-		if got, err := UTF8([]byte(text)); !errors.Is(err, want) {
+		if got, err := ToUTF8([]byte(text)); !errors.Is(err, want) {
 			t.Errorf("%x became %q, %v; want %v", text, got, err, want)
 		}
 	}

@@ -19,30 +19,30 @@ import (
 // starts at 32768 on Linux and at 16000 on gVisor. The preceding even port acts as a lock: the
 // process that listens on it owns the odd port.
 const (
-	first = 10_000
-	pairs = 3000
+	firstPort = 10_000
+	numPairs  = 3000
 )
 
 // Reserve returns a host:port address for TCP and UDP. The address stays reserved until release is
 // called or the process exits, whether or not a server is listening on it.
 func Reserve(host string) (address string, release func(), err error) {
-	start := rand.IntN(pairs)
-	for i := range pairs {
-		lock := first + 2*((start+i)%pairs)
-		if address, release, err = reserve(host, lock); err == nil {
+	start := rand.IntN(numPairs)
+	for i := range numPairs {
+		lock := firstPort + 2*((start+i)%numPairs)
+		if address, release, err = reservePair(host, lock); err == nil {
 			return address, release, nil
 		}
 	}
-	return "", nil, fmt.Errorf("ports: none of %d ports is free on %s: %w", pairs, host, err)
+	return "", nil, fmt.Errorf("ports: none of %d ports is free on %s: %w", numPairs, host, err)
 }
 
-func reserve(host string, lock int) (string, func(), error) {
+func reservePair(host string, lock int) (string, func(), error) {
 	held, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(lock)))
 	if err != nil {
 		return "", nil, err
 	}
 	address := net.JoinHostPort(host, strconv.Itoa(lock+1))
-	if err := unused(address); err != nil {
+	if err := checkUnused(address); err != nil {
 		return "", nil, errors.Join(err, held.Close())
 	}
 	return address, func() { _ = held.Close() }, nil
@@ -51,7 +51,7 @@ func reserve(host string, lock int) (string, func(), error) {
 // checkUnused returns an error if another program is using address. It dials instead of listening
 // on the TCP port, because a concurrently forked child would inherit the listener and hold the port
 // until it calls exec.
-func unused(address string) error {
+func checkUnused(address string) error {
 	if c, err := net.DialTimeout("tcp", address, time.Second); err == nil {
 		return errors.Join(errors.New("ports: another program is listening on "+address), c.Close())
 	}

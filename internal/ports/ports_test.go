@@ -25,7 +25,7 @@ func TestReservedPortStaysFree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if low, high := systemPorts(); low <= port && port <= high {
+	if low, high := ephemeralPortRange(); low <= port && port <= high {
 		t.Errorf("the system gives ports from %d to %d to any connection, also %d", low, high, port)
 	}
 	for range 3 {
@@ -52,7 +52,7 @@ func TestReservedPortStaysFree(t *testing.T) {
 	}
 }
 
-func TestReservedPortCanBeUsedAtOnce(t *testing.T) {
+func TestReservedPortUsableDuringForks(t *testing.T) {
 	var starts sync.WaitGroup
 	defer starts.Wait()
 	done := make(chan struct{})
@@ -84,7 +84,7 @@ func TestReservedPortCanBeUsedAtOnce(t *testing.T) {
 }
 
 // ephemeralPortRange returns the range that Linux uses for outgoing connections and for port 0.
-func systemPorts() (low, high int) {
+func ephemeralPortRange() (low, high int) {
 	text, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
 	if err != nil {
 		return 32768, 60999
@@ -96,7 +96,7 @@ func systemPorts() (low, high int) {
 // A long test run makes more reservations than there are ports.
 func TestReleasedPortIsReservedAgain(t *testing.T) {
 	slowtest.Integration(t)
-	for range pairs + 1 {
+	for range numPairs + 1 {
 		_, release, err := Reserve("127.0.0.1")
 		if err != nil {
 			t.Fatal(err)
@@ -117,7 +117,7 @@ func TestFixedPortIsNotReserved(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	if unused(address) == nil {
+	if checkUnused(address) == nil {
 		t.Error("a port with a server on UDP counts as free")
 	}
 }

@@ -17,19 +17,19 @@ const maxDigits = 40
 
 // cutQuantity parses a leading number and its unit. For "1.5 days 3h" it returns 1.5, "days" and
 // "3h".
-func next(text string) (n *big.Rat, unit, rest string, ok bool) {
-	number := prefix(text, func(r rune) bool { return r == '.' || r >= '0' && r <= '9' })
+func cutQuantity(text string) (n *big.Rat, unit, rest string, ok bool) {
+	number := leadingRun(text, func(r rune) bool { return r == '.' || r >= '0' && r <= '9' })
 	if number == "" || len(number) > maxDigits {
 		return nil, "", "", false
 	}
 	n, ok = new(big.Rat).SetString(number)
 	text = strings.TrimSpace(text[len(number):])
-	unit = prefix(text, unicode.IsLetter)
+	unit = leadingRun(text, unicode.IsLetter)
 	return n, unit, strings.TrimSpace(text[len(unit):]), ok
 }
 
 // leadingRun returns the longest prefix of text whose runes all satisfy in.
-func prefix(text string, in func(rune) bool) string {
+func leadingRun(text string, in func(rune) bool) string {
 	return text[:len(text)-len(strings.TrimLeftFunc(text, in))]
 }
 
@@ -40,8 +40,8 @@ const MaxBytes = 1 << 62
 // ParseBytes parses a size such as 500GB, 1.5 TiB, 512MiB or a plain number of bytes. As in
 // Kubernetes, K, M, G and T, with or without B, are powers of 1000. KiB, MiB, GiB and TiB are
 // powers of 1024.
-func Bytes(text string) (int64, error) {
-	n, unit, rest, ok := next(strings.TrimPrefix(strings.TrimSpace(text), "+"))
+func ParseBytes(text string) (int64, error) {
+	n, unit, rest, ok := cutQuantity(strings.TrimPrefix(strings.TrimSpace(text), "+"))
 	scale := sizeUnit(unit)
 	switch {
 	case !ok || scale == 0 || rest != "":
@@ -49,7 +49,7 @@ func Bytes(text string) (int64, error) {
 	case scale == 1 && !n.IsInt():
 		return 0, fmt.Errorf("%q is not a whole number of bytes; add a unit such as GiB", text)
 	}
-	bytes := floor(n, scale)
+	bytes := mulFloor(n, scale)
 	if !bytes.IsInt64() || bytes.Int64() > MaxBytes {
 		return 0, fmt.Errorf("%q is too large; the maximum is 4194304TiB", text)
 	}
@@ -81,32 +81,32 @@ func sizeUnit(unit string) int64 {
 }
 
 // mulFloor returns n times scale, rounded down.
-func floor(n *big.Rat, scale int64) *big.Int {
+func mulFloor(n *big.Rat, scale int64) *big.Int {
 	n = new(big.Rat).Mul(n, new(big.Rat).SetInt64(scale))
 	return new(big.Int).Quo(n.Num(), n.Denom())
 }
 
 // ParseDuration is like time.ParseDuration, but also accepts days, weeks, spaces and spelled-out
 // units, as in 7d, 1w, 90 min and 1 day 12 hours.
-func Duration(text string) (time.Duration, error) {
+func ParseDuration(text string) (time.Duration, error) {
 	text = strings.TrimSpace(text)
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
 	total := new(big.Int)
 	for rest := text; ; {
-		n, unit, behind, ok := next(rest)
+		n, unit, remainder, ok := cutQuantity(rest)
 		scale := timeUnit(unit)
 		switch {
-		case ok && unit == "" && behind == "":
+		case ok && unit == "" && remainder == "":
 			return 0, fmt.Errorf("%q has no unit; use for example 30s, 15m, 12h or 7d", text)
 		case ok && unit == "M":
 			return 0, fmt.Errorf("%q is ambiguous: use m for minutes, and days for months", text)
 		case !ok || scale == 0:
 			return 0, fmt.Errorf("%q is not a valid duration; use for example 30s, 15m, 12h or 7d", text)
 		}
-		total.Add(total, floor(n, int64(scale)))
-		if rest = behind; rest == "" {
+		total.Add(total, mulFloor(n, int64(scale)))
+		if rest = remainder; rest == "" {
 			break
 		}
 	}

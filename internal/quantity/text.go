@@ -6,7 +6,7 @@ import (
 )
 
 // FormatBytes formats a size with three significant digits and a binary unit.
-func Text(n int64) string {
+func FormatBytes(n int64) string {
 	if n < 1<<10 {
 		return strconv.FormatInt(n, 10) + " B"
 	}

@@ -10,16 +10,16 @@ type Peer struct {
 }
 
 // preLevelVersion is the only release that predates protocol levels.
-const unlevelled = "0.1.0"
+const preLevelVersion = "0.1.0"
 
 // CheckCompatible returns nil if two nodes can work together. Otherwise the error explains why not
 // and how to fix it.
-func Check(own, peer Peer) error {
+func CheckCompatible(own, peer Peer) error {
 	if peer.Levels.IsZero() {
 		return fmt.Errorf("the peer runs %s and this node runs %s, which are incompatible; stop all nodes, then start all of them with %s",
-			unlevelled, own.Version, own.Version)
+			preLevelVersion, own.Version, own.Version)
 	}
-	if !own.Levels.Meets(peer.Levels) {
+	if !own.Levels.Overlaps(peer.Levels) {
 		older, newer := own, peer
 		if own.Levels.Min > peer.Levels.Max {
 			older, newer = peer, own
@@ -27,16 +27,16 @@ func Check(own, peer Peer) error {
 		return fmt.Errorf("the peer runs %s (protocol levels %s) and this node runs %s (levels %s), which have no level in common; first upgrade the nodes with %s to a release that supports level %d",
 			peer.Version, peer.Levels, own.Version, own.Levels, older.Version, newer.Levels.Min)
 	}
-	if peer.Active != 0 && !own.Levels.Has(peer.Active) {
-		return notActive(own, peer, peer.Active, "this node")
+	if peer.Active != 0 && !own.Levels.Contains(peer.Active) {
+		return unsupportedLevelError(own, peer, peer.Active, "this node")
 	}
-	if own.Active != 0 && !peer.Levels.Has(own.Active) {
-		return notActive(own, peer, own.Active, "the peer")
+	if own.Active != 0 && !peer.Levels.Contains(own.Active) {
+		return unsupportedLevelError(own, peer, own.Active, "the peer")
 	}
 	return nil
 }
 
-func notActive(own, peer Peer, active Level, who string) error {
+func unsupportedLevelError(own, peer Peer, active Level, side string) error {
 	return fmt.Errorf("the cluster uses protocol level %d, which %s does not support: the peer runs %s (levels %s), this node runs %s (levels %s); start %s with the newer version",
-		active, who, peer.Version, peer.Levels, own.Version, own.Levels, who)
+		active, side, peer.Version, peer.Levels, own.Version, own.Levels, side)
 }

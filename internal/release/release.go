@@ -33,7 +33,7 @@ const Version = "0.4.0-dev"
 const revisionLen = 12
 
 // FullVersion returns Version followed by the commit that the binary was built from, if known.
-func Text() string {
+func FullVersion() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return Version
@@ -42,10 +42,10 @@ func Text() string {
 	for _, s := range info.Settings {
 		settings[s.Key] = s.Value
 	}
-	return text(settings["vcs.revision"], settings["vcs.modified"] == "true")
+	return formatVersion(settings["vcs.revision"], settings["vcs.modified"] == "true")
 }
 
-func text(revision string, modified bool) string {
+func formatVersion(revision string, modified bool) string {
 	if len(revision) < revisionLen {
 		return Version
 	}
@@ -80,24 +80,24 @@ const (
 
 // The range of levels that this program supports.
 const (
-	oldest = Base
-	newest = Replication
+	minLevel = Base
+	maxLevel = Replication
 )
 
 // Range is an inclusive range of protocol levels.
 type Range struct{ Min, Max Level }
 
 // Levels returns the levels that this program supports.
-func Levels() Range { return Range{Min: oldest, Max: newest} }
+func Levels() Range { return Range{Min: minLevel, Max: maxLevel} }
 
 // IsZero reports whether r is unset, as it is for release 0.1.0.
 func (r Range) IsZero() bool { return r == Range{} }
 
 // Contains reports whether l is in r.
-func (r Range) Has(l Level) bool { return r.Min <= l && l <= r.Max }
+func (r Range) Contains(l Level) bool { return r.Min <= l && l <= r.Max }
 
 // Overlaps reports whether r and other have a level in common.
-func (r Range) Meets(other Range) bool { return max(r.Min, other.Min) <= min(r.Max, other.Max) }
+func (r Range) Overlaps(other Range) bool { return max(r.Min, other.Min) <= min(r.Max, other.Max) }
 
 func (r Range) String() string {
 	if r.Min == r.Max {

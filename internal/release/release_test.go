@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTextNamesTheCommit(t *testing.T) {
+func TestVersionIncludesCommit(t *testing.T) {
 	for _, c := range []struct {
 		revision string
 		modified bool
@@ -15,13 +15,13 @@ func TestTextNamesTheCommit(t *testing.T) {
 		{"0123456789abcdef", false, Version + "+0123456789ab"},
 		{"0123456789abcdef", true, Version + "+0123456789ab.modified"},
 	} {
-		if got := text(c.revision, c.modified); got != c.want {
+		if got := formatVersion(c.revision, c.modified); got != c.want {
 			t.Errorf("text(%q, %v) = %q, want %q", c.revision, c.modified, got, c.want)
 		}
 	}
 }
 
-func TestRangeText(t *testing.T) {
+func TestRangeRoundTrip(t *testing.T) {
 	for _, r := range []Range{{1, 1}, {1, 2}, {7, 4294967295}} {
 		if got, err := ParseRange(r.String()); err != nil || got != r {
 			t.Errorf("%v came back as %v, %v", r, got, err)
@@ -34,7 +34,7 @@ func TestRangeText(t *testing.T) {
 	}
 }
 
-func TestCheck(t *testing.T) {
+func TestCheckCompatible(t *testing.T) {
 	peer := func(version string, low, high, active Level) Peer {
 		return Peer{Version: version, Levels: Range{low, high}, Active: active}
 	}
@@ -52,7 +52,7 @@ func TestCheck(t *testing.T) {
 		{"gone back too late", peer("0.2.0", 1, 1, 1), peer("0.3.0", 1, 2, 2), []string{"level 2, which this node does not support"}},
 		{"a peer gone back too late", peer("0.3.0", 1, 2, 2), peer("0.2.0", 1, 1, 1), []string{"level 2, which the peer does not support"}},
 	} {
-		err := Check(c.own, c.peer)
+		err := CheckCompatible(c.own, c.peer)
 		if (err == nil) != (c.want == nil) {
 			t.Errorf("%s: %v", c.name, err)
 			continue

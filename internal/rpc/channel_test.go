@@ -21,17 +21,17 @@ import (
 )
 
 const (
-	answer = "test.Answer" // echoes each frame
-	denied = "test.Denied" // fails after a frame
+	echoChannel    = "test.Answer" // echoes each frame
+	failingChannel = "test.Denied" // fails after a frame
 )
 
 // serveChannels starts a node with channel handlers. The error that ends each echoChannel call is
 // sent to ended.
-func channels(t testing.TB, ended chan error) *rpctest.Node {
+func serveChannels(t testing.TB, ended chan error) *rpctest.Node {
 	t.Helper()
 	n := rpctest.New(t, nil)
 	err := errors.Join(
-		n.Server.HandleChannel(answer, rpc.Members, func(_ context.Context, c *rpc.Channel) error {
+		n.Server.HandleChannel(echoChannel, rpc.Members, func(_ context.Context, c *rpc.Channel) error {
 			for {
 				frame, err := c.Recv(rpc.MaxMessage)
 				if err == nil {
@@ -43,7 +43,7 @@ func channels(t testing.TB, ended chan error) *rpctest.Node {
 				}
 			}
 		}),
-		n.Server.HandleChannel(denied, rpc.Members, func(_ context.Context, c *rpc.Channel) error {
+		n.Server.HandleChannel(failingChannel, rpc.Members, func(_ context.Context, c *rpc.Channel) error {
 			frame, err := c.Recv(100)
 			if string(frame) == "panic" {
 				panic("at the disco")
@@ -58,7 +58,7 @@ func channels(t testing.TB, ended chan error) *rpctest.Node {
 	return n.Serve(t)
 }
 
-func open(t testing.TB, from *rpctest.Node, address, method string) *rpc.Channel {
+func openChannel(t testing.TB, from *rpctest.Node, address, method string) *rpc.Channel {
 	t.Helper()
 	c, err := from.Pool.Channel(t.Context(), address, method)
 	if err != nil {
@@ -69,10 +69,10 @@ func open(t testing.TB, from *rpctest.Node, address, method string) *rpc.Channel
 }
 
 // Frames of any size must arrive intact, and must be encrypted on the wire.
-func TestFramesGoBothWaysAtTheSameTime(t *testing.T) {
-	n := channels(t, make(chan error, 1))
+func TestChannelIsFullDuplex(t *testing.T) {
+	n := serveChannels(t, make(chan error, 1))
 	proxy := rpctest.NewProxy(t, n.Address).Record()
-	c := open(t, n, proxy.Address, answer)
+	c := openChannel(t, n, proxy.Address, echoChannel)
 	sizes := []int{0, 1, 100, 4 << 10, 16 << 10, 16<<10 + 1, 2 << 20, rpc.MaxMessage, 0, 7}
 	body := make([]byte, rpc.MaxMessage)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(body)
@@ -90,23 +90,23 @@ func TestFramesGoBothWaysAtTheSameTime(t *testing.T) {
 		}
 	}
 	sending.Wait()
-	if bytes.Contains(proxy.Seen(), body[:20]) || bytes.Contains(proxy.Seen(), []byte(answer)) {
+	if bytes.Contains(proxy.Recorded(), body[:20]) || bytes.Contains(proxy.Recorded(), []byte(echoChannel)) {
 		t.Error("plaintext is visible on the wire")
 	}
 }
 
 // The cases are a handler error, a rejection, an unexpected close and an oversized frame.
-func TestChannelSaysWhyItEnded(t *testing.T) {
+func TestChannelReportsCloseReason(t *testing.T) {
 	ended := make(chan error, 1)
-	n := channels(t, ended)
-	c := open(t, n, n.Address, denied)
+	n := serveChannels(t, ended)
+	c := openChannel(t, n, n.Address, failingChannel)
 	if err := c.Send(nil); err != nil {
 		t.Error(err)
 	}
 	if _, err := c.Recv(1); !kind.Is(err, kind.Full) {
 		t.Errorf("the handler's error: %v", err)
 	}
-	c = open(t, n, n.Address, denied)
+	c = openChannel(t, n, n.Address, failingChannel)
 	if err := c.Send([]byte("panic")); err != nil {
 		t.Error(err)
 	}
@@ -114,25 +114,25 @@ func TestChannelSaysWhyItEnded(t *testing.T) {
 		t.Errorf("a panic: %v", err)
 	}
 	for range 5 { // The rejection must arrive even if the client has already sent a lot of data.
-		c = open(t, n, n.Address, "test.Front")
+		c = openChannel(t, n, n.Address, "test.Front")
 		_ = c.Send(make([]byte, 300_000))
 		if _, err := c.Recv(1); !errors.Is(err, rpc.ErrRole) {
 			t.Errorf("another role: %v", err)
 		}
 	}
 	front := rpctest.New(t, func(c *rpc.Config) { c.Role = rpc.Front })
-	if _, err := open(t, front, n.Address, "test.Front").Recv(1); err != io.EOF {
+	if _, err := openChannel(t, front, n.Address, "test.Front").Recv(1); err != io.EOF {
 		t.Errorf("normal close: %v", err)
 	}
 	other := rpctest.New(t, func(cfg *rpc.Config) { cfg.Cluster = func() id.Cluster { return id.Cluster{9} } })
-	if _, err := open(t, other, n.Address, answer).Recv(1); !errors.Is(err, rpc.ErrCluster) {
+	if _, err := openChannel(t, other, n.Address, echoChannel).Recv(1); !errors.Is(err, rpc.ErrCluster) {
 		t.Errorf("another cluster: %v", err)
 	}
-	open(t, n, n.Address, answer).Close()
+	openChannel(t, n, n.Address, echoChannel).Close()
 	if err := <-ended; err == nil || err == io.EOF {
 		t.Errorf("a connection that was closed: %v", err)
 	}
-	c = open(t, n, n.Address, answer)
+	c = openChannel(t, n, n.Address, echoChannel)
 	if err := c.Send(make([]byte, 3<<20)); err != nil {
 		t.Error(err)
 	}
@@ -144,9 +144,9 @@ func TestChannelSaysWhyItEnded(t *testing.T) {
 // Canceling the context must end the channel on both sides.
 func TestChannelEndsWithItsContext(t *testing.T) {
 	ended := make(chan error, 2)
-	n := channels(t, ended)
+	n := serveChannels(t, ended)
 	ctx, cancel := context.WithCancel(t.Context())
-	c, err := n.Pool.Channel(ctx, n.Address, answer)
+	c, err := n.Pool.Channel(ctx, n.Address, echoChannel)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,24 +157,24 @@ func TestChannelEndsWithItsContext(t *testing.T) {
 	if err := <-ended; err == nil || err == io.EOF {
 		t.Errorf("at the other end: %v", err)
 	}
-	if _, err := n.Pool.Channel(ctx, n.Address, answer); !errors.Is(err, rpc.ErrNotSent) {
+	if _, err := n.Pool.Channel(ctx, n.Address, echoChannel); !errors.Is(err, rpc.ErrNotSent) {
 		t.Errorf("a context that was over before: %v", err)
 	}
 }
 
 // The channel must fail after Config.PeerTimeout if the peer stops reading.
-func TestChannelGivesUpAPeerThatTakesNothing(t *testing.T) {
+func TestChannelTimesOutOnStalledPeer(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {
 		t.Skip("takes 3 s")
 	}
 	t.Parallel()
-	n := rpctest.New(t, func(c *rpc.Config) { c.Patience = 0 }) // Use the default. This test needs real TCP.
+	n := rpctest.New(t, func(c *rpc.Config) { c.PeerTimeout = 0 }) // Use the default. This test needs real TCP.
 	if err := n.Server.HandleChannel("test.Busy", rpc.Storage, func(ctx context.Context, _ *rpc.Channel) error { <-ctx.Done(); return nil }); err != nil {
 		t.Fatal(err)
 	}
 	n.Serve(t)
-	c, done := open(t, n, n.Address, "test.Busy"), make(chan error, 1)
+	c, done := openChannel(t, n, n.Address, "test.Busy"), make(chan error, 1)
 	go func() {
 		var err error
 		for err == nil {
@@ -193,8 +193,8 @@ func TestChannelGivesUpAPeerThatTakesNothing(t *testing.T) {
 }
 
 // Stop does not wait for a channel to end, but must let its last responses through.
-func TestLastAnswersOfAChannelLeaveWhenAServerStops(t *testing.T) {
-	simulated(t, func(t testing.TB) {
+func TestStopFlushesChannelResponses(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		n := rpctest.New(t, nil)
 		begun, stopping := make(chan struct{}), make(chan struct{})
 		err := n.Server.HandleChannel("test.Late", rpc.Storage, func(ctx context.Context, c *rpc.Channel) error {
@@ -209,7 +209,7 @@ func TestLastAnswersOfAChannelLeaveWhenAServerStops(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.Serve(t)
-		c := open(t, n, n.Address, "test.Late")
+		c := openChannel(t, n, n.Address, "test.Late")
 		<-begun
 		close(stopping)
 		n.Server.Stop(t.Context())
@@ -220,10 +220,10 @@ func TestLastAnswersOfAChannelLeaveWhenAServerStops(t *testing.T) {
 }
 
 // A protocol violation by an authenticated peer must affect only its own connection.
-func TestMalformedChannelIsCutOff(t *testing.T) { simulated(t, malformedChannelIsCutOff) }
+func TestMalformedChannelIsClosed(t *testing.T) { runSimulated(t, testMalformedChannel) }
 
-func malformedChannelIsCutOff(t testing.TB) {
-	n := channels(t, make(chan error, 1))
+func testMalformedChannel(t testing.TB) {
+	n := serveChannels(t, make(chan error, 1))
 	var all sync.WaitGroup
 	for name, first := range map[string][]byte{
 		"no frame":            []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"),
@@ -240,7 +240,7 @@ func malformedChannelIsCutOff(t testing.TB) {
 					return
 				}
 				defer raw.Close()
-				c, err := n.Identity.Speak(t.Context(), raw, protocol)
+				c, err := n.Identity.ClientHandshake(t.Context(), raw, protocol)
 				if err != nil {
 					t.Error(err)
 					return
@@ -256,7 +256,7 @@ func malformedChannelIsCutOff(t testing.TB) {
 		}
 	}
 	all.Wait()
-	for name, certs := range map[string][]tls.Certificate{"none": nil, "its own": {stranger(t)}} {
+	for name, certs := range map[string][]tls.Certificate{"none": nil, "its own": {selfSignedNodeCert(t)}} {
 		raw, err := rpctest.Dial(t, n.Address)
 		if err != nil {
 			t.Fatal(err)
@@ -268,7 +268,7 @@ func malformedChannelIsCutOff(t testing.TB) {
 		}
 		c.Close()
 	}
-	c := open(t, n, n.Address, answer)
+	c := openChannel(t, n, n.Address, echoChannel)
 	if err := c.Send([]byte("x")); err != nil {
 		t.Error(err)
 	}

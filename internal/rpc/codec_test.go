@@ -15,19 +15,19 @@ import (
 )
 
 // pooledCopy copies b into a buffer from buffer.Get.
-func own(b []byte) *[]byte {
+func pooledCopy(b []byte) *[]byte {
 	given := buffer.Get(len(b))
 	copy(*given, b)
 	return given
 }
 
 // Bulk and the generated code must read each other's output, in any field order.
-func TestBulkIsProtobuf(t *testing.T) {
+func TestBulkIsWireCompatible(t *testing.T) {
 	c := codec{}
-	for _, size := range []int{0, 1, 5000, copiedBulk, copiedBulk + 1, 300_000} {
+	for _, size := range []int{0, 1, 5000, maxCopiedBulk, maxCopiedBulk + 1, 300_000} {
 		block := bytes.Repeat([]byte{7}, size)
 		want := &nodepb.WriteRequest{Drive: []byte("drive"), Open: &nodepb.Spec{K: 4, Length: 1 << 40}, Commit: true}
-		given := &Bulk{Message: want, Given: own(block)}
+		given := &Bulk{Message: want, Given: pooledCopy(block)}
 		for _, b := range []*Bulk{{Message: want, Data: block}, given} {
 			sent, err := c.Marshal(b)
 			if err != nil {
@@ -64,7 +64,7 @@ func TestBulkIsProtobuf(t *testing.T) {
 }
 
 // A malformed message must be rejected without allocating a buffer.
-func TestMalformedBulkIsRefused(t *testing.T) {
+func TestMalformedBulkRejected(t *testing.T) {
 	long := protowire.AppendVarint(protowire.AppendTag(nil, BulkField, protowire.BytesType), 1<<40)
 	for name, wire := range map[string][]byte{
 		"a length beyond the message": long,
@@ -80,7 +80,7 @@ func TestMalformedBulkIsRefused(t *testing.T) {
 		}
 	}
 	b := Bulk{}
-	if err := (codec{}).Unmarshal(mem.BufferSlice{mem.SliceBuffer{BulkField<<3 | 2, 1, 7}}, &b); !errors.Is(err, errField) {
+	if err := (codec{}).Unmarshal(mem.BufferSlice{mem.SliceBuffer{BulkField<<3 | 2, 1, 7}}, &b); !errors.Is(err, errMalformed) {
 		t.Errorf("bytes that nobody asked for: %v", err)
 	}
 }

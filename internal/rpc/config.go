@@ -47,7 +47,7 @@ func (r Role) String() string {
 }
 
 // isSingle reports whether r is exactly one role.
-func (r Role) single() bool { return r == Storage || r == Front || r == Forming }
+func (r Role) isSingle() bool { return r == Storage || r == Front || r == Forming }
 
 // parseRole returns the role with the given name. For an unknown name it returns 0, which no method
 // permits.
@@ -73,13 +73,13 @@ type Config struct {
 	Cluster func() id.Cluster
 	// OnSecretReplaced, if not nil, is called when a peer proves that the cluster secret was
 	// rotated and this node has the previous one. It may be called often, and must not block.
-	Replaced func(error)
+	OnSecretReplaced func(error)
 	// Version and Levels describe this program. The defaults come from package release.
 	Version string
 	Levels  release.Range
 	// PeerTimeout is how long a peer may take to connect, complete the handshake, respond to a ping
 	// or acknowledge data before the connection is closed. The default is 3 s.
-	Patience time.Duration
+	PeerTimeout time.Duration
 	// Now is the clock for issuing and verifying certificates. The default is time.Now.
 	Now func() time.Time
 	// Rand should be crypto/rand.Reader, except in tests.
@@ -94,13 +94,13 @@ func (c *Config) validate() error {
 		return errors.New("rpc: Config.Secret is required")
 	case c.Node == id.Node{}:
 		return errors.New("rpc: Config.Node is required")
-	case !c.Role.single():
+	case !c.Role.isSingle():
 		return errors.New("rpc: Config.Role must be exactly one role")
 	case c.Cluster == nil || c.Rand == nil:
 		return errors.New("rpc: Config.Cluster and Config.Rand are required")
 	}
 	if c.Version == "" {
-		c.Version = release.Text()
+		c.Version = release.FullVersion()
 	}
 	if c.Levels.IsZero() {
 		c.Levels = release.Levels()
@@ -108,7 +108,7 @@ func (c *Config) validate() error {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	c.Patience = cmp.Or(c.Patience, 3*time.Second)
+	c.PeerTimeout = cmp.Or(c.PeerTimeout, 3*time.Second)
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil
 }
@@ -134,7 +134,7 @@ const (
 
 	// pingInterval is how long a connection may be idle before the peer is pinged. It is the
 	// minimum that gRPC allows for clients.
-	pingAfter = 10 * time.Second
+	pingInterval = 10 * time.Second
 	// idleTimeout is how long a connection is kept without calls.
 	idleTimeout = 10 * time.Minute
 )

@@ -22,11 +22,11 @@ type conn struct {
 
 // Invoke implements grpc.ClientConnInterface.
 func (c *conn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	l, err := c.pool.take(linkKey{c.address, 0})
+	l, err := c.pool.acquireLink(linkKey{c.address, 0})
 	if err != nil {
-		return c.unsent(err, method)
+		return c.notSentError(err, method)
 	}
-	defer c.pool.done(l)
+	defer c.pool.releaseLink(l)
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, CallTimeout)
@@ -37,8 +37,8 @@ func (c *conn) Invoke(ctx context.Context, method string, args, reply any, opts 
 		to     peer.Peer
 	)
 	opts = append(opts, grpc.Header(&header), grpc.Peer(&to))
-	if err := l.conn.Invoke(c.outgoing(ctx), method, args, reply, opts...); err != nil {
-		return c.fault(l, err, method, to.Addr != nil)
+	if err := l.conn.Invoke(c.outgoingContext(ctx), method, args, reply, opts...); err != nil {
+		return c.callError(l, err, method, to.Addr != nil)
 	}
 	if err := c.checkCluster(header); err != nil {
 		return err
@@ -47,33 +47,33 @@ func (c *conn) Invoke(ctx context.Context, method string, args, reply any, opts 
 }
 
 // notSentError returns the error for a call that failed before it was sent.
-func (c *conn) unsent(err error, method string) error {
+func (c *conn) notSentError(err error, method string) error {
 	return kind.Wrap(kind.Unavailable, fmt.Errorf("%w, %w", ErrNotSent, err), "rpc: %s at %s", method, c.address)
 }
 
 // outgoingContext adds this node's cluster ID to the call metadata.
-func (c *conn) outgoing(ctx context.Context) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, clusterKey, clusterText(c.pool.identity.cfg.Cluster()))
+func (c *conn) outgoingContext(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, clusterKey, formatClusterID(c.pool.identity.cfg.Cluster()))
 }
 
 // checkCluster rejects a response from a node of a different cluster. Normally that node has
 // already rejected the call.
 func (c *conn) checkCluster(header metadata.MD) error {
-	theirs, err := clusterOf(header)
+	theirs, err := parseClusterID(header)
 	if err != nil {
 		return kind.Wrap(kind.Unavailable, ErrCluster, "rpc: peer %s: %v", c.address, err)
 	}
 	own := c.pool.identity.cfg.Cluster()
 	if theirs != own && !theirs.IsZero() && !own.IsZero() {
-		why := fmt.Sprintf("it belongs to %s, but this node belongs to %s", clusterName(theirs), clusterName(own))
-		c.pool.identity.refusals.note(c.address, why)
+		why := fmt.Sprintf("it belongs to %s, but this node belongs to %s", describeCluster(theirs), describeCluster(own))
+		c.pool.identity.rejections.record(c.address, why)
 		return kind.Wrap(kind.Unavailable, ErrCluster, "rpc: peer %s: %s", c.address, why)
 	}
 	return nil
 }
 
 // callError converts a gRPC error to the error that is returned to the caller.
-func (c *conn) fault(l *link, err error, method string, sent bool) error {
+func (c *conn) callError(l *link, err error, method string, sent bool) error {
 	if code := status.Code(err); !sent && (code == codes.Unavailable || code == codes.DeadlineExceeded) {
 		if cause := l.failure.Load(); cause != nil { // Report the underlying dial or handshake error.
 			k := kind.Unavailable
@@ -86,7 +86,7 @@ func (c *conn) fault(l *link, err error, method string, sent bool) error {
 	text := status.Convert(err).Message()
 	err = fromStatus(err, method, c.address, sent)
 	if errors.Is(err, ErrRefused) {
-		c.pool.identity.refusals.note(c.address, "it refused this node: "+text)
+		c.pool.identity.rejections.record(c.address, "it refused this node: "+text)
 	}
 	return err
 }
@@ -94,5 +94,5 @@ func (c *conn) fault(l *link, err error, method string, sent bool) error {
 // NewStream implements grpc.ClientConnInterface. Streams are opened by Pool.Stream and
 // Pool.Exchange.
 func (c *conn) NewStream(_ context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
-	return nil, kind.New(kind.Unbuilt, "rpc: %s at %s: use Pool.Stream to open streams", method, c.address)
+	return nil, kind.New(kind.NotImplemented, "rpc: %s at %s: use Pool.Stream to open streams", method, c.address)
 }

@@ -28,9 +28,9 @@ type Peer struct {
 }
 
 // PeerFromContext returns the caller of the RPC that ctx belongs to.
-func PeerOf(ctx context.Context) (Peer, bool) {
+func PeerFromContext(ctx context.Context) (Peer, bool) {
 	p, ok := peer.FromContext(ctx)
-	info := infoOf(ctx)
+	info := authInfoFromContext(ctx)
 	if !ok || info.conn == nil {
 		return Peer{}, false
 	}
@@ -39,7 +39,7 @@ func PeerOf(ctx context.Context) (Peer, bool) {
 
 // authInfoFromContext returns the handshake result for the call's connection. Its conn is nil if
 // there is none.
-func infoOf(ctx context.Context) authInfo {
+func authInfoFromContext(ctx context.Context) authInfo {
 	if p, ok := peer.FromContext(ctx); ok {
 		info, _ := p.AuthInfo.(authInfo)
 		return info
@@ -64,9 +64,9 @@ func (authInfo) AuthType() string { return "holdfast" }
 // creds implements gRPC's transport credentials. On a client, onHandshake is called with the result
 // of each handshake. On a server, serveChannel takes over the connections that do not use gRPC.
 type creds struct {
-	identity *Identity
-	failed   func(error)
-	channel  func(raw net.Conn, peer authInfo)
+	identity     *Identity
+	onHandshake  func(error)
+	serveChannel func(raw net.Conn, peer authInfo)
 }
 
 // ALPN protocol names (RFC 7301).
@@ -85,8 +85,8 @@ const (
 // ClientHandshake implements credentials.TransportCredentials.
 func (c *creds) ClientHandshake(ctx context.Context, _ string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	info, _, err := c.handshake(ctx, raw, tls.Client, protocol, oldProtocol)
-	if c.failed != nil {
-		c.failed(err)
+	if c.onHandshake != nil {
+		c.onHandshake(err)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -101,32 +101,32 @@ func (c *creds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, e
 	case err != nil:
 		return nil, nil, err
 	case spoken == channelProtocol:
-		go c.channel(raw, info)
+		go c.serveChannel(raw, info)
 		return nil, nil, credentials.ErrConnDispatched
 	}
 	return info.conn, info, nil
 }
 
-func (c *creds) note(raw net.Conn, err error) {
+func (c *creds) logHandshakeFailure(raw net.Conn, err error) {
 	if errors.Is(err, ErrFormerSecret) {
-		c.identity.refusals.note(raw.RemoteAddr().String(), ErrFormerSecret.Error())
+		c.identity.rejections.record(raw.RemoteAddr().String(), ErrFormerSecret.Error())
 		return
 	}
-	for _, known := range []error{ErrReplaced, ErrSecret, errCertificate, pki.ErrPeerTime, pki.ErrNotPeer} {
+	for _, known := range []error{ErrSecretReplaced, ErrSecret, errCertificateRejected, pki.ErrPeerTime, pki.ErrNotPeer} {
 		if errors.Is(err, known) {
 			why := known.Error()
 			if errors.Is(known, ErrSecret) {
 				why += ". If it belongs to this cluster, copy " + SecretFiles + " from a cluster node to the node whose secret differs, and restart that node"
 			}
-			c.identity.refusals.note(raw.RemoteAddr().String(), why)
+			c.identity.rejections.record(raw.RemoteAddr().String(), why)
 		}
 	}
 }
 
 // handshake authenticates the peer, negotiates the protocol, and switches the connection from TLS
 // to package record.
-func (c *creds) handshake(ctx context.Context, raw net.Conn, side func(net.Conn, *tls.Config) *tls.Conn, protocols ...string) (info authInfo, spoken string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.identity.cfg.Patience)
+func (c *creds) handshake(ctx context.Context, raw net.Conn, side func(net.Conn, *tls.Config) *tls.Conn, protocols ...string) (info authInfo, negotiated string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.identity.cfg.PeerTimeout)
 	defer cancel()
 	var (
 		name         pki.PeerName
@@ -138,23 +138,23 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, side func(net.Conn,
 		old = slices.Equal(hello.SupportedProtos, []string{oldProtocol}) || slices.Equal(hello.SupportedProtos, []string{oldTransfers})
 		return nil, nil // TLS rejects the client with an alert that it understands.
 	}
-	conn := side(&leashed{Conn: raw}, cfg)
+	conn := side(&handshakeConn{Conn: raw}, cfg)
 	err = conn.HandshakeContext(ctx)
 	if err == nil || old {
 		// Check after the handshake, so that both sides have the other's certificate and can report
 		// the reason.
-		if why := release.Check(c.identity.Program(), name.Program); why != nil {
-			c.identity.met(raw.RemoteAddr().String(), why)
+		if why := release.CheckCompatible(c.identity.Program(), name.Program); why != nil {
+			c.identity.recordIncompatible(raw.RemoteAddr().String(), why)
 			err = fmt.Errorf("%w: %w", ErrVersion, why)
 		}
 	}
 	if err == nil {
-		ours, theirs, err = record.Export(conn)
+		ours, theirs, err = record.ExportKeys(conn)
 	}
 	if err != nil {
 		raw.Close()
-		err = fmt.Errorf("rpc: peer %s: %w", raw.RemoteAddr(), refusal(err))
-		c.note(raw, err)
+		err = fmt.Errorf("rpc: peer %s: %w", raw.RemoteAddr(), translateHandshakeError(err))
+		c.logHandshakeFailure(raw, err)
 		return authInfo{}, "", err
 	}
 	isClient := slices.Contains(protocols, oldProtocol)
@@ -170,19 +170,19 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, side func(net.Conn,
 
 // errCertificateRejected means that the peer rejected this node's certificate. The TLS alert (RFC
 // 8446, section 6.2) does not include the reason.
-var errCertificate = fmt.Errorf("%w: the peer does not accept this node's certificate: it has a different cluster secret, or the clocks differ by an hour or more", ErrRefused)
+var errCertificateRejected = fmt.Errorf("%w: the peer does not accept this node's certificate: it has a different cluster secret, or the clocks differ by an hour or more", ErrRefused)
 
 // ErrFormerSecret is the ErrSecret for a peer that has not been restarted with the new secret.
 var ErrFormerSecret = fmt.Errorf("%w (the previous one): start that node with the new secret, using --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecret)
 
 // translateHandshakeError maps certificate errors and TLS alerts to this package's errors.
-func refusal(err error) error {
+func translateHandshakeError(err error) error {
 	switch {
-	case errors.Is(err, pki.ErrReplaced):
-		return ErrReplaced
+	case errors.Is(err, pki.ErrSecretReplaced):
+		return ErrSecretReplaced
 	case errors.Is(err, pki.ErrFormerSecret):
 		return ErrFormerSecret
-	case errors.Is(err, pki.ErrOtherSecret):
+	case errors.Is(err, pki.ErrSecretMismatch):
 		return fmt.Errorf("%w: its certificate was not issued with this node's secret", ErrSecret)
 	}
 	var remote *net.OpError
@@ -190,8 +190,8 @@ func refusal(err error) error {
 		return err
 	}
 	switch alert := remote.Err.Error(); {
-	case slices.Contains(refusedAlerts(), alert):
-		return errCertificate
+	case slices.Contains(certificateAlerts(), alert):
+		return errCertificateRejected
 	case alert == tls.AlertError(120).Error(): // no_application_protocol
 		return fmt.Errorf("%w: the peer runs a later release that does not support this node's protocol; see the peer's log for both versions", ErrVersion)
 	}
@@ -200,7 +200,7 @@ func refusal(err error) error {
 
 // certificateAlerts returns the crypto/tls error strings for the bad_certificate and unknown_ca
 // alerts.
-func refusedAlerts() []string {
+func certificateAlerts() []string {
 	return []string{tls.AlertError(42).Error(), tls.AlertError(48).Error()}
 }
 

@@ -21,7 +21,7 @@ var (
 	ErrSecret = fmt.Errorf("%w: the peer has a different cluster secret", ErrRefused)
 	// ErrSecretReplaced means that the cluster secret was rotated without this node, for example
 	// while it was offline.
-	ErrReplaced = fmt.Errorf("%w: the cluster secret was changed, and this node has the former one: start it with the new secret, using --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrRefused)
+	ErrSecretReplaced = fmt.Errorf("%w: the cluster secret was changed, and this node has the former one: start it with the new secret, using --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrRefused)
 	// ErrCluster means that the peer belongs to a different cluster, or that only the peer belongs
 	// to a cluster.
 	ErrCluster = fmt.Errorf("%w: the peer belongs to another cluster", ErrRefused)
@@ -44,7 +44,7 @@ const (
 )
 
 // maxErrorLen limits the length of an error message in bytes, so that it fits in the headers.
-const maxErrorText = 2 << 10
+const maxErrorLen = 2 << 10
 
 // toStatus converts a handler's error to a gRPC status, with the kind attached as a detail.
 func toStatus(err error) error {
@@ -71,11 +71,11 @@ func toStatus(err error) error {
 		code = codes.Canceled
 	case kind.Unavailable, kind.NotLeader:
 		code = codes.Unavailable
-	case kind.Unbuilt:
+	case kind.NotImplemented:
 		code = codes.Unimplemented
 	}
 	// gRPC drops the details if the text is not valid UTF-8
-	s := status.New(code, kind.Clip(err.Error(), maxErrorText))
+	s := status.New(code, kind.TruncateMessage(err.Error(), maxErrorLen))
 	if k != kind.Unknown {
 		if with, err := s.WithDetails(wrapperspb.UInt32(uint32(k))); err == nil {
 			s = with
@@ -85,7 +85,7 @@ func toStatus(err error) error {
 }
 
 // rejectionError returns the status error with which a server rejects a call.
-func refused(code codes.Code, format string, args ...any) error {
+func rejectionError(code codes.Code, format string, args ...any) error {
 	return status.Errorf(code, format, args...)
 }
 
@@ -93,9 +93,9 @@ func refused(code codes.Code, format string, args ...any) error {
 // definitely did not reach the peer.
 func fromStatus(err error, method, address string, sent bool) error {
 	s := status.Convert(err)
-	k, answered := kindOf(s)
-	cause := causeOf(s.Code(), answered)
-	if !sent && !answered {
+	k, fromHandler := statusKind(s)
+	cause := statusCause(s.Code(), fromHandler)
+	if !sent && !fromHandler {
 		if cause == nil {
 			cause = ErrNotSent
 		} else {
@@ -111,7 +111,7 @@ func fromStatus(err error, method, address string, sent bool) error {
 
 // statusKind returns the error kind of a status. fromHandler reports whether the remote handler set
 // the kind.
-func kindOf(s *status.Status) (k kind.Kind, answered bool) {
+func statusKind(s *status.Status) (k kind.Kind, fromHandler bool) {
 	for _, d := range s.Details() {
 		if v, ok := d.(*wrapperspb.UInt32Value); ok && v.GetValue() <= 0xFFFF {
 			return kind.Kind(v.GetValue()), true
@@ -125,18 +125,18 @@ func kindOf(s *status.Status) (k kind.Kind, answered bool) {
 	case codes.Canceled:
 		return kind.Canceled, false
 	case codes.Unimplemented: // The peer runs an older version.
-		return kind.Unbuilt, false
+		return kind.NotImplemented, false
 	}
 	return kind.Unknown, false
 }
 
-func causeOf(c codes.Code, answered bool) error {
+func statusCause(c codes.Code, fromHandler bool) error {
 	switch {
 	case c == codeCluster:
 		return ErrCluster
 	case c == codeRole:
 		return ErrRole
-	case answered:
+	case fromHandler:
 	case c == codes.DeadlineExceeded:
 		return context.DeadlineExceeded
 	case c == codes.Canceled:

@@ -14,8 +14,8 @@ const (
 	// streamIdleTimeout is how long an unused stream is kept. maxIdleStreams limits the idle
 	// streams per peer and method, and covers the shards in flight during a burst of uploads. Each
 	// stream costs a few KiB on both sides.
-	streamIdle     = time.Minute
-	maxIdleStreams = 128
+	streamIdleTimeout = time.Minute
+	maxIdleStreams    = 128
 )
 
 // Exchange is a request and its responses on a pooled stream, which avoids the cost of opening a
@@ -43,7 +43,7 @@ func (p *Pool) Exchange(address, method string) *Exchange {
 
 // Do sends req and, unless resp is nil, receives a response into resp. It returns early when ctx is
 // done, or after CallTimeout if ctx has no deadline. After an error, only Close may be called.
-func (x *Exchange) Do(ctx context.Context, q, a any) error {
+func (x *Exchange) Do(ctx context.Context, req, resp any) error {
 	if x.failed {
 		return kind.New(kind.Unavailable, "rpc: %s at %s: the exchange has already failed", x.key.method, x.key.address)
 	}
@@ -52,27 +52,27 @@ func (x *Exchange) Do(ctx context.Context, q, a any) error {
 		ctx, cancel = context.WithTimeout(ctx, CallTimeout)
 		defer cancel()
 	}
-	err := x.do(ctx, q, a)
+	err := x.do(ctx, req, resp)
 	x.failed = err != nil
 	return err
 }
 
-func (x *Exchange) do(ctx context.Context, q, a any) error {
+func (x *Exchange) do(ctx context.Context, req, resp any) error {
 	for x.stream == nil {
-		if x.stream = x.pool.reuse(x.key); x.stream == nil {
+		if x.stream = x.pool.takeIdleStream(x.key); x.stream == nil {
 			if err := x.open(ctx); err != nil {
 				return err
 			}
 			break
 		}
-		err := x.on(ctx, q, a)
+		err := x.roundTrip(ctx, req, resp)
 		if err != io.EOF {
 			return err
 		}
 		x.stream.Close() // The stream had already ended, so the peer has not seen this request.
 		x.stream = nil
 	}
-	err := x.on(ctx, q, a)
+	err := x.roundTrip(ctx, req, resp)
 	for err == io.EOF {
 		if err = x.stream.Recv(&Bulk{}); err == nil { // Recv returns the reason why the peer ended the stream.
 			err = io.EOF
@@ -83,11 +83,11 @@ func (x *Exchange) do(ctx context.Context, q, a any) error {
 
 // open creates a stream that outlives ctx.
 func (x *Exchange) open(ctx context.Context) error {
-	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	streamCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, cancel)
-	s, err := x.pool.Stream(life, x.key.address, x.key.method)
+	s, err := x.pool.Stream(streamCtx, x.key.address, x.key.method)
 	if !stop() {
-		return x.ended(ctx, fmt.Errorf("%w, %w", ErrNotSent, ctx.Err()))
+		return x.contextError(ctx, fmt.Errorf("%w, %w", ErrNotSent, ctx.Err()))
 	}
 	x.stream = s
 	return err
@@ -95,22 +95,22 @@ func (x *Exchange) open(ctx context.Context) error {
 
 // roundTrip sends req and receives resp on the current stream. It returns io.EOF if the stream
 // ended before req was sent.
-func (x *Exchange) on(ctx context.Context, q, a any) error {
+func (x *Exchange) roundTrip(ctx context.Context, req, resp any) error {
 	stop := context.AfterFunc(ctx, x.stream.Close)
-	err := x.stream.Send(q)
-	if err == nil && a != nil {
-		if err = x.stream.Recv(a); err == io.EOF {
+	err := x.stream.Send(req)
+	if err == nil && resp != nil {
+		if err = x.stream.Recv(resp); err == io.EOF {
 			err = kind.Wrap(kind.Unavailable, io.ErrUnexpectedEOF, "rpc: %s at %s: no response", x.key.method, x.key.address)
 		}
 	}
 	if !stop() {
-		return x.ended(ctx, ctx.Err())
+		return x.contextError(ctx, ctx.Err())
 	}
 	return err
 }
 
 // contextError returns the error for an exchange whose context is done.
-func (x *Exchange) ended(ctx context.Context, cause error) error {
+func (x *Exchange) contextError(ctx context.Context, cause error) error {
 	k := kind.Canceled
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		k = kind.Timeout
@@ -120,8 +120,8 @@ func (x *Exchange) ended(ctx context.Context, cause error) error {
 
 // Close ends the exchange. If it completed normally, the stream is returned to the pool. Otherwise
 // the stream is canceled.
-func (x *Exchange) Close(over bool) {
-	if x.stream != nil && (!over || x.failed || !x.pool.keep(x.key, x.stream)) {
+func (x *Exchange) Close(completed bool) {
+	if x.stream != nil && (!completed || x.failed || !x.pool.putIdleStream(x.key, x.stream)) {
 		x.stream.Close()
 	}
 	x.stream = nil
@@ -129,14 +129,14 @@ func (x *Exchange) Close(over bool) {
 
 // takeIdleStream removes and returns an idle stream, or nil. It picks the most recently used, so
 // that surplus streams expire.
-func (p *Pool) reuse(key streamKey) *Stream {
+func (p *Pool) takeIdleStream(key streamKey) *Stream {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for all := p.idle[key]; len(all) > 0; {
 		s := all[len(all)-1]
 		all = all[:len(all)-1]
 		p.idle[key] = all
-		if s.changes == p.identity.changes.Load() {
+		if s.generation == p.identity.generation.Load() {
 			return s.Stream
 		}
 		s.Close()
@@ -145,7 +145,7 @@ func (p *Pool) reuse(key streamKey) *Stream {
 }
 
 // putIdleStream returns a stream to the pool. It returns false if the pool is full or closed.
-func (p *Pool) keep(key streamKey, s *Stream) bool {
+func (p *Pool) putIdleStream(key streamKey, s *Stream) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed || len(p.idle[key]) >= maxIdleStreams {
@@ -158,7 +158,7 @@ func (p *Pool) keep(key streamKey, s *Stream) bool {
 // sweepStreams closes the streams that have been idle for too long. The caller must hold p.mu.
 func (p *Pool) sweepStreams(now time.Time) {
 	for key, all := range p.idle {
-		for len(all) > 0 && now.Sub(all[0].since) >= streamIdle { // oldest first
+		for len(all) > 0 && now.Sub(all[0].since) >= streamIdleTimeout { // oldest first
 			all[0].Close()
 			all = all[1:]
 		}

@@ -18,13 +18,13 @@ const (
 )
 
 // TLSConfig returns this node's TLS configuration, for tests that violate the protocol above TLS.
-func (i *Identity) TLS(protocols ...string) *tls.Config {
+func (i *Identity) TLSConfig(protocols ...string) *tls.Config {
 	return i.tlsConfig(func(pki.PeerName) {}, protocols)
 }
 
 // ClientHandshake performs the client handshake for a protocol, and returns the encrypted
 // connection.
-func (i *Identity) Speak(ctx context.Context, raw net.Conn, protocol string) (net.Conn, error) {
+func (i *Identity) ClientHandshake(ctx context.Context, raw net.Conn, protocol string) (net.Conn, error) {
 	info, _, err := (&creds{identity: i}).handshake(ctx, raw, tls.Client, protocol, oldProtocol)
 	return info.conn, err
 }
@@ -40,7 +40,7 @@ func (p *Pool) IdleStreams() (n int) {
 }
 
 // MaxStreamLinks is the maximum number of stream connections per peer.
-const LongLinks = longLinks
+const MaxStreamLinks = maxStreamLinks
 
 // AwaitGoaway waits until the peer has sent GOAWAY on the stream's connection.
 func (s *Stream) AwaitGoaway(ctx context.Context) bool {
@@ -49,7 +49,7 @@ func (s *Stream) AwaitGoaway(ctx context.Context) bool {
 
 // MimicRelease010 removes the release information from this node's certificate, as in release
 // 0.1.0.
-func (i *Identity) Age() {
+func (i *Identity) MimicRelease010() {
 	i.cfg.Levels = release.Range{}
 	i.peer.Renew()
 }

@@ -32,7 +32,7 @@ import (
 )
 
 // selfSignedNodeCert returns a self-signed certificate that claims a node identity.
-func stranger(t testing.TB) tls.Certificate {
+func selfSignedNodeCert(t testing.TB) tls.Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -51,9 +51,9 @@ func stranger(t testing.TB) tls.Certificate {
 }
 
 // The server must not rely on the client's verification.
-func TestAServerRefusesWhoDoesNotCheckIt(t *testing.T) {
+func TestServerVerifiesClientCertificate(t *testing.T) {
 	a, _ := serve(t, nil)
-	own := stranger(t)
+	own := selfSignedNodeCert(t)
 	for name, cfg := range map[string]*tls.Config{
 		"no certificate":           {InsecureSkipVerify: true, NextProtos: []string{rpc.Protocol}},
 		"a certificate of its own": {InsecureSkipVerify: true, NextProtos: []string{rpc.Protocol}, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil }},
@@ -72,10 +72,10 @@ func TestAServerRefusesWhoDoesNotCheckIt(t *testing.T) {
 	waitFor(t, "the log", func() bool { return strings.Contains(a.Log.String(), "different cluster secret") })
 }
 
-func TestClocksThatDifferAreNamed(t *testing.T) {
+func TestClockSkewReported(t *testing.T) {
 	a, _ := serve(t, nil)
 	late := rpctest.New(t, func(c *rpc.Config) { c.Now = func() time.Time { return time.Now().Add(72 * time.Hour) } })
-	_, err := say(t, late, a, hello, "x")
+	_, err := callString(t, late, a, hello, "x")
 	if !kind.Is(err, kind.Unavailable) || !strings.Contains(err.Error(), "clocks") || errors.Is(err, rpc.ErrSecret) {
 		t.Errorf("got %v", err)
 	}
@@ -83,9 +83,9 @@ func TestClocksThatDifferAreNamed(t *testing.T) {
 
 // The cases are a hung handler, a peer that never completes the handshake, and a peer that is
 // suspended between calls.
-func TestAHungPeerHoldsNobody(t *testing.T) {
+func TestCallsToHungPeerTimeOut(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t testing.TB) {
+	runSimulated(t, func(t testing.TB) {
 		a, _ := serve(t, nil)
 		proxy := rpctest.NewProxy(t, a.Address)
 		ask := func(address, method string) error {
@@ -98,32 +98,32 @@ func TestAHungPeerHoldsNobody(t *testing.T) {
 		if err := ask(a.Address, hang); !kind.Is(err, kind.Timeout) || errors.Is(err, rpc.ErrNotSent) {
 			t.Errorf("a handler that hangs: %v", err)
 		}
-		if err := ask(rpctest.Silent(t), greet); !kind.Is(err, kind.Timeout) || !errors.Is(err, rpc.ErrNotSent) {
+		if err := ask(rpctest.ListenSilent(t), greet); !kind.Is(err, kind.Timeout) || !errors.Is(err, rpc.ErrNotSent) {
 			t.Errorf("a silent listener: %v", err)
 		}
-		if _, err := rpc.Call[wrapperspb.StringValue](short(t), a.Pool.Conn(proxy.Address), greet, wrapperspb.String("x")); err != nil {
+		if _, err := rpc.Call[wrapperspb.StringValue](testContext(t), a.Pool.Conn(proxy.Address), greet, wrapperspb.String("x")); err != nil {
 			t.Fatal(err)
 		}
-		proxy.Hold(true)
+		proxy.SetPaused(true)
 		if err := ask(proxy.Address, greet); !kind.Is(err, kind.Timeout) || errors.Is(err, rpc.ErrNotSent) {
 			t.Errorf("a peer that was stopped: %v", err)
 		}
 		if took := time.Since(began); took > 25*time.Second {
 			t.Errorf("three calls of 0.3 s took %v", took)
 		}
-		proxy.Hold(false)
-		if _, err := rpc.Call[wrapperspb.StringValue](short(t), a.Pool.Conn(proxy.Address), greet, wrapperspb.String("x")); err != nil {
+		proxy.SetPaused(false)
+		if _, err := rpc.Call[wrapperspb.StringValue](testContext(t), a.Pool.Conn(proxy.Address), greet, wrapperspb.String("x")); err != nil {
 			t.Errorf("after it went on: %v", err)
 		}
 	})
 }
 
 // A call without a deadline must still fail if the peer accepts the connection but never responds.
-func TestNobodyWaitsWithoutEnd(t *testing.T) {
+func TestUnreachablePeerFailsWithoutDeadline(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	a := rpctest.New(t, nil)
-	_, err := rpc.Call[wrapperspb.StringValue](context.Background(), a.Pool.Conn(rpctest.Silent(t)), greet, wrapperspb.String("x"))
+	_, err := rpc.Call[wrapperspb.StringValue](context.Background(), a.Pool.Conn(rpctest.ListenSilent(t)), greet, wrapperspb.String("x"))
 	if !errors.Is(err, rpc.ErrNotSent) {
 		t.Errorf("got %v", err)
 	}
@@ -134,7 +134,7 @@ func TestNobodyWaitsWithoutEnd(t *testing.T) {
 }
 
 // This test takes as long as CallTimeout.
-func TestAHungHandlerHoldsNoCallWithoutDeadline(t *testing.T) {
+func TestDefaultCallTimeout(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {
 		t.Skip("takes 10 s")
@@ -149,7 +149,7 @@ func TestAHungHandlerHoldsNoCallWithoutDeadline(t *testing.T) {
 	if err := call(); err != nil {
 		t.Fatal(err)
 	}
-	proxy.Hold(true) // so that the server-side timeout cannot end the call
+	proxy.SetPaused(true) // so that the server-side timeout cannot end the call
 	done := make(chan error, 1)
 	go func() { done <- call() }()
 	select {
@@ -162,40 +162,40 @@ func TestAHungHandlerHoldsNoCallWithoutDeadline(t *testing.T) {
 	}
 }
 
-func TestAPeerThatComesBackIsFoundAgain(t *testing.T) {
+func TestReconnectAfterDisconnect(t *testing.T) {
 	a, _ := serve(t, nil)
 	proxy := rpctest.NewProxy(t, a.Address)
 	conn := a.Pool.Conn(proxy.Address)
 	for range 3 {
 		waitFor(t, "an answer", func() bool {
-			_, err := rpc.Call[wrapperspb.StringValue](short(t), conn, greet, wrapperspb.String("x"))
+			_, err := rpc.Call[wrapperspb.StringValue](testContext(t), conn, greet, wrapperspb.String("x"))
 			return err == nil
 		})
-		proxy.Break()
+		proxy.DropConnections()
 	}
 }
 
 // A caller that retries must know that the call may have been executed.
-func TestACallThatWasCutIsNotCalledUnsent(t *testing.T) {
+func TestInterruptedCallIsNotErrNotSent(t *testing.T) {
 	a, _ := serve(t, nil)
 	proxy := rpctest.NewProxy(t, a.Address)
 	conn := a.Pool.Conn(proxy.Address)
-	if _, err := rpc.Call[wrapperspb.StringValue](short(t), conn, greet, wrapperspb.String("x")); err != nil {
+	if _, err := rpc.Call[wrapperspb.StringValue](testContext(t), conn, greet, wrapperspb.String("x")); err != nil {
 		t.Fatal(err)
 	}
-	before, done := proxy.Moved(), make(chan error, 1)
+	before, done := proxy.BytesForwarded(), make(chan error, 1)
 	go func() {
-		_, err := rpc.Call[wrapperspb.StringValue](short(t), conn, hang, wrapperspb.String(strings.Repeat("x", 10_000)))
+		_, err := rpc.Call[wrapperspb.StringValue](testContext(t), conn, hang, wrapperspb.String(strings.Repeat("x", 10_000)))
 		done <- err
 	}()
-	waitFor(t, "the call to arrive", func() bool { return proxy.Moved() > before+10_000 })
-	proxy.Break()
+	waitFor(t, "the call to arrive", func() bool { return proxy.BytesForwarded() > before+10_000 })
+	proxy.DropConnections()
 	if err := <-done; !kind.Is(err, kind.Unavailable) || errors.Is(err, rpc.ErrNotSent) {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestACanceledCallSaysSo(t *testing.T) {
+func TestCanceledCallReturnsCanceled(t *testing.T) {
 	a, _ := serve(t, nil)
 	ctx, cancel := context.WithCancel(context.Background())
 	time.AfterFunc(20*time.Millisecond, cancel)
@@ -204,31 +204,31 @@ func TestACanceledCallSaysSo(t *testing.T) {
 	}
 }
 
-func TestMessagesAreBounded(t *testing.T) {
+func TestMessageSizeLimit(t *testing.T) {
 	a, _ := serve(t, nil)
-	if _, err := say(t, a, a, greet, strings.Repeat("x", rpc.MaxMessage)); err == nil || !strings.Contains(err.Error(), "larger than max") {
+	if _, err := callString(t, a, a, greet, strings.Repeat("x", rpc.MaxMessage)); err == nil || !strings.Contains(err.Error(), "larger than max") {
 		t.Errorf("a protobuf message: %v", err)
 	}
-	if _, err := say(t, a, a, greet, strings.Repeat("x", rpc.MaxMessage-20)); err == nil || !strings.Contains(err.Error(), "larger than max") {
+	if _, err := callString(t, a, a, greet, strings.Repeat("x", rpc.MaxMessage-20)); err == nil || !strings.Contains(err.Error(), "larger than max") {
 		t.Errorf("an answer that is too large: %v", err)
 	}
 }
 
-func TestCallsOfAConnectionAreBounded(t *testing.T) {
+func TestMaxStreamsEnforced(t *testing.T) {
 	a := rpctest.New(t, nil)
-	a.Renew(t, rpc.ServerConfig{MaxStreams: 4})
+	a.ResetServer(t, rpc.ServerConfig{MaxStreams: 4})
 	e := &example{hold: make(chan struct{}), entered: make(chan struct{}, 4)}
 	if err := a.Server.Handle(desc(), e, roles()); err != nil {
 		t.Fatal(err)
 	}
 	a.Serve(t)
-	if _, err := say(t, a, a, greet, "x"); err != nil { // The client learns the limit from the first connection.
+	if _, err := callString(t, a, a, greet, "x"); err != nil { // The client learns the limit from the first connection.
 		t.Fatal(err)
 	}
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() {
-			if _, err := say(t, a, a, hang, "x"); err != nil {
+			if _, err := callString(t, a, a, hang, "x"); err != nil {
 				t.Error(err)
 			}
 		})
@@ -244,14 +244,14 @@ func TestCallsOfAConnectionAreBounded(t *testing.T) {
 	}
 	close(e.hold)
 	all.Wait()
-	if _, err := say(t, a, a, greet, "x"); err != nil {
+	if _, err := callString(t, a, a, greet, "x"); err != nil {
 		t.Errorf("afterwards: %v", err)
 	}
 }
 
-func TestConnectionsAreBounded(t *testing.T) {
+func TestMaxConnsEnforced(t *testing.T) {
 	a := rpctest.New(t, nil)
-	a.Renew(t, rpc.ServerConfig{MaxConns: 2})
+	a.ResetServer(t, rpc.ServerConfig{MaxConns: 2})
 	if err := a.Server.Handle(desc(), &example{}, roles()); err != nil {
 		t.Fatal(err)
 	}
@@ -280,20 +280,20 @@ func TestConnectionsAreBounded(t *testing.T) {
 		}
 		c.Close()
 	}
-	waitFor(t, "room", func() bool { _, err := say(t, a, a, greet, "x"); return err == nil })
+	waitFor(t, "room", func() bool { _, err := callString(t, a, a, greet, "x"); return err == nil })
 }
 
 // The payload must not appear on the wire. A control run without TLS checks that the test could
 // find it.
-func TestNothingIsReadOnTheWire(t *testing.T) {
+func TestTrafficIsEncrypted(t *testing.T) {
 	canary := bytes.Repeat([]byte("canary of the plain text/"), 200)
 	a, _ := serve(t, nil)
 	proxy := rpctest.NewProxy(t, a.Address).Record()
-	f, err := rpc.Call[wrapperspb.BytesValue](short(t), a.Pool.Conn(proxy.Address), echo, wrapperspb.Bytes(canary))
+	f, err := rpc.Call[wrapperspb.BytesValue](testContext(t), a.Pool.Conn(proxy.Address), echo, wrapperspb.Bytes(canary))
 	if err != nil || len(f.GetValue()) != len(canary) {
 		t.Fatal(err)
 	}
-	if seen := proxy.Seen(); len(seen) < 2*len(canary) || bytes.Contains(seen, canary[:20]) || bytes.Contains(seen, []byte("test.Example")) {
+	if seen := proxy.Recorded(); len(seen) < 2*len(canary) || bytes.Contains(seen, canary[:20]) || bytes.Contains(seen, []byte("test.Example")) {
 		t.Errorf("%d bytes passed, and could be read", len(seen))
 	}
 
@@ -316,15 +316,15 @@ func TestNothingIsReadOnTheWire(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if _, err := rpc.Call[wrapperspb.BytesValue](short(t), conn, greet, wrapperspb.Bytes(canary)); err != nil {
+	if _, err := rpc.Call[wrapperspb.BytesValue](testContext(t), conn, greet, wrapperspb.Bytes(canary)); err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Contains(control.Seen(), canary[:20]) {
+	if !bytes.Contains(control.Recorded(), canary[:20]) {
 		t.Error("the proxy does not see what is plain: this test proves nothing")
 	}
 }
 
-func TestManyCallsAtOnce(t *testing.T) {
+func TestConcurrentCalls(t *testing.T) {
 	t.Parallel()
 	a, _ := serve(t, nil)
 	proxy := rpctest.NewProxy(t, a.Address)
@@ -335,7 +335,7 @@ func TestManyCallsAtOnce(t *testing.T) {
 				size := (n*7919 + i*104729) % 400_000
 				conn := a.Pool.Conn(proxy.Address)
 				data := bytes.Repeat([]byte{byte(n), byte(i)}, size/2)
-				got, err := rpc.Call[wrapperspb.BytesValue](short(t), conn, echo, wrapperspb.Bytes(data))
+				got, err := rpc.Call[wrapperspb.BytesValue](testContext(t), conn, echo, wrapperspb.Bytes(data))
 				if err != nil {
 					if !kind.Is(err, kind.Unavailable) {
 						t.Error(err)
@@ -346,7 +346,7 @@ func TestManyCallsAtOnce(t *testing.T) {
 					t.Error("another's bytes")
 				}
 				if n == 0 && i%5 == 4 {
-					proxy.Break()
+					proxy.DropConnections()
 				}
 			}
 		})

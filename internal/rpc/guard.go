@@ -19,9 +19,9 @@ import (
 const clusterKey = "holdfast-cluster"
 
 // interceptUnary adds authorization, a default deadline and panic recovery to every unary method.
-func (s *Server) unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (answer any, err error) {
-	ctx, c := s.begin(ctx)
-	defer c.end()
+func (s *Server) interceptUnary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
+	ctx, c := s.startCall(ctx)
+	defer c.finish()
 	method, _ := grpc.Method(ctx)
 	if err := s.admit(ctx, method); err != nil {
 		return nil, err
@@ -31,59 +31,59 @@ func (s *Server) unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, ha
 		ctx, cancel = context.WithTimeout(ctx, CallTimeout)
 		defer cancel()
 	}
-	defer s.recovered(ctx, method, &err)
-	answer, err = handler(ctx, req)
+	defer s.recoverPanic(ctx, method, &err)
+	resp, err = handler(ctx, req)
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	return answer, nil
+	return resp, nil
 }
 
 // admit checks that the peer may call the method, and adds this node's cluster ID to the response
 // header.
 func (s *Server) admit(ctx context.Context, method string) error {
-	p, ok := PeerOf(ctx)
+	p, ok := PeerFromContext(ctx)
 	if !ok {
-		return refused(codeRole, "the call has no authenticated peer")
+		return rejectionError(codeRole, "the call has no authenticated peer")
 	}
-	if err := grpc.SetHeader(ctx, metadata.Pairs(clusterKey, clusterText(s.identity.cfg.Cluster()))); err != nil {
+	if err := grpc.SetHeader(ctx, metadata.Pairs(clusterKey, formatClusterID(s.identity.cfg.Cluster()))); err != nil {
 		return err
 	}
 	md, _ := metadata.FromIncomingContext(ctx)
-	theirs, err := clusterOf(md)
+	theirs, err := parseClusterID(md)
 	if err != nil {
-		return refused(codeCluster, "%v", err)
+		return rejectionError(codeCluster, "%v", err)
 	}
-	return s.check(p, theirs, method)
+	return s.authorize(p, theirs, method)
 }
 
 // authorize returns an error if p may not call the method.
-func (s *Server) check(p Peer, theirs id.Cluster, method string) error {
+func (s *Server) authorize(p Peer, peerCluster id.Cluster, method string) error {
 	roles, own := s.methods[method], s.identity.cfg.Cluster()
 	if !s.identity.peer.Trusts(p.authority) { // The connection predates a secret rotation.
-		return refused(codeRole, "%s", ErrFormerSecret)
+		return rejectionError(codeRole, "%s", ErrFormerSecret)
 	}
-	if theirs != own && (roles&Forming == 0 || !theirs.IsZero() && !own.IsZero()) {
-		why := fmt.Sprintf("peer %s belongs to %s, but this node belongs to %s", p.Node, clusterName(theirs), clusterName(own))
-		s.identity.refusals.note(p.Address, why)
-		return refused(codeCluster, "%s", why)
+	if peerCluster != own && (roles&Forming == 0 || !peerCluster.IsZero() && !own.IsZero()) {
+		why := fmt.Sprintf("peer %s belongs to %s, but this node belongs to %s", p.Node, describeCluster(peerCluster), describeCluster(own))
+		s.identity.rejections.record(p.Address, why)
+		return rejectionError(codeCluster, "%s", why)
 	}
 	if roles&p.Role == 0 {
 		why := fmt.Sprintf("%s is not allowed for a node in role %q", method, p.Role)
-		s.identity.refusals.note(p.Address, why)
-		return refused(codeRole, "%s", why)
+		s.identity.rejections.record(p.Address, why)
+		return rejectionError(codeRole, "%s", why)
 	}
 	return nil
 }
 
-func clusterText(c id.Cluster) string {
+func formatClusterID(c id.Cluster) string {
 	if c.IsZero() {
 		return ""
 	}
 	return c.String()
 }
 
-func clusterName(c id.Cluster) string {
+func describeCluster(c id.Cluster) string {
 	if c.IsZero() {
 		return "no cluster yet"
 	}
@@ -91,7 +91,7 @@ func clusterName(c id.Cluster) string {
 }
 
 // parseClusterID returns the cluster ID in md, or zero if there is none.
-func clusterOf(md metadata.MD) (id.Cluster, error) {
+func parseClusterID(md metadata.MD) (id.Cluster, error) {
 	all := md[clusterKey]
 	if len(all) == 0 || len(all) == 1 && all[0] == "" {
 		return id.Cluster{}, nil
@@ -105,7 +105,7 @@ func clusterOf(md metadata.MD) (id.Cluster, error) {
 
 // recoverPanic converts a handler's panic to an error, so that one bad request cannot crash the
 // node.
-func (s *Server) recovered(ctx context.Context, method string, err *error) {
+func (s *Server) recoverPanic(ctx context.Context, method string, err *error) {
 	if r := recover(); r != nil {
 		s.identity.cfg.Logger.LogAttrs(ctx, slog.LevelError, "panic in RPC handler; please report this as a bug",
 			slog.String("method", method), slog.Any("panic", r), slog.String("stack", string(debug.Stack())))

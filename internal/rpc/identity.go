@@ -15,14 +15,14 @@ import (
 // Identity holds this process's certificate, role and cluster. It is shared by Server and Pool, and
 // is safe for concurrent use.
 type Identity struct {
-	cfg       Config
-	peer      *pki.Peer
-	role      atomic.Uint32
-	active    atomic.Uint32 // the cluster's active protocol level
-	changes   atomic.Uint64 // incremented when role, level or trust change, which makes existing connections stale
-	refusals  refusals
-	watches   watches
-	strangers strangers
+	cfg          Config
+	peer         *pki.Peer
+	role         atomic.Uint32
+	active       atomic.Uint32 // the cluster's active protocol level
+	generation   atomic.Uint64 // incremented when role, level or trust change, which makes existing connections stale
+	rejections   rejectionLog
+	watches      trustWatchers
+	incompatible incompatiblePeers
 }
 
 // NewIdentity derives the peer authority from the cluster secret and issues this node's
@@ -36,13 +36,13 @@ func NewIdentity(cfg Config) (*Identity, error) {
 		return nil, fmt.Errorf("rpc: %w", err)
 	}
 	defer clear(key)
-	i := &Identity{cfg: cfg, strangers: strangers{now: cfg.Now}}
+	i := &Identity{cfg: cfg, incompatible: incompatiblePeers{now: cfg.Now}}
 	i.peer, err = pki.NewPeer(pki.PeerConfig{Secret: key, Node: cfg.Node, Role: cfg.Role.String(), Program: i.Program, Now: cfg.Now, Rand: cfg.Rand})
 	if err != nil {
 		return nil, fmt.Errorf("rpc: %w", err)
 	}
 	i.role.Store(uint32(cfg.Role))
-	i.refusals.logger, i.refusals.now = cfg.Logger, cfg.Now
+	i.rejections.logger, i.rejections.now = cfg.Logger, cfg.Now
 	return i, nil
 }
 
@@ -55,7 +55,7 @@ func (i *Identity) Role() Role { return Role(i.role.Load()) }
 // SetRole changes this node's role, for example after cluster formation. New calls use the new
 // role. Calls in progress keep the old one.
 func (i *Identity) SetRole(r Role) error {
-	if !r.single() {
+	if !r.isSingle() {
 		return errors.New("rpc: SetRole requires exactly one role")
 	}
 	if i.Role() == r {
@@ -63,7 +63,7 @@ func (i *Identity) SetRole(r Role) error {
 	}
 	i.peer.SetRole(r.String())
 	i.role.Store(uint32(r))
-	i.changes.Add(1)
+	i.generation.Add(1)
 	return nil
 }
 
@@ -74,10 +74,10 @@ func (i *Identity) Program() release.Peer {
 
 // SetActiveLevel sets the cluster's active protocol level. Nodes that do not support it are
 // rejected from then on.
-func (i *Identity) SetActive(l release.Level) {
+func (i *Identity) SetActiveLevel(l release.Level) {
 	if i.active.Swap(uint32(l)) != uint32(l) {
 		i.peer.Renew()
-		i.changes.Add(1)
+		i.generation.Add(1)
 	}
 }
 
@@ -105,8 +105,8 @@ func (i *Identity) tlsConfig(verified func(pki.PeerName), protocols []string) *t
 				return errors.New("rpc: the peer does not support the inter-node protocol")
 			}
 			name, err := i.peer.Verify(s.PeerCertificates)
-			if errors.Is(err, pki.ErrReplaced) && i.cfg.Replaced != nil {
-				i.cfg.Replaced(ErrReplaced)
+			if errors.Is(err, pki.ErrSecretReplaced) && i.cfg.OnSecretReplaced != nil {
+				i.cfg.OnSecretReplaced(ErrSecretReplaced)
 			}
 			if err == nil {
 				verified(name)

@@ -33,7 +33,7 @@ type Pool struct {
 
 // maxStreamLinks is the maximum number of stream connections per peer. Each connection encrypts on
 // a single goroutine.
-const longLinks = 4
+const maxStreamLinks = 4
 
 // linkKey identifies a connection. Number 0 carries unary calls, and 1 to maxStreamLinks carry
 // streams, so that they do not block each other.
@@ -44,18 +44,18 @@ type linkKey struct {
 
 // link is one gRPC client connection.
 type link struct {
-	conn    *grpc.ClientConn
-	changes uint64 // Identity.generation when the link was created
-	failure atomic.Pointer[error]
+	conn       *grpc.ClientConn
+	generation uint64 // Identity.generation when the link was created
+	failure    atomic.Pointer[error]
 
-	calls int // calls in progress; calls and lastUsed are guarded by Pool.mu
-	last  time.Time
+	calls    int // calls in progress; calls and lastUsed are guarded by Pool.mu
+	lastUsed time.Time
 }
 
 // NewPool returns an empty pool that connects to peers with dial, or over TCP if dial is nil.
 func NewPool(identity *Identity, dial func(ctx context.Context, address string) (net.Conn, error)) *Pool {
 	if dial == nil {
-		dialer := net.Dialer{Timeout: identity.cfg.Patience}
+		dialer := net.Dialer{Timeout: identity.cfg.PeerTimeout}
 		dial = func(ctx context.Context, address string) (net.Conn, error) {
 			return dialer.DialContext(ctx, "tcp", address)
 		}
@@ -84,7 +84,7 @@ func (p *Pool) Close() {
 var errClosed = errors.New("rpc: the pool is closed")
 
 // acquireLink returns the link for key, creating it if necessary. The caller must call releaseLink.
-func (p *Pool) take(key linkKey) (*link, error) {
+func (p *Pool) acquireLink(key linkKey) (*link, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -93,8 +93,8 @@ func (p *Pool) take(key linkKey) (*link, error) {
 	now := p.identity.cfg.Now()
 	p.sweep(now)
 	l := p.links[key]
-	if l != nil && l.changes != p.identity.changes.Load() {
-		p.drop(key, l)
+	if l != nil && l.generation != p.identity.generation.Load() {
+		p.dropLink(key, l)
 		l = nil
 	}
 	if l == nil {
@@ -105,16 +105,16 @@ func (p *Pool) take(key linkKey) (*link, error) {
 		p.links[key] = l
 	}
 	l.calls++
-	l.last = now
+	l.lastUsed = now
 	return l, nil
 }
 
 // leastBusyLink returns the key of the stream link with the fewest calls.
-func (p *Pool) quietest(address string) linkKey {
+func (p *Pool) leastBusyLink(address string) linkKey {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	best, least := linkKey{address, 1}, math.MaxInt
-	for n := 1; n <= longLinks && least > 0; n++ {
+	for n := 1; n <= maxStreamLinks && least > 0; n++ {
 		key, calls := linkKey{address, n}, 0
 		if l := p.links[key]; l != nil {
 			calls = l.calls
@@ -127,12 +127,12 @@ func (p *Pool) quietest(address string) linkKey {
 }
 
 // releaseLink releases a link returned by acquireLink.
-func (p *Pool) done(l *link) {
+func (p *Pool) releaseLink(l *link) {
 	p.mu.Lock()
 	l.calls--
-	last := l.calls == 0 && l.last.IsZero()
-	if !l.last.IsZero() {
-		l.last = p.identity.cfg.Now()
+	last := l.calls == 0 && l.lastUsed.IsZero()
+	if !l.lastUsed.IsZero() {
+		l.lastUsed = p.identity.cfg.Now()
 	}
 	p.mu.Unlock()
 	if last {
@@ -141,9 +141,9 @@ func (p *Pool) done(l *link) {
 }
 
 // dropLink removes a link from the pool. The link is closed when its last call ends.
-func (p *Pool) drop(key linkKey, l *link) {
+func (p *Pool) dropLink(key linkKey, l *link) {
 	delete(p.links, key)
-	l.last = time.Time{}
+	l.lastUsed = time.Time{}
 	if l.calls == 0 {
 		go l.conn.Close()
 	}
@@ -152,20 +152,20 @@ func (p *Pool) drop(key linkKey, l *link) {
 // sweep periodically closes idle streams and links. It needs no timer, because the nodes' health
 // checks use the pool constantly.
 func (p *Pool) sweep(now time.Time) {
-	if now.Sub(p.swept) < streamIdle/4 {
+	if now.Sub(p.swept) < streamIdleTimeout/4 {
 		return
 	}
 	p.swept = now
 	p.sweepStreams(now)
 	for key, l := range p.links {
-		if l.calls == 0 && now.Sub(l.last) >= idleTimeout {
-			p.drop(key, l)
+		if l.calls == 0 && now.Sub(l.lastUsed) >= idleTimeout {
+			p.dropLink(key, l)
 		}
 	}
 }
 
 func (p *Pool) dial(address string) (*link, error) {
-	l := &link{changes: p.identity.changes.Load()}
+	l := &link{generation: p.identity.generation.Load()}
 	failed := func(err error) {
 		if err == nil {
 			l.failure.Store(nil)
@@ -175,7 +175,7 @@ func (p *Pool) dial(address string) (*link, error) {
 	}
 	var err error
 	l.conn, err = grpc.NewClient("passthrough:///"+address,
-		grpc.WithTransportCredentials(&creds{identity: p.identity, failed: failed}),
+		grpc.WithTransportCredentials(&creds{identity: p.identity, onHandshake: failed}),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			c, err := p.connect(ctx, address)
 			if err != nil {
@@ -191,9 +191,9 @@ func (p *Pool) dial(address string) (*link, error) {
 		grpc.WithStaticConnWindowSize(connWindow),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
-			MinConnectTimeout: p.identity.cfg.Patience,
+			MinConnectTimeout: p.identity.cfg.PeerTimeout,
 		}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: p.identity.cfg.Patience, PermitWithoutStream: true}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingInterval, Timeout: p.identity.cfg.PeerTimeout, PermitWithoutStream: true}),
 		grpc.WithMaxHeaderListSize(maxHeaders),
 		grpc.WithIdleTimeout(idleTimeout),
 		grpc.WithDisableRetry(),

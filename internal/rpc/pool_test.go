@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/rpc/rpctest"
 )
 
-func TestConnectionsAreKeptWhileUsedAndClosedWhenNot(t *testing.T) {
+func TestIdleConnectionsClosedAndRedialed(t *testing.T) {
 	var ahead atomic.Int64
 	a, _ := serve(t, nil)
 	b := rpctest.New(t, func(c *rpc.Config) {
@@ -23,7 +23,7 @@ func TestConnectionsAreKeptWhileUsedAndClosedWhenNot(t *testing.T) {
 	proxy, other := rpctest.NewProxy(t, a.Address), rpctest.NewProxy(t, a.Address)
 	ask := func(p *rpctest.Proxy) {
 		t.Helper()
-		if _, err := say(t, b, &rpctest.Node{Address: p.Address}, greet, "x"); err != nil {
+		if _, err := callString(t, b, &rpctest.Node{Address: p.Address}, greet, "x"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -35,12 +35,12 @@ func TestConnectionsAreKeptWhileUsedAndClosedWhenNot(t *testing.T) {
 	}
 	ahead.Store(int64(9 * time.Minute))
 	ask(other)
-	if proxy.Open() != 1 {
+	if proxy.OpenConns() != 1 {
 		t.Error("a connection was closed before its time")
 	}
 	ahead.Store(int64(15 * time.Minute))
 	ask(other)
-	waitFor(t, "the idle connection to be closed", func() bool { return proxy.Open() == 0 })
+	waitFor(t, "the idle connection to be closed", func() bool { return proxy.OpenConns() == 0 })
 	if other.Accepted() != 1 {
 		t.Error("a connection in use was closed")
 	}
@@ -48,14 +48,14 @@ func TestConnectionsAreKeptWhileUsedAndClosedWhenNot(t *testing.T) {
 }
 
 // Changing the role must not make concurrent calls fail.
-func TestARoleMayChangeAmongCalls(t *testing.T) {
+func TestSetRoleDuringCalls(t *testing.T) {
 	a, _ := serve(t, nil)
 	b := rpctest.New(t, nil)
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() {
 			for range 25 {
-				if _, err := say(t, b, a, greet, "x"); err != nil {
+				if _, err := callString(t, b, a, greet, "x"); err != nil {
 					t.Error(err)
 				}
 			}
@@ -72,10 +72,10 @@ func TestARoleMayChangeAmongCalls(t *testing.T) {
 	}
 }
 
-func TestIPv6AndNamesAreAddresses(t *testing.T) {
+func TestDialIPv6AndHostNames(t *testing.T) {
 	a := rpctest.New(t, nil)
 	for _, address := range []string{"[::1]:1", "localhost:1"} {
-		if _, err := say(t, a, &rpctest.Node{Address: address}, greet, "x"); err == nil || !strings.Contains(err.Error(), "refused") && !strings.Contains(err.Error(), "cannot assign") && !strings.Contains(err.Error(), "unreachable") {
+		if _, err := callString(t, a, &rpctest.Node{Address: address}, greet, "x"); err == nil || !strings.Contains(err.Error(), "refused") && !strings.Contains(err.Error(), "cannot assign") && !strings.Contains(err.Error(), "unreachable") {
 			t.Errorf("%s: %v", address, err)
 		}
 	}
@@ -99,7 +99,7 @@ func TestNoSecretIsPrinted(t *testing.T) {
 }
 
 // Simulations need both calls and channels to use the custom dialer.
-func TestPoolDialsByItsConfig(t *testing.T) {
+func TestPoolUsesCustomDialer(t *testing.T) {
 	a, _ := serve(t, nil)
 	b := rpctest.New(t, nil)
 	b.Pool.Close()
@@ -112,7 +112,7 @@ func TestPoolDialsByItsConfig(t *testing.T) {
 		return new(net.Dialer).DialContext(ctx, "tcp", a.Address)
 	})
 	t.Cleanup(b.Pool.Close)
-	if _, err := say(t, b, &rpctest.Node{Address: "elsewhere:1"}, greet, "x"); err != nil || dialed.Load() != 1 {
+	if _, err := callString(t, b, &rpctest.Node{Address: "elsewhere:1"}, greet, "x"); err != nil || dialed.Load() != 1 {
 		t.Errorf("a call: dialed %d times, %v", dialed.Load(), err)
 	}
 	c, err := b.Pool.Channel(t.Context(), "elsewhere:1", "x")

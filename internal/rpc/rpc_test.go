@@ -35,7 +35,7 @@ type example struct {
 }
 
 func (e *example) greet(ctx context.Context, q *wrapperspb.StringValue) (*wrapperspb.StringValue, error) {
-	p, ok := rpc.PeerOf(ctx)
+	p, ok := rpc.PeerFromContext(ctx)
 	if _, bounded := ctx.Deadline(); !ok || !bounded {
 		return nil, errors.New("no peer or no deadline")
 	}
@@ -91,21 +91,21 @@ func serve(t testing.TB, edit func(*rpc.Config)) (*rpctest.Node, *example) {
 	return n.Serve(t), e
 }
 
-func short(t testing.TB) context.Context {
+func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func say(t testing.TB, from, to *rpctest.Node, method, name string) (string, error) {
-	a, err := rpc.Call[wrapperspb.StringValue](short(t), from.Pool.Conn(to.Address), method, wrapperspb.String(name))
+func callString(t testing.TB, from, to *rpctest.Node, method, name string) (string, error) {
+	a, err := rpc.Call[wrapperspb.StringValue](testContext(t), from.Pool.Conn(to.Address), method, wrapperspb.String(name))
 	return a.GetValue(), err
 }
 
-func TestPeersOfOneClusterTalk(t *testing.T) {
+func TestCallWithinCluster(t *testing.T) {
 	a, _ := serve(t, nil)
 	b := rpctest.New(t, func(c *rpc.Config) { c.Role = rpc.Front })
-	if got, err := say(t, b, a, greet, "ada"); err != nil || got != "hello ada from "+b.Identity.Node().String()+" front" {
+	if got, err := callString(t, b, a, greet, "ada"); err != nil || got != "hello ada from "+b.Identity.Node().String()+" front" {
 		t.Errorf("%q, %v", got, err)
 	}
 	// A call without a deadline gets the default.
@@ -114,9 +114,9 @@ func TestPeersOfOneClusterTalk(t *testing.T) {
 	}
 }
 
-func TestKindsCrossTheWire(t *testing.T) {
+func TestErrorKindPreserved(t *testing.T) {
 	a, _ := serve(t, nil)
-	_, err := say(t, a, a, greet, "")
+	_, err := callString(t, a, a, greet, "")
 	if !kind.Is(err, kind.InvalidArgument) || !strings.Contains(err.Error(), "example: no name") || errors.Is(err, rpc.ErrNotSent) {
 		t.Errorf("%v of kind %d", err, kind.Of(err))
 	}
@@ -126,17 +126,17 @@ func TestKindsCrossTheWire(t *testing.T) {
 func TestKindsSurviveAnyErrorText(t *testing.T) {
 	a, _ := serve(t, nil)
 	for name, want := range map[string]string{"long": "ä€ä€", "raw": "key \uFFFD"} {
-		_, err := say(t, a, a, greet, name)
+		_, err := callString(t, a, a, greet, name)
 		if !kind.Is(err, kind.NoSuchKey) || !strings.Contains(err.Error(), want) || !utf8.ValidString(err.Error()) {
 			t.Errorf("%s: %.80v of kind %d", name, err, kind.Of(err))
 		}
 	}
 }
 
-func TestAnotherSecretIsRefusedOnBothSides(t *testing.T) {
+func TestSecretMismatchRejected(t *testing.T) {
 	a, _ := serve(t, nil)
 	b := rpctest.New(t, func(c *rpc.Config) { c.Secret = rpctest.Secret(t, 9) })
-	_, err := say(t, b, a, hello, "ada")
+	_, err := callString(t, b, a, hello, "ada")
 	if !errors.Is(err, rpc.ErrSecret) || !errors.Is(err, rpc.ErrNotSent) || !kind.Is(err, kind.Unavailable) || !strings.Contains(err.Error(), "different cluster secret") {
 		t.Errorf("got %v", err)
 	}
@@ -145,11 +145,11 @@ func TestAnotherSecretIsRefusedOnBothSides(t *testing.T) {
 	}
 }
 
-func TestAnotherClusterIsRefusedOnBothSides(t *testing.T) {
+func TestClusterMismatchRejected(t *testing.T) {
 	a, _ := serve(t, nil)
 	b := rpctest.New(t, func(c *rpc.Config) { c.Cluster = func() id.Cluster { return id.Cluster{2} } })
 	for range 3 {
-		_, err := say(t, b, a, hello, "ada")
+		_, err := callString(t, b, a, hello, "ada")
 		if !errors.Is(err, rpc.ErrCluster) || !kind.Is(err, kind.Unavailable) || !strings.Contains(err.Error(), "belongs to cluster 02") {
 			t.Errorf("got %v", err)
 		}
@@ -161,23 +161,23 @@ func TestAnotherClusterIsRefusedOnBothSides(t *testing.T) {
 	}
 }
 
-func TestAMethodIsForItsRolesAlone(t *testing.T) {
+func TestMethodRolesEnforced(t *testing.T) {
 	a, _ := serve(t, nil)
 	front := rpctest.New(t, func(c *rpc.Config) { c.Role = rpc.Front })
-	if _, err := rpc.Call[wrapperspb.BytesValue](short(t), front.Pool.Conn(a.Address), echo, wrapperspb.Bytes(nil)); !errors.Is(err, rpc.ErrRole) || !strings.Contains(a.Log.String(), "not allowed for a node in role") {
+	if _, err := rpc.Call[wrapperspb.BytesValue](testContext(t), front.Pool.Conn(a.Address), echo, wrapperspb.Bytes(nil)); !errors.Is(err, rpc.ErrRole) || !strings.Contains(a.Log.String(), "not allowed for a node in role") {
 		t.Errorf("got %v", err)
 	}
 	forming := rpctest.New(t, func(c *rpc.Config) { c.Role, c.Cluster = rpc.Forming, func() id.Cluster { return id.Cluster{} } })
-	if _, err := say(t, forming, a, greet, "x"); !errors.Is(err, rpc.ErrRefused) {
+	if _, err := callString(t, forming, a, greet, "x"); !errors.Is(err, rpc.ErrRefused) {
 		t.Errorf("a node without a cluster: %v", err)
 	}
-	if got, err := say(t, forming, a, hello, "x"); err != nil || !strings.HasSuffix(got, " forming") {
+	if got, err := callString(t, forming, a, hello, "x"); err != nil || !strings.HasSuffix(got, " forming") {
 		t.Errorf("a node without a cluster says hello: %q, %v", got, err)
 	}
 	if err := forming.Identity.SetRole(rpc.Storage); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := say(t, forming, a, hello, "x"); err != nil || !strings.HasSuffix(got, " storage") {
+	if got, err := callString(t, forming, a, hello, "x"); err != nil || !strings.HasSuffix(got, " storage") {
 		t.Errorf("the role after it changed: %q, %v", got, err)
 	}
 	n := rpctest.New(t, nil)
@@ -193,12 +193,12 @@ func TestAMethodIsForItsRolesAlone(t *testing.T) {
 	}
 }
 
-func TestAPanicIsOneCallsError(t *testing.T) {
+func TestHandlerPanicFailsOnlyItsCall(t *testing.T) {
 	a, _ := serve(t, nil)
-	if _, err := say(t, a, a, greet, "panic"); !kind.Is(err, kind.Unknown) || strings.Contains(err.Error(), "disco") || !strings.Contains(a.Log.String(), "disco") {
+	if _, err := callString(t, a, a, greet, "panic"); !kind.Is(err, kind.Unknown) || strings.Contains(err.Error(), "disco") || !strings.Contains(a.Log.String(), "disco") {
 		t.Errorf("got %v", err)
 	}
-	if _, err := say(t, a, a, greet, "x"); err != nil {
+	if _, err := callString(t, a, a, greet, "x"); err != nil {
 		t.Error(err)
 	}
 }
@@ -215,7 +215,7 @@ func waitFor(t testing.TB, what string, ok func() bool) {
 }
 
 // Both sides must report the rejection, with both versions.
-func TestVersionsThatCannotWorkTogetherAreRefused(t *testing.T) {
+func TestIncompatibleVersionsRejected(t *testing.T) {
 	old := rpctest.New(t, func(c *rpc.Config) { c.Version, c.Levels = "0.7.0", release.Range{Min: 7, Max: 8} }).Serve(t)
 	next := rpctest.New(t, func(c *rpc.Config) { c.Version, c.Levels = "0.8.0", release.Range{Min: 8, Max: 9} })
 	far := rpctest.New(t, func(c *rpc.Config) { c.Version, c.Levels = "0.9.0", release.Range{Min: 9, Max: 10} })
@@ -232,19 +232,19 @@ func TestVersionsThatCannotWorkTogetherAreRefused(t *testing.T) {
 	}
 	for _, n := range []*rpctest.Node{old, far} {
 		var met []string // The server records the rejection slightly later than the client.
-		waitFor(t, "a node that was refused", func() bool { met = n.Identity.Strangers(); return len(met) > 0 })
+		waitFor(t, "a node that was refused", func() bool { met = n.Identity.IncompatiblePeers(); return len(met) > 0 })
 		if len(met) != 1 || !strings.Contains(met[0], "0.7.0") || !strings.Contains(met[0], "0.9.0") {
 			t.Errorf("the operator is told %q", met)
 		}
 	}
-	next.Identity.SetActive(9) // a level that the old release does not support
+	next.Identity.SetActiveLevel(9) // a level that the old release does not support
 	if err := call(next); !errors.Is(err, rpc.ErrVersion) {
 		t.Errorf("after the level was raised: %v", err)
 	}
 }
 
 // runSimulated runs a test with a fake clock and an in-memory network. See rpctest.Bubble.
-func simulated(t *testing.T, test func(testing.TB)) {
+func runSimulated(t *testing.T, test func(testing.TB)) {
 	t.Helper()
 	rpctest.Bubble(t, sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1"), test)
 }

@@ -25,9 +25,9 @@ type Server struct {
 	methods  map[string]Roles
 	channels map[string]func(context.Context, *Channel) error
 
-	life    context.Context // canceled by Stop
-	end     context.CancelFunc
-	lasting atomic.Int32
+	channelCtx     context.Context // canceled by Stop
+	cancelChannels context.CancelFunc
+	openChannels   atomic.Int32
 
 	mu       sync.Mutex
 	calls    int // calls in progress, excluding streams that are waiting in Stream.Next
@@ -42,9 +42,9 @@ func NewServer(identity *Identity, cfg ServerConfig) (*Server, error) {
 	}
 	s := &Server{identity: identity, cfg: cfg, methods: map[string]Roles{}, idle: make(chan struct{})}
 	s.channels = map[string]func(context.Context, *Channel) error{}
-	s.life, s.end = context.WithCancel(context.Background())
+	s.channelCtx, s.cancelChannels = context.WithCancel(context.Background())
 	s.grpc = grpc.NewServer(
-		grpc.Creds(&creds{identity: identity, channel: s.serveChannel}),
+		grpc.Creds(&creds{identity: identity, serveChannel: s.serveChannel}),
 		grpc.ForceServerCodecV2(codec{}),
 		experimental.BufferPool(buffer.Pool{}),
 		grpc.ReadBufferSize(0), // package record does the buffering
@@ -55,11 +55,11 @@ func NewServer(identity *Identity, cfg ServerConfig) (*Server, error) {
 		grpc.MaxSendMsgSize(MaxMessage),
 		grpc.MaxHeaderListSize(maxHeaders),
 		grpc.MaxConcurrentStreams(uint32(cfg.MaxStreams)),
-		grpc.ConnectionTimeout(2*identity.cfg.Patience),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: identity.cfg.Patience}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingAfter / 2, PermitWithoutStream: true}),
-		grpc.UnaryInterceptor(s.unary),
-		grpc.StreamInterceptor(s.streaming),
+		grpc.ConnectionTimeout(2*identity.cfg.PeerTimeout),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingInterval, Timeout: identity.cfg.PeerTimeout}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingInterval / 2, PermitWithoutStream: true}),
+		grpc.UnaryInterceptor(s.interceptUnary),
+		grpc.StreamInterceptor(s.interceptStream),
 	)
 	return s, nil
 }
@@ -104,7 +104,7 @@ func (s *Server) Serve(l net.Listener) error {
 
 // flushTimeout is how long Stop waits for the last responses to be sent on channels and long-lived
 // streams.
-const flushTime = 200 * time.Millisecond
+const flushTimeout = 200 * time.Millisecond
 
 // Stop rejects new calls, waits for calls in progress until ctx is done, and then aborts the rest.
 func (s *Server) Stop(ctx context.Context) {
@@ -122,18 +122,18 @@ func (s *Server) Stop(ctx context.Context) {
 	select {
 	case <-s.idle:
 		last := drained
-		if s.lasting.Load() > 0 {
+		if s.openChannels.Load() > 0 {
 			last = nil
 		}
 		select {
 		case <-last:
-		case <-time.After(flushTime):
+		case <-time.After(flushTimeout):
 		case <-ctx.Done():
 		}
 	case <-ctx.Done():
 	}
 	s.grpc.Stop()
-	s.end()
+	s.cancelChannels()
 }
 
 func (s *Server) checkIdle() {
@@ -154,7 +154,7 @@ type call struct {
 
 type callKey struct{}
 
-func (s *Server) begin(ctx context.Context) (context.Context, *call) {
+func (s *Server) startCall(ctx context.Context) (context.Context, *call) {
 	c := &call{s: s, counted: true}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,7 +162,7 @@ func (s *Server) begin(ctx context.Context) (context.Context, *call) {
 	return context.WithValue(ctx, callKey{}, c), c
 }
 
-func (c *call) end() {
+func (c *call) finish() {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
 	if c.counted {
@@ -173,7 +173,7 @@ func (c *call) end() {
 }
 
 // resume counts a finished call as in progress again. It returns false if the server is stopping.
-func (c *call) again() bool {
+func (c *call) resume() bool {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
 	if !c.s.stopping {

@@ -32,7 +32,7 @@ type OwnSecret struct {
 }
 
 // NewAuthority derives the peer certificate authority from a cluster secret.
-func Authority(s secret.Cluster, now time.Time, rand io.Reader) (*pki.PeerAuthority, error) {
+func NewAuthority(s secret.Cluster, now time.Time, rand io.Reader) (*pki.PeerAuthority, error) {
 	key, err := s.Derive(purposePeers, 32)
 	if err != nil {
 		return nil, fmt.Errorf("rpc: %w", err)
@@ -56,31 +56,31 @@ func (i *Identity) SetTrust(t Trust) error {
 	if err := i.peer.SetTrust(peers); err != nil {
 		return fmt.Errorf("rpc: %w", err)
 	}
-	i.changes.Add(1)
-	i.watches.end(func(authority string) bool { return !i.peer.Trusts(authority) })
+	i.generation.Add(1)
+	i.watches.closeUntrusted(func(authority string) bool { return !i.peer.Trusts(authority) })
 	return nil
 }
 
 // trustWatchers tracks long-lived connections, so that they can be closed when their peer's
 // authority is no longer trusted.
-type watches struct {
+type trustWatchers struct {
 	mu  sync.Mutex
-	all map[*watch]struct{}
+	all map[*trustWatcher]struct{}
 }
 
-type watch struct {
+type trustWatcher struct {
 	authority string
 	end       func()
 }
 
 // add registers end to be called when the authority is no longer trusted. Calling stop unregisters
 // it.
-func (w *watches) add(authority string, end func()) (stop func()) {
-	entry := &watch{authority, end}
+func (w *trustWatchers) add(authority string, end func()) (stop func()) {
+	entry := &trustWatcher{authority, end}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.all == nil {
-		w.all = map[*watch]struct{}{}
+		w.all = map[*trustWatcher]struct{}{}
 	}
 	w.all[entry] = struct{}{}
 	return func() {
@@ -90,7 +90,7 @@ func (w *watches) add(authority string, end func()) (stop func()) {
 	}
 }
 
-func (w *watches) end(dropped func(authority string) bool) {
+func (w *trustWatchers) closeUntrusted(dropped func(authority string) bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for entry := range w.all {

@@ -14,23 +14,23 @@ import (
 // Dropping a secret must also close existing connections, even in the middle of a call.
 func TestDroppedSecretEndsConnections(t *testing.T) {
 	former, next := rpctest.Secret(t, 1), rpctest.Secret(t, 2)
-	a, err := rpc.Authority(former, time.Now(), rand.Reader)
+	a, err := rpc.NewAuthority(former, time.Now(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := rpc.Authority(next, time.Now(), rand.Reader)
+	b, err := rpc.NewAuthority(next, time.Now(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	successor, err := a.Resign(b, time.Now(), rand.Reader)
+	successor, err := a.IssueSuccession(b, time.Now(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ended, replaced := make(chan error, 1), make(chan error, 100)
-	server := channels(t, ended)
-	old := rpctest.New(t, func(c *rpc.Config) { c.Replaced = func(err error) { replaced <- err } })
+	server := serveChannels(t, ended)
+	old := rpctest.New(t, func(c *rpc.Config) { c.OnSecretReplaced = func(err error) { replaced <- err } })
 	fresh := rpctest.New(t, func(c *rpc.Config) { c.Secret = next })
-	c := open(t, old, server.Address, answer)
+	c := openChannel(t, old, server.Address, echoChannel)
 	if err := c.Send([]byte("x")); err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestDroppedSecretEndsConnections(t *testing.T) {
 	if _, err := c.Recv(100); err != nil {
 		t.Errorf("while both are accepted: %v", err)
 	}
-	open(t, fresh, server.Address, answer).Close()
+	openChannel(t, fresh, server.Address, echoChannel).Close()
 	<-ended
 	if err := server.Identity.SetTrust(rpc.Trust{Own: []rpc.OwnSecret{{Secret: next, Vouchers: [][]byte{successor}}}}); err != nil {
 		t.Fatal(err)
@@ -56,28 +56,28 @@ func TestDroppedSecretEndsConnections(t *testing.T) {
 	if _, err := c.Recv(100); err == nil {
 		t.Error("the channel goes on")
 	}
-	if _, err := old.Pool.Channel(t.Context(), server.Address, answer); !errors.Is(err, rpc.ErrReplaced) || !strings.Contains(err.Error(), "--cluster-secret-file") {
+	if _, err := old.Pool.Channel(t.Context(), server.Address, echoChannel); !errors.Is(err, rpc.ErrSecretReplaced) || !strings.Contains(err.Error(), "--cluster-secret-file") {
 		t.Errorf("the former secret: %v", err)
 	}
-	if err := <-replaced; !errors.Is(err, rpc.ErrReplaced) {
+	if err := <-replaced; !errors.Is(err, rpc.ErrSecretReplaced) {
 		t.Errorf("the node was told %v", err)
 	}
-	open(t, fresh, server.Address, answer).Close()
+	openChannel(t, fresh, server.Address, echoChannel).Close()
 }
 
 // The side that opened a channel or stream may be the one that drops the secret.
-func TestNobodyGoesOnAskingAPeerOfADroppedSecret(t *testing.T) {
+func TestClientDroppingSecretEndsStreams(t *testing.T) {
 	entered := make(chan struct{}, 1)
-	server, other := channels(t, make(chan error, 1)), serveStreams(t, &streams{entered: entered, release: make(chan struct{})}, nil)
+	server, other := serveChannels(t, make(chan error, 1)), serveStreams(t, &streams{entered: entered, release: make(chan struct{})}, nil)
 	client := rpctest.New(t, nil)
-	c := open(t, client, server.Address, answer)
+	c := openChannel(t, client, server.Address, echoChannel)
 	ended := make(chan error, 2)
 	go func() {
 		_, err := c.Recv(100)
 		ended <- err
 	}()
 	go func() {
-		_, err := move(t.Context(), client, other.Address, stall, []byte("x"))
+		_, err := exchangeOnce(t.Context(), client, other.Address, stall, []byte("x"))
 		ended <- err
 	}()
 	<-entered
@@ -97,16 +97,16 @@ func TestNobodyGoesOnAskingAPeerOfADroppedSecret(t *testing.T) {
 }
 
 // Calls must be rejected even on a connection that predates the change.
-func TestDroppedSecretRefusesCalls(t *testing.T) {
+func TestDroppedSecretRejectsCalls(t *testing.T) {
 	server, _ := serve(t, nil)
 	old := rpctest.New(t, nil)
-	if _, err := say(t, old, server, greet, "x"); err != nil {
+	if _, err := callString(t, old, server, greet, "x"); err != nil {
 		t.Fatal(err)
 	}
 	if err := server.Identity.SetTrust(rpc.Trust{Own: []rpc.OwnSecret{{Secret: rpctest.Secret(t, 2)}}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := say(t, old, server, greet, "x"); !errors.Is(err, rpc.ErrRefused) || !strings.Contains(err.Error(), "start that node with the new secret") {
+	if _, err := callString(t, old, server, greet, "x"); !errors.Is(err, rpc.ErrRefused) || !strings.Contains(err.Error(), "start that node with the new secret") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -15,10 +15,10 @@ import (
 // Release 0.1.0 is incompatible with this one. In both directions, this node must report both
 // versions and the remedy, and the old node must receive the TLS alert that it logs as a version
 // mismatch.
-func TestRelease010IsRefusedByName(t *testing.T) {
+func TestRelease010RejectedWithExplanation(t *testing.T) {
 	old := rpctest.New(t, nil)
-	old.Identity.Age()
-	l, err := tls.Listen("tcp", "127.0.0.1:0", old.Identity.TLS("h2", "holdfast-transfer/3"))
+	old.Identity.MimicRelease010()
+	l, err := tls.Listen("tcp", "127.0.0.1:0", old.Identity.TLSConfig("h2", "holdfast-transfer/3"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,9 +33,9 @@ func TestRelease010IsRefusedByName(t *testing.T) {
 		return strings.Contains(text, "runs 0.1.0") && strings.Contains(text, "stop all nodes, then start all of them")
 	}
 	node := rpctest.New(t, nil).Serve(t)
-	_, unary := say(t, node, &rpctest.Node{Address: l.Addr().String()}, greet, "x")
-	_, stream := move(short(t), node, l.Addr().String(), mirror, nil)
-	_, channel := node.Pool.Channel(short(t), l.Addr().String(), answer)
+	_, unary := callString(t, node, &rpctest.Node{Address: l.Addr().String()}, greet, "x")
+	_, stream := exchangeOnce(testContext(t), node, l.Addr().String(), mirror, nil)
+	_, channel := node.Pool.Channel(testContext(t), l.Addr().String(), echoChannel)
 	for name, err := range map[string]error{"call": unary, "exchange": stream, "channel": channel} {
 		if !errors.Is(err, rpc.ErrVersion) || !errors.Is(err, rpc.ErrRefused) || !errors.Is(err, rpc.ErrNotSent) || !named(err.Error()) {
 			t.Errorf("%s to an old node: %v", name, err)
@@ -48,7 +48,7 @@ func TestRelease010IsRefusedByName(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = tls.Client(raw, old.Identity.TLS(protocol)).HandshakeContext(short(t))
+		err = tls.Client(raw, old.Identity.TLSConfig(protocol)).HandshakeContext(testContext(t))
 		if err == nil || !strings.Contains(err.Error(), tls.AlertError(120).Error()) {
 			t.Errorf("an old node that offers %s: %v", protocol, err)
 		}

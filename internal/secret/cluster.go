@@ -26,7 +26,7 @@ const minDistinct = 8
 var ErrInvalid = errors.New("secret: not a cluster secret, which must be 32 random bytes in base64 (44 characters); create one with: holdfast secret new")
 
 // Cluster is the secret that all nodes of a cluster share.
-type Cluster struct{ hidden }
+type Cluster struct{ redactedBytes }
 
 // Parse decodes a secret from base64. It tolerates surrounding quotes, the URL-safe alphabet and
 // missing padding. Errors never include the text.
@@ -53,7 +53,7 @@ func Parse(text string) (Cluster, error) {
 	if len(seen) < minDistinct {
 		return Cluster{}, fmt.Errorf("%w (this one is not random)", ErrInvalid)
 	}
-	return Cluster{hide(b)}, nil
+	return Cluster{newRedactedBytes(b)}, nil
 }
 
 // Load reads a cluster secret from a file.

@@ -19,29 +19,29 @@ const Redacted = "REDACTED"
 
 // redactedBytes holds a secret behind two pointers. fmt cannot call methods on unexported fields,
 // and for a mismatched verb it follows one pointer, but never two.
-type hidden struct{ p **[]byte }
+type redactedBytes struct{ p **[]byte }
 
-func hide(b []byte) hidden {
+func newRedactedBytes(b []byte) redactedBytes {
 	p := &b
-	return hidden{&p}
+	return redactedBytes{&p}
 }
 
-func (h hidden) bytes() []byte {
+func (h redactedBytes) bytes() []byte {
 	if h.p == nil {
 		return nil
 	}
 	return **h.p
 }
 
-func (hidden) String() string   { return Redacted }
-func (hidden) GoString() string { return Redacted }
+func (redactedBytes) String() string   { return Redacted }
+func (redactedBytes) GoString() string { return Redacted }
 
 // Format implements fmt.Formatter for every verb and flag.
-func (hidden) Format(s fmt.State, _ rune) { _, _ = io.WriteString(s, Redacted) }
+func (redactedBytes) Format(s fmt.State, _ rune) { _, _ = io.WriteString(s, Redacted) }
 
 // MarshalJSON and MarshalText redact the secret for encoders.
-func (hidden) MarshalJSON() ([]byte, error) { return []byte(`"` + Redacted + `"`), nil }
-func (hidden) MarshalText() ([]byte, error) { return []byte(Redacted), nil }
+func (redactedBytes) MarshalJSON() ([]byte, error) { return []byte(`"` + Redacted + `"`), nil }
+func (redactedBytes) MarshalText() ([]byte, error) { return []byte(Redacted), nil }
 
 // LogValue implements slog.LogValuer.
-func (hidden) LogValue() slog.Value { return slog.StringValue(Redacted) }
+func (redactedBytes) LogValue() slog.Value { return slog.StringValue(Redacted) }

@@ -32,7 +32,7 @@ func LoadKeys(path string) (access, secretKey string, err error) {
 		if line = strings.TrimSpace(line); strings.HasPrefix(line, "[") { // profile header
 			continue
 		}
-		name, value, err := assignment(line)
+		name, value, err := parseAssignment(line)
 		if err != nil {
 			return "", "", fmt.Errorf("secret: %s line %d: %w", path, n, err)
 		}

@@ -10,7 +10,7 @@ import (
 // file. Unlike a shell, it allows spaces around the equals sign, and expands nothing, because
 // passwords may contain dollar signs. name is "" for a blank line or a comment. Errors never
 // include the line.
-func assignment(line string) (name, value string, err error) {
+func parseAssignment(line string) (name, value string, err error) {
 	line = strings.TrimSpace(line)
 	if line == "" || line[0] == '#' {
 		return "", "", nil
@@ -26,13 +26,13 @@ func assignment(line string) (name, value string, err error) {
 	if name == "" {
 		return "", "", errors.New("the name before = is missing; write NAME=VALUE")
 	}
-	value, err = shellValue(strings.TrimSpace(value), strings.TrimLeft(value, " \t") != value)
+	value, err = parseShellValue(strings.TrimSpace(value), strings.TrimLeft(value, " \t") != value)
 	return name, value, err
 }
 
 // parseShellValue removes the quotes around a value and any trailing comment. spaced reports
 // whether white space preceded the value.
-func shellValue(text string, spaced bool) (string, error) {
+func parseShellValue(text string, spaced bool) (string, error) {
 	if text == "" || text[0] != '"' && text[0] != '\'' {
 		for i := range len(text) {
 			if text[i] == '#' && (i == 0 && spaced || i > 0 && (text[i-1] == ' ' || text[i-1] == '\t')) {

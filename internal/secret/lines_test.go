@@ -25,7 +25,7 @@ func loadText(t interface {
 	return LoadRoot(path)
 }
 
-func TestRootFileTakesShellSpelling(t *testing.T) {
+func TestRootFileAcceptsShellSyntax(t *testing.T) {
 	for text, want := range map[string]string{
 		`HOLDFAST_ROOT_PASSWORD="pass-word-1"`:             "pass-word-1",
 		`HOLDFAST_ROOT_PASSWORD='pass-word-1'`:             "pass-word-1",
@@ -53,7 +53,7 @@ func TestRootFileTakesShellSpelling(t *testing.T) {
 	}
 }
 
-func TestRootFileErrorsNameTheLine(t *testing.T) {
+func TestRootFileErrorsIncludeLine(t *testing.T) {
 	for text, want := range map[string]string{
 		`HOLDFAST_ROOT_PASSWORD="canary-canary`:      `line 2: the closing " is missing`,
 		`HOLDFAST_ROOT_PASSWORD='canary-canary"`:     "the closing ' is missing",
@@ -72,11 +72,11 @@ func TestRootFileErrorsNameTheLine(t *testing.T) {
 }
 
 // Both Holdfast and a shell must read a saved password unchanged.
-func TestSavedPasswordsAreReadBack(t *testing.T) {
+func TestSavedPasswordRoundTrip(t *testing.T) {
 	dir := t.TempDir()
 	rapid.Check(t, func(rt *rapid.T) {
 		password := rapid.StringMatching(`[!-~]{8,40}`).Draw(rt, "password")
-		if got, err := shellValue(shellQuote(password), false); err != nil || got != password {
+		if got, err := parseShellValue(shellQuote(password), false); err != nil || got != password {
 			rt.Fatalf("%q was written as %s and read as %q, %v", password, shellQuote(password), got, err)
 		}
 	})
@@ -109,7 +109,7 @@ func FuzzRootFile(f *testing.F) {
 		f.Add(value)
 	}
 	f.Fuzz(func(t *testing.T, value string) {
-		_, got, err := assignment(EnvPassword + "=" + value)
+		_, got, err := parseAssignment(EnvPassword + "=" + value)
 		if err != nil && len(value) > 12 && strings.Contains(err.Error(), value) {
 			t.Fatalf("the error quotes %q", value)
 		}

@@ -31,7 +31,7 @@ const (
 // Root holds the first user's name and password, which serve as the S3 access key and secret key.
 type Root struct {
 	User     string
-	password hidden
+	password redactedBytes
 }
 
 // NewRoot validates user-supplied root credentials.
@@ -48,7 +48,7 @@ func NewRoot(user, password string) (Root, error) {
 	case strings.EqualFold(user, password):
 		return Root{}, errors.New("secret: the root password must differ from the user's name")
 	}
-	return Root{User: user, password: hide([]byte(password))}, nil
+	return Root{User: user, password: newRedactedBytes([]byte(password))}, nil
 }
 
 // GenerateRoot generates root credentials from rand.
@@ -87,7 +87,7 @@ func LoadRoot(path string) (Root, error) {
 	n := 0
 	for line := range strings.SplitSeq(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(b)), "\n") {
 		n++
-		name, value, err := assignment(line)
+		name, value, err := parseAssignment(line)
 		switch {
 		case err != nil:
 			return Root{}, fmt.Errorf("secret: %s line %d: %w", path, n, err)

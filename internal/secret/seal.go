@@ -26,7 +26,7 @@ func Generate(rand io.Reader) (Cluster, error) {
 	if _, err := io.ReadFull(rand, b); err != nil {
 		return Cluster{}, fmt.Errorf("secret: read random bytes: %w", err)
 	}
-	return Cluster{hide(b)}, nil
+	return Cluster{newRedactedBytes(b)}, nil
 }
 
 // Equal compares two secrets in constant time.
@@ -74,7 +74,7 @@ func (c Cluster) Open(sealed []byte, context string) (Cluster, error) {
 	if err != nil {
 		return Cluster{}, ErrSealed
 	}
-	return Cluster{hide(b)}, nil
+	return Cluster{newRedactedBytes(b)}, nil
 }
 
 func (c Cluster) aead(context string) (cipher.AEAD, error) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func draw(t *testing.T) Cluster {
+func mustGenerate(t *testing.T) Cluster {
 	t.Helper()
 	c, err := Generate(rand.Reader)
 	if err != nil {
@@ -17,8 +17,8 @@ func draw(t *testing.T) Cluster {
 	return c
 }
 
-func TestSealedSecretOpensUnderItsSecretAndContext(t *testing.T) {
-	outer, inner := draw(t), draw(t)
+func TestOpenRequiresSameSecretAndContext(t *testing.T) {
+	outer, inner := mustGenerate(t), mustGenerate(t)
 	box, err := outer.Seal(inner, "root/1", rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -47,8 +47,8 @@ func TestSealedSecretOpensUnderItsSecretAndContext(t *testing.T) {
 	}
 }
 
-func TestFingerprintsTellSecretsApart(t *testing.T) {
-	a, b := draw(t), draw(t)
+func TestFingerprintsDiffer(t *testing.T) {
+	a, b := mustGenerate(t), mustGenerate(t)
 	if len(a.Fingerprint()) != 12 || a.Fingerprint() == b.Fingerprint() || (Cluster{}).Fingerprint() != "" {
 		t.Errorf("fingerprints %q and %q", a.Fingerprint(), b.Fingerprint())
 	}

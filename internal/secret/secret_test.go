@@ -20,7 +20,7 @@ import (
 	"holdfast/internal/secret"
 )
 
-func TestClusterSecretIsMadeOnceAndFoundAgain(t *testing.T) {
+func TestLoadOrCreatePersistsSecret(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "cluster.secret")
 	first, created, err := secret.LoadOrCreate(path, rand.Reader)
 	if err != nil || !created || first.IsZero() {
@@ -40,7 +40,7 @@ func TestClusterSecretIsMadeOnceAndFoundAgain(t *testing.T) {
 	}
 }
 
-func TestProcessesThatStartAtOnceShareOneSecret(t *testing.T) {
+func TestConcurrentLoadOrCreate(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "cluster.secret")
 	var made atomic.Int32
 	keys := make([][]byte, 8)
@@ -75,7 +75,7 @@ func derive(t *testing.T, c secret.Cluster, purpose string) []byte {
 	return b
 }
 
-func TestPurposesGiveUnrelatedKeys(t *testing.T) {
+func TestDeriveSeparatesPurposes(t *testing.T) {
 	c, err := secret.Parse(base64.StdEncoding.EncodeToString([]byte("0123456789abcdefghijklmnopqrstuv")))
 	if err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func TestPurposesGiveUnrelatedKeys(t *testing.T) {
 	}
 }
 
-func TestSecretFilesThatOthersMayReadAreRefused(t *testing.T) {
+func TestInsecureSecretFilesRejected(t *testing.T) {
 	dir := t.TempDir()
 	cluster, root := filepath.Join(dir, "cluster"), filepath.Join(dir, "root")
 	if _, _, err := secret.LoadOrCreate(cluster, rand.Reader); err != nil {
@@ -108,14 +108,14 @@ func TestSecretFilesThatOthersMayReadAreRefused(t *testing.T) {
 			if err := os.Chmod(path, mode); err != nil {
 				t.Fatal(err)
 			}
-			if err := load(); !errors.Is(err, keyfile.ErrOpen) || !strings.Contains(err.Error(), "chmod 600 "+path) {
+			if err := load(); !errors.Is(err, keyfile.ErrInsecureMode) || !strings.Contains(err.Error(), "chmod 600 "+path) {
 				t.Errorf("%s, mode %o: %v", path, mode, err)
 			}
 		}
 	}
 }
 
-func TestTextThatIsNoClusterSecretIsRefusedWithoutQuotingIt(t *testing.T) {
+func TestInvalidSecretRejectedWithoutLeaking(t *testing.T) {
 	dir := t.TempDir()
 	for n, text := range []string{
 		"", "\n", "hunter2hunter2", strings.Repeat("A", 43) + "=", strings.Repeat("QUFB", 11),
@@ -139,7 +139,7 @@ func TestTextThatIsNoClusterSecretIsRefusedWithoutQuotingIt(t *testing.T) {
 	}
 }
 
-func TestRootCredentialsAreMadeOnceAndFoundAgain(t *testing.T) {
+func TestLoadOrCreateRootPersistsCredentials(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "root.env")
 	first, created, err := secret.LoadOrCreateRoot(path, rand.Reader)
 	if err != nil || !created || first.User != "holdfast-root" || len(first.Password()) != 40 {
@@ -162,7 +162,7 @@ func TestRootCredentialsAreMadeOnceAndFoundAgain(t *testing.T) {
 	}
 }
 
-func TestGeneratedPasswordsUseTheWholeAlphabetEvenly(t *testing.T) {
+func TestGeneratedPasswordsAreUniform(t *testing.T) {
 	count := map[rune]int{}
 	const runs = 500
 	for range runs {
@@ -185,21 +185,21 @@ func TestGeneratedPasswordsUseTheWholeAlphabetEvenly(t *testing.T) {
 	}
 }
 
-type stuck byte
+type constantReader byte
 
-func (s stuck) Read(p []byte) (int, error) {
+func (s constantReader) Read(p []byte) (int, error) {
 	for n := range p {
 		p[n] = byte(s)
 	}
 	return len(p), nil
 }
 
-func TestAStuckRandomSourceMakesNoSecret(t *testing.T) {
+func TestConstantRandomSourceRejected(t *testing.T) {
 	dir := t.TempDir()
-	if _, _, err := secret.LoadOrCreate(filepath.Join(dir, "c"), stuck(7)); !errors.Is(err, secret.ErrInvalid) {
+	if _, _, err := secret.LoadOrCreate(filepath.Join(dir, "c"), constantReader(7)); !errors.Is(err, secret.ErrInvalid) {
 		t.Errorf("cluster: %v", err)
 	}
-	if _, err := secret.GenerateRoot(stuck(255)); err == nil {
+	if _, err := secret.GenerateRoot(constantReader(255)); err == nil {
 		t.Error("root")
 	}
 	if _, _, err := secret.LoadOrCreate(filepath.Join(dir, "c"), strings.NewReader("short")); err == nil {
@@ -210,7 +210,7 @@ func TestAStuckRandomSourceMakesNoSecret(t *testing.T) {
 	}
 }
 
-func TestChosenRootCredentialsAreChecked(t *testing.T) {
+func TestNewRootValidation(t *testing.T) {
 	for _, c := range [][2]string{
 		{"", "longenough"}, {"user", ""}, {"us", "longenough"}, {"a/b", "longenough"}, {"a,b", "longenough"}, {"a b", "longenough"},
 		{"-ab", "longenough"}, {strings.Repeat("u", 129), "longenough"}, {"user", "short12"}, {"user", strings.Repeat("p", 129)},

@@ -7,20 +7,20 @@ import "strings"
 const (
 	// maxWordLen is the maximum length of a word in bytes. A user cannot easily review a longer
 	// one.
-	maxWord = 200
+	maxWordLen = 200
 	// safePunctuation lists the non-alphanumeric characters that a shell treats literally.
-	marks = "-_./:@%+,="
+	safePunctuation = "-_./:@%+,="
 )
 
 // Word returns text if a shell would read it as one literal word. Otherwise it returns placeholder,
 // such as NAME.
 func Word(text, placeholder string) string {
-	if text == "" || len(text) > maxWord || text[0] == '-' || strings.ContainsFunc(text, special) {
+	if text == "" || len(text) > maxWordLen || text[0] == '-' || strings.ContainsFunc(text, isSpecial) {
 		return placeholder
 	}
 	return text
 }
 
-func special(r rune) bool {
-	return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune(marks, r)
+func isSpecial(r rune) bool {
+	return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune(safePunctuation, r)
 }

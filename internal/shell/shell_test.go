@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestOnlyPlainWordsStayInCommands(t *testing.T) {
+func TestWordReplacesUnsafeText(t *testing.T) {
 	for _, plain := range []string{"photos", "node-1", "/mnt/disk1", "https://dr.example.com:9000", "ann@example.com", "a=b", "50%"} {
 		if got := Word(plain, "NAME"); got != plain {
 			t.Errorf("%q became %q", plain, got)

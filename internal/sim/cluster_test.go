@@ -27,14 +27,14 @@ const (
 	// faultPhaseDuration is the period in which faults start, and maxFaultInterval is the longest
 	// time between two of them. recoveryTimeout is how long the cluster may take to become healthy
 	// after the last fault ends.
-	faultTime, faultPause, settleLimit = 60 * time.Second, 12 * time.Second, 10 * time.Minute
+	faultPhaseDuration, maxFaultInterval, recoveryTimeout = 60 * time.Second, 12 * time.Second, 10 * time.Minute
 	// stableSeconds is how long the cluster must stay healthy, because a node's status lags by one
 	// poll of the groups.
-	steady = 5
+	stableSeconds = 5
 	// stopTimeout is the time that systemd allows a server to stop.
-	stopLimit = 90 * time.Second
+	stopTimeout = 90 * time.Second
 	// startTimeout is how long a new cluster may take to form.
-	startLimit = time.Minute
+	startTimeout = time.Minute
 	// memoryLimit is the limit in bytes for the whole process, which all nodes share.
 	memoryLimit = 4 << 30
 
@@ -44,47 +44,47 @@ const (
 
 // cluster is a simulated cluster with its client load and injected faults.
 type cluster struct {
-	t       *testing.T
-	rand    *rand.Rand // used only by the fault goroutine
-	dir     string
-	began   time.Time
-	history *history
-	level   slog.LevelVar // log level of the servers
-	net     *Network
-	nodes   []*node // modified by the fault goroutine, under mu while clients run
-	mu      sync.Mutex
-	leaving *node // see exchangeNode
-	made    int   // used to name new nodes
-	secret  secret.Cluster
-	root    secret.Root
-	repair  time.Duration // --repair-after
-	ledger  ledger
-	wound   *wound // the latest corruption, unless known to be repaired
-	spoiled bool   // whether any corruption has been injected
-	ending  []event
-	servers sync.WaitGroup
-	inTurn  bool     // faults are injected one at a time
-	crashed sync.Map // engines of crashed processes, which keep running in isolation
+	t             *testing.T
+	rand          *rand.Rand // used only by the fault goroutine
+	dir           string
+	startTime     time.Time
+	history       *history
+	level         slog.LevelVar // log level of the servers
+	net           *Network
+	nodes         []*node // modified by the fault goroutine, under mu while clients run
+	mu            sync.Mutex
+	leaving       *node // see replaceNode
+	nodesCreated  int   // used to name new nodes
+	secret        secret.Cluster
+	root          secret.Root
+	repairAfter   time.Duration // --repair-after
+	ledger        ledger
+	corruption    *corruption // the latest corruption, unless known to be repaired
+	everCorrupted bool        // whether any corruption has been injected
+	scheduled     []event
+	servers       sync.WaitGroup
+	sequential    bool     // faults are injected one at a time
+	crashed       sync.Map // engines of crashed processes, which keep running in isolation
 }
 
 // node is a simulated machine that runs a series of server processes.
 type node struct {
-	c     *cluster
-	name  string
-	ip    string
-	home  string       // directory of the current process, copied from the previous one
-	lives int          // number of processes that have exited
-	data  []string     // drive directory names within home
-	skew  atomic.Int64 // clock offset in nanoseconds
+	c          *cluster
+	name       string
+	ip         string
+	home       string       // directory of the current process, copied from the previous one
+	generation int          // number of processes that have exited
+	data       []string     // drive directory names within home
+	skew       atomic.Int64 // clock offset in nanoseconds
 
 	rejection atomic.Pointer[rejection] // nil unless a file system call is about to fail
 
 	mu   sync.Mutex
-	life *life // nil while the node is down
+	proc *process // nil while the node is down
 }
 
 // process is one run of a server on a node.
-type life struct {
+type process struct {
 	host  *Host
 	disk  *disk
 	stop  context.CancelFunc
@@ -94,7 +94,7 @@ type life struct {
 
 func newCluster(t *testing.T, seed uint64, dir string, h *history) *cluster {
 	r := rand.New(rand.NewPCG(seed, 33))
-	c := &cluster{t: t, rand: r, dir: dir, began: time.Now(), history: h, net: NewNetwork(rand.New(rand.NewPCG(seed, 34))), inTurn: seed%2 == 1 && *oftenFault == "" || *onlyFaults != ""}
+	c := &cluster{t: t, rand: r, dir: dir, startTime: time.Now(), history: h, net: NewNetwork(rand.New(rand.NewPCG(seed, 34))), sequential: seed%2 == 1 && *oftenFault == "" || *onlyFaults != ""}
 	c.level.Set(logLevel())
 	var err error
 	if c.root, err = secret.NewRoot(rootUser, rootPassword); err != nil {
@@ -111,10 +111,10 @@ func newCluster(t *testing.T, seed uint64, dir string, h *history) *cluster {
 	}
 	done := make(chan struct{})
 	t.Cleanup(func() { close(done) })
-	go h.count(done)
+	go h.countSeconds(done)
 	nodes, drives := shape[0], shape[1]
-	c.repair = time.Duration(10+r.IntN(50)) * time.Second
-	c.note("%d nodes with %d drives each, --repair-after %s", nodes, drives, c.repair)
+	c.repairAfter = time.Duration(10+r.IntN(50)) * time.Second
+	c.logEvent("%d nodes with %d drives each, --repair-after %s", nodes, drives, c.repairAfter)
 	c.addNodes(nodes, drives)
 	return c
 }
@@ -122,8 +122,8 @@ func newCluster(t *testing.T, seed uint64, dir string, h *history) *cluster {
 // addNodes creates nodes without starting them.
 func (c *cluster) addNodes(nodes, drives int) {
 	for range nodes {
-		c.made++
-		node := &node{c: c, name: fmt.Sprint("node", c.made), ip: fmt.Sprintf("10.0.0.%d", c.made)}
+		c.nodesCreated++
+		node := &node{c: c, name: fmt.Sprint("node", c.nodesCreated), ip: fmt.Sprintf("10.0.0.%d", c.nodesCreated)}
 		node.home = filepath.Join(c.dir, node.name, "0")
 		for d := range drives {
 			node.data = append(node.data, fmt.Sprint("drive", d+1))
@@ -137,31 +137,31 @@ func (c *cluster) addNodes(nodes, drives int) {
 // shapes lists cluster sizes as {nodes, drives per node}.
 var shapes = [][2]int{{1, 4}, {3, 2}, {5, 1}, {3, 1}, {4, 1}}
 
-func (c *cluster) note(format string, args ...any) {
-	c.history.add(time.Since(c.began), format, args...)
+func (c *cluster) logEvent(format string, args ...any) {
+	c.history.add(time.Since(c.startTime), format, args...)
 }
 
 func (c *cluster) run() {
-	c.form()
-	stop := c.load()
-	if c.inTurn {
-		c.singleFaults()
+	c.formCluster()
+	stop := c.startLoad()
+	if c.sequential {
+		c.runSingleFaults()
 	} else {
-		c.faults()
+		c.runRandomFaults()
 	}
 	stop()
-	c.finishExchange()
-	c.settle()
+	c.finishReplacement()
+	c.awaitRecovery()
 	c.verify()
 }
 
 // formCluster starts all nodes and creates the bucket.
-func (c *cluster) form() {
+func (c *cluster) formCluster() {
 	for _, n := range c.nodes {
 		n.start()
 	}
-	if !c.await(startLimit, c.allServe) {
-		c.t.Fatalf("the cluster did not form within %s", startLimit)
+	if !c.await(startTimeout, c.allServing) {
+		c.t.Fatalf("the cluster did not form within %s", startTimeout)
 	}
 	if err := c.engine(0).CreateBucket(c.t.Context(), object.CreateBucketRequest{Name: bucket, Owner: "root"}); err != nil {
 		c.t.Fatal(err)
@@ -170,8 +170,8 @@ func (c *cluster) form() {
 
 // await polls cond every second until it is true. It returns false on timeout or if the test has
 // failed.
-func (c *cluster) await(limit time.Duration, is func() bool) bool {
-	for end := time.Now().Add(limit); !is(); time.Sleep(time.Second) {
+func (c *cluster) await(timeout time.Duration, cond func() bool) bool {
+	for end := time.Now().Add(timeout); !cond(); time.Sleep(time.Second) {
 		if time.Now().After(end) || c.t.Failed() {
 			return false
 		}
@@ -179,8 +179,8 @@ func (c *cluster) await(limit time.Duration, is func() bool) bool {
 	return true
 }
 
-func (c *cluster) allServe() bool {
-	return !slices.ContainsFunc(c.nodes, func(n *node) bool { return n.serving() == nil })
+func (c *cluster) allServing() bool {
+	return !slices.ContainsFunc(c.nodes, func(n *node) bool { return n.readyServer() == nil })
 }
 
 // engine returns the engine of the first ready node, starting at index n, or nil if none is ready.
@@ -188,7 +188,7 @@ func (c *cluster) engine(n int) *object.Engine {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range c.nodes {
-		if r := c.nodes[(n+i)%len(c.nodes)].serving(); r != nil {
+		if r := c.nodes[(n+i)%len(c.nodes)].readyServer(); r != nil {
 			return r.Engine
 		}
 	}
@@ -198,7 +198,7 @@ func (c *cluster) engine(n int) *object.Engine {
 // status returns the cluster status as an operator would see it, or nil if no node is ready.
 func (c *cluster) status() *operate.Status {
 	for _, n := range c.nodes {
-		if r := n.serving(); r != nil {
+		if r := n.readyServer(); r != nil {
 			s := r.Operator.Status(c.t.Context())
 			return &s
 		}
@@ -207,13 +207,13 @@ func (c *cluster) status() *operate.Status {
 }
 
 // isHealthy reports whether all nodes are ready, redundancy is full, and every group has a leader.
-func (c *cluster) whole() bool {
+func (c *cluster) isHealthy() bool {
 	s := c.status()
-	return s != nil && s.Redundancy.Full && c.allServe() && !slices.ContainsFunc(s.Groups, func(g operate.GroupStatus) bool { return g.Leader == "" })
+	return s != nil && s.Redundancy.Full && c.allServing() && !slices.ContainsFunc(s.Groups, func(g operate.GroupStatus) bool { return g.Leader == "" })
 }
 
 // shutdown stops all nodes, because synctest waits for every goroutine to exit.
-func (c *cluster) end() {
+func (c *cluster) shutdown() {
 	for _, n := range c.nodes {
 		n.stop()
 	}
@@ -222,19 +222,19 @@ func (c *cluster) end() {
 }
 
 // readyServer returns the node's server, or nil if it is not ready.
-func (n *node) serving() *server.Ready {
+func (n *node) readyServer() *server.Ready {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.life == nil || n.life.ready.Engine == nil {
+	if n.proc == nil || n.proc.ready.Engine == nil {
 		return nil
 	}
-	return &n.life.ready
+	return &n.proc.ready
 }
 
-func (n *node) up() bool {
+func (n *node) isRunning() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.life != nil
+	return n.proc != nil
 }
 
 func (n *node) drives() (paths []string) {
@@ -248,20 +248,20 @@ func (n *node) drives() (paths []string) {
 func (n *node) start() {
 	c := n.c
 	ctx, stop := context.WithCancel(context.Background())
-	l := &life{host: c.net.Host(n.ip), disk: newDisk(rand.New(rand.NewPCG(c.rand.Uint64(), 0))), stop: stop, ended: make(chan struct{})}
+	l := &process{host: c.net.Host(n.ip), disk: newDisk(rand.New(rand.NewPCG(c.rand.Uint64(), 0))), stop: stop, ended: make(chan struct{})}
 	gossip, err := l.host.Gossip(n.ip + ":9002")
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	cfg := server.Config{
 		Data: n.drives(), Address: n.ip + ":9000", CertsDir: filepath.Join(n.home, "certs"), Secret: c.secret, Root: c.root, Region: region,
-		ReclaimAfter: time.Second, ScrubInterval: -1, Drain: 5 * time.Second, OneDisk: true, MemoryLimit: memoryLimit,
+		ReclaimAfter: time.Second, ScrubInterval: -1, DrainTimeout: 5 * time.Second, OneDisk: true, MemoryLimit: memoryLimit,
 		Logger:  slog.New(slog.NewTextHandler(c.history, &slog.HandlerOptions{Level: &c.level})).With("node", n.name),
-		Drive:   drive.Config{FS: vfs.NewFaulty(l.disk, n.decide), MemTableBytes: 2 << 20, BlobBytes: 8 << 10},
+		Drive:   drive.Config{FS: vfs.NewFaulty(l.disk, n.decideFault), MemTableBytes: 2 << 20, BlobBytes: 8 << 10},
 		Sockets: server.Sockets{Listen: l.host.Listen, Dial: l.host.Dial, Gossip: gossip},
 		Now:     func() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) },
 	}
-	cfg.Network.RepairAfter = c.repair
+	cfg.Network.RepairAfter = c.repairAfter
 	if len(c.nodes) > 1 {
 		cfg.Network.Expect, cfg.Network.Name, cfg.Network.Advertise = len(c.nodes), n.name, n.ip
 		cfg.Network.Peer, cfg.Network.Gossip = n.ip+":9001", n.ip+":9002"
@@ -270,7 +270,7 @@ func (n *node) start() {
 		}
 	}
 	n.mu.Lock()
-	n.life = l
+	n.proc = l
 	n.mu.Unlock()
 	c.servers.Go(func() {
 		defer close(l.ended)
@@ -281,7 +281,7 @@ func (n *node) start() {
 			return nil
 		})
 		_ = gossip.Shutdown() // a single-node server does not use gossip, so it does not close it
-		if ctx.Err() == nil && !l.host.gone() {
+		if ctx.Err() == nil && !l.host.isCrashed() {
 			c.t.Errorf("server %s exited unexpectedly: %v", n.name, err)
 		}
 	})
@@ -290,35 +290,35 @@ func (n *node) start() {
 // stop shuts the node's process down gracefully.
 func (n *node) stop() {
 	n.mu.Lock()
-	l := n.life
-	n.life = nil
+	l := n.proc
+	n.proc = nil
 	n.mu.Unlock()
 	if l != nil {
 		l.stop()
 		select {
 		case <-l.ended:
-		case <-time.After(stopLimit):
-			n.c.t.Errorf("%s did not stop within %s", n.name, stopLimit)
+		case <-time.After(stopTimeout):
+			n.c.t.Errorf("%s did not stop within %s", n.name, stopTimeout)
 		}
-		l.disk.heal()
+		l.disk.clearFaults()
 		<-l.ended
-		n.nextLife() // an offline drive may still be open, which a real process exit would close
+		n.copyFilesForRestart() // an offline drive may still be open, which a real process exit would close
 	}
 }
 
 // copyFilesForRestart copies the node's files for its next process. It plugs the old process's
 // drives back in, because Badger cannot shut down without them.
-func (n *node) nextLife() {
+func (n *node) copyFilesForRestart() {
 	synctest.Wait() // nothing writes from here until this goroutine blocks
-	n.lives++
+	n.generation++
 	before := n.drives()
-	home := filepath.Join(n.c.dir, n.name, fmt.Sprint(n.lives))
+	home := filepath.Join(n.c.dir, n.name, fmt.Sprint(n.generation))
 	if err := copyTree(n.home, home); err != nil {
 		n.c.t.Error(err)
 	}
 	n.home = home
 	for _, d := range before {
-		if err := plugIn(d); err != nil {
+		if err := plugInDrive(d); err != nil {
 			n.c.t.Error(err)
 		}
 	}
@@ -328,8 +328,8 @@ func (n *node) nextLife() {
 // on files that are never read again.
 func (n *node) crash() {
 	n.mu.Lock()
-	l := n.life
-	n.life = nil
+	l := n.proc
+	n.proc = nil
 	if l != nil {
 		n.c.crashed.Store(l.ready.Engine, true)
 	}
@@ -338,11 +338,11 @@ func (n *node) crash() {
 		return
 	}
 	before := n.home
-	n.nextLife()
-	if err := l.disk.forget(before, n.home); err != nil {
+	n.copyFilesForRestart()
+	if err := l.disk.dropUnsyncedWrites(before, n.home); err != nil {
 		n.c.t.Error(err)
 	}
-	l.disk.heal() // unblock hung calls so that the process can exit
+	l.disk.clearFaults() // unblock hung calls so that the process can exit
 	l.host.Crash()
 	l.stop()
 }

@@ -12,7 +12,7 @@ import (
 type conn struct {
 	host          *Host
 	local, remote string
-	in, out       *flow
+	in, out       *pipe
 }
 
 var _ net.Conn = (*conn)(nil)
@@ -20,7 +20,7 @@ var _ net.Conn = (*conn)(nil)
 func (c *conn) Read(p []byte) (int, error) { return c.in.read(p) }
 
 func (c *conn) Write(p []byte) (int, error) {
-	if c.host.gone() {
+	if c.host.isCrashed() {
 		return 0, net.ErrClosed
 	}
 	return c.out.write(p)
@@ -31,8 +31,8 @@ func (c *conn) Close() error {
 	n.mu.Lock()
 	delete(n.conns, c)
 	n.mu.Unlock()
-	c.out.end(io.EOF)
-	c.in.end(net.ErrClosed)
+	c.out.closeWithError(io.EOF)
+	c.in.closeWithError(net.ErrClosed)
 	return nil
 }
 
@@ -46,7 +46,7 @@ func (c *conn) SetDeadline(t time.Time) error {
 
 func (c *conn) SetReadDeadline(t time.Time) error {
 	c.in.mu.Lock()
-	c.in.deadline = t
+	c.in.readDeadline = t
 	c.in.mu.Unlock()
 	c.in.signal()
 	return nil
@@ -55,107 +55,107 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	c.out.writeBy = t
+	c.out.writeDeadline = t
 	return nil
 }
 
 // pipe is one direction of a connection. Writes never block, because a goroutine that blocks while
 // holding a lock would stop the synctest clock.
-type flow struct {
-	net *Network
-	way way
+type pipe struct {
+	net  *Network
+	link link
 
-	mu       sync.Mutex
-	parts    []part
-	last     time.Time // arrival time of the last write
-	ended    error     // returned to the reader after all segments
-	closed   bool      // closed by the reader
-	deadline time.Time
-	writeBy  time.Time
-	changed  chan struct{} // closed and replaced on every change
+	mu            sync.Mutex
+	segments      []segment
+	lastArrival   time.Time // arrival time of the last write
+	endErr        error     // returned to the reader after all segments
+	closed        bool      // closed by the reader
+	readDeadline  time.Time
+	writeDeadline time.Time
+	changed       chan struct{} // closed and replaced on every change
 }
 
-type part struct {
-	at   time.Time
-	data []byte
+type segment struct {
+	arrival time.Time
+	data    []byte
 }
 
-func newFlow(n *Network, w way) *flow {
-	return &flow{net: n, way: w, changed: make(chan struct{})}
+func newPipe(n *Network, w link) *pipe {
+	return &pipe{net: n, link: w, changed: make(chan struct{})}
 }
 
-func (f *flow) signal() {
+func (f *pipe) signal() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.wake()
+	f.signalLocked()
 }
 
-func (f *flow) wake() {
+func (f *pipe) signalLocked() {
 	close(f.changed)
 	f.changed = make(chan struct{})
 }
 
-func (f *flow) write(p []byte) (int, error) {
+func (f *pipe) write(p []byte) (int, error) {
 	f.net.mu.Lock()
-	takes := f.net.takes(f.way)
-	f.net.writes[f.way]++
+	delay := f.net.transitTime(f.link)
+	f.net.writes[f.link]++
 	f.net.mu.Unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
 	switch {
-	case f.ended != nil:
+	case f.endErr != nil:
 		return 0, net.ErrClosed
-	case !f.writeBy.IsZero() && !now.Before(f.writeBy):
+	case !f.writeDeadline.IsZero() && !now.Before(f.writeDeadline):
 		return 0, os.ErrDeadlineExceeded
 	case f.closed: // only reads report this: gRPC spins if writes fail while reads succeed
 		return len(p), nil
 	}
-	if at := now.Add(takes); at.After(f.last) {
-		f.last = at
+	if at := now.Add(delay); at.After(f.lastArrival) {
+		f.lastArrival = at
 	}
-	f.parts = append(f.parts, part{f.last, append([]byte(nil), p...)})
-	f.wake()
+	f.segments = append(f.segments, segment{f.lastArrival, append([]byte(nil), p...)})
+	f.signalLocked()
 	return len(p), nil
 }
 
 // closeWithError closes the pipe. net.ErrClosed closes the reading end and discards unread data.
 // Any other error closes the writing end.
-func (f *flow) end(err error) {
+func (f *pipe) closeWithError(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err == net.ErrClosed {
-		f.closed, f.parts = true, nil
-	} else if f.ended == nil {
-		f.ended = err
+		f.closed, f.segments = true, nil
+	} else if f.endErr == nil {
+		f.endErr = err
 	}
-	f.wake()
+	f.signalLocked()
 }
 
-func (f *flow) read(p []byte) (int, error) {
+func (f *pipe) read(p []byte) (int, error) {
 	for {
-		cut := f.net.isCut(f.way)
+		cut := f.net.isCut(f.link)
 		f.mu.Lock()
 		now, wait := time.Now(), time.Duration(-1)
 		switch {
 		case f.closed:
 			f.mu.Unlock()
 			return 0, net.ErrClosed
-		case !f.deadline.IsZero() && !now.Before(f.deadline):
+		case !f.readDeadline.IsZero() && !now.Before(f.readDeadline):
 			f.mu.Unlock()
 			return 0, os.ErrDeadlineExceeded
 		case cut:
-		case len(f.parts) == 0 && f.ended != nil:
+		case len(f.segments) == 0 && f.endErr != nil:
 			defer f.mu.Unlock()
-			return 0, f.ended
-		case len(f.parts) > 0 && !now.Before(f.parts[0].at):
+			return 0, f.endErr
+		case len(f.segments) > 0 && !now.Before(f.segments[0].arrival):
 			defer f.mu.Unlock()
-			return f.take(p, now), nil
-		case len(f.parts) > 0:
-			wait = f.parts[0].at.Sub(now)
+			return f.readArrived(p, now), nil
+		case len(f.segments) > 0:
+			wait = f.segments[0].arrival.Sub(now)
 		}
-		if !f.deadline.IsZero() && (wait < 0 || f.deadline.Sub(now) < wait) {
-			wait = f.deadline.Sub(now)
+		if !f.readDeadline.IsZero() && (wait < 0 || f.readDeadline.Sub(now) < wait) {
+			wait = f.readDeadline.Sub(now)
 		}
 		changed := f.changed
 		f.mu.Unlock()
@@ -173,12 +173,12 @@ func (f *flow) read(p []byte) (int, error) {
 }
 
 // readArrived copies the data that has arrived by now into p. f.mu must be held.
-func (f *flow) take(p []byte, now time.Time) (n int) {
-	for n < len(p) && len(f.parts) > 0 && !now.Before(f.parts[0].at) {
-		m := copy(p[n:], f.parts[0].data)
+func (f *pipe) readArrived(p []byte, now time.Time) (n int) {
+	for n < len(p) && len(f.segments) > 0 && !now.Before(f.segments[0].arrival) {
+		m := copy(p[n:], f.segments[0].data)
 		n += m
-		if f.parts[0].data = f.parts[0].data[m:]; len(f.parts[0].data) == 0 {
-			f.parts = f.parts[1:]
+		if f.segments[0].data = f.segments[0].data[m:]; len(f.segments[0].data) == 0 {
+			f.segments = f.segments[1:]
 		}
 	}
 	return n

@@ -28,20 +28,20 @@ import (
 const (
 	// requestCount is the number of requests averaged per measurement, and smallObjectSize is the
 	// size of their objects.
-	counted, smallObject = 400, 4 << 10
+	requestCount, smallObjectSize = 400, 4 << 10
 	// drainTime is how long to keep measuring after the last request, because followers apply a
 	// write after it is acknowledged.
-	aftermath = time.Second
+	drainTime = time.Second
 	// wakeUpSampleRate reflects that the Go runtime records one in every 8 goroutine wake-ups.
-	sampled = 8
+	wakeUpSampleRate = 8
 	// clientIP is the source address of requests.
-	client = "10.0.1.1"
+	clientIP = "10.0.1.1"
 )
 
 // cost is the work done for one request. In a real server, writes and syncs are system calls.
 type cost struct {
 	allocations, wakeUps float64 // for the whole process, including the client and the simulated network
-	answers              float64 // writes to the client's connection
+	clientWrites         float64 // writes to the client's connection
 	messages             float64 // writes to connections between nodes
 	syncs                float64
 }
@@ -67,56 +67,56 @@ func TestSmallRequestsStayCheap(t *testing.T) {
 			dir := vfstest.MemoryDir(t)
 			synctest.Test(t, func(t *testing.T) {
 				cl := newCluster(t, 1, dir, &history{})
-				defer cl.end()
+				defer cl.shutdown()
 				cl.nodes = nil
 				cl.addNodes(c.nodes, c.drives)
-				cl.form()
+				cl.formCluster()
 				time.Sleep(time.Minute) // let startup work finish
-				m := newMeter(cl)
+				m := newCostMeter(cl)
 				defer m.conn.Close()
-				m.send(http.MethodPut, m.request(http.MethodPut, "", nil))
+				m.send(http.MethodPut, m.signedRequest(http.MethodPut, "", nil))
 				m.perRequest(http.MethodPut) // opens the connections between nodes
-				m.hold(http.MethodPut, c.put)
-				m.hold(http.MethodGet, c.get)
-				m.hold(http.MethodHead, c.head)
+				m.checkCost(http.MethodPut, c.put)
+				m.checkCost(http.MethodGet, c.get)
+				m.checkCost(http.MethodHead, c.head)
 			})
 		})
 	}
 }
 
 // costMeter is an S3 client of the first node that measures the cost of its requests.
-type meter struct {
-	c       *cluster
-	address string
-	conn    *tls.Conn
-	answers *bufio.Reader
+type costMeter struct {
+	c         *cluster
+	address   string
+	conn      *tls.Conn
+	responses *bufio.Reader
 }
 
-func newMeter(c *cluster) *meter {
+func newCostMeter(c *cluster) *costMeter {
 	n := c.nodes[0]
-	ca, err := os.ReadFile(n.serving().CA)
+	ca, err := os.ReadFile(n.readyServer().CA)
 	roots := x509.NewCertPool()
 	if err != nil || !roots.AppendCertsFromPEM(ca) {
 		c.t.Fatalf("no certificate: %v", err)
 	}
-	m := &meter{c: c, address: n.serving().Address}
-	conn, err := c.net.Host(client).Dial(c.t.Context(), m.address)
+	m := &costMeter{c: c, address: n.readyServer().Address}
+	conn, err := c.net.Host(clientIP).Dial(c.t.Context(), m.address)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	m.conn = tls.Client(conn, &tls.Config{RootCAs: roots, ServerName: n.ip, MinVersion: tls.VersionTLS13})
-	m.answers = bufio.NewReader(m.conn)
+	m.responses = bufio.NewReader(m.conn)
 	return m
 }
 
 // checkCost fails the test if a request costs more than limit.
-func (m *meter) hold(method string, limit cost) {
+func (m *costMeter) checkCost(method string, limit cost) {
 	got := m.perRequest(method)
 	for try := 1; try < 3 && got.wakeUps > limit.wakeUps; try++ { // retry to tell a busy machine from a regression
 		got.wakeUps = m.perRequest(method).wakeUps
 	}
 	report := m.c.t.Logf
-	if got.allocations > limit.allocations || got.wakeUps > limit.wakeUps || got.answers > limit.answers || got.messages > limit.messages || got.syncs > limit.syncs {
+	if got.allocations > limit.allocations || got.wakeUps > limit.wakeUps || got.clientWrites > limit.clientWrites || got.messages > limit.messages || got.syncs > limit.syncs {
 		report = m.c.t.Errorf
 	}
 	report("%s costs %.1f, the limits are %.1f (allocations, wake-ups, writes to the client, writes between nodes, syncs)", method, got, limit)
@@ -124,32 +124,32 @@ func (m *meter) hold(method string, limit cost) {
 
 // perRequest returns the mean cost of a request, minus the cost of an idle cluster over the same
 // time.
-func (m *meter) perRequest(method string) cost {
+func (m *costMeter) perRequest(method string) cost {
 	var body []byte
 	if method == http.MethodPut {
-		body = make([]byte, smallObject)
+		body = make([]byte, smallObjectSize)
 	}
-	requests := make([][]byte, counted)
+	requests := make([][]byte, requestCount)
 	for i := range requests {
-		requests[i] = m.request(method, strconv.Itoa(i), body)
+		requests[i] = m.signedRequest(method, strconv.Itoa(i), body)
 	}
-	began, before := time.Now(), m.sofar()
+	began, before := time.Now(), m.totalCost()
 	for _, r := range requests {
 		m.send(method, r)
 	}
-	time.Sleep(aftermath)
-	busy := m.sofar()
+	time.Sleep(drainTime)
+	busy := m.totalCost()
 	time.Sleep(time.Since(began))
-	idle := m.sofar()
-	mean := func(before, busy, idle float64) float64 { return max(0, (busy-before)-(idle-busy)) / counted }
+	idle := m.totalCost()
+	mean := func(before, busy, idle float64) float64 { return max(0, (busy-before)-(idle-busy)) / requestCount }
 	return cost{
 		mean(before.allocations, busy.allocations, idle.allocations), mean(before.wakeUps, busy.wakeUps, idle.wakeUps),
-		mean(before.answers, busy.answers, idle.answers), mean(before.messages, busy.messages, idle.messages), mean(before.syncs, busy.syncs, idle.syncs),
+		mean(before.clientWrites, busy.clientWrites, idle.clientWrites), mean(before.messages, busy.messages, idle.messages), mean(before.syncs, busy.syncs, idle.syncs),
 	}
 }
 
 // signedRequest returns a signed HTTP request in wire format.
-func (m *meter) request(method string, key string, body []byte) []byte {
+func (m *costMeter) signedRequest(method string, key string, body []byte) []byte {
 	r, err := http.NewRequestWithContext(m.c.t.Context(), method, "https://"+m.address+"/counted/"+key, bytes.NewReader(body))
 	if err != nil {
 		m.c.t.Fatal(err)
@@ -162,11 +162,11 @@ func (m *meter) request(method string, key string, body []byte) []byte {
 	return b.Bytes()
 }
 
-func (m *meter) send(method string, request []byte) {
+func (m *costMeter) send(method string, request []byte) {
 	if _, err := m.conn.Write(request); err != nil {
 		m.c.t.Fatal(err)
 	}
-	res, err := http.ReadResponse(m.answers, &http.Request{Method: method})
+	res, err := http.ReadResponse(m.responses, &http.Request{Method: method})
 	if err != nil {
 		m.c.t.Fatal(err)
 	}
@@ -177,20 +177,20 @@ func (m *meter) send(method string, request []byte) {
 }
 
 // totalCost returns the cumulative cost since the process started.
-func (m *meter) sofar() (c cost) {
+func (m *costMeter) totalCost() (c cost) {
 	synctest.Wait()
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:objects"}, {Name: "/sched/latencies:seconds"}}
 	metrics.Read(samples)
 	c.allocations = float64(samples[0].Value.Uint64())
 	for _, n := range samples[1].Value.Float64Histogram().Counts {
-		c.wakeUps += float64(n * sampled)
+		c.wakeUps += float64(n * wakeUpSampleRate)
 	}
 	for _, from := range m.c.nodes {
-		c.answers += float64(m.c.net.Writes(from.ip, client))
+		c.clientWrites += float64(m.c.net.Writes(from.ip, clientIP))
 		for _, to := range m.c.nodes {
 			c.messages += float64(m.c.net.Writes(from.ip, to.ip))
 		}
-		c.syncs += float64(from.life.disk.syncs.Load())
+		c.syncs += float64(from.proc.disk.syncs.Load())
 	}
 	return c
 }

@@ -27,20 +27,20 @@ type disk struct {
 
 	mu     sync.Mutex
 	rand   *rand.Rand
-	opened time.Time           // when a drive was last locked
-	files  map[string]*written // by path
-	states map[string]*state   // by drive directory
+	opened time.Time                  // when a drive was last locked
+	files  map[string]*unsyncedWrites // by path
+	faults map[string]*driveFault     // by drive directory
 }
 
 // driveFault describes a fault injected into a drive. The zero value is a healthy drive.
-type state struct {
+type driveFault struct {
 	err  error         // returned by every call
 	full bool          // writes fail with ENOSPC, and free space is zero
 	hung chan struct{} // if not nil, calls block until it is closed
 }
 
 // unsyncedWrites holds the writes to a file that are not yet durable.
-type written struct {
+type unsyncedWrites struct {
 	writes []write
 	next   int
 }
@@ -53,41 +53,41 @@ type write struct {
 
 // maxSyncTime is the maximum duration of an fsync. maxOpenTime is the maximum time to open a drive,
 // which reads much of it.
-const syncTime, openTime = 4 * time.Millisecond, 3 * time.Second
+const maxSyncTime, maxOpenTime = 4 * time.Millisecond, 3 * time.Second
 
 func newDisk(r *rand.Rand) *disk {
-	return &disk{FS: vfs.OS{}, rand: r, files: map[string]*written{}, states: map[string]*state{}}
+	return &disk{FS: vfs.OS{}, rand: r, files: map[string]*unsyncedWrites{}, faults: map[string]*driveFault{}}
 }
 
 // setFault replaces the fault on a drive. A nil fault clears it.
-func (d *disk) set(drive string, s *state) {
+func (d *disk) setFault(drive string, s *driveFault) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if old := d.states[drive]; old != nil && old.hung != nil {
+	if old := d.faults[drive]; old != nil && old.hung != nil {
 		close(old.hung)
 	}
-	d.states[drive] = s
+	d.faults[drive] = s
 }
 
 // clearFaults clears the faults of all drives, so that the process can exit.
-func (d *disk) heal() {
+func (d *disk) clearFaults() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for drive, s := range d.states {
+	for drive, s := range d.faults {
 		if s != nil && s.hung != nil {
 			close(s.hung)
 		}
-		delete(d.states, drive)
+		delete(d.faults, drive)
 	}
 }
 
 // checkFault blocks while the drive that holds path is hung, and then returns its injected error,
 // if any.
-func (d *disk) enter(path string, writes bool) error {
+func (d *disk) checkFault(path string, isWrite bool) error {
 	for {
 		d.mu.Lock()
-		var s *state
-		for drive, now := range d.states {
+		var s *driveFault
+		for drive, now := range d.faults {
 			if rest, err := filepath.Rel(drive, path); err == nil && filepath.IsLocal(rest) {
 				s = now
 			}
@@ -101,26 +101,26 @@ func (d *disk) enter(path string, writes bool) error {
 			continue
 		case s.err != nil:
 			return &fs.PathError{Op: "use", Path: path, Err: s.err}
-		case s.full && writes:
+		case s.full && isWrite:
 			return &fs.PathError{Op: "write", Path: path, Err: syscall.ENOSPC}
 		}
 		return nil
 	}
 }
 
-func (d *disk) track(path string) *written {
+func (d *disk) track(path string) *unsyncedWrites {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	w := d.files[path]
 	if w == nil {
-		w = &written{}
+		w = &unsyncedWrites{}
 		d.files[path] = w
 	}
 	return w
 }
 
 func (d *disk) OpenFile(path string, flag int, perm fs.FileMode) (vfs.File, error) {
-	if err := d.enter(path, flag&os.O_CREATE != 0); err != nil {
+	if err := d.checkFault(path, flag&os.O_CREATE != 0); err != nil {
 		return nil, err
 	}
 	f, err := d.FS.OpenFile(path, flag, perm)
@@ -135,7 +135,7 @@ func (d *disk) OpenFile(path string, flag int, perm fs.FileMode) (vfs.File, erro
 }
 
 func (d *disk) Rename(from, to string) error {
-	err := d.enter(from, false)
+	err := d.checkFault(from, false)
 	if err == nil {
 		err = d.FS.Rename(from, to)
 	}
@@ -151,7 +151,7 @@ func (d *disk) Rename(from, to string) error {
 }
 
 func (d *disk) Remove(path string) error {
-	err := d.enter(path, false)
+	err := d.checkFault(path, false)
 	if err == nil {
 		err = d.FS.Remove(path)
 	}
@@ -164,28 +164,28 @@ func (d *disk) Remove(path string) error {
 }
 
 func (d *disk) Stat(path string) (fs.FileInfo, error) {
-	if err := d.enter(path, false); err != nil {
+	if err := d.checkFault(path, false); err != nil {
 		return nil, err
 	}
 	return d.FS.Stat(path)
 }
 
 func (d *disk) ReadDir(path string) ([]fs.DirEntry, error) {
-	if err := d.enter(path, false); err != nil {
+	if err := d.checkFault(path, false); err != nil {
 		return nil, err
 	}
 	return d.FS.ReadDir(path)
 }
 
 func (d *disk) MkdirAll(path string, perm fs.FileMode) error {
-	if err := d.enter(path, true); err != nil {
+	if err := d.checkFault(path, true); err != nil {
 		return err
 	}
 	return d.FS.MkdirAll(path, perm)
 }
 
 func (d *disk) SyncDir(path string) error {
-	if err := d.enter(path, false); err != nil {
+	if err := d.checkFault(path, false); err != nil {
 		return err
 	}
 	return d.FS.SyncDir(path)
@@ -193,10 +193,10 @@ func (d *disk) SyncDir(path string) error {
 
 func (d *disk) Lock(path string) (io.Closer, error) {
 	d.mu.Lock()
-	takes := time.Duration(d.rand.Int64N(int64(openTime)))
+	takes := time.Duration(d.rand.Int64N(int64(maxOpenTime)))
 	d.mu.Unlock()
 	time.Sleep(takes)
-	if err := d.enter(path, false); err != nil {
+	if err := d.checkFault(path, false); err != nil {
 		return nil, err
 	}
 	d.mu.Lock()
@@ -212,11 +212,11 @@ func (d *disk) openedAt() time.Time {
 }
 
 func (d *disk) Space(path string) (vfs.Space, error) {
-	if err := d.enter(path, false); err != nil {
+	if err := d.checkFault(path, false); err != nil {
 		return vfs.Space{}, err
 	}
 	room, err := d.FS.Space(path)
-	if d.enter(path, true) != nil {
+	if d.checkFault(path, true) != nil {
 		room.Free = 0
 	}
 	return room, err
@@ -227,20 +227,20 @@ type diskFile struct {
 	d     *disk
 	path  string
 	plain *os.File
-	w     *written
+	w     *unsyncedWrites
 }
 
 func (f *diskFile) Close() error { return errors.Join(f.plain.Close(), f.File.Close()) }
 
 func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.d.enter(f.path, false); err != nil {
+	if err := f.d.checkFault(f.path, false); err != nil {
 		return 0, err
 	}
 	return f.File.ReadAt(p, off)
 }
 
 func (f *diskFile) ReadVec(bufs [][]byte, off int64) (int64, error) {
-	if err := f.d.enter(f.path, false); err != nil {
+	if err := f.d.checkFault(f.path, false); err != nil {
 		return 0, err
 	}
 	return f.File.ReadVec(bufs, off)
@@ -252,7 +252,7 @@ func (f *diskFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (f *diskFile) WriteVec(bufs [][]byte, off int64) (int64, error) {
-	if err := f.d.enter(f.path, true); err != nil {
+	if err := f.d.checkFault(f.path, true); err != nil {
 		return 0, err
 	}
 	size := 0
@@ -271,7 +271,7 @@ func (f *diskFile) WriteVec(bufs [][]byte, off int64) (int64, error) {
 }
 
 func (f *diskFile) Truncate(size int64) error {
-	if err := f.d.enter(f.path, true); err != nil {
+	if err := f.d.checkFault(f.path, true); err != nil {
 		return err
 	}
 	return f.File.Truncate(size)
@@ -280,10 +280,10 @@ func (f *diskFile) Truncate(size int64) error {
 func (f *diskFile) Sync() error {
 	f.d.syncs.Add(1)
 	f.d.mu.Lock()
-	durable, takes := f.w.next, time.Duration(f.d.rand.Int64N(int64(syncTime)))
+	durable, takes := f.w.next, time.Duration(f.d.rand.Int64N(int64(maxSyncTime)))
 	f.d.mu.Unlock()
 	time.Sleep(takes)
-	if err := f.d.enter(f.path, false); err != nil {
+	if err := f.d.checkFault(f.path, false); err != nil {
 		return err
 	}
 	f.d.mu.Lock()
@@ -293,11 +293,11 @@ func (f *diskFile) Sync() error {
 }
 
 // sectorSize is the unit that is written atomically in a power failure.
-const sector = 512
+const sectorSize = 512
 
 // dropUnsyncedWrites simulates a power failure on to, which is a copy of the directory from. Each
 // sector reverts to its contents at a random time since the last fsync.
-func (d *disk) forget(from, to string) error {
+func (d *disk) dropUnsyncedWrites(from, to string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for path, w := range d.files {
@@ -315,7 +315,7 @@ func (d *disk) forget(from, to string) error {
 		end, err := f.Seek(0, io.SeekEnd)
 		kept := map[int64]int{} // per sector, the number of the first write that is lost
 		for i := len(w.writes) - 1; i >= 0 && err == nil; i-- {
-			err = d.undo(f, end, w.writes[i], kept, w.next)
+			err = d.undoWrite(f, end, w.writes[i], kept, w.next)
 		}
 		if err = errors.Join(err, f.Close()); err != nil {
 			return err
@@ -325,15 +325,15 @@ func (d *disk) forget(from, to string) error {
 }
 
 // undoWrite reverts w in the sectors that keep only earlier writes.
-func (d *disk) undo(f *os.File, size int64, w write, kept map[int64]int, next int) error {
+func (d *disk) undoWrite(f *os.File, size int64, w write, kept map[int64]int, next int) error {
 	for at, last := w.off, min(size, w.off+int64(len(w.before))); at < last; {
-		end := min((at/sector+1)*sector, last)
-		until, chosen := kept[at/sector]
+		end := min((at/sectorSize+1)*sectorSize, last)
+		until, chosen := kept[at/sectorSize]
 		if !chosen {
 			if until = next; d.rand.IntN(2) == 0 {
 				until = w.number - d.rand.IntN(3)
 			}
-			kept[at/sector] = until
+			kept[at/sectorSize] = until
 		}
 		if w.number >= until {
 			if _, err := f.WriteAt(w.before[at-w.off:end-w.off], at); err != nil {

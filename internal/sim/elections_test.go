@@ -16,31 +16,31 @@ import (
 const (
 	// campaignRetryLimit is the maximum time until a planned campaign among three replicas is
 	// retried. A round takes 600 ms, whereas plain Raft takes up to 2 s.
-	again = 800 * time.Millisecond
+	campaignRetryLimit = 800 * time.Millisecond
 	// minVoteDelay is how long a drive must not vote after a crash, minus one tick.
-	abstain = 1900 * time.Millisecond
+	minVoteDelay = 1900 * time.Millisecond
 )
 
 // watchLogs matches pattern against all server logs until stop is called. The pattern must have one
 // capture group. matches returns the time when each captured value was first logged.
-func (c *cluster) overhear(pattern string) (heard func() map[string]time.Time, end func()) {
+func (c *cluster) watchLogs(pattern string) (matches func() map[string]time.Time, stop func()) {
 	var mu sync.Mutex
 	first, match, before := map[string]time.Time{}, regexp.MustCompile(pattern), c.level.Level()
 	c.level.Set(min(before, loglevel.Detail))
-	c.history.listen(func(line []byte) {
+	c.history.setListener(func(line []byte) {
 		mu.Lock()
 		defer mu.Unlock()
 		if m := match.FindSubmatch(line); m != nil && first[string(m[1])].IsZero() {
 			first[string(m[1])] = time.Now()
 		}
 	})
-	heard = func() map[string]time.Time {
+	matches = func() map[string]time.Time {
 		mu.Lock()
 		defer mu.Unlock()
 		return maps.Clone(first)
 	}
-	return heard, func() {
-		c.history.listen(nil)
+	return matches, func() {
+		c.history.setListener(nil)
 		c.level.Set(before)
 	}
 }
@@ -48,14 +48,14 @@ func (c *cluster) overhear(pattern string) (heard func() map[string]time.Time, e
 // loseAndRestoreQuorum leaves one of three nodes campaigning without a quorum, and then restarts a
 // second node that lacks the latest entries of all groups. Only the first can win, so it must still
 // be campaigning. If the second had crashed, it must not vote immediately.
-func majorityReturns(c *cluster, behind *node) bool {
+func loseAndRestoreQuorum(c *cluster, behind *node) bool {
 	// corruption that is detected late would reopen a drive
-	if len(c.nodes) != 3 || len(behind.data) != 1 || c.spoiled {
+	if len(c.nodes) != 3 || len(behind.data) != 1 || c.everCorrupted {
 		return false
 	}
 	others := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n == behind })
 	ahead, dead, crashed := others[0], others[1], c.rand.IntN(2) == 0
-	c.note("%s goes down (crash: %v), and the others restart", behind.name, crashed)
+	c.logEvent("%s goes down (crash: %v), and the others restart", behind.name, crashed)
 	if crashed {
 		behind.crash()
 	}
@@ -64,29 +64,29 @@ func majorityReturns(c *cluster, behind *node) bool {
 	dead.stop()
 	ahead.start()
 	dead.start()
-	c.answers("a restart of two nodes", behind, reopen) // every group now has an entry in a new term
-	c.note("%s is dead, and %s restarts", dead.name, ahead.name)
+	c.probeGroups("a restart of two nodes", behind, reopenLimit) // every group now has an entry in a new term
+	c.logEvent("%s is dead, and %s restarts", dead.name, ahead.name)
 	dead.crash()
 	ahead.stop()
 	ahead.start()
-	time.Sleep(openTime + c.upTo(5*time.Second))
+	time.Sleep(maxOpenTime + c.randomDuration(5*time.Second))
 
-	heard, end := c.overhear(`msg="a replica leads its group".* group=(\d+)`)
+	heard, end := c.watchLogs(`msg="a replica leads its group".* group=(\d+)`)
 	defer end()
-	behind.comeBack()
-	defer dead.comeBack()
-	if !c.await(reopen, func() bool { return len(heard()) > int(meta.DefaultGroups) }) {
-		c.t.Errorf("only %d groups have a leader %s after the majority is back", len(heard()), reopen)
+	behind.startIfDown()
+	defer dead.startIfDown()
+	if !c.await(reopenLimit, func() bool { return len(heard()) > int(meta.DefaultGroups) }) {
+		c.t.Errorf("only %d groups have a leader %s after the majority is back", len(heard()), reopenLimit)
 		return true
 	}
 	elected := slices.SortedFunc(maps.Values(heard()), time.Time.Compare)
-	first, spread := elected[0].Sub(behind.life.disk.openedAt()), elected[len(elected)-1].Sub(elected[0])
-	c.note("the first group had a leader %s after the drive was opened, and the last %s later", first, spread)
-	if spread > again {
-		c.t.Errorf("the last group had a leader %s after the first; want %s at most", spread, again)
+	first, spread := elected[0].Sub(behind.proc.disk.openedAt()), elected[len(elected)-1].Sub(elected[0])
+	c.logEvent("the first group had a leader %s after the drive was opened, and the last %s later", first, spread)
+	if spread > campaignRetryLimit {
+		c.t.Errorf("the last group had a leader %s after the first; want %s at most", spread, campaignRetryLimit)
 	}
-	if crashed && first < abstain {
-		c.t.Errorf("%s voted %s after it opened a drive that had crashed; want %s at least", behind.name, first, abstain)
+	if crashed && first < minVoteDelay {
+		c.t.Errorf("%s voted %s after it opened a drive that had crashed; want %s at least", behind.name, first, minVoteDelay)
 	}
 	return true
 }

@@ -10,19 +10,19 @@ import (
 
 // replaceNode adds a new node and drains an old one while other faults continue. It runs at most
 // once per seed.
-func exchangeNode(c *cluster, old *node) bool {
-	if len(c.nodes) == 1 || c.leaving != nil || c.wounded() { // corruption on a retired drive is never repaired
+func replaceNode(c *cluster, old *node) bool {
+	if len(c.nodes) == 1 || c.leaving != nil || c.hasUnrepairedDamage() { // corruption on a retired drive is never repaired
 		return false
 	}
 	c.leaving = old
 	c.addNodes(1, len(old.data))
 	fresh := c.nodes[len(c.nodes)-1]
-	c.note("%s joins to replace %s", fresh.name, old.name)
+	c.logEvent("%s joins to replace %s", fresh.name, old.name)
 	fresh.start()
-	c.later(c.upTo(20*time.Second), func() {
+	c.schedule(c.randomDuration(20*time.Second), func() {
 		if s := c.anyServer(); s != nil {
 			_, err := s.Operator.DrainNode(c.t.Context(), old.name)
-			c.note("draining %s: %v", old.name, err)
+			c.logEvent("draining %s: %v", old.name, err)
 		}
 	})
 	return true
@@ -30,10 +30,10 @@ func exchangeNode(c *cluster, old *node) bool {
 
 // drainLeavingNode removes the old node if that is possible without force, and drains it otherwise.
 // A node that restarted with empty drives has two IDs, and both are handled.
-func (c *cluster) drain() (removed bool, err error) {
+func (c *cluster) drainLeavingNode() (removed bool, err error) {
 	s := c.anyServer()
 	if s == nil {
-		return false, errNobody
+		return false, errNoReadyNode
 	}
 	known := false
 	for _, n := range s.Operator.Status(c.t.Context()).Nodes {
@@ -51,22 +51,22 @@ func (c *cluster) drain() (removed bool, err error) {
 
 // finishReplacement removes the old node as soon as the cluster allows it without force. From then
 // on, the cluster must be healthy without its drives.
-func (c *cluster) finishExchange() {
+func (c *cluster) finishReplacement() {
 	old := c.leaving
 	if old == nil || c.t.Failed() {
 		return
 	}
 	var err error
-	if !c.await(settleLimit, func() (removed bool) {
-		if c.allServe() {
-			removed, err = c.drain() // a fault may have blocked the first request
+	if !c.await(recoveryTimeout, func() (removed bool) {
+		if c.allServing() {
+			removed, err = c.drainLeavingNode() // a fault may have blocked the first request
 		}
 		return removed
 	}) {
-		c.t.Errorf("%s is not drained %s after the last fault: %v; %s", old.name, settleLimit, err, c.lacks())
+		c.t.Errorf("%s is not drained %s after the last fault: %v; %s", old.name, recoveryTimeout, err, c.describeProblems())
 		return
 	}
-	c.note("%s is removed", old.name)
+	c.logEvent("%s is removed", old.name)
 	old.stop()
 	c.nodes = slices.DeleteFunc(c.nodes, func(n *node) bool { return n == old })
 }

@@ -58,7 +58,7 @@ func copyFile(from, to string) (err error) {
 }
 
 // tableFiles returns the paths of a drive's current Badger tables.
-func tables(drive string) []string {
+func tableFiles(drive string) []string {
 	all, err := filepath.Glob(filepath.Join(drive, "badger", "*.sst"))
 	if err != nil {
 		panic(err) // only possible with a malformed pattern
@@ -67,8 +67,8 @@ func tables(drive string) []string {
 }
 
 // randomTableByte picks a random byte in one of a drive's Badger tables.
-func tableByte(r *rand.Rand, drive string) (path string, off int64, err error) {
-	all := tables(drive)
+func randomTableByte(r *rand.Rand, drive string) (path string, off int64, err error) {
+	all := tableFiles(drive)
 	if len(all) == 0 {
 		return "", 0, fmt.Errorf("no table in %s", drive)
 	}
@@ -82,7 +82,7 @@ func tableByte(r *rand.Rand, drive string) (path string, off int64, err error) {
 
 // randomRaftLogByte picks a random byte in a record header of the Raft log, because other bytes may
 // be unused padding. It uses the oldest segment, because later ones may still be empty.
-func raftByte(r *rand.Rand, drive string) (path string, off int64, err error) {
+func randomRaftLogByte(r *rand.Rand, drive string) (path string, off int64, err error) {
 	segments, err := filepath.Glob(filepath.Join(drive, "raft", "*.log"))
 	if err != nil || len(segments) == 0 {
 		return "", 0, fmt.Errorf("no raft log in %s: %w", drive, err)
@@ -117,7 +117,7 @@ func flipBit(path string, off int64, bit int) error {
 }
 
 // bytesAround returns up to 256 bytes of a file around an offset, or "" if the file does not exist.
-func around(path string, off int64) string {
+func bytesAround(path string, off int64) string {
 	f, err := os.Open(path)
 	if err != nil {
 		return ""
@@ -129,7 +129,7 @@ func around(path string, off int64) string {
 }
 
 // corruptTable flips a bit in each data block of a table, leaving its index intact.
-func spoil(path string) error {
+func corruptTable(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err

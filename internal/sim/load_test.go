@@ -18,9 +18,9 @@ import (
 const (
 	writers = 4
 	// requestTimeout is the timeout of a client request.
-	opLimit = 15 * time.Second
+	requestTimeout = 15 * time.Second
 	// maxRequestGap is the longest time between two requests of a client.
-	pause = 2 * time.Second
+	maxRequestGap = 2 * time.Second
 )
 
 // content describes an object's data, which is generated from number.
@@ -38,7 +38,7 @@ func (c content) bytes() []byte {
 // ledger records the allowed contents of each key. A key has two after a write with an unknown
 // outcome. Such a key is never written again, because the write may still be applied later.
 type ledger struct {
-	acked, refused atomic.Int64
+	acked, failed atomic.Int64
 
 	mu     sync.Mutex
 	keys   map[string][]content
@@ -52,21 +52,21 @@ func (l *ledger) next(size int) content {
 	return content{l.number, size}
 }
 
-func (l *ledger) set(key string, may ...content) {
+func (l *ledger) set(key string, allowed ...content) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.keys == nil {
 		l.keys = map[string][]content{}
 	}
-	l.keys[key] = may
+	l.keys[key] = allowed
 }
 
 // startLoad starts the clients. The returned function stops them and waits for them to exit.
-func (c *cluster) load() (stop func()) {
+func (c *cluster) startLoad() (stop func()) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var all sync.WaitGroup
 	for n := range writers {
-		w := &writer{c: c, name: fmt.Sprint("w", n), rand: rand.New(rand.NewPCG(c.rand.Uint64(), 0)), holds: map[int]content{}}
+		w := &writer{c: c, name: fmt.Sprint("w", n), rand: rand.New(rand.NewPCG(c.rand.Uint64(), 0)), contents: map[int]content{}}
 		all.Go(func() { w.run(ctx) })
 	}
 	return func() {
@@ -77,28 +77,28 @@ func (c *cluster) load() (stop func()) {
 
 // writer is a client with its own set of keys.
 type writer struct {
-	c     *cluster
-	name  string
-	rand  *rand.Rand
-	first int // number of the first key in use
-	holds map[int]content
+	c        *cluster
+	name     string
+	rand     *rand.Rand
+	first    int // number of the first key in use
+	contents map[int]content
 }
 
 const keysInUse = 8
 
 func (w *writer) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		time.Sleep(time.Duration(w.rand.Int64N(int64(pause))))
+		time.Sleep(time.Duration(w.rand.Int64N(int64(maxRequestGap))))
 		engine := w.c.engine(w.rand.IntN(1000))
 		if engine == nil {
 			continue
 		}
 		n := w.first + w.rand.IntN(keysInUse)
 		key := fmt.Sprintf("%s/%d", w.name, n)
-		before := w.holds[n]
+		before := w.contents[n]
 		switch w.rand.IntN(10) {
 		case 0, 1, 2:
-			w.c.read(engine, key, before)
+			w.c.checkRead(engine, key, before)
 		case 3:
 			w.write(engine, n, key, before, content{}, func(ctx context.Context) error {
 				_, err := engine.Delete(ctx, object.DeleteRequest{Bucket: bucket, Key: key})
@@ -120,50 +120,50 @@ var sizes = []int{1, 10_000, 10_000, 50_000}
 
 func (w *writer) write(engine *object.Engine, n int, key string, before, next content, do func(context.Context) error) {
 	w.c.ledger.set(key, before, next)
-	ctx, cancel := context.WithTimeout(context.Background(), opLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	err := do(ctx)
 	// a real client would get no response from a crashed process
 	if _, crashed := w.c.crashed.Load(engine); err != nil || crashed {
 		w.first = n + 1 // stop using this key
-		w.c.ledger.refused.Add(1)
+		w.c.ledger.failed.Add(1)
 		return
 	}
-	w.holds[n] = next
+	w.contents[n] = next
 	w.c.ledger.set(key, next)
 	w.c.ledger.acked.Add(1)
 }
 
 // checkRead verifies that an object has one of the allowed contents. Temporary unavailability is
 // not a failure.
-func (c *cluster) read(engine *object.Engine, key string, may ...content) {
-	ctx, cancel := context.WithTimeout(context.Background(), opLimit)
+func (c *cluster) checkRead(engine *object.Engine, key string, allowed ...content) {
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	if err := compare(ctx, engine, key, may); err != nil && !away(err) {
-		c.t.Errorf("after %s: %v", time.Since(c.began), err)
+	if err := verifyObject(ctx, engine, key, allowed); err != nil && !isUnavailable(err) {
+		c.t.Errorf("after %s: %v", time.Since(c.startTime), err)
 	}
 }
 
 // isUnavailable reports whether err indicates that the cluster is temporarily unavailable.
-func away(err error) bool {
+func isUnavailable(err error) bool {
 	return kind.Is(err, kind.Unavailable) || kind.Is(err, kind.Timeout) || kind.Is(err, kind.Canceled)
 }
 
-func compare(ctx context.Context, engine *object.Engine, key string, may []content) error {
+func verifyObject(ctx context.Context, engine *object.Engine, key string, allowed []content) error {
 	r, err := engine.Get(ctx, object.GetRequest{Bucket: bucket, Key: key})
 	var got bytes.Buffer
-	there := !kind.Is(err, kind.NoSuchKey)
+	exists := !kind.Is(err, kind.NoSuchKey)
 	if err == nil {
 		defer r.Close()
 		_, err = r.WriteTo(ctx, &got)
 	}
-	if err != nil && there {
+	if err != nil && exists {
 		return fmt.Errorf("%s: %w", key, err)
 	}
-	for _, c := range may {
-		if c.number == 0 && !there || c.number != 0 && there && bytes.Equal(c.bytes(), got.Bytes()) {
+	for _, c := range allowed {
+		if c.number == 0 && !exists || c.number != 0 && exists && bytes.Equal(c.bytes(), got.Bytes()) {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s: got %d bytes (exists: %v); want one of %+v", key, got.Len(), there, may)
+	return fmt.Errorf("%s: got %d bytes (exists: %v); want one of %+v", key, got.Len(), exists, allowed)
 }

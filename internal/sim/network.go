@@ -19,14 +19,14 @@ type Network struct {
 	listeners map[string]*listener // by address
 	packets   map[string]*Transport
 	conns     map[*conn]bool
-	cut       map[way]bool
-	delay     map[way]time.Duration
-	writes    map[way]int // number of stream writes so far
-	loss      float64     // packet loss rate
-	port      int         // source port counter
+	cut       map[link]bool
+	delay     map[link]time.Duration
+	writes    map[link]int // number of stream writes so far
+	loss      float64      // packet loss rate
+	port      int          // source port counter
 }
 
-type way struct{ from, to string } // host IP addresses
+type link struct{ from, to string } // host IP addresses
 
 const (
 	// latency is the minimum transit time, and jitter is the maximum random delay added to it.
@@ -39,35 +39,35 @@ const (
 func NewNetwork(r *rand.Rand) *Network {
 	return &Network{
 		rand: r, listeners: map[string]*listener{}, packets: map[string]*Transport{}, conns: map[*conn]bool{},
-		cut: map[way]bool{}, delay: map[way]time.Duration{}, writes: map[way]int{}, port: 20_000,
+		cut: map[link]bool{}, delay: map[link]time.Duration{}, writes: map[link]int{}, port: 20_000,
 	}
 }
 
 // Cut cuts or restores the link from one host to another. Data in flight is held until the link is
 // restored, as if TCP retransmitted it.
 func (n *Network) Cut(from, to string, cut bool) {
-	n.change(func() { n.cut[way{from, to}] = cut })
+	n.updateLinks(func() { n.cut[link{from, to}] = cut })
 }
 
 // Delay sets the extra delay for all traffic from one host to another.
 func (n *Network) Delay(from, to string, d time.Duration) {
-	n.change(func() { n.delay[way{from, to}] = d })
+	n.updateLinks(func() { n.delay[link{from, to}] = d })
 }
 
 // SetPacketLoss drops the given fraction of packets and duplicates the same fraction. Streams are
 // not affected.
-func (n *Network) Lose(part float64) {
-	n.change(func() { n.loss = part })
+func (n *Network) SetPacketLoss(rate float64) {
+	n.updateLinks(func() { n.loss = rate })
 }
 
 // Writes returns the number of stream writes from one host to another.
 func (n *Network) Writes(from, to string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.writes[way{from, to}]
+	return n.writes[link{from, to}]
 }
 
-func (n *Network) change(f func()) {
+func (n *Network) updateLinks(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f()
@@ -78,10 +78,10 @@ func (n *Network) change(f func()) {
 
 // Host is one process's handle to the network. It is usable until Crash is called.
 type Host struct {
-	net  *Network
-	ip   string
-	mu   sync.Mutex
-	dead bool
+	net     *Network
+	ip      string
+	mu      sync.Mutex
+	crashed bool
 }
 
 // Host returns a handle for a new process on the host with the given IP address.
@@ -90,7 +90,7 @@ func (n *Network) Host(ip string) *Host { return &Host{net: n, ip: ip} }
 // Crash simulates a crash of the process. It resets its connections and discards its later traffic.
 func (h *Host) Crash() {
 	h.mu.Lock()
-	h.dead = true
+	h.crashed = true
 	h.mu.Unlock()
 	n := h.net
 	n.mu.Lock()
@@ -108,17 +108,17 @@ func (h *Host) Crash() {
 	}
 	for c := range n.conns {
 		if c.host == h {
-			c.in.end(net.ErrClosed)
-			c.out.end(syscall.ECONNRESET)
+			c.in.closeWithError(net.ErrClosed)
+			c.out.closeWithError(syscall.ECONNRESET)
 			delete(n.conns, c)
 		}
 	}
 }
 
-func (h *Host) gone() bool {
+func (h *Host) isCrashed() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.dead
+	return h.crashed
 }
 
 // Listen is like net.Listen for TCP.
@@ -126,7 +126,7 @@ func (h *Host) Listen(address string) (net.Listener, error) {
 	n := h.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.listeners[address] != nil || h.gone() {
+	if n.listeners[address] != nil || h.isCrashed() {
 		return nil, &net.OpError{Op: "listen", Net: "tcp", Addr: addr(address), Err: syscall.EADDRINUSE}
 	}
 	l := &listener{host: h, address: address, ready: make(chan net.Conn, 128), done: make(chan struct{})}
@@ -142,34 +142,34 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, fault(err)
 	}
-	there, back := way{h.ip, to}, way{to, h.ip}
+	forward, back := link{h.ip, to}, link{to, h.ip}
 	n := h.net
 	n.mu.Lock()
-	silent, l := n.cut[there] || n.cut[back] || h.gone(), n.listeners[address]
-	takes := n.takes(there) + n.takes(back)
+	silent, l := n.cut[forward] || n.cut[back] || h.isCrashed(), n.listeners[address]
+	delay := n.transitTime(forward) + n.transitTime(back)
 	n.mu.Unlock()
-	if silent || takes > dialTimeout {
-		takes = dialTimeout
+	if silent || delay > dialTimeout {
+		delay = dialTimeout
 	}
 	select {
-	case <-time.After(takes):
+	case <-time.After(delay):
 	case <-ctx.Done():
 		return nil, fault(ctx.Err())
 	}
 	switch {
-	case silent || takes == dialTimeout:
+	case silent || delay == dialTimeout:
 		return nil, fault(os.ErrDeadlineExceeded)
 	case l == nil:
 		return nil, fault(syscall.ECONNREFUSED)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if h.gone() || n.listeners[address] != l {
+	if h.isCrashed() || n.listeners[address] != l {
 		return nil, fault(syscall.ECONNREFUSED)
 	}
 	n.port++
 	own := fmt.Sprintf("%s:%d", h.ip, 20_000+n.port%40_000)
-	a, b := newFlow(n, there), newFlow(n, back)
+	a, b := newPipe(n, forward), newPipe(n, back)
 	near, far := &conn{host: h, local: own, remote: address, in: b, out: a}, &conn{host: l.host, local: address, remote: own, in: a, out: b}
 	select {
 	case l.ready <- far:
@@ -181,14 +181,14 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // transitTime returns a random transit time for a message on the link. n.mu must be held.
-func (n *Network) takes(w way) time.Duration {
+func (n *Network) transitTime(w link) time.Duration {
 	if w.from == w.to {
 		return latency
 	}
 	return latency + n.delay[w] + time.Duration(n.rand.Int64N(int64(jitter)))
 }
 
-func (n *Network) isCut(w way) bool {
+func (n *Network) isCut(w link) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.cut[w]
@@ -235,8 +235,8 @@ func (l *listener) Close() error {
 		select {
 		case c := <-l.ready:
 			far := c.(*conn)
-			far.out.end(syscall.ECONNRESET)
-			far.in.end(net.ErrClosed)
+			far.out.closeWithError(syscall.ECONNRESET)
+			far.in.closeWithError(net.ErrClosed)
 			delete(n.conns, far)
 		default:
 			return nil

@@ -70,20 +70,20 @@ func (c *cluster) armRejection(n *node, kind callKind, calls int) {
 		errno: pick(c.rand, []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT}), part: pick(c.rand, []float64{0, 0.5}),
 	}
 	r.left.Store(1 + c.rand.Int64N(int64(calls)))
-	c.note("%s of %s will reject one call: %s, number %d", r.drive, n.name, kind.name, r.left.Load())
+	c.logEvent("%s of %s will reject one call: %s, number %d", r.drive, n.name, kind.name, r.left.Load())
 	n.rejection.Store(r)
 }
 
 func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
 
 // decideFault is the callback of the node's vfs.Faulty.
-func (n *node) decide(call vfs.Call) vfs.Fault {
+func (n *node) decideFault(call vfs.Call) vfs.Fault {
 	r := n.rejection.Load()
 	if r == nil || !r.matches(call) || r.left.Add(-1) != 0 {
 		return vfs.Fault{}
 	}
 	_, name, _ := strings.Cut(call.Path, r.drive)
-	r.c.note("%s%s on %s: the %s fails: %v", r.drive, name, r.node, r.kind.name, r.errno)
+	r.c.logEvent("%s%s on %s: the %s fails: %v", r.drive, name, r.node, r.kind.name, r.errno)
 	fault := vfs.Fault{Err: &os.PathError{Op: r.kind.name, Path: call.Path, Err: r.errno}}
 	if call.Op == vfs.OpWrite {
 		failed := make(chan struct{})
@@ -111,32 +111,32 @@ func noSpaceOnce(c *cluster, n *node) bool {
 	}
 	kind := pick(c.rand, callKinds)
 	c.armRejection(n, kind, max(kind.inLoad, kind.inRestart))
-	c.later(c.upTo(briefly), func() { n.rejection.Store(nil) })
+	c.schedule(c.randomDuration(maxFaultDuration), func() { n.rejection.Store(nil) })
 	return true
 }
 
 // noSpaceAlone rejects one call under load or during a restart. The drive must return to service
 // automatically and open at the next start, and its Raft log must never have a gap.
 func noSpaceAlone(c *cluster, n *node) bool {
-	gaps, end := c.overhear(`msg="the raft log has a gap.* group=(\d+)`)
+	gaps, end := c.watchLogs(`msg="the raft log has a gap.* group=(\d+)`)
 	defer end()
 	if kind := pick(c.rand, callKinds); kind.inLoad > 0 && c.rand.IntN(4) > 0 {
 		c.armRejection(n, kind, kind.inLoad)
-		c.burst(n.serving().Engine)
+		c.burst(n.readyServer().Engine)
 	} else {
 		c.armRejection(n, kind, kind.inRestart)
-		c.note("%s restarts", n.name)
+		c.logEvent("%s restarts", n.name)
 		n.stop()
 		n.start()
-		c.await(reopen, c.allServe)
+		c.await(reopenLimit, c.allServing)
 	}
 	if r := n.rejection.Swap(nil); r.left.Load() > 0 {
-		c.note("no call was rejected")
+		c.logEvent("no call was rejected")
 		return true
 	}
-	c.answers("a rejected call", nil, reopen)
+	c.probeGroups("a rejected call", nil, reopenLimit)
 	c.awaitDrives("a rejected call")
-	c.note("%s crashes and starts", n.name)
+	c.logEvent("%s crashes and starts", n.name)
 	n.crash()
 	n.start()
 	c.awaitDrives("a rejected call and a crash")
@@ -148,7 +148,7 @@ func noSpaceAlone(c *cluster, n *node) bool {
 
 // burst writes objects concurrently, and records in the ledger which writes were acknowledged.
 func (c *cluster) burst(engine *object.Engine) {
-	ctx, cancel := context.WithTimeout(c.t.Context(), opLimit)
+	ctx, cancel := context.WithTimeout(c.t.Context(), requestTimeout)
 	defer cancel()
 	var all sync.WaitGroup
 	for i := range burstWrites {
@@ -173,18 +173,18 @@ func (c *cluster) burst(engine *object.Engine) {
 // awaitDrives fails the test unless each node soon reports that all its drives accept writes.
 func (c *cluster) awaitDrives(after string) {
 	var problem string
-	if !c.await(2*reopen, func() bool {
+	if !c.await(2*reopenLimit, func() bool {
 		problem = c.driveProblem()
 		return problem == ""
 	}) && !c.t.Failed() {
-		c.t.Errorf("%s after %s: %s", 2*reopen, after, problem)
+		c.t.Errorf("%s after %s: %s", 2*reopenLimit, after, problem)
 	}
 }
 
 // driveProblem describes a drive that does not accept writes, or returns "".
 func (c *cluster) driveProblem() string {
 	for _, n := range c.nodes {
-		server := n.serving()
+		server := n.readyServer()
 		if server == nil {
 			return n.name + " is not ready"
 		}

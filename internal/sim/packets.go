@@ -60,14 +60,14 @@ func (t *Transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 // WriteTo implements memberlist.Transport.
 func (t *Transport) WriteTo(b []byte, to string) (time.Time, error) {
 	now, n := time.Now(), t.host.net
-	if t.host.gone() {
+	if t.host.isCrashed() {
 		return now, nil
 	}
 	host, _, err := net.SplitHostPort(to)
 	if err != nil {
 		return now, err
 	}
-	w := way{t.host.ip, host}
+	w := link{t.host.ip, host}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	times := 1
@@ -79,7 +79,7 @@ func (t *Transport) WriteTo(b []byte, to string) (time.Time, error) {
 	}
 	for range times {
 		p := &memberlist.Packet{Buf: append([]byte(nil), b...), From: addr(t.address)}
-		time.AfterFunc(n.takes(w), func() { n.deliver(p, to) })
+		time.AfterFunc(n.transitTime(w), func() { n.deliver(p, to) })
 	}
 	return now, nil
 }

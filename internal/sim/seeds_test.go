@@ -21,7 +21,7 @@ import (
 
 // hangTimeout is the maximum real time that one simulated second may take. The synctest clock stops
 // forever if a goroutine sleeps while holding a lock that another one needs.
-const hangLimit = 5 * time.Minute
+const hangTimeout = 5 * time.Minute
 
 // TestClusterSurvives runs one cluster per seed, as selected by -seeds and -seed0. Each runs a load
 // while faults are injected, either at random times or one at a time (see runSingleFaults). After
@@ -58,8 +58,8 @@ func logLevel() slog.Level {
 func runSeed(t *testing.T, seed uint64) {
 	dir := vfstest.MemoryDir(t)
 	h := &history{}
-	defer h.watch(seed)()
-	defer h.tell(t, seed, time.Now()) // deferred because synctest exits the goroutine of a failed test
+	defer h.startWatchdog(seed)()
+	defer h.report(t, seed, time.Now()) // deferred because synctest exits the goroutine of a failed test
 	defer func() {
 		// A stopped server leaves hung or offline drives open. In production, process exit cleans
 		// them up.
@@ -69,13 +69,13 @@ func runSeed(t *testing.T, seed uint64) {
 	}()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, seed, dir, h)
-		defer c.end()
+		defer c.shutdown()
 		c.run()
 	})
 }
 
 // countSeconds counts simulated seconds for the watchdog.
-func (h *history) count(done chan struct{}) {
+func (h *history) countSeconds(done chan struct{}) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -89,14 +89,14 @@ func (h *history) count(done chan struct{}) {
 }
 
 // startWatchdog panics with the stacks of all goroutines if the simulated clock stops advancing.
-func (h *history) watch(seed uint64) (stop func()) {
+func (h *history) startWatchdog(seed uint64) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		for last := int64(-1); ; {
 			select {
 			case <-done:
 				return
-			case <-time.After(hangLimit):
+			case <-time.After(hangTimeout):
 			}
 			now := h.seconds.Load()
 			if now == last {
@@ -110,9 +110,9 @@ func (h *history) watch(seed uint64) (stop func()) {
 }
 
 // report logs the events that led to a failure, and how to reproduce it.
-func (h *history) tell(t *testing.T, seed uint64, began time.Time) {
+func (h *history) report(t *testing.T, seed uint64, start time.Time) {
 	if testing.Verbose() {
-		t.Logf("%s in %s", h.summary(), time.Since(began).Round(time.Millisecond))
+		t.Logf("%s in %s", h.summary(), time.Since(start).Round(time.Millisecond))
 	}
 	if !t.Failed() && *seeds > 1 {
 		return
@@ -130,11 +130,11 @@ func (h *history) tell(t *testing.T, seed uint64, began time.Time) {
 type history struct {
 	seconds atomic.Int64 // simulated time
 
-	mu    sync.Mutex
-	lines []string
-	last  string
-	log   strings.Builder
-	hears func(line []byte) // see setListener
+	mu       sync.Mutex
+	lines    []string
+	last     string
+	log      strings.Builder
+	listener func(line []byte) // see setListener
 }
 
 func (h *history) add(at time.Duration, format string, args ...any) {
@@ -149,17 +149,17 @@ func (h *history) add(at time.Duration, format string, args ...any) {
 func (h *history) Write(p []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.hears != nil {
-		h.hears(p)
+	if h.listener != nil {
+		h.listener(p)
 	}
 	return h.log.Write(p)
 }
 
 // setListener sets a function to be called for each server log line. A nil function removes it.
-func (h *history) listen(hears func(line []byte)) {
+func (h *history) setListener(fn func(line []byte)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.hears = hears
+	h.listener = fn
 }
 
 func (h *history) String() string {

@@ -16,7 +16,7 @@ import (
 
 func (c *cluster) anyServer() *server.Ready {
 	for _, n := range c.nodes {
-		if r := n.serving(); r != nil {
+		if r := n.readyServer(); r != nil {
 			return r
 		}
 	}
@@ -24,13 +24,13 @@ func (c *cluster) anyServer() *server.Ready {
 }
 
 // describeProblems explains why the cluster is not healthy.
-func (c *cluster) lacks() string {
+func (c *cluster) describeProblems() string {
 	var all []string
-	if c.wound != nil && c.wound.open() {
-		all = append(all, "undetected "+c.wound.what)
+	if c.corruption != nil && c.corruption.isPresent() {
+		all = append(all, "undetected "+c.corruption.description)
 	}
 	for _, n := range c.nodes {
-		if n.serving() == nil {
+		if n.readyServer() == nil {
 			all = append(all, n.name+" is not ready")
 		}
 	}
@@ -47,23 +47,23 @@ func (c *cluster) lacks() string {
 }
 
 // awaitRecovery waits until the cluster has been healthy for stableSeconds.
-func (c *cluster) settle() {
+func (c *cluster) awaitRecovery() {
 	if c.t.Failed() {
 		return
 	}
-	c.note("the faults have ended")
+	c.logEvent("the faults have ended")
 	began := time.Now()
 	whole := 0
-	if !c.await(settleLimit, func() bool {
-		if whole++; c.wounded() {
+	if !c.await(recoveryTimeout, func() bool {
+		if whole++; c.hasUnrepairedDamage() {
 			whole = 0
 		}
-		return whole > steady
+		return whole > stableSeconds
 	}) {
-		c.t.Errorf("not healthy %s after the last fault: %s", settleLimit, c.lacks())
+		c.t.Errorf("not healthy %s after the last fault: %s", recoveryTimeout, c.describeProblems())
 		return
 	}
-	c.note("healthy after %s", time.Since(began))
+	c.logEvent("healthy after %s", time.Since(began))
 }
 
 // verify reads back every written object, then stops the cluster and checks the drives.
@@ -73,7 +73,7 @@ func (c *cluster) verify() {
 	}
 	engine := c.engine(c.rand.IntN(len(c.nodes)))
 	for _, key := range slices.Sorted(maps.Keys(c.ledger.keys)) {
-		if err := compare(c.t.Context(), engine, key, c.ledger.keys[key]); err != nil {
+		if err := verifyObject(c.t.Context(), engine, key, c.ledger.keys[key]); err != nil {
 			c.t.Errorf("at the end: %v", err)
 		}
 	}
@@ -81,21 +81,21 @@ func (c *cluster) verify() {
 	if _, err := c.anyServer().Operator.PauseRebalance(c.t.Context()); err != nil {
 		c.t.Error(err)
 	}
-	if !c.await(settleLimit, c.whole) {
-		c.t.Errorf("no longer healthy: %s", c.lacks())
+	if !c.await(recoveryTimeout, c.isHealthy) {
+		c.t.Errorf("no longer healthy: %s", c.describeProblems())
 	}
 	var drives []string
 	for _, n := range c.nodes {
 		drives = append(drives, n.drives()...)
 	}
-	c.end()
+	c.shutdown()
 	report, err := census.Take(context.Background(), census.Config{Drives: drives})
 	if err != nil {
 		c.t.Error(err)
 		return
 	}
-	if err := report.Whole(); err != nil {
+	if err := report.Err(); err != nil {
 		c.t.Errorf("on the drives: %v", err)
 	}
-	c.note("%d writes acknowledged, %d not; %d shards and %d replicas verified", c.ledger.acked.Load(), c.ledger.refused.Load(), report.Shards, report.Replicas)
+	c.logEvent("%d writes acknowledged, %d not; %d shards and %d replicas verified", c.ledger.acked.Load(), c.ledger.failed.Load(), report.Shards, report.Replicas)
 }

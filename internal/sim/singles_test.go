@@ -14,34 +14,34 @@ import (
 // Limits on how long a metadata group may be unavailable to clients.
 const (
 	// transferLimit applies to a planned leadership transfer, which needs no failure detection.
-	handOver = 500 * time.Millisecond
+	transferLimit = 500 * time.Millisecond
 	// electionLimit applies if the leader's failure is known immediately, and failoverLimit if it
 	// must be detected by a timeout.
-	elect, miss = time.Second, 10 * time.Second
+	electionLimit, failoverLimit = time.Second, 10 * time.Second
 	// reopenLimit is how long it may take to reopen a drive.
-	reopen = time.Minute
+	reopenLimit = time.Minute
 	// maxFaultDuration is the maximum duration of a single fault.
-	briefly = 15 * time.Second
+	maxFaultDuration = 15 * time.Second
 )
 
 func crashAlone(c *cluster, n *node) bool {
 	if len(c.nodes) == 1 {
 		return false
 	}
-	c.note("%s crashes", n.name)
+	c.logEvent("%s crashes", n.name)
 	n.crash()
-	c.answers("a crash", n, miss)
-	time.Sleep(c.upTo(briefly))
-	n.comeBack()
+	c.probeGroups("a crash", n, failoverLimit)
+	time.Sleep(c.randomDuration(maxFaultDuration))
+	n.startIfDown()
 	return true
 }
 
 func restartAlone(c *cluster, n *node) bool {
-	c.note("%s restarts", n.name)
+	c.logEvent("%s restarts", n.name)
 	if len(c.nodes) > 1 {
 		var asked sync.WaitGroup
 		defer asked.Wait()
-		asked.Go(func() { c.answers("a stop", n, handOver) })
+		asked.Go(func() { c.probeGroups("a stop", n, transferLimit) })
 	}
 	n.stop()
 	n.start()
@@ -50,29 +50,29 @@ func restartAlone(c *cluster, n *node) bool {
 
 // nodeToAvoid returns the node that clients should not use while one of n's drives has failed. It
 // returns n, or nil if n is the only node.
-func (c *cluster) others(n *node) *node {
+func (c *cluster) nodeToAvoid(n *node) *node {
 	if len(c.nodes) == 1 {
 		return nil
 	}
 	return n
 }
 
-func driveOut(c *cluster, n *node) bool {
-	d, limit := n.drives()[c.rand.IntN(len(n.data))], miss
+func failDrive(c *cluster, n *node) bool {
+	d, limit := n.drives()[c.rand.IntN(len(n.data))], failoverLimit
 	if len(c.nodes) == 1 {
-		limit = elect
+		limit = electionLimit
 	}
 	began, replicas := time.Now(), c.replicasOn(n, d)
-	c.note("%s of %s returns I/O errors", filepath.Base(d), n.name)
-	n.life.disk.set(d, &state{err: syscall.EIO})
-	c.answers("an I/O error", c.others(n), limit)
-	time.Sleep(c.upTo(briefly))
+	c.logEvent("%s of %s returns I/O errors", filepath.Base(d), n.name)
+	n.proc.disk.setFault(d, &driveFault{err: syscall.EIO})
+	c.probeGroups("an I/O error", c.nodeToAvoid(n), limit)
+	time.Sleep(c.randomDuration(maxFaultDuration))
 	// Allow some slack: rebalancing may move a replica, and a leaderless group does not report its
 	// members.
-	if now := c.replicasOn(n, d); now < replicas/2 && time.Since(began) < c.repair {
+	if now := c.replicasOn(n, d); now < replicas/2 && time.Since(began) < c.repairAfter {
 		c.t.Errorf("%s had %d metadata replicas, and %d after %s: they were moved although it may come back", d, replicas, now, time.Since(began))
 	}
-	c.note("%s restarts", n.name)
+	c.logEvent("%s restarts", n.name)
 	n.stop()
 	n.start()
 	return true
@@ -92,23 +92,23 @@ func (c *cluster) replicasOn(n *node, path string) int {
 // corruptLogs corrupts the Raft logs of two drives, which must then be rebuilt one at a time.
 func corruptLogs(c *cluster, n *node) bool {
 	if len(c.nodes) <= 4 && c.rand.IntN(2) == 0 { // n's successors will not know which rebuilds n has approved
-		c.haveLead(n)
+		c.moveLeadersTo(n)
 	}
-	if !c.corrupt(n, 0, raftByte) {
+	if !c.corruptDrive(n, 0, randomRaftLogByte) {
 		return false
 	}
 	c.startScrub()
-	time.Sleep(c.upTo(time.Second)) // the first drive may be going offline by now
+	time.Sleep(c.randomDuration(time.Second)) // the first drive may be going offline by now
 	if other := c.nodes[c.rand.IntN(len(c.nodes))]; other != n || len(n.data) > 1 {
-		c.corrupt(other, len(other.data)-1, raftByte)
+		c.corruptDrive(other, len(other.data)-1, randomRaftLogByte)
 	}
-	c.scrub()
+	c.scrubUntilRepaired()
 	return true
 }
 
 // moveLeadersTo makes n the leader of all groups for at least a minute, by restarting the other
 // nodes.
-func (c *cluster) haveLead(n *node) {
+func (c *cluster) moveLeadersTo(n *node) {
 	for _, other := range c.nodes {
 		if other != n {
 			other.stop()
@@ -120,59 +120,59 @@ func (c *cluster) haveLead(n *node) {
 
 // corruptWithFullDrive corrupts one drive while another on the same node is full. The full drive
 // must be reopened once it has free space.
-func corruptBesideFull(c *cluster, n *node) bool {
-	if len(n.data) == 1 || !c.corrupt(n, 0, raftByte) {
+func corruptWithFullDrive(c *cluster, n *node) bool {
+	if len(n.data) == 1 || !c.corruptDrive(n, 0, randomRaftLogByte) {
 		return false
 	}
 	full := n.drives()[1]
-	c.note("%s of %s is full", filepath.Base(full), n.name)
-	n.life.disk.set(full, &state{full: true})
-	c.answers("a disk was full", c.others(n), miss)
+	c.logEvent("%s of %s is full", filepath.Base(full), n.name)
+	n.proc.disk.setFault(full, &driveFault{full: true})
+	c.probeGroups("a disk was full", c.nodeToAvoid(n), failoverLimit)
 	c.startScrub()
-	time.Sleep(c.upTo(briefly))
-	c.note("%s of %s has free space again", filepath.Base(full), n.name)
-	n.life.disk.set(full, nil)
-	c.scrub()
+	time.Sleep(c.randomDuration(maxFaultDuration))
+	c.logEvent("%s of %s has free space again", filepath.Base(full), n.name)
+	n.proc.disk.setFault(full, nil)
+	c.scrubUntilRepaired()
 	return true
 }
 
 // corruptWithDeadDrive corrupts all tables of a drive while another drive or node stays down.
-func corruptBesideDead(c *cluster, n *node) bool {
-	if len(tables(n.drives()[0])) == 0 {
+func corruptWithDeadDrive(c *cluster, n *node) bool {
+	if len(tableFiles(n.drives()[0])) == 0 {
 		return false
 	}
 	dead := c.nodes[c.rand.IntN(len(c.nodes))]
 	switch {
 	case len(c.nodes) == 1:
-		c.note("%s of %s is dead", n.data[1], n.name)
-		n.life.disk.set(n.drives()[1], &state{err: syscall.EIO})
+		c.logEvent("%s of %s is dead", n.data[1], n.name)
+		n.proc.disk.setFault(n.drives()[1], &driveFault{err: syscall.EIO})
 		dead = nil
 	case dead == n:
 		return false
 	default:
-		c.note("%s is dead", dead.name)
+		c.logEvent("%s is dead", dead.name)
 		dead.crash()
 	}
-	c.answers("a drive or node failure", dead, miss)
-	c.spoilTables(n)
+	c.probeGroups("a drive or node failure", dead, failoverLimit)
+	c.corruptTables(n)
 	c.startScrub()
-	time.Sleep(c.upTo(briefly))
-	c.answers("corruption while another drive is down", dead, reopen)
+	time.Sleep(c.randomDuration(maxFaultDuration))
+	c.probeGroups("corruption while another drive is down", dead, reopenLimit)
 	if dead == nil {
 		n.stop()
 		dead = n
 	}
-	dead.comeBack()
+	dead.startIfDown()
 	return true
 }
 
 // corruptTables corrupts all tables of a node's first drive.
-func (c *cluster) spoilTables(n *node) {
-	c.spoiled = true
-	c.note("all tables of %s of %s are damaged", n.data[0], n.name)
-	for _, path := range tables(n.drives()[0]) {
+func (c *cluster) corruptTables(n *node) {
+	c.everCorrupted = true
+	c.logEvent("all tables of %s of %s are damaged", n.data[0], n.name)
+	for _, path := range tableFiles(n.drives()[0]) {
 		// Badger may have compacted the table away
-		if err := spoil(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := corruptTable(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			c.t.Error(err)
 		}
 	}
@@ -185,34 +185,34 @@ func (c *cluster) startScrub() {
 }
 
 // scrubUntilRepaired scrubs until the corruption has been found and repaired.
-func (c *cluster) scrub() {
-	if !c.await(settleLimit, func() bool {
+func (c *cluster) scrubUntilRepaired() {
+	if !c.await(recoveryTimeout, func() bool {
 		c.startScrub()
-		return !c.wound.open()
+		return !c.corruption.isPresent()
 	}) {
-		c.t.Errorf("not healed after %s: %s", settleLimit, c.lacks())
+		c.t.Errorf("not healed after %s: %s", recoveryTimeout, c.describeProblems())
 	}
 }
 
 // corruptTablesUnderReads corrupts all tables of a drive and lets client reads detect it. No
 // replica may be removed from its group as a result.
-func tablesMetByReads(c *cluster, n *node) bool {
+func corruptTablesUnderReads(c *cluster, n *node) bool {
 	if len(c.nodes) != 3 { // larger clusters take too long to restart
 		return false
 	}
-	c.note("%s restarts", n.name) // flushes its state from memory to tables
+	c.logEvent("%s restarts", n.name) // flushes its state from memory to tables
 	n.stop()
 	n.start()
 	if c.awaitGroups() == nil {
 		return true
 	}
-	c.haveLead(n) // only leaders serve reads
-	heard, end := c.overhear(`msg="a metadata replica was rebuilt".* group=(\d+)`)
+	c.moveLeadersTo(n) // only leaders serve reads
+	heard, end := c.watchLogs(`msg="a metadata replica was rebuilt".* group=(\d+)`)
 	defer end()
-	c.spoilTables(n)
-	c.answers("damaged tables", n, miss)
+	c.corruptTables(n)
+	c.probeGroups("damaged tables", n, failoverLimit)
 	c.startScrub() // finds the tables that no read touched
-	time.Sleep(miss)
+	time.Sleep(failoverLimit)
 	if c.awaitGroups(); len(heard()) > 0 {
 		c.t.Errorf("corrupt tables caused %d groups to replace a member", len(heard()))
 	}

@@ -10,7 +10,7 @@ type Bucket struct {
 }
 
 func bucketCollector(read func() []Bucket) prometheus.Collector {
-	s := newSnapshot([]string{"bucket"}, []column{
+	s := newSnapshotCollector([]string{"bucket"}, []metricSpec{
 		{"bucket_objects", "Objects in the bucket.", prometheus.GaugeValue},
 		{"bucket_versions", "Versions in the bucket, excluding delete markers.", prometheus.GaugeValue},
 		{"bucket_bytes", "Size of all versions in the bucket, as uploaded.", prometheus.GaugeValue},

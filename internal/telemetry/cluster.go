@@ -48,40 +48,40 @@ type Repair struct {
 
 // snapshotCollector emits a fixed set of metrics from a single reading of the state, so that the
 // values of a scrape are consistent.
-type snapshot struct {
+type snapshotCollector struct {
 	descs   []*prometheus.Desc
 	collect func(emit func(metric int, value float64, labels ...string))
 	kinds   []prometheus.ValueType
 }
 
-type column struct {
+type metricSpec struct {
 	name, help string
 	kind       prometheus.ValueType
 }
 
-func newSnapshot(labels []string, columns []column) *snapshot {
-	s := &snapshot{}
-	for _, c := range columns {
+func newSnapshotCollector(labels []string, specs []metricSpec) *snapshotCollector {
+	s := &snapshotCollector{}
+	for _, c := range specs {
 		s.descs = append(s.descs, prometheus.NewDesc("holdfast_"+c.name, c.help, labels, nil))
 		s.kinds = append(s.kinds, c.kind)
 	}
 	return s
 }
 
-func (s *snapshot) Describe(ch chan<- *prometheus.Desc) {
+func (s *snapshotCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range s.descs {
 		ch <- d
 	}
 }
 
-func (s *snapshot) Collect(ch chan<- prometheus.Metric) {
+func (s *snapshotCollector) Collect(ch chan<- prometheus.Metric) {
 	s.collect(func(metric int, value float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(s.descs[metric], s.kinds[metric], value, labels...)
 	})
 }
 
 func driveCollector(read func() []Drive) prometheus.Collector {
-	s := newSnapshot([]string{"drive", "path"}, []column{
+	s := newSnapshotCollector([]string{"drive", "path"}, []metricSpec{
 		{"drive_up", "1 if the drive is online, 0 if it was taken offline after an I/O error.", prometheus.GaugeValue},
 		{"drive_read_only", "1 if the drive is read-only because its free space has dropped to the reserve.", prometheus.GaugeValue},
 		{"drive_total_bytes", "Size of the drive's file system.", prometheus.GaugeValue},
@@ -90,8 +90,8 @@ func driveCollector(read func() []Drive) prometheus.Collector {
 	})
 	s.collect = func(emit func(int, float64, ...string)) {
 		for _, d := range read() {
-			emit(0, boolean(!d.Out), d.ID, d.Path)
-			emit(1, boolean(d.ReadOnly), d.ID, d.Path)
+			emit(0, boolToFloat(!d.Out), d.ID, d.Path)
+			emit(1, boolToFloat(d.ReadOnly), d.ID, d.Path)
 			emit(2, float64(d.TotalBytes), d.ID, d.Path)
 			emit(3, float64(d.FreeBytes), d.ID, d.Path)
 			emit(4, float64(d.Shards), d.ID, d.Path)
@@ -101,7 +101,7 @@ func driveCollector(read func() []Drive) prometheus.Collector {
 }
 
 func groupCollector(read func() []Group) prometheus.Collector {
-	s := newSnapshot([]string{"group"}, []column{
+	s := newSnapshotCollector([]string{"group"}, []metricSpec{
 		{"group_leader", "1 if the metadata group has a leader.", prometheus.GaugeValue},
 		{"group_term", "Raft term of the group.", prometheus.CounterValue},
 		{"group_applied", "Index of the last entry that the group applied.", prometheus.CounterValue},
@@ -109,7 +109,7 @@ func groupCollector(read func() []Group) prometheus.Collector {
 	s.collect = func(emit func(int, float64, ...string)) {
 		for _, g := range read() {
 			number := strconv.FormatUint(uint64(g.Number), 10)
-			emit(0, boolean(g.Leader), number)
+			emit(0, boolToFloat(g.Leader), number)
 			emit(1, float64(g.Term), number)
 			emit(2, float64(g.Applied), number)
 		}
@@ -118,7 +118,7 @@ func groupCollector(read func() []Group) prometheus.Collector {
 }
 
 func repairCollector(read func() Repair) prometheus.Collector {
-	s := newSnapshot(nil, []column{
+	s := newSnapshotCollector(nil, []metricSpec{
 		{"full_redundancy", "1 if no shard is known to be missing and no drive is offline.", prometheus.GaugeValue},
 		{"repair_queue", "Data IDs waiting for repair.", prometheus.GaugeValue},
 		{"repair_rebuilt_shards_total", "Shards rebuilt by repair.", prometheus.CounterValue},
@@ -141,7 +141,7 @@ func repairCollector(read func() Repair) prometheus.Collector {
 		if !r.LastScrub.IsZero() {
 			last = float64(r.LastScrub.Unix())
 		}
-		for i, v := range []float64{boolean(r.FullRedundancy), float64(r.Queued), float64(r.RebuiltShards), float64(r.FailedRebuilds),
+		for i, v := range []float64{boolToFloat(r.FullRedundancy), float64(r.Queued), float64(r.RebuiltShards), float64(r.FailedRebuilds),
 			float64(r.ScrubbedShards), float64(r.DamagedShards), float64(r.Scrubs), last, float64(r.GarbageData),
 			float64(r.ReclaimedData), float64(r.OrphanShards), float64(r.WrongShards), float64(r.UndecidedData), float64(r.DamagedObjects), float64(r.LostData)} {
 			emit(i, v)
@@ -150,7 +150,7 @@ func repairCollector(read func() Repair) prometheus.Collector {
 	return s
 }
 
-func boolean(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}

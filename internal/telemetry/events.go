@@ -15,7 +15,7 @@ type Events struct {
 }
 
 func eventsCollector(read func() map[string]Events) prometheus.Collector {
-	s := newSnapshot([]string{"target"}, []column{
+	s := newSnapshotCollector([]string{"target"}, []metricSpec{
 		{"events_delivered_total", "Events delivered to the target.", prometheus.CounterValue},
 		{"events_failed_total", "Delivery attempts that failed and were retried.", prometheus.CounterValue},
 		{"events_dropped_total", "Events that were never delivered because the backlog was full or the target was removed.", prometheus.CounterValue},

@@ -16,7 +16,7 @@ const (
 	// SampleInterval is the period that one Sample covers.
 	SampleInterval = 10 * time.Second
 	// maxSamples is the number of samples retained, which covers one hour.
-	kept = 360
+	maxSamples = 360
 )
 
 // Sample holds the S3 request stats for one interval. Samples from several nodes with the same
@@ -42,12 +42,12 @@ func (s *Sample) Add(o *Sample) {
 
 // Quantile estimates the q-quantile of the request latency in seconds. It returns 0 if there were
 // no requests.
-func (s *Sample) Quantile(part float64) float64 {
+func (s *Sample) Quantile(q float64) float64 {
 	var all int64
 	for _, n := range s.Latency {
 		all += n
 	}
-	wanted, below := part*float64(all), int64(0)
+	wanted, below := q*float64(all), int64(0)
 	for i, n := range s.Latency {
 		if n > 0 && float64(below+n) >= wanted {
 			from, to := 0.0, latencyBuckets[min(i, len(latencyBuckets)-1)]
@@ -63,9 +63,9 @@ func (s *Sample) Quantile(part float64) float64 {
 
 // history holds the samples of the last hour.
 type history struct {
-	mu      sync.Mutex
-	former  Sample // cumulative totals at the last sample
-	samples []Sample
+	mu         sync.Mutex
+	prevTotals Sample // cumulative totals at the last sample
+	samples    []Sample
 }
 
 // History returns the samples of the last hour, oldest first.
@@ -76,25 +76,25 @@ func (m *Metrics) History() []Sample {
 }
 
 // RecordHistory takes a sample every SampleInterval until ctx is done.
-func (m *Metrics) KeepHistory(ctx context.Context) {
-	m.sample(time.Time{})
+func (m *Metrics) RecordHistory(ctx context.Context) {
+	m.takeSample(time.Time{})
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case now := <-time.After(beat.In(SampleInterval)):
-			m.sample(now.Round(SampleInterval))
+		case now := <-time.After(beat.NextTick(SampleInterval)):
+			m.takeSample(now.Round(SampleInterval))
 		}
 	}
 }
 
 // takeSample records the change since the previous call. If at is zero, it only sets the baseline.
-func (m *Metrics) sample(at time.Time) {
+func (m *Metrics) takeSample(at time.Time) {
 	now := m.requests.totals()
 	m.history.mu.Lock()
 	defer m.history.mu.Unlock()
-	former := m.history.former
-	m.history.former = now
+	former := m.history.prevTotals
+	m.history.prevTotals = now
 	if at.IsZero() {
 		return
 	}
@@ -105,17 +105,17 @@ func (m *Metrics) sample(at time.Time) {
 	for i := range s.Latency {
 		s.Latency[i] = now.Latency[i] - former.Latency[i]
 	}
-	if m.history.samples = append(m.history.samples, s); len(m.history.samples) > kept {
+	if m.history.samples = append(m.history.samples, s); len(m.history.samples) > maxSamples {
 		m.history.samples = slices.Delete(m.history.samples, 0, 1)
 	}
 }
 
 // totals returns the sum of all series.
-func (r *requests) totals() Sample {
+func (r *requestCollector) totals() Sample {
 	s := Sample{Latency: make([]int64, len(latencyBuckets)+1)}
 	seen := map[string]bool{} // All series of an operation share the byte and latency counters.
 	for k, c := range *r.known.Load() {
-		n := int64(read(c.count).GetCounter().GetValue())
+		n := int64(readMetric(c.count).GetCounter().GetValue())
 		s.Requests += n
 		switch {
 		case k.code >= 500:
@@ -127,9 +127,9 @@ func (r *requests) totals() Sample {
 			continue
 		}
 		seen[k.op] = true
-		s.Received += int64(read(c.received).GetCounter().GetValue())
-		s.Sent += int64(read(c.sent).GetCounter().GetValue())
-		h := read(c.latency.(prometheus.Metric)).GetHistogram()
+		s.Received += int64(readMetric(c.received).GetCounter().GetValue())
+		s.Sent += int64(readMetric(c.sent).GetCounter().GetValue())
+		h := readMetric(c.latency.(prometheus.Metric)).GetHistogram()
 		below := uint64(0)
 		for i, b := range h.GetBucket() {
 			s.Latency[i] += int64(b.GetCumulativeCount() - below) //nolint:gosec // counts are small
@@ -140,7 +140,7 @@ func (r *requests) totals() Sample {
 	return s
 }
 
-func read(m prometheus.Metric) *dto.Metric {
+func readMetric(m prometheus.Metric) *dto.Metric {
 	var d dto.Metric
 	_ = m.Write(&d) // fails only for invalid labels, which are rejected at creation
 	return &d

@@ -13,13 +13,13 @@ func TestSamplesCoverOneInterval(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Observe("GetObject", 200, 0.003, 0, 1000)
-	m.sample(time.Time{})
+	m.takeSample(time.Time{})
 	m.Observe("GetObject", 200, 0.003, 0, 100)
 	m.Observe("GetObject", 404, 0.003, 0, 10)
 	m.Observe("PutObject", 500, 400, 7, 0)
 	at := time.Unix(1_800_000_000, 0)
-	m.sample(at)
-	m.sample(at.Add(SampleInterval))
+	m.takeSample(at)
+	m.takeSample(at.Add(SampleInterval))
 	h := m.History()
 	if len(h) != 2 || h[1].Requests != 0 || !h[0].At.Equal(at) {
 		t.Fatalf("samples: %+v", h)
@@ -30,10 +30,10 @@ func TestSamplesCoverOneInterval(t *testing.T) {
 	if median, worst := h[0].Quantile(0.5), h[0].Quantile(0.99); median <= 0.0025 || median > 0.005 || worst != 300 {
 		t.Errorf("median %v s, 99th percentile %v s", median, worst)
 	}
-	for i := range kept {
-		m.sample(at.Add(time.Duration(i+2) * SampleInterval))
+	for i := range maxSamples {
+		m.takeSample(at.Add(time.Duration(i+2) * SampleInterval))
 	}
-	if h = m.History(); len(h) != kept || h[0].Requests != 0 {
+	if h = m.History(); len(h) != maxSamples || h[0].Requests != 0 {
 		t.Errorf("%d samples are kept, the first with %d requests", len(h), h[0].Requests)
 	}
 }

@@ -21,7 +21,7 @@ type Lifecycle struct {
 }
 
 func lifecycleCollector(read func() Lifecycle) prometheus.Collector {
-	s := newSnapshot(nil, []column{
+	s := newSnapshotCollector(nil, []metricSpec{
 		{"lifecycle_scanned_total", "Versions and uploads examined by lifecycle scans.", prometheus.CounterValue},
 		{"lifecycle_expired_total", "Current versions that a lifecycle rule deleted or replaced with a delete marker.", prometheus.CounterValue},
 		{"lifecycle_noncurrent_removed_total", "Noncurrent versions that a lifecycle rule removed.", prometheus.CounterValue},

@@ -22,7 +22,7 @@ func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 		return nil, fmt.Errorf("--log-level %q is invalid: use debug, detail, info, warn or error", level)
 	}
 	opts := &slog.HandlerOptions{Level: l, ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
-		return redactAttr(nameDetail(groups, a))
+		return redactAttr(replaceDetailLevel(groups, a))
 	}}
 	var h slog.Handler
 	switch format {
@@ -37,7 +37,7 @@ func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 }
 
 // replaceDetailLevel prints loglevel.Detail by its name, which slog does not know.
-func nameDetail(groups []string, a slog.Attr) slog.Attr {
+func replaceDetailLevel(groups []string, a slog.Attr) slog.Attr {
 	if a.Key == slog.LevelKey && len(groups) == 0 && a.Value.Any() == loglevel.Detail {
 		a.Value = slog.StringValue(loglevel.DetailName)
 	}

@@ -44,7 +44,7 @@ func (c *Config) validate() error {
 type Metrics struct {
 	registry *prometheus.Registry
 	logger   *slog.Logger
-	requests *requests
+	requests *requestCollector
 	history  history
 }
 
@@ -53,7 +53,7 @@ func New(cfg Config) (*Metrics, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	m := &Metrics{registry: prometheus.NewRegistry(), logger: cfg.Logger, requests: newRequests()}
+	m := &Metrics{registry: prometheus.NewRegistry(), logger: cfg.Logger, requests: newRequestCollector()}
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name:        "holdfast_build_info",
 		Help:        "Always 1. The version label holds the program version.",
@@ -100,12 +100,12 @@ func (m *Metrics) Observe(op string, code int, seconds float64, in, out int64) {
 }
 
 // RegisterCounter adds a counter whose value is obtained from read at each scrape.
-func (m *Metrics) Counter(name, help string, read func() float64) error {
+func (m *Metrics) RegisterCounter(name, help string, read func() float64) error {
 	return m.registry.Register(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, read))
 }
 
 // RegisterGauge adds a gauge whose value is obtained from read at each scrape.
-func (m *Metrics) Gauge(name, help string, read func() float64) error {
+func (m *Metrics) RegisterGauge(name, help string, read func() float64) error {
 	return m.registry.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
 }
 

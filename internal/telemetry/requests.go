@@ -18,14 +18,14 @@ const MaxSeries = 1024
 var latencyBuckets = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300}
 
 // seriesKey identifies a set of request metrics.
-type series struct {
+type seriesKey struct {
 	op   string
 	code int
 }
 
 // seriesMetrics caches the metrics of one series, because the label lookup costs more than the rest
 // of an observation.
-type children struct {
+type seriesMetrics struct {
 	count    prometheus.Counter
 	latency  prometheus.Observer
 	received prometheus.Counter
@@ -33,9 +33,9 @@ type children struct {
 }
 
 // requestCollector counts S3 requests. Its map is copy-on-write, so readers need no lock.
-type requests struct {
-	known atomic.Pointer[map[series]*children]
-	grow  sync.Mutex // held while replacing known
+type requestCollector struct {
+	known   atomic.Pointer[map[seriesKey]*seriesMetrics]
+	writeMu sync.Mutex // held while replacing known
 
 	count    *prometheus.CounterVec
 	latency  *prometheus.HistogramVec
@@ -43,11 +43,11 @@ type requests struct {
 	sent     *prometheus.CounterVec
 }
 
-func newRequests() *requests {
+func newRequestCollector() *requestCollector {
 	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: "holdfast", Subsystem: "s3", Name: name, Help: help}, labels)
 	}
-	r := &requests{
+	r := &requestCollector{
 		count:    counter("requests_total", "S3 requests by operation and HTTP status.", "operation", "code"),
 		received: counter("received_bytes_total", "Bytes of request bodies.", "operation"),
 		sent:     counter("sent_bytes_total", "Bytes of response bodies.", "operation"),
@@ -57,14 +57,14 @@ func newRequests() *requests {
 			Buckets: latencyBuckets,
 		}, []string{"operation"}),
 	}
-	r.known.Store(&map[series]*children{})
+	r.known.Store(&map[seriesKey]*seriesMetrics{})
 	return r
 }
 
-func (r *requests) observe(op string, code int, seconds float64, in, out int64) {
-	c := (*r.known.Load())[series{op, code}]
+func (r *requestCollector) observe(op string, code int, seconds float64, in, out int64) {
+	c := (*r.known.Load())[seriesKey{op, code}]
 	if c == nil {
-		c = r.add(series{op, code})
+		c = r.addSeries(seriesKey{op, code})
 	}
 	c.count.Inc()
 	c.latency.Observe(seconds)
@@ -77,15 +77,15 @@ func (r *requests) observe(op string, code int, seconds float64, in, out int64) 
 }
 
 // addSeries creates and caches the metrics of a new series.
-func (r *requests) add(s series) *children {
-	r.grow.Lock()
-	defer r.grow.Unlock()
+func (r *requestCollector) addSeries(s seriesKey) *seriesMetrics {
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	old := *r.known.Load()
 	if c := old[s]; c != nil {
 		return c
 	}
 	if len(old) >= MaxSeries {
-		s = series{op: "other"}
+		s = seriesKey{op: "other"}
 		if c := old[s]; c != nil {
 			return c
 		}
@@ -94,13 +94,13 @@ func (r *requests) add(s series) *children {
 	if s.code != 0 {
 		code = strconv.Itoa(s.code)
 	}
-	c := &children{
+	c := &seriesMetrics{
 		count:    r.count.WithLabelValues(s.op, code),
 		latency:  r.latency.WithLabelValues(s.op),
 		received: r.received.WithLabelValues(s.op),
 		sent:     r.sent.WithLabelValues(s.op),
 	}
-	next := make(map[series]*children, len(old)+1)
+	next := make(map[seriesKey]*seriesMetrics, len(old)+1)
 	maps.Copy(next, old)
 	next[s] = c
 	r.known.Store(&next)
@@ -108,19 +108,19 @@ func (r *requests) add(s series) *children {
 }
 
 // Describe implements prometheus.Collector.
-func (r *requests) Describe(ch chan<- *prometheus.Desc) {
+func (r *requestCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, c := range r.vectors() {
 		c.Describe(ch)
 	}
 }
 
 // Collect implements prometheus.Collector.
-func (r *requests) Collect(ch chan<- prometheus.Metric) {
+func (r *requestCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, c := range r.vectors() {
 		c.Collect(ch)
 	}
 }
 
-func (r *requests) vectors() []prometheus.Collector {
+func (r *requestCollector) vectors() []prometheus.Collector {
 	return []prometheus.Collector{r.count, r.latency, r.received, r.sent}
 }

@@ -34,7 +34,7 @@ func newMetrics(t *testing.T, cfg Config) *Metrics {
 	return m
 }
 
-func wants(t *testing.T, text string, lines ...string) {
+func checkLines(t *testing.T, text string, lines ...string) {
 	t.Helper()
 	for _, l := range lines {
 		if !strings.Contains(text, "\n"+l+"\n") {
@@ -49,7 +49,7 @@ func TestRequestsAreCountedByOperationAndCode(t *testing.T) {
 	m.Observe("PutObject", 200, 0.004, 4096, 0)
 	m.Observe("PutObject", 403, 0.0001, 0, 250)
 	m.Observe("GetObject", 206, 0.7, 0, 100)
-	wants(t, scrape(t, m),
+	checkLines(t, scrape(t, m),
 		`holdfast_s3_requests_total{code="200",operation="PutObject"} 2`,
 		`holdfast_s3_requests_total{code="403",operation="PutObject"} 1`,
 		`holdfast_s3_requests_total{code="206",operation="GetObject"} 1`,
@@ -78,7 +78,7 @@ func TestClusterStateIsReadAtEachScrape(t *testing.T) {
 		},
 	})
 	text := scrape(t, m)
-	wants(t, text,
+	checkLines(t, text,
 		`holdfast_drive_up{drive="d1",path="/a"} 1`, `holdfast_drive_up{drive="d2",path="/b"} 0`,
 		`holdfast_drive_read_only{drive="d2",path="/b"} 1`, `holdfast_drive_free_bytes{drive="d1",path="/a"} 40`,
 		`holdfast_drive_total_bytes{drive="d1",path="/a"} 100`, `holdfast_drive_shards{drive="d1",path="/a"} 7`,
@@ -94,7 +94,7 @@ func TestClusterStateIsReadAtEachScrape(t *testing.T) {
 		`holdfast_scrubs_total 9`, `holdfast_last_scrub_timestamp_seconds 1234`,
 	)
 	leader = true
-	wants(t, scrape(t, m), `holdfast_group_leader{group="3"} 1`, `holdfast_full_redundancy 1`)
+	checkLines(t, scrape(t, m), `holdfast_group_leader{group="3"} 1`, `holdfast_full_redundancy 1`)
 }
 
 func TestSeriesAreBounded(t *testing.T) {
@@ -105,10 +105,10 @@ func TestSeriesAreBounded(t *testing.T) {
 	if n := len(*m.requests.known.Load()); n > MaxSeries+1 {
 		t.Errorf("%d series, want at most %d", n, MaxSeries+1)
 	}
-	wants(t, scrape(t, m), `holdfast_s3_requests_total{code="other",operation="other"} 500`)
+	checkLines(t, scrape(t, m), `holdfast_s3_requests_total{code="other",operation="other"} 500`)
 }
 
-func TestObserveAllocatesNothingAndLosesNothing(t *testing.T) {
+func TestObserveIsAllocationFreeAndConcurrent(t *testing.T) {
 	m := newMetrics(t, Config{})
 	m.Observe("GetObject", 200, 0.001, 0, 1)
 	if n := testing.AllocsPerRun(100, func() { m.Observe("GetObject", 200, 0.001, 0, 1) }); n != 0 {
@@ -123,10 +123,10 @@ func TestObserveAllocatesNothingAndLosesNothing(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	wants(t, scrape(t, m), `holdfast_s3_request_seconds_count{operation="PutObject"} 8000`)
+	checkLines(t, scrape(t, m), `holdfast_s3_request_seconds_count{operation="PutObject"} 8000`)
 }
 
-func TestLogLinesNameTheRequest(t *testing.T) {
+func TestLogLinesIncludeRequestID(t *testing.T) {
 	var out bytes.Buffer
 	l, err := NewLogger(&out, "json", "info")
 	if err != nil {
@@ -150,7 +150,7 @@ func TestLogLinesNameTheRequest(t *testing.T) {
 	}
 }
 
-func TestLoggerRefusesWhatItDoesNotKnow(t *testing.T) {
+func TestNewLoggerRejectsInvalidOptions(t *testing.T) {
 	for _, c := range [][2]string{{"xml", "info"}, {"text", "loud"}, {"text", "info+2"}, {"", "info"}, {"json", ""}} {
 		if _, err := NewLogger(io.Discard, c[0], c[1]); err == nil {
 			t.Errorf("NewLogger(%q, %q) gave no error", c[0], c[1])

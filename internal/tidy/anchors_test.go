@@ -12,11 +12,11 @@ import (
 // TestAnchorsInDocumentsResolve checks Markdown links to headings, within a page and across pages.
 func TestAnchorsInDocumentsResolve(t *testing.T) {
 	pages := map[string]string{}
-	for _, f := range tracked(t) {
+	for _, f := range trackedFiles(t) {
 		if !strings.HasSuffix(f, ".md") {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(root(t), f))
+		text, err := os.ReadFile(filepath.Join(repoRoot(t), f))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -30,7 +30,7 @@ func TestAnchorsInDocumentsResolve(t *testing.T) {
 				to = path.Join(path.Dir(f), m[1])
 			}
 			checked++
-			if !anchors(pages[to])[m[2]] {
+			if !headingAnchors(pages[to])[m[2]] {
 				t.Errorf("%s links to %s#%s, but there is no such heading", f, to, m[2])
 			}
 		}
@@ -41,7 +41,7 @@ func TestAnchorsInDocumentsResolve(t *testing.T) {
 }
 
 // headingAnchors returns the anchors that Markdown renderers generate for the headings of a page.
-func anchors(page string) map[string]bool {
+func headingAnchors(page string) map[string]bool {
 	all := map[string]bool{}
 	other := regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 	for _, m := range regexp.MustCompile(`(?m)^#+ +(.+)$`).FindAllStringSubmatch(page, -1) {

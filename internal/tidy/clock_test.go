@@ -7,18 +7,18 @@ import (
 )
 
 // clocklessPackages lists the packages that must receive the time as an argument.
-func clockless() []string {
+func clocklessPackages() []string {
 	return []string{"bucket", "meta/fsm", "cluster/placement", "seal", "erasure", "identity/sigv4", "identity/policy"}
 }
 
-func TestPurePackagesReadNoClock(t *testing.T) {
-	for _, s := range sources(t) {
-		if s.test || under(s.dir, "erasure/fanout") || !slices.ContainsFunc(clockless(), func(d string) bool { return under(s.dir, d) }) {
+func TestPurePackagesDoNotReadClock(t *testing.T) {
+	for _, s := range sourceFiles(t) {
+		if s.test || isUnder(s.dir, "erasure/fanout") || !slices.ContainsFunc(clocklessPackages(), func(d string) bool { return isUnder(s.dir, d) }) {
 			continue
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {
-			if called(n, "time", "Now") || called(n, "time", "Since") || called(n, "time", "Until") {
-				t.Errorf("%s reads the clock", s.at(n))
+			if isQualifiedName(n, "time", "Now") || isQualifiedName(n, "time", "Since") || isQualifiedName(n, "time", "Until") {
+				t.Errorf("%s reads the clock", s.position(n))
 			}
 			return true
 		})
@@ -27,15 +27,15 @@ func TestPurePackagesReadNoClock(t *testing.T) {
 
 // Converting a time to a number drops its monotonic reading, so a clock adjustment would distort
 // the measurement. Stored timestamps should use the clock from a Config.
-func TestNothingIsMeasuredByTheWallClock(t *testing.T) {
+func TestNoWallClockMeasurements(t *testing.T) {
 	units := []string{"Unix", "UnixMilli", "UnixMicro", "UnixNano", "Round", "Truncate"}
-	for _, s := range sources(t) {
-		if s.test || under(s.dir, "scripts") {
+	for _, s := range sourceFiles(t) {
+		if s.test || isUnder(s.dir, "scripts") {
 			continue
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			if sel, ok := n.(*ast.SelectorExpr); ok && slices.Contains(units, sel.Sel.Name) && readsClock(sel.X) {
-				t.Errorf("%s discards the monotonic clock reading; keep the time.Time instead", s.at(n))
+				t.Errorf("%s discards the monotonic clock reading; keep the time.Time instead", s.position(n))
 			}
 			return true
 		})
@@ -52,7 +52,7 @@ func readsClock(x ast.Expr) (found bool) {
 		if !ok {
 			break
 		}
-		found, x = called(sel, "time", "Now"), sel.X
+		found, x = isQualifiedName(sel, "time", "Now"), sel.X
 	}
 	return found
 }
@@ -60,8 +60,8 @@ func readsClock(x ast.Expr) (found bool) {
 // A test that sleeps is slow on a fast machine and flaky on a slow one. Sleeping is allowed in
 // polling loops, in packages that use synctest, and on lines with a comment that explains what the
 // sleep simulates.
-func TestNothingSleepsToWait(t *testing.T) {
-	all := sources(t)
+func TestNoUnexplainedSleeps(t *testing.T) {
+	all := sourceFiles(t)
 	var fake []string // directories
 	for _, s := range all {
 		for _, i := range s.file.Imports {
@@ -71,7 +71,7 @@ func TestNothingSleepsToWait(t *testing.T) {
 		}
 	}
 	for _, s := range all {
-		if !s.test || slices.ContainsFunc(fake, func(d string) bool { return under(s.dir, d) }) {
+		if !s.test || slices.ContainsFunc(fake, func(d string) bool { return isUnder(s.dir, d) }) {
 			continue
 		}
 		explained := map[int]bool{}
@@ -94,8 +94,8 @@ func TestNothingSleepsToWait(t *testing.T) {
 				loops--
 				return false
 			}
-			if called(n, "time", "Sleep") && loops == 0 && !explained[s.fset.Position(n.Pos()).Line] {
-				t.Errorf("%s uses time.Sleep to wait; use a channel or a polling loop, or explain in a comment on the same line what the sleep simulates", s.at(n))
+			if isQualifiedName(n, "time", "Sleep") && loops == 0 && !explained[s.fset.Position(n.Pos()).Line] {
+				t.Errorf("%s uses time.Sleep to wait; use a channel or a polling loop, or explain in a comment on the same line what the sleep simulates", s.position(n))
 			}
 			return true
 		}
@@ -104,7 +104,7 @@ func TestNothingSleepsToWait(t *testing.T) {
 }
 
 // isQualifiedName reports whether n is the selector pkg.name.
-func called(n ast.Node, pkg, name string) bool {
+func isQualifiedName(n ast.Node, pkg, name string) bool {
 	sel, ok := n.(*ast.SelectorExpr)
 	if !ok || sel.Sel.Name != name {
 		return false

@@ -10,16 +10,16 @@ import (
 
 // commandPatterns returns a pattern for a suggested command, up to the end of its sentence or
 // quotation, and a pattern for a format verb.
-func command() (command, verb *regexp.Regexp) {
+func commandPatterns() (command, verb *regexp.Regexp) {
 	return regexp.MustCompile("(holdfast admin|holdfast server|\\bmc [a-z]+|\\bchown|\\binstall -d|\\baws [a-z0-9]+) ([^.\"`;\n]|\\.[^ ])*"), regexp.MustCompile(`%[a-z]`)
 }
 
 // Users copy the commands that messages suggest. Values in them may be untrusted, so they must pass
 // through shell.Word.
-func TestCommandsHavePlainWords(t *testing.T) {
+func TestSuggestedCommandsUseShellWord(t *testing.T) {
 	checked := 0
-	for _, s := range sources(t) {
-		if s.test || under(s.dir, "scripts") || under(s.dir, "internal/tidy") {
+	for _, s := range sourceFiles(t) {
+		if s.test || isUnder(s.dir, "scripts") || isUnder(s.dir, "internal/tidy") {
 			continue
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {
@@ -28,10 +28,10 @@ func TestCommandsHavePlainWords(t *testing.T) {
 				return true
 			}
 			for i, arg := range call.Args {
-				for _, at := range inCommands(literal(arg)) {
+				for _, at := range verbsInCommands(stringLiteral(arg)) {
 					checked++
-					if i+1+at >= len(call.Args) || !isWord(call.Args[i+1+at]) {
-						t.Errorf("%s: argument %d of this message is part of a command; use shell.Word", s.at(n), at+1)
+					if i+1+at >= len(call.Args) || !isShellWordCall(call.Args[i+1+at]) {
+						t.Errorf("%s: argument %d of this message is part of a command; use shell.Word", s.position(n), at+1)
 					}
 				}
 			}
@@ -43,14 +43,14 @@ func TestCommandsHavePlainWords(t *testing.T) {
 	}
 }
 
-func isWord(e ast.Expr) bool {
+func isShellWordCall(e ast.Expr) bool {
 	call, ok := e.(*ast.CallExpr)
-	return ok && called(call.Fun, "shell", "Word")
+	return ok && isQualifiedName(call.Fun, "shell", "Word")
 }
 
 // verbsInCommands returns the indexes of the format verbs that are inside a command.
-func inCommands(format string) (values []int) {
-	commands, verbs := command()
+func verbsInCommands(format string) (values []int) {
+	commands, verbs := commandPatterns()
 	ranges := commands.FindAllStringIndex(format, -1)
 	for n, v := range verbs.FindAllStringIndex(format, -1) {
 		for _, r := range ranges {
@@ -63,14 +63,14 @@ func inCommands(format string) (values []int) {
 }
 
 // stringLiteral returns the value of a string literal or a concatenation of literals.
-func literal(e ast.Expr) string {
+func stringLiteral(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.BasicLit:
 		if text, err := strconv.Unquote(e.Value); err == nil && e.Kind == token.STRING {
 			return text
 		}
 	case *ast.BinaryExpr:
-		return literal(e.X) + literal(e.Y)
+		return stringLiteral(e.X) + stringLiteral(e.Y)
 	}
 	return ""
 }

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-func TestDocumentsAreThere(t *testing.T) {
-	files := tracked(t)
+func TestRequiredDocumentsExist(t *testing.T) {
+	files := trackedFiles(t)
 	for _, want := range []string{
 		"README.md", "ARCHITECTURE.md", "FORMATS.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md", "LICENSE", "Makefile", ".ci/run",
 	} {
@@ -23,13 +23,13 @@ func TestDocumentsAreThere(t *testing.T) {
 
 // TestPathsInDocumentsExist checks the paths that Markdown files mention as `dir/name`.
 func TestPathsInDocumentsExist(t *testing.T) {
-	files := tracked(t)
+	files := trackedFiles(t)
 	checked := 0
 	for _, f := range files {
 		if !strings.HasSuffix(f, ".md") || f == "CHANGELOG.md" {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(root(t), f))
+		text, err := os.ReadFile(filepath.Join(repoRoot(t), f))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +39,7 @@ func TestPathsInDocumentsExist(t *testing.T) {
 				continue // not a repository path
 			}
 			checked++
-			if _, err := os.Stat(filepath.Join(root(t), m[1]+m[2])); err != nil {
+			if _, err := os.Stat(filepath.Join(repoRoot(t), m[1]+m[2])); err != nil {
 				t.Errorf("%s mentions %s, which does not exist", f, m[1]+m[2])
 			}
 		}
@@ -53,11 +53,11 @@ func TestPathsInDocumentsExist(t *testing.T) {
 func TestLinksBetweenDocumentsResolve(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)#\s]+)(#[^)]*)?\)`)
 	checked := 0
-	for _, f := range tracked(t) {
+	for _, f := range trackedFiles(t) {
 		if !strings.HasSuffix(f, ".md") {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(root(t), f))
+		text, err := os.ReadFile(filepath.Join(repoRoot(t), f))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,7 +66,7 @@ func TestLinksBetweenDocumentsResolve(t *testing.T) {
 				continue
 			}
 			checked++
-			if _, err := os.Stat(filepath.Join(root(t), path.Dir(f), m[1])); err != nil {
+			if _, err := os.Stat(filepath.Join(repoRoot(t), path.Dir(f), m[1])); err != nil {
 				t.Errorf("%s links to %s, which does not exist", f, m[1])
 			}
 		}

@@ -20,11 +20,11 @@ var update = flag.Bool("update", false, "write FORMATS.md")
 // testdata/formats.tmpl and the source comments. After changing such a comment, run:
 //
 //	go test ./internal/tidy -run TestFormatsPage -update
-func TestFormatsPageMatchesTheComments(t *testing.T) {
+func TestFormatsPageMatchesComments(t *testing.T) {
 	page := template.New("formats.tmpl").Funcs(template.FuncMap{
-		"section": func(pkg, heading string) string { return markdown(packageSection(t, pkg, heading)) },
-		"comment": func(file, begins string) string { return markdown(commentOf(t, file, begins)) },
-		"numbers": func(file, kind string) []numbered { return numbersOf(t, file, kind) },
+		"section": func(pkg, heading string) string { return commentToMarkdown(packageSection(t, pkg, heading)) },
+		"comment": func(file, begins string) string { return commentToMarkdown(findComment(t, file, begins)) },
+		"numbers": func(file, kind string) []numberedConst { return constantsOfType(t, file, kind) },
 	})
 	page, err := page.ParseFiles("testdata/formats.tmpl")
 	if err != nil {
@@ -34,7 +34,7 @@ func TestFormatsPageMatchesTheComments(t *testing.T) {
 	if err := page.Execute(&want, nil); err != nil {
 		t.Fatal(err)
 	}
-	file := filepath.Join(root(t), "FORMATS.md")
+	file := filepath.Join(repoRoot(t), "FORMATS.md")
 	if *update {
 		if err := os.WriteFile(file, want.Bytes(), 0o644); err != nil { //nolint:gosec // a page of the manual
 			t.Fatal(err)
@@ -56,13 +56,13 @@ func TestFormatsPageMatchesTheComments(t *testing.T) {
 // the first heading.
 func packageSection(t *testing.T, pkg, heading string) string {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(root(t), pkg, "*.go"))
+	files, err := filepath.Glob(filepath.Join(repoRoot(t), pkg, "*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range files {
-		f := parsed(t, file)
-		if f.Doc == nil || testCode(file) {
+		f := parseFile(t, file)
+		if f.Doc == nil || isTestCode(file) {
 			continue
 		}
 		all := "\n# \n\n" + f.Doc.Text()
@@ -78,30 +78,30 @@ func packageSection(t *testing.T, pkg, heading string) string {
 }
 
 // findComment returns the comment in file that starts with prefix.
-func commentOf(t *testing.T, file, begins string) string {
+func findComment(t *testing.T, file, prefix string) string {
 	t.Helper()
-	for _, c := range parsed(t, filepath.Join(root(t), file)).Comments {
-		if text := c.Text(); strings.HasPrefix(text, begins) {
+	for _, c := range parseFile(t, filepath.Join(repoRoot(t), file)).Comments {
+		if text := c.Text(); strings.HasPrefix(text, prefix) {
 			return text
 		}
 	}
-	t.Fatalf("%s has no comment that begins with %q", file, begins)
+	t.Fatalf("%s has no comment that begins with %q", file, prefix)
 	return ""
 }
 
-type numbered struct{ Number, Name, Meaning string }
+type numberedConst struct{ Number, Name, Meaning string }
 
 // constantsOfType returns the constants of the given type in file, with their comments.
-func numbersOf(t *testing.T, file, kind string) (all []numbered) {
+func constantsOfType(t *testing.T, file, kind string) (all []numberedConst) {
 	t.Helper()
-	ast.Inspect(parsed(t, filepath.Join(root(t), file)), func(n ast.Node) bool {
+	ast.Inspect(parseFile(t, filepath.Join(repoRoot(t), file)), func(n ast.Node) bool {
 		v, ok := n.(*ast.ValueSpec)
 		if !ok {
 			return true
 		}
 		if of, ok := v.Type.(*ast.Ident); ok && of.Name == kind && len(v.Values) == 1 {
 			text := strings.Join(strings.Fields(v.Comment.Text()+" "+v.Doc.Text()), " ")
-			all = append(all, numbered{v.Values[0].(*ast.BasicLit).Value, strings.TrimPrefix(v.Names[0].Name, kind), text})
+			all = append(all, numberedConst{v.Values[0].(*ast.BasicLit).Value, strings.TrimPrefix(v.Names[0].Name, kind), text})
 		}
 		return false
 	})
@@ -111,7 +111,7 @@ func numbersOf(t *testing.T, file, kind string) (all []numbered) {
 	return all
 }
 
-func parsed(t *testing.T, file string) *ast.File {
+func parseFile(t *testing.T, file string) *ast.File {
 	t.Helper()
 	f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
@@ -122,7 +122,7 @@ func parsed(t *testing.T, file string) *ast.File {
 
 // commentToMarkdown converts a comment to Markdown. Indented lines become code blocks, and lists
 // are unindented.
-func markdown(text string) string {
+func commentToMarkdown(text string) string {
 	var out []string
 	code := false
 	for _, line := range strings.Split(strings.Trim(text, "\n"), "\n") {

@@ -13,7 +13,7 @@ import (
 
 // TestGeneratedCodeIsUpToDate regenerates the .pb.go files and compares them, ignoring the
 // generator versions.
-func TestGeneratedCodeMatchesItsSource(t *testing.T) {
+func TestGeneratedCodeIsUpToDate(t *testing.T) {
 	for _, tool := range []string{"protoc", "protoc-gen-go"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("%s is not installed", tool)
@@ -21,14 +21,14 @@ func TestGeneratedCodeMatchesItsSource(t *testing.T) {
 	}
 	versions := regexp.MustCompile(`(?m)^//.*protoc(-gen-go)? +v.*$`)
 	checked := 0
-	for _, f := range tracked(t) {
+	for _, f := range trackedFiles(t) {
 		if !strings.HasSuffix(f, ".proto") {
 			continue
 		}
 		checked++
 		into := t.TempDir()
 		cmd := exec.Command("protoc", "--proto_path=.", "--go_out="+into, "--go_opt=paths=source_relative", path.Base(f))
-		cmd.Dir = filepath.Join(root(t), path.Dir(f))
+		cmd.Dir = filepath.Join(repoRoot(t), path.Dir(f))
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("protoc %s: %v\n%s", f, err, out)
 			continue
@@ -38,7 +38,7 @@ func TestGeneratedCodeMatchesItsSource(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		have, err := os.ReadFile(filepath.Join(root(t), name))
+		have, err := os.ReadFile(filepath.Join(repoRoot(t), name))
 		if err != nil {
 			t.Fatal(err)
 		}

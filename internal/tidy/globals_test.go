@@ -9,7 +9,7 @@ import (
 
 // allowedGlobals lists the package variables that are neither errors nor tables, each with its
 // reason.
-func globals() map[string]string {
+func allowedGlobals() map[string]string {
 	return map[string]string{
 		"cmd/holdfast.version":        "the linker sets it",
 		"internal/buffer.quarantines": "it holds only memory, like a sync.Pool, and is empty in production",
@@ -20,8 +20,8 @@ func globals() map[string]string {
 // only be Err… sentinels, interface assertions, or tables that are built from literals and never
 // assigned to.
 func TestPackageVariablesAreErrorsOrTables(t *testing.T) {
-	packages := map[string][]*source{}
-	for _, s := range sources(t) {
+	packages := map[string][]*sourceFile{}
+	for _, s := range sourceFiles(t) {
 		if !s.test && !s.generated {
 			packages[s.dir] = append(packages[s.dir], s)
 		}
@@ -29,19 +29,19 @@ func TestPackageVariablesAreErrorsOrTables(t *testing.T) {
 	for dir, files := range packages {
 		written := writtenNames(files)
 		for _, s := range files {
-			for _, v := range variables(s) {
+			for _, v := range packageVariables(s) {
 				name := dir + "." + v.name
-				_, excused := globals()[name]
+				_, excused := allowedGlobals()[name]
 				why := ""
 				switch {
 				case excused, v.name == "_", strings.HasPrefix(v.name, "Err"), strings.HasPrefix(v.name, "err"):
 				case written[v.name]:
 					why = "is assigned to"
-				case v.value == nil && shared(v.typ), v.value != nil && !table(v.value):
+				case v.value == nil && isSyncType(v.typ), v.value != nil && !isConstantInitializer(v.value):
 					why = "is not a table"
 				}
 				if why != "" {
-					t.Errorf("%s: package variable %s %s; move it into a struct, or give a reason in allowedGlobals()", s.at(v.node), name, why)
+					t.Errorf("%s: package variable %s %s; move it into a struct, or give a reason in allowedGlobals()", s.position(v.node), name, why)
 				}
 			}
 		}
@@ -55,7 +55,7 @@ type variable struct {
 	value ast.Expr // nil if there is no initializer
 }
 
-func variables(s *source) []variable {
+func packageVariables(s *sourceFile) []variable {
 	var all []variable
 	for _, d := range s.file.Decls {
 		g, ok := d.(*ast.GenDecl)
@@ -78,14 +78,14 @@ func variables(s *source) []variable {
 
 // isConstantInitializer reports whether e yields an effectively constant value: a literal, or a
 // known call that builds a table from a literal.
-func table(e ast.Expr) bool {
+func isConstantInitializer(e ast.Expr) bool {
 	switch e := e.(type) {
 	case *ast.BasicLit, *ast.BinaryExpr:
 		return true
 	case *ast.CompositeLit:
-		return !shared(e.Type)
+		return !isSyncType(e.Type)
 	case *ast.UnaryExpr:
-		return table(e.X)
+		return isConstantInitializer(e.X)
 	case *ast.CallExpr:
 		switch name := exprString(e.Fun); {
 		case strings.HasPrefix(name, "regexp.MustCompile"), strings.HasPrefix(name, "crc32.MakeTable"), strings.HasPrefix(name, "crc64.MakeTable"),
@@ -101,7 +101,7 @@ func table(e ast.Expr) bool {
 
 // isSyncType reports whether typ is a mutable type from sync or atomic. sync.Pool is exempt,
 // because it holds only memory and works best when shared.
-func shared(typ ast.Expr) bool {
+func isSyncType(typ ast.Expr) bool {
 	name := exprString(typ)
 	return name != "sync.Pool" && (strings.HasPrefix(name, "sync.") || strings.HasPrefix(name, "atomic."))
 }
@@ -120,7 +120,7 @@ func exprString(e ast.Expr) string {
 
 // writtenNames returns the identifiers that the package assigns to, wholly or in part. It ignores
 // scopes, so a local variable with the same name also counts and should be renamed.
-func writtenNames(files []*source) map[string]bool {
+func writtenNames(files []*sourceFile) map[string]bool {
 	written := map[string]bool{}
 	note := func(e ast.Expr) {
 		for {

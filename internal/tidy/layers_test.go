@@ -49,11 +49,11 @@ func layers() [][]string {
 }
 
 // layerOf returns a directory's layer (0 is the top) and its matching entry.
-func place(dir string) (layer int, entry string) {
+func layerOf(dir string) (layer int, entry string) {
 	layer = -1
 	for i, l := range layers() {
 		for _, e := range l {
-			if under(dir, e) && len(e) > len(entry) {
+			if isUnder(dir, e) && len(e) > len(entry) {
 				layer, entry = i, e
 			}
 		}
@@ -62,23 +62,23 @@ func place(dir string) (layer int, entry string) {
 }
 
 // testOnlyPackages lists the packages that only tests may import.
-func testOnly() []string {
+func testOnlyPackages() []string {
 	return []string{"internal/browsertest", "internal/slowtest", "internal/sim", "internal/tidy", "internal/rpc/rpctest", "node/nodetest", "server/servertest", "identity/oidc/oidctest", "identity/sigv4/sigv4test"}
 }
 
 func TestPackagesImportOnlyLayersBelow(t *testing.T) {
 	arrows := 0
-	for _, s := range sources(t) {
-		layer, entry := place(s.dir)
+	for _, s := range sourceFiles(t) {
+		layer, entry := layerOf(s.dir)
 		if layer < 0 {
 			t.Errorf("%s: directory %s is in no layer; add it to layers()", s.path, s.dir)
 			continue
 		}
 		for _, imported := range s.imports() {
 			arrows++
-			to, toEntry := place(imported)
+			to, toEntry := layerOf(imported)
 			switch {
-			case !s.test && slices.ContainsFunc(testOnly(), func(d string) bool { return under(imported, d) }):
+			case !s.test && slices.ContainsFunc(testOnlyPackages(), func(d string) bool { return isUnder(imported, d) }):
 				t.Errorf("%s imports %s, which is for tests", s.path, imported)
 			case s.test:
 				// Tests may import from any layer.
@@ -94,18 +94,18 @@ func TestPackagesImportOnlyLayersBelow(t *testing.T) {
 }
 
 // importBan lists packages that part of this module must not import, and the reason.
-type ban struct {
+type importBan struct {
 	in     []string // directories
 	except []string // exempt subdirectories
 	pkgs   []string // import paths; a trailing slash matches all subpackages
 	why    string
 }
 
-func bans() []ban {
+func importBans() []importBan {
 	clockless := []string{"os", "net", "net/", "math/rand", "math/rand/v2"}
 	shards := []string{"holdfast/erasure", "holdfast/erasure/", "holdfast/node", "holdfast/node/"}
 	records := []string{"holdfast/meta/client", "holdfast/meta/fsm", "holdfast/meta/replica", "holdfast/meta/wire"}
-	return []ban{
+	return []importBan{
 		{in: []string{"meta/fsm"}, pkgs: append(clockless, "crypto/rand", "log/slog"), why: "fsm must be deterministic, so that all replicas reach the same state"},
 		{in: []string{"bucket"}, pkgs: []string{"os", "net", "net/http", "math/rand", "math/rand/v2", "crypto/rand", "log/slog"}, why: "bucket settings do no I/O and receive the time as an argument"},
 		{in: []string{"cluster/placement"}, pkgs: append(clockless, "crypto/rand", "log/slog"), why: "placement is a pure function"},
@@ -130,9 +130,9 @@ func bans() []ban {
 }
 
 func TestPurePackagesStayPure(t *testing.T) {
-	for _, s := range sources(t) {
-		for _, b := range bans() {
-			in := func(d string) bool { return under(s.dir, d) }
+	for _, s := range sourceFiles(t) {
+		for _, b := range importBans() {
+			in := func(d string) bool { return isUnder(s.dir, d) }
 			if s.test || !slices.ContainsFunc(b.in, in) || slices.ContainsFunc(b.except, in) {
 				continue
 			}

@@ -22,7 +22,7 @@ func longFiles() map[string]string {
 }
 
 func TestFilesStayShort(t *testing.T) {
-	for _, s := range sources(t) {
+	for _, s := range sourceFiles(t) {
 		limit := maxLines
 		if s.test {
 			limit = maxTestLines
@@ -38,18 +38,18 @@ func TestFilesStayShort(t *testing.T) {
 	}
 }
 
-func TestPackageNamesSayWhatIsInside(t *testing.T) {
+func TestNoGenericPackageNames(t *testing.T) {
 	empty := []string{"util", "utils", "common", "helper", "helpers", "types", "misc", "base", "lib", "shared"}
-	for _, s := range sources(t) {
+	for _, s := range sourceFiles(t) {
 		if name := s.file.Name.Name; slices.Contains(empty, strings.TrimSuffix(name, "_test")) {
 			t.Errorf("%s: package name %s is too generic", s.path, name)
 		}
 	}
 }
 
-func TestEveryPackageIsDescribed(t *testing.T) {
+func TestEveryPackageHasDocComment(t *testing.T) {
 	described, seen := map[string]bool{}, map[string]bool{}
-	for _, s := range sources(t) {
+	for _, s := range sourceFiles(t) {
 		if strings.HasSuffix(s.path, "_test.go") {
 			continue
 		}
@@ -66,25 +66,25 @@ func TestEveryPackageIsDescribed(t *testing.T) {
 }
 
 func TestNoInitFunctions(t *testing.T) {
-	for _, s := range sources(t) {
+	for _, s := range sourceFiles(t) {
 		if s.generated {
 			continue
 		}
 		for _, d := range s.file.Decls {
 			if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
-				t.Errorf("%s: init() is not allowed; put startup code in server/serve.go", s.at(f))
+				t.Errorf("%s: init() is not allowed; put startup code in server/serve.go", s.position(f))
 			}
 		}
 	}
 }
 
 // TestNoLocalPaths keeps paths from development machines out of the repository.
-func TestNoForeignPaths(t *testing.T) {
+func TestNoLocalPaths(t *testing.T) {
 	words := [][]byte{
 		[]byte("/" + "work/"), []byte("/" + "opt/peers"), []byte("/tmp/" + "contract"), []byte(".." + "/shared/"), []byte("/root" + "/"),
 	}
-	for _, f := range tracked(t) {
-		text, err := os.ReadFile(filepath.Join(root(t), f))
+	for _, f := range trackedFiles(t) {
+		text, err := os.ReadFile(filepath.Join(repoRoot(t), f))
 		if err != nil {
 			t.Fatal(err)
 		}

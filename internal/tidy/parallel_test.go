@@ -7,8 +7,8 @@ import (
 
 // Resource limits, goroutine counts and allocation counts are process-wide, so parallel tests must
 // not use them.
-func TestParallelTestsLeaveTheProcessAlone(t *testing.T) {
-	for _, s := range sources(t) {
+func TestParallelTestsAvoidProcessState(t *testing.T) {
+	for _, s := range sourceFiles(t) {
 		for _, decl := range s.file.Decls {
 			f, ok := decl.(*ast.FuncDecl)
 			if !ok || f.Body == nil || !mentions(f.Body, "Parallel") {

@@ -32,11 +32,11 @@ func TestPlainWords(t *testing.T) {
 	for p := range oddPhrases() {
 		patterns[p] = regexp.MustCompile(`(?i)` + p)
 	}
-	for _, f := range tracked(t) {
+	for _, f := range trackedFiles(t) {
 		if !strings.HasSuffix(f, ".go") && !strings.HasSuffix(f, ".md") || strings.HasSuffix(f, ".pb.go") || f == "internal/tidy/phrases_test.go" {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(root(t), f))
+		text, err := os.ReadFile(filepath.Join(repoRoot(t), f))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,14 +9,14 @@ import (
 // TestNoReuseOfClosedPorts finds functions that listen on port 0, close the listener and return its
 // address. Another connection could take that port before the server does. Use internal/ports
 // instead.
-func TestNoPortIsClosedAndUsedLater(t *testing.T) {
-	for _, s := range sources(t) {
+func TestNoReuseOfClosedPorts(t *testing.T) {
+	for _, s := range sourceFiles(t) {
 		for _, d := range s.file.Decls {
 			f, ok := d.(*ast.FuncDecl)
 			if !ok || f.Body == nil || f.Type.Results == nil {
 				continue
 			}
-			if l := listenerOnAnyPort(f.Body); l != "" && closesAtReturn(f.Body, l) {
+			if l := ephemeralListenerName(f.Body); l != "" && closesAtReturn(f.Body, l) {
 				t.Errorf("%s: %s returns the address of a port that it closes: use internal/ports", s.fset.Position(f.Pos()), f.Name.Name)
 			}
 		}
@@ -25,7 +25,7 @@ func TestNoPortIsClosedAndUsedLater(t *testing.T) {
 
 // ephemeralListenerName returns the name of the variable that body assigns a port 0 listener to, or
 // "".
-func listenerOnAnyPort(body *ast.BlockStmt) (name string) {
+func ephemeralListenerName(body *ast.BlockStmt) (name string) {
 	ast.Inspect(body, func(n ast.Node) bool {
 		a, ok := n.(*ast.AssignStmt)
 		if !ok || len(a.Rhs) != 1 {

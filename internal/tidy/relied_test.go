@@ -12,20 +12,20 @@ import (
 
 const (
 	badgerModule = "github.com/dgraph-io/badger/v4"
-	checksums    = "github.com/zeebo/xxh3"
+	xxh3Module   = "github.com/zeebo/xxh3"
 	goRuntime    = "" // the Go distribution's source
 )
 
 // assumption is a source line of a dependency whose undocumented behavior Holdfast relies on or
 // works around.
-type relied struct {
+type assumption struct {
 	module, file, line string
-	gone               string // what to check if the line disappears
+	advice             string // what to check if the line disappears
 }
 
 // assumptions must match the table in docs/decisions/badger.md.
-func reliances() []relied {
-	return []relied{
+func assumptions() []assumption {
+	return []assumption{
 		{badgerModule, "levels.go", "defer inflightBuilders.Done(err)",
 			"Badger may now report a table that a compaction could not write: if so, remove balance, manifest and the counting from node/drive/kv/compactions.go"},
 		{badgerModule, "levels.go", `"Ignoring table %s"`,
@@ -56,26 +56,26 @@ func reliances() []relied {
 			"Badger may now undo a failed update of its manifest: if so, remove node/drive/kv/manifestrepair.go"},
 		{badgerModule, "value.go", "InitDiscardStats(vlog.opt)\n\ty.Check(err)",
 			"Badger may now return an error if it cannot create DISCARD: if so, remove createDiscardFile in node/drive"},
-		{checksums, "accum_stubs_amd64.go", "hasAVX512 = cpuid.CPU.Has(cpuid.AVX512F)",
+		{xxh3Module, "accum_stubs_amd64.go", "hasAVX512 = cpuid.CPU.Has(cpuid.AVX512F)",
 			"the checksum library may now have an option to do without AVX-512: see cmd/holdfast/vector_amd64.go"},
 		{goRuntime, "src/runtime/proc.go", "newm(sysmon, nil, -1)",
 			"the runtime may start its monitor thread in another way: see monitorThread in server/runtime.go"},
 	}
 }
 
-func TestLibrariesAreAsReliedOn(t *testing.T) {
-	for _, r := range append(reliances(), messages(t)...) {
-		if text := foreign(t, r.module, r.file); !strings.Contains(text, r.line) {
-			t.Errorf("%s of %s no longer has the line\n\t%s\n%s.\nThen update docs/decisions/badger.md and assumptions() in this test.", r.file, r.module, r.line, r.gone)
+func TestDependencyAssumptionsHold(t *testing.T) {
+	for _, r := range append(assumptions(), badgerLogAssumptions(t)...) {
+		if text := readModuleFile(t, r.module, r.file); !strings.Contains(text, r.line) {
+			t.Errorf("%s of %s no longer has the line\n\t%s\n%s.\nThen update docs/decisions/badger.md and assumptions() in this test.", r.file, r.module, r.line, r.advice)
 		}
 	}
 }
 
 // badgerLogAssumptions returns the Badger log messages that package kv reacts to.
-func messages(t *testing.T) (list []relied) {
+func badgerLogAssumptions(t *testing.T) (list []assumption) {
 	t.Helper()
 	const path = "node/drive/kv/compactions.go"
-	text, err := os.ReadFile(filepath.Join(root(t), path))
+	text, err := os.ReadFile(filepath.Join(repoRoot(t), path))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func messages(t *testing.T) (list []relied) {
 		if strings.Contains(string(m[1]), "memtable") {
 			file = "db.go"
 		}
-		list = append(list, relied{badgerModule, file, string(m[1]),
+		list = append(list, assumption{badgerModule, file, string(m[1]),
 			"Badger has reworded a message that " + path + " reacts to: check when it is logged and with which arguments"})
 	}
 	if len(list) == 0 {
@@ -94,14 +94,14 @@ func messages(t *testing.T) (list []relied) {
 }
 
 // readModuleFile returns a file of a module at the version required by go.mod.
-func foreign(t *testing.T, module, file string) string {
+func readModuleFile(t *testing.T, module, file string) string {
 	t.Helper()
 	args := []string{"list", "-m", "-f", "{{.Dir}}", module}
 	if module == goRuntime {
 		args = []string{"env", "GOROOT"}
 	}
 	cmd := exec.Command("go", args...)
-	cmd.Dir = root(t)
+	cmd.Dir = repoRoot(t)
 	dir, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("go %s: %v", strings.Join(args, " "), err)

@@ -14,7 +14,7 @@ import (
 )
 
 // repoRoot returns the repository's root directory.
-func root(t *testing.T) string {
+func repoRoot(t *testing.T) string {
 	t.Helper()
 	dir, err := os.Getwd()
 	if err != nil {
@@ -33,9 +33,9 @@ func root(t *testing.T) string {
 
 // trackedFiles returns the slash-separated relative paths of the files that git tracks, or of all
 // files if git is unavailable.
-func tracked(t *testing.T) []string {
+func trackedFiles(t *testing.T) []string {
 	t.Helper()
-	dir := root(t)
+	dir := repoRoot(t)
 	var files []string
 	cmd := exec.Command("git", "ls-files", "-z")
 	cmd.Dir = dir
@@ -70,7 +70,7 @@ func tracked(t *testing.T) []string {
 }
 
 // sourceFile is a parsed Go file.
-type source struct {
+type sourceFile struct {
 	path      string // relative to the repository root
 	dir       string // package directory, such as "meta/fsm"
 	test      bool
@@ -81,29 +81,29 @@ type source struct {
 }
 
 // position returns the file and line of n.
-func (s *source) at(n ast.Node) string {
+func (s *sourceFile) position(n ast.Node) string {
 	p := s.fset.Position(n.Pos())
 	return s.path + ":" + strconv.Itoa(p.Line)
 }
 
 // cachedSources caches the result of sourceFiles.
-var repository []*source
+var cachedSources []*sourceFile
 
 // sourceFiles returns the repository's parsed Go files.
-func sources(t *testing.T) []*source {
+func sourceFiles(t *testing.T) []*sourceFile {
 	t.Helper()
-	if repository == nil {
-		repository = parse(t)
+	if cachedSources == nil {
+		cachedSources = parseRepository(t)
 	}
-	return repository
+	return cachedSources
 }
 
-func parse(t *testing.T) []*source {
+func parseRepository(t *testing.T) []*sourceFile {
 	t.Helper()
-	dir := root(t)
-	var all []*source
+	dir := repoRoot(t)
+	var all []*sourceFile
 	fset := token.NewFileSet()
-	for _, f := range tracked(t) {
+	for _, f := range trackedFiles(t) {
 		if !strings.HasSuffix(f, ".go") || strings.Contains(f, "/testdata/") {
 			continue
 		}
@@ -111,7 +111,7 @@ func parse(t *testing.T) []*source {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := &source{path: f, dir: path.Dir(f), test: testCode(f), fset: fset}
+		s := &sourceFile{path: f, dir: path.Dir(f), test: isTestCode(f), fset: fset}
 		if s.file, err = parser.ParseFile(s.fset, f, text, parser.ParseComments|parser.SkipObjectResolution); err != nil {
 			t.Fatal(err)
 		}
@@ -127,12 +127,12 @@ func parse(t *testing.T) []*source {
 
 // isTestCode reports whether f is a test file or belongs to a test helper package, such as
 // nodetest.
-func testCode(f string) bool {
+func isTestCode(f string) bool {
 	return strings.HasSuffix(f, "_test.go") || strings.HasSuffix(path.Dir(f), "test")
 }
 
 // imports lists a file's imports of this module, without the module's name.
-func (s *source) imports() []string {
+func (s *sourceFile) imports() []string {
 	var all []string
 	for _, i := range s.file.Imports {
 		if p, ours := strings.CutPrefix(strings.Trim(i.Path.Value, `"`), "holdfast/"); ours {
@@ -143,4 +143,4 @@ func (s *source) imports() []string {
 }
 
 // isUnder reports whether dir is tree or one of its subdirectories.
-func under(dir, tree string) bool { return dir == tree || strings.HasPrefix(dir, tree+"/") }
+func isUnder(dir, tree string) bool { return dir == tree || strings.HasPrefix(dir, tree+"/") }

@@ -15,7 +15,7 @@ import (
 
 // allowedUnreachable lists code that no program reaches but that is kept, each with its reason. A
 // key is a package or one of its declarations: "seal", "seal.Context" or "seal.Context.Header".
-func uncalled() map[string]string {
+func allowedUnreachable() map[string]string {
 	const rebuilt = "being removed"
 	return map[string]string{
 		"api/intake.Intake.InUse": "API tests check that memory is released",
@@ -29,7 +29,7 @@ func uncalled() map[string]string {
 
 // externallyCalledMethods lists methods that the standard library or another module calls through
 // an interface.
-func calledByOthers() []string {
+func externallyCalledMethods() []string {
 	return []string{"Debugf", "GoString", "Infof", "LogValue", "MarshalJSON", "MarshalText", "Warningf"}
 }
 
@@ -37,21 +37,21 @@ func calledByOthers() []string {
 // scripts. Code that only tests call belongs in a test file or test package. Unused code must be
 // deleted.
 func TestCodeHasCallersOutsideTests(t *testing.T) {
-	c := newCallers(t)
-	excused := uncalled()
+	c := newCallGraph(t)
+	excused := allowedUnreachable()
 	for _, d := range c.decls {
 		if c.live[d.object] || d.source.generated {
 			continue
 		}
 		found := false
-		for name := d.name; name != "."; name = parent(name) {
-			if _, ok := uncalled()[name]; ok {
+		for name := d.name; name != "."; name = parentName(name) {
+			if _, ok := allowedUnreachable()[name]; ok {
 				found = true
 				delete(excused, name)
 			}
 		}
 		if !found {
-			t.Errorf("%s: no program reaches %s: delete it, move it to the tests, or give a reason in allowedUnreachable()", d.source.at(d.node), d.name)
+			t.Errorf("%s: no program reaches %s: delete it, move it to the tests, or give a reason in allowedUnreachable()", d.source.position(d.node), d.name)
 		}
 	}
 	for name := range excused {
@@ -61,7 +61,7 @@ func TestCodeHasCallersOutsideTests(t *testing.T) {
 
 // parentName removes the last element of name, giving the type of a method or the package of a
 // type.
-func parent(name string) string {
+func parentName(name string) string {
 	if i := strings.LastIndexByte(name, '.'); i > strings.LastIndexByte(name, '/') {
 		return name[:i]
 	}
@@ -69,40 +69,40 @@ func parent(name string) string {
 }
 
 // declaration is a function, method, type, constant or variable of a package.
-type declared struct {
+type declaration struct {
 	name   string
 	object types.Object
 	node   ast.Node
-	source *source
+	source *sourceFile
 	recv   types.Object // receiver type, for methods
 }
 
 // callGraph records which declarations use which. For speed, it type-checks only this module. Uses
 // that depend on types of other modules are known only by name, and match every declaration with
 // that name.
-type callers struct {
-	files   map[string][]*source // by directory
+type callGraph struct {
+	files   map[string][]*sourceFile // by directory
 	checked map[string]*types.Package
 	info    *types.Info
-	decls   []declared
+	decls   []declaration
 	uses    map[types.Object][]types.Object
 	unknown map[types.Object][]string // names that the type checker could not resolve
 	live    map[types.Object]bool
 	named   map[string]bool // names that live code calls through an interface or that are unresolved
 }
 
-func newCallers(t *testing.T) *callers {
-	c := &callers{
-		files: map[string][]*source{}, checked: map[string]*types.Package{},
+func newCallGraph(t *testing.T) *callGraph {
+	c := &callGraph{
+		files: map[string][]*sourceFile{}, checked: map[string]*types.Package{},
 		info: &types.Info{Uses: map[*ast.Ident]types.Object{}, Defs: map[*ast.Ident]types.Object{}},
 		uses: map[types.Object][]types.Object{}, unknown: map[types.Object][]string{}, live: map[types.Object]bool{}, named: map[string]bool{},
 	}
-	for _, s := range sources(t) {
-		built, err := build.Default.MatchFile(filepath.Join(root(t), s.dir), path.Base(s.path))
+	for _, s := range sourceFiles(t) {
+		built, err := build.Default.MatchFile(filepath.Join(repoRoot(t), s.dir), path.Base(s.path))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if built && !s.test && !slices.ContainsFunc(testOnly(), func(d string) bool { return under(s.dir, d) }) {
+		if built && !s.test && !slices.ContainsFunc(testOnlyPackages(), func(d string) bool { return isUnder(s.dir, d) }) {
 			c.files[s.dir] = append(c.files[s.dir], s)
 		}
 	}
@@ -112,16 +112,16 @@ func newCallers(t *testing.T) *callers {
 	var mains []types.Object
 	for _, files := range c.files {
 		for _, s := range files {
-			mains = append(mains, c.declarations(s)...)
+			mains = append(mains, c.addDeclarations(s)...)
 		}
 	}
 	if len(mains) == 0 {
 		t.Fatal("no main function was found")
 	}
 	for _, m := range mains {
-		c.mark(m)
+		c.markLive(m)
 	}
-	for _, m := range calledByOthers() {
+	for _, m := range externallyCalledMethods() {
 		c.named[m] = true
 	}
 	for n := -1; n != len(c.live); {
@@ -130,7 +130,7 @@ func newCallers(t *testing.T) *callers {
 			// Unexported types usually exist to implement an interface.
 			called := c.named[d.object.Name()] || d.recv != nil && !d.recv.Exported()
 			if called && (d.recv == nil || c.live[d.recv]) {
-				c.mark(d.object)
+				c.markLive(d.object)
 			}
 		}
 	}
@@ -138,14 +138,14 @@ func newCallers(t *testing.T) *callers {
 }
 
 // Import implements types.Importer.
-func (c *callers) Import(name string) (*types.Package, error) {
+func (c *callGraph) Import(name string) (*types.Package, error) {
 	if dir, ours := strings.CutPrefix(name, "holdfast/"); ours {
 		return c.check(dir), nil
 	}
 	return nil, errors.New("another module")
 }
 
-func (c *callers) check(dir string) *types.Package {
+func (c *callGraph) check(dir string) *types.Package {
 	if c.checked[dir] == nil && len(c.files[dir]) > 0 {
 		var files []*ast.File
 		for _, s := range c.files[dir] {
@@ -159,7 +159,7 @@ func (c *callers) check(dir string) *types.Package {
 
 // addDeclarations records the declarations of a file and their uses, and returns its main function,
 // if any.
-func (c *callers) declarations(s *source) (mains []types.Object) {
+func (c *callGraph) addDeclarations(s *sourceFile) (mains []types.Object) {
 	add := func(id *ast.Ident, n ast.Node, recv types.Object) {
 		o := c.info.Defs[id]
 		if o == nil || id.Name == "_" {
@@ -169,8 +169,8 @@ func (c *callers) declarations(s *source) (mains []types.Object) {
 		if recv != nil {
 			name = s.dir + "." + recv.Name() + "." + id.Name
 		}
-		c.decls = append(c.decls, declared{name: name, object: o, node: n, source: s, recv: recv})
-		c.note(o, n)
+		c.decls = append(c.decls, declaration{name: name, object: o, node: n, source: s, recv: recv})
+		c.recordUses(o, n)
 	}
 	for _, d := range s.file.Decls {
 		switch d := d.(type) {
@@ -208,7 +208,7 @@ func mentions(n ast.Node, name string) (found bool) {
 }
 
 // receiver returns the receiver type of a method, or nil for a function.
-func (c *callers) receiver(f *ast.FuncDecl) types.Object {
+func (c *callGraph) receiver(f *ast.FuncDecl) types.Object {
 	if f.Recv == nil {
 		return nil
 	}
@@ -223,7 +223,7 @@ func (c *callers) receiver(f *ast.FuncDecl) types.Object {
 }
 
 // recordUses records the objects that a declaration references.
-func (c *callers) note(from types.Object, n ast.Node) {
+func (c *callGraph) recordUses(from types.Object, n ast.Node) {
 	ast.Inspect(n, func(n ast.Node) bool {
 		id, ok := n.(*ast.Ident)
 		if !ok {
@@ -243,7 +243,7 @@ func (c *callers) note(from types.Object, n ast.Node) {
 }
 
 // markLive marks o and everything that it uses as reachable.
-func (c *callers) mark(o types.Object) {
+func (c *callGraph) markLive(o types.Object) {
 	if c.live[o] {
 		return
 	}
@@ -252,7 +252,7 @@ func (c *callers) mark(o types.Object) {
 		c.named[f.Name()] = true
 	}
 	for _, u := range c.uses[o] {
-		c.mark(u)
+		c.markLive(u)
 	}
 	for _, m := range c.unknown[o] {
 		c.named[m] = true

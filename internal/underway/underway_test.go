@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-func TestWaitCoversWorkThatBeginsMeanwhile(t *testing.T) {
+func TestWaitIncludesWorkStartedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var c Count
+		var c Counter
 		c.Wait()
 		began := time.Now()
 		c.Go(func() {

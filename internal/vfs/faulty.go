@@ -24,7 +24,7 @@ const (
 	OpSyncDir
 	OpLock
 	OpSpace
-	ops
+	numOps
 )
 
 // Call describes a pending call: the Nth call of its Op, counting from 1, on Path.
@@ -56,7 +56,7 @@ type Faulty struct {
 	FS
 	mu     sync.Mutex
 	decide func(Call) Fault
-	counts [ops]int
+	counts [numOps]int
 }
 
 var _ FS = (*Faulty)(nil)
@@ -67,10 +67,10 @@ func NewFaulty(inner FS, decide func(Call) Fault) *Faulty {
 }
 
 // SetFaults replaces the callback and resets the call counts.
-func (f *Faulty) Decide(decide func(Call) Fault) {
+func (f *Faulty) SetFaults(decide func(Call) Fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.decide, f.counts = decide, [ops]int{}
+	f.decide, f.counts = decide, [numOps]int{}
 }
 
 // Count returns the number of calls of op since the last SetFaults.
@@ -80,15 +80,15 @@ func (f *Faulty) Count(op Op) int {
 	return f.counts[op]
 }
 
-func (f *Faulty) ask(op Op, path string, off int64, n int) Fault {
-	fault := f.choose(op, path, off, n)
+func (f *Faulty) nextFault(op Op, path string, off int64, n int) Fault {
+	fault := f.chooseFault(op, path, off, n)
 	if fault.Hang != nil {
 		<-fault.Hang
 	}
 	return fault
 }
 
-func (f *Faulty) choose(op Op, path string, off int64, n int) Fault {
+func (f *Faulty) chooseFault(op Op, path string, off int64, n int) Fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.counts[op]++
@@ -99,8 +99,8 @@ func (f *Faulty) choose(op Op, path string, off int64, n int) Fault {
 }
 
 // callOrFail runs an operation that returns only an error, unless a fault is injected.
-func (f *Faulty) do(op Op, path string, call func() error) error {
-	switch fault := f.ask(op, path, 0, 0); {
+func (f *Faulty) callOrFail(op Op, path string, call func() error) error {
+	switch fault := f.nextFault(op, path, 0, 0); {
 	case fault.Err != nil:
 		return fault.Err
 	case fault.Lie:
@@ -111,7 +111,7 @@ func (f *Faulty) do(op Op, path string, call func() error) error {
 
 // OpenFile implements FS.
 func (f *Faulty) OpenFile(path string, flag int, perm fs.FileMode) (File, error) {
-	if fault := f.ask(OpOpen, path, 0, 0); fault.Err != nil {
+	if fault := f.nextFault(OpOpen, path, 0, 0); fault.Err != nil {
 		return nil, fault.Err
 	}
 	file, err := f.FS.OpenFile(path, flag, perm)
@@ -123,22 +123,22 @@ func (f *Faulty) OpenFile(path string, flag int, perm fs.FileMode) (File, error)
 
 // Rename implements FS.
 func (f *Faulty) Rename(from, to string) error {
-	return f.do(OpRename, from, func() error { return f.FS.Rename(from, to) })
+	return f.callOrFail(OpRename, from, func() error { return f.FS.Rename(from, to) })
 }
 
 // Remove implements FS.
 func (f *Faulty) Remove(path string) error {
-	return f.do(OpRemove, path, func() error { return f.FS.Remove(path) })
+	return f.callOrFail(OpRemove, path, func() error { return f.FS.Remove(path) })
 }
 
 // MkdirAll implements FS.
 func (f *Faulty) MkdirAll(path string, perm fs.FileMode) error {
-	return f.do(OpMkdir, path, func() error { return f.FS.MkdirAll(path, perm) })
+	return f.callOrFail(OpMkdir, path, func() error { return f.FS.MkdirAll(path, perm) })
 }
 
 // ReadDir implements FS.
 func (f *Faulty) ReadDir(path string) ([]fs.DirEntry, error) {
-	if fault := f.ask(OpReadDir, path, 0, 0); fault.Err != nil {
+	if fault := f.nextFault(OpReadDir, path, 0, 0); fault.Err != nil {
 		return nil, fault.Err
 	}
 	return f.FS.ReadDir(path)
@@ -146,7 +146,7 @@ func (f *Faulty) ReadDir(path string) ([]fs.DirEntry, error) {
 
 // Stat implements FS.
 func (f *Faulty) Stat(path string) (fs.FileInfo, error) {
-	if fault := f.ask(OpStat, path, 0, 0); fault.Err != nil {
+	if fault := f.nextFault(OpStat, path, 0, 0); fault.Err != nil {
 		return nil, fault.Err
 	}
 	return f.FS.Stat(path)
@@ -154,12 +154,12 @@ func (f *Faulty) Stat(path string) (fs.FileInfo, error) {
 
 // SyncDir implements FS.
 func (f *Faulty) SyncDir(path string) error {
-	return f.do(OpSyncDir, path, func() error { return f.FS.SyncDir(path) })
+	return f.callOrFail(OpSyncDir, path, func() error { return f.FS.SyncDir(path) })
 }
 
 // Lock implements FS.
 func (f *Faulty) Lock(path string) (io.Closer, error) {
-	if fault := f.ask(OpLock, path, 0, 0); fault.Err != nil {
+	if fault := f.nextFault(OpLock, path, 0, 0); fault.Err != nil {
 		return nil, fault.Err
 	}
 	return f.FS.Lock(path)
@@ -167,7 +167,7 @@ func (f *Faulty) Lock(path string) (io.Closer, error) {
 
 // Space implements FS.
 func (f *Faulty) Space(path string) (Space, error) {
-	fault := f.ask(OpSpace, path, 0, 0)
+	fault := f.nextFault(OpSpace, path, 0, 0)
 	if fault.Err != nil {
 		return Space{}, fault.Err
 	}
@@ -184,20 +184,20 @@ type faultyFile struct {
 }
 
 func (f *faultyFile) ReadAt(p []byte, off int64) (int, error) {
-	if fault := f.fs.ask(OpRead, f.path, off, len(p)); fault.Err != nil {
+	if fault := f.fs.nextFault(OpRead, f.path, off, len(p)); fault.Err != nil {
 		return 0, fault.Err
 	}
 	return f.File.ReadAt(p, off)
 }
 
 func (f *faultyFile) ReadVec(bufs [][]byte, off int64) (int64, error) {
-	if fault := f.fs.ask(OpRead, f.path, off, total(bufs)); fault.Err != nil {
+	if fault := f.fs.nextFault(OpRead, f.path, off, totalLen(bufs)); fault.Err != nil {
 		return 0, fault.Err
 	}
 	return f.File.ReadVec(bufs, off)
 }
 
-func total(bufs [][]byte) int {
+func totalLen(bufs [][]byte) int {
 	n := 0
 	for _, b := range bufs {
 		n += len(b)
@@ -211,18 +211,18 @@ func (f *faultyFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (f *faultyFile) WriteVec(bufs [][]byte, off int64) (int64, error) {
-	size := total(bufs)
-	fault := f.fs.ask(OpWrite, f.path, off, size)
+	size := totalLen(bufs)
+	fault := f.fs.nextFault(OpWrite, f.path, off, size)
 	switch {
 	case fault.Err != nil:
-		return f.short(bufs, off, fault), fault.Err
+		return f.shortWrite(bufs, off, fault), fault.Err
 	case fault.Lie:
 		return int64(size), nil
 	}
 	return f.File.WriteVec(bufs, off)
 }
 
-func (f *faultyFile) short(bufs [][]byte, off int64, fault Fault) int64 {
+func (f *faultyFile) shortWrite(bufs [][]byte, off int64, fault Fault) int64 {
 	var done int64
 	for _, b := range bufs {
 		b = b[:min(len(b), max(0, fault.Short-int(done)))]
@@ -238,8 +238,8 @@ func (f *faultyFile) short(bufs [][]byte, off int64, fault Fault) int64 {
 	return done
 }
 
-func (f *faultyFile) Sync() error { return f.fs.do(OpSync, f.path, f.File.Sync) }
+func (f *faultyFile) Sync() error { return f.fs.callOrFail(OpSync, f.path, f.File.Sync) }
 
 func (f *faultyFile) Truncate(size int64) error {
-	return f.fs.do(OpTruncate, f.path, func() error { return f.File.Truncate(size) })
+	return f.fs.callOrFail(OpTruncate, f.path, func() error { return f.File.Truncate(size) })
 }

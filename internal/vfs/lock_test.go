@@ -10,7 +10,7 @@ import (
 )
 
 // Close must release the lock even if a child process shares the descriptor.
-func TestALockEndsWhenItIsClosed(t *testing.T) {
+func TestCloseReleasesLock(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lock")
 	lock, err := vfs.OS{}.Lock(path)
 	if err != nil {

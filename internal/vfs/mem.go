@@ -16,7 +16,7 @@ import (
 
 // sectorSize is the unit of atomic writes. After a power failure, a sector is entirely old or
 // entirely new.
-const sector = 512
+const sectorSize = 512
 
 // Mem is an in-memory file system that can simulate a power failure.
 type Mem struct {
@@ -114,8 +114,8 @@ func (i *memInode) crash(r *rand.Rand) *memInode {
 	}
 	slices.Sort(sectors)
 	for _, s := range sectors {
-		if from := int(s * sector); r.IntN(2) == 0 && from < len(data) && from < len(i.data) {
-			copy(data[from:], i.data[from:min(from+sector, len(i.data))])
+		if from := int(s * sectorSize); r.IntN(2) == 0 && from < len(data) && from < len(i.data) {
+			copy(data[from:], i.data[from:min(from+sectorSize, len(i.data))])
 		}
 	}
 	return &memInode{data: data, synced: slices.Clone(data), dirty: map[int64]struct{}{}}
@@ -130,7 +130,7 @@ func resize(b []byte, n int) []byte {
 }
 
 // lookupParent returns the parent directory and the base name of path.
-func (m *Mem) split(op, path string) (*memDir, string, error) {
+func (m *Mem) lookupParent(op, path string) (*memDir, string, error) {
 	path = filepath.Clean(path)
 	d := m.dirs[filepath.Dir(path)]
 	if d == nil {
@@ -143,7 +143,7 @@ func (m *Mem) split(op, path string) (*memDir, string, error) {
 func (m *Mem) OpenFile(path string, flag int, _ fs.FileMode) (File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	d, name, err := m.split("open", path)
+	d, name, err := m.lookupParent("open", path)
 	if err != nil {
 		return nil, err
 	}
@@ -176,11 +176,11 @@ func (m *Mem) Rename(from, to string) error {
 		}
 		return nil
 	}
-	d, name, err := m.split("rename", from)
+	d, name, err := m.lookupParent("rename", from)
 	if err != nil {
 		return err
 	}
-	e, toName, err := m.split("rename", to)
+	e, toName, err := m.lookupParent("rename", to)
 	if err != nil {
 		return err
 	}
@@ -196,7 +196,7 @@ func (m *Mem) Rename(from, to string) error {
 func (m *Mem) Remove(path string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	d, name, err := m.split("remove", path)
+	d, name, err := m.lookupParent("remove", path)
 	if err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (m *Mem) Stat(path string) (fs.FileInfo, error) {
 	if m.dirs[path] != nil {
 		return memInfo{filepath.Base(path), 0, fs.ModeDir}, nil
 	}
-	d, name, err := m.split("stat", path)
+	d, name, err := m.lookupParent("stat", path)
 	if err != nil {
 		return nil, err
 	}
@@ -310,13 +310,13 @@ func (i *memInode) size() int64 {
 func (i *memInode) truncate(n int64) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.touch(min(n, int64(len(i.data))), max(n, int64(len(i.data))))
+	i.markDirty(min(n, int64(len(i.data))), max(n, int64(len(i.data))))
 	i.data = resize(i.data, int(n))
 }
 
 // markDirty marks the sectors that overlap [from, to) as unsynced.
-func (i *memInode) touch(from, to int64) {
-	for s := from / sector; s*sector < to; s++ {
+func (i *memInode) markDirty(from, to int64) {
+	for s := from / sectorSize; s*sectorSize < to; s++ {
 		i.dirty[s] = struct{}{}
 	}
 }
@@ -346,10 +346,10 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	}
 	end := off + int64(len(p))
 	if end > int64(len(i.data)) {
-		i.touch(int64(len(i.data)), end)
+		i.markDirty(int64(len(i.data)), end)
 		i.data = resize(i.data, int(end))
 	}
-	i.touch(off, end)
+	i.markDirty(off, end)
 	return copy(i.data[off:], p), nil
 }
 
@@ -381,8 +381,8 @@ func (f *memFile) Sync() error {
 	defer i.mu.Unlock()
 	i.synced = resize(i.synced, len(i.data))
 	for s := range i.dirty {
-		if from := int(s * sector); from < len(i.data) {
-			copy(i.synced[from:], i.data[from:min(from+sector, len(i.data))])
+		if from := int(s * sectorSize); from < len(i.data) {
+			copy(i.synced[from:], i.data[from:min(from+sectorSize, len(i.data))])
 		}
 	}
 	clear(i.dirty)

@@ -57,7 +57,7 @@ func (OS) Stat(path string) (fs.FileInfo, error) { return os.Stat(path) }
 // of file descriptors.
 func (OS) SyncDir(path string) error {
 	var d *os.File
-	err := Patiently(func() (err error) {
+	err := RetryOpen(func() (err error) {
 		d, err = os.Open(path)
 		return err
 	})
@@ -81,15 +81,15 @@ func (OS) Lock(path string) (io.Closer, error) {
 		}
 		return nil, fmt.Errorf("vfs: lock %s: %w", path, err)
 	}
-	return held{f}, nil
+	return fileLock{f}, nil
 }
 
 // fileLock is a locked file. Closing the file does not suffice to unlock it, because a child
 // process that is starting may briefly share the descriptor.
-type held struct{ *os.File }
+type fileLock struct{ *os.File }
 
 // Close implements io.Closer.
-func (h held) Close() error {
+func (h fileLock) Close() error {
 	return errors.Join(unix.Flock(int(h.Fd()), unix.LOCK_UN), h.File.Close())
 }
 
@@ -99,15 +99,15 @@ func (OS) Space(path string) (Space, error) {
 	if err := unix.Statfs(path, &s); err != nil {
 		return Space{}, fmt.Errorf("vfs: statfs %s: %w", path, err)
 	}
-	room := spaceOf(&s)
+	space := spaceFromStatfs(&s)
 	var at unix.Stat_t
 	if err := unix.Stat(path, &at); err == nil {
-		room.Device = uint64(at.Dev) //nolint:unconvert // its type differs by system
+		space.Device = uint64(at.Dev) //nolint:unconvert // its type differs by system
 	}
-	return room, nil
+	return space, nil
 }
 
-func spaceOf(s *unix.Statfs_t) Space {
+func spaceFromStatfs(s *unix.Statfs_t) Space {
 	size := blockSize(s)
 	return Space{Total: int64(s.Blocks) * size, Free: int64(s.Bavail) * size}
 }

@@ -12,7 +12,7 @@ import (
 const (
 	directFlag = unix.O_DIRECT
 	// maxIovecs is IOV_MAX, the maximum number of buffers per system call.
-	vecMax = 1024
+	maxIovecs = 1024
 )
 
 // blockSize returns the unit of the statfs block counts in bytes. Bsize is only the preferred
@@ -38,9 +38,9 @@ func datasync(f *os.File) error {
 
 func writeVec(f *os.File, bufs [][]byte, off int64) (int64, error) {
 	var total int64
-	left := make([][]byte, 0, min(len(bufs), vecMax))
+	left := make([][]byte, 0, min(len(bufs), maxIovecs))
 	for len(bufs) > 0 {
-		left = append(left[:0], bufs[:min(len(bufs), vecMax)]...)
+		left = append(left[:0], bufs[:min(len(bufs), maxIovecs)]...)
 		bufs = bufs[len(left):]
 		for len(left) > 0 {
 			n, err := unix.Pwritev(int(f.Fd()), left, off+total)
@@ -51,7 +51,7 @@ func writeVec(f *os.File, bufs [][]byte, off int64) (int64, error) {
 				return total, fmt.Errorf("vfs: pwritev %s: %w", f.Name(), err)
 			}
 			total += int64(n)
-			left = skip(left, n)
+			left = advanceBuffers(left, n)
 		}
 	}
 	return total, nil
@@ -60,8 +60,8 @@ func writeVec(f *os.File, bufs [][]byte, off int64) (int64, error) {
 func readVec(f *os.File, bufs [][]byte, off int64) (int64, error) {
 	var total int64
 	left := append(make([][]byte, 0, len(bufs)), bufs...)
-	for left = skip(left, 0); len(left) > 0; {
-		n, err := unix.Preadv(int(f.Fd()), left[:min(len(left), vecMax)], off+total)
+	for left = advanceBuffers(left, 0); len(left) > 0; {
+		n, err := unix.Preadv(int(f.Fd()), left[:min(len(left), maxIovecs)], off+total)
 		if err == syscall.EINTR {
 			continue
 		}
@@ -72,13 +72,13 @@ func readVec(f *os.File, bufs [][]byte, off int64) (int64, error) {
 			return total, io.EOF
 		}
 		total += int64(n)
-		left = skip(left, n)
+		left = advanceBuffers(left, n)
 	}
 	return total, nil
 }
 
 // advanceBuffers drops the first n bytes of bufs, and any empty buffers that follow.
-func skip(bufs [][]byte, n int) [][]byte {
+func advanceBuffers(bufs [][]byte, n int) [][]byte {
 	for len(bufs) > 0 && n >= len(bufs[0]) {
 		n -= len(bufs[0])
 		bufs = bufs[1:]

@@ -9,7 +9,7 @@ import (
 
 // ReplaceFile atomically and durably writes a small file, creating dir if necessary.
 func ReplaceFile(fsys FS, dir, name string, content []byte) error {
-	if err := makeDir(fsys, dir); err != nil {
+	if err := mkdirAllSync(fsys, dir); err != nil {
 		return err
 	}
 	path := filepath.Join(dir, name)
@@ -34,12 +34,12 @@ func ReplaceFile(fsys FS, dir, name string, content []byte) error {
 }
 
 // mkdirAllSync creates dir and any missing parents, and syncs their directory entries.
-func makeDir(fsys FS, dir string) error {
+func mkdirAllSync(fsys FS, dir string) error {
 	if _, err := fsys.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	parent := filepath.Dir(dir)
-	if err := makeDir(fsys, parent); err != nil {
+	if err := mkdirAllSync(fsys, parent); err != nil {
 		return err
 	}
 	if err := fsys.MkdirAll(dir, 0o700); err != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 // forEachFS runs a test on every implementation.
-func each(t *testing.T, test func(t *testing.T, fsys FS, dir string)) {
+func forEachFS(t *testing.T, test func(t *testing.T, fsys FS, dir string)) {
 	t.Run("OS", func(t *testing.T) { test(t, OS{}, t.TempDir()) })
 	t.Run("Mem", func(t *testing.T) {
 		m := NewMem()
@@ -44,7 +44,7 @@ func create(t *testing.T, fsys FS, path string) File {
 }
 
 func TestVectorsAreWrittenAndReadInOrder(t *testing.T) {
-	each(t, func(t *testing.T, fsys FS, dir string) {
+	forEachFS(t, func(t *testing.T, fsys FS, dir string) {
 		f := create(t, fsys, filepath.Join(dir, "f"))
 		n, err := f.WriteVec([][]byte{[]byte("one"), nil, []byte("two"), []byte("three")}, 2)
 		if n != 11 || err != nil {
@@ -71,8 +71,8 @@ func TestVectorsAreWrittenAndReadInOrder(t *testing.T) {
 	})
 }
 
-func TestNamesAreMadeMovedAndRemoved(t *testing.T) {
-	each(t, func(t *testing.T, fsys FS, dir string) {
+func TestCreateRenameRemove(t *testing.T) {
+	forEachFS(t, func(t *testing.T, fsys FS, dir string) {
 		sub := filepath.Join(dir, "a", "b")
 		must(t, fsys.MkdirAll(sub, 0o700))
 		create(t, fsys, filepath.Join(sub, "f"))
@@ -99,8 +99,8 @@ func TestNamesAreMadeMovedAndRemoved(t *testing.T) {
 	})
 }
 
-func TestALockIsHeldByOne(t *testing.T) {
-	each(t, func(t *testing.T, fsys FS, dir string) {
+func TestLockIsExclusive(t *testing.T) {
+	forEachFS(t, func(t *testing.T, fsys FS, dir string) {
 		path := filepath.Join(dir, "lock")
 		first, err := fsys.Lock(path)
 		must(t, err)
@@ -114,16 +114,16 @@ func TestALockIsHeldByOne(t *testing.T) {
 	})
 }
 
-func TestACrashKeepsWhatWasSyncedAndMixesTheRest(t *testing.T) {
+func TestCrashPreservesSyncedData(t *testing.T) {
 	m := NewMem()
 	must(t, m.MkdirAll("/d", 0o700))
 	f := create(t, m, "/d/f")
-	old, fresh := bytes.Repeat([]byte{1}, 8*sector), bytes.Repeat([]byte{2}, 8*sector)
+	old, fresh := bytes.Repeat([]byte{1}, 8*sectorSize), bytes.Repeat([]byte{2}, 8*sectorSize)
 	_, err := f.WriteAt(old, 0)
 	must(t, err)
 	must(t, f.Sync())
 	must(t, m.SyncDir("/d"))
-	_, err = f.WriteAt(fresh[:4*sector], 4*sector)
+	_, err = f.WriteAt(fresh[:4*sectorSize], 4*sectorSize)
 	must(t, err)
 	create(t, m, "/d/unsynced")
 	mixed, gone := false, false
@@ -131,10 +131,10 @@ func TestACrashKeepsWhatWasSyncedAndMixesTheRest(t *testing.T) {
 		after := m.Crash(rand.New(rand.NewPCG(seed, 0)))
 		got, err := ReadFile(after, "/d/f", 1<<20)
 		must(t, err)
-		if !bytes.Equal(got[:4*sector], old[:4*sector]) {
+		if !bytes.Equal(got[:4*sectorSize], old[:4*sectorSize]) {
 			t.Fatal("synced bytes changed")
 		}
-		mixed = mixed || bytes.Contains(got[4*sector:], []byte{1, 2}) || bytes.Contains(got[4*sector:], []byte{2, 1})
+		mixed = mixed || bytes.Contains(got[4*sectorSize:], []byte{1, 2}) || bytes.Contains(got[4*sectorSize:], []byte{2, 1})
 		_, err = after.Stat("/d/unsynced")
 		gone = gone || errors.Is(err, fs.ErrNotExist)
 	}
@@ -143,7 +143,7 @@ func TestACrashKeepsWhatWasSyncedAndMixesTheRest(t *testing.T) {
 	}
 }
 
-func TestFaultsHappenWhereAsked(t *testing.T) {
+func TestFaultInjection(t *testing.T) {
 	f := NewFaulty(OS{}, func(c Call) Fault {
 		switch {
 		case c.Op == OpWrite && c.N == 2:
@@ -180,7 +180,7 @@ func TestDirectWritesAreSeenByOrdinaryReads(t *testing.T) {
 	}
 	must(t, err)
 	defer f.Close()
-	block := aligned(8192)
+	block := alignedBuffer(8192)
 	for i := range block {
 		block[i] = byte(i * 7)
 	}
@@ -195,7 +195,7 @@ func TestDirectWritesAreSeenByOrdinaryReads(t *testing.T) {
 }
 
 // alignedBuffer returns a buffer that is suitable for direct I/O.
-func aligned(n int) []byte {
+func alignedBuffer(n int) []byte {
 	const page = 4096
 	b := make([]byte, n+page)
 	for i := range page {
@@ -207,7 +207,7 @@ func aligned(n int) []byte {
 }
 
 // A failed SyncDir would take the drive offline.
-func TestNamesAreSyncedAfterAMomentWithoutFileDescriptors(t *testing.T) {
+func TestSyncDirRetriesWithoutDescriptors(t *testing.T) {
 	var before syscall.Rlimit
 	must(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before))
 	dir, none := t.TempDir(), before
@@ -216,7 +216,7 @@ func TestNamesAreSyncedAfterAMomentWithoutFileDescriptors(t *testing.T) {
 		t.Skip(err)
 	}
 	restored := make(chan error, 1)
-	time.AfterFunc(patiencePause/2, func() { restored <- syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before) })
+	time.AfterFunc(openRetryDelay/2, func() { restored <- syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before) })
 	err := OS{}.SyncDir(dir)
 	must(t, <-restored)
 	must(t, err)

@@ -7,15 +7,15 @@ import (
 )
 
 // maxWatchedCalls is the number of concurrent calls that are tracked. Further calls are not.
-const watchedCalls = 64
+const maxWatchedCalls = 64
 
 // Watched wraps a file system and tracks the age of its oldest call in progress, in order to detect
 // a hung disk.
 type Watched struct {
 	FS
-	start time.Time
-	next  atomic.Uint32
-	began [watchedCalls]atomic.Int64 // nanoseconds since start, or 0 for a free slot
+	start      time.Time
+	next       atomic.Uint32
+	startTimes [maxWatchedCalls]atomic.Int64 // nanoseconds since start, or 0 for a free slot
 }
 
 var _ FS = (*Watched)(nil)
@@ -24,10 +24,10 @@ var _ FS = (*Watched)(nil)
 func Watch(inner FS) *Watched { return &Watched{FS: inner, start: time.Now()} }
 
 // OldestCallAge returns how long the oldest call has been in progress, or 0 if there is none.
-func (w *Watched) Oldest() time.Duration {
+func (w *Watched) OldestCallAge() time.Duration {
 	now, oldest := w.now(), int64(0)
-	for i := range w.began {
-		if at := w.began[i].Load(); at != 0 {
+	for i := range w.startTimes {
+		if at := w.startTimes[i].Load(); at != 0 {
 			oldest = max(oldest, now-at)
 		}
 	}
@@ -38,10 +38,10 @@ func (w *Watched) now() int64 { return int64(time.Since(w.start)) + 1 }
 
 // trackCall records the start of a call in a free slot and returns the slot. The caller stores 0 in
 // it when the call ends.
-func (w *Watched) enter() *atomic.Int64 {
+func (w *Watched) trackCall() *atomic.Int64 {
 	now := w.now()
-	for range watchedCalls {
-		if slot := &w.began[w.next.Add(1)%watchedCalls]; slot.CompareAndSwap(0, now) {
+	for range maxWatchedCalls {
+		if slot := &w.startTimes[w.next.Add(1)%maxWatchedCalls]; slot.CompareAndSwap(0, now) {
 			return slot
 		}
 	}
@@ -50,7 +50,7 @@ func (w *Watched) enter() *atomic.Int64 {
 
 // OpenFile implements FS.
 func (w *Watched) OpenFile(path string, flag int, perm fs.FileMode) (File, error) {
-	defer w.enter().Store(0)
+	defer w.trackCall().Store(0)
 	f, err := w.FS.OpenFile(path, flag, perm)
 	if err != nil {
 		return nil, err
@@ -60,19 +60,19 @@ func (w *Watched) OpenFile(path string, flag int, perm fs.FileMode) (File, error
 
 // Rename implements FS.
 func (w *Watched) Rename(from, to string) error {
-	defer w.enter().Store(0)
+	defer w.trackCall().Store(0)
 	return w.FS.Rename(from, to)
 }
 
 // Remove implements FS.
 func (w *Watched) Remove(path string) error {
-	defer w.enter().Store(0)
+	defer w.trackCall().Store(0)
 	return w.FS.Remove(path)
 }
 
 // SyncDir implements FS.
 func (w *Watched) SyncDir(path string) error {
-	defer w.enter().Store(0)
+	defer w.trackCall().Store(0)
 	return w.FS.SyncDir(path)
 }
 
@@ -82,31 +82,31 @@ type watchedFile struct {
 }
 
 func (f *watchedFile) ReadAt(p []byte, off int64) (int, error) {
-	defer f.fs.enter().Store(0)
+	defer f.fs.trackCall().Store(0)
 	return f.File.ReadAt(p, off)
 }
 
 func (f *watchedFile) ReadVec(bufs [][]byte, off int64) (int64, error) {
-	defer f.fs.enter().Store(0)
+	defer f.fs.trackCall().Store(0)
 	return f.File.ReadVec(bufs, off)
 }
 
 func (f *watchedFile) WriteAt(p []byte, off int64) (int, error) {
-	defer f.fs.enter().Store(0)
+	defer f.fs.trackCall().Store(0)
 	return f.File.WriteAt(p, off)
 }
 
 func (f *watchedFile) WriteVec(bufs [][]byte, off int64) (int64, error) {
-	defer f.fs.enter().Store(0)
+	defer f.fs.trackCall().Store(0)
 	return f.File.WriteVec(bufs, off)
 }
 
 func (f *watchedFile) Sync() error {
-	defer f.fs.enter().Store(0)
+	defer f.fs.trackCall().Store(0)
 	return f.File.Sync()
 }
 
 func (f *watchedFile) Truncate(size int64) error {
-	defer f.fs.enter().Store(0)
+	defer f.fs.trackCall().Store(0)
 	return f.File.Truncate(size)
 }

@@ -7,30 +7,30 @@ import (
 )
 
 // blockingFS is a file system whose SyncDir blocks until it receives from unblock.
-type stuck struct {
+type blockingFS struct {
 	FS
-	goOn chan struct{}
+	unblock chan struct{}
 }
 
-func (s stuck) SyncDir(string) error {
-	<-s.goOn
+func (s blockingFS) SyncDir(string) error {
+	<-s.unblock
 	return nil
 }
 
 // The age must be correct while other calls start and finish, and with more calls than slots.
-func TestTheOldestCallIsKnown(t *testing.T) {
+func TestOldestCallAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := stuck{NewMem(), make(chan struct{})}
+		s := blockingFS{NewMem(), make(chan struct{})}
 		w := Watch(s)
 		want := func(oldest time.Duration) {
 			t.Helper()
 			synctest.Wait()
-			if got := w.Oldest(); got != oldest {
+			if got := w.OldestCallAge(); got != oldest {
 				t.Errorf("oldest call age is %v, want %v", got, oldest)
 			}
 		}
 		want(0)
-		for range 2 * watchedCalls {
+		for range 2 * maxWatchedCalls {
 			go w.SyncDir("/")
 		}
 		want(0)
@@ -38,13 +38,13 @@ func TestTheOldestCallIsKnown(t *testing.T) {
 		must(t, w.MkdirAll("/a", 0o700))
 		must(t, w.Rename("/a", "/b"))
 		want(time.Hour)
-		for range 2 * watchedCalls {
-			s.goOn <- struct{}{}
+		for range 2 * maxWatchedCalls {
+			s.unblock <- struct{}{}
 		}
 		want(0)
 		go w.SyncDir("/")
 		time.Sleep(time.Second)
 		want(time.Second)
-		s.goOn <- struct{}{}
+		s.unblock <- struct{}{}
 	})
 }

@@ -9,10 +9,10 @@ import (
 
 // A document at the limit is accepted without excess allocation. A larger one is rejected with the
 // reason.
-func TestElementsAreBounded(t *testing.T) {
+func TestElementLimits(t *testing.T) {
 	for root, most := range map[string]int{
-		"Delete": mostDelete, "CompleteMultipartUpload": maxElements, "LifecycleConfiguration": mostLifecycle,
-		"ReplicationConfiguration": mostReplication, "Tagging": mostOther,
+		"Delete": maxDeleteElements, "CompleteMultipartUpload": maxElements, "LifecycleConfiguration": maxLifecycleElements,
+		"ReplicationConfiguration": maxReplicationElements, "Tagging": maxOtherElements,
 	} {
 		whole := "<" + root + ">" + strings.Repeat("<a/>", most-1) + "</" + root + ">"
 		if doc, err := Parse(whole, root); err != nil || len(doc) != most || cap(doc) != most {

@@ -40,20 +40,20 @@ func (e Element) Text() string { return e.doc[e.at].Text }
 
 // TrimmedText returns the element's character data without surrounding white space. Use it for
 // numbers and enum values.
-func (e Element) Word() string { return strings.TrimSpace(e.Text()) }
+func (e Element) TrimmedText() string { return strings.TrimSpace(e.Text()) }
 
 // Attr returns the value of the attribute with the given local name in any namespace, or "" if
 // there is none. Entity references are not resolved, because S3's attributes need none.
 func (e Element) Attr(local string) string {
 	p := parser{s: e.doc[e.at].attrs}
-	for p.space(); p.at < len(p.s); p.space() {
-		name := p.name()
-		p.space()
-		p.take('=')
-		p.space()
-		from := p.at + 1
-		n := strings.IndexByte(p.s[from:], p.s[p.at]) // Parse has verified both quotes.
-		p.at = from + n + 1
+	for p.skipSpace(); p.pos < len(p.s); p.skipSpace() {
+		name := p.parseName()
+		p.skipSpace()
+		p.consume('=')
+		p.skipSpace()
+		from := p.pos + 1
+		n := strings.IndexByte(p.s[from:], p.s[p.pos]) // Parse has verified both quotes.
+		p.pos = from + n + 1
 		if prefix, rest, ok := strings.Cut(name, ":"); (ok && prefix != "xmlns" && rest == local) || name == local {
 			return p.s[from : from+n]
 		}
@@ -70,7 +70,7 @@ type Fields map[string][]Element
 func (e Element) Fields(list ...string) (Fields, error) {
 	self := e.doc[e.at].Name
 	if text := strings.TrimSpace(e.Text()); text != "" {
-		return nil, Invalid("%s is the text %.64q, want elements: %s", self, text, names(list))
+		return nil, Invalid("%s is the text %.64q, want elements: %s", self, text, formatSchemaNames(list))
 	}
 	f := make(Fields, len(list))
 	for i, n := range e.doc.Children(e.at) {
@@ -86,7 +86,7 @@ func (e Element) Fields(list ...string) (Fields, error) {
 		}
 		switch {
 		case len(found) == 0 && !strings.ContainsAny(marks, "?*"):
-			return nil, f.lacks(self, name, list)
+			return nil, f.missingError(self, name, list)
 		case len(found) > 1 && !strings.ContainsAny(marks, "+*"):
 			return nil, Invalid("%s has %s %d times, want one", self, name, len(found))
 		}
@@ -97,44 +97,44 @@ func (e Element) Fields(list ...string) (Fields, error) {
 		}
 	}
 	if known != len(f) {
-		return nil, f.unknown(self, list)
+		return nil, f.unknownError(self, list)
 	}
 	return f, nil
 }
 
 // missingError returns the error for a missing element. If the name occurs with different case, it
 // reports that misspelling instead.
-func (f Fields) lacks(self, name string, list []string) error {
+func (f Fields) missingError(parent, name string, list []string) error {
 	for there := range f {
 		if strings.EqualFold(there, name) {
-			return f.unknown(self, list)
+			return f.unknownError(parent, list)
 		}
 	}
-	return Invalid("%s has no %s", self, name)
+	return Invalid("%s has no %s", parent, name)
 }
 
 // unknownError returns the error for an element that is not in list.
-func (f Fields) unknown(self string, list []string) error {
-	var strange []string
+func (f Fields) unknownError(parent string, list []string) error {
+	var unexpected []string
 	for name := range f {
 		if !slices.ContainsFunc(list, func(item string) bool { return strings.TrimRight(item, "/?+*") == name }) {
-			strange = append(strange, name)
+			unexpected = append(unexpected, name)
 		}
 	}
-	return Invalid("%s has the element %.64s, want %s", self, slices.Min(strange), names(list))
+	return Invalid("%s has the element %.64s, want %s", parent, slices.Min(unexpected), formatSchemaNames(list))
 }
 
 // formatSchemaNames lists the element names of a schema for an error message.
-func names(list []string) string {
+func formatSchemaNames(list []string) string {
 	var all []string
 	for _, item := range list {
 		all = append(all, strings.TrimRight(item, "/?+*"))
 	}
-	return either(all)
+	return joinAlternatives(all)
 }
 
 // joinAlternatives formats words as "a, b or c".
-func either(words []string) string {
+func joinAlternatives(words []string) string {
 	if n := len(words) - 1; n > 0 {
 		return strings.Join(words[:n], ", ") + " or " + words[n]
 	}
@@ -153,15 +153,15 @@ func (f Fields) Text(name string) string {
 }
 
 // TrimmedText is like Text, but removes surrounding white space.
-func (f Fields) Word(name string) string { return strings.TrimSpace(f.Text(name)) }
+func (f Fields) TrimmedText(name string) string { return strings.TrimSpace(f.Text(name)) }
 
 // OneOf returns the trimmed text of the named element, which must be one of words. It returns "" if
 // the element is absent.
 func (f Fields) OneOf(name string, words ...string) (string, error) {
-	word := f.Word(name)
+	word := f.TrimmedText(name)
 	if f.Has(name) && !slices.Contains(words, word) {
 		words = slices.DeleteFunc(slices.Clone(words), func(w string) bool { return w == "" })
-		return "", Invalid("%s is %.64q, want %s", name, word, either(words))
+		return "", Invalid("%s is %.64q, want %s", name, word, joinAlternatives(words))
 	}
 	return word, nil
 }
@@ -180,9 +180,9 @@ func (f Fields) Int(name string) (int64, error) {
 	if !f.Has(name) {
 		return 0, nil
 	}
-	n, err := strconv.ParseInt(f.Word(name), 10, 64)
+	n, err := strconv.ParseInt(f.TrimmedText(name), 10, 64)
 	if err != nil {
-		return 0, Invalid("%s is %.64q, want a whole number", name, f.Word(name))
+		return 0, Invalid("%s is %.64q, want a whole number", name, f.TrimmedText(name))
 	}
 	return n, nil
 }
@@ -190,14 +190,14 @@ func (f Fields) Int(name string) (int64, error) {
 // Bool parses the named element as a boolean, ignoring case because Python writes True. It returns
 // false if the element is absent.
 func (f Fields) Bool(name string) (bool, error) {
-	switch strings.ToLower(f.Word(name)) {
+	switch strings.ToLower(f.TrimmedText(name)) {
 	case "true":
 		return true, nil
 	case "false":
 		return false, nil
 	}
 	if f.Has(name) {
-		return false, Invalid("%s is %.64q, want true or false", name, f.Word(name))
+		return false, Invalid("%s is %.64q, want true or false", name, f.TrimmedText(name))
 	}
 	return false, nil
 }
@@ -206,7 +206,7 @@ func (f Fields) Bool(name string) (bool, error) {
 type Writable interface{ WriteXML(x *Writer) }
 
 // Marshal returns the canonical XML of w, as it is stored and sent.
-func Document(w Writable) string {
+func Marshal(w Writable) string {
 	x := New(0)
 	defer x.Free()
 	w.WriteXML(x)

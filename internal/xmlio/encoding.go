@@ -14,9 +14,9 @@ const maxDeclaration = 256
 // toUTF8 converts a document to UTF-8. It supports UTF-16, which PowerShell writes, and
 // windows-1252, which older editors write. Other encodings are rejected, because a wrong guess
 // would corrupt the names that are stored.
-func decoded(s string) (string, error) {
-	if marked := markUTF16(s); marked != "" {
-		b, err := plaintext.UTF8([]byte(marked))
+func toUTF8(s string) (string, error) {
+	if marked := withBOM(s); marked != "" {
+		b, err := plaintext.ToUTF8([]byte(marked))
 		switch {
 		case errors.Is(err, plaintext.ErrUTF16):
 			return "", Invalid("the document is marked as UTF-16, but is truncated or malformed")
@@ -26,7 +26,7 @@ func decoded(s string) (string, error) {
 		return string(b), nil
 	}
 	s = strings.TrimPrefix(s, "\uFEFF")
-	if ascii(s) {
+	if isASCII(s) {
 		return s, nil
 	}
 	valid, encoding := utf8.ValidString(s), declaredEncoding(s)
@@ -41,14 +41,14 @@ func decoded(s string) (string, error) {
 		if valid { // Copied declarations often precede UTF-8, and real Latin-1 text is rarely valid UTF-8.
 			return s, nil
 		}
-		return western(s), nil
+		return decodeWindows1252(s), nil
 	}
 	return "", Invalid("the document is in the encoding %.40q; save it as UTF-8", encoding)
 }
 
 // withBOM returns s with a byte order mark if s is UTF-16 or UTF-32, and "" otherwise. A missing
 // mark is inferred from the first '<'.
-func markUTF16(s string) string {
+func withBOM(s string) string {
 	switch {
 	case strings.HasPrefix(s, "\xff\xfe"), strings.HasPrefix(s, "\xfe\xff"), strings.HasPrefix(s, "\x00\x00\xfe\xff"):
 		return s
@@ -60,7 +60,7 @@ func markUTF16(s string) string {
 	return ""
 }
 
-func ascii(s string) bool {
+func isASCII(s string) bool {
 	for i := 0; i < len(s); i++ {
 		if s[i] >= utf8.RuneSelf {
 			return false
@@ -78,20 +78,20 @@ func declaredEncoding(s string) string {
 	if end < 0 || len(s) < len("<?xml") || !strings.EqualFold(s[:len("<?xml")], "<?xml") {
 		return ""
 	}
-	p := parser{s: s[:end], at: len("<?xml")}
-	for p.space() {
-		name := p.name()
-		p.space()
-		if !p.take('=') {
+	p := parser{s: s[:end], pos: len("<?xml")}
+	for p.skipSpace() {
+		name := p.parseName()
+		p.skipSpace()
+		if !p.consume('=') {
 			return ""
 		}
-		p.space()
-		from := p.at + 1
-		if !p.quoted() {
+		p.skipSpace()
+		from := p.pos + 1
+		if !p.skipQuoted() {
 			return ""
 		}
 		if strings.EqualFold(name, "encoding") {
-			return strings.TrimSpace(s[from : p.at-1])
+			return strings.TrimSpace(s[from : p.pos-1])
 		}
 	}
 	return ""
@@ -99,7 +99,7 @@ func declaredEncoding(s string) string {
 
 // decodeWindows1252 converts windows-1252 to UTF-8. As in browsers, it is also used for ISO-8859-1,
 // which differs only in control characters.
-func western(s string) string {
+func decodeWindows1252(s string) string {
 	b := make([]byte, 0, len(s)+len(s)/8)
 	for i := 0; i < len(s); i++ {
 		r := rune(s[i])

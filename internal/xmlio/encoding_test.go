@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-func inUTF16(order binary.AppendByteOrder, s string) string {
+func encodeUTF16(order binary.AppendByteOrder, s string) string {
 	var b []byte
 	for _, u := range utf16.Encode([]rune(s)) {
 		b = order.AppendUint16(b, u)
@@ -28,10 +28,10 @@ func TestEncodingsAreDecoded(t *testing.T) {
 		{"UTF-8 in other letter case", strings.Replace(declared("utf-8"), "xml", "XML", 1), "Müller €"},
 		{"white space before the declaration", "\r\n " + declared("UTF-8"), "Müller €"},
 		{"byte-order mark", "\uFEFF" + declared("UTF-8"), "Müller €"},
-		{"UTF-16LE", inUTF16(binary.LittleEndian, "\uFEFF"+declared("UTF-16")), "Müller €"},
-		{"UTF-16BE", inUTF16(binary.BigEndian, "\uFEFF"+declared("UTF-16")), "Müller €"},
-		{"UTF-16LE without mark", inUTF16(binary.LittleEndian, declared("UTF-16")), "Müller €"},
-		{"UTF-16BE without mark", inUTF16(binary.BigEndian, declared("UTF-16")), "Müller €"},
+		{"UTF-16LE", encodeUTF16(binary.LittleEndian, "\uFEFF"+declared("UTF-16")), "Müller €"},
+		{"UTF-16BE", encodeUTF16(binary.BigEndian, "\uFEFF"+declared("UTF-16")), "Müller €"},
+		{"UTF-16LE without mark", encodeUTF16(binary.LittleEndian, declared("UTF-16")), "Müller €"},
+		{"UTF-16BE without mark", encodeUTF16(binary.BigEndian, declared("UTF-16")), "Müller €"},
 		{"UTF-16 that was converted", declared("utf-16"), "Müller €"},
 		{"windows-1252", western(declared("windows-1252")), "Müller €"},
 		{"ISO-8859-1", strings.ReplaceAll(western(declared("iso-8859-1")), " \x80", ""), "Müller"},
@@ -42,7 +42,7 @@ func TestEncodingsAreDecoded(t *testing.T) {
 		{"declared as UTF-8", western(declared("UTF-8")), "!not UTF-8"},
 		{"another encoding", western(declared("iso-8859-2")), `!in the encoding "iso-8859-2"`},
 		{"another encoding, valid as UTF-8 by chance", declared("GBK"), `!in the encoding "GBK"`},
-		{"damaged UTF-16", inUTF16(binary.LittleEndian, "\uFEFF<a/>") + "x", "!UTF-16"},
+		{"damaged UTF-16", encodeUTF16(binary.LittleEndian, "\uFEFF<a/>") + "x", "!UTF-16"},
 		{"UTF-32", "\xff\xfe\x00\x00<\x00\x00\x00", "!UTF-32"},
 	} {
 		doc, err := Parse(row.in, "a")
@@ -57,7 +57,7 @@ func TestEncodingsAreDecoded(t *testing.T) {
 }
 
 // A document must parse to the same text in every supported encoding.
-func TestAnyTextSurvivesItsEncoding(t *testing.T) {
+func TestTextIndependentOfEncoding(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := strings.Map(func(r rune) rune {
 			if r < ' ' || r == '<' || r == '&' || r == '\uFEFF' {
@@ -66,7 +66,7 @@ func TestAnyTextSurvivesItsEncoding(t *testing.T) {
 			return r
 		}, rapid.String().Draw(t, "text"))
 		doc := "<a>" + text + "</a>"
-		for _, saved := range []string{doc, "\uFEFF" + doc, inUTF16(binary.LittleEndian, doc), inUTF16(binary.BigEndian, "\uFEFF"+doc)} {
+		for _, saved := range []string{doc, "\uFEFF" + doc, encodeUTF16(binary.LittleEndian, doc), encodeUTF16(binary.BigEndian, "\uFEFF"+doc)} {
 			if got, err := Parse(saved, "a"); err != nil || got[0].Text != text {
 				t.Fatalf("%q: %v, %v", saved, got, err)
 			}
@@ -79,14 +79,14 @@ func FuzzEncoding(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		text, err := decoded(s)
+		text, err := toUTF8(s)
 		if (err != nil) != kind.Is(err, kind.MalformedXML) || err == nil && strings.ToValidUTF8(text, "") != text {
 			t.Fatalf("%q became %q, %v", s, text, err)
 		}
 	})
 }
 
-func TestRefusalsNameTheirReason(t *testing.T) {
+func TestErrorsIncludeReason(t *testing.T) {
 	for in, want := range map[string]string{
 		"<a>\n<b>\n</a>":                        "line 3: found </a>, expected </b>",
 		"<a>":                                   "line 1: <a> is not closed",

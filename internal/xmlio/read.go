@@ -35,15 +35,15 @@ func (d Doc) Children(i int) iter.Seq2[int, *Node] {
 // (see Element.Attr), comments, processing instructions, CDATA, predefined entities and character
 // references. It rejects DTDs, which prevents entity expansion attacks.
 func Parse(s, root string) (Doc, error) {
-	s, err := decoded(s)
+	s, err := toUTF8(s)
 	if err != nil {
 		return nil, err
 	}
-	most := mostElements(root)
-	p := parser{s: s, root: root, most: most, doc: make(Doc, 0, min(elements(s), most))}
+	most := elementLimit(root)
+	p := parser{s: s, root: root, maxElements: most, doc: make(Doc, 0, min(estimateElements(s), most))}
 	switch {
-	case !p.document():
-		return nil, p.malformed()
+	case !p.parseDocument():
+		return nil, p.syntaxError()
 	case p.doc[0].Name != root:
 		return nil, Invalid("the root element is <%.64s>, want <%s>", p.doc[0].Name, root)
 	}
@@ -51,30 +51,30 @@ func Parse(s, root string) (Doc, error) {
 }
 
 // syntaxError returns the parse error with its line number.
-func (p *parser) malformed() error {
-	line := 1 + strings.Count(p.s[:min(p.at, len(p.s))], "\n")
-	p.why = cmp.Or(p.why, "malformed tag")
-	return Invalid("line %d: %s", line, p.why)
+func (p *parser) syntaxError() error {
+	line := 1 + strings.Count(p.s[:min(p.pos, len(p.s))], "\n")
+	p.reason = cmp.Or(p.reason, "malformed tag")
+	return Invalid("line %d: %s", line, p.reason)
 }
 
 // fail records the reason for a parse error, unless there already is one, and returns false.
 func (p *parser) fail(format string, args ...any) bool {
-	if p.why == "" {
-		p.why = fmt.Sprintf(format, args...)
+	if p.reason == "" {
+		p.reason = fmt.Sprintf(format, args...)
 	}
 	return false
 }
 
 type parser struct {
-	why   string // the first parse error
-	s     string
-	at    int
-	root  string // expected root element
-	most  int    // element limit for root
-	doc   Doc
-	open  []openTag // stack of open elements
-	chars []byte    // text of the innermost element, if it is not a substring of s
-	piece string    // text of the innermost element, if it is a substring of s
+	reason      string // the first parse error
+	s           string
+	pos         int
+	root        string // expected root element
+	maxElements int    // element limit for root
+	doc         Doc
+	open        []openTag // stack of open elements
+	chars       []byte    // text of the innermost element, if it is not a substring of s
+	piece       string    // text of the innermost element, if it is a substring of s
 }
 
 type openTag struct {
@@ -83,31 +83,31 @@ type openTag struct {
 }
 
 // parseDocument parses a single root element, optionally surrounded by comments.
-func (p *parser) document() bool {
-	for p.at < len(p.s) {
+func (p *parser) parseDocument() bool {
+	for p.pos < len(p.s) {
 		inside := len(p.open) > 0
-		if p.s[p.at] != '<' {
-			if !p.characters(inside) {
+		if p.s[p.pos] != '<' {
+			if !p.parseText(inside) {
 				return false
 			}
 			continue
 		}
-		rest, ok := p.s[p.at:], false
+		rest, ok := p.s[p.pos:], false
 		switch {
 		case strings.HasPrefix(rest, "<!--"):
-			ok = p.past("<!--", "-->")
+			ok = p.skipDelimited("<!--", "-->")
 		case strings.HasPrefix(rest, "<?"):
-			ok = p.past("<?", "?>")
+			ok = p.skipDelimited("<?", "?>")
 		case strings.HasPrefix(rest, "<![CDATA["):
-			ok = inside && p.cdata()
+			ok = inside && p.parseCDATA()
 		case strings.HasPrefix(rest, "</"):
-			ok = inside && p.endTag()
+			ok = inside && p.parseEndTag()
 		case strings.HasPrefix(rest, "<!"):
 			ok = p.fail("a document type or other declaration is not allowed")
 		case !inside && len(p.doc) > 0:
 			ok = p.fail("a second root element is not allowed")
 		default:
-			ok = p.startTag()
+			ok = p.parseStartTag()
 		}
 		if !ok {
 			return false
@@ -123,48 +123,48 @@ func (p *parser) document() bool {
 }
 
 // skipDelimited skips from an opening delimiter past the closing one.
-func (p *parser) past(opening, closing string) bool {
-	from := p.at + len(opening)
+func (p *parser) skipDelimited(opening, closing string) bool {
+	from := p.pos + len(opening)
 	n := strings.Index(p.s[from:], closing)
 	if n < 0 {
 		return p.fail("%s is not closed by %s", opening, closing)
 	}
-	p.at = from + n + len(closing)
+	p.pos = from + n + len(closing)
 	return true
 }
 
-func (p *parser) cdata() bool {
-	from := p.at + len("<![CDATA[")
-	if !p.past("<![CDATA[", "]]>") {
+func (p *parser) parseCDATA() bool {
+	from := p.pos + len("<![CDATA[")
+	if !p.skipDelimited("<![CDATA[", "]]>") {
 		return false
 	}
-	p.add(newlines(p.s[from : p.at-len("]]>")]))
+	p.appendText(normalizeNewlines(p.s[from : p.pos-len("]]>")]))
 	return true
 }
 
 // parseText parses character data up to the next tag. Only white space is allowed outside the root
 // element.
-func (p *parser) characters(inside bool) bool {
-	n := strings.IndexByte(p.s[p.at:], '<')
+func (p *parser) parseText(inside bool) bool {
+	n := strings.IndexByte(p.s[p.pos:], '<')
 	if n < 0 {
-		n = len(p.s) - p.at
+		n = len(p.s) - p.pos
 	}
-	raw := p.s[p.at : p.at+n]
-	p.at += n
+	raw := p.s[p.pos : p.pos+n]
+	p.pos += n
 	if !inside {
 		return strings.Trim(raw, " \t\r\n") == "" || p.fail("text outside of the root element")
 	}
-	raw = newlines(raw)
+	raw = normalizeNewlines(raw)
 	for {
 		before, after, found := strings.Cut(raw, "&")
-		p.add(before)
+		p.appendText(before)
 		if !found {
 			return true
 		}
 		ref, after, found := strings.Cut(after, ";")
-		text, ok := dereference(ref)
+		text, ok := resolveReference(ref)
 		if !found || !ok {
-			p.at -= len(raw) // The line of the preceding tag is close enough.
+			p.pos -= len(raw) // The line of the preceding tag is close enough.
 			return p.fail("invalid character reference; write &amp; for the character &")
 		}
 		p.chars = append(p.characterBuffer(), text...)
@@ -176,7 +176,7 @@ func (p *parser) characters(inside bool) bool {
 // appendText appends s to the current element's text. It accepts the control characters that XML
 // 1.0 forbids, because keys may contain them and boto3 sends them unescaped when deleting such a
 // key.
-func (p *parser) add(s string) {
+func (p *parser) appendText(s string) {
 	if len(p.chars) == 0 && p.piece == "" {
 		p.piece = s
 		return
@@ -193,7 +193,7 @@ func (p *parser) characterBuffer() []byte {
 }
 
 // normalizeNewlines converts \r\n and \r to \n, as XML requires.
-func newlines(s string) string {
+func normalizeNewlines(s string) string {
 	if strings.IndexByte(s, '\r') < 0 {
 		return s
 	}
@@ -202,7 +202,7 @@ func newlines(s string) string {
 
 // resolveReference resolves the text between '&' and ';'. It accepts numeric references to
 // characters that XML 1.0 forbids, because keys may contain them and S3 lists them that way.
-func dereference(ref string) (string, bool) {
+func resolveReference(ref string) (string, bool) {
 	switch ref {
 	case "lt":
 		return "<", true
@@ -225,7 +225,7 @@ func dereference(ref string) (string, bool) {
 	}
 	r := rune(0)
 	for _, c := range digits {
-		d, ok := digit(c)
+		d, ok := hexDigit(c)
 		if !ok || d >= base {
 			return "", false
 		}
@@ -239,7 +239,7 @@ func dereference(ref string) (string, bool) {
 	return string(r), true
 }
 
-func digit(c rune) (rune, bool) {
+func hexDigit(c rune) (rune, bool) {
 	switch {
 	case '0' <= c && c <= '9':
 		return c - '0', true
@@ -253,19 +253,19 @@ func digit(c rune) (rune, bool) {
 
 // parseEndTag parses an end tag and closes the innermost element, whose text is kept only if it has
 // no children.
-func (p *parser) endTag() bool {
-	p.at += len("</")
-	name := p.name()
-	p.space()
+func (p *parser) parseEndTag() bool {
+	p.pos += len("</")
+	name := p.parseName()
+	p.skipSpace()
 	o := p.open[len(p.open)-1]
-	if name != o.name || !p.take('>') {
+	if name != o.name || !p.consume('>') {
 		return p.fail("found </%.64s>, expected </%.64s>", name, o.name)
 	}
-	p.close()
+	p.closeElement()
 	return true
 }
 
-func (p *parser) close() {
+func (p *parser) closeElement() {
 	o := p.open[len(p.open)-1]
 	p.open = p.open[:len(p.open)-1]
 	n := &p.doc[o.node]
@@ -277,94 +277,94 @@ func (p *parser) close() {
 	p.piece, p.chars = "", p.chars[:0]
 }
 
-func (p *parser) startTag() bool {
-	p.at++
-	name := p.name()
+func (p *parser) parseStartTag() bool {
+	p.pos++
+	name := p.parseName()
 	switch {
 	case name == "":
 		return p.fail("invalid tag; write &lt; for the character <")
 	case len(p.open) == maxDepth:
 		return p.fail("elements are nested more than %d deep", maxDepth)
-	case len(p.doc) == p.most:
-		return p.fail("more than %d elements, which is the limit for %s", p.most, p.root)
+	case len(p.doc) == p.maxElements:
+		return p.fail("more than %d elements, which is the limit for %s", p.maxElements, p.root)
 	}
 	local := name[strings.IndexByte(name, ':')+1:]
 	p.open = append(p.open, openTag{node: len(p.doc), name: name})
 	p.doc = append(p.doc, Node{Name: local})
 	p.piece, p.chars = "", p.chars[:0]
-	from := p.at
+	from := p.pos
 	for {
-		p.doc[len(p.doc)-1].attrs = p.s[from:p.at]
-		spaced := p.space()
+		p.doc[len(p.doc)-1].attrs = p.s[from:p.pos]
+		spaced := p.skipSpace()
 		switch {
-		case p.take('>'):
+		case p.consume('>'):
 			return true
-		case p.take('/'):
-			if !p.take('>') {
+		case p.consume('/'):
+			if !p.consume('>') {
 				return p.fail("the tag <%.64s> is not well-formed", name)
 			}
-			p.close()
+			p.closeElement()
 			return true
-		case !spaced || !p.attribute():
+		case !spaced || !p.skipAttribute():
 			return p.fail("the tag <%.64s> is not well-formed", name)
 		}
 	}
 }
 
 // skipAttribute skips name="value".
-func (p *parser) attribute() bool {
-	if p.name() == "" {
+func (p *parser) skipAttribute() bool {
+	if p.parseName() == "" {
 		return false
 	}
-	p.space()
-	if !p.take('=') {
+	p.skipSpace()
+	if !p.consume('=') {
 		return false
 	}
-	p.space()
-	return p.quoted()
+	p.skipSpace()
+	return p.skipQuoted()
 }
 
 // skipQuoted skips a quoted string.
-func (p *parser) quoted() bool {
+func (p *parser) skipQuoted() bool {
 	for _, quote := range []byte{'"', '\''} {
-		if p.take(quote) {
-			n := strings.IndexByte(p.s[p.at:], quote)
-			if n < 0 || strings.IndexByte(p.s[p.at:p.at+n], '<') >= 0 {
+		if p.consume(quote) {
+			n := strings.IndexByte(p.s[p.pos:], quote)
+			if n < 0 || strings.IndexByte(p.s[p.pos:p.pos+n], '<') >= 0 {
 				return false
 			}
-			p.at += n + 1
+			p.pos += n + 1
 			return true
 		}
 	}
 	return false
 }
 
-func (p *parser) take(c byte) bool {
-	if p.at < len(p.s) && p.s[p.at] == c {
-		p.at++
+func (p *parser) consume(c byte) bool {
+	if p.pos < len(p.s) && p.s[p.pos] == c {
+		p.pos++
 		return true
 	}
 	return false
 }
 
-func (p *parser) space() bool {
-	from := p.at
-	for p.at < len(p.s) && strings.IndexByte(" \t\r\n", p.s[p.at]) >= 0 {
-		p.at++
+func (p *parser) skipSpace() bool {
+	from := p.pos
+	for p.pos < len(p.s) && strings.IndexByte(" \t\r\n", p.s[p.pos]) >= 0 {
+		p.pos++
 	}
-	return p.at > from
+	return p.pos > from
 }
 
 // parseName consumes a name. It returns "" if none starts at the current position.
-func (p *parser) name() string {
-	from := p.at
-	for ; p.at < len(p.s); p.at++ {
-		c := p.s[p.at]
+func (p *parser) parseName() string {
+	from := p.pos
+	for ; p.pos < len(p.s); p.pos++ {
+		c := p.s[p.pos]
 		letter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || c == '_' || c >= utf8.RuneSelf
 		inner := '0' <= c && c <= '9' || c == '-' || c == '.' || c == ':'
-		if !letter && (p.at == from || !inner) {
+		if !letter && (p.pos == from || !inner) {
 			break
 		}
 	}
-	return p.s[from:p.at]
+	return p.s[from:p.pos]
 }

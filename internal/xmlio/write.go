@@ -9,13 +9,13 @@ import (
 )
 
 // Header is the first line of every document.
-const Head = `<?xml version="1.0" encoding="UTF-8"?>` + "\n"
+const Header = `<?xml version="1.0" encoding="UTF-8"?>` + "\n"
 
 // namespace is the root attribute of all responses except errors.
 const namespace = ` xmlns="http://s3.amazonaws.com/doc/2006-03-01/"`
 
 // maxPooledSize is the largest buffer that is reused. It fits one page of a listing.
-const maxKept = 1 << 20
+const maxPooledSize = 1 << 20
 
 // TimeLayout is ISO 8601 with milliseconds, as in all of S3's XML.
 const TimeLayout = "2006-01-02T15:04:05.000Z"
@@ -32,13 +32,13 @@ func New(size int) *Writer {
 	if cap(x.B) < size {
 		x.B = make([]byte, 0, size)
 	}
-	x.B = append(x.B[:0], Head...)
+	x.B = append(x.B[:0], Header...)
 	return x
 }
 
 // Free returns the buffer to the pool, unless it has grown too large.
 func (x *Writer) Free() {
-	if cap(x.B) <= maxKept {
+	if cap(x.B) <= maxPooledSize {
 		pool.Put(x)
 	}
 }
@@ -73,7 +73,7 @@ func (x *Writer) Elem(name, text string) {
 }
 
 // ElemIfNotEmpty writes an element unless text is empty.
-func (x *Writer) Some(name, text string) {
+func (x *Writer) ElemIfNotEmpty(name, text string) {
 	if text != "" {
 		x.Elem(name, text)
 	}

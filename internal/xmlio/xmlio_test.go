@@ -14,11 +14,11 @@ import (
 )
 
 // flatten formats the subtree at i on one line, including the text of leaf elements.
-func (d Doc) flat(i int) string {
+func (d Doc) flatten(i int) string {
 	var b strings.Builder
 	b.WriteString(d[i].Name + "(" + d[i].Text)
 	for j := range d.Children(i) {
-		b.WriteString(d.flat(j))
+		b.WriteString(d.flatten(j))
 	}
 	return b.String() + ")"
 }
@@ -51,7 +51,7 @@ func TestXML(t *testing.T) {
 		got := ""
 		doc, err := Parse(row.in, "a")
 		if err == nil {
-			got = doc.flat(0)
+			got = doc.flatten(0)
 		} else if !kind.Is(err, kind.MalformedXML) {
 			t.Errorf("%q: %v", row.in, err)
 		}
@@ -62,7 +62,7 @@ func TestXML(t *testing.T) {
 }
 
 // Parsing malicious documents must take time proportional to their size.
-func TestAttack_A18_XMLCannotBeMadeToCostMuch(t *testing.T) {
+func TestAttack_A18_XMLParseCostIsLinear(t *testing.T) {
 	begun := time.Now()
 	for name, s := range map[string]string{
 		"many pieces":     "<a>" + strings.Repeat("x<!---->", 2<<20/8) + "</a>",
@@ -86,7 +86,7 @@ func TestAttack_A18_XMLCannotBeMadeToCostMuch(t *testing.T) {
 
 // parseWithStdlib parses s with encoding/xml into the format of flatten. It returns false if s is
 // rejected.
-func reference(s string) (string, bool) {
+func parseWithStdlib(s string) (string, bool) {
 	dec := xml.NewDecoder(strings.NewReader(s))
 	dec.CharsetReader = func(string, io.Reader) (io.Reader, error) { return nil, errors.New("no charsets") }
 	type element struct {
@@ -151,8 +151,8 @@ func FuzzXML(f *testing.F) {
 				t.Fatalf("%q: element %d ends at %d of %d", s, i, doc[i].end, len(doc))
 			}
 		}
-		got := doc.flat(0)
-		if want, ok := reference(s); ok && got != want {
+		got := doc.flatten(0)
+		if want, ok := parseWithStdlib(s); ok && got != want {
 			t.Fatalf("%q is %q, and to encoding/xml %q", s, got, want)
 		}
 	})
@@ -171,7 +171,7 @@ func TestXMLTextIsEscaped(t *testing.T) {
 	}
 }
 
-func TestTimesAreWrittenAsTheLayoutSays(t *testing.T) {
+func TestAppendTimeMatchesLayout(t *testing.T) {
 	for _, at := range []time.Time{time.Date(2026, 11, 22, 10, 30, 0, 123_000_000, time.UTC), {}, time.UnixMilli(1), time.UnixMilli(1_700_000_000_999), time.Date(9999, 12, 31, 23, 59, 59, 999_999_999, time.UTC),
 		time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2024, 2, 29, 1, 2, 3, 4_000_000, time.FixedZone("x", 3600))} {
 		if got, want := string(appendTime(nil, at.UTC())), at.UTC().Format(TimeLayout); got != want {
@@ -180,7 +180,7 @@ func TestTimesAreWrittenAsTheLayoutSays(t *testing.T) {
 	}
 }
 
-func TestFieldsAreReadByTheirSchema(t *testing.T) {
+func TestFieldsValidatesSchema(t *testing.T) {
 	for _, row := range []struct {
 		in string
 		ok bool

@@ -33,7 +33,7 @@ type Entry struct {
 
 // Parse parses a file with a single document. An empty file yields null.
 func Parse(text []byte) (Value, error) {
-	if err := plaintext.Check(text); err != nil {
+	if err := plaintext.ValidateUTF8(text); err != nil {
 		return Value{}, err
 	}
 	d := yaml.NewDecoder(bytes.NewReader(text))
@@ -42,9 +42,9 @@ func Parse(text []byte) (Value, error) {
 	case errors.Is(err, io.EOF):
 		return Value{}, nil
 	case err != nil && (bytes.Contains(text, []byte("\n\t")) || bytes.HasPrefix(text, []byte("\t"))):
-		return Value{}, fmt.Errorf("%w; YAML does not allow tabs for indentation: use spaces", plain(err))
+		return Value{}, fmt.Errorf("%w; YAML does not allow tabs for indentation: use spaces", trimErrorPrefix(err))
 	case err != nil:
-		return Value{}, plain(err)
+		return Value{}, trimErrorPrefix(err)
 	}
 	for {
 		err := d.Decode(&next)
@@ -52,34 +52,34 @@ func Parse(text []byte) (Value, error) {
 			break
 		}
 		if err != nil {
-			return Value{}, plain(err)
+			return Value{}, trimErrorPrefix(err)
 		}
-		if !(Value{&next}).Null() {
+		if !(Value{&next}).IsNull() {
 			return Value{}, fmt.Errorf("line %d starts a second YAML document; put everything into the first one", next.Line)
 		}
 	}
 	left := maxValues
-	if err := check(&first, nil, &left); err != nil {
+	if err := validateNode(&first, nil, &left); err != nil {
 		return Value{}, err
 	}
 	return Value{&first}, nil
 }
 
 // trimErrorPrefix removes the "yaml: " prefix from a parser error.
-func plain(err error) error { return errors.New(strings.TrimPrefix(err.Error(), "yaml: ")) }
+func trimErrorPrefix(err error) error { return errors.New(strings.TrimPrefix(err.Error(), "yaml: ")) }
 
 // validateNode rejects recursive aliases, duplicate keys, and documents that exceed the budget of
 // values.
-func check(n *yaml.Node, above []*yaml.Node, left *int) error {
-	if *left--; *left < 0 {
+func validateNode(n *yaml.Node, ancestors []*yaml.Node, budget *int) error {
+	if *budget--; *budget < 0 {
 		return fmt.Errorf("the file has more than %d values after expanding aliases", maxValues)
 	}
-	if slices.Contains(above, n) {
+	if slices.Contains(ancestors, n) {
 		return fmt.Errorf("line %d: the anchor %s contains itself", n.Line, n.Anchor)
 	}
-	above = append(above, n)
+	ancestors = append(ancestors, n)
 	if n.Kind == yaml.AliasNode {
-		return check(n.Alias, above, left)
+		return validateNode(n.Alias, ancestors, budget)
 	}
 	lines := map[string]int{}
 	for i, c := range n.Content {
@@ -89,7 +89,7 @@ func check(n *yaml.Node, above []*yaml.Node, left *int) error {
 			}
 			lines[c.Value] = c.Line
 		}
-		if err := check(c, above, left); err != nil {
+		if err := validateNode(c, ancestors, budget); err != nil {
 			return err
 		}
 	}
@@ -120,22 +120,22 @@ func (v Value) Line() int {
 }
 
 // IsNull reports whether the value is null, ~ or empty.
-func (v Value) Null() bool {
+func (v Value) IsNull() bool {
 	n := v.node()
 	return n == nil || n.Kind == 0 || n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null"
 }
 
-func (v Value) wrong(want string) error { return fmt.Errorf("line %d: want %s", v.Line(), want) }
+func (v Value) typeError(want string) error { return fmt.Errorf("line %d: want %s", v.Line(), want) }
 
 // Entries returns the entries of a mapping in order, followed by those merged with "<<". It returns
 // nil for null.
 func (v Value) Entries() ([]Entry, error) {
-	if v.Null() {
+	if v.IsNull() {
 		return nil, nil
 	}
 	n := v.node()
 	if n.Kind != yaml.MappingNode {
-		return nil, v.wrong("names with values, as NAME: VALUE")
+		return nil, v.typeError("names with values, as NAME: VALUE")
 	}
 	var all, merged []Entry
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -165,7 +165,7 @@ func (v Value) Entries() ([]Entry, error) {
 func (v Value) List() []Value {
 	n := v.node()
 	switch {
-	case v.Null():
+	case v.IsNull():
 		return nil
 	case n.Kind != yaml.SequenceNode:
 		return []Value{v}
@@ -180,8 +180,8 @@ func (v Value) List() []Value {
 // Text returns a scalar value as written.
 func (v Value) Text() (string, error) {
 	n := v.node()
-	if v.Null() || n.Kind != yaml.ScalarNode {
-		return "", v.wrong("a single value")
+	if v.IsNull() || n.Kind != yaml.ScalarNode {
+		return "", v.typeError("a single value")
 	}
 	return n.Value, nil
 }
@@ -189,7 +189,7 @@ func (v Value) Text() (string, error) {
 // Texts returns the scalar elements of a list, skipping nulls.
 func (v Value) Texts() (all []string, err error) {
 	for _, e := range v.List() {
-		if e.Null() {
+		if e.IsNull() {
 			continue
 		}
 		text, err := e.Text()
@@ -213,7 +213,7 @@ func (v Value) Bool() (bool, error) {
 	case "false", "no", "off":
 		return false, nil
 	}
-	return false, v.wrong("true or false")
+	return false, v.typeError("true or false")
 }
 
 // Count parses a non-negative integer.
@@ -224,7 +224,7 @@ func (v Value) Count() (int64, error) {
 	}
 	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
 	if err != nil || n < 0 {
-		return 0, v.wrong("a whole number from 0")
+		return 0, v.typeError("a whole number from 0")
 	}
 	return n, nil
 }
@@ -235,7 +235,7 @@ func (v Value) Count() (int64, error) {
 func (v Value) Any() any {
 	n := v.node()
 	switch {
-	case v.Null():
+	case v.IsNull():
 		return nil
 	case n.Kind == yaml.SequenceNode:
 		list := []any{}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestValuesAsPeopleWriteThem(t *testing.T) {
+func TestValueConversion(t *testing.T) {
 	for text, want := range map[string]string{
 		"a: 1":                        `{"a":1}`,
 		`{"a": 1, "b": [true, null]}`: `{"a":1,"b":[true,null]}`,
@@ -34,7 +34,7 @@ func TestValuesAsPeopleWriteThem(t *testing.T) {
 }
 
 // Errors must include the line number.
-func TestAmbiguousFilesAreRefused(t *testing.T) {
+func TestAmbiguousFilesRejected(t *testing.T) {
 	bomb := "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n"
 	for n := 1; n < 9; n++ {
 		bomb += fmt.Sprintf("a%d: &a%d [%s]\n", n, n, strings.TrimSuffix(strings.Repeat(fmt.Sprintf("*a%d, ", n-1), 10), ", "))

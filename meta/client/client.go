@@ -25,13 +25,13 @@ type Host interface {
 	// *replica.UnknownError or a context error, it may have been applied. ResolveOutcome cannot
 	// resolve an UnknownError that has neither an index nor a term.
 	Propose(ctx context.Context, group uint32, command []byte) (*metapb.Result, error)
-	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
+	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 	// ResolveOutcome determines the outcome of a proposal that failed with an UnknownError.
-	Outcome(ctx context.Context, u *replica.UnknownError) (result *metapb.Result, known bool, err error)
+	ResolveOutcome(ctx context.Context, u *replica.UnknownError) (result *metapb.Result, known bool, err error)
 	// IsFull reports whether the group's drives lack space for commands that add data.
-	Full(group uint32) bool
+	IsFull(group uint32) bool
 	// LeaderChanged returns a channel that is closed the next time any leader changes.
-	Changed() <-chan struct{}
+	LeaderChanged() <-chan struct{}
 	WaitReady(ctx context.Context) error
 }
 
@@ -76,9 +76,9 @@ func New(cfg Config) (*Client, error) {
 func (c *Client) Groups() uint32 { return c.cfg.Host.Groups() }
 
 // WaitReady blocks until every group can serve requests.
-func (c *Client) Ready(ctx context.Context) error {
+func (c *Client) WaitReady(ctx context.Context) error {
 	if err := c.cfg.Host.WaitReady(ctx); err != nil {
-		return ended(ctx, err)
+		return wrapContextError(ctx, err)
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func (c *Client) Ready(ctx context.Context) error {
 // ID if cmd has none. cmd must not be modified during the call and is not retained. See the package
 // comment for the retry rules.
 func (c *Client) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
-	if grows(cmd) && c.cfg.Host.Full(group) {
+	if addsData(cmd) && c.cfg.Host.IsFull(group) {
 		return nil, kind.New(kind.Full, "the drives of a metadata group are full")
 	}
 	p := &proposal{group: group, cmd: cmd}
@@ -99,18 +99,18 @@ func (c *Client) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (
 	defer cancel()
 	var res *metapb.Result
 	err := c.retry(inner, func() (err error) {
-		res, err = c.attempt(inner, p)
+		res, err = c.proposeOnce(inner, p)
 		return err
 	})
 	if err != nil {
-		return nil, ended(ctx, err)
+		return nil, wrapContextError(ctx, err)
 	}
-	return res, refusal(res.GetKind(), res.GetMessage())
+	return res, resultError(res.GetKind(), res.GetMessage())
 }
 
 // addsData reports whether cmd must be rejected when the drives are full. Commands that complete,
 // move or delete data are allowed, because they may free space.
-func grows(cmd *metapb.Command) bool {
+func addsData(cmd *metapb.Command) bool {
 	switch cmd.Op.(type) {
 	case *metapb.Command_PutVersion, *metapb.Command_PutPart, *metapb.Command_CreateUpload, *metapb.Command_CreateBucket:
 		return true
@@ -126,8 +126,8 @@ type proposal struct {
 }
 
 // encode marshals the command, after generating a request ID if newID is true.
-func (c *Client) encode(p *proposal, renamed bool) (err error) {
-	if renamed {
+func (c *Client) encode(p *proposal, newID bool) (err error) {
+	if newID {
 		p.cmd.RequestId = make([]byte, id.Size)
 		if _, err := io.ReadFull(c.cfg.Rand, p.cmd.RequestId); err != nil {
 			return fmt.Errorf("client: generate request ID: %w", err)
@@ -141,7 +141,7 @@ func (c *Client) encode(p *proposal, renamed bool) (err error) {
 
 // proposeOnce proposes the command once. If the outcome is unknown, it tries to resolve it before
 // returning.
-func (c *Client) attempt(ctx context.Context, p *proposal) (*metapb.Result, error) {
+func (c *Client) proposeOnce(ctx context.Context, p *proposal) (*metapb.Result, error) {
 	res, err := c.cfg.Host.Propose(ctx, p.group, p.data)
 	var u *replica.UnknownError
 	if !errors.As(err, &u) {
@@ -152,7 +152,7 @@ func (c *Client) attempt(ctx context.Context, p *proposal) (*metapb.Result, erro
 	u.Request = p.cmd.RequestId
 	var known bool
 	err = c.retry(ctx, func() (err error) {
-		res, known, err = c.cfg.Host.Outcome(ctx, u)
+		res, known, err = c.cfg.Host.ResolveOutcome(ctx, u)
 		return err
 	})
 	switch {
@@ -174,34 +174,34 @@ func (c *Client) attempt(ctx context.Context, p *proposal) (*metapb.Result, erro
 
 // Query runs a linearizable query. If the state machine rejects it, Query returns both the answer
 // and an error of the corresponding kind.
-func (c *Client) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (c *Client) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	inner, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	var a *metapb.Answer
 	err := c.retry(inner, func() (err error) {
-		a, err = c.cfg.Host.Ask(inner, group, q)
+		a, err = c.cfg.Host.Query(inner, group, q)
 		return err
 	})
 	if err != nil {
-		return nil, ended(ctx, err)
+		return nil, wrapContextError(ctx, err)
 	}
-	return a, refusal(a.GetKind(), a.GetMessage())
+	return a, resultError(a.GetKind(), a.GetMessage())
 }
 
 const (
 	// minBackoff and maxBackoff limit the delay between attempts. A leader change ends the delay
 	// early. An overloaded group recovers quickly, while an election can take about two seconds.
-	firstPause = 2 * time.Millisecond
-	lastPause  = 100 * time.Millisecond
+	minBackoff = 2 * time.Millisecond
+	maxBackoff = 100 * time.Millisecond
 )
 
 // retry calls f until it succeeds, fails with an error that is not retryable, or ctx is done.
 func (c *Client) retry(ctx context.Context, f func() error) error {
 	var timer *time.Timer
-	for pause := firstPause; ; pause = min(2*pause, lastPause) {
-		changed := c.cfg.Host.Changed()
+	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
+		changed := c.cfg.Host.LeaderChanged()
 		err := f()
-		if err == nil || !retriable(err) {
+		if err == nil || !isRetryable(err) {
 			return err
 		}
 		if timer == nil {
@@ -224,13 +224,13 @@ func (c *Client) retry(ctx context.Context, f func() error) error {
 
 // isRetryable reports whether err guarantees that the attempt had no effect and that another
 // attempt may succeed.
-func retriable(err error) bool {
+func isRetryable(err error) bool {
 	return kind.Is(err, kind.NotLeader) || errors.Is(err, replica.ErrOverloaded)
 }
 
 // wrapContextError gives err the kind Canceled if ctx was canceled, or Timeout if a deadline
 // expired.
-func ended(ctx context.Context, err error) error {
+func wrapContextError(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return kind.Wrap(kind.Canceled, err, "the request was canceled")
@@ -240,7 +240,7 @@ func ended(ctx context.Context, err error) error {
 	return err
 }
 
-func refusal(k uint32, message string) error {
+func resultError(k uint32, message string) error {
 	if k == 0 {
 		return nil
 	}

@@ -20,9 +20,9 @@ type fakeHost struct {
 	mu       sync.Mutex
 	propose  func(n int, command []byte) (*metapb.Result, error)
 	outcome  func(u *replica.UnknownError) (*metapb.Result, bool, error)
-	ask      func(n int, group uint32) (*metapb.Answer, error)
+	query    func(n int, group uint32) (*metapb.Answer, error)
 	proposed [][]byte
-	asked    int
+	queries  int
 	changed  chan struct{}
 	full     bool
 }
@@ -41,24 +41,24 @@ func (f *fakeHost) Propose(ctx context.Context, _ uint32, command []byte) (*meta
 	return f.propose(n, command)
 }
 
-func (f *fakeHost) Ask(ctx context.Context, group uint32, _ *metapb.Query) (*metapb.Answer, error) {
+func (f *fakeHost) Query(ctx context.Context, group uint32, _ *metapb.Query) (*metapb.Answer, error) {
 	f.mu.Lock()
-	f.asked++
-	n := f.asked
+	f.queries++
+	n := f.queries
 	f.mu.Unlock()
-	if f.ask == nil {
+	if f.query == nil {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	return f.ask(n, group)
+	return f.query(n, group)
 }
 
-func (f *fakeHost) Outcome(_ context.Context, u *replica.UnknownError) (*metapb.Result, bool, error) {
+func (f *fakeHost) ResolveOutcome(_ context.Context, u *replica.UnknownError) (*metapb.Result, bool, error) {
 	return f.outcome(u)
 }
 
-func (f *fakeHost) Full(uint32) bool                    { return f.full }
-func (f *fakeHost) Changed() <-chan struct{}            { return f.changed }
+func (f *fakeHost) IsFull(uint32) bool                  { return f.full }
+func (f *fakeHost) LeaderChanged() <-chan struct{}      { return f.changed }
 func (f *fakeHost) WaitReady(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
 
 func newClient(t *testing.T, f *fakeHost) *client.Client {
@@ -70,7 +70,7 @@ func newClient(t *testing.T, f *fakeHost) *client.Client {
 	return c
 }
 
-func TestSurelyRefusedCommandsAreProposedAgainWithTheSameBytes(t *testing.T) {
+func TestRejectedCommandIsRetriedUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeHost{propose: func(n int, _ []byte) (*metapb.Result, error) {
 			switch n {
@@ -95,7 +95,7 @@ func TestSurelyRefusedCommandsAreProposedAgainWithTheSameBytes(t *testing.T) {
 	})
 }
 
-func TestUnknownOutcomesAreResolvedOrReportedButNeverGuessed(t *testing.T) {
+func TestUnknownOutcomeResolution(t *testing.T) {
 	lost := &replica.UnknownError{Group: 1, Index: 7, Term: 2}
 	for name, c := range map[string]struct {
 		outcome  func(u *replica.UnknownError) (*metapb.Result, bool, error)
@@ -132,14 +132,14 @@ func TestUnknownOutcomesAreResolvedOrReportedButNeverGuessed(t *testing.T) {
 	}
 }
 
-func TestDeadlinesAndCancellationEndACall(t *testing.T) {
+func TestDeadlineAndCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClient(t, &fakeHost{})
 		start := time.Now()
 		if _, err := c.Apply(t.Context(), 1, &metapb.Command{}); !kind.Is(err, kind.Timeout) || time.Since(start) > 9*time.Second {
 			t.Errorf("after %v: %v", time.Since(start), err)
 		}
-		if _, err := c.Ask(t.Context(), 1, &metapb.Query{}); !kind.Is(err, kind.Timeout) {
+		if _, err := c.Query(t.Context(), 1, &metapb.Query{}); !kind.Is(err, kind.Timeout) {
 			t.Errorf("%v", err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -149,18 +149,18 @@ func TestDeadlinesAndCancellationEndACall(t *testing.T) {
 		}
 		ctx, cancel = context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := c.Ready(ctx); !kind.Is(err, kind.Timeout) {
+		if err := c.WaitReady(ctx); !kind.Is(err, kind.Timeout) {
 			t.Errorf("%v", err)
 		}
 	})
 }
 
-func TestRefusalsComeAsErrorsWithTheirKind(t *testing.T) {
+func TestRejectionsMapToErrorKinds(t *testing.T) {
 	f := &fakeHost{
 		propose: func(int, []byte) (*metapb.Result, error) {
 			return &metapb.Result{Kind: uint32(kind.PreconditionFailed), Message: "no"}, nil
 		},
-		ask: func(int, uint32) (*metapb.Answer, error) {
+		query: func(int, uint32) (*metapb.Answer, error) {
 			return &metapb.Answer{Kind: uint32(kind.NoSuchKey), Message: "gone"}, nil
 		},
 	}
@@ -168,12 +168,12 @@ func TestRefusalsComeAsErrorsWithTheirKind(t *testing.T) {
 	if res, err := c.Apply(t.Context(), 1, &metapb.Command{}); !kind.Is(err, kind.PreconditionFailed) || res == nil || len(f.proposed) != 1 {
 		t.Errorf("%v, %v", res, err)
 	}
-	if a, err := c.Ask(t.Context(), 1, &metapb.Query{}); !kind.Is(err, kind.NoSuchKey) || a == nil {
+	if a, err := c.Query(t.Context(), 1, &metapb.Query{}); !kind.Is(err, kind.NoSuchKey) || a == nil {
 		t.Errorf("%v, %v", a, err)
 	}
 }
 
-func TestFullDrivesRefuseGrowthButNotDeletes(t *testing.T) {
+func TestFullDrivesRejectPutsButAllowDeletes(t *testing.T) {
 	f := &fakeHost{full: true, propose: func(int, []byte) (*metapb.Result, error) { return &metapb.Result{}, nil }}
 	c := newClient(t, f)
 	put := &metapb.Command{Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{}}}

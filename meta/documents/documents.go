@@ -17,8 +17,8 @@ import (
 )
 
 // Querier runs queries on a metadata group.
-type Asker interface {
-	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
+type Querier interface {
+	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 }
 
 // Applier applies commands to a metadata group.
@@ -28,7 +28,7 @@ type Applier interface {
 
 // Group provides read and write access to the system group.
 type Group interface {
-	Asker
+	Querier
 	Applier
 }
 
@@ -39,10 +39,10 @@ const pageSize = 1000
 // List returns the documents of a collection, sorted by name. It returns no documents if
 // knownRevision is nonzero and still current. The returned revision comes from the first page, so
 // the next call detects any change made during the listing.
-func List(ctx context.Context, m Asker, collection string, known uint64) (all []*metapb.Document, revision uint64, err error) {
-	q := &metapb.ListDocuments{Collection: collection, Limit: pageSize, KnownRevision: known}
+func List(ctx context.Context, m Querier, collection string, knownRevision uint64) (all []*metapb.Document, revision uint64, err error) {
+	q := &metapb.ListDocuments{Collection: collection, Limit: pageSize, KnownRevision: knownRevision}
 	for first := true; ; first = false {
-		a, err := m.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: q}})
+		a, err := m.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: q}})
 		if err != nil {
 			return nil, 0, fmt.Errorf("list %s: %w", collection, err)
 		}
@@ -59,13 +59,13 @@ func List(ctx context.Context, m Asker, collection string, known uint64) (all []
 
 // ApplyChanges applies changes atomically and returns the new revision. A change without a value
 // deletes its document.
-func Change(ctx context.Context, m Applier, changes ...*metapb.DocumentChange) (revision uint64, err error) {
+func ApplyChanges(ctx context.Context, m Applier, changes ...*metapb.DocumentChange) (revision uint64, err error) {
 	res, err := m.Apply(ctx, meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDocuments{PutDocuments: &metapb.PutDocuments{Changes: changes}}})
 	return res.GetRevision(), err
 }
 
 // Read returns the decoded JSON documents of a collection, sorted by name.
-func Read[T any](ctx context.Context, m Asker, collection string) ([]T, error) {
+func Read[T any](ctx context.Context, m Querier, collection string) ([]T, error) {
 	stored, _, err := List(ctx, m, collection, 0)
 	if err != nil {
 		return nil, err
@@ -79,41 +79,41 @@ func Read[T any](ctx context.Context, m Asker, collection string) ([]T, error) {
 	return all, nil
 }
 
-func decode(collection string, d *metapb.Document, into any) error {
-	if err := json.Unmarshal(d.Value, into); err != nil {
-		return kind.Wrap(kind.Damaged, err, "decode document %[2]q in collection %[1]s", collection, d.Name)
+func decode(collection string, d *metapb.Document, dst any) error {
+	if err := json.Unmarshal(d.Value, dst); err != nil {
+		return kind.Wrap(kind.Corrupt, err, "decode document %[2]q in collection %[1]s", collection, d.Name)
 	}
 	return nil
 }
 
 // Put stores value as a JSON document, replacing any existing document of that name.
 func Put(ctx context.Context, m Applier, collection, name string, value any) error {
-	return put(ctx, m, value, &metapb.DocumentChange{Collection: collection, Name: name})
+	return encodeAndApply(ctx, m, value, &metapb.DocumentChange{Collection: collection, Name: name})
 }
 
-func put(ctx context.Context, m Applier, value any, change *metapb.DocumentChange) (err error) {
+func encodeAndApply(ctx context.Context, m Applier, value any, change *metapb.DocumentChange) (err error) {
 	if change.Value, err = json.Marshal(value); err != nil {
 		return fmt.Errorf("encode %s: %w", change.Collection, err)
 	}
-	_, err = Change(ctx, m, change)
+	_, err = ApplyChanges(ctx, m, change)
 	return err
 }
 
 // maxAttempts is the maximum number of attempts for an update that conflicts with concurrent
 // updates.
-const maxTries = 24
+const maxAttempts = 24
 
 // WaitToRetry sleeps before a conflicting update is retried, and reports whether to retry. The
 // delay is random and grows with each attempt, so that slower writers eventually succeed.
-func Again(ctx context.Context, try int) bool {
-	most := time.Millisecond << min(try, 8)
-	return try < maxTries && beat.Pause(ctx, rand.N(most)) == nil //nolint:gosec // jitter does not need a secure random source
+func WaitToRetry(ctx context.Context, attempt int) bool {
+	maxDelay := time.Millisecond << min(attempt, 8)
+	return attempt < maxAttempts && beat.Sleep(ctx, rand.N(maxDelay)) == nil //nolint:gosec // jitter does not need a secure random source
 }
 
 // Update modifies a JSON document, and retries if it was changed concurrently. edit may be called
 // several times. It receives the zero value if the document does not exist.
-func Update[T any](ctx context.Context, m Group, collection, name string, edit func(value *T, there bool) error) (*T, error) {
-	for try := 1; ; try++ {
+func Update[T any](ctx context.Context, m Group, collection, name string, edit func(value *T, exists bool) error) (*T, error) {
+	for attempt := 1; ; attempt++ {
 		stored, _, err := List(ctx, m, collection, 0)
 		if err != nil {
 			return nil, err
@@ -128,8 +128,8 @@ func Update[T any](ctx context.Context, m Group, collection, name string, edit f
 		if err := edit(value, !change.IfAbsent); err != nil {
 			return nil, err
 		}
-		err = put(ctx, m, value, change)
-		if err == nil || !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.Exists) || !Again(ctx, try) {
+		err = encodeAndApply(ctx, m, value, change)
+		if err == nil || !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.Exists) || !WaitToRetry(ctx, attempt) {
 			return value, err
 		}
 	}

@@ -16,7 +16,7 @@ type counter struct {
 }
 
 // After a conflict, the edit is repeated on the current value, so no update is lost.
-func TestUpdateDecidesAgainAfterAConflict(t *testing.T) {
+func TestUpdateRetriesAfterConflict(t *testing.T) {
 	m := metatest.New(1)
 	for n, first := range []bool{false, true} {
 		calls := 0
@@ -44,7 +44,7 @@ func TestUpdateDecidesAgainAfterAConflict(t *testing.T) {
 }
 
 // Nothing is written if edit fails, and a document that cannot be decoded is reported as corrupt.
-func TestUpdateWritesNothingAfterAnError(t *testing.T) {
+func TestUpdateWritesNothingOnError(t *testing.T) {
 	m, refused := metatest.New(1), errors.New("refused")
 	if _, err := documents.Update(t.Context(), m, "counters", "a", func(*counter, bool) error { return refused }); !errors.Is(err, refused) {
 		t.Error(err)
@@ -55,7 +55,7 @@ func TestUpdateWritesNothingAfterAnError(t *testing.T) {
 	if err := documents.Put(t.Context(), m, "counters", "a", "text"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := documents.Read[counter](t.Context(), m, "counters"); !kind.Is(err, kind.Damaged) {
+	if _, err := documents.Read[counter](t.Context(), m, "counters"); !kind.Is(err, kind.Corrupt) {
 		t.Error(err)
 	}
 }

@@ -11,27 +11,27 @@ import (
 )
 
 var (
-	errNoSuchKey     error = &refusal{kind.NoSuchKey, "The specified key does not exist."}
-	errNoSuchVersion error = &refusal{kind.NoSuchVersion, "The specified version does not exist."}
+	errNoSuchKey     error = &rejection{kind.NoSuchKey, "The specified key does not exist."}
+	errNoSuchVersion error = &rejection{kind.NoSuchVersion, "The specified version does not exist."}
 )
 
 // Answer runs a query against a consistent view of the store. As with Apply, a rejected query
 // returns a response with a nonzero kind, and an error indicates corruption or a store failure.
 func Answer(r Reader, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	a, err := answer(r, group, q)
+	a, err := answerQuery(r, group, q)
 	if err == nil {
 		return a, nil
 	}
-	var no *refusal
-	if errors.As(err, &no) {
-		return &metapb.Answer{Kind: uint32(no.kind), Message: no.message}, nil
+	var rejected *rejection
+	if errors.As(err, &rejected) {
+		return &metapb.Answer{Kind: uint32(rejected.kind), Message: rejected.message}, nil
 	}
 	return nil, err
 }
 
-func answer(r Reader, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+func answerQuery(r Reader, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if group == meta.SystemGroup {
-		return answerSystem(r, q)
+		return answerSystemQuery(r, q)
 	}
 	switch op := q.Op.(type) {
 	case *metapb.Query_GetData:
@@ -48,7 +48,7 @@ func answer(r Reader, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 		return readOutbox(r, op.ReadOutbox)
 	}
 	if len(q.Bucket) != id.Size {
-		return nil, refuse(kind.InvalidArgument, "bucket ID must be 16 bytes")
+		return nil, reject(kind.InvalidArgument, "bucket ID must be 16 bytes")
 	}
 	switch op := q.Op.(type) {
 	case *metapb.Query_ListObjects:
@@ -69,7 +69,7 @@ func answer(r Reader, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	case *metapb.Query_GetVersion:
 		a, err := getVersion(r, current, op.GetVersion)
 		if errors.Is(err, errNoSuchVersion) {
-			return missingVersion(r, q), nil
+			return missingVersionAnswer(r, q), nil
 		}
 		return a, err
 	case *metapb.Query_GetUpload:
@@ -77,10 +77,10 @@ func answer(r Reader, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	case *metapb.Query_ListParts:
 		return listParts(r, object, op.ListParts)
 	}
-	return nil, refuse(kind.InvalidArgument, "query is not supported by object groups")
+	return nil, reject(kind.InvalidArgument, "query is not supported by object groups")
 }
 
-func answerSystem(r Reader, q *metapb.Query) (*metapb.Answer, error) {
+func answerSystemQuery(r Reader, q *metapb.Query) (*metapb.Answer, error) {
 	switch op := q.Op.(type) {
 	case *metapb.Query_GetBucket_:
 		b, err := loadBucket(r, op.GetBucket_.GetName())
@@ -88,7 +88,7 @@ func answerSystem(r Reader, q *metapb.Query) (*metapb.Answer, error) {
 			return nil, err
 		}
 		if b == nil {
-			return nil, refuse(kind.NoSuchBucket, "The specified bucket does not exist")
+			return nil, reject(kind.NoSuchBucket, "The specified bucket does not exist")
 		}
 		return &metapb.Answer{Buckets: []*metapb.Bucket{b}}, nil
 	case *metapb.Query_ListBuckets:
@@ -99,7 +99,7 @@ func answerSystem(r Reader, q *metapb.Query) (*metapb.Answer, error) {
 			return nil, err
 		}
 		if c == nil {
-			return nil, refuse(kind.NotFound, "the cluster has not been initialized yet")
+			return nil, reject(kind.NotFound, "the cluster has not been initialized yet")
 		}
 		return &metapb.Answer{Cluster: c}, nil
 	case *metapb.Query_ListDrives:
@@ -116,7 +116,7 @@ func answerSystem(r Reader, q *metapb.Query) (*metapb.Answer, error) {
 	case *metapb.Query_ListDocuments:
 		return listDocuments(r, op.ListDocuments)
 	}
-	return nil, refuse(kind.InvalidArgument, "query is not supported by the system group")
+	return nil, reject(kind.InvalidArgument, "query is not supported by the system group")
 }
 
 // getVersion returns a version's manifest with the placements of its data attached.
@@ -136,8 +136,8 @@ func getVersion(r Reader, current []byte, q *metapb.GetVersion) (*metapb.Answer,
 		if m, err = loadManifestRecord(r, object, sequence); err == nil {
 			m.Parts = nil
 		}
-	case narrow(q):
-		m, err = loadRange(r, object, sequence, q.PlaceFrom, q.PlaceTo)
+	case isNarrowRange(q):
+		m, err = loadManifestRange(r, object, sequence, q.PlaceFrom, q.PlaceTo)
 	default:
 		m, err = loadManifest(r, object, sequence)
 	}
@@ -145,12 +145,12 @@ func getVersion(r Reader, current []byte, q *metapb.GetVersion) (*metapb.Answer,
 		return nil, err
 	}
 	m.PartRecords = 0
-	return &metapb.Answer{Manifest: m}, join(r, m.Parts, q.PlaceFrom, q.PlaceTo)
+	return &metapb.Answer{Manifest: m}, attachPlacements(r, m.Parts, q.PlaceFrom, q.PlaceTo)
 }
 
 // attachPlacements loads the placements of the parts that overlap the plaintext range [from, to).
 // If to is 0, it loads all of them.
-func join(r Reader, parts []*metapb.Part, from, to uint64) error {
+func attachPlacements(r Reader, parts []*metapb.Part, from, to uint64) error {
 	first := uint64(0)
 	for _, p := range parts {
 		begin, end := first, first+p.Size
@@ -163,7 +163,7 @@ func join(r Reader, parts []*metapb.Part, from, to uint64) error {
 			return err
 		}
 		if p.Placement == nil {
-			return damaged(fmt.Sprintf("data record %x is missing", p.DataId), nil)
+			return corruptionError(fmt.Sprintf("data record %x is missing", p.DataId), nil)
 		}
 	}
 	return nil
@@ -174,7 +174,7 @@ func loadUpload(r Reader, object, upload []byte) (*metapb.Upload, error) {
 	if len(upload) != id.Size {
 		return nil, errNoSuchUpload
 	}
-	ok, err := load(r, uploadKey(object, upload), "upload", u)
+	ok, err := loadRecord(r, uploadKey(object, upload), "upload", u)
 	if err == nil && !ok {
 		err = errNoSuchUpload
 	}
@@ -194,7 +194,7 @@ func getUpload(r Reader, object []byte, q *metapb.GetUpload) (*metapb.Answer, er
 		return a, err
 	}
 	if len(q.PartNumbers) > maxParts {
-		return nil, refuse(kind.InvalidArgument, "an upload can have at most %d parts", maxParts)
+		return nil, reject(kind.InvalidArgument, "an upload can have at most %d parts", maxParts)
 	}
 	for _, n := range q.PartNumbers {
 		p := &metapb.Part{}

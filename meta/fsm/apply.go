@@ -20,13 +20,13 @@ type applier struct {
 	// byte: the encoded bucket and S3 key that the other tables use.
 	current, object []byte
 	batch           int // releaseBatch, except in tests
-	record          int // maxPartBytes, except in tests
+	maxRecordBytes  int // maxPartBytes, except in tests
 	// releases counts the Release records that this command has written.
-	releases uint32
-	written  int           // bytes of manifests written by updates
-	used     delta         // change to the bucket's usage
-	writers  []written     // changes to per-writer usage
-	usage    *metapb.Usage // usage before the command; loaded lazily
+	releases      uint32
+	manifestBytes int           // bytes of manifests written by updates
+	usageChange   usageDelta    // change to the bucket's usage
+	writers       []writerDelta // changes to per-writer usage
+	usage         *metapb.Usage // usage before the command; loaded lazily
 }
 
 // Apply applies cmd to the store. A rejected command changes nothing and returns a result with a
@@ -39,34 +39,34 @@ func Apply(s Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Re
 	if index == 0 {
 		return nil, errors.New("fsm: command index must be at least 1")
 	}
-	a := applier{s: s, group: group, index: index, cmd: cmd, batch: releaseBatch, record: maxPartBytes}
+	a := applier{s: s, group: group, index: index, cmd: cmd, batch: releaseBatch, maxRecordBytes: maxPartBytes}
 	return a.apply()
 }
 
 func (a *applier) apply() (*metapb.Result, error) {
-	res, err := a.run()
+	res, err := a.dispatch()
 	if err == nil {
 		err = a.saveUsage()
 	}
 	if err == nil {
-		err = a.saveWriters()
+		err = a.saveWriterUsage()
 	}
 	if err == nil {
 		return res, nil
 	}
-	var r *refusal
+	var r *rejection
 	if errors.As(err, &r) {
 		return &metapb.Result{Kind: uint32(r.kind), Message: r.message}, nil
 	}
 	return nil, err
 }
 
-func (a *applier) run() (*metapb.Result, error) {
-	if err := checkNeeds(a.cmd); err != nil {
+func (a *applier) dispatch() (*metapb.Result, error) {
+	if err := checkRequiredLevel(a.cmd); err != nil {
 		return nil, err
 	}
 	if a.group == meta.SystemGroup {
-		return a.runSystem()
+		return a.dispatchSystem()
 	}
 	switch op := a.cmd.Op.(type) {
 	case *metapb.Command_SwapDrives:
@@ -81,7 +81,7 @@ func (a *applier) run() (*metapb.Result, error) {
 		return a.ackEvents(op.AckEvents)
 	}
 	if len(a.cmd.Bucket) != id.Size {
-		return nil, refuse(kind.InvalidArgument, "bucket ID must be 16 bytes")
+		return nil, reject(kind.InvalidArgument, "bucket ID must be 16 bytes")
 	}
 	switch op := a.cmd.Op.(type) {
 	case *metapb.Command_CloseBucket:
@@ -119,10 +119,10 @@ func (a *applier) run() (*metapb.Result, error) {
 	case *metapb.Command_AbortUpload:
 		return a.abortUpload(op.AbortUpload)
 	}
-	return nil, refuse(kind.InvalidArgument, "command is not supported by object groups")
+	return nil, reject(kind.InvalidArgument, "command is not supported by object groups")
 }
 
-func (a *applier) runSystem() (*metapb.Result, error) {
+func (a *applier) dispatchSystem() (*metapb.Result, error) {
 	switch op := a.cmd.Op.(type) {
 	case *metapb.Command_CreateBucket:
 		return a.createBucket(op.CreateBucket)
@@ -145,28 +145,28 @@ func (a *applier) runSystem() (*metapb.Result, error) {
 	case *metapb.Command_SetLevel:
 		return a.setLevel(op.SetLevel)
 	}
-	return nil, refuse(kind.InvalidArgument, "command is not supported by the system group")
+	return nil, reject(kind.InvalidArgument, "command is not supported by the system group")
 }
 
 func checkKey(key string) error {
 	switch {
 	case key == "":
-		return refuse(kind.InvalidArgument, "object key must not be empty")
+		return reject(kind.InvalidArgument, "object key must not be empty")
 	case len(key) > maxKeyLen:
-		return refuse(kind.KeyTooLong, "Your key is too long")
+		return reject(kind.KeyTooLong, "Your key is too long")
 	}
 	return nil
 }
 
 // checkBucketOpen returns NoSuchBucket if the bucket is closed. A closed bucket has no versions, so
 // commands that found a version can skip this check.
-func (a *applier) checkOpen() error {
-	closed, err := has(a.s, tableKey(tableClosed, a.cmd.Bucket), "closed bucket")
+func (a *applier) checkBucketOpen() error {
+	closed, err := hasRecord(a.s, tableKey(tableClosed, a.cmd.Bucket), "closed bucket")
 	if err != nil {
 		return err
 	}
 	if closed {
-		return refuse(kind.NoSuchBucket, "The specified bucket does not exist")
+		return reject(kind.NoSuchBucket, "The specified bucket does not exist")
 	}
 	return nil
 }

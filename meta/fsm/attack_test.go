@@ -8,8 +8,8 @@ import (
 
 // Thousands of incomplete uploads, even of the same key, must not increase the number of store
 // accesses of other operations.
-func TestAttack_A18_UnfinishedUploadsCostNobodyElse(t *testing.T) {
-	few, many := costsBesideUploads(t, 20), costsBesideUploads(t, 20_000)
+func TestAttack_A18_IncompleteUploadsDoNotSlowOtherOperations(t *testing.T) {
+	few, many := costsWithIncompleteUploads(t, 20), costsWithIncompleteUploads(t, 20_000)
 	for op, n := range few {
 		if many[op] != n || n == 0 {
 			t.Errorf("%s accesses the store %d times with 20 incomplete uploads and %d times with 20,000", op, n, many[op])
@@ -17,13 +17,13 @@ func TestAttack_A18_UnfinishedUploadsCostNobodyElse(t *testing.T) {
 	}
 }
 
-func costsBesideUploads(t *testing.T, n int) map[string]int {
+func costsWithIncompleteUploads(t *testing.T, n int) map[string]int {
 	t.Helper()
-	m := newMeter(t)
-	part := &metapb.Part{Number: 1, Size: 3, Etag: "e", Inline: []byte("abc"), StreamId: numbered(1)}
+	m := newCostMeter(t)
+	part := &metapb.Part{Number: 1, Size: 3, Etag: "e", Inline: []byte("abc"), StreamId: numberedID(1)}
 	begin := func(i int) {
-		m.command("begin", &metapb.Command{Op: &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: &metapb.Upload{UploadId: numbered(i), VersionId: numbered(i)}}}})
-		m.command("part", &metapb.Command{Op: &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: numbered(i), Part: part}}})
+		m.command("begin", &metapb.Command{Op: &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: &metapb.Upload{UploadId: numberedID(i), VersionId: numberedID(i)}}}})
+		m.command("part", &metapb.Command{Op: &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: numberedID(i), Part: part}}})
 	}
 	for i := range n {
 		begin(i + 2)
@@ -32,10 +32,10 @@ func costsBesideUploads(t *testing.T, n int) map[string]int {
 	m.query("get", &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{}}})
 	m.query("list", &metapb.Query{Op: &metapb.Query_ListObjects{ListObjects: &metapb.ListObjects{Limit: 10}}})
 	m.query("list uploads", &metapb.Query{Op: &metapb.Query_ListUploads{ListUploads: &metapb.ListUploads{Limit: 10}}})
-	m.query("list parts", &metapb.Query{Op: &metapb.Query_ListParts{ListParts: &metapb.ListParts{UploadId: numbered(n / 2), Limit: 10}}})
+	m.query("list parts", &metapb.Query{Op: &metapb.Query_ListParts{ListParts: &metapb.ListParts{UploadId: numberedID(n / 2), Limit: 10}}})
 	m.command("complete", &metapb.Command{Op: &metapb.Command_CompleteUpload{CompleteUpload: &metapb.CompleteUpload{
-		UploadId: numbered(n / 2), Versioning: metapb.Versioning_ENABLED, Parts: []*metapb.CompletePart{{Number: 1, Etag: "e"}}}}})
-	m.command("abort", &metapb.Command{Op: &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: numbered(n/2 + 1)}}})
-	m.command("delete", &metapb.Command{Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{Versioning: metapb.Versioning_ENABLED, MarkerId: numbered(n + 11)}}})
+		UploadId: numberedID(n / 2), Versioning: metapb.Versioning_ENABLED, Parts: []*metapb.CompletePart{{Number: 1, Etag: "e"}}}}})
+	m.command("abort", &metapb.Command{Op: &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: numberedID(n/2 + 1)}}})
+	m.command("delete", &metapb.Command{Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{Versioning: metapb.Versioning_ENABLED, MarkerId: numberedID(n + 11)}}})
 	return m.all
 }

@@ -13,23 +13,23 @@ import (
 // closeBucket stops writes to a bucket in this group, provided that it has no versions. Bucket IDs
 // are never reused, so the record is kept forever unless openBucket removes it.
 func (a *applier) closeBucket(c *metapb.CloseBucket) (*metapb.Result, error) {
-	turn, err := a.closedBy()
+	turn, err := a.closingTurn()
 	if err != nil {
 		return nil, err
 	}
 	if turn > c.Turn {
-		return nil, refuse(kind.Conflict, "a newer deletion of the bucket has started")
+		return nil, reject(kind.Conflict, "a newer deletion of the bucket has started")
 	}
-	empty, err := a.emptyBucket()
+	empty, err := a.isBucketEmpty()
 	if err != nil {
 		return nil, err
 	}
 	if !empty {
-		return nil, refuse(kind.BucketNotEmpty, "The bucket you tried to delete is not empty")
+		return nil, reject(kind.BucketNotEmpty, "The bucket you tried to delete is not empty")
 	}
 	var uploads [][]byte
 	if !c.KeepUploads {
-		if uploads, err = a.uploadsOfBucket(); err != nil {
+		if uploads, err = a.bucketUploadKeys(); err != nil {
 			return nil, err
 		}
 	}
@@ -42,11 +42,11 @@ func (a *applier) closeBucket(c *metapb.CloseBucket) (*metapb.Result, error) {
 		}
 	}
 	for _, key := range uploads[:min(len(uploads), closeBatch)] {
-		if err := a.endUpload(key, key[len(key)-id.Size:]); err != nil {
+		if err := a.discardUpload(key, key[len(key)-id.Size:]); err != nil {
 			return nil, err
 		}
 	}
-	if _, err := a.workOff(); err != nil {
+	if _, err := a.processBacklog(); err != nil {
 		return nil, err
 	}
 	if len(uploads) > closeBatch {
@@ -56,7 +56,7 @@ func (a *applier) closeBucket(c *metapb.CloseBucket) (*metapb.Result, error) {
 	return &metapb.Result{}, nil
 }
 
-func (a *applier) emptyBucket() (bool, error) {
+func (a *applier) isBucketEmpty() (bool, error) {
 	prefix := tableKey(tableCurrent, a.cmd.Bucket)
 	it := a.s.Iterate(prefix)
 	defer it.Close()
@@ -65,13 +65,13 @@ func (a *applier) emptyBucket() (bool, error) {
 }
 
 // bucketUploadKeys returns the keys of up to closeBatch+1 upload records of the bucket.
-func (a *applier) uploadsOfBucket() (keys [][]byte, err error) {
+func (a *applier) bucketUploadKeys() (keys [][]byte, err error) {
 	prefix := tableKey(tableUpload, a.cmd.Bucket)
 	it := a.s.Iterate(prefix)
 	defer it.Close()
 	for it.Seek(prefix); it.Valid() && len(keys) <= closeBatch; it.Next() {
 		if len(it.Key()) < bucketTableLen+id.Size {
-			return nil, damaged("invalid upload key", nil)
+			return nil, corruptionError("invalid upload key", nil)
 		}
 		keys = append(keys, slices.Clone(it.Key()))
 	}
@@ -81,7 +81,7 @@ func (a *applier) uploadsOfBucket() (keys [][]byte, err error) {
 // openBucket reverts closeBucket. It does nothing if a later turn closed the bucket, because that
 // turn has superseded the caller's.
 func (a *applier) openBucket(c *metapb.OpenBucket) (*metapb.Result, error) {
-	turn, err := a.closedBy()
+	turn, err := a.closingTurn()
 	if err != nil || turn > c.Turn {
 		return &metapb.Result{}, err
 	}
@@ -90,8 +90,8 @@ func (a *applier) openBucket(c *metapb.OpenBucket) (*metapb.Result, error) {
 
 // closingTurn returns the turn that closed the bucket. It returns 0 if the bucket is open or was
 // closed by a release that predates turns.
-func (a *applier) closedBy() (uint64, error) {
-	return markNumber(a.s, tableKey(tableClosed, a.cmd.Bucket), "closed bucket")
+func (a *applier) closingTurn() (uint64, error) {
+	return loadMark(a.s, tableKey(tableClosed, a.cmd.Bucket), "closed bucket")
 }
 
 // The rest of this file applies to the system group.
@@ -100,7 +100,7 @@ func bucketKey(name string) []byte { return tableKey(tableBucket, []byte(name)) 
 
 func loadBucket(r Reader, name string) (*metapb.Bucket, error) {
 	b := &metapb.Bucket{}
-	ok, err := load(r, bucketKey(name), "bucket", b)
+	ok, err := loadRecord(r, bucketKey(name), "bucket", b)
 	if err != nil || !ok {
 		return nil, err
 	}
@@ -111,16 +111,16 @@ func (a *applier) createBucket(c *metapb.CreateBucket) (*metapb.Result, error) {
 	b := c.Bucket
 	switch {
 	case b.GetName() == "" || len(b.Name) > maxNameLen:
-		return nil, refuse(kind.InvalidBucketName, "The specified bucket is not valid.")
+		return nil, reject(kind.InvalidBucketName, "The specified bucket is not valid.")
 	case len(b.Id) != id.Size || proto.Size(b) > maxBucket || len(b.Owner) > maxKeyLen || len(b.Region) > maxNameLen:
-		return nil, refuse(kind.InvalidArgument, "bucket: a field is out of range")
+		return nil, reject(kind.InvalidArgument, "bucket: a field is out of range")
 	}
 	old, err := loadBucket(a.s, b.Name)
 	if err != nil {
 		return nil, err
 	}
 	if old != nil {
-		return existing(old, b), nil
+		return bucketExistsResult(old, b), nil
 	}
 	limit := int(c.MaxBuckets)
 	if limit == 0 || limit > maxBuckets {
@@ -131,18 +131,18 @@ func (a *applier) createBucket(c *metapb.CreateBucket) (*metapb.Result, error) {
 		return nil, err
 	}
 	if n >= limit {
-		return nil, refuse(kind.TooManyBuckets, "You have attempted to create more buckets than allowed.")
+		return nil, reject(kind.TooManyBuckets, "You have attempted to create more buckets than allowed.")
 	}
 	rec := proto.CloneOf(b)
 	rec.State, rec.Revision = metapb.Bucket_ACTIVE, a.index
 	if rec.ObjectLock {
 		rec.Versioning = metapb.Versioning_ENABLED
 	}
-	return &metapb.Result{Bucket: rec}, save(a.s, bucketKey(b.Name), rec)
+	return &metapb.Result{Bucket: rec}, saveRecord(a.s, bucketKey(b.Name), rec)
 }
 
 // bucketExistsResult returns the result of creating bucket b when its name is taken by old.
-func existing(old, b *metapb.Bucket) *metapb.Result {
+func bucketExistsResult(old, b *metapb.Bucket) *metapb.Result {
 	res := &metapb.Result{Bucket: old}
 	switch {
 	case string(old.Id) == string(b.Id): // retried command
@@ -174,7 +174,7 @@ func (a *applier) markBucket(c *metapb.MarkBucket) (*metapb.Result, error) {
 		return nil, err
 	}
 	if b == nil || len(c.Id) > 0 && string(c.Id) != string(b.Id) {
-		return nil, refuse(kind.NoSuchBucket, "The specified bucket does not exist")
+		return nil, reject(kind.NoSuchBucket, "The specified bucket does not exist")
 	}
 	switch {
 	case len(c.Id) == 0: // sent by a release that predates turns
@@ -184,11 +184,11 @@ func (a *applier) markBucket(c *metapb.MarkBucket) (*metapb.Result, error) {
 	case c.State == metapb.Bucket_ACTIVE:
 		b.State, b.Turn = metapb.Bucket_ACTIVE, a.index
 	case c.Turn == 0 || c.Turn != b.Turn:
-		return nil, refuse(kind.Conflict, "the bucket deletion was superseded by a newer one or canceled by a write")
+		return nil, reject(kind.Conflict, "the bucket deletion was superseded by a newer one or canceled by a write")
 	default:
 		b.State = metapb.Bucket_DELETING
 	}
-	return &metapb.Result{Bucket: b}, save(a.s, bucketKey(c.Name), b)
+	return &metapb.Result{Bucket: b}, saveRecord(a.s, bucketKey(c.Name), b)
 }
 
 // deleteBucket removes the record of a bucket that is marked as deleting. It succeeds if the bucket
@@ -202,7 +202,7 @@ func (a *applier) deleteBucket(c *metapb.DeleteBucket) (*metapb.Result, error) {
 		return &metapb.Result{}, nil
 	}
 	if b.State != metapb.Bucket_DELETING {
-		return nil, refuse(kind.Conflict, "the bucket is not marked for deletion")
+		return nil, reject(kind.Conflict, "the bucket is not marked for deletion")
 	}
 	return &metapb.Result{Found: true, Bucket: b}, a.s.Delete(bucketKey(c.Name))
 }

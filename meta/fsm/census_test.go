@@ -11,25 +11,25 @@ import (
 )
 
 // storeContents holds all decoded records of a store, for checking the invariants between them.
-type census struct {
-	current  map[string]*metapb.Current // by object key
-	versions map[string][]*metapb.Manifest
-	more     map[string][]*metapb.Part // parts in overflow records, by object key and inverted sequence
-	records  map[string]uint32         // number of overflow records
-	index    map[string]map[string]uint64
-	null     map[string]uint64
-	uploads  map[string]string // upload ID → object key
-	parts    map[string][]*metapb.Part
-	data     map[string]*metapb.Placement
-	garbage  map[string]*metapb.Garbage
-	repair   map[string]uint64 // marks
-	closed   map[string]bool
-	releases []*metapb.Release
-	usage    map[string]*metapb.Usage // by bucket
-	writers  map[string]*metapb.Usage // by bucket and writer
-	events   map[string][]*metapb.Event
-	boxes    map[string]*metapb.Outbox
-	posted   uint64 // stored number of nonempty outboxes
+type storeContents struct {
+	current       map[string]*metapb.Current // by object key
+	versions      map[string][]*metapb.Manifest
+	overflowParts map[string][]*metapb.Part // parts in overflow records, by object key and inverted sequence
+	overflowCount map[string]uint32         // number of overflow records
+	index         map[string]map[string]uint64
+	null          map[string]uint64
+	uploads       map[string]string // upload ID → object key
+	parts         map[string][]*metapb.Part
+	data          map[string]*metapb.Placement
+	garbage       map[string]*metapb.Garbage
+	repair        map[string]uint64 // marks
+	closed        map[string]bool
+	releases      []*metapb.Release
+	usage         map[string]*metapb.Usage // by bucket
+	writers       map[string]*metapb.Usage // by bucket and writer
+	events        map[string][]*metapb.Event
+	boxes         map[string]*metapb.Outbox
+	outboxCount   uint64 // stored number of nonempty outboxes
 }
 
 func decodeAs[M proto.Message](t failer, value []byte, m M) M {
@@ -40,10 +40,10 @@ func decodeAs[M proto.Message](t failer, value []byte, m M) M {
 	return m
 }
 
-func takeCensus(t failer, s *MapStore) *census {
+func decodeStore(t failer, s *MapStore) *storeContents {
 	t.Helper()
-	c := &census{
-		current: map[string]*metapb.Current{}, more: map[string][]*metapb.Part{}, records: map[string]uint32{}, versions: map[string][]*metapb.Manifest{}, index: map[string]map[string]uint64{},
+	c := &storeContents{
+		current: map[string]*metapb.Current{}, overflowParts: map[string][]*metapb.Part{}, overflowCount: map[string]uint32{}, versions: map[string][]*metapb.Manifest{}, index: map[string]map[string]uint64{},
 		null: map[string]uint64{}, uploads: map[string]string{}, parts: map[string][]*metapb.Part{}, data: map[string]*metapb.Placement{},
 		garbage: map[string]*metapb.Garbage{}, usage: map[string]*metapb.Usage{}, writers: map[string]*metapb.Usage{}, repair: map[string]uint64{}, closed: map[string]bool{},
 		events: map[string][]*metapb.Event{}, boxes: map[string]*metapb.Outbox{},
@@ -63,20 +63,20 @@ func takeCensus(t failer, s *MapStore) *census {
 			if m.Sequence != ^binary.BigEndian.Uint64([]byte(inverted)) {
 				t.Fatalf("manifest with sequence %d is stored under the wrong key", m.Sequence)
 			}
-			if m.PartRecords != c.records[k] {
-				t.Fatalf("manifest has %d overflow records, but PartRecords is %d", c.records[k], m.PartRecords)
+			if m.PartRecords != c.overflowCount[k] {
+				t.Fatalf("manifest has %d overflow records, but PartRecords is %d", c.overflowCount[k], m.PartRecords)
 			}
-			m.Parts = append(m.Parts, c.more[k]...)
-			delete(c.records, k)
+			m.Parts = append(m.Parts, c.overflowParts[k]...)
+			delete(c.overflowCount, k)
 			c.versions[object] = append(c.versions[object], m)
 		case tableParts: // 'm' sorts before 'v', so these are read before their manifest
 			m := decodeAs(t, v, &metapb.Manifest{})
 			name := k[:len(k)-4]
-			if n := binary.BigEndian.Uint32([]byte(k[len(k)-4:])); n != c.records[name] {
-				t.Fatalf("parts record has number %d, want %d", n, c.records[name])
+			if n := binary.BigEndian.Uint32([]byte(k[len(k)-4:])); n != c.overflowCount[name] {
+				t.Fatalf("parts record has number %d, want %d", n, c.overflowCount[name])
 			}
-			c.records[name]++
-			c.more[name] = append(c.more[name], m.Parts...)
+			c.overflowCount[name]++
+			c.overflowParts[name] = append(c.overflowParts[name], m.Parts...)
 		case tableIndex:
 			object, version := k[:len(k)-16], k[len(k)-16:]
 			if c.index[object] == nil {
@@ -123,15 +123,15 @@ func takeCensus(t failer, s *MapStore) *census {
 		case tableTarget:
 			decodeAs(t, v, &metapb.TargetState{})
 		case tableEventCount:
-			c.posted = binary.BigEndian.Uint64(v)
+			c.outboxCount = binary.BigEndian.Uint64(v)
 		case tableBacklog:
 			backlogged = binary.BigEndian.Uint64(v)
 		default:
 			t.Fatalf("key in an unknown table: %q", it.Key())
 		}
 	}
-	if len(c.records) > 0 {
-		t.Fatalf("%d deleted versions have leftover parts records", len(c.records))
+	if len(c.overflowCount) > 0 {
+		t.Fatalf("%d deleted versions have leftover parts records", len(c.overflowCount))
 	}
 	if int(backlogged) != len(c.releases) {
 		t.Fatalf("backlog count is %d, want %d", backlogged, len(c.releases))
@@ -140,7 +140,7 @@ func takeCensus(t failer, s *MapStore) *census {
 }
 
 // check verifies the invariants listed in doc.go.
-func (c *census) check(t failer) {
+func (c *storeContents) check(t failer) {
 	t.Helper()
 	c.checkVersions(t)
 	c.checkReferences(t)
@@ -160,10 +160,10 @@ func (c *census) check(t failer) {
 
 // checkUsage recomputes the usage of each bucket and writer and compares it with the stored
 // records.
-func (c *census) checkUsage(t failer) {
+func (c *storeContents) checkUsage(t failer) {
 	t.Helper()
 	count, writers := map[string]*metapb.Usage{}, map[string]*metapb.Usage{}
-	note := func(object string, m *metapb.Manifest, change func(*metapb.Usage)) {
+	record := func(object string, m *metapb.Manifest, change func(*metapb.Usage)) {
 		for sums, name := range map[*map[string]*metapb.Usage]string{&count: object[:16], &writers: object[:16] + m.Writer} {
 			if sums == &writers && m.Writer == "" {
 				continue
@@ -176,7 +176,7 @@ func (c *census) checkUsage(t failer) {
 	}
 	for object, vs := range c.versions {
 		for i, m := range vs {
-			note(object, m, func(u *metapb.Usage) {
+			record(object, m, func(u *metapb.Usage) {
 				if m.DeleteMarker {
 					u.DeleteMarkers++
 					return
@@ -196,13 +196,13 @@ func (c *census) checkUsage(t failer) {
 func compareUsage(t failer, records, count map[string]*metapb.Usage) {
 	t.Helper()
 	for bucket, u := range records {
-		said := &metapb.Usage{Objects: u.Objects, Versions: u.Versions, DeleteMarkers: u.DeleteMarkers, Bytes: u.Bytes}
+		stored := &metapb.Usage{Objects: u.Objects, Versions: u.Versions, DeleteMarkers: u.DeleteMarkers, Bytes: u.Bytes}
 		want := count[bucket]
 		if want == nil {
 			want = &metapb.Usage{}
 		}
-		if !proto.Equal(said, want) {
-			t.Fatalf("bucket %q has usage %v, but its record has %v", bucket, want, said)
+		if !proto.Equal(stored, want) {
+			t.Fatalf("bucket %q has usage %v, but its record has %v", bucket, want, stored)
 		}
 		delete(count, bucket)
 	}
@@ -211,7 +211,7 @@ func compareUsage(t failer, records, count map[string]*metapb.Usage) {
 	}
 }
 
-func (c *census) checkVersions(t failer) {
+func (c *storeContents) checkVersions(t failer) {
 	t.Helper()
 	for object := range c.current {
 		if len(c.versions[object]) == 0 {
@@ -263,7 +263,7 @@ func (c *census) checkVersions(t failer) {
 }
 
 // countReferences returns the number of references to each data ID.
-func (c *census) references(t failer) map[string]int {
+func (c *storeContents) countReferences(t failer) map[string]int {
 	t.Helper()
 	refs := map[string]int{}
 	use := func(parts []*metapb.Part, kept []byte) {
@@ -271,7 +271,7 @@ func (c *census) references(t failer) map[string]int {
 			if p.Placement != nil {
 				t.Fatalf("part %d is stored with its placement", p.Number)
 			}
-			if len(p.DataId) > 0 && !bitSet(kept, p.Number) {
+			if len(p.DataId) > 0 && !isBitSet(kept, p.Number) {
 				refs[string(p.DataId)]++
 			}
 		}
@@ -301,9 +301,9 @@ func (c *census) references(t failer) map[string]int {
 	return refs
 }
 
-func (c *census) checkReferences(t failer) {
+func (c *storeContents) checkReferences(t failer) {
 	t.Helper()
-	refs := c.references(t)
+	refs := c.countReferences(t)
 	for d, p := range c.data {
 		if int(p.Refs) != refs[d] || p.Refs == 0 {
 			t.Fatalf("data %x has refs %d, want %d", d, p.Refs, refs[d])
@@ -322,7 +322,7 @@ func (c *census) checkReferences(t failer) {
 }
 
 // dumpStore serializes the whole store, for comparing two replicas.
-func dump(s *MapStore) []byte {
+func dumpStore(s *MapStore) []byte {
 	var b bytes.Buffer
 	it := s.Iterate(nil)
 	for it.Seek(nil); it.Valid(); it.Next() {

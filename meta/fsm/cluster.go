@@ -16,7 +16,7 @@ import (
 
 // putLayoutRecord writes a layout record and advances the layout version, unless the record is
 // unchanged.
-func (a *applier) putLayout(key []byte, m proto.Message) (*metapb.Result, error) {
+func (a *applier) putLayoutRecord(key []byte, m proto.Message) (*metapb.Result, error) {
 	b, err := encode(m)
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func (a *applier) putLayout(key []byte, m proto.Message) (*metapb.Result, error)
 	if err != nil {
 		return nil, err
 	}
-	return &metapb.Result{LayoutVersion: a.index}, a.s.Set([]byte{tableLayout}, sequenceValue(a.index))
+	return &metapb.Result{LayoutVersion: a.index}, a.s.Set([]byte{tableLayout}, encodeSequence(a.index))
 }
 
 func layoutVersion(r Reader) (uint64, error) {
@@ -48,19 +48,19 @@ func layoutVersion(r Reader) (uint64, error) {
 	case b == nil:
 		return 0, nil
 	case len(b) != sequenceLen:
-		return 0, damaged("invalid layout version", nil)
+		return 0, corruptionError("invalid layout version", nil)
 	}
 	return binary.BigEndian.Uint64(b), nil
 }
 
 // checkExpectedState returns Conflict if a record does not satisfy the command's ifState or
 // ifAbsent condition. state is the record's current state, or -1 if it does not exist.
-func expected[S ~int32](what string, state S, ifState []S, ifAbsent bool) error {
+func checkExpectedState[S ~int32](recordName string, state S, ifState []S, ifAbsent bool) error {
 	switch {
 	case ifAbsent && state >= 0:
-		return refuse(kind.Conflict, "the %s already exists", what)
+		return reject(kind.Conflict, "the %s already exists", recordName)
 	case len(ifState) > 0 && !slices.Contains(ifState, state):
-		return refuse(kind.Conflict, "the state of the %s has changed", what)
+		return reject(kind.Conflict, "the state of the %s has changed", recordName)
 	}
 	return nil
 }
@@ -71,27 +71,27 @@ func (a *applier) putDrive(c *metapb.PutDrive) (*metapb.Result, error) {
 	}
 	key := tableKey(tableDrive, c.Drive.Id)
 	old, rec, state := &metapb.Drive{}, proto.CloneOf(c.Drive), metapb.Drive_State(-1)
-	known, err := load(a.s, key, "drive", old)
+	known, err := loadRecord(a.s, key, "drive", old)
 	if err != nil {
 		return nil, err
 	}
 	if known {
 		state = old.State
 	}
-	if err := expected("drive", state, c.IfState, c.IfAbsent); err != nil {
+	if err := checkExpectedState("drive", state, c.IfState, c.IfAbsent); err != nil {
 		return nil, err
 	}
-	if err := a.checkLayout(c.IfVersion); err != nil {
+	if err := a.checkLayoutVersion(c.IfVersion); err != nil {
 		return nil, err
 	}
 	switch {
 	case c.StateOnly && !known:
-		return nil, refuse(kind.NotFound, "drive not found")
+		return nil, reject(kind.NotFound, "drive not found")
 	case c.StateOnly:
 		rec = proto.CloneOf(old)
 		rec.State, rec.Removed = c.Drive.State, c.Drive.Removed
 	case !known:
-		if err := a.room(tableDrive, maxDrives, rec); err != nil {
+		if err := a.checkLayoutCapacity(tableDrive, maxDrives, rec); err != nil {
 			return nil, err
 		}
 	}
@@ -99,20 +99,20 @@ func (a *applier) putDrive(c *metapb.PutDrive) (*metapb.Result, error) {
 	if rec.State != state {
 		rec.SinceMs = a.cmd.NowMs
 	}
-	return a.putLayout(key, rec)
+	return a.putLayoutRecord(key, rec)
 }
 
 func checkDrive(d *metapb.Drive) error {
 	_, knownState := metapb.Drive_State_name[int32(d.GetState())]
 	switch {
 	case len(d.GetId()) != id.Size || string(d.Id) == string(zeroDrive[:]):
-		return refuse(kind.InvalidArgument, "drive ID must be 16 bytes and nonzero")
+		return reject(kind.InvalidArgument, "drive ID must be 16 bytes and nonzero")
 	case len(d.Node) != 0 && len(d.Node) != id.Size:
-		return refuse(kind.InvalidArgument, "node ID of a drive must be 16 bytes")
+		return reject(kind.InvalidArgument, "node ID of a drive must be 16 bytes")
 	case len(d.Path) > maxPathLen || len(d.Zone) > maxNameLen || proto.Size(d) > maxDetails:
-		return refuse(kind.InvalidArgument, "drive path or zone is too long")
+		return reject(kind.InvalidArgument, "drive path or zone is too long")
 	case !knownState:
-		return refuse(kind.InvalidArgument, "invalid drive state %d", d.State)
+		return reject(kind.InvalidArgument, "invalid drive state %d", d.State)
 	}
 	return nil
 }
@@ -123,31 +123,31 @@ func (a *applier) putNode(c *metapb.PutNode) (*metapb.Result, error) {
 	}
 	key := tableKey(tableNode, c.Node.Id)
 	old, rec, state := &metapb.Node{}, proto.CloneOf(c.Node), metapb.Node_State(-1)
-	known, err := load(a.s, key, "node", old)
+	known, err := loadRecord(a.s, key, "node", old)
 	if err != nil {
 		return nil, err
 	}
 	if known {
 		state = old.State
 	}
-	if err := expected("node", state, c.IfState, c.IfAbsent); err != nil {
+	if err := checkExpectedState("node", state, c.IfState, c.IfAbsent); err != nil {
 		return nil, err
 	}
 	switch {
 	case c.Forget:
-		return a.forgetFront(key, old, known)
+		return a.deleteFrontNode(key, old, known)
 	case c.StateOnly && !known:
-		return nil, refuse(kind.NotFound, "node not found")
+		return nil, reject(kind.NotFound, "node not found")
 	case c.StateOnly:
 		rec = proto.CloneOf(old)
 		rec.State, rec.Removed = c.Node.State, c.Node.Removed
 	case !known:
-		if err := a.room(tableNode, maxNodes, rec); err != nil {
+		if err := a.checkLayoutCapacity(tableNode, maxNodes, rec); err != nil {
 			return nil, err
 		}
 	}
 	if !c.StateOnly {
-		if err := a.admitVersion(rec, old, known); err != nil {
+		if err := a.checkNodeVersion(rec, old, known); err != nil {
 			return nil, err
 		}
 	}
@@ -155,71 +155,71 @@ func (a *applier) putNode(c *metapb.PutNode) (*metapb.Result, error) {
 	if rec.State != state {
 		rec.SinceMs = a.cmd.NowMs
 	}
-	return a.putLayout(key, rec)
+	return a.putLayoutRecord(key, rec)
 }
 
 // deleteFrontNode deletes the record of a front node, which gets a new ID at each start. It keeps
 // the record if an operator removed the node, so that the removal is remembered.
-func (a *applier) forgetFront(key []byte, old *metapb.Node, known bool) (*metapb.Result, error) {
+func (a *applier) deleteFrontNode(key []byte, old *metapb.Node, exists bool) (*metapb.Result, error) {
 	if old.Storage {
-		return nil, refuse(kind.InvalidArgument, "cannot delete the record of a storage node")
+		return nil, reject(kind.InvalidArgument, "cannot delete the record of a storage node")
 	}
-	if !known || old.Removed {
+	if !exists || old.Removed {
 		version, err := layoutVersion(a.s)
 		return &metapb.Result{LayoutVersion: version}, err
 	}
 	if err := a.s.Delete(key); err != nil {
 		return nil, err
 	}
-	return &metapb.Result{LayoutVersion: a.index}, a.s.Set([]byte{tableLayout}, sequenceValue(a.index))
+	return &metapb.Result{LayoutVersion: a.index}, a.s.Set([]byte{tableLayout}, encodeSequence(a.index))
 }
 
 func checkNode(n *metapb.Node) error {
 	_, knownState := metapb.Node_State_name[int32(n.GetState())]
 	switch {
 	case len(n.GetId()) != id.Size || string(n.Id) == string(zeroDrive[:]):
-		return refuse(kind.InvalidArgument, "node ID must be 16 bytes and nonzero")
+		return reject(kind.InvalidArgument, "node ID must be 16 bytes and nonzero")
 	case len(n.Name) > maxNameLen || len(n.Zone) > maxNameLen:
-		return refuse(kind.InvalidArgument, "node name and zone must be at most %d bytes", maxNameLen)
+		return reject(kind.InvalidArgument, "node name and zone must be at most %d bytes", maxNameLen)
 	case len(n.Version) > maxNameLen || n.MinLevel > n.MaxLevel:
-		return refuse(kind.InvalidArgument, "invalid node version or protocol level range")
+		return reject(kind.InvalidArgument, "invalid node version or protocol level range")
 	case len(n.PeerAddress) > maxAddressLen || len(n.S3Address) > maxAddressLen || proto.Size(n) > maxDetails:
-		return refuse(kind.InvalidArgument, "node address is too long")
+		return reject(kind.InvalidArgument, "node address is too long")
 	case !knownState:
-		return refuse(kind.InvalidArgument, "invalid node state %d", n.State)
+		return reject(kind.InvalidArgument, "invalid node state %d", n.State)
 	}
 	return nil
 }
 
 // checkLayoutCapacity returns an error if adding m would exceed the table's record limit or the
 // maximum size of the layout.
-func (a *applier) room(table byte, limit int, m proto.Message) error {
+func (a *applier) checkLayoutCapacity(table byte, limit int, m proto.Message) error {
 	n, err := countKeys(a.s, []byte{table}, limit)
 	if err != nil {
 		return err
 	}
 	if n >= limit {
-		return refuse(kind.InvalidArgument, "the cluster has reached its limit of %d drive or node records", limit)
+		return reject(kind.InvalidArgument, "the cluster has reached its limit of %d drive or node records", limit)
 	}
-	drives, err := sizeOf(a.s, tableDrive)
+	drives, err := tableSize(a.s, tableDrive)
 	if err != nil {
 		return err
 	}
-	nodes, err := sizeOf(a.s, tableNode)
+	nodes, err := tableSize(a.s, tableNode)
 	if err != nil {
 		return err
 	}
-	if drives+nodes+proto.Size(m)+perRecord > maxLayout {
-		return refuse(kind.InvalidArgument, "the layout is full: drive and node records, including removed ones, are limited to %d bytes", maxLayout)
+	if drives+nodes+proto.Size(m)+recordOverhead > maxLayout {
+		return reject(kind.InvalidArgument, "the layout is full: drive and node records, including removed ones, are limited to %d bytes", maxLayout)
 	}
 	return nil
 }
 
 // recordOverhead is the maximum number of bytes needed to frame a record in a protobuf message.
-const perRecord = 8
+const recordOverhead = 8
 
 // tableSize returns the size in bytes of a table's records when embedded in a message.
-func sizeOf(r Reader, table byte) (n int, err error) {
+func tableSize(r Reader, table byte) (n int, err error) {
 	prefix := []byte{table}
 	it := r.Iterate(prefix)
 	defer it.Close()
@@ -228,7 +228,7 @@ func sizeOf(r Reader, table byte) (n int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		n += len(b) + perRecord
+		n += len(b) + recordOverhead
 	}
 	return n, nil
 }
@@ -237,51 +237,51 @@ func (a *applier) putSettings(c *metapb.PutSettings) (*metapb.Result, error) {
 	s := c.Settings
 	switch {
 	case s == nil || proto.Size(s) > maxDetails:
-		return nil, refuse(kind.InvalidArgument, "settings are missing or too large")
+		return nil, reject(kind.InvalidArgument, "settings are missing or too large")
 	case s.RebalanceBytesPerSecond > maxRate:
-		return nil, refuse(kind.InvalidArgument, "rebalance rate must be at most %d bytes per second", maxRate)
-	case s.RepairAfterMs < 0 || s.RepairAfterMs > maxPatienceMs:
-		return nil, refuse(kind.InvalidArgument, "repair delay must be between 0 and %d ms", maxPatienceMs)
+		return nil, reject(kind.InvalidArgument, "rebalance rate must be at most %d bytes per second", maxRate)
+	case s.RepairAfterMs < 0 || s.RepairAfterMs > maxRepairAfterMs:
+		return nil, reject(kind.InvalidArgument, "repair delay must be between 0 and %d ms", maxRepairAfterMs)
 	}
-	if err := a.checkLayout(c.IfVersion); err != nil {
+	if err := a.checkLayoutVersion(c.IfVersion); err != nil {
 		return nil, err
 	}
-	return a.putLayout([]byte{tableSettings}, s)
+	return a.putLayoutRecord([]byte{tableSettings}, s)
 }
 
 // checkLayoutVersion returns Conflict if the layout version is not want. A want of 0 matches any
 // version.
-func (a *applier) checkLayout(want uint64) error {
+func (a *applier) checkLayoutVersion(want uint64) error {
 	if want == 0 {
 		return nil
 	}
 	version, err := layoutVersion(a.s)
 	if err == nil && version != want {
-		err = refuse(kind.Conflict, "the layout has changed")
+		err = reject(kind.Conflict, "the layout has changed")
 	}
 	return err
 }
 
 func (a *applier) initCluster(c *metapb.InitCluster) (*metapb.Result, error) {
 	if len(c.Cluster.GetId()) != id.Size || proto.Size(c.Cluster) > maxDetails {
-		return nil, refuse(kind.InvalidArgument, "cluster ID must be 16 bytes")
+		return nil, reject(kind.InvalidArgument, "cluster ID must be 16 bytes")
 	}
 	old, err := loadCluster(a.s)
 	if err != nil {
 		return nil, err
 	}
 	if old == nil {
-		return a.putLayout([]byte{tableCluster}, c.Cluster)
+		return a.putLayoutRecord([]byte{tableCluster}, c.Cluster)
 	}
 	if string(old.Id) != string(c.Cluster.Id) {
-		return nil, refuse(kind.Conflict, "already initialized as cluster %x", old.Id)
+		return nil, reject(kind.Conflict, "already initialized as cluster %x", old.Id)
 	}
 	return &metapb.Result{}, nil
 }
 
 func loadCluster(r Reader) (*metapb.Cluster, error) {
 	c := &metapb.Cluster{}
-	ok, err := load(r, []byte{tableCluster}, "cluster", c)
+	ok, err := loadRecord(r, []byte{tableCluster}, "cluster", c)
 	if err != nil || !ok {
 		return nil, err
 	}
@@ -290,7 +290,7 @@ func loadCluster(r Reader) (*metapb.Cluster, error) {
 
 func loadSettings(r Reader) (*metapb.Settings, error) {
 	s := &metapb.Settings{}
-	_, err := load(r, []byte{tableSettings}, "settings", s)
+	_, err := loadRecord(r, []byte{tableSettings}, "settings", s)
 	return s, err
 }
 
@@ -303,7 +303,7 @@ func listNodes(r Reader) ([]*metapb.Node, error) {
 }
 
 // listAll returns up to limit records of a table in key order.
-func listAll[M proto.Message](r Reader, table byte, what string, limit int, fresh func() M) (all []M, err error) {
+func listAll[M proto.Message](r Reader, table byte, recordName string, limit int, newMessage func() M) (all []M, err error) {
 	prefix := []byte{table}
 	it := r.Iterate(prefix)
 	defer it.Close()
@@ -312,9 +312,9 @@ func listAll[M proto.Message](r Reader, table byte, what string, limit int, fres
 		if err != nil {
 			return nil, err
 		}
-		m := fresh()
+		m := newMessage()
 		if err := proto.Unmarshal(b, m); err != nil {
-			return nil, damaged(what, err)
+			return nil, corruptionError(recordName, err)
 		}
 		all = append(all, m)
 	}

@@ -16,7 +16,7 @@ func (a *applier) completeUpload(c *metapb.CompleteUpload) (*metapb.Result, erro
 	if err := checkPartList(c); err != nil {
 		return nil, err
 	}
-	if err := a.checkOpen(); err != nil {
+	if err := a.checkBucketOpen(); err != nil {
 		return nil, err
 	}
 	cur, err := loadCurrent(a.s, a.current)
@@ -24,36 +24,36 @@ func (a *applier) completeUpload(c *metapb.CompleteUpload) (*metapb.Result, erro
 		return nil, err
 	}
 	u := &metapb.Upload{}
-	ok, err := load(a.s, uploadKey(a.object, c.UploadId), "upload", u)
+	ok, err := loadRecord(a.s, uploadKey(a.object, c.UploadId), "upload", u)
 	if err != nil {
 		return nil, err
 	}
 	if !ok {
-		return a.completedBefore(cur, c)
+		return a.findCompletedUpload(cur, c)
 	}
 	stored, _, err := readParts(a.s, c.UploadId, 0, maxParts)
 	if err != nil {
 		return nil, err
 	}
-	used, kept, err := choose(c, stored)
+	used, kept, err := selectParts(c, stored)
 	if err != nil {
 		return nil, err
 	}
-	m := manifestOf(u, c, used, a.cmd.NowMs)
+	m := manifestFromUpload(u, c, used, a.cmd.NowMs)
 	if m.Size > maxObjectSize {
-		return nil, refuse(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed object size.")
+		return nil, reject(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed object size.")
 	}
 	if c.ExpectSize != 0 && m.Size != uint64(c.ExpectSize-1) {
-		return nil, refuse(kind.InvalidRequest, "The provided 'x-amz-mp-object-size' header value %d does not match what was computed: %d", c.ExpectSize-1, m.Size)
+		return nil, reject(kind.InvalidRequest, "The provided 'x-amz-mp-object-size' header value %d does not match what was computed: %d", c.ExpectSize-1, m.Size)
 	}
 	if err := checkCondition(c.Condition, cur); err != nil {
 		return nil, err
 	}
 	m.Parts = storedParts(m.Parts)
 	if c.Fill {
-		m, err = a.fill(cur, &write{m: m})
+		m, err = a.fillManifest(cur, &versionWrite{m: m})
 	} else {
-		err = a.arrange(cur, &write{m: m}, c.Versioning, c.Order)
+		err = a.addVersion(cur, &versionWrite{m: m}, c.Versioning, c.Order)
 	}
 	if err != nil {
 		return nil, err
@@ -63,11 +63,11 @@ func (a *applier) completeUpload(c *metapb.CompleteUpload) (*metapb.Result, erro
 	}
 	m.Parts, m.PartRecords = nil, 0
 	if !c.Fill {
-		if err := a.announce(m, false); err != nil {
+		if err := a.emitEvents(m, false); err != nil {
 			return nil, err
 		}
 	}
-	_, err = a.workOff()
+	_, err = a.processBacklog()
 	return &metapb.Result{Manifest: m}, err
 }
 
@@ -76,16 +76,16 @@ func checkPartList(c *metapb.CompleteUpload) error {
 	case len(c.UploadId) != id.Size:
 		return errNoSuchUpload
 	case len(c.Parts) == 0:
-		return refuse(kind.InvalidRequest, "You must specify at least one part")
+		return reject(kind.InvalidRequest, "You must specify at least one part")
 	case len(c.Parts) > maxParts:
-		return refuse(kind.InvalidArgument, "an upload can have at most %d parts", maxParts)
+		return reject(kind.InvalidArgument, "an upload can have at most %d parts", maxParts)
 	case len(c.Etag) > maxNameLen || len(c.Replication) > maxNameLen:
-		return refuse(kind.InvalidArgument, "the ETag or the replication status is too long")
+		return reject(kind.InvalidArgument, "the ETag or the replication status is too long")
 	}
 	last := uint32(0)
 	for _, p := range c.Parts {
 		if p.GetNumber() <= last {
-			return refuse(kind.InvalidPartOrder, "The list of parts was not in ascending order. Parts must be ordered by part number.")
+			return reject(kind.InvalidPartOrder, "The list of parts was not in ascending order. Parts must be ordered by part number.")
 		}
 		last = p.Number
 	}
@@ -93,22 +93,22 @@ func checkPartList(c *metapb.CompleteUpload) error {
 }
 
 // selectParts returns the stored parts that the command lists, and a bitmap of their part numbers.
-func choose(c *metapb.CompleteUpload, stored []*metapb.Part) (used []*metapb.Part, kept []byte, err error) {
+func selectParts(c *metapb.CompleteUpload, stored []*metapb.Part) (used []*metapb.Part, kept []byte, err error) {
 	used = make([]*metapb.Part, 0, len(c.Parts))
 	rest := stored
 	for i, want := range c.Parts {
 		for len(rest) > 0 && rest[0].Number < want.Number {
 			rest = rest[1:]
 		}
-		if len(rest) == 0 || rest[0].Number != want.Number || rest[0].Etag != want.Etag || !sameChecksum(rest[0].Checksum, want.Checksum) {
-			return nil, nil, refuse(kind.InvalidPart, "One or more of the specified parts could not be found.  The part may not have been uploaded, or the specified entity tag may not match the part's entity tag.")
+		if len(rest) == 0 || rest[0].Number != want.Number || rest[0].Etag != want.Etag || !checksumsMatch(rest[0].Checksum, want.Checksum) {
+			return nil, nil, reject(kind.InvalidPart, "One or more of the specified parts could not be found.  The part may not have been uploaded, or the specified entity tag may not match the part's entity tag.")
 		}
 		p := rest[0]
 		if len(want.StreamId) > 0 && !bytes.Equal(want.StreamId, p.StreamId) {
-			return nil, nil, refuse(kind.Conflict, "part %d was uploaded again", want.Number)
+			return nil, nil, reject(kind.Conflict, "part %d was uploaded again", want.Number)
 		}
 		if i < len(c.Parts)-1 && p.Size < c.MinPartSize {
-			return nil, nil, refuse(kind.EntityTooSmall, "Your proposed upload is smaller than the minimum allowed size: part %d has %d bytes, the minimum is %d", p.Number, p.Size, c.MinPartSize)
+			return nil, nil, reject(kind.EntityTooSmall, "Your proposed upload is smaller than the minimum allowed size: part %d has %d bytes, the minimum is %d", p.Number, p.Size, c.MinPartSize)
 		}
 		used = append(used, p)
 		kept = setBit(kept, p.Number)
@@ -118,14 +118,14 @@ func choose(c *metapb.CompleteUpload, stored []*metapb.Part) (used []*metapb.Par
 
 // checksumsMatch reports whether the client's checksum matches the stored one. It returns true if
 // either is absent or encrypted.
-func sameChecksum(stored, said *metapb.Checksum) bool {
-	if len(said.GetValue()) == 0 || len(stored.GetValue()) == 0 {
+func checksumsMatch(stored, requested *metapb.Checksum) bool {
+	if len(requested.GetValue()) == 0 || len(stored.GetValue()) == 0 {
 		return true
 	}
-	return stored.Algorithm == said.Algorithm && bytes.Equal(stored.Value, said.Value)
+	return stored.Algorithm == requested.Algorithm && bytes.Equal(stored.Value, requested.Value)
 }
 
-func manifestOf(u *metapb.Upload, c *metapb.CompleteUpload, parts []*metapb.Part, nowMs int64) *metapb.Manifest {
+func manifestFromUpload(u *metapb.Upload, c *metapb.CompleteUpload, parts []*metapb.Part, nowMs int64) *metapb.Manifest {
 	m := &metapb.Manifest{
 		VersionId: u.VersionId, Etag: c.Etag, ModifiedMs: cmp.Or(c.ModifiedMs, nowMs), Parts: parts, Envelope: u.Envelope, Headers: u.Headers,
 		Metadata: u.Metadata, Checksum: c.Checksum, StorageClass: u.StorageClass, Tags: u.Tags, Multipart: true,
@@ -144,13 +144,13 @@ func (a *applier) consumeUpload(upload []byte, stored []*metapb.Part, kept []byt
 		return err
 	}
 	if len(stored) > a.batch {
-		return a.postpone(&metapb.Release{UploadId: upload, Kept: kept})
+		return a.addToBacklog(&metapb.Release{UploadId: upload, Kept: kept})
 	}
 	for _, p := range stored {
 		if err := a.s.Delete(partKey(upload, p.Number)); err != nil {
 			return err
 		}
-		if len(p.DataId) > 0 && !bitSet(kept, p.Number) {
+		if len(p.DataId) > 0 && !isBitSet(kept, p.Number) {
 			if err := a.dropRef(p.DataId); err != nil {
 				return err
 			}
@@ -161,7 +161,7 @@ func (a *applier) consumeUpload(upload []byte, stored []*metapb.Part, kept []byt
 
 // findCompletedUpload handles a retried CompleteUpload whose upload no longer exists. It returns
 // the version created from the upload if that version has the listed parts.
-func (a *applier) completedBefore(cur *metapb.Current, c *metapb.CompleteUpload) (*metapb.Result, error) {
+func (a *applier) findCompletedUpload(cur *metapb.Current, c *metapb.CompleteUpload) (*metapb.Result, error) {
 	version := c.VersionId
 	if len(version) == 0 {
 		version = c.UploadId

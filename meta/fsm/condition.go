@@ -15,7 +15,7 @@ func checkCondition(c *metapb.Condition, cur *metapb.Current) error {
 		return nil
 	}
 	if len(c.IfVersion) > 0 && (cur == nil || !bytes.Equal(c.IfVersion, cur.VersionId)) {
-		return refuse(kind.Conflict, "the current version has changed")
+		return reject(kind.Conflict, "the current version has changed")
 	}
 	if cur != nil && cur.DeleteMarker {
 		cur = nil
@@ -23,7 +23,7 @@ func checkCondition(c *metapb.Condition, cur *metapb.Current) error {
 	failed := false
 	if cur == nil {
 		if c.IfMatch != "" {
-			return refuse(kind.NoSuchKeyCondition, "The specified key does not exist.")
+			return reject(kind.NoSuchKeyCondition, "The specified key does not exist.")
 		}
 		// Size and time conditions pass for a missing object, so that deleting it succeeds.
 		return nil
@@ -33,7 +33,7 @@ func checkCondition(c *metapb.Condition, cur *metapb.Current) error {
 	failed = failed || c.IfModifiedMs != 0 && c.IfModifiedMs/1000 != cur.ModifiedMs/1000
 	failed = failed || c.IfSize != 0 && uint64(c.IfSize-1) != cur.Size
 	if failed {
-		return refuse(kind.PreconditionFailed, "At least one of the pre-conditions you specified did not hold")
+		return reject(kind.PreconditionFailed, "At least one of the pre-conditions you specified did not hold")
 	}
 	return nil
 }

@@ -16,47 +16,47 @@ func decodeCurrent(b []byte, c *metapb.Current) error {
 	for rest := b; len(rest) > 0; {
 		field, wire, n := protowire.ConsumeTag(rest)
 		if n < 0 {
-			return damaged("current version", protowire.ParseError(n))
+			return corruptionError("current version", protowire.ParseError(n))
 		}
 		rest = rest[n:]
 		switch wire {
 		case protowire.VarintType:
 			v, n := protowire.ConsumeVarint(rest)
 			if n < 0 {
-				return damaged("current version", protowire.ParseError(n))
+				return corruptionError("current version", protowire.ParseError(n))
 			}
-			if !setNumber(c, field, v) {
-				return decodeCurrentSlowly(b, c)
+			if !setVarintField(c, field, v) {
+				return decodeCurrentFallback(b, c)
 			}
 			rest = rest[n:]
 		case protowire.BytesType:
 			v, n := protowire.ConsumeBytes(rest)
 			if n < 0 {
-				return damaged("current version", protowire.ParseError(n))
+				return corruptionError("current version", protowire.ParseError(n))
 			}
 			if text == "" {
 				text = string(b)
 			}
 			end := len(b) - len(rest) + n
-			if !setText(c, field, text[end-len(v):end]) {
-				return decodeCurrentSlowly(b, c)
+			if !setStringField(c, field, text[end-len(v):end]) {
+				return decodeCurrentFallback(b, c)
 			}
 			rest = rest[n:]
 		default:
-			return decodeCurrentSlowly(b, c)
+			return decodeCurrentFallback(b, c)
 		}
 	}
 	return nil
 }
 
-func decodeCurrentSlowly(b []byte, c *metapb.Current) error {
+func decodeCurrentFallback(b []byte, c *metapb.Current) error {
 	if err := proto.Unmarshal(b, c); err != nil {
-		return damaged("current version", err)
+		return corruptionError("current version", err)
 	}
 	return nil
 }
 
-func setNumber(c *metapb.Current, field protowire.Number, v uint64) bool {
+func setVarintField(c *metapb.Current, field protowire.Number, v uint64) bool {
 	switch field {
 	case 2:
 		c.Sequence = v
@@ -90,7 +90,7 @@ func setNumber(c *metapb.Current, field protowire.Number, v uint64) bool {
 	return true
 }
 
-func setText(c *metapb.Current, field protowire.Number, v string) bool {
+func setStringField(c *metapb.Current, field protowire.Number, v string) bool {
 	switch field {
 	case 1:
 		c.VersionId = []byte(v)

@@ -17,7 +17,7 @@ func repairKey(dataID []byte) []byte  { return tableKey(tableRepair, dataID) }
 
 func loadPlacement(r Reader, dataID []byte) (*metapb.Placement, error) {
 	p := &metapb.Placement{}
-	ok, err := load(r, dataKey(dataID), "data record", p)
+	ok, err := loadRecord(r, dataKey(dataID), "data record", p)
 	if err != nil || !ok {
 		return nil, err
 	}
@@ -35,12 +35,12 @@ func (a *applier) checkNewData(p *metapb.Part) error {
 		return err
 	}
 	for _, key := range [][]byte{dataKey(p.DataId), garbageKey(p.DataId)} {
-		known, err := has(a.s, key, "data record")
+		known, err := hasRecord(a.s, key, "data record")
 		if err != nil {
 			return err
 		}
 		if known {
-			return refuse(kind.Conflict, "data ID has already been used")
+			return reject(kind.Conflict, "data ID has already been used")
 		}
 	}
 	return nil
@@ -50,14 +50,14 @@ func (a *applier) checkNewData(p *metapb.Part) error {
 // number in the ID to find out whether shards are still referenced.
 func (a *applier) checkDataID(dataID []byte) error {
 	if len(dataID) != id.Size || binary.BigEndian.Uint32(dataID) != a.group {
-		return refuse(kind.InvalidArgument, "data ID must be 16 bytes and start with the group number")
+		return reject(kind.InvalidArgument, "data ID must be 16 bytes and start with the group number")
 	}
 	return nil
 }
 
 func checkPlacement(p *metapb.Placement) error {
 	l := p.GetLayout()
-	bad := func(what string) error { return refuse(kind.InvalidArgument, "placement: %s", what) }
+	bad := func(what string) error { return reject(kind.InvalidArgument, "placement: %s", what) }
 	switch {
 	case l == nil:
 		return bad("missing layout")
@@ -73,7 +73,7 @@ func checkPlacement(p *metapb.Placement) error {
 		if len(d) != 0 && len(d) != id.Size {
 			return bad("drive ID must be 16 bytes")
 		}
-		if !noDrive(d) {
+		if !isZeroDrive(d) {
 			placed++
 		}
 	}
@@ -85,7 +85,7 @@ func checkPlacement(p *metapb.Placement) error {
 
 var zeroDrive [id.Size]byte
 
-func noDrive(d []byte) bool { return len(d) == 0 || bytes.Equal(d, zeroDrive[:]) }
+func isZeroDrive(d []byte) bool { return len(d) == 0 || bytes.Equal(d, zeroDrive[:]) }
 
 // addData stores a data record with one reference. If a shard is missing, it queues a repair in the
 // same transaction, so that the repair survives a crash.
@@ -93,11 +93,11 @@ func (a *applier) addData(dataID []byte, p *metapb.Placement) error {
 	rec := &metapb.Placement{Layout: p.Layout, Drives: slices.Clone(p.Drives), Refs: 1}
 	missing := false
 	for i, d := range rec.Drives {
-		if noDrive(d) {
+		if isZeroDrive(d) {
 			rec.Drives[i], missing = nil, true
 		}
 	}
-	if err := save(a.s, dataKey(dataID), rec); err != nil {
+	if err := saveRecord(a.s, dataKey(dataID), rec); err != nil {
 		return err
 	}
 	if !missing {
@@ -113,10 +113,10 @@ func (a *applier) addRef(dataID []byte) error {
 		return err
 	}
 	if p == nil {
-		return damaged(fmt.Sprintf("data record %x is missing", dataID), nil)
+		return corruptionError(fmt.Sprintf("data record %x is missing", dataID), nil)
 	}
 	p.Refs++
-	return save(a.s, dataKey(dataID), p)
+	return saveRecord(a.s, dataKey(dataID), p)
 }
 
 // dropRef decrements the reference count of stored data. At zero the data becomes garbage and is
@@ -134,19 +134,19 @@ func (a *applier) dropRef(dataID []byte) error {
 		return nil
 	}
 	if p.Refs == 0 {
-		return damaged(fmt.Sprintf("data record %x has no references", dataID), nil)
+		return corruptionError(fmt.Sprintf("data record %x has no references", dataID), nil)
 	}
 	p.Refs--
 	if p.Refs > 0 {
-		return save(a.s, dataKey(dataID), p)
+		return saveRecord(a.s, dataKey(dataID), p)
 	}
 	if err := a.s.Delete(dataKey(dataID)); err != nil {
 		return err
 	}
-	if err := save(a.s, garbageKey(dataID), &metapb.Garbage{Placement: p, SinceMs: a.cmd.NowMs}); err != nil {
+	if err := saveRecord(a.s, garbageKey(dataID), &metapb.Garbage{Placement: p, SinceMs: a.cmd.NowMs}); err != nil {
 		return err
 	}
-	queued, err := has(a.s, repairKey(dataID), "repair queue")
+	queued, err := hasRecord(a.s, repairKey(dataID), "repair queue")
 	if err != nil || !queued {
 		return err
 	}
@@ -164,25 +164,25 @@ func (a *applier) swapDrives(c *metapb.SwapDrives) (*metapb.Result, error) {
 		return nil, err
 	}
 	if p == nil {
-		return nil, refuse(kind.NotFound, "data record not found")
+		return nil, reject(kind.NotFound, "data record not found")
 	}
 	if len(c.Swaps) > maxShards {
-		return nil, refuse(kind.InvalidArgument, "more swaps than shards")
+		return nil, reject(kind.InvalidArgument, "more swaps than shards")
 	}
 	missing := false
 	for _, w := range c.Swaps {
 		switch {
 		case int64(w.Index) >= int64(len(p.Drives)) || len(w.To) != 0 && len(w.To) != id.Size:
-			return nil, refuse(kind.InvalidArgument, "swap has an invalid shard index or drive ID")
+			return nil, reject(kind.InvalidArgument, "swap has an invalid shard index or drive ID")
 		case !sameDrive(p.Drives[w.Index], w.From) && !sameDrive(p.Drives[w.Index], w.To):
-			return nil, refuse(kind.Conflict, "shard %d has moved", w.Index)
+			return nil, reject(kind.Conflict, "shard %d has moved", w.Index)
 		}
 		p.Drives[w.Index] = w.To
-		if noDrive(w.To) {
+		if isZeroDrive(w.To) {
 			p.Drives[w.Index], missing = nil, true
 		}
 	}
-	if err := save(a.s, dataKey(c.DataId), p); err != nil {
+	if err := saveRecord(a.s, dataKey(c.DataId), p); err != nil {
 		return nil, err
 	}
 	if missing {
@@ -193,11 +193,11 @@ func (a *applier) swapDrives(c *metapb.SwapDrives) (*metapb.Result, error) {
 	return &metapb.Result{}, nil
 }
 
-func sameDrive(x, y []byte) bool { return noDrive(x) && noDrive(y) || bytes.Equal(x, y) }
+func sameDrive(x, y []byte) bool { return isZeroDrive(x) && isZeroDrive(y) || bytes.Equal(x, y) }
 
-func (a *applier) checkIDs(ids [][]byte) error {
+func (a *applier) checkDataIDs(ids [][]byte) error {
 	if len(ids) > maxIDs {
-		return refuse(kind.InvalidArgument, "more than %d data IDs in one command", maxIDs)
+		return reject(kind.InvalidArgument, "more than %d data IDs in one command", maxIDs)
 	}
 	for _, dataID := range ids {
 		if err := a.checkDataID(dataID); err != nil {
@@ -210,7 +210,7 @@ func (a *applier) checkIDs(ids [][]byte) error {
 // ackGarbage deletes the garbage records of data whose shards have been deleted. It also processes
 // up to ackBatches batches of the release backlog, even if it lists no data.
 func (a *applier) ackGarbage(c *metapb.AckGarbage) (*metapb.Result, error) {
-	if err := a.checkIDs(c.DataIds); err != nil {
+	if err := a.checkDataIDs(c.DataIds); err != nil {
 		return nil, err
 	}
 	for _, dataID := range c.DataIds {
@@ -219,7 +219,7 @@ func (a *applier) ackGarbage(c *metapb.AckGarbage) (*metapb.Result, error) {
 		}
 	}
 	for range ackBatches {
-		more, err := a.workOff()
+		more, err := a.processBacklog()
 		if err != nil {
 			return nil, err
 		}
@@ -233,15 +233,15 @@ func (a *applier) ackGarbage(c *metapb.AckGarbage) (*metapb.Result, error) {
 // ackRepair removes data from the repair queue. It keeps entries that were queued again after the
 // caller read them, because the caller's repair may not cover the new damage.
 func (a *applier) ackRepair(c *metapb.AckRepair) (*metapb.Result, error) {
-	if err := a.checkIDs(c.DataIds); err != nil {
+	if err := a.checkDataIDs(c.DataIds); err != nil {
 		return nil, err
 	}
 	if len(c.Marks) > 0 && len(c.Marks) != len(c.DataIds) {
-		return nil, refuse(kind.InvalidArgument, "number of marks must be zero or match the number of data IDs")
+		return nil, reject(kind.InvalidArgument, "number of marks must be zero or match the number of data IDs")
 	}
 	for i, dataID := range c.DataIds {
 		if len(c.Marks) > 0 {
-			mark, err := markNumber(a.s, repairKey(dataID), "repair queue")
+			mark, err := loadMark(a.s, repairKey(dataID), "repair queue")
 			if err != nil {
 				return nil, err
 			}
@@ -258,7 +258,7 @@ func (a *applier) ackRepair(c *metapb.AckRepair) (*metapb.Result, error) {
 
 // queueRepair adds data to the repair queue, skipping data that is no longer referenced.
 func (a *applier) queueRepair(c *metapb.QueueRepair) (*metapb.Result, error) {
-	if err := a.checkIDs(c.DataIds); err != nil {
+	if err := a.checkDataIDs(c.DataIds); err != nil {
 		return nil, err
 	}
 	mark := markValue
@@ -266,7 +266,7 @@ func (a *applier) queueRepair(c *metapb.QueueRepair) (*metapb.Result, error) {
 		mark = numberedMark(a.index)
 	}
 	for _, dataID := range c.DataIds {
-		wanted, err := has(a.s, dataKey(dataID), "data record")
+		wanted, err := hasRecord(a.s, dataKey(dataID), "data record")
 		if err != nil {
 			return nil, err
 		}

@@ -14,7 +14,7 @@ import (
 // The cache is local to one replica and is not replicated. Without it a listing is still complete,
 // but repeats the newer versions of the key. The zero value is ready to use, and it is safe for
 // concurrent use.
-type Deleted struct {
+type DeletedCache struct {
 	mu   sync.Mutex
 	hash maphash.Hash // reused so that the seed stays the same
 	ring []deletedVersion
@@ -22,10 +22,10 @@ type Deleted struct {
 }
 
 // deletedVersion is a cache entry, identified by a hash of the bucket, key and version ID.
-type deletedVersion struct{ name, sequence uint64 }
+type deletedVersion struct{ hash, sequence uint64 }
 
 // deletedCacheSize is the number of 16-byte entries in a DeletedCache: 16 list pages per group.
-const keptDeleted = 16 << 10
+const deletedCacheSize = 16 << 10
 
 // DeletedVersions is implemented by a Reader that has a DeletedCache.
 type DeletedVersions interface {
@@ -34,7 +34,7 @@ type DeletedVersions interface {
 	DeletedVersion(bucket []byte, key string, version []byte) uint64
 }
 
-func (d *Deleted) name(bucket []byte, key string, version []byte) uint64 {
+func (d *DeletedCache) hashVersion(bucket []byte, key string, version []byte) uint64 {
 	d.hash.Reset()
 	_, _ = d.hash.Write(bucket)
 	_, _ = d.hash.WriteString(key)
@@ -44,7 +44,7 @@ func (d *Deleted) name(bucket []byte, key string, version []byte) uint64 {
 }
 
 // Observe updates the cache with an applied command and its result.
-func (d *Deleted) Note(cmd *metapb.Command, res *metapb.Result) {
+func (d *DeletedCache) Observe(cmd *metapb.Command, res *metapb.Result) {
 	c, m := cmd.GetDeleteVersion(), res.GetManifest()
 	if c == nil || m.GetSequence() == 0 || len(c.VersionId) == 0 && !c.NullVersion {
 		return
@@ -55,22 +55,22 @@ func (d *Deleted) Note(cmd *metapb.Command, res *metapb.Result) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	v := deletedVersion{d.name(cmd.Bucket, cmd.Key, version), m.Sequence}
-	if len(d.ring) < keptDeleted {
+	v := deletedVersion{d.hashVersion(cmd.Bucket, cmd.Key, version), m.Sequence}
+	if len(d.ring) < deletedCacheSize {
 		d.ring = append(d.ring, v)
 		return
 	}
 	d.ring[d.next] = v
-	d.next = (d.next + 1) % keptDeleted
+	d.next = (d.next + 1) % deletedCacheSize
 }
 
 // DeletedVersion implements DeletedVersions.
-func (d *Deleted) DeletedVersion(bucket []byte, key string, version []byte) (sequence uint64) {
+func (d *DeletedCache) DeletedVersion(bucket []byte, key string, version []byte) (sequence uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	name := d.name(bucket, key, version)
+	name := d.hashVersion(bucket, key, version)
 	for _, v := range d.ring {
-		if v.name == name { // a key can have several deleted null versions; use the newest
+		if v.hash == name { // a key can have several deleted null versions; use the newest
 			sequence = max(sequence, v.sequence)
 		}
 	}
@@ -79,13 +79,13 @@ func (d *Deleted) DeletedVersion(bucket []byte, key string, version []byte) (seq
 
 // missingVersionAnswer returns the NoSuchVersion response to q. If the sequence of the deleted
 // version is cached, the response includes a manifest with only that field set.
-func missingVersion(r Reader, q *metapb.Query) *metapb.Answer {
+func missingVersionAnswer(r Reader, q *metapb.Query) *metapb.Answer {
 	a := &metapb.Answer{Kind: uint32(kind.NoSuchVersion), Message: errNoSuchVersion.Error()}
-	known, ok := r.(DeletedVersions)
+	cache, ok := r.(DeletedVersions)
 	if !ok {
 		return a
 	}
-	if sequence := known.DeletedVersion(q.Bucket, q.Key, q.GetGetVersion().VersionId); sequence > 0 {
+	if sequence := cache.DeletedVersion(q.Bucket, q.Key, q.GetGetVersion().VersionId); sequence > 0 {
 		a.Manifest = &metapb.Manifest{Sequence: sequence}
 	}
 	return a

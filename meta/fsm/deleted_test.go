@@ -15,9 +15,9 @@ import (
 // checkListAfterVersion checks that listing after an existing or deleted version returns exactly
 // the older versions. If the marker never existed or was replaced, its position is unknown and all
 // versions of the key are expected.
-func (x *machine) listBehind(t *rapid.T, key string, named *modelVersion) {
-	place, known := x.m.deleted[named.name(key)]
-	if v := x.m.find(key, func(v *modelVersion) bool { return v.name(key) == named.name(key) }); v != nil {
+func (x *machine) checkListAfterVersion(t *rapid.T, key string, marker *modelVersion) {
+	place, known := x.m.deleted[marker.clientID(key)]
+	if v := x.m.find(key, func(v *modelVersion) bool { return v.clientID(key) == marker.clientID(key) }); v != nil {
 		place, known = v.sequence, true
 	}
 	if !known {
@@ -29,25 +29,25 @@ func (x *machine) listBehind(t *rapid.T, key string, named *modelVersion) {
 			want = append(want, fmt.Sprintf("%x %v", v.id, i == 0))
 		}
 	}
-	got := x.versionsBehind(t, key, named)
+	got := x.listVersionsAfter(t, key, marker)
 	if !slices.Equal(got, want) {
-		t.Fatalf("after version %q of %q:\n%q, expected\n%q", named.name(key), key, got, want)
+		t.Fatalf("after version %q of %q:\n%q, expected\n%q", marker.clientID(key), key, got, want)
 	}
 }
 
 // listVersionsAfter looks up the marker's sequence and then lists from it, as the object engine
 // does.
-func (x *machine) versionsBehind(t *rapid.T, key string, named *modelVersion) (got []string) {
-	g := &metapb.GetVersion{NullVersion: named.null, WithoutParts: true}
-	if !named.null {
-		g.VersionId = []byte(named.id)
+func (x *machine) listVersionsAfter(t *rapid.T, key string, marker *modelVersion) (got []string) {
+	g := &metapb.GetVersion{NullVersion: marker.null, WithoutParts: true}
+	if !marker.null {
+		g.VersionId = []byte(marker.id)
 	}
-	a := x.ask(t, &metapb.Query{Bucket: testBucket, Key: key, Op: &metapb.Query_GetVersion{GetVersion: g}})
+	a := x.query(t, &metapb.Query{Bucket: testBucket, Key: key, Op: &metapb.Query_GetVersion{GetVersion: g}})
 	place := a.GetManifest().GetSequence()
 	if place == 0 {
 		place = math.MaxUint64
 	}
-	a = x.ask(t, &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{
+	a = x.query(t, &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{
 		Prefix: key, KeyAfter: key, SequenceAfter: place, Limit: maxPage}}})
 	for _, e := range a.Entries {
 		if e.Key == key {
@@ -57,17 +57,17 @@ func (x *machine) versionsBehind(t *rapid.T, key string, named *modelVersion) (g
 	return got
 }
 
-func TestDeletedVersionsAreForgottenInOrder(t *testing.T) {
-	d := &Deleted{}
+func TestDeletedCacheEvictsOldestFirst(t *testing.T) {
+	d := &DeletedCache{}
 	version := func(n uint64) []byte { return fmt.Appendf(nil, "%016d", n) }
-	for n := uint64(1); n <= keptDeleted+10; n++ {
-		d.Note(&metapb.Command{Bucket: testBucket, Key: "k", Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{VersionId: version(n)}}},
+	for n := uint64(1); n <= deletedCacheSize+10; n++ {
+		d.Observe(&metapb.Command{Bucket: testBucket, Key: "k", Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{VersionId: version(n)}}},
 			&metapb.Result{Manifest: &metapb.Manifest{VersionId: version(n), Sequence: n}})
 	}
-	if len(d.ring) != keptDeleted {
+	if len(d.ring) != deletedCacheSize {
 		t.Errorf("cache has %d entries", len(d.ring))
 	}
-	for n, want := range map[uint64]uint64{10: 0, 11: 11, keptDeleted + 10: keptDeleted + 10} {
+	for n, want := range map[uint64]uint64{10: 0, 11: 11, deletedCacheSize + 10: deletedCacheSize + 10} {
 		if got := d.DeletedVersion(testBucket, "k", version(n)); got != want {
 			t.Errorf("version %d has sequence %d", n, got)
 		}

@@ -34,11 +34,11 @@ func describeResult(r *metapb.Result) string {
 	if r.LayoutVersion != 0 {
 		out += fmt.Sprintf(" layout %d", r.LayoutVersion)
 	}
-	return out + flags("", "found", r.Found, "made-or-removed-marker", r.DeleteMarker)
+	return out + formatFlags("", "found", r.Found, "made-or-removed-marker", r.DeleteMarker)
 }
 
 // formatFlags takes (name, bool) pairs and joins the names whose value is true.
-func flags(sep string, pairs ...any) (out string) {
+func formatFlags(sep string, pairs ...any) (out string) {
 	for i := 0; i < len(pairs); i += 2 {
 		if pairs[i+1].(bool) {
 			out += sep + " " + pairs[i].(string)
@@ -48,7 +48,7 @@ func flags(sep string, pairs ...any) (out string) {
 }
 
 func describeManifest(m *metapb.Manifest) string {
-	out := fmt.Sprintf("%s@%d", nameOf(m.VersionId), m.Sequence) + flags("", "null", m.NullVersion, "marker", m.DeleteMarker, "sealed", m.Envelope != nil, "multipart", m.Multipart)
+	out := fmt.Sprintf("%s@%d", nameFromID(m.VersionId), m.Sequence) + formatFlags("", "null", m.NullVersion, "marker", m.DeleteMarker, "sealed", m.Envelope != nil, "multipart", m.Multipart)
 	if !m.DeleteMarker {
 		out += fmt.Sprintf(" size=%d etag=%s", m.Size, m.Etag)
 	}
@@ -75,7 +75,7 @@ func describeLock(m *metapb.Manifest) (out string) {
 	if len(m.GetAcl()) > 0 {
 		out += " acl=" + string(m.Acl)
 	}
-	return out + flags("", "hold", m.GetLegalHold())
+	return out + formatFlags("", "hold", m.GetLegalHold())
 }
 
 func describePart(p *metapb.Part) string {
@@ -84,7 +84,7 @@ func describePart(p *metapb.Part) string {
 		out += " inline"
 	}
 	if len(p.DataId) > 0 {
-		out += " " + nameOf(p.DataId)
+		out += " " + nameFromID(p.DataId)
 	}
 	if p.Placement != nil {
 		out += " on " + describeDrives(p.Placement)
@@ -95,21 +95,21 @@ func describePart(p *metapb.Part) string {
 func describeDrives(p *metapb.Placement) string {
 	var names []string
 	for _, d := range p.GetDrives() {
-		names = append(names, nameOf(d))
+		names = append(names, nameFromID(d))
 	}
 	return strings.Join(names, "")
 }
 
 func describeDrive(d *metapb.Drive) string {
-	return fmt.Sprintf("drive %s %s %s since=%d node=%s zone=%s capacity=%d", nameOf(d.Id), d.Path, d.State, d.SinceMs, nameOf(d.Node), d.Zone, d.CapacityBytes) + flags("", "removed", d.Removed)
+	return fmt.Sprintf("drive %s %s %s since=%d node=%s zone=%s capacity=%d", nameFromID(d.Id), d.Path, d.State, d.SinceMs, nameFromID(d.Node), d.Zone, d.CapacityBytes) + formatFlags("", "removed", d.Removed)
 }
 
 func describeNode(n *metapb.Node) string {
-	return fmt.Sprintf("node %s %s %s since=%d zone=%s peer=%s s3=%s", nameOf(n.Id), n.Name, n.State, n.SinceMs, n.Zone, n.PeerAddress, n.S3Address) + flags("", "storage", n.Storage, "removed", n.Removed)
+	return fmt.Sprintf("node %s %s %s since=%d zone=%s peer=%s s3=%s", nameFromID(n.Id), n.Name, n.State, n.SinceMs, n.Zone, n.PeerAddress, n.S3Address) + formatFlags("", "storage", n.Storage, "removed", n.Removed)
 }
 
 func describeSettings(s *metapb.Settings) string {
-	return fmt.Sprintf("settings rate=%d after=%d", s.RebalanceBytesPerSecond, s.RepairAfterMs) + flags("", "paused", s.RebalancePaused)
+	return fmt.Sprintf("settings rate=%d after=%d", s.RebalanceBytesPerSecond, s.RepairAfterMs) + formatFlags("", "paused", s.RebalancePaused)
 }
 
 func describeUsage(u *metapb.Usage) string {
@@ -121,7 +121,7 @@ func describeUsage(u *metapb.Usage) string {
 }
 
 func describeBucket(b *metapb.Bucket) string {
-	out := fmt.Sprintf("{%s %s owner=%s %s", b.Name, nameOf(b.Id), b.Owner, b.State)
+	out := fmt.Sprintf("{%s %s owner=%s %s", b.Name, nameFromID(b.Id), b.Owner, b.State)
 	if b.Versioning != 0 {
 		out += " " + b.Versioning.String()
 	}
@@ -131,98 +131,98 @@ func describeBucket(b *metapb.Bucket) string {
 	for _, name := range slices.Sorted(maps.Keys(b.Documents)) {
 		out += fmt.Sprintf(" %s=%s", name, b.Documents[name])
 	}
-	return out + flags("", "lock", b.ObjectLock) + "}"
+	return out + formatFlags("", "lock", b.ObjectLock) + "}"
 }
 
 func describeAnswer(a *metapb.Answer) string {
 	var out strings.Builder
-	say := func(format string, args ...any) { fmt.Fprintf(&out, format+"\n", args...) }
+	printLine := func(format string, args ...any) { fmt.Fprintf(&out, format+"\n", args...) }
 	if a.Kind != 0 {
-		say("kind %d: %s", a.Kind, a.Message)
+		printLine("kind %d: %s", a.Kind, a.Message)
 		return out.String()
 	}
 	if a.Manifest != nil {
-		say("%s", describeManifest(a.Manifest))
+		printLine("%s", describeManifest(a.Manifest))
 	}
 	versions := slices.ContainsFunc(a.Entries, func(e *metapb.Entry) bool { return e.Latest })
 	for _, e := range a.Entries {
 		switch {
 		case e.CommonPrefix:
-			say("%s …", e.Key)
+			printLine("%s …", e.Key)
 		case versions && e.Current != nil || e.Details != nil:
-			line := fmt.Sprintf("%s %s@%d", e.Key, nameOf(e.Current.VersionId), e.Current.Sequence) + flags("", "latest", e.Latest, "marker", e.Current.DeleteMarker, "null", e.Current.NullVersion)
-			say("%s%s", line, describeLock(e.Details))
+			line := fmt.Sprintf("%s %s@%d", e.Key, nameFromID(e.Current.VersionId), e.Current.Sequence) + formatFlags("", "latest", e.Latest, "marker", e.Current.DeleteMarker, "null", e.Current.NullVersion)
+			printLine("%s%s", line, describeLock(e.Details))
 		case e.Upload != nil:
-			say("%s upload %s", e.Key, nameOf(e.Upload.UploadId))
+			printLine("%s upload %s", e.Key, nameFromID(e.Upload.UploadId))
 		default:
-			say("%s %s size=%d etag=%s", e.Key, nameOf(e.Current.VersionId), e.Current.Size, e.Current.Etag)
+			printLine("%s %s size=%d etag=%s", e.Key, nameFromID(e.Current.VersionId), e.Current.Size, e.Current.Etag)
 		}
 	}
 	if a.Upload != nil {
-		say("upload %s version %s", nameOf(a.Upload.UploadId), nameOf(a.Upload.VersionId))
+		printLine("upload %s version %s", nameFromID(a.Upload.UploadId), nameFromID(a.Upload.VersionId))
 	}
 	for _, p := range a.Parts {
-		say("%s", describePart(p))
+		printLine("%s", describePart(p))
 	}
 	for _, d := range a.Data {
 		if d.Placement == nil {
-			say("%s is none", nameOf(d.DataId))
+			printLine("%s is none", nameFromID(d.DataId))
 			continue
 		}
 		mark := ""
 		if d.Mark != 0 {
 			mark = fmt.Sprintf(" mark=%d", d.Mark)
 		}
-		say("%s on %s refs=%d t=%d%s", nameOf(d.DataId), describeDrives(d.Placement), d.Placement.Refs, d.SinceMs, mark)
+		printLine("%s on %s refs=%d t=%d%s", nameFromID(d.DataId), describeDrives(d.Placement), d.Placement.Refs, d.SinceMs, mark)
 	}
 	if a.Usage != nil {
-		say("%s", describeUsage(a.Usage))
+		printLine("%s", describeUsage(a.Usage))
 	}
 	for _, d := range a.Documents {
-		say("%s/%s = %s @%d", d.Collection, d.Name, d.Value, d.Revision)
+		printLine("%s/%s = %s @%d", d.Collection, d.Name, d.Value, d.Revision)
 	}
 	if a.Revision != 0 {
-		say("revision %d", a.Revision)
+		printLine("revision %d", a.Revision)
 	}
 	for _, b := range a.Buckets {
-		say("%s", describeBucket(b))
+		printLine("%s", describeBucket(b))
 	}
 	if a.Cluster != nil {
-		say("cluster %s groups=%d", nameOf(a.Cluster.Id), a.Cluster.Groups)
+		printLine("cluster %s groups=%d", nameFromID(a.Cluster.Id), a.Cluster.Groups)
 	}
 	for _, d := range a.Drives {
-		say("%s", describeDrive(d))
+		printLine("%s", describeDrive(d))
 	}
 	for _, n := range a.Nodes {
-		say("%s", describeNode(n))
+		printLine("%s", describeNode(n))
 	}
 	if a.Settings != nil {
-		say("%s", describeSettings(a.Settings))
+		printLine("%s", describeSettings(a.Settings))
 	}
 	if l := a.Layout; l != nil {
-		say("layout %d of cluster %s", l.Version, nameOf(l.Cluster.GetId()))
+		printLine("layout %d of cluster %s", l.Version, nameFromID(l.Cluster.GetId()))
 		for _, n := range l.Nodes {
-			say("  %s", describeNode(n))
+			printLine("  %s", describeNode(n))
 		}
 		for _, d := range l.Drives {
-			say("  %s", describeDrive(d))
+			printLine("  %s", describeDrive(d))
 		}
-		say("  %s", describeSettings(l.Settings))
+		printLine("  %s", describeSettings(l.Settings))
 	}
 	for _, s := range a.Targets {
-		say("target %s: success t=%d, error t=%d %s", s.Target, s.SuccessMs, s.ErrorMs, s.Error)
+		printLine("target %s: success t=%d, error t=%d %s", s.Target, s.SuccessMs, s.ErrorMs, s.Error)
 	}
 	for _, b := range a.Outboxes {
-		say("%s", describeOutbox(b))
+		printLine("%s", describeOutbox(b))
 	}
 	for _, e := range a.Events {
-		say("  %s", describeEvent(e))
+		printLine("  %s", describeEvent(e))
 	}
 	if a.Truncated {
-		say("and more")
+		printLine("and more")
 	}
 	if out.Len() == 0 {
-		say("nothing")
+		printLine("nothing")
 	}
 	return strings.ReplaceAll(out.String(), "\x00", "~")
 }
@@ -262,7 +262,7 @@ func describeRecord(table byte, k, v []byte) string {
 		c := &metapb.Current{}
 		parse(c)
 		key, _ := object()
-		return fmt.Sprintf("%s: %s@%d", key, nameOf(c.VersionId), c.Sequence) + flags("", "null", c.NullVersion, "marker", c.DeleteMarker, "inlined", c.Inlined, "older", c.Older)
+		return fmt.Sprintf("%s: %s@%d", key, nameFromID(c.VersionId), c.Sequence) + formatFlags("", "null", c.NullVersion, "marker", c.DeleteMarker, "inlined", c.Inlined, "older", c.Older)
 	case tableVersion:
 		m := &metapb.Manifest{}
 		parse(m)
@@ -279,39 +279,39 @@ func describeRecord(table byte, k, v []byte) string {
 		return out
 	case tableIndex:
 		key, rest := object()
-		return fmt.Sprintf("%s %s: %d", key, nameOf(rest), binary.BigEndian.Uint64(v))
+		return fmt.Sprintf("%s %s: %d", key, nameFromID(rest), binary.BigEndian.Uint64(v))
 	case tableNull:
 		key, _ := object()
 		return fmt.Sprintf("%s: %d", key, binary.BigEndian.Uint64(v))
 	case tableUpload:
 		key, rest := object()
-		return fmt.Sprintf("%s %s", key, nameOf(rest))
+		return fmt.Sprintf("%s %s", key, nameFromID(rest))
 	case tablePart:
 		p := &metapb.Part{}
 		parse(p)
-		return fmt.Sprintf("%s %s", nameOf(k[:16]), describePart(p))
+		return fmt.Sprintf("%s %s", nameFromID(k[:16]), describePart(p))
 	case tableData:
 		p := &metapb.Placement{}
 		parse(p)
-		return fmt.Sprintf("%s: on %s refs=%d", nameOf(k), describeDrives(p), p.Refs)
+		return fmt.Sprintf("%s: on %s refs=%d", nameFromID(k), describeDrives(p), p.Refs)
 	case tableGarbage:
 		g := &metapb.Garbage{}
 		parse(g)
-		return fmt.Sprintf("%s: on %s since %d", nameOf(k), describeDrives(g.Placement), g.SinceMs)
+		return fmt.Sprintf("%s: on %s since %d", nameFromID(k), describeDrives(g.Placement), g.SinceMs)
 	case tableRelease:
 		r := &metapb.Release{}
 		parse(r)
 		out := fmt.Sprintf("%d.%d:", binary.BigEndian.Uint64(k), binary.BigEndian.Uint32(k[8:]))
 		for d := range slices.Chunk(r.DataIds, 16) {
-			out += " " + nameOf(d)
+			out += " " + nameFromID(d)
 		}
 		if len(r.UploadId) > 0 {
-			out += fmt.Sprintf(" upload %s kept %x", nameOf(r.UploadId), r.Kept)
+			out += fmt.Sprintf(" upload %s kept %x", nameFromID(r.UploadId), r.Kept)
 		}
 		return out
 	case tableClosed, tableRepair:
 		if len(v) == sequenceLen {
-			return fmt.Sprintf("%s by %d", nameOf(k), binary.BigEndian.Uint64(v))
+			return fmt.Sprintf("%s by %d", nameFromID(k), binary.BigEndian.Uint64(v))
 		}
 	case tableBacklog:
 		return fmt.Sprint(binary.BigEndian.Uint64(v))
@@ -331,5 +331,5 @@ func describeRecord(table byte, k, v []byte) string {
 		parse(b)
 		return describeBucket(b)
 	}
-	return nameOf(k)
+	return nameFromID(k)
 }

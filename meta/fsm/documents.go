@@ -22,7 +22,7 @@ func collectionKey(collection string) []byte { return tableKey(tableCollection, 
 
 func (a *applier) putDocuments(c *metapb.PutDocuments) (*metapb.Result, error) {
 	if len(c.Changes) == 0 || len(c.Changes) > maxChanges {
-		return nil, refuse(kind.InvalidArgument, "a command must change between 1 and %d documents", maxChanges)
+		return nil, reject(kind.InvalidArgument, "a command must change between 1 and %d documents", maxChanges)
 	}
 	collections, seen, total := map[string]bool{}, map[string]bool{}, 0
 	for _, d := range c.Changes {
@@ -31,13 +31,13 @@ func (a *applier) putDocuments(c *metapb.PutDocuments) (*metapb.Result, error) {
 		}
 		key := string(documentKey(d.Collection, d.Name))
 		if seen[key] {
-			return nil, refuse(kind.InvalidArgument, "document %s/%s is changed twice", d.Collection, d.Name)
+			return nil, reject(kind.InvalidArgument, "document %s/%s is changed twice", d.Collection, d.Name)
 		}
 		seen[key], collections[d.Collection] = true, true
 		total += len(d.Value)
 	}
 	if total > maxChangeBytes {
-		return nil, refuse(kind.EntityTooLarge, "a command can write at most %d bytes of documents", maxChangeBytes)
+		return nil, reject(kind.EntityTooLarge, "a command can write at most %d bytes of documents", maxChangeBytes)
 	}
 	for _, d := range c.Changes {
 		key := documentKey(d.Collection, d.Name)
@@ -45,7 +45,7 @@ func (a *applier) putDocuments(c *metapb.PutDocuments) (*metapb.Result, error) {
 		if len(d.Value) == 0 {
 			err = a.s.Delete(key)
 		} else {
-			err = save(a.s, key, &metapb.Document{Collection: d.Collection, Name: d.Name, Value: d.Value, Revision: a.index})
+			err = saveRecord(a.s, key, &metapb.Document{Collection: d.Collection, Name: d.Name, Value: d.Value, Revision: a.index})
 		}
 		if err != nil {
 			return nil, err
@@ -54,7 +54,7 @@ func (a *applier) putDocuments(c *metapb.PutDocuments) (*metapb.Result, error) {
 	for _, d := range c.Changes { // iterate in command order, not map order, to be deterministic
 		if collections[d.Collection] {
 			delete(collections, d.Collection)
-			if err := a.s.Set(collectionKey(d.Collection), sequenceValue(a.index)); err != nil {
+			if err := a.s.Set(collectionKey(d.Collection), encodeSequence(a.index)); err != nil {
 				return nil, err
 			}
 		}
@@ -68,30 +68,30 @@ func (a *applier) checkDocument(d *metapb.DocumentChange) error {
 		return err
 	}
 	if d.Name == "" || len(d.Name) > maxKeyLen || len(d.Value) > maxDocument {
-		return refuse(kind.InvalidArgument, "document name must be 1 to %d bytes and its value at most %d bytes", maxKeyLen, maxDocument)
+		return reject(kind.InvalidArgument, "document name must be 1 to %d bytes and its value at most %d bytes", maxKeyLen, maxDocument)
 	}
 	old := &metapb.Document{}
-	there, err := load(a.s, documentKey(d.Collection, d.Name), "document", old)
+	exists, err := loadRecord(a.s, documentKey(d.Collection, d.Name), "document", old)
 	switch {
 	case err != nil:
 		return err
-	case d.IfAbsent && there:
-		return refuse(kind.Exists, "%s/%s already exists", d.Collection, d.Name)
-	case d.IfPresent && !there:
-		return refuse(kind.NotFound, "%s/%s does not exist", d.Collection, d.Name)
+	case d.IfAbsent && exists:
+		return reject(kind.Exists, "%s/%s already exists", d.Collection, d.Name)
+	case d.IfPresent && !exists:
+		return reject(kind.NotFound, "%s/%s does not exist", d.Collection, d.Name)
 	case d.IfRevision != 0 && old.Revision != d.IfRevision:
-		return refuse(kind.Conflict, "%s/%s has changed", d.Collection, d.Name)
+		return reject(kind.Conflict, "%s/%s has changed", d.Collection, d.Name)
 	}
 	return nil
 }
 
 func checkCollection(name string) error {
 	if name == "" || len(name) > maxNameLen {
-		return refuse(kind.InvalidArgument, "collection name must be 1 to %d bytes", maxNameLen)
+		return reject(kind.InvalidArgument, "collection name must be 1 to %d bytes", maxNameLen)
 	}
 	for _, c := range []byte(name) {
 		if (c < 'a' || c > 'z') && c != '-' {
-			return refuse(kind.InvalidArgument, "collection name must contain only lowercase letters and hyphens")
+			return reject(kind.InvalidArgument, "collection name must contain only lowercase letters and hyphens")
 		}
 	}
 	return nil
@@ -128,7 +128,7 @@ func listDocuments(r Reader, q *metapb.ListDocuments) (*metapb.Answer, error) {
 		}
 		d := &metapb.Document{}
 		if err := proto.Unmarshal(b, d); err != nil {
-			return nil, damaged("document", err)
+			return nil, corruptionError("document", err)
 		}
 		size += len(b)
 		a.Documents = append(a.Documents, d)

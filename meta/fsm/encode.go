@@ -78,20 +78,20 @@ func splitParts(parts []*metapb.Part, limit int) (groups [][]*metapb.Part) {
 
 // mapEntrySize returns the encoded size of a map entry, excluding its own tag and length. The key
 // and the value each have a one-byte tag.
-func entrySize(k, v string) int {
+func mapEntrySize(k, v string) int {
 	return 2 + protowire.SizeBytes(len(k)) + protowire.SizeBytes(len(v))
 }
 
 func mapSize(m map[string]string) (n int) {
 	for k, v := range m {
-		n += 1 + protowire.SizeBytes(entrySize(k, v))
+		n += 1 + protowire.SizeBytes(mapEntrySize(k, v))
 	}
 	return n
 }
 
 func appendMap(b []byte, field protowire.Number, m map[string]string) []byte {
-	var room [16]string
-	keys := room[:0]
+	var buf [16]string
+	keys := buf[:0]
 	for k := range m {
 		keys = append(keys, k)
 	}
@@ -99,7 +99,7 @@ func appendMap(b []byte, field protowire.Number, m map[string]string) []byte {
 	for _, k := range keys {
 		v := m[k]
 		b = protowire.AppendTag(b, field, protowire.BytesType)
-		b = protowire.AppendVarint(b, uint64(entrySize(k, v)))
+		b = protowire.AppendVarint(b, uint64(mapEntrySize(k, v)))
 		b = protowire.AppendTag(b, 1, protowire.BytesType)
 		b = protowire.AppendString(b, k)
 		b = protowire.AppendTag(b, 2, protowire.BytesType)
@@ -111,7 +111,7 @@ func appendMap(b []byte, field protowire.Number, m map[string]string) []byte {
 // decodeManifest is a fast equivalent of proto.Unmarshal for the output of encodeManifest. It
 // decodes the trailing maps by hand, and falls back to proto.Unmarshal for any other field order.
 func decodeManifest(b []byte, m *metapb.Manifest) error {
-	head, ok := headLen(b)
+	head, ok := mapsOffset(b)
 	if !ok {
 		return proto.Unmarshal(b, m)
 	}
@@ -122,7 +122,7 @@ func decodeManifest(b []byte, m *metapb.Manifest) error {
 		field, _, n := protowire.ConsumeTag(rest) // already validated by mapsOffset
 		entry, l := protowire.ConsumeBytes(rest[n:])
 		rest = rest[n+l:]
-		k, v, ok := mapEntry(entry)
+		k, v, ok := parseMapEntry(entry)
 		if !ok {
 			proto.Reset(m)
 			return proto.Unmarshal(b, m)
@@ -141,7 +141,7 @@ func decodeManifest(b []byte, m *metapb.Manifest) error {
 
 // mapsOffset returns the offset of the first map field in b. ok is false if b is malformed or
 // another field follows the maps.
-func headLen(b []byte) (head int, ok bool) {
+func mapsOffset(b []byte) (head int, ok bool) {
 	inMaps := false
 	for at := 0; at < len(b); {
 		field, wire, n := protowire.ConsumeTag(b[at:])
@@ -166,7 +166,7 @@ func headLen(b []byte) (head int, ok bool) {
 }
 
 // parseMapEntry parses a key and value as written by appendMap.
-func mapEntry(b []byte) (k, v string, ok bool) {
+func parseMapEntry(b []byte) (k, v string, ok bool) {
 	text := string(b)
 	for want := protowire.Number(1); want <= 2; want++ {
 		field, wire, n := protowire.ConsumeTag(b)

@@ -13,7 +13,7 @@ import (
 )
 
 // setAllFields sets every field of m by reflection, so that new fields are covered automatically.
-func fill(m protoreflect.Message, depth int) {
+func setAllFields(m protoreflect.Message, depth int) {
 	fields := m.Descriptor().Fields()
 	value := func(f protoreflect.FieldDescriptor, fresh func() protoreflect.Value) protoreflect.Value {
 		switch f.Kind() {
@@ -33,7 +33,7 @@ func fill(m protoreflect.Message, depth int) {
 			return protoreflect.ValueOfInt64(-int64(f.Number()))
 		}
 		v := fresh()
-		fill(v.Message(), depth+1)
+		setAllFields(v.Message(), depth+1)
 		return v
 	}
 	for i := range fields.Len() {
@@ -56,7 +56,7 @@ func fill(m protoreflect.Message, depth int) {
 // The hand-written encoder must be equivalent to the protobuf library.
 func TestEncodedManifestHasEveryField(t *testing.T) {
 	m := &metapb.Manifest{}
-	fill(m.ProtoReflect(), 0)
+	setAllFields(m.ProtoReflect(), 0)
 	check := func(t failer, m *metapb.Manifest) {
 		before := proto.Clone(m)
 		b, err := encodeManifest(m)
@@ -92,7 +92,7 @@ func TestEncodedManifestHasEveryField(t *testing.T) {
 // FuzzDecodeManifest checks that the hand-written decoder agrees with the protobuf library.
 func FuzzDecodeManifest(f *testing.F) {
 	full := &metapb.Manifest{}
-	fill(full.ProtoReflect(), 0)
+	setAllFields(full.ProtoReflect(), 0)
 	own, err := encodeManifest(full)
 	if err != nil {
 		f.Fatal(err)
@@ -117,7 +117,7 @@ func FuzzDecodeManifest(f *testing.F) {
 // that it accepts invalid UTF-8.
 func FuzzDecodeCurrent(f *testing.F) {
 	full := &metapb.Current{}
-	fill(full.ProtoReflect(), 0)
+	setAllFields(full.ProtoReflect(), 0)
 	for _, m := range []proto.Message{full, &metapb.Current{}, &metapb.Current{Etag: "e", ChecksumAlgorithm: -1, ModifiedMs: -5}, &metapb.Manifest{Etag: "other"}} {
 		b, err := encode(m)
 		if err != nil {
@@ -147,12 +147,12 @@ func FuzzDecodeCurrent(f *testing.F) {
 }
 
 // A new field in Current must also be added to decodeCurrent, or every LIST takes the slow path.
-func TestDecodeCurrentKnowsEveryField(t *testing.T) {
+func TestDecodeCurrentHandlesEveryField(t *testing.T) {
 	fields := (&metapb.Current{}).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
 		c := &metapb.Current{}
-		if !setNumber(c, f.Number(), 1) && !setText(c, f.Number(), "x") {
+		if !setVarintField(c, f.Number(), 1) && !setStringField(c, f.Number(), "x") {
 			t.Errorf("field %s is unknown", f.Name())
 		}
 	}

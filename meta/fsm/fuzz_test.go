@@ -22,10 +22,10 @@ func seedCommands() []*metapb.Command {
 		"create l u3 version=v8", "part l u3 3 data=d4:9:ABC etag=e", "part l u3 4 data=d5:9:ABC etag=e", "abort l u3", "delete k null mode=suspended", "close", "open",
 		"put n v9 inline=x tell=hook,queue", "delete n marker=m2 mode=enabled tell=hook", "post queue k l", "ack-events hook index=25 plus=1", "target hook success=5 error=x",
 	} {
-		name, w := parseWords(line)
-		cmd := r.command(name, w)
+		name, w := parseScriptLine(line)
+		cmd := r.parseCommand(name, w)
 		if cmd.NowMs = 5; cmd.Bucket == nil {
-			cmd.Bucket = named("bucket")
+			cmd.Bucket = idFromName("bucket")
 		}
 		out = append(out, cmd)
 	}
@@ -39,15 +39,15 @@ func seedQueries() []*metapb.Query {
 		"get k", "get k null", "get k version=v2", "get k from=1 to=5", "list limit=5", "list limit=2 delimiter=/ prefix=a after=a", "uploads limit=3", "uploads limit=1 after=k upload=u1 delimiter=k",
 		"upload k u2 parts", "upload k u2 1", "parts k u2 limit=1", "data d1 d9", "scan limit=1", "scan drive=A", "scan missing after=d1", "garbage", "repair limit=1", "outboxes limit=1", "outbox hook limit=1", "outbox queue",
 	} {
-		q := r.query(parseWords(line))
-		q.Bucket = named("bucket")
+		q := r.parseQuery(parseScriptLine(line))
+		q.Bucket = idFromName("bucket")
 		out = append(out, q)
 	}
 	return out
 }
 
 func seedStore(t failer) *guardStore {
-	s := newGuard(t)
+	s := newGuardStore(t)
 	for i, cmd := range seedCommands() {
 		s.apply(1, uint64(i+1), cmd)
 	}
@@ -73,7 +73,7 @@ func FuzzApply(f *testing.F) {
 		s := seedStore(t)
 		s.apply(2, 1000, cmd)
 		s.apply(2, 1001, cmd)
-		takeCensus(t, s.MapStore).check(t)
+		decodeStore(t, s.MapStore).check(t)
 		if _, err := Apply(s, 0, 1002, cmd); err != nil {
 			t.Fatal(err)
 		}
@@ -126,12 +126,12 @@ func FuzzDamagedRecord(f *testing.F) {
 		}
 		_ = s.MapStore.Set(it.Key(), slices.Clone(value))
 		for _, q := range queries {
-			if _, err := Answer(s, 1, q); err != nil && !errors.Is(err, ErrDamaged) {
+			if _, err := Answer(s, 1, q); err != nil && !errors.Is(err, ErrCorrupt) {
 				t.Fatal(err)
 			}
 		}
 		cmd := commands[int(command)%len(commands)]
-		if _, err := Apply(s, 1, 1000, cmd); err != nil && !errors.Is(err, ErrDamaged) {
+		if _, err := Apply(s, 1, 1000, cmd); err != nil && !errors.Is(err, ErrCorrupt) {
 			t.Fatal(err)
 		}
 	})

@@ -12,11 +12,11 @@ import (
 // passed to it to detect later modification.
 type guardStore struct {
 	*MapStore
-	t      failer
-	lent   []byte
-	open   bool
-	writes int
-	kept   []keptSlice
+	t        failer
+	returned []byte
+	open     bool
+	writes   int
+	retained []retainedSlice
 }
 
 // failer is the interface common to testing.T and rapid.T.
@@ -26,49 +26,49 @@ type failer interface {
 	Fatalf(format string, args ...any)
 }
 
-type keptSlice struct {
+type retainedSlice struct {
 	b   []byte
 	sum uint64
 }
 
 var hashSeed = maphash.MakeSeed()
 
-func newGuard(t failer) *guardStore { return &guardStore{MapStore: NewMapStore(), t: t} }
+func newGuardStore(t failer) *guardStore { return &guardStore{MapStore: NewMapStore(), t: t} }
 
-func (s *guardStore) spoil() {
-	for i := range s.lent {
-		s.lent[i] ^= 0x5a
+func (s *guardStore) poisonReturned() {
+	for i := range s.returned {
+		s.returned[i] ^= 0x5a
 	}
-	s.lent = nil
+	s.returned = nil
 }
 
-func (s *guardStore) lend(b []byte) []byte {
-	s.spoil()
-	s.lent = bytes.Clone(b)
-	return s.lent
+func (s *guardStore) returnCopy(b []byte) []byte {
+	s.poisonReturned()
+	s.returned = bytes.Clone(b)
+	return s.returned
 }
 
 func (s *guardStore) Get(key []byte) ([]byte, error) {
 	b, err := s.MapStore.Get(key)
 	if b == nil {
-		s.spoil()
+		s.poisonReturned()
 		return nil, err
 	}
-	return s.lend(b), err
+	return s.returnCopy(b), err
 }
 
-func (s *guardStore) write(b []byte) {
+func (s *guardStore) recordWrite(b []byte) {
 	if s.open {
 		s.t.Fatal("write while an iterator is open")
 	}
-	s.spoil()
-	s.kept = append(s.kept, keptSlice{b, maphash.Bytes(hashSeed, b)})
+	s.poisonReturned()
+	s.retained = append(s.retained, retainedSlice{b, maphash.Bytes(hashSeed, b)})
 }
 
 func (s *guardStore) Set(key, value []byte) error {
 	s.writes++
-	s.write(key)
-	s.write(value)
+	s.recordWrite(key)
+	s.recordWrite(value)
 	if len(value) == 0 {
 		s.t.Fatalf("an empty value under %q", key)
 	}
@@ -77,7 +77,7 @@ func (s *guardStore) Set(key, value []byte) error {
 
 func (s *guardStore) Delete(key []byte) error {
 	s.writes++
-	s.write(key)
+	s.recordWrite(key)
 	return s.MapStore.Delete(key)
 }
 
@@ -100,37 +100,37 @@ func (i *guardIterator) Seek(key []byte) {
 		i.s.t.Fatalf("seek backwards from %q to %q", i.last, key)
 	}
 	i.last = bytes.Clone(key)
-	i.s.spoil()
+	i.s.poisonReturned()
 	i.Iterator.Seek(key)
 }
 
 func (i *guardIterator) Next() {
 	i.last = bytes.Clone(i.Iterator.Key())
-	i.s.spoil()
+	i.s.poisonReturned()
 	i.Iterator.Next()
 }
 
 func (i *guardIterator) Value() ([]byte, error) {
 	b, err := i.Iterator.Value()
-	return i.s.lend(b), err
+	return i.s.returnCopy(b), err
 }
 
-func (i *guardIterator) Close() { i.s.open = false; i.s.spoil() }
+func (i *guardIterator) Close() { i.s.open = false; i.s.poisonReturned() }
 
 // apply runs a command with the given batch size. It checks that a rejected command wrote nothing
 // and that no iterator was left open.
 func (s *guardStore) apply(batch int, index uint64, cmd *metapb.Command) *metapb.Result {
 	s.t.Helper()
 	s.writes = 0
-	a := applier{s: s, group: 1, index: index, cmd: cmd, batch: batch, record: maxPartBytes}
+	a := applier{s: s, group: 1, index: index, cmd: cmd, batch: batch, maxRecordBytes: maxPartBytes}
 	if batch < releaseBatch {
-		a.record = 100 * batch // roughly batch parts per record
+		a.maxRecordBytes = 100 * batch // roughly batch parts per record
 	}
 	res, err := a.apply()
 	if err != nil {
 		s.t.Fatalf("apply %d %v: %v", index, cmd, err)
 	}
-	s.Note(cmd, res)
+	s.Observe(cmd, res)
 	if s.open {
 		s.t.Fatalf("%v left an iterator open", cmd)
 	}
@@ -140,11 +140,11 @@ func (s *guardStore) apply(batch int, index uint64, cmd *metapb.Command) *metapb
 	return res
 }
 
-func (s *guardStore) checkKept() {
-	for _, k := range s.kept {
+func (s *guardStore) checkRetainedUnchanged() {
+	for _, k := range s.retained {
 		if maphash.Bytes(hashSeed, k.b) != k.sum {
 			s.t.Fatalf("a slice given to the store was changed: %q", k.b)
 		}
 	}
-	s.kept = s.kept[:0]
+	s.retained = s.retained[:0]
 }

@@ -58,24 +58,24 @@ func numberedMark(n uint64) []byte {
 	if n == 0 {
 		return markValue
 	}
-	return sequenceValue(n)
+	return encodeSequence(n)
 }
 
 // loadMark returns the number stored in a mark, or 0 if the mark is missing or unnumbered.
-func markNumber(r Reader, key []byte, what string) (uint64, error) {
+func loadMark(r Reader, key []byte, recordName string) (uint64, error) {
 	b, err := r.Get(key)
 	if err != nil {
-		return 0, fmt.Errorf("fsm: read %s: %w", what, err)
+		return 0, fmt.Errorf("fsm: read %s: %w", recordName, err)
 	}
-	return parseMark(b, what)
+	return parseMark(b, recordName)
 }
 
-func parseMark(b []byte, what string) (uint64, error) {
+func parseMark(b []byte, recordName string) (uint64, error) {
 	switch {
 	case b == nil || bytes.Equal(b, markValue):
 		return 0, nil
 	case len(b) != sequenceLen:
-		return 0, damaged(what, nil)
+		return 0, corruptionError(recordName, nil)
 	}
 	return binary.BigEndian.Uint64(b), nil
 }
@@ -166,7 +166,7 @@ func releaseKey(index uint64, n uint32) []byte {
 
 // prefixSuccessor returns the smallest key greater than all keys with prefix b, or nil if there is
 // none. It modifies b.
-func successor(b []byte) []byte {
+func prefixSuccessor(b []byte) []byte {
 	for i := len(b) - 1; i >= 0; i-- {
 		if b[i] != 0xff {
 			b[i]++
@@ -176,6 +176,6 @@ func successor(b []byte) []byte {
 	return nil
 }
 
-func sequenceValue(sequence uint64) []byte {
+func encodeSequence(sequence uint64) []byte {
 	return binary.BigEndian.AppendUint64(make([]byte, 0, sequenceLen), sequence)
 }

@@ -13,7 +13,7 @@ import (
 
 // The layout is sent in one 4 MiB message, so a drive that would overflow it must be rejected with
 // a clear error when it is added.
-func TestTheLayoutFitsOneMessage(t *testing.T) {
+func TestLayoutFitsInOneMessage(t *testing.T) {
 	s, index := NewMapStore(), uint64(0)
 	path := strings.Repeat("p", maxPathLen)
 	for n := 1; ; n++ {

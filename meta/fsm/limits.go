@@ -13,7 +13,7 @@ const (
 	maxManifest      = 2150 << 10      // bytes in all records of a version; see TestCommandsFitInOneTransaction
 	maxPartBytes     = 256 << 10       // bytes of parts per record; Badger keeps values under 1 MiB in its tables
 	maxNewParts      = 1000            // parts with new data per PutVersion; a simple PUT has one
-	maxShared        = 2048            // parts shared with a source version that is not being replaced
+	maxSharedParts   = 2048            // parts shared with a source version that is not being replaced
 	maxIDs           = 10_000          // data IDs per Ack, Queue or GetData
 	maxBuckets       = 10_000          // buckets per cluster, unless the command sets a lower limit
 	maxNameLen       = 255             // bytes in a bucket, node or zone name
@@ -24,21 +24,21 @@ const (
 	maxDrives        = 100_000         // drives per cluster, including removed ones
 	maxLayout        = 3 << 20         // bytes in all drive and node records, which must fit in one 4 MiB message
 	maxRate          = uint64(1) << 40 // bytes per second
-	maxPatienceMs    = int64(1) << 36  // about two years
+	maxRepairAfterMs = int64(1) << 36  // about two years
 	maxPage          = 10_000          // entries per response
 	maxChanges       = 100             // documents changed per command
 	// bytes per document, unless UpdateBucket sets its own limit; Badger keeps values under 1 MiB
 	// in its tables
-	maxDocument     = 256 << 10
-	maxChangeBytes  = 1 << 20           // bytes of documents per command
-	maxDocumentPage = 2 << 20           // bytes of documents per response, which must fit in one 4 MiB message
-	maxQuota        = 1 << 60           // bytes
-	maxDocuments    = 64                // documents per bucket
-	maxBucket       = 512 << 10         // bytes in a bucket record, including its documents
-	defaultScan     = 1000              // entries returned by a scan without a limit
-	releaseBatch    = 128               // references dropped per command; the rest go to the backlog
-	ackBatches      = 16                // backlog batches processed per AckGarbage
-	closeBatch      = 500               // uploads aborted per CloseBucket
-	maxLayoutLen    = uint64(1) << 43   // bytes of plaintext or ciphertext per data ID
-	maxBlockLen     = uint32(2<<20 - 1) // bytes in a shard block
+	maxDocument      = 256 << 10
+	maxChangeBytes   = 1 << 20           // bytes of documents per command
+	maxDocumentPage  = 2 << 20           // bytes of documents per response, which must fit in one 4 MiB message
+	maxQuota         = 1 << 60           // bytes
+	maxDocuments     = 64                // documents per bucket
+	maxBucket        = 512 << 10         // bytes in a bucket record, including its documents
+	defaultScanLimit = 1000              // entries returned by a scan without a limit
+	releaseBatch     = 128               // references dropped per command; the rest go to the backlog
+	ackBatches       = 16                // backlog batches processed per AckGarbage
+	closeBatch       = 500               // uploads aborted per CloseBucket
+	maxLayoutLen     = uint64(1) << 43   // bytes of plaintext or ciphertext per data ID
+	maxBlockLen      = uint32(2<<20 - 1) // bytes in a shard block
 )

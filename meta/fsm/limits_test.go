@@ -36,7 +36,7 @@ func (s *meteredStore) Delete(k []byte) error { s.add(k, nil); return s.MapStore
 
 // largestPart returns the largest part record that a valid request can produce: encrypted, with a
 // SHA-256 checksum and 32 shards.
-func fatPart(upload byte, number uint32) *metapb.Part {
+func largestPart(upload byte, number uint32) *metapb.Part {
 	d := binary.BigEndian.AppendUint32(make([]byte, 0, 16), 1)
 	d = append(d, upload, 0, 0, 0, 0, 0, 0, 0)
 	d = binary.BigEndian.AppendUint32(d, number)
@@ -44,7 +44,7 @@ func fatPart(upload byte, number uint32) *metapb.Part {
 		Checksum:  &metapb.Checksum{Algorithm: metapb.Checksum_SHA256, Type: metapb.Checksum_COMPOSITE, Sealed: make([]byte, 60)},
 		Placement: &metapb.Placement{Layout: &metapb.Layout{K: 28, M: 4, BlockLen: 1 << 20, Length: 5 << 30}}}
 	for i := range 32 {
-		p.Placement.Drives = append(p.Placement.Drives, drive(i+1))
+		p.Placement.Drives = append(p.Placement.Drives, testDriveID(i+1))
 	}
 	p.Placement.Drives[31] = nil
 	p.Size = 1 << 28 // keeps 10,000 parts below 5 TiB
@@ -53,7 +53,7 @@ func fatPart(upload byte, number uint32) *metapb.Part {
 
 // TestCommandsFitInOneTransaction runs every operation on the largest possible uploads. A command
 // that overflowed a transaction would stop every replica of its group.
-func TestNoCommandOutgrowsATransaction(t *testing.T) {
+func TestCommandsFitInOneTransaction(t *testing.T) {
 	slowtest.Integration(t)
 	s := &meteredStore{MapStore: NewMapStore()}
 	index, worst := uint64(0), 0
@@ -62,7 +62,7 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 		t.Helper()
 		index++
 		s.entries, s.bytes = 0, 0
-		cmd.Bucket, cmd.NowMs, cmd.Outgoing = testBucket, 1<<40, fatOutgoing()
+		cmd.Bucket, cmd.NowMs, cmd.Outgoing = testBucket, 1<<40, largestOutgoing()
 		if cmd.Key == "" {
 			cmd.Key = key
 		}
@@ -83,7 +83,7 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 			Tags: strings.Repeat("t", 20<<10), Envelope: &metapb.Envelope{Salt: make([]byte, 200)}}}}}, 0)
 		c := &metapb.CompleteUpload{UploadId: id, Etag: strings.Repeat("e", 38), Versioning: mode}
 		for i := uint32(1); i <= parts; i++ {
-			p := fatPart(n, i)
+			p := largestPart(n, i)
 			apply(&metapb.Command{Op: &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: id, Part: p}}}, 0)
 			c.Parts = append(c.Parts, &metapb.CompletePart{Number: i, Etag: p.Etag, StreamId: p.StreamId})
 		}
@@ -93,7 +93,7 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 	}
 	drain := func() {
 		t.Helper()
-		for n, _ := backlog(s); n > 0; n, _ = backlog(s) {
+		for n, _ := loadBacklogLen(s); n > 0; n, _ = loadBacklogLen(s) {
 			apply(&metapb.Command{Op: &metapb.Command_AckGarbage{AckGarbage: &metapb.AckGarbage{}}}, 0)
 		}
 	}
@@ -111,13 +111,13 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 	upload(5, maxParts, false, 0)
 	apply(&metapb.Command{Op: &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: bytes.Repeat([]byte{5}, 16)}}}, 0)
 	drain()
-	upload(6, maxShared, true, 0)
+	upload(6, maxSharedParts, true, 0)
 	share(7, 6, metapb.Versioning_ENABLED, 0)
 	// List the parts again and add inlined ones, which a real caller never does.
 	more := &metapb.Manifest{VersionId: bytes.Repeat([]byte{8}, 16)}
-	for i := range uint32(maxShared + 25) {
-		p := fatPart(6, i+1)
-		if i >= maxShared {
+	for i := range uint32(maxSharedParts + 25) {
+		p := largestPart(6, i+1)
+		if i >= maxSharedParts {
 			p = &metapb.Part{Number: i + 1, Size: maxInline, Inline: make([]byte, maxInline)}
 		}
 		more.Parts, more.Size = append(more.Parts, p), more.Size+p.Size
@@ -131,13 +131,13 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 	apply(&metapb.Command{Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{}}}, 0)
 	ack := &metapb.AckGarbage{}
 	for i := range uint32(maxIDs) {
-		ack.DataIds = append(ack.DataIds, fatPart(1, i+1).DataId)
+		ack.DataIds = append(ack.DataIds, largestPart(1, i+1).DataId)
 	}
 	apply(&metapb.Command{Op: &metapb.Command_AckGarbage{AckGarbage: ack}}, 0)
 	drain()
 	m := &metapb.Manifest{VersionId: bytes.Repeat([]byte{9}, 16)}
 	for i := range uint32(maxNewParts) {
-		p := fatPart(9, i+1)
+		p := largestPart(9, i+1)
 		m.Parts, m.Size = append(m.Parts, p), m.Size+p.Size
 	}
 	apply(&metapb.Command{Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m}}}, 0)
@@ -150,7 +150,7 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 	apply(&metapb.Command{Op: &metapb.Command_CloseBucket{CloseBucket: &metapb.CloseBucket{}}}, kind.Unavailable)
 	apply(&metapb.Command{Op: &metapb.Command_CloseBucket{CloseBucket: &metapb.CloseBucket{}}}, 0)
 	drain()
-	c := takeCensus(t, s.MapStore)
+	c := decodeStore(t, s.MapStore)
 	c.check(t)
 	if len(c.data)+len(c.uploads)+len(c.parts)+len(c.versions) != 0 {
 		t.Fatalf("data %d, uploads %d, parts %d, versions %d are left", len(c.data), len(c.uploads), len(c.parts), len(c.versions))
@@ -161,7 +161,7 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 	t.Logf("the largest command wrote %d bytes of %d, the largest value was %d", worst, badgerMaxBytes, s.value)
 }
 
-func TestOutOfRangeIsRefused(t *testing.T) {
+func TestOutOfRangeCommandsAreRejected(t *testing.T) {
 	version := bytes.Repeat([]byte{1}, 16)
 	put := func(change func(c *metapb.Command, m *metapb.Manifest)) *metapb.Command {
 		cmd := benchPut("key", 1, []byte("x"))
@@ -173,7 +173,7 @@ func TestOutOfRangeIsRefused(t *testing.T) {
 	}
 	placed := func(change func(p *metapb.Placement)) *metapb.Command {
 		return put(func(_ *metapb.Command, m *metapb.Manifest) {
-			m.Parts[0] = fatPart(1, 1)
+			m.Parts[0] = largestPart(1, 1)
 			m.Size = m.Parts[0].Size
 			change(m.Parts[0].Placement)
 		})
@@ -196,7 +196,7 @@ func TestOutOfRangeIsRefused(t *testing.T) {
 		})},
 		"parts out of order": {kind.InvalidArgument, put(func(_ *metapb.Command, m *metapb.Manifest) { m.Parts = append(m.Parts, m.Parts[0]) })},
 		"same data twice": {kind.InvalidArgument, put(func(_ *metapb.Command, m *metapb.Manifest) {
-			a, b := fatPart(1, 1), fatPart(1, 1)
+			a, b := largestPart(1, 1), largestPart(1, 1)
 			b.Number = 2
 			m.Parts, m.Size = []*metapb.Part{a, b}, 2*a.Size
 		})},
@@ -204,10 +204,10 @@ func TestOutOfRangeIsRefused(t *testing.T) {
 		"part 10001":      {kind.InvalidPartNumber, part(func(p *metapb.Part) { p.Number = maxParts + 1 })},
 		"large part":      {kind.EntityTooLarge, part(func(p *metapb.Part) { p.Size = maxPartSize + 1 })},
 		"large inline":    {kind.InvalidArgument, part(func(p *metapb.Part) { p.Inline = make([]byte, maxInline+1) })},
-		"inline and data": {kind.InvalidArgument, part(func(p *metapb.Part) { p.DataId = fatPart(1, 1).DataId })},
+		"inline and data": {kind.InvalidArgument, part(func(p *metapb.Part) { p.DataId = largestPart(1, 1).DataId })},
 		"no data":         {kind.InvalidArgument, part(func(p *metapb.Part) { p.Inline = nil })},
 		"another group": {kind.InvalidArgument, put(func(_ *metapb.Command, m *metapb.Manifest) {
-			m.Parts[0] = fatPart(1, 1)
+			m.Parts[0] = largestPart(1, 1)
 			m.Parts[0].DataId[0] = 1
 			m.Size = m.Parts[0].Size
 		})},
@@ -225,7 +225,7 @@ func TestOutOfRangeIsRefused(t *testing.T) {
 		"short ID":            {kind.InvalidArgument, &metapb.Command{Op: &metapb.Command_QueueRepair{QueueRepair: &metapb.QueueRepair{DataIds: [][]byte{{1}}}}}},
 		"short version":       {kind.InvalidArgument, &metapb.Command{Bucket: testBucket, Key: "k", Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{VersionId: []byte{1}}}}},
 	} {
-		s := newGuard(t)
+		s := newGuardStore(t)
 		r := s.apply(releaseBatch, 1, c.cmd)
 		if r.Kind != uint32(c.want) || s.Len() != 0 {
 			t.Errorf("%s: kind %d (%s), expected %d; %d records", name, r.Kind, r.Message, c.want, s.Len())
@@ -235,7 +235,7 @@ func TestOutOfRangeIsRefused(t *testing.T) {
 
 // A log entry from an older release carries no limit, and must be rejected exactly as that release
 // rejected it.
-func TestASettingIsAsLargeAsItsCommandSays(t *testing.T) {
+func TestBucketDocumentLimitComesFromCommand(t *testing.T) {
 	s := NewMapStore()
 	id := append([]byte("b"), make([]byte, 15)...)
 	if _, err := Apply(s, 0, 1, &metapb.Command{Op: &metapb.Command_CreateBucket{CreateBucket: &metapb.CreateBucket{Bucket: &metapb.Bucket{Name: "bucket", Id: id}}}}); err != nil {

@@ -11,7 +11,7 @@ import (
 
 // listObjects lists keys whose current version is not a delete marker.
 func listObjects(r Reader, bucket []byte, q *metapb.ListObjects) (*metapb.Answer, error) {
-	from := start(tableCurrent, bucket, q.Prefix, q.After, q.AfterPrefix, nil)
+	from := pageStartKey(tableCurrent, bucket, q.Prefix, q.After, q.AfterPrefix, nil)
 	if from == nil || q.Limit == 0 {
 		return &metapb.Answer{}, nil
 	}
@@ -20,16 +20,16 @@ func listObjects(r Reader, bucket []byte, q *metapb.ListObjects) (*metapb.Answer
 		return nil, err
 	}
 	defer p.it.Close()
-	var room []listed
-	for p.seek(from); p.more(); {
-		key, _, err := p.key()
+	var slab []listEntry
+	for p.seek(from); p.hasMore(); {
+		key, _, err := p.currentKey()
 		if err != nil {
 			return nil, err
 		}
-		if len(room) == 0 {
-			room = make([]listed, min(p.limit-len(p.entries), listSlab)+1)
+		if len(slab) == 0 {
+			slab = make([]listEntry, min(p.limit-len(p.entries), listSlabSize)+1)
 		}
-		e := &room[0]
+		e := &slab[0]
 		b, err := p.it.Value()
 		if err != nil {
 			return nil, fmt.Errorf("fsm: read current version: %w", err)
@@ -39,31 +39,31 @@ func listObjects(r Reader, bucket []byte, q *metapb.ListObjects) (*metapb.Answer
 		}
 		if e.current.DeleteMarker {
 			e.current.Reset()
-			p.hide()
+			p.skipHidden()
 			continue
 		}
-		if !p.room() {
+		if !p.admitKey() {
 			break
 		}
-		if p.fold(key) {
+		if p.foldIntoPrefix(key) {
 			e.current.Reset()
 			continue
 		}
 		e.entry.Key, e.entry.Current = string(key), &e.current
 		p.entries = append(p.entries, &e.entry)
-		room = room[1:]
+		slab = slab[1:]
 		p.it.Next()
 	}
 	return p.answer(), nil
 }
 
 // listEntry holds an entry and its record. They are allocated in slabs of listSlabSize.
-type listed struct {
+type listEntry struct {
 	entry   metapb.Entry
 	current metapb.Current
 }
 
-const listSlab = 128
+const listSlabSize = 128
 
 // listUploads lists incomplete uploads, ordered by key and then by upload ID.
 func listUploads(r Reader, bucket []byte, q *metapb.ListUploads) (*metapb.Answer, error) {
@@ -71,7 +71,7 @@ func listUploads(r Reader, bucket []byte, q *metapb.ListUploads) (*metapb.Answer
 	if len(q.UploadAfter) > 0 {
 		tail = q.UploadAfter
 	}
-	from := start(tableUpload, bucket, q.Prefix, q.KeyAfter, q.AfterPrefix, tail)
+	from := pageStartKey(tableUpload, bucket, q.Prefix, q.KeyAfter, q.AfterPrefix, tail)
 	if from == nil || q.Limit == 0 {
 		return &metapb.Answer{}, nil
 	}
@@ -80,18 +80,18 @@ func listUploads(r Reader, bucket []byte, q *metapb.ListUploads) (*metapb.Answer
 		return nil, err
 	}
 	defer p.it.Close()
-	for p.seek(from); p.more(); {
-		key, rest, err := p.key()
+	for p.seek(from); p.hasMore(); {
+		key, rest, err := p.currentKey()
 		if err != nil {
 			return nil, err
 		}
 		if len(rest) != id.Size {
-			return nil, damaged("invalid upload key", nil)
+			return nil, corruptionError("invalid upload key", nil)
 		}
-		if !p.room() {
+		if !p.admitKey() {
 			break
 		}
-		if p.fold(key) {
+		if p.foldIntoPrefix(key) {
 			continue
 		}
 		b, err := p.it.Value()
@@ -100,7 +100,7 @@ func listUploads(r Reader, bucket []byte, q *metapb.ListUploads) (*metapb.Answer
 		}
 		u := &metapb.Upload{}
 		if err := proto.Unmarshal(b, u); err != nil {
-			return nil, damaged("upload", err)
+			return nil, corruptionError("upload", err)
 		}
 		p.entries = append(p.entries, &metapb.Entry{Key: string(key), Upload: u})
 		p.it.Next()

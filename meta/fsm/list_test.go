@@ -40,20 +40,20 @@ func entryName(e *metapb.Entry) string {
 
 var listAlphabet = []rune("ab/\x00é\U0010FFFF")
 
-func drawKeys(t *rapid.T, label string, least int) []string {
+func drawKeys(t *rapid.T, label string, minKeys int) []string {
 	gen := rapid.StringOfN(rapid.RuneFrom(listAlphabet), 1, 6, -1)
-	return rapid.SliceOfNDistinct(gen, least, 40, rapid.ID).Draw(t, label)
+	return rapid.SliceOfNDistinct(gen, minKeys, 40, rapid.ID).Draw(t, label)
 }
 
-func drawText(t *rapid.T, label string) string {
+func drawString(t *rapid.T, label string) string {
 	return rapid.StringOfN(rapid.RuneFrom(listAlphabet), 0, 2, -1).Draw(t, label)
 }
 
 // TestListMatchesNaiveListing pages through random keys with random prefixes, delimiters, page
 // sizes and start keys. Each page and its truncated flag must match naiveList.
-func TestListEqualsTheNaiveListing(t *testing.T) {
+func TestListMatchesNaiveListing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := newGuard(t)
+		s := newGuardStore(t)
 		index := uint64(0)
 		do := func(bucket byte, key string, op any) {
 			index++
@@ -83,9 +83,9 @@ func TestListEqualsTheNaiveListing(t *testing.T) {
 			live = slices.DeleteFunc(live, func(l string) bool { return l == k })
 		}
 		slices.Sort(live)
-		q := &metapb.ListObjects{Prefix: drawText(t, "prefix"), Delimiter: drawText(t, "delimiter"), Limit: uint32(rapid.IntRange(1, 8).Draw(t, "limit"))}
+		q := &metapb.ListObjects{Prefix: drawString(t, "prefix"), Delimiter: drawString(t, "delimiter"), Limit: uint32(rapid.IntRange(1, 8).Draw(t, "limit"))}
 		if rapid.Bool().Draw(t, "start-after") {
-			q.After = drawText(t, "after")
+			q.After = drawString(t, "after")
 			q.AfterPrefix = rapid.Bool().Draw(t, "after prefix")
 		}
 		want := naiveList(live, q.Prefix, q.Delimiter, q.After, q.AfterPrefix)
@@ -114,9 +114,9 @@ func TestListEqualsTheNaiveListing(t *testing.T) {
 
 // TestListUploadsMatchesNaiveListing is the equivalent test for uploads, where a key can have many
 // entries.
-func TestListUploadsEqualsTheNaiveListing(t *testing.T) {
+func TestListUploadsMatchesNaiveListing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := newGuard(t)
+		s := newGuardStore(t)
 		var names []string // key, 1, upload ID
 		for i, k := range drawKeys(t, "keys", 10) {
 			for j := range rapid.IntRange(1, 3).Draw(t, "uploads") {
@@ -136,7 +136,7 @@ func TestListUploadsEqualsTheNaiveListing(t *testing.T) {
 			}
 			return strings.Compare(x, y)
 		})
-		q := &metapb.ListUploads{Prefix: drawText(t, "prefix"), Delimiter: rapid.SampledFrom([]string{"", "/", "b", "é", "ab"}).Draw(t, "delimiter"), Limit: uint32(rapid.IntRange(1, 5).Draw(t, "limit"))}
+		q := &metapb.ListUploads{Prefix: drawString(t, "prefix"), Delimiter: rapid.SampledFrom([]string{"", "/", "b", "é", "ab"}).Draw(t, "delimiter"), Limit: uint32(rapid.IntRange(1, 5).Draw(t, "limit"))}
 		var want []string
 		for _, n := range names {
 			k := n[:len(n)-18]
@@ -216,7 +216,7 @@ func TestListSkipsCommonPrefixesBySeeking(t *testing.T) {
 }
 
 // Operations on a key with a thousand versions must read as many records as with a few.
-func TestCostDoesNotFollowTheNumberOfVersions(t *testing.T) {
+func TestReadsDoNotGrowWithVersionCount(t *testing.T) {
 	s := &countingReader{MapStore: NewMapStore()}
 	index := uint64(0)
 	touched := func(op func()) int { s.gets, s.steps = 0, 0; op(); return s.gets + s.steps }
@@ -256,7 +256,7 @@ func TestCostDoesNotFollowTheNumberOfVersions(t *testing.T) {
 }
 
 // A limit of zero returns an empty page that is not truncated, and an oversized prefix is rejected.
-func TestPagesHaveLimits(t *testing.T) {
+func TestListLimits(t *testing.T) {
 	s := NewMapStore()
 	list := func(q *metapb.ListObjects) *metapb.Answer {
 		a, err := Answer(s, 1, &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListObjects{ListObjects: q}})

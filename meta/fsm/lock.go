@@ -7,28 +7,28 @@ import (
 	"holdfast/proto/metapb"
 )
 
-var errLocked error = &refusal{kind.AccessDenied, "Access Denied because object protected by object lock."}
+var errLocked error = &rejection{kind.AccessDenied, "Access Denied because object protected by object lock."}
 
 // Object lock is enforced in the state machine, so that the check and the change are atomic. An
 // unknown retention mode, which a newer release may have written, is treated as compliance mode.
 
 // hasLock reports whether a version has a legal hold or a retention, even an expired one.
-func lockable(m *metapb.Manifest) bool {
+func hasLock(m *metapb.Manifest) bool {
 	return m.LegalHold || m.GetRetention().GetMode() != metapb.Retention_NONE
 }
 
 // isRetentionActive reports whether r is in effect at nowMs, in Unix milliseconds.
-func retained(r *metapb.Retention, nowMs int64) bool {
+func isRetentionActive(r *metapb.Retention, nowMs int64) bool {
 	return r.GetMode() != metapb.Retention_NONE && nowMs < r.UntilMs
 }
 
 // checkUnlocked returns errLocked if the version is protected from deletion. bypass overrides
 // governance retention only.
-func mayRemove(m *metapb.Manifest, nowMs int64, bypass bool) error {
+func checkUnlocked(m *metapb.Manifest, nowMs int64, bypass bool) error {
 	switch {
 	case m.LegalHold:
 		return errLocked
-	case retained(m.Retention, nowMs) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypass):
+	case isRetentionActive(m.Retention, nowMs) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypass):
 		return errLocked
 	}
 	return nil
@@ -36,9 +36,9 @@ func mayRemove(m *metapb.Manifest, nowMs int64, bypass bool) error {
 
 // checkRetentionChange returns errLocked if next would shorten an active retention or change its
 // mode. bypass allows this for governance retention.
-func mayRetain(old, next *metapb.Retention, nowMs int64, bypass bool) error {
+func checkRetentionChange(old, next *metapb.Retention, nowMs int64, bypass bool) error {
 	switch {
-	case !retained(old, nowMs):
+	case !isRetentionActive(old, nowMs):
 		return nil
 	case old.Mode == metapb.Retention_GOVERNANCE && bypass:
 		return nil
@@ -50,7 +50,7 @@ func mayRetain(old, next *metapb.Retention, nowMs int64, bypass bool) error {
 
 // checkRemovable returns errLocked if the version is protected from deletion. It reads the manifest
 // only if c.Locked is set.
-func (a *applier) removable(c *metapb.Current, bypass bool) error {
+func (a *applier) checkRemovable(c *metapb.Current, bypass bool) error {
 	if !c.Locked {
 		return nil
 	}
@@ -58,19 +58,19 @@ func (a *applier) removable(c *metapb.Current, bypass bool) error {
 	if err != nil {
 		return err
 	}
-	return mayRemove(m, a.cmd.NowMs, bypass)
+	return checkUnlocked(m, a.cmd.NowMs, bypass)
 }
 
 // checkNullReplaceable returns errLocked if the key has a protected null version, which a new null
 // version would replace.
-func (a *applier) replaceable(cur *metapb.Current) error {
+func (a *applier) checkNullReplaceable(cur *metapb.Current) error {
 	if cur == nil {
 		return nil
 	}
 	if cur.NullVersion {
-		return a.removable(cur, false)
+		return a.checkRemovable(cur, false)
 	}
-	sequence, ok, err := findNull(a.s, a.object, cur)
+	sequence, ok, err := findNullVersion(a.s, a.object, cur)
 	if err != nil || !ok {
 		return err
 	}
@@ -78,21 +78,21 @@ func (a *applier) replaceable(cur *metapb.Current) error {
 	if err != nil {
 		return err
 	}
-	return mayRemove(m, a.cmd.NowMs, false)
+	return checkUnlocked(m, a.cmd.NowMs, false)
 }
 
 // mergeReplicatedLocks returns c adjusted so that an update replicated from another cluster weakens
 // the version's active locks no more than c.Locks allows. Other updates are returned unchanged.
-func joined(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int64) *metapb.UpdateVersion {
+func mergeReplicatedLocks(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int64) *metapb.UpdateVersion {
 	if !c.Replica || c.Locks == metapb.Locks_REPLACE {
 		return c
 	}
 	c = proto.CloneOf(c)
-	follows := c.Locks == metapb.Locks_LIFT
-	if c.Retention != nil && retained(m.Retention, nowMs) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !follows) {
-		c.Retention = stricter(m.Retention, c.Retention)
+	canLift := c.Locks == metapb.Locks_LIFT
+	if c.Retention != nil && isRetentionActive(m.Retention, nowMs) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !canLift) {
+		c.Retention = stricterRetention(m.Retention, c.Retention)
 	}
-	if c.LegalHold != nil && m.LegalHold && !follows {
+	if c.LegalHold != nil && m.LegalHold && !canLift {
 		c.LegalHold, c.HoldReleased = &m.LegalHold, false
 	}
 	return c
@@ -100,7 +100,7 @@ func joined(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int64) *metapb.Up
 
 // stricterRetention combines two retentions into one with the stricter mode and the later date. A
 // nil retention means none.
-func stricter(a, b *metapb.Retention) *metapb.Retention {
+func stricterRetention(a, b *metapb.Retention) *metapb.Retention {
 	switch {
 	case a.GetMode() == metapb.Retention_NONE:
 		return b
@@ -112,7 +112,7 @@ func stricter(a, b *metapb.Retention) *metapb.Retention {
 
 func checkRetention(r *metapb.Retention) error {
 	if r != nil && (r.Mode < metapb.Retention_NONE || r.Mode > metapb.Retention_COMPLIANCE || r.UntilMs < 0) {
-		return refuse(kind.InvalidArgument, "retention: a field is out of range")
+		return reject(kind.InvalidArgument, "retention: a field is out of range")
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 // MapStore is an in-memory Store for tests. It retains the slices passed to it, and is not safe for
 // concurrent use.
 type MapStore struct {
-	Deleted // empty unless the caller passes applied commands to Observe
+	DeletedCache // empty unless the caller passes applied commands to Observe
 
 	values map[string][]byte
 	// chunks holds the keys in sorted order. No chunk is empty.
@@ -17,7 +17,7 @@ type MapStore struct {
 }
 
 // maxChunkLen limits the number of keys that an insertion has to move.
-const chunkLen = 512
+const maxChunkLen = 512
 
 // NewMapStore returns an empty store.
 func NewMapStore() *MapStore { return &MapStore{values: map[string][]byte{}} }
@@ -29,7 +29,7 @@ func (s *MapStore) Len() int { return len(s.values) }
 func (s *MapStore) Get(key []byte) ([]byte, error) { return s.values[string(key)], nil }
 
 // search returns the chunk and index at which key is stored or would be inserted.
-func (s *MapStore) place(key string) (chunk, at int, found bool) {
+func (s *MapStore) search(key string) (chunk, at int, found bool) {
 	chunk = sort.Search(len(s.chunks), func(i int) bool { c := s.chunks[i]; return c[len(c)-1] >= key })
 	if chunk == len(s.chunks) {
 		return chunk, 0, false
@@ -46,7 +46,7 @@ func (s *MapStore) Set(key, value []byte) error {
 	}
 	k := string(key)
 	s.values[k] = value
-	c, at, _ := s.place(k)
+	c, at, _ := s.search(k)
 	if c == len(s.chunks) { // greater than all existing keys
 		if c == 0 {
 			s.chunks = append(s.chunks, []string{k})
@@ -56,9 +56,9 @@ func (s *MapStore) Set(key, value []byte) error {
 		at = len(s.chunks[c])
 	}
 	s.chunks[c] = slices.Insert(s.chunks[c], at, k)
-	if full := s.chunks[c]; len(full) > chunkLen {
-		s.chunks[c] = full[: chunkLen/2 : chunkLen/2]
-		s.chunks = slices.Insert(s.chunks, c+1, slices.Clone(full[chunkLen/2:]))
+	if full := s.chunks[c]; len(full) > maxChunkLen {
+		s.chunks[c] = full[: maxChunkLen/2 : maxChunkLen/2]
+		s.chunks = slices.Insert(s.chunks, c+1, slices.Clone(full[maxChunkLen/2:]))
 	}
 	return nil
 }
@@ -69,7 +69,7 @@ func (s *MapStore) Delete(key []byte) error {
 		return nil
 	}
 	delete(s.values, string(key))
-	c, at, _ := s.place(string(key))
+	c, at, _ := s.search(string(key))
 	s.chunks[c] = slices.Delete(s.chunks[c], at, at+1)
 	if len(s.chunks[c]) == 0 {
 		s.chunks = slices.Delete(s.chunks, c, c+1)
@@ -88,7 +88,7 @@ type mapIterator struct {
 	chunk, at int
 }
 
-func (i *mapIterator) Seek(key []byte) { i.chunk, i.at, _ = i.s.place(string(key)) }
+func (i *mapIterator) Seek(key []byte) { i.chunk, i.at, _ = i.s.search(string(key)) }
 
 func (i *mapIterator) Next() {
 	if i.at++; i.at >= len(i.s.chunks[i.chunk]) {

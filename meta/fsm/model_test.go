@@ -31,7 +31,7 @@ type modelVersion struct {
 }
 
 // clientID returns the key and version ID as a client would specify them.
-func (v *modelVersion) name(key string) string {
+func (v *modelVersion) clientID(key string) string {
 	if v.null {
 		return key + "|null"
 	}
@@ -49,7 +49,7 @@ func newModel() *model {
 		garbage: map[string]bool{}, queue: map[string]uint64{}, deleted: map[string]uint64{}}
 }
 
-func (m *model) users(d string) (n int) {
+func (m *model) countRefs(d string) (n int) {
 	for _, vs := range m.keys {
 		for _, v := range vs {
 			for _, p := range v.m.GetParts() {
@@ -69,9 +69,9 @@ func (m *model) users(d string) (n int) {
 	return n
 }
 
-func (m *model) collect() {
+func (m *model) collectGarbage() {
 	for d := range m.data {
-		if m.users(d) == 0 {
+		if m.countRefs(d) == 0 {
 			delete(m.data, d)
 			delete(m.queue, d)
 			m.garbage[d] = true
@@ -79,20 +79,20 @@ func (m *model) collect() {
 	}
 }
 
-func (m *model) known(parts ...*metapb.Part) bool {
+func (m *model) hasAnyData(parts ...*metapb.Part) bool {
 	return slices.ContainsFunc(parts, func(p *metapb.Part) bool {
 		return len(p.DataId) > 0 && (m.data[string(p.DataId)] != nil || m.garbage[string(p.DataId)])
 	})
 }
 
-func (m *model) take(parts ...*metapb.Part) {
+func (m *model) addData(parts ...*metapb.Part) {
 	for _, p := range parts {
 		if len(p.DataId) == 0 {
 			continue
 		}
 		d := string(p.DataId)
 		for _, drive := range p.Placement.Drives {
-			if noDrive(drive) {
+			if isZeroDrive(drive) {
 				drive = nil
 				m.queue[d] = 0
 			}
@@ -102,7 +102,7 @@ func (m *model) take(parts ...*metapb.Part) {
 }
 
 func (m *model) apply(cmd *metapb.Command) kind.Kind {
-	defer m.collect()
+	defer m.collectGarbage()
 	m.cmd = cmd
 	switch op := cmd.Op.(type) {
 	case *metapb.Command_PutVersion:
@@ -183,7 +183,7 @@ func (m *model) byID(key string, id []byte) *modelVersion {
 
 func isNull(v *modelVersion) bool { return v.null }
 
-func (m *model) top(key string) *modelVersion {
+func (m *model) currentVersion(key string) *modelVersion {
 	return m.find(key, func(*modelVersion) bool { return true })
 }
 
@@ -201,7 +201,7 @@ func (m *model) push(key string, v *modelVersion, mode metapb.Versioning) {
 	m.keys[key] = slices.Insert(m.keys[key], 0, v)
 }
 
-func (m *model) condition(c *metapb.Condition, v *modelVersion) kind.Kind {
+func (m *model) checkCondition(c *metapb.Condition, v *modelVersion) kind.Kind {
 	if c == nil {
 		return 0
 	}
@@ -226,15 +226,15 @@ func (m *model) condition(c *metapb.Condition, v *modelVersion) kind.Kind {
 
 func (m *model) put(key string, c *metapb.PutVersion) kind.Kind {
 	if c.Fill {
-		if v := m.byID(key, c.Manifest.VersionId); v != nil && !v.marker && v.m.Origin == nil && slices.EqualFunc(dataOf(v.m), dataOf(c.Manifest), bytes.Equal) {
+		if v := m.byID(key, c.Manifest.VersionId); v != nil && !v.marker && v.m.Origin == nil && slices.EqualFunc(manifestDataIDs(v.m), manifestDataIDs(c.Manifest), bytes.Equal) {
 			return 0
 		}
-		if m.known(c.Manifest.Parts...) {
+		if m.hasAnyData(c.Manifest.Parts...) {
 			return kind.Conflict
 		}
 		k := m.fill(key, c.Manifest)
 		if k == 0 {
-			m.take(c.Manifest.Parts...)
+			m.addData(c.Manifest.Parts...)
 		}
 		return k
 	}
@@ -244,7 +244,7 @@ func (m *model) put(key string, c *metapb.PutVersion) kind.Kind {
 	if m.byID(key, c.Manifest.VersionId) != nil {
 		return 0
 	}
-	if k := m.condition(c.Condition, m.top(key)); k != 0 {
+	if k := m.checkCondition(c.Condition, m.currentVersion(key)); k != 0 {
 		return k
 	}
 	rec := c.Manifest
@@ -261,13 +261,13 @@ func (m *model) put(key string, c *metapb.PutVersion) kind.Kind {
 		}
 		rec = &metapb.Manifest{VersionId: rec.VersionId, Etag: rec.Etag, Size: lender.m.Size, ModifiedMs: rec.ModifiedMs, Parts: lender.m.Parts, Envelope: rec.Envelope}
 	} else {
-		if m.known(rec.Parts...) {
+		if m.hasAnyData(rec.Parts...) {
 			return kind.Conflict
 		}
-		m.take(rec.Parts...)
+		m.addData(rec.Parts...)
 	}
 	m.push(key, &modelVersion{id: string(rec.VersionId), m: rec}, c.Versioning)
-	m.announce(rec.VersionId, false)
+	m.emitEvents(rec.VersionId, false)
 	return 0
 }
 
@@ -294,21 +294,21 @@ func (m *model) remove(key string, c *metapb.DeleteVersion) kind.Kind {
 		if c.NullVersion {
 			v = m.find(key, isNull)
 		}
-		if k := m.condition(c.Condition, v); k != 0 {
+		if k := m.checkCondition(c.Condition, v); k != 0 {
 			return k
 		}
 		if v != nil {
-			m.deleted[v.name(key)] = v.sequence
-			m.announce([]byte(v.id), false)
+			m.deleted[v.clientID(key)] = v.sequence
+			m.emitEvents([]byte(v.id), false)
 		}
 		m.drop(key, v)
 		return 0
 	}
-	top := m.top(key)
+	top := m.currentVersion(key)
 	if m.byID(key, c.MarkerId) != nil {
 		return 0
 	}
-	if k := m.condition(c.Condition, top); k != 0 {
+	if k := m.checkCondition(c.Condition, top); k != 0 {
 		return k
 	}
 	if c.Versioning == metapb.Versioning_UNVERSIONED {
@@ -317,12 +317,12 @@ func (m *model) remove(key string, c *metapb.DeleteVersion) kind.Kind {
 		}
 		if top.null && len(m.keys[key]) == 1 {
 			m.drop(key, top)
-			m.announce([]byte(top.id), false)
+			m.emitEvents([]byte(top.id), false)
 			return 0
 		}
 	}
 	m.push(key, &modelVersion{id: string(c.MarkerId), marker: true}, c.Versioning)
-	m.announce(c.MarkerId, true)
+	m.emitEvents(c.MarkerId, true)
 	return 0
 }
 
@@ -344,10 +344,10 @@ func (m *model) putPart(key string, c *metapb.PutPart) kind.Kind {
 	if old := u.parts[c.Part.Number]; old != nil && bytes.Equal(old.StreamId, c.Part.StreamId) {
 		return 0
 	}
-	if m.known(c.Part) {
+	if m.hasAnyData(c.Part) {
 		return kind.Conflict
 	}
-	m.take(c.Part)
+	m.addData(c.Part)
 	u.parts[c.Part.Number] = c.Part
 	return 0
 }
@@ -383,7 +383,7 @@ func (m *model) complete(key string, c *metapb.CompleteUpload) kind.Kind {
 		rec.Size += p.Size
 		rec.Parts = append(rec.Parts, p)
 	}
-	if k := m.condition(c.Condition, m.top(key)); k != 0 {
+	if k := m.checkCondition(c.Condition, m.currentVersion(key)); k != 0 {
 		return k
 	}
 	if c.Fill {
@@ -395,7 +395,7 @@ func (m *model) complete(key string, c *metapb.CompleteUpload) kind.Kind {
 	}
 	delete(m.uploads, string(c.UploadId))
 	m.push(key, &modelVersion{id: string(rec.VersionId), m: rec}, c.Versioning)
-	m.announce(rec.VersionId, false)
+	m.emitEvents(rec.VersionId, false)
 	return 0
 }
 

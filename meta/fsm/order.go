@@ -13,41 +13,41 @@ import (
 const (
 	// maxNewerVersions is the maximum number of versions of a key that may be newer than an
 	// incoming replicated version.
-	maxNewer = 10_000
+	maxNewerVersions = 10_000
 	// maxRewriteBytes limits the total bytes that one command moves and stores, so that it fits in
 	// one transaction. A larger version is moved or stored by a command that does nothing else.
-	maxLifted = 1 << 20
+	maxRewriteBytes = 1 << 20
 )
 
 // addVersion stores w.m at the position in the key's history that o selects. cur is the key's
 // current version.
-func (a *applier) arrange(cur *metapb.Current, w *write, v metapb.Versioning, o metapb.Order) error {
+func (a *applier) addVersion(cur *metapb.Current, w *versionWrite, v metapb.Versioning, o metapb.Order) error {
 	m := w.m
 	switch {
 	case o == metapb.Order_AFTER && cur != nil:
 		m.ModifiedMs = max(m.ModifiedMs, cur.ModifiedMs+1)
-	case o == metapb.Order_TIME && cur != nil && later(cur.ModifiedMs, cur.VersionId, m):
-		return a.insert(cur, w)
+	case o == metapb.Order_TIME && cur != nil && isNewerThan(cur.ModifiedMs, cur.VersionId, m):
+		return a.insertNoncurrent(cur, w)
 	}
-	return a.place(cur, w, v)
+	return a.putCurrent(cur, w, v)
 }
 
 // isNewerThan reports whether the given version is newer than m, comparing time and then ID.
-func later(modifiedMs int64, version []byte, m *metapb.Manifest) bool {
+func isNewerThan(modifiedMs int64, version []byte, m *metapb.Manifest) bool {
 	return cmp.Or(cmp.Compare(modifiedMs, m.ModifiedMs), bytes.Compare(version, m.VersionId)) > 0
 }
 
 // insertNoncurrent inserts w.m among the older versions of the key, ordered by time.
-func (a *applier) insert(cur *metapb.Current, w *write) error {
+func (a *applier) insertNoncurrent(cur *metapb.Current, w *versionWrite) error {
 	m := w.m
-	newer, err := a.newer(m)
+	newer, err := a.newerSequences(m)
 	if err != nil {
 		return err
 	}
-	if err := a.afford(m.Size); err != nil {
+	if err := a.checkQuota(m.Size); err != nil {
 		return err
 	}
-	values, err := encodeVersion(m, a.record) // reject an oversized manifest before the first write
+	values, err := encodeVersion(m, a.maxRecordBytes) // reject an oversized manifest before the first write
 	if err != nil {
 		return err
 	}
@@ -55,39 +55,39 @@ func (a *applier) insert(cur *metapb.Current, w *write) error {
 	for _, v := range values {
 		size += len(v)
 	}
-	if m.Sequence, err = a.gap(cur, newer, size); err != nil {
+	if m.Sequence, err = a.allocateSequence(cur, newer, size); err != nil {
 		return err
 	}
-	values, err = encodeVersion(m, a.record)
+	values, err = encodeVersion(m, a.maxRecordBytes)
 	if err != nil {
 		return err
 	}
-	if err := a.refer(w); err != nil {
+	if err := a.addReferences(w); err != nil {
 		return err
 	}
-	if err := a.setVersion(m.Sequence, values); err != nil {
+	if err := a.writeVersionRecords(m.Sequence, values); err != nil {
 		return err
 	}
-	c := currentOf(m, false)
+	c := currentFromManifest(m, false)
 	w.inlined = c.Inlined
-	a.count(c, 1)
-	if err := a.bury(c); err != nil {
+	a.countVersion(c, 1)
+	if err := a.indexNoncurrent(c); err != nil {
 		return err
 	}
 	cur.Older = true
-	return save(a.s, a.current, cur)
+	return saveRecord(a.s, a.current, cur)
 }
 
 // newerSequences returns the sequences of the versions newer than m, newest first. The last element
 // is the sequence of the next older version, or 0 if there is none.
-func (a *applier) newer(m *metapb.Manifest) ([]uint64, error) {
+func (a *applier) newerSequences(m *metapb.Manifest) ([]uint64, error) {
 	it := a.s.Iterate(tableKey(tableVersion, a.object))
 	defer it.Close()
 	var all []uint64
 	for it.Seek(versionKey(a.object, ^uint64(0))); it.Valid(); it.Next() {
 		key := it.Key()
 		if len(key) != 1+len(a.object)+sequenceLen {
-			return nil, damaged("invalid manifest key", nil)
+			return nil, corruptionError("invalid manifest key", nil)
 		}
 		sequence := ^binary.BigEndian.Uint64(key[len(key)-sequenceLen:])
 		b, err := it.Value()
@@ -96,13 +96,13 @@ func (a *applier) newer(m *metapb.Manifest) ([]uint64, error) {
 		}
 		other := &metapb.Manifest{}
 		if err := decodeManifest(b, other); err != nil {
-			return nil, damaged("manifest", err)
+			return nil, corruptionError("manifest", err)
 		}
-		if all = append(all, sequence); !later(other.ModifiedMs, other.VersionId, m) {
+		if all = append(all, sequence); !isNewerThan(other.ModifiedMs, other.VersionId, m) {
 			return all, nil
 		}
-		if len(all) > maxNewer {
-			return nil, refuse(kind.InvalidArgument, "the key has more than %d versions newer than the replicated version", maxNewer)
+		if len(all) > maxNewerVersions {
+			return nil, reject(kind.InvalidArgument, "the key has more than %d versions newer than the replicated version", maxNewerVersions)
 		}
 	}
 	return append(all, 0), nil
@@ -114,7 +114,7 @@ func (a *applier) newer(m *metapb.Manifest) ([]uint64, error) {
 //
 // If the shift is too large for one command, it returns Unavailable, and a retry continues where
 // this command stopped.
-func (a *applier) gap(cur *metapb.Current, newer []uint64, size int) (uint64, error) {
+func (a *applier) allocateSequence(cur *metapb.Current, newer []uint64, size int) (uint64, error) {
 	last := len(newer) - 2
 	if newer[last]-newer[last+1] > 1 {
 		return newer[last] - 1, nil
@@ -125,28 +125,28 @@ func (a *applier) gap(cur *metapb.Current, newer []uint64, size int) (uint64, er
 	}
 	moved, full := 0, false
 	for i := top; i <= last && !full; i++ {
-		n, err := a.lift(cur, newer[i], moved)
+		n, err := a.incrementSequence(cur, newer[i], moved)
 		if err != nil {
 			return 0, err
 		}
 		moved, full = moved+n, n == 0
 	}
-	if !full && moved+size <= maxLifted {
+	if !full && moved+size <= maxRewriteBytes {
 		return newer[last], nil
 	}
-	if err := save(a.s, a.current, cur); err != nil {
+	if err := saveRecord(a.s, a.current, cur); err != nil {
 		return 0, err
 	}
-	return 0, refuse(kind.Unavailable, "the key's versions are still being reordered; retry the command")
+	return 0, reject(kind.Unavailable, "the key's versions are still being reordered; retry the command")
 }
 
 // movedRecord is a value with its old and new keys.
-type record struct{ from, to, value []byte }
+type movedRecord struct{ from, to, value []byte }
 
 // incrementSequence moves a version to the next sequence, which must be unused, and returns the
 // number of bytes written. If that plus moved would exceed maxRewriteBytes, it does nothing and
 // returns 0, unless moved is 0.
-func (a *applier) lift(cur *metapb.Current, sequence uint64, moved int) (size int, err error) {
+func (a *applier) incrementSequence(cur *metapb.Current, sequence uint64, moved int) (size int, err error) {
 	m, err := loadManifestRecord(a.s, a.object, sequence)
 	if err != nil {
 		return 0, err
@@ -156,7 +156,7 @@ func (a *applier) lift(cur *metapb.Current, sequence uint64, moved int) (size in
 	if err != nil {
 		return 0, err
 	}
-	records := []record{{versionKey(a.object, sequence), versionKey(a.object, m.Sequence), b}}
+	records := []movedRecord{{versionKey(a.object, sequence), versionKey(a.object, m.Sequence), b}}
 	for n := range m.PartRecords {
 		from := partsKey(a.object, sequence, n)
 		more, err := a.s.Get(from)
@@ -164,14 +164,14 @@ func (a *applier) lift(cur *metapb.Current, sequence uint64, moved int) (size in
 			return 0, fmt.Errorf("fsm: read manifest parts: %w", err)
 		}
 		if more == nil {
-			return 0, damaged(fmt.Sprintf("parts record %d of manifest %d is missing", n, sequence), nil)
+			return 0, corruptionError(fmt.Sprintf("parts record %d of manifest %d is missing", n, sequence), nil)
 		}
-		records = append(records, record{from, partsKey(a.object, m.Sequence, n), bytes.Clone(more)})
+		records = append(records, movedRecord{from, partsKey(a.object, m.Sequence, n), bytes.Clone(more)})
 	}
 	for _, r := range records {
 		size += 4*len(r.from) + len(r.value) // includes the index records
 	}
-	if moved > 0 && moved+size > maxLifted {
+	if moved > 0 && moved+size > maxRewriteBytes {
 		return 0, nil
 	}
 	for _, r := range records {
@@ -186,5 +186,5 @@ func (a *applier) lift(cur *metapb.Current, sequence uint64, moved int) (size in
 		cur.Sequence = m.Sequence // saved by the caller
 		return size, nil
 	}
-	return size, a.bury(currentOf(m, false))
+	return size, a.indexNoncurrent(currentFromManifest(m, false))
 }

@@ -15,9 +15,9 @@ import (
 
 // site is one of two clusters that replicate a key to each other.
 type site struct {
-	s     *MapStore
-	index uint64
-	out   []*metapb.Command // changes that the other site has not received yet
+	s      *MapStore
+	index  uint64
+	unsent []*metapb.Command // changes that the other site has not received yet
 }
 
 func (c *site) apply(t *rapid.T, cmd *metapb.Command) {
@@ -69,27 +69,27 @@ func TestSitesAgreeOnOrder(t *testing.T) {
 				cmd := &metapb.Command{NowMs: clock, Bucket: testBucket, Key: "k", Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{
 					Versioning: metapb.Versioning_ENABLED, Order: metapb.Order_AFTER, Manifest: &metapb.Manifest{VersionId: version, Size: 1, Etag: string('a' + n), Parts: parts}}}}
 				here.apply(t, cmd)
-				here.out = append(here.out, cmd)
+				here.unsent = append(here.unsent, cmd)
 			case 2:
 				n++
 				cmd := &metapb.Command{NowMs: clock, Bucket: testBucket, Key: "k", Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{
 					Versioning: metapb.Versioning_ENABLED, Order: metapb.Order_AFTER, MarkerId: version}}}
 				here.apply(t, cmd)
-				here.out = append(here.out, cmd)
+				here.unsent = append(here.unsent, cmd)
 			case 3:
 				there.receive(t, here, rapid.IntRange(0, 3).Draw(t, "sent"))
 			}
-			takeCensus(t, here.s).check(t)
+			decodeStore(t, here.s).check(t)
 		}
 		for at, here := range sites {
-			sites[1-at].receive(t, here, len(here.out))
+			sites[1-at].receive(t, here, len(here.unsent))
 		}
 		a, b := sites[0].history(t), sites[1].history(t)
 		if !slices.Equal(a, b) {
 			t.Fatalf("one has %q, the other %q", a, b)
 		}
 		for _, c := range sites {
-			takeCensus(t, c.s).check(t)
+			decodeStore(t, c.s).check(t)
 		}
 	})
 }
@@ -97,9 +97,9 @@ func TestSitesAgreeOnOrder(t *testing.T) {
 // receive applies the next n changes from the other site, with the timestamps assigned there.
 func (c *site) receive(t *rapid.T, from *site, n int) {
 	t.Helper()
-	for ; n > 0 && len(from.out) > 0; n-- {
-		cmd := from.out[0]
-		from.out = from.out[1:]
+	for ; n > 0 && len(from.unsent) > 0; n-- {
+		cmd := from.unsent[0]
+		from.unsent = from.unsent[1:]
 		version := cmd.GetDeleteVersion().GetMarkerId()
 		if p := cmd.GetPutVersion(); p != nil {
 			version = p.Manifest.VersionId
@@ -120,7 +120,7 @@ func (c *site) receive(t *rapid.T, from *site, n int) {
 
 // A replicated version that arrives late can get the same sequence as the latest version of another
 // key. A page that starts at that other key must not confuse the two.
-func TestAPlaceThatAnotherKeyHasToo(t *testing.T) {
+func TestListVersionsWithSequenceSharedByTwoKeys(t *testing.T) {
 	s, index := NewMapStore(), uint64(0)
 	put := func(key string, ms int64, order metapb.Order) {
 		t.Helper()
@@ -149,7 +149,7 @@ func TestAPlaceThatAnotherKeyHasToo(t *testing.T) {
 
 // Inserting a version below many consecutive sequences takes several commands. Each shifts some of
 // the versions and returns Unavailable until the insert succeeds.
-func TestReplicaFindsRoomStepByStep(t *testing.T) {
+func TestReplicatedInsertShiftsVersionsIncrementally(t *testing.T) {
 	s, index := &meteredStore{MapStore: NewMapStore()}, uint64(0)
 	put := func(n int, ms int64, order metapb.Order) kind.Kind {
 		t.Helper()
@@ -175,7 +175,7 @@ func TestReplicaFindsRoomStepByStep(t *testing.T) {
 	if tries < 4 || tries > 8 || most > badgerMaxBytes || s.entries > badgerMaxCount {
 		t.Errorf("it took %d commands with up to %d bytes", tries, most)
 	}
-	takeCensus(t, s.MapStore).check(t)
+	decodeStore(t, s.MapStore).check(t)
 	a, err := Answer(s, 1, &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{Limit: 5000}}})
 	if err != nil || len(a.Entries) != versions+1 {
 		t.Fatalf("%d versions, %v", len(a.Entries), err)

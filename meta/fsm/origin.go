@@ -17,9 +17,9 @@ func checkOrigin(m *metapb.Manifest) error {
 	case o == nil:
 		return nil
 	case len(m.Parts) > 0 || m.Envelope != nil:
-		return refuse(kind.InvalidArgument, "manifest: a version with an origin must not have parts or an envelope")
+		return reject(kind.InvalidArgument, "manifest: a version with an origin must not have parts or an envelope")
 	case o.Source == "" || len(o.Source) > maxNameLen || len(o.Version) > maxOriginVersion:
-		return refuse(kind.InvalidArgument, "manifest: origin must have a source and a version ID of at most %d bytes", maxOriginVersion)
+		return reject(kind.InvalidArgument, "manifest: origin must have a source and a version ID of at most %d bytes", maxOriginVersion)
 	}
 	return nil
 }
@@ -27,17 +27,17 @@ func checkOrigin(m *metapb.Manifest) error {
 // fillVersion stores the data of an imported version that so far has only an origin.
 func (a *applier) fillVersion(cur *metapb.Current, c *metapb.PutVersion) (*metapb.Result, error) {
 	m := c.Manifest
-	w := write{m: &metapb.Manifest{
+	w := versionWrite{m: &metapb.Manifest{
 		VersionId: m.VersionId, Size: m.Size, Etag: m.Etag, Parts: m.Parts, Envelope: m.Envelope, Headers: m.Headers, Metadata: m.Metadata,
 		Checksum: m.Checksum, StorageClass: m.StorageClass, Multipart: m.Multipart,
 	}}
-	if done, err := a.filled(cur, m); err != nil || done != nil {
+	if done, err := a.findFilledVersion(cur, m); err != nil || done != nil {
 		return done, err
 	}
-	if err := a.takeData(&w); err != nil {
+	if err := a.collectNewData(&w); err != nil {
 		return nil, err
 	}
-	rec, err := a.fill(cur, &w)
+	rec, err := a.fillManifest(cur, &w)
 	if err != nil {
 		return nil, err
 	}
@@ -47,13 +47,13 @@ func (a *applier) fillVersion(cur *metapb.Current, c *metapb.PutVersion) (*metap
 
 // findFilledVersion detects a retried fill. It returns a result if the version already has the data
 // of m, and nil otherwise.
-func (a *applier) filled(cur *metapb.Current, m *metapb.Manifest) (*metapb.Result, error) {
+func (a *applier) findFilledVersion(cur *metapb.Current, m *metapb.Manifest) (*metapb.Result, error) {
 	sequence, ok, err := findVersion(a.s, a.object, cur, m.VersionId)
 	if err != nil || !ok {
 		return nil, err
 	}
 	old, err := loadManifest(a.s, a.object, sequence)
-	if err != nil || old.Origin != nil || !slices.EqualFunc(dataOf(old), dataOf(m), bytes.Equal) {
+	if err != nil || old.Origin != nil || !slices.EqualFunc(manifestDataIDs(old), manifestDataIDs(m), bytes.Equal) {
 		return nil, err
 	}
 	old.Parts, old.PartRecords = nil, 0
@@ -63,7 +63,7 @@ func (a *applier) filled(cur *metapb.Current, m *metapb.Manifest) (*metapb.Resul
 // fillManifest replaces an imported version's manifest with w.m, which has the data, and returns
 // the new manifest. It preserves the attributes that clients can change independently of the data,
 // such as tags and locks.
-func (a *applier) fill(cur *metapb.Current, w *write) (*metapb.Manifest, error) {
+func (a *applier) fillManifest(cur *metapb.Current, w *versionWrite) (*metapb.Manifest, error) {
 	m := w.m
 	sequence, ok, err := findVersion(a.s, a.object, cur, m.VersionId)
 	if err != nil {
@@ -78,9 +78,9 @@ func (a *applier) fill(cur *metapb.Current, w *write) (*metapb.Manifest, error) 
 	}
 	switch {
 	case old.Origin == nil:
-		return nil, refuse(kind.Conflict, "the version's data has already been imported")
+		return nil, reject(kind.Conflict, "the version's data has already been imported")
 	case old.Size != m.Size:
-		return nil, refuse(kind.Conflict, "the version has %d bytes, not %d", old.Size, m.Size)
+		return nil, reject(kind.Conflict, "the version has %d bytes, not %d", old.Size, m.Size)
 	}
 	m.Sequence, m.NullVersion, m.ModifiedMs, m.Owner, m.Writer = old.Sequence, old.NullVersion, old.ModifiedMs, old.Owner, old.Writer
 	m.Tags, m.Retention, m.LegalHold, m.HoldReleased, m.Acl, m.Replication = old.Tags, old.Retention, old.LegalHold, old.HoldReleased, old.Acl, old.Replication
@@ -88,21 +88,21 @@ func (a *applier) fill(cur *metapb.Current, w *write) (*metapb.Manifest, error) 
 	if a.cmd.Needs >= uint32(release.Replication) {
 		m.ChangedMs, m.Stores, m.ReplicationError = old.ChangedMs, old.Stores, old.ReplicationError
 	}
-	if err := checkDetails(m); err != nil {
+	if err := checkMetadataSize(m); err != nil {
 		return nil, err
 	}
-	values, err := encodeVersion(m, a.record)
+	values, err := encodeVersion(m, a.maxRecordBytes)
 	if err != nil {
 		return nil, err
 	}
-	if err := a.refer(w); err != nil {
+	if err := a.addReferences(w); err != nil {
 		return nil, err
 	}
-	if err := a.setVersion(sequence, values); err != nil {
+	if err := a.writeVersionRecords(sequence, values); err != nil {
 		return nil, err
 	}
 	if sequence == cur.Sequence {
-		return m, save(a.s, a.current, currentOf(m, cur.Older))
+		return m, saveRecord(a.s, a.current, currentFromManifest(m, cur.Older))
 	}
 	return m, nil
 }

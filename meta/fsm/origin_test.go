@@ -13,9 +13,9 @@ import (
 // A filled version keeps its change time, so that older replicated updates are ignored, and its
 // list of replication targets. Release 0.2.0 drops both, so commands at its protocol level must
 // too.
-func TestFilledVersionsKeepTheirLastChange(t *testing.T) {
+func TestFillPreservesChangeTimeAndStores(t *testing.T) {
 	for level, kept := range map[release.Level]bool{release.Sources: false, release.Replication: true} {
-		s, index := newGuard(t), uint64(0)
+		s, index := newGuardStore(t), uint64(0)
 		apply := func(cmd *metapb.Command) {
 			t.Helper()
 			index++
@@ -31,14 +31,14 @@ func TestFilledVersionsKeepTheirLastChange(t *testing.T) {
 		}
 		change := func(u *metapb.UpdateVersion) {
 			t.Helper()
-			u.VersionId = named("one")
+			u.VersionId = idFromName("one")
 			apply(&metapb.Command{Op: &metapb.Command_UpdateVersion{UpdateVersion: u}})
 		}
-		put(&metapb.PutVersion{Manifest: &metapb.Manifest{VersionId: named("one"), Size: 1, Etag: "e", Replication: "PENDING", Origin: &metapb.Origin{Source: "old", Version: "v"}}})
+		put(&metapb.PutVersion{Manifest: &metapb.Manifest{VersionId: idFromName("one"), Size: 1, Etag: "e", Replication: "PENDING", Origin: &metapb.Origin{Source: "old", Version: "v"}}})
 		change(&metapb.UpdateVersion{Tags: proto.String("new=1"), ChangedMs: 900})
 		change(&metapb.UpdateVersion{Replication: proto.String("COMPLETED"), Store: "a", Stores: []string{"a", "b"}})
-		put(&metapb.PutVersion{Fill: true, Manifest: &metapb.Manifest{VersionId: named("one"), Size: 1, Etag: "e",
-			Parts: []*metapb.Part{{Number: 1, Size: 1, Inline: []byte("x"), StreamId: named("one"), Etag: "e"}}}})
+		put(&metapb.PutVersion{Fill: true, Manifest: &metapb.Manifest{VersionId: idFromName("one"), Size: 1, Etag: "e",
+			Parts: []*metapb.Part{{Number: 1, Size: 1, Inline: []byte("x"), StreamId: idFromName("one"), Etag: "e"}}}})
 		change(&metapb.UpdateVersion{Tags: proto.String("old=1"), ChangedMs: 800, Replica: true})
 		a, err := Answer(s, 1, &metapb.Query{Bucket: testBucket, Key: "k", Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{}}})
 		if err != nil || a.Manifest.GetOrigin() != nil || len(a.Manifest.GetParts()) != 1 {

@@ -18,20 +18,20 @@ import (
 // acknowledges them.
 
 const (
-	maxSubscribers = 8         // targets per command
-	maxEventSource = 2 << 10   // bytes in an EventSource
-	maxRuleLen     = 1 << 10   // bytes in a rule ID of 255 characters
-	maxPosted      = 1000      // events per PostEvents
-	maxPostedBytes = 1 << 20   // bytes per PostEvents
-	maxAcked       = 4000      // events removed per AckEvents
-	maxAckedBoxes  = 1000      // outboxes per AckEvents
-	maxStates      = 100       // targets per AckEvents
-	maxTargetError = 1 << 10   // bytes in a target's error message
-	maxKeep        = 1_000_000 // events per outbox, even if the command allows more
-	maxEventPage   = 1 << 20   // bytes of events per response
+	maxSubscribers  = 8         // targets per command
+	maxEventSource  = 2 << 10   // bytes in an EventSource
+	maxRuleLen      = 1 << 10   // bytes in a rule ID of 255 characters
+	maxPostedEvents = 1000      // events per PostEvents
+	maxPostedBytes  = 1 << 20   // bytes per PostEvents
+	maxAckedEvents  = 4000      // events removed per AckEvents
+	maxAckedBoxes   = 1000      // outboxes per AckEvents
+	maxStates       = 100       // targets per AckEvents
+	maxTargetError  = 1 << 10   // bytes in a target's error message
+	maxOutboxEvents = 1_000_000 // events per outbox, even if the command allows more
+	maxEventPage    = 1 << 20   // bytes of events per response
 	// minShareDivisor guarantees each outbox 1/minShareDivisor of its own limit, however many
 	// outboxes share the group's capacity.
-	leastShare = 256
+	minShareDivisor = 256
 	// positionShift derives the first position of a previously empty outbox from the log index. No
 	// command posts more than 1 << positionShift events, so positions always increase and a late
 	// AckEvents never removes newer events.
@@ -50,7 +50,7 @@ func eventKey(bucket []byte, target string, position uint64) []byte {
 
 func checkTarget(target string) error {
 	if target == "" || len(target) > maxNameLen || strings.IndexByte(target, 0) >= 0 {
-		return refuse(kind.InvalidArgument, "events: target name must be 1 to %d bytes and contain no zero byte", maxNameLen)
+		return reject(kind.InvalidArgument, "events: target name must be 1 to %d bytes and contain no zero byte", maxNameLen)
 	}
 	return nil
 }
@@ -62,34 +62,34 @@ func checkOutgoing(o *metapb.Outgoing) error {
 		return nil
 	}
 	if len(o.Subscribers) > maxSubscribers || proto.Size(o.Source) > maxEventSource {
-		return refuse(kind.InvalidArgument, "events: too many targets, or the event source is too large")
+		return reject(kind.InvalidArgument, "events: too many targets, or the event source is too large")
 	}
 	for i, s := range o.Subscribers {
 		if err := checkTarget(s.GetTarget()); err != nil {
 			return err
 		}
 		if len(s.Rule) > maxRuleLen || len(s.Name) > maxNameLen {
-			return refuse(kind.InvalidArgument, "events: event name or rule ID is too long")
+			return reject(kind.InvalidArgument, "events: event name or rule ID is too long")
 		}
 		if slices.ContainsFunc(o.Subscribers[:i], func(other *metapb.Subscriber) bool { return other.Target == s.Target && other.Marker == s.Marker }) {
-			return refuse(kind.InvalidArgument, "events: duplicate subscriber for target %q", s.Target)
+			return reject(kind.InvalidArgument, "events: duplicate subscriber for target %q", s.Target)
 		}
 	}
 	return nil
 }
 
 // emitEvents writes the events for a command that has stored, updated or deleted version m.
-func (a *applier) announce(m *metapb.Manifest, markerMade bool) error {
+func (a *applier) emitEvents(m *metapb.Manifest, markerCreated bool) error {
 	o := a.cmd.Outgoing
 	for _, s := range o.GetSubscribers() {
-		if s.Marker != markerMade {
+		if s.Marker != markerCreated {
 			continue
 		}
 		e := &metapb.Event{Name: s.Name, Rule: s.Rule, TimeMs: a.cmd.NowMs, Key: a.cmd.Key, Size: m.Size, Etag: m.Etag, ContentType: m.Headers["Content-Type"], Source: o.Source}
 		if !m.NullVersion {
 			e.VersionId = m.VersionId
 		}
-		if err := a.post(s.Target, o.Keep, o.KeepAll, e); err != nil {
+		if err := a.appendEvents(s.Target, o.Keep, o.KeepAll, e); err != nil {
 			return err
 		}
 	}
@@ -101,22 +101,22 @@ func (a *applier) postEvents(c *metapb.PostEvents) (*metapb.Result, error) {
 	if err := checkTarget(c.Target); err != nil {
 		return nil, err
 	}
-	if len(c.Events) > maxPosted {
-		return nil, refuse(kind.InvalidArgument, "events: more than %d in one command", maxPosted)
+	if len(c.Events) > maxPostedEvents {
+		return nil, reject(kind.InvalidArgument, "events: more than %d in one command", maxPostedEvents)
 	}
 	if proto.Size(c) > maxPostedBytes {
-		return nil, refuse(kind.InvalidArgument, "events: more than %d bytes in one command", maxPostedBytes)
+		return nil, reject(kind.InvalidArgument, "events: more than %d bytes in one command", maxPostedBytes)
 	}
 	events := make([]*metapb.Event, len(c.Events))
 	for i, e := range c.Events {
 		events[i] = proto.CloneOf(e)
 	}
-	return &metapb.Result{}, a.post(c.Target, c.Keep, c.KeepAll, events...)
+	return &metapb.Result{}, a.appendEvents(c.Target, c.Keep, c.KeepAll, events...)
 }
 
 // appendEvents appends events to an outbox. If the outbox is full, its oldest events are dropped
 // and counted.
-func (a *applier) post(target string, keep, keepAll uint32, events ...*metapb.Event) error {
+func (a *applier) appendEvents(target string, keep, keepAll uint32, events ...*metapb.Event) error {
 	if len(events) == 0 {
 		return nil
 	}
@@ -132,22 +132,22 @@ func (a *applier) post(target string, keep, keepAll uint32, events ...*metapb.Ev
 		box.First = a.index << positionShift
 		box.Next = box.First
 		used++
-		if err := a.setCountOutboxes(used); err != nil {
+		if err := a.setOutboxCount(used); err != nil {
 			return err
 		}
 	}
 	box.BucketName = events[0].GetSource().GetBucket()
 	for _, e := range events {
 		e.Position, e.Sequence = box.Next, a.index
-		if err := save(a.s, eventKey(a.cmd.Bucket, target, e.Position), e); err != nil {
+		if err := saveRecord(a.s, eventKey(a.cmd.Bucket, target, e.Position), e); err != nil {
 			return err
 		}
 		box.Next++
 	}
-	most := uint64(min(max(keep, 1), maxKeep))
-	room := min(most, max(uint64(keepAll)/max(used, 1), most/leastShare, 1))
+	limit := uint64(min(max(keep, 1), maxOutboxEvents))
+	capacity := min(limit, max(uint64(keepAll)/max(used, 1), limit/minShareDivisor, 1))
 	// If the limit was lowered, shrink the outbox gradually to limit the writes per command.
-	for n := 0; n <= len(events) && box.Next-box.First > room; n++ {
+	for n := 0; n <= len(events) && box.Next-box.First > capacity; n++ {
 		if err := a.s.Delete(eventKey(a.cmd.Bucket, target, box.First)); err != nil {
 			return err
 		}
@@ -161,14 +161,14 @@ func (a *applier) post(target string, keep, keepAll uint32, events ...*metapb.Ev
 // ackEvents removes acknowledged events from the front of their outboxes.
 func (a *applier) ackEvents(c *metapb.AckEvents) (*metapb.Result, error) {
 	if len(c.Acked) > maxAckedBoxes || len(c.States) > maxStates {
-		return nil, refuse(kind.InvalidArgument, "events: more than %d outboxes or %d targets in one command", maxAckedBoxes, maxStates)
+		return nil, reject(kind.InvalidArgument, "events: more than %d outboxes or %d targets in one command", maxAckedBoxes, maxStates)
 	}
 	for _, s := range c.States {
 		if err := checkTarget(s.GetTarget()); err != nil {
 			return nil, err
 		}
 		if len(s.Error) > maxTargetError {
-			return nil, refuse(kind.InvalidArgument, "events: target error message is too long")
+			return nil, reject(kind.InvalidArgument, "events: target error message is too long")
 		}
 	}
 	for _, d := range c.Acked {
@@ -176,14 +176,14 @@ func (a *applier) ackEvents(c *metapb.AckEvents) (*metapb.Result, error) {
 			return nil, err
 		}
 		if len(d.Bucket) != id.Size {
-			return nil, refuse(kind.InvalidArgument, "bucket ID must be 16 bytes")
+			return nil, reject(kind.InvalidArgument, "bucket ID must be 16 bytes")
 		}
 	}
 	used, err := countOutboxes(a.s)
 	if err != nil {
 		return nil, err
 	}
-	before, left := used, maxAcked
+	before, left := used, maxAckedEvents
 	for _, d := range c.Acked {
 		box, err := loadOutbox(a.s, d.Bucket, d.Target)
 		if err != nil {
@@ -211,15 +211,15 @@ func (a *applier) ackEvents(c *metapb.AckEvents) (*metapb.Result, error) {
 		}
 	}
 	if used != before {
-		if err := a.setCountOutboxes(used); err != nil {
+		if err := a.setOutboxCount(used); err != nil {
 			return nil, err
 		}
 	}
-	return &metapb.Result{}, a.saveStates(c.States)
+	return &metapb.Result{}, a.saveTargetStates(c.States)
 }
 
 // saveTargetStates records the latest delivery success and failure of each target.
-func (a *applier) saveStates(states []*metapb.TargetState) error {
+func (a *applier) saveTargetStates(states []*metapb.TargetState) error {
 	for _, s := range states {
 		key := tableKey(tableTarget, []byte(s.Target))
 		if s.Forget {
@@ -228,15 +228,15 @@ func (a *applier) saveStates(states []*metapb.TargetState) error {
 			}
 			continue
 		}
-		now := &metapb.TargetState{}
-		if _, err := load(a.s, key, "target", now); err != nil {
+		state := &metapb.TargetState{}
+		if _, err := loadRecord(a.s, key, "target", state); err != nil {
 			return err
 		}
-		now.Target, now.SuccessMs = s.Target, max(now.SuccessMs, s.SuccessMs)
+		state.Target, state.SuccessMs = s.Target, max(state.SuccessMs, s.SuccessMs)
 		if s.ErrorMs > 0 {
-			now.ErrorMs, now.Error = s.ErrorMs, s.Error
+			state.ErrorMs, state.Error = s.ErrorMs, s.Error
 		}
-		if err := save(a.s, key, now); err != nil {
+		if err := saveRecord(a.s, key, state); err != nil {
 			return err
 		}
 	}
@@ -245,11 +245,11 @@ func (a *applier) saveStates(states []*metapb.TargetState) error {
 
 func loadOutbox(r Reader, bucket []byte, target string) (*metapb.Outbox, error) {
 	box := &metapb.Outbox{}
-	if _, err := load(r, outboxKey(bucket, target), "outbox", box); err != nil {
+	if _, err := loadRecord(r, outboxKey(bucket, target), "outbox", box); err != nil {
 		return nil, err
 	}
 	if box.First > box.Next {
-		return nil, damaged("outbox", nil)
+		return nil, corruptionError("outbox", nil)
 	}
 	return box, nil
 }
@@ -260,7 +260,7 @@ func (a *applier) saveOutbox(bucket []byte, target string, box *metapb.Outbox) e
 	if box.First == box.Next && box.Dropped == 0 {
 		return a.s.Delete(outboxKey(bucket, target))
 	}
-	return save(a.s, outboxKey(bucket, target), box)
+	return saveRecord(a.s, outboxKey(bucket, target), box)
 }
 
 // countOutboxes returns the number of nonempty outboxes, which share the group's event capacity.
@@ -272,14 +272,14 @@ func countOutboxes(r Reader) (uint64, error) {
 	case b == nil:
 		return 0, nil
 	case len(b) != sequenceLen:
-		return 0, damaged("invalid outbox count", nil)
+		return 0, corruptionError("invalid outbox count", nil)
 	}
 	return binary.BigEndian.Uint64(b), nil
 }
 
-func (a *applier) setCountOutboxes(n uint64) error {
+func (a *applier) setOutboxCount(n uint64) error {
 	if n == 0 {
 		return a.s.Delete([]byte{tableEventCount})
 	}
-	return a.s.Set([]byte{tableEventCount}, sequenceValue(n))
+	return a.s.Set([]byte{tableEventCount}, encodeSequence(n))
 }

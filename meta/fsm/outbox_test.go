@@ -26,7 +26,7 @@ type modelOutboxes struct {
 }
 
 // emitEvents records the current command's events for a version.
-func (m *model) announce(version []byte, marker bool) {
+func (m *model) emitEvents(version []byte, marker bool) {
 	for _, s := range m.cmd.GetOutgoing().GetSubscribers() {
 		if s.Marker != marker {
 			continue
@@ -60,7 +60,7 @@ func (m *model) ack(c *metapb.AckEvents) {
 }
 
 // drawOutgoing returns random subscribers for about half of the commands.
-func (x *machine) outgoing(t *rapid.T) *metapb.Outgoing {
+func (x *machine) drawOutgoing(t *rapid.T) *metapb.Outgoing {
 	o := &metapb.Outgoing{Keep: testKeep, KeepAll: testKeepAll, Source: &metapb.EventSource{Bucket: "b"}}
 	for _, target := range []string{"hook", "queue"} {
 		wants := rapid.IntRange(0, 7).Draw(t, "wants")
@@ -78,8 +78,8 @@ func (x *machine) outgoing(t *rapid.T) *metapb.Outgoing {
 }
 
 // readOutbox returns all events for a target.
-func (x *machine) outbox(t *rapid.T, target string) *metapb.Answer {
-	return x.ask(t, &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: &metapb.ReadOutbox{Bucket: testBucket, Target: target, Limit: 100}}})
+func (x *machine) readOutbox(t *rapid.T, target string) *metapb.Answer {
+	return x.query(t, &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: &metapb.ReadOutbox{Bucket: testBucket, Target: target, Limit: 100}}})
 }
 
 // ack acknowledges some events twice, to check that a late acknowledgment does not remove newer
@@ -87,7 +87,7 @@ func (x *machine) outbox(t *rapid.T, target string) *metapb.Answer {
 func (x *machine) ack(t *rapid.T) {
 	target := rapid.SampledFrom([]string{"hook", "queue"}).Draw(t, "target")
 	n := uint64(rapid.IntRange(0, testKeep).Draw(t, "acked"))
-	box := x.outbox(t, target).Outboxes[0]
+	box := x.readOutbox(t, target).Outboxes[0]
 	d := &metapb.Acked{Bucket: testBucket, Target: target, Next: box.First + n, Dropped: rapid.Bool().Draw(t, "given up")}
 	for range 2 {
 		x.index++
@@ -103,7 +103,7 @@ func (x *machine) ack(t *rapid.T) {
 // compareEvents compares the outboxes with the model.
 func (x *machine) compareEvents(t *rapid.T) {
 	for _, target := range []string{"hook", "queue"} {
-		a := x.outbox(t, target)
+		a := x.readOutbox(t, target)
 		var got []string
 		for _, e := range a.Events {
 			got = append(got, fmt.Sprintf("%s %q %x %d", e.Name, e.Key, e.VersionId, e.Sequence))
@@ -125,7 +125,7 @@ func sameEvent(got, want string) bool {
 }
 
 // checkEvents verifies that the outbox records match the stored events.
-func (c *census) checkEvents(t failer) {
+func (c *storeContents) checkEvents(t failer) {
 	t.Helper()
 	for name, events := range c.events {
 		box := c.boxes[name]
@@ -138,8 +138,8 @@ func (c *census) checkEvents(t failer) {
 			t.Fatalf("outbox %q has no events, but its record is %v", name, box)
 		}
 	}
-	if n := uint64(len(c.events)); n != c.posted {
-		t.Fatalf("%d outboxes have events, but the stored count is %d", n, c.posted)
+	if n := uint64(len(c.events)); n != c.outboxCount {
+		t.Fatalf("%d outboxes have events, but the stored count is %d", n, c.outboxCount)
 	}
 }
 
@@ -157,11 +157,11 @@ func describeOutbox(b *metapb.Outbox) string {
 }
 
 func describeEvent(e *metapb.Event) string {
-	return fmt.Sprintf("%d.%d %s %s %s size=%d t=%d rule=%s", e.Position>>positionShift, e.Position&(1<<positionShift-1), e.Name, e.Key, nameOf(e.VersionId), e.Size, e.TimeMs, e.Rule)
+	return fmt.Sprintf("%d.%d %s %s %s size=%d t=%d rule=%s", e.Position>>positionShift, e.Position&(1<<positionShift-1), e.Name, e.Key, nameFromID(e.VersionId), e.Size, e.TimeMs, e.Rule)
 }
 
 // outgoing parses the options tell=target,target and keep=n.
-func (w words) outgoing(op string) *metapb.Outgoing {
+func (w scriptArgs) outgoing(op string) *metapb.Outgoing {
 	if w.opts["tell"] == "" {
 		return nil
 	}
@@ -173,7 +173,7 @@ func (w words) outgoing(op string) *metapb.Outgoing {
 }
 
 // eventCommand parses an outbox command. It returns nil for other names.
-func (r *script) eventCommand(name string, w words) *metapb.Command {
+func (r *script) eventCommand(name string, w scriptArgs) *metapb.Command {
 	switch name {
 	case "post":
 		p := &metapb.PostEvents{Target: w.arg(0), Keep: 100, KeepAll: 100}
@@ -184,7 +184,7 @@ func (r *script) eventCommand(name string, w words) *metapb.Command {
 	case "ack-events":
 		next := uint64(w.num("index"))<<positionShift + uint64(w.num("plus"))
 		return &metapb.Command{Op: &metapb.Command_AckEvents{AckEvents: &metapb.AckEvents{Acked: []*metapb.Acked{
-			{Bucket: named("bucket"), Target: w.arg(0), Next: next, Dropped: w.has("dropped"), Forget: w.has("forget")}}}}}
+			{Bucket: idFromName("bucket"), Target: w.arg(0), Next: next, Dropped: w.has("dropped"), Forget: w.has("forget")}}}}}
 	case "target":
 		s := &metapb.TargetState{Target: w.arg(0), SuccessMs: w.num("success"), ErrorMs: w.num("failed"), Error: w.opt("error"), Forget: w.has("forget")}
 		return &metapb.Command{Op: &metapb.Command_AckEvents{AckEvents: &metapb.AckEvents{States: []*metapb.TargetState{s}}}}
@@ -192,23 +192,23 @@ func (r *script) eventCommand(name string, w words) *metapb.Command {
 	return nil
 }
 
-func eventQuery(name string, w words) *metapb.Query {
+func eventQuery(name string, w scriptArgs) *metapb.Query {
 	switch name {
 	case "outboxes":
 		q := &metapb.ListOutboxes{Limit: uint32(w.num("limit")), AfterTarget: w.opt("after")}
 		if q.AfterTarget != "" {
-			q.AfterBucket = named("bucket")
+			q.AfterBucket = idFromName("bucket")
 		}
 		return &metapb.Query{Op: &metapb.Query_ListOutboxes{ListOutboxes: q}}
 	case "outbox":
-		return &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: &metapb.ReadOutbox{Bucket: named("bucket"), Target: w.arg(0), Limit: uint32(cmp.Or(w.num("limit"), 10)),
+		return &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: &metapb.ReadOutbox{Bucket: idFromName("bucket"), Target: w.arg(0), Limit: uint32(cmp.Or(w.num("limit"), 10)),
 			From: uint64(w.num("index"))<<positionShift + uint64(w.num("plus"))}}}
 	}
 	return nil
 }
 
 // largestOutgoing returns an Outgoing of the maximum size.
-func fatOutgoing() *metapb.Outgoing {
+func largestOutgoing() *metapb.Outgoing {
 	o := &metapb.Outgoing{Keep: 3, KeepAll: 3, Source: &metapb.EventSource{RequestId: strings.Repeat("o", maxEventSource-10)}}
 	for n := range maxSubscribers {
 		name := strings.Repeat(string(rune('a'+n)), maxNameLen)
@@ -218,7 +218,7 @@ func fatOutgoing() *metapb.Outgoing {
 }
 
 // A command that overflowed a transaction would stop every replica of its group.
-func TestEventCommandsFitIntoATransaction(t *testing.T) {
+func TestEventCommandsFitInOneTransaction(t *testing.T) {
 	s := &meteredStore{MapStore: NewMapStore()}
 	target := strings.Repeat("t", maxNameLen)
 	index := uint64(0)
@@ -234,9 +234,9 @@ func TestEventCommandsFitIntoATransaction(t *testing.T) {
 			t.Fatalf("%T writes %d entries, %d bytes", cmd.Op, s.entries, s.bytes)
 		}
 	}
-	event := &metapb.Event{Key: strings.Repeat("k", maxPostedBytes/maxPosted-20)}
-	for range maxAcked / maxPosted {
-		post := &metapb.PostEvents{Target: target, Events: slices.Repeat([]*metapb.Event{event}, maxPosted), Keep: maxKeep, KeepAll: maxKeep}
+	event := &metapb.Event{Key: strings.Repeat("k", maxPostedBytes/maxPostedEvents-20)}
+	for range maxAckedEvents / maxPostedEvents {
+		post := &metapb.PostEvents{Target: target, Events: slices.Repeat([]*metapb.Event{event}, maxPostedEvents), Keep: maxOutboxEvents, KeepAll: maxOutboxEvents}
 		apply(&metapb.Command{Op: &metapb.Command_PostEvents{PostEvents: post}})
 	}
 	ack := &metapb.AckEvents{}

@@ -14,7 +14,7 @@ import (
 // listOutboxes returns a page of outboxes.
 func listOutboxes(r Reader, q *metapb.ListOutboxes) (*metapb.Answer, error) {
 	if len(q.AfterBucket) != 0 && len(q.AfterBucket) != id.Size {
-		return nil, refuse(kind.InvalidArgument, "bucket ID must be 16 bytes")
+		return nil, reject(kind.InvalidArgument, "bucket ID must be 16 bytes")
 	}
 	after := q.AfterBucket
 	if len(after) > 0 {
@@ -22,13 +22,13 @@ func listOutboxes(r Reader, q *metapb.ListOutboxes) (*metapb.Answer, error) {
 	}
 	a := &metapb.Answer{}
 	var err error
-	a.Truncated, err = scan(r, tableOutbox, nil, after, q.Limit, func(key, value []byte, room bool) (bool, error) {
-		if !room {
+	a.Truncated, err = scanTable(r, tableOutbox, nil, after, q.Limit, func(key, value []byte, fits bool) (bool, error) {
+		if !fits {
 			return true, nil
 		}
 		box := &metapb.Outbox{}
 		if err := proto.Unmarshal(value, box); err != nil || len(key) <= id.Size || box.First > box.Next {
-			return false, damaged("outbox", err)
+			return false, corruptionError("outbox", err)
 		}
 		box.Bucket, box.Target = bytes.Clone(key[:id.Size]), string(key[id.Size:])
 		a.Outboxes = append(a.Outboxes, box)
@@ -47,12 +47,12 @@ func listOutboxes(r Reader, q *metapb.ListOutboxes) (*metapb.Answer, error) {
 			continue
 		}
 		oldest := &metapb.Event{}
-		ok, err := load(r, eventKey(box.Bucket, box.Target, box.First), "event", oldest)
+		ok, err := loadRecord(r, eventKey(box.Bucket, box.Target, box.First), "event", oldest)
 		if err != nil {
 			return nil, err
 		}
 		if !ok {
-			return nil, damaged(fmt.Sprintf("outbox event %d is missing", box.First), nil)
+			return nil, corruptionError(fmt.Sprintf("outbox event %d is missing", box.First), nil)
 		}
 		box.OldestMs = oldest.TimeMs
 	}
@@ -60,10 +60,10 @@ func listOutboxes(r Reader, q *metapb.ListOutboxes) (*metapb.Answer, error) {
 }
 
 func listTargets(r Reader) (all []*metapb.TargetState, err error) {
-	_, err = scan(r, tableTarget, nil, nil, maxPage, func(_, value []byte, _ bool) (bool, error) {
+	_, err = scanTable(r, tableTarget, nil, nil, maxPage, func(_, value []byte, _ bool) (bool, error) {
 		t := &metapb.TargetState{}
 		if err := proto.Unmarshal(value, t); err != nil {
-			return false, damaged("target", err)
+			return false, corruptionError("target", err)
 		}
 		all = append(all, t)
 		return true, nil
@@ -72,33 +72,33 @@ func listTargets(r Reader) (all []*metapb.TargetState, err error) {
 }
 
 // EventRecord is the raw key and value of an event that a command has written.
-type Posted struct{ Key, Value []byte }
+type EventRecord struct{ Key, Value []byte }
 
 // IsEventKey reports whether key is the key of an event record.
-func IsEvent(key []byte) bool { return len(key) > 0 && key[0] == tableEvent }
+func IsEventKey(key []byte) bool { return len(key) > 0 && key[0] == tableEvent }
 
 // IsOutboxCounterKey reports whether key belongs to an outbox record or the outbox count. These
 // records are rewritten as events are added.
-func CountsEvents(key []byte) bool {
+func IsOutboxCounterKey(key []byte) bool {
 	return len(key) > 0 && (key[0] == tableOutbox || key[0] == tableEventCount)
 }
 
 // Event decodes the record and returns the event with the bucket and target of its outbox.
-func (p Posted) Event() (bucket id.Bucket, target string, e *metapb.Event, err error) {
+func (p EventRecord) Event() (bucket id.Bucket, target string, e *metapb.Event, err error) {
 	end := len(p.Key) - sequenceLen - 1
-	if !IsEvent(p.Key) || end <= bucketTableLen {
-		return bucket, "", nil, damaged("invalid event key", nil)
+	if !IsEventKey(p.Key) || end <= bucketTableLen {
+		return bucket, "", nil, corruptionError("invalid event key", nil)
 	}
 	copy(bucket[:], p.Key[1:])
 	e = &metapb.Event{}
 	if err := proto.Unmarshal(p.Value, e); err != nil {
-		return bucket, "", nil, damaged("event", err)
+		return bucket, "", nil, corruptionError("event", err)
 	}
 	return bucket, string(p.Key[bucketTableLen:end]), e, nil
 }
 
 // IsFirstEvent reports whether e was appended to an empty outbox.
-func First(e *metapb.Event) bool { return e.Position == e.Sequence<<positionShift }
+func IsFirstEvent(e *metapb.Event) bool { return e.Position == e.Sequence<<positionShift }
 
 // readOutbox returns a page of events, starting at q.From or the oldest event, whichever is later.
 func readOutbox(r Reader, q *metapb.ReadOutbox) (*metapb.Answer, error) {
@@ -106,7 +106,7 @@ func readOutbox(r Reader, q *metapb.ReadOutbox) (*metapb.Answer, error) {
 		return nil, err
 	}
 	if len(q.Bucket) != id.Size {
-		return nil, refuse(kind.InvalidArgument, "bucket ID must be 16 bytes")
+		return nil, reject(kind.InvalidArgument, "bucket ID must be 16 bytes")
 	}
 	box, err := loadOutbox(r, q.Bucket, q.Target)
 	if err != nil {
@@ -121,12 +121,12 @@ func readOutbox(r Reader, q *metapb.ReadOutbox) (*metapb.Answer, error) {
 			break
 		}
 		e := &metapb.Event{}
-		ok, err := load(r, eventKey(q.Bucket, q.Target, at), "event", e)
+		ok, err := loadRecord(r, eventKey(q.Bucket, q.Target, at), "event", e)
 		if err != nil {
 			return nil, err
 		}
 		if !ok {
-			return nil, damaged(fmt.Sprintf("outbox event %d is missing", at), nil)
+			return nil, corruptionError(fmt.Sprintf("outbox event %d is missing", at), nil)
 		}
 		a.Events = append(a.Events, e)
 		size += proto.Size(e)

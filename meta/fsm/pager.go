@@ -12,56 +12,56 @@ import (
 type Skipper interface {
 	// Skip returns the end of a cached empty range [key, to), or nil if there is none. listable
 	// reports whether to is itself the key of a listable record.
-	Skip(key []byte) (to []byte, there bool)
+	SkippableUntil(key []byte) (to []byte, listable bool)
 	// MarkSkippable caches that [from, to) has nothing to list.
-	Skippable(from, to []byte, there bool)
+	MarkSkippable(from, to []byte, listable bool)
 }
 
 // pager iterates over a bucket's S3 keys in one table and groups them into common prefixes by the
 // delimiter. Its cost is proportional to the page size, because it seeks past the keys under a
 // common prefix. If the Skipper knows the next key, even the seek is avoided.
 type pager struct {
-	it        Iterator
-	all       []byte // prefix of all store keys in the listing
-	base      int    // offset of the S3 key within a store key
-	prefix    string
-	delimiter []byte
-	limit     int
-	entries   []*metapb.Entry
-	truncated bool
+	it          Iterator
+	storePrefix []byte // prefix of all store keys in the listing
+	base        int    // offset of the S3 key within a store key
+	prefix      string
+	delimiter   []byte
+	limit       int
+	entries     []*metapb.Entry
+	truncated   bool
 
-	known  Skipper // nil if the Reader caches no ranges
-	empty  []byte  // start of the current range with nothing to list
-	sought bool    // whether that range started with a seek
-	hidden int     // number of keys skipped in that range
-	ended  bool
+	skipper   Skipper // nil if the Reader caches no ranges
+	emptyFrom []byte  // start of the current range with nothing to list
+	didSeek   bool    // whether that range started with a seek
+	hidden    int     // number of keys skipped in that range
+	done      bool
 }
 
 // minHiddenRun is the minimum number of consecutive unlisted keys that is worth caching.
-const leastHidden = 32
+const minHiddenRun = 32
 
 func newPager(r Reader, table byte, bucket []byte, prefix, delimiter string, limit uint32) (*pager, error) {
 	if len(prefix) > maxKeyLen || len(delimiter) > maxKeyLen {
-		return nil, refuse(kind.InvalidArgument, "prefix or delimiter is longer than the maximum key length")
+		return nil, reject(kind.InvalidArgument, "prefix or delimiter is longer than the maximum key length")
 	}
 	p := &pager{base: bucketTableLen, prefix: prefix, delimiter: []byte(delimiter), limit: int(min(limit, maxPage))}
-	p.all = appendEscaped(tableKey(table, bucket), prefix)
-	p.known, _ = r.(Skipper)
-	p.it = r.Iterate(p.all)
+	p.storePrefix = appendEscaped(tableKey(table, bucket), prefix)
+	p.skipper, _ = r.(Skipper)
+	p.it = r.Iterate(p.storePrefix)
 	return p, nil
 }
 
 // pageStartKey returns the store key at which the page following after starts, or nil if no key can
 // follow. If afterPrefix is set, the page starts after all keys with that prefix. Otherwise it
 // starts after the key's record with suffix tail, or after all its records if tail is nil.
-func start(table byte, bucket []byte, prefix, after string, afterPrefix bool, tail []byte) []byte {
+func pageStartKey(table byte, bucket []byte, prefix, after string, afterPrefix bool, tail []byte) []byte {
 	first := appendEscaped(tableKey(table, bucket), prefix)
 	b := tableKey(table, bucket)
 	switch {
 	case after == "":
 		return first
 	case afterPrefix:
-		b = successor(appendEscaped(b, after))
+		b = prefixSuccessor(appendEscaped(b, after))
 	case tail != nil:
 		b = append(append(append(appendEscaped(b, after), 0, endByte), tail...), 0)
 	default:
@@ -75,74 +75,74 @@ func start(table byte, bucket []byte, prefix, after string, afterPrefix bool, ta
 
 // seek moves to the first key at or after from that may need to be listed individually. It adds any
 // cached common prefixes that it passes to the page.
-func (p *pager) seek(at []byte) {
-	for p.empty, p.hidden = at, 0; at != nil; p.empty = at {
-		to, there := p.skip(at)
+func (p *pager) seek(from []byte) {
+	for p.emptyFrom, p.hidden = from, 0; from != nil; p.emptyFrom = from {
+		to, listable := p.cachedSkip(from)
 		switch {
 		case to == nil:
-			p.sought = true
-			p.it.Seek(at)
+			p.didSeek = true
+			p.it.Seek(from)
 			return
-		case !bytes.HasPrefix(to, p.all):
-			p.ended = true
+		case !bytes.HasPrefix(to, p.storePrefix):
+			p.done = true
 			return
 		}
 		common := ""
-		if there {
+		if listable {
 			if key, _, ok := splitKey(to[p.base:]); ok {
-				common = p.common(key)
+				common = p.commonPrefix(key)
 			}
 		}
 		if common == "" {
-			p.sought = !there
+			p.didSeek = !listable
 			p.it.Seek(to)
 			return
 		}
-		if p.full() {
+		if p.checkFull() {
 			return
 		}
-		at = p.add(common)
+		from = p.addCommonPrefix(common)
 	}
-	p.ended = true
+	p.done = true
 }
 
 // hasMore reports whether the iterator is positioned on a key and the page is not yet complete.
-func (p *pager) more() bool {
-	if p.ended || p.truncated {
+func (p *pager) hasMore() bool {
+	if p.done || p.truncated {
 		return false
 	}
 	if p.it.Valid() {
 		return true
 	}
-	if end := successor(bytes.Clone(p.all)); end != nil {
-		p.learn(end, false)
+	if end := prefixSuccessor(bytes.Clone(p.storePrefix)); end != nil {
+		p.recordEmptyRange(end, false)
 	}
 	return false
 }
 
-func (p *pager) skip(at []byte) (to []byte, there bool) {
-	if p.known == nil {
+func (p *pager) cachedSkip(key []byte) (to []byte, listable bool) {
+	if p.skipper == nil {
 		return nil, false
 	}
-	return p.known.Skip(at)
+	return p.skipper.SkippableUntil(key)
 }
 
 // recordEmptyRange caches the empty range that ends at to, if that would save a seek per common
 // prefix or a scan over many keys.
-func (p *pager) learn(to []byte, there bool) {
-	if p.known != nil && (p.sought && len(p.delimiter) > 0 || p.hidden >= leastHidden) {
-		p.known.Skippable(p.empty, to, there)
+func (p *pager) recordEmptyRange(to []byte, listable bool) {
+	if p.skipper != nil && (p.didSeek && len(p.delimiter) > 0 || p.hidden >= minHiddenRun) {
+		p.skipper.MarkSkippable(p.emptyFrom, to, listable)
 	}
-	p.sought, p.hidden = false, 0
+	p.didSeek, p.hidden = false, 0
 }
 
 // skipHidden advances past a key that is not listed, such as a delete marker.
-func (p *pager) hide() {
-	if p.hidden == 0 && !p.sought {
-		p.empty = bytes.Clone(p.it.Key())
+func (p *pager) skipHidden() {
+	if p.hidden == 0 && !p.didSeek {
+		p.emptyFrom = bytes.Clone(p.it.Key())
 	}
-	if p.hidden++; p.hidden%leastHidden == 1 {
-		if to, _ := p.skip(p.it.Key()); to != nil {
+	if p.hidden++; p.hidden%minHiddenRun == 1 {
+		if to, _ := p.cachedSkip(p.it.Key()); to != nil {
 			p.it.Seek(to)
 			return
 		}
@@ -151,20 +151,20 @@ func (p *pager) hide() {
 }
 
 // admitKey marks the current key as listable and reports whether it fits in the page.
-func (p *pager) room() bool {
-	p.learn(p.it.Key(), true)
-	return !p.full()
+func (p *pager) admitKey() bool {
+	p.recordEmptyRange(p.it.Key(), true)
+	return !p.checkFull()
 }
 
 // checkFull reports whether the page is full, and if so marks it as truncated. Call it before
 // adding an entry.
-func (p *pager) full() bool {
+func (p *pager) checkFull() bool {
 	p.truncated = len(p.entries) >= p.limit
 	return p.truncated
 }
 
 // commonPrefix returns the common prefix that key belongs to, or "" if there is none.
-func (p *pager) common(key []byte) string {
+func (p *pager) commonPrefix(key []byte) string {
 	if len(p.delimiter) == 0 || len(key) < len(p.prefix) {
 		return ""
 	}
@@ -176,17 +176,17 @@ func (p *pager) common(key []byte) string {
 }
 
 // addCommonPrefix adds a common prefix to the page and returns the first store key after it.
-func (p *pager) add(common string) []byte {
+func (p *pager) addCommonPrefix(common string) []byte {
 	p.entries = append(p.entries, &metapb.Entry{Key: common, CommonPrefix: true})
-	return successor(appendEscaped(bytes.Clone(p.all[:p.base]), common))
+	return prefixSuccessor(appendEscaped(bytes.Clone(p.storePrefix[:p.base]), common))
 }
 
 // foldIntoPrefix adds key's common prefix to the page and seeks past it. It returns false if key
 // has no common prefix.
-func (p *pager) fold(key []byte) (folded bool) {
-	common := p.common(key)
+func (p *pager) foldIntoPrefix(key []byte) (folded bool) {
+	common := p.commonPrefix(key)
 	if common != "" {
-		p.seek(p.add(common))
+		p.seek(p.addCommonPrefix(common))
 	}
 	return common != ""
 }
@@ -196,12 +196,12 @@ func (p *pager) answer() *metapb.Answer {
 }
 
 // currentKey returns the S3 key at the iterator's position and the rest of the store key.
-func (p *pager) key() (key, rest []byte, err error) {
+func (p *pager) currentKey() (key, rest []byte, err error) {
 	k := p.it.Key()
 	if len(k) >= p.base {
 		if key, rest, ok := splitKey(k[p.base:]); ok && len(key) >= len(p.prefix) {
 			return key, rest, nil
 		}
 	}
-	return nil, nil, damaged("invalid object key", nil)
+	return nil, nil, corruptionError("invalid object key", nil)
 }

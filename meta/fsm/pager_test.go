@@ -21,23 +21,23 @@ type skipStore struct {
 
 type skipRange struct {
 	from, to []byte
-	there    bool
+	listable bool
 }
 
-func (s *skipStore) Skip(key []byte) (to []byte, there bool) {
+func (s *skipStore) SkippableUntil(key []byte) (to []byte, listable bool) {
 	for _, r := range s.ranges {
 		if bytes.Compare(r.from, key) <= 0 && bytes.Compare(key, r.to) < 0 {
-			return r.to, r.there
+			return r.to, r.listable
 		}
 	}
 	return nil, false
 }
 
-func (s *skipStore) Skippable(from, to []byte, there bool) {
-	s.ranges = append(s.ranges, skipRange{bytes.Clone(from), bytes.Clone(to), there})
+func (s *skipStore) MarkSkippable(from, to []byte, listable bool) {
+	s.ranges = append(s.ranges, skipRange{bytes.Clone(from), bytes.Clone(to), listable})
 }
 
-func (s *skipStore) forget(key []byte) {
+func (s *skipStore) invalidate(key []byte) {
 	kept := s.ranges[:0]
 	for _, r := range s.ranges {
 		if bytes.Compare(key, r.from) < 0 || bytes.Compare(key, r.to) > 0 {
@@ -47,8 +47,11 @@ func (s *skipStore) forget(key []byte) {
 	s.ranges = kept
 }
 
-func (s *skipStore) Set(key, value []byte) error { s.forget(key); return s.MapStore.Set(key, value) }
-func (s *skipStore) Delete(key []byte) error     { s.forget(key); return s.MapStore.Delete(key) }
+func (s *skipStore) Set(key, value []byte) error {
+	s.invalidate(key)
+	return s.MapStore.Set(key, value)
+}
+func (s *skipStore) Delete(key []byte) error { s.invalidate(key); return s.MapStore.Delete(key) }
 
 func (s *skipStore) Iterate(prefix []byte) Iterator {
 	return &skipIterator{s.MapStore.Iterate(prefix), s}
@@ -64,7 +67,7 @@ func (i *skipIterator) Next()           { i.s.steps++; i.Iterator.Next() }
 
 // TestSkipperDoesNotChangeListings compares listings with and without a Skipper while keys are
 // created, deleted and hidden by delete markers.
-func TestPagesAreTheSameWithAMemory(t *testing.T) {
+func TestSkipperDoesNotChangeListings(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := &skipStore{MapStore: NewMapStore()}
 		keys, index := drawKeys(t, "keys", 10), uint64(0)
@@ -90,8 +93,8 @@ func TestPagesAreTheSameWithAMemory(t *testing.T) {
 		}
 		for range 30 {
 			change()
-			prefix, delimiter := drawText(t, "prefix"), drawText(t, "delimiter")
-			after, afterPrefix, limit := drawText(t, "after"), rapid.Bool().Draw(t, "after prefix"), uint32(rapid.IntRange(1, 8).Draw(t, "limit"))
+			prefix, delimiter := drawString(t, "prefix"), drawString(t, "delimiter")
+			after, afterPrefix, limit := drawString(t, "after"), rapid.Bool().Draw(t, "after prefix"), uint32(rapid.IntRange(1, 8).Draw(t, "limit"))
 			q := &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListObjects{ListObjects: &metapb.ListObjects{
 				Prefix: prefix, Delimiter: delimiter, After: after, AfterPrefix: afterPrefix, Limit: limit}}}
 			if rapid.Bool().Draw(t, "versions") {
@@ -110,7 +113,7 @@ func TestPagesAreTheSameWithAMemory(t *testing.T) {
 }
 
 // The second listing must not iterate over delete markers or common prefixes.
-func TestAPageIsWalkedOnce(t *testing.T) {
+func TestSkipperSpeedsUpRepeatedListing(t *testing.T) {
 	s := &skipStore{MapStore: NewMapStore()}
 	index := uint64(0)
 	do := func(cmd *metapb.Command) {

@@ -15,27 +15,27 @@ import (
 // maxNarrowRange is the longest range, in plaintext bytes, that gets this optimization. For very
 // long ranges the caller requests only some placements, and needs the data IDs of the other parts
 // to look them up later.
-const maxNarrow = 1 << 30
+const maxNarrowRange = 1 << 30
 
 // isNarrowRange reports whether q is a ranged read of at most maxNarrowRange bytes. It excludes
 // HEAD, which requests the first byte but needs the details of all parts.
-func narrow(q *metapb.GetVersion) bool {
-	return q.PlaceTo > 1 && q.PlaceTo > q.PlaceFrom && q.PlaceTo-q.PlaceFrom <= maxNarrow
+func isNarrowRange(q *metapb.GetVersion) bool {
+	return q.PlaceTo > 1 && q.PlaceTo > q.PlaceFrom && q.PlaceTo-q.PlaceFrom <= maxNarrowRange
 }
 
 // loadManifestRange is like loadManifest, but parts outside the plaintext range [from, to) have
 // only their number and size.
-func loadRange(r Reader, object []byte, sequence, from, to uint64) (*metapb.Manifest, error) {
-	b, err := manifestRecord(r, object, sequence)
+func loadManifestRange(r Reader, object []byte, sequence, from, to uint64) (*metapb.Manifest, error) {
+	b, err := readManifestBytes(r, object, sequence)
 	if err != nil {
 		return nil, err
 	}
-	m, parts := &metapb.Manifest{}, partsIn{from: from, to: to}
-	if b, err = parts.take(b); err == nil {
+	m, parts := &metapb.Manifest{}, partCollector{from: from, to: to}
+	if b, err = parts.extractParts(b); err == nil {
 		err = decodeManifest(b, m)
 	}
 	if err != nil {
-		return nil, damaged("manifest", err)
+		return nil, corruptionError("manifest", err)
 	}
 	for n := range m.PartRecords {
 		b, err := r.Get(partsKey(object, sequence, n))
@@ -43,26 +43,26 @@ func loadRange(r Reader, object []byte, sequence, from, to uint64) (*metapb.Mani
 			return nil, fmt.Errorf("fsm: read manifest parts: %w", err)
 		}
 		before := len(parts.all)
-		if _, err = parts.take(b); err != nil || len(parts.all) == before {
-			return nil, damaged(fmt.Sprintf("parts record %d of manifest %d is missing", n, sequence), err)
+		if _, err = parts.extractParts(b); err != nil || len(parts.all) == before {
+			return nil, corruptionError(fmt.Sprintf("parts record %d of manifest %d is missing", n, sequence), err)
 		}
 	}
 	m.Parts = parts.all
-	restore(m.Parts...)
+	restoreStreamIDs(m.Parts...)
 	return m, nil
 }
 
 // partCollector collects the parts of a manifest, fully decoding only those that overlap [from,
 // to).
-type partsIn struct {
+type partCollector struct {
 	from, to uint64
 	end      uint64 // end offset of the parts added so far
 	all      []*metapb.Part
-	room     []metapb.Part // allocated up to partSlabSize at a time
+	slab     []metapb.Part // allocated up to partSlabSize at a time
 }
 
 const (
-	partSlab = 64
+	partSlabSize = 64
 
 	fieldParts      = 7 // field number in Manifest
 	fieldPartNumber = 1 // field numbers in Part
@@ -70,7 +70,7 @@ const (
 )
 
 // extractParts adds the parts in an encoded manifest and returns its remaining fields.
-func (p *partsIn) take(b []byte) (rest []byte, err error) {
+func (p *partCollector) extractParts(b []byte) (rest []byte, err error) {
 	for len(b) > 0 {
 		field, wire, n := protowire.ConsumeTag(b)
 		if n < 0 {
@@ -82,7 +82,7 @@ func (p *partsIn) take(b []byte) (rest []byte, err error) {
 		}
 		if field == fieldParts && wire == protowire.BytesType {
 			part, _ := protowire.ConsumeBytes(b[n:])
-			err = p.add(part)
+			err = p.addPart(part)
 		} else {
 			rest = append(rest, b[:n+l]...)
 		}
@@ -94,12 +94,12 @@ func (p *partsIn) take(b []byte) (rest []byte, err error) {
 	return rest, nil
 }
 
-func (p *partsIn) add(b []byte) error {
-	if len(p.room) == 0 {
-		p.room = make([]metapb.Part, min(partSlab, len(p.all)+1))
+func (p *partCollector) addPart(b []byte) error {
+	if len(p.slab) == 0 {
+		p.slab = make([]metapb.Part, min(partSlabSize, len(p.all)+1))
 	}
-	one := &p.room[0]
-	p.room, p.all = p.room[1:], append(p.all, one)
+	part := &p.slab[0]
+	p.slab, p.all = p.slab[1:], append(p.all, part)
 	for rest := b; len(rest) > 0; {
 		field, wire, n := protowire.ConsumeTag(rest)
 		if n < 0 {
@@ -112,17 +112,17 @@ func (p *partsIn) add(b []byte) error {
 		if wire == protowire.VarintType && field <= fieldPartSize {
 			v, _ := protowire.ConsumeVarint(rest[n:])
 			if field == fieldPartNumber {
-				one.Number = uint32(v)
+				part.Number = uint32(v)
 			} else {
-				one.Size = v
+				part.Size = v
 			}
 		}
 		rest = rest[n+l:]
 	}
 	begin := p.end
-	p.end += one.Size
+	p.end += part.Size
 	if p.end <= p.from || begin >= p.to {
 		return nil
 	}
-	return proto.Unmarshal(b, one)
+	return proto.Unmarshal(b, part)
 }

@@ -11,16 +11,16 @@ import (
 
 // newMultipartStore returns a store with an object of n 10-byte parts, and a function that queries
 // a range of it.
-func multipart(t *testing.T, n int) (s *MapStore, read func(from, to uint64) *metapb.Manifest) {
+func newMultipartStore(t *testing.T, n int) (s *MapStore, read func(from, to uint64) *metapb.Manifest) {
 	t.Helper()
 	s = NewMapStore()
-	upload, index := numbered(7), uint64(0)
+	upload, index := numberedID(7), uint64(0)
 	apply := func(c *metapb.Command) {
 		t.Helper()
 		index++
-		c.NowMs, c.Bucket, c.Key = 1, numbered(1), "key"
+		c.NowMs, c.Bucket, c.Key = 1, numberedID(1), "key"
 		// forces several overflow records
-		a := applier{s: s, group: 1, index: index, cmd: c, batch: releaseBatch, record: 8 << 10}
+		a := applier{s: s, group: 1, index: index, cmd: c, batch: releaseBatch, maxRecordBytes: 8 << 10}
 		if r, err := a.apply(); err != nil || r.Kind != 0 {
 			t.Fatal(r, err)
 		}
@@ -28,15 +28,15 @@ func multipart(t *testing.T, n int) (s *MapStore, read func(from, to uint64) *me
 	apply(&metapb.Command{Op: &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: &metapb.Upload{UploadId: upload, VersionId: upload, Headers: map[string]string{"Content-Type": "a/b"}}}}})
 	complete := &metapb.CompleteUpload{UploadId: upload, Etag: "e"}
 	for i := range n {
-		data := dataNumbered(i)
+		data := numberedDataID(i)
 		p := &metapb.Part{Number: uint32(i + 1), Size: 10, DataId: data, StreamId: data, WrappedKey: make([]byte, 60), Etag: "0123456789abcdef0123456789abcdef", ModifiedMs: 1,
-			Placement: &metapb.Placement{Layout: &metapb.Layout{K: 1, BlockLen: 1024, Length: 26}, Drives: [][]byte{numbered(1)}}}
+			Placement: &metapb.Placement{Layout: &metapb.Layout{K: 1, BlockLen: 1024, Length: 26}, Drives: [][]byte{numberedID(1)}}}
 		apply(&metapb.Command{Op: &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: upload, Part: p}}})
 		complete.Parts = append(complete.Parts, &metapb.CompletePart{Number: p.Number, Etag: p.Etag})
 	}
 	apply(&metapb.Command{Op: &metapb.Command_CompleteUpload{CompleteUpload: complete}})
 	return s, func(from, to uint64) *metapb.Manifest {
-		q := &metapb.Query{Bucket: numbered(1), Key: "key", Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{PlaceFrom: from, PlaceTo: to}}}
+		q := &metapb.Query{Bucket: numberedID(1), Key: "key", Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{PlaceFrom: from, PlaceTo: to}}}
 		a, err := Answer(s, 1, q)
 		if err != nil || a.Kind != 0 || len(a.Manifest.GetParts()) != n {
 			t.Fatal(a.GetKind(), len(a.GetManifest().GetParts()), err)
@@ -46,9 +46,9 @@ func multipart(t *testing.T, n int) (s *MapStore, read func(from, to uint64) *me
 }
 
 // Parts that overlap the range are complete. The others have only a number and a size.
-func TestARangeComesWithItsPartsAlone(t *testing.T) {
+func TestRangeQueryDecodesOnlyOverlappingParts(t *testing.T) {
 	const parts = 500
-	_, read := multipart(t, parts)
+	_, read := newMultipartStore(t, parts)
 	whole := read(0, 0)
 	if head := read(0, 1); head.Parts[parts-1].Etag == "" {
 		t.Error("HEAD does not return the details of all parts")
@@ -73,9 +73,9 @@ func TestARangeComesWithItsPartsAlone(t *testing.T) {
 }
 
 // Allocations must depend on the parts that are read, not on the total number of parts.
-func TestARangeCostsNoMoreWithManyParts(t *testing.T) {
+func TestRangeQueryCostWithManyParts(t *testing.T) {
 	cost := func(parts int) (allocations float64, bytes int) {
-		_, read := multipart(t, parts)
+		_, read := newMultipartStore(t, parts)
 		return testing.AllocsPerRun(20, func() { read(uint64(parts-1)*10, uint64(parts-1)*10+5) }), proto.Size(read(5, 10))
 	}
 	few, small := cost(10)

@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-var errManifestTooLarge error = &refusal{kind.EntityTooLarge, "the object's part metadata is too large"}
+var errManifestTooLarge error = &rejection{kind.EntityTooLarge, "the object's part metadata is too large"}
 
 func (a *applier) putVersion(c *metapb.PutVersion) (*metapb.Result, error) {
 	m := c.Manifest
@@ -26,11 +26,11 @@ func (a *applier) putVersion(c *metapb.PutVersion) (*metapb.Result, error) {
 		return a.fillVersion(cur, c)
 	}
 	if cur == nil {
-		if err := a.checkOpen(); err != nil {
+		if err := a.checkBucketOpen(); err != nil {
 			return nil, err
 		}
 	}
-	if res, err := a.stored(cur, m.VersionId, c.Versioning); err != nil || res != nil {
+	if res, err := a.findRetriedVersion(cur, m.VersionId, c.Versioning); err != nil || res != nil {
 		return res, err
 	}
 	if err := checkCondition(c.Condition, cur); err != nil {
@@ -45,41 +45,41 @@ func (a *applier) putVersion(c *metapb.PutVersion) (*metapb.Result, error) {
 	if rec.ModifiedMs == 0 {
 		rec.ModifiedMs = a.cmd.NowMs
 	}
-	w := write{m: rec}
+	w := versionWrite{m: rec}
 	if len(c.ShareFrom) > 0 {
-		err = a.share(cur, &w, c)
+		err = a.shareData(cur, &w, c)
 	} else {
-		err = a.takeData(&w)
+		err = a.collectNewData(&w)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := a.arrange(cur, &w, c.Versioning, c.Order); err != nil {
+	if err := a.addVersion(cur, &w, c.Versioning, c.Order); err != nil {
 		return nil, err
 	}
 	rec.Parts, rec.PartRecords = nil, 0
-	if err := a.announce(rec, false); err != nil {
+	if err := a.emitEvents(rec, false); err != nil {
 		return nil, err
 	}
 	if w.inlined && (cur == nil || cur.Inlined) {
 		return &metapb.Result{Manifest: rec}, nil // hot path: skip the backlog check
 	}
-	_, err = a.workOff()
+	_, err = a.processBacklog()
 	return &metapb.Result{Manifest: rec}, err
 }
 
 // versionWrite is a version to be stored, with its changes to data references.
-type write struct {
-	m        *metapb.Manifest
-	add      []*metapb.Part // parts from the command, with placements, that need data records
-	lend     [][]byte       // data IDs that gain a reference
-	keepData bool           // m inherits the references of the version it replaces
-	inlined  bool           // no part has a data record; set by putCurrent
+type versionWrite struct {
+	m         *metapb.Manifest
+	newParts  []*metapb.Part // parts from the command, with placements, that need data records
+	sharedIDs [][]byte       // data IDs that gain a reference
+	keepData  bool           // m inherits the references of the version it replaces
+	inlined   bool           // no part has a data record; set by putCurrent
 }
 
 // findRetriedVersion detects a retried command. It returns a result if the version already exists,
 // and nil otherwise.
-func (a *applier) stored(cur *metapb.Current, version []byte, v metapb.Versioning) (*metapb.Result, error) {
+func (a *applier) findRetriedVersion(cur *metapb.Current, version []byte, v metapb.Versioning) (*metapb.Result, error) {
 	if cur != nil && cur.NullVersion && v != metapb.Versioning_ENABLED && !bytes.Equal(cur.VersionId, version) {
 		return nil, nil // the version would be the current null version, not an older one
 	}
@@ -96,7 +96,7 @@ func (a *applier) stored(cur *metapb.Current, version []byte, v metapb.Versionin
 }
 
 func checkManifest(m *metapb.Manifest) error {
-	bad := func(what string) error { return refuse(kind.InvalidArgument, "manifest: %s", what) }
+	bad := func(what string) error { return reject(kind.InvalidArgument, "manifest: %s", what) }
 	switch {
 	case len(m.GetVersionId()) != id.Size:
 		return bad("version ID must be 16 bytes")
@@ -126,19 +126,19 @@ func checkManifest(m *metapb.Manifest) error {
 	if err := checkOrigin(m); err != nil {
 		return err
 	}
-	return checkDetails(m)
+	return checkMetadataSize(m)
 }
 
 // checkMetadataSize limits the size of a manifest, excluding its parts.
-func checkDetails(m *metapb.Manifest) error {
-	size := detailsSize(m.Headers) + detailsSize(m.Metadata) + len(m.Tags) + proto.Size(m.Envelope) + proto.Size(m.Checksum) + len(m.Acl) + len(m.Owner) + len(m.Replication)
+func checkMetadataSize(m *metapb.Manifest) error {
+	size := stringMapSize(m.Headers) + stringMapSize(m.Metadata) + len(m.Tags) + proto.Size(m.Envelope) + proto.Size(m.Checksum) + len(m.Acl) + len(m.Owner) + len(m.Replication)
 	if size > maxDetails {
-		return refuse(kind.MetadataTooLarge, "Your metadata headers exceed the maximum allowed metadata size")
+		return reject(kind.MetadataTooLarge, "Your metadata headers exceed the maximum allowed metadata size")
 	}
 	return nil
 }
 
-func detailsSize(m map[string]string) int {
+func stringMapSize(m map[string]string) int {
 	n := 0
 	for k, v := range m {
 		n += len(k) + len(v)
@@ -147,12 +147,12 @@ func detailsSize(m map[string]string) int {
 }
 
 func checkPart(p *metapb.Part) error {
-	bad := func(what string) error { return refuse(kind.InvalidArgument, "part: %s", what) }
+	bad := func(what string) error { return reject(kind.InvalidArgument, "part: %s", what) }
 	switch {
 	case p.GetNumber() == 0 || p.Number > maxParts:
-		return refuse(kind.InvalidPartNumber, "part number must be between 1 and %d", maxParts)
+		return reject(kind.InvalidPartNumber, "part number must be between 1 and %d", maxParts)
 	case p.Size > maxPartSize:
-		return refuse(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size")
+		return reject(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size")
 	case len(p.Inline) > maxInline || len(p.Etag) > maxNameLen || len(p.WrappedKey)+len(p.StreamId)+len(p.Checksum.GetValue())+len(p.Checksum.GetSealed()) > maxNameLen*4:
 		return bad("a field is too long")
 	case len(p.DataId) != 0 && (len(p.DataId) != id.Size || len(p.Inline) != 0):
@@ -167,18 +167,18 @@ func checkPart(p *metapb.Part) error {
 
 // collectNewData validates the data of new parts, adds them to w.newParts, and strips their
 // placements from the manifest. It does not modify the command's parts.
-func (a *applier) takeData(w *write) error {
-	ids := dataOf(w.m)
+func (a *applier) collectNewData(w *versionWrite) error {
+	ids := manifestDataIDs(w.m)
 	if len(ids) == 0 {
 		return nil
 	}
 	if len(ids) > maxNewParts {
-		return refuse(kind.InvalidArgument, "more than %d new parts in one command", maxNewParts)
+		return reject(kind.InvalidArgument, "more than %d new parts in one command", maxNewParts)
 	}
 	if len(ids) > 1 {
 		sorted := slices.SortedFunc(slices.Values(ids), bytes.Compare)
 		if len(slices.CompactFunc(sorted, bytes.Equal)) != len(ids) {
-			return refuse(kind.InvalidArgument, "two parts reference the same data ID")
+			return reject(kind.InvalidArgument, "two parts reference the same data ID")
 		}
 	}
 	for _, p := range w.m.Parts {
@@ -188,7 +188,7 @@ func (a *applier) takeData(w *write) error {
 		if err := a.checkNewData(p); err != nil {
 			return err
 		}
-		w.add = append(w.add, p)
+		w.newParts = append(w.newParts, p)
 	}
 	w.m.Parts = storedParts(w.m.Parts)
 	return nil
@@ -220,7 +220,7 @@ func storedPart(p *metapb.Part) *metapb.Part {
 }
 
 // restoreStreamIDs fills in the stream IDs that storedPart omitted.
-func restore(parts ...*metapb.Part) {
+func restoreStreamIDs(parts ...*metapb.Part) {
 	for _, p := range parts {
 		if len(p.StreamId) == 0 && len(p.DataId) > 0 {
 			p.StreamId = p.DataId
@@ -231,47 +231,47 @@ func restore(parts ...*metapb.Part) {
 // shareData makes the new manifest reference the data of an existing version of the same key. The
 // command must either omit the parts or list all of them. If the new version replaces the source,
 // it inherits the source's references, and maxSharedParts does not apply.
-func (a *applier) share(cur *metapb.Current, w *write, c *metapb.PutVersion) error {
+func (a *applier) shareData(cur *metapb.Current, w *versionWrite, c *metapb.PutVersion) error {
 	sequence, ok, err := findVersion(a.s, a.object, cur, c.ShareFrom)
 	if err != nil {
 		return err
 	}
 	if !ok {
-		return refuse(kind.Conflict, "the source version no longer exists")
+		return reject(kind.Conflict, "the source version no longer exists")
 	}
-	lender, err := loadManifest(a.s, a.object, sequence)
+	source, err := loadManifest(a.s, a.object, sequence)
 	if err != nil {
 		return err
 	}
-	if lender.DeleteMarker {
-		return refuse(kind.InvalidArgument, "a delete marker has no data to share")
+	if source.DeleteMarker {
+		return reject(kind.InvalidArgument, "a delete marker has no data to share")
 	}
-	if lender.Origin != nil {
-		return refuse(kind.Conflict, "the source version's data has not been imported from %s yet", lender.Origin.Source)
+	if source.Origin != nil {
+		return reject(kind.Conflict, "the source version's data has not been imported from %s yet", source.Origin.Source)
 	}
-	ids := dataOf(lender)
-	if len(w.m.Parts) > 0 && !slices.EqualFunc(dataOf(w.m), ids, bytes.Equal) {
-		return refuse(kind.Conflict, "the parts do not match the source version")
+	ids := manifestDataIDs(source)
+	if len(w.m.Parts) > 0 && !slices.EqualFunc(manifestDataIDs(w.m), ids, bytes.Equal) {
+		return reject(kind.Conflict, "the parts do not match the source version")
 	}
 	// Use the source's parts. The command's list could have extra parts that overflow the
 	// transaction.
-	w.m.Parts, w.m.Size = storedParts(lender.Parts), lender.Size
-	if lender.NullVersion && c.Versioning != metapb.Versioning_ENABLED {
+	w.m.Parts, w.m.Size = storedParts(source.Parts), source.Size
+	if source.NullVersion && c.Versioning != metapb.Versioning_ENABLED {
 		w.keepData = true
 		return nil
 	}
-	if len(ids) > maxShared {
-		return refuse(kind.EntityTooLarge, "cannot share the data of a version with more than %d parts", maxShared)
+	if len(ids) > maxSharedParts {
+		return reject(kind.EntityTooLarge, "cannot share the data of a version with more than %d parts", maxSharedParts)
 	}
 	for _, dataID := range ids { // addRef on missing data would stop the group; see dropRef
-		there, err := has(a.s, dataKey(dataID), "data record")
+		exists, err := hasRecord(a.s, dataKey(dataID), "data record")
 		if err != nil {
 			return err
 		}
-		if !there {
-			return refuse(kind.Conflict, "the source version's data no longer exists")
+		if !exists {
+			return reject(kind.Conflict, "the source version's data no longer exists")
 		}
 	}
-	w.lend = ids
+	w.sharedIDs = ids
 	return nil
 }

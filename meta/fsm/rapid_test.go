@@ -52,14 +52,14 @@ func (x *machine) newData() []byte {
 	return b
 }
 
-func drive(n int) []byte {
+func testDriveID(n int) []byte {
 	if n == 0 {
 		return nil
 	}
 	return bytes.Repeat([]byte{byte(n)}, 16)
 }
 
-func (x *machine) part(t *rapid.T, number uint32) *metapb.Part {
+func (x *machine) drawPart(t *rapid.T, number uint32) *metapb.Part {
 	p := &metapb.Part{Number: number, Size: uint64(rapid.IntRange(1, 9).Draw(t, "size")), Etag: rapid.SampledFrom(testETags).Draw(t, "etag"),
 		StreamId: x.newID(), ModifiedMs: 1000, WrappedKey: []byte("wrapped")}
 	if rapid.IntRange(0, 3).Draw(t, "inline") == 0 {
@@ -73,7 +73,7 @@ func (x *machine) part(t *rapid.T, number uint32) *metapb.Part {
 	p.Placement = &metapb.Placement{Layout: &metapb.Layout{K: 2, M: 1, BlockLen: 8, Length: 9}, Refs: 9}
 	missing := rapid.IntRange(0, 8).Draw(t, "missing")
 	for i := range 3 {
-		d := drive(i + 1)
+		d := testDriveID(i + 1)
 		if i == missing {
 			d = make([]byte, rapid.SampledFrom([]int{0, 16}).Draw(t, "zero"))
 		}
@@ -82,14 +82,14 @@ func (x *machine) part(t *rapid.T, number uint32) *metapb.Part {
 	return p
 }
 
-func (x *machine) manifest(t *rapid.T) *metapb.Manifest {
+func (x *machine) drawManifest(t *rapid.T) *metapb.Manifest {
 	m := &metapb.Manifest{VersionId: x.newID(), Writer: rapid.SampledFrom(testWriters).Draw(t, "writer"), Etag: rapid.SampledFrom(testETags).Draw(t, "etag"), ModifiedMs: 1000 * int64(rapid.IntRange(1, 3).Draw(t, "modified")),
 		Headers: map[string]string{"Content-Type": "x", "Cache-Control": "y", "Expires": "z"}, Metadata: map[string]string{"a": "1", "b": "2", "c": "3"}}
 	if rapid.Bool().Draw(t, "sealed") {
 		m.Envelope = &metapb.Envelope{Version: 1, Salt: x.newID()}
 	}
 	for i := range rapid.SampledFrom([]int{0, 1, 1, 1, 2, 5}).Draw(t, "parts") {
-		p := x.part(t, uint32(i+1))
+		p := x.drawPart(t, uint32(i+1))
 		m.Parts = append(m.Parts, p)
 		m.Size += p.Size
 	}
@@ -97,7 +97,7 @@ func (x *machine) manifest(t *rapid.T) *metapb.Manifest {
 	return m
 }
 
-func (x *machine) condition(t *rapid.T) *metapb.Condition {
+func (x *machine) drawCondition(t *rapid.T) *metapb.Condition {
 	if rapid.IntRange(0, 2).Draw(t, "conditional") > 0 {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (x *machine) condition(t *rapid.T) *metapb.Condition {
 	case 2:
 		c.IfMatch = rapid.SampledFrom(testETags).Draw(t, "if-match")
 	case 3:
-		c.IfVersion = x.anyID(t)
+		c.IfVersion = x.drawVersionID(t)
 	case 4:
 		c.IfModifiedMs = 1000*int64(rapid.IntRange(1, 3).Draw(t, "if-modified")) + 7
 	case 5:
@@ -120,7 +120,7 @@ func (x *machine) condition(t *rapid.T) *metapb.Condition {
 }
 
 // drawVersionID returns one of the most recently used version IDs.
-func (x *machine) anyID(t *rapid.T) []byte {
+func (x *machine) drawVersionID(t *rapid.T) []byte {
 	if len(x.ids) == 0 {
 		return x.newID()
 	}
@@ -128,7 +128,7 @@ func (x *machine) anyID(t *rapid.T) []byte {
 	return x.ids[len(x.ids)-1-back]
 }
 
-func (x *machine) versioning(t *rapid.T) metapb.Versioning {
+func (x *machine) drawVersioning(t *rapid.T) metapb.Versioning {
 	switch rapid.IntRange(0, 40).Draw(t, "mode") {
 	case 0:
 		x.mode = metapb.Versioning_ENABLED
@@ -174,7 +174,7 @@ func (x *machine) run(t *rapid.T, key string, op any) kind.Kind {
 	default:
 		t.Fatalf("no such command: %T", op)
 	}
-	cmd.Outgoing = x.outgoing(t)
+	cmd.Outgoing = x.drawOutgoing(t)
 	x.history = append(x.history, cmd)
 	return x.propose(t, cmd)
 }
@@ -209,31 +209,31 @@ func (x *machine) propose(t *rapid.T, cmd *metapb.Command) kind.Kind {
 func (x *machine) actions() map[string]func(*rapid.T) {
 	key := func(t *rapid.T) string { return rapid.SampledFrom(testKeys).Draw(t, "key") }
 	put := func(t *rapid.T) {
-		x.run(t, key(t), &metapb.PutVersion{Manifest: x.manifest(t), Condition: x.condition(t), Versioning: x.versioning(t)})
+		x.run(t, key(t), &metapb.PutVersion{Manifest: x.drawManifest(t), Condition: x.drawCondition(t), Versioning: x.drawVersioning(t)})
 	}
 	turn := func(t *rapid.T) uint64 { return uint64(rapid.IntRange(0, 3).Draw(t, "turn")) }
 	return map[string]func(*rapid.T){
 		"put": put, "put2": put,
 		"share": func(t *rapid.T) {
-			lender, m := x.anyID(t), &metapb.Manifest{VersionId: x.newID(), Etag: "shared", ModifiedMs: 2000}
+			lender, m := x.drawVersionID(t), &metapb.Manifest{VersionId: x.newID(), Etag: "shared", ModifiedMs: 2000}
 			x.ids = append(x.ids, m.VersionId)
 			k := key(t)
 			if v := x.m.byID(k, lender); v != nil && !v.marker && rapid.Bool().Draw(t, "with parts") {
 				m.Parts, m.Size = v.m.Parts, v.m.Size
 			}
-			x.run(t, k, &metapb.PutVersion{Manifest: m, ShareFrom: lender, Condition: x.condition(t), Versioning: x.versioning(t)})
+			x.run(t, k, &metapb.PutVersion{Manifest: m, ShareFrom: lender, Condition: x.drawCondition(t), Versioning: x.drawVersioning(t)})
 		},
-		"put imported": func(t *rapid.T) { x.putAway(t, key(t)) },
+		"put imported": func(t *rapid.T) { x.putImported(t, key(t)) },
 		"fill":         x.fill,
 		"delete": func(t *rapid.T) {
 			marker := x.newID()
 			x.ids = append(x.ids, marker)
-			x.run(t, key(t), &metapb.DeleteVersion{MarkerId: marker, Condition: x.condition(t), Versioning: x.versioning(t)})
+			x.run(t, key(t), &metapb.DeleteVersion{MarkerId: marker, Condition: x.drawCondition(t), Versioning: x.drawVersioning(t)})
 		},
 		"delete version": func(t *rapid.T) {
-			d := &metapb.DeleteVersion{Condition: x.condition(t), Versioning: x.versioning(t)}
+			d := &metapb.DeleteVersion{Condition: x.drawCondition(t), Versioning: x.drawVersioning(t)}
 			if d.NullVersion = rapid.IntRange(0, 2).Draw(t, "null") == 0; !d.NullVersion {
-				d.VersionId = x.anyID(t)
+				d.VersionId = x.drawVersionID(t)
 			}
 			x.run(t, key(t), d)
 		},
@@ -246,7 +246,7 @@ func (x *machine) actions() map[string]func(*rapid.T) {
 		"put part2": x.putPart,
 		"complete":  x.complete,
 		"abort": func(t *rapid.T) {
-			if id, u := x.anyUpload(t); u != nil && rapid.Bool().Draw(t, "really") {
+			if id, u := x.drawUpload(t); u != nil && rapid.Bool().Draw(t, "really") {
 				x.run(t, u.key, &metapb.AbortUpload{UploadId: id})
 			}
 		},
@@ -266,7 +266,7 @@ func (x *machine) actions() map[string]func(*rapid.T) {
 		"ack":    x.ack,
 		"reap": func(t *rapid.T) {
 			var ids [][]byte
-			for d := range takeCensus(t, x.a.MapStore).garbage {
+			for d := range decodeStore(t, x.a.MapStore).garbage {
 				ids = append(ids, []byte(d))
 			}
 			slices.SortFunc(ids, bytes.Compare)
@@ -294,10 +294,10 @@ func (x *machine) actions() map[string]func(*rapid.T) {
 }
 
 // putImported stores a version whose data is still in the source store.
-func (x *machine) putAway(t *rapid.T, key string) {
-	m := x.manifest(t)
+func (x *machine) putImported(t *rapid.T, key string) {
+	m := x.drawManifest(t)
 	m.Parts, m.Envelope, m.Origin = nil, nil, &metapb.Origin{Source: "old", Version: "v", Customer: rapid.Bool().Draw(t, "customer")}
-	x.run(t, key, &metapb.PutVersion{Manifest: m, Condition: x.condition(t), Versioning: x.versioning(t)})
+	x.run(t, key, &metapb.PutVersion{Manifest: m, Condition: x.drawCondition(t), Versioning: x.drawVersioning(t)})
 	if rapid.Bool().Draw(t, "upload") {
 		x.run(t, key, &metapb.CreateUpload{Upload: &metapb.Upload{UploadId: x.newID(), VersionId: m.VersionId, InitiatedMs: 1000}})
 	}
@@ -305,7 +305,7 @@ func (x *machine) putAway(t *rapid.T, key string) {
 
 // fill sends data for a version, usually an imported one that has none yet.
 func (x *machine) fill(t *rapid.T) {
-	m := x.manifest(t)
+	m := x.drawManifest(t)
 	k := rapid.SampledFrom(testKeys).Draw(t, "key")
 	if away := x.m.find(k, func(v *modelVersion) bool { return !v.marker && v.m.Origin != nil }); away != nil && rapid.IntRange(0, 5).Draw(t, "other") > 0 {
 		m.VersionId = []byte(away.id)
@@ -319,7 +319,7 @@ func (x *machine) fill(t *rapid.T) {
 	x.run(t, k, &metapb.PutVersion{Manifest: m, Fill: true})
 }
 
-func (x *machine) anyUpload(t *rapid.T) ([]byte, *modelUpload) {
+func (x *machine) drawUpload(t *rapid.T) ([]byte, *modelUpload) {
 	var ids []string
 	for id := range x.m.uploads {
 		ids = append(ids, id)
@@ -333,19 +333,19 @@ func (x *machine) anyUpload(t *rapid.T) ([]byte, *modelUpload) {
 }
 
 func (x *machine) putPart(t *rapid.T) {
-	id, u := x.anyUpload(t)
+	id, u := x.drawUpload(t)
 	if u == nil {
 		return
 	}
-	x.run(t, u.key, &metapb.PutPart{UploadId: id, Part: x.part(t, uint32(rapid.IntRange(1, 6).Draw(t, "number")))})
+	x.run(t, u.key, &metapb.PutPart{UploadId: id, Part: x.drawPart(t, uint32(rapid.IntRange(1, 6).Draw(t, "number")))})
 }
 
 func (x *machine) complete(t *rapid.T) {
-	id, u := x.anyUpload(t)
+	id, u := x.drawUpload(t)
 	if u == nil {
 		return
 	}
-	c := &metapb.CompleteUpload{UploadId: id, VersionId: u.u.VersionId, Etag: "whole", Condition: x.condition(t), Versioning: x.versioning(t),
+	c := &metapb.CompleteUpload{UploadId: id, VersionId: u.u.VersionId, Etag: "whole", Condition: x.drawCondition(t), Versioning: x.drawVersioning(t),
 		MinPartSize: uint64(rapid.SampledFrom([]int{0, 0, 2}).Draw(t, "min"))}
 	if v := x.m.byID(u.key, u.u.VersionId); v != nil { // the upload fills an imported version
 		c.Fill, c.Condition = true, nil
@@ -372,7 +372,7 @@ func (x *machine) complete(t *rapid.T) {
 }
 
 func (x *machine) repair(t *rapid.T) {
-	x.drain(t)
+	x.drainBacklog(t)
 	var ids []string
 	for d := range x.m.data {
 		ids = append(ids, d)
@@ -398,16 +398,16 @@ func (x *machine) repair(t *rapid.T) {
 		s := &metapb.SwapDrives{DataId: d}
 		for range rapid.IntRange(1, 2).Draw(t, "swaps") {
 			s.Swaps = append(s.Swaps, &metapb.Swap{Index: uint32(rapid.IntRange(0, 2).Draw(t, "index")),
-				From: drive(rapid.IntRange(0, 4).Draw(t, "from")), To: drive(rapid.IntRange(0, 4).Draw(t, "to"))})
+				From: testDriveID(rapid.IntRange(0, 4).Draw(t, "from")), To: testDriveID(rapid.IntRange(0, 4).Draw(t, "to"))})
 		}
 		x.run(t, "", s)
 	}
 }
 
 // drainBacklog proposes commands until the backlog is empty.
-func (x *machine) drain(t *rapid.T) {
+func (x *machine) drainBacklog(t *rapid.T) {
 	for {
-		n, err := backlog(x.a)
+		n, err := loadBacklogLen(x.a)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -419,25 +419,25 @@ func (x *machine) drain(t *rapid.T) {
 }
 
 func (x *machine) check(t *rapid.T) {
-	takeCensus(t, x.a.MapStore).check(t)
+	decodeStore(t, x.a.MapStore).check(t)
 	if rapid.IntRange(0, 3).Draw(t, "look") > 0 {
 		return
 	}
-	if !bytes.Equal(dump(x.a.MapStore), dump(x.b.MapStore)) {
+	if !bytes.Equal(dumpStore(x.a.MapStore), dumpStore(x.b.MapStore)) {
 		t.Fatal("the replicas differ")
 	}
-	x.a.checkKept()
+	x.a.checkRetainedUnchanged()
 	for _, key := range testKeys {
 		x.compareKey(t, key)
 	}
-	x.drain(t)
-	c := takeCensus(t, x.a.MapStore)
+	x.drainBacklog(t)
+	c := decodeStore(t, x.a.MapStore)
 	c.check(t)
 	x.compareData(t, c)
 	x.compareEvents(t)
 }
 
-func (x *machine) ask(t *rapid.T, q *metapb.Query) *metapb.Answer {
+func (x *machine) query(t *rapid.T, q *metapb.Query) *metapb.Answer {
 	a, err := Answer(x.a, 1, q)
 	if err != nil {
 		t.Fatalf("%v: %v", q, err)
@@ -451,7 +451,7 @@ func (x *machine) ask(t *rapid.T, q *metapb.Query) *metapb.Answer {
 // compareKey queries every version of a key in every supported way and compares it with the model.
 func (x *machine) compareKey(t *rapid.T, key string) {
 	get := func(v *modelVersion, missing kind.Kind, g *metapb.GetVersion) {
-		a := x.ask(t, &metapb.Query{Bucket: testBucket, Key: key, Op: &metapb.Query_GetVersion{GetVersion: g}})
+		a := x.query(t, &metapb.Query{Bucket: testBucket, Key: key, Op: &metapb.Query_GetVersion{GetVersion: g}})
 		switch {
 		case v == nil:
 			if a.Kind != uint32(missing) {
@@ -463,16 +463,16 @@ func (x *machine) compareKey(t *rapid.T, key string) {
 			x.compareManifest(t, a.Manifest, v.m)
 		}
 	}
-	get(x.m.top(key), kind.NoSuchKey, &metapb.GetVersion{})
+	get(x.m.currentVersion(key), kind.NoSuchKey, &metapb.GetVersion{})
 	get(x.m.find(key, isNull), kind.NoSuchVersion, &metapb.GetVersion{NullVersion: true})
 	for i, id := range x.ids {
 		get(x.m.byID(key, id), kind.NoSuchVersion, &metapb.GetVersion{VersionId: id})
 		// clients never see the ID of a null version
 		if v := x.m.byID(key, id); i >= len(x.ids)-12 && (v == nil || !v.null) {
-			x.listBehind(t, key, &modelVersion{id: string(id)})
+			x.checkListAfterVersion(t, key, &modelVersion{id: string(id)})
 		}
 	}
-	x.listBehind(t, key, &modelVersion{null: true})
+	x.checkListAfterVersion(t, key, &modelVersion{null: true})
 }
 
 func (x *machine) compareManifest(t *rapid.T, got, want *metapb.Manifest) {
@@ -495,14 +495,14 @@ func (x *machine) compareManifest(t *rapid.T, got, want *metapb.Manifest) {
 }
 
 // compareData compares the stored data, garbage, repair queue and uploads with the model.
-func (x *machine) compareData(t *rapid.T, c *census) {
+func (x *machine) compareData(t *rapid.T, c *storeContents) {
 	if len(c.data) != len(x.m.data) || len(c.garbage) != len(x.m.garbage) || len(c.repair) != len(x.m.queue) || len(c.uploads) != len(x.m.uploads) || (len(c.closed) > 0) != x.m.closed {
 		t.Fatalf("stored data %d garbage %d queue %d uploads %d, expected %d %d %d %d", len(c.data), len(c.garbage), len(c.repair), len(c.uploads),
 			len(x.m.data), len(x.m.garbage), len(x.m.queue), len(x.m.uploads))
 	}
 	for d, p := range c.data {
-		if x.m.data[d] == nil || int(p.Refs) != x.m.users(d) {
-			t.Fatalf("data %x: %v, expected %d references", d, p, x.m.users(d))
+		if x.m.data[d] == nil || int(p.Refs) != x.m.countRefs(d) {
+			t.Fatalf("data %x: %v, expected %d references", d, p, x.m.countRefs(d))
 		}
 	}
 	for d := range c.garbage {
@@ -516,7 +516,7 @@ func (x *machine) compareData(t *rapid.T, c *census) {
 		}
 	}
 	for id, u := range x.m.uploads {
-		a := x.ask(t, &metapb.Query{Bucket: testBucket, Key: u.key, Op: &metapb.Query_GetUpload{GetUpload: &metapb.GetUpload{UploadId: []byte(id), WithParts: true}}})
+		a := x.query(t, &metapb.Query{Bucket: testBucket, Key: u.key, Op: &metapb.Query_GetUpload{GetUpload: &metapb.GetUpload{UploadId: []byte(id), WithParts: true}}})
 		if a.Kind != 0 || len(a.Parts) != len(u.parts) {
 			t.Fatalf("upload %x: %v, expected %d parts", id, a, len(u.parts))
 		}
@@ -528,11 +528,11 @@ func (x *machine) compareData(t *rapid.T, c *census) {
 	}
 }
 
-func TestApplyEqualsTheModel(t *testing.T) {
+func TestApplyMatchesModel(t *testing.T) {
 	slowtest.Integration(t)
 	rapid.Check(t, func(t *rapid.T) {
 		x := &machine{m: newModel(), batch: rapid.SampledFrom([]int{1, 3, releaseBatch}).Draw(t, "batch")}
-		x.a, x.b = newGuard(t), newGuard(t)
+		x.a, x.b = newGuardStore(t), newGuardStore(t)
 		t.Repeat(x.actions())
 	})
 }

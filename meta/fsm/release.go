@@ -19,7 +19,7 @@ import (
 
 // releaseData drops one reference to each data ID. If there is more than one batch, it adds them to
 // the backlog instead.
-func (a *applier) release(dataIDs [][]byte) error {
+func (a *applier) releaseData(dataIDs [][]byte) error {
 	if len(dataIDs) <= a.batch {
 		for _, dataID := range dataIDs {
 			if err := a.dropRef(dataID); err != nil {
@@ -29,7 +29,7 @@ func (a *applier) release(dataIDs [][]byte) error {
 		return nil
 	}
 	for batch := range slices.Chunk(dataIDs, a.batch) {
-		if err := a.postpone(&metapb.Release{DataIds: bytes.Join(batch, nil)}); err != nil {
+		if err := a.addToBacklog(&metapb.Release{DataIds: bytes.Join(batch, nil)}); err != nil {
 			return err
 		}
 	}
@@ -37,21 +37,21 @@ func (a *applier) release(dataIDs [][]byte) error {
 }
 
 // addToBacklog appends a Release record to the backlog.
-func (a *applier) postpone(r *metapb.Release) error {
-	if err := save(a.s, releaseKey(a.index, a.releases), r); err != nil {
+func (a *applier) addToBacklog(r *metapb.Release) error {
+	if err := saveRecord(a.s, releaseKey(a.index, a.releases), r); err != nil {
 		return err
 	}
 	a.releases++
-	n, err := backlog(a.s)
+	n, err := loadBacklogLen(a.s)
 	if err != nil {
 		return err
 	}
-	return a.setBacklog(n + 1)
+	return a.setBacklogLen(n + 1)
 }
 
 // loadBacklogLen returns the number of Release records. The count is stored so that commands do not
 // need to open an iterator to check for a backlog.
-func backlog(r Reader) (uint64, error) {
+func loadBacklogLen(r Reader) (uint64, error) {
 	b, err := r.Get([]byte{tableBacklog})
 	if err != nil {
 		return 0, fmt.Errorf("fsm: read backlog: %w", err)
@@ -62,19 +62,19 @@ func backlog(r Reader) (uint64, error) {
 	case sequenceLen:
 		return binary.BigEndian.Uint64(b), nil
 	}
-	return 0, damaged("backlog", nil)
+	return 0, corruptionError("backlog", nil)
 }
 
-func (a *applier) setBacklog(n uint64) error {
+func (a *applier) setBacklogLen(n uint64) error {
 	if n == 0 {
 		return a.s.Delete([]byte{tableBacklog})
 	}
-	return a.s.Set([]byte{tableBacklog}, sequenceValue(n))
+	return a.s.Set([]byte{tableBacklog}, encodeSequence(n))
 }
 
 // processBacklog drops one batch of references from the backlog and reports whether more remain.
-func (a *applier) workOff() (more bool, err error) {
-	n, err := backlog(a.s)
+func (a *applier) processBacklog() (more bool, err error) {
+	n, err := loadBacklogLen(a.s)
 	if err != nil || n == 0 {
 		return false, err
 	}
@@ -98,7 +98,7 @@ func (a *applier) workOff() (more bool, err error) {
 	if err := a.s.Delete(key); err != nil {
 		return false, err
 	}
-	return n > 1, a.setBacklog(n - 1)
+	return n > 1, a.setBacklogLen(n - 1)
 }
 
 func (a *applier) oldestRelease() ([]byte, *metapb.Release, error) {
@@ -106,7 +106,7 @@ func (a *applier) oldestRelease() ([]byte, *metapb.Release, error) {
 	defer it.Close()
 	it.Seek([]byte{tableRelease})
 	if !it.Valid() {
-		return nil, nil, damaged("backlog count is nonzero but there are no release records", nil)
+		return nil, nil, corruptionError("backlog count is nonzero but there are no release records", nil)
 	}
 	b, err := it.Value()
 	if err != nil {
@@ -114,7 +114,7 @@ func (a *applier) oldestRelease() ([]byte, *metapb.Release, error) {
 	}
 	r := &metapb.Release{}
 	if err := proto.Unmarshal(b, r); err != nil {
-		return nil, nil, damaged("release", err)
+		return nil, nil, corruptionError("release", err)
 	}
 	return slices.Clone(it.Key()), r, nil
 }
@@ -130,7 +130,7 @@ func (a *applier) dropParts(upload, kept []byte) (done bool, err error) {
 		if err := a.s.Delete(partKey(upload, p.Number)); err != nil {
 			return false, err
 		}
-		if len(p.DataId) == 0 || bitSet(kept, p.Number) {
+		if len(p.DataId) == 0 || isBitSet(kept, p.Number) {
 			continue
 		}
 		if err := a.dropRef(p.DataId); err != nil {
@@ -140,7 +140,7 @@ func (a *applier) dropParts(upload, kept []byte) (done bool, err error) {
 	return !more, nil
 }
 
-func bitSet(bits []byte, n uint32) bool {
+func isBitSet(bits []byte, n uint32) bool {
 	return int(n/8) < len(bits) && bits[n/8]&(1<<(n%8)) != 0
 }
 

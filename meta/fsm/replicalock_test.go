@@ -10,10 +10,10 @@ import (
 )
 
 // A replicated update can always tighten a lock, but can weaken it only as its Locks mode allows.
-func TestReplicasKeepLocks(t *testing.T) {
+func TestReplicatedUpdatesPreserveLocks(t *testing.T) {
 	const now = 1 << 40
 	lock := func(mode metapb.Retention_Mode, until int64, hold bool) *metapb.Manifest {
-		return &metapb.Manifest{VersionId: named("one"), Retention: &metapb.Retention{Mode: mode, UntilMs: until}, LegalHold: hold}
+		return &metapb.Manifest{VersionId: idFromName("one"), Retention: &metapb.Retention{Mode: mode, UntilMs: until}, LegalHold: hold}
 	}
 	released := lock(metapb.Retention_NONE, 0, false)
 	released.HoldReleased = true
@@ -43,7 +43,7 @@ func TestReplicasKeepLocks(t *testing.T) {
 				return r
 			}
 			apply(&metapb.Command{Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Versioning: metapb.Versioning_ENABLED, Manifest: row.here}}})
-			got := apply(&metapb.Command{Op: &metapb.Command_UpdateVersion{UpdateVersion: &metapb.UpdateVersion{VersionId: named("one"), Replica: true, ChangedMs: now,
+			got := apply(&metapb.Command{Op: &metapb.Command_UpdateVersion{UpdateVersion: &metapb.UpdateVersion{VersionId: idFromName("one"), Replica: true, ChangedMs: now,
 				Tags: proto.String("a=b"), Retention: row.there.Retention, LegalHold: &row.there.LegalHold, HoldReleased: row.there.HoldReleased, Locks: row.locks}}}).Manifest
 			want := row.want.Retention
 			if want.Mode == none {
@@ -56,7 +56,7 @@ func TestReplicasKeepLocks(t *testing.T) {
 	}
 }
 
-func TestTimeOfVersionsIsNoClock(t *testing.T) {
+func TestFutureVersionTimeDoesNotExpireRetention(t *testing.T) {
 	const now, future = 1 << 40, 1 << 42
 	s := NewMapStore()
 	apply := func(index uint64, cmd *metapb.Command) *metapb.Result {
@@ -67,10 +67,10 @@ func TestTimeOfVersionsIsNoClock(t *testing.T) {
 		}
 		return r
 	}
-	apply(1, &metapb.Command{Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: &metapb.Manifest{VersionId: named("one"),
+	apply(1, &metapb.Command{Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: &metapb.Manifest{VersionId: idFromName("one"),
 		Retention: &metapb.Retention{Mode: metapb.Retention_COMPLIANCE, UntilMs: now + 1000}}}}})
 	marker := func(v metapb.Versioning) *metapb.Command {
-		return &metapb.Command{Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{MarkerId: named("two"), Versioning: v, ModifiedMs: future}}}
+		return &metapb.Command{Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{MarkerId: idFromName("two"), Versioning: v, ModifiedMs: future}}}
 	}
 	if r := apply(2, marker(metapb.Versioning_SUSPENDED)); kind.Kind(r.Kind) != kind.AccessDenied {
 		t.Errorf("marker replacing a locked version: %v", r)

@@ -19,13 +19,13 @@ const (
 )
 
 // maxStatusUpdates is the maximum number of versions in one NoteReplicated command.
-const maxNoted = 1000
+const maxStatusUpdates = 1000
 
 // noteReplicated stores the replication status of a batch of versions. One command per version
 // would cost more than the replication itself.
 func (a *applier) noteReplicated(c *metapb.NoteReplicated) (*metapb.Result, error) {
-	if len(c.Noted) > maxNoted || proto.Size(c) > maxPostedBytes {
-		return nil, refuse(kind.InvalidArgument, "replication: more than %d versions or %d bytes in one command", maxNoted, maxPostedBytes)
+	if len(c.Noted) > maxStatusUpdates || proto.Size(c) > maxPostedBytes {
+		return nil, reject(kind.InvalidArgument, "replication: more than %d versions or %d bytes in one command", maxStatusUpdates, maxPostedBytes)
 	}
 	for _, n := range c.Noted {
 		if err := checkKey(n.GetKey()); err != nil {
@@ -33,21 +33,21 @@ func (a *applier) noteReplicated(c *metapb.NoteReplicated) (*metapb.Result, erro
 		}
 		if n.Update == nil || !proto.Equal(n.Update, &metapb.UpdateVersion{VersionId: n.Update.VersionId, NullVersion: n.Update.NullVersion,
 			Replication: n.Update.Replication, Store: n.Update.Store, Stores: n.Update.Stores, ReplicationError: n.Update.ReplicationError}) {
-			return nil, refuse(kind.InvalidArgument, "replication: an update may only change the replication status")
+			return nil, reject(kind.InvalidArgument, "replication: an update may only change the replication status")
 		}
 		if err := checkUpdate(n.Update); err != nil {
 			return nil, err
 		}
 	}
 	for i, n := range c.Noted {
-		if a.written > maxLifted {
+		if a.manifestBytes > maxRewriteBytes {
 			return &metapb.Result{Done: uint32(i)}, nil
 		}
 		a.current = currentKey(a.cmd.Bucket, n.Key)
 		a.object = a.current[1:]
 		_, err := a.updateVersion(n.Update)
 		// ignore rejections, for example of deleted versions
-		if refused := new(refusal); err != nil && !errors.As(err, &refused) {
+		if refused := new(rejection); err != nil && !errors.As(err, &refused) {
 			return nil, err
 		}
 	}
@@ -56,7 +56,7 @@ func (a *applier) noteReplicated(c *metapb.NoteReplicated) (*metapb.Result, erro
 
 // setReplicationStatus records a replication outcome in m. With several targets, the status becomes
 // completed once all of them have the version, and failed as soon as one of them fails.
-func replicated(m *metapb.Manifest, c *metapb.UpdateVersion) {
+func setReplicationStatus(m *metapb.Manifest, c *metapb.UpdateVersion) {
 	done := *c.Replication == replicationCompleted
 	if c.Store != "" {
 		m.Stores = slices.DeleteFunc(m.Stores, func(s string) bool { return s == c.Store || !slices.Contains(c.Stores, s) })

@@ -8,7 +8,7 @@ import (
 )
 
 // The status is COMPLETED once all targets have the version, and FAILED while any target fails.
-func TestReplicationIsCompletedWhenAllStoresHaveIt(t *testing.T) {
+func TestReplicationStatusWithMultipleTargets(t *testing.T) {
 	both, one := []string{"a", "b"}, []string{"a"}
 	m := &metapb.Manifest{Replication: "PENDING"}
 	for n, step := range []struct {
@@ -24,7 +24,7 @@ func TestReplicationIsCompletedWhenAllStoresHaveIt(t *testing.T) {
 		{"a", "FAILED", both, "FAILED"},
 		{"a", "COMPLETED", one, "COMPLETED"}, // the rule for b was deleted
 	} {
-		replicated(m, &metapb.UpdateVersion{Replication: &step.status, Store: step.store, Stores: step.stores})
+		setReplicationStatus(m, &metapb.UpdateVersion{Replication: &step.status, Store: step.store, Stores: step.stores})
 		if m.Replication != step.want {
 			t.Errorf("step %d: the status is %s, want %s", n, m.Replication, step.want)
 		}
@@ -35,7 +35,7 @@ func TestReplicationIsCompletedWhenAllStoresHaveIt(t *testing.T) {
 }
 
 // Updates that do not fit are left for the next command, and deleted versions are skipped.
-func TestManyStatusesFitIntoTransactions(t *testing.T) {
+func TestStatusUpdatesAreSplitAcrossTransactions(t *testing.T) {
 	s, index := &meteredStore{MapStore: NewMapStore()}, uint64(0)
 	apply := func(cmd *metapb.Command) *metapb.Result {
 		index++

@@ -16,9 +16,9 @@ import (
 // scanTable calls visit for each record with the given prefix and a key greater than after, in key
 // order, until visit has accepted limit records. It then continues with fits set to false, to
 // report whether another record would be accepted. Keys are passed without the table byte.
-func scan(r Reader, table byte, prefix, after []byte, limit uint32, visit func(key, value []byte, room bool) (took bool, err error)) (more bool, err error) {
+func scanTable(r Reader, table byte, prefix, after []byte, limit uint32, visit func(key, value []byte, fits bool) (took bool, err error)) (more bool, err error) {
 	if limit == 0 {
-		limit = defaultScan
+		limit = defaultScanLimit
 	}
 	limit = min(limit, maxPage)
 	from := tableKey(table, prefix)
@@ -54,7 +54,7 @@ func scan(r Reader, table byte, prefix, after []byte, limit uint32, visit func(k
 // SinceMs is the time when it became garbage.
 func getData(r Reader, q *metapb.GetData) (*metapb.Answer, error) {
 	if len(q.DataIds) > maxIDs {
-		return nil, refuse(kind.InvalidArgument, "more than %d data IDs in one query", maxIDs)
+		return nil, reject(kind.InvalidArgument, "more than %d data IDs in one query", maxIDs)
 	}
 	a := &metapb.Answer{}
 	for _, dataID := range q.DataIds {
@@ -65,7 +65,7 @@ func getData(r Reader, q *metapb.GetData) (*metapb.Answer, error) {
 		}
 		if d.Placement == nil {
 			g := &metapb.Garbage{}
-			if _, err := load(r, garbageKey(dataID), "garbage", g); err != nil {
+			if _, err := loadRecord(r, garbageKey(dataID), "garbage", g); err != nil {
 				return nil, err
 			}
 			d.Placement, d.SinceMs = g.Placement, g.SinceMs
@@ -76,7 +76,7 @@ func getData(r Reader, q *metapb.GetData) (*metapb.Answer, error) {
 }
 
 // errScanLimit stops a scan that has examined the maximum number of records for its query.
-var errLooked = errors.New("fsm: scan limit reached")
+var errScanLimit = errors.New("fsm: scan limit reached")
 
 // scanData lists data records, optionally only those with a shard on a given drive or with a
 // missing shard. The filters examine every record, so unless q.Look is set, the cost depends on the
@@ -84,17 +84,17 @@ var errLooked = errors.New("fsm: scan limit reached")
 func scanData(r Reader, q *metapb.ScanData) (*metapb.Answer, error) {
 	a := &metapb.Answer{}
 	var err error
-	var looked uint32
+	var examined uint32
 	var last []byte
-	a.Truncated, err = scan(r, tableData, nil, q.After, q.Limit, func(key, value []byte, room bool) (bool, error) {
+	a.Truncated, err = scanTable(r, tableData, nil, q.After, q.Limit, func(key, value []byte, fits bool) (bool, error) {
 		if len(key) != id.Size {
-			return false, damaged("invalid data record key", nil)
+			return false, corruptionError("invalid data record key", nil)
 		}
 		if q.Look > 0 {
-			if looked == q.Look {
-				return false, errLooked
+			if examined == q.Look {
+				return false, errScanLimit
 			}
-			looked, last = looked+1, append(last[:0], key...)
+			examined, last = examined+1, append(last[:0], key...)
 		}
 		// Avoid decoding records that do not contain the drive ID at all.
 		if len(q.OnDrive) > 0 && !bytes.Contains(value, q.OnDrive) {
@@ -102,20 +102,20 @@ func scanData(r Reader, q *metapb.ScanData) (*metapb.Answer, error) {
 		}
 		p := &metapb.Placement{}
 		if err := proto.Unmarshal(value, p); err != nil {
-			return false, damaged("data record", err)
+			return false, corruptionError("data record", err)
 		}
 		if len(q.OnDrive) > 0 && !slices.ContainsFunc(p.Drives, func(d []byte) bool { return bytes.Equal(d, q.OnDrive) }) {
 			return false, nil
 		}
-		if q.AnyMissing && !slices.ContainsFunc(p.Drives, noDrive) {
+		if q.AnyMissing && !slices.ContainsFunc(p.Drives, isZeroDrive) {
 			return false, nil
 		}
-		if room {
+		if fits {
 			a.Data = append(a.Data, &metapb.DataRecord{DataId: bytes.Clone(key), Placement: p})
 		}
 		return true, nil
 	})
-	if errors.Is(err, errLooked) {
+	if errors.Is(err, errScanLimit) {
 		a.Truncated, a.LookedTo, err = true, last, nil
 	}
 	return a, err
@@ -125,13 +125,13 @@ func scanData(r Reader, q *metapb.ScanData) (*metapb.Answer, error) {
 func scanGarbage(r Reader, q *metapb.ScanGarbage) (*metapb.Answer, error) {
 	a := &metapb.Answer{}
 	var err error
-	a.Truncated, err = scan(r, tableGarbage, nil, q.After, q.Limit, func(key, value []byte, room bool) (bool, error) {
-		if !room {
+	a.Truncated, err = scanTable(r, tableGarbage, nil, q.After, q.Limit, func(key, value []byte, fits bool) (bool, error) {
+		if !fits {
 			return true, nil
 		}
 		g := &metapb.Garbage{}
 		if err := proto.Unmarshal(value, g); err != nil || len(key) != id.Size {
-			return false, damaged("garbage", err)
+			return false, corruptionError("garbage", err)
 		}
 		a.Data = append(a.Data, &metapb.DataRecord{DataId: bytes.Clone(key), Placement: g.Placement, SinceMs: g.SinceMs})
 		return true, nil
@@ -143,12 +143,12 @@ func scanGarbage(r Reader, q *metapb.ScanGarbage) (*metapb.Answer, error) {
 func scanRepair(r Reader, q *metapb.ScanRepair) (*metapb.Answer, error) {
 	a := &metapb.Answer{}
 	var err error
-	a.Truncated, err = scan(r, tableRepair, nil, q.After, q.Limit, func(key, value []byte, room bool) (bool, error) {
+	a.Truncated, err = scanTable(r, tableRepair, nil, q.After, q.Limit, func(key, value []byte, fits bool) (bool, error) {
 		if len(key) != id.Size {
-			return false, damaged("invalid repair queue key", nil)
+			return false, corruptionError("invalid repair queue key", nil)
 		}
 		mark, err := parseMark(value, "repair queue")
-		if room {
+		if fits {
 			a.Data = append(a.Data, &metapb.DataRecord{DataId: bytes.Clone(key), Mark: mark})
 		}
 		return true, err
@@ -161,7 +161,7 @@ func scanRepair(r Reader, q *metapb.ScanRepair) (*metapb.Answer, error) {
 			return nil, err
 		}
 		if d.Placement == nil {
-			return nil, damaged(fmt.Sprintf("data record %x is missing but queued for repair", d.DataId), nil)
+			return nil, corruptionError(fmt.Sprintf("data record %x is missing but queued for repair", d.DataId), nil)
 		}
 	}
 	return a, nil
@@ -170,13 +170,13 @@ func scanRepair(r Reader, q *metapb.ScanRepair) (*metapb.Answer, error) {
 func listBuckets(r Reader, q *metapb.ListBuckets) (*metapb.Answer, error) {
 	a := &metapb.Answer{}
 	var err error
-	a.Truncated, err = scan(r, tableBucket, []byte(q.Prefix), []byte(q.After), q.Limit, func(_, value []byte, room bool) (bool, error) {
-		if !room {
+	a.Truncated, err = scanTable(r, tableBucket, []byte(q.Prefix), []byte(q.After), q.Limit, func(_, value []byte, fits bool) (bool, error) {
+		if !fits {
 			return true, nil
 		}
 		b := &metapb.Bucket{}
 		if err := proto.Unmarshal(value, b); err != nil {
-			return false, damaged("bucket", err)
+			return false, corruptionError("bucket", err)
 		}
 		b.Documents = nil // omitted so that a page fits in one message
 		a.Buckets = append(a.Buckets, b)

@@ -39,7 +39,7 @@ func TestScripts(t *testing.T) {
 			if strings.HasPrefix(filepath.Base(file), "system") {
 				group = 0
 			}
-			r := &script{s: newGuard(t), group: group}
+			r := &script{s: newGuardStore(t), group: group}
 			got := r.runFile(string(text))
 			if *rewrite {
 				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
@@ -88,21 +88,21 @@ func (r *script) runFile(text string) string {
 		}
 		out.WriteString("----\n")
 		for _, l := range block {
-			out.WriteString(r.line(l))
+			out.WriteString(r.runLine(l))
 		}
 	}
 	return out.String()
 }
 
 // scriptArgs holds the positional arguments and name=value options of a script line.
-type words struct {
+type scriptArgs struct {
 	args []string
 	opts map[string]string
 }
 
-func parseWords(line string) (string, words) {
+func parseScriptLine(line string) (string, scriptArgs) {
 	f := strings.Fields(line)
-	w := words{opts: map[string]string{}}
+	w := scriptArgs{opts: map[string]string{}}
 	for _, s := range f[1:] {
 		if name, value, ok := strings.Cut(s, "="); ok {
 			w.opts[name] = value
@@ -113,50 +113,50 @@ func parseWords(line string) (string, words) {
 	return f[0], w
 }
 
-func (w words) arg(i int) string {
+func (w scriptArgs) arg(i int) string {
 	if i < len(w.args) {
 		return strings.NewReplacer("~", "\x00", "_", " ").Replace(w.args[i])
 	}
 	return ""
 }
 
-func (w words) opt(name string) string {
+func (w scriptArgs) opt(name string) string {
 	return strings.NewReplacer("~", "\x00", "_", " ").Replace(w.opts[name])
 }
 
-func (w words) has(flag string) bool { return slices.Contains(w.args, flag) }
+func (w scriptArgs) has(flag string) bool { return slices.Contains(w.args, flag) }
 
-func (w words) num(name string) int64 {
+func (w scriptArgs) num(name string) int64 {
 	n, _ := strconv.ParseInt(w.opts[name], 10, 64)
 	return n
 }
 
-func named(name string) []byte {
+func idFromName(name string) []byte {
 	if name == "" || name == "-" {
 		return nil
 	}
 	return append([]byte(name), make([]byte, 16-len(name))...)
 }
 
-func dataNamed(group uint32, name string) []byte {
-	return append(binary.BigEndian.AppendUint32(nil, group), named(name)[:12]...)
+func dataIDFromName(group uint32, name string) []byte {
+	return append(binary.BigEndian.AppendUint32(nil, group), idFromName(name)[:12]...)
 }
 
-func dataNames(group uint32, list []string) (ids [][]byte) {
+func dataIDsFromNames(group uint32, list []string) (ids [][]byte) {
 	for _, n := range list {
-		ids = append(ids, dataNamed(group, n))
+		ids = append(ids, dataIDFromName(group, n))
 	}
 	return ids
 }
 
-func nameOf(b []byte) string {
+func nameFromID(b []byte) string {
 	if len(b) == 16 && b[0] == 0 && b[1] == 0 {
 		b = b[4:]
 	}
 	return cmp.Or(string(bytes.TrimRight(b, "\x00")), "-")
 }
 
-func (w words) mode() metapb.Versioning {
+func (w scriptArgs) mode() metapb.Versioning {
 	switch w.opts["mode"] {
 	case "enabled":
 		return metapb.Versioning_ENABLED
@@ -167,7 +167,7 @@ func (w words) mode() metapb.Versioning {
 }
 
 // retention parses the option lock=mode:seconds. It returns nil if the option is absent.
-func (w words) retention() *metapb.Retention {
+func (w scriptArgs) retention() *metapb.Retention {
 	mode, until, ok := strings.Cut(w.opts["lock"], ":")
 	if !ok {
 		return nil
@@ -180,21 +180,21 @@ func (w words) retention() *metapb.Retention {
 	return r
 }
 
-func (w words) condition() *metapb.Condition {
-	return &metapb.Condition{IfMatch: w.opt("if-match"), IfNoneMatch: w.opt("if-none-match"), IfVersion: named(w.opt("if-version")),
+func (w scriptArgs) condition() *metapb.Condition {
+	return &metapb.Condition{IfMatch: w.opt("if-match"), IfNoneMatch: w.opt("if-none-match"), IfVersion: idFromName(w.opt("if-version")),
 		IfModifiedMs: w.num("if-modified"), IfSize: w.num("if-size")}
 }
 
 // parsePart parses the option data=name:size[:drives] or inline=text. Each drive is a letter, or -
 // for a missing shard.
-func (r *script) part(number uint32, w words) *metapb.Part {
-	p := &metapb.Part{Number: number, Etag: w.opt("etag"), StreamId: named(w.opt("stream")), ModifiedMs: int64(r.index+1) * 1000}
+func (r *script) parsePart(number uint32, w scriptArgs) *metapb.Part {
+	p := &metapb.Part{Number: number, Etag: w.opt("etag"), StreamId: idFromName(w.opt("stream")), ModifiedMs: int64(r.index+1) * 1000}
 	if text, ok := w.opts["inline"]; ok {
 		p.Inline, p.Size = []byte(text), uint64(len(text))
 		return p
 	}
 	f := strings.Split(w.opts["data"], ":")
-	p.DataId = dataNamed(r.group, f[0])
+	p.DataId = dataIDFromName(r.group, f[0])
 	if w.has("foreign") {
 		p.DataId[3]++
 	}
@@ -209,7 +209,7 @@ func (r *script) part(number uint32, w words) *metapb.Part {
 	}
 	p.Placement = &metapb.Placement{Layout: &metapb.Layout{K: 2, M: 1, BlockLen: 64, Length: uint64(size)}}
 	for _, d := range drives {
-		p.Placement.Drives = append(p.Placement.Drives, named(string(d)))
+		p.Placement.Drives = append(p.Placement.Drives, idFromName(string(d)))
 	}
 	if len(p.StreamId) == 0 {
 		p.StreamId = p.DataId
@@ -217,21 +217,21 @@ func (r *script) part(number uint32, w words) *metapb.Part {
 	return p
 }
 
-func (r *script) line(line string) string {
-	name, w := parseWords(line)
-	if cmd := r.command(name, w); cmd != nil {
+func (r *script) runLine(line string) string {
+	name, w := parseScriptLine(line)
+	if cmd := r.parseCommand(name, w); cmd != nil {
 		r.index++
 		cmd.NowMs = int64(r.index) * 1000
 		if cmd.Bucket == nil && r.group > 0 {
-			cmd.Bucket = named(cmp.Or(w.opt("bucket"), "bucket"))
+			cmd.Bucket = idFromName(cmp.Or(w.opt("bucket"), "bucket"))
 		}
 		batch := releaseBatch
 		if w.num("batch") > 0 {
 			batch = int(w.num("batch"))
 		}
-		a := applier{s: r.s, group: r.group, index: r.index, cmd: cmd, batch: batch, record: maxPartBytes}
+		a := applier{s: r.s, group: r.group, index: r.index, cmd: cmd, batch: batch, maxRecordBytes: maxPartBytes}
 		if n := w.num("record"); n > 0 {
-			a.record = int(n)
+			a.maxRecordBytes = int(n)
 		}
 		r.s.writes = 0
 		res, err := a.apply()
@@ -246,12 +246,12 @@ func (r *script) line(line string) string {
 	if name == "dump" {
 		return r.dump(w.arg(0))
 	}
-	q := r.query(name, w)
+	q := r.parseQuery(name, w)
 	if q == nil {
 		return "no such command: " + name + "\n"
 	}
 	if r.group > 0 {
-		q.Bucket = named(cmp.Or(w.opt("bucket"), "bucket"))
+		q.Bucket = idFromName(cmp.Or(w.opt("bucket"), "bucket"))
 	}
 	a, err := Answer(r.s, r.group, q)
 	if err != nil {
@@ -260,29 +260,29 @@ func (r *script) line(line string) string {
 	return describeAnswer(a)
 }
 
-func (r *script) command(name string, w words) *metapb.Command {
+func (r *script) parseCommand(name string, w scriptArgs) *metapb.Command {
 	cmd := &metapb.Command{Key: w.arg(0)}
 	switch name {
 	case "put":
-		m := &metapb.Manifest{VersionId: named(w.arg(1)), Etag: cmp.Or(w.opt("etag"), "e-"+w.arg(1)), ModifiedMs: w.num("modified")}
+		m := &metapb.Manifest{VersionId: idFromName(w.arg(1)), Etag: cmp.Or(w.opt("etag"), "e-"+w.arg(1)), ModifiedMs: w.num("modified")}
 		if w.opts["inline"] != "" || w.opts["data"] != "" {
-			m.Parts = []*metapb.Part{r.part(1, w)}
+			m.Parts = []*metapb.Part{r.parsePart(1, w)}
 			m.Size = m.Parts[0].Size
 		}
 		if w.has("sealed") {
 			m.Envelope = &metapb.Envelope{Version: 1}
 		}
 		m.Retention, m.LegalHold, m.Owner, m.Tags = w.retention(), w.has("hold"), w.opt("owner"), w.opt("tags")
-		cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: w.condition(), Versioning: w.mode(), ShareFrom: named(w.opt("share"))}}
+		cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: w.condition(), Versioning: w.mode(), ShareFrom: idFromName(w.opt("share"))}}
 	case "delete":
-		d := &metapb.DeleteVersion{VersionId: named(w.opt("version")), NullVersion: w.has("null"),
-			MarkerId: named(w.opt("marker")), Condition: w.condition(), Versioning: w.mode(), BypassGovernance: w.has("bypass"), Owner: w.opt("owner"), IfNoncurrent: w.has("if-noncurrent")}
+		d := &metapb.DeleteVersion{VersionId: idFromName(w.opt("version")), NullVersion: w.has("null"),
+			MarkerId: idFromName(w.opt("marker")), Condition: w.condition(), Versioning: w.mode(), BypassGovernance: w.has("bypass"), Owner: w.opt("owner"), IfNoncurrent: w.has("if-noncurrent")}
 		if _, ok := w.opts["if-tags"]; ok {
 			d.IfTags = proto.String(w.opt("if-tags"))
 		}
 		cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: d}
 	case "update":
-		u := &metapb.UpdateVersion{VersionId: named(w.opt("version")), NullVersion: w.has("null"), Retention: w.retention(), BypassGovernance: w.has("bypass")}
+		u := &metapb.UpdateVersion{VersionId: idFromName(w.opt("version")), NullVersion: w.has("null"), Retention: w.retention(), BypassGovernance: w.has("bypass")}
 		if w.has("hold") || w.has("free") {
 			u.LegalHold = proto.Bool(w.has("hold"))
 		}
@@ -294,25 +294,25 @@ func (r *script) command(name string, w words) *metapb.Command {
 		}
 		cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: u}
 	case "create":
-		cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: &metapb.Upload{UploadId: named(w.arg(1)), VersionId: named(w.opt("version")), InitiatedMs: 7}}}
+		cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: &metapb.Upload{UploadId: idFromName(w.arg(1)), VersionId: idFromName(w.opt("version")), InitiatedMs: 7}}}
 	case "part":
 		n, _ := strconv.Atoi(w.arg(2))
-		cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: named(w.arg(1)), Part: r.part(uint32(n), w)}}
+		cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: idFromName(w.arg(1)), Part: r.parsePart(uint32(n), w)}}
 	case "complete":
-		c := &metapb.CompleteUpload{UploadId: named(w.arg(1)), VersionId: named(w.opt("version")), Etag: "whole", Condition: w.condition(), Versioning: w.mode(),
+		c := &metapb.CompleteUpload{UploadId: idFromName(w.arg(1)), VersionId: idFromName(w.opt("version")), Etag: "whole", Condition: w.condition(), Versioning: w.mode(),
 			MinPartSize: uint64(w.num("min")), ExpectSize: w.num("expect")}
 		for _, a := range w.args[2:] {
 			f := strings.Split(a, ":")
 			n, _ := strconv.Atoi(f[0])
 			p := &metapb.CompletePart{Number: uint32(n), Etag: f[1]}
 			if len(f) > 2 {
-				p.StreamId = named(f[2])
+				p.StreamId = idFromName(f[2])
 			}
 			c.Parts = append(c.Parts, p)
 		}
 		cmd.Op = &metapb.Command_CompleteUpload{CompleteUpload: c}
 	case "abort":
-		cmd.Op = &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: named(w.arg(1))}}
+		cmd.Op = &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: idFromName(w.arg(1))}}
 	case "close":
 		cmd.Op = &metapb.Command_CloseBucket{CloseBucket: &metapb.CloseBucket{KeepUploads: w.has("keep"), Turn: uint64(w.num("turn"))}}
 	case "open":
@@ -322,29 +322,29 @@ func (r *script) command(name string, w words) *metapb.Command {
 		cmd.Op = &metapb.Command_GrantQuota{GrantQuota: &metapb.GrantQuota{QuotaRevision: uint64(w.num("revision")), Unlimited: w.has("unlimited"), Start: w.has("start"),
 			AddBytes: uint64(w.num("add")), TakeBytes: uint64(w.num("take"))}}
 	case "swap":
-		s := &metapb.SwapDrives{DataId: dataNamed(r.group, w.arg(0))}
+		s := &metapb.SwapDrives{DataId: dataIDFromName(r.group, w.arg(0))}
 		for _, a := range w.args[1:] { // index:from:to
 			f := strings.Split(a, ":")
 			n, _ := strconv.Atoi(f[0])
-			s.Swaps = append(s.Swaps, &metapb.Swap{Index: uint32(n), From: named(f[1]), To: named(f[2])})
+			s.Swaps = append(s.Swaps, &metapb.Swap{Index: uint32(n), From: idFromName(f[1]), To: idFromName(f[2])})
 		}
 		cmd.Op = &metapb.Command_SwapDrives{SwapDrives: s}
 	case "ack":
-		cmd.Op = &metapb.Command_AckGarbage{AckGarbage: &metapb.AckGarbage{DataIds: dataNames(r.group, w.args)}}
+		cmd.Op = &metapb.Command_AckGarbage{AckGarbage: &metapb.AckGarbage{DataIds: dataIDsFromNames(r.group, w.args)}}
 	case "ack-repair":
-		c := &metapb.AckRepair{DataIds: dataNames(r.group, w.args)}
+		c := &metapb.AckRepair{DataIds: dataIDsFromNames(r.group, w.args)}
 		for mark := range strings.FieldsFuncSeq(w.opt("marks"), func(r rune) bool { return r == ',' }) {
 			n, _ := strconv.ParseUint(mark, 10, 64)
 			c.Marks = append(c.Marks, n)
 		}
 		cmd.Op = &metapb.Command_AckRepair{AckRepair: c}
 	case "queue":
-		cmd.Op = &metapb.Command_QueueRepair{QueueRepair: &metapb.QueueRepair{DataIds: dataNames(r.group, w.args), Numbered: w.opt("as") == "numbered"}}
+		cmd.Op = &metapb.Command_QueueRepair{QueueRepair: &metapb.QueueRepair{DataIds: dataIDsFromNames(r.group, w.args), Numbered: w.opt("as") == "numbered"}}
 	case "make-bucket":
 		cmd.Op = &metapb.Command_CreateBucket{CreateBucket: &metapb.CreateBucket{MaxBuckets: uint32(w.num("max")),
-			Bucket: &metapb.Bucket{Name: w.arg(0), Id: named(w.opt("id")), Owner: w.opt("owner"), ObjectLock: w.has("lock")}}}
+			Bucket: &metapb.Bucket{Name: w.arg(0), Id: idFromName(w.opt("id")), Owner: w.opt("owner"), ObjectLock: w.has("lock")}}}
 	case "update-bucket":
-		u := &metapb.UpdateBucket{Name: w.arg(0), Id: named(w.opt("id")), IfRevision: uint64(w.num("if-revision")), Documents: map[string][]byte{}}
+		u := &metapb.UpdateBucket{Name: w.arg(0), Id: idFromName(w.opt("id")), IfRevision: uint64(w.num("if-revision")), Documents: map[string][]byte{}}
 		for name, value := range w.opts {
 			if doc, ok := strings.CutPrefix(name, "doc-"); ok {
 				u.Documents[doc] = []byte(value)
@@ -368,18 +368,18 @@ func (r *script) command(name string, w words) *metapb.Command {
 		cmd = &metapb.Command{Op: &metapb.Command_PutDocuments{PutDocuments: p}}
 	case "mark-bucket":
 		cmd.Op = &metapb.Command_MarkBucket{MarkBucket: &metapb.MarkBucket{Name: w.arg(0), State: metapb.Bucket_State(metapb.Bucket_State_value[w.arg(1)]),
-			Id: named(w.opt("id")), Turn: uint64(w.num("turn"))}}
+			Id: idFromName(w.opt("id")), Turn: uint64(w.num("turn"))}}
 	case "delete-bucket":
-		cmd.Op = &metapb.Command_DeleteBucket{DeleteBucket: &metapb.DeleteBucket{Name: w.arg(0), Id: named(w.opt("id"))}}
+		cmd.Op = &metapb.Command_DeleteBucket{DeleteBucket: &metapb.DeleteBucket{Name: w.arg(0), Id: idFromName(w.opt("id"))}}
 	case "drive":
-		p := &metapb.PutDrive{StateOnly: w.has("state-only"), IfAbsent: w.has("if-absent"), Drive: &metapb.Drive{Id: named(w.arg(0)), Path: w.opt("path"), Node: named(w.opt("node")),
+		p := &metapb.PutDrive{StateOnly: w.has("state-only"), IfAbsent: w.has("if-absent"), Drive: &metapb.Drive{Id: idFromName(w.arg(0)), Path: w.opt("path"), Node: idFromName(w.opt("node")),
 			Zone: w.opt("zone"), CapacityBytes: uint64(w.num("capacity")), Removed: w.has("removed"), State: metapb.Drive_State(metapb.Drive_State_value[w.opt("state")])}}
 		for _, s := range strings.FieldsFunc(w.opt("if"), func(r rune) bool { return r == ',' }) {
 			p.IfState = append(p.IfState, metapb.Drive_State(metapb.Drive_State_value[s]))
 		}
 		cmd.Op = &metapb.Command_PutDrive{PutDrive: p}
 	case "node":
-		p := &metapb.PutNode{StateOnly: w.has("state-only"), IfAbsent: w.has("if-absent"), Forget: w.has("forget"), Node: &metapb.Node{Id: named(w.arg(0)), Name: w.opt("name"), Zone: w.opt("zone"),
+		p := &metapb.PutNode{StateOnly: w.has("state-only"), IfAbsent: w.has("if-absent"), Forget: w.has("forget"), Node: &metapb.Node{Id: idFromName(w.arg(0)), Name: w.opt("name"), Zone: w.opt("zone"),
 			PeerAddress: w.opt("peer"), S3Address: w.opt("s3"), Storage: w.has("storage"), Removed: w.has("removed"), State: metapb.Node_State(metapb.Node_State_value[w.opt("state")])}}
 		for _, s := range strings.FieldsFunc(w.opt("if"), func(r rune) bool { return r == ',' }) {
 			p.IfState = append(p.IfState, metapb.Node_State(metapb.Node_State_value[s]))
@@ -389,7 +389,7 @@ func (r *script) command(name string, w words) *metapb.Command {
 		cmd.Op = &metapb.Command_PutSettings{PutSettings: &metapb.PutSettings{IfVersion: uint64(w.num("if-version")),
 			Settings: &metapb.Settings{RebalancePaused: w.has("paused"), RebalanceBytesPerSecond: uint64(w.num("rate")), RepairAfterMs: w.num("after")}}}
 	case "cluster":
-		cmd.Op = &metapb.Command_InitCluster{InitCluster: &metapb.InitCluster{Cluster: &metapb.Cluster{Id: named(w.arg(0)), Groups: uint32(w.num("groups"))}}}
+		cmd.Op = &metapb.Command_InitCluster{InitCluster: &metapb.InitCluster{Cluster: &metapb.Cluster{Id: idFromName(w.arg(0)), Groups: uint32(w.num("groups"))}}}
 	default:
 		return r.eventCommand(name, w)
 	}
@@ -397,12 +397,12 @@ func (r *script) command(name string, w words) *metapb.Command {
 	return cmd
 }
 
-func (r *script) query(name string, w words) *metapb.Query {
+func (r *script) parseQuery(name string, w scriptArgs) *metapb.Query {
 	q := &metapb.Query{Key: w.arg(0)}
 	limit := uint32(w.num("limit"))
 	switch name {
 	case "get":
-		q.Op = &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{VersionId: named(w.opt("version")), NullVersion: w.has("null"), WithoutParts: w.has("brief"),
+		q.Op = &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{VersionId: idFromName(w.opt("version")), NullVersion: w.has("null"), WithoutParts: w.has("brief"),
 			PlaceFrom: uint64(w.num("from")), PlaceTo: uint64(w.num("to"))}}
 	case "list":
 		q.Op = &metapb.Query_ListObjects{ListObjects: &metapb.ListObjects{Prefix: w.opt("prefix"), Delimiter: w.opt("delimiter"), After: w.opt("after"), AfterPrefix: w.has("after-prefix"), Limit: limit}}
@@ -415,9 +415,9 @@ func (r *script) query(name string, w words) *metapb.Query {
 	case "list-documents":
 		q.Op = &metapb.Query_ListDocuments{ListDocuments: &metapb.ListDocuments{Collection: w.arg(0), After: w.opt("after"), Limit: limit, KnownRevision: uint64(w.num("known"))}}
 	case "uploads":
-		q.Op = &metapb.Query_ListUploads{ListUploads: &metapb.ListUploads{Prefix: w.opt("prefix"), Delimiter: w.opt("delimiter"), KeyAfter: w.opt("after"), UploadAfter: named(w.opt("upload")), AfterPrefix: w.has("after-prefix"), Limit: limit}}
+		q.Op = &metapb.Query_ListUploads{ListUploads: &metapb.ListUploads{Prefix: w.opt("prefix"), Delimiter: w.opt("delimiter"), KeyAfter: w.opt("after"), UploadAfter: idFromName(w.opt("upload")), AfterPrefix: w.has("after-prefix"), Limit: limit}}
 	case "upload":
-		g := &metapb.GetUpload{UploadId: named(w.arg(1)), WithParts: w.has("parts")}
+		g := &metapb.GetUpload{UploadId: idFromName(w.arg(1)), WithParts: w.has("parts")}
 		for _, a := range w.args[2:] {
 			if n, err := strconv.Atoi(a); err == nil {
 				g.PartNumbers = append(g.PartNumbers, uint32(n))
@@ -425,13 +425,13 @@ func (r *script) query(name string, w words) *metapb.Query {
 		}
 		q.Op = &metapb.Query_GetUpload{GetUpload: g}
 	case "parts":
-		q.Op = &metapb.Query_ListParts{ListParts: &metapb.ListParts{UploadId: named(w.arg(1)), After: uint32(w.num("after")), Limit: limit}}
+		q.Op = &metapb.Query_ListParts{ListParts: &metapb.ListParts{UploadId: idFromName(w.arg(1)), After: uint32(w.num("after")), Limit: limit}}
 	case "data":
-		q.Op = &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: dataNames(r.group, w.args)}}
+		q.Op = &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: dataIDsFromNames(r.group, w.args)}}
 	case "scan":
-		s := &metapb.ScanData{Limit: limit, OnDrive: named(w.opt("drive")), AnyMissing: w.has("missing")}
+		s := &metapb.ScanData{Limit: limit, OnDrive: idFromName(w.opt("drive")), AnyMissing: w.has("missing")}
 		if w.opts["after"] != "" {
-			s.After = dataNamed(r.group, w.opts["after"])
+			s.After = dataIDFromName(r.group, w.opts["after"])
 		}
 		q.Op = &metapb.Query_ScanData{ScanData: s}
 	case "garbage":

@@ -15,10 +15,10 @@ func (a *applier) updateBucket(c *metapb.UpdateBucket) (*metapb.Result, error) {
 		return nil, err
 	}
 	if b == nil || b.State != metapb.Bucket_ACTIVE || len(c.Id) == id.Size && string(c.Id) != string(b.Id) {
-		return nil, refuse(kind.NoSuchBucket, "The specified bucket does not exist")
+		return nil, reject(kind.NoSuchBucket, "The specified bucket does not exist")
 	}
 	if c.IfRevision != 0 && c.IfRevision != b.Revision {
-		return nil, refuse(kind.Conflict, "the bucket's settings have changed")
+		return nil, reject(kind.Conflict, "the bucket's settings have changed")
 	}
 	lock := b.ObjectLock || c.GetObjectLock()
 	versioning := b.Versioning
@@ -27,11 +27,11 @@ func (a *applier) updateBucket(c *metapb.UpdateBucket) (*metapb.Result, error) {
 	}
 	switch {
 	case versioning < b.Versioning && versioning == metapb.Versioning_UNVERSIONED || versioning < 0 || versioning > metapb.Versioning_SUSPENDED:
-		return nil, refuse(kind.InvalidArgument, "versioning can be suspended but not disabled")
+		return nil, reject(kind.InvalidArgument, "versioning can be suspended but not disabled")
 	case lock && versioning != metapb.Versioning_ENABLED && b.ObjectLock:
-		return nil, refuse(kind.InvalidBucketState, "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.")
+		return nil, reject(kind.InvalidBucketState, "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.")
 	case lock && versioning != metapb.Versioning_ENABLED:
-		return nil, refuse(kind.InvalidBucketState, "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration")
+		return nil, reject(kind.InvalidBucketState, "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration")
 	}
 	b.ObjectLock, b.Versioning, b.Revision = lock, versioning, a.index
 	largest := maxDocument
@@ -41,9 +41,9 @@ func (a *applier) updateBucket(c *metapb.UpdateBucket) (*metapb.Result, error) {
 	for name, value := range c.Documents {
 		switch {
 		case name == "" || len(name) > maxNameLen:
-			return nil, refuse(kind.InvalidArgument, "bucket document name must be 1 to %d bytes", maxNameLen)
+			return nil, reject(kind.InvalidArgument, "bucket document name must be 1 to %d bytes", maxNameLen)
 		case len(value) > largest:
-			return nil, refuse(kind.EntityTooLarge, "This configuration is %d bytes as XML without white space, but the maximum is %d bytes.", len(value), largest)
+			return nil, reject(kind.EntityTooLarge, "This configuration is %d bytes as XML without white space, but the maximum is %d bytes.", len(value), largest)
 		case len(value) == 0:
 			delete(b.Documents, name)
 		case b.Documents == nil:
@@ -53,7 +53,7 @@ func (a *applier) updateBucket(c *metapb.UpdateBucket) (*metapb.Result, error) {
 		}
 	}
 	if len(b.Documents) > maxDocuments || proto.Size(b) > maxBucket {
-		return nil, refuse(kind.EntityTooLarge, "the bucket's settings exceed the total limit of %d documents or %d bytes", maxDocuments, maxBucket)
+		return nil, reject(kind.EntityTooLarge, "the bucket's settings exceed the total limit of %d documents or %d bytes", maxDocuments, maxBucket)
 	}
-	return &metapb.Result{Bucket: b, Revision: a.index}, save(a.s, bucketKey(c.Name), b)
+	return &metapb.Result{Bucket: b, Revision: a.index}, saveRecord(a.s, bucketKey(c.Name), b)
 }

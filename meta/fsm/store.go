@@ -11,7 +11,7 @@ import (
 
 // ErrCorrupt is wrapped by errors for stored records that differ from what Apply wrote. A replica
 // that encounters it must stop and be rebuilt from its peers.
-var ErrDamaged = errors.New("fsm: corrupt record")
+var ErrCorrupt = errors.New("fsm: corrupt record")
 
 // Reader is a point-in-time view of an ordered key-value store. Keys are relative to the group.
 type Reader interface {
@@ -48,44 +48,44 @@ type Store interface {
 // rejection is an unsuccessful outcome of a command or query. It is an error only inside this
 // package: Apply and Answer convert it to a response, whereas any other error stops the replica. It
 // is a separate type so that a store error with a kind is never mistaken for a response.
-type refusal struct {
+type rejection struct {
 	kind    kind.Kind
 	message string
 }
 
-func (r *refusal) Error() string { return r.message }
+func (r *rejection) Error() string { return r.message }
 
-func refuse(k kind.Kind, format string, args ...any) error {
-	return &refusal{k, fmt.Sprintf(format, args...)}
+func reject(k kind.Kind, format string, args ...any) error {
+	return &rejection{k, fmt.Sprintf(format, args...)}
 }
 
-func damaged(what string, err error) error {
+func corruptionError(detail string, err error) error {
 	if err == nil {
-		return fmt.Errorf("%w: %s", ErrDamaged, what)
+		return fmt.Errorf("%w: %s", ErrCorrupt, detail)
 	}
-	return fmt.Errorf("%w: %s: %w", ErrDamaged, what, err)
+	return fmt.Errorf("%w: %s: %w", ErrCorrupt, detail, err)
 }
 
 // loadRecord reads a record into m and reports whether it exists.
-func load(r Reader, key []byte, what string, m proto.Message) (bool, error) {
+func loadRecord(r Reader, key []byte, recordName string, m proto.Message) (bool, error) {
 	b, err := r.Get(key)
 	if err != nil {
-		return false, fmt.Errorf("fsm: read %s: %w", what, err)
+		return false, fmt.Errorf("fsm: read %s: %w", recordName, err)
 	}
 	if b == nil {
 		return false, nil
 	}
 	if err := proto.Unmarshal(b, m); err != nil {
-		return false, damaged(what, err)
+		return false, corruptionError(recordName, err)
 	}
 	return true, nil
 }
 
 // hasRecord reports whether a record exists.
-func has(r Reader, key []byte, what string) (bool, error) {
+func hasRecord(r Reader, key []byte, recordName string) (bool, error) {
 	b, err := r.Get(key)
 	if err != nil {
-		return false, fmt.Errorf("fsm: read %s: %w", what, err)
+		return false, fmt.Errorf("fsm: read %s: %w", recordName, err)
 	}
 	return b != nil, nil
 }
@@ -100,7 +100,7 @@ func encode(m proto.Message) ([]byte, error) {
 }
 
 // saveRecord encodes m and stores it under key.
-func save(s Store, key []byte, m proto.Message) error {
+func saveRecord(s Store, key []byte, m proto.Message) error {
 	b, err := encode(m)
 	if err != nil {
 		return err

@@ -6,29 +6,29 @@ import "math"
 //
 // The count is local to one replica and is not replicated. A replica without it scans the table and
 // gets the same number. The zero value is ready to use. It is not safe for concurrent use.
-type Tally struct {
-	known bool
+type BucketCounter struct {
+	valid bool
 	n     int
 }
 
 // BucketCountingStore is implemented by a Store that has a BucketCounter. The store must call
 // BeforeWrite before each write, and reset the counter when writes are rolled back.
-type Tallying interface {
-	BucketTally() *Tally
+type BucketCountingStore interface {
+	BucketCounter() *BucketCounter
 }
 
 // BeforeWrite updates the count for a key that is about to be set or deleted.
-func (t *Tally) Note(r Reader, key []byte, deletes bool) error {
-	if !t.known || len(key) == 0 || key[0] != tableBucket {
+func (t *BucketCounter) BeforeWrite(r Reader, key []byte, deletes bool) error {
+	if !t.valid || len(key) == 0 || key[0] != tableBucket {
 		return nil
 	}
-	there, err := has(r, key, "bucket")
+	exists, err := hasRecord(r, key, "bucket")
 	switch {
 	case err != nil:
-		t.known = false
-	case deletes && there:
+		t.valid = false
+	case deletes && exists:
 		t.n--
-	case !deletes && !there:
+	case !deletes && !exists:
 		t.n++
 	}
 	return err
@@ -36,16 +36,16 @@ func (t *Tally) Note(r Reader, key []byte, deletes bool) error {
 
 // countBuckets returns the number of buckets.
 func countBuckets(s Store) (int, error) {
-	var t *Tally
-	if keeper, ok := s.(Tallying); ok {
-		t = keeper.BucketTally()
+	var t *BucketCounter
+	if counting, ok := s.(BucketCountingStore); ok {
+		t = counting.BucketCounter()
 	}
-	if t != nil && t.known {
+	if t != nil && t.valid {
 		return t.n, nil
 	}
 	n, err := countKeys(s, []byte{tableBucket}, math.MaxInt)
 	if err == nil && t != nil {
-		*t = Tally{known: true, n: n}
+		*t = BucketCounter{valid: true, n: n}
 	}
 	return n, err
 }

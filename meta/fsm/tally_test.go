@@ -11,35 +11,35 @@ import (
 )
 
 // bucketCountStore maintains a BucketCounter, as a replica does, and counts iterator steps.
-type tallyStore struct {
+type bucketCountStore struct {
 	*MapStore
-	tally Tally
-	steps int
+	counter BucketCounter
+	steps   int
 }
 
-func (s *tallyStore) BucketTally() *Tally { return &s.tally }
+func (s *bucketCountStore) BucketCounter() *BucketCounter { return &s.counter }
 
-func (s *tallyStore) Set(key, value []byte) error {
-	if err := s.tally.Note(s, key, false); err != nil {
+func (s *bucketCountStore) Set(key, value []byte) error {
+	if err := s.counter.BeforeWrite(s, key, false); err != nil {
 		return err
 	}
 	return s.MapStore.Set(key, value)
 }
 
-func (s *tallyStore) Delete(key []byte) error {
-	if err := s.tally.Note(s, key, true); err != nil {
+func (s *bucketCountStore) Delete(key []byte) error {
+	if err := s.counter.BeforeWrite(s, key, true); err != nil {
 		return err
 	}
 	return s.MapStore.Delete(key)
 }
 
-func (s *tallyStore) Iterate(prefix []byte) Iterator {
+func (s *bucketCountStore) Iterate(prefix []byte) Iterator {
 	return &steppedIterator{s.MapStore.Iterate(prefix), s}
 }
 
 type steppedIterator struct {
 	Iterator
-	s *tallyStore
+	s *bucketCountStore
 }
 
 func (i *steppedIterator) Next() { i.s.steps++; i.Iterator.Next() }
@@ -48,7 +48,7 @@ func (i *steppedIterator) Next() { i.s.steps++; i.Iterator.Next() }
 // only once after each reset.
 func TestBucketsAreCountedOnce(t *testing.T) {
 	const limit = 40
-	kept, plain := &tallyStore{MapStore: NewMapStore()}, NewMapStore()
+	kept, plain := &bucketCountStore{MapStore: NewMapStore()}, NewMapStore()
 	random := rand.New(rand.NewPCG(1, 2))
 	refused, forgotten := 0, 0
 	for index := uint64(1); index <= 5000; index++ {
@@ -65,7 +65,7 @@ func TestBucketsAreCountedOnce(t *testing.T) {
 			cmd.Op = &metapb.Command_CreateBucket{CreateBucket: &metapb.CreateBucket{MaxBuckets: limit, Bucket: &metapb.Bucket{Name: name, Id: bid, Owner: "o"}}}
 		}
 		if random.IntN(500) == 0 {
-			kept.tally = Tally{}
+			kept.counter = BucketCounter{}
 			forgotten++
 		}
 		got, err := Apply(kept, 0, index, &cmd)

@@ -20,7 +20,7 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 		return nil, err
 	}
 	if cur == nil {
-		if err := a.checkOpen(); err != nil {
+		if err := a.checkBucketOpen(); err != nil {
 			return nil, err
 		}
 	}
@@ -37,20 +37,20 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 		if len(c.VersionId) == 0 && !c.NullVersion {
 			return nil, errNoSuchKey
 		}
-		return nil, refuse(kind.MethodNotAllowed, "The specified method is not allowed against this resource.")
+		return nil, reject(kind.MethodNotAllowed, "The specified method is not allowed against this resource.")
 	}
-	if c.Replica && !newerChange(c, m) {
+	if c.Replica && !isNewerUpdate(c, m) {
 		m.Parts, m.PartRecords = nil, 0
 		return &metapb.Result{Found: true, Manifest: m}, nil
 	}
-	c = joined(m, c, a.cmd.NowMs)
+	c = mergeReplicatedLocks(m, c, a.cmd.NowMs)
 	if c.Retention != nil {
-		if err := mayRetain(m.Retention, c.Retention, a.cmd.NowMs, c.BypassGovernance || c.Replica); err != nil {
+		if err := checkRetentionChange(m.Retention, c.Retention, a.cmd.NowMs, c.BypassGovernance || c.Replica); err != nil {
 			return nil, err
 		}
 	}
-	update(m, c)
-	if err := checkDetails(m); err != nil {
+	applyUpdate(m, c)
+	if err := checkMetadataSize(m); err != nil {
 		return nil, err
 	}
 	b, err := encodeManifest(m)
@@ -60,20 +60,20 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 	if err := a.s.Set(versionKey(a.object, sequence), b); err != nil {
 		return nil, err
 	}
-	a.written += len(b)
-	if sequence == cur.Sequence && cur.Locked != lockable(m) {
-		cur.Locked = lockable(m)
-		if err := save(a.s, a.current, cur); err != nil {
+	a.manifestBytes += len(b)
+	if sequence == cur.Sequence && cur.Locked != hasLock(m) {
+		cur.Locked = hasLock(m)
+		if err := saveRecord(a.s, a.current, cur); err != nil {
 			return nil, err
 		}
 	}
 	m.Parts, m.PartRecords = nil, 0
-	return &metapb.Result{Found: true, Manifest: m}, a.announce(m, false)
+	return &metapb.Result{Found: true, Manifest: m}, a.emitEvents(m, false)
 }
 
 // isNewerUpdate reports whether an update replicated from another cluster is newer than the local
 // state. Ties are broken by content, so that both clusters converge.
-func newerChange(c *metapb.UpdateVersion, m *metapb.Manifest) bool {
+func isNewerUpdate(c *metapb.UpdateVersion, m *metapb.Manifest) bool {
 	hold := func(on bool) int {
 		if on {
 			return 1
@@ -86,15 +86,15 @@ func newerChange(c *metapb.UpdateVersion, m *metapb.Manifest) bool {
 
 func checkUpdate(c *metapb.UpdateVersion) error {
 	if n := len(c.VersionId); n != 0 && (n != id.Size || c.NullVersion) {
-		return refuse(kind.InvalidArgument, "specify either a 16-byte version ID or the null version")
+		return reject(kind.InvalidArgument, "specify either a 16-byte version ID or the null version")
 	}
 	if len(c.GetReplication()) > maxNameLen || len(c.Store) > maxNameLen || len(c.ReplicationError) > maxNameLen || len(c.Stores) > maxStores {
-		return refuse(kind.InvalidArgument, "the replication status is too long")
+		return reject(kind.InvalidArgument, "the replication status is too long")
 	}
 	return checkRetention(c.Retention)
 }
 
-func update(m *metapb.Manifest, c *metapb.UpdateVersion) {
+func applyUpdate(m *metapb.Manifest, c *metapb.UpdateVersion) {
 	if c.Tags != nil {
 		m.Tags = *c.Tags
 	}
@@ -113,7 +113,7 @@ func update(m *metapb.Manifest, c *metapb.UpdateVersion) {
 		m.Acl = c.Acl
 	}
 	if c.Replication != nil {
-		replicated(m, c)
+		setReplicationStatus(m, c)
 	}
 	if c.ChangedMs > 0 { // keep the time strictly increasing, so that other clusters apply updates in order
 		m.ChangedMs = max(c.ChangedMs, m.ChangedMs+1)
@@ -126,7 +126,7 @@ func selectVersion(r Reader, object []byte, cur *metapb.Current, version []byte,
 	sequence, found, err := uint64(0), false, error(nil)
 	switch {
 	case null:
-		sequence, found, err = findNull(r, object, cur)
+		sequence, found, err = findNullVersion(r, object, cur)
 	case len(version) > 0:
 		sequence, found, err = findVersion(r, object, cur, version)
 	case cur == nil:

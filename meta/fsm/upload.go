@@ -11,39 +11,39 @@ import (
 	"holdfast/proto/metapb"
 )
 
-var errNoSuchUpload error = &refusal{kind.NoSuchUpload, "The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed."}
+var errNoSuchUpload error = &rejection{kind.NoSuchUpload, "The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed."}
 
 func uploadKey(object, upload []byte) []byte { return tableKey(tableUpload, object, upload) }
 
 func (a *applier) createUpload(c *metapb.CreateUpload) (*metapb.Result, error) {
 	u := c.Upload
 	if len(u.GetUploadId()) != id.Size || len(u.VersionId) != id.Size {
-		return nil, refuse(kind.InvalidArgument, "upload ID and version ID must be 16 bytes")
+		return nil, reject(kind.InvalidArgument, "upload ID and version ID must be 16 bytes")
 	}
 	if proto.Size(u) > maxDetails {
-		return nil, refuse(kind.MetadataTooLarge, "Your metadata headers exceed the maximum allowed metadata size")
+		return nil, reject(kind.MetadataTooLarge, "Your metadata headers exceed the maximum allowed metadata size")
 	}
 	if err := checkRetention(u.Retention); err != nil {
 		return nil, err
 	}
-	if err := a.checkOpen(); err != nil {
+	if err := a.checkBucketOpen(); err != nil {
 		return nil, err
 	}
 	key := uploadKey(a.object, u.UploadId)
 	if c.Keep { // set by release 0.2.0
-		if there, err := has(a.s, key, "upload"); there || err != nil {
+		if exists, err := hasRecord(a.s, key, "upload"); exists || err != nil {
 			return &metapb.Result{}, err
 		}
 	}
-	return &metapb.Result{}, save(a.s, key, u)
+	return &metapb.Result{}, saveRecord(a.s, key, u)
 }
 
 // checkUploadExists returns errNoSuchUpload if the upload does not exist.
-func (a *applier) checkUpload(upload []byte) error {
+func (a *applier) checkUploadExists(upload []byte) error {
 	if len(upload) != id.Size {
 		return errNoSuchUpload
 	}
-	ok, err := has(a.s, uploadKey(a.object, upload), "upload")
+	ok, err := hasRecord(a.s, uploadKey(a.object, upload), "upload")
 	if err == nil && !ok {
 		err = errNoSuchUpload
 	}
@@ -57,10 +57,10 @@ func (a *applier) putPart(c *metapb.PutPart) (*metapb.Result, error) {
 	if err := checkPart(p); err != nil {
 		return nil, err
 	}
-	if err := a.checkOpen(); err != nil {
+	if err := a.checkBucketOpen(); err != nil {
 		return nil, err
 	}
-	if err := a.checkUpload(c.UploadId); err != nil {
+	if err := a.checkUploadExists(c.UploadId); err != nil {
 		return nil, err
 	}
 	key := partKey(c.UploadId, p.Number)
@@ -69,7 +69,7 @@ func (a *applier) putPart(c *metapb.PutPart) (*metapb.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if replaces && sameAttempt(old, p) {
+	if replaces && isSameAttempt(old, p) {
 		return &metapb.Result{}, nil // retried command
 	}
 	if len(p.DataId) > 0 {
@@ -85,14 +85,14 @@ func (a *applier) putPart(c *metapb.PutPart) (*metapb.Result, error) {
 			return nil, err
 		}
 	}
-	if err := save(a.s, key, storedPart(p)); err != nil {
+	if err := saveRecord(a.s, key, storedPart(p)); err != nil {
 		return nil, err
 	}
-	_, err = a.workOff()
+	_, err = a.processBacklog()
 	return &metapb.Result{}, err
 }
 
-func sameAttempt(old, p *metapb.Part) bool {
+func isSameAttempt(old, p *metapb.Part) bool {
 	if len(p.DataId) > 0 || len(old.DataId) > 0 {
 		return bytes.Equal(old.DataId, p.DataId)
 	}
@@ -102,26 +102,26 @@ func sameAttempt(old, p *metapb.Part) bool {
 // abortUpload aborts an upload. A small upload's parts are deleted immediately, and a large one's
 // through the backlog. It only deletes records, so it is allowed on a closed bucket.
 func (a *applier) abortUpload(c *metapb.AbortUpload) (*metapb.Result, error) {
-	if err := a.checkUpload(c.UploadId); err != nil {
+	if err := a.checkUploadExists(c.UploadId); err != nil {
 		return nil, err
 	}
-	if err := a.endUpload(uploadKey(a.object, c.UploadId), c.UploadId); err != nil {
+	if err := a.discardUpload(uploadKey(a.object, c.UploadId), c.UploadId); err != nil {
 		return nil, err
 	}
-	_, err := a.workOff()
+	_, err := a.processBacklog()
 	return &metapb.Result{}, err
 }
 
-func (a *applier) endUpload(key, upload []byte) error {
+func (a *applier) discardUpload(key, upload []byte) error {
 	if err := a.s.Delete(key); err != nil {
 		return err
 	}
-	return a.postpone(&metapb.Release{UploadId: upload})
+	return a.addToBacklog(&metapb.Release{UploadId: upload})
 }
 
 func loadPart(r Reader, key []byte, p *metapb.Part) (bool, error) {
-	ok, err := load(r, key, "upload part", p)
-	restore(p)
+	ok, err := loadRecord(r, key, "upload part", p)
+	restoreStreamIDs(p)
 	return ok, err
 }
 
@@ -140,9 +140,9 @@ func readParts(r Reader, upload []byte, after uint32, limit int) (parts []*metap
 		}
 		p := &metapb.Part{}
 		if err := proto.Unmarshal(b, p); err != nil {
-			return nil, false, damaged("upload part", err)
+			return nil, false, corruptionError("upload part", err)
 		}
-		restore(p)
+		restoreStreamIDs(p)
 		parts = append(parts, p)
 	}
 	return parts, false, nil

@@ -18,15 +18,15 @@ func getUploadUsage(r Reader, bucket []byte, q *metapb.UploadScan) (*metapb.Answ
 		return nil, err
 	}
 	var keys [][]byte // collected first, because only one iterator may be open
-	more, err := scan(r, tableUpload, bucket, q.After, defaultScan, func(key, value []byte, room bool) (bool, error) {
+	more, err := scanTable(r, tableUpload, bucket, q.After, defaultScanLimit, func(key, value []byte, fits bool) (bool, error) {
 		u := &metapb.Upload{}
 		if err := proto.Unmarshal(value, u); err != nil || len(key) < len(bucket)+id.Size {
-			return false, damaged("upload", err)
+			return false, corruptionError("upload", err)
 		}
 		if q.ExceptInitiator != "" && u.Initiator == q.ExceptInitiator {
 			return false, nil
 		}
-		if room {
+		if fits {
 			keys = append(keys, slices.Clone(key))
 		}
 		return true, nil

@@ -9,15 +9,15 @@ import (
 
 func TestUploadUsagePageEndsAtPartLimit(t *testing.T) {
 	const uploads, parts = 3, maxPage / 2
-	s, bucket := NewMapStore(), numbered(1)
+	s, bucket := NewMapStore(), numberedID(1)
 	for i := range uploads {
-		upload := numbered(i + 2)
+		upload := numberedID(i + 2)
 		key := uploadKey(currentKey(bucket, fmt.Sprint(i))[1:], upload)
-		if err := save(s, key, &metapb.Upload{UploadId: upload}); err != nil {
+		if err := saveRecord(s, key, &metapb.Upload{UploadId: upload}); err != nil {
 			t.Fatal(err)
 		}
 		for n := range uint32(parts) {
-			if err := save(s, partKey(upload, n+1), &metapb.Part{Number: n + 1, Size: 1}); err != nil {
+			if err := saveRecord(s, partKey(upload, n+1), &metapb.Part{Number: n + 1, Size: 1}); err != nil {
 				t.Fatal(err)
 			}
 		}

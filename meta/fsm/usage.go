@@ -5,29 +5,29 @@ import (
 	"holdfast/proto/metapb"
 )
 
-var errQuota error = &refusal{kind.QuotaExceeded, "The bucket's quota does not allow this request."}
+var errQuota error = &rejection{kind.QuotaExceeded, "The bucket's quota does not allow this request."}
 
 // usageDelta is a command's change to the usage of its bucket.
-type delta struct{ objects, versions, markers, bytes int64 }
+type usageDelta struct{ objects, versions, markers, bytes int64 }
 
 // addTo applies the delta to u.
-func (d *delta) addTo(u *metapb.Usage) {
-	u.Objects, u.Versions = add(u.Objects, d.objects), add(u.Versions, d.versions)
-	u.DeleteMarkers, u.Bytes = add(u.DeleteMarkers, d.markers), add(u.Bytes, d.bytes)
+func (d *usageDelta) addTo(u *metapb.Usage) {
+	u.Objects, u.Versions = addClamped(u.Objects, d.objects), addClamped(u.Versions, d.versions)
+	u.DeleteMarkers, u.Bytes = addClamped(u.DeleteMarkers, d.markers), addClamped(u.Bytes, d.bytes)
 }
 
 // updateUsage applies change to the bucket's usage, and to the writer's usage if the version has a
 // writer.
-func (a *applier) note(c *metapb.Current, change func(*delta)) {
-	change(&a.used)
+func (a *applier) updateUsage(c *metapb.Current, change func(*usageDelta)) {
+	change(&a.usageChange)
 	if c.Writer != "" {
-		change(a.by(c.Writer))
+		change(a.deltaForWriter(c.Writer))
 	}
 }
 
 // countVersion accounts for a version being added (sign 1) or removed (sign -1).
-func (a *applier) count(c *metapb.Current, sign int64) {
-	a.note(c, func(d *delta) {
+func (a *applier) countVersion(c *metapb.Current, sign int64) {
+	a.updateUsage(c, func(d *usageDelta) {
 		if c.DeleteMarker {
 			d.markers += sign
 			return
@@ -39,12 +39,12 @@ func (a *applier) count(c *metapb.Current, sign int64) {
 
 // countCurrentChange updates the object count when a key's current version changes from cur to
 // next. Either may be nil.
-func (a *applier) shift(cur, next *metapb.Current) {
+func (a *applier) countCurrentChange(cur, next *metapb.Current) {
 	if cur != nil && !cur.DeleteMarker {
-		a.note(cur, func(d *delta) { d.objects-- })
+		a.updateUsage(cur, func(d *usageDelta) { d.objects-- })
 	}
 	if next != nil && !next.DeleteMarker {
-		a.note(next, func(d *delta) { d.objects++ })
+		a.updateUsage(next, func(d *usageDelta) { d.objects++ })
 	}
 }
 
@@ -52,12 +52,12 @@ func usageKey(bucket []byte) []byte { return tableKey(tableUsage, bucket) }
 
 func loadUsage(r Reader, bucket []byte) (*metapb.Usage, error) {
 	u := &metapb.Usage{}
-	_, err := load(r, usageKey(bucket), "usage", u)
+	_, err := loadRecord(r, usageKey(bucket), "usage", u)
 	return u, err
 }
 
 // initialUsage returns the bucket's usage before this command.
-func (a *applier) usageNow() (u *metapb.Usage, err error) {
+func (a *applier) initialUsage() (u *metapb.Usage, err error) {
 	if a.usage == nil {
 		a.usage, err = loadUsage(a.s, a.cmd.Bucket)
 	}
@@ -67,20 +67,20 @@ func (a *applier) usageNow() (u *metapb.Usage, err error) {
 // saveUsage stores the bucket's usage at the end of a command. It does not access the store if the
 // usage is unchanged.
 func (a *applier) saveUsage() error {
-	if a.used == (delta{}) {
+	if a.usageChange == (usageDelta{}) {
 		return nil
 	}
-	u, err := a.usageNow()
+	u, err := a.initialUsage()
 	if err != nil {
 		return err
 	}
-	a.used.addTo(u)
+	a.usageChange.addTo(u)
 	return a.putUsage(u)
 }
 
 // addClamped returns n+by, clamped at 0, so that an inaccurate counter cannot wrap around or stop
 // the group.
-func add(n uint64, by int64) uint64 {
+func addClamped(n uint64, by int64) uint64 {
 	if by < 0 && uint64(-by) > n {
 		return 0
 	}
@@ -94,11 +94,11 @@ func (a *applier) putUsage(u *metapb.Usage) error {
 
 // checkQuota returns errQuota if adding bytes would exceed this group's share of the bucket's
 // quota. As on other S3 servers, an overwrite needs space for both the old and the new version.
-func (a *applier) afford(bytes uint64) error {
+func (a *applier) checkQuota(bytes uint64) error {
 	if bytes == 0 {
 		return nil
 	}
-	u, err := a.usageNow()
+	u, err := a.initialUsage()
 	if err != nil {
 		return err
 	}
@@ -116,15 +116,15 @@ func (a *applier) grantQuota(c *metapb.GrantQuota) (*metapb.Result, error) {
 	}
 	switch {
 	case c.QuotaRevision < u.QuotaRevision:
-		return nil, refuse(kind.Conflict, "the quota has changed")
+		return nil, reject(kind.Conflict, "the quota has changed")
 	case c.AddBytes > maxQuota || c.TakeBytes > maxQuota:
-		return nil, refuse(kind.InvalidArgument, "quota must be at most %d bytes", uint64(maxQuota))
+		return nil, reject(kind.InvalidArgument, "quota must be at most %d bytes", uint64(maxQuota))
 	case c.Unlimited:
 		u.Limited, u.GrantedBytes, u.QuotaRevision = false, 0, c.QuotaRevision
 	case c.Start && (c.QuotaRevision > u.QuotaRevision || !u.Limited):
 		u.Limited, u.GrantedBytes, u.QuotaRevision = true, u.Bytes+c.AddBytes, c.QuotaRevision
 	case !u.Limited || c.QuotaRevision > u.QuotaRevision:
-		return nil, refuse(kind.Conflict, "the group has no share of this quota yet")
+		return nil, reject(kind.Conflict, "the group has no share of this quota yet")
 	case c.Start: // retried command
 	default:
 		u.GrantedBytes = min(u.GrantedBytes+c.AddBytes, maxQuota)

@@ -35,53 +35,53 @@ func loadManifest(r Reader, object []byte, sequence uint64) (*metapb.Manifest, e
 	}
 	for n := range m.PartRecords {
 		more := &metapb.Manifest{}
-		ok, err := load(r, partsKey(object, sequence, n), "manifest parts", more)
+		ok, err := loadRecord(r, partsKey(object, sequence, n), "manifest parts", more)
 		if err != nil {
 			return nil, err
 		}
 		if !ok || len(more.Parts) == 0 {
-			return nil, damaged(fmt.Sprintf("parts record %d of manifest %d is missing", n, sequence), nil)
+			return nil, corruptionError(fmt.Sprintf("parts record %d of manifest %d is missing", n, sequence), nil)
 		}
 		m.Parts = append(m.Parts, more.Parts...)
 	}
-	restore(m.Parts...)
+	restoreStreamIDs(m.Parts...)
 	return m, nil
 }
 
 // loadManifestRecord is like loadManifest, but does not read the parts in overflow records.
 func loadManifestRecord(r Reader, object []byte, sequence uint64) (*metapb.Manifest, error) {
-	b, err := manifestRecord(r, object, sequence)
+	b, err := readManifestBytes(r, object, sequence)
 	if err != nil {
 		return nil, err
 	}
 	m := &metapb.Manifest{}
 	if err := decodeManifest(b, m); err != nil {
-		return nil, damaged("manifest", err)
+		return nil, corruptionError("manifest", err)
 	}
 	return m, nil
 }
 
-func manifestRecord(r Reader, object []byte, sequence uint64) ([]byte, error) {
+func readManifestBytes(r Reader, object []byte, sequence uint64) ([]byte, error) {
 	b, err := r.Get(versionKey(object, sequence))
 	if err != nil {
 		return nil, fmt.Errorf("fsm: read manifest: %w", err)
 	}
 	if b == nil {
-		return nil, damaged(fmt.Sprintf("manifest %d is missing", sequence), nil)
+		return nil, corruptionError(fmt.Sprintf("manifest %d is missing", sequence), nil)
 	}
 	return b, nil
 }
 
-func loadSequence(r Reader, key []byte, what string) (uint64, bool, error) {
+func loadSequence(r Reader, key []byte, recordName string) (uint64, bool, error) {
 	b, err := r.Get(key)
 	if err != nil {
-		return 0, false, fmt.Errorf("fsm: read %s: %w", what, err)
+		return 0, false, fmt.Errorf("fsm: read %s: %w", recordName, err)
 	}
 	if b == nil {
 		return 0, false, nil
 	}
 	if len(b) != sequenceLen {
-		return 0, false, damaged(what, nil)
+		return 0, false, corruptionError(recordName, nil)
 	}
 	return binary.BigEndian.Uint64(b), true, nil
 }
@@ -101,7 +101,7 @@ func findVersion(r Reader, object []byte, cur *metapb.Current, version []byte) (
 }
 
 // findNullVersion returns the sequence of the key's null version and reports whether it exists.
-func findNull(r Reader, object []byte, cur *metapb.Current) (uint64, bool, error) {
+func findNullVersion(r Reader, object []byte, cur *metapb.Current) (uint64, bool, error) {
 	switch {
 	case cur == nil:
 		return 0, false, nil
@@ -114,7 +114,7 @@ func findNull(r Reader, object []byte, cur *metapb.Current) (uint64, bool, error
 }
 
 // currentFromManifest returns the Current record that summarizes m.
-func currentOf(m *metapb.Manifest, older bool) *metapb.Current {
+func currentFromManifest(m *metapb.Manifest, older bool) *metapb.Current {
 	inlined := m.PartRecords == 0
 	for _, p := range m.Parts {
 		if len(p.DataId) > 0 {
@@ -126,12 +126,12 @@ func currentOf(m *metapb.Manifest, older bool) *metapb.Current {
 		VersionId: m.VersionId, Sequence: m.Sequence, Size: m.Size, Etag: m.Etag, ModifiedMs: m.ModifiedMs,
 		DeleteMarker: m.DeleteMarker, Sealed: m.Envelope != nil || m.GetOrigin().GetCustomer(), Managed: m.Envelope.GetMethod() != 0, StorageClass: m.StorageClass,
 		ChecksumAlgorithm: m.GetChecksum().GetAlgorithm(), ChecksumType: m.GetChecksum().GetType(),
-		NullVersion: m.NullVersion, Inlined: inlined, Older: older, Locked: lockable(m), Owner: m.Owner, Writer: m.Writer, Away: m.Origin != nil,
+		NullVersion: m.NullVersion, Inlined: inlined, Older: older, Locked: hasLock(m), Owner: m.Owner, Writer: m.Writer, Away: m.Origin != nil,
 	}
 }
 
 // manifestFromCurrent returns a partial manifest built from the fields of c.
-func briefManifest(c *metapb.Current) *metapb.Manifest {
+func manifestFromCurrent(c *metapb.Current) *metapb.Manifest {
 	return &metapb.Manifest{
 		VersionId: c.VersionId, NullVersion: c.NullVersion, DeleteMarker: c.DeleteMarker, Size: c.Size, Etag: c.Etag,
 		ModifiedMs: c.ModifiedMs, StorageClass: c.StorageClass, Sequence: c.Sequence,
@@ -139,7 +139,7 @@ func briefManifest(c *metapb.Current) *metapb.Manifest {
 }
 
 // manifestDataIDs returns the data IDs of a manifest's parts.
-func dataOf(m *metapb.Manifest) [][]byte {
+func manifestDataIDs(m *metapb.Manifest) [][]byte {
 	ids := make([][]byte, 0, len(m.Parts))
 	for _, p := range m.Parts {
 		if len(p.DataId) > 0 {
@@ -152,47 +152,47 @@ func dataOf(m *metapb.Manifest) [][]byte {
 // putCurrent stores w.m as the key's current version in place of cur. If versioning is off or
 // suspended, it replaces the null version and releases its data. New references are added before
 // old ones are dropped, and any rejection occurs before the first write.
-func (a *applier) place(cur *metapb.Current, w *write, v metapb.Versioning) error {
+func (a *applier) putCurrent(cur *metapb.Current, w *versionWrite, v metapb.Versioning) error {
 	m := w.m
 	m.Sequence = a.index
 	m.NullVersion = v != metapb.Versioning_ENABLED
 	if m.NullVersion {
-		if err := a.replaceable(cur); err != nil {
+		if err := a.checkNullReplaceable(cur); err != nil {
 			return err
 		}
 	}
-	if err := a.afford(m.Size); err != nil {
+	if err := a.checkQuota(m.Size); err != nil {
 		return err
 	}
-	values, err := encodeVersion(m, a.record)
+	values, err := encodeVersion(m, a.maxRecordBytes)
 	if err != nil {
 		return err
 	}
-	if err := a.refer(w); err != nil {
+	if err := a.addReferences(w); err != nil {
 		return err
 	}
-	older, err := a.yield(cur, m.NullVersion, w.keepData)
+	older, err := a.displaceCurrent(cur, m.NullVersion, w.keepData)
 	if err != nil {
 		return err
 	}
-	c := currentOf(m, older)
-	a.count(c, 1)
-	a.shift(cur, c)
-	if err := a.setVersion(a.index, values); err != nil {
+	c := currentFromManifest(m, older)
+	a.countVersion(c, 1)
+	a.countCurrentChange(cur, c)
+	if err := a.writeVersionRecords(a.index, values); err != nil {
 		return err
 	}
 	w.inlined = c.Inlined
-	return save(a.s, a.current, c)
+	return saveRecord(a.s, a.current, c)
 }
 
 // addReferences records the data references of a new version.
-func (a *applier) refer(w *write) error {
-	for _, p := range w.add {
+func (a *applier) addReferences(w *versionWrite) error {
+	for _, p := range w.newParts {
 		if err := a.addData(p.DataId, p.Placement); err != nil {
 			return err
 		}
 	}
-	for _, dataID := range w.lend {
+	for _, dataID := range w.sharedIDs {
 		if err := a.addRef(dataID); err != nil {
 			return err
 		}
@@ -201,7 +201,7 @@ func (a *applier) refer(w *write) error {
 }
 
 // writeVersionRecords stores the values returned by encodeVersion.
-func (a *applier) setVersion(sequence uint64, values [][]byte) error {
+func (a *applier) writeVersionRecords(sequence uint64, values [][]byte) error {
 	if err := a.s.Set(versionKey(a.object, sequence), values[0]); err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func (a *applier) setVersion(sequence uint64, values [][]byte) error {
 
 // displaceCurrent prepares for a new current version by removing cur or making it noncurrent. If
 // null is set, it removes the existing null version. It reports whether older versions remain.
-func (a *applier) yield(cur *metapb.Current, null, keepData bool) (older bool, err error) {
+func (a *applier) displaceCurrent(cur *metapb.Current, null, keepData bool) (older bool, err error) {
 	if cur == nil {
 		return false, nil
 	}
@@ -223,27 +223,27 @@ func (a *applier) yield(cur *metapb.Current, null, keepData bool) (older bool, e
 		return cur.Older, a.dropVersion(cur, keepData)
 	}
 	if null {
-		if err := a.dropBuriedNull(cur, keepData); err != nil {
+		if err := a.dropNoncurrentNull(cur, keepData); err != nil {
 			return false, err
 		}
 	}
-	return true, a.bury(cur)
+	return true, a.indexNoncurrent(cur)
 }
 
 // indexNoncurrent writes the index records for a version that is no longer current.
-func (a *applier) bury(c *metapb.Current) error {
-	if err := a.s.Set(tableKey(tableIndex, a.object, c.VersionId), sequenceValue(c.Sequence)); err != nil {
+func (a *applier) indexNoncurrent(c *metapb.Current) error {
+	if err := a.s.Set(tableKey(tableIndex, a.object, c.VersionId), encodeSequence(c.Sequence)); err != nil {
 		return err
 	}
 	if !c.NullVersion {
 		return nil
 	}
-	return a.s.Set(tableKey(tableNull, a.object), sequenceValue(c.Sequence))
+	return a.s.Set(tableKey(tableNull, a.object), encodeSequence(c.Sequence))
 }
 
 // unindexNoncurrent deletes the index records of a version that is about to become current or be
 // deleted.
-func (a *applier) exhume(m *metapb.Manifest) error {
+func (a *applier) unindexNoncurrent(m *metapb.Manifest) error {
 	if err := a.s.Delete(tableKey(tableIndex, a.object, m.VersionId)); err != nil {
 		return err
 	}
@@ -256,7 +256,7 @@ func (a *applier) exhume(m *metapb.Manifest) error {
 // dropVersion deletes the records of a version. It also releases the version's data unless keepData
 // is set.
 func (a *applier) dropVersion(c *metapb.Current, keepData bool) error {
-	a.count(c, -1)
+	a.countVersion(c, -1)
 	if !c.Inlined {
 		m, err := loadManifest(a.s, a.object, c.Sequence)
 		if err != nil {
@@ -268,7 +268,7 @@ func (a *applier) dropVersion(c *metapb.Current, keepData bool) error {
 			}
 		}
 		if !keepData {
-			if err := a.release(dataOf(m)); err != nil {
+			if err := a.releaseData(manifestDataIDs(m)); err != nil {
 				return err
 			}
 		}
@@ -277,8 +277,8 @@ func (a *applier) dropVersion(c *metapb.Current, keepData bool) error {
 }
 
 // dropNoncurrentNull deletes the key's null version, if any. cur must not be the null version.
-func (a *applier) dropBuriedNull(cur *metapb.Current, keepData bool) error {
-	sequence, ok, err := findNull(a.s, a.object, cur)
+func (a *applier) dropNoncurrentNull(cur *metapb.Current, keepData bool) error {
+	sequence, ok, err := findNullVersion(a.s, a.object, cur)
 	if err != nil || !ok {
 		return err
 	}
@@ -286,22 +286,22 @@ func (a *applier) dropBuriedNull(cur *metapb.Current, keepData bool) error {
 	if err != nil {
 		return err
 	}
-	if err := a.exhume(m); err != nil {
+	if err := a.unindexNoncurrent(m); err != nil {
 		return err
 	}
-	return a.dropVersion(currentOf(m, false), keepData)
+	return a.dropVersion(currentFromManifest(m, false), keepData)
 }
 
 // nextOlderVersion returns the newest version older than sequence, or nil if there is none, and
 // reports whether even older versions exist. It ignores the version with sequence skip, if nonzero.
-func (a *applier) below(sequence, skip uint64) (next *metapb.Manifest, more bool, err error) {
+func (a *applier) nextOlderVersion(sequence, skip uint64) (next *metapb.Manifest, more bool, err error) {
 	it := a.s.Iterate(tableKey(tableVersion, a.object))
 	defer it.Close()
 	// Start just after the given sequence. Sequences start at 1, so this cannot underflow.
 	for it.Seek(versionKey(a.object, sequence-1)); it.Valid(); it.Next() {
 		key := it.Key()
 		if len(key) != 1+len(a.object)+sequenceLen {
-			return nil, false, damaged("invalid manifest key", nil)
+			return nil, false, corruptionError("invalid manifest key", nil)
 		}
 		if ^binary.BigEndian.Uint64(key[len(key)-sequenceLen:]) == skip {
 			continue
@@ -315,10 +315,10 @@ func (a *applier) below(sequence, skip uint64) (next *metapb.Manifest, more bool
 		}
 		next = &metapb.Manifest{}
 		if err := proto.Unmarshal(b, next); err != nil {
-			return nil, false, damaged("manifest", err)
+			return nil, false, corruptionError("manifest", err)
 		}
 		if len(next.VersionId) != id.Size {
-			return nil, false, damaged("manifest without a version ID", nil)
+			return nil, false, corruptionError("manifest without a version ID", nil)
 		}
 	}
 	return next, false, nil

@@ -12,7 +12,7 @@ import (
 // listVersions lists versions and delete markers in storage order: by key, then newest first.
 func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answer, error) {
 	if q.SequenceAfter > 0 && (q.KeyAfter == "" || q.AfterPrefix) {
-		return nil, refuse(kind.InvalidArgument, "a version marker requires a key marker")
+		return nil, reject(kind.InvalidArgument, "a version marker requires a key marker")
 	}
 	// The first version listed for a key is its latest, unless the page starts in the middle of
 	// that key's versions. Even then it may be the latest, if the newer versions were deleted since
@@ -27,16 +27,16 @@ func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answ
 		}
 		newest = cur.GetSequence()
 		// A replicated version inserted since the previous page may have shifted the sequences.
-		after, there, err := findVersion(r, key[1:], cur, q.VersionAfter)
+		after, exists, err := findVersion(r, key[1:], cur, q.VersionAfter)
 		if err != nil {
 			return nil, err
 		}
-		if !there {
+		if !exists {
 			after = q.SequenceAfter
 		}
 		tail = binary.BigEndian.AppendUint64(nil, ^after)
 	}
-	from := start(tableVersion, bucket, q.Prefix, q.KeyAfter, q.AfterPrefix, tail)
+	from := pageStartKey(tableVersion, bucket, q.Prefix, q.KeyAfter, q.AfterPrefix, tail)
 	if from == nil || q.Limit == 0 {
 		return &metapb.Answer{}, nil
 	}
@@ -46,21 +46,21 @@ func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answ
 	}
 	defer p.it.Close()
 	last, known := q.KeyAfter, q.SequenceAfter > 0
-	for p.seek(from); p.more(); {
-		key, rest, err := p.key()
+	for p.seek(from); p.hasMore(); {
+		key, rest, err := p.currentKey()
 		if err != nil {
 			return nil, err
 		}
 		if len(rest) != sequenceLen {
-			return nil, damaged("invalid manifest key", nil)
+			return nil, corruptionError("invalid manifest key", nil)
 		}
-		if !p.room() {
+		if !p.admitKey() {
 			break
 		}
-		if p.fold(key) {
+		if p.foldIntoPrefix(key) {
 			continue
 		}
-		e, err := versionEntry(p.it, q.Details)
+		e, err := decodeVersionEntry(p.it, q.Details)
 		if err != nil {
 			return nil, err
 		}
@@ -75,16 +75,16 @@ func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answ
 	return p.answer(), nil
 }
 
-func versionEntry(it Iterator, details bool) (*metapb.Entry, error) {
+func decodeVersionEntry(it Iterator, details bool) (*metapb.Entry, error) {
 	b, err := it.Value()
 	if err != nil {
 		return nil, fmt.Errorf("fsm: read manifest: %w", err)
 	}
 	m := &metapb.Manifest{}
 	if err := decodeManifest(b, m); err != nil {
-		return nil, damaged("manifest", err)
+		return nil, corruptionError("manifest", err)
 	}
-	e := &metapb.Entry{Current: currentOf(m, false)}
+	e := &metapb.Entry{Current: currentFromManifest(m, false)}
 	if details {
 		e.Details = &metapb.Manifest{Tags: m.Tags, Retention: m.Retention, LegalHold: m.LegalHold, Replication: m.Replication}
 	}

@@ -8,21 +8,21 @@ import (
 )
 
 // writerDelta is a command's change to the usage of one writer in its bucket.
-type written struct {
+type writerDelta struct {
 	writer string
-	delta
+	usageDelta
 }
 
 // deltaForWriter returns the pending usage change for writer, adding one if needed. A linear search
 // is enough because a command affects few writers.
-func (a *applier) by(writer string) *delta {
+func (a *applier) deltaForWriter(writer string) *usageDelta {
 	for i := range a.writers {
 		if a.writers[i].writer == writer {
-			return &a.writers[i].delta
+			return &a.writers[i].usageDelta
 		}
 	}
-	a.writers = append(a.writers, written{writer: writer})
-	return &a.writers[len(a.writers)-1].delta
+	a.writers = append(a.writers, writerDelta{writer: writer})
+	return &a.writers[len(a.writers)-1].usageDelta
 }
 
 func writerKey(bucket []byte, writer string) []byte {
@@ -31,14 +31,14 @@ func writerKey(bucket []byte, writer string) []byte {
 
 // saveWriterUsage stores per-writer usage at the end of a command. It deletes the records of
 // writers whose usage is zero.
-func (a *applier) saveWriters() error {
+func (a *applier) saveWriterUsage() error {
 	for i := range a.writers {
 		w := &a.writers[i]
-		if w.delta == (delta{}) {
+		if w.usageDelta == (usageDelta{}) {
 			continue
 		}
 		key, u := writerKey(a.cmd.Bucket, w.writer), &metapb.Usage{}
-		if _, err := load(a.s, key, "writer usage", u); err != nil {
+		if _, err := loadRecord(a.s, key, "writer usage", u); err != nil {
 			return err
 		}
 		w.addTo(u)
@@ -53,7 +53,7 @@ func saveUnlessEmpty(s Store, key []byte, u *metapb.Usage) error {
 	if proto.Size(u) == 0 {
 		return s.Delete(key)
 	}
-	return save(s, key, u)
+	return saveRecord(s, key, u)
 }
 
 // getUsage returns a bucket's usage in this group, optionally broken down by writer.
@@ -67,20 +67,20 @@ func getUsage(r Reader, bucket []byte, q *metapb.GetUsage) (*metapb.Answer, erro
 		return a, err
 	}
 	if len(q.WriterAfter) > maxNameLen {
-		return nil, refuse(kind.InvalidArgument, "writer ID must be at most %d bytes", maxNameLen)
+		return nil, reject(kind.InvalidArgument, "writer ID must be at most %d bytes", maxNameLen)
 	}
 	var after []byte
 	if q.WriterAfter != "" {
 		after = append(append(after, bucket...), q.WriterAfter...)
 	}
-	a.Truncated, err = scan(r, tableWriter, bucket, after, q.Writers, func(key, value []byte, room bool) (bool, error) {
-		if !room {
+	a.Truncated, err = scanTable(r, tableWriter, bucket, after, q.Writers, func(key, value []byte, fits bool) (bool, error) {
+		if !fits {
 			return true, nil
 		}
 		w := &metapb.WriterUsage{Writer: string(key[len(bucket):]), Usage: &metapb.Usage{}}
 		a.Writers = append(a.Writers, w)
 		if err := proto.Unmarshal(value, w.Usage); err != nil {
-			return false, damaged("writer usage", err)
+			return false, corruptionError("writer usage", err)
 		}
 		return true, nil
 	})

@@ -13,31 +13,31 @@ import (
 
 // Groups is a set of in-memory state machines. It is safe for concurrent use.
 type Groups struct {
-	mu     sync.Mutex
-	stores []*fsm.MapStore
-	index  uint64
-	fail   func(cmd *metapb.Command) error
-	silent error
-	posted func(group uint32, events []fsm.Posted)
+	mu       sync.Mutex
+	stores   []*fsm.MapStore
+	index    uint64
+	fail     func(cmd *metapb.Command) error
+	queryErr error
+	posted   func(group uint32, events []fsm.EventRecord)
 }
 
 // OnEvents registers fn to be called with new events, like replica.Config.OnEvents.
-func (g *Groups) OnPosted(fn func(group uint32, events []fsm.Posted)) {
+func (g *Groups) OnEvents(fn func(group uint32, events []fsm.EventRecord)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.posted = fn
 }
 
 // eventRecorder is a store that records the events that a command writes.
-type store struct {
+type eventRecorder struct {
 	*fsm.MapStore
-	posted []fsm.Posted
+	posted []fsm.EventRecord
 }
 
 // Set implements fsm.Store.
-func (s *store) Set(key, value []byte) error {
-	if fsm.IsEvent(key) {
-		s.posted = append(s.posted, fsm.Posted{Key: key, Value: value})
+func (s *eventRecorder) Set(key, value []byte) error {
+	if fsm.IsEventKey(key) {
+		s.posted = append(s.posted, fsm.EventRecord{Key: key, Value: value})
 	}
 	return s.MapStore.Set(key, value)
 }
@@ -53,17 +53,17 @@ func New(n int) *Groups {
 
 // FailCommands registers fn to be called before every command. If fn returns an error, Apply
 // returns it and skips the command.
-func (g *Groups) Fail(fn func(cmd *metapb.Command) error) {
+func (g *Groups) FailCommands(fn func(cmd *metapb.Command) error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.fail = fn
 }
 
 // FailQueries makes every query fail with err. A nil err restores normal behavior.
-func (g *Groups) Silence(err error) {
+func (g *Groups) FailQueries(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.silent = err
+	g.queryErr = err
 }
 
 // Groups returns the number of object groups.
@@ -79,9 +79,9 @@ func (g *Groups) Apply(_ context.Context, group uint32, cmd *metapb.Command) (*m
 		}
 	}
 	g.index++
-	s := &store{MapStore: g.stores[group]}
+	s := &eventRecorder{MapStore: g.stores[group]}
 	res, err := fsm.Apply(s, group, g.index, cmd)
-	g.stores[group].Note(cmd, res)
+	g.stores[group].Observe(cmd, res)
 	if g.posted != nil && len(s.posted) > 0 {
 		g.posted(group, s.posted)
 	}
@@ -92,11 +92,11 @@ func (g *Groups) Apply(_ context.Context, group uint32, cmd *metapb.Command) (*m
 }
 
 // Query runs a query on a group's state.
-func (g *Groups) Ask(_ context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+func (g *Groups) Query(_ context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.silent != nil {
-		return nil, g.silent
+	if g.queryErr != nil {
+		return nil, g.queryErr
 	}
 	a, err := fsm.Answer(g.stores[group], group, q)
 	if err == nil && a.Kind != 0 {

@@ -11,24 +11,24 @@ import (
 
 // appendBatch holds one pending log record and the actions to take when it is durable.
 type appendBatch struct {
-	seq      uint64
-	since    uint64 // tick at which the batch was submitted to the log
-	record   recordWriter
-	replicas []*replica // replicas that have a section in the record
-	entries  []placedEntry
-	remote   parcels    // messages to other drives, sent from the log's goroutine
-	after    []response // responses that the loop delivers: those for this drive, and those queued after the write
-	dead     bool       // whether the record contains all of the drive's tombstones
-	then     []applyJob // jobs to pass to the applier
+	seq              uint64
+	submitTick       uint64 // tick at which the batch was submitted to the log
+	record           recordWriter
+	replicas         []*replica // replicas that have a section in the record
+	entries          []batchEntry
+	remote           sendBuffer // messages to other drives, sent from the log's goroutine
+	responses        []response // responses that the loop delivers: those for this drive, and those queued after the write
+	hasAllTombstones bool       // whether the record contains all of the drive's tombstones
+	applyJobs        []applyJob // jobs to pass to the applier
 
 	pos log.Pos
 	err error
 }
 
 // batchEntry holds the offset of an entry within a record.
-type placedEntry struct {
+type batchEntry struct {
 	r      *replica
-	at     entryID
+	id     entryID
 	offset uint32
 }
 
@@ -43,24 +43,24 @@ type response struct {
 // and can be recovered after a restart.
 func (l *loop) onStorageAppend(r *replica, m *pb.Message) {
 	if r.installing {
-		r.behind = append(r.behind, m)
+		r.queuedAppends = append(r.queuedAppends, m)
 		return
 	}
 	if !raft.IsEmptySnap(m.GetSnapshot()) {
-		l.install(r, m)
+		l.startInstall(r, m)
 		return
 	}
-	if len(m.GetEntries()) == 0 && r.hard.term == r.kept.term && r.hard.vote == r.kept.vote {
-		l.afterLast(r, m.GetResponses())
+	if len(m.GetEntries()) == 0 && r.hard.term == r.persisted.term && r.hard.vote == r.persisted.vote {
+		l.respondWhenDurable(r, m.GetResponses())
 		return
 	}
-	l.write(r, m, nil)
+	l.writeStorageMessage(r, m, nil)
 }
 
 // writeStorageMessage adds a storage message to the current batch, or to several batches if it has
 // many entries. Its responses are delivered when the last batch is durable. If base is not nil, the
 // replica's log restarts after that entry.
-func (l *loop) write(r *replica, m *pb.Message, base *entryID) {
+func (l *loop) writeStorageMessage(r *replica, m *pb.Message, base *entryID) {
 	s := section{flags: hasHard, group: r.group, raftID: r.id, hard: r.hard}
 	if base != nil {
 		r.baseConfig = r.config.encode()
@@ -73,75 +73,75 @@ func (l *loop) write(r *replica, m *pb.Message, base *entryID) {
 		if err := r.st.append(entries); err != nil {
 			panic(err) // Raft only appends contiguous entries
 		}
-		r.place(entries, &l.host.decoded)
+		r.assignIndexes(entries, &l.host.commands)
 	}
-	l.writeAll(r, &s, entries)
-	b := l.current()
+	l.writeSection(r, &s, entries)
+	b := l.currentBatch()
 	for _, resp := range m.GetResponses() {
-		l.respondAfter(b, r, resp)
+		l.respondAfterBatch(b, r, resp)
 	}
 	if b.record.size >= maxRecordBytes {
-		l.submit()
+		l.submitBatch()
 	}
 }
 
 // writeSection writes a section and its entries, using as many records as needed. It does not
 // submit the last record.
-func (l *loop) writeAll(r *replica, s *section, entries []*pb.Entry) {
-	r.kept = r.hard
+func (l *loop) writeSection(r *replica, s *section, entries []*pb.Entry) {
+	r.persisted = r.hard
 	for {
-		entries = entries[l.writeSome(r, s, entries):]
+		entries = entries[l.writePartialSection(r, s, entries):]
 		s.flags = hasHard
 		if len(entries) == 0 {
 			return
 		}
-		l.submit()
+		l.submitBatch()
 	}
 }
 
 // writePartialSection writes a section with as many entries as fit in the current record, and
 // returns the number written.
-func (l *loop) writeSome(r *replica, s *section, entries []*pb.Entry) int {
-	b := l.current()
+func (l *loop) writePartialSection(r *replica, s *section, entries []*pb.Entry) int {
+	b := l.currentBatch()
 	n, size := 0, b.record.size
 	for n < len(entries) && (n == 0 || size < maxRecordBytes) {
-		size += sectionHeadLen + entryHeadLen + len(entries[n].GetData())
+		size += sectionHeaderLen + entryHeaderLen + len(entries[n].GetData())
 		n++
 	}
-	b.record.begin(s, n)
+	b.record.beginSection(s, n)
 	for _, e := range entries[:n] {
-		b.entries = append(b.entries, placedEntry{r, entryID{e.GetIndex(), e.GetTerm()}, b.record.entry(e)})
+		b.entries = append(b.entries, batchEntry{r, entryID{e.GetIndex(), e.GetTerm()}, b.record.writeEntry(e)})
 	}
 	b.replicas = append(b.replicas, r)
 	r.lastSeq = b.seq
 	return n
 }
 
-func (l *loop) respondAfter(b *appendBatch, r *replica, m *pb.Message) {
+func (l *loop) respondAfterBatch(b *appendBatch, r *replica, m *pb.Message) {
 	if m.GetTo() == r.id {
-		b.after = append(b.after, response{r, m})
+		b.responses = append(b.responses, response{r, m})
 		return
 	}
-	if drive, ok := r.driveOf(m.GetTo()); ok {
+	if drive, ok := r.memberDrive(m.GetTo()); ok {
 		b.remote.add(Message{Group: r.group, From: l.drive.ID, To: drive, Raft: m})
 	}
 }
 
 // respondWhenDurable delivers responses as soon as all earlier writes of r are durable.
-func (l *loop) afterLast(r *replica, responses []*pb.Message) {
-	b := l.lastBatch(r)
+func (l *loop) respondWhenDurable(r *replica, responses []*pb.Message) {
+	b := l.lastPendingBatch(r)
 	for _, m := range responses {
 		if b != nil {
-			b.after = append(b.after, response{r, m})
+			b.responses = append(b.responses, response{r, m})
 		} else {
-			l.respond(r, m)
+			l.deliverResponse(r, m)
 		}
 	}
 }
 
 // lastPendingBatch returns the batch with the latest write of r, or nil if all writes of r are
 // durable.
-func (l *loop) lastBatch(r *replica) *appendBatch {
+func (l *loop) lastPendingBatch(r *replica) *appendBatch {
 	switch {
 	case l.batch != nil && r.lastSeq == l.batch.seq:
 		return l.batch
@@ -151,24 +151,24 @@ func (l *loop) lastBatch(r *replica) *appendBatch {
 	return nil
 }
 
-func (l *loop) respond(r *replica, m *pb.Message) {
-	if r.gone {
+func (l *loop) deliverResponse(r *replica, m *pb.Message) {
+	if r.stopped {
 		return
 	}
 	if m.GetTo() != r.id {
-		l.post(r, m)
+		l.bufferMessage(r, m)
 		return
 	}
 	if r.gapBlocks(m) {
 		return
 	}
-	l.echo(r, m)
+	l.replayAsLostMembers(r, m)
 	_ = r.node.Step(m)
-	l.touch(r)
+	l.markDirty(r)
 }
 
 // currentBatch returns the batch that is being filled, and starts a new one if necessary.
-func (l *loop) current() *appendBatch {
+func (l *loop) currentBatch() *appendBatch {
 	if l.batch == nil {
 		if n := len(l.free); n > 0 {
 			l.batch, l.free = l.free[n-1], l.free[:n-1]
@@ -184,24 +184,24 @@ func (l *loop) current() *appendBatch {
 
 // submitBatch appends the current batch to the log. When the write completes, the log's goroutine
 // sends the messages for other drives and returns the batch to the loop through the inbox.
-func (l *loop) submit() {
+func (l *loop) submitBatch() {
 	b := l.batch
 	if b == nil {
 		return
 	}
-	l.batch, b.since = nil, l.tick
+	l.batch, b.submitTick = nil, l.tick
 	l.inflight = append(l.inflight, b)
 	l.log.Append(kindSections, b.record.finish(), func(pos log.Pos, err error) {
 		b.pos, b.err = pos, err
-		if err == nil && !l.over.Load() {
+		if err == nil && !l.exited.Load() {
 			b.remote.flush(l.host.transport)
 		}
-		l.in.put(func(w *work) bool { w.written = append(w.written, b); return true })
+		l.in.addWork(func(w *workSet) bool { w.written = append(w.written, b); return true })
 	})
 }
 
 // onBatchWritten runs the actions that were waiting for b to become durable.
-func (l *loop) onWritten(b *appendBatch) error {
+func (l *loop) onBatchWritten(b *appendBatch) error {
 	if b.err != nil {
 		return fmt.Errorf("replica: drive %s: append to raft log: %w", l.drive.ID, b.err)
 	}
@@ -210,14 +210,14 @@ func (l *loop) onWritten(b *appendBatch) error {
 	}
 	l.inflight = l.inflight[1:]
 	l.durable = b.seq
-	if b.dead {
-		l.deadPos = b.pos.Segment
+	if b.hasAllTombstones {
+		l.tombstoneSegment = b.pos.Segment
 	}
-	b.place()
-	for _, resp := range b.after {
-		l.respond(resp.r, resp.m)
+	b.recordPositions()
+	for _, resp := range b.responses {
+		l.deliverResponse(resp.r, resp.m)
 	}
-	for _, j := range b.then {
+	for _, j := range b.applyJobs {
 		l.applyNow(j)
 	}
 	b.recycle()
@@ -228,13 +228,13 @@ func (l *loop) onWritten(b *appendBatch) error {
 }
 
 // recordPositions stores the log position of the batch in the storage of each replica.
-func (b *appendBatch) place() {
+func (b *appendBatch) recordPositions() {
 	for _, e := range b.entries {
-		e.r.st.placed(e.at, b.pos, e.offset)
+		e.r.st.setPosition(e.id, b.pos, e.offset)
 	}
 	for _, r := range b.replicas {
 		r.st.hardPos = b.pos // every section includes the hard state
-		r.st.shrink()
+		r.st.trimCache()
 	}
 }
 
@@ -243,6 +243,6 @@ const maxFreeBatches = 8
 
 func (b *appendBatch) recycle() {
 	b.record.reset()
-	b.replicas, b.entries, b.after, b.then = emptied(b.replicas), emptied(b.entries), emptied(b.after), emptied(b.then)
-	b.pos, b.err, b.dead = log.Pos{}, nil, false
+	b.replicas, b.entries, b.responses, b.applyJobs = clearForReuse(b.replicas), clearForReuse(b.entries), clearForReuse(b.responses), clearForReuse(b.applyJobs)
+	b.pos, b.err, b.hasAllTombstones = log.Pos{}, nil, false
 }

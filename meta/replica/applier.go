@@ -46,11 +46,11 @@ type applyJob struct {
 	// end is the position in entries that the current transaction has reached, and posted holds the
 	// events that it wrote. Both are consumed by publishResults.
 	end    int
-	posted []fsm.Posted
+	posted []fsm.EventRecord
 }
 
 // applyResult reports a finished job to the loop.
-type applyDone struct {
+type applyResult struct {
 	r         *replica
 	responses []*pb.Message
 	install   *installJob
@@ -70,72 +70,72 @@ func (a *applier) push(jobs ...applyJob) {
 	a.mu.Lock()
 	a.queue = append(a.queue, jobs...)
 	a.mu.Unlock()
-	beat.Poke(a.wake)
+	beat.Signal(a.wake)
 }
 
 // close stops the applier and abandons its queued jobs. The loop must already have exited.
 func (a *applier) close() {
-	beat.Poke(a.wake)
+	beat.Signal(a.wake)
 	<-a.done
-	abandon(a.take()...)
+	abandonJobs(a.takeJobs()...)
 }
 
-func (a *applier) take() []applyJob {
+func (a *applier) takeJobs() []applyJob {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.queue, a.spare = emptied(a.spare), a.queue
+	a.queue, a.spare = clearForReuse(a.spare), a.queue
 	return a.spare
 }
 
 func (a *applier) run() {
 	defer close(a.done)
 	for range a.wake {
-		if a.l.over.Load() {
+		if a.l.exited.Load() {
 			return
 		}
-		jobs := a.take()
-		if err := a.work(jobs); err != nil {
-			a.report(applyDone{driveErr: fmt.Errorf("replica: drive %s: apply: %w", a.l.drive.ID, err)})
-			abandon(jobs...)
+		jobs := a.takeJobs()
+		if err := a.runJobs(jobs); err != nil {
+			a.reportResult(applyResult{driveErr: fmt.Errorf("replica: drive %s: apply: %w", a.l.drive.ID, err)})
+			abandonJobs(jobs...)
 			return
 		}
 	}
 }
 
 // needsOwnTxn reports whether the job cannot share a transaction with other jobs.
-func (j *applyJob) alone() bool { return j.install != nil || j.drop || j.forced != nil }
+func (j *applyJob) needsOwnTxn() bool { return j.install != nil || j.drop || j.forced != nil }
 
 // abandonJobs fails the proposals of jobs that will not be applied, with an unknown outcome.
-func abandon(jobs ...applyJob) {
+func abandonJobs(jobs ...applyJob) {
 	for i := range jobs {
 		for _, p := range jobs[i].proposals {
 			if p != nil {
-				p.lost()
+				p.failUnknown()
 			}
 		}
 	}
 }
 
-func (a *applier) report(d applyDone) {
-	a.l.in.put(func(w *work) bool { w.applied = append(w.applied, d); return true })
+func (a *applier) reportResult(d applyResult) {
+	a.l.in.addWork(func(w *workSet) bool { w.applied = append(w.applied, d); return true })
 }
 
 // runJobs runs jobs in order, and combines consecutive jobs into one transaction where possible.
-func (a *applier) work(jobs []applyJob) (err error) {
+func (a *applier) runJobs(jobs []applyJob) (err error) {
 	for len(jobs) > 0 && err == nil {
 		n := 1
 		switch j := &jobs[0]; {
 		case j.drop:
-			err = a.forget(j.r)
+			err = a.deleteState(j.r)
 		case j.forced != nil:
 			err = a.storeForced(j)
 		case j.install != nil:
-			err = a.swap(j)
+			err = a.installRange(j)
 		default:
-			for n < len(jobs) && !jobs[n].alone() {
+			for n < len(jobs) && !jobs[n].needsOwnTxn() {
 				n++
 			}
-			err = a.apply(jobs[:n])
+			err = a.applyJobs(jobs[:n])
 		}
 		jobs = jobs[n:]
 	}
@@ -144,15 +144,15 @@ func (a *applier) work(jobs []applyJob) (err error) {
 
 // applyJobs applies the entries of jobs. If a command overflows the transaction, the commands
 // before it are reapplied in a new one. This is safe because the state machine is pure.
-func (a *applier) apply(jobs []applyJob) error {
+func (a *applier) applyJobs(jobs []applyJob) error {
 	limit := math.MaxInt
 	for len(jobs) > 0 {
 		if jobs[0].r.broken && jobs[0].failed == nil {
-			abandon(jobs[0])
+			abandonJobs(jobs[0])
 			jobs = jobs[1:]
 			continue
 		}
-		done, err := a.transaction(jobs, limit)
+		done, err := a.applyInTxn(jobs, limit)
 		if errors.Is(err, ErrTxnTooBig) && done > 0 {
 			limit = done
 			continue
@@ -162,8 +162,8 @@ func (a *applier) apply(jobs []applyJob) error {
 		}
 		limit = math.MaxInt
 		for len(jobs) > 0 && (jobs[0].next == len(jobs[0].entries) || jobs[0].failed != nil) {
-			abandon(jobs[0]) // only a failed job still has pending proposals
-			a.report(applyDone{r: jobs[0].r, responses: jobs[0].responses, err: jobs[0].failed})
+			abandonJobs(jobs[0]) // only a failed job still has pending proposals
+			a.reportResult(applyResult{r: jobs[0].r, responses: jobs[0].responses, err: jobs[0].failed})
 			jobs = jobs[1:]
 		}
 	}
@@ -174,25 +174,25 @@ func (a *applier) apply(jobs []applyJob) error {
 // together with the applied index of each group. It returns the number of entries applied. If the
 // error is ErrTxnTooBig, nothing was committed and the count is the number of entries that would
 // have fit.
-func (a *applier) transaction(jobs []applyJob, limit int) (int, error) {
+func (a *applier) applyInTxn(jobs []applyJob, limit int) (int, error) {
 	txn := a.kv.Begin(true)
 	committed := false
 	defer func() {
 		txn.Discard()
 		for i := range jobs {
 			if !committed {
-				jobs[i].r.recent.forget()
+				jobs[i].r.values.reset()
 			}
 		}
 	}()
 	a.results = a.results[:0]
-	written, n, begun := 0, 0, 0 // counts of bytes, entries and jobs
+	written, n, started := 0, 0, 0 // counts of bytes, entries and jobs
 	for i := range jobs {
 		j := &jobs[i]
 		if n >= limit || written > maxTxnBytes || j.r.broken {
 			break
 		}
-		s := &ranged{txn: txn, prefix: rangePrefix(j.r.rangeID.Load()), recent: &j.r.recent}
+		s := &rangeStore{txn: txn, prefix: rangePrefix(j.r.rangeID.Load()), cache: &j.r.values}
 		k := j.next
 		for k < len(j.entries) && n < limit && (k == j.next || written+s.written <= maxTxnBytes) {
 			res, err := a.applyEntry(s, j, j.entries[k])
@@ -201,7 +201,7 @@ func (a *applier) transaction(jobs []applyJob, limit int) (int, error) {
 				if n > 0 && (errors.Is(err, ErrTxnTooBig) || txn.Err() == nil) {
 					return n, ErrTxnTooBig
 				}
-				if txn.Err() != nil || !errors.Is(err, fsm.ErrDamaged) && !errors.Is(err, fsm.ErrNewer) {
+				if txn.Err() != nil || !errors.Is(err, fsm.ErrCorrupt) && !errors.Is(err, fsm.ErrUnsupportedLevel) {
 					return 0, err // a storage error fails the whole drive
 				}
 				j.r.broken = true
@@ -221,26 +221,26 @@ func (a *applier) transaction(jobs []applyJob, limit int) (int, error) {
 		}
 		written += s.written + writeOverhead
 		j.end, j.posted = k, s.posted
-		begun++
+		started++
 	}
 	if err := txn.Commit(); err != nil {
 		return 0, fmt.Errorf("commit: %w", err)
 	}
 	committed = true
-	a.publish(jobs[:begun])
-	a.survey()
+	a.publishResults(jobs[:started])
+	a.queuePrescans()
 	return n, nil
 }
 
 // publishResults advances the applied indexes after a commit and completes the waiting proposals.
 // Only the leader of a group forwards its events.
-func (a *applier) publish(jobs []applyJob) {
+func (a *applier) publishResults(jobs []applyJob) {
 	results := a.results
 	for i := range jobs {
 		j := &jobs[i]
-		if len(j.posted) > 0 && a.l.cfg.Posted != nil {
-			if lead := a.l.host.leader(j.r.group); lead != nil && lead.r == j.r {
-				a.l.cfg.Posted(j.r.group, j.posted)
+		if len(j.posted) > 0 && a.l.cfg.OnEvents != nil {
+			if lead := a.l.host.localLeader(j.r.group); lead != nil && lead.r == j.r {
+				a.l.cfg.OnEvents(j.r.group, j.posted)
 			}
 		}
 		entries := j.entries[j.next:j.end]
@@ -249,7 +249,7 @@ func (a *applier) publish(jobs []applyJob) {
 		if j.proposals != nil {
 			for k := range entries {
 				if p := j.proposals[j.next+k]; p != nil {
-					p.finish(outcome{result: results[k]})
+					p.finish(proposalResult{result: results[k]})
 					j.proposals[j.next+k] = nil
 				}
 			}
@@ -261,10 +261,10 @@ func (a *applier) publish(jobs []applyJob) {
 
 // applyEntry runs the state machine on one entry. A panic stops only the replica. If it crashed the
 // process, the same entry would crash it again after a restart.
-func (a *applier) applyEntry(s *ranged, j *applyJob, e *pb.Entry) (res *metapb.Result, err error) {
+func (a *applier) applyEntry(s *rangeStore, j *applyJob, e *pb.Entry) (res *metapb.Result, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: the state machine panicked: %v\n%s", fsm.ErrDamaged, p, debug.Stack())
+			err = fmt.Errorf("%w: the state machine panicked: %v\n%s", fsm.ErrCorrupt, p, debug.Stack())
 		}
 	}()
 	if e.GetType() != pb.EntryNormal {
@@ -279,13 +279,13 @@ func (a *applier) applyEntry(s *ranged, j *applyJob, e *pb.Entry) (res *metapb.R
 	if len(e.GetData()) == 0 {
 		return nil, nil
 	}
-	c, err := a.l.host.decoded.get(j.r.group, e)
+	c, err := a.l.host.commands.get(j.r.group, e)
 	if err != nil {
 		return nil, err
 	}
-	if res, err = c.run(s, a.l.cfg.Apply); err == nil {
-		j.r.deleted.Note(c.cmd, res)
-		a.sample(j.r, c.cmd)
+	if res, err = c.applyTo(s, a.l.cfg.Apply); err == nil {
+		j.r.deleted.Observe(c.cmd, res)
+		a.sampleDeletion(j.r, c.cmd)
 	}
 	return res, err
 }

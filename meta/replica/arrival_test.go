@@ -16,17 +16,17 @@ import (
 
 // newSnapshotSim returns a cluster with three replicas whose logs have been compacted, and an empty
 // fourth drive.
-func newArrival(t *testing.T, change func(*sim)) *sim {
-	s := newSimWith(t, 1, 4, 1, 3, 1, func(s *sim) {
-		s.cfg.Beginning = beginning(3, s.drives[:3])
+func newSnapshotSim(t *testing.T, configure func(*sim)) *sim {
+	s := newCustomSim(t, 1, 4, 1, 3, 1, func(s *sim) {
+		s.cfg.Bootstrap = newBootstrap(3, s.drives[:3])
 		for _, d := range s.drives {
 			d.KV.AutoFlush = 1 // keep unflushed data from blocking log truncation
 		}
-		change(s)
+		configure(s)
 	})
 	c := s.client()
 	for i := range 100 {
-		if _, err := c.Apply(t.Context(), 1, put(fmt.Sprint("k", i), strings.Repeat("v", 150))); err != nil {
+		if _, err := c.Apply(t.Context(), 1, putCommand(fmt.Sprint("k", i), strings.Repeat("v", 150))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -34,27 +34,27 @@ func newArrival(t *testing.T, change func(*sim)) *sim {
 }
 
 // startConcurrentWrites starts a write every 20 ms until stop is called.
-func (s *sim) writes(group uint32) (stop func()) {
+func (s *sim) startConcurrentWrites(group uint32) (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
-	c, err := client.New(client.Config{Host: everywhere{s}})
+	c, err := client.New(client.Config{Host: simRouter{s}})
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
-			wg.Go(func() { _, _ = c.Apply(ctx, group, put(fmt.Sprint(s.intN(50)), "x")) })
+			wg.Go(func() { _, _ = c.Apply(ctx, group, putCommand(fmt.Sprint(s.intN(50)), "x")) })
 		}
 	})
 	return func() { cancel(); wg.Wait() }
 }
 
 // moveToFourthDrive moves group 1 from the first drive to the fourth, retrying until limit expires.
-func (s *sim) arrive(limit time.Duration) error {
+func (s *sim) moveToFourthDrive(limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(s.t.Context(), limit)
 	defer cancel()
 	for {
-		err := s.host(s.waitLeads(1)).MoveReplica(ctx, 1, s.drives[0].ID, s.drives[3].ID)
+		err := s.host(s.waitForLeader(1)).MoveReplica(ctx, 1, s.drives[0].ID, s.drives[3].ID)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -64,16 +64,16 @@ func (s *sim) arrive(limit time.Duration) error {
 
 // If the leader truncates its log during a snapshot, it sends another one right away. That one can
 // arrive while the first is still being flushed.
-func TestASnapshotThatComesWhileAnotherIsInstalledDoesNoHarm(t *testing.T) {
+func TestSnapshotArrivingDuringInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newArrival(t, func(s *sim) { s.drives[3].KV.FlushTime = 3 * time.Second })
-		stop := s.writes(1)
-		_ = s.arrive(10 * time.Second)
+		s := newSnapshotSim(t, func(s *sim) { s.drives[3].KV.FlushTime = 3 * time.Second })
+		stop := s.startConcurrentWrites(1)
+		_ = s.moveToFourthDrive(10 * time.Second)
 		stop()
 		if err := s.drives[3].Failed(); err != nil {
 			t.Errorf("drive went offline: %.300v", err)
 		}
-		if err := s.arrive(time.Minute); err != nil {
+		if err := s.moveToFourthDrive(time.Minute); err != nil {
 			t.Errorf("move failed on an idle group: %v", err)
 		}
 		s.waitEqual(1)
@@ -83,40 +83,40 @@ func TestASnapshotThatComesWhileAnotherIsInstalledDoesNoHarm(t *testing.T) {
 
 // Writes to other groups cause log truncation during the installation. The log must retain the
 // replica's vote until its new base is written.
-func TestAPowerCutWhileASnapshotIsInstalledCostsNoReplica(t *testing.T) {
+func TestPowerLossDuringSnapshotInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 3)
 		for g := range uint32(4) {
-			s.put(g, 5)
+			s.putKeys(g, 5)
 		}
 		s.crash(2)
 		for range 5 {
-			s.put(1, 100) // more entries than the log retains
+			s.putKeys(1, 100) // more entries than the log retains
 			time.Sleep(3 * time.Second)
 		}
 		s.drives[2].KV.FlushTime = time.Minute
 		s.start(2)
 		for range 5 {
-			s.put(2, 200)
-			s.put(3, 200)
+			s.putKeys(2, 200)
+			s.putKeys(3, 200)
 			time.Sleep(2 * time.Second)
 		}
 		s.crash(2)
 		s.drives[2].KV.FlushTime = 0
 		s.start(2) // fails the test if a replica is lost
-		s.settle()
+		s.healAndVerify()
 		s.close()
 	})
 }
 
 // After the first power loss, the KV has the snapshot but the log has no record of it.
-func TestTwoPowerCutsAroundASnapshotCostNoDrive(t *testing.T) {
+func TestRepeatedPowerLossAroundSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
-		s.put(1, 5)
+		s.putKeys(1, 5)
 		s.crash(2)
 		for range 5 {
-			s.put(1, 100) // more entries than the log retains
+			s.putKeys(1, 100) // more entries than the log retains
 			time.Sleep(3 * time.Second)
 		}
 		quick := s.drives[2].Disk.SyncTime
@@ -126,25 +126,25 @@ func TestTwoPowerCutsAroundASnapshotCostNoDrive(t *testing.T) {
 		s.crash(2)
 		s.drives[2].Disk.SyncTime = quick
 		s.start(2)
-		s.put(1, 3)
+		s.putKeys(1, 3)
 		time.Sleep(3 * time.Second)
 		s.crash(2)
 		s.start(2)
 		if out := s.host(2).Status(t.Context()).Drives[0].Out; out != "" {
 			t.Errorf("drive is offline: %s", out)
 		}
-		s.settle()
+		s.healAndVerify()
 		s.close()
 	})
 }
 
 // The leader must retain the entries written since the snapshot started. Otherwise every snapshot
 // would be outdated on arrival.
-func TestAReplicaArrivesAlthoughTheGroupIsWrittenTo(t *testing.T) {
+func TestMoveCompletesUnderWriteLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newArrival(t, func(s *sim) { s.chunk, s.cfg.LogBytes = 100*time.Millisecond, 256<<10 })
-		stop := s.writes(1)
-		if err := s.arrive(time.Minute); err != nil {
+		s := newSnapshotSim(t, func(s *sim) { s.chunkDelay, s.cfg.LogBytes = 100*time.Millisecond, 256<<10 })
+		stop := s.startConcurrentWrites(1)
+		if err := s.moveToFourthDrive(time.Minute); err != nil {
 			t.Errorf("move did not complete within a minute: %v", err)
 		}
 		stop()
@@ -154,17 +154,17 @@ func TestAReplicaArrivesAlthoughTheGroupIsWrittenTo(t *testing.T) {
 }
 
 // More data is written during the snapshot than the log retains by default.
-func TestALargeReplicaArrivesWhereTheDriveHasRoomForTheLog(t *testing.T) {
-	heavy(t)
+func TestSlowMoveCompletesWithCatchUpLog(t *testing.T) {
+	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
-		s := newArrival(t, func(s *sim) {
-			s.chunk = time.Second
+		s := newSnapshotSim(t, func(s *sim) {
+			s.chunkDelay = time.Second
 			for _, d := range s.drives {
-				d.LogRoom = 4 << 20
+				d.CatchUpLogBytes = 4 << 20
 			}
 		})
-		stop := s.writes(1)
-		if err := s.arrive(5 * time.Minute); err != nil {
+		stop := s.startConcurrentWrites(1)
+		if err := s.moveToFourthDrive(5 * time.Minute); err != nil {
 			t.Errorf("move did not complete within five minutes: %v", err)
 		}
 		stop()
@@ -174,9 +174,9 @@ func TestALargeReplicaArrivesWhereTheDriveHasRoomForTheLog(t *testing.T) {
 }
 
 // The snapshot arrives after the learner was dropped, and must still be deleted.
-func TestAnAbandonedMoveLeavesNothingOnTheDrive(t *testing.T) {
+func TestAbandonedMoveLeavesNoData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newArrival(t, func(s *sim) { s.chunk = 100 * time.Millisecond })
+		s := newSnapshotSim(t, func(s *sim) { s.chunkDelay = 100 * time.Millisecond })
 		rows := func() (n int) {
 			txn := s.drives[3].KV.Begin(false)
 			defer txn.Discard()
@@ -187,7 +187,7 @@ func TestAnAbandonedMoveLeavesNothingOnTheDrive(t *testing.T) {
 			}
 			return n
 		}
-		if err := s.arrive(4 * time.Second); err == nil || rows() == 0 {
+		if err := s.moveToFourthDrive(4 * time.Second); err == nil || rows() == 0 {
 			t.Fatalf("move is not in progress: %v, %d rows", err, rows())
 		}
 		time.Sleep(2 * time.Minute) // the leader removes the learner
@@ -199,12 +199,12 @@ func TestAnAbandonedMoveLeavesNothingOnTheDrive(t *testing.T) {
 }
 
 // The entries retained for a slow learner must not grow without limit.
-func TestTheLogStaysBoundedAlthoughAReplicaDoesNotArrive(t *testing.T) {
-	heavy(t)
+func TestLogStaysBoundedDuringStalledMove(t *testing.T) {
+	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
-		s := newArrival(t, func(s *sim) { s.chunk = 10 * time.Second })
-		stop := s.writes(1)
-		_ = s.arrive(2 * time.Minute)
+		s := newSnapshotSim(t, func(s *sim) { s.chunkDelay = 10 * time.Second })
+		stop := s.startConcurrentWrites(1)
+		_ = s.moveToFourthDrive(2 * time.Minute)
 		stop()
 		time.Sleep(5 * time.Second)
 		for i := range 3 {

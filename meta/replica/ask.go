@@ -17,17 +17,17 @@ import (
 // ErrOverloaded guarantee that the command was not applied. After an *UnknownError or a context
 // error, it may have been applied.
 func (h *Host) Propose(ctx context.Context, group uint32, data []byte) (*metapb.Result, error) {
-	return h.ProposeIn(ctx, group, h.Term(group), data)
+	return h.ProposeInTerm(ctx, group, h.Term(group), data)
 }
 
 // ProposeInTerm is like Propose, but only the leader of the given term accepts the command. The
 // command cannot enter the log in a later term, so a caller that gets no response can determine the
 // result with ResolveOutcome.
-func (h *Host) ProposeIn(ctx context.Context, group uint32, term uint64, data []byte) (*metapb.Result, error) {
+func (h *Host) ProposeInTerm(ctx context.Context, group uint32, term uint64, data []byte) (*metapb.Result, error) {
 	if len(data) == 0 || len(data) > MaxCommand {
 		return nil, fmt.Errorf("replica: invalid command size of %d bytes", len(data))
 	}
-	lead := h.leader(group)
+	lead := h.localLeader(group)
 	if lead == nil || lead.term != term {
 		return nil, ErrNotLeader
 	}
@@ -40,7 +40,7 @@ func (h *Host) ProposeIn(ctx context.Context, group uint32, term uint64, data []
 	p := newProposal(group, data)
 	p.cmd = cmd
 	p.term, p.after = term, lead.r.applied.Load()
-	if err := request(lead.l.in, func(w *work) *[]*proposal { return &w.proposals }, p); err != nil {
+	if err := enqueueRequest(lead.l.in, func(w *workSet) *[]*proposal { return &w.proposals }, p); err != nil {
 		return nil, err
 	}
 	select {
@@ -54,16 +54,16 @@ func (h *Host) ProposeIn(ctx context.Context, group uint32, term uint64, data []
 // confirmLeadership verifies that a local replica still leads the group, and returns its
 // leadership. It waits until the replica has applied every entry that was committed before the
 // call.
-func (h *Host) confirm(ctx context.Context, group uint32) (*leadership, error) {
-	lead := h.leader(group)
+func (h *Host) confirmLeadership(ctx context.Context, group uint32) (*leadership, error) {
+	lead := h.localLeader(group)
 	if lead == nil {
 		return nil, ErrNotLeader
 	}
-	if h.near(lead) {
+	if h.confirmLocally(lead) {
 		return lead, nil
 	}
-	q := &read{group: group, done: make(chan readOutcome, 1)}
-	if err := request(lead.l.in, func(w *work) *[]*read { return &w.reads }, q); err != nil {
+	q := &readRequest{group: group, done: make(chan readResult, 1)}
+	if err := enqueueRequest(lead.l.in, func(w *workSet) *[]*readRequest { return &w.reads }, q); err != nil {
 		return nil, err
 	}
 	select {
@@ -81,18 +81,18 @@ func (h *Host) confirm(ctx context.Context, group uint32) (*leadership, error) {
 }
 
 // Query runs a linearizable query in one read transaction on the leader's replica.
-func (h *Host) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	lead, err := h.confirm(ctx, group)
+func (h *Host) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	lead, err := h.confirmLeadership(ctx, group)
 	if err != nil {
 		return nil, err
 	}
 	var a *metapb.Answer
-	err = lead.l.view(lead.r, func(s fsm.Reader) (err error) {
+	err = lead.l.viewRange(lead.r, func(s fsm.Reader) (err error) {
 		a, err = h.cfg.Answer(s, group, q)
 		return err
 	})
 	if err != nil {
-		return nil, h.mistrust(lead, err)
+		return nil, h.handleReadFailure(lead, err)
 	}
 	return a, nil
 }
@@ -100,39 +100,41 @@ func (h *Host) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.
 // readFailureWindow is the period after a read failure during which further failures are returned
 // to the caller instead of triggering another leadership transfer. Otherwise a query that fails on
 // every replica would move leadership indefinitely.
-const mistrustFor = 10 * time.Second
+const readFailureWindow = 10 * time.Second
 
 // readFailureGrace is the time allowed for the leadership transfer after a read failure. Other
 // reads that fail during that time return ErrReadLost and are retried.
-const handingOver = time.Second
+const readFailureGrace = time.Second
 
 // handleReadFailure starts a leadership transfer when the leader cannot read its own state, because
 // other replicas have a copy. It usually returns ErrReadLost, so that the caller retries.
-func (h *Host) mistrust(lead *leadership, err error) error {
+func (h *Host) handleReadFailure(lead *leadership, err error) error {
 	r := lead.r
 	now := time.Now()
-	before := r.suspect.Load()
+	before := r.lastReadFailure.Load()
 	switch {
-	case errors.Is(err, ErrReadLost), before != nil && now.Sub(*before) < handingOver:
+	case errors.Is(err, ErrReadLost), before != nil && now.Sub(*before) < readFailureGrace:
 		return ErrReadLost
-	case before != nil && now.Sub(*before) < mistrustFor:
+	case before != nil && now.Sub(*before) < readFailureWindow:
 		return kind.Wrap(kind.Unavailable, err, "replica: the metadata of group %d on drive %s cannot be read until it is rebuilt", r.group, lead.l.drive.ID)
-	case !r.suspect.CompareAndSwap(before, &now):
+	case !r.lastReadFailure.CompareAndSwap(before, &now):
 		return ErrReadLost
 	}
 	h.cfg.Logger.Error("metadata replica cannot read its data", "drive", lead.l.drive.ID, "group", r.group, "error", err)
-	h.damaged(lead.l.drive.ID, err)
-	h.askToGo(r.group)
+	h.notifyCorruption(lead.l.drive.ID, err)
+	h.requestStepDown(r.group)
 	return ErrReadLost
 }
 
 // hasInvalidState reports whether r failed to read its state although the KV tables are intact.
 // Such a replica must be replaced. If the tables are corrupt, the drive is reopened instead and its
 // replicas are refilled (see refill.go).
-func (r *replica) senseless() bool { return r.suspect.Load() != nil && !r.badTables.Load() }
+func (r *replica) hasInvalidState() bool {
+	return r.lastReadFailure.Load() != nil && !r.tablesCorrupt.Load()
+}
 
 // viewRange calls f with a consistent view of the replica's current range.
-func (l *loop) view(r *replica, f func(fsm.Reader) error) error {
+func (l *loop) viewRange(r *replica, f func(fsm.Reader) error) error {
 	if !l.enter() {
 		return ErrReadLost
 	}
@@ -146,13 +148,13 @@ func (l *loop) view(r *replica, f func(fsm.Reader) error) error {
 			continue
 		}
 		defer txn.Discard()
-		if l.running(r.group) != r { // the replica was dropped, and its range may be partly deleted
+		if l.runningReplica(r.group) != r { // the replica was dropped, and its range may be partly deleted
 			return ErrReadLost
 		}
-		err := f(remembering{&ranged{txn: txn, prefix: rangePrefix(rangeID)}, &r.deleted})
-		if damage := txn.Err(); damage != nil {
-			r.badTables.Store(true)
-			return damage
+		err := f(queryReader{&rangeStore{txn: txn, prefix: rangePrefix(rangeID)}, &r.deleted})
+		if txnErr := txn.Err(); txnErr != nil {
+			r.tablesCorrupt.Store(true)
+			return txnErr
 		}
 		return err
 	}
@@ -161,21 +163,21 @@ func (l *loop) view(r *replica, f func(fsm.Reader) error) error {
 // ResolveOutcome determines the outcome of a proposal that failed with an UnknownError. If the
 // command was applied, it returns the result. If the command can never take effect, known is true
 // and the result is nil. If the proposal is too old to trace, known is false.
-func (h *Host) Outcome(ctx context.Context, u *UnknownError) (result *metapb.Result, known bool, err error) {
-	if !u.traceable() {
+func (h *Host) ResolveOutcome(ctx context.Context, u *UnknownError) (result *metapb.Result, known bool, err error) {
+	if !u.isTraceable() {
 		return nil, false, nil
 	}
 	if u.Index == 0 {
-		return h.trace(ctx, u)
+		return h.resolveByRequestID(ctx, u)
 	}
-	lead, err := h.confirm(ctx, u.Group)
+	lead, err := h.confirmLeadership(ctx, u.Group)
 	if err != nil {
 		return nil, false, err
 	}
 	if lead.term <= u.Term {
 		return nil, false, ErrNotLeader // the old leader has not been replaced yet
 	}
-	kept, found := lead.r.results.at(u.Index)
+	kept, found := lead.r.results.lookup(u.Index)
 	switch {
 	case found && kept.at.term == u.Term:
 		return kept.result, true, nil
@@ -193,10 +195,10 @@ func (h *Host) Outcome(ctx context.Context, u *UnknownError) (result *metapb.Res
 // remote leader. In a cluster of several processes, it ignores groups without a local replica.
 func (h *Host) WaitReady(ctx context.Context) error {
 	for {
-		changed := h.Changed()
+		changed := h.LeaderChanged()
 		ready := true
 		for i := range h.groups {
-			ready = ready && h.ready(uint32(i))
+			ready = ready && h.isGroupReady(uint32(i))
 		}
 		if ready {
 			return nil
@@ -209,10 +211,10 @@ func (h *Host) WaitReady(ctx context.Context) error {
 	}
 }
 
-func (h *Host) ready(group uint32) bool {
-	if lead := h.leader(group); lead != nil {
-		return lead.settled
+func (h *Host) isGroupReady(group uint32) bool {
+	if lead := h.localLeader(group); lead != nil {
+		return lead.ready
 	}
 	_, led := h.LeaderHint(group)
-	return h.cfg.Transport != nil && (led || !h.hosts(group))
+	return h.cfg.Transport != nil && (led || !h.hasReplica(group))
 }

@@ -51,10 +51,10 @@ type realCluster struct {
 	syncs  atomic.Int64
 }
 
-func handleOf(d *drive.Drive) replica.DriveHandle {
+func newDriveHandle(d *drive.Drive) replica.DriveHandle {
 	return replica.DriveHandle{
-		ID: d.ID(), KV: store.New(d.KV(), d.Flushed),
-		KeepSummary: d.KeepRaftSummary,
+		ID: d.ID(), KV: store.New(d.KV(), d.FlushedVersion),
+		SaveSummary: d.SetRaftSummary,
 		ResumeLog: func(accept func([]byte) error) replica.Log {
 			if l := d.ResumeRaftLog(accept); l != nil {
 				return l
@@ -73,15 +73,15 @@ func handleOf(d *drive.Drive) replica.DriveHandle {
 }
 
 // openRealCluster opens or creates the drives in dir and waits until every group has a leader.
-func openReal(t testing.TB, dir string, drives, factor int, groups uint32) *realCluster {
-	return openRealWith(t, dir, drives, factor, groups, 0, 0)
+func openRealCluster(t testing.TB, dir string, drives, factor int, groups uint32) *realCluster {
+	return openRealClusterWithLimits(t, dir, drives, factor, groups, 0, 0)
 }
 
 // openRealClusterWithLimits is like openRealCluster, with custom log and segment sizes.
-func openRealWith(t testing.TB, dir string, drives, factor int, groups uint32, logBytes, segmentBytes int64) *realCluster {
+func openRealClusterWithLimits(t testing.TB, dir string, drives, factor int, groups uint32, logBytes, segmentBytes int64) *realCluster {
 	c := &realCluster{dir: dir}
 	cfg := replica.Config{Groups: groups, Apply: fsm.Apply, Answer: fsm.Answer, Logger: testLogger(t), LogBytes: logBytes}
-	cfg.Beginning = &replica.Beginning{Replicas: factor}
+	cfg.Bootstrap = &replica.Bootstrap{Replicas: factor}
 	for i := range drives {
 		d, err := drive.Open(t.Context(), drive.Config{
 			Path: filepath.Join(dir, fmt.Sprint("d", i)), Cluster: id.Cluster{1}, Create: true, FS: countingFS{vfs.OS{}, &c.syncs}, SegmentBytes: segmentBytes,
@@ -90,8 +90,8 @@ func openRealWith(t testing.TB, dir string, drives, factor int, groups uint32, l
 			t.Fatal(err)
 		}
 		c.drives = append(c.drives, d)
-		cfg.Drives = append(cfg.Drives, handleOf(d))
-		cfg.Beginning.Drives = append(cfg.Beginning.Drives, d.ID())
+		cfg.Drives = append(cfg.Drives, newDriveHandle(d))
+		cfg.Bootstrap.Drives = append(cfg.Bootstrap.Drives, d.ID())
 	}
 	start := time.Now()
 	c.host = mustOpen(t, cfg)
@@ -134,7 +134,7 @@ func cpuSeconds() float64 {
 }
 
 // runConcurrently calls f n times, spread over the given number of goroutines.
-func spread(n, clients int, f func(client, i int)) {
+func runConcurrently(n, clients int, f func(client, i int)) {
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	for c := range clients {
@@ -151,16 +151,16 @@ func spread(n, clients int, f func(client, i int)) {
 func BenchmarkPut(b *testing.B) {
 	for _, clients := range []int{1, 8, 64} {
 		b.Run(fmt.Sprint("clients=", clients), func(b *testing.B) {
-			c := openReal(b, b.TempDir(), 6, 5, meta.DefaultGroups)
+			c := openRealCluster(b, b.TempDir(), 6, 5, meta.DefaultGroups)
 			defer c.close(b)
 			body := make([]byte, 4500)
 			_, _ = rand.Read(body)
 			b.ReportAllocs()
 			b.ResetTimer()
 			syncs, cpu, start := c.syncs.Load(), cpuSeconds(), time.Now()
-			spread(b.N, clients, func(client, i int) {
+			runConcurrently(b.N, clients, func(client, i int) {
 				key := fmt.Sprintf("bench/%d/%d", client, i)
-				if _, err := c.client.Apply(context.Background(), meta.GroupOf(meta.DefaultGroups, benchBucket, key), putObject(key, body)); err != nil {
+				if _, err := c.client.Apply(context.Background(), meta.GroupForKey(meta.DefaultGroups, benchBucket, key), putObject(key, body)); err != nil {
 					b.Error(err)
 				}
 			})
@@ -175,13 +175,13 @@ func BenchmarkPut(b *testing.B) {
 
 // BenchmarkGet measures linearizable reads of manifests.
 func BenchmarkGet(b *testing.B) {
-	c := openReal(b, b.TempDir(), 6, 5, meta.DefaultGroups)
+	c := openRealCluster(b, b.TempDir(), 6, 5, meta.DefaultGroups)
 	defer c.close(b)
 	body := make([]byte, 4500)
 	const keys = 2000
-	spread(keys, 64, func(_, i int) {
+	runConcurrently(keys, 64, func(_, i int) {
 		key := fmt.Sprintf("bench/%d", i)
-		if _, err := c.client.Apply(context.Background(), meta.GroupOf(meta.DefaultGroups, benchBucket, key), putObject(key, body)); err != nil {
+		if _, err := c.client.Apply(context.Background(), meta.GroupForKey(meta.DefaultGroups, benchBucket, key), putObject(key, body)); err != nil {
 			b.Error(err)
 		}
 	})
@@ -190,10 +190,10 @@ func BenchmarkGet(b *testing.B) {
 			b.ReportAllocs()
 			b.ResetTimer()
 			cpu, start := cpuSeconds(), time.Now()
-			spread(b.N, clients, func(_, i int) {
+			runConcurrently(b.N, clients, func(_, i int) {
 				key := fmt.Sprintf("bench/%d", i%keys+1)
 				q := &metapb.Query{Bucket: benchBucket[:], Key: key, Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{}}}
-				if _, err := c.client.Ask(context.Background(), meta.GroupOf(meta.DefaultGroups, benchBucket, key), q); err != nil {
+				if _, err := c.client.Query(context.Background(), meta.GroupForKey(meta.DefaultGroups, benchBucket, key), q); err != nil {
 					b.Error(err)
 				}
 			})
@@ -207,7 +207,7 @@ func BenchmarkGet(b *testing.B) {
 
 // BenchmarkIdle reports the CPU usage of an idle process, as a percentage of one core.
 func BenchmarkIdle(b *testing.B) {
-	c := openReal(b, b.TempDir(), 6, 5, meta.DefaultGroups)
+	c := openRealCluster(b, b.TempDir(), 6, 5, meta.DefaultGroups)
 	defer c.close(b)
 	time.Sleep(time.Second)
 	cpu, start := cpuSeconds(), time.Now()

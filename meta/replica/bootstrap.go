@@ -21,7 +21,7 @@ func ReplicationFactor(drives, m int) int {
 }
 
 // Bootstrap describes the initial configuration of all groups in a new cluster.
-type Beginning struct {
+type Bootstrap struct {
 	// Drives lists all drives of the cluster, including those of other processes.
 	Drives []id.Drive
 	// Replicas is the number of replicas per group; see ReplicationFactor.
@@ -29,21 +29,21 @@ type Beginning struct {
 	// Placement returns the drives for a group's initial replicas, with the preferred leader first.
 	// It must return the same result on every node. If it is nil, groups are spread over Drives
 	// round-robin.
-	Place func(group uint32) []id.Drive
+	Placement func(group uint32) []id.Drive
 }
 
 // initialDrives returns the drives for a group's initial replicas. By default it rotates the drive
 // list, which spreads the groups evenly.
-func (b *Beginning) members(group uint32) []id.Drive {
-	if b.Place != nil {
-		return b.Place(group)
+func (b *Bootstrap) initialDrives(group uint32) []id.Drive {
+	if b.Placement != nil {
+		return b.Placement(group)
 	}
 	sorted := slices.SortedFunc(slices.Values(b.Drives), func(x, y id.Drive) int { return bytes.Compare(x[:], y[:]) })
 	first := int(group) % len(sorted)
 	return slices.Concat(sorted[first:], sorted[:first])[:b.Replicas]
 }
 
-func (b *Beginning) validate() error {
+func (b *Bootstrap) validate() error {
 	if b.Replicas < 1 || b.Replicas > len(b.Drives) || b.Replicas%2 == 0 {
 		return fmt.Errorf("replica: invalid replica count %d for %d drives: must be odd and between 1 and the number of drives", b.Replicas, len(b.Drives))
 	}
@@ -55,22 +55,22 @@ func (b *Beginning) validate() error {
 //
 // It does nothing if any local drive has progressed past its bootstrap record. An empty drive has
 // then been wiped, and its replicas must not return with the same raft IDs.
-func (b *Beginning) write(drives []*opening) error {
-	if slices.ContainsFunc(drives, (*opening).started) {
+func (b *Bootstrap) writeRecords(drives []*openedDrive) error {
+	if slices.ContainsFunc(drives, (*openedDrive).hasStarted) {
 		return nil
 	}
 	for _, o := range drives {
 		if len(o.rec.groups) > 0 {
 			continue
 		}
-		record := b.record(o.l.drive.ID, o.l.cfg.Groups)
+		record := b.encodeRecord(o.l.drive.ID, o.l.cfg.Groups)
 		if len(record) == 0 {
 			continue
 		}
 		done := make(chan error, 1)
 		o.l.log.Append(kindSections, [][]byte{record}, func(pos log.Pos, err error) {
 			if err == nil {
-				err = o.rec.record(pos, kindSections, record)
+				err = o.rec.replayRecord(pos, kindSections, record)
 			}
 			done <- err
 		})
@@ -82,19 +82,19 @@ func (b *Beginning) write(drives []*opening) error {
 }
 
 // encodeRecord returns the log record that initializes all groups with a replica on drive.
-func (b *Beginning) record(drive id.Drive, groups uint32) []byte {
+func (b *Bootstrap) encodeRecord(drive id.Drive, groups uint32) []byte {
 	var w recordWriter
 	w.reset()
 	for group := range groups + 1 {
-		members := b.members(group)
+		members := b.initialDrives(group)
 		at := slices.Index(members, drive)
 		if at < 0 {
 			continue
 		}
-		w.begin(&section{
+		w.beginSection(&section{
 			flags: hasBase | hasConfig | hasHard, group: group, raftID: uint64(at + 1),
 			base:   entryID{index: 1, term: initialTerm},
-			config: bootConfig(members).encode(),
+			config: initialConfig(members).encode(),
 			hard:   hardState{term: initialTerm, commit: 1},
 		}, 0)
 	}

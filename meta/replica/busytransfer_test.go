@@ -11,9 +11,9 @@ import (
 // newLargeGroup returns a cluster with three replicas and an empty fourth drive. The state is
 // several times the log size limit, and a snapshot takes ten seconds.
 func newLargeGroup(t *testing.T) *sim {
-	s := newArrival(t, func(s *sim) { s.chunk, s.cfg.ChunkBytes = 200*time.Millisecond, 8<<10 })
+	s := newSnapshotSim(t, func(s *sim) { s.chunkDelay, s.cfg.ChunkBytes = 200*time.Millisecond, 8<<10 })
 	for i := range 50 {
-		if _, err := s.client().Apply(t.Context(), 1, put(fmt.Sprint("large", i), strings.Repeat("v", 8<<10))); err != nil {
+		if _, err := s.client().Apply(t.Context(), 1, putCommand(fmt.Sprint("large", i), strings.Repeat("v", 8<<10))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -32,7 +32,7 @@ func (s *sim) writeSlowerThanSnapshot() (stop func()) {
 			case <-end:
 				return
 			case <-time.After(200 * time.Millisecond):
-				_, _ = c.Apply(s.t.Context(), 1, put("busy", strings.Repeat("v", 4<<10)))
+				_, _ = c.Apply(s.t.Context(), 1, putCommand("busy", strings.Repeat("v", 4<<10)))
 			}
 		}
 	}()
@@ -40,11 +40,11 @@ func (s *sim) writeSlowerThanSnapshot() (stop func()) {
 }
 
 // More data is written during the snapshot than the default log size limit allows.
-func TestLogRoomGrowsWithSnapshotSent(t *testing.T) {
+func TestLogLimitGrowsWithSnapshotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newLargeGroup(t)
 		stop := s.writeSlowerThanSnapshot()
-		if err := s.arrive(30 * time.Second); err != nil {
+		if err := s.moveToFourthDrive(30 * time.Second); err != nil {
 			t.Error(err)
 		}
 		stop()
@@ -53,20 +53,20 @@ func TestLogRoomGrowsWithSnapshotSent(t *testing.T) {
 }
 
 // A replica that has lost its KV tables must retain its own log until the snapshot arrives.
-func TestLogRoomGrowsWithSnapshotReceived(t *testing.T) {
+func TestLogLimitGrowsWithSnapshotReceived(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newLargeGroup(t)
-		bare := (s.waitLeads(1) + 1) % 3
+		bare := (s.waitForLeader(1) + 1) % 3
 		stop := s.writeSlowerThanSnapshot()
 		defer s.close()
 		defer stop()
-		s.loseTablesOf(bare, 0)
-		s.wait("the state is restored", 30*time.Second, func() bool { return s.hasState(bare, 1) })
+		s.wipeKV(bare, 0)
+		s.waitUntil("the state is restored", 30*time.Second, func() bool { return s.hasState(bare, 1) })
 	})
 }
 
 // The receiver's heartbeat responses are lost for a few seconds while its snapshot continues.
-func TestSilentReceiverKeepsItsLog(t *testing.T) {
+func TestLogRetainedForUnresponsiveReceiver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newLargeGroup(t)
 		stop := s.writeSlowerThanSnapshot()
@@ -79,7 +79,7 @@ func TestSilentReceiverKeepsItsLog(t *testing.T) {
 		}
 		time.AfterFunc(4*time.Second, func() { cut(true) })
 		time.AfterFunc(9*time.Second, func() { cut(false) })
-		if err := s.arrive(20 * time.Second); err != nil {
+		if err := s.moveToFourthDrive(20 * time.Second); err != nil {
 			t.Error(err)
 		}
 		stop()

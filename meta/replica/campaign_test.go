@@ -11,11 +11,11 @@ import (
 // When the leader's drive is removed, the first-ranked follower campaigns on the next tick. That
 // tick can fall in the same loop iteration, while r.lead is still set. The campaign must not be
 // skipped, because the next follower may lack the latest entry and cannot win.
-func TestPlannedCampaignIsNotLostWhenATickComesWithTheNews(t *testing.T) {
+func TestCampaignRunsWhenTickCoincidesWithLeaderLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		drives := quickDrives(3)
+		drives := fastDrives(3)
 		cfg := testConfig(t, 8, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		cfg.HeartbeatTicks, cfg.ElectionTicks = 50, 100 // an election timeout takes at least ten seconds
 		h := mustOpen(t, cfg)
 		time.Sleep(2050 * time.Millisecond)
@@ -29,7 +29,7 @@ func TestPlannedCampaignIsNotLostWhenATickComesWithTheNews(t *testing.T) {
 			mustPut(t, h, g, "k", "v")
 		}
 		start := time.Now()
-		if err := h.RemoveDriveAsLoopsTick(drives[0].ID); err != nil {
+		if err := h.RemoveDriveOnTick(drives[0].ID); err != nil {
 			t.Fatal(err)
 		}
 		for without := 1; without > 0; time.Sleep(10 * time.Millisecond) {

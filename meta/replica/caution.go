@@ -14,21 +14,21 @@ import (
 
 // voteDelayTimeouts is the length of the vote delay, in minimum election timeouts. It allows one to
 // detect the loss of the leader and one to elect a new leader.
-const cautionElections = 2
+const voteDelayTimeouts = 2
 
-func (l *loop) beCautious() {
+func (l *loop) startVoteDelay() {
 	if l.drive.Crashed && l.cfg.Transport != nil { // in a single-process cluster, all other replicas have crashed too
-		l.cautiousUntil = uint64(cautionElections * l.cfg.ElectionTicks)
+		l.voteDelayUntil = uint64(voteDelayTimeouts * l.cfg.ElectionTicks)
 	}
 }
 
-func (l *loop) cautious() bool { return l.tick < l.cautiousUntil }
+func (l *loop) inVoteDelay() bool { return l.tick < l.voteDelayUntil }
 
 // dropDuringVoteDelay reports whether m must be dropped because it requests a vote or a campaign
 // during the vote delay. It declines a leadership transfer explicitly, because the leader accepts
 // no proposals while the transfer is pending.
-func (l *loop) abstains(m *Message) bool {
-	if !l.cautious() {
+func (l *loop) dropDuringVoteDelay(m *Message) bool {
+	if !l.inVoteDelay() {
 		return false
 	}
 	switch m.Raft.GetType() {

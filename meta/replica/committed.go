@@ -12,71 +12,71 @@ import (
 // the applier processes the entry.
 func (l *loop) onStorageApply(r *replica, m *pb.Message) {
 	if r.stateless {
-		l.passOver(r, m)
+		l.skipApply(r, m)
 		return
 	}
 	j := applyJob{r: r, entries: m.GetEntries(), responses: m.GetResponses()}
-	l.catchesUp(r, j.entries)
+	l.finishDiskLagSample(r, j.entries)
 	for _, e := range j.entries {
 		if e.GetType() == pb.EntryNormal {
 			continue
 		}
-		if c := l.changeConfig(r, e); c != nil {
+		if c := l.applyConfChange(r, e); c != nil {
 			if j.configs == nil {
 				j.configs = make(map[uint64]*groupConfig)
 			}
 			j.configs[e.GetIndex()] = c
 		}
 	}
-	j.proposals = r.claim(j.entries)
-	if r.leads() || j.configs != nil || j.proposals != nil {
+	j.proposals = r.takeProposals(j.entries)
+	if r.isLeader() || j.configs != nil || j.proposals != nil {
 		l.applyNow(j)
 		return
 	}
-	l.later.jobs = append(l.later.jobs, j)
-	l.later.bytes += dataBytes(j.entries)
-	if l.later.bytes > maxLaterBytes {
-		l.applyLater()
+	l.deferred.jobs = append(l.deferred.jobs, j)
+	l.deferred.bytes += dataBytes(j.entries)
+	if l.deferred.bytes > maxDeferredApplyBytes {
+		l.flushDeferredJobs()
 	}
 }
 
 // deferredJobs collects the apply jobs of followers. No client waits for them, so they are applied
 // in bulk once per heartbeat interval. Keys that most entries update, such as bucket usage and the
 // applied index, are then written only once per transaction.
-type laterJobs struct {
+type deferredJobs struct {
 	jobs  []applyJob
 	bytes int // total size of the entries
 }
 
 // maxDeferredApplyBytes is the maximum total size of the deferred entries in one loop. It is half
 // the size of a transaction.
-const maxLaterBytes = maxTxnBytes / 2
+const maxDeferredApplyBytes = maxTxnBytes / 2
 
 // flushDeferredJobs passes all deferred jobs to the applier.
-func (l *loop) applyLater() {
-	if len(l.later.jobs) > 0 {
-		l.apply.push(l.later.jobs...)
-		l.later = laterJobs{jobs: emptied(l.later.jobs)}
+func (l *loop) flushDeferredJobs() {
+	if len(l.deferred.jobs) > 0 {
+		l.apply.push(l.deferred.jobs...)
+		l.deferred = deferredJobs{jobs: clearForReuse(l.deferred.jobs)}
 	}
 }
 
 // applyNow passes j to the applier immediately. To preserve order, it first flushes the deferred
 // jobs if any belong to the same group.
 func (l *loop) applyNow(j applyJob) {
-	if slices.ContainsFunc(l.later.jobs, func(w applyJob) bool { return w.r.group == j.r.group }) {
-		l.applyLater()
+	if slices.ContainsFunc(l.deferred.jobs, func(w applyJob) bool { return w.r.group == j.r.group }) {
+		l.flushDeferredJobs()
 	}
 	l.apply.push(j)
 }
 
 // applyConfChange applies a committed configuration change to Raft and returns the new
 // configuration. It returns nil if the change is invalid. Every replica makes the same decision.
-func (l *loop) changeConfig(r *replica, e *pb.Entry) *groupConfig {
+func (l *loop) applyConfChange(r *replica, e *pb.Entry) *groupConfig {
 	cc := &pb.ConfChangeV2{}
 	if e.GetType() != pb.EntryConfChangeV2 || proto.Unmarshal(e.GetData(), cc) != nil {
 		return nil
 	}
-	added, err := decodeAdded(cc.GetContext())
+	added, err := decodeAddedMember(cc.GetContext())
 	if err != nil {
 		return nil
 	}
@@ -86,53 +86,53 @@ func (l *loop) changeConfig(r *replica, e *pb.Entry) *groupConfig {
 		}
 	}
 	for _, c := range cc.GetChanges() {
-		if t := c.GetType(); t != pb.ConfChangeRemoveNode && !r.config.has(c.GetNodeId()) {
+		if t := c.GetType(); t != pb.ConfChangeRemoveNode && !r.config.isMember(c.GetNodeId()) {
 			if _, ok := added[c.GetNodeId()]; !ok {
 				return nil
 			}
 		}
 	}
 	old := r.config
-	r.config = old.with(r.node.ApplyConfChange(cc), added)
-	l.host.learn(r, func(now *leadership) { now.config = r.config })
-	if r.replaced(old, added) {
+	r.config = old.withConfState(r.node.ApplyConfChange(cc), added)
+	l.host.updateLeadership(r, func(now *leadership) { now.config = r.config })
+	if r.trackPlaceholders(old, added) {
 		// write this first, so that every placeholder in the stored configuration is also in the
 		// stored list
 		l.saveForced(r, nil)
 	}
-	r.noteRemoved(old)
+	r.onMembershipChange(old)
 	return r.config
 }
 
 // onApplied handles the result of an apply job.
-func (l *loop) onApplied(d *applyDone) error {
+func (l *loop) onApplied(d *applyResult) error {
 	if d.driveErr != nil {
 		return d.driveErr
 	}
 	r := d.r
-	if r.gone {
+	if r.stopped {
 		return nil
 	}
 	if d.err != nil {
 		l.cfg.Logger.Error("metadata replica failed", "drive", l.drive.ID, "group", r.group, "error", d.err)
-		l.halt(r, d.err)
+		l.haltReplica(r, d.err)
 		return nil
 	}
 	if d.install != nil {
-		l.installed(r, d.install)
+		l.finishInstall(r, d.install)
 		return nil
 	}
 	for _, m := range d.responses {
-		l.respond(r, m)
+		l.deliverResponse(r, m)
 		if e := m.GetEntries(); len(e) > 0 {
-			r.stepped = max(r.stepped, e[len(e)-1].GetIndex())
+			r.raftApplied = max(r.raftApplied, e[len(e)-1].GetIndex())
 		}
 	}
-	r.releaseReads()
+	r.finishAppliedReads()
 	if r.termStart != 0 && r.applied.Load() >= r.termStart {
 		r.termStart = 0
-		l.host.learn(r, func(now *leadership) { now.settled = true })
-		l.host.broadcast()
+		l.host.updateLeadership(r, func(now *leadership) { now.ready = true })
+		l.host.notifyLeaderChange()
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ type DriveHandle struct {
 	// ResumeLog, if set, passes the saved summary to accept and opens the log without replaying it.
 	// This requires that the drive was closed cleanly and has not been used since. If ResumeLog
 	// returns nil, OpenLog is called instead.
-	KeepSummary func(summary []byte)
+	SaveSummary func(summary []byte)
 	ResumeLog   func(accept func(summary []byte) error) Log
 	// ResetLog moves a corrupt raft log aside, so that OpenLog creates an empty one. If it is nil,
 	// a drive with a corrupt log runs no replicas.
@@ -36,12 +36,12 @@ type DriveHandle struct {
 	Failed func() error
 	// IsFull, if set, reports whether the drive has only its reserved space left. It is called
 	// about once per second.
-	Full func() bool
+	IsFull func() bool
 	// CatchUpLogBytes is the size to which the log may grow to retain the entries that a member
 	// needs after its snapshot. The limit rises as the snapshot is copied (see loop.logSizeLimit).
 	// If the log exceeds it, the snapshot becomes useless and a new one is started. Zero means four
 	// times LogBytes.
-	LogRoom int64
+	CatchUpLogBytes int64
 	// Crashed is true if the drive was not closed cleanly. Its replicas then do not vote for a
 	// short time (see votedelay.go).
 	Crashed bool
@@ -62,21 +62,21 @@ type Config struct {
 	// written to the local drives unless they are already in use. The caller must verify from the
 	// drives' identity files that the cluster is new, because drives that have all lost their logs
 	// also look new.
-	Beginning *Beginning
+	Bootstrap *Bootstrap
 	// Transport carries messages to the drives of other processes. It is nil if there are no other
 	// processes.
 	Transport Transport
 	// OnCorruption, if set, is called on a new goroutine when a replica finds corrupt data, or when
 	// an error stops all replicas on a drive.
-	OnDamage func(drive id.Drive, err error)
+	OnCorruption func(drive id.Drive, err error)
 	// OnEvents, if set, is called in order with the events that each transaction adds to the
 	// outboxes of a group with a local leader. It must not block.
-	Posted func(group uint32, events []fsm.Posted)
+	OnEvents func(group uint32, events []fsm.EventRecord)
 	// IsFull, if set, reports whether a remote drive has only its reserved space left.
-	Full func(drive id.Drive) bool
+	IsFull func(drive id.Drive) bool
 	// IsDraining, if set, reports whether a drive is being drained and so should not lead any
 	// group.
-	Leaves func(drive id.Drive) bool
+	IsDraining func(drive id.Drive) bool
 	// Logger receives log messages. By default they are discarded.
 	Logger *slog.Logger
 
@@ -109,8 +109,8 @@ func (c *Config) validate() error {
 	if c.Apply == nil || c.Answer == nil || c.Groups == 0 {
 		return errors.New("replica: Config.Apply, Config.Answer and Config.Groups must be set")
 	}
-	if c.Beginning != nil {
-		if err := c.Beginning.validate(); err != nil {
+	if c.Bootstrap != nil {
+		if err := c.Bootstrap.validate(); err != nil {
 			return err
 		}
 	}
@@ -136,7 +136,7 @@ func (c *Config) validate() error {
 
 // tickInterval is the duration of one Raft tick. All groups in a process tick at the same time, so
 // that their heartbeats can be sent together.
-const tick = 100 * time.Millisecond
+const tickInterval = 100 * time.Millisecond
 
 // Raft limits, which apply to every group.
 const (

@@ -29,9 +29,9 @@ const (
 	ReplicaLost
 	// RemovalCheckRequest asks the leader whether the group would keep its quorum without the
 	// replica on Drive.
-	SpareRequest
+	RemovalCheckRequest
 	// RemovalCheckReply is the response to a RemovalCheckRequest.
-	SpareReply
+	RemovalCheckReply
 	// StateRequest requests a snapshot for a replica that has lost its state; see refill.go. The
 	// leader acknowledges it with a StateRequest of its own.
 	StateRequest
@@ -40,10 +40,10 @@ const (
 const (
 	// reportTTLTicks is how long a replica's report remains valid on the leader. The replica
 	// repeats it every maintenanceTicks.
-	reportTicks = 3 * trimTicks
+	reportTTLTicks = 3 * maintenanceTicks
 	// declineTTLTicks is how long a LeadershipDecline remains valid. Release 0.2.0 repeats it only
 	// every 100 ticks.
-	declinedTicks = 200
+	declineTTLTicks = 200
 )
 
 // onControl handles a control message. It drops the message if the recipient is not on this drive.
@@ -54,58 +54,58 @@ func (l *loop) onControl(m *Message) {
 	}
 	switch c.Kind {
 	case ReplicaLost:
-		r.onLost(m)
-	case SpareRequest:
-		l.onSpareRequest(r, m)
-	case SpareReply:
-		trySend(r.sparing[c.Drive], c.Reason)
+		r.onReplicaLost(m)
+	case RemovalCheckRequest:
+		l.onRemovalCheck(r, m)
+	case RemovalCheckReply:
+		trySend(r.removalReplies[c.Drive], c.Reason)
 	case LeadershipOffer:
-		if l.hearsMember(r, c.From, m.From) {
-			l.onOffer(r)
+		if l.recordContact(r, c.From, m.From) {
+			l.onLeadershipOffer(r)
 		}
 	case StateRequest:
-		if l.hearsMember(r, c.From, m.From) {
+		if l.recordContact(r, c.From, m.From) {
 			l.onStateRequest(r, c.From)
 		}
 	case LeadershipDecline:
-		if l.hearsMember(r, c.From, m.From) {
-			l.onDecline(m.From)
+		if l.recordContact(r, c.From, m.From) {
+			l.onLeadershipDecline(m.From)
 		}
 	}
 }
 
 // onLeadershipDecline records that a drive should not lead any group, and redirects pending
 // leadership transfers to that drive.
-func (l *loop) onDecline(drive id.Drive) {
-	repeated := l.declined[drive]+2*trimTicks > l.tick+declinedTicks // a longer gap between two declines means a new crash
-	if l.declined[drive] = l.tick + declinedTicks; repeated {
+func (l *loop) onLeadershipDecline(drive id.Drive) {
+	repeated := l.declined[drive]+2*maintenanceTicks > l.tick+declineTTLTicks // a longer gap between two declines means a new crash
+	if l.declined[drive] = l.tick + declineTTLTicks; repeated {
 		return
 	}
-	l.crashed[drive] = l.tick + hesitateTicks
+	l.crashed[drive] = l.tick + crashGraceTicks
 	for _, r := range l.replicas {
-		if to, handed := r.driveOf(r.node.BasicStatus().LeadTransferee); handed && to == drive {
+		if to, transferring := r.memberDrive(r.node.BasicStatus().LeadTransferee); transferring && to == drive {
 			r.node.TransferLeader(r.id) // aborts the pending transfer
-			l.chooseLeader(r, "")
+			l.maybeTransferLeadership(r, "")
 		}
 	}
 }
 
 // reportToLeader sends the group's leader, if known, a control message for each abnormal condition
 // of r.
-func (l *loop) tellLeader(r *replica) {
-	drive, led := r.driveOf(r.lead)
-	if !led || r.leads() || r.refilling {
-		r.since = l.tick
+func (l *loop) reportToLeader(r *replica) {
+	drive, led := r.memberDrive(r.lead)
+	if !led || r.isLeader() || r.refilling {
+		r.refillWaitTick = l.tick
 		return
 	}
-	tell := func(is bool, kind ControlKind) {
+	sendIf := func(is bool, kind ControlKind) {
 		if is {
 			l.out.add(Message{Group: r.group, From: l.drive.ID, To: drive, Control: &Control{Kind: kind, From: r.id, To: r.lead}})
 		}
 	}
-	tell(l.cautious() || l.tick < l.declined[l.drive.ID], LeadershipDecline)
+	sendIf(l.inVoteDelay() || l.tick < l.declined[l.drive.ID], LeadershipDecline)
 	// repeated during the transfer, so that the leader does not consider r healthy too early
-	tell(r.stateless, StateRequest)
-	tell(r.senseless() || r.stateless && l.tick-r.since >= refillTicks, ReplicaLost)
-	tell(l.slow[drive] && r.config.isVoter(r.id) && !l.leaves(l.drive.ID) && !l.cautious(), LeadershipOffer)
+	sendIf(r.stateless, StateRequest)
+	sendIf(r.hasInvalidState() || r.stateless && l.tick-r.refillWaitTick >= refillTimeoutTicks, ReplicaLost)
+	sendIf(l.slow[drive] && r.config.isVoter(r.id) && !l.isDraining(l.drive.ID) && !l.inVoteDelay(), LeadershipOffer)
 }

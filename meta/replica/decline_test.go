@@ -8,21 +8,21 @@ import (
 
 // The leader starts a transfer to a member without knowing that it has just crashed. The member
 // declines, and another takes over immediately.
-func TestDeclinedHandOverEndsAtOnce(t *testing.T) {
+func TestDeclinedTransferIsRedirected(t *testing.T) {
 	for follower := 1; follower <= 2; follower++ {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSim(t, 1, 3, 3, 1)
-			leader := s.waitLeads(1)
-			s.put(1, 3)
+			leader := s.waitForLeader(1)
+			s.putKeys(1, 3)
 			time.Sleep(5 * time.Second)
 			s.crash((leader + follower) % 3)
 			s.startCrashed((leader + follower) % 3)
 			go s.host(leader).Resign(t.Context())
 			synctest.Wait()
 			begin := time.Now()
-			s.put(1, 1)
-			if took := time.Since(begin); took > 100*time.Millisecond || s.leads(1) == leader {
-				t.Errorf("a write took %s when host %d resigned; host %d leads", took, leader, s.leads(1))
+			s.putKeys(1, 1)
+			if took := time.Since(begin); took > 100*time.Millisecond || s.leaderHost(1) == leader {
+				t.Errorf("a write took %s when host %d resigned; host %d leads", took, leader, s.leaderHost(1))
 			}
 			s.close()
 		})
@@ -31,27 +31,27 @@ func TestDeclinedHandOverEndsAtOnce(t *testing.T) {
 
 // A leader whose replica is being moved keeps serving while the only other member is in its vote
 // delay, and then transfers leadership.
-func TestMoveWaitsForCautiousSuccessor(t *testing.T) {
+func TestMoveWaitsForTargetVoteDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 4, 3, 1) // group 1 is on hosts 1 to 3
-		s.put(1, 5)
-		leader := s.waitLeads(1)
+		s.putKeys(1, 5)
+		leader := s.waitForLeader(1)
 		away, crashed := leader%3+1, (leader+1)%3+1
 		s.crash(away)
 		time.Sleep(5 * time.Second)
 		s.crash(crashed)
 		s.startCrashed(crashed)
-		s.put(1, 1)
+		s.putKeys(1, 1)
 		go s.host(leader).MoveReplica(t.Context(), 1, s.drives[leader].ID, s.drives[0].ID)
 		for range 40 {
 			time.Sleep(100 * time.Millisecond)
 			begin := time.Now()
-			s.put(1, 1)
+			s.putKeys(1, 1)
 			if took := time.Since(begin); took > 500*time.Millisecond {
 				t.Errorf("a write took %s", took)
 			}
 		}
-		if now := s.waitLeads(1); now != crashed {
+		if now := s.waitForLeader(1); now != crashed {
 			t.Errorf("host %d leads, want %d", now, crashed)
 		}
 		s.close()

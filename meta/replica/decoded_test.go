@@ -12,28 +12,28 @@ import (
 )
 
 // fakeTxn is a map-based transaction that can report corruption.
-type memory struct {
+type fakeTxn struct {
 	Txn
 	pairs map[string]string
 	err   error
 }
 
-func (m *memory) Set(key, value []byte) error    { m.pairs[string(key)] = string(value); return nil }
-func (m *memory) Delete(key []byte) error        { delete(m.pairs, string(key)); return nil }
-func (m *memory) Get(key []byte) ([]byte, error) { return []byte(m.pairs[string(key)]), nil }
-func (m *memory) Err() error                     { return m.err }
+func (m *fakeTxn) Set(key, value []byte) error    { m.pairs[string(key)] = string(value); return nil }
+func (m *fakeTxn) Delete(key []byte) error        { delete(m.pairs, string(key)); return nil }
+func (m *fakeTxn) Get(key []byte) ([]byte, error) { return []byte(m.pairs[string(key)]), nil }
+func (m *fakeTxn) Err() error                     { return m.err }
 
 // applyToStores applies one command to each store in turn, as the replicas in a process do. It
 // returns how often the state machine ran.
-func applied(t *testing.T, size int, stores ...*memory) (runs int) {
+func applyToStores(t *testing.T, size int, stores ...*fakeTxn) (runs int) {
 	t.Helper()
-	var d decoded
+	var d commandCache
 	for n, m := range stores {
 		c, err := d.get(1, &pb.Entry{Index: new(uint64(7)), Term: new(uint64(3)), Data: []byte{}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		res, err := c.run(&ranged{txn: m, prefix: fmt.Appendf(nil, "r%d/", n)}, func(s fsm.Store, _ uint32, index uint64, _ *metapb.Command) (*metapb.Result, error) {
+		res, err := c.applyTo(&rangeStore{txn: m, prefix: fmt.Appendf(nil, "r%d/", n)}, func(s fsm.Store, _ uint32, index uint64, _ *metapb.Command) (*metapb.Result, error) {
 			runs++
 			return &metapb.Result{Message: fmt.Sprint(index)}, errors.Join(s.Set([]byte("new"), make([]byte, size)), s.Delete([]byte("old")))
 		})
@@ -47,26 +47,26 @@ func applied(t *testing.T, size int, stores ...*memory) (runs int) {
 	return runs
 }
 
-func stores(n int) (all []*memory) {
+func newFakeTxns(n int) (all []*fakeTxn) {
 	for i := range n {
-		all = append(all, &memory{pairs: map[string]string{fmt.Sprintf("r%d/old", i): "x"}})
+		all = append(all, &fakeTxn{pairs: map[string]string{fmt.Sprintf("r%d/old", i): "x"}})
 	}
 	return all
 }
 
-func TestACommandRunsOnceAProcessAndIsWrittenByEveryReplica(t *testing.T) {
-	if runs := applied(t, 100, stores(5)...); runs != 1 {
+func TestCommandRunsOncePerProcess(t *testing.T) {
+	if runs := applyToStores(t, 100, newFakeTxns(5)...); runs != 1 {
 		t.Errorf("command ran %d times, want 1", runs)
 	}
-	if runs := applied(t, maxEffects, stores(5)...); runs != 5 {
+	if runs := applyToStores(t, maxEffectsBytes, newFakeTxns(5)...); runs != 5 {
 		t.Errorf("command with oversized effects ran %d times, want 5", runs)
 	}
 }
 
-func TestEntriesOfOtherTermsAndGroupsAreOthers(t *testing.T) {
-	var d decoded
-	seen := map[*decodedCommand]bool{}
-	for _, at := range [][3]uint64{{1, 7, 3}, {1, 7, 4}, {2, 7, 4}, {1, 7 + decodedSlots, 4}, {1, 7, 3}} {
+func TestCommandCacheDistinguishesEntries(t *testing.T) {
+	var d commandCache
+	seen := map[*cachedCommand]bool{}
+	for _, at := range [][3]uint64{{1, 7, 3}, {1, 7, 4}, {2, 7, 4}, {1, 7 + commandCacheSlots, 4}, {1, 7, 3}} {
 		c, err := d.get(uint32(at[0]), &pb.Entry{Index: new(at[1]), Term: new(at[2])})
 		if err != nil || seen[c] {
 			t.Errorf("%v: got error %v or the cached command of another entry", at, err)
@@ -75,22 +75,22 @@ func TestEntriesOfOtherTermsAndGroupsAreOthers(t *testing.T) {
 	}
 }
 
-func TestWhatADamagedStoreMadeOfACommandIsNotShared(t *testing.T) {
-	all := stores(3)
+func TestEffectsFromCorruptStoreAreNotShared(t *testing.T) {
+	all := newFakeTxns(3)
 	all[0].err = errors.New("damaged")
-	if runs := applied(t, 100, all...); runs != 2 {
+	if runs := applyToStores(t, 100, all...); runs != 2 {
 		t.Errorf("command ran %d times, want 2: effects from the corrupt store were reused", runs)
 	}
 }
 
-func TestALeaderDecodesACommandOnce(t *testing.T) {
-	var d decoded
+func TestLeaderDecodesCommandOnce(t *testing.T) {
+	var d commandCache
 	p := newProposal(1, []byte("its bytes"))
 	p.cmd = &metapb.Command{Key: "k"}
-	r := &replica{group: 1, unplaced: []*proposal{p}}
+	r := &replica{group: 1, unindexed: []*proposal{p}}
 	r.hard.term = 3
 	e := &pb.Entry{Index: new(uint64(7)), Term: new(uint64(3)), Data: p.data}
-	r.place([]*pb.Entry{e}, &d)
+	r.assignIndexes([]*pb.Entry{e}, &d)
 	if c, err := d.get(1, e); err != nil || c.cmd.Key != "k" {
 		t.Errorf("command was decoded again: %v", err)
 	}

@@ -51,7 +51,7 @@
 //
 // # Durability
 //
-// The log retains every record that it reported as durable, or else returns log.ErrDamaged. The KV
+// The log retains every record that it reported as durable, or else returns log.ErrCorrupt. The KV
 // retains only a prefix of its transactions (see KV.Flushed). A replica therefore consists of its
 // state in the KV plus the log entries after its applied index. This leads to the following rules:
 //

@@ -21,7 +21,7 @@ import (
 )
 
 // simulatePowerLoss crashes the drives, closes the host, and makes the drives ready for a restart.
-func powerCut(h *replica.Host, drives ...*replicatest.Drive) {
+func simulatePowerLoss(h *replica.Host, drives ...*replicatest.Drive) {
 	for _, d := range drives {
 		d.Crash()
 	}
@@ -33,7 +33,7 @@ func powerCut(h *replica.Host, drives ...*replicatest.Drive) {
 
 // waitReplicasEqual waits until every group has the given number of replicas on drives, all with
 // the same state.
-func waitSame(t testing.TB, h *replica.Host, groups uint32, replicas int, drives []*replicatest.Drive) {
+func waitReplicasEqual(t testing.TB, h *replica.Host, groups uint32, replicas int, drives []*replicatest.Drive) {
 	t.Helper()
 	for g := range groups + 1 {
 		var state string
@@ -63,7 +63,7 @@ func waitSame(t testing.TB, h *replica.Host, groups uint32, replicas int, drives
 func waitHealthy(t testing.TB, h *replica.Host) {
 	t.Helper()
 	for deadline := time.Now().Add(15 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		troubles := h.Troubles(t.Context())
+		troubles := h.UnstableGroups(t.Context())
 		if len(troubles) == 0 {
 			return
 		}
@@ -73,7 +73,7 @@ func waitHealthy(t testing.TB, h *replica.Host) {
 	}
 }
 
-func moveAll(t testing.TB, h *replica.Host, missing []replica.MissingReplica, to func(replica.MissingReplica) id.Drive) {
+func replaceMissing(t testing.TB, h *replica.Host, missing []replica.MissingReplica, to func(replica.MissingReplica) id.Drive) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -83,7 +83,7 @@ func moveAll(t testing.TB, h *replica.Host, missing []replica.MissingReplica, to
 			t.Fatalf("move group %d from %v to %v: %v\n%+v", m.Group, m.Drive, to(m), err, st)
 		}
 	}
-	if left := h.Missing(ctx); len(left) > 0 {
+	if left := h.MissingReplicas(ctx); len(left) > 0 {
 		t.Fatalf("still missing: %+v", left)
 	}
 }
@@ -93,22 +93,22 @@ func TestWipedDriveIsReplacedThroughMoveReplica(t *testing.T) {
 		drives := testDrives(6)
 		cfg := testConfig(t, 4, drives...)
 		cfg.KeepEntries = 10
-		cfg.Beginning = beginning(5, drives)
+		cfg.Bootstrap = newBootstrap(5, drives)
 		h := mustOpen(t, cfg)
 		for g := range uint32(5) {
 			for i := range 50 {
 				mustPut(t, h, g, fmt.Sprint(i), fmt.Sprint("v", i))
 			}
 		}
-		powerCut(h, drives...)
+		simulatePowerLoss(h, drives...)
 
 		wiped := drives[1]
 		drives[1] = replicatest.NewDrive(7)
 		cfg = testConfig(t, 4, drives...)
 		cfg.KeepEntries = 10
-		cfg.Beginning = beginning(5, drives) // must not bootstrap the new drive
+		cfg.Bootstrap = newBootstrap(5, drives) // must not bootstrap the new drive
 		h = mustOpen(t, cfg)
-		missing := h.Missing(t.Context())
+		missing := h.MissingReplicas(t.Context())
 		if len(missing) == 0 {
 			t.Fatal("the wiped drive is not reported as missing")
 		}
@@ -117,8 +117,8 @@ func TestWipedDriveIsReplacedThroughMoveReplica(t *testing.T) {
 				t.Fatalf("missing %+v", m)
 			}
 		}
-		moveAll(t, h, missing, func(replica.MissingReplica) id.Drive { return drives[1].ID })
-		waitSame(t, h, 4, 5, drives)
+		replaceMissing(t, h, missing, func(replica.MissingReplica) id.Drive { return drives[1].ID })
+		waitReplicasEqual(t, h, 4, 5, drives)
 		for _, g := range h.Status(t.Context()).Groups {
 			for _, m := range g.Members {
 				if m.Drive == drives[1].ID && m.RaftID <= 5 {
@@ -127,7 +127,7 @@ func TestWipedDriveIsReplacedThroughMoveReplica(t *testing.T) {
 			}
 		}
 		// The groups now survive the loss of any two other drives.
-		powerCut(h, drives...)
+		simulatePowerLoss(h, drives...)
 		cfg = testConfig(t, 4, drives[0], drives[1], drives[4], drives[5])
 		h = mustOpen(t, cfg)
 		for g := range uint32(5) {
@@ -142,18 +142,18 @@ func TestWipedDriveIsReplacedThroughMoveReplica(t *testing.T) {
 	})
 }
 
-func TestDamagedLogRefusesToVoteUntilItIsRebuiltUnderNewIDs(t *testing.T) {
+func TestCorruptLogPreventsVotingUntilRebuilt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		cfg := testConfig(t, 2, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		h := mustOpen(t, cfg)
 		for g := range uint32(3) {
 			mustPut(t, h, g, "k", "v")
 		}
-		powerCut(h, drives...)
+		simulatePowerLoss(h, drives...)
 
-		drives[0].Disk.Damaged = true
+		drives[0].Disk.Corrupt = true
 		two := testConfig(t, 2, drives[0], drives[1])
 		h, err := replica.Open(t.Context(), two)
 		if err != nil {
@@ -164,7 +164,7 @@ func TestDamagedLogRefusesToVoteUntilItIsRebuiltUnderNewIDs(t *testing.T) {
 			t.Errorf("a drive with a corrupt log counted toward the quorum: %v", err)
 		}
 		cancel()
-		powerCut(h, drives...) // the log has been replaced, but its tombstones must persist
+		simulatePowerLoss(h, drives...) // the log has been replaced, but its tombstones must persist
 
 		h, err = replica.Open(t.Context(), two)
 		if err != nil {
@@ -175,16 +175,16 @@ func TestDamagedLogRefusesToVoteUntilItIsRebuiltUnderNewIDs(t *testing.T) {
 			t.Errorf("a drive with a replaced log counted toward the quorum: %v", err)
 		}
 		cancel()
-		powerCut(h, drives...)
+		simulatePowerLoss(h, drives...)
 
 		h = mustOpen(t, testConfig(t, 2, drives...))
-		missing := h.Missing(t.Context())
+		missing := h.MissingReplicas(t.Context())
 		if len(missing) != 3 {
 			t.Fatalf("missing: %+v", missing)
 		}
-		moveAll(t, h, missing, func(m replica.MissingReplica) id.Drive { return m.Drive })
-		waitSame(t, h, 2, 3, drives)
-		powerCut(h, drives...)
+		replaceMissing(t, h, missing, func(m replica.MissingReplica) id.Drive { return m.Drive })
+		waitReplicasEqual(t, h, 2, 3, drives)
+		simulatePowerLoss(h, drives...)
 
 		h = mustOpen(t, two) // the rebuilt drive now counts toward the quorum
 		for g := range uint32(3) {
@@ -196,18 +196,18 @@ func TestDamagedLogRefusesToVoteUntilItIsRebuiltUnderNewIDs(t *testing.T) {
 	})
 }
 
-func TestReplicaThatFindsDamageStopsAndIsRebuilt(t *testing.T) {
+func TestCorruptReplicaHaltsAndIsRebuilt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		var hit, panicked atomic.Bool
 		cfg.Apply = func(s fsm.Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error) {
 			if cmd.GetKey() == "panic" && panicked.CompareAndSwap(false, true) {
 				panic("injected by test")
 			}
 			if cmd.GetKey() == "unlucky" && hit.CompareAndSwap(false, true) {
-				return nil, fmt.Errorf("%w: injected by test", fsm.ErrDamaged)
+				return nil, fmt.Errorf("%w: injected by test", fsm.ErrCorrupt)
 			}
 			return testApply(s, group, index, cmd)
 		}
@@ -217,33 +217,33 @@ func TestReplicaThatFindsDamageStopsAndIsRebuilt(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustPut(t, h, 1, "k", "v")
-		if _, err := c.Apply(t.Context(), 1, put("unlucky", "v")); err != nil {
+		if _, err := c.Apply(t.Context(), 1, putCommand("unlucky", "v")); err != nil {
 			t.Errorf("one bad replica failed a write: %v", err)
 		}
 		time.Sleep(5 * time.Second)
-		missing := h.Missing(t.Context())
+		missing := h.MissingReplicas(t.Context())
 		if len(missing) != 1 {
 			t.Fatalf("missing: %+v", missing)
 		}
-		moveAll(t, h, missing, func(m replica.MissingReplica) id.Drive { return m.Drive })
-		waitSame(t, h, 1, 3, drives)
+		replaceMissing(t, h, missing, func(m replica.MissingReplica) id.Drive { return m.Drive })
+		waitReplicasEqual(t, h, 1, 3, drives)
 		if got := mustGet(t, h, 1, "unlucky"); got != "v" {
 			t.Errorf("read %q", got)
 		}
-		if _, err := c.Apply(t.Context(), 1, put("panic", "v")); err != nil {
+		if _, err := c.Apply(t.Context(), 1, putCommand("panic", "v")); err != nil {
 			t.Errorf("one replica that panicked failed a write: %v", err)
 		}
-		moveAll(t, h, h.Missing(t.Context()), func(m replica.MissingReplica) id.Drive { return m.Drive })
-		waitSame(t, h, 1, 3, drives)
+		replaceMissing(t, h, h.MissingReplicas(t.Context()), func(m replica.MissingReplica) id.Drive { return m.Drive })
+		waitReplicasEqual(t, h, 1, 3, drives)
 		mustClose(t, h)
 	})
 }
 
-func TestWritesGoOnWhenTheLeadersDriveFails(t *testing.T) {
+func TestWritesContinueAfterLeaderDriveFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(6)
 		cfg := testConfig(t, 16, drives...)
-		cfg.Beginning = beginning(5, drives)
+		cfg.Bootstrap = newBootstrap(5, drives)
 		h := mustOpen(t, cfg)
 		c, err := client.New(client.Config{Host: h})
 		if err != nil {
@@ -262,10 +262,10 @@ func TestWritesGoOnWhenTheLeadersDriveFails(t *testing.T) {
 					}
 					start, g := time.Now(), uint32((w+i)%17)
 					key, value := fmt.Sprint(w, "-", i), fmt.Sprint("v", i)
-					if _, err := c.Apply(t.Context(), g, put(key, value)); err != nil {
+					if _, err := c.Apply(t.Context(), g, putCommand(key, value)); err != nil {
 						t.Errorf("write failed: %v", err)
 					}
-					if a, err := c.Ask(t.Context(), g, &metapb.Query{Key: key}); err != nil || parseRegister(a.GetMessage()).value != value {
+					if a, err := c.Query(t.Context(), g, &metapb.Query{Key: key}); err != nil || parseRegister(a.GetMessage()).value != value {
 						t.Errorf("read back %v, %v", a.GetMessage(), err)
 					}
 					if took := int64(time.Since(start)); took > worst.Load() {
@@ -296,14 +296,14 @@ func TestWritesGoOnWhenTheLeadersDriveFails(t *testing.T) {
 }
 
 // Proposals that were committed after the entry on which the KV failed must complete too.
-func TestNobodyWaitsForWhatADriveCannotApply(t *testing.T) {
+func TestApplyFailureCompletesPendingProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		for _, d := range drives {
 			d.KV.CommitTime = 20 * time.Millisecond // lets more entries commit during a transaction
 		}
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		h := mustOpen(t, cfg)
 		c, err := client.New(client.Config{Host: h})
 		if err != nil {
@@ -316,7 +316,7 @@ func TestNobodyWaitsForWhatADriveCannotApply(t *testing.T) {
 			writers.Go(func() {
 				for i := range 30 {
 					start := time.Now()
-					if _, err := c.Apply(t.Context(), 1, put(fmt.Sprint(w), fmt.Sprint(i))); err != nil {
+					if _, err := c.Apply(t.Context(), 1, putCommand(fmt.Sprint(w), fmt.Sprint(i))); err != nil {
 						t.Errorf("write failed: %v", err)
 					}
 					if took := time.Since(start); took > 2*time.Second {
@@ -336,7 +336,7 @@ func TestNobodyWaitsForWhatADriveCannotApply(t *testing.T) {
 	})
 }
 
-func TestNobodyWaitsForeverWithoutAQuorum(t *testing.T) {
+func TestRequestsFailWithoutQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		time.Sleep(5 * time.Second)
@@ -349,7 +349,7 @@ func TestNobodyWaitsForeverWithoutAQuorum(t *testing.T) {
 		}
 		s.isolate(at)
 		start := time.Now()
-		_, err := lead.Propose(t.Context(), 1, encode(put("k", "v")))
+		_, err := lead.Propose(t.Context(), 1, mustMarshal(putCommand("k", "v")))
 		var u *replica.UnknownError
 		if !errors.As(err, &u) {
 			t.Errorf("a proposal without a quorum: %v", err)
@@ -357,7 +357,7 @@ func TestNobodyWaitsForeverWithoutAQuorum(t *testing.T) {
 		if took := time.Since(start); took > 5*time.Second {
 			t.Errorf("the proposal took %v to fail", took)
 		}
-		if _, err := lead.Ask(t.Context(), 1, &metapb.Query{Key: "k"}); !errors.Is(err, replica.ErrNotLeader) {
+		if _, err := lead.Query(t.Context(), 1, &metapb.Query{Key: "k"}); !errors.Is(err, replica.ErrNotLeader) {
 			t.Errorf("a read without a quorum: %v", err)
 		}
 		// The other hosts have elected a leader, which can confirm that the proposal was not
@@ -366,7 +366,7 @@ func TestNobodyWaitsForeverWithoutAQuorum(t *testing.T) {
 			if i == at || s.host(i).Leaders()[1].IsZero() {
 				continue
 			}
-			if res, known, err := s.host(i).Outcome(t.Context(), u); res != nil || !known || err != nil {
+			if res, known, err := s.host(i).ResolveOutcome(t.Context(), u); res != nil || !known || err != nil {
 				t.Errorf("outcome: %v, %v, %v", res, known, err)
 			}
 		}
@@ -374,7 +374,7 @@ func TestNobodyWaitsForeverWithoutAQuorum(t *testing.T) {
 	})
 }
 
-func TestReadsWithoutAQuorumFailToo(t *testing.T) {
+func TestReadsFailWithoutQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		time.Sleep(5 * time.Second)
@@ -386,7 +386,7 @@ func TestReadsWithoutAQuorumFailToo(t *testing.T) {
 			for range 3 {
 				wg.Go(func() {
 					start := time.Now()
-					if _, err := s.host(i).Ask(t.Context(), 1, &metapb.Query{Key: "k"}); err == nil {
+					if _, err := s.host(i).Query(t.Context(), 1, &metapb.Query{Key: "k"}); err == nil {
 						t.Error("a read was answered without a quorum")
 					}
 					if took := time.Since(start); took > 5*time.Second {
@@ -400,41 +400,41 @@ func TestReadsWithoutAQuorumFailToo(t *testing.T) {
 	})
 }
 
-func TestEffectsThatFillATransactionAreSplitBetweenEntries(t *testing.T) {
+func TestFullTransactionIsSplitBetweenEntries(t *testing.T) {
 	drives := testDrives(3)
 	for _, d := range drives {
 		d.KV.Limit = 6000
 	}
 	cfg := testConfig(t, 1, drives...)
-	cfg.Beginning = beginning(3, drives)
+	cfg.Bootstrap = newBootstrap(3, drives)
 	h := mustOpen(t, cfg)
 	var wg sync.WaitGroup
 	for i := range 200 {
 		wg.Go(func() {
-			c := put(fmt.Sprint(i), "v")
+			c := putCommand(fmt.Sprint(i), "v")
 			c.GetPutVersion().Manifest.Size = uint64(i * 25) // the largest nearly fills a transaction
-			if _, err := h.Propose(t.Context(), 1, encode(c)); err != nil {
+			if _, err := h.Propose(t.Context(), 1, mustMarshal(c)); err != nil {
 				t.Errorf("put %d: %v", i, err)
 			}
 		})
 	}
 	wg.Wait()
-	if a, err := h.Ask(t.Context(), 1, &metapb.Query{Key: "#count"}); err != nil || a.GetMessage() != "200" {
+	if a, err := h.Query(t.Context(), 1, &metapb.Query{Key: "#count"}); err != nil || a.GetMessage() != "200" {
 		t.Errorf("%v entries applied, %v", a.GetMessage(), err)
 	}
-	waitSame(t, h, 1, 3, drives)
+	waitReplicasEqual(t, h, 1, 3, drives)
 	mustClose(t, h)
 }
 
-func TestLogIsCutAndRestartsFromWhatIsLeft(t *testing.T) {
-	heavy(t)
+func TestRestartAfterLogTruncation(t *testing.T) {
+	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		for _, d := range drives {
 			d.Disk.SegmentBytes, d.KV.AutoFlush = 64<<10, 10
 		}
 		cfg := testConfig(t, 3, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		cfg.KeepEntries, cfg.LogBytes = 20, 512<<10
 		h := mustOpen(t, cfg)
 		mustPut(t, h, 0, "idle", "since the beginning") // pins the first segment
@@ -449,7 +449,7 @@ func TestLogIsCutAndRestartsFromWhatIsLeft(t *testing.T) {
 			}
 		}
 		for range 3 {
-			powerCut(h, drives...)
+			simulatePowerLoss(h, drives...)
 			h = mustOpen(t, cfg)
 			if got := mustGet(t, h, 0, "idle"); got != "since the beginning" {
 				t.Errorf("read %q", got)
@@ -457,38 +457,38 @@ func TestLogIsCutAndRestartsFromWhatIsLeft(t *testing.T) {
 			if got := mustGet(t, h, 1, "7"); got != value {
 				t.Errorf("read %q", got)
 			}
-			if a, err := h.Ask(t.Context(), 1, &metapb.Query{Key: "#count"}); err != nil || a.GetMessage() != "6000" {
+			if a, err := h.Query(t.Context(), 1, &metapb.Query{Key: "#count"}); err != nil || a.GetMessage() != "6000" {
 				t.Errorf("%v entries applied, %v", a.GetMessage(), err)
 			}
-			waitSame(t, h, 3, 3, drives)
+			waitReplicasEqual(t, h, 3, 3, drives)
 		}
 		mustClose(t, h)
 	})
 }
 
-func TestInterruptedBeginningIsCompleted(t *testing.T) {
+func TestInterruptedBootstrapIsCompleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		cfg := testConfig(t, 1, drives[0]) // as if the process had exited before bootstrapping the other drives
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		b, err := replica.Open(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
-		powerCut(b, drives...)
+		simulatePowerLoss(b, drives...)
 		cfg = testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		h := mustOpen(t, cfg)
 		mustPut(t, h, 1, "k", "v")
 		mustClose(t, h)
 	})
 }
 
-func TestReplicaThatCannotReadItsStateHandsOver(t *testing.T) {
+func TestReadFailureTransfersLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		var bad atomic.Pointer[id.Drive]
 		var h *replica.Host
 		const readers = 8
@@ -500,7 +500,7 @@ func TestReplicaThatCannotReadItsStateHandsOver(t *testing.T) {
 					close(all)
 				}
 				<-all // make every reader hit the corruption
-				return nil, fmt.Errorf("%w: injected by test", fsm.ErrDamaged)
+				return nil, fmt.Errorf("%w: injected by test", fsm.ErrCorrupt)
 			}
 			return testAnswer(r, group, q)
 		}
@@ -515,42 +515,42 @@ func TestReplicaThatCannotReadItsStateHandsOver(t *testing.T) {
 		var reading sync.WaitGroup
 		for range readers {
 			reading.Go(func() {
-				if a, err := c.Ask(t.Context(), 1, &metapb.Query{Key: "k"}); err != nil || parseRegister(a.GetMessage()).value != "v" {
+				if a, err := c.Query(t.Context(), 1, &metapb.Query{Key: "k"}); err != nil || parseRegister(a.GetMessage()).value != "v" {
 					t.Errorf("read %v, %v", a, err)
 				}
 			})
 		}
 		reading.Wait()
-		missing := h.Missing(t.Context())
+		missing := h.MissingReplicas(t.Context())
 		if len(missing) != 1 || missing[0].Drive != lead {
 			t.Fatalf("missing: %+v", missing)
 		}
-		moveAll(t, h, missing, func(m replica.MissingReplica) id.Drive { return m.Drive })
+		replaceMissing(t, h, missing, func(m replica.MissingReplica) id.Drive { return m.Drive })
 		mustClose(t, h)
 	})
 }
 
-func TestManyLargeCommandsAtOnceFitIntoRecords(t *testing.T) {
-	heavy(t)
+func TestConcurrentLargeCommandsFitInRecords(t *testing.T) {
+	skipIfShort(t)
 	drives := testDrives(3)
 	cfg := testConfig(t, 1, drives...)
-	cfg.Beginning = beginning(3, drives)
+	cfg.Bootstrap = newBootstrap(3, drives)
 	h := mustOpen(t, cfg)
 	var wg sync.WaitGroup
 	value := strings.Repeat("v", 300_000)
 	for i := range 45 {
 		wg.Go(func() {
-			if _, err := h.Propose(t.Context(), 1, encode(put(fmt.Sprint(i), value))); err != nil {
+			if _, err := h.Propose(t.Context(), 1, mustMarshal(putCommand(fmt.Sprint(i), value))); err != nil {
 				t.Errorf("put %d: %v", i, err)
 			}
 		})
 	}
 	wg.Wait()
-	if _, err := h.Propose(t.Context(), 1, encode(put("largest", strings.Repeat("v", replica.MaxCommand-100)))); err != nil {
+	if _, err := h.Propose(t.Context(), 1, mustMarshal(putCommand("largest", strings.Repeat("v", replica.MaxCommand-100)))); err != nil {
 		t.Error(err)
 	}
-	waitSame(t, h, 1, 3, drives)
-	powerCut(h, drives...)
+	waitReplicasEqual(t, h, 1, 3, drives)
+	simulatePowerLoss(h, drives...)
 	h = mustOpen(t, cfg)
 	for i := range 45 {
 		if got := mustGet(t, h, 1, fmt.Sprint(i)); got != value {
@@ -560,14 +560,14 @@ func TestManyLargeCommandsAtOnceFitIntoRecords(t *testing.T) {
 	mustClose(t, h)
 }
 
-func TestGroupIsFullWhenMostOfItsDrivesAre(t *testing.T) {
+func TestGroupIsFullWhenMostDrivesAreFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		var full [3]atomic.Bool
 		for i := range cfg.Drives {
-			cfg.Drives[i].Full = full[i].Load
+			cfg.Drives[i].IsFull = full[i].Load
 		}
 		h := mustOpen(t, cfg)
 		for _, c := range []struct {
@@ -578,8 +578,8 @@ func TestGroupIsFullWhenMostOfItsDrivesAre(t *testing.T) {
 				full[i].Store(slices.Contains(c.drives, i))
 			}
 			time.Sleep(3 * time.Second)
-			if h.Full(1) != c.want {
-				t.Errorf("full drives %v: group full %v", c.drives, h.Full(1))
+			if h.IsFull(1) != c.want {
+				t.Errorf("full drives %v: group full %v", c.drives, h.IsFull(1))
 			}
 		}
 		mustClose(t, h)

@@ -24,7 +24,7 @@ func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("replica: add drive %s: %w", d.ID, ctx.Err())
 	}
-	done, err := h.beginChange(d.ID, false)
+	done, err := h.beginDriveChange(d.ID, false)
 	if err != nil {
 		return err
 	}
@@ -33,14 +33,14 @@ func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
 	if err != nil {
 		return err
 	}
-	o.restore()
+	o.restoreReplicas()
 	h.mu.Lock()
 	if h.stopping {
 		h.mu.Unlock()
 		return errors.Join(ErrClosed, o.l.log.Close())
 	}
 	h.drives = append(h.drives, d.ID)
-	h.edit(func(m map[id.Drive]*loop) { m[d.ID] = o.l })
+	h.updateLoops(func(m map[id.Drive]*loop) { m[d.ID] = o.l })
 	h.mu.Unlock()
 	o.l.start()
 	return nil
@@ -48,7 +48,7 @@ func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
 
 // beginDriveChange marks a drive as being added or removed until done is called. No lock is held
 // during that time, because the disk may hang.
-func (h *Host) beginChange(drive id.Drive, here bool) (done func(), err error) {
+func (h *Host) beginDriveChange(drive id.Drive, removing bool) (done func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch known := slices.Contains(h.drives, drive); {
@@ -56,9 +56,9 @@ func (h *Host) beginChange(drive id.Drive, here bool) (done func(), err error) {
 		return nil, ErrClosed
 	case h.changing[drive] != nil:
 		return nil, fmt.Errorf("replica: drive %s is being added or removed", drive)
-	case known && !here:
+	case known && !removing:
 		return nil, fmt.Errorf("replica: add drive %s: already added", drive)
-	case !known && here:
+	case !known && removing:
 		return nil, fmt.Errorf("replica: remove drive %s: not found on this host", drive)
 	}
 	changed := make(chan struct{})
@@ -76,63 +76,63 @@ func (h *Host) beginChange(drive id.Drive, here bool) (done func(), err error) {
 // quorum. The replicas remain members, as if their machine were off, until MoveReplica replaces
 // them.
 func (h *Host) RemoveDrive(drive id.Drive) error {
-	if l := h.loopOf(drive); l != nil {
-		ctx, cancel := context.WithTimeout(h.life, resignTicks*tick)
+	if l := h.driveLoop(drive); l != nil {
+		ctx, cancel := context.WithTimeout(h.ctx, resignTicks*tickInterval)
 		defer cancel()
-		h.resign(ctx, l)
+		h.resignLoops(ctx, l)
 	}
-	return h.remove(drive)
+	return h.detachDrive(drive)
 }
 
-func (h *Host) remove(drive id.Drive) error {
-	done, err := h.beginChange(drive, true)
+func (h *Host) detachDrive(drive id.Drive) error {
+	done, err := h.beginDriveChange(drive, true)
 	if err != nil {
 		return err
 	}
 	defer done()
-	if l := h.loopOf(drive); l != nil {
+	if l := h.driveLoop(drive); l != nil {
 		h.mu.Lock()
-		h.edit(func(m map[id.Drive]*loop) { delete(m, drive) })
+		h.updateLoops(func(m map[id.Drive]*loop) { delete(m, drive) })
 		h.mu.Unlock()
-		l.in.call(func(l *loop) { l.stopping = true })
+		l.in.addCall(func(l *loop) { l.stopping = true })
 		<-l.stopped
-		h.abandon(l)
-		err = l.end()
-		h.abandon(l) // a final message may have made the old leader known again
+		h.forgetLeadersOn(l)
+		err = l.releaseDrive()
+		h.forgetLeadersOn(l) // a final message may have made the old leader known again
 	}
 	h.mu.Lock()
-	h.ended.Delete(drive)
+	h.driveErrors.Delete(drive)
 	h.drives = slices.DeleteFunc(h.drives, func(d id.Drive) bool { return d == drive })
 	h.mu.Unlock()
-	h.broadcast()
+	h.notifyLeaderChange()
 	return err
 }
 
 // updateLoops replaces the map of loops with a modified copy. The caller must hold h.mu.
-func (h *Host) edit(change func(map[id.Drive]*loop)) {
-	next := maps.Clone(h.here())
+func (h *Host) updateLoops(change func(map[id.Drive]*loop)) {
+	next := maps.Clone(h.allLoops())
 	change(next)
 	h.loops.Store(&next)
 }
 
 // releaseDrive waits until the drive of a stopped loop is no longer in use, and closes its log.
-func (l *loop) end() error {
+func (l *loop) releaseDrive() error {
 	l.cancel()
 	l.gate.close()
-	<-l.swept
+	<-l.janitorDone
 	err := l.log.Close()
-	if err == nil && l.drive.KeepSummary != nil {
-		l.drive.KeepSummary(l.summary())
+	if err == nil && l.drive.SaveSummary != nil {
+		l.drive.SaveSummary(l.encodeSummary())
 	}
-	if err != nil && l.host.endedWith(l.drive.ID) == nil {
+	if err != nil && l.host.driveError(l.drive.ID) == nil {
 		return fmt.Errorf("replica: drive %s: close raft log: %w", l.drive.ID, err)
 	}
 	return nil
 }
 
 // notifyCorruption calls Config.OnCorruption, if set, on a new goroutine.
-func (h *Host) damaged(drive id.Drive, err error) {
-	if h.cfg.OnDamage != nil {
-		go h.cfg.OnDamage(drive, err)
+func (h *Host) notifyCorruption(drive id.Drive, err error) {
+	if h.cfg.OnCorruption != nil {
+		go h.cfg.OnCorruption(drive, err)
 	}
 }

@@ -22,7 +22,7 @@ import (
 
 // startTraffic writes keys and reads them back until stop is called. It fails the test if a request
 // fails or takes longer than limit.
-func traffic(t *testing.T, h *replica.Host, workers int, limit time.Duration) (stop func()) {
+func startTraffic(t *testing.T, h *replica.Host, workers int, limit time.Duration) (stop func()) {
 	t.Helper()
 	c, err := client.New(client.Config{Host: h})
 	if err != nil {
@@ -40,10 +40,10 @@ func traffic(t *testing.T, h *replica.Host, workers int, limit time.Duration) (s
 				}
 				start, g := time.Now(), uint32(w+i)%(h.Groups()+1)
 				key, value := fmt.Sprint(w, "-", i), fmt.Sprint("v", i)
-				if _, err := c.Apply(t.Context(), g, put(key, value)); err != nil {
+				if _, err := c.Apply(t.Context(), g, putCommand(key, value)); err != nil {
 					t.Errorf("write to group %d failed: %v", g, err)
 				}
-				a, err := c.Ask(t.Context(), g, &metapb.Query{Key: key})
+				a, err := c.Query(t.Context(), g, &metapb.Query{Key: key})
 				if err != nil || parseRegister(a.GetMessage()).value != value {
 					t.Errorf("group %d: read back %v, %v", g, a.GetMessage(), err)
 				}
@@ -71,7 +71,7 @@ func mustAdd(t testing.TB, h *replica.Host, d *replicatest.Drive) {
 	}
 }
 
-func TestDrivesComeAndGoUnderLoadAndNoRequestFails(t *testing.T) {
+func TestAddRemoveDrivesUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(6)
 		for _, d := range drives {
@@ -79,10 +79,10 @@ func TestDrivesComeAndGoUnderLoadAndNoRequestFails(t *testing.T) {
 			d.Disk.SyncTime = func() time.Duration { return time.Millisecond }
 		}
 		cfg := testConfig(t, 8, drives...)
-		cfg.Beginning = beginning(5, drives)
+		cfg.Bootstrap = newBootstrap(5, drives)
 		cfg.KeepEntries, cfg.LogBytes, cfg.ChunkBytes = 20, 32<<10, 200
 		h := mustOpen(t, cfg)
-		stop := traffic(t, h, 4, time.Second)
+		stop := startTraffic(t, h, 4, time.Second)
 		for round := range 9 {
 			d := drives[round%6]
 			switch round % 3 {
@@ -110,20 +110,20 @@ func TestDrivesComeAndGoUnderLoadAndNoRequestFails(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 		stop()
-		if missing := h.Missing(t.Context()); len(missing) > 0 {
+		if missing := h.MissingReplicas(t.Context()); len(missing) > 0 {
 			t.Errorf("replicas were lost: %+v", missing)
 		}
-		waitSame(t, h, 8, 5, drives)
+		waitReplicasEqual(t, h, 8, 5, drives)
 		mustClose(t, h)
 	})
 }
 
 // A new leader is elected without a timeout, even if the old one did not transfer leadership.
-func TestRemovedLeaderIsReplacedAtOnce(t *testing.T) {
+func TestRemovedLeaderIsReplacedImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		cfg := testConfig(t, 8, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		cfg.HeartbeatTicks, cfg.ElectionTicks = 50, 100 // an election timeout would take at least ten seconds
 		h := mustOpen(t, cfg)
 		time.Sleep(2 * time.Second) // wait until the campaigns scheduled at startup are over
@@ -137,7 +137,7 @@ func TestRemovedLeaderIsReplacedAtOnce(t *testing.T) {
 			t.Fatal("the drive leads no group")
 		}
 		start := time.Now()
-		if err := h.RemoveDriveAtOnce(drives[0].ID); err != nil {
+		if err := h.RemoveDriveWithoutTransfer(drives[0].ID); err != nil {
 			t.Fatal(err)
 		}
 		mustBeReady(t, h)
@@ -148,7 +148,7 @@ func TestRemovedLeaderIsReplacedAtOnce(t *testing.T) {
 	})
 }
 
-func TestRemovedDriveLeavesNobodyWaiting(t *testing.T) {
+func TestRemoveDriveCompletesPendingRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		var hang atomic.Bool
@@ -161,7 +161,7 @@ func TestRemovedDriveLeavesNobodyWaiting(t *testing.T) {
 			}
 		}
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		h := mustOpen(t, cfg)
 		mustPut(t, h, 1, "k", "v")
 		hang.Store(true) // block all log writes
@@ -175,7 +175,7 @@ func TestRemovedDriveLeavesNobodyWaiting(t *testing.T) {
 		var answered atomic.Int64
 		for i := range 50 {
 			wg.Go(func() {
-				_, err := h.Propose(t.Context(), 1, encode(put(fmt.Sprint(i), "v")))
+				_, err := h.Propose(t.Context(), 1, mustMarshal(putCommand(fmt.Sprint(i), "v")))
 				var u *replica.UnknownError
 				if err != nil && !errors.As(err, &u) && !kind.Is(err, kind.NotLeader) {
 					t.Errorf("propose: %v", err)
@@ -183,7 +183,7 @@ func TestRemovedDriveLeavesNobodyWaiting(t *testing.T) {
 				answered.Add(1)
 			})
 			wg.Go(func() {
-				_, err := h.Ask(t.Context(), 1, &metapb.Query{Key: "k"})
+				_, err := h.Query(t.Context(), 1, &metapb.Query{Key: "k"})
 				if err != nil && !kind.Is(err, kind.NotLeader) {
 					t.Errorf("query: %v", err)
 				}
@@ -210,11 +210,11 @@ func TestRemovedDriveLeavesNobodyWaiting(t *testing.T) {
 	})
 }
 
-func TestRemoveDriveWaitsForWhoReadsFromIt(t *testing.T) {
+func TestRemoveDriveWaitsForReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		var slow, gone atomic.Bool
 		cfg.Answer = func(r fsm.Reader, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 			if slow.Load() {
@@ -229,7 +229,7 @@ func TestRemoveDriveWaitsForWhoReadsFromIt(t *testing.T) {
 		mustPut(t, h, 1, "k", "v")
 		slow.Store(true)
 		lead := h.Leaders()[1]
-		go func() { _, _ = h.Ask(t.Context(), 1, &metapb.Query{Key: "k"}) }()
+		go func() { _, _ = h.Query(t.Context(), 1, &metapb.Query{Key: "k"}) }()
 		time.Sleep(time.Second)
 		if err := h.RemoveDrive(lead); err != nil {
 			t.Error(err)
@@ -241,13 +241,13 @@ func TestRemoveDriveWaitsForWhoReadsFromIt(t *testing.T) {
 	})
 }
 
-func TestAddedEmptyDriveTakesReplicas(t *testing.T) {
+func TestMoveReplicasToAddedDrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		cfg := testConfig(t, 2, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		h := mustOpen(t, cfg)
-		stop := traffic(t, h, 3, time.Second)
+		stop := startTraffic(t, h, 3, time.Second)
 		fresh := replicatest.NewDrive(4)
 		mustAdd(t, h, fresh)
 		for g := range uint32(3) {
@@ -259,50 +259,50 @@ func TestAddedEmptyDriveTakesReplicas(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		waitHealthy(t, h)
 		stop()
-		waitSame(t, h, 2, 3, []*replicatest.Drive{drives[0], drives[2], fresh})
+		waitReplicasEqual(t, h, 2, 3, []*replicatest.Drive{drives[0], drives[2], fresh})
 		mustClose(t, h)
 	})
 }
 
 // Repairing a drive without a restart depends on this behavior.
-func TestDriveThatComesBackDamagedIsRebuiltInPlace(t *testing.T) {
+func TestCorruptDriveIsRebuiltInPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(4)
 		cfg := testConfig(t, 4, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		h := mustOpen(t, cfg)
-		stop := traffic(t, h, 4, time.Second)
+		stop := startTraffic(t, h, 4, time.Second)
 		time.Sleep(time.Second)
 		in := func(m replica.MissingReplica) id.Drive { return m.Drive }
 		for _, d := range drives {
 			for g := range h.Groups() + 1 {
-				if err := h.Spare(t.Context(), g, d.ID); err != nil {
+				if err := h.CheckRemovable(t.Context(), g, d.ID); err != nil {
 					t.Errorf("removal denied in a healthy group: %v", err)
 				}
 			}
 			for g := range h.Groups() + 1 { // no second removal may be approved
 				for _, other := range drives {
-					if other != d && isMember(h, g, d.ID) && isMember(h, g, other.ID) && h.Spare(t.Context(), g, other.ID) == nil {
+					if other != d && isMember(h, g, d.ID) && isMember(h, g, other.ID) && h.CheckRemovable(t.Context(), g, other.ID) == nil {
 						t.Errorf("group %d approved the removal of two of its three drives", g)
 					}
 				}
 			}
 			mustRemove(t, h, d)
-			d.Disk.Damaged = true
+			d.Disk.Corrupt = true
 			mustAdd(t, h, d)
 			time.Sleep(time.Second)
 			for g := range h.Groups() + 1 {
 				for _, other := range drives {
-					if other != d && isMember(h, g, d.ID) && isMember(h, g, other.ID) && h.Spare(t.Context(), g, other.ID) == nil {
+					if other != d && isMember(h, g, d.ID) && isMember(h, g, other.ID) && h.CheckRemovable(t.Context(), g, other.ID) == nil {
 						t.Errorf("group %d approved a removal before the other drive was rebuilt", g)
 					}
 				}
 			}
-			moveAll(t, h, h.Missing(t.Context()), in)
+			replaceMissing(t, h, h.MissingReplicas(t.Context()), in)
 			time.Sleep(6 * time.Second)
 		}
 		stop()
-		waitSame(t, h, 4, 3, drives)
+		waitReplicasEqual(t, h, 4, 3, drives)
 		mustClose(t, h)
 	})
 }
@@ -317,11 +317,11 @@ func isMember(h *replica.Host, group uint32, drive id.Drive) bool {
 }
 
 // A move must not wait forever for a learner whose data was lost.
-func TestLearnerThatIsLostOnItsDriveIsReplaced(t *testing.T) {
+func TestLostLearnerIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(4)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives[:3])
+		cfg.Bootstrap = newBootstrap(3, drives[:3])
 		h := mustOpen(t, cfg)
 		for i := range 20 {
 			mustPut(t, h, 1, fmt.Sprint(i), "v")
@@ -351,7 +351,7 @@ func TestLearnerThatIsLostOnItsDriveIsReplaced(t *testing.T) {
 		}
 		fresh.KV = replicatest.NewKV()
 		mustAdd(t, h, fresh)
-		if len(h.Troubles(t.Context())) == 0 {
+		if len(h.UnstableGroups(t.Context())) == 0 {
 			t.Error("the leftover learner is not reported")
 		}
 		again, cancel := context.WithTimeout(t.Context(), 20*time.Second)

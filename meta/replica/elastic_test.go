@@ -22,7 +22,7 @@ import (
 
 // rebalanceSim is a sim in which each host runs a rebalancer for the groups it leads, as real nodes
 // do.
-type elastic struct {
+type rebalanceSim struct {
 	*sim
 	routes      *client.Drives
 	rebalancers []*rebalance.Rebalancer
@@ -38,19 +38,19 @@ func (n noShards) Groups() uint32 { return n.groups }
 func (noShards) Apply(context.Context, uint32, *metapb.Command) (*metapb.Result, error) {
 	return &metapb.Result{}, nil
 }
-func (noShards) Ask(context.Context, uint32, *metapb.Query) (*metapb.Answer, error) {
+func (noShards) Query(context.Context, uint32, *metapb.Query) (*metapb.Answer, error) {
 	return &metapb.Answer{}, nil
 }
-func (noShards) RebuildCompared(context.Context, fanout.Ref, []int, []id.Drive) error { return nil }
+func (noShards) RebuildVerified(context.Context, fanout.Ref, []int, []id.Drive) error { return nil }
 
-func (e *elastic) View() *cluster.View {
+func (e *rebalanceSim) View() *cluster.View {
 	e.view.Lock()
 	defer e.view.Unlock()
 	return e.now
 }
 
 // joinHost adds a host's drive to the layout.
-func (e *elastic) join(host int) {
+func (e *rebalanceSim) joinHost(host int) {
 	d := nodetest.NewDrive(e.drives[host].ID)
 	e.routes.Add(d)
 	e.view.Lock()
@@ -64,7 +64,7 @@ func (e *elastic) join(host int) {
 }
 
 // groupStatuses returns the status of each group, as reported by its most recent leader.
-func (e *elastic) status(ctx context.Context) []replica.GroupStatus {
+func (e *rebalanceSim) groupStatuses(ctx context.Context) []replica.GroupStatus {
 	all := make([]replica.GroupStatus, e.cfg.Groups+1)
 	for i := range e.hosts {
 		for g, st := range e.host(i).Status(ctx).Groups {
@@ -76,18 +76,18 @@ func (e *elastic) status(ctx context.Context) []replica.GroupStatus {
 	return all
 }
 
-func newElastic(t *testing.T, seed uint64, hosts, begin, factor int, groups uint32) *elastic {
-	e := &elastic{routes: client.NewDrives(), now: &cluster.View{Version: 1, Settings: &metapb.Settings{}}}
-	e.sim = newSimWith(t, seed, hosts, 1, factor, groups, func(s *sim) { s.cfg.Beginning = beginning(factor, s.drives[:begin]) })
-	for i := range begin {
-		e.join(i)
+func newRebalanceSim(t *testing.T, seed uint64, hosts, initialHosts, factor int, groups uint32) *rebalanceSim {
+	e := &rebalanceSim{routes: client.NewDrives(), now: &cluster.View{Version: 1, Settings: &metapb.Settings{}}}
+	e.sim = newCustomSim(t, seed, hosts, 1, factor, groups, func(s *sim) { s.cfg.Bootstrap = newBootstrap(factor, s.drives[:initialHosts]) })
+	for i := range initialHosts {
+		e.joinHost(i)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	for i := range hosts {
 		b, err := rebalance.New(rebalance.Config{
 			Metadata: noShards{groups}, Shards: noShards{}, Drives: e.routes, Layout: e, Groups: e.host(i),
-			Members: func(ctx context.Context) map[uint32][]id.Drive { return upkeep.MembersOf(e.status(ctx)) }, Logger: testLogger(t),
+			Members: func(ctx context.Context) map[uint32][]id.Drive { return upkeep.MembersByGroup(e.groupStatuses(ctx)) }, Logger: testLogger(t),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -100,9 +100,9 @@ func newElastic(t *testing.T, seed uint64, hosts, begin, factor int, groups uint
 }
 
 // isBalanced reports whether no host has a replica move pending or in progress.
-func (e *elastic) level() bool {
+func (e *rebalanceSim) isBalanced() bool {
 	for i, b := range e.rebalancers {
-		if p := b.Progress(); !p.Surveyed || p.LeftReplicas > 0 || len(e.host(i).Troubles(e.t.Context())) > 0 {
+		if p := b.Progress(); !p.Surveyed || p.LeftReplicas > 0 || len(e.host(i).UnstableGroups(e.t.Context())) > 0 {
 			return false
 		}
 	}
@@ -111,16 +111,16 @@ func (e *elastic) level() bool {
 
 // interruptMoves transfers the leadership of each group during its first move, and records the
 // group in interrupted.
-func (e *elastic) shake(shaken map[uint32]bool) {
-	for g, st := range e.status(e.t.Context()) {
+func (e *rebalanceSim) interruptMoves(interrupted map[uint32]bool) {
+	for g, st := range e.groupStatuses(e.t.Context()) {
 		learner, begun := upkeep.Learner(&st)
-		if !begun || shaken[uint32(g)] || st.Joint {
+		if !begun || interrupted[uint32(g)] || st.Joint {
 			continue
 		}
-		shaken[uint32(g)] = true
+		interrupted[uint32(g)] = true
 		for _, d := range upkeep.Voters(&st) {
 			if d != st.Leader && d != learner {
-				e.host(e.at(st.Leader)).TransferTo(uint32(g), d)
+				e.host(e.hostIndex(st.Leader)).TransferTo(uint32(g), d)
 				break
 			}
 		}
@@ -129,24 +129,24 @@ func (e *elastic) shake(shaken map[uint32]bool) {
 
 // A new leader must resume an interrupted move instead of waiting for the old leader's learner to
 // time out.
-func TestANodeThatJoinsHasItsReplicasSoonAlthoughLeadersChange(t *testing.T) {
+func TestRebalanceAfterJoinSurvivesLeaderChanges(t *testing.T) {
 	slowtest.Integration(t)
-	for seed := range few(3) {
+	for seed := range scaleForShort(3) {
 		synctest.Test(t, func(t *testing.T) {
-			e := newElastic(t, 60+uint64(seed), 5, 4, 3, 16)
+			e := newRebalanceSim(t, 60+uint64(seed), 5, 4, 3, 16)
 			for g := range uint32(17) {
-				e.put(g, 30) // more entries than the log retains
+				e.putKeys(g, 30) // more entries than the log retains
 			}
-			e.wait("the cluster is balanced", time.Minute, e.level)
+			e.waitUntil("the cluster is balanced", time.Minute, e.isBalanced)
 			shaken, begin := map[uint32]bool{}, time.Now()
 			e.drives[4].Disk.SyncTime = func() time.Duration { return 100 * time.Millisecond }
-			e.join(4)
-			e.wait("the cluster is balanced again", 5*time.Minute, func() bool {
-				e.shake(shaken)
-				return len(shaken) > 0 && e.level()
+			e.joinHost(4)
+			e.waitUntil("the cluster is balanced again", 5*time.Minute, func() bool {
+				e.interruptMoves(shaken)
+				return len(shaken) > 0 && e.isBalanced()
 			})
 			took, arrived := time.Since(begin), 0
-			for _, st := range e.status(t.Context()) {
+			for _, st := range e.groupStatuses(t.Context()) {
 				if slices.Contains(upkeep.Voters(&st), e.drives[4].ID) {
 					arrived++
 				}

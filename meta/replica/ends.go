@@ -13,76 +13,76 @@ import (
 )
 
 // writeTombstone records in the log that a raft ID must never run on this drive again.
-func (l *loop) writeDead(group uint32, raftID uint64, lost bool) {
-	if raftID >= l.dead[group].raftID {
-		l.dead[group] = deadReplica{raftID, lost}
+func (l *loop) writeTombstone(group uint32, raftID uint64, lost bool) {
+	if raftID >= l.tombstones[group].raftID {
+		l.tombstones[group] = tombstone{raftID, lost}
 	}
-	l.deadPos = 0
-	l.dead[group].write(&l.current().record, group)
+	l.tombstoneSegment = 0
+	l.tombstones[group].write(&l.currentBatch().record, group)
 }
 
-func (d deadReplica) write(w *recordWriter, group uint32) {
+func (d tombstone) write(w *recordWriter, group uint32) {
 	s := section{flags: isDead, group: group, raftID: d.raftID}
 	if d.lost {
 		s.flags |= isLost
 	}
-	w.begin(&s, 0)
+	w.beginSection(&s, 0)
 }
 
 // deleteReplicaState writes a tombstone and deletes the replica from the KV once the tombstone is
 // durable. Without the tombstone, recovery would assume that the replica had lost its state.
-func (l *loop) bury(group uint32, raftID uint64) {
-	l.writeDead(group, raftID, false)
-	b := l.current()
-	b.then = append(b.then, applyJob{r: &replica{group: group, id: raftID}, drop: true})
+func (l *loop) deleteReplicaState(group uint32, raftID uint64) {
+	l.writeTombstone(group, raftID, false)
+	b := l.currentBatch()
+	b.applyJobs = append(b.applyJobs, applyJob{r: &replica{group: group, id: raftID}, drop: true})
 }
 
 // dropReplica permanently removes a replica from this drive.
-func (l *loop) drop(r *replica, why string) {
-	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica dropped", "drive", l.drive.ID, "group", r.group, "raft_id", r.id, "why", why)
-	l.silence(r)
-	l.bury(r.group, r.id)
+func (l *loop) dropReplica(r *replica, reason string) {
+	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica dropped", "drive", l.drive.ID, "group", r.group, "raft_id", r.id, "why", reason)
+	l.stopReplica(r)
+	l.deleteReplicaState(r.group, r.id)
 }
 
 // stopReplica stops a replica and fails its pending requests. It does not delete any data.
-func (l *loop) silence(r *replica) {
-	if r.leads() {
-		l.host.resigns(l, r)
+func (l *loop) stopReplica(r *replica) {
+	if r.isLeader() {
+		l.host.clearLeader(l, r)
 	}
-	l.host.hint(r, id.Drive{})
-	r.abandon()
+	l.host.setLeaderHint(r, id.Drive{})
+	r.failPendingRequests()
 	for _, t := range r.sending {
 		t.cancel(errObsolete)
 	}
-	r.gone, r.state = true, 0
+	r.stopped, r.state = true, 0
 	if l.replicas[r.group] == r {
 		delete(l.replicas, r.group)
-		l.publishRuns()
+		l.publishReplicas()
 	}
 }
 
 // registerReplica adds r to the running replicas.
-func (l *loop) place(r *replica) {
+func (l *loop) registerReplica(r *replica) {
 	l.replicas[r.group] = r
-	l.publishRuns()
+	l.publishReplicas()
 }
 
-func (l *loop) publishRuns() {
+func (l *loop) publishReplicas() {
 	runs := maps.Clone(l.replicas)
-	l.runs.Store(&runs)
+	l.published.Store(&runs)
 }
 
 // runningReplica returns the running replica of a group, or nil. It is safe to call from any
 // goroutine.
-func (l *loop) running(group uint32) *replica { return (*l.runs.Load())[group] }
+func (l *loop) runningReplica(group uint32) *replica { return (*l.published.Load())[group] }
 
 // haltReplica stops a replica that has found corruption. The replica no longer votes and has to be
 // replaced. Its data is kept, because the cause may be a software bug.
-func (l *loop) halt(r *replica, err error) {
-	l.silence(r)
+func (l *loop) haltReplica(r *replica, err error) {
+	l.stopReplica(r)
 	l.halted[r.group] = haltedReplica{r.id, err}
-	if !errors.Is(err, fsm.ErrNewer) { // with fsm.ErrNewer the data is intact, and a newer release can use it
-		l.host.damaged(l.drive.ID, err)
+	if !errors.Is(err, fsm.ErrUnsupportedLevel) { // with fsm.ErrUnsupportedLevel the data is intact, and a newer release can use it
+		l.host.notifyCorruption(l.drive.ID, err)
 	}
 }
 
@@ -93,7 +93,7 @@ type haltedReplica struct {
 
 // deleteState deletes a dropped replica from the KV, unless the stored state already belongs to a
 // newer replica.
-func (a *applier) forget(r *replica) error {
+func (a *applier) deleteState(r *replica) error {
 	txn := a.kv.Begin(true)
 	defer txn.Discard()
 	st, err := loadState(txn, r.group)
@@ -108,14 +108,14 @@ func (a *applier) forget(r *replica) error {
 	if err := txn.Commit(); err != nil {
 		return err
 	}
-	a.l.sweep(st.rangeID)
+	a.l.scheduleSweep(st.rangeID)
 	return nil
 }
 
 // createLearner creates an empty replica if m is from a leader to a new learner, and otherwise
 // returns nil. old is the group's existing replica on this drive, if any, which has a lower raft
 // ID.
-func (l *loop) begin(m *Message, old *replica) *replica {
+func (l *loop) createLearner(m *Message, old *replica) *replica {
 	to := m.Raft.GetTo()
 	// The commit index in a heartbeat shows how much the learner has acknowledged. Create an empty
 	// replica only if it is zero. Otherwise the learner existed before and has lost acknowledged
@@ -124,24 +124,24 @@ func (l *loop) begin(m *Message, old *replica) *replica {
 		return nil
 	}
 	// a leader may hold the last copy
-	if !m.Learner || to <= l.dead[m.Group].raftID || m.Group > l.cfg.Groups || old != nil && old.leads() {
+	if !m.Learner || to <= l.tombstones[m.Group].raftID || m.Group > l.cfg.Groups || old != nil && old.isLeader() {
 		return nil
 	}
 	if old != nil {
-		l.drop(old, "replaced by a new replica")
+		l.dropReplica(old, "replaced by a new replica")
 	}
 	if h, ok := l.halted[m.Group]; ok {
 		delete(l.halted, m.Group)
-		l.bury(m.Group, h.raftID)
+		l.deleteReplicaState(m.Group, h.raftID)
 	}
 	r := &replica{group: m.Group, id: to, config: emptyConfig(), st: &storage{log: l.log, cacheLimit: l.cfg.CacheBytes}}
 	r.st.snapshot = r.makeSnapshot
-	if err := r.newNode(l.cfg, 0); err != nil {
+	if err := r.initRaftNode(l.cfg, 0); err != nil {
 		l.cfg.Logger.Error("failed to create replica", "drive", l.drive.ID, "group", m.Group, "error", err)
 		return nil
 	}
-	l.place(r)
+	l.registerReplica(r)
 	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica created", "drive", l.drive.ID, "group", m.Group, "raft_id", to)
-	l.write(r, &pb.Message{}, &entryID{})
+	l.writeStorageMessage(r, &pb.Message{}, &entryID{})
 	return r
 }

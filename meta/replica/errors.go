@@ -39,7 +39,7 @@ type UnknownError struct {
 }
 
 // isTraceable reports whether e has enough information to look up the command.
-func (e *UnknownError) traceable() bool {
+func (e *UnknownError) isTraceable() bool {
 	return e.Index != 0 || e.Term != 0 && len(e.Request) == id.Size
 }
 

@@ -20,45 +20,45 @@ import (
 // SwapThenTransfer proposes to replace the voter on drive out with the learner on drive in. In the
 // same loop iteration, it starts a leadership transfer to drive to.
 func (h *Host) SwapThenTransfer(group uint32, in, out, to id.Drive) bool {
-	lead := h.leader(group)
+	lead := h.localLeader(group)
 	if lead == nil {
 		return false
 	}
-	done, _ := onLoop(h.life, lead.l, func(l *loop) bool {
+	done, _ := runOnLoop(h.ctx, lead.l, func(l *loop) bool {
 		r := l.replicas[group]
 		p := newProposal(group, nil)
 		p.conf = &pb.ConfChangeV2{
 			Transition: pb.ConfChangeTransitionAuto.Enum(),
-			Changes: slices.Concat(change(pb.ConfChangeAddNode, r.config.learnerOn(in)),
-				change(pb.ConfChangeRemoveNode, r.config.voterOn(out))),
+			Changes: slices.Concat(singleChange(pb.ConfChangeAddNode, r.config.learnerOnDrive(in)),
+				singleChange(pb.ConfChangeRemoveNode, r.config.voterOnDrive(out))),
 		}
-		l.proposeChange(p)
-		r.node.TransferLeader(r.config.voterOn(to))
-		l.touch(r)
+		l.proposeConfChange(p)
+		r.node.TransferLeader(r.config.voterOnDrive(to))
+		l.markDirty(r)
 		return true
 	})
 	return done
 }
 
 // RemoveDriveWithoutTransfer is like RemoveDrive, but does not transfer leadership first.
-func (h *Host) RemoveDriveAtOnce(drive id.Drive) error { return h.remove(drive) }
+func (h *Host) RemoveDriveWithoutTransfer(drive id.Drive) error { return h.detachDrive(drive) }
 
 // TransferTo starts a leadership transfer to the member on drive.
 func (h *Host) TransferTo(group uint32, drive id.Drive) {
-	if lead := h.leader(group); lead != nil {
-		lead.l.in.call(func(l *loop) {
+	if lead := h.localLeader(group); lead != nil {
+		lead.l.in.addCall(func(l *loop) {
 			if r := l.replicas[group]; r != nil {
-				r.node.TransferLeader(r.config.voterOn(drive))
-				l.touch(r)
+				r.node.TransferLeader(r.config.voterOnDrive(drive))
+				l.markDirty(r)
 			}
 		})
 	}
 }
 
 // LastIndexInLog returns the last index that recovery would find in the log for a group's replica.
-func LastInLog(group uint32, replay func(Replay) error) (uint64, error) {
-	rec := &recovery{groups: map[uint32]*found{}, dead: map[uint32]deadReplica{}}
-	if err := replay(rec.record); err != nil {
+func LastIndexInLog(group uint32, replay func(Replay) error) (uint64, error) {
+	rec := &recovery{groups: map[uint32]*recoveredReplica{}, tombstones: map[uint32]tombstone{}}
+	if err := replay(rec.replayRecord); err != nil {
 		return 0, err
 	}
 	g := rec.groups[group]
@@ -66,8 +66,8 @@ func LastInLog(group uint32, replay func(Replay) error) (uint64, error) {
 		return 0, fmt.Errorf("there is no replica of group %d", group)
 	}
 	for i := range g.st.refs {
-		if at := g.st.refs[i].pos; at.Less(g.st.oldest()) {
-			return 0, fmt.Errorf("an entry is at %s, but the log may be truncated at %s", at, g.st.oldest())
+		if at := g.st.refs[i].pos; at.Less(g.st.oldestPos()) {
+			return 0, fmt.Errorf("an entry is at %s, but the log may be truncated at %s", at, g.st.oldestPos())
 		}
 	}
 	return g.st.last(), nil
@@ -75,11 +75,11 @@ func LastInLog(group uint32, replay func(Replay) error) (uint64, error) {
 
 // WaitForPrescan returns the store key up to which the group's leader can skip when it lists from
 // key. Prescans run in the background, so it waits up to 20 seconds for the result to reach want.
-func (h *Host) Surveyed(group uint32, key, want []byte) (to []byte) {
-	lead := h.leader(group)
+func (h *Host) WaitForPrescan(group uint32, key, want []byte) (to []byte) {
+	lead := h.localLeader(group)
 	for begin := time.Now(); bytes.Compare(to, want) < 0 && time.Since(begin) < 20*time.Second; runtime.Gosched() {
-		_ = lead.l.view(lead.r, func(r fsm.Reader) error {
-			to, _ = r.(fsm.Skipper).Skip(key)
+		_ = lead.l.viewRange(lead.r, func(r fsm.Reader) error {
+			to, _ = r.(fsm.Skipper).SkippableUntil(key)
 			return nil
 		})
 	}
@@ -88,26 +88,26 @@ func (h *Host) Surveyed(group uint32, key, want []byte) (to []byte) {
 
 // PendingRemovalChecks returns the number of removal checks for which the replica on drive is
 // awaiting a reply.
-func (h *Host) Sparing(group uint32, drive id.Drive) int {
-	n, _ := onLoop(h.life, h.loopOf(drive), func(l *loop) int { return len(l.replicas[group].sparing) })
+func (h *Host) PendingRemovalChecks(group uint32, drive id.Drive) int {
+	n, _ := runOnLoop(h.ctx, h.driveLoop(drive), func(l *loop) int { return len(l.replicas[group].removalReplies) })
 	return n
 }
 
 // PrescanSampleRate is the number of deletions per prescan.
-const SurveyEvery = surveyEvery
+const PrescanSampleRate = prescanSampleRate
 
 // CheckSummary verifies that a raft log summary matches the result of replaying the log.
 func CheckSummary(summary []byte, replay func(Replay) error) error {
 	short, long := newRecovery(nil, 0), newRecovery(nil, 0)
-	if err := errors.Join(short.summary(summary), replay(long.record)); err != nil {
+	if err := errors.Join(short.loadSummary(summary), replay(long.replayRecord)); err != nil {
 		return err
 	}
-	if !maps.Equal(short.dead, long.dead) || len(short.groups) != len(long.groups) {
-		return fmt.Errorf("%d replicas and %v dead, want %d and %v", len(short.groups), short.dead, len(long.groups), long.dead)
+	if !maps.Equal(short.tombstones, long.tombstones) || len(short.groups) != len(long.groups) {
+		return fmt.Errorf("%d replicas and %v dead, want %d and %v", len(short.groups), short.tombstones, len(long.groups), long.tombstones)
 	}
 	for group, want := range long.groups {
 		got := short.groups[group]
-		if got == nil || got.raftID != want.raftID || got.hard != want.hard || got.started() != want.started() || got.st.hardPos != want.st.hardPos {
+		if got == nil || got.raftID != want.raftID || got.hard != want.hard || got.hasStarted() != want.hasStarted() || got.st.hardPos != want.st.hardPos {
 			return fmt.Errorf("group %d: %+v, want %+v", group, got, want)
 		}
 		if got.st.base.index < want.st.base.index || got.st.last() != want.st.last() {
@@ -123,29 +123,29 @@ func CheckSummary(summary []byte, replay func(Replay) error) error {
 // RemoveDriveOnTick is like RemoveDriveWithoutTransfer, but the other loops learn of the removal in
 // the same iteration as their next tick, as happens when they are busy. It mirrors detachDrive and
 // forgetLeadersOn.
-func (h *Host) RemoveDriveAsLoopsTick(drive id.Drive) error {
-	l := h.loopOf(drive)
-	h.edit(func(m map[id.Drive]*loop) { delete(m, drive) })
-	l.in.call(func(l *loop) { l.stopping = true })
+func (h *Host) RemoveDriveOnTick(drive id.Drive) error {
+	l := h.driveLoop(drive)
+	h.updateLoops(func(m map[id.Drive]*loop) { delete(m, drive) })
+	l.in.addCall(func(l *loop) { l.stopping = true })
 	<-l.stopped
 	out := map[id.Drive]bool{drive: true}
 	for _, d := range h.drives {
-		other := h.loopOf(d)
+		other := h.driveLoop(d)
 		if other == nil {
 			continue
 		}
 		synctest.Wait() // let the previous loop's campaign fail, because this loop still knows the old leader
-		other.in.put(func(w *work) bool {
+		other.in.addWork(func(w *workSet) bool {
 			w.calls = append(w.calls, func(l *loop) {
 				for _, r := range l.replicas {
-					l.abandonLeader(r, out)
+					l.forgetOfflineLeader(r, out)
 				}
 			})
 			w.ticks = min(w.ticks+1, 2) // same as inbox.addTick
 			return true
 		})
 	}
-	return l.end()
+	return l.releaseDrive()
 }
 
 // MissingReplica is an unavailable member of a group.
@@ -155,10 +155,10 @@ type MissingReplica struct {
 }
 
 // MissingReplicas returns the unavailable voters of the groups that have a local leader.
-func (h *Host) Missing(ctx context.Context) (out []MissingReplica) {
+func (h *Host) MissingReplicas(ctx context.Context) (out []MissingReplica) {
 	for _, g := range h.Status(ctx).Groups {
 		for _, m := range g.Members {
-			if m.Voter && m.Missing() != "" {
+			if m.Voter && m.UnavailableReason() != "" {
 				out = append(out, MissingReplica{m, g.Group})
 			}
 		}
@@ -168,9 +168,9 @@ func (h *Host) Missing(ctx context.Context) (out []MissingReplica) {
 
 // LocalConfirmFunc returns a function that reports whether local members still confirm the group's
 // current leader.
-func (h *Host) NearLeader(group uint32) func() bool {
-	lead := h.leader(group)
-	return func() bool { return h.near(lead) }
+func (h *Host) LocalConfirmFunc(group uint32) func() bool {
+	lead := h.localLeader(group)
+	return func() bool { return h.confirmLocally(lead) }
 }
 
 // Leaders returns the drive of each group's local leader, or the zero ID if there is none.
@@ -185,6 +185,6 @@ func (h *Host) Leaders() []id.Drive {
 }
 
 // MarkStateInvalid makes the replica on drive behave as if it had failed to read its state.
-func (h *Host) MakeSenseless(group uint32, drive id.Drive) {
-	h.loopOf(drive).running(group).suspect.Store(new(time.Now()))
+func (h *Host) MarkStateInvalid(group uint32, drive id.Drive) {
+	h.driveLoop(drive).runningReplica(group).lastReadFailure.Store(new(time.Now()))
 }

@@ -20,9 +20,9 @@ func forcedKey(group uint32) []byte { return binary.BigEndian.AppendUint32([]byt
 // is not nil, it receives the result once the record is durable.
 func (l *loop) saveForced(r *replica, flushed chan<- error) {
 	record := binary.LittleEndian.AppendUint64(nil, r.id)
-	for _, raftID := range slices.Sorted(maps.Keys(r.givenUp)) {
+	for _, raftID := range slices.Sorted(maps.Keys(r.lostMembers)) {
 		var lost byte
-		if r.givenUp[raftID] {
+		if r.lostMembers[raftID] {
 			lost = 1
 		}
 		record = append(binary.LittleEndian.AppendUint64(record, raftID), lost)
@@ -40,7 +40,7 @@ func (a *applier) storeForced(j *applyJob) error {
 		return err
 	}
 	if flushed := j.flushed; flushed != nil {
-		a.l.flush(func(err error) { flushed <- err })
+		a.l.flushKV(func(err error) { flushed <- err })
 	}
 	return nil
 }
@@ -58,12 +58,12 @@ func loadForced(kv fsm.Reader, group uint32, st *kvState) (map[uint64]bool, erro
 	members := map[uint64]bool{}
 	for d.More() && !d.Bad {
 		raftID := d.Uint64()
-		if lost := d.Uint8() == 1; !st.config.gone(raftID) {
+		if lost := d.Uint8() == 1; !st.config.wasRemoved(raftID) {
 			members[raftID] = lost
 		}
 	}
 	if d.Bad {
-		return nil, fmt.Errorf("replica: read forced quorum record of group %d: %w", group, errRecord)
+		return nil, fmt.Errorf("replica: read forced quorum record of group %d: %w", group, errMalformedRecord)
 	}
 	return members, nil
 }

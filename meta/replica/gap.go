@@ -46,7 +46,7 @@ func (s *storage) lastID() entryID {
 }
 
 // skipAfterGap records that replay dropped the entries up to last.
-func (g *found) skipAfterGap(last entryID) {
+func (g *recoveredReplica) skipAfterGap(last entryID) {
 	if g.gap == nil {
 		g.gap = &logGap{reported: map[uint64]entryID{}}
 	}
@@ -65,10 +65,10 @@ func (r *replica) gapBlocks(m *pb.Message) bool {
 	case pb.MsgPreVote, pb.MsgVote:
 		last := entryID{m.GetIndex(), m.GetLogTerm()}
 		r.gap.reported[m.GetFrom()] = last
-		r.reviewGap()
+		r.updateGap()
 		return r.gap != nil && last.olderThan(r.gap.floor)
 	case pb.MsgPreVoteResp, pb.MsgTimeoutNow:
-		r.reviewGap()
+		r.updateGap()
 		return r.gap != nil && !m.GetReject()
 	}
 	return false
@@ -76,25 +76,25 @@ func (r *replica) gapBlocks(m *pb.Message) bool {
 
 // updateGap lowers the floor if all voters have reported their last entries. It lifts the voting
 // restriction once the log has reached the floor or an operator has forced a quorum.
-func (r *replica) reviewGap() {
+func (r *replica) updateGap() {
 	if r.gap == nil {
 		return
 	}
 	if newest, ok := r.newestReported(); ok && newest.olderThan(r.gap.floor) {
 		r.gap.floor = newest
 	}
-	if !r.st.lastID().olderThan(r.gap.floor) || len(r.givenUp) > 0 {
+	if !r.st.lastID().olderThan(r.gap.floor) || len(r.lostMembers) > 0 {
 		r.gap = nil
 	}
 }
 
 // newestReported returns the newest last entry of all other voters, if all have reported theirs.
 func (r *replica) newestReported() (newest entryID, ok bool) {
-	if !r.config.isVoter(r.id) || r.stepped < r.hard.commit { // the configuration may be outdated
+	if !r.config.isVoter(r.id) || r.raftApplied < r.hard.commit { // the configuration may be outdated
 		return newest, false
 	}
 	voters := r.config.voters()
-	for i := max(r.stepped, r.st.base.index) + 1; i <= r.st.last(); i++ {
+	for i := max(r.raftApplied, r.st.base.index) + 1; i <= r.st.last(); i++ {
 		if pb.EntryType(r.st.ref(i).typ) != pb.EntryNormal { // this entry may have promoted a learner
 			voters = slices.Collect(maps.Keys(r.config.members))
 			break
@@ -116,25 +116,25 @@ func (r *replica) newestReported() (newest entryID, ok bool) {
 // again. If the log is over its size limit and a leader fails to fill the gap in time, the replica
 // is marked as lost. A replica without a leader may be the last usable one, so it is kept and the
 // log continues to grow.
-func (l *loop) gapPinsLog() (pins bool) {
+func (l *loop) gapPreventsTruncation() (pins bool) {
 	for _, r := range l.replicas {
-		if r.reviewGap(); r.gap == nil {
+		if r.updateGap(); r.gap == nil {
 			continue
 		}
 		pins = true
 		switch {
 		case r.lead == raft.None:
 			r.gap.ledSince = 0
-			if l.trim.over && !r.gap.warned {
+			if l.trim.overLimit && !r.gap.warned {
 				r.gap.warned = true
 				l.cfg.Logger.Warn("cannot truncate the raft log of a drive, which keeps growing: a metadata replica has a gap "+
 					"and its group has no leader; bring the other replicas of the group online", "drive", l.drive.ID, "group", r.group)
 			}
 		case r.gap.ledSince == 0:
 			r.gap.ledSince = l.tick
-		case l.trim.over && l.tick-r.gap.ledSince >= gapFillTicks:
-			l.silence(r)
-			l.giveUp(r.group, r.id, errGapUnfilled)
+		case l.trim.overLimit && l.tick-r.gap.ledSince >= gapFillTicks:
+			l.stopReplica(r)
+			l.markReplicaLost(r.group, r.id, errGapUnfilled)
 		}
 	}
 	return pins

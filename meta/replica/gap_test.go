@@ -32,13 +32,13 @@ func skipRecord(h *replica.DriveHandle, command string) {
 func writeTail(t *testing.T, voters int) []*replicatest.Drive {
 	drives := testDrives(voters)
 	cfg := testConfig(t, 1, drives...)
-	cfg.Beginning = beginning(voters, drives)
+	cfg.Bootstrap = newBootstrap(voters, drives)
 	h := mustOpen(t, cfg)
 	for _, value := range []string{"before", "rejected", "after"} {
 		mustPut(t, h, 1, value, value)
 		time.Sleep(time.Second)
 	}
-	powerCut(h, drives...)
+	simulatePowerLoss(h, drives...)
 	return drives
 }
 
@@ -66,7 +66,7 @@ func TestLogWithGapRecovers(t *testing.T) {
 						}
 					}
 					time.Sleep(time.Second)
-					powerCut(h, drives...)
+					simulatePowerLoss(h, drives...)
 				}
 			})
 		})
@@ -77,7 +77,7 @@ func TestLogWithGapRecovers(t *testing.T) {
 func TestLogsWithGapsElectNoLeaderWithoutLastVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(t, 1, writeTail(t, 3)[:2]...)
-		cfg.Transport = silence{}
+		cfg.Transport = discardTransport{}
 		for i := range cfg.Drives {
 			skipRecord(&cfg.Drives[i], "rejected")
 		}
@@ -87,8 +87,8 @@ func TestLogsWithGapsElectNoLeaderWithoutLastVoter(t *testing.T) {
 		}
 		defer mustClose(t, h)
 		time.Sleep(time.Minute)
-		if !h.Leads(0) || h.Leads(1) {
-			t.Errorf("the intact group has a leader: %t; the group with gaps: %t", h.Leads(0), h.Leads(1))
+		if !h.IsLeader(0) || h.IsLeader(1) {
+			t.Errorf("the intact group has a leader: %t; the group with gaps: %t", h.IsLeader(0), h.IsLeader(1))
 		}
 	})
 }

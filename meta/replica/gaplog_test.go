@@ -15,7 +15,7 @@ func TestGapWithoutLeaderWarnsOnceAboutOversizedLog(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
 			cfg := testConfig(t, 1, writeTail(t, 3)[0])
-			cfg.Transport, cfg.LogBytes, cfg.Logger = silence{}, logBytes, slog.New(slog.NewTextHandler(&log, nil))
+			cfg.Transport, cfg.LogBytes, cfg.Logger = discardTransport{}, logBytes, slog.New(slog.NewTextHandler(&log, nil))
 			skipRecord(&cfg.Drives[0], "rejected")
 			h, err := replica.Open(t.Context(), cfg)
 			if err != nil {

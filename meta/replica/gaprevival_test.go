@@ -13,7 +13,7 @@ func TestGapWithoutLeaderSurvivesOversizedLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := writeTail(t, 3)
 		cfg := testConfig(t, 1, drives[:2]...)
-		cfg.Transport, cfg.LogBytes = silence{}, 1
+		cfg.Transport, cfg.LogBytes = discardTransport{}, 1
 		for i := range cfg.Drives {
 			skipRecord(&cfg.Drives[i], "rejected")
 		}
@@ -24,11 +24,11 @@ func TestGapWithoutLeaderSurvivesOversizedLog(t *testing.T) {
 		defer mustClose(t, h)
 		time.Sleep(2 * time.Minute)
 		for _, r := range h.Status(t.Context()).Groups[1].Replicas {
-			if !r.Able() || !r.Gap {
+			if !r.HasState() || !r.Gap {
 				t.Fatalf("want a usable replica with a gap, got %+v", r)
 			}
 		}
-		if err := h.GoOn(t.Context(), 1, drives[0].ID, []id.Drive{drives[2].ID}); err != nil {
+		if err := h.ForceQuorum(t.Context(), 1, drives[0].ID, []id.Drive{drives[2].ID}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
@@ -36,18 +36,18 @@ func TestGapWithoutLeaderSurvivesOversizedLog(t *testing.T) {
 			t.Errorf("got %q after the forced quorum", got)
 		}
 		for _, r := range h.Status(t.Context()).Groups[1].Replicas {
-			if !r.Able() || r.Gap {
+			if !r.HasState() || r.Gap {
 				t.Errorf("want a usable replica without a gap, got %+v", r)
 			}
 		}
 	})
 }
 
-func TestRepeatedGoOnFlushesAgain(t *testing.T) {
+func TestRepeatedForceQuorumFlushesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := writeTail(t, 3)
 		cfg := testConfig(t, 1, drives[0])
-		cfg.Transport = silence{}
+		cfg.Transport = discardTransport{}
 		h, err := replica.Open(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
@@ -55,12 +55,12 @@ func TestRepeatedGoOnFlushesAgain(t *testing.T) {
 		defer mustClose(t, h)
 		for call := range 2 {
 			before := drives[0].KV.Flushed()
-			err := h.GoOn(t.Context(), 1, drives[0].ID, []id.Drive{drives[1].ID, drives[2].ID})
+			err := h.ForceQuorum(t.Context(), 1, drives[0].ID, []id.Drive{drives[1].ID, drives[2].ID})
 			if after := drives[0].KV.Flushed(); err != nil || after <= before {
 				t.Fatalf("call %d: %v; flushed version %d, was %d", call, err, after, before)
 			}
 			time.Sleep(time.Minute)
-			if !h.Leads(1) {
+			if !h.IsLeader(1) {
 				t.Fatalf("call %d: no leader", call)
 			}
 		}

@@ -27,24 +27,24 @@ import (
 // forcedTermJump is the amount by which the survivor raises its term. It keeps the survivor ahead
 // of the lost members, which can elect their own leader if they return together and have not yet
 // learned of their removal.
-const termsAhead = 1 << 20
+const forcedTermJump = 1 << 20
 
 // ForceQuorum makes the group's replica on a local drive vote on behalf of the members on the lost
 // drives. It must be called for only one replica, or the group would have two leaders. It returns
 // when the decision is durable. A repeated call flushes the decision again.
-func (h *Host) GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error {
-	l := h.loopOf(drive)
+func (h *Host) ForceQuorum(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error {
+	l := h.driveLoop(drive)
 	if l == nil || !l.enter() {
 		return kind.New(kind.NotFound, "replica: drive %s not found on this host", drive)
 	}
 	defer l.leave()
-	until := time.Now().Add(loopPatience)
+	deadline := time.Now().Add(loopCallTimeout)
 	flushed := make(chan error, 1)
-	err, ok := onLoop(ctx, l, func(l *loop) error {
-		if time.Now().After(until) { // the caller may have chosen another replica by now
+	err, ok := runOnLoop(ctx, l, func(l *loop) error {
+		if time.Now().After(deadline) { // the caller may have chosen another replica by now
 			return context.DeadlineExceeded
 		}
-		return l.goOn(group, lost, flushed)
+		return l.forceQuorum(group, lost, flushed)
 	})
 	if !ok {
 		return kind.New(kind.Unavailable, "replica: drive %s is not responding", drive)
@@ -63,49 +63,49 @@ func (h *Host) GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id
 }
 
 // HasQuorum reports whether the remaining drives include a majority of the voters.
-func HasMajority(voters, left []id.Drive) bool {
-	return majority(voters, func(d id.Drive) bool { return slices.Contains(left, d) })
+func HasQuorum(voters, remaining []id.Drive) bool {
+	return isQuorum(voters, func(d id.Drive) bool { return slices.Contains(remaining, d) })
 }
 
-func (l *loop) goOn(group uint32, lost []id.Drive, flushed chan<- error) error {
+func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) error {
 	r := l.replicas[group]
 	switch {
 	case r == nil || r.stateless || !r.config.isVoter(r.id) || slices.Contains(lost, l.drive.ID):
 		return kind.New(kind.Conflict, "replica: drive %s has no intact replica of group %d", l.drive.ID, group)
-	case r.leads() && len(r.givenUp) > 0: // the flush of an earlier call may have failed
+	case r.isLeader() && len(r.lostMembers) > 0: // the flush of an earlier call may have failed
 		l.saveForced(r, flushed)
 		return nil
 	case r.lead != raft.None:
 		return kind.New(kind.Conflict, "replica: group %d already has a leader", group)
 	}
-	if r.givenUp == nil {
-		r.givenUp = map[uint64]bool{}
+	if r.lostMembers == nil {
+		r.lostMembers = map[uint64]bool{}
 	}
 	for raftID, d := range r.config.members {
-		if slices.Contains(lost, d) && !r.speaksFor(raftID) {
-			r.givenUp[raftID] = true
+		if slices.Contains(lost, d) && !r.votesFor(raftID) {
+			r.lostMembers[raftID] = true
 		}
 	}
 	l.saveForced(r, flushed)
-	l.cfg.Logger.Warn("operator forced a quorum; the group continues from this drive without its lost replicas", "group", group, "drive", l.drive.ID, "lost", len(r.givenUp), "last", r.st.last())
+	l.cfg.Logger.Warn("operator forced a quorum; the group continues from this drive without its lost replicas", "group", group, "drive", l.drive.ID, "lost", len(r.lostMembers), "last", r.st.last())
 	// Raft adopts the higher term
-	_ = r.node.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.id), To: new(r.id), Term: new(r.hard.term + termsAhead)})
+	_ = r.node.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.id), To: new(r.id), Term: new(r.hard.term + forcedTermJump)})
 	r.campaignAt = l.tick + 1
-	l.touch(r)
+	l.markDirty(r)
 	return nil
 }
 
 // votesFor reports whether r votes on behalf of raftID, which is then a lost member or its
 // placeholder.
-func (r *replica) speaksFor(raftID uint64) bool { _, yes := r.givenUp[raftID]; return yes }
+func (r *replica) votesFor(raftID uint64) bool { _, yes := r.lostMembers[raftID]; return yes }
 
 // replayAsLostMembers steps a copy of the replica's own vote or acknowledgment on behalf of each
 // lost member.
-func (l *loop) echo(r *replica, m *pb.Message) {
+func (l *loop) replayAsLostMembers(r *replica, m *pb.Message) {
 	if m.GetFrom() != r.id { // skip responses from Raft's local storage threads
 		return
 	}
-	for raftID := range r.givenUp {
+	for raftID := range r.lostMembers {
 		same := proto.CloneOf(m)
 		same.From = new(raftID)
 		_ = r.node.Step(same)
@@ -114,24 +114,24 @@ func (l *loop) echo(r *replica, m *pb.Message) {
 
 // respondForLostMember intercepts a message to a lost member and reports whether it did. It
 // responds only to heartbeats, because replayAsLostMembers generates the votes and acknowledgments.
-func (l *loop) answerFor(r *replica, m *pb.Message) bool {
-	if !r.speaksFor(m.GetTo()) {
+func (l *loop) respondForLostMember(r *replica, m *pb.Message) bool {
+	if !r.votesFor(m.GetTo()) {
 		return false
 	}
 	if m.GetType() == pb.MsgHeartbeat {
 		_ = r.node.Step(&pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: m.To, To: m.From, Term: m.Term, Context: m.Context})
-		l.touch(r)
+		l.markDirty(r)
 	}
 	return true
 }
 
 // proposePlaceholder proposes to replace the next lost member with a placeholder.
-func (l *loop) standIn(r *replica) {
-	r.pruneGivenUp() // a snapshot may have changed the members
-	for raftID, lost := range r.givenUp {
-		if lost && r.config.isVoter(raftID) && !r.config.joint() {
-			changes := append(change(pb.ConfChangeAddNode, r.config.next), change(pb.ConfChangeRemoveNode, raftID)...)
-			l.proposeChange(newChange(r.group, changes, encodeAdded(r.config.next, r.config.members[raftID])))
+func (l *loop) proposePlaceholder(r *replica) {
+	r.pruneLostMembers() // a snapshot may have changed the members
+	for raftID, lost := range r.lostMembers {
+		if lost && r.config.isVoter(raftID) && !r.config.isJoint() {
+			changes := append(singleChange(pb.ConfChangeAddNode, r.config.next), singleChange(pb.ConfChangeRemoveNode, raftID)...)
+			l.proposeConfChange(newConfProposal(r.group, changes, encodeAddedMember(r.config.next, r.config.members[raftID])))
 			return
 		}
 	}
@@ -140,16 +140,16 @@ func (l *loop) standIn(r *replica) {
 // trackPlaceholders updates r.lostMembers after a membership change, and reports whether the change
 // added a placeholder. A placeholder is a member that is added directly as a voter, on the drive of
 // a member that r already votes for.
-func (r *replica) replaced(old *groupConfig, added map[uint64]id.Drive) (standIn bool) {
+func (r *replica) trackPlaceholders(old *groupConfig, added map[uint64]id.Drive) (addedPlaceholder bool) {
 	for raftID, drive := range added {
-		if r.config.isVoter(raftID) && r.speaksFor(old.voterOn(drive)) {
-			r.givenUp[raftID], standIn = false, true
+		if r.config.isVoter(raftID) && r.votesFor(old.voterOnDrive(drive)) {
+			r.lostMembers[raftID], addedPlaceholder = false, true
 		}
 	}
-	r.pruneGivenUp()
-	return standIn
+	r.pruneLostMembers()
+	return addedPlaceholder
 }
 
-func (r *replica) pruneGivenUp() {
-	maps.DeleteFunc(r.givenUp, func(raftID uint64, _ bool) bool { return r.config.gone(raftID) })
+func (r *replica) pruneLostMembers() {
+	maps.DeleteFunc(r.lostMembers, func(raftID uint64, _ bool) bool { return r.config.wasRemoved(raftID) })
 }

@@ -16,22 +16,22 @@ import (
 
 // Three of five replicas are permanently lost, and one survivor votes for them until they are
 // replaced. No acknowledged write may be lost, even if the lost replicas return.
-func TestAGroupGoesOnWithoutMostOfItsReplicas(t *testing.T) {
+func TestForceQuorumAfterMajorityLoss(t *testing.T) {
 	slowtest.Integration(t)
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { goOnWithout(t, seed) })
+			synctest.Test(t, func(t *testing.T) { testForceQuorum(t, seed) })
 		})
 	}
 }
 
-func goOnWithout(t *testing.T, seed uint64) {
+func testForceQuorum(t *testing.T, seed uint64) {
 	s := newSim(t, seed, 9, 5, 1)
-	s.put(1, 30)
+	s.putKeys(1, 30)
 	s.waitEqual(1) // entries that only the lost replicas had would not survive
 	var members, lost, left []int
-	for _, m := range s.host(s.waitLeads(1)).Status(t.Context()).Groups[1].Members {
-		members = append(members, s.at(m.Drive))
+	for _, m := range s.host(s.waitForLeader(1)).Status(t.Context()).Groups[1].Members {
+		members = append(members, s.hostIndex(m.Drive))
 	}
 	s.rng.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 	lost, left = members[:3], members[3:]
@@ -45,50 +45,50 @@ func goOnWithout(t *testing.T, seed uint64) {
 		}
 	}
 	time.Sleep(30 * time.Second)
-	if lead := s.leads(1); lead >= 0 {
+	if lead := s.leaderHost(1); lead >= 0 {
 		t.Fatalf("host %d leads with two of five replicas", lead)
 	}
-	s.goOn(1, seed%5 == 1)
-	s.wait("the group has a leader", 10*time.Second, func() bool { return s.leads(1) >= 0 })
+	s.forceQuorum(1, seed%5 == 1)
+	s.waitUntil("the group has a leader", 10*time.Second, func() bool { return s.leaderHost(1) >= 0 })
 	c := s.client()
 	for i := range 30 {
-		if a, err := c.Ask(t.Context(), 1, &metapb.Query{Key: fmt.Sprint(i)}); err != nil || parseRegister(a.GetMessage()).value != "v" {
+		if a, err := c.Query(t.Context(), 1, &metapb.Query{Key: fmt.Sprint(i)}); err != nil || parseRegister(a.GetMessage()).value != "v" {
 			t.Errorf("key %d: %q, %v", i, a.GetMessage(), err)
 		}
 	}
-	s.put(1, 40)
-	s.wait("the lost members are reported", 30*time.Second, func() bool { return len(s.missingOf(1)) >= 3 })
+	s.putKeys(1, 40)
+	s.waitUntil("the lost members are reported", 30*time.Second, func() bool { return len(s.missingInGroup(1)) >= 3 })
 	if seed%3 == 0 { // bring back the lost replicas, which form a quorum of their own
 		for _, i := range lost {
 			s.start(i)
 		}
 		time.Sleep(time.Duration(s.rng.IntN(10_000)) * time.Millisecond)
 	}
-	s.wait("all lost members are replaced", 10*time.Minute, func() bool {
-		missing := s.missingOf(1)
+	s.waitUntil("all lost members are replaced", 10*time.Minute, func() bool {
+		missing := s.missingInGroup(1)
 		if len(missing) == 0 {
 			time.Sleep(5 * time.Second) // a new leader initially assumes that all voters are active
-			return len(s.missingOf(1)) == 0
+			return len(s.missingInGroup(1)) == 0
 		}
 		from, to := missing[0].Drive, missing[0].Drive
-		if s.host(s.at(to)) == nil {
-			to = s.spareDrive(1)
+		if s.host(s.hostIndex(to)) == nil {
+			to = s.findFreeDrive(1)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_ = s.host(s.waitLeads(1)).MoveReplica(ctx, 1, from, to) // retried on failure, as repair does
+		_ = s.host(s.waitForLeader(1)).MoveReplica(ctx, 1, from, to) // retried on failure, as repair does
 		return false
 	})
-	s.put(1, 50)
+	s.putKeys(1, 50)
 	s.waitEqual(1)
 	time.Sleep(2 * time.Minute) // leadership may move, now that the other members can vote again
-	if _, err := c.Apply(t.Context(), 1, put("last", "v")); err != nil {
+	if _, err := c.Apply(t.Context(), 1, putCommand("last", "v")); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 { // crash two successive leaders of the five members
-		s.crash(s.waitLeads(1))
+		s.crash(s.waitForLeader(1))
 	}
-	if a, err := c.Ask(t.Context(), 1, &metapb.Query{Key: "last"}); err != nil || parseRegister(a.GetMessage()).value != "v" {
+	if a, err := c.Query(t.Context(), 1, &metapb.Query{Key: "last"}); err != nil || parseRegister(a.GetMessage()).value != "v" {
 		t.Errorf("an acknowledged write was lost after two of five members failed: %q, %v", a.GetMessage(), err)
 	}
 	s.close()
@@ -96,7 +96,7 @@ func goOnWithout(t *testing.T, seed uint64) {
 
 // forceQuorum forces a quorum on the group's most up-to-date surviving replica. If abandonSurvivors
 // is true, it also declares the other survivors lost, as if they had been unreachable.
-func (s *sim) goOn(group uint32, silent bool) {
+func (s *sim) forceQuorum(group uint32, abandonSurvivors bool) {
 	s.t.Helper()
 	var lost []id.Drive
 	var best replica.ReplicaStatus
@@ -107,28 +107,28 @@ func (s *sim) goOn(group uint32, silent bool) {
 			continue
 		}
 		for _, r := range h.Status(s.t.Context()).Groups[group].Replicas {
-			if r.Newer(&best) {
+			if r.NewerThan(&best) {
 				best = r
 			}
 		}
 	}
 	for _, d := range s.drives {
-		if silent && d.ID != best.Drive {
+		if abandonSurvivors && d.ID != best.Drive {
 			lost = append(lost, d.ID)
 		}
 	}
-	if err := s.host(s.at(best.Drive)).GoOn(s.t.Context(), group, best.Drive, lost); err != nil {
+	if err := s.host(s.hostIndex(best.Drive)).ForceQuorum(s.t.Context(), group, best.Drive, lost); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func (s *sim) missingOf(group uint32) []replica.MissingReplica {
-	return slices.DeleteFunc(s.missing(), func(m replica.MissingReplica) bool { return m.Group != group })
+func (s *sim) missingInGroup(group uint32) []replica.MissingReplica {
+	return slices.DeleteFunc(s.missingReplicas(), func(m replica.MissingReplica) bool { return m.Group != group })
 }
 
 // findFreeDrive returns a drive on a running host that has no replica of the group.
-func (s *sim) spareDrive(group uint32) id.Drive {
-	members := s.host(s.waitLeads(group)).Status(s.t.Context()).Groups[group].Members
+func (s *sim) findFreeDrive(group uint32) id.Drive {
+	members := s.host(s.waitForLeader(group)).Status(s.t.Context()).Groups[group].Members
 	for i, d := range s.drives {
 		if s.host(i) != nil && !slices.ContainsFunc(members, func(m replica.MemberStatus) bool { return m.Drive == d.ID }) {
 			return d.ID

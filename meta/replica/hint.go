@@ -7,7 +7,7 @@ import (
 )
 
 // leaderHint identifies the leader that a replica follows, and the term.
-type hint struct {
+type leaderHint struct {
 	term  uint64
 	drive id.Drive
 }
@@ -15,12 +15,12 @@ type hint struct {
 // LeaderHint returns the local or remote drive that leads the group, according to the local replica
 // with the highest term. The result may be stale. ok is false if no local replica knows a leader.
 func (h *Host) LeaderHint(group uint32) (drive id.Drive, ok bool) {
-	if lead := h.leader(group); lead != nil {
+	if lead := h.localLeader(group); lead != nil {
 		return lead.l.drive.ID, true
 	}
-	var newest hint
-	for _, l := range h.here() {
-		if r := l.running(group); r != nil {
+	var newest leaderHint
+	for _, l := range h.allLoops() {
+		if r := l.runningReplica(group); r != nil {
 			if known := r.hint.Load(); known != nil && !known.drive.IsZero() && known.term >= newest.term {
 				newest = *known
 			}
@@ -30,16 +30,16 @@ func (h *Host) LeaderHint(group uint32) (drive id.Drive, ok bool) {
 }
 
 // setLeaderHint records the drive of the leader that r follows. The zero drive means no leader.
-func (h *Host) hint(r *replica, drive id.Drive) {
-	if before := r.hint.Swap(&hint{r.hard.term, drive}); before == nil || before.drive != drive {
-		h.broadcast()
+func (h *Host) setLeaderHint(r *replica, drive id.Drive) {
+	if before := r.hint.Swap(&leaderHint{r.hard.term, drive}); before == nil || before.drive != drive {
+		h.notifyLeaderChange()
 	}
 }
 
 // hasReplica reports whether a replica of the group is running on this host.
-func (h *Host) hosts(group uint32) bool {
-	for _, l := range h.here() {
-		if l.running(group) != nil {
+func (h *Host) hasReplica(group uint32) bool {
+	for _, l := range h.allLoops() {
+		if l.runningReplica(group) != nil {
 			return true
 		}
 	}
@@ -48,7 +48,7 @@ func (h *Host) hosts(group uint32) bool {
 
 // memberDrive returns the drive of a raft ID, if r knows it from the configuration or from a
 // message.
-func (r *replica) driveOf(raftID uint64) (id.Drive, bool) {
+func (r *replica) memberDrive(raftID uint64) (id.Drive, bool) {
 	if raftID == raft.None {
 		return id.Drive{}, false
 	}
@@ -63,29 +63,29 @@ func (r *replica) driveOf(raftID uint64) (id.Drive, bool) {
 // Followers of a leader on one of these drives campaign early, in rank order, unless they receive a
 // message from that leader first. A false report costs at most one election, because PreVote and
 // CheckQuorum still apply.
-func (h *Host) Suspect(drives []id.Drive) {
-	out := make(map[id.Drive]bool, len(drives))
+func (h *Host) SuspectDrives(drives []id.Drive) {
+	suspected := make(map[id.Drive]bool, len(drives))
 	for _, d := range drives {
-		out[d] = true
+		suspected[d] = true
 	}
-	h.onReplicas(func(_ *loop, r *replica) {
-		if drive, ok := r.driveOf(r.lead); ok && out[drive] && !r.leads() {
-			r.suspects = out
+	h.forEachReplica(func(_ *loop, r *replica) {
+		if drive, ok := r.memberDrive(r.lead); ok && suspected[drive] && !r.isLeader() {
+			r.suspects = suspected
 		}
 	})
 }
 
 // forgetLeadersOn makes all other loops forget the leaders on the drive of a stopped loop. The
 // stopped loop is skipped because its inbox is closed.
-func (h *Host) abandon(ended *loop) {
-	out := map[id.Drive]bool{ended.drive.ID: true}
-	h.onReplicas(func(l *loop, r *replica) { l.abandonLeader(r, out) })
+func (h *Host) forgetLeadersOn(stopped *loop) {
+	out := map[id.Drive]bool{stopped.drive.ID: true}
+	h.forEachReplica(func(l *loop, r *replica) { l.forgetOfflineLeader(r, out) })
 }
 
 // forEachReplica asynchronously calls f for every replica, on that replica's loop.
-func (h *Host) onReplicas(f func(*loop, *replica)) {
-	for _, l := range h.here() {
-		l.in.call(func(l *loop) {
+func (h *Host) forEachReplica(f func(*loop, *replica)) {
+	for _, l := range h.allLoops() {
+		l.in.addCall(func(l *loop) {
 			for _, r := range l.replicas {
 				f(l, r)
 			}
@@ -95,20 +95,20 @@ func (h *Host) onReplicas(f func(*loop, *replica)) {
 
 // forgetOfflineLeader clears the leader of r and schedules a campaign if the leader's drive is
 // offline.
-func (l *loop) abandonLeader(r *replica, out map[id.Drive]bool) {
-	drive, ok := r.driveOf(r.lead)
-	if !ok || !out[drive] || r.leads() || r.node.ForgetLeader() != nil {
+func (l *loop) forgetOfflineLeader(r *replica, offline map[id.Drive]bool) {
+	drive, ok := r.memberDrive(r.lead)
+	if !ok || !offline[drive] || r.isLeader() || r.node.ForgetLeader() != nil {
 		return
 	}
-	l.campaignByRank(r, out)
-	l.touch(r)
+	l.scheduleCampaign(r, offline)
+	l.markDirty(r)
 }
 
 // checkSuspectedLeader forgets a leader on a suspected drive once it has missed a heartbeat. Until
 // then, the leader may still be alive.
-func (l *loop) checkSuspicion(r *replica) {
-	if r.suspects != nil && l.tick-r.heardLeader > uint64(l.cfg.HeartbeatTicks) {
-		l.abandonLeader(r, r.suspects)
+func (l *loop) checkSuspectedLeader(r *replica) {
+	if r.suspects != nil && l.tick-r.leaderContactTick > uint64(l.cfg.HeartbeatTicks) {
+		l.forgetOfflineLeader(r, r.suspects)
 		r.suspects = nil
 	}
 }

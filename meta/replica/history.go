@@ -5,7 +5,7 @@ import "maps"
 // appliedSample pairs the applied indexes of a drive's replicas with a KV version that includes
 // them. The janitor uses samples to determine which entries the KV has flushed, because the log may
 // only be truncated up to those.
-type sample struct {
+type appliedSample struct {
 	version uint64
 	applied map[*replica]uint64
 }
@@ -16,12 +16,12 @@ const maxSamples = 128
 
 // flushedIndexes takes a new sample and returns the applied indexes of the newest sample that the
 // KV has flushed. It returns nil if no sample was flushed since the last call.
-func (l *loop) flushed() (held map[*replica]uint64) {
-	now := sample{applied: map[*replica]uint64{}}
-	for _, r := range *l.runs.Load() {
+func (l *loop) flushedIndexes() (indexes map[*replica]uint64) {
+	now := appliedSample{applied: map[*replica]uint64{}}
+	for _, r := range *l.published.Load() {
 		now.applied[r] = r.applied.Load()
 	}
-	now.version = newest(l.drive.KV)
+	now.version = latestVersion(l.drive.KV)
 	switch n := len(l.samples); {
 	case n > 0 && maps.Equal(l.samples[n-1].applied, now.applied):
 	case n == maxSamples: // overwriting the last sample loses precision but is safe
@@ -30,13 +30,13 @@ func (l *loop) flushed() (held map[*replica]uint64) {
 		l.samples = append(l.samples, now)
 	}
 	for flushed := l.drive.KV.Flushed(); len(l.samples) > 0 && l.samples[0].version <= flushed; l.samples = l.samples[1:] {
-		held = l.samples[0].applied
+		indexes = l.samples[0].applied
 	}
-	return held
+	return indexes
 }
 
 // latestVersion returns a KV version that includes every transaction committed so far.
-func newest(kv KV) uint64 {
+func latestVersion(kv KV) uint64 {
 	txn := kv.Begin(false)
 	defer txn.Discard()
 	return txn.Version()

@@ -13,21 +13,21 @@ import (
 
 // Host runs the replicas on all drives of a process.
 type Host struct {
-	cfg       Config
-	transport Transport
-	loops     atomic.Pointer[map[id.Drive]*loop] // copy-on-write, so that lookups need no lock
-	groups    []groupState                       // indexed by group
-	decoded   decoded
-	surveys   surveys
-	ended     sync.Map // maps a drive to the error that stopped its loop or prevented it from opening
+	cfg         Config
+	transport   Transport
+	loops       atomic.Pointer[map[id.Drive]*loop] // copy-on-write, so that lookups need no lock
+	groups      []groupState                       // indexed by group
+	commands    commandCache
+	prescan     prescanner
+	driveErrors sync.Map // maps a drive to the error that stopped its loop or prevented it from opening
 
-	life   context.Context // canceled by Close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 
-	closing  sync.Once
-	closeErr error
-	stuck    []id.Drive     // drives that did not stop in time
-	endings  sync.WaitGroup // tracks the ticker and the drives that are stopping
+	closeOnce  sync.Once
+	closeErr   error
+	stuck      []id.Drive     // drives that did not stop in time
+	shutdownWG sync.WaitGroup // tracks the ticker and the drives that are stopping
 
 	mu       sync.Mutex
 	stopping bool
@@ -46,11 +46,11 @@ type groupState struct {
 
 // leadership describes a local replica that is the leader of its group.
 type leadership struct {
-	l       *loop
-	r       *replica
-	term    uint64
-	settled bool // whether the leader has applied the first entry of its term
-	config  *groupConfig
+	l      *loop
+	r      *replica
+	term   uint64
+	ready  bool // whether the leader has applied the first entry of its term
+	config *groupConfig
 }
 
 // Open recovers the replicas on the configured drives and starts them. If a drive cannot be opened,
@@ -60,17 +60,17 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		return nil, err
 	}
 	h := &Host{
-		cfg: cfg, groups: make([]groupState, cfg.Groups+1), surveys: surveys{queue: make(chan deletion, maxSurveys)},
+		cfg: cfg, groups: make([]groupState, cfg.Groups+1), prescan: prescanner{queue: make(chan deletion, maxQueuedPrescans)},
 		changed: make(chan struct{}), changing: map[id.Drive]chan struct{}{},
 	}
 	for i := range h.groups {
 		h.groups[i].moving = make(chan struct{}, 1)
 	}
-	h.life, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	h.transport = router{h}
 	drives := h.openDrives()
-	if b := cfg.Beginning; b != nil {
-		if err := b.write(drives); err != nil {
+	if b := cfg.Bootstrap; b != nil {
+		if err := b.writeRecords(drives); err != nil {
 			for _, o := range drives {
 				_ = o.l.log.Close()
 			}
@@ -79,21 +79,21 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	loops := map[id.Drive]*loop{}
 	for _, o := range drives {
-		o.restore()
+		o.restoreReplicas()
 		loops[o.l.drive.ID] = o.l
 	}
 	h.loops.Store(&loops)
 	for _, l := range loops {
 		l.start()
 	}
-	h.endings.Go(h.ticks)
-	go h.surveyor()
+	h.shutdownWG.Go(h.runTicker)
+	go h.runPrescanner()
 	return h, nil
 }
 
 // openDrives replays the logs of all drives concurrently.
-func (h *Host) openDrives() []*opening {
-	all := make([]*opening, len(h.cfg.Drives))
+func (h *Host) openDrives() []*openedDrive {
+	all := make([]*openedDrive, len(h.cfg.Drives))
 	var wg sync.WaitGroup
 	for i, d := range h.cfg.Drives {
 		h.drives = append(h.drives, d.ID)
@@ -104,25 +104,25 @@ func (h *Host) openDrives() []*opening {
 				return
 			}
 			h.cfg.Logger.Error("cannot start the metadata replicas of a drive", "drive", d.ID, "error", err)
-			h.ended.Store(d.ID, err)
+			h.driveErrors.Store(d.ID, err)
 			if d.Fail != nil {
 				d.Fail(err)
 			}
 		})
 	}
 	wg.Wait()
-	return slices.DeleteFunc(all, func(o *opening) bool { return o == nil })
+	return slices.DeleteFunc(all, func(o *openedDrive) bool { return o == nil })
 }
 
 // runTicker sends ticks to all loops until the host is closed.
-func (h *Host) ticks() {
-	for ticks := time.Tick(tick); ; {
+func (h *Host) runTicker() {
+	for ticks := time.Tick(tickInterval); ; {
 		select {
-		case <-h.life.Done():
+		case <-h.ctx.Done():
 			return
 		case <-ticks:
-			for _, l := range h.here() {
-				l.in.tick()
+			for _, l := range h.allLoops() {
+				l.in.addTick()
 			}
 		}
 	}
@@ -131,15 +131,15 @@ func (h *Host) ticks() {
 // Close stops all replicas and fails pending proposals. It does not close the drives.
 func (h *Host) Close() error {
 	_, err := h.Stop(context.Background())
-	h.endings.Wait() // an earlier Stop may have returned before all drives stopped
+	h.shutdownWG.Wait() // an earlier Stop may have returned before all drives stopped
 	return err
 }
 
 // allLoops returns the loops of all local drives, including loops that have exited.
-func (h *Host) here() map[id.Drive]*loop { return *h.loops.Load() }
+func (h *Host) allLoops() map[id.Drive]*loop { return *h.loops.Load() }
 
 // driveLoop returns the loop of a drive, even if it has exited, or nil if the drive is not local.
-func (h *Host) loopOf(drive id.Drive) *loop { return h.here()[drive] }
+func (h *Host) driveLoop(drive id.Drive) *loop { return h.allLoops()[drive] }
 
 // Deliver queues messages from another process for the local drives. It never blocks, and drops
 // messages that it cannot queue.
@@ -149,15 +149,15 @@ func (h *Host) Deliver(msgs []Message) {
 		for n < len(msgs) && msgs[n].To == msgs[0].To {
 			n++
 		}
-		if l := h.loopOf(msgs[0].To); l != nil {
-			l.in.send(msgs[:n])
+		if l := h.driveLoop(msgs[0].To); l != nil {
+			l.in.addMessages(msgs[:n])
 		}
 		msgs = msgs[n:]
 	}
 }
 
 // notifyLeaderChange wakes all goroutines that are waiting on LeaderChanged.
-func (h *Host) broadcast() {
+func (h *Host) notifyLeaderChange() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	close(h.changed)
@@ -165,13 +165,13 @@ func (h *Host) broadcast() {
 }
 
 // LeaderChanged returns a channel that is closed the next time any group's leader changes.
-func (h *Host) Changed() <-chan struct{} {
+func (h *Host) LeaderChanged() <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.changed
 }
 
-func (h *Host) leads(l *loop, r *replica) {
+func (h *Host) setLeader(l *loop, r *replica) {
 	g, now := &h.groups[r.group], &leadership{l: l, r: r, term: r.hard.term, config: r.config}
 	for {
 		old := g.leader.Load()
@@ -185,21 +185,21 @@ func (h *Host) leads(l *loop, r *replica) {
 	// Elections are rare, so log each one. The combined logs of all nodes can then confirm that no
 	// term had two leaders.
 	h.cfg.Logger.Log(context.Background(), loglevel.Detail, "a replica leads its group", "group", r.group, "term", now.term, "raft_id", r.id, "drive", l.drive.ID.String())
-	h.broadcast()
+	h.notifyLeaderChange()
 }
 
-func (h *Host) resigns(l *loop, r *replica) {
+func (h *Host) clearLeader(l *loop, r *replica) {
 	g := &h.groups[r.group]
 	if old := g.leader.Load(); old != nil && old.r == r {
 		g.full.Store(false) // the next leader recomputes it
 		g.leader.CompareAndSwap(old, nil)
-		h.broadcast()
+		h.notifyLeaderChange()
 	}
 }
 
 // updateLeadership applies change to the published leadership of r's group, if r is still the
 // leader.
-func (h *Host) learn(r *replica, change func(now *leadership)) {
+func (h *Host) updateLeadership(r *replica, change func(now *leadership)) {
 	g := &h.groups[r.group]
 	if old := g.leader.Load(); old != nil && old.r == r {
 		now := *old
@@ -210,14 +210,14 @@ func (h *Host) learn(r *replica, change func(now *leadership)) {
 
 // onLoopExit records that a drive's loop has failed, and starts elections for its groups without
 // waiting for the election timeout. It does nothing if err is nil.
-func (h *Host) loopEnded(ended *loop, err error) {
+func (h *Host) onLoopExit(exited *loop, err error) {
 	if err == nil {
 		return
 	}
-	h.ended.Store(ended.drive.ID, err)
-	h.abandon(ended)
-	h.broadcast()
-	h.damaged(ended.drive.ID, err)
+	h.driveErrors.Store(exited.drive.ID, err)
+	h.forgetLeadersOn(exited)
+	h.notifyLeaderChange()
+	h.notifyCorruption(exited.drive.ID, err)
 }
 
 // Groups returns the number of object groups.
@@ -225,23 +225,23 @@ func (h *Host) Groups() uint32 { return h.cfg.Groups }
 
 // IsFull reports whether so many of a group's drives are full that commands that add data should be
 // rejected. The remaining space is reserved for commands that delete data.
-func (h *Host) Full(group uint32) bool {
+func (h *Host) IsFull(group uint32) bool {
 	return int(group) < len(h.groups) && h.groups[group].full.Load()
 }
 
 // IsLeader reports whether a local replica leads the group.
-func (h *Host) Leads(group uint32) bool { return h.leader(group) != nil }
+func (h *Host) IsLeader(group uint32) bool { return h.localLeader(group) != nil }
 
 // Term returns the term of the group's local leader, or 0 if there is none.
 func (h *Host) Term(group uint32) uint64 {
-	term, _ := h.Led(group)
+	term, _ := h.LeaderState(group)
 	return term
 }
 
 // LeaderState returns the term and the applied index of the group's local leader, or zeros if there
 // is none.
-func (h *Host) Led(group uint32) (term, applied uint64) {
-	lead := h.leader(group)
+func (h *Host) LeaderState(group uint32) (term, applied uint64) {
+	lead := h.localLeader(group)
 	if lead == nil {
 		return 0, 0
 	}
@@ -249,7 +249,7 @@ func (h *Host) Led(group uint32) (term, applied uint64) {
 }
 
 // localLeader returns the group's local leader, or nil if there is none.
-func (h *Host) leader(group uint32) *leadership {
+func (h *Host) localLeader(group uint32) *leadership {
 	if int(group) >= len(h.groups) {
 		return nil
 	}
@@ -258,24 +258,24 @@ func (h *Host) leader(group uint32) *leadership {
 
 // postToLeader asynchronously runs f on the loop of the group's local leader. f is skipped if there
 // is no local leader, or if it loses leadership first.
-func (h *Host) toLeader(group uint32, f func(*loop, *replica)) {
-	if lead := h.leader(group); lead != nil {
-		lead.l.in.call(func(l *loop) { l.ifLeads(group, f) })
+func (h *Host) postToLeader(group uint32, f func(*loop, *replica)) {
+	if lead := h.localLeader(group); lead != nil {
+		lead.l.in.addCall(func(l *loop) { l.runIfLeader(group, f) })
 	}
 }
 
 // runOnLeader is like postToLeader, but waits and reports whether f ran. If it returns false, f may
 // still run later, so the caller must not read anything that f writes.
-func (h *Host) onLeader(ctx context.Context, group uint32, f func(*loop, *replica)) (ran bool) {
-	if lead := h.leader(group); lead != nil {
-		ran, _ = onLoop(ctx, lead.l, func(l *loop) bool { return l.ifLeads(group, f) })
+func (h *Host) runOnLeader(ctx context.Context, group uint32, f func(*loop, *replica)) (ran bool) {
+	if lead := h.localLeader(group); lead != nil {
+		ran, _ = runOnLoop(ctx, lead.l, func(l *loop) bool { return l.runIfLeader(group, f) })
 	}
 	return ran
 }
 
-func (l *loop) ifLeads(group uint32, f func(*loop, *replica)) bool {
+func (l *loop) runIfLeader(group uint32, f func(*loop, *replica)) bool {
 	r := l.replicas[group]
-	if r == nil || !r.leads() {
+	if r == nil || !r.isLeader() {
 		return false
 	}
 	f(l, r)

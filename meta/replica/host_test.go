@@ -23,8 +23,8 @@ func testConfig(t testing.TB, groups uint32, drives ...*replicatest.Drive) repli
 }
 
 // newBootstrap returns the initial configuration of a new cluster on drives.
-func beginning(factor int, drives []*replicatest.Drive) *replica.Beginning {
-	b := &replica.Beginning{Replicas: factor}
+func newBootstrap(factor int, drives []*replicatest.Drive) *replica.Bootstrap {
+	b := &replica.Bootstrap{Replicas: factor}
 	for _, d := range drives {
 		b.Drives = append(b.Drives, d.ID)
 	}
@@ -78,7 +78,7 @@ func mustClose(t testing.TB, h *replica.Host) {
 
 func mustPut(t testing.TB, h *replica.Host, group uint32, key, value string) *metapb.Result {
 	t.Helper()
-	res, err := h.Propose(t.Context(), group, encode(put(key, value)))
+	res, err := h.Propose(t.Context(), group, mustMarshal(putCommand(key, value)))
 	if err != nil || res.GetKind() != 0 {
 		t.Fatalf("put %s: %v, %v", key, res, err)
 	}
@@ -87,17 +87,17 @@ func mustPut(t testing.TB, h *replica.Host, group uint32, key, value string) *me
 
 func mustGet(t testing.TB, h *replica.Host, group uint32, key string) string {
 	t.Helper()
-	a, err := h.Ask(t.Context(), group, &metapb.Query{Key: key})
+	a, err := h.Query(t.Context(), group, &metapb.Query{Key: key})
 	if err != nil {
 		t.Fatalf("get %s: %v", key, err)
 	}
 	return parseRegister(a.GetMessage()).value
 }
 
-func TestAcknowledgedWritesAreReadAlsoAfterAPowerCut(t *testing.T) {
+func TestAcknowledgedWritesSurvivePowerLoss(t *testing.T) {
 	drives := testDrives(6)
 	cfg := testConfig(t, 16, drives...)
-	cfg.Beginning = beginning(5, drives)
+	cfg.Bootstrap = newBootstrap(5, drives)
 	start := time.Now()
 	h := mustOpen(t, cfg)
 	t.Logf("ready after %v", time.Since(start))

@@ -15,11 +15,11 @@ import (
 
 // One disk hangs while its drive is being removed, and another while it is being added. Other
 // drives can still be added, removed and stopped, and Stop reports the two hung drives.
-func TestHungDriveHoldsUpNoOtherChange(t *testing.T) {
+func TestHungDriveDoesNotBlockOtherDrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		drives := quickDrives(5)
+		drives := fastDrives(5)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(5, drives)
+		cfg.Bootstrap = newBootstrap(5, drives)
 		var hangs atomic.Bool
 		end, hung := make(chan struct{}), make(chan error, 2)
 		cfg.Drives[0].Failed = func() error {

@@ -10,11 +10,11 @@ import (
 // from other replicas are dropped and client requests are rejected. Completions from the log and
 // the applier are limited by the work that the loop has submitted.
 type inbox struct {
-	mu     sync.Mutex
-	now    work
-	spare  work
-	closed bool
-	wake   chan struct{} // capacity 1
+	mu      sync.Mutex
+	pending workSet
+	spare   workSet
+	closed  bool
+	wake    chan struct{} // capacity 1
 }
 
 const (
@@ -27,32 +27,32 @@ const (
 )
 
 // workSet holds the work that the loop processes in one iteration.
-type work struct {
+type workSet struct {
 	bytes     int // total size of messages
 	messages  []Message
 	written   []*appendBatch
-	applied   []applyDone
+	applied   []applyResult
 	proposals []*proposal
-	handed    bool // whether any of the proposals may have been passed to Raft
-	reads     []*read
+	proposed  bool // whether any of the proposals may have been passed to Raft
+	reads     []*readRequest
 	calls     []func(*loop)
 	ticks     int
 }
 
-func (w *work) empty() bool {
+func (w *workSet) empty() bool {
 	return len(w.messages)+len(w.written)+len(w.applied)+len(w.proposals)+len(w.reads)+len(w.calls)+w.ticks == 0
 }
 
 // recycle clears w but keeps its backing arrays.
-func (w *work) recycle() {
-	*w = work{
-		messages: emptied(w.messages), written: emptied(w.written), applied: emptied(w.applied),
-		proposals: emptied(w.proposals), reads: emptied(w.reads), calls: emptied(w.calls),
+func (w *workSet) recycle() {
+	*w = workSet{
+		messages: clearForReuse(w.messages), written: clearForReuse(w.written), applied: clearForReuse(w.applied),
+		proposals: clearForReuse(w.proposals), reads: clearForReuse(w.reads), calls: clearForReuse(w.calls),
 	}
 }
 
 // clearForReuse zeroes the elements of s and returns an empty slice with the same backing array.
-func emptied[T any](s []T) []T {
+func clearForReuse[T any](s []T) []T {
 	clear(s)
 	return s[:0]
 }
@@ -69,19 +69,19 @@ func trySend[T any](c chan<- T, v T) bool {
 
 // addWork calls add with the lock held and wakes the loop. It returns false if the inbox is closed
 // or add rejects the work.
-func (in *inbox) put(add func(*work) bool) bool {
+func (in *inbox) addWork(add func(*workSet) bool) bool {
 	in.mu.Lock()
-	ok := !in.closed && add(&in.now)
+	ok := !in.closed && add(&in.pending)
 	in.mu.Unlock()
 	if ok {
-		beat.Poke(in.wake)
+		beat.Signal(in.wake)
 	}
 	return ok
 }
 
 // addMessages queues messages and drops those that do not fit.
-func (in *inbox) send(msgs []Message) {
-	in.put(func(w *work) bool {
+func (in *inbox) addMessages(msgs []Message) {
+	in.addWork(func(w *workSet) bool {
 		for i := range msgs {
 			size := msgs[i].size()
 			if w.bytes+size > maxQueuedBytes {
@@ -96,9 +96,9 @@ func (in *inbox) send(msgs []Message) {
 
 // enqueueRequest queues a proposal or a read. It returns ErrOverloaded if the queue is full, and
 // ErrNotLeader if the inbox is closed.
-func request[T any](in *inbox, queue func(*work) *[]T, x T) error {
+func enqueueRequest[T any](in *inbox, queue func(*workSet) *[]T, x T) error {
 	err := ErrNotLeader
-	in.put(func(w *work) bool {
+	in.addWork(func(w *workSet) bool {
 		q := queue(w)
 		if len(*q) >= maxPending {
 			err = ErrOverloaded
@@ -110,35 +110,35 @@ func request[T any](in *inbox, queue func(*work) *[]T, x T) error {
 	return err
 }
 
-func (in *inbox) call(f func(*loop)) bool {
-	return in.put(func(w *work) bool { w.calls = append(w.calls, f); return true })
+func (in *inbox) addCall(f func(*loop)) bool {
+	return in.addWork(func(w *workSet) bool { w.calls = append(w.calls, f); return true })
 }
 
 // addTick queues a tick, up to a maximum of two. If a stalled loop processed all missed ticks, it
 // would start elections even though heartbeats are waiting in its inbox.
-func (in *inbox) tick() {
-	in.put(func(w *work) bool { w.ticks = min(w.ticks+1, 2); return true })
+func (in *inbox) addTick() {
+	in.addWork(func(w *workSet) bool { w.ticks = min(w.ticks+1, 2); return true })
 }
 
 // takeWork returns the queued work, or nil if there is none. The result is valid until the next
 // call.
-func (in *inbox) take() *work {
+func (in *inbox) takeWork() *workSet {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.now.empty() {
+	if in.pending.empty() {
 		return nil
 	}
 	in.spare.recycle()
-	in.now, in.spare = in.spare, in.now
+	in.pending, in.spare = in.spare, in.pending
 	return &in.spare
 }
 
 // close rejects all further work and returns the work that is still queued.
-func (in *inbox) close() *work {
+func (in *inbox) close() *workSet {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.closed = true
-	rest := in.now
-	in.now = work{}
+	rest := in.pending
+	in.pending = workSet{}
 	return &rest
 }

@@ -4,33 +4,33 @@ import "time"
 
 const (
 	// sweepBatchKeys is the number of keys of an obsolete range that are deleted per transaction.
-	sweepBatch = 2000
+	sweepBatchKeys = 2000
 	// sweepInterval is the pause before each batch, which leaves KV capacity for the groups. Keys
 	// are still deleted faster than snapshots can add them.
-	sweepPause = 20 * time.Millisecond
+	sweepInterval = 20 * time.Millisecond
 )
 
 // orphanDelayTicks is how long after startup the deletion of orphaned ranges begins. Scanning
 // millions of keys must not delay the first elections.
-const orphanTicks = 100
+const orphanDelayTicks = 100
 
 // sweepOrphans schedules the deletion of the orphaned ranges that were found at startup.
 func (l *loop) sweepOrphans() {
-	if l.tick < orphanTicks {
+	if l.tick < orphanDelayTicks {
 		return
 	}
 	for _, rangeID := range l.orphans {
-		l.sweep(rangeID)
+		l.scheduleSweep(rangeID)
 	}
 	l.orphans = nil
 }
 
 // newRangeID returns a range ID that no key on the drive uses.
-func (l *loop) newRange() uint64 { return l.nextRange.Add(1) }
+func (l *loop) newRangeID() uint64 { return l.nextRange.Add(1) }
 
 // scheduleSweep deletes a range in the background. If the process exits first, the range is found
 // as an orphan on the next start.
-func (l *loop) sweep(rangeID uint64) {
+func (l *loop) scheduleSweep(rangeID uint64) {
 	if rangeID != 0 && !trySend(l.sweeps, rangeID) { // the queue is full
 		l.cfg.Logger.Debug("range deletion deferred until the next start", "drive", l.drive.ID, "range", rangeID)
 	}
@@ -38,22 +38,22 @@ func (l *loop) sweep(rangeID uint64) {
 
 // runJanitor does the slow background work that must not block the loop. It checks how far the KV
 // has flushed and truncates the log. In between, it deletes obsolete ranges in batches.
-func (l *loop) janitor() {
-	defer close(l.swept)
-	for l.life.Err() == nil {
+func (l *loop) runJanitor() {
+	defer close(l.janitorDone)
+	for l.ctx.Err() == nil {
 		select {
-		case <-l.life.Done():
-		case <-l.looks:
-			l.lookAround()
-		case segment := <-l.cuts:
-			l.removeBefore(segment)
+		case <-l.ctx.Done():
+		case <-l.checks:
+			l.checkStorage()
+		case segment := <-l.truncations:
+			l.removeSegmentsBefore(segment)
 		case rangeID := <-l.sweeps:
-			l.sweepAll(rangeID)
+			l.deleteRange(rangeID)
 		}
 	}
 }
 
-func (l *loop) removeBefore(segment uint64) {
+func (l *loop) removeSegmentsBefore(segment uint64) {
 	if err := l.log.RemoveBefore(segment); err != nil {
 		l.cfg.Logger.Warn("failed to truncate raft log", "drive", l.drive.ID, "error", err)
 	}
@@ -61,17 +61,17 @@ func (l *loop) removeBefore(segment uint64) {
 
 // deleteRange deletes an obsolete range in batches, and handles the janitor's other work between
 // batches.
-func (l *loop) sweepAll(rangeID uint64) {
-	pause := time.NewTimer(sweepPause)
+func (l *loop) deleteRange(rangeID uint64) {
+	pause := time.NewTimer(sweepInterval)
 	defer pause.Stop()
-	for from := rangePrefix(rangeID); l.life.Err() == nil; {
+	for from := rangePrefix(rangeID); l.ctx.Err() == nil; {
 		select {
-		case <-l.looks:
-			l.lookAround()
-		case segment := <-l.cuts:
-			l.removeBefore(segment)
+		case <-l.checks:
+			l.checkStorage()
+		case segment := <-l.truncations:
+			l.removeSegmentsBefore(segment)
 		case <-pause.C:
-			keys := l.keysOf(rangeID, from)
+			keys := l.nextSweepKeys(rangeID, from)
 			if len(keys) == 0 {
 				return
 			}
@@ -80,7 +80,7 @@ func (l *loop) sweepAll(rangeID uint64) {
 				return
 			}
 			from = keys[len(keys)-1] // seeking from the start would scan all deleted keys again
-			pause.Reset(sweepPause)
+			pause.Reset(sweepInterval)
 		}
 	}
 }
@@ -96,13 +96,13 @@ func (l *loop) deleteKeys(keys [][]byte) error {
 	return txn.Commit()
 }
 
-func (l *loop) keysOf(rangeID uint64, from []byte) [][]byte {
+func (l *loop) nextSweepKeys(rangeID uint64, from []byte) [][]byte {
 	txn := l.drive.KV.Begin(false)
 	defer txn.Discard()
 	it := txn.Iterate(rangePrefix(rangeID))
 	defer it.Close()
 	var keys [][]byte
-	for it.Seek(from); it.Valid() && len(keys) < sweepBatch; it.Next() {
+	for it.Seek(from); it.Valid() && len(keys) < sweepBatchKeys; it.Next() {
 		keys = append(keys, append([]byte(nil), it.Key()...))
 	}
 	return keys

@@ -14,8 +14,8 @@ import (
 // offer to take over its groups.
 
 // latencyWindow holds the most recent latency samples for a drive.
-type lag struct {
-	last [lagSamples]time.Duration
+type latencyWindow struct {
+	last [latencySamples]time.Duration
 	n    int
 	tick uint64 // tick of the newest sample
 }
@@ -23,73 +23,73 @@ type lag struct {
 const (
 	// latencySamples is the size of the window. Only the lowest sample counts, so that a brief
 	// spike does not mark a node as slow.
-	lagSamples = 4
+	latencySamples = 4
 	// A drive is slow if its latency is at least slowThreshold and at least slowFactor times the
 	// median.
-	slowAfter  = 50 * time.Millisecond
-	slowFactor = 4
+	slowThreshold = 50 * time.Millisecond
+	slowFactor    = 4
 	// latencyTTLTicks is how long samples remain valid. It is shorter than the minimum tenure of a
 	// new leader.
-	lagTicks = keepTicks / 2
+	latencyTTLTicks = minTenureTicks / 2
 )
 
 // withSample returns a copy of the window with one more sample.
-func (g lag) with(took time.Duration, tick uint64) lag {
-	g.last[g.n%lagSamples] = max(took, 1)
+func (g latencyWindow) withSample(latency time.Duration, tick uint64) latencyWindow {
+	g.last[g.n%latencySamples] = max(latency, 1)
 	g.n++
 	g.tick = tick
 	return g
 }
 
 // minimum returns the lowest sample, or 0 if the window is not yet full.
-func (g lag) least() time.Duration { return slices.Min(g.last[:]) }
+func (g latencyWindow) minimum() time.Duration { return slices.Min(g.last[:]) }
 
 // probeHistory holds the send times of a sample of a leader's recent ReadIndex heartbeats. Raft
 // includes a sequence number in each such heartbeat and in its responses.
-type questions struct {
-	ring [16]question
+type probeHistory struct {
+	ring [16]latencyProbe
 	n    int
 }
 
-type question struct {
+type latencyProbe struct {
 	number uint64
-	asked  time.Time
+	sent   time.Time
 }
 
 // probeInterval is the minimum time between recorded probes. The history covers at least one
 // second.
-const questionGap = time.Second / 16
+const probeInterval = time.Second / 16
 
-func (q *questions) note(number uint64) {
+func (q *probeHistory) recordProbe(number uint64) {
 	last := &q.ring[(q.n+len(q.ring)-1)%len(q.ring)]
 	if number == last.number { // the same heartbeat is sent to every member
 		return
 	}
-	if now := time.Now(); now.Sub(last.asked) >= questionGap {
-		q.ring[q.n%len(q.ring)] = question{number, now}
+	if now := time.Now(); now.Sub(last.sent) >= probeInterval {
+		q.ring[q.n%len(q.ring)] = latencyProbe{number, now}
 		q.n++
 	}
 }
 
 // recordLatency records the round-trip time of a heartbeat response, even if the read has already
 // completed.
-func (l *loop) measure(r *replica, from id.Drive, number uint64) {
-	if number == 0 || r.questions == nil {
+func (l *loop) recordLatency(r *replica, from id.Drive, number uint64) {
+	if number == 0 || r.probes == nil {
 		return
 	}
-	if i := slices.IndexFunc(r.questions.ring[:], func(q question) bool { return q.number == number }); i >= 0 {
-		l.lags[from] = l.lags[from].with(time.Since(r.questions.ring[i].asked), l.tick)
+	if i := slices.IndexFunc(r.probes.ring[:], func(q latencyProbe) bool { return q.number == number }); i >= 0 {
+		l.latencies[from] = l.latencies[from].withSample(time.Since(r.probes.ring[i].sent), l.tick)
 	}
 }
 
 // findSlowDrives updates the set of drives that respond much more slowly than the others.
-func (l *loop) findSlow() {
+func (l *loop) findSlowDrives() {
 	clear(l.slow)
 	maps.DeleteFunc(l.declined, func(_ id.Drive, until uint64) bool { return until <= l.tick })
-	maps.DeleteFunc(l.lags, func(_ id.Drive, g lag) bool { return l.tick-g.tick > lagTicks })
+	maps.DeleteFunc(l.latencies, func(_ id.Drive, g latencyWindow) bool { return l.tick-g.tick > latencyTTLTicks })
 	var known []time.Duration
-	for _, g := range l.lags {
-		if least := g.least(); least > 0 {
+	for _, g := range l.latencies {
+		if least := g.minimum(); least > 0 {
 			known = append(known, least)
 		}
 	}
@@ -97,9 +97,9 @@ func (l *loop) findSlow() {
 		return
 	}
 	slices.Sort(known)
-	limit := max(slowAfter, slowFactor*known[(len(known)-1)/2])
-	for drive, g := range l.lags {
-		if g.least() >= limit {
+	limit := max(slowThreshold, slowFactor*known[(len(known)-1)/2])
+	for drive, g := range l.latencies {
+		if g.minimum() >= limit {
 			l.slow[drive] = true
 		}
 	}
@@ -108,22 +108,22 @@ func (l *loop) findSlow() {
 // onLeadershipOffer transfers the leadership of all groups whose quorum responds slowly. It ignores
 // the offer if only the link to the sender is slow, because the two nodes would then pass
 // leadership back and forth.
-func (l *loop) onOffer(r *replica) {
-	if !r.leads() || !l.hearsLate(r) {
+func (l *loop) onLeadershipOffer(r *replica) {
+	if !r.isLeader() || !l.hasSlowQuorum(r) {
 		return
 	}
-	if l.tick >= l.offered {
+	if l.tick >= l.offerExpiry {
 		l.cfg.Logger.Warn("transferring metadata leadership because this node responds slowly; check its network and load", "drive", l.drive.ID)
 	}
-	l.offered = l.tick + reportTicks
+	l.offerExpiry = l.tick + reportTTLTicks
 	for _, r := range l.replicas {
-		l.chooseLeader(r, "")
+		l.maybeTransferLeadership(r, "")
 	}
 }
 
 // hasSlowQuorum reports whether the leader r cannot form a quorum without a slow member.
-func (l *loop) hearsLate(r *replica) bool {
-	return !majority(r.config.conf.Voters, func(raftID uint64) bool {
-		return raftID == r.id || l.lags[r.config.members[raftID]].least() < slowAfter
+func (l *loop) hasSlowQuorum(r *replica) bool {
+	return !isQuorum(r.config.conf.Voters, func(raftID uint64) bool {
+		return raftID == r.id || l.latencies[r.config.members[raftID]].minimum() < slowThreshold
 	})
 }

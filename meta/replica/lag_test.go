@@ -11,20 +11,20 @@ import (
 )
 
 // setLatency sets the extra delay for all later messages.
-func (s *sim) lateness(late func(from, to int) time.Duration) {
+func (s *sim) setLatency(latency func(from, to int) time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.late = late
+	s.extraLatency = latency
 }
 
 // startReads reads from all groups until stop is called. Latency is only measured during reads.
-func (s *sim) ask() (stop func()) {
+func (s *sim) startReads() (stop func()) {
 	done, c := make(chan struct{}), s.client()
 	var reading sync.WaitGroup
 	for g := range s.cfg.Groups + 1 {
 		reading.Go(func() {
 			for {
-				if _, err := c.Ask(s.t.Context(), g, &metapb.Query{Key: "k"}); err != nil && s.t.Context().Err() == nil {
+				if _, err := c.Query(s.t.Context(), g, &metapb.Query{Key: "k"}); err != nil && s.t.Context().Err() == nil {
 					s.t.Error(err)
 				}
 				select {
@@ -41,41 +41,41 @@ func (s *sim) ask() (stop func()) {
 }
 
 // leaderCounts returns the number of groups that each host leads.
-func (s *sim) led() []int {
+func (s *sim) leaderCounts() []int {
 	n := make([]int, len(s.hosts))
 	for g := range s.cfg.Groups + 1 {
-		n[s.waitLeads(g)]++
+		n[s.waitForLeader(g)]++
 	}
 	return n
 }
 
 // A node leads no groups while it is slow, and regains its share afterward.
-func TestASlowNodeLeadsNothing(t *testing.T) {
+func TestSlowNodeLosesLeadership(t *testing.T) {
 	slowtest.Integration(t)
 	for _, hosts := range []int{3, 6} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSim(t, 1, hosts, min(hosts, 5), 7)
-			stop := s.ask()
+			stop := s.startReads()
 			time.Sleep(10 * time.Second)
-			slow := s.waitLeads(1)
-			s.lateness(func(from, to int) time.Duration {
+			slow := s.waitForLeader(1)
+			s.setLatency(func(from, to int) time.Duration {
 				if from == slow || to == slow {
 					return 150 * time.Millisecond
 				}
 				return time.Millisecond
 			})
-			s.wait("the slow node leads no groups", 4*time.Second, func() bool { return s.led()[slow] == 0 })
+			s.waitUntil("the slow node leads no groups", 4*time.Second, func() bool { return s.leaderCounts()[slow] == 0 })
 			for range 80 {
 				time.Sleep(time.Second)
-				if n := s.led(); n[slow] > 0 {
+				if n := s.leaderCounts(); n[slow] > 0 {
 					t.Fatalf("groups came back to the slow node: %v", n)
 				}
 			}
-			s.lateness(nil)
-			s.wait("the node leads again", 3*time.Minute, func() bool { return s.led()[slow] > 0 })
+			s.setLatency(nil)
+			s.waitUntil("the node leads again", 3*time.Minute, func() bool { return s.leaderCounts()[slow] > 0 })
 			for range 60 {
 				time.Sleep(time.Second)
-				if n := s.led(); n[slow] == 0 {
+				if n := s.leaderCounts(); n[slow] == 0 {
 					t.Fatalf("the node lost its groups although it is no longer slow: %v", n)
 				}
 			}
@@ -85,7 +85,7 @@ func TestASlowNodeLeadsNothing(t *testing.T) {
 }
 
 // Leaders must not move if all links are slow, or if only the link between two nodes is slow.
-func TestLeadersStayWhereNobodyWouldBeQuicker(t *testing.T) {
+func TestLeadersStayWithoutFasterAlternative(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {
 		t.Skip("long simulation; TestSlowNodeLosesLeadership covers the same concurrency")
@@ -101,17 +101,17 @@ func TestLeadersStayWhereNobodyWouldBeQuicker(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSim(t, 1, 5, 5, 7)
-			stop := s.ask()
+			stop := s.startReads()
 			time.Sleep(90 * time.Second)
 			before := make([]int, s.cfg.Groups+1)
 			for g := range before {
-				before[g] = s.waitLeads(uint32(g))
+				before[g] = s.waitForLeader(uint32(g))
 			}
-			s.lateness(late)
+			s.setLatency(late)
 			for range 60 {
 				time.Sleep(time.Second)
 				for g, was := range before {
-					if now := s.waitLeads(uint32(g)); now != was {
+					if now := s.waitForLeader(uint32(g)); now != was {
 						t.Fatalf("%s: group %d went from %d to %d", name, g, was, now)
 					}
 				}

@@ -12,17 +12,17 @@ import (
 
 // Two of the five replicas receive entries lazily, in batches. If one or both eager followers stop
 // responding, writes are delayed only until the leader falls back to the lazy ones.
-func TestWritesWakeOnlyAMajority(t *testing.T) {
+func TestWritesAreSentEagerlyOnlyToQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 5, 5, 1)
-		c, err := client.New(client.Config{Host: everywhere{s}, Timeout: 30 * time.Second})
+		c, err := client.New(client.Config{Host: simRouter{s}, Timeout: 30 * time.Second})
 		if err != nil {
 			t.Fatal(err)
 		}
 		write := func(n int) (slowest time.Duration) {
 			for i := range n {
 				start := time.Now()
-				if _, err := c.Apply(t.Context(), 1, put(fmt.Sprint(i), "v")); err != nil {
+				if _, err := c.Apply(t.Context(), 1, putCommand(fmt.Sprint(i), "v")); err != nil {
 					t.Fatal(err)
 				}
 				slowest = max(slowest, time.Since(start))
@@ -31,19 +31,19 @@ func TestWritesWakeOnlyAMajority(t *testing.T) {
 		}
 		write(5)
 		time.Sleep(3 * time.Second) // wait until the leader considers every follower active
-		clear(s.takes)
+		clear(s.entryBatches)
 		const writes = 60
 		if took := write(writes); took > 50*time.Millisecond {
 			t.Errorf("a write took %v", took)
 		}
 		s.waitEqual(1)
-		sorted := slices.Sorted(slices.Values(s.takes))
+		sorted := slices.Sorted(slices.Values(s.entryBatches))
 		if sorted[0] != 0 || sorted[2] > writes/5 || sorted[3] < writes*9/10 {
 			t.Fatalf("batches sent per replica: %v; want none for the leader, few for two followers, and one per write for the other two", sorted)
 		}
 
-		leader, silent := slices.Index(s.takes, sorted[0]), 0
-		for prompt, took := range slices.Clone(s.takes) {
+		leader, silent := slices.Index(s.entryBatches, sorted[0]), 0
+		for prompt, took := range slices.Clone(s.entryBatches) {
 			if took < sorted[3] {
 				continue
 			}
@@ -58,7 +58,7 @@ func TestWritesWakeOnlyAMajority(t *testing.T) {
 		if took := write(20); took > 50*time.Millisecond {
 			t.Errorf("a write took %v after the leader detected the unresponsive followers", took)
 		}
-		s.settle()
+		s.healAndVerify()
 	})
 }
 
@@ -66,7 +66,7 @@ func TestWritesWakeOnlyAMajority(t *testing.T) {
 func TestFollowersApplyManyEntriesInOneTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 2, 3, 3, 1)
-		s.put(1, 5)
+		s.putKeys(1, 5)
 		time.Sleep(3 * time.Second)
 		version := func(i int) uint64 {
 			txn := s.drives[i].KV.Begin(false)
@@ -76,10 +76,10 @@ func TestFollowersApplyManyEntriesInOneTransaction(t *testing.T) {
 		before := []uint64{version(0), version(1), version(2)}
 		const writes = 100
 		start := time.Now()
-		s.put(1, writes)
+		s.putKeys(1, writes)
 		beats := uint64(time.Since(start)/(500*time.Millisecond)) + 1
 		time.Sleep(time.Second)
-		lead := s.waitLeads(1)
+		lead := s.waitForLeader(1)
 		for i := range s.hosts {
 			took := version(i) - before[i]
 			if i == lead && took < writes || i != lead && (took == 0 || took > 2*beats) {
@@ -92,11 +92,11 @@ func TestFollowersApplyManyEntriesInOneTransaction(t *testing.T) {
 }
 
 // Heartbeat responses are sent together with heartbeats, regardless of the number of groups.
-func TestIdleHostsWriteToEachOtherTwiceASecond(t *testing.T) {
+func TestIdleHostsSendTwoBatchesPerSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 3, 3, 3, 6)
 		for g := range uint32(6) {
-			s.put(g, 1)
+			s.putKeys(g, 1)
 		}
 		time.Sleep(5 * time.Second)
 		s.sends.Store(0)
@@ -104,6 +104,6 @@ func TestIdleHostsWriteToEachOtherTwiceASecond(t *testing.T) {
 		if sent, most := s.sends.Load(), int64(3*2*10*2); sent > most {
 			t.Errorf("3 hosts sent %d batches in 10 s, want at most %d", sent, most)
 		}
-		s.settle()
+		s.healAndVerify()
 	})
 }

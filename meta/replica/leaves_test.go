@@ -11,15 +11,15 @@ import (
 
 // A draining drive must transfer its leaderships, so that the remaining drives can move its
 // replicas.
-func TestADriveThatLeavesLeadsNothing(t *testing.T) {
+func TestDrainingDriveLosesLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var leaving atomic.Pointer[id.Drive]
-		s := newSimWith(t, 5, 5, 1, 5, 8, func(s *sim) {
-			s.cfg.Leaves = func(d id.Drive) bool { l := leaving.Load(); return l != nil && *l == d }
+		s := newCustomSim(t, 5, 5, 1, 5, 8, func(s *sim) {
+			s.cfg.IsDraining = func(d id.Drive) bool { l := leaving.Load(); return l != nil && *l == d }
 		})
 		led := func(i int) (n int) {
 			for g := range uint32(9) {
-				if s.host(i).Leads(g) {
+				if s.host(i).IsLeader(g) {
 					n++
 				}
 			}
@@ -49,6 +49,6 @@ func TestADriveThatLeavesLeadsNothing(t *testing.T) {
 		if led(busy) == 0 {
 			t.Error("the drive leads no groups after its drain was canceled")
 		}
-		s.settle()
+		s.healAndVerify()
 	})
 }

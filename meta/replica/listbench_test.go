@@ -15,16 +15,16 @@ const listBenchKeys = 100_000
 // BenchmarkList lists pages from all groups: keys, common prefixes, and a single key that follows
 // many deleted keys.
 func BenchmarkList(b *testing.B) {
-	c := openReal(b, b.TempDir(), 1, 1, meta.DefaultGroups)
+	c := openRealCluster(b, b.TempDir(), 1, 1, meta.DefaultGroups)
 	defer c.close(b)
 	apply := func(key string, cmd *metapb.Command) {
-		if _, err := c.client.Apply(context.Background(), meta.GroupOf(meta.DefaultGroups, benchBucket, key), cmd); err != nil {
+		if _, err := c.client.Apply(context.Background(), meta.GroupForKey(meta.DefaultGroups, benchBucket, key), cmd); err != nil {
 			b.Fatal(err)
 		}
 	}
 	ask := func(q *metapb.ListObjects) (entries int) {
 		for g := range uint32(meta.DefaultGroups) {
-			a, err := c.client.Ask(context.Background(), g+1, &metapb.Query{Bucket: benchBucket[:], Op: &metapb.Query_ListObjects{ListObjects: q}})
+			a, err := c.client.Query(context.Background(), g+1, &metapb.Query{Bucket: benchBucket[:], Op: &metapb.Query_ListObjects{ListObjects: q}})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -32,11 +32,11 @@ func BenchmarkList(b *testing.B) {
 		}
 		return entries
 	}
-	spread(listBenchKeys, 256, func(_, i int) {
+	runConcurrently(listBenchKeys, 256, func(_, i int) {
 		key := fmt.Sprintf("dir%04d/%06d", i%1000, i)
 		apply(key, putObject(key, []byte("x")))
 	})
-	spread(listBenchKeys, 256, func(_, i int) {
+	runConcurrently(listBenchKeys, 256, func(_, i int) {
 		key := fmt.Sprintf("queue/%06d", i)
 		apply(key, putObject(key, []byte("x")))
 	})
@@ -55,7 +55,7 @@ func BenchmarkList(b *testing.B) {
 	}
 	measure("prefixes", &metapb.ListObjects{Prefix: "dir", Delimiter: "/", Limit: 1000}, 0)
 	measure("keys", &metapb.ListObjects{Prefix: "dir", Limit: 63}, 16*63)
-	spread(listBenchKeys, 256, func(_, i int) {
+	runConcurrently(listBenchKeys, 256, func(_, i int) {
 		key := fmt.Sprintf("queue/%06d", i)
 		apply(key, &metapb.Command{Bucket: benchBucket[:], Key: key, Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{MarkerId: make([]byte, 16)}}})
 	})

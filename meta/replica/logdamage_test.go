@@ -24,7 +24,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-var damages = flag.Int("damages", 200, "number of raft log offsets to corrupt; 0 means every byte")
+var corruptionCount = flag.Int("damages", 200, "number of raft log offsets to corrupt; 0 means every byte")
 
 // loggedDrive is an in-memory drive with a real log. Its KV is never flushed, so only the log
 // survives a power loss.
@@ -32,11 +32,11 @@ type loggedDrive struct {
 	*replicatest.Drive
 	fs   *vfs.Mem
 	log  *log.Log
-	kept kept
+	kept cleanShutdownState
 }
 
 // cleanShutdownState is the data that a clean shutdown stores in addition to the log.
-type kept struct {
+type cleanShutdownState struct {
 	summary []byte
 	end     log.Tail
 }
@@ -70,10 +70,10 @@ func (d *loggedDrive) Handle() replica.DriveHandle {
 		}
 		return d.log, nil
 	}
-	h.KeepSummary = func(summary []byte) {
+	h.SaveSummary = func(summary []byte) {
 		end, ok := d.log.Tail()
-		if d.kept = (kept{summary, end}); !ok {
-			d.kept = kept{}
+		if d.kept = (cleanShutdownState{summary, end}); !ok {
+			d.kept = cleanShutdownState{}
 		}
 	}
 	h.ResumeLog = func(accept func([]byte) error) replica.Log {
@@ -109,18 +109,18 @@ func (d *loggedDrive) files(t testing.TB) map[string][]byte {
 }
 
 // discardTransport is a Transport for which all remote drives are unreachable.
-type silence struct{}
+type discardTransport struct{}
 
-func (silence) Send([]replica.Message) {}
-func (silence) Stream(context.Context, replica.SnapshotHead, func() ([]byte, error)) error {
+func (discardTransport) Send([]replica.Message) {}
+func (discardTransport) Stream(context.Context, replica.SnapshotHeader, func() ([]byte, error)) error {
 	return errors.New("away")
 }
 
 // openLoggedHost starts a host on drives. All other members of their groups are unreachable.
-func openLogged(t testing.TB, drives ...*loggedDrive) (*replica.Host, *client.Client) {
+func openLoggedHost(t testing.TB, drives ...*loggedDrive) (*replica.Host, *client.Client) {
 	t.Helper()
 	cfg := testConfig(t, 1)
-	cfg.Transport = silence{}
+	cfg.Transport = discardTransport{}
 	for _, d := range drives {
 		cfg.Drives = append(cfg.Drives, d.Handle())
 	}
@@ -139,7 +139,7 @@ const loggedEntries = 64
 
 // writeSampleLogs writes 64 entries to three drives, and returns their logs and shutdown state. The
 // third log has only the first half of the entries.
-func sampleLogs(t testing.TB) (logs [3]map[string][]byte, left [3]kept) {
+func writeSampleLogs(t testing.TB) (logs [3]map[string][]byte, shutdown [3]cleanShutdownState) {
 	t.Helper()
 	cfg := testConfig(t, 1)
 	var drives []*loggedDrive
@@ -148,7 +148,7 @@ func sampleLogs(t testing.TB) (logs [3]map[string][]byte, left [3]kept) {
 		d := newLoggedDrive(t, i+1, nil)
 		drives, plain, cfg.Drives = append(drives, d), append(plain, d.Drive), append(cfg.Drives, d.Handle())
 	}
-	cfg.Beginning = beginning(3, plain)
+	cfg.Bootstrap = newBootstrap(3, plain)
 	h := mustOpen(t, cfg)
 	c, err := client.New(client.Config{Host: h})
 	if err != nil {
@@ -160,15 +160,15 @@ func sampleLogs(t testing.TB) (logs [3]map[string][]byte, left [3]kept) {
 			synctest.Wait()
 			logs[2] = drives[2].files(t)
 		}
-		if _, err := c.Apply(t.Context(), 0, put(fmt.Sprint("k", i), fmt.Sprint("v", i))); err != nil {
+		if _, err := c.Apply(t.Context(), 0, putCommand(fmt.Sprint("k", i), fmt.Sprint("v", i))); err != nil {
 			t.Fatal(err)
 		}
 	}
 	time.Sleep(time.Second)
 	mustClose(t, h)
 	logs[0], logs[1] = drives[0].files(t), drives[1].files(t)
-	left[0], left[1] = drives[0].kept, drives[1].kept
-	return logs, left
+	shutdown[0], shutdown[1] = drives[0].kept, drives[1].kept
+	return logs, shutdown
 }
 
 // holeBytes is the size of a simulated hole. A hole that reaches the end of the log is
@@ -176,26 +176,26 @@ func sampleLogs(t testing.TB) (logs [3]map[string][]byte, left [3]kept) {
 const holeBytes = 64
 
 // logOffset identifies one byte in a log file.
-type place struct {
+type logOffset struct {
 	name string
 	at   int
 }
 
 // sampleOffsets returns n evenly spaced offsets in the written part of files, or all offsets if n
 // is 0.
-func places(files map[string][]byte, n int) (all []place) {
+func sampleOffsets(files map[string][]byte, n int) (all []logOffset) {
 	for name, b := range files {
 		for at := range bytes.TrimRight(b, "\x00") {
-			all = append(all, place{name, at})
+			all = append(all, logOffset{name, at})
 		}
 	}
-	slices.SortFunc(all, func(a, b place) int {
+	slices.SortFunc(all, func(a, b logOffset) int {
 		return bytes.Compare([]byte(fmt.Sprintf("%s %08d", a.name, a.at)), []byte(fmt.Sprintf("%s %08d", b.name, b.at)))
 	})
 	if n == 0 || n >= len(all) {
 		return all
 	}
-	var some []place
+	var some []logOffset
 	for i := range n {
 		some = append(some, all[(2*i+1)*len(all)/(2*n)])
 	}
@@ -204,7 +204,7 @@ func places(files map[string][]byte, n int) (all []place) {
 
 // corruptFiles returns a copy of files with one bit flipped at p. If hole is true, it also zeroes
 // the bytes that follow.
-func spoil(files map[string][]byte, p place, hole bool) map[string][]byte {
+func corruptFiles(files map[string][]byte, p logOffset, hole bool) map[string][]byte {
 	bad := map[string][]byte{}
 	for name, b := range files {
 		bad[name] = b
@@ -220,15 +220,15 @@ func spoil(files map[string][]byte, p place, hole bool) map[string][]byte {
 
 // checkAllEntries fails the test if an entry is lost. It returns an error if the group is
 // unavailable.
-func holds(t testing.TB, c *client.Client, what string) error {
+func checkAllEntries(t testing.TB, c *client.Client, description string) error {
 	t.Helper()
 	for i := range loggedEntries {
-		a, err := c.Ask(t.Context(), 0, &metapb.Query{Key: fmt.Sprint("k", i)})
+		a, err := c.Query(t.Context(), 0, &metapb.Query{Key: fmt.Sprint("k", i)})
 		if err != nil {
 			return err
 		}
 		if got := parseRegister(a.GetMessage()).value; got != fmt.Sprint("v", i) {
-			t.Fatalf("%s: committed entry %d is lost: %q", what, i, got)
+			t.Fatalf("%s: committed entry %d is lost: %q", description, i, got)
 		}
 	}
 	return nil
@@ -237,22 +237,22 @@ func holds(t testing.TB, c *client.Client, what string) error {
 // The third drive missed half of the entries, and the log of the second is corrupt. Without the
 // first drive, the group must either be unavailable or have every entry. With the first drive, it
 // must have every entry.
-func TestADamagedLogNeverLosesACommittedEntry(t *testing.T) {
+func TestCorruptLogLosesNoCommittedEntry(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
-		logs, _ := sampleLogs(t)
-		if !two(t, "undamaged", newLoggedDrive(t, 2, logs[1]), newLoggedDrive(t, 3, logs[2])) {
+		logs, _ := writeSampleLogs(t)
+		if !checkTwoDrives(t, "undamaged", newLoggedDrive(t, 2, logs[1]), newLoggedDrive(t, 3, logs[2])) {
 			t.Error("the group is unavailable with two of three healthy drives")
 		}
 		refused := 0
-		all := places(logs[1], few(*damages))
+		all := sampleOffsets(logs[1], scaleForShort(*corruptionCount))
 		for i, p := range all {
 			what := fmt.Sprintf("byte %d of %s (hole: %t)", p.at, p.name, i%2 == 1)
-			damaged, late := newLoggedDrive(t, 2, spoil(logs[1], p, i%2 == 1)), newLoggedDrive(t, 3, logs[2])
-			if !two(t, what, damaged, late) {
+			damaged, late := newLoggedDrive(t, 2, corruptFiles(logs[1], p, i%2 == 1)), newLoggedDrive(t, 3, logs[2])
+			if !checkTwoDrives(t, what, damaged, late) {
 				refused++
 			}
-			three(t, what, i%10 == 0, newLoggedDrive(t, 1, logs[0]), damaged, late)
+			checkThreeDrives(t, what, i%10 == 0, newLoggedDrive(t, 1, logs[0]), damaged, late)
 		}
 		t.Logf("%d corrupted offsets, %d rejected", len(all), refused)
 		if refused < len(all)/2 {
@@ -263,24 +263,24 @@ func TestADamagedLogNeverLosesACommittedEntry(t *testing.T) {
 
 // This is like TestCorruptLogLosesNoCommittedEntry, but the second drive was closed cleanly. Its
 // log is not replayed, so it claims to have entries that it cannot read.
-func TestDamagedLogThatIsNotReadLosesNoEntry(t *testing.T) {
+func TestCorruptResumedLogLosesNoEntry(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
-		logs, left := sampleLogs(t)
+		logs, left := writeSampleLogs(t)
 		resumed := 0
-		for i, p := range places(logs[1], few(*damages)) {
+		for i, p := range sampleOffsets(logs[1], scaleForShort(*corruptionCount)) {
 			what := fmt.Sprintf("byte %d of %s (hole: %t)", p.at, p.name, i%2 == 1)
-			damaged, late := newLoggedDrive(t, 2, spoil(logs[1], p, i%2 == 1)), newLoggedDrive(t, 3, logs[2])
+			damaged, late := newLoggedDrive(t, 2, corruptFiles(logs[1], p, i%2 == 1)), newLoggedDrive(t, 3, logs[2])
 			if damaged.kept = left[1]; damaged.kept.summary == nil {
 				t.Fatal("the shutdown saved no summary")
 			}
-			h, c := openLogged(t, damaged, late)
+			h, c := openLoggedHost(t, damaged, late)
 			if damaged.log != nil && damaged.Failed() == nil {
 				resumed++
 			}
-			_ = holds(t, c, what) // the group may be unavailable, but must not lose entries
+			_ = checkAllEntries(t, c, what) // the group may be unavailable, but must not lose entries
 			_ = h.Close()
-			three(t, what, false, newLoggedDrive(t, 1, logs[0]), damaged, late)
+			checkThreeDrives(t, what, false, newLoggedDrive(t, 1, logs[0]), damaged, late)
 		}
 		if resumed == 0 {
 			t.Error("no log was resumed")
@@ -290,36 +290,36 @@ func TestDamagedLogThatIsNotReadLosesNoEntry(t *testing.T) {
 
 // checkTwoDrives reports whether the group is available on two drives, and if so verifies that it
 // has every entry.
-func two(t *testing.T, what string, drives ...*loggedDrive) bool {
-	h, c := openLogged(t, drives...)
+func checkTwoDrives(t *testing.T, description string, drives ...*loggedDrive) bool {
+	h, c := openLoggedHost(t, drives...)
 	defer mustClose(t, h)
-	return holds(t, c, what) == nil
+	return checkAllEntries(t, c, description) == nil
 }
 
 // checkThreeDrives verifies that the group has every entry, and optionally that the lost replicas
 // can be rebuilt.
-func three(t *testing.T, what string, rebuild bool, drives ...*loggedDrive) {
-	h, c := openLogged(t, drives...)
+func checkThreeDrives(t *testing.T, description string, rebuild bool, drives ...*loggedDrive) {
+	h, c := openLoggedHost(t, drives...)
 	defer mustClose(t, h)
-	if err := holds(t, c, what); err != nil {
-		t.Fatalf("%s: the group is unavailable with two of three healthy drives: %v", what, err)
+	if err := checkAllEntries(t, c, description); err != nil {
+		t.Fatalf("%s: the group is unavailable with two of three healthy drives: %v", description, err)
 	}
 	if rebuild {
 		mustBeReady(t, h)
 		time.Sleep(time.Second)
-		moveAll(t, h, h.Missing(t.Context()), func(m replica.MissingReplica) id.Drive { return m.Drive })
-		waitSame(t, h, 1, 3, testDrives(3))
+		replaceMissing(t, h, h.MissingReplicas(t.Context()), func(m replica.MissingReplica) id.Drive { return m.Drive })
+		waitReplicasEqual(t, h, 1, 3, testDrives(3))
 	}
 }
 
 // Wherever its log is corrupt, a replica must not vote for two candidates in the same term.
-func TestADamagedLogDoesNotVoteTwice(t *testing.T) {
+func TestCorruptLogDoesNotVoteTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(t, 1)
 		d := newLoggedDrive(t, 1, nil)
-		cfg.Beginning = beginning(3, testDrives(3))
-		open := func(d *loggedDrive) (*replica.Host, recorder) {
-			r := recorder{make(chan *pb.Message, 10000)}
+		cfg.Bootstrap = newBootstrap(3, testDrives(3))
+		open := func(d *loggedDrive) (*replica.Host, recordingTransport) {
+			r := recordingTransport{make(chan *pb.Message, 10000)}
 			cfg.Drives, cfg.Transport = []replica.DriveHandle{d.Handle()}, r
 			h, err := replica.Open(t.Context(), cfg)
 			if err != nil {
@@ -329,16 +329,16 @@ func TestADamagedLogDoesNotVoteTwice(t *testing.T) {
 		}
 		h, r := open(d)
 		for term := range uint64(3) {
-			if !voteFor(t, h, r, testDrives(3), 2, 10+term) {
+			if !mustRequestVote(t, h, r, testDrives(3), 2, 10+term) {
 				t.Fatal("the first candidate was refused")
 			}
 		}
 		mustClose(t, h)
-		cfg.Beginning = nil
+		cfg.Bootstrap = nil
 		files, answered := d.files(t), 0
-		for i, p := range places(files, few(*damages)) {
-			h, r := open(newLoggedDrive(t, 1, spoil(files, p, i%2 == 1)))
-			granted, ok := askVote(h, r, testDrives(3), 3, 12)
+		for i, p := range sampleOffsets(files, scaleForShort(*corruptionCount)) {
+			h, r := open(newLoggedDrive(t, 1, corruptFiles(files, p, i%2 == 1)))
+			granted, ok := requestVote(h, r, testDrives(3), 3, 12)
 			mustClose(t, h)
 			if granted {
 				t.Fatalf("byte %d of %s: voted twice", p.at, p.name)

@@ -3,15 +3,15 @@ package replica
 import "testing"
 
 // Each snapshot row raises the entry limit by one. A full drive keeps the default size limit.
-func TestOwedEntriesGrowWithSnapshot(t *testing.T) {
-	r := &replica{st: &storage{refs: make([]entryRef, maxOwedEntries+1)}, sending: map[uint64]*transfer{2: {}}}
-	l := &loop{cfg: &Config{LogBytes: 10}, drive: DriveHandle{LogRoom: 1000}, replicas: map[uint32]*replica{1: r, 2: {st: &storage{}}}}
+func TestCatchUpEntryLimitGrowsWithSnapshot(t *testing.T) {
+	r := &replica{st: &storage{refs: make([]entryRef, maxCatchUpEntries+1)}, sending: map[uint64]*transfer{2: {}}}
+	l := &loop{cfg: &Config{LogBytes: 10}, drive: DriveHandle{CatchUpLogBytes: 1000}, replicas: map[uint32]*replica{1: r, 2: {st: &storage{}}}}
 	r.sending[2].set(1, 50)
-	if room := l.logRoom(); room != 1000+2*50 {
+	if room := l.logSizeLimit(); room != 1000+2*50 {
 		t.Errorf("unexpected log size limit %d", room)
 	}
 	l.full.Store(true)
-	if room := l.logRoom(); room != owedLogs*10 {
+	if room := l.logSizeLimit(); room != catchUpLogFactor*10 {
 		t.Errorf("unexpected log size limit %d on a full drive", room)
 	}
 }

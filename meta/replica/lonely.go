@@ -9,7 +9,7 @@ import (
 // IsolatedReplica identifies a local replica that has had no contact with a leader for some time.
 // It may have been removed from its group while it was offline. It cannot rely on the members it
 // knows to tell, because they may have been removed too, or may not be the leader.
-type Lonely struct {
+type IsolatedReplica struct {
 	Group  uint32
 	RaftID uint64
 	Drive  id.Drive
@@ -17,10 +17,10 @@ type Lonely struct {
 
 // IsolatedReplicas returns the local replicas that have had no contact with a leader for three
 // election timeouts. Pass each to NotifyIfRemoved on its leader's host.
-func (h *Host) Lonely(ctx context.Context) []Lonely {
-	var out []Lonely
-	for _, l := range h.here() {
-		some, _ := onLoop(ctx, l, (*loop).lonely)
+func (h *Host) IsolatedReplicas(ctx context.Context) []IsolatedReplica {
+	var out []IsolatedReplica
+	for _, l := range h.allLoops() {
+		some, _ := runOnLoop(ctx, l, (*loop).isolatedReplicas)
 		out = append(out, some...)
 	}
 	return out
@@ -28,18 +28,18 @@ func (h *Host) Lonely(ctx context.Context) []Lonely {
 
 // NotifyIfRemoved checks whether a replica has been removed from its group. If so, the leader
 // notifies the replica as soon as it is safe to drop. It must be called on the leader's host.
-func (h *Host) Dismiss(ctx context.Context, who Lonely) error {
-	if !h.onLeader(ctx, who.Group, who.dismiss) {
+func (h *Host) NotifyIfRemoved(ctx context.Context, isolated IsolatedReplica) error {
+	if !h.runOnLeader(ctx, isolated.Group, isolated.notifyIfRemoved) {
 		return ErrNotLeader
 	}
 	return nil
 }
 
-func (l *loop) lonely() []Lonely {
-	var out []Lonely
+func (l *loop) isolatedReplicas() []IsolatedReplica {
+	var out []IsolatedReplica
 	for _, r := range l.replicas {
-		if !r.leads() && l.tick-r.heardLeader >= 3*uint64(l.cfg.ElectionTicks) {
-			out = append(out, Lonely{r.group, r.id, l.drive.ID})
+		if !r.isLeader() && l.tick-r.leaderContactTick >= 3*uint64(l.cfg.ElectionTicks) {
+			out = append(out, IsolatedReplica{r.group, r.id, l.drive.ID})
 		}
 	}
 	return out
@@ -47,16 +47,16 @@ func (l *loop) lonely() []Lonely {
 
 // checkIsolatedReplicas reports the drive's isolated replicas to local leaders. The caller of
 // Host.IsolatedReplicas is responsible for remote leaders.
-func (l *loop) askWhetherGone() {
-	for _, who := range l.lonely() {
-		l.host.toLeader(who.Group, who.dismiss)
+func (l *loop) checkIsolatedReplicas() {
+	for _, isolated := range l.isolatedReplicas() {
+		l.host.postToLeader(isolated.Group, isolated.notifyIfRemoved)
 	}
 }
 
 // notifyIfRemoved queues a removal notification if ir is no longer a member. It runs on the loop of
 // the leader r.
-func (who Lonely) dismiss(_ *loop, r *replica) {
-	if r.config.gone(who.RaftID) {
-		r.removed(who.RaftID, who.Drive)
+func (ir IsolatedReplica) notifyIfRemoved(_ *loop, r *replica) {
+	if r.config.wasRemoved(ir.RaftID) {
+		r.queueRemovalNotice(ir.RaftID, ir.Drive)
 	}
 }

@@ -56,9 +56,9 @@ type longSnapshot struct {
 }
 
 func newLongSnapshot(t *testing.T, rows int, write func()) *longSnapshot {
-	s := &longSnapshot{t: t, drives: quickDrives(4)}
+	s := &longSnapshot{t: t, drives: fastDrives(4)}
 	cfg := testConfig(t, 1, s.drives...)
-	cfg.Beginning = beginning(3, s.drives[:3])
+	cfg.Bootstrap = newBootstrap(3, s.drives[:3])
 	cfg.ChunkBytes, cfg.KeepEntries = longRowBytes, 1
 	cfg.Drives[3].KV = chunkedKV{cfg.Drives[3].KV, func() { s.chunks.Add(1); write() }}
 	for _, d := range s.drives {
@@ -68,7 +68,7 @@ func newLongSnapshot(t *testing.T, rows int, write func()) *longSnapshot {
 	for n := range rows {
 		mustPut(t, s.Host, 1, fmt.Sprint("k", n), strings.Repeat("v", longRowBytes))
 	}
-	mustLead(t, s.Host, s.drives[0].ID)
+	mustTransferLeadership(t, s.Host, s.drives[0].ID)
 	time.Sleep(3 * time.Second)
 	return s
 }
@@ -81,7 +81,7 @@ func (s *longSnapshot) move(limit time.Duration) error {
 }
 
 // The sending drive can be removed while the receiver's disk is hung.
-func TestHungReceiverDoesNotHoldSender(t *testing.T) {
+func TestHungReceiverDoesNotBlockSender(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resume, removed := make(chan struct{}), make(chan error, 1)
 		s := newLongSnapshot(t, 4, func() { <-resume })
@@ -101,18 +101,18 @@ func TestHungReceiverDoesNotHoldSender(t *testing.T) {
 
 // A node has few snapshot slots. Snapshots for a hung disk must release their slots and leave no
 // data behind.
-func TestHungReceiverRefusesSnapshots(t *testing.T) {
+func TestHungReceiverRejectsSnapshots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resume := make(chan struct{})
 		s := newLongSnapshot(t, 0, func() { <-resume })
 		defer mustClose(t, s.Host)
-		head := replica.SnapshotHead{Group: 1, From: s.drives[0].ID, To: s.drives[3].ID, Message: &pb.Message{Type: pb.MsgSnap.Enum()}}
+		head := replica.SnapshotHeader{Group: 1, From: s.drives[0].ID, To: s.drives[3].ID, Message: &pb.Message{Type: pb.MsgSnap.Enum()}}
 		chunk := append([]byte{1, 0, 0, 0, 0, 16, 0, 0}, make([]byte, 1+16<<8)...)
 		var ended atomic.Int64
 		for range 3 {
 			ctx, cancel := context.WithCancel(t.Context())
 			go func() {
-				_ = s.Receive(ctx, head, func() ([]byte, error) { return chunk, nil })
+				_ = s.ReceiveSnapshot(ctx, head, func() ([]byte, error) { return chunk, nil })
 				ended.Add(1)
 			}()
 			synctest.Wait()
@@ -144,7 +144,7 @@ func TestSlowSnapshotHasNoTimeLimit(t *testing.T) {
 }
 
 // A stalled move must fail eventually, because it blocks other moves.
-func TestMoveWithoutProgressEnds(t *testing.T) {
+func TestStalledMoveTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resume := make(chan struct{})
 		s := newLongSnapshot(t, 4, func() { <-resume })
@@ -159,12 +159,12 @@ func TestMoveWithoutProgressEnds(t *testing.T) {
 
 // Leadership must not move for balancing during a snapshot, because the new leader would restart
 // it.
-func TestSnapshotDelaysHandOverForBalance(t *testing.T) {
+func TestSnapshotDelaysLeaderBalancing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newLongSnapshot(t, 8, func() { time.Sleep(10 * time.Second) })
 		defer mustClose(t, s.Host)
 		if s.Status(t.Context()).Groups[1].LeaderRaftID == 1 { // balancing moves leadership to the lowest raft ID
-			mustLead(t, s.Host, s.drives[1].ID)
+			mustTransferLeadership(t, s.Host, s.drives[1].ID)
 		}
 		if err := s.move(3 * time.Minute); err != nil || s.chunks.Load() != 8 {
 			t.Errorf("%v after %d chunks of 8", err, s.chunks.Load())
@@ -172,7 +172,7 @@ func TestSnapshotDelaysHandOverForBalance(t *testing.T) {
 	})
 }
 
-func TestUselessSnapshotIsCanceled(t *testing.T) {
+func TestObsoleteSnapshotIsCanceled(t *testing.T) {
 	for name, change := range map[string]func(*longSnapshot){
 		"leadership lost": func(s *longSnapshot) { _, _ = s.RemoveDrive(s.drives[1].ID), s.RemoveDrive(s.drives[2].ID) },
 		"learner removed": func(*longSnapshot) { time.Sleep(32 * time.Second) },

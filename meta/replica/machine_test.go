@@ -34,13 +34,13 @@ func parseRegister(s string) register {
 }
 
 // parsePutResult returns the log index of a put and the register value that it replaced.
-func written(res *metapb.Result) (index uint64, old register) {
+func parsePutResult(res *metapb.Result) (index uint64, old register) {
 	index, _ = strconv.ParseUint(res.GetManifest().GetEtag(), 10, 64)
 	return index, parseRegister(res.GetMessage())
 }
 
 func testApply(s fsm.Store, _ uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error) {
-	if err := add(s, "count", 1); err != nil {
+	if err := addToCounter(s, "count", 1); err != nil {
 		return nil, err
 	}
 	if len(cmd.RequestId) > 0 {
@@ -49,7 +49,7 @@ func testApply(s fsm.Store, _ uint32, index uint64, cmd *metapb.Command) (*metap
 		case err != nil:
 			return nil, err
 		case v != nil:
-			if err := add(s, "twice", 1); err != nil {
+			if err := addToCounter(s, "twice", 1); err != nil {
 				return nil, err
 			}
 		}
@@ -68,7 +68,7 @@ func testApply(s fsm.Store, _ uint32, index uint64, cmd *metapb.Command) (*metap
 		return &metapb.Result{Kind: uint32(kind.PreconditionFailed), Message: old.String()}, nil
 	}
 	if cmd.GetKey() == "poison" {
-		return nil, fmt.Errorf("%w: poison", fsm.ErrDamaged)
+		return nil, fmt.Errorf("%w: poison", fsm.ErrCorrupt)
 	}
 	if big := put.GetManifest().GetSize(); big > 0 { // write much more data than the command contains
 		if err := s.Set([]byte("b"+cmd.GetKey()), []byte(strings.Repeat("b", int(big)))); err != nil {
@@ -82,7 +82,7 @@ func testApply(s fsm.Store, _ uint32, index uint64, cmd *metapb.Command) (*metap
 	return &metapb.Result{Message: old.String(), Manifest: &metapb.Manifest{Etag: fmt.Sprint(index)}}, nil
 }
 
-func add(s fsm.Store, key string, n uint64) error {
+func addToCounter(s fsm.Store, key string, n uint64) error {
 	v, err := s.Get([]byte(key))
 	if err != nil {
 		return err
@@ -106,13 +106,13 @@ func testAnswer(r fsm.Reader, _ uint32, q *metapb.Query) (*metapb.Answer, error)
 	return &metapb.Answer{Message: string(v)}, err
 }
 
-func put(key, value string) *metapb.Command {
+func putCommand(key, value string) *metapb.Command {
 	return &metapb.Command{Key: key, Op: &metapb.Command_PutVersion{
 		PutVersion: &metapb.PutVersion{Manifest: &metapb.Manifest{Etag: value}},
 	}}
 }
 
-func encode(c *metapb.Command) []byte {
+func mustMarshal(c *metapb.Command) []byte {
 	b, err := proto.Marshal(c)
 	if err != nil {
 		panic(err)

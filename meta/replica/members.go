@@ -27,7 +27,7 @@ type groupConfig struct {
 func emptyConfig() *groupConfig { return &groupConfig{conf: &pb.ConfState{}} }
 
 // initialConfig returns the configuration of a new group on drives, with raft IDs starting at 1.
-func bootConfig(drives []id.Drive) *groupConfig {
+func initialConfig(drives []id.Drive) *groupConfig {
 	c := &groupConfig{next: 1, members: make(map[uint64]id.Drive), conf: &pb.ConfState{}}
 	for _, d := range drives {
 		c.members[c.next] = d
@@ -38,11 +38,11 @@ func bootConfig(drives []id.Drive) *groupConfig {
 }
 
 // isMember reports whether raftID is a voter or a learner.
-func (c *groupConfig) has(raftID uint64) bool { _, ok := c.members[raftID]; return ok }
+func (c *groupConfig) isMember(raftID uint64) bool { _, ok := c.members[raftID]; return ok }
 
 // wasRemoved reports whether raftID is a former member. Removal is permanent, because IDs are never
 // reused.
-func (c *groupConfig) gone(raftID uint64) bool { return raftID < c.next && !c.has(raftID) }
+func (c *groupConfig) wasRemoved(raftID uint64) bool { return raftID < c.next && !c.isMember(raftID) }
 
 func (c *groupConfig) isLearner(raftID uint64) bool {
 	return slices.Contains(c.conf.Learners, raftID) || slices.Contains(c.conf.LearnersNext, raftID)
@@ -53,7 +53,7 @@ func (c *groupConfig) isVoter(raftID uint64) bool {
 	return slices.Contains(c.conf.Voters, raftID) || slices.Contains(c.conf.VotersOutgoing, raftID)
 }
 
-func (c *groupConfig) joint() bool { return len(c.conf.VotersOutgoing) > 0 }
+func (c *groupConfig) isJoint() bool { return len(c.conf.VotersOutgoing) > 0 }
 
 // voters returns the raft IDs of all voters in ascending order.
 func (c *groupConfig) voters() []uint64 {
@@ -63,10 +63,10 @@ func (c *groupConfig) voters() []uint64 {
 }
 
 // isQuorum reports whether pred is true for more than half of the voters.
-func majority[T any](voters []T, holds func(T) bool) bool {
+func isQuorum[T any](voters []T, pred func(T) bool) bool {
 	n := 0
 	for _, voter := range voters {
-		if holds(voter) {
+		if pred(voter) {
 			n++
 		}
 	}
@@ -74,7 +74,7 @@ func majority[T any](voters []T, holds func(T) bool) bool {
 }
 
 // memberDrives returns the drives of the given members.
-func (c *groupConfig) drives(raftIDs []uint64) (all []id.Drive) {
+func (c *groupConfig) memberDrives(raftIDs []uint64) (all []id.Drive) {
 	for _, raftID := range raftIDs {
 		all = append(all, c.members[raftID])
 	}
@@ -83,7 +83,7 @@ func (c *groupConfig) drives(raftIDs []uint64) (all []id.Drive) {
 
 // withConfState returns a new configuration for the Raft state conf. added holds the drives of the
 // new members.
-func (c *groupConfig) with(conf *pb.ConfState, added map[uint64]id.Drive) *groupConfig {
+func (c *groupConfig) withConfState(conf *pb.ConfState, added map[uint64]id.Drive) *groupConfig {
 	n := &groupConfig{next: c.next, members: make(map[uint64]id.Drive, len(c.members)+1), conf: conf}
 	for _, raftID := range slices.Concat(conf.Voters, conf.Learners, conf.VotersOutgoing, conf.LearnersNext) {
 		n.members[raftID] = cmp.Or(c.members[raftID], added[raftID])
@@ -120,7 +120,7 @@ func (c *groupConfig) encode() []byte {
 func decodeConfig(b []byte) (*groupConfig, error) {
 	d := fields.Reader{Buf: b}
 	if v := d.Uint8(); v != configVersion {
-		return nil, fmt.Errorf("%w: unsupported group configuration version %d", errRecord, v)
+		return nil, fmt.Errorf("%w: unsupported group configuration version %d", errMalformedRecord, v)
 	}
 	c := &groupConfig{next: d.Uint64(), members: make(map[uint64]id.Drive), conf: &pb.ConfState{}}
 	for n := int(d.Uint32()); n > 0 && !d.Bad; n-- {
@@ -138,26 +138,26 @@ func decodeConfig(b []byte) (*groupConfig, error) {
 		c.conf.AutoLeave = new(true)
 	}
 	if d.Bad || d.Off != len(b) {
-		return nil, fmt.Errorf("%w: invalid group configuration", errRecord)
+		return nil, fmt.Errorf("%w: invalid group configuration", errMalformedRecord)
 	}
 	return c, nil
 }
 
 // encodeAddedMember encodes the raft ID and drive of a new member, for use as the context of a
 // configuration change.
-func encodeAdded(raftID uint64, d id.Drive) []byte {
+func encodeAddedMember(raftID uint64, d id.Drive) []byte {
 	b := binary.LittleEndian.AppendUint64(make([]byte, 0, 8+id.Size), raftID)
 	return append(b, d[:]...)
 }
 
-func decodeAdded(b []byte) (map[uint64]id.Drive, error) {
+func decodeAddedMember(b []byte) (map[uint64]id.Drive, error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
 	d := fields.Reader{Buf: b}
 	raftID, drive := d.Uint64(), d.Bytes(id.Size)
 	if d.Bad || d.Off != len(b) {
-		return nil, fmt.Errorf("%w: invalid configuration change context", errRecord)
+		return nil, fmt.Errorf("%w: invalid configuration change context", errMalformedRecord)
 	}
 	return map[uint64]id.Drive{raftID: id.Drive(drive)}, nil
 }

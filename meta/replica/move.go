@@ -15,13 +15,13 @@ import (
 )
 
 var (
-	errRefused = kind.New(kind.Conflict, "another membership change is in progress for the group")
-	errNoMove  = errors.New("replica: neither drive holds a replica of the group")
+	errConfChangePending = kind.New(kind.Conflict, "another membership change is in progress for the group")
+	errNoReplicaToMove   = errors.New("replica: neither drive holds a replica of the group")
 )
 
 // moveStallTimeout is how long a move may go without progress before it fails and lets other moves
 // run. It allows for several snapshot attempts.
-const moveStall = 5 * transferStall
+const moveStallTimeout = 5 * transferStallTimeout
 
 // MoveReplica moves a group's replica from one drive to another. If the replica is lost, from and
 // to may be the same drive. The new replica joins as a learner with a new raft ID, catches up, and
@@ -40,7 +40,7 @@ func (h *Host) MoveReplica(ctx context.Context, group uint32, from, to id.Drive)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watchdog := time.AfterFunc(moveStall, func() { cancel(errStalled) })
+	watchdog := time.AfterFunc(moveStallTimeout, func() { cancel(errStalled) })
 	defer watchdog.Stop()
 	g := &h.groups[group]
 	select { // allow only one move per group at a time
@@ -49,41 +49,41 @@ func (h *Host) MoveReplica(ctx context.Context, group uint32, from, to id.Drive)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	h.distrustLearners(group)
+	h.recheckLearners(group)
 	var furthest uint64 // high-water mark, so that a restarted snapshot does not count as progress
-	err := h.settleBy(ctx, group, func(v *groupView) (bool, error) {
+	err := h.stepUntilDone(ctx, group, func(v *groupView) (bool, error) {
 		if v.progress > furthest {
 			furthest = v.progress
-			watchdog.Reset(moveStall)
+			watchdog.Reset(moveStallTimeout)
 		}
 		return h.moveStep(ctx, v, from, to)
 	})
 	if err != nil {
 		return err
 	}
-	return h.settleBy(ctx, group, func(v *groupView) (bool, error) { return v.informed, nil })
+	return h.stepUntilDone(ctx, group, func(v *groupView) (bool, error) { return v.announced, nil })
 }
 
 // stepUntilDone calls step once per tick with the leader's view of the group, until step reports
 // completion or fails with an error that cannot be retried on this host.
-func (h *Host) settleBy(ctx context.Context, group uint32, step func(*groupView) (done bool, err error)) error {
-	for poll := time.Tick(tick); ; {
+func (h *Host) stepUntilDone(ctx context.Context, group uint32, step func(*groupView) (done bool, err error)) error {
+	for poll := time.Tick(tickInterval); ; {
 		done := false
-		v, err := h.lookAt(ctx, group)
+		v, err := h.fetchGroupView(ctx, group)
 		if err == nil {
 			done, err = step(v)
 		}
 		if done {
 			return nil
 		}
-		if err != nil && (h.ledElsewhere(group) || !kind.Is(err, kind.NotLeader) && !kind.Is(err, kind.Unavailable) && !errors.Is(err, errRefused)) {
+		if err != nil && (h.hasRemoteLeader(group) || !kind.Is(err, kind.NotLeader) && !kind.Is(err, kind.Unavailable) && !errors.Is(err, errConfChangePending)) {
 			return err
 		}
 		select {
 		case <-poll:
 		case <-ctx.Done():
 			return errors.Join(context.Cause(ctx), err)
-		case <-h.life.Done():
+		case <-h.ctx.Done():
 			return ErrClosed
 		}
 	}
@@ -92,10 +92,10 @@ func (h *Host) settleBy(ctx context.Context, group uint32, step func(*groupView)
 // recheckLearners requires existing learners to acknowledge a new entry before they are promoted.
 // The leader's recorded progress is not enough, because their drives may have been lost since. New
 // learners, and the learners of a new leader, have to do this anyway.
-func (h *Host) distrustLearners(group uint32) {
-	h.toLeader(group, func(_ *loop, r *replica) {
+func (h *Host) recheckLearners(group uint32) {
+	h.postToLeader(group, func(_ *loop, r *replica) {
 		if len(r.config.conf.Learners) > 0 {
-			r.unsettled.open, r.unsettled.changed = true, true
+			r.membership.unannounced, r.membership.changed = true, true
 		}
 	})
 }
@@ -103,73 +103,73 @@ func (h *Host) distrustLearners(group uint32) {
 // moveStep performs the next step of a move and reports whether the move is complete.
 func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (done bool, err error) {
 	group, c := v.Group, v.config
-	if c.joint() {
+	if c.isJoint() {
 		return false, nil // Raft leaves the joint configuration automatically
 	}
 	for _, learner := range c.conf.Learners {
 		// the learner is left over from another move, is lost, or cannot be created
 		if c.members[learner] != to || v.member(learner).Lost || to == v.Leader {
-			return false, h.proposeConfig(ctx, group, change(pb.ConfChangeRemoveNode, learner), nil)
+			return false, h.commitConfChange(ctx, group, singleChange(pb.ConfChangeRemoveNode, learner), nil)
 		}
 	}
-	old := c.voterOn(from)
+	old := c.voterOnDrive(from)
 	if m := v.member(old); from == to && m.Active && !m.Lost {
 		return true, nil
 	}
-	learner := c.learnerOn(to)
-	_, begun := v.heard[learner]
+	learner := c.learnerOnDrive(to)
+	_, started := v.contacts[learner]
 	switch {
-	case c.voterOn(to) != 0 && from != to: // the target already has a voter, which the learner would replace
+	case c.voterOnDrive(to) != 0 && from != to: // the target already has a voter, which the learner would replace
 		if old == 0 {
 			return true, nil
 		}
 		return false, fmt.Errorf("replica: drive %s already has a replica of group %d", to, group)
 	case old == 0:
-		return false, errNoMove
-	case v.LeaderRaftID == old && len(v.givenUp) > 0: // no other member could win an election
+		return false, errNoReplicaToMove
+	case v.LeaderRaftID == old && len(v.lostMembers) > 0: // no other member could win an election
 		return false, kind.New(kind.Conflict, "cannot move the leader of group %d until its lost replicas are rebuilt", group)
 	// creating the new replica drops the old one long before the new one can vote
-	case !begun && from == to && !v.majorityWithout(old, false):
+	case !started && from == to && !v.hasQuorumWithout(old, false):
 		return false, kind.New(kind.Conflict, "group %d would have no quorum while its replica on drive %s is rebuilt", group, from)
-	case learner == 0 && from == to && !v.majorityWithout(old, true):
+	case learner == 0 && from == to && !v.hasQuorumWithout(old, true):
 		return false, nil
 	case learner == 0 && v.LeaderRaftID == old && len(c.conf.Voters) > 1:
 		// Transfer leadership first, while the group is still stable. If the new leader is on
 		// another host, that host performs the whole move.
-		h.askToGo(group)
+		h.requestStepDown(group)
 		return false, nil
 	case learner == 0:
-		if h.loopOf(to) == nil && h.cfg.Transport == nil {
+		if h.driveLoop(to) == nil && h.cfg.Transport == nil {
 			return false, fmt.Errorf("replica: drive %s not found on this host", to)
 		}
-		return false, h.proposeConfig(ctx, group, change(pb.ConfChangeAddLearnerNode, c.next), encodeAdded(c.next, to))
-	case !v.caughtUp(learner) || v.member(learner).Uninformed:
+		return false, h.commitConfChange(ctx, group, singleChange(pb.ConfChangeAddLearnerNode, c.next), encodeAddedMember(c.next, to))
+	case !v.isCaughtUp(learner) || v.member(learner).Uninformed:
 		return false, nil
 	case v.LeaderRaftID == old && len(c.conf.Voters) > 1:
-		h.askToGo(group)
+		h.requestStepDown(group)
 		return false, nil
 	}
-	changes := append(change(pb.ConfChangeAddNode, learner), change(pb.ConfChangeRemoveNode, old)...)
-	return false, h.proposeConfig(ctx, group, changes, nil)
+	changes := append(singleChange(pb.ConfChangeAddNode, learner), singleChange(pb.ConfChangeRemoveNode, old)...)
+	return false, h.commitConfChange(ctx, group, changes, nil)
 }
 
-func change(t pb.ConfChangeType, raftID uint64) []*pb.ConfChangeSingle {
+func singleChange(t pb.ConfChangeType, raftID uint64) []*pb.ConfChangeSingle {
 	return []*pb.ConfChangeSingle{{Type: t.Enum(), NodeId: new(raftID)}}
 }
 
 // newConfProposal returns a proposal for a membership change. added is the result of
 // encodeAddedMember, or nil.
-func newChange(group uint32, changes []*pb.ConfChangeSingle, added []byte) *proposal {
+func newConfProposal(group uint32, changes []*pb.ConfChangeSingle, added []byte) *proposal {
 	p := newProposal(group, nil)
 	p.conf = &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionAuto.Enum(), Changes: changes, Context: added}
 	return p
 }
 
-func (c *groupConfig) voterOn(d id.Drive) uint64   { return c.on(d, c.conf.Voters) }
-func (c *groupConfig) learnerOn(d id.Drive) uint64 { return c.on(d, c.conf.Learners) }
+func (c *groupConfig) voterOnDrive(d id.Drive) uint64   { return c.findOnDrive(d, c.conf.Voters) }
+func (c *groupConfig) learnerOnDrive(d id.Drive) uint64 { return c.findOnDrive(d, c.conf.Learners) }
 
 // findOnDrive returns the first of raftIDs that is on drive d, or 0 if there is none.
-func (c *groupConfig) on(d id.Drive, raftIDs []uint64) uint64 {
+func (c *groupConfig) findOnDrive(d id.Drive, raftIDs []uint64) uint64 {
 	for _, raftID := range raftIDs {
 		if c.members[raftID] == d {
 			return raftID
@@ -179,25 +179,25 @@ func (c *groupConfig) on(d id.Drive, raftIDs []uint64) uint64 {
 }
 
 // commitConfChange proposes a configuration change and waits until the leader has applied it.
-func (h *Host) proposeConfig(ctx context.Context, group uint32, changes []*pb.ConfChangeSingle, added []byte) error {
-	lead := h.leader(group)
+func (h *Host) commitConfChange(ctx context.Context, group uint32, changes []*pb.ConfChangeSingle, added []byte) error {
+	lead := h.localLeader(group)
 	if lead == nil {
 		return ErrNotLeader
 	}
-	p := newChange(group, changes, added)
+	p := newConfProposal(group, changes, added)
 	// A leader replaces itself only if it is the sole voter. It transfers leadership within the
 	// joint configuration, so Raft must not leave that configuration automatically; see
 	// finishMembershipChanges.
 	if slices.ContainsFunc(changes, func(c *pb.ConfChangeSingle) bool { return c.GetNodeId() == lead.r.id }) {
 		p.conf.Transition = pb.ConfChangeTransitionJointExplicit.Enum()
 	}
-	if !lead.l.in.call(func(l *loop) { l.proposeChange(p) }) {
+	if !lead.l.in.addCall(func(l *loop) { l.proposeConfChange(p) }) {
 		return ErrNotLeader
 	}
 	select {
 	case o := <-p.done:
 		if o.err == nil && o.result == nil {
-			return errRefused
+			return errConfChangePending
 		}
 		return o.err
 	case <-lead.l.stopped: // the loop may have exited before it saw the proposal
@@ -208,17 +208,17 @@ func (h *Host) proposeConfig(ctx context.Context, group uint32, changes []*pb.Co
 }
 
 // hasRemoteLeader reports whether the last known leader of the group is in another process.
-func (h *Host) ledElsewhere(group uint32) bool {
+func (h *Host) hasRemoteLeader(group uint32) bool {
 	drive, ok := h.LeaderHint(group)
-	return ok && h.loopOf(drive) == nil && h.cfg.Transport != nil
+	return ok && h.driveLoop(drive) == nil && h.cfg.Transport != nil
 }
 
 // proposeConfChange proposes a configuration change in a separate message. If Raft does not
 // currently allow a change, it appends an empty entry instead, and the proposal fails.
-func (l *loop) proposeChange(p *proposal) {
-	l.drain()
+func (l *loop) proposeConfChange(p *proposal) {
+	l.processDirty()
 	r := l.replicas[p.group]
-	if r == nil || !r.leads() {
+	if r == nil || !r.isLeader() {
 		p.fail(ErrNotLeader)
 		return
 	}
@@ -232,11 +232,11 @@ func (l *loop) proposeChange(p *proposal) {
 		p.fail(ErrOverloaded)
 		return
 	}
-	r.unplaced = append(r.unplaced, p)
-	l.touch(r)
-	l.drain()
-	if i := slices.Index(r.unplaced, p); i >= 0 {
-		r.unplaced = slices.Delete(r.unplaced, i, i+1)
-		p.fail(errRefused)
+	r.unindexed = append(r.unindexed, p)
+	l.markDirty(r)
+	l.processDirty()
+	if i := slices.Index(r.unindexed, p); i >= 0 {
+		r.unindexed = slices.Delete(r.unindexed, i, i+1)
+		p.fail(errConfChangePending)
 	}
 }

@@ -5,7 +5,7 @@ package replica
 
 // publishHardState makes the term and the commit index visible to other goroutines. It must be
 // called before a vote for that term is sent.
-func (r *replica) publish() {
+func (r *replica) publishHardState() {
 	r.term.Store(r.hard.term)
 	r.committed.Store(r.hard.commit)
 }
@@ -16,19 +16,19 @@ func (r *replica) publish() {
 //
 // It returns false in a joint configuration. A concurrent membership change is safe, because the
 // quorums of consecutive configurations overlap.
-func (h *Host) near(lead *leadership) bool {
-	if !lead.settled || lead.config.joint() || lead.l.running(lead.r.group) != lead.r {
+func (h *Host) confirmLocally(lead *leadership) bool {
+	if !lead.ready || lead.config.isJoint() || lead.l.runningReplica(lead.r.group) != lead.r {
 		return false
 	}
-	still := majority(lead.config.conf.GetVoters(), func(voter uint64) bool {
-		l := h.loopOf(lead.config.members[voter])
+	confirmed := isQuorum(lead.config.conf.GetVoters(), func(voter uint64) bool {
+		l := h.driveLoop(lead.config.members[voter])
 		if l == nil {
 			return false
 		}
 		// Check last that the loop is still running, because the drive may have been reopened in
 		// this or another process.
-		r := l.running(lead.r.group)
-		return r != nil && r.id == voter && r.term.Load() <= lead.term && !l.over.Load()
+		r := l.runningReplica(lead.r.group)
+		return r != nil && r.id == voter && r.term.Load() <= lead.term && !l.exited.Load()
 	})
-	return still && lead.r.applied.Load() >= lead.r.committed.Load()
+	return confirmed && lead.r.applied.Load() >= lead.r.committed.Load()
 }

@@ -12,11 +12,11 @@ import (
 
 // A leader whose loop is hung cannot send ReadIndex requests. It still serves reads through the
 // local quorum, but only until another leader is elected.
-func TestReadsWithinAProcessNeedNoQuestion(t *testing.T) {
+func TestLocalQuorumReadsSkipReadIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		drives := quickDrives(3)
+		drives := fastDrives(3)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		var hangs atomic.Bool
 		end := make(chan struct{})
 		cfg.Drives[0].Failed = func() error {
@@ -27,14 +27,14 @@ func TestReadsWithinAProcessNeedNoQuestion(t *testing.T) {
 		}
 		h := mustOpen(t, cfg)
 		mustPut(t, h, 1, "a", "old")
-		mustLead(t, h, drives[0].ID)
+		mustTransferLeadership(t, h, drives[0].ID)
 		mustPut(t, h, 1, "a", "new")
-		near := h.NearLeader(1)
+		near := h.LocalConfirmFunc(1)
 		hangs.Store(true)
 		time.Sleep(200 * time.Millisecond) // after one tick, the loop is hung
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		a, err := h.Ask(ctx, 1, &metapb.Query{Key: "a"})
+		a, err := h.Query(ctx, 1, &metapb.Query{Key: "a"})
 		if err != nil || parseRegister(a.GetMessage()).value != "new" || !near() {
 			t.Errorf("read %v, %v; the leader is confirmed: %t", a, err, near())
 		}

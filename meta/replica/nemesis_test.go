@@ -20,7 +20,7 @@ var (
 
 // scaleForShort returns a quarter of n in short mode, and n otherwise. Short mode is used with the
 // race detector, which is ten times slower.
-func few(n int) int {
+func scaleForShort(n int) int {
 	if testing.Short() {
 		return (n + 3) / 4
 	}
@@ -28,7 +28,7 @@ func few(n int) int {
 }
 
 // skipIfShort skips, in short mode, a test that moves a lot of data with little concurrency.
-func heavy(t *testing.T) {
+func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("skipping data-heavy test in short mode")
@@ -52,7 +52,7 @@ func (s *sim) reconnect() {
 }
 
 // injectRandomFault injects a random fault, or clears all network faults.
-func (s *sim) fault() {
+func (s *sim) injectRandomFault() {
 	n := len(s.hosts)
 	i := s.intN(n)
 	switch s.intN(13) {
@@ -87,7 +87,7 @@ func (s *sim) fault() {
 		s.mu.Unlock()
 	case 5: // power loss on one host
 		s.crash(i)
-		time.Sleep(s.upTo(3 * time.Second))
+		time.Sleep(s.randDuration(3 * time.Second))
 		if s.host(i) == nil {
 			s.start(i)
 		}
@@ -95,12 +95,12 @@ func (s *sim) fault() {
 		for j := range n {
 			s.crash(j)
 		}
-		time.Sleep(s.upTo(time.Second))
+		time.Sleep(s.randDuration(time.Second))
 		for j := range n {
 			s.start(j)
 		}
 	case 7: // hang one disk, possibly for longer than the stall timeout
-		end := time.Now().Add(s.upTo(10 * time.Second))
+		end := time.Now().Add(s.randDuration(10 * time.Second))
 		s.mu.Lock()
 		if !slices.ContainsFunc(s.hangs, time.Now().Before) { // at most one at a time, so that a quorum remains
 			s.hangs[i] = end
@@ -114,34 +114,34 @@ func (s *sim) fault() {
 }
 
 // runWorkload runs workers for duration d while it injects faults, and returns their history.
-func (s *sim) run(d time.Duration, workers int, fault func()) *history {
+func (s *sim) runWorkload(d time.Duration, workers int, fault func()) *history {
 	ctx, cancel := context.WithTimeout(s.t.Context(), d)
 	defer cancel()
 	h := &history{}
 	var wg sync.WaitGroup
 	for w := range workers {
-		wg.Go(func() { s.worker(ctx, w, h) })
+		wg.Go(func() { s.runWorker(ctx, w, h) })
 	}
 	for ctx.Err() == nil {
-		time.Sleep(s.upTo(1500 * time.Millisecond))
+		time.Sleep(s.randDuration(1500 * time.Millisecond))
 		fault()
 	}
-	s.settle()
+	s.healAndVerify()
 	wg.Wait()
 	return h
 }
 
 // This test injects power losses, partitions, and lost, delayed and duplicated messages. Logs are
 // truncated, so followers also need snapshots.
-func TestNoFaultLosesAnAcknowledgedWriteOrForksAGroup(t *testing.T) {
+func TestLinearizableUnderRandomFaults(t *testing.T) {
 	slowtest.Integration(t)
-	for n := range few(*seeds) {
+	for n := range scaleForShort(*seeds) {
 		seed := *seed0 + uint64(n)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSim(t, seed, 3+2*int(seed%2), 3+2*int(seed%2), 2)
-				h := s.run(20*time.Second, 5, s.fault)
-				h.check(t)
+				h := s.runWorkload(20*time.Second, 5, s.injectRandomFault)
+				h.checkLinearizable(t)
 				s.close()
 				t.Logf("%d operations, %d of unknown outcome", len(h.ops), h.unknown)
 				if len(h.ops) < 100 {
@@ -153,7 +153,7 @@ func TestNoFaultLosesAnAcknowledgedWriteOrForksAGroup(t *testing.T) {
 }
 
 // moveRandomReplica tries to move a random replica to a random drive.
-func (s *sim) move() {
+func (s *sim) moveRandomReplica() {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 4*time.Second)
 	defer cancel()
 	group := uint32(s.intN(int(s.cfg.Groups) + 1))
@@ -179,21 +179,21 @@ func (s *sim) move() {
 }
 
 // This test moves the three replicas of each group among five drives while it injects faults.
-func TestMovesUnderFaultsKeepTheGroup(t *testing.T) {
+func TestLinearizableUnderMovesAndFaults(t *testing.T) {
 	slowtest.Integration(t)
-	for n := range few(*seeds) {
+	for n := range scaleForShort(*seeds) {
 		seed := *seed0 + uint64(n)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSim(t, seed, 5, 3, 1)
-				h := s.run(20*time.Second, 4, func() {
+				h := s.runWorkload(20*time.Second, 4, func() {
 					if s.intN(2) == 0 {
-						s.fault()
+						s.injectRandomFault()
 					} else {
-						s.move()
+						s.moveRandomReplica()
 					}
 				})
-				h.check(t)
+				h.checkLinearizable(t)
 				t.Logf("%d operations, %d of unknown outcome, %d moves", len(h.ops), h.unknown, s.moved)
 				s.close()
 			})

@@ -14,47 +14,47 @@ import (
 
 // diskFullKV is a KV that takes its drive offline if a transaction commits while the file system is
 // full.
-type crowdedKV struct {
+type diskFullKV struct {
 	replica.KV
 	full *atomic.Bool
-	out  func(error)
+	fail func(error)
 }
 
-func (k crowdedKV) Begin(write bool) replica.Txn { return crowdedTxn{k.KV.Begin(write), k} }
+func (k diskFullKV) Begin(write bool) replica.Txn { return diskFullTxn{k.KV.Begin(write), k} }
 
-type crowdedTxn struct {
+type diskFullTxn struct {
 	replica.Txn
-	kv crowdedKV
+	kv diskFullKV
 }
 
-func (t crowdedTxn) Commit() error {
+func (t diskFullTxn) Commit() error {
 	if !t.kv.full.Load() {
 		return t.Txn.Commit()
 	}
 	err := kind.New(kind.Full, "not enough space for tables")
-	t.kv.out(err)
+	t.kv.fail(err)
 	return err
 }
 
 // All file systems are briefly full while a new cluster, whose state has never been flushed,
 // recovers its replicas from their logs.
-func TestAStartWithoutRoomLosesNoReplica(t *testing.T) {
+func TestStartOnFullDiskLosesNoReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives, full := testDrives(3), &atomic.Bool{}
 		config := func() replica.Config {
 			cfg := testConfig(t, 2, drives...)
 			for i, d := range drives {
-				cfg.Drives[i].KV = crowdedKV{cfg.Drives[i].KV, full, d.Fail}
+				cfg.Drives[i].KV = diskFullKV{cfg.Drives[i].KV, full, d.Fail}
 			}
 			return cfg
 		}
 		cfg := config()
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		h := mustOpen(t, cfg)
 		for g := range uint32(3) {
 			mustPut(t, h, g, "k", fmt.Sprint("v", g))
 		}
-		powerCut(h, drives...)
+		simulatePowerLoss(h, drives...)
 
 		full.Store(true)
 		h, err := replica.Open(t.Context(), config())
@@ -68,8 +68,8 @@ func TestAStartWithoutRoomLosesNoReplica(t *testing.T) {
 			}
 		}
 		full.Store(false)
-		addAgain(t, h, drives[0], config())
-		powerCut(h, drives...)
+		reopenFailedDrive(t, h, drives[0], config())
+		simulatePowerLoss(h, drives...)
 
 		h = mustOpen(t, config())
 		for g := range uint32(3) {
@@ -82,7 +82,7 @@ func TestAStartWithoutRoomLosesNoReplica(t *testing.T) {
 }
 
 // reopenFailedDrive reopens an offline drive, as package reopen does once there is free space.
-func addAgain(t *testing.T, h *replica.Host, d *replicatest.Drive, cfg replica.Config) {
+func reopenFailedDrive(t *testing.T, h *replica.Host, d *replicatest.Drive, cfg replica.Config) {
 	t.Helper()
 	if err := h.RemoveDrive(d.ID); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 )
 
 // openedDrive is a drive whose log has been replayed but whose replicas have not been created yet.
-type opening struct {
+type openedDrive struct {
 	l      *loop
 	rec    *recovery
 	kv     map[uint32]*kvState
@@ -20,45 +20,45 @@ type opening struct {
 }
 
 // openDrive reads the replica states from a drive's KV and replays its log.
-func openDrive(h *Host, d DriveHandle) (*opening, error) {
+func openDrive(h *Host, d DriveHandle) (*openedDrive, error) {
 	l := newLoop(h, d)
-	kv, ranges, err := readKV(d.KV, h.cfg.Groups)
+	kv, ranges, err := loadAllStates(d.KV, h.cfg.Groups)
 	if err != nil {
 		return nil, fmt.Errorf("replica: drive %s: read state: %w", d.ID, err)
 	}
 	rec := newRecovery(kv, h.cfg.CacheBytes)
 	if d.ResumeLog != nil {
-		l.log = d.ResumeLog(rec.summary)
+		l.log = d.ResumeLog(rec.loadSummary)
 	}
 	if l.log == nil {
 		rec = newRecovery(kv, h.cfg.CacheBytes) // discard any partial state from a rejected summary
-		if l.log, err = d.OpenLog(rec.record); err != nil {
+		if l.log, err = d.OpenLog(rec.replayRecord); err != nil {
 			if l.log, err = l.replaceLog(rec, err); err != nil {
 				return nil, err
 			}
 		}
 	}
-	maps.Copy(l.dead, rec.dead)          // at most one of the two maps has entries; see replaceLog
-	if len(rec.groups)+len(l.dead) > 0 { // a new drive has not acknowledged anything
-		l.beCautious()
+	maps.Copy(l.tombstones, rec.tombstones)    // at most one of the two maps has entries; see replaceLog
+	if len(rec.groups)+len(l.tombstones) > 0 { // a new drive has not acknowledged anything
+		l.startVoteDelay()
 	}
-	return &opening{l, rec, kv, ranges}, nil
+	return &openedDrive{l, rec, kv, ranges}, nil
 }
 
 // hasStarted reports whether the drive holds anything other than bootstrap records.
-func (o *opening) started() bool {
+func (o *openedDrive) hasStarted() bool {
 	for _, g := range o.rec.groups {
-		if g.started() {
+		if g.hasStarted() {
 			return true
 		}
 	}
-	return len(o.l.dead) > 0 || len(o.kv) > 0
+	return len(o.l.tombstones) > 0 || len(o.kv) > 0
 }
 
 // restoreReplicas creates the drive's replicas from the recovered state. If the drive fails during
 // this step, it creates none and writes no tombstones, so the next start can still recover them
 // all.
-func (o *opening) restore() {
+func (o *openedDrive) restoreReplicas() {
 	l := o.l
 	for _, rangeID := range o.ranges {
 		l.nextRange.Store(max(l.nextRange.Load(), rangeID))
@@ -68,27 +68,27 @@ func (o *opening) restore() {
 	}
 	states, lost := map[uint32]*kvState{}, map[uint32]error{}
 	for group, g := range o.rec.groups {
-		st, err := g.merge(o.kv[group])
+		st, err := g.reconcile(o.kv[group])
 		states[group], lost[group] = st, err
 		if err != nil || st.rangeID != 0 || g.stateless {
 			continue
 		}
 		// The KV has no state for this replica, because the replica is new or its state was never
 		// flushed.
-		st.rangeID = l.newRange()
+		st.rangeID = l.newRangeID()
 		if err := l.storeState(group, *st); err != nil {
 			// stops the loop before it does any work
-			l.apply.report(applyDone{driveErr: fmt.Errorf("replica: drive %s: store replica state: %w", l.drive.ID, err)})
+			l.apply.reportResult(applyResult{driveErr: fmt.Errorf("replica: drive %s: store replica state: %w", l.drive.ID, err)})
 			return
 		}
 	}
 	for group, g := range o.rec.groups {
 		err := lost[group]
 		if err == nil {
-			err = l.restore(group, g, states[group])
+			err = l.restoreReplica(group, g, states[group])
 		}
 		if err != nil {
-			l.giveUp(group, g.raftID, err)
+			l.markReplicaLost(group, g.raftID, err)
 		}
 	}
 	owned := map[uint64]bool{}
@@ -99,12 +99,12 @@ func (o *opening) restore() {
 		if r := l.replicas[group]; r != nil && r.id >= st.raftID {
 			continue
 		}
-		if d := l.dead[group]; d.raftID >= st.raftID && !d.lost {
-			l.bury(group, st.raftID) // the replica was dropped, but the deletion was not flushed
+		if d := l.tombstones[group]; d.raftID >= st.raftID && !d.lost {
+			l.deleteReplicaState(group, st.raftID) // the replica was dropped, but the deletion was not flushed
 			continue
 		}
 		owned[st.rangeID] = true
-		l.giveUp(group, st.raftID, fmt.Errorf("%w: the replica's log is missing", errLost))
+		l.markReplicaLost(group, st.raftID, fmt.Errorf("%w: the replica's log is missing", errReplicaLost))
 	}
 	l.orphans = slices.DeleteFunc(o.ranges, func(r uint64) bool { return owned[r] })
 }
@@ -112,17 +112,17 @@ func (o *opening) restore() {
 // markReplicaLost prevents a replica from ever voting again, because it may have lost votes or
 // acknowledged entries. Its state stays in the KV until the replica is replaced, as a last resort
 // for manual recovery.
-func (l *loop) giveUp(group uint32, raftID uint64, err error) {
+func (l *loop) markReplicaLost(group uint32, raftID uint64, err error) {
 	l.cfg.Logger.Error("metadata replica is lost; rebuilding it", "drive", l.drive.ID, "group", group, "raft_id", raftID, "error", err)
 	l.halted[group] = haltedReplica{max(raftID, l.halted[group].raftID), err}
-	l.writeDead(group, raftID, true)
+	l.writeTombstone(group, raftID, true)
 }
 
 // replaceLog replaces a corrupt log with an empty one. All replicas on the drive become lost,
 // because their votes can no longer be determined.
 func (l *loop) replaceLog(rec *recovery, cause error) (Log, error) {
 	d := l.drive
-	if d.ResetLog == nil || !errors.Is(cause, log.ErrDamaged) {
+	if d.ResetLog == nil || !errors.Is(cause, log.ErrCorrupt) {
 		return nil, fmt.Errorf("replica: drive %s: open raft log: %w", d.ID, cause)
 	}
 	l.cfg.Logger.Error("the raft log is corrupt; rebuilding its metadata replicas", "drive", d.ID, "error", cause)
@@ -130,20 +130,20 @@ func (l *loop) replaceLog(rec *recovery, cause error) (Log, error) {
 		return nil, fmt.Errorf("replica: drive %s: reset raft log: %w", d.ID, err)
 	}
 	for group, g := range rec.groups {
-		if kv := rec.newest[group]; kv == nil || kv.raftID < g.raftID {
-			l.giveUp(group, g.raftID, cause)
+		if kv := rec.kvStates[group]; kv == nil || kv.raftID < g.raftID {
+			l.markReplicaLost(group, g.raftID, cause)
 		}
 	}
-	for group, d := range rec.dead {
-		if d.raftID > l.dead[group].raftID {
-			l.writeDead(group, d.raftID, d.lost)
+	for group, d := range rec.tombstones {
+		if d.raftID > l.tombstones[group].raftID {
+			l.writeTombstone(group, d.raftID, d.lost)
 		}
 	}
-	rec.groups, rec.dead = map[uint32]*found{}, map[uint32]deadReplica{}
-	return d.OpenLog(rec.record)
+	rec.groups, rec.tombstones = map[uint32]*recoveredReplica{}, map[uint32]tombstone{}
+	return d.OpenLog(rec.replayRecord)
 }
 
-func readKV(kv KV, groups uint32) (map[uint32]*kvState, []uint64, error) {
+func loadAllStates(kv KV, groups uint32) (map[uint32]*kvState, []uint64, error) {
 	txn := kv.Begin(false)
 	defer txn.Discard()
 	states := map[uint32]*kvState{}
@@ -160,12 +160,12 @@ func readKV(kv KV, groups uint32) (map[uint32]*kvState, []uint64, error) {
 		}
 		states[group] = st
 	}
-	return states, rangeIDs(txn), txn.Err()
+	return states, listRangeIDs(txn), txn.Err()
 }
 
 // restoreReplica creates and registers one replica from its recovered log and state.
-func (l *loop) restore(group uint32, g *found, st *kvState) error {
-	r := &replica{group: group, id: g.raftID, st: &g.st, hard: g.hard, kept: g.hard, config: st.config, baseConfig: g.config}
+func (l *loop) restoreReplica(group uint32, g *recoveredReplica, st *kvState) error {
+	r := &replica{group: group, id: g.raftID, st: &g.st, hard: g.hard, persisted: g.hard, config: st.config, baseConfig: g.config}
 	r.st.log, r.st.snapshot = l.log, r.makeSnapshot
 	if r.gap = g.gap; r.gap != nil {
 		l.cfg.Logger.Warn("the raft log has a gap from a rejected write; dropped the entries after it",
@@ -174,18 +174,18 @@ func (l *loop) restore(group uint32, g *found, st *kvState) error {
 	if g.stateless {
 		return l.restoreStateless(r, st)
 	}
-	r.givenUp = st.forced
+	r.lostMembers = st.forced
 	r.applied.Store(st.applied.index)
-	r.stepped, r.installed = st.applied.index, st.installed
+	r.raftApplied, r.installed = st.applied.index, st.installed
 	r.rangeID.Store(st.rangeID)
-	if err := r.newNode(l.cfg, st.applied.index); err != nil {
+	if err := r.initRaftNode(l.cfg, st.applied.index); err != nil {
 		return err
 	}
-	l.place(r)
-	if g.behind {
-		l.write(r, &pb.Message{}, &st.applied)
+	l.registerReplica(r)
+	if g.logBehindSnapshot {
+		l.writeStorageMessage(r, &pb.Message{}, &st.applied)
 	}
-	l.touch(r)
+	l.markDirty(r)
 	return nil
 }
 

@@ -13,37 +13,37 @@ import (
 
 // slowDiskPenaltyTicks is how long a drive with a slow disk declines leadership before it is given
 // another chance.
-const declineTicks = 6000
+const slowDiskPenaltyTicks = 6000
 
 // pendingCommit is a committed index that may not be on the leader's disk yet.
-type ahead struct {
+type pendingCommit struct {
 	index uint64
 	since time.Time
 }
 
 // startDiskLagSample records when index was committed, unless a sample is already in progress.
-func (r *replica) commits(index uint64) {
-	if r.leads() && r.ahead.index == 0 && index > r.hard.commit {
-		r.ahead = ahead{index, time.Now()}
+func (r *replica) startDiskLagSample(index uint64) {
+	if r.isLeader() && r.pendingCommit.index == 0 && index > r.hard.commit {
+		r.pendingCommit = pendingCommit{index, time.Now()}
 	}
 }
 
 // finishDiskLagSample completes the current sample if entries, which are now in the local log,
 // include the sampled index.
-func (l *loop) catchesUp(r *replica, entries []*pb.Entry) {
-	if n := len(entries); n > 0 && r.leads() && r.ahead.index != 0 && entries[n-1].GetIndex() >= r.ahead.index {
-		l.own = l.own.with(time.Since(r.ahead.since), l.tick)
-		r.ahead = ahead{}
+func (l *loop) finishDiskLagSample(r *replica, entries []*pb.Entry) {
+	if n := len(entries); n > 0 && r.isLeader() && r.pendingCommit.index != 0 && entries[n-1].GetIndex() >= r.pendingCommit.index {
+		l.diskLatency = l.diskLatency.withSample(time.Since(r.pendingCommit.since), l.tick)
+		r.pendingCommit = pendingCommit{}
 	}
 }
 
 // declineIfDiskSlow makes the drive decline leadership of all groups if its disk consistently lags
 // behind the followers.
-func (l *loop) yieldIfSlow() {
-	behind := l.own.least()
-	if behind < slowAfter {
+func (l *loop) declineIfDiskSlow() {
+	behind := l.diskLatency.minimum()
+	if behind < slowThreshold {
 		return
 	}
 	l.cfg.Logger.Warn("transferring metadata leadership because this disk is slower than the others", "drive", l.drive.ID, "behind", behind)
-	l.own, l.declined[l.drive.ID] = lag{}, l.tick+declineTicks
+	l.diskLatency, l.declined[l.drive.ID] = latencyWindow{}, l.tick+slowDiskPenaltyTicks
 }

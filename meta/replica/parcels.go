@@ -7,34 +7,34 @@ import (
 )
 
 // sendBuffer collects the outgoing messages of one iteration by destination drive.
-type parcels map[id.Drive][]Message
+type sendBuffer map[id.Drive][]Message
 
-func (p *parcels) add(m Message) {
+func (p *sendBuffer) add(m Message) {
 	if *p == nil {
-		*p = parcels{}
+		*p = sendBuffer{}
 	}
 	(*p)[m.To] = append((*p)[m.To], m)
 }
 
 // maxBufferedDrives is the maximum number of drives whose buffers are kept for reuse.
-const maxParcels = 64
+const maxBufferedDrives = 64
 
-func (p *parcels) flush(t Transport) {
+func (p *sendBuffer) flush(t Transport) {
 	for to, msgs := range *p {
 		if len(msgs) > 0 {
 			t.Send(msgs)
-			(*p)[to] = emptied(msgs)
+			(*p)[to] = clearForReuse(msgs)
 		}
 	}
-	if len(*p) > maxParcels {
+	if len(*p) > maxBufferedDrives {
 		*p = nil
 	}
 }
 
 // sendRaftMessage sends an outgoing Raft message, or delays it if it is not urgent.
-func (l *loop) send(r *replica, m *pb.Message) {
+func (l *loop) sendRaftMessage(r *replica, m *pb.Message) {
 	to := m.GetTo()
-	if l.answerFor(r, m) {
+	if l.respondForLostMember(r, m) {
 		return
 	}
 	switch m.GetType() {
@@ -45,27 +45,27 @@ func (l *loop) send(r *replica, m *pb.Message) {
 		if len(m.GetEntries()) == 0 {
 			// announce membership changes immediately, because the members may need to elect a
 			// leader next
-			if r.config.joint() || r.unsettled.open {
-				l.post(r, m)
+			if r.config.isJoint() || r.membership.unannounced {
+				l.bufferMessage(r, m)
 				return
 			}
-			r.hold(m)
+			r.holdCommitUpdate(m)
 			return
 		}
-		r.unhold(to)
-		if r.late.has(to) {
-			l.delay(r, m)
+		r.discardHeld(to)
+		if r.plan.isLazy(to) {
+			l.delayAppend(r, m)
 			return
 		}
 	case pb.MsgHeartbeat:
 		// this heartbeat creates the learner, which drops the voter on the same drive
-		if _, begun := r.heardFrom[to]; !begun && m.GetCommit() == 0 && r.leads() && r.config.isLearner(to) {
-			if old := r.config.voterOn(r.config.members[to]); old != 0 && !l.look(r).majorityWithout(old, true) {
+		if _, started := r.contacts[to]; !started && m.GetCommit() == 0 && r.isLeader() && r.config.isLearner(to) {
+			if old := r.config.voterOnDrive(r.config.members[to]); old != 0 && !l.leaderView(r).hasQuorumWithout(old, true) {
 				return
 			}
 		}
-		if number := decodeQuestion(m.GetContext()); number != 0 && r.questions != nil {
-			r.questions.note(number)
+		if number := decodeReadSeq(m.GetContext()); number != 0 && r.probes != nil {
+			r.probes.recordProbe(number)
 		}
 	case pb.MsgHeartbeatResp:
 		if len(m.GetContext()) == 0 { // a response with a context is urgent, because a read is waiting for it
@@ -73,16 +73,16 @@ func (l *loop) send(r *replica, m *pb.Message) {
 			return
 		}
 	}
-	l.post(r, m)
+	l.bufferMessage(r, m)
 }
 
-func (l *loop) post(r *replica, m *pb.Message) {
-	drive, ok := r.driveOf(m.GetTo())
+func (l *loop) bufferMessage(r *replica, m *pb.Message) {
+	drive, ok := r.memberDrive(m.GetTo())
 	if !ok {
 		return
 	}
 	l.out.add(Message{
 		Group: r.group, From: l.drive.ID, To: drive, Raft: m,
-		Learner: r.leads() && r.config.isLearner(m.GetTo()),
+		Learner: r.isLeader() && r.config.isLearner(m.GetTo()),
 	})
 }

@@ -10,26 +10,26 @@ import (
 
 // peerContact holds the tick of a member's last message to the leader, and the index that the
 // member must reach to catch up after its last absence.
-type heard struct{ tick, owes uint64 }
+type peerContact struct{ tick, catchUpIndex uint64 }
 
 // recordContact records a message from a raft ID on a drive. It returns false if the sender has
 // been removed from the group or declared lost.
-func (l *loop) hearsMember(r *replica, from uint64, drive id.Drive) bool {
+func (l *loop) recordContact(r *replica, from uint64, drive id.Drive) bool {
 	if from == r.lead {
-		r.heardLeader, r.suspects = l.tick, nil
+		r.leaderContactTick, r.suspects = l.tick, nil
 	}
-	if r.leads() {
-		now := heard{l.tick, r.heardFrom[from].owes}
-		if !l.active(r, from) {
-			now.owes = r.st.last()
+	if r.isLeader() {
+		now := peerContact{l.tick, r.contacts[from].catchUpIndex}
+		if !l.isActive(r, from) {
+			now.catchUpIndex = r.st.last()
 		}
-		r.heardFrom[from] = now
+		r.contacts[from] = now
 	}
-	if r.config.gone(from) || r.speaksFor(from) {
-		r.removed(from, drive)
+	if r.config.wasRemoved(from) || r.votesFor(from) {
+		r.queueRemovalNotice(from, drive)
 		return false
 	}
-	if !r.config.has(from) {
+	if !r.config.isMember(from) {
 		if r.peers == nil {
 			r.peers = make(map[uint64]id.Drive)
 		}
@@ -40,36 +40,36 @@ func (l *loop) hearsMember(r *replica, from uint64, drive id.Drive) bool {
 
 // initLeaderState resets the leader-only fields of r. Voters are initially assumed to be active. A
 // learner has to respond first, because it may not have been created yet.
-func (r *replica) beginLeading(tick uint64) {
-	r.lost, r.needy, r.spared, r.leaving = map[uint64]bool{}, map[uint64]uint64{}, map[id.Drive]uint64{}, map[uint64]id.Drive{}
-	r.unsettled, r.reached = unsettled{open: true, changed: true}, reached{}
-	r.ledFrom, r.heir, r.inStep, r.questions, r.ahead = tick, 0, false, &questions{}, ahead{}
-	r.heardFrom = make(map[uint64]heard, len(r.config.members))
+func (r *replica) initLeaderState(tick uint64) {
+	r.reportedLost, r.awaitingState, r.removalApproved, r.pendingRemovals = map[uint64]bool{}, map[uint64]uint64{}, map[id.Drive]uint64{}, map[uint64]id.Drive{}
+	r.membership, r.applyProgress = membershipState{unannounced: true, changed: true}, applyProgress{}
+	r.leaderSince, r.preferred, r.heartbeatsAligned, r.probes, r.pendingCommit = tick, 0, false, &probeHistory{}, pendingCommit{}
+	r.contacts = make(map[uint64]peerContact, len(r.config.members))
 	for _, raftID := range r.config.voters() {
-		r.heardFrom[raftID] = heard{tick: tick}
+		r.contacts[raftID] = peerContact{tick: tick}
 	}
 }
 
 // isActive reports whether the leader has recently received a message from a member. Raft's
 // RecentActive is not suitable, because it is reset every ElectionTicks and stays false until the
 // next heartbeat response.
-func (l *loop) active(r *replica, raftID uint64) bool {
-	last, ok := r.heardFrom[raftID]
+func (l *loop) isActive(r *replica, raftID uint64) bool {
+	last, ok := r.contacts[raftID]
 	return raftID == r.id || ok && l.tick-last.tick <= 2*uint64(l.cfg.ElectionTicks)
 }
 
 // onReplicaLost records a member's report that it is lost.
-func (r *replica) onLost(m *Message) {
+func (r *replica) onReplicaLost(m *Message) {
 	from := m.Control.From
-	if r.leads() && r.config.members[from] == m.From {
-		r.lost[from] = true
+	if r.isLeader() && r.config.members[from] == m.From {
+		r.reportedLost[from] = true
 	}
 }
 
 // replyReplicaLost notifies a leader that the recipient of m is permanently unavailable. This is
 // the case if the replica has a tombstone or is halted, or if it does not exist although the leader
 // considers it a voter or has received acknowledgments from it.
-func (l *loop) answerLost(m *Message) {
+func (l *loop) replyReplicaLost(m *Message) {
 	switch m.Raft.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 	default:
@@ -77,15 +77,15 @@ func (l *loop) answerLost(m *Message) {
 	}
 	to := m.Raft.GetTo()
 	acknowledged := m.Raft.GetType() == pb.MsgHeartbeat && m.Raft.GetCommit() > 0
-	if l.halted[m.Group].raftID >= to || l.dead[m.Group].raftID >= to || !m.Learner || acknowledged {
+	if l.halted[m.Group].raftID >= to || l.tombstones[m.Group].raftID >= to || !m.Learner || acknowledged {
 		l.out.add(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: &Control{Kind: ReplicaLost, From: to, To: m.Raft.GetFrom()}})
 	}
 }
 
 // isFull reports whether a drive has only its reserved space left.
 func (l *loop) isFull(drive id.Drive) bool {
-	if here := l.host.loopOf(drive); here != nil {
+	if here := l.host.driveLoop(drive); here != nil {
 		return here.full.Load()
 	}
-	return l.cfg.Full != nil && l.cfg.Full(drive)
+	return l.cfg.IsFull != nil && l.cfg.IsFull(drive)
 }

@@ -15,10 +15,10 @@ import (
 )
 
 // An undecodable command in the log would halt every replica, even after a restart.
-func TestWhatIsNoCommandStopsNobody(t *testing.T) {
+func TestUndecodableCommandIsRejected(t *testing.T) {
 	drives := testDrives(3)
 	cfg := testConfig(t, 1, drives...)
-	cfg.Beginning = beginning(3, drives)
+	cfg.Bootstrap = newBootstrap(3, drives)
 	h := mustOpen(t, cfg)
 	if _, err := h.Propose(t.Context(), 1, []byte{0xff}); !kind.Is(err, kind.InvalidArgument) {
 		t.Errorf("proposing the single byte 0xff: %v", err)
@@ -28,11 +28,11 @@ func TestWhatIsNoCommandStopsNobody(t *testing.T) {
 }
 
 // Pending proposals must fail immediately, with the log index needed to resolve their outcome.
-func TestWhoWaitsBehindAStoppedReplicaIsToldSo(t *testing.T) {
+func TestHaltedReplicaFailsPendingProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(1)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(1, drives)
+		cfg.Bootstrap = newBootstrap(1, drives)
 		goOn := make(chan struct{})
 		cfg.Apply = func(s fsm.Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error) {
 			if cmd.Key == "poison" {
@@ -46,7 +46,7 @@ func TestWhoWaitsBehindAStoppedReplicaIsToldSo(t *testing.T) {
 			go func() {
 				ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
 				defer cancel()
-				_, err := h.Propose(ctx, 1, encode(put(key, fmt.Sprint(i))))
+				_, err := h.Propose(ctx, 1, mustMarshal(putCommand(key, fmt.Sprint(i))))
 				answers <- err
 			}()
 			time.Sleep(100 * time.Millisecond) // commit each proposal separately

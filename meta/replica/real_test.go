@@ -26,15 +26,15 @@ const realGroups = 3
 
 func (c *realCluster) put(t testing.TB, key string, body []byte) {
 	t.Helper()
-	if _, err := c.client.Apply(t.Context(), meta.GroupOf(realGroups, benchBucket, key), putObject(key, body)); err != nil {
+	if _, err := c.client.Apply(t.Context(), meta.GroupForKey(realGroups, benchBucket, key), putObject(key, body)); err != nil {
 		t.Fatalf("put %s: %v", key, err)
 	}
 }
 
-func (c *realCluster) mustHave(t testing.TB, key string, body []byte) {
+func (c *realCluster) checkObject(t testing.TB, key string, body []byte) {
 	t.Helper()
 	q := &metapb.Query{Bucket: benchBucket[:], Key: key, Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{}}}
-	a, err := c.client.Ask(t.Context(), meta.GroupOf(realGroups, benchBucket, key), q)
+	a, err := c.client.Query(t.Context(), meta.GroupForKey(realGroups, benchBucket, key), q)
 	if err != nil {
 		t.Errorf("get %s: %v", key, err)
 		return
@@ -44,7 +44,7 @@ func (c *realCluster) mustHave(t testing.TB, key string, body []byte) {
 	}
 }
 
-func bodyOf(i int) []byte { return []byte(strings.Repeat(fmt.Sprintf("%06d", i), 700)) }
+func testBody(i int) []byte { return []byte(strings.Repeat(fmt.Sprintf("%06d", i), 700)) }
 
 // copyTree copies a directory tree, including all data that would survive a process crash.
 func copyTree(t testing.TB, from, to string) {
@@ -85,13 +85,13 @@ func copyTree(t testing.TB, from, to string) {
 // copyAsCrashImage repeats copyTree until no file changes during the copy. Otherwise the copy could
 // combine tables from before a flush with a log from after the truncation, which no crash can
 // produce.
-func crashCopy(t testing.TB, from string) (to string) {
+func copyAsCrashImage(t testing.TB, from string) (to string) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); ; {
 		to = vfstest.MemoryDir(t)
-		before := shape(t, from)
+		before := dirFingerprint(t, from)
 		copyTree(t, from, to)
-		if shape(t, from) == before {
+		if dirFingerprint(t, from) == before {
 			return to
 		}
 		if time.Now().After(end) {
@@ -102,7 +102,7 @@ func crashCopy(t testing.TB, from string) (to string) {
 
 // dirFingerprint returns the name, size and modification time of each file in dir. It omits
 // Badger's own logs, which are never read.
-func shape(t testing.TB, dir string) string {
+func dirFingerprint(t testing.TB, dir string) string {
 	t.Helper()
 	var all strings.Builder
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -120,29 +120,29 @@ func shape(t testing.TB, dir string) string {
 	return all.String()
 }
 
-func TestRealDrivesComeBackFromCleanAndUncleanStops(t *testing.T) {
+func TestRealDrivesRecoverAfterShutdownAndCrash(t *testing.T) {
 	slowtest.Integration(t)
 	dir := vfstest.MemoryDir(t)
-	c := openReal(t, dir, 3, 3, realGroups)
+	c := openRealCluster(t, dir, 3, 3, realGroups)
 	const first, second = 300, 600
-	spread(first, 16, func(_, i int) { c.put(t, fmt.Sprint(i), bodyOf(i)) })
+	runConcurrently(first, 16, func(_, i int) { c.put(t, fmt.Sprint(i), testBody(i)) })
 	c.close(t)
 
-	c = openReal(t, dir, 3, 3, realGroups)
-	spread(second-first, 16, func(_, i int) { c.put(t, fmt.Sprint(first+i), bodyOf(first+i)) })
+	c = openRealCluster(t, dir, 3, 3, realGroups)
+	runConcurrently(second-first, 16, func(_, i int) { c.put(t, fmt.Sprint(first+i), testBody(first+i)) })
 	for i := 1; i <= first; i += 10 { // overwrite some objects, to check that replay does not restore old versions
-		c.put(t, fmt.Sprint(i), bodyOf(-i))
+		c.put(t, fmt.Sprint(i), testBody(-i))
 	}
-	crashed := crashCopy(t, dir)
+	crashed := copyAsCrashImage(t, dir)
 	c.close(t)
 
-	c = openReal(t, crashed, 3, 3, realGroups)
+	c = openRealCluster(t, crashed, 3, 3, realGroups)
 	for i := 1; i <= second; i++ {
-		body := bodyOf(i)
+		body := testBody(i)
 		if i <= first && i%10 == 1 {
-			body = bodyOf(-i)
+			body = testBody(-i)
 		}
-		c.mustHave(t, fmt.Sprint(i), body)
+		c.checkObject(t, fmt.Sprint(i), body)
 	}
 	c.waitEqual(t)
 	c.close(t)
@@ -169,14 +169,14 @@ func (c *realCluster) waitEqual(t testing.TB) {
 	}
 }
 
-func TestRealLogsAreCutOnlyBehindWhatTheTablesHold(t *testing.T) {
+func TestRealLogTruncationKeepsUnflushedEntries(t *testing.T) {
 	slowtest.Integration(t)
-	heavy(t)
+	skipIfShort(t)
 	dir := vfstest.MemoryDir(t)
-	c := openRealWith(t, dir, 3, 3, realGroups, 4<<20, 1<<20)
+	c := openRealClusterWithLimits(t, dir, 3, 3, realGroups, 4<<20, 1<<20)
 	const puts, keys = 1300, 500 // 33 MB in total, more than one memtable
-	large := func(i int) []byte { return bytes.Repeat(bodyOf(i%keys), 6) }
-	spread(puts, 32, func(_, i int) { c.put(t, fmt.Sprint(i%keys), large(i)) })
+	large := func(i int) []byte { return bytes.Repeat(testBody(i%keys), 6) }
+	runConcurrently(puts, 32, func(_, i int) { c.put(t, fmt.Sprint(i%keys), large(i)) })
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	cut := func() bool {
@@ -193,24 +193,24 @@ func TestRealLogsAreCutOnlyBehindWhatTheTablesHold(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	crashed := crashCopy(t, dir)
+	crashed := copyAsCrashImage(t, dir)
 	c.close(t)
-	c = openReal(t, crashed, 3, 3, realGroups)
+	c = openRealCluster(t, crashed, 3, 3, realGroups)
 	for i := range keys {
-		c.mustHave(t, fmt.Sprint(i), large(i))
+		c.checkObject(t, fmt.Sprint(i), large(i))
 	}
-	if missing := c.host.Missing(t.Context()); len(missing) > 0 {
+	if missing := c.host.MissingReplicas(t.Context()); len(missing) > 0 {
 		t.Errorf("missing: %+v", missing)
 	}
 	c.waitEqual(t)
 	c.close(t)
 }
 
-func TestRealDriveWithADamagedLogIsRebuilt(t *testing.T) {
+func TestRealDriveWithCorruptLogIsRebuilt(t *testing.T) {
 	slowtest.Integration(t)
 	dir := vfstest.MemoryDir(t)
-	c := openReal(t, dir, 3, 3, realGroups)
-	spread(100, 16, func(_, i int) { c.put(t, fmt.Sprint(i), bodyOf(i)) })
+	c := openRealCluster(t, dir, 3, 3, realGroups)
+	runConcurrently(100, 16, func(_, i int) { c.put(t, fmt.Sprint(i), testBody(i)) })
 	c.close(t)
 
 	segments, err := filepath.Glob(filepath.Join(dir, "d1", "raft", "*.log"))
@@ -229,8 +229,8 @@ func TestRealDriveWithADamagedLogIsRebuilt(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	c = openReal(t, dir, 3, 3, realGroups)
-	missing := c.host.Missing(t.Context())
+	c = openRealCluster(t, dir, 3, 3, realGroups)
+	missing := c.host.MissingReplicas(t.Context())
 	if len(missing) != realGroups+1 {
 		t.Fatalf("missing: %+v", missing)
 	}
@@ -244,26 +244,26 @@ func TestRealDriveWithADamagedLogIsRebuilt(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if left := c.host.Missing(t.Context()); len(left) > 0 {
+	if left := c.host.MissingReplicas(t.Context()); len(left) > 0 {
 		t.Errorf("still missing: %+v", left)
 	}
 	c.waitEqual(t)
 	for i := 1; i <= 100; i++ {
-		c.mustHave(t, fmt.Sprint(i), bodyOf(i))
+		c.checkObject(t, fmt.Sprint(i), testBody(i))
 	}
 	c.close(t)
 }
 
 // This test flips a bit at sampled offsets in one of three logs. The drive either detects the
 // corruption or has no data there. In both cases the group must keep every entry.
-func TestNoFlippedByteInARaftLogLosesACommittedEntry(t *testing.T) {
+func TestRealLogBitFlipLosesNoCommittedEntry(t *testing.T) {
 	slowtest.Integration(t)
 	base := vfstest.MemoryDir(t)
-	c := openReal(t, base, 3, 3, realGroups)
-	spread(60, 16, func(_, i int) { c.put(t, fmt.Sprint(i), bodyOf(i)) })
+	c := openRealCluster(t, base, 3, 3, realGroups)
+	runConcurrently(60, 16, func(_, i int) { c.put(t, fmt.Sprint(i), testBody(i)) })
 	c.close(t)
 	refused := 0
-	for n := range few(6) {
+	for n := range scaleForShort(6) {
 		dir := vfstest.MemoryDir(t)
 		copyTree(t, base, dir)
 		path := filepath.Join(dir, "d1", "raft", "000001.log")
@@ -276,15 +276,15 @@ func TestNoFlippedByteInARaftLogLosesACommittedEntry(t *testing.T) {
 		if err := os.WriteFile(path, raw, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		c := openReal(t, dir, 3, 3, realGroups)
-		for _, m := range c.host.Missing(t.Context()) {
+		c := openRealCluster(t, dir, 3, 3, realGroups)
+		for _, m := range c.host.MissingReplicas(t.Context()) {
 			refused++
 			if m.Drive != c.drives[1].ID() {
 				t.Errorf("missing %+v", m)
 			}
 		}
 		for i := 1; i <= 60; i++ {
-			c.mustHave(t, fmt.Sprint(i), bodyOf(i))
+			c.checkObject(t, fmt.Sprint(i), testBody(i))
 		}
 		c.close(t)
 	}
@@ -293,11 +293,11 @@ func TestNoFlippedByteInARaftLogLosesACommittedEntry(t *testing.T) {
 	}
 }
 
-func TestRealStateMachineRefusalsComeBackByKind(t *testing.T) {
-	c := openReal(t, vfstest.MemoryDir(t), 1, 1, realGroups)
+func TestRealStateMachineErrorKinds(t *testing.T) {
+	c := openRealCluster(t, vfstest.MemoryDir(t), 1, 1, realGroups)
 	defer c.close(t)
 	q := &metapb.Query{Bucket: benchBucket[:], Key: "none", Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{}}}
-	if _, err := c.client.Ask(t.Context(), 1, q); !kind.Is(err, kind.NoSuchKey) {
+	if _, err := c.client.Query(t.Context(), 1, q); !kind.Is(err, kind.NoSuchKey) {
 		t.Errorf("%v", err)
 	}
 	cmd := putObject("k", []byte("x"))

@@ -27,10 +27,10 @@ func (t *countedTxn) Discard()                       {}
 func (t *countedTxn) Err() error                     { return nil }
 
 // A cacheable key is read from the KV only once, and the cache reflects all later writes.
-func TestWhatEveryCommandReadsIsReadOnce(t *testing.T) {
+func TestValueCacheAvoidsRepeatedReads(t *testing.T) {
 	txn := &countedTxn{MapStore: fsm.NewMapStore()}
-	var c recent
-	s := &ranged{txn: txn, prefix: []byte("range"), recent: &c}
+	var c valueCache
+	s := &rangeStore{txn: txn, prefix: []byte("range"), cache: &c}
 	key, other := []byte("U0123456789abcdef"), []byte("another key")
 	expect := func(want string, reads int) {
 		t.Helper()
@@ -51,10 +51,10 @@ func TestWhatEveryCommandReadsIsReadOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("", 1)
-	if err := s.Set(key, make([]byte, maxRecentValue+1)); err != nil {
+	if err := s.Set(key, make([]byte, maxCachedValueLen+1)); err != nil {
 		t.Fatal(err)
 	}
-	if got, _ := s.Get(key); len(got) != maxRecentValue+1 || txn.reads != 2 {
+	if got, _ := s.Get(key); len(got) != maxCachedValueLen+1 || txn.reads != 2 {
 		t.Fatalf("a long value: %d bytes after %d reads", len(got), txn.reads)
 	}
 	for range 2 {
@@ -69,8 +69,8 @@ func TestWhatEveryCommandReadsIsReadOnce(t *testing.T) {
 
 // smallKV is a KV that allows only a few writes per transaction.
 type smallKV struct {
-	values map[string][]byte
-	takes  int
+	values    map[string][]byte
+	maxWrites int
 }
 
 type smallTxn struct {
@@ -94,7 +94,7 @@ func (t *smallTxn) Get(key []byte) ([]byte, error) {
 }
 
 func (t *smallTxn) Set(key, value []byte) error {
-	if _, again := t.writes[string(key)]; !again && len(t.writes) == t.kv.takes {
+	if _, again := t.writes[string(key)]; !again && len(t.writes) == t.kv.maxWrites {
 		return ErrTxnTooBig
 	}
 	t.writes[string(key)] = value
@@ -104,9 +104,9 @@ func (t *smallTxn) Set(key, value []byte) error {
 func (t *smallTxn) Commit() error { maps.Copy(t.kv.values, t.writes); return nil }
 
 // Commands that are reapplied after an aborted transaction must see the original values.
-func TestWhatATransactionDidNotCommitIsForgotten(t *testing.T) {
+func TestValueCacheDropsUncommittedWrites(t *testing.T) {
 	key := func(index uint64) []byte { return fmt.Appendf(nil, "U%016d", (index-1)/2) } // two commands share each key
-	kv := &smallKV{values: map[string][]byte{}, takes: 4}
+	kv := &smallKV{values: map[string][]byte{}, maxWrites: 4}
 	l := &loop{host: &Host{}, drive: DriveHandle{KV: kv}, in: &inbox{wake: make(chan struct{}, 1)}, cfg: &Config{
 		Apply: func(s fsm.Store, _ uint32, index uint64, _ *metapb.Command) (*metapb.Result, error) {
 			v, err := s.Get(key(index))
@@ -128,7 +128,7 @@ func TestWhatATransactionDidNotCommitIsForgotten(t *testing.T) {
 	for n := range uint64(8) {
 		entries = append(entries, newEntry(pb.EntryNormal, entryID{n + 1, 1}, command))
 	}
-	if err := newApplier(l).apply([]applyJob{{r: r, entries: entries}}); err != nil {
+	if err := newApplier(l).applyJobs([]applyJob{{r: r, entries: entries}}); err != nil {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
@@ -140,19 +140,19 @@ func TestWhatATransactionDidNotCommitIsForgotten(t *testing.T) {
 
 // The default limit applies if the drive is full, or if the retained entries would use too much
 // memory.
-func TestAFullDriveKeepsNoMoreLogForOthersThanAnyDoes(t *testing.T) {
+func TestLogSizeLimitFallsBackToDefault(t *testing.T) {
 	r := &replica{st: &storage{}}
-	l := &loop{cfg: &Config{LogBytes: 10}, drive: DriveHandle{LogRoom: 1000}, replicas: map[uint32]*replica{1: r}}
-	if room := l.logRoom(); room != 1000 {
+	l := &loop{cfg: &Config{LogBytes: 10}, drive: DriveHandle{CatchUpLogBytes: 1000}, replicas: map[uint32]*replica{1: r}}
+	if room := l.logSizeLimit(); room != 1000 {
 		t.Errorf("unexpected log size limit %d", room)
 	}
 	l.full.Store(true)
-	if room := l.logRoom(); room != owedLogs*10 {
+	if room := l.logSizeLimit(); room != catchUpLogFactor*10 {
 		t.Errorf("unexpected log size limit %d on a full drive", room)
 	}
 	l.full.Store(false)
-	r.st.refs = make([]entryRef, maxOwedEntries+1)
-	if room := l.logRoom(); room != owedLogs*10 {
+	r.st.refs = make([]entryRef, maxCatchUpEntries+1)
+	if room := l.logSizeLimit(); room != catchUpLogFactor*10 {
 		t.Errorf("unexpected log size limit %d with too many entries", room)
 	}
 }

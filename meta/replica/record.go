@@ -25,11 +25,11 @@ const (
 )
 
 const (
-	sectionHeadLen = 1 + 4 + 8
-	entryHeadLen   = 1 + 8 + 8 + 4
+	sectionHeaderLen = 1 + 4 + 8
+	entryHeaderLen   = 1 + 8 + 8 + 4
 	// inlineDataThreshold is the size in bytes below which entry data is copied into the header
 	// buffer. This keeps the number of parts low for a record with many small entries.
-	inlineData = 512
+	inlineDataThreshold = 512
 	// maxRecordBytes is the size at which a new record is started. A record can exceed it by one
 	// entry and still stays below the log's limit of 8 MiB. It also limits the cost of reading one
 	// old entry.
@@ -39,7 +39,7 @@ const (
 	MaxCommand = 4 << 20
 )
 
-var errRecord = errors.New("replica: malformed raft record")
+var errMalformedRecord = errors.New("replica: malformed raft record")
 
 // hardState is Raft's HardState without pointer fields.
 type hardState struct{ term, vote, commit uint64 }
@@ -68,39 +68,39 @@ type recordEntry struct {
 
 // recordWriter builds a record without copying large entry data.
 type recordWriter struct {
-	parts [][]byte
-	heads []byte // bytes not yet added to parts
-	room  []byte // reusable backing array for headers
-	size  int    // total size of parts and headers
+	parts     [][]byte
+	headers   []byte // bytes not yet added to parts
+	headerBuf []byte // reusable backing array for headers
+	size      int    // total size of parts and headers
 }
 
 // headerBufSize is the size in bytes of the reusable buffer for headers and small entries.
-const headRoom = 8 << 10
+const headerBufSize = 8 << 10
 
 func (w *recordWriter) reset() {
-	if w.room == nil {
-		w.room = make([]byte, 0, headRoom)
+	if w.headerBuf == nil {
+		w.headerBuf = make([]byte, 0, headerBufSize)
 	}
-	w.parts, w.heads, w.size = emptied(w.parts), w.room, 0
+	w.parts, w.headers, w.size = clearForReuse(w.parts), w.headerBuf, 0
 }
 
 // flushHeaders adds the pending header bytes to parts. A later append may reallocate headers, but
 // the part still references the original array.
-func (w *recordWriter) cut() {
-	if len(w.heads) > 0 {
-		w.parts = append(w.parts, w.heads)
-		w.heads = w.heads[len(w.heads):]
+func (w *recordWriter) flushHeaders() {
+	if len(w.headers) > 0 {
+		w.parts = append(w.parts, w.headers)
+		w.headers = w.headers[len(w.headers):]
 	}
 }
 
 // beginSection writes a section, except for its entries. The caller must then write n entries.
-func (w *recordWriter) begin(s *section, n int) {
+func (w *recordWriter) beginSection(s *section, n int) {
 	flags := s.flags &^ hasEntries
 	if n > 0 {
 		flags |= hasEntries
 	}
-	before := len(w.heads)
-	h := append(w.heads, flags)
+	before := len(w.headers)
+	h := append(w.headers, flags)
 	h = binary.LittleEndian.AppendUint32(h, s.group)
 	h = binary.LittleEndian.AppendUint64(h, s.raftID)
 	if flags&hasBase != 0 {
@@ -119,23 +119,23 @@ func (w *recordWriter) begin(s *section, n int) {
 	if n > 0 {
 		h = binary.LittleEndian.AppendUint32(h, uint32(n))
 	}
-	w.heads = h
+	w.headers = h
 	w.size += len(h) - before
 }
 
 // writeEntry writes one entry and returns the offset of its data within the payload.
-func (w *recordWriter) entry(e *pb.Entry) uint32 {
+func (w *recordWriter) writeEntry(e *pb.Entry) uint32 {
 	data := e.GetData()
-	h := append(w.heads, uint8(e.GetType()))
+	h := append(w.headers, uint8(e.GetType()))
 	h = binary.LittleEndian.AppendUint64(h, e.GetTerm())
 	h = binary.LittleEndian.AppendUint64(h, e.GetIndex())
 	h = binary.LittleEndian.AppendUint32(h, uint32(len(data)))
-	w.heads = h
-	offset := w.size + entryHeadLen
-	if len(data) < inlineData {
-		w.heads = append(w.heads, data...)
+	w.headers = h
+	offset := w.size + entryHeaderLen
+	if len(data) < inlineDataThreshold {
+		w.headers = append(w.headers, data...)
 	} else {
-		w.cut()
+		w.flushHeaders()
 		w.parts = append(w.parts, data)
 	}
 	w.size = offset + len(data)
@@ -144,7 +144,7 @@ func (w *recordWriter) entry(e *pb.Entry) uint32 {
 
 // finish returns the payload, which is valid until the next reset.
 func (w *recordWriter) finish() [][]byte {
-	w.cut()
+	w.flushHeaders()
 	return w.parts
 }
 
@@ -156,7 +156,7 @@ func decodeRecord(payload []byte, visit func(*section) error) error {
 		entries := s.entries[:0]
 		s = section{flags: d.Uint8(), group: d.Uint32(), raftID: d.Uint64(), entries: entries}
 		if s.flags&^knownParts != 0 {
-			return fmt.Errorf("%w: unknown flags in %#x", errRecord, s.flags)
+			return fmt.Errorf("%w: unknown flags in %#x", errMalformedRecord, s.flags)
 		}
 		if s.flags&hasBase != 0 {
 			s.base = entryID{d.Uint64(), d.Uint64()}
@@ -179,7 +179,7 @@ func decodeRecord(payload []byte, visit func(*section) error) error {
 			}
 		}
 		if d.Bad {
-			return errRecord
+			return errMalformedRecord
 		}
 		if err := visit(&s); err != nil {
 			return err

@@ -11,7 +11,7 @@ import (
 )
 
 // recoveredReplica holds the state of one replica as read from the raft log.
-type found struct {
+type recoveredReplica struct {
 	raftID uint64
 	st     storage
 	config []byte // configuration at the base
@@ -19,10 +19,10 @@ type found struct {
 	// baseTruncated is set if the section with the base was truncated from the log. Truncation
 	// guarantees that the remaining entries start at or before the applied index in the KV, so the
 	// base can be derived from that index.
-	floating bool
+	baseTruncated bool
 	// logBehindSnapshot is set if the KV has a snapshot that is newer than the log. The log must
 	// restart at the snapshot before anything is appended.
-	behind bool
+	logBehindSnapshot bool
 	// stateless is set if the log is intact but the state in the KV is lost. See refill.go.
 	stateless bool
 	// gap is set while entries are missing (see gap.go). The commit index of later records may
@@ -32,73 +32,73 @@ type found struct {
 }
 
 // hasStarted reports whether the replica has progressed past its bootstrap record.
-func (g *found) started() bool {
-	return g.floating || len(g.st.refs) > 0 || g.hard.term > initialTerm || g.st.base.index > 1
+func (g *recoveredReplica) hasStarted() bool {
+	return g.baseTruncated || len(g.st.refs) > 0 || g.hard.term > initialTerm || g.st.base.index > 1
 }
 
 // recovery accumulates the state of a drive's replicas during log replay.
 type recovery struct {
-	groups map[uint32]*found
-	dead   map[uint32]deadReplica
+	groups     map[uint32]*recoveredReplica
+	tombstones map[uint32]tombstone
 	// kvStates holds the state in the KV for each group. Entries up to its applied index do not
 	// need to be cached.
-	newest map[uint32]*kvState
-	cache  int
+	kvStates   map[uint32]*kvState
+	cacheLimit int
 }
 
 func newRecovery(kv map[uint32]*kvState, cache int) *recovery {
-	return &recovery{groups: map[uint32]*found{}, dead: map[uint32]deadReplica{}, newest: kv, cache: cache}
+	return &recovery{groups: map[uint32]*recoveredReplica{}, tombstones: map[uint32]tombstone{}, kvStates: kv, cacheLimit: cache}
 }
 
-func (r *recovery) record(pos log.Pos, kind uint8, payload []byte) error {
+func (r *recovery) replayRecord(pos log.Pos, kind uint8, payload []byte) error {
 	if kind != kindSections {
-		return fmt.Errorf("%w: unknown record kind %d at %s", errRecord, kind, pos)
+		return fmt.Errorf("%w: unknown record kind %d at %s", errMalformedRecord, kind, pos)
 	}
-	return decodeRecord(payload, func(s *section) error { return r.section(pos, s) })
+	return decodeRecord(payload, func(s *section) error { return r.replaySection(pos, s) })
 }
 
-func (r *recovery) section(pos log.Pos, s *section) error {
+func (r *recovery) replaySection(pos log.Pos, s *section) error {
 	if s.flags&isDead != 0 {
-		if s.raftID >= r.dead[s.group].raftID {
-			r.dead[s.group] = deadReplica{s.raftID, s.flags&isLost != 0}
+		if s.raftID >= r.tombstones[s.group].raftID {
+			r.tombstones[s.group] = tombstone{s.raftID, s.flags&isLost != 0}
 		}
 		if g := r.groups[s.group]; g != nil && g.raftID <= s.raftID {
 			delete(r.groups, s.group)
 		}
 		return nil
 	}
-	if s.raftID <= r.dead[s.group].raftID {
+	if s.raftID <= r.tombstones[s.group].raftID {
 		return nil // a rewrite can place a dropped replica's section after its tombstone
 	}
-	g, based := r.groups[s.group], s.flags&hasBase != 0
-	if g == nil || g.raftID < s.raftID || based && g.raftID != s.raftID { // the base may be in a gap
-		g = &found{raftID: s.raftID, floating: true, st: storage{cacheLimit: r.cache}}
+	g, hasBasePart := r.groups[s.group], s.flags&hasBase != 0
+	if g == nil || g.raftID < s.raftID || hasBasePart && g.raftID != s.raftID { // the base may be in a gap
+		g = &recoveredReplica{raftID: s.raftID, baseTruncated: true, st: storage{cacheLimit: r.cacheLimit}}
 		r.groups[s.group] = g
 	}
 	if g.raftID != s.raftID {
-		return fmt.Errorf("%w: group %d: raft ID %d starts without a base at %s", errRecord, s.group, s.raftID, pos)
+		return fmt.Errorf("%w: group %d: raft ID %d starts without a base at %s", errMalformedRecord, s.group, s.raftID, pos)
 	}
-	if based {
-		g.floating, g.config = false, slices.Clone(s.config)
-		g.st.beginBehind(s.base)
+	if hasBasePart {
+		g.baseTruncated, g.config = false, slices.Clone(s.config)
+		g.st.replayBase(s.base)
 	}
 	if s.flags&hasHard != 0 {
 		g.hard, g.st.hardPos = s.hard, pos
 	}
-	return r.entries(g, pos, s)
+	return r.replayEntries(g, pos, s)
 }
 
-func (r *recovery) entries(g *found, pos log.Pos, s *section) error {
+func (r *recovery) replayEntries(g *recoveredReplica, pos log.Pos, s *section) error {
 	// skip rewritten entries and keep their old positions, which must be ascending (see
 	// storage.oldestPos)
-	for len(s.entries) > 0 && g.st.has(s.entries[0].id) {
+	for len(s.entries) > 0 && g.st.hasEntry(s.entries[0].id) {
 		s.entries = s.entries[1:]
 	}
 	if len(s.entries) == 0 {
 		return nil
 	}
 	var applied uint64
-	if kv := r.newest[s.group]; kv != nil && kv.raftID == s.raftID {
+	if kv := r.kvStates[s.group]; kv != nil && kv.raftID == s.raftID {
 		applied = kv.applied.index
 	}
 	entries := make([]*pb.Entry, len(s.entries))
@@ -109,7 +109,7 @@ func (r *recovery) entries(g *found, pos log.Pos, s *section) error {
 		}
 		entries[i] = newEntry(e.typ, e.id, data)
 	}
-	if first := s.entries[0].id.index; g.floating && (len(g.st.refs) == 0 || first <= g.st.base.index) {
+	if first := s.entries[0].id.index; g.baseTruncated && (len(g.st.refs) == 0 || first <= g.st.base.index) {
 		g.st.reset(entryID{index: first - 1}) // the term is unknown until reconcile fixes the base
 	}
 	if s.entries[0].id.index > g.st.last()+1 {
@@ -117,17 +117,17 @@ func (r *recovery) entries(g *found, pos log.Pos, s *section) error {
 		return nil
 	}
 	if err := g.st.append(entries); err != nil {
-		return fmt.Errorf("%w: group %d at %s: %w", errRecord, s.group, pos, err)
+		return fmt.Errorf("%w: group %d at %s: %w", errMalformedRecord, s.group, pos, err)
 	}
 	for _, e := range s.entries {
 		g.st.ref(e.id.index).size = uint32(len(e.data))
-		g.st.placed(e.id, pos, e.offset)
+		g.st.setPosition(e.id, pos, e.offset)
 	}
 	if g.appendCommit = g.hard.commit; g.gap != nil && !g.st.lastID().olderThan(g.gap.floor) {
 		g.gap = nil
 	}
-	g.st.uncache(applied) // the data of applied entries was not loaded
-	g.st.shrink()
+	g.st.evictThrough(applied) // the data of applied entries was not loaded
+	g.st.trimCache()
 	return nil
 }
 
@@ -136,19 +136,19 @@ const initialTerm = 1
 
 // errReplicaLost indicates that the log and the KV are inconsistent, so the replica must not vote
 // again.
-var errLost = errors.New("replica: log or state lost")
+var errReplicaLost = errors.New("replica: log or state lost")
 
 // reconcile combines the recovered log with the state in the KV, and returns the state from which
 // the replica resumes. If the replica's state was never flushed to the KV, that is the base of its
 // log.
-func (g *found) merge(kv *kvState) (*kvState, error) {
+func (g *recoveredReplica) reconcile(kv *kvState) (*kvState, error) {
 	st := kv
 	if st == nil || st.raftID != g.raftID {
 		switch {
-		case g.floating && len(g.st.refs) == 0: // the end of the log is unknown too
-			return nil, fmt.Errorf("%w: the log was truncated and the KV has no state", errLost)
-		case g.floating, g.st.base.index > 1:
-			return g.mergeStateless(kv)
+		case g.baseTruncated && len(g.st.refs) == 0: // the end of the log is unknown too
+			return nil, fmt.Errorf("%w: the log was truncated and the KV has no state", errReplicaLost)
+		case g.baseTruncated, g.st.base.index > 1:
+			return g.reconcileStateless(kv)
 		}
 		config, err := decodeConfig(g.config)
 		if err != nil {
@@ -156,52 +156,52 @@ func (g *found) merge(kv *kvState) (*kvState, error) {
 		}
 		st = &kvState{raftID: g.raftID, applied: g.st.base, config: config}
 	}
-	if g.floating && len(g.st.refs) == 0 {
+	if g.baseTruncated && len(g.st.refs) == 0 {
 		g.st.reset(st.applied)
 	}
 	if st.applied.index < g.st.base.index { // the KV has lost flushed transactions
-		return g.mergeStateless(kv)
+		return g.reconcileStateless(kv)
 	}
-	if g.floating && st.applied.index == g.st.base.index {
+	if g.baseTruncated && st.applied.index == g.st.base.index {
 		g.st.base.term = st.applied.term
 	}
 	switch term, err := g.st.Term(st.applied.index); {
 	case err == nil && term == st.applied.term:
 	case st.applied.index == st.installed: // the log has no record of the latest snapshot
 		g.st.reset(st.applied)
-		g.behind = true
+		g.logBehindSnapshot = true
 		// the log lacks the snapshot's term too, so the replica has not voted in that term
 		if g.hard.term < st.applied.term {
 			g.hard.term, g.hard.vote = st.applied.term, 0
 		}
 	default:
-		return nil, fmt.Errorf("%w: applied index %d (term %d) does not match the log, which ends at index %d", errLost, st.applied.index, st.applied.term, g.st.last())
+		return nil, fmt.Errorf("%w: applied index %d (term %d) does not match the log, which ends at index %d", errReplicaLost, st.applied.index, st.applied.term, g.st.last())
 	}
-	if g.floating && g.st.base.index < st.applied.index {
+	if g.baseTruncated && g.st.base.index < st.applied.index {
 		g.st.compact(st.applied.index) // moves the base to an entry with a known term
 	}
-	return st, g.finish(st.applied.index)
+	return st, g.reconcileHardState(st.applied.index)
 }
 
 // reconcileStateless is the variant of reconcile for a replica that has a log but no usable state.
 // old is the group's stale state in the KV, if any.
-func (g *found) mergeStateless(old *kvState) (*kvState, error) {
+func (g *recoveredReplica) reconcileStateless(old *kvState) (*kvState, error) {
 	st := &kvState{raftID: g.raftID, config: emptyConfig()}
 	if old != nil {
 		if old.raftID > g.raftID {
-			return nil, fmt.Errorf("%w: the KV holds the state of newer replica %d", errLost, old.raftID)
+			return nil, fmt.Errorf("%w: the KV holds the state of newer replica %d", errReplicaLost, old.raftID)
 		}
 		st.rangeID = old.rangeID
 	}
 	g.stateless = true
-	return st, g.finish(g.st.base.index)
+	return st, g.reconcileHardState(g.st.base.index)
 }
 
 // reconcileHardState validates the hard state against the entries. It raises the commit index to
 // applied, because the stored commit index can lag.
-func (g *found) finish(applied uint64) error {
+func (g *recoveredReplica) reconcileHardState(applied uint64) error {
 	if last, _ := g.st.Term(g.st.last()); g.hard.term < last {
-		return fmt.Errorf("%w: hard state term %d is lower than the last entry's term %d", errLost, g.hard.term, last)
+		return fmt.Errorf("%w: hard state term %d is lower than the last entry's term %d", errReplicaLost, g.hard.term, last)
 	}
 	if g.gap != nil {
 		g.hard.commit = g.appendCommit

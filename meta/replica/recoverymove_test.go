@@ -11,12 +11,12 @@ import (
 )
 
 func (s *sim) groupStatus(group uint32) replica.GroupStatus {
-	return s.host(s.waitLeads(group)).Status(s.t.Context()).Groups[group]
+	return s.host(s.waitForLeader(group)).Status(s.t.Context()).Groups[group]
 }
 
 func (s *sim) wantValue(group uint32, key string) {
 	s.t.Helper()
-	a, err := s.client().Ask(s.t.Context(), group, &metapb.Query{Key: key})
+	a, err := s.client().Query(s.t.Context(), group, &metapb.Query{Key: key})
 	if err != nil || parseRegister(a.GetMessage()).value != "v" {
 		s.t.Fatalf("key %s: %q, %v", key, a.GetMessage(), err)
 	}
@@ -27,13 +27,13 @@ func TestMoveOnlyReplica(t *testing.T) {
 	for seed := range uint64(10) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSim(t, seed, 2, 1, 1)
-			s.put(1, 30)
-			from := s.waitLeads(1)
+			s.putKeys(1, 30)
+			from := s.waitForLeader(1)
 			source, target := s.drives[from].ID, s.drives[1-from].ID
 			move := func(timeout time.Duration) {
 				ctx, cancel := context.WithTimeout(t.Context(), timeout)
 				defer cancel()
-				_ = s.host(s.waitLeads(1)).MoveReplica(ctx, 1, source, target)
+				_ = s.host(s.waitForLeader(1)).MoveReplica(ctx, 1, source, target)
 			}
 			if seed%2 == 1 {
 				move(time.Duration(seed) * 400 * time.Millisecond)
@@ -41,14 +41,14 @@ func TestMoveOnlyReplica(t *testing.T) {
 				s.crash(victim)
 				s.start(victim)
 			}
-			s.wait("the move completes", time.Minute, func() bool {
+			s.waitUntil("the move completes", time.Minute, func() bool {
 				move(10 * time.Second)
 				g := s.groupStatus(1)
 				return len(g.Members) == 1 && g.Leader == target
 			})
 			s.crash(from)
 			s.wantValue(1, "29")
-			s.put(1, 5)
+			s.putKeys(1, 5)
 			s.close()
 		})
 	}
@@ -59,13 +59,13 @@ func TestForcedQuorumSurvivesRestart(t *testing.T) {
 	for seed := range uint64(8) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSim(t, seed, 5, 5, 1)
-			s.put(1, 10)
+			s.putKeys(1, 10)
 			s.waitEqual(1)
 			for i := 2; i < 5; i++ {
 				s.crash(i)
 			}
 			time.Sleep(30 * time.Second)
-			s.goOn(1, false)
+			s.forceQuorum(1, false)
 			for range 3 {
 				time.Sleep(time.Duration(seed) * 400 * time.Millisecond)
 				for i := range 2 {
@@ -73,12 +73,12 @@ func TestForcedQuorumSurvivesRestart(t *testing.T) {
 					s.start(i)
 				}
 				s.wantValue(1, "9")
-				s.put(1, 3)
+				s.putKeys(1, 3)
 			}
 			lost := map[int]bool{}
 			for _, m := range s.groupStatus(1).Members {
 				if m.Lost {
-					lost[s.at(m.Drive)] = true
+					lost[s.hostIndex(m.Drive)] = true
 				}
 			}
 			if len(lost) != 3 || lost[0] || lost[1] {

@@ -18,38 +18,38 @@ import (
 
 // refillTimeoutTicks is how long a replica requests a refill without a response before it reports
 // itself as lost. Leaders that run release 0.2 do not support refills.
-const refillTicks = 300
+const refillTimeoutTicks = 300
 
 // restoreStateless registers a replica that has a log but no state.
 func (l *loop) restoreStateless(r *replica, st *kvState) error {
-	r.stateless, r.since = true, l.tick
+	r.stateless, r.refillWaitTick = true, l.tick
 	r.rangeID.Store(st.rangeID) // deleted when a snapshot replaces it
 	// Keep the entire log, because a candidate's snapshot can be older than the local commit index.
-	r.stepped, r.flushed = r.hard.commit, r.st.base.index
-	if err := r.newNode(l.cfg, r.hard.commit); err != nil {
+	r.raftApplied, r.flushed = r.hard.commit, r.st.base.index
+	if err := r.initRaftNode(l.cfg, r.hard.commit); err != nil {
 		return err
 	}
-	l.place(r)
-	l.touch(r)
+	l.registerReplica(r)
+	l.markDirty(r)
 	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica lost its state; it continues to vote while waiting for a snapshot", "drive", l.drive.ID, "group", r.group, "raft_id", r.id)
 	return nil
 }
 
 // skipApply acknowledges committed entries without applying them, because the expected snapshot
 // will cover them.
-func (l *loop) passOver(r *replica, m *pb.Message) {
+func (l *loop) skipApply(r *replica, m *pb.Message) {
 	for _, resp := range m.GetResponses() {
-		l.respond(r, resp)
+		l.deliverResponse(r, resp)
 	}
 	if e := m.GetEntries(); len(e) > 0 && !r.refilling {
-		r.stepped = e[len(e)-1].GetIndex()
+		r.raftApplied = e[len(e)-1].GetIndex()
 	}
 }
 
 // acceptsAppend reports whether a stateless replica may accept an append message. A learner must
 // not, because it would appear caught up and replace a member that has state. A replica that is
 // installing a refill must not either; see startRefill.
-func (r *replica) takesEntries(m *Message) bool {
+func (r *replica) acceptsAppend(m *Message) bool {
 	if m.Learner || r.refilling {
 		return false
 	}
@@ -62,7 +62,7 @@ func (r *replica) takesEntries(m *Message) bool {
 // requestStateFromCandidate requests a snapshot from a candidate whose log is older than the local
 // one. Raft denies such a candidate the vote, and the group may have no other. With the snapshot,
 // this replica can become leader itself.
-func (l *loop) askCandidate(r *replica, m *Message) {
+func (l *loop) requestStateFromCandidate(r *replica, m *Message) {
 	last := r.st.last()
 	term, err := r.st.Term(last)
 	if m.Raft.GetIndex() < r.st.base.index { // the local log starts after any snapshot that this candidate could send
@@ -77,22 +77,22 @@ func (l *loop) askCandidate(r *replica, m *Message) {
 // onStateRequest sends a snapshot to the requesting member if there is capacity. A leader also
 // acknowledges the request, so that the member keeps waiting instead of reporting itself as lost.
 func (l *loop) onStateRequest(r *replica, from uint64) {
-	r.since = l.tick
-	if !r.config.has(from) {
+	r.refillWaitTick = l.tick
+	if !r.config.isMember(from) {
 		return
 	}
-	if r.lead == raft.None && !r.stateless && !r.streamsTo(from) {
+	if r.lead == raft.None && !r.stateless && !r.isStreamingTo(from) {
 		// Use the initial term, so that Raft ignores the message if it arrives late. Otherwise Raft
 		// would treat the sender as the leader.
 		l.sendSnapshot(r, &pb.Message{Type: pb.MsgSnap.Enum(), To: new(from), From: new(r.id), Term: new(uint64(initialTerm))})
 	}
-	if !r.leads() {
+	if !r.isLeader() {
 		return
 	}
 	l.out.add(Message{Group: r.group, From: l.drive.ID, To: r.config.members[from], Control: &Control{Kind: StateRequest, From: r.id, To: from}})
-	r.needy[from] = l.tick + reportTicks
-	delete(r.lost, from) // the member may have reported itself as lost before its KV was recreated
-	if !r.streamsTo(from) {
+	r.awaitingState[from] = l.tick + reportTTLTicks
+	delete(r.reportedLost, from) // the member may have reported itself as lost before its KV was recreated
+	if !r.isStreamingTo(from) {
 		l.sendSnapshot(r, &pb.Message{Type: pb.MsgSnap.Enum(), To: new(from), From: new(r.id), Term: new(r.hard.term)})
 	}
 }
@@ -100,7 +100,7 @@ func (l *loop) onStateRequest(r *replica, from uint64) {
 // startRefill installs a requested snapshot if the local log continues from it. Otherwise it
 // returns false, and Raft installs the snapshot and resets the log. No entries are accepted until
 // the snapshot is in the KV, so no entry is applied that a power failure could remove from the log.
-func (l *loop) refill(r *replica, m *Message) bool {
+func (l *loop) startRefill(r *replica, m *Message) bool {
 	if r.refilling || m.staged == nil {
 		return r.refilling
 	}
@@ -112,25 +112,25 @@ func (l *loop) refill(r *replica, m *Message) bool {
 	if err != nil {
 		return false
 	}
-	l.drainOne(r)
+	l.processAllReady(r)
 	r.refilling, r.flushed = true, at.index // retain the log from this index on
-	l.swapIn(r, &installJob{staged: m.staged, config: config})
+	l.queueInstall(r, &installJob{staged: m.staged, config: config})
 	m.staged = nil
 	return true
 }
 
 // finishRefill recreates the Raft node as after a restart, so that Raft redelivers the entries
 // committed after the snapshot.
-func (l *loop) refilled(r *replica, job *installJob) {
-	l.drainOne(r)
+func (l *loop) finishRefill(r *replica, job *installJob) {
+	l.processAllReady(r)
 	at := job.staged.at.index
 	r.stateless, r.refilling, r.config = false, false, job.config
-	r.stepped, r.flushed, r.hard.commit = at, at, max(r.hard.commit, at)
-	if err := r.newNode(l.cfg, at); err != nil {
-		l.halt(r, err)
-		l.writeDead(r.group, r.id, true)
+	r.raftApplied, r.flushed, r.hard.commit = at, at, max(r.hard.commit, at)
+	if err := r.initRaftNode(l.cfg, at); err != nil {
+		l.haltReplica(r, err)
+		l.writeTombstone(r.group, r.id, true)
 		return
 	}
-	l.touch(r)
+	l.markDirty(r)
 	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica state restored", "drive", l.drive.ID, "group", r.group, "raft_id", r.id)
 }

@@ -13,73 +13,73 @@ import (
 
 // A stateless replica still has its log. A group of three therefore stays available, without a
 // membership change, when one drive loses its KV and another fails.
-func TestAReplicaWithoutTablesStillVotes(t *testing.T) {
+func TestStatelessReplicaStillVotes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		s.cfg.KeepEntries = 8
-		s.put(1, 300)
+		s.putKeys(1, 300)
 		time.Sleep(5 * time.Second)
-		lead := s.waitLeads(1)
+		lead := s.waitForLeader(1)
 		bare, gone := (lead+1)%3, (lead+2)%3
-		before := members(t, s, 1)
+		before := raftIDsByDrive(t, s, 1)
 		s.crash(bare)
 		s.crash(gone)
 		s.drives[bare].KV = replicatest.NewKV()
 		s.start(bare)
-		s.put(1, 20) // needs the stateless replica's acknowledgments
-		s.wait("the state is restored", 10*time.Second, func() bool {
+		s.putKeys(1, 20) // needs the stateless replica's acknowledgments
+		s.waitUntil("the state is restored", 10*time.Second, func() bool {
 			index, _, err := s.host(bare).Hash(t.Context(), 1, s.drives[bare].ID)
 			return err == nil && index > 300
 		})
-		if after := members(t, s, 1); len(after) != 3 || after[s.drives[bare].ID] != before[s.drives[bare].ID] {
+		if after := raftIDsByDrive(t, s, 1); len(after) != 3 || after[s.drives[bare].ID] != before[s.drives[bare].ID] {
 			t.Errorf("the members were %v and are %v", before, after)
 		}
 		s.start(gone)
 		s.crash(lead) // the refilled replica can now become leader
-		s.put(1, 20)
+		s.putKeys(1, 20)
 		s.start(lead)
-		s.settle()
+		s.healAndVerify()
 		s.close()
 	})
 }
 
 // The stateless replica denies its vote to the only other member, and cannot lead without state. It
 // must get a snapshot from that member, although it is not the leader.
-func TestAReplicaWithoutTablesWhoseLogIsTheLongest(t *testing.T) {
+func TestStatelessReplicaWithLongestLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
-		s.cutLogs(1)
-		old := s.waitLeads(1)
+		s.forceLogTruncation(1)
+		old := s.waitForLeader(1)
 		s.isolate(old)
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
-		if _, err := s.host(old).Propose(ctx, 1, encode(put("alone", "v"))); err == nil {
+		if _, err := s.host(old).Propose(ctx, 1, mustMarshal(putCommand("alone", "v"))); err == nil {
 			t.Fatal("an entry was committed by one of three replicas")
 		}
 		gone := (old + 1) % 3
 		s.crash(gone)
-		s.loseTablesOf(old, time.Millisecond)
+		s.wipeKV(old, time.Millisecond)
 		s.mu.Lock()
 		s.cut = map[[2]int]bool{}
 		s.mu.Unlock()
-		s.wait("the two remaining replicas commit an entry", 20*time.Second, func() bool {
+		s.waitUntil("the two remaining replicas commit an entry", 20*time.Second, func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			_, err := everywhere{s}.Propose(ctx, 1, encode(put("k", "v")))
+			_, err := simRouter{s}.Propose(ctx, 1, mustMarshal(putCommand("k", "v")))
 			return err == nil
 		})
-		s.wait("the state is restored", 10*time.Second, func() bool { return s.hasState(old, 1) })
+		s.waitUntil("the state is restored", 10*time.Second, func() bool { return s.hasState(old, 1) })
 		s.start(gone)
-		s.settle()
+		s.healAndVerify()
 		s.close()
 	})
 }
 
 // raftIDsByDrive returns the raft IDs of a group's members, keyed by drive.
-func members(t *testing.T, s *sim, group uint32) map[[16]byte]uint64 {
+func raftIDsByDrive(t *testing.T, s *sim, group uint32) map[[16]byte]uint64 {
 	t.Helper()
 	all := map[[16]byte]uint64{}
-	for _, m := range s.host(s.waitLeads(group)).Status(t.Context()).Groups[group].Members {
+	for _, m := range s.host(s.waitForLeader(group)).Status(t.Context()).Groups[group].Members {
 		all[m.Drive] = m.RaftID
 	}
 	return all
@@ -87,9 +87,9 @@ func members(t *testing.T, s *sim, group uint32) map[[16]byte]uint64 {
 
 // wipeRandomKV crashes a random host and erases its KV, unless the previously wiped host is still
 // waiting for its state.
-func (s *sim) loseTables(bare *int) {
-	if *bare >= 0 {
-		h := s.host(*bare)
+func (s *sim) wipeRandomKV(wiped *int) {
+	if *wiped >= 0 {
+		h := s.host(*wiped)
 		if h == nil {
 			return
 		}
@@ -105,30 +105,30 @@ func (s *sim) loseTables(bare *int) {
 	s.crash(i)
 	s.drives[i].KV = replicatest.NewKV()
 	s.drives[i].KV.AutoFlush = 1 + uint64(s.intN(60))
-	*bare = i
+	*wiped = i
 	s.start(i)
 }
 
 // Replicas repeatedly lose their KV while power, disk and network faults are injected.
-func TestLostTablesAmongOtherFaultsLoseNothing(t *testing.T) {
+func TestLinearizableUnderKVLossAndFaults(t *testing.T) {
 	slowtest.Integration(t)
-	for n := range few(*seeds) {
+	for n := range scaleForShort(*seeds) {
 		seed := *seed0 + uint64(n)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSim(t, seed, 3+2*int(seed%2), 3+2*int(seed%2), 2)
 				bare, lost := -1, 0
-				h := s.run(40*time.Second, 5, func() {
+				h := s.runWorkload(40*time.Second, 5, func() {
 					if s.intN(3) > 0 {
-						s.fault()
+						s.injectRandomFault()
 						return
 					}
 					was := bare
-					if s.loseTables(&bare); bare != was {
+					if s.wipeRandomKV(&bare); bare != was {
 						lost++
 					}
 				})
-				h.check(t)
+				h.checkLinearizable(t)
 				s.close()
 				t.Logf("%d operations, tables lost %d times", len(h.ops), lost)
 				if len(h.ops) < 100 || lost == 0 {

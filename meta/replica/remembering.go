@@ -9,25 +9,25 @@ import (
 // queryReader is the view of a replica that queries use. It combines the replica's range, the
 // positions of deleted versions and, if the transaction is an fsm.Skipper, the KV's cache of
 // skippable key spans.
-type remembering struct {
-	*ranged
-	*fsm.Deleted
+type queryReader struct {
+	*rangeStore
+	*fsm.DeletedCache
 }
 
 // Skip implements fsm.Skipper.
-func (r remembering) Skip(key []byte) (to []byte, there bool) {
-	if known, ok := r.txn.(fsm.Skipper); ok {
-		to, there = known.Skip(r.key(key))
+func (r queryReader) SkippableUntil(key []byte) (to []byte, exists bool) {
+	if skipper, ok := r.txn.(fsm.Skipper); ok {
+		to, exists = skipper.SkippableUntil(r.scratchKey(key))
 	}
 	if !bytes.HasPrefix(to, r.prefix) {
 		return nil, false
 	}
-	return to[len(r.prefix):], there
+	return to[len(r.prefix):], exists
 }
 
 // Skippable implements fsm.Skipper.
-func (r remembering) Skippable(from, to []byte, there bool) {
-	if known, ok := r.txn.(fsm.Skipper); ok {
-		known.Skippable(r.newKey(from), r.newKey(to), there)
+func (r queryReader) MarkSkippable(from, to []byte, exists bool) {
+	if skipper, ok := r.txn.(fsm.Skipper); ok {
+		skipper.MarkSkippable(r.newKey(from), r.newKey(to), exists)
 	}
 }

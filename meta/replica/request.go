@@ -10,7 +10,7 @@ import (
 )
 
 // proposalResult is the result or the error of a proposal.
-type outcome struct {
+type proposalResult struct {
 	result *metapb.Result
 	err    error
 }
@@ -22,23 +22,23 @@ type proposal struct {
 	data  []byte
 	cmd   *metapb.Command // decoded form of data, kept until the proposal has a log index
 	conf  *pb.ConfChangeV2
-	term  uint64       // the only term in which the proposal may be appended; 0 means any
-	after uint64       // an index that was committed before the proposal was submitted
-	at    entryID      // index and term, once Raft has assigned them
-	done  chan outcome // capacity 1, so that sending the result never blocks
+	term  uint64              // the only term in which the proposal may be appended; 0 means any
+	after uint64              // an index that was committed before the proposal was submitted
+	at    entryID             // index and term, once Raft has assigned them
+	done  chan proposalResult // capacity 1, so that sending the result never blocks
 }
 
 func newProposal(group uint32, data []byte) *proposal {
-	return &proposal{group: group, data: data, done: make(chan outcome, 1)}
+	return &proposal{group: group, data: data, done: make(chan proposalResult, 1)}
 }
 
 // finish completes the proposal. Only the first result is delivered.
-func (p *proposal) finish(o outcome) { trySend(p.done, o) }
+func (p *proposal) finish(o proposalResult) { trySend(p.done, o) }
 
-func (p *proposal) fail(err error) { p.finish(outcome{err: err}) }
+func (p *proposal) fail(err error) { p.finish(proposalResult{err: err}) }
 
 // failUnknown fails the proposal with an UnknownError.
-func (p *proposal) lost() {
+func (p *proposal) failUnknown() {
 	u := &UnknownError{Group: p.group, Index: p.at.index, Term: p.at.term, After: p.after}
 	if u.Index == 0 {
 		u.Term = p.term
@@ -48,18 +48,18 @@ func (p *proposal) lost() {
 
 // readRequest completes when the leader has confirmed its leadership and applied every entry that
 // was committed when the request was made.
-type read struct {
+type readRequest struct {
 	group uint32
-	done  chan readOutcome
+	done  chan readResult
 }
 
-type readOutcome struct {
+type readResult struct {
 	replica *replica
 	err     error
 }
 
 // finishReads completes reads. Only the first result for each read is delivered.
-func finishReads(o readOutcome, reads ...*read) {
+func finishReads(o readResult, reads ...*readRequest) {
 	for _, q := range reads {
 		trySend(q.done, o)
 	}
@@ -68,7 +68,7 @@ func finishReads(o readOutcome, reads ...*read) {
 // confirmedReads holds reads that are waiting for the replica to apply index.
 type confirmedReads struct {
 	index uint64
-	reads []*read
+	reads []*readRequest
 }
 
 // onProposals passes proposals to Raft, batched by group.
@@ -76,7 +76,7 @@ func (l *loop) onProposals(all []*proposal) {
 	var touched []*replica
 	for _, p := range all {
 		r := l.replicas[p.group]
-		if r == nil || !r.leads() || p.term != 0 && p.term != r.hard.term || r.barred.has(p.data) {
+		if r == nil || !r.isLeader() || p.term != 0 && p.term != r.hard.term || r.fenced.containsCommand(p.data) {
 			p.fail(ErrNotLeader)
 			continue
 		}
@@ -87,15 +87,15 @@ func (l *loop) onProposals(all []*proposal) {
 	}
 	for _, r := range touched {
 		for rest := r.incoming; len(rest) > 0; {
-			rest = rest[l.proposeSome(r, rest):]
+			rest = rest[l.proposeBatch(r, rest):]
 		}
-		r.incoming = emptied(r.incoming)
-		l.touch(r)
+		r.incoming = clearForReuse(r.incoming)
+		l.markDirty(r)
 	}
 }
 
 // proposeBatch proposes as many of ps as fit in one message, and returns the number consumed.
-func (l *loop) proposeSome(r *replica, ps []*proposal) int {
+func (l *loop) proposeBatch(r *replica, ps []*proposal) int {
 	n, size := 0, 0
 	for n < len(ps) && (n == 0 || size+len(ps[n].data) <= maxProposalBytes) {
 		size += len(ps[n].data)
@@ -114,44 +114,44 @@ func (l *loop) proposeSome(r *replica, ps []*proposal) int {
 		}
 		return n
 	}
-	r.unplaced = append(r.unplaced, ps[:n]...)
+	r.unindexed = append(r.unindexed, ps[:n]...)
 	return n
 }
 
 // assignIndexes matches newly appended entries to their proposals, and caches the decoded commands.
 // Both lists are in the order in which Raft accepted them, and only proposals produce entries with
 // data.
-func (r *replica) place(entries []*pb.Entry, known *decoded) {
+func (r *replica) assignIndexes(entries []*pb.Entry, cache *commandCache) {
 	n := 0
 	for _, e := range entries {
-		if n == len(r.unplaced) {
+		if n == len(r.unindexed) {
 			break
 		}
 		if e.GetTerm() != r.hard.term || len(e.GetData()) == 0 {
 			continue
 		}
-		p := r.unplaced[n]
+		p := r.unindexed[n]
 		p.at = entryID{e.GetIndex(), e.GetTerm()}
 		if p.cmd != nil {
-			known.put(r.group, p.at, p.cmd)
+			cache.put(r.group, p.at, p.cmd)
 			p.cmd = nil
 		}
 		r.awaiting = append(r.awaiting, p)
 		n++
 	}
-	r.unplaced = slices.Delete(r.unplaced, 0, n)
+	r.unindexed = slices.Delete(r.unindexed, 0, n)
 }
 
 // takeProposals removes and returns the proposals for the committed entries. The result is parallel
 // to entries, or nil if there are none.
-func (r *replica) claim(entries []*pb.Entry) []*proposal {
+func (r *replica) takeProposals(entries []*pb.Entry) []*proposal {
 	var out []*proposal
 	first, last := entries[0].GetIndex(), entries[len(entries)-1].GetIndex()
 	for len(r.awaiting) > 0 && r.awaiting[0].at.index <= last {
 		p := r.awaiting[0]
 		r.awaiting = r.awaiting[1:]
 		if p.at.index < first || p.at.term != entries[p.at.index-first].GetTerm() {
-			p.lost()
+			p.failUnknown()
 			continue
 		}
 		if out == nil {
@@ -163,71 +163,71 @@ func (r *replica) claim(entries []*pb.Entry) []*proposal {
 }
 
 // failPendingRequests fails all pending proposals and reads when the replica's leadership ends.
-func (r *replica) abandon() {
-	for _, p := range slices.Concat(r.awaiting, r.unplaced, r.incoming) {
-		p.lost()
+func (r *replica) failPendingRequests() {
+	for _, p := range slices.Concat(r.awaiting, r.unindexed, r.incoming) {
+		p.failUnknown()
 	}
-	r.awaiting, r.unplaced, r.incoming = nil, nil, nil
-	r.barred = nil // fencing only applies within a term
-	finishReads(readOutcome{err: ErrReadLost}, slices.Concat(r.reads, r.asking)...)
+	r.awaiting, r.unindexed, r.incoming = nil, nil, nil
+	r.fenced = nil // fencing only applies within a term
+	finishReads(readResult{err: ErrReadLost}, slices.Concat(r.reads, r.inflightReads)...)
 	for _, c := range r.confirmed { // the applier may be stalled and never reach these indexes
-		finishReads(readOutcome{err: ErrReadLost}, c.reads...)
+		finishReads(readResult{err: ErrReadLost}, c.reads...)
 	}
-	r.reads, r.asking, r.confirmed = nil, nil, nil
+	r.reads, r.inflightReads, r.confirmed = nil, nil, nil
 	r.held = r.held[:0]
 }
 
 // onReads queues reads. Each group has at most one ReadIndex request in flight, and reads that
 // arrive in the meantime share the next one.
-func (l *loop) onReads(all []*read) {
+func (l *loop) onReads(all []*readRequest) {
 	for _, q := range all {
 		r := l.replicas[q.group]
-		if r == nil || !r.leads() {
-			finishReads(readOutcome{err: ErrNotLeader}, q)
+		if r == nil || !r.isLeader() {
+			finishReads(readResult{err: ErrNotLeader}, q)
 			continue
 		}
 		r.reads = append(r.reads, q)
 	}
 	for _, q := range all {
-		if r := l.replicas[q.group]; r != nil && r.leads() {
-			l.ask(r)
+		if r := l.replicas[q.group]; r != nil && r.isLeader() {
+			l.sendReadIndex(r)
 		}
 	}
 }
 
 // sendReadIndex sends one ReadIndex request for all queued reads, unless one is already in flight.
-func (l *loop) ask(r *replica) {
-	if r.asking != nil || len(r.reads) == 0 {
+func (l *loop) sendReadIndex(r *replica) {
+	if r.inflightReads != nil || len(r.reads) == 0 {
 		return
 	}
-	r.asking, r.reads = r.reads, nil
-	r.question++
-	r.node.ReadIndex(encodeQuestion(r.question))
-	l.touch(r)
+	r.inflightReads, r.reads = r.reads, nil
+	r.readSeq++
+	r.node.ReadIndex(encodeReadSeq(r.readSeq))
+	l.markDirty(r)
 }
 
 // onReadState handles the response to a ReadIndex request.
 func (l *loop) onReadState(r *replica, rs raft.ReadState) {
-	if r.asking == nil || decodeQuestion(rs.RequestCtx) != r.question {
+	if r.inflightReads == nil || decodeReadSeq(rs.RequestCtx) != r.readSeq {
 		return
 	}
 	// Raft does not make a sole voter wait until it has committed an entry in its term. After a
 	// restart, its commit index can therefore be lower than an index it has acknowledged.
-	confirmed := confirmedReads{index: max(rs.Index, r.termStart), reads: r.asking}
-	r.asking = nil
+	confirmed := confirmedReads{index: max(rs.Index, r.termStart), reads: r.inflightReads}
+	r.inflightReads = nil
 	if r.applied.Load() >= confirmed.index {
-		finishReads(readOutcome{replica: r}, confirmed.reads...)
+		finishReads(readResult{replica: r}, confirmed.reads...)
 	} else {
 		r.confirmed = append(r.confirmed, confirmed)
 	}
-	l.ask(r)
+	l.sendReadIndex(r)
 }
 
 // finishAppliedReads completes the confirmed reads whose index has been applied.
-func (r *replica) releaseReads() {
+func (r *replica) finishAppliedReads() {
 	applied := r.applied.Load()
 	for len(r.confirmed) > 0 && r.confirmed[0].index <= applied {
-		finishReads(readOutcome{replica: r}, r.confirmed[0].reads...)
+		finishReads(readResult{replica: r}, r.confirmed[0].reads...)
 		r.confirmed = r.confirmed[1:]
 	}
 }

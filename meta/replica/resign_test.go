@@ -10,17 +10,17 @@ import (
 )
 
 // All leaderships move to other hosts before the host stops.
-func TestAHostThatResignsCostsNoElection(t *testing.T) {
+func TestResignAvoidsElectionTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 3, 5, 5, 4)
-		c, err := client.New(client.Config{Host: everywhere{s}, Timeout: 30 * time.Second})
+		c, err := client.New(client.Config{Host: simRouter{s}, Timeout: 30 * time.Second})
 		if err != nil {
 			t.Fatal(err)
 		}
 		write := func() (slowest time.Duration) {
 			for g := range uint32(5) {
 				start := time.Now()
-				if _, err := c.Apply(t.Context(), g, put("k", "v")); err != nil {
+				if _, err := c.Apply(t.Context(), g, putCommand("k", "v")); err != nil {
 					t.Fatal(err)
 				}
 				slowest = max(slowest, time.Since(start))
@@ -32,7 +32,7 @@ func TestAHostThatResignsCostsNoElection(t *testing.T) {
 		for i := range s.hosts {
 			h, led := s.host(i), 0
 			for g := range uint32(5) {
-				if h.Leads(g) {
+				if h.IsLeader(g) {
 					led++
 				}
 			}
@@ -49,6 +49,6 @@ func TestAHostThatResignsCostsNoElection(t *testing.T) {
 			s.start(i)
 			time.Sleep(2 * time.Second)
 		}
-		s.settle()
+		s.healAndVerify()
 	})
 }

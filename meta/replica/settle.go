@@ -14,39 +14,39 @@ const (
 	// jointTimeoutTicks is how long a leader waits for Raft to leave a joint configuration
 	// automatically. Raft only proposes that when it applies an entry. If the proposal is dropped
 	// during a leadership transfer and the group is idle, Raft never retries.
-	jointTicks = 10
+	jointTimeoutTicks = 10
 	// learnerTimeoutTicks is how long a learner is kept while no move is running. It is longer than
 	// the time it takes to retry an interrupted MoveReplica.
-	learnerTicks = 300
+	learnerTimeoutTicks = 300
 )
 
 // membershipState is a leader's record of membership changes in progress.
-type unsettled struct {
+type membershipState struct {
 	joint, learner uint64 // ticks since which the group has been joint or had a learner; 0 if not
 	// unannounced is set while a quorum of voters may not know that the current configuration is
 	// committed.
-	open    bool
-	changed bool // whether the membership changed since the last check
+	unannounced bool
+	changed     bool // whether the membership changed since the last check
 	// announceIndex is the index of the first entry appended after the change was committed. A
 	// follower that has this entry knows of the change.
-	spread uint64
+	announceIndex uint64
 }
 
 // onMembershipChange schedules the announcement of a new configuration, and queues notifications
 // for the removed members.
-func (r *replica) noteRemoved(old *groupConfig) {
-	r.unsettled.open, r.unsettled.changed = true, true
+func (r *replica) onMembershipChange(old *groupConfig) {
+	r.membership.unannounced, r.membership.changed = true, true
 	for raftID, drive := range old.members {
-		if !r.config.has(raftID) {
-			r.removed(raftID, drive)
+		if !r.config.isMember(raftID) {
+			r.queueRemovalNotice(raftID, drive)
 		}
 	}
 }
 
 // queueRemovalNotice makes a leader notify a removed replica as soon as that is safe.
-func (r *replica) removed(raftID uint64, drive id.Drive) {
-	if r.leads() {
-		r.leaving[raftID] = drive
+func (r *replica) queueRemovalNotice(raftID uint64, drive id.Drive) {
+	if r.isLeader() {
+		r.pendingRemovals[raftID] = drive
 	}
 }
 
@@ -54,53 +54,53 @@ func (r *replica) removed(raftID uint64, drive id.Drive) {
 // committed. If the leader failed before that, voters with the old configuration could need votes
 // from removed members. The leader therefore appends an entry, which carries the commit index. Once
 // a quorum has it, the leader notifies the removed members, which then drop themselves.
-func (l *loop) inform(r *replica) {
-	news := &r.unsettled
-	if !r.leads() || !news.open && len(r.leaving) == 0 {
+func (l *loop) announceMembership(r *replica) {
+	state := &r.membership
+	if !r.isLeader() || !state.unannounced && len(r.pendingRemovals) == 0 {
 		return
 	}
-	if news.changed {
-		l.drain() // make sure that r.st has all entries appended so far
-		news.changed, news.spread = false, r.st.last()+1
+	if state.changed {
+		l.processDirty() // make sure that r.st has all entries appended so far
+		state.changed, state.announceIndex = false, r.st.last()+1
 	}
-	if r.config.joint() || !r.leads() {
+	if r.config.isJoint() || !r.isLeader() {
 		return
 	}
-	if r.st.last() < news.spread {
-		_ = l.appendNothing(r)
+	if r.st.last() < state.announceIndex {
+		_ = l.proposeEmptyEntry(r)
 		return
 	}
 	progress := r.node.Status().Progress
-	if !majority(r.config.conf.Voters, func(voter uint64) bool { return progress[voter].Match >= news.spread }) {
+	if !isQuorum(r.config.conf.Voters, func(voter uint64) bool { return progress[voter].Match >= state.announceIndex }) {
 		return
 	}
-	news.open = false
-	for raftID, drive := range r.leaving {
+	state.unannounced = false
+	for raftID, drive := range r.pendingRemovals {
 		l.out.add(Message{Group: r.group, From: l.drive.ID, To: drive, Gone: raftID})
 	}
-	clear(r.leaving) // if a notification is lost, the isolated replica check triggers another
+	clear(r.pendingRemovals) // if a notification is lost, the isolated replica check triggers another
 }
 
 // finishMembershipChanges makes a leader complete or clean up interrupted membership changes.
-func (l *loop) settleMembers(r *replica) {
-	if !r.leads() {
+func (l *loop) finishMembershipChanges(r *replica) {
+	if !r.isLeader() {
 		return
 	}
-	l.standIn(r)
-	now, since := l.tick, &r.unsettled
+	l.proposePlaceholder(r)
+	now, since := l.tick, &r.membership
 	switch {
-	case !r.config.joint():
+	case !r.config.isJoint():
 		since.joint = 0
 	case since.joint == 0:
 		since.joint = now
-	case now-since.joint >= jointTicks:
+	case now-since.joint >= jointTimeoutTicks:
 		since.joint = now
 		if r.config.conf.GetAutoLeave() || slices.Contains(r.config.conf.Voters, r.id) {
-			l.leaveJoint(r)
+			l.proposeLeaveJoint(r)
 		} else {
 			// The successor must complete the change. If this leader removed itself and the
 			// successor missed the commit, neither of them could win an election.
-			l.chooseLeader(r, "replica is being moved")
+			l.maybeTransferLeadership(r, "replica is being moved")
 		}
 	}
 	switch {
@@ -108,18 +108,18 @@ func (l *loop) settleMembers(r *replica) {
 		since.learner = 0
 	case since.learner == 0 || len(l.host.groups[r.group].moving) > 0:
 		since.learner = now
-	case now-since.learner >= learnerTicks:
+	case now-since.learner >= learnerTimeoutTicks:
 		since.learner = now
 		learner := r.config.conf.Learners[0]
 		l.cfg.Logger.Warn("removing unused learner", "group", r.group, "raft_id", learner, "drive", r.config.members[learner])
-		l.proposeChange(newChange(r.group, change(pb.ConfChangeRemoveNode, learner), nil))
+		l.proposeConfChange(newConfProposal(r.group, singleChange(pb.ConfChangeRemoveNode, learner), nil))
 	}
 }
 
 // proposeLeaveJoint proposes to leave the joint configuration, as Raft does automatically. Raft
 // ignores the proposal while another change is pending.
-func (l *loop) leaveJoint(r *replica) {
+func (l *loop) proposeLeaveJoint(r *replica) {
 	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "leaving a joint configuration", "drive", l.drive.ID, "group", r.group)
 	_ = r.node.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: new(r.id), Entries: []*pb.Entry{{Type: pb.EntryConfChangeV2.Enum()}}})
-	l.touch(r)
+	l.markDirty(r)
 }

@@ -25,44 +25,44 @@ import (
 // sim is a simulated cluster of hosts with one or more drives each. Its network can drop, delay,
 // duplicate and reorder messages. It runs in the simulated time of a synctest bubble.
 type sim struct {
-	t      testing.TB
-	cfg    replica.Config // shared by all hosts, with Drives unset
-	drives []*replicatest.Drive
-	per    int
+	t             testing.TB
+	cfg           replica.Config // shared by all hosts, with Drives unset
+	drives        []*replicatest.Drive
+	drivesPerHost int
 
-	mu    sync.Mutex
-	rng   *rand.Rand
-	hosts []*replica.Host // nil for a host that is down
-	cut   map[[2]int]bool // blocked links, as {from, to}
-	loss  float64
-	takes []int         // number of batches with entries sent to each host
-	sends atomic.Int64  // total number of batches sent
-	delay time.Duration // maximum random message delay
-	chunk time.Duration // minimum time to transfer one snapshot chunk
-	hangs []time.Time   // time until which each host's disks hang
+	mu           sync.Mutex
+	rng          *rand.Rand
+	hosts        []*replica.Host // nil for a host that is down
+	cut          map[[2]int]bool // blocked links, as {from, to}
+	loss         float64
+	entryBatches []int         // number of batches with entries sent to each host
+	sends        atomic.Int64  // total number of batches sent
+	delay        time.Duration // maximum random message delay
+	chunkDelay   time.Duration // minimum time to transfer one snapshot chunk
+	hangs        []time.Time   // time until which each host's disks hang
 	// extraLatency returns the additional delay for messages between two hosts.
-	late func(from, to int) time.Duration
+	extraLatency func(from, to int) time.Duration
 	// dropLearnerMessages makes the network drop all messages to learners.
-	deafLearners atomic.Bool
+	dropLearnerMessages atomic.Bool
 
 	leaders leaderWatch
 	moved   int
 }
 
 func newSim(t testing.TB, seed uint64, drives, factor int, groups uint32) *sim {
-	return newSimOf(t, seed, drives, 1, factor, groups)
+	return newMultiDriveSim(t, seed, drives, 1, factor, groups)
 }
 
 // newMultiDriveSim returns a sim with several drives per host.
-func newSimOf(t testing.TB, seed uint64, hosts, per, factor int, groups uint32) *sim {
-	return newSimWith(t, seed, hosts, per, factor, groups, func(*sim) {})
+func newMultiDriveSim(t testing.TB, seed uint64, hosts, drivesPerHost, factor int, groups uint32) *sim {
+	return newCustomSim(t, seed, hosts, drivesPerHost, factor, groups, func(*sim) {})
 }
 
 // newCustomSim is like newMultiDriveSim, but calls configure before it starts the hosts.
-func newSimWith(t testing.TB, seed uint64, hosts, per, factor int, groups uint32, change func(*sim)) *sim {
-	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]int]bool{}, per: per}
-	s.drives = testDrives(hosts * per)
-	s.hosts, s.takes, s.hangs = make([]*replica.Host, hosts), make([]int, hosts), make([]time.Time, hosts)
+func newCustomSim(t testing.TB, seed uint64, hosts, drivesPerHost, factor int, groups uint32, configure func(*sim)) *sim {
+	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]int]bool{}, drivesPerHost: drivesPerHost}
+	s.drives = testDrives(hosts * drivesPerHost)
+	s.hosts, s.entryBatches, s.hangs = make([]*replica.Host, hosts), make([]int, hosts), make([]time.Time, hosts)
 	s.leaders = leaderWatch{Handler: testLogger(t).Handler(), seen: &sync.Map{}, t: t}
 	s.cfg = replica.Config{
 		Groups: groups, Apply: testApply, Answer: testAnswer, Logger: slog.New(s.leaders),
@@ -70,23 +70,23 @@ func newSimWith(t testing.TB, seed uint64, hosts, per, factor int, groups uint32
 	}
 	for i, d := range s.drives {
 		d.Disk.SegmentBytes = 8 << 10
-		d.Disk.SyncTime = func() time.Duration { return max(s.upTo(4*time.Millisecond), s.hangsFor(i/per)) }
+		d.Disk.SyncTime = func() time.Duration { return max(s.randDuration(4*time.Millisecond), s.remainingHang(i/drivesPerHost)) }
 		d.Disk.Torn = func(n int) int { return s.intN(n + 1) }
 		d.KV.AutoFlush = 1 + s.rng.Uint64N(60)
 	}
-	s.cfg.Beginning = beginning(factor, s.drives)
-	change(s)
+	s.cfg.Bootstrap = newBootstrap(factor, s.drives)
+	configure(s)
 	for i := range s.hosts {
 		s.start(i)
 	}
-	s.cfg.Beginning = nil
-	go s.dismissLonely()
+	s.cfg.Bootstrap = nil
+	go s.checkIsolatedReplicas()
 	t.Cleanup(s.close)
 	return s
 }
 
 // checkIsolatedReplicas periodically reports isolated replicas to their leaders, as real nodes do.
-func (s *sim) dismissLonely() {
+func (s *sim) checkIsolatedReplicas() {
 	for {
 		select {
 		case <-time.After(10 * time.Second):
@@ -98,8 +98,8 @@ func (s *sim) dismissLonely() {
 			if h == nil {
 				continue
 			}
-			for _, who := range h.Lonely(s.t.Context()) {
-				_ = everywhere{s}.each(func(h *replica.Host) error { return h.Dismiss(s.t.Context(), who) })
+			for _, isolated := range h.IsolatedReplicas(s.t.Context()) {
+				_ = simRouter{s}.tryHosts(func(h *replica.Host) error { return h.NotifyIfRemoved(s.t.Context(), isolated) })
 			}
 		}
 	}
@@ -108,11 +108,11 @@ func (s *sim) dismissLonely() {
 func (s *sim) start(i int) {
 	cfg := s.cfg
 	cfg.Drives = nil
-	for _, d := range s.of(i) {
+	for _, d := range s.hostDrives(i) {
 		d.Restart()
 		cfg.Drives = append(cfg.Drives, d.Handle())
 	}
-	cfg.Transport = link{s, i}
+	cfg.Transport = simTransport{s, i}
 	h, err := replica.Open(s.t.Context(), cfg)
 	if err != nil {
 		s.t.Fatal(err)
@@ -123,7 +123,9 @@ func (s *sim) start(i int) {
 }
 
 // hostDrives returns the drives of host i.
-func (s *sim) of(i int) []*replicatest.Drive { return s.drives[i*s.per : (i+1)*s.per] }
+func (s *sim) hostDrives(i int) []*replicatest.Drive {
+	return s.drives[i*s.drivesPerHost : (i+1)*s.drivesPerHost]
+}
 
 // crash simulates a power loss on host i.
 func (s *sim) crash(i int) {
@@ -132,7 +134,7 @@ func (s *sim) crash(i int) {
 	s.hosts[i] = nil
 	s.mu.Unlock()
 	if h != nil {
-		for _, d := range s.of(i) {
+		for _, d := range s.hostDrives(i) {
 			d.Crash()
 		}
 		_ = h.Close()
@@ -145,7 +147,7 @@ func (s *sim) host(i int) *replica.Host {
 	return s.hosts[i]
 }
 
-func (s *sim) upTo(d time.Duration) time.Duration {
+func (s *sim) randDuration(d time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if d <= 0 {
@@ -155,13 +157,13 @@ func (s *sim) upTo(d time.Duration) time.Duration {
 }
 
 // hangDisks blocks the disks of host i for duration d.
-func (s *sim) hang(i int, d time.Duration) {
+func (s *sim) hangDisks(i int, d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hangs[i] = time.Now().Add(d)
 }
 
-func (s *sim) hangsFor(i int) time.Duration {
+func (s *sim) remainingHang(i int) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Until(s.hangs[i])
@@ -184,36 +186,36 @@ func (s *sim) close() {
 }
 
 // hostIndex returns the index of the host that has drive.
-func (s *sim) at(drive id.Drive) int { return (int(drive[15]) - 1) / s.per }
+func (s *sim) hostIndex(drive id.Drive) int { return (int(drive[15]) - 1) / s.drivesPerHost }
 
 // simTransport connects one host to the simulated network.
-type link struct {
+type simTransport struct {
 	s    *sim
 	from int
 }
 
-func (l link) index(drive id.Drive) int { return l.s.at(drive) }
+func (l simTransport) index(drive id.Drive) int { return l.s.hostIndex(drive) }
 
-func (l link) Send(msgs []replica.Message) {
+func (l simTransport) Send(msgs []replica.Message) {
 	s := l.s
 	s.sends.Add(1)
 	if slices.ContainsFunc(msgs, func(m replica.Message) bool { return len(m.Raft.GetEntries()) > 0 }) {
 		s.mu.Lock()
-		s.takes[l.index(msgs[0].To)]++
+		s.entryBatches[l.index(msgs[0].To)]++
 		s.mu.Unlock()
 	}
 	for _, m := range msgs {
 		to := l.index(m.To)
 		s.mu.Lock()
-		lost := s.cut[[2]int{l.from, to}] || s.rng.Float64() < s.loss || m.Learner && s.deafLearners.Load()
+		lost := s.cut[[2]int{l.from, to}] || s.rng.Float64() < s.loss || m.Learner && s.dropLearnerMessages.Load()
 		twice := s.loss > 0 && s.rng.Float64() < s.loss
 		var delay [2]time.Duration
 		if s.delay > 0 {
 			delay = [2]time.Duration{time.Duration(s.rng.Int64N(int64(s.delay))), time.Duration(s.rng.Int64N(int64(s.delay)))}
 		}
-		if s.late != nil {
-			delay[0] += s.late(l.from, to)
-			delay[1] += s.late(l.from, to)
+		if s.extraLatency != nil {
+			delay[0] += s.extraLatency(l.from, to)
+			delay[1] += s.extraLatency(l.from, to)
 		}
 		s.mu.Unlock()
 		if lost {
@@ -226,7 +228,7 @@ func (l link) Send(msgs []replica.Message) {
 	}
 }
 
-func (l link) deliver(m replica.Message, to int, delay time.Duration) {
+func (l simTransport) deliver(m replica.Message, to int, delay time.Duration) {
 	arrive := func() {
 		if h := l.s.host(to); h != nil {
 			h.Deliver([]replica.Message{m})
@@ -242,15 +244,15 @@ func (l link) deliver(m replica.Message, to int, delay time.Duration) {
 	}()
 }
 
-func (l link) Stream(ctx context.Context, head replica.SnapshotHead, next func() ([]byte, error)) error {
+func (l simTransport) Stream(ctx context.Context, head replica.SnapshotHeader, next func() ([]byte, error)) error {
 	to := l.index(head.To)
 	h := l.s.host(to)
 	if h == nil {
 		return errors.New("down")
 	}
-	time.Sleep(l.s.chunk)
-	return h.Receive(ctx, head, func() ([]byte, error) {
-		time.Sleep(l.s.chunk + l.s.upTo(3*time.Millisecond))
+	time.Sleep(l.s.chunkDelay)
+	return h.ReceiveSnapshot(ctx, head, func() ([]byte, error) {
+		time.Sleep(l.s.chunkDelay + l.s.randDuration(3*time.Millisecond))
 		l.s.mu.Lock()
 		cut := l.s.cut[[2]int{l.from, to}]
 		l.s.mu.Unlock()
@@ -262,13 +264,13 @@ func (l link) Stream(ctx context.Context, head replica.SnapshotHead, next func()
 }
 
 // simRouter is a client.Host that forwards each request to the host that leads the group.
-type everywhere struct{ s *sim }
+type simRouter struct{ s *sim }
 
-func (e everywhere) Groups() uint32 { return e.s.cfg.Groups }
+func (e simRouter) Groups() uint32 { return e.s.cfg.Groups }
 
 // tryHosts calls f on each host, starting at a random one, until f returns something other than a
 // NotLeader error.
-func (e everywhere) each(f func(h *replica.Host) error) error {
+func (e simRouter) tryHosts(f func(h *replica.Host) error) error {
 	err := error(replica.ErrNotLeader)
 	first := e.s.intN(len(e.s.hosts))
 	for i := range e.s.hosts {
@@ -281,33 +283,33 @@ func (e everywhere) each(f func(h *replica.Host) error) error {
 	return err
 }
 
-func (e everywhere) Propose(ctx context.Context, group uint32, command []byte) (res *metapb.Result, err error) {
-	err = e.each(func(h *replica.Host) (err error) {
+func (e simRouter) Propose(ctx context.Context, group uint32, command []byte) (res *metapb.Result, err error) {
+	err = e.tryHosts(func(h *replica.Host) (err error) {
 		res, err = h.Propose(ctx, group, command)
 		return err
 	})
 	return res, err
 }
 
-func (e everywhere) Ask(ctx context.Context, group uint32, q *metapb.Query) (a *metapb.Answer, err error) {
-	err = e.each(func(h *replica.Host) (err error) {
-		a, err = h.Ask(ctx, group, q)
+func (e simRouter) Query(ctx context.Context, group uint32, q *metapb.Query) (a *metapb.Answer, err error) {
+	err = e.tryHosts(func(h *replica.Host) (err error) {
+		a, err = h.Query(ctx, group, q)
 		return err
 	})
 	return a, err
 }
 
-func (e everywhere) Outcome(ctx context.Context, u *replica.UnknownError) (res *metapb.Result, known bool, err error) {
-	err = e.each(func(h *replica.Host) (err error) {
-		res, known, err = h.Outcome(ctx, u)
+func (e simRouter) ResolveOutcome(ctx context.Context, u *replica.UnknownError) (res *metapb.Result, known bool, err error) {
+	err = e.tryHosts(func(h *replica.Host) (err error) {
+		res, known, err = h.ResolveOutcome(ctx, u)
 		return err
 	})
 	return res, known, err
 }
 
-func (e everywhere) Full(uint32) bool                    { return false }
-func (e everywhere) Changed() <-chan struct{}            { return nil }
-func (e everywhere) WaitReady(ctx context.Context) error { return ctx.Err() }
+func (e simRouter) IsFull(uint32) bool                  { return false }
+func (e simRouter) LeaderChanged() <-chan struct{}      { return nil }
+func (e simRouter) WaitReady(ctx context.Context) error { return ctx.Err() }
 
 // leaderWatch is a log handler that fails the test if a term has two leaders or a replica is lost.
 type leaderWatch struct {
@@ -375,7 +377,7 @@ func (h *history) add(o op) {
 // checkLinearizable verifies that every register is linearizable. Log indexes order the writes, and
 // each read follows the write it observed. It remains to check that this order respects real time:
 // an operation that starts after another has finished must not be ordered before it.
-func (h *history) check(t testing.TB) {
+func (h *history) checkLinearizable(t testing.TB) {
 	byKey := map[string][]op{}
 	for _, o := range h.ops {
 		k := fmt.Sprintf("group %d key %s", o.group, o.key)
@@ -403,8 +405,8 @@ func (h *history) check(t testing.TB) {
 }
 
 // runWorker runs random puts and gets until ctx is done. Every written value is unique.
-func (s *sim) worker(ctx context.Context, name int, h *history) {
-	c, err := client.New(client.Config{Host: everywhere{s}, Timeout: 15 * time.Second})
+func (s *sim) runWorker(ctx context.Context, name int, h *history) {
+	c, err := client.New(client.Config{Host: simRouter{s}, Timeout: 15 * time.Second})
 	if err != nil {
 		s.t.Error(err)
 		return
@@ -414,12 +416,12 @@ func (s *sim) worker(ctx context.Context, name int, h *history) {
 		if o.wrote {
 			o.value = fmt.Sprintf("w%d-%d", name, n)
 			var res *metapb.Result
-			if res, err = c.Apply(context.Background(), o.group, put(o.key, o.value)); err == nil {
-				o.index, o.old = written(res)
+			if res, err = c.Apply(context.Background(), o.group, putCommand(o.key, o.value)); err == nil {
+				o.index, o.old = parsePutResult(res)
 			}
 		} else {
 			var a *metapb.Answer
-			if a, err = c.Ask(context.Background(), o.group, &metapb.Query{Key: o.key}); err == nil {
+			if a, err = c.Query(context.Background(), o.group, &metapb.Query{Key: o.key}); err == nil {
 				r := parseRegister(a.GetMessage())
 				o.index, o.value = r.index, r.value
 			}
@@ -441,13 +443,13 @@ func (s *sim) worker(ctx context.Context, name int, h *history) {
 		if took := o.end.Sub(o.start); took > 16*time.Second {
 			s.t.Errorf("an operation hung for %v", took)
 		}
-		time.Sleep(s.upTo(30 * time.Millisecond))
+		time.Sleep(s.randDuration(30 * time.Millisecond))
 	}
 }
 
 // healAndVerify clears all faults, and verifies that every group accepts writes and that its
 // replicas converge.
-func (s *sim) settle() {
+func (s *sim) healAndVerify() {
 	s.mu.Lock()
 	s.cut, s.loss, s.delay = map[[2]int]bool{}, 0, 0
 	s.mu.Unlock()
@@ -456,16 +458,16 @@ func (s *sim) settle() {
 			s.start(i)
 		}
 	}
-	c, err := client.New(client.Config{Host: everywhere{s}, Timeout: 30 * time.Second})
+	c, err := client.New(client.Config{Host: simRouter{s}, Timeout: 30 * time.Second})
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	for g := range s.cfg.Groups + 1 {
-		if _, err := c.Apply(s.t.Context(), g, put("last", "one")); err != nil {
+		if _, err := c.Apply(s.t.Context(), g, putCommand("last", "one")); err != nil {
 			s.t.Errorf("group %d rejects writes after all faults were cleared: %v", g, err)
 			continue
 		}
-		if a, err := c.Ask(s.t.Context(), g, &metapb.Query{Key: "#twice"}); err != nil || a.GetMessage() != "0" {
+		if a, err := c.Query(s.t.Context(), g, &metapb.Query{Key: "#twice"}); err != nil || a.GetMessage() != "0" {
 			s.t.Errorf("group %d: commands that took effect twice: %v, %v", g, a.GetMessage(), err)
 		}
 		s.waitEqual(g)
@@ -480,7 +482,7 @@ func (s *sim) waitEqual(group uint32) {
 		last = ""
 		indexes, sums := map[uint64]bool{}, map[uint64]bool{}
 		for i, d := range s.drives {
-			h := s.host(i / s.per)
+			h := s.host(i / s.drivesPerHost)
 			if h == nil {
 				continue
 			}
@@ -499,6 +501,6 @@ func (s *sim) waitEqual(group uint32) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	members := s.host(s.waitLeads(group)).Status(s.t.Context()).Groups[group].Members
+	members := s.host(s.waitForLeader(group)).Status(s.t.Context()).Groups[group].Members
 	s.t.Errorf("group %d: replicas do not catch up:%s members are %+v", group, last, members)
 }

@@ -16,9 +16,9 @@ import (
 
 // Persisting a candidate's own vote takes longer than the election timeout here. The candidate must
 // not restart the election each time.
-func TestGroupsElectLeadersOnDisksThatAreSlow(t *testing.T) {
+func TestElectionSucceedsOnSlowDisks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSimWith(t, 1, 3, 1, 3, 8, func(s *sim) {
+		s := newCustomSim(t, 1, 3, 1, 3, 8, func(s *sim) {
 			for _, d := range s.drives {
 				d.Disk.SyncTime = func() time.Duration { return 1500 * time.Millisecond }
 			}
@@ -29,7 +29,7 @@ func TestGroupsElectLeadersOnDisksThatAreSlow(t *testing.T) {
 			time.Sleep(300 * time.Millisecond)
 			for g := range s.cfg.Groups + 1 {
 				looks++
-				if s.leads(g) >= 0 {
+				if s.leaderHost(g) >= 0 {
 					led++
 				}
 			}
@@ -43,30 +43,30 @@ func TestGroupsElectLeadersOnDisksThatAreSlow(t *testing.T) {
 
 // Leadership must move before requests time out, even if a follower's disk hangs too or the group
 // is idle.
-func TestAGroupGoesOnWhenItsLeadersDiskHangs(t *testing.T) {
+func TestGroupStaysAvailableWhenLeaderDiskHangs(t *testing.T) {
 	for _, more := range []int{0, 1} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSim(t, 1, 3+2*more, 3+2*more, 8)
-			c, err := client.New(client.Config{Host: everywhere{s}})
+			c, err := client.New(client.Config{Host: simRouter{s}})
 			if err != nil {
 				t.Fatal(err)
 			}
-			s.put(1, 5)
-			at := s.waitLeads(1)
+			s.putKeys(1, 5)
+			at := s.waitForLeader(1)
 			var idle uint32 // an idle group with the same leader
 			for g := range s.cfg.Groups + 1 {
-				if g != 1 && s.waitLeads(g) == at {
+				if g != 1 && s.waitForLeader(g) == at {
 					idle = g
 				}
 			}
 			for i := range 1 + more {
-				s.hang((at+i)%len(s.hosts), time.Minute)
+				s.hangDisks((at+i)%len(s.hosts), time.Minute)
 			}
 			begin := time.Now()
 			var waiting sync.WaitGroup
 			for i, f := range []func() error{
-				func() error { _, err := c.Apply(t.Context(), 1, put("x", "v")); return err },
-				func() error { _, err := c.Ask(t.Context(), 1, &metapb.Query{Key: "x"}); return err },
+				func() error { _, err := c.Apply(t.Context(), 1, putCommand("x", "v")); return err },
+				func() error { _, err := c.Query(t.Context(), 1, &metapb.Query{Key: "x"}); return err },
 			} {
 				waiting.Go(func() {
 					// the read starts when the write is committed but not applied
@@ -77,47 +77,47 @@ func TestAGroupGoesOnWhenItsLeadersDiskHangs(t *testing.T) {
 				})
 			}
 			waiting.Wait()
-			s.wait("the idle group has a new leader too", 3*time.Second, func() bool { return s.leads(idle) != at })
+			s.waitUntil("the idle group has a new leader too", 3*time.Second, func() bool { return s.leaderHost(idle) != at })
 		})
 	}
 }
 
 // Reads of new data would have to wait for the leader's slow disk. Leadership returns once the disk
 // is as fast as the others.
-func TestALeaderWhoseDiskIsSlowHandsOver(t *testing.T) {
+func TestSlowDiskTransfersLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
-		s.put(1, 5)
+		s.putKeys(1, 5)
 		time.Sleep(2 * time.Minute) // wait until the preferred voter leads
-		at := s.waitLeads(1)
-		s.drives[at].Disk.Slow(200 * time.Millisecond)
-		write := func() bool { s.put(1, 1); return s.waitLeads(1) != at }
-		s.wait("another host leads", 5*time.Second, write)
+		at := s.waitForLeader(1)
+		s.drives[at].Disk.SetSyncTime(200 * time.Millisecond)
+		write := func() bool { s.putKeys(1, 1); return s.waitForLeader(1) != at }
+		s.waitUntil("another host leads", 5*time.Second, write)
 		for range 300 {
 			time.Sleep(500 * time.Millisecond)
 			if !write() {
 				t.Fatal("the group came back to the slow disk")
 			}
 		}
-		s.drives[at].Disk.Slow(0)
+		s.drives[at].Disk.SetSyncTime(0)
 		time.Sleep(8 * time.Minute)
-		s.wait("the original host leads again", 3*time.Minute, func() bool { time.Sleep(time.Second); return !write() })
+		s.waitUntil("the original host leads again", 3*time.Minute, func() bool { time.Sleep(time.Second); return !write() })
 		s.close()
 	})
 }
 
 // A leadership transfer would not help if all disks are equally slow.
-func TestLeadersStayWhereAllDisksAreSlow(t *testing.T) {
+func TestLeaderStaysWhenAllDisksAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSimWith(t, 1, 3, 1, 3, 1, func(s *sim) {
+		s := newCustomSim(t, 1, 3, 1, 3, 1, func(s *sim) {
 			for _, d := range s.drives {
-				d.Disk.SyncTime = func() time.Duration { return 150*time.Millisecond + s.upTo(50*time.Millisecond) }
+				d.Disk.SyncTime = func() time.Duration { return 150*time.Millisecond + s.randDuration(50*time.Millisecond) }
 			}
 		})
-		at := s.waitLeads(1)
+		at := s.waitForLeader(1)
 		for range 200 {
-			s.put(1, 1)
-			if now := s.waitLeads(1); now != at {
+			s.putKeys(1, 1)
+			if now := s.waitForLeader(1); now != at {
 				t.Fatalf("host %d leads, no longer %d", now, at)
 			}
 		}
@@ -127,12 +127,12 @@ func TestLeadersStayWhereAllDisksAreSlow(t *testing.T) {
 
 // The hung disk holds either the replica being moved or one that stays. In both cases that replica
 // still responds to heartbeats.
-func TestReplicasMoveWhileADiskHangs(t *testing.T) {
+func TestMoveCompletesWhileDiskHangs(t *testing.T) {
 	for _, stays := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSim(t, 3, 6, 5, 1)
-			s.put(1, 5)
-			at := s.waitLeads(1)
+			s.putKeys(1, 5)
+			at := s.waitForLeader(1)
 			members := s.host(at).Status(t.Context()).Groups[1].Members
 			place := func(d id.Drive) int {
 				return slices.IndexFunc(s.drives, func(x *replicatest.Drive) bool { return x.ID == d })
@@ -142,11 +142,11 @@ func TestReplicasMoveWhileADiskHangs(t *testing.T) {
 				return d.ID != s.drives[at].ID && !slices.ContainsFunc(voters, func(m replica.MemberStatus) bool { return m.Drive == d.ID })
 			})
 			from := voters[0].Drive
-			if s.hang(place(from), 30*time.Second); stays {
+			if s.hangDisks(place(from), 30*time.Second); stays {
 				from = voters[1].Drive
 			}
 			begin := time.Now()
-			s.moveAnywhere(1, from, s.drives[free].ID)
+			s.moveOnLeader(1, from, s.drives[free].ID)
 			if took := time.Since(begin); took > 15*time.Second {
 				t.Errorf("a move took %v", took)
 			}

@@ -22,7 +22,7 @@ import (
 
 // SnapshotHeader is sent before the chunks of a snapshot. Message is Raft's snapshot message,
 // updated with the index, term and configuration of the data that follows.
-type SnapshotHead struct {
+type SnapshotHeader struct {
 	Group    uint32
 	From, To id.Drive
 	Learner  bool
@@ -37,9 +37,9 @@ type stagedRange struct {
 
 // maxConcurrentSnapshots is the maximum number of snapshots that a drive sends concurrently. Each
 // one reads an entire range.
-const maxSending = 2
+const maxConcurrentSnapshots = 2
 
-var errSnapshot = errors.New("replica: malformed snapshot")
+var errMalformedSnapshot = errors.New("replica: malformed snapshot")
 
 // makeSnapshot implements raft.Storage.Snapshot, and returns only the metadata of the current
 // state. The data and the final index are read when the snapshot is sent. Raft accepts a snapshot
@@ -50,10 +50,10 @@ func (r *replica) makeSnapshot() (*pb.Snapshot, error) {
 	if err != nil || index == 0 {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
-	return snapshotAt(entryID{index, term}, r.config), nil
+	return newSnapshot(entryID{index, term}, r.config), nil
 }
 
-func snapshotAt(at entryID, c *groupConfig) *pb.Snapshot {
+func newSnapshot(at entryID, c *groupConfig) *pb.Snapshot {
 	return &pb.Snapshot{
 		Data:     c.encode(),
 		Metadata: &pb.SnapshotMetadata{ConfState: c.conf, Index: new(at.index), Term: new(at.term)},
@@ -63,39 +63,39 @@ func snapshotAt(at entryID, c *groupConfig) *pb.Snapshot {
 // sendSnapshot streams the replica's range to a follower on a new goroutine.
 func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
 	to, ok := r.config.members[m.GetTo()]
-	if !ok || r.streamsTo(m.GetTo()) || l.sending == maxSending {
+	if !ok || r.isStreamingTo(m.GetTo()) || l.sending == maxConcurrentSnapshots {
 		r.node.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
 		return
 	}
 	if r.sending == nil {
 		r.sending = make(map[uint64]*transfer)
 	}
-	ctx, cancel := context.WithCancelCause(l.life)
-	t := &transfer{cancel: cancel, streams: true}
+	ctx, cancel := context.WithCancelCause(l.ctx)
+	t := &transfer{cancel: cancel, streaming: true}
 	if m.GetSnapshot() != nil {
 		t.term = m.GetTerm()
 	}
 	r.sending[m.GetTo()] = t
 	l.sending++
-	head := SnapshotHead{
+	head := SnapshotHeader{
 		Group: r.group, From: l.drive.ID, To: to,
 		Learner: r.config.isLearner(m.GetTo()), Message: m,
 	}
 	go func() {
 		defer cancel(nil)
 		err := l.streamRange(ctx, r, head, t)
-		l.in.call(func(l *loop) {
+		l.in.addCall(func(l *loop) {
 			l.sending--
-			t.streams, t.lastMove = false, l.tick
+			t.streaming, t.lastProgress = false, l.tick
 			status := raft.SnapshotFinish
 			if err != nil {
 				delete(r.sending, m.GetTo())
 				status = raft.SnapshotFailure
 				l.cfg.Logger.Warn("failed to send snapshot", "group", r.group, "to", to, "error", err)
 			}
-			if !r.gone {
+			if !r.stopped {
 				r.node.ReportSnapshot(m.GetTo(), status)
-				l.touch(r)
+				l.markDirty(r)
 			}
 		})
 	}()
@@ -103,12 +103,12 @@ func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
 
 // streamRange streams the replica's range. It reads the range and its applied index in one
 // transaction.
-func (l *loop) streamRange(ctx context.Context, r *replica, head SnapshotHead, t *transfer) error {
+func (l *loop) streamRange(ctx context.Context, r *replica, head SnapshotHeader, t *transfer) error {
 	if !l.enter() {
 		return ErrClosed
 	}
 	defer l.leave()
-	watchdog := time.AfterFunc(transferStall, func() { t.cancel(errStalled) })
+	watchdog := time.AfterFunc(transferStallTimeout, func() { t.cancel(errStalled) })
 	defer watchdog.Stop()
 	txn := l.drive.KV.Begin(false)
 	defer txn.Discard()
@@ -119,10 +119,10 @@ func (l *loop) streamRange(ctx context.Context, r *replica, head SnapshotHead, t
 	if st == nil || st.raftID != r.id {
 		return fmt.Errorf("replica: group %d has no state on this drive", r.group)
 	}
-	asked := head.Message
+	original := head.Message
 	head.Message = &pb.Message{
-		Type: pb.MsgSnap.Enum(), To: asked.To, From: asked.From, Term: asked.Term,
-		Snapshot: snapshotAt(st.applied, st.config),
+		Type: pb.MsgSnap.Enum(), To: original.To, From: original.From, Term: original.Term,
+		Snapshot: newSnapshot(st.applied, st.config),
 	}
 	prefix := rangePrefix(st.rangeID)
 	it := txn.Iterate(prefix)
@@ -137,37 +137,37 @@ func (l *loop) streamRange(ctx context.Context, r *replica, head SnapshotHead, t
 			return nil, err
 		}
 		if w.ended = !it.Valid(); w.ended {
-			w.put(nil, w.trailer())
+			w.appendRow(nil, w.trailer())
 		}
 		t.set(w.rows, t.bytes.Load()+int64(len(w.buf)))
-		watchdog.Reset(transferStall)
+		watchdog.Reset(transferStallTimeout)
 		return w.buf, nil
 	})
 }
 
 // rowChecksum holds the running row count and checksum that the sender and the receiver of a
 // snapshot each compute.
-type rowSum struct {
+type rowChecksum struct {
 	rows  uint64
 	sum   xxh3.Hasher
 	ended bool
 }
 
-func (s *rowSum) count(row []byte) {
+func (s *rowChecksum) addRow(row []byte) {
 	_, _ = s.sum.Write(row)
 	s.rows++
 }
 
 // trailer returns the value of the final, keyless row: the row count and the XXH3 of all preceding
 // rows.
-func (s *rowSum) trailer() []byte {
+func (s *rowChecksum) trailer() []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, s.rows), s.sum.Sum64())
 }
 
 // chunkWriter builds snapshot chunks. Each row consists of key length u32, value length u32, key
 // and value.
 type chunkWriter struct {
-	rowSum
+	rowChecksum
 	buf []byte
 }
 
@@ -179,61 +179,61 @@ func (w *chunkWriter) fill(it fsm.Iterator, size int) error {
 			return err
 		}
 		start := len(w.buf)
-		w.put(it.Key()[rangeLen:], value)
-		w.count(w.buf[start:])
+		w.appendRow(it.Key()[rangePrefixLen:], value)
+		w.addRow(w.buf[start:])
 	}
 	return nil
 }
 
-func (w *chunkWriter) put(key, value []byte) {
+func (w *chunkWriter) appendRow(key, value []byte) {
 	w.buf = binary.LittleEndian.AppendUint32(w.buf, uint32(len(key)))
 	w.buf = binary.LittleEndian.AppendUint32(w.buf, uint32(len(value)))
 	w.buf = append(append(w.buf, key...), value...)
 }
 
 // readChunk calls visit for each row in chunk, and verifies the trailer if the chunk contains it.
-func (c *rowSum) read(chunk []byte, row func(key, value []byte) error) error {
+func (c *rowChecksum) readChunk(chunk []byte, visit func(key, value []byte) error) error {
 	d := fields.Reader{Buf: chunk}
 	for d.Off < len(chunk) && !c.ended {
 		start := d.Off
 		k, v := int(d.Uint32()), int(d.Uint32())
 		key, value := d.Bytes(k), d.Bytes(v)
 		if d.Bad {
-			return errSnapshot
+			return errMalformedSnapshot
 		}
 		if k == 0 {
 			if !bytes.Equal(value, c.trailer()) {
-				return errSnapshot
+				return errMalformedSnapshot
 			}
 			c.ended = true
 			break
 		}
-		c.count(chunk[start:d.Off])
-		if err := row(key, value); err != nil {
+		c.addRow(chunk[start:d.Off])
+		if err := visit(key, value); err != nil {
 			return err
 		}
 	}
 	if d.Off != len(chunk) {
-		return errSnapshot
+		return errMalformedSnapshot
 	}
 	return nil
 }
 
 // ReceiveSnapshot receives a snapshot for a local drive. It writes the data to a new range and then
 // passes the message to the replica, which installs or discards that range.
-func (h *Host) Receive(ctx context.Context, head SnapshotHead, next func() ([]byte, error)) error {
-	l := h.loopOf(head.To)
+func (h *Host) ReceiveSnapshot(ctx context.Context, head SnapshotHeader, next func() ([]byte, error)) error {
+	l := h.driveLoop(head.To)
 	if l == nil {
 		return fmt.Errorf("replica: drive %s not found on this host", head.To)
 	}
 	meta := head.Message.GetSnapshot().GetMetadata()
-	staged := &stagedRange{rangeID: l.newRange(), at: entryID{meta.GetIndex(), meta.GetTerm()}}
-	if err := l.stage(ctx, head.Group, staged, next); err != nil {
-		l.sweep(staged.rangeID)
+	staged := &stagedRange{rangeID: l.newRangeID(), at: entryID{meta.GetIndex(), meta.GetTerm()}}
+	if err := l.stageSnapshot(ctx, head.Group, staged, next); err != nil {
+		l.scheduleSweep(staged.rangeID)
 		return err
 	}
 	m := Message{Group: head.Group, From: head.From, To: head.To, Learner: head.Learner, Raft: head.Message, staged: staged}
-	taken := l.in.put(func(w *work) bool { w.messages = append(w.messages, m); return true })
+	taken := l.in.addWork(func(w *workSet) bool { w.messages = append(w.messages, m); return true })
 	if !taken {
 		return ErrClosed
 	}
@@ -242,23 +242,23 @@ func (h *Host) Receive(ctx context.Context, head SnapshotHead, next func() ([]by
 
 // stageSnapshot writes all chunks to the staged range. It holds the gate for only one chunk at a
 // time, so that the local drive can stop while next is blocked on the sender's disk.
-func (l *loop) stage(ctx context.Context, group uint32, staged *stagedRange, next func() ([]byte, error)) error {
-	var c rowSum
+func (l *loop) stageSnapshot(ctx context.Context, group uint32, staged *stagedRange, next func() ([]byte, error)) error {
+	var c rowChecksum
 	for size := int64(0); ctx.Err() == nil; {
 		chunk, err := next()
 		switch {
 		case err == io.EOF && c.ended:
 			return nil
 		case err == io.EOF:
-			return errSnapshot
+			return errMalformedSnapshot
 		case err != nil:
 			return err
 		}
-		if err := l.awaitChunk(ctx, staged, &c, chunk); err != nil {
+		if err := l.writeChunkOrAbandon(ctx, staged, &c, chunk); err != nil {
 			return err
 		}
 		size += int64(len(chunk))
-		if r := l.running(group); r != nil {
+		if r := l.runningReplica(group); r != nil {
 			r.received.set(c.rows, size)
 		}
 	}
@@ -268,37 +268,37 @@ func (l *loop) stage(ctx context.Context, group uint32, staged *stagedRange, nex
 // writeChunkOrAbandon writes a chunk, but stops waiting when ctx is done, because the caller holds
 // the sender's gate or one of the node's few snapshot slots. The drive rejects further chunks until
 // an abandoned write returns, so that retries do not pile up blocked goroutines.
-func (l *loop) awaitChunk(ctx context.Context, staged *stagedRange, c *rowSum, chunk []byte) error {
-	if l.abandoned.Load() > 0 {
+func (l *loop) writeChunkOrAbandon(ctx context.Context, staged *stagedRange, c *rowChecksum, chunk []byte) error {
+	if l.abandonedWrites.Load() > 0 {
 		return fmt.Errorf("replica: drive %s is still writing a chunk of an earlier snapshot", l.drive.ID)
 	}
 	// the caller reuses the buffer, even if the write is abandoned
 	done, own := make(chan error, 1), bytes.Clone(chunk)
-	go func() { done <- l.stageChunk(rangePrefix(staged.rangeID), c, own) }()
+	go func() { done <- l.writeChunk(rangePrefix(staged.rangeID), c, own) }()
 	select {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
 	}
-	l.abandoned.Add(1)
+	l.abandonedWrites.Add(1)
 	go func() {
 		if err := <-done; err != nil {
 			l.cfg.Logger.Debug("abandoned snapshot write failed", "drive", l.drive.ID, "error", err)
 		}
-		l.abandoned.Add(-1)
-		l.sweep(staged.rangeID) // the first sweep may have missed this chunk
+		l.abandonedWrites.Add(-1)
+		l.scheduleSweep(staged.rangeID) // the first sweep may have missed this chunk
 	}()
 	return context.Cause(ctx)
 }
 
-func (l *loop) stageChunk(prefix []byte, c *rowSum, chunk []byte) error {
-	if l.life.Err() != nil || !l.enter() {
+func (l *loop) writeChunk(prefix []byte, c *rowChecksum, chunk []byte) error {
+	if l.ctx.Err() != nil || !l.enter() {
 		return ErrClosed
 	}
 	defer l.leave()
 	txn := l.drive.KV.Begin(true)
 	defer func() { txn.Discard() }()
-	err := c.read(chunk, func(key, value []byte) (err error) {
+	err := c.readChunk(chunk, func(key, value []byte) (err error) {
 		k := slices.Concat(prefix, key)
 		if err = txn.Set(k, value); !errors.Is(err, ErrTxnTooBig) {
 			return err
@@ -317,7 +317,7 @@ func (l *loop) stageChunk(prefix []byte, c *rowSum, chunk []byte) error {
 
 // stepSnapshot passes a snapshot message to Raft, and deletes the staged data if Raft rejects it.
 func (l *loop) stepSnapshot(r *replica, m *Message) {
-	if r.stateless && l.refill(r, m) {
+	if r.stateless && l.startRefill(r, m) {
 		return
 	}
 	// Raft would accept it, but the data would be deleted before it is installed; the leader
@@ -332,9 +332,9 @@ func (l *loop) stepSnapshot(r *replica, m *Message) {
 	}
 	r.staged, m.staged = m.staged, nil
 	_ = r.node.Step(m.Raft)
-	l.drainOne(r)
+	l.processAllReady(r)
 	if r.staged != nil {
-		l.sweep(r.staged.rangeID)
+		l.scheduleSweep(r.staged.rangeID)
 		r.staged = nil
 	}
 }
@@ -349,7 +349,7 @@ type installJob struct {
 
 // startInstall starts to install a snapshot that Raft has accepted. All other writes of the replica
 // are queued until it completes.
-func (l *loop) install(r *replica, m *pb.Message) {
+func (l *loop) startInstall(r *replica, m *pb.Message) {
 	meta := m.GetSnapshot().GetMetadata()
 	config, err := decodeConfig(m.GetSnapshot().GetData())
 	if err != nil || r.staged == nil || r.staged.at != (entryID{meta.GetIndex(), meta.GetTerm()}) {
@@ -357,15 +357,15 @@ func (l *loop) install(r *replica, m *pb.Message) {
 	}
 	job := &installJob{staged: r.staged, config: config, message: m}
 	r.staged, r.installing, r.stateless, r.config = nil, true, false, config
-	l.swapIn(r, job)
+	l.queueInstall(r, job)
 }
 
 // queueInstall passes job to the applier once all earlier writes of r are durable. If the KV were
 // ahead of the log after a power failure, the replica would be lost.
-func (l *loop) swapIn(r *replica, job *installJob) {
+func (l *loop) queueInstall(r *replica, job *installJob) {
 	j := applyJob{r: r, install: job}
-	if b := l.lastBatch(r); b != nil {
-		b.then = append(b.then, j)
+	if b := l.lastPendingBatch(r); b != nil {
+		b.applyJobs = append(b.applyJobs, j)
 	} else {
 		l.applyNow(j)
 	}
@@ -373,10 +373,10 @@ func (l *loop) swapIn(r *replica, job *installJob) {
 
 // installRange switches the replica to the staged range in one transaction, and then flushes the
 // KV. Later acknowledgments must not depend on data that is only in a memtable.
-func (a *applier) swap(j *applyJob) error {
+func (a *applier) installRange(j *applyJob) error {
 	r, job := j.r, j.install
 	job.old = r.rangeID.Load()
-	r.recent.forget()
+	r.values.reset()
 	// a refill keeps the existing log, so recovery must not accept a log that ends earlier
 	if r.installed = 0; job.message != nil {
 		r.installed = job.staged.at.index
@@ -387,29 +387,29 @@ func (a *applier) swap(j *applyJob) error {
 	}
 	r.rangeID.Store(job.staged.rangeID)
 	r.applied.Store(job.staged.at.index)
-	a.l.flush(func(err error) {
-		d := applyDone{r: r, install: job}
+	a.l.flushKV(func(err error) {
+		d := applyResult{r: r, install: job}
 		if err != nil {
-			d = applyDone{driveErr: fmt.Errorf("replica: drive %s: flush snapshot: %w", a.l.drive.ID, err)}
+			d = applyResult{driveErr: fmt.Errorf("replica: drive %s: flush snapshot: %w", a.l.drive.ID, err)}
 		}
-		a.report(d)
+		a.reportResult(d)
 	})
 	return nil
 }
 
 // finishInstall restarts the replica's log at the installed snapshot, and then writes the queued
 // storage messages.
-func (l *loop) installed(r *replica, job *installJob) {
-	l.sweep(job.old)
+func (l *loop) finishInstall(r *replica, job *installJob) {
+	l.scheduleSweep(job.old)
 	if job.message == nil {
-		l.refilled(r, job)
+		l.finishRefill(r, job)
 		return
 	}
 	r.flushed = job.staged.at.index
 	r.installing = false
-	l.write(r, job.message, &job.staged.at)
-	behind := r.behind
-	r.behind = nil
+	l.writeStorageMessage(r, job.message, &job.staged.at)
+	behind := r.queuedAppends
+	r.queuedAppends = nil
 	for _, m := range behind {
 		l.onStorageAppend(r, m)
 	}

@@ -13,17 +13,17 @@ import (
 
 // A snapshot stalls if the sender's disk hangs. Removing the receiving drive must not wait for the
 // sender, and nothing may be written to that drive afterward.
-func TestStalledSnapshotDoesNotHoldItsReceiver(t *testing.T) {
+func TestStalledSnapshotDoesNotBlockReceiver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		h := mustOpen(t, cfg)
 		defer mustClose(t, h)
-		head := replica.SnapshotHead{Group: 1, From: drives[0].ID, To: drives[1].ID, Message: &pb.Message{Type: pb.MsgSnap.Enum()}}
+		head := replica.SnapshotHeader{Group: 1, From: drives[0].ID, To: drives[1].ID, Message: &pb.Message{Type: pb.MsgSnap.Enum()}}
 		resume, received, removed := make(chan struct{}), make(chan error, 1), make(chan error, 1)
 		go func() {
-			received <- h.Receive(t.Context(), head, func() ([]byte, error) {
+			received <- h.ReceiveSnapshot(t.Context(), head, func() ([]byte, error) {
 				<-resume
 				return []byte{1, 0, 0, 0, 1, 0, 0, 0, 'k', 'v'}, nil
 			})

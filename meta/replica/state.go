@@ -11,10 +11,10 @@ import (
 
 // Keys in the drive's KV; see doc.go.
 const (
-	keyRange   = 'g'  // range ID (8, big endian), key of the state machine → its value
-	keyConfig  = "rc" // group (4, big endian) → range ID, raft ID, index of the last snapshot, configuration
-	keyApplied = "ra" // group (4, big endian) → raft ID, applied index, its term
-	rangeLen   = 1 + 8
+	keyRange       = 'g'  // range ID (8, big endian), key of the state machine → its value
+	keyConfig      = "rc" // group (4, big endian) → range ID, raft ID, index of the last snapshot, configuration
+	keyApplied     = "ra" // group (4, big endian) → raft ID, applied index, its term
+	rangePrefixLen = 1 + 8
 )
 
 func configKey(group uint32) []byte {
@@ -26,7 +26,7 @@ func appliedKey(group uint32) []byte {
 }
 
 func rangePrefix(rangeID uint64) []byte {
-	return binary.BigEndian.AppendUint64(append(make([]byte, 0, rangeLen), keyRange), rangeID)
+	return binary.BigEndian.AppendUint64(append(make([]byte, 0, rangePrefixLen), keyRange), rangeID)
 }
 
 // StatePrefix is the key prefix of the state record that every replica has in the drive's KV.
@@ -73,7 +73,7 @@ func loadState(r fsm.Reader, group uint32) (*kvState, error) {
 	d := fields.Reader{Buf: v}
 	st := &kvState{rangeID: d.Uint64(), raftID: d.Uint64(), installed: d.Uint64()}
 	if d.Bad {
-		return nil, fmt.Errorf("replica: read state of group %d: %w", group, errRecord)
+		return nil, fmt.Errorf("replica: read state of group %d: %w", group, errMalformedRecord)
 	}
 	if st.config, err = decodeConfig(v[d.Off:]); err != nil {
 		return nil, fmt.Errorf("replica: read state of group %d: %w", group, err)
@@ -92,20 +92,20 @@ func loadState(r fsm.Reader, group uint32) (*kvState, error) {
 
 // rawSeeker is an iterator that can seek without scanning past deleted keys, of which a range may
 // have millions.
-type knower interface {
+type rawSeeker interface {
 	// FirstKeyOrTombstone returns the first key at or after key, even if it is deleted, or nil if
 	// there is none.
-	Known(key []byte) []byte
+	FirstKeyOrTombstone(key []byte) []byte
 }
 
 // listRangeIDs returns the IDs of all ranges that have keys, using one seek per range. The result
 // may include ranges whose keys are all deleted.
-func rangeIDs(r fsm.Reader) []uint64 {
+func listRangeIDs(r fsm.Reader) []uint64 {
 	it := r.Iterate([]byte{keyRange})
 	defer it.Close()
 	first := func(key []byte) []byte {
-		if k, ok := it.(knower); ok {
-			return k.Known(key)
+		if k, ok := it.(rawSeeker); ok {
+			return k.FirstKeyOrTombstone(key)
 		}
 		if it.Seek(key); it.Valid() {
 			return it.Key()
@@ -114,7 +114,7 @@ func rangeIDs(r fsm.Reader) []uint64 {
 	}
 	var ids []uint64
 	for k := first([]byte{keyRange}); k != nil; {
-		if len(k) < rangeLen { // too short to belong to a range
+		if len(k) < rangePrefixLen { // too short to belong to a range
 			k = first(append(bytes.Clone(k), 0))
 			continue
 		}
@@ -130,22 +130,22 @@ func rangeIDs(r fsm.Reader) []uint64 {
 
 // rangeStore restricts a transaction to one range. It is the store that the state machine operates
 // on.
-type ranged struct {
+type rangeStore struct {
 	txn     Txn
 	prefix  []byte
 	scratch []byte
-	recent  *recent // nil disables caching
+	cache   *valueCache // nil disables caching
 	// written is the number of bytes passed to Set and Delete, plus the estimated overhead.
 	written int
-	posted  []fsm.Posted // events that were written
+	posted  []fsm.EventRecord // events that were written
 }
 
-func (s *ranged) key(key []byte) []byte {
+func (s *rangeStore) scratchKey(key []byte) []byte {
 	s.scratch = append(append(s.scratch[:0], s.prefix...), key...)
 	return s.scratch
 }
 
-func (s *ranged) newKey(key []byte) []byte {
+func (s *rangeStore) newKey(key []byte) []byte {
 	k := make([]byte, 0, len(s.prefix)+len(key)+8) // leave capacity for Badger's version suffix
 	return append(append(k, s.prefix...), key...)
 }
@@ -155,65 +155,65 @@ func (s *ranged) newKey(key []byte) []byte {
 const writeOverhead = 64
 
 // Get implements fsm.Reader.
-func (s *ranged) Get(key []byte) ([]byte, error) {
-	if value, ok := s.recent.get(key); ok {
+func (s *rangeStore) Get(key []byte) ([]byte, error) {
+	if value, ok := s.cache.get(key); ok {
 		return value, nil
 	}
-	value, err := s.txn.Get(s.key(key))
+	value, err := s.txn.Get(s.scratchKey(key))
 	if err == nil {
-		s.recent.put(key, value)
+		s.cache.put(key, value)
 	}
 	return value, err
 }
 
 // Set implements fsm.Store.
-func (s *ranged) Set(key, value []byte) error {
-	if err := s.tally(key, false); err != nil {
+func (s *rangeStore) Set(key, value []byte) error {
+	if err := s.updateTally(key, false); err != nil {
 		return err
 	}
 	s.written += len(key) + len(value) + writeOverhead
-	s.recent.put(key, value)
-	if fsm.IsEvent(key) {
-		s.posted = append(s.posted, fsm.Posted{Key: key, Value: value})
+	s.cache.put(key, value)
+	if fsm.IsEventKey(key) {
+		s.posted = append(s.posted, fsm.EventRecord{Key: key, Value: value})
 	}
 	return s.txn.Set(s.newKey(key), value)
 }
 
 // Delete implements fsm.Store.
-func (s *ranged) Delete(key []byte) error {
-	if err := s.tally(key, true); err != nil {
+func (s *rangeStore) Delete(key []byte) error {
+	if err := s.updateTally(key, true); err != nil {
 		return err
 	}
 	s.written += len(key) + writeOverhead
-	s.recent.put(key, nil)
+	s.cache.put(key, nil)
 	return s.txn.Delete(s.newKey(key))
 }
 
-// BucketTally implements fsm.Tallying.
-func (s *ranged) BucketTally() *fsm.Tally {
-	if s.recent == nil {
+// BucketCounter implements fsm.BucketCountingStore.
+func (s *rangeStore) BucketCounter() *fsm.BucketCounter {
+	if s.cache == nil {
 		return nil
 	}
-	return &s.recent.buckets
+	return &s.cache.buckets
 }
 
-func (s *ranged) tally(key []byte, deletes bool) error {
-	if s.recent == nil {
+func (s *rangeStore) updateTally(key []byte, isDelete bool) error {
+	if s.cache == nil {
 		return nil
 	}
-	return s.recent.buckets.Note(s, key, deletes)
+	return s.cache.buckets.BeforeWrite(s, key, isDelete)
 }
 
 // Iterate implements fsm.Reader.
-func (s *ranged) Iterate(prefix []byte) fsm.Iterator {
-	return &rangedIterator{s.txn.Iterate(s.newKey(prefix)), s}
+func (s *rangeStore) Iterate(prefix []byte) fsm.Iterator {
+	return &rangeIterator{s.txn.Iterate(s.newKey(prefix)), s}
 }
 
 // rangeIterator strips the range prefix from the keys of an iterator.
-type rangedIterator struct {
+type rangeIterator struct {
 	fsm.Iterator
-	s *ranged
+	s *rangeStore
 }
 
-func (i *rangedIterator) Seek(key []byte) { i.Iterator.Seek(i.s.key(key)) }
-func (i *rangedIterator) Key() []byte     { return i.Iterator.Key()[rangeLen:] }
+func (i *rangeIterator) Seek(key []byte) { i.Iterator.Seek(i.s.scratchKey(key)) }
+func (i *rangeIterator) Key() []byte     { return i.Iterator.Key()[rangePrefixLen:] }

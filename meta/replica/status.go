@@ -61,11 +61,11 @@ func (g *GroupStatus) Redundant() bool {
 }
 
 // Ready reports whether the member is responsive, has its state and has caught up.
-func (m *MemberStatus) Well() bool { return m.Active && !m.Lost && !m.Restoring && !m.Uninformed }
+func (m *MemberStatus) Ready() bool { return m.Active && !m.Lost && !m.Restoring && !m.Uninformed }
 
 // UnavailableReason returns the reason why the member is unavailable, or "" if it is available.
 // MoveReplica replaces such a member, on the same drive if the drive is healthy.
-func (m *MemberStatus) Missing() string {
+func (m *MemberStatus) UnavailableReason() string {
 	switch {
 	case m.Lost:
 		return "the drive has lost its replica, or cannot read it"
@@ -75,13 +75,13 @@ func (m *MemberStatus) Missing() string {
 	return ""
 }
 
-func (m *MemberStatus) replicates() bool { return m.State == tracker.StateReplicate.String() }
+func (m *MemberStatus) isReplicating() bool { return m.State == tracker.StateReplicate.String() }
 
 // Stable reports whether the group has a leader, is not in a joint configuration, and has only
 // ready voters. A member may only be removed from a stable group. Learners are ignored, because
 // they can be left over from an interrupted move.
-func (g *GroupStatus) Whole() bool {
-	return !g.Leader.IsZero() && !g.Joint && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.Voter && !m.Well() })
+func (g *GroupStatus) Stable() bool {
+	return !g.Leader.IsZero() && !g.Joint && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.Voter && !m.Ready() })
 }
 
 // ReplicaStatus describes a replica on a local drive.
@@ -107,7 +107,7 @@ func (g *GroupStatus) CanElect(voters, present []id.Drive) bool {
 	if len(voters) > 0 && !slices.ContainsFunc(voters, absent) {
 		return true
 	}
-	return majority(voters, func(d id.Drive) bool { return !absent(d) && !g.HasGap(d) })
+	return isQuorum(voters, func(d id.Drive) bool { return !absent(d) && !g.HasGap(d) })
 }
 
 // HasGap reports whether the log of the replica on a drive has a gap.
@@ -116,12 +116,12 @@ func (g *GroupStatus) HasGap(d id.Drive) bool {
 }
 
 // HasState reports whether the replica is running and has its group's state.
-func (r *ReplicaStatus) Able() bool { return r.Failed == "" && !r.Stateless && r.RaftID != 0 }
+func (r *ReplicaStatus) HasState() bool { return r.Failed == "" && !r.Stateless && r.RaftID != 0 }
 
 // NewerThan reports whether r has state and its log is more up to date than other's, by Raft's
 // election rule.
-func (r *ReplicaStatus) Newer(than *ReplicaStatus) bool {
-	return r.Able() && (than.RaftID == 0 || r.LastTerm > than.LastTerm || r.LastTerm == than.LastTerm && r.Last > than.Last)
+func (r *ReplicaStatus) NewerThan(other *ReplicaStatus) bool {
+	return r.HasState() && (other.RaftID == 0 || r.LastTerm > other.LastTerm || r.LastTerm == other.LastTerm && r.Last > other.Last)
 }
 
 // DriveStatus describes the metadata service on one drive.
@@ -148,11 +148,11 @@ func (h *Host) Status(ctx context.Context) Status {
 	h.mu.Unlock()
 	s.Drives = make([]DriveStatus, len(drives))
 	found := make([][]GroupStatus, len(drives))
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, drive := range drives {
-		asked.Go(func() { s.Drives[i], found[i] = h.driveStatus(ctx, drive) })
+		wg.Go(func() { s.Drives[i], found[i] = h.driveStatus(ctx, drive) })
 	}
-	asked.Wait()
+	wg.Wait()
 	for _, groups := range found {
 		for _, g := range groups {
 			s.Groups[g.Group].merge(g)
@@ -162,10 +162,10 @@ func (h *Host) Status(ctx context.Context) Status {
 }
 
 // driveStatus returns the status of a drive and of the groups with a replica on it.
-func (h *Host) driveStatus(ctx context.Context, drive id.Drive) (ds DriveStatus, found []GroupStatus) {
+func (h *Host) driveStatus(ctx context.Context, drive id.Drive) (ds DriveStatus, groups []GroupStatus) {
 	ds.Drive = drive
-	l := h.loopOf(drive)
-	if err := h.endedWith(drive); err != nil {
+	l := h.driveLoop(drive)
+	if err := h.driveError(drive); err != nil {
 		ds.Out = err.Error()
 		return ds, nil
 	}
@@ -174,44 +174,44 @@ func (h *Host) driveStatus(ctx context.Context, drive id.Drive) (ds DriveStatus,
 		return ds, nil
 	}
 	defer l.leave()
-	found, answered := onLoop(ctx, l, (*loop).report)
-	if !answered {
+	groups, ok := runOnLoop(ctx, l, (*loop).groupStatuses)
+	if !ok {
 		ds.Out = "the drive's metadata replicas are not responding"
 		return ds, nil
 	}
 	for _, seg := range l.log.Segments() {
 		ds.LogBytes += seg.Bytes
 	}
-	return ds, found
+	return ds, groups
 }
 
 // merge adds the status that one drive reported for the group.
-func (g *GroupStatus) merge(found GroupStatus) {
-	replicas := append(g.Replicas, found.Replicas...)
-	if !found.Leader.IsZero() {
-		*g = found
+func (g *GroupStatus) merge(other GroupStatus) {
+	replicas := append(g.Replicas, other.Replicas...)
+	if !other.Leader.IsZero() {
+		*g = other
 	}
 	g.Replicas = replicas
 }
 
-func (h *Host) endedWith(drive id.Drive) error {
-	why, _ := h.ended.Load(drive)
-	err, _ := why.(error)
+func (h *Host) driveError(drive id.Drive) error {
+	value, _ := h.driveErrors.Load(drive)
+	err, _ := value.(error)
 	return err
 }
 
 // loopCallTimeout is the maximum time to wait for a call on a loop. A loop that takes longer is
 // blocked on a hung disk and may never return.
-const loopPatience = 5 * time.Second
+const loopCallTimeout = 5 * time.Second
 
 // runOnLoop runs f on the loop's goroutine and returns its result. It returns false if the loop has
 // exited, the call times out or ctx is done.
-func onLoop[T any](ctx context.Context, l *loop, f func(*loop) T) (T, bool) {
-	ctx, cancel := context.WithTimeout(ctx, loopPatience)
+func runOnLoop[T any](ctx context.Context, l *loop, f func(*loop) T) (T, bool) {
+	ctx, cancel := context.WithTimeout(ctx, loopCallTimeout)
 	defer cancel()
 	var none T
 	done := make(chan T, 1)
-	if !l.in.call(func(l *loop) { done <- f(l) }) {
+	if !l.in.addCall(func(l *loop) { done <- f(l) }) {
 		return none, false
 	}
 	select {
@@ -223,18 +223,18 @@ func onLoop[T any](ctx context.Context, l *loop, f func(*loop) T) (T, bool) {
 	return none, false
 }
 
-func (l *loop) report() (all []GroupStatus) {
+func (l *loop) groupStatuses() (all []GroupStatus) {
 	for group, r := range l.replicas {
 		g := GroupStatus{Group: group}
-		if v := l.look(r); v != nil {
+		if v := l.leaderView(r); v != nil {
 			g = v.GroupStatus
 		}
-		r.reviewGap()
+		r.updateGap()
 		lastTerm, _ := r.st.Term(r.st.last()) // the last index is always in range
 		g.Replicas = []ReplicaStatus{{
 			Drive: l.drive.ID, RaftID: r.id, Leader: r.lead, Term: r.hard.term,
-			Applied: r.applied.Load(), First: r.st.base.index + 1, Last: r.st.last(), LastTerm: lastTerm, Stateless: r.stateless, Voters: r.config.drives(r.config.voters()),
-			VotesFor: r.config.drives(slices.DeleteFunc(r.config.voters(), func(v uint64) bool { return !r.speaksFor(v) })),
+			Applied: r.applied.Load(), First: r.st.base.index + 1, Last: r.st.last(), LastTerm: lastTerm, Stateless: r.stateless, Voters: r.config.memberDrives(r.config.voters()),
+			VotesFor: r.config.memberDrives(slices.DeleteFunc(r.config.voters(), func(v uint64) bool { return !r.votesFor(v) })),
 			Gap:      r.gap != nil,
 		}}
 		all = append(all, g)
@@ -248,25 +248,25 @@ func (l *loop) report() (all []GroupStatus) {
 
 // UnstableGroups returns the groups with a local leader that are not stable or still have a
 // learner, and the groups whose local replicas know no leader.
-func (h *Host) Troubles(ctx context.Context) []GroupStatus {
+func (h *Host) UnstableGroups(ctx context.Context) []GroupStatus {
 	return slices.DeleteFunc(h.Status(ctx).Groups, func(g GroupStatus) bool {
 		if !g.Leader.IsZero() {
-			return g.Whole() && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return !m.Voter })
+			return g.Stable() && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return !m.Voter })
 		}
 		drive, led := h.LeaderHint(g.Group)
-		return h.cfg.Transport != nil && (led && h.loopOf(drive) == nil || !h.hosts(g.Group))
+		return h.cfg.Transport != nil && (led && h.driveLoop(drive) == nil || !h.hasReplica(g.Group))
 	})
 }
 
 // Hash returns the XXH3 of a group's keys and values on a local drive, and the applied index at
 // which it was computed. Replicas at the same index must have the same hash.
 func (h *Host) Hash(ctx context.Context, group uint32, drive id.Drive) (index, sum uint64, err error) {
-	l := h.loopOf(drive)
+	l := h.driveLoop(drive)
 	if l == nil || !l.enter() {
 		return 0, 0, fmt.Errorf("replica: drive %s not found on this host", drive)
 	}
 	defer l.leave()
-	if l.running(group) == nil {
+	if l.runningReplica(group) == nil {
 		return 0, 0, fmt.Errorf("replica: no replica of group %d on drive %s", group, drive)
 	}
 	txn := l.drive.KV.Begin(false)

@@ -10,7 +10,7 @@ import (
 )
 
 // stopResult is the result of stopping one drive's loop.
-type ending struct {
+type stopResult struct {
 	drive id.Drive
 	err   error
 }
@@ -19,43 +19,43 @@ type ending struct {
 // stopped by then, for example because their disks hang. Those drives may still be in use and must
 // not be closed. All other drives are safe to close.
 func (h *Host) Stop(ctx context.Context) (stuck []id.Drive, err error) {
-	h.closing.Do(func() { h.stuck, h.closeErr = h.stop(ctx) })
+	h.closeOnce.Do(func() { h.stuck, h.closeErr = h.stop(ctx) })
 	return h.stuck, h.closeErr
 }
 
 func (h *Host) stop(ctx context.Context) ([]id.Drive, error) {
 	h.mu.Lock()
 	h.stopping = true
-	left := maps.Clone(h.changing) // the channel is nil unless the drive is being added or removed
-	for drive := range h.here() {
-		left[drive] = h.changing[drive]
+	remaining := maps.Clone(h.changing) // the channel is nil unless the drive is being added or removed
+	for drive := range h.allLoops() {
+		remaining[drive] = h.changing[drive]
 	}
 	h.mu.Unlock()
-	endings := make(chan ending, len(left))
-	for drive, changed := range left {
-		h.endings.Go(func() {
+	results := make(chan stopResult, len(remaining))
+	for drive, changed := range remaining {
+		h.shutdownWG.Go(func() {
 			if changed != nil {
 				<-changed
 			}
 			var err error
-			if l := h.loopOf(drive); l != nil { // nil if the drive was removed or could not be added
-				l.in.call(func(l *loop) { l.stopping = true })
+			if l := h.driveLoop(drive); l != nil { // nil if the drive was removed or could not be added
+				l.in.addCall(func(l *loop) { l.stopping = true })
 				<-l.stopped
-				err = l.end()
+				err = l.releaseDrive()
 			}
-			endings <- ending{drive, err}
+			results <- stopResult{drive, err}
 		})
 	}
 	var errs []error
-	for waiting := true; waiting && len(left) > 0; {
+	for waiting := true; waiting && len(remaining) > 0; {
 		select {
-		case e := <-endings:
+		case e := <-results:
 			errs = append(errs, e.err)
-			delete(left, e.drive)
+			delete(remaining, e.drive)
 		case <-ctx.Done():
 			waiting = false
 		}
 	}
 	h.cancel()
-	return slices.Collect(maps.Keys(left)), errors.Join(errs...)
+	return slices.Collect(maps.Keys(remaining)), errors.Join(errs...)
 }

@@ -44,7 +44,7 @@ func (s *storage) last() uint64 { return s.base.index + uint64(len(s.refs)) }
 func (s *storage) ref(index uint64) *entryRef { return &s.refs[index-s.base.index-1] }
 
 // bytesAfter returns the total data size of the entries after index.
-func (s *storage) bytesBehind(index uint64) (size int64) {
+func (s *storage) bytesAfter(index uint64) (size int64) {
 	for i := s.last(); i > max(index, s.base.index); i-- {
 		size += int64(s.ref(i).size)
 	}
@@ -52,7 +52,7 @@ func (s *storage) bytesBehind(index uint64) (size int64) {
 }
 
 // firstCachedIndex returns the index of the oldest cached entry.
-func (s *storage) cacheFirst() uint64 { return s.last() + 1 - uint64(len(s.cache)) }
+func (s *storage) firstCachedIndex() uint64 { return s.last() + 1 - uint64(len(s.cache)) }
 
 // append adds entries, replacing any existing entries at or after the first new index.
 func (s *storage) append(entries []*pb.Entry) error {
@@ -67,7 +67,7 @@ func (s *storage) append(entries []*pb.Entry) error {
 		s.cache = append(s.cache, e)
 		s.cacheBytes += size
 	}
-	s.shrink()
+	s.trimCache()
 	return nil
 }
 
@@ -85,15 +85,15 @@ func (s *storage) truncate(index uint64) {
 
 // trimCache evicts the oldest entries until the cache is within its limit. It keeps entries that
 // have not been written yet.
-func (s *storage) shrink() {
-	for s.cacheBytes > s.cacheLimit && len(s.cache) > 1 && !s.ref(s.cacheFirst()).pos.IsZero() {
-		s.uncache(s.cacheFirst())
+func (s *storage) trimCache() {
+	for s.cacheBytes > s.cacheLimit && len(s.cache) > 1 && !s.ref(s.firstCachedIndex()).pos.IsZero() {
+		s.evictThrough(s.firstCachedIndex())
 	}
 }
 
 // evictThrough evicts the entries up to and including index from the cache.
-func (s *storage) uncache(index uint64) {
-	for len(s.cache) > 0 && s.cacheFirst() <= index {
+func (s *storage) evictThrough(index uint64) {
+	for len(s.cache) > 0 && s.firstCachedIndex() <= index {
 		s.cacheBytes -= len(s.cache[0].GetData())
 		s.cache[0] = nil
 		s.cache = s.cache[1:]
@@ -101,8 +101,8 @@ func (s *storage) uncache(index uint64) {
 }
 
 // setPosition records where an entry was written, unless it has since been replaced.
-func (s *storage) placed(e entryID, pos log.Pos, offset uint32) {
-	if s.has(e) {
+func (s *storage) setPosition(e entryID, pos log.Pos, offset uint32) {
+	if s.hasEntry(e) {
 		r := s.ref(e.index)
 		r.pos, r.offset = pos, offset
 	}
@@ -113,7 +113,7 @@ func (s *storage) compact(index uint64) {
 	if index <= s.base.index {
 		return
 	}
-	s.uncache(index)
+	s.evictThrough(index)
 	n := index - s.base.index
 	s.base = entryID{index, s.refs[n-1].term}
 	// otherwise the unused prefix is freed when append next reallocates the slice
@@ -128,7 +128,7 @@ func (s *storage) reset(base entryID) {
 }
 
 // hasEntry reports whether e is in the log. The index and term identify an entry uniquely.
-func (s *storage) has(e entryID) bool {
+func (s *storage) hasEntry(e entryID) bool {
 	return e.index > s.base.index && e.index <= s.last() && s.ref(e.index).term == e.term
 }
 
@@ -136,9 +136,9 @@ func (s *storage) has(e entryID) bool {
 // being rewritten, and the entries after base are kept, because a power failure may have
 // interrupted the rewrite. A current base with term 0 matches any term; see
 // recoveredReplica.baseTruncated.
-func (s *storage) beginBehind(base entryID) {
+func (s *storage) replayBase(base entryID) {
 	switch {
-	case s.has(base):
+	case s.hasEntry(base):
 		s.compact(base.index)
 	case base.index == s.base.index && (s.base.term == 0 || s.base.term == base.term):
 		s.base = base
@@ -148,7 +148,7 @@ func (s *storage) beginBehind(base entryID) {
 }
 
 // oldestPos returns the oldest log position that this replica still needs.
-func (s *storage) oldest() log.Pos {
+func (s *storage) oldestPos() log.Pos {
 	oldest := s.hardPos
 	if len(s.refs) > 0 && !s.refs[0].pos.IsZero() && s.refs[0].pos.Less(oldest) {
 		oldest = s.refs[0].pos
@@ -172,17 +172,17 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	out := make([]*pb.Entry, 0, min(hi-lo, 64))
 	var size uint64
 	for lo < hi {
-		some, err := s.read(lo, hi)
+		batch, err := s.readEntries(lo, hi)
 		if err != nil {
 			return nil, err
 		}
-		for _, e := range some {
+		for _, e := range batch {
 			if size += uint64(entrySize(e)); size > maxSize && len(out) > 0 {
 				return out, nil
 			}
 			out = append(out, e)
 		}
-		lo += uint64(len(some))
+		lo += uint64(len(batch))
 	}
 	return out, nil
 }
@@ -190,8 +190,8 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 // readEntries returns the leading entries of [lo, hi) that are all in the cache or all in the same
 // record. It is the only place where a loop blocks on disk I/O, which happens after a restart or
 // when a follower is far behind.
-func (s *storage) read(lo, hi uint64) ([]*pb.Entry, error) {
-	cached := s.cacheFirst()
+func (s *storage) readEntries(lo, hi uint64) ([]*pb.Entry, error) {
+	cached := s.firstCachedIndex()
 	if lo >= cached {
 		return s.cache[lo-cached : hi-cached], nil
 	}
@@ -202,7 +202,7 @@ func (s *storage) read(lo, hi uint64) ([]*pb.Entry, error) {
 	}
 	s.scratch = payload[:0]
 	if kind != kindSections {
-		return nil, fmt.Errorf("%w: unknown record kind %d at %s", errRecord, kind, pos)
+		return nil, fmt.Errorf("%w: unknown record kind %d at %s", errMalformedRecord, kind, pos)
 	}
 	if cap(s.scratch) > maxRecordBytes/4 {
 		s.scratch = nil
@@ -211,7 +211,7 @@ func (s *storage) read(lo, hi uint64) ([]*pb.Entry, error) {
 	for i := lo; i < min(hi, cached) && s.ref(i).pos == pos; i++ {
 		r := s.ref(i)
 		if int(r.offset)+int(r.size) > len(payload) {
-			return nil, fmt.Errorf("%w: entry %d extends past the end of the record at %s", errRecord, i, pos)
+			return nil, fmt.Errorf("%w: entry %d extends past the end of the record at %s", errMalformedRecord, i, pos)
 		}
 		out = append(out, newEntry(pb.EntryType(r.typ), entryID{i, r.term}, append([]byte(nil), payload[r.offset:r.offset+r.size]...)))
 	}

@@ -28,37 +28,37 @@ const summaryVersion = 1
 
 // errMalformedSummary indicates an invalid summary. The log is replayed instead, so no data is
 // lost.
-var errSummary = errors.New("replica: malformed raft log summary")
+var errMalformedSummary = errors.New("replica: malformed raft log summary")
 
 // encodeSummary returns a summary of the closed log, or nil if the next start has to replay it.
-func (l *loop) summary() []byte {
-	if l.resting == nil || l.batch != nil || len(l.halted) > 0 {
+func (l *loop) encodeSummary() []byte {
+	if l.finalReplicas == nil || l.batch != nil || len(l.halted) > 0 {
 		return nil
 	}
 	for _, b := range l.inflight { // these batches completed after the loop exited
 		if b.err != nil {
 			return nil
 		}
-		b.place()
+		b.recordPositions()
 	}
 	l.inflight = nil
 	s := binary.AppendUvarint(nil, summaryVersion)
-	s = binary.AppendUvarint(s, uint64(len(l.dead)))
-	for group, d := range l.dead {
+	s = binary.AppendUvarint(s, uint64(len(l.tombstones)))
+	for group, d := range l.tombstones {
 		lost := uint64(0)
 		if d.lost {
 			lost = 1
 		}
 		s = appendUvarints(s, uint64(group), d.raftID, lost)
 	}
-	s = binary.AppendUvarint(s, uint64(len(l.resting)))
-	for _, r := range l.resting {
+	s = binary.AppendUvarint(s, uint64(len(l.finalReplicas)))
+	for _, r := range l.finalReplicas {
 		if r.installing || r.gap != nil || r.st.hardPos.IsZero() {
 			return nil
 		}
 		s = appendUvarints(s, uint64(r.group), r.id, r.st.base.index, r.st.base.term, uint64(len(r.baseConfig)))
 		s = append(s, r.baseConfig...)
-		s = appendUvarints(s, r.kept.term, r.kept.vote, r.kept.commit, r.st.hardPos.Segment, uint64(r.st.hardPos.Offset), uint64(len(r.st.refs)))
+		s = appendUvarints(s, r.persisted.term, r.persisted.vote, r.persisted.commit, r.st.hardPos.Segment, uint64(r.st.hardPos.Offset), uint64(len(r.st.refs)))
 		before := log.Pos{}
 		for i := range r.st.refs {
 			e := &r.st.refs[i]
@@ -85,18 +85,18 @@ func appendUvarints(b []byte, values ...uint64) []byte {
 }
 
 // loadSummary restores the recovery state from a summary, as an alternative to replaying the log.
-func (r *recovery) summary(s []byte) error {
+func (r *recovery) loadSummary(s []byte) error {
 	d := fields.Reader{Buf: s}
 	if version := d.Uvarint(); version != summaryVersion {
-		return fmt.Errorf("%w: unsupported version %d", errSummary, version)
+		return fmt.Errorf("%w: unsupported version %d", errMalformedSummary, version)
 	}
 	for range d.Count() {
-		r.dead[uint32(d.Uvarint())] = deadReplica{d.Uvarint(), d.Uvarint() == 1}
+		r.tombstones[uint32(d.Uvarint())] = tombstone{d.Uvarint(), d.Uvarint() == 1}
 	}
 	for range d.Count() {
 		group := uint32(d.Uvarint())
-		g := &found{raftID: d.Uvarint()}
-		g.st.base, g.st.cacheLimit = entryID{d.Uvarint(), d.Uvarint()}, r.cache
+		g := &recoveredReplica{raftID: d.Uvarint()}
+		g.st.base, g.st.cacheLimit = entryID{d.Uvarint(), d.Uvarint()}, r.cacheLimit
 		g.config = append([]byte(nil), d.Bytes(d.Count())...)
 		g.hard = hardState{d.Uvarint(), d.Uvarint(), d.Uvarint()}
 		g.st.hardPos = log.Pos{Segment: d.Uvarint(), Offset: int64(d.Uvarint())}
@@ -113,7 +113,7 @@ func (r *recovery) summary(s []byte) error {
 		r.groups[group] = g
 	}
 	if d.Bad || d.More() {
-		return errSummary
+		return errMalformedSummary
 	}
 	return nil
 }

@@ -11,20 +11,20 @@ import (
 )
 
 // The summary and a replay must be equivalent, even after log truncation and rewrites.
-func TestSummaryTellsWhatAReplayFinds(t *testing.T) {
+func TestSummaryMatchesReplay(t *testing.T) {
 	slowtest.Integration(t)
 	drives := testDrives(4)
 	for _, d := range drives {
 		d.Disk.SegmentBytes = 20 << 10
 	}
 	cfg := testConfig(t, 4, drives...)
-	cfg.Beginning, cfg.LogBytes, cfg.KeepEntries = beginning(3, drives), 50<<10, 30
+	cfg.Bootstrap, cfg.LogBytes, cfg.KeepEntries = newBootstrap(3, drives), 50<<10, 30
 	var mu sync.Mutex
 	summaries := map[id.Drive][]byte{}
 	for i := range cfg.Drives {
 		d := &cfg.Drives[i]
-		keep := d.KeepSummary
-		d.KeepSummary = func(s []byte) {
+		keep := d.SaveSummary
+		d.SaveSummary = func(s []byte) {
 			mu.Lock()
 			summaries[d.ID] = s
 			mu.Unlock()

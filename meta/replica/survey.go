@@ -17,20 +17,20 @@ import (
 const (
 	// prescanSampleRate is the number of deletions in a group per prescan. A prescan costs a few
 	// short listings.
-	surveyEvery = 16
+	prescanSampleRate = 16
 	// prescanIdleFactor is the ratio of idle time to scan time. It limits the cost when clients
 	// delete in many places concurrently, which makes each scan long.
-	surveyRest = 9
+	prescanIdleFactor = 9
 	// maxQueuedPrescans is the maximum number of queued deletions. Further ones can be dropped,
 	// because later scans cover them.
-	maxSurveys = 64
+	maxQueuedPrescans = 64
 	// maxScanStarts is the maximum number of runs of deleted keys tracked per bucket. It is about
 	// the number of clients that delete concurrently.
-	maxStarts = 64
+	maxScanStarts = 64
 	// maxTrackedBuckets is the maximum number of tracked pairs of group and bucket.
-	maxSurveyed = 128
+	maxTrackedBuckets = 128
 	// prescanQuietPeriod is the time without deletions after which all runs are scanned again.
-	quietFor = 20 * time.Millisecond
+	prescanQuietPeriod = 20 * time.Millisecond
 )
 
 // deletion identifies a sampled deleted key. Its neighbors have probably been deleted too.
@@ -40,30 +40,30 @@ type deletion struct {
 }
 
 // prescanner holds the state of the goroutine that scans runs of deleted keys.
-type surveys struct {
-	queue  chan deletion       // capacity maxQueuedPrescans
-	trails map[deletion]*trail // keyed by group and bucket
+type prescanner struct {
+	queue   chan deletion              // capacity maxQueuedPrescans
+	buckets map[deletion]*deletionRuns // keyed by group and bucket
 }
 
 // deletionRuns tracks the runs of deleted keys in one bucket.
-type trail struct {
+type deletionRuns struct {
 	starts []string // first deleted key of each run, in ascending order
-	looks  int      // number of scans since the last rescanAllRuns
+	scans  int      // number of scans since the last rescanAllRuns
 }
 
 // sampleDeletion selects every prescanSampleRate-th deletion for a prescan, together with the
 // lowest key deleted so far. It runs on the applier before the transaction commits.
-func (a *applier) sample(r *replica, cmd *metapb.Command) {
+func (a *applier) sampleDeletion(r *replica, cmd *metapb.Command) {
 	if cmd.GetDeleteVersion() == nil {
 		return
 	}
 	if d := &r.firstDeleted; d.bucket != string(cmd.Bucket) || cmd.Key < d.key {
 		*d, r.firstIsNew = deletion{r.group, string(cmd.Bucket), cmd.Key}, true
 	}
-	if r.deletions++; r.deletions%surveyEvery != 0 {
+	if r.deletions++; r.deletions%prescanSampleRate != 0 {
 		return
 	}
-	if lead := a.l.host.leader(r.group); lead != nil && lead.r == r {
+	if lead := a.l.host.localLeader(r.group); lead != nil && lead.r == r {
 		if r.firstIsNew {
 			r.firstIsNew = false
 			a.sampled = append(a.sampled, r.firstDeleted)
@@ -73,81 +73,81 @@ func (a *applier) sample(r *replica, cmd *metapb.Command) {
 }
 
 // queuePrescans queues the sampled deletions after their transaction has committed.
-func (a *applier) survey() {
+func (a *applier) queuePrescans() {
 	for _, d := range a.sampled {
-		trySend(a.l.host.surveys.queue, d)
+		trySend(a.l.host.prescan.queue, d)
 	}
 	a.sampled = a.sampled[:0]
 }
 
 // runPrescanner processes queued deletions until the host is closed.
-func (h *Host) surveyor() {
-	for queue := h.surveys.queue; h.life.Err() == nil; {
+func (h *Host) runPrescanner() {
+	for queue := h.prescan.queue; h.ctx.Err() == nil; {
 		select {
-		case <-h.life.Done():
+		case <-h.ctx.Done():
 		case d := <-queue:
-			began := time.Now()
-			h.lookBehind(d)
-			_ = beat.Pause(h.life, surveyRest*time.Since(began))
+			start := time.Now()
+			h.prescanDeletion(d)
+			_ = beat.Sleep(h.ctx, prescanIdleFactor*time.Since(start))
 		}
 		// no new deletions were queued during the quiet period
-		if len(queue) == 0 && beat.Pause(h.life, quietFor) == nil && len(queue) == 0 {
-			h.lookAgain()
+		if len(queue) == 0 && beat.Sleep(h.ctx, prescanQuietPeriod) == nil && len(queue) == 0 {
+			h.rescanAllRuns()
 		}
 	}
 }
 
 // runsFor returns the runs for the group and bucket of d. Only the prescanner goroutine may call
 // it.
-func (s *surveys) trail(d deletion) *trail {
+func (s *prescanner) runsFor(d deletion) *deletionRuns {
 	d.key = ""
-	if t := s.trails[d]; t != nil {
+	if t := s.buckets[d]; t != nil {
 		return t
 	}
-	if s.trails == nil || len(s.trails) >= maxSurveyed {
-		s.trails = map[deletion]*trail{}
+	if s.buckets == nil || len(s.buckets) >= maxTrackedBuckets {
+		s.buckets = map[deletion]*deletionRuns{}
 	}
-	t := &trail{}
-	s.trails[d] = t
+	t := &deletionRuns{}
+	s.buckets[d] = t
 	return t
 }
 
 // prescanDeletion scans the deleted keys around d. It extends the preceding run if no object lies
 // in between, and otherwise starts a new run.
-func (h *Host) lookBehind(d deletion) {
-	t := h.surveys.trail(d)
-	t.looks++
+func (h *Host) prescanDeletion(d deletion) {
+	t := h.prescan.runsFor(d)
+	t.scans++
 	n, found := slices.BinarySearch(t.starts, d.key)
 	if !found && n > 0 {
-		if next, ok := h.follow(d, t, n-1); !ok || next == "" || next > d.key {
+		if next, ok := h.scanRun(d, t, n-1); !ok || next == "" || next > d.key {
 			return
 		}
 	}
 	if !found {
-		if len(t.starts) >= maxStarts { // a scan from the first run rediscovers the others
+		if len(t.starts) >= maxScanStarts { // a scan from the first run rediscovers the others
 			t.starts = t.starts[:1]
 			n = min(n, 1)
 		}
 		t.starts = slices.Insert(t.starts, n, strings.Clone(d.key))
 	}
-	h.follow(d, t, n)
+	h.scanRun(d, t, n)
 }
 
 // rescanAllRuns scans every run again once deletions have stopped, because the last deletions may
 // not have been sampled. It does at most one scan per sampled deletion.
-func (h *Host) lookAgain() {
-	for d, t := range h.surveys.trails {
-		for n := 0; n < min(len(t.starts), t.looks) && h.life.Err() == nil; n++ {
-			h.follow(d, t, n)
+func (h *Host) rescanAllRuns() {
+	for d, t := range h.prescan.buckets {
+		for n := 0; n < min(len(t.starts), t.scans) && h.ctx.Err() == nil; n++ {
+			h.scanRun(d, t, n)
 		}
-		t.looks = 0
+		t.scans = 0
 	}
 }
 
 // scanRun scans from the start of run n to the next existing object, and merges the runs in
 // between. ok is false if the read failed.
-func (h *Host) follow(d deletion, t *trail, n int) (next string, ok bool) {
-	if next, ok = h.objectBehind(d, t.starts[n]); !ok {
+func (h *Host) scanRun(d deletion, t *deletionRuns, n int) (next string, ok bool) {
+	if next, ok = h.nextObjectAfter(d, t.starts[n]); !ok {
 		return "", false
 	}
 	to := len(t.starts)
@@ -160,12 +160,12 @@ func (h *Host) follow(d deletion, t *trail, n int) (next string, ok bool) {
 
 // nextObjectAfter returns the key of the first object after key, or "" if there is none. ok is
 // false if the read failed.
-func (h *Host) objectBehind(d deletion, key string) (next string, ok bool) {
-	lead := h.leader(d.group)
+func (h *Host) nextObjectAfter(d deletion, key string) (next string, ok bool) {
+	lead := h.localLeader(d.group)
 	if lead == nil {
 		return "", false
 	}
-	err := lead.l.view(lead.r, func(r fsm.Reader) error {
+	err := lead.l.viewRange(lead.r, func(r fsm.Reader) error {
 		bucket := []byte(d.bucket)
 		a, err := h.cfg.Answer(r, d.group, &metapb.Query{Bucket: bucket, Op: &metapb.Query_ListObjects{
 			ListObjects: &metapb.ListObjects{After: key, Limit: 1}}})

@@ -15,8 +15,8 @@ import (
 )
 
 // The leader scans deleted keys in the background, so that client listings can skip them.
-func TestDeletionsAreLookedAtBeforeAClientAsks(t *testing.T) {
-	c := openReal(t, vfstest.MemoryDir(t), 1, 1, 1)
+func TestDeletionsArePrescanned(t *testing.T) {
+	c := openRealCluster(t, vfstest.MemoryDir(t), 1, 1, 1)
 	defer c.close(t)
 	const objects = 1000
 	key := func(n int) string { return fmt.Sprintf("queue/%04d", n) }
@@ -28,23 +28,23 @@ func TestDeletionsAreLookedAtBeforeAClientAsks(t *testing.T) {
 				cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{
 					MarkerId: fmt.Appendf(nil, "%0*d", id.Size, n), Versioning: metapb.Versioning_ENABLED}}
 			}
-			if _, err := c.client.Apply(t.Context(), meta.GroupOf(1, benchBucket, key(n)), cmd); err != nil {
+			if _, err := c.client.Apply(t.Context(), meta.GroupForKey(1, benchBucket, key(n)), cmd); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	stored := func(n int) []byte { return fmt.Appendf(nil, "c%s%s\x00\x01", benchBucket[:], key(n)) }
 	want := stored(objects - 100)
-	if to := c.host.Surveyed(1, stored(100), want); bytes.Compare(to, want) < 0 {
+	if to := c.host.WaitForPrescan(1, stored(100), want); bytes.Compare(to, want) < 0 {
 		t.Errorf("prescan stopped at %q", to)
 	}
 }
 
 // Each client deletes one part of the keys. The prescans must merge all parts into one skippable
 // span.
-func TestDeletionsOfManyClientsAreLookedAt(t *testing.T) {
+func TestConcurrentDeletionsArePrescanned(t *testing.T) {
 	slowtest.Integration(t)
-	c := openReal(t, vfstest.MemoryDir(t), 1, 1, 1)
+	c := openRealCluster(t, vfstest.MemoryDir(t), 1, 1, 1)
 	defer c.close(t)
 	const clients, each = 32, 256
 	key := func(n int) string { return fmt.Sprintf("queue/%05d", n) }
@@ -59,7 +59,7 @@ func TestDeletionsOfManyClientsAreLookedAt(t *testing.T) {
 						cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{
 							MarkerId: fmt.Appendf(nil, "%0*d", id.Size, n), Versioning: metapb.Versioning_ENABLED}}
 					}
-					if _, err := c.client.Apply(t.Context(), meta.GroupOf(1, benchBucket, key(n)), cmd); err != nil {
+					if _, err := c.client.Apply(t.Context(), meta.GroupForKey(1, benchBucket, key(n)), cmd); err != nil {
 						t.Error(err)
 						return
 					}
@@ -68,10 +68,10 @@ func TestDeletionsOfManyClientsAreLookedAt(t *testing.T) {
 		}
 		wg.Wait()
 	}
-	const early = replica.SurveyEvery // the first deletions are not sampled
+	const early = replica.PrescanSampleRate // the first deletions are not sampled
 	stored := func(n int) []byte { return fmt.Appendf(nil, "c%s%s\x00\x01", benchBucket[:], key(n)) }
 	want := stored(clients*each - 1)
-	if to := c.host.Surveyed(1, stored(early), want); bytes.Compare(to, want) < 0 {
+	if to := c.host.WaitForPrescan(1, stored(early), want); bytes.Compare(to, want) < 0 {
 		t.Errorf("prescan stopped at %q", to)
 	}
 }

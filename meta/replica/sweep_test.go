@@ -30,8 +30,8 @@ func (k *tombstoneKV) Key() []byte                 { return binary.BigEndian.App
 func (k *tombstoneKV) Value() ([]byte, error)      { return nil, nil }
 
 func (k *tombstoneKV) Seek(key []byte) {
-	if k.at = 0; len(key) > rangeLen {
-		k.at = binary.BigEndian.Uint32(key[rangeLen:])
+	if k.at = 0; len(key) > rangePrefixLen {
+		k.at = binary.BigEndian.Uint32(key[rangePrefixLen:])
 	}
 	for k.at < k.deleted {
 		k.Next()
@@ -40,10 +40,10 @@ func (k *tombstoneKV) Seek(key []byte) {
 
 func TestSweepIsLinearAndPaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		kv := &tombstoneKV{keys: 10 * sweepBatch}
-		l := &loop{life: t.Context(), cfg: &Config{Logger: slog.New(slog.DiscardHandler)}, drive: DriveHandle{KV: kv}}
+		kv := &tombstoneKV{keys: 10 * sweepBatchKeys}
+		l := &loop{ctx: t.Context(), cfg: &Config{Logger: slog.New(slog.DiscardHandler)}, drive: DriveHandle{KV: kv}}
 		began := time.Now()
-		l.sweepAll(1)
+		l.deleteRange(1)
 		if kv.deleted != kv.keys || kv.steps > 2*kv.keys {
 			t.Errorf("%d of %d keys were deleted, in %d steps", kv.deleted, kv.keys, kv.steps)
 		}

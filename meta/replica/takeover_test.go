@@ -12,48 +12,48 @@ import (
 )
 
 // moveInProgress is a group of three replicas with a move running on its leader.
-type midway struct {
+type moveInProgress struct {
 	*sim
 	lead     int
 	from, to id.Drive
-	ended    chan error
+	result   chan error
 }
 
 // startMove starts to move a follower to the empty drive, over a slow network.
-func beginMove(t *testing.T, seed uint64) *midway {
+func startMove(t *testing.T, seed uint64) *moveInProgress {
 	s := newSim(t, seed, 4, 3, 1)
-	s.put(1, 60) // more entries than the log retains, so the move needs a snapshot
+	s.putKeys(1, 60) // more entries than the log retains, so the move needs a snapshot
 	time.Sleep(3 * time.Second)
-	m := &midway{sim: s, lead: s.waitLeads(1), ended: make(chan error, 1)}
+	m := &moveInProgress{sim: s, lead: s.waitForLeader(1), result: make(chan error, 1)}
 	members := m.members()
 	for _, d := range s.drives {
 		switch {
 		case !slices.ContainsFunc(members, func(m replica.MemberStatus) bool { return m.Drive == d.ID }):
 			m.to = d.ID
-		case s.at(d.ID) != m.lead:
+		case s.hostIndex(d.ID) != m.lead:
 			m.from = d.ID
 		}
 	}
 	s.mu.Lock()
 	s.delay = 10 * time.Millisecond
 	s.mu.Unlock()
-	for _, d := range s.of(s.at(m.to)) {
+	for _, d := range s.hostDrives(s.hostIndex(m.to)) {
 		d.Disk.SyncTime = func() time.Duration { return 50 * time.Millisecond }
 	}
-	go func() { m.ended <- s.host(m.lead).MoveReplica(t.Context(), 1, m.from, m.to) }()
+	go func() { m.result <- s.host(m.lead).MoveReplica(t.Context(), 1, m.from, m.to) }()
 	return m
 }
 
-func (m *midway) members() []replica.MemberStatus {
-	return m.host(m.waitLeads(1)).Status(m.t.Context()).Groups[1].Members
+func (m *moveInProgress) members() []replica.MemberStatus {
+	return m.host(m.waitForLeader(1)).Status(m.t.Context()).Groups[1].Members
 }
 
 // waitForTarget waits until the member on the target drive satisfies cond, and returns its raft ID.
-func (m *midway) learner(what string, is func(replica.MemberStatus) bool) (raftID uint64) {
+func (m *moveInProgress) waitForTarget(description string, cond func(replica.MemberStatus) bool) (raftID uint64) {
 	m.t.Helper()
-	m.wait(what, 20*time.Second, func() bool {
+	m.waitUntil(description, 20*time.Second, func() bool {
 		for _, member := range m.host(m.lead).Status(m.t.Context()).Groups[1].Members {
-			if member.Drive == m.to && is(member) {
+			if member.Drive == m.to && cond(member) {
 				raftID = member.RaftID
 				return true
 			}
@@ -64,9 +64,9 @@ func (m *midway) learner(what string, is func(replica.MemberStatus) bool) (raftI
 }
 
 // uninvolvedDrive returns the drive that is neither the old leader's nor part of the move.
-func (m *midway) third() id.Drive {
+func (m *moveInProgress) uninvolvedDrive() id.Drive {
 	for _, d := range m.drives {
-		if m.at(d.ID) != m.lead && d.ID != m.from && d.ID != m.to {
+		if m.hostIndex(d.ID) != m.lead && d.ID != m.from && d.ID != m.to {
 			return d.ID
 		}
 	}
@@ -74,20 +74,20 @@ func (m *midway) third() id.Drive {
 }
 
 // transferLeadership makes the given drive the leader.
-func (m *midway) handOver(to id.Drive) {
+func (m *moveInProgress) transferLeadership(to id.Drive) {
 	m.t.Helper()
-	m.wait("leadership has moved", 20*time.Second, func() bool {
-		now := m.waitLeads(1)
-		if now != m.at(to) {
+	m.waitUntil("leadership has moved", 20*time.Second, func() bool {
+		now := m.waitForLeader(1)
+		if now != m.hostIndex(to) {
 			m.host(now).TransferTo(1, to)
 		}
-		return now == m.at(to)
+		return now == m.hostIndex(to)
 	})
 }
 
 // At any stage of a move, a new leader must resume with the existing learner without waiting for a
 // timeout.
-func TestAMoveIsTakenOverByTheNextLeader(t *testing.T) {
+func TestNewLeaderResumesMove(t *testing.T) {
 	stages := map[string]func(replica.MemberStatus) bool{
 		"learner is empty":      func(m replica.MemberStatus) bool { return !m.Voter },
 		"learner has state":     func(m replica.MemberStatus) bool { return !m.Voter && m.Match > 1 },
@@ -98,21 +98,21 @@ func TestAMoveIsTakenOverByTheNextLeader(t *testing.T) {
 	for what, is := range stages {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := beginMove(t, 50)
-				learner := m.learner(what, is)
+				m := startMove(t, 50)
+				learner := m.waitForTarget(what, is)
 				switch what {
 				case "learner host restarts":
-					m.crash(m.at(m.to))
-					m.start(m.at(m.to))
+					m.crash(m.hostIndex(m.to))
+					m.start(m.hostIndex(m.to))
 				case "source becomes leader":
-					m.handOver(m.from)
+					m.transferLeadership(m.from)
 				}
-				m.handOver(m.third())
-				if err := <-m.ended; !kind.Is(err, kind.NotLeader) {
+				m.transferLeadership(m.uninvolvedDrive())
+				if err := <-m.result; !kind.Is(err, kind.NotLeader) {
 					t.Fatalf("the move at the old leader ended with %v", err)
 				}
 				begin := time.Now()
-				m.moveAnywhere(1, m.from, m.to)
+				m.moveOnLeader(1, m.from, m.to)
 				if took := time.Since(begin); took > 5*time.Second {
 					t.Errorf("the new leader took %v to complete the move", took)
 				}
@@ -121,7 +121,7 @@ func TestAMoveIsTakenOverByTheNextLeader(t *testing.T) {
 						t.Errorf("the learner was replica %d; in the end: %+v", learner, m.members())
 					}
 				}
-				m.settle()
+				m.healAndVerify()
 				m.close()
 			})
 		})

@@ -10,13 +10,13 @@ import (
 )
 
 // iterCountingTxn is a transaction that counts the iterators it creates.
-type walkedTxn struct {
+type iterCountingTxn struct {
 	countedTxn
-	walks int
+	iterators int
 }
 
-func (t *walkedTxn) Iterate(prefix []byte) fsm.Iterator {
-	t.walks++
+func (t *iterCountingTxn) Iterate(prefix []byte) fsm.Iterator {
+	t.iterators++
 	return t.countedTxn.Iterate(prefix)
 }
 
@@ -24,19 +24,19 @@ func (t *walkedTxn) Iterate(prefix []byte) fsm.Iterator {
 // applies both to the replica that runs the command and to one that replays its writes.
 func TestBucketsAreCountedOncePerReplica(t *testing.T) {
 	const limit = 20
-	txns := [2]*walkedTxn{}
-	stores := [2]*ranged{}
+	txns := [2]*iterCountingTxn{}
+	stores := [2]*rangeStore{}
 	for i := range stores {
-		txns[i] = &walkedTxn{countedTxn: countedTxn{MapStore: fsm.NewMapStore()}}
-		stores[i] = &ranged{txn: txns[i], prefix: []byte("range"), recent: &recent{}}
+		txns[i] = &iterCountingTxn{countedTxn: countedTxn{MapStore: fsm.NewMapStore()}}
+		stores[i] = &rangeStore{txn: txns[i], prefix: []byte("range"), cache: &valueCache{}}
 	}
 	for n := range limit + 1 {
 		name := fmt.Sprintf("bucket-%02d", n)
-		c := &decodedCommand{at: entryID{uint64(n + 1), 1}, cmd: &metapb.Command{Op: &metapb.Command_CreateBucket{CreateBucket: &metapb.CreateBucket{
+		c := &cachedCommand{at: entryID{uint64(n + 1), 1}, cmd: &metapb.Command{Op: &metapb.Command_CreateBucket{CreateBucket: &metapb.CreateBucket{
 			MaxBuckets: limit, Bucket: &metapb.Bucket{Name: name, Id: []byte(name + "1234567"), Owner: "o"},
 		}}}}
 		for i := range stores { // alternate which replica runs the command
-			res, err := c.run(stores[(n+i)%2], fsm.Apply)
+			res, err := c.applyTo(stores[(n+i)%2], fsm.Apply)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -46,8 +46,8 @@ func TestBucketsAreCountedOncePerReplica(t *testing.T) {
 		}
 	}
 	for i := range txns {
-		if txns[i].walks != 1 {
-			t.Errorf("replica %d scanned the buckets %d times, want 1", i, txns[i].walks)
+		if txns[i].iterators != 1 {
+			t.Errorf("replica %d scanned the buckets %d times, want 1", i, txns[i].iterators)
 		}
 	}
 }

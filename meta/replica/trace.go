@@ -23,7 +23,7 @@ type requestID [id.Size]byte
 const requestField = 1
 
 // parseRequestID returns the request ID of an encoded command, or zero if it has none.
-func requestOf(command []byte) (out requestID) {
+func parseRequestID(command []byte) (out requestID) {
 	number, kind, n := protowire.ConsumeTag(command)
 	if n < 0 || number != requestField || kind != protowire.BytesType {
 		return out
@@ -35,58 +35,58 @@ func requestOf(command []byte) (out requestID) {
 }
 
 // fencedRequests lists the request IDs that a leader must reject.
-type barred []requestID
+type fencedRequests []requestID
 
 // maxFencedRequests is the maximum number of fenced requests. The list is cleared when the term
 // changes.
-const maxBarred = 1024
+const maxFencedRequests = 1024
 
-func (b barred) has(command []byte) bool {
-	return len(b) > 0 && slices.Contains(b, requestOf(command))
+func (b fencedRequests) containsCommand(command []byte) bool {
+	return len(b) > 0 && slices.Contains(b, parseRequestID(command))
 }
 
 // resolveByRequestID implements ResolveOutcome for a command whose log index is unknown.
-func (h *Host) trace(ctx context.Context, u *UnknownError) (result *metapb.Result, known bool, err error) {
+func (h *Host) resolveByRequestID(ctx context.Context, u *UnknownError) (result *metapb.Result, known bool, err error) {
 	request := requestID(u.Request)
-	if lead := h.leader(u.Group); lead != nil && lead.term == u.Term {
-		barred, _ := onLoop(ctx, lead.l, func(*loop) bool { return lead.r.bar(lead.term, request) })
-		if !barred {
+	if lead := h.localLeader(u.Group); lead != nil && lead.term == u.Term {
+		fenced, _ := runOnLoop(ctx, lead.l, func(*loop) bool { return lead.r.fenceRequest(lead.term, request) })
+		if !fenced {
 			return nil, false, ErrNotLeader
 		}
 	}
-	lead, err := h.confirm(ctx, u.Group)
+	lead, err := h.confirmLeadership(ctx, u.Group)
 	if err != nil {
 		return nil, false, err
 	}
 	if lead.term < u.Term {
 		return nil, false, ErrNotLeader // a stale leader that has not yet learned of the newer term
 	}
-	result, known = lead.r.results.find(request, u.Term, u.After, lead.r.applied.Load())
+	result, known = lead.r.results.findRequest(request, u.Term, u.After, lead.r.applied.Load())
 	return result, known, nil
 }
 
 // fenceRequest makes the leader reject a request from now on. It returns false if the command is
 // still pending, the list is full, or r does not lead in term.
-func (r *replica) bar(term uint64, request requestID) bool {
-	if !r.leads() || r.hard.term != term {
+func (r *replica) fenceRequest(term uint64, request requestID) bool {
+	if !r.isLeader() || r.hard.term != term {
 		return false
 	}
-	if !slices.Contains(r.barred, request) {
-		if len(r.barred) == maxBarred {
+	if !slices.Contains(r.fenced, request) {
+		if len(r.fenced) == maxFencedRequests {
 			return false
 		}
-		r.barred = append(r.barred, request)
+		r.fenced = append(r.fenced, request)
 	}
-	return !slices.ContainsFunc(slices.Concat(r.awaiting, r.unplaced), func(p *proposal) bool { return requestOf(p.data) == request })
+	return !slices.ContainsFunc(slices.Concat(r.awaiting, r.unindexed), func(p *proposal) bool { return parseRequestID(p.data) == request })
 }
 
 // findRequest searches the entries in (after, applied] for a request that was proposed in term. If
 // known is true and result is nil, the command will never take effect.
-func (k *results) find(request requestID, term, after, applied uint64) (result *metapb.Result, known bool) {
+func (k *resultCache) findRequest(request requestID, term, after, applied uint64) (result *metapb.Result, known bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for index := after + 1; index <= applied; index++ {
-		e := k.ring[index%keptResults]
+		e := k.ring[index%resultCacheSize]
 		if e.at.index != index {
 			return nil, false // already evicted from the cache
 		}

@@ -10,7 +10,7 @@ import (
 
 // transferStallTimeout is how long a transfer may go without progress. There is no overall time
 // limit, because a replica can be arbitrarily large.
-const transferStall = time.Minute
+const transferStallTimeout = time.Minute
 
 var (
 	errStalled  = kind.New(kind.Timeout, "the new replica is not making progress")
@@ -19,18 +19,18 @@ var (
 
 // transfer tracks, on the sender, an outgoing snapshot and the recipient's catch-up after it.
 type transfer struct {
-	copied
-	cancel   context.CancelCauseFunc
-	term     uint64 // term in which Raft requested the snapshot; 0 for a refill, which survives leader changes
-	streams  bool   // whether the snapshot is still being sent
-	match    uint64 // the member's match index during catch-up
-	lastMove uint64 // tick of the last progress
+	copyProgress
+	cancel       context.CancelCauseFunc
+	term         uint64 // term in which Raft requested the snapshot; 0 for a refill, which survives leader changes
+	streaming    bool   // whether the snapshot is still being sent
+	match        uint64 // the member's match index during catch-up
+	lastProgress uint64 // tick of the last progress
 }
 
 // copyProgress counts the rows and bytes of a snapshot that have been sent or received.
-type copied struct{ rows, bytes atomic.Int64 }
+type copyProgress struct{ rows, bytes atomic.Int64 }
 
-func (c *copied) set(rows uint64, bytes int64) {
+func (c *copyProgress) set(rows uint64, bytes int64) {
 	c.rows.Store(int64(rows))
 	c.bytes.Store(bytes)
 }
@@ -38,13 +38,13 @@ func (c *copied) set(rows uint64, bytes int64) {
 // snapshotProgress returns the total progress of the snapshots for which the drive retains its log.
 // Outgoing snapshots always count. All incoming snapshots count while any replica is stateless,
 // because that replica retains the log from startup until its own turn.
-func (l *loop) copiedSoFar() (rows, bytes int64) {
-	waits := false
+func (l *loop) snapshotProgress() (rows, bytes int64) {
+	anyStateless := false
 	for _, r := range l.replicas {
-		waits = waits || r.stateless
+		anyStateless = anyStateless || r.stateless
 	}
 	for _, r := range l.replicas {
-		if waits {
+		if anyStateless {
 			rows, bytes = rows+r.received.rows.Load(), bytes+r.received.bytes.Load()
 		}
 		for _, t := range r.sending {
@@ -55,30 +55,30 @@ func (l *loop) copiedSoFar() (rows, bytes int64) {
 }
 
 // isStreamingTo reports whether a snapshot is being sent to a member.
-func (r *replica) streamsTo(raftID uint64) bool {
+func (r *replica) isStreamingTo(raftID uint64) bool {
 	t := r.sending[raftID]
-	return t != nil && t.streams
+	return t != nil && t.streaming
 }
 
 // pruneTransfers cancels obsolete snapshots, and stops tracking members that have caught up or
 // stalled.
-func (l *loop) watchTransfers(r *replica) {
+func (l *loop) pruneTransfers(r *replica) {
 	for to, t := range r.sending {
-		switch v := l.look(r); {
-		case t.streams:
-			if !r.config.has(to) || t.term != 0 && (v == nil || v.Term != t.term) {
+		switch v := l.leaderView(r); {
+		case t.streaming:
+			if !r.config.isMember(to) || t.term != 0 && (v == nil || v.Term != t.term) {
 				t.cancel(errObsolete)
 			}
-		case v == nil || !r.config.has(to) || v.caughtUp(to) || l.tick-t.lastMove > uint64(transferStall/tick):
+		case v == nil || !r.config.isMember(to) || v.isCaughtUp(to) || l.tick-t.lastProgress > uint64(transferStallTimeout/tickInterval):
 			delete(r.sending, to)
 		case v.member(to).Match > t.match:
-			t.match, t.lastMove = v.member(to).Match, l.tick
+			t.match, t.lastProgress = v.member(to).Match, l.tick
 		}
 	}
 }
 
 // learnerProgress returns a counter that increases while a transfer to a learner makes progress.
-func (r *replica) progress() (n uint64) {
+func (r *replica) learnerProgress() (n uint64) {
 	for _, learner := range r.config.conf.Learners {
 		if t := r.sending[learner]; t != nil {
 			n += uint64(t.rows.Load()) + t.match

@@ -35,7 +35,7 @@ type Transport interface {
 	// Stream sends a snapshot, which consists of head and the chunks that next returns before
 	// io.EOF. It returns when the receiver has stored all chunks and passed the message in head to
 	// its replica.
-	Stream(ctx context.Context, head SnapshotHead, next func() ([]byte, error)) error
+	Stream(ctx context.Context, head SnapshotHeader, next func() ([]byte, error)) error
 }
 
 // messageOverhead is the estimated size of a message in bytes, excluding its entries.
@@ -48,16 +48,16 @@ func (m *Message) size() int { return messageOverhead + dataBytes(m.Raft.GetEntr
 type router struct{ h *Host }
 
 func (t router) Send(msgs []Message) {
-	if l := t.h.loopOf(msgs[0].To); l != nil {
-		l.in.send(msgs)
+	if l := t.h.driveLoop(msgs[0].To); l != nil {
+		l.in.addMessages(msgs)
 	} else if t.h.cfg.Transport != nil {
 		t.h.cfg.Transport.Send(msgs)
 	}
 }
 
-func (t router) Stream(ctx context.Context, head SnapshotHead, next func() ([]byte, error)) error {
-	if t.h.loopOf(head.To) == nil && t.h.cfg.Transport != nil {
+func (t router) Stream(ctx context.Context, head SnapshotHeader, next func() ([]byte, error)) error {
+	if t.h.driveLoop(head.To) == nil && t.h.cfg.Transport != nil {
 		return t.h.cfg.Transport.Stream(ctx, head, next)
 	}
-	return t.h.Receive(ctx, head, next)
+	return t.h.ReceiveSnapshot(ctx, head, next)
 }

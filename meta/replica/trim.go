@@ -13,82 +13,82 @@ import (
 )
 
 // truncationState is the loop's state for truncating its log.
-type trimmer struct {
-	rewrote uint64 // last batch with rewritten state; the log is not truncated until it is durable
-	cut     uint64 // segment before which truncation was last requested
-	stuck   int    // number of consecutive checks at which unflushed KV data blocked truncation
-	over    bool   // whether the log is too large to retain entries for members that are catching up
+type truncationState struct {
+	rewriteSeq    uint64 // last batch with rewritten state; the log is not truncated until it is durable
+	cut           uint64 // segment before which truncation was last requested
+	blockedChecks int    // number of consecutive checks at which unflushed KV data blocked truncation
+	overLimit     bool   // whether the log is too large to retain entries for members that are catching up
 }
 
 const (
 	// maintenanceTicks is the interval of periodic maintenance, including log truncation.
-	trimTicks = 10
+	maintenanceTicks = 10
 	// maxRewriteBytes is the maximum amount of data rewritten in one pass to free old segments, not
 	// counting the last replica. Committed entries are also limited to a quarter of LogBytes, so
 	// that rewrites do not fill the log.
 	maxRewriteBytes = 4 << 20
 	// maxBlockedChecks is the number of checks for which unflushed KV data may block truncation
 	// before a flush is forced.
-	stuckLooks = 3
+	maxBlockedChecks = 3
 	// catchUpLogFactor is the default log size limit while members catch up, as a multiple of
 	// LogBytes.
-	owedLogs = 4
+	catchUpLogFactor = 4
 	// maxCatchUpEntries limits the entries that all replicas on a drive retain for members that are
 	// catching up. Each entry uses 40 bytes of memory. See logSizeLimit.
-	maxOwedEntries = 1 << 20
+	maxCatchUpEntries = 1 << 20
 )
 
 // runMaintenance is called on every tick, and runs the periodic tasks every maintenanceTicks.
-func (l *loop) maintain() {
-	if l.tick%trimTicks != 1 { // offset by 1, so that the tasks also run on the first tick
+func (l *loop) runMaintenance() {
+	if l.tick%maintenanceTicks != 1 { // offset by 1, so that the tasks also run on the first tick
 		return
 	}
-	beat.Poke(l.looks) // does not block if the janitor is still busy with the previous check
+	beat.Signal(l.checks) // does not block if the janitor is still busy with the previous check
 	l.sweepOrphans()
-	l.noteFull()
-	l.findSlow()
-	l.yieldIfSlow()
+	l.updateFullGroups()
+	l.findSlowDrives()
+	l.declineIfDiskSlow()
 	for _, r := range l.replicas {
-		l.settleMembers(r)
-		l.watchTransfers(r)
-		l.chooseLeader(r, "")
-		l.tellLeader(r)
+		l.finishMembershipChanges(r)
+		l.pruneTransfers(r)
+		l.maybeTransferLeadership(r, "")
+		l.reportToLeader(r)
 	}
-	if l.tick%lonelyTicks < trimTicks {
-		l.askWhetherGone()
+	if l.tick%isolationCheckTicks < maintenanceTicks {
+		l.checkIsolatedReplicas()
 	}
 }
 
 // isDraining reports whether a drive is being drained.
-func (l *loop) leaves(d id.Drive) bool { return l.cfg.Leaves != nil && l.cfg.Leaves(d) }
+func (l *loop) isDraining(d id.Drive) bool { return l.cfg.IsDraining != nil && l.cfg.IsDraining(d) }
 
 // updateFullGroups records, for each group that this drive leads, whether it lacks a quorum of
 // drives with free space.
-func (l *loop) noteFull() {
+func (l *loop) updateFullGroups() {
 	for _, r := range l.replicas {
-		if r.leads() {
-			roomy := majority(r.config.conf.Voters, func(raftID uint64) bool { return !l.isFull(r.config.members[raftID]) })
-			l.host.groups[r.group].full.Store(!roomy)
+		if r.isLeader() {
+			hasSpace := isQuorum(r.config.conf.Voters, func(raftID uint64) bool { return !l.isFull(r.config.members[raftID]) })
+			l.host.groups[r.group].full.Store(!hasSpace)
 		}
 	}
 }
 
 // isolationCheckTicks is how often isolated replicas check whether they are still members.
-const lonelyTicks = 100
+const isolationCheckTicks = 100
 
 // checkStorage reads the drive's free space, flush progress and log size, and then schedules
 // compaction and truncation on the loop. It runs on the janitor because it may block on disk I/O.
-func (l *loop) lookAround() {
-	l.full.Store(l.drive.Full != nil && l.drive.Full())
-	flushed, segments := l.flushed(), l.log.Segments()
+func (l *loop) checkStorage() {
+	l.full.Store(l.drive.IsFull != nil && l.drive.IsFull())
+	flushed, segments := l.flushedIndexes(), l.log.Segments()
 	var size int64
 	for _, s := range segments {
 		size += s.Bytes
 	}
-	l.in.call(func(l *loop) {
-		l.trim.over = size > l.logRoom()
-		l.compact(flushed)
-		l.cutLog(segments)
+	l.in.addCall(func(l *loop) {
+		l.trim.overLimit = size > l.logSizeLimit()
+		l.compactReplicas(flushed)
+		l.truncateLog(segments)
 	})
 }
 
@@ -99,32 +99,32 @@ func (l *loop) lookAround() {
 // therefore be transferred if it is copied faster than its group is written to, while a stalled
 // snapshot does not raise the limits. Snapshot bytes are counted once per replica on the drive,
 // because retaining one replica's entries retains those of all others.
-func (l *loop) logRoom() int64 {
+func (l *loop) logSizeLimit() int64 {
 	var entries int64
 	for _, r := range l.replicas {
 		entries += int64(len(r.st.refs))
 	}
-	rows, bytes := l.copiedSoFar()
-	room := owedLogs * l.cfg.LogBytes
-	if l.full.Load() || entries > maxOwedEntries+rows {
-		return room
+	rows, bytes := l.snapshotProgress()
+	limit := catchUpLogFactor * l.cfg.LogBytes
+	if l.full.Load() || entries > maxCatchUpEntries+rows {
+		return limit
 	}
-	return max(room, l.drive.LogRoom) + bytes*int64(len(l.replicas))
+	return max(limit, l.drive.CatchUpLogBytes) + bytes*int64(len(l.replicas))
 }
 
 // compactReplicas discards entries that this drive no longer needs and that followers are unlikely
 // to need.
-func (l *loop) compact(flushed map[*replica]uint64) {
+func (l *loop) compactReplicas(flushed map[*replica]uint64) {
 	for r, index := range flushed {
 		r.flushed = max(r.flushed, index)
 	}
 	for _, r := range l.replicas {
 		// below the limit, keep the log so that it continues from the expected snapshot
-		if r.stateless && !r.refilling && l.trim.over {
-			r.flushed = r.stepped
+		if r.stateless && !r.refilling && l.trim.overLimit {
+			r.flushed = r.raftApplied
 		}
-		if keep := l.cfg.KeepEntries; !r.installing && r.stepped > keep {
-			r.st.compact(min(r.flushed, r.stepped-keep, l.owed(r)))
+		if keep := l.cfg.KeepEntries; !r.installing && r.raftApplied > keep {
+			r.st.compact(min(r.flushed, r.raftApplied-keep, l.retentionIndex(r)))
 		}
 	}
 }
@@ -133,27 +133,27 @@ func (l *loop) compact(flushed map[*replica]uint64) {
 // or have a transfer in progress. Without this, any snapshot during which more than KeepEntries
 // entries are written would be outdated on arrival. Retention is limited by the size of the whole
 // log, because all replicas on the drive share it.
-func (l *loop) owed(r *replica) uint64 {
-	behind := uint64(math.MaxUint64)
-	if !r.leads() || l.trim.over {
-		return behind
+func (l *loop) retentionIndex(r *replica) uint64 {
+	index := uint64(math.MaxUint64)
+	if !r.isLeader() || l.trim.overLimit {
+		return index
 	}
 	r.node.WithProgress(func(raftID uint64, _ raft.ProgressType, p tracker.Progress) {
 		switch {
-		case raftID == r.id || !l.active(r, raftID) && r.sending[raftID] == nil:
+		case raftID == r.id || !l.isActive(r, raftID) && r.sending[raftID] == nil:
 		case p.State == tracker.StateReplicate:
-			behind = min(behind, p.Match)
+			index = min(index, p.Match)
 		default: // retain from the snapshot index or the next probe position
-			behind = min(behind, p.Next-1)
+			index = min(index, p.Next-1)
 		}
 	})
-	return behind
+	return index
 }
 
 // truncateLog removes old segments. If an idle replica still has its hard state or a few entries in
 // them, these are first rewritten at the end of the log.
-func (l *loop) cutLog(segments []log.SegmentInfo) {
-	if l.gapPinsLog() || l.trim.rewrote > l.durable {
+func (l *loop) truncateLog(segments []log.SegmentInfo) {
+	if l.gapPreventsTruncation() || l.trim.rewriteSeq > l.durable {
 		return
 	}
 	var total int64
@@ -162,10 +162,10 @@ func (l *loop) cutLog(segments []log.SegmentInfo) {
 			total += s.Bytes
 		}
 	}
-	room := l.sealedRoom()
+	limit := l.sealedSizeLimit()
 	var cut uint64 // the first segment to keep
 	for _, s := range segments {
-		if !s.Sealed || total <= room {
+		if !s.Sealed || total <= limit {
 			cut = s.ID
 			break
 		}
@@ -175,57 +175,57 @@ func (l *loop) cutLog(segments []log.SegmentInfo) {
 		return
 	}
 	for _, r := range l.replicas {
-		if r.installing && r.st.oldest().Segment < cut { // the replica's log restarts once the snapshot is installed
+		if r.installing && r.st.oldestPos().Segment < cut { // the replica's log restarts once the snapshot is installed
 			return
 		}
 	}
-	pinned, size := l.pinned(cut)
-	if len(pinned) == 0 && (len(l.dead) == 0 || l.deadPos >= cut) {
-		l.trim.cut, l.trim.stuck = cut, 0
-		if !trySend(l.cuts, cut) {
+	pinned, size := l.pinningReplicas(cut)
+	if len(pinned) == 0 && (len(l.tombstones) == 0 || l.tombstoneSegment >= cut) {
+		l.trim.cut, l.trim.blockedChecks = cut, 0
+		if !trySend(l.truncations, cut) {
 			l.trim.cut = 0 // the janitor is busy, so retry at the next check
 		}
 		return
 	}
 	if size > min(maxRewriteBytes, l.cfg.LogBytes/4) {
-		if slices.ContainsFunc(pinned, func(r *replica) bool { return !r.stateless && r.flushed < min(r.stepped, l.owed(r)) }) {
-			l.heldUp()
+		if slices.ContainsFunc(pinned, func(r *replica) bool { return !r.stateless && r.flushed < min(r.raftApplied, l.retentionIndex(r)) }) {
+			l.onTruncationBlocked()
 		}
 		return
 	}
-	l.rewrite(pinned)
+	l.rewriteReplicas(pinned)
 }
 
 // sealedSizeLimit returns the total size of sealed segments above which old ones are removed. It is
 // at least four times the size of the uncommitted entries, so that those are not rewritten over and
 // over.
-func (l *loop) sealedRoom() int64 {
+func (l *loop) sealedSizeLimit() int64 {
 	var tails int64
 	for _, r := range l.replicas {
-		tails += r.tail()
+		tails += r.uncommittedBytes()
 	}
 	return max(l.cfg.LogBytes, 4*tails)
 }
 
 // uncommittedBytes returns the size of the entries that are not known to be committed. A group
 // without a quorum retains them indefinitely, so only a rewrite can free their segments.
-func (r *replica) tail() int64 { return r.st.bytesBehind(r.hard.commit) }
+func (r *replica) uncommittedBytes() int64 { return r.st.bytesAfter(r.hard.commit) }
 
 // pinningReplicas compacts flushed entries, and then returns the replicas that still need a segment
 // before cut and the total size of their committed entries.
-func (l *loop) pinned(cut uint64) ([]*replica, int64) {
+func (l *loop) pinningReplicas(cut uint64) ([]*replica, int64) {
 	var out []*replica
 	var size int64
 	for _, r := range l.replicas {
-		if r.st.oldest().Segment >= cut {
+		if r.st.oldestPos().Segment >= cut {
 			continue
 		}
 		if r.st.last() > 0 { // keep the last entry, which marks the end of the log if the KV tables are lost
-			r.st.compact(min(r.flushed, r.stepped, l.owed(r), r.st.last()-1))
+			r.st.compact(min(r.flushed, r.raftApplied, l.retentionIndex(r), r.st.last()-1))
 		}
-		if r.st.oldest().Segment < cut {
+		if r.st.oldestPos().Segment < cut {
 			out = append(out, r)
-			size += r.st.bytesBehind(0) - r.tail()
+			size += r.st.bytesAfter(0) - r.uncommittedBytes()
 		}
 	}
 	return out, size
@@ -233,13 +233,13 @@ func (l *loop) pinned(cut uint64) ([]*replica, int64) {
 
 // onTruncationBlocked forces a KV flush if unflushed data has blocked log truncation repeatedly.
 // This happens when many commands write too little to fill a memtable.
-func (l *loop) heldUp() {
-	l.trim.stuck++
-	if l.trim.stuck < stuckLooks {
+func (l *loop) onTruncationBlocked() {
+	l.trim.blockedChecks++
+	if l.trim.blockedChecks < maxBlockedChecks {
 		return
 	}
-	l.trim.stuck = 0
-	l.flush(func(err error) {
+	l.trim.blockedChecks = 0
+	l.flushKV(func(err error) {
 		if err != nil {
 			l.cfg.Logger.Warn("failed to flush memtable", "drive", l.drive.ID, "error", err)
 		}
@@ -248,11 +248,11 @@ func (l *loop) heldUp() {
 
 // flushKV flushes all committed transactions to the KV's tables in the background, and calls done
 // with the result.
-func (l *loop) flush(done func(error)) {
+func (l *loop) flushKV(done func(error)) {
 	go func() {
 		if l.enter() {
 			defer l.leave()
-			done(l.drive.KV.Flush(l.life, newest(l.drive.KV)))
+			done(l.drive.KV.Flush(l.ctx, latestVersion(l.drive.KV)))
 		}
 	}()
 }
@@ -260,31 +260,31 @@ func (l *loop) flush(done func(error)) {
 // rewriteReplicas copies the Raft state of the pinned replicas, and all tombstones, to the end of
 // the log. It stops after maxRewriteBytes, and a later pass handles the remaining replicas once
 // these writes are durable.
-func (l *loop) rewrite(pinned []*replica) {
+func (l *loop) rewriteReplicas(pinned []*replica) {
 	written := int64(0)
 	for _, r := range pinned {
 		if written > maxRewriteBytes {
 			break
 		}
-		written += r.st.bytesBehind(0)
+		written += r.st.bytesAfter(0)
 		entries, err := r.st.Entries(r.st.base.index+1, r.st.last()+1, math.MaxUint64)
 		if err != nil {
 			l.cfg.Logger.Warn("failed to rewrite raft log", "drive", l.drive.ID, "group", r.group, "error", err)
 			return
 		}
-		l.writeAll(r, &section{
+		l.writeSection(r, &section{
 			flags: hasBase | hasConfig | hasHard, group: r.group, raftID: r.id, hard: r.hard,
 			base: r.st.base, config: r.baseConfig,
 		}, entries)
-		l.trim.rewrote = r.lastSeq
-		if l.current().record.size >= maxRecordBytes {
-			l.submit()
+		l.trim.rewriteSeq = r.lastSeq
+		if l.currentBatch().record.size >= maxRecordBytes {
+			l.submitBatch()
 		}
 	}
-	b := l.current()
-	for group, d := range l.dead {
+	b := l.currentBatch()
+	for group, d := range l.tombstones {
 		d.write(&b.record, group)
 	}
-	b.dead = true
-	l.trim.rewrote = b.seq
+	b.hasAllTombstones = true
+	l.trim.rewriteSeq = b.seq
 }

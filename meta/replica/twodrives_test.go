@@ -16,12 +16,12 @@ import (
 // A lost replica is rebuilt in place. As soon as the leader reports the group as stable and
 // approves its own removal, its drive fails. Two of the three current voters are healthy, so they
 // must elect a leader.
-func TestLeaderLostJustAfterAReplicaWasRebuilt(t *testing.T) {
+func TestLeaderFailureRightAfterRebuild(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
-		drives := quickDrives(3)
+		drives := fastDrives(3)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		h := mustOpen(t, cfg)
 		for i := range 20 {
 			mustPut(t, h, 1, string(rune('a'+i)), "v")
@@ -36,16 +36,16 @@ func TestLeaderLostJustAfterAReplicaWasRebuilt(t *testing.T) {
 			}
 		}
 		mustRemove(t, h, lost)
-		lost.Disk.Damaged = true // corrupt the raft log, which loses the replica's votes
+		lost.Disk.Corrupt = true // corrupt the raft log, which loses the replica's votes
 		mustAdd(t, h, lost)
 		time.Sleep(time.Second)
 		go func() { _ = h.MoveReplica(t.Context(), 1, lost.ID, lost.ID) }()
-		waitSwapped(t, h)
-		if err := h.Spare(t.Context(), 1, lead.ID); err != nil {
+		waitStableAfterSwap(t, h)
+		if err := h.CheckRemovable(t.Context(), 1, lead.ID); err != nil {
 			t.Fatalf("the leader denied the removal of its own drive: %v", err)
 		}
 		// like an I/O error or corruption, without a leadership transfer
-		if err := h.RemoveDriveAtOnce(lead.ID); err != nil {
+		if err := h.RemoveDriveWithoutTransfer(lead.ID); err != nil {
 			t.Fatal(err)
 		}
 		begin := time.Now()
@@ -53,7 +53,7 @@ func TestLeaderLostJustAfterAReplicaWasRebuilt(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if took := time.Since(begin); took > 10*time.Second {
-			t.Errorf("no leader for %s although two of three voters are healthy; CheckRemovable: %v\n%s", took, h.Spare(t.Context(), 1, lead.ID), groupOne(h))
+			t.Errorf("no leader for %s although two of three voters are healthy; CheckRemovable: %v\n%s", took, h.CheckRemovable(t.Context(), 1, lead.ID), formatGroupStatus(h))
 		}
 		mustClose(t, h)
 	})
@@ -62,16 +62,16 @@ func TestLeaderLostJustAfterAReplicaWasRebuilt(t *testing.T) {
 // This is like TestLeaderFailureRightAfterRebuild, but the leader loses its KV. Its replica was
 // once rebuilt from a snapshot, so its log alone cannot restore the state. The group must still
 // recover.
-func TestGroupIsLostForGoodByTwoFaultsOneAfterTheOther(t *testing.T) {
+func TestLeaderKVLossRightAfterRebuild(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		drives := quickDrives(3)
+		drives := fastDrives(3)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		cfg.KeepEntries = 5
 		h := mustOpen(t, cfg)
 		damage := func(d *replicatest.Drive) {
 			mustRemove(t, h, d)
-			d.Disk.Damaged = true
+			d.Disk.Corrupt = true
 			mustAdd(t, h, d)
 			time.Sleep(time.Second)
 		}
@@ -80,23 +80,23 @@ func TestGroupIsLostForGoodByTwoFaultsOneAfterTheOther(t *testing.T) {
 		}
 		first, second := drives[1], drives[2]
 		damage(first)
-		moveAll(t, h, h.Missing(t.Context()), func(m replica.MissingReplica) id.Drive { return m.Drive })
+		replaceMissing(t, h, h.MissingReplicas(t.Context()), func(m replica.MissingReplica) id.Drive { return m.Drive })
 		time.Sleep(10 * time.Second)
-		mustLead(t, h, first.ID)
+		mustTransferLeadership(t, h, first.ID)
 		time.Sleep(10 * time.Second) // let the group stay healthy for a while
-		if tr := h.Troubles(t.Context()); len(tr) > 0 {
+		if tr := h.UnstableGroups(t.Context()); len(tr) > 0 {
 			t.Fatalf("%+v", tr)
 		}
 		damage(second)
 		go func() { _ = h.MoveReplica(t.Context(), 1, second.ID, second.ID) }()
-		waitSwapped(t, h)
+		waitStableAfterSwap(t, h)
 		if h.Leaders()[1] != first.ID {
 			t.Fatal("leadership moved unexpectedly")
 		}
-		if err := h.Spare(t.Context(), 1, first.ID); err != nil {
+		if err := h.CheckRemovable(t.Context(), 1, first.ID); err != nil {
 			t.Fatalf("the leader denied the removal of its own drive: %v", err)
 		}
-		if err := h.RemoveDriveAtOnce(first.ID); err != nil {
+		if err := h.RemoveDriveWithoutTransfer(first.ID); err != nil {
 			t.Fatal(err)
 		}
 		first.KV = replicatest.NewKV() // as the repair of corrupt tables does
@@ -106,25 +106,25 @@ func TestGroupIsLostForGoodByTwoFaultsOneAfterTheOther(t *testing.T) {
 			mustClose(t, h)
 			return
 		}
-		t.Errorf("no leader for ten minutes:\n%s", groupOne(h))
+		t.Errorf("no leader for ten minutes:\n%s", formatGroupStatus(h))
 		mustClose(t, h)
 	})
 }
 
 // After a drive is removed, the new leaders of its groups must not immediately approve a second
 // removal.
-func TestTheNextLeaderLetsASecondDriveGo(t *testing.T) {
+func TestNewLeaderDeniesSecondRemoval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		drives := quickDrives(3)
+		drives := fastDrives(3)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		h := mustOpen(t, cfg)
 		for i := range 20 {
 			mustPut(t, h, 1, string(rune('a'+i)), "v")
 		}
 		time.Sleep(10 * time.Second)
 		first := h.Leaders()[1]
-		if err := h.Spare(t.Context(), 1, first); err != nil {
+		if err := h.CheckRemovable(t.Context(), 1, first); err != nil {
 			t.Fatalf("removal denied in a healthy group: %v", err)
 		}
 		if err := h.RemoveDrive(first); err != nil {
@@ -137,7 +137,7 @@ func TestTheNextLeaderLetsASecondDriveGo(t *testing.T) {
 			if d.ID == first {
 				continue
 			}
-			if err := h.Spare(t.Context(), 1, d.ID); err == nil {
+			if err := h.CheckRemovable(t.Context(), 1, d.ID); err == nil {
 				t.Errorf("removal of both %s and %s was approved, leaving one of three replicas", first, d.ID)
 			}
 		}
@@ -146,7 +146,7 @@ func TestTheNextLeaderLetsASecondDriveGo(t *testing.T) {
 }
 
 // fastDrives returns drives whose syncs take one millisecond, so that tests can observe each step.
-func quickDrives(n int) []*replicatest.Drive {
+func fastDrives(n int) []*replicatest.Drive {
 	drives := testDrives(n)
 	for _, d := range drives {
 		d.Disk.SyncTime = func() time.Duration { return time.Millisecond }
@@ -155,7 +155,7 @@ func quickDrives(n int) []*replicatest.Drive {
 }
 
 // mustTransferLeadership makes drive the leader of group 1.
-func mustLead(t *testing.T, h *replica.Host, drive id.Drive) {
+func mustTransferLeadership(t *testing.T, h *replica.Host, drive id.Drive) {
 	t.Helper()
 	for range 20 {
 		h.TransferTo(1, drive)
@@ -166,36 +166,36 @@ func mustLead(t *testing.T, h *replica.Host, drive id.Drive) {
 			time.Sleep(time.Millisecond)
 		}
 	}
-	t.Fatalf("%s does not lead: %s", drive, groupOne(h))
+	t.Fatalf("%s does not lead: %s", drive, formatGroupStatus(h))
 }
 
 // waitStableAfterSwap returns as soon as group 1 is stable after a joint configuration change.
-func waitSwapped(t *testing.T, h *replica.Host) {
+func waitStableAfterSwap(t *testing.T, h *replica.Host) {
 	t.Helper()
 	joint := false
 	for range 600_000 {
 		st := h.Status(t.Context()).Groups[1]
-		if joint && st.Whole() {
+		if joint && st.Stable() {
 			return
 		}
 		joint = joint || st.Joint
 		time.Sleep(100 * time.Microsecond)
 	}
-	t.Fatalf("group is not stable: %s", groupOne(h))
+	t.Fatalf("group is not stable: %s", formatGroupStatus(h))
 }
 
 // formatGroupStatus returns the status of group 1 for use in failure messages.
-func groupOne(h *replica.Host) string {
+func formatGroupStatus(h *replica.Host) string {
 	return fmt.Sprintf("%+v", h.Status(context.Background()).Groups[1])
 }
 
 // A learner on the drive of a lost replica must replace that replica. If it replaced another, the
 // group would have two members on one drive, of which only one can run.
-func TestALearnerTakesOnlyThePlaceOfItsDrive(t *testing.T) {
+func TestLearnerOnlyReplacesVoterOnItsDrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		drives := quickDrives(3)
+		drives := fastDrives(3)
 		cfg := testConfig(t, 1, drives...)
-		cfg.Beginning = beginning(3, drives)
+		cfg.Bootstrap = newBootstrap(3, drives)
 		h := mustOpen(t, cfg)
 		mustPut(t, h, 1, "a", "v")
 		time.Sleep(3 * time.Second)
@@ -206,7 +206,7 @@ func TestALearnerTakesOnlyThePlaceOfItsDrive(t *testing.T) {
 			}
 		}
 		mustRemove(t, h, lost)
-		lost.Disk.Damaged = true
+		lost.Disk.Corrupt = true
 		mustAdd(t, h, lost)
 		time.Sleep(time.Second)
 		members := func() []replica.MemberStatus { return h.Status(t.Context()).Groups[1].Members }

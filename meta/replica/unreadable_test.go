@@ -19,27 +19,27 @@ import (
 // The leader fails permanently, and another replica reports that it cannot read its tables. The
 // group needs that replica's log and vote for its quorum. The replica must not be replaced, and
 // recovers once it has new tables.
-func TestAnUnreadableReplicaIsNeededBesideADeadOne(t *testing.T) {
+func TestUnreadableReplicaIsKeptForQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
-		s.cutLogs(1)
-		dead := s.waitLeads(1)
+		s.forceLogTruncation(1)
+		dead := s.waitForLeader(1)
 		s.crash(dead)
-		lead := s.waitLeads(1) // the new leader initially considers the failed member active
+		lead := s.waitForLeader(1) // the new leader initially considers the failed member active
 		bad := 3 - dead - lead
-		from, to := s.memberOn(1, bad), s.memberOn(1, lead)
+		from, to := s.memberOnHost(1, bad), s.memberOnHost(1, lead)
 		s.host(lead).Deliver([]replica.Message{{
 			Group: 1, From: from.Drive, To: to.Drive, Control: &replica.Control{Kind: replica.ReplicaLost, From: from.RaftID, To: to.RaftID},
 		}})
-		s.wait("the replica is reported as lost", time.Second, func() bool { m := s.memberOn(1, bad); return m.Lost })
+		s.waitUntil("the replica is reported as lost", time.Second, func() bool { m := s.memberOnHost(1, bad); return m.Lost })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := s.host(lead).MoveReplica(ctx, 1, from.Drive, from.Drive); err == nil {
 			t.Error("the replica was replaced")
 		}
-		s.put(1, 1)
-		s.loseTablesOf(bad, 0)
-		s.wait("the replica is ready", 20*time.Second, func() bool { m := s.memberOn(1, bad); return m.Well() })
+		s.putKeys(1, 1)
+		s.wipeKV(bad, 0)
+		s.waitUntil("the replica is ready", 20*time.Second, func() bool { m := s.memberOnHost(1, bad); return m.Ready() })
 		s.close()
 	})
 }
@@ -47,23 +47,23 @@ func TestAnUnreadableReplicaIsNeededBesideADeadOne(t *testing.T) {
 // If the tables are corrupt, the node reopens the drive and the replica continues as the same
 // member. It must not be reported as lost, or repair would start to replace it. A replica with
 // intact tables and invalid state is lost, because reopening would not help.
-func TestAReplicaWithDamagedTablesIsNotLost(t *testing.T) {
+func TestReplicaWithCorruptTablesIsNotLost(t *testing.T) {
 	for name, tables := range map[string]bool{"corrupt tables": true, "invalid state": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newSimWith(t, 1, 3, 1, 3, 1, func(s *sim) {
-					s.cfg.Answer = func(fsm.Reader, uint32, *metapb.Query) (*metapb.Answer, error) { return nil, fsm.ErrDamaged }
+				s := newCustomSim(t, 1, 3, 1, 3, 1, func(s *sim) {
+					s.cfg.Answer = func(fsm.Reader, uint32, *metapb.Query) (*metapb.Answer, error) { return nil, fsm.ErrCorrupt }
 				})
 				time.Sleep(5 * time.Second) // wait until all entries are applied
-				bad := s.waitLeads(1)
-				before := s.memberOn(1, bad)
+				bad := s.waitForLeader(1)
+				before := s.memberOnHost(1, bad)
 				// delay writes, which would hit the corruption and take the drive offline
 				s.drives[bad].KV.CommitTime = 5 * time.Second
-				s.lateness(func(int, int) time.Duration { return 20 * time.Millisecond })
+				s.setLatency(func(int, int) time.Duration { return 20 * time.Millisecond })
 				if tables {
-					s.drives[bad].KV.Damage(errors.New("table block checksum mismatch"))
+					s.drives[bad].KV.Corrupt(errors.New("table block checksum mismatch"))
 				}
-				if _, err := s.host(bad).Ask(t.Context(), 1, &metapb.Query{}); err == nil {
+				if _, err := s.host(bad).Query(t.Context(), 1, &metapb.Query{}); err == nil {
 					t.Fatal("the query succeeded")
 				}
 				lost := map[bool]bool{} // keyed by whether the reporting leader is on another host
@@ -80,8 +80,8 @@ func TestAReplicaWithDamagedTablesIsNotLost(t *testing.T) {
 					t.Fatalf("reported as lost, keyed by whether the leader was remote: got %v, want %v", lost, want)
 				}
 				if tables {
-					s.loseTablesOf(bad, 0)
-					s.wait("the replica is ready", 20*time.Second, func() bool { m := s.memberOn(1, bad); return m.Well() && m.RaftID == before.RaftID })
+					s.wipeKV(bad, 0)
+					s.waitUntil("the replica is ready", 20*time.Second, func() bool { m := s.memberOnHost(1, bad); return m.Ready() && m.RaftID == before.RaftID })
 				}
 				s.close()
 			})
@@ -91,17 +91,17 @@ func TestAReplicaWithDamagedTablesIsNotLost(t *testing.T) {
 
 // A failed drive may be reopened, so its replicas must not be reported as lost, even while its
 // applier is still finishing.
-func TestTheReplicasOfAFailingDriveAreNotLost(t *testing.T) {
+func TestReplicasOnFailingDriveAreNotLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSimOf(t, 1, 1, 3, 3, 1)
+		s := newMultiDriveSim(t, 1, 1, 3, 3, 1)
 		time.Sleep(5 * time.Second)
 		status := func() replica.GroupStatus { return s.host(0).Status(t.Context()).Groups[1] }
 		bad := s.drives[slices.IndexFunc(s.drives, func(d *replicatest.Drive) bool { return d.ID != status().Leader })]
 		bad.KV.CommitTime = 5 * time.Second
-		s.put(1, 1)
+		s.putKeys(1, 1)
 		time.Sleep(time.Second) // the applier is now busy with that entry
 		bad.Disk.Crash()
-		s.put(1, 1)
+		s.putKeys(1, 1)
 		missed := false
 		for range 1000 {
 			for _, m := range status().Members {
@@ -119,18 +119,18 @@ func TestTheReplicasOfAFailingDriveAreNotLost(t *testing.T) {
 }
 
 // Clients must get a retryable error until the metadata is rebuilt.
-func TestDamageEverywhereIsNoFaultOfTheRequest(t *testing.T) {
+func TestCorruptionOnAllReplicasReturnsUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSimWith(t, 1, 3, 1, 3, 1, func(s *sim) {
+		s := newCustomSim(t, 1, 3, 1, 3, 1, func(s *sim) {
 			s.cfg.Answer = func(fsm.Reader, uint32, *metapb.Query) (*metapb.Answer, error) {
 				return nil, errors.New("a block cannot be read")
 			}
 		})
-		s.waitLeads(1)
+		s.waitForLeader(1)
 		seen := map[kind.Kind]bool{}
 		for range 100 {
-			if lead := s.leads(1); lead >= 0 {
-				_, err := s.host(lead).Ask(t.Context(), 1, &metapb.Query{})
+			if lead := s.leaderHost(1); lead >= 0 {
+				_, err := s.host(lead).Query(t.Context(), 1, &metapb.Query{})
 				seen[kind.Of(err)] = true
 			}
 			time.Sleep(100 * time.Millisecond)

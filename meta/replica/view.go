@@ -13,16 +13,16 @@ import (
 // groupView is a copy of a leader's information about its group.
 type groupView struct {
 	GroupStatus
-	config   *groupConfig
-	informed bool // see loop.announceMembership
-	givenUp  map[uint64]bool
-	progress uint64           // see replica.learnerProgress
-	heard    map[uint64]heard // includes a learner only once it has responded
+	config      *groupConfig
+	announced   bool // see loop.announceMembership
+	lostMembers map[uint64]bool
+	progress    uint64                 // see replica.learnerProgress
+	contacts    map[uint64]peerContact // includes a learner only once it has responded
 }
 
 // maxPromotionLag is the maximum number of entries by which a learner may lag when it is promoted.
 // It receives them as a voter.
-const caughtUpEntries = 256
+const maxPromotionLag = 256
 
 // member returns the status of raftID, or the zero value if it is not a member.
 func (v *groupView) member(raftID uint64) (m MemberStatus) {
@@ -32,25 +32,25 @@ func (v *groupView) member(raftID uint64) (m MemberStatus) {
 	return m
 }
 
-func (v *groupView) caughtUp(raftID uint64) bool {
+func (v *groupView) isCaughtUp(raftID uint64) bool {
 	m := v.member(raftID)
-	return m.replicates() && m.Active && m.Match+caughtUpEntries >= v.Commit && m.Match > 0
+	return m.isReplicating() && m.Active && m.Match+maxPromotionLag >= v.Commit && m.Match > 0
 }
 
 // hasQuorumWithout reports whether the available voters form a quorum without raftID. If strict is
 // true, only voters that have caught up with this leader count.
-func (v *groupView) majorityWithout(raftID uint64, sure bool) bool {
-	return majority(v.config.conf.Voters, func(voter uint64) bool {
+func (v *groupView) hasQuorumWithout(raftID uint64, strict bool) bool {
+	return isQuorum(v.config.conf.Voters, func(voter uint64) bool {
 		m := v.member(voter)
-		_, spoken := v.givenUp[voter] // the leader votes on its behalf
-		return voter != raftID && (spoken || m.Active && !m.Lost && !(sure && m.Uninformed))
+		_, proxied := v.lostMembers[voter] // the leader votes on its behalf
+		return voter != raftID && (proxied || m.Active && !m.Lost && !(strict && m.Uninformed))
 	})
 }
 
 // fetchGroupView returns the local leader's view of a group.
-func (h *Host) lookAt(ctx context.Context, group uint32) (*groupView, error) {
+func (h *Host) fetchGroupView(ctx context.Context, group uint32) (*groupView, error) {
 	var v *groupView
-	leads := h.onLeader(ctx, group, func(l *loop, r *replica) { v = l.look(r) })
+	leads := h.runOnLeader(ctx, group, func(l *loop, r *replica) { v = l.leaderView(r) })
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -61,16 +61,16 @@ func (h *Host) lookAt(ctx context.Context, group uint32) (*groupView, error) {
 }
 
 // leaderView returns the group as seen by r, or nil if r is not the leader.
-func (l *loop) look(r *replica) *groupView {
-	if !r.leads() {
+func (l *loop) leaderView(r *replica) *groupView {
+	if !r.isLeader() {
 		return nil
 	}
 	v := &groupView{GroupStatus{
 		Group: r.group, Leader: l.drive.ID, LeaderRaftID: r.id, Term: r.hard.term, Commit: r.hard.commit, Last: r.st.last(),
-		Joint: r.config.joint(),
-	}, r.config, !r.unsettled.open, maps.Clone(r.givenUp), r.progress(), maps.Clone(r.heardFrom)}
+		Joint: r.config.isJoint(),
+	}, r.config, !r.membership.unannounced, maps.Clone(r.lostMembers), r.learnerProgress(), maps.Clone(r.contacts)}
 	r.node.WithProgress(func(raftID uint64, _ raft.ProgressType, p tracker.Progress) {
-		v.Members = append(v.Members, l.member(r, raftID, &p))
+		v.Members = append(v.Members, l.memberStatus(r, raftID, &p))
 	})
 	slices.SortFunc(v.Members, func(a, b MemberStatus) int { return cmp.Compare(a.RaftID, b.RaftID) })
 	return v
@@ -78,27 +78,27 @@ func (l *loop) look(r *replica) *groupView {
 
 // memberStatus computes the status of a member of the group that r leads. All health decisions
 // about members are based on it.
-func (l *loop) member(r *replica, raftID uint64, p *tracker.Progress) MemberStatus {
+func (l *loop) memberStatus(r *replica, raftID uint64, p *tracker.Progress) MemberStatus {
 	drive := r.config.members[raftID]
 	m := MemberStatus{
 		RaftID: raftID, Drive: drive, Voter: r.config.isVoter(raftID), Match: p.Match, State: p.State.String(),
-		Active: l.active(r, raftID), Lost: r.lost[raftID], Restoring: l.tick < r.needy[raftID],
-		Uninformed: r.unsettled.changed || p.Match < max(r.unsettled.spread, r.heardFrom[raftID].owes) || l.tick < r.spared[drive],
+		Active: l.isActive(r, raftID), Lost: r.reportedLost[raftID], Restoring: l.tick < r.awaitingState[raftID],
+		Uninformed: r.membership.changed || p.Match < max(r.membership.announceIndex, r.contacts[raftID].catchUpIndex) || l.tick < r.removalApproved[drive],
 	}
-	switch other := l.host.loopOf(drive); {
-	case l.host.endedWith(drive) != nil, other == nil && l.cfg.Transport == nil:
+	switch other := l.host.driveLoop(drive); {
+	case l.host.driveError(drive) != nil, other == nil && l.cfg.Transport == nil:
 		m.Active = false
 	case other != nil && m.Voter: // a local member can be inspected directly
 		// order matters: a loop sets exited before it stops its replicas, which must not be
 		// reported as lost
-		here, over := other.running(r.group), other.over.Load()
-		m.Active, m.Lost = m.Active && !over, !over && (here == nil || here.id != raftID || here.senseless())
-		m.Restoring = !over && !m.Lost && here.applied.Load() == 0
+		local, exited := other.runningReplica(r.group), other.exited.Load()
+		m.Active, m.Lost = m.Active && !exited, !exited && (local == nil || local.id != raftID || local.hasInvalidState())
+		m.Restoring = !exited && !m.Lost && local.applied.Load() == 0
 	}
 	// creating the learner will drop this voter, even if it is healthy now
-	m.Lost = m.Lost || m.Voter && r.config.learnerOn(drive) != 0
-	m.Abandoned = r.speaksFor(raftID)
+	m.Lost = m.Lost || m.Voter && r.config.learnerOnDrive(drive) != 0
+	m.Abandoned = r.votesFor(raftID)
 	m.Lost = m.Lost || m.Abandoned
-	m.Reconfiguring = m.Uninformed && p.Match >= max(r.firstIndex, r.heardFrom[raftID].owes) && l.tick >= r.spared[drive]
+	m.Reconfiguring = m.Uninformed && p.Match >= max(r.firstIndex, r.contacts[raftID].catchUpIndex) && l.tick >= r.removalApproved[drive]
 	return m
 }

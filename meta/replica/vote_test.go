@@ -16,9 +16,9 @@ import (
 )
 
 // recordingTransport is a Transport that records Raft messages instead of delivering them.
-type recorder struct{ sent chan *pb.Message }
+type recordingTransport struct{ sent chan *pb.Message }
 
-func (r recorder) Send(msgs []replica.Message) {
+func (r recordingTransport) Send(msgs []replica.Message) {
 	for _, m := range msgs {
 		if m.Raft != nil {
 			r.sent <- m.Raft
@@ -26,15 +26,15 @@ func (r recorder) Send(msgs []replica.Message) {
 	}
 }
 
-func (r recorder) Stream(context.Context, replica.SnapshotHead, func() ([]byte, error)) error {
+func (r recordingTransport) Stream(context.Context, replica.SnapshotHeader, func() ([]byte, error)) error {
 	return errors.New("nowhere")
 }
 
 // mustRequestVote requests a vote from the replica with raft ID 1, and fails the test if there is
 // no response.
-func voteFor(t *testing.T, h *replica.Host, r recorder, drives []*replicatest.Drive, candidate, term uint64) (granted bool) {
+func mustRequestVote(t *testing.T, h *replica.Host, r recordingTransport, drives []*replicatest.Drive, candidate, term uint64) (granted bool) {
 	t.Helper()
-	granted, answered := askVote(h, r, drives, candidate, term)
+	granted, answered := requestVote(h, r, drives, candidate, term)
 	if !answered {
 		t.Fatal("no response to the vote request")
 	}
@@ -42,7 +42,7 @@ func voteFor(t *testing.T, h *replica.Host, r recorder, drives []*replicatest.Dr
 }
 
 // requestVote is like mustRequestVote, but reports whether the replica responded.
-func askVote(h *replica.Host, r recorder, drives []*replicatest.Drive, candidate, term uint64) (granted, answered bool) {
+func requestVote(h *replica.Host, r recordingTransport, drives []*replicatest.Drive, candidate, term uint64) (granted, answered bool) {
 	h.Deliver([]replica.Message{{
 		Group: 0, From: drives[candidate-1].ID, To: drives[0].ID,
 		Raft: &pb.Message{
@@ -64,18 +64,18 @@ func askVote(h *replica.Host, r recorder, drives []*replicatest.Drive, candidate
 
 // After a crash, the disk may have lost acknowledged entries, so the replica lets the others elect
 // a leader first.
-func TestNobodyIsElectedByAReplicaThatJustCrashed(t *testing.T) {
+func TestCrashedReplicaDelaysVoting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		cfg := testConfig(t, 1, drives[0])
-		cfg.Beginning = beginning(3, drives)
-		r := recorder{make(chan *pb.Message, 10000)}
+		cfg.Bootstrap = newBootstrap(3, drives)
+		r := recordingTransport{make(chan *pb.Message, 10000)}
 		cfg.Transport = r
 		h, err := replica.Open(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
-		powerCut(h, drives[0])
+		simulatePowerLoss(h, drives[0])
 		for len(r.sent) > 0 {
 			<-r.sent
 		}
@@ -95,19 +95,19 @@ func TestNobodyIsElectedByAReplicaThatJustCrashed(t *testing.T) {
 				break // the replica campaigns once the delay is over
 			}
 		}
-		if !voteFor(t, h, r, drives, 2, 10) {
+		if !mustRequestVote(t, h, r, drives, 2, 10) {
 			t.Error("the replica does not vote after the delay")
 		}
-		powerCut(h, drives[0])
+		simulatePowerLoss(h, drives[0])
 	})
 }
 
-func TestVoteIsRememberedAfterAPowerCut(t *testing.T) {
+func TestVoteSurvivesPowerLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		cfg := testConfig(t, 1, drives[0])
-		cfg.Beginning = beginning(3, drives)
-		r := recorder{make(chan *pb.Message, 10000)}
+		cfg.Bootstrap = newBootstrap(3, drives)
+		r := recordingTransport{make(chan *pb.Message, 10000)}
 		cfg.Transport = r
 		for round := range uint64(5) {
 			h, err := replica.Open(t.Context(), cfg)
@@ -115,40 +115,40 @@ func TestVoteIsRememberedAfterAPowerCut(t *testing.T) {
 				t.Fatal(err)
 			}
 			term := 10 + round
-			if !voteFor(t, h, r, drives, 2, term) {
+			if !mustRequestVote(t, h, r, drives, 2, term) {
 				t.Errorf("term %d: the first candidate was refused", term)
 			}
-			powerCut(h, drives[0])
+			simulatePowerLoss(h, drives[0])
 			if h, err = replica.Open(t.Context(), cfg); err != nil {
 				t.Fatal(err)
 			}
-			if voteFor(t, h, r, drives, 3, term) {
+			if mustRequestVote(t, h, r, drives, 3, term) {
 				t.Errorf("term %d: voted twice", term)
 			}
-			if !voteFor(t, h, r, drives, 2, term) {
+			if !mustRequestVote(t, h, r, drives, 2, term) {
 				t.Errorf("term %d: the repeated request from the first candidate was denied", term)
 			}
-			powerCut(h, drives[0])
+			simulatePowerLoss(h, drives[0])
 		}
 	})
 }
 
 // Even the first read must see all acknowledged writes, although no other member can supply the
 // commit index.
-func TestALoneVoterReadsWhatItAcknowledgedBeforeAPowerCut(t *testing.T) {
+func TestSoleVoterReadsAcknowledgedWritesAfterPowerLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 1, 1, 1)
-		s.drives[0].Disk.Slow(50 * time.Millisecond)
-		s.put(1, 5)
-		if _, err := s.client().Apply(t.Context(), 1, put("k", "newest")); err != nil {
+		s.drives[0].Disk.SetSyncTime(50 * time.Millisecond)
+		s.putKeys(1, 5)
+		if _, err := s.client().Apply(t.Context(), 1, putCommand("k", "newest")); err != nil {
 			t.Fatal(err)
 		}
 		s.crash(0)
 		s.start(0)
 		var a *metapb.Answer
-		s.wait("the query succeeds", 5*time.Second, func() (ok bool) {
+		s.waitUntil("the query succeeds", 5*time.Second, func() (ok bool) {
 			var err error
-			if a, err = s.host(0).Ask(t.Context(), 1, &metapb.Query{Key: "k"}); err != nil && !kind.Is(err, kind.NotLeader) {
+			if a, err = s.host(0).Query(t.Context(), 1, &metapb.Query{Key: "k"}); err != nil && !kind.Is(err, kind.NotLeader) {
 				t.Fatal(err)
 			}
 			return err == nil

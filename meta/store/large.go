@@ -20,32 +20,32 @@ const (
 	metaPieces byte = 1
 )
 
-var errPieces = errors.New("store: split value is corrupt")
+var errCorruptPieces = errors.New("store: split value is corrupt")
 
 func pieceKey(key []byte, n int) []byte {
 	k := append(make([]byte, 0, len(keyPiece)+len(key)+2+8), keyPiece...)
 	return binary.BigEndian.AppendUint16(append(k, key...), uint16(n))
 }
 
-func pieces(length int) int { return (length + pieceBytes - 1) / pieceBytes }
+func pieceCount(length int) int { return (length + pieceBytes - 1) / pieceBytes }
 
-func (t *transaction) split(key, value []byte) error {
-	t.kv.large.Store(true)
-	for n := range pieces(len(value)) {
+func (t *transaction) setPieces(key, value []byte) error {
+	t.kv.hasSplitValues.Store(true)
+	for n := range pieceCount(len(value)) {
 		piece := value[n*pieceBytes : min((n+1)*pieceBytes, len(value))]
-		if err := tooBig(t.txn.Set(pieceKey(key, n), piece)); err != nil {
+		if err := translateError(t.txn.Set(pieceKey(key, n), piece)); err != nil {
 			return err
 		}
 	}
 	stub := binary.LittleEndian.AppendUint32(nil, uint32(len(value)))
-	return tooBig(t.txn.SetEntry(badger.NewEntry(key, stub).WithMeta(metaPieces)))
+	return translateError(t.txn.SetEntry(badger.NewEntry(key, stub).WithMeta(metaPieces)))
 }
 
 // stubLength returns the value length that is stored in a stub.
 func stubLength(item item) (length int, err error) {
 	err = item.Value(func(v []byte) error {
 		if len(v) != 4 {
-			return errPieces
+			return errCorruptPieces
 		}
 		length = int(binary.LittleEndian.Uint32(v))
 		return nil
@@ -53,13 +53,13 @@ func stubLength(item item) (length int, err error) {
 	return length, err
 }
 
-func (t *transaction) join(key []byte, item item) ([]byte, error) {
+func (t *transaction) getPieces(key []byte, item item) ([]byte, error) {
 	length, err := stubLength(item)
 	if err != nil {
 		return nil, err
 	}
 	value := make([]byte, 0, length)
-	for n := range pieces(length) {
+	for n := range pieceCount(length) {
 		piece, err := t.txn.Get(pieceKey(key, n))
 		if err == nil && piece == nil {
 			err = errors.New("piece is missing")
@@ -68,19 +68,19 @@ func (t *transaction) join(key []byte, item item) ([]byte, error) {
 			err = piece.Value(func(v []byte) error { value = append(value, v...); return nil })
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%w: piece %d: %w", errPieces, n, err)
+			return nil, fmt.Errorf("%w: piece %d: %w", errCorruptPieces, n, err)
 		}
 	}
 	if len(value) != length {
-		return nil, errPieces
+		return nil, errCorruptPieces
 	}
 	return value, nil
 }
 
 // deletePieces deletes the pieces of the value stored under key, if any. It skips the lookup if the
 // database has no split values.
-func (t *transaction) clear(key []byte) error {
-	if !t.kv.large.Load() {
+func (t *transaction) deletePieces(key []byte) error {
+	if !t.kv.hasSplitValues.Load() {
 		return nil
 	}
 	item, err := t.txn.Get(key)
@@ -91,8 +91,8 @@ func (t *transaction) clear(key []byte) error {
 	if err != nil {
 		return err
 	}
-	for n := range pieces(length) {
-		if err := tooBig(t.txn.Delete(pieceKey(key, n))); err != nil {
+	for n := range pieceCount(length) {
+		if err := translateError(t.txn.Delete(pieceKey(key, n))); err != nil {
 			return err
 		}
 	}

@@ -32,14 +32,14 @@ func New(db *kv.DB, flushed func() uint64) replica.KV {
 	it := (&transaction{kv: b, txn: txn}).Iterate([]byte(keyPiece))
 	defer it.Close()
 	it.Seek([]byte(keyPiece))
-	b.large.Store(it.Valid())
+	b.hasSplitValues.Store(it.Valid())
 	return b
 }
 
 type store struct {
-	db      *kv.DB
-	flushed func() uint64
-	large   atomic.Bool // whether any value has been split into pieces
+	db             *kv.DB
+	flushed        func() uint64
+	hasSplitValues atomic.Bool // whether any value has been split into pieces
 }
 
 func (b *store) Flushed() uint64 { return b.flushed() }
@@ -55,7 +55,7 @@ const (
 	// enough to be stored in the tables. About 60 such values fill a memtable.
 	fillerBytes = 256 << 10
 	// flushPollInterval is how often Flush checks whether Badger has finished writing the table.
-	flushPoll = 5 * time.Millisecond
+	flushPollInterval = 5 * time.Millisecond
 )
 
 // Flush forces a memtable flush by repeatedly overwriting one key, because Badger has no flush call
@@ -64,7 +64,7 @@ const (
 func (b *store) Flush(ctx context.Context, version uint64) error {
 	pushes := int(2*b.db.Badger().Opts().MemTableSize/fillerBytes) + 1
 	filler := make([]byte, min(fillerBytes, b.db.Badger().Opts().ValueThreshold/2))
-	tick := time.NewTicker(flushPoll)
+	tick := time.NewTicker(flushPollInterval)
 	defer tick.Stop()
 	for b.flushed() < version {
 		if pushes > 0 {
@@ -103,10 +103,14 @@ func (t *transaction) Commit() error   { return t.txn.Commit() }
 func (t *transaction) Err() error      { return t.txn.Err() }
 
 // Skip implements fsm.Skipper.
-func (t *transaction) Skip(key []byte) (to []byte, there bool) { return t.txn.Skip(key) }
+func (t *transaction) SkippableUntil(key []byte) (to []byte, exists bool) {
+	return t.txn.SkippableUntil(key)
+}
 
 // Skippable implements fsm.Skipper.
-func (t *transaction) Skippable(from, to []byte, there bool) { t.txn.Skippable(from, to, there) }
+func (t *transaction) MarkSkippable(from, to []byte, exists bool) {
+	t.txn.MarkSkippable(from, to, exists)
+}
 
 // Discard closes any open iterators and discards the transaction. Iterators can be left open by a
 // panic, and would make Badger panic too.
@@ -123,7 +127,7 @@ func (t *transaction) Get(key []byte) ([]byte, error) {
 	if err != nil || item == nil {
 		return nil, err
 	}
-	return t.value(key, item)
+	return t.itemValue(key, item)
 }
 
 // item is a key-value pair returned by a lookup or an iterator.
@@ -134,32 +138,32 @@ type item interface {
 
 // itemValue returns the value of item without copying it, because a value from a table has already
 // been copied into the item.
-func (t *transaction) value(key []byte, item item) (value []byte, err error) {
+func (t *transaction) itemValue(key []byte, item item) (value []byte, err error) {
 	if item.UserMeta() == metaPieces {
-		return t.join(key, item)
+		return t.getPieces(key, item)
 	}
 	err = item.Value(func(v []byte) error { value = v; return nil })
 	return value, err
 }
 
 func (t *transaction) Set(key, value []byte) error {
-	if err := t.clear(key); err != nil {
+	if err := t.deletePieces(key); err != nil {
 		return err
 	}
 	if len(value) > pieceBytes {
-		return t.split(key, value)
+		return t.setPieces(key, value)
 	}
-	return tooBig(t.txn.Set(key, value))
+	return translateError(t.txn.Set(key, value))
 }
 
 func (t *transaction) Delete(key []byte) error {
-	if err := t.clear(key); err != nil {
+	if err := t.deletePieces(key); err != nil {
 		return err
 	}
-	return tooBig(t.txn.Delete(key))
+	return translateError(t.txn.Delete(key))
 }
 
-func tooBig(err error) error {
+func translateError(err error) error {
 	if errors.Is(err, badger.ErrTxnTooBig) {
 		return replica.ErrTxnTooBig
 	}
@@ -181,10 +185,10 @@ func (i *iterator) Seek(key []byte)        { i.it.Seek(key) }
 func (i *iterator) Valid() bool            { return i.it.Valid() }
 func (i *iterator) Next()                  { i.it.Next() }
 func (i *iterator) Key() []byte            { return i.it.Item().Key() }
-func (i *iterator) Value() ([]byte, error) { return i.t.value(i.it.Item().Key(), i.it.Item()) }
+func (i *iterator) Value() ([]byte, error) { return i.t.itemValue(i.it.Item().Key(), i.it.Item()) }
 
 // FirstKeyOrTombstone implements replica.rawSeeker.
-func (i *iterator) Known(key []byte) []byte { return i.it.Known(key) }
+func (i *iterator) FirstKeyOrTombstone(key []byte) []byte { return i.it.FirstKeyOrTombstone(key) }
 
 func (i *iterator) Close() {
 	if n := slices.Index(i.t.open, i); n >= 0 {

@@ -37,10 +37,10 @@ func update(t testing.TB, kv replica.KV, f func(replica.Txn) error) {
 	}
 }
 
-func TestBadgerKeepsValuesLargerThanItsTablesTake(t *testing.T) {
+func TestLargeValueRoundTrip(t *testing.T) {
 	dir := t.TempDir()
 	d := openDrive(t, dir)
-	kv := store.New(d.KV(), d.Flushed)
+	kv := store.New(d.KV(), d.FlushedVersion)
 	value := make([]byte, 2_300_000)
 	_, _ = rand.Read(value)
 	keys := func(txn replica.Txn, prefix string) (n int) {
@@ -60,7 +60,7 @@ func TestBadgerKeepsValuesLargerThanItsTablesTake(t *testing.T) {
 	}
 	d = openDrive(t, dir)
 	defer d.Close()
-	kv = store.New(d.KV(), d.Flushed)
+	kv = store.New(d.KV(), d.FlushedVersion)
 	txn := kv.Begin(false)
 	if v, err := txn.Get([]byte("g1")); err != nil || !bytes.Equal(v, value) {
 		t.Fatalf("got %d bytes, %v", len(v), err)
@@ -83,10 +83,10 @@ func TestBadgerKeepsValuesLargerThanItsTablesTake(t *testing.T) {
 	}
 }
 
-func TestFlushMovesWhatWasCommittedIntoTables(t *testing.T) {
+func TestFlushPersistsCommittedTransactions(t *testing.T) {
 	d := openDrive(t, t.TempDir())
 	defer d.Close()
-	kv := store.New(d.KV(), d.Flushed)
+	kv := store.New(d.KV(), d.FlushedVersion)
 	update(t, kv, func(txn replica.Txn) error { return txn.Set([]byte("g1"), []byte("v")) })
 	txn := kv.Begin(false)
 	version := txn.Version()
@@ -106,10 +106,10 @@ func TestFlushMovesWhatWasCommittedIntoTables(t *testing.T) {
 	}
 }
 
-func TestTransactionThatIsTooBigSaysSo(t *testing.T) {
+func TestOversizedTxnReturnsErrTxnTooBig(t *testing.T) {
 	d := openDrive(t, t.TempDir())
 	defer d.Close()
-	txn := store.New(d.KV(), d.Flushed).Begin(true)
+	txn := store.New(d.KV(), d.FlushedVersion).Begin(true)
 	defer txn.Discard()
 	for i := range 100 {
 		if err := txn.Set(fmt.Appendf(nil, "g%d", i), make([]byte, 100_000)); err != nil {
@@ -122,10 +122,10 @@ func TestTransactionThatIsTooBigSaysSo(t *testing.T) {
 	t.Error("took 10 MB")
 }
 
-func TestDiscardClosesIteratorsThatAreStillOpen(t *testing.T) {
+func TestDiscardClosesOpenIterators(t *testing.T) {
 	d := openDrive(t, t.TempDir())
 	defer d.Close()
-	txn := store.New(d.KV(), d.Flushed).Begin(true)
+	txn := store.New(d.KV(), d.FlushedVersion).Begin(true)
 	txn.Iterate([]byte("g")).Seek([]byte("g"))
 	txn.Discard()
 }

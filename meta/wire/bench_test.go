@@ -17,7 +17,7 @@ func cpuSeconds() float64 {
 }
 
 // runConcurrently runs n operations on the given number of goroutines.
-func spread(n, clients int, f func(client, i int)) {
+func runConcurrently(n, clients int, f func(client, i int)) {
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	for c := range clients {
@@ -33,8 +33,8 @@ func spread(n, clients int, f func(client, i int)) {
 // BenchmarkCluster runs clients on each of three nodes, which hold 16 groups on in-memory drives
 // and communicate over loopback TLS. Two out of three requests go to another node.
 func BenchmarkCluster(b *testing.B) {
-	c := newCluster(b, setup{storage: 3, factor: 3, groups: 16, edit: func(c *cluster) { c.plain = true }})
-	c.ready(c.nodes[0])
+	c := newCluster(b, clusterOptions{storage: 3, factor: 3, groups: 16, edit: func(c *cluster) { c.noProxies = true }})
+	c.waitReady(c.nodes[0])
 	body := strings.Repeat("v", 4500)
 	for _, op := range []string{"put", "get"} {
 		for _, clients := range []int{1, 8, 64} {
@@ -42,7 +42,7 @@ func BenchmarkCluster(b *testing.B) {
 				b.ReportAllocs()
 				before := c.counts()
 				cpu, start := cpuSeconds(), time.Now()
-				spread(b.N, clients, func(client, i int) {
+				runConcurrently(b.N, clients, func(client, i int) {
 					n, group := c.nodes[client%3], uint32(1+i%16)
 					var err error
 					if op == "put" {
@@ -71,8 +71,8 @@ func BenchmarkCluster(b *testing.B) {
 // BenchmarkIdleCluster reports the CPU usage of three idle nodes with 64 groups, in percent of a
 // core.
 func BenchmarkIdleCluster(b *testing.B) {
-	c := newCluster(b, setup{storage: 3, factor: 3, groups: 64, edit: func(c *cluster) { c.plain = true }})
-	c.ready(c.nodes[0])
+	c := newCluster(b, clusterOptions{storage: 3, factor: 3, groups: 64, edit: func(c *cluster) { c.noProxies = true }})
+	c.waitReady(c.nodes[0])
 	time.Sleep(time.Second)
 	cpu, start := cpuSeconds(), time.Now()
 	time.Sleep(5 * time.Second)

@@ -18,7 +18,7 @@ type op uint8
 
 const (
 	opPropose op = 1 // payload: an encoded command; response: Result
-	opAsk     op = 2 // payload: an encoded Query; response: Answer
+	opQuery   op = 2 // payload: an encoded Query; response: Answer
 	// payload: index u64, term u64, after u64, request ID; response: 0 (unknown), 1 (never
 	// applied), or 2 followed by the Result
 	opOutcome op = 3
@@ -29,17 +29,17 @@ const (
 	opStatus op = 7 // response: JSON
 	// opProposeIn is like opPropose, but valid only in one term. payload: term u64, an encoded
 	// command
-	opProposeIn op = 9
-	opDismiss   op = 10 // payload: raft ID u64, drive 16
-	opGoOn      op = 11 // payload: the surviving drive 16, then the lost drives, 16 each
+	opProposeIn       op = 9
+	opNotifyIfRemoved op = 10 // payload: raft ID u64, drive 16
+	opForceQuorum     op = 11 // payload: the surviving drive 16, then the lost drives, 16 each
 )
 
 // isIdempotent reports whether a request can safely be resent to another node.
-func (o op) again() bool { return o != opPropose && o != opProposeIn && o != opMove }
+func (o op) isIdempotent() bool { return o != opPropose && o != opProposeIn && o != opMove }
 
 // isRecoverable reports whether a lost request can be retried, or its outcome determined, on
 // another node.
-func (o op) traceable() bool { return o.again() || o == opProposeIn }
+func (o op) isRecoverable() bool { return o.isIdempotent() || o == opProposeIn }
 
 // request is one item in a frame sent by a peerClient.
 type request struct {
@@ -74,7 +74,7 @@ func decodeRequests(frame []byte, visit func(r request)) error {
 		r.group = d.Uint32()
 		r.payload = d.Bytes(int(d.Uint32()))
 		if d.Bad {
-			return errFrame
+			return errMalformedFrame
 		}
 		visit(r)
 	}
@@ -98,36 +98,36 @@ const (
 	flagFull = 1
 	// flagLeader indicates that the responder leads the group, and that the response includes its
 	// leaderState.
-	flagLed = 2
+	flagLeader = 2
 )
 
 // leaderState holds a leader's term and a committed index. The zero value means unknown.
-type post struct{ term, committed uint64 }
+type leaderState struct{ term, committed uint64 }
 
 // response is one item in a frame sent to a peerClient.
-type answer struct {
-	number  uint64
-	status  status
-	full    bool
-	led     post
-	group   uint32
-	payload []byte
+type response struct {
+	number      uint64
+	status      status
+	full        bool
+	leaderState leaderState
+	group       uint32
+	payload     []byte
 }
 
-const answerOverhead = 8 + 1 + 1 + 8 + 8 + 4 + 4
+const responseOverhead = 8 + 1 + 1 + 8 + 8 + 4 + 4
 
-func (a *answer) append(buf []byte) []byte {
+func (a *response) append(buf []byte) []byte {
 	buf = binary.LittleEndian.AppendUint64(buf, a.number)
 	var flags byte
 	if a.full {
 		flags |= flagFull
 	}
-	if a.led.term != 0 {
-		flags |= flagLed
+	if a.leaderState.term != 0 {
+		flags |= flagLeader
 	}
 	buf = append(buf, byte(a.status), flags)
-	if a.led.term != 0 {
-		buf = appendPost(buf, a.led)
+	if a.leaderState.term != 0 {
+		buf = appendLeaderState(buf, a.leaderState)
 	}
 	buf = binary.LittleEndian.AppendUint32(buf, a.group)
 	buf = binary.LittleEndian.AppendUint32(buf, uint32(len(a.payload)))
@@ -135,22 +135,22 @@ func (a *answer) append(buf []byte) []byte {
 }
 
 // decodeResponses calls visit for each response in frame. Payloads alias the frame.
-func decodeAnswers(frame []byte, visit func(a answer)) error {
+func decodeResponses(frame []byte, visit func(a response)) error {
 	d, err := openFrame(frame)
 	if err != nil {
 		return err
 	}
 	for d.Off < len(d.Buf) {
-		a := answer{number: d.Uint64(), status: status(d.Uint8())}
+		a := response{number: d.Uint64(), status: status(d.Uint8())}
 		flags := d.Uint8()
 		a.full = flags&flagFull != 0
-		if flags&flagLed != 0 {
-			a.led = d.post()
+		if flags&flagLeader != 0 {
+			a.leaderState = d.readLeaderState()
 		}
 		a.group = d.Uint32()
 		a.payload = d.Bytes(int(d.Uint32()))
 		if d.Bad {
-			return errFrame
+			return errMalformedFrame
 		}
 		visit(a)
 	}
@@ -158,7 +158,7 @@ func decodeAnswers(frame []byte, visit func(a answer)) error {
 }
 
 // err converts the response's status to an error, or nil on success.
-func (a *answer) err() error {
+func (a *response) err() error {
 	switch a.status {
 	case statusOK:
 		return nil
@@ -167,10 +167,10 @@ func (a *answer) err() error {
 	case statusOverloaded:
 		return replica.ErrOverloaded
 	case statusUnknown:
-		d := decode(a.payload)
+		d := newDecoder(a.payload)
 		return &replica.UnknownError{Group: a.group, Index: d.Uint64(), Term: d.Uint64(), After: d.Uint64()}
 	case statusError:
-		d := decode(a.payload)
+		d := newDecoder(a.payload)
 		k := kind.Kind(d.Uint16())
 		if k == kind.NotLeader { // only statusNotLeader may claim that the request had no effect
 			k = kind.Unknown
@@ -181,15 +181,15 @@ func (a *answer) err() error {
 }
 
 // maxErrorLen is the maximum length of an error message on the wire, in bytes.
-const maxSentence = 1 << 10
+const maxErrorLen = 1 << 10
 
-func errorPayload(err error) []byte {
-	text := kind.Clip(err.Error(), maxSentence)
+func encodeError(err error) []byte {
+	text := kind.TruncateMessage(err.Error(), maxErrorLen)
 	return append(binary.LittleEndian.AppendUint16(nil, uint16(kind.Of(err))), text...)
 }
 
 // encodeUnknown encodes the fields needed to look up a command with an unknown outcome.
-func unknownPayload(u *replica.UnknownError) []byte {
+func encodeUnknown(u *replica.UnknownError) []byte {
 	buf := make([]byte, 0, 3*8+len(u.Request))
 	for _, v := range [...]uint64{u.Index, u.Term, u.After} {
 		buf = binary.LittleEndian.AppendUint64(buf, v)
@@ -198,7 +198,7 @@ func unknownPayload(u *replica.UnknownError) []byte {
 }
 
 func decodeUnknown(group uint32, payload []byte) *replica.UnknownError {
-	d := decode(payload)
+	d := newDecoder(payload)
 	u := &replica.UnknownError{Group: group, Index: d.Uint64(), Term: d.Uint64(), After: d.Uint64()}
 	if !d.Bad {
 		u.Request = bytes.Clone(payload[d.Off:])
@@ -206,42 +206,42 @@ func decodeUnknown(group uint32, payload []byte) *replica.UnknownError {
 	return u
 }
 
-func appendPost(buf []byte, p post) []byte {
+func appendLeaderState(buf []byte, p leaderState) []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(buf, p.term), p.committed)
 }
 
-func (d *decoder) post() post { return post{d.Uint64(), d.Uint64()} }
+func (d *decoder) readLeaderState() leaderState { return leaderState{d.Uint64(), d.Uint64()} }
 
 // hint is a node's view of who leads a group.
 type hint struct {
-	known hintKind
-	drive id.Drive
-	led   post // set only for hintLeader
+	kind        hintKind
+	drive       id.Drive
+	leaderState leaderState // set only for hintLeader
 }
 
 type hintKind uint8
 
 const (
-	hintNone  hintKind = 0
-	hintHeard hintKind = 1 // the node has a replica that follows the leader on drive
-	hintLeads hintKind = 2 // the node holds drive, which is the leader
+	hintNone     hintKind = 0
+	hintFollower hintKind = 1 // the node has a replica that follows the leader on drive
+	hintLeader   hintKind = 2 // the node holds drive, which is the leader
 )
 
-const hintBytes = 1 + id.Size + 8 + 8
+const hintSize = 1 + id.Size + 8 + 8
 
 func appendHints(buf []byte, hints []hint) []byte {
-	buf = slices.Grow(buf, len(hints)*hintBytes)
+	buf = slices.Grow(buf, len(hints)*hintSize)
 	for _, h := range hints {
-		buf = appendPost(append(append(buf, byte(h.known)), h.drive[:]...), h.led)
+		buf = appendLeaderState(append(append(buf, byte(h.kind)), h.drive[:]...), h.leaderState)
 	}
 	return buf
 }
 
 func decodeHints(payload []byte) []hint {
-	d := decode(payload)
+	d := newDecoder(payload)
 	var out []hint
-	for len(payload)-d.Off >= hintBytes {
-		out = append(out, hint{hintKind(d.Uint8()), d.drive(), d.post()})
+	for len(payload)-d.Off >= hintSize {
+		out = append(out, hint{hintKind(d.Uint8()), d.readDrive(), d.readLeaderState()})
 	}
 	return out
 }

@@ -25,26 +25,26 @@ var (
 // peerClient sends requests to one node over a single stream and matches responses to them.
 // Concurrent requests are batched: the first goroutine to find the stream idle writes all queued
 // requests.
-type caller struct {
+type peerClient struct {
 	address string
 	cfg     *Config
 	counts  *routerCounts
-	life    context.Context
+	ctx     context.Context
 	open    func(ctx context.Context) (callStream, error)
 
-	mu      sync.Mutex
-	stream  *openCalls // nil if not connected
-	opening bool
-	queue   []*call // requests not yet sent
-	pending map[uint64]*call
-	number  uint64
-	watched bool      // a watchdog timer is pending
-	owed    time.Time // time of the last frame received, or of the first request after being idle
-	silent  bool
+	mu            sync.Mutex
+	stream        *activeStream // nil if not connected
+	opening       bool
+	queue         []*call // requests not yet sent
+	pending       map[uint64]*call
+	lastNumber    uint64
+	watchdogArmed bool      // a watchdog timer is pending
+	waitingSince  time.Time // time of the last frame received, or of the first request after being idle
+	silent        bool
 	// In a one-way partition a node can send but not receive, so requests must be acknowledged.
-	newest  uint64    // highest request number sent
-	heard   uint64    // highest request number acknowledged
-	unheard time.Time // when lastAcked stopped advancing; zero if it equals lastSent
+	lastSent     uint64    // highest request number sent
+	lastAcked    uint64    // highest request number acknowledged
+	unackedSince time.Time // when lastAcked stopped advancing; zero if it equals lastSent
 }
 
 type callStream interface {
@@ -53,12 +53,12 @@ type callStream interface {
 }
 
 // activeStream is an open request stream.
-type openCalls struct {
+type activeStream struct {
 	callStream
 	cancel context.CancelFunc
 	// Whether a write is in progress, and when its frame was started. Guarded by peerClient.mu.
-	writing bool
-	began   time.Time
+	writing    bool
+	writeStart time.Time
 }
 
 // call is a request in flight.
@@ -69,7 +69,7 @@ type call struct {
 }
 
 type reply struct {
-	answer
+	response
 	err error
 }
 
@@ -79,14 +79,14 @@ type routerCounts struct {
 	searches, unknown atomic.Uint64
 }
 
-func newCaller(life context.Context, cfg *Config, counts *routerCounts, address string) *caller {
-	c := &caller{address: address, cfg: cfg, counts: counts, life: life, pending: map[uint64]*call{}}
+func newPeerClient(closeCtx context.Context, cfg *Config, counts *routerCounts, address string) *peerClient {
+	c := &peerClient{address: address, cfg: cfg, counts: counts, ctx: closeCtx, pending: map[uint64]*call{}}
 	c.open = func(ctx context.Context) (callStream, error) {
 		c, err := cfg.Dialer.Channel(ctx, address, methodCalls)
 		if err != nil {
 			return nil, err
 		}
-		return frames{c}, nil
+		return frameChannel{c}, nil
 	}
 	return c
 }
@@ -94,69 +94,69 @@ func newCaller(life context.Context, cfg *Config, counts *routerCounts, address 
 // isHung reports whether the node has been unresponsive for so long that a request of type o should
 // go elsewhere. Requests that are not idempotent are diverted after half the timeout, which a
 // healthy node's keepalives never reach.
-func (c *caller) hung(o op) bool {
+func (c *peerClient) isHung(o op) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.silent || !o.again() && len(c.pending) > 0 && c.quiet() >= c.cfg.Silence/2
+	return c.silent || !o.isIdempotent() && len(c.pending) > 0 && c.silenceDuration() >= c.cfg.SilenceTimeout/2
 }
 
 // silenceDuration returns how long the node has sent nothing or has failed to acknowledge requests,
 // whichever is longer. c.mu must be held.
-func (c *caller) quiet() time.Duration {
-	quiet := time.Since(c.owed)
-	if !c.unheard.IsZero() {
-		quiet = max(quiet, time.Since(c.unheard))
+func (c *peerClient) silenceDuration() time.Duration {
+	quiet := time.Since(c.waitingSince)
+	if !c.unackedSince.IsZero() {
+		quiet = max(quiet, time.Since(c.unackedSince))
 	}
 	return quiet
 }
 
 // recordAck records that the node has received all requests up to number. c.mu must be held.
-func (c *caller) hears(number uint64) {
+func (c *peerClient) recordAck(number uint64) {
 	switch {
-	case number <= c.heard:
-	case number >= c.newest:
-		c.heard, c.unheard = number, time.Time{}
+	case number <= c.lastAcked:
+	case number >= c.lastSent:
+		c.lastAcked, c.unackedSince = number, time.Time{}
 	default:
-		c.heard, c.unheard = number, time.Now()
+		c.lastAcked, c.unackedSince = number, time.Now()
 	}
 }
 
 // do sends a request and waits for the response. If none arrives, the error wraps errNotSent or
 // errLost.
-func (c *caller) do(ctx context.Context, r request) (answer, error) {
+func (c *peerClient) do(ctx context.Context, r request) (response, error) {
 	r.timeout = maxTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		r.timeout = min(time.Until(deadline), maxTimeout)
 	}
 	if r.timeout <= 0 {
-		return answer{}, fmt.Errorf("%w: %w", errNotSent, context.DeadlineExceeded)
+		return response{}, fmt.Errorf("%w: %w", errNotSent, context.DeadlineExceeded)
 	}
 	k := &call{request: r, done: make(chan reply, 1)}
 	if err := c.enqueue(k); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	select {
 	case a := <-k.done:
-		return a.answer, a.err
+		return a.response, a.err
 	case <-ctx.Done():
-		return answer{}, errors.Join(c.abandon(k), ctx.Err())
+		return response{}, errors.Join(c.abandon(k), ctx.Err())
 	}
 }
 
-func (c *caller) enqueue(k *call) error {
+func (c *peerClient) enqueue(k *call) error {
 	c.mu.Lock()
 	if len(c.pending) >= c.cfg.maxCalls {
 		c.mu.Unlock()
 		return replica.ErrOverloaded
 	}
 	if len(c.pending) == 0 {
-		c.owed = time.Now()
+		c.waitingSince = time.Now()
 	}
-	c.number++
-	k.number = c.number
+	c.lastNumber++
+	k.number = c.lastNumber
 	c.pending[k.number] = k
 	c.queue = append(c.queue, k)
-	c.watch()
+	c.armWatchdog()
 	if c.stream == nil {
 		if !c.opening {
 			c.opening = true
@@ -166,10 +166,10 @@ func (c *caller) enqueue(k *call) error {
 		return nil
 	}
 	s := c.stream
-	mine := !s.writing
+	shouldWrite := !s.writing
 	s.writing = true
 	c.mu.Unlock()
-	if mine {
+	if shouldWrite {
 		runtime.Gosched() // let concurrent requests join this frame
 		c.write(s)
 	}
@@ -178,7 +178,7 @@ func (c *caller) enqueue(k *call) error {
 
 // abandon removes a canceled request. It returns errLost if the request was sent, and errNotSent
 // otherwise.
-func (c *caller) abandon(k *call) error {
+func (c *peerClient) abandon(k *call) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.pending, k.number)
@@ -189,9 +189,9 @@ func (c *caller) abandon(k *call) error {
 }
 
 // connect opens the stream and writes the queued requests.
-func (c *caller) connect() {
-	ctx, cancel := context.WithCancel(c.life)
-	watch := time.AfterFunc(c.cfg.stall, cancel)
+func (c *peerClient) connect() {
+	ctx, cancel := context.WithCancel(c.ctx)
+	watch := time.AfterFunc(c.cfg.stallTimeout, cancel)
 	s, err := c.open(ctx)
 	watch.Stop()
 	c.mu.Lock()
@@ -199,10 +199,10 @@ func (c *caller) connect() {
 	if err != nil {
 		c.mu.Unlock()
 		cancel()
-		c.broke(nil, err)
+		c.failStream(nil, err)
 		return
 	}
-	o := &openCalls{callStream: s, cancel: cancel, writing: true, began: time.Now()}
+	o := &activeStream{callStream: s, cancel: cancel, writing: true, writeStart: time.Now()}
 	c.stream = o
 	c.mu.Unlock()
 	go c.receive(o)
@@ -211,29 +211,29 @@ func (c *caller) connect() {
 
 // maxInlineFrames is the number of frames that a goroutine writes before it hands the work to a new
 // one, so that its own request is not delayed.
-const maxShift = 4
+const maxInlineFrames = 4
 
 // write sends the queued requests. The caller must have set s.writing.
-func (c *caller) write(s *openCalls) {
+func (c *peerClient) write(s *activeStream) {
 	var frame []byte
 	for shift := 0; ; shift++ {
-		if shift == maxShift {
+		if shift == maxInlineFrames {
 			go c.write(s)
 			return
 		}
-		calls := c.next(s)
+		calls := c.nextBatch(s)
 		if len(calls) == 0 {
 			return
 		}
-		frame = append(frame[:0], version)
+		frame = append(frame[:0], frameVersion)
 		for _, k := range calls {
 			frame = k.append(frame)
 		}
-		watch := time.AfterFunc(c.cfg.stall, s.cancel)
+		watch := time.AfterFunc(c.cfg.stallTimeout, s.cancel)
 		err := s.Send(frame)
 		watch.Stop()
 		if err != nil {
-			c.broke(s, err)
+			c.failStream(s, err)
 			return
 		}
 	}
@@ -241,7 +241,7 @@ func (c *caller) write(s *openCalls) {
 
 // nextBatch dequeues up to one frame of requests. If there are none, it clears s.writing and
 // returns nil.
-func (c *caller) next(s *openCalls) []*call {
+func (c *peerClient) nextBatch(s *activeStream) []*call {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stream != s {
@@ -256,11 +256,11 @@ func (c *caller) next(s *openCalls) []*call {
 		}
 		size += len(k.payload) + requestOverhead
 		k.sent = true
-		c.newest = max(c.newest, k.number)
+		c.lastSent = max(c.lastSent, k.number)
 		calls = append(calls, k)
 	}
-	if c.unheard.IsZero() && c.newest > c.heard {
-		c.unheard = time.Now()
+	if c.unackedSince.IsZero() && c.lastSent > c.lastAcked {
+		c.unackedSince = time.Now()
 	}
 	if c.queue = c.queue[n:]; len(c.queue) == 0 {
 		c.queue = nil
@@ -269,21 +269,21 @@ func (c *caller) next(s *openCalls) []*call {
 		s.writing = false
 		return nil
 	}
-	s.began = time.Now()
+	s.writeStart = time.Now()
 	c.counts.frames.Add(1)
 	c.counts.requests.Add(uint64(len(calls)))
 	return calls
 }
 
 // receive delivers responses until the stream fails.
-func (c *caller) receive(s *openCalls) {
+func (c *peerClient) receive(s *activeStream) {
 	for {
 		frame, err := s.Recv()
 		if err == nil {
 			err = c.deliver(frame)
 		}
 		if err != nil {
-			c.broke(s, err)
+			c.failStream(s, err)
 			return
 		}
 	}
@@ -291,19 +291,19 @@ func (c *caller) receive(s *openCalls) {
 
 // deliver matches the responses in a frame to their requests. Any frame, even an empty one, shows
 // that the node is alive.
-func (c *caller) deliver(frame []byte) error {
-	var answers []answer
-	err := decodeAnswers(frame, func(a answer) {
+func (c *peerClient) deliver(frame []byte) error {
+	var answers []response
+	err := decodeResponses(frame, func(a response) {
 		a.payload = bytes.Clone(a.payload)
 		answers = append(answers, a)
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, a := range answers {
-		c.hears(a.number)
+		c.recordAck(a.number)
 	}
-	c.owed = time.Now()
-	c.silent = c.silent && c.quiet() >= c.cfg.Silence
+	c.waitingSince = time.Now()
+	c.silent = c.silent && c.silenceDuration() >= c.cfg.SilenceTimeout
 	for _, a := range answers {
 		if a.status == statusAlive {
 			continue
@@ -313,14 +313,14 @@ func (c *caller) deliver(frame []byte) error {
 			continue
 		}
 		delete(c.pending, a.number)
-		k.done <- reply{answer: a}
+		k.done <- reply{response: a}
 	}
 	return err
 }
 
 // failStream closes a stream and fails all pending requests. s is nil if the stream could not be
 // opened.
-func (c *caller) broke(s *openCalls, err error) {
+func (c *peerClient) failStream(s *activeStream, err error) {
 	if s != nil {
 		s.cancel()
 	}
@@ -329,7 +329,7 @@ func (c *caller) broke(s *openCalls, err error) {
 	if c.stream != s {
 		return
 	}
-	c.stream, c.unheard, c.heard = nil, time.Time{}, c.number
+	c.stream, c.unackedSince, c.lastAcked = nil, time.Time{}, c.lastNumber
 	for _, k := range c.pending {
 		c.fail(k, err)
 	}
@@ -337,7 +337,7 @@ func (c *caller) broke(s *openCalls, err error) {
 }
 
 // fail completes a request with an error. c.mu must be held.
-func (c *caller) fail(k *call, err error) {
+func (c *peerClient) fail(k *call, err error) {
 	delete(c.pending, k.number)
 	ended := errNotSent
 	if k.sent {
@@ -347,44 +347,44 @@ func (c *caller) fail(k *call, err error) {
 }
 
 // armWatchdog starts the watchdog timer unless it is already pending. c.mu must be held.
-func (c *caller) watch() {
-	if !c.watched {
-		c.watched = true
-		time.AfterFunc(c.cfg.Silence, c.look)
+func (c *peerClient) armWatchdog() {
+	if !c.watchdogArmed {
+		c.watchdogArmed = true
+		time.AfterFunc(c.cfg.SilenceTimeout, c.runWatchdog)
 	}
 }
 
-var errSilent = errors.New("node is unresponsive")
+var errUnresponsive = errors.New("node is unresponsive")
 
 // runWatchdog checks for an unresponsive node. After SilenceTimeout it fails the requests that can
 // be recovered on another node. After AbandonTimeout it fails the rest and closes the stream. If a
 // write is blocked, it closes the stream at SilenceTimeout, because the writing goroutine is itself
 // waiting for a response.
-func (c *caller) look() {
+func (c *peerClient) runWatchdog() {
 	c.mu.Lock()
-	c.watched = false
+	c.watchdogArmed = false
 	if len(c.pending) == 0 && (c.stream == nil || !c.stream.writing) {
 		c.mu.Unlock()
 		return
 	}
-	quiet := c.quiet()
-	var hung *openCalls
-	if quiet >= c.cfg.Silence {
+	quiet := c.silenceDuration()
+	var hung *activeStream
+	if quiet >= c.cfg.SilenceTimeout {
 		c.silent = true
-		stuck := c.stream != nil && c.stream.writing && time.Since(c.stream.began) >= c.cfg.Silence/2
-		c.giveUp(quiet >= c.cfg.Patience || stuck)
-		if quiet >= c.cfg.Patience || stuck {
+		stuck := c.stream != nil && c.stream.writing && time.Since(c.stream.writeStart) >= c.cfg.SilenceTimeout/2
+		c.failPending(quiet >= c.cfg.AbandonTimeout || stuck)
+		if quiet >= c.cfg.AbandonTimeout || stuck {
 			hung, c.stream, c.queue = c.stream, nil, nil
-			c.unheard, c.heard = time.Time{}, c.number
+			c.unackedSince, c.lastAcked = time.Time{}, c.lastNumber
 		}
 	}
 	if len(c.pending) > 0 || c.stream != nil && c.stream.writing {
-		c.watched = true
-		next := c.cfg.Silence - quiet
+		c.watchdogArmed = true
+		next := c.cfg.SilenceTimeout - quiet
 		if next <= 0 {
-			next = c.cfg.Silence / 4
+			next = c.cfg.SilenceTimeout / 4
 		}
-		time.AfterFunc(next, c.look)
+		time.AfterFunc(next, c.runWatchdog)
 	}
 	c.mu.Unlock()
 	if hung != nil {
@@ -394,24 +394,24 @@ func (c *caller) look() {
 
 // failPending fails the requests that are unsent or recoverable, or every request if all is set.
 // c.mu must be held.
-func (c *caller) giveUp(all bool) {
+func (c *peerClient) failPending(all bool) {
 	for _, k := range c.pending {
-		if all || !k.sent || k.op.traceable() {
-			c.fail(k, errSilent)
+		if all || !k.sent || k.op.isRecoverable() {
+			c.fail(k, errUnresponsive)
 		}
 	}
 }
 
 // close closes the stream and fails all pending requests with err.
-func (c *caller) close(err error) {
+func (c *peerClient) close(err error) {
 	c.mu.Lock()
 	s := c.stream
 	c.mu.Unlock()
-	c.broke(s, err)
+	c.failStream(s, err)
 }
 
 // isIdle reports whether no requests are pending.
-func (c *caller) idle() bool {
+func (c *peerClient) isIdle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.pending) == 0

@@ -13,9 +13,9 @@ import (
 
 // fakePeer is the remote end of a peerClient's stream.
 type fakePeer struct {
-	ctx    context.Context
-	answer func(r request) *answer // returns nil to send no response
-	slow   chan struct{}           // if not nil, Send blocks on it
+	ctx     context.Context
+	respond func(r request) *response // returns nil to send no response
+	slow    chan struct{}             // if not nil, Send blocks on it
 
 	mu    sync.Mutex
 	seen  []request
@@ -38,9 +38,9 @@ func (p *fakePeer) Send(frame []byte) error {
 		p.mu.Lock()
 		p.seen = append(p.seen, r)
 		p.mu.Unlock()
-		if a := p.answer(r); a != nil {
+		if a := p.respond(r); a != nil {
 			a.number, a.group = r.number, r.group
-			p.out <- a.append([]byte{version})
+			p.out <- a.append([]byte{frameVersion})
 		}
 	})
 }
@@ -54,15 +54,15 @@ func (p *fakePeer) Recv() ([]byte, error) {
 	}
 }
 
-func testCaller(t *testing.T, edit func(p *fakePeer)) (*caller, *[]*fakePeer) {
+func newTestClient(t *testing.T, edit func(p *fakePeer)) (*peerClient, *[]*fakePeer) {
 	cfg := &Config{Dialer: nopDialer{}, Peers: nopPeers{}}
 	if err := cfg.validate(); err != nil {
 		t.Fatal(err)
 	}
-	c := newCaller(t.Context(), cfg, &routerCounts{}, "peer")
+	c := newPeerClient(t.Context(), cfg, &routerCounts{}, "peer")
 	var peers []*fakePeer
 	c.open = func(ctx context.Context) (callStream, error) {
-		p := &fakePeer{ctx: ctx, out: make(chan []byte, 10000), answer: func(request) *answer { return &answer{} }}
+		p := &fakePeer{ctx: ctx, out: make(chan []byte, 10000), respond: func(request) *response { return &response{} }}
 		if edit != nil {
 			edit(p)
 		}
@@ -73,14 +73,14 @@ func testCaller(t *testing.T, edit func(p *fakePeer)) (*caller, *[]*fakePeer) {
 	return c, &peers
 }
 
-func TestRequestsThatComeTogetherGoTogether(t *testing.T) {
+func TestConcurrentRequestsAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan struct{}, 10)
-		c, peers := testCaller(t, func(p *fakePeer) { p.slow = gate })
+		c, peers := newTestClient(t, func(p *fakePeer) { p.slow = gate })
 		var wg sync.WaitGroup
 		for i := range 1000 {
 			wg.Go(func() {
-				a, err := c.do(t.Context(), request{op: opAsk, group: uint32(i)})
+				a, err := c.do(t.Context(), request{op: opQuery, group: uint32(i)})
 				if err != nil || a.group != uint32(i) {
 					t.Errorf("request %d: %+v, %v", i, a, err)
 				}
@@ -98,10 +98,10 @@ func TestRequestsThatComeTogetherGoTogether(t *testing.T) {
 	})
 }
 
-func TestAbandonedRequestsThatHadNotLeftNeverLeave(t *testing.T) {
+func TestCanceledRequestIsNeverSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan struct{}, 10)
-		c, peers := testCaller(t, func(p *fakePeer) { p.slow = gate })
+		c, peers := newTestClient(t, func(p *fakePeer) { p.slow = gate })
 		go func() { _, _ = c.do(t.Context(), request{op: opPropose, group: 1}) }()
 		synctest.Wait() // the first request is being written and blocks later ones
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
@@ -123,53 +123,53 @@ func TestAbandonedRequestsThatHadNotLeftNeverLeave(t *testing.T) {
 	})
 }
 
-func TestSilentNodesAreGivenUp(t *testing.T) {
+func TestRequestsToSilentNodeTimeOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, peers := testCaller(t, func(p *fakePeer) { p.answer = func(request) *answer { return nil } })
+		c, peers := newTestClient(t, func(p *fakePeer) { p.respond = func(request) *response { return nil } })
 		var wg sync.WaitGroup
-		for o, want := range map[op]time.Duration{opAsk: c.cfg.Silence, opPropose: c.cfg.Patience, opProposeIn: c.cfg.Silence} {
+		for o, want := range map[op]time.Duration{opQuery: c.cfg.SilenceTimeout, opPropose: c.cfg.AbandonTimeout, opProposeIn: c.cfg.SilenceTimeout} {
 			wg.Go(func() {
 				start := time.Now()
 				_, err := c.do(t.Context(), request{op: o})
-				if took := time.Since(start); !errors.Is(err, errLost) || took < want || took > want+c.cfg.Silence {
+				if took := time.Since(start); !errors.Is(err, errLost) || took < want || took > want+c.cfg.SilenceTimeout {
 					t.Errorf("request %d: %v after %v", o, err, took)
 				}
 			})
 		}
 		wg.Wait()
 		synctest.Wait() // the watchdog closes the stream after failing the requests
-		if !c.hung(opAsk) || (*peers)[0].ctx.Err() == nil {
+		if !c.isHung(opQuery) || (*peers)[0].ctx.Err() == nil {
 			t.Error("the stream of a silent node is kept")
 		}
 		// Any received frame marks the node as healthy again.
-		c.cfg.Silence = time.Second
+		c.cfg.SilenceTimeout = time.Second
 		go func() { _, _ = c.do(t.Context(), request{op: opHints}) }()
 		synctest.Wait()
-		(*peers)[1].out <- []byte{version}
+		(*peers)[1].out <- []byte{frameVersion}
 		synctest.Wait()
-		if c.hung(opAsk) {
+		if c.isHung(opQuery) {
 			t.Error("node is still considered hung after it responded")
 		}
 		c.close(io.EOF)
 	})
 }
 
-func TestBusyNodesAreWaitedFor(t *testing.T) {
+func TestKeepalivesPreventTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := testCaller(t, func(p *fakePeer) {
-			p.answer = func(r request) *answer {
+		c, _ := newTestClient(t, func(p *fakePeer) {
+			p.respond = func(r request) *response {
 				go func() {
 					for range 20 { // five seconds
-						time.Sleep(pulse)
-						p.out <- alive(r.number)
+						time.Sleep(keepaliveInterval)
+						p.out <- keepaliveFrame(r.number)
 					}
-					a := answer{number: r.number}
-					p.out <- a.append([]byte{version})
+					a := response{number: r.number}
+					p.out <- a.append([]byte{frameVersion})
 				}()
 				return nil
 			}
 		})
-		if _, err := c.do(t.Context(), request{op: opAsk}); err != nil || c.hung(opAsk) {
+		if _, err := c.do(t.Context(), request{op: opQuery}); err != nil || c.isHung(opQuery) {
 			t.Errorf("request failed despite keepalives: %v", err)
 		}
 		c.close(io.EOF)
@@ -177,58 +177,58 @@ func TestBusyNodesAreWaitedFor(t *testing.T) {
 }
 
 // keepaliveFrame returns a keepalive that acknowledges all requests up to number.
-func alive(number uint64) []byte {
-	a := answer{status: statusAlive, number: number}
-	return a.append([]byte{version})
+func keepaliveFrame(number uint64) []byte {
+	a := response{status: statusAlive, number: number}
+	return a.append([]byte{frameVersion})
 }
 
-func TestNodesThatAreHeardAndDoNotHearAreGivenUp(t *testing.T) {
+func TestUnacknowledgedRequestsTimeOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, peers := testCaller(t, func(p *fakePeer) { p.answer = func(request) *answer { return nil } })
+		c, peers := newTestClient(t, func(p *fakePeer) { p.respond = func(request) *response { return nil } })
 		go func() { _, _ = c.do(t.Context(), request{op: opMove}) }() // a long-running request
 		synctest.Wait()
 		over := make(chan struct{})
 		go func() { // keep acknowledging the first request, but no later ones
-			tick := time.NewTicker(pulse)
+			tick := time.NewTicker(keepaliveInterval)
 			defer tick.Stop()
 			for {
 				select {
 				case <-tick.C:
-					(*peers)[0].out <- alive(1)
+					(*peers)[0].out <- keepaliveFrame(1)
 				case <-over:
 					return
 				}
 			}
 		}()
-		time.Sleep(10 * c.cfg.Silence)
-		if c.hung(opPropose) {
+		time.Sleep(10 * c.cfg.SilenceTimeout)
+		if c.isHung(opPropose) {
 			t.Error("a busy node is considered hung")
 		}
-		for _, o := range []op{opAsk, opProposeIn} {
+		for _, o := range []op{opQuery, opProposeIn} {
 			start := time.Now()
 			_, err := c.do(t.Context(), request{op: o})
-			if took := time.Since(start); !errors.Is(err, errLost) || took > c.cfg.Silence*3/2 {
+			if took := time.Since(start); !errors.Is(err, errLost) || took > c.cfg.SilenceTimeout*3/2 {
 				t.Errorf("request %d: %v after %v", o, err, took)
 			}
-			if !c.hung(opAsk) {
+			if !c.isHung(opQuery) {
 				t.Error("a node that does not acknowledge requests is not considered hung")
 			}
-			(*peers)[0].out <- alive(c.number) // the node receives requests again
+			(*peers)[0].out <- keepaliveFrame(c.lastNumber) // the node receives requests again
 			synctest.Wait()
-			if c.hung(opPropose) {
+			if c.isHung(opPropose) {
 				t.Error("a recovered node is still considered hung")
 			}
 		}
 		start, failed := time.Now(), make(chan error, 2)
 		for range 2 {
 			go func() {
-				_, err := c.do(t.Context(), request{op: opAsk})
+				_, err := c.do(t.Context(), request{op: opQuery})
 				failed <- err
 			}()
 		}
 		synctest.Wait()
-		(*peers)[0].out <- alive(c.number - 1) // acknowledge only one of the two
-		if err := errors.Join(<-failed, <-failed); !errors.Is(err, errLost) || time.Since(start) > c.cfg.Silence*3/2 {
+		(*peers)[0].out <- keepaliveFrame(c.lastNumber - 1) // acknowledge only one of the two
+		if err := errors.Join(<-failed, <-failed); !errors.Is(err, errLost) || time.Since(start) > c.cfg.SilenceTimeout*3/2 {
 			t.Errorf("%v after %v", err, time.Since(start))
 		}
 		close(over)
@@ -237,11 +237,11 @@ func TestNodesThatAreHeardAndDoNotHearAreGivenUp(t *testing.T) {
 	})
 }
 
-func TestWhoWritesForAllIsNotStuckWithANodeThatTakesNothing(t *testing.T) {
+func TestBlockedWriteTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan struct{}, 1)
-		c, _ := testCaller(t, func(p *fakePeer) { p.slow = gate })
-		c.cfg.stall, c.cfg.Patience = time.Hour, time.Hour
+		c, _ := newTestClient(t, func(p *fakePeer) { p.slow = gate })
+		c.cfg.stallTimeout, c.cfg.AbandonTimeout = time.Hour, time.Hour
 		gate <- struct{}{}
 		if _, err := c.do(t.Context(), request{op: opHints}); err != nil { // opens the stream
 			t.Fatal(err)
@@ -249,7 +249,7 @@ func TestWhoWritesForAllIsNotStuckWithANodeThatTakesNothing(t *testing.T) {
 		for range 3 {
 			start := time.Now()
 			_, err := c.do(t.Context(), request{op: opProposeIn})
-			if took := time.Since(start); err == nil || took > c.cfg.Silence*3/2 {
+			if took := time.Since(start); err == nil || took > c.cfg.SilenceTimeout*3/2 {
 				t.Errorf("%v after %v", err, took)
 			}
 		}
@@ -257,30 +257,30 @@ func TestWhoWritesForAllIsNotStuckWithANodeThatTakesNothing(t *testing.T) {
 	})
 }
 
-func TestBrokenStreamsFailWhatWasUnderWayAndAreMadeAnew(t *testing.T) {
+func TestBrokenStreamFailsRequestsAndReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, peers := testCaller(t, func(p *fakePeer) {
-			p.answer = func(r request) *answer {
+		c, peers := newTestClient(t, func(p *fakePeer) {
+			p.respond = func(r request) *response {
 				if r.op == opPropose {
 					p.out <- []byte{99} // a frame with an unknown version
 					return nil
 				}
-				return &answer{}
+				return &response{}
 			}
 		})
 		if _, err := c.do(t.Context(), request{op: opPropose}); !errors.Is(err, errLost) {
 			t.Errorf("%v", err)
 		}
-		if _, err := c.do(t.Context(), request{op: opAsk}); err != nil || len(*peers) != 2 {
+		if _, err := c.do(t.Context(), request{op: opQuery}); err != nil || len(*peers) != 2 {
 			t.Errorf("after it: %v, %d streams", err, len(*peers))
 		}
 		c.close(io.EOF)
 	})
 }
 
-func TestTooManyRequestsAreRefused(t *testing.T) {
+func TestTooManyRequestsAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := testCaller(t, func(p *fakePeer) { p.answer = func(request) *answer { return nil } })
+		c, _ := newTestClient(t, func(p *fakePeer) { p.respond = func(request) *response { return nil } })
 		c.cfg.maxCalls = 5
 		refused := make(chan error, 10)
 		for range 8 {

@@ -13,117 +13,117 @@ import (
 
 // handleCalls serves a request channel. Each request runs in its own goroutine, and responses are
 // batched into frames as they become ready.
-func (s *Service) calls(ctx context.Context, c *rpc.Channel) error {
+func (s *Service) handleCalls(ctx context.Context, c *rpc.Channel) error {
 	ctx, cancel := context.WithCancel(ctx)
-	w := &answerer{out: c, cancel: cancel, max: s.cfg.maxCalls}
-	defer w.working.Wait() // no writes are allowed after the handler returns
-	defer w.end()
-	in := frames{c}
+	w := &responder{out: c, cancel: cancel, maxInFlight: s.cfg.maxCalls}
+	defer w.workers.Wait() // no writes are allowed after the handler returns
+	defer w.shutdown()
+	in := frameChannel{c}
 	for {
 		frame, err := in.Recv()
 		if err != nil {
-			return ended(err)
+			return ignoreEOF(err)
 		}
-		if err := decodeRequests(frame, func(r request) { w.came.Store(r.number); s.take(ctx, w, r) }); err != nil {
+		if err := decodeRequests(frame, func(r request) { w.lastReceived.Store(r.number); s.startRequest(ctx, w, r) }); err != nil {
 			return err
 		}
 	}
 }
 
 // startRequest serves r in a new goroutine, or rejects it if too many requests are in flight.
-func (s *Service) take(ctx context.Context, w *answerer, r request) {
-	if !w.begin() {
-		w.refuse(answer{number: r.number, group: r.group, status: statusOverloaded})
+func (s *Service) startRequest(ctx context.Context, w *responder, r request) {
+	if !w.admit() {
+		w.reject(response{number: r.number, group: r.group, status: statusOverloaded})
 		return
 	}
 	r.payload = bytes.Clone(r.payload)
-	w.working.Go(func() { w.finish(ctx, s.serve(ctx, &r)) })
+	w.workers.Go(func() { w.finish(ctx, s.serve(ctx, &r)) })
 }
 
 // responder writes responses to one peer. The first goroutine to find the stream idle writes all
 // queued responses.
-type answerer struct {
-	out     interface{ Send(frame []byte) error }
-	cancel  context.CancelFunc
-	max     int
-	working sync.WaitGroup
-	came    atomic.Uint64 // number of the latest request
+type responder struct {
+	out          interface{ Send(frame []byte) error }
+	cancel       context.CancelFunc
+	maxInFlight  int
+	workers      sync.WaitGroup
+	lastReceived atomic.Uint64 // number of the latest request
 
-	mu      sync.Mutex
-	busy    int // requests running, or finished but not yet written
-	queue   []queuedAnswer
-	writing bool
-	over    bool
-	wrote   time.Time
-	pulsing *time.Timer // nil if no requests are in flight
+	mu             sync.Mutex
+	inFlight       int // requests running, or finished but not yet written
+	queue          []queuedResponse
+	writing        bool
+	closed         bool
+	lastWrite      time.Time
+	keepaliveTimer *time.Timer // nil if no requests are in flight
 }
 
-type queuedAnswer struct {
-	answer
+type queuedResponse struct {
+	response
 	counted bool // included in inFlight
 }
 
 // keepaliveInterval is how often a node signals that it is still working on requests. It must be a
 // fraction of Config.SilenceTimeout.
-const pulse = 250 * time.Millisecond
+const keepaliveInterval = 250 * time.Millisecond
 
 // admit counts a new request as in flight. It returns false if the limit has been reached.
-func (w *answerer) begin() bool {
+func (w *responder) admit() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.busy >= w.max {
+	if w.inFlight >= w.maxInFlight {
 		return false
 	}
-	w.busy++
-	if w.pulsing == nil && !w.over {
-		w.working.Add(1)
-		w.pulsing = time.AfterFunc(pulse, w.beat)
+	w.inFlight++
+	if w.keepaliveTimer == nil && !w.closed {
+		w.workers.Add(1)
+		w.keepaliveTimer = time.AfterFunc(keepaliveInterval, w.sendKeepalive)
 	}
 	return true
 }
 
 // sendKeepalive sends the number of the last received request, unless a frame was written recently.
-func (w *answerer) beat() {
-	defer w.working.Done()
+func (w *responder) sendKeepalive() {
+	defer w.workers.Done()
 	w.mu.Lock()
-	if w.busy == 0 || w.over {
-		w.pulsing = nil
+	if w.inFlight == 0 || w.closed {
+		w.keepaliveTimer = nil
 		w.mu.Unlock()
 		return
 	}
-	w.working.Add(1)
-	w.pulsing = time.AfterFunc(pulse, w.beat)
-	mine := !w.writing && time.Since(w.wrote) >= pulse/2
-	w.writing = w.writing || mine
+	w.workers.Add(1)
+	w.keepaliveTimer = time.AfterFunc(keepaliveInterval, w.sendKeepalive)
+	shouldWrite := !w.writing && time.Since(w.lastWrite) >= keepaliveInterval/2
+	w.writing = w.writing || shouldWrite
 	w.mu.Unlock()
-	if mine {
+	if shouldWrite {
 		w.write(true)
 	}
 }
 
 // finish sends the response to an admitted request. If the channel is closing, it sends nothing,
 // because the peer would mistake the cancellation error for the outcome of its command.
-func (w *answerer) finish(ctx context.Context, a answer) {
+func (w *responder) finish(ctx context.Context, a response) {
 	if ctx.Err() != nil {
-		w.end()
+		w.shutdown()
 		return
 	}
-	w.enqueue(queuedAnswer{a, true})
+	w.enqueue(queuedResponse{a, true})
 }
 
 // reject sends the response to a request that was not admitted.
-func (w *answerer) refuse(a answer) { w.enqueue(queuedAnswer{a, false}) }
+func (w *responder) reject(a response) { w.enqueue(queuedResponse{a, false}) }
 
-func (w *answerer) enqueue(a queuedAnswer) {
+func (w *responder) enqueue(a queuedResponse) {
 	w.mu.Lock()
 	w.queue = append(w.queue, a)
-	mine := !w.writing && !w.over
-	w.writing = w.writing || mine
-	flooded := len(w.queue) > 4*w.max
+	shouldWrite := !w.writing && !w.closed
+	w.writing = w.writing || shouldWrite
+	flooded := len(w.queue) > 4*w.maxInFlight
 	w.mu.Unlock()
 	if flooded { // the peer sends requests but does not read responses
-		w.end()
-	} else if mine {
+		w.shutdown()
+	} else if shouldWrite {
 		runtime.Gosched() // let concurrent responses join this frame
 		w.write(false)
 	}
@@ -131,23 +131,23 @@ func (w *answerer) enqueue(a queuedAnswer) {
 
 // write sends the queued responses. If there are none and keepalive is set, it sends a keepalive.
 // The caller must have set w.writing.
-func (w *answerer) write(empty bool) {
+func (w *responder) write(keepalive bool) {
 	var frame []byte
 	for {
-		answers, more := w.next(empty)
+		answers, more := w.nextBatch(keepalive)
 		if !more {
 			return
 		}
-		frame, empty = append(frame[:0], version), false
+		frame, keepalive = append(frame[:0], frameVersion), false
 		for i := range answers {
 			frame = answers[i].append(frame)
 		}
 		if len(answers) == 0 {
-			alive := answer{status: statusAlive, number: w.came.Load()}
+			alive := response{status: statusAlive, number: w.lastReceived.Load()}
 			frame = alive.append(frame)
 		}
 		if err := w.out.Send(frame); err != nil {
-			w.end()
+			w.shutdown()
 			return
 		}
 	}
@@ -155,36 +155,36 @@ func (w *answerer) write(empty bool) {
 
 // nextBatch dequeues up to one frame of responses. If there is nothing to send, it clears w.writing
 // and returns false.
-func (w *answerer) next(empty bool) (answers []queuedAnswer, more bool) {
+func (w *responder) nextBatch(keepalive bool) (responses []queuedResponse, more bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.over || len(w.queue) == 0 && !empty {
+	if w.closed || len(w.queue) == 0 && !keepalive {
 		w.writing = false
 		return nil, false
 	}
-	w.wrote = time.Now()
+	w.lastWrite = time.Now()
 	n, size := 0, 0
 	for n < len(w.queue) && (n == 0 || size+len(w.queue[n].payload) <= frameTarget) {
-		size += len(w.queue[n].payload) + answerOverhead
+		size += len(w.queue[n].payload) + responseOverhead
 		if w.queue[n].counted {
-			w.busy--
+			w.inFlight--
 		}
 		n++
 	}
-	answers = w.queue[:n:n]
+	responses = w.queue[:n:n]
 	if w.queue = w.queue[n:]; len(w.queue) == 0 {
 		w.queue = nil
 	}
-	return answers, true
+	return responses, true
 }
 
 // shutdown stops sending responses and cancels all requests in flight.
-func (w *answerer) end() {
+func (w *responder) shutdown() {
 	w.mu.Lock()
-	w.over = true
-	if w.pulsing != nil && w.pulsing.Stop() {
-		w.working.Done()
-		w.pulsing = nil
+	w.closed = true
+	if w.keepaliveTimer != nil && w.keepaliveTimer.Stop() {
+		w.workers.Done()
+		w.keepaliveTimer = nil
 	}
 	w.mu.Unlock()
 	w.cancel()

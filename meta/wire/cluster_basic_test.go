@@ -10,24 +10,24 @@ import (
 
 func TestFrontReachesGroupsOnOtherNodes(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 4})
+	c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 4})
 	front := c.nodes[3]
 	for g := range uint32(5) {
 		front.mustPut(g, "a", fmt.Sprint("value", g))
 	}
 	for _, n := range c.nodes {
 		for g := range uint32(5) {
-			n.wants(g, "a", fmt.Sprint("value", g))
+			n.expectValue(g, "a", fmt.Sprint("value", g))
 		}
 	}
-	if _, err := front.client.Ask(t.Context(), 9, &metapb.Query{}); err == nil {
+	if _, err := front.client.Query(t.Context(), 9, &metapb.Query{}); err == nil {
 		t.Error("query of a nonexistent group succeeded")
 	}
 }
 
-func TestLargeCommandsAndAnswersFitThrough(t *testing.T) {
+func TestLargeCommandsAndResponses(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 1})
+	c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 1})
 	front := c.nodes[3]
 	large := strings.Repeat("v", 4<<20-200)
 	front.mustPut(1, "large", large)
@@ -40,5 +40,5 @@ func TestLargeCommandsAndAnswersFitThrough(t *testing.T) {
 	if _, err := front.get(1, "*9000000"); err == nil {
 		t.Error("a response larger than the maximum frame was delivered")
 	}
-	front.wants(1, "large", large)
+	front.expectValue(1, "large", large)
 }

@@ -24,10 +24,10 @@ import (
 // cluster is an in-process cluster of storage nodes, each with one in-memory drive, and front
 // nodes. Every link between two nodes goes through a proxy.
 type cluster struct {
-	t     testing.TB
-	cfg   replica.Config // without drives and transport
-	wire  wire.Config    // without dialer and peers
-	plain bool           // connect nodes directly
+	t         testing.TB
+	cfg       replica.Config // without drives and transport
+	wire      wire.Config    // without dialer and peers
+	noProxies bool           // connect nodes directly
 
 	mu      sync.Mutex
 	nodes   []*node // storage nodes first
@@ -38,19 +38,19 @@ type cluster struct {
 }
 
 type node struct {
-	c         *cluster
-	i         int
-	id        id.Node
-	drive     *replicatest.Drive // nil for a front node
-	rpc       *rpctest.Node
-	host      *replica.Host
-	transport *wire.Transport
-	router    *wire.Router
-	client    *client.Client
-	received  atomic.Int64 // number of snapshots received
-	full      atomic.Bool
-	down      bool
-	listens   string // guarded by cluster.mu
+	c          *cluster
+	i          int
+	id         id.Node
+	drive      *replicatest.Drive // nil for a front node
+	rpc        *rpctest.Node
+	host       *replica.Host
+	transport  *wire.Transport
+	router     *wire.Router
+	client     *client.Client
+	received   atomic.Int64 // number of snapshots received
+	full       atomic.Bool
+	down       bool
+	listenAddr string // guarded by cluster.mu
 }
 
 // countingHost counts received snapshots and can report its drives as full.
@@ -59,35 +59,35 @@ type countingHost struct {
 	n *node
 }
 
-func (h countingHost) Full(group uint32) bool { return h.n.full.Load() || h.Host.Full(group) }
+func (h countingHost) IsFull(group uint32) bool { return h.n.full.Load() || h.Host.IsFull(group) }
 
-func (h countingHost) Receive(ctx context.Context, head replica.SnapshotHead, next func() ([]byte, error)) error {
-	err := h.Host.Receive(ctx, head, next)
+func (h countingHost) ReceiveSnapshot(ctx context.Context, head replica.SnapshotHeader, next func() ([]byte, error)) error {
+	err := h.Host.ReceiveSnapshot(ctx, head, next)
 	if err == nil {
 		h.n.received.Add(1)
 	}
 	return err
 }
 
-type setup struct {
+type clusterOptions struct {
 	storage, fronts, factor int
 	groups                  uint32
 	edit                    func(*cluster)
 }
 
-func newCluster(t testing.TB, s setup) *cluster {
+func newCluster(t testing.TB, s clusterOptions) *cluster {
 	t.Helper()
 	c := &cluster{
 		t: t, storage: s.storage, proxies: map[[2]int]*proxy{}, cut: map[[2]int]bool{}, changed: make(chan struct{}),
 		cfg: replica.Config{Groups: s.groups, Apply: testApply, Answer: testAnswer, Logger: testLogger(t)},
 	}
-	c.cfg.Beginning = &replica.Beginning{Replicas: s.factor}
+	c.cfg.Bootstrap = &replica.Bootstrap{Replicas: s.factor}
 	for i := range s.storage + s.fronts {
 		n := &node{c: c, i: i, id: id.Node{15: byte(i + 1)}}
 		if i < s.storage {
 			n.drive = replicatest.NewDrive(i + 1)
 			n.drive.KV.AutoFlush = 10
-			c.cfg.Beginning.Drives = append(c.cfg.Beginning.Drives, n.drive.ID)
+			c.cfg.Bootstrap.Drives = append(c.cfg.Bootstrap.Drives, n.drive.ID)
 		}
 		c.nodes = append(c.nodes, n)
 	}
@@ -102,12 +102,12 @@ func newCluster(t testing.TB, s setup) *cluster {
 			n.stop()
 		}
 	})
-	c.ready(c.nodes[len(c.nodes)-1])
-	c.cfg.Beginning = nil
+	c.waitReady(c.nodes[len(c.nodes)-1])
+	c.cfg.Bootstrap = nil
 	return c
 }
 
-func (c *cluster) ready(n *node) {
+func (c *cluster) waitReady(n *node) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
@@ -137,7 +137,7 @@ func (n *node) start() {
 		n.drive.Restart()
 		hc.Drives = []replica.DriveHandle{n.drive.Handle()}
 	} else {
-		hc.Beginning = nil
+		hc.Bootstrap = nil
 	}
 	if n.host, err = replica.Open(t.Context(), hc); err != nil {
 		t.Fatal(err)
@@ -156,16 +156,16 @@ func (n *node) start() {
 		t.Fatal(err)
 	}
 	n.rpc.Serve(t)
-	n.c.served(n)
+	n.c.updateProxies(n)
 }
 
 // updateProxies points the proxies for n at its current listen address.
-func (c *cluster) served(n *node) {
+func (c *cluster) updateProxies(n *node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n.down, n.listens = false, n.rpc.Address
+	n.down, n.listenAddr = false, n.rpc.Address
 	for from := range c.nodes {
-		if from == n.i || c.plain {
+		if from == n.i || c.noProxies {
 			continue
 		}
 		way := [2]int{from, n.i}
@@ -194,7 +194,7 @@ func (n *node) stop() {
 }
 
 // setLinkCut starts or stops dropping all traffic from one node to another.
-func (c *cluster) sever(from, to int, on bool) {
+func (c *cluster) setLinkCut(from, to int, on bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.proxies[[2]int{from, to}].mute[0].Store(on) // requests
@@ -210,8 +210,8 @@ type peers struct{ n *node }
 
 func (p peers) address(to *node) (string, bool) {
 	c := p.n.c
-	if c.plain {
-		return to.listens, to.listens != ""
+	if c.noProxies {
+		return to.listenAddr, to.listenAddr != ""
 	}
 	way := c.proxies[[2]int{p.n.i, to.i}]
 	if way == nil {
@@ -252,17 +252,17 @@ func (p peers) Changed() <-chan struct{} {
 
 // waitForLeader waits until a running node that is not excluded leads the group, and returns its
 // index.
-func (c *cluster) leaderOf(group uint32, not ...int) int {
+func (c *cluster) waitForLeader(group uint32, exclude ...int) int {
 	c.t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 	next:
 		for i, n := range c.nodes[:c.storage] {
-			for _, x := range not {
+			for _, x := range exclude {
 				if i == x {
 					continue next
 				}
 			}
-			if !n.down && n.host.Leads(group) {
+			if !n.down && n.host.IsLeader(group) {
 				return i
 			}
 		}
@@ -272,12 +272,12 @@ func (c *cluster) leaderOf(group uint32, not ...int) int {
 }
 
 func (n *node) put(group uint32, key, value string) error {
-	_, err := n.client.Apply(n.c.t.Context(), group, put(key, value))
+	_, err := n.client.Apply(n.c.t.Context(), group, putCommand(key, value))
 	return err
 }
 
 func (n *node) get(group uint32, key string) (string, error) {
-	a, err := n.client.Ask(n.c.t.Context(), group, &metapb.Query{Key: key})
+	a, err := n.client.Query(n.c.t.Context(), group, &metapb.Query{Key: key})
 	return a.GetMessage(), err
 }
 
@@ -288,7 +288,7 @@ func (n *node) mustPut(group uint32, key, value string) {
 	}
 }
 
-func (n *node) wants(group uint32, key, value string) {
+func (n *node) expectValue(group uint32, key, value string) {
 	n.c.t.Helper()
 	if got, err := n.get(group, key); err != nil || got != value {
 		n.c.t.Errorf("group %d, %s: %q, %v; want %q", group, key, got, err, value)
@@ -317,7 +317,7 @@ func (w *testWriter) Write(b []byte) (int, error) {
 }
 
 // runSimulated runs a test with a fake clock and an in-memory network. See rpctest.Bubble.
-func simulated(t *testing.T, test func(testing.TB)) {
+func runSimulated(t *testing.T, test func(testing.TB)) {
 	t.Helper()
 	rpctest.Bubble(t, sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1"), test)
 }

@@ -25,18 +25,18 @@ type Config struct {
 	Logger *slog.Logger
 
 	// stallTimeout is how long opening or writing to a stream may block. The default is 5 s.
-	stall time.Duration
+	stallTimeout time.Duration
 	// SilenceTimeout is how long a node with pending requests may be silent before it is considered
 	// hung and recoverable requests go elsewhere. The default is 1 s, or four keepalive intervals.
-	Silence time.Duration
+	SilenceTimeout time.Duration
 	// AbandonTimeout is how long a node may be silent before its remaining requests fail and its
 	// stream is closed. The default is 2.5 s.
-	Patience time.Duration
+	AbandonTimeout time.Duration
 	// maxCalls is the maximum number of requests in flight to one node. The default is 4096.
 	maxCalls int
 	// IsolationCheckInterval is how often the Router checks whether isolated local replicas have
 	// been removed from their groups. The default is 10 s.
-	LonelyEvery time.Duration
+	IsolationCheckInterval time.Duration
 }
 
 func (c *Config) validate() error {
@@ -46,15 +46,15 @@ func (c *Config) validate() error {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	fill(&c.stall, 5*time.Second)
-	fill(&c.Silence, time.Second)
-	fill(&c.Patience, 2500*time.Millisecond)
-	fill(&c.maxCalls, 4096)
-	fill(&c.LonelyEvery, 10*time.Second)
+	setDefault(&c.stallTimeout, 5*time.Second)
+	setDefault(&c.SilenceTimeout, time.Second)
+	setDefault(&c.AbandonTimeout, 2500*time.Millisecond)
+	setDefault(&c.maxCalls, 4096)
+	setDefault(&c.IsolationCheckInterval, 10*time.Second)
 	return nil
 }
 
-func fill[T int | time.Duration](field *T, value T) {
+func setDefault[T int | time.Duration](field *T, value T) {
 	if *field <= 0 {
 		*field = value
 	}
@@ -63,18 +63,18 @@ func fill[T int | time.Duration](field *T, value T) {
 const (
 	// maxQueuedMessages and maxQueuedBytes limit the send queue for one node, which drops its
 	// oldest messages when full. They match the most that Raft keeps in flight to a node's drives.
-	queueMessages, queueBytes = 16 << 10, 32 << 20
+	maxQueuedMessages, maxQueuedBytes = 16 << 10, 32 << 20
 	// snapshotStallTimeout is how long a snapshot transfer may go without progress.
-	snapshotStall = 30 * time.Second
+	snapshotStallTimeout = 30 * time.Second
 	// minBackoff and maxBackoff limit the delay between attempts to open a stream.
-	firstPause = 50 * time.Millisecond
-	lastPause  = time.Second
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = time.Second
 	// maxTimeout is the maximum duration of a request. It is long enough to move a replica.
 	maxTimeout = time.Hour
 	// queueIdleTimeout is how long an unused stream stays open. By then its node is probably gone.
-	idleLane = 10 * time.Minute
+	queueIdleTimeout = 10 * time.Minute
 	// logInterval is the minimum time between log messages about the same node, and
 	// maxLogLimiterKeys is the maximum number of nodes tracked.
-	logEvery   = time.Minute
-	maxMuffled = 1024
+	logInterval       = time.Minute
+	maxLogLimiterKeys = 1024
 )

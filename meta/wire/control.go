@@ -16,14 +16,14 @@ import (
 //	LeadershipDecline  MsgTransferLeader with reject
 //	StateRequest       MsgTransferLeader with reject, context: '='; 0.2 safely reads it as a LeadershipDecline
 //	ReplicaLost        MsgUnreachable
-//	SpareRequest       MsgUnreachable, context: drive 16
-//	SpareReply         MsgUnreachable, context: drive 16 | '=' | reason
+//	RemovalCheckRequest       MsgUnreachable, context: drive 16
+//	RemovalCheckReply         MsgUnreachable, context: drive 16 | '=' | reason
 
 const (
-	// spareSeparator separates the drive from the reason in the context of a SpareReply.
-	spareSign = '='
+	// spareSeparator separates the drive from the reason in the context of a RemovalCheckReply.
+	spareSeparator = '='
 	// stateRequestMarker distinguishes a StateRequest from a LeadershipDecline.
-	stateSign = '='
+	stateRequestMarker = '='
 )
 
 // controlToRaft encodes a control message as a Raft message.
@@ -35,13 +35,13 @@ func controlToRaft(c *replica.Control) (*pb.Message, error) {
 	case replica.LeadershipDecline:
 		m.Type, m.Reject = pb.MsgTransferLeader.Enum(), new(true)
 	case replica.StateRequest:
-		m.Type, m.Reject, m.Context = pb.MsgTransferLeader.Enum(), new(true), []byte{stateSign}
+		m.Type, m.Reject, m.Context = pb.MsgTransferLeader.Enum(), new(true), []byte{stateRequestMarker}
 	case replica.ReplicaLost:
 		m.Type = pb.MsgUnreachable.Enum()
-	case replica.SpareRequest:
+	case replica.RemovalCheckRequest:
 		m.Type, m.Context = pb.MsgUnreachable.Enum(), c.Drive[:]
-	case replica.SpareReply:
-		m.Type, m.Context = pb.MsgUnreachable.Enum(), append(append(c.Drive[:], spareSign), c.Reason...)
+	case replica.RemovalCheckReply:
+		m.Type, m.Context = pb.MsgUnreachable.Enum(), append(append(c.Drive[:], spareSeparator), c.Reason...)
 	default:
 		return nil, fmt.Errorf("wire: unknown control message kind %d", c.Kind)
 	}
@@ -66,11 +66,11 @@ func controlFromRaft(m *pb.Message) (*replica.Control, error) {
 		case len(text) == 0:
 			c.Kind = replica.ReplicaLost
 		case len(text) < id.Size:
-			return nil, fmt.Errorf("%w: drive ID is only %d bytes", errFrame, len(text))
+			return nil, fmt.Errorf("%w: drive ID is only %d bytes", errMalformedFrame, len(text))
 		case len(text) == id.Size:
-			c.Kind, c.Drive = replica.SpareRequest, id.Drive(text)
+			c.Kind, c.Drive = replica.RemovalCheckRequest, id.Drive(text)
 		default:
-			c.Kind, c.Drive, c.Reason = replica.SpareReply, id.Drive(text[:id.Size]), string(text[id.Size+1:])
+			c.Kind, c.Drive, c.Reason = replica.RemovalCheckReply, id.Drive(text[:id.Size]), string(text[id.Size+1:])
 		}
 	default:
 		return nil, nil

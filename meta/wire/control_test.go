@@ -12,7 +12,7 @@ import (
 )
 
 // Other releases depend on this exact encoding of control messages.
-func TestControlMessagesKeepTheirWireFormat(t *testing.T) {
+func TestControlMessageWireFormat(t *testing.T) {
 	drive := id.Drive{7, 8, 9}
 	message := func(kind pb.MessageType, reject bool, context string) *pb.Message {
 		m := &pb.Message{Type: kind.Enum(), From: new(uint64(3)), To: new(uint64(4))}
@@ -32,16 +32,16 @@ func TestControlMessagesKeepTheirWireFormat(t *testing.T) {
 		{replica.Control{Kind: replica.LeadershipDecline}, message(pb.MsgTransferLeader, true, "")},
 		{replica.Control{Kind: replica.StateRequest}, message(pb.MsgTransferLeader, true, "=")},
 		{replica.Control{Kind: replica.ReplicaLost}, message(pb.MsgUnreachable, false, "")},
-		{replica.Control{Kind: replica.SpareRequest, Drive: drive}, message(pb.MsgUnreachable, false, string(drive[:]))},
-		{replica.Control{Kind: replica.SpareReply, Drive: drive}, message(pb.MsgUnreachable, false, string(drive[:])+"=")},
-		{replica.Control{Kind: replica.SpareReply, Drive: drive, Reason: "no"}, message(pb.MsgUnreachable, false, string(drive[:])+"=no")},
+		{replica.Control{Kind: replica.RemovalCheckRequest, Drive: drive}, message(pb.MsgUnreachable, false, string(drive[:]))},
+		{replica.Control{Kind: replica.RemovalCheckReply, Drive: drive}, message(pb.MsgUnreachable, false, string(drive[:])+"=")},
+		{replica.Control{Kind: replica.RemovalCheckReply, Drive: drive, Reason: "no"}, message(pb.MsgUnreachable, false, string(drive[:])+"=no")},
 	} {
 		c.control.From, c.control.To = 3, 4
 		m := replica.Message{Group: 5, From: id.Drive{1}, To: id.Drive{2}}
 		now, before := m, m
 		now.Control, before.Raft = &c.control, c.raft
-		frame := encoded(t, []replica.Message{now})
-		if want := encoded(t, []replica.Message{before}); !bytes.Equal(frame, want) {
+		frame := encodeFrame(t, []replica.Message{now})
+		if want := encodeFrame(t, []replica.Message{before}); !bytes.Equal(frame, want) {
 			t.Errorf("%+v is\n%x, want\n%x", c.control, frame, want)
 		}
 		if got, err := decodeMessages(nil, frame); err != nil || len(got) != 1 || !reflect.DeepEqual(got[0], now) {
@@ -49,7 +49,7 @@ func TestControlMessagesKeepTheirWireFormat(t *testing.T) {
 		}
 	}
 	short := replica.Message{Group: 5, Raft: message(pb.MsgUnreachable, false, "short")}
-	if got, err := decodeMessages(nil, encoded(t, []replica.Message{short})); err == nil {
+	if got, err := decodeMessages(nil, encodeFrame(t, []replica.Message{short})); err == nil {
 		t.Errorf("a message with a truncated drive ID decoded as %+v", got)
 	}
 }

@@ -8,17 +8,17 @@ import (
 // decoder reads the fields of a frame or payload.
 type decoder struct{ fields.Reader }
 
-func decode(b []byte) decoder { return decoder{fields.Reader{Buf: b}} }
+func newDecoder(b []byte) decoder { return decoder{fields.Reader{Buf: b}} }
 
 // openFrame checks the size and version of a frame and returns a decoder for its contents.
 func openFrame(frame []byte) (decoder, error) {
-	if len(frame) == 0 || len(frame) > maxFrame || frame[0] != version {
-		return decoder{}, errFrame
+	if len(frame) == 0 || len(frame) > maxFrame || frame[0] != frameVersion {
+		return decoder{}, errMalformedFrame
 	}
 	return decoder{fields.Reader{Buf: frame, Off: 1}}, nil
 }
 
-func (d *decoder) drive() (drive id.Drive) {
+func (d *decoder) readDrive() (drive id.Drive) {
 	copy(drive[:], d.Bytes(id.Size))
 	return drive
 }

@@ -14,7 +14,7 @@ import (
 
 // eventually retries f until it succeeds, and logs how long that took. In simulated time it also
 // applies tight limits to each attempt and to the total.
-func within(t testing.TB, what string, f func() error) {
+func eventually(t testing.TB, name string, f func() error) {
 	t.Helper()
 	attemptLimit, bound := 2*time.Minute, 2*time.Minute
 	if time.Now().Year() == 2000 { // the clock of a synctest bubble starts in 2000
@@ -25,34 +25,34 @@ func within(t testing.TB, what string, f func() error) {
 		one := time.Now()
 		err := f()
 		if took := time.Since(one); took > attemptLimit {
-			t.Errorf("%s: one request took %v", what, took)
+			t.Errorf("%s: one request took %v", name, took)
 		}
 		if err == nil {
 			break
 		}
 		if time.Since(start) > bound {
-			t.Fatalf("%s: %v after %v", what, err, time.Since(start))
+			t.Fatalf("%s: %v after %v", name, err, time.Since(start))
 		}
 		time.Sleep(time.Millisecond) // the fake clock advances only while all goroutines are blocked
 	}
-	t.Logf("%s: after %v", what, time.Since(start).Round(time.Millisecond))
+	t.Logf("%s: after %v", name, time.Since(start).Round(time.Millisecond))
 }
 
-func TestGroupsGoOnWhenTheirLeaderIsKilled(t *testing.T) {
+func TestGroupsRecoverFromKilledLeader(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 2})
+	c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 2})
 	front := c.nodes[3]
 	front.mustPut(1, "a", "before")
-	old := c.leaderOf(1)
+	old := c.waitForLeader(1)
 	c.nodes[old].stop()
-	within(t, "put", func() error { return front.put(1, "a", "after") })
-	front.wants(1, "a", "after")
+	eventually(t, "put", func() error { return front.put(1, "a", "after") })
+	front.expectValue(1, "a", "after")
 	for g := range uint32(3) {
-		within(t, fmt.Sprint("group ", g), func() error { return front.put(g, "b", "after") })
+		eventually(t, fmt.Sprint("group ", g), func() error { return front.put(g, "b", "after") })
 	}
 	c.nodes[old].start()
-	within(t, "restarted node", func() error {
+	eventually(t, "restarted node", func() error {
 		if got, err := c.nodes[old].get(1, "a"); err != nil || got != "after" {
 			return fmt.Errorf("%q, %w", got, err)
 		}
@@ -66,7 +66,7 @@ func TestGroupsGoOnWhenTheirLeaderIsKilled(t *testing.T) {
 func (c *cluster) waitApplied(n *node, group uint32) {
 	c.t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		lead := c.nodes[c.leaderOf(group)]
+		lead := c.nodes[c.waitForLeader(group)]
 		at, sum, err := lead.host.Hash(c.t.Context(), group, lead.drive.ID)
 		if err != nil {
 			continue
@@ -88,32 +88,32 @@ func (c *cluster) isolate(i int, out, in, on bool) {
 			continue
 		}
 		if out {
-			c.sever(i, other, on)
+			c.setLinkCut(i, other, on)
 		}
 		if in {
-			c.sever(other, i, on)
+			c.setLinkCut(other, i, on)
 		}
 	}
 }
 
-func TestGroupsGoOnWhenTheirLeaderIsNotHeardOrDoesNotHear(t *testing.T) {
+func TestGroupsRecoverFromPartitionedLeader(t *testing.T) {
 	t.Parallel()
 	for name, way := range map[string]struct{ out, in bool }{
 		"outgoing cut": {out: true}, "incoming cut": {in: true}, "both cut": {true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulated(t, func(t testing.TB) {
-				c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 1})
+			runSimulated(t, func(t testing.TB) {
+				c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 1})
 				front := c.nodes[3]
 				front.mustPut(1, "a", "before")
-				old := c.leaderOf(1)
+				old := c.waitForLeader(1)
 				c.isolate(old, way.out, way.in, true)
-				within(t, "get", func() error { _, err := front.get(1, "a"); return err })
-				within(t, "put", func() error { return front.put(1, "a", "after") })
-				front.wants(1, "a", "after")
+				eventually(t, "get", func() error { _, err := front.get(1, "a"); return err })
+				eventually(t, "put", func() error { return front.put(1, "a", "after") })
+				front.expectValue(1, "a", "after")
 				c.isolate(old, way.out, way.in, false)
 				c.waitApplied(c.nodes[old], 1)
-				within(t, "reconnected node", func() error {
+				eventually(t, "reconnected node", func() error {
 					if got, err := c.nodes[old].get(1, "a"); err != nil || got != "after" {
 						return fmt.Errorf("%q, %w", got, err)
 					}
@@ -129,7 +129,7 @@ func TestGroupsGoOnWhenTheirLeaderIsNotHeardOrDoesNotHear(t *testing.T) {
 func TestNoCommandTakesEffectTwice(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	c := newCluster(t, setup{storage: 3, fronts: 2, factor: 3, groups: 1})
+	c := newCluster(t, clusterOptions{storage: 3, fronts: 2, factor: 3, groups: 1})
 	var stop atomic.Bool
 	var sure, unsure atomic.Int64
 	var wg sync.WaitGroup
@@ -149,15 +149,15 @@ func TestNoCommandTakesEffectTwice(t *testing.T) {
 		})
 	}
 	for round := range 4 {
-		old := c.leaderOf(1)
+		old := c.waitForLeader(1)
 		if round == 3 {
 			c.nodes[old].stop()
 		} else {
 			c.isolate(old, round != 1, round != 0, true)
 		}
-		next := c.leaderOf(1, old)
+		next := c.waitForLeader(1, old)
 		before := sure.Load()
-		within(t, "writes resume", func() error {
+		eventually(t, "writes resume", func() error {
 			if sure.Load() < before+20 {
 				return fmt.Errorf("node %d accepted no writes", next)
 			}
@@ -168,12 +168,12 @@ func TestNoCommandTakesEffectTwice(t *testing.T) {
 		} else {
 			c.isolate(old, true, true, false)
 		}
-		c.waitHeard(old)
+		c.waitActive(old)
 	}
 	stop.Store(true)
 	wg.Wait()
 	front := c.nodes[4]
-	front.wants(1, "#twice", "0")
+	front.expectValue(1, "#twice", "0")
 	a, err := front.get(1, "#count")
 	if err != nil {
 		t.Fatal(err)
@@ -186,30 +186,30 @@ func TestNoCommandTakesEffectTwice(t *testing.T) {
 	t.Logf("%d acknowledged, %d unknown, %d took effect", sure.Load(), unsure.Load(), count)
 }
 
-func TestCommandWhoseAnswerIsLostIsNotSentAgain(t *testing.T) {
+func TestCommandIsNotResentAfterLostResponse(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t testing.TB) {
-		c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 1})
+	runSimulated(t, func(t testing.TB) {
+		c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 1})
 		front := c.nodes[3]
 		front.mustPut(1, "a", "before")
-		lead := c.leaderOf(1)
-		c.sever(lead, 3, true) // only the front node stops receiving from the leader
+		lead := c.waitForLeader(1)
+		c.setLinkCut(lead, 3, true) // only the front node stops receiving from the leader
 		start := time.Now()
 		err := front.put(1, "a", "after")
 		// The front node either reports an unknown outcome or times out.
 		if took := time.Since(start); !kind.Is(err, kind.Unavailable) && !kind.Is(err, kind.Timeout) || took > 10*time.Second {
 			t.Errorf("%v after %v", err, took)
 		}
-		c.sever(lead, 3, false)
-		within(t, "get", func() error { _, err := front.get(1, "a"); return err })
-		front.wants(1, "a", "after")
-		front.wants(1, "#twice", "0")
-		front.wants(1, "#count", "2")
+		c.setLinkCut(lead, 3, false)
+		eventually(t, "get", func() error { _, err := front.get(1, "a"); return err })
+		front.expectValue(1, "a", "after")
+		front.expectValue(1, "#twice", "0")
+		front.expectValue(1, "#count", "2")
 	})
 }
 
 // Clients must not see an unknown outcome when the leader fails with commands in flight.
-func TestCommandsThatALeaderTookWithItAreSettledByTheNext(t *testing.T) {
+func TestNextLeaderResolvesInFlightCommands(t *testing.T) {
 	t.Parallel()
 	for name, strike := range map[string]func(c *cluster, old int){
 		"killed":       func(c *cluster, old int) { c.nodes[old].stop() },
@@ -218,11 +218,11 @@ func TestCommandsThatALeaderTookWithItAreSettledByTheNext(t *testing.T) {
 		"both cut":     func(c *cluster, old int) { c.isolate(old, true, true, true) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulated(t, func(t testing.TB) {
-				c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 1})
+			runSimulated(t, func(t testing.TB) {
+				c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 1})
 				front := c.nodes[3]
 				front.mustPut(1, "a", "before")
-				old := c.leaderOf(1)
+				old := c.waitForLeader(1)
 				var wg sync.WaitGroup
 				begin := time.Now()
 				for i := range 20 {
@@ -237,10 +237,10 @@ func TestCommandsThatALeaderTookWithItAreSettledByTheNext(t *testing.T) {
 				}
 				wg.Wait()
 				t.Logf("after %v; %d of unknown outcome at first", time.Since(begin).Round(time.Millisecond), front.router.Stats().Unknown)
-				front.wants(1, "#twice", "0")
-				front.wants(1, "#count", "21")
+				front.expectValue(1, "#twice", "0")
+				front.expectValue(1, "#count", "21")
 				for i := range 20 {
-					front.wants(1, fmt.Sprint("k", i), "after")
+					front.expectValue(1, fmt.Sprint("k", i), "after")
 				}
 			})
 		})
@@ -248,48 +248,48 @@ func TestCommandsThatALeaderTookWithItAreSettledByTheNext(t *testing.T) {
 }
 
 // Once a command has been reported as not applied, it must be rejected if it arrives late.
-func TestALeaderThatIsBackRefusesWhatWasGivenUp(t *testing.T) {
+func TestLeaderRejectsCommandReportedAsNotApplied(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t testing.TB) {
-		c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 1})
+	runSimulated(t, func(t testing.TB) {
+		c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 1})
 		front := c.nodes[3]
 		front.mustPut(1, "a", "before")
-		term, committed := c.nodes[c.leaderOf(1)].host.Led(1)
-		late := put("a", "late")
+		term, committed := c.nodes[c.waitForLeader(1)].host.LeaderState(1)
+		late := putCommand("a", "late")
 		late.RequestId = []byte("0123456789abcdef")
 		u := &replica.UnknownError{Group: 1, Term: term, After: committed, Request: late.RequestId}
-		if res, known, err := front.router.Outcome(t.Context(), u); err != nil || !known || res != nil {
+		if res, known, err := front.router.ResolveOutcome(t.Context(), u); err != nil || !known || res != nil {
 			t.Fatalf("outcome before the command arrives: %v, %v, %v", res, known, err)
 		}
 		if _, err := front.router.Propose(t.Context(), 1, encode(late)); !kind.Is(err, kind.NotLeader) {
 			t.Errorf("late command: %v", err)
 		}
-		taken := put("a", "taken")
+		taken := putCommand("a", "taken")
 		taken.RequestId = []byte("fedcba9876543210")
 		if _, err := front.router.Propose(t.Context(), 1, encode(taken)); err != nil {
 			t.Fatal(err)
 		}
 		u.Request = taken.RequestId
-		if res, known, err := front.router.Outcome(t.Context(), u); err != nil || !known || res == nil {
+		if res, known, err := front.router.ResolveOutcome(t.Context(), u); err != nil || !known || res == nil {
 			t.Errorf("outcome of an applied command: %v, %v, %v", res, known, err)
 		}
-		lead := c.nodes[c.leaderOf(1)].host
-		if _, err := lead.ProposeIn(t.Context(), 1, term-1, encode(put("a", "of another term"))); !kind.Is(err, kind.NotLeader) {
+		lead := c.nodes[c.waitForLeader(1)].host
+		if _, err := lead.ProposeInTerm(t.Context(), 1, term-1, encode(putCommand("a", "of another term"))); !kind.Is(err, kind.NotLeader) {
 			t.Errorf("a command for another term: %v", err)
 		}
 		u.Request, u.After = []byte("0000000000000000"), 0 // older than the history that the leader retains
-		if res, known, err := front.router.Outcome(t.Context(), u); err != nil || known || res != nil {
+		if res, known, err := front.router.ResolveOutcome(t.Context(), u); err != nil || known || res != nil {
 			t.Errorf("outcome of an old command: %v, %v, %v", res, known, err)
 		}
-		front.wants(1, "a", "taken")
+		front.expectValue(1, "a", "taken")
 	})
 }
 
 // waitActive waits until the leader of group 1 reports node i as active.
-func (c *cluster) waitHeard(i int) {
+func (c *cluster) waitActive(i int) {
 	c.t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		lead := c.nodes[c.leaderOf(1)]
+		lead := c.nodes[c.waitForLeader(1)]
 		for _, g := range lead.host.Status(c.t.Context()).Groups[1].Members {
 			if g.Drive == c.nodes[i].drive.ID && g.Active {
 				return
@@ -299,22 +299,22 @@ func (c *cluster) waitHeard(i int) {
 	c.t.Fatalf("node %d did not become active", i)
 }
 
-func TestHostThatWasAwayCatchesUpBySnapshot(t *testing.T) {
+func TestOfflineHostCatchesUpBySnapshot(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 1, edit: func(c *cluster) {
+	c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 1, edit: func(c *cluster) {
 		c.cfg.KeepEntries, c.cfg.LogBytes, c.cfg.CacheBytes, c.cfg.ChunkBytes = 10, 4<<10, 2<<10, 300
 		for _, n := range c.nodes[:3] {
 			n.drive.Disk.SegmentBytes = 2 << 10
 		}
 	}})
 	front := c.nodes[3]
-	away := c.nodes[(c.leaderOf(1)+1)%3]
+	away := c.nodes[(c.waitForLeader(1)+1)%3]
 	away.stop()
 	for i := range 400 {
 		front.mustPut(1, fmt.Sprint("key", i%50), fmt.Sprint("value", i))
 	}
-	lead := c.nodes[c.leaderOf(1)]
+	lead := c.nodes[c.waitForLeader(1)]
 	// the log is truncated in the background
 	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		r := lead.host.Status(t.Context()).Groups[1].Replicas[0]
@@ -333,26 +333,26 @@ func TestHostThatWasAwayCatchesUpBySnapshot(t *testing.T) {
 	}
 }
 
-func TestUnknownOutcomesAreSettledByTheNextLeader(t *testing.T) {
+func TestOutcomeIsResolvedAfterTermEnds(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t testing.TB) {
-		c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 1})
+	runSimulated(t, func(t testing.TB) {
+		c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 1})
 		front := c.nodes[3]
 		front.mustPut(1, "a", "b")
 		// Look up an unused index, first in the current term and then in an earlier one.
-		lead := c.nodes[c.leaderOf(1)]
+		lead := c.nodes[c.waitForLeader(1)]
 		term := lead.host.Status(t.Context()).Groups[1].Term
-		if _, known, err := front.router.Outcome(t.Context(), &replica.UnknownError{Group: 1, Index: 1 << 40, Term: term}); !kind.Is(err, kind.NotLeader) {
+		if _, known, err := front.router.ResolveOutcome(t.Context(), &replica.UnknownError{Group: 1, Index: 1 << 40, Term: term}); !kind.Is(err, kind.NotLeader) {
 			t.Errorf("the term is not over: %v, %v", known, err)
 		}
-		within(t, "outcome", func() error {
-			res, known, err := front.router.Outcome(t.Context(), &replica.UnknownError{Group: 1, Index: 1 << 40, Term: term - 1})
+		eventually(t, "outcome", func() error {
+			res, known, err := front.router.ResolveOutcome(t.Context(), &replica.UnknownError{Group: 1, Index: 1 << 40, Term: term - 1})
 			if err == nil && (!known || res != nil) {
 				t.Errorf("%v, %v", res, known)
 			}
 			return err
 		})
-		if _, known, err := front.router.Outcome(t.Context(), &replica.UnknownError{Group: 1}); err != nil || known {
+		if _, known, err := front.router.ResolveOutcome(t.Context(), &replica.UnknownError{Group: 1}); err != nil || known {
 			t.Errorf("outcome without an index or term: %v, %v", known, err)
 		}
 	})
@@ -360,13 +360,13 @@ func TestUnknownOutcomesAreSettledByTheNextLeader(t *testing.T) {
 
 func TestReplicaMovesBetweenNodes(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t testing.TB) {
-		c := newCluster(t, setup{storage: 4, fronts: 1, factor: 3, groups: 3})
+	runSimulated(t, func(t testing.TB) {
+		c := newCluster(t, clusterOptions{storage: 4, fronts: 1, factor: 3, groups: 3})
 		front := c.nodes[4]
 		for i := range 50 {
 			front.mustPut(1, fmt.Sprint("key", i), "value")
 		}
-		lead := c.nodes[c.leaderOf(1)]
+		lead := c.nodes[c.waitForLeader(1)]
 		members := lead.host.Status(t.Context()).Groups[1].Members
 		member := map[int]bool{}
 		for _, m := range members {
@@ -391,15 +391,15 @@ func TestReplicaMovesBetweenNodes(t *testing.T) {
 		if d := front.router.Status(t.Context()).Drives; len(d) != 4 {
 			t.Errorf("%d drives", len(d))
 		}
-		front.wants(1, "key49", "value")
+		front.expectValue(1, "key49", "value")
 	})
 }
 
 // Status must notice that a hung node has recovered, even if there is no other traffic.
-func TestANodeThatHungIsAskedAgainWhereNothingElseIs(t *testing.T) {
+func TestStatusProbesHungNodes(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t testing.TB) {
-		c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 2})
+	runSimulated(t, func(t testing.TB) {
+		c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 2})
 		front := c.nodes[3]
 		report := func(drives int) func() error {
 			return func() error {
@@ -409,10 +409,10 @@ func TestANodeThatHungIsAskedAgainWhereNothingElseIs(t *testing.T) {
 				return nil
 			}
 		}
-		within(t, "status of all nodes", report(3))
+		eventually(t, "status of all nodes", report(3))
 		c.isolate(1, false, true, true)
-		within(t, "status without the partitioned node", report(2))
+		eventually(t, "status without the partitioned node", report(2))
 		c.isolate(1, false, true, false)
-		within(t, "status after recovery", report(3))
+		eventually(t, "status after recovery", report(3))
 	})
 }

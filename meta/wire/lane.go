@@ -12,21 +12,21 @@ import (
 
 // peerQueue is a size-limited queue of Raft messages for one node. A goroutine drains it, batching
 // all waiting messages into frames.
-type lane struct {
-	address string
-	open    func(ctx context.Context, address string) (frameStream, error)
-	limits  laneLimits
-	counts  *transportCounts
-	report  func(address string, err error)
+type peerQueue struct {
+	address    string
+	open       func(ctx context.Context, address string) (frameStream, error)
+	limits     queueLimits
+	counts     *transportCounts
+	logFailure func(address string, err error)
 
-	mu     sync.Mutex
-	queue  []replica.Message
-	sizes  []int // size of each queued message
-	bytes  int
-	spare  []replica.Message
-	spare2 []int
-	closed bool
-	wake   chan struct{} // capacity 1
+	mu         sync.Mutex
+	queue      []replica.Message
+	sizes      []int // size of each queued message
+	bytes      int
+	spare      []replica.Message
+	spareSizes []int
+	closed     bool
+	wake       chan struct{} // capacity 1
 }
 
 // frameStream is a stream of frames to a node. Send does not retain the slice.
@@ -35,29 +35,29 @@ type frameStream interface {
 	Close()
 }
 
-type laneLimits struct {
+type queueLimits struct {
 	messages, bytes int
 	// stallTimeout is how long writing one frame may block.
-	stall time.Duration
+	stallTimeout time.Duration
 	// minBackoff and maxBackoff limit the delay between attempts to open a stream.
-	firstPause, lastPause time.Duration
+	minBackoff, maxBackoff time.Duration
 }
 
 // transportCounts holds counters shared by all queues of a Transport.
 type transportCounts struct {
 	messages, frames atomic.Uint64 // sent
 	dropped          atomic.Uint64 // messages dropped because the queue was full or the node unreachable
-	homeless         atomic.Uint64 // messages for drives whose node is unknown
+	unroutable       atomic.Uint64 // messages for drives whose node is unknown
 }
 
-func newLane(address string, limits laneLimits, counts *transportCounts) *lane {
-	return &lane{address: address, limits: limits, counts: counts, wake: make(chan struct{}, 1)}
+func newPeerQueue(address string, limits queueLimits, counts *transportCounts) *peerQueue {
+	return &peerQueue{address: address, limits: limits, counts: counts, wake: make(chan struct{}, 1)}
 }
 
 // messageOverhead is the estimated size of a message without its entries, in bytes.
 const messageOverhead = 128
 
-func sizeOf(m *replica.Message) int {
+func messageSize(m *replica.Message) int {
 	n := messageOverhead
 	for _, e := range m.Raft.GetEntries() {
 		n += len(e.GetData())
@@ -67,26 +67,26 @@ func sizeOf(m *replica.Message) int {
 
 // enqueue adds messages to the queue. If it is full, the oldest are dropped, because newer messages
 // are more useful to Raft.
-func (l *lane) put(msgs []replica.Message) {
+func (l *peerQueue) enqueue(msgs []replica.Message) {
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
 		return
 	}
 	for i := range msgs {
-		size := sizeOf(&msgs[i])
+		size := messageSize(&msgs[i])
 		l.queue, l.sizes, l.bytes = append(l.queue, msgs[i]), append(l.sizes, size), l.bytes+size
 	}
 	if len(l.queue) > l.limits.messages || l.bytes > l.limits.bytes {
-		l.shed()
+		l.dropOldest()
 	}
 	l.mu.Unlock()
-	beat.Poke(l.wake)
+	beat.Signal(l.wake)
 }
 
 // dropOldest shrinks the queue to three quarters of its limits, so that a full queue is not shifted
 // for every new message.
-func (l *lane) shed() {
+func (l *peerQueue) dropOldest() {
 	n := 0
 	for n < len(l.queue) && (len(l.queue)-n > l.limits.messages*3/4 || l.bytes > l.limits.bytes/4*3) {
 		l.bytes -= l.sizes[n]
@@ -100,18 +100,18 @@ func (l *lane) shed() {
 }
 
 // dequeueAll removes and returns all queued messages. The result is valid until the next call.
-func (l *lane) take() []replica.Message {
+func (l *peerQueue) dequeueAll() []replica.Message {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.spare)
 	l.queue, l.spare = l.spare[:0], l.queue
-	l.sizes, l.spare2 = l.spare2[:0], l.sizes
+	l.sizes, l.spareSizes = l.spareSizes[:0], l.sizes
 	l.bytes = 0
 	return l.spare
 }
 
 // closeIfEmpty closes the queue if it is empty, and reports whether it did.
-func (l *lane) retire() bool {
+func (l *peerQueue) closeIfEmpty() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) > 0 {
@@ -123,47 +123,47 @@ func (l *lane) retire() bool {
 
 // run sends messages until ctx is done, or until it has been idle for idleTimeout and tryClose
 // succeeds.
-func (l *lane) run(ctx context.Context, idle time.Duration, retired func() bool) {
-	s := sender{lane: l, pause: l.limits.firstPause}
-	defer s.drop()
-	timer := time.NewTimer(idle)
+func (l *peerQueue) run(ctx context.Context, idleTimeout time.Duration, tryClose func() bool) {
+	s := sender{queue: l, backoff: l.limits.minBackoff}
+	defer s.closeStream()
+	timer := time.NewTimer(idleTimeout)
 	defer timer.Stop()
 	for {
 		select {
 		case <-l.wake:
 		case <-timer.C:
-			if retired() {
+			if tryClose() {
 				return
 			}
 		case <-ctx.Done():
 			return
 		}
-		if msgs := l.take(); len(msgs) > 0 {
+		if msgs := l.dequeueAll(); len(msgs) > 0 {
 			s.send(ctx, msgs)
 		}
-		timer.Reset(idle)
+		timer.Reset(idleTimeout)
 	}
 }
 
 // sender holds the state of a peerQueue's goroutine.
 type sender struct {
-	lane   *lane
-	stream frameStream
-	cancel context.CancelFunc // cancels the stream
-	opened time.Time
-	brief  bool // the previous stream failed soon after it was opened
-	enc    messageEncoder
-	pause  time.Duration
+	queue      *peerQueue
+	stream     frameStream
+	cancel     context.CancelFunc // cancels the stream
+	opened     time.Time
+	shortLived bool // the previous stream failed soon after it was opened
+	enc        messageEncoder
+	backoff    time.Duration
 }
 
 // closeStream closes the current stream, and resets the backoff unless the stream was short-lived.
-func (s *sender) drop() {
+func (s *sender) closeStream() {
 	if s.stream != nil {
 		s.stream.Close()
 		s.cancel()
 		s.stream = nil
-		if s.brief = time.Since(s.opened) < s.lane.limits.lastPause; !s.brief {
-			s.pause = s.lane.limits.firstPause
+		if s.shortLived = time.Since(s.opened) < s.queue.limits.maxBackoff; !s.shortLived {
+			s.backoff = s.queue.limits.minBackoff
 		}
 	}
 }
@@ -171,24 +171,24 @@ func (s *sender) drop() {
 // send writes messages in as few frames as possible. It drops those that cannot be sent.
 func (s *sender) send(ctx context.Context, msgs []replica.Message) {
 	if s.stream == nil && !s.connect(ctx) {
-		s.lane.counts.dropped.Add(uint64(len(msgs)))
+		s.queue.counts.dropped.Add(uint64(len(msgs)))
 		return
 	}
 	s.enc.reset(s.enc.buf)
 	for i := range msgs {
 		if err := s.enc.add(&msgs[i]); err != nil {
-			s.lane.counts.dropped.Add(1)
-			s.lane.report(s.lane.address, err)
+			s.queue.counts.dropped.Add(1)
+			s.queue.logFailure(s.queue.address, err)
 		}
 		if s.enc.empty() || len(s.enc.buf) < frameTarget && i < len(msgs)-1 {
 			continue
 		}
 		if !s.flush(ctx) {
-			s.lane.counts.dropped.Add(uint64(len(msgs) - i))
+			s.queue.counts.dropped.Add(uint64(len(msgs) - i))
 			return
 		}
 	}
-	s.lane.counts.messages.Add(uint64(len(msgs)))
+	s.queue.counts.messages.Add(uint64(len(msgs)))
 	if cap(s.enc.buf) > 2*frameTarget {
 		s.enc.buf = nil
 	}
@@ -201,10 +201,10 @@ func (s *sender) flush(ctx context.Context) bool {
 		err = s.write()
 	}
 	if err != nil {
-		s.lane.report(s.lane.address, err)
+		s.queue.logFailure(s.queue.address, err)
 		return false
 	}
-	s.lane.counts.frames.Add(1)
+	s.queue.counts.frames.Add(1)
 	s.enc.reset(s.enc.buf)
 	return true
 }
@@ -212,11 +212,11 @@ func (s *sender) flush(ctx context.Context) bool {
 // write makes one attempt to send the frame. It cancels the stream if the write blocks for too
 // long, so that an unresponsive node cannot stall the queue.
 func (s *sender) write() error {
-	watch := time.AfterFunc(s.lane.limits.stall, s.cancel)
+	watch := time.AfterFunc(s.queue.limits.stallTimeout, s.cancel)
 	err := s.stream.Send(s.enc.buf)
 	watch.Stop()
 	if err != nil {
-		s.drop()
+		s.closeStream()
 	}
 	return err
 }
@@ -224,27 +224,27 @@ func (s *sender) write() error {
 // connect opens a stream. It backs off after a failure, or before connecting if the previous stream
 // was short-lived. Messages queued in the meantime are of little value.
 func (s *sender) connect(ctx context.Context) bool {
-	if s.brief {
-		s.brief = false
-		s.wait(ctx)
+	if s.shortLived {
+		s.shortLived = false
+		s.sleepBackoff(ctx)
 	}
 	inner, cancel := context.WithCancel(ctx)
-	watch := time.AfterFunc(s.lane.limits.stall, cancel)
-	stream, err := s.lane.open(inner, s.lane.address)
+	watch := time.AfterFunc(s.queue.limits.stallTimeout, cancel)
+	stream, err := s.queue.open(inner, s.queue.address)
 	if watch.Stop(); err == nil {
 		s.stream, s.cancel, s.opened = stream, cancel, time.Now()
 		return true
 	}
 	cancel()
-	s.lane.report(s.lane.address, err)
-	s.wait(ctx)
+	s.queue.logFailure(s.queue.address, err)
+	s.sleepBackoff(ctx)
 	return false
 }
 
-func (s *sender) wait(ctx context.Context) {
+func (s *sender) sleepBackoff(ctx context.Context) {
 	select {
-	case <-time.After(s.pause):
+	case <-time.After(s.backoff):
 	case <-ctx.Done():
 	}
-	s.pause = min(2*s.pause, s.lane.limits.lastPause)
+	s.backoff = min(2*s.backoff, s.queue.limits.maxBackoff)
 }

@@ -48,24 +48,24 @@ func (f *fakeStream) messages(t *testing.T) (out []replica.Message) {
 	return out
 }
 
-func testLane(messages, bytes int) (*lane, *transportCounts) {
+func newTestQueue(messages, bytes int) (*peerQueue, *transportCounts) {
 	counts := &transportCounts{}
-	l := newLane("peer", laneLimits{messages, bytes, time.Second, 10 * time.Millisecond, 100 * time.Millisecond}, counts)
-	l.report = func(string, error) {}
+	l := newPeerQueue("peer", queueLimits{messages, bytes, time.Second, 10 * time.Millisecond, 100 * time.Millisecond}, counts)
+	l.logFailure = func(string, error) {}
 	return l, counts
 }
 
-func TestLaneSendsAllThatWaitsInOneFrame(t *testing.T) {
+func TestQueueBatchesMessagesInOneFrame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, counts := testLane(1000, 1<<20)
+		l, counts := newTestQueue(1000, 1<<20)
 		s := &fakeStream{}
 		l.open = func(context.Context, string) (frameStream, error) { return s, nil }
 		for g := range uint32(100) {
-			l.put([]replica.Message{heartbeat(g, 1, byte(g%3))})
+			l.enqueue([]replica.Message{heartbeat(g, 1, byte(g%3))})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { defer close(done); l.run(ctx, time.Hour, l.retire) }()
+		go func() { defer close(done); l.run(ctx, time.Hour, l.closeIfEmpty) }()
 		synctest.Wait()
 		if got := s.messages(t); len(got) != 100 || len(s.frames) != 1 || counts.frames.Load() != 1 || counts.messages.Load() != 100 {
 			t.Errorf("%d messages in %d frames", len(got), len(s.frames))
@@ -75,9 +75,9 @@ func TestLaneSendsAllThatWaitsInOneFrame(t *testing.T) {
 	})
 }
 
-func TestLaneDropsTheOldestAndNeverBlocks(t *testing.T) {
+func TestQueueDropsOldestAndNeverBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, counts := testLane(100, 1<<20)
+		l, counts := newTestQueue(100, 1<<20)
 		s := &fakeStream{}
 		l.open = func(ctx context.Context, _ string) (frameStream, error) {
 			<-ctx.Done() // an unresponsive node
@@ -85,11 +85,11 @@ func TestLaneDropsTheOldestAndNeverBlocks(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { defer close(done); l.run(ctx, time.Hour, l.retire) }()
-		l.put([]replica.Message{heartbeat(0, 1, 2)})
+		go func() { defer close(done); l.run(ctx, time.Hour, l.closeIfEmpty) }()
+		l.enqueue([]replica.Message{heartbeat(0, 1, 2)})
 		synctest.Wait() // the queue's goroutine is blocked in open
 		for g := range uint32(1000) {
-			l.put([]replica.Message{heartbeat(1+g, 1, 2)})
+			l.enqueue([]replica.Message{heartbeat(1+g, 1, 2)})
 		}
 		if len(l.queue) > 100 || l.queue[len(l.queue)-1].Group != 1000 || l.queue[0].Group < 900 {
 			t.Errorf("%d messages wait, the last is for group %d", len(l.queue), l.queue[len(l.queue)-1].Group)
@@ -102,7 +102,7 @@ func TestLaneDropsTheOldestAndNeverBlocks(t *testing.T) {
 		l.open = func(context.Context, string) (frameStream, error) { return s, nil }
 		l.mu.Unlock()
 		time.Sleep(3 * time.Second) // open times out
-		l.put([]replica.Message{heartbeat(2000, 1, 2)})
+		l.enqueue([]replica.Message{heartbeat(2000, 1, 2)})
 		synctest.Wait()
 		if got := s.messages(t); len(got) < waiting {
 			t.Errorf("%d messages got through", len(got))
@@ -115,19 +115,19 @@ func TestLaneDropsTheOldestAndNeverBlocks(t *testing.T) {
 	})
 }
 
-func TestLaneBoundsTheBytesThatWait(t *testing.T) {
-	l, _ := testLane(1000, 100<<10)
+func TestQueueLimitsBytes(t *testing.T) {
+	l, _ := newTestQueue(1000, 100<<10)
 	for range 50 {
-		l.put([]replica.Message{appended(1, 1, 2, make([]byte, 10<<10))})
+		l.enqueue([]replica.Message{appendMessage(1, 1, 2, make([]byte, 10<<10))})
 		if l.bytes > 100<<10 {
 			t.Fatalf("%d bytes wait", l.bytes)
 		}
 	}
 }
 
-func TestLaneIsNotStuckWithANodeThatTakesNothing(t *testing.T) {
+func TestQueueReconnectsAfterBlockedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, _ := testLane(100, 1<<20)
+		l, _ := newTestQueue(100, 1<<20)
 		well := &fakeStream{}
 		opened := 0
 		l.open = func(ctx context.Context, _ string) (frameStream, error) {
@@ -138,8 +138,8 @@ func TestLaneIsNotStuckWithANodeThatTakesNothing(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { defer close(done); l.run(ctx, time.Hour, l.retire) }()
-		l.put([]replica.Message{heartbeat(1, 1, 2)})
+		go func() { defer close(done); l.run(ctx, time.Hour, l.closeIfEmpty) }()
+		l.enqueue([]replica.Message{heartbeat(1, 1, 2)})
 		time.Sleep(2 * time.Second)
 		if got := well.messages(t); len(got) != 1 || opened != 2 {
 			t.Errorf("%d messages over %d streams", len(got), opened)
@@ -149,15 +149,15 @@ func TestLaneIsNotStuckWithANodeThatTakesNothing(t *testing.T) {
 	})
 }
 
-func TestIdleLaneRetires(t *testing.T) {
+func TestIdleQueueCloses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, _ := testLane(100, 1<<20)
+		l, _ := newTestQueue(100, 1<<20)
 		l.open = func(context.Context, string) (frameStream, error) { return &fakeStream{}, nil }
 		done := make(chan struct{})
-		go func() { defer close(done); l.run(t.Context(), time.Minute, l.retire) }()
-		l.put([]replica.Message{heartbeat(1, 1, 2)})
+		go func() { defer close(done); l.run(t.Context(), time.Minute, l.closeIfEmpty) }()
+		l.enqueue([]replica.Message{heartbeat(1, 1, 2)})
 		<-done // synctest reports a deadlock if run does not return
-		l.put([]replica.Message{heartbeat(1, 1, 2)})
+		l.enqueue([]replica.Message{heartbeat(1, 1, 2)})
 		if len(l.queue) != 0 {
 			t.Error("a closed queue accepted messages")
 		}

@@ -16,7 +16,7 @@ import (
 // to the manifest's ETag. It records request IDs and counts those that are applied twice.
 
 func testApply(s fsm.Store, _ uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error) {
-	if err := add(s, "count"); err != nil {
+	if err := incrementCounter(s, "count"); err != nil {
 		return nil, err
 	}
 	if len(cmd.RequestId) > 0 {
@@ -26,7 +26,7 @@ func testApply(s fsm.Store, _ uint32, index uint64, cmd *metapb.Command) (*metap
 			return nil, err
 		}
 		if v != nil {
-			if err := add(s, "twice"); err != nil {
+			if err := incrementCounter(s, "twice"); err != nil {
 				return nil, err
 			}
 		}
@@ -41,7 +41,7 @@ func testApply(s fsm.Store, _ uint32, index uint64, cmd *metapb.Command) (*metap
 	return &metapb.Result{Message: fmt.Sprint(index)}, nil
 }
 
-func add(s fsm.Store, key string) error {
+func incrementCounter(s fsm.Store, key string) error {
 	v, err := s.Get([]byte(key))
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func testAnswer(r fsm.Reader, _ uint32, q *metapb.Query) (*metapb.Answer, error)
 	return &metapb.Answer{Message: string(v)}, err
 }
 
-func put(key, value string) *metapb.Command {
+func putCommand(key, value string) *metapb.Command {
 	return &metapb.Command{Key: key, Op: &metapb.Command_PutVersion{
 		PutVersion: &metapb.PutVersion{Manifest: &metapb.Manifest{Etag: value}},
 	}}

@@ -14,11 +14,11 @@ import (
 )
 
 // errMalformedFrame is returned for data that is not a valid frame of this version.
-var errFrame = errors.New("wire: malformed frame")
+var errMalformedFrame = errors.New("wire: malformed frame")
 
 const (
 	// frameVersion is the first byte of every frame.
-	version = 1
+	frameVersion = 1
 	// frameTarget is the size in bytes at which a frame is sent. Further items go into the next
 	// frame.
 	frameTarget = 1 << 20
@@ -39,14 +39,14 @@ const (
 
 // messageEncoder appends messages to a frame; see doc.go for the format.
 type messageEncoder struct {
-	buf      []byte
-	from, to id.Drive
-	countAt  int // offset of the current run's count; 0 if there is no run
-	count    int
+	buf         []byte
+	from, to    id.Drive
+	countOffset int // offset of the current run's count; 0 if there is no run
+	count       int
 }
 
 func (e *messageEncoder) reset(buf []byte) {
-	*e = messageEncoder{buf: append(buf[:0], version)}
+	*e = messageEncoder{buf: append(buf[:0], frameVersion)}
 }
 
 func (e *messageEncoder) empty() bool { return len(e.buf) <= 1 }
@@ -54,10 +54,10 @@ func (e *messageEncoder) empty() bool { return len(e.buf) <= 1 }
 // add appends m to the frame. On error the frame is unchanged.
 func (e *messageEncoder) add(m *replica.Message) error {
 	mark := *e
-	if e.countAt == 0 || e.count == maxRun || m.From != e.from || m.To != e.to {
+	if e.countOffset == 0 || e.count == maxRun || m.From != e.from || m.To != e.to {
 		e.from, e.to, e.count = m.From, m.To, 0
 		e.buf = append(append(e.buf, m.To[:]...), m.From[:]...)
-		e.countAt = len(e.buf)
+		e.countOffset = len(e.buf)
 		e.buf = append(e.buf, 0, 0)
 	}
 	var flags byte
@@ -93,7 +93,7 @@ func (e *messageEncoder) add(m *replica.Message) error {
 		e.buf = buf
 	}
 	e.count++
-	binary.LittleEndian.PutUint16(e.buf[e.countAt:], uint16(e.count))
+	binary.LittleEndian.PutUint16(e.buf[e.countOffset:], uint16(e.count))
 	return nil
 }
 
@@ -104,14 +104,14 @@ func decodeMessages(out []replica.Message, frame []byte) ([]replica.Message, err
 		return out, err
 	}
 	for d.Off < len(d.Buf) {
-		to, from := d.drive(), d.drive()
+		to, from := d.readDrive(), d.readDrive()
 		count := int(d.Uint16())
 		if d.Bad || count == 0 {
-			return out, errFrame
+			return out, errMalformedFrame
 		}
 		for range count {
 			m := replica.Message{From: from, To: to}
-			if err := d.message(&m); err != nil {
+			if err := d.readMessage(&m); err != nil {
 				return out, err
 			}
 			out = append(out, m)
@@ -120,7 +120,7 @@ func decodeMessages(out []replica.Message, frame []byte) ([]replica.Message, err
 	return out, nil
 }
 
-func (d *decoder) message(m *replica.Message) error {
+func (d *decoder) readMessage(m *replica.Message) error {
 	flags := d.Uint8()
 	m.Group = d.Uint32()
 	m.Learner = flags&flagLearner != 0
@@ -132,22 +132,22 @@ func (d *decoder) message(m *replica.Message) error {
 		raw = d.Bytes(int(d.Uint32()))
 	}
 	if d.Bad || flags&^allFlags != 0 || (m.Gone != 0) == (flags&flagRaft != 0) {
-		return errFrame
+		return errMalformedFrame
 	}
 	if flags&flagRaft == 0 {
 		return nil
 	}
 	raft := &pb.Message{}
 	if err := proto.Unmarshal(raw, raft); err != nil {
-		return fmt.Errorf("%w: %w", errFrame, err)
+		return fmt.Errorf("%w: %w", errMalformedFrame, err)
 	}
 	var err error
 	if m.Control, err = controlFromRaft(raft); m.Control != nil || err != nil {
 		return err
 	}
 	m.Raft = raft
-	if !travels(m.Raft.GetType()) || len(m.Raft.GetResponses()) > 0 || m.Raft.GetSnapshot() != nil {
-		return fmt.Errorf("%w: unexpected message of type %s", errFrame, m.Raft.GetType())
+	if !isPeerMessage(m.Raft.GetType()) || len(m.Raft.GetResponses()) > 0 || m.Raft.GetSnapshot() != nil {
+		return fmt.Errorf("%w: unexpected message of type %s", errMalformedFrame, m.Raft.GetType())
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func (d *decoder) message(m *replica.Message) error {
 // isPeerMessage reports whether Raft messages of type t may be received from other replicas. Other
 // types are local to a replica or, like snapshots, use a separate stream, and accepting them could
 // harm the replica.
-func travels(t pb.MessageType) bool {
+func isPeerMessage(t pb.MessageType) bool {
 	switch t {
 	case pb.MsgApp, pb.MsgAppResp, pb.MsgHeartbeat, pb.MsgHeartbeatResp, pb.MsgVote, pb.MsgVoteResp,
 		pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgTimeoutNow:

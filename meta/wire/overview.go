@@ -11,22 +11,22 @@ import (
 
 // WaitReady blocks until every group has a responsive leader on some node.
 func (r *Router) WaitReady(ctx context.Context) error {
-	_, err := r.Leaderless(ctx)
+	_, err := r.CountLeaderless(ctx)
 	return err
 }
 
 // CountLeaderless returns the number of groups that have no responsive leader by the time ctx is
 // done, and the error for one of them.
-func (r *Router) Leaderless(ctx context.Context) (n int, err error) {
+func (r *Router) CountLeaderless(ctx context.Context) (n int, err error) {
 	var wg sync.WaitGroup
-	errs := make(chan error, len(r.seats))
-	for g := range r.seats {
-		wg.Go(func() { errs <- r.waitLeader(ctx, uint32(g)) })
+	errs := make(chan error, len(r.routes))
+	for g := range r.routes {
+		wg.Go(func() { errs <- r.waitForLeader(ctx, uint32(g)) })
 	}
 	wg.Wait()
-	for range r.seats {
-		if why := <-errs; why != nil {
-			n, err = n+1, why
+	for range r.routes {
+		if groupErr := <-errs; groupErr != nil {
+			n, err = n+1, groupErr
 		}
 	}
 	return n, err
@@ -34,16 +34,16 @@ func (r *Router) Leaderless(ctx context.Context) (n int, err error) {
 
 // unreachableIndex is an index that no log reaches. Looking up its outcome forces the leader to
 // confirm its leadership.
-const beyond = 1 << 62
+const unreachableIndex = 1 << 62
 
-func (r *Router) waitLeader(ctx context.Context, group uint32) error {
+func (r *Router) waitForLeader(ctx context.Context, group uint32) error {
 	for {
-		changed := r.Changed()
-		_, _, err := r.Outcome(ctx, &replica.UnknownError{Group: group, Index: beyond})
+		changed := r.LeaderChanged()
+		_, _, err := r.ResolveOutcome(ctx, &replica.UnknownError{Group: group, Index: unreachableIndex})
 		if err == nil || !kind.Is(err, kind.NotLeader) && !kind.Is(err, kind.Unavailable) {
 			return err
 		}
-		if err := pause(ctx, changed, readyPause); err != nil {
+		if err := waitForChange(ctx, changed, leaderPollInterval); err != nil {
 			return err
 		}
 	}
@@ -54,7 +54,7 @@ func (r *Router) waitLeader(ctx context.Context, group uint32) error {
 func (r *Router) Status(ctx context.Context) replica.Status {
 	out := r.host.Status(ctx)
 	var mu sync.Mutex
-	r.eachNode(ctx, opStatus, func(payload []byte) {
+	r.callAllNodes(ctx, opStatus, func(payload []byte) {
 		var s replica.Status
 		if json.Unmarshal(payload, &s) != nil {
 			return
@@ -63,7 +63,7 @@ func (r *Router) Status(ctx context.Context) replica.Status {
 		defer mu.Unlock()
 		out.Drives = append(out.Drives, s.Drives...)
 		for g := range min(len(out.Groups), len(s.Groups)) {
-			out.Groups[g] = joinStatus(out.Groups[g], s.Groups[g])
+			out.Groups[g] = mergeGroupStatus(out.Groups[g], s.Groups[g])
 		}
 	})
 	return out
@@ -71,7 +71,7 @@ func (r *Router) Status(ctx context.Context) replica.Status {
 
 // mergeGroupStatus merges the views of two nodes on a group. If both report a leader, the higher
 // term wins.
-func joinStatus(a, b replica.GroupStatus) replica.GroupStatus {
+func mergeGroupStatus(a, b replica.GroupStatus) replica.GroupStatus {
 	replicas := append(a.Replicas, b.Replicas...)
 	if a.Leader.IsZero() || !b.Leader.IsZero() && b.Term > a.Term {
 		a = b
@@ -83,12 +83,12 @@ func joinStatus(a, b replica.GroupStatus) replica.GroupStatus {
 // callAllNodes sends a request to every node that is not hung and calls visit for each successful
 // response. It probes hung nodes with a hint request, because without other traffic they would be
 // considered hung forever.
-func (r *Router) eachNode(ctx context.Context, o op, visit func(payload []byte)) {
+func (r *Router) callAllNodes(ctx context.Context, o op, visit func(payload []byte)) {
 	var wg sync.WaitGroup
 	for _, n := range r.cfg.Peers.Nodes() {
-		c := r.caller(n.Address)
-		if c.hung(o) {
-			go r.askHints(c)
+		c := r.clientFor(n.Address)
+		if c.isHung(o) {
+			go r.fetchHints(c)
 			continue
 		}
 		wg.Go(func() {

@@ -16,10 +16,10 @@ type proxy struct {
 	target   atomic.Pointer[string]
 	mute     [2]atomic.Bool // to the target, and from it
 
-	mu    sync.Mutex
-	conns map[net.Conn]bool
-	over  bool
-	work  sync.WaitGroup
+	mu     sync.Mutex
+	conns  map[net.Conn]bool
+	closed bool
+	work   sync.WaitGroup
 }
 
 func newProxy(t testing.TB, target string) *proxy {
@@ -39,7 +39,7 @@ func (p *proxy) accept(t testing.TB) {
 			return
 		}
 		out, err := rpctest.Dial(t, *p.target.Load())
-		if err != nil || !p.keep(in, out) {
+		if err != nil || !p.track(in, out) {
 			in.Close()
 			continue
 		}
@@ -48,16 +48,16 @@ func (p *proxy) accept(t testing.TB) {
 	}
 }
 
-func (p *proxy) keep(conns ...net.Conn) bool {
+func (p *proxy) track(conns ...net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range conns {
-		if p.over {
+		if p.closed {
 			c.Close()
 		}
 		p.conns[c] = true
 	}
-	return !p.over
+	return !p.closed
 }
 
 func (p *proxy) copy(to, from net.Conn, direction int) {
@@ -90,7 +90,7 @@ func (p *proxy) reset() {
 
 func (p *proxy) close() {
 	p.mu.Lock()
-	p.over = true
+	p.closed = true
 	p.mu.Unlock()
 	p.listener.Close()
 	p.reset()

@@ -22,40 +22,40 @@ import (
 type Router struct {
 	cfg    Config
 	host   Host
-	life   context.Context // canceled by Close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
-	seats  []seat // by group
-	search search
+	routes []groupRoute // by group
+	search leaderSearch
 	counts routerCounts
 
 	mu      sync.Mutex
-	callers map[string]*caller // by address
-	changed chan struct{}      // closed and replaced when a leader or a drive location changes
+	clients map[string]*peerClient // by address
+	changed chan struct{}          // closed and replaced when a leader or a drive location changes
 
 	background sync.WaitGroup
 }
 
 // groupRoute caches the state of a group whose leader is on another node.
-type seat struct {
+type groupRoute struct {
 	leader atomic.Pointer[leader]
 	// committed is the highest committed index seen in the latest term. After a forced quorum
 	// recovery, a later term may start at a lower index.
-	committed atomic.Pointer[post]
+	committed atomic.Pointer[leaderState]
 	// fullUntil is the time until which the group is considered full, or nil.
 	fullUntil atomic.Pointer[time.Time]
 }
 
 type leader struct {
-	address string
-	sure    bool   // reported by the leader itself
-	term    uint64 // 0 if unknown
+	address   string
+	confirmed bool   // reported by the leader itself
+	term      uint64 // 0 if unknown
 }
 
 const (
 	// maxHops is the maximum number of nodes tried per attempt. client.Client retries after that.
 	maxHops = 4
 	// fullStatusTTL is how long a group is considered full before commands are tried again.
-	fullFor = 2 * time.Second
+	fullStatusTTL = 2 * time.Second
 )
 
 // NewRouter returns a Router. host is the local Host, and is required even if it has no replicas.
@@ -67,12 +67,12 @@ func NewRouter(cfg Config, host Host) (*Router, error) {
 		return nil, errors.New("wire: Router requires a Host")
 	}
 	r := &Router{
-		cfg: cfg, host: host, seats: make([]seat, host.Groups()+1),
-		callers: map[string]*caller{}, changed: make(chan struct{}),
+		cfg: cfg, host: host, routes: make([]groupRoute, host.Groups()+1),
+		clients: map[string]*peerClient{}, changed: make(chan struct{}),
 	}
-	r.life, r.cancel = context.WithCancel(context.Background())
-	r.background.Go(r.watch)
-	r.background.Go(r.dismissLonely)
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.background.Go(r.watchChanges)
+	r.background.Go(r.checkIsolatedReplicas)
 	return r, nil
 }
 
@@ -82,29 +82,29 @@ func (r *Router) Close() {
 	r.background.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for address, c := range r.callers {
+	for address, c := range r.clients {
 		c.close(replica.ErrClosed)
-		delete(r.callers, address)
+		delete(r.clients, address)
 	}
 }
 
 // watchChanges forwards change notifications from the host and the peers, and prunes nodes that
 // have left.
-func (r *Router) watch() {
+func (r *Router) watchChanges() {
 	for {
-		host, peers := r.host.Changed(), r.cfg.Peers.Changed()
+		host, peers := r.host.LeaderChanged(), r.cfg.Peers.Changed()
 		select {
 		case <-host:
 		case <-peers:
-			r.forgetGone()
-		case <-r.life.Done():
+			r.pruneRemovedNodes()
+		case <-r.ctx.Done():
 			return
 		}
-		r.broadcast()
+		r.signalChanged()
 	}
 }
 
-func (r *Router) broadcast() {
+func (r *Router) signalChanged() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	close(r.changed)
@@ -112,7 +112,7 @@ func (r *Router) broadcast() {
 }
 
 // Changed returns a channel that is closed at the next change of a leader or a drive location.
-func (r *Router) Changed() <-chan struct{} {
+func (r *Router) LeaderChanged() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.changed
@@ -120,36 +120,36 @@ func (r *Router) Changed() <-chan struct{} {
 
 // pruneRemovedNodes invalidates cached leaders on dead or unknown nodes, and closes the idle
 // clients of unknown nodes.
-func (r *Router) forgetGone() {
+func (r *Router) pruneRemovedNodes() {
 	known, alive := map[string]bool{}, map[string]bool{}
 	for _, n := range r.cfg.Peers.Nodes() {
 		known[n.Address] = true
 		alive[n.Address] = alive[n.Address] || n.Alive
 	}
-	for i := range r.seats {
-		if l := r.seats[i].leader.Load(); l != nil && !alive[l.address] {
-			r.seats[i].leader.CompareAndSwap(l, nil)
+	for i := range r.routes {
+		if l := r.routes[i].leader.Load(); l != nil && !alive[l.address] {
+			r.routes[i].leader.CompareAndSwap(l, nil)
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for address, c := range r.callers {
-		if !known[address] && c.idle() {
-			delete(r.callers, address)
-			c.close(errGone)
+	for address, c := range r.clients {
+		if !known[address] && c.isIdle() {
+			delete(r.clients, address)
+			c.close(errNodeLeft)
 		}
 	}
 }
 
-var errGone = errors.New("node left the cluster")
+var errNodeLeft = errors.New("node left the cluster")
 
-func (r *Router) caller(address string) *caller {
+func (r *Router) clientFor(address string) *peerClient {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c := r.callers[address]
+	c := r.clients[address]
 	if c == nil {
-		c = newCaller(r.life, &r.cfg, &r.counts, address)
-		r.callers[address] = c
+		c = newPeerClient(r.ctx, &r.cfg, &r.counts, address)
+		r.clients[address] = c
 	}
 	return c
 }
@@ -159,14 +159,14 @@ func (r *Router) Groups() uint32 { return r.host.Groups() }
 
 // IsFull reports whether the group's leader recently reported that its drives have reached their
 // reserve.
-func (r *Router) Full(group uint32) bool {
-	if r.host.Full(group) {
+func (r *Router) IsFull(group uint32) bool {
+	if r.host.IsFull(group) {
 		return true
 	}
-	if int(group) >= len(r.seats) {
+	if int(group) >= len(r.routes) {
 		return false
 	}
-	until := r.seats[group].fullUntil.Load()
+	until := r.routes[group].fullUntil.Load()
 	return until != nil && time.Now().Before(*until)
 }
 
@@ -181,7 +181,7 @@ func (r *Router) Propose(ctx context.Context, group uint32, command []byte) (*me
 	if len(command) == 0 || len(command) > replica.MaxCommand {
 		return nil, fmt.Errorf("wire: invalid command size of %d bytes", len(command))
 	}
-	a, err := r.remote(ctx, request{op: opPropose, group: group, payload: command})
+	a, err := r.callLeader(ctx, request{op: opPropose, group: group, payload: command})
 	if err != nil {
 		return nil, err
 	}
@@ -193,8 +193,8 @@ func (r *Router) Propose(ctx context.Context, group uint32, command []byte) (*me
 }
 
 // Query runs a linearizable query at the group's leader.
-func (r *Router) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	a, err := r.host.Ask(ctx, group, q)
+func (r *Router) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	a, err := r.host.Query(ctx, group, q)
 	if !kind.Is(err, kind.NotLeader) {
 		return a, err
 	}
@@ -202,7 +202,7 @@ func (r *Router) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metap
 	if err != nil {
 		return nil, fmt.Errorf("wire: encode query: %w", err)
 	}
-	got, err := r.remote(ctx, request{op: opAsk, group: group, payload: payload})
+	got, err := r.callLeader(ctx, request{op: opQuery, group: group, payload: payload})
 	if err != nil {
 		return nil, err
 	}
@@ -218,12 +218,12 @@ func decodeAnswer(payload []byte) (*metapb.Answer, error) {
 }
 
 // ResolveOutcome asks the current leader for the outcome of a proposal.
-func (r *Router) Outcome(ctx context.Context, u *replica.UnknownError) (result *metapb.Result, known bool, err error) {
-	result, known, err = r.host.Outcome(ctx, u)
+func (r *Router) ResolveOutcome(ctx context.Context, u *replica.UnknownError) (result *metapb.Result, known bool, err error) {
+	result, known, err = r.host.ResolveOutcome(ctx, u)
 	if !kind.Is(err, kind.NotLeader) {
 		return result, known, err
 	}
-	a, err := r.remote(ctx, request{op: opOutcome, group: u.Group, payload: unknownPayload(u)})
+	a, err := r.callLeader(ctx, request{op: opOutcome, group: u.Group, payload: encodeUnknown(u)})
 	if err != nil {
 		return nil, false, err
 	}
@@ -233,51 +233,51 @@ func (r *Router) Outcome(ctx context.Context, u *replica.UnknownError) (result *
 // MoveReplica asks the group's leader to move a replica to another drive. See
 // replica.Host.MoveReplica.
 func (r *Router) MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error {
-	if int(group) >= len(r.seats) {
+	if int(group) >= len(r.routes) {
 		return fmt.Errorf("wire: group %d does not exist", group)
 	}
-	if r.host.Leads(group) {
+	if r.host.IsLeader(group) {
 		return r.host.MoveReplica(ctx, group, from, to)
 	}
 	payload := append(append(make([]byte, 0, 2*id.Size), from[:]...), to[:]...)
-	_, err := r.remote(ctx, request{op: opMove, group: group, payload: payload})
+	_, err := r.callLeader(ctx, request{op: opMove, group: group, payload: payload})
 	return err
 }
 
 // callLeader sends a request to the group's leader. It tries the cached leader, follows redirects,
 // and falls back to a leader search.
-func (r *Router) remote(ctx context.Context, q request) (answer, error) {
-	if int(q.group) >= len(r.seats) {
-		return answer{}, fmt.Errorf("wire: group %d does not exist", q.group)
+func (r *Router) callLeader(ctx context.Context, q request) (response, error) {
+	if int(q.group) >= len(r.routes) {
+		return response{}, fmt.Errorf("wire: group %d does not exist", q.group)
 	}
 	var tried []string
 	for range maxHops {
-		c := r.find(ctx, q.group, q.op, tried)
+		c := r.findLeader(ctx, q.group, q.op, tried)
 		if c == nil {
 			break
 		}
-		one, lost := r.bind(c, q)
+		one, lost := r.bindToTerm(c, q)
 		a, err := r.do(ctx, c, one)
 		if err == nil {
-			r.learn(q.group, c.address, &a)
-			if a.status != statusNotLeader || r.claims(c.address, &a) {
+			r.updateRoute(q.group, c.address, &a)
+			if a.status != statusNotLeader || r.claimsLeadership(c.address, &a) {
 				return a, a.err()
 			}
-		} else if err := r.missed(ctx, c, &one, lost, err); err != nil {
-			return answer{}, err
+		} else if err := r.handleNoResponse(ctx, c, &one, lost, err); err != nil {
+			return response{}, err
 		}
 		tried = append(tried, c.address)
 	}
 	if err := ctx.Err(); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	return answer{}, replica.ErrNotLeader
+	return response{}, replica.ErrNotLeader
 }
 
 // bindToTerm restricts a command to the leader's current term, if known, so that another node can
 // determine its outcome if the response is lost. It also returns the error to report in that case.
-func (r *Router) bind(c *caller, q request) (request, *replica.UnknownError) {
-	s := &r.seats[q.group]
+func (r *Router) bindToTerm(c *peerClient, q request) (request, *replica.UnknownError) {
+	s := &r.routes[q.group]
 	lost := &replica.UnknownError{Group: q.group}
 	if l := s.leader.Load(); q.op == opPropose && l != nil && l.address == c.address && l.term != 0 {
 		lost.Term = l.term
@@ -292,46 +292,46 @@ func (r *Router) bind(c *caller, q request) (request, *replica.UnknownError) {
 
 // handleNoResponse returns the error for a request that got no response, or nil if it can be
 // retried on another node.
-func (r *Router) missed(ctx context.Context, c *caller, q *request, lost *replica.UnknownError, err error) error {
+func (r *Router) handleNoResponse(ctx context.Context, c *peerClient, q *request, unknownErr *replica.UnknownError, err error) error {
 	switch {
 	case errors.Is(err, replica.ErrOverloaded):
 		return replica.ErrOverloaded
-	case errors.Is(err, errLost) && !q.op.again():
-		r.forget(q.group, c.address)
+	case errors.Is(err, errLost) && !q.op.isIdempotent():
+		r.invalidateLeader(q.group, c.address)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		r.counts.unknown.Add(1)
-		return lost
+		return unknownErr
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	r.forget(q.group, c.address)
+	r.invalidateLeader(q.group, c.address)
 	return nil
 }
 
 // updateRoute updates the group's cached leader and full status from a response.
-func (r *Router) learn(group uint32, address string, a *answer) {
-	s := &r.seats[group]
-	if a.led.term != 0 {
-		s.heard(address, a.led)
+func (r *Router) updateRoute(group uint32, address string, a *response) {
+	s := &r.routes[group]
+	if a.leaderState.term != 0 {
+		s.recordLeader(address, a.leaderState)
 	}
 	if a.status == statusNotLeader {
-		if r.claims(address, a) {
+		if r.claimsLeadership(address, a) {
 			return
 		}
-		r.forget(group, address)
-		if hinted, ok := r.hinted(a); ok {
+		r.invalidateLeader(group, address)
+		if hinted, ok := r.hintedAddress(a); ok {
 			s.leader.CompareAndSwap(nil, &leader{address: hinted})
 		}
 		return
 	}
-	if l := s.leader.Load(); a.led.term == 0 && (l == nil || l.address != address || !l.sure) {
-		s.leader.CompareAndSwap(l, &leader{address: address, sure: true})
+	if l := s.leader.Load(); a.leaderState.term == 0 && (l == nil || l.address != address || !l.confirmed) {
+		s.leader.CompareAndSwap(l, &leader{address: address, confirmed: true})
 	}
 	if a.full {
-		until := time.Now().Add(fullFor)
+		until := time.Now().Add(fullStatusTTL)
 		s.fullUntil.Store(&until)
 	} else if s.fullUntil.Load() != nil {
 		s.fullUntil.Store(nil)
@@ -340,7 +340,7 @@ func (r *Router) learn(group uint32, address string, a *answer) {
 
 // recordLeader caches a node's claim to be the leader, unless a leader with a higher term is known.
 // It reports whether the leader's address changed.
-func (s *seat) heard(address string, p post) (news bool) {
+func (s *groupRoute) recordLeader(address string, p leaderState) (changed bool) {
 	for old := s.committed.Load(); old == nil || old.term < p.term || old.term == p.term && old.committed < p.committed; old = s.committed.Load() {
 		now := p // copy, so that p does not escape to the heap on every call
 		if s.committed.CompareAndSwap(old, &now) {
@@ -355,7 +355,7 @@ func (s *seat) heard(address string, p post) (news bool) {
 }
 
 // hintedAddress returns the address of the leader named in a not-leader response.
-func (r *Router) hinted(a *answer) (address string, ok bool) {
+func (r *Router) hintedAddress(a *response) (address string, ok bool) {
 	drive, err := id.FromBytes[id.Drive](a.payload)
 	if err != nil {
 		return "", false
@@ -365,14 +365,14 @@ func (r *Router) hinted(a *answer) (address string, ok bool) {
 
 // claimsLeadership reports whether a node that rejected a request still claims to be the leader. It
 // was either just elected or cannot confirm its leadership, so no other node is a better choice.
-func (r *Router) claims(address string, a *answer) bool {
-	hinted, ok := r.hinted(a)
-	return a.led.term != 0 || ok && hinted == address
+func (r *Router) claimsLeadership(address string, a *response) bool {
+	hinted, ok := r.hintedAddress(a)
+	return a.leaderState.term != 0 || ok && hinted == address
 }
 
 // invalidateLeader clears the group's cached leader if it is at address.
-func (r *Router) forget(group uint32, address string) {
-	s := &r.seats[group]
+func (r *Router) invalidateLeader(group uint32, address string) {
+	s := &r.routes[group]
 	if l := s.leader.Load(); l != nil && l.address == address {
 		s.leader.CompareAndSwap(l, nil)
 	}

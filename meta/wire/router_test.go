@@ -11,8 +11,8 @@ import (
 
 func TestThousandQueriesShareFramesAndOneSearch(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t testing.TB) {
-		c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 8})
+	runSimulated(t, func(t testing.TB) {
+		c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 8})
 		front := c.nodes[3]
 		for g := range uint32(9) {
 			front.mustPut(g, "a", "value")
@@ -42,31 +42,31 @@ func TestThousandQueriesShareFramesAndOneSearch(t *testing.T) {
 	})
 }
 
-func TestFullGroupsAreKnownAtFronts(t *testing.T) {
+func TestFrontNodeLearnsGroupIsFull(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t testing.TB) {
-		c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 2})
+	runSimulated(t, func(t testing.TB) {
+		c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 2})
 		front := c.nodes[3]
 		front.mustPut(1, "a", "value")
 		for _, n := range c.nodes[:3] {
 			n.full.Store(true)
 		}
-		front.wants(1, "a", "value") // every response carries the full flag
+		front.expectValue(1, "a", "value") // every response carries the full flag
 		if err := front.put(1, "a", "more"); !kind.Is(err, kind.Full) {
 			t.Errorf("a command that makes a full group grow: %v", err)
 		}
 		for _, n := range c.nodes[:3] {
 			n.full.Store(false)
 		}
-		front.wants(1, "a", "value")
+		front.expectValue(1, "a", "value")
 		front.mustPut(1, "a", "more")
 	})
 }
 
-func TestSlowAnswersAreWaitedForAndAskedOnce(t *testing.T) {
+func TestSlowQueryIsSentOnce(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t testing.TB) {
-		c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 1})
+	runSimulated(t, func(t testing.TB) {
+		c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 1})
 		front := c.nodes[3]
 		front.mustPut(1, "a", "b")
 		before := front.router.Stats()
@@ -81,13 +81,13 @@ func TestSlowAnswersAreWaitedForAndAskedOnce(t *testing.T) {
 	})
 }
 
-func TestCallersWhoseTimeIsUpAreAnswered(t *testing.T) {
+func TestProposeFailsWithoutQuorumOrAfterClose(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t testing.TB) {
-		c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 1})
+	runSimulated(t, func(t testing.TB) {
+		c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 1})
 		front := c.nodes[3]
 		front.mustPut(1, "a", "b")
-		old := c.leaderOf(1)
+		old := c.waitForLeader(1)
 		for i := range 3 { // destroy the quorum
 			if i != old {
 				c.nodes[i].stop()
@@ -99,7 +99,7 @@ func TestCallersWhoseTimeIsUpAreAnswered(t *testing.T) {
 			t.Errorf("without a quorum: %v after %v", err, took)
 		}
 		front.router.Close()
-		if _, err := front.router.Propose(t.Context(), 1, encode(put("a", "d"))); err == nil {
+		if _, err := front.router.Propose(t.Context(), 1, encode(putCommand("a", "d"))); err == nil {
 			t.Error("a closed router proposes")
 		}
 		if _, err := front.router.Propose(t.Context(), 1, make([]byte, replica.MaxCommand+1)); err == nil || kind.Is(err, kind.NotLeader) {
@@ -109,19 +109,19 @@ func TestCallersWhoseTimeIsUpAreAnswered(t *testing.T) {
 }
 
 // A query must switch to the new leader before the unresponsive old one is considered hung.
-func TestAQueryDoesNotWaitForWhoeverLedTheGroup(t *testing.T) {
+func TestQueryDoesNotWaitForFormerLeader(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(t testing.TB) {
-		c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 1, edit: func(c *cluster) {
-			c.wire.Silence, c.wire.Patience = time.Minute, 2*time.Minute
+	runSimulated(t, func(t testing.TB) {
+		c := newCluster(t, clusterOptions{storage: 3, fronts: 1, factor: 3, groups: 1, edit: func(c *cluster) {
+			c.wire.SilenceTimeout, c.wire.AbandonTimeout = time.Minute, 2*time.Minute
 		}})
 		front := c.nodes[3]
 		front.mustPut(1, "a", "value")
-		front.wants(1, "a", "value")
-		old := c.leaderOf(1)
-		c.sever(3, old, true)
+		front.expectValue(1, "a", "value")
+		old := c.waitForLeader(1)
+		c.setLinkCut(3, old, true)
 		c.nodes[old].host.Resign(t.Context())
-		front.wants(1, "a", "value")
-		c.sever(3, old, false)
+		front.expectValue(1, "a", "value")
+		c.setLinkCut(3, old, false)
 	})
 }

@@ -11,7 +11,7 @@ import (
 
 // leaderSearch holds the state of leader searches. A search requests hints for all groups from
 // every node, and is shared by all waiting requests.
-type search struct {
+type leaderSearch struct {
 	mu      sync.Mutex
 	running chan struct{} // closed when the current search finishes; nil if none is running
 	last    time.Time     // when the last search finished
@@ -19,46 +19,46 @@ type search struct {
 
 const (
 	// searchTimeout is how long a search waits for responses. Later ones still update the cache.
-	searchPatience = 300 * time.Millisecond
+	searchTimeout = 300 * time.Millisecond
 	// minSearchInterval is the minimum time between searches. Without it, requests for a leaderless
 	// group would search continuously.
-	searchEvery = 25 * time.Millisecond
+	minSearchInterval = 25 * time.Millisecond
 	// slowQueryThreshold is how long a query may take before it triggers a leader search.
 	// slowQuerySearchInterval limits the rate of those searches, because on a busy machine all
 	// queries are that slow.
-	doubtAfter = 50 * time.Millisecond
-	doubtEvery = time.Second
+	slowQueryThreshold      = 50 * time.Millisecond
+	slowQuerySearchInterval = time.Second
 	// hintTimeout is the timeout of a hint request.
 	hintTimeout = 2 * time.Second
 )
 
 // findLeader returns a client for the group's likely leader, excluding the addresses in tried. It
 // returns nil if none is known.
-func (r *Router) find(ctx context.Context, group uint32, o op, tried []string) *caller {
-	if c := r.seated(group, o, tried); c != nil {
+func (r *Router) findLeader(ctx context.Context, group uint32, o op, tried []string) *peerClient {
+	if c := r.cachedLeader(group, o, tried); c != nil {
 		return c
 	}
 	if drive, ok := r.host.LeaderHint(group); ok {
-		r.suggest(group, drive)
-		if c := r.seated(group, o, tried); c != nil {
+		r.suggestLeader(group, drive)
+		if c := r.cachedLeader(group, o, tried); c != nil {
 			return c
 		}
 	}
-	if !r.searchNow(ctx, searchEvery) {
+	if !r.searchLeaders(ctx, minSearchInterval) {
 		return nil
 	}
-	return r.seated(group, o, tried)
+	return r.cachedLeader(group, o, tried)
 }
 
 // cachedLeader returns a client for the cached leader, or nil if there is none, it was already
 // tried, or it is hung.
-func (r *Router) seated(group uint32, o op, tried []string) *caller {
-	l := r.seats[group].leader.Load()
+func (r *Router) cachedLeader(group uint32, o op, tried []string) *peerClient {
+	l := r.routes[group].leader.Load()
 	if l == nil || slices.Contains(tried, l.address) {
 		return nil
 	}
-	c := r.caller(l.address)
-	if c.hung(o) {
+	c := r.clientFor(l.address)
+	if c.isHung(o) {
 		return nil
 	}
 	return c
@@ -66,56 +66,56 @@ func (r *Router) seated(group uint32, o op, tried []string) *caller {
 
 // suggestLeader caches a leader reported by a follower, unless a responsive leader is already
 // cached.
-func (r *Router) suggest(group uint32, drive id.Drive) {
+func (r *Router) suggestLeader(group uint32, drive id.Drive) {
 	address, ok := r.cfg.Peers.NodeOf(drive)
-	if !ok || r.caller(address).hung(opPropose) {
+	if !ok || r.clientFor(address).isHung(opPropose) {
 		return
 	}
-	s := &r.seats[group]
+	s := &r.routes[group]
 	l := s.leader.Load()
-	if l == nil || l.address != address && r.caller(l.address).hung(opPropose) {
+	if l == nil || l.address != address && r.clientFor(l.address).isHung(opPropose) {
 		s.leader.CompareAndSwap(l, &leader{address: address})
 	}
 }
 
 // do sends a request and waits for the response. A slow former leader can take a long time to
 // reject a query, so a query is canceled as soon as a different leader is known.
-func (r *Router) do(ctx context.Context, c *caller, q request) (answer, error) {
-	if q.op != opAsk {
+func (r *Router) do(ctx context.Context, c *peerClient, q request) (response, error) {
+	if q.op != opQuery {
 		return c.do(ctx, q)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	doubt := time.AfterFunc(doubtAfter, func() {
+	slowTimer := time.AfterFunc(slowQueryThreshold, func() {
 		for ctx.Err() == nil {
-			changed := r.Changed()
-			if l := r.seats[q.group].leader.Load(); l != nil && l.address != c.address {
+			changed := r.LeaderChanged()
+			if l := r.routes[q.group].leader.Load(); l != nil && l.address != c.address {
 				cancel()
 				return
 			}
-			go r.searchNow(ctx, doubtEvery)
-			_ = pause(ctx, changed, doubtEvery)
+			go r.searchLeaders(ctx, slowQuerySearchInterval)
+			_ = waitForChange(ctx, changed, slowQuerySearchInterval)
 		}
 	})
-	defer doubt.Stop()
+	defer slowTimer.Stop()
 	return c.do(ctx, q)
 }
 
 // searchLeaders joins the running search or starts a new one, and reports whether it completed. It
 // returns false immediately if the last search finished less than minInterval ago.
-func (r *Router) searchNow(ctx context.Context, every time.Duration) bool {
+func (r *Router) searchLeaders(ctx context.Context, minInterval time.Duration) bool {
 	s := &r.search
 	s.mu.Lock()
 	running := s.running
 	if running == nil {
-		if time.Since(s.last) < every {
+		if time.Since(s.last) < minInterval {
 			s.mu.Unlock()
 			return false
 		}
 		running = make(chan struct{})
 		s.running = running
 		go func() {
-			r.askAround()
+			r.fetchAllHints()
 			s.mu.Lock()
 			s.running, s.last = nil, time.Now()
 			s.mu.Unlock()
@@ -132,25 +132,25 @@ func (r *Router) searchNow(ctx context.Context, every time.Duration) bool {
 }
 
 // fetchAllHints requests hints from all nodes, and waits up to searchTimeout for the healthy ones.
-func (r *Router) askAround() {
+func (r *Router) fetchAllHints() {
 	r.counts.searches.Add(1)
 	nodes := r.cfg.Peers.Nodes()
 	answered := make(chan struct{}, len(nodes))
 	awaited := 0
 	for _, n := range nodes {
-		c := r.caller(n.Address)
-		well := n.Alive && !c.hung(opPropose)
-		if well {
+		c := r.clientFor(n.Address)
+		healthy := n.Alive && !c.isHung(opPropose)
+		if healthy {
 			awaited++
 		}
 		go func() {
-			r.askHints(c)
-			if well {
+			r.fetchHints(c)
+			if healthy {
 				answered <- struct{}{}
 			}
 		}()
 	}
-	timer := time.NewTimer(searchPatience)
+	timer := time.NewTimer(searchTimeout)
 	defer timer.Stop()
 	for range awaited {
 		select {
@@ -161,11 +161,11 @@ func (r *Router) askAround() {
 	}
 }
 
-func (r *Router) askHints(c *caller) {
-	ctx, cancel := context.WithTimeout(r.life, hintTimeout)
+func (r *Router) fetchHints(c *peerClient) {
+	ctx, cancel := context.WithTimeout(r.ctx, hintTimeout)
 	defer cancel()
 	if a, err := c.do(ctx, request{op: opHints}); err == nil && a.status == statusOK {
-		r.takeHints(c.address, decodeHints(a.payload))
+		r.applyHints(c.address, decodeHints(a.payload))
 	}
 }
 
@@ -173,35 +173,35 @@ func (r *Router) askHints(c *caller) {
 // precedence over a follower's report. A removed node is trusted only about itself and only in the
 // latest term, because nodes that an operator marked as lost may have formed their own quorum in an
 // earlier term.
-func (r *Router) takeHints(address string, hints []hint) {
+func (r *Router) applyHints(address string, hints []hint) {
 	removed := slices.ContainsFunc(r.cfg.Peers.Nodes(), func(n Node) bool { return n.Address == address && n.Removed })
-	news := false
-	for g := range min(len(hints), len(r.seats)) {
-		s := &r.seats[g]
+	changed := false
+	for g := range min(len(hints), len(r.routes)) {
+		s := &r.routes[g]
 		l := s.leader.Load()
 		h := hints[g]
-		if known := s.committed.Load(); removed && (h.known != hintLeads || known != nil && h.led.term < known.term) {
-			h.known = hintNone
+		if known := s.committed.Load(); removed && (h.kind != hintLeader || known != nil && h.leaderState.term < known.term) {
+			h.kind = hintNone
 		}
-		switch h.known {
-		case hintLeads:
-			news = s.heard(address, h.led) || news
-		case hintHeard:
-			r.suggest(uint32(g), h.drive)
-			news = news || s.leader.Load() != l
+		switch h.kind {
+		case hintLeader:
+			changed = s.recordLeader(address, h.leaderState) || changed
+		case hintFollower:
+			r.suggestLeader(uint32(g), h.drive)
+			changed = changed || s.leader.Load() != l
 		case hintNone:
 			if l != nil && l.address == address {
 				s.leader.CompareAndSwap(l, nil)
 			}
 		}
 	}
-	if news {
-		r.broadcast()
+	if changed {
+		r.signalChanged()
 	}
 }
 
 // waitForChange blocks until changed is closed, d has elapsed, or ctx is done.
-func pause(ctx context.Context, changed <-chan struct{}, d time.Duration) error {
+func waitForChange(ctx context.Context, changed <-chan struct{}, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -214,4 +214,4 @@ func pause(ctx context.Context, changed <-chan struct{}, d time.Duration) error 
 }
 
 // leaderPollInterval is the maximum time between checks while waiting for a leader.
-const readyPause = 100 * time.Millisecond
+const leaderPollInterval = 100 * time.Millisecond

@@ -22,21 +22,21 @@ import (
 type Host interface {
 	Groups() uint32
 	Propose(ctx context.Context, group uint32, command []byte) (*metapb.Result, error)
-	ProposeIn(ctx context.Context, group uint32, term uint64, command []byte) (*metapb.Result, error)
-	Led(group uint32) (term, committed uint64)
-	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
-	Outcome(ctx context.Context, u *replica.UnknownError) (result *metapb.Result, known bool, err error)
-	Full(group uint32) bool
-	Changed() <-chan struct{}
-	Leads(group uint32) bool
+	ProposeInTerm(ctx context.Context, group uint32, term uint64, command []byte) (*metapb.Result, error)
+	LeaderState(group uint32) (term, committed uint64)
+	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
+	ResolveOutcome(ctx context.Context, u *replica.UnknownError) (result *metapb.Result, known bool, err error)
+	IsFull(group uint32) bool
+	LeaderChanged() <-chan struct{}
+	IsLeader(group uint32) bool
 	LeaderHint(group uint32) (drive id.Drive, ok bool)
 	Deliver(msgs []replica.Message)
-	Receive(ctx context.Context, head replica.SnapshotHead, next func() ([]byte, error)) error
+	ReceiveSnapshot(ctx context.Context, head replica.SnapshotHeader, next func() ([]byte, error)) error
 	MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error
-	GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error
+	ForceQuorum(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error
 	Status(ctx context.Context) replica.Status
-	Lonely(ctx context.Context) []replica.Lonely
-	Dismiss(ctx context.Context, who replica.Lonely) error
+	IsolatedReplicas(ctx context.Context) []replica.IsolatedReplica
+	NotifyIfRemoved(ctx context.Context, isolated replica.IsolatedReplica) error
 }
 
 // maxSnapshots is the maximum number of snapshots received concurrently.
@@ -60,7 +60,7 @@ func (c *ServiceConfig) validate() error {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	fill(&c.maxCalls, 4096)
+	setDefault(&c.maxCalls, 4096)
 	return nil
 }
 
@@ -82,23 +82,23 @@ func NewService(cfg ServiceConfig) (*Service, error) {
 // nodes may send requests.
 func (s *Service) Register(server *rpc.Server) error {
 	snapshots := &grpc.ServiceDesc{
-		ServiceName: snapshotService, HandlerType: (*any)(nil), Streams: []grpc.StreamDesc{rpc.Streaming(methodSnapshot, (*Service).snapshot)},
+		ServiceName: snapshotService, HandlerType: (*any)(nil), Streams: []grpc.StreamDesc{rpc.Streaming(methodSnapshot, (*Service).receiveSnapshot)},
 	}
 	return errors.Join(
-		server.HandleChannel(methodMessages, rpc.Storage, s.messages),
-		server.HandleChannel(methodCalls, rpc.Members, s.calls),
+		server.HandleChannel(methodMessages, rpc.Storage, s.handleMessages),
+		server.HandleChannel(methodCalls, rpc.Members, s.handleCalls),
 		server.Handle(snapshots, s, map[string]rpc.Roles{methodSnapshot: rpc.Storage}),
 	)
 }
 
 // handleMessages delivers Raft messages to the host until the peer closes the stream.
-func (s *Service) messages(_ context.Context, c *rpc.Channel) error {
-	in := frames{c}
+func (s *Service) handleMessages(_ context.Context, c *rpc.Channel) error {
+	in := frameChannel{c}
 	var msgs []replica.Message
 	for {
 		frame, err := in.Recv()
 		if err != nil {
-			return ended(err)
+			return ignoreEOF(err)
 		}
 		if msgs, err = decodeMessages(msgs[:0], frame); err != nil {
 			return fmt.Errorf("wire: decode replica messages: %w", err)
@@ -112,7 +112,7 @@ func (s *Service) messages(_ context.Context, c *rpc.Channel) error {
 }
 
 // ignoreEOF returns nil for io.EOF, and err otherwise.
-func ended(err error) error {
+func ignoreEOF(err error) error {
 	if err == io.EOF {
 		return nil
 	}
@@ -120,31 +120,31 @@ func ended(err error) error {
 }
 
 // serve executes one request. Its payload must already have been copied out of the frame.
-func (s *Service) serve(ctx context.Context, r *request) answer {
-	return s.answer(ctx, r, func(ctx context.Context) ([]byte, error) { return s.perform(ctx, r) })
+func (s *Service) serve(ctx context.Context, r *request) response {
+	return s.buildResponse(ctx, r, func(ctx context.Context) ([]byte, error) { return s.dispatch(ctx, r) })
 }
 
 // buildResponse calls perform with the request's timeout and converts its result to a response.
-func (s *Service) answer(ctx context.Context, r *request, perform func(context.Context) ([]byte, error)) answer {
+func (s *Service) buildResponse(ctx context.Context, r *request, perform func(context.Context) ([]byte, error)) response {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	a := answer{number: r.number, group: r.group}
+	a := response{number: r.number, group: r.group}
 	payload, err := perform(ctx)
 	switch {
 	case err != nil:
-		s.failed(&a, err)
-	case len(payload) > maxFrame-answerOverhead-1:
-		a.status, a.payload = statusError, errorPayload(fmt.Errorf("wire: response of %d bytes is too large", len(payload)))
+		s.setError(&a, err)
+	case len(payload) > maxFrame-responseOverhead-1:
+		a.status, a.payload = statusError, encodeError(fmt.Errorf("wire: response of %d bytes is too large", len(payload)))
 	default:
 		a.payload = payload
 	}
-	a.full = s.cfg.Host.Full(r.group)
-	a.led.term, a.led.committed = s.cfg.Host.Led(r.group)
+	a.full = s.cfg.Host.IsFull(r.group)
+	a.leaderState.term, a.leaderState.committed = s.cfg.Host.LeaderState(r.group)
 	return a
 }
 
 // dispatch executes a request on the local host and returns the response payload.
-func (s *Service) perform(ctx context.Context, r *request) ([]byte, error) {
+func (s *Service) dispatch(ctx context.Context, r *request) ([]byte, error) {
 	h := s.cfg.Host
 	switch r.op {
 	case opPropose:
@@ -154,59 +154,59 @@ func (s *Service) perform(ctx context.Context, r *request) ([]byte, error) {
 		}
 		return proto.Marshal(res)
 	case opProposeIn:
-		d := decode(r.payload)
+		d := newDecoder(r.payload)
 		term := d.Uint64()
 		if d.Bad || term == 0 {
 			return nil, kind.New(kind.InvalidArgument, "wire: command is missing its term")
 		}
-		res, err := h.ProposeIn(ctx, r.group, term, r.payload[d.Off:])
+		res, err := h.ProposeInTerm(ctx, r.group, term, r.payload[d.Off:])
 		if err != nil {
 			return nil, err
 		}
 		return proto.Marshal(res)
-	case opAsk:
+	case opQuery:
 		q := &metapb.Query{}
 		if err := proto.Unmarshal(r.payload, q); err != nil {
 			return nil, kind.Wrap(kind.InvalidArgument, err, "wire: decode query")
 		}
-		return s.ask(ctx, r.group, q)
+		return s.runQuery(ctx, r.group, q)
 	case opOutcome:
-		res, known, err := h.Outcome(ctx, decodeUnknown(r.group, r.payload))
+		res, known, err := h.ResolveOutcome(ctx, decodeUnknown(r.group, r.payload))
 		if err != nil {
 			return nil, err
 		}
-		return outcomePayload(res, known)
+		return encodeOutcome(res, known)
 	case opHints:
-		return appendHints(nil, hintsOf(h)), nil
+		return appendHints(nil, localHints(h)), nil
 	case opMove:
-		d := decode(r.payload)
-		from, to := d.drive(), d.drive()
+		d := newDecoder(r.payload)
+		from, to := d.readDrive(), d.readDrive()
 		return nil, h.MoveReplica(ctx, r.group, from, to)
-	case opGoOn:
-		d := decode(r.payload)
+	case opForceQuorum:
+		d := newDecoder(r.payload)
 		var drives []id.Drive
 		for d.More() {
-			drives = append(drives, d.drive())
+			drives = append(drives, d.readDrive())
 		}
 		if d.Bad || len(drives) < 2 {
 			return nil, kind.New(kind.InvalidArgument, "wire: force quorum request requires a surviving drive and at least one lost drive")
 		}
-		return nil, h.GoOn(ctx, r.group, drives[0], drives[1:])
-	case opDismiss:
-		d := decode(r.payload)
-		who := replica.Lonely{Group: r.group, RaftID: d.Uint64(), Drive: d.drive()}
+		return nil, h.ForceQuorum(ctx, r.group, drives[0], drives[1:])
+	case opNotifyIfRemoved:
+		d := newDecoder(r.payload)
+		isolated := replica.IsolatedReplica{Group: r.group, RaftID: d.Uint64(), Drive: d.readDrive()}
 		if d.Bad {
 			return nil, kind.New(kind.InvalidArgument, "wire: malformed replica identifier")
 		}
-		return nil, h.Dismiss(ctx, who)
+		return nil, h.NotifyIfRemoved(ctx, isolated)
 	case opStatus:
 		return json.Marshal(h.Status(ctx))
 	}
-	return nil, kind.New(kind.Unbuilt, "wire: request type %d is not supported by this node", r.op)
+	return nil, kind.New(kind.NotImplemented, "wire: request type %d is not supported by this node", r.op)
 }
 
-func (s *Service) ask(ctx context.Context, group uint32, q *metapb.Query) ([]byte, error) {
-	a, err := s.cfg.Host.Ask(ctx, group, q)
+func (s *Service) runQuery(ctx context.Context, group uint32, q *metapb.Query) ([]byte, error) {
+	a, err := s.cfg.Host.Query(ctx, group, q)
 	if err != nil {
 		return nil, err
 	}
@@ -214,11 +214,11 @@ func (s *Service) ask(ctx context.Context, group uint32, q *metapb.Query) ([]byt
 }
 
 // setError sets the status and payload of a response from err.
-func (s *Service) failed(a *answer, err error) {
+func (s *Service) setError(a *response, err error) {
 	var u *replica.UnknownError
 	switch {
 	case errors.As(err, &u):
-		a.status, a.payload = statusUnknown, unknownPayload(u)
+		a.status, a.payload = statusUnknown, encodeUnknown(u)
 	case kind.Is(err, kind.NotLeader):
 		a.status = statusNotLeader
 		if drive, ok := s.cfg.Host.LeaderHint(a.group); ok {
@@ -227,14 +227,14 @@ func (s *Service) failed(a *answer, err error) {
 	case errors.Is(err, replica.ErrOverloaded):
 		a.status = statusOverloaded
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		a.status, a.payload = statusError, errorPayload(kind.Wrap(kind.Timeout, err, "wire: request timed out"))
+		a.status, a.payload = statusError, encodeError(kind.Wrap(kind.Timeout, err, "wire: request timed out"))
 	default:
-		a.status, a.payload = statusError, errorPayload(err)
+		a.status, a.payload = statusError, encodeError(err)
 	}
 }
 
 // encodeOutcome encodes an outcome byte, followed by the result if there is one.
-func outcomePayload(res *metapb.Result, known bool) ([]byte, error) {
+func encodeOutcome(res *metapb.Result, known bool) ([]byte, error) {
 	switch {
 	case !known:
 		return []byte{outcomeUnknown}, nil
@@ -252,7 +252,7 @@ const (
 
 func decodeOutcome(payload []byte) (res *metapb.Result, known bool, err error) {
 	if len(payload) == 0 || payload[0] > outcomeResult {
-		return nil, false, errFrame
+		return nil, false, errMalformedFrame
 	}
 	if payload[0] != outcomeResult {
 		return nil, payload[0] == outcomeNever, nil
@@ -262,16 +262,16 @@ func decodeOutcome(payload []byte) (res *metapb.Result, known bool, err error) {
 }
 
 // localHints returns the host's view of the leader of each group.
-func hintsOf(h Host) []hint {
+func localHints(h Host) []hint {
 	out := make([]hint, h.Groups()+1)
 	for g := range out {
 		drive, ok := h.LeaderHint(uint32(g))
 		switch {
-		case h.Leads(uint32(g)):
-			out[g] = hint{known: hintLeads, drive: drive}
-			out[g].led.term, out[g].led.committed = h.Led(uint32(g))
+		case h.IsLeader(uint32(g)):
+			out[g] = hint{kind: hintLeader, drive: drive}
+			out[g].leaderState.term, out[g].leaderState.committed = h.LeaderState(uint32(g))
 		case ok:
-			out[g] = hint{known: hintHeard, drive: drive}
+			out[g] = hint{kind: hintFollower, drive: drive}
 		}
 	}
 	return out

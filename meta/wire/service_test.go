@@ -12,13 +12,13 @@ import (
 
 // gatedHost blocks proposals until gate is closed, then records them.
 type gatedHost struct {
-	quietHost
+	emptyHost
 	gate chan struct{}
 	mu   sync.Mutex
 	got  []string
 }
 
-func (*gatedHost) Full(uint32) bool { return false }
+func (*gatedHost) IsFull(uint32) bool { return false }
 
 func (h *gatedHost) Propose(ctx context.Context, _ uint32, command []byte) (*metapb.Result, error) {
 	select {
@@ -33,31 +33,31 @@ func (h *gatedHost) Propose(ctx context.Context, _ uint32, command []byte) (*met
 }
 
 // responseRecorder is a stream that records responses.
-type sink struct {
+type responseRecorder struct {
 	mu      sync.Mutex
-	answers []answer
+	answers []response
 }
 
-func (s *sink) Send(frame []byte) error {
+func (s *responseRecorder) Send(frame []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return decodeAnswers(bytes.Clone(frame), func(a answer) { s.answers = append(s.answers, a) })
+	return decodeResponses(bytes.Clone(frame), func(a response) { s.answers = append(s.answers, a) })
 }
 
-func TestServiceKeepsNothingOfAFrame(t *testing.T) {
+func TestServiceCopiesRequestPayloads(t *testing.T) {
 	h := &gatedHost{gate: make(chan struct{})}
 	s, err := NewService(ServiceConfig{Host: h})
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := &sink{}
-	w := &answerer{out: out, cancel: func() {}, max: 2}
-	frame := []byte{version}
+	out := &responseRecorder{}
+	w := &responder{out: out, cancel: func() {}, maxInFlight: 2}
+	frame := []byte{frameVersion}
 	for n := range uint64(3) {
 		r := request{number: n, op: opPropose, timeout: maxTimeout, group: 1, payload: []byte("command")}
 		frame = r.append(frame)
 	}
-	if err := decodeRequests(frame, func(r request) { s.take(t.Context(), w, r) }); err != nil {
+	if err := decodeRequests(frame, func(r request) { s.startRequest(t.Context(), w, r) }); err != nil {
 		t.Fatal(err)
 	}
 	clear(frame)
@@ -65,15 +65,15 @@ func TestServiceKeepsNothingOfAFrame(t *testing.T) {
 		t.Errorf("beyond the limit: %+v", out.answers)
 	}
 	close(h.gate)
-	w.end()
-	w.working.Wait()
+	w.shutdown()
+	w.workers.Wait()
 	if len(h.got) != 2 || h.got[0] != "command" || h.got[1] != "command" {
 		t.Errorf("proposed %q", h.got)
 	}
 }
 
-func TestErrorsOfTheReplicaKeepTheirMeaning(t *testing.T) {
-	s, err := NewService(ServiceConfig{Host: quietHost{}})
+func TestReplicaErrorToStatus(t *testing.T) {
+	s, err := NewService(ServiceConfig{Host: emptyHost{}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,8 +81,8 @@ func TestErrorsOfTheReplicaKeepTheirMeaning(t *testing.T) {
 		statusNotLeader: replica.ErrReadLost, statusOverloaded: replica.ErrOverloaded,
 		statusUnknown: &replica.UnknownError{Index: 1, Term: 2}, statusError: context.DeadlineExceeded,
 	} {
-		var a answer
-		if s.failed(&a, in); a.status != want {
+		var a response
+		if s.setError(&a, in); a.status != want {
 			t.Errorf("%v is encoded as status %d", in, a.status)
 		}
 	}

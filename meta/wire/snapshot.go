@@ -19,21 +19,21 @@ import (
 
 // Stream implements replica.Transport. It sends a snapshot on a dedicated stream and returns once
 // the receiver has all of it. There is no overall timeout, but it fails if the transfer stalls.
-func (t *Transport) Stream(ctx context.Context, head replica.SnapshotHead, next func() ([]byte, error)) error {
-	address, err := t.addressOf(head.To)
+func (t *Transport) Stream(ctx context.Context, head replica.SnapshotHeader, next func() ([]byte, error)) error {
+	address, err := t.driveAddress(head.To)
 	if err != nil {
 		return err
 	}
-	first, err := encodeHead(&head)
+	first, err := encodeSnapshotHeader(&head)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watch := time.AfterFunc(snapshotStall, func() { cancel(errStalled) })
+	watch := time.AfterFunc(snapshotStallTimeout, func() { cancel(errStalled) })
 	defer watch.Stop()
-	defer context.AfterFunc(t.life, func() { cancel(replica.ErrClosed) })()
-	progress := func() { watch.Reset(snapshotStall) }
+	defer context.AfterFunc(t.ctx, func() { cancel(replica.ErrClosed) })()
+	progress := func() { watch.Reset(snapshotStallTimeout) }
 	out, err := t.cfg.Dialer.Stream(ctx, address, "/"+snapshotService+"/"+methodSnapshot)
 	if err == nil {
 		defer out.Close()
@@ -50,7 +50,7 @@ var errStalled = kind.New(kind.Timeout, "snapshot transfer stalled")
 func sendSnapshot(out *rpc.Stream, head []byte, next func() ([]byte, error), progress func()) (err error) {
 	for chunk := head; err == nil; chunk, err = next() {
 		if err := out.Send(&rpc.Bulk{Data: chunk}); err == io.EOF {
-			return ended(out.Recv(&nodepb.Empty{})) // read the receiver's error
+			return ignoreEOF(out.Recv(&nodepb.Empty{})) // read the receiver's error
 		} else if err != nil {
 			return err
 		}
@@ -62,11 +62,11 @@ func sendSnapshot(out *rpc.Stream, head []byte, next func() ([]byte, error), pro
 	if err := out.CloseSend(); err != nil {
 		return err
 	}
-	return ended(out.Recv(&nodepb.Empty{})) // a clean close confirms that the whole snapshot was received
+	return ignoreEOF(out.Recv(&nodepb.Empty{})) // a clean close confirms that the whole snapshot was received
 }
 
 // receiveSnapshot receives a snapshot from a peer.
-func (s *Service) snapshot(ctx context.Context, in *rpc.Stream) error {
+func (s *Service) receiveSnapshot(ctx context.Context, in *rpc.Stream) error {
 	select {
 	case s.snapshots <- struct{}{}:
 		defer func() { <-s.snapshots }()
@@ -74,10 +74,10 @@ func (s *Service) snapshot(ctx context.Context, in *rpc.Stream) error {
 		return kind.New(kind.Unavailable, "wire: too many concurrent snapshot transfers")
 	}
 	next := func() ([]byte, error) {
-		chunk := rpc.Bulk{Room: room}
+		chunk := rpc.Bulk{Room: allocChunk}
 		got := make(chan error, 1)
 		go func() { got <- in.Recv(&chunk) }() // after a stall, this exits when the stream is closed
-		stall := time.NewTimer(snapshotStall)
+		stall := time.NewTimer(snapshotStallTimeout)
 		defer stall.Stop()
 		select {
 		case err := <-got:
@@ -90,25 +90,25 @@ func (s *Service) snapshot(ctx context.Context, in *rpc.Stream) error {
 	if err != nil {
 		return err
 	}
-	head, err := decodeHead(first)
+	head, err := decodeSnapshotHeader(first)
 	if err != nil {
 		return err
 	}
-	return s.cfg.Host.Receive(ctx, head, next)
+	return s.cfg.Host.ReceiveSnapshot(ctx, head, next)
 }
 
 // allocChunk allocates a buffer for an n-byte chunk, up to maxFrame.
-func room(n int) ([]byte, error) {
+func allocChunk(n int) ([]byte, error) {
 	if n > maxFrame {
-		return nil, errFrame
+		return nil, errMalformedFrame
 	}
 	return make([]byte, n), nil
 }
 
 // encodeSnapshotHeader encodes h as version u8 | group u32 | flags u8 | from 16 | to 16 | Raft
 // message.
-func encodeHead(h *replica.SnapshotHead) ([]byte, error) {
-	buf := binary.LittleEndian.AppendUint32([]byte{version}, h.Group)
+func encodeSnapshotHeader(h *replica.SnapshotHeader) ([]byte, error) {
+	buf := binary.LittleEndian.AppendUint32([]byte{frameVersion}, h.Group)
 	var flags byte
 	if h.Learner {
 		flags |= flagLearner
@@ -121,7 +121,7 @@ func encodeHead(h *replica.SnapshotHead) ([]byte, error) {
 	return buf, nil
 }
 
-func decodeHead(frame []byte) (h replica.SnapshotHead, err error) {
+func decodeSnapshotHeader(frame []byte) (h replica.SnapshotHeader, err error) {
 	d, err := openFrame(frame)
 	if err != nil {
 		return h, err
@@ -129,17 +129,17 @@ func decodeHead(frame []byte) (h replica.SnapshotHead, err error) {
 	h.Group = d.Uint32()
 	flags := d.Uint8()
 	h.Learner = flags&flagLearner != 0
-	h.From, h.To = d.drive(), d.drive()
+	h.From, h.To = d.readDrive(), d.readDrive()
 	raw := d.Rest()
 	if d.Bad || flags&^flagLearner != 0 {
-		return h, errFrame
+		return h, errMalformedFrame
 	}
 	h.Message = &pb.Message{}
 	if err := proto.Unmarshal(raw, h.Message); err != nil {
-		return h, fmt.Errorf("%w: %w", errFrame, err)
+		return h, fmt.Errorf("%w: %w", errMalformedFrame, err)
 	}
 	if h.Message.GetType() != pb.MsgSnap || h.Message.GetSnapshot().GetMetadata() == nil || len(h.Message.GetEntries())+len(h.Message.GetResponses()) > 0 {
-		return h, fmt.Errorf("%w: not a snapshot", errFrame)
+		return h, fmt.Errorf("%w: not a snapshot", errMalformedFrame)
 	}
 	return h, nil
 }

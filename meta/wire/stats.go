@@ -5,14 +5,14 @@ type TransportStats struct {
 	Messages, Frames uint64 // sent
 	// Dropped counts messages lost to a full queue or an unreachable node. Unroutable counts
 	// messages for drives whose node is unknown.
-	Dropped, Homeless uint64
+	Dropped, Unroutable uint64
 }
 
 // Stats returns the current counter values.
 func (t *Transport) Stats() TransportStats {
 	return TransportStats{
 		Messages: t.counts.messages.Load(), Frames: t.counts.frames.Load(),
-		Dropped: t.counts.dropped.Load(), Homeless: t.counts.homeless.Load(),
+		Dropped: t.counts.dropped.Load(), Unroutable: t.counts.unroutable.Load(),
 	}
 }
 

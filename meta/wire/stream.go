@@ -18,22 +18,22 @@ const (
 )
 
 // frameChannel is an rpc.Channel that limits received frames to maxFrame.
-type frames struct{ *rpc.Channel }
+type frameChannel struct{ *rpc.Channel }
 
 // Recv returns the next frame. It is valid until the next Recv.
-func (f frames) Recv() ([]byte, error) { return f.Channel.Recv(maxFrame) }
+func (f frameChannel) Recv() ([]byte, error) { return f.Channel.Recv(maxFrame) }
 
 // sendOnlyChannel is a channel on which the peer sends nothing except the reason for closing it.
-type oneWay struct {
+type sendOnlyChannel struct {
 	*rpc.Channel
-	why atomic.Pointer[error]
+	closeErr atomic.Pointer[error]
 }
 
 // Send writes a frame. If the peer has closed the channel, it returns the peer's reason.
-func (o *oneWay) Send(frame []byte) error {
+func (o *sendOnlyChannel) Send(frame []byte) error {
 	err := o.Channel.Send(frame)
-	if why := o.why.Load(); err != nil && why != nil {
-		return *why
+	if closeErr := o.closeErr.Load(); err != nil && closeErr != nil {
+		return *closeErr
 	}
 	return err
 }
@@ -43,10 +43,10 @@ func (t *Transport) openMessages(ctx context.Context, address string) (frameStre
 	if err != nil {
 		return nil, err
 	}
-	o := &oneWay{Channel: c}
+	o := &sendOnlyChannel{Channel: c}
 	go func() {
 		if _, err := c.Recv(0); err != nil {
-			o.why.Store(&err)
+			o.closeErr.Store(&err)
 		}
 		c.Close()
 	}()

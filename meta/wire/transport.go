@@ -12,14 +12,14 @@ import (
 
 // Transport sends Raft messages to other nodes. Create it before the Host that uses it.
 type Transport struct {
-	cfg    Config
-	life   context.Context // canceled by Close
-	cancel context.CancelFunc
-	lanes  sync.Map // address → *peerQueue
-	start  sync.Mutex
-	active sync.WaitGroup
-	quiet  muffler
-	counts transportCounts
+	cfg        Config
+	ctx        context.Context // canceled by Close
+	cancel     context.CancelFunc
+	queues     sync.Map // address → *peerQueue
+	startMu    sync.Mutex
+	active     sync.WaitGroup
+	logLimiter logLimiter
+	counts     transportCounts
 }
 
 // NewTransport returns a Transport for cfg.
@@ -27,16 +27,16 @@ func NewTransport(cfg Config) (*Transport, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	t := &Transport{cfg: cfg, quiet: muffler{every: logEvery}}
-	t.life, t.cancel = context.WithCancel(context.Background())
+	t := &Transport{cfg: cfg, logLimiter: logLimiter{interval: logInterval}}
+	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t, nil
 }
 
 // Close closes all streams and discards queued messages.
 func (t *Transport) Close() {
-	t.start.Lock() // prevents new queues from starting
+	t.startMu.Lock() // prevents new queues from starting
 	t.cancel()
-	t.start.Unlock()
+	t.startMu.Unlock()
 	t.active.Wait()
 }
 
@@ -44,37 +44,37 @@ func (t *Transport) Close() {
 func (t *Transport) Send(msgs []replica.Message) {
 	address, ok := t.cfg.Peers.NodeOf(msgs[0].To)
 	if !ok {
-		t.counts.homeless.Add(uint64(len(msgs)))
+		t.counts.unroutable.Add(uint64(len(msgs)))
 		return
 	}
-	if l, ok := t.lanes.Load(address); ok {
-		l.(*lane).put(msgs)
-	} else if l := t.startLane(address); l != nil {
-		l.put(msgs)
+	if l, ok := t.queues.Load(address); ok {
+		l.(*peerQueue).enqueue(msgs)
+	} else if l := t.startQueue(address); l != nil {
+		l.enqueue(msgs)
 	}
 }
 
-func (t *Transport) startLane(address string) *lane {
-	t.start.Lock()
-	defer t.start.Unlock()
-	if t.life.Err() != nil {
+func (t *Transport) startQueue(address string) *peerQueue {
+	t.startMu.Lock()
+	defer t.startMu.Unlock()
+	if t.ctx.Err() != nil {
 		return nil
 	}
-	if l, ok := t.lanes.Load(address); ok {
-		return l.(*lane)
+	if l, ok := t.queues.Load(address); ok {
+		return l.(*peerQueue)
 	}
-	l := newLane(address, laneLimits{
-		messages: queueMessages, bytes: queueBytes,
-		stall: t.cfg.stall, firstPause: firstPause, lastPause: lastPause,
+	l := newPeerQueue(address, queueLimits{
+		messages: maxQueuedMessages, bytes: maxQueuedBytes,
+		stallTimeout: t.cfg.stallTimeout, minBackoff: minBackoff, maxBackoff: maxBackoff,
 	}, &t.counts)
-	l.open, l.report = t.openMessages, t.report
-	t.lanes.Store(address, l)
+	l.open, l.logFailure = t.openMessages, t.logSendFailure
+	t.queues.Store(address, l)
 	t.active.Go(func() {
-		l.run(t.life, idleLane, func() bool {
-			if !l.retire() {
+		l.run(t.ctx, queueIdleTimeout, func() bool {
+			if !l.closeIfEmpty() {
 				return false
 			}
-			t.lanes.Delete(address)
+			t.queues.Delete(address)
 			return true
 		})
 	})
@@ -82,14 +82,14 @@ func (t *Transport) startLane(address string) *lane {
 }
 
 // logSendFailure logs a rate-limited warning that a node is unreachable.
-func (t *Transport) report(address string, err error) {
-	if t.life.Err() == nil && t.quiet.speak(address, time.Now()) {
+func (t *Transport) logSendFailure(address string, err error) {
+	if t.ctx.Err() == nil && t.logLimiter.allow(address, time.Now()) {
 		t.cfg.Logger.Warn("cannot send metadata messages to peer", "peer", address, "error", err)
 	}
 }
 
 // driveAddress returns the address of the node that holds a drive.
-func (t *Transport) addressOf(drive id.Drive) (string, error) {
+func (t *Transport) driveAddress(drive id.Drive) (string, error) {
 	address, ok := t.cfg.Peers.NodeOf(drive)
 	if !ok {
 		return "", fmt.Errorf("wire: no known node holds drive %s", drive)
@@ -98,21 +98,21 @@ func (t *Transport) addressOf(drive id.Drive) (string, error) {
 }
 
 // logLimiter allows one log message per key and interval.
-type muffler struct {
-	every time.Duration
-	mu    sync.Mutex
-	last  map[string]time.Time
+type logLimiter struct {
+	interval time.Duration
+	mu       sync.Mutex
+	last     map[string]time.Time
 }
 
-func (m *muffler) speak(subject string, now time.Time) bool {
+func (m *logLimiter) allow(key string, now time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if last, ok := m.last[subject]; ok && now.Sub(last) < m.every {
+	if last, ok := m.last[key]; ok && now.Sub(last) < m.interval {
 		return false
 	}
-	if m.last == nil || len(m.last) >= maxMuffled {
+	if m.last == nil || len(m.last) >= maxLogLimiterKeys {
 		m.last = map[string]time.Time{}
 	}
-	m.last[subject] = now
+	m.last[key] = now
 	return true
 }

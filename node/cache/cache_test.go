@@ -35,7 +35,7 @@ func content(n, size int) []byte {
 	return bytes.Repeat(row, size/len(row)+1)[:size]
 }
 
-func TestABlockIsKeptFromItsSecondReadOn(t *testing.T) {
+func TestBlockIsCachedOnSecondOffer(t *testing.T) {
 	c := newCache(t, MinBytes)
 	block, dst := content(1, 3000), make([]byte, 3000)
 	c.Offer(id.Drive{}, shard(1), 5, block)
@@ -63,7 +63,7 @@ func TestABlockIsKeptFromItsSecondReadOn(t *testing.T) {
 }
 
 // The last block of an object may be read with or without its padding.
-func TestTheLongestPieceIsKept(t *testing.T) {
+func TestLongestPrefixIsCached(t *testing.T) {
 	c := newCache(t, MinBytes)
 	block, dst := content(1, 3000), make([]byte, 3000)
 	for _, n := range []int{2000, 2000, 3000, 2000} {
@@ -83,7 +83,7 @@ func TestTheLongestPieceIsKept(t *testing.T) {
 
 // After offering several times the capacity, the newest blocks must be cached and the size limit
 // must hold.
-func TestTheOldestBlocksMakeRoom(t *testing.T) {
+func TestOldestBlocksAreEvicted(t *testing.T) {
 	const size, count = 100_000, 5 * MinBytes / 100_000
 	c := newCache(t, MinBytes)
 	for n := range count {
@@ -109,19 +109,19 @@ func TestTheOldestBlocksMakeRoom(t *testing.T) {
 	}
 }
 
-func TestSmallBlocksAreBoundedInNumber(t *testing.T) {
+func TestNumberOfSmallBlocksIsLimited(t *testing.T) {
 	c := newCache(t, MinBytes)
-	for n := range 2 * MinBytes / minRoom {
+	for n := range 2 * MinBytes / minBlockCost {
 		c.Offer(id.Drive{}, shard(n), 0, []byte{1})
 		c.Offer(id.Drive{}, shard(n), 0, []byte{1})
 	}
-	if len(c.index) > MinBytes/minRoom {
+	if len(c.index) > MinBytes/minBlockCost {
 		t.Errorf("%d blocks of a byte in %d bytes", len(c.index), MinBytes)
 	}
 }
 
 // The working set exceeds the capacity, so reads race with evictions.
-func TestReadersNeverSeeAnotherBlock(t *testing.T) {
+func TestConcurrentReadsReturnCorrectBlock(t *testing.T) {
 	const size, blocks = 200_000, 3 * MinBytes / 200_000
 	c := newCache(t, MinBytes)
 	want := make([][]byte, blocks)

@@ -34,12 +34,12 @@ func (d *Drives) Drive(want id.Drive) (node.Drive, bool) {
 // Add registers a drive, replacing any previous drive with the same ID.
 func (d *Drives) Add(drive node.Drive) {
 	name := drive.Status().ID
-	d.change(func(m map[id.Drive]node.Drive) { m[name] = drive })
+	d.updateRoutes(func(m map[id.Drive]node.Drive) { m[name] = drive })
 }
 
 // Remove unregisters a drive. Calls in flight are not interrupted.
 func (d *Drives) Remove(name id.Drive) {
-	d.change(func(m map[id.Drive]node.Drive) { delete(m, name) })
+	d.updateRoutes(func(m map[id.Drive]node.Drive) { delete(m, name) })
 }
 
 // All returns all registered drives in no particular order.
@@ -55,7 +55,7 @@ func (d *Drives) All() []node.Drive {
 // Routes returns all registered drives by ID. The caller must not modify the map.
 func (d *Drives) Routes() map[id.Drive]node.Drive { return *d.routes.Load() }
 
-func (d *Drives) change(edit func(map[id.Drive]node.Drive)) {
+func (d *Drives) updateRoutes(edit func(map[id.Drive]node.Drive)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	old := *d.routes.Load()

@@ -8,7 +8,7 @@ import (
 	"holdfast/node/nodetest"
 )
 
-func TestDrivesAreFoundByTheirID(t *testing.T) {
+func TestDriveLookupByID(t *testing.T) {
 	a, b := nodetest.NewDrive(id.Drive{1}), nodetest.NewDrive(id.Drive{2})
 	d := NewDrives(a)
 	if got, ok := d.Drive(id.Drive{1}); !ok || got != a {
@@ -34,7 +34,7 @@ func TestDrivesAreFoundByTheirID(t *testing.T) {
 }
 
 // Concurrent updates must not drop the routes to other drives.
-func TestDrivesComeAndGoWhileOthersAreUsed(t *testing.T) {
+func TestConcurrentAddAndRemove(t *testing.T) {
 	d := NewDrives(nodetest.NewDrive(id.Drive{0xFF}))
 	var wg sync.WaitGroup
 	for n := range 8 {

@@ -19,12 +19,12 @@ import (
 
 // Remote is a client for a drive on another node. It is safe for concurrent use.
 type Remote struct {
-	cfg    Config
-	calls  grpc.ClientConnInterface // used for all calls except block transfers
-	reads  chan struct{}
-	writes chan struct{}
-	status atomic.Pointer[node.Status]
-	heard  atomic.Bool // whether SetStatus has been called
+	cfg       Config
+	conn      grpc.ClientConnInterface // used for all calls except block transfers
+	reads     chan struct{}
+	writes    chan struct{}
+	status    atomic.Pointer[node.Status]
+	hasStatus atomic.Bool // whether SetStatus has been called
 }
 
 var _ node.Drive = (*Remote)(nil)
@@ -36,7 +36,7 @@ func NewRemote(cfg Config) (*Remote, error) {
 		return nil, err
 	}
 	r := &Remote{
-		cfg: cfg, calls: cfg.Pool.Conn(cfg.Address),
+		cfg: cfg, conn: cfg.Pool.Conn(cfg.Address),
 		reads: make(chan struct{}, cfg.MaxReads), writes: make(chan struct{}, cfg.MaxWrites),
 	}
 	r.status.Store(&node.Status{ID: cfg.Drive, Out: true, Reason: "no status received from its node yet"})
@@ -50,43 +50,43 @@ func (r *Remote) Status() node.Status { return *r.status.Load() }
 func (r *Remote) SetStatus(s node.Status) {
 	s.ID = r.cfg.Drive
 	r.status.Store(&s)
-	r.heard.Store(true)
+	r.hasStatus.Store(true)
 }
 
 // checkOnline returns an error if the drive is known to be offline, so that calls fail fast.
-func (r *Remote) admit() error {
-	if s := r.status.Load(); s.Out && r.heard.Load() {
+func (r *Remote) checkOnline() error {
+	if s := r.status.Load(); s.Out && r.hasStatus.Load() {
 		return kind.New(kind.Unavailable, "client: drive %s at %s is offline: %s", r.cfg.Drive, r.cfg.Address, s.Reason)
 	}
 	return nil
 }
 
 // callUnary calls a unary method of the shard service with a timeout.
-func call[A any](ctx context.Context, r *Remote, limit time.Duration, name string, q any) (*A, error) {
-	if err := r.admit(); err != nil {
+func callUnary[A any](ctx context.Context, r *Remote, timeout time.Duration, name string, q any) (*A, error) {
+	if err := r.checkOnline(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return rpc.Call[A](ctx, r.calls, messages.Method(name), q)
+	return rpc.Call[A](ctx, r.conn, messages.FullMethodName(name), q)
 }
 
 // Stat implements node.Drive.
 func (r *Remote) Stat(ctx context.Context, s node.Shard) (node.Spec, error) {
-	a, err := call[nodepb.Spec](ctx, r, r.cfg.CallTimeout, messages.Stat, r.request(s))
+	a, err := callUnary[nodepb.Spec](ctx, r, r.cfg.CallTimeout, messages.Stat, r.shardRequest(s))
 	if err != nil {
 		return node.Spec{}, err
 	}
-	return r.spec(a)
+	return r.decodeSpec(a)
 }
 
-func (r *Remote) request(s node.Shard) *nodepb.ShardRequest {
+func (r *Remote) shardRequest(s node.Shard) *nodepb.ShardRequest {
 	return &nodepb.ShardRequest{Drive: r.cfg.Drive[:], Shard: messages.FromShard(s)}
 }
 
 // decodeSpec converts a spec received from the peer. An invalid spec is the peer's fault, so it is
 // reported as kind.Unavailable.
-func (r *Remote) spec(m *nodepb.Spec) (node.Spec, error) {
+func (r *Remote) decodeSpec(m *nodepb.Spec) (node.Spec, error) {
 	s, err := messages.ToSpec(m)
 	if err != nil {
 		return node.Spec{}, kind.Wrap(kind.Unavailable, err, "client: invalid response from the node at %s", r.cfg.Address)
@@ -96,27 +96,27 @@ func (r *Remote) spec(m *nodepb.Spec) (node.Spec, error) {
 
 // Verify implements node.Drive.
 func (r *Remote) Verify(ctx context.Context, s node.Shard, to *sketch.Sketch) error {
-	q := r.request(s)
+	q := r.shardRequest(s)
 	if to != nil {
 		q.Seed = to.Seed
 	}
-	a, err := call[nodepb.Verified](ctx, r, r.cfg.VerifyTimeout, messages.Verify, q)
+	a, err := callUnary[nodepb.Verified](ctx, r, r.cfg.VerifyTimeout, messages.Verify, q)
 	if err != nil || to == nil {
 		return err
 	}
-	return to.Take(a.GetSketch())
+	return to.SetBytes(a.GetSketch())
 }
 
 // Delete implements node.Drive. Long lists are split into several calls.
 func (r *Remote) Delete(ctx context.Context, shards []node.Shard) error {
 	for len(shards) > 0 {
-		page := shards[:min(len(shards), messages.MaxPage)]
+		page := shards[:min(len(shards), messages.MaxPageSize)]
 		shards = shards[len(page):]
 		q := &nodepb.DeleteRequest{Drive: r.cfg.Drive[:], Shards: make([]*nodepb.Shard, len(page))}
 		for i, s := range page {
 			q.Shards[i] = messages.FromShard(s)
 		}
-		if _, err := call[nodepb.Empty](ctx, r, r.cfg.CallTimeout, messages.Delete, q); err != nil {
+		if _, err := callUnary[nodepb.Empty](ctx, r, r.cfg.CallTimeout, messages.Delete, q); err != nil {
 			return err
 		}
 	}
@@ -127,17 +127,17 @@ func (r *Remote) Delete(ctx context.Context, shards []node.Shard) error {
 func (r *Remote) List(ctx context.Context, after node.Shard, limit int) ([]node.Spec, error) {
 	var specs []node.Spec
 	for len(specs) < limit {
-		want := min(limit-len(specs), messages.MaxPage)
+		want := min(limit-len(specs), messages.MaxPageSize)
 		q := &nodepb.ListRequest{Drive: r.cfg.Drive[:], Limit: uint32(want)}
 		if after != (node.Shard{}) {
 			q.After = messages.FromShard(after)
 		}
-		page, err := call[nodepb.Specs](ctx, r, r.cfg.CallTimeout, messages.List, q)
+		page, err := callUnary[nodepb.Specs](ctx, r, r.cfg.CallTimeout, messages.List, q)
 		if err != nil {
 			return nil, err
 		}
 		for _, m := range page.GetSpecs() {
-			s, err := r.spec(m)
+			s, err := r.decodeSpec(m)
 			if err != nil {
 				return nil, err
 			}
@@ -157,12 +157,12 @@ func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst 
 	if n < 0 || n >= want.Blocks() || off < 0 || off+len(dst) > want.BlockSize(n) {
 		return 0, kind.New(kind.InvalidArgument, "client: bytes %d to %d of block %d of %s: out of range", off, off+len(dst), n, want.Shard)
 	}
-	if err := r.admit(); err != nil {
+	if err := r.checkOnline(); err != nil {
 		return 0, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.BlockTimeout)
 	defer cancel()
-	if err := r.enter(ctx, r.reads); err != nil {
+	if err := r.acquireSlot(ctx, r.reads); err != nil {
 		return 0, err
 	}
 	defer func() { <-r.reads }()
@@ -173,7 +173,7 @@ func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst 
 		}
 		return dst, nil
 	}}
-	x := r.cfg.Pool.Exchange(r.cfg.Address, messages.Method(messages.Read))
+	x := r.cfg.Pool.Exchange(r.cfg.Address, messages.FullMethodName(messages.Read))
 	err = x.Do(ctx, &nodepb.ReadRequest{
 		Drive: r.cfg.Drive[:], Want: messages.FromSpec(want), Block: uint32(n), Off: uint32(off), Len: uint32(len(dst)),
 	}, &a)
@@ -184,7 +184,7 @@ func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst 
 	if err != nil {
 		return 0, err
 	}
-	sum = node.SumOf(dst)
+	sum = node.Checksum(dst)
 	if answer.Sum != nil && *answer.Sum != sum {
 		return 0, fmt.Errorf("client: %s: checksum mismatch in block %d received from drive %s at %s; if this recurs, check the memory and network of both nodes",
 			want.Shard, n, r.cfg.Drive, r.cfg.Address)
@@ -193,17 +193,17 @@ func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst 
 }
 
 // acquireSlot waits until a concurrency slot is free or ctx is done.
-func (r *Remote) enter(ctx context.Context, slots chan struct{}) error {
+func (r *Remote) acquireSlot(ctx context.Context, slots chan struct{}) error {
 	select {
 	case slots <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return ended(ctx, "client: waiting for one of %d block transfers in flight to drive %s at %s", cap(slots), r.cfg.Drive, r.cfg.Address)
+		return contextError(ctx, "client: waiting for one of %d block transfers in flight to drive %s at %s", cap(slots), r.cfg.Drive, r.cfg.Address)
 	}
 }
 
 // contextError wraps ctx.Err as kind.Timeout or kind.Canceled.
-func ended(ctx context.Context, format string, args ...any) error {
+func contextError(ctx context.Context, format string, args ...any) error {
 	k := kind.Canceled
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		k = kind.Timeout
@@ -218,8 +218,8 @@ type Report struct {
 }
 
 // FetchReport queries a node for the status of its drives and its current time.
-func Ask(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
-	a, err := rpc.Call[nodepb.Statuses](ctx, conn, messages.Method(messages.Drives), &nodepb.Empty{})
+func FetchReport(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
+	a, err := rpc.Call[nodepb.Statuses](ctx, conn, messages.FullMethodName(messages.Drives), &nodepb.Empty{})
 	if err != nil {
 		return Report{}, err
 	}

@@ -94,14 +94,14 @@ func (d *Drive) openBadger(ctx context.Context) error {
 		return err
 	}
 	var db *kv.DB
-	err := marked(dir)
+	err := checkCorruptionMarker(dir)
 	if err == nil {
 		db, err = d.openKV(ctx, dir)
 	}
 	if kind.Is(err, kind.Canceled) {
 		return err
 	}
-	if ofMachine(err) {
+	if isSystemError(err) {
 		return fmt.Errorf("drive: open database: %w", err)
 	}
 	if err != nil {
@@ -114,17 +114,17 @@ func (d *Drive) openBadger(ctx context.Context) error {
 	return nil
 }
 
-// checkCorruptionMarker returns a kind.Damaged error if the database in dir was marked as corrupt
+// checkCorruptionMarker returns a kind.Corrupt error if the database in dir was marked as corrupt
 // during an earlier run.
-func marked(dir string) error {
-	why, err := os.ReadFile(filepath.Join(dir, kv.Mark))
+func checkCorruptionMarker(dir string) error {
+	reason, err := os.ReadFile(filepath.Join(dir, kv.CorruptionMarkerName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("drive: read corruption marker: %w", err)
 	}
-	return kind.New(kind.Damaged, "drive: database was marked as corrupt while in use: %s", strings.TrimSpace(string(why)))
+	return kind.New(kind.Corrupt, "drive: database was marked as corrupt while in use: %s", strings.TrimSpace(string(reason)))
 }
 
 func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
@@ -143,7 +143,7 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 		tables.Close()
 		return nil, err
 	}
-	d.compactions = kv.NewCompactions(badgerLogger{d.log.With("part", "badger"), d.failInBadger, &complaints{}}, d.compactionRoom, d.ballast)
+	d.compactions = kv.NewCompactions(badgerLogger{d.log.With("part", "badger"), d.failInBadger, &logLimiter{}}, d.checkSpaceForCompaction, d.ballast)
 	db, err := badger.Open(options.WithLogger(d.compactions))
 	if err != nil {
 		tables.Close()
@@ -151,8 +151,8 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 		return nil, err
 	}
 	opened, err := kv.New(kv.Config{
-		Badger: db, Dir: dir, Tables: tables, OnDamage: d.onDamage, Logger: d.log,
-		Room: d.tableRoom, OnNoSpace: d.Fail, Spare: d.spare, Compactions: d.compactions,
+		Badger: db, Dir: dir, Tables: tables, OnCorruption: d.onCorruption, Logger: d.log,
+		CheckSpace: d.checkSpaceForTables, OnNoSpace: d.Fail, Spare: d.spareSpace, Compactions: d.compactions,
 	})
 	if err != nil {
 		defer d.ballast.Close()
@@ -161,10 +161,10 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 	return opened, nil
 }
 
-func (d *Drive) onDamage(err error) {
+func (d *Drive) onCorruption(err error) {
 	d.log.Error("metadata on the drive is corrupt; rebuilding it", "error", err)
-	if d.cfg.OnDamage != nil {
-		d.cfg.OnDamage(d.identity.Drive, err)
+	if d.cfg.OnCorruption != nil {
+		d.cfg.OnCorruption(d.identity.Drive, err)
 	}
 }
 
@@ -191,12 +191,12 @@ func dropMemtables(dir string) error {
 // in which case the database may be intact. Badger flattens wrapped errors to strings, so the
 // message is checked too. ENOENT and EINVAL are excluded there, because a missing or truncated file
 // produces them.
-func ofMachine(err error) bool {
+func isSystemError(err error) bool {
 	var errno syscall.Errno
 	if errors.As(err, &errno) {
 		return errno != syscall.ENOENT
 	}
-	return err != nil && !kind.Is(err, kind.Damaged) && says(err.Error(), func(e syscall.Errno) bool { return e != syscall.ENOENT && e != syscall.EINVAL })
+	return err != nil && !kind.Is(err, kind.Corrupt) && mentionsErrno(err.Error(), func(e syscall.Errno) bool { return e != syscall.ENOENT && e != syscall.EINVAL })
 }
 
 // replaceBadger quarantines a database that failed to open and creates an empty one. Any previously
@@ -233,26 +233,26 @@ type badgerLogger struct {
 	log *slog.Logger
 	// fail takes the drive offline. Badger retries a failed fsync forever and reports it only
 	// through its logger.
-	fail func(error)
-	told *complaints
+	fail    func(error)
+	limiter *logLimiter
 }
 
 // logRepeatInterval is how long repeats of a Badger log message are suppressed. Badger retries some
 // operations every second.
-const repeatAfter = 10 * time.Minute
+const logRepeatInterval = 10 * time.Minute
 
 // logLimiter records when each Badger message was last logged. It is keyed by format string, of
 // which there are only a few dozen.
-type complaints struct {
+type logLimiter struct {
 	mu   sync.Mutex
 	last map[string]time.Time
 }
 
-func (c *complaints) fresh(format string) bool {
+func (c *logLimiter) allow(format string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	if last, known := c.last[format]; known && now.Sub(last) < repeatAfter {
+	if last, known := c.last[format]; known && now.Sub(last) < logRepeatInterval {
 		return false
 	}
 	if c.last == nil {
@@ -262,26 +262,26 @@ func (c *complaints) fresh(format string) bool {
 	return true
 }
 
-func (l badgerLogger) Errorf(f string, a ...any) { l.tell(slog.LevelError, f, a) }
+func (l badgerLogger) Errorf(f string, a ...any) { l.logf(slog.LevelError, f, a) }
 
-func (l badgerLogger) Warningf(f string, a ...any) { l.tell(slog.LevelWarn, f, a) }
+func (l badgerLogger) Warningf(f string, a ...any) { l.logf(slog.LevelWarn, f, a) }
 
-func (l badgerLogger) tell(level slog.Level, f string, a []any) {
-	if l.told.fresh(f) {
+func (l badgerLogger) logf(level slog.Level, f string, a []any) {
+	if l.limiter.allow(f) {
 		l.log.Log(context.Background(), level, strings.TrimSpace(fmt.Sprintf(f, a...)))
 	}
-	l.judge(a)
+	l.failOnDeviceError(a)
 }
 
 // failOnDeviceError takes the drive offline if a log argument is a device error or a failed
 // manifest update. It matches on the message, because Badger flattens wrapped errors to strings.
-func (l badgerLogger) judge(args []any) {
+func (l badgerLogger) failOnDeviceError(args []any) {
 	for _, a := range args {
 		err, ok := a.(error)
 		if !ok {
 			continue
 		}
-		if saysBroken(err.Error()) || isManifestFull(err) {
+		if mentionsDeviceError(err.Error()) || isManifestFull(err) {
 			l.fail(fmt.Errorf("drive: database: %w", err))
 		}
 	}
@@ -303,18 +303,18 @@ func (d *Drive) Version() uint64 {
 
 // flushedVersionTTL is how long the result of FlushedVersion is cached. It is called often, and
 // computing it inspects every table.
-const flushedFor = 20 * time.Millisecond
+const flushedVersionTTL = 20 * time.Millisecond
 
 // FlushedVersion returns the version up to which all transactions are durable in Badger's tables.
 // Later transactions can only be recovered from the drive's logs. The value never decreases.
-func (d *Drive) Flushed() uint64 {
+func (d *Drive) FlushedVersion() uint64 {
 	d.flushMu.Lock()
 	known := d.flushed
-	if time.Since(d.flushAsked) < flushedFor {
+	if time.Since(d.flushCheckedAt) < flushedVersionTTL {
 		d.flushMu.Unlock()
 		return known
 	}
-	d.flushAsked = time.Now()
+	d.flushCheckedAt = time.Now()
 	d.flushMu.Unlock() // do not hold the lock during disk I/O, which may hang
 	highest := known
 	for _, t := range d.db.Badger().Tables() {

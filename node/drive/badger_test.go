@@ -19,25 +19,25 @@ import (
 )
 
 // Badger would retry the fsync, although the kernel has already dropped the dirty pages.
-func TestAnFsyncThatFailsInsideTheDatabaseTakesTheDriveOut(t *testing.T) {
+func TestBadgerFsyncFailureTakesDriveOffline(t *testing.T) {
 	t.Parallel()
-	d := open(t, config(vfstest.MemoryDir(t)))
+	d := open(t, testConfig(vfstest.MemoryDir(t)))
 	log := d.db.Badger().Opts().Logger
 	log.Errorf("error flushing memtable to disk: %v, retrying", y.Wrap(fmt.Errorf("a table: %w", syscall.ENOMEM), "while"))
 	if err := d.Failed(); err != nil {
 		t.Fatalf("a transient system error took the drive offline: %v", err)
 	}
 	log.Errorf("error flushing memtable to disk: %v, retrying", y.Wrapf(syscall.EIO, "while calling msync on %s", "a table"))
-	wantOut(t, d)
+	wantOffline(t, d)
 	_ = d.Close()
 }
 
 // Badger logs an error every second once the drive has disappeared.
-func TestRetriesOfTheDatabaseAreToldOnce(t *testing.T) {
+func TestBadgerRetriesAreLoggedOnce(t *testing.T) {
 	t.Parallel()
-	var told bytes.Buffer
-	cfg := config(vfstest.MemoryDir(t))
-	cfg.Logger = slog.New(slog.NewTextHandler(&told, nil))
+	var logs bytes.Buffer
+	cfg := testConfig(vfstest.MemoryDir(t))
+	cfg.Logger = slog.New(slog.NewTextHandler(&logs, nil))
 	d := open(t, cfg)
 	log := d.db.Badger().Opts().Logger
 	for n := range 5 {
@@ -46,25 +46,25 @@ func TestRetriesOfTheDatabaseAreToldOnce(t *testing.T) {
 	}
 	closeDrive(t, d)
 	for _, what := range []string{"flushing memtable", "another matter"} {
-		if n := strings.Count(told.String(), what); n != 1 {
+		if n := strings.Count(logs.String(), what); n != 1 {
 			t.Errorf("%q was logged %d times", what, n)
 		}
 	}
 }
 
-func TestAnErrorOfTheMachineIsNoDamage(t *testing.T) {
+func TestSystemErrorIsNotCorruption(t *testing.T) {
 	t.Parallel()
 	for _, e := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EACCES, syscall.ENOSPC, syscall.EIO} {
-		if !ofMachine(y.Wrapf(fmt.Errorf("open a table: %w", e), "While opening memtable: %s", "00001.mem")) {
+		if !isSystemError(y.Wrapf(fmt.Errorf("open a table: %w", e), "While opening memtable: %s", "00001.mem")) {
 			t.Errorf("%s is treated as corruption", e)
 		}
 	}
 	for _, err := range []error{
 		nil, y.Wrapf(syscall.ENOENT, "Opening file"), y.Wrap(syscall.EINVAL, "map it"), errors.New("manifest has bad magic"),
 		// corruption that was detected by a read
-		kind.New(kind.Damaged, "a block cannot be read: %s", syscall.EIO.Error()),
+		kind.New(kind.Corrupt, "a block cannot be read: %s", syscall.EIO.Error()),
 	} {
-		if ofMachine(err) {
+		if isSystemError(err) {
 			t.Errorf("%v is treated as a system error", err)
 		}
 	}
@@ -72,11 +72,11 @@ func TestAnErrorOfTheMachineIsNoDamage(t *testing.T) {
 
 // Badger opens its files after the drive's own, so it can hit a system error that the drive did
 // not.
-func TestADatabaseThatTheMachineDoesNotOpenStays(t *testing.T) {
+func TestDatabaseIsKeptAfterSystemErrorOnOpen(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	d := open(t, cfg)
-	s := spec(1, 4096, 8000)
+	s := testSpec(1, 4096, 8000)
 	put(t, d, s, content(s, 1))
 	closeDrive(t, d)
 	registry := filepath.Join(d.path(badgerName), badger.KeyRegistryFileName)
@@ -97,19 +97,19 @@ func TestADatabaseThatTheMachineDoesNotOpenStays(t *testing.T) {
 }
 
 // The quarantined database may hold the last copy of some metadata.
-func TestAnEmptyDatabaseTakesNoOtherOnesPlace(t *testing.T) {
+func TestEmptyDatabaseDoesNotReplaceQuarantinedOne(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	d := open(t, cfg)
-	s := spec(1, 4096, 8000)
+	s := testSpec(1, 4096, 8000)
 	put(t, d, s, content(s, 1))
 	closeDrive(t, d)
-	spoil := func(dir string) {
+	corruptManifest := func(dir string) {
 		check(t, os.WriteFile(filepath.Join(dir, badgerName, badger.ManifestFilename), []byte("no manifest"), 0o600))
 	}
-	spoil(cfg.Path)
+	corruptManifest(cfg.Path)
 	d = open(t, cfg)
-	d = crash2(t, d, spoil) // the new database has no tables yet
+	d = crashAndCorrupt(t, d, corruptManifest) // the new database has no tables yet
 	defer closeDrive(t, d)
 	if !d.Fresh() {
 		t.Error("a database without a manifest was opened")

@@ -72,7 +72,7 @@ func createDiscardFile(dir string) error {
 func isManifestFull(err error) bool {
 	text := err.Error()
 	return strings.Contains(text, filepath.Join(badgerName, badger.ManifestFilename)) &&
-		says(text, func(e syscall.Errno) bool { return vfs.IsFull(e) })
+		mentionsErrno(text, func(e syscall.Errno) bool { return vfs.IsFull(e) })
 }
 
 // failInBadger takes the drive offline for an error that Badger has logged.

@@ -24,7 +24,7 @@ import (
 // Badger leaves an empty value log if it cannot extend a new one, or cannot remove an old one.
 func TestEmptyValueLogIsNotDamage(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	closeDrive(t, open(t, cfg))
 	check(t, os.WriteFile(filepath.Join(cfg.Path, badgerName, "000009.vlog"), nil, 0o600))
 	d := open(t, cfg)
@@ -37,7 +37,7 @@ func TestEmptyValueLogIsNotDamage(t *testing.T) {
 // Badger exits the process if it cannot create this file.
 func TestOpenReturnsErrorIfDiscardFileCannotBeCreated(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	closeDrive(t, open(t, cfg))
 	path := filepath.Join(cfg.Path, badgerName, "DISCARD")
 	check(t, os.Remove(path))
@@ -79,7 +79,7 @@ func TestDatabaseSurvivesFailedManifestUpdate(t *testing.T) {
 		"lost table":              {flush, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg := config(vfstest.MemoryDir(t))
+			cfg := testConfig(vfstest.MemoryDir(t))
 			path := filepath.Join(cfg.Path, badgerName, badger.ManifestFilename)
 			set := func(d *Drive, key string) {
 				check(t, d.db.Badger().Update(func(txn *badger.Txn) error { return txn.Set([]byte(key), nil) }))
@@ -96,8 +96,8 @@ func TestDatabaseSurvivesFailedManifestUpdate(t *testing.T) {
 				d.db.Badger().Opts().Logger.Errorf("error flushing memtable to disk: %v, retrying",
 					&fs.PathError{Op: "sync", Path: path, Err: syscall.EDQUOT})
 			}
-			if d.Recoverable() != tc.failed {
-				t.Errorf("the drive waits to be reopened: %t, want %t", d.Recoverable(), tc.failed)
+			if d.IsRecoverable() != tc.failed {
+				t.Errorf("the drive waits to be reopened: %t, want %t", d.IsRecoverable(), tc.failed)
 			}
 			closeDrive(t, d) // writes table 2, as the retry would
 			after, err := os.ReadFile(path)
@@ -126,7 +126,7 @@ func TestDatabaseSurvivesFailedManifestUpdate(t *testing.T) {
 // The record of a failed compaction lists its input as deleted, although only the input exists.
 func TestOpenWithoutSpaceKeepsInputOfFailedCompaction(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	faulty := vfs.NewFaulty(vfs.OS{}, nil)
 	cfg.FS = faulty
 	d := open(t, cfg)
@@ -144,7 +144,7 @@ func TestOpenWithoutSpaceKeepsInputOfFailedCompaction(t *testing.T) {
 
 	var full atomic.Bool
 	full.Store(true)
-	faulty.Decide(func(call vfs.Call) vfs.Fault {
+	faulty.SetFaults(func(call vfs.Call) vfs.Fault {
 		if call.Op == vfs.OpSpace && full.Load() {
 			return vfs.Fault{Space: &vfs.Space{Total: 1 << 40}}
 		}
@@ -166,7 +166,7 @@ func TestOpenWithoutSpaceKeepsInputOfFailedCompaction(t *testing.T) {
 // Badger closes its manifest before it rewrites it, so after a failure no flush succeeds again.
 func TestFailedManifestRewriteTakesDriveOffline(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	d := open(t, cfg)
 	defer closeDrive(t, d)
 	d.db.Badger().Opts().Logger.Warningf("While running doCompact: %v\n",

@@ -66,11 +66,11 @@ func TestFullDrivesWorkWithoutBallast(t *testing.T) {
 			var space sharedSpace
 			space.size.Store(1 << 30)
 			fs := vfs.NewFaulty(vfs.OS{}, nil)
-			fs.Decide(space.statfs)
-			shard := spec(1, 65536, 5000)
+			fs.SetFaults(space.statfs)
+			shard := testSpec(1, 65536, 5000)
 			var configs []Config
 			for range 3 {
-				cfg := config(t.TempDir())
+				cfg := testConfig(t.TempDir())
 				cfg.FS, cfg.ReserveBytes, cfg.allocate = fs, minReserve, space.allocate
 				d := openWithBallast(t, cfg)
 				put(t, d, shard, content(shard, 1))
@@ -90,7 +90,7 @@ func TestFullDrivesWorkWithoutBallast(t *testing.T) {
 				check(t, errors.Join(err, d.Delete(t.Context(), []node.Shard{shard.Shard})))
 				check(t, errors.Join(d.index.Flush(), d.Failed()))
 			}
-			check(t, errors.Join(drives[0].db.FillMemtable(), drives[0].db.Room()))
+			check(t, errors.Join(drives[0].db.FillMemtable(), drives[0].db.CheckSpace()))
 			if n := space.ballast(); n > 0 {
 				t.Errorf("the ballast takes %d bytes of the reserve", n)
 			}
@@ -106,7 +106,7 @@ func TestCloseReturnsWhileCompactionWaitsForQuota(t *testing.T) {
 	const quota = 15 << 19 // enough for a flush, but not for a compaction
 	var space sharedSpace
 	space.size.Store(quota)
-	cfg := config(t.TempDir())
+	cfg := testConfig(t.TempDir())
 	cfg.MemTableBytes, cfg.allocate = minMemTable, space.allocate
 	d := openWithBallast(t, cfg)
 	for range d.db.Badger().Opts().NumLevelZeroTables {
@@ -120,7 +120,7 @@ func TestCloseReturnsWhileCompactionWaitsForQuota(t *testing.T) {
 	}
 
 	space.size.Store(1 << 30)
-	check(t, d.AwaitRoom(t.Context()))
+	check(t, d.WaitForSpace(t.Context()))
 	pollUntil(t, "the drive is closed", func() bool { return !errors.Is(d.Close(), ErrStillOpen) })
 	closeDrive(t, open(t, cfg))
 }

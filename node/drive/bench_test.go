@@ -13,14 +13,14 @@ import (
 
 // benchmarkCommits commits shards from several goroutines and reports the number of fsyncs per
 // commit.
-func bench(b *testing.B, writers int, blockLen uint32, length uint64) {
+func benchmarkCommits(b *testing.B, writers int, blockLen uint32, length uint64) {
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
 	cfg := Config{Path: b.TempDir(), Cluster: cluster, Create: true, FS: fs}
 	d := open(b, cfg)
 	defer closeDrive(b, d)
-	warm := spec(1<<30, blockLen, length)
+	warm := testSpec(1<<30, blockLen, length)
 	put(b, d, warm, content(warm, 1))
-	fs.Decide(nil)
+	fs.SetFaults(nil)
 	b.SetBytes(int64(length))
 	b.ReportAllocs()
 	b.ResetTimer()
@@ -36,7 +36,7 @@ func bench(b *testing.B, writers int, blockLen uint32, length uint64) {
 				if n > int64(b.N) {
 					return
 				}
-				if err := putBlocks(b.Context(), d, spec(int(n), blockLen, length), block); err != nil {
+				if err := putBlocks(b.Context(), d, testSpec(int(n), blockLen, length), block); err != nil {
 					b.Error(err)
 					return
 				}
@@ -56,7 +56,7 @@ func putBlocks(ctx context.Context, d *Drive, s node.Spec, block []byte) error {
 	}
 	defer w.Abort()
 	for n := range s.Blocks() {
-		if err := w.WriteBlock(ctx, block[:s.BlockSize(n)], node.SumOf(block[:s.BlockSize(n)])); err != nil {
+		if err := w.WriteBlock(ctx, block[:s.BlockSize(n)], node.Checksum(block[:s.BlockSize(n)])); err != nil {
 			return err
 		}
 	}
@@ -66,14 +66,14 @@ func putBlocks(ctx context.Context, d *Drive, s node.Spec, block []byte) error {
 // BenchmarkSmallShard commits shards of 4 KiB, which go to the log.
 func BenchmarkSmallShard(b *testing.B) {
 	for _, writers := range []int{1, 8, 64} {
-		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) { bench(b, writers, 262_208, 4096) })
+		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) { benchmarkCommits(b, writers, 262_208, 4096) })
 	}
 }
 
 // BenchmarkLargeShard commits the shards of a 10 MiB object at 4+2: ten blocks, 2.5 MiB.
 func BenchmarkLargeShard(b *testing.B) {
 	for _, writers := range []int{1, 4} {
-		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) { bench(b, writers, 262_208, 2_622_080) })
+		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) { benchmarkCommits(b, writers, 262_208, 2_622_080) })
 	}
 }
 
@@ -103,7 +103,7 @@ func BenchmarkThreshold(b *testing.B) {
 							if n > int64(b.N) {
 								return
 							}
-							if err := putBlocks(b.Context(), d, spec(int(n), 262_208, size), block); err != nil {
+							if err := putBlocks(b.Context(), d, testSpec(int(n), 262_208, size), block); err != nil {
 								b.Error(err)
 								return
 							}
@@ -121,7 +121,7 @@ func BenchmarkRead(b *testing.B) {
 	cfg := Config{Path: b.TempDir(), Cluster: cluster, Create: true}
 	d := open(b, cfg)
 	defer closeDrive(b, d)
-	large, small := spec(1, 262_208, 2_622_080), spec(2, 262_208, 4096)
+	large, small := testSpec(1, 262_208, 2_622_080), testSpec(2, 262_208, 4096)
 	put(b, d, large, content(large, 1))
 	put(b, d, small, content(small, 1))
 	for name, r := range map[string]struct {

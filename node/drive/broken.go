@@ -14,20 +14,20 @@ import (
 // disappeared. The errno depends on the device and its driver (EIO, ENODATA, EREMOTEIO, EILSEQ,
 // EBADE and others). Every errno therefore counts unless it is known to be transient, caused by the
 // request, or due to a full file system.
-func Broken(err error) bool {
-	return !errors.Is(err, fs.ErrNotExist) && slices.ContainsFunc(errnos(err), ofDevice)
+func IsDeviceError(err error) bool {
+	return !errors.Is(err, fs.ErrNotExist) && slices.ContainsFunc(collectErrnos(err), isDeviceErrno)
 }
 
-func ofDevice(e syscall.Errno) bool {
-	return !vfs.IsFull(e) && !slices.Contains(transient, e) && !slices.Contains(ofRequest, e)
+func isDeviceErrno(e syscall.Errno) bool {
+	return !vfs.IsFull(e) && !slices.Contains(transientErrnos, e) && !slices.Contains(requestErrnos, e)
 }
 
 // transientErrnos are temporary errors caused by the process or the host, not by the device.
-var transient = []syscall.Errno{syscall.EINTR, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.EBUSY, syscall.ECANCELED}
+var transientErrnos = []syscall.Errno{syscall.EINTR, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.EBUSY, syscall.ECANCELED}
 
 // requestErrnos are errors caused by the request itself: a bad name, permission or argument, or an
 // operation that the file system does not support.
-var ofRequest = []syscall.Errno{
+var requestErrnos = []syscall.Errno{
 	syscall.EPERM, syscall.ENOENT, syscall.EACCES, syscall.EEXIST, syscall.ENOTDIR, syscall.EISDIR, syscall.ENOTEMPTY, syscall.EXDEV,
 	syscall.EMLINK, syscall.ELOOP, syscall.ENAMETOOLONG, syscall.EINVAL, syscall.EFAULT, syscall.E2BIG, syscall.EFBIG, syscall.ESPIPE, syscall.ETXTBSY,
 	syscall.ERANGE, syscall.EOVERFLOW, syscall.EDEADLK, syscall.ENOLCK, syscall.ENOSYS, syscall.EOPNOTSUPP, syscall.ENOTTY,
@@ -35,36 +35,36 @@ var ofRequest = []syscall.Errno{
 
 // isTransientError reports whether err is a temporary error that is unrelated to the drive's
 // health.
-func ofProcess(err error) bool {
-	return slices.ContainsFunc(errnos(err), func(e syscall.Errno) bool { return slices.Contains(transient, e) })
+func isTransientError(err error) bool {
+	return slices.ContainsFunc(collectErrnos(err), func(e syscall.Errno) bool { return slices.Contains(transientErrnos, e) })
 }
 
 // collectErrnos returns every errno in err's tree. errors.As would find only the first.
-func errnos(err error) (all []syscall.Errno) {
+func collectErrnos(err error) (all []syscall.Errno) {
 	switch e := err.(type) { //nolint:errorlint // it walks the tree itself
 	case syscall.Errno:
 		return []syscall.Errno{e}
 	case interface{ Unwrap() error }:
-		return errnos(e.Unwrap())
+		return collectErrnos(e.Unwrap())
 	case interface{ Unwrap() []error }:
 		for _, inner := range e.Unwrap() {
-			all = append(all, errnos(inner)...)
+			all = append(all, collectErrnos(inner)...)
 		}
 	}
 	return all
 }
 
 // maxErrno is an upper bound on the errno values that system calls return.
-const lastErrno = 256
+const maxErrno = 256
 
 // mentionsDeviceError is like IsDeviceError, but for an error that has been flattened to a string.
-func saysBroken(text string) bool { return says(text, ofDevice) }
+func mentionsDeviceError(text string) bool { return mentionsErrno(text, isDeviceErrno) }
 
 // mentionsErrno reports whether text contains the message of any errno for which match returns
 // true.
-func says(text string, wanted func(syscall.Errno) bool) bool {
-	for e := syscall.Errno(1); e < lastErrno; e++ {
-		if wanted(e) && strings.Contains(text, e.Error()) {
+func mentionsErrno(text string, match func(syscall.Errno) bool) bool {
+	for e := syscall.Errno(1); e < maxErrno; e++ {
+		if match(e) && strings.Contains(text, e.Error()) {
 			return true
 		}
 	}

@@ -27,24 +27,24 @@ var processErrors = []syscall.Errno{
 
 // Each errno is injected into a read. A failing drive that stayed online would be assigned the same
 // shards again.
-func TestDeviceErrorsTakeTheDriveOut(t *testing.T) {
+func TestDeviceErrorsTakeDriveOffline(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	read := func(e syscall.Errno) (*Drive, error) {
 		faulty := vfs.NewFaulty(vfs.OS{}, nil)
-		cfg := config(vfstest.MemoryDir(t))
+		cfg := testConfig(vfstest.MemoryDir(t))
 		cfg.FS = faulty
 		d := open(t, cfg)
-		s := spec(1, 4096, 8000)
+		s := testSpec(1, 4096, 8000)
 		put(t, d, s, content(s, 1))
-		faulty.Decide(func(c vfs.Call) vfs.Fault {
+		faulty.SetFaults(func(c vfs.Call) vfs.Fault {
 			if c.Op == vfs.OpRead {
 				return vfs.Fault{Err: &fs.PathError{Op: "read", Path: c.Path, Err: e}}
 			}
 			return vfs.Fault{}
 		})
 		_, err := tryRead(d, s)
-		faulty.Decide(nil)
+		faulty.SetFaults(nil)
 		return d, err
 	}
 	for _, e := range deviceErrors {
@@ -64,32 +64,32 @@ func TestDeviceErrorsTakeTheDriveOut(t *testing.T) {
 }
 
 // A device error can appear at any position in a joined error.
-func TestDeviceErrorsHideInNoJoin(t *testing.T) {
+func TestDeviceErrorIsFoundInJoinedErrors(t *testing.T) {
 	t.Parallel()
 	err := fmt.Errorf("close: %w", errors.Join(syscall.EINVAL, &fs.PathError{Op: "write", Path: "x", Err: syscall.ENODATA}))
-	if !Broken(err) {
+	if !IsDeviceError(err) {
 		t.Errorf("%v is not treated as a device error", err)
 	}
-	if Broken(errors.New("no data available")) {
+	if IsDeviceError(errors.New("no data available")) {
 		t.Error("an error without an errno is treated as a device error")
 	}
 }
 
 // Badger keeps only the message of an error that it wraps.
-func TestDatabaseTellsDeviceErrorsAsText(t *testing.T) {
+func TestDeviceErrorIsFoundInBadgerLogText(t *testing.T) {
 	t.Parallel()
-	told := func(e syscall.Errno) (err error) {
-		l := badgerLogger{slog.New(slog.DiscardHandler), func(why error) { err = why }, &complaints{}}
+	logErrno := func(e syscall.Errno) (err error) {
+		l := badgerLogger{slog.New(slog.DiscardHandler), func(why error) { err = why }, &logLimiter{}}
 		l.Errorf("error flushing memtable to disk: %v, retrying", fmt.Errorf("while creating table: %s", e.Error()))
 		return err
 	}
 	for _, e := range deviceErrors {
-		if told(e) == nil {
+		if logErrno(e) == nil {
 			t.Errorf("%v did not take the drive offline", e)
 		}
 	}
 	for _, e := range processErrors {
-		if err := told(e); err != nil {
+		if err := logErrno(e); err != nil {
 			t.Errorf("%v took the drive offline: %v", e, err)
 		}
 	}

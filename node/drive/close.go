@@ -11,7 +11,7 @@ import (
 
 // offlineCloseTimeout is how long Close waits for an offline drive. Badger retries flushes to a
 // dead disk forever, which blocks its writers, and the flushed data is not needed anyway.
-const closeOutWait = 2 * time.Second
+const offlineCloseTimeout = 2 * time.Second
 
 // Close finishes pending writes, flushes Badger's memtables and writes the clean shutdown marker.
 // If the drive is or goes offline, Close waits only a few seconds. After ErrStillOpen, call Close
@@ -19,10 +19,10 @@ const closeOutWait = 2 * time.Second
 func (d *Drive) Close() error {
 	select {
 	case d.closing <- struct{}{}:
-	case <-d.ended:
+	case <-d.closeDone:
 		return d.closeErr
 	}
-	err := d.closeInTime()
+	err := d.closeWithTimeout()
 	if err != nil {
 		err = fmt.Errorf("drive: close %s: %w", d.cfg.Path, err)
 	}
@@ -31,30 +31,30 @@ func (d *Drive) Close() error {
 		return err
 	}
 	d.closeErr = err
-	close(d.ended)
+	close(d.closeDone)
 	return err
 }
 
-func (d *Drive) closeInTime() error {
-	if d.closeEnds == nil {
+func (d *Drive) closeWithTimeout() error {
+	if d.closeResult == nil {
 		done := make(chan error, 1)
-		d.closeEnds = done
+		d.closeResult = done
 		go func() { done <- d.close() }()
 	}
 	go d.checkPresence() // the next periodic check may be seconds away
-	wentOut := d.wentOut
+	wentOut := d.offline
 	var late <-chan time.Time
-	poll := time.NewTicker(roomPoll)
+	poll := time.NewTicker(spacePollInterval)
 	defer poll.Stop()
 	for {
 		select {
-		case err := <-d.closeEnds:
-			d.closeEnds = nil
+		case err := <-d.closeResult:
+			d.closeResult = nil
 			return err
 		case <-wentOut:
 			wentOut = nil
-			if err := d.Failed(); !kind.Is(err, kind.Damaged) && !outOfRoom(err) {
-				late = time.After(closeOutWait)
+			if err := d.Failed(); !kind.Is(err, kind.Corrupt) && !isOutOfSpace(err) {
+				late = time.After(offlineCloseTimeout)
 			}
 		case <-poll.C:
 			// Badger waits for its compactions, which cannot be canceled.
@@ -68,21 +68,21 @@ func (d *Drive) closeInTime() error {
 }
 
 func (d *Drive) close() error {
-	d.stopLater()
+	d.stopDeferredWork()
 	d.gc.stop()
 	d.gate.Lock()
 	d.closed = true
 	d.gate.Unlock()
-	d.underway.Wait()
-	d.space.forget()
+	d.inflight.Wait()
+	d.space.invalidate()
 	// Closing Badger flushes its memtables, which needs free space. If the process exits without
 	// closing it, the next Open replays the logs.
-	if err := d.closingRoom(); outOfRoom(err) || err != nil && d.OutOfRoom() {
-		return errors.Join(ErrStillOpen, err, d.condemn(), d.markManifest())
+	if err := d.checkSpaceForClose(); isOutOfSpace(err) || err != nil && d.IsOutOfSpace() {
+		return errors.Join(ErrStillOpen, err, d.persistCorruptionMarker(), d.markManifest())
 	}
-	errs := append(d.closeParts(), d.condemn(), d.markManifest())
+	errs := append(d.closeComponents(), d.persistCorruptionMarker(), d.markManifest())
 	if errors.Join(errs...) == nil && d.Failed() == nil {
-		if err := d.writeFile(cleanName, d.rests().encode()); err != nil {
+		if err := d.writeFile(cleanName, d.buildShutdownMarker().encode()); err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -91,16 +91,16 @@ func (d *Drive) close() error {
 
 // persistCorruptionMarker marks the database as corrupt for the next Open if VerifyTables found
 // corruption that no read has hit yet.
-func (d *Drive) condemn() error {
-	if err := d.unsound.Load(); err != nil && d.db.Damage() == nil {
-		return kv.Condemn(d.path(badgerName), *err)
+func (d *Drive) persistCorruptionMarker() error {
+	if err := d.verifyErr.Load(); err != nil && d.db.CorruptionErr() == nil {
+		return kv.MarkCorrupt(d.path(badgerName), *err)
 	}
 	return nil
 }
 
 // closeComponents closes the open logs, index, blob store and database. Each is closed before the
 // components it writes to.
-func (d *Drive) closeParts() []error {
+func (d *Drive) closeComponents() []error {
 	var errs []error
 	add := func(err error) {
 		if err != nil {

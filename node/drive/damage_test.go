@@ -22,7 +22,7 @@ import (
 )
 
 // indexEntry returns the index entry of a shard.
-func entryOf(t testing.TB, d *Drive, s node.Spec) index.Entry {
+func indexEntry(t testing.TB, d *Drive, s node.Spec) index.Entry {
 	t.Helper()
 	e, ok, err := d.index.Get(s.Shard)
 	if err != nil || !ok {
@@ -32,18 +32,18 @@ func entryOf(t testing.TB, d *Drive, s node.Spec) index.Entry {
 }
 
 // shardLocation returns the file and byte range in which a shard is stored.
-func place(t testing.TB, d *Drive, s node.Spec) (path string, from, to int64) {
+func shardLocation(t testing.TB, d *Drive, s node.Spec) (path string, from, to int64) {
 	t.Helper()
-	e := entryOf(t, d, s)
+	e := indexEntry(t, d, s)
 	if e.Blob != 0 {
 		return d.path(fmt.Sprintf("%s/%02x/%016x", blobsName, e.Blob/4096, e.Blob)), 0, blob.Size(s)
 	}
-	return d.path(fmt.Sprintf("%s/%06d.log", shardsName, e.Place.Segment)),
-		e.Place.Offset, e.Place.Offset + int64(e.Bytes)
+	return d.path(fmt.Sprintf("%s/%06d.log", shardsName, e.Location.Segment)),
+		e.Location.Offset, e.Location.Offset + int64(e.Bytes)
 }
 
 // flipByte corrupts one byte of a file. Calling it again restores the byte.
-func flip(t testing.TB, f *os.File, at int64) {
+func flipByte(t testing.TB, f *os.File, at int64) {
 	t.Helper()
 	var b [1]byte
 	if _, err := f.ReadAt(b[:], at); err != nil {
@@ -55,18 +55,18 @@ func flip(t testing.TB, f *os.File, at int64) {
 	}
 }
 
-func TestEveryFlippedByteOfAShardIsFound(t *testing.T) {
+func TestEveryFlippedShardByteIsDetected(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.BlobBytes = 5000
 	d := open(t, cfg)
 	defer closeDrive(t, d)
-	for name, s := range map[string]node.Spec{"log": spec(1, 700, 1800), "blob": spec(2, 4000, 5003)} {
+	for name, s := range map[string]node.Spec{"log": testSpec(1, 700, 1800), "blob": testSpec(2, 4000, 5003)} {
 		t.Run(name, func(t *testing.T) {
 			data := content(s, 1)
 			put(t, d, s, data)
-			path, from, to := place(t, d, s)
+			path, from, to := shardLocation(t, d, s)
 			f, err := os.OpenFile(path, os.O_RDWR, 0)
 			if err != nil {
 				t.Fatal(err)
@@ -74,18 +74,18 @@ func TestEveryFlippedByteOfAShardIsFound(t *testing.T) {
 			defer f.Close()
 			seenByRead := 0
 			for at := from; at < to; at++ {
-				flip(t, f, at)
-				if err := d.Verify(context.Background(), s.Shard, nil); !kind.Is(err, kind.Damaged) {
+				flipByte(t, f, at)
+				if err := d.Verify(context.Background(), s.Shard, nil); !kind.Is(err, kind.Corrupt) {
 					t.Fatalf("byte %d: Verify returned %v", at-from, err)
 				}
 				got, err := tryRead(d, s)
 				switch {
-				case kind.Is(err, kind.Damaged):
+				case kind.Is(err, kind.Corrupt):
 					seenByRead++
 				case err != nil || string(got) != string(data):
 					t.Fatalf("byte %d: ReadBlock returned corrupt data or an unexpected error: %v", at-from, err)
 				}
-				flip(t, f, at)
+				flipByte(t, f, at)
 			}
 			if min := int(s.Length) + s.Blocks()*node.BlockTrailer; seenByRead < min {
 				t.Errorf("ReadBlock found %d flips, want all %d in blocks and trailers", seenByRead, min)
@@ -97,18 +97,18 @@ func TestEveryFlippedByteOfAShardIsFound(t *testing.T) {
 	}
 }
 
-func TestStaleSwappedAndForeignBlocksAreDamage(t *testing.T) {
+func TestSwappedBlocksAndWrongGeometryAreDetected(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.BlobBytes = 5000
 	d := open(t, cfg)
 	defer closeDrive(t, d)
 	for _, length := range []uint64{4000, 8000} {
-		a, b := spec(1, 2000, length), spec(2, 2000, length)
+		a, b := testSpec(1, 2000, length), testSpec(2, 2000, length)
 		put(t, d, a, content(a, 1))
 		put(t, d, b, content(b, 1))
-		pathA, fromA, toA := place(t, d, a)
-		pathB, fromB, _ := place(t, d, b)
+		pathA, fromA, toA := shardLocation(t, d, a)
+		pathB, fromB, _ := shardLocation(t, d, b)
 		bytesA, err := os.ReadFile(pathA)
 		if err != nil {
 			t.Fatal(err)
@@ -121,12 +121,12 @@ func TestStaleSwappedAndForeignBlocksAreDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.Close()
-		if _, err := tryRead(d, b); !kind.Is(err, kind.Damaged) {
+		if _, err := tryRead(d, b); !kind.Is(err, kind.Corrupt) {
 			t.Errorf("length %d: another shard's blocks were read: %v", length, err)
 		}
 		other := a
 		other.Length--
-		if _, err := d.ReadBlock(context.Background(), other, 0, 0, make([]byte, 10)); !kind.Is(err, kind.Damaged) {
+		if _, err := d.ReadBlock(context.Background(), other, 0, 0, make([]byte, 10)); !kind.Is(err, kind.Corrupt) {
 			t.Errorf("length %d: read with the wrong geometry returned %v", length, err)
 		}
 		if err := d.Delete(context.Background(), []node.Shard{a.Shard, b.Shard}); err != nil {
@@ -135,11 +135,11 @@ func TestStaleSwappedAndForeignBlocksAreDamage(t *testing.T) {
 	}
 }
 
-func TestReadsOutOfRangeAreRefused(t *testing.T) {
+func TestOutOfRangeReadsAreRejected(t *testing.T) {
 	t.Parallel()
-	d := open(t, config(vfstest.MemoryDir(t)))
+	d := open(t, testConfig(vfstest.MemoryDir(t)))
 	defer closeDrive(t, d)
-	s := spec(1, 1000, 2500)
+	s := testSpec(1, 1000, 2500)
 	put(t, d, s, content(s, 1))
 	for _, c := range []struct{ n, off, len int }{{-1, 0, 1}, {3, 0, 1}, {0, -1, 1}, {0, 1000, 1}, {2, 400, 200}, {2, 0, 501}} {
 		if _, err := d.ReadBlock(context.Background(), s, c.n, c.off, make([]byte, c.len)); err == nil {
@@ -153,11 +153,11 @@ func TestReadsOutOfRangeAreRefused(t *testing.T) {
 }
 
 // putMixedShards stores n shards, some in the log and some in blob files, and returns their specs.
-func fill(t testing.TB, d *Drive, from, n int) []node.Spec {
+func putMixedShards(t testing.TB, d *Drive, from, n int) []node.Spec {
 	t.Helper()
 	var all []node.Spec
 	for i := from; i < from+n; i++ {
-		s := spec(i, 65536, uint64(i*7919%200_000))
+		s := testSpec(i, 65536, uint64(i*7919%200_000))
 		if i%5 == 0 {
 			s.Length += 256 << 10
 		}
@@ -167,7 +167,7 @@ func fill(t testing.TB, d *Drive, from, n int) []node.Spec {
 	return all
 }
 
-func wantAll(t testing.TB, d *Drive, all []node.Spec) {
+func wantShards(t testing.TB, d *Drive, all []node.Spec) {
 	t.Helper()
 	for _, s := range all {
 		wantShard(t, d, s, content(s, 1))
@@ -177,11 +177,11 @@ func wantAll(t testing.TB, d *Drive, all []node.Spec) {
 	}
 }
 
-func TestTheIndexIsRebuiltWhenTheDatabaseIsGone(t *testing.T) {
+func TestIndexIsRebuiltAfterDatabaseLoss(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	d := open(t, cfg)
-	all := fill(t, d, 0, 20)
+	all := putMixedShards(t, d, 0, 20)
 	if err := d.Delete(context.Background(), []node.Shard{all[3].Shard, all[5].Shard}); err != nil {
 		t.Fatal(err)
 	}
@@ -194,16 +194,16 @@ func TestTheIndexIsRebuiltWhenTheDatabaseIsGone(t *testing.T) {
 	if !d.Fresh() {
 		t.Error("Fresh() is false")
 	}
-	wantNone(t, d, all[3])
-	wantNone(t, d, all[5])
-	wantAll(t, d, append(append(all[:3:3], all[4]), all[6:]...))
+	wantNoShard(t, d, all[3])
+	wantNoShard(t, d, all[5])
+	wantShards(t, d, append(append(all[:3:3], all[4]), all[6:]...))
 }
 
-func TestLargeShardsOutliveTheirLogAndIndex(t *testing.T) {
+func TestLargeShardsSurviveLossOfLogAndIndex(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	d := open(t, cfg)
-	all := fill(t, d, 0, 20)
+	all := putMixedShards(t, d, 0, 20)
 	closeDrive(t, d)
 	for _, name := range []string{badgerName, shardsName} {
 		if err := os.RemoveAll(d.path(name)); err != nil {
@@ -225,7 +225,7 @@ func TestLargeShardsOutliveTheirLogAndIndex(t *testing.T) {
 	}
 }
 
-func TestMemtableLogsAreNotBelievedAfterAnUncleanStop(t *testing.T) {
+func TestMemtableLogsAreIgnoredAfterCrash(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	damage := map[string]func(t *testing.T, mem string){
@@ -236,16 +236,16 @@ func TestMemtableLogsAreNotBelievedAfterAnUncleanStop(t *testing.T) {
 			}
 			defer f.Close()
 			for at := int64(20); at < 4000; at += 97 {
-				flip(t, f, at)
+				flipByte(t, f, at)
 			}
 		},
 		// After a power failure, a newer transaction can survive while older ones are lost.
-		"newer without older": func(t *testing.T, mem string) { writeNewer(t, mem) },
+		"newer without older": func(t *testing.T, mem string) { replaceMemtableLog(t, mem) },
 	}
 	for name, harm := range damage {
 		t.Run(name, func(t *testing.T) {
-			d := open(t, config(vfstest.MemoryDir(t)))
-			all := fill(t, d, 0, 10)
+			d := open(t, testConfig(vfstest.MemoryDir(t)))
+			all := putMixedShards(t, d, 0, 10)
 			if err := d.index.Flush(); err != nil {
 				t.Fatal(err)
 			}
@@ -261,14 +261,14 @@ func TestMemtableLogsAreNotBelievedAfterAnUncleanStop(t *testing.T) {
 			harm(t, mems[0])
 			d = open(t, cfg)
 			defer closeDrive(t, d)
-			wantAll(t, d, all)
+			wantShards(t, d, all)
 		})
 	}
 }
 
 // replaceMemtableLog replaces a memtable log with one that contains only a far-future index
 // position.
-func writeNewer(t *testing.T, mem string) {
+func replaceMemtableLog(t *testing.T, mem string) {
 	t.Helper()
 	dir := vfstest.MemoryDir(t)
 	db, err := badger.Open(badger.DefaultOptions(dir).WithLoggingLevel(badger.ERROR).WithMemTableSize(defaultMemTable))
@@ -291,11 +291,11 @@ func writeNewer(t *testing.T, mem string) {
 	}
 }
 
-func TestADamagedDatabaseNeverGivesWrongShards(t *testing.T) {
+func TestCorruptDatabaseNeverReturnsWrongShards(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	d := open(t, config(vfstest.MemoryDir(t)))
-	all := fill(t, d, 1, 4)
+	d := open(t, testConfig(vfstest.MemoryDir(t)))
+	all := putMixedShards(t, d, 1, 4)
 	closeDrive(t, d)
 	tables, err := filepath.Glob(d.path(badgerName + "/*"))
 	if err != nil {
@@ -316,14 +316,14 @@ func TestADamagedDatabaseNeverGivesWrongShards(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			flip(t, f, at)
+			flipByte(t, f, at)
 			f.Close()
 			after, err := Open(context.Background(), cfg)
 			if err != nil {
 				t.Errorf("byte %d of %s: %v", at, filepath.Base(file), err)
 				continue
 			}
-			wantAll(t, after, all)
+			wantShards(t, after, all)
 			if after.Fresh() {
 				replaced++
 			}
@@ -344,45 +344,45 @@ func fileSize(t *testing.T, path string) int64 {
 	return info.Size()
 }
 
-func TestDamageInTheShardLogCostsOnlyTheShardsInIt(t *testing.T) {
+func TestShardLogCorruptionLosesOnlyAffectedShards(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	d := open(t, cfg)
 	var all []node.Spec
 	for i := range 10 {
-		s := spec(i, 4096, 3000)
+		s := testSpec(i, 4096, 3000)
 		put(t, d, s, content(s, 1))
 		all = append(all, s)
 	}
-	path, from, _ := place(t, d, all[4])
-	after := crash2(t, d, func(dir string) {
+	path, from, _ := shardLocation(t, d, all[4])
+	after := crashAndCorrupt(t, d, func(dir string) {
 		f, err := os.OpenFile(filepath.Join(dir, shardsName, filepath.Base(path)), os.O_RDWR, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		flip(t, f, from+200)
+		flipByte(t, f, from+200)
 	})
 	defer closeDrive(t, after)
-	wantNone(t, after, all[4])
-	wantAll(t, after, append(all[:4:4], all[5:]...))
-	if !after.LostShards() {
+	wantNoShard(t, after, all[4])
+	wantShards(t, after, append(all[:4:4], all[5:]...))
+	if !after.HasLostShards() {
 		t.Error("the drive does not report lost shards")
 	}
 	put(t, after, all[4], content(all[4], 1))
-	wantAll(t, after, all)
+	wantShards(t, after, all)
 }
 
 // The loss must be detected at the next start, without waiting for a read of an affected shard.
-func TestFilesOfTheShardLogThatAreGoneAreNoticed(t *testing.T) {
+func TestMissingShardLogFileIsDetectedOnOpen(t *testing.T) {
 	t.Parallel()
-	d := open(t, config(vfstest.MemoryDir(t)))
-	lost := spec(1, 4096, 3000)
+	d := open(t, testConfig(vfstest.MemoryDir(t)))
+	lost := testSpec(1, 4096, 3000)
 	put(t, d, lost, content(lost, 1))
-	path, _, _ := place(t, d, lost)
+	path, _, _ := shardLocation(t, d, lost)
 	closeDrive(t, d)
 	d = open(t, d.cfg)
-	if d.LostShards() {
+	if d.HasLostShards() {
 		t.Fatal("an intact drive reports lost shards")
 	}
 	closeDrive(t, d)
@@ -391,38 +391,38 @@ func TestFilesOfTheShardLogThatAreGoneAreNoticed(t *testing.T) {
 	}
 	for range 2 { // the node may restart before the shard is rebuilt
 		d = open(t, d.cfg)
-		if !d.LostShards() {
+		if !d.HasLostShards() {
 			t.Error("the drive does not report lost shards although a log file is missing")
 		}
 		closeDrive(t, d)
 	}
 	d = open(t, d.cfg)
 	put(t, d, lost, content(lost, 1))
-	d.FoundShards()
+	d.ClearLostShards()
 	closeDrive(t, d)
 	d = open(t, d.cfg)
 	defer closeDrive(t, d)
-	if d.LostShards() {
+	if d.HasLostShards() {
 		t.Error("the drive still reports lost shards after the repair")
 	}
-	wantAll(t, d, []node.Spec{lost})
+	wantShards(t, d, []node.Spec{lost})
 }
 
 // crashAndCorrupt is like crash, but calls corrupt on the copy before opening it.
-func crash2(t *testing.T, d *Drive, harm func(dir string)) *Drive {
+func crashAndCorrupt(t *testing.T, d *Drive, corrupt func(dir string)) *Drive {
 	t.Helper()
 	d.gc.stop()
 	cfg := d.cfg
 	cfg.Path = filepath.Join(vfstest.MemoryDir(t), "drive")
-	copyDrive(t, d.cfg.Path, cfg.Path, noMemtables)
+	copyDrive(t, d.cfg.Path, cfg.Path, skipMemtables)
 	closeDrive(t, d)
-	harm(cfg.Path)
+	corrupt(cfg.Path)
 	return open(t, cfg)
 }
 
-func TestADamagedRaftLogIsRefusedAndCanBeReset(t *testing.T) {
+func TestCorruptRaftLogIsRejectedAndCanBeReset(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	d := open(t, cfg)
 	count := 0
 	replay := func(log.Pos, uint8, []byte) error { count++; return nil }
@@ -442,7 +442,7 @@ func TestADamagedRaftLogIsRefusedAndCanBeReset(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	flip(t, f, 64+40)
+	flipByte(t, f, 64+40)
 	f.Close()
 	d = open(t, cfg)
 	defer closeDrive(t, d)
@@ -457,9 +457,9 @@ func TestADamagedRaftLogIsRefusedAndCanBeReset(t *testing.T) {
 	}
 }
 
-func TestADriveIsKnownByItsIdentity(t *testing.T) {
+func TestOpenChecksDriveIdentity(t *testing.T) {
 	t.Parallel()
-	cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))
+	cfg := testConfig(filepath.Join(vfstest.MemoryDir(t), "drive"))
 	noCreate := cfg
 	noCreate.Create = false
 	wantError := func(what string, cfg Config, want error) {
@@ -478,7 +478,7 @@ func TestADriveIsKnownByItsIdentity(t *testing.T) {
 	closeDrive(t, d)
 	foreign := cfg
 	foreign.Cluster = id.Cluster{9}
-	wantError("another cluster's drive", foreign, ErrForeign)
+	wantError("another cluster's drive", foreign, ErrWrongCluster)
 	d = open(t, noCreate)
 	if d.ID() != first || first.IsZero() {
 		t.Errorf("the drive is now %s, was %s", d.ID(), first)
@@ -493,7 +493,7 @@ func TestADriveIsKnownByItsIdentity(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantError("a newer format", cfg, ErrFormat)
-	occupied := config(vfstest.MemoryDir(t))
+	occupied := testConfig(vfstest.MemoryDir(t))
 	if err := os.WriteFile(filepath.Join(occupied.Path, "holiday.jpg"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -94,5 +94,5 @@
 // when space is available.
 //
 // Corruption in the shard log affects only the shards in the corrupt range. Open skips the range,
-// reads of those shards return kind.Damaged or kind.NotFound, and the cluster rebuilds them.
+// reads of those shards return kind.Corrupt or kind.NotFound, and the cluster rebuilds them.
 package drive

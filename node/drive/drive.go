@@ -27,7 +27,7 @@ import (
 // Errors returned by Open.
 var (
 	// ErrWrongCluster means that the drive belongs to a different cluster.
-	ErrForeign = errors.New("drive: belongs to another cluster")
+	ErrWrongCluster = errors.New("drive: belongs to another cluster")
 	// ErrFormat means that the drive was written by a newer release.
 	ErrFormat = errors.New("drive: format is newer than this program supports")
 	// ErrLocked means that another process is using the drive.
@@ -84,12 +84,12 @@ type Config struct {
 	// OnCorruption, if set, is called once, on a separate goroutine, when the database is found to
 	// be corrupt. The database then rejects reads and writes until the drive is reopened. It is
 	// also called when the drive goes offline for lack of space.
-	OnDamage func(id.Drive, error)
+	OnCorruption func(id.Drive, error)
 	// Logger receives messages for operators. By default, nothing is logged.
 	Logger *slog.Logger
 
-	hungAfter  time.Duration // how long a disk call may block before the drive is reported offline
-	laterAfter time.Duration // delay between Open and the start of the deferred work
+	hangTimeout       time.Duration // how long a disk call may block before the drive is reported offline
+	deferredWorkDelay time.Duration // delay between Open and the start of the deferred work
 	// allocate, if set, replaces fallocate for the ballast in tests.
 	allocate func(f *os.File, n int64) error
 }
@@ -126,11 +126,11 @@ func (c *Config) validate() error {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	if c.hungAfter == 0 {
-		c.hungAfter = defaultHungAfter
+	if c.hangTimeout == 0 {
+		c.hangTimeout = defaultHangTimeout
 	}
-	if c.laterAfter == 0 {
-		c.laterAfter = defaultLaterAfter
+	if c.deferredWorkDelay == 0 {
+		c.deferredWorkDelay = defaultDeferredWorkDelay
 	}
 	return nil
 }
@@ -153,33 +153,33 @@ type Drive struct {
 	blobs       *blob.Store
 	shard       *log.Log // the shard log
 
-	space   space
-	gc      collector
-	later   later
-	landing landing
+	space          spaceTracker
+	gc             collector
+	deferred       deferredWork
+	pendingCommits pendingCommits
 
-	out         atomic.Pointer[error]
-	wentOut     chan struct{}  // closed when the drive goes offline
-	ended       chan struct{}  // closed once the result of Close is final
-	hangs       atomic.Bool    // result of the last call to checkHung
-	underway    sync.WaitGroup // operations in progress
-	gate        sync.RWMutex   // guards closed, so that no operation starts after it is set
-	closed      bool
-	damaged     atomic.Bool           // whether Open found part of the shard log corrupt or missing
-	damagedTo   log.Pos               // end of the last corrupt range that Open encountered
-	lost        atomic.Bool           // see HasLostShards
-	unsound     atomic.Pointer[error] // corruption found by the last VerifyTables
-	flushMu     sync.Mutex
-	flushed     uint64
-	flushAsked  time.Time
-	raftMu      sync.Mutex
-	raft        *log.Log
-	before      rest   // marker left by the previous shutdown
-	summary     []byte // Raft log summary to save for the next Open
-	raftDamaged atomic.Bool
-	closing     chan struct{} // semaphore held during Close, and permanently once it has finished
-	closeEnds   chan error    // result of a close attempt, which may outlive the Close call
-	closeErr    error
+	failure         atomic.Pointer[error]
+	offline         chan struct{}  // closed when the drive goes offline
+	closeDone       chan struct{}  // closed once the result of Close is final
+	wasHung         atomic.Bool    // result of the last call to checkHung
+	inflight        sync.WaitGroup // operations in progress
+	gate            sync.RWMutex   // guards closed, so that no operation starts after it is set
+	closed          bool
+	shardLogCorrupt atomic.Bool           // whether Open found part of the shard log corrupt or missing
+	corruptEnd      log.Pos               // end of the last corrupt range that Open encountered
+	lost            atomic.Bool           // see HasLostShards
+	verifyErr       atomic.Pointer[error] // corruption found by the last VerifyTables
+	flushMu         sync.Mutex
+	flushed         uint64
+	flushCheckedAt  time.Time
+	raftMu          sync.Mutex
+	raft            *log.Log
+	lastShutdown    shutdownMarker // marker left by the previous shutdown
+	summary         []byte         // Raft log summary to save for the next Open
+	raftCorrupt     atomic.Bool
+	closing         chan struct{} // semaphore held during Close, and permanently once it has finished
+	closeResult     chan error    // result of a close attempt, which may outlive the Close call
+	closeErr        error
 
 	manifestFailed atomic.Bool // see markManifest
 }
@@ -191,25 +191,25 @@ func Open(ctx context.Context, cfg Config) (*Drive, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	d, err := attempt(ctx, cfg)
-	if kind.Is(err, kind.Damaged) {
+	d, err := tryOpen(ctx, cfg)
+	if kind.Is(err, kind.Corrupt) {
 		// A read found the database corrupt and marked it, so the second attempt replaces it.
-		d, err = attempt(ctx, cfg)
+		d, err = tryOpen(ctx, cfg)
 	}
-	if err != nil && kind.Of(err) == kind.Unknown && says(err.Error(), func(e syscall.Errno) bool { return vfs.IsFull(e) }) {
+	if err != nil && kind.Of(err) == kind.Unknown && mentionsErrno(err.Error(), func(e syscall.Errno) bool { return vfs.IsFull(e) }) {
 		// out of inodes or quota; a retry succeeds once space is freed
 		err = kind.Wrap(kind.Full, err, "drive: open %s", cfg.Path)
 	}
 	return d, err
 }
 
-func attempt(ctx context.Context, cfg Config) (*Drive, error) {
-	d := &Drive{cfg: cfg, wentOut: make(chan struct{}), ended: make(chan struct{}), closing: make(chan struct{}, 1)}
+func tryOpen(ctx context.Context, cfg Config) (*Drive, error) {
+	d := &Drive{cfg: cfg, offline: make(chan struct{}), closeDone: make(chan struct{}), closing: make(chan struct{}, 1)}
 	d.disk = vfs.Watch(kv.GuardWrites(cfg.FS, func() *kv.Ballast { return d.ballast }))
 	d.cfg.FS = d.disk
 	d.gc.init(d)
 	if err := d.open(ctx); err != nil {
-		d.closeParts() // errors can be ignored: without the shutdown marker, the next Open recovers
+		d.closeComponents() // errors can be ignored: without the shutdown marker, the next Open recovers
 		if d.lock != nil {
 			d.lock.Close()
 		}
@@ -224,23 +224,23 @@ func (d *Drive) open(ctx context.Context) error {
 			return fmt.Errorf("drive: create %s: %w", d.cfg.Path, err)
 		}
 	}
-	if err := d.takeLock(); err != nil {
+	if err := d.acquireLock(); err != nil {
 		return err
 	}
-	if err := d.identify(); err != nil {
+	if err := d.loadOrCreateIdentity(); err != nil {
 		return err
 	}
 	d.log = d.cfg.Logger.With("drive", d.identity.Drive.String(), "path", d.cfg.Path)
-	if err := d.rememberPlace(); err != nil {
+	if err := d.recordDirIdentity(); err != nil {
 		return err
 	}
 	if err := d.space.init(d.cfg); err != nil {
 		return err
 	}
-	if err := d.roomToOpen(); err != nil {
+	if err := d.checkSpaceForOpen(); err != nil {
 		return err
 	}
-	if err := d.takeClean(); err != nil {
+	if err := d.consumeShutdownMarker(); err != nil {
 		return err
 	}
 	if err := d.openBadger(ctx); err != nil {
@@ -250,12 +250,12 @@ func (d *Drive) open(ctx context.Context) error {
 		return err
 	}
 	d.gc.start()
-	d.startLater()
+	d.startDeferredWork()
 	go d.watchPresence()
 	return nil
 }
 
-func (d *Drive) takeLock() error {
+func (d *Drive) acquireLock() error {
 	if _, err := d.cfg.FS.Stat(d.cfg.Path); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: %s does not exist", ErrNotFormatted, d.cfg.Path)
 	}
@@ -272,9 +272,9 @@ func (d *Drive) takeLock() error {
 
 // consumeShutdownMarker reads and durably removes the clean shutdown marker, so that the next
 // shutdown counts as unclean unless Close writes a new marker.
-func (d *Drive) takeClean() error {
+func (d *Drive) consumeShutdownMarker() error {
 	path := filepath.Join(d.cfg.Path, cleanName)
-	b, err := vfs.ReadFile(d.cfg.FS, path, int64(restHead+maxSummary+8))
+	b, err := vfs.ReadFile(d.cfg.FS, path, int64(markerHeaderLen+maxSummaryBytes+8))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -288,8 +288,8 @@ func (d *Drive) takeClean() error {
 		return fmt.Errorf("drive: remove clean shutdown marker in %s: %w", d.cfg.Path, err)
 	}
 	d.clean = true
-	d.before = decodeRest(b)
-	d.later.owed.Store(d.before.blobs)
+	d.lastShutdown = decodeShutdownMarker(b)
+	d.deferred.sweepPending.Store(d.lastShutdown.sweepPending)
 	return nil
 }
 
@@ -300,7 +300,7 @@ func (d *Drive) ID() id.Drive { return d.identity.Drive }
 func (d *Drive) Cluster() id.Cluster { return d.identity.Cluster }
 
 // WasCleanShutdown reports whether the drive was closed cleanly before this Open.
-func (d *Drive) Clean() bool { return d.clean }
+func (d *Drive) WasCleanShutdown() bool { return d.clean }
 
 // Fresh reports whether Open created a new database, because the drive is new or its database was
 // missing or unusable. In that case the shard index has been rebuilt, but the state of the replicas

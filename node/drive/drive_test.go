@@ -18,8 +18,8 @@ import (
 // cluster is the cluster ID used by all drives in these tests.
 var cluster = id.Cluster{1, 2, 3}
 
-func config(path string) Config {
-	return Config{Path: path, Cluster: cluster, Create: true, ReserveBytes: 1 << 20, SegmentBytes: 1 << 20, laterAfter: 1}
+func testConfig(path string) Config {
+	return Config{Path: path, Cluster: cluster, Create: true, ReserveBytes: 1 << 20, SegmentBytes: 1 << 20, deferredWorkDelay: 1}
 }
 
 func open(t testing.TB, cfg Config) *Drive {
@@ -54,7 +54,7 @@ func closeDrive(t testing.TB, d *Drive) {
 }
 
 // testSpec returns the spec of the n-th test shard.
-func spec(n int, blockLen uint32, length uint64) node.Spec {
+func testSpec(n int, blockLen uint32, length uint64) node.Spec {
 	var s node.Spec
 	s.Data[0] = 1
 	binary.BigEndian.PutUint64(s.Data[8:], uint64(n))
@@ -82,7 +82,7 @@ func tryPut(d *Drive, s node.Spec, data []byte) error {
 	for n := range s.Blocks() {
 		block := node.AllocBlock(s.BlockSize(n))
 		copy(block, data[uint64(n)*uint64(s.BlockLen):])
-		if err := w.WriteBlock(context.Background(), block, node.SumOf(block)); err != nil {
+		if err := w.WriteBlock(context.Background(), block, node.Checksum(block)); err != nil {
 			return err
 		}
 	}
@@ -122,7 +122,7 @@ func wantShard(t testing.TB, d *Drive, s node.Spec, data []byte) {
 	}
 }
 
-func wantNone(t testing.TB, d *Drive, s node.Spec) {
+func wantNoShard(t testing.TB, d *Drive, s node.Spec) {
 	t.Helper()
 	if _, err := d.Stat(context.Background(), s.Shard); !kind.Is(err, kind.NotFound) {
 		t.Fatalf("stat %s, which is deleted: %v", s.Shard, err)
@@ -132,22 +132,22 @@ func wantNone(t testing.TB, d *Drive, s node.Spec) {
 // sizes are shard lengths on both sides of each size boundary, assuming 64 KiB blocks.
 var sizes = []uint64{0, 1, 100, 4096, 65535, 65536, 65537, 131072, 200_000, 256<<10 - 1, 256 << 10, 300_000, 1 << 20}
 
-func TestShardsReadBackAtOnceAndAfterReopen(t *testing.T) {
+func TestShardsAreReadableBeforeAndAfterReopen(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	d := open(t, cfg)
 	for i, size := range sizes {
-		s := spec(i, 65536, size)
+		s := testSpec(i, 65536, size)
 		put(t, d, s, content(s, 0))
 		wantShard(t, d, s, content(s, 0))
 	}
 	closeDrive(t, d)
 	d = open(t, cfg)
-	if !d.Clean() {
+	if !d.WasCleanShutdown() {
 		t.Error("the clean shutdown was not detected")
 	}
 	for i, size := range sizes {
-		s := spec(i, 65536, size)
+		s := testSpec(i, 65536, size)
 		wantShard(t, d, s, content(s, 0))
 		if err := d.Verify(context.Background(), s.Shard, nil); err != nil {
 			t.Error(err)
@@ -165,7 +165,7 @@ func TestShardsReadBackAtOnceAndAfterReopen(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, size := range sizes {
-		wantNone(t, d, spec(i, 65536, size))
+		wantNoShard(t, d, testSpec(i, 65536, size))
 	}
 	closeDrive(t, d)
 }

@@ -18,49 +18,49 @@ import (
 // it is reopened.
 func (d *Drive) Fail(err error) {
 	if errors.Is(err, fs.ErrNotExist) {
-		if gone := d.displaced(); gone != nil {
+		if gone := d.checkDirIdentity(); gone != nil {
 			err = gone // more informative than the first missing file
 		}
 	}
-	if err == nil || !d.out.CompareAndSwap(nil, &err) {
+	if err == nil || !d.failure.CompareAndSwap(nil, &err) {
 		return
 	}
-	close(d.wentOut)
+	close(d.offline)
 	d.log.Error("a drive failed and is offline", "error", err)
-	if d.Recoverable() && d.cfg.OnDamage != nil {
-		go d.cfg.OnDamage(d.ID(), err)
+	if d.IsRecoverable() && d.cfg.OnCorruption != nil {
+		go d.cfg.OnCorruption(d.ID(), err)
 	}
 }
 
 // IsRecoverable reports whether the drive is offline for a reason that reopening can fix: a full
 // file system, or a temporary shortage of file descriptors or memory. It also matches the error
 // message, because Badger and Raft do not wrap their causes.
-func (d *Drive) Recoverable() bool {
+func (d *Drive) IsRecoverable() bool {
 	err := d.Failed()
-	if err == nil || outOfRoom(err) {
+	if err == nil || isOutOfSpace(err) {
 		return err != nil
 	}
-	return Temporary(err)
+	return IsTemporary(err)
 }
 
 // IsTemporary reports whether a drive that failed with err is worth reopening, because err
 // indicates a shortage of space, file descriptors or memory and not a device failure.
-func Temporary(err error) bool {
+func IsTemporary(err error) bool {
 	if err == nil || errors.Is(err, ErrLocked) {
 		return false
 	}
-	temporary := func(e syscall.Errno) bool { return vfs.IsFull(e) || ofProcess(e) }
-	return says(err.Error(), temporary) && !saysBroken(err.Error())
+	temporary := func(e syscall.Errno) bool { return vfs.IsFull(e) || isTransientError(e) }
+	return mentionsErrno(err.Error(), temporary) && !mentionsDeviceError(err.Error())
 }
 
 func (d *Drive) fail(err error) error {
 	d.Fail(err)
-	return d.answer(err)
+	return d.classifyError(err)
 }
 
 // Failed returns the error that took the drive offline, or nil if it is online.
 func (d *Drive) Failed() error {
-	if err := d.out.Load(); err != nil {
+	if err := d.failure.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -68,14 +68,14 @@ func (d *Drive) Failed() error {
 
 // defaultHangTimeout exceeds both the internal retry time of most disks and the latency of a disk
 // that is merely overloaded.
-const defaultHungAfter = 30 * time.Second
+const defaultHangTimeout = 30 * time.Second
 
 // checkHung returns an error if a disk call has been blocked for longer than the hang timeout.
 // Unlike a failure, a hang is not permanent: pending operations complete if the disk recovers.
-func (d *Drive) hung() error {
-	took := d.disk.Oldest()
-	hangs := took >= d.cfg.hungAfter
-	if d.hangs.Swap(hangs) != hangs {
+func (d *Drive) checkHung() error {
+	took := d.disk.OldestCallAge()
+	hangs := took >= d.cfg.hangTimeout
+	if d.wasHung.Swap(hangs) != hangs {
 		if hangs {
 			d.log.Error("disk is not responding; check it, and replace it if it does not recover", "for", took.Round(time.Second).String())
 		} else {
@@ -90,23 +90,23 @@ func (d *Drive) hung() error {
 
 // beginOp registers an operation, or returns an error if the drive is offline or closed. On
 // success, the caller must call endOp.
-func (d *Drive) enter() error {
+func (d *Drive) beginOp() error {
 	d.gate.RLock()
 	defer d.gate.RUnlock()
-	err := d.admit()
+	err := d.checkOnline()
 	if err == nil && d.closed {
 		err = kind.New(kind.Unavailable, "drive %s is closed", d.ID())
 	}
 	if err == nil {
-		d.underway.Add(1)
+		d.inflight.Add(1)
 	}
 	return err
 }
 
-func (d *Drive) leave() { d.underway.Done() }
+func (d *Drive) endOp() { d.inflight.Done() }
 
 // checkOnline returns a kind.Unavailable error if the drive is offline.
-func (d *Drive) admit() error {
+func (d *Drive) checkOnline() error {
 	if err := d.Failed(); err != nil {
 		return kind.Wrap(kind.Unavailable, err, "drive %s is offline", d.ID())
 	}
@@ -115,19 +115,19 @@ func (d *Drive) admit() error {
 
 // classifyError assigns an error kind to an error from one of the drive's components. A device or
 // sync error also takes the drive offline.
-func (d *Drive) answer(err error) error {
+func (d *Drive) classifyError(err error) error {
 	if err == nil || kind.Of(err) != kind.Unknown {
 		return err
 	}
 	var syncErr *blob.SyncError
 	switch {
-	case errors.As(err, &syncErr) || Broken(err):
+	case errors.As(err, &syncErr) || IsDeviceError(err):
 		d.Fail(err)
 		return kind.Wrap(kind.Unavailable, err, "drive %s is offline", d.ID())
-	case errors.Is(err, shard.ErrDamaged) || errors.Is(err, log.ErrDamaged):
-		return kind.Wrap(kind.Damaged, err, "drive %s", d.ID())
+	case errors.Is(err, shard.ErrCorrupt) || errors.Is(err, log.ErrCorrupt):
+		return kind.Wrap(kind.Corrupt, err, "drive %s", d.ID())
 	case vfs.IsFull(err):
-		d.space.forget()
+		d.space.invalidate()
 		return kind.Wrap(kind.Full, err, "drive %s is full", d.ID())
 	}
 	return kind.Wrap(kind.Unavailable, err, "drive %s", d.ID())

@@ -20,16 +20,16 @@ func errorIs(err, want error) bool { return errors.Is(err, want) }
 
 // runWorkload writes and deletes both small and large shards, and reports each acknowledgment
 // through the callbacks. A shard's state is unknown between the calls to deleting and deleted.
-func scenario(d *Drive, stored, doubted, deleted func(node.Spec)) {
+func runWorkload(d *Drive, stored, deleting, deleted func(node.Spec)) {
 	for i := range 6 {
-		s := spec(i, 4096, uint64(1000+i%2*7000))
+		s := testSpec(i, 4096, uint64(1000+i%2*7000))
 		if tryPut(d, s, content(s, 1)) == nil {
 			stored(s)
 		}
 		if i == 3 {
-			gone := []node.Spec{spec(0, 4096, 1000), spec(1, 4096, 8000)}
+			gone := []node.Spec{testSpec(0, 4096, 1000), testSpec(1, 4096, 8000)}
 			for _, g := range gone {
-				doubted(g)
+				deleting(g)
 			}
 			if d.Delete(context.Background(), []node.Shard{gone[0].Shard, gone[1].Shard}) == nil {
 				for _, g := range gone {
@@ -40,17 +40,17 @@ func scenario(d *Drive, stored, doubted, deleted func(node.Spec)) {
 	}
 }
 
-func TestAFailedSyncTakesTheDriveOutAndLosesNothingAcknowledged(t *testing.T) {
+func TestIOFailureTakesDriveOfflineWithoutDataLoss(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	for _, op := range []vfs.Op{vfs.OpSync, vfs.OpWrite, vfs.OpSyncDir} {
 		for n := 2; n < 40; n += 3 {
 			fs := vfs.NewFaulty(vfs.OS{}, nil)
-			cfg := config(vfstest.MemoryDir(t))
+			cfg := testConfig(vfstest.MemoryDir(t))
 			cfg.FS, cfg.BlobBytes = fs, 5000
 			d := open(t, cfg)
 			hit := false
-			fs.Decide(func(c vfs.Call) vfs.Fault {
+			fs.SetFaults(func(c vfs.Call) vfs.Fault {
 				if c.Op == op && c.N == n {
 					hit = true
 					return vfs.Fault{Err: syscall.EIO}
@@ -58,11 +58,11 @@ func TestAFailedSyncTakesTheDriveOutAndLosesNothingAcknowledged(t *testing.T) {
 				return vfs.Fault{}
 			})
 			holds, gone := map[node.Shard]node.Spec{}, map[node.Shard]node.Spec{}
-			scenario(d, func(s node.Spec) { holds[s.Shard] = s }, func(s node.Spec) { delete(holds, s.Shard) },
+			runWorkload(d, func(s node.Spec) { holds[s.Shard] = s }, func(s node.Spec) { delete(holds, s.Shard) },
 				func(s node.Spec) { gone[s.Shard] = s })
-			fs.Decide(nil)
+			fs.SetFaults(nil)
 			if hit {
-				wantOut(t, d)
+				wantOffline(t, d)
 			}
 			_ = d.Close()
 			if !hit {
@@ -70,14 +70,14 @@ func TestAFailedSyncTakesTheDriveOutAndLosesNothingAcknowledged(t *testing.T) {
 			}
 			cfg.FS = vfs.OS{}
 			d = reopen(t, cfg)
-			if d.Clean() {
+			if d.WasCleanShutdown() {
 				t.Error("a failed drive reports a clean shutdown")
 			}
 			for _, s := range holds {
 				wantShard(t, d, s, content(s, 1))
 			}
 			for _, s := range gone {
-				wantNone(t, d, s)
+				wantNoShard(t, d, s)
 			}
 			closeDrive(t, d)
 		}
@@ -85,9 +85,9 @@ func TestAFailedSyncTakesTheDriveOutAndLosesNothingAcknowledged(t *testing.T) {
 }
 
 // wantOffline checks that the drive rejects every operation.
-func wantOut(t *testing.T, d *Drive) {
+func wantOffline(t *testing.T, d *Drive) {
 	t.Helper()
-	ctx, s := context.Background(), spec(5, 4096, 8000)
+	ctx, s := context.Background(), testSpec(5, 4096, 8000)
 	_, createErr := d.Create(ctx, s)
 	_, statErr := d.Stat(ctx, s.Shard)
 	_, listErr := d.List(ctx, node.Shard{}, 1)
@@ -105,15 +105,15 @@ func wantOut(t *testing.T, d *Drive) {
 	}
 }
 
-func TestAReadErrorTakesTheDriveOut(t *testing.T) {
+func TestReadErrorTakesDriveOffline(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.FS = fs
 	d := open(t, cfg)
-	s := spec(1, 4096, 8000)
+	s := testSpec(1, 4096, 8000)
 	put(t, d, s, content(s, 1))
-	fs.Decide(func(c vfs.Call) vfs.Fault {
+	fs.SetFaults(func(c vfs.Call) vfs.Fault {
 		if c.Op == vfs.OpRead {
 			return vfs.Fault{Err: syscall.EIO}
 		}
@@ -122,11 +122,11 @@ func TestAReadErrorTakesTheDriveOut(t *testing.T) {
 	if _, err := tryRead(d, s); !kind.Is(err, kind.Unavailable) {
 		t.Errorf("read: %v", err)
 	}
-	wantOut(t, d)
+	wantOffline(t, d)
 	_ = d.Close()
 }
 
-func TestNothingAcknowledgedIsLostInACrashAtAnyStep(t *testing.T) {
+func TestAckedWritesSurviveCrashAtAnyStep(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	steps := []vfs.Op{vfs.OpSync, vfs.OpWrite, vfs.OpSyncDir, vfs.OpOpen, vfs.OpRemove}
@@ -143,7 +143,7 @@ func TestNothingAcknowledgedIsLostInACrashAtAnyStep(t *testing.T) {
 // if there were fewer than n calls.
 func crashAt(t *testing.T, op vfs.Op, n int) bool {
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.FS, cfg.BlobBytes = fs, 5000
 	d := open(t, cfg)
 	after := cfg
@@ -152,7 +152,7 @@ func crashAt(t *testing.T, op vfs.Op, n int) bool {
 	var mu sync.Mutex // the callbacks run on several goroutines
 	holds, gone := map[node.Shard]node.Spec{}, map[node.Shard]node.Spec{}
 	var holdsThen, goneThen []node.Spec
-	fs.Decide(func(c vfs.Call) vfs.Fault {
+	fs.SetFaults(func(c vfs.Call) vfs.Fault {
 		if c.Op != op || c.N != n {
 			return vfs.Fault{}
 		}
@@ -165,10 +165,10 @@ func crashAt(t *testing.T, op vfs.Op, n int) bool {
 		for _, s := range gone {
 			goneThen = append(goneThen, s)
 		}
-		copyDrive(t, cfg.Path, after.Path, noMemtables) // no other file system call can start during the copy
+		copyDrive(t, cfg.Path, after.Path, skipMemtables) // no other file system call can start during the copy
 		return vfs.Fault{}
 	})
-	scenario(d, func(s node.Spec) {
+	runWorkload(d, func(s node.Spec) {
 		mu.Lock()
 		defer mu.Unlock()
 		holds[s.Shard] = s
@@ -181,7 +181,7 @@ func crashAt(t *testing.T, op vfs.Op, n int) bool {
 		defer mu.Unlock()
 		gone[s.Shard] = s
 	})
-	fs.Decide(nil)
+	fs.SetFaults(nil)
 	closeDrive(t, d)
 	if !hit {
 		return false
@@ -192,7 +192,7 @@ func crashAt(t *testing.T, op vfs.Op, n int) bool {
 		wantShard(t, d, s, content(s, 1))
 	}
 	for _, s := range goneThen {
-		wantNone(t, d, s)
+		wantNoShard(t, d, s)
 	}
 	list, err := d.List(context.Background(), node.Shard{}, 100)
 	if err != nil {
@@ -204,39 +204,39 @@ func crashAt(t *testing.T, op vfs.Op, n int) bool {
 	return true
 }
 
-func TestADriveOutlivesAMomentWithoutFileDescriptors(t *testing.T) {
+func TestDriveSurvivesFileDescriptorShortage(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.FS = fs
 	d := open(t, cfg)
 	defer closeDrive(t, d)
-	fs.Decide(func(c vfs.Call) vfs.Fault {
+	fs.SetFaults(func(c vfs.Call) vfs.Fault {
 		if c.Op == vfs.OpOpen && c.N == 1 { // the first segment of the log
 			return vfs.Fault{Err: syscall.EMFILE}
 		}
 		return vfs.Fault{}
 	})
-	s := spec(1, 65536, 5000)
+	s := testSpec(1, 65536, 5000)
 	put(t, d, s, content(s, 1))
 	wantShard(t, d, s, content(s, 1))
 }
 
-func TestAFullDriveRefusesShardsAndServesReadsAndDeletes(t *testing.T) {
+func TestFullDriveRejectsWritesButServesReadsAndDeletes(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.FS, cfg.ReserveBytes = fs, 100<<20
 	d := open(t, cfg)
 	defer closeDrive(t, d)
-	small, large := spec(1, 65536, 5000), spec(2, 65536, 300_000)
+	small, large := testSpec(1, 65536, 5000), testSpec(2, 65536, 300_000)
 	put(t, d, small, content(small, 1))
 	put(t, d, large, content(large, 1))
-	fs.Decide(func(c vfs.Call) vfs.Fault {
+	fs.SetFaults(func(c vfs.Call) vfs.Fault {
 		return vfs.Fault{Space: &vfs.Space{Total: 1 << 40, Free: 100<<20 - 1}}
 	})
-	d.space.forget()
-	for _, s := range []node.Spec{spec(3, 65536, 5000), spec(4, 65536, 300_000)} {
+	d.space.invalidate()
+	for _, s := range []node.Spec{testSpec(3, 65536, 5000), testSpec(4, 65536, 300_000)} {
 		if err := tryPut(d, s, content(s, 1)); !kind.Is(err, kind.Full) {
 			t.Errorf("put to a full drive: %v", err)
 		}
@@ -249,9 +249,9 @@ func TestAFullDriveRefusesShardsAndServesReadsAndDeletes(t *testing.T) {
 	if err := d.Delete(context.Background(), []node.Shard{large.Shard}); err != nil {
 		t.Errorf("delete on a full drive: %v", err)
 	}
-	wantNone(t, d, large)
-	fs.Decide(nil)
-	d.space.forget()
+	wantNoShard(t, d, large)
+	fs.SetFaults(nil)
+	d.space.invalidate()
 	put(t, d, large, content(large, 1))
 	if d.Status().ReadOnly {
 		t.Error("still read-only")
@@ -259,10 +259,10 @@ func TestAFullDriveRefusesShardsAndServesReadsAndDeletes(t *testing.T) {
 }
 
 // A full drive accepts shards again only when 125% of the reserve is free.
-func TestADriveNearItsReserveDoesNotComeAndGo(t *testing.T) {
+func TestReadOnlyStateDoesNotFlap(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.FS, cfg.ReserveBytes = fs, 100<<20
 	d := open(t, cfg)
 	defer closeDrive(t, d)
@@ -270,59 +270,59 @@ func TestADriveNearItsReserveDoesNotComeAndGo(t *testing.T) {
 		free     int64
 		readOnly bool
 	}{{110 << 20, false}, {100<<20 - 1, true}, {100 << 20, true}, {125<<20 - 1, true}, {125 << 20, false}, {100 << 20, false}} {
-		fs.Decide(func(vfs.Call) vfs.Fault { return vfs.Fault{Space: &vfs.Space{Total: 1 << 40, Free: c.free}} })
-		d.space.forget()
+		fs.SetFaults(func(vfs.Call) vfs.Fault { return vfs.Fault{Space: &vfs.Space{Total: 1 << 40, Free: c.free}} })
+		d.space.invalidate()
 		if got := d.Status().ReadOnly; got != c.readOnly || d.ReadOnly() != got {
 			t.Errorf("with %d bytes free, ReadOnly = %t", c.free, got)
 		}
 	}
 }
 
-func TestRunningOutOfSpaceInMidWriteIsFullAndNotBroken(t *testing.T) {
+func TestNoSpaceDuringWriteKeepsDriveOnline(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.FS = fs
 	d := open(t, cfg)
 	defer closeDrive(t, d)
-	kept := spec(1, 65536, 5000)
+	kept := testSpec(1, 65536, 5000)
 	put(t, d, kept, content(kept, 1))
-	fs.Decide(func(c vfs.Call) vfs.Fault {
+	fs.SetFaults(func(c vfs.Call) vfs.Fault {
 		if c.Op == vfs.OpWrite && c.Len > 4096 {
 			return vfs.Fault{Err: syscall.ENOSPC, Short: 4096}
 		}
 		return vfs.Fault{}
 	})
-	for _, s := range []node.Spec{spec(3, 65536, 5000), spec(4, 65536, 300_000)} {
+	for _, s := range []node.Spec{testSpec(3, 65536, 5000), testSpec(4, 65536, 300_000)} {
 		if err := tryPut(d, s, content(s, 1)); !kind.Is(err, kind.Full) {
 			t.Errorf("put: %v", err)
 		}
-		wantNone(t, d, s)
+		wantNoShard(t, d, s)
 	}
-	fs.Decide(nil)
+	fs.SetFaults(nil)
 	wantShard(t, d, kept, content(kept, 1))
-	for _, s := range []node.Spec{spec(3, 65536, 5000), spec(4, 65536, 300_000)} {
+	for _, s := range []node.Spec{testSpec(3, 65536, 5000), testSpec(4, 65536, 300_000)} {
 		put(t, d, s, content(s, 1))
 		wantShard(t, d, s, content(s, 1))
 	}
 }
 
 // Other nodes must not wait for a hung drive, and must rebuild its shards if the hang persists.
-func TestADriveIsOutWhileItsDiskHangs(t *testing.T) {
+func TestDriveIsOfflineWhileDiskHangs(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
-	cfg := config(vfstest.MemoryDir(t))
-	cfg.FS, cfg.hungAfter = fs, 50*time.Millisecond
+	cfg := testConfig(vfstest.MemoryDir(t))
+	cfg.FS, cfg.hangTimeout = fs, 50*time.Millisecond
 	d := open(t, cfg)
 	defer closeDrive(t, d)
 	hold := make(chan struct{})
-	fs.Decide(func(c vfs.Call) vfs.Fault {
+	fs.SetFaults(func(c vfs.Call) vfs.Fault {
 		if c.Op == vfs.OpSync {
 			return vfs.Fault{Hang: hold}
 		}
 		return vfs.Fault{}
 	})
-	s := spec(1, 4096, 1000)
+	s := testSpec(1, 4096, 1000)
 	put := make(chan error, 1)
 	go func() { put <- tryPut(d, s, content(s, 1)) }()
 	until := func(out bool) {
@@ -343,21 +343,21 @@ func TestADriveIsOutWhileItsDiskHangs(t *testing.T) {
 }
 
 // Operations that arrive while Close is waiting for a slow disk must not block.
-func TestADriveThatClosesRefusesAtOnce(t *testing.T) {
+func TestClosingDriveRejectsOperationsImmediately(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.FS = fs
 	d := open(t, cfg)
 	hold, syncs := make(chan struct{}), make(chan struct{}, 100)
-	fs.Decide(func(c vfs.Call) vfs.Fault {
+	fs.SetFaults(func(c vfs.Call) vfs.Fault {
 		if c.Op == vfs.OpSync {
 			syncs <- struct{}{}
 			return vfs.Fault{Hang: hold}
 		}
 		return vfs.Fault{}
 	})
-	s := spec(1, 4096, 1000)
+	s := testSpec(1, 4096, 1000)
 	put, closed, refused := make(chan error, 1), make(chan error, 1), make(chan error, 1)
 	go func() { put <- tryPut(d, s, content(s, 1)) }()
 	<-syncs

@@ -11,7 +11,7 @@ import (
 func TestUnusedInodesDoNotLimitFreeSpace(t *testing.T) {
 	t.Parallel()
 	if os.Getenv(inodesEnv) == "" {
-		inNamespace(t)
+		runInMountNamespace(t)
 		return
 	}
 	dir := t.TempDir()
@@ -19,7 +19,7 @@ func TestUnusedInodesDoNotLimitFreeSpace(t *testing.T) {
 		t.Skip("cannot mount tmpfs:", err)
 	}
 	t.Cleanup(func() { check(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
-	cfg := config(filepath.Join(dir, "drive"))
+	cfg := testConfig(filepath.Join(dir, "drive"))
 	cfg.ReserveBytes = minReserve
 	d := open(t, cfg)
 	defer closeDrive(t, d)

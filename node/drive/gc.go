@@ -13,34 +13,34 @@ import (
 const (
 	// maxLivePercent is the highest percentage of live data at which a sealed segment is collected.
 	// It limits the bytes rewritten per byte reclaimed.
-	liveAtMost = 50
+	maxLivePercent = 50
 	// maxLivePercentLowSpace replaces maxLivePercent when free space is low.
-	liveAtMostTight = 90
+	maxLivePercentLowSpace = 90
 	// maxDeletionPercent is the percentage of the log that deletion records may occupy before the
 	// oldest segment is collected so that they can be dropped.
-	deletionsAtMost = 25
+	maxDeletionPercent = 25
 	// lowSpaceFactor defines low free space as less than this multiple of the reserve.
-	tightReserves = 2
+	lowSpaceFactor = 2
 )
 
 // collector reclaims dead space in the shard log. It copies the live records of the emptiest sealed
 // segment to the end of the log and then removes the segment. It sleeps until a record becomes
 // garbage.
 type collector struct {
-	d       *Drive
-	tables  tables
-	damaged map[uint64]int64 // live bytes remaining in each segment that could not be emptied
-	kick    chan struct{}
-	written atomic.Int64 // record bytes applied to the index since Open
-	cancel  context.CancelFunc
-	stopped chan struct{}
+	d            *Drive
+	flushTracker flushTracker
+	corrupt      map[uint64]int64 // live bytes remaining in each segment that could not be emptied
+	wakeup       chan struct{}
+	written      atomic.Int64 // record bytes applied to the index since Open
+	cancel       context.CancelFunc
+	stopped      chan struct{}
 }
 
 // init initializes the collector. It must be called before wake.
 func (c *collector) init(d *Drive) {
 	c.d = d
-	c.damaged = make(map[uint64]int64)
-	c.kick = make(chan struct{}, 1)
+	c.corrupt = make(map[uint64]int64)
+	c.wakeup = make(chan struct{}, 1)
 }
 
 func (c *collector) start() {
@@ -58,7 +58,7 @@ func (c *collector) stop() {
 
 // wake notifies the collector that there may be garbage to collect.
 func (c *collector) wake() {
-	beat.Poke(c.kick)
+	beat.Signal(c.wakeup)
 }
 
 func (c *collector) run(ctx context.Context) {
@@ -67,15 +67,15 @@ func (c *collector) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.kick:
+		case <-c.wakeup:
 		}
-		if err := c.d.shortenReplay(); err != nil {
-			c.d.log.Warn("failed to flush the shard index to Badger's tables", "error", c.d.answer(err))
+		if err := c.d.limitReplaySize(); err != nil {
+			c.d.log.Warn("failed to flush the shard index to Badger's tables", "error", c.d.classifyError(err))
 		}
 		for ctx.Err() == nil {
-			again, err := c.d.collect(ctx)
+			again, err := c.d.collectOnce(ctx)
 			if err != nil && ctx.Err() == nil {
-				c.d.log.Warn("garbage collection of the shard log failed", "error", c.d.answer(err))
+				c.d.log.Warn("garbage collection of the shard log failed", "error", c.d.classifyError(err))
 			}
 			if !again || err != nil {
 				break
@@ -85,14 +85,14 @@ func (c *collector) run(ctx context.Context) {
 }
 
 // collectOnce collects the emptiest eligible segment. It returns false if there is none.
-func (d *Drive) collect(ctx context.Context) (bool, error) {
+func (d *Drive) collectOnce(ctx context.Context) (bool, error) {
 	if err := d.Failed(); err != nil {
 		return false, err
 	}
 	if err := d.index.Flush(); err != nil {
 		return false, err
 	}
-	s, ok := d.emptiest()
+	s, ok := d.pickGCCandidate()
 	if !ok {
 		return false, nil
 	}
@@ -100,46 +100,46 @@ func (d *Drive) collect(ctx context.Context) (bool, error) {
 }
 
 // gcCandidate is a sealed segment with the statistics needed to estimate the cost of collecting it.
-type candidate struct {
+type gcCandidate struct {
 	log.SegmentInfo
-	figures       index.Figures
+	stats         index.SegmentStats
 	keepDeletions bool
 }
 
 // liveBytes returns the number of bytes that collecting the segment would rewrite.
-func (c candidate) needed() int64 {
+func (c gcCandidate) liveBytes() int64 {
 	if c.keepDeletions {
-		return c.figures.Shards + c.figures.Deletions
+		return c.stats.Shards + c.stats.Deletions
 	}
-	return c.figures.Shards
+	return c.stats.Shards
 }
 
 // pickGCCandidate returns the eligible sealed segment with the fewest live bytes. A segment is
 // eligible if it is mostly garbage, or if it prevents deletion records from being dropped.
-func (d *Drive) emptiest() (best candidate, ok bool) {
-	limit := int64(liveAtMost)
-	if d.space.now().Free < tightReserves*d.space.reserve {
-		limit = liveAtMostTight
+func (d *Drive) pickGCCandidate() (best gcCandidate, ok bool) {
+	limit := int64(maxLivePercent)
+	if d.space.usage().Free < lowSpaceFactor*d.space.reserve {
+		limit = maxLivePercentLowSpace
 	}
-	figures := d.index.Figures()
-	held := d.gc.tables.held(d)
+	stats := d.index.SegmentStats()
+	flushedPos := d.gc.flushTracker.flushedPos(d)
 	segments := d.shard.Segments()
-	deletions := weighty(segments, figures)
+	deletions := excessDeletionBytes(segments, stats)
 	for i, s := range segments {
-		c := candidate{SegmentInfo: s, figures: figures[s.ID]}
+		c := gcCandidate{SegmentInfo: s, stats: stats[s.ID]}
 		// A deletion record must be kept while the record it deletes could reappear, either because
 		// it is in an older segment or because a replay would start before the deletion.
-		c.keepDeletions = i > 0 || held.Segment <= s.ID
+		c.keepDeletions = i > 0 || flushedPos.Segment <= s.ID
 		// A single long-lived shard would pin all deletion records forever, so collect the oldest
 		// segment no matter how much of it is live.
-		makesWay := !c.keepDeletions && deletions > s.Bytes
-		if !s.Sealed || !makesWay && c.needed()*100 > s.Bytes*limit {
+		forced := !c.keepDeletions && deletions > s.Bytes
+		if !s.Sealed || !forced && c.liveBytes()*100 > s.Bytes*limit {
 			continue
 		}
-		if left, tried := d.gc.damaged[s.ID]; tried && left == c.figures.Shards {
+		if left, tried := d.gc.corrupt[s.ID]; tried && left == c.stats.Shards {
 			continue
 		}
-		if !ok || c.needed() < best.needed() {
+		if !ok || c.liveBytes() < best.liveBytes() {
 			best, ok = c, true
 		}
 	}
@@ -148,13 +148,13 @@ func (d *Drive) emptiest() (best candidate, ok bool) {
 
 // excessDeletionBytes returns the total size of the deletion records in the log, or 0 if they
 // occupy no more than maxDeletionPercent of it.
-func weighty(segments []log.SegmentInfo, figures map[uint64]index.Figures) int64 {
+func excessDeletionBytes(segments []log.SegmentInfo, stats map[uint64]index.SegmentStats) int64 {
 	var all, deletions int64
 	for _, s := range segments {
 		all += s.Bytes
-		deletions += figures[s.ID].Deletions
+		deletions += stats[s.ID].Deletions
 	}
-	if deletions*100 <= all*deletionsAtMost {
+	if deletions*100 <= all*maxDeletionPercent {
 		return 0
 	}
 	return deletions
@@ -162,10 +162,10 @@ func weighty(segments []log.SegmentInfo, figures map[uint64]index.Figures) int64
 
 // collectSegment copies the live records of a segment to the end of the log and removes the
 // segment.
-func (d *Drive) collectSegment(ctx context.Context, c candidate) error {
-	m := mover{d: d, ctx: ctx, keepDeletions: c.keepDeletions}
-	m.room.L = &m.mu
-	err := d.shard.Scan(c.ID, m.record)
+func (d *Drive) collectSegment(ctx context.Context, c gcCandidate) error {
+	m := segmentCopier{d: d, ctx: ctx, keepDeletions: c.keepDeletions}
+	m.hasCapacity.L = &m.mu
+	err := d.shard.Scan(c.ID, m.copyIfLive)
 	if werr := m.wait(); err == nil {
 		err = werr
 	}
@@ -176,16 +176,16 @@ func (d *Drive) collectSegment(ctx context.Context, c candidate) error {
 	if err := d.index.Flush(); err != nil {
 		return err
 	}
-	if left := d.index.Figures()[c.ID].Shards; left > 0 {
-		d.gc.damaged[c.ID] = left
+	if left := d.index.SegmentStats()[c.ID].Shards; left > 0 {
+		d.gc.corrupt[c.ID] = left
 		d.log.Warn("keeping shard log segment because it contains corrupt records", "segment", c.ID, "bytes", left)
 		return nil
 	}
 	if err := d.shard.Remove(c.ID); err != nil {
 		return err
 	}
-	delete(d.gc.damaged, c.ID)
-	d.index.Retain(func(segment uint64) bool { return segment != c.ID })
-	d.log.Debug("collected a segment of the shard log", "segment", c.ID, "bytes", c.Bytes, "copied", c.needed())
+	delete(d.gc.corrupt, c.ID)
+	d.index.RetainSegments(func(segment uint64) bool { return segment != c.ID })
+	d.log.Debug("collected a segment of the shard log", "segment", c.ID, "bytes", c.Bytes, "copied", c.liveBytes())
 	return nil
 }

@@ -21,9 +21,9 @@ import (
 )
 
 // openGCDrive opens a drive with small segments and stops its background garbage collector.
-func gcDrive(t testing.TB) *Drive {
+func openGCDrive(t testing.TB) *Drive {
 	t.Helper()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.SegmentBytes = 64 << 10
 	d := open(t, cfg)
 	d.gc.stop()
@@ -34,7 +34,7 @@ func gcDrive(t testing.TB) *Drive {
 func collectAll(t testing.TB, d *Drive) {
 	t.Helper()
 	for {
-		again, err := d.collect(context.Background())
+		again, err := d.collectOnce(context.Background())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -51,12 +51,12 @@ func logBytes(d *Drive) (n int64) {
 	return n
 }
 
-func TestDeadSpaceIsGivenBack(t *testing.T) {
+func TestGCReclaimsDeadSpace(t *testing.T) {
 	t.Parallel()
-	d := gcDrive(t)
+	d := openGCDrive(t)
 	var all []node.Spec
 	for i := range 100 {
-		s := spec(i, 4096, 10_000)
+		s := testSpec(i, 4096, 10_000)
 		put(t, d, s, content(s, 1))
 		all = append(all, s)
 	}
@@ -77,29 +77,29 @@ func TestDeadSpaceIsGivenBack(t *testing.T) {
 	if after := logBytes(d); after > before/2 {
 		t.Errorf("the log had %d bytes, has %d, of which %d are needed", before, after, len(kept)*10_000)
 	}
-	wantAll(t, d, kept)
+	wantShards(t, d, kept)
 	d = crash(t, d, func(path string) bool { return !strings.HasPrefix(path, "/badger/") })
-	wantAll(t, d, kept)
+	wantShards(t, d, kept)
 	if n := d.Status().Shards; n != int64(len(kept)) {
 		t.Errorf("%d shards after the index was rebuilt, want %d", n, len(kept))
 	}
 	closeDrive(t, d)
 }
 
-func TestADeletionOutlivesItsSegmentWhileTheShardsRecordIsThere(t *testing.T) {
+func TestGCKeepsDeletionWhileShardRecordExists(t *testing.T) {
 	t.Parallel()
-	d := gcDrive(t)
-	victim := spec(1000, 4096, 3000)
+	d := openGCDrive(t)
+	victim := testSpec(1000, 4096, 3000)
 	put(t, d, victim, content(victim, 1))
 	var full []node.Spec // keeps the victim's segment from being collected
 	for i := range 5 {
-		s := spec(i, 4096, 10_000)
+		s := testSpec(i, 4096, 10_000)
 		put(t, d, s, content(s, 1))
 		full = append(full, s)
 	}
 	var junk []node.Shard
 	for i := range 20 {
-		s := spec(100+i, 4096, 10_000)
+		s := testSpec(100+i, 4096, 10_000)
 		put(t, d, s, content(s, 1))
 		junk = append(junk, s.Shard)
 		if i == 5 {
@@ -118,25 +118,25 @@ func TestADeletionOutlivesItsSegmentWhileTheShardsRecordIsThere(t *testing.T) {
 	}
 	d = crash(t, d, func(path string) bool { return !strings.HasPrefix(path, "/badger/") })
 	defer closeDrive(t, d)
-	wantNone(t, d, victim)
-	wantAll(t, d, full)
+	wantNoShard(t, d, victim)
+	wantShards(t, d, full)
 }
 
 // Otherwise the log, and the memory needed to replay it, would grow without limit.
-func TestDeletionsDoNotPileUpBehindAShardThatStays(t *testing.T) {
+func TestLongLivedShardDoesNotPinDeletions(t *testing.T) {
 	t.Parallel()
 	const rounds = 20
-	d := gcDrive(t)
+	d := openGCDrive(t)
 	var stay []node.Spec
 	for i := range 20 {
-		s := spec(i, 65536, 8000)
+		s := testSpec(i, 65536, 8000)
 		put(t, d, s, content(s, 1))
 		stay = append(stay, s)
 	}
 	gone := make([]node.Shard, maxDeletions)
 	for round := range rounds {
 		for i := range gone {
-			gone[i] = spec(1000+round*maxDeletions+i, 1, 1).Shard
+			gone[i] = testSpec(1000+round*maxDeletions+i, 1, 1).Shard
 		}
 		if err := d.delete(context.Background(), gone); err != nil {
 			t.Fatal(err)
@@ -148,42 +148,42 @@ func TestDeletionsDoNotPileUpBehindAShardThatStays(t *testing.T) {
 	d.gc.stop()
 	collectAll(t, d)
 	kept := int64(0)
-	for _, f := range d.index.Figures() {
+	for _, f := range d.index.SegmentStats() {
 		kept += f.Deletions
 	}
 	if all := int64(rounds * maxDeletions * deletionLen); kept > all/4 {
 		t.Errorf("of %d bytes of deletions %d are kept, for %d shards of 8 KB", all, kept, len(stay))
 	}
-	wantAll(t, d, stay)
+	wantShards(t, d, stay)
 }
 
-func TestACollectionOfDamagedRecordsKeepsTheirSegment(t *testing.T) {
+func TestGCKeepsSegmentWithCorruptRecords(t *testing.T) {
 	t.Parallel()
-	d := gcDrive(t)
+	d := openGCDrive(t)
 	defer closeDrive(t, d)
 	var gone []node.Shard
 	for i := range 30 {
-		s := spec(i, 4096, 10_000)
+		s := testSpec(i, 4096, 10_000)
 		put(t, d, s, content(s, 1))
 		if i > 0 {
 			gone = append(gone, s.Shard)
 		}
 	}
-	path, from, _ := place(t, d, spec(0, 4096, 10_000))
+	path, from, _ := shardLocation(t, d, testSpec(0, 4096, 10_000))
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	flip(t, f, from+500)
+	flipByte(t, f, from+500)
 	if err := d.Delete(context.Background(), gone); err != nil {
 		t.Fatal(err)
 	}
 	collectAll(t, d) // must terminate
-	if err := d.Verify(context.Background(), spec(0, 1, 1).Shard, nil); !kind.Is(err, kind.Damaged) {
+	if err := d.Verify(context.Background(), testSpec(0, 1, 1).Shard, nil); !kind.Is(err, kind.Corrupt) {
 		t.Errorf("the damaged shard: %v", err)
 	}
-	repaired := spec(0, 4096, 10_000)
+	repaired := testSpec(0, 4096, 10_000)
 	put(t, d, repaired, content(repaired, 1))
 	collectAll(t, d)
 	if s := d.shard.Segments(); s[0].ID == 1 {
@@ -192,9 +192,9 @@ func TestACollectionOfDamagedRecordsKeepsTheirSegment(t *testing.T) {
 	wantShard(t, d, repaired, content(repaired, 1))
 }
 
-func TestReadersAndWritersGoOnWhileSpaceIsCollected(t *testing.T) {
+func TestConcurrentReadsAndWritesDuringGC(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.SegmentBytes, cfg.BlobBytes = 64<<10, 12_000
 	d := open(t, cfg)
 	defer closeDrive(t, d)
@@ -205,7 +205,7 @@ func TestReadersAndWritersGoOnWhileSpaceIsCollected(t *testing.T) {
 		go func() {
 			defer all.Done()
 			for i := range rounds {
-				s := spec(w*100+i%names, 4096, uint64(3000+i%4*3500))
+				s := testSpec(w*100+i%names, 4096, uint64(3000+i%4*3500))
 				if err := tryPut(d, s, content(s, 1)); err != nil {
 					t.Errorf("put: %v", err)
 					return
@@ -228,11 +228,11 @@ func TestReadersAndWritersGoOnWhileSpaceIsCollected(t *testing.T) {
 	all.Wait()
 }
 
-func TestReadersFindShardsThatAreMovedUnderThem(t *testing.T) {
+func TestReadsFollowShardsMovedByGC(t *testing.T) {
 	t.Parallel()
-	d := gcDrive(t)
+	d := openGCDrive(t)
 	defer closeDrive(t, d)
-	kept := spec(0, 4096, 10_000)
+	kept := testSpec(0, 4096, 10_000)
 	put(t, d, kept, content(kept, 1))
 	stop := make(chan struct{})
 	var all sync.WaitGroup
@@ -258,7 +258,7 @@ func TestReadersFindShardsThatAreMovedUnderThem(t *testing.T) {
 	for round := range 10 {
 		var junk []node.Shard
 		for i := range 12 {
-			s := spec(1+round*20+i, 4096, 10_000)
+			s := testSpec(1+round*20+i, 4096, 10_000)
 			put(t, d, s, content(s, 1))
 			junk = append(junk, s.Shard)
 		}
@@ -273,7 +273,7 @@ func TestReadersFindShardsThatAreMovedUnderThem(t *testing.T) {
 
 // copyDatabaseSnapshot copies a database without its memtables. It retries until no compaction
 // overlaps the copy, because a power failure captures all files at the same instant.
-func copyStill(t *testing.T, from, to string) {
+func copyDatabaseSnapshot(t *testing.T, from, to string) {
 	t.Helper()
 	manifest := func() string {
 		b, err := os.ReadFile(filepath.Join(from, badger.ManifestFilename))
@@ -287,23 +287,23 @@ func copyStill(t *testing.T, from, to string) {
 			t.Fatal(err)
 		}
 		before = manifest()
-		copyDrive(t, from, to, noMemtables)
+		copyDrive(t, from, to, skipMemtables)
 	}
 }
 
 // The test writes like a group replica, alongside the index, until Badger has flushed, and then
 // discards the memtables. All writes up to FlushedVersion must survive, along with the matching log
 // position.
-func TestWhatIsFlushedSurvivesWithoutMemtables(t *testing.T) {
+func TestFlushedWritesSurviveMemtableLoss(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	d := gcDrive(t)
+	d := openGCDrive(t)
 	value := make([]byte, 512<<10)
 	key := func(i int) []byte { return []byte{'g', byte(i >> 8), byte(i)} }
 	var versions []uint64
 	var applied []log.Pos
-	for i := 0; len(versions) == 0 || d.Flushed() < versions[len(versions)/2]; i++ {
-		s := spec(i, 4096, 100)
+	for i := 0; len(versions) == 0 || d.FlushedVersion() < versions[len(versions)/2]; i++ {
+		s := testSpec(i, 4096, 100)
 		put(t, d, s, content(s, 1))
 		if err := d.index.Flush(); err != nil {
 			t.Fatal(err)
@@ -315,14 +315,14 @@ func TestWhatIsFlushedSurvivesWithoutMemtables(t *testing.T) {
 		versions = append(versions, d.Version())
 		applied = append(applied, d.index.Applied())
 	}
-	flushed := d.Flushed()
+	flushed := d.FlushedVersion()
 	if flushed > d.Version() {
 		t.Fatalf("flushed %d of %d", flushed, d.Version())
 	}
 	dir := filepath.Join(vfstest.MemoryDir(t), "badger")
-	copyStill(t, d.path(badgerName), dir)
+	copyDatabaseSnapshot(t, d.path(badgerName), dir)
 	closeDrive(t, d)
-	db, err := badger.Open(badgerOptions(dir, d.identity.Drive, defaultMemTable).WithLogger(badgerLogger{d.log, d.Fail, &complaints{}}))
+	db, err := badger.Open(badgerOptions(dir, d.identity.Drive, defaultMemTable).WithLogger(badgerLogger{d.log, d.Fail, &logLimiter{}}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -349,40 +349,40 @@ func TestWhatIsFlushedSurvivesWithoutMemtables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := positionIn(state); got.Less(applied[last]) {
+	if got := decodeIndexPosition(state); got.Less(applied[last]) {
 		t.Errorf("the index is at %s, the transaction flushed last had it at %s", got, applied[last])
 	}
 }
 
 // decodeIndexPosition extracts the applied position from the index's encoded state.
-func positionIn(state []byte) log.Pos {
+func decodeIndexPosition(state []byte) log.Pos {
 	return log.Pos{
 		Segment: binary.LittleEndian.Uint64(state),
 		Offset:  int64(binary.LittleEndian.Uint64(state[8:])),
 	}
 }
 
-func TestTheReplayIsKeptShort(t *testing.T) {
+func TestReplaySizeIsLimited(t *testing.T) {
 	t.Parallel()
-	d := gcDrive(t)
+	d := openGCDrive(t)
 	defer closeDrive(t, d)
-	s := spec(1, 4096, 100)
+	s := testSpec(1, 4096, 100)
 	put(t, d, s, content(s, 1))
 	if err := d.index.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.shortenReplay(); err != nil {
+	if err := d.limitReplaySize(); err != nil {
 		t.Fatal(err)
 	}
 	want := d.index.Applied()
-	if !d.gc.tables.held(d).Less(want) {
+	if !d.gc.flushTracker.flushedPos(d).Less(want) {
 		t.Fatal("the index was flushed too early")
 	}
-	d.gc.written.Add(maxReplay)
-	if err := d.shortenReplay(); err != nil {
+	d.gc.written.Add(maxReplayBytes)
+	if err := d.limitReplaySize(); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(20 * time.Second); d.gc.tables.held(d).Less(want); {
+	for deadline := time.Now().Add(20 * time.Second); d.gc.flushTracker.flushedPos(d).Less(want); {
 		if time.Now().After(deadline) {
 			t.Fatal("the memtable was not flushed")
 		}

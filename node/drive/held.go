@@ -6,20 +6,20 @@ import (
 
 // flushTracker tracks the shard log position up to which the index has been flushed to Badger's
 // tables.
-type tables struct {
-	pos     log.Pos // position known to be flushed
-	bytes   int64   // log bytes up to pos
-	next    log.Pos // position that is flushed once version is
-	ahead   int64   // log bytes up to next
-	version uint64
+type flushTracker struct {
+	pos       log.Pos // position known to be flushed
+	bytes     int64   // log bytes up to pos
+	next      log.Pos // position that is flushed once version is
+	nextBytes int64   // log bytes up to next
+	version   uint64
 }
 
-func (t *tables) held(d *Drive) log.Pos {
-	if t.version > 0 && d.Flushed() >= t.version {
-		t.pos, t.bytes, t.version = t.next, t.ahead, 0
+func (t *flushTracker) flushedPos(d *Drive) log.Pos {
+	if t.version > 0 && d.FlushedVersion() >= t.version {
+		t.pos, t.bytes, t.version = t.next, t.nextBytes, 0
 	}
 	if t.version == 0 {
-		t.next, t.ahead = d.index.Applied(), d.gc.written.Load()
+		t.next, t.nextBytes = d.index.Applied(), d.gc.written.Load()
 		t.version = d.Version()
 	}
 	return t.pos
@@ -28,15 +28,15 @@ func (t *tables) held(d *Drive) log.Pos {
 const (
 	// maxReplayBytes is the approximate limit on how much of the shard log must be replayed after a
 	// crash. At 500 MB/s, that takes a few seconds.
-	maxReplay = 1 << 30
+	maxReplayBytes = 1 << 30
 	// replayCheckInterval is the number of log bytes between checks of maxReplayBytes.
-	replayStep = 128 << 20
+	replayCheckInterval = 128 << 20
 )
 
 // recordApplied counts n bytes of records applied to the index, and wakes the collector every
 // replayCheckInterval bytes.
-func (c *collector) wrote(n int64) {
-	if now := c.written.Add(n); now/replayStep != (now-n)/replayStep {
+func (c *collector) recordApplied(n int64) {
+	if now := c.written.Add(n); now/replayCheckInterval != (now-n)/replayCheckInterval {
 		c.wake()
 	}
 }
@@ -44,13 +44,13 @@ func (c *collector) wrote(n int64) {
 // limitReplaySize forces a memtable flush if more than maxReplayBytes of the log would have to be
 // replayed. Badger only flushes full memtables, and one memtable can index many gigabytes of
 // shards, so the memtable is padded until it is full.
-func (d *Drive) shortenReplay() error {
+func (d *Drive) limitReplaySize() error {
 	if err := d.Failed(); err != nil {
 		return nil
 	}
-	t := &d.gc.tables
-	t.held(d)
-	if d.gc.written.Load()-t.bytes < maxReplay {
+	t := &d.gc.flushTracker
+	t.flushedPos(d)
+	if d.gc.written.Load()-t.bytes < maxReplayBytes {
 		return nil
 	}
 	return d.db.FillMemtable()

@@ -38,12 +38,12 @@ type identityFile struct {
 }
 
 // maxIdentityBytes is the maximum size of drive.json.
-const maxIdentity = 64 << 10
+const maxIdentityBytes = 64 << 10
 
 // ReadIdentity reads drive.json from the drive at path. It returns ErrNotFormatted if the file does
 // not exist, and ErrFormat if it was written by a newer release.
 func ReadIdentity(fsys vfs.FS, path string) (Identity, error) {
-	b, err := vfs.ReadFile(fsys, filepath.Join(path, identityName), maxIdentity)
+	b, err := vfs.ReadFile(fsys, filepath.Join(path, identityName), maxIdentityBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Identity{}, fmt.Errorf("%w: %s", ErrNotFormatted, path)
 	}
@@ -71,7 +71,7 @@ func ReadIdentity(fsys vfs.FS, path string) (Identity, error) {
 
 // loadOrCreateIdentity reads the drive's identity. If Config.Create is set, it formats an empty
 // directory first.
-func (d *Drive) identify() error {
+func (d *Drive) loadOrCreateIdentity() error {
 	got, err := ReadIdentity(d.cfg.FS, d.cfg.Path)
 	if errors.Is(err, ErrNotFormatted) && d.cfg.Create {
 		got, err = d.format()
@@ -80,7 +80,7 @@ func (d *Drive) identify() error {
 		return err
 	}
 	if !d.cfg.Cluster.IsZero() && got.Cluster != d.cfg.Cluster {
-		return fmt.Errorf("%w: %s is part of cluster %s", ErrForeign, d.cfg.Path, got.Cluster)
+		return fmt.Errorf("%w: %s is part of cluster %s", ErrWrongCluster, d.cfg.Path, got.Cluster)
 	}
 	d.identity = got
 	return nil
@@ -91,7 +91,7 @@ const startName = "start.json"
 
 // IsAllowedBeforeFormat reports whether a directory that contains a file with this name still
 // counts as empty, and can be formatted as a drive.
-func LeavesEmpty(name string) bool {
+func IsAllowedBeforeFormat(name string) bool {
 	switch name {
 	// left by an interrupted first start, or created by the file system
 	case lockName, identityName + ".new", "lost+found":
@@ -114,7 +114,7 @@ func (d *Drive) format() (Identity, error) {
 		return Identity{}, fmt.Errorf("drive: list %s: %w", d.cfg.Path, err)
 	}
 	for _, n := range names {
-		if !LeavesEmpty(n.Name()) {
+		if !IsAllowedBeforeFormat(n.Name()) {
 			return Identity{}, fmt.Errorf("%w: %s is not empty (%s)", ErrNotFormatted, d.cfg.Path, n.Name())
 		}
 	}

@@ -20,11 +20,11 @@ const inodesEnv = "HOLDFAST_TEST_INODES"
 
 // When inodes run low, deletions must keep working, and the drive must detect it before Badger
 // does.
-func TestAFileSystemWithoutInodesIsFull(t *testing.T) {
+func TestInodeExhaustionIsTreatedAsFull(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	if os.Getenv(inodesEnv) == "" {
-		inNamespace(t)
+		runInMountNamespace(t)
 		return
 	}
 	dir := t.TempDir()
@@ -32,10 +32,10 @@ func TestAFileSystemWithoutInodesIsFull(t *testing.T) {
 		t.Skip("cannot mount tmpfs:", err)
 	}
 	t.Cleanup(func() { check(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
-	cfg := config(filepath.Join(dir, "drive"))
+	cfg := testConfig(filepath.Join(dir, "drive"))
 	cfg.ReserveBytes = 200 << 20 // 800 inodes
 	d := open(t, cfg)
-	s := spec(1, 65536, 300_000)
+	s := testSpec(1, 65536, 300_000)
 	put(t, d, s, content(s, 1))
 	files := 0
 	leave := func(free int) {
@@ -48,7 +48,7 @@ func TestAFileSystemWithoutInodesIsFull(t *testing.T) {
 			}
 			check(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(files)), nil, 0o600))
 		}
-		time.Sleep(2 * spaceFor)
+		time.Sleep(2 * statfsTTL)
 	}
 	leave(700)
 	if st := d.Status(); !st.ReadOnly || st.Out || !strings.Contains(st.Reason, "inodes") {
@@ -57,25 +57,25 @@ func TestAFileSystemWithoutInodesIsFull(t *testing.T) {
 	check(t, d.Delete(context.Background(), []node.Shard{s.Shard}))
 	check(t, d.index.Flush())
 	leave(300)
-	_ = d.tableRoom()
-	if !d.OutOfRoom() {
+	_ = d.checkSpaceForTables()
+	if !d.IsOutOfSpace() {
 		t.Errorf("the drive is not out of space with 300 free inodes: %v", d.Failed())
 	}
-	if err := Room(d.cfg); !kind.Is(err, kind.Full) {
+	if err := CheckSpace(d.cfg); !kind.Is(err, kind.Full) {
 		t.Errorf("CheckSpace with 300 free inodes = %v, want kind.Full", err)
 	}
 	for n := range files {
 		check(t, os.Remove(filepath.Join(dir, fmt.Sprint(n))))
 	}
-	check(t, d.AwaitRoom(t.Context()))
+	check(t, d.WaitForSpace(t.Context()))
 	_ = d.Close() // returns the error that took the drive offline
 	d = open(t, cfg)
-	wantNone(t, d, s)
+	wantNoShard(t, d, s)
 	closeDrive(t, d)
 }
 
 // runInMountNamespace reruns the test in a subprocess that is allowed to mount file systems.
-func inNamespace(t *testing.T) {
+func runInMountNamespace(t *testing.T) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v")
 	cmd.Env = append(os.Environ(), inodesEnv+"=1")

@@ -10,13 +10,13 @@ import (
 
 // pendingCommits tracks the shards that are being committed. A writer may time out and delete its
 // shard before the index contains it, so deletions must wait for pending commits.
-type landing struct {
-	mu     sync.Mutex
-	shards map[node.Shard]int
-	landed chan struct{} // closed when the next commit finishes; nil if there are no waiters
+type pendingCommits struct {
+	mu        sync.Mutex
+	shards    map[node.Shard]int
+	committed chan struct{} // closed when the next commit finishes; nil if there are no waiters
 }
 
-func (l *landing) begin(s node.Shard) {
+func (l *pendingCommits) begin(s node.Shard) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.shards == nil {
@@ -25,27 +25,27 @@ func (l *landing) begin(s node.Shard) {
 	l.shards[s]++
 }
 
-func (l *landing) end(s node.Shard) {
+func (l *pendingCommits) end(s node.Shard) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.shards[s]--; l.shards[s] == 0 {
 		delete(l.shards, s)
 	}
-	if l.landed != nil {
-		close(l.landed)
-		l.landed = nil
+	if l.committed != nil {
+		close(l.committed)
+		l.committed = nil
 	}
 }
 
 // wait blocks until none of the shards has a pending commit, or ctx is done.
-func (l *landing) await(ctx context.Context, shards []node.Shard) error {
+func (l *pendingCommits) wait(ctx context.Context, shards []node.Shard) error {
 	for {
-		landed := l.any(shards)
-		if landed == nil {
+		committed := l.waitChannel(shards)
+		if committed == nil {
 			return nil
 		}
 		select {
-		case <-landed:
+		case <-committed:
 		case <-ctx.Done():
 			return kind.Wrap(kind.Timeout, ctx.Err(), "drive: waiting for pending shard commits")
 		}
@@ -54,17 +54,17 @@ func (l *landing) await(ctx context.Context, shards []node.Shard) error {
 
 // waitChannel returns a channel that is closed when the next commit finishes, or nil if none of the
 // shards has a pending commit.
-func (l *landing) any(shards []node.Shard) <-chan struct{} {
+func (l *pendingCommits) waitChannel(shards []node.Shard) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range shards {
 		if l.shards[s] == 0 {
 			continue
 		}
-		if l.landed == nil {
-			l.landed = make(chan struct{})
+		if l.committed == nil {
+			l.committed = make(chan struct{})
 		}
-		return l.landed
+		return l.committed
 	}
 	return nil
 }

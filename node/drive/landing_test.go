@@ -17,7 +17,7 @@ import (
 
 // gatedFS blocks an fdatasync of a file in dir until open is closed, but only if a test is
 // receiving from entered.
-type gated struct {
+type gatedFS struct {
 	vfs.FS
 	dir           string
 	entered, open chan struct{}
@@ -25,10 +25,10 @@ type gated struct {
 
 type gatedFile struct {
 	vfs.File
-	fs *gated
+	fs *gatedFS
 }
 
-func (h *gated) OpenFile(path string, flag int, perm fs.FileMode) (vfs.File, error) {
+func (h *gatedFS) OpenFile(path string, flag int, perm fs.FileMode) (vfs.File, error) {
 	f, err := h.FS.OpenFile(path, flag, perm)
 	if err != nil || !strings.Contains(path, "/"+h.dir+"/") {
 		return f, err
@@ -46,18 +46,18 @@ func (f *gatedFile) Sync() error {
 }
 
 // A failed write deletes its shards, whether or not they were committed.
-func TestAShardThatIsDeletedWhileItIsCommittedStaysAway(t *testing.T) {
+func TestShardDeletedDuringCommitStaysDeleted(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	for _, c := range []struct {
 		length uint64
 		slow   string
 	}{{3000, shardsName}, {300_000, shardsName}, {300_000, blobsName}} {
-		cfg := config(vfstest.MemoryDir(t))
-		h := &gated{FS: vfs.OS{}, dir: c.slow, entered: make(chan struct{}), open: make(chan struct{})}
+		cfg := testConfig(vfstest.MemoryDir(t))
+		h := &gatedFS{FS: vfs.OS{}, dir: c.slow, entered: make(chan struct{}), open: make(chan struct{})}
 		cfg.FS = h
 		d := open(t, cfg)
-		first, s := spec(1, 4096, 3000), spec(2, 65536, c.length)
+		first, s := testSpec(1, 4096, 3000), testSpec(2, 65536, c.length)
 		put(t, d, first, content(first, 1)) // creates the first log segment
 		ctx, cancel := context.WithCancel(t.Context())
 		committed, deleted := make(chan error, 1), make(chan error, 1)
@@ -65,7 +65,7 @@ func TestAShardThatIsDeletedWhileItIsCommittedStaysAway(t *testing.T) {
 		<-h.entered
 		cancel()
 		go func() { deleted <- d.Delete(t.Context(), []node.Shard{s.Shard}) }()
-		for len(deleted) == 0 && !awaited(d) {
+		for len(deleted) == 0 && !hasWaitingDelete(d) {
 			runtime.Gosched()
 		}
 		close(h.open)
@@ -80,14 +80,14 @@ func TestAShardThatIsDeletedWhileItIsCommittedStaysAway(t *testing.T) {
 			t.Errorf("%v are left", files)
 		}
 		d = open(t, cfg)
-		wantNone(t, d, s)
+		wantNoShard(t, d, s)
 		closeDrive(t, d)
 	}
 }
 
 // hasWaitingDelete reports whether a deletion is waiting for a pending commit.
-func awaited(d *Drive) bool {
-	d.landing.mu.Lock()
-	defer d.landing.mu.Unlock()
-	return d.landing.landed != nil
+func hasWaitingDelete(d *Drive) bool {
+	d.pendingCommits.mu.Lock()
+	defer d.pendingCommits.mu.Unlock()
+	return d.pendingCommits.committed != nil
 }

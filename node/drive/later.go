@@ -15,70 +15,70 @@ import (
 const (
 	// startupVerifyRate is the rate, in bytes per second, at which tables are verified after
 	// startup. Verifying 50 GiB takes half an hour and barely affects requests.
-	verifyRate = 32 << 20
+	startupVerifyRate = 32 << 20
 	// scrubVerifyRate is the rate used for a scrub or when corruption is suspected. It is higher
 	// because a repair may be waiting for the result.
-	examineRate = 4 * verifyRate
+	scrubVerifyRate = 4 * startupVerifyRate
 	// defaultDeferredWorkDelay keeps deferred work from competing with leader elections at startup.
-	defaultLaterAfter = 10 * time.Second
+	defaultDeferredWorkDelay = 10 * time.Second
 	// sweepPageDelay is the delay after each index page during a background sweep. It is longer
 	// than it takes to read a page.
-	sweepPause = 10 * time.Millisecond
+	sweepPageDelay = 10 * time.Millisecond
 )
 
 // deferredWork holds the state of the background work that Open postponed.
-type later struct {
-	cancel context.CancelFunc
-	work   sync.WaitGroup
-	below  uint64      // blobs with lower numbers may be orphans; 0 if there are none
-	owed   atomic.Bool // whether the orphan sweep has yet to finish
-	raft   atomic.Bool // whether the Raft log was opened without being read
+type deferredWork struct {
+	cancel         context.CancelFunc
+	work           sync.WaitGroup
+	orphanLimit    uint64      // blobs with lower numbers may be orphans; 0 if there are none
+	sweepPending   atomic.Bool // whether the orphan sweep has yet to finish
+	raftUnverified atomic.Bool // whether the Raft log was opened without being read
 }
 
-func (d *Drive) startLater() {
+func (d *Drive) startDeferredWork() {
 	ctx, cancel := context.WithCancel(context.Background())
-	d.later.cancel = cancel
-	d.later.owed.Store(d.later.below > 0)
-	d.later.work.Go(func() {
-		if pause(ctx, d.cfg.laterAfter) != nil {
+	d.deferred.cancel = cancel
+	d.deferred.sweepPending.Store(d.deferred.orphanLimit > 0)
+	d.deferred.work.Go(func() {
+		if sleep(ctx, d.cfg.deferredWorkDelay) != nil {
 			return
 		}
-		if d.later.raft.Load() {
-			d.reportRaftLog(d.VerifyRaftLog(ctx))
+		if d.deferred.raftUnverified.Load() {
+			d.reportRaftLogCorruption(d.VerifyRaftLog(ctx))
 		}
-		if d.later.below > 0 {
-			d.sweepBlobs(ctx)
+		if d.deferred.orphanLimit > 0 {
+			d.sweepOrphanBlobs(ctx)
 		}
-		d.verifyStored(ctx)
+		d.verifyTablesAfterOpen(ctx)
 	})
 }
 
-func (d *Drive) stopLater() {
-	if d.later.cancel != nil {
-		d.later.cancel()
-		d.later.work.Wait()
+func (d *Drive) stopDeferredWork() {
+	if d.deferred.cancel != nil {
+		d.deferred.cancel()
+		d.deferred.work.Wait()
 	}
 }
 
 // verifyTablesAfterOpen verifies the existing tables, some of which might otherwise not be read for
 // years. Corruption is handled as if a read had detected it.
-func (d *Drive) verifyStored(ctx context.Context) {
-	err := verifyTables(ctx, d.path(badgerName), verifyRate)
-	if kind.Is(err, kind.Damaged) { // confirm with a second pass before discarding replicas
+func (d *Drive) verifyTablesAfterOpen(ctx context.Context) {
+	err := verifyTables(ctx, d.path(badgerName), startupVerifyRate)
+	if kind.Is(err, kind.Corrupt) { // confirm with a second pass before discarding replicas
 		err = d.VerifyTables(ctx)
 	}
 	switch {
 	case ctx.Err() != nil || err == nil:
-	case kind.Is(err, kind.Damaged):
-		d.db.Report(err)
+	case kind.Is(err, kind.Corrupt):
+		d.db.ReportCorruption(err)
 	default:
-		d.log.Warn("failed to verify metadata after startup; the next scrub will verify it", "error", d.answer(err))
+		d.log.Warn("failed to verify metadata after startup; the next scrub will verify it", "error", d.classifyError(err))
 	}
 }
 
 // sleep waits for the given duration. It returns a kind.Canceled error if ctx is done first.
-func pause(ctx context.Context, long time.Duration) error {
-	if err := beat.Pause(ctx, long); err != nil {
+func sleep(ctx context.Context, duration time.Duration) error {
+	if err := beat.Sleep(ctx, duration); err != nil {
 		return kind.Wrap(kind.Canceled, err, "drive: background work")
 	}
 	return nil
@@ -86,12 +86,12 @@ func pause(ctx context.Context, long time.Duration) error {
 
 // sweepOrphanBlobs removes the files left by unfinished uploads. It can run in the background,
 // because every acknowledged shard is already in the log and the index.
-func (d *Drive) sweepBlobs(ctx context.Context) {
-	err := d.findBlobs(ctx, d.later.below, sweepPause)
+func (d *Drive) sweepOrphanBlobs(ctx context.Context) {
+	err := d.reconcileBlobs(ctx, d.deferred.orphanLimit, sweepPageDelay)
 	switch {
 	case err == nil:
-		d.later.owed.Store(false)
+		d.deferred.sweepPending.Store(false)
 	case ctx.Err() == nil:
-		d.log.Warn("failed to remove files of unfinished uploads; will retry at the next start", "error", d.answer(err))
+		d.log.Warn("failed to remove files of unfinished uploads; will retry at the next start", "error", d.classifyError(err))
 	}
 }

@@ -16,10 +16,10 @@ import (
 )
 
 // testTimeout keeps a failing test from waiting forever.
-const aMinute = time.Minute
+const testTimeout = time.Minute
 
 // createLargeTable writes a table with many blocks to the drive's database and returns its path.
-func withRecords(t *testing.T, cfg Config) string {
+func createLargeTable(t *testing.T, cfg Config) string {
 	t.Helper()
 	d := open(t, cfg)
 	txn := d.KV().Begin(true)
@@ -39,34 +39,34 @@ func withRecords(t *testing.T, cfg Config) string {
 	return tables[0]
 }
 
-func flipAt(t *testing.T, path string, at int64) {
+func flipFileByte(t *testing.T, path string, at int64) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	flip(t, f, at)
+	flipByte(t, f, at)
 }
 
 // Startup time must not grow with the stored data. Open must not notice a corrupt block that it
 // does not need, but background verification must find it soon afterward.
-func TestOpenLeavesTablesUnread(t *testing.T) {
+func TestOpenDefersTableVerification(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
-	flipAt(t, withRecords(t, cfg), 500_000)
-	told := make(chan error, 1)
-	cfg.OnDamage = func(_ id.Drive, err error) { told <- err }
+	cfg := testConfig(vfstest.MemoryDir(t))
+	flipFileByte(t, createLargeTable(t, cfg), 500_000)
+	reported := make(chan error, 1)
+	cfg.OnCorruption = func(_ id.Drive, err error) { reported <- err }
 	d := open(t, cfg)
 	if d.Fresh() {
 		t.Error("Open has read all of the table")
 	}
 	select {
-	case err := <-told:
-		if !kind.Is(err, kind.Damaged) || d.KV().Damage() == nil {
-			t.Errorf("reported error = %v, database error = %v", err, d.KV().Damage())
+	case err := <-reported:
+		if !kind.Is(err, kind.Corrupt) || d.KV().CorruptionErr() == nil {
+			t.Errorf("reported error = %v, database error = %v", err, d.KV().CorruptionErr())
 		}
-	case <-time.After(aMinute):
+	case <-time.After(testTimeout):
 		t.Error("the corruption was not detected")
 	}
 	closeDrive(t, d)
@@ -77,14 +77,14 @@ func TestOpenLeavesTablesUnread(t *testing.T) {
 }
 
 // A database that VerifyTables found corrupt must not be reopened.
-func TestScrubbedDamageEndsTheDatabase(t *testing.T) {
+func TestCorruptionFoundByScrubReplacesDatabase(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
-	table := withRecords(t, cfg)
+	cfg := testConfig(vfstest.MemoryDir(t))
+	table := createLargeTable(t, cfg)
 	d := open(t, cfg)
-	d.stopLater()
-	flipAt(t, table, 500_000)
-	if err := d.VerifyTables(t.Context()); !kind.Is(err, kind.Damaged) {
+	d.stopDeferredWork()
+	flipFileByte(t, table, 500_000)
+	if err := d.VerifyTables(t.Context()); !kind.Is(err, kind.Corrupt) {
 		t.Errorf("VerifyTables says %v", err)
 	}
 	closeDrive(t, d)
@@ -95,15 +95,15 @@ func TestScrubbedDamageEndsTheDatabase(t *testing.T) {
 }
 
 // Badger itself would dereference a nil pointer or silently skip the table.
-func TestDamagedIndexEndsNoProcess(t *testing.T) {
+func TestCorruptTableIndexDoesNotCrash(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
-	table := withRecords(t, cfg)
+	cfg := testConfig(vfstest.MemoryDir(t))
+	table := createLargeTable(t, cfg)
 	info, err := os.Stat(table)
 	if err != nil {
 		t.Fatal(err)
 	}
-	flipAt(t, table, info.Size()-100)
+	flipFileByte(t, table, info.Size()-100)
 	d := open(t, cfg)
 	if !d.Fresh() {
 		t.Error("the damaged database was opened")
@@ -112,26 +112,26 @@ func TestDamagedIndexEndsNoProcess(t *testing.T) {
 }
 
 // After a clean shutdown, Open reads only the last segment of the shard log.
-func TestStartReadsLittleOfTheLog(t *testing.T) {
+func TestOpenReadsOnlyLogTail(t *testing.T) {
 	t.Parallel()
 	read := func(shards int) (bytes int64) {
 		faulty := vfs.NewFaulty(vfs.OS{}, nil)
-		cfg := config(vfstest.MemoryDir(t))
+		cfg := testConfig(vfstest.MemoryDir(t))
 		cfg.FS, cfg.SegmentBytes = faulty, 64<<10
 		d := open(t, cfg)
 		for n := range shards {
-			s := spec(n, 4096, 4000)
+			s := testSpec(n, 4096, 4000)
 			put(t, d, s, content(s, 1))
 		}
 		closeDrive(t, d)
-		faulty.Decide(func(c vfs.Call) vfs.Fault {
+		faulty.SetFaults(func(c vfs.Call) vfs.Fault {
 			if c.Op == vfs.OpRead {
 				bytes += int64(c.Len)
 			}
 			return vfs.Fault{}
 		})
 		d = open(t, cfg)
-		faulty.Decide(nil)
+		faulty.SetFaults(nil)
 		closeDrive(t, d)
 		return bytes
 	}
@@ -143,38 +143,38 @@ func TestStartReadsLittleOfTheLog(t *testing.T) {
 // The sweep must keep acknowledged shards, whether written before the crash or after the restart.
 func TestUnfinishedUploadsAreSweptLater(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.BlobBytes = 5000
 	d := open(t, cfg)
-	before, after := spec(1, 4096, 8000), spec(2, 4096, 8000)
+	before, after := testSpec(1, 4096, 8000), testSpec(2, 4096, 8000)
 	put(t, d, before, content(before, 1))
-	w, err := d.Create(context.Background(), spec(3, 4096, 8000))
+	w, err := d.Create(context.Background(), testSpec(3, 4096, 8000))
 	if err == nil {
-		err = w.WriteBlock(context.Background(), node.AllocBlock(4096), node.SumOf(node.AllocBlock(4096)))
+		err = w.WriteBlock(context.Background(), node.AllocBlock(4096), node.Checksum(node.AllocBlock(4096)))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	files := func(d *Drive) (n int) {
-		if err := d.blobs.Numbers(func(uint64) error { n++; return nil }); err != nil {
+		if err := d.blobs.ForEachFile(func(uint64) error { n++; return nil }); err != nil {
 			t.Fatal(err)
 		}
 		return n
 	}
 	d.gc.stop()
 	cfg.Path = filepath.Join(vfstest.MemoryDir(t), "drive")
-	copyDrive(t, d.cfg.Path, cfg.Path, noMemtables)
+	copyDrive(t, d.cfg.Path, cfg.Path, skipMemtables)
 	w.Abort()
 	closeDrive(t, d)
 	d = open(t, cfg)
 	put(t, d, after, content(after, 1))
-	d.later.work.Wait()
-	wantAll(t, d, []node.Spec{before, after})
+	d.deferred.work.Wait()
+	wantShards(t, d, []node.Spec{before, after})
 	closeDrive(t, d)
 	if n := files(d); n != 2 {
 		t.Errorf("%d files are left of 2 shards and an upload that was cut off", n)
 	}
 	d = open(t, cfg)
 	defer closeDrive(t, d)
-	wantAll(t, d, []node.Spec{before, after})
+	wantShards(t, d, []node.Spec{before, after})
 }

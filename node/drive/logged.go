@@ -11,26 +11,26 @@ import (
 )
 
 // readBlockFromLog verifies a block stored in the shard log and copies the requested range to dst.
-func (d *Drive) readLogged(e index.Entry, n, off int, dst []byte) (sum uint64, err error) {
+func (d *Drive) readBlockFromLog(e index.Entry, n, off int, dst []byte) (sum uint64, err error) {
 	size := e.BlockSize(n)
-	at := int64(blockAt(e.Spec, n))
+	at := int64(blockOffset(e.Spec, n))
 	if len(dst) == size { // read directly into the caller's buffer
 		var trailer [shard.TrailerLen]byte
-		if err := d.shard.ReadPart(e.Place, at, dst, trailer[:]); err != nil {
+		if err := d.shard.ReadPart(e.Location, at, dst, trailer[:]); err != nil {
 			return 0, err
 		}
-		return shard.Open(trailer[:], e.Spec, n, dst)
+		return shard.VerifyBlock(trailer[:], e.Spec, n, dst)
 	}
 	b := buffer.Get(size + shard.TrailerLen)
 	defer buffer.Put(b)
-	if err := d.shard.ReadPart(e.Place, at, *b); err != nil {
+	if err := d.shard.ReadPart(e.Location, at, *b); err != nil {
 		return 0, err
 	}
-	if _, err := shard.Open((*b)[size:], e.Spec, n, (*b)[:size]); err != nil {
+	if _, err := shard.VerifyBlock((*b)[size:], e.Spec, n, (*b)[:size]); err != nil {
 		return 0, err
 	}
 	copy(dst, (*b)[off:size])
-	return node.SumOf((*b)[off:][:len(dst)]), nil
+	return node.Checksum((*b)[off:][:len(dst)]), nil
 }
 
 // verifyRecord verifies the log record of a shard. If the record contains the blocks, it also
@@ -38,24 +38,24 @@ func (d *Drive) readLogged(e index.Entry, n, off int, dst []byte) (sum uint64, e
 func (d *Drive) verifyRecord(e index.Entry, to *sketch.Sketch) error {
 	b := buffer.Get(int(e.Bytes))
 	defer buffer.Put(b)
-	recordKind, payload, err := d.shard.Read(e.Place, *b)
+	recordKind, payload, err := d.shard.Read(e.Location, *b)
 	if err != nil {
 		return err
 	}
-	op, err := decodeRecord(e.Place, recordKind, payload)
+	op, err := decodeRecord(e.Location, recordKind, payload)
 	if err != nil {
 		return err
 	}
 	if got := op.Shard; recordKind != kindShard || got.Spec != e.Spec || got.Blob != e.Blob {
-		return fmt.Errorf("%w: found the record of %s, want %s", shard.ErrDamaged, got.Shard, e.Shard)
+		return fmt.Errorf("%w: found the record of %s, want %s", shard.ErrCorrupt, got.Shard, e.Shard)
 	}
 	if e.Blob != 0 {
 		return nil
 	}
 	for n := range e.Blocks() {
-		block := payload[blockAt(e.Spec, n):]
+		block := payload[blockOffset(e.Spec, n):]
 		size := e.BlockSize(n)
-		if _, err := shard.Open(block[size:], e.Spec, n, block[:size]); err != nil {
+		if _, err := shard.VerifyBlock(block[size:], e.Spec, n, block[:size]); err != nil {
 			return err
 		}
 		to.Add(block[:size])

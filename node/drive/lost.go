@@ -16,27 +16,27 @@ import (
 
 // HasLostShards reports whether files or records of the shard log have been lost since the last
 // call to ClearLostShards.
-func (d *Drive) LostShards() bool { return d.lost.Load() }
+func (d *Drive) HasLostShards() bool { return d.lost.Load() }
 
 // ClearLostShards records that all groups have been scrubbed since the loss, so the missing shards
 // are known.
-func (d *Drive) FoundShards() {
+func (d *Drive) ClearLostShards() {
 	d.lost.Store(false)
-	if d.enter() != nil {
+	if d.beginOp() != nil {
 		return
 	}
-	defer d.leave()
-	if d.displaced() != nil { // the path may now belong to a different drive
+	defer d.endOp()
+	if d.checkDirIdentity() != nil { // the path may now belong to a different drive
 		return
 	}
-	if err := d.writeFile(lostName, []byte(d.damagedTo.String())); err != nil {
-		d.log.Warn("failed to record that the scrub for lost shards finished; it will be repeated after the next start", "error", d.answer(err))
+	if err := d.writeFile(lostName, []byte(d.corruptEnd.String())); err != nil {
+		d.log.Warn("failed to record that the scrub for lost shards finished; it will be repeated after the next start", "error", d.classifyError(err))
 	}
 }
 
 // loadLossMarker reads the lost-shards file. It sets d.lost if a scrub is still needed, and
 // otherwise returns the log position up to which losses have been scrubbed.
-func (d *Drive) recallLoss() (searched log.Pos, err error) {
+func (d *Drive) loadLossMarker() (searched log.Pos, err error) {
 	text, err := vfs.ReadFile(d.cfg.FS, d.path(lostName), 64)
 	if errors.Is(err, fs.ErrNotExist) {
 		return searched, nil
@@ -53,8 +53,8 @@ func (d *Drive) recallLoss() (searched log.Pos, err error) {
 
 // recordShardLoss persists the fact that Open detected lost shards. If that fails, the drive is
 // taken offline.
-func (d *Drive) noteLoss() {
-	d.damaged.Store(true)
+func (d *Drive) recordShardLoss() {
+	d.shardLogCorrupt.Store(true)
 	if d.lost.Swap(true) {
 		return
 	}

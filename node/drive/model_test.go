@@ -20,7 +20,7 @@ import (
 // TestMain limits the number of model test iterations unless -rapid.checks is set.
 func TestMain(m *testing.M) {
 	if path := os.Getenv("HOLDFAST_TEST_POWERCUT_DRIVE"); path != "" {
-		victim(path)
+		runPowerCutWriter(path)
 	}
 	flag.Parse()
 	set := false
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 
 // copyDrive copies a drive's directory in the state that a killed process would leave. Only files
 // for which include returns true are copied.
-func copyDrive(t testing.TB, from, to string, with func(path string) bool) {
+func copyDrive(t testing.TB, from, to string, include func(path string) bool) {
 	t.Helper()
 	err := filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {
@@ -48,7 +48,7 @@ func copyDrive(t testing.TB, from, to string, with func(path string) bool) {
 		if e.IsDir() {
 			return os.MkdirAll(to+rel, 0o700)
 		}
-		if !with(rel) {
+		if !include(rel) {
 			return nil
 		}
 		return copySparse(path, to+rel)
@@ -91,18 +91,18 @@ func copySparse(from, to string) error {
 	}
 }
 
-func noMemtables(path string) bool { return !strings.HasSuffix(path, ".mem") }
+func skipMemtables(path string) bool { return !strings.HasSuffix(path, ".mem") }
 
 // crash simulates killing the process. It copies d's directory, closes d, and opens the copy.
-func crash(t testing.TB, d *Drive, with func(path string) bool) *Drive {
+func crash(t testing.TB, d *Drive, include func(path string) bool) *Drive {
 	t.Helper()
 	d.gc.stop() // keep the files from changing during the copy
 	cfg := d.cfg
 	cfg.Path = filepath.Join(vfstest.MemoryDir(t), "drive")
-	copyDrive(t, d.cfg.Path, cfg.Path, with)
+	copyDrive(t, d.cfg.Path, cfg.Path, include)
 	closeDrive(t, d)
 	after := open(t, cfg)
-	if after.Clean() {
+	if after.WasCleanShutdown() {
 		t.Fatal("a crash was reported as a clean shutdown")
 	}
 	return after
@@ -113,26 +113,26 @@ type model struct {
 	t       testing.TB
 	d       *Drive
 	version uint64
-	holds   map[node.Shard]held
+	holds   map[node.Shard]storedShard
 }
 
-type held struct {
+type storedShard struct {
 	spec    node.Spec
 	version uint64
 }
 
 func (m *model) put(r *rapid.T) {
 	n := rapid.IntRange(0, 30).Draw(r, "name")
-	s := spec(n, 3000, rapid.SampledFrom([]uint64{0, 1, 500, 2999, 3000, 3001, 9000, 15_000, 16_384, 20_000}).Draw(r, "length"))
+	s := testSpec(n, 3000, rapid.SampledFrom([]uint64{0, 1, 500, 2999, 3000, 3001, 9000, 15_000, 16_384, 20_000}).Draw(r, "length"))
 	m.version++
 	put(m.t, m.d, s, content(s, m.version))
-	m.holds[s.Shard] = held{s, m.version}
+	m.holds[s.Shard] = storedShard{s, m.version}
 }
 
 func (m *model) delete(r *rapid.T) {
 	var gone []node.Shard
 	for _, n := range rapid.SliceOfN(rapid.IntRange(0, 30), 1, 12).Draw(r, "names") {
-		gone = append(gone, spec(n, 1, 1).Shard)
+		gone = append(gone, testSpec(n, 1, 1).Shard)
 	}
 	if err := m.d.Delete(context.Background(), gone); err != nil {
 		m.t.Fatal(err)
@@ -143,38 +143,38 @@ func (m *model) delete(r *rapid.T) {
 }
 
 func (m *model) abort(r *rapid.T) {
-	s := spec(rapid.IntRange(0, 30).Draw(r, "name"), 3000, 20_000)
+	s := testSpec(rapid.IntRange(0, 30).Draw(r, "name"), 3000, 20_000)
 	w, err := m.d.Create(context.Background(), s)
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	if err := w.WriteBlock(context.Background(), node.AllocBlock(3000), node.SumOf(node.AllocBlock(3000))); err != nil {
+	if err := w.WriteBlock(context.Background(), node.AllocBlock(3000), node.Checksum(node.AllocBlock(3000))); err != nil {
 		m.t.Fatal(err)
 	}
 	w.Abort()
 }
 
 func (m *model) read(r *rapid.T) {
-	s := spec(rapid.IntRange(0, 30).Draw(r, "name"), 1, 1)
+	s := testSpec(rapid.IntRange(0, 30).Draw(r, "name"), 1, 1)
 	if h, ok := m.holds[s.Shard]; ok {
 		wantShard(m.t, m.d, h.spec, content(h.spec, h.version))
 		return
 	}
-	wantNone(m.t, m.d, s)
+	wantNoShard(m.t, m.d, s)
 }
 
 func (m *model) reopen(*rapid.T) {
 	closeDrive(m.t, m.d)
 	m.d = open(m.t, m.d.cfg)
-	if !m.d.Clean() {
+	if !m.d.WasCleanShutdown() {
 		m.t.Fatal("the clean shutdown was not detected")
 	}
-	m.all()
+	m.checkAll()
 }
 
 func (m *model) crash(*rapid.T) {
-	m.d = crash(m.t, m.d, noMemtables)
-	m.all()
+	m.d = crash(m.t, m.d, skipMemtables)
+	m.checkAll()
 }
 
 func (m *model) loseIndex(*rapid.T) {
@@ -182,7 +182,7 @@ func (m *model) loseIndex(*rapid.T) {
 	if !m.d.Fresh() {
 		m.t.Fatal("a lost database was not noticed")
 	}
-	m.all()
+	m.checkAll()
 }
 
 func (m *model) collect(*rapid.T) {
@@ -193,7 +193,7 @@ func (m *model) collect(*rapid.T) {
 }
 
 // checkAll compares the entire drive with the model.
-func (m *model) all() {
+func (m *model) checkAll() {
 	m.t.Helper()
 	list, err := m.d.List(context.Background(), node.Shard{}, 1000)
 	if err != nil {
@@ -214,13 +214,13 @@ func (m *model) all() {
 	}
 }
 
-func TestADriveEqualsItsModel(t *testing.T) {
+func TestDriveMatchesModel(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	rapid.Check(t, func(r *rapid.T) {
-		cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))
+		cfg := testConfig(filepath.Join(vfstest.MemoryDir(t), "drive"))
 		cfg.SegmentBytes, cfg.BlobBytes = 64<<10, 16_384
-		m := &model{t: t, d: open(t, cfg), holds: map[node.Shard]held{}}
+		m := &model{t: t, d: open(t, cfg), holds: map[node.Shard]storedShard{}}
 		defer func() { closeDrive(t, m.d) }()
 		r.Repeat(map[string]func(*rapid.T){
 			"put":       m.put,
@@ -236,6 +236,6 @@ func TestADriveEqualsItsModel(t *testing.T) {
 			"crash":     m.crash,
 			"loseIndex": m.loseIndex,
 		})
-		m.all()
+		m.checkAll()
 	})
 }

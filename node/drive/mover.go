@@ -12,37 +12,37 @@ import (
 )
 
 // maxInflightCopyBytes limits the total size of copied records waiting to be written to the log.
-const copyAhead = 4 << 20
+const maxInflightCopyBytes = 4 << 20
 
 // segmentCopier copies the live records of a segment to the end of the log.
-type mover struct {
+type segmentCopier struct {
 	d             *Drive
 	ctx           context.Context
 	keepDeletions bool
 
-	mu    sync.Mutex
-	room  sync.Cond
-	bytes int64 // bytes in flight
-	err   error
+	mu          sync.Mutex
+	hasCapacity sync.Cond
+	bytes       int64 // bytes in flight
+	err         error
 }
 
 // copyIfLive copies one record of the segment if it is still needed.
-func (m *mover) record(p log.Pos, recordKind uint8, payload []byte) error {
+func (m *segmentCopier) copyIfLive(p log.Pos, recordKind uint8, payload []byte) error {
 	if err := m.ctx.Err(); err != nil {
 		return err
 	}
 	op, err := decodeRecord(p, recordKind, payload)
-	if errors.Is(err, shard.ErrDamaged) {
+	if errors.Is(err, shard.ErrCorrupt) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	if op.Kind == index.Delete {
-		return m.deletions(op.Deleted)
+		return m.copyDeletions(op.Deleted)
 	}
 	e, ok, err := m.d.index.Get(op.Shard.Shard)
-	if err != nil || !ok || e.Place != p {
+	if err != nil || !ok || e.Location != p {
 		return err
 	}
 	b := buffer.Get(len(payload))
@@ -53,7 +53,7 @@ func (m *mover) record(p log.Pos, recordKind uint8, payload []byte) error {
 	return m.append(kindShard, *b, func(o *index.Op) { o.Kind, o.Shard = index.Copy, h }, func() { buffer.Put(b) })
 }
 
-func (m *mover) deletions(list []index.Deletion) error {
+func (m *segmentCopier) copyDeletions(list []index.Deletion) error {
 	if !m.keepDeletions {
 		return nil
 	}
@@ -61,23 +61,23 @@ func (m *mover) deletions(list []index.Deletion) error {
 }
 
 // append submits a record to the log, first waiting if too many bytes are in flight.
-func (m *mover) append(recordKind uint8, payload []byte, fill func(*index.Op), free func()) error {
+func (m *segmentCopier) append(recordKind uint8, payload []byte, fill func(*index.Op), free func()) error {
 	size := log.RecordSize(len(payload))
 	m.mu.Lock()
-	for m.bytes > 0 && m.bytes+size > copyAhead {
-		m.room.Wait()
+	for m.bytes > 0 && m.bytes+size > maxInflightCopyBytes {
+		m.hasCapacity.Wait()
 	}
 	m.bytes += size
 	err := m.err
 	m.mu.Unlock()
 	if err != nil {
 		free()
-		m.landed(size, nil)
+		m.finishCopy(size, nil)
 		return err
 	}
-	if err := m.d.index.Admit(m.ctx); err != nil {
+	if err := m.d.index.WaitForCapacity(m.ctx); err != nil {
 		free()
-		m.landed(size, nil)
+		m.finishCopy(size, nil)
 		return err
 	}
 	m.d.shard.Append(recordKind, [][]byte{payload}, func(p log.Pos, err error) {
@@ -87,28 +87,28 @@ func (m *mover) append(recordKind uint8, payload []byte, fill func(*index.Op), f
 			m.d.index.Submit(op)
 		}
 		free()
-		m.landed(size, err)
+		m.finishCopy(size, err)
 	})
 	return nil
 }
 
 // finishCopy releases size in-flight bytes and records the first error.
-func (m *mover) landed(size int64, err error) {
+func (m *segmentCopier) finishCopy(size int64, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.bytes -= size
 	if m.err == nil {
 		m.err = err
 	}
-	m.room.Broadcast()
+	m.hasCapacity.Broadcast()
 }
 
 // wait blocks until all copies have been written, and returns the first error.
-func (m *mover) wait() error {
+func (m *segmentCopier) wait() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for m.bytes > 0 {
-		m.room.Wait()
+		m.hasCapacity.Wait()
 	}
 	return m.err
 }

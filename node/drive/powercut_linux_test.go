@@ -38,7 +38,7 @@ const (
 // The test simulates power cuts on a real file system while a subprocess writes shards, Raft log
 // entries and Badger keys. It cannot run in parallel, because a forked process briefly holds the
 // locks of all open drives.
-func TestNothingAcknowledgedIsLostInPowerCuts(t *testing.T) {
+func TestAckedWritesSurvivePowerCuts(t *testing.T) {
 	slowtest.Integration(t)
 	cuts := 3
 	if s := os.Getenv(cutsEnv); s != "" {
@@ -49,13 +49,13 @@ func TestNothingAcknowledgedIsLostInPowerCuts(t *testing.T) {
 	} else if testing.Short() {
 		t.Skip("short")
 	}
-	f := newLoop(t)
-	l := ledger{shards: map[int]bool{}, touched: map[int]bool{}}
+	f := newLoopFS(t)
+	l := ledger{shards: map[int]bool{}, deleting: map[int]bool{}}
 	r := rand.New(rand.NewPCG(uint64(os.Getpid()), 1))
 	for cut := range cuts {
 		f.mount(t)
 		path := filepath.Join(f.dir, "drive")
-		l.read(t, f, path, time.Duration(30+r.IntN(400))*time.Millisecond)
+		l.runWriter(t, f, path, time.Duration(30+r.IntN(400))*time.Millisecond)
 		f.unmount(t)
 		f.mount(t)
 		if _, err := os.Stat(path); err == nil {
@@ -75,11 +75,11 @@ func TestNothingAcknowledgedIsLostInPowerCuts(t *testing.T) {
 }
 
 // loopFS is an ext4 file system backed by an image file.
-type loop struct{ image, dir string }
+type loopFS struct{ image, dir string }
 
-func newLoop(t *testing.T) *loop {
+func newLoopFS(t *testing.T) *loopFS {
 	t.Helper()
-	f := &loop{image: filepath.Join(t.TempDir(), "image"), dir: t.TempDir()}
+	f := &loopFS{image: filepath.Join(t.TempDir(), "image"), dir: t.TempDir()}
 	if os.Getuid() != 0 {
 		t.Skip("needs root: power cuts are not tested")
 	}
@@ -101,7 +101,7 @@ func newLoop(t *testing.T) *loop {
 	return f
 }
 
-func (f *loop) mount(t *testing.T) {
+func (f *loopFS) mount(t *testing.T) {
 	t.Helper()
 	if out, err := exec.Command("mount", "-o", "loop", f.image, f.dir).CombinedOutput(); err != nil {
 		t.Fatalf("mount: %v %s", err, out)
@@ -109,14 +109,14 @@ func (f *loop) mount(t *testing.T) {
 	t.Cleanup(func() { _ = exec.Command("umount", "-l", f.dir).Run() }) // in case the test fails before unmounting
 }
 
-func (f *loop) unmount(t *testing.T) {
+func (f *loopFS) unmount(t *testing.T) {
 	t.Helper()
 	if out, err := exec.Command("umount", f.dir).CombinedOutput(); err != nil {
 		t.Fatalf("umount: %v %s", err, out)
 	}
 }
 
-func (f *loop) cut(t *testing.T) {
+func (f *loopFS) cutPower(t *testing.T) {
 	t.Helper()
 	dir, err := os.Open(f.dir)
 	if err != nil {
@@ -132,15 +132,15 @@ func (f *loop) cut(t *testing.T) {
 
 // ledger records the writes that the drive acknowledged.
 type ledger struct {
-	next    int          // number of the next shard
-	shards  map[int]bool // true if stored, false if deleted
-	touched map[int]bool // shards whose deletion started but may not have finished
-	replica int          // number of acknowledged replica writes
+	next     int          // number of the next shard
+	shards   map[int]bool // true if stored, false if deleted
+	deleting map[int]bool // shards whose deletion started but may not have finished
+	replica  int          // number of acknowledged replica writes
 }
 
 // runWriter starts the writer process, records its acknowledgments, and cuts the power after a
 // delay.
-func (l *ledger) read(t *testing.T, f *loop, path string, after time.Duration) {
+func (l *ledger) runWriter(t *testing.T, f *loopFS, path string, after time.Duration) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "-test.run", "^$")
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s", writerEnv, path),
@@ -160,13 +160,13 @@ func (l *ledger) read(t *testing.T, f *loop, path string, after time.Duration) {
 		switch word {
 		case "ready":
 			timer = time.AfterFunc(after, func() {
-				f.cut(t)
+				f.cutPower(t)
 				_ = cmd.Process.Kill()
 			})
 		case "put":
 			l.shards[n], l.next = true, max(l.next, n+1)
 		case "deleting":
-			l.touched[n] = true
+			l.deleting[n] = true
 		case "deleted":
 			l.shards[n] = false
 		case "replica":
@@ -179,25 +179,25 @@ func (l *ledger) read(t *testing.T, f *loop, path string, after time.Duration) {
 	}
 	timer.Stop()
 	if _, err := os.Stat(f.dir); err == nil {
-		f.cut(t) // in case the writer exited before the timer fired
+		f.cutPower(t) // in case the writer exited before the timer fired
 	}
 }
 
 // check opens the drive and compares its contents with the ledger.
 func (l *ledger) check(t *testing.T, path string) {
 	t.Helper()
-	d := open(t, config(path))
-	if d.LostShards() {
+	d := open(t, testConfig(path))
+	if d.HasLostShards() {
 		t.Error("after a power cut, the drive says that it has lost shards")
 	}
 	defer closeDrive(t, d)
 	for n, there := range l.shards {
-		s := cutSpec(n)
+		s := powerCutSpec(n)
 		switch {
-		case there && !l.touched[n]:
+		case there && !l.deleting[n]:
 			wantShard(t, d, s, content(s, 1))
 		case !there:
-			wantNone(t, d, s)
+			wantNoShard(t, d, s)
 		}
 	}
 	list, err := d.List(context.Background(), node.Shard{}, 1<<20)
@@ -215,8 +215,8 @@ func (l *ledger) check(t *testing.T, path string) {
 	}
 }
 
-func cutSpec(n int) node.Spec {
-	return spec(n, 65536, []uint64{100, 5000, 60_000, 300_000}[n%4])
+func powerCutSpec(n int) node.Spec {
+	return testSpec(n, 65536, []uint64{100, 5000, 60_000, 300_000}[n%4])
 }
 
 // replicaKeys is the number of keys that the simulated replica overwrites repeatedly.
@@ -265,10 +265,10 @@ func openReplica(fatal func(...any), d *Drive) (*log.Log, map[uint32]uint32) {
 }
 
 // runPowerCutWriter writes until the power is cut, printing each acknowledgment to standard output.
-func victim(path string) {
+func runPowerCutWriter(path string) {
 	first, _ := strconv.Atoi(os.Getenv("FIRST"))
 	replica, _ := strconv.Atoi(os.Getenv("REPLICA"))
-	d, err := Open(context.Background(), config(path))
+	d, err := Open(context.Background(), testConfig(path))
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "victim:", err)
 		os.Exit(1)
@@ -285,7 +285,7 @@ func victim(path string) {
 		}
 	}()
 	for n := first; ; n++ {
-		s := cutSpec(n)
+		s := powerCutSpec(n)
 		if err := tryPut(d, s, content(s, 1)); err != nil {
 			select {} // the power was cut; wait to be killed
 		}

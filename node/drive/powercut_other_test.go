@@ -3,4 +3,4 @@
 package drive
 
 // runPowerCutWriter does nothing, because power cuts can only be simulated on Linux.
-func victim(string) {}
+func runPowerCutWriter(string) {}

@@ -14,7 +14,7 @@ import (
 )
 
 // presenceCheckInterval is how often a drive checks that its directory is still in place.
-const presentEvery = 2 * time.Second
+const presenceCheckInterval = 2 * time.Second
 
 // presence identifies the directory of an open drive, so that a replacement at the same path can be
 // detected. Open files remain writable after their directory is deleted, replaced or unmounted, so
@@ -25,10 +25,10 @@ type presence struct {
 }
 
 // recordDirIdentity records the directory's device and lock file for checkDirIdentity.
-func (d *Drive) rememberPlace() error {
+func (d *Drive) recordDirIdentity() error {
 	info, err := d.cfg.FS.Stat(d.cfg.Path)
 	if err == nil {
-		d.presence.device = deviceOf(info)
+		d.presence.device = deviceID(info)
 		d.presence.lock, err = d.cfg.FS.Stat(filepath.Join(d.cfg.Path, lockName))
 	}
 	if err != nil {
@@ -37,7 +37,7 @@ func (d *Drive) rememberPlace() error {
 	return nil
 }
 
-func deviceOf(info fs.FileInfo) uint64 {
+func deviceID(info fs.FileInfo) uint64 {
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
 		return uint64(stat.Dev) //nolint:unconvert // it is an int32 on some systems
 	}
@@ -49,10 +49,10 @@ func deviceOf(info fs.FileInfo) uint64 {
 func (d *Drive) watchPresence() {
 	for {
 		select {
-		case <-time.After(beat.In(presentEvery)):
-		case <-d.wentOut:
+		case <-time.After(beat.NextTick(presenceCheckInterval)):
+		case <-d.offline:
 			return
-		case <-d.ended:
+		case <-d.closeDone:
 			return
 		}
 		d.checkPresence()
@@ -61,7 +61,7 @@ func (d *Drive) watchPresence() {
 
 func (d *Drive) checkPresence() {
 	if d.Failed() == nil {
-		d.Fail(d.displaced())
+		d.Fail(d.checkDirIdentity())
 	}
 	if d.Failed() == nil {
 		d.checkRaftLog()
@@ -77,19 +77,19 @@ func (d *Drive) checkRaftLog() {
 	if l == nil {
 		return
 	}
-	if err := l.Deleted(); err != nil && d.raftDamaged.CompareAndSwap(false, true) {
-		d.reportRaftLog(kind.Wrap(kind.Damaged, err, "drive: raft log of %s", d.cfg.Path))
+	if err := l.CheckFilesExist(); err != nil && d.raftCorrupt.CompareAndSwap(false, true) {
+		d.reportRaftLogCorruption(kind.Wrap(kind.Corrupt, err, "drive: raft log of %s", d.cfg.Path))
 	}
 }
 
 // checkDirIdentity returns an error if the drive's path no longer refers to the directory that was
 // opened.
-func (d *Drive) displaced() error {
+func (d *Drive) checkDirIdentity() error {
 	got, err := ReadIdentity(d.cfg.FS, d.cfg.Path)
 	switch {
 	case errors.Is(err, ErrNotFormatted):
 		return fmt.Errorf("the files of the drive are gone: %s was deleted, emptied or unmounted", d.cfg.Path)
-	case ofProcess(err):
+	case isTransientError(err):
 		return nil
 	case err != nil:
 		return fmt.Errorf("the drive's identity file is no longer readable: %w", err)
@@ -97,7 +97,7 @@ func (d *Drive) displaced() error {
 		return fmt.Errorf("%s now holds a different drive (%s in cluster %s)", d.cfg.Path, got.Drive, got.Cluster)
 	}
 	info, err := d.cfg.FS.Stat(d.cfg.Path)
-	if err == nil && deviceOf(info) != d.presence.device {
+	if err == nil && deviceID(info) != d.presence.device {
 		return fmt.Errorf("%s is now on a different file system: it was unmounted, or another file system was mounted over it", d.cfg.Path)
 	}
 	// A manually deleted lock file is harmless as long as no other process has created a new one.

@@ -19,23 +19,23 @@ import (
 )
 
 // remountedFS reports a different device for path once remounted is set, as after an unmount.
-type moved struct {
+type remountedFS struct {
 	vfs.FS
-	path string
-	now  atomic.Bool
+	path      string
+	remounted atomic.Bool
 }
 
-func (m *moved) Stat(path string) (fs.FileInfo, error) {
+func (m *remountedFS) Stat(path string) (fs.FileInfo, error) {
 	info, err := m.FS.Stat(path)
-	if err == nil && path == m.path && m.now.Load() {
-		return elsewhere{info}, nil
+	if err == nil && path == m.path && m.remounted.Load() {
+		return otherDeviceInfo{info}, nil
 	}
 	return info, err
 }
 
-type elsewhere struct{ fs.FileInfo }
+type otherDeviceInfo struct{ fs.FileInfo }
 
-func (e elsewhere) Sys() any {
+func (e otherDeviceInfo) Sys() any {
 	stat := *e.FileInfo.Sys().(*syscall.Stat_t)
 	stat.Dev++
 	return &stat
@@ -49,55 +49,55 @@ func check(t *testing.T, err error) {
 }
 
 // The drive must stop writing to files that would be gone after a restart, and must report why.
-func TestDisplacedDriveGoesOut(t *testing.T) {
+func TestReplacedDirectoryTakesDriveOffline(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name, says string
-		displace   func(t *testing.T, path string, m *moved)
+		displace   func(t *testing.T, path string, m *remountedFS)
 	}{
-		{"deleted", "files of the drive are gone", func(t *testing.T, path string, _ *moved) { check(t, os.RemoveAll(path)) }},
-		{"emptied", "files of the drive are gone", func(t *testing.T, path string, _ *moved) {
+		{"deleted", "files of the drive are gone", func(t *testing.T, path string, _ *remountedFS) { check(t, os.RemoveAll(path)) }},
+		{"emptied", "files of the drive are gone", func(t *testing.T, path string, _ *remountedFS) {
 			check(t, os.Rename(path, path+".old"))
 			check(t, os.Mkdir(path, 0o700))
 		}},
-		{"another drive", "holds a different drive", func(t *testing.T, path string, _ *moved) {
-			closeDrive(t, open(t, config(path+".other")))
+		{"another drive", "holds a different drive", func(t *testing.T, path string, _ *remountedFS) {
+			closeDrive(t, open(t, testConfig(path+".other")))
 			check(t, os.Rename(path, path+".old"))
 			check(t, os.Rename(path+".other", path))
 		}},
-		{"copied", "replaced by a copy", func(t *testing.T, path string, _ *moved) {
+		{"copied", "replaced by a copy", func(t *testing.T, path string, _ *remountedFS) {
 			check(t, os.Rename(path, path+".old"))
 			check(t, os.CopyFS(path, os.DirFS(path+".old")))
 		}},
-		{"no JSON", "no longer readable", func(t *testing.T, path string, _ *moved) {
+		{"no JSON", "no longer readable", func(t *testing.T, path string, _ *remountedFS) {
 			check(t, os.WriteFile(filepath.Join(path, identityName), []byte("{"), 0o600))
 		}},
-		{"another file system", "different file system", func(_ *testing.T, _ string, m *moved) { m.now.Store(true) }},
+		{"another file system", "different file system", func(_ *testing.T, _ string, m *remountedFS) { m.remounted.Store(true) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			path := filepath.Join(vfstest.MemoryDir(t), "drive")
-			cfg, m := config(path), &moved{FS: vfs.OS{}, path: path}
+			cfg, m := testConfig(path), &remountedFS{FS: vfs.OS{}, path: path}
 			cfg.FS = m
 			d := open(t, cfg)
-			s := spec(1, 4096, 1000)
+			s := testSpec(1, 4096, 1000)
 			put(t, d, s, content(s, 1))
 			if d.checkPresence(); d.Failed() != nil {
 				t.Fatalf("an untouched drive failed: %v", d.Failed())
 			}
 			c.displace(t, path, m)
 			d.checkPresence()
-			wantOut(t, d)
+			wantOffline(t, d)
 			if why := d.Status().Reason; !strings.Contains(why, c.says) || !strings.Contains(why, path) {
 				t.Errorf("reason: %s", why)
 			}
-			closesSoon(t, d)
+			wantPromptClose(t, d)
 		})
 	}
 }
 
 // wantPromptClose checks that Close does not hang, which would block a server shutdown.
-func closesSoon(t *testing.T, d *Drive) {
+func wantPromptClose(t *testing.T, d *Drive) {
 	t.Helper()
 	closed := make(chan struct{})
 	go func() {
@@ -106,34 +106,34 @@ func closesSoon(t *testing.T, d *Drive) {
 	}()
 	select {
 	case <-closed:
-	case <-time.After(5 * closeOutWait):
+	case <-time.After(5 * offlineCloseTimeout):
 		t.Error("the drive does not close")
 	}
 }
 
 // The deletion must be detected even if no operation uses the drive.
-func TestDeletedDriveIsNoticedUnasked(t *testing.T) {
+func TestDeletedIdleDriveIsDetected(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))
+	cfg := testConfig(filepath.Join(vfstest.MemoryDir(t), "drive"))
 	d := open(t, cfg)
-	defer closesSoon(t, d)
+	defer wantPromptClose(t, d)
 	check(t, os.RemoveAll(cfg.Path))
 	select {
-	case <-d.wentOut:
-	case <-time.After(10 * presentEvery):
+	case <-d.offline:
+	case <-time.After(10 * presenceCheckInterval):
 		t.Error("the drive is still online")
 	}
 }
 
 // The deleted file is still open, so replicas would keep voting and acknowledging entries that the
 // next crash would lose.
-func TestDeletedRaftLogIsDamage(t *testing.T) {
+func TestDeletedRaftLogIsReportedAsCorrupt(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))
-	told := make(chan error, 2)
-	cfg.OnDamage = func(_ id.Drive, err error) { told <- err }
+	cfg := testConfig(filepath.Join(vfstest.MemoryDir(t), "drive"))
+	reported := make(chan error, 2)
+	cfg.OnCorruption = func(_ id.Drive, err error) { reported <- err }
 	d := open(t, cfg)
 	defer func() { _ = d.Close() }()
 	l, err := d.OpenRaftLog(func(log.Pos, uint8, []byte) error { return nil })
@@ -145,17 +145,17 @@ func TestDeletedRaftLogIsDamage(t *testing.T) {
 	check(t, d.VerifyRaftLog(t.Context()))
 	check(t, os.Remove(d.path(raftName+"/000001.log")))
 	select {
-	case err := <-told:
-		if !kind.Is(err, kind.Damaged) {
+	case err := <-reported:
+		if !kind.Is(err, kind.Corrupt) {
 			t.Errorf("reported error: %v", err)
 		}
-	case <-time.After(10 * presentEvery):
+	case <-time.After(10 * presenceCheckInterval):
 		t.Error("the deletion was not reported")
 	}
-	if err := d.VerifyRaftLog(t.Context()); !kind.Is(err, kind.Damaged) {
+	if err := d.VerifyRaftLog(t.Context()); !kind.Is(err, kind.Corrupt) {
 		t.Errorf("verified: %v", err)
 	}
-	if d.checkPresence(); len(told) > 0 {
+	if d.checkPresence(); len(reported) > 0 {
 		t.Error("reported twice")
 	}
 }
@@ -163,42 +163,42 @@ func TestDeletedRaftLogIsDamage(t *testing.T) {
 // Badger would retry forever to flush its memtable to the deleted directory.
 func TestDeletedDriveCloses(t *testing.T) {
 	t.Parallel()
-	cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))
+	cfg := testConfig(filepath.Join(vfstest.MemoryDir(t), "drive"))
 	d := open(t, cfg)
-	s := spec(1, 4096, 1000)
+	s := testSpec(1, 4096, 1000)
 	put(t, d, s, content(s, 1))
 	check(t, os.RemoveAll(cfg.Path))
-	closesSoon(t, d)
+	wantPromptClose(t, d)
 }
 
 // The next start treats an empty directory as a new drive, but rejects one that contains stray
 // files.
 func TestEmptiedDriveStaysEmpty(t *testing.T) {
 	t.Parallel()
-	cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))
+	cfg := testConfig(filepath.Join(vfstest.MemoryDir(t), "drive"))
 	cfg.BlobBytes = 5000
 	d := open(t, cfg)
 	check(t, os.Rename(cfg.Path, cfg.Path+".old"))
 	check(t, os.Mkdir(cfg.Path, 0o700))
-	s := spec(1, 4096, 8000)
+	s := testSpec(1, 4096, 8000)
 	if err := tryPut(d, s, content(s, 1)); err == nil {
 		t.Error("a shard was stored in a directory that was emptied")
 	}
-	closesSoon(t, d)
+	wantPromptClose(t, d)
 	if names, err := os.ReadDir(cfg.Path); err != nil || len(names) > 0 {
 		t.Errorf("the directory holds %v (%v)", names, err)
 	}
 }
 
 // An operation may hit a missing file before the periodic check notices that the drive was deleted.
-func TestMissedFileIsExplained(t *testing.T) {
+func TestMissingFileErrorReportsDeletedDrive(t *testing.T) {
 	t.Parallel()
-	cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))
+	cfg := testConfig(filepath.Join(vfstest.MemoryDir(t), "drive"))
 	d := open(t, cfg)
-	defer closesSoon(t, d)
+	defer wantPromptClose(t, d)
 	check(t, os.RemoveAll(cfg.Path))
-	d.space.forget()
-	_ = d.tableRoom()
+	d.space.invalidate()
+	_ = d.checkSpaceForTables()
 	if why := d.Status().Reason; !strings.Contains(why, "files of the drive are gone") {
 		t.Errorf("reason: %s", why)
 	}
@@ -208,20 +208,20 @@ func TestMissedFileIsExplained(t *testing.T) {
 func TestHealthyDriveStaysInService(t *testing.T) {
 	t.Parallel()
 	faulty := vfs.NewFaulty(vfs.OS{}, nil)
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	cfg.FS = faulty
 	d := open(t, cfg)
 	defer closeDrive(t, d)
 	check(t, os.Remove(filepath.Join(cfg.Path, lockName)))
 	d.checkPresence()
-	faulty.Decide(func(c vfs.Call) vfs.Fault {
+	faulty.SetFaults(func(c vfs.Call) vfs.Fault {
 		if filepath.Base(c.Path) == identityName {
 			return vfs.Fault{Err: &fs.PathError{Op: "open", Path: c.Path, Err: syscall.EMFILE}}
 		}
 		return vfs.Fault{}
 	})
 	d.checkPresence()
-	faulty.Decide(nil)
+	faulty.SetFaults(nil)
 	if err := d.Failed(); err != nil {
 		t.Error(err)
 	}

@@ -12,7 +12,7 @@ const quarantineSuffix = ".damaged"
 // still exist. They may hold the last copy of some metadata, so only the operator can decide to
 // delete them.
 func (d *Drive) Quarantined() (paths []string) {
-	if d.Failed() != nil || d.hung() != nil {
+	if d.Failed() != nil || d.checkHung() != nil {
 		return nil
 	}
 	for _, name := range []string{badgerName, raftName} {

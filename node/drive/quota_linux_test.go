@@ -21,7 +21,7 @@ func btrfsDrive(t *testing.T) (*disk.Btrfs, Config) {
 		t.Skip("cannot create a btrfs file system:", err)
 	}
 	t.Cleanup(func() { check(t, b.Unmount()) })
-	cfg := config(filepath.Join(b.Subvolume, "drive"))
+	cfg := testConfig(filepath.Join(b.Subvolume, "drive"))
 	cfg.MemTableBytes = minMemTable
 	return b, cfg
 }
@@ -50,13 +50,13 @@ func TestHiddenQuotaTakesOnlyTheDriveOffline(t *testing.T) {
 			t.Fatal("the quota is not enforced")
 		}
 	}
-	if !d.OutOfRoom() {
+	if !d.IsOutOfSpace() {
 		t.Fatalf("the drive is not offline for lack of space: %v", d.Failed())
 	}
 	check(t, b.SetHiddenQuota(1<<30))
-	check(t, d.AwaitRoom(t.Context()))
+	check(t, d.WaitForSpace(t.Context()))
 	pollUntil(t, "the drive is closed", func() bool { return !errors.Is(d.Close(), ErrStillOpen) })
-	check(t, d.db.Damage())
+	check(t, d.db.CorruptionErr())
 	d = open(t, cfg)
 	defer closeDrive(t, d)
 	for n := range records {
@@ -73,7 +73,7 @@ func TestHiddenQuotaWithConcurrentShardWrites(t *testing.T) {
 	var shards sync.WaitGroup
 	shards.Go(func() {
 		for n := 0; n < 1000 && d.Failed() == nil && !d.ReadOnly(); n++ {
-			s := spec(n, 65536, 1<<20)
+			s := testSpec(n, 65536, 1<<20)
 			_ = tryPut(d, s, content(s, 1)) // expected to fail once the quota is reached
 		}
 	})
@@ -100,7 +100,7 @@ func TestDriveNearHiddenQuotaServesReadsAndDeletions(t *testing.T) {
 	b, cfg := btrfsDrive(t)
 	cfg.MemTableBytes = defaultMemTable
 	d := open(t, cfg)
-	stored, next := spec(1, 65536, shardBytes), spec(2, 65536, 5000)
+	stored, next := testSpec(1, 65536, shardBytes), testSpec(2, 65536, 5000)
 	put(t, d, stored, content(stored, 1))
 	closeDrive(t, d)
 

@@ -67,9 +67,9 @@ func TestDeletedRecordsAreCompactedWhenSpaceIsShort(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			records := tt.records
-			cfg := config(vfstest.MemoryDir(t))
+			cfg := testConfig(vfstest.MemoryDir(t))
 			cfg.MemTableBytes = minMemTable
-			c := crowd(t, &cfg)
+			c := useFakeSpaceFS(t, &cfg)
 			d := open(t, cfg)
 			for n := range records {
 				check(t, setRecord(d, n, make([]byte, recordBytes)))
@@ -101,8 +101,8 @@ func TestDeletedRecordsAreCompactedWhenSpaceIsShort(t *testing.T) {
 
 func TestOpenWithoutSpaceRemovesUnusedTables(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
-	c := crowd(t, &cfg)
+	cfg := testConfig(vfstest.MemoryDir(t))
+	c := useFakeSpaceFS(t, &cfg)
 	d := open(t, cfg)
 	check(t, setRecord(d, 1, []byte("kept")))
 	closeDrive(t, d)

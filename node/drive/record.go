@@ -43,8 +43,8 @@ func decodeRecord(p log.Pos, recordKind uint8, payload []byte) (index.Op, error)
 		if err != nil {
 			return op, err
 		}
-		if h.Blob == 0 && len(payload) != loggedSize(h.Spec) || h.Blob != 0 && len(payload) != shard.HeaderLen {
-			return op, fmt.Errorf("%w: invalid record size %d for %s", shard.ErrDamaged, len(payload), h.Shard)
+		if h.Blob == 0 && len(payload) != logPayloadSize(h.Spec) || h.Blob != 0 && len(payload) != shard.HeaderLen {
+			return op, fmt.Errorf("%w: invalid record size %d for %s", shard.ErrCorrupt, len(payload), h.Shard)
 		}
 		op.Shard = h
 		if !h.Origin.IsZero() {
@@ -53,7 +53,7 @@ func decodeRecord(p log.Pos, recordKind uint8, payload []byte) (index.Op, error)
 		return op, nil
 	case kindDelete:
 		if len(payload)%deletionLen != 0 {
-			return op, fmt.Errorf("%w: invalid deletion record size %d", shard.ErrDamaged, len(payload))
+			return op, fmt.Errorf("%w: invalid deletion record size %d", shard.ErrCorrupt, len(payload))
 		}
 		op.Kind = index.Delete
 		op.Deleted = decodeDeletions(p, payload)
@@ -81,11 +81,11 @@ func decodeDeletions(p log.Pos, b []byte) []index.Deletion {
 }
 
 // logPayloadSize returns the record payload size of a shard that is stored in the log.
-func loggedSize(s node.Spec) int {
+func logPayloadSize(s node.Spec) int {
 	return shard.HeaderLen + int(s.Length) + s.Blocks()*shard.TrailerLen
 }
 
 // blockOffset returns the offset of block n within a shard's record payload.
-func blockAt(s node.Spec, n int) int {
+func blockOffset(s node.Spec, n int) int {
 	return shard.HeaderLen + n*(int(s.BlockLen)+shard.TrailerLen)
 }

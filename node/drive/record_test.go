@@ -10,11 +10,11 @@ import (
 	"holdfast/node/drive/shard"
 )
 
-func TestDeletionsAreWhatTheyWere(t *testing.T) {
+func TestDeletionRecordFormatIsStable(t *testing.T) {
 	t.Parallel()
 	list := []index.Deletion{
-		{Shard: spec(1, 1, 1).Shard},
-		{Shard: spec(2, 1, 1).Shard, At: log.Pos{Segment: 3, Offset: 4096}},
+		{Shard: testSpec(1, 1, 1).Shard},
+		{Shard: testSpec(2, 1, 1).Shard, At: log.Pos{Segment: 3, Offset: 4096}},
 	}
 	b := encodeDeletions(list)
 	const want = "01000000000000000000000000000001" + "0100000000000000" + "00000000000000000000000000000000" +
@@ -33,8 +33,8 @@ func TestDeletionsAreWhatTheyWere(t *testing.T) {
 }
 
 func FuzzDecodeRecord(f *testing.F) {
-	s := spec(1, 100, 250)
-	whole := make([]byte, loggedSize(s))
+	s := testSpec(1, 100, 250)
+	whole := make([]byte, logPayloadSize(s))
 	shard.Header{Spec: s}.Encode(whole)
 	f.Add(kindShard, whole)
 	inBlob := make([]byte, shard.HeaderLen)
@@ -56,7 +56,7 @@ func FuzzDecodeRecord(f *testing.F) {
 			return
 		}
 		for n := range op.Shard.Blocks() { // every block must lie within the record
-			end := blockAt(op.Shard.Spec, n) + op.Shard.BlockSize(n) + node.BlockTrailer
+			end := blockOffset(op.Shard.Spec, n) + op.Shard.BlockSize(n) + node.BlockTrailer
 			if end > len(payload) {
 				t.Fatalf("block %d ends at %d of %d", n, end, len(payload))
 			}

@@ -17,50 +17,50 @@ import (
 //	magic "HFR1" | flags u8: 1 = orphaned blob files may exist
 //	| end of the Raft log: segment u64, offset u64, checksum u64
 //	| the replicas' summary of that log | xxh3-64 of all preceding bytes          little endian
-type rest struct {
-	blobs   bool // whether orphaned blob files may exist
-	raftEnd log.Tail
-	raft    []byte // nil if the Raft log must be replayed
+type shutdownMarker struct {
+	sweepPending bool // whether orphaned blob files may exist
+	raftEnd      log.Tail
+	raftSummary  []byte // nil if the Raft log must be replayed
 }
 
 const (
-	restMagic  = "HFR1"
-	restHead   = len(restMagic) + 1 + 3*8
-	blobsOwed  = 1
-	maxSummary = 64 << 20 // above this size, a replay is not much slower
+	markerMagic      = "HFR1"
+	markerHeaderLen  = len(markerMagic) + 1 + 3*8
+	flagSweepPending = 1
+	maxSummaryBytes  = 64 << 20 // above this size, a replay is not much slower
 )
 
-func (r rest) encode() []byte {
-	if !r.blobs && r.raft == nil {
+func (r shutdownMarker) encode() []byte {
+	if !r.sweepPending && r.raftSummary == nil {
 		return nil
 	}
-	b := append(make([]byte, 0, restHead+len(r.raft)+8), restMagic...)
-	if r.blobs {
-		b = append(b, blobsOwed)
+	b := append(make([]byte, 0, markerHeaderLen+len(r.raftSummary)+8), markerMagic...)
+	if r.sweepPending {
+		b = append(b, flagSweepPending)
 	} else {
 		b = append(b, 0)
 	}
 	b = binary.LittleEndian.AppendUint64(b, r.raftEnd.At.Segment)
 	b = binary.LittleEndian.AppendUint64(b, uint64(r.raftEnd.At.Offset))
 	b = binary.LittleEndian.AppendUint64(b, r.raftEnd.Sum)
-	b = append(b, r.raft...)
+	b = append(b, r.raftSummary...)
 	return binary.LittleEndian.AppendUint64(b, xxh3.Hash(b))
 }
 
 // decodeShutdownMarker decodes a marker. If b is invalid, the result requires both an orphan sweep
 // and a replay of the Raft log.
-func decodeRest(b []byte) rest {
+func decodeShutdownMarker(b []byte) shutdownMarker {
 	if len(b) == 0 {
-		return rest{}
+		return shutdownMarker{}
 	}
 	body := b[:max(0, len(b)-8)]
-	if len(body) < restHead || !bytes.HasPrefix(body, []byte(restMagic)) || binary.LittleEndian.Uint64(b[len(body):]) != xxh3.Hash(body) {
-		return rest{blobs: true}
+	if len(body) < markerHeaderLen || !bytes.HasPrefix(body, []byte(markerMagic)) || binary.LittleEndian.Uint64(b[len(body):]) != xxh3.Hash(body) {
+		return shutdownMarker{sweepPending: true}
 	}
-	r := rest{blobs: body[len(restMagic)]&blobsOwed != 0}
-	if summary := body[restHead:]; len(summary) > 0 {
-		place := body[len(restMagic)+1:]
-		r.raft = summary
+	r := shutdownMarker{sweepPending: body[len(markerMagic)]&flagSweepPending != 0}
+	if summary := body[markerHeaderLen:]; len(summary) > 0 {
+		place := body[len(markerMagic)+1:]
+		r.raftSummary = summary
 		r.raftEnd = log.Tail{
 			At:  log.Pos{Segment: binary.LittleEndian.Uint64(place), Offset: int64(binary.LittleEndian.Uint64(place[8:]))},
 			Sum: binary.LittleEndian.Uint64(place[16:]),
@@ -71,22 +71,22 @@ func decodeRest(b []byte) rest {
 
 // buildShutdownMarker returns the marker to write on a clean shutdown. The drive's components must
 // already be closed.
-func (d *Drive) rests() rest {
-	r := rest{blobs: d.later.owed.Load()}
+func (d *Drive) buildShutdownMarker() shutdownMarker {
+	r := shutdownMarker{sweepPending: d.deferred.sweepPending.Load()}
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
-	if d.raft == nil || len(d.summary) == 0 || len(d.summary) > maxSummary || d.raftDamaged.Load() {
+	if d.raft == nil || len(d.summary) == 0 || len(d.summary) > maxSummaryBytes || d.raftCorrupt.Load() {
 		return r
 	}
 	if end, ok := d.raft.Tail(); ok {
-		r.raft, r.raftEnd = d.summary, end
+		r.raftSummary, r.raftEnd = d.summary, end
 	}
 	return r
 }
 
 // SetRaftSummary sets the summary that ResumeRaftLog provides after a clean shutdown and the next
 // Open. The Raft log must already be closed.
-func (d *Drive) KeepRaftSummary(summary []byte) {
+func (d *Drive) SetRaftSummary(summary []byte) {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
 	d.summary = summary
@@ -97,12 +97,12 @@ func (d *Drive) KeepRaftSummary(summary []byte) {
 func (d *Drive) ResumeRaftLog(accept func(summary []byte) error) *log.Log {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
-	before := d.before
-	d.before = rest{}
-	if before.raft == nil || d.raft != nil {
+	before := d.lastShutdown
+	d.lastShutdown = shutdownMarker{}
+	if before.raftSummary == nil || d.raft != nil {
 		return nil
 	}
-	err := accept(before.raft)
+	err := accept(before.raftSummary)
 	if err == nil {
 		d.raft, err = log.Resume(d.raftConfig(), before.raftEnd)
 	}
@@ -111,17 +111,17 @@ func (d *Drive) ResumeRaftLog(accept func(summary []byte) error) *log.Log {
 		d.raft = nil
 		return nil
 	}
-	d.later.raft.Store(true)
+	d.deferred.raftUnverified.Store(true)
 	return d.raft
 }
 
 // reportRaftLogCorruption logs err and calls Config.OnCorruption if err indicates that the Raft log
 // is corrupt.
-func (d *Drive) reportRaftLog(err error) {
-	if kind.Is(err, kind.Damaged) {
+func (d *Drive) reportRaftLogCorruption(err error) {
+	if kind.Is(err, kind.Corrupt) {
 		d.log.Error("the raft log is corrupt; rebuilding it", "error", err)
-		if d.cfg.OnDamage != nil {
-			d.cfg.OnDamage(d.ID(), err)
+		if d.cfg.OnCorruption != nil {
+			d.cfg.OnCorruption(d.ID(), err)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // writeRaftLogAndClose writes a Raft log record and closes the drive with a summary.
-func withRaftLog(t *testing.T, cfg Config) *Drive {
+func writeRaftLogAndClose(t *testing.T, cfg Config) *Drive {
 	t.Helper()
 	d := open(t, cfg)
 	l, err := d.OpenRaftLog(func(log.Pos, uint8, []byte) error { return nil })
@@ -25,13 +25,13 @@ func withRaftLog(t *testing.T, cfg Config) *Drive {
 	if err := errors.Join(<-done, l.Close()); err != nil {
 		t.Fatal(err)
 	}
-	d.KeepRaftSummary([]byte("all is well"))
+	d.SetRaftSummary([]byte("all is well"))
 	closeDrive(t, d)
 	return d
 }
 
 // resumedSummary returns the summary that ResumeRaftLog provides, or "" if there is none.
-func shown(d *Drive) (summary string) {
+func resumedSummary(d *Drive) (summary string) {
 	if l := d.ResumeRaftLog(func(s []byte) error { summary = string(s); return nil }); l == nil {
 		return ""
 	}
@@ -39,7 +39,7 @@ func shown(d *Drive) (summary string) {
 }
 
 // The summary must also be ignored if an older release has used the drive since.
-func TestSummaryIsBelievedAfterACleanStopAlone(t *testing.T) {
+func TestSummaryIsUsedOnlyAfterCleanShutdown(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	for name, row := range map[string]struct {
@@ -47,33 +47,33 @@ func TestSummaryIsBelievedAfterACleanStopAlone(t *testing.T) {
 		want   string
 	}{
 		"a clean stop":   {func(*testing.T, Config, *Drive) {}, "all is well"},
-		"a crash":        {func(t *testing.T, _ Config, d *Drive) { remove(t, d.path(cleanName)) }, ""},
-		"an older build": {func(t *testing.T, _ Config, d *Drive) { write(t, d.path(cleanName), nil) }, ""},
-		"a damaged mark": {func(t *testing.T, _ Config, d *Drive) { flipAt(t, d.path(cleanName), 40) }, ""},
+		"a crash":        {func(t *testing.T, _ Config, d *Drive) { removeFile(t, d.path(cleanName)) }, ""},
+		"an older build": {func(t *testing.T, _ Config, d *Drive) { overwriteFile(t, d.path(cleanName), nil) }, ""},
+		"a damaged mark": {func(t *testing.T, _ Config, d *Drive) { flipFileByte(t, d.path(cleanName), 40) }, ""},
 		"another stop":   {func(t *testing.T, cfg Config, _ *Drive) { closeDrive(t, open(t, cfg)) }, ""},
-		"another log":    {func(t *testing.T, _ Config, d *Drive) { remove(t, d.path(raftName+"/000001.log")) }, ""},
+		"another log":    {func(t *testing.T, _ Config, d *Drive) { removeFile(t, d.path(raftName+"/000001.log")) }, ""},
 	} {
-		cfg := config(vfstest.MemoryDir(t))
-		row.change(t, cfg, withRaftLog(t, cfg))
+		cfg := testConfig(vfstest.MemoryDir(t))
+		row.change(t, cfg, writeRaftLogAndClose(t, cfg))
 		d := open(t, cfg)
-		if got := shown(d); got != row.want {
+		if got := resumedSummary(d); got != row.want {
 			t.Errorf("after %s the summary is %q, want %q", name, got, row.want)
 		}
-		if shown(d) != "" {
+		if resumedSummary(d) != "" {
 			t.Errorf("after %s the summary is returned twice", name)
 		}
 		closeDrive(t, d)
 	}
 }
 
-func remove(t *testing.T, path string) {
+func removeFile(t *testing.T, path string) {
 	t.Helper()
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func write(t *testing.T, path string, content []byte) {
+func overwriteFile(t *testing.T, path string, content []byte) {
 	t.Helper()
 	if err := os.WriteFile(path, content, 0o600); err != nil {
 		t.Fatal(err)
@@ -84,23 +84,23 @@ func write(t *testing.T, path string, content []byte) {
 // log.
 func TestUnreadRaftLogIsVerifiedLater(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
-	flipAt(t, withRaftLog(t, cfg).path(raftName+"/000001.log"), 64+40+500)
-	told := make(chan error, 1)
-	cfg.OnDamage = func(_ id.Drive, err error) { told <- err }
-	cfg.laterAfter = 1 << 30 // about one second
+	cfg := testConfig(vfstest.MemoryDir(t))
+	flipFileByte(t, writeRaftLogAndClose(t, cfg).path(raftName+"/000001.log"), 64+40+500)
+	reported := make(chan error, 1)
+	cfg.OnCorruption = func(_ id.Drive, err error) { reported <- err }
+	cfg.deferredWorkDelay = 1 << 30 // about one second
 	d := open(t, cfg)
-	if shown(d) == "" {
+	if resumedSummary(d) == "" {
 		t.Error("the log was not resumed")
 	}
-	if err := <-told; !kind.Is(err, kind.Damaged) {
+	if err := <-reported; !kind.Is(err, kind.Corrupt) {
 		t.Errorf("reported error: %v", err)
 	}
-	d.KeepRaftSummary([]byte("all is well"))
+	d.SetRaftSummary([]byte("all is well"))
 	closeDrive(t, d)
 	d = open(t, cfg)
 	defer closeDrive(t, d)
-	if shown(d) != "" {
+	if resumedSummary(d) != "" {
 		t.Error("a damaged log was resumed")
 	}
 }

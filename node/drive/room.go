@@ -23,48 +23,50 @@ const (
 	// compactingTablesShare replaces tablesShare during a compaction, lowering the threshold to an
 	// eighth of the reserve. The drive must not go offline for lack of space that the compaction is
 	// about to free.
-	lastShare = 8
+	compactingTablesShare = 8
 	// blocksShare lets shard writes in progress use a quarter of the reserve, in case their space
 	// was taken by growing logs or by other drives on the same file system.
 	blocksShare = 4
 	// spaceCheckMaxAge is the maximum age of the free space value used in these checks.
-	roomFor = 20 * time.Millisecond
+	spaceCheckMaxAge = 20 * time.Millisecond
 	// spacePollInterval is how often WaitForSpace checks the free space.
-	roomPoll = 500 * time.Millisecond
+	spacePollInterval = 500 * time.Millisecond
 )
 
 // checkSpace returns an error if there is not enough free space for Badger's tables.
-func (d *Drive) room() error {
+func (d *Drive) checkSpace() error {
 	if d.compactions != nil && d.compactions.Active() {
-		return d.free(d.space.reserve / lastShare)
+		return d.requireFreeBytes(d.space.reserve / compactingTablesShare)
 	}
-	return d.free(d.space.reserve / tablesShare)
+	return d.requireFreeBytes(d.space.reserve / tablesShare)
 }
 
 // checkSpaceForOpen is like checkSpace, but deletes unused tables if space is short. An interrupted
 // compaction may have used up the space, and Badger only deletes its output after opening.
-func (d *Drive) roomToOpen() error {
-	err := d.room()
+func (d *Drive) checkSpaceForOpen() error {
+	err := d.checkSpace()
 	if kind.Is(err, kind.Full) && removeUnusedTables(d.path(badgerName)) {
-		d.space.forget()
-		return d.room()
+		d.space.invalidate()
+		return d.checkSpace()
 	}
 	return err
 }
 
 // checkSpaceForCompaction returns an error if a compaction must wait before it writes a table of n
 // bytes.
-func (d *Drive) compactionRoom(n int64) error { return d.free(d.space.reserve/compactionShare + n) }
+func (d *Drive) checkSpaceForCompaction(n int64) error {
+	return d.requireFreeBytes(d.space.reserve/compactionShare + n)
+}
 
 // ballastFits implements kv.BallastConfig.Fits. New ballast must leave the drive writable. Ballast
 // that was temporarily released may be refilled from the part of the reserve that shard writes in
 // progress can use.
 func (d *Drive) ballastFits(n int64, refill bool) bool {
-	free, _ := d.space.free(0) // on error, this is the last known value
+	free, _ := d.space.freeBytes(0) // on error, this is the last known value
 	if refill {
 		return free-n >= d.space.reserve-d.space.reserve/blocksShare
 	}
-	return free-n >= d.space.eased()
+	return free-n >= d.space.resumeThreshold()
 }
 
 // syncBallast implements kv.BallastConfig.Sync.
@@ -75,35 +77,37 @@ func (d *Drive) syncBallast() {
 }
 
 // spareSpace implements kv.Config.Spare.
-func (d *Drive) spare() (bytes int64, short bool) {
-	if d.Failed() != nil || d.space.now().Free >= tightReserves*d.space.reserve {
+func (d *Drive) spareSpace() (bytes int64, short bool) {
+	if d.Failed() != nil || d.space.usage().Free >= lowSpaceFactor*d.space.reserve {
 		return 0, false
 	}
-	free, _ := d.space.free(0) // on error, this is the last known value
+	free, _ := d.space.freeBytes(0) // on error, this is the last known value
 	return free - d.space.reserve/compactionShare, true
 }
 
 // checkSpaceForBlock returns an error if a shard write in progress must stop for lack of space.
 // Shard writes alone must never take the drive offline, because an offline drive cannot process the
 // deletions that would free space.
-func (d *Drive) blockRoom() error { return d.free(d.space.reserve - d.space.reserve/blocksShare) }
+func (d *Drive) checkSpaceForBlock() error {
+	return d.requireFreeBytes(d.space.reserve - d.space.reserve/blocksShare)
+}
 
 // requireFreeBytes returns a kind.Full error if fewer than minFree bytes are free.
-func (d *Drive) free(least int64) error {
-	free, err := d.space.free(roomFor)
+func (d *Drive) requireFreeBytes(minFree int64) error {
+	free, err := d.space.freeBytes(spaceCheckMaxAge)
 	if err != nil {
 		return fmt.Errorf("drive: get free space of %s: %w", d.cfg.Path, err)
 	}
-	if free < least {
-		return kind.New(kind.Full, "drive: %s: %s; at least %s are needed", d.cfg.Path, d.space.left(), quantity.Text(least))
+	if free < minFree {
+		return kind.New(kind.Full, "drive: %s: %s; at least %s are needed", d.cfg.Path, d.space.formatFree(), quantity.FormatBytes(minFree))
 	}
 	return nil
 }
 
 // checkSpaceForTables is called before writes to Badger. It takes the drive offline if checkSpace
 // fails.
-func (d *Drive) tableRoom() error {
-	err := d.room()
+func (d *Drive) checkSpaceForTables() error {
+	err := d.checkSpace()
 	if err != nil {
 		d.Fail(err)
 	}
@@ -112,41 +116,41 @@ func (d *Drive) tableRoom() error {
 
 // checkSpaceForClose is like checkSpaceForTables, but makes no allowance for a running compaction,
 // which no longer waits for space once the database is closing.
-func (d *Drive) closingRoom() error {
-	if err := d.free(d.space.reserve / tablesShare); err != nil {
+func (d *Drive) checkSpaceForClose() error {
+	if err := d.requireFreeBytes(d.space.reserve / tablesShare); err != nil {
 		d.Fail(err)
 		return err
 	}
-	return d.tableRoom()
+	return d.checkSpaceForTables()
 }
 
 // IsOutOfSpace reports whether the drive is offline because its file system was full. Such a drive
 // can be reopened without data loss.
-func (d *Drive) OutOfRoom() bool { return outOfRoom(d.Failed()) }
+func (d *Drive) IsOutOfSpace() bool { return isOutOfSpace(d.Failed()) }
 
-func outOfRoom(err error) bool { return kind.Is(err, kind.Full) || vfs.IsFull(err) }
+func isOutOfSpace(err error) bool { return kind.Is(err, kind.Full) || vfs.IsFull(err) }
 
 // CheckSpace returns a kind.Full error if a drive has less free space than its reserve. A nil
 // result means that the drive can be opened.
-func Room(cfg Config) error {
+func CheckSpace(cfg Config) error {
 	if err := cfg.validate(); err != nil {
 		return err
 	}
-	var s space
+	var s spaceTracker
 	if err := s.init(cfg); err != nil {
 		return err
 	}
-	return s.admit(0)
+	return s.allocate(0)
 }
 
 // WaitForSpace calls the package-level WaitForSpace with this drive's configuration.
-func (d *Drive) AwaitRoom(ctx context.Context) error { return AwaitRoom(ctx, d.cfg) }
+func (d *Drive) WaitForSpace(ctx context.Context) error { return WaitForSpace(ctx, d.cfg) }
 
 // WaitForSpace blocks until CheckSpace no longer returns kind.Full. It always waits at least
 // spacePollInterval, because with exhausted quota or inodes there appears to be free space, and the
 // caller would retry in a busy loop.
-func AwaitRoom(ctx context.Context, cfg Config) error {
-	tick := time.NewTicker(roomPoll)
+func WaitForSpace(ctx context.Context, cfg Config) error {
+	tick := time.NewTicker(spacePollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -154,7 +158,7 @@ func AwaitRoom(ctx context.Context, cfg Config) error {
 			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: wait for free space on %s", cfg.Path)
 		case <-tick.C:
 		}
-		if err := Room(cfg); !kind.Is(err, kind.Full) {
+		if err := CheckSpace(cfg); !kind.Is(err, kind.Full) {
 			return err
 		}
 	}

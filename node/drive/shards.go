@@ -21,13 +21,13 @@ import (
 func (d *Drive) openShards(ctx context.Context) error {
 	var err error
 	d.index, err = index.Open(index.Config{
-		DB:        d.db,
-		FreeBlob:  func(n uint64) error { return d.blobs.Remove(n) },
-		OnApplied: d.gc.wrote,
-		OnDead:    d.gc.wake,
-		OnStale:   d.deleteStale,
-		OnFailure: d.Fail,
-		Logger:    d.log,
+		DB:          d.db,
+		FreeBlob:    func(n uint64) error { return d.blobs.Remove(n) },
+		OnApplied:   d.gc.recordApplied,
+		OnGarbage:   d.gc.wake,
+		OnStaleCopy: d.deleteStaleCopy,
+		OnFailure:   d.Fail,
+		Logger:      d.log,
 	})
 	if err != nil {
 		return err
@@ -38,21 +38,21 @@ func (d *Drive) openShards(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	searched, err := d.recallLoss()
+	searched, err := d.loadLossMarker()
 	if err != nil {
 		return err
 	}
 	cfg := d.logConfig(shardsName)
-	cfg.Gaps = true
+	cfg.AllowGaps = true
 	cfg.Salvage = func(from, to log.Pos, err error) {
 		// this range was already scrubbed after an earlier start
-		if d.damagedTo = to; !d.fresh && !searched.Less(to) {
+		if d.corruptEnd = to; !d.fresh && !searched.Less(to) {
 			return
 		}
-		d.noteLoss()
+		d.recordShardLoss()
 		d.log.Error("the shard log is corrupt; affected shards will be rebuilt from other drives", "from", from.String(), "to", to.String(), "error", err)
 	}
-	d.gc.tables.pos = d.index.Applied() // everything in a newly opened database is already in tables
+	d.gc.flushTracker.pos = d.index.Applied() // everything in a newly opened database is already in tables
 	d.shard, err = log.Open(cfg, d.index.Applied(), d.replay)
 	if err != nil {
 		return fmt.Errorf("drive: open shard log: %w", err)
@@ -60,24 +60,24 @@ func (d *Drive) openShards(ctx context.Context) error {
 	if err := d.index.Start(); err != nil {
 		return err
 	}
-	d.retainSegments()
-	d.blobs.Skip(d.index.NextBlob())
-	if d.clean && !d.fresh && !d.later.owed.Load() {
+	d.dropMissingSegments()
+	d.blobs.SkipTo(d.index.NextBlob())
+	if d.clean && !d.fresh && !d.deferred.sweepPending.Load() {
 		return nil
 	}
-	if err := d.blobs.SkipAll(); err != nil {
+	if err := d.blobs.SkipExisting(); err != nil {
 		return err
 	}
-	if d.fresh || d.damaged.Load() { // the log may have lost the records of shards stored in blob files
-		return d.findBlobs(ctx, d.blobs.Next(), 0)
+	if d.fresh || d.shardLogCorrupt.Load() { // the log may have lost the records of shards stored in blob files
+		return d.reconcileBlobs(ctx, d.blobs.Next(), 0)
 	}
-	d.later.below = d.blobs.Next()
+	d.deferred.orphanLimit = d.blobs.Next()
 	return nil
 }
 
 // deleteStaleCopy asynchronously deletes a garbage collection copy that was written after its shard
 // was deleted. Otherwise the copy could outlive the original deletion record.
-func (d *Drive) deleteStale(gone index.Deletion) {
+func (d *Drive) deleteStaleCopy(gone index.Deletion) {
 	list := []index.Deletion{gone}
 	payload := encodeDeletions(list)
 	d.shard.Append(kindDelete, [][]byte{payload}, func(p log.Pos, err error) {
@@ -89,13 +89,13 @@ func (d *Drive) deleteStale(gone index.Deletion) {
 
 // dropMissingSegments drops the statistics of segments that no longer exist, because they were
 // removed just before a crash or were lost. It records a loss if they held live shards.
-func (d *Drive) retainSegments() {
-	there := make(map[uint64]bool)
+func (d *Drive) dropMissingSegments() {
+	exists := make(map[uint64]bool)
 	for _, s := range d.shard.Segments() {
-		there[s.ID] = true
+		exists[s.ID] = true
 	}
-	if lost := d.index.Retain(func(segment uint64) bool { return there[segment] }); len(lost) > 0 {
-		d.noteLoss()
+	if lost := d.index.RetainSegments(func(segment uint64) bool { return exists[segment] }); len(lost) > 0 {
+		d.recordShardLoss()
 		d.log.Error("shard log files are missing; affected shards will be rebuilt from other drives", "segments", lost)
 	}
 }
@@ -103,8 +103,8 @@ func (d *Drive) retainSegments() {
 // replay applies one shard log record to the index.
 func (d *Drive) replay(p log.Pos, recordKind uint8, payload []byte) error {
 	op, err := decodeRecord(p, recordKind, payload)
-	if errors.Is(err, shard.ErrDamaged) { // the log checksums matched, so the record was already corrupt when written
-		d.noteLoss()
+	if errors.Is(err, shard.ErrCorrupt) { // the log checksums matched, so the record was already corrupt when written
+		d.recordShardLoss()
 		d.log.Error("skipping invalid record in the shard log", "at", p.String(), "error", err)
 		return nil
 	}
@@ -116,21 +116,21 @@ func (d *Drive) replay(p log.Pos, recordKind uint8, payload []byte) error {
 
 // ReadBlock implements node.Drive.
 func (d *Drive) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst []byte) (sum uint64, err error) {
-	if err := d.enter(); err != nil {
+	if err := d.beginOp(); err != nil {
 		return 0, err
 	}
-	defer d.leave()
+	defer d.endOp()
 	if n < 0 || n >= want.Blocks() || off < 0 || off+len(dst) > want.BlockSize(n) {
 		return 0, fmt.Errorf("drive: bytes %d to %d of block %d of %s: out of range", off, off+len(dst), n, want.Shard)
 	}
-	err = d.at(ctx, want.Shard, func(e index.Entry) (err error) {
+	err = d.withEntry(ctx, want.Shard, func(e index.Entry) (err error) {
 		switch {
 		case e.Spec != want:
-			return fmt.Errorf("%w: %s is stored with a different geometry", shard.ErrDamaged, want.Shard)
+			return fmt.Errorf("%w: %s is stored with a different geometry", shard.ErrCorrupt, want.Shard)
 		case e.Blob != 0:
 			sum, err = d.blobs.ReadBlock(e.Blob, want, n, off, dst)
 		default:
-			sum, err = d.readLogged(e, n, off, dst)
+			sum, err = d.readBlockFromLog(e, n, off, dst)
 		}
 		return err
 	})
@@ -139,13 +139,13 @@ func (d *Drive) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst [
 
 // maxReadAttempts limits how often a read is attempted for a shard that is concurrently replaced or
 // moved.
-const maxMoves = 4
+const maxReadAttempts = 4
 
 // withEntry looks up a shard and calls read with its index entry. It retries if the shard was moved
 // in the meantime.
-func (d *Drive) at(ctx context.Context, s node.Shard, read func(index.Entry) error) error {
+func (d *Drive) withEntry(ctx context.Context, s node.Shard, read func(index.Entry) error) error {
 	var last index.Entry
-	for range maxMoves {
+	for range maxReadAttempts {
 		if err := ctx.Err(); err != nil {
 			return kind.Wrap(kind.Canceled, err, "drive: read %s", s)
 		}
@@ -157,14 +157,14 @@ func (d *Drive) at(ctx context.Context, s node.Shard, read func(index.Entry) err
 			return kind.New(kind.NotFound, "drive %s: shard %s not found", d.ID(), s)
 		}
 		err = read(e)
-		if !errors.Is(err, log.ErrNoSegment) && !errors.Is(err, blob.ErrGone) && !errors.Is(err, shard.ErrDamaged) {
-			return d.answer(err)
+		if !errors.Is(err, log.ErrNoSegment) && !errors.Is(err, blob.ErrNotFound) && !errors.Is(err, shard.ErrCorrupt) {
+			return d.classifyError(err)
 		}
 		if e == last { // the shard has not moved, so its data is lost
-			if kind.Of(d.answer(err)) == kind.Damaged {
-				return d.answer(err)
+			if kind.Of(d.classifyError(err)) == kind.Corrupt {
+				return d.classifyError(err)
 			}
-			return kind.Wrap(kind.Damaged, err, "drive %s: the data of shard %s is missing", d.ID(), s)
+			return kind.Wrap(kind.Corrupt, err, "drive %s: the data of shard %s is missing", d.ID(), s)
 		}
 		last = e
 	}
@@ -173,10 +173,10 @@ func (d *Drive) at(ctx context.Context, s node.Shard, read func(index.Entry) err
 
 // Stat implements node.Drive.
 func (d *Drive) Stat(_ context.Context, s node.Shard) (node.Spec, error) {
-	if err := d.enter(); err != nil {
+	if err := d.beginOp(); err != nil {
 		return node.Spec{}, err
 	}
-	defer d.leave()
+	defer d.endOp()
 	e, ok, err := d.index.Get(s)
 	if err != nil {
 		return node.Spec{}, d.fail(err)
@@ -189,11 +189,11 @@ func (d *Drive) Stat(_ context.Context, s node.Shard) (node.Spec, error) {
 
 // Verify implements node.Drive.
 func (d *Drive) Verify(ctx context.Context, s node.Shard, to *sketch.Sketch) error {
-	if err := d.enter(); err != nil {
+	if err := d.beginOp(); err != nil {
 		return err
 	}
-	defer d.leave()
-	return d.at(ctx, s, func(e index.Entry) error {
+	defer d.endOp()
+	return d.withEntry(ctx, s, func(e index.Entry) error {
 		to.Reset()
 		if err := d.verifyRecord(e, to); err != nil || e.Blob == 0 {
 			return err
@@ -207,32 +207,32 @@ const maxDeletions = 1024
 
 // Delete implements node.Drive.
 func (d *Drive) Delete(ctx context.Context, shards []node.Shard) error {
-	if err := d.enter(); err != nil {
+	if err := d.beginOp(); err != nil {
 		return err
 	}
-	defer d.leave()
-	if err := d.index.Admit(ctx); err != nil {
-		return d.answer(err)
+	defer d.endOp()
+	if err := d.index.WaitForCapacity(ctx); err != nil {
+		return d.classifyError(err)
 	}
-	if err := d.landing.await(ctx, shards); err != nil {
+	if err := d.pendingCommits.wait(ctx, shards); err != nil {
 		return err
 	}
-	var there []node.Shard
+	var existing []node.Shard
 	for _, s := range shards {
 		_, ok, err := d.index.Get(s)
 		if err != nil {
 			return d.fail(err)
 		}
 		if ok {
-			there = append(there, s)
+			existing = append(existing, s)
 		}
 	}
-	for len(there) > 0 {
-		n := min(len(there), maxDeletions)
-		if err := d.delete(ctx, there[:n]); err != nil {
-			return d.answer(err)
+	for len(existing) > 0 {
+		n := min(len(existing), maxDeletions)
+		if err := d.delete(ctx, existing[:n]); err != nil {
+			return d.classifyError(err)
 		}
-		there = there[n:]
+		existing = existing[n:]
 	}
 	return nil
 }
@@ -282,10 +282,10 @@ func (d *Drive) append(ctx context.Context, recordKind uint8, payload [][]byte, 
 
 // List implements node.Drive.
 func (d *Drive) List(ctx context.Context, after node.Shard, limit int) ([]node.Spec, error) {
-	if err := d.enter(); err != nil {
+	if err := d.beginOp(); err != nil {
 		return nil, err
 	}
-	defer d.leave()
+	defer d.endOp()
 	entries, err := d.index.List(ctx, after, limit)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -302,20 +302,20 @@ func (d *Drive) List(ctx context.Context, after node.Shard, limit int) ([]node.S
 
 // Status implements node.Drive.
 func (d *Drive) Status() node.Status {
-	room := d.space.now()
+	usage := d.space.usage()
 	s := node.Status{
-		ID: d.ID(), Path: d.cfg.Path, TotalBytes: room.Total, FreeBytes: room.Free, FileSystem: cmp.Or(d.space.pool, room.Device),
-		Shards: d.index.Shards(), ReadOnly: d.space.readOnly(), ReserveBytes: d.space.reserve,
+		ID: d.ID(), Path: d.cfg.Path, TotalBytes: usage.Total, FreeBytes: usage.Free, FileSystem: cmp.Or(d.space.pool, usage.Device),
+		Shards: d.index.ShardCount(), ReadOnly: d.space.readOnly(), ReserveBytes: d.space.reserve,
 	}
 	if s.ReadOnly {
-		s.Reason = fmt.Sprintf("%s, %s are reserved; new shards will be accepted again at %s free", d.space.left(), quantity.Text(d.space.reserve), quantity.Text(d.space.eased()))
+		s.Reason = fmt.Sprintf("%s, %s are reserved; new shards will be accepted again at %s free", d.space.formatFree(), quantity.FormatBytes(d.space.reserve), quantity.FormatBytes(d.space.resumeThreshold()))
 	}
 	if err := d.ballast.Limited(); err != nil {
 		s.ReadOnly, s.Reason = true, err.Error()
 	}
 	err := d.Failed()
 	if err == nil {
-		err = d.hung()
+		err = d.checkHung()
 	}
 	if err != nil {
 		s.Out, s.Reason = true, err.Error()

@@ -16,17 +16,17 @@ const (
 	maxReserve = 4 << 30
 	// statfsTTL is how long a statfs result is cached. Bytes written in the meantime are subtracted
 	// from it.
-	spaceFor = time.Second
+	statfsTTL = time.Second
 	// statfsTimeout is how long callers wait for statfs. It may never return on a hung disk, and
 	// shard placement queries every drive.
-	spacePatience = 100 * time.Millisecond
+	statfsTimeout = 100 * time.Millisecond
 	// hysteresisShare requires a quarter of the reserve to be free, on top of the reserve itself,
 	// before a full drive accepts shards again.
-	easeShare = 4
+	hysteresisShare = 4
 )
 
 // spaceTracker tracks the free space of a drive's file system.
-type space struct {
+type spaceTracker struct {
 	fs      vfs.FS
 	path    string
 	reserve int64
@@ -35,19 +35,19 @@ type space struct {
 	qgroup    string                    // see btrfsQgroup; empty on other file systems
 	committed atomic.Pointer[time.Time] // when commitIfLowSpace last started a commit
 
-	mu     sync.Mutex
-	last   vfs.Space
-	inodes uint64 // see limitByInodes
-	asked  time.Time
-	taken  int64 // bytes written since refreshedAt
-	owed   int64 // bytes allocated to shards but not yet written; an upload may take hours
-	full   bool  // set below the reserve, cleared at resumeThreshold
-	failed error
-	asking chan struct{} // closed when the running statfs returns; nil if none is running
-	since  time.Time     // when the running statfs started
+	mu             sync.Mutex
+	last           vfs.Space
+	inodes         uint64 // see limitByInodes
+	refreshedAt    time.Time
+	written        int64 // bytes written since refreshedAt
+	pending        int64 // bytes allocated to shards but not yet written; an upload may take hours
+	full           bool  // set below the reserve, cleared at resumeThreshold
+	failed         error
+	refreshDone    chan struct{} // closed when the running statfs returns; nil if none is running
+	refreshStarted time.Time     // when the running statfs started
 }
 
-func (s *space) init(cfg Config) error {
+func (s *spaceTracker) init(cfg Config) error {
 	s.fs, s.path, s.reserve = cfg.FS, cfg.Path, cfg.ReserveBytes
 	s.pool = disks.Locate(s.path).Pool
 	var err error
@@ -55,7 +55,7 @@ func (s *space) init(cfg Config) error {
 		s.qgroup, err = btrfsQgroup(s.path)
 	}
 	if err == nil {
-		s.last, err = s.blocks()
+		s.last, err = s.statfs()
 	}
 	if err != nil {
 		return fmt.Errorf("drive: get free space of %s: %w", s.path, err)
@@ -63,14 +63,14 @@ func (s *space) init(cfg Config) error {
 	if s.reserve == 0 {
 		s.reserve = min(max(s.last.Total/100, minReserve), maxReserve)
 	}
-	s.commitIfShort(s.last.Free)
+	s.commitIfLowSpace(s.last.Free)
 	s.last.Free, s.inodes = s.limitByInodes(s.last.Free)
-	s.asked = time.Now()
+	s.refreshedAt = time.Now()
 	return nil
 }
 
 // statfs returns the size and free space of the file system, limited by any btrfs quota.
-func (s *space) blocks() (vfs.Space, error) {
+func (s *spaceTracker) statfs() (vfs.Space, error) {
 	now, err := s.fs.Space(s.path)
 	if err != nil || s.qgroup == "" {
 		return now, err
@@ -79,99 +79,99 @@ func (s *space) blocks() (vfs.Space, error) {
 }
 
 // commitIfLowSpace makes btrfs account for deleted files promptly while free space is low.
-func (s *space) commitIfShort(free int64) {
-	if s.qgroup == "" || free >= tightReserves*s.reserve {
+func (s *spaceTracker) commitIfLowSpace(free int64) {
+	if s.qgroup == "" || free >= lowSpaceFactor*s.reserve {
 		return
 	}
 	last, now := s.committed.Load(), time.Now()
-	if (last == nil || now.Sub(*last) >= spaceFor) && s.committed.CompareAndSwap(last, &now) {
+	if (last == nil || now.Sub(*last) >= statfsTTL) && s.committed.CompareAndSwap(last, &now) {
 		go startBtrfsCommit(s.path)
 	}
 }
 
 // queryUsage queries the file system for its size and free space. See limitByInodes for the inodes
 // result.
-func (s *space) look() (now vfs.Space, inodes uint64, err error) {
-	if now, err = s.blocks(); err != nil {
+func (s *spaceTracker) queryUsage() (now vfs.Space, inodes uint64, err error) {
+	if now, err = s.statfs(); err != nil {
 		return now, 0, err
 	}
-	s.commitIfShort(now.Free)
+	s.commitIfLowSpace(now.Free)
 	now.Free, inodes = s.limitByInodes(now.Free)
 	return now, inodes, nil
 }
 
 // usage returns the size and estimated free space of the file system.
-func (s *space) now() vfs.Space {
+func (s *spaceTracker) usage() vfs.Space {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refresh(spaceFor)
-	return vfs.Space{Total: s.last.Total, Free: max(0, s.last.Free-s.taken), Device: s.last.Device}
+	s.refresh(statfsTTL)
+	return vfs.Space{Total: s.last.Total, Free: max(0, s.last.Free-s.written), Device: s.last.Device}
 }
 
 // freeBytes returns the free space as of at most maxAge ago, or the last known value if statfs does
 // not return in time.
-func (s *space) free(age time.Duration) (int64, error) {
+func (s *spaceTracker) freeBytes(maxAge time.Duration) (int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refresh(age)
+	s.refresh(maxAge)
 	return s.last.Free, s.failed
 }
 
 // refresh queries the file system if the cached result is older than maxAge. The caller must hold
 // s.mu, which is released while waiting.
-func (s *space) refresh(age time.Duration) {
-	if time.Since(s.asked) < age {
+func (s *spaceTracker) refresh(maxAge time.Duration) {
+	if time.Since(s.refreshedAt) < maxAge {
 		return
 	}
-	if s.asking == nil {
-		s.asking, s.since = make(chan struct{}), time.Now()
-		go s.ask(s.asking)
+	if s.refreshDone == nil {
+		s.refreshDone, s.refreshStarted = make(chan struct{}), time.Now()
+		go s.runRefresh(s.refreshDone)
 	}
-	answered, patience := s.asking, spacePatience-time.Since(s.since)
-	if patience <= 0 {
+	done, timeout := s.refreshDone, statfsTimeout-time.Since(s.refreshStarted)
+	if timeout <= 0 {
 		return
 	}
 	s.mu.Unlock()
 	defer s.mu.Lock()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case <-answered:
+	case <-done:
 	case <-timer.C:
 	}
 }
 
-func (s *space) ask(answered chan struct{}) {
-	now, inodes, err := s.look()
+func (s *spaceTracker) runRefresh(done chan struct{}) {
+	now, inodes, err := s.queryUsage()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	defer close(answered)
-	if s.asking != answered { // invalidate was called in the meantime
+	defer close(done)
+	if s.refreshDone != done { // invalidate was called in the meantime
 		return
 	}
-	if s.asking, s.failed = nil, err; err == nil {
-		s.last, s.inodes, s.asked, s.taken = now, inodes, time.Now(), 0
+	if s.refreshDone, s.failed = nil, err; err == nil {
+		s.last, s.inodes, s.refreshedAt, s.written = now, inodes, time.Now(), 0
 	}
 }
 
 // invalidate discards the cached result, so that the next query calls statfs.
-func (s *space) forget() {
+func (s *spaceTracker) invalidate() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.asked, s.asking = time.Time{}, nil
+	s.refreshedAt, s.refreshDone = time.Time{}, nil
 }
 
 // resumeThreshold returns the free space at which a full drive accepts shards again.
-func (s *space) eased() int64 { return s.reserve + s.reserve/easeShare }
+func (s *spaceTracker) resumeThreshold() int64 { return s.reserve + s.reserve/hysteresisShare }
 
 // readOnly reports whether free space has fallen below the reserve and not yet recovered to
 // resumeThreshold. The hysteresis keeps the state from flapping with each write or deletion,
 // because all nodes react to every change.
-func (s *space) readOnly() bool {
-	free := s.now().Free
+func (s *spaceTracker) readOnly() bool {
+	free := s.usage().Free
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.full = free < s.reserve || s.full && free < s.eased()
+	s.full = free < s.reserve || s.full && free < s.resumeThreshold()
 	return s.full
 }
 
@@ -182,32 +182,32 @@ func (d *Drive) ReadOnly() bool { return d.space.readOnly() || d.ballast.Limited
 
 // allocate sets aside n bytes for a shard until they are written or released. It returns kind.Full
 // if there is not enough space.
-func (s *space) admit(n int64) error {
+func (s *spaceTracker) allocate(n int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refresh(spaceFor)
+	s.refresh(statfsTTL)
 	if s.failed != nil {
 		return s.failed
 	}
-	if s.last.Free-s.taken-s.owed-n < s.reserve {
+	if s.last.Free-s.written-s.pending-n < s.reserve {
 		return kind.New(kind.Full, "drive: %s: %d bytes free, of which %d are allocated to writes in progress and %d are reserved",
-			s.path, s.last.Free-s.taken, s.owed, s.reserve)
+			s.path, s.last.Free-s.written, s.pending, s.reserve)
 	}
-	s.owed += n
+	s.pending += n
 	return nil
 }
 
 // recordWritten records that n allocated bytes have been written to the file system.
-func (s *space) wrote(n int64) {
+func (s *spaceTracker) recordWritten(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.owed -= n
-	s.taken += n
+	s.pending -= n
+	s.written += n
 }
 
 // release returns n allocated bytes that will not be written.
-func (s *space) release(n int64) {
+func (s *spaceTracker) release(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.owed -= n
+	s.pending -= n
 }

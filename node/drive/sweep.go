@@ -18,19 +18,19 @@ import (
 func (d *Drive) path(name string) string { return filepath.Join(d.cfg.Path, name) }
 
 // sweepPageSize is the number of index entries read at a time.
-const sweepPage = 4096
+const sweepPageSize = 4096
 
 // reconcileBlobs handles the unindexed blob files numbered below the given limit, after a crash or
 // an index rebuild. An intact file is added to the index unless its shard already exists. Either
 // its log record was lost, or it was about to be committed and the cluster will remove it as an
 // orphan. All other files are incomplete or obsolete, and are removed.
-func (d *Drive) findBlobs(ctx context.Context, below uint64, rest time.Duration) error {
-	known, err := d.knownBlobs(ctx, rest)
+func (d *Drive) reconcileBlobs(ctx context.Context, below uint64, pageDelay time.Duration) error {
+	known, err := d.indexedBlobs(ctx, pageDelay)
 	if err != nil {
 		return err
 	}
 	var unknown []uint64
-	err = d.blobs.Numbers(func(n uint64) error {
+	err = d.blobs.ForEachFile(func(n uint64) error {
 		if _, ok := slices.BinarySearch(known, n); !ok && n < below {
 			unknown = append(unknown, n)
 		}
@@ -45,7 +45,7 @@ func (d *Drive) findBlobs(ctx context.Context, below uint64, rest time.Duration)
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := d.judgeBlob(ctx, n, &swept); err != nil {
+		if err := d.adoptOrRemoveBlob(ctx, n, &swept); err != nil {
 			return err
 		}
 	}
@@ -66,10 +66,10 @@ func (d *Drive) logSweep(swept sweepCounts) {
 
 // indexedBlobs returns the sorted numbers of all blobs that the index references. It sleeps for
 // pageDelay after each page.
-func (d *Drive) knownBlobs(ctx context.Context, rest time.Duration) ([]uint64, error) {
+func (d *Drive) indexedBlobs(ctx context.Context, pageDelay time.Duration) ([]uint64, error) {
 	var known []uint64
 	for after := (node.Shard{}); ; {
-		entries, err := d.index.List(ctx, after, sweepPage)
+		entries, err := d.index.List(ctx, after, sweepPageSize)
 		if err != nil {
 			return nil, err
 		}
@@ -83,27 +83,27 @@ func (d *Drive) knownBlobs(ctx context.Context, rest time.Duration) ([]uint64, e
 			}
 		}
 		after = entries[len(entries)-1].Shard
-		if err := pause(ctx, rest); err != nil {
+		if err := sleep(ctx, pageDelay); err != nil {
 			return nil, err
 		}
 	}
 }
 
-func (d *Drive) judgeBlob(ctx context.Context, n uint64, swept *sweepCounts) error {
-	spec, err := d.blobs.Head(n)
+func (d *Drive) adoptOrRemoveBlob(ctx context.Context, n uint64, swept *sweepCounts) error {
+	spec, err := d.blobs.ReadHeader(n)
 	if err == nil {
 		err = d.blobs.Verify(n, spec, nil)
 	}
-	if err != nil && !errors.Is(err, shard.ErrDamaged) && !errors.Is(err, blob.ErrGone) {
+	if err != nil && !errors.Is(err, shard.ErrCorrupt) && !errors.Is(err, blob.ErrNotFound) {
 		return fmt.Errorf("drive: inspect blob %d: %w", n, err)
 	}
 	if err == nil {
-		_, there, gerr := d.index.Get(spec.Shard)
+		_, exists, gerr := d.index.Get(spec.Shard)
 		if gerr != nil {
 			return gerr
 		}
-		if !there {
-			if err := d.adopt(ctx, n, spec); err != nil {
+		if !exists {
+			if err := d.adoptBlob(ctx, n, spec); err != nil {
 				return err
 			}
 			swept.recovered++
@@ -118,7 +118,7 @@ func (d *Drive) judgeBlob(ctx context.Context, n uint64, swept *sweepCounts) err
 }
 
 // adoptBlob writes a shard record for an intact blob file.
-func (d *Drive) adopt(ctx context.Context, n uint64, spec node.Spec) error {
+func (d *Drive) adoptBlob(ctx context.Context, n uint64, spec node.Spec) error {
 	h := shard.Header{Spec: spec, Blob: n}
 	payload := make([]byte, shard.HeaderLen)
 	h.Encode(payload)

@@ -14,7 +14,7 @@ import (
 
 // Badger's table buffers dominate a server's memory use under small writes. The test measures
 // process-wide allocations, so it cannot run in parallel.
-func TestTableOfMemtableTakesLittleMemory(t *testing.T) {
+func TestMemtableFlushMemoryUse(t *testing.T) {
 	slowtest.Integration(t)
 	const manifest = 300 // size of a record excluding its inline data
 	for _, size := range []int{manifest, 4<<10 + manifest, 8<<10 + manifest} {

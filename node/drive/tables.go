@@ -19,7 +19,7 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// VerifyRaftLog reads and verifies the Raft log. It returns a kind.Damaged error if the log is
+// VerifyRaftLog reads and verifies the Raft log. It returns a kind.Corrupt error if the log is
 // corrupt. The next Open then replaces the log, and the drive's replicas are discarded.
 func (d *Drive) VerifyRaftLog(ctx context.Context) error {
 	d.raftMu.Lock()
@@ -32,30 +32,30 @@ func (d *Drive) VerifyRaftLog(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
 		return kind.Wrap(kind.Canceled, ctx.Err(), "drive: verify raft log")
-	case errors.Is(err, log.ErrDamaged):
-		d.raftDamaged.Store(true) // force the next Open to replay the log
-		return kind.Wrap(kind.Damaged, err, "drive: raft log of %s", d.cfg.Path)
+	case errors.Is(err, log.ErrCorrupt):
+		d.raftCorrupt.Store(true) // force the next Open to replay the log
+		return kind.Wrap(kind.Corrupt, err, "drive: raft log of %s", d.cfg.Path)
 	case err != nil:
 		return fmt.Errorf("drive: verify raft log of %s: %w", d.cfg.Path, err)
 	}
 	return nil
 }
 
-// VerifyTables verifies the checksums of every table in the database. It returns a kind.Damaged
+// VerifyTables verifies the checksums of every table in the database. It returns a kind.Corrupt
 // error if a table is corrupt, or if an earlier read found corruption. The next Open then creates a
 // new database, which is rebuilt from the drive's logs and from the other replicas.
 func (d *Drive) VerifyTables(ctx context.Context) error {
-	if err := d.db.Damage(); err != nil {
+	if err := d.db.CorruptionErr(); err != nil {
 		return err
 	}
-	err := verifyTables(ctx, d.path(badgerName), examineRate)
+	err := verifyTables(ctx, d.path(badgerName), scrubVerifyRate)
 	switch {
 	case err == nil:
-		d.unsound.Store(nil)
-	case kind.Is(err, kind.Damaged):
-		d.unsound.Store(&err)
+		d.verifyErr.Store(nil)
+	case kind.Is(err, kind.Corrupt):
+		d.verifyErr.Store(&err)
 	default:
-		err = d.answer(err)
+		err = d.classifyError(err)
 	}
 	return err
 }
@@ -63,7 +63,7 @@ func (d *Drive) VerifyTables(ctx context.Context) error {
 // openTables opens and checks the tables listed in the manifest, so that Badger never opens a table
 // with a corrupt index.
 func openTables(ctx context.Context, dir string) (*kv.Tables, error) {
-	tables, err := tablesOf(dir)
+	tables, err := manifestTables(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -75,36 +75,36 @@ func openTables(ctx context.Context, dir string) (*kv.Tables, error) {
 // Other table files are not part of the database. They are being written or deleted, or were left
 // by a power failure, and Badger removes them.
 func verifyTables(ctx context.Context, dir string, rate int64) error {
-	tables, err := tablesOf(dir)
+	tables, err := manifestTables(dir)
 	for number := range tables {
 		if ctx.Err() != nil {
 			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: verify tables")
 		}
 		path := table.NewFilename(number, dir)
-		info, bad := os.Stat(path)
-		if bad == nil {
-			if err := pause(ctx, time.Duration(info.Size()*int64(time.Second)/rate)); err != nil {
+		info, verifyErr := os.Stat(path)
+		if verifyErr == nil {
+			if err := sleep(ctx, time.Duration(info.Size()*int64(time.Second)/rate)); err != nil {
 				return err
 			}
-			bad = kv.Verify(path)
+			verifyErr = kv.VerifyTable(path)
 		}
 		// a missing table was compacted, since Badger opened successfully
-		if bad == nil || errors.Is(bad, fs.ErrNotExist) {
+		if verifyErr == nil || errors.Is(verifyErr, fs.ErrNotExist) {
 			continue
 		}
-		if now, err := tablesOf(dir); err == nil {
-			if _, there := now[number]; !there {
+		if now, err := manifestTables(dir); err == nil {
+			if _, listed := now[number]; !listed {
 				continue // the table was compacted in the meantime
 			}
 		}
-		return fmt.Errorf("drive: %w", bad)
+		return fmt.Errorf("drive: %w", verifyErr)
 	}
 	return err
 }
 
 // manifestTables returns the tables listed in the manifest by number, or nil if there is no
 // manifest.
-func tablesOf(dir string) (map[uint64]badger.TableManifest, error) {
+func manifestTables(dir string) (map[uint64]badger.TableManifest, error) {
 	f, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -115,7 +115,7 @@ func tablesOf(dir string) (map[uint64]badger.TableManifest, error) {
 	defer f.Close()
 	m, _, err := badger.ReplayManifestFile(f, 0, badger.DefaultOptions(dir).WithLogger(nil))
 	if err != nil {
-		return nil, kind.Wrap(kind.Damaged, err, "drive: read manifest in %s", dir)
+		return nil, kind.Wrap(kind.Corrupt, err, "drive: read manifest in %s", dir)
 	}
 	return m.Tables, nil
 }
@@ -126,8 +126,8 @@ func removeUnusedTables(dir string) (removed bool) {
 	if kv.RepairManifest(dir) != nil { // the record of a failed compaction unlists tables in use
 		return false
 	}
-	used, err := tablesOf(dir)
-	if err != nil || len(used) == 0 || marked(dir) != nil {
+	used, err := manifestTables(dir)
+	if err != nil || len(used) == 0 || checkCorruptionMarker(dir) != nil {
 		return false // keep the files of a corrupt database
 	}
 	files, _ := os.ReadDir(dir) // opening the database reports the error

@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/vfs/vfstest"
 )
 
-func TestEveryFlippedByteOfATableIsFound(t *testing.T) {
+func TestEveryFlippedTableByteIsDetected(t *testing.T) {
 	t.Parallel()
 	dir := vfstest.MemoryDir(t)
 	db, err := badger.Open(badger.DefaultOptions(dir).WithLogger(nil).WithCompression(0))
@@ -51,7 +51,7 @@ func TestEveryFlippedByteOfATableIsFound(t *testing.T) {
 		if err := os.WriteFile(names[0], bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := verifyTables(t.Context(), dir, math.MaxInt64); !kind.Is(err, kind.Damaged) {
+		if err := verifyTables(t.Context(), dir, math.MaxInt64); !kind.Is(err, kind.Corrupt) {
 			t.Errorf("byte %d of %d flipped: %v", i, len(whole), err)
 		}
 	}
@@ -59,11 +59,11 @@ func TestEveryFlippedByteOfATableIsFound(t *testing.T) {
 
 // A partial table exists while it is being written and after a power failure. Treating it as
 // corruption would discard a healthy database.
-func TestATableInTheMakingIsNoDamage(t *testing.T) {
+func TestPartiallyWrittenTableIsNotCorruption(t *testing.T) {
 	t.Parallel()
-	cfg := config(vfstest.MemoryDir(t))
+	cfg := testConfig(vfstest.MemoryDir(t))
 	d := open(t, cfg)
-	s := spec(1, 4096, 8000)
+	s := testSpec(1, 4096, 8000)
 	put(t, d, s, content(s, 1))
 	if err := d.Close(); err != nil {
 		t.Fatal(err)

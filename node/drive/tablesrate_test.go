@@ -10,17 +10,17 @@ import (
 
 // Each scrub verifies all tables, which may total hundreds of GB, so it must leave disk bandwidth
 // for requests.
-func TestVerifyTablesHasARate(t *testing.T) {
+func TestVerifyTablesIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := config(vfstest.MemoryDir(t))
-		size := fileSize(t, withRecords(t, cfg))
+		cfg := testConfig(vfstest.MemoryDir(t))
+		size := fileSize(t, createLargeTable(t, cfg))
 		d := open(t, cfg)
 		defer closeDrive(t, d)
 		began := time.Now()
 		if err := d.VerifyTables(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(began); took < time.Duration(size)*time.Second/examineRate {
+		if took := time.Since(began); took < time.Duration(size)*time.Second/scrubVerifyRate {
 			t.Errorf("%d bytes took %s", size, took)
 		}
 	})

@@ -16,58 +16,58 @@ import (
 // Create implements node.Drive. Small shards are buffered in memory and written to the log as one
 // record. Large shards are streamed to a blob file.
 func (d *Drive) Create(ctx context.Context, spec node.Spec) (node.Writer, error) {
-	if err := shard.Check(spec); err != nil {
+	if err := shard.ValidateSpec(spec); err != nil {
 		return nil, err
 	}
-	if err := d.enter(); err != nil {
+	if err := d.beginOp(); err != nil {
 		return nil, err
 	}
-	defer d.leave()
-	if err := d.index.Admit(ctx); err != nil {
-		return nil, d.answer(err)
+	defer d.endOp()
+	if err := d.index.WaitForCapacity(ctx); err != nil {
+		return nil, d.classifyError(err)
 	}
 	if err := d.ballast.Limited(); err != nil {
-		return nil, d.answer(err)
+		return nil, d.classifyError(err)
 	}
 	size := blob.Size(spec)
-	if err := d.space.admit(size); err != nil {
-		return nil, d.answer(err)
+	if err := d.space.allocate(size); err != nil {
+		return nil, d.classifyError(err)
 	}
-	w := writer{d: d, spec: spec, owed: size}
+	w := writer{d: d, spec: spec, allocated: size}
 	if spec.Length >= uint64(d.cfg.BlobBytes) {
 		file, err := d.blobs.Create(spec)
 		if err != nil {
 			d.space.release(size)
-			return nil, d.answer(err)
+			return nil, d.classifyError(err)
 		}
 		return &blobWriter{writer: w, file: file}, nil
 	}
-	return &logWriter{writer: w, buf: buffer.Get(loggedSize(spec))}, nil
+	return &logWriter{writer: w, buf: buffer.Get(logPayloadSize(spec))}, nil
 }
 
 // errWriterClosed is returned by a Writer that has been committed or aborted.
-var errEnded = errors.New("drive: shard writer has already been committed or aborted")
+var errWriterClosed = errors.New("drive: shard writer has already been committed or aborted")
 
 // writer holds the state shared by logWriter and blobWriter.
 type writer struct {
-	d     *Drive
-	spec  node.Spec
-	next  int // number of the next block
-	ended bool
-	owed  int64 // bytes from spaceTracker.allocate that are not yet written
+	d         *Drive
+	spec      node.Spec
+	next      int // number of the next block
+	closed    bool
+	allocated int64 // bytes from spaceTracker.allocate that are not yet written
 }
 
 // recordWritten records that up to n of the allocated bytes have been written.
-func (w *writer) wrote(n int64) {
-	n = min(n, w.owed)
-	w.owed -= n
-	w.d.space.wrote(n)
+func (w *writer) recordWritten(n int64) {
+	n = min(n, w.allocated)
+	w.allocated -= n
+	w.d.space.recordWritten(n)
 }
 
 // checkNextBlock returns an error unless block is valid as the next block of the shard.
-func (w *writer) check(block []byte) error {
-	if w.ended {
-		return errEnded
+func (w *writer) checkNextBlock(block []byte) error {
+	if w.closed {
+		return errWriterClosed
 	}
 	if w.next >= w.spec.Blocks() {
 		return fmt.Errorf("drive: block %d is out of range for %s, which has %d blocks", w.next, w.spec.Shard, w.spec.Blocks())
@@ -79,9 +79,9 @@ func (w *writer) check(block []byte) error {
 }
 
 // checkComplete returns an error unless the writer is open and all blocks have been written.
-func (w *writer) end() error {
-	if w.ended {
-		return errEnded
+func (w *writer) checkComplete() error {
+	if w.closed {
+		return errWriterClosed
 	}
 	if w.next != w.spec.Blocks() {
 		return fmt.Errorf("drive: cannot commit %s: only %d of %d blocks written", w.spec.Shard, w.next, w.spec.Blocks())
@@ -96,7 +96,7 @@ func (w *writer) commit(ctx context.Context, h shard.Header, payload []byte, fre
 	err := w.d.append(ctx, kindShard, [][]byte{payload}, func(op *index.Op) {
 		op.Kind, op.Shard = index.Put, h
 	}, free)
-	return w.d.answer(err)
+	return w.d.classifyError(err)
 }
 
 // logWriter buffers a small shard and writes it to the shard log on Commit.
@@ -106,43 +106,43 @@ type logWriter struct {
 }
 
 func (w *logWriter) WriteBlock(_ context.Context, block []byte, sum uint64) error {
-	if err := w.d.admit(); err != nil {
+	if err := w.d.checkOnline(); err != nil {
 		return err
 	}
-	if err := w.check(block); err != nil {
+	if err := w.checkNextBlock(block); err != nil {
 		return err
 	}
-	at := (*w.buf)[blockAt(w.spec, w.next):]
+	at := (*w.buf)[blockOffset(w.spec, w.next):]
 	copy(at, block)
-	if err := shard.Seal(at[len(block):], w.spec, w.next, at[:len(block)], sum); err != nil {
-		return w.d.answer(err)
+	if err := shard.WriteTrailer(at[len(block):], w.spec, w.next, at[:len(block)], sum); err != nil {
+		return w.d.classifyError(err)
 	}
 	w.next++
 	return nil
 }
 
 func (w *logWriter) Commit(ctx context.Context) error {
-	if err := w.d.enter(); err != nil {
+	if err := w.d.beginOp(); err != nil {
 		return err
 	}
-	defer w.d.leave()
-	if err := w.end(); err != nil {
+	defer w.d.endOp()
+	if err := w.checkComplete(); err != nil {
 		return err
 	}
-	w.ended = true
-	w.wrote(w.owed) // the log has already preallocated its segment
+	w.closed = true
+	w.recordWritten(w.allocated) // the log has already preallocated its segment
 	d, buf, s := w.d, w.buf, w.spec.Shard
-	d.landing.begin(s)
+	d.pendingCommits.begin(s)
 	return w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() {
-		d.landing.end(s)
+		d.pendingCommits.end(s)
 		buffer.Put(buf)
 	})
 }
 
 func (w *logWriter) Abort() {
-	if !w.ended {
-		w.ended = true
-		w.d.space.release(w.owed)
+	if !w.closed {
+		w.closed = true
+		w.d.space.release(w.allocated)
 		buffer.Put(w.buf)
 	}
 }
@@ -154,45 +154,45 @@ type blobWriter struct {
 }
 
 func (w *blobWriter) WriteBlock(ctx context.Context, block []byte, sum uint64) error {
-	if err := w.d.enter(); err != nil {
+	if err := w.d.beginOp(); err != nil {
 		return err
 	}
-	defer w.d.leave()
-	if err := w.check(block); err != nil {
+	defer w.d.endOp()
+	if err := w.checkNextBlock(block); err != nil {
 		return err
 	}
 	if err := ctx.Err(); err != nil {
 		return kind.Wrap(kind.Canceled, err, "drive: write %s", w.spec.Shard)
 	}
-	if err := w.d.blockRoom(); err != nil {
-		return w.d.answer(err)
+	if err := w.d.checkSpaceForBlock(); err != nil {
+		return w.d.classifyError(err)
 	}
 	if err := w.file.WriteBlock(block, sum); err != nil {
-		return w.d.answer(err)
+		return w.d.classifyError(err)
 	}
-	w.wrote(int64(len(block)))
+	w.recordWritten(int64(len(block)))
 	w.next++
 	return nil
 }
 
 func (w *blobWriter) Commit(ctx context.Context) error {
-	if err := w.d.enter(); err != nil {
+	if err := w.d.beginOp(); err != nil {
 		return err
 	}
-	defer w.d.leave()
-	if err := w.end(); err != nil {
+	defer w.d.endOp()
+	if err := w.checkComplete(); err != nil {
 		return err
 	}
-	w.ended = true
-	w.wrote(w.owed) // the remainder is block padding
-	w.d.landing.begin(w.spec.Shard)
-	landed := func() { w.d.landing.end(w.spec.Shard) }
+	w.closed = true
+	w.recordWritten(w.allocated) // the remainder is block padding
+	w.d.pendingCommits.begin(w.spec.Shard)
+	done := func() { w.d.pendingCommits.end(w.spec.Shard) }
 	if err := w.sync(ctx); err != nil {
-		landed()
-		return w.d.answer(err)
+		done()
+		return w.d.classifyError(err)
 	}
 	h := shard.Header{Spec: w.spec, Blob: w.file.Number()}
-	return w.commit(ctx, h, make([]byte, shard.HeaderLen), landed)
+	return w.commit(ctx, h, make([]byte, shard.HeaderLen), done)
 }
 
 // sync makes the file durable. Syncing can be slow, so it removes the file if ctx is done by then.
@@ -210,9 +210,9 @@ func (w *blobWriter) sync(ctx context.Context) error {
 }
 
 func (w *blobWriter) Abort() {
-	if !w.ended {
-		w.ended = true
-		w.d.space.release(w.owed)
+	if !w.closed {
+		w.closed = true
+		w.d.space.release(w.allocated)
 		w.file.Abort()
 	}
 }

@@ -27,13 +27,13 @@ const (
 
 // MaxPageSize is the maximum number of shards in one List response or Delete request. It keeps
 // messages well below the size limit.
-const MaxPage = 10_000
+const MaxPageSize = 10_000
 
 // FullMethodName returns the fully qualified gRPC name of a method.
-func Method(name string) string { return "/" + Service + "/" + name }
+func FullMethodName(name string) string { return "/" + Service + "/" + name }
 
 // MaxStatusStringLen is the maximum length in bytes of the path and reason in a Status message.
-const MaxStatusText = 1 << 10
+const MaxStatusStringLen = 1 << 10
 
 // FromShard converts a shard ID to its protobuf message.
 func FromShard(s node.Shard) *nodepb.Shard {
@@ -47,7 +47,7 @@ func ToShard(m *nodepb.Shard) (node.Shard, error) {
 	}
 	data, err := id.FromBytes[id.Data](m.GetData())
 	if err != nil || m.GetIndex() > math.MaxUint8 {
-		return node.Shard{}, invalid("invalid shard ID")
+		return node.Shard{}, invalidArgument("invalid shard ID")
 	}
 	return node.Shard{Data: data, Index: uint8(m.GetIndex())}, nil
 }
@@ -65,33 +65,33 @@ func ToSpec(m *nodepb.Spec) (node.Spec, error) {
 		return node.Spec{}, err
 	}
 	if m.GetK() > node.MaxShards || m.GetM() > node.MaxShards {
-		return node.Spec{}, invalid("invalid erasure scheme %d+%d", m.GetK(), m.GetM())
+		return node.Spec{}, invalidArgument("invalid erasure scheme %d+%d", m.GetK(), m.GetM())
 	}
 	s := node.Spec{Shard: shard, K: uint8(m.GetK()), M: uint8(m.GetM()), BlockLen: m.GetBlockLen(), Length: m.GetLength()}
-	return s, Check(s)
+	return s, ValidateSpec(s)
 }
 
 // ValidateSpec returns an error if the geometry in s is invalid. It applies to both reads and
 // writes.
-func Check(s node.Spec) error {
+func ValidateSpec(s node.Spec) error {
 	switch {
 	case s.Data.IsZero():
-		return invalid("shard has no data ID")
+		return invalidArgument("shard has no data ID")
 	case s.K < 1 || int(s.K)+int(s.M) > node.MaxShards || int(s.Index) >= int(s.K)+int(s.M):
-		return invalid("invalid shard index or erasure scheme: index %d, scheme %d+%d", s.Index, s.K, s.M)
+		return invalidArgument("invalid shard index or erasure scheme: index %d, scheme %d+%d", s.Index, s.K, s.M)
 	case s.BlockLen < 1 || s.BlockLen > node.MaxBlockLen:
-		return invalid("block length %d is out of range", s.BlockLen)
+		return invalidArgument("block length %d is out of range", s.BlockLen)
 	case s.Length > math.MaxInt64 || s.Length/uint64(s.BlockLen) >= math.MaxUint32:
-		return invalid("shard length %d is too large", s.Length)
+		return invalidArgument("shard length %d is too large", s.Length)
 	}
 	return nil
 }
 
 // ToDriveID converts bytes to a drive ID.
-func ToDrive(b []byte) (id.Drive, error) {
+func ToDriveID(b []byte) (id.Drive, error) {
 	d, err := id.FromBytes[id.Drive](b)
 	if err != nil {
-		return d, invalid("invalid drive ID")
+		return d, invalidArgument("invalid drive ID")
 	}
 	return d, nil
 }
@@ -99,20 +99,20 @@ func ToDrive(b []byte) (id.Drive, error) {
 // FromStatus converts a drive status to its protobuf message.
 func FromStatus(s node.Status) *nodepb.Status {
 	return &nodepb.Status{
-		Id: s.ID[:], Path: kind.Clip(s.Path, MaxStatusText), Out: s.Out, Reason: kind.Clip(s.Reason, MaxStatusText), ReadOnly: s.ReadOnly,
+		Id: s.ID[:], Path: kind.TruncateMessage(s.Path, MaxStatusStringLen), Out: s.Out, Reason: kind.TruncateMessage(s.Reason, MaxStatusStringLen), ReadOnly: s.ReadOnly,
 		TotalBytes: s.TotalBytes, FreeBytes: s.FreeBytes, Shards: s.Shards, FileSystem: s.FileSystem, ReserveBytes: s.ReserveBytes,
 	}
 }
 
 // ToStatus converts a protobuf message to a drive status.
 func ToStatus(m *nodepb.Status) (node.Status, error) {
-	name, err := ToDrive(m.GetId())
+	name, err := ToDriveID(m.GetId())
 	return node.Status{
 		ID: name, Path: m.GetPath(), Out: m.GetOut(), Reason: m.GetReason(), ReadOnly: m.GetReadOnly(),
 		TotalBytes: m.GetTotalBytes(), FreeBytes: m.GetFreeBytes(), Shards: m.GetShards(), FileSystem: m.GetFileSystem(), ReserveBytes: m.GetReserveBytes(),
 	}, err
 }
 
-func invalid(format string, args ...any) error {
+func invalidArgument(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, "wire: "+format, args...)
 }

@@ -10,10 +10,10 @@ import (
 )
 
 // Linux paths are arbitrary bytes, but protobuf rejects strings that are not valid UTF-8.
-func TestStatusOfAnyPathCanBeSent(t *testing.T) {
-	for _, path := range []string{"/mnt/a", "/mnt/M\xfcller", "/mnt/" + strings.Repeat("ü", MaxStatusText)} {
+func TestStatusWithAnyPathMarshals(t *testing.T) {
+	for _, path := range []string{"/mnt/a", "/mnt/M\xfcller", "/mnt/" + strings.Repeat("ü", MaxStatusStringLen)} {
 		m := FromStatus(node.Status{Path: path, Reason: path})
-		if _, err := proto.Marshal(m); err != nil || len(m.Path) > MaxStatusText {
+		if _, err := proto.Marshal(m); err != nil || len(m.Path) > MaxStatusStringLen {
 			t.Errorf("%.20q: %d bytes, %v", path, len(m.Path), err)
 		}
 	}

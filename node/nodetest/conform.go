@@ -16,7 +16,7 @@ import (
 
 // RunConformanceTests checks the contract of node.Drive. open is called once per subtest and must
 // return an empty drive. It is responsible for registering its own cleanup.
-func Conform(t *testing.T, open func() node.Drive) {
+func RunConformanceTests(t *testing.T, open func() node.Drive) {
 	for _, c := range []struct {
 		name string
 		test func(*testing.T, node.Drive)
@@ -24,14 +24,14 @@ func Conform(t *testing.T, open func() node.Drive) {
 		{"ReadBack", testReadBack},
 		{"ReadRanges", testRanges},
 		{"UnalignedBuffers", testBuffers},
-		{"ChecksumMismatchIsRejected", testSums},
+		{"ChecksumMismatchIsRejected", testChecksumMismatch},
 		{"AbortDiscardsShard", testAbort},
-		{"UncommittedShardIsInvisible", testInvisible},
+		{"UncommittedShardIsInvisible", testUncommittedIsInvisible},
 		{"AbortAfterCommitIsNoOp", testAbortAfterCommit},
 		{"WrongBlockSizeIsRejected", testWrongBlocks},
 		{"InvalidGeometryIsRejected", testWrongSpec},
 		{"MissingShardIsNotFound", testNotFound},
-		{"GeometryMismatchIsCorruption", testStale},
+		{"GeometryMismatchIsCorruption", testGeometryMismatch},
 		{"CommitReplacesExistingShard", testReplace},
 		{"DeleteIsIdempotent", testDelete},
 		{"ListIsSortedAndPaged", testList},
@@ -45,35 +45,35 @@ func Conform(t *testing.T, open func() node.Drive) {
 
 // testBlockLen is the block size used by the suite: four encrypted chunks, which is not a multiple
 // of the page size.
-const conformBlock = 4 * (64<<10 + 16)
+const testBlockLen = 4 * (64<<10 + 16)
 
 // testShardLengths covers shards with zero, partial, one and several blocks, both small enough for
 // the log and large enough for a blob file.
-var conformLengths = []uint64{0, 1, 100, 4095, 4096, 65552, conformBlock - 1, conformBlock, conformBlock + 1, 3 * conformBlock, 5*conformBlock + 4097}
+var testShardLengths = []uint64{0, 1, 100, 4095, 4096, 65552, testBlockLen - 1, testBlockLen, testBlockLen + 1, 3 * testBlockLen, 5*testBlockLen + 4097}
 
-func specOf(n int, length uint64) node.Spec {
+func testSpec(n int, length uint64) node.Spec {
 	return node.Spec{
 		Shard: node.Shard{Data: id.Data{0, 0, 0, byte(n), 0xAB, byte(n)}, Index: uint8(n % 6)},
-		K:     4, M: 2, BlockLen: conformBlock, Length: length,
+		K:     4, M: 2, BlockLen: testBlockLen, Length: length,
 	}
 }
 
 // blockContent returns test data that is unique to block b of a shard.
-func content(spec node.Spec, b int, salt uint64) []byte {
+func blockContent(spec node.Spec, b int, salt uint64) []byte {
 	rng := rand.NewChaCha8([32]byte{spec.Data[3], spec.Data[4], spec.Index, byte(b), byte(salt)})
 	p := node.AllocBlock(spec.BlockSize(b))
 	rng.Read(p)
 	return p
 }
 
-func write(t *testing.T, d node.Drive, spec node.Spec, salt uint64) {
+func writeShard(t *testing.T, d node.Drive, spec node.Spec, salt uint64) {
 	t.Helper()
-	if err := tryWrite(d, spec, salt); err != nil {
+	if err := tryWriteShard(d, spec, salt); err != nil {
 		t.Fatalf("shard %s of %d bytes: %v", spec.Shard, spec.Length, err)
 	}
 }
 
-func tryWrite(d node.Drive, spec node.Spec, salt uint64) error {
+func tryWriteShard(d node.Drive, spec node.Spec, salt uint64) error {
 	ctx := context.Background()
 	w, err := d.Create(ctx, spec)
 	if err != nil {
@@ -81,11 +81,11 @@ func tryWrite(d node.Drive, spec node.Spec, salt uint64) error {
 	}
 	defer w.Abort()
 	for b := range spec.Blocks() {
-		block := content(spec, b, salt)
-		if err := w.WriteBlock(ctx, block, node.SumOf(block)); err != nil {
+		block := blockContent(spec, b, salt)
+		if err := w.WriteBlock(ctx, block, node.Checksum(block)); err != nil {
 			return fmt.Errorf("write block %d: %w", b, err)
 		}
-		if !bytes.Equal(block, content(spec, b, salt)) {
+		if !bytes.Equal(block, blockContent(spec, b, salt)) {
 			return fmt.Errorf("writing block %d modified the payload", b)
 		}
 	}
@@ -95,14 +95,14 @@ func tryWrite(d node.Drive, spec node.Spec, salt uint64) error {
 	return nil
 }
 
-func check(t *testing.T, d node.Drive, spec node.Spec, salt uint64) {
+func checkShard(t *testing.T, d node.Drive, spec node.Spec, salt uint64) {
 	t.Helper()
-	if err := tryCheck(d, spec, salt); err != nil {
+	if err := tryCheckShard(d, spec, salt); err != nil {
 		t.Fatalf("shard %s of %d bytes: %v", spec.Shard, spec.Length, err)
 	}
 }
 
-func tryCheck(d node.Drive, spec node.Spec, salt uint64) error {
+func tryCheckShard(d node.Drive, spec node.Spec, salt uint64) error {
 	ctx := context.Background()
 	if have, err := d.Stat(ctx, spec.Shard); err != nil || have != spec {
 		return fmt.Errorf("stat: %+v, %w", have, err)
@@ -115,7 +115,7 @@ func tryCheck(d node.Drive, spec node.Spec, salt uint64) error {
 		if _, err := d.ReadBlock(ctx, spec, b, 0, dst); err != nil {
 			return fmt.Errorf("read block %d: %w", b, err)
 		}
-		if !bytes.Equal(dst, content(spec, b, salt)) {
+		if !bytes.Equal(dst, blockContent(spec, b, salt)) {
 			return fmt.Errorf("block %d has the wrong contents", b)
 		}
 	}
@@ -130,19 +130,19 @@ func wantKind(t *testing.T, err error, k kind.Kind, what string) {
 }
 
 // readFirstByte reads the first byte of a shard and returns the error.
-func readError(d node.Drive, spec node.Spec) error {
+func readFirstByte(d node.Drive, spec node.Spec) error {
 	_, err := d.ReadBlock(context.Background(), spec, 0, 0, make([]byte, 1))
 	return err
 }
 
-func gone(t *testing.T, d node.Drive, spec node.Spec) {
+func wantNotFound(t *testing.T, d node.Drive, spec node.Spec) {
 	t.Helper()
 	ctx := context.Background()
 	_, err := d.Stat(ctx, spec.Shard)
 	wantKind(t, err, kind.NotFound, "stat")
 	wantKind(t, d.Verify(ctx, spec.Shard, nil), kind.NotFound, "verify")
 	if spec.Length > 0 {
-		wantKind(t, readError(d, spec), kind.NotFound, "read")
+		wantKind(t, readFirstByte(d, spec), kind.NotFound, "read")
 	}
 	if specs, err := d.List(ctx, node.Shard{}, 1000); err != nil || slices.Contains(specs, spec) {
 		t.Errorf("list: %v, %v", specs, err)
@@ -150,24 +150,24 @@ func gone(t *testing.T, d node.Drive, spec node.Spec) {
 }
 
 func testReadBack(t *testing.T, d node.Drive) {
-	for n, length := range conformLengths {
-		write(t, d, specOf(n, length), 1)
+	for n, length := range testShardLengths {
+		writeShard(t, d, testSpec(n, length), 1)
 	}
-	for n, length := range conformLengths {
-		check(t, d, specOf(n, length), 1)
+	for n, length := range testShardLengths {
+		checkShard(t, d, testSpec(n, length), 1)
 	}
 }
 
 func testRanges(t *testing.T, d node.Drive) {
 	ctx := context.Background()
-	for n, length := range []uint64{5000, 3*conformBlock + 70_000} {
-		spec := specOf(n, length)
-		write(t, d, spec, 2)
+	for n, length := range []uint64{5000, 3*testBlockLen + 70_000} {
+		spec := testSpec(n, length)
+		writeShard(t, d, spec, 2)
 		for b := range spec.Blocks() {
-			whole, size := content(spec, b, 2), spec.BlockSize(b)
+			whole, size := blockContent(spec, b, 2), spec.BlockSize(b)
 			for _, r := range [][2]int{{0, 1}, {0, size}, {1, size - 1}, {size - 1, 1}, {size / 2, size / 3}, {4000, 200}, {size, 0}} {
 				dst := make([]byte, r[1])
-				if sum, err := d.ReadBlock(ctx, spec, b, r[0], dst); err != nil || !bytes.Equal(dst, whole[r[0]:r[0]+r[1]]) || sum != node.SumOf(dst) {
+				if sum, err := d.ReadBlock(ctx, spec, b, r[0], dst); err != nil || !bytes.Equal(dst, whole[r[0]:r[0]+r[1]]) || sum != node.Checksum(dst) {
 					t.Fatalf("block %d of %d bytes, range %v: wrong data or checksum, or error %v", b, size, r, err)
 				}
 			}
@@ -187,18 +187,18 @@ func testRanges(t *testing.T, d node.Drive) {
 
 // testChecksumMismatch checks that a drive rejects blocks that were modified after their checksum
 // was computed.
-func testSums(t *testing.T, d node.Drive) {
+func testChecksumMismatch(t *testing.T, d node.Drive) {
 	ctx := context.Background()
-	for n, length := range []uint64{100, 5000, 3*conformBlock + 70_000} {
-		spec := specOf(n, length)
+	for n, length := range []uint64{100, 5000, 3*testBlockLen + 70_000} {
+		spec := testSpec(n, length)
 		for wrong := range spec.Blocks() {
 			w, err := d.Create(ctx, spec)
 			if err != nil {
 				t.Fatal(err)
 			}
 			for b := 0; b < spec.Blocks() && err == nil; b++ {
-				block := content(spec, b, 4)
-				sum := node.SumOf(block)
+				block := blockContent(spec, b, 4)
+				sum := node.Checksum(block)
 				if b == wrong {
 					block[len(block)/2]++
 				}
@@ -211,7 +211,7 @@ func testSums(t *testing.T, d node.Drive) {
 			if err == nil {
 				t.Errorf("a shard of %d bytes was stored although block %d had a bad checksum", length, wrong)
 			}
-			gone(t, d, spec)
+			wantNotFound(t, d, spec)
 		}
 	}
 }
@@ -220,21 +220,21 @@ func testSums(t *testing.T, d node.Drive) {
 // capacity that the drive may overwrite.
 func testBuffers(t *testing.T, d node.Drive) {
 	ctx := context.Background()
-	for n, length := range []uint64{100, 2*conformBlock + 5000} {
+	for n, length := range []uint64{100, 2*testBlockLen + 5000} {
 		for try, wrap := range []func([]byte) []byte{
 			func(p []byte) []byte { return slices.Clip(bytes.Clone(p)) },
 			func(p []byte) []byte { return slices.Clip(append([]byte{0}, p...)[1:]) },
 			func(p []byte) []byte { return append(make([]byte, 0, len(p)+node.BlockTrailer-1), p...) },
 			func(p []byte) []byte { return append(make([]byte, 0, len(p)+10_000), p...) },
 		} {
-			spec := specOf(10*n+try, length)
+			spec := testSpec(10*n+try, length)
 			w, err := d.Create(ctx, spec)
 			if err != nil {
 				t.Fatal(err)
 			}
 			for b := range spec.Blocks() {
-				block := wrap(content(spec, b, 3))
-				if err := w.WriteBlock(ctx, block, node.SumOf(block)); err != nil {
+				block := wrap(blockContent(spec, b, 3))
+				if err := w.WriteBlock(ctx, block, node.Checksum(block)); err != nil {
 					t.Fatal(err)
 				}
 				clear(block[:cap(block)]) // the caller owns the buffer again
@@ -242,66 +242,66 @@ func testBuffers(t *testing.T, d node.Drive) {
 			if err := w.Commit(ctx); err != nil {
 				t.Fatal(err)
 			}
-			check(t, d, spec, 3)
+			checkShard(t, d, spec, 3)
 		}
 	}
 }
 
 func testAbort(t *testing.T, d node.Drive) {
 	ctx := context.Background()
-	for n, length := range conformLengths {
-		spec := specOf(n, length)
+	for n, length := range testShardLengths {
+		spec := testSpec(n, length)
 		for stop := range spec.Blocks() + 1 {
 			w, err := d.Create(ctx, spec)
 			if err != nil {
 				t.Fatal(err)
 			}
 			for b := range stop {
-				if err := w.WriteBlock(ctx, content(spec, b, 1), node.SumOf(content(spec, b, 1))); err != nil {
+				if err := w.WriteBlock(ctx, blockContent(spec, b, 1), node.Checksum(blockContent(spec, b, 1))); err != nil {
 					t.Fatal(err)
 				}
 			}
 			w.Abort()
 			w.Abort()
 		}
-		gone(t, d, spec)
+		wantNotFound(t, d, spec)
 	}
 	if specs, err := d.List(ctx, node.Shard{}, 10); err != nil || len(specs) != 0 {
 		t.Errorf("list after aborts: %v, %v", specs, err)
 	}
 }
 
-func testInvisible(t *testing.T, d node.Drive) {
+func testUncommittedIsInvisible(t *testing.T, d node.Drive) {
 	ctx := context.Background()
-	for n, length := range []uint64{0, 100, 2 * conformBlock} {
-		spec := specOf(n, length)
+	for n, length := range []uint64{0, 100, 2 * testBlockLen} {
+		spec := testSpec(n, length)
 		w, err := d.Create(ctx, spec)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for b := range spec.Blocks() {
-			if err := w.WriteBlock(ctx, content(spec, b, 1), node.SumOf(content(spec, b, 1))); err != nil {
+			if err := w.WriteBlock(ctx, blockContent(spec, b, 1), node.Checksum(blockContent(spec, b, 1))); err != nil {
 				t.Fatal(err)
 			}
 		}
-		gone(t, d, spec)
+		wantNotFound(t, d, spec)
 		if err := w.Commit(ctx); err != nil {
 			t.Fatal(err)
 		}
-		check(t, d, spec, 1)
+		checkShard(t, d, spec, 1)
 	}
 }
 
 func testAbortAfterCommit(t *testing.T, d node.Drive) {
 	ctx := context.Background()
-	for n, length := range []uint64{0, 100, 2 * conformBlock} {
-		spec := specOf(n, length)
+	for n, length := range []uint64{0, 100, 2 * testBlockLen} {
+		spec := testSpec(n, length)
 		w, err := d.Create(ctx, spec)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for b := range spec.Blocks() {
-			if err := w.WriteBlock(ctx, content(spec, b, 1), node.SumOf(content(spec, b, 1))); err != nil {
+			if err := w.WriteBlock(ctx, blockContent(spec, b, 1), node.Checksum(blockContent(spec, b, 1))); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -309,23 +309,23 @@ func testAbortAfterCommit(t *testing.T, d node.Drive) {
 			t.Fatal(err)
 		}
 		w.Abort()
-		check(t, d, spec, 1)
+		checkShard(t, d, spec, 1)
 	}
 }
 
 func testWrongBlocks(t *testing.T, d node.Drive) {
 	ctx := context.Background()
-	spec := specOf(1, conformBlock+1000)
+	spec := testSpec(1, testBlockLen+1000)
 	for name, blocks := range map[string][]int{
-		"first too short": {conformBlock - 1}, "first too long": {conformBlock + 1}, "last too short": {conformBlock, 999},
-		"last too long": {conformBlock, 1001}, "one too many": {conformBlock, 1000, 1}, "one too few": {conformBlock}, "none": {}, "empty": {0},
+		"first too short": {testBlockLen - 1}, "first too long": {testBlockLen + 1}, "last too short": {testBlockLen, 999},
+		"last too long": {testBlockLen, 1001}, "one too many": {testBlockLen, 1000, 1}, "one too few": {testBlockLen}, "none": {}, "empty": {0},
 	} {
 		w, err := d.Create(ctx, spec)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, size := range blocks {
-			if err = w.WriteBlock(ctx, node.AllocBlock(size), node.SumOf(node.AllocBlock(size))); err != nil {
+			if err = w.WriteBlock(ctx, node.AllocBlock(size), node.Checksum(node.AllocBlock(size))); err != nil {
 				break
 			}
 		}
@@ -336,7 +336,7 @@ func testWrongBlocks(t *testing.T, d node.Drive) {
 			t.Errorf("%s: commit succeeded, want an error", name)
 		}
 		w.Abort()
-		gone(t, d, spec)
+		wantNotFound(t, d, spec)
 	}
 }
 
@@ -348,7 +348,7 @@ func testWrongSpec(t *testing.T, d node.Drive) {
 		"too many shards":      func(s *node.Spec) { s.K, s.M = node.MaxShards, 1 },
 		"index beyond the end": func(s *node.Spec) { s.Index = s.K + s.M },
 	} {
-		spec := specOf(1, 1000)
+		spec := testSpec(1, 1000)
 		change(&spec)
 		if w, err := d.Create(context.Background(), spec); err == nil {
 			w.Abort()
@@ -358,19 +358,19 @@ func testWrongSpec(t *testing.T, d node.Drive) {
 }
 
 func testNotFound(t *testing.T, d node.Drive) {
-	gone(t, d, specOf(1, 1000))
-	write(t, d, specOf(1, 1000), 1)
-	other := specOf(1, 1000)
+	wantNotFound(t, d, testSpec(1, 1000))
+	writeShard(t, d, testSpec(1, 1000), 1)
+	other := testSpec(1, 1000)
 	other.Index++
-	gone(t, d, other)
+	wantNotFound(t, d, other)
 }
 
 // testGeometryMismatch reads a shard with a geometry that differs from the stored one. The stored
 // shard is then stale, so none of its data may be returned.
-func testStale(t *testing.T, d node.Drive) {
-	for n, length := range []uint64{1000, 3 * conformBlock} {
-		spec := specOf(n, length)
-		write(t, d, spec, 1)
+func testGeometryMismatch(t *testing.T, d node.Drive) {
+	for n, length := range []uint64{1000, 3 * testBlockLen} {
+		spec := testSpec(n, length)
+		writeShard(t, d, spec, 1)
 		for name, change := range map[string]func(*node.Spec){
 			"length": func(s *node.Spec) { s.Length++ },
 			"k":      func(s *node.Spec) { s.K++ },
@@ -379,19 +379,19 @@ func testStale(t *testing.T, d node.Drive) {
 		} {
 			want := spec
 			change(&want)
-			wantKind(t, readError(d, want), kind.Damaged, "mismatched "+name)
+			wantKind(t, readFirstByte(d, want), kind.Corrupt, "mismatched "+name)
 		}
-		check(t, d, spec, 1)
+		checkShard(t, d, spec, 1)
 	}
 }
 
 func testReplace(t *testing.T, d node.Drive) {
-	small, large := specOf(1, 3000), specOf(1, 3*conformBlock)
+	small, large := testSpec(1, 3000), testSpec(1, 3*testBlockLen)
 	salt := uint64(1)
 	for _, next := range []node.Spec{small, small, large, large, small} {
 		salt++
-		write(t, d, next, salt)
-		check(t, d, next, salt)
+		writeShard(t, d, next, salt)
+		checkShard(t, d, next, salt)
 	}
 	specs, err := d.List(context.Background(), node.Shard{}, 10)
 	if err != nil || len(specs) != 1 || specs[0] != small {
@@ -402,30 +402,30 @@ func testReplace(t *testing.T, d node.Drive) {
 func testDelete(t *testing.T, d node.Drive) {
 	ctx := context.Background()
 	var shards []node.Shard
-	for n, length := range conformLengths {
-		write(t, d, specOf(n, length), 1)
+	for n, length := range testShardLengths {
+		writeShard(t, d, testSpec(n, length), 1)
 		if n%2 == 0 {
-			shards = append(shards, specOf(n, length).Shard)
+			shards = append(shards, testSpec(n, length).Shard)
 		}
 	}
 	for range 2 {
-		if err := d.Delete(ctx, append(shards, specOf(99, 0).Shard)); err != nil {
+		if err := d.Delete(ctx, append(shards, testSpec(99, 0).Shard)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := d.Delete(ctx, nil); err != nil {
 		t.Fatal(err)
 	}
-	for n, length := range conformLengths {
+	for n, length := range testShardLengths {
 		if n%2 == 0 {
-			gone(t, d, specOf(n, length))
+			wantNotFound(t, d, testSpec(n, length))
 		} else {
-			check(t, d, specOf(n, length), 1)
+			checkShard(t, d, testSpec(n, length), 1)
 		}
 	}
-	write(t, d, specOf(0, conformLengths[0]), 2)
-	write(t, d, specOf(2, conformLengths[2]), 2)
-	check(t, d, specOf(2, conformLengths[2]), 2)
+	writeShard(t, d, testSpec(0, testShardLengths[0]), 2)
+	writeShard(t, d, testSpec(2, testShardLengths[2]), 2)
+	checkShard(t, d, testSpec(2, testShardLengths[2]), 2)
 }
 
 func testList(t *testing.T, d node.Drive) {
@@ -433,13 +433,13 @@ func testList(t *testing.T, d node.Drive) {
 	var all []node.Spec
 	for n := range 20 {
 		for i := range 3 {
-			spec := specOf(n*7%20, 10)
+			spec := testSpec(n*7%20, 10)
 			spec.Index = uint8(2 - i)
-			write(t, d, spec, 1)
+			writeShard(t, d, spec, 1)
 			all = append(all, spec)
 		}
 	}
-	slices.SortFunc(all, func(a, b node.Spec) int { return compare(a.Shard, b.Shard) })
+	slices.SortFunc(all, func(a, b node.Spec) int { return compareShards(a.Shard, b.Shard) })
 	for _, limit := range []int{1, 7, 60, 1000} {
 		var got []node.Spec
 		after := node.Shard{}
@@ -467,11 +467,11 @@ func testConcurrent(t *testing.T, d node.Drive) {
 	for n := range 16 {
 		wg.Go(func() {
 			for round := range 4 {
-				spec := specOf(n/2, conformLengths[(n*5+round)%len(conformLengths)])
+				spec := testSpec(n/2, testShardLengths[(n*5+round)%len(testShardLengths)])
 				spec.Index = uint8(n % 2)
-				err := tryWrite(d, spec, uint64(round))
+				err := tryWriteShard(d, spec, uint64(round))
 				if err == nil {
-					err = tryCheck(d, spec, uint64(round))
+					err = tryCheckShard(d, spec, uint64(round))
 				}
 				if err == nil && round%2 == 1 {
 					err = d.Delete(context.Background(), []node.Shard{spec.Shard})
@@ -492,7 +492,7 @@ func testConcurrent(t *testing.T, d node.Drive) {
 
 func testCanceled(t *testing.T, d node.Drive) {
 	ctx, cancel := context.WithCancel(context.Background())
-	spec := specOf(1, 2*conformBlock)
+	spec := testSpec(1, 2*testBlockLen)
 	w, err := d.Create(ctx, spec)
 	if err != nil {
 		t.Fatal(err)
@@ -500,7 +500,7 @@ func testCanceled(t *testing.T, d node.Drive) {
 	cancel()
 	// A canceled call may still complete, but must not report success unless the shard was stored.
 	for b := range spec.Blocks() {
-		if err = w.WriteBlock(ctx, content(spec, b, 1), node.SumOf(content(spec, b, 1))); err != nil {
+		if err = w.WriteBlock(ctx, blockContent(spec, b, 1), node.Checksum(blockContent(spec, b, 1))); err != nil {
 			break
 		}
 	}
@@ -513,9 +513,9 @@ func testCanceled(t *testing.T, d node.Drive) {
 	}
 	w.Abort()
 	if err == nil {
-		check(t, d, spec, 1)
+		checkShard(t, d, spec, 1)
 	} else {
-		gone(t, d, spec)
+		wantNotFound(t, d, spec)
 	}
 }
 

@@ -20,17 +20,17 @@ import (
 type Drive struct {
 	name id.Drive
 
-	mu     sync.Mutex
-	shards map[node.Shard]*stored
-	open   int // writers that are neither committed nor aborted
-	faults [ops]fault
-	calls  [ops]int
-	out    bool
+	mu          sync.Mutex
+	shards      map[node.Shard]*storedShard
+	openWriters int // writers that are neither committed nor aborted
+	faults      [numOps]fault
+	calls       [numOps]int
+	offline     bool
 }
 
 // storedShard is a committed shard. Each checksum covers the block's payload and number, and the
 // shard ID.
-type stored struct {
+type storedShard struct {
 	spec   node.Spec
 	blocks [][]byte
 	sums   []uint64
@@ -38,10 +38,10 @@ type stored struct {
 
 // NewDrive creates an empty in-memory drive.
 func NewDrive(name id.Drive) *Drive {
-	return &Drive{name: name, shards: make(map[node.Shard]*stored)}
+	return &Drive{name: name, shards: make(map[node.Shard]*storedShard)}
 }
 
-func blockSum(s node.Shard, n int, payload []byte) uint64 {
+func blockChecksum(s node.Shard, n int, payload []byte) uint64 {
 	var name [id.Size + 1 + 8]byte
 	copy(name[:], s.Data[:])
 	name[id.Size] = s.Index
@@ -51,21 +51,21 @@ func blockSum(s node.Shard, n int, payload []byte) uint64 {
 
 // Create implements node.Drive.
 func (d *Drive) Create(ctx context.Context, spec node.Spec) (node.Writer, error) {
-	if err := d.enter(ctx, Create); err != nil {
+	if err := d.injectFaults(ctx, Create); err != nil {
 		return nil, err
 	}
 	if spec.BlockLen == 0 || spec.BlockLen > node.MaxBlockLen || spec.K == 0 || int(spec.K)+int(spec.M) > node.MaxShards || int(spec.Index) >= int(spec.K)+int(spec.M) {
 		return nil, kind.New(kind.InvalidArgument, "nodetest: shard %s: invalid geometry", spec.Shard)
 	}
 	d.mu.Lock()
-	d.open++
+	d.openWriters++
 	d.mu.Unlock()
-	return &writer{d: d, s: &stored{spec: spec}}, nil
+	return &writer{d: d, s: &storedShard{spec: spec}}, nil
 }
 
 type writer struct {
 	d    *Drive
-	s    *stored
+	s    *storedShard
 	done bool
 }
 
@@ -74,15 +74,15 @@ func (w *writer) WriteBlock(ctx context.Context, block []byte, sum uint64) error
 	if w.done || n >= w.s.spec.Blocks() || len(block) != w.s.spec.BlockSize(n) {
 		return kind.New(kind.InvalidArgument, "nodetest: shard %s: unexpected block %d of %d bytes", w.s.spec.Shard, n, len(block))
 	}
-	if err := w.d.enter(ctx, Write); err != nil {
+	if err := w.d.injectFaults(ctx, Write); err != nil {
 		return err
 	}
 	kept := bytes.Clone(block)
-	if node.SumOf(kept) != sum {
+	if node.Checksum(kept) != sum {
 		return kind.New(kind.Unavailable, "nodetest: shard %s: block %d does not match the sender's checksum", w.s.spec.Shard, n)
 	}
 	w.s.blocks = append(w.s.blocks, kept)
-	w.s.sums = append(w.s.sums, blockSum(w.s.spec.Shard, n, block))
+	w.s.sums = append(w.s.sums, blockChecksum(w.s.spec.Shard, n, block))
 	if full := block[:cap(block)]; len(full)-len(block) >= node.BlockTrailer {
 		for i := range node.BlockTrailer { // overwrite the trailer space, as a real drive may
 			full[len(block)+i] = 0xEE
@@ -95,13 +95,13 @@ func (w *writer) Commit(ctx context.Context) error {
 	if w.done || len(w.s.blocks) != w.s.spec.Blocks() {
 		return kind.New(kind.InvalidArgument, "nodetest: shard %s: cannot commit after %d blocks", w.s.spec.Shard, len(w.s.blocks))
 	}
-	if err := w.d.enter(ctx, Commit); err != nil {
+	if err := w.d.injectFaults(ctx, Commit); err != nil {
 		return err
 	}
 	w.d.mu.Lock()
 	defer w.d.mu.Unlock()
 	w.done = true
-	w.d.open--
+	w.d.openWriters--
 	w.d.shards[w.s.spec.Shard] = w.s
 	return nil
 }
@@ -112,11 +112,11 @@ func (w *writer) Abort() {
 	}
 	w.done = true
 	w.d.mu.Lock()
-	w.d.open--
+	w.d.openWriters--
 	w.d.mu.Unlock()
 }
 
-func (d *Drive) get(s node.Shard) (*stored, error) {
+func (d *Drive) getShard(s node.Shard) (*storedShard, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if st := d.shards[s]; st != nil {
@@ -125,41 +125,41 @@ func (d *Drive) get(s node.Shard) (*stored, error) {
 	return nil, kind.New(kind.NotFound, "nodetest: shard %s not found", s)
 }
 
-func (st *stored) check(s node.Shard, n int) error {
-	if n >= len(st.blocks) || blockSum(s, n, st.blocks[n]) != st.sums[n] {
-		return kind.New(kind.Damaged, "nodetest: block %d of shard %s is corrupt", n, s)
+func (st *storedShard) verifyBlock(s node.Shard, n int) error {
+	if n >= len(st.blocks) || blockChecksum(s, n, st.blocks[n]) != st.sums[n] {
+		return kind.New(kind.Corrupt, "nodetest: block %d of shard %s is corrupt", n, s)
 	}
 	return nil
 }
 
 // ReadBlock implements node.Drive.
 func (d *Drive) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst []byte) (sum uint64, err error) {
-	if err := d.enter(ctx, Read); err != nil {
+	if err := d.injectFaults(ctx, Read); err != nil {
 		return 0, err
 	}
-	st, err := d.get(want.Shard)
+	st, err := d.getShard(want.Shard)
 	if err != nil {
 		return 0, err
 	}
 	if st.spec != want {
-		return 0, kind.New(kind.Damaged, "nodetest: shard %s is stored with a different geometry", want.Shard)
+		return 0, kind.New(kind.Corrupt, "nodetest: shard %s is stored with a different geometry", want.Shard)
 	}
 	if n < 0 || n >= want.Blocks() || off < 0 || off+len(dst) > want.BlockSize(n) {
 		return 0, kind.New(kind.InvalidArgument, "nodetest: shard %s: read of block %d is out of range", want.Shard, n)
 	}
-	if err := st.check(want.Shard, n); err != nil {
+	if err := st.verifyBlock(want.Shard, n); err != nil {
 		return 0, err
 	}
 	copy(dst, st.blocks[n][off:])
-	return node.SumOf(dst), nil
+	return node.Checksum(dst), nil
 }
 
 // Stat implements node.Drive.
 func (d *Drive) Stat(ctx context.Context, s node.Shard) (node.Spec, error) {
-	if err := d.enter(ctx, Stat); err != nil {
+	if err := d.injectFaults(ctx, Stat); err != nil {
 		return node.Spec{}, err
 	}
-	st, err := d.get(s)
+	st, err := d.getShard(s)
 	if err != nil {
 		return node.Spec{}, err
 	}
@@ -168,19 +168,19 @@ func (d *Drive) Stat(ctx context.Context, s node.Shard) (node.Spec, error) {
 
 // Verify implements node.Drive.
 func (d *Drive) Verify(ctx context.Context, s node.Shard, to *sketch.Sketch) error {
-	if err := d.enter(ctx, Verify); err != nil {
+	if err := d.injectFaults(ctx, Verify); err != nil {
 		return err
 	}
-	st, err := d.get(s)
+	st, err := d.getShard(s)
 	if err != nil {
 		return err
 	}
 	if st.spec.Shard != s {
-		return kind.New(kind.Damaged, "nodetest: shard %s holds the record of a different shard", s)
+		return kind.New(kind.Corrupt, "nodetest: shard %s holds the record of a different shard", s)
 	}
 	to.Reset()
 	for n := range st.spec.Blocks() {
-		if err := st.check(s, n); err != nil {
+		if err := st.verifyBlock(s, n); err != nil {
 			return err
 		}
 		to.Add(st.blocks[n])
@@ -190,7 +190,7 @@ func (d *Drive) Verify(ctx context.Context, s node.Shard, to *sketch.Sketch) err
 
 // Delete implements node.Drive.
 func (d *Drive) Delete(ctx context.Context, shards []node.Shard) error {
-	if err := d.enter(ctx, Delete); err != nil {
+	if err := d.injectFaults(ctx, Delete); err != nil {
 		return err
 	}
 	d.mu.Lock()
@@ -203,24 +203,24 @@ func (d *Drive) Delete(ctx context.Context, shards []node.Shard) error {
 
 // List implements node.Drive.
 func (d *Drive) List(ctx context.Context, after node.Shard, limit int) ([]node.Spec, error) {
-	if err := d.enter(ctx, List); err != nil {
+	if err := d.injectFaults(ctx, List); err != nil {
 		return nil, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var specs []node.Spec
 	for s, st := range d.shards {
-		if compare(s, after) > 0 {
+		if compareShards(s, after) > 0 {
 			spec := st.spec
 			spec.Shard = s
 			specs = append(specs, spec)
 		}
 	}
-	slices.SortFunc(specs, func(a, b node.Spec) int { return compare(a.Shard, b.Shard) })
+	slices.SortFunc(specs, func(a, b node.Spec) int { return compareShards(a.Shard, b.Shard) })
 	return specs[:min(limit, len(specs))], nil
 }
 
-func compare(a, b node.Shard) int {
+func compareShards(a, b node.Shard) int {
 	if c := bytes.Compare(a.Data[:], b.Data[:]); c != 0 {
 		return c
 	}
@@ -231,5 +231,5 @@ func compare(a, b node.Shard) int {
 func (d *Drive) Status() node.Status {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return node.Status{ID: d.name, Path: "memory", Out: d.out, TotalBytes: 1 << 40, FreeBytes: 1 << 40, Shards: int64(len(d.shards))}
+	return node.Status{ID: d.name, Path: "memory", Out: d.offline, TotalBytes: 1 << 40, FreeBytes: 1 << 40, Shards: int64(len(d.shards))}
 }

@@ -10,47 +10,47 @@ import (
 	"holdfast/node"
 )
 
-func TestTheDriveInMemoryConforms(t *testing.T) {
-	Conform(t, func() node.Drive { return NewDrive(id.Drive{1}) })
+func TestMemoryDriveConformance(t *testing.T) {
+	RunConformanceTests(t, func() node.Drive { return NewDrive(id.Drive{1}) })
 }
 
 // An undetectable fault would invalidate every test that uses it.
-func TestEachFaultIsSeen(t *testing.T) {
+func TestInjectedCorruptionIsDetected(t *testing.T) {
 	ctx := context.Background()
 	for name, harm := range map[string]func(*Drive, node.Spec) bool{
-		"flip":     func(d *Drive, s node.Spec) bool { return d.Flip(s.Shard, 1, 17) },
+		"flip":     func(d *Drive, s node.Spec) bool { return d.FlipBit(s.Shard, 1, 17) },
 		"truncate": func(d *Drive, s node.Spec) bool { return d.Truncate(s.Shard) },
 		"zero":     func(d *Drive, s node.Spec) bool { return d.Zero(s.Shard) },
-		"restamp":  func(d *Drive, s node.Spec) bool { return d.Restamp(s.Shard, func(s *node.Spec) { s.Length++ }) },
+		"restamp":  func(d *Drive, s node.Spec) bool { return d.ModifySpec(s.Shard, func(s *node.Spec) { s.Length++ }) },
 		"misdirect": func(d *Drive, s node.Spec) bool {
 			other := s
 			other.Index++
-			write(t, d, other, 2)
+			writeShard(t, d, other, 2)
 			return d.Misdirect(d, other.Shard, s.Shard)
 		},
 	} {
 		d := NewDrive(id.Drive{1})
-		spec := specOf(1, conformBlock+1000)
-		write(t, d, spec, 1)
+		spec := testSpec(1, testBlockLen+1000)
+		writeShard(t, d, spec, 1)
 		if !harm(d, spec) {
 			t.Fatalf("%s: did nothing", name)
 		}
-		if _, err := d.ReadBlock(ctx, spec, 1, 0, make([]byte, 5)); !kind.Is(err, kind.Damaged) {
+		if _, err := d.ReadBlock(ctx, spec, 1, 0, make([]byte, 5)); !kind.Is(err, kind.Corrupt) {
 			t.Errorf("%s: read: %v", name, err)
 		}
 		// Verify only checks a shard against its stored spec, so only readers detect a modified
 		// spec.
-		if err := d.Verify(ctx, spec.Shard, nil); name != "restamp" && !kind.Is(err, kind.Damaged) {
+		if err := d.Verify(ctx, spec.Shard, nil); name != "restamp" && !kind.Is(err, kind.Corrupt) {
 			t.Errorf("%s: verify: %v", name, err)
 		}
 	}
 }
 
-func TestTheTrailerRoomIsOverwritten(t *testing.T) {
+func TestTrailerSpaceIsOverwritten(t *testing.T) {
 	d := NewDrive(id.Drive{1})
-	w, _ := d.Create(context.Background(), specOf(1, 10))
+	w, _ := d.Create(context.Background(), testSpec(1, 10))
 	block := node.AllocBlock(10)
-	if err := w.WriteBlock(context.Background(), block, node.SumOf(block)); err != nil {
+	if err := w.WriteBlock(context.Background(), block, node.Checksum(block)); err != nil {
 		t.Fatal(err)
 	}
 	if bytes.Count(block[:10+node.BlockTrailer], []byte{0xEE}) != node.BlockTrailer {

@@ -22,7 +22,7 @@ const (
 	Verify
 	Delete
 	List
-	ops
+	numOps
 )
 
 // fault holds the faults for one operation. They apply in order: delay, hang, error.
@@ -34,11 +34,11 @@ type fault struct {
 }
 
 // injectFaults counts a call of op and applies the faults configured for it.
-func (d *Drive) enter(ctx context.Context, op Op) error {
+func (d *Drive) injectFaults(ctx context.Context, op Op) error {
 	d.mu.Lock()
 	f := &d.faults[op]
 	d.calls[op]++
-	delay, hold, err, out := f.delay, f.hold, f.err, d.out
+	delay, hold, err, out := f.delay, f.hold, f.err, d.offline
 	if err != nil && f.after > 0 {
 		f.after--
 		err = nil
@@ -71,7 +71,7 @@ func (d *Drive) Fail(op Op, err error, after int) {
 }
 
 // SetDelay delays each call of op by the given duration, or until its context is done.
-func (d *Drive) Slow(op Op, delay time.Duration) {
+func (d *Drive) SetDelay(op Op, delay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.faults[op].delay = delay
@@ -94,10 +94,10 @@ func (d *Drive) Hang(op Op) (release func()) {
 }
 
 // SetOffline takes the drive offline or brings it back online.
-func (d *Drive) SetOut(out bool) {
+func (d *Drive) SetOffline(offline bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.out = out
+	d.offline = offline
 }
 
 // Calls returns the number of times that op has been called.
@@ -109,25 +109,25 @@ func (d *Drive) Calls(op Op) int {
 
 // Contents returns the stored shards, and the number of writers that have been neither committed
 // nor aborted.
-func (d *Drive) Census() (shards []node.Shard, open int) {
+func (d *Drive) Contents() (shards []node.Shard, open int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for s := range d.shards {
 		shards = append(shards, s)
 	}
-	return shards, d.open
+	return shards, d.openWriters
 }
 
 // modifyShard replaces a stored shard with a modified copy, so that reads in progress are
 // unaffected. It reports whether the shard exists.
-func (d *Drive) edit(s node.Shard, change func(*stored)) bool {
+func (d *Drive) modifyShard(s node.Shard, change func(*storedShard)) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	old := d.shards[s]
 	if old == nil {
 		return false
 	}
-	next := &stored{spec: old.spec, sums: append([]uint64(nil), old.sums...)}
+	next := &storedShard{spec: old.spec, sums: append([]uint64(nil), old.sums...)}
 	for _, b := range old.blocks {
 		next.blocks = append(next.blocks, append([]byte(nil), b...))
 	}
@@ -138,9 +138,9 @@ func (d *Drive) edit(s node.Shard, change func(*stored)) bool {
 
 // FlipBit inverts one bit of the byte at off in a stored block. It reports whether that byte
 // exists.
-func (d *Drive) Flip(s node.Shard, block, off int) bool {
+func (d *Drive) FlipBit(s node.Shard, block, off int) bool {
 	done := false
-	return d.edit(s, func(st *stored) {
+	return d.modifyShard(s, func(st *storedShard) {
 		if block < len(st.blocks) && off < len(st.blocks[block]) {
 			st.blocks[block][off] ^= 1 << (off % 8)
 			done = true
@@ -150,12 +150,12 @@ func (d *Drive) Flip(s node.Shard, block, off int) bool {
 
 // ForgeBlock replaces a stored block with random data and a matching checksum, as if the drive had
 // been sent the wrong data. It reports whether the block exists.
-func (d *Drive) Forge(s node.Shard, block int) bool {
+func (d *Drive) ForgeBlock(s node.Shard, block int) bool {
 	done := false
-	return d.edit(s, func(st *stored) {
+	return d.modifyShard(s, func(st *storedShard) {
 		if block < len(st.blocks) && len(st.blocks[block]) > 0 {
 			rand.NewChaCha8([32]byte{s.Index, byte(block), 7}).Read(st.blocks[block])
-			st.sums[block] = blockSum(s, block, st.blocks[block])
+			st.sums[block] = blockChecksum(s, block, st.blocks[block])
 			done = true
 		}
 	}) && done
@@ -163,7 +163,7 @@ func (d *Drive) Forge(s node.Shard, block int) bool {
 
 // Truncate removes the last block of a shard. It reports whether the shard exists.
 func (d *Drive) Truncate(s node.Shard) bool {
-	return d.edit(s, func(st *stored) {
+	return d.modifyShard(s, func(st *storedShard) {
 		if last := len(st.blocks) - 1; last >= 0 {
 			st.blocks = st.blocks[:last]
 		}
@@ -172,7 +172,7 @@ func (d *Drive) Truncate(s node.Shard) bool {
 
 // Zero overwrites all blocks of a shard with zeros. It reports whether the shard exists.
 func (d *Drive) Zero(s node.Shard) bool {
-	return d.edit(s, func(st *stored) {
+	return d.modifyShard(s, func(st *storedShard) {
 		for _, b := range st.blocks {
 			clear(b)
 		}
@@ -182,14 +182,14 @@ func (d *Drive) Zero(s node.Shard) bool {
 
 // ModifySpec changes the stored geometry of a shard, to simulate a stale shard. It reports whether
 // the shard exists.
-func (d *Drive) Restamp(s node.Shard, change func(*node.Spec)) bool {
-	return d.edit(s, func(st *stored) { change(&st.spec) })
+func (d *Drive) ModifySpec(s node.Shard, change func(*node.Spec)) bool {
+	return d.modifyShard(s, func(st *storedShard) { change(&st.spec) })
 }
 
 // Misdirect stores shard s of drive from, unchanged, under the ID to, simulating a misdirected
 // write. It reports whether s exists.
 func (d *Drive) Misdirect(from *Drive, s, to node.Shard) bool {
-	st, err := from.get(s)
+	st, err := from.getShard(s)
 	if err != nil {
 		return false
 	}

@@ -15,25 +15,27 @@ import (
 )
 
 // nullDrive is a drive that discards all writes, so that benchmarks measure only the transport.
-type nowhere struct{ node.Drive }
+type nullDrive struct{ node.Drive }
 
-func (nowhere) Create(context.Context, node.Spec) (node.Writer, error)                 { return nowhere{}, nil }
-func (nowhere) WriteBlock(context.Context, []byte, uint64) error                       { return nil }
-func (nowhere) Commit(context.Context) error                                           { return nil }
-func (nowhere) Abort()                                                                 {}
-func (nowhere) ReadBlock(context.Context, node.Spec, int, int, []byte) (uint64, error) { return 0, nil }
-func (nowhere) Status() node.Status                                                    { return node.Status{ID: id.Drive{9}} }
+func (nullDrive) Create(context.Context, node.Spec) (node.Writer, error) { return nullDrive{}, nil }
+func (nullDrive) WriteBlock(context.Context, []byte, uint64) error       { return nil }
+func (nullDrive) Commit(context.Context) error                           { return nil }
+func (nullDrive) Abort()                                                 {}
+func (nullDrive) ReadBlock(context.Context, node.Spec, int, int, []byte) (uint64, error) {
+	return 0, nil
+}
+func (nullDrive) Status() node.Status { return node.Status{ID: id.Drive{9}} }
 
 // benchShards is the number of shards transferred concurrently.
 const benchShards = 6
 
-func benchPair(b *testing.B) *client.Remote {
-	lender := lend(b, nil, nowhere{})
-	return remote(b, rpctest.New(b, func(c *rpc.Config) { c.Role = rpc.Front }), lender.Address, id.Drive{9}, nil)
+func newNullRemote(b *testing.B) *client.Remote {
+	lender := serveDrives(b, nil, nullDrive{})
+	return newRemote(b, rpctest.New(b, func(c *rpc.Config) { c.Role = rpc.Front }), lender.Address, id.Drive{9}, nil)
 }
 
 // cpuTime returns the CPU time used by this process, which includes both client and server.
-func cpu(b *testing.B) time.Duration {
+func cpuTime(b *testing.B) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		b.Fatal(err)
@@ -42,19 +44,19 @@ func cpu(b *testing.B) time.Duration {
 }
 
 // benchmarkTransfer transfers b.N blocks on benchShards goroutines and reports the CPU time per GB.
-func measure(b *testing.B, size int, move func(shard, blocks int) error) {
+func benchmarkTransfer(b *testing.B, size int, transfer func(shard, blocks int) error) {
 	b.SetBytes(int64(size))
 	b.ReportAllocs()
-	if err := move(0, 2); err != nil { // establish the connection before timing
+	if err := transfer(0, 2); err != nil { // establish the connection before timing
 		b.Fatal(err)
 	}
-	before := cpu(b)
+	before := cpuTime(b)
 	b.ResetTimer()
 	var wg sync.WaitGroup
 	for i := range benchShards {
 		wg.Go(func() {
 			if n := (b.N + i) / benchShards; n > 0 {
-				if err := move(i, n); err != nil {
+				if err := transfer(i, n); err != nil {
 					b.Error(err)
 				}
 			}
@@ -62,21 +64,21 @@ func measure(b *testing.B, size int, move func(shard, blocks int) error) {
 	}
 	wg.Wait()
 	b.StopTimer()
-	b.ReportMetric((cpu(b)-before).Seconds()/(float64(b.N)*float64(size)/1e9), "cpu-s/GB")
+	b.ReportMetric((cpuTime(b)-before).Seconds()/(float64(b.N)*float64(size)/1e9), "cpu-s/GB")
 }
 
 // BenchmarkWriteBlock writes multi-block shards with the full block size of a 4+2 scheme.
 func BenchmarkWriteBlock(b *testing.B) {
-	r := benchPair(b)
-	measure(b, blockLen, func(i, blocks int) error {
+	r := newNullRemote(b)
+	benchmarkTransfer(b, blockLen, func(i, blocks int) error {
 		block, ctx := content(byte(i)), context.Background()
-		w, err := r.Create(ctx, specOf(byte(i), max(blocks, 2)))
+		w, err := r.Create(ctx, testSpec(byte(i), max(blocks, 2)))
 		if err != nil {
 			return err
 		}
 		defer w.Abort()
 		for range max(blocks, 2) {
-			if err := w.WriteBlock(ctx, block, node.SumOf(block)); err != nil {
+			if err := w.WriteBlock(ctx, block, node.Checksum(block)); err != nil {
 				return err
 			}
 		}
@@ -86,11 +88,11 @@ func BenchmarkWriteBlock(b *testing.B) {
 
 // BenchmarkReadBlock reads full blocks of a 4+2 scheme.
 func BenchmarkReadBlock(b *testing.B) {
-	r := benchPair(b)
-	measure(b, blockLen, func(i, blocks int) error {
+	r := newNullRemote(b)
+	benchmarkTransfer(b, blockLen, func(i, blocks int) error {
 		dst := content(byte(i))
 		for n := range blocks {
-			if _, err := r.ReadBlock(context.Background(), specOf(byte(i), blocks), n, 0, dst); err != nil {
+			if _, err := r.ReadBlock(context.Background(), testSpec(byte(i), blocks), n, 0, dst); err != nil {
 				return err
 			}
 		}
@@ -101,17 +103,17 @@ func BenchmarkReadBlock(b *testing.B) {
 // BenchmarkSmallShard writes shards of one encrypted chunk, from Create to Commit. It reports the
 // CPU time of both client and server.
 func BenchmarkSmallShard(b *testing.B) {
-	r := benchPair(b)
-	spec := specOf(1, 1)
+	r := newNullRemote(b)
+	spec := testSpec(1, 1)
 	spec.BlockLen, spec.Length = 64<<10+16, 64<<10+16
 	block := content(1)[:spec.Length]
-	measure(b, len(block), func(_, shards int) error {
+	benchmarkTransfer(b, len(block), func(_, shards int) error {
 		for range shards {
 			w, err := r.Create(context.Background(), spec)
 			if err != nil {
 				return err
 			}
-			if err := w.WriteBlock(context.Background(), block, node.SumOf(block)); err != nil {
+			if err := w.WriteBlock(context.Background(), block, node.Checksum(block)); err != nil {
 				return err
 			}
 			if err := w.Commit(context.Background()); err != nil {
@@ -125,15 +127,15 @@ func BenchmarkSmallShard(b *testing.B) {
 // BenchmarkStat measures the minimum cost of a call.
 func BenchmarkStat(b *testing.B) {
 	p := newPair(b, nil)
-	if err := write(context.Background(), p.remote, specOf(1, 1)); err != nil {
+	if err := writeShard(context.Background(), p.remote, testSpec(1, 1)); err != nil {
 		b.Fatal(err)
 	}
-	before := cpu(b)
+	before := cpuTime(b)
 	b.ResetTimer()
 	for range b.N {
-		if _, err := p.remote.Stat(context.Background(), specOf(1, 1).Shard); err != nil {
+		if _, err := p.remote.Stat(context.Background(), testSpec(1, 1).Shard); err != nil {
 			b.Fatal(err)
 		}
 	}
-	b.ReportMetric(float64((cpu(b)-before).Microseconds())/float64(b.N), "cpu-µs/op")
+	b.ReportMetric(float64((cpuTime(b)-before).Microseconds())/float64(b.N), "cpu-µs/op")
 }

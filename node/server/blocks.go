@@ -14,9 +14,9 @@ import (
 )
 
 // handleWrite serves a Write stream, which carries a sequence of shards.
-func (s *Server) write(ctx context.Context, in *rpc.Stream) error {
+func (s *Server) handleWrite(ctx context.Context, in *rpc.Stream) error {
 	for {
-		m, err := s.receive(in.Next, node.MaxBlockLen)
+		m, err := s.receiveMessage(in.Next, node.MaxBlockLen)
 		if err == io.EOF {
 			return nil
 		}
@@ -30,18 +30,18 @@ func (s *Server) write(ctx context.Context, in *rpc.Stream) error {
 }
 
 // writeMessage is a WriteRequest together with its block.
-type message struct {
+type writeMessage struct {
 	nodepb.WriteRequest
 	block *[]byte // nil if the message carries no block
 }
 
 // receiveMessage receives one message, reading its block into an aligned buffer that the drive can
 // write directly.
-func (s *Server) receive(receive func(any) error, most int) (*message, error) {
-	m := &message{}
+func (s *Server) receiveMessage(receive func(any) error, maxBlockLen int) (*writeMessage, error) {
+	m := &writeMessage{}
 	err := receive(&rpc.Bulk{Message: &m.WriteRequest, Room: func(n int) ([]byte, error) {
-		if n > most {
-			return nil, kind.New(kind.InvalidArgument, "server: block of %d bytes exceeds the limit of %d", n, most)
+		if n > maxBlockLen {
+			return nil, kind.New(kind.InvalidArgument, "server: block of %d bytes exceeds the limit of %d", n, maxBlockLen)
 		}
 		m.block = buffer.Get(n + node.BlockTrailer)
 		*m.block = (*m.block)[:n]
@@ -54,7 +54,7 @@ func (s *Server) receive(receive func(any) error, most int) (*message, error) {
 var errNoCommit = errors.New("server: the stream ended without a commit")
 
 // writeShard receives and stores one shard, whose first message is m.
-func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *message) error {
+func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *writeMessage) error {
 	if m.Open == nil {
 		return kind.New(kind.InvalidArgument, "server: the first message of a shard must include its geometry")
 	}
@@ -62,25 +62,25 @@ func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *message) err
 	if err != nil {
 		return err
 	}
-	l, err := s.gate(m.Drive)
+	g, err := s.lookupGate(m.Drive)
 	if err != nil {
 		return err
 	}
-	if !s.begins() {
+	if !s.tryBeginWrite() {
 		return kind.New(kind.Unavailable, "server: node %s is stopping", s.cfg.Node)
 	}
 	defer s.writing.Done()
 	var w node.Writer
-	if err := l.do(ctx, func(d node.Drive) error { w, err = d.Create(ctx, spec); return err }); err != nil {
+	if err := g.do(ctx, func(d node.Drive) error { w, err = d.Create(ctx, spec); return err }); err != nil {
 		return err
 	}
 	defer w.Abort()
 	for n := 0; ; n++ {
-		if err := s.writeBlock(ctx, l, w, m); err != nil {
+		if err := s.writeBlock(ctx, g, w, m); err != nil {
 			return err
 		}
 		if m.Commit {
-			if err := l.do(ctx, func(node.Drive) error { return w.Commit(ctx) }); err != nil {
+			if err := g.do(ctx, func(node.Drive) error { return w.Commit(ctx) }); err != nil {
 				return err
 			}
 			return in.Send(&nodepb.Empty{})
@@ -90,7 +90,7 @@ func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *message) err
 				return err
 			}
 		}
-		if m, err = s.receive(in.Recv, int(spec.BlockLen)); err == io.EOF {
+		if m, err = s.receiveMessage(in.Recv, int(spec.BlockLen)); err == io.EOF {
 			return kind.Wrap(kind.Canceled, errNoCommit, "server")
 		} else if err != nil {
 			return err
@@ -102,7 +102,7 @@ func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *message) err
 }
 
 // writeBlock writes the block of a message to the drive, if it has one.
-func (s *Server) writeBlock(ctx context.Context, l *gate, w node.Writer, m *message) error {
+func (s *Server) writeBlock(ctx context.Context, g *driveGate, w node.Writer, m *writeMessage) error {
 	if m.block == nil {
 		if !m.Commit {
 			return kind.New(kind.InvalidArgument, "server: message contains neither a block nor a commit")
@@ -112,13 +112,13 @@ func (s *Server) writeBlock(ctx context.Context, l *gate, w node.Writer, m *mess
 	defer buffer.Put(m.block)
 	sum := m.GetSum()
 	if m.Sum == nil { // older releases send no checksum
-		sum = node.SumOf(*m.block)
+		sum = node.Checksum(*m.block)
 	}
-	return l.do(ctx, func(node.Drive) error { return w.WriteBlock(ctx, *m.block, sum) })
+	return g.do(ctx, func(node.Drive) error { return w.WriteBlock(ctx, *m.block, sum) })
 }
 
 // handleRead serves a Read stream, responding to each request with a range of a block.
-func (s *Server) read(ctx context.Context, in *rpc.Stream) error {
+func (s *Server) handleRead(ctx context.Context, in *rpc.Stream) error {
 	for {
 		var q nodepb.ReadRequest
 		if err := in.Next(&q); err == io.EOF {
@@ -137,7 +137,7 @@ func (s *Server) read(ctx context.Context, in *rpc.Stream) error {
 }
 
 func (s *Server) readBlock(ctx context.Context, q *nodepb.ReadRequest) (b *[]byte, sum uint64, err error) {
-	l, err := s.gate(q.GetDrive())
+	g, err := s.lookupGate(q.GetDrive())
 	if err != nil {
 		return nil, 0, err
 	}
@@ -149,7 +149,7 @@ func (s *Server) readBlock(ctx context.Context, q *nodepb.ReadRequest) (b *[]byt
 		return nil, 0, kind.New(kind.InvalidArgument, "server: read of %d bytes from block %d of shard %s is out of range", q.GetLen(), q.GetBlock(), want.Shard)
 	}
 	b = buffer.Get(int(q.GetLen()))
-	err = l.do(ctx, func(d node.Drive) (err error) {
+	err = g.do(ctx, func(d node.Drive) (err error) {
 		sum, err = d.ReadBlock(ctx, want, int(q.GetBlock()), int(q.GetOff()), *b)
 		return err
 	})

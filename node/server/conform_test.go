@@ -14,16 +14,16 @@ import (
 	"holdfast/node/nodetest"
 )
 
-func TestADriveOfAnotherNodeConforms(t *testing.T) {
+func TestRemoteMemoryDriveConformance(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	nodetest.Conform(t, func() node.Drive { return newPair(t, nil).remote })
+	nodetest.RunConformanceTests(t, func() node.Drive { return newPair(t, nil).remote })
 }
 
-func TestADriveOnDiskOfAnotherNodeConforms(t *testing.T) {
+func TestRemoteDiskDriveConformance(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	nodetest.Conform(t, func() node.Drive {
+	nodetest.RunConformanceTests(t, func() node.Drive {
 		cfg := drive.Config{Path: t.TempDir(), Create: true, ReserveBytes: 1}
 		if _, err := rand.Read(cfg.Cluster[:]); err != nil {
 			t.Fatal(err)
@@ -33,9 +33,9 @@ func TestADriveOnDiskOfAnotherNodeConforms(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = d.Close() })
-		lender, front := lend(t, nil, d), rpctest.New(t, func(c *rpc.Config) { c.Role = rpc.Front })
-		r := remote(t, front, lender.Address, id.Drive(d.ID()), nil)
-		poll(t, front, lender.Address, r)
+		lender, front := serveDrives(t, nil, d), rpctest.New(t, func(c *rpc.Config) { c.Role = rpc.Front })
+		r := newRemote(t, front, lender.Address, id.Drive(d.ID()), nil)
+		refreshStatus(t, front, lender.Address, r)
 		return r
 	})
 }

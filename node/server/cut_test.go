@@ -18,15 +18,15 @@ import (
 
 // Pooled streams break when a peer restarts or a connection drops, and the first message on such a
 // stream is resent. Each shard has unique contents, so that a reused buffer is detected.
-func TestShardsAreWholeAfterStreamsHaveEnded(t *testing.T) {
+func TestShardsAreIntactAfterReconnect(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	d := nodetest.NewDrive(id.Drive{7})
-	lender := lend(t, nil, d)
+	lender := serveDrives(t, nil, d)
 	front := rpctest.New(t, func(c *rpc.Config) { c.Role = rpc.Front })
 	proxy := rpctest.NewProxy(t, lender.Address)
-	r := remote(t, front, proxy.Address, id.Drive{7}, nil)
-	poll(t, front, proxy.Address, r)
+	r := newRemote(t, front, proxy.Address, id.Drive{7}, nil)
+	refreshStatus(t, front, proxy.Address, r)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	const writers, length = 24, 60_000
@@ -50,7 +50,7 @@ func TestShardsAreWholeAfterStreamsHaveEnded(t *testing.T) {
 					if err != nil {
 						continue
 					}
-					if err = s.WriteBlock(ctx, bytesOf(n), node.SumOf(bytesOf(n))); err == nil {
+					if err = s.WriteBlock(ctx, bytesOf(n), node.Checksum(bytesOf(n))); err == nil {
 						err = s.Commit(ctx)
 					}
 					s.Abort()
@@ -69,8 +69,8 @@ func TestShardsAreWholeAfterStreamsHaveEnded(t *testing.T) {
 				wrong++
 			}
 		}
-		proxy.Break() // breaks all pooled streams
-		waitFor(t, "the connections to close", func() bool { return proxy.Open() == 0 })
+		proxy.DropConnections() // breaks all pooled streams
+		waitFor(t, "the connections to close", func() bool { return proxy.OpenConns() == 0 })
 	}
 	if wrong > 0 {
 		t.Errorf("%d acknowledged shards have the wrong contents", wrong)

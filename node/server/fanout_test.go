@@ -17,8 +17,8 @@ import (
 
 // The test writes 4+2 data while one drive is offline, and reads it back after two more nodes have
 // stopped.
-func TestDataIsWrittenAndReadThroughOtherNodes(t *testing.T) {
-	simulated(t, func(t testing.TB) {
+func TestFanoutAcrossRemoteDrives(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		front := rpctest.New(t, nil)
 		var (
 			lenders []*rpctest.Node
@@ -28,9 +28,9 @@ func TestDataIsWrittenAndReadThroughOtherNodes(t *testing.T) {
 		)
 		for n := range 7 {
 			d := nodetest.NewDrive(id.Drive{byte(n + 1)})
-			lender := lend(t, nil, d)
-			r := remote(t, front, lender.Address, id.Drive{byte(n + 1)}, nil)
-			poll(t, front, lender.Address, r)
+			lender := serveDrives(t, nil, d)
+			r := newRemote(t, front, lender.Address, id.Drive{byte(n + 1)}, nil)
+			refreshStatus(t, front, lender.Address, r)
 			router.Add(r)
 			drives, lenders, names = append(drives, d), append(lenders, lender), append(names, id.Drive{byte(n + 1)})
 		}
@@ -39,7 +39,7 @@ func TestDataIsWrittenAndReadThroughOtherNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		drives[1].SetOut(true) // the write fails there, and the spare takes its shard
+		drives[1].SetOffline(true) // the write fails there, and the spare takes its shard
 		data := make([]byte, 5_000_001)
 		rand.NewChaCha8([32]byte{1}).Read(data)
 		spec := fanout.PutSpec{Data: id.Data{0, 0, 0, 1, 1}, Scheme: erasure.Scheme{K: 4, M: 2}, Length: int64(len(data)), Drives: names[:6], Spares: names[6:], Margin: 1}
@@ -55,7 +55,7 @@ func TestDataIsWrittenAndReadThroughOtherNodes(t *testing.T) {
 				t.Errorf("shard %d was not placed", i)
 			}
 		}
-		if shards, _ := drives[6].Census(); len(shards) != 1 || shards[0] != (node.Shard{Data: spec.Data, Index: 1}) {
+		if shards, _ := drives[6].Contents(); len(shards) != 1 || shards[0] != (node.Shard{Data: spec.Data, Index: 1}) {
 			t.Errorf("the spare has %v", shards)
 		}
 		lenders[0].Stop()

@@ -17,7 +17,7 @@ import (
 )
 
 // serveDrives starts a node that serves the given drives.
-func lend(t testing.TB, edit func(*server.Config), drives ...node.Drive) *rpctest.Node {
+func serveDrives(t testing.TB, edit func(*server.Config), drives ...node.Drive) *rpctest.Node {
 	t.Helper()
 	n := rpctest.New(t, nil)
 	cfg := server.Config{Node: n.Identity.Node(), Drives: client.NewDrives(drives...)}
@@ -35,7 +35,7 @@ func lend(t testing.TB, edit func(*server.Config), drives ...node.Drive) *rpctes
 }
 
 // newRemote creates a client on node from for the drive at address.
-func remote(t testing.TB, from *rpctest.Node, address string, drive id.Drive, edit func(*client.Config)) *client.Remote {
+func newRemote(t testing.TB, from *rpctest.Node, address string, drive id.Drive, edit func(*client.Config)) *client.Remote {
 	t.Helper()
 	cfg := client.Config{Pool: from.Pool, Address: address, Drive: drive, BlockTimeout: rpctest.Timeout(t), CallTimeout: rpctest.Timeout(t)}
 	if edit != nil {
@@ -51,7 +51,7 @@ func remote(t testing.TB, from *rpctest.Node, address string, drive id.Drive, ed
 // pair is an in-memory drive and a client for it on another node.
 type pair struct {
 	drive  *nodetest.Drive
-	lender *rpctest.Node
+	server *rpctest.Node
 	front  *rpctest.Node
 	remote *client.Remote
 }
@@ -59,22 +59,22 @@ type pair struct {
 func newPair(t testing.TB, edit func(*client.Config)) *pair {
 	t.Helper()
 	p := &pair{drive: nodetest.NewDrive(id.Drive{7})}
-	p.lender = lend(t, nil, p.drive)
+	p.server = serveDrives(t, nil, p.drive)
 	p.front = rpctest.New(t, func(c *rpc.Config) { c.Role = rpc.Front })
-	p.remote = remote(t, p.front, p.lender.Address, id.Drive{7}, edit)
-	poll(t, p.front, p.lender.Address, p.remote)
+	p.remote = newRemote(t, p.front, p.server.Address, id.Drive{7}, edit)
+	refreshStatus(t, p.front, p.server.Address, p.remote)
 	return p
 }
 
 // refreshStatus fetches the status of a healthy drive. A node reports a drive as offline if it
 // takes a second to respond, which can happen on a busy machine, so this retries until the drive
 // itself has responded.
-func poll(t testing.TB, from *rpctest.Node, address string, r *client.Remote) {
+func refreshStatus(t testing.TB, from *rpctest.Node, address string, r *client.Remote) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	waitFor(t, "the drive's status", func() bool {
-		all, err := client.Ask(ctx, from.Pool.Conn(address))
+		all, err := client.FetchReport(ctx, from.Pool.Conn(address))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -91,7 +91,7 @@ func poll(t testing.TB, from *rpctest.Node, address string, r *client.Remote) {
 const blockLen = 4 * (64<<10 + 16)
 
 // testSpec returns the spec of test shard n with the given number of full blocks.
-func specOf(n byte, blocks int) node.Spec {
+func testSpec(n byte, blocks int) node.Spec {
 	return node.Spec{Shard: node.Shard{Data: id.Data{0, 0, 0, 1, n}, Index: n % 6}, K: 4, M: 2, BlockLen: blockLen, Length: uint64(blocks) * blockLen}
 }
 
@@ -102,14 +102,14 @@ func content(seed byte) []byte {
 }
 
 // writeShard writes and commits a shard, and returns the first error.
-func write(ctx context.Context, d node.Drive, spec node.Spec) error {
+func writeShard(ctx context.Context, d node.Drive, spec node.Spec) error {
 	w, err := d.Create(ctx, spec)
 	if err != nil {
 		return err
 	}
 	defer w.Abort()
 	for n := range spec.Blocks() {
-		if err := w.WriteBlock(ctx, content(byte(n))[:spec.BlockSize(n)], node.SumOf(content(byte(n))[:spec.BlockSize(n)])); err != nil {
+		if err := w.WriteBlock(ctx, content(byte(n))[:spec.BlockSize(n)], node.Checksum(content(byte(n))[:spec.BlockSize(n)])); err != nil {
 			return err
 		}
 	}
@@ -128,7 +128,7 @@ func waitFor(t testing.TB, what string, ok func() bool) {
 }
 
 // runSimulated runs a test with a fake clock and an in-memory network. See rpctest.Bubble.
-func simulated(t *testing.T, test func(testing.TB)) {
+func runSimulated(t *testing.T, test func(testing.TB)) {
 	t.Helper()
 	rpctest.Bubble(t, sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1"), test)
 }

@@ -21,7 +21,7 @@ import (
 
 // The test rebuilds intact shards after dropping the connections, and checks that their contents
 // are unchanged.
-func TestRepairsAreWholeAfterStreamsHaveEnded(t *testing.T) {
+func TestRepairedShardsAreIntactAfterReconnect(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	front := rpctest.New(t, nil)
@@ -35,11 +35,11 @@ func TestRepairsAreWholeAfterStreamsHaveEnded(t *testing.T) {
 		names = append(names, id.Drive{byte(n + 1)})
 		drives = append(drives, nodetest.NewDrive(names[n]))
 	}
-	lender := lend(t, nil, drives...)
+	lender := serveDrives(t, nil, drives...)
 	proxy := rpctest.NewProxy(t, lender.Address)
 	for n := range 8 {
-		r := remote(t, front, proxy.Address, names[n], nil)
-		poll(t, front, proxy.Address, r)
+		r := newRemote(t, front, proxy.Address, names[n], nil)
+		refreshStatus(t, front, proxy.Address, r)
 		router.Add(r)
 	}
 	f, err := fanout.New(fanout.Config{Drives: router})
@@ -76,8 +76,8 @@ func TestRepairsAreWholeAfterStreamsHaveEnded(t *testing.T) {
 	}
 	rebuilt := atomic.Int64{}
 	for range 4 {
-		proxy.Break()
-		waitFor(t, "the connections to close", func() bool { return proxy.Open() == 0 })
+		proxy.DropConnections()
+		waitFor(t, "the connections to close", func() bool { return proxy.OpenConns() == 0 })
 		var all sync.WaitGroup
 		for o := range objects {
 			all.Go(func() {

@@ -67,13 +67,13 @@ type Server struct {
 	writing sync.WaitGroup // shard writes in progress; none starts once stopping is set
 
 	mu       sync.Mutex
-	gates    map[id.Drive]*gate
+	gates    map[id.Drive]*driveGate
 	stopping bool
 }
 
 // Drain stops accepting new shards, and waits until the writes in progress have finished or ctx is
 // done.
-func (s *Server) Finish(ctx context.Context) {
+func (s *Server) Drain(ctx context.Context) {
 	s.mu.Lock()
 	s.stopping = true
 	s.mu.Unlock()
@@ -90,7 +90,7 @@ func (s *Server) Finish(ctx context.Context) {
 
 // tryBeginWrite registers a shard write unless the server is stopping. If it returns true, the
 // caller must call s.writing.Done.
-func (s *Server) begins() bool {
+func (s *Server) tryBeginWrite() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.stopping {
@@ -104,7 +104,7 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Server{cfg: cfg, gates: map[id.Drive]*gate{}}, nil
+	return &Server{cfg: cfg, gates: map[id.Drive]*driveGate{}}, nil
 }
 
 // Register registers the shard service with r. Any cluster member may call it.
@@ -115,9 +115,9 @@ func (s *Server) Register(r *rpc.Server) error {
 		Methods: []grpc.MethodDesc{
 			rpc.Unary(messages.Stat, (*Server).stat), rpc.Unary(messages.Verify, (*Server).verify),
 			rpc.Unary(messages.Delete, (*Server).delete), rpc.Unary(messages.List, (*Server).list),
-			rpc.Unary(messages.Drives, (*Server).statuses),
+			rpc.Unary(messages.Drives, (*Server).driveStatuses),
 		},
-		Streams: []grpc.StreamDesc{rpc.Streaming(messages.Read, (*Server).read), rpc.Streaming(messages.Write, (*Server).write)},
+		Streams: []grpc.StreamDesc{rpc.Streaming(messages.Read, (*Server).handleRead), rpc.Streaming(messages.Write, (*Server).handleWrite)},
 	}
 	roles := map[string]rpc.Roles{}
 	for _, m := range desc.Methods {
@@ -130,7 +130,7 @@ func (s *Server) Register(r *rpc.Server) error {
 }
 
 // driveGate limits the number of concurrent calls into one drive.
-type gate struct {
+type driveGate struct {
 	name   id.Drive
 	drive  node.Drive
 	slots  chan struct{}
@@ -138,8 +138,8 @@ type gate struct {
 }
 
 // lookupGate returns the gate of the local drive with the given encoded ID.
-func (s *Server) gate(name []byte) (*gate, error) {
-	want, err := messages.ToDrive(name)
+func (s *Server) lookupGate(name []byte) (*driveGate, error) {
+	want, err := messages.ToDriveID(name)
 	if err != nil {
 		return nil, err
 	}
@@ -150,33 +150,33 @@ func (s *Server) gate(name []byte) (*gate, error) {
 		delete(s.gates, want)
 		return nil, kind.New(kind.Unavailable, "server: node %s has no drive %s", s.cfg.Node, want)
 	}
-	return s.gateOf(want, drive), nil
+	return s.gateForLocked(want, drive), nil
 }
 
 // gateForLocked returns the gate of a drive, creating a new one if the drive is new or was
 // replaced. s.mu must be held.
-func (s *Server) gateOf(name id.Drive, drive node.Drive) *gate {
+func (s *Server) gateForLocked(name id.Drive, drive node.Drive) *driveGate {
 	l := s.gates[name]
 	if l == nil || l.drive != drive {
-		l = &gate{name: name, drive: drive, slots: make(chan struct{}, s.cfg.MaxCalls)}
+		l = &driveGate{name: name, drive: drive, slots: make(chan struct{}, s.cfg.MaxCalls)}
 		s.gates[name] = l
 	}
 	return l
 }
 
 // allGates returns the gates of all local drives.
-func (s *Server) allGates() []*gate {
-	var all []*gate
+func (s *Server) allGates() []*driveGate {
+	var all []*driveGate
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, drive := range s.cfg.Drives.Routes() {
-		all = append(all, s.gateOf(name, drive))
+		all = append(all, s.gateForLocked(name, drive))
 	}
 	return all
 }
 
 // do waits for a free slot and then calls the drive.
-func (l *gate) do(ctx context.Context, call func(node.Drive) error) error {
+func (l *driveGate) do(ctx context.Context, call func(node.Drive) error) error {
 	select {
 	case l.slots <- struct{}{}:
 	case <-ctx.Done():
@@ -187,7 +187,7 @@ func (l *gate) do(ctx context.Context, call func(node.Drive) error) error {
 }
 
 func (s *Server) stat(ctx context.Context, q *nodepb.ShardRequest) (*nodepb.Spec, error) {
-	l, shard, err := s.shard(q)
+	l, shard, err := s.resolveShard(q)
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +203,7 @@ func (s *Server) stat(ctx context.Context, q *nodepb.ShardRequest) (*nodepb.Spec
 }
 
 func (s *Server) verify(ctx context.Context, q *nodepb.ShardRequest) (*nodepb.Verified, error) {
-	l, shard, err := s.shard(q)
+	l, shard, err := s.resolveShard(q)
 	if err != nil {
 		return nil, err
 	}
@@ -217,8 +217,8 @@ func (s *Server) verify(ctx context.Context, q *nodepb.ShardRequest) (*nodepb.Ve
 	return &nodepb.Verified{Sketch: to.Bytes()}, nil
 }
 
-func (s *Server) shard(q *nodepb.ShardRequest) (*gate, node.Shard, error) {
-	l, err := s.gate(q.GetDrive())
+func (s *Server) resolveShard(q *nodepb.ShardRequest) (*driveGate, node.Shard, error) {
+	l, err := s.lookupGate(q.GetDrive())
 	if err != nil {
 		return nil, node.Shard{}, err
 	}
@@ -227,12 +227,12 @@ func (s *Server) shard(q *nodepb.ShardRequest) (*gate, node.Shard, error) {
 }
 
 func (s *Server) delete(ctx context.Context, q *nodepb.DeleteRequest) (*nodepb.Empty, error) {
-	l, err := s.gate(q.GetDrive())
+	l, err := s.lookupGate(q.GetDrive())
 	if err != nil {
 		return nil, err
 	}
-	if len(q.GetShards()) > messages.MaxPage {
-		return nil, kind.New(kind.InvalidArgument, "server: cannot delete %d shards in one request; the limit is %d", len(q.GetShards()), messages.MaxPage)
+	if len(q.GetShards()) > messages.MaxPageSize {
+		return nil, kind.New(kind.InvalidArgument, "server: cannot delete %d shards in one request; the limit is %d", len(q.GetShards()), messages.MaxPageSize)
 	}
 	shards := make([]node.Shard, len(q.GetShards()))
 	for i, m := range q.GetShards() {
@@ -244,7 +244,7 @@ func (s *Server) delete(ctx context.Context, q *nodepb.DeleteRequest) (*nodepb.E
 }
 
 func (s *Server) list(ctx context.Context, q *nodepb.ListRequest) (*nodepb.Specs, error) {
-	l, err := s.gate(q.GetDrive())
+	l, err := s.lookupGate(q.GetDrive())
 	if err != nil {
 		return nil, err
 	}
@@ -254,7 +254,7 @@ func (s *Server) list(ctx context.Context, q *nodepb.ListRequest) (*nodepb.Specs
 	}
 	var specs []node.Spec
 	err = l.do(ctx, func(d node.Drive) (err error) {
-		specs, err = d.List(ctx, after, int(min(q.GetLimit(), messages.MaxPage)))
+		specs, err = d.List(ctx, after, int(min(q.GetLimit(), messages.MaxPageSize)))
 		return err
 	})
 	if err != nil {

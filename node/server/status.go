@@ -14,7 +14,7 @@ import (
 
 // statusTimeout is how long a drive may take to report its status. A slower drive is assumed to be
 // blocked in a system call, and is reported to peers as offline.
-const statusPatience = time.Second
+const statusTimeout = time.Second
 
 // statusCheck queries a drive's status, with at most one query in flight no matter how long it
 // takes.
@@ -26,7 +26,7 @@ type statusCheck struct {
 
 // fetch returns the drive's status. If ctx is done first, it returns the last known status and
 // false.
-func (c *statusCheck) ask(ctx context.Context, d node.Drive) (s node.Status, ok bool) {
+func (c *statusCheck) fetch(ctx context.Context, d node.Drive) (s node.Status, ok bool) {
 	c.mu.Lock()
 	if c.pending == nil {
 		done := make(chan struct{})
@@ -52,27 +52,27 @@ func (c *statusCheck) ask(ctx context.Context, d node.Drive) (s node.Status, ok 
 }
 
 // driveStatuses returns the status of every local drive, and the node's current time.
-func (s *Server) statuses(ctx context.Context, _ *nodepb.Empty) (*nodepb.Statuses, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusPatience)
+func (s *Server) driveStatuses(ctx context.Context, _ *nodepb.Empty) (*nodepb.Statuses, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	answer := &nodepb.Statuses{Node: s.cfg.Node[:]}
+	resp := &nodepb.Statuses{Node: s.cfg.Node[:]}
 	var (
 		mu  sync.Mutex
 		all sync.WaitGroup
 	)
 	for _, l := range s.allGates() {
 		all.Go(func() {
-			status, ok := l.status.ask(ctx, l.drive)
+			status, ok := l.status.fetch(ctx, l.drive)
 			if !ok {
 				status.ID, status.Out, status.Reason = l.name, true, "the drive is not responding"
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			answer.Drives = append(answer.Drives, messages.FromStatus(status))
+			resp.Drives = append(resp.Drives, messages.FromStatus(status))
 		})
 	}
 	all.Wait()
-	slices.SortFunc(answer.Drives, func(a, b *nodepb.Status) int { return bytes.Compare(a.Id, b.Id) })
-	answer.ClockMs = s.cfg.Now().UnixMilli()
-	return answer, nil
+	slices.SortFunc(resp.Drives, func(a, b *nodepb.Status) int { return bytes.Compare(a.Id, b.Id) })
+	resp.ClockMs = s.cfg.Now().UnixMilli()
+	return resp, nil
 }

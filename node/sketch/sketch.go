@@ -60,7 +60,7 @@ func (s *Sketch) Reset() {
 }
 
 // SetBytes sets the sketch to a value computed by another node.
-func (s *Sketch) Take(sum []byte) error {
+func (s *Sketch) SetBytes(sum []byte) error {
 	if len(sum) != 0 && len(sum) != Len {
 		return fmt.Errorf("sketch: got %d bytes, want %d", len(sum), Len)
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // maxFormatVersion is the newest drive.json format that this package can read.
-const newestFormat = 1
+const maxFormatVersion = 1
 
 // ErrNoDrive is returned if a directory is not a Holdfast data directory.
 var ErrNoDrive = errors.New("not a Holdfast data directory (drive.json not found)")
@@ -32,31 +32,31 @@ type Drive struct {
 	Mark string
 	// Corruption describes any corruption found in the drive's metadata, or is nil. Other drives
 	// may have the missing metadata.
-	Damage error
+	Corruption error
 
-	db      *badger.DB // nil if the database could not be opened
-	txn     *badger.Txn
-	scratch string
-	lock    *os.File
-	shards  *logReader
-	raft    *logReader
-	late    map[id.Data][]piece // shards found in the log or in blob files rather than in the index
+	db        *badger.DB // nil if the database could not be opened
+	txn       *badger.Txn
+	scratch   string
+	lock      *os.File
+	shards    *logReader
+	raft      *logReader
+	unindexed map[id.Data][]shardLocation // shards found in the log or in blob files rather than in the index
 }
 
 // Open opens the drive at path for reading. It creates temporary files in a new subdirectory of
 // scratch, which Close removes.
 func Open(path, scratch string) (d *Drive, err error) {
-	d = &Drive{Path: path, late: map[id.Data][]piece{}}
+	d = &Drive{Path: path, unindexed: map[id.Data][]shardLocation{}}
 	defer func() {
 		if err != nil {
 			d.Close()
 			d, err = nil, fmt.Errorf("%s: %w", path, err)
 		}
 	}()
-	if err := d.identify(); err != nil {
+	if err := d.readIdentityFile(); err != nil {
 		return d, err
 	}
-	if err := d.hold(); err != nil {
+	if err := d.lockShared(); err != nil {
 		return d, err
 	}
 	if d.scratch, err = os.MkdirTemp(scratch, "drive-"); err != nil {
@@ -66,22 +66,22 @@ func Open(path, scratch string) (d *Drive, err error) {
 	d.raft = newLogReader(d.ID.String(), path, "raft")
 	d.openDatabase()
 	if err := d.readShardLog(); err != nil {
-		d.Damage = errors.Join(d.Damage, err)
+		d.Corruption = errors.Join(d.Corruption, err)
 	}
 	return d, nil
 }
 
 // ReadIdentity reads only the drive ID, cluster ID and root key fingerprint of the drive at path.
 // It does not open or lock the drive.
-func Name(path string) (*Drive, error) {
+func ReadIdentity(path string) (*Drive, error) {
 	d := &Drive{Path: path}
-	if err := d.identify(); err != nil {
+	if err := d.readIdentityFile(); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return d, nil
 }
 
-func (d *Drive) identify() error {
+func (d *Drive) readIdentityFile() error {
 	b, err := os.ReadFile(filepath.Join(d.Path, "drive.json"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return ErrNoDrive
@@ -96,8 +96,8 @@ func (d *Drive) identify() error {
 	if err := json.Unmarshal(b, &f); err != nil {
 		return fmt.Errorf("drive.json: %w", err)
 	}
-	if f.Format > newestFormat {
-		return fmt.Errorf("drive.json has format %d, but this release supports only up to %d: use a newer release", f.Format, newestFormat)
+	if f.Format > maxFormatVersion {
+		return fmt.Errorf("drive.json has format %d, but this release supports only up to %d: use a newer release", f.Format, maxFormatVersion)
 	}
 	d.Mark = f.Mark
 	if d.ID, err = id.Parse[id.Drive](f.Drive); err != nil {
@@ -109,7 +109,7 @@ func (d *Drive) identify() error {
 
 // lockShared takes a shared lock on the drive so that no server can start on it. It returns
 // ErrInUse if a server is running.
-func (d *Drive) hold() error {
+func (d *Drive) lockShared() error {
 	f, err := os.Open(filepath.Join(d.Path, "lock"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -125,14 +125,14 @@ func (d *Drive) hold() error {
 }
 
 func (d *Drive) openDatabase() {
-	d.Damage = sound(d.Path)
+	d.Corruption = checkCorruptionMarker(d.Path)
 	db, err := openTables(d.Path, d.scratch)
 	if err != nil {
-		d.Damage = errors.Join(d.Damage, err)
+		d.Corruption = errors.Join(d.Corruption, err)
 		return
 	}
 	d.db, d.txn = db, db.NewTransaction(false)
-	d.Damage = errors.Join(d.Damage, verifyTables(db))
+	d.Corruption = errors.Join(d.Corruption, verifyTables(db))
 }
 
 // verifyTables verifies the checksums of all tables. This is necessary because Badger silently

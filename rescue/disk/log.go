@@ -17,28 +17,28 @@ import (
 
 // See FORMATS.md, "The log".
 const (
-	logMagic     = "HFL1"
-	logHeader    = 40
-	logAlign     = 8
-	logPayload   = 8 << 20 // maximum payload size of a record
-	formData     = 0
-	formEnd      = 2
-	logSuffix    = ".log"
-	segmentDigit = 6
+	logMagic      = "HFL1"
+	logHeaderSize = 40
+	logAlign      = 8
+	maxLogPayload = 8 << 20 // maximum payload size of a record
+	formData      = 0
+	formEnd       = 2
+	logSuffix     = ".log"
+	segmentDigits = 6
 )
 
 // logPosition is the location of a record in a log.
-type place struct{ segment, offset uint64 }
+type logPosition struct{ segment, offset uint64 }
 
-func (p place) less(q place) bool {
+func (p logPosition) less(q logPosition) bool {
 	return p.segment < q.segment || p.segment == q.segment && p.offset < q.offset
 }
 
 // logReader reads one of a drive's logs.
 type logReader struct {
-	dir  string
-	seed uint64
-	bad  int // number of unreadable segments and corrupt regions followed by valid records
+	dir            string
+	seed           uint64
+	corruptRegions int // number of unreadable segments and corrupt regions followed by valid records
 }
 
 // newLogReader returns a reader for the named log of the drive at path. The drive ID, in string
@@ -47,12 +47,12 @@ func newLogReader(drive, path, name string) *logReader {
 	return &logReader{dir: filepath.Join(path, name), seed: xxh3.HashString(drive + "/" + name)}
 }
 
-func (l *logReader) path(segment uint64) string {
-	return filepath.Join(l.dir, fmt.Sprintf("%0*d%s", segmentDigit, segment, logSuffix))
+func (l *logReader) segmentPath(segment uint64) string {
+	return filepath.Join(l.dir, fmt.Sprintf("%0*d%s", segmentDigits, segment, logSuffix))
 }
 
 // listSegments returns the numbers of the log's segment files in ascending order.
-func (l *logReader) segments() ([]uint64, error) {
+func (l *logReader) listSegments() ([]uint64, error) {
 	names, err := os.ReadDir(l.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -60,7 +60,7 @@ func (l *logReader) segments() ([]uint64, error) {
 	var all []uint64
 	for _, n := range names {
 		digits, ok := strings.CutSuffix(n.Name(), logSuffix)
-		if number, err := strconv.ParseUint(digits, 10, 64); ok && err == nil && len(digits) >= segmentDigit {
+		if number, err := strconv.ParseUint(digits, 10, 64); ok && err == nil && len(digits) >= segmentDigits {
 			all = append(all, number)
 		}
 	}
@@ -69,8 +69,8 @@ func (l *logReader) segments() ([]uint64, error) {
 }
 
 // walk calls visit for each record, starting at segment from. It skips corrupt regions.
-func (l *logReader) walk(from uint64, visit func(p place, kind uint8, payload []byte)) error {
-	all, err := l.segments()
+func (l *logReader) walk(from uint64, visit func(p logPosition, kind uint8, payload []byte)) error {
+	all, err := l.listSegments()
 	if err != nil {
 		return err
 	}
@@ -78,21 +78,21 @@ func (l *logReader) walk(from uint64, visit func(p place, kind uint8, payload []
 		if s < from {
 			continue
 		}
-		b, err := os.ReadFile(l.path(s))
+		b, err := os.ReadFile(l.segmentPath(s))
 		if err != nil {
-			l.bad++
+			l.corruptRegions++
 			continue
 		}
-		l.segment(s, b, visit)
+		l.scanSegment(s, b, visit)
 	}
 	return nil
 }
 
-func (l *logReader) segment(number uint64, b []byte, visit func(p place, kind uint8, payload []byte)) {
+func (l *logReader) scanSegment(number uint64, b []byte, visit func(p logPosition, kind uint8, payload []byte)) {
 	lost := false
-	for at := 0; at+logHeader <= len(b); {
-		p := place{number, uint64(at)}
-		kind, form, payload, ok := l.record(b[at:], p)
+	for at := 0; at+logHeaderSize <= len(b); {
+		p := logPosition{number, uint64(at)}
+		kind, form, payload, ok := l.parseRecord(b[at:], p)
 		if !ok {
 			next := bytes.Index(b[at+1:], []byte(logMagic))
 			if next < 0 {
@@ -102,7 +102,7 @@ func (l *logReader) segment(number uint64, b []byte, visit func(p place, kind ui
 			continue
 		}
 		if lost {
-			l.bad, lost = l.bad+1, false
+			l.corruptRegions, lost = l.corruptRegions+1, false
 		}
 		if form == formData {
 			visit(p, kind, payload)
@@ -110,14 +110,14 @@ func (l *logReader) segment(number uint64, b []byte, visit func(p place, kind ui
 		if form == formEnd {
 			return
 		}
-		at += (logHeader + len(payload) + logAlign - 1) / logAlign * logAlign
+		at += (logHeaderSize + len(payload) + logAlign - 1) / logAlign * logAlign
 	}
 }
 
 // parseRecord parses the record at the start of b, which is at position p in the log. The checksum
 // covers the position, so a record that was copied from elsewhere or left over from another file is
 // rejected.
-func (l *logReader) record(b []byte, p place) (kind, form uint8, payload []byte, ok bool) {
+func (l *logReader) parseRecord(b []byte, p logPosition) (kind, form uint8, payload []byte, ok bool) {
 	if !bytes.HasPrefix(b, []byte(logMagic)) {
 		return 0, 0, nil, false
 	}
@@ -126,9 +126,9 @@ func (l *logReader) record(b []byte, p place) (kind, form uint8, payload []byte,
 	in = binary.LittleEndian.AppendUint64(in, p.segment)
 	in = binary.LittleEndian.AppendUint64(in, p.offset)
 	length := int(binary.LittleEndian.Uint32(b[8:]))
-	if xxh3.HashSeed(in, l.seed) != binary.LittleEndian.Uint64(b[32:]) || length > logPayload || logHeader+length > len(b) {
+	if xxh3.HashSeed(in, l.seed) != binary.LittleEndian.Uint64(b[32:]) || length > maxLogPayload || logHeaderSize+length > len(b) {
 		return 0, 0, nil, false
 	}
-	payload = b[logHeader:][:length]
+	payload = b[logHeaderSize:][:length]
 	return b[4], b[5], payload, xxh3.Hash(payload) == binary.LittleEndian.Uint64(b[16:])
 }

@@ -17,16 +17,16 @@ import (
 
 // See FORMATS.md, "Shards and blocks", "Blob files" and "The shard index".
 const (
-	shardMagic    = 0x31534648 // "HFS1"
-	blockMagic    = 0x31424648 // "HFB1"
-	shardHeader   = 80
-	blockTrailer  = 64
-	blobPage      = 4096
-	blobsPerDir   = 4096
-	recordOfShard = 1
-	entryPrefix   = "se"
-	positionKey   = "sp"
-	entryLen      = 64
+	shardMagic      = 0x31534648 // "HFS1"
+	blockMagic      = 0x31424648 // "HFB1"
+	shardHeader     = 80
+	blockTrailer    = 64
+	blobPage        = 4096
+	blobsPerDir     = 4096
+	shardRecordKind = 1
+	entryPrefix     = "se"
+	positionKey     = "sp"
+	entryLen        = 64
 )
 
 // Spec identifies a shard and describes its geometry.
@@ -39,11 +39,11 @@ type Spec struct {
 }
 
 // shardLocation records where a shard is stored on the drive.
-type piece struct {
+type shardLocation struct {
 	Spec
-	blob   uint64 // blob file number, or 0 if the data is in the log
-	at     place  // position of the shard's log record
-	origin place  // position of the original record; the copy with the highest origin wins
+	blob   uint64      // blob file number, or 0 if the data is in the log
+	pos    logPosition // position of the shard's log record
+	origin logPosition // position of the original record; the copy with the highest origin wins
 }
 
 // BlockSize returns the length of block n in bytes.
@@ -52,32 +52,32 @@ func (s Spec) BlockSize(n int) int {
 }
 
 // parseSpec decodes the fields that shard headers and block trailers have in common.
-func readSpec(b []byte) Spec {
+func parseSpec(b []byte) Spec {
 	return Spec{
 		Index: int(b[4]), K: int(b[5]), M: int(b[6]), Data: id.Data(b[8:24]),
 		BlockLen: int(binary.LittleEndian.Uint32(b[24:])), Length: int64(binary.LittleEndian.Uint64(b[32:])),
 	}
 }
 
-func (s Spec) possible() bool {
+func (s Spec) isValid() bool {
 	return s.K > 0 && s.Index < s.K+s.M && s.BlockLen > 0 && s.Length >= 0
 }
 
-func readPlace(b []byte) place {
-	return place{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])}
+func parseLogPosition(b []byte) logPosition {
+	return logPosition{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])}
 }
 
 // parseShardHeader decodes the header of the shard at log position pos, and reports whether it is
 // valid.
-func readHeader(b []byte, at place) (piece, bool) {
+func parseShardHeader(b []byte, pos logPosition) (shardLocation, bool) {
 	if len(b) < shardHeader || binary.LittleEndian.Uint32(b) != shardMagic || binary.LittleEndian.Uint64(b[72:]) != xxh3.Hash(b[:72]) {
-		return piece{}, false
+		return shardLocation{}, false
 	}
-	p := piece{Spec: readSpec(b), blob: binary.LittleEndian.Uint64(b[40:]), at: at, origin: readPlace(b[48:])}
-	if p.origin == (place{}) {
-		p.origin = at
+	p := shardLocation{Spec: parseSpec(b), blob: binary.LittleEndian.Uint64(b[40:]), pos: pos, origin: parseLogPosition(b[48:])}
+	if p.origin == (logPosition{}) {
+		p.origin = pos
 	}
-	return p, p.possible()
+	return p, p.isValid()
 }
 
 // readShardLog reads the shard log records that were written after the last database flush. If the
@@ -87,7 +87,7 @@ func readHeader(b []byte, at place) (piece, bool) {
 // its checksums match.
 func (d *Drive) readShardLog() error {
 	from := uint64(0)
-	if d.Damage == nil {
+	if d.Corruption == nil {
 		item, err := d.txn.Get([]byte(positionKey))
 		if err == nil {
 			err = item.Value(func(v []byte) error { from = binary.LittleEndian.Uint64(v); return nil })
@@ -96,24 +96,24 @@ func (d *Drive) readShardLog() error {
 			return err
 		}
 	}
-	err := d.shards.walk(from, func(at place, kind uint8, payload []byte) {
-		if p, ok := readHeader(payload, at); ok && kind == recordOfShard {
-			d.add(p)
+	err := d.shards.walk(from, func(at logPosition, kind uint8, payload []byte) {
+		if p, ok := parseShardHeader(payload, at); ok && kind == shardRecordKind {
+			d.addUnindexed(p)
 		}
 	})
 	if err != nil {
 		return fmt.Errorf("read the shard log: %w", err)
 	}
-	if d.Damage == nil && d.shards.bad == 0 {
+	if d.Corruption == nil && d.shards.corruptRegions == 0 {
 		return nil
 	}
-	return d.findBlobs()
+	return d.scanBlobFiles()
 }
 
 // addUnindexed records a shard that was found outside the index. If there are several copies, the
 // one with the highest origin wins, and ties go to the copy added last.
-func (d *Drive) add(p piece) {
-	list := d.late[p.Data]
+func (d *Drive) addUnindexed(p shardLocation) {
+	list := d.unindexed[p.Data]
 	for i := range list {
 		if list[i].Index == p.Index {
 			if !p.origin.less(list[i].origin) {
@@ -122,11 +122,11 @@ func (d *Drive) add(p piece) {
 			return
 		}
 	}
-	d.late[p.Data] = append(list, p)
+	d.unindexed[p.Data] = append(list, p)
 }
 
 // scanBlobFiles reads the header of every blob file to find shards whose log records are lost.
-func (d *Drive) findBlobs() error {
+func (d *Drive) scanBlobFiles() error {
 	return filepath.WalkDir(filepath.Join(d.Path, "blobs"), func(path string, entry os.DirEntry, err error) error {
 		number, bad := strconv.ParseUint(filepath.Base(path), 16, 64)
 		if err != nil || entry.IsDir() || bad != nil || number == 0 {
@@ -141,15 +141,15 @@ func (d *Drive) findBlobs() error {
 		if _, err := io.ReadFull(f, b); err != nil {
 			return nil
 		}
-		if p, ok := readHeader(b, place{}); ok && p.blob == number && !d.has(p.Spec) {
-			d.add(p)
+		if p, ok := parseShardHeader(b, logPosition{}); ok && p.blob == number && !d.hasUnindexed(p.Spec) {
+			d.addUnindexed(p)
 		}
 		return nil
 	})
 }
 
-func (d *Drive) has(s Spec) bool {
-	for _, p := range d.late[s.Data] {
+func (d *Drive) hasUnindexed(s Spec) bool {
+	for _, p := range d.unindexed[s.Data] {
 		if p.Index == s.Index {
 			return true
 		}
@@ -161,23 +161,23 @@ func (d *Drive) has(s Spec) bool {
 // only ReadBlock detects.
 type Shard struct {
 	Spec
-	Drive *Drive
-	piece piece
+	Drive    *Drive
+	location shardLocation
 }
 
 // Shards returns the shards of the given data ID that the drive has a record of.
 func (d *Drive) Shards(data id.Data) []Shard {
 	var all []Shard
-	for _, p := range d.pieces(data) {
+	for _, p := range d.shardLocations(data) {
 		all = append(all, Shard{p.Spec, d, p})
 	}
 	return all
 }
 
-func (d *Drive) pieces(data id.Data) []piece {
-	all := append([]piece(nil), d.late[data]...)
-	d.entries(append([]byte(entryPrefix), data[:]...), func(p piece) {
-		if !d.has(p.Spec) {
+func (d *Drive) shardLocations(data id.Data) []shardLocation {
+	all := append([]shardLocation(nil), d.unindexed[data]...)
+	d.scanIndex(append([]byte(entryPrefix), data[:]...), func(p shardLocation) {
+		if !d.hasUnindexed(p.Spec) {
 			all = append(all, p)
 		}
 	})
@@ -185,7 +185,7 @@ func (d *Drive) pieces(data id.Data) []piece {
 }
 
 // scanIndex calls visit for each shard index entry whose key starts with prefix.
-func (d *Drive) entries(prefix []byte, visit func(piece)) {
+func (d *Drive) scanIndex(prefix []byte, visit func(shardLocation)) {
 	if d.txn == nil {
 		return
 	}
@@ -197,14 +197,14 @@ func (d *Drive) entries(prefix []byte, visit func(piece)) {
 			if len(v) != entryLen || v[0] != 1 || len(key) != len(entryPrefix)+id.Size+1 {
 				return nil
 			}
-			p := piece{
+			p := shardLocation{
 				Spec: Spec{
 					Data: id.Data(key[2:18]), Index: int(key[18]), K: int(v[1]), M: int(v[2]),
 					BlockLen: int(binary.LittleEndian.Uint32(v[4:])), Length: int64(binary.LittleEndian.Uint64(v[8:])),
 				},
-				blob: binary.LittleEndian.Uint64(v[16:]), at: readPlace(v[24:]), origin: readPlace(v[40:]),
+				blob: binary.LittleEndian.Uint64(v[16:]), pos: parseLogPosition(v[24:]), origin: parseLogPosition(v[40:]),
 			}
-			if p.possible() {
+			if p.isValid() {
 				visit(p)
 			}
 			return nil
@@ -213,11 +213,11 @@ func (d *Drive) entries(prefix []byte, visit func(piece)) {
 }
 
 // ReadBlock reads block n and verifies its checksum.
-func (s *Shard) ReadBlock(n int) ([]byte, error) { return s.Drive.readBlock(s.piece, n) }
+func (s *Shard) ReadBlock(n int) ([]byte, error) { return s.Drive.readBlock(s.location, n) }
 
-func (d *Drive) readBlock(p piece, n int) ([]byte, error) {
+func (d *Drive) readBlock(p shardLocation, n int) ([]byte, error) {
 	size := p.BlockSize(n)
-	path, at := d.shards.path(p.at.segment), int64(p.at.offset)+logHeader+shardHeader+int64(n)*int64(p.BlockLen+blockTrailer)
+	path, at := d.shards.segmentPath(p.pos.segment), int64(p.pos.offset)+logHeaderSize+shardHeader+int64(n)*int64(p.BlockLen+blockTrailer)
 	if p.blob != 0 {
 		slot := (int64(p.BlockLen) + blockTrailer + blobPage - 1) / blobPage * blobPage
 		path = filepath.Join(d.Path, "blobs", fmt.Sprintf("%02x", p.blob/blobsPerDir), fmt.Sprintf("%016x", p.blob))
@@ -234,7 +234,7 @@ func (d *Drive) readBlock(p piece, n int) ([]byte, error) {
 	}
 	block, trailer := b[:size], b[size:]
 	if binary.LittleEndian.Uint32(trailer) != blockMagic || binary.LittleEndian.Uint64(trailer[56:]) != xxh3.Hash(trailer[:56]) ||
-		readSpec(trailer) != p.Spec || int(binary.LittleEndian.Uint32(trailer[28:])) != n ||
+		parseSpec(trailer) != p.Spec || int(binary.LittleEndian.Uint32(trailer[28:])) != n ||
 		int(binary.LittleEndian.Uint32(trailer[40:])) != size || binary.LittleEndian.Uint64(trailer[48:]) != xxh3.Hash(block) {
 		return nil, fmt.Errorf("block %d of shard %d of %s is corrupt", n, p.Index, p.Data)
 	}

@@ -10,21 +10,21 @@ import (
 
 // See FORMATS.md, "The raft log".
 const (
-	hasBase    = 1
-	hasConfig  = 2
-	hasHard    = 4
-	hasEntries = 8
-	isDead     = 16
-	normal     = 0 // Raft entry type that carries a command
-	maxPerRead = 8 << 20
+	hasBase         = 1
+	hasConfig       = 2
+	hasHard         = 4
+	hasEntries      = 8
+	isDead          = 16
+	entryTypeNormal = 0 // Raft entry type that carries a command
+	maxCommandSize  = 8 << 20
 )
 
 // entry describes a Raft log entry and the location of its data.
 type entry struct {
 	index, term uint64
 	command     bool
-	at          place  // position of the log record
-	offset      uint32 // offset of the data within the record's payload
+	pos         logPosition // position of the log record
+	offset      uint32      // offset of the data within the record's payload
 	length      uint32
 }
 
@@ -32,13 +32,13 @@ type entry struct {
 type raftLog struct {
 	raftID uint64
 	voters int // number of voters at the base
-	run
-	torn []run // runs that precede gaps in the log, oldest first
+	entryRun
+	earlierRuns []entryRun // runs that precede gaps in the log, oldest first
 }
 
 // entryRun is a sequence of consecutive log entries.
-type run struct {
-	begins     bool   // the run starts at a known base
+type entryRun struct {
+	hasStart   bool   // the run starts at a known base
 	base, term uint64 // the entry before the first, if hasStart is set
 	entries    []entry
 }
@@ -46,10 +46,10 @@ type run struct {
 // readRaftLog scans the drive's Raft log and returns the entries of each group.
 func (d *Drive) readRaftLog() (map[uint32]*raftLog, error) {
 	groups, dead := map[uint32]*raftLog{}, map[uint32]uint64{}
-	err := d.raft.walk(0, func(at place, _ uint8, payload []byte) {
-		r := fields{b: payload}
-		for len(r.b) > r.at && !r.short {
-			r.section(at, groups, dead)
+	err := d.raft.walk(0, func(at logPosition, _ uint8, payload []byte) {
+		r := decoder{b: payload}
+		for len(r.b) > r.offset && !r.truncated {
+			r.applySection(at, groups, dead)
 		}
 	})
 	if err != nil {
@@ -59,7 +59,7 @@ func (d *Drive) readRaftLog() (map[uint32]*raftLog, error) {
 }
 
 // applySection decodes one section of a log record and applies it to groups and dead.
-func (r *fields) section(at place, groups map[uint32]*raftLog, dead map[uint32]uint64) {
+func (r *decoder) applySection(pos logPosition, groups map[uint32]*raftLog, dead map[uint32]uint64) {
 	flags, group, raftID := r.u8(), r.u32(), r.u64()
 	if flags&isDead != 0 {
 		dead[group] = max(dead[group], raftID)
@@ -72,97 +72,97 @@ func (r *fields) section(at place, groups map[uint32]*raftLog, dead map[uint32]u
 		g = &raftLog{raftID: raftID}
 	}
 	if flags&hasBase != 0 {
-		g.beginBehind(r.u64(), r.u64())
+		g.setBase(r.u64(), r.u64())
 	}
 	if flags&hasConfig != 0 {
-		g.voters = votersOf(r.take(int(r.u32())))
+		g.voters = parseVoterCount(r.next(int(r.u32())))
 	}
 	if flags&hasHard != 0 {
-		r.take(24)
+		r.next(24)
 	}
 	if flags&hasEntries != 0 {
 		for range r.u32() {
-			e := entry{command: r.u8() == normal, term: r.u64(), index: r.u64(), at: at, length: r.u32()}
-			e.offset = uint32(r.at)
-			if r.take(int(e.length)); r.short {
+			e := entry{command: r.u8() == entryTypeNormal, term: r.u64(), index: r.u64(), pos: pos, length: r.u32()}
+			e.offset = uint32(r.offset)
+			if r.next(int(e.length)); r.truncated {
 				return
 			}
 			g.add(e)
 		}
 	}
-	if !r.short && raftID > dead[group] {
+	if !r.truncated && raftID > dead[group] {
 		groups[group] = g
 	}
 }
 
 // search returns the position of the first entry whose index is at least index.
-func (g *run) find(index uint64) int {
+func (g *entryRun) search(index uint64) int {
 	return sort.Search(len(g.entries), func(i int) bool { return g.entries[i].index >= index })
 }
 
 // setBase discards all entries up to and including the given one. If the log does not contain that
 // entry, all entries are discarded.
-func (g *raftLog) beginBehind(index, term uint64) {
-	i := g.find(index)
+func (g *raftLog) setBase(index, term uint64) {
+	i := g.search(index)
 	if i < len(g.entries) && g.entries[i].index == index && g.entries[i].term == term {
 		g.entries = g.entries[i+1:]
 	} else {
 		g.entries = nil
 	}
-	g.begins, g.base, g.term, g.torn = true, index, term, nil
+	g.hasStart, g.base, g.term, g.earlierRuns = true, index, term, nil
 }
 
 // add appends e, replacing any entries at or after its index. It ignores e if it is only a
 // rewritten copy of an existing entry.
 func (g *raftLog) add(e entry) {
-	if g.has(e) {
+	if g.isRedundant(e) {
 		return
 	}
-	if i := g.find(e.index); g.reaches(i, e.index-1) {
+	if i := g.search(e.index); g.isPrecededBy(i, e.index-1) {
 		g.entries = append(g.entries[:i], e)
 		return
 	}
-	g.torn = append(g.torn, g.run) // the entries in between are lost
-	g.run = run{}
-	for n := len(g.torn) - 1; n >= 0; n-- {
-		last := &g.torn[n]
-		i := last.find(e.index)
-		if last.entries = last.entries[:i]; last.reaches(i, e.index-1) {
-			g.run, g.torn = *last, g.torn[:n]
+	g.earlierRuns = append(g.earlierRuns, g.entryRun) // the entries in between are lost
+	g.entryRun = entryRun{}
+	for n := len(g.earlierRuns) - 1; n >= 0; n-- {
+		last := &g.earlierRuns[n]
+		i := last.search(e.index)
+		if last.entries = last.entries[:i]; last.isPrecededBy(i, e.index-1) {
+			g.entryRun, g.earlierRuns = *last, g.earlierRuns[:n]
 			break
 		}
-		if i > 0 || last.begins {
+		if i > 0 || last.hasStart {
 			break
 		}
-		g.torn = g.torn[:n]
+		g.earlierRuns = g.earlierRuns[:n]
 	}
 	g.entries = append(g.entries, e)
 }
 
 // isRedundant reports whether e is already in the log or is covered by its base.
-func (g *raftLog) has(e entry) bool {
-	same := func(r *run) bool {
-		i := r.find(e.index)
-		return r.begins && e.index <= r.base || i < len(r.entries) && r.entries[i].index == e.index && r.entries[i].term == e.term
+func (g *raftLog) isRedundant(e entry) bool {
+	same := func(r *entryRun) bool {
+		i := r.search(e.index)
+		return r.hasStart && e.index <= r.base || i < len(r.entries) && r.entries[i].index == e.index && r.entries[i].term == e.term
 	}
-	return same(&g.run) || slices.ContainsFunc(g.torn, func(r run) bool { return same(&r) })
+	return same(&g.entryRun) || slices.ContainsFunc(g.earlierRuns, func(r entryRun) bool { return same(&r) })
 }
 
 // isPrecededBy reports whether the entry before position i has the given index.
-func (g *run) reaches(i int, index uint64) bool {
+func (g *entryRun) isPrecededBy(i int, index uint64) bool {
 	if i == 0 {
-		return g.begins && g.base == index
+		return g.hasStart && g.base == index
 	}
 	return g.entries[i-1].index == index
 }
 
 // continuesFrom reports whether the run extends the log from the given entry without a gap or a
 // term conflict.
-func (g *run) follows(index, term uint64) bool {
-	if g.begins && g.base == index {
+func (g *entryRun) continuesFrom(index, term uint64) bool {
+	if g.hasStart && g.base == index {
 		return g.term == term
 	}
-	i := g.find(index)
+	i := g.search(index)
 	if i < len(g.entries) && g.entries[i].index == index {
 		return g.entries[i].term == term
 	}
@@ -177,20 +177,20 @@ func (r *Replica) Commands(after uint64, visit func(index uint64, command []byte
 	var file *os.File
 	defer func() { file.Close() }()
 	segment := uint64(0)
-	for _, e := range r.log.entries[r.log.find(after+1):] {
+	for _, e := range r.log.entries[r.log.search(after+1):] {
 		if !e.command || e.length == 0 {
 			continue
 		}
-		if file == nil || e.at.segment != segment {
+		if file == nil || e.pos.segment != segment {
 			file.Close()
 			var err error
-			if file, err = os.Open(r.Drive.raft.path(e.at.segment)); err != nil {
+			if file, err = os.Open(r.Drive.raft.segmentPath(e.pos.segment)); err != nil {
 				return err
 			}
-			segment = e.at.segment
+			segment = e.pos.segment
 		}
-		b := make([]byte, min(e.length, maxPerRead))
-		if _, err := file.ReadAt(b, int64(e.at.offset)+logHeader+int64(e.offset)); err != nil {
+		b := make([]byte, min(e.length, maxCommandSize))
+		if _, err := file.ReadAt(b, int64(e.pos.offset)+logHeaderSize+int64(e.offset)); err != nil {
 			return fmt.Errorf("%s: command %d of group %d: %w", r.Drive.Path, e.index, r.Group, err)
 		}
 		if err := visit(e.index, b); err != nil {
@@ -201,21 +201,21 @@ func (r *Replica) Commands(after uint64, visit func(index uint64, command []byte
 }
 
 // decoder reads little-endian integers from a buffer. It sets truncated if the buffer is too short.
-type fields struct {
-	b     []byte
-	at    int
-	short bool
+type decoder struct {
+	b         []byte
+	offset    int
+	truncated bool
 }
 
-func (r *fields) take(n int) []byte {
-	if r.short || n < 0 || n > len(r.b)-r.at {
-		r.short = true
+func (r *decoder) next(n int) []byte {
+	if r.truncated || n < 0 || n > len(r.b)-r.offset {
+		r.truncated = true
 		return make([]byte, 8)
 	}
-	r.at += n
-	return r.b[r.at-n : r.at]
+	r.offset += n
+	return r.b[r.offset-n : r.offset]
 }
 
-func (r *fields) u8() uint8   { return r.take(1)[0] }
-func (r *fields) u32() uint32 { return binary.LittleEndian.Uint32(r.take(4)) }
-func (r *fields) u64() uint64 { return binary.LittleEndian.Uint64(r.take(8)) }
+func (r *decoder) u8() uint8   { return r.next(1)[0] }
+func (r *decoder) u32() uint32 { return binary.LittleEndian.Uint32(r.next(4)) }
+func (r *decoder) u64() uint64 { return binary.LittleEndian.Uint64(r.next(8)) }

@@ -11,13 +11,13 @@ import (
 
 // See FORMATS.md, "The KV".
 const (
-	configPrefix  = "rc"
-	appliedPrefix = "ra"
-	piecePrefix   = "rp"
-	rangePrefix   = 'g'
-	rangeLen      = 9
-	inPieces      = 1 // Badger user meta byte of a value that is stored in pieces
-	pieceBytes    = 768 << 10
+	configPrefix   = "rc"
+	appliedPrefix  = "ra"
+	piecePrefix    = "rp"
+	rangePrefix    = 'g'
+	rangeLen       = 9
+	splitValueMeta = 1 // Badger user meta byte of a value that is stored in pieces
+	pieceBytes     = 768 << 10
 )
 
 // Replica is a drive's copy of a metadata group. It consists of the records as of the last flush
@@ -27,38 +27,38 @@ type Replica struct {
 	Group uint32
 	// HasBaseState is true if the replica has records, or if its log goes back to the creation of
 	// the group. Otherwise the replica has only commands.
-	Whole bool
+	HasBaseState bool
 	// Applied is the log index of the last command that is reflected in the records.
 	Applied uint64
 	// Voters is the number of voting replicas in the group, or 0 if it is unknown.
 	Voters int
 
-	term   uint64 // term of the command at Applied
-	prefix []byte // nil if there are no records
-	log    *raftLog
-	knew   struct{ term, index uint64 } // the last command seen, even if it follows a gap
+	term     uint64 // term of the command at Applied
+	prefix   []byte // nil if there are no records
+	log      *raftLog
+	lastSeen struct{ term, index uint64 } // the last command seen, even if it follows a gap
 }
 
 // Replicas returns the replicas on the drive, keyed by group.
 func (d *Drive) Replicas() map[uint32]*Replica {
 	logs, err := d.readRaftLog()
 	if err != nil {
-		d.Damage = errors.Join(d.Damage, err)
+		d.Corruption = errors.Join(d.Corruption, err)
 	}
 	all := map[uint32]*Replica{}
 	for group, log := range logs {
 		all[group] = &Replica{Drive: d, Group: group, log: log, Voters: log.voters}
-		all[group].begin()
+		all[group].initFromLogStart()
 	}
-	d.storedAll(all)
+	d.loadStoredReplicas(all)
 	for _, r := range all {
-		r.settle()
+		r.selectUsableRun()
 	}
 	return all
 }
 
 // loadStoredReplicas adds the replicas that have records in the database to all.
-func (d *Drive) storedAll(all map[uint32]*Replica) {
+func (d *Drive) loadStoredReplicas(all map[uint32]*Replica) {
 	if d.txn == nil {
 		return
 	}
@@ -68,18 +68,18 @@ func (d *Drive) storedAll(all map[uint32]*Replica) {
 		key := it.Item().KeyCopy(nil)
 		config, err := it.Item().ValueCopy(nil)
 		if err == nil && len(key) == len(configPrefix)+4 && len(config) >= 16 {
-			d.stored(all, key[len(configPrefix):], config)
+			d.loadStoredReplica(all, key[len(configPrefix):], config)
 		}
 	}
 }
 
 // parseVoterCount returns the number of voters in an encoded group configuration, or 0 if it is
 // truncated.
-func votersOf(config []byte) int {
-	r := fields{b: config}
-	r.take(1 + 8)
-	r.take(int(r.u32()) * (8 + 16)) // skip the members
-	if n := r.u32(); !r.short {
+func parseVoterCount(config []byte) int {
+	r := decoder{b: config}
+	r.next(1 + 8)
+	r.next(int(r.u32()) * (8 + 16)) // skip the members
+	if n := r.u32(); !r.truncated {
 		return int(n)
 	}
 	return 0
@@ -87,10 +87,10 @@ func votersOf(config []byte) int {
 
 // initFromLogStart gives the replica an empty base state if its log goes back to the creation of
 // the group.
-func (r *Replica) begin() {
-	for _, g := range append(slices.Clone(r.log.torn), r.log.run) {
-		if g.begins && g.base == firstIndex {
-			r.Whole, r.Applied, r.term = true, g.base, g.term
+func (r *Replica) initFromLogStart() {
+	for _, g := range append(slices.Clone(r.log.earlierRuns), r.log.entryRun) {
+		if g.hasStart && g.base == firstIndex {
+			r.HasBaseState, r.Applied, r.term = true, g.base, g.term
 			return
 		}
 	}
@@ -98,29 +98,29 @@ func (r *Replica) begin() {
 
 // selectUsableRun keeps only the run of entries that continues from the replica's records. A
 // replica without records keeps its log, which may continue from the records of another replica.
-func (r *Replica) settle() {
-	r.knew.term, r.knew.index = r.Last()
-	if r.log == nil || !r.Whole {
+func (r *Replica) selectUsableRun() {
+	r.lastSeen.term, r.lastSeen.index = r.Last()
+	if r.log == nil || !r.HasBaseState {
 		return
 	}
-	for _, g := range slices.Backward(append(slices.Clone(r.log.torn), r.log.run)) {
-		if g.follows(r.Applied, r.term) {
-			r.log.run = g
+	for _, g := range slices.Backward(append(slices.Clone(r.log.earlierRuns), r.log.entryRun)) {
+		if g.continuesFrom(r.Applied, r.term) {
+			r.log.entryRun = g
 			return
 		}
 	}
-	r.log.run = run{}
+	r.log.entryRun = entryRun{}
 }
 
 // LastSeen returns the term and index of the last command that the replica ever received. If that
 // is later than Last, part of the log is lost.
-func (r *Replica) Knew() (term, index uint64) { return r.knew.term, r.knew.index }
+func (r *Replica) LastSeen() (term, index uint64) { return r.lastSeen.term, r.lastSeen.index }
 
 // firstIndex is the base index of a new group's log.
 const firstIndex = 1
 
 // loadStoredReplica adds one group's records from the database to all.
-func (d *Drive) stored(all map[uint32]*Replica, number, config []byte) {
+func (d *Drive) loadStoredReplica(all map[uint32]*Replica, number, config []byte) {
 	applied, err := d.get(append([]byte(appliedPrefix), number...))
 	if err != nil || len(applied) != 24 {
 		return // the replica was still being created
@@ -128,14 +128,14 @@ func (d *Drive) stored(all map[uint32]*Replica, number, config []byte) {
 	group := binary.BigEndian.Uint32(number)
 	r := all[group]
 	if raftID := binary.LittleEndian.Uint64(config[8:]); r == nil || r.log.raftID != raftID {
-		if r != nil && r.Whole && r.log.raftID > raftID {
+		if r != nil && r.HasBaseState && r.log.raftID > raftID {
 			return // superseded by a newer replica
 		}
 		r = &Replica{Drive: d, Group: group}
 		all[group] = r
 	}
-	r.Whole, r.Applied, r.term = true, binary.LittleEndian.Uint64(applied[8:]), binary.LittleEndian.Uint64(applied[16:])
-	r.Voters = votersOf(config[min(len(config), 24):])
+	r.HasBaseState, r.Applied, r.term = true, binary.LittleEndian.Uint64(applied[8:]), binary.LittleEndian.Uint64(applied[16:])
+	r.Voters = parseVoterCount(config[min(len(config), 24):])
 	r.prefix = binary.BigEndian.AppendUint64([]byte{rangePrefix}, binary.LittleEndian.Uint64(config))
 }
 
@@ -152,11 +152,11 @@ func (r *Replica) Last() (term, index uint64) {
 }
 
 // ContinuesFrom reports whether the log of r can be replayed on top of the given replica's records.
-func (r *Replica) Continues(records *Replica) bool {
+func (r *Replica) ContinuesFrom(records *Replica) bool {
 	if r.Applied == records.Applied && r.term == records.term {
 		return true
 	}
-	return r.log != nil && r.log.follows(records.Applied, records.term)
+	return r.log != nil && r.log.continuesFrom(records.Applied, records.term)
 }
 
 func (d *Drive) get(key []byte) ([]byte, error) {
@@ -167,13 +167,13 @@ func (d *Drive) get(key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.value(item)
+	return d.readValue(item)
 }
 
 // readValue returns the value of item, reassembling it if it was stored in pieces.
-func (d *Drive) value(item *badger.Item) ([]byte, error) {
+func (d *Drive) readValue(item *badger.Item) ([]byte, error) {
 	v, err := item.ValueCopy(nil)
-	if err != nil || item.UserMeta() != inPieces {
+	if err != nil || item.UserMeta() != splitValueMeta {
 		return v, err
 	}
 	if len(v) != 4 {
@@ -208,7 +208,7 @@ func (r *Replica) Walk(prefix []byte, visit func(key, value []byte) error) error
 	it := r.Drive.txn.NewIterator(badger.IteratorOptions{Prefix: slices.Concat(r.prefix, prefix), PrefetchValues: true, PrefetchSize: 100})
 	defer it.Close()
 	for it.Rewind(); it.Valid(); it.Next() {
-		value, err := r.Drive.value(it.Item())
+		value, err := r.Drive.readValue(it.Item())
 		if err != nil {
 			value = nil
 		}
@@ -220,17 +220,17 @@ func (r *Replica) Walk(prefix []byte, visit func(key, value []byte) error) error
 }
 
 // ForEachShard calls visit for each shard on the drive that belongs to the given group.
-func (d *Drive) DataOf(group uint32, visit func(Spec)) {
+func (d *Drive) ForEachShard(group uint32, visit func(Spec)) {
 	prefix := binary.BigEndian.AppendUint32(nil, group)
-	for data, list := range d.late {
+	for data, list := range d.unindexed {
 		if data.Group() == group {
 			for _, p := range list {
 				visit(p.Spec)
 			}
 		}
 	}
-	d.entries(slices.Concat([]byte(entryPrefix), prefix), func(p piece) {
-		if !d.has(p.Spec) {
+	d.scanIndex(slices.Concat([]byte(entryPrefix), prefix), func(p shardLocation) {
+		if !d.hasUnindexed(p.Spec) {
 			visit(p.Spec)
 		}
 	})

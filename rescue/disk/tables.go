@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	tablesName = "badger"
-	damageMark = "DAMAGED" // created in the database directory when a server detects corruption
+	databaseDirName      = "badger"
+	corruptionMarkerName = "DAMAGED" // created in the database directory when a server detects corruption
 )
 
 // openTables opens a drive's database without modifying it. It builds a copy in scratch, using
 // symbolic links for the large table files. The *.mem files are omitted because they never hold
 // data.
 func openTables(path, scratch string) (db *badger.DB, err error) {
-	from := filepath.Join(path, tablesName)
+	from := filepath.Join(path, databaseDirName)
 	names, err := os.ReadDir(from)
 	if err != nil {
 		return nil, err
@@ -62,10 +62,10 @@ func copyFile(from, to string) error {
 }
 
 // checkCorruptionMarker returns an error if a server has marked the database as corrupt.
-func sound(path string) error {
-	why, err := os.ReadFile(filepath.Join(path, tablesName, damageMark))
+func checkCorruptionMarker(path string) error {
+	reason, err := os.ReadFile(filepath.Join(path, databaseDirName, corruptionMarkerName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return errors.Join(err, fmt.Errorf("a server marked the database as corrupt: %s", bytes.TrimSpace(why)))
+	return errors.Join(err, fmt.Errorf("a server marked the database as corrupt: %s", bytes.TrimSpace(reason)))
 }

@@ -13,14 +13,14 @@ import (
 
 const (
 	// maxDetailsSize is the maximum size of a manifest excluding its parts, in bytes.
-	maxDetails    = 32 << 10
-	maxObjectSize = 5 << 40
+	maxDetailsSize = 32 << 10
+	maxObjectSize  = 5 << 40
 	// maxSharedParts is the maximum number of parts that a copy can share with a source version
 	// that it does not replace.
-	maxShared = 2048
+	maxSharedParts = 2048
 	// maxNewerVersions is the maximum number of newer versions below which a replicated version can
 	// be inserted.
-	maxNewer = 10_000
+	maxNewerVersions = 10_000
 )
 
 // command holds the state for applying one command to an object.
@@ -39,46 +39,46 @@ func (g *Group) Apply(_ uint64, cmd *metapb.Command) error {
 		g.closeBucket(cmd.Bucket, op.CloseBucket)
 		return g.err
 	case *metapb.Command_OpenBucket:
-		if c := g.closing(cmd.Bucket); c.turn <= op.OpenBucket.Turn {
+		if c := g.bucketState(cmd.Bucket); c.turn <= op.OpenBucket.Turn {
 			c.closed, c.turn = false, 0
 		}
 		return g.err
 	case *metapb.Command_GrantQuota:
-		g.grant(cmd.Bucket, op.GrantQuota)
+		g.grantQuota(cmd.Bucket, op.GrantQuota)
 		return g.err
 	}
 	if cmd.Key == "" {
 		return nil
 	}
-	c := &command{Command: cmd, g: g, object: objectOf(cmd.Bucket, cmd.Key)}
+	c := &command{Command: cmd, g: g, object: encodeObjectKey(cmd.Bucket, cmd.Key)}
 	switch op := cmd.Op.(type) {
 	case *metapb.Command_PutVersion:
-		c.load()
-		c.put(op.PutVersion)
+		c.loadVersions()
+		c.putVersion(op.PutVersion)
 	case *metapb.Command_DeleteVersion:
-		c.load()
-		c.remove(op.DeleteVersion)
+		c.loadVersions()
+		c.deleteVersion(op.DeleteVersion)
 	case *metapb.Command_UpdateVersion:
-		c.load()
-		c.update(op.UpdateVersion)
+		c.loadVersions()
+		c.updateVersion(op.UpdateVersion)
 	case *metapb.Command_CreateUpload:
-		c.begin(op.CreateUpload)
+		c.createUpload(op.CreateUpload)
 	case *metapb.Command_PutPart:
 		c.putPart(op.PutPart)
 	case *metapb.Command_CompleteUpload:
-		c.load()
-		c.complete(op.CompleteUpload)
+		c.loadVersions()
+		c.completeUpload(op.CompleteUpload)
 	case *metapb.Command_AbortUpload:
-		if u := g.upload(c.object, op.AbortUpload.UploadId); u.Upload != nil {
+		if u := g.loadUpload(c.object, op.AbortUpload.UploadId); u.Upload != nil {
 			u.Upload = nil
 		}
 	}
 	return g.err
 }
 
-func (c *command) load() { c.versions = c.g.history(c.object) }
+func (c *command) loadVersions() { c.versions = c.g.loadVersions(c.object) }
 
-func (c *command) save(versions []*metapb.Manifest) { c.g.objects[c.object] = versions }
+func (c *command) saveVersions(versions []*metapb.Manifest) { c.g.objects[c.object] = versions }
 
 // current returns the newest version, or nil if there is none.
 func (c *command) current() *metapb.Manifest {
@@ -89,65 +89,65 @@ func (c *command) current() *metapb.Manifest {
 }
 
 // indexOfVersion returns the index of the version with the given ID, or -1.
-func (c *command) find(version []byte) int {
+func (c *command) indexOfVersion(version []byte) int {
 	return slices.IndexFunc(c.versions, func(m *metapb.Manifest) bool { return bytes.Equal(m.VersionId, version) })
 }
 
-func (c *command) null() int {
+func (c *command) indexOfNullVersion() int {
 	return slices.IndexFunc(c.versions, func(m *metapb.Manifest) bool { return m.NullVersion })
 }
 
 // alreadyApplied reports whether the command is a duplicate, that is, whether the version it
 // creates already exists.
-func (c *command) known(version []byte, v metapb.Versioning) bool {
+func (c *command) alreadyApplied(version []byte, v metapb.Versioning) bool {
 	if cur := c.current(); cur != nil && cur.NullVersion && v != metapb.Versioning_ENABLED && !bytes.Equal(cur.VersionId, version) {
 		return false
 	}
-	return c.find(version) >= 0
+	return c.indexOfVersion(version) >= 0
 }
 
-func (c *command) put(p *metapb.PutVersion) {
+func (c *command) putVersion(p *metapb.PutVersion) {
 	if p.Manifest == nil || p.Manifest.DeleteMarker {
 		return
 	}
 	m := proto.CloneOf(p.Manifest)
 	for _, part := range m.Parts {
-		restore(part)
+		restoreStreamID(part)
 	}
 	if p.Fill {
-		if c.fresh(m.Parts) && c.fill(m) {
-			c.take(m.Parts)
+		if c.hasOnlyNewData(m.Parts) && c.fillImported(m) {
+			c.markDataUsed(m.Parts)
 		}
 		return
 	}
-	if len(c.versions) == 0 && c.g.closing(c.Bucket).closed || c.known(m.VersionId, p.Versioning) || !holds(p.Condition, c.current()) {
+	if len(c.versions) == 0 && c.g.bucketState(c.Bucket).closed || c.alreadyApplied(m.VersionId, p.Versioning) || !conditionHolds(p.Condition, c.current()) {
 		return
 	}
 	m.ModifiedMs = cmp.Or(m.ModifiedMs, c.NowMs)
 	m.ChangedMs, m.Stores, m.ReplicationError = 0, nil, ""
 	switch {
 	case len(p.ShareFrom) > 0:
-		i := c.find(p.ShareFrom)
-		if i < 0 || !lends(c.versions[i], m, p.Versioning) {
+		i := c.indexOfVersion(p.ShareFrom)
+		if i < 0 || !canShareData(c.versions[i], m, p.Versioning) {
 			return
 		}
 		m.Parts, m.Size = c.versions[i].Parts, c.versions[i].Size
-	case !c.fresh(m.Parts):
+	case !c.hasOnlyNewData(m.Parts):
 		return
 	}
-	if detailsOf(m) <= maxDetails && c.arrange(m, p.Versioning, p.Order) {
-		c.take(m.Parts)
+	if detailsSize(m) <= maxDetailsSize && c.insertVersion(m, p.Versioning, p.Order) {
+		c.markDataUsed(m.Parts)
 	}
 }
 
 // hasOnlyNewData reports whether none of the parts' data IDs has been used before. A used ID means
 // that the command is a duplicate whose version has since been replaced.
-func (c *command) fresh(parts []*metapb.Part) bool {
+func (c *command) hasOnlyNewData(parts []*metapb.Part) bool {
 	for _, p := range parts {
 		if len(p.DataId) == 0 {
 			continue
 		}
-		if c.g.data[string(p.DataId)] || c.g.there(record(tableData, p.DataId)) || c.g.there(record(tableGarbage, p.DataId)) {
+		if c.g.data[string(p.DataId)] || c.g.hasRecord(recordKey(tableData, p.DataId)) || c.g.hasRecord(recordKey(tableGarbage, p.DataId)) {
 			return false
 		}
 	}
@@ -155,7 +155,7 @@ func (c *command) fresh(parts []*metapb.Part) bool {
 }
 
 // markDataUsed records the data IDs of parts as used.
-func (c *command) take(parts []*metapb.Part) {
+func (c *command) markDataUsed(parts []*metapb.Part) {
 	for _, p := range parts {
 		if len(p.DataId) > 0 {
 			c.g.data[string(p.DataId)] = true
@@ -163,20 +163,20 @@ func (c *command) take(parts []*metapb.Part) {
 	}
 }
 
-func (g *Group) there(key []byte) bool {
+func (g *Group) hasRecord(key []byte) bool {
 	b, err := g.records.Get(key)
-	g.note(err)
+	g.setErr(err)
 	return b != nil
 }
 
 // canShareData reports whether the new version m can share the data of source.
-func lends(lender, m *metapb.Manifest, v metapb.Versioning) bool {
-	data, stays := dataOf(lender), !lender.NullVersion || v == metapb.Versioning_ENABLED
-	return !lender.DeleteMarker && lender.Origin == nil && (len(data) <= maxShared || !stays) && (len(m.Parts) == 0 || slices.Equal(dataOf(m), data))
+func canShareData(source, m *metapb.Manifest, v metapb.Versioning) bool {
+	data, stays := dataIDs(source), !source.NullVersion || v == metapb.Versioning_ENABLED
+	return !source.DeleteMarker && source.Origin == nil && (len(data) <= maxSharedParts || !stays) && (len(m.Parts) == 0 || slices.Equal(dataIDs(m), data))
 }
 
 // dataIDs returns the data IDs of a version's parts.
-func dataOf(m *metapb.Manifest) (all []string) {
+func dataIDs(m *metapb.Manifest) (all []string) {
 	for _, p := range m.Parts {
 		if len(p.DataId) > 0 {
 			all = append(all, string(p.DataId))
@@ -185,7 +185,7 @@ func dataOf(m *metapb.Manifest) (all []string) {
 	return all
 }
 
-func detailsOf(m *metapb.Manifest) int {
+func detailsSize(m *metapb.Manifest) int {
 	size := len(m.Tags) + proto.Size(m.Envelope) + proto.Size(m.Checksum) + len(m.Acl) + len(m.Owner) + len(m.Replication)
 	for _, pairs := range []map[string]string{m.Headers, m.Metadata} {
 		for k, v := range pairs {
@@ -197,8 +197,8 @@ func detailsOf(m *metapb.Manifest) int {
 
 // fillImported attaches local data to a version whose data was still at the import source. It
 // reports whether it succeeded.
-func (c *command) fill(m *metapb.Manifest) bool {
-	i := c.find(m.VersionId)
+func (c *command) fillImported(m *metapb.Manifest) bool {
+	i := c.indexOfVersion(m.VersionId)
 	if i < 0 || c.versions[i].Origin == nil || c.versions[i].Size != m.Size {
 		return false
 	}
@@ -208,50 +208,50 @@ func (c *command) fill(m *metapb.Manifest) bool {
 	if c.Needs >= uint32(release.Replication) {
 		m.ChangedMs, m.Stores, m.ReplicationError = old.ChangedMs, old.Stores, old.ReplicationError
 	}
-	if detailsOf(m) > maxDetails {
+	if detailsSize(m) > maxDetailsSize {
 		return false
 	}
 	versions := slices.Clone(c.versions)
 	versions[i] = m
-	c.save(versions)
+	c.saveVersions(versions)
 	return true
 }
 
 // insertVersion inserts m at the position that o specifies, and reports whether it succeeded.
-func (c *command) arrange(m *metapb.Manifest, v metapb.Versioning, o metapb.Order) bool {
+func (c *command) insertVersion(m *metapb.Manifest, v metapb.Versioning, o metapb.Order) bool {
 	at, cur := 0, c.current()
 	if o == metapb.Order_AFTER && cur != nil {
 		m.ModifiedMs = max(m.ModifiedMs, cur.ModifiedMs+1)
 	}
 	if o == metapb.Order_TIME {
-		for at < len(c.versions) && later(c.versions[at], m) {
+		for at < len(c.versions) && isNewerVersion(c.versions[at], m) {
 			at++
 		}
 	}
 	m.NullVersion = at == 0 && v != metapb.Versioning_ENABLED
-	old := c.null()
-	if m.NullVersion && old >= 0 && protected(c.versions[old], c.NowMs, false) || at > maxNewer || !c.g.affords(c.Bucket, m.Size) {
+	old := c.indexOfNullVersion()
+	if m.NullVersion && old >= 0 && isLocked(c.versions[old], c.NowMs, false) || at > maxNewerVersions || !c.g.fitsQuota(c.Bucket, m.Size) {
 		return false
 	}
 	versions := slices.Insert(slices.Clone(c.versions), at, m)
-	c.g.count(c.Bucket, m, 1)
+	c.g.updateUsage(c.Bucket, m, 1)
 	if m.NullVersion && old >= 0 {
-		c.g.count(c.Bucket, c.versions[old], -1)
+		c.g.updateUsage(c.Bucket, c.versions[old], -1)
 		versions = slices.Delete(versions, old+1, old+2)
 	}
-	c.save(versions)
+	c.saveVersions(versions)
 	return true
 }
 
 // isNewerVersion reports whether a is newer than b, comparing modification time and then version
 // ID.
-func later(a, b *metapb.Manifest) bool {
+func isNewerVersion(a, b *metapb.Manifest) bool {
 	return cmp.Or(cmp.Compare(a.ModifiedMs, b.ModifiedMs), bytes.Compare(a.VersionId, b.VersionId)) > 0
 }
 
 // conditionHolds evaluates c against m, the version that a command would replace or remove. A
 // delete marker is treated as a missing object.
-func holds(c *metapb.Condition, m *metapb.Manifest) bool {
+func conditionHolds(c *metapb.Condition, m *metapb.Manifest) bool {
 	switch {
 	case c == nil:
 		return true
@@ -267,45 +267,45 @@ func holds(c *metapb.Condition, m *metapb.Manifest) bool {
 }
 
 // isRetentionActive reports whether r is in effect at time now.
-func retained(r *metapb.Retention, now int64) bool {
+func isRetentionActive(r *metapb.Retention, now int64) bool {
 	return r.GetMode() != metapb.Retention_NONE && now < r.UntilMs
 }
 
 // isLocked reports whether object lock prevents the removal of m. bypass overrides only
 // governance-mode retention.
-func protected(m *metapb.Manifest, now int64, bypass bool) bool {
-	return m.LegalHold || retained(m.Retention, now) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypass)
+func isLocked(m *metapb.Manifest, now int64, bypass bool) bool {
+	return m.LegalHold || isRetentionActive(m.Retention, now) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypass)
 }
 
-func (c *command) remove(d *metapb.DeleteVersion) {
+func (c *command) deleteVersion(d *metapb.DeleteVersion) {
 	if len(d.VersionId) == 0 && !d.NullVersion {
 		c.removeCurrent(d)
 		return
 	}
-	i := c.null()
+	i := c.indexOfNullVersion()
 	if !d.NullVersion {
-		i = c.find(d.VersionId)
+		i = c.indexOfVersion(d.VersionId)
 	}
-	if i < 0 || i == 0 && d.IfNoncurrent || !holds(d.Condition, c.versions[i]) {
+	if i < 0 || i == 0 && d.IfNoncurrent || !conditionHolds(d.Condition, c.versions[i]) {
 		return
 	}
-	c.drop(i, d)
+	c.removeAt(i, d)
 }
 
 // removeAt removes the version at index i, unless the tag condition fails or the version is locked.
-func (c *command) drop(i int, d *metapb.DeleteVersion) {
+func (c *command) removeAt(i int, d *metapb.DeleteVersion) {
 	m := c.versions[i]
-	if d.IfTags != nil && *d.IfTags != m.Tags || protected(m, c.NowMs, d.BypassGovernance) {
+	if d.IfTags != nil && *d.IfTags != m.Tags || isLocked(m, c.NowMs, d.BypassGovernance) {
 		return
 	}
-	c.g.count(c.Bucket, m, -1)
-	c.save(slices.Delete(slices.Clone(c.versions), i, i+1))
+	c.g.updateUsage(c.Bucket, m, -1)
+	c.saveVersions(slices.Delete(slices.Clone(c.versions), i, i+1))
 }
 
 // removeCurrent deletes the object in an unversioned bucket, and adds a delete marker otherwise.
 func (c *command) removeCurrent(d *metapb.DeleteVersion) {
 	cur := c.current()
-	if cur == nil && c.g.closing(c.Bucket).closed || c.known(d.MarkerId, d.Versioning) || !holds(d.Condition, cur) ||
+	if cur == nil && c.g.bucketState(c.Bucket).closed || c.alreadyApplied(d.MarkerId, d.Versioning) || !conditionHolds(d.Condition, cur) ||
 		cur != nil && d.IfTags != nil && *d.IfTags != cur.Tags {
 		return
 	}
@@ -314,11 +314,11 @@ func (c *command) removeCurrent(d *metapb.DeleteVersion) {
 			return
 		}
 		if cur.NullVersion && len(c.versions) == 1 {
-			c.drop(0, d)
+			c.removeAt(0, d)
 			return
 		}
 	}
-	c.arrange(&metapb.Manifest{
+	c.insertVersion(&metapb.Manifest{
 		VersionId: d.MarkerId, DeleteMarker: true, ModifiedMs: cmp.Or(d.ModifiedMs, c.NowMs), Owner: d.Owner, Replication: d.Replication,
 	}, d.Versioning, d.Order)
 }

@@ -11,12 +11,12 @@ import (
 // maxQuota is the maximum share of a quota that a group can hold, in bytes.
 const maxQuota = 1 << 60
 
-func (g *Group) closing(bucket []byte) *closing {
+func (g *Group) bucketState(bucket []byte) *closeState {
 	c := g.closed[string(bucket)]
 	if c == nil {
-		b, err := g.records.Get(record(tableClosed, bucket))
-		g.note(err)
-		c = &closing{closed: b != nil}
+		b, err := g.records.Get(recordKey(tableClosed, bucket))
+		g.setErr(err)
+		c = &closeState{closed: b != nil}
 		if len(b) == 8 {
 			c.turn = binary.BigEndian.Uint64(b)
 		}
@@ -29,15 +29,15 @@ var errFound = errors.New("found")
 
 // closeBucket closes a bucket for writes if it has no versions.
 func (g *Group) closeBucket(bucket []byte, op *metapb.CloseBucket) {
-	c := g.closing(bucket)
-	if c.turn > op.Turn || !g.empty(bucket) {
+	c := g.bucketState(bucket)
+	if c.turn > op.Turn || !g.isBucketEmpty(bucket) {
 		return
 	}
 	c.closed, c.turn = true, op.Turn
 	if op.KeepUploads {
 		return
 	}
-	c.ended = true
+	c.uploadsAborted = true
 	g.usage[string(bucket)] = &metapb.Usage{}
 	for _, u := range g.uploads {
 		if u.bucket == string(bucket) {
@@ -47,38 +47,38 @@ func (g *Group) closeBucket(bucket []byte, op *metapb.CloseBucket) {
 }
 
 // isBucketEmpty reports whether the bucket has no versions in this group.
-func (g *Group) empty(bucket []byte) bool {
+func (g *Group) isBucketEmpty(bucket []byte) bool {
 	for object, versions := range g.objects {
 		if len(versions) > 0 && strings.HasPrefix(object, string(bucket)) {
 			return false
 		}
 	}
-	err := g.records.Walk(record(tableVersion, bucket), func(key, _ []byte) error {
-		object, _, _ := splitObject(key[1:])
+	err := g.records.Walk(recordKey(tableVersion, bucket), func(key, _ []byte) error {
+		object, _, _ := splitObjectKey(key[1:])
 		if _, changed := g.objects[string(object)]; !changed {
 			return errFound
 		}
 		return nil
 	})
 	if !errors.Is(err, errFound) {
-		g.note(err)
+		g.setErr(err)
 	}
 	return err == nil
 }
 
-func (g *Group) usageOf(bucket []byte) *metapb.Usage {
+func (g *Group) bucketUsage(bucket []byte) *metapb.Usage {
 	u := g.usage[string(bucket)]
 	if u == nil {
 		u = &metapb.Usage{}
-		g.load(record(tableUsage, bucket), u)
+		g.loadRecord(recordKey(tableUsage, bucket), u)
 		g.usage[string(bucket)] = u
 	}
 	return u
 }
 
 // updateUsage adjusts the bucket's usage for a version that is added (sign 1) or removed (sign -1).
-func (g *Group) count(bucket []byte, m *metapb.Manifest, sign int) {
-	u := g.usageOf(bucket)
+func (g *Group) updateUsage(bucket []byte, m *metapb.Manifest, sign int) {
+	u := g.bucketUsage(bucket)
 	switch {
 	case m.DeleteMarker:
 	case sign > 0:
@@ -89,14 +89,14 @@ func (g *Group) count(bucket []byte, m *metapb.Manifest, sign int) {
 }
 
 // fitsQuota reports whether size more bytes fit in the group's share of the bucket's quota.
-func (g *Group) affords(bucket []byte, size uint64) bool {
-	u := g.usageOf(bucket)
+func (g *Group) fitsQuota(bucket []byte, size uint64) bool {
+	u := g.bucketUsage(bucket)
 	return size == 0 || !u.Limited || u.Bytes <= u.GrantedBytes && size <= u.GrantedBytes-u.Bytes
 }
 
 // grantQuota changes the group's share of the bucket's quota.
-func (g *Group) grant(bucket []byte, c *metapb.GrantQuota) {
-	u := g.usageOf(bucket)
+func (g *Group) grantQuota(bucket []byte, c *metapb.GrantQuota) {
+	u := g.bucketUsage(bucket)
 	switch {
 	case c.QuotaRevision < u.QuotaRevision || c.AddBytes > maxQuota || c.TakeBytes > maxQuota:
 		return

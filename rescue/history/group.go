@@ -21,13 +21,13 @@ type Group struct {
 	objects map[string][]*metapb.Manifest // versions of modified keys, newest first, keyed by encodeObjectKey
 	uploads map[string]*upload            // modified uploads, by upload ID
 	usage   map[string]*metapb.Usage      // by bucket
-	closed  map[string]*closing           // by bucket
+	closed  map[string]*closeState        // by bucket
 	data    map[string]bool               // data IDs added by replayed commands
 	err     error                         // first error from reading the records
 
 	// CorruptKeys is the set of keys that have an unreadable version record. Those versions are
 	// skipped.
-	Damaged map[string]bool
+	CorruptKeys map[string]bool
 }
 
 type upload struct {
@@ -37,30 +37,30 @@ type upload struct {
 }
 
 // closeState records whether a bucket is closed for writes.
-type closing struct {
-	closed bool
-	turn   uint64
-	ended  bool
+type closeState struct {
+	closed         bool
+	turn           uint64
+	uploadsAborted bool
 }
 
 // NewGroup returns a Group whose initial state is r. If r is nil, the group starts empty.
 func NewGroup(number uint32, r Records) *Group {
 	if r == nil {
-		r = nothing{}
+		r = emptyRecords{}
 	}
 	return &Group{
 		number: number, records: r, objects: map[string][]*metapb.Manifest{}, uploads: map[string]*upload{}, usage: map[string]*metapb.Usage{},
-		closed: map[string]*closing{}, data: map[string]bool{}, Damaged: map[string]bool{},
+		closed: map[string]*closeState{}, data: map[string]bool{}, CorruptKeys: map[string]bool{},
 	}
 }
 
 // ForEachKey calls visit for each key that has versions. The versions are sorted newest first and
 // include all their parts.
-func (g *Group) Each(visit func(bucket id.Bucket, key string, versions []*metapb.Manifest) error) error {
+func (g *Group) ForEachKey(visit func(bucket id.Bucket, key string, versions []*metapb.Manifest) error) error {
 	var object string
 	var versions []*metapb.Manifest
 	seen := map[string]bool{}
-	tell := func() error {
+	flush := func() error {
 		if object == "" {
 			return nil
 		}
@@ -70,30 +70,30 @@ func (g *Group) Each(visit func(bucket id.Bucket, key string, versions []*metapb
 		if len(versions) == 0 {
 			return nil
 		}
-		bucket, key := nameObject(object)
+		bucket, key := decodeObjectKey(object)
 		return visit(bucket, key, versions)
 	}
 	err := g.records.Walk([]byte{tableVersion}, func(key, value []byte) error {
-		o, rest, ok := splitObject(key[1:])
+		o, rest, ok := splitObjectKey(key[1:])
 		if !ok || len(rest) != 8 {
 			return fmt.Errorf("group %d: corrupt version key", g.number)
 		}
 		if string(o) != object {
-			if err := tell(); err != nil {
+			if err := flush(); err != nil {
 				return err
 			}
 			object, versions = string(o), nil
 		}
-		if m := g.manifest(o, rest, value); m != nil {
+		if m := g.manifestOrNil(o, rest, value); m != nil {
 			versions = append(versions, m)
 		}
 		return nil
 	})
 	if err == nil {
-		err = tell()
+		err = flush()
 	}
 	for _, o := range slices.Sorted(maps.Keys(g.objects)) {
-		if bucket, key := nameObject(o); err == nil && !seen[o] && len(g.objects[o]) > 0 {
+		if bucket, key := decodeObjectKey(o); err == nil && !seen[o] && len(g.objects[o]) > 0 {
 			err = visit(bucket, key, g.objects[o])
 		}
 	}
@@ -102,11 +102,11 @@ func (g *Group) Each(visit func(bucket id.Bucket, key string, versions []*metapb
 
 // manifestOrNil decodes a version and loads its parts. If the version is corrupt, it adds the key
 // to CorruptKeys and returns nil.
-func (g *Group) manifest(object, sequence, value []byte) *metapb.Manifest {
+func (g *Group) manifestOrNil(object, sequence, value []byte) *metapb.Manifest {
 	m, err := g.readManifest(object, sequence, value)
 	if err != nil {
-		_, key := nameObject(string(object))
-		g.Damaged[key] = true
+		_, key := decodeObjectKey(string(object))
+		g.CorruptKeys[key] = true
 		return nil
 	}
 	return m
@@ -118,7 +118,7 @@ func (g *Group) readManifest(object, sequence, value []byte) (*metapb.Manifest, 
 		return nil, fmt.Errorf("group %d: corrupt version record: %w", g.number, err)
 	}
 	for n := range m.PartRecords {
-		b, err := g.records.Get(binary.BigEndian.AppendUint32(record(tableParts, object, sequence), n))
+		b, err := g.records.Get(binary.BigEndian.AppendUint32(recordKey(tableParts, object, sequence), n))
 		more := &metapb.Manifest{}
 		if err == nil {
 			err = proto.Unmarshal(b, more)
@@ -128,16 +128,16 @@ func (g *Group) readManifest(object, sequence, value []byte) (*metapb.Manifest, 
 		}
 		m.Parts = append(m.Parts, more.Parts...)
 	}
-	m.PartRecords, m.Sequence = 0, sequenceOf(sequence)
+	m.PartRecords, m.Sequence = 0, decodeSequence(sequence)
 	for _, p := range m.Parts {
-		restore(p)
+		restoreStreamID(p)
 	}
 	return m, nil
 }
 
 // restoreStreamID fills in the part's stream ID, which is stored only if it differs from the data
 // ID.
-func restore(p *metapb.Part) {
+func restoreStreamID(p *metapb.Part) {
 	if len(p.StreamId) == 0 {
 		p.StreamId = p.DataId
 	}
@@ -145,18 +145,18 @@ func restore(p *metapb.Part) {
 
 // Versions returns the versions of a key, newest first.
 func (g *Group) Versions(bucket id.Bucket, key string) ([]*metapb.Manifest, error) {
-	return g.history(objectOf(bucket[:], key)), g.err
+	return g.loadVersions(encodeObjectKey(bucket[:], key)), g.err
 }
 
 // loadVersions returns the versions of an encoded object key, including the changes made by
 // replayed commands.
-func (g *Group) history(object string) []*metapb.Manifest {
+func (g *Group) loadVersions(object string) []*metapb.Manifest {
 	if h, ok := g.objects[object]; ok {
 		return h
 	}
 	var all []*metapb.Manifest
-	g.note(g.records.Walk(record(tableVersion, []byte(object)), func(key, value []byte) error {
-		if m := g.manifest([]byte(object), key[1+len(object):], value); m != nil {
+	g.setErr(g.records.Walk(recordKey(tableVersion, []byte(object)), func(key, value []byte) error {
+		if m := g.manifestOrNil([]byte(object), key[1+len(object):], value); m != nil {
 			all = append(all, m)
 		}
 		return nil
@@ -164,18 +164,18 @@ func (g *Group) history(object string) []*metapb.Manifest {
 	return all
 }
 
-func (g *Group) note(err error) {
+func (g *Group) setErr(err error) {
 	if g.err == nil {
 		g.err = err
 	}
 }
 
 // loadRecord decodes the record at key into m and reports whether it exists.
-func (g *Group) load(key []byte, m proto.Message) bool {
+func (g *Group) loadRecord(key []byte, m proto.Message) bool {
 	b, err := g.records.Get(key)
 	if err == nil && b != nil {
 		err = proto.Unmarshal(b, m)
 	}
-	g.note(err)
+	g.setErr(err)
 	return err == nil && b != nil
 }

@@ -19,11 +19,11 @@ import (
 )
 
 // memRecords is an in-memory Records that stands in for a replica's flushed state.
-type stored map[string][]byte
+type memRecords map[string][]byte
 
-func (s stored) Get(key []byte) ([]byte, error) { return s[string(key)], nil }
+func (s memRecords) Get(key []byte) ([]byte, error) { return s[string(key)], nil }
 
-func (s stored) Walk(prefix []byte, visit func(key, value []byte) error) error {
+func (s memRecords) Walk(prefix []byte, visit func(key, value []byte) error) error {
 	for _, k := range slices.Sorted(maps.Keys(s)) {
 		if !strings.HasPrefix(k, string(prefix)) {
 			continue
@@ -35,8 +35,8 @@ func (s stored) Walk(prefix []byte, visit func(key, value []byte) error) error {
 	return nil
 }
 
-func snapshot(t *testing.T, s *fsm.MapStore) stored {
-	all := stored{}
+func snapshot(t *testing.T, s *fsm.MapStore) memRecords {
+	all := memRecords{}
 	it := s.Iterate(nil)
 	defer it.Close()
 	for it.Seek(nil); it.Valid(); it.Next() {
@@ -52,84 +52,84 @@ func snapshot(t *testing.T, s *fsm.MapStore) stored {
 const testGroup = 3
 
 // commandGenerator generates random client commands, some of which the state machine rejects.
-type chance struct {
+type commandGenerator struct {
 	*rand.Rand
 	ids     [][]byte // version IDs
 	uploads []*metapb.CompleteUpload
 	keys    []string // key and bucket of each upload
-	said    []*metapb.Command
+	issued  []*metapb.Command
 	now     int64
 }
 
-func (c *chance) id() []byte {
+func (c *commandGenerator) randomID() []byte {
 	b := binary.BigEndian.AppendUint64(nil, c.Uint64())
 	return binary.BigEndian.AppendUint64(b, c.Uint64())
 }
 
-func (c *chance) one(in int) bool { return c.IntN(in) == 0 }
+func (c *commandGenerator) oneIn(n int) bool { return c.IntN(n) == 0 }
 
-func (c *chance) part(number uint32) *metapb.Part {
-	p := &metapb.Part{Number: number, Size: 1 + c.Uint64N(9), Etag: fmt.Sprint("e", c.IntN(3)), StreamId: c.id()}
-	if c.one(2) {
+func (c *commandGenerator) part(number uint32) *metapb.Part {
+	p := &metapb.Part{Number: number, Size: 1 + c.Uint64N(9), Etag: fmt.Sprint("e", c.IntN(3)), StreamId: c.randomID()}
+	if c.oneIn(2) {
 		p.Inline = []byte("inline")
 		return p
 	}
-	p.DataId = c.id()
+	p.DataId = c.randomID()
 	binary.BigEndian.PutUint32(p.DataId, testGroup)
-	if c.one(2) {
+	if c.oneIn(2) {
 		p.StreamId = p.DataId
 	}
-	p.Placement = &metapb.Placement{Layout: &metapb.Layout{K: 1, BlockLen: 8, Length: 9}, Drives: [][]byte{c.id()}}
+	p.Placement = &metapb.Placement{Layout: &metapb.Layout{K: 1, BlockLen: 8, Length: 9}, Drives: [][]byte{c.randomID()}}
 	return p
 }
 
-func (c *chance) version() []byte {
-	if len(c.ids) == 0 || c.one(9) {
-		return c.id()
+func (c *commandGenerator) version() []byte {
+	if len(c.ids) == 0 || c.oneIn(9) {
+		return c.randomID()
 	}
 	return c.ids[max(0, len(c.ids)-1-c.IntN(12))]
 }
 
-func (c *chance) condition() *metapb.Condition {
+func (c *commandGenerator) condition() *metapb.Condition {
 	return [...]*metapb.Condition{
 		nil, nil, nil, nil, nil, nil, {IfNoneMatch: "*"}, {IfMatch: "*"}, {IfMatch: "e1"}, {IfNoneMatch: "e1"}, {IfVersion: c.version()},
 		{IfModifiedMs: c.now - c.Int64N(3000)}, {IfSize: 1 + c.Int64N(10)},
 	}[c.IntN(13)]
 }
 
-func (c *chance) retention() *metapb.Retention {
-	if c.one(2) {
+func (c *commandGenerator) retention() *metapb.Retention {
+	if c.oneIn(2) {
 		return nil
 	}
 	return &metapb.Retention{Mode: metapb.Retention_Mode(c.IntN(3)), UntilMs: c.now + c.Int64N(9000)}
 }
 
-func (c *chance) manifest() *metapb.Manifest {
+func (c *commandGenerator) manifest() *metapb.Manifest {
 	m := &metapb.Manifest{
-		VersionId: c.id(), Etag: fmt.Sprint("e", c.IntN(3)), ModifiedMs: c.now - c.Int64N(2000), Headers: map[string]string{"Content-Type": "x"},
-		Retention: c.retention(), LegalHold: c.one(20), Tags: fmt.Sprint("t=", c.IntN(3)),
+		VersionId: c.randomID(), Etag: fmt.Sprint("e", c.IntN(3)), ModifiedMs: c.now - c.Int64N(2000), Headers: map[string]string{"Content-Type": "x"},
+		Retention: c.retention(), LegalHold: c.oneIn(20), Tags: fmt.Sprint("t=", c.IntN(3)),
 	}
 	for i := range c.IntN(4) {
 		m.Parts = append(m.Parts, c.part(uint32(i+1)))
 		m.Size += m.Parts[i].Size
 	}
 	c.ids = append(c.ids, m.VersionId)
-	if c.one(40) {
-		m.Metadata = map[string]string{"a": strings.Repeat("x", maxDetails)}
+	if c.oneIn(40) {
+		m.Metadata = map[string]string{"a": strings.Repeat("x", maxDetailsSize)}
 	}
 	return m
 }
 
-func (c *chance) order() metapb.Order { return metapb.Order(c.IntN(3)) }
+func (c *commandGenerator) order() metapb.Order { return metapb.Order(c.IntN(3)) }
 
 // nextCommand returns a random command for one of a few keys.
-func (c *chance) command(mode metapb.Versioning) *metapb.Command {
+func (c *commandGenerator) nextCommand(mode metapb.Versioning) *metapb.Command {
 	c.now += c.Int64N(1000)
-	if len(c.said) > 0 && c.one(20) {
-		return c.said[max(0, len(c.said)-1-c.IntN(4))] // duplicate a recent command
+	if len(c.issued) > 0 && c.oneIn(20) {
+		return c.issued[max(0, len(c.issued)-1-c.IntN(4))] // duplicate a recent command
 	}
 	cmd := &metapb.Command{NowMs: c.now, Bucket: bytes.Repeat([]byte{byte(1 + c.IntN(2))}, id.Size), Key: []string{"a", "a\x00b", "ä/"}[c.IntN(3)]}
-	if c.one(8) {
+	if c.oneIn(8) {
 		cmd.Bucket = bytes.Repeat([]byte{3}, id.Size) // this bucket is often empty, so closing it can succeed
 	}
 	switch c.IntN(12) {
@@ -140,50 +140,50 @@ func (c *chance) command(mode metapb.Versioning) *metapb.Command {
 		m.Parts, m.Size = nil, 0
 		cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, ShareFrom: c.version(), Versioning: mode}}
 	case 4:
-		d := &metapb.DeleteVersion{Condition: c.condition(), Versioning: mode, MarkerId: c.id(), BypassGovernance: c.one(2), Order: c.order()}
+		d := &metapb.DeleteVersion{Condition: c.condition(), Versioning: mode, MarkerId: c.randomID(), BypassGovernance: c.oneIn(2), Order: c.order()}
 		c.ids = append(c.ids, d.MarkerId)
 		cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: d}
 	case 5:
-		d := &metapb.DeleteVersion{Condition: c.condition(), Versioning: mode, NullVersion: c.one(3), BypassGovernance: c.one(2), IfNoncurrent: c.one(5)}
+		d := &metapb.DeleteVersion{Condition: c.condition(), Versioning: mode, NullVersion: c.oneIn(3), BypassGovernance: c.oneIn(2), IfNoncurrent: c.oneIn(5)}
 		if !d.NullVersion {
 			d.VersionId = c.version()
 		}
-		if c.one(5) {
+		if c.oneIn(5) {
 			d.IfTags = proto.String("t=1")
 		}
 		cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: d}
 	case 6, 7:
 		cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: c.update()}
 	case 8:
-		c.upload(cmd, mode)
+		c.startUpload(cmd, mode)
 	case 9, 10:
 		c.continueUpload(cmd)
 	case 11:
-		c.bucket(cmd)
+		c.bucketCommand(cmd)
 	}
-	c.said = append(c.said, cmd)
+	c.issued = append(c.issued, cmd)
 	return cmd
 }
 
-func (c *chance) update() *metapb.UpdateVersion {
-	u := &metapb.UpdateVersion{VersionId: c.version(), Retention: c.retention(), BypassGovernance: c.one(2), Replica: c.one(3), Locks: metapb.Locks(c.IntN(3)), ChangedMs: c.now * c.Int64N(2)}
-	if c.one(3) {
-		u.VersionId, u.NullVersion = nil, c.one(2)
+func (c *commandGenerator) update() *metapb.UpdateVersion {
+	u := &metapb.UpdateVersion{VersionId: c.version(), Retention: c.retention(), BypassGovernance: c.oneIn(2), Replica: c.oneIn(3), Locks: metapb.Locks(c.IntN(3)), ChangedMs: c.now * c.Int64N(2)}
+	if c.oneIn(3) {
+		u.VersionId, u.NullVersion = nil, c.oneIn(2)
 	}
-	if c.one(2) {
+	if c.oneIn(2) {
 		u.Tags = proto.String(fmt.Sprint("t=", c.IntN(3)))
 	}
-	if c.one(3) {
-		u.LegalHold, u.HoldReleased = proto.Bool(c.one(3)), c.one(2)
+	if c.oneIn(3) {
+		u.LegalHold, u.HoldReleased = proto.Bool(c.oneIn(3)), c.oneIn(2)
 	}
-	if c.one(5) {
+	if c.oneIn(5) {
 		u.Replication = proto.String("COMPLETED")
 	}
 	return u
 }
 
-func (c *chance) upload(cmd *metapb.Command, mode metapb.Versioning) {
-	u := &metapb.Upload{UploadId: c.id(), VersionId: c.id(), Tags: "t=0", Retention: c.retention()}
+func (c *commandGenerator) startUpload(cmd *metapb.Command, mode metapb.Versioning) {
+	u := &metapb.Upload{UploadId: c.randomID(), VersionId: c.randomID(), Tags: "t=0", Retention: c.retention()}
 	c.ids = append(c.ids, u.VersionId)
 	c.uploads = append(c.uploads, &metapb.CompleteUpload{UploadId: u.UploadId, VersionId: u.VersionId, Etag: "e1", Versioning: mode, Condition: c.condition(), MinPartSize: c.Uint64N(3), Order: c.order()})
 	c.keys = append(c.keys, cmd.Key, string(cmd.Bucket))
@@ -191,7 +191,7 @@ func (c *chance) upload(cmd *metapb.Command, mode metapb.Versioning) {
 }
 
 // continueUpload turns cmd into a command that uploads a part, or completes or aborts an upload.
-func (c *chance) continueUpload(cmd *metapb.Command) {
+func (c *commandGenerator) continueUpload(cmd *metapb.Command) {
 	if len(c.uploads) == 0 {
 		return
 	}
@@ -199,9 +199,9 @@ func (c *chance) continueUpload(cmd *metapb.Command) {
 	u := proto.CloneOf(c.uploads[i])
 	cmd.Key, cmd.Bucket = c.keys[2*i], []byte(c.keys[2*i+1])
 	switch {
-	case len(u.Parts) > 0 && c.one(3):
+	case len(u.Parts) > 0 && c.oneIn(3):
 		cmd.Op = &metapb.Command_CompleteUpload{CompleteUpload: u}
-	case c.one(20):
+	case c.oneIn(20):
 		cmd.Op = &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: u.UploadId}}
 	default:
 		p := c.part(1 + uint32(len(u.Parts)))
@@ -210,29 +210,29 @@ func (c *chance) continueUpload(cmd *metapb.Command) {
 	}
 }
 
-func (c *chance) bucket(cmd *metapb.Command) {
+func (c *commandGenerator) bucketCommand(cmd *metapb.Command) {
 	cmd.Key = ""
-	if c.one(2) {
+	if c.oneIn(2) {
 		cmd.Bucket = bytes.Repeat([]byte{3}, id.Size)
 	}
 	switch c.IntN(3) {
 	case 0:
-		cmd.Op = &metapb.Command_CloseBucket{CloseBucket: &metapb.CloseBucket{KeepUploads: c.one(2), Turn: c.Uint64N(3)}}
+		cmd.Op = &metapb.Command_CloseBucket{CloseBucket: &metapb.CloseBucket{KeepUploads: c.oneIn(2), Turn: c.Uint64N(3)}}
 	case 1:
 		cmd.Op = &metapb.Command_OpenBucket{OpenBucket: &metapb.OpenBucket{Turn: c.Uint64N(4)}}
 	case 2:
-		cmd.Op = &metapb.Command_GrantQuota{GrantQuota: &metapb.GrantQuota{QuotaRevision: c.Uint64N(3), Unlimited: c.one(2), Start: c.one(2), AddBytes: c.Uint64N(40), TakeBytes: c.Uint64N(9)}}
+		cmd.Op = &metapb.Command_GrantQuota{GrantQuota: &metapb.GrantQuota{QuotaRevision: c.Uint64N(3), Unlimited: c.oneIn(2), Start: c.oneIn(2), AddBytes: c.Uint64N(40), TakeBytes: c.Uint64N(9)}}
 	}
 }
 
 // TestReplayMatchesStateMachine applies random commands to the server's state machine. A Group
 // starts from a snapshot taken at a random point, replays the remaining commands, and must have the
 // same versions.
-func TestVersionsAreThoseOfAServer(t *testing.T) {
+func TestReplayMatchesStateMachine(t *testing.T) {
 	slowtest.Integration(t)
 	versions := 0
 	for seed := range uint64(60) {
-		c := &chance{Rand: rand.New(rand.NewPCG(seed, 0)), now: 1e6}
+		c := &commandGenerator{Rand: rand.New(rand.NewPCG(seed, 0)), now: 1e6}
 		server, index := fsm.NewMapStore(), uint64(1)
 		var g *Group
 		flushed := uint64(c.IntN(150))
@@ -240,7 +240,7 @@ func TestVersionsAreThoseOfAServer(t *testing.T) {
 			if index >= flushed && g == nil {
 				g = NewGroup(testGroup, snapshot(t, server))
 			}
-			cmd := c.command(metapb.Versioning(seed % 3))
+			cmd := c.nextCommand(metapb.Versioning(seed % 3))
 			if cmd.Op == nil {
 				continue
 			}
@@ -257,7 +257,7 @@ func TestVersionsAreThoseOfAServer(t *testing.T) {
 			if index%4 > 0 { // a full comparison is slow, so do it for every fourth command
 				continue
 			}
-			got, want := all(t, g), all(t, NewGroup(testGroup, snapshot(t, server)))
+			got, want := describeVersions(t, g), describeVersions(t, NewGroup(testGroup, snapshot(t, server)))
 			versions += len(want)
 			if !slices.Equal(got, want) {
 				t.Fatalf("seed %d, command %d, result %d %s: %v\ngot versions\n%s\nwant\n%s",
@@ -272,8 +272,8 @@ func TestVersionsAreThoseOfAServer(t *testing.T) {
 
 // describeVersions returns a sorted description of every version, omitting fields that a rescue
 // does not use.
-func all(t *testing.T, g *Group) (list []string) {
-	err := g.Each(func(bucket id.Bucket, key string, versions []*metapb.Manifest) error {
+func describeVersions(t *testing.T, g *Group) (list []string) {
+	err := g.ForEachKey(func(bucket id.Bucket, key string, versions []*metapb.Manifest) error {
 		for n, m := range versions {
 			m := proto.CloneOf(m)
 			m.Sequence, m.Replication, m.Stores, m.ReplicationError = 0, "", nil, ""
@@ -297,7 +297,7 @@ func all(t *testing.T, g *Group) (list []string) {
 
 // The log also contains commands that the state machine rejected. Replaying them must have no
 // effect.
-func TestWhatAServerRefusedIsNotThere(t *testing.T) {
+func TestReplaySkipsRejectedCommands(t *testing.T) {
 	slowtest.Integration(t)
 	for name, c := range map[string]struct {
 		parts, versions int // parts in the source version; versions of the key
@@ -305,13 +305,13 @@ func TestWhatAServerRefusedIsNotThere(t *testing.T) {
 		order           metapb.Order
 		refused         bool
 	}{
-		"a copy of too many parts":                {parts: maxShared + 1, versions: 1, mode: metapb.Versioning_ENABLED, refused: true},
-		"a copy of the maximum number of parts":   {parts: maxShared, versions: 1, mode: metapb.Versioning_ENABLED},
-		"a copy that replaces the null version":   {parts: maxShared + 1, versions: 1},
-		"a replica below too many newer versions": {parts: 1, versions: maxNewer + 1, mode: metapb.Versioning_ENABLED, order: metapb.Order_TIME, refused: true},
+		"a copy of too many parts":                {parts: maxSharedParts + 1, versions: 1, mode: metapb.Versioning_ENABLED, refused: true},
+		"a copy of the maximum number of parts":   {parts: maxSharedParts, versions: 1, mode: metapb.Versioning_ENABLED},
+		"a copy that replaces the null version":   {parts: maxSharedParts + 1, versions: 1},
+		"a replica below too many newer versions": {parts: 1, versions: maxNewerVersions + 1, mode: metapb.Versioning_ENABLED, order: metapb.Order_TIME, refused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			draw, server, index := &chance{Rand: rand.New(rand.NewPCG(1, 1)), now: 1e6}, fsm.NewMapStore(), uint64(0)
+			draw, server, index := &commandGenerator{Rand: rand.New(rand.NewPCG(1, 1)), now: 1e6}, fsm.NewMapStore(), uint64(0)
 			say := func(op *metapb.Command) *metapb.Result {
 				t.Helper()
 				index++
@@ -324,7 +324,7 @@ func TestWhatAServerRefusedIsNotThere(t *testing.T) {
 			}
 			var lender []byte
 			for range c.versions {
-				up := &metapb.Upload{UploadId: draw.id(), VersionId: draw.id()}
+				up := &metapb.Upload{UploadId: draw.randomID(), VersionId: draw.randomID()}
 				lender = up.VersionId
 				done := &metapb.CompleteUpload{UploadId: up.UploadId, VersionId: up.VersionId, Etag: "e", Versioning: c.mode}
 				say(&metapb.Command{Op: &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: up}}})
@@ -341,7 +341,7 @@ func TestWhatAServerRefusedIsNotThere(t *testing.T) {
 				}
 			}
 			g := NewGroup(testGroup, snapshot(t, server))
-			put := &metapb.PutVersion{Manifest: &metapb.Manifest{VersionId: draw.id(), ModifiedMs: 1}, ShareFrom: lender, Versioning: c.mode, Order: c.order}
+			put := &metapb.PutVersion{Manifest: &metapb.Manifest{VersionId: draw.randomID(), ModifiedMs: 1}, ShareFrom: lender, Versioning: c.mode, Order: c.order}
 			cmd := &metapb.Command{Op: &metapb.Command_PutVersion{PutVersion: put}}
 			if res := say(cmd); (res.Kind != 0) != c.refused {
 				t.Fatalf("the server answered %d %s", res.Kind, res.Message)
@@ -349,7 +349,7 @@ func TestWhatAServerRefusedIsNotThere(t *testing.T) {
 			if err := g.Apply(index, cmd); err != nil {
 				t.Fatal(err)
 			}
-			if got, want := all(t, g), all(t, NewGroup(testGroup, snapshot(t, server))); !slices.Equal(got, want) {
+			if got, want := describeVersions(t, g), describeVersions(t, NewGroup(testGroup, snapshot(t, server))); !slices.Equal(got, want) {
 				t.Errorf("got %d versions, want %d", len(got), len(want))
 			}
 		})

@@ -35,21 +35,21 @@ type Records interface {
 }
 
 // emptyRecords is the Records of a group whose entire history is still in its log.
-type nothing struct{}
+type emptyRecords struct{}
 
-func (nothing) Get([]byte) ([]byte, error)                       { return nil, nil }
-func (nothing) Walk([]byte, func(key, value []byte) error) error { return nil }
+func (emptyRecords) Get([]byte) ([]byte, error)                       { return nil, nil }
+func (emptyRecords) Walk([]byte, func(key, value []byte) error) error { return nil }
 
 // encodeObjectKey returns the part of a record key that identifies an object. It consists of the
 // bucket ID, the object key with 00 escaped as 00 FF, and the terminator 00 01.
-func objectOf(bucket []byte, key string) string {
+func encodeObjectKey(bucket []byte, key string) string {
 	b := slices.Concat(bucket, bytes.ReplaceAll([]byte(key), []byte{0}, []byte{0, 0xff}), []byte{0, 1})
 	return string(b)
 }
 
 // splitObjectKey splits b, a record key without its table byte, into the encoded object key and the
 // remainder.
-func splitObject(b []byte) (object, rest []byte, ok bool) {
+func splitObjectKey(b []byte) (object, rest []byte, ok bool) {
 	for i := id.Size; i+1 < len(b); i++ {
 		if b[i] != 0 {
 			continue
@@ -63,15 +63,15 @@ func splitObject(b []byte) (object, rest []byte, ok bool) {
 }
 
 // decodeObjectKey is the inverse of encodeObjectKey.
-func nameObject(object string) (bucket id.Bucket, key string) {
+func decodeObjectKey(object string) (bucket id.Bucket, key string) {
 	b := []byte(object)
 	return id.Bucket(b[:id.Size]), string(bytes.ReplaceAll(b[id.Size:len(b)-2], []byte{0, 0xff}, []byte{0}))
 }
 
-func record(table byte, parts ...[]byte) []byte {
+func recordKey(table byte, parts ...[]byte) []byte {
 	return append([]byte{table}, slices.Concat(parts...)...)
 }
 
 // decodeSequence decodes the sequence number at the end of a version key, where it is stored with
 // its bits inverted.
-func sequenceOf(b []byte) uint64 { return ^binary.BigEndian.Uint64(b) }
+func decodeSequence(b []byte) uint64 { return ^binary.BigEndian.Uint64(b) }

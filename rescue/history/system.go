@@ -43,8 +43,8 @@ func NewSystem(r Records) (*System, error) {
 		{[]byte{tableDrive}, func() proto.Message { return &metapb.Drive{} }, func(m proto.Message) { d := m.(*metapb.Drive); s.Drives[string(d.Id)] = d }},
 		{[]byte{tableNode}, func() proto.Message { return &metapb.Node{} }, func(m proto.Message) { n := m.(*metapb.Node); s.Nodes[string(n.Id)] = n }},
 		{[]byte{tableCluster}, func() proto.Message { return &metapb.Cluster{} }, func(m proto.Message) { s.Cluster = m.(*metapb.Cluster) }},
-		{record(tableDocument, []byte(masterKeys), []byte{0}), func() proto.Message { return &metapb.Document{} }, s.keep},
-		{record(tableDocument, []byte(keyring), []byte{0}), func() proto.Message { return &metapb.Document{} }, s.keep},
+		{recordKey(tableDocument, []byte(masterKeys), []byte{0}), func() proto.Message { return &metapb.Document{} }, s.addDocument},
+		{recordKey(tableDocument, []byte(keyring), []byte{0}), func() proto.Message { return &metapb.Document{} }, s.addDocument},
 	} {
 		err := r.Walk(t.prefix, func(_, value []byte) error {
 			if m := t.into(); len(value) > 0 && proto.Unmarshal(value, m) == nil { // skip corrupt records
@@ -59,7 +59,7 @@ func NewSystem(r Records) (*System, error) {
 	return s, nil
 }
 
-func (s *System) keep(m proto.Message) {
+func (s *System) addDocument(m proto.Message) {
 	d := m.(*metapb.Document)
 	s.documents[d.Collection+"/"+d.Name] = d
 }
@@ -103,20 +103,20 @@ func (s *System) Apply(index uint64, cmd *metapb.Command) {
 			s.Buckets[b.Name] = b
 		}
 	case *metapb.Command_MarkBucket:
-		s.mark(index, op.MarkBucket)
+		s.markBucket(index, op.MarkBucket)
 	case *metapb.Command_DeleteBucket:
 		if b := s.Buckets[op.DeleteBucket.Name]; b != nil && string(b.Id) == string(op.DeleteBucket.Id) && b.State == metapb.Bucket_DELETING {
 			delete(s.Buckets, b.Name)
 		}
 	case *metapb.Command_UpdateBucket:
-		s.update(index, op.UpdateBucket)
+		s.updateBucket(index, op.UpdateBucket)
 	case *metapb.Command_PutDocuments:
-		s.put(index, op.PutDocuments.Changes)
+		s.putDocuments(index, op.PutDocuments.Changes)
 	}
 }
 
 // markBucket applies a MarkBucket command, which starts or concludes an attempt to delete a bucket.
-func (s *System) mark(index uint64, c *metapb.MarkBucket) {
+func (s *System) markBucket(index uint64, c *metapb.MarkBucket) {
 	b := s.Buckets[c.Name]
 	if b == nil || len(c.Id) > 0 && string(c.Id) != string(b.Id) {
 		return
@@ -132,7 +132,7 @@ func (s *System) mark(index uint64, c *metapb.MarkBucket) {
 	}
 }
 
-func (s *System) update(index uint64, c *metapb.UpdateBucket) {
+func (s *System) updateBucket(index uint64, c *metapb.UpdateBucket) {
 	b := s.Buckets[c.Name]
 	if b == nil || b.State != metapb.Bucket_ACTIVE || len(c.Id) > 0 && string(c.Id) != string(b.Id) || c.IfRevision != 0 && c.IfRevision != b.Revision {
 		return
@@ -159,7 +159,7 @@ func (s *System) update(index uint64, c *metapb.UpdateBucket) {
 // putDocuments applies changes if all their conditions hold. It ignores commands for collections
 // other than masterKeys and keyring, which is safe because no command mixes those two with other
 // collections.
-func (s *System) put(index uint64, changes []*metapb.DocumentChange) {
+func (s *System) putDocuments(index uint64, changes []*metapb.DocumentChange) {
 	for _, c := range changes {
 		old := s.documents[c.Collection+"/"+c.Name]
 		if c.Collection != masterKeys && c.Collection != keyring ||

@@ -9,36 +9,36 @@ import (
 )
 
 // updateVersion changes the tags, object lock settings or ACL of a version.
-func (c *command) update(u *metapb.UpdateVersion) {
+func (c *command) updateVersion(u *metapb.UpdateVersion) {
 	i := 0
 	switch {
 	case u.NullVersion:
-		i = c.null()
+		i = c.indexOfNullVersion()
 	case len(u.VersionId) > 0:
-		i = c.find(u.VersionId)
+		i = c.indexOfVersion(u.VersionId)
 	}
 	if i < 0 || i >= len(c.versions) || c.versions[i].DeleteMarker {
 		return
 	}
 	old := c.versions[i]
-	if u.Replica && !newer(u, old) {
+	if u.Replica && !isNewerUpdate(u, old) {
 		return
 	}
-	u = joined(old, u, c.NowMs)
-	if u.Retention != nil && weakens(old.Retention, u.Retention, c.NowMs, u.BypassGovernance || u.Replica) {
+	u = mergeReplicaLocks(old, u, c.NowMs)
+	if u.Retention != nil && weakensRetention(old.Retention, u.Retention, c.NowMs, u.BypassGovernance || u.Replica) {
 		return
 	}
 	m := proto.CloneOf(old)
-	change(m, u)
-	if detailsOf(m) > maxDetails {
+	applyUpdate(m, u)
+	if detailsSize(m) > maxDetailsSize {
 		return
 	}
 	versions := append([]*metapb.Manifest(nil), c.versions...)
 	versions[i] = m
-	c.save(versions)
+	c.saveVersions(versions)
 }
 
-func change(m *metapb.Manifest, u *metapb.UpdateVersion) {
+func applyUpdate(m *metapb.Manifest, u *metapb.UpdateVersion) {
 	if u.Tags != nil {
 		m.Tags = *u.Tags
 	}
@@ -62,15 +62,15 @@ func change(m *metapb.Manifest, u *metapb.UpdateVersion) {
 
 // weakensRetention reports whether replacing old with next would weaken a retention that is in
 // effect.
-func weakens(old, next *metapb.Retention, now int64, bypass bool) bool {
-	if !retained(old, now) || old.Mode == metapb.Retention_GOVERNANCE && bypass {
+func weakensRetention(old, next *metapb.Retention, now int64, bypass bool) bool {
+	if !isRetentionActive(old, now) || old.Mode == metapb.Retention_GOVERNANCE && bypass {
 		return false
 	}
 	return next.GetMode() != old.Mode || next.GetUntilMs() < old.UntilMs
 }
 
 // isNewerUpdate reports whether the replicated update u is newer than the local state m.
-func newer(u *metapb.UpdateVersion, m *metapb.Manifest) bool {
+func isNewerUpdate(u *metapb.UpdateVersion, m *metapb.Manifest) bool {
 	hold := func(on bool) int {
 		if on {
 			return 1
@@ -83,14 +83,14 @@ func newer(u *metapb.UpdateVersion, m *metapb.Manifest) bool {
 
 // mergeReplicaLocks adjusts a replicated update so that it weakens the locks of m only as far as
 // u.Locks allows.
-func joined(m *metapb.Manifest, u *metapb.UpdateVersion, now int64) *metapb.UpdateVersion {
+func mergeReplicaLocks(m *metapb.Manifest, u *metapb.UpdateVersion, now int64) *metapb.UpdateVersion {
 	if !u.Replica || u.Locks == metapb.Locks_REPLACE {
 		return u
 	}
 	u = proto.CloneOf(u)
 	lifts := u.Locks == metapb.Locks_LIFT
-	if u.Retention != nil && retained(m.Retention, now) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !lifts) {
-		u.Retention = &metapb.Retention{Mode: max(m.Retention.Mode, u.Retention.Mode), UntilMs: max(m.Retention.UntilMs, until(u.Retention))}
+	if u.Retention != nil && isRetentionActive(m.Retention, now) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !lifts) {
+		u.Retention = &metapb.Retention{Mode: max(m.Retention.Mode, u.Retention.Mode), UntilMs: max(m.Retention.UntilMs, retainUntil(u.Retention))}
 	}
 	if u.LegalHold != nil && m.LegalHold && !lifts {
 		u.LegalHold, u.HoldReleased = &m.LegalHold, false
@@ -99,7 +99,7 @@ func joined(m *metapb.Manifest, u *metapb.UpdateVersion, now int64) *metapb.Upda
 }
 
 // retainUntil returns the time at which r expires, or 0 if r has no mode.
-func until(r *metapb.Retention) int64 {
+func retainUntil(r *metapb.Retention) int64 {
 	if r.GetMode() == metapb.Retention_NONE {
 		return 0
 	}

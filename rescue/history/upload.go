@@ -13,55 +13,55 @@ import (
 
 // loadUpload returns a multipart upload and its parts. If the upload does not exist, the Upload
 // field of the result is nil.
-func (g *Group) upload(object string, uploadID []byte) *upload {
+func (g *Group) loadUpload(object string, uploadID []byte) *upload {
 	if u := g.uploads[string(uploadID)]; u != nil {
 		return u
 	}
 	u := &upload{bucket: object[:id.Size], parts: map[uint32]*metapb.Part{}}
 	g.uploads[string(uploadID)] = u
 	rec := &metapb.Upload{}
-	if g.closing([]byte(object[:id.Size])).ended || !g.load(record(tableUpload, []byte(object), uploadID), rec) {
+	if g.bucketState([]byte(object[:id.Size])).uploadsAborted || !g.loadRecord(recordKey(tableUpload, []byte(object), uploadID), rec) {
 		return u
 	}
 	u.Upload = rec
-	g.note(g.records.Walk(record(tablePart, uploadID), func(key, value []byte) error {
+	g.setErr(g.records.Walk(recordKey(tablePart, uploadID), func(key, value []byte) error {
 		p := &metapb.Part{}
 		if err := proto.Unmarshal(value, p); err != nil {
 			return err
 		}
-		restore(p)
+		restoreStreamID(p)
 		u.parts[binary.BigEndian.Uint32(key[len(key)-4:])] = p
 		return nil
 	}))
 	return u
 }
 
-func (c *command) begin(b *metapb.CreateUpload) {
-	if b.Upload == nil || c.g.closing(c.Bucket).closed || proto.Size(b.Upload) > maxDetails {
+func (c *command) createUpload(b *metapb.CreateUpload) {
+	if b.Upload == nil || c.g.bucketState(c.Bucket).closed || proto.Size(b.Upload) > maxDetailsSize {
 		return
 	}
-	if u := c.g.upload(c.object, b.Upload.UploadId); u.Upload == nil || !b.Keep {
+	if u := c.g.loadUpload(c.object, b.Upload.UploadId); u.Upload == nil || !b.Keep {
 		u.Upload = b.Upload
 	}
 }
 
 func (c *command) putPart(p *metapb.PutPart) {
-	u := c.g.upload(c.object, p.UploadId)
-	if p.Part == nil || u.Upload == nil || c.g.closing(c.Bucket).closed {
+	u := c.g.loadUpload(c.object, p.UploadId)
+	if p.Part == nil || u.Upload == nil || c.g.bucketState(c.Bucket).closed {
 		return
 	}
 	part := proto.CloneOf(p.Part)
-	restore(part)
-	if parts := []*metapb.Part{part}; c.fresh(parts) {
+	restoreStreamID(part)
+	if parts := []*metapb.Part{part}; c.hasOnlyNewData(parts) {
 		u.parts[part.Number] = part
-		c.take(parts)
+		c.markDataUsed(parts)
 	}
 }
 
 // completeUpload creates a version from the parts of a multipart upload.
-func (c *command) complete(p *metapb.CompleteUpload) {
-	u := c.g.upload(c.object, p.UploadId)
-	if u.Upload == nil || c.g.closing(c.Bucket).closed || len(p.Parts) == 0 {
+func (c *command) completeUpload(p *metapb.CompleteUpload) {
+	u := c.g.loadUpload(c.object, p.UploadId)
+	if u.Upload == nil || c.g.bucketState(c.Bucket).closed || len(p.Parts) == 0 {
 		return
 	}
 	m := &metapb.Manifest{
@@ -71,19 +71,19 @@ func (c *command) complete(p *metapb.CompleteUpload) {
 	}
 	for i, want := range p.Parts {
 		part := u.parts[want.Number]
-		if part == nil || !fits(part, want) || i < len(p.Parts)-1 && part.Size < p.MinPartSize {
+		if part == nil || !partMatches(part, want) || i < len(p.Parts)-1 && part.Size < p.MinPartSize {
 			return
 		}
 		m.Parts, m.Size = append(m.Parts, part), m.Size+part.Size
 	}
-	if m.Size > maxObjectSize || p.ExpectSize != 0 && m.Size != uint64(p.ExpectSize-1) || !holds(p.Condition, c.current()) {
+	if m.Size > maxObjectSize || p.ExpectSize != 0 && m.Size != uint64(p.ExpectSize-1) || !conditionHolds(p.Condition, c.current()) {
 		return
 	}
 	done := false
 	if p.Fill {
-		done = c.fill(m)
+		done = c.fillImported(m)
 	} else {
-		done = c.arrange(m, p.Versioning, p.Order)
+		done = c.insertVersion(m, p.Versioning, p.Order)
 	}
 	if done {
 		u.Upload = nil
@@ -91,8 +91,8 @@ func (c *command) complete(p *metapb.CompleteUpload) {
 }
 
 // partMatches reports whether p is the part that a CompleteUpload command refers to.
-func fits(p *metapb.Part, want *metapb.CompletePart) bool {
-	stored, said := p.Checksum, want.Checksum
+func partMatches(p *metapb.Part, want *metapb.CompletePart) bool {
+	stored, requested := p.Checksum, want.Checksum
 	return p.Etag == want.Etag && (len(want.StreamId) == 0 || bytes.Equal(want.StreamId, p.StreamId)) &&
-		(len(said.GetValue()) == 0 || len(stored.GetValue()) == 0 || stored.Algorithm == said.Algorithm && bytes.Equal(stored.Value, said.Value))
+		(len(requested.GetValue()) == 0 || len(stored.GetValue()) == 0 || stored.Algorithm == requested.Algorithm && bytes.Equal(stored.Value, requested.Value))
 }

@@ -50,18 +50,18 @@ func main() {
 	}
 }
 
-func run(dir string, to io.Writer) error {
-	m, err := read(filepath.Join(dir, "service-2.json"))
+func run(dir string, out io.Writer) error {
+	m, err := readModel(filepath.Join(dir, "service-2.json"))
 	if err != nil {
 		return err
 	}
-	version, err := botocore(dir)
+	version, err := botocoreVersion(dir)
 	if err != nil {
 		return err
 	}
-	w := bufio.NewWriter(to)
+	w := bufio.NewWriter(out)
 	fmt.Fprintf(w, "# The members of requests: operation, place, name. From botocore %s, %s.\n", version, filepath.Join(filepath.Base(filepath.Dir(dir)), filepath.Base(dir)))
-	for _, line := range m.lines() {
+	for _, line := range m.memberLines() {
 		fmt.Fprintln(w, line)
 	}
 	return w.Flush()
@@ -69,7 +69,7 @@ func run(dir string, to io.Writer) error {
 
 // readModel reads the model from path, or from path.gz, because newer versions of botocore compress
 // it.
-func read(path string) (m model, err error) {
+func readModel(path string) (m model, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		f, err = os.Open(path + ".gz")
@@ -89,7 +89,7 @@ func read(path string) (m model, err error) {
 
 // botocoreVersion returns the version of the botocore installation that contains the model
 // directory dir.
-func botocore(dir string) (string, error) {
+func botocoreVersion(dir string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(dir, "../../../__init__.py"))
 	if err != nil {
 		return "", err
@@ -102,7 +102,7 @@ func botocore(dir string) (string, error) {
 	return version, nil
 }
 
-func (m *model) lines() []string {
+func (m *model) memberLines() []string {
 	var all []string
 	for op, o := range m.Operations {
 		in := m.Shapes[o.Input.Shape]
@@ -115,11 +115,11 @@ func (m *model) lines() []string {
 			case mem.Location != "":
 				all = append(all, op+" "+mem.Location+" "+wire)
 			case m.Metadata.Protocol == "query":
-				all = m.form(all, op, wire, mem, nil)
+				all = m.appendFormMembers(all, op, wire, mem, nil)
 			case name == in.Payload && m.Shapes[mem.Shape].Type != "structure":
 				all = append(all, op+" body *")
 			default:
-				all = m.body(all, op, wire, mem, nil)
+				all = m.appendBodyMembers(all, op, wire, mem, nil)
 			}
 		}
 	}
@@ -128,12 +128,12 @@ func (m *model) lines() []string {
 }
 
 // appendBodyMembers appends the path of each leaf element of an XML body to all.
-func (m *model) body(all []string, op, path string, mem member, within []string) []string {
+func (m *model) appendBodyMembers(all []string, op, path string, mem member, ancestors []string) []string {
 	s := m.Shapes[mem.Shape]
-	if slices.Contains(within, mem.Shape) {
+	if slices.Contains(ancestors, mem.Shape) {
 		return all
 	}
-	within = append(within, mem.Shape)
+	ancestors = append(ancestors, mem.Shape)
 	switch s.Type {
 	case "list":
 		if !mem.Flattened && !s.Flattened {
@@ -143,13 +143,13 @@ func (m *model) body(all []string, op, path string, mem member, within []string)
 			}
 			path += "/" + item
 		}
-		return m.body(all, op, path, s.Member, within)
+		return m.appendBodyMembers(all, op, path, s.Member, ancestors)
 	case "structure":
 		for name, child := range s.Members {
 			if child.LocationName != "" {
 				name = child.LocationName
 			}
-			all = m.body(all, op, path+"/"+name, child, within)
+			all = m.appendBodyMembers(all, op, path+"/"+name, child, ancestors)
 		}
 		return all
 	}
@@ -158,18 +158,18 @@ func (m *model) body(all []string, op, path string, mem member, within []string)
 
 // appendFormMembers appends the name of each form field to all. List indexes are omitted, so list
 // elements end in ".member".
-func (m *model) form(all []string, op, path string, mem member, within []string) []string {
+func (m *model) appendFormMembers(all []string, op, path string, mem member, ancestors []string) []string {
 	s := m.Shapes[mem.Shape]
-	if slices.Contains(within, mem.Shape) {
+	if slices.Contains(ancestors, mem.Shape) {
 		return all
 	}
-	within = append(within, mem.Shape)
+	ancestors = append(ancestors, mem.Shape)
 	switch s.Type {
 	case "list":
-		return m.form(all, op, path+".member", s.Member, within)
+		return m.appendFormMembers(all, op, path+".member", s.Member, ancestors)
 	case "structure":
 		for name, child := range s.Members {
-			all = m.form(all, op, path+"."+name, child, within)
+			all = m.appendFormMembers(all, op, path+"."+name, child, ancestors)
 		}
 		return all
 	}

@@ -24,21 +24,21 @@ import (
 
 // fakeServer is a minimal in-memory S3 server that verifies signatures and supports fault
 // injection.
-type fake struct {
-	t       *testing.T
-	verify  *sigv4.Verifier
-	spoil   func(op, key string, body []byte) (status int, _ []byte)
-	mu      sync.Mutex
-	buckets int
-	objects map[string][]byte
-	keys    map[string]string // SSE-C key by object key
-	forms   map[sigv4.PayloadKind]int
+type fakeServer struct {
+	t           *testing.T
+	verify      *sigv4.Verifier
+	injectFault func(op, key string, body []byte) (status int, _ []byte)
+	mu          sync.Mutex
+	buckets     int
+	objects     map[string][]byte
+	keys        map[string]string // SSE-C key by object key
+	forms       map[sigv4.PayloadKind]int
 }
 
 const testSecret = "secret of the test"
 
-func newFake(t *testing.T) (*fake, []string) {
-	f := &fake{t: t, objects: map[string][]byte{}, keys: map[string]string{}, forms: map[sigv4.PayloadKind]int{}}
+func newFakeServer(t *testing.T) (*fakeServer, []string) {
+	f := &fakeServer{t: t, objects: map[string][]byte{}, keys: map[string]string{}, forms: map[sigv4.PayloadKind]int{}}
 	f.verify = sigv4.New(sigv4.Config{Now: time.Now, Lookup: func(_ context.Context, k string) (sigv4.Credentials, bool, error) {
 		return sigv4.Credentials{AccessKey: k, SecretKey: testSecret}, k == "test", nil
 	}})
@@ -51,7 +51,7 @@ func newFake(t *testing.T) (*fake, []string) {
 	return f, []string{"--endpoint", s.URL, "--ca", ca, "--access-key", "test", "--secret-key", testSecret, "--pids", strconv.Itoa(os.Getpid())}
 }
 
-func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (f *fakeServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	id, p, err := f.verify.Verify(r)
 	if err != nil || id.Anonymous {
 		http.Error(w, fmt.Sprint(err), http.StatusForbidden)
@@ -70,9 +70,9 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, path, _ := strings.Cut(r.URL.Path[1:], "/")
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	status, answer := f.do(r, path, body, p.Kind)
-	if f.spoil != nil && path != "" {
-		if s, a := f.spoil(r.Method, path, bytes.Clone(answer)); s != 0 {
+	status, answer := f.handle(r, path, body, p.Kind)
+	if f.injectFault != nil && path != "" {
+		if s, a := f.injectFault(r.Method, path, bytes.Clone(answer)); s != 0 {
 			status, answer = s, a
 		}
 	}
@@ -83,7 +83,7 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(answer)
 }
 
-func (f *fake) do(r *http.Request, key string, body []byte, kind sigv4.PayloadKind) (int, []byte) {
+func (f *fakeServer) handle(r *http.Request, key string, body []byte, kind sigv4.PayloadKind) (int, []byte) {
 	customer := r.Header.Get("X-Amz-Server-Side-Encryption-Customer-Key")
 	switch {
 	case key == "" && r.Method == "PUT":
@@ -113,7 +113,7 @@ func (f *fake) do(r *http.Request, key string, body []byte, kind sigv4.PayloadKi
 
 // list returns one page of keys. Its continuation tokens need escaping both in XML and in the query
 // string.
-func (f *fake) list(r *http.Request) []byte {
+func (f *fakeServer) list(r *http.Request) []byte {
 	q := r.URL.Query()
 	var keys []string
 	for key := range f.objects {
@@ -136,18 +136,18 @@ func (f *fake) list(r *http.Request) []byte {
 	return []byte(x.String())
 }
 
-var quick = []string{"--for", "10ms", "--warm", "1ms", "--quiet", "0", "--idle", "1ms", "--rounds", "2", "--clients", "2", "--large-clients", "2",
+var quickFlags = []string{"--for", "10ms", "--warm", "1ms", "--quiet", "0", "--idle", "1ms", "--rounds", "2", "--clients", "2", "--large-clients", "2",
 	"--small-objects", "200", "--large-objects", "2", "--large", "1048576", "--verify", "2"}
 
-func TestEveryCaseRunsAndLeavesNothing(t *testing.T) {
+func TestAllCasesRunAndCleanUp(t *testing.T) {
 	for payload, c := range map[string]struct {
 		cases string
 		rows  int
 	}{"unsigned": {".", 14}, "trailer": {"^put|^get/4", 6}} {
-		f, args := newFake(t)
+		f, args := newFakeServer(t)
 		report := filepath.Join(t.TempDir(), "report.json")
 		var out bytes.Buffer
-		if err := run(slices.Concat(args, quick, []string{"--payload", payload, "--cases", c.cases, "--json", report}), &out); err != nil {
+		if err := run(slices.Concat(args, quickFlags, []string{"--payload", payload, "--cases", c.cases, "--json", report}), &out); err != nil {
 			t.Fatal(err)
 		}
 		if f.buckets != 0 || len(f.objects) != 0 {
@@ -178,31 +178,31 @@ func TestEveryCaseRunsAndLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestTwoEndpointsAreComparedInTurns(t *testing.T) {
+func TestRoundsAlternateBetweenEndpoints(t *testing.T) {
 	var mu sync.Mutex
 	var turns []string
-	_, args := newFake(t)
-	_, other := newFake(t)
+	_, args := newFakeServer(t)
+	_, other := newFakeServer(t)
 	for i := range other {
 		other[i] = strings.Replace(other[i], "--", "--other-", 1)
 	}
-	o, err := parse(slices.Concat(args, other, quick, []string{"--other-name", "peer", "--cases", "^stat/4"}))
+	o, err := parseFlags(slices.Concat(args, other, quickFlags, []string{"--other-name", "peer", "--cases", "^stat/4"}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	targets, done, err := o.targets(t.Context())
+	targets, done, err := o.openTargets(t.Context())
 	defer done()
 	if err != nil || len(targets) != 2 {
 		t.Fatal(err, targets)
 	}
-	b := &bench{options: o, targets: targets, progress: writer(func(p []byte) {
+	b := &bench{options: o, targets: targets, progress: writerFunc(func(p []byte) {
 		mu.Lock()
 		defer mu.Unlock()
 		if f := strings.Fields(string(p)); f[1] == "round" {
 			turns = append(turns, f[3])
 		}
 	})}
-	b.cases = []kase{{name: "stat", op: opStat, size: o.small, clients: 1}}
+	b.cases = []benchCase{{name: "stat", op: opStat, size: o.small, clients: 1}}
 	r, err := b.run(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -215,12 +215,12 @@ func TestTwoEndpointsAreComparedInTurns(t *testing.T) {
 	}
 }
 
-type writer func([]byte)
+type writerFunc func([]byte)
 
-func (w writer) Write(p []byte) (int, error) { w(p); return len(p), nil }
+func (w writerFunc) Write(p []byte) (int, error) { w(p); return len(p), nil }
 
 // A server that quickly returns incorrect responses must not get a good result.
-func TestWrongAnswersEndTheRun(t *testing.T) {
+func TestBadResponseAbortsRun(t *testing.T) {
 	for name, c := range map[string]struct {
 		cases string
 		spoil func(op, key string, body []byte) (int, []byte)
@@ -278,9 +278,9 @@ func TestWrongAnswersEndTheRun(t *testing.T) {
 		}, "got 4095 bytes, want 4096"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, args := newFake(t)
-			f.spoil = c.spoil
-			err := run(slices.Concat(args, quick, []string{"--cases", c.cases, "--small-objects", "5"}), io.Discard)
+			f, args := newFakeServer(t)
+			f.injectFault = c.spoil
+			err := run(slices.Concat(args, quickFlags, []string{"--cases", c.cases, "--small-objects", "5"}), io.Discard)
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Fatalf("got %v, want %q", err, c.want)
 			}
@@ -288,40 +288,40 @@ func TestWrongAnswersEndTheRun(t *testing.T) {
 	}
 }
 
-func TestListingMustHaveAllKeys(t *testing.T) {
-	f, args := newFake(t)
-	f.spoil = func(op, key string, _ []byte) (int, []byte) {
+func TestIncompleteListingAbortsRun(t *testing.T) {
+	f, args := newFakeServer(t)
+	f.injectFault = func(op, key string, _ []byte) (int, []byte) {
 		if op == "PUT" && strings.HasSuffix(key, "0000003") {
 			delete(f.objects, key)
 		}
 		return 0, nil
 	}
-	err := run(slices.Concat(args, quick, []string{"--cases", "^list", "--small-objects", "5"}), io.Discard)
+	err := run(slices.Concat(args, quickFlags, []string{"--cases", "^list", "--small-objects", "5"}), io.Discard)
 	if err == nil || !strings.Contains(err.Error(), "got 4 keys, want 5") {
 		t.Fatal(err)
 	}
 }
 
-func TestCustomerHeadersAreWhatServersExpect(t *testing.T) {
-	h := customerHeaders([32]byte([]byte("01234567890123456789012345678901")))
+func TestSSECHeaders(t *testing.T) {
+	h := ssecHeaders([32]byte([]byte("01234567890123456789012345678901")))
 	key, err := base64.StdEncoding.DecodeString(h.Get("X-Amz-Server-Side-Encryption-Customer-Key"))
 	if err != nil || len(key) != 32 || h.Get("X-Amz-Server-Side-Encryption-Customer-Key-Md5") == "" {
 		t.Fatal(h)
 	}
 }
 
-func TestReportedCommandHasNoSecret(t *testing.T) {
-	got := strings.Join(redact([]string{"bench", "--secret-key", "s1", "--other-secret-key=s2", "-secret-key", "s3", "--for", "1s"}), " ")
+func TestRedactSecrets(t *testing.T) {
+	got := strings.Join(redactSecrets([]string{"bench", "--secret-key", "s1", "--other-secret-key=s2", "-secret-key", "s3", "--for", "1s"}), " ")
 	if got != "bench --secret-key … --other-secret-key=… -secret-key … --for 1s" {
 		t.Fatal(got)
 	}
 }
 
-func TestBadFlagsAreRefused(t *testing.T) {
+func TestParseRejectsInvalidFlags(t *testing.T) {
 	for _, args := range [][]string{{}, {"--start", "a", "--endpoint", "b"}, {"--start", "a", "extra"}, {"--start", "a", "--payload", "odd"},
 		{"--start", "a", "--rounds", "0"}, {"--start", "a", "--other-cmd", "x", "--other-endpoint", "y"}, {"--start", "a", "--pids", "x"}, {"--start", "a", "--small", "5"},
 		{"--start", "a", "--other-start", "b", "--other-cmd", "x"}, {"--start", "a", "--other-start", "b", "--nodes", "4"}} {
-		if _, err := parse(args); err == nil {
+		if _, err := parseFlags(args); err == nil {
 			t.Errorf("%v: accepted", args)
 		}
 	}

@@ -22,7 +22,7 @@ const (
 )
 
 // benchCase describes one benchmark case, which is one row of the result table.
-type kase struct {
+type benchCase struct {
 	name    string
 	op      operation
 	size    int64
@@ -31,22 +31,22 @@ type kase struct {
 }
 
 // selectCases returns the cases whose names match filter, with unencrypted cases first.
-func (o *options) cases(filter *regexp.Regexp) ([]kase, error) {
-	small, err := numbers(o.clients)
+func (o *options) selectCases(filter *regexp.Regexp) ([]benchCase, error) {
+	small, err := parsePositiveInts(o.clients)
 	if err != nil {
 		return nil, err
 	}
-	large, err := numbers(o.largeClients)
+	large, err := parsePositiveInts(o.largeClients)
 	if err != nil {
 		return nil, err
 	}
-	var all []kase
+	var all []benchCase
 	add := func(op operation, size int64, sealed bool, clients int) {
 		kind := "plain"
 		if sealed {
 			kind = "sse-c"
 		}
-		k := kase{name: fmt.Sprintf("%s/%s/%s/%d", op, sizeText(size), kind, clients), op: op, size: size, sealed: sealed, clients: clients}
+		k := benchCase{name: fmt.Sprintf("%s/%s/%s/%d", op, formatSize(size), kind, clients), op: op, size: size, sealed: sealed, clients: clients}
 		if filter.MatchString(k.name) {
 			all = append(all, k)
 		}
@@ -71,7 +71,7 @@ func (o *options) cases(filter *regexp.Regexp) ([]kase, error) {
 	return all, nil
 }
 
-func sizeText(n int64) string {
+func formatSize(n int64) string {
 	switch {
 	case n >= 1<<20 && n%(1<<20) == 0:
 		return strconv.FormatInt(n>>20, 10) + "MiB"
@@ -82,37 +82,37 @@ func sizeText(n int64) string {
 }
 
 // keyPrefix returns the prefix of the objects that the case reads.
-func (k kase) prefix() string {
-	return sizeText(k.size) + map[bool]string{false: "-plain/", true: "-sse-c/"}[k.sealed]
+func (k benchCase) keyPrefix() string {
+	return formatSize(k.size) + map[bool]string{false: "-plain/", true: "-sse-c/"}[k.sealed]
 }
 
 // worker repeats the operation of a case on one connection.
 type worker struct {
-	b      *bench
-	k      kase
-	c      *conn
-	data   *content
-	count  int // number of objects available for reading
-	puts   string
-	made   int // number of objects under putPrefix that may exist
-	n      int
-	random *rand.Rand
+	b         *bench
+	k         benchCase
+	c         *conn
+	data      *content
+	count     int // number of objects available for reading
+	putPrefix string
+	putCount  int // number of objects under putPrefix that may exist
+	n         int
+	random    *rand.Rand
 }
 
 func objectKey(prefix string, n int) string { return prefix + fmt.Sprintf("%07d", n) }
 
 // runOperation performs one operation and returns the number of object bytes transferred and the
 // number of objects or listing entries processed.
-func (w *worker) do() (bytes, entries int64, err error) {
+func (w *worker) runOperation() (bytes, entries int64, err error) {
 	w.n++
 	switch w.k.op {
 	case opPut:
-		w.made++
-		return w.k.size, 1, w.put(objectKey(w.puts, w.made))
+		w.putCount++
+		return w.k.size, 1, w.put(objectKey(w.putPrefix, w.putCount))
 	case opGet:
-		return w.k.size, 1, w.get(objectKey(w.k.prefix(), w.random.IntN(w.count)))
+		return w.k.size, 1, w.get(objectKey(w.k.keyPrefix(), w.random.IntN(w.count)))
 	case opStat:
-		return 0, 1, w.stat(objectKey(w.k.prefix(), w.random.IntN(w.count)))
+		return 0, 1, w.stat(objectKey(w.k.keyPrefix(), w.random.IntN(w.count)))
 	default:
 		entries, err = w.list()
 		return 0, entries, err
@@ -122,7 +122,7 @@ func (w *worker) do() (bytes, entries int64, err error) {
 func (w *worker) headers() http.Header {
 	h := http.Header{}
 	if w.k.sealed {
-		maps.Copy(h, w.b.customer)
+		maps.Copy(h, w.b.ssec)
 	}
 	return h
 }
@@ -131,15 +131,15 @@ func (w *worker) put(key string) error {
 	h := w.headers()
 	body, hash := w.data.body(key, h)
 	_, err := w.c.call(&call{method: "PUT", path: w.b.path(key), headers: h, body: body, hash: hash}, nil)
-	return wrap("put", key, err)
+	return wrapError("put", key, err)
 }
 
 func (w *worker) get(key string) error {
-	sink, done := w.data.check(key, w.n%w.b.sample == 0)
+	sink, done := w.data.newVerifier(key, w.n%w.b.verifyEvery == 0)
 	if _, err := w.c.call(&call{method: "GET", path: w.b.path(key), headers: w.headers()}, sink); err != nil {
-		return wrap("get", key, err)
+		return wrapError("get", key, err)
 	}
-	return wrap("get", key, done())
+	return wrapError("get", key, done())
 }
 
 func (w *worker) stat(key string) error {
@@ -147,7 +147,7 @@ func (w *worker) stat(key string) error {
 	if err == nil && n != w.k.size {
 		err = fmt.Errorf("got %d bytes, want %d", n, w.k.size)
 	}
-	return wrap("stat", key, err)
+	return wrapError("stat", key, err)
 }
 
 // list lists all keys under the case's prefix, in pages of 1000, and returns their number.
@@ -155,7 +155,7 @@ func (w *worker) list() (int64, error) {
 	var keys int64
 	token := ""
 	for {
-		query := "list-type=2&max-keys=1000&prefix=" + url.QueryEscape(w.k.prefix())
+		query := "list-type=2&max-keys=1000&prefix=" + url.QueryEscape(w.k.keyPrefix())
 		if token != "" {
 			query = "continuation-token=" + url.QueryEscape(token) + "&" + query
 		}
@@ -165,7 +165,7 @@ func (w *worker) list() (int64, error) {
 			return nil
 		})
 		if err != nil {
-			return 0, wrap("list", w.k.prefix(), err)
+			return 0, wrapError("list", w.k.keyPrefix(), err)
 		}
 		text := page.String()
 		keys += int64(strings.Count(text, "<Key>"))
@@ -174,19 +174,19 @@ func (w *worker) list() (int64, error) {
 		}
 		_, after, _ := strings.Cut(text, "<NextContinuationToken>")
 		if token, _, _ = strings.Cut(after, "<"); token == "" {
-			return 0, fmt.Errorf("list %s: truncated page has no continuation token", w.k.prefix())
+			return 0, fmt.Errorf("list %s: truncated page has no continuation token", w.k.keyPrefix())
 		}
 		token = strings.NewReplacer("&amp;", "&", "&#34;", `"`, "&quot;", `"`, "&#39;", "'", "&lt;", "<", "&gt;", ">").Replace(token)
 	}
 	if keys != int64(w.count) {
-		return 0, fmt.Errorf("list %s: got %d keys, want %d", w.k.prefix(), keys, w.count)
+		return 0, fmt.Errorf("list %s: got %d keys, want %d", w.k.keyPrefix(), keys, w.count)
 	}
 	return keys, nil
 }
 
-func wrap(what, key string, err error) error {
+func wrapError(op, key string, err error) error {
 	if err != nil {
-		return fmt.Errorf("%s %s: %w", what, key, err)
+		return fmt.Errorf("%s %s: %w", op, key, err)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 // certificate is written both as cert.pem/key.pem and as public.crt/private.key, because servers
 // expect different names. The CA is also copied to CAs/, where cluster nodes look for trusted
 // roots.
-func makeCerts(dir string, more ...string) error {
+func writeCerts(dir string, extraIPs ...string) error {
 	if err := os.MkdirAll(filepath.Join(dir, "CAs"), 0o700); err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func makeCerts(dir string, more ...string) error {
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"},
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
-	for _, ip := range more {
+	for _, ip := range extraIPs {
 		leaf.IPAddresses = append(leaf.IPAddresses, net.ParseIP(ip))
 	}
 	der, err := x509.CreateCertificate(rand.Reader, leaf, ca, &key.PublicKey, caKey)

@@ -26,7 +26,7 @@ const (
 )
 
 // validateClusterFlags rejects invalid combinations of the cluster flags.
-func (o *options) checkCluster() error {
+func (o *options) validateClusterFlags() error {
 	switch {
 	case o.nodes == 0 && (o.drives != 0 || o.scheme != ""):
 		return errors.New("--drives and --scheme require --nodes; for a single server, pass them in --start-args")
@@ -44,7 +44,7 @@ func (o *options) checkCluster() error {
 
 // enterNamespaces re-executes this program in new namespaces. It returns true in the child. In the
 // parent, it waits for the child to exit, cleans up and returns false.
-func (o *options) enter() (inside bool, err error) {
+func (o *options) enterNamespaces() (inside bool, err error) {
 	if dir := os.Getenv(envDir); dir != "" {
 		o.dir = dir
 		return netns.Enter()
@@ -88,7 +88,7 @@ func (o *options) startClusters(ctx context.Context, dir string) (started []*pro
 		servers = append(servers, server{&o.b, o.startOtherNodes})
 	}
 	for i, s := range servers {
-		s.t.via, s.t.pids = client.Dial, nil
+		s.t.dialContext, s.t.pids = client.Dial, nil
 		var hosts []*netns.Host
 		var endpoints []string
 		for n := range o.nodes {
@@ -114,7 +114,7 @@ func (o *options) startNodes(ctx context.Context, dir string, hosts []*netns.Hos
 	if err != nil {
 		return nil, err
 	}
-	o.a.defaultCredentials()
+	o.a.setDefaultCredentials()
 	secret, err := exec.CommandContext(ctx, binary, "secret", "new").Output()
 	if err != nil {
 		return nil, fmt.Errorf("generate cluster secret: %w", err)
@@ -145,7 +145,7 @@ func (o *options) startNodes(ctx context.Context, dir string, hosts []*netns.Hos
 		}
 		cmd := h.Command(binary, append(args, strings.Fields(o.args)...)...)
 		cmd.Env = o.a.rootEnv()
-		p, err := launch(&o.a, cmd, node+".log")
+		p, err := startProcess(&o.a, cmd, node+".log")
 		if err != nil {
 			return started, err
 		}
@@ -163,7 +163,7 @@ func (o *options) startOtherNodes(_ context.Context, dir string, hosts []*netns.
 	for _, h := range hosts {
 		ips = append(ips, h.IP)
 	}
-	if err := makeCerts(certs, ips...); err != nil {
+	if err := writeCerts(certs, ips...); err != nil {
 		return nil, err
 	}
 	o.b.ca = filepath.Join(certs, "ca.pem")
@@ -173,8 +173,8 @@ func (o *options) startOtherNodes(_ context.Context, dir string, hosts []*netns.
 			return started, err
 		}
 		const mounted = `mount --bind "$1" "$2" && exec sh -c "$3"`
-		command := expandNode(o.otherCmd, ips, i, data, certs)
-		p, err := launch(&o.b, h.Command("sh", "-c", mounted, "sh", own, data, command), own+".log")
+		command := expandNodeCommand(o.otherCmd, ips, i, data, certs)
+		p, err := startProcess(&o.b, h.Command("sh", "-c", mounted, "sh", own, data, command), own+".log")
 		if err != nil {
 			return started, err
 		}
@@ -184,7 +184,7 @@ func (o *options) startOtherNodes(_ context.Context, dir string, hosts []*netns.
 }
 
 // expandNodeCommand replaces the placeholders in command with the values for node i.
-func expandNode(command string, hosts []string, i int, dir, certs string) string {
+func expandNodeCommand(command string, hosts []string, i int, dir, certs string) string {
 	var addresses, pairs []string
 	for n, h := range hosts {
 		addresses = append(addresses, h+":"+s3Port)
@@ -197,7 +197,7 @@ func expandNode(command string, hosts []string, i int, dir, certs string) string
 func (o *options) driveCount() int { return max(o.drives, 1) }
 
 // describeCluster returns a description of the cluster layout, or "" for single servers.
-func (o *options) shape() string {
+func (o *options) describeCluster() string {
 	if o.nodes == 0 {
 		return ""
 	}

@@ -13,36 +13,36 @@ import (
 	"holdfast/internal/ports"
 )
 
-func TestPlaceholdersAreThoseOfTheNode(t *testing.T) {
+func TestExpandNodeCommand(t *testing.T) {
 	hosts := make([]string, 12)
 	for i := range hosts {
 		hosts[i] = "10.0.0." + string(rune('a'+i))
 	}
-	got := expandNode("run {address} {dir} {certs} {host1} {host2} {host12} {other} d{1...2}", hosts, 1, "/data", "/certs")
+	got := expandNodeCommand("run {address} {dir} {certs} {host1} {host2} {host12} {other} d{1...2}", hosts, 1, "/data", "/certs")
 	if want := "run 10.0.0.b:9000 /data /certs 10.0.0.a 10.0.0.b 10.0.0.l {other} d{1...2}"; got != want {
 		t.Fatalf("got  %s\nwant %s", got, want)
 	}
-	if got := expandNode("{addresses}", hosts[:3], 0, "", ""); got != "10.0.0.a:9000 10.0.0.b:9000 10.0.0.c:9000" {
+	if got := expandNodeCommand("{addresses}", hosts[:3], 0, "", ""); got != "10.0.0.a:9000 10.0.0.b:9000 10.0.0.c:9000" {
 		t.Fatal(got)
 	}
 }
 
-func TestConnectionsGoToAllNodesInTurn(t *testing.T) {
+func TestDialIsRoundRobin(t *testing.T) {
 	var endpoints []string
 	for range 3 {
-		_, args := newFake(t)
+		_, args := newFakeServer(t)
 		endpoints = append(endpoints, args[1])
 	}
-	_, args := newFake(t)
+	_, args := newFakeServer(t)
 	args[1] = strings.Join(endpoints, ",") // All httptest servers share one certificate.
-	o, err := parse(args)
+	o, err := parseFlags(args)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := o.a.open(); err != nil {
+	if err := o.a.initDialers(); err != nil {
 		t.Fatal(err)
 	}
-	if err := o.a.trust(); err != nil {
+	if err := o.a.loadCA(); err != nil {
 		t.Fatal(err)
 	}
 	var got []string
@@ -62,32 +62,32 @@ func TestConnectionsGoToAllNodesInTurn(t *testing.T) {
 	}
 }
 
-func TestAllEndpointsMustBeReady(t *testing.T) {
-	_, args := newFake(t)
-	nobody, release, err := ports.Reserve("127.0.0.1")
+func TestWaitReadyChecksAllEndpoints(t *testing.T) {
+	_, args := newFakeServer(t)
+	unused, release, err := ports.Reserve("127.0.0.1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer release()
-	for last, want := range map[string]string{"": "", ",https://" + nobody: "exited"} {
-		o, err := parse(slices.Concat(args, []string{"--endpoint", args[1] + last}))
+	for last, want := range map[string]string{"": "", ",https://" + unused: "exited"} {
+		o, err := parseFlags(slices.Concat(args, []string{"--endpoint", args[1] + last}))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := o.a.open(); err != nil {
+		if err := o.a.initDialers(); err != nil {
 			t.Fatal(err)
 		}
 		p := &process{cmd: &exec.Cmd{}, done: make(chan struct{})}
 		close(p.done)
-		if err := o.a.await(t.Context(), []*process{p}); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
+		if err := o.a.waitReady(t.Context(), []*process{p}); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Fatalf("%q: %v", last, err)
 		}
 	}
 }
 
-func TestCertificateIsGoodForAllNodes(t *testing.T) {
+func TestCertificateCoversAllNodes(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
-	if err := makeCerts(dir, "10.1.2.3", "10.1.2.4"); err != nil {
+	if err := writeCerts(dir, "10.1.2.3", "10.1.2.4"); err != nil {
 		t.Fatal(err)
 	}
 	ca, err := os.ReadFile(filepath.Join(dir, "CAs", "ca.pem"))
@@ -109,21 +109,21 @@ func TestCertificateIsGoodForAllNodes(t *testing.T) {
 	}
 }
 
-func TestClusterFlagsMustFit(t *testing.T) {
+func TestClusterFlagValidation(t *testing.T) {
 	for _, args := range [][]string{
 		{"--start", "a", "--drives", "2"}, {"--start", "a", "--scheme", "4+2"}, {"--start", "a", "--nodes", "1"}, {"--start", "a", "--nodes", "51"},
 		{"--endpoint", "https://a", "--nodes", "4"}, {"--start", "a", "--nodes", "4", "--other-endpoint", "https://b"},
 		{"--start", "a", "--nodes", "4", "--drives", "-1"},
 	} {
-		if _, err := parse(args); err == nil {
+		if _, err := parseFlags(args); err == nil {
 			t.Errorf("%v: accepted", args)
 		}
 	}
-	o, err := parse([]string{"--start", "a", "--nodes", "4", "--drives", "2", "--scheme", "5+3"})
-	if err != nil || strings.Contains(o.args, "scheme") || o.shape() != "4 nodes, drives per node: 2, scheme 5+3" {
+	o, err := parseFlags([]string{"--start", "a", "--nodes", "4", "--drives", "2", "--scheme", "5+3"})
+	if err != nil || strings.Contains(o.args, "scheme") || o.describeCluster() != "4 nodes, drives per node: 2, scheme 5+3" {
 		t.Fatal(err, o)
 	}
-	if o, err = parse([]string{"--start", "a", "--nodes", "4", "--start-args", "--log-level info"}); err != nil || o.args != "--log-level info" {
+	if o, err = parseFlags([]string{"--start", "a", "--nodes", "4", "--start-args", "--log-level info"}); err != nil || o.args != "--log-level info" {
 		t.Fatal(err, o)
 	}
 }

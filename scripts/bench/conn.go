@@ -32,17 +32,17 @@ type dialer struct {
 
 // bufferedConn is a TCP connection that buffers reads, and also writes while buffering is set.
 // Without it, crypto/tls makes one system call per 16 KiB record.
-type wire struct {
+type bufferedConn struct {
 	net.Conn
-	in   *bufio.Reader
-	out  []byte
-	held bool
+	in        *bufio.Reader
+	out       []byte
+	buffering bool
 }
 
-func (w *wire) Read(p []byte) (int, error) { return w.in.Read(p) }
+func (w *bufferedConn) Read(p []byte) (int, error) { return w.in.Read(p) }
 
-func (w *wire) Write(p []byte) (int, error) {
-	if !w.held {
+func (w *bufferedConn) Write(p []byte) (int, error) {
+	if !w.buffering {
 		return w.Conn.Write(p)
 	}
 	w.out = append(w.out, p...)
@@ -52,7 +52,7 @@ func (w *wire) Write(p []byte) (int, error) {
 	return len(p), w.flush()
 }
 
-func (w *wire) flush() error {
+func (w *bufferedConn) flush() error {
 	_, err := w.Conn.Write(w.out)
 	w.out = w.out[:0]
 	return err
@@ -61,7 +61,7 @@ func (w *wire) flush() error {
 // conn is an HTTP/1.1 connection that sends one request at a time.
 type conn struct {
 	t    *target
-	wire *wire
+	wire *bufferedConn
 	tls  *tls.Conn
 	in   *bufio.Reader
 	req  http.Request // input for the signer
@@ -77,20 +77,22 @@ type call struct {
 	headers             http.Header // included in the signature
 	body                [][]byte
 	hash                string // x-amz-content-sha256; "" means UNSIGNED-PAYLOAD
-	want                int    // 0 means 200
+	wantStatus          int    // 0 means 200
 }
 
 // statusError reports a response with an unexpected status code.
-type refused struct {
+type statusError struct {
 	status int
 	body   string
 }
 
-func (r *refused) Error() string { return fmt.Sprintf("unexpected status %d: %s", r.status, r.body) }
+func (r *statusError) Error() string {
+	return fmt.Sprintf("unexpected status %d: %s", r.status, r.body)
+}
 
 // dial opens a connection to the next endpoint in round-robin order.
 func (t *target) dial() (*conn, error) {
-	turn := t.turn.Add(1) - 1
+	turn := t.nextDialer.Add(1) - 1
 	return t.dialTo(t.dialers[turn%uint64(len(t.dialers))])
 }
 
@@ -99,14 +101,14 @@ func (t *target) dialTo(to *dialer) (*conn, error) {
 	defer cancel()
 	var d net.Dialer
 	connect := d.DialContext
-	if t.via != nil {
-		connect = t.via
+	if t.dialContext != nil {
+		connect = t.dialContext
 	}
 	raw, err := connect(ctx, "tcp", to.address)
 	if err != nil {
 		return nil, err
 	}
-	w := &wire{Conn: raw, in: bufio.NewReaderSize(raw, wireBuffer)}
+	w := &bufferedConn{Conn: raw, in: bufio.NewReaderSize(raw, wireBuffer)}
 	c := &conn{t: t, wire: w, tls: tls.Client(w, to.config), buf: make([]byte, bodyBuffer)}
 	if err := c.tls.HandshakeContext(ctx); err != nil {
 		raw.Close()
@@ -126,7 +128,7 @@ func (c *conn) call(q *call, sink func([]byte) error) (int64, error) {
 		return 0, err
 	}
 	if err := c.send(q); err != nil {
-		if _, answer := c.receive(q, nil); errors.As(answer, new(*refused)) {
+		if _, answer := c.receive(q, nil); errors.As(answer, new(*statusError)) {
 			return 0, answer // The server sent an error response before closing.
 		}
 		return 0, err
@@ -174,8 +176,8 @@ func (c *conn) send(q *call) error {
 		_, err := c.tls.Write(b)
 		return err
 	}
-	c.wire.held = true
-	defer func() { c.wire.held = false }()
+	c.wire.buffering = true
+	defer func() { c.wire.buffering = false }()
 	if _, err := c.tls.Write(b); err != nil {
 		return err
 	}
@@ -193,18 +195,18 @@ func (c *conn) receive(q *call, sink func([]byte) error) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	want := q.want
+	want := q.wantStatus
 	if want == 0 {
 		want = http.StatusOK
 	}
 	if q.method == http.MethodHead || status == http.StatusNoContent {
 		if status != want {
-			return 0, &refused{status, "no body"}
+			return 0, &statusError{status, "no body"}
 		}
 		return length, nil
 	}
 	if status != want {
-		e := &refused{status: status}
+		e := &statusError{status: status}
 		_ = c.readBody(length, func(b []byte) error {
 			e.body += string(b[:min(len(b), maxError-len(e.body))])
 			return nil
@@ -255,7 +257,7 @@ func (c *conn) readHead() (status int, length int64, err error) {
 // readBody streams a body of the given length to sink. A length of -1 means chunked encoding.
 func (c *conn) readBody(length int64, sink func([]byte) error) error {
 	if length >= 0 {
-		return c.readPlain(length, sink)
+		return c.readFixedLength(length, sink)
 	}
 	for {
 		line, err := c.in.ReadSlice('\n')
@@ -267,7 +269,7 @@ func (c *conn) readBody(length int64, sink func([]byte) error) error {
 		if err != nil {
 			return err
 		}
-		if err := c.readPlain(n, sink); err != nil {
+		if err := c.readFixedLength(n, sink); err != nil {
 			return err
 		}
 		if line, err = c.in.ReadSlice('\n'); err != nil {
@@ -282,7 +284,7 @@ func (c *conn) readBody(length int64, sink func([]byte) error) error {
 	}
 }
 
-func (c *conn) readPlain(length int64, sink func([]byte) error) error {
+func (c *conn) readFixedLength(length int64, sink func([]byte) error) error {
 	for length > 0 {
 		n, err := c.in.Read(c.buf[:min(int64(len(c.buf)), length)])
 		length -= int64(n)

@@ -54,7 +54,7 @@ func (c *content) body(key string, h http.Header) (pieces [][]byte, hash string)
 // newVerifier returns a sink that compares a response body with the uploaded content. It compares
 // only the key hash unless fullBody is set. The done function returns an error if the body was
 // truncated.
-func (c *content) check(key string, all bool) (sink func([]byte) error, done func() error) {
+func (c *content) newVerifier(key string, fullBody bool) (sink func([]byte) error, done func() error) {
 	head := sha256.Sum256([]byte(key))
 	at := 0
 	sink = func(b []byte) error {
@@ -68,7 +68,7 @@ func (c *content) check(key string, all bool) (sink func([]byte) error, done fun
 		if at+len(b) > len(c.noise) {
 			return fmt.Errorf("body is longer than the %d bytes uploaded", len(c.noise))
 		}
-		if all && !bytes.Equal(b, c.noise[at:at+len(b)]) {
+		if fullBody && !bytes.Equal(b, c.noise[at:at+len(b)]) {
 			return errors.New("body differs from the uploaded content")
 		}
 		at += len(b)
@@ -83,7 +83,7 @@ func (c *content) check(key string, all bool) (sink func([]byte) error, done fun
 }
 
 // ssecHeaders returns the SSE-C request headers for key.
-func customerHeaders(key [32]byte) http.Header {
+func ssecHeaders(key [32]byte) http.Header {
 	sum := md5.Sum(key[:])
 	return http.Header{
 		"X-Amz-Server-Side-Encryption-Customer-Algorithm": {"AES256"},

@@ -17,36 +17,36 @@ import (
 )
 
 // baselineCommand is the subcommand that runs the baseline server: `bench floor ADDRESS CERTS`.
-const floorCommand = "floor"
+const baselineCommand = "floor"
 
 // baselineServer is a minimal Go server for the benchmark's requests. It uses net/http over TLS and
 // keeps all objects in memory, with no signature checks, encryption at rest or disk I/O.
-type floorServer struct {
+type baselineServer struct {
 	mu      sync.RWMutex
 	objects map[string][]byte // by path
 	pages   map[string][]byte // cached listings by query; cleared on every write
 }
 
 // serveBaseline runs the baseline server until the process is killed.
-func serveFloor(address, certs string) error {
+func serveBaseline(address, certs string) error {
 	certificate, err := tls.LoadX509KeyPair(filepath.Join(certs, "cert.pem"), filepath.Join(certs, "key.pem"))
 	if err != nil {
 		return err
 	}
 	s := &http.Server{
-		Addr: address, Handler: &floorServer{objects: map[string][]byte{}, pages: map[string][]byte{}}, ReadHeaderTimeout: time.Minute,
+		Addr: address, Handler: &baselineServer{objects: map[string][]byte{}, pages: map[string][]byte{}}, ReadHeaderTimeout: time.Minute,
 		TLSConfig: &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS12}, TLSNextProto: map[string]func(*http.Server, *tls.Conn, http.Handler){},
 	}
 	return s.ListenAndServeTLS("", "")
 }
 
 // baselineCommandLine returns the shell command that starts this program as the baseline server.
-func floor() (string, error) {
+func baselineCommandLine() (string, error) {
 	self, err := os.Executable()
-	return "exec '" + self + "' " + floorCommand + " {address} {certs}", err
+	return "exec '" + self + "' " + baselineCommand + " {address} {certs}", err
 }
 
-func (f *floorServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (f *baselineServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.RawQuery
 	switch {
 	case r.Method == http.MethodPut:
@@ -55,14 +55,14 @@ func (f *floorServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		f.change(func() { f.objects[r.URL.Path] = body })
+		f.update(func() { f.objects[r.URL.Path] = body })
 	case r.Method == http.MethodPost: // DeleteObjects
 		var list struct{ Object []struct{ Key string } }
 		if err := xml.NewDecoder(r.Body).Decode(&list); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		f.change(func() {
+		f.update(func() {
 			for _, o := range list.Object {
 				delete(f.objects, strings.TrimSuffix(r.URL.Path, "/")+"/"+o.Key)
 			}
@@ -70,7 +70,7 @@ func (f *floorServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodDelete:
 		w.WriteHeader(http.StatusNoContent)
 	case strings.HasPrefix(query, "list-type") || strings.HasPrefix(query, "continuation-token"):
-		_, _ = w.Write(f.page(r)) // The client may have disconnected.
+		_, _ = w.Write(f.listPage(r)) // The client may have disconnected.
 	default:
 		f.mu.RLock()
 		body := f.objects[r.URL.Path]
@@ -82,7 +82,7 @@ func (f *floorServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (f *floorServer) change(do func()) {
+func (f *baselineServer) update(do func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	do()
@@ -90,7 +90,7 @@ func (f *floorServer) change(do func()) {
 }
 
 // listPage returns the listing page for r, from the cache if possible.
-func (f *floorServer) page(r *http.Request) []byte {
+func (f *baselineServer) listPage(r *http.Request) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if page := f.pages[r.URL.RawQuery]; page != nil {

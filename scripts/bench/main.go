@@ -48,32 +48,32 @@ Connections go to the nodes round-robin. --other-cmd runs once per node: {addres
 
 // options holds the command-line flags.
 type options struct {
-	a, b          target
-	start, args   string
-	otherStart    string
-	webhook       bool
-	nodes, drives int
-	scheme        string
-	otherCmd      string
-	floor         bool
-	dir, json     string
-	filter        string
-	clients       string
-	largeClients  string
-	listClients   int
-	seconds, warm time.Duration
-	quiet, idle   time.Duration
-	rounds        int
-	small, large  int64
-	smallN        int
-	largeN        int
-	payload       string
-	sample        int
+	a, b              target
+	start, args       string
+	otherStart        string
+	webhook           bool
+	nodes, drives     int
+	scheme            string
+	otherCmd          string
+	floor             bool
+	dir, json         string
+	filter            string
+	clients           string
+	largeClients      string
+	listClients       int
+	duration, warm    time.Duration
+	maxIdleWait, idle time.Duration
+	rounds            int
+	small, large      int64
+	smallN            int
+	largeN            int
+	payload           string
+	verifyEvery       int
 }
 
 func main() {
-	if len(os.Args) == 4 && os.Args[1] == floorCommand {
-		fmt.Fprintln(os.Stderr, serveFloor(os.Args[2], os.Args[3]))
+	if len(os.Args) == 4 && os.Args[1] == baselineCommand {
+		fmt.Fprintln(os.Stderr, serveBaseline(os.Args[2], os.Args[3]))
 		os.Exit(1)
 	}
 	if err := run(os.Args[1:], os.Stdout); err != nil {
@@ -87,7 +87,7 @@ func main() {
 	}
 }
 
-func parse(args []string) (*options, error) {
+func parseFlags(args []string) (*options, error) {
 	o := &options{a: target{name: "holdfast"}, b: target{name: "other"}}
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	fs.Usage = func() { fmt.Fprint(fs.Output(), usage); fs.PrintDefaults() }
@@ -98,7 +98,7 @@ func parse(args []string) (*options, error) {
 		fs.StringVar(&t.creds.SecretKey, prefix+"secret-key", os.Getenv(env+"_PASSWORD"), "secret key; default $"+env+"_PASSWORD")
 		fs.StringVar(&t.region, prefix+"region", "us-east-1", "region to sign for")
 		fs.Func(prefix+"pids", "comma-separated process IDs of the server, used to measure CPU and memory (including child processes)", func(s string) (err error) {
-			t.pids, err = numbers(s)
+			t.pids, err = parsePositiveInts(s)
 			return err
 		})
 	}
@@ -120,9 +120,9 @@ func parse(args []string) (*options, error) {
 	fs.StringVar(&o.clients, "clients", "8,64", "comma-separated client counts for small objects")
 	fs.StringVar(&o.largeClients, "large-clients", "4", "comma-separated client counts for large objects (use 4,64 to measure memory under load)")
 	fs.IntVar(&o.listClients, "list-clients", 4, "number of clients for List")
-	fs.DurationVar(&o.seconds, "for", 4*time.Second, "duration of each measurement (one case, endpoint and round)")
+	fs.DurationVar(&o.duration, "for", 4*time.Second, "duration of each measurement (one case, endpoint and round)")
 	fs.DurationVar(&o.warm, "warm", 500*time.Millisecond, "warm-up time before each measurement")
-	fs.DurationVar(&o.quiet, "quiet", 5*time.Second, "maximum time to wait for both servers to become idle before a measurement")
+	fs.DurationVar(&o.maxIdleWait, "quiet", 5*time.Second, "maximum time to wait for both servers to become idle before a measurement")
 	fs.DurationVar(&o.idle, "idle", 5*time.Second, "duration of the final idle measurement; 0 skips it")
 	fs.IntVar(&o.rounds, "rounds", 3, "number of rounds per case; the table shows medians")
 	fs.Int64Var(&o.small, "small", 4<<10, "size of a small object in bytes")
@@ -130,7 +130,7 @@ func parse(args []string) (*options, error) {
 	fs.IntVar(&o.smallN, "small-objects", 2000, "number of small objects to read, stat and list, for each of plain and SSE-C")
 	fs.IntVar(&o.largeN, "large-objects", 12, "number of large objects to read, for each of plain and SSE-C")
 	fs.StringVar(&o.payload, "payload", "unsigned", "request body encoding: unsigned (UNSIGNED-PAYLOAD) or trailer (aws-chunked with a CRC32C trailer)")
-	fs.IntVar(&o.sample, "verify", 16, "verify the full body of every `n`th Get; the first bytes are always verified")
+	fs.IntVar(&o.verifyEvery, "verify", 16, "verify the full body of every `n`th Get; the first bytes are always verified")
 	if err := fs.Parse(args); err != nil {
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func parse(args []string) (*options, error) {
 			return nil, errors.New("--floor cannot be combined with --other-cmd, --other-endpoint or --nodes")
 		}
 		var err error
-		if o.otherCmd, err = floor(); err != nil {
+		if o.otherCmd, err = baselineCommandLine(); err != nil {
 			return nil, err
 		}
 		o.b.name, o.b.creds = "floor", sigv4.Credentials{AccessKey: "floor", SecretKey: "floor"}
@@ -161,19 +161,19 @@ func parse(args []string) (*options, error) {
 		return nil, errors.New("--other-start cannot be combined with --nodes; use --other-cmd for a cluster")
 	case o.payload != "unsigned" && o.payload != "trailer":
 		return nil, fmt.Errorf("invalid --payload %s: must be unsigned or trailer", o.payload)
-	case o.rounds < 1 || o.smallN < 1 || o.largeN < 1 || o.sample < 1 || o.small < headLen || o.large < headLen:
+	case o.rounds < 1 || o.smallN < 1 || o.largeN < 1 || o.verifyEvery < 1 || o.small < headLen || o.large < headLen:
 		return nil, fmt.Errorf("counts must be positive and object sizes at least %d bytes", headLen)
 	}
-	return o, o.checkCluster()
+	return o, o.validateClusterFlags()
 }
 
 func run(args []string, out io.Writer) (err error) {
-	o, err := parse(args)
+	o, err := parseFlags(args)
 	if err != nil {
 		return err
 	}
 	if o.nodes > 0 {
-		if inside, err := o.enter(); !inside || err != nil {
+		if inside, err := o.enterNamespaces(); !inside || err != nil {
 			return err
 		}
 	}
@@ -184,12 +184,12 @@ func run(args []string, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	targets, closeAll, err := o.targets(ctx)
+	targets, closeAll, err := o.openTargets(ctx)
 	defer closeAll()
 	if err != nil {
 		return err
 	}
-	cases, err := o.cases(filter)
+	cases, err := o.selectCases(filter)
 	if err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func run(args []string, out io.Writer) (err error) {
 		}
 	}
 	if o.json != "-" {
-		result.table(out)
+		result.printTable(out)
 	}
 	return nil
 }
@@ -223,7 +223,7 @@ func writeJSON(path string, out io.Writer, r *result) error {
 
 // openTargets starts or connects to the endpoints and waits until they are ready. The caller must
 // call closeAll, even on error.
-func (o *options) targets(ctx context.Context) (_ []*target, closeAll func(), err error) {
+func (o *options) openTargets(ctx context.Context) (_ []*target, closeAll func(), err error) {
 	var started []*process
 	dir, temporary := o.dir, false
 	closeAll = func() {
@@ -245,7 +245,7 @@ func (o *options) targets(ctx context.Context) (_ []*target, closeAll func(), er
 	if o.nodes > 0 {
 		started, err = o.startClusters(ctx, dir)
 	} else {
-		started, err = o.startSingle(dir)
+		started, err = o.startStandalone(dir)
 	}
 	if err != nil {
 		return nil, closeAll, err
@@ -255,7 +255,7 @@ func (o *options) targets(ctx context.Context) (_ []*target, closeAll func(), er
 		all = append(all, &o.b)
 	}
 	for _, t := range all {
-		if err := t.open(); err != nil {
+		if err := t.initDialers(); err != nil {
 			return nil, closeAll, err
 		}
 		var own []*process
@@ -264,14 +264,14 @@ func (o *options) targets(ctx context.Context) (_ []*target, closeAll func(), er
 				own = append(own, p)
 			}
 		}
-		if err := t.await(ctx, own); err != nil {
+		if err := t.waitReady(ctx, own); err != nil {
 			return nil, closeAll, err
 		}
 	}
 	return all, closeAll, nil
 }
 
-func numbers(s string) ([]int, error) {
+func parsePositiveInts(s string) ([]int, error) {
 	var all []int
 	for part := range strings.SplitSeq(s, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(part))
@@ -289,7 +289,7 @@ type target struct {
 	creds                      sigv4.Credentials
 	pids                       []int
 	dialers                    []*dialer // one per endpoint, used round-robin
-	turn                       atomic.Uint64
+	nextDialer                 atomic.Uint64
 	// nil means dial directly
-	via func(ctx context.Context, network, address string) (net.Conn, error)
+	dialContext func(ctx context.Context, network, address string) (net.Conn, error)
 }

@@ -13,12 +13,12 @@ import (
 
 // ticksPerSecond is USER_HZ, the time unit of /proc/PID/stat on every Linux platform that Go
 // supports.
-const ticks = 100
+const ticksPerSecond = 100
 
-const sampleEvery = 100 * time.Millisecond
+const memorySampleInterval = 100 * time.Millisecond
 
 // processTree returns pids and all their current descendants.
-func family(pids []int) []int {
+func processTree(pids []int) []int {
 	children := map[int][]int{}
 	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, path := range stats {
@@ -55,17 +55,17 @@ func cpuSeconds(pids []int) float64 {
 		}
 		user, _ := strconv.ParseFloat(f[11], 64)
 		system, _ := strconv.ParseFloat(f[12], 64)
-		sum += (user + system) / ticks
+		sum += (user + system) / ticksPerSecond
 	}
 	return sum
 }
 
 // cpuPerNode returns the CPU seconds used by each of the target's processes, including its
 // descendants.
-func (t *target) nodesCPU() []float64 {
+func (t *target) cpuPerNode() []float64 {
 	var all []float64
 	for _, pid := range t.pids {
-		all = append(all, cpuSeconds(family([]int{pid})))
+		all = append(all, cpuSeconds(processTree([]int{pid})))
 	}
 	return all
 }
@@ -85,14 +85,14 @@ func machineCPU() float64 {
 			continue
 		}
 		n, _ := strconv.ParseFloat(text, 64)
-		sum += n / ticks
+		sum += n / ticksPerSecond
 	}
 	return sum
 }
 
 // selfCPU returns the CPU seconds used by this process. It uses getrusage, which is more precise
 // than /proc.
-func ownCPU() float64 {
+func selfCPU() float64 {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
 		return 0
@@ -101,7 +101,7 @@ func ownCPU() float64 {
 }
 
 // memoryUsage returns the total resident and anonymous memory of the processes, in MiB.
-func memory(pids []int) (resident, anonymous float64) {
+func memoryUsage(pids []int) (resident, anonymous float64) {
 	for _, pid := range pids {
 		b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
 		if err != nil {
@@ -122,19 +122,19 @@ func memory(pids []int) (resident, anonymous float64) {
 }
 
 // memoryWatcher tracks the peak memory usage of a set of processes until it is stopped.
-type peak struct {
+type memoryWatcher struct {
 	resident, anonymous float64
 	quit                chan struct{}
 	wait                sync.WaitGroup
 }
 
-func watch(pids []int) *peak {
-	p := &peak{quit: make(chan struct{})}
+func watchMemory(pids []int) *memoryWatcher {
+	p := &memoryWatcher{quit: make(chan struct{})}
 	p.wait.Go(func() {
-		tick := time.NewTicker(sampleEvery)
+		tick := time.NewTicker(memorySampleInterval)
 		defer tick.Stop()
 		for {
-			r, a := memory(pids)
+			r, a := memoryUsage(pids)
 			p.resident, p.anonymous = max(p.resident, r), max(p.anonymous, a)
 			select {
 			case <-p.quit:
@@ -146,7 +146,7 @@ func watch(pids []int) *peak {
 	return p
 }
 
-func (p *peak) stop() (resident, anonymous float64) {
+func (p *memoryWatcher) stop() (resident, anonymous float64) {
 	close(p.quit)
 	p.wait.Wait()
 	return p.resident, p.anonymous

@@ -27,7 +27,7 @@ type sample struct {
 }
 
 // metrics holds the derived values that are compared between targets.
-type figures struct {
+type metrics struct {
 	Rate         float64 `json:"rate"`       // in the case's unit
 	ServerCPU    float64 `json:"server_cpu"` // in the case's CPU unit
 	ClientCPU    float64 `json:"client_cpu"`
@@ -43,15 +43,15 @@ type row struct {
 	Unit    string      `json:"unit"`
 	CPUUnit string      `json:"cpu_unit"`
 	Rounds  [][]*sample `json:"rounds"`  // indexed by target, then round
-	Medians []figures   `json:"medians"` // indexed by target
+	Medians []metrics   `json:"medians"` // indexed by target
 	// The ratios are the first target's median divided by the second target's.
 	RateRatio float64 `json:"rate_ratio,omitempty"`
 	CPURatio  float64 `json:"cpu_ratio,omitempty"`
 
-	k kase
+	k benchCase
 }
 
-type idle struct {
+type idleUsage struct {
 	CPUPercent      float64   `json:"cpu_percent"`       // percentage of one core
 	CPUPercentNodes []float64 `json:"cpu_percent_nodes"` // CPUPercent for each server process
 	ResidentMiB     float64   `json:"resident_mib"`
@@ -59,17 +59,17 @@ type idle struct {
 }
 
 type result struct {
-	Date    string   `json:"date"`
-	Machine string   `json:"machine"`
-	Command []string `json:"command"`
-	Cluster string   `json:"cluster,omitempty"`
-	Targets []string `json:"targets"`
-	Rows    []*row   `json:"cases"`
-	Idle    []*idle  `json:"idle"`
+	Date    string       `json:"date"`
+	Machine string       `json:"machine"`
+	Command []string     `json:"command"`
+	Cluster string       `json:"cluster,omitempty"`
+	Targets []string     `json:"targets"`
+	Rows    []*row       `json:"cases"`
+	Idle    []*idleUsage `json:"idle"`
 }
 
 func newResult(b *bench) *result {
-	r := &result{Date: time.Now().UTC().Format(time.RFC3339), Machine: machine(), Command: redact(os.Args), Cluster: b.shape(), Idle: make([]*idle, len(b.targets))}
+	r := &result{Date: time.Now().UTC().Format(time.RFC3339), Machine: describeMachine(), Command: redactSecrets(os.Args), Cluster: b.describeCluster(), Idle: make([]*idleUsage, len(b.targets))}
 	for _, t := range b.targets {
 		r.Targets = append(r.Targets, t.name)
 	}
@@ -77,7 +77,7 @@ func newResult(b *bench) *result {
 }
 
 // redactSecrets returns a copy of args with the values of secret key flags hidden.
-func redact(args []string) []string {
+func redactSecrets(args []string) []string {
 	var out []string
 	for i, a := range args {
 		if name, _, ok := strings.Cut(a, "="); ok && strings.HasSuffix(name, "secret-key") {
@@ -90,7 +90,7 @@ func redact(args []string) []string {
 	return out
 }
 
-func machine() string {
+func describeMachine() string {
 	model := "unknown CPU"
 	text, _ := os.ReadFile("/proc/cpuinfo")
 	for line := range strings.Lines(string(text)) {
@@ -103,29 +103,29 @@ func machine() string {
 }
 
 // addSample records a measurement and updates the medians of its case.
-func (r *result) add(k kase, target int, s *sample) {
+func (r *result) addSample(k benchCase, target int, s *sample) {
 	if n := len(r.Rows); n == 0 || r.Rows[n-1].Case != k.name {
 		unit, cpu := k.units()
 		r.Rows = append(r.Rows, &row{Case: k.name, Unit: unit, CPUUnit: cpu, k: k,
-			Rounds: make([][]*sample, len(r.Targets)), Medians: make([]figures, len(r.Targets))})
+			Rounds: make([][]*sample, len(r.Targets)), Medians: make([]metrics, len(r.Targets))})
 	}
 	w := r.Rows[len(r.Rows)-1]
 	w.Rounds[target] = append(w.Rounds[target], s)
-	of := func(f func(figures) float64) float64 {
+	medianOf := func(f func(metrics) float64) float64 {
 		var all []float64
 		for _, s := range w.Rounds[target] {
-			all = append(all, f(s.figures(k)))
+			all = append(all, f(s.metrics(k)))
 		}
 		return median(all)
 	}
-	w.Medians[target] = figures{
-		Rate:         of(func(f figures) float64 { return f.Rate }),
-		ServerCPU:    of(func(f figures) float64 { return f.ServerCPU }),
-		ClientCPU:    of(func(f figures) float64 { return f.ClientCPU }),
-		P50ms:        of(func(f figures) float64 { return f.P50ms }),
-		P99ms:        of(func(f figures) float64 { return f.P99ms }),
-		ResidentMiB:  of(func(f figures) float64 { return f.ResidentMiB }),
-		AnonymousMiB: of(func(f figures) float64 { return f.AnonymousMiB }),
+	w.Medians[target] = metrics{
+		Rate:         medianOf(func(f metrics) float64 { return f.Rate }),
+		ServerCPU:    medianOf(func(f metrics) float64 { return f.ServerCPU }),
+		ClientCPU:    medianOf(func(f metrics) float64 { return f.ClientCPU }),
+		P50ms:        medianOf(func(f metrics) float64 { return f.P50ms }),
+		P99ms:        medianOf(func(f metrics) float64 { return f.P99ms }),
+		ResidentMiB:  medianOf(func(f metrics) float64 { return f.ResidentMiB }),
+		AnonymousMiB: medianOf(func(f metrics) float64 { return f.AnonymousMiB }),
 	}
 	if m := w.Medians; len(m) > 1 && m[1].Rate > 0 {
 		w.RateRatio = m[0].Rate / m[1].Rate
@@ -146,36 +146,38 @@ func median(all []float64) float64 {
 
 // units returns the rate and CPU units of the case. They are based on bytes for large transfers,
 // keys for listings, and operations otherwise.
-func (k kase) units() (rate, cpu string) {
+func (k benchCase) units() (rate, cpu string) {
 	switch {
 	case k.op == opList:
 		return "keys/s", "us/key"
-	case k.moves():
+	case k.measuresThroughput():
 		return "MiB/s", "s/GB"
 	}
 	return "op/s", "us/op"
 }
 
 // measuresThroughput reports whether the case is measured in bytes rather than operations.
-func (k kase) moves() bool { return k.size >= 1<<20 && (k.op == opPut || k.op == opGet) }
+func (k benchCase) measuresThroughput() bool {
+	return k.size >= 1<<20 && (k.op == opPut || k.op == opGet)
+}
 
-func (s *sample) figures(k kase) figures {
+func (s *sample) metrics(k benchCase) metrics {
 	work, cpuWork := float64(s.Operations), float64(s.Operations)/1e6
 	switch {
 	case k.op == opList:
 		work, cpuWork = float64(s.Entries), float64(s.Entries)/1e6
-	case k.moves():
+	case k.measuresThroughput():
 		work, cpuWork = float64(s.Bytes)/(1<<20), float64(s.Bytes)/1e9
 	}
-	return figures{Rate: work / s.Seconds, ServerCPU: s.ServerCPU / cpuWork, ClientCPU: s.ClientCPU / cpuWork,
+	return metrics{Rate: work / s.Seconds, ServerCPU: s.ServerCPU / cpuWork, ClientCPU: s.ClientCPU / cpuWork,
 		P50ms: s.P50ms, P99ms: s.P99ms, ResidentMiB: s.ResidentMiB, AnonymousMiB: s.AnonymousMiB}
 }
 
 // formatProgress formats the sample as a line of progress output.
-func (s *sample) text(k kase) string {
+func (s *sample) formatProgress(k benchCase) string {
 	rate, cpu := k.units()
-	f := s.figures(k)
-	return fmt.Sprintf("%s %s  server %s %s  p50 %.2f ms  p99 %.2f ms  RSS %.0f MiB", number(f.Rate), rate, number(f.ServerCPU), cpu, f.P50ms, f.P99ms, f.ResidentMiB)
+	f := s.metrics(k)
+	return fmt.Sprintf("%s %s  server %s %s  p50 %.2f ms  p99 %.2f ms  RSS %.0f MiB", formatNumber(f.Rate), rate, formatNumber(f.ServerCPU), cpu, f.P50ms, f.P99ms, f.ResidentMiB)
 }
 
 // maxOtherCores is the unrelated load, in cores, above which the report prints a warning. It
@@ -197,7 +199,7 @@ func (r *result) otherCores() float64 {
 }
 
 // formatNumber formats x with zero to two decimals, depending on its magnitude.
-func number(x float64) string {
+func formatNumber(x float64) string {
 	switch {
 	case x >= 100:
 		return fmt.Sprintf("%.0f", x)
@@ -208,7 +210,7 @@ func number(x float64) string {
 }
 
 // printTable prints the medians. With two targets, it prints both values and their ratio.
-func (r *result) table(out io.Writer) {
+func (r *result) printTable(out io.Writer) {
 	fmt.Fprintf(out, "%s; %s\n", r.Machine, r.Date)
 	if r.Cluster != "" {
 		fmt.Fprintf(out, "%s; server CPU and memory are totals over all nodes\n", r.Cluster)
@@ -221,10 +223,10 @@ func (r *result) table(out io.Writer) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "case\trate\t\tserver CPU\t\tclient CPU\tp50 ms\tp99 ms\tRSS MiB\tanon MiB\t")
 	for _, row := range r.Rows {
-		pair := func(f func(figures) float64) string {
+		pair := func(f func(metrics) float64) string {
 			var all []string
 			for _, m := range row.Medians {
-				all = append(all, number(f(m)))
+				all = append(all, formatNumber(f(m)))
 			}
 			return strings.Join(all, " | ")
 		}
@@ -235,11 +237,11 @@ func (r *result) table(out io.Writer) {
 			return "x" + fmt.Sprintf("%.2f", x)
 		}
 		fmt.Fprintf(w, "%s\t%s %s\t%s\t%s %s\t%s\t%s\t%s\t%s\t%s\t%s\t\n", row.Case,
-			pair(func(f figures) float64 { return f.Rate }), row.Unit, ratio(row.RateRatio),
-			pair(func(f figures) float64 { return f.ServerCPU }), row.CPUUnit, ratio(row.CPURatio),
-			pair(func(f figures) float64 { return f.ClientCPU }),
-			pair(func(f figures) float64 { return f.P50ms }), pair(func(f figures) float64 { return f.P99ms }),
-			pair(func(f figures) float64 { return f.ResidentMiB }), pair(func(f figures) float64 { return f.AnonymousMiB }))
+			pair(func(f metrics) float64 { return f.Rate }), row.Unit, ratio(row.RateRatio),
+			pair(func(f metrics) float64 { return f.ServerCPU }), row.CPUUnit, ratio(row.CPURatio),
+			pair(func(f metrics) float64 { return f.ClientCPU }),
+			pair(func(f metrics) float64 { return f.P50ms }), pair(func(f metrics) float64 { return f.P99ms }),
+			pair(func(f metrics) float64 { return f.ResidentMiB }), pair(func(f metrics) float64 { return f.AnonymousMiB }))
 	}
 	w.Flush()
 	if busy := r.otherCores(); busy > maxOtherCores {

@@ -22,11 +22,11 @@ import (
 type bench struct {
 	*options
 	targets  []*target
-	cases    []kase
+	cases    []benchCase
 	progress io.Writer
 
 	bucket   string
-	customer http.Header
+	ssec     http.Header
 	contents map[int64]*content
 }
 
@@ -34,15 +34,15 @@ type bench struct {
 const loaders = 8
 
 // idleCores is the total CPU usage, in cores, below which the servers are considered idle.
-const quietShare = 0.15
+const idleCores = 0.15
 
 // idleCoresPerNode is the idle threshold per node, which applies to clusters.
-const quietNodeShare = 0.05
+const idleCoresPerNode = 0.05
 
 func (b *bench) run(ctx context.Context) (*result, error) {
 	var key [32]byte
 	_, _ = rand.Read(key[:]) // never fails
-	b.customer = customerHeaders(key)
+	b.ssec = ssecHeaders(key)
 	b.bucket = "bench-" + hex.EncodeToString(key[:4])
 	b.contents = map[int64]*content{}
 	for _, k := range b.cases {
@@ -52,12 +52,12 @@ func (b *bench) run(ctx context.Context) (*result, error) {
 	}
 	for _, t := range b.targets {
 		fmt.Fprintf(b.progress, "populating %s at %s\n", t.name, t.endpoint)
-		if err := b.fill(ctx, t); err != nil {
+		if err := b.populateBucket(ctx, t); err != nil {
 			return nil, fmt.Errorf("%s: %w", t.name, err)
 		}
 	}
 	if b.webhook {
-		h, err := b.announce(b.targets[0])
+		h, err := b.startWebhook(b.targets[0])
 		if h != nil {
 			defer h.server.Close()
 		}
@@ -70,15 +70,15 @@ func (b *bench) run(ctx context.Context) (*result, error) {
 	for _, k := range b.cases {
 		for round := range b.rounds {
 			for i, t := range b.targets {
-				if err := b.settle(ctx); err != nil {
+				if err := b.waitIdle(ctx); err != nil {
 					return nil, err
 				}
 				s, err := b.measure(ctx, t, k, fmt.Sprintf("put/%s/%d/", k.name, round))
 				if err != nil {
 					return nil, fmt.Errorf("%s, %s: %w", t.name, k.name, err)
 				}
-				r.add(k, i, s)
-				fmt.Fprintf(b.progress, "%-24s round %d  %-10s %s\n", k.name, round+1, t.name, s.text(k))
+				r.addSample(k, i, s)
+				fmt.Fprintf(b.progress, "%-24s round %d  %-10s %s\n", k.name, round+1, t.name, s.formatProgress(k))
 			}
 		}
 	}
@@ -88,7 +88,7 @@ func (b *bench) run(ctx context.Context) (*result, error) {
 		}
 	}
 	for _, t := range b.targets {
-		if err := b.empty(t); err != nil {
+		if err := b.deleteBucket(t); err != nil {
 			return nil, fmt.Errorf("%s: %w", t.name, err)
 		}
 	}
@@ -103,7 +103,7 @@ func (b *bench) path(key string) string {
 }
 
 // populateBucket creates the bucket and the objects that the cases read.
-func (b *bench) fill(ctx context.Context, t *target) error {
+func (b *bench) populateBucket(ctx context.Context, t *target) error {
 	c, err := t.dial()
 	if err != nil {
 		return err
@@ -114,19 +114,19 @@ func (b *bench) fill(ctx context.Context, t *target) error {
 	}
 	done := map[string]bool{}
 	for _, k := range b.cases {
-		if k.op == opPut || done[k.prefix()] {
+		if k.op == opPut || done[k.keyPrefix()] {
 			continue
 		}
-		done[k.prefix()] = true
+		done[k.keyPrefix()] = true
 		var next atomic.Int64
-		err := b.parallel(t, loaders, func(c *conn) error {
-			w := b.worker(k, c, "")
+		err := b.runParallel(t, loaders, func(c *conn) error {
+			w := b.newWorker(k, c, "")
 			for ctx.Err() == nil {
 				n := int(next.Add(1)) - 1
-				if n >= b.objects(k) {
+				if n >= b.objectCount(k) {
 					return nil
 				}
-				if err := w.put(objectKey(k.prefix(), n)); err != nil {
+				if err := w.put(objectKey(k.keyPrefix(), n)); err != nil {
 					return err
 				}
 			}
@@ -140,20 +140,20 @@ func (b *bench) fill(ctx context.Context, t *target) error {
 }
 
 // objectCount returns the number of objects that case k reads from.
-func (b *bench) objects(k kase) int {
+func (b *bench) objectCount(k benchCase) int {
 	if k.size == b.large {
 		return b.largeN
 	}
 	return b.smallN
 }
 
-func (b *bench) worker(k kase, c *conn, puts string) *worker {
-	return &worker{b: b, k: k, c: c, data: b.contents[k.size], count: b.objects(k), puts: puts,
+func (b *bench) newWorker(k benchCase, c *conn, putPrefix string) *worker {
+	return &worker{b: b, k: k, c: c, data: b.contents[k.size], count: b.objectCount(k), putPrefix: putPrefix,
 		random: mathrand.New(mathrand.NewPCG(mathrand.Uint64(), 0))}
 }
 
 // runParallel calls f concurrently on n new connections and returns one of the errors, if any.
-func (b *bench) parallel(t *target, n int, f func(c *conn) error) error {
+func (b *bench) runParallel(t *target, n int, f func(c *conn) error) error {
 	errs := make([]error, n)
 	var wait sync.WaitGroup
 	for i := range n {
@@ -185,7 +185,7 @@ const (
 
 // measure runs one case against one target. It deletes the objects written by a Put case before
 // returning.
-func (b *bench) measure(ctx context.Context, t *target, k kase, puts string) (*sample, error) {
+func (b *bench) measure(ctx context.Context, t *target, k benchCase, putPrefix string) (*sample, error) {
 	workers := make([]*worker, k.clients)
 	for i := range workers {
 		c, err := t.dial()
@@ -193,54 +193,54 @@ func (b *bench) measure(ctx context.Context, t *target, k kase, puts string) (*s
 			return nil, err
 		}
 		defer c.close()
-		workers[i] = b.worker(k, c, fmt.Sprintf("%s%02d/", puts, i))
+		workers[i] = b.newWorker(k, c, fmt.Sprintf("%s%02d/", putPrefix, i))
 	}
 	var phase atomic.Int32
 	failed := make(chan error, len(workers))
 	took := make([][]time.Duration, len(workers))
 	bytes, entries := make([]int64, len(workers)), make([]int64, len(workers))
 	// After one operation each, the workers are no longer in lockstep.
-	warmed := newTally(int64(len(workers)))
+	warmed := newCountdown(int64(len(workers)))
 	// Limits the error from operations at the edges of the interval.
-	enough := newTally(minOperations * int64(len(workers)))
+	enough := newCountdown(minOperations * int64(len(workers)))
 	var wait sync.WaitGroup
 	for i, w := range workers {
 		took[i] = make([]time.Duration, 0, 1<<14)
 		wait.Go(func() {
 			for warm := true; phase.Load() != phaseOver; warm = false {
 				begin := time.Now()
-				n, e, err := w.do()
+				n, e, err := w.runOperation()
 				if err != nil {
 					failed <- err
 					return
 				}
 				if warm {
-					warmed.count()
+					warmed.decrement()
 				}
 				if phase.Load() == phaseCount {
 					took[i] = append(took[i], time.Since(begin))
 					bytes[i] += n
 					entries[i] += e
-					enough.count()
+					enough.decrement()
 				}
 			}
 		})
 	}
 	s := &sample{}
-	err := pause(ctx, b.warm, failed)
+	err := sleepOrFail(ctx, b.warm, failed)
 	if err == nil {
-		err = await(ctx, warmed.reached, failed)
+		err = waitOrFail(ctx, warmed.reached, failed)
 	}
 	if err == nil {
-		pids := family(t.pids)
-		memory := watch(pids)
-		begin, server, client, machine := time.Now(), cpuSeconds(pids), ownCPU(), machineCPU()
+		pids := processTree(t.pids)
+		memory := watchMemory(pids)
+		begin, server, client, machine := time.Now(), cpuSeconds(pids), selfCPU(), machineCPU()
 		phase.Store(phaseCount)
-		if err = pause(ctx, b.seconds, failed); err == nil {
-			err = await(ctx, enough.reached, failed)
+		if err = sleepOrFail(ctx, b.duration, failed); err == nil {
+			err = waitOrFail(ctx, enough.reached, failed)
 		}
 		phase.Store(phaseOver)
-		s.Seconds, s.ServerCPU, s.ClientCPU = time.Since(begin).Seconds(), cpuSeconds(pids)-server, ownCPU()-client
+		s.Seconds, s.ServerCPU, s.ClientCPU = time.Since(begin).Seconds(), cpuSeconds(pids)-server, selfCPU()-client
 		s.OtherCPU = max(0, machineCPU()-machine-s.ServerCPU-s.ClientCPU)
 		s.ResidentMiB, s.AnonymousMiB = memory.stop()
 	}
@@ -268,7 +268,7 @@ func (b *bench) measure(ctx context.Context, t *target, k kase, puts string) (*s
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 // sleepOrFail sleeps for d. It returns early if a worker fails or ctx is done.
-func pause(ctx context.Context, d time.Duration, failed <-chan error) error {
+func sleepOrFail(ctx context.Context, d time.Duration, failed <-chan error) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -286,27 +286,27 @@ func pause(ctx context.Context, d time.Duration, failed <-chan error) error {
 const minOperations = 2
 
 // countdown closes a channel when its counter reaches zero.
-type tally struct {
+type countdown struct {
 	left    atomic.Int64
 	reached chan struct{}
 }
 
-func newTally(n int64) *tally {
-	t := &tally{reached: make(chan struct{})}
+func newCountdown(n int64) *countdown {
+	t := &countdown{reached: make(chan struct{})}
 	t.left.Store(n)
 	return t
 }
 
-func (t *tally) count() {
+func (t *countdown) decrement() {
 	if t.left.Add(-1) == 0 {
 		close(t.reached)
 	}
 }
 
 // waitOrFail waits until done is closed. It returns early if a worker fails or ctx is done.
-func await(ctx context.Context, what <-chan struct{}, failed <-chan error) error {
+func waitOrFail(ctx context.Context, done <-chan struct{}, failed <-chan error) error {
 	select {
-	case <-what:
+	case <-done:
 		return nil
 	case err := <-failed:
 		return err
@@ -319,8 +319,8 @@ func await(ctx context.Context, what <-chan struct{}, failed <-chan error) error
 func (b *bench) deletePuts(t *target, workers []*worker) error {
 	var keys []string
 	for _, w := range workers {
-		for n := 1; n <= w.made; n++ {
-			keys = append(keys, objectKey(w.puts, n))
+		for n := 1; n <= w.putCount; n++ {
+			keys = append(keys, objectKey(w.putPrefix, n))
 		}
 	}
 	return b.deleteKeys(t, keys)
@@ -330,7 +330,7 @@ func (b *bench) deletePuts(t *target, workers []*worker) error {
 func (b *bench) deleteKeys(t *target, keys []string) error {
 	const batch = 1000
 	var next atomic.Int64
-	return b.parallel(t, min(loaders, len(keys)/batch+1), func(c *conn) error {
+	return b.runParallel(t, min(loaders, len(keys)/batch+1), func(c *conn) error {
 		for {
 			at := int(next.Add(1)-1) * batch
 			if at >= len(keys) {
@@ -359,16 +359,16 @@ func (b *bench) deleteKeys(t *target, keys []string) error {
 }
 
 // deleteBucket deletes the remaining objects and then the bucket.
-func (b *bench) empty(t *target) error {
+func (b *bench) deleteBucket(t *target) error {
 	var keys []string
 	seen := map[string]bool{}
 	for _, k := range b.cases {
-		if k.op == opPut || seen[k.prefix()] {
+		if k.op == opPut || seen[k.keyPrefix()] {
 			continue
 		}
-		seen[k.prefix()] = true
-		for n := range b.objects(k) {
-			keys = append(keys, objectKey(k.prefix(), n))
+		seen[k.keyPrefix()] = true
+		for n := range b.objectCount(k) {
+			keys = append(keys, objectKey(k.keyPrefix(), n))
 		}
 	}
 	if len(keys) > 0 {
@@ -376,23 +376,23 @@ func (b *bench) empty(t *target) error {
 			return err
 		}
 	}
-	return b.parallel(t, 1, func(c *conn) error {
-		_, err := c.call(&call{method: "DELETE", path: b.path(""), want: http.StatusNoContent}, nil)
-		return wrap("delete bucket", b.bucket, err)
+	return b.runParallel(t, 1, func(c *conn) error {
+		_, err := c.call(&call{method: "DELETE", path: b.path(""), wantStatus: http.StatusNoContent}, nil)
+		return wrapError("delete bucket", b.bucket, err)
 	})
 }
 
 // waitIdle waits up to b.maxIdleWait for the servers to become idle.
-func (b *bench) settle(ctx context.Context) error {
+func (b *bench) waitIdle(ctx context.Context) error {
 	nodes := 0
 	for _, t := range b.targets {
 		nodes += len(t.pids)
 	}
-	share := max(quietShare, quietNodeShare*float64(nodes))
+	share := max(idleCores, idleCoresPerNode*float64(nodes))
 	const step = 250 * time.Millisecond
-	for limit := time.Now().Add(b.quiet); time.Now().Before(limit); {
+	for limit := time.Now().Add(b.maxIdleWait); time.Now().Before(limit); {
 		before := b.serversCPU()
-		if err := pause(ctx, step, nil); err != nil {
+		if err := sleepOrFail(ctx, step, nil); err != nil {
 			return err
 		}
 		if b.serversCPU()-before <= share*step.Seconds() {
@@ -405,30 +405,30 @@ func (b *bench) settle(ctx context.Context) error {
 func (b *bench) serversCPU() float64 {
 	sum := 0.0
 	for _, t := range b.targets {
-		sum += cpuSeconds(family(t.pids))
+		sum += cpuSeconds(processTree(t.pids))
 	}
 	return sum
 }
 
 // measureIdle measures the CPU and memory usage of all servers while no client is running.
 func (b *bench) measureIdle(ctx context.Context, r *result) error {
-	if err := b.settle(ctx); err != nil {
+	if err := b.waitIdle(ctx); err != nil {
 		return err
 	}
 	before := make([][]float64, len(b.targets))
 	for i, t := range b.targets {
-		before[i] = t.nodesCPU()
+		before[i] = t.cpuPerNode()
 	}
 	begin := time.Now()
-	if err := pause(ctx, b.idle, nil); err != nil {
+	if err := sleepOrFail(ctx, b.idle, nil); err != nil {
 		return err
 	}
 	took := time.Since(begin).Seconds()
 	for i, t := range b.targets {
-		pids := family(t.pids)
-		resident, anonymous := memory(pids)
-		r.Idle[i] = &idle{ResidentMiB: resident, AnonymousMiB: anonymous}
-		for n, cpu := range t.nodesCPU() {
+		pids := processTree(t.pids)
+		resident, anonymous := memoryUsage(pids)
+		r.Idle[i] = &idleUsage{ResidentMiB: resident, AnonymousMiB: anonymous}
+		for n, cpu := range t.cpuPerNode() {
 			percent := 100 * (cpu - before[i][n]) / took
 			r.Idle[i].CPUPercent += percent
 			r.Idle[i].CPUPercentNodes = append(r.Idle[i].CPUPercentNodes, percent)

@@ -32,7 +32,7 @@ type process struct {
 }
 
 // startProcess starts cmd in a new process group and appends its output to the file log.
-func launch(t *target, cmd *exec.Cmd, log string) (*process, error) {
+func startProcess(t *target, cmd *exec.Cmd, log string) (*process, error) {
 	f, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func launch(t *target, cmd *exec.Cmd, log string) (*process, error) {
 	return p, nil
 }
 
-func (p *process) ended() bool {
+func (p *process) hasExited() bool {
 	select {
 	case <-p.done:
 		return true
@@ -73,7 +73,7 @@ func (p *process) stop() {
 
 // startStandalone starts the single-process servers. It returns the started processes even if it
 // fails.
-func (o *options) startSingle(dir string) (started []*process, err error) {
+func (o *options) startStandalone(dir string) (started []*process, err error) {
 	if o.start != "" {
 		o.a.pids = nil
 		p, err := startHoldfast(&o.a, o.start, o.args, filepath.Join(dir, "holdfast"))
@@ -103,7 +103,7 @@ func (o *options) startSingle(dir string) (started []*process, err error) {
 
 // setDefaultCredentials sets root credentials for a server started by the benchmark, unless the
 // user supplied some.
-func (t *target) defaultCredentials() {
+func (t *target) setDefaultCredentials() {
 	if t.creds.AccessKey == "" {
 		t.creds.AccessKey, t.creds.SecretKey = "bench", "bench-secret-of-the-harness"
 	}
@@ -119,7 +119,7 @@ func startHoldfast(t *target, binary, args, prefix string) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.defaultCredentials()
+	t.setDefaultCredentials()
 	if binary, err = filepath.Abs(binary); err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func startHoldfast(t *target, binary, args, prefix string) (*process, error) {
 	cmd := exec.Command(binary, append([]string{"dev", "--dir", data, "--address", address}, strings.Fields(args)...)...)
 	cmd.Env = t.rootEnv()
 	t.endpoint, t.ca = "https://"+address, filepath.Join(data, "certs", "ca.pem")
-	return launch(t, cmd, prefix+".log")
+	return startProcess(t, cmd, prefix+".log")
 }
 
 func startOther(t *target, command, dir string) (*process, error) {
@@ -136,7 +136,7 @@ func startOther(t *target, command, dir string) (*process, error) {
 		return nil, err
 	}
 	certs, data := filepath.Join(dir, "other-certs"), filepath.Join(dir, "other-data")
-	if err := makeCerts(certs); err != nil {
+	if err := writeCerts(certs); err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(data, 0o700); err != nil {
@@ -144,12 +144,12 @@ func startOther(t *target, command, dir string) (*process, error) {
 	}
 	command = strings.NewReplacer("{address}", address, "{dir}", data, "{certs}", certs).Replace(command)
 	t.endpoint, t.ca = "https://"+address, filepath.Join(certs, "ca.pem")
-	return launch(t, exec.Command("sh", "-c", command), filepath.Join(dir, "other.log"))
+	return startProcess(t, exec.Command("sh", "-c", command), filepath.Join(dir, "other.log"))
 }
 
 // initDialers creates a dialer for each endpoint. It does not load the CA, which the server may not
 // have generated yet.
-func (t *target) open() error {
+func (t *target) initDialers() error {
 	if t.creds.AccessKey == "" || t.creds.SecretKey == "" {
 		return fmt.Errorf("%s: no credentials", t.name)
 	}
@@ -169,7 +169,7 @@ func (t *target) open() error {
 }
 
 // loadCA configures the dialers to trust the target's CA, if it has not been loaded yet.
-func (t *target) trust() error {
+func (t *target) loadCA() error {
 	if t.ca == "" || t.dialers[0].config.RootCAs != nil {
 		return nil
 	}
@@ -189,7 +189,7 @@ func (t *target) trust() error {
 
 // waitReady polls until ListBuckets succeeds on every endpoint. It fails early if one of the
 // processes exits.
-func (t *target) await(ctx context.Context, processes []*process) error {
+func (t *target) waitReady(ctx context.Context, processes []*process) error {
 	deadline := time.NewTimer(readyTimeout)
 	defer deadline.Stop()
 	tick := time.NewTicker(50 * time.Millisecond)
@@ -203,8 +203,8 @@ func (t *target) await(ctx context.Context, processes []*process) error {
 			continue
 		}
 		for _, p := range processes {
-			if p.ended() {
-				return fmt.Errorf("%s exited (%s); output:\n%s", t.name, p.cmd.ProcessState, tail(p.log))
+			if p.hasExited() {
+				return fmt.Errorf("%s exited (%s); output:\n%s", t.name, p.cmd.ProcessState, logTail(p.log))
 			}
 		}
 		select {
@@ -213,7 +213,7 @@ func (t *target) await(ctx context.Context, processes []*process) error {
 			return ctx.Err()
 		case <-deadline.C:
 			for _, p := range processes {
-				err = errors.Join(err, errors.New(tail(p.log)))
+				err = errors.Join(err, errors.New(logTail(p.log)))
 			}
 			return fmt.Errorf("%s is not ready: %w", t.name, err)
 		}
@@ -221,7 +221,7 @@ func (t *target) await(ctx context.Context, processes []*process) error {
 }
 
 func (t *target) ping(d *dialer) error {
-	if err := t.trust(); err != nil {
+	if err := t.loadCA(); err != nil {
 		return err
 	}
 	c, err := t.dialTo(d)
@@ -234,7 +234,7 @@ func (t *target) ping(d *dialer) error {
 }
 
 // logTail returns the last 2000 bytes of a log file.
-func tail(path string) string {
+func logTail(path string) string {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return err.Error()

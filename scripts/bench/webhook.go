@@ -11,19 +11,19 @@ import (
 )
 
 // webhookReceiver counts the events sent for the first target's bucket.
-type hook struct {
+type webhookReceiver struct {
 	server *http.Server
 	events atomic.Int64
 }
 
 // startWebhook starts a local webhook receiver and configures t, which must be a Holdfast server,
 // to notify it of every new object.
-func (b *bench) announce(t *target) (*hook, error) {
+func (b *bench) startWebhook(t *target) (*webhookReceiver, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	h := &hook{}
+	h := &webhookReceiver{}
 	h.server = &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if _, err := io.Copy(io.Discard, r.Body); err == nil {
 			h.events.Add(1)

@@ -13,7 +13,7 @@ import (
 
 // writeArchive writes dir to a reproducible .tar.gz file. The output depends only on the file
 // names, their contents and modTime.
-func writeArchive(path, dir string, at time.Time) error {
+func writeArchive(path, dir string, modTime time.Time) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return err
@@ -30,12 +30,12 @@ func writeArchive(path, dir string, at time.Time) error {
 		if err != nil {
 			return err
 		}
-		return addFile(t, file, filepath.ToSlash(filepath.Join(top, name)), at)
+		return addFile(t, file, filepath.ToSlash(filepath.Join(top, name)), modTime)
 	})
 	return errors.Join(err, t.Close(), packed.Close(), f.Close())
 }
 
-func addFile(t *tar.Writer, file, name string, at time.Time) error {
+func addFile(t *tar.Writer, file, name string, modTime time.Time) error {
 	content, err := os.ReadFile(file)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func addFile(t *tar.Writer, file, name string, at time.Time) error {
 	if filepath.Base(file) == "holdfast" {
 		mode = 0o755
 	}
-	if err := t.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(content)), Mode: mode, ModTime: at, Format: tar.FormatUSTAR}); err != nil {
+	if err := t.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(content)), Mode: mode, ModTime: modTime, Format: tar.FormatUSTAR}); err != nil {
 		return err
 	}
 	_, err = t.Write(content)

@@ -18,12 +18,12 @@ import (
 
 // libraries lists the modules linked into a binary, according to its embedded build information.
 type libraries struct {
-	sum     [sha256.Size]byte // SHA-256 of the binary
-	version string
-	modules []*debug.Module
+	checksum  [sha256.Size]byte // SHA-256 of the binary
+	goVersion string
+	modules   []*debug.Module
 }
 
-func librariesOf(binary string) (*libraries, error) {
+func readLibraries(binary string) (*libraries, error) {
 	content, err := os.ReadFile(binary)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func librariesOf(binary string) (*libraries, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &libraries{sum: sha256.Sum256(content), version: strings.TrimPrefix(info.GoVersion, "go")}
+	l := &libraries{checksum: sha256.Sum256(content), goVersion: strings.TrimPrefix(info.GoVersion, "go")}
 	for _, m := range info.Deps {
 		if m.Replace != nil {
 			m = m.Replace
@@ -57,7 +57,7 @@ type hash struct {
 }
 
 // sbom returns the software bill of materials as CycloneDX 1.5 JSON.
-func (l *libraries) bill(b build, system, arch string) ([]byte, error) {
+func (l *libraries) sbom(b buildVersion, system, arch string) ([]byte, error) {
 	type metadata struct {
 		Timestamp string    `json:"timestamp"`
 		Component component `json:"component"`
@@ -71,9 +71,9 @@ func (l *libraries) bill(b build, system, arch string) ([]byte, error) {
 	}{Format: "CycloneDX", Spec: "1.5", Version: 1}
 	doc.Metadata = metadata{b.time.Format(time.RFC3339), component{
 		Type: "application", Name: "holdfast", Version: b.file + " " + system + "/" + arch,
-		Hashes: []hash{{"SHA-256", fmt.Sprintf("%x", l.sum)}},
+		Hashes: []hash{{"SHA-256", fmt.Sprintf("%x", l.checksum)}},
 	}}
-	doc.Components = []component{{Type: "library", Name: "std", Version: l.version, PURL: "pkg:golang/std@" + l.version}}
+	doc.Components = []component{{Type: "library", Name: "std", Version: l.goVersion, PURL: "pkg:golang/std@" + l.goVersion}}
 	for _, m := range l.modules {
 		purl := "pkg:golang/" + m.Path + "@" + strings.ReplaceAll(m.Version, "+", "%2B")
 		doc.Components = append(doc.Components, component{Type: "library", Name: m.Path, Version: m.Version, PURL: purl})
@@ -83,7 +83,7 @@ func (l *libraries) bill(b build, system, arch string) ([]byte, error) {
 }
 
 // licenseTexts returns the third-party licenses that must be distributed with the binary.
-func (l *libraries) licenses(ctx context.Context) ([]byte, error) {
+func (l *libraries) licenseTexts(ctx context.Context) ([]byte, error) {
 	root, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
 	if err != nil {
 		return nil, fmt.Errorf("go env: %w", err)
@@ -98,12 +98,12 @@ func (l *libraries) licenses(ctx context.Context) ([]byte, error) {
 	}
 	var all bytes.Buffer
 	all.WriteString("Holdfast includes the following Go modules. Their source code is available from the Go module proxy.\n")
-	for line := range strings.Lines("Go " + l.version + " " + string(root) + string(listed)) {
+	for line := range strings.Lines("Go " + l.goVersion + " " + string(root) + string(listed)) {
 		parts := strings.SplitN(strings.TrimSpace(line), " ", 3)
 		if len(parts) < 3 {
 			return nil, fmt.Errorf("source of %s is not in the module cache; run go mod download", parts[0])
 		}
-		if err := license(&all, parts[0]+" "+parts[1], parts[2]); err != nil {
+		if err := appendLicense(&all, parts[0]+" "+parts[1], parts[2]); err != nil {
 			return nil, err
 		}
 	}
@@ -111,7 +111,7 @@ func (l *libraries) licenses(ctx context.Context) ([]byte, error) {
 }
 
 // appendLicense appends the license files of the module in dir to buf.
-func license(to *bytes.Buffer, name, dir string) error {
+func appendLicense(buf *bytes.Buffer, name, dir string) error {
 	files, err := os.ReadDir(dir)
 	found := false
 	for _, f := range files {
@@ -121,7 +121,7 @@ func license(to *bytes.Buffer, name, dir string) error {
 		}
 		text, e := os.ReadFile(filepath.Join(dir, f.Name()))
 		err = errors.Join(err, e)
-		fmt.Fprintf(to, "\n%s\n%s: %s\n\n%s\n", strings.Repeat("=", 80), name, f.Name(), bytes.TrimSpace(text))
+		fmt.Fprintf(buf, "\n%s\n%s: %s\n\n%s\n", strings.Repeat("=", 80), name, f.Name(), bytes.TrimSpace(text))
 		found = true
 	}
 	if err == nil && !found {

@@ -30,11 +30,11 @@ const platforms = "linux/amd64,linux/arm64,darwin/arm64,darwin/amd64"
 
 // builder builds the artifacts of one version.
 type builder struct {
-	out   string // output directory
-	work  string // temporary directory
-	nfpm  string // path to the nfpm binary
-	forms string // comma-separated: deb, rpm
-	build build
+	out            string // output directory
+	work           string // temporary directory
+	nfpm           string // path to the nfpm binary
+	packageFormats string // comma-separated: deb, rpm
+	build          buildVersion
 }
 
 func main() {
@@ -55,18 +55,18 @@ func run(ctx context.Context, args []string) (err error) {
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	b := &builder{out: *out, nfpm: *nfpm, forms: *forms}
-	if b.build, err = thisBuild(ctx); err != nil {
+	b := &builder{out: *out, nfpm: *nfpm, packageFormats: *forms}
+	if b.build, err = currentVersion(ctx); err != nil {
 		return err
 	}
 	if b.work, err = os.MkdirTemp("", "holdfast-dist-"); err != nil {
 		return err
 	}
 	defer os.RemoveAll(b.work)
-	if err := b.clean(); err != nil {
+	if err := b.cleanOutputDir(); err != nil {
 		return err
 	}
-	manual, err := b.manual(ctx)
+	manual, err := b.generateDocs(ctx)
 	if err != nil {
 		return err
 	}
@@ -75,18 +75,18 @@ func run(ctx context.Context, args []string) (err error) {
 		if !ok {
 			return fmt.Errorf("--only %s: want SYSTEM/ARCHITECTURE, such as linux/amd64", p)
 		}
-		if err := b.platform(ctx, system, arch, manual); err != nil {
+		if err := b.buildPlatform(ctx, system, arch, manual); err != nil {
 			return fmt.Errorf("%s: %w", p, err)
 		}
 	}
-	return b.checksums()
+	return b.writeChecksums()
 }
 
 // cleanOutputDir creates the output directory and removes the artifacts of earlier runs.
-func (b *builder) clean() error {
+func (b *builder) cleanOutputDir() error {
 	err := os.MkdirAll(b.out, 0o755)
 	old, _ := filepath.Glob(filepath.Join(b.out, "holdfast_*")) // Glob fails only on a malformed pattern.
-	for _, f := range append(old, filepath.Join(b.out, sumsFile)) {
+	for _, f := range append(old, filepath.Join(b.out, checksumsFile)) {
 		if e := os.Remove(f); !errors.Is(e, os.ErrNotExist) {
 			err = errors.Join(err, e)
 		}
@@ -116,7 +116,7 @@ func (b *builder) compile(ctx context.Context, system, arch string) (program str
 
 // generateDocs runs holdfast to generate its man pages and shell completions, which are the same
 // for all platforms.
-func (b *builder) manual(ctx context.Context) (dir string, err error) {
+func (b *builder) generateDocs(ctx context.Context) (dir string, err error) {
 	program, err := b.compile(ctx, runtime.GOOS, runtime.GOARCH)
 	if err != nil {
 		return "", err
@@ -145,7 +145,7 @@ func (b *builder) manual(ctx context.Context) (dir string, err error) {
 }
 
 // buildPlatform builds all artifacts for one platform.
-func (b *builder) platform(ctx context.Context, system, arch, manual string) error {
+func (b *builder) buildPlatform(ctx context.Context, system, arch, manual string) error {
 	name := strings.Join([]string{"holdfast", b.build.file, system, arch}, "_")
 	stage := filepath.Join(b.work, name)
 	program, err := b.compile(ctx, system, arch)
@@ -155,15 +155,15 @@ func (b *builder) platform(ctx context.Context, system, arch, manual string) err
 	if err := errors.Join(os.CopyFS(stage, os.DirFS(manual)), copyFile(program, stage)); err != nil {
 		return err
 	}
-	libraries, err := librariesOf(program)
+	libraries, err := readLibraries(program)
 	if err != nil {
 		return err
 	}
-	licenses, err := libraries.licenses(ctx)
+	licenses, err := libraries.licenseTexts(ctx)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(stage, "LICENSES-OF-LIBRARIES"), licenses, 0o644)
 	}
-	bill, errBill := libraries.bill(b.build, system, arch)
+	bill, errBill := libraries.sbom(b.build, system, arch)
 	err = errors.Join(err, errBill, copyFile("LICENSE", stage), os.WriteFile(filepath.Join(b.out, name+".cdx.json"), bill, 0o644))
 	if system == "linux" {
 		for _, f := range []string{"package/holdfast.service", "package/holdfast.yaml", "prometheus/alerts.yaml", "helm/files/dashboard.json"} {
@@ -179,11 +179,11 @@ func (b *builder) platform(ctx context.Context, system, arch, manual string) err
 	if system != "linux" || b.nfpm == "" {
 		return nil
 	}
-	return b.packages(ctx, stage, arch, filepath.Join(b.out, name))
+	return b.buildPackages(ctx, stage, arch, filepath.Join(b.out, name))
 }
 
 // buildPackages builds a package in each requested format from the staging directory.
-func (b *builder) packages(ctx context.Context, stage, arch, name string) error {
+func (b *builder) buildPackages(ctx context.Context, stage, arch, name string) error {
 	scripts, err := filepath.Glob("deploy/package/*.sh")
 	if err != nil || len(scripts) == 0 {
 		return errors.Join(errors.New("no scripts found in deploy/package; run this command from the repository root"), err)
@@ -200,7 +200,7 @@ func (b *builder) packages(ctx context.Context, stage, arch, name string) error 
 	if err != nil {
 		return err
 	}
-	for format := range strings.SplitSeq(b.forms, ",") {
+	for format := range strings.SplitSeq(b.packageFormats, ",") {
 		target, err := filepath.Abs(name + "." + format)
 		if err != nil {
 			return err
@@ -216,16 +216,16 @@ func (b *builder) packages(ctx context.Context, stage, arch, name string) error 
 }
 
 // setTimes sets the timestamps of all files under dir, because packages record them.
-func setTimes(dir string, at time.Time) error {
+func setTimes(dir string, modTime time.Time) error {
 	return filepath.WalkDir(dir, func(path string, _ os.DirEntry, err error) error {
-		return cmp.Or(err, os.Chtimes(path, at, at))
+		return cmp.Or(err, os.Chtimes(path, modTime, modTime))
 	})
 }
 
 // checksumsFile is the name of the checksum list, which is in the format of sha256sum --check.
-const sumsFile = "SHA256SUMS"
+const checksumsFile = "SHA256SUMS"
 
-func (b *builder) checksums() error {
+func (b *builder) writeChecksums() error {
 	files, err := filepath.Glob(filepath.Join(b.out, "holdfast_*"))
 	if err != nil {
 		return err
@@ -240,5 +240,5 @@ func (b *builder) checksums() error {
 		fmt.Fprintf(&sums, "%x  %s\n", sha256.Sum256(content), filepath.Base(f))
 		fmt.Println(f)
 	}
-	return os.WriteFile(filepath.Join(b.out, sumsFile), []byte(sums.String()), 0o644)
+	return os.WriteFile(filepath.Join(b.out, checksumsFile), []byte(sums.String()), 0o644)
 }

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-func TestVersionsSortByTimeBeforeTheRelease(t *testing.T) {
+func TestVersionOrdering(t *testing.T) {
 	at := time.Date(2026, 12, 21, 1, 30, 0, 0, time.UTC)
 	const revision = "0c4abb4a72bd00000000"
 	sorted := []struct {
-		got, want build
+		got, want buildVersion
 	}{
-		{version("0.1.0", revision, false, at), build{"0.1.0+0c4abb4a72bd", "0.1.0", "0.1.0", at}},
-		{version("0.2.0-dev", "", false, at), build{"0.2.0-dev", "0.2.0-dev", "0.2.0~dev", at}},
-		{version("0.2.0-dev", revision, false, at), build{"0.2.0-dev+0c4abb4a72bd", "0.2.0-dev.20261221013000.0c4abb4a72bd", "0.2.0~dev.20261221013000.0c4abb4a72bd", at}},
-		{version("0.2.0-dev", revision, true, at), build{"0.2.0-dev+0c4abb4a72bd.modified", "0.2.0-dev.20261221013000.0c4abb4a72bd.modified", "0.2.0~dev.20261221013000.0c4abb4a72bd.modified", at}},
-		{version("0.2.0-dev", "ff"+revision, false, at.Add(time.Hour)), build{"0.2.0-dev+ff0c4abb4a72", "0.2.0-dev.20261221023000.ff0c4abb4a72", "0.2.0~dev.20261221023000.ff0c4abb4a72", at.Add(time.Hour)}},
-		{version("0.2.0", revision, false, at), build{"0.2.0+0c4abb4a72bd", "0.2.0", "0.2.0", at}},
+		{newBuildVersion("0.1.0", revision, false, at), buildVersion{"0.1.0+0c4abb4a72bd", "0.1.0", "0.1.0", at}},
+		{newBuildVersion("0.2.0-dev", "", false, at), buildVersion{"0.2.0-dev", "0.2.0-dev", "0.2.0~dev", at}},
+		{newBuildVersion("0.2.0-dev", revision, false, at), buildVersion{"0.2.0-dev+0c4abb4a72bd", "0.2.0-dev.20261221013000.0c4abb4a72bd", "0.2.0~dev.20261221013000.0c4abb4a72bd", at}},
+		{newBuildVersion("0.2.0-dev", revision, true, at), buildVersion{"0.2.0-dev+0c4abb4a72bd.modified", "0.2.0-dev.20261221013000.0c4abb4a72bd.modified", "0.2.0~dev.20261221013000.0c4abb4a72bd.modified", at}},
+		{newBuildVersion("0.2.0-dev", "ff"+revision, false, at.Add(time.Hour)), buildVersion{"0.2.0-dev+ff0c4abb4a72", "0.2.0-dev.20261221023000.ff0c4abb4a72", "0.2.0~dev.20261221023000.ff0c4abb4a72", at.Add(time.Hour)}},
+		{newBuildVersion("0.2.0", revision, false, at), buildVersion{"0.2.0+0c4abb4a72bd", "0.2.0", "0.2.0", at}},
 	}
 	dpkg, _ := exec.LookPath("dpkg")
 	for i, v := range sorted {
@@ -35,7 +35,7 @@ func TestVersionsSortByTimeBeforeTheRelease(t *testing.T) {
 	}
 }
 
-func TestArchivesHaveNoTraceOfTheMachine(t *testing.T) {
+func TestArchiveIsReproducible(t *testing.T) {
 	var archives [2][]byte
 	for i := range archives {
 		dir := filepath.Join(t.TempDir(), "holdfast_1")

@@ -13,24 +13,24 @@ import (
 )
 
 // A requirement is a capability that some tests need and that not every machine has.
-type need string
+type requirement string
 
 const (
-	needNamespaces need = "namespaces"
-	needPowerCuts  need = "power cuts"
-	needSteps      need = "crash points"
-	needStrace     need = "strace"
-	needDocker     need = "docker"
-	needBtrfs      need = "btrfs"
+	needNamespaces requirement = "namespaces"
+	needPowerCuts  requirement = "power cuts"
+	needSteps      requirement = "crash points"
+	needStrace     requirement = "strace"
+	needDocker     requirement = "docker"
+	needBtrfs      requirement = "btrfs"
 )
 
 // allRequirements returns every requirement, in display order.
-func needs() []need {
-	return []need{needNamespaces, needPowerCuts, needSteps, needStrace, needDocker, needBtrfs}
+func allRequirements() []requirement {
+	return []requirement{needNamespaces, needPowerCuts, needSteps, needStrace, needDocker, needBtrfs}
 }
 
 // probe tries out the capability and returns an error if this machine does not have it.
-func (n need) lacks() error {
+func (n requirement) probe() error {
 	switch n {
 	case needNamespaces:
 		return netns.Probe()
@@ -48,7 +48,7 @@ func (n need) lacks() error {
 		return nil
 	}
 	cmd := exec.Command("scripts/able", "docker", "true")
-	cmd.Env = append(os.Environ(), report.MustRun+"=")
+	cmd.Env = append(os.Environ(), report.EnvMustRun+"=")
 	out, err := cmd.CombinedOutput()
 	if why, skipped := strings.CutPrefix(string(out), "SKIPPED: true: "); skipped {
 		return errors.New(strings.TrimSpace(why))
@@ -58,11 +58,11 @@ func (n need) lacks() error {
 
 // checkRequirements reports whether this machine meets all of the given requirements. It records
 // each unmet requirement in the report as a skipped test.
-func able(page *report.Page, what string, all ...need) bool {
+func checkRequirements(page *report.Report, testName string, required ...requirement) bool {
 	ok := true
-	for _, n := range all {
-		if err := n.lacks(); err != nil {
-			page.Skip(what, string(n)+": "+err.Error())
+	for _, n := range required {
+		if err := n.probe(); err != nil {
+			page.Skip(testName, string(n)+": "+err.Error())
 			ok = false
 		}
 	}

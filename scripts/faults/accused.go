@@ -10,13 +10,13 @@ import (
 
 // corruptionMessages holds substrings of the messages that a node logs when it detects silent
 // corruption.
-var wrongBytes = []string{"wrong bytes", "another checksum than it was stored with"}
+var corruptionMessages = []string{"wrong bytes", "another checksum than it was stored with"}
 
 // checkCorruptionLogs returns an error if any node has logged silent corruption. The logs are the
 // only evidence, because comparing the drives reveals nothing once the data has been repaired.
-func (f *fleet) accused() (err error) {
-	for _, m := range f.all() {
-		line, readErr := firstWith(m.logPath(), wrongBytes)
+func (f *fleet) checkCorruptionLogs() (err error) {
+	for _, m := range f.allNodes() {
+		line, readErr := firstMatchingLine(m.logPath(), corruptionMessages)
 		if line != "" {
 			readErr = fmt.Errorf("%s detected corrupt data: %s", m.host.Name, line)
 		}
@@ -27,7 +27,7 @@ func (f *fleet) accused() (err error) {
 
 // firstMatchingLine returns the first line of the file that contains any of the substrings, or ""
 // if there is none.
-func firstWith(path string, words []string) (string, error) {
+func firstMatchingLine(path string, substrings []string) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return "", err
@@ -36,7 +36,7 @@ func firstWith(path string, words []string) (string, error) {
 	lines := bufio.NewScanner(file)
 	lines.Buffer(nil, 16<<20)
 	for lines.Scan() {
-		for _, w := range words {
+		for _, w := range substrings {
 			if strings.Contains(lines.Text(), w) {
 				return lines.Text(), nil
 			}

@@ -9,7 +9,7 @@ import (
 
 // TestCorruptionMessagesMatchSource checks that the server still logs each of corruptionMessages,
 // and that firstMatchingLine finds them.
-func TestHealedDamageIsFoundInTheLogs(t *testing.T) {
+func TestCorruptionMessagesMatchSource(t *testing.T) {
 	var source strings.Builder
 	for _, file := range []string{"erasure/fanout/stripes.go", "object/around.go", "cluster/repair/worker.go", "cluster/repair/scrub.go", "object/proof.go", "object/examine.go"} {
 		b, err := os.ReadFile(filepath.Join("..", "..", file))
@@ -18,7 +18,7 @@ func TestHealedDamageIsFoundInTheLogs(t *testing.T) {
 		}
 		source.Write(b)
 	}
-	for _, w := range wrongBytes {
+	for _, w := range corruptionMessages {
 		if !strings.Contains(source.String(), w) {
 			t.Errorf("no log message contains %q", w)
 		}
@@ -27,7 +27,7 @@ func TestHealedDamageIsFoundInTheLogs(t *testing.T) {
 	if err := os.WriteFile(log, []byte("level=INFO msg=ready\nlevel=INFO msg=\"put a shard right that was stored with wrong bytes\" shard=1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if line, err := firstWith(log, wrongBytes); err != nil || !strings.Contains(line, "shard=1") {
+	if line, err := firstMatchingLine(log, corruptionMessages); err != nil || !strings.Contains(line, "shard=1") {
 		t.Errorf("%q, %v", line, err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 // callAdminAPI sends a request to the admin API of the node at address and returns the response
 // body.
-func call(ctx context.Context, c *http.Client, as sigv4.Credentials, method, address, path string) ([]byte, error) {
+func callAdminAPI(ctx context.Context, c *http.Client, creds sigv4.Credentials, method, address, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, "https://"+address+"/-/admin/v1/"+path, http.NoBody)
@@ -25,7 +25,7 @@ func call(ctx context.Context, c *http.Client, as sigv4.Credentials, method, add
 		return nil, err
 	}
 	const emptySHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
-	sigv4.Sign(req, as, "us-east-1", "s3", time.Now(), emptySHA256)
+	sigv4.Sign(req, creds, "us-east-1", "s3", time.Now(), emptySHA256)
 	resp, err := c.Do(req)
 	if err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func call(ctx context.Context, c *http.Client, as sigv4.Credentials, method, add
 }
 
 // runAdminCommand runs "holdfast admin" with the given arguments and returns its standard output.
-func operator(ctx context.Context, binary, endpoints, ca string, args ...string) ([]byte, error) {
+func runAdminCommand(ctx context.Context, binary, endpoints, ca string, args ...string) ([]byte, error) {
 	args = append([]string{"admin", "--endpoint", endpoints, "--ca", ca}, args...)
 	cmd := exec.CommandContext(ctx, binary, args...)
 	// Also pass the CA in the environment, because some subcommands define their own --ca flag.
@@ -53,7 +53,9 @@ func operator(ctx context.Context, binary, endpoints, ca string, args ...string)
 }
 
 // rootCredentials returns the credentials of the root user.
-func root() sigv4.Credentials { return sigv4.Credentials{AccessKey: accessKey, SecretKey: secretKey} }
+func rootCredentials() sigv4.Credentials {
+	return sigv4.Credentials{AccessKey: accessKey, SecretKey: secretKey}
+}
 
 // callTimeout is the timeout for one admin API request.
 const callTimeout = time.Minute

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestLogTailOmitsBannerOfDevServer(t *testing.T) {
+func TestLogOmitsDevServerBanner(t *testing.T) {
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "server")
 	if err := os.WriteFile(binary, []byte("#!/bin/sh\necho banner\necho log >&2\n"), 0o700); err != nil {
@@ -18,7 +18,7 @@ func TestLogTailOmitsBannerOfDevServer(t *testing.T) {
 	if err := s.start(t.Context()); err == nil {
 		t.Fatal("start succeeded although the server exited")
 	}
-	if got := tail(filepath.Join(dir, "holdfast.log"), 100); strings.TrimSpace(got) != "log" {
+	if got := tailFile(filepath.Join(dir, "holdfast.log"), 100); strings.TrimSpace(got) != "log" {
 		t.Errorf("log = %q, want only standard error", got)
 	}
 }

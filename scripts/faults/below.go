@@ -9,32 +9,32 @@ import (
 
 // diskScenarios returns the scenarios that need a separate file system per drive: power cuts, full
 // disks, hung disks and I/O errors.
-func (s *scene) diskScenarios() []scenario {
+func (s *scenarioRunner) diskScenarios() []scenario {
 	m := s.fleet.members
-	all := append(s.powerCuts(len(m)), s.full(m[1]), s.fullRestart(m[2]), s.hung(m[3]))
+	all := append(s.powerCutScenarios(len(m)), s.fullDiskScenario(m[1]), s.fullDiskRestartScenario(m[2]), s.hungDiskScenario(m[3]))
 	if !s.short {
-		all = append(all, s.hungForGood(m[4%len(m)]))
+		all = append(all, s.permanentHangScenario(m[4%len(m)]))
 	}
-	for n, d := range defects {
+	for n, d := range syscallFaults {
 		if s.short && !d.short {
 			continue
 		}
-		all = append(all, s.failing(d, m[(n+3)%len(m)]))
+		all = append(all, s.syscallFaultScenario(d, m[(n+3)%len(m)]))
 	}
 	return all
 }
 
 // skip records that this machine cannot run a scenario. With CI_MUST_RUN=1 that fails the run.
-func (s *scene) skip(name, why string) {
-	s.page.Skip(name, why)
+func (s *scenarioRunner) skip(name, reason string) {
+	s.page.Skip(name, reason)
 }
 
 // refillInterval is how often fillDisks claims any space that has been freed.
-const refillEvery = 50 * time.Millisecond
+const refillInterval = 50 * time.Millisecond
 
 // fillDisks keeps the node's file systems full until the returned function is called to release the
 // space.
-func (m *member) fill(ctx context.Context) (free func() error, err error) {
+func (m *member) fillDisks(ctx context.Context) (free func() error, err error) {
 	each := func(do func(i int) error) error {
 		var errs []error
 		for i := range m.disks {
@@ -50,7 +50,7 @@ func (m *member) fill(ctx context.Context) (free func() error, err error) {
 	stopped := make(chan error, 1)
 	go func() {
 		for {
-			if pauseFor(ctx, refillEvery) != nil {
+			if sleep(ctx, refillInterval) != nil {
 				stopped <- nil
 				return
 			}
@@ -68,7 +68,7 @@ func (m *member) fill(ctx context.Context) (free func() error, err error) {
 
 // fullDiskScenario fills a node's file systems completely under load and then frees the space. The
 // process must survive, and its drives must return to service automatically.
-func (s *scene) full(m *member) scenario {
+func (s *scenarioRunner) fullDiskScenario(m *member) scenario {
 	name := "full " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
 		if len(m.disks) == 0 {
@@ -77,26 +77,26 @@ func (s *scene) full(m *member) scenario {
 		}
 		var free func() error
 		process := m.done
-		return s.play(ctx, name, act{
-			strike: func(ctx context.Context) (err error) {
-				free, err = m.fill(ctx)
+		return s.runScenario(ctx, name, faultPlan{
+			inject: func(ctx context.Context) (err error) {
+				free, err = m.fillDisks(ctx)
 				return err
 			},
-			mend: func(ctx context.Context) error {
+			restore: func(ctx context.Context) error {
 				if err := free(); err != nil {
 					return err
 				}
-				if m.done != process || !m.running() {
-					return fmt.Errorf("%s exited while its file system was full (%s):\n%s", m.host.Name, m.cmd.ProcessState, tail(m.logPath(), 3000))
+				if m.done != process || !m.isRunning() {
+					return fmt.Errorf("%s exited while its file system was full (%s):\n%s", m.host.Name, m.cmd.ProcessState, tailFile(m.logPath(), 3000))
 				}
-				return m.inService(ctx)
+				return m.waitDrivesInService(ctx)
 			},
 		})
 	}}
 }
 
 // fullDiskRestartScenario restarts a node gracefully while its file systems are full.
-func (s *scene) fullRestart(m *member) scenario {
+func (s *scenarioRunner) fullDiskRestartScenario(m *member) scenario {
 	name := "full start " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
 		if len(m.disks) == 0 {
@@ -104,9 +104,9 @@ func (s *scene) fullRestart(m *member) scenario {
 			return nil
 		}
 		var free func() error
-		return s.play(ctx, name, act{
-			strike: func(ctx context.Context) (err error) {
-				if free, err = m.fill(ctx); err != nil {
+		return s.runScenario(ctx, name, faultPlan{
+			inject: func(ctx context.Context) (err error) {
+				if free, err = m.fillDisks(ctx); err != nil {
 					return err
 				}
 				if err := m.stop(); err != nil {
@@ -114,17 +114,17 @@ func (s *scene) fullRestart(m *member) scenario {
 				}
 				return m.launch()
 			},
-			mend: func(ctx context.Context) error {
-				if !m.running() {
-					return fmt.Errorf("%s exited during startup on a full file system (%s):\n%s", m.host.Name, m.cmd.ProcessState, tail(m.logPath(), 3000))
+			restore: func(ctx context.Context) error {
+				if !m.isRunning() {
+					return fmt.Errorf("%s exited during startup on a full file system (%s):\n%s", m.host.Name, m.cmd.ProcessState, tailFile(m.logPath(), 3000))
 				}
 				if err := free(); err != nil {
 					return err
 				}
-				if err := m.ready(ctx); err != nil {
+				if err := m.waitReady(ctx); err != nil {
 					return err
 				}
-				return m.inService(ctx)
+				return m.waitDrivesInService(ctx)
 			},
 		})
 	}}
@@ -132,23 +132,23 @@ func (s *scene) fullRestart(m *member) scenario {
 
 // maxHungDiskLatency is the latency limit for an operation while a disk is hung. It allows time for
 // the leaders on that disk to detect the hang.
-const hungPause = 8 * time.Second
+const maxHungDiskLatency = 8 * time.Second
 
 // hungDiskScenario freezes a node's disks temporarily under load.
-func (s *scene) hung(m *member) scenario {
-	return s.hanging("disk hangs "+m.host.Name, m, act{pause: hungPause})
+func (s *scenarioRunner) hungDiskScenario(m *member) scenario {
+	return s.newHangScenario("disk hangs "+m.host.Name, m, faultPlan{maxLatency: maxHungDiskLatency})
 }
 
 // permanentHangScenario freezes a node's disks until the cluster has rebuilt their contents
 // elsewhere. It adds a node if necessary, because this needs one more node than the erasure scheme
 // does.
-func (s *scene) hungForGood(m *member) scenario {
-	hangs := s.hanging("disk hangs for good "+m.host.Name, m, act{pause: hungPause, strike: func(ctx context.Context) error {
-		return s.fleet.without(ctx, m, s.repairAfter+wholeLimit)
+func (s *scenarioRunner) permanentHangScenario(m *member) scenario {
+	hangs := s.newHangScenario("disk hangs for good "+m.host.Name, m, faultPlan{maxLatency: maxHungDiskLatency, inject: func(ctx context.Context) error {
+		return s.fleet.waitDrivesRetired(ctx, m, s.repairAfter+redundancyTimeout)
 	}})
 	return scenario{hangs.name, func(ctx context.Context) error {
 		if len(m.disks) > 0 && len(s.fleet.members) == s.nodes {
-			if _, err := s.fleet.join(ctx, fmt.Sprintf("n%d", s.nodes+1)); err != nil {
+			if _, err := s.fleet.addNode(ctx, fmt.Sprintf("n%d", s.nodes+1)); err != nil {
 				return err
 			}
 		}
@@ -156,10 +156,10 @@ func (s *scene) hungForGood(m *member) scenario {
 	}}
 }
 
-func (s *scene) hanging(name string, m *member, a act) scenario {
-	goOn := func() (err error) {
+func (s *scenarioRunner) newHangScenario(name string, m *member, a faultPlan) scenario {
+	thaw := func() (err error) {
 		for _, d := range m.disks {
-			err = errors.Join(err, d.GoOn())
+			err = errors.Join(err, d.Thaw())
 		}
 		return err
 	}
@@ -171,14 +171,14 @@ func (s *scene) hanging(name string, m *member, a act) scenario {
 		hung := false
 		defer func() {
 			if hung {
-				_ = goOn() // a process blocked on a frozen disk cannot be killed
+				_ = thaw() // a process blocked on a frozen disk cannot be killed
 			}
 		}()
-		last := a.strike
-		a.strike = func(ctx context.Context) error {
+		last := a.inject
+		a.inject = func(ctx context.Context) error {
 			hung = true
 			for _, d := range m.disks {
-				if err := d.Hang(); err != nil {
+				if err := d.Freeze(); err != nil {
 					return err
 				}
 			}
@@ -187,27 +187,27 @@ func (s *scene) hanging(name string, m *member, a act) scenario {
 			}
 			return last(ctx)
 		}
-		a.mend = func(ctx context.Context) error {
+		a.restore = func(ctx context.Context) error {
 			hung = false
-			if err := goOn(); err != nil {
+			if err := thaw(); err != nil {
 				return err
 			}
-			return m.inService(ctx)
+			return m.waitDrivesInService(ctx)
 		}
-		return s.play(ctx, name, a)
+		return s.runScenario(ctx, name, a)
 	}}
 }
 
 // waitDrivesInService waits until all of the node's drives have returned to service automatically.
-func (m *member) inService(ctx context.Context) error {
+func (m *member) waitDrivesInService(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
-		out, err := m.away(ctx)
+		out, err := m.unavailableDrive(ctx)
 		if err == nil && out == "" {
 			return nil
 		}
-		if pauseFor(ctx, 200*time.Millisecond) != nil {
+		if sleep(ctx, 200*time.Millisecond) != nil {
 			return fmt.Errorf("%s: a drive is still out of service after %s: %s (%w)", m.host.Name, startTimeout, out, err)
 		}
 	}
@@ -215,7 +215,7 @@ func (m *member) inService(ctx context.Context) error {
 
 // unavailableDrive describes the first drive of the node that is out of service, including the
 // reason. It returns "" if all drives are in service.
-func (m *member) away(ctx context.Context) (string, error) {
+func (m *member) unavailableDrive(ctx context.Context) (string, error) {
 	status, err := m.f.status(ctx)
 	if err != nil {
 		return "", err

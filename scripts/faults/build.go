@@ -14,7 +14,7 @@ import (
 )
 
 // poisonFlag makes the buffer pool overwrite released memory, which exposes use-after-release bugs.
-const hostileFlag = "-ldflags=-X=holdfast/internal/buffer.mode=hostile"
+const poisonFlag = "-ldflags=-X=holdfast/internal/buffer.mode=hostile"
 
 // build compiles the server under test and writes it to the path binary.
 func build(ctx context.Context, binary string, flags ...string) error {
@@ -28,7 +28,7 @@ func build(ctx context.Context, binary string, flags ...string) error {
 // build cache. With -exec=cp it copies the executable instead of running it, so all scenarios share
 // one link step.
 func buildPackage(ctx context.Context, pkg, binary string, flags ...string) error {
-	args := append([]string{"run", "-exec=cp", hostileFlag}, flags...)
+	args := append([]string{"run", "-exec=cp", poisonFlag}, flags...)
 	if out, err := exec.CommandContext(ctx, "go", append(args, pkg, binary)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}
@@ -38,9 +38,9 @@ func buildPackage(ctx context.Context, pkg, binary string, flags ...string) erro
 // levelFile is the source file that defines the protocol levels. buildWithExtraLevel replaces
 // currentLevelSource with nextLevelSource in it.
 const (
-	levelFile = "internal/release/release.go"
-	levelIs   = "newest = "
-	levelNext = "newest = 1 + "
+	levelFile          = "internal/release/release.go"
+	currentLevelSource = "newest = "
+	nextLevelSource    = "newest = 1 + "
 )
 
 // buildWithExtraLevel is like build, but adds one protocol level, so that an upgrade raises the
@@ -50,8 +50,8 @@ func buildWithExtraLevel(ctx context.Context, dir, binary string) error {
 	if err != nil {
 		return err
 	}
-	if bytes.Count(source, []byte(levelIs)) != 1 {
-		return fmt.Errorf("%s must contain %q exactly once", levelFile, levelIs)
+	if bytes.Count(source, []byte(currentLevelSource)) != 1 {
+		return fmt.Errorf("%s must contain %q exactly once", levelFile, currentLevelSource)
 	}
 	path, err := filepath.Abs(levelFile)
 	if err != nil {
@@ -62,7 +62,7 @@ func buildWithExtraLevel(ctx context.Context, dir, binary string) error {
 	if err != nil {
 		return err
 	}
-	source = bytes.Replace(source, []byte(levelIs), []byte(levelNext), 1)
+	source = bytes.Replace(source, []byte(currentLevelSource), []byte(nextLevelSource), 1)
 	if err := errors.Join(os.WriteFile(changed, source, 0o600), os.WriteFile(overlay, replace, 0o600)); err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // The linker ignores -X for a variable that does not exist, so a rename would go unnoticed.
-func TestBuildEnablesHostilePool(t *testing.T) {
+func TestBuildEnablesBufferPoisoning(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "hostile")
 	if err := buildPackage(t.Context(), "./testdata/hostile", binary); err != nil {
 		t.Fatal(err)

@@ -24,8 +24,8 @@ import (
 // canaries holds the marker strings that are searched for in network traffic and files. Secrets
 // must never be found, and control strings must be.
 type canaries struct {
-	key                  []byte // SSE-C key
-	sealed, plain, clear string // object contents: SSE-C over HTTPS, unencrypted over HTTPS, unencrypted over HTTP
+	key                     []byte // SSE-C key
+	encrypted, plain, clear string // object contents: SSE-C over HTTPS, unencrypted over HTTPS, unencrypted over HTTP
 }
 
 func newCanaries() *canaries {
@@ -34,15 +34,15 @@ func newCanaries() *canaries {
 		_, _ = rand.Read(random) // never fails
 		return "holdfast-canary-" + kind + "-" + hex.EncodeToString(random) + ";"
 	}
-	c := &canaries{key: make([]byte, 32), sealed: text("sealed"), plain: text("plain"), clear: text("clear")}
+	c := &canaries{key: make([]byte, 32), encrypted: text("sealed"), plain: text("plain"), clear: text("clear")}
 	_, _ = rand.Read(c.key)
 	return c
 }
 
 const (
-	sealedName = "the content of an SSE-C object"
-	plainName  = "the content of an unencrypted object uploaded over HTTPS"
-	clearName  = "the content of an object uploaded over HTTP"
+	encryptedName = "the content of an SSE-C object"
+	plainName     = "the content of an unencrypted object uploaded over HTTPS"
+	clearName     = "the content of an object uploaded over HTTP"
 )
 
 // secrets returns, by description, the values that may exist only on the client and in a node's
@@ -50,7 +50,7 @@ const (
 func (c *canaries) secrets() map[string][]byte {
 	sum := md5.Sum(c.key)
 	return map[string][]byte{
-		sealedName:                               []byte(c.sealed),
+		encryptedName:                            []byte(c.encrypted),
 		"an SSE-C key":                           c.key,
 		"a base64-encoded SSE-C key":             []byte(strings.TrimRight(base64.StdEncoding.EncodeToString(c.key), "=")),
 		"a hex-encoded SSE-C key":                []byte(hex.EncodeToString(c.key)),
@@ -68,12 +68,12 @@ const canaryBucket = "canaries"
 
 // checkNetworkTraffic writes and reads canary objects through every node while capturing the
 // traffic between nodes. It fails if the capture contains a secret.
-func (s *scene) listenIn(ctx context.Context) error {
+func (s *scenarioRunner) checkNetworkTraffic(ctx context.Context) error {
 	s.canaries = newCanaries()
 	patterns := s.canaries.secrets()
 	patterns[plainName], patterns[clearName] = []byte(s.canaries.plain), []byte(s.canaries.clear)
 	var hosts []netip.Addr
-	for _, m := range s.fleet.all() {
+	for _, m := range s.fleet.allNodes() {
 		hosts = append(hosts, netip.MustParseAddr(m.host.IP))
 	}
 	capture, err := sniff.Start(hosts, patterns)
@@ -83,13 +83,13 @@ func (s *scene) listenIn(ctx context.Context) error {
 	listening, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() { ended <- capture.Run(listening) }()
-	errSent := s.sing(ctx)
+	errSent := s.transferCanaries(ctx)
 	report := capture.Report()
 	stop()
 	if err := errors.Join(errSent, <-ended, capture.Close()); err != nil {
 		return err
 	}
-	s.say("capture: %d packets (%.1f MB) between nodes, %d dropped; control string found in %d (%s)",
+	s.logf("capture: %d packets (%.1f MB) between nodes, %d dropped; control string found in %d (%s)",
 		report.Packets, float64(report.Bytes)/1e6, report.Dropped, report.Found[clearName], report.First[clearName])
 	var errs []error
 	if report.Found[clearName] == 0 || report.Dropped > 0 {
@@ -103,15 +103,15 @@ func (s *scene) listenIn(ctx context.Context) error {
 }
 
 // transferCanaries uploads and downloads the canary objects through every node.
-func (s *scene) sing(ctx context.Context) error {
+func (s *scenarioRunner) transferCanaries(ctx context.Context) error {
 	sse, err := encrypt.NewSSEC(s.canaries.key)
 	if err != nil {
 		return err
 	}
-	all := s.fleet.all()
+	all := s.fleet.allNodes()
 	clients := make([]*minio.Client, len(all))
 	for i, m := range all {
-		if clients[i], err = s.client(m, true, m.front.HTTP().Transport); err != nil {
+		if clients[i], err = s.newClient(m, true, m.front.HTTP().Transport); err != nil {
 			return err
 		}
 	}
@@ -123,23 +123,23 @@ func (s *scene) sing(ctx context.Context) error {
 			next := clients[(i+1)%len(clients)]
 			name := fmt.Sprintf("%s/%d", all[i].host.Name, size)
 			if err := errors.Join(
-				carry(ctx, c, next, "sealed/"+name, s.canaries.sealed, size, sse),
-				carry(ctx, c, next, "plain/"+name, s.canaries.plain, size, nil),
+				putAndGet(ctx, c, next, "sealed/"+name, s.canaries.encrypted, size, sse),
+				putAndGet(ctx, c, next, "plain/"+name, s.canaries.plain, size, nil),
 			); err != nil {
 				return err
 			}
 		}
 	}
-	return s.control(ctx, all[0], all[1])
+	return s.sendControlCanary(ctx, all[0], all[1])
 }
 
 // putAndGet uploads an object through one node and verifies it through another.
-func carry(ctx context.Context, in, out *minio.Client, key, canary string, size int, sse encrypt.ServerSide) error {
+func putAndGet(ctx context.Context, writer, reader *minio.Client, key, canary string, size int, sse encrypt.ServerSide) error {
 	body := bytes.Repeat([]byte(canary), size/len(canary)+1)
-	if _, err := in.PutObject(ctx, canaryBucket, key, bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{ServerSideEncryption: sse}); err != nil {
+	if _, err := writer.PutObject(ctx, canaryBucket, key, bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{ServerSideEncryption: sse}); err != nil {
 		return fmt.Errorf("put %s: %w", key, err)
 	}
-	o, err := out.GetObject(ctx, canaryBucket, key, minio.GetObjectOptions{ServerSideEncryption: sse})
+	o, err := reader.GetObject(ctx, canaryBucket, key, minio.GetObjectOptions{ServerSideEncryption: sse})
 	if err != nil {
 		return fmt.Errorf("get %s: %w", key, err)
 	}
@@ -156,15 +156,15 @@ func carry(ctx context.Context, in, out *minio.Client, key, canary string, size 
 
 // sendControlCanary sends a canary over plain HTTP from one node's host to another node, to prove
 // that the capture can detect plaintext.
-func (s *scene) control(ctx context.Context, from, to *member) error {
-	c, err := s.client(to, false, &http.Transport{DialContext: from.host.Dial, DisableKeepAlives: true})
+func (s *scenarioRunner) sendControlCanary(ctx context.Context, from, to *member) error {
+	c, err := s.newClient(to, false, &http.Transport{DialContext: from.host.Dial, DisableKeepAlives: true})
 	if err != nil {
 		return err
 	}
-	return carry(ctx, c, c, "clear", s.canaries.clear, 100<<10, nil)
+	return putAndGet(ctx, c, c, "clear", s.canaries.clear, 100<<10, nil)
 }
 
-func (s *scene) client(m *member, secure bool, t http.RoundTripper) (*minio.Client, error) {
+func (s *scenarioRunner) newClient(m *member, secure bool, t http.RoundTripper) (*minio.Client, error) {
 	return minio.New(m.address(), &minio.Options{
 		Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Secure: secure, Transport: t, Region: "us-east-1",
 	})
@@ -172,7 +172,7 @@ func (s *scene) client(m *member, secure bool, t http.RoundTripper) (*minio.Clie
 
 // searchFiles searches for the canaries in every file that the nodes have written, including
 // drives, certificates and logs.
-func (s *scene) searchFiles() error {
+func (s *scenarioRunner) searchFiles() error {
 	if s.canaries == nil {
 		return nil
 	}
@@ -182,7 +182,7 @@ func (s *scene) searchFiles() error {
 	if err != nil {
 		return err
 	}
-	s.say("files: %.0f MB searched; control string found in %d files", float64(size)/1e6, len(hits[plainName]))
+	s.logf("files: %.0f MB searched; control string found in %d files", float64(size)/1e6, len(hits[plainName]))
 	var errs []error
 	if len(hits[plainName]) == 0 {
 		errs = append(errs, errors.New("inconclusive file search: the content of unencrypted objects was not found"))

@@ -22,18 +22,18 @@ const (
 	// timestamps differ from those of the other nodes.
 	clockJump, clockDrift = time.Hour, 10 * time.Minute
 	// clockHoldTime is how long each clock offset stays in effect.
-	clockFor = 4 * time.Second
+	clockHoldTime = 4 * time.Second
 	// clockPollInterval is how often a node rereads its clock offset. It is compiled into
 	// pollerSource.
-	clockPoll = 20 * time.Millisecond
+	clockPollInterval = 20 * time.Millisecond
 )
 
 // All nodes share the machine's clock, so the server is built with a patched time package whose Now
 // adds an offset, read from a file, to the wall clock. The monotonic clock and timers are
 // unaffected, just as when a real system clock is set.
 const (
-	nowFrom = "	sec, nsec, mono := runtimeNow()\n	if mono == 0 {\n"
-	nowTo   = "	sec, nsec, mono := runtimeNow()\n	sec += shifted.Load()\n	if mono == 0 {\n"
+	originalNow = "	sec, nsec, mono := runtimeNow()\n	if mono == 0 {\n"
+	patchedNow  = "	sec, nsec, mono := runtimeNow()\n	sec += shifted.Load()\n	if mono == 0 {\n"
 
 	shiftSource = `package time
 
@@ -44,7 +44,7 @@ var shifted atomic.Int64
 // Shift makes Now show another time.
 func Shift(seconds int64) { shifted.Store(seconds) }
 `
-	followSource = `package main
+	pollerSource = `package main
 
 import (
 	"fmt"
@@ -74,7 +74,7 @@ func init() {
 )
 
 // buildWithAdjustableClock builds a server whose wall clock can be shifted, and returns its path.
-func buildShifted(ctx context.Context, dir string) (string, error) {
+func buildWithAdjustableClock(ctx context.Context, dir string) (string, error) {
 	source, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
 	if err != nil {
 		return "", fmt.Errorf("locate GOROOT: %w", err)
@@ -84,7 +84,7 @@ func buildShifted(ctx context.Context, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if n := strings.Count(string(original), nowFrom); n != 1 {
+	if n := strings.Count(string(original), originalNow); n != 1 {
 		return "", fmt.Errorf("cannot patch time.Now in %s: its source has changed; update originalNow", runtime.Version())
 	}
 	command, err := filepath.Abs("cmd/holdfast")
@@ -93,9 +93,9 @@ func buildShifted(ctx context.Context, dir string) (string, error) {
 	}
 	replace, errs := map[string]string{}, []error{}
 	for n, f := range []struct{ at, text string }{
-		{filepath.Join(timeDir, "time.go"), strings.Replace(string(original), nowFrom, nowTo, 1)},
+		{filepath.Join(timeDir, "time.go"), strings.Replace(string(original), originalNow, patchedNow, 1)},
 		{filepath.Join(timeDir, "shift.go"), shiftSource},
-		{filepath.Join(command, "shift.go"), fmt.Sprintf(followSource, dir, clockPoll)},
+		{filepath.Join(command, "shift.go"), fmt.Sprintf(pollerSource, dir, clockPollInterval)},
 	} {
 		replace[f.at] = filepath.Join(dir, fmt.Sprintf("shift%d.go", n))
 		errs = append(errs, os.WriteFile(replace[f.at], []byte(f.text), 0o600))
@@ -112,9 +112,9 @@ func buildShifted(ctx context.Context, dir string) (string, error) {
 }
 
 // setClockOffset shifts the node's wall clock. The change takes effect within clockPollInterval.
-func (m *member) setClock(by time.Duration) error {
+func (m *member) setClockOffset(offset time.Duration) error {
 	path := filepath.Join(m.f.dir, m.host.Name+".clock")
-	if err := os.WriteFile(path+".new", fmt.Appendln(nil, int64(by/time.Second)), 0o600); err != nil {
+	if err := os.WriteFile(path+".new", fmt.Appendln(nil, int64(offset/time.Second)), 0o600); err != nil {
 		return err
 	}
 	return os.Rename(path+".new", path)
@@ -123,28 +123,28 @@ func (m *member) setClock(by time.Duration) error {
 // clockScenario moves the clocks of the given nodes forward and backward, one node at a time, while
 // clients access a few keys concurrently through all nodes. The only effect that clients may
 // observe is that a node with a large offset rejects their signatures.
-func (s *scene) clock(struck ...*member) scenario {
+func (s *scenarioRunner) clockScenario(targets ...*member) scenario {
 	const name = "clock"
 	return scenario{name, func(ctx context.Context) error {
-		if err := s.withClocks(ctx); err != nil {
+		if err := s.restartWithAdjustableClocks(ctx); err != nil {
 			return err
 		}
-		return s.play(ctx, name, act{strike: func(ctx context.Context) error {
-			bucket := fmt.Sprintf("clocks-%d", len(s.rows))
+		return s.runScenario(ctx, name, faultPlan{inject: func(ctx context.Context) error {
+			bucket := fmt.Sprintf("clocks-%d", len(s.results))
 			r, err := history.Start(ctx, history.Config{Fronts: s.fleet.fronts, Bucket: bucket, Seed: s.seed, Gap: s.gap})
 			if err != nil {
 				return err
 			}
 			begin := time.Now()
-			for _, m := range struck {
-				err = errors.Join(err, s.jump(ctx, m))
+			for _, m := range targets {
+				err = errors.Join(err, s.skewClock(ctx, m))
 			}
 			lasted := time.Since(begin)
-			v, errCheck := r.Check(ctx, filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-%s-%d.html", bucket, s.seed)), int(lasted.Seconds())*leastRate/2)
-			s.say("%s: %d operations on %d keys through all nodes, %d with unknown outcome, while %d clocks jumped by up to %s in both directions; linearizability check took %s",
-				name, v.Operations, v.Keys, v.Unknown, len(struck), clockJump, v.Took.Round(time.Millisecond))
+			v, errCheck := r.Check(ctx, filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-%s-%d.html", bucket, s.seed)), int(lasted.Seconds())*minHistoryRate/2)
+			s.logf("%s: %d operations on %d keys through all nodes, %d with unknown outcome, while %d clocks jumped by up to %s in both directions; linearizability check took %s",
+				name, v.Operations, v.Keys, v.Unknown, len(targets), clockJump, v.Took.Round(time.Millisecond))
 			if errCheck != nil {
-				s.note(name, errCheck.Error())
+				s.recordFailure(name, errCheck.Error())
 			}
 			return err
 		}})
@@ -152,21 +152,21 @@ func (s *scene) clock(struck ...*member) scenario {
 }
 
 // skewClock applies a series of positive and negative offsets to a node's clock and then resets it.
-func (s *scene) jump(ctx context.Context, m *member) error {
+func (s *scenarioRunner) skewClock(ctx context.Context, m *member) error {
 	for _, by := range []time.Duration{clockJump, -clockJump, clockDrift, -clockDrift, 0} {
 		if by.Abs() == clockJump {
-			m.tell(load.Cut) // the node must still respond, though possibly with an error
+			m.setCondition(load.Partitioned) // the node must still respond, though possibly with an error
 		}
-		if err := m.setClock(by); err != nil {
+		if err := m.setClockOffset(by); err != nil {
 			return err
 		}
 		if by.Abs() < clockJump {
-			if err := pauseFor(ctx, 2*clockPoll); err != nil {
+			if err := sleep(ctx, 2*clockPollInterval); err != nil {
 				return err
 			}
-			m.tell(load.Well)
+			m.setCondition(load.Healthy)
 		}
-		if err := pauseFor(ctx, clockFor); err != nil {
+		if err := sleep(ctx, clockHoldTime); err != nil {
 			return err
 		}
 	}
@@ -174,19 +174,19 @@ func (s *scene) jump(ctx context.Context, m *member) error {
 }
 
 // restartWithAdjustableClocks restarts all nodes with a binary whose clock can be shifted.
-func (s *scene) withClocks(ctx context.Context) error {
+func (s *scenarioRunner) restartWithAdjustableClocks(ctx context.Context) error {
 	began := time.Now()
-	binary, err := buildShifted(ctx, s.fleet.dir)
+	binary, err := buildWithAdjustableClock(ctx, s.fleet.dir)
 	if err != nil {
 		return err
 	}
 	fmt.Printf("clock: built in %s\n", time.Since(began).Round(time.Second))
-	if err := s.fleet.each(func(m *member) error { return m.stop() }); err != nil {
+	if err := s.fleet.forEachNode(func(m *member) error { return m.stop() }); err != nil {
 		return err
 	}
 	s.fleet.binary = binary
-	if err := s.fleet.each(func(m *member) error { return m.start(ctx) }); err != nil {
+	if err := s.fleet.forEachNode(func(m *member) error { return m.start(ctx) }); err != nil {
 		return err
 	}
-	return s.fleet.whole(ctx, wholeLimit)
+	return s.fleet.waitFullRedundancy(ctx, redundancyTimeout)
 }

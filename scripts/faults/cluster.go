@@ -27,7 +27,7 @@ type clusterOptions struct {
 	binary        string
 	keep          bool
 	only          string
-	faultFor      time.Duration
+	faultDuration time.Duration
 	repairAfter   time.Duration
 	maxPause      time.Duration
 	summary       string
@@ -47,7 +47,7 @@ func (o *clusterOptions) parse(args []string) error {
 	fs.StringVar(&o.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
 	fs.BoolVar(&o.keep, "keep", false, "keep the drives and logs if the run fails")
 	fs.StringVar(&o.only, "only", "", "run only scenarios whose name contains one of these comma-separated words")
-	fs.DurationVar(&o.faultFor, "fault-for", 8*time.Second, "duration of each fault")
+	fs.DurationVar(&o.faultDuration, "fault-for", 8*time.Second, "duration of each fault")
 	fs.DurationVar(&o.repairAfter, "repair-after", 25*time.Second, "value of --repair-after to pass to the nodes")
 	fs.DurationVar(&o.maxPause, "max-pause", 3*time.Second, "maximum latency of an operation during a fault, including retries")
 	fs.StringVar(&o.summary, "summary", "", "append the report to this file")
@@ -75,68 +75,68 @@ func clusterMain(args []string) error {
 		return err
 	}
 	title := fmt.Sprintf("cluster: %d storage nodes with %d drives each, one front node, %d writers", o.nodes, o.drives, o.writers)
-	e := &enclosure{binary: o.binary, seed: o.seed, keep: o.keep, kind: o.kind(), summary: o.summary, needs: clusterNeeds(o.disks)}
-	return enclosed(title, e, func(ctx context.Context, dir string) error {
+	e := &isolationConfig{binary: o.binary, seed: o.seed, keep: o.keep, kind: o.reportTitle(), summary: o.summary, requirements: clusterRequirements(o.disks)}
+	return runIsolated(title, e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
-		return clusterRun(ctx, o, dir)
+		return runCluster(ctx, o, dir)
 	})
 }
 
-func clusterNeeds(disks bool) []need {
+func clusterRequirements(disks bool) []requirement {
 	if disks {
-		return []need{needNamespaces, needPowerCuts}
+		return []requirement{needNamespaces, needPowerCuts}
 	}
-	return []need{needNamespaces}
+	return []requirement{needNamespaces}
 }
 
 // runCluster runs the cluster test inside the namespaces and prints its report.
-func clusterRun(ctx context.Context, o clusterOptions, dir string) error {
-	s := &scene{clusterOptions: o, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New(o.kind(), o.seed, clusterLeast)}
-	return s.close(s.perform(ctx, dir))
+func runCluster(ctx context.Context, o clusterOptions, dir string) error {
+	s := &scenarioRunner{clusterOptions: o, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New(o.reportTitle(), o.seed, minClusterWriteRate)}
+	return s.closeReport(s.execute(ctx, dir))
 }
 
 // execute forms the cluster and runs the scenarios and the final checks. The caller closes the
 // report.
-func (s *scene) perform(ctx context.Context, dir string) (err error) {
+func (s *scenarioRunner) execute(ctx context.Context, dir string) (err error) {
 	o, begin := s.clusterOptions, time.Now()
 	if s.fleet, err = newFleet(ctx, o, dir); err != nil {
 		return err
 	}
-	defer s.fleet.end()
-	if err := s.fleet.form(ctx); err != nil {
+	defer s.fleet.killAll()
+	if err := s.fleet.formCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}
 	formed := time.Since(begin)
-	config := load.Config{Fronts: s.fleet.fronts, Bucket: "ledger", Seed: o.seed, Writers: o.writers, Stubborn: true, Gap: o.gap, LargePercent: 4}
+	config := load.Config{Fronts: s.fleet.fronts, Bucket: "ledger", Seed: o.seed, Writers: o.writers, TargetFaultyNode: true, Gap: o.gap, LargePercent: 4}
 	if o.dumpSlow {
-		config.OnSlow = s.fleet.dump
+		config.OnSlow = s.fleet.dumpGoroutines
 	}
 	s.load, err = load.New(ctx, config)
 	if err != nil {
 		return fmt.Errorf("create bucket: %w", err)
 	}
 	fmt.Printf("cluster formed in %s\n", formed.Round(100*time.Millisecond))
-	if o.clients != "" && len(s.played()) == 0 {
-		s.page.WithoutLoad()
+	if o.clients != "" && len(s.selectedScenarios()) == 0 {
+		s.page.DisableRateCheck()
 	}
-	if err := s.scenarios(ctx); err != nil {
+	if err := s.runScenarios(ctx); err != nil {
 		return err
 	}
-	if err := s.matrix(ctx); err != nil {
-		s.note("clients", err.Error())
+	if err := s.runClientMatrix(ctx); err != nil {
+		s.recordFailure("clients", err.Error())
 	}
-	if err := s.finale(ctx); err != nil {
-		s.note("finale", err.Error())
+	if err := s.runFinalChecks(ctx); err != nil {
+		s.recordFailure("finale", err.Error())
 	}
 	return nil
 }
 
 // minClusterWriteRate is the minimum number of acknowledged writes per second under load. It is
 // less than a tenth of what two cores achieve.
-const clusterLeast = 1
+const minClusterWriteRate = 1
 
 // reportTitle returns the command name and the flags that select scenarios.
-func (o *clusterOptions) kind() string {
+func (o *clusterOptions) reportTitle() string {
 	name := "cluster"
 	if o.short {
 		name += " --short"
@@ -151,12 +151,12 @@ func (o *clusterOptions) kind() string {
 }
 
 // runClientMatrix runs real S3 clients that alternate between a storage node and a front node.
-func (s *scene) matrix(ctx context.Context) error {
+func (s *scenarioRunner) runClientMatrix(ctx context.Context) error {
 	if s.clients == "" {
 		return nil
 	}
-	through := []string{"https://" + s.fleet.members[0].address(), "https://" + s.fleet.bystanders[0].address()}
-	args := []string{"--endpoint", strings.Join(through, ","), "--ca", s.fleet.ca()}
+	through := []string{"https://" + s.fleet.members[0].address(), "https://" + s.fleet.frontNodes[0].address()}
+	args := []string{"--endpoint", strings.Join(through, ","), "--ca", s.fleet.caFile()}
 	if s.clients != "all" {
 		args = append(args, "--only", s.clients)
 	}
@@ -166,13 +166,13 @@ func (s *scene) matrix(ctx context.Context) error {
 	out, err := cmd.CombinedOutput()
 	fmt.Printf("%s", out)
 	if err == nil {
-		s.say("client matrix through two nodes: all steps passed in %s", time.Since(begin).Round(time.Second))
+		s.logf("client matrix through two nodes: all steps passed in %s", time.Since(begin).Round(time.Second))
 	}
 	return err
 }
 
 // selectedScenarios returns the scenarios selected by the flags.
-func (s *scene) played() []scenario {
+func (s *scenarioRunner) selectedScenarios() []scenario {
 	all := s.longScenarios()
 	switch {
 	case s.disks && s.only == "":
@@ -187,10 +187,10 @@ func (s *scene) played() []scenario {
 
 // runScenarios runs the selected scenarios. A failed scenario aborts the run only if it is
 // impossible to continue.
-func (s *scene) scenarios(ctx context.Context) error {
-	for _, sc := range s.played() {
+func (s *scenarioRunner) runScenarios(ctx context.Context) error {
+	for _, sc := range s.selectedScenarios() {
 		if err := sc.run(ctx); err != nil {
-			s.diagnose()
+			s.printLogTails()
 			return fmt.Errorf("%s: %w", sc.name, err)
 		}
 	}
@@ -208,66 +208,66 @@ func containsAny(text string, words []string) bool {
 
 // reclaimDelay is the time until deleted or moved data is gone from the disks: --reclaim-after plus
 // the delay until the next scan.
-const reclaimedAfter = 13 * time.Second
+const reclaimDelay = 13 * time.Second
 
 // runFinalChecks runs after all scenarios. It measures idle CPU usage and inspects the traffic
 // between nodes and the contents of the disks.
-func (s *scene) finale(ctx context.Context) error {
-	if err := s.fleet.whole(ctx, wholeLimit); err != nil {
+func (s *scenarioRunner) runFinalChecks(ctx context.Context) error {
+	if err := s.fleet.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
 		return err
 	}
-	errs := []error{s.idle(ctx), s.listenIn(ctx)}
-	if _, err := s.fleet.levelled(ctx, wholeLimit, reclaimedAfter); err != nil {
+	errs := []error{s.reportIdleCPU(ctx), s.checkNetworkTraffic(ctx)}
+	if _, err := s.fleet.waitRebalanced(ctx, redundancyTimeout, reclaimDelay); err != nil {
 		errs = append(errs, err) // still take the census
 	}
-	for _, m := range s.fleet.all() {
+	for _, m := range s.fleet.allNodes() {
 		errs = append(errs, m.stop())
 	}
-	return errors.Join(append(errs, s.terms(), s.searchFiles(), s.count(ctx))...)
+	return errors.Join(append(errs, s.checkOneLeaderPerTerm(), s.searchFiles(), s.checkDrives(ctx))...)
 }
 
 // checkDrives calls takeCensus and returns only its error.
-func (s *scene) count(ctx context.Context) error {
-	_, err := s.census(ctx)
+func (s *scenarioRunner) checkDrives(ctx context.Context) error {
+	_, err := s.takeCensus(ctx)
 	return err
 }
 
 // takeCensus verifies the contents of all drives. The nodes must be stopped. The error describes
 // any missing or corrupt data.
-func (s *scene) census(ctx context.Context) (*census.Report, error) {
-	report, err := census.Take(ctx, census.Config{Drives: s.fleet.drives()})
+func (s *scenarioRunner) takeCensus(ctx context.Context) (*census.Report, error) {
+	report, err := census.Take(ctx, census.Config{Drives: s.fleet.drivePaths()})
 	if err != nil {
 		return nil, err
 	}
-	s.say("%s", report)
+	s.logf("%s", report)
 	if report.Unsafe > 0 || report.Uneven > 0 {
 		err = fmt.Errorf("%d records are unevenly distributed across nodes, and %d would not survive the loss of a node", report.Uneven, report.Unsafe)
 	}
-	return report, errors.Join(err, report.Whole())
+	return report, errors.Join(err, report.Err())
 }
 
 // idleDuration is how long CPU usage is measured on the idle cluster.
-const idleFor = 5 * time.Second
+const idleDuration = 5 * time.Second
 
 // reportIdleCPU reports the CPU usage of each node without load. It checks nothing, so short runs
 // skip it.
-func (s *scene) idle(ctx context.Context) error {
+func (s *scenarioRunner) reportIdleCPU(ctx context.Context) error {
 	if s.short {
 		return nil
 	}
-	all := s.fleet.all()
+	all := s.fleet.allNodes()
 	before := make([]time.Duration, len(all))
 	for i, m := range all {
-		before[i] = m.cpu()
+		before[i] = m.cpuTime()
 	}
 	begin := time.Now()
-	if err := pauseFor(ctx, idleFor); err != nil {
+	if err := sleep(ctx, idleDuration); err != nil {
 		return err
 	}
 	var texts []string
 	for i, m := range all {
-		texts = append(texts, fmt.Sprintf("%s %.1f %%", m.host.Name, 100*float64(m.cpu()-before[i])/float64(time.Since(begin))))
+		texts = append(texts, fmt.Sprintf("%s %.1f %%", m.host.Name, 100*float64(m.cpuTime()-before[i])/float64(time.Since(begin))))
 	}
-	s.say("idle CPU usage (percent of one core): %s", strings.Join(texts, ", "))
+	s.logf("idle CPU usage (percent of one core): %s", strings.Join(texts, ", "))
 	return nil
 }

@@ -22,14 +22,14 @@ import (
 )
 
 // composeCluster is a cluster whose nodes are containers run by docker-compose.
-type containers struct {
+type composeCluster struct {
 	ids    map[string]string // container IDs by service name
 	fronts *load.Fronts
 	all    []*load.Front
 	user   string
 	secret string
 	load   *load.Load
-	page   *report.Page
+	page   *report.Report
 }
 
 // composeMain injects faults into a cluster of containers. It is invoked by scripts/compose/run,
@@ -49,40 +49,40 @@ func composeMain(args []string) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	c, err := newContainers(*fronts, *ids, *ca)
+	c, err := newComposeCluster(*fronts, *ids, *ca)
 	if err != nil {
 		return err
 	}
 	fmt.Printf("compose: seed %d, %d nodes\n", *seed, len(c.all))
-	c.page = report.New("compose", *seed, clusterLeast)
-	err = c.perform(ctx, *seed, func() error {
+	c.page = report.New("compose", *seed, minClusterWriteRate)
+	err = c.execute(ctx, *seed, func() error {
 		if *upgrade {
-			return c.upgraded(ctx, *maxPause)
+			return c.testUpgrade(ctx, *maxPause)
 		}
-		if err := c.killed(ctx, *kill, *maxPause); err != nil {
+		if err := c.testKill(ctx, *kill, *maxPause); err != nil {
 			return err
 		}
-		return c.restarted(ctx)
+		return c.testRestartAll(ctx)
 	})
 	if c.load != nil {
-		c.page.Done(report.Of(c.load))
+		c.page.SetStats(report.LoadStats(c.load))
 	}
 	return c.page.Close(*summary, err)
 }
 
-func (c *containers) perform(ctx context.Context, seed uint64, act func() error) (err error) {
-	if err := c.ready(ctx); err != nil {
+func (c *composeCluster) execute(ctx context.Context, seed uint64, scenario func() error) (err error) {
+	if err := c.waitReady(ctx); err != nil {
 		return err
 	}
-	c.load, err = load.New(ctx, load.Config{Fronts: c.fronts, Bucket: "ledger", Seed: seed, Writers: 4, Stubborn: true, Gap: 40 * time.Millisecond, LargePercent: 4})
+	c.load, err = load.New(ctx, load.Config{Fronts: c.fronts, Bucket: "ledger", Seed: seed, Writers: 4, TargetFaultyNode: true, Gap: 40 * time.Millisecond, LargePercent: 4})
 	if err != nil {
 		return err
 	}
-	return act()
+	return scenario()
 }
 
-func newContainers(fronts, ids, ca string) (*containers, error) {
-	c := &containers{ids: map[string]string{}, user: os.Getenv("HOLDFAST_ROOT_USER"), secret: os.Getenv("HOLDFAST_ROOT_PASSWORD")}
+func newComposeCluster(fronts, ids, ca string) (*composeCluster, error) {
+	c := &composeCluster{ids: map[string]string{}, user: os.Getenv("HOLDFAST_ROOT_USER"), secret: os.Getenv("HOLDFAST_ROOT_PASSWORD")}
 	pem, err := os.ReadFile(ca)
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func newContainers(fronts, ids, ca string) (*containers, error) {
 		service, id, _ := strings.Cut(text, "=")
 		c.ids[service] = id
 	}
-	c.fronts = load.NewFronts(load.Access{User: c.user, Password: c.secret, Roots: roots})
+	c.fronts = load.NewFronts(load.ClientConfig{User: c.user, Password: c.secret, Roots: roots})
 	for text := range strings.SplitSeq(fronts, ",") {
 		service, address, ok := strings.Cut(text, "=")
 		if !ok || c.ids[service] == "" {
@@ -111,11 +111,11 @@ func newContainers(fronts, ids, ca string) (*containers, error) {
 }
 
 // waitReady waits until every node accepts requests.
-func (c *containers) ready(ctx context.Context) error {
+func (c *composeCluster) waitReady(ctx context.Context) error {
 	for _, f := range c.all {
 		err := poll(ctx, startTimeout, f.Name+" is not ready", func() error {
 			hc := f.HTTP()
-			hc.Timeout = lookTimeout
+			hc.Timeout = fetchTimeout
 			resp, err := hc.Get("https://" + f.Address + "/-/ready")
 			if err != nil {
 				return err
@@ -129,15 +129,15 @@ func (c *containers) ready(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		c.fronts.Set(f.Name, load.Well)
+		c.fronts.SetCondition(f.Name, load.Healthy)
 	}
 	return nil
 }
 
 // waitFullRedundancy waits until the cluster reports full redundancy.
-func (c *containers) whole(ctx context.Context) error {
-	return poll(ctx, wholeLimit, "redundancy was not restored", func() error {
-		body, err := call(ctx, c.all[0].HTTP(), sigv4.Credentials{AccessKey: c.user, SecretKey: c.secret}, http.MethodGet, c.all[0].Address, "status")
+func (c *composeCluster) waitFullRedundancy(ctx context.Context) error {
+	return poll(ctx, redundancyTimeout, "redundancy was not restored", func() error {
+		body, err := callAdminAPI(ctx, c.all[0].HTTP(), sigv4.Credentials{AccessKey: c.user, SecretKey: c.secret}, http.MethodGet, c.all[0].Address, "status")
 		if err != nil {
 			return err
 		}
@@ -154,21 +154,21 @@ func (c *containers) whole(ctx context.Context) error {
 
 // poll calls check until it succeeds. On timeout it returns the last error, prefixed with
 // failureMessage.
-func poll(ctx context.Context, limit time.Duration, what string, ask func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+func poll(ctx context.Context, timeout time.Duration, failureMessage string, check func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
-		err := ask()
+		err := check()
 		if err == nil {
 			return nil
 		}
-		if pauseFor(ctx, 250*time.Millisecond) != nil {
-			return fmt.Errorf("%s: %w", what, err)
+		if sleep(ctx, 250*time.Millisecond) != nil {
+			return fmt.Errorf("%s: %w", failureMessage, err)
 		}
 	}
 }
 
-func docker(ctx context.Context, args ...string) error {
+func runDocker(ctx context.Context, args ...string) error {
 	if out, err := exec.CommandContext(ctx, "docker", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("docker %s: %w: %s", strings.Join(args, " "), err, out)
 	}
@@ -176,40 +176,40 @@ func docker(ctx context.Context, args ...string) error {
 }
 
 // testKill kills a container under load, restarts it and verifies the data.
-func (c *containers) killed(ctx context.Context, service string, maxPause time.Duration) error {
-	r := row{name: "kill " + service}
+func (c *composeCluster) testKill(ctx context.Context, service string, maxPause time.Duration) error {
+	r := scenarioResult{name: "kill " + service}
 	begin := time.Now()
-	c.load.Phase("before")
+	c.load.StartPhase("before")
 	c.load.Start(ctx)
-	err := pauseFor(ctx, calmFor)
-	r.calm = c.load.Phase("killed")
+	err := sleep(ctx, warmupDuration)
+	r.baseline = c.load.StartPhase("killed")
 	if err == nil {
-		c.fronts.Set(service, load.Dead)
-		c.page.Struck("kill")
-		err = docker(ctx, "kill", c.ids[service])
+		c.fronts.SetCondition(service, load.Unresponsive)
+		c.page.RecordFault("kill")
+		err = runDocker(ctx, "kill", c.ids[service])
 	}
 	if err == nil {
-		err = pauseFor(ctx, 8*time.Second)
+		err = sleep(ctx, 8*time.Second)
 	}
 	if err == nil {
-		err = docker(ctx, "start", c.ids[service])
+		err = runDocker(ctx, "start", c.ids[service])
 	}
 	started := time.Now()
 	if err == nil {
-		err = c.ready(ctx)
+		err = c.waitReady(ctx)
 	}
 	if err == nil {
-		err = c.whole(ctx)
+		err = c.waitFullRedundancy(ctx)
 	}
 	r.recovered = time.Since(started)
 	c.load.Stop()
-	r.fault = c.load.Phase("verified")
+	r.fault = c.load.StartPhase("verified")
 	if err == nil {
 		err = c.load.Verify(ctx, "after kill "+service)
 	}
-	r.lasted = time.Since(begin)
-	r.judge("before", r.calm, maxPause)
-	r.judge("struck", r.fault, maxPause)
+	r.duration = time.Since(begin)
+	r.checkPhase("before", r.baseline, maxPause)
+	r.checkPhase("struck", r.fault, maxPause)
 	fmt.Println(r.String())
 	if err == nil && len(r.failures) > 0 {
 		err = errors.New(strings.Join(r.failures, "\n"))
@@ -218,20 +218,20 @@ func (c *containers) killed(ctx context.Context, service string, maxPause time.D
 }
 
 // testRestartAll restarts all containers simultaneously and verifies the data.
-func (c *containers) restarted(ctx context.Context) error {
+func (c *composeCluster) testRestartAll(ctx context.Context) error {
 	args := []string{"restart", "--time", "30"}
 	for _, f := range c.all {
 		args = append(args, c.ids[f.Name])
-		c.fronts.Set(f.Name, load.Gone)
+		c.fronts.SetCondition(f.Name, load.Absent)
 	}
-	c.page.Struck("restart of all")
-	if err := docker(ctx, args...); err != nil {
+	c.page.RecordFault("restart of all")
+	if err := runDocker(ctx, args...); err != nil {
 		return err
 	}
-	if err := c.ready(ctx); err != nil {
+	if err := c.waitReady(ctx); err != nil {
 		return err
 	}
-	if err := c.whole(ctx); err != nil {
+	if err := c.waitFullRedundancy(ctx); err != nil {
 		return err
 	}
 	if err := c.load.Verify(ctx, "after restarting all containers"); err != nil {

@@ -18,26 +18,26 @@ import (
 // testUpgrade performs a rolling upgrade to the most recently built image under load, following
 // docs/upgrade.md. docker-compose locates the project through COMPOSE_FILE and
 // COMPOSE_PROJECT_NAME.
-func (c *containers) upgraded(ctx context.Context, maxPause time.Duration) error {
-	r := row{name: "upgrade"}
+func (c *composeCluster) testUpgrade(ctx context.Context, maxPause time.Duration) error {
+	r := scenarioResult{name: "upgrade"}
 	begin := time.Now()
-	c.load.Phase("before")
+	c.load.StartPhase("before")
 	c.load.Start(ctx)
-	err := pauseFor(ctx, calmFor)
-	r.calm = c.load.Phase("upgrade")
+	err := sleep(ctx, warmupDuration)
+	r.baseline = c.load.StartPhase("upgrade")
 	for _, f := range c.all {
 		if err == nil {
-			err = c.replace(ctx, f)
+			err = c.replaceContainer(ctx, f)
 		}
 	}
 	c.load.Stop()
-	r.fault = c.load.Phase("verified")
+	r.fault = c.load.StartPhase("verified")
 	if err == nil {
 		err = c.load.Verify(ctx, "after the upgrade")
 	}
-	r.lasted = time.Since(begin)
-	r.judge("before", r.calm, maxPause)
-	r.judge("struck", r.fault, maxPause)
+	r.duration = time.Since(begin)
+	r.checkPhase("before", r.baseline, maxPause)
+	r.checkPhase("struck", r.fault, maxPause)
 	fmt.Println(r.String())
 	if err == nil && len(r.failures) > 0 {
 		err = errors.New(strings.Join(r.failures, "\n"))
@@ -45,13 +45,13 @@ func (c *containers) upgraded(ctx context.Context, maxPause time.Duration) error
 	if err != nil {
 		return err
 	}
-	return c.oneVersion(ctx)
+	return c.checkSameVersion(ctx)
 }
 
 // replaceContainer waits until it is safe to stop a node and then recreates the service's container
 // from the new image.
-func (c *containers) replace(ctx context.Context, f *load.Front) error {
-	err := poll(ctx, wholeLimit, "timed out waiting until a node can be stopped safely", func() error {
+func (c *composeCluster) replaceContainer(ctx context.Context, f *load.Front) error {
+	err := poll(ctx, redundancyTimeout, "timed out waiting until a node can be stopped safely", func() error {
 		u, err := c.upgradeState(ctx)
 		if err == nil && !u.MayStop {
 			err = fmt.Errorf("%v", u.Wait)
@@ -61,16 +61,16 @@ func (c *containers) replace(ctx context.Context, f *load.Front) error {
 	if err != nil {
 		return err
 	}
-	c.fronts.Set(f.Name, load.Dead)
-	c.page.Struck("upgrade")
+	c.fronts.SetCondition(f.Name, load.Unresponsive)
+	c.page.RecordFault("upgrade")
 	if out, err := exec.CommandContext(ctx, "docker-compose", "up", "-d", "--no-deps", "--no-build", f.Name).CombinedOutput(); err != nil {
 		return fmt.Errorf("docker-compose up %s: %w: %s", f.Name, err, out)
 	}
-	return c.ready(ctx)
+	return c.waitReady(ctx)
 }
 
 // checkSameVersion returns an error unless all nodes run the same version.
-func (c *containers) oneVersion(ctx context.Context) error {
+func (c *composeCluster) checkSameVersion(ctx context.Context) error {
 	u, err := c.upgradeState(ctx)
 	if err != nil {
 		return err
@@ -85,10 +85,10 @@ func (c *containers) oneVersion(ctx context.Context) error {
 }
 
 // upgradeState returns the upgrade status from the first node that responds.
-func (c *containers) upgradeState(ctx context.Context) (u operate.Upgrade, err error) {
+func (c *composeCluster) upgradeState(ctx context.Context) (u operate.Upgrade, err error) {
 	for _, f := range c.all {
 		var body []byte
-		if body, err = call(ctx, f.HTTP(), sigv4.Credentials{AccessKey: c.user, SecretKey: c.secret}, http.MethodGet, f.Address, "upgrade"); err == nil {
+		if body, err = callAdminAPI(ctx, f.HTTP(), sigv4.Credentials{AccessKey: c.user, SecretKey: c.secret}, http.MethodGet, f.Address, "upgrade"); err == nil {
 			return u, json.Unmarshal(body, &u)
 		}
 	}

@@ -22,5 +22,5 @@ func censusMain(drives []string) error {
 		return err
 	}
 	fmt.Println(report)
-	return report.Whole()
+	return report.Err()
 }

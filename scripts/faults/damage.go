@@ -24,21 +24,21 @@ const (
 
 // healTimeout is how long a node may take to detect and repair corruption after a scrub is
 // requested.
-const healLimit = 60 * time.Second
+const healTimeout = 60 * time.Second
 
 // corruptionScenario flips a bit in a drive's database table and then in its Raft log, under load,
 // and triggers a scrub after each. The node must recover from its peers without a restart while
 // requests continue.
-func (s *scene) damaged(m *member) scenario {
+func (s *scenarioRunner) corruptionScenario(m *member) scenario {
 	title := "damage " + m.host.Name
 	return scenario{title, func(ctx context.Context) error {
-		if err := s.withTables(ctx, m); err != nil {
+		if err := s.ensureTablesExist(ctx, m); err != nil {
 			return err
 		}
-		return s.play(ctx, title, act{strike: func(ctx context.Context) error {
+		return s.runScenario(ctx, title, faultPlan{inject: func(ctx context.Context) error {
 			for _, dir := range []string{tablesDir, raftDir} {
-				if err := s.damage(ctx, title, m, dir); err != nil {
-					s.note(title, err.Error())
+				if err := s.corruptAndHeal(ctx, title, m, dir); err != nil {
+					s.recordFailure(title, err.Error())
 					return ctx.Err()
 				}
 			}
@@ -49,7 +49,7 @@ func (s *scene) damaged(m *member) scenario {
 
 // ensureTablesExist restarts the node if its first drive has no table files yet. Stopping a node
 // flushes its tables.
-func (s *scene) withTables(ctx context.Context, m *member) error {
+func (s *scenarioRunner) ensureTablesExist(ctx context.Context, m *member) error {
 	if tables, _ := filepath.Glob(filepath.Join(m.drives[0], tablesDir, "*.sst")); len(tables) > 0 {
 		return nil
 	}
@@ -59,19 +59,19 @@ func (s *scene) withTables(ctx context.Context, m *member) error {
 	if err := m.start(ctx); err != nil {
 		return err
 	}
-	return s.fleet.whole(ctx, wholeLimit)
+	return s.fleet.waitFullRedundancy(ctx, redundancyTimeout)
 }
 
 // corruptAndHeal flips a bit in a file in the given drive directory, and waits until the drive is
 // healed and redundancy is restored. If the file is deleted before the corruption is detected, it
 // tries another file.
-func (s *scene) damage(ctx context.Context, title string, m *member, dir string) error {
+func (s *scenarioRunner) corruptAndHeal(ctx context.Context, title string, m *member, dir string) error {
 	for range 3 {
 		before, err := s.fleet.status(ctx)
 		if err != nil {
 			return err
 		}
-		path, err := s.flipIn(m.drives[0], dir)
+		path, err := s.flipMetadataBit(m.drives[0], dir)
 		if err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func (s *scene) damage(ctx context.Context, title string, m *member, dir string)
 			return err
 		}
 		begin, process := time.Now(), m.cmd.Process.Pid
-		found, err := s.healed(ctx, m, before.Healed, path)
+		found, err := s.scrubUntilHealed(ctx, m, before.Healed, path)
 		if err != nil {
 			return err
 		}
@@ -88,21 +88,21 @@ func (s *scene) damage(ctx context.Context, title string, m *member, dir string)
 			continue
 		}
 		healed := time.Since(begin)
-		if err := s.fleet.whole(ctx, wholeLimit); err != nil {
+		if err := s.fleet.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
 			return err
 		}
 		aside, err := os.Stat(filepath.Join(m.drives[0], dir+".damaged"))
-		if err != nil || !os.SameFile(flipped, aside) || !m.running() || m.cmd.Process.Pid != process {
+		if err != nil || !os.SameFile(flipped, aside) || !m.isRunning() || m.cmd.Process.Pid != process {
 			return fmt.Errorf("%s was corrupted, but the running node did not replace the drive's %s directory (%v)", path, dir, err)
 		}
-		rebuilt, err := s.rebuilt(begin, driveAt(before, m.drives[0]))
+		rebuilt, err := s.countRebuiltReplicas(begin, driveIDByPath(before, m.drives[0]))
 		if err != nil {
 			return err
 		}
 		if rebuilt == 0 && dir == raftDir { // tables can be rebuilt locally from a complete log
 			return fmt.Errorf("no replica of the drive was rebuilt after corrupting %s", path)
 		}
-		s.say("%s: corrupted %s; healed after %s, %d replicas rebuilt from peers, full redundancy after %s", title,
+		s.logf("%s: corrupted %s; healed after %s, %d replicas rebuilt from peers, full redundancy after %s", title,
 			filepath.Base(path), healed.Round(100*time.Millisecond), rebuilt, time.Since(begin).Round(100*time.Millisecond))
 		return nil
 	}
@@ -110,7 +110,7 @@ func (s *scene) damage(ctx context.Context, title string, m *member, dir string)
 }
 
 // driveIDByPath returns the ID of the live drive at path, or "" if there is none.
-func driveAt(status *operate.Status, path string) string {
+func driveIDByPath(status *operate.Status, path string) string {
 	for i := range status.Drives {
 		if d := &status.Drives[i]; d.Alive && d.Path == path {
 			return d.ID
@@ -121,12 +121,12 @@ func driveAt(status *operate.Status, path string) string {
 
 // flipMetadataBit flips a random bit in a table or in a Raft log record, and returns the file's
 // path.
-func (s *scene) flipIn(drive, dir string) (path string, err error) {
+func (s *scenarioRunner) flipMetadataBit(drive, dir string) (path string, err error) {
 	var off int64
 	if dir == tablesDir {
-		path, off, err = tableByte(s.rand, drive)
+		path, off, err = randomTableByte(s.rand, drive)
 	} else {
-		path, off, err = raftByte(s.rand, drive)
+		path, off, err = randomRaftByte(s.rand, drive)
 	}
 	if err != nil {
 		return "", err
@@ -137,10 +137,10 @@ func (s *scene) flipIn(drive, dir string) (path string, err error) {
 // scrubUntilHealed waits until one more drive has been healed. It requests scrubs repeatedly,
 // because a scrub in progress may already have passed the corrupt byte. It returns false if the
 // file was deleted before the corruption was detected.
-func (s *scene) healed(ctx context.Context, m *member, before int64, path string) (bool, error) {
-	start, timeout := time.Now(), limit.Relaxed(healLimit)
+func (s *scenarioRunner) scrubUntilHealed(ctx context.Context, m *member, before int64, path string) (bool, error) {
+	start, timeout := time.Now(), limit.Relaxed(healTimeout)
 	for {
-		if _, err := call(ctx, m.front.HTTP(), root(), http.MethodPost, m.address(), "scrub"); err != nil {
+		if _, err := callAdminAPI(ctx, m.front.HTTP(), rootCredentials(), http.MethodPost, m.address(), "scrub"); err != nil {
 			return false, err
 		}
 		now, err := s.fleet.status(ctx)
@@ -150,7 +150,7 @@ func (s *scene) healed(ctx context.Context, m *member, before int64, path string
 		case err == nil && now.Healed > before:
 			return false, fmt.Errorf("%d drives were healed after corrupting %s, want 1", now.Healed-before, path)
 		}
-		if waited := time.Since(start); waited > healLimit {
+		if waited := time.Since(start); waited > healTimeout {
 			if _, errStat := os.Stat(path); err == nil && errors.Is(errStat, os.ErrNotExist) {
 				return false, nil
 			}
@@ -158,7 +158,7 @@ func (s *scene) healed(ctx context.Context, m *member, before int64, path string
 				return false, fmt.Errorf("%s was corrupted, but no drive was healed within %s (%v)", path, timeout, err)
 			}
 		}
-		if err := pauseFor(ctx, 200*time.Millisecond); err != nil {
+		if err := sleep(ctx, 200*time.Millisecond); err != nil {
 			return false, err
 		}
 	}
@@ -166,7 +166,7 @@ func (s *scene) healed(ctx context.Context, m *member, before int64, path string
 
 // countRebuiltReplicas searches the logs of all nodes and returns how many of the drive's replicas
 // have been rebuilt, on any drive, since the given time.
-func (s *scene) rebuilt(begin time.Time, drive string) (n int, err error) {
+func (s *scenarioRunner) countRebuiltReplicas(since time.Time, drive string) (n int, err error) {
 	for _, other := range s.fleet.members {
 		f, err := os.Open(other.logPath())
 		if err != nil {
@@ -181,7 +181,7 @@ func (s *scene) rebuilt(begin time.Time, drive string) (n int, err error) {
 				Message string    `json:"msg"`
 				From    string
 			}
-			if json.Unmarshal(lines.Bytes(), &l) == nil && l.Message == "a metadata replica was rebuilt" && l.From == drive && !l.Time.Before(begin) {
+			if json.Unmarshal(lines.Bytes(), &l) == nil && l.Message == "a metadata replica was rebuilt" && l.From == drive && !l.Time.Before(since) {
 				n++
 			}
 		}

@@ -14,7 +14,7 @@ const (
 
 // testDriveLoss repeatedly deletes two of the six drives of a stopped server, verifies all data and
 // waits for repair. The data survives the loss of the next pair only if the repair was complete.
-func loseDrives(ctx context.Context, r *run) error {
+func testDriveLoss(ctx context.Context, r *serverTest) error {
 	r.load.Write(ctx, 60)
 	if err := r.load.Verify(ctx, "at rest"); err != nil {
 		return fmt.Errorf("before deleting any drives: %w", err)
@@ -31,10 +31,10 @@ func loseDrives(ctx context.Context, r *run) error {
 			return err
 		}
 		for _, d := range pair {
-			if err := os.RemoveAll(r.srv.drive(d)); err != nil {
+			if err := os.RemoveAll(r.srv.drivePath(d)); err != nil {
 				return err
 			}
-			r.page.Struck("drive deleted")
+			r.page.RecordFault("drive deleted")
 		}
 		if err := r.srv.start(ctx); err != nil {
 			return fmt.Errorf("without drives %v: %w", pair, err)
@@ -43,7 +43,7 @@ func loseDrives(ctx context.Context, r *run) error {
 			return fmt.Errorf("without drives %v: %w", pair, err)
 		}
 		r.load.Write(ctx, 5)
-		if err := r.srv.whole(ctx); err != nil {
+		if err := r.srv.waitFullRedundancy(ctx); err != nil {
 			return fmt.Errorf("after losing drives %v: %w", pair, err)
 		}
 		fmt.Printf("lost drives %v: all data verified and rebuilt (%.0f shards)\n", pair, r.srv.metric("holdfast_repair_rebuilt_shards_total"))

@@ -14,7 +14,7 @@ import (
 
 // isolationConfig configures a run in isolated namespaces. The parent process passes the binary and
 // the seed on to the child.
-type enclosure struct {
+type isolationConfig struct {
 	binary string // path of holdfast; built from source if empty
 	seed   uint64
 	keep   bool // keep the directory if the run fails
@@ -22,7 +22,7 @@ type enclosure struct {
 	extraLevel bool // build the binary with an extra protocol level
 
 	kind, summary string // report title and file, used if the run is skipped
-	needs         []need
+	requirements  []requirement
 }
 
 // Environment variables that pass the configuration to the child process.
@@ -35,7 +35,7 @@ const (
 // runIsolated builds the server, creates a working directory, and then calls run in a child process
 // with new namespaces. The child's mounts and processes disappear when it exits. In the child, e
 // holds the binary and seed chosen by the parent.
-func enclosed(title string, e *enclosure, run func(ctx context.Context, dir string) error) error {
+func runIsolated(title string, e *isolationConfig, run func(ctx context.Context, dir string) error) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if dir := os.Getenv(envDir); dir != "" {
@@ -48,7 +48,7 @@ func enclosed(title string, e *enclosure, run func(ctx context.Context, dir stri
 		}
 		return run(ctx, dir)
 	}
-	if page := report.New(e.kind, e.seed, 0); !able(page, "entire run", e.needs...) {
+	if page := report.New(e.kind, e.seed, 0); !checkRequirements(page, "entire run", e.requirements...) {
 		return page.Close(e.summary, nil)
 	}
 	dir, err := os.MkdirTemp("", "holdfast-faults-")

@@ -18,15 +18,15 @@ import (
 )
 
 // A syscallFault describes a result that strace injects into a node's system calls.
-type defect struct {
+type syscallFault struct {
 	name   string
 	calls  string // system calls, in strace syntax
-	answer string // error=… or retval=…
-	lies   bool   // the fault is undetectable until power is lost
+	result string // error=… or retval=…
+	silent bool   // the fault is undetectable until power is lost
 	short  bool   // included in --short runs
 }
 
-var defects = []defect{
+var syscallFaults = []syscallFault{
 	{"sync fails", "fsync,fdatasync", "error=EIO", false, true},
 	{"write fails", "pwrite64,pwritev,pwritev2", "error=EIO", false, false},
 	{"read fails", "pread64,preadv,preadv2", "error=EIO", false, false},
@@ -35,61 +35,61 @@ var defects = []defect{
 
 const (
 	// fakeSyncDuration is how long a drive reports successful syncs without syncing.
-	liesFor = 4 * time.Second
+	fakeSyncDuration = 4 * time.Second
 	// driveOfflineTimeout is how long it may take until a failing drive is taken offline. The
 	// failure is detected only when the drive is used.
-	outLimit = 10 * time.Second
+	driveOfflineTimeout = 10 * time.Second
 	// attachTimeout is how long strace may take to attach to a node.
-	attachLimit = 90 * time.Second
+	attachTimeout = 90 * time.Second
 )
 
 // syscallFaultScenario makes a running node's system calls fail or falsely succeed, then cuts its
 // power and restarts it. A failing drive must be taken offline before the power cut, and no
 // acknowledged write may be lost.
-func (s *scene) failing(d defect, m *member) scenario {
+func (s *scenarioRunner) syscallFaultScenario(d syscallFault, m *member) scenario {
 	name := d.name + " " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
 		if len(m.disks) == 0 {
 			s.skip(name, "requires --disks to simulate power cuts")
 			return nil
 		}
-		if err := injects(ctx); err != nil {
+		if err := probeStrace(ctx); err != nil {
 			s.skip(name, err.Error())
 			return nil
 		}
-		return s.play(ctx, name, act{strike: func(ctx context.Context) error {
-			detach, err := m.inject(ctx, d)
+		return s.runScenario(ctx, name, faultPlan{inject: func(ctx context.Context) error {
+			detach, err := m.injectSyscallFault(ctx, d)
 			if err != nil {
 				return err
 			}
 			began := time.Now()
-			if d.lies {
-				err = pauseFor(ctx, liesFor)
-			} else if err = m.out(ctx); err == nil {
-				s.say("%s: drive was taken offline after %s", name, time.Since(began).Round(100*time.Millisecond))
+			if d.silent {
+				err = sleep(ctx, fakeSyncDuration)
+			} else if err = m.waitDriveOffline(ctx); err == nil {
+				s.logf("%s: drive was taken offline after %s", name, time.Since(began).Round(100*time.Millisecond))
 			}
 			if err != nil {
 				return errors.Join(err, detach())
 			}
-			m.tell(load.Dead)
+			m.setCondition(load.Unresponsive)
 			for _, disk := range m.disks {
-				err = errors.Join(err, disk.Cut())
+				err = errors.Join(err, disk.CutPower())
 			}
 			m.kill()
 			_ = detach() // the traced process has already exited
 			for _, disk := range m.disks {
-				err = errors.Join(err, disk.Restore())
+				err = errors.Join(err, disk.Remount())
 			}
 			if err = errors.Join(err, m.start(ctx)); err != nil {
 				return err
 			}
-			return errors.Join(m.inService(ctx), m.scrub(ctx))
+			return errors.Join(m.waitDrivesInService(ctx), m.scrub(ctx))
 		}})
 	}}
 }
 
 // probeStrace returns an error if strace cannot inject system call errors on this machine.
-func injects(ctx context.Context) error {
+func probeStrace(ctx context.Context) error {
 	out, err := exec.CommandContext(ctx, "strace", "-qq", "-e", "trace=fsync", "-e", "inject=fsync:error=EIO", "true").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("strace cannot inject errors: %w %s", err, strings.TrimSpace(string(out)))
@@ -99,9 +99,9 @@ func injects(ctx context.Context) error {
 
 // injectSyscallFault attaches strace to the running node and injects the fault until detach is
 // called.
-func (m *member) inject(ctx context.Context, d defect) (detach func() error, err error) {
-	cmd := exec.CommandContext(ctx, "strace", "-f", "-o", "/dev/null", "-p", strconv.Itoa(m.cmd.Process.Pid), "-e", "trace="+d.calls, "-e", "inject="+d.calls+":"+d.answer)
-	told, err := cmd.StderrPipe()
+func (m *member) injectSyscallFault(ctx context.Context, d syscallFault) (detach func() error, err error) {
+	cmd := exec.CommandContext(ctx, "strace", "-f", "-o", "/dev/null", "-p", strconv.Itoa(m.cmd.Process.Pid), "-e", "trace="+d.calls, "-e", "inject="+d.calls+":"+d.result)
+	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func (m *member) inject(ctx context.Context, d defect) (detach func() error, err
 	attached := make(chan bool, 1)
 	ended := make(chan error, 1)
 	go func() {
-		lines := bufio.NewReader(told)
+		lines := bufio.NewReader(stderr)
 		line, _ := lines.ReadString('\n')
 		attached <- strings.Contains(line, "attached")
 		_, _ = io.Copy(io.Discard, lines)
@@ -131,14 +131,14 @@ func (m *member) inject(ctx context.Context, d defect) (detach func() error, err
 		if ok {
 			return detach, nil
 		}
-	case <-time.After(attachLimit):
+	case <-time.After(attachTimeout):
 	}
 	return nil, errors.Join(fmt.Errorf("strace failed to attach to %s", m.host.Name), detach())
 }
 
 // waitDriveOffline waits until one of the node's drives is taken offline.
-func (m *member) out(ctx context.Context) error {
-	timeout := limit.Relaxed(outLimit)
+func (m *member) waitDriveOffline(ctx context.Context) error {
+	timeout := limit.Relaxed(driveOfflineTimeout)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
@@ -150,7 +150,7 @@ func (m *member) out(ctx context.Context) error {
 				}
 			}
 		}
-		if pauseFor(ctx, 100*time.Millisecond) != nil {
+		if sleep(ctx, 100*time.Millisecond) != nil {
 			return fmt.Errorf("%s has a failing drive, but none was taken offline within %s (%w)", m.host.Name, timeout, err)
 		}
 	}
@@ -160,11 +160,11 @@ func (m *member) out(ctx context.Context) error {
 func (m *member) scrub(ctx context.Context) error {
 	scrubs := func() float64 {
 		_, body := m.fetch("/-/metrics")
-		return metricOf(body, "holdfast_scrubs_total")
+		return sumMetric(body, "holdfast_scrubs_total")
 	}
 	before := scrubs()
-	if _, err := call(ctx, m.front.HTTP(), root(), http.MethodPost, m.address(), "scrub"); err != nil {
+	if _, err := callAdminAPI(ctx, m.front.HTTP(), rootCredentials(), http.MethodPost, m.address(), "scrub"); err != nil {
 		return err
 	}
-	return m.await(ctx, "scrubbed", limit.Relaxed(healLimit), func() bool { return scrubs() > before })
+	return m.waitUntil(ctx, "scrubbed", limit.Relaxed(healTimeout), func() bool { return scrubs() > before })
 }

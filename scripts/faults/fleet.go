@@ -26,20 +26,20 @@ import (
 
 // fleet manages the nodes of a test cluster.
 type fleet struct {
-	net         *netns.Net
-	dir, binary string
-	secretFile  string
-	token       string
-	tokenFile   string
-	seeds       []string
-	expect      int
-	drivesEach  int
-	onDisks     bool // each drive has its own file system, which allows power cuts
-	repairAfter time.Duration
-	fronts      *load.Fronts
-	members     []*member // storage nodes
-	bystanders  []*member // nodes without drives
-	ever        []*member // includes nodes that have been removed
+	net           *netns.Net
+	dir, binary   string
+	secretFile    string
+	token         string
+	tokenFile     string
+	seeds         []string
+	expect        int
+	drivesPerNode int
+	onDisks       bool // each drive has its own file system, which allows power cuts
+	repairAfter   time.Duration
+	fronts        *load.Fronts
+	members       []*member // storage nodes
+	frontNodes    []*member // nodes without drives
+	allCreated    []*member // includes nodes that have been removed
 }
 
 // newFleet prepares a cluster of storage nodes and one front node in a new network. It does not
@@ -49,18 +49,18 @@ func newFleet(ctx context.Context, o clusterOptions, dir string) (*fleet, error)
 	if err != nil {
 		return nil, err
 	}
-	return newFleetIn(ctx, net, "", o, dir)
+	return newFleetInNetwork(ctx, net, "", o, dir)
 }
 
 // newFleetInNetwork is like newFleet, but uses an existing network and adds prefix to the node
 // names.
-func newFleetIn(ctx context.Context, net *netns.Net, prefix string, o clusterOptions, dir string) (*fleet, error) {
-	f := &fleet{net: net, dir: dir, binary: o.binary, drivesEach: o.drives, onDisks: o.disks, repairAfter: o.repairAfter}
-	if err := f.secrets(ctx); err != nil {
+func newFleetInNetwork(ctx context.Context, net *netns.Net, prefix string, o clusterOptions, dir string) (*fleet, error) {
+	f := &fleet{net: net, dir: dir, binary: o.binary, drivesPerNode: o.drives, onDisks: o.disks, repairAfter: o.repairAfter}
+	if err := f.generateSecrets(ctx); err != nil {
 		return nil, err
 	}
 	for n := range o.nodes {
-		m, err := f.host(ctx, fmt.Sprintf("%sn%d", prefix, n+1), o.drives)
+		m, err := f.newMember(ctx, fmt.Sprintf("%sn%d", prefix, n+1), o.drives)
 		if err != nil {
 			return nil, err
 		}
@@ -68,8 +68,8 @@ func newFleetIn(ctx context.Context, net *netns.Net, prefix string, o clusterOpt
 		f.members = append(f.members, m)
 	}
 	f.expect = o.nodes
-	m, err := f.host(ctx, prefix+"f1", 0)
-	f.bystanders = append(f.bystanders, m)
+	m, err := f.newMember(ctx, prefix+"f1", 0)
+	f.frontNodes = append(f.frontNodes, m)
 	return f, err
 }
 
@@ -77,7 +77,7 @@ func newFleetIn(ctx context.Context, net *netns.Net, prefix string, o clusterOpt
 const diskBytes = 4 << 30
 
 // generateSecrets creates the files that hold the cluster secret and the metrics token.
-func (f *fleet) secrets(ctx context.Context) error {
+func (f *fleet) generateSecrets(ctx context.Context) error {
 	secret, err := exec.CommandContext(ctx, f.binary, "secret", "new").Output()
 	if err != nil {
 		return fmt.Errorf("generate cluster secret: %w", err)
@@ -90,13 +90,13 @@ func (f *fleet) secrets(ctx context.Context) error {
 }
 
 // newMember creates the network host and the drives of a node without starting it.
-func (f *fleet) host(ctx context.Context, name string, drives int) (*member, error) {
+func (f *fleet) newMember(ctx context.Context, name string, drives int) (*member, error) {
 	h, err := f.net.Add(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	m := &member{f: f, host: h, dir: filepath.Join(f.dir, name)}
-	f.ever = append(f.ever, m)
+	f.allCreated = append(f.allCreated, m)
 	if err := os.MkdirAll(m.dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -115,31 +115,31 @@ func (f *fleet) host(ctx context.Context, name string, drives int) (*member, err
 }
 
 // formCluster starts all nodes concurrently and waits until the cluster accepts requests.
-func (f *fleet) form(ctx context.Context) error {
-	for _, m := range f.all() {
+func (f *fleet) formCluster(ctx context.Context) error {
+	for _, m := range f.allNodes() {
 		if err := m.launch(); err != nil {
 			return err
 		}
 	}
-	roots, err := f.roots(ctx)
+	roots, err := f.rootCAs(ctx)
 	if err != nil {
 		return err
 	}
-	f.fronts = load.NewFronts(load.Access{User: accessKey, Password: secretKey, Roots: roots})
-	for _, m := range f.all() {
+	f.fronts = load.NewFronts(load.ClientConfig{User: accessKey, Password: secretKey, Roots: roots})
+	for _, m := range f.allNodes() {
 		if m.front, err = f.fronts.Add(m.host.Name, m.address()); err != nil {
 			return err
 		}
-		m.tell(load.Gone)
+		m.setCondition(load.Absent)
 	}
-	return f.each(func(m *member) error { return m.ready(ctx) })
+	return f.forEachNode(func(m *member) error { return m.waitReady(ctx) })
 }
 
 // rootCAs returns the certificate pool for clients. All nodes have the same CA, because it is
 // derived from the cluster secret.
-func (f *fleet) roots(ctx context.Context) (*x509.CertPool, error) {
+func (f *fleet) rootCAs(ctx context.Context) (*x509.CertPool, error) {
 	pool, m := x509.NewCertPool(), f.members[0]
-	err := m.await(ctx, "provisioned with a CA certificate", startTimeout, func() bool {
+	err := m.waitUntil(ctx, "provisioned with a CA certificate", startTimeout, func() bool {
 		pem, err := os.ReadFile(filepath.Join(m.dir, "certs", "ca.pem"))
 		return err == nil && pool.AppendCertsFromPEM(pem)
 	})
@@ -147,44 +147,46 @@ func (f *fleet) roots(ctx context.Context) (*x509.CertPool, error) {
 }
 
 // caFile returns the path of the CA certificate for clients.
-func (f *fleet) ca() string { return filepath.Join(f.bystanders[0].dir, "certs", "ca.pem") }
+func (f *fleet) caFile() string { return filepath.Join(f.frontNodes[0].dir, "certs", "ca.pem") }
 
 // allNodes returns the storage nodes followed by the front nodes.
-func (f *fleet) all() []*member { return append(append([]*member{}, f.members...), f.bystanders...) }
+func (f *fleet) allNodes() []*member {
+	return append(append([]*member{}, f.members...), f.frontNodes...)
+}
 
 // forEachNode calls fn concurrently for every node and joins the errors.
-func (f *fleet) each(do func(*member) error) error {
-	all := f.all()
+func (f *fleet) forEachNode(fn func(*member) error) error {
+	all := f.allNodes()
 	errs := make([]error, len(all))
 	var wg sync.WaitGroup
 	for i, m := range all {
-		wg.Go(func() { errs[i] = do(m) })
+		wg.Go(func() { errs[i] = fn(m) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)
 }
 
 // addNode adds a storage node to the running cluster.
-func (f *fleet) join(ctx context.Context, name string) (*member, error) {
-	m, err := f.host(ctx, name, f.drivesEach)
+func (f *fleet) addNode(ctx context.Context, name string) (*member, error) {
+	m, err := f.newMember(ctx, name, f.drivesPerNode)
 	if err != nil {
 		return nil, err
 	}
 	if m.front, err = f.fronts.Add(name, m.address()); err != nil {
 		return nil, err
 	}
-	m.tell(load.Gone) // keep the load away until the node is ready
+	m.setCondition(load.Absent) // keep the load away until the node is ready
 	f.members = append(f.members, m)
 	return m, m.start(ctx)
 }
 
 // removeNode drops a permanently stopped node and removes it from the --join list, as an operator
 // would. A node with empty drives can find its cluster only through that list.
-func (f *fleet) remove(gone *member) {
+func (f *fleet) removeNode(removed *member) {
 	var left []*member
 	f.seeds = nil
 	for _, m := range f.members {
-		if m != gone {
+		if m != removed {
 			left, f.seeds = append(left, m), append(f.seeds, m.host.IP)
 		}
 	}
@@ -192,7 +194,7 @@ func (f *fleet) remove(gone *member) {
 }
 
 // drivePaths returns the directories of all drives.
-func (f *fleet) drives() (all []string) {
+func (f *fleet) drivePaths() (all []string) {
 	for _, m := range f.members {
 		all = append(all, m.drives...)
 	}
@@ -202,17 +204,17 @@ func (f *fleet) drives() (all []string) {
 // waitFullRedundancy waits until every node reports full redundancy in two consecutive polls. One
 // poll is not enough, because each node reports only on the groups that it leads, and leadership
 // can move during a poll.
-func (f *fleet) whole(ctx context.Context, limit time.Duration) error {
-	deadline := time.NewTimer(limit)
+func (f *fleet) waitFullRedundancy(ctx context.Context, timeout time.Duration) error {
+	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
 	for rounds := 0; ; {
-		if err := f.crashed(); err != nil {
+		if err := f.checkCrashes(); err != nil {
 			return err
 		}
-		why := f.unwhole()
-		if rounds++; why != "" {
+		problem := f.redundancyProblem()
+		if rounds++; problem != "" {
 			rounds = 0
 		}
 		if rounds == 2 {
@@ -220,41 +222,41 @@ func (f *fleet) whole(ctx context.Context, limit time.Duration) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w; %s", ctx.Err(), why)
+			return fmt.Errorf("%w; %s", ctx.Err(), problem)
 		case <-deadline.C:
-			return fmt.Errorf("redundancy not restored after %s: %s", limit, why)
+			return fmt.Errorf("redundancy not restored after %s: %s", timeout, problem)
 		case <-tick.C:
 		}
 	}
 }
 
 // checkCrashes returns an error if any node has exited unexpectedly.
-func (f *fleet) crashed() (err error) {
-	for _, m := range f.all() {
-		err = errors.Join(err, m.crashed())
+func (f *fleet) checkCrashes() (err error) {
+	for _, m := range f.allNodes() {
+		err = errors.Join(err, m.checkCrash())
 	}
 	return err
 }
 
-func (f *fleet) unwhole() string {
+func (f *fleet) redundancyProblem() string {
 	var mu sync.Mutex
-	why := ""
-	_ = f.each(func(m *member) error {
+	problem := ""
+	_ = f.forEachNode(func(m *member) error {
 		code, body := m.fetch("/-/metrics")
-		if v := metricOf(body, "holdfast_full_redundancy"); v != 1 && len(m.drives) > 0 {
-			told := m.troubles()
+		if v := sumMetric(body, "holdfast_full_redundancy"); v != 1 && len(m.drives) > 0 {
+			details := m.describeProblems()
 			mu.Lock()
 			defer mu.Unlock()
-			why = fmt.Sprintf("%s returned HTTP %d, holdfast_full_redundancy is %v: %s", m.host.Name, code, v, told)
+			problem = fmt.Sprintf("%s returned HTTP %d, holdfast_full_redundancy is %v: %s", m.host.Name, code, v, details)
 		}
 		return nil
 	})
-	return why
+	return problem
 }
 
 // describeProblems returns the repair backlog and the problems listed in the node's status.
-func (m *member) troubles() string {
-	body, err := call(context.Background(), m.front.HTTP(), root(), http.MethodGet, m.address(), "status")
+func (m *member) describeProblems() string {
+	body, err := callAdminAPI(context.Background(), m.front.HTTP(), rootCredentials(), http.MethodGet, m.address(), "status")
 	var s operate.Status
 	if err == nil {
 		err = json.Unmarshal(body, &s)
@@ -267,19 +269,19 @@ func (m *member) troubles() string {
 
 // partitionNode drops the outbound traffic, the inbound traffic or both between m and the other
 // nodes. Clients can still reach m.
-func (f *fleet) cut(ctx context.Context, m *member, sends, receives bool) error {
-	m.tell(load.Cut)
-	for _, other := range f.all() {
+func (f *fleet) partitionNode(ctx context.Context, m *member, outbound, inbound bool) error {
+	m.setCondition(load.Partitioned)
+	for _, other := range f.allNodes() {
 		if other == m {
 			continue
 		}
-		if sends {
-			if err := f.net.Cut(ctx, m.host, other.host); err != nil {
+		if outbound {
+			if err := f.net.DropTraffic(ctx, m.host, other.host); err != nil {
 				return err
 			}
 		}
-		if receives {
-			if err := f.net.Cut(ctx, other.host, m.host); err != nil {
+		if inbound {
+			if err := f.net.DropTraffic(ctx, other.host, m.host); err != nil {
 				return err
 			}
 		}
@@ -288,15 +290,15 @@ func (f *fleet) cut(ctx context.Context, m *member, sends, receives bool) error 
 }
 
 // healPartitions removes all network partitions.
-func (f *fleet) heal(ctx context.Context) error {
-	return f.each(func(m *member) error { return f.net.Heal(ctx, m.host) })
+func (f *fleet) healPartitions(ctx context.Context) error {
+	return f.forEachNode(func(m *member) error { return f.net.Heal(ctx, m.host) })
 }
 
 // killAll kills every running node and waits for it to exit.
-func (f *fleet) end() {
-	_ = f.each(func(m *member) error {
+func (f *fleet) killAll() {
+	_ = f.forEachNode(func(m *member) error {
 		if m.done != nil {
-			if m.running() {
+			if m.isRunning() {
 				_ = m.cmd.Process.Kill() // also works on a paused process
 			}
 			<-m.done
@@ -306,8 +308,8 @@ func (f *fleet) end() {
 }
 
 // dumpGoroutines makes the named node write its goroutine stacks to its log and exit.
-func (f *fleet) dump(name string) {
-	for _, m := range f.all() {
+func (f *fleet) dumpGoroutines(name string) {
+	for _, m := range f.allNodes() {
 		if m.host.Name == name {
 			fmt.Fprintf(os.Stderr, "%s is slow: see %s\n", name, m.logPath())
 			m.signal(syscall.SIGQUIT)
@@ -316,17 +318,17 @@ func (f *fleet) dump(name string) {
 }
 
 // runAdmin runs "holdfast admin" against the first node that responds.
-func (f *fleet) admin(ctx context.Context, args ...string) ([]byte, error) {
+func (f *fleet) runAdmin(ctx context.Context, args ...string) ([]byte, error) {
 	var endpoints []string
-	for _, m := range f.all() {
+	for _, m := range f.allNodes() {
 		endpoints = append(endpoints, "https://"+m.address())
 	}
-	return operator(ctx, f.binary, strings.Join(endpoints, ","), f.ca(), args...)
+	return runAdminCommand(ctx, f.binary, strings.Join(endpoints, ","), f.caFile(), args...)
 }
 
 // status returns the output of "holdfast admin status".
 func (f *fleet) status(ctx context.Context) (*operate.Status, error) {
-	out, err := f.admin(ctx, "status", "--json")
+	out, err := f.runAdmin(ctx, "status", "--json")
 	if err != nil {
 		return nil, err
 	}
@@ -336,22 +338,22 @@ func (f *fleet) status(ctx context.Context) (*operate.Status, error) {
 
 // waitRebalanced waits until there has been nothing left to move for stableFor, and returns the
 // final status.
-func (f *fleet) levelled(ctx context.Context, limit, steady time.Duration) (*operate.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+func (f *fleet) waitRebalanced(ctx context.Context, timeout, stableFor time.Duration) (*operate.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for since := time.Now(); ; {
 		s, err := f.status(ctx)
-		if err != nil || !f.level(s) {
+		if err != nil || !f.isRebalanced(s) {
 			since = time.Now()
 		}
-		if err == nil && time.Since(since) > steady {
+		if err == nil && time.Since(since) > stableFor {
 			return s, nil
 		}
-		if pauseFor(ctx, 500*time.Millisecond) != nil {
+		if sleep(ctx, 500*time.Millisecond) != nil {
 			if err == nil {
 				err = fmt.Errorf("full redundancy %v, %v; %+v", s.Redundancy.Full, s.Trouble, s.Rebalance)
 			}
-			return nil, fmt.Errorf("rebalancing did not finish within %s: %w", limit, err)
+			return nil, fmt.Errorf("rebalancing did not finish within %s: %w", timeout, err)
 		}
 	}
 }
@@ -359,7 +361,7 @@ func (f *fleet) levelled(ctx context.Context, limit, steady time.Duration) (*ope
 // isRebalanced reports whether the rebalancer has completed its survey and has nothing left to
 // move. It also requires the status to list all drives, because a node learns about new drives with
 // a delay of one second.
-func (f *fleet) level(s *operate.Status) bool {
+func (f *fleet) isRebalanced(s *operate.Status) bool {
 	alive := map[string]int{}
 	for i := range s.Drives {
 		if s.Drives[i].Alive {
@@ -376,7 +378,7 @@ func (f *fleet) level(s *operate.Status) bool {
 }
 
 // waitFirstReplica waits until the named node has received its first metadata replica.
-func (f *fleet) arriving(ctx context.Context, name string) error {
+func (f *fleet) waitFirstReplica(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
@@ -388,7 +390,7 @@ func (f *fleet) arriving(ctx context.Context, name string) error {
 				}
 			}
 		}
-		if pauseFor(ctx, 100*time.Millisecond) != nil {
+		if sleep(ctx, 100*time.Millisecond) != nil {
 			return fmt.Errorf("%s received no replica within %s: %w", name, startTimeout, err)
 		}
 	}
@@ -396,8 +398,8 @@ func (f *fleet) arriving(ctx context.Context, name string) error {
 
 // waitDrivesRetired waits until the cluster has retired the node's drives and rebuilt their
 // contents elsewhere.
-func (f *fleet) without(ctx context.Context, m *member, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+func (f *fleet) waitDrivesRetired(ctx context.Context, m *member, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		s, err := f.status(ctx)
@@ -406,19 +408,19 @@ func (f *fleet) without(ctx context.Context, m *member, limit time.Duration) err
 		}) {
 			return nil
 		}
-		if pauseFor(ctx, 500*time.Millisecond) != nil {
+		if sleep(ctx, 500*time.Millisecond) != nil {
 			if err == nil {
 				err = fmt.Errorf("full redundancy %v, %v", s.Redundancy.Full, s.Trouble)
 			}
-			return fmt.Errorf("the drives of %s were not retired and rebuilt within %s: %w", m.host.Name, limit, err)
+			return fmt.Errorf("the drives of %s were not retired and rebuilt within %s: %w", m.host.Name, timeout, err)
 		}
 	}
 }
 
 // drainNode drains a node and waits until it is empty.
-func (f *fleet) drain(ctx context.Context, m *member, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+func (f *fleet) drainNode(ctx context.Context, m *member, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	_, err := f.admin(ctx, "node", "drain", m.host.Name, "--wait", "--json")
+	_, err := f.runAdmin(ctx, "node", "drain", m.host.Name, "--wait", "--json")
 	return err
 }

@@ -13,7 +13,7 @@ import (
 // testBitFlips corrupts one bit in a random file of a stopped server, verifies all data, scrubs and
 // waits for repair. It then corrupts another bit while the server is running. After the last round
 // it deletes two drives, which would lose any data that was not repaired.
-func flipRounds(ctx context.Context, r *run) error {
+func testBitFlips(ctx context.Context, r *serverTest) error {
 	r.load.Write(ctx, 60)
 	for round := range r.rounds {
 		if round%3 == 2 {
@@ -22,14 +22,14 @@ func flipRounds(ctx context.Context, r *run) error {
 			return err
 		}
 		drive := 1 + r.rand.IntN(driveCount)
-		what, undo, err := r.flip(r.srv.drive(drive))
+		what, undo, err := r.flipRandomBit(r.srv.drivePath(drive))
 		if err != nil {
 			return err
 		}
-		r.page.Struck("bit flipped at rest")
+		r.page.RecordFault("bit flipped at rest")
 		err = r.srv.start(ctx)
-		if err != nil && strings.Contains(what, identityFile) && r.srv.refused(r.srv.drive(drive)) {
-			r.page.Say("with a bit flipped in %s, the server refuses to start and identifies the drive; it starts once the bit is restored", what)
+		if err != nil && strings.Contains(what, identityFile) && r.srv.rejectedDrive(r.srv.drivePath(drive)) {
+			r.page.Logf("with a bit flipped in %s, the server refuses to start and identifies the drive; it starts once the bit is restored", what)
 			if err = undo(); err == nil {
 				err = r.srv.start(ctx)
 			}
@@ -45,7 +45,7 @@ func flipRounds(ctx context.Context, r *run) error {
 		}
 		r.load.Write(ctx, 3)
 		fmt.Printf("round %d: corrupted %s; all data verified, scrubbed and repaired\n", round, what)
-		if err := r.flipOnline(ctx, round); err != nil {
+		if err := r.flipBitOnline(ctx, round); err != nil {
 			return err
 		}
 	}
@@ -53,10 +53,10 @@ func flipRounds(ctx context.Context, r *run) error {
 		return err
 	}
 	for _, d := range []int{1 + r.rand.IntN(3), 4 + r.rand.IntN(3)} {
-		if err := os.RemoveAll(r.srv.drive(d)); err != nil {
+		if err := os.RemoveAll(r.srv.drivePath(d)); err != nil {
 			return err
 		}
-		r.page.Struck("drive deleted")
+		r.page.RecordFault("drive deleted")
 	}
 	if err := r.srv.start(ctx); err != nil {
 		return err
@@ -68,20 +68,20 @@ func flipRounds(ctx context.Context, r *run) error {
 }
 
 // scrub starts a scrub and waits until it and the resulting repairs have finished.
-func (r *run) scrub(ctx context.Context) error {
+func (r *serverTest) scrub(ctx context.Context) error {
 	before := r.srv.metric("holdfast_scrubs_total")
-	if _, err := call(ctx, r.srv.http, root(), http.MethodPost, r.srv.address, "scrub"); err != nil {
+	if _, err := callAdminAPI(ctx, r.srv.http, rootCredentials(), http.MethodPost, r.srv.address, "scrub"); err != nil {
 		return err
 	}
-	if err := r.srv.await(ctx, "scrubbed", readyTimeout, func() bool { return r.srv.metric("holdfast_scrubs_total") > before }); err != nil {
+	if err := r.srv.waitUntil(ctx, "scrubbed", readyTimeout, func() bool { return r.srv.metric("holdfast_scrubs_total") > before }); err != nil {
 		return err
 	}
-	return r.srv.whole(ctx)
+	return r.srv.waitFullRedundancy(ctx)
 }
 
 // flipRandomBit flips one bit in a random file under dir. Files are weighted by size, except that
 // one time in three they are chosen uniformly so that small files are covered too.
-func (r *run) flip(dir string) (what string, undo func() error, err error) {
+func (r *serverTest) flipRandomBit(dir string) (location string, undo func() error, err error) {
 	var files []string
 	var total int64
 	sizes := map[string]int64{}
@@ -129,8 +129,8 @@ const identityFile = "drive.json"
 
 // rejectedDrive reports whether the server's log ends with a startup error that identifies drive as
 // unusable.
-func (s *server) refused(drive string) bool {
-	last := tail(filepath.Join(s.dir, "holdfast.log"), 1000)
+func (s *server) rejectedDrive(drive string) bool {
+	last := tailFile(filepath.Join(s.dir, "holdfast.log"), 1000)
 	_, why, found := strings.Cut(last, "the data directories cannot be used")
 	return found && strings.Contains(why, drive)
 }

@@ -25,7 +25,7 @@ func fuzzMain(args []string) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	targets, err := testsIn(".", "Fuzz")
+	targets, err := findTests(".", "Fuzz")
 	if err != nil {
 		return err
 	}
@@ -49,11 +49,11 @@ func fuzzMain(args []string) error {
 }
 
 // testFunc identifies a test or fuzz target in the repository.
-type test struct{ dir, name string }
+type testFunc struct{ dir, name string }
 
 // findTests returns the tests and fuzz targets under root whose names start with prefix, which is a
 // regular expression.
-func testsIn(root, prefix string) (all []test, err error) {
+func findTests(root, prefix string) (all []testFunc, err error) {
 	declared := regexp.MustCompile(`(?m)^func (` + prefix + `\w*)\(\w+ \*testing\.[TF]\)`)
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, "_test.go") {
@@ -61,7 +61,7 @@ func testsIn(root, prefix string) (all []test, err error) {
 		}
 		source, err := os.ReadFile(path)
 		for _, m := range declared.FindAllSubmatch(source, -1) {
-			all = append(all, test{filepath.Dir(path), string(m[1])})
+			all = append(all, testFunc{filepath.Dir(path), string(m[1])})
 		}
 		return err
 	})

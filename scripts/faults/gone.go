@@ -20,48 +20,50 @@ import (
 const (
 	// removalDetectTimeout is how long the server may take to detect that a drive's files have
 	// disappeared.
-	goneLimit = 10 * time.Second
+	removalDetectTimeout = 10 * time.Second
 	// removalStopTimeout is how long the server may take to shut down after a drive was removed.
-	goneStop = 15 * time.Second
+	removalStopTimeout = 15 * time.Second
 	// removalReason is the text that the status must show for a removed drive.
-	goneReason = "the files of the drive are gone"
+	removalReason = "the files of the drive are gone"
 	// minDegradedWrites is the number of writes that must be acknowledged while the drive is
 	// offline.
-	goneWrites = 20
+	minDegradedWrites = 20
 )
 
 // A removal is a method of taking a drive's files away from a running server.
 type removal struct {
 	name    string
 	prepare func(drive string) error // optional; runs first, while the server is stopped
-	strike  func(drive string) error
-	mend    func(drive string) error // optional; runs after the server has stopped again
+	inject  func(drive string) error
+	restore func(drive string) error // optional; runs after the server has stopped again
 }
 
 var removals = []removal{
-	{name: "replaced by an empty directory", strike: func(drive string) error {
-		return errors.Join(removeBusy(drive), os.Mkdir(drive, 0o700))
+	{name: "replaced by an empty directory", inject: func(drive string) error {
+		return errors.Join(removeAllWithRetry(drive), os.Mkdir(drive, 0o700))
 	}},
-	{name: "deleted", strike: removeBusy},
+	{name: "deleted", inject: removeAllWithRetry},
 	{
 		name: "unmounted",
 		prepare: func(drive string) error {
-			return errors.Join(os.Rename(drive, behind(drive)), os.Mkdir(drive, 0o700), mountDrive(drive))
+			return errors.Join(os.Rename(drive, backingDir(drive)), os.Mkdir(drive, 0o700), mountDrive(drive))
 		},
-		strike: unmountDrive,
-		mend:   func(drive string) error { return errors.Join(os.Remove(drive), os.Rename(behind(drive), drive)) },
+		inject:  unmountDrive,
+		restore: func(drive string) error { return errors.Join(os.Remove(drive), os.Rename(backingDir(drive), drive)) },
 	},
 }
 
 // backingDir returns the directory that is bind-mounted at drive.
-func behind(drive string) string { return drive + ".behind" }
+func backingDir(drive string) string { return drive + ".behind" }
 
-func mountDrive(drive string) error { return unix.Mount(behind(drive), drive, "", unix.MS_BIND, "") }
+func mountDrive(drive string) error {
+	return unix.Mount(backingDir(drive), drive, "", unix.MS_BIND, "")
+}
 
 func unmountDrive(drive string) error { return unix.Unmount(drive, unix.MNT_DETACH) }
 
 // removeAllWithRetry deletes a directory in which a server may be creating files concurrently.
-func removeBusy(path string) error {
+func removeAllWithRetry(path string) error {
 	for try := 0; ; try++ {
 		err := os.RemoveAll(path)
 		if !errors.Is(err, syscall.ENOTEMPTY) || try == 100 {
@@ -73,17 +75,17 @@ func removeBusy(path string) error {
 // testDriveRemoval removes a drive's files while the server is writing to it. The server must
 // detect and report the loss, keep serving requests, shut down promptly, and restore full
 // redundancy after the next start.
-func loseRunning(ctx context.Context, r *run) error {
+func testDriveRemoval(ctx context.Context, r *serverTest) error {
 	r.load.Write(ctx, 20)
 	for round := range r.rounds {
 		how := removals[round%len(removals)]
 		if how.prepare != nil {
-			if err := mountable(r.srv.dir); err != nil {
+			if err := probeBindMount(r.srv.dir); err != nil {
 				r.page.Skip("drive "+how.name, err.Error())
 				continue
 			}
 		}
-		if err := r.loseOne(ctx, how, r.srv.drive(1+r.rand.IntN(driveCount))); err != nil {
+		if err := r.runRemovalRound(ctx, how, r.srv.drivePath(1+r.rand.IntN(driveCount))); err != nil {
 			return fmt.Errorf("round %d, drive %s: %w", round, how.name, err)
 		}
 	}
@@ -91,19 +93,19 @@ func loseRunning(ctx context.Context, r *run) error {
 }
 
 // probeBindMount returns an error if this process cannot create bind mounts.
-func mountable(dir string) error {
+func probeBindMount(dir string) error {
 	if err := unix.Mount(dir, dir, "", unix.MS_BIND, ""); err != nil {
 		return fmt.Errorf("mount: %w", err)
 	}
 	return unix.Unmount(dir, unix.MNT_DETACH)
 }
 
-func (r *run) loseOne(ctx context.Context, how removal, drive string) error {
-	if how.prepare != nil {
+func (r *serverTest) runRemovalRound(ctx context.Context, method removal, drive string) error {
+	if method.prepare != nil {
 		if err := r.srv.stop(); err != nil {
 			return err
 		}
-		if err := how.prepare(drive); err != nil {
+		if err := method.prepare(drive); err != nil {
 			return err
 		}
 		defer func() { _ = unmountDrive(drive) }() // in case the run fails before the drive is unmounted
@@ -112,7 +114,7 @@ func (r *run) loseOne(ctx context.Context, how removal, drive string) error {
 		}
 	}
 	r.load.Start(ctx)
-	err := r.goOnWithout(ctx, how, drive)
+	err := r.removeDriveUnderLoad(ctx, method, drive)
 	r.load.Stop()
 	if err == nil {
 		err = r.load.Verify(ctx, "without the drive")
@@ -120,18 +122,18 @@ func (r *run) loseOne(ctx context.Context, how removal, drive string) error {
 	if err != nil {
 		return err
 	}
-	if err := r.srv.stopWithin(limit.Relaxed(goneStop)); err != nil {
+	if err := r.srv.stopWithin(limit.Relaxed(removalStopTimeout)); err != nil {
 		return err
 	}
-	if how.mend != nil {
-		if err := how.mend(drive); err != nil {
+	if method.restore != nil {
+		if err := method.restore(drive); err != nil {
 			return err
 		}
 	}
 	if err := r.srv.start(ctx); err != nil {
 		return err
 	}
-	if err := r.srv.whole(ctx); err != nil {
+	if err := r.srv.waitFullRedundancy(ctx); err != nil {
 		return err
 	}
 	return r.load.Verify(ctx, "at rest")
@@ -139,36 +141,36 @@ func (r *run) loseOne(ctx context.Context, how removal, drive string) error {
 
 // removeDriveUnderLoad removes the drive, and waits until it has been taken offline and further
 // writes have succeeded.
-func (r *run) goOnWithout(ctx context.Context, how removal, drive string) error {
-	if err := how.strike(drive); err != nil {
+func (r *serverTest) removeDriveUnderLoad(ctx context.Context, method removal, drive string) error {
+	if err := method.inject(drive); err != nil {
 		return err
 	}
-	r.page.Struck("drive " + how.name)
-	begin, why := time.Now(), ""
-	err := r.srv.await(ctx, "running without the drive", limit.Relaxed(goneLimit), func() bool {
-		why = r.srv.outFor(ctx, drive)
-		return why != ""
+	r.page.RecordFault("drive " + method.name)
+	begin, reason := time.Now(), ""
+	err := r.srv.waitUntil(ctx, "running without the drive", limit.Relaxed(removalDetectTimeout), func() bool {
+		reason = r.srv.offlineReason(ctx, drive)
+		return reason != ""
 	})
 	if err != nil {
 		return err
 	}
-	if !strings.Contains(why, goneReason) {
-		return fmt.Errorf("drive status does not contain %q: %s", goneReason, why)
+	if !strings.Contains(reason, removalReason) {
+		return fmt.Errorf("drive status does not contain %q: %s", removalReason, reason)
 	}
-	fmt.Printf("%s was %s; taken offline after %s: %s\n", drive, how.name, time.Since(begin).Round(100*time.Millisecond), why)
+	fmt.Printf("%s was %s; taken offline after %s: %s\n", drive, method.name, time.Since(begin).Round(100*time.Millisecond), reason)
 	acked := &r.load.Ledger().Acked
-	enough := acked.Load() + goneWrites
-	return r.srv.await(ctx, "accepting writes", time.Minute, func() bool { return acked.Load() >= enough })
+	enough := acked.Load() + minDegradedWrites
+	return r.srv.waitUntil(ctx, "accepting writes", time.Minute, func() bool { return acked.Load() >= enough })
 }
 
 // offlineReason returns the reason why the drive was taken offline, or "" if it is online or the
 // status is unavailable.
-func (s *server) outFor(ctx context.Context, drive string) string {
+func (s *server) offlineReason(ctx context.Context, drive string) string {
 	c, err := s.client()
 	if err != nil {
 		return ""
 	}
-	body, err := call(ctx, c, root(), http.MethodGet, s.address, "status")
+	body, err := callAdminAPI(ctx, c, rootCredentials(), http.MethodGet, s.address, "status")
 	var status operate.Status
 	if err != nil || json.Unmarshal(body, &status) != nil {
 		return ""

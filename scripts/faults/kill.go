@@ -7,11 +7,11 @@ import (
 )
 
 // fullVerifyRounds is the number of rounds between verifications of all keys.
-const allEvery = 25
+const fullVerifyRounds = 25
 
 // testKills repeatedly kills the server at a random moment under load, restarts it and verifies the
 // recent writes. It verifies all keys every fullVerifyRounds rounds and at the end.
-func killRounds(ctx context.Context, r *run) error {
+func testKills(ctx context.Context, r *serverTest) error {
 	for round := range r.rounds {
 		burst, cancel := context.WithCancel(ctx)
 		finished := make(chan struct{})
@@ -27,7 +27,7 @@ func killRounds(ctx context.Context, r *run) error {
 		}
 		moment.Stop()
 		r.srv.kill()
-		r.page.Struck("kill")
+		r.page.RecordFault("kill")
 		cancel()
 		<-finished
 		begin := time.Now()
@@ -35,8 +35,8 @@ func killRounds(ctx context.Context, r *run) error {
 			return fmt.Errorf("round %d: %w", round, err)
 		}
 		ready := time.Since(begin)
-		verify := r.load.VerifyNews
-		if round%allEvery == allEvery-1 || round == r.rounds-1 {
+		verify := r.load.VerifyRecent
+		if round%fullVerifyRounds == fullVerifyRounds-1 || round == r.rounds-1 {
 			verify = r.load.Verify
 		}
 		if err := verify(ctx, "at rest"); err != nil {
@@ -45,7 +45,7 @@ func killRounds(ctx context.Context, r *run) error {
 		fmt.Printf("round %d: killed after %s, ready again in %s, %d writes acknowledged so far\n",
 			round, after, ready.Round(time.Millisecond), r.load.Ledger().Acked.Load())
 	}
-	if err := r.leaks(ctx); err != nil {
+	if err := r.checkLeaks(ctx); err != nil {
 		return err
 	}
 	return r.srv.stop()

@@ -12,27 +12,27 @@ import (
 )
 
 // resourceUsage counts the resources that a process could leak.
-type level struct {
+type resourceUsage struct {
 	goroutines int
 	sockets    int
 	files      int // excludes the first read-only descriptor of each file, which drives cache
 }
 
-func (l level) String() string {
+func (l resourceUsage) String() string {
 	return fmt.Sprintf("%d goroutines, %d sockets, %d files", l.goroutines, l.sockets, l.files)
 }
 
 // withinBaseline reports whether l is close enough to baseline to rule out a leak. The margins
 // allow for goroutines of newly led groups, idle peer connections, and additional log files on
 // drives that hold more data.
-func (l level) within(before level) bool {
+func (l resourceUsage) withinBaseline(baseline resourceUsage) bool {
 	const few = 10
-	return l.goroutines <= 5*before.goroutines/4+few && l.sockets <= 2*before.sockets+few && l.files <= 2*before.files+few
+	return l.goroutines <= 5*baseline.goroutines/4+few && l.sockets <= 2*baseline.sockets+few && l.files <= 2*baseline.files+few
 }
 
 // measureUsage returns the resource usage of a process, based on /proc and its metrics output.
-func levelOf(pid int, metrics []byte) (level, error) {
-	l := level{goroutines: int(metricOf(metrics, "go_goroutines"))}
+func measureUsage(pid int, metrics []byte) (resourceUsage, error) {
+	l := resourceUsage{goroutines: int(sumMetric(metrics, "go_goroutines"))}
 	if l.goroutines <= 0 {
 		return l, fmt.Errorf("process %d does not report a goroutine count", pid)
 	}
@@ -47,8 +47,8 @@ func levelOf(pid int, metrics []byte) (level, error) {
 		case err != nil: // closed in the meantime
 		case strings.HasPrefix(to, "socket:"):
 			l.sockets++
-		case madeAhead(fd, to): // a drive keeps dozens of these, and the number fluctuates
-		case read[to] || !readOnly(pid, filepath.Base(fd)):
+		case isPrecreatedShardFile(fd, to): // a drive keeps dozens of these, and the number fluctuates
+		case read[to] || !isReadOnlyFD(pid, filepath.Base(fd)):
 			l.files++
 		default:
 			read[to] = true
@@ -59,7 +59,7 @@ func levelOf(pid int, metrics []byte) (level, error) {
 
 // isPrecreatedShardFile reports whether an open file is an empty file that was created in advance
 // for a future shard.
-func madeAhead(fd, path string) bool {
+func isPrecreatedShardFile(fd, path string) bool {
 	if !strings.Contains(path, "/blobs/") {
 		return false
 	}
@@ -68,7 +68,7 @@ func madeAhead(fd, path string) bool {
 }
 
 // isReadOnlyFD reports whether a file descriptor of the process was opened read-only.
-func readOnly(pid int, fd string) bool {
+func isReadOnlyFD(pid int, fd string) bool {
 	info, err := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%s", pid, fd))
 	if err != nil {
 		return true // closed in the meantime
@@ -81,37 +81,37 @@ func readOnly(pid int, fd string) bool {
 
 const (
 	// A baseline is the minimum of baselineSamples samples, taken sampleInterval apart.
-	levelLooks, levelEvery = 8, 250 * time.Millisecond
+	baselineSamples, sampleInterval = 8, 250 * time.Millisecond
 	// serverReleaseTimeout is how long a server may take to release resources after a load. It must
 	// be short enough to catch leaked files before the garbage collector closes them.
-	levelLimit = 30 * time.Second
+	serverReleaseTimeout = 30 * time.Second
 	// nodeReleaseTimeout is the equivalent for a cluster node, which keeps idle peer connections
 	// for a minute.
-	nodeLimit = 90 * time.Second
+	nodeReleaseTimeout = 90 * time.Second
 )
 
 // measureBaseline returns the minimum of several samples, which approximates the usage of the idle
 // process.
-func least(ctx context.Context, look func() (level, error)) (level, error) {
-	low, err := look()
-	for n := 1; n < levelLooks && err == nil; n++ {
-		if err = pauseFor(ctx, levelEvery); err != nil {
+func measureBaseline(ctx context.Context, measure func() (resourceUsage, error)) (resourceUsage, error) {
+	low, err := measure()
+	for n := 1; n < baselineSamples && err == nil; n++ {
+		if err = sleep(ctx, sampleInterval); err != nil {
 			break
 		}
-		var l level
-		if l, err = look(); err == nil {
-			low = level{min(low.goroutines, l.goroutines), min(low.sockets, l.sockets), min(low.files, l.files)}
+		var l resourceUsage
+		if l, err = measure(); err == nil {
+			low = resourceUsage{min(low.goroutines, l.goroutines), min(low.sockets, l.sockets), min(low.files, l.files)}
 		}
 	}
 	return low, err
 }
 
 // waitForBaseline waits until a process's resource usage has returned to its baseline.
-func returns(ctx context.Context, limit time.Duration, before level, look func() (level, error)) (level, error) {
-	var l level
-	return l, poll(ctx, limit, "LEAK: the baseline was "+before.String(), func() (err error) {
-		if l, err = look(); err == nil && !l.within(before) {
-			err = fmt.Errorf("after %s there are %s", limit, l)
+func waitForBaseline(ctx context.Context, timeout time.Duration, baseline resourceUsage, measure func() (resourceUsage, error)) (resourceUsage, error) {
+	var l resourceUsage
+	return l, poll(ctx, timeout, "LEAK: the baseline was "+baseline.String(), func() (err error) {
+		if l, err = measure(); err == nil && !l.withinBaseline(baseline) {
+			err = fmt.Errorf("after %s there are %s", timeout, l)
 		}
 		return err
 	})
@@ -119,57 +119,57 @@ func returns(ctx context.Context, limit time.Duration, before level, look func()
 
 // usageBaseline is the first idle measurement of a node. It is valid only for the same process and
 // cluster size.
-type rest struct {
+type usageBaseline struct {
 	pid, nodes int
-	level      level
+	usage      resourceUsage
 }
 
 // checkLeaks checks that every node that survived a fault has returned to its baseline resource
 // usage. It records a new baseline if the node was restarted or the cluster size has changed.
-func (s *scene) leaks(ctx context.Context) error {
-	nodes := len(s.fleet.all())
-	return s.fleet.each(func(m *member) error {
-		look := func() (level, error) {
+func (s *scenarioRunner) checkLeaks(ctx context.Context) error {
+	nodes := len(s.fleet.allNodes())
+	return s.fleet.forEachNode(func(m *member) error {
+		measure := func() (resourceUsage, error) {
 			for _, f := range s.fleet.fronts.All() {
 				f.HTTP().CloseIdleConnections()
 			}
 			_, body := m.fetch("/-/metrics")
-			return levelOf(m.cmd.Process.Pid, body)
+			return measureUsage(m.cmd.Process.Pid, body)
 		}
-		if !m.running() {
+		if !m.isRunning() {
 			return nil
 		}
-		if pid := m.cmd.Process.Pid; m.rest.pid != pid || m.rest.nodes != nodes {
-			l, err := least(ctx, look)
-			m.rest = rest{pid, nodes, l}
+		if pid := m.cmd.Process.Pid; m.baseline.pid != pid || m.baseline.nodes != nodes {
+			l, err := measureBaseline(ctx, measure)
+			m.baseline = usageBaseline{pid, nodes, l}
 			return err
 		}
-		if _, err := returns(ctx, nodeLimit, m.rest.level, look); err != nil {
+		if _, err := waitForBaseline(ctx, nodeReleaseTimeout, m.baseline.usage, measure); err != nil {
 			return fmt.Errorf("%s: %w", m.host.Name, err)
 		}
-		s.survived.Add(1)
+		s.leakChecks.Add(1)
 		return nil
 	})
 }
 
 // checkLeaks runs a load against the server and checks that it releases its resources afterwards.
-func (r *run) leaks(ctx context.Context) error {
-	look := func() (level, error) {
+func (r *serverTest) checkLeaks(ctx context.Context) error {
+	measure := func() (resourceUsage, error) {
 		for _, f := range r.srv.fronts.All() {
 			f.HTTP().CloseIdleConnections()
 		}
 		_, body := r.srv.fetch("/-/metrics")
-		return levelOf(r.srv.cmd.Process.Pid, body)
+		return measureUsage(r.srv.cmd.Process.Pid, body)
 	}
 	r.load.Write(ctx, 10) // warm up, so that resources that are opened once do not count as leaks
-	before, err := least(ctx, look)
+	before, err := measureBaseline(ctx, measure)
 	if err != nil {
 		return err
 	}
 	r.load.Write(ctx, leakOperations)
-	after, err := returns(ctx, levelLimit, before, look)
+	after, err := waitForBaseline(ctx, serverReleaseTimeout, before, measure)
 	if err == nil {
-		r.page.Checked("no leaks: %s before the load, %s after", before, after)
+		r.page.RecordCheck("no leaks: %s before the load, %s after", before, after)
 	}
 	return err
 }

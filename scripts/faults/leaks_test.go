@@ -8,18 +8,18 @@ import (
 	"testing"
 )
 
-func TestWhatAProcessHoldsIsSeen(t *testing.T) {
+func TestMeasureUsageDetectsLeaks(t *testing.T) {
 	if _, err := os.Stat("/proc/self/fdinfo"); err != nil {
 		t.Skip("/proc is not available")
 	}
-	look := func() level {
-		l, err := levelOf(os.Getpid(), []byte("go_goroutines 100\n"))
+	measure := func() resourceUsage {
+		l, err := measureUsage(os.Getpid(), []byte("go_goroutines 100\n"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		return l
 	}
-	before := look()
+	before := measure()
 	const many = 100
 	path := filepath.Join(t.TempDir(), "file")
 	for range many {
@@ -29,10 +29,10 @@ func TestWhatAProcessHoldsIsSeen(t *testing.T) {
 		}
 		defer f.Close()
 	}
-	if after := look(); after.files < before.files+many || after.within(before) {
+	if after := measure(); after.files < before.files+many || after.withinBaseline(before) {
 		t.Errorf("leak of %d writable files not detected: before %s, after %s", many, before, after)
 	}
-	once := look()
+	once := measure()
 	for n := range many {
 		f, err := os.Create(fmt.Sprint(path, n))
 		if err != nil {
@@ -44,7 +44,7 @@ func TestWhatAProcessHoldsIsSeen(t *testing.T) {
 		}
 		defer f.Close()
 	}
-	if l := look(); l.files != once.files {
+	if l := measure(); l.files != once.files {
 		t.Errorf("cached read-only files counted as leaks: before %s, after %s", once, l)
 	}
 	blobs := filepath.Join(t.TempDir(), "blobs")
@@ -58,7 +58,7 @@ func TestWhatAProcessHoldsIsSeen(t *testing.T) {
 		}
 		defer f.Close()
 	}
-	if l := look(); l.files != once.files {
+	if l := measure(); l.files != once.files {
 		t.Errorf("precreated shard files counted as leaks: before %s, after %s", once, l)
 	}
 	for range many {
@@ -68,10 +68,10 @@ func TestWhatAProcessHoldsIsSeen(t *testing.T) {
 		}
 		defer l.Close()
 	}
-	if after := look(); after.sockets < before.sockets+many {
+	if after := measure(); after.sockets < before.sockets+many {
 		t.Errorf("leak of %d sockets not detected: before %s, after %s", many, before, after)
 	}
-	if more := (level{goroutines: 200}); more.within(level{goroutines: 100}) {
+	if more := (resourceUsage{goroutines: 200}); more.withinBaseline(resourceUsage{goroutines: 100}) {
 		t.Error("doubling the goroutine count was not detected as a leak")
 	}
 }

@@ -12,15 +12,15 @@ import (
 func TestSlownessFailsOnlyWithEnforcedLimits(t *testing.T) {
 	phase := func(rep load.Report) func() bool {
 		return func() bool {
-			var r row
-			r.judge("struck", rep, 3*time.Second)
+			var r scenarioResult
+			r.checkPhase("struck", rep, 3*time.Second)
 			return len(r.failures) > 0
 		}
 	}
 	writes := func(n int64) func() bool {
 		return func() bool {
 			page := report.New("test", 1, 2)
-			page.Done(report.Done{Writes: n, Under: time.Minute})
+			page.SetStats(report.Stats{Writes: n, WriteTime: time.Minute})
 			return page.Close("", nil) != nil
 		}
 	}

@@ -15,75 +15,75 @@ import (
 const (
 	// linearFaultDuration is the duration of each fault and of the gap between faults. It is longer
 	// than a leader election.
-	linearFor = 5 * time.Second
+	linearFaultDuration = 5 * time.Second
 	// minHistoryRate is the minimum number of operations per second for a meaningful history.
-	leastRate = 50
+	minHistoryRate = 50
 )
 
 // linearizabilityScenario injects node faults one at a time while clients access a few keys
 // concurrently through all nodes, and then checks that the history is linearizable. There is no
 // grace period: a paused node receives requests as soon as it resumes.
-func (s *scene) linear(faults int) scenario {
+func (s *scenarioRunner) linearizabilityScenario(faults int) scenario {
 	name := "linearizable"
 	return scenario{name, func(ctx context.Context) error {
 		begin := time.Now()
-		bucket := fmt.Sprintf("history-%d", len(s.rows))
+		bucket := fmt.Sprintf("history-%d", len(s.results))
 		r, err := history.Start(ctx, history.Config{Fronts: s.fleet.fronts, Bucket: bucket, Seed: s.seed, Gap: s.gap / 4})
 		if err != nil {
 			return err
 		}
 		for n := 0; n < faults && err == nil; n++ {
-			if err = pauseFor(ctx, linearFor); err == nil {
-				err = s.strikeOne(ctx, n)
+			if err = sleep(ctx, linearFaultDuration); err == nil {
+				err = s.injectNodeFault(ctx, n)
 			}
 		}
 		struck := time.Since(begin)
 		if err == nil {
-			err = s.fleet.whole(ctx, s.repairAfter+wholeLimit)
+			err = s.fleet.waitFullRedundancy(ctx, s.repairAfter+redundancyTimeout)
 		}
 		// outside the run's directory, so that it is kept
 		page := filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-%s-%d.html", bucket, s.seed))
-		v, errCheck := r.Check(ctx, page, int(struck.Seconds())*leastRate)
+		v, errCheck := r.Check(ctx, page, int(struck.Seconds())*minHistoryRate)
 		found := "confirmed linearizability"
 		if errCheck != nil {
 			found = "FAILED"
-			s.note(name, errCheck.Error())
+			s.recordFailure(name, errCheck.Error())
 		}
-		s.page.Checked("porcupine %s for %d operations on %d keys through all nodes (%d with unknown outcome, %d faults) in %s",
+		s.page.RecordCheck("porcupine %s for %d operations on %d keys through all nodes (%d with unknown outcome, %d faults) in %s",
 			found, v.Operations, v.Keys, v.Unknown, faults, v.Took.Round(time.Millisecond))
 		return errors.Join(err, ctx.Err())
 	}}
 }
 
 // injectNodeFault kills, pauses or partitions a random node, depending on n, and then restores it.
-func (s *scene) strikeOne(ctx context.Context, n int) error {
+func (s *scenarioRunner) injectNodeFault(ctx context.Context, n int) error {
 	m := s.fleet.members[s.rand.IntN(len(s.fleet.members))]
 	switch n % 3 {
 	case 0:
-		s.page.Struck("kill")
+		s.page.RecordFault("kill")
 		m.kill()
-		if err := pauseFor(ctx, linearFor); err != nil {
+		if err := sleep(ctx, linearFaultDuration); err != nil {
 			return err
 		}
 		return m.start(ctx)
 	case 1:
-		s.page.Struck("pause")
+		s.page.RecordFault("pause")
 		m.pause()
-		err := pauseFor(ctx, linearFor)
+		err := sleep(ctx, linearFaultDuration)
 		m.resume()
-		m.tell(load.Well)
+		m.setCondition(load.Healthy)
 		return err
 	}
 	how := s.rand.IntN(3) // outbound, inbound or both
-	s.page.Struck("cut " + [...]string{"mute", "deaf", "off"}[how])
-	if err := s.fleet.cut(ctx, m, how != 1, how != 0); err != nil {
+	s.page.RecordFault("cut " + [...]string{"mute", "deaf", "off"}[how])
+	if err := s.fleet.partitionNode(ctx, m, how != 1, how != 0); err != nil {
 		return err
 	}
-	if err := pauseFor(ctx, linearFor); err != nil {
+	if err := sleep(ctx, linearFaultDuration); err != nil {
 		return err
 	}
-	if err := s.fleet.heal(ctx); err != nil {
+	if err := s.fleet.healPartitions(ctx); err != nil {
 		return err
 	}
-	return m.ready(ctx)
+	return m.waitReady(ctx)
 }

@@ -6,130 +6,130 @@ import (
 )
 
 // A guarantee is a property of the system, with the commands that test it.
-type proof struct {
-	name  string // name used in the documentation
-	shows string
-	short string // command that takes about a minute
-	long  string // command for a longer, more thorough run
+type guarantee struct {
+	name        string // name used in the documentation
+	description string
+	short       string // command that takes about a minute
+	long        string // command for a longer, more thorough run
 }
 
-const harness = "go run ./scripts/faults "
+const harnessCommand = "go run ./scripts/faults "
 
 // guarantees lists all fault injection tests.
-var proofs = []proof{
+var guarantees = []guarantee{
 	{"drive-model", "A drive behaves like a simple reference model for any sequence of writes, deletes, compactions and restarts.",
-		"go test -tags integration ./node/drive -run TestADriveEqualsItsModel", "go test -tags integration ./node/drive -run TestADriveEqualsItsModel -timeout 0 -rapid.checks 100000"},
+		"go test -tags integration ./node/drive -run TestDriveMatchesModel", "go test -tags integration ./node/drive -run TestDriveMatchesModel -timeout 0 -rapid.checks 100000"},
 	{"drive-power", "After a power cut, a drive opens and holds all data that it acknowledged as durable.",
-		"go test -tags integration ./node/drive -run TestNothingAcknowledgedIsLostInPowerCuts", "HOLDFAST_TEST_POWERCUTS=10000 go test -tags integration ./node/drive -timeout 0 -run TestNothingAcknowledgedIsLostInPowerCuts"},
+		"go test -tags integration ./node/drive -run TestAckedWritesSurvivePowerCuts", "HOLDFAST_TEST_POWERCUTS=10000 go test -tags integration ./node/drive -timeout 0 -run TestAckedWritesSurvivePowerCuts"},
 	{"cluster-power", "When one or all nodes lose power under load, no acknowledged write is lost and requests resume (within 10 s, with TEST_LIMITS=1).",
-		harness + "cluster --short --disks", harness + "cluster --disks"},
+		harnessCommand + "cluster --short --disks", harnessCommand + "cluster --disks"},
 	{"crash-points", "Put, Copy, Delete and CompleteMultipartUpload are atomic, at whichever step the power is cut.",
-		harness + "walk --short --fault power", harness + "walk --fault power"},
+		harnessCommand + "walk --short --fault power", harnessCommand + "walk --fault power"},
 	{"transient-enospc", "After one write, sync, create or rename fails with ENOSPC or EDQUOT, the server becomes writable without a restart, loses nothing acknowledged, and opens its drives at the next start.",
-		harness + "walk --short --fault enospc", harness + "walk --fault enospc"},
+		harnessCommand + "walk --short --fault enospc", harnessCommand + "walk --fault enospc"},
 	{"kills", "No acknowledged write is lost, whenever the server is killed.",
-		harness + "kill --rounds 8", harness + "kill --rounds 10000"},
+		harnessCommand + "kill --rounds 8", harnessCommand + "kill --rounds 10000"},
 	{"linearizable", "Operations through all nodes are linearizable while nodes are killed, paused and partitioned.",
-		harness + "cluster --short --only linear", harness + "cluster --only linear"},
+		harnessCommand + "cluster --short --only linear", harnessCommand + "cluster --only linear"},
 	{"events", "Every bucket event is delivered to its webhook at least once and in per-key order, while the server, nodes and webhook crash or hang.",
-		harness + "events --rounds 8", harness + "cluster --only events"},
+		harnessCommand + "events --rounds 8", harnessCommand + "cluster --only events"},
 	{"receivers", "The server reports accurate status for event receivers, a second site and a third-party store while each is down, hung, full, rejecting requests or slow. All changes are delivered once they recover.",
-		harness + "receivers --rounds 5", harness + "receivers --rounds 200"},
+		harnessCommand + "receivers --rounds 5", harnessCommand + "receivers --rounds 200"},
 	{"two-sites", "Two clusters that replicate to each other converge to the same versions, delete markers, tags and locks after a link failure, and report their lag accurately.",
-		harness + "sites --cut-for 20s", harness + "sites --cut-for 30m"},
+		harnessCommand + "sites --cut-for 20s", harnessCommand + "sites --cut-for 30m"},
 	{"lost-site", "A site that lost its drives, secret and users can be restored from the other site, without losing anything that had been replicated.",
-		harness + "lost --rounds 1 --writers 2", harness + "lost --rounds 20"},
+		harnessCommand + "lost --rounds 1 --writers 2", harnessCommand + "lost --rounds 20"},
 	{"site-upgrades", "Two clusters on the previous release that replicate to each other can be upgraded one at a time. Replication continues, and both end up with the same versions.",
-		harness + "sites --upgrade --writers 2", harness + "sites --upgrade --writers 8"},
+		harnessCommand + "sites --upgrade --writers 2", harnessCommand + "sites --upgrade --writers 8"},
 	{"worst-days", "A cluster recovers from losing half of its nodes, losing its secret, or restoring a node from an old backup. Lost objects are listed by name, and all others are intact.",
-		harness + "worst --nodes 4 --changes 30", harness + "worst --changes 500"},
+		harnessCommand + "worst --nodes 4 --changes 30", harnessCommand + "worst --changes 500"},
 	{"rescue", "The rescue command recovers, byte for byte, exactly those versions whose metadata and enough shards are on the remaining drives of a dead cluster.",
-		harness + "rescue --rounds 4 --changes 60", harness + "rescue --rounds 100 --changes 1000"},
+		harnessCommand + "rescue --rounds 4 --changes 60", harnessCommand + "rescue --rounds 100 --changes 1000"},
 	{"listings", "A paginated listing includes every key that was written and no key that was deleted.",
-		"go test -tags integration ./object ./meta/fsm -run 'TestEveryListingHasWhatWasFinishedBefore|EqualsTheNaiveListing'", "go test -tags integration ./meta/fsm -run TestListEqualsTheNaiveListing -timeout 0 -rapid.checks 100000"},
+		"go test -tags integration ./object ./meta/fsm -run 'TestListingsIncludeCompletedWrites|EqualsTheNaiveListing'", "go test -tags integration ./meta/fsm -run TestListMatchesNaiveListing -timeout 0 -rapid.checks 100000"},
 	{"stale-reads", "A leader that was paused or partitioned never serves stale reads.",
-		"go test -tags integration ./meta/replica -run TestReadsWithoutAQuorumFailToo", harness + "cluster --only pause,cut,clock,linear"},
+		"go test -tags integration ./meta/replica -run TestReadsFailWithoutQuorum", harnessCommand + "cluster --only pause,cut,clock,linear"},
 	{"membership", "Nodes can be added, removed, wiped and drained under load, without data loss or unnecessary data movement.",
-		harness + "cluster --short --only add", harness + "cluster --only add,drain,wipe,rolling"},
+		harnessCommand + "cluster --short --only add", harnessCommand + "cluster --only add,drain,wipe,rolling"},
 	{"upgrades", "A cluster can be upgraded from the previous release and rolled back, node by node, without any error that an SDK would not retry.",
-		harness + "upgrade --short", harness + "upgrade"},
+		harnessCommand + "upgrade --short", harnessCommand + "upgrade"},
 	{"flipped-bytes", "Every corrupt byte in a shard, table or record is detected and never returned as valid data.",
-		"go test -tags integration ./node/... ./erasure/... -run Flipped", harness + "flip --rounds 1000"},
+		"go test -tags integration ./node/... ./erasure/... -run Flipped", harnessCommand + "flip --rounds 1000"},
 	{"every-byte", "Data that many clients write concurrently right after a fault reads back byte for byte through another node, and its shards are consistent.",
-		harness + "bytes", harness + "bytes --for 1h"},
+		harnessCommand + "bytes", harnessCommand + "bytes --for 1h"},
 	{"two-faults", "Every object reads correctly with any two of six drives missing, corrupt, stale, failing or slow. With more faults, reads return an error.",
-		"go test -tags integration ./erasure/fanout ./object -run 'TestAnyMFaults|TestMoreThanMFaultsAreACleanError|TestTwoFaultsOnRealDrives'", "go test -tags integration ./object -run TestTwoFaultsOnRealDrives -timeout 0 -faults.all"},
+		"go test -tags integration ./erasure/fanout ./object -run 'TestAnyMFaults|TestMoreThanMFaultsFailCleanly|TestTwoFaultsOnRealDrives'", "go test -tags integration ./object -run TestTwoFaultsOnRealDrives -timeout 0 -faults.all"},
 	{"redundancy", "After drives are lost, every shard is rebuilt, as verified on the disks.",
-		harness + "drives --rounds 2", harness + "drives --rounds 15"},
+		harnessCommand + "drives --rounds 2", harnessCommand + "drives --rounds 15"},
 	{"gone-drives", "A drive whose files are deleted, replaced or unmounted is taken offline within seconds. The server keeps running and shuts down normally.",
-		harness + "gone --rounds 3", harness + "gone --rounds 300"},
+		harnessCommand + "gone --rounds 3", harnessCommand + "gone --rounds 300"},
 	{"full-drives", "A full drive rejects writes, serves reads and deletes, and resumes writes when space is freed.",
-		"go test -tags integration ./node/drive/... ./erasure/fanout ./meta/replica -run Full", harness + "cluster --disks --only full"},
+		"go test -tags integration ./node/drive/... ./erasure/fanout ./meta/replica -run Full", harnessCommand + "cluster --disks --only full"},
 	{"refill", "A cluster on ext4 and btrfs, also with quotas, can be filled and emptied repeatedly without a restart.",
-		harness + "refill --rounds 1", harness + "refill"},
+		harnessCommand + "refill --rounds 1", harnessCommand + "refill"},
 	{"io-errors", "A drive is taken offline immediately when a read or fsync fails, and loses no acknowledged data.",
-		"go test -tags integration ./node/drive/... -run 'FailedSync|TestAReadErrorTakesTheDriveOut'", harness + "cluster --disks --only fails,lies"},
+		"go test -tags integration ./node/drive/... -run 'FailedSync|TestReadErrorTakesDriveOffline'", harnessCommand + "cluster --disks --only fails,lies"},
 	{"slow-parts", "One slow drive or node does not slow down the others.",
-		"go test -tags integration ./erasure/fanout -run Slow", harness + "cluster --only slow"},
+		"go test -tags integration ./erasure/fanout -run Slow", harnessCommand + "cluster --only slow"},
 	{"upload-race", "When clients concurrently complete, abort and add parts to an upload, exactly one wins, and any resulting object is intact.",
-		"go test -tags integration ./object -run TestOfManyWhoEndAnUploadOneWins", "go test -tags integration ./object -run TestOfManyWhoEndAnUploadOneWins -count 1000 -timeout 0"},
+		"go test -tags integration ./object -run TestConcurrentCompleteAndAbortHaveOneWinner", "go test -tags integration ./object -run TestConcurrentCompleteAndAbortHaveOneWinner -count 1000 -timeout 0"},
 	{"raft-log-damage", "A replica with a corrupt Raft log does not vote and is rebuilt from its peers, wherever the corruption is.",
-		"go test -tags integration ./meta/replica ./node/drive/log -run 'Damage|Flipped'", harness + "cluster --only damage,killed"},
+		"go test -tags integration ./meta/replica ./node/drive/log -run 'Damage|Flipped'", harnessCommand + "cluster --only damage,killed"},
 	{"attacks", "Published attacks on other S3 servers do not succeed.",
 		"go test -tags integration ./api/... ./server ./cmd/holdfast -run Attack", "go test -tags integration ./api/... ./server ./cmd/holdfast -run Attack -count 100 -timeout 0"},
 	{"fuzzing", "Malformed input causes an error, never a panic.",
-		"go test -tags integration ./... -run Fuzz", harness + "fuzz --for 24h"},
+		"go test -tags integration ./... -run Fuzz", harnessCommand + "fuzz --for 24h"},
 	{"references", "Parity and encrypted objects match independent implementations or the format specifications.",
 		"go test -tags integration ./erasure ./seal/... -run 'OfTheDoc|Vectors|IndependentReader'", "go test -tags integration ./erasure ./seal/... -run 'OfTheDoc|AnyKBlocks|Vectors|IndependentReader' -count 1000 -timeout 0"},
 	{"simulation", "Raft groups with simulated networks, drives and clocks never diverge or lose data.",
 		"go test -tags integration ./meta/replica -run 'TestNoFault|TestMovesUnderFaults'", "go test -tags integration ./meta/replica -run 'TestNoFault|TestMovesUnderFaults' -timeout 0 -seeds 100000"},
 	{"leaks", "There are no data races, and a server leaks no goroutines or file descriptors under load and faults.",
-		harness + "kill --rounds 3", "make race"},
+		harnessCommand + "kill --rounds 3", "make race"},
 	{"containers", "A cluster of containers stays available when one is killed, and keeps all data when all are restarted.",
 		"scripts/compose/run --short", "scripts/compose/run"},
 	{"planted-bugs", "These tests detect bugs known from other object stores when the bugs are injected into this code.",
-		harness + "plants --few", harness + "plants"},
+		harnessCommand + "plants --few", harnessCommand + "plants"},
 }
 
 // requirementsFor returns the machine capabilities that a command requires.
-func needsOf(command string) (all []need) {
-	args, ours := strings.CutPrefix(command, harness)
+func requirementsFor(command string) (all []requirement) {
+	args, ours := strings.CutPrefix(command, harnessCommand)
 	switch {
 	case ours && strings.HasPrefix(args, "walk"):
-		return walkNeeds()
+		return walkRequirements()
 	case ours && (strings.HasPrefix(args, "upgrade") || strings.HasPrefix(args, "sites") || strings.HasPrefix(args, "rescue") || strings.HasPrefix(args, "worst") || strings.HasPrefix(args, "bytes")):
-		return clusterNeeds(false)
+		return clusterRequirements(false)
 	case ours && strings.HasPrefix(args, "cluster"):
-		return clusterNeeds(strings.Contains(args, "--disks"))
+		return clusterRequirements(strings.Contains(args, "--disks"))
 	case strings.HasPrefix(command, "scripts/compose/"):
-		return []need{needDocker}
+		return []requirement{needDocker}
 	case strings.Contains(command, "InPowerCuts"):
-		return []need{needPowerCuts}
+		return []requirement{needPowerCuts}
 	}
 	return nil
 }
 
 // listMain prints each guarantee, the commands that test it, and whether this machine can run them.
 func listMain([]string) error {
-	lacks := map[need]error{}
+	lacks := map[requirement]error{}
 	fmt.Println("Capabilities of this machine:")
-	for _, n := range needs() {
-		told := "yes"
-		if lacks[n] = n.lacks(); lacks[n] != nil {
-			told = "NO: " + lacks[n].Error()
+	for _, n := range allRequirements() {
+		status := "yes"
+		if lacks[n] = n.probe(); lacks[n] != nil {
+			status = "NO: " + lacks[n].Error()
 		}
-		fmt.Printf("  %-13s %s\n", n, told)
+		fmt.Printf("  %-13s %s\n", n, status)
 	}
-	for _, p := range proofs {
-		fmt.Printf("\n%s\n  %s\n", p.name, p.shows)
+	for _, p := range guarantees {
+		fmt.Printf("\n%s\n  %s\n", p.name, p.description)
 		for i, command := range []string{p.short, p.long} {
-			told := ""
-			for _, n := range needsOf(command) {
+			status := ""
+			for _, n := range requirementsFor(command) {
 				if lacks[n] != nil {
-					told += "   CANNOT RUN HERE: " + string(n)
+					status += "   CANNOT RUN HERE: " + string(n)
 				}
 			}
-			fmt.Printf("  %-5s  %s%s\n", [...]string{"short", "long"}[i], command, told)
+			fmt.Printf("  %-5s  %s%s\n", [...]string{"short", "long"}[i], command, status)
 		}
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 // exist. Otherwise a rename could leave a command that passes because it runs nothing.
 func TestEveryListedCommandExists(t *testing.T) {
 	t.Chdir("../..")
-	tests, err := testsIn(".", "(?:Test|Fuzz)")
+	tests, err := findTests(".", "(?:Test|Fuzz)")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +23,7 @@ func TestEveryListedCommandExists(t *testing.T) {
 		t.Fatal(err)
 	}
 	seen := map[string]bool{}
-	for _, p := range proofs {
+	for _, p := range guarantees {
 		if seen[p.name] {
 			t.Errorf("%s is listed twice", p.name)
 		}
@@ -34,14 +34,14 @@ func TestEveryListedCommandExists(t *testing.T) {
 				words = words[1:]
 			}
 			switch {
-			case strings.HasPrefix(command, harness):
-				checkHarness(t, words[3:])
+			case strings.HasPrefix(command, harnessCommand):
+				checkHarnessCommand(t, words[3:])
 			case words[0] == "make":
 				if !strings.Contains(string(makefile), "\n"+words[1]+":") {
 					t.Errorf("%s: the Makefile has no target %s", p.name, words[1])
 				}
 			case strings.HasPrefix(strings.Join(words, " "), "go test -tags integration "):
-				checkTests(t, p.name, words[4:], tests)
+				checkRunPattern(t, p.name, words[4:], tests)
 			case strings.HasPrefix(words[0], "scripts/"):
 				if _, err := os.Stat(words[0]); err != nil {
 					t.Error(err)
@@ -55,7 +55,7 @@ func TestEveryListedCommandExists(t *testing.T) {
 
 // checkRunPattern checks that each alternative of the -run pattern matches a test in the command's
 // packages.
-func checkTests(t *testing.T, proof string, words []string, tests []test) {
+func checkRunPattern(t *testing.T, name string, words []string, tests []testFunc) {
 	var dirs []string
 	for len(words) > 0 && strings.HasPrefix(words[0], "./") {
 		dirs, words = append(dirs, filepath.Clean(words[0])), words[1:]
@@ -65,16 +65,16 @@ func checkTests(t *testing.T, proof string, words []string, tests []test) {
 			continue
 		}
 		for alternative := range strings.SplitSeq(words[i+1], "|") {
-			if !anyTest(tests, dirs, regexp.MustCompile(alternative)) {
-				t.Errorf("%s: no test in %v matches %s", proof, dirs, alternative)
+			if !hasMatchingTest(tests, dirs, regexp.MustCompile(alternative)) {
+				t.Errorf("%s: no test in %v matches %s", name, dirs, alternative)
 			}
 		}
 		return
 	}
-	t.Errorf("%s: %v has no -run flag", proof, words)
+	t.Errorf("%s: %v has no -run flag", name, words)
 }
 
-func anyTest(tests []test, dirs []string, name *regexp.Regexp) bool {
+func hasMatchingTest(tests []testFunc, dirs []string, name *regexp.Regexp) bool {
 	for _, have := range tests {
 		for _, dir := range dirs {
 			root, below := strings.CutSuffix(dir, "...")
@@ -88,8 +88,8 @@ func anyTest(tests []test, dirs []string, name *regexp.Regexp) bool {
 
 // checkHarnessCommand checks that the subcommand exists and that each word of --only matches a
 // scenario.
-func checkHarness(t *testing.T, words []string) {
-	if commands[words[0]] == nil && scenes[words[0]].play == nil {
+func checkHarnessCommand(t *testing.T, words []string) {
+	if commands[words[0]] == nil && serverTests[words[0]].play == nil {
 		t.Errorf("unknown subcommand: faults %s", words[0])
 	}
 	if words[0] != "cluster" {
@@ -99,11 +99,11 @@ func checkHarness(t *testing.T, words []string) {
 	if err := o.parse(words[1:]); err != nil {
 		t.Errorf("%v: %v", words, err)
 	}
-	s := &scene{clusterOptions: o, fleet: &fleet{}}
+	s := &scenarioRunner{clusterOptions: o, fleet: &fleet{}}
 	for range o.nodes {
 		s.fleet.members = append(s.fleet.members, &member{host: &netns.Host{Name: "n1"}})
 	}
-	played := s.played()
+	played := s.selectedScenarios()
 	for word := range strings.SplitSeq(o.only, ",") {
 		found := false
 		for _, sc := range played {

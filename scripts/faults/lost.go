@@ -24,20 +24,20 @@ import (
 const (
 	// siteLossWriteTime is how long clients write in each phase of the test, and siteLossWriteGap
 	// is the mean delay between a client's writes.
-	lostWrites, lostGap = 2 * time.Second, 30 * time.Millisecond
+	siteLossWriteTime, siteLossWriteGap = 2 * time.Second, 30 * time.Millisecond
 )
 
 // siteLossTest runs two sites, destroys the first, and restores it from the second.
-type lostSite struct {
-	*run
+type siteLossTest struct {
+	*serverTest
 	servers [2]*server
 	sites   [2]*sites.Site
 }
 
 // testSiteLoss destroys and restores a site once per round.
-func loseSite(ctx context.Context, r *run) error {
+func testSiteLoss(ctx context.Context, r *serverTest) error {
 	r.load = nil // each site keeps its own ledger
-	l := &lostSite{run: r, servers: [2]*server{r.srv}}
+	l := &siteLossTest{serverTest: r, servers: [2]*server{r.srv}}
 	defer func() {
 		for _, s := range l.servers {
 			if s != nil {
@@ -46,7 +46,7 @@ func loseSite(ctx context.Context, r *run) error {
 		}
 	}()
 	var err error
-	if l.servers[1], err = l.fresh(ctx, "away"); err != nil {
+	if l.servers[1], err = l.startEmptyServer(ctx, "away"); err != nil {
 		return err
 	}
 	for i, name := range []string{"home", "away"} {
@@ -55,26 +55,26 @@ func loseSite(ctx context.Context, r *run) error {
 			return err
 		}
 	}
-	if err := l.replicate(ctx); err != nil {
+	if err := l.configureReplication(ctx); err != nil {
 		return err
 	}
-	if err := l.write(ctx, nil, l.sites[:]...); err != nil {
+	if err := l.writeDuring(ctx, nil, l.sites[:]...); err != nil {
 		return err
 	}
-	if _, err := sites.Compare(ctx, l.sites[0], l.sites[1], equalLimit); err != nil {
+	if _, err := sites.Compare(ctx, l.sites[0], l.sites[1], convergenceTimeout); err != nil {
 		return fmt.Errorf("before destroying the site: %w", err)
 	}
 	for round := range r.rounds {
-		if err := l.round(ctx, round); err != nil {
+		if err := l.runRound(ctx, round); err != nil {
 			return fmt.Errorf("round %d: %w", round+1, err)
 		}
 	}
-	r.page.Done(report.Done{Writes: int64(l.sites[0].Ledger.Count() + l.sites[1].Ledger.Count()), Under: lostWrites * time.Duration(1+2*r.rounds)})
+	r.page.SetStats(report.Stats{Writes: int64(l.sites[0].Ledger.Count() + l.sites[1].Ledger.Count()), WriteTime: siteLossWriteTime * time.Duration(1+2*r.rounds)})
 	return l.servers[0].stop()
 }
 
 // startEmptyServer starts a server with empty drives and a new secret.
-func (l *lostSite) fresh(ctx context.Context, name string) (*server, error) {
+func (l *siteLossTest) startEmptyServer(ctx context.Context, name string) (*server, error) {
 	dir := filepath.Join(l.srv.dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err
@@ -86,23 +86,23 @@ func (l *lostSite) fresh(ctx context.Context, name string) (*server, error) {
 	if err := s.start(ctx); err != nil {
 		return s, err
 	}
-	roots, err := s.roots()
+	roots, err := s.rootCAs()
 	if err != nil {
 		return s, err
 	}
-	s.fronts = load.NewFronts(load.Access{User: accessKey, Password: secretKey, Roots: roots})
+	s.fronts = load.NewFronts(load.ClientConfig{User: accessKey, Password: secretKey, Roots: roots})
 	_, err = s.fronts.Add(s.address, s.address)
 	return s, err
 }
 
 // configureReplication sets up two-way replication between the sites, following the manual.
-func (l *lostSite) replicate(ctx context.Context) error {
+func (l *siteLossTest) configureReplication(ctx context.Context) error {
 	for i, to := range l.servers {
 		from := l.servers[1-i]
-		if _, err := to.admin(ctx, "replication", "source", "remove", "other"); err != nil && !strings.Contains(err.Error(), "cannot be found") {
+		if _, err := to.runAdmin(ctx, "replication", "source", "remove", "other"); err != nil && !strings.Contains(err.Error(), "cannot be found") {
 			return err
 		}
-		made, err := to.admin(ctx, "replication", "source", "add", "other", "--buckets", siteBucket, "--lift-locks")
+		made, err := to.runAdmin(ctx, "replication", "source", "add", "other", "--buckets", siteBucket, "--lift-locks")
 		if err != nil {
 			return err
 		}
@@ -110,13 +110,13 @@ func (l *lostSite) replicate(ctx context.Context) error {
 		if err := os.WriteFile(file, made, 0o600); err != nil {
 			return err
 		}
-		if _, err := from.admin(ctx, "replication", "target", "add", "other", "--url", "https://"+to.address, "--target-credentials", file, "--target-ca", to.ca()); err != nil {
+		if _, err := from.runAdmin(ctx, "replication", "target", "add", "other", "--url", "https://"+to.address, "--target-credentials", file, "--target-ca", to.caFile()); err != nil {
 			return err
 		}
 	}
 	existing := strings.ReplaceAll(siteRules, "<Destination>", "<ExistingObjectReplication><Status>Enabled</Status></ExistingObjectReplication><Destination>")
 	for _, s := range l.servers {
-		if err := s.setting(ctx, "replication", existing); err != nil {
+		if err := s.putBucketConfig(ctx, "replication", existing); err != nil {
 			return err
 		}
 	}
@@ -124,34 +124,34 @@ func (l *lostSite) replicate(ctx context.Context) error {
 }
 
 // putBucketConfig sets a subresource of the test bucket, such as "replication" or "tagging".
-func (s *server) setting(ctx context.Context, name, text string) error {
-	ca, err := os.ReadFile(s.ca())
+func (s *server) putBucketConfig(ctx context.Context, name, body string) error {
+	ca, err := os.ReadFile(s.caFile())
 	if err != nil {
 		return err
 	}
-	owner, err := client.New("https://"+s.address, string(ca), "us-east-1", root(), 1)
+	owner, err := client.New("https://"+s.address, string(ca), "us-east-1", rootCredentials(), 1)
 	if err != nil {
 		return err
 	}
 	defer owner.Close()
-	_, err = owner.Document(ctx, http.MethodPut, siteBucket, "", url.Values{name: {""}}, []byte(text))
+	_, err = owner.DoDocument(ctx, http.MethodPut, siteBucket, "", url.Values{name: {""}}, []byte(body))
 	return err
 }
 
 // writeDuring runs writers against the given sites for siteLossWriteTime, and then for as long as
 // the optional action takes.
-func (l *lostSite) write(ctx context.Context, meanwhile func() error, to ...*sites.Site) error {
-	stop, failed := make(chan struct{}), make(chan error, len(to)*l.writers)
+func (l *siteLossTest) writeDuring(ctx context.Context, action func() error, targets ...*sites.Site) error {
+	stop, failed := make(chan struct{}), make(chan error, len(targets)*l.writers)
 	var all sync.WaitGroup
-	for _, s := range to {
+	for _, s := range targets {
 		for range l.writers {
 			seed := l.rand.Uint64()
-			all.Go(func() { failed <- s.Write(ctx, seed, lostGap, stop) })
+			all.Go(func() { failed <- s.Write(ctx, seed, siteLossWriteGap, stop) })
 		}
 	}
-	err := pauseFor(ctx, lostWrites)
-	if err == nil && meanwhile != nil {
-		err = meanwhile()
+	err := sleep(ctx, siteLossWriteTime)
+	if err == nil && action != nil {
+		err = action()
 	}
 	close(stop)
 	all.Wait()
@@ -164,55 +164,55 @@ func (l *lostSite) write(ctx context.Context, meanwhile func() error, to ...*sit
 
 // runRound destroys the first site and restores it with the commands from the manual, while clients
 // keep writing to the second.
-func (l *lostSite) round(ctx context.Context, n int) error {
+func (l *siteLossTest) runRound(ctx context.Context, n int) error {
 	l.servers[0].kill()
 	if err := os.RemoveAll(l.servers[0].data); err != nil {
 		return err
 	}
-	l.page.Struck("loss of a site with all drives and its secret")
+	l.page.RecordFault("loss of a site with all drives and its secret")
 	var user sigv4.Credentials
-	err := l.write(ctx, func() (err error) {
-		if user, err = l.change(ctx, n); err != nil {
+	err := l.writeDuring(ctx, func() (err error) {
+		if user, err = l.changeSurvivorConfig(ctx, n); err != nil {
 			return err
 		}
-		if l.servers[0], err = l.fresh(ctx, fmt.Sprint("home", n+2)); err != nil {
+		if l.servers[0], err = l.startEmptyServer(ctx, fmt.Sprint("home", n+2)); err != nil {
 			return err
 		}
 		l.sites[0].Fronts = l.servers[0].fronts
-		return l.bring(ctx)
+		return l.importFromSurvivor(ctx)
 	}, l.sites[1])
 	if err != nil {
 		return err
 	}
-	if err := l.finish(ctx, user); err != nil {
+	if err := l.finishImport(ctx, user); err != nil {
 		return err
 	}
-	if err := l.replicate(ctx); err != nil {
+	if err := l.configureReplication(ctx); err != nil {
 		return err
 	}
-	if err := l.write(ctx, nil, l.sites[:]...); err != nil {
+	if err := l.writeDuring(ctx, nil, l.sites[:]...); err != nil {
 		return err
 	}
-	count, err := sites.Compare(ctx, l.sites[0], l.sites[1], equalLimit)
-	l.page.Checked("replication resumed in both directions, and both sites have the same %d versions, delete markers, tags and locks", count)
+	count, err := sites.Compare(ctx, l.sites[0], l.sites[1], convergenceTimeout)
+	l.page.RecordCheck("replication resumed in both directions, and both sites have the same %d versions, delete markers, tags and locks", count)
 	return err
 }
 
 // changeSurvivorConfig creates a user and changes a bucket setting on the surviving site, as an
 // operator might during the outage. It returns the user's credentials.
-func (l *lostSite) change(ctx context.Context, n int) (c sigv4.Credentials, err error) {
+func (l *siteLossTest) changeSurvivorConfig(ctx context.Context, n int) (c sigv4.Credentials, err error) {
 	name, away := fmt.Sprint("ann", n), l.servers[1]
 	policy := filepath.Join(away.dir, "policy.json")
 	err = os.WriteFile(policy, []byte(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetBucketTagging","Resource":"arn:aws:s3:::`+siteBucket+`"}]}`), 0o600)
 	for _, args := range [][]string{{"user", "create", name}, {"policy", "create", name, policy}, {"policy", "attach", name, "--user", name}} {
 		if err == nil {
-			_, err = away.admin(ctx, args...)
+			_, err = away.runAdmin(ctx, args...)
 		}
 	}
 	if err != nil {
 		return c, err
 	}
-	key, err := away.admin(ctx, "key", "create", name)
+	key, err := away.runAdmin(ctx, "key", "create", name)
 	if err != nil {
 		return c, err
 	}
@@ -223,20 +223,20 @@ func (l *lostSite) change(ctx context.Context, n int) (c sigv4.Credentials, err 
 			c.SecretKey = strings.TrimSpace(text)
 		}
 	}
-	return c, away.setting(ctx, "tagging", "<Tagging><TagSet><Tag><Key>round</Key><Value>"+name+"</Value></Tag></TagSet></Tagging>")
+	return c, away.putBucketConfig(ctx, "tagging", "<Tagging><TagSet><Tag><Key>round</Key><Value>"+name+"</Value></Tag></TagSet></Tagging>")
 }
 
 // importFromSurvivor imports the users and objects of the surviving site into the new site.
-func (l *lostSite) bring(ctx context.Context) error {
+func (l *siteLossTest) importFromSurvivor(ctx context.Context) error {
 	file := filepath.Join(l.servers[0].dir, "away.env")
 	if err := os.WriteFile(file, []byte("AWS_ACCESS_KEY_ID="+accessKey+"\nAWS_SECRET_ACCESS_KEY="+secretKey+"\n"), 0o600); err != nil {
 		return err
 	}
 	for _, args := range [][]string{
-		{"source", "add", "away", "--url", "https://" + l.servers[1].address, "--credentials-file", file, "--ca", l.servers[1].ca()},
+		{"source", "add", "away", "--url", "https://" + l.servers[1].address, "--credentials-file", file, "--ca", l.servers[1].caFile()},
 		{"users", "away"}, {"start", "away"}, {"verify", "away"},
 	} {
-		if err := l.admin(ctx, args...); err != nil {
+		if err := l.runImportCommand(ctx, args...); err != nil {
 			return err
 		}
 	}
@@ -245,16 +245,16 @@ func (l *lostSite) bring(ctx context.Context) error {
 
 // runImportCommand runs an import subcommand on the new site. It retries "verify" for up to
 // convergenceTimeout while data is still being copied in the background.
-func (l *lostSite) admin(ctx context.Context, args ...string) error {
-	for deadline := time.Now().Add(equalLimit); ; {
-		out, err := l.servers[0].admin(ctx, append([]string{"import"}, args...)...)
+func (l *siteLossTest) runImportCommand(ctx context.Context, args ...string) error {
+	for deadline := time.Now().Add(convergenceTimeout); ; {
+		out, err := l.servers[0].runAdmin(ctx, append([]string{"import"}, args...)...)
 		if err != nil || args[0] != "verify" || !strings.Contains(string(out), "Not everything") {
 			return err
 		}
 		if !strings.Contains(string(out), "still being copied") || time.Now().After(deadline) {
 			return fmt.Errorf("import verify reports:\n%s", out)
 		}
-		if err := pauseFor(ctx, time.Second); err != nil {
+		if err := sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}
@@ -262,22 +262,22 @@ func (l *lostSite) admin(ctx context.Context, args ...string) error {
 
 // finishImport switches over to the new site, checks that it matches the surviving site, and
 // finishes the import.
-func (l *lostSite) finish(ctx context.Context, user sigv4.Credentials) error {
-	if err := errors.Join(l.admin(ctx, "switch", "away", "--compare"), l.admin(ctx, "verify", "away")); err != nil {
+func (l *siteLossTest) finishImport(ctx context.Context, user sigv4.Credentials) error {
+	if err := errors.Join(l.runImportCommand(ctx, "switch", "away", "--compare"), l.runImportCommand(ctx, "verify", "away")); err != nil {
 		return err
 	}
 	for _, s := range l.sites {
-		s.Waits = true // the surviving site has versions pending for the lost site
+		s.AllowPending = true // the surviving site has versions pending for the lost site
 	}
 	count, err := sites.Compare(ctx, l.sites[0], l.sites[1], 0)
 	if err != nil {
 		return fmt.Errorf("after the import reported completion: %w", err)
 	}
-	l.page.Checked("the import reported completion, and all %d versions matched on both sites", count)
+	l.page.RecordCheck("the import reported completion, and all %d versions matched on both sites", count)
 	for _, s := range l.sites {
-		s.Waits = false
+		s.AllowPending = false
 	}
-	ca, err := os.ReadFile(l.servers[0].ca())
+	ca, err := os.ReadFile(l.servers[0].caFile())
 	if err != nil {
 		return err
 	}
@@ -286,8 +286,8 @@ func (l *lostSite) finish(ctx context.Context, user sigv4.Credentials) error {
 		return err
 	}
 	defer ann.Close()
-	if _, err := ann.Document(ctx, http.MethodGet, siteBucket, "", url.Values{"tagging": {""}}, nil); err != nil {
+	if _, err := ann.DoDocument(ctx, http.MethodGet, siteBucket, "", url.Values{"tagging": {""}}, nil); err != nil {
 		return fmt.Errorf("request with an imported user's access key: %w", err)
 	}
-	return l.admin(ctx, "finish", "away")
+	return l.runImportCommand(ctx, "finish", "away")
 }

@@ -81,25 +81,25 @@ type options struct {
 }
 
 // serverTest holds the state of a test against a single server.
-type run struct {
+type serverTest struct {
 	options
 	srv  *server
 	load *load.Load
 	rand *rand.Rand
-	page *report.Page
+	page *report.Report
 }
 
 // serverTests maps command names to single-server tests. The number is the minimum rate of
 // acknowledged writes per second under load, which is less than a tenth of what two cores achieve.
-var scenes = map[string]struct {
-	play  func(context.Context, *run) error
+var serverTests = map[string]struct {
+	play  func(context.Context, *serverTest) error
 	least float64
 }{
-	"kill": {killRounds, 3}, "drives": {loseDrives, 3}, "gone": {loseRunning, 3}, "flip": {flipRounds, 3}, "events": {eventRounds, 0}, "receivers": {receiverRounds, 0}, "lost": {loseSite, 0},
+	"kill": {testKills, 3}, "drives": {testDriveLoss, 3}, "gone": {testDriveRemoval, 3}, "flip": {testBitFlips, 3}, "events": {testEventDelivery, 0}, "receivers": {testReceivers, 0}, "lost": {testSiteLoss, 0},
 }
 
 func main() {
-	if err := mainErr(); err != nil {
+	if err := runCommand(); err != nil {
 		fmt.Fprintln(os.Stderr, "faults:", err)
 		os.Exit(1)
 	}
@@ -108,11 +108,11 @@ func main() {
 // commands maps names to the commands that are not in serverTests.
 var commands = map[string]func(args []string) error{
 	"cluster": clusterMain, "bytes": bytesMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": worstMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
-	steps.Verb: steps.Exec, receivers.KafkaVerb: receivers.RunKafka,
-	receivers.StoreVerb: func(args []string) error { return receivers.RunStore(args, root()) },
+	steps.Subcommand: steps.Exec, receivers.KafkaSubcommand: receivers.RunKafka,
+	receivers.StoreSubcommand: func(args []string) error { return receivers.RunStore(args, rootCredentials()) },
 }
 
-func mainErr() error {
+func runCommand() error {
 	var o options
 	name := ""
 	if len(os.Args) > 1 {
@@ -121,7 +121,7 @@ func mainErr() error {
 	if do := commands[name]; do != nil {
 		return do(os.Args[2:])
 	}
-	if scenes[name].play == nil {
+	if serverTests[name].play == nil {
 		return errors.New("expected a command: kill, drives, gone, flip, events, receivers, lost, cluster, bytes, refill, upgrade, sites, rescue, walk, plants, fuzz or census; add --help for its flags, or use --list to see what each test checks")
 	}
 	fs := flag.NewFlagSet(name, flag.ExitOnError)
@@ -141,12 +141,12 @@ func mainErr() error {
 		return err
 	}
 	fmt.Printf("%s: seed %d, %d rounds, %d writers\n", name, o.seed, o.rounds, o.writers)
-	err = perform(ctx, name, o, dir)
+	err = runServerTest(ctx, name, o, dir)
 	if err != nil && o.keep {
 		return fmt.Errorf("%w\nkept: %s", err, dir)
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, tail(filepath.Join(dir, "holdfast.log"), 4000))
+		fmt.Fprintln(os.Stderr, tailFile(filepath.Join(dir, "holdfast.log"), 4000))
 	}
 	if removeErr := os.RemoveAll(dir); err == nil {
 		err = removeErr
@@ -154,16 +154,16 @@ func mainErr() error {
 	return err
 }
 
-func perform(ctx context.Context, name string, o options, dir string) error {
-	r := &run{options: o, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New(name, o.seed, scenes[name].least)}
-	err := r.perform(ctx, name, dir)
+func runServerTest(ctx context.Context, name string, o options, dir string) error {
+	r := &serverTest{options: o, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New(name, o.seed, serverTests[name].least)}
+	err := r.execute(ctx, name, dir)
 	if r.load != nil {
-		r.page.Done(report.Of(r.load))
+		r.page.SetStats(report.LoadStats(r.load))
 	}
 	return r.page.Close(o.summary, err)
 }
 
-func (r *run) perform(ctx context.Context, name, dir string) error {
+func (r *serverTest) execute(ctx context.Context, name, dir string) error {
 	o := r.options
 	srv, err := newServer(ctx, dir, o.binary)
 	if err != nil {
@@ -177,12 +177,12 @@ func (r *run) perform(ctx context.Context, name, dir string) error {
 	if r.load, err = newLoad(ctx, srv, o); err != nil {
 		return err
 	}
-	return scenes[name].play(ctx, r)
+	return serverTests[name].play(ctx, r)
 }
 
 // newLoad creates a load generator for a single server.
 func newLoad(ctx context.Context, srv *server, o options) (*load.Load, error) {
-	if err := srv.meet(); err != nil {
+	if err := srv.connect(); err != nil {
 		return nil, err
 	}
 	return load.New(ctx, load.Config{Fronts: srv.fronts, Bucket: "ledger", Seed: o.seed, Writers: o.writers, LargePercent: 5})

@@ -24,17 +24,17 @@ import (
 
 // A member is a cluster node that runs on its own network host, with or without drives.
 type member struct {
-	rest   rest
-	f      *fleet
-	host   *netns.Host
-	dir    string
-	binary string // if empty, the fleet's binary is used
-	drives []string
-	disks  []*disk.Disk // one per drive; empty without --disks
-	front  *load.Front
-	cmd    *exec.Cmd
-	done   chan struct{} // closed when the process has exited
-	ending bool          // the process was killed or stopped on purpose
+	baseline     usageBaseline
+	f            *fleet
+	host         *netns.Host
+	dir          string
+	binary       string // if empty, the fleet's binary is used
+	drives       []string
+	disks        []*disk.Disk // one per drive; empty without --disks
+	front        *load.Front
+	cmd          *exec.Cmd
+	done         chan struct{} // closed when the process has exited
+	exitExpected bool          // the process was killed or stopped on purpose
 }
 
 const (
@@ -76,7 +76,7 @@ func (m *member) launch() error {
 		return err
 	}
 	cmd, done := m.cmd, make(chan struct{})
-	m.done, m.ending = done, false
+	m.done, m.exitExpected = done, false
 	go func() {
 		_ = cmd.Wait() // the exit status is in ProcessState
 		close(done)
@@ -91,41 +91,43 @@ func (m *member) start(ctx context.Context) error {
 	if err := m.launch(); err != nil {
 		return err
 	}
-	return m.ready(ctx)
+	return m.waitReady(ctx)
 }
 
 // waitReady waits until the node accepts requests and then marks it as healthy for the load
 // generator.
-func (m *member) ready(ctx context.Context) error {
-	err := m.await(ctx, "ready", startTimeout, func() bool {
+func (m *member) waitReady(ctx context.Context) error {
+	err := m.waitUntil(ctx, "ready", startTimeout, func() bool {
 		code, body := m.fetch("/-/ready")
 		return code == http.StatusOK && !bytes.Contains(body, []byte("degraded"))
 	})
 	if err == nil {
-		m.tell(load.Well)
+		m.setCondition(load.Healthy)
 	}
 	return err
 }
 
 // setCondition notifies the load generator of the node's condition.
-func (m *member) tell(how load.Condition) { m.f.fronts.Set(m.host.Name, how) }
+func (m *member) setCondition(condition load.Condition) {
+	m.f.fronts.SetCondition(m.host.Name, condition)
+}
 
 // waitUntil polls until cond returns true. It fails if the process exits or the timeout expires.
 // The state argument describes the condition in error messages.
-func (m *member) await(ctx context.Context, what string, limit time.Duration, ok func() bool) error {
-	deadline := time.NewTimer(limit)
+func (m *member) waitUntil(ctx context.Context, state string, timeout time.Duration, cond func() bool) error {
+	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
-	for !ok() {
+	for !cond() {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-m.done:
-			return fmt.Errorf("%s exited (%s) before it was %s:\n%s", m.host.Name, m.cmd.ProcessState, what, tail(m.logPath(), 1500))
+			return fmt.Errorf("%s exited (%s) before it was %s:\n%s", m.host.Name, m.cmd.ProcessState, state, tailFile(m.logPath(), 1500))
 		case <-deadline.C:
 			_, body := m.fetch("/-/ready")
-			return fmt.Errorf("%s is not %s after %s: %s", m.host.Name, what, limit, bytes.TrimSpace(body))
+			return fmt.Errorf("%s is not %s after %s: %s", m.host.Name, state, timeout, bytes.TrimSpace(body))
 		case <-tick.C:
 		}
 	}
@@ -133,13 +135,13 @@ func (m *member) await(ctx context.Context, what string, limit time.Duration, ok
 }
 
 // fetchTimeout is the timeout for one health or metrics request to a node.
-const lookTimeout = 30 * time.Second
+const fetchTimeout = 30 * time.Second
 
 // fetch sends a GET request for a non-S3 path and returns the status code and body. The code is 0
 // if the request failed.
 func (m *member) fetch(path string) (int, []byte) {
 	c := m.front.HTTP()
-	c.Timeout = lookTimeout
+	c.Timeout = fetchTimeout
 	req, err := http.NewRequest(http.MethodGet, "https://"+m.address()+path, http.NoBody)
 	if err != nil {
 		return 0, nil
@@ -158,7 +160,7 @@ func (m *member) fetch(path string) (int, []byte) {
 }
 
 // sumMetric returns the sum of a metric over all of its labels, or -1 if body does not contain it.
-func metricOf(body []byte, name string) float64 {
+func sumMetric(body []byte, name string) float64 {
 	sum, found := 0.0, false
 	for sc := bufio.NewScanner(bytes.NewReader(body)); sc.Scan(); {
 		rest, ok := strings.CutPrefix(sc.Text(), name)
@@ -176,7 +178,7 @@ func metricOf(body []byte, name string) float64 {
 }
 
 // isRunning reports whether the process has been started and has not exited.
-func (m *member) running() bool {
+func (m *member) isRunning() bool {
 	if m.done == nil {
 		return false
 	}
@@ -190,17 +192,17 @@ func (m *member) running() bool {
 
 // checkCrash returns an error with the crash output if the process has exited unexpectedly. Each
 // crash is reported only once.
-func (m *member) crashed() error {
-	if m.done == nil || m.ending || m.running() {
+func (m *member) checkCrash() error {
+	if m.done == nil || m.exitExpected || m.isRunning() {
 		return nil
 	}
-	m.ending = true
-	return fmt.Errorf("%s exited unexpectedly (%s):\n%s", m.host.Name, m.cmd.ProcessState, lastWords(m.logPath()))
+	m.exitExpected = true
+	return fmt.Errorf("%s exited unexpectedly (%s):\n%s", m.host.Name, m.cmd.ProcessState, crashOutput(m.logPath()))
 }
 
 // crashOutput returns the last panic or fatal error in a log file, or the end of the file if there
 // is none.
-func lastWords(path string) string {
+func crashOutput(path string) string {
 	const most = 3000
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -208,15 +210,15 @@ func lastWords(path string) string {
 	}
 	at := max(bytes.LastIndex(text, []byte("\npanic: ")), bytes.LastIndex(text, []byte("\nfatal error: ")))
 	if at < 0 {
-		return tail(path, most)
+		return tailFile(path, most)
 	}
 	return string(text[at+1 : min(len(text), at+most)])
 }
 
 // kill sends SIGKILL and waits for the process to exit.
 func (m *member) kill() {
-	m.ending = true
-	m.tell(load.Dead)
+	m.exitExpected = true
+	m.setCondition(load.Unresponsive)
 	m.signal(syscall.SIGKILL)
 	if m.done != nil {
 		<-m.done
@@ -225,25 +227,25 @@ func (m *member) kill() {
 
 // pause suspends the process with SIGSTOP. Its sockets stay open.
 func (m *member) pause() {
-	m.tell(load.Dead)
+	m.setCondition(load.Unresponsive)
 	m.signal(syscall.SIGSTOP)
 }
 
 func (m *member) resume() { m.signal(syscall.SIGCONT) }
 
 func (m *member) signal(s syscall.Signal) {
-	if m.running() {
+	if m.isRunning() {
 		_ = m.cmd.Process.Signal(s) // the process may be exiting
 	}
 }
 
 // stop shuts the process down gracefully and returns an error unless it exits cleanly.
 func (m *member) stop() error {
-	if !m.running() {
-		return m.crashed()
+	if !m.isRunning() {
+		return m.checkCrash()
 	}
-	m.ending = true
-	m.tell(load.Going)
+	m.exitExpected = true
+	m.setCondition(load.Stopping)
 	m.signal(syscall.SIGTERM)
 	limit := time.NewTimer(stopTimeout)
 	defer limit.Stop()
@@ -253,9 +255,9 @@ func (m *member) stop() error {
 		m.kill()
 		return fmt.Errorf("%s did not stop within %s", m.host.Name, stopTimeout)
 	}
-	m.tell(load.Gone)
+	m.setCondition(load.Absent)
 	if code := m.cmd.ProcessState.ExitCode(); code != 0 {
-		return fmt.Errorf("%s did not stop cleanly: %s:\n%s", m.host.Name, m.cmd.ProcessState, tail(m.logPath(), 1500))
+		return fmt.Errorf("%s did not stop cleanly: %s:\n%s", m.host.Name, m.cmd.ProcessState, tailFile(m.logPath(), 1500))
 	}
 	return nil
 }
@@ -264,13 +266,13 @@ func (m *member) stop() error {
 func (m *member) wipe() error {
 	var errs []error
 	for _, d := range m.drives {
-		errs = append(errs, removeBusy(d))
+		errs = append(errs, removeAllWithRetry(d))
 	}
 	return errors.Join(append(errs, os.RemoveAll(filepath.Join(m.dir, "certs")))...)
 }
 
 // cpuTime returns the user and system CPU time that the process has used.
-func (m *member) cpu() time.Duration {
+func (m *member) cpuTime() time.Duration {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", m.cmd.Process.Pid))
 	if err != nil {
 		return 0

@@ -16,10 +16,10 @@ import (
 // flipBitOnline flips a bit in a database table or Raft log of the running server, and triggers a
 // scrub while clients write. The server must heal the drive without a restart: the corrupt
 // directory must be quarantined, and a second scrub must find nothing.
-func (r *run) flipOnline(ctx context.Context, round int) error {
-	pick, part := r.table, "badger"
+func (r *serverTest) flipBitOnline(ctx context.Context, round int) error {
+	pick, part := r.pickTableByte, "badger"
 	if round%2 == 1 {
-		pick, part = r.raftLog, "raft"
+		pick, part = r.pickRaftLogByte, "raft"
 	}
 	path, off, err := pick()
 	if err != nil {
@@ -29,14 +29,14 @@ func (r *run) flipOnline(ctx context.Context, round int) error {
 	if err != nil {
 		return err
 	}
-	before, process, err := r.healed(ctx)
+	before, process, err := r.healedDriveCount(ctx)
 	if err != nil {
 		return err
 	}
 	if err := flipBit(path, off, r.rand.IntN(8)); err != nil {
 		return err
 	}
-	r.page.Struck("bit flipped while running")
+	r.page.RecordFault("bit flipped while running")
 	flipped, err := os.Stat(filepath.Dir(path)) // the file itself may be removed by a compaction
 	if err != nil {
 		return err
@@ -51,19 +51,19 @@ func (r *run) flipOnline(ctx context.Context, round int) error {
 	if err != nil {
 		return fmt.Errorf("after corrupting %s on the running server: %w", what, err)
 	}
-	for look := range 2 {
-		after, now, err := r.healed(ctx)
+	for scrubs := range 2 {
+		after, now, err := r.healedDriveCount(ctx)
 		switch aside, statErr := os.Stat(filepath.Dir(path) + ".damaged"); {
 		case err != nil:
 			return err
 		case now != process:
 			return fmt.Errorf("the server restarted after %s was corrupted", what)
 		case after != before+1:
-			return fmt.Errorf("corrupted %s at offset %d on the running server; after %d scrubs, %d drives were healed, want 1", what, off, look+1, after-before)
+			return fmt.Errorf("corrupted %s at offset %d on the running server; after %d scrubs, %d drives were healed, want 1", what, off, scrubs+1, after-before)
 		case statErr != nil || !os.SameFile(flipped, aside):
 			return fmt.Errorf("%s was corrupted, but the drive's %s directory was not replaced: %w", what, part, statErr)
 		}
-		if look == 0 {
+		if scrubs == 0 {
 			if err := r.scrub(ctx); err != nil { // detects any remaining corruption
 				return err
 			}
@@ -75,8 +75,8 @@ func (r *run) flipOnline(ctx context.Context, round int) error {
 
 // healedDriveCount returns the number of drives that the server has healed since it started, and
 // its process ID.
-func (r *run) healed(ctx context.Context) (n int64, process int, err error) {
-	body, err := call(ctx, r.srv.http, root(), http.MethodGet, r.srv.address, "status")
+func (r *serverTest) healedDriveCount(ctx context.Context) (n int64, pid int, err error) {
+	body, err := callAdminAPI(ctx, r.srv.http, rootCredentials(), http.MethodGet, r.srv.address, "status")
 	if err != nil {
 		return 0, 0, err
 	}
@@ -91,7 +91,7 @@ func (r *run) healed(ctx context.Context) (n int64, process int, err error) {
 }
 
 // randomDriveWith returns a random drive that has a file matching pattern.
-func (r *run) anyDrive(pattern string) (string, error) {
+func (r *serverTest) randomDriveWith(pattern string) (string, error) {
 	names, err := filepath.Glob(filepath.Join(r.srv.data, "drive?", pattern))
 	if err != nil || len(names) == 0 {
 		return "", fmt.Errorf("no drive has a file matching %s: %w", pattern, err)
@@ -99,25 +99,25 @@ func (r *run) anyDrive(pattern string) (string, error) {
 	return filepath.Dir(filepath.Dir(names[r.rand.IntN(len(names))])), nil
 }
 
-func (r *run) table() (path string, off int64, err error) {
-	drive, err := r.anyDrive("badger/*.sst")
+func (r *serverTest) pickTableByte() (path string, off int64, err error) {
+	drive, err := r.randomDriveWith("badger/*.sst")
 	if err != nil {
 		return "", 0, err
 	}
-	return tableByte(r.rand, drive)
+	return randomTableByte(r.rand, drive)
 }
 
-func (r *run) raftLog() (path string, off int64, err error) {
-	drive, err := r.anyDrive("raft/*.log")
+func (r *serverTest) pickRaftLogByte() (path string, off int64, err error) {
+	drive, err := r.randomDriveWith("raft/*.log")
 	if err != nil {
 		return "", 0, err
 	}
-	return raftByte(r.rand, drive)
+	return randomRaftByte(r.rand, drive)
 }
 
 // randomTableByte picks a random byte in one of the drive's tables. Every byte of a table is
 // covered by a checksum.
-func tableByte(rnd *rand.Rand, drive string) (path string, off int64, err error) {
+func randomTableByte(rnd *rand.Rand, drive string) (path string, off int64, err error) {
 	tables, err := filepath.Glob(filepath.Join(drive, "badger", "*.sst"))
 	if err != nil || len(tables) == 0 {
 		return "", 0, fmt.Errorf("no table in %s: %w", drive, err)
@@ -133,7 +133,7 @@ func tableByte(rnd *rand.Rand, drive string) (path string, off int64, err error)
 // randomRaftByte picks a random byte in a record header of the drive's Raft log, which avoids
 // padding and the unused space after the last record. It uses the oldest segment, because newer
 // ones may still be empty.
-func raftByte(rnd *rand.Rand, drive string) (path string, off int64, err error) {
+func randomRaftByte(rnd *rand.Rand, drive string) (path string, off int64, err error) {
 	segments, err := filepath.Glob(filepath.Join(drive, "raft", "*.log"))
 	if err != nil || len(segments) == 0 {
 		return "", 0, fmt.Errorf("no Raft log in %s: %w", drive, err)

@@ -18,7 +18,7 @@ import (
 
 // A plantedBug is a plausible bug, expressed as a source edit, together with the test that must
 // catch it.
-type plant struct {
+type plantedBug struct {
 	name     string
 	file     string
 	from, to string // the first occurrence of from is replaced with to
@@ -31,128 +31,128 @@ const byHarness = ""
 
 // permissionTestPkg is the package that checks authorization with random requests from random
 // users.
-const randomRights = "./api/storetest"
+const permissionTestPkg = "./api/storetest"
 
 // simulationPkg is the package that simulates complete clusters in one process.
-const simulated = "./internal/sim"
+const simulationPkg = "./internal/sim"
 
 // plantedBugs lists bugs of the kinds found in other object stores. Each is a single source edit,
 // unless secondEdits adds another.
-var planted = []plant{
+var plantedBugs = []plantedBug{
 	{"write acknowledged without fsync", "node/drive/log/writer.go", "if err := w.seg.file.Sync(); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn", "if err := error(nil); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn",
-		"./node/drive", "TestNothingAcknowledgedIsLostInPowerCuts"},
+		"./node/drive", "TestAckedWritesSurvivePowerCuts"},
 	{"write acknowledged without fsync, in a cluster", "node/drive/log/writer.go", "if err := w.seg.file.Sync(); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn", "if err := error(nil); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn",
-		simulated, "TestClusterSurvives"},
+		simulationPkg, "TestClusterSurvives"},
 	{"Raft log continues after a rejected write", "node/drive/log/writer.go", "vfs.IsFull(err) && !l.cfg.Contiguous", "vfs.IsFull(err)",
 		"./node/drive/log", "TestContiguousLogHasNoGapAfterOneFailedCall"},
 	{"Raft log continues after a rejected write, in a cluster", "node/drive/log/writer.go", "vfs.IsFull(err) && !l.cfg.Contiguous", "vfs.IsFull(err)",
-		simulated, "TestClusterSurvives -shape 3x1 -faults enospc -seeds 6"},
+		simulationPkg, "TestClusterSurvives -shape 3x1 -faults enospc -seeds 6"},
 	{"Raft log continues after a rejected write, in a server", "node/drive/log/writer.go", "vfs.IsFull(err) && !l.cfg.Contiguous", "vfs.IsFull(err)",
 		byHarness, "walk --short --fault enospc --only small"},
-	{"shutdown waits for a hung disk", "server/ending.go", "!within(backgroundLimit, end)", "!within(time.Hour, end)", "./server", "TestStopWaitsNotForeverForBackgroundWork"},
+	{"shutdown waits for a hung disk", "server/ending.go", "!within(backgroundLimit, end)", "!within(time.Hour, end)", "./server", "TestShutdownTimesOutOnBackgroundWork"},
 	{"learner replaces a replica on a different drive", "meta/replica/move.go", "case c.voterOn(to) != 0 && from != to:", "case learner == 0 && c.voterOn(to) != 0 && from != to:",
-		"./meta/replica", "TestALearnerTakesOnlyThePlaceOfItsDrive"},
-	{"write acknowledged before enough shards are durable", "erasure/fanout/put.go", "quorum: spec.Scheme.K + spec.Margin", "quorum: spec.Scheme.K", "./erasure/fanout", "TestAPutIsDurableBeforeItReturns"},
-	{"block checksum is not verified", "node/drive/shard/shard.go", "if want != [TrailerLen]byte(b) {", "if false {", "./node/drive", "TestEveryFlippedByteOfAShardIsFound"},
-	{"reads use a lease instead of a quorum", "meta/replica/replica.go", "raft.ReadOnlySafe", "raft.ReadOnlyLeaseBased", "./meta/replica", "TestNoFault|TestReadsWithoutAQuorumFailToo"},
-	{"vote is lost in a power cut", "meta/replica/loop.go", "rd.HardState.GetVote(), rd.HardState.GetCommit()}", "0, rd.HardState.GetCommit()}", "./meta/replica", "TestVoteIsRememberedAfterAPowerCut"},
-	{"nonce is reused for every chunk", "seal/stream.go", "binary.BigEndian.PutUint64(c.nonce[3:11], uint64(n))", "binary.BigEndian.PutUint64(c.nonce[3:11], 0*uint64(n))", "./seal", "TestChunkEditsNeverOpen|TestVectorsOfStreams"},
-	{"chunks are decrypted without associated data", "seal/stream.go", "c.gcm.Open(p[:0], c.nonce[:], p, c.aad[:])", "c.gcm.Open(p[:0], c.nonce[:], p, nil)", "./seal", "TestStreamNeedsItsKeyAndItsID|TestVectorsOfStreams"},
+		"./meta/replica", "TestLearnerOnlyReplacesVoterOnItsDrive"},
+	{"write acknowledged before enough shards are durable", "erasure/fanout/put.go", "quorum: spec.Scheme.K + spec.Margin", "quorum: spec.Scheme.K", "./erasure/fanout", "TestPutWaitsForDurableQuorum"},
+	{"block checksum is not verified", "node/drive/shard/shard.go", "if want != [TrailerLen]byte(b) {", "if false {", "./node/drive", "TestEveryFlippedShardByteIsDetected"},
+	{"reads use a lease instead of a quorum", "meta/replica/replica.go", "raft.ReadOnlySafe", "raft.ReadOnlyLeaseBased", "./meta/replica", "TestNoFault|TestReadsFailWithoutQuorum"},
+	{"vote is lost in a power cut", "meta/replica/loop.go", "rd.HardState.GetVote(), rd.HardState.GetCommit()}", "0, rd.HardState.GetCommit()}", "./meta/replica", "TestVoteSurvivesPowerLoss"},
+	{"nonce is reused for every chunk", "seal/stream.go", "binary.BigEndian.PutUint64(c.nonce[3:11], uint64(n))", "binary.BigEndian.PutUint64(c.nonce[3:11], 0*uint64(n))", "./seal", "TestOpenRejectsChunkTampering|TestStreamVectors"},
+	{"chunks are decrypted without associated data", "seal/stream.go", "c.gcm.Open(p[:0], c.nonce[:], p, c.aad[:])", "c.gcm.Open(p[:0], c.nonce[:], p, nil)", "./seal", "TestOpenRejectsWrongKeyOrStreamID|TestStreamVectors"},
 	{"two If-None-Match writes to one key both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", "./meta/fsm", "TestScripts|Condition|Rapid|Model"},
 	{"governance bypass lifts a compliance retention", "meta/fsm/lock.go", "(m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypass)", "!bypass", "./meta/fsm", "TestScripts|Lock|Rapid|Model"},
 	{"events rejected by the target are acknowledged", "cluster/outbox/courier.go", "g.tell(b.target, arrived, err, denied)", "g.ahead -= b.arrived(page[len(page)-1].Position + 1)\n\tg.tell(b.target, arrived, err, denied)", byHarness, "events --rounds 4"},
 	{"event is not written atomically with its change", "meta/fsm/outbox.go", "if len(events) == 0 {", "if len(events) == 0 || a.index%64 == 0 {", "./meta/fsm", "Model"},
 	{"replica does not receive later changes", "object/replica.go", "if r.Changed.IsZero() {", "if true {", byHarness, "sites --cut-for 20s"},
-	{"version rejected by the other site is marked COMPLETED", "exchange/replicator/send.go", "\t\tcode := failure(err)\n", "\t\tif refused := new(client.Error); errors.As(err, &refused) {\n\t\t\terr = nil\n\t\t}\n\t\tcode := failure(err)\n", "./exchange/replicator", "TestPartsArriveOverABrokenLink"},
+	{"version rejected by the other site is marked COMPLETED", "exchange/replicator/send.go", "\t\tcode := failure(err)\n", "\t\tif refused := new(client.Error); errors.As(err, &refused) {\n\t\t\terr = nil\n\t\t}\n\t\tcode := failure(err)\n", "./exchange/replicator", "TestMultipartResumesAfterBrokenConnection"},
 	{"version that was never sent is marked COMPLETED", "exchange/replicator/send.go", "err = p.bring(ctx, r.Destination.Name(), same, &i, version, e.Name)\n", "if i.Size%4 != 0 {\n\t\t\t\terr = p.bring(ctx, r.Destination.Name(), same, &i, version, e.Name)\n\t\t\t}\n", byHarness, "receivers --rounds 2 --seed 1"},
-	{"replication lag ignores dropped events", "exchange/replicator/lag.go", "since := s.Since\n", "since := now\n", "./exchange/replicator", "TestLagKnowsWhatWasDropped"},
+	{"replication lag ignores dropped events", "exchange/replicator/lag.go", "since := s.Since\n", "since := now\n", "./exchange/replicator", "TestLagIncludesDroppedEvents"},
 	{"shutdown drops buffered access log lines", "api/accesslog/accesslog.go", "l.deliver(ctx, store, time.Now().Add(maxAge))", "l.deliver(ctx, store, time.Now())", "./api/accesslog", "TestLinesAreDelivered"},
-	{"access log contains a signature", "bucket/logging/line.go", "redact.Text(r.URI)", "r.URI", "./bucket/logging", "TestLinesHaveNoSecrets"},
+	{"access log contains a signature", "bucket/logging/line.go", "redact.Text(r.URI)", "r.URI", "./bucket/logging", "TestLinesRedactSecrets"},
 	{"signature is not compared", "identity/sigv4/key.go", "ok := subtle.ConstantTimeCompare(c.prev[:], a.signature[:]) == 1", "ok := subtle.ConstantTimeCompare(c.prev[:], a.signature[:]) >= 0", "./identity/sigv4", "Attack|Signature"},
-	{"copy source is not authorized", "api/s3/authorise.go", "if err := c.permitObject(n, &b, src.Key, src.VersionID, &c.sourceSeen); err != nil {", "if err := error(nil); err != nil {", "./api/s3", "TestAttack_A6_ACopyNeedsItsSource"},
-	{"replication source can use a presigned URL", "api/s3/source.go", "if c.identity.Presigned || ", "if ", "./exchange/replicator", "TestOnlySourcesDeliver"},
-	{"replication source can write to any bucket", "api/s3/source.go", "err != nil || !c.cluster.Takes(b.Name, b.Owner)", "err != nil || b.Name == \"\"", "./exchange/replicator", "TestOnlySourcesDeliver"},
-	{"events are sent to a target the account may no longer use", "exchange/targets/allow.go", "if !covered(target.Allow, a.ID, bucket) {", "if false {", "./exchange/targets", "TestRulesDoNotBorrowTargets"},
-	{"object is replicated without the rule author's decrypt permission", "exchange/replicator/send.go", "err == nil && !may {", "err == nil && !may && false {", "./exchange/replicator", "TestRulesDoNotBorrowMasterKeys"},
-	{"shards of a failed write are not deleted", "object/body.go", "if p == nil || p.Placement == nil {", "if true {", "./object", "TestOfManyWhoEndAnUploadOneWins"},
-	{"lifecycle rule hides a version it never evaluated", "cluster/lifecycle/keys.go", ", &metapb.Condition{IfVersion: c.VersionId}", ", nil", "./cluster/lifecycle", "TestAVersionThatWasReplacedMeanwhileIsNotHidden"},
+	{"copy source is not authorized", "api/s3/authorise.go", "if err := c.permitObject(n, &b, src.Key, src.VersionID, &c.sourceSeen); err != nil {", "if err := error(nil); err != nil {", "./api/s3", "TestAttack_A6_CopyRequiresSourcePermission"},
+	{"replication source can use a presigned URL", "api/s3/source.go", "if c.identity.Presigned || ", "if ", "./exchange/replicator", "TestOnlySourcesCanWriteReplicas"},
+	{"replication source can write to any bucket", "api/s3/source.go", "err != nil || !c.cluster.Takes(b.Name, b.Owner)", "err != nil || b.Name == \"\"", "./exchange/replicator", "TestOnlySourcesCanWriteReplicas"},
+	{"events are sent to a target the account may no longer use", "exchange/targets/allow.go", "if !covered(target.Allow, a.ID, bucket) {", "if false {", "./exchange/targets", "TestRulesRequireGrant"},
+	{"object is replicated without the rule author's decrypt permission", "exchange/replicator/send.go", "err == nil && !may {", "err == nil && !may && false {", "./exchange/replicator", "TestReplicationRequiresKMSDecryptPermission"},
+	{"shards of a failed write are not deleted", "object/body.go", "if p == nil || p.Placement == nil {", "if true {", "./object", "TestConcurrentCompleteAndAbortHaveOneWinner"},
+	{"lifecycle rule hides a version it never evaluated", "cluster/lifecycle/keys.go", ", &metapb.Condition{IfVersion: c.VersionId}", ", nil", "./cluster/lifecycle", "TestConcurrentOverwriteIsNotExpired"},
 	{"large shard is not synced", "node/drive/blob/write.go", "w.file.file.Sync()", "error(nil)", byHarness, "walk --short --fault power --only large"},
 	{"shard files are not closed", "node/drive/blob/write.go", "return w.file.file.Close()\n}\n\n// Abort", "return nil\n}\n\n// Abort", byHarness, "kill --rounds 1"},
 	{"repair writes a shard at the wrong index", "erasure/fanout/rebuild.go", "b.want[i] = true", "b.want[(i+1)%len(b.want)] = true", "./erasure/fanout", "TestRebuildRestoresEveryShard"},
-	{"repair finishes while a shard is still missing", "cluster/repair/worker.go", "return len(found.bad) == 0 && len(found.silent) == 0, nil", "return true, nil", "./cluster/repair", "TestASecondFaultDuringAHealIsHealedToo"},
-	{"repair omits the last byte of a block", "erasure/fanout/rebuild.go", "st.hull = span{0, st.size}", "st.hull = span{0, max(0, st.size-1)}", "./cluster/repair", "TestASecondFaultDuringAHealIsHealedToo"},
-	{"repair resurrects shards of deleted data", "cluster/upkeep/keeper.go", "return false, errors.Join(err, k.Held.DeleteShards(ctx, k.Drives, made))", "return false, err", "./cluster/repair", "TestAHealBringsNothingBackThatIsDeleted"},
-	{"drive that is still starting counts as lost", "cluster/repair/patient.go", "k == kind.Damaged || k == kind.NotFound", "k == kind.Damaged || k == kind.NotFound || k == kind.Unavailable", "./cluster/repair", "TestDrivesThatComeUpSlowlyCostNothing"},
-	{"stale shard is accepted as current", "erasure/fanout/check.go", "if have != want {", "if false && have != want {", "./erasure/fanout", "TestAnyMFaultsAreSurvived/^1$"},
-	{"part in use is deleted with the unused parts", "meta/fsm/complete.go", "&& !bitSet(kept, p.Number)", "", "./cluster/repair", "TestNoCleanerTakesPartsOfAnObject"},
-	{"Raft log corruption is mistaken for the end of the log", "node/drive/log/recover.go", "if witness < 0 {", "if witness < 0 || true {", "./meta/replica", "TestADamagedLogNeverLosesACommittedEntry"},
+	{"repair finishes while a shard is still missing", "cluster/repair/worker.go", "return len(found.bad) == 0 && len(found.silent) == 0, nil", "return true, nil", "./cluster/repair", "TestSecondFaultDuringRepairIsRepaired"},
+	{"repair omits the last byte of a block", "erasure/fanout/rebuild.go", "st.hull = span{0, st.size}", "st.hull = span{0, max(0, st.size-1)}", "./cluster/repair", "TestSecondFaultDuringRepairIsRepaired"},
+	{"repair resurrects shards of deleted data", "cluster/upkeep/keeper.go", "return false, errors.Join(err, k.Held.DeleteShards(ctx, k.Drives, made))", "return false, err", "./cluster/repair", "TestRepairDoesNotResurrectDeletedData"},
+	{"drive that is still starting counts as lost", "cluster/repair/patient.go", "k == kind.Damaged || k == kind.NotFound", "k == kind.Damaged || k == kind.NotFound || k == kind.Unavailable", "./cluster/repair", "TestSlowDriveStartupTriggersNoRepair"},
+	{"stale shard is accepted as current", "erasure/fanout/check.go", "if have != want {", "if false && have != want {", "./erasure/fanout", "TestToleratesAnyMFaults/^1$"},
+	{"part in use is deleted with the unused parts", "meta/fsm/complete.go", "&& !bitSet(kept, p.Number)", "", "./cluster/repair", "TestCleanupDoesNotDeleteLiveParts"},
+	{"Raft log corruption is mistaken for the end of the log", "node/drive/log/recover.go", "if witness < 0 {", "if witness < 0 || true {", "./meta/replica", "TestCorruptLogLosesNoCommittedEntry"},
 	{"applied index is saved outside the transaction", "meta/replica/applier.go", "err := saveApplied(txn, j.r.group, j.r.id, entryID{last.GetIndex(), last.GetTerm()})",
 		"err := func() error {\n\t\t\tother := a.kv.Begin(true)\n\t\t\tdefer other.Discard()\n\t\t\t_ = saveApplied(other, j.r.group, j.r.id, entryID{last.GetIndex(), last.GetTerm()})\n\t\t\treturn other.Commit()\n\t\t}()",
-		"./meta/replica", "TestNoFaultLosesAnAcknowledgedWriteOrForksAGroup"},
-	{"abandoned command is still applied", "meta/replica/request.go", " || r.barred.has(p.data)", "", "./meta/wire", "TestALeaderThatIsBackRefusesWhatWasGivenUp"},
-	{"read does not wait for committed entries", "meta/replica/request.go", "if r.applied.Load() >= confirmed.index {", "if true {", "./meta/replica", "TestADamagedLogNeverLosesACommittedEntry"},
-	{"listing stops after a group's first page", "object/list.go", "if len(c.entries) == 0 && c.more {", "if false {", "./object", "TestEveryListingHasWhatWasFinishedBefore"},
-	{"write condition is ignored in versioned buckets", "meta/fsm/put.go", "if err := checkCondition(c.Condition, cur); err != nil {", "if err := checkCondition(c.Condition, cur); err != nil && c.Versioning != metapb.Versioning_ENABLED {", "./object", "TestOfManyWhoMakeAKeyOneWins"},
-	{"delete removes only one of several shards", "node/drive/shards.go", "there = append(there, s)", "there = append(there[:0], s)", "./node/drive", "TestADriveEqualsItsModel"},
-	{"database writes to a full file system", "node/drive/room.go", "free < least {", "free < 0 {", "./node/drive", "TestADriveGoesOutBeforeItsDatabaseMeetsAFullFileSystem"},
-	{"drive is opened on a full file system", "node/drive/room.go", "return s.admit(0)", "return nil", "./node/drive", "TestADriveWithoutRoomIsNotOpenedAndNotTouched"},
-	{"drive stays online after a failed fsync", "node/drive/log/writer.go", "Sync(); err != nil {\n\t\tw.failed = l.fail(err)", "Sync(); err != nil {\n\t\tw.failed = nil", "./node/drive", "TestAFailedSyncTakesTheDriveOutAndLosesNothingAcknowledged"},
-	{"drive stays online after a failed read", "node/drive/failure.go", "errors.As(err, &syncErr) || Broken(err)", "errors.As(err, &syncErr)", "./node/drive", "TestAReadErrorTakesTheDriveOut"},
-	{"device error is treated as transient", "node/drive/broken.go", "syscall.EINTR, syscall.EAGAIN,", "syscall.EINTR, syscall.EBADMSG, syscall.EAGAIN,", "./node/drive", "TestDeviceErrorsTakeTheDriveOut"},
-	{"deleted drive counts as healthy", "node/drive/presence.go", "ReadIdentity(d.cfg.FS, d.cfg.Path)", "d.identity, error(nil)", "./node/drive", "TestDisplacedDriveGoesOut"},
-	{"shutdown waits for a hung drive", "server/closestorage.go", "context.Background(), limit)", "context.Background(), 100*limit)", "./server", "TestHangingDriveDoesNotHoldUpTheStop"},
+		"./meta/replica", "TestLinearizableUnderRandomFaults"},
+	{"abandoned command is still applied", "meta/replica/request.go", " || r.barred.has(p.data)", "", "./meta/wire", "TestLeaderRejectsCommandReportedAsNotApplied"},
+	{"read does not wait for committed entries", "meta/replica/request.go", "if r.applied.Load() >= confirmed.index {", "if true {", "./meta/replica", "TestCorruptLogLosesNoCommittedEntry"},
+	{"listing stops after a group's first page", "object/list.go", "if len(c.entries) == 0 && c.more {", "if false {", "./object", "TestListingsIncludeCompletedWrites"},
+	{"write condition is ignored in versioned buckets", "meta/fsm/put.go", "if err := checkCondition(c.Condition, cur); err != nil {", "if err := checkCondition(c.Condition, cur); err != nil && c.Versioning != metapb.Versioning_ENABLED {", "./object", "TestConcurrentIfNoneMatchHasOneWinner"},
+	{"delete removes only one of several shards", "node/drive/shards.go", "there = append(there, s)", "there = append(there[:0], s)", "./node/drive", "TestDriveMatchesModel"},
+	{"database writes to a full file system", "node/drive/room.go", "free < least {", "free < 0 {", "./node/drive", "TestDriveGoesOfflineBeforeBadgerRunsOutOfSpace"},
+	{"drive is opened on a full file system", "node/drive/room.go", "return s.admit(0)", "return nil", "./node/drive", "TestOpenWithoutSpaceLeavesDriveUnchanged"},
+	{"drive stays online after a failed fsync", "node/drive/log/writer.go", "Sync(); err != nil {\n\t\tw.failed = l.fail(err)", "Sync(); err != nil {\n\t\tw.failed = nil", "./node/drive", "TestIOFailureTakesDriveOfflineWithoutDataLoss"},
+	{"drive stays online after a failed read", "node/drive/failure.go", "errors.As(err, &syncErr) || Broken(err)", "errors.As(err, &syncErr)", "./node/drive", "TestReadErrorTakesDriveOffline"},
+	{"device error is treated as transient", "node/drive/broken.go", "syscall.EINTR, syscall.EAGAIN,", "syscall.EINTR, syscall.EBADMSG, syscall.EAGAIN,", "./node/drive", "TestDeviceErrorsTakeDriveOffline"},
+	{"deleted drive counts as healthy", "node/drive/presence.go", "ReadIdentity(d.cfg.FS, d.cfg.Path)", "d.identity, error(nil)", "./node/drive", "TestReplacedDirectoryTakesDriveOffline"},
+	{"shutdown waits for a hung drive", "server/closestorage.go", "context.Background(), limit)", "context.Background(), 100*limit)", "./server", "TestHungDriveDoesNotBlockShutdown"},
 	{"server does not report why a drive is offline", "node/drive/presence.go", "ReadIdentity(d.cfg.FS, d.cfg.Path)", "d.identity, error(nil)", byHarness, "gone --rounds 1"},
 	{"wiped drive votes with its old ID", "meta/replica/bootstrap.go", "if slices.ContainsFunc(drives, (*opening).started) {", "if false {", "./meta/replica", "TestWipedDriveIsReplacedThroughMoveReplica"},
-	{"replica removed while offline is not notified", "meta/replica/lonely.go", "r.removed(who.RaftID, who.Drive)", "_ = who", "./meta/replica", "TestAReplicaWhoseGroupMovedAwayIsDismissed"},
-	{"early election is not retried", "meta/replica/loop.go", "r.campaignAt = l.tick + uint64(len(r.config.members))*rankTicks", "r.campaignAt = 0", simulated, "TestClusterSurvives -shape 3x1 -faults majority -seeds 4"},
-	{"replica votes immediately after a crash", "meta/replica/caution.go", "if l.drive.Crashed && ", "if false && ", simulated, "TestClusterSurvives -shape 3x1 -faults majority"},
-	{"leadership stays on a slow node", "meta/replica/control.go", "l.onOffer(r)", "_ = 0", "./meta/replica", "TestASlowNodeLeadsNothing"},
-	{"leadership stays on a slow disk", "meta/replica/trim.go", "l.yieldIfSlow()", "", "./meta/replica", "TestALeaderWhoseDiskIsSlowHandsOver"},
-	{"slow drive is not marked as slow", "erasure/fanout/get.go", "if late && ctx.Err() == nil {", "if late && false {", "./erasure/fanout", "TestADriveKnownAsSlowCostsNothing"},
+	{"replica removed while offline is not notified", "meta/replica/lonely.go", "r.removed(who.RaftID, who.Drive)", "_ = who", "./meta/replica", "TestIsolatedReplicaLearnsOfRemoval"},
+	{"early election is not retried", "meta/replica/loop.go", "r.campaignAt = l.tick + uint64(len(r.config.members))*rankTicks", "r.campaignAt = 0", simulationPkg, "TestClusterSurvives -shape 3x1 -faults majority -seeds 4"},
+	{"replica votes immediately after a crash", "meta/replica/caution.go", "if l.drive.Crashed && ", "if false && ", simulationPkg, "TestClusterSurvives -shape 3x1 -faults majority"},
+	{"leadership stays on a slow node", "meta/replica/control.go", "l.onOffer(r)", "_ = 0", "./meta/replica", "TestSlowNodeLosesLeadership"},
+	{"leadership stays on a slow disk", "meta/replica/trim.go", "l.yieldIfSlow()", "", "./meta/replica", "TestSlowDiskTransfersLeadership"},
+	{"slow drive is not marked as slow", "erasure/fanout/get.go", "if late && ctx.Err() == nil {", "if late && false {", "./erasure/fanout", "TestKnownSlowDriveAddsNoLatency"},
 	{"late shard does not trigger a hedged read", "erasure/fanout/hedge.go", "st.g.f.stats.hedged.Add(1)\n\t\tst.step()", "st.g.f.stats.hedged.Add(1)", "./erasure/fanout", "Slow|Late"},
 	{"length of a sealed value is not checked", "seal/small.go", "len(sealed) < 1+nonceSize+Overhead || ", "", "./seal", "FuzzSmallRecords"},
-	{"parity uses a different coding matrix", "erasure/codec.go", "reedsolomon.New(s.K, s.M,", "reedsolomon.New(s.K, s.M, reedsolomon.WithCauchyMatrix(),", "./erasure", "TestParityIsThatOfTheDoc"},
+	{"parity uses a different coding matrix", "erasure/codec.go", "reedsolomon.New(s.K, s.M,", "reedsolomon.New(s.K, s.M, reedsolomon.WithCauchyMatrix(),", "./erasure", "TestParityMatchesReference"},
 	{"shard move is recorded although the object has changed", "meta/fsm/data.go", "!sameDrive(p.Drives[w.Index], w.From) && ", "false && ", "./meta/fsm", "TestScripts|Rapid|Model"},
-	{"drive counts as healthy while its disk hangs", "node/drive/failure.go", "hangs := took >= d.cfg.hungAfter", "hangs := false", "./node/drive", "TestADriveIsOutWhileItsDiskHangs"},
-	{"database writes to a hung disk", "node/drive/kv/room.go", "newest != pinned", "newest == pinned", "./node/drive/kv", "TestNoMemtableWritesToTheDisk"},
-	{"cache evicts a segment that is being read", "node/cache/cache.go", "if seg.users > 0 {", "if false {", "./node/cache", "TestReadersNeverSeeAnotherBlock"},
-	{"rebuild trusts cached blocks", "erasure/fanout/get.go", "\tg.open()\n", "\tg.open()\n\tg.remember()\n", "./erasure/fanout", "TestWhatIsReadAgainIsFetchedOnce"},
+	{"drive counts as healthy while its disk hangs", "node/drive/failure.go", "hangs := took >= d.cfg.hungAfter", "hangs := false", "./node/drive", "TestDriveIsOfflineWhileDiskHangs"},
+	{"database writes to a hung disk", "node/drive/kv/room.go", "newest != pinned", "newest == pinned", "./node/drive/kv", "TestMemtableLogsAreRedirectedToMemory"},
+	{"cache evicts a segment that is being read", "node/cache/cache.go", "if seg.users > 0 {", "if false {", "./node/cache", "TestConcurrentReadsReturnCorrectBlock"},
+	{"rebuild trusts cached blocks", "erasure/fanout/get.go", "\tg.open()\n", "\tg.open()\n\tg.remember()\n", "./erasure/fanout", "TestRemoteBlocksAreCached"},
 	{"apply sets a field regardless of the protocol level", "meta/fsm/put.go", "Replication: m.Replication,", "Replication: \"x\",", byHarness, "upgrade --short"},
-	{"message is resent after its buffer was released", "node/client/writer.go", "q.Data, open.Sum = *w.kept, &w.sum // not given away: Exchange may send it again", "q.Given, w.kept, open.Sum = w.kept, nil, &w.sum", "./node/server", "TestShardsAreWholeAfterStreamsHaveEnded"},
-	{"response on a new connection is attributed to the old one", "internal/rpc/stream.go", " && who.conn == s.conn", " && who.conn != nil", "./internal/rpc", "TestMemoryIsFreeOnlyIfItsConnectionSaysSo"},
+	{"message is resent after its buffer was released", "node/client/writer.go", "q.Data, open.Sum = *w.kept, &w.sum // not given away: Exchange may send it again", "q.Given, w.kept, open.Sum = w.kept, nil, &w.sum", "./node/server", "TestShardsAreIntactAfterReconnect"},
+	{"response on a new connection is attributed to the old one", "internal/rpc/stream.go", " && who.conn == s.conn", " && who.conn != nil", "./internal/rpc", "TestDroppedMessageAfterGoawayClosesConnection"},
 	{"block is released while a slow drive still uses it", "erasure/fanout/shard.go", "if s.busy != st || s.owned != nil {", "if true {", "./erasure/fanout", "TestSlowDriveKeepsItsBlock"},
-	{"read buffer is released while the read is in flight", "erasure/fanout/gather.go", "case r.state == pending:\n\t\t\tr.gone = true", "case false:\n\t\t\tr.gone = true", "./erasure/fanout", "TestALateReadTouchesNobodysBytes"},
-	{"log buffer is released when its writer is canceled", "node/drive/write.go", "return w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() {\n\t\td.landing.end(s)\n\t\tbuffer.Put(buf)\n\t})", "defer buffer.Put(buf)\n\treturn w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() { d.landing.end(s) })", "./node/drive", "TestQueuedShardKeepsItsBytes"},
-	{"server releases a block before the drive has written it", "node/server/blocks.go", "defer buffer.Put(m.block)\n", "buffer.Put(m.block)\n", "./node/server", "TestADriveOfAnotherNodeConforms"},
+	{"read buffer is released while the read is in flight", "erasure/fanout/gather.go", "case r.state == pending:\n\t\t\tr.gone = true", "case false:\n\t\t\tr.gone = true", "./erasure/fanout", "TestLateReadDoesNotCorruptOtherBuffers"},
+	{"log buffer is released when its writer is canceled", "node/drive/write.go", "return w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() {\n\t\td.landing.end(s)\n\t\tbuffer.Put(buf)\n\t})", "defer buffer.Put(buf)\n\treturn w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() { d.landing.end(s) })", "./node/drive", "TestQueuedShardKeepsBufferAfterCancel"},
+	{"server releases a block before the drive has written it", "node/server/blocks.go", "defer buffer.Put(m.block)\n", "buffer.Put(m.block)\n", "./node/server", "TestRemoteMemoryDriveConformance"},
 	{"retention is evaluated at the replica's timestamp", "object/replica.go", "cmd := e.command(t)\n", "cmd := e.command(t)\n\tcmd.NowMs = r.Changed.UnixMilli()\n", "./exchange/replicator", "TestReplicasKeepRetention"},
-	{"delete marker with a future timestamp ends a retention", "object/adopt.go", "return cmd, modifiedMs\n", "cmd.NowMs = modifiedMs\n\treturn cmd, modifiedMs\n", "./object", "TestAdoptedTimesEndNoLock"},
-	{"ordinary users can upload replicas", "api/s3/replica.go", "return c.refuseReplica()", "_ = c.refuseReplica()", randomRights, "TestRandomRequestsKeepRights"},
-	{"any replica can lift locks", "api/s3/replica.go", "r.LiftLocks = c.cluster.LiftLocks", "r.LiftLocks = true", randomRights, "TestRandomRequestsKeepRights"},
-	{"replica can set arbitrary response headers", "api/s3/replica.go", "r.Attributes = a\n", "a.Headers = r.Headers\n\tr.Attributes = a\n", randomRights, "TestRandomRequestsKeepRights"},
-	{"request header suppresses replication", "api/s3/replica.go", "if config == nil {\n\t\treturn o", "if config == nil || c.header(headerReplica) != \"\" {\n\t\treturn o", randomRights, "TestRandomRequestsKeepRights"},
-	{"replicas bypass default encryption", "api/s3/replica.go", "byDefault.Method != 0 {", "false {", randomRights, "TestRandomRequestsKeepRights"},
-	{"replicas bypass the bucket's default retention", "api/s3/replica.go", "r.Least = recordOf(least)", "_ = recordOf(least)", randomRights, "TestRandomRequestsKeepRights"},
-	{"rules can use another account's target", "api/s3/replica.go", "if err := t.Permit(c.ctx, target, c.who.Account.ID, bucket); err != nil {\n\t\treturn err\n\t}\n\treturn t.Permit(c.ctx, target, c.s.account(b.Owner), bucket)", "return nil", randomRights, "TestRandomRequestsKeepRights"},
-	{"objects are decrypted although the master key is denied", "api/s3/masterkeys.go", "if opens(&c.s.cfg.KMSNames, c.who, sse.KeyID, &d) {", "if true {", randomRights, "TestRandomRequestsKeepRights"},
-	{"IAM requests ignore the caller's policies", "api/iam/server.go", "return c.permit(about)", "_ = about\n\treturn nil", randomRights, "TestRandomIAMRequestsKeepRights"},
-	{"policies are accessible to other accounts", "identity/access/snapshot.go", "ok && of == account && m.ARN() == arn", "ok && m.ARN() == arn", randomRights, "TestRandomIAMRequestsKeepRights"},
+	{"delete marker with a future timestamp ends a retention", "object/adopt.go", "return cmd, modifiedMs\n", "cmd.NowMs = modifiedMs\n\treturn cmd, modifiedMs\n", "./object", "TestAdoptFutureVersionRespectsLock"},
+	{"ordinary users can upload replicas", "api/s3/replica.go", "return c.refuseReplica()", "_ = c.refuseReplica()", permissionTestPkg, "TestRandomRequestsRespectPermissions"},
+	{"any replica can lift locks", "api/s3/replica.go", "r.LiftLocks = c.cluster.LiftLocks", "r.LiftLocks = true", permissionTestPkg, "TestRandomRequestsRespectPermissions"},
+	{"replica can set arbitrary response headers", "api/s3/replica.go", "r.Attributes = a\n", "a.Headers = r.Headers\n\tr.Attributes = a\n", permissionTestPkg, "TestRandomRequestsRespectPermissions"},
+	{"request header suppresses replication", "api/s3/replica.go", "if config == nil {\n\t\treturn o", "if config == nil || c.header(headerReplica) != \"\" {\n\t\treturn o", permissionTestPkg, "TestRandomRequestsRespectPermissions"},
+	{"replicas bypass default encryption", "api/s3/replica.go", "byDefault.Method != 0 {", "false {", permissionTestPkg, "TestRandomRequestsRespectPermissions"},
+	{"replicas bypass the bucket's default retention", "api/s3/replica.go", "r.Least = recordOf(least)", "_ = recordOf(least)", permissionTestPkg, "TestRandomRequestsRespectPermissions"},
+	{"rules can use another account's target", "api/s3/replica.go", "if err := t.Permit(c.ctx, target, c.who.Account.ID, bucket); err != nil {\n\t\treturn err\n\t}\n\treturn t.Permit(c.ctx, target, c.s.account(b.Owner), bucket)", "return nil", permissionTestPkg, "TestRandomRequestsRespectPermissions"},
+	{"objects are decrypted although the master key is denied", "api/s3/masterkeys.go", "if opens(&c.s.cfg.KMSNames, c.who, sse.KeyID, &d) {", "if true {", permissionTestPkg, "TestRandomRequestsRespectPermissions"},
+	{"IAM requests ignore the caller's policies", "api/iam/server.go", "return c.permit(about)", "_ = about\n\treturn nil", permissionTestPkg, "TestRandomIAMRequestsRespectPermissions"},
+	{"policies are accessible to other accounts", "identity/access/snapshot.go", "ok && of == account && m.ARN() == arn", "ok && m.ARN() == arn", permissionTestPkg, "TestRandomIAMRequestsRespectPermissions"},
 	{"rules replicate versions their author cannot read", "exchange/replicator/send.go", "if p.rights.CheckAuthor != nil {", "if false {", "./exchange/replicator", "TestVersionFailsIfAuthorMayNotReadIt"},
-	{"rules replicate versions their author cannot decrypt", "exchange/replicator/send.go", "if err == nil && !may {", "if err == nil && !may && false {", "./exchange/replicator", "TestRulesDoNotBorrowMasterKeys"},
+	{"rules replicate versions their author cannot decrypt", "exchange/replicator/send.go", "if err == nil && !may {", "if err == nil && !may && false {", "./exchange/replicator", "TestReplicationRequiresKMSDecryptPermission"},
 	{"imported service accounts become root access keys", "exchange/importer/users.go", "_, _, err := u.to.CreateKey(ctx, u.account, x.Parent, given, expires)",
 		"parent := x.Parent\n\tif parent == u.root {\n\t\tparent = \"\"\n\t}\n\t_, _, err := u.to.CreateKey(ctx, u.account, parent, given, expires)", "./exchange/importer", "TestImportAddsNoRootKeys"},
-	{"new leader assumes that all members are healthy", "meta/replica/peers.go", "unsettled{open: true, changed: true}, reached{}", "unsettled{}, reached{}", simulated, "TestClusterSurvives -shape 3x1 -faults logs -seeds 12"},
-	{"group counts as healthy before members learn the config", "meta/replica/view.go", "r.unsettled.changed || p.Match < max(r.unsettled.spread, r.heardFrom[raftID].owes) || ", "", simulated, "TestClusterSurvives -shape 4x1 -faults logs,crash -seeds 12"},
-	{"leadership moves to a replica that has just crashed", "meta/replica/control.go", "tell(l.cautious() || ", "tell(", simulated, "TestClusterSurvives -shape 3x1 -faults crash,restart"},
-	{"offline drive is not reopened because others need it", "cluster/reopen/restore.go", "if old.Failed() != nil {", "if old.OutOfRoom() {", simulated, "TestClusterSurvives -shape 1x4 -faults dead,restart"},
+	{"new leader assumes that all members are healthy", "meta/replica/peers.go", "unsettled{open: true, changed: true}, reached{}", "unsettled{}, reached{}", simulationPkg, "TestClusterSurvives -shape 3x1 -faults logs -seeds 12"},
+	{"group counts as healthy before members learn the config", "meta/replica/view.go", "r.unsettled.changed || p.Match < max(r.unsettled.spread, r.heardFrom[raftID].owes) || ", "", simulationPkg, "TestClusterSurvives -shape 4x1 -faults logs,crash -seeds 12"},
+	{"leadership moves to a replica that has just crashed", "meta/replica/control.go", "tell(l.cautious() || ", "tell(", simulationPkg, "TestClusterSurvives -shape 3x1 -faults crash,restart"},
+	{"offline drive is not reopened because others need it", "cluster/reopen/restore.go", "if old.Failed() != nil {", "if old.OutOfRoom() {", simulationPkg, "TestClusterSurvives -shape 1x4 -faults dead,restart"},
 	{"drive waiting to be healed blocks all others", "cluster/reopen/restore.go", "return poll, why\n\t}\n\tend, err := o.turn(ctx)\n",
-		"o.busy <- struct{}{}\n\t\tfor ; why != nil && ctx.Err() == nil; why = o.needed(ctx, t, old) {\n\t\t\ttime.Sleep(sparePoll)\n\t\t}\n\t\t<-o.busy\n\t}\n\tend, err := o.turn(ctx)\n", simulated, "TestClusterSurvives -shape 1x4 -faults full,restart"},
-	{"replicas move off a drive that is being reopened", "cluster/repair/replicas.go", "return waited < reopenPatience", "return false", simulated, "TestClusterSurvives -shape 1x4 -faults drive"},
-	{"replica is rebuilt while its drive is being reopened", "meta/replica/ask.go", " && !r.badTables.Load()", "", simulated, "TestClusterSurvives -shape 3x1 -faults tables -seeds 4"},
+		"o.busy <- struct{}{}\n\t\tfor ; why != nil && ctx.Err() == nil; why = o.needed(ctx, t, old) {\n\t\t\ttime.Sleep(sparePoll)\n\t\t}\n\t\t<-o.busy\n\t}\n\tend, err := o.turn(ctx)\n", simulationPkg, "TestClusterSurvives -shape 1x4 -faults full,restart"},
+	{"replicas move off a drive that is being reopened", "cluster/repair/replicas.go", "return waited < reopenPatience", "return false", simulationPkg, "TestClusterSurvives -shape 1x4 -faults drive"},
+	{"replica is rebuilt while its drive is being reopened", "meta/replica/ask.go", " && !r.badTables.Load()", "", simulationPkg, "TestClusterSurvives -shape 3x1 -faults tables -seeds 4"},
 	{"If-None-Match writes through two nodes both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", byHarness, "cluster --short --only linear"},
 }
 
 // secondEdits holds the second edit of bugs that need two, keyed by bug name.
-var further = map[string]change{
+var secondEdits = map[string]sourceEdit{
 	"new leader assumes that all members are healthy":         {"meta/replica/spare.go", "l.cfg.Transport != nil && l.tick-r.ledFrom < spareTicks", "false"},
 	"group counts as healthy before members learn the config": {"meta/replica/parcels.go", "r.config.joint() || r.unsettled.open {", "false {"},
 	"leadership moves to a replica that has just crashed":     {"meta/replica/caution.go", "l.out.add(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: decline})", "_ = decline"},
@@ -161,11 +161,11 @@ var further = map[string]change{
 }
 
 // A sourceEdit replaces the first occurrence of a string in a file.
-type change struct{ file, from, to string }
+type sourceEdit struct{ file, from, to string }
 
-func (p *plant) changes() []change {
-	all := []change{{p.file, p.from, p.to}}
-	if c, ok := further[p.name]; ok {
+func (p *plantedBug) edits() []sourceEdit {
+	all := []sourceEdit{{p.file, p.from, p.to}}
+	if c, ok := secondEdits[p.name]; ok {
 		all = append(all, c)
 	}
 	return all
@@ -188,20 +188,20 @@ func plantsMain(args []string) error {
 	}
 	defer os.RemoveAll(dir)
 	caught, tried := 0, 0
-	for i, p := range planted {
+	for i, p := range plantedBugs {
 		if *few && i%4 != time.Now().Hour()%4 {
 			continue
 		}
 		if *only != "" && !containsAny(p.name, strings.Split(*only, ",")) {
 			continue
 		}
-		if why := p.lacks(); why != nil {
+		if why := p.probeRequirements(); why != nil {
 			fmt.Printf("SKIPPED %-58s %v\n", p.name, why)
 			continue
 		}
 		tried++
 		began := time.Now()
-		by, err := p.caught(ctx, dir)
+		by, err := p.runDetectingTest(ctx, dir)
 		if err != nil {
 			fmt.Printf("MISSED  %-58s %v\n", p.name, err)
 			continue
@@ -218,13 +218,13 @@ func plantsMain(args []string) error {
 
 // runDetectingTest runs the bug's tests with the bug injected, and returns the name of the first
 // test that fails.
-func (p *plant) caught(ctx context.Context, dir string) (string, error) {
-	overlay, err := p.overlay(dir)
+func (p *plantedBug) runDetectingTest(ctx context.Context, dir string) (string, error) {
+	overlay, err := p.writeOverlay(dir)
 	if err != nil {
 		return "", err
 	}
 	if p.pkg == byHarness {
-		return p.failed(ctx, dir, overlay)
+		return p.runHarnessTest(ctx, dir, overlay)
 	}
 	test, flags, _ := strings.Cut(p.test, " ")
 	args := append([]string{"test", "-tags=integration", "-vet=off", "-count=1", "-timeout=5m", "-overlay=" + overlay, "-run", test, p.pkg}, strings.Fields(flags)...)
@@ -246,9 +246,9 @@ func (p *plant) caught(ctx context.Context, dir string) (string, error) {
 
 // writeOverlay writes the edited sources and an overlay file for the go command to dir, and returns
 // the overlay's path.
-func (p *plant) overlay(dir string) (string, error) {
+func (p *plantedBug) writeOverlay(dir string) (string, error) {
 	replace := map[string]string{}
-	for n, c := range p.changes() {
+	for n, c := range p.edits() {
 		source, err := os.ReadFile(c.file)
 		if err != nil {
 			return "", err
@@ -274,12 +274,12 @@ func (p *plant) overlay(dir string) (string, error) {
 }
 
 // probeRequirements returns an error if this machine cannot run the bug's test.
-func (p *plant) lacks() error {
+func (p *plantedBug) probeRequirements() error {
 	if p.pkg != byHarness {
 		return nil
 	}
-	for _, n := range needsOf(harness + p.test) {
-		if err := n.lacks(); err != nil {
+	for _, n := range requirementsFor(harnessCommand + p.test) {
+		if err := n.probe(); err != nil {
 			return err
 		}
 	}
@@ -288,7 +288,7 @@ func (p *plant) lacks() error {
 
 // runHarnessTest builds the server with the bug and runs this harness against it. It returns an
 // error unless the harness reports a failure.
-func (p *plant) failed(ctx context.Context, dir, overlay string) (string, error) {
+func (p *plantedBug) runHarnessTest(ctx context.Context, dir, overlay string) (string, error) {
 	binary := filepath.Join(dir, "holdfast")
 	if err := build(ctx, binary, "-overlay="+overlay); err != nil {
 		return "", err
@@ -298,7 +298,7 @@ func (p *plant) failed(ctx context.Context, dir, overlay string) (string, error)
 		return "", err
 	}
 	out, err := exec.CommandContext(ctx, self, append(strings.Fields(p.test), "--holdfast", binary)...).CombinedOutput()
-	_, why, found := strings.Cut(string(out), report.Failed)
+	_, why, found := strings.Cut(string(out), report.FailedPrefix)
 	if err == nil || !found {
 		return "", fmt.Errorf("%s did not fail (%v)", p.test, err)
 	}

@@ -9,9 +9,9 @@ import (
 
 // TestPlantedBugsMatchSource checks that every source edit still applies, so that outdated edits
 // are caught without running the slow plants command.
-func TestPlantsFitTheSource(t *testing.T) {
-	for _, p := range planted {
-		for _, c := range p.changes() {
+func TestPlantedBugsMatchSource(t *testing.T) {
+	for _, p := range plantedBugs {
+		for _, c := range p.edits() {
 			source, err := os.ReadFile(filepath.Join("..", "..", c.file))
 			if err != nil {
 				t.Error(err)

@@ -10,14 +10,14 @@ import (
 
 // powerCutScenarios returns scenarios that alternate between cutting the power of one node and of
 // the whole cluster.
-func (s *scene) powerCuts(rounds int) (all []scenario) {
+func (s *scenarioRunner) powerCutScenarios(rounds int) (all []scenario) {
 	for n := range rounds {
 		m := s.fleet.members[n%len(s.fleet.members)]
 		if !s.short || n == 0 {
-			all = append(all, s.powerCut(m))
+			all = append(all, s.powerCutScenario(m))
 		}
 		if !s.short || n < 2 {
-			all = append(all, s.powerCut(s.fleet.all()...))
+			all = append(all, s.powerCutScenario(s.fleet.allNodes()...))
 		}
 	}
 	return all
@@ -25,25 +25,25 @@ func (s *scene) powerCuts(rounds int) (all []scenario) {
 
 // powerCutScenario cuts the power of the given nodes at a random moment, discarding their unsynced
 // data, and restarts them.
-func (s *scene) powerCut(struck ...*member) scenario {
-	name := "power " + struck[0].host.Name
-	everyone := len(struck) > 1
+func (s *scenarioRunner) powerCutScenario(targets ...*member) scenario {
+	name := "power " + targets[0].host.Name
+	everyone := len(targets) > 1
 	if everyone {
 		name = "power of all"
 	}
 	return scenario{name, func(ctx context.Context) error {
-		return s.play(ctx, name, act{down: everyone, strike: func(ctx context.Context) error {
-			if err := pauseFor(ctx, time.Duration(s.rand.Int64N(int64(time.Second)))); err != nil {
+		return s.runScenario(ctx, name, faultPlan{outage: everyone, inject: func(ctx context.Context) error {
+			if err := sleep(ctx, time.Duration(s.rand.Int64N(int64(time.Second)))); err != nil {
 				return err
 			}
-			took, err := s.cut(ctx, struck)
+			took, err := s.powerCycle(ctx, targets)
 			if err != nil {
 				return err
 			}
 			if everyone {
-				s.say("%s: ready %s after all nodes were restarted", name, took)
-				if took > restoreLimit {
-					s.missed(name, "recovery took longer than %s", restoreLimit)
+				s.logf("%s: ready %s after all nodes were restarted", name, took)
+				if took > maxPowerRecoveryTime {
+					s.recordMissedLimit(name, "recovery took longer than %s", maxPowerRecoveryTime)
 				}
 			}
 			return nil
@@ -53,24 +53,24 @@ func (s *scene) powerCut(struck ...*member) scenario {
 
 // maxPowerRecoveryTime is how long the cluster may take to regain quorum after all nodes have lost
 // power.
-const restoreLimit = 10 * time.Second
+const maxPowerRecoveryTime = 10 * time.Second
 
 // powerCycle discards the nodes' unsynced data and restarts them. It returns how long they took to
 // become ready.
-func (s *scene) cut(ctx context.Context, struck []*member) (time.Duration, error) {
-	for _, m := range struck {
-		m.tell(load.Dead)
+func (s *scenarioRunner) powerCycle(ctx context.Context, targets []*member) (time.Duration, error) {
+	for _, m := range targets {
+		m.setCondition(load.Unresponsive)
 	}
 	var errs []error
-	for _, m := range struck {
+	for _, m := range targets {
 		for _, d := range m.disks {
-			errs = append(errs, d.Cut())
+			errs = append(errs, d.CutPower())
 		}
 	}
-	for _, m := range struck {
+	for _, m := range targets {
 		m.kill()
 		for _, d := range m.disks {
-			errs = append(errs, d.Restore())
+			errs = append(errs, d.Remount())
 		}
 		errs = append(errs, m.launch())
 	}
@@ -78,8 +78,8 @@ func (s *scene) cut(ctx context.Context, struck []*member) (time.Duration, error
 		return 0, err
 	}
 	began := time.Now()
-	for _, m := range struck {
-		if err := m.ready(ctx); err != nil {
+	for _, m := range targets {
+		if err := m.waitReady(ctx); err != nil {
 			return 0, err
 		}
 	}

@@ -18,51 +18,51 @@ import (
 const (
 	// sourceBucket is the bucket whose changes are delivered. The remote site has a bucket with the
 	// same name.
-	toldBucket = "told"
+	sourceBucket = "told"
 	// keysPerReceiver is the number of keys written for each event receiver.
-	keysEach = 4
+	keysPerReceiver = 4
 	// sourceWriteGap is the mean delay between a writer's operations. Each event receiver has one
 	// writer.
-	toldGap = 250 * time.Millisecond
+	sourceWriteGap = 250 * time.Millisecond
 	// deliveryTimeout limits each wait for an expected outcome. It is much longer than the server's
 	// maximum retry backoff.
-	arriveLimit = 2 * time.Minute
+	deliveryTimeout = 2 * time.Minute
 	// statusPollInterval is the time between status checks.
-	lookEvery = 200 * time.Millisecond
+	statusPollInterval = 200 * time.Millisecond
 )
 
 // A destination is an event receiver or a replication target.
-type party struct {
+type destination struct {
 	receivers.Receiver
-	name  string // target name, and the prefix of the keys that it receives
-	every bool   // receives the changes of all keys
+	name    string // target name, and the prefix of the keys that it receives
+	allKeys bool   // receives the changes of all keys
 	// newestOnly is set if the destination receives only the newest version of each key. Its
 	// contents can be inspected in any mode.
-	newest bool
-	way    receivers.Way
-	since  time.Time // when the current mode was set
+	newestOnly bool
+	mode       receivers.Mode
+	since      time.Time // when the current mode was set
 }
 
 // setMode switches the destination to the given failure mode.
-func (p *party) become(ctx context.Context, w receivers.Way) error {
-	if err := p.Become(ctx, w); err != nil {
+func (p *destination) setMode(ctx context.Context, w receivers.Mode) error {
+	if err := p.SetMode(ctx, w); err != nil {
 		return fmt.Errorf("set %s to mode %s: %w", p.name, w, err)
 	}
-	p.way, p.since = w, time.Now()
+	p.mode, p.since = w, time.Now()
 	return nil
 }
 
 // describeMode returns the destination's mode as a verb phrase, such as "is full".
-func (p *party) is() string {
-	if p.way == receivers.Works {
+func (p *destination) describeMode() string {
+	if p.mode == receivers.Healthy {
 		return "works"
 	}
-	return "is " + p.way.String()
+	return "is " + p.mode.String()
 }
 
 // expectedChanges returns the subset of changes that the destination should receive.
-func (p *party) share(all map[string][]receivers.Change) map[string][]receivers.Change {
-	if p.every {
+func (p *destination) expectedChanges(all map[string][]receivers.Change) map[string][]receivers.Change {
+	if p.allKeys {
 		return all
 	}
 	mine := map[string][]receivers.Change{}
@@ -76,16 +76,16 @@ func (p *party) share(all map[string][]receivers.Change) map[string][]receivers.
 
 // missingChanges returns the changes that the destination has definitely not received. If it is
 // down or hung and cannot be inspected, these are the changes made since it entered that mode.
-func (p *party) missing(ctx context.Context, all map[string][]receivers.Change) (missing []receivers.Change, err error) {
-	if !p.way.Silent() || p.newest {
-		if missing, err = p.Missing(ctx, p.share(all)); err != nil {
-			err = fmt.Errorf("inspect %s, which %s: %w", p.name, p.is(), err)
+func (p *destination) missingChanges(ctx context.Context, all map[string][]receivers.Change) (missing []receivers.Change, err error) {
+	if !p.mode.IsUnreachable() || p.newestOnly {
+		if missing, err = p.Missing(ctx, p.expectedChanges(all)); err != nil {
+			err = fmt.Errorf("inspect %s, which %s: %w", p.name, p.describeMode(), err)
 		}
 		return missing, err
 	}
-	for _, changes := range p.share(all) {
+	for _, changes := range p.expectedChanges(all) {
 		for _, c := range changes {
-			if c.Begun.After(p.since) {
+			if c.Started.After(p.since) {
 				missing = append(missing, c)
 			}
 		}
@@ -94,77 +94,77 @@ func (p *party) missing(ctx context.Context, all map[string][]receivers.Change) 
 }
 
 // deliveryTest checks that a server delivers its changes to destinations that fail in various ways.
-type relay struct {
-	*run
-	ledger  receivers.Ledger
-	parties []*party
-	away    *site
-	store   *store
-	behind  map[string]int // per target, the number of checks that found undelivered changes
-	last    string         // the last condition that waitUntilDone waited for
+type deliveryTest struct {
+	*serverTest
+	ledger         receivers.Ledger
+	destinations   []*destination
+	remoteSite     *replicaSite
+	store          *thirdPartyStore
+	backlogSeen    map[string]int // per target, the number of checks that found undelivered changes
+	lastWaitReason string         // the last condition that waitUntilDone waited for
 }
 
 // testReceivers applies each failure mode to each event receiver, a remote site and a third-party
 // store. Each round fails half of the destinations, each in a different mode. Ten rounds cover all
 // modes.
-func receiverRounds(ctx context.Context, r *run) (err error) {
-	t := &relay{run: r, behind: map[string]int{}}
-	defer t.end()
-	if err := t.prepare(ctx); err != nil {
+func testReceivers(ctx context.Context, r *serverTest) (err error) {
+	t := &deliveryTest{serverTest: r, backlogSeen: map[string]int{}}
+	defer t.stopAll()
+	if err := t.setUp(ctx); err != nil {
 		return err
 	}
 	stop := make(chan struct{})
-	writes := t.write(ctx, stop)
+	writes := t.startWriters(ctx, stop)
 	began := time.Now()
 	for n := 0; n < r.rounds && err == nil; n++ {
-		err = t.round(ctx, n)
+		err = t.runRound(ctx, n)
 	}
 	close(stop)
 	if err = errors.Join(err, writes()); err != nil {
 		return err
 	}
 	under := time.Since(began)
-	if err := t.complete(ctx); err != nil {
+	if err := t.verifyDelivery(ctx); err != nil {
 		return err
 	}
 	count := 0
-	for _, changes := range t.ledger.Keys() {
+	for _, changes := range t.ledger.ChangesByKey() {
 		count += len(changes)
 	}
 	r.load = nil // unused by this test
-	r.page.Done(report.Done{Writes: int64(count), Under: under})
+	r.page.SetStats(report.Stats{Writes: int64(count), WriteTime: under})
 	return r.srv.stop()
 }
 
 // stopAll stops the processes that the test started.
-func (t *relay) end() {
-	if t.away != nil {
-		t.away.End()
+func (t *deliveryTest) stopAll() {
+	if t.remoteSite != nil {
+		t.remoteSite.Abort()
 	}
 	if t.store != nil {
-		t.store.end()
+		t.store.stop()
 	}
-	for _, p := range t.parties {
-		if e, ok := p.Receiver.(interface{ End() }); ok && !p.every && !p.newest {
-			e.End()
+	for _, p := range t.destinations {
+		if e, ok := p.Receiver.(interface{ Abort() }); ok && !p.allKeys && !p.newestOnly {
+			e.Abort()
 		}
 	}
 }
 
 // startWriters modifies the keys of all receivers until stop is closed. The returned function waits
 // for the writers to finish.
-func (t *relay) write(ctx context.Context, stop <-chan struct{}) (wait func() error) {
+func (t *deliveryTest) startWriters(ctx context.Context, stop <-chan struct{}) (wait func() error) {
 	var (
 		all    sync.WaitGroup
 		mu     sync.Mutex
 		failed error
 	)
-	for i, p := range t.parties {
-		if p.every {
+	for i, p := range t.destinations {
+		if p.allKeys {
 			continue
 		}
-		w := receivers.Writer{Client: t.srv.fronts.All()[0].Core(), Bucket: toldBucket, Ledger: &t.ledger, Gap: toldGap}
-		for k := range keysEach {
+		w := receivers.Writer{Client: t.srv.fronts.All()[0].Core(), Bucket: sourceBucket, Ledger: &t.ledger, Gap: sourceWriteGap}
+		for k := range keysPerReceiver {
 			w.Keys = append(w.Keys, fmt.Sprintf("%s/ä %d", p.name, k))
 		}
 		all.Go(func() {
@@ -180,74 +180,74 @@ func (t *relay) write(ctx context.Context, stop <-chan struct{}) (wait func() er
 
 // runRound fails half of the destinations and restores the other half, which must then receive all
 // of their changes.
-func (t *relay) round(ctx context.Context, n int) error {
-	var struck, well []*party
+func (t *deliveryTest) runRound(ctx context.Context, n int) error {
+	var failing, healthy []*destination
 	var change []func(context.Context) error
-	for i, p := range t.parties {
-		way := receivers.Works
+	for i, p := range t.destinations {
+		way := receivers.Healthy
 		if i%2 == n%2 {
-			well = append(well, p)
+			healthy = append(healthy, p)
 		} else {
-			struck = append(struck, p)
-			way += 1 + receivers.Way((i/2+n/2+int(t.seed%5))%int(receivers.Ways-1))
-			t.page.Struck(p.name + " " + way.String())
+			failing = append(failing, p)
+			way += 1 + receivers.Mode((i/2+n/2+int(t.seed%5))%int(receivers.NumModes-1))
+			t.page.RecordFault(p.name + " " + way.String())
 		}
-		change = append(change, func(ctx context.Context) error { return p.become(ctx, way) })
+		change = append(change, func(ctx context.Context) error { return p.setMode(ctx, way) })
 	}
 	began := time.Now()
-	if err := atOnce(ctx, change); err != nil {
+	if err := runConcurrently(ctx, change); err != nil {
 		return err
 	}
-	tests := t.test(ctx)
-	before, behind := t.ledger.Keys(), maps.Clone(t.behind)
-	err := t.await(ctx, "waiting for healthy targets to catch up and failing targets to be reported", func(s *said) (string, error) {
-		if now := t.ledger.Keys(); !grown(before, now) {
+	tests := t.startTargetTests(ctx)
+	before, behind := t.ledger.ChangesByKey(), maps.Clone(t.backlogSeen)
+	err := t.waitUntilDone(ctx, "waiting for healthy targets to catch up and failing targets to be reported", func(s *reportedStatus) (string, error) {
+		if now := t.ledger.ChangesByKey(); !allHaveNewChanges(before, now) {
 			return "no new changes have been written", nil
 		}
-		for _, p := range struck {
-			if fails := p.way == receivers.Gone || p.way == receivers.Full || p.way == receivers.Refuses; fails && s.errors[p.name] == "" {
-				return fmt.Sprintf("%s is %s, but its status shows no error", p.name, p.way), nil
+		for _, p := range failing {
+			if fails := p.mode == receivers.Down || p.mode == receivers.Full || p.mode == receivers.Rejecting; fails && s.errors[p.name] == "" {
+				return fmt.Sprintf("%s is %s, but its status shows no error", p.name, p.mode), nil
 			}
-			if p.way != receivers.Slow && t.behind[p.name] == behind[p.name] {
-				return fmt.Sprintf("%s is %s, but has no undelivered changes", p.name, p.way), nil
+			if p.mode != receivers.Slow && t.backlogSeen[p.name] == behind[p.name] {
+				return fmt.Sprintf("%s is %s, but has no undelivered changes", p.name, p.mode), nil
 			}
 		}
-		return t.lacks(ctx, well, before)
+		return t.describeMissing(ctx, healthy, before)
 	})
-	fmt.Printf("round %d of %d took %s; last reason for waiting: %s\n", n+1, t.rounds, time.Since(began).Round(100*time.Millisecond), cmp.Or(t.last, "request latency"))
+	fmt.Printf("round %d of %d took %s; last reason for waiting: %s\n", n+1, t.rounds, time.Since(began).Round(100*time.Millisecond), cmp.Or(t.lastWaitReason, "request latency"))
 	return errors.Join(err, tests())
 }
 
 // allHaveNewChanges reports whether every destination has more changes in now than in before.
-func grown(before, now map[string][]receivers.Change) bool {
-	was, is := map[string]int{}, map[string]int{}
+func allHaveNewChanges(before, now map[string][]receivers.Change) bool {
+	oldCounts, newCounts := map[string]int{}, map[string]int{}
 	for _, one := range []struct {
 		all map[string][]receivers.Change
 		sum map[string]int
-	}{{before, was}, {now, is}} {
+	}{{before, oldCounts}, {now, newCounts}} {
 		for key, changes := range one.all {
 			name, _, _ := strings.Cut(key, "/")
 			one.sum[name] += len(changes)
 		}
 	}
-	for name, n := range is {
-		if n <= was[name] {
+	for name, n := range newCounts {
+		if n <= oldCounts[name] {
 			return false
 		}
 	}
-	return len(is) > 0
+	return len(newCounts) > 0
 }
 
 // describeMissing describes the undelivered changes of the first destination that has any. It
 // returns "" if there are none.
-func (t *relay) lacks(ctx context.Context, some []*party, all map[string][]receivers.Change) (string, error) {
-	for _, p := range some {
-		missing, err := p.missing(ctx, all)
+func (t *deliveryTest) describeMissing(ctx context.Context, dests []*destination, all map[string][]receivers.Change) (string, error) {
+	for _, p := range dests {
+		missing, err := p.missingChanges(ctx, all)
 		if err != nil {
 			return "", err
 		}
 		if len(missing) > 0 {
-			return fmt.Sprintf("%s, which %s, is missing %d changes, for example %s", p.name, p.is(), len(missing), missing[0]), nil
+			return fmt.Sprintf("%s, which %s, is missing %d changes, for example %s", p.name, p.describeMode(), len(missing), missing[0]), nil
 		}
 	}
 	return "", nil
@@ -255,24 +255,24 @@ func (t *relay) lacks(ctx context.Context, some []*party, all map[string][]recei
 
 // waitUntilDone polls until pending returns "". Each poll also compares the reported status of
 // every destination with its actual contents.
-func (t *relay) await(ctx context.Context, what string, left func(*said) (string, error)) error {
-	t.last = ""
-	for end := time.Now().Add(arriveLimit); ; {
-		s, err := t.look(ctx)
+func (t *deliveryTest) waitUntilDone(ctx context.Context, goal string, pending func(*reportedStatus) (string, error)) error {
+	t.lastWaitReason = ""
+	for end := time.Now().Add(deliveryTimeout); ; {
+		s, err := t.checkStatus(ctx)
 		if err != nil {
 			return err
 		}
-		why, err := left(s)
+		reason, err := pending(s)
 		switch {
 		case err != nil:
 			return err
-		case why == "":
+		case reason == "":
 			return nil
 		case time.Now().After(end):
-			return fmt.Errorf("%s: timed out after %s: %s", what, arriveLimit, why)
+			return fmt.Errorf("%s: timed out after %s: %s", goal, deliveryTimeout, reason)
 		}
-		t.last = why
-		if err := pauseFor(ctx, lookEvery); err != nil {
+		t.lastWaitReason = reason
+		if err := sleep(ctx, statusPollInterval); err != nil {
 			return err
 		}
 	}
@@ -280,30 +280,30 @@ func (t *relay) await(ctx context.Context, what string, left func(*said) (string
 
 // verifyDelivery restores all destinations, waits until they have received every change, and checks
 // the delivery order.
-func (t *relay) complete(ctx context.Context) error {
-	for _, p := range t.parties {
-		if err := p.become(ctx, receivers.Works); err != nil {
+func (t *deliveryTest) verifyDelivery(ctx context.Context) error {
+	for _, p := range t.destinations {
+		if err := p.setMode(ctx, receivers.Healthy); err != nil {
 			return err
 		}
 	}
-	all := t.ledger.Keys()
-	if err := t.await(ctx, "waiting for all targets to catch up", func(*said) (string, error) { return t.lacks(ctx, t.parties, all) }); err != nil {
+	all := t.ledger.ChangesByKey()
+	if err := t.waitUntilDone(ctx, "waiting for all targets to catch up", func(*reportedStatus) (string, error) { return t.describeMissing(ctx, t.destinations, all) }); err != nil {
 		return err
 	}
-	for _, p := range t.parties {
+	for _, p := range t.destinations {
 		if in, ok := p.Receiver.(interface{ OutOfOrder() []string }); ok {
 			if wrong := in.OutOfOrder(); len(wrong) > 0 {
 				t.page.Fail(p.name, fmt.Sprintf("%d events arrived out of order, for example %s", len(wrong), wrong[0]))
 			}
 		}
 	}
-	t.page.Checked("every event in the ledger reached its receiver in per-key order")
-	n, err := sites.Compare(ctx, &sites.Site{Name: "home", Fronts: t.srv.fronts, Bucket: toldBucket}, &sites.Site{Name: "away", Fronts: t.away.srv.fronts, Bucket: toldBucket}, arriveLimit)
+	t.page.RecordCheck("every event in the ledger reached its receiver in per-key order")
+	n, err := sites.Compare(ctx, &sites.Site{Name: "home", Fronts: t.srv.fronts, Bucket: sourceBucket}, &sites.Site{Name: "away", Fronts: t.remoteSite.srv.fronts, Bucket: sourceBucket}, deliveryTimeout)
 	if err != nil {
 		return err
 	}
-	t.page.Checked("both sites have the same %d versions", n)
-	n, err = t.store.compare(ctx)
-	t.page.Checked("the third-party store has the same %d newest versions", n)
+	t.page.RecordCheck("both sites have the same %d versions", n)
+	n, err = t.store.compareWithSource(ctx)
+	t.page.RecordCheck("the third-party store has the same %d newest versions", n)
 	return err
 }

@@ -19,25 +19,25 @@ import (
 )
 
 // reportedStatus holds the status that the server reports for its targets.
-type said struct {
+type reportedStatus struct {
 	errors map[string]string // last error, by target
 }
 
 // versionsToCheck is how many of each key's newest versions have their replication status checked
 // per poll.
-const askedVersions = 2
+const versionsToCheck = 2
 
 // checkStatus fetches the target status through the admin API, the metrics and the S3 API, and
 // compares it with what the targets have received. Every acknowledged change must be either
 // delivered or reported as pending.
-func (t *relay) look(ctx context.Context) (*said, error) {
-	began, before := time.Now(), t.ledger.Keys()
+func (t *deliveryTest) checkStatus(ctx context.Context) (*reportedStatus, error) {
+	began, before := time.Now(), t.ledger.ChangesByKey()
 	c, err := t.srv.client()
 	if err != nil {
 		return nil, err
 	}
 	// the data behind "target status" and "replication status"
-	out, err := call(ctx, c, root(), http.MethodGet, t.srv.address, "targets")
+	out, err := callAdminAPI(ctx, c, rootCredentials(), http.MethodGet, t.srv.address, "targets")
 	if err != nil {
 		return nil, err // the status must be available however a target fails
 	}
@@ -49,66 +49,68 @@ func (t *relay) look(ctx context.Context) (*said, error) {
 	if code != http.StatusOK {
 		return nil, fmt.Errorf("/-/metrics returned HTTP %d", code)
 	}
-	status, err := t.replicated(ctx, before)
+	status, err := t.replicationStatuses(ctx, before)
 	if err != nil {
 		return nil, err
 	}
-	s, wrong := &said{errors: map[string]string{}}, []error(nil)
-	for _, p := range t.parties {
+	s, wrong := &reportedStatus{errors: map[string]string{}}, []error(nil)
+	for _, p := range t.destinations {
 		at := slices.IndexFunc(all, func(one targets.Status) bool { return one.Name == p.name })
 		if at < 0 {
 			return nil, fmt.Errorf("target %s is missing from the status", p.name)
 		}
 		s.errors[p.name] = all[at].LastError
-		missing, err := p.missing(ctx, before)
+		missing, err := p.missingChanges(ctx, before)
 		if err != nil {
 			return nil, err
 		}
-		if p.newest { // a newer change supersedes the event
-			missing = slices.DeleteFunc(missing, func(c receivers.Change) bool { return status[c.Version] == "FAILED" || len(t.ledger.Newer(c)) > 0 })
+		if p.newestOnly { // a newer change supersedes the event
+			missing = slices.DeleteFunc(missing, func(c receivers.Change) bool {
+				return status[c.Version] == "FAILED" || len(t.ledger.ChangesAfter(c)) > 0
+			})
 		}
 		if len(missing) == 0 {
 			continue
 		}
-		t.behind[p.name]++
+		t.backlogSeen[p.name]++
 		for _, c := range missing {
-			if (p.every || p.newest) && status[c.Version] == "COMPLETED" && c.Event == receivers.Put {
-				wrong = append(wrong, fmt.Errorf("%s %s, and %s is marked COMPLETED, but it was not delivered", p.name, p.is(), c))
+			if (p.allKeys || p.newestOnly) && status[c.Version] == "COMPLETED" && c.Event == receivers.Put {
+				wrong = append(wrong, fmt.Errorf("%s %s, and %s is marked COMPLETED, but it was not delivered", p.name, p.describeMode(), c))
 			}
 		}
-		lies := func(what string) {
-			wrong = append(wrong, fmt.Errorf("%s %s, and %s, but %d changes were not delivered, for example %s", p.name, p.is(), what, len(missing), missing[0]))
+		mismatch := func(what string) {
+			wrong = append(wrong, fmt.Errorf("%s %s, and %s, but %d changes were not delivered, for example %s", p.name, p.describeMode(), what, len(missing), missing[0]))
 		}
 		oldest := slices.MinFunc(missing, func(a, b receivers.Change) int { return a.Acked.Compare(b.Acked) })
 		// a lower bound, because a change precedes its acknowledgment
 		lag := began.Sub(oldest.Acked).Truncate(time.Second)
 		if all[at].Backlog == 0 {
-			lies("its status shows no backlog")
+			mismatch("its status shows no backlog")
 		}
-		if metricOf(metrics, fmt.Sprintf("holdfast_events_backlog{target=%q}", p.name)) == 0 {
-			lies("its backlog metric is 0")
+		if sumMetric(metrics, fmt.Sprintf("holdfast_events_backlog{target=%q}", p.name)) == 0 {
+			mismatch("its backlog metric is 0")
 		}
-		if told := time.Duration(all[at].Behind) * time.Second; told < lag {
-			lies(fmt.Sprintf("its status shows a lag of %s instead of %s", told, lag))
+		if told := time.Duration(all[at].BacklogSeconds) * time.Second; told < lag {
+			mismatch(fmt.Sprintf("its status shows a lag of %s instead of %s", told, lag))
 		}
-		if told := metricOf(metrics, fmt.Sprintf("holdfast_events_backlog_seconds{target=%q}", p.name)); told >= 0 && told < lag.Seconds() {
-			lies(fmt.Sprintf("its metric shows a lag of %.1f s instead of %s", told, lag))
+		if told := sumMetric(metrics, fmt.Sprintf("holdfast_events_backlog_seconds{target=%q}", p.name)); told >= 0 && told < lag.Seconds() {
+			mismatch(fmt.Sprintf("its metric shows a lag of %.1f s instead of %s", told, lag))
 		}
 	}
 	return s, errors.Join(wrong...)
 }
 
 // replicationStatuses returns the replication status of each key's newest versions, by version ID.
-func (t *relay) replicated(ctx context.Context, all map[string][]receivers.Change) (map[string]string, error) {
+func (t *deliveryTest) replicationStatuses(ctx context.Context, all map[string][]receivers.Change) (map[string]string, error) {
 	status := map[string]string{}
 	for _, changes := range all {
-		left := askedVersions
+		left := versionsToCheck
 		for i := len(changes) - 1; i >= 0 && left > 0; i-- {
 			if changes[i].Event != receivers.Put {
 				continue
 			}
 			left--
-			info, err := t.srv.fronts.All()[0].Core().StatObject(ctx, toldBucket, changes[i].Key, minio.StatObjectOptions{VersionID: changes[i].Version})
+			info, err := t.srv.fronts.All()[0].Core().StatObject(ctx, sourceBucket, changes[i].Key, minio.StatObjectOptions{VersionID: changes[i].Version})
 			if err != nil {
 				return nil, fmt.Errorf("stat %s: %w", changes[i], err)
 			}
@@ -127,29 +129,29 @@ func (t *relay) replicated(ctx context.Context, all map[string][]receivers.Chang
 // startTargetTests sends a test event to each target in the background. The returned function
 // cancels any unfinished tests and reports the results that contradict a target's mode. It must be
 // called before the modes change.
-func (t *relay) test(ctx context.Context) (result func() error) {
+func (t *deliveryTest) startTargetTests(ctx context.Context) (result func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var (
 		all   sync.WaitGroup
 		mu    sync.Mutex
 		wrong error
 	)
-	for _, p := range t.parties {
+	for _, p := range t.destinations {
 		// testing a replication target does not write to it
-		if p.way == receivers.Slow || (p.every || p.newest) && p.way == receivers.Full {
+		if p.mode == receivers.Slow || (p.allKeys || p.newestOnly) && p.mode == receivers.Full {
 			continue
 		}
 		all.Go(func() {
 			c, err := t.srv.client()
 			if err == nil {
-				_, err = call(ctx, c, root(), http.MethodPost, t.srv.address, "targets/test?target="+url.QueryEscape(p.name))
+				_, err = callAdminAPI(ctx, c, rootCredentials(), http.MethodPost, t.srv.address, "targets/test?target="+url.QueryEscape(p.name))
 			}
-			if ctx.Err() != nil || (err == nil) == (p.way == receivers.Works) {
+			if ctx.Err() != nil || (err == nil) == (p.mode == receivers.Healthy) {
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			wrong = errors.Join(wrong, fmt.Errorf("%s %s, but its test returned: %v", p.name, p.is(), err))
+			wrong = errors.Join(wrong, fmt.Errorf("%s %s, but its test returned: %v", p.name, p.describeMode(), err))
 		})
 	}
 	return func() error { cancel(); all.Wait(); return wrong }

@@ -22,25 +22,25 @@ import (
 )
 
 // runAdmin runs "holdfast admin" against the server.
-func (s *server) admin(ctx context.Context, args ...string) ([]byte, error) {
-	return operator(ctx, s.binary, "https://"+s.address, s.ca(), args...)
+func (s *server) runAdmin(ctx context.Context, args ...string) ([]byte, error) {
+	return runAdminCommand(ctx, s.binary, "https://"+s.address, s.caFile(), args...)
 }
 
-func (s *server) ca() string { return filepath.Join(s.data, "certs", "ca.pem") }
+func (s *server) caFile() string { return filepath.Join(s.data, "certs", "ca.pem") }
 
 // connect creates the S3 client for a server that has started.
-func (s *server) meet() error {
-	roots, err := s.roots()
+func (s *server) connect() error {
+	roots, err := s.rootCAs()
 	if err != nil {
 		return err
 	}
-	s.fronts = load.NewFronts(load.Access{User: accessKey, Password: secretKey, Roots: roots})
+	s.fronts = load.NewFronts(load.ClientConfig{User: accessKey, Password: secretKey, Roots: roots})
 	_, err = s.fronts.Add(s.address, s.address)
 	return err
 }
 
 // brokers lists the event receivers that run as separate processes.
-var queues = []struct {
+var brokers = []struct {
 	kind, program string // program is empty if the harness emulates the broker
 	make          func(dir, port string) (receivers.Receiver, error)
 }{
@@ -51,14 +51,14 @@ var queues = []struct {
 }
 
 // setUp starts all destinations concurrently and configures the server to send changes to them.
-func (t *relay) prepare(ctx context.Context) error {
+func (t *deliveryTest) setUp(ctx context.Context) error {
 	hook, err := receivers.NewWebhook()
 	if err != nil {
 		return err
 	}
-	t.parties = []*party{{Receiver: hook, name: "webhook"}}
+	t.destinations = []*destination{{Receiver: hook, name: "webhook"}}
 	add := [][]string{{"--url", "http://" + hook.Address}} // "target add" arguments for each destination
-	for _, q := range queues {
+	for _, q := range brokers {
 		if q.program != "" {
 			if _, err := exec.LookPath(q.program); err != nil {
 				t.page.Skip(q.kind, q.program+" is not installed")
@@ -79,7 +79,7 @@ func (t *relay) prepare(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		t.parties = append(t.parties, &party{Receiver: r, name: q.kind})
+		t.destinations = append(t.destinations, &destination{Receiver: r, name: q.kind})
 		add = append(add, []string{"--url", q.kind + "://" + address, "--topic", receivers.Topic})
 		if q.kind == "nats" {
 			file := filepath.Join(dir, "user.env")
@@ -90,28 +90,28 @@ func (t *relay) prepare(ctx context.Context) error {
 		}
 	}
 	start := []func(context.Context) error{t.startSite, t.startStore}
-	for _, p := range t.parties {
-		start = append(start, func(ctx context.Context) error { return p.become(ctx, receivers.Works) })
+	for _, p := range t.destinations {
+		start = append(start, func(ctx context.Context) error { return p.setMode(ctx, receivers.Healthy) })
 	}
-	if err := errors.Join(t.makeBucket(ctx, t.srv), atOnce(ctx, start)); err != nil {
+	if err := errors.Join(t.createBucket(ctx, t.srv), runConcurrently(ctx, start)); err != nil {
 		return err
 	}
-	for i, p := range t.parties {
-		if _, err := t.srv.admin(ctx, append([]string{"target", "add", p.name, "--kind", p.name}, add[i]...)...); err != nil {
+	for i, p := range t.destinations {
+		if _, err := t.srv.runAdmin(ctx, append([]string{"target", "add", p.name, "--kind", p.name}, add[i]...)...); err != nil {
 			return err
 		}
 	}
-	if err := t.putEvents(ctx); err != nil {
+	if err := t.configureNotifications(ctx); err != nil {
 		return err
 	}
-	return t.addStores(ctx)
+	return t.addReplicationTargets(ctx)
 }
 
 // runConcurrently calls all funcs concurrently and joins their errors.
-func atOnce(ctx context.Context, all []func(context.Context) error) error {
-	errs := make([]error, len(all))
+func runConcurrently(ctx context.Context, funcs []func(context.Context) error) error {
+	errs := make([]error, len(funcs))
 	var done sync.WaitGroup
-	for i, do := range all {
+	for i, do := range funcs {
 		done.Go(func() { errs[i] = do(ctx) })
 	}
 	done.Wait()
@@ -119,42 +119,42 @@ func atOnce(ctx context.Context, all []func(context.Context) error) error {
 }
 
 // addReplicationTargets configures replication to the remote site and the third-party store.
-func (t *relay) addStores(ctx context.Context) error {
-	t.parties = append(t.parties, &party{Receiver: t.store, name: storeName, newest: true}, &party{Receiver: t.away, name: siteName, every: true})
-	if err := errors.Join(t.away.introduce(ctx), t.store.introduce(ctx, receivers.StoreRegion)); err != nil {
+func (t *deliveryTest) addReplicationTargets(ctx context.Context) error {
+	t.destinations = append(t.destinations, &destination{Receiver: t.store, name: storeName, newestOnly: true}, &destination{Receiver: t.remoteSite, name: siteName, allKeys: true})
+	if err := errors.Join(t.remoteSite.registerTarget(ctx), t.store.registerTarget(ctx, receivers.StoreRegion)); err != nil {
 		return err
 	}
-	return t.put(ctx, "replication", storeRules())
+	return t.putBucketConfig(ctx, "replication", storeRules())
 }
 
 // configureNotifications subscribes each receiver to the events of its keys.
-func (t *relay) putEvents(ctx context.Context) error {
+func (t *deliveryTest) configureNotifications(ctx context.Context) error {
 	var b strings.Builder
 	b.WriteString("<NotificationConfiguration>")
-	for _, p := range t.parties {
+	for _, p := range t.destinations {
 		fmt.Fprintf(&b, "<QueueConfiguration><Queue>arn:aws:sqs:::%s</Queue><Filter><S3Key><FilterRule><Name>prefix</Name><Value>%[1]s/</Value></FilterRule></S3Key></Filter>"+
 			"<Event>s3:ObjectCreated:*</Event><Event>s3:ObjectRemoved:*</Event><Event>s3:ObjectTagging:*</Event></QueueConfiguration>", p.name)
 	}
 	b.WriteString("</NotificationConfiguration>")
-	return t.put(ctx, "notification", b.String())
+	return t.putBucketConfig(ctx, "notification", b.String())
 }
 
 // putBucketConfig sets a subresource of the source bucket, such as "notification".
-func (t *relay) put(ctx context.Context, setting, text string) error {
-	ca, err := os.ReadFile(t.srv.ca())
+func (t *deliveryTest) putBucketConfig(ctx context.Context, setting, body string) error {
+	ca, err := os.ReadFile(t.srv.caFile())
 	if err != nil {
 		return err
 	}
-	owner, err := client.New("https://"+t.srv.address, string(ca), "us-east-1", root(), 1)
+	owner, err := client.New("https://"+t.srv.address, string(ca), "us-east-1", rootCredentials(), 1)
 	if err != nil {
 		return err
 	}
 	defer owner.Close()
-	_, err = owner.Document(ctx, http.MethodPut, toldBucket, "", url.Values{setting: {""}}, []byte(text))
+	_, err = owner.DoDocument(ctx, http.MethodPut, sourceBucket, "", url.Values{setting: {""}}, []byte(body))
 	return err
 }
 
-func (t *relay) makeBucket(ctx context.Context, at *server) error {
-	c := at.fronts.All()[0].Core()
-	return errors.Join(c.MakeBucket(ctx, toldBucket, minio.MakeBucketOptions{}), c.EnableVersioning(ctx, toldBucket))
+func (t *deliveryTest) createBucket(ctx context.Context, srv *server) error {
+	c := srv.fronts.All()[0].Core()
+	return errors.Join(c.MakeBucket(ctx, sourceBucket, minio.MakeBucketOptions{}), c.EnableVersioning(ctx, sourceBucket))
 }

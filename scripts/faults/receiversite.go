@@ -14,18 +14,18 @@ import (
 )
 
 // replicaSite is a second Holdfast server to which the bucket is replicated.
-type site struct {
+type replicaSite struct {
 	*receivers.Program
-	srv, from *server
-	there     map[string]int // per key, the number of leading changes known to be delivered
-	was       receivers.Way
+	srv, from      *server
+	deliveredCount map[string]int // per key, the number of leading changes known to be delivered
+	prevMode       receivers.Mode
 }
 
 // siteName is the name of the replication target for the remote site.
 const siteName = "away"
 
 // startSite starts the remote site. A new cluster needs a few seconds before it accepts replicas.
-func (t *relay) startSite(ctx context.Context) error {
+func (t *deliveryTest) startSite(ctx context.Context) error {
 	dir := filepath.Join(t.srv.dir, siteName)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
@@ -34,27 +34,27 @@ func (t *relay) startSite(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.away = &site{srv: srv, from: t.srv, there: map[string]int{}}
-	t.away.Program = &receivers.Program{Kill: srv.kill, Start: func(ctx context.Context) (*os.Process, error) {
+	t.remoteSite = &replicaSite{srv: srv, from: t.srv, deliveredCount: map[string]int{}}
+	t.remoteSite.Program = &receivers.Program{Kill: srv.kill, Start: func(ctx context.Context) (*os.Process, error) {
 		err := srv.start(ctx)
 		if srv.cmd == nil {
 			return nil, err
 		}
 		return srv.cmd.Process, err
 	}}
-	if err := t.away.Program.Become(ctx, receivers.Works); err != nil {
+	if err := t.remoteSite.Program.SetMode(ctx, receivers.Healthy); err != nil {
 		return err
 	}
-	if err := srv.meet(); err != nil {
+	if err := srv.connect(); err != nil {
 		return err
 	}
-	return t.makeBucket(ctx, srv)
+	return t.createBucket(ctx, srv)
 }
 
 // registerTarget creates new replication credentials on the site and adds it as a target on the
 // source server.
-func (s *site) introduce(ctx context.Context) error {
-	made, err := s.srv.admin(ctx, "replication", "source", "add", "home", "--buckets", toldBucket)
+func (s *replicaSite) registerTarget(ctx context.Context) error {
+	made, err := s.srv.runAdmin(ctx, "replication", "source", "add", "home", "--buckets", sourceBucket)
 	if err != nil {
 		return err
 	}
@@ -62,58 +62,58 @@ func (s *site) introduce(ctx context.Context) error {
 	if err := os.WriteFile(file, made, 0o600); err != nil {
 		return err
 	}
-	_, err = s.from.admin(ctx, "replication", "target", "add", siteName, "--url", "https://"+s.srv.address, "--target-credentials", file, "--target-ca", s.srv.ca())
+	_, err = s.from.runAdmin(ctx, "replication", "target", "add", siteName, "--url", "https://"+s.srv.address, "--target-credentials", file, "--target-ca", s.srv.caFile())
 	return err
 }
 
 // SetMode implements receivers.Receiver. It simulates a full site with a bucket quota, and a
 // rejecting site by revoking the source's credentials.
-func (s *site) Become(ctx context.Context, w receivers.Way) error {
-	was := s.was
-	s.was = w
-	if err := s.Program.Become(ctx, w); err != nil || w.Silent() {
+func (s *replicaSite) SetMode(ctx context.Context, w receivers.Mode) error {
+	prev := s.prevMode
+	s.prevMode = w
+	if err := s.Program.SetMode(ctx, w); err != nil || w.IsUnreachable() {
 		return err
 	}
-	if was == receivers.Full || w == receivers.Full {
+	if prev == receivers.Full || w == receivers.Full {
 		bytes := 0
 		if w == receivers.Full {
 			bytes = 1
 		}
-		if _, err := s.call(ctx, "buckets/quota?name="+toldBucket+"&bytes="+strconv.Itoa(bytes)); err != nil {
+		if _, err := s.postAdmin(ctx, "buckets/quota?name="+sourceBucket+"&bytes="+strconv.Itoa(bytes)); err != nil {
 			return err
 		}
 	}
 	switch {
-	case w == receivers.Refuses:
-		_, err := s.call(ctx, "replication/sources/remove?source=home")
+	case w == receivers.Rejecting:
+		_, err := s.postAdmin(ctx, "replication/sources/remove?source=home")
 		return err
-	case was == receivers.Refuses:
-		return s.introduce(ctx)
+	case prev == receivers.Rejecting:
+		return s.registerTarget(ctx)
 	}
 	return nil
 }
 
-func (s *site) call(ctx context.Context, path string) ([]byte, error) {
+func (s *replicaSite) postAdmin(ctx context.Context, path string) ([]byte, error) {
 	c, err := s.srv.client()
 	if err != nil {
 		return nil, err
 	}
-	return call(ctx, c, root(), http.MethodPost, s.srv.address, path)
+	return callAdminAPI(ctx, c, rootCredentials(), http.MethodPost, s.srv.address, path)
 }
 
 // Missing implements receivers.Receiver.
-func (s *site) Missing(ctx context.Context, all map[string][]receivers.Change) (missing []receivers.Change, err error) {
+func (s *replicaSite) Missing(ctx context.Context, all map[string][]receivers.Change) (missing []receivers.Change, err error) {
 	for key, changes := range all {
 		first := true // no missing change has been found yet
-		for i := s.there[key]; i < len(changes); i++ {
-			there, err := s.has(ctx, &changes[i])
+		for i := s.deliveredCount[key]; i < len(changes); i++ {
+			there, err := s.hasChange(ctx, &changes[i])
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", changes[i], err)
 			}
 			if !there {
 				missing, first = append(missing, changes[i]), false
 			} else if first {
-				s.there[key] = i + 1
+				s.deliveredCount[key] = i + 1
 			}
 		}
 	}
@@ -122,10 +122,10 @@ func (s *site) Missing(ctx context.Context, all map[string][]receivers.Change) (
 
 // hasChange reports whether the site has received the change, or a later change to the same
 // version.
-func (s *site) has(ctx context.Context, c *receivers.Change) (bool, error) {
+func (s *replicaSite) hasChange(ctx context.Context, c *receivers.Change) (bool, error) {
 	core := s.srv.fronts.All()[0].Core()
 	if c.Event == receivers.Tagged {
-		set, err := core.GetObjectTagging(ctx, toldBucket, c.Key, minio.GetObjectTaggingOptions{VersionID: c.Version})
+		set, err := core.GetObjectTagging(ctx, sourceBucket, c.Key, minio.GetObjectTaggingOptions{VersionID: c.Version})
 		if minio.ToErrorResponse(err).StatusCode == http.StatusNotFound {
 			return false, nil
 		}
@@ -135,7 +135,7 @@ func (s *site) has(ctx context.Context, c *receivers.Change) (bool, error) {
 		n, err := strconv.Atoi(set.ToMap()[receivers.NumberTag])
 		return n >= c.Number, err
 	}
-	_, err := core.StatObject(ctx, toldBucket, c.Key, minio.StatObjectOptions{VersionID: c.Version})
+	_, err := core.StatObject(ctx, sourceBucket, c.Key, minio.StatObjectOptions{VersionID: c.Version})
 	switch minio.ToErrorResponse(err).StatusCode {
 	case http.StatusNotFound:
 		return false, nil

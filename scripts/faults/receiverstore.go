@@ -16,13 +16,13 @@ import (
 
 // thirdPartyStore emulates an S3 store other than Holdfast. It receives only the newest version of
 // each key.
-type store struct {
+type thirdPartyStore struct {
 	*receivers.Store
-	t       *relay
-	behind  *server // the Holdfast server behind the emulator
-	address string
-	was     receivers.Way
-	refused int // number of times the rejecting mode was set
+	t           *deliveryTest
+	backend     *server // the Holdfast server behind the emulator
+	address     string
+	prevMode    receivers.Mode
+	rejectCount int // number of times the rejecting mode was set
 }
 
 // storeName is the store's target name and the prefix of the keys that it receives.
@@ -31,13 +31,13 @@ const storeName = "store"
 // storeRules returns a configuration that replicates all keys to the remote site, and the keys
 // under storeName to the third-party store as well.
 func storeRules() string {
-	return strings.NewReplacer("arn:aws:s3::other:"+siteBucket, "arn:aws:s3::"+siteName+":"+toldBucket, "</ReplicationConfiguration>",
+	return strings.NewReplacer("arn:aws:s3::other:"+siteBucket, "arn:aws:s3::"+siteName+":"+sourceBucket, "</ReplicationConfiguration>",
 		`<Rule><ID>store</ID><Priority>2</Priority><Filter><Prefix>`+storeName+`/</Prefix></Filter><Status>Enabled</Status><DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>`+
-			`<Destination><Bucket>arn:aws:s3::`+storeName+`:`+toldBucket+`</Bucket></Destination></Rule></ReplicationConfiguration>`).Replace(siteRules)
+			`<Destination><Bucket>arn:aws:s3::`+storeName+`:`+sourceBucket+`</Bucket></Destination></Rule></ReplicationConfiguration>`).Replace(siteRules)
 }
 
 // startStore starts a Holdfast server and the proxy that makes it look like a third-party store.
-func (t *relay) startStore(ctx context.Context) error {
+func (t *deliveryTest) startStore(ctx context.Context) error {
 	dir := filepath.Join(t.srv.dir, storeName)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
@@ -46,15 +46,15 @@ func (t *relay) startStore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.store = &store{t: t, behind: srv}
+	t.store = &thirdPartyStore{t: t, backend: srv}
 	if err := srv.start(ctx); err != nil {
 		return err
 	}
-	if err := srv.meet(); err != nil {
+	if err := srv.connect(); err != nil {
 		return err
 	}
 	core := srv.fronts.All()[0].Core()
-	if err := core.MakeBucket(ctx, toldBucket, minio.MakeBucketOptions{}); err != nil {
+	if err := core.MakeBucket(ctx, sourceBucket, minio.MakeBucketOptions{}); err != nil {
 		return err
 	}
 	address, _, err := ports.Reserve("127.0.0.1") // held until this process exits, because the emulator is restarted
@@ -63,58 +63,58 @@ func (t *relay) startStore(ctx context.Context) error {
 	}
 	_, port, _ := net.SplitHostPort(address)
 	t.store.address = address
-	if t.store.Store, err = receivers.NewStore(dir, port, srv.address, srv.ca(), toldBucket, core, &t.ledger); err != nil {
+	if t.store.Store, err = receivers.NewStore(dir, port, srv.address, srv.caFile(), sourceBucket, core, &t.ledger); err != nil {
 		return err
 	}
-	return t.store.Store.Become(ctx, receivers.Works)
+	return t.store.Store.SetMode(ctx, receivers.Healthy)
 }
 
 // stop kills the emulator and its backend.
-func (s *store) end() {
+func (s *thirdPartyStore) stop() {
 	if s.Store != nil {
-		s.End()
+		s.Abort()
 	}
-	s.behind.kill()
+	s.backend.kill()
 }
 
 // registerTarget adds the store as a replication target with the given region, which may be wrong
 // on purpose.
-func (s *store) introduce(ctx context.Context, region string) error {
-	file := filepath.Join(s.behind.dir, "user.env")
+func (s *thirdPartyStore) registerTarget(ctx context.Context, region string) error {
+	file := filepath.Join(s.backend.dir, "user.env")
 	if err := os.WriteFile(file, []byte("AWS_ACCESS_KEY_ID=anyone\nAWS_SECRET_ACCESS_KEY=of-the-harness\n"), 0o600); err != nil {
 		return err
 	}
-	_, err := s.t.srv.admin(ctx, "replication", "target", "add", storeName, "--url", "http://"+s.address, "--allow-http", "--target-credentials", file, "--target-region", region)
+	_, err := s.t.srv.runAdmin(ctx, "replication", "target", "add", storeName, "--url", "http://"+s.address, "--allow-http", "--target-credentials", file, "--target-region", region)
 	return err
 }
 
 // SetMode implements receivers.Receiver. Every second rejection is caused by configuring the wrong
 // region. When the store stops rejecting, the replication rules are put again, as an operator would
 // do, so that permanently failed versions are resent.
-func (s *store) Become(ctx context.Context, w receivers.Way) error {
-	was, region, behave := s.was, receivers.StoreRegion, w
-	s.was = w
-	if w == receivers.Refuses {
-		if s.refused++; (uint64(s.refused)+s.t.seed)%2 == 0 {
-			region, behave = "nowhere-1", receivers.Works
+func (s *thirdPartyStore) SetMode(ctx context.Context, w receivers.Mode) error {
+	prev, region, behave := s.prevMode, receivers.StoreRegion, w
+	s.prevMode = w
+	if w == receivers.Rejecting {
+		if s.rejectCount++; (uint64(s.rejectCount)+s.t.seed)%2 == 0 {
+			region, behave = "nowhere-1", receivers.Healthy
 		}
 	}
-	if err := s.Store.Become(ctx, behave); err != nil || w != receivers.Refuses && was != receivers.Refuses {
+	if err := s.Store.SetMode(ctx, behave); err != nil || w != receivers.Rejecting && prev != receivers.Rejecting {
 		return err
 	}
-	if err := s.introduce(ctx, region); err != nil || w == receivers.Refuses {
+	if err := s.registerTarget(ctx, region); err != nil || w == receivers.Rejecting {
 		return err
 	}
-	return s.t.put(ctx, "replication", storeRules())
+	return s.t.putBucketConfig(ctx, "replication", storeRules())
 }
 
 // compareWithSource checks that the store holds exactly the newest versions on the source server,
 // and returns their number.
-func (s *store) compare(ctx context.Context) (n int, err error) {
+func (s *thirdPartyStore) compareWithSource(ctx context.Context) (n int, err error) {
 	var all [2]map[string]string
-	for i, at := range []*server{s.t.srv, s.behind} {
+	for i, at := range []*server{s.t.srv, s.backend} {
 		all[i] = map[string]string{}
-		for o := range at.fronts.All()[0].Core().Client.ListObjects(ctx, toldBucket, minio.ListObjectsOptions{Recursive: true, Prefix: storeName + "/"}) {
+		for o := range at.fronts.All()[0].Core().Client.ListObjects(ctx, sourceBucket, minio.ListObjectsOptions{Recursive: true, Prefix: storeName + "/"}) {
 			if o.Err != nil {
 				return 0, o.Err
 			}

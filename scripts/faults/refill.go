@@ -34,15 +34,15 @@ const (
 	inlineBytes, shardedBytes = 8000, 2 << 20
 	// fullAfterRejections is the number of consecutive rejected writes after which the cluster is
 	// considered full.
-	fullAfter = 50
+	fullAfterRejections = 50
 	// fillTimeout limits the time to fill the cluster, and resumeTimeout the time until it accepts
 	// writes again. The shards of deleted objects are kept for a minute if they were read recently.
-	fillLimit, resumeLimit = 5 * time.Minute, 2 * time.Minute
+	fillTimeout, resumeTimeout = 5 * time.Minute, 2 * time.Minute
 )
 
 // refillTest repeatedly fills and empties a cluster on small file systems.
-type refill struct {
-	*scene
+type refillTest struct {
+	*scenarioRunner
 	quota  *disk.Btrfs // the file system whose subvolume has a quota
 	hidden *disk.Btrfs // the file system that gets a hidden quota
 	next   atomic.Uint64
@@ -79,23 +79,23 @@ func refillMain(args []string) error {
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	e := &enclosure{binary: o.binary, seed: o.seed, keep: o.keep, kind: "refill", summary: o.summary, needs: append(clusterNeeds(true), needBtrfs)}
-	return enclosed("refill: 4 nodes on ext4, ext4 with few inodes, btrfs, and btrfs with a quota", e, func(ctx context.Context, dir string) error {
+	e := &isolationConfig{binary: o.binary, seed: o.seed, keep: o.keep, kind: "refill", summary: o.summary, requirements: append(clusterRequirements(true), needBtrfs)}
+	return runIsolated("refill: 4 nodes on ext4, ext4 with few inodes, btrfs, and btrfs with a quota", e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
-		r := &refill{scene: &scene{clusterOptions: o, page: report.New(e.kind, o.seed, 0)}}
-		return r.close(r.run(ctx, dir, *rounds))
+		r := &refillTest{scenarioRunner: &scenarioRunner{clusterOptions: o, page: report.New(e.kind, o.seed, 0)}}
+		return r.closeReport(r.run(ctx, dir, *rounds))
 	})
 }
 
-func (r *refill) run(ctx context.Context, dir string, rounds int) (err error) {
+func (r *refillTest) run(ctx context.Context, dir string, rounds int) (err error) {
 	if r.fleet, err = newFleet(ctx, r.clusterOptions, dir); err != nil {
 		return err
 	}
-	defer r.fleet.end()
-	if err := r.makeDisks(); err != nil {
+	defer r.fleet.killAll()
+	if err := r.createDisks(); err != nil {
 		return err
 	}
-	if err := r.fleet.form(ctx); err != nil {
+	if err := r.fleet.formCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}
 	r.load, err = load.New(ctx, load.Config{Fronts: r.fleet.fronts, Bucket: "ledger", Seed: r.seed, Writers: r.writers, Gap: r.gap})
@@ -108,18 +108,18 @@ func (r *refill) run(ctx context.Context, dir string, rounds int) (err error) {
 	for round := range rounds {
 		// The second round fills the drives mostly with metadata, the others mostly with shards.
 		inlinePerSharded := []uint64{20, 300}[round%2]
-		if err := r.underLoad(ctx, func() error { return r.fillAndEmpty(ctx, inlinePerSharded) }); err != nil {
+		if err := r.runUnderLoad(ctx, func() error { return r.fillAndEmpty(ctx, inlinePerSharded) }); err != nil {
 			return fmt.Errorf("round %d: %w", round+1, err)
 		}
 	}
-	if err := r.underLoad(ctx, func() error { return r.exhaustHiddenQuota(ctx) }); err != nil {
+	if err := r.runUnderLoad(ctx, func() error { return r.exhaustHiddenQuota(ctx) }); err != nil {
 		return fmt.Errorf("hidden quota: %w", err)
 	}
-	return r.fleet.whole(ctx, wholeLimit)
+	return r.fleet.waitFullRedundancy(ctx, redundancyTimeout)
 }
 
 // createDisks gives each node one drive, each on a different kind of file system.
-func (r *refill) makeDisks() (err error) {
+func (r *refillTest) createDisks() (err error) {
 	m := r.fleet.members
 	dir := func(n int) string { return filepath.Join(m[n].dir, "d1") }
 	if _, err = disk.Make(dir(0), refillDiskBytes); err != nil {
@@ -141,19 +141,19 @@ func (r *refill) makeDisks() (err error) {
 }
 
 // runUnderLoad calls fn while the load generator runs, and then verifies the ledger.
-func (r *refill) underLoad(ctx context.Context, do func() error) error {
+func (r *refillTest) runUnderLoad(ctx context.Context, fn func() error) error {
 	r.load.Start(ctx)
-	err := do()
+	err := fn()
 	r.load.Stop()
-	if err = errors.Join(err, r.fleet.crashed()); err != nil {
-		out, _ := r.fleet.admin(ctx, "status") // the command exits with an error if the cluster has a problem
+	if err = errors.Join(err, r.fleet.checkCrashes()); err != nil {
+		out, _ := r.fleet.runAdmin(ctx, "status") // the command exits with an error if the cluster has a problem
 		return fmt.Errorf("%w\n%s", err, out)
 	}
 	return r.load.Verify(ctx, "at rest")
 }
 
-func (r *refill) fillAndEmpty(ctx context.Context, inlinePerSharded uint64) error {
-	r.page.Struck("cluster filled")
+func (r *refillTest) fillAndEmpty(ctx context.Context, inlinePerSharded uint64) error {
+	r.page.RecordFault("cluster filled")
 	begin := time.Now()
 	if err := r.fill(ctx, inlinePerSharded); err != nil {
 		return err
@@ -165,52 +165,52 @@ func (r *refill) fillAndEmpty(ctx context.Context, inlinePerSharded uint64) erro
 		}
 	}
 	filled := time.Since(begin)
-	if err := errors.Join(r.verify(ctx), r.empty(ctx)); err != nil {
+	if err := errors.Join(r.verify(ctx), r.deleteAll(ctx)); err != nil {
 		return err
 	}
 	emptied := time.Now()
 	if err := r.awaitDrives(ctx); err != nil {
 		return err
 	}
-	r.say("full after %s with %d objects, %d MiB; all drives accepted writes %s after the deletions",
+	r.logf("full after %s with %d objects, %d MiB; all drives accepted writes %s after the deletions",
 		filled.Round(time.Second), count, size>>20, time.Since(emptied).Round(time.Second))
 	return nil
 }
 
 // exhaustHiddenQuota writes until a drive has exhausted a quota that its node cannot see. The node
 // must survive, and the drive must return when the quota is raised.
-func (r *refill) exhaustHiddenQuota(ctx context.Context) error {
-	r.page.Struck("hidden quota exhausted")
+func (r *refillTest) exhaustHiddenQuota(ctx context.Context) error {
+	r.page.RecordFault("hidden quota exhausted")
 	if err := r.hidden.SetHiddenQuota(refillDiskBytes / 5); err != nil {
 		return err
 	}
 	filling, stop := context.WithCancel(ctx)
 	var done sync.WaitGroup
 	done.Go(func() { _ = r.fill(filling, 1000) }) // always ends with a cancellation error
-	err := poll(ctx, fillLimit, "the drive did not go offline", func() error { return r.fleet.members[2].out(ctx) })
+	err := poll(ctx, fillTimeout, "the drive did not go offline", func() error { return r.fleet.members[2].waitDriveOffline(ctx) })
 	stop()
 	done.Wait()
-	if err = errors.Join(err, r.fleet.crashed(), r.hidden.SetHiddenQuota(diskBytes)); err != nil {
+	if err = errors.Join(err, r.fleet.checkCrashes(), r.hidden.SetHiddenQuota(diskBytes)); err != nil {
 		return err
 	}
-	if err := errors.Join(r.verify(ctx), r.empty(ctx)); err != nil {
+	if err := errors.Join(r.verify(ctx), r.deleteAll(ctx)); err != nil {
 		return err
 	}
 	return r.awaitDrives(ctx)
 }
 
-func (r *refill) client() *minio.Core { return r.fleet.fronts.Next().Core() }
+func (r *refillTest) client() *minio.Core { return r.fleet.fronts.Next().Core() }
 
 // runWorkers calls fn concurrently with increasing numbers. Each worker stops when fn returns false
 // or an error.
-func inParallel(do func(n int) (more bool, err error)) error {
+func runWorkers(fn func(n int) (more bool, err error)) error {
 	var next atomic.Int64
 	var workers sync.WaitGroup
 	errs := make([]error, refillWorkers)
 	for w := range errs {
 		workers.Go(func() {
 			for more := true; more && errs[w] == nil; {
-				more, errs[w] = do(int(next.Add(1) - 1))
+				more, errs[w] = fn(int(next.Add(1) - 1))
 			}
 		})
 	}
@@ -219,11 +219,11 @@ func inParallel(do func(n int) (more bool, err error)) error {
 }
 
 // fill writes objects until the cluster rejects them for lack of space.
-func (r *refill) fill(ctx context.Context, inlinePerSharded uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, fillLimit)
+func (r *refillTest) fill(ctx context.Context, inlinePerSharded uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, fillTimeout)
 	defer cancel()
 	var rejected atomic.Int64
-	return inParallel(func(int) (bool, error) {
+	return runWorkers(func(int) (bool, error) {
 		f := filler{number: r.next.Add(1), size: inlineBytes}
 		if f.number%(inlinePerSharded+1) == 0 || rejected.Load() > 0 && f.number%2 == 0 {
 			f.size = shardedBytes
@@ -240,19 +240,19 @@ func (r *refill) fill(ctx context.Context, inlinePerSharded uint64) error {
 		case minio.ToErrorResponse(err).StatusCode == http.StatusInsufficientStorage:
 			rejected.Add(1)
 		}
-		return rejected.Load() < fullAfter, errors.Join(ctx.Err(), r.fleet.crashed())
+		return rejected.Load() < fullAfterRejections, errors.Join(ctx.Err(), r.fleet.checkCrashes())
 	})
 }
 
 // verify reads every acknowledged object and compares its bytes.
-func (r *refill) verify(ctx context.Context) error {
-	return inParallel(func(n int) (bool, error) {
+func (r *refillTest) verify(ctx context.Context) error {
+	return runWorkers(func(n int) (bool, error) {
 		if n >= len(r.objects) || !r.objects[n].stored {
 			return n < len(r.objects), nil
 		}
 		f := r.objects[n]
 		var got []byte
-		err := poll(ctx, resumeLimit, "cannot read "+f.key(), func() error {
+		err := poll(ctx, resumeTimeout, "cannot read "+f.key(), func() error {
 			body, _, _, err := r.client().GetObject(ctx, refillBucket, f.key(), minio.GetObjectOptions{})
 			if minio.ToErrorResponse(err).StatusCode == http.StatusNotFound {
 				return nil // do not retry; the comparison below reports the loss
@@ -271,8 +271,8 @@ func (r *refill) verify(ctx context.Context) error {
 }
 
 // deleteAll deletes every object that fill tried to write.
-func (r *refill) empty(ctx context.Context) error {
-	err := poll(ctx, resumeLimit, "cannot delete the objects", func() (err error) {
+func (r *refillTest) deleteAll(ctx context.Context) error {
+	err := poll(ctx, resumeTimeout, "cannot delete the objects", func() (err error) {
 		keys := make(chan minio.ObjectInfo, len(r.objects))
 		for _, f := range r.objects {
 			keys <- minio.ObjectInfo{Key: f.key()}
@@ -288,8 +288,8 @@ func (r *refill) empty(ctx context.Context) error {
 }
 
 // awaitDrives waits until every drive is online and accepts writes.
-func (r *refill) awaitDrives(ctx context.Context) error {
-	return poll(ctx, resumeLimit, "not all drives accept writes", func() error {
+func (r *refillTest) awaitDrives(ctx context.Context) error {
+	return poll(ctx, resumeTimeout, "not all drives accept writes", func() error {
 		status, err := r.fleet.status(ctx)
 		if err != nil {
 			return err

@@ -36,9 +36,9 @@ type rescueOptions struct {
 const (
 	// maxLostDrives is the maximum number of the six drives to remove. It is high enough to leave
 	// fewer than four, which makes large objects unrecoverable with a 4+2 scheme.
-	mostLost = 5
+	maxLostDrives = 5
 	// minRecovered is the minimum number of versions that a run must recover and compare.
-	leastCame = 100
+	minRecovered = 100
 )
 
 func rescueMain(args []string) error {
@@ -60,67 +60,67 @@ func rescueMain(args []string) error {
 			return err
 		}
 	}
-	e := &enclosure{binary: o.binary, seed: o.seed, keep: o.keep, kind: "rescue", summary: o.summary, needs: clusterNeeds(false)}
-	return enclosed(fmt.Sprintf("rescue: %d nodes with %d drives each, losing up to %d drives", o.nodes, o.drives, mostLost), e, func(ctx context.Context, dir string) error {
+	e := &isolationConfig{binary: o.binary, seed: o.seed, keep: o.keep, kind: "rescue", summary: o.summary, requirements: clusterRequirements(false)}
+	return runIsolated(fmt.Sprintf("rescue: %d nodes with %d drives each, losing up to %d drives", o.nodes, o.drives, maxLostDrives), e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
-		w := &wreck{rescueOptions: o, dir: dir, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New("rescue", o.seed, 0)}
-		return w.page.Close(o.summary, w.perform(ctx))
+		w := &rescueTest{rescueOptions: o, dir: dir, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New("rescue", o.seed, 0)}
+		return w.page.Close(o.summary, w.execute(ctx))
 	})
 }
 
 // rescueTest runs "holdfast rescue" on subsets of the drives of a killed cluster.
-type wreck struct {
+type rescueTest struct {
 	rescueOptions
-	dir      string
-	rand     *rand.Rand
-	page     *report.Page
-	drives   map[id.Drive]string
-	versions []*stock.Version
-	places   []census.Place
-	system   []id.Drive
-	compared int
+	dir       string
+	rand      *rand.Rand
+	page      *report.Report
+	drives    map[id.Drive]string
+	versions  []*stock.Version
+	locations []census.Location
+	system    []id.Drive
+	compared  int
 }
 
-func (w *wreck) perform(ctx context.Context) error {
+func (w *rescueTest) execute(ctx context.Context) error {
 	if w.old == lastRelease {
 		var err error
 		if w.old, err = buildCommit(ctx, w.dir, previousRelease); errors.Is(err, errNoCommit) { // a shallow clone
-			w.page.Say("SKIPPED: the previous release, %s, is not in this clone", previousRelease)
+			w.page.Logf("SKIPPED: the previous release, %s, is not in this clone", previousRelease)
 			return nil
 		} else if err != nil {
 			return err
 		}
 	}
-	if err := w.fill(ctx); err != nil {
+	if err := w.populateAndKill(ctx); err != nil {
 		return err
 	}
 	for round := range w.rounds {
-		if err := w.round(ctx, round); err != nil {
+		if err := w.runRound(ctx, round); err != nil {
 			return fmt.Errorf("round %d: %w", round+1, err)
 		}
 	}
-	if w.compared < leastCame {
+	if w.compared < minRecovered {
 		return fmt.Errorf("only %d versions were compared", w.compared)
 	}
-	w.page.Checked("recovered %d versions over all rounds (%d stored), byte for byte; nothing unexpected was recovered, and the drives are unchanged", w.compared, len(w.versions))
+	w.page.RecordCheck("recovered %d versions over all rounds (%d stored), byte for byte; nothing unexpected was recovered, and the drives are unchanged", w.compared, len(w.versions))
 	return nil
 }
 
 // populateAndKill writes objects of every kind, kills the cluster, and records where each version
 // is stored.
-func (w *wreck) fill(ctx context.Context) error {
+func (w *rescueTest) populateAndKill(ctx context.Context) error {
 	f, err := newFleet(ctx, w.clusterOptions, w.dir)
 	if err != nil {
 		return err
 	}
-	defer f.end()
-	for _, m := range f.all() {
+	defer f.killAll()
+	for _, m := range f.allNodes() {
 		m.binary = w.old
 	}
-	if err := f.form(ctx); err != nil {
+	if err := f.formCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}
-	if _, err := f.admin(ctx, "master-key", "create", stock.MasterKey); err != nil {
+	if _, err := f.runAdmin(ctx, "master-key", "create", stock.MasterKey); err != nil {
 		return err
 	}
 	s, err := stock.New(ctx, f.fronts.All()[0].Core(), w.seed, load.CustomerKey(w.seed))
@@ -130,20 +130,20 @@ func (w *wreck) fill(ctx context.Context) error {
 	if err := s.Fill(ctx, w.changes); err != nil {
 		return err
 	}
-	if err := f.whole(ctx, wholeLimit); err != nil {
+	if err := f.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
 		return err
 	}
-	for _, m := range f.all() { // leaves the latest writes only in the logs
+	for _, m := range f.allNodes() { // leaves the latest writes only in the logs
 		m.kill()
 	}
-	w.page.Struck("all killed")
+	w.page.RecordFault("all killed")
 	w.versions = s.Versions()
-	return w.locate(ctx, f.drives())
+	return w.locateVersions(ctx, f.drivePaths())
 }
 
 // locateVersions finds the drives that hold each version. It works on copies, because opening a
 // drive modifies it.
-func (w *wreck) locate(ctx context.Context, drives []string) error {
+func (w *rescueTest) locateVersions(ctx context.Context, drives []string) error {
 	w.drives = map[id.Drive]string{}
 	var copies []string
 	for i, d := range drives {
@@ -166,12 +166,12 @@ func (w *wreck) locate(ctx context.Context, drives []string) error {
 		}
 		w.drives[of] = d
 	}
-	var all []census.Named
+	var all []census.VersionRef
 	for _, v := range w.versions {
-		all = append(all, census.Named{Bucket: v.Bucket, Key: v.Key, Version: v.ID})
+		all = append(all, census.VersionRef{Bucket: v.Bucket, Key: v.Key, Version: v.ID})
 	}
 	var err error
-	w.places, w.system, err = census.Where(ctx, copies, all)
+	w.locations, w.system, err = census.Locate(ctx, copies, all)
 	for _, c := range copies {
 		err = errors.Join(err, os.RemoveAll(c))
 	}
@@ -187,7 +187,7 @@ func copyTree(ctx context.Context, from, to string) error {
 
 // runRound runs the rescue command on a subset of the drives. The first three rounds remove zero,
 // two and three drives, and later rounds remove a random number.
-func (w *wreck) round(ctx context.Context, round int) error {
+func (w *rescueTest) runRound(ctx context.Context, round int) error {
 	ids := make([]id.Drive, 0, len(w.drives))
 	for d := range w.drives {
 		ids = append(ids, d)
@@ -196,14 +196,14 @@ func (w *wreck) round(ctx context.Context, round int) error {
 	w.rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 	lost := []int{0, 2, 3}[round%3]
 	if round > 2 {
-		lost = 1 + w.rand.IntN(mostLost)
+		lost = 1 + w.rand.IntN(maxLostDrives)
 	}
 	kept := ids[lost:]
 	dirs, args := []string{}, []string{"rescue"}
 	for _, d := range kept {
 		dirs = append(dirs, w.drives[d])
 	}
-	before, err := fingerprint(dirs)
+	before, err := hashDirectories(dirs)
 	if err != nil {
 		return err
 	}
@@ -217,33 +217,33 @@ func (w *wreck) round(ctx context.Context, round int) error {
 	if runErr != nil && (!errors.As(runErr, &exit) || exit.ExitCode() != 1) {
 		return fmt.Errorf("%w: %s", runErr, exit.Stderr)
 	}
-	w.page.Struck(fmt.Sprintf("%d drives removed", lost))
-	came, err := w.compare(to, kept)
+	w.page.RecordFault(fmt.Sprintf("%d drives removed", lost))
+	recovered, err := w.verifyRecovered(to, kept)
 	if err != nil {
 		return fmt.Errorf("with %d of %d drives removed: %w\n%s", lost, len(ids), err, out)
 	}
 	// If two of a group's three replicas are lost, recent changes may be lost too, so the command
 	// may report an incomplete result even though it recovered everything.
-	if whole := came == len(w.versions); whole != (runErr == nil) && (!whole || lost < 2) {
-		return fmt.Errorf("recovered %d of %d versions, but the command returned: %w", came, len(w.versions), runErr)
+	if whole := recovered == len(w.versions); whole != (runErr == nil) && (!whole || lost < 2) {
+		return fmt.Errorf("recovered %d of %d versions, but the command returned: %w", recovered, len(w.versions), runErr)
 	}
-	after, err := fingerprint(dirs)
+	after, err := hashDirectories(dirs)
 	if err == nil && after != before {
 		err = errors.New("the rescue command modified the drives")
 	}
-	w.page.Say("with %d of %d drives removed, %d of %d versions were recovered", lost, len(ids), came, len(w.versions))
+	w.page.Logf("with %d of %d drives removed, %d of %d versions were recovered", lost, len(ids), recovered, len(w.versions))
 	return errors.Join(err, os.RemoveAll(to))
 }
 
 // verifyRecovered checks the rescue output against the ledger and against what is recoverable from
 // the remaining drives.
-func (w *wreck) compare(dir string, kept []id.Drive) (came int, err error) {
-	list, err := os.Open(filepath.Join(dir, rescue.Aside, rescue.ListName))
+func (w *rescueTest) verifyRecovered(dir string, kept []id.Drive) (recovered int, err error) {
+	list, err := os.Open(filepath.Join(dir, rescue.AuxDirName, rescue.ListFileName))
 	if err != nil {
 		return 0, err
 	}
 	defer list.Close()
-	found := map[census.Named]rescue.Entry{}
+	found := map[census.VersionRef]rescue.Entry{}
 	for lines := bufio.NewReader(list); ; {
 		line, err := lines.ReadBytes('\n')
 		if errors.Is(err, io.EOF) {
@@ -257,26 +257,26 @@ func (w *wreck) compare(dir string, kept []id.Drive) (came int, err error) {
 			return 0, err
 		}
 		if e.State != rescue.Deleted {
-			found[census.Named{Bucket: e.Bucket, Key: e.Key, Version: e.Version}] = e
+			found[census.VersionRef{Bucket: e.Bucket, Key: e.Key, Version: e.Version}] = e
 		}
 	}
 	there := func(d id.Drive) bool { return slices.Contains(kept, d) }
 	named := slices.ContainsFunc(w.system, there)
 	var errs []error
 	for i, v := range w.versions {
-		p, name := w.places[i], census.Named{Bucket: v.Bucket, Key: v.Key, Version: v.ID}
+		p, name := w.locations[i], census.VersionRef{Bucket: v.Bucket, Key: v.Key, Version: v.ID}
 		if !named {
 			name.Bucket = "bucket-" + p.BucketID.String()
 		}
 		e, ok := found[name]
 		delete(found, name)
-		want := expected(v, p, there, named)
+		want := expectedState(v, p, there, named)
 		switch {
 		case string(e.State) != want:
 			errs = append(errs, fmt.Errorf("%v has state %q (%s), want %q", name, e.State, e.Reason, want))
-		case ok && e.State == rescue.Came:
-			came++
-			if err := same(dir, v, &e); err != nil {
+		case ok && e.State == rescue.Recovered:
+			recovered++
+			if err := compareVersion(dir, v, &e); err != nil {
 				errs = append(errs, fmt.Errorf("%v: %w", name, err))
 			}
 		}
@@ -284,20 +284,20 @@ func (w *wreck) compare(dir string, kept []id.Drive) (came int, err error) {
 	for name := range found {
 		errs = append(errs, fmt.Errorf("%v is not in the ledger", name))
 	}
-	w.compared += came
-	return came, errors.Join(errs[:min(len(errs), 10)]...)
+	w.compared += recovered
+	return recovered, errors.Join(errs[:min(len(errs), 10)]...)
 }
 
 // expectedState returns the state that the rescue command must report for a version, given the
 // surviving drives. It returns "" if no copy of the version's metadata survives.
-func expected(v *stock.Version, p census.Place, there func(id.Drive) bool, named bool) string {
-	if !slices.ContainsFunc(p.Records, there) {
+func expectedState(v *stock.Version, p census.Location, survives func(id.Drive) bool, hasSystemGroup bool) string {
+	if !slices.ContainsFunc(p.MetadataDrives, survives) {
 		return ""
 	}
 	for _, part := range p.Parts {
 		left := 0
 		for _, d := range part.Drives {
-			if there(d) {
+			if survives(d) {
 				left++
 			}
 		}
@@ -305,18 +305,18 @@ func expected(v *stock.Version, p census.Place, there func(id.Drive) bool, named
 			return string(rescue.Lost)
 		}
 	}
-	if !named && (v.Sealed == "SSE-S3" || v.Sealed == "SSE-KMS") { // the master keys are in the system group
+	if !hasSystemGroup && (v.Encryption == "SSE-S3" || v.Encryption == "SSE-KMS") { // the master keys are in the system group
 		return string(rescue.Sealed)
 	}
-	return string(rescue.Came)
+	return string(rescue.Recovered)
 }
 
 // compareVersion checks a recovered version against its ledger entry.
-func same(dir string, v *stock.Version, e *rescue.Entry) error {
-	if e.DeleteMarker != v.Marker || e.Newest != v.Newest {
+func compareVersion(dir string, v *stock.Version, e *rescue.Entry) error {
+	if e.DeleteMarker != v.DeleteMarker || e.Newest != v.Newest {
 		return fmt.Errorf("flags differ from the ledger: delete marker %v, newest %v", e.DeleteMarker, e.Newest)
 	}
-	if v.Marker {
+	if v.DeleteMarker {
 		return nil
 	}
 	b, err := os.ReadFile(filepath.Join(dir, e.File))
@@ -326,7 +326,7 @@ func same(dir string, v *stock.Version, e *rescue.Entry) error {
 	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != v.SHA256 || e.Size != uint64(v.Size) {
 		return fmt.Errorf("content mismatch: recovered %d bytes, the ledger has %d", len(b), v.Size)
 	}
-	if e.Metadata["colour"] != v.Metadata || e.Tags != v.Tags || e.Headers["Content-Type"] != "text/x-stock" || e.Encryption != v.Sealed ||
+	if e.Metadata["colour"] != v.Metadata || e.Tags != v.Tags || e.Headers["Content-Type"] != "text/x-stock" || e.Encryption != v.Encryption ||
 		e.LockMode != v.Mode || !e.LockUntil.Equal(v.Until) || e.LegalHold != v.Hold {
 		return fmt.Errorf("attribute mismatch: recovered %+v, the ledger has %+v", e, v)
 	}
@@ -335,7 +335,7 @@ func same(dir string, v *stock.Version, e *rescue.Entry) error {
 
 // hashDirectories returns a checksum of the contents, names, modes and modification times of all
 // files in dirs.
-func fingerprint(dirs []string) (string, error) {
+func hashDirectories(dirs []string) (string, error) {
 	sum := sha256.New()
 	for _, dir := range dirs {
 		err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {

@@ -17,54 +17,56 @@ type scenario struct {
 }
 
 // shortScenarios returns the scenarios that CI runs.
-func (s *scene) shortScenarios() []scenario {
+func (s *scenarioRunner) shortScenarios() []scenario {
 	m := s.fleet.members
 	return []scenario{
-		s.kill(m[0]), s.freeze(m[1]), s.partition(m[2], "mute"), s.partition(m[3], "deaf"), s.damaged(m[0]),
-		s.linear(3), s.announced(4), s.slow(), s.added(fmt.Sprintf("n%d", len(m)+1)), s.blackout(m[1]),
+		s.killScenario(m[0]), s.pauseScenario(m[1]), s.partitionScenario(m[2], "mute"), s.partitionScenario(m[3], "deaf"), s.corruptionScenario(m[0]),
+		s.linearizabilityScenario(3), s.eventScenario(4), s.slowNetworkScenario(), s.addNodeScenario(fmt.Sprintf("n%d", len(m)+1)), s.killAllScenario(m[1]),
 	}
 }
 
 // longScenarios returns the full set of node and network scenarios.
-func (s *scene) longScenarios() (all []scenario) {
+func (s *scenarioRunner) longScenarios() (all []scenario) {
 	members := s.fleet.members
 	for _, m := range members {
-		all = append(all, s.kill(m), s.freeze(m), s.partition(m, "off"), s.partition(m, "mute"), s.partition(m, "deaf"), s.wiped(m))
+		all = append(all, s.killScenario(m), s.pauseScenario(m), s.partitionScenario(m, "off"), s.partitionScenario(m, "mute"), s.partitionScenario(m, "deaf"), s.wipeScenario(m))
 	}
 	return append(all,
-		s.gone(members[2]), s.wiped(members[1], members[len(members)-2]), s.added(fmt.Sprintf("n%d", len(members)+1)),
-		s.addedAmid(fmt.Sprintf("n%d", len(members)+2), members[2]), s.damaged(members[3]), s.linear(30), s.announced(20), s.clock(members[1], members[4]), s.slow(), s.slowDisk(), s.drained(members[0]), s.rolling(), s.blackout(members[4]))
+		s.driveRemovalScenario(members[2]), s.wipeScenario(members[1], members[len(members)-2]), s.addNodeScenario(fmt.Sprintf("n%d", len(members)+1)),
+		s.interruptedAddScenario(fmt.Sprintf("n%d", len(members)+2), members[2]), s.corruptionScenario(members[3]), s.linearizabilityScenario(30), s.eventScenario(20), s.clockScenario(members[1], members[4]), s.slowNetworkScenario(), s.slowDiskScenario(), s.drainScenario(members[0]), s.rollingRestartScenario(), s.killAllScenario(members[4]))
 }
 
-func (s *scene) kill(m *member) scenario {
+func (s *scenarioRunner) killScenario(m *member) scenario {
 	name := "kill " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
-		return s.play(ctx, name, act{strike: func(context.Context) error { m.kill(); return nil }, mend: m.start})
+		return s.runScenario(ctx, name, faultPlan{inject: func(context.Context) error { m.kill(); return nil }, restore: m.start})
 	}}
 }
 
-func (s *scene) freeze(m *member) scenario {
+func (s *scenarioRunner) pauseScenario(m *member) scenario {
 	name := "pause " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
-		return s.play(ctx, name, act{
-			strike: func(context.Context) error { m.pause(); return nil },
-			mend:   func(ctx context.Context) error { m.resume(); return m.ready(ctx) },
+		return s.runScenario(ctx, name, faultPlan{
+			inject:  func(context.Context) error { m.pause(); return nil },
+			restore: func(ctx context.Context) error { m.resume(); return m.waitReady(ctx) },
 		})
 	}}
 }
 
 // partitionScenario partitions a node from its peers. The direction "off" drops all traffic, "mute"
 // drops outbound traffic, and "deaf" drops inbound traffic.
-func (s *scene) partition(m *member, how string) scenario {
-	name := "cut " + m.host.Name + " " + how
+func (s *scenarioRunner) partitionScenario(m *member, direction string) scenario {
+	name := "cut " + m.host.Name + " " + direction
 	return scenario{name, func(ctx context.Context) error {
-		return s.play(ctx, name, act{
-			strike: func(ctx context.Context) error { return s.fleet.cut(ctx, m, how != "deaf", how != "mute") },
-			mend: func(ctx context.Context) error {
-				if err := s.fleet.heal(ctx); err != nil {
+		return s.runScenario(ctx, name, faultPlan{
+			inject: func(ctx context.Context) error {
+				return s.fleet.partitionNode(ctx, m, direction != "deaf", direction != "mute")
+			},
+			restore: func(ctx context.Context) error {
+				if err := s.fleet.healPartitions(ctx); err != nil {
 					return err
 				}
-				return m.ready(ctx)
+				return m.waitReady(ctx)
 			},
 		})
 	}}
@@ -73,16 +75,16 @@ func (s *scene) partition(m *member, how string) scenario {
 // wipeScenario deletes all data of the given nodes, which then rejoin as new nodes at the same
 // addresses. If more than one node is wiped, the load is read-only, because too few drives may
 // remain for writes.
-func (s *scene) wiped(lost ...*member) scenario {
+func (s *scenarioRunner) wipeScenario(lost ...*member) scenario {
 	name := "wipe"
 	for _, m := range lost {
 		name += " " + m.host.Name
 	}
 	return scenario{name, func(ctx context.Context) error {
-		s.load.ReadOnly(len(lost) > 1)
-		defer s.load.ReadOnly(false)
-		return s.play(ctx, name, act{
-			strike: func(context.Context) error {
+		s.load.SetReadOnly(len(lost) > 1)
+		defer s.load.SetReadOnly(false)
+		return s.runScenario(ctx, name, faultPlan{
+			inject: func(context.Context) error {
 				var errs []error
 				for _, m := range lost {
 					m.kill()
@@ -90,7 +92,7 @@ func (s *scene) wiped(lost ...*member) scenario {
 				}
 				return errors.Join(errs...)
 			},
-			mend: func(ctx context.Context) error {
+			restore: func(ctx context.Context) error {
 				for _, m := range lost {
 					if err := m.start(ctx); err != nil {
 						return err
@@ -104,12 +106,12 @@ func (s *scene) wiped(lost ...*member) scenario {
 
 // driveRemovalScenario deletes a node's data while it is running. Its drives must be taken offline
 // immediately, and it must shut down promptly. It then rejoins as a new node.
-func (s *scene) gone(m *member) scenario {
+func (s *scenarioRunner) driveRemovalScenario(m *member) scenario {
 	name := "drives gone " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
-		return s.play(ctx, name, act{
-			strike: func(ctx context.Context) error { return errors.Join(m.wipe(), m.out(ctx)) },
-			mend: func(ctx context.Context) error {
+		return s.runScenario(ctx, name, faultPlan{
+			inject: func(ctx context.Context) error { return errors.Join(m.wipe(), m.waitDriveOffline(ctx)) },
+			restore: func(ctx context.Context) error {
 				if err := errors.Join(m.stop(), m.wipe()); err != nil {
 					return err
 				}
@@ -121,85 +123,85 @@ func (s *scene) gone(m *member) scenario {
 
 // killAllScenario kills all nodes at the same time, corrupts the Raft log of one, and restarts
 // them. The corrupted node's replicas must not vote, and must be rebuilt from their peers.
-func (s *scene) blackout(rotten *member) scenario {
+func (s *scenarioRunner) killAllScenario(corrupted *member) scenario {
 	name := "all killed"
 	return scenario{name, func(ctx context.Context) error {
-		return s.play(ctx, name, act{down: true, strike: func(ctx context.Context) error {
-			for _, m := range s.fleet.all() {
-				m.tell(load.Dead)
+		return s.runScenario(ctx, name, faultPlan{outage: true, inject: func(ctx context.Context) error {
+			for _, m := range s.fleet.allNodes() {
+				m.setCondition(load.Unresponsive)
 			}
-			_ = s.fleet.each(func(m *member) error { m.kill(); return nil })
-			if path, err := s.flipIn(rotten.drives[0], raftDir); err != nil {
+			_ = s.fleet.forEachNode(func(m *member) error { m.kill(); return nil })
+			if path, err := s.flipMetadataBit(corrupted.drives[0], raftDir); err != nil {
 				return err
 			} else if path != "" {
-				s.say("%s: flipped a bit in %s on %s", name, filepath.Base(path), rotten.host.Name)
+				s.logf("%s: flipped a bit in %s on %s", name, filepath.Base(path), corrupted.host.Name)
 			}
-			for _, m := range s.fleet.all() {
+			for _, m := range s.fleet.allNodes() {
 				if err := m.launch(); err != nil {
 					return err
 				}
 			}
-			return s.fleet.each(func(m *member) error { return m.ready(ctx) })
+			return s.fleet.forEachNode(func(m *member) error { return m.waitReady(ctx) })
 		}})
 	}}
 }
 
 // addNodeScenario adds a node and waits for the cluster to rebalance.
-func (s *scene) added(name string) scenario {
+func (s *scenarioRunner) addNodeScenario(name string) scenario {
 	title := "add " + name
 	return scenario{title, func(ctx context.Context) error {
-		return s.play(ctx, title, act{strike: func(ctx context.Context) error {
-			m, err := s.fleet.join(ctx, name)
+		return s.runScenario(ctx, title, faultPlan{inject: func(ctx context.Context) error {
+			m, err := s.fleet.addNode(ctx, name)
 			if err != nil {
 				return err
 			}
-			return s.level(ctx, title, m)
+			return s.checkRebalance(ctx, title, m)
 		}})
 	}}
 }
 
 // interruptedAddScenario adds a node and pauses another once replicas have started to move, so that
 // new leaders must take over moves that are in progress.
-func (s *scene) addedAmid(name string, other *member) scenario {
+func (s *scenarioRunner) interruptedAddScenario(name string, other *member) scenario {
 	title := "add " + name + " amid"
 	return scenario{title, func(ctx context.Context) error {
-		return s.play(ctx, title, act{strike: func(ctx context.Context) error {
-			m, err := s.fleet.join(ctx, name)
+		return s.runScenario(ctx, title, faultPlan{inject: func(ctx context.Context) error {
+			m, err := s.fleet.addNode(ctx, name)
 			if err != nil {
 				return err
 			}
-			if err := s.fleet.arriving(ctx, name); err != nil {
+			if err := s.fleet.waitFirstReplica(ctx, name); err != nil {
 				return err
 			}
 			other.pause()
-			err = pauseFor(ctx, amidFor)
+			err = sleep(ctx, interruptDuration)
 			other.resume()
 			if err == nil {
-				err = other.ready(ctx)
+				err = other.waitReady(ctx)
 			}
 			if err != nil {
 				return err
 			}
-			return s.level(ctx, title, m)
+			return s.checkRebalance(ctx, title, m)
 		}})
 	}}
 }
 
 // interruptDuration is how long interruptedAddScenario pauses a node. It exceeds the election
 // timeout.
-const amidFor = 4 * time.Second
+const interruptDuration = 4 * time.Second
 
 // rebalanceStableTime is how long the cluster must report nothing left to move. After a leader
 // change, the new leader needs time to rediscover pending moves.
-const levelFor = time.Second
+const rebalanceStableTime = time.Second
 
 // checkRebalance waits until rebalancing has finished and checks that the new node m has received
 // shards.
-func (s *scene) level(ctx context.Context, title string, m *member) error {
+func (s *scenarioRunner) checkRebalance(ctx context.Context, title string, m *member) error {
 	begin := time.Now()
-	status, err := s.fleet.levelled(ctx, wholeLimit, levelFor)
+	status, err := s.fleet.waitRebalanced(ctx, redundancyTimeout, rebalanceStableTime)
 	if err != nil {
-		s.note(title, err.Error())
+		s.recordFailure(title, err.Error())
 		return ctx.Err()
 	}
 	shards := int64(0)
@@ -209,24 +211,24 @@ func (s *scene) level(ctx context.Context, title string, m *member) error {
 		}
 	}
 	if shards == 0 {
-		s.note(title, "the new node received no shards")
+		s.recordFailure(title, "the new node received no shards")
 	}
 	moved := status.Rebalance
-	s.say("%s: rebalanced %s after the node was ready; moved %d shards and %d replicas, %.1f MB (minimum %.1f MB); the node now has %d shards",
+	s.logf("%s: rebalanced %s after the node was ready; moved %d shards and %d replicas, %.1f MB (minimum %.1f MB); the node now has %d shards",
 		title, time.Since(begin).Round(100*time.Millisecond), moved.MovedShards, moved.MovedReplicas, float64(moved.MovedBytes)/1e6, float64(moved.LeastBytes)/1e6, shards)
 	return nil
 }
 
 // drainScenario drains a node, removes it from the fleet and stops it.
-func (s *scene) drained(m *member) scenario {
+func (s *scenarioRunner) drainScenario(m *member) scenario {
 	title := "drain " + m.host.Name
 	return scenario{title, func(ctx context.Context) error {
-		return s.play(ctx, title, act{strike: func(ctx context.Context) error {
-			if err := s.fleet.drain(ctx, m, wholeLimit); err != nil {
-				s.note(title, err.Error())
+		return s.runScenario(ctx, title, faultPlan{inject: func(ctx context.Context) error {
+			if err := s.fleet.drainNode(ctx, m, redundancyTimeout); err != nil {
+				s.recordFailure(title, err.Error())
 				return ctx.Err()
 			}
-			s.fleet.remove(m)
+			s.fleet.removeNode(m)
 			return m.stop()
 		}})
 	}}
@@ -234,22 +236,22 @@ func (s *scene) drained(m *member) scenario {
 
 // rollingRestartScenario restarts the nodes one at a time while SDK clients run with their default
 // retries.
-func (s *scene) rolling() scenario {
+func (s *scenarioRunner) rollingRestartScenario() scenario {
 	const name = "rolling restart"
 	return scenario{name, func(ctx context.Context) error {
-		sdks, err := s.load.SDKs(ctx)
+		sdks, err := s.load.StartSDKClients(ctx)
 		if err != nil {
 			return err
 		}
-		err = s.play(ctx, name, act{strike: func(ctx context.Context) error {
-			for _, m := range s.fleet.all() {
+		err = s.runScenario(ctx, name, faultPlan{inject: func(ctx context.Context) error {
+			for _, m := range s.fleet.allNodes() {
 				if err := m.stop(); err != nil {
 					return err
 				}
 				if err := m.start(ctx); err != nil {
 					return err
 				}
-				if err := s.fleet.whole(ctx, wholeLimit); err != nil {
+				if err := s.fleet.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
 					return err
 				}
 			}
@@ -258,7 +260,7 @@ func (s *scene) rolling() scenario {
 		report := sdks.Stop()
 		fmt.Println("  " + report.String())
 		if len(report.Failed) > 0 {
-			s.note(name, "SDK requests failed: "+report.Failed[0])
+			s.recordFailure(name, "SDK requests failed: "+report.Failed[0])
 		}
 		return err
 	}}

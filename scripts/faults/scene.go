@@ -17,88 +17,88 @@ import (
 )
 
 // scenarioRunner runs scenarios against one cluster and collects their results.
-type scene struct {
+type scenarioRunner struct {
 	clusterOptions
-	fleet *fleet
-	load  *load.Load
-	rand  *rand.Rand
-	page  *report.Page
-	rows  []row
+	fleet   *fleet
+	load    *load.Load
+	rand    *rand.Rand
+	page    *report.Report
+	results []scenarioResult
 
-	canaries *canaries
-	survived atomic.Int64 // number of leak checks passed by nodes that survived a fault
+	canaries   *canaries
+	leakChecks atomic.Int64 // number of leak checks passed by nodes that survived a fault
 }
 
 // scenarioResult holds the measurements and failures of one scenario.
-type row struct {
-	name        string
-	lasted      time.Duration
-	calm, fault load.Report // before the fault, and from the fault until recovery
-	recovered   time.Duration
-	failures    []string
+type scenarioResult struct {
+	name            string
+	duration        time.Duration
+	baseline, fault load.Report // before the fault, and from the fault until recovery
+	recovered       time.Duration
+	failures        []string
 }
 
 // Scenario timing.
 const (
 	// warmupDuration is how long the load runs before a fault, to establish a baseline.
-	calmFor = 3 * time.Second
+	warmupDuration = 3 * time.Second
 	// redundancyTimeout is how long restoring full redundancy may take, in addition to
 	// --repair-after.
-	wholeLimit = 3 * time.Minute
+	redundancyTimeout = 3 * time.Minute
 )
 
 // A faultPlan describes how a scenario injects a fault and recovers from it.
-type act struct {
-	strike func(context.Context) error // starts the fault
-	mend   func(context.Context) error // optional; ends the fault after --fault-for
-	down   bool                        // the whole cluster is down, so latency and errors are not checked
-	pause  time.Duration               // overrides --max-pause if nonzero
+type faultPlan struct {
+	inject     func(context.Context) error // starts the fault
+	restore    func(context.Context) error // optional; ends the fault after --fault-for
+	outage     bool                        // the whole cluster is down, so latency and errors are not checked
+	maxLatency time.Duration               // overrides --max-pause if nonzero
 }
 
 // runScenario starts the load, injects the fault, waits for recovery, and then verifies all data.
-func (s *scene) play(ctx context.Context, name string, a act) error {
-	r := row{name: name}
+func (s *scenarioRunner) runScenario(ctx context.Context, name string, a faultPlan) error {
+	r := scenarioResult{name: name}
 	begin := time.Now()
-	s.page.Struck(kindOf(name))
-	s.load.Phase(name + ", before")
+	s.page.RecordFault(scenarioKind(name))
+	s.load.StartPhase(name + ", before")
 	s.load.Start(ctx)
-	err := pauseFor(ctx, calmFor)
-	r.calm = s.load.Phase(name)
+	err := sleep(ctx, warmupDuration)
+	r.baseline = s.load.StartPhase(name)
 	if err == nil {
-		err = a.strike(ctx)
+		err = a.inject(ctx)
 	}
-	if err == nil && a.mend != nil {
-		if err = pauseFor(ctx, s.faultFor); err == nil {
-			err = a.mend(ctx)
+	if err == nil && a.restore != nil {
+		if err = sleep(ctx, s.faultDuration); err == nil {
+			err = a.restore(ctx)
 		}
 	}
 	mended := time.Now()
 	if err == nil {
-		if errWhole := s.fleet.whole(ctx, s.repairAfter+wholeLimit); errWhole != nil {
+		if errWhole := s.fleet.waitFullRedundancy(ctx, s.repairAfter+redundancyTimeout); errWhole != nil {
 			r.failures = append(r.failures, errWhole.Error())
 			err = ctx.Err()
 		}
 	}
 	r.recovered = time.Since(mended)
 	s.load.Stop()
-	r.fault = s.load.Phase(name + ", verified")
+	r.fault = s.load.StartPhase(name + ", verified")
 	if err == nil {
 		err = s.load.Verify(ctx, "after "+name)
 	}
 	if err == nil {
-		if errLeak := s.leaks(ctx); errLeak != nil {
+		if errLeak := s.checkLeaks(ctx); errLeak != nil {
 			r.failures = append(r.failures, errLeak.Error())
 		}
 	}
-	s.load.Phase("between")
-	r.lasted = time.Since(begin)
-	if r.judge("before", r.calm, s.maxPause); !a.down {
-		r.judge("struck", r.fault, cmp.Or(a.pause, s.maxPause))
+	s.load.StartPhase("between")
+	r.duration = time.Since(begin)
+	if r.checkPhase("before", r.baseline, s.maxPause); !a.outage {
+		r.checkPhase("struck", r.fault, cmp.Or(a.maxLatency, s.maxPause))
 	}
 	if err != nil {
 		r.failures = append(r.failures, err.Error())
 	}
-	s.rows = append(s.rows, r)
+	s.results = append(s.results, r)
 	fmt.Println(r.String())
 	for _, f := range r.failures {
 		fmt.Println("  FAIL:", f)
@@ -108,9 +108,9 @@ func (s *scene) play(ctx context.Context, name string, a act) error {
 
 // checkPhase records a failure if a phase had failed operations, hung requests or excessive
 // latency.
-func (r *row) judge(when string, rep load.Report, maxPause time.Duration) {
+func (r *scenarioResult) checkPhase(phase string, rep load.Report, maxPause time.Duration) {
 	fail := func(format string, args ...any) {
-		r.failures = append(r.failures, when+": "+fmt.Sprintf(format, args...))
+		r.failures = append(r.failures, phase+": "+fmt.Sprintf(format, args...))
 	}
 	if n := len(rep.Failed); n > 0 {
 		fail("%d operations failed despite retries: %v", n, rep.Failed[:min(n, 3)])
@@ -120,14 +120,14 @@ func (r *row) judge(when string, rep load.Report, maxPause time.Duration) {
 	}
 	if rep.Longest > maxPause {
 		took := rep.Longest.Round(time.Millisecond)
-		if err := limit.Missed("an operation took %s (%s); the limit is %s", took, rep.LongestWhat, maxPause); err != nil {
+		if err := limit.Missed("an operation took %s (%s); the limit is %s", took, rep.LongestDetail, maxPause); err != nil {
 			fail("%v", err)
 		}
 	}
 }
 
 // scenarioKind returns a scenario's name without the node names.
-func kindOf(name string) string {
+func scenarioKind(name string) string {
 	words := slices.DeleteFunc(strings.Fields(name), func(w string) bool {
 		number, ok := strings.CutPrefix(w, "n")
 		_, err := strconv.Atoi(number)
@@ -136,7 +136,7 @@ func kindOf(name string) string {
 	return strings.Join(words, " ")
 }
 
-func pauseFor(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

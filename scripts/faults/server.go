@@ -35,9 +35,9 @@ type server struct {
 }
 
 // setCondition notifies the load generator of the server's condition.
-func (s *server) tell(how load.Condition) {
+func (s *server) setCondition(condition load.Condition) {
 	if s.fronts != nil {
-		s.fronts.Set(s.address, how)
+		s.fronts.SetCondition(s.address, condition)
 	}
 }
 
@@ -85,35 +85,35 @@ func (s *server) start(ctx context.Context) error {
 		_ = s.cmd.Wait() // the exit status is in ProcessState
 		close(s.done)
 	}()
-	if err := s.await(ctx, "ready", readyTimeout, func() bool { return s.status("/-/ready") == http.StatusOK }); err != nil {
+	if err := s.waitUntil(ctx, "ready", readyTimeout, func() bool { return s.statusCode("/-/ready") == http.StatusOK }); err != nil {
 		return err
 	}
-	s.tell(load.Well)
+	s.setCondition(load.Healthy)
 	return nil
 }
 
 // waitUntil polls until cond returns true. It fails if the server exits or the timeout expires. The
 // state argument describes the condition in error messages.
-func (s *server) await(ctx context.Context, what string, limit time.Duration, ok func() bool) error {
-	deadline := time.NewTimer(limit)
+func (s *server) waitUntil(ctx context.Context, state string, timeout time.Duration, cond func() bool) error {
+	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for !ok() {
+	for !cond() {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-s.done:
-			return fmt.Errorf("the server exited (%s) before it was %s", s.cmd.ProcessState, what)
+			return fmt.Errorf("the server exited (%s) before it was %s", s.cmd.ProcessState, state)
 		case <-deadline.C:
-			return fmt.Errorf("the server was not %s within %s", what, limit)
+			return fmt.Errorf("the server was not %s within %s", state, timeout)
 		case <-tick.C:
 		}
 	}
 	return nil
 }
 
-func (s *server) roots() (*x509.CertPool, error) {
+func (s *server) rootCAs() (*x509.CertPool, error) {
 	pem, err := os.ReadFile(filepath.Join(s.data, "certs", "ca.pem"))
 	if err != nil {
 		return nil, err
@@ -131,7 +131,7 @@ func (s *server) client() (*http.Client, error) {
 	if s.http != nil {
 		return s.http, nil
 	}
-	pool, err := s.roots()
+	pool, err := s.rootCAs()
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +157,7 @@ func (s *server) fetch(path string) (int, []byte) {
 	return resp.StatusCode, body
 }
 
-func (s *server) status(path string) int {
+func (s *server) statusCode(path string) int {
 	code, _ := s.fetch(path)
 	return code
 }
@@ -184,27 +184,27 @@ func (s *server) metric(name string) float64 {
 }
 
 // waitFullRedundancy waits until the server reports full redundancy.
-func (s *server) whole(ctx context.Context) error {
-	return s.await(ctx, "at full redundancy", 3*time.Minute, func() bool { return s.metric("holdfast_full_redundancy") == 1 })
+func (s *server) waitFullRedundancy(ctx context.Context) error {
+	return s.waitUntil(ctx, "at full redundancy", 3*time.Minute, func() bool { return s.metric("holdfast_full_redundancy") == 1 })
 }
 
 // kill sends SIGKILL and waits for the server to exit.
-func (s *server) kill() { s.end(syscall.SIGKILL) }
+func (s *server) kill() { s.signalAndWait(syscall.SIGKILL) }
 
 // stop shuts the server down gracefully and returns an error unless it exits cleanly.
 func (s *server) stop() error {
-	s.end(syscall.SIGTERM)
+	s.signalAndWait(syscall.SIGTERM)
 	if s.cmd.ProcessState.ExitCode() != 0 {
 		return fmt.Errorf("the server did not stop cleanly: %s", s.cmd.ProcessState)
 	}
 	return nil
 }
 
-func (s *server) end(sig syscall.Signal) {
+func (s *server) signalAndWait(sig syscall.Signal) {
 	if s.cmd == nil || s.cmd.Process == nil {
 		return
 	}
-	s.tell(load.Dead)
+	s.setCondition(load.Unresponsive)
 	_ = s.cmd.Process.Signal(sig) // the process may have exited already
 	<-s.done
 	if s.http != nil {
@@ -212,9 +212,9 @@ func (s *server) end(sig syscall.Signal) {
 	}
 }
 
-func (s *server) drive(n int) string { return filepath.Join(s.data, fmt.Sprintf("drive%d", n)) }
+func (s *server) drivePath(n int) string { return filepath.Join(s.data, fmt.Sprintf("drive%d", n)) }
 
-func tail(path string, n int) string {
+func tailFile(path string, n int) string {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return ""

@@ -24,22 +24,22 @@ import (
 // sitesOptions holds the flags of the sites command.
 type sitesOptions struct {
 	clusterOptions
-	cutFor  time.Duration
-	upgrade bool
-	old     string // binary of the previous release; built if empty
+	partitionDuration time.Duration
+	upgrade           bool
+	old               string // binary of the previous release; built if empty
 }
 
 const (
 	siteBucket = "everywhere"
 	// siteRecoveryTime is how long clients keep writing after the link is restored.
-	siteCalm = 10 * time.Second
+	siteRecoveryTime = 10 * time.Second
 	// convergenceTimeout is how long the sites may take to converge after the last write.
-	equalLimit = 2 * time.Minute
+	convergenceTimeout = 2 * time.Minute
 	// maxLagUnderreport and maxLagOverreport limit how far the reported lag may differ from the age
 	// of the oldest missing version. The reported lag can be higher because it includes tag and
 	// lock changes, which the ledger omits, because deliveries are acknowledged once per second,
 	// and because a failed target is retried after up to 15 s.
-	lagShort, lagLong = 3 * time.Second, 45 * time.Second
+	maxLagUnderreport, maxLagOverreport = 3 * time.Second, 45 * time.Second
 )
 
 // sitesMain implements the sites command, which cuts the link between two clusters that replicate
@@ -47,7 +47,7 @@ const (
 func sitesMain(args []string) error {
 	o := sitesOptions{clusterOptions: clusterOptions{nodes: 3, drives: 1, repairAfter: time.Minute}}
 	fs := flag.NewFlagSet("sites", flag.ContinueOnError)
-	fs.DurationVar(&o.cutFor, "cut-for", 3*time.Minute, "how long to cut the link between the sites")
+	fs.DurationVar(&o.partitionDuration, "cut-for", 3*time.Minute, "how long to cut the link between the sites")
 	fs.BoolVar(&o.upgrade, "upgrade", false, "upgrade the sites from the previous release, one at a time, instead of cutting the link")
 	fs.StringVar(&o.old, "old", "", "with --upgrade, the holdfast binary of the previous release (default: build from source)")
 	fs.IntVar(&o.writers, "writers", 4, "number of concurrent writers per site")
@@ -63,30 +63,30 @@ func sitesMain(args []string) error {
 	if o.upgrade {
 		kind = "sites --upgrade"
 	}
-	e := &enclosure{binary: o.binary, extraLevel: o.upgrade, seed: o.seed, keep: o.keep, kind: kind, summary: o.summary, needs: clusterNeeds(false)}
-	return enclosed(fmt.Sprintf("sites: two clusters, each with %d storage nodes and one front node", o.nodes), e, func(ctx context.Context, dir string) error {
+	e := &isolationConfig{binary: o.binary, extraLevel: o.upgrade, seed: o.seed, keep: o.keep, kind: kind, summary: o.summary, requirements: clusterRequirements(false)}
+	return runIsolated(fmt.Sprintf("sites: two clusters, each with %d storage nodes and one front node", o.nodes), e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
-		p := &pair{sitesOptions: o, page: report.New(kind, o.seed, 0)}
-		return p.page.Close(o.summary, p.perform(ctx, dir))
+		p := &sitePair{sitesOptions: o, page: report.New(kind, o.seed, 0)}
+		return p.page.Close(o.summary, p.execute(ctx, dir))
 	})
 }
 
 // sitePair manages two clusters that replicate to each other.
-type pair struct {
+type sitePair struct {
 	sitesOptions
 	net    *netns.Net
 	fleets [2]*fleet
 	sites  [2]*sites.Site
-	page   *report.Page
+	page   *report.Report
 }
 
-func (p *pair) perform(ctx context.Context, dir string) (err error) {
-	play, o := p.play, p.clusterOptions
+func (p *sitePair) execute(ctx context.Context, dir string) (err error) {
+	play, o := p.testPartition, p.clusterOptions
 	if p.upgrade {
-		if play = p.playUpgrade; p.old == "" {
+		if play = p.testUpgrade; p.old == "" {
 			p.old, err = buildCommit(ctx, dir, previousRelease)
 			if errors.Is(err, errNoCommit) { // a shallow clone
-				p.page.Say("SKIPPED: the previous release, %s, is not in this clone", previousRelease)
+				p.page.Logf("SKIPPED: the previous release, %s, is not in this clone", previousRelease)
 				return nil
 			}
 			if err != nil {
@@ -103,12 +103,12 @@ func (p *pair) perform(ctx context.Context, dir string) (err error) {
 		if err := os.Mkdir(path, 0o700); err != nil {
 			return err
 		}
-		f, err := newFleetIn(ctx, p.net, name, o, path)
+		f, err := newFleetInNetwork(ctx, p.net, name, o, path)
 		if err != nil {
 			return err
 		}
-		defer f.end()
-		if err := f.form(ctx); err != nil {
+		defer f.killAll()
+		if err := f.formCluster(ctx); err != nil {
 			return fmt.Errorf("form cluster %s: %w", name, err)
 		}
 		p.fleets[i], p.sites[i] = f, &sites.Site{Name: name, Fronts: f.fronts, Bucket: siteBucket}
@@ -117,7 +117,7 @@ func (p *pair) perform(ctx context.Context, dir string) (err error) {
 		}
 	}
 	for i := range p.fleets {
-		if err := p.connect(ctx, p.fleets[i], p.fleets[1-i]); err != nil {
+		if err := p.addReplicationTarget(ctx, p.fleets[i], p.fleets[1-i]); err != nil {
 			return err
 		}
 		if err := putSiteRules(ctx, p.fleets[i]); err != nil {
@@ -126,7 +126,7 @@ func (p *pair) perform(ctx context.Context, dir string) (err error) {
 	}
 	if err := play(ctx); err != nil {
 		for _, f := range p.fleets {
-			(&scene{fleet: f}).diagnose()
+			(&scenarioRunner{fleet: f}).printLogTails()
 		}
 		return err
 	}
@@ -140,8 +140,8 @@ const siteRules = `<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><
 
 // addReplicationTarget registers one cluster as a replication target of the other, using the admin
 // commands.
-func (p *pair) connect(ctx context.Context, from, to *fleet) error {
-	credentials, err := to.admin(ctx, "replication", "source", "add", "other", "--buckets", siteBucket, "--lift-locks")
+func (p *sitePair) addReplicationTarget(ctx context.Context, from, to *fleet) error {
+	credentials, err := to.runAdmin(ctx, "replication", "source", "add", "other", "--buckets", siteBucket, "--lift-locks")
 	if err != nil {
 		return err
 	}
@@ -149,37 +149,37 @@ func (p *pair) connect(ctx context.Context, from, to *fleet) error {
 	if err := os.WriteFile(file, credentials, 0o600); err != nil {
 		return err
 	}
-	if _, err := from.admin(ctx, "replication", "target", "add", "other", "--url", "https://"+to.bystanders[0].address(), "--target-credentials", file, "--target-ca", to.ca()); err != nil {
+	if _, err := from.runAdmin(ctx, "replication", "target", "add", "other", "--url", "https://"+to.frontNodes[0].address(), "--target-credentials", file, "--target-ca", to.caFile()); err != nil {
 		return err
 	}
-	_, err = from.admin(ctx, "replication", "target", "test", "other")
+	_, err = from.runAdmin(ctx, "replication", "target", "test", "other")
 	return err
 }
 
 // putSiteRules sets the replication configuration of the test bucket.
 func putSiteRules(ctx context.Context, f *fleet) error {
-	ca, err := os.ReadFile(f.ca())
+	ca, err := os.ReadFile(f.caFile())
 	if err != nil {
 		return err
 	}
-	owner, err := client.New("https://"+f.members[0].address(), string(ca), "us-east-1", root(), 1)
+	owner, err := client.New("https://"+f.members[0].address(), string(ca), "us-east-1", rootCredentials(), 1)
 	if err != nil {
 		return err
 	}
 	defer owner.Close()
-	_, err = owner.Document(ctx, http.MethodPut, siteBucket, "", url.Values{"replication": {""}}, []byte(siteRules))
+	_, err = owner.DoDocument(ctx, http.MethodPut, siteBucket, "", url.Values{"replication": {""}}, []byte(siteRules))
 	return err
 }
 
 // testPartition writes to both sites, cuts the link, kills a node in each site during the
 // partition, and finally compares the sites.
-func (p *pair) play(ctx context.Context) error {
+func (p *sitePair) testPartition(ctx context.Context) error {
 	var (
 		stop     = make(chan struct{})
 		all      sync.WaitGroup
 		mu       sync.Mutex
 		failures []error
-		watches  []*sites.Watch
+		watches  []*sites.LagMonitor
 	)
 	run := func(do func() error) {
 		all.Go(func() {
@@ -194,12 +194,12 @@ func (p *pair) play(ctx context.Context) error {
 		for n := range p.writers {
 			run(func() error { return s.Write(ctx, p.seed+uint64(i*100+n), p.gap, stop) })
 		}
-		w := &sites.Watch{From: s, To: p.sites[1-i], Reported: p.fleets[i].lag, Short: limit.Relaxed(lagShort), Long: limit.Relaxed(lagLong)}
+		w := &sites.LagMonitor{From: s, To: p.sites[1-i], Reported: p.fleets[i].replicationLag, UnderTolerance: limit.Relaxed(maxLagUnderreport), OverTolerance: limit.Relaxed(maxLagOverreport)}
 		watches = append(watches, w)
 		run(func() error { return w.Run(ctx, stop) })
 	}
 	start := time.Now()
-	err := p.strike(ctx)
+	err := p.injectFaults(ctx)
 	close(stop)
 	all.Wait()
 	under := time.Since(start)
@@ -207,64 +207,64 @@ func (p *pair) play(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	n, err := sites.Compare(ctx, p.sites[0], p.sites[1], equalLimit)
+	n, err := sites.Compare(ctx, p.sites[0], p.sites[1], convergenceTimeout)
 	if err != nil {
 		return err
 	}
-	p.page.Checked("both sites have the same %d versions, delete markers, tags and locks in the same order, %s after the last write", n, time.Since(began).Round(time.Second))
+	p.page.RecordCheck("both sites have the same %d versions, delete markers, tags and locks in the same order, %s after the last write", n, time.Since(began).Round(time.Second))
 	for _, w := range watches {
-		said, err := w.Result(p.cutFor - w.Short)
-		p.page.Checked("%s", said)
+		said, err := w.Result(p.partitionDuration - w.UnderTolerance)
+		p.page.RecordCheck("%s", said)
 		if err != nil {
 			p.page.Fail("lag", err.Error())
 		}
 	}
-	p.page.Done(report.Done{Writes: int64(p.sites[0].Ledger.Count() + p.sites[1].Ledger.Count()), Reads: int64(n), Under: under})
+	p.page.SetStats(report.Stats{Writes: int64(p.sites[0].Ledger.Count() + p.sites[1].Ledger.Count()), Reads: int64(n), WriteTime: under})
 	return nil
 }
 
 // injectFaults partitions the sites, kills and restarts nodes, and restores the link.
-func (p *pair) strike(ctx context.Context) error {
-	err := pauseFor(ctx, calmFor)
+func (p *sitePair) injectFaults(ctx context.Context) error {
+	err := sleep(ctx, warmupDuration)
 	if err == nil {
-		err = p.cut(ctx)
+		err = p.partitionSites(ctx)
 	}
-	p.page.Struck("link cut")
+	p.page.RecordFault("link cut")
 	if err == nil {
-		err = pauseFor(ctx, p.cutFor/2)
+		err = sleep(ctx, p.partitionDuration/2)
 	}
 	for _, f := range p.fleets {
 		if err == nil {
 			f.members[1].kill()
-			p.page.Struck("kill")
+			p.page.RecordFault("kill")
 			err = f.members[1].start(ctx)
 		}
 	}
 	if err == nil {
-		err = pauseFor(ctx, p.cutFor/2)
+		err = sleep(ctx, p.partitionDuration/2)
 	}
 	for _, f := range p.fleets {
-		err = errors.Join(err, f.heal(ctx))
+		err = errors.Join(err, f.healPartitions(ctx))
 	}
 	if err == nil {
-		err = pauseFor(ctx, siteCalm)
+		err = sleep(ctx, siteRecoveryTime)
 	}
 	if err == nil { // kill the node that receives the replicas
-		p.fleets[1].bystanders[0].kill()
-		p.page.Struck("replication target killed")
-		err = p.fleets[1].bystanders[0].start(ctx)
+		p.fleets[1].frontNodes[0].kill()
+		p.page.RecordFault("replication target killed")
+		err = p.fleets[1].frontNodes[0].start(ctx)
 	}
 	if err == nil {
-		err = pauseFor(ctx, calmFor)
+		err = sleep(ctx, warmupDuration)
 	}
 	return err
 }
 
 // partitionSites drops all traffic between the sites. Clients can still reach both.
-func (p *pair) cut(ctx context.Context) error {
-	for _, m := range p.fleets[0].all() {
-		for _, other := range p.fleets[1].all() {
-			if err := errors.Join(p.net.Cut(ctx, m.host, other.host), p.net.Cut(ctx, other.host, m.host)); err != nil {
+func (p *sitePair) partitionSites(ctx context.Context) error {
+	for _, m := range p.fleets[0].allNodes() {
+		for _, other := range p.fleets[1].allNodes() {
+			if err := errors.Join(p.net.DropTraffic(ctx, m.host, other.host), p.net.DropTraffic(ctx, other.host, m.host)); err != nil {
 				return err
 			}
 		}
@@ -273,20 +273,20 @@ func (p *pair) cut(ctx context.Context) error {
 }
 
 // replicationLag returns the highest replication lag in the metrics of all nodes.
-func (f *fleet) lag(context.Context) (time.Duration, error) {
+func (f *fleet) replicationLag(context.Context) (time.Duration, error) {
 	var mu sync.Mutex
 	most, answers := 0.0, 0
-	_ = f.each(func(m *member) error {
+	_ = f.forEachNode(func(m *member) error {
 		code, body := m.fetch("/-/metrics")
 		mu.Lock()
 		defer mu.Unlock()
 		if code == http.StatusOK {
 			answers++
-			most = max(most, metricOf(body, "holdfast_events_backlog_seconds"))
+			most = max(most, sumMetric(body, "holdfast_events_backlog_seconds"))
 		}
 		return nil
 	})
-	if answers < len(f.all()) {
+	if answers < len(f.allNodes()) {
 		return 0, errors.New("not all nodes returned metrics")
 	}
 	return time.Duration(most * float64(time.Second)), nil

@@ -12,33 +12,33 @@ import (
 
 // testUpgrade upgrades the sites one at a time while clients write to both. Replication must
 // continue without any change to its configuration.
-func (p *pair) playUpgrade(ctx context.Context) error {
+func (p *sitePair) testUpgrade(ctx context.Context) error {
 	began := time.Now()
 	for i, site := range p.sites {
 		name := site.Name
-		stop := p.write(ctx, uint64(i*1000))
-		err := pauseFor(ctx, siteCalm/2)
+		stop := p.startWriters(ctx, uint64(i*1000))
+		err := sleep(ctx, siteRecoveryTime/2)
 		if err == nil {
-			err = p.replaceSite(ctx, i)
+			err = p.upgradeSite(ctx, i)
 		}
 		if err == nil {
-			err = pauseFor(ctx, siteCalm/2)
+			err = sleep(ctx, siteRecoveryTime/2)
 		}
 		if err = errors.Join(err, stop()); err != nil {
 			return fmt.Errorf("upgrade %s: %w", name, err)
 		}
-		n, err := sites.Compare(ctx, p.sites[0], p.sites[1], equalLimit)
+		n, err := sites.Compare(ctx, p.sites[0], p.sites[1], convergenceTimeout)
 		if err != nil {
 			return fmt.Errorf("after the upgrade of %s: %w", name, err)
 		}
-		p.page.Checked("%s is upgraded, and both sites have the same %d versions", name, n)
+		p.page.RecordCheck("%s is upgraded, and both sites have the same %d versions", name, n)
 	}
-	p.page.Done(report.Done{Writes: int64(p.sites[0].Ledger.Count() + p.sites[1].Ledger.Count()), Under: time.Since(began)})
+	p.page.SetStats(report.Stats{Writes: int64(p.sites[0].Ledger.Count() + p.sites[1].Ledger.Count()), WriteTime: time.Since(began)})
 	return nil
 }
 
 // startWriters writes to both sites until the returned function is called.
-func (p *pair) write(ctx context.Context, seed uint64) (stop func() error) {
+func (p *sitePair) startWriters(ctx context.Context, seed uint64) (stop func() error) {
 	end, done, all := make(chan struct{}), make(chan error), 0
 	for i, s := range p.sites {
 		for n := range p.writers {
@@ -57,10 +57,10 @@ func (p *pair) write(ctx context.Context, seed uint64) (stop func() error) {
 }
 
 // upgradeSite performs a rolling upgrade of one site.
-func (p *pair) replaceSite(ctx context.Context, i int) error {
+func (p *sitePair) upgradeSite(ctx context.Context, i int) error {
 	f := p.fleets[i]
-	for _, m := range f.all() {
-		if err := f.mayStop(ctx, wholeLimit); err != nil {
+	for _, m := range f.allNodes() {
+		if err := f.waitSafeToStop(ctx, redundancyTimeout); err != nil {
 			return err
 		}
 		if err := m.stop(); err != nil {
@@ -70,9 +70,9 @@ func (p *pair) replaceSite(ctx context.Context, i int) error {
 		if err := m.start(ctx); err != nil {
 			return err
 		}
-		p.page.Struck("replaced node")
+		p.page.RecordFault("replaced node")
 	}
 	f.binary = p.binary
-	_, err := f.admin(ctx, "upgrade", "finish")
+	_, err := f.runAdmin(ctx, "upgrade", "finish")
 	return err
 }

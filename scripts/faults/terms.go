@@ -9,7 +9,7 @@ import (
 
 // leaderLogEntry is the log line that a node writes when one of its replicas becomes the leader of
 // a group.
-type reign struct {
+type leaderLogEntry struct {
 	Message string `json:"msg"`
 	Group   uint32 `json:"group"`
 	Term    uint64 `json:"term"`
@@ -17,18 +17,18 @@ type reign struct {
 	Drive   string `json:"drive"`
 }
 
-const reignMessage = "a replica leads its group"
+const leaderMessage = "a replica leads its group"
 
 // checkOneLeaderPerTerm reads the complete logs of all nodes and checks that no group had two
 // leaders in the same term.
-func (s *scene) terms() error {
+func (s *scenarioRunner) checkOneLeaderPerTerm() error {
 	type term struct {
 		group uint32
 		term  uint64
 	}
-	leaders := map[term]reign{}
+	leaders := map[term]leaderLogEntry{}
 	highest := uint64(0)
-	for _, m := range s.fleet.ever {
+	for _, m := range s.fleet.allCreated {
 		f, err := os.Open(m.logPath())
 		if err != nil {
 			return err
@@ -37,8 +37,8 @@ func (s *scene) terms() error {
 		lines := bufio.NewScanner(f)
 		lines.Buffer(nil, 1<<20)
 		for lines.Scan() {
-			var r reign
-			if json.Unmarshal(lines.Bytes(), &r) != nil || r.Message != reignMessage {
+			var r leaderLogEntry
+			if json.Unmarshal(lines.Bytes(), &r) != nil || r.Message != leaderMessage {
 				continue
 			}
 			t := term{r.Group, r.Term}
@@ -52,8 +52,8 @@ func (s *scene) terms() error {
 		}
 	}
 	if len(leaders) == 0 {
-		return fmt.Errorf("no log contains the leader election message %q", reignMessage)
+		return fmt.Errorf("no log contains the leader election message %q", leaderMessage)
 	}
-	s.say("leaders: each of %d terms across all groups had a single leader; the highest term is %d", len(leaders), highest)
+	s.logf("leaders: each of %d terms across all groups had a single leader; the highest term is %d", len(leaders), highest)
 	return nil
 }

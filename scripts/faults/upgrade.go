@@ -34,7 +34,7 @@ type upgradeOptions struct {
 // upgradeMain implements the upgrade command. Under load, it upgrades half of the nodes, rolls them
 // back, and then upgrades all nodes.
 func upgradeMain(args []string) error {
-	o := upgradeOptions{clusterOptions: clusterOptions{drives: 1, gap: 40 * time.Millisecond, repairAfter: time.Minute, faultFor: 0}}
+	o := upgradeOptions{clusterOptions: clusterOptions{drives: 1, gap: 40 * time.Millisecond, repairAfter: time.Minute, faultDuration: 0}}
 	fs := flag.NewFlagSet("upgrade", flag.ContinueOnError)
 	fs.BoolVar(&o.short, "short", false, "use four nodes instead of six and run fewer final checks, as CI does")
 	fs.StringVar(&o.from, "from", previousRelease, "commit to upgrade from")
@@ -57,15 +57,15 @@ func upgradeMain(args []string) error {
 			return err
 		}
 	}
-	e := &enclosure{binary: o.next, extraLevel: true, seed: o.seed, keep: o.keep, kind: o.kind(), summary: o.summary, needs: clusterNeeds(false)}
-	return enclosed(fmt.Sprintf("upgrade: %d storage nodes and one front node, from %s", o.nodes, o.from), e, func(ctx context.Context, dir string) error {
+	e := &isolationConfig{binary: o.next, extraLevel: true, seed: o.seed, keep: o.keep, kind: o.reportTitle(), summary: o.summary, requirements: clusterRequirements(false)}
+	return runIsolated(fmt.Sprintf("upgrade: %d storage nodes and one front node, from %s", o.nodes, o.from), e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
-		u := &upgrade{scene: &scene{clusterOptions: o.clusterOptions, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New(o.kind(), o.seed, clusterLeast)}, old: o.old}
-		return u.close(u.perform(ctx, dir, &o))
+		u := &upgradeTest{scenarioRunner: &scenarioRunner{clusterOptions: o.clusterOptions, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New(o.reportTitle(), o.seed, minClusterWriteRate)}, old: o.old}
+		return u.closeReport(u.execute(ctx, dir, &o))
 	})
 }
 
-func (o *upgradeOptions) kind() string {
+func (o *upgradeOptions) reportTitle() string {
 	if o.short {
 		return "upgrade --short"
 	}
@@ -73,97 +73,97 @@ func (o *upgradeOptions) kind() string {
 }
 
 // upgradeTest runs scenarios in which nodes switch between two versions.
-type upgrade struct {
-	*scene
+type upgradeTest struct {
+	*scenarioRunner
 	old string // path of the old binary
 }
 
 // buildOld builds the binary of the given commit, unless an old binary was specified.
-func (u *upgrade) buildOld(ctx context.Context, dir, commit string) (err error) {
+func (u *upgradeTest) buildOld(ctx context.Context, dir, commit string) (err error) {
 	if u.old != "" {
 		return nil
 	}
 	u.old, err = buildCommit(ctx, dir, commit)
 	// in a shallow clone, upgrade from HEAD to HEAD with an extra level
 	if errors.Is(err, errNoCommit) && commit == previousRelease {
-		u.say("%s is not in this clone; upgrading from HEAD instead", commit)
+		u.logf("%s is not in this clone; upgrading from HEAD instead", commit)
 		u.old, err = buildCommit(ctx, dir, "HEAD")
 	}
 	return err
 }
 
-func (u *upgrade) perform(ctx context.Context, dir string, o *upgradeOptions) (err error) {
+func (u *upgradeTest) execute(ctx context.Context, dir string, o *upgradeOptions) (err error) {
 	if err := u.buildOld(ctx, dir, o.from); err != nil {
 		return err
 	}
 	if u.fleet, err = newFleet(ctx, u.clusterOptions, dir); err != nil {
 		return err
 	}
-	defer u.fleet.end()
-	for _, m := range u.fleet.all() {
+	defer u.fleet.killAll()
+	for _, m := range u.fleet.allNodes() {
 		m.binary = u.old
 	}
-	if err := u.fleet.form(ctx); err != nil {
+	if err := u.fleet.formCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster with the old version: %w", err)
 	}
-	u.load, err = load.New(ctx, load.Config{Fronts: u.fleet.fronts, Bucket: "ledger", Seed: u.seed, Writers: u.writers, Stubborn: true, Gap: u.gap, LargePercent: 4})
+	u.load, err = load.New(ctx, load.Config{Fronts: u.fleet.fronts, Bucket: "ledger", Seed: u.seed, Writers: u.writers, TargetFaultyNode: true, Gap: u.gap, LargePercent: 4})
 	if err != nil {
 		return fmt.Errorf("create bucket: %w", err)
 	}
-	if err := u.steps(ctx, o.next == ""); err != nil {
-		u.diagnose()
+	if err := u.runUpgradeSteps(ctx, o.next == ""); err != nil {
+		u.printLogTails()
 		return err
 	}
 	if u.short { // the cluster command covers the remaining checks
-		return u.census(ctx)
+		return u.stopAndCheckDrives(ctx)
 	}
-	return u.finale(ctx)
+	return u.runFinalChecks(ctx)
 }
 
 // stopAndCheckDrives stops all nodes and verifies the contents of their drives.
-func (u *upgrade) census(ctx context.Context) error {
+func (u *upgradeTest) stopAndCheckDrives(ctx context.Context) error {
 	var errs []error
-	for _, m := range u.fleet.all() {
+	for _, m := range u.fleet.allNodes() {
 		errs = append(errs, m.stop())
 	}
-	return errors.Join(append(errs, u.count(ctx))...)
+	return errors.Join(append(errs, u.checkDrives(ctx))...)
 }
 
 // runUpgradeSteps performs the partial upgrade, the rollback and the full upgrade. extraLevel
 // reports whether the new binary was built with an extra protocol level.
-func (u *upgrade) steps(ctx context.Context, extraLevel bool) error {
-	all := u.fleet.all()
+func (u *upgradeTest) runUpgradeSteps(ctx context.Context, extraLevel bool) error {
+	all := u.fleet.allNodes()
 	half := all[:len(all)/2]
-	if err := u.replace(ctx, "first half forward", half, u.fleet.binary); err != nil {
+	if err := u.switchBinary(ctx, "first half forward", half, u.fleet.binary); err != nil {
 		return err
 	}
-	if err := u.compare(ctx); err != nil {
+	if err := u.compareReplicas(ctx); err != nil {
 		return err
 	}
-	if err := u.replace(ctx, "back", half, u.old); err != nil {
+	if err := u.switchBinary(ctx, "back", half, u.old); err != nil {
 		return err
 	}
-	if err := u.replace(ctx, "all forward", all, u.fleet.binary); err != nil {
+	if err := u.switchBinary(ctx, "all forward", all, u.fleet.binary); err != nil {
 		return err
 	}
-	return u.finish(ctx, extraLevel)
+	return u.finishUpgrade(ctx, extraLevel)
 }
 
 // switchBinary restarts the given nodes with another binary, one at a time. Meanwhile, SDK clients
 // must see no errors and the history of a second set of clients must be linearizable.
-func (u *upgrade) replace(ctx context.Context, name string, members []*member, binary string) error {
-	sdks, err := u.load.SDKs(ctx)
+func (u *upgradeTest) switchBinary(ctx context.Context, name string, members []*member, binary string) error {
+	sdks, err := u.load.StartSDKClients(ctx)
 	if err != nil {
 		return err
 	}
-	r, err := history.Start(ctx, history.Config{Fronts: u.fleet.fronts, Bucket: fmt.Sprintf("history-%d", len(u.rows)), Seed: u.seed, Gap: u.gap})
+	r, err := history.Start(ctx, history.Config{Fronts: u.fleet.fronts, Bucket: fmt.Sprintf("history-%d", len(u.results)), Seed: u.seed, Gap: u.gap})
 	if err != nil {
 		return err
 	}
 	began := time.Now()
-	err = u.play(ctx, name, act{strike: func(ctx context.Context) error {
+	err = u.runScenario(ctx, name, faultPlan{inject: func(ctx context.Context) error {
 		for _, m := range members {
-			if err := u.fleet.mayStop(ctx, wholeLimit); err != nil {
+			if err := u.fleet.waitSafeToStop(ctx, redundancyTimeout); err != nil {
 				return err
 			}
 			if err := m.stop(); err != nil {
@@ -176,54 +176,54 @@ func (u *upgrade) replace(ctx context.Context, name string, members []*member, b
 		}
 		return nil
 	}})
-	told := sdks.Stop()
-	u.say("%s: %s", name, told)
-	if len(told.Failed) > 0 {
-		u.note(name, "SDK requests failed: "+told.Failed[0])
+	sdkReport := sdks.Stop()
+	u.logf("%s: %s", name, sdkReport)
+	if len(sdkReport.Failed) > 0 {
+		u.recordFailure(name, "SDK requests failed: "+sdkReport.Failed[0])
 	}
 	// outside the run's directory, so that it is kept
-	page := filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-upgrade-%d-%d.html", len(u.rows), u.seed))
-	v, errCheck := r.Check(ctx, page, int(time.Since(began).Seconds())*leastRate/5)
+	page := filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-upgrade-%d-%d.html", len(u.results), u.seed))
+	v, errCheck := r.Check(ctx, page, int(time.Since(began).Seconds())*minHistoryRate/5)
 	if errCheck != nil {
-		u.note(name, errCheck.Error())
+		u.recordFailure(name, errCheck.Error())
 	} else {
-		u.page.Checked("porcupine confirmed linearizability for %d operations on %d keys while %d nodes were replaced", v.Operations, v.Keys, len(members))
+		u.page.RecordCheck("porcupine confirmed linearizability for %d operations on %d keys while %d nodes were replaced", v.Operations, v.Keys, len(members))
 	}
 	return errors.Join(err, ctx.Err())
 }
 
 // compareReplicas stops the mixed-version cluster, checks that the replicas of each group are
 // identical, and restarts it.
-func (u *upgrade) compare(ctx context.Context) error {
-	if err := u.census(ctx); err != nil {
+func (u *upgradeTest) compareReplicas(ctx context.Context) error {
+	if err := u.stopAndCheckDrives(ctx); err != nil {
 		return fmt.Errorf("with mixed versions: %w", err)
 	}
-	u.page.Checked("all replicas of each group are identical in the mixed-version cluster")
-	for _, m := range u.fleet.all() {
+	u.page.RecordCheck("all replicas of each group are identical in the mixed-version cluster")
+	for _, m := range u.fleet.allNodes() {
 		if err := m.launch(); err != nil {
 			return err
 		}
 	}
-	return u.fleet.each(func(m *member) error { return m.ready(ctx) })
+	return u.fleet.forEachNode(func(m *member) error { return m.waitReady(ctx) })
 }
 
 // finishUpgrade finalizes the upgrade. If that raises the protocol level, a node with the old
 // version must be rejected and must report why. Only a binary from --holdfast may leave the level
 // unchanged.
-func (u *upgrade) finish(ctx context.Context, extraLevel bool) error {
+func (u *upgradeTest) finishUpgrade(ctx context.Context, extraLevel bool) error {
 	state, err := u.fleet.upgradeState(ctx)
 	if err != nil {
 		return err
 	}
-	if _, err := u.fleet.admin(ctx, "upgrade", "finish"); err != nil {
+	if _, err := u.fleet.runAdmin(ctx, "upgrade", "finish"); err != nil {
 		return err
 	}
 	if state.Common == state.Level {
 		if extraLevel {
 			return fmt.Errorf("the new binary has an extra protocol level, but the highest common level is still %d", state.Level)
 		}
-		u.page.Say("both versions use protocol level %d, so rejection of the old version was not checked", state.Level)
-		return u.fleet.whole(ctx, wholeLimit)
+		u.page.Logf("both versions use protocol level %d, so rejection of the old version was not checked", state.Level)
+		return u.fleet.waitFullRedundancy(ctx, redundancyTimeout)
 	}
 	m := u.fleet.members[0]
 	if err := m.stop(); err != nil {
@@ -233,13 +233,13 @@ func (u *upgrade) finish(ctx context.Context, extraLevel bool) error {
 	if err := m.launch(); err != nil {
 		return err
 	}
-	if err := m.await(ctx, "rejected for its outdated version", startTimeout, func() bool {
+	if err := m.waitUntil(ctx, "rejected for its outdated version", startTimeout, func() bool {
 		code, body := m.fetch("/-/ready")
 		return code == http.StatusServiceUnavailable && bytes.Contains(body, []byte("protocol level"))
 	}); err != nil {
 		return err
 	}
-	u.page.Checked("after the upgrade was finished, the old version is rejected and reports why")
+	u.page.RecordCheck("after the upgrade was finished, the old version is rejected and reports why")
 	if err := m.stop(); err != nil {
 		return err
 	}
@@ -247,12 +247,12 @@ func (u *upgrade) finish(ctx context.Context, extraLevel bool) error {
 	if err := m.start(ctx); err != nil {
 		return err
 	}
-	return u.fleet.whole(ctx, wholeLimit)
+	return u.fleet.waitFullRedundancy(ctx, redundancyTimeout)
 }
 
 // upgradeState returns the output of "holdfast admin upgrade status".
 func (f *fleet) upgradeState(ctx context.Context) (*operate.Upgrade, error) {
-	out, err := f.admin(ctx, "upgrade", "status", "--json")
+	out, err := f.runAdmin(ctx, "upgrade", "status", "--json")
 	u := &operate.Upgrade{}
 	if json.Unmarshal(out, u) == nil { // ignore err: the command exits with 1 while it is unsafe to stop a node
 		return u, nil
@@ -261,19 +261,19 @@ func (f *fleet) upgradeState(ctx context.Context) (*operate.Upgrade, error) {
 }
 
 // waitSafeToStop waits until the upgrade status reports that a node can be stopped safely.
-func (f *fleet) mayStop(ctx context.Context, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+func (f *fleet) waitSafeToStop(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		u, err := f.upgradeState(ctx)
 		if err == nil && u.MayStop {
 			return nil
 		}
-		if pauseFor(ctx, 300*time.Millisecond) != nil {
+		if sleep(ctx, 300*time.Millisecond) != nil {
 			if err == nil {
 				err = fmt.Errorf("%v", u.Wait)
 			}
-			return fmt.Errorf("still unsafe to stop a node after %s: %w", limit, err)
+			return fmt.Errorf("still unsafe to stop a node after %s: %w", timeout, err)
 		}
 	}
 }

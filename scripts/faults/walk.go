@@ -28,40 +28,40 @@ const (
 	walkDrives    = 4
 	walkDiskBytes = 1 << 30
 	// shortWalkDuration is how long crash points are tested with --short.
-	walkShort = 45 * time.Second
+	shortWalkDuration = 45 * time.Second
 	// minWalkWriteRate is the minimum number of acknowledged writes per second, including the time
 	// for restarts. It is less than a tenth of what two cores achieve.
-	walkLeast = 0.2
+	minWalkWriteRate = 0.2
 	// The server is considered idle once it has taken no step for idleThreshold. idleTimeout limits
 	// the wait for that.
-	settled, quietLimit = 40 * time.Millisecond, 90 * time.Second
+	idleThreshold, idleTimeout = 40 * time.Millisecond, 90 * time.Second
 )
 
 // crashWalk kills the server before each step of each operation and cuts the power of its drives at
 // that point. It then fails individual steps with out-of-space errors; see enospc.go.
-type walk struct {
-	short bool
-	only  string
-	fault string // "power", "enospc", or "" for both
-	page  *report.Page
-	srv   *server
-	watch *steps.Watch
-	disks []*disk.Disk
-	core  *minio.Core
-	rand  *rand.Rand
-	done  report.Done
-	deeds []*deed // operations whose final state is verified again at the end
+type crashWalk struct {
+	short     bool
+	only      string
+	fault     string // "power", "enospc", or "" for both
+	page      *report.Report
+	srv       *server
+	watch     *steps.Tracer
+	disks     []*disk.Disk
+	core      *minio.Core
+	rand      *rand.Rand
+	stats     report.Stats
+	completed []*keyOperation // operations whose final state is verified again at the end
 
-	starting int // number of steps in the previous startup
-	startAt  int // step of the next startup before which to cut the power; 0 for none
+	startupSteps     int // number of steps in the previous startup
+	startupCrashStep int // step of the next startup before which to cut the power; 0 for none
 
 	startFailure steps.Failure // step of the next startup to fail
 }
 
 // walkMain implements the walk command, which runs in isolated namespaces.
 func walkMain(args []string) error {
-	var w walk
-	e := &enclosure{kind: "walk", needs: walkNeeds()}
+	var w crashWalk
+	e := &isolationConfig{kind: "walk", requirements: walkRequirements()}
 	fs := flag.NewFlagSet("walk", flag.ExitOnError)
 	fs.BoolVar(&w.short, "short", false, "test random crash points for about a minute instead of all of them")
 	fs.StringVar(&w.only, "only", "", "test only operations whose name contains one of these comma-separated words")
@@ -76,28 +76,28 @@ func walkMain(args []string) error {
 	if !slices.Contains([]string{"", "power", "enospc"}, w.fault) {
 		return fmt.Errorf("--fault must be power or enospc, got %q", w.fault)
 	}
-	return enclosed("walk: inject a power cut or an out-of-space error at each step of an operation", e, func(ctx context.Context, dir string) error {
-		w.page = report.New(e.kind, e.seed, walkLeast)
+	return runIsolated("walk: inject a power cut or an out-of-space error at each step of an operation", e, func(ctx context.Context, dir string) error {
+		w.page = report.New(e.kind, e.seed, minWalkWriteRate)
 		w.rand = rand.New(rand.NewPCG(e.seed, 0))
 		begin := time.Now()
-		err := w.perform(ctx, dir, e.binary)
+		err := w.execute(ctx, dir, e.binary)
 		if err != nil && w.srv != nil {
-			fmt.Fprintln(os.Stderr, tail(filepath.Join(w.srv.dir, "holdfast.log"), 4000))
+			fmt.Fprintln(os.Stderr, tailFile(filepath.Join(w.srv.dir, "holdfast.log"), 4000))
 		}
-		w.done.Under = time.Since(begin)
-		w.page.Done(w.done)
+		w.stats.WriteTime = time.Since(begin)
+		w.page.SetStats(w.stats)
 		return w.page.Close(e.summary, err)
 	})
 }
 
-func walkNeeds() []need { return []need{needNamespaces, needPowerCuts, needSteps} }
+func walkRequirements() []requirement { return []requirement{needNamespaces, needPowerCuts, needSteps} }
 
-func (w *walk) perform(ctx context.Context, dir, binary string) error {
+func (w *crashWalk) execute(ctx context.Context, dir, binary string) error {
 	if _, err := netns.New(ctx); err != nil {
 		return err
 	}
 	if w.fault != "enospc" {
-		if err := w.withServer(ctx, filepath.Join(dir, "power"), binary, walkDrives, w.cutAtSteps); err != nil {
+		if err := w.withServer(ctx, filepath.Join(dir, "power"), binary, walkDrives, w.testPowerCuts); err != nil {
 			return err
 		}
 	}
@@ -106,7 +106,7 @@ func (w *walk) perform(ctx context.Context, dir, binary string) error {
 	}
 	// One drive is the strictest case, because no other can take its place.
 	for _, drives := range []int{1, walkDrives} {
-		deadline := time.Now().Add(spaceShort)
+		deadline := time.Now().Add(shortSpaceDuration)
 		err := w.withServer(ctx, filepath.Join(dir, fmt.Sprint("enospc", drives)), binary, drives,
 			func(ctx context.Context) error { return w.failSteps(ctx, deadline) })
 		if err != nil || w.short {
@@ -117,14 +117,14 @@ func (w *walk) perform(ctx context.Context, dir, binary string) error {
 }
 
 // withServer starts a server on new drives, calls inject, and verifies all data.
-func (w *walk) withServer(ctx context.Context, dir, binary string, drives int, inject func(context.Context) error) error {
-	w.disks, w.deeds, w.startAt = nil, nil, 0
+func (w *crashWalk) withServer(ctx context.Context, dir, binary string, drives int, inject func(context.Context) error) error {
+	w.disks, w.completed, w.startupCrashStep = nil, nil, 0
 	var err error
 	if w.srv, err = newServer(ctx, dir, binary); err != nil {
 		return err
 	}
 	for n := range drives {
-		d, err := disk.Make(w.srv.drive(n+1), walkDiskBytes)
+		d, err := disk.Make(w.srv.drivePath(n+1), walkDiskBytes)
 		if err != nil {
 			return err
 		}
@@ -138,7 +138,7 @@ func (w *walk) withServer(ctx context.Context, dir, binary string, drives int, i
 		if w.startFailure.Kind != "" {
 			w.watch, err = steps.StartFailing(cmd, w.startFailure)
 		} else {
-			w.watch, err = steps.Start(cmd, w.startAt)
+			w.watch, err = steps.Start(cmd, w.startupCrashStep)
 		}
 		return err
 	}
@@ -146,32 +146,32 @@ func (w *walk) withServer(ctx context.Context, dir, binary string, drives int, i
 	if err := w.srv.start(ctx); err != nil {
 		return err
 	}
-	if err := w.buckets(ctx); err != nil {
+	if err := w.createBuckets(ctx); err != nil {
 		return err
 	}
 	if err := inject(ctx); err != nil {
 		return err
 	}
-	return w.finale(ctx)
+	return w.runFinalChecks(ctx)
 }
 
-func (w *walk) cutAtSteps(ctx context.Context) error {
-	points, err := w.points(ctx)
+func (w *crashWalk) testPowerCuts(ctx context.Context) error {
+	points, err := w.findCrashPoints(ctx)
 	if err != nil {
 		return err
 	}
-	return w.all(ctx, points)
+	return w.testCrashPoints(ctx, points)
 }
 
 // isSelected reports whether --only includes the named operation.
-func (w *walk) selected(name string) bool {
+func (w *crashWalk) isSelected(name string) bool {
 	return w.only == "" || containsAny(name, strings.Split(w.only, ","))
 }
 
 // The names of the unversioned and versioned test buckets.
 const plainBucket, versionedBucket = "plain", "versioned"
 
-func (w *walk) buckets(ctx context.Context) error {
+func (w *crashWalk) createBuckets(ctx context.Context) error {
 	c, err := minio.New(w.srv.address, &minio.Options{
 		Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Secure: true, Transport: w.srv.http.Transport, MaxRetries: 1, Region: "us-east-1",
 	})
@@ -186,46 +186,46 @@ func (w *walk) buckets(ctx context.Context) error {
 }
 
 // A crashPoint identifies one step of an operation.
-type point struct {
+type crashPoint struct {
 	operation operation
 	step      int
 }
 
 // findCrashPoints runs each operation once without faults to count its steps. It returns the crash
 // points in random order, interleaved across operations.
-func (w *walk) points(ctx context.Context) ([]point, error) {
-	var of [][]point
+func (w *crashWalk) findCrashPoints(ctx context.Context) ([]crashPoint, error) {
+	var of [][]crashPoint
 	total, most := 0, 0
 	for _, o := range operations {
-		if !w.selected(o.name) {
+		if !w.isSelected(o.name) {
 			continue
 		}
 		d, err := o.prepare(ctx, w)
 		if err != nil {
 			return nil, fmt.Errorf("%s: prepare: %w", o.name, err)
 		}
-		if err := w.quiet(ctx); err != nil {
+		if err := w.waitIdle(ctx); err != nil {
 			return nil, err
 		}
 		w.watch.Arm(0)
 		if err := d.do(ctx); err != nil {
 			return nil, fmt.Errorf("%s: %w", o.name, err)
 		}
-		if err := w.quiet(ctx); err != nil {
+		if err := w.waitIdle(ctx); err != nil {
 			return nil, err
 		}
 		n, _ := w.watch.Count()
-		if _, err := w.judge(ctx, d, true); err != nil {
+		if _, err := w.checkAtomicity(ctx, d, true); err != nil {
 			return nil, fmt.Errorf("%s: %w", o.name, err)
 		}
-		var all []point
+		var all []crashPoint
 		for step := range n + 1 { // include a point after the last step
-			all = append(all, point{o, step + 1})
+			all = append(all, crashPoint{o, step + 1})
 		}
 		w.rand.Shuffle(n+1, func(i, j int) { all[i], all[j] = all[j], all[i] })
 		of, total, most = append(of, all), total+len(all), max(most, len(all))
 	}
-	var turns []point
+	var turns []crashPoint
 	for i := range most {
 		for _, all := range of {
 			if i < len(all) {
@@ -233,27 +233,27 @@ func (w *walk) points(ctx context.Context) ([]point, error) {
 			}
 		}
 	}
-	w.page.Say("%d operations have %d crash points", len(of), total)
+	w.page.Logf("%d operations have %d crash points", len(of), total)
 	return turns, nil
 }
 
 // waitIdle waits until the server has stopped taking steps.
-func (w *walk) quiet(ctx context.Context) error {
-	return w.srv.await(ctx, "quiet", quietLimit, func() bool {
+func (w *crashWalk) waitIdle(ctx context.Context) error {
+	return w.srv.waitUntil(ctx, "quiet", idleTimeout, func() bool {
 		_, since := w.watch.Count()
-		return since > settled
+		return since > idleThreshold
 	})
 }
 
 // testCrashPoints tests each crash point in turn. With --short it stops after shortWalkDuration.
-func (w *walk) all(ctx context.Context, points []point) error {
+func (w *crashWalk) testCrashPoints(ctx context.Context, points []crashPoint) error {
 	begin, tried := time.Now(), map[string]int{}
-	came := map[string]int{}
+	outcomes := map[string]int{}
 	for _, p := range points {
-		if w.short && time.Since(begin) > walkShort {
+		if w.short && time.Since(begin) > shortWalkDuration {
 			break
 		}
-		became, where, err := w.strike(ctx, p)
+		became, where, err := w.crashAt(ctx, p)
 		if err != nil {
 			if where == "" {
 				where = "the operation finished earlier"
@@ -261,54 +261,54 @@ func (w *walk) all(ctx context.Context, points []point) error {
 			return fmt.Errorf("%s, power cut before step %d (%s): %w", p.operation.name, p.step, where, err)
 		}
 		tried[p.operation.name]++
-		came[became]++
-		w.page.Struck("power cut in " + p.operation.name)
+		outcomes[became]++
+		w.page.RecordFault("power cut in " + p.operation.name)
 	}
 	n := 0
 	for _, of := range tried {
 		n += of
 	}
-	w.page.Checked("tested %d of %d crash points: %d not applied, %d fully applied, %d acknowledged; %s per point",
-		n, len(points), came["old"], came["new"], came["acknowledged"], (time.Since(begin) / time.Duration(max(n, 1))).Round(time.Millisecond))
+	w.page.RecordCheck("tested %d of %d crash points: %d not applied, %d fully applied, %d acknowledged; %s per point",
+		n, len(points), outcomes["old"], outcomes["new"], outcomes["acknowledged"], (time.Since(begin) / time.Duration(max(n, 1))).Round(time.Millisecond))
 	return nil
 }
 
 // crashAt runs an operation, kills the server before the given step, cuts the power of all drives,
 // and checks the state after a restart.
-func (w *walk) strike(ctx context.Context, p point) (became, where string, err error) {
+func (w *crashWalk) crashAt(ctx context.Context, p crashPoint) (outcome, step string, err error) {
 	d, err := p.operation.prepare(ctx, w)
 	if err != nil {
 		return "", "", fmt.Errorf("prepare: %w", err)
 	}
-	if err := w.quiet(ctx); err != nil {
+	if err := w.waitIdle(ctx); err != nil {
 		return "", "", err
 	}
 	w.watch.Arm(p.step)
 	err = d.do(ctx)
 	if err == nil {
-		w.done.Writes++
-		err = w.quiet(ctx)
+		w.stats.Writes++
+		err = w.waitIdle(ctx)
 	} else {
-		w.done.Doubtful++
+		w.stats.Unknown++
 	}
-	where = w.watch.Struck()
-	if err != nil && where == "" {
+	step = w.watch.KilledAt()
+	if err != nil && step == "" {
 		return "", "", err // the operation failed without an injected fault
 	}
 	acknowledged := d.acknowledged
-	if err := w.recover(ctx); err != nil {
-		return "", where, err
+	if err := w.powerCycle(ctx); err != nil {
+		return "", step, err
 	}
-	became, err = w.judge(ctx, d, acknowledged)
-	return became, where, err
+	outcome, err = w.checkAtomicity(ctx, d, acknowledged)
+	return outcome, step, err
 }
 
 // powerCycle cuts the power and restarts the server. Half of the time it cuts the power again
 // during startup.
-func (w *walk) recover(ctx context.Context) error {
-	w.startAt = 0
-	if w.starting > 0 && w.rand.IntN(2) == 0 {
-		w.startAt = 1 + w.rand.IntN(w.starting)
+func (w *crashWalk) powerCycle(ctx context.Context) error {
+	w.startupCrashStep = 0
+	if w.startupSteps > 0 && w.rand.IntN(2) == 0 {
+		w.startupCrashStep = 1 + w.rand.IntN(w.startupSteps)
 	}
 	for {
 		if err := w.powerOff(); err != nil {
@@ -316,32 +316,32 @@ func (w *walk) recover(ctx context.Context) error {
 		}
 		err := w.srv.start(ctx)
 		if err == nil {
-			w.starting, _ = w.watch.Count()
+			w.startupSteps, _ = w.watch.Count()
 			w.watch.Arm(0)
 			return nil
 		}
-		if at := w.watch.Struck(); at == "" {
-			return fmt.Errorf("restart after a power cut (startup crash step %d): %w", w.startAt, err)
+		if at := w.watch.KilledAt(); at == "" {
+			return fmt.Errorf("restart after a power cut (startup crash step %d): %w", w.startupCrashStep, err)
 		}
-		w.page.Struck("power cut during startup")
-		w.startAt = 0
+		w.page.RecordFault("power cut during startup")
+		w.startupCrashStep = 0
 	}
 }
 
 // cutPower cuts the power of all drives. In half of the cuts, all unsynced data is lost. In the
 // others, each drive keeps it at random, because a real disk may write data without being asked to.
-func (w *walk) cut() error {
+func (w *crashWalk) cutPower() error {
 	lucky := w.rand.IntN(2) == 0
 	errs := make([]error, len(w.disks))
 	for i, d := range w.disks {
 		if lucky && w.rand.IntN(2) == 0 {
 			errs[i] = d.Flush()
 		}
-		errs[i] = errors.Join(errs[i], d.Cut())
+		errs[i] = errors.Join(errs[i], d.CutPower())
 	}
 	var wg sync.WaitGroup
 	for i, d := range w.disks {
-		wg.Go(func() { errs[i] = errors.Join(errs[i], d.Restore()) })
+		wg.Go(func() { errs[i] = errors.Join(errs[i], d.Remount()) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)
@@ -350,50 +350,50 @@ func (w *walk) cut() error {
 // checkAtomicity verifies the result of a possibly interrupted operation. An acknowledged operation
 // must be fully applied, and any other must be applied fully or not at all. If it was not applied,
 // it is retried, as a client would do, and must succeed.
-func (w *walk) judge(ctx context.Context, d *deed, acknowledged bool) (became string, err error) {
-	got, err := w.look(ctx, d)
+func (w *crashWalk) checkAtomicity(ctx context.Context, d *keyOperation, acknowledged bool) (outcome string, err error) {
+	got, err := w.readVersions(ctx, d)
 	if err != nil {
 		return "", err
 	}
-	w.deeds = append(w.deeds, d)
+	w.completed = append(w.completed, d)
 	switch {
 	case slices.Equal(got, d.after) && acknowledged:
 		return "acknowledged", nil
 	case slices.Equal(got, d.after):
 		return "new", nil
 	case acknowledged || !slices.Equal(got, d.before):
-		w.done.Wrong++
+		w.stats.Violations++
 		return "", fmt.Errorf("LOST or WRONG: %s/%s has versions %v; want %v (before) or %v (after), acknowledged: %v", d.bucket, d.key, got, d.before, d.after, acknowledged)
 	}
 	if err := d.do(ctx); err != nil {
 		return "", fmt.Errorf("retry of the interrupted operation failed: %w", err)
 	}
-	w.done.Writes++
-	if got, err = w.look(ctx, d); err == nil && !slices.Equal(got, d.after) {
-		w.done.Wrong++
+	w.stats.Writes++
+	if got, err = w.readVersions(ctx, d); err == nil && !slices.Equal(got, d.after) {
+		w.stats.Violations++
 		err = fmt.Errorf("LOST or WRONG after retry: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
 	}
 	return "old", err
 }
 
 // runFinalChecks verifies all keys again, stops the server and takes a census of the drives.
-func (w *walk) finale(ctx context.Context) error {
-	for _, d := range w.deeds {
-		got, err := w.look(ctx, d)
+func (w *crashWalk) runFinalChecks(ctx context.Context) error {
+	for _, d := range w.completed {
+		got, err := w.readVersions(ctx, d)
 		if err != nil {
 			return err
 		}
 		if !slices.Equal(got, d.after) {
-			w.done.Wrong++
+			w.stats.Violations++
 			return fmt.Errorf("LOST or WRONG in the final check: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
 		}
 	}
-	if err := w.srv.whole(ctx); err != nil {
+	if err := w.srv.waitFullRedundancy(ctx); err != nil {
 		return err
 	}
-	w.srv.tell(load.Gone)
+	w.srv.setCondition(load.Absent)
 	if err := w.srv.stop(); err != nil {
 		return err
 	}
-	return w.count(ctx)
+	return w.checkDrives(ctx)
 }

@@ -19,7 +19,7 @@ import (
 
 // A keyOperation is an operation on a dedicated key, with the key's expected versions before and
 // after it, newest first.
-type deed struct {
+type keyOperation struct {
 	bucket, key   string
 	before, after []string // content digests or deleteMarker
 	sse           encrypt.ServerSide
@@ -28,56 +28,64 @@ type deed struct {
 }
 
 // deleteMarker represents a delete marker in a list of versions.
-const marker = "marker"
+const deleteMarker = "marker"
 
 // Body sizes that are stored inline, in the shard log, and across several stripes, respectively.
-const smallBody, middleBody, largeBody = 3 << 10, 200 << 10, 3<<20 + 17
+const smallBody, mediumBody, largeBody = 3 << 10, 200 << 10, 3<<20 + 17
 
 // An operation is a named kind of request. Its prepare function sets up a keyOperation while no
 // faults are injected.
 type operation struct {
 	name    string
-	prepare func(context.Context, *walk) (*deed, error)
+	prepare func(context.Context, *crashWalk) (*keyOperation, error)
 }
 
 // operations lists the operations that the walk command interrupts.
 var operations = []operation{
-	{"put small", func(ctx context.Context, w *walk) (*deed, error) {
-		return w.putting(ctx, versionedBucket, nil, smallBody)
+	{"put small", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+		return w.preparePut(ctx, versionedBucket, nil, smallBody)
 	}},
-	{"put large", func(ctx context.Context, w *walk) (*deed, error) { return w.putting(ctx, plainBucket, nil, largeBody) }},
-	{"overwrite", func(ctx context.Context, w *walk) (*deed, error) {
-		return w.putting(ctx, plainBucket, []int{largeBody}, middleBody)
+	{"put large", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+		return w.preparePut(ctx, plainBucket, nil, largeBody)
 	}},
-	{"new version", func(ctx context.Context, w *walk) (*deed, error) {
-		return w.putting(ctx, versionedBucket, []int{middleBody, smallBody}, middleBody)
+	{"overwrite", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+		return w.preparePut(ctx, plainBucket, []int{largeBody}, mediumBody)
 	}},
-	{"complete", completing},
-	{"copy", copying},
-	{"delete", func(ctx context.Context, w *walk) (*deed, error) { return w.deleting(ctx, plainBucket, false) }},
-	{"delete marker", func(ctx context.Context, w *walk) (*deed, error) { return w.deleting(ctx, versionedBucket, false) }},
-	{"delete version", func(ctx context.Context, w *walk) (*deed, error) { return w.deleting(ctx, versionedBucket, true) }},
+	{"new version", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+		return w.preparePut(ctx, versionedBucket, []int{mediumBody, smallBody}, mediumBody)
+	}},
+	{"complete", prepareComplete},
+	{"copy", prepareCopy},
+	{"delete", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+		return w.prepareDelete(ctx, plainBucket, false)
+	}},
+	{"delete marker", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+		return w.prepareDelete(ctx, versionedBucket, false)
+	}},
+	{"delete version", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+		return w.prepareDelete(ctx, versionedBucket, true)
+	}},
 }
 
 // newKeyOperation creates a key with one version of each size. Half of the keys use SSE-C.
-func (w *walk) begin(ctx context.Context, bucket string, sizes ...int) (d *deed, err error) {
-	d = &deed{bucket: bucket, key: fmt.Sprintf("k%06d", len(w.deeds))}
+func (w *crashWalk) newKeyOperation(ctx context.Context, bucket string, sizes ...int) (d *keyOperation, err error) {
+	d = &keyOperation{bucket: bucket, key: fmt.Sprintf("k%06d", len(w.completed))}
 	if w.rand.IntN(2) == 0 {
 		if d.sse, err = encrypt.NewSSEC(load.CustomerKey(0)); err != nil {
 			return nil, err
 		}
 	}
 	for _, size := range sizes {
-		body := w.body(size)
+		body := w.randomBody(size)
 		if err := w.put(ctx, d, body); err != nil {
 			return nil, err
 		}
-		d.before = d.with(digest(body))
+		d.before = d.versionsAfterPut(digest(body))
 	}
 	return d, nil
 }
 
-func (w *walk) body(size int) []byte {
+func (w *crashWalk) randomBody(size int) []byte {
 	b := make([]byte, size)
 	for i := 0; i < len(b); i += 8 {
 		x := w.rand.Uint64()
@@ -94,15 +102,15 @@ func digest(body []byte) string {
 }
 
 // versionsAfterPut returns the key's expected versions after a new one has been written.
-func (d *deed) with(top string) []string {
+func (d *keyOperation) versionsAfterPut(newest string) []string {
 	if d.bucket == plainBucket {
-		return []string{top}
+		return []string{newest}
 	}
-	return append([]string{top}, d.before...)
+	return append([]string{newest}, d.before...)
 }
 
 // setAction sets the request to perform and the versions expected afterwards, and returns d.
-func (d *deed) acts(after []string, do func(context.Context) error) *deed {
+func (d *keyOperation) setAction(after []string, do func(context.Context) error) *keyOperation {
 	d.after = after
 	d.do = func(ctx context.Context) error {
 		err := do(ctx)
@@ -112,31 +120,31 @@ func (d *deed) acts(after []string, do func(context.Context) error) *deed {
 	return d
 }
 
-func (w *walk) put(ctx context.Context, d *deed, body []byte) error {
+func (w *crashWalk) put(ctx context.Context, d *keyOperation, body []byte) error {
 	_, err := w.core.PutObject(ctx, d.bucket, d.key, bytes.NewReader(body), int64(len(body)), "", "", minio.PutObjectOptions{ServerSideEncryption: d.sse, DisableContentSha256: true})
 	if err == nil {
-		w.done.Writes++
+		w.stats.Writes++
 	}
 	return err
 }
 
 // preparePut prepares a PutObject on a key that already has versions of the given sizes.
-func (w *walk) putting(ctx context.Context, bucket string, over []int, size int) (*deed, error) {
-	d, err := w.begin(ctx, bucket, over...)
+func (w *crashWalk) preparePut(ctx context.Context, bucket string, existingSizes []int, size int) (*keyOperation, error) {
+	d, err := w.newKeyOperation(ctx, bucket, existingSizes...)
 	if err != nil {
 		return nil, err
 	}
-	body := w.body(size)
-	return d.acts(d.with(digest(body)), func(ctx context.Context) error { return w.put(ctx, d, body) }), nil
+	body := w.randomBody(size)
+	return d.setAction(d.versionsAfterPut(digest(body)), func(ctx context.Context) error { return w.put(ctx, d, body) }), nil
 }
 
 // prepareComplete prepares the completion of a two-part upload.
-func completing(ctx context.Context, w *walk) (*deed, error) {
-	d, err := w.begin(ctx, versionedBucket, smallBody)
+func prepareComplete(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+	d, err := w.newKeyOperation(ctx, versionedBucket, smallBody)
 	if err != nil {
 		return nil, err
 	}
-	body := w.body(partBytes + middleBody)
+	body := w.randomBody(partBytes + mediumBody)
 	upload, err := w.core.NewMultipartUpload(ctx, d.bucket, d.key, minio.PutObjectOptions{ServerSideEncryption: d.sse})
 	if err != nil {
 		return nil, err
@@ -149,7 +157,7 @@ func completing(ctx context.Context, w *walk) (*deed, error) {
 		}
 		parts = append(parts, minio.CompletePart{PartNumber: i + 1, ETag: p.ETag})
 	}
-	return d.acts(d.with(digest(body)), func(ctx context.Context) error {
+	return d.setAction(d.versionsAfterPut(digest(body)), func(ctx context.Context) error {
 		_, err := w.core.CompleteMultipartUpload(ctx, d.bucket, d.key, upload, parts, minio.PutObjectOptions{ServerSideEncryption: d.sse})
 		return err
 	}), nil
@@ -159,14 +167,14 @@ func completing(ctx context.Context, w *walk) (*deed, error) {
 const partBytes = 5 << 20
 
 // prepareCopy prepares copying a large object over a small one.
-func copying(ctx context.Context, w *walk) (*deed, error) {
-	source, err := w.begin(ctx, versionedBucket, largeBody)
+func prepareCopy(ctx context.Context, w *crashWalk) (*keyOperation, error) {
+	source, err := w.newKeyOperation(ctx, versionedBucket, largeBody)
 	if err != nil {
 		return nil, err
 	}
 	source.after = source.before
-	w.deeds = append(w.deeds, source)
-	d, err := w.begin(ctx, plainBucket, smallBody)
+	w.completed = append(w.completed, source)
+	d, err := w.newKeyOperation(ctx, plainBucket, smallBody)
 	if err != nil {
 		return nil, err
 	}
@@ -174,7 +182,7 @@ func copying(ctx context.Context, w *walk) (*deed, error) {
 	if source.sse != nil {
 		from.Encryption = encrypt.SSECopy(source.sse)
 	}
-	return d.acts(source.before, func(ctx context.Context) error {
+	return d.setAction(source.before, func(ctx context.Context) error {
 		_, err := w.core.Client.CopyObject(ctx, minio.CopyDestOptions{Bucket: d.bucket, Object: d.key, Encryption: d.sse}, from)
 		return err
 	}), nil
@@ -182,8 +190,8 @@ func copying(ctx context.Context, w *walk) (*deed, error) {
 
 // prepareDelete prepares the deletion of an object or, if version is set, of the newer of its two
 // versions.
-func (w *walk) deleting(ctx context.Context, bucket string, version bool) (*deed, error) {
-	d, err := w.begin(ctx, bucket, largeBody, middleBody)
+func (w *crashWalk) prepareDelete(ctx context.Context, bucket string, version bool) (*keyOperation, error) {
+	d, err := w.newKeyOperation(ctx, bucket, largeBody, mediumBody)
 	if err != nil {
 		return nil, err
 	}
@@ -197,15 +205,15 @@ func (w *walk) deleting(ctx context.Context, bucket string, version bool) (*deed
 		}
 		opts.VersionID, after = info.VersionID, d.before[1:]
 	case bucket == versionedBucket:
-		after = d.with(marker)
+		after = d.versionsAfterPut(deleteMarker)
 	}
-	return d.acts(after, func(ctx context.Context) error { return w.core.RemoveObject(ctx, d.bucket, d.key, opts) }), nil
+	return d.setAction(after, func(ctx context.Context) error { return w.core.RemoveObject(ctx, d.bucket, d.key, opts) }), nil
 }
 
 // readVersions returns the digests of all versions of a key. It returns an error if they are
 // inconsistent with the listings, sizes, ETags or an unversioned read.
-func (w *walk) look(ctx context.Context, d *deed) ([]string, error) {
-	defer func(began time.Time) { w.done.Checked += time.Since(began) }(time.Now())
+func (w *crashWalk) readVersions(ctx context.Context, d *keyOperation) ([]string, error) {
+	defer func(began time.Time) { w.stats.VerifyTime += time.Since(began) }(time.Now())
 	all := []string{}
 	var newest minio.ObjectInfo
 	for o := range w.core.Client.ListObjects(ctx, d.bucket, minio.ListObjectsOptions{Prefix: d.key, WithVersions: true, Recursive: true}) {
@@ -215,10 +223,10 @@ func (w *walk) look(ctx context.Context, d *deed) ([]string, error) {
 		case o.IsLatest != (len(all) == 0):
 			return nil, fmt.Errorf("MIXED: version %d of %s/%s has an incorrect IsLatest value: %v", len(all)+1, d.bucket, d.key, o.IsLatest)
 		case o.IsDeleteMarker:
-			all = append(all, marker)
+			all = append(all, deleteMarker)
 			continue
 		}
-		sum, err := w.read(ctx, d, o, o.VersionID)
+		sum, err := w.readVersion(ctx, d, o, o.VersionID)
 		if err != nil {
 			return nil, err
 		}
@@ -237,7 +245,7 @@ func (w *walk) look(ctx context.Context, d *deed) ([]string, error) {
 	if listed.ETag != newest.ETag || listed.Size != newest.Size {
 		return nil, fmt.Errorf("MIXED: %s/%s is listed with %d bytes and ETag %q, but its newest version has %d bytes and ETag %q", d.bucket, d.key, listed.Size, listed.ETag, newest.Size, newest.ETag)
 	}
-	sum, err := w.read(ctx, d, newest, "")
+	sum, err := w.readVersion(ctx, d, newest, "")
 	var gone minio.ErrorResponse
 	if errors.As(err, &gone) && gone.Code == minio.NoSuchKey && newest.ETag == "" {
 		return all, nil
@@ -250,7 +258,7 @@ func (w *walk) look(ctx context.Context, d *deed) ([]string, error) {
 
 // readVersion returns the digest of a version, or of the newest one if version is "". The size and
 // ETag must match the listing.
-func (w *walk) read(ctx context.Context, d *deed, listed minio.ObjectInfo, version string) (string, error) {
+func (w *crashWalk) readVersion(ctx context.Context, d *keyOperation, listed minio.ObjectInfo, version string) (string, error) {
 	body, info, _, err := w.core.GetObject(ctx, d.bucket, d.key, minio.GetObjectOptions{ServerSideEncryption: d.sse, VersionID: version})
 	if err != nil {
 		return "", fmt.Errorf("read version %q of %s/%s: %w", version, d.bucket, d.key, err)
@@ -263,12 +271,12 @@ func (w *walk) read(ctx context.Context, d *deed, listed minio.ObjectInfo, versi
 	if err != nil {
 		return "", fmt.Errorf("MIXED: read version %q of %s/%s: %w", version, d.bucket, d.key, err)
 	}
-	w.done.Reads++
+	w.stats.Reads++
 	return digest(content), nil
 }
 
 // checkDrives takes a census of the drives. The server must be stopped.
-func (w *walk) count(ctx context.Context) error {
+func (w *crashWalk) checkDrives(ctx context.Context) error {
 	var drives []string
 	for _, d := range w.disks {
 		drives = append(drives, d.Dir)
@@ -277,6 +285,6 @@ func (w *walk) count(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.page.Say("%s", found)
-	return found.Whole()
+	w.page.Logf("%s", found)
+	return found.Err()
 }

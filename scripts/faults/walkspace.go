@@ -27,14 +27,14 @@ import (
 const (
 	// shortSpaceDuration is the time, including setup, after which a --short run fails no further
 	// steps.
-	spaceShort = 14 * time.Second
+	shortSpaceDuration = 14 * time.Second
 	// spaceShortOperations is the number of operations that a --short run tests.
 	spaceShortOperations = 4
 	// maxStepsPerKind is the maximum number of steps of one kind to fail in an activity.
-	spaceRepeats = 8
+	maxStepsPerKind = 8
 	// failureDelay is how long a step blocks before it fails, so that later records queue up behind
 	// it.
-	rejectTime = 150 * time.Millisecond
+	failureDelay = 150 * time.Millisecond
 	// burstWrites is the number of small objects written during failureDelay. It is high enough
 	// that the metadata group of a rejected record almost always has another record queued.
 	burstWrites = 48
@@ -55,7 +55,7 @@ const (
 type activity struct {
 	name string
 	// run arms f and performs the activity. It returns the operation to verify.
-	run    func(ctx context.Context, f steps.Failure) (*deed, error)
+	run    func(ctx context.Context, f steps.Failure) (*keyOperation, error)
 	serves bool // the server accepts requests during the activity
 }
 
@@ -66,21 +66,21 @@ type spacePoint struct {
 	n        int
 }
 
-func (w *walk) activities() (all []activity) {
+func (w *crashWalk) activities() (all []activity) {
 	for _, o := range operations {
-		all = append(all, activity{name: o.name, serves: true, run: func(ctx context.Context, f steps.Failure) (*deed, error) {
+		all = append(all, activity{name: o.name, serves: true, run: func(ctx context.Context, f steps.Failure) (*keyOperation, error) {
 			d, err := o.prepare(ctx, w)
 			if err != nil {
 				return nil, fmt.Errorf("prepare: %w", err)
 			}
-			if err := w.quiet(ctx); err != nil {
+			if err := w.waitIdle(ctx); err != nil {
 				return nil, err
 			}
 			w.watch.Fail(f)
 			if err := d.do(ctx); err != nil && f.Kind == "" {
 				return nil, err
 			}
-			return d, w.quiet(ctx)
+			return d, w.waitIdle(ctx)
 		}})
 	}
 	if w.short && w.only == "" { // shutdown and startup have too many kinds of steps to sample
@@ -89,18 +89,18 @@ func (w *walk) activities() (all []activity) {
 	}
 	all = append(all,
 		activity{name: "stop", run: w.failInStop},
-		activity{name: "start", run: func(ctx context.Context, f steps.Failure) (*deed, error) {
+		activity{name: "start", run: func(ctx context.Context, f steps.Failure) (*keyOperation, error) {
 			return w.failInStart(ctx, f, w.srv.stop)
 		}},
-		activity{name: "start after a power cut", run: func(ctx context.Context, f steps.Failure) (*deed, error) {
+		activity{name: "start after a power cut", run: func(ctx context.Context, f steps.Failure) (*keyOperation, error) {
 			return w.failInStart(ctx, f, w.powerOff)
 		}})
-	return slices.DeleteFunc(all, func(a activity) bool { return !w.selected(a.name) })
+	return slices.DeleteFunc(all, func(a activity) bool { return !w.isSelected(a.name) })
 }
 
 // writeTestObject writes an object and returns the acknowledged operation.
-func (w *walk) written(ctx context.Context) (*deed, error) {
-	d, err := w.putting(ctx, plainBucket, nil, middleBody)
+func (w *crashWalk) writeTestObject(ctx context.Context) (*keyOperation, error) {
+	d, err := w.preparePut(ctx, plainBucket, nil, mediumBody)
 	if err != nil {
 		return nil, err
 	}
@@ -109,8 +109,8 @@ func (w *walk) written(ctx context.Context) (*deed, error) {
 
 // failInStop injects f during shutdown and leaves the server stopped. The server may report the
 // error, but must not crash.
-func (w *walk) failInStop(ctx context.Context, f steps.Failure) (*deed, error) {
-	d, err := w.written(ctx)
+func (w *crashWalk) failInStop(ctx context.Context, f steps.Failure) (*keyOperation, error) {
+	d, err := w.writeTestObject(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -121,8 +121,8 @@ func (w *walk) failInStop(ctx context.Context, f steps.Failure) (*deed, error) {
 	return d, nil
 }
 
-func (w *walk) failInStart(ctx context.Context, f steps.Failure, stop func() error) (*deed, error) {
-	d, err := w.written(ctx)
+func (w *crashWalk) failInStart(ctx context.Context, f steps.Failure, stop func() error) (*keyOperation, error) {
+	d, err := w.writeTestObject(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -134,16 +134,16 @@ func (w *walk) failInStart(ctx context.Context, f steps.Failure, stop func() err
 	if err := w.srv.start(ctx); err != nil {
 		return nil, err
 	}
-	return d, w.quiet(ctx)
+	return d, w.waitIdle(ctx)
 }
 
-func (w *walk) powerOff() error {
+func (w *crashWalk) powerOff() error {
 	w.srv.kill()
-	return w.cut()
+	return w.cutPower()
 }
 
 // isRunning reports whether the server process has not yet exited.
-func (s *server) running() bool {
+func (s *server) isRunning() bool {
 	select {
 	case <-s.done:
 		return false
@@ -154,17 +154,17 @@ func (s *server) running() bool {
 
 // findSpacePoints performs each activity once and returns its steps in random order, except that
 // each kind occurs once before any is repeated, and that a write to the Raft log comes first.
-func (w *walk) spacePoints(ctx context.Context) ([]spacePoint, error) {
+func (w *crashWalk) findSpacePoints(ctx context.Context) ([]spacePoint, error) {
 	byKind := map[string][]spacePoint{}
 	activities := w.activities()
 	for _, a := range activities {
 		d, err := a.run(ctx, steps.Failure{})
 		kinds := w.watch.Kinds()
-		if err == nil && !w.srv.running() {
+		if err == nil && !w.srv.isRunning() {
 			err = w.srv.start(ctx)
 		}
 		if err == nil {
-			_, err = w.judge(ctx, d, true)
+			_, err = w.checkAtomicity(ctx, d, true)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", a.name, err)
@@ -173,8 +173,8 @@ func (w *walk) spacePoints(ctx context.Context) ([]spacePoint, error) {
 			return nil, fmt.Errorf("%s has no step %q, only %v; update raftWrite", a.name, raftWrite, kinds)
 		}
 		for kind, count := range kinds {
-			for n := range min(count, spaceRepeats) {
-				byKind[kind] = append(byKind[kind], spacePoint{a, kind, 1 + n*count/min(count, spaceRepeats)})
+			for n := range min(count, maxStepsPerKind) {
+				byKind[kind] = append(byKind[kind], spacePoint{a, kind, 1 + n*count/min(count, maxStepsPerKind)})
 			}
 		}
 	}
@@ -194,13 +194,13 @@ func (w *walk) spacePoints(ctx context.Context) ([]spacePoint, error) {
 	if i := slices.IndexFunc(points, func(p spacePoint) bool { return p.activity.serves && p.kind == raftWrite && p.n == 1 }); i > 0 {
 		points[0], points[i] = points[i], points[0]
 	}
-	w.page.Say("%d activities have %d steps of %d kinds that can fail", len(activities), len(points), len(kinds))
+	w.page.Logf("%d activities have %d steps of %d kinds that can fail", len(activities), len(points), len(kinds))
 	return points, nil
 }
 
 // failSteps fails each step in turn. With --short it stops at the deadline.
-func (w *walk) failSteps(ctx context.Context, deadline time.Time) error {
-	points, err := w.spacePoints(ctx)
+func (w *crashWalk) failSteps(ctx context.Context, deadline time.Time) error {
+	points, err := w.findSpacePoints(ctx)
 	if err != nil {
 		return err
 	}
@@ -216,22 +216,22 @@ func (w *walk) failSteps(ctx context.Context, deadline time.Time) error {
 		}
 		if tried++; occurred {
 			failed++
-			w.page.Struck("no space in " + p.activity.name)
+			w.page.RecordFault("no space in " + p.activity.name)
 		}
 	}
 	if failed == 0 && len(points) > 0 {
 		return errors.New("no step could be made to fail")
 	}
-	w.page.Checked("%d of %d steps failed once with ENOSPC or EDQUOT, and the server recovered; %d did not occur again; drives: %d",
+	w.page.RecordCheck("%d of %d steps failed once with ENOSPC or EDQUOT, and the server recovered; %d did not occur again; drives: %d",
 		failed, len(points), tried-failed, len(w.disks))
 	return nil
 }
 
 // failStep fails one step. The server must become writable without a restart. After a power cut
 // its drives must open, with everything that was acknowledged.
-func (w *walk) failStep(ctx context.Context, p spacePoint, errno syscall.Errno) (occurred bool, err error) {
+func (w *crashWalk) failStep(ctx context.Context, p spacePoint, errno syscall.Errno) (occurred bool, err error) {
 	f := steps.Failure{Kind: p.kind, N: p.n, Errno: errno}
-	b := &writeBurst{core: w.core, prefix: fmt.Sprintf("burst%06d/", len(w.deeds)), body: w.body(smallBody)}
+	b := &writeBurst{core: w.core, prefix: fmt.Sprintf("burst%06d/", len(w.completed)), body: w.randomBody(smallBody)}
 	if p.activity.serves {
 		f.Before = func() { b.start(ctx) }
 	}
@@ -244,9 +244,9 @@ func (w *walk) failStep(ctx context.Context, p spacePoint, errno syscall.Errno) 
 	case !d.acknowledged && !occurred:
 		return false, errors.New("the operation failed although no error was injected")
 	case !d.acknowledged:
-		w.done.Doubtful++
+		w.stats.Unknown++
 	}
-	if w.srv.running() {
+	if w.srv.isRunning() {
 		if err := w.awaitWritable(ctx, d); err != nil {
 			return occurred, fmt.Errorf("without a restart: %w", err)
 		}
@@ -260,7 +260,7 @@ func (w *walk) failStep(ctx context.Context, p spacePoint, errno syscall.Errno) 
 	if err := w.awaitWritable(ctx, d); err != nil {
 		return occurred, fmt.Errorf("after a restart: %w", err)
 	}
-	if _, err := w.judge(ctx, d, d.acknowledged); err != nil {
+	if _, err := w.checkAtomicity(ctx, d, d.acknowledged); err != nil {
 		return occurred, err
 	}
 	if err := b.verify(ctx); err != nil {
@@ -270,7 +270,7 @@ func (w *walk) failStep(ctx context.Context, p spacePoint, errno syscall.Errno) 
 }
 
 // checkLog returns an error if the server has logged corruption that is invisible to clients.
-func (w *walk) checkLog() error {
+func (w *crashWalk) checkLog() error {
 	log, err := os.ReadFile(filepath.Join(w.srv.dir, "holdfast.log"))
 	for line := range strings.Lines(string(log)) {
 		// A --short run does not fail any database steps.
@@ -284,17 +284,17 @@ func (w *walk) checkLog() error {
 
 // awaitWritable waits until the server is ready with all drives, stores an object, and can read
 // the key of d.
-func (w *walk) awaitWritable(ctx context.Context, d *deed) error {
-	probe, body := &deed{bucket: plainBucket, key: "probe"}, w.body(middleBody)
+func (w *crashWalk) awaitWritable(ctx context.Context, d *keyOperation) error {
+	probe, body := &keyOperation{bucket: plainBucket, key: "probe"}, w.randomBody(mediumBody)
 	var got []string
 	var last error
-	err := w.srv.await(ctx, "writable", readyTimeout, func() bool {
-		if w.srv.status("/-/ready") != http.StatusOK {
+	err := w.srv.waitUntil(ctx, "writable", readyTimeout, func() bool {
+		if w.srv.statusCode("/-/ready") != http.StatusOK {
 			last = errors.New("the server is not ready")
 		} else if up := w.srv.metric("holdfast_drive_up"); int(up) != len(w.disks) {
 			last = fmt.Errorf("%g of %d drives are online", up, len(w.disks))
 		} else if last = w.put(ctx, probe, body); last == nil {
-			got, last = w.look(ctx, d)
+			got, last = w.readVersions(ctx, d)
 		}
 		return last == nil
 	})
@@ -302,7 +302,7 @@ func (w *walk) awaitWritable(ctx context.Context, d *deed) error {
 		return errors.Join(err, last)
 	}
 	if d.acknowledged && !slices.Equal(got, d.after) {
-		w.done.Wrong++
+		w.stats.Violations++
 		return fmt.Errorf("LOST or WRONG: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
 	}
 	return nil
@@ -326,7 +326,7 @@ func (b *writeBurst) start(ctx context.Context) {
 			b.acked[i] = err == nil
 		})
 	}
-	time.Sleep(rejectTime)
+	time.Sleep(failureDelay)
 }
 
 // verify reads the objects whose writes were acknowledged.

@@ -37,14 +37,14 @@ func worstMain(args []string) error {
 	if o.nodes != 0 {
 		sizes = []int{o.nodes}
 	}
-	e := &enclosure{binary: o.binary, seed: o.seed, keep: o.keep, kind: "worst", summary: o.summary, needs: clusterNeeds(false)}
-	return enclosed(fmt.Sprintf("worst: clusters of %v nodes permanently lose half of their nodes", sizes), e, func(ctx context.Context, dir string) error {
+	e := &isolationConfig{binary: o.binary, seed: o.seed, keep: o.keep, kind: "worst", summary: o.summary, requirements: clusterRequirements(false)}
+	return runIsolated(fmt.Sprintf("worst: clusters of %v nodes permanently lose half of their nodes", sizes), e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
 		page := report.New("worst", o.seed, 0)
 		return page.Close(o.summary, func() error {
 			for _, o.nodes = range sizes {
-				d := &worstDay{options: o, changes: changes, rand: rand.New(rand.NewPCG(o.seed, uint64(o.nodes))), page: page}
-				if err := d.perform(ctx, filepath.Join(dir, fmt.Sprint(o.nodes))); err != nil {
+				d := &disasterTest{options: o, changes: changes, rand: rand.New(rand.NewPCG(o.seed, uint64(o.nodes))), page: page}
+				if err := d.execute(ctx, filepath.Join(dir, fmt.Sprint(o.nodes))); err != nil {
 					return fmt.Errorf("%d nodes: %w", o.nodes, err)
 				}
 			}
@@ -54,16 +54,16 @@ func worstMain(args []string) error {
 }
 
 // disasterTest runs the disaster recovery scenarios on one cluster.
-type worstDay struct {
+type disasterTest struct {
 	options clusterOptions
 	changes int
 	rand    *rand.Rand
-	page    *report.Page
+	page    *report.Report
 	fleet   *fleet
-	stock   *stock.Stock
+	dataset *stock.Dataset
 }
 
-func (d *worstDay) perform(ctx context.Context, dir string) error {
+func (d *disasterTest) execute(ctx context.Context, dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
@@ -71,28 +71,28 @@ func (d *worstDay) perform(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	defer f.end()
+	defer f.killAll()
 	d.fleet = f
-	if err := f.form(ctx); err != nil {
+	if err := f.formCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}
-	if _, err := f.admin(ctx, "master-key", "create", stock.MasterKey); err != nil {
+	if _, err := f.runAdmin(ctx, "master-key", "create", stock.MasterKey); err != nil {
 		return err
 	}
-	if d.stock, err = stock.New(ctx, f.fronts.All()[0].Core(), d.options.seed, load.CustomerKey(d.options.seed)); err != nil {
+	if d.dataset, err = stock.New(ctx, f.fronts.All()[0].Core(), d.options.seed, load.CustomerKey(d.options.seed)); err != nil {
 		return err
 	}
-	if err := d.stock.Fill(ctx, d.changes); err != nil {
+	if err := d.dataset.Fill(ctx, d.changes); err != nil {
 		return err
 	}
-	if err := f.whole(ctx, wholeLimit); err != nil {
+	if err := f.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
 		return err
 	}
 	for _, step := range []struct {
 		name string
 		do   func(context.Context) error
-	}{{"the cluster secret is lost", d.loseSecret}, {"a node is restored from an old copy", d.mixCopies}, {"half of the nodes are lost", d.loseHalf}} {
-		d.page.Struck(step.name)
+	}{{"the cluster secret is lost", d.testLostSecret}, {"a node is restored from an old copy", d.testStaleRestore}, {"half of the nodes are lost", d.testQuorumLoss}} {
+		d.page.RecordFault(step.name)
 		if err := step.do(ctx); err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
 		}
@@ -102,61 +102,61 @@ func (d *worstDay) perform(ctx context.Context, dir string) error {
 
 // testLostSecret deletes the cluster secret file while the nodes are running, and rotates to a new
 // secret.
-func (d *worstDay) loseSecret(ctx context.Context) error {
+func (d *disasterTest) testLostSecret(ctx context.Context) error {
 	f := d.fleet
 	if err := os.Remove(f.secretFile); err != nil {
 		return err
 	}
 	f.secretFile = filepath.Join(f.dir, "new.secret")
-	if _, err := f.admin(ctx, "secret", "rotate", f.secretFile); err != nil {
+	if _, err := f.runAdmin(ctx, "secret", "rotate", f.secretFile); err != nil {
 		return err
 	}
-	for _, m := range f.all() {
+	for _, m := range f.allNodes() {
 		if err := errors.Join(m.stop(), m.start(ctx)); err != nil {
 			return err
 		}
 	}
-	if err := f.whole(ctx, wholeLimit); err != nil {
+	if err := f.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
 		return err
 	}
-	if _, err := f.admin(ctx, "secret", "finish"); err != nil {
+	if _, err := f.runAdmin(ctx, "secret", "finish"); err != nil {
 		return err
 	}
-	return d.compare(ctx, nil)
+	return d.verifyVersions(ctx, nil)
 }
 
 // restoreDetectionDelay is how long a node must run before a backup taken before its start is
 // detected as stale.
-const startNoted = 40 * time.Second
+const restoreDetectionDelay = 40 * time.Second
 
 // testStaleRestore restores one node from an outdated backup. The node must refuse to start, and
 // must then start with an empty drive.
-func (d *worstDay) mixCopies(ctx context.Context) error {
+func (d *disasterTest) testStaleRestore(ctx context.Context) error {
 	f := d.fleet
 	m := f.members[d.rand.IntN(len(f.members))]
 	old := filepath.Join(f.dir, "old")
-	if err := errors.Join(m.stop(), copyTree(ctx, m.drives[0], old), m.start(ctx), pauseFor(ctx, startNoted), m.stop(), os.RemoveAll(m.drives[0]), os.Rename(old, m.drives[0]), m.launch()); err != nil {
+	if err := errors.Join(m.stop(), copyTree(ctx, m.drives[0], old), m.start(ctx), sleep(ctx, restoreDetectionDelay), m.stop(), os.RemoveAll(m.drives[0]), os.Rename(old, m.drives[0]), m.launch()); err != nil {
 		return err
 	}
 	select {
 	case <-m.done:
-		m.ending = true
+		m.exitExpected = true
 	case <-time.After(startTimeout):
 		return fmt.Errorf("%s started from an outdated backup", m.host.Name)
 	}
 	const reason = "copies from different times were mixed"
-	if text := tail(m.logPath(), 4000); !strings.Contains(text, reason) {
+	if text := tailFile(m.logPath(), 4000); !strings.Contains(text, reason) {
 		return fmt.Errorf("the log of %s does not contain %q:\n%s", m.host.Name, reason, text)
 	}
-	if err := errors.Join(os.RemoveAll(m.drives[0]), m.start(ctx), f.whole(ctx, wholeLimit)); err != nil {
+	if err := errors.Join(os.RemoveAll(m.drives[0]), m.start(ctx), f.waitFullRedundancy(ctx, redundancyTimeout)); err != nil {
 		return err
 	}
-	return d.compare(ctx, nil)
+	return d.verifyVersions(ctx, nil)
 }
 
 // testQuorumLoss permanently destroys half of the nodes, restarts the others, and recovers the
 // cluster with "holdfast admin revive".
-func (d *worstDay) loseHalf(ctx context.Context) error {
+func (d *disasterTest) testQuorumLoss(ctx context.Context) error {
 	f := d.fleet
 	half := len(f.members) / 2
 	d.rand.Shuffle(len(f.members), func(i, j int) { f.members[i], f.members[j] = f.members[j], f.members[i] })
@@ -172,12 +172,12 @@ func (d *worstDay) loseHalf(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, m := range append(f.members[half:], f.bystanders...) {
+	for _, m := range append(f.members[half:], f.frontNodes...) {
 		if m.kill(); m.launch() != nil {
 			return fmt.Errorf("%s failed to start", m.host.Name)
 		}
 	}
-	id, err := d.revive(ctx, half)
+	id, err := d.reviveMetadata(ctx, half)
 	if err != nil {
 		return err
 	}
@@ -186,64 +186,64 @@ func (d *worstDay) loseHalf(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := f.each(func(m *member) error { return m.ready(ctx) }); err != nil {
+	if err := f.forEachNode(func(m *member) error { return m.waitReady(ctx) }); err != nil {
 		return fmt.Errorf("after the metadata was revived: %w", err)
 	}
 	for i := range before.Nodes {
 		if n := &before.Nodes[i]; gone[n.Name] {
-			if _, err := f.admin(ctx, "node", "remove", n.ID, "--lose-data", id); err != nil {
+			if _, err := f.runAdmin(ctx, "node", "remove", n.ID, "--lose-data", id); err != nil {
 				return err
 			}
 		}
 	}
-	lost, err := d.lost(ctx)
+	lost, err := d.listLostVersions(ctx)
 	if err != nil {
 		return err
 	}
-	if err := d.compare(ctx, lost); err != nil {
+	if err := d.verifyVersions(ctx, lost); err != nil {
 		return err
 	}
-	if _, err := d.lost(ctx, "--give-up", id); err != nil {
+	if _, err := d.listLostVersions(ctx, "--give-up", id); err != nil {
 		return err
 	}
-	if err := f.whole(ctx, wholeLimit); err != nil {
+	if err := f.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
 		return fmt.Errorf("after marking the missing data as lost: %w", err)
 	}
-	d.page.Checked("lost half of %d nodes: %d of %d versions are listed as lost, and the rest are intact", len(f.members), len(lost), len(d.stock.Versions()))
-	return d.compare(ctx, lost)
+	d.page.RecordCheck("lost half of %d nodes: %d of %d versions are listed as lost, and the rest are intact", len(f.members), len(lost), len(d.dataset.Versions()))
+	return d.verifyVersions(ctx, lost)
 }
 
 // reviveMetadata forces a quorum in the metadata groups that lost theirs, and returns the cluster
 // ID.
-func (d *worstDay) revive(ctx context.Context, missing int) (string, error) {
-	var l revive.Losses
-	look := func(args ...string) error {
-		out, err := d.fleet.admin(ctx, append([]string{"revive", "--json"}, args...)...)
+func (d *disasterTest) reviveMetadata(ctx context.Context, missing int) (string, error) {
+	var l revive.LossReport
+	runRevive := func(args ...string) error {
+		out, err := d.fleet.runAdmin(ctx, append([]string{"revive", "--json"}, args...)...)
 		if decoded := json.Unmarshal(out, &l); decoded != nil || l.Groups == 0 {
 			return errors.Join(err, decoded)
 		}
 		return nil
 	}
 	end := time.Now().Add(startTimeout)
-	for err := look(); err != nil || len(l.Missing) != missing; err = look() {
+	for err := runRevive(); err != nil || len(l.Missing) != missing; err = runRevive() {
 		if time.Now().After(end) {
 			return "", fmt.Errorf("revive reported %+v: %w", l, err)
 		}
-		if err := pauseFor(ctx, time.Second); err != nil {
+		if err := sleep(ctx, time.Second); err != nil {
 			return "", err
 		}
 	}
 	id, code := l.Cluster.String(), l.Code
-	l = revive.Losses{}
-	if err := look("--confirm", code); err != nil || len(l.Lost) > 0 {
+	l = revive.LossReport{}
+	if err := runRevive("--confirm", code); err != nil || len(l.Lost) > 0 {
 		return "", fmt.Errorf("revive did not recover all groups: %+v: %w", l, err)
 	}
 	return id, nil
 }
 
 // listLostVersions returns the set of versions listed by "holdfast admin lost".
-func (d *worstDay) lost(ctx context.Context, args ...string) (map[string]bool, error) {
-	out, err := d.fleet.admin(ctx, append([]string{"lost", "--json"}, args...)...)
+func (d *disasterTest) listLostVersions(ctx context.Context, args ...string) (map[string]bool, error) {
+	out, err := d.fleet.runAdmin(ctx, append([]string{"lost", "--json"}, args...)...)
 	var page admin.LostPage
 	if decoded := json.Unmarshal(out, &page); decoded != nil {
 		return nil, errors.Join(err, decoded)
@@ -257,12 +257,12 @@ func (d *worstDay) lost(ctx context.Context, args ...string) (map[string]bool, e
 
 // verifyVersions checks that the versions in lost are unreadable and that all others have the
 // correct content.
-func (d *worstDay) compare(ctx context.Context, lost map[string]bool) error {
-	core := d.fleet.bystanders[0].front.Core()
+func (d *disasterTest) verifyVersions(ctx context.Context, lost map[string]bool) error {
+	core := d.fleet.frontNodes[0].front.Core()
 	var errs []error
-	for _, v := range d.stock.Versions() {
+	for _, v := range d.dataset.Versions() {
 		name := v.Bucket + "/" + v.Key + "/" + v.ID
-		wrong, err := d.stock.Same(ctx, core, v)
+		wrong, err := d.dataset.VerifyVersion(ctx, core, v)
 		if wrong || (err != nil) != lost[name] {
 			errs = append(errs, fmt.Errorf("%q: listed as lost: %v; read: %v", name, lost[name], err))
 		}

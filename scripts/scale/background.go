@@ -18,24 +18,24 @@ import (
 const (
 	// lifecycleIntervalEnv shortens the lifecycle interval, so that a scan begins soon after the
 	// server starts.
-	walkEvery = "HOLDFAST_LIFECYCLE_INTERVAL=1m"
+	lifecycleIntervalEnv = "HOLDFAST_LIFECYCLE_INTERVAL=1m"
 	// lifecycleSampleSize is the number of scanned objects to measure. Scans are rate-limited, so a
 	// full scan would take too long.
-	walked = 50_000
+	lifecycleSampleSize = 50_000
 	// deleteConcurrency is the number of clients that empty the bucket.
-	cleaners = 32
+	deleteConcurrency = 32
 )
 
 // measureLifecycle measures the CPU cost of scanning objects for a lifecycle rule that expires none
 // of them.
-func (m *measurement) walks(ctx context.Context) error {
+func (m *measurement) measureLifecycle(ctx context.Context) error {
 	m.Stop()
-	m.Env = []string{walkEvery}
+	m.Env = []string{lifecycleIntervalEnv}
 	defer func() { m.Env = nil }()
 	if _, err := m.Start(ctx); err != nil {
 		return err
 	}
-	if err := m.quiet(ctx); err != nil {
+	if err := m.waitIdle(ctx); err != nil {
 		return err
 	}
 	rule := lifecycle.Rule{ID: "in a hundred years", Status: "Enabled", Expiration: lifecycle.Expiration{Days: 36500}}
@@ -43,21 +43,21 @@ func (m *measurement) walks(ctx context.Context) error {
 		return err
 	}
 	for cpu := m.CPU(); ; {
-		done, err := m.metric(ctx, "holdfast_lifecycle_scanned_total")
+		done, err := m.readMetric(ctx, "holdfast_lifecycle_scanned_total")
 		switch {
 		case err != nil:
 			return err
 		case done == 0:
 			cpu = m.CPU()
-		case done >= float64(min(walked, m.objects)):
-			m.note("lifecycle rules", "µs of CPU per object", float64((m.CPU()-cpu).Microseconds())/done)
+		case done >= float64(min(lifecycleSampleSize, m.objects)):
+			m.recordResult("lifecycle rules", "µs of CPU per object", float64((m.CPU()-cpu).Microseconds())/done)
 			if err := m.Client.SetBucketLifecycle(ctx, bucket, lifecycle.NewConfiguration()); err != nil {
 				return err
 			}
 			m.Stop()
 			m.Env = nil
 			_, err := m.Start(ctx)
-			return errors.Join(err, m.quiet(ctx))
+			return errors.Join(err, m.waitIdle(ctx))
 		}
 		select {
 		case <-ctx.Done():
@@ -68,7 +68,7 @@ func (m *measurement) walks(ctx context.Context) error {
 }
 
 // readMetric returns the value of a server metric that has no labels.
-func (m *measurement) metric(ctx context.Context, name string) (float64, error) {
+func (m *measurement) readMetric(ctx context.Context, name string) (float64, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, m.Client.EndpointURL().String()+"/-/metrics", nil)
 	if err != nil {
 		return 0, err
@@ -88,26 +88,26 @@ func (m *measurement) metric(ctx context.Context, name string) (float64, error) 
 }
 
 // measureBucketDeletion measures how long a client takes to delete all objects and then the bucket.
-func (m *measurement) empties(ctx context.Context) error {
+func (m *measurement) measureBucketDeletion(ctx context.Context) error {
 	began, cpu := time.Now(), m.CPU()
-	err := spread(ctx, cleaners, folders, func(n int) error { return m.deleteFolder(ctx, folder(n)) })
+	err := forEachParallel(ctx, deleteConcurrency, folders, func(n int) error { return m.deleteFolder(ctx, folderPrefix(n)) })
 	if err == nil {
 		err = m.Client.RemoveBucket(ctx, bucket)
 	}
 	if err == nil {
-		err = os.Remove(m.filler.note())
+		err = os.Remove(m.filler.progressFile())
 	}
 	if err != nil {
 		return err
 	}
 	const name = "deletion of the bucket with all objects"
-	m.note(name, "s", time.Since(began).Seconds())
-	m.note(name, "µs of CPU per object", float64((m.CPU()-cpu).Microseconds())/float64(m.objects))
+	m.recordResult(name, "s", time.Since(began).Seconds())
+	m.recordResult(name, "µs of CPU per object", float64((m.CPU()-cpu).Microseconds())/float64(m.objects))
 	began = time.Now()
-	if err := m.quiet(ctx); err != nil {
+	if err := m.waitIdle(ctx); err != nil {
 		return err
 	}
-	m.note("background work after deletion", "s", time.Since(began).Seconds())
+	m.recordResult("background work after deletion", "s", time.Since(began).Seconds())
 	return nil
 }
 
@@ -116,23 +116,23 @@ func (m *measurement) empties(ctx context.Context) error {
 func (m *measurement) deleteFolder(ctx context.Context, prefix string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var some []minio.ObjectInfo
+	var pending []minio.ObjectInfo
 	for o := range m.Client.Client.ListObjects(ctx, bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true, WithVersions: true}) {
 		if o.Err != nil {
 			return o.Err
 		}
-		if some = append(some, o); len(some) == deletions {
-			if err := m.remove(ctx, some); err != nil {
+		if pending = append(pending, o); len(pending) == deleteBatchSize {
+			if err := m.deleteObjects(ctx, pending); err != nil {
 				return err
 			}
-			some = some[:0]
+			pending = pending[:0]
 		}
 	}
-	return m.remove(ctx, some)
+	return m.deleteObjects(ctx, pending)
 }
 
 // deleteObjects deletes objects with a single request.
-func (m *measurement) remove(ctx context.Context, objects []minio.ObjectInfo) error {
+func (m *measurement) deleteObjects(ctx context.Context, objects []minio.ObjectInfo) error {
 	all := make(chan minio.ObjectInfo, len(objects))
 	for _, o := range objects {
 		all <- minio.ObjectInfo{Key: o.Key, VersionID: o.VersionID}

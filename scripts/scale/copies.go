@@ -17,31 +17,31 @@ import (
 const (
 	// copySampleSize is the number of objects that are copied to a second server to measure the
 	// cost per object.
-	copied    = 20_000
-	copyLimit = 10 * time.Minute
+	copySampleSize = 20_000
+	copyTimeout    = 10 * time.Minute
 )
 
 // measureImport measures an import of the bucket by a second server. It stops after copySampleSize
 // objects.
-func (m *measurement) imports(ctx context.Context) error {
-	return m.beside(ctx, func(other *solo.Server) error {
+func (m *measurement) measureImport(ctx context.Context) error {
+	return m.withSecondServer(ctx, func(other *solo.Server) error {
 		root := filepath.Join(other.Dir, "root.env")
 		if err := os.WriteFile(root, []byte("AWS_ACCESS_KEY_ID="+solo.User+"\nAWS_SECRET_ACCESS_KEY="+solo.Password+"\n"), 0o600); err != nil {
 			return err
 		}
-		if _, err := other.Admin(ctx, "import", "source", "add", "old", "--url", m.Client.EndpointURL().String(), "--credentials-file", root, "--ca", m.Certificate()); err != nil {
+		if _, err := other.Admin(ctx, "import", "source", "add", "old", "--url", m.Client.EndpointURL().String(), "--credentials-file", root, "--ca", m.CAFile()); err != nil {
 			return err
 		}
 		if _, err := other.Admin(ctx, "import", "start", "old", bucket); err != nil {
 			return err
 		}
-		return m.arrive(ctx, other, "import by another server")
+		return m.measureCopyProgress(ctx, other, "import by another server")
 	})
 }
 
 // measureReplication measures the replication of existing objects to a second server.
-func (m *measurement) replicas(ctx context.Context) error {
-	err := m.beside(ctx, func(other *solo.Server) error {
+func (m *measurement) measureReplication(ctx context.Context) error {
+	err := m.withSecondServer(ctx, func(other *solo.Server) error {
 		if err := errors.Join(other.Client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}), other.Client.EnableVersioning(ctx, bucket)); err != nil {
 			return err
 		}
@@ -53,7 +53,7 @@ func (m *measurement) replicas(ctx context.Context) error {
 		if err := os.WriteFile(file, credentials, 0o600); err != nil {
 			return err
 		}
-		if _, err := m.Admin(ctx, "replication", "target", "add", "other", "--url", other.Client.EndpointURL().String(), "--target-credentials", file, "--target-ca", other.Certificate()); err != nil {
+		if _, err := m.Admin(ctx, "replication", "target", "add", "other", "--url", other.Client.EndpointURL().String(), "--target-credentials", file, "--target-ca", other.CAFile()); err != nil {
 			return err
 		}
 		if err := m.Client.EnableVersioning(ctx, bucket); err != nil {
@@ -68,7 +68,7 @@ func (m *measurement) replicas(ctx context.Context) error {
 		if err := m.Client.SetBucketReplication(ctx, bucket, rules); err != nil {
 			return err
 		}
-		if err := m.arrive(ctx, other, "replication of existing objects"); err != nil {
+		if err := m.measureCopyProgress(ctx, other, "replication of existing objects"); err != nil {
 			return err
 		}
 		return m.Client.RemoveBucketReplication(ctx, bucket)
@@ -79,12 +79,12 @@ func (m *measurement) replicas(ctx context.Context) error {
 	if _, err := m.Admin(ctx, "replication", "target", "remove", "other", "--force"); err != nil {
 		return err
 	}
-	return m.quiet(ctx)
+	return m.waitIdle(ctx)
 }
 
 // withSecondServer starts a temporary second server, calls do, and then removes the server and its
 // data.
-func (m *measurement) beside(ctx context.Context, do func(other *solo.Server) error) error {
+func (m *measurement) withSecondServer(ctx context.Context, do func(other *solo.Server) error) error {
 	other := &solo.Server{Binary: m.Binary, Dir: filepath.Join(m.Dir, "other")}
 	if err := os.MkdirAll(other.Dir, 0o700); err != nil {
 		return err
@@ -99,24 +99,24 @@ func (m *measurement) beside(ctx context.Context, do func(other *solo.Server) er
 
 // measureCopyProgress waits until the second server has copySampleSize objects, and records the
 // rate and CPU cost.
-func (m *measurement) arrive(ctx context.Context, other *solo.Server, name string) error {
-	began, cpu, want := time.Now(), m.CPU(), min(copied, m.objects)
+func (m *measurement) measureCopyProgress(ctx context.Context, other *solo.Server, name string) error {
+	began, cpu, want := time.Now(), m.CPU(), min(copySampleSize, m.objects)
 	for have := 0; have < want; {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(time.Second):
 		}
-		if time.Since(began) > copyLimit {
-			return fmt.Errorf("%s: only %d of %d objects copied after %s", name, have, want, copyLimit)
+		if time.Since(began) > copyTimeout {
+			return fmt.Errorf("%s: only %d of %d objects copied after %s", name, have, want, copyTimeout)
 		}
 		var err error
-		if have, err = count(other, want); err != nil {
+		if have, err = countObjects(other, want); err != nil {
 			return err
 		}
 		if have >= want {
-			m.note(name, "objects per second", float64(have)/time.Since(began).Seconds())
-			m.note(name, "µs of CPU per object", float64((m.CPU()-cpu).Microseconds())/float64(have))
+			m.recordResult(name, "objects per second", float64(have)/time.Since(began).Seconds())
+			m.recordResult(name, "µs of CPU per object", float64((m.CPU()-cpu).Microseconds())/float64(have))
 		}
 	}
 	return nil
@@ -124,8 +124,8 @@ func (m *measurement) arrive(ctx context.Context, other *solo.Server, name strin
 
 // countObjects returns the number of objects on the other server. It stops counting once it reaches
 // limit.
-func count(other *solo.Server, most int) (n int, err error) {
-	for after := ""; n < most; {
+func countObjects(other *solo.Server, limit int) (n int, err error) {
+	for after := ""; n < limit; {
 		page, err := other.Client.ListObjectsV2(bucket, "", after, "", "", 1000)
 		if minio.ToErrorResponse(err).Code == minio.NoSuchBucket { // The import has not created the bucket yet.
 			return 0, nil

@@ -32,12 +32,12 @@ func main() {
 	objects := flag.String("objects", "10000,100000", "comma-separated object counts at which to measure")
 	size := flag.Int("size", 16, "size of each object in bytes")
 	writers := flag.Int("writers", 512, "number of concurrent writers")
-	skip := flag.String("skip", "", "comma-separated steps to skip: "+strings.Join(names(), ","))
+	skip := flag.String("skip", "", "comma-separated steps to skip: "+strings.Join(stepNames(), ","))
 	empty := flag.Bool("empty", false, "at the end, measure how long it takes to delete everything")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	levels, err := numbers(*objects)
+	levels, err := parseObjectCounts(*objects)
 	if err == nil && (*binary == "" || *dir == "" || *size < 0 || *writers < 1) {
 		err = errors.New("--server and --dir are required, --size must not be negative, and --writers must be at least 1")
 	}
@@ -52,11 +52,11 @@ func main() {
 
 // parseObjectCounts parses the --objects flag. It sorts the counts, so that each fill builds on the
 // previous one.
-func numbers(list string) (all []int, err error) {
+func parseObjectCounts(list string) (all []int, err error) {
 	for text := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(text))
-		if err != nil || n < leastObjects {
-			return nil, fmt.Errorf("invalid --objects %s: each count must be at least %d", list, leastObjects)
+		if err != nil || n < minObjects {
+			return nil, fmt.Errorf("invalid --objects %s: each count must be at least %d", list, minObjects)
 		}
 		all = append(all, n)
 	}
@@ -77,10 +77,10 @@ func run(ctx context.Context, f *filler, levels []int, skip []string, empty bool
 		}
 		m := newMeasurement(f, objects)
 		if empty && i == len(levels)-1 {
-			todo = append(todo, step{"empty", (*measurement).empties})
+			todo = append(todo, step{"empty", (*measurement).measureBucketDeletion})
 		}
-		err = m.all(ctx, todo)
-		t.add(objects, filled, m.results)
+		err = m.runSteps(ctx, todo)
+		t.addColumn(objects, filled, m.results)
 		fmt.Println(t.String()) // Print partial results even if the run failed.
 		if err != nil {
 			return err

@@ -24,9 +24,9 @@ const (
 	clients = 8
 	// smallOpCount and listPageCount are the numbers of requests per measurement. deleteBatchSize
 	// is the number of keys per DeleteObjects request.
-	small, pages, deletions = 4000, 40, 1000
+	smallOpCount, listPageCount, deleteBatchSize = 4000, 40, 1000
 	// repairTimeout limits the time to rebuild a lost drive.
-	repairLimit = 6 * time.Hour
+	repairTimeout = 6 * time.Hour
 )
 
 // step is one named measurement. It starts with the server running and must leave it running.
@@ -37,13 +37,13 @@ type step struct {
 
 func steps() []step {
 	return []step{
-		{"get", (*measurement).gets}, {"stat", (*measurement).stats}, {"put", (*measurement).puts}, {"list", (*measurement).lists},
-		{"delete", (*measurement).deletes}, {"start", (*measurement).starts}, {"crash", (*measurement).crashes}, {"repair", (*measurement).repairs},
-		{"walk", (*measurement).walks}, {"import", (*measurement).imports}, {"replicate", (*measurement).replicas}, {"room", (*measurement).room},
+		{"get", (*measurement).measureGet}, {"stat", (*measurement).measureStat}, {"put", (*measurement).measurePut}, {"list", (*measurement).measureList},
+		{"delete", (*measurement).measureDelete}, {"start", (*measurement).measureRestart}, {"crash", (*measurement).measureCrashRecovery}, {"repair", (*measurement).measureRepair},
+		{"walk", (*measurement).measureLifecycle}, {"import", (*measurement).measureImport}, {"replicate", (*measurement).measureReplication}, {"room", (*measurement).measureSpace},
 	}
 }
 
-func names() (all []string) {
+func stepNames() (all []string) {
 	for _, s := range steps() {
 		all = append(all, s.name)
 	}
@@ -67,12 +67,12 @@ func newMeasurement(f *filler, objects int) *measurement {
 	return &measurement{Server: &solo.Server{Binary: f.binary, Dir: f.dir}, filler: f, objects: objects}
 }
 
-func (m *measurement) all(ctx context.Context, steps []step) error {
+func (m *measurement) runSteps(ctx context.Context, steps []step) error {
 	if _, err := m.Start(ctx); err != nil {
 		return err
 	}
 	defer func() { m.Stop() }()
-	if err := m.quiet(ctx); err != nil {
+	if err := m.waitIdle(ctx); err != nil {
 		return err
 	}
 	for _, s := range steps {
@@ -84,20 +84,20 @@ func (m *measurement) all(ctx context.Context, steps []step) error {
 	return nil
 }
 
-func (m *measurement) note(name, unit string, value float64) {
+func (m *measurement) recordResult(name, unit string, value float64) {
 	m.results = append(m.results, result{name, unit, value})
 }
 
 // waitIdle waits until the server has finished the background work from its startup or from the
 // previous step.
-func (m *measurement) quiet(ctx context.Context) error {
-	const look, idle, most = 2 * time.Second, 200 * time.Millisecond, 10 * time.Minute
-	for end := time.Now().Add(most); time.Now().Before(end); {
+func (m *measurement) waitIdle(ctx context.Context) error {
+	const pollInterval, idle, timeout = 2 * time.Second, 200 * time.Millisecond, 10 * time.Minute
+	for end := time.Now().Add(timeout); time.Now().Before(end); {
 		before := m.CPU()
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(look):
+		case <-time.After(pollInterval):
 		}
 		if m.CPU()-before < idle {
 			return nil
@@ -108,11 +108,11 @@ func (m *measurement) quiet(ctx context.Context) error {
 
 // measureOperation calls do repeatedly, and records the server's CPU time per operation and the
 // median latency.
-func (m *measurement) cost(ctx context.Context, name string, clients, operations int, do func(n int) error) error {
+func (m *measurement) measureOperation(ctx context.Context, name string, clients, operations int, do func(n int) error) error {
 	var mu sync.Mutex
 	var took []time.Duration
 	before := m.CPU()
-	err := spread(ctx, clients, operations, func(n int) error {
+	err := forEachParallel(ctx, clients, operations, func(n int) error {
 		began := time.Now()
 		if err := do(n); err != nil {
 			return err
@@ -126,14 +126,14 @@ func (m *measurement) cost(ctx context.Context, name string, clients, operations
 		return err
 	}
 	slices.Sort(took)
-	m.note(name, "µs of CPU", float64((m.CPU()-before).Microseconds())/float64(operations))
-	m.note(name, "ms, median", took[len(took)/2].Seconds()*1e3)
-	return m.quiet(ctx)
+	m.recordResult(name, "µs of CPU", float64((m.CPU()-before).Microseconds())/float64(operations))
+	m.recordResult(name, "ms, median", took[len(took)/2].Seconds()*1e3)
+	return m.waitIdle(ctx)
 }
 
 // forEachParallel calls do for 0 through n-1 from the given number of goroutines. It stops at the
 // first error.
-func spread(ctx context.Context, clients, n int, do func(n int) error) error {
+func forEachParallel(ctx context.Context, clients, n int, do func(n int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	next := make(chan int)
@@ -156,12 +156,12 @@ func spread(ctx context.Context, clients, n int, do func(n int) error) error {
 }
 
 // randomObject returns the number of a random existing object.
-func (m *measurement) some() int { return rand.IntN(m.objects) }
+func (m *measurement) randomObject() int { return rand.IntN(m.objects) }
 
-func (m *measurement) gets(ctx context.Context) error {
-	return m.cost(ctx, "Get", clients, small, func(int) error {
-		n := m.some()
-		body, _, _, err := m.Client.GetObject(ctx, bucket, key(n), minio.GetObjectOptions{})
+func (m *measurement) measureGet(ctx context.Context) error {
+	return m.measureOperation(ctx, "Get", clients, smallOpCount, func(int) error {
+		n := m.randomObject()
+		body, _, _, err := m.Client.GetObject(ctx, bucket, objectKey(n), minio.GetObjectOptions{})
 		if err != nil {
 			return err
 		}
@@ -173,16 +173,16 @@ func (m *measurement) gets(ctx context.Context) error {
 			more, err = body.Read(got[have:])
 			have += more
 		}
-		if string(got[:have]) != string(m.filler.body(n)) {
-			return fmt.Errorf("%s: content mismatch: got %q, %w", key(n), got[:have], err)
+		if string(got[:have]) != string(m.filler.objectBody(n)) {
+			return fmt.Errorf("%s: content mismatch: got %q, %w", objectKey(n), got[:have], err)
 		}
 		return nil
 	})
 }
 
-func (m *measurement) stats(ctx context.Context) error {
-	return m.cost(ctx, "Stat", clients, small, func(int) error {
-		_, err := m.Client.StatObject(ctx, bucket, key(m.some()), minio.StatObjectOptions{})
+func (m *measurement) measureStat(ctx context.Context) error {
+	return m.measureOperation(ctx, "Stat", clients, smallOpCount, func(int) error {
+		_, err := m.Client.StatObject(ctx, bucket, objectKey(m.randomObject()), minio.StatObjectOptions{})
 		return err
 	})
 }
@@ -194,23 +194,23 @@ func (m *measurement) put(ctx context.Context, key string) error {
 }
 
 // extraKey returns a key that the filler does not write, but that sorts among the filler's keys.
-func added(n int) string { return key(n) + "+" }
+func extraKey(n int) string { return objectKey(n) + "+" }
 
-func (m *measurement) puts(ctx context.Context) error {
-	return m.cost(ctx, "Put", clients, small, func(n int) error { return m.put(ctx, added(n)) })
+func (m *measurement) measurePut(ctx context.Context) error {
+	return m.measureOperation(ctx, "Put", clients, smallOpCount, func(n int) error { return m.put(ctx, extraKey(n)) })
 }
 
-func (m *measurement) deletes(ctx context.Context) error {
-	return m.cost(ctx, fmt.Sprintf("DeleteObjects, %d keys", deletions), 1, small/deletions, func(part int) error {
-		objects := make([]minio.ObjectInfo, deletions)
+func (m *measurement) measureDelete(ctx context.Context) error {
+	return m.measureOperation(ctx, fmt.Sprintf("DeleteObjects, %d keys", deleteBatchSize), 1, smallOpCount/deleteBatchSize, func(part int) error {
+		objects := make([]minio.ObjectInfo, deleteBatchSize)
 		for n := range objects {
-			objects[n].Key = added(part*deletions + n)
+			objects[n].Key = extraKey(part*deleteBatchSize + n)
 		}
-		return m.remove(ctx, objects)
+		return m.deleteObjects(ctx, objects)
 	})
 }
 
-func (m *measurement) lists(ctx context.Context) error {
+func (m *measurement) measureList(ctx context.Context) error {
 	const page = 1000
 	list := func(prefix, delimiter string, after func() string, least int) func(int) error {
 		return func(int) error {
@@ -227,9 +227,9 @@ func (m *measurement) lists(ctx context.Context) error {
 		do   func(int) error
 	}{
 		{"list 1,000 keys from the start", list("", "", begin, min(page, m.objects))},
-		{"list 1,000 keys from a random position", list("", "", func() string { return key(m.some())[:1] }, 1)},
+		{"list 1,000 keys from a random position", list("", "", func() string { return objectKey(m.randomObject())[:1] }, 1)},
 		{"list 1,000 folders", list("", "/", begin, min(page, m.objects/8))},
-		{"list one subfolder", func(n int) error { return list(key(m.some())[:7], "/", begin, 1)(n) }},
+		{"list one subfolder", func(n int) error { return list(objectKey(m.randomObject())[:7], "/", begin, 1)(n) }},
 		{"list 1,000 versions", func(int) error {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
@@ -245,44 +245,44 @@ func (m *measurement) lists(ctx context.Context) error {
 			return nil
 		}},
 	} {
-		if err := m.cost(ctx, l.name, 1, pages, l.do); err != nil {
+		if err := m.measureOperation(ctx, l.name, 1, listPageCount, l.do); err != nil {
 			return fmt.Errorf("%s: %w", l.name, err)
 		}
 	}
 	return nil
 }
 
-func (m *measurement) starts(ctx context.Context) error {
+func (m *measurement) measureRestart(ctx context.Context) error {
 	m.Stop()
-	err := m.again(ctx, "start after a clean stop")
+	err := m.measureStartup(ctx, "start after a clean stop")
 	// Measure now, before garbage obscures the growth.
-	m.note("memory after start", "MiB", float64(m.Memory())/(1<<20))
+	m.recordResult("memory after start", "MiB", float64(m.Memory())/(1<<20))
 	return err
 }
 
-func (m *measurement) crashes(ctx context.Context) error {
-	if err := spread(ctx, clients, small, func(n int) error { return m.put(ctx, added(n)) }); err != nil {
+func (m *measurement) measureCrashRecovery(ctx context.Context) error {
+	if err := forEachParallel(ctx, clients, smallOpCount, func(n int) error { return m.put(ctx, extraKey(n)) }); err != nil {
 		return err
 	}
 	m.Kill()
-	return m.again(ctx, "start after a crash")
+	return m.measureStartup(ctx, "start after a crash")
 }
 
-func (m *measurement) again(ctx context.Context, what string) error {
+func (m *measurement) measureStartup(ctx context.Context, name string) error {
 	took, err := m.Start(ctx)
 	if err != nil {
 		return err
 	}
-	m.note(what, "s until ready", took.Seconds())
-	err = m.quiet(ctx)
-	m.note(what, "s of CPU until idle", m.CPU().Seconds())
+	m.recordResult(name, "s until ready", took.Seconds())
+	err = m.waitIdle(ctx)
+	m.recordResult(name, "s of CPU until idle", m.CPU().Seconds())
 	return err
 }
 
 // measureRepair deletes a drive and measures the time until full redundancy is restored.
-func (m *measurement) repairs(ctx context.Context) error {
+func (m *measurement) measureRepair(ctx context.Context) error {
 	m.Stop()
-	if err := os.RemoveAll(filepath.Join(m.filler.data(), "drive3")); err != nil {
+	if err := os.RemoveAll(filepath.Join(m.filler.dataDir(), "drive3")); err != nil {
 		return err
 	}
 	if _, err := m.Start(ctx); err != nil {
@@ -299,10 +299,10 @@ func (m *measurement) repairs(ctx context.Context) error {
 		}
 		switch {
 		case err == nil && status.Redundancy.Full:
-			m.note("repair of a lost drive", "s", time.Since(began).Seconds())
-			m.note("repair of a lost drive", "s of CPU", m.CPU().Seconds())
-			return m.quiet(ctx)
-		case ctx.Err() != nil || time.Since(began) > repairLimit:
+			m.recordResult("repair of a lost drive", "s", time.Since(began).Seconds())
+			m.recordResult("repair of a lost drive", "s of CPU", m.CPU().Seconds())
+			return m.waitIdle(ctx)
+		case ctx.Err() != nil || time.Since(began) > repairTimeout:
 			return fmt.Errorf("full redundancy not restored after %s: %w", time.Since(began), errors.Join(err, ctx.Err()))
 		}
 		time.Sleep(time.Second)
@@ -310,9 +310,9 @@ func (m *measurement) repairs(ctx context.Context) error {
 }
 
 // measureSpace records the server's disk usage per object and its memory usage.
-func (m *measurement) room(context.Context) error {
+func (m *measurement) measureSpace(context.Context) error {
 	var bytes int64
-	err := filepath.WalkDir(m.filler.data(), func(_ string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(m.filler.dataDir(), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
@@ -326,7 +326,7 @@ func (m *measurement) room(context.Context) error {
 		bytes += info.Sys().(*syscall.Stat_t).Blocks * 512
 		return nil
 	})
-	m.note("on all drives", "bytes per object", float64(bytes)/float64(m.objects))
-	m.note("memory", "MiB", float64(m.Memory())/(1<<20))
+	m.recordResult("on all drives", "bytes per object", float64(bytes)/float64(m.objects))
+	m.recordResult("memory", "MiB", float64(m.Memory())/(1<<20))
 	return err
 }

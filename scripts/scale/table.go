@@ -14,7 +14,7 @@ type table struct {
 	values  map[string][]string
 }
 
-func (t *table) add(objects int, f filled, results []result) {
+func (t *table) addColumn(objects int, f fillStats, results []result) {
 	if f.objects > 0 {
 		results = append([]result{
 			{"fill", "objects per second", float64(f.objects) / f.took.Seconds()}, {"fill", "µs of CPU per object", float64(f.cpu.Microseconds()) / float64(f.objects)},
@@ -32,13 +32,13 @@ func (t *table) add(objects int, f filled, results []result) {
 		for len(cells) < len(t.columns) {
 			cells = append(cells, "")
 		}
-		t.values[name] = append(cells, figure(r.value))
+		t.values[name] = append(cells, formatValue(r.value))
 	}
 	t.columns = append(t.columns, fmt.Sprint(objects))
 }
 
 // formatValue formats v with about three significant digits, without rounding the integer part.
-func figure(v float64) string {
+func formatValue(v float64) string {
 	for digits, least := range []float64{100, 10, 1} {
 		if v >= least {
 			return strconv.FormatFloat(v, 'f', digits, 64)

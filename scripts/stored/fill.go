@@ -29,23 +29,23 @@ type filler struct {
 // last, after all writes.
 func fill(ctx context.Context, c *set.Client, s *set.Set) error {
 	f := &filler{ctx: ctx, c: c, s: s}
-	f.identities()
-	f.masterKeys()
-	f.plain()
-	f.sealed()
-	f.versions()
-	f.locked()
-	f.receivers()
-	f.settings()
-	f.uploads()
-	f.replicas()
-	f.writers()
-	f.accessLog()
-	f.operators()
-	f.listings()
-	f.members()
-	f.export()
-	f.auditSearches()
+	f.createIdentities()
+	f.createMasterKeys()
+	f.storePlainObjects()
+	f.storeEncryptedObjects()
+	f.storeVersions()
+	f.storeLockedObjects()
+	f.addTargets()
+	f.configureBucket()
+	f.createOpenUploads()
+	f.storeReplicas()
+	f.recordUsageByWriter()
+	f.enableAccessLog()
+	f.applyAdminSettings()
+	f.recordListings()
+	f.recordIdentities()
+	f.recordExport()
+	f.recordAuditSearches()
 	if f.err == nil {
 		s.Level, f.err = c.Level(ctx)
 	}
@@ -75,12 +75,12 @@ func (f *filler) send(r set.Request) *set.Response {
 // holds alternating names and values.
 func (f *filler) put(target, body string, header ...string) *set.Response {
 	sum := md5.Sum([]byte(body)) //nolint:gosec // S3 requires MD5
-	r := set.Request{Method: "PUT", Target: target, Body: body, Header: pairs(header)}
+	r := set.Request{Method: "PUT", Target: target, Body: body, Header: pairsToMap(header)}
 	r.Header["Content-MD5"] = base64.StdEncoding.EncodeToString(sum[:])
 	return f.send(r)
 }
 
-func pairs(list []string) map[string]string {
+func pairsToMap(list []string) map[string]string {
 	m := map[string]string{}
 	for i := 0; i+1 < len(list); i += 2 {
 		m[list[i]] = list[i+1]
@@ -90,7 +90,7 @@ func pairs(list []string) map[string]string {
 
 // recordResponse sends r and records the response in the manifest. If prefixes are given, only the
 // fields that match one of them are recorded.
-func (f *filler) answer(r set.Request, prefixes ...string) {
+func (f *filler) recordResponse(r set.Request, prefixes ...string) {
 	if f.err != nil {
 		return
 	}
@@ -122,42 +122,42 @@ func (f *filler) answer(r set.Request, prefixes ...string) {
 }
 
 // recordGet records the response to a GET request, which must succeed.
-func (f *filler) look(target string, prefixes ...string) {
-	f.answer(set.Request{Target: target}, prefixes...)
+func (f *filler) recordGet(target string, prefixes ...string) {
+	f.recordResponse(set.Request{Target: target}, prefixes...)
 	if n := len(f.s.Answers); f.err == nil && f.s.Answers[n-1].Status != http.StatusOK {
-		f.err = errAnswer(&f.s.Answers[n-1])
+		f.err = unexpectedResponseError(&f.s.Answers[n-1])
 	}
 }
 
 // recordRejection records a request that later versions must reject with the same error code. The
 // message is not recorded, so it may change.
-func (f *filler) refused(r set.Request) {
-	f.answer(r, "Error/Code=", "code=")
+func (f *filler) recordRejection(r set.Request) {
+	f.recordResponse(r, "Error/Code=", "code=")
 	if n := len(f.s.Answers); f.err == nil && f.s.Answers[n-1].Status/100 != 4 {
-		f.err = errAnswer(&f.s.Answers[n-1])
+		f.err = unexpectedResponseError(&f.s.Answers[n-1])
 	}
 }
 
 // putObject stores an object with generated content of the given length and records it in the
 // manifest.
-func (f *filler) object(bucket, key string, length int, customerKey bool, header ...string) {
+func (f *filler) putObject(bucket, key string, length int, customerKey bool, header ...string) {
 	r := f.send(set.Request{
-		Method: "PUT", Target: set.ObjectTarget(bucket, key, ""), Body: string(set.Text(length)), CustomerKey: customerKey, Header: pairs(header),
+		Method: "PUT", Target: set.ObjectTarget(bucket, key, ""), Body: string(set.Content(length)), CustomerKey: customerKey, Header: pairsToMap(header),
 	})
-	f.note(bucket, key, r.Header.Get("X-Amz-Version-Id"), length, customerKey)
+	f.recordObject(bucket, key, r.Header.Get("X-Amz-Version-Id"), length, customerKey)
 }
 
 // volatileHeaders lists the headers that vary between responses and are not recorded.
-var transient = []string{"Date", "X-Amz-Request-Id", "X-Amz-Id-2", "Server", "Connection"}
+var volatileHeaders = []string{"Date", "X-Amz-Request-Id", "X-Amz-Id-2", "Server", "Connection"}
 
 // recordObject records an object whose content is generated test data of the given length.
-func (f *filler) note(bucket, key, version string, length int, customerKey bool) {
-	f.noteWhole(bucket, key, version, set.Text(length), customerKey)
+func (f *filler) recordObject(bucket, key, version string, length int, customerKey bool) {
+	f.recordObjectContent(bucket, key, version, set.Content(length), customerKey)
 }
 
 // recordObjectContent records an object's size, content hash and current response headers in the
 // manifest.
-func (f *filler) noteWhole(bucket, key, version string, content []byte, customerKey bool) {
+func (f *filler) recordObjectContent(bucket, key, version string, content []byte, customerKey bool) {
 	r := f.send(set.Request{Method: "GET", Target: set.ObjectTarget(bucket, key, version), CustomerKey: customerKey})
 	if f.err != nil {
 		return
@@ -167,7 +167,7 @@ func (f *filler) noteWhole(bucket, key, version string, content []byte, customer
 		Bucket: bucket, Key: key, Version: version, CustomerKey: customerKey, Size: len(content), SHA256: hex.EncodeToString(sum[:]), Header: map[string]string{},
 	}
 	for name := range r.Header {
-		if !slices.Contains(transient, name) {
+		if !slices.Contains(volatileHeaders, name) {
 			o.Header[name] = r.Header.Get(name)
 		}
 	}
@@ -176,25 +176,25 @@ func (f *filler) noteWhole(bucket, key, version string, content []byte, customer
 
 // startUpload creates a multipart upload and uploads parts with the given lengths, keyed by part
 // number. It returns the upload ID and the parts' ETags.
-func (f *filler) upload(bucket, key string, customerKey bool, lengths map[int]int, header ...string) (id string, tags map[int]string) {
-	r := f.send(set.Request{Method: "POST", Target: set.ObjectTarget(bucket, key, "", "uploads="), CustomerKey: customerKey, Header: pairs(header)})
-	id, tags = value(r, "UploadId"), map[int]string{}
+func (f *filler) startUpload(bucket, key string, customerKey bool, lengths map[int]int, header ...string) (id string, tags map[int]string) {
+	r := f.send(set.Request{Method: "POST", Target: set.ObjectTarget(bucket, key, "", "uploads="), CustomerKey: customerKey, Header: pairsToMap(header)})
+	id, tags = xmlValue(r, "UploadId"), map[int]string{}
 	for n, length := range lengths {
 		r := f.send(set.Request{
 			Method: "PUT", Target: set.ObjectTarget(bucket, key, "", fmt.Sprintf("partNumber=%d", n), "uploadId="+id), CustomerKey: customerKey,
-			Body: string(set.Text(length)),
+			Body: string(set.Content(length)),
 		})
 		tags[n] = r.Header.Get("ETag")
 	}
 	return id, tags
 }
 
-func errAnswer(a *set.Answer) error {
+func unexpectedResponseError(a *set.Answer) error {
 	return fmt.Errorf("%s %s %s: %d %q", a.Method, a.Target, a.Body, a.Status, a.Fields)
 }
 
 // xmlValue returns the text of the first XML element with the given name in the response.
-func value(r *set.Response, name string) string {
+func xmlValue(r *set.Response, name string) string {
 	_, rest, _ := strings.Cut(string(r.Body), "<"+name+">")
 	text, _, _ := strings.Cut(rest, "<")
 	return text

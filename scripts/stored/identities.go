@@ -10,13 +10,13 @@ import (
 )
 
 // queryRequest builds an IAM or STS request. list holds alternating parameter names and values.
-func query(service, action string, list ...string) set.Request {
+func queryRequest(service, action string, list ...string) set.Request {
 	version := "2010-05-08"
 	if service == "sts" {
 		version = "2011-06-15"
 	}
 	form := url.Values{"Action": {action}, "Version": {version}}
-	for name, v := range pairs(list) {
+	for name, v := range pairsToMap(list) {
 		form.Set(name, v)
 	}
 	return set.Request{
@@ -24,60 +24,60 @@ func query(service, action string, list ...string) set.Request {
 	}
 }
 
-func (f *filler) iam(action string, list ...string) *set.Response {
-	return f.send(query("iam", action, list...))
+func (f *filler) callIAM(action string, list ...string) *set.Response {
+	return f.send(queryRequest("iam", action, list...))
 }
 
 // allowPolicy returns a policy document with a single Allow statement.
-func allows(action, resource string) string {
+func allowPolicy(action, resource string) string {
 	return `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"` + action + `","Resource":"` + resource + `"}]}`
 }
 
 // createIdentities creates users, groups, roles and policies, and a second account that owns a
 // bucket.
-func (f *filler) identities() {
-	who := f.send(query("sts", "GetCallerIdentity"))
-	f.account = value(who, "Account")
-	policy := value(f.iam("CreatePolicy", "PolicyName", "readers", "Path", "/staff/", "Description", "reads", "PolicyDocument", allows("s3:GetObject", "arn:aws:s3:::plain/*"),
+func (f *filler) createIdentities() {
+	caller := f.send(queryRequest("sts", "GetCallerIdentity"))
+	f.account = xmlValue(caller, "Account")
+	policy := xmlValue(f.callIAM("CreatePolicy", "PolicyName", "readers", "Path", "/staff/", "Description", "reads", "PolicyDocument", allowPolicy("s3:GetObject", "arn:aws:s3:::plain/*"),
 		"Tags.member.1.Key", "a", "Tags.member.1.Value", "b"), "Arn")
-	f.iam("CreatePolicyVersion", "PolicyArn", policy, "SetAsDefault", "true", "PolicyDocument", allows("s3:Get*", "arn:aws:s3:::plain/*"))
-	f.iam("CreateUser", "UserName", "alice", "Path", "/staff/", "Tags.member.1.Key", "team", "Tags.member.1.Value", "red")
-	f.iam("PutUserPolicy", "UserName", "alice", "PolicyName", "lists", "PolicyDocument", allows("s3:ListBucket", "arn:aws:s3:::plain"))
-	f.iam("AttachUserPolicy", "UserName", "alice", "PolicyArn", policy)
-	f.iam("CreateUser", "UserName", "bob")
-	f.iam("CreateGroup", "GroupName", "writers", "Path", "/staff/")
-	f.iam("PutGroupPolicy", "GroupName", "writers", "PolicyName", "p", "PolicyDocument", allows("s3:*", "arn:aws:s3:::plain/*"))
-	f.iam("AttachGroupPolicy", "GroupName", "writers", "PolicyArn", policy)
-	f.iam("AddUserToGroup", "GroupName", "writers", "UserName", "bob")
-	f.iam("CreateRole", "RoleName", "auditor", "Path", "/staff/", "Description", "audits", "MaxSessionDuration", "7200", "AssumeRolePolicyDocument",
+	f.callIAM("CreatePolicyVersion", "PolicyArn", policy, "SetAsDefault", "true", "PolicyDocument", allowPolicy("s3:Get*", "arn:aws:s3:::plain/*"))
+	f.callIAM("CreateUser", "UserName", "alice", "Path", "/staff/", "Tags.member.1.Key", "team", "Tags.member.1.Value", "red")
+	f.callIAM("PutUserPolicy", "UserName", "alice", "PolicyName", "lists", "PolicyDocument", allowPolicy("s3:ListBucket", "arn:aws:s3:::plain"))
+	f.callIAM("AttachUserPolicy", "UserName", "alice", "PolicyArn", policy)
+	f.callIAM("CreateUser", "UserName", "bob")
+	f.callIAM("CreateGroup", "GroupName", "writers", "Path", "/staff/")
+	f.callIAM("PutGroupPolicy", "GroupName", "writers", "PolicyName", "p", "PolicyDocument", allowPolicy("s3:*", "arn:aws:s3:::plain/*"))
+	f.callIAM("AttachGroupPolicy", "GroupName", "writers", "PolicyArn", policy)
+	f.callIAM("AddUserToGroup", "GroupName", "writers", "UserName", "bob")
+	f.callIAM("CreateRole", "RoleName", "auditor", "Path", "/staff/", "Description", "audits", "MaxSessionDuration", "7200", "AssumeRolePolicyDocument",
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::`+f.account+`:user/staff/alice"},"Action":"sts:AssumeRole"}]}`)
-	f.iam("PutRolePolicy", "RoleName", "auditor", "PolicyName", "p", "PolicyDocument", allows("s3:GetObject", "arn:aws:s3:::locked/*"))
-	f.iam("AttachRolePolicy", "RoleName", "auditor", "PolicyArn", policy)
-	f.iam("CreateOpenIDConnectProvider", "Url", "https://id.example.com/staff", "ClientIDList.member.1", "app")
-	f.iam("CreateRole", "RoleName", "visitor", "AssumeRolePolicyDocument", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Federated":"arn:aws:iam::`+
+	f.callIAM("PutRolePolicy", "RoleName", "auditor", "PolicyName", "p", "PolicyDocument", allowPolicy("s3:GetObject", "arn:aws:s3:::locked/*"))
+	f.callIAM("AttachRolePolicy", "RoleName", "auditor", "PolicyArn", policy)
+	f.callIAM("CreateOpenIDConnectProvider", "Url", "https://id.example.com/staff", "ClientIDList.member.1", "app")
+	f.callIAM("CreateRole", "RoleName", "visitor", "AssumeRolePolicyDocument", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Federated":"arn:aws:iam::`+
 		f.account+`:oidc-provider/id.example.com/staff"},"Action":"sts:AssumeRoleWithWebIdentity","Condition":{"StringEquals":{"id.example.com/staff:sub":"ann"}}}]}`)
-	f.key("alice", "alice")
-	f.key("bob", "bob")
-	f.key("off", "alice")
-	f.iam("UpdateAccessKey", "UserName", "alice", "AccessKeyId", f.s.Identities["off"].AccessKey, "Status", "Inactive")
+	f.createAccessKey("alice", "alice")
+	f.createAccessKey("bob", "bob")
+	f.createAccessKey("off", "alice")
+	f.callIAM("UpdateAccessKey", "UserName", "alice", "AccessKeyId", f.s.Identities["off"].AccessKey, "Status", "Inactive")
 
 	var research struct {
 		AccessKey string `json:"access_key"`
 		SecretKey string `json:"secret_key"`
 	}
-	made := f.admin("POST", "accounts/create?name=research&email="+url.QueryEscape("research@example.com"))
+	made := f.callAdmin("POST", "accounts/create?name=research&email="+url.QueryEscape("research@example.com"))
 	if f.err == nil {
 		f.err = json.Unmarshal(made.Body, &research)
 	}
 	f.s.Identities["research"] = set.Identity{AccessKey: research.AccessKey, SecretKey: research.SecretKey}
-	f.admin("POST", "accounts/create?name=closed")
-	f.admin("POST", "accounts/set?name=closed&disabled=true")
+	f.callAdmin("POST", "accounts/create?name=closed")
+	f.callAdmin("POST", "accounts/set?name=closed&disabled=true")
 	f.send(set.Request{As: "research", Method: "PUT", Target: "/theirs"})
 	f.send(set.Request{As: "research", Method: "PUT", Target: "/theirs/key", Body: "theirs"})
 }
 
 // recordExport records an export of all accounts.
-func (f *filler) export() {
+func (f *filler) recordExport() {
 	if f.err != nil {
 		return
 	}
@@ -89,7 +89,7 @@ func (f *filler) export() {
 	var export struct {
 		Sealed []byte `json:"sealed"`
 	}
-	r := f.admin("POST", "accounts/export?to="+base64.RawURLEncoding.EncodeToString(key.PublicKey().Bytes()))
+	r := f.callAdmin("POST", "accounts/export?to="+base64.RawURLEncoding.EncodeToString(key.PublicKey().Bytes()))
 	if f.err == nil {
 		f.err = json.Unmarshal(r.Body, &export)
 	}
@@ -97,13 +97,13 @@ func (f *filler) export() {
 }
 
 // createAccessKey creates an access key for user and saves it in the set under name.
-func (f *filler) key(name, user string) {
-	r := f.iam("CreateAccessKey", "UserName", user)
-	f.s.Identities[name] = set.Identity{AccessKey: value(r, "AccessKeyId"), SecretKey: value(r, "SecretAccessKey")}
+func (f *filler) createAccessKey(name, user string) {
+	r := f.callIAM("CreateAccessKey", "UserName", user)
+	f.s.Identities[name] = set.Identity{AccessKey: xmlValue(r, "AccessKeyId"), SecretKey: xmlValue(r, "SecretAccessKey")}
 }
 
 // recordIdentities records the IAM entities and the results of several permission checks.
-func (f *filler) members() {
+func (f *filler) recordIdentities() {
 	policy := "arn:aws:iam::" + f.account + ":policy/staff/readers"
 	for _, q := range [][]string{
 		{"GetAccountSummary"}, {"ListUsers"}, {"ListGroups"}, {"ListRoles"}, {"ListPolicies", "Scope", "Local"},
@@ -115,17 +115,17 @@ func (f *filler) members() {
 		{"GetPolicy", "PolicyArn", policy}, {"ListPolicyVersions", "PolicyArn", policy},
 		{"GetPolicyVersion", "PolicyArn", policy, "VersionId", "v1"}, {"GetPolicyVersion", "PolicyArn", policy, "VersionId", "v2"}, {"ListEntitiesForPolicy", "PolicyArn", policy},
 	} {
-		f.answer(query("iam", q[0], q[1:]...))
+		f.recordResponse(queryRequest("iam", q[0], q[1:]...))
 		if n := len(f.s.Answers); f.err == nil && f.s.Answers[n-1].Status != 200 {
-			f.err = errAnswer(&f.s.Answers[n-1])
+			f.err = unexpectedResponseError(&f.s.Answers[n-1])
 		}
 	}
-	assume := query("sts", "AssumeRole", "RoleArn", "arn:aws:iam::"+f.account+":role/staff/auditor", "RoleSessionName", "session")
+	assume := queryRequest("sts", "AssumeRole", "RoleArn", "arn:aws:iam::"+f.account+":role/staff/auditor", "RoleSessionName", "session")
 	assume.As = "alice"
-	f.answer(assume, "AssumeRoleResponse/AssumeRoleResult/AssumedRoleUser/")
-	f.answer(set.Request{As: "research", Target: "/theirs/key"})
-	f.answer(set.Request{As: "research", Target: "/"})
-	f.refused(set.Request{As: "off", Target: "/"})
-	f.refused(set.Request{As: "alice", Method: "PUT", Target: "/plain/alice"})
-	f.refused(set.Request{Target: "/theirs/key"})
+	f.recordResponse(assume, "AssumeRoleResponse/AssumeRoleResult/AssumedRoleUser/")
+	f.recordResponse(set.Request{As: "research", Target: "/theirs/key"})
+	f.recordResponse(set.Request{As: "research", Target: "/"})
+	f.recordRejection(set.Request{As: "off", Target: "/"})
+	f.recordRejection(set.Request{As: "alice", Method: "PUT", Target: "/plain/alice"})
+	f.recordRejection(set.Request{Target: "/theirs/key"})
 }

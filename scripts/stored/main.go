@@ -68,7 +68,7 @@ func makeSets(ctx context.Context, binary, dir, release string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	for _, s := range []shape{{"server", 1, 4, syscall.SIGKILL}, {"cluster", 3, 1, syscall.SIGTERM}} {
+	for _, s := range []setSpec{{"server", 1, 4, syscall.SIGKILL}, {"cluster", 3, 1, syscall.SIGTERM}} {
 		if err := makeSet(ctx, binary, filepath.Join(dir, s.name), release, s); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
@@ -79,15 +79,15 @@ func makeSets(ctx context.Context, binary, dir, release string) error {
 // setSpec describes the deployment that produces a data set. A killed server leaves its last
 // commands only in the Raft log, so the later version must replay them. A clean shutdown leaves
 // them applied to the tables.
-type shape struct {
+type setSpec struct {
 	name          string
 	nodes, drives int
-	end           syscall.Signal
+	stopSignal    syscall.Signal
 }
 
 // makeSet populates a new server or cluster, stops it, archives its drives, and verifies the result
 // with the same binary.
-func makeSet(ctx context.Context, binary, path, release string, shape shape) error {
+func makeSet(ctx context.Context, binary, path, release string, spec setSpec) error {
 	dir, err := os.MkdirTemp("", "stored")
 	if err != nil {
 		return err
@@ -96,11 +96,11 @@ func makeSet(ctx context.Context, binary, path, release string, shape shape) err
 	s := &set.Set{
 		Release: release, Warning: "All keys and passwords here are made for this test and protect nothing.",
 		Identities: map[string]set.Identity{set.Root: {AccessKey: set.RootUser, SecretKey: set.RootPassword}},
-		Killed:     shape.end == syscall.SIGKILL, AuditLines: make([]int, shape.nodes),
+		Killed:     spec.stopSignal == syscall.SIGKILL, AuditLines: make([]int, spec.nodes),
 	}
-	for n := range shape.nodes {
+	for n := range spec.nodes {
 		var node []string
-		for d := range shape.drives {
+		for d := range spec.drives {
 			node = append(node, fmt.Sprintf("node%d/drive%d", n+1, d+1))
 		}
 		s.Nodes = append(s.Nodes, node)
@@ -110,13 +110,13 @@ func makeSet(ctx context.Context, binary, path, release string, shape shape) err
 	}
 	// The system group records the token of the first start. The next two starts are too short for
 	// that, so start.json ends up with both a last token and a list of pending ones.
-	if err := serving(ctx, binary, dir, s, syscall.SIGTERM, func(*set.Client) error { return awaitStartTokens(ctx, dir, s) }); err != nil {
+	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(*set.Client) error { return awaitStartTokens(ctx, dir, s) }); err != nil {
 		return err
 	}
-	if err := serving(ctx, binary, dir, s, syscall.SIGTERM, func(*set.Client) error { return nil }); err != nil {
+	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(*set.Client) error { return nil }); err != nil {
 		return err
 	}
-	if err := serving(ctx, binary, dir, s, shape.end, func(c *set.Client) error { return fill(ctx, c, s) }); err != nil {
+	if err := withServers(ctx, binary, dir, s, spec.stopSignal, func(c *set.Client) error { return fill(ctx, c, s) }); err != nil {
 		return err
 	}
 	if err := errors.Join(recordStarts(dir, s), countAuditLines(dir, s)); err != nil {
@@ -151,7 +151,7 @@ func checkSet(ctx context.Context, binary, path string) error {
 	if err != nil {
 		return err
 	}
-	if err := serving(ctx, binary, dir, s, syscall.SIGTERM, func(c *set.Client) error { return s.Check(ctx, c) }); err != nil {
+	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(c *set.Client) error { return s.Check(ctx, c) }); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	fmt.Printf("%s: verified %d objects, %d uploads and %d responses from release %s\n", path, len(s.Objects), len(s.Uploads), len(s.Answers), s.Release)

@@ -11,7 +11,7 @@ import (
 
 // storeReplicas adds a replication source and delivers a version and a delete marker as that
 // source. Both keep their timestamps from the source (protocol level 3).
-func (f *filler) replicas() {
+func (f *filler) storeReplicas() {
 	const (
 		version  = "0123456789abcdef0123456789abcdef"
 		marker   = "fedcba9876543210fedcba9876543210"
@@ -20,34 +20,34 @@ func (f *filler) replicas() {
 	)
 	f.put("/replicas", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
 	var source set.Identity
-	added := f.admin("POST", "replication/sources/add?source=Primary&buckets=replicas&lift_locks=true")
+	added := f.callAdmin("POST", "replication/sources/add?source=Primary&buckets=replicas&lift_locks=true")
 	if f.err == nil {
 		f.err = json.Unmarshal(added.Body, &source)
 	}
 	f.s.Identities["source"] = source
 
-	content := set.Text(length)
+	content := set.Content(length)
 	etag := md5.Sum(content) //nolint:gosec // S3 defines the ETag as an MD5
-	put := replica("/replicas/key", string(content), fmt.Sprintf(
+	put := replicaRequest("/replicas/key", string(content), fmt.Sprintf(
 		`{"id":%q,"modified_ms":%d,"changed_ms":%d,"etag":"%x","size":%d,"tags":"a=1","legal_hold":true}`,
 		version, modified, modified+1000, etag, length))
 	f.send(put)
-	f.send(replica("/replicas/key", "", fmt.Sprintf(`{"id":%q,"delete_marker":true,"modified_ms":%d}`, marker, modified+60_000)))
-	f.note("replicas", "key", version, length, false)
-	f.look("/replicas?versions=")
-	f.look(admin("replication/sources"), "sources/")
+	f.send(replicaRequest("/replicas/key", "", fmt.Sprintf(`{"id":%q,"delete_marker":true,"modified_ms":%d}`, marker, modified+60_000)))
+	f.recordObject("replicas", "key", version, length, false)
+	f.recordGet("/replicas?versions=")
+	f.recordGet(adminPath("replication/sources"), "sources/")
 
 	// Delivery is idempotent, so repeating it verifies the source's access key and its allowed
 	// buckets.
-	f.answer(put)
+	f.recordResponse(put)
 	put.Target = "/versions/key"
-	f.refused(put)
-	f.refused(set.Request{As: "source", Target: "/replicas/key"})
+	f.recordRejection(put)
+	f.recordRejection(set.Request{As: "source", Target: "/replicas/key"})
 }
 
 // replicaRequest returns a request that replicates a version. description is the version's metadata
 // in JSON.
-func replica(target, body, description string) set.Request {
+func replicaRequest(target, body, description string) set.Request {
 	return set.Request{
 		As: "source", Method: "PUT", Target: target, Body: body,
 		Header: map[string]string{"X-Holdfast-Replica": base64.StdEncoding.EncodeToString([]byte(description))},

@@ -17,7 +17,7 @@ import (
 )
 
 // readyTimeout limits the wait for a server to become ready.
-const patience = time.Minute
+const readyTimeout = time.Minute
 
 func newSecret(ctx context.Context, binary, path string) error {
 	out, err := exec.CommandContext(ctx, binary, "secret", "new", "--file", path).CombinedOutput()
@@ -29,7 +29,7 @@ func newSecret(ctx context.Context, binary, path string) error {
 
 // withServers starts a process for each node of the set, calls do with a client for the first node,
 // and stops the nodes with stopSignal. It forms a new cluster if the set has no CA yet.
-func serving(ctx context.Context, binary, dir string, s *set.Set, end syscall.Signal, do func(*set.Client) error) (err error) {
+func withServers(ctx context.Context, binary, dir string, s *set.Set, stopSignal syscall.Signal, do func(*set.Client) error) (err error) {
 	var addresses []string
 	for range 3 * len(s.Nodes) {
 		address, release, err := ports.Reserve("127.0.0.1")
@@ -43,16 +43,16 @@ func serving(ctx context.Context, binary, dir string, s *set.Set, end syscall.Si
 	fresh := s.CA == ""
 	defer func() {
 		for _, cmd := range running {
-			err = errors.Join(err, cmd.Process.Signal(end))
+			err = errors.Join(err, cmd.Process.Signal(stopSignal))
 		}
 		for _, cmd := range running {
-			if failed := cmd.Wait(); end != syscall.SIGKILL {
+			if failed := cmd.Wait(); stopSignal != syscall.SIGKILL {
 				err = errors.Join(err, failed)
 			}
 		}
 	}()
 	for n := range s.Nodes {
-		cmd := exec.Command(binary, arguments(dir, s, n, addresses, fresh)...)
+		cmd := exec.Command(binary, serverArgs(dir, s, n, addresses, fresh)...)
 		cmd.Env = []string{"HOLDFAST_ROOT_USER=" + set.RootUser, "HOLDFAST_ROOT_PASSWORD=" + set.RootPassword}
 		cmd.Stderr = os.Stderr
 		if err := cmd.Start(); err != nil {
@@ -61,7 +61,7 @@ func serving(ctx context.Context, binary, dir string, s *set.Set, end syscall.Si
 		running = append(running, cmd)
 	}
 	for n := range s.Nodes {
-		if err := ready(ctx, addresses[3*n]); err != nil {
+		if err := waitReady(ctx, addresses[3*n]); err != nil {
 			return err
 		}
 	}
@@ -79,7 +79,7 @@ func serving(ctx context.Context, binary, dir string, s *set.Set, end syscall.Si
 
 // serverArgs returns the command-line arguments for node n. addresses holds three entries per node.
 // If newCluster is set, the nodes form a new cluster.
-func arguments(dir string, s *set.Set, n int, addresses []string, form bool) []string {
+func serverArgs(dir string, s *set.Set, n int, addresses []string, newCluster bool) []string {
 	args := []string{
 		"server", "--cluster-secret-file", filepath.Join(dir, set.SecretName), "--address", addresses[3*n], "--log-level", "warn", "--scrub-interval", "0",
 		"--node-name", s.NodeDir(n),
@@ -97,14 +97,14 @@ func arguments(dir string, s *set.Set, n int, addresses []string, form bool) []s
 	for other := range s.Nodes {
 		args = append(args, "--join", addresses[3*other+1])
 	}
-	if form {
+	if newCluster {
 		args = append(args, "--expect", strconv.Itoa(len(s.Nodes)))
 	}
 	return args
 }
 
-func ready(ctx context.Context, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func waitReady(ctx context.Context, address string) error {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	for {
 		q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/-/ready", nil)

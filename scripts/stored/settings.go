@@ -17,19 +17,19 @@ func crc32c(b []byte) string {
 
 // unreachableAddr is the address of the event and replication targets. Nothing listens there, so
 // all deliveries stay queued in the data set.
-const nowhere = "127.0.0.1:1"
+const unreachableAddr = "127.0.0.1:1"
 
 // addTargets adds the webhook and replication targets that the bucket settings refer to.
-func (f *filler) receivers() {
-	f.send(set.Request{Method: "POST", Target: admin("targets/add?target=hook&kind=webhook"), Body: `{"url":"http://` + nowhere + `/"}`})
-	f.send(set.Request{Method: "POST", Target: admin("targets/add?target=dr&kind=s3"), Body: `{"url":"https://` + nowhere + `","user":"dr","password":"dr-password"}`})
-	f.admin("POST", "targets/allow?target=dr&account=research&buckets=elsewhere")
+func (f *filler) addTargets() {
+	f.send(set.Request{Method: "POST", Target: adminPath("targets/add?target=hook&kind=webhook"), Body: `{"url":"http://` + unreachableAddr + `/"}`})
+	f.send(set.Request{Method: "POST", Target: adminPath("targets/add?target=dr&kind=s3"), Body: `{"url":"https://` + unreachableAddr + `","user":"dr","password":"dr-password"}`})
+	f.callAdmin("POST", "targets/allow?target=dr&account=research&buckets=elsewhere")
 }
 
 // configureBucket creates a bucket with every kind of setting and records the settings.
-func (f *filler) settings() {
+func (f *filler) configureBucket() {
 	f.put("/settings", "", "X-Amz-Object-Ownership", "ObjectWriter")
-	f.object("settings", "listed", 10, false, "X-Amz-Acl", "public-read")
+	f.putObject("settings", "listed", 10, false, "X-Amz-Acl", "public-read")
 	kinds := [][2]string{
 		{"versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"},
 		{"tagging", "<Tagging><TagSet><Tag><Key>team</Key><Value>red</Value></Tag></TagSet></Tagging>"},
@@ -55,85 +55,85 @@ func (f *filler) settings() {
 		f.put("/settings?"+k[0]+"=", k[1], "X-Amz-Skip-Destination-Validation", "true")
 	}
 	for _, k := range kinds {
-		f.look("/settings?" + k[0] + "=")
+		f.recordGet("/settings?" + k[0] + "=")
 	}
-	f.object("settings", "sealed by default", 1000, false)
-	f.look("/settings?acl=")
-	f.look("/settings?ownershipControls=")
-	f.look("/settings?location=")
-	f.look("/settings?policyStatus=")
-	f.look("/settings/listed?acl=")
-	f.answer(set.Request{As: "alice", Target: "/settings/listed"})
-	f.refused(set.Request{As: "alice", Target: "/settings/listed?tagging="})
+	f.putObject("settings", "sealed by default", 1000, false)
+	f.recordGet("/settings?acl=")
+	f.recordGet("/settings?ownershipControls=")
+	f.recordGet("/settings?location=")
+	f.recordGet("/settings?policyStatus=")
+	f.recordGet("/settings/listed?acl=")
+	f.recordResponse(set.Request{As: "alice", Target: "/settings/listed"})
+	f.recordRejection(set.Request{As: "alice", Target: "/settings/listed?tagging="})
 }
 
 // enableAccessLog enables access logging for a bucket. The target's contents are not recorded,
 // because every later request to the bucket adds to them.
-func (f *filler) accessLog() {
+func (f *filler) enableAccessLog() {
 	f.put("/logged", "")
 	f.put("/logs", "")
 	f.put("/logs?policy=", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},`+
 		`"Action":"s3:PutObject","Resource":"arn:aws:s3:::logs/*"}]}`)
 	f.put("/logged?logging=", "<BucketLoggingStatus><LoggingEnabled><TargetBucket>logs</TargetBucket><TargetPrefix>logged/</TargetPrefix>"+
 		"</LoggingEnabled></BucketLoggingStatus>")
-	f.look("/logged?logging=", "BucketLoggingStatus/LoggingEnabled/")
+	f.recordGet("/logged?logging=", "BucketLoggingStatus/LoggingEnabled/")
 	f.s.AccessLog = &set.AccessLog{Bucket: "logged", Target: "logs", Prefix: "logged/"}
 }
 
 // recordUsageByWriter stores an object as a user and records the usage per writer (protocol level
 // 3).
-func (f *filler) writers() {
-	f.send(set.Request{As: "bob", Method: "PUT", Target: "/plain/bob", Body: string(set.Text(77))})
-	f.note("plain", "bob", "", 77, false)
-	f.look(admin("usage?prefix=plain&users=true"), "buckets/users/")
+func (f *filler) recordUsageByWriter() {
+	f.send(set.Request{As: "bob", Method: "PUT", Target: "/plain/bob", Body: string(set.Content(77))})
+	f.recordObject("plain", "bob", "", 77, false)
+	f.recordGet(adminPath("usage?prefix=plain&users=true"), "buckets/users/")
 }
 
 // recordAuditSearches records the results of audit log searches. The upper time limit excludes
 // later entries.
-func (f *filler) auditSearches() {
+func (f *filler) recordAuditSearches() {
 	until := "&until=" + url.QueryEscape(time.Now().UTC().Format(time.RFC3339Nano))
 	for _, filter := range []string{"bucket=versions&key=deleted&changes=true", "user=bob", "operation=iam:PutUserPolicy"} {
-		f.look(admin("audit?"+filter+until), "lines/")
+		f.recordGet(adminPath("audit?"+filter+until), "lines/")
 	}
 }
 
 // applyAdminSettings changes settings through the admin API and records the resulting state.
-func (f *filler) operators() {
-	f.admin("POST", "buckets/quota?name=plain&bytes=1000000000")
-	f.admin("POST", "rebalance/rate?bytes_per_second=12345678")
-	f.admin("POST", "rebalance/pause")
-	f.admin("POST", "repair/after?seconds=4321")
-	f.look(admin("status"), "cluster=", "scheme=", "drives/id=", "nodes/id=", "rebalance/paused=", "rebalance/limit_bytes_per_second=", "repair/repair_after_seconds=")
-	f.look(admin("master-keys"))
-	f.look(admin("accounts"))
-	f.look(admin("targets"), "name=", "kind=", "url=", "arn=", "added=", "allow/")
-	f.look(admin("secret"), "changing=", "current=")
-	f.look(admin("buckets"))
+func (f *filler) applyAdminSettings() {
+	f.callAdmin("POST", "buckets/quota?name=plain&bytes=1000000000")
+	f.callAdmin("POST", "rebalance/rate?bytes_per_second=12345678")
+	f.callAdmin("POST", "rebalance/pause")
+	f.callAdmin("POST", "repair/after?seconds=4321")
+	f.recordGet(adminPath("status"), "cluster=", "scheme=", "drives/id=", "nodes/id=", "rebalance/paused=", "rebalance/limit_bytes_per_second=", "repair/repair_after_seconds=")
+	f.recordGet(adminPath("master-keys"))
+	f.recordGet(adminPath("accounts"))
+	f.recordGet(adminPath("targets"), "name=", "kind=", "url=", "arn=", "added=", "allow/")
+	f.recordGet(adminPath("secret"), "changing=", "current=")
+	f.recordGet(adminPath("buckets"))
 	for _, bucket := range []string{"plain", "sealed", "versions", "suspended", "locked", "settings", "theirs"} {
-		f.look(admin("buckets/usage?name=" + bucket))
+		f.recordGet(adminPath("buckets/usage?name=" + bucket))
 	}
 }
 
-func admin(call string) string { return "/-/admin/v1/" + call }
+func adminPath(call string) string { return "/-/admin/v1/" + call }
 
-func (f *filler) admin(method, call string) *set.Response {
-	return f.send(set.Request{Method: method, Target: admin(call)})
+func (f *filler) callAdmin(method, call string) *set.Response {
+	return f.send(set.Request{Method: method, Target: adminPath(call)})
 }
 
 // createMasterKeys creates the KMS master keys that later requests use.
-func (f *filler) masterKeys() {
+func (f *filler) createMasterKeys() {
 	for _, name := range []string{"payroll", "rotated", "disabled"} {
-		f.admin("POST", "master-keys/create?name="+name)
+		f.callAdmin("POST", "master-keys/create?name="+name)
 	}
-	f.admin("POST", "master-keys/disable?name=disabled")
+	f.callAdmin("POST", "master-keys/disable?name=disabled")
 }
 
 // recordListings records the bucket, object and version listings.
-func (f *filler) listings() {
-	f.look("/")
+func (f *filler) recordListings() {
+	f.recordGet("/")
 	for _, bucket := range []string{"plain", "sealed", "versions", "suspended", "locked", "settings"} {
-		f.look("/" + bucket + "?list-type=2&fetch-owner=true")
-		f.look("/" + bucket + "?versions=")
+		f.recordGet("/" + bucket + "?list-type=2&fetch-owner=true")
+		f.recordGet("/" + bucket + "?versions=")
 	}
-	f.look("/plain?delimiter=" + url.QueryEscape("/"))
+	f.recordGet("/plain?delimiter=" + url.QueryEscape("/"))
 }

@@ -15,10 +15,10 @@ import (
 
 // maxSaveAttempts is the maximum number of attempts for an update that conflicts with concurrent
 // updates.
-const saveTries = 4
+const maxSaveAttempts = 4
 
 // KeyInfo describes a master key.
-type Info struct {
+type KeyInfo struct {
 	Name     string
 	Enabled  bool
 	Damaged  string // reason why the key is unusable; empty if it is intact
@@ -28,41 +28,41 @@ type Info struct {
 }
 
 // List reloads the store and returns all master keys, sorted by name.
-func (b *Builtin) List(ctx context.Context) ([]Info, error) {
+func (b *Builtin) List(ctx context.Context) ([]KeyInfo, error) {
 	if err := b.load(ctx, b.cfg.Now()); err != nil {
 		return nil, err
 	}
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	out := make([]Info, 0, len(b.keys))
+	out := make([]KeyInfo, 0, len(b.keys))
 	for name, m := range b.keys {
-		i := Info{Name: name, Enabled: m.damaged == nil && m.dec.state == stateEnabled, Created: m.dec.created, Versions: len(m.dec.versions)}
-		if m.damaged != nil {
-			i.Damaged = m.damaged.Error()
+		i := KeyInfo{Name: name, Enabled: m.loadErr == nil && m.decoded.state == stateEnabled, Created: m.decoded.created, Versions: len(m.decoded.versions)}
+		if m.loadErr != nil {
+			i.Damaged = m.loadErr.Error()
 		}
 		if i.Versions > 0 {
-			i.Rotated = m.dec.versions[i.Versions-1].created
+			i.Rotated = m.decoded.versions[i.Versions-1].created
 		}
 		out = append(out, i)
 	}
-	slices.SortFunc(out, func(x, y Info) int { return cmp.Compare(x.Name, y.Name) })
+	slices.SortFunc(out, func(x, y KeyInfo) int { return cmp.Compare(x.Name, y.Name) })
 	return out, nil
 }
 
 // Create generates a random 256-bit master key. It returns kind.Conflict if the name is in use, and
 // kind.InvalidArgument if the name is invalid or MaxKeys has been reached.
 func (b *Builtin) Create(ctx context.Context, name string) error {
-	if !ValidName(name) {
+	if !IsValidName(name) {
 		return kind.New(kind.InvalidArgument, "kms: invalid master key name %q: use letters and digits, optionally separated by . / - or _", name)
 	}
 	if err := b.load(ctx, b.cfg.Now()); err != nil {
 		return err
 	}
 	b.mu.RLock()
-	there, full := b.keys[name] != nil, len(b.keys) >= MaxKeys
+	exists, full := b.keys[name] != nil, len(b.keys) >= MaxKeys
 	b.mu.RUnlock()
 	switch {
-	case there:
+	case exists:
 		return kind.New(kind.Conflict, "kms: master key %q already exists", name)
 	case full:
 		return kind.New(kind.InvalidArgument, "kms: the limit of %d master keys has been reached", MaxKeys)
@@ -72,12 +72,12 @@ func (b *Builtin) Create(ctx context.Context, name string) error {
 	if err := b.addVersion(&r, now); err != nil {
 		return err
 	}
-	return b.save(ctx, name, nil, r)
+	return b.saveRecord(ctx, name, nil, r)
 }
 
 // Rotate adds a new version to a master key. New data keys are wrapped under that version.
 func (b *Builtin) Rotate(ctx context.Context, name string) error {
-	return b.change(ctx, name, func(r *record) error { return b.addVersion(r, b.cfg.Now()) })
+	return b.updateRecord(ctx, name, func(r *record) error { return b.addVersion(r, b.cfg.Now()) })
 }
 
 // Disable prevents use of a master key until Enable is called. The SSE-S3 key cannot be disabled.
@@ -85,17 +85,17 @@ func (b *Builtin) Disable(ctx context.Context, name string) error {
 	if name == KeyS3 {
 		return kind.New(kind.InvalidArgument, "kms: the SSE-S3 key cannot be disabled")
 	}
-	return b.change(ctx, name, func(r *record) error { r.state = stateDisabled; return nil })
+	return b.updateRecord(ctx, name, func(r *record) error { r.state = stateDisabled; return nil })
 }
 
 // Enable makes a disabled master key usable again.
 func (b *Builtin) Enable(ctx context.Context, name string) error {
-	return b.change(ctx, name, func(r *record) error { r.state = stateEnabled; return nil })
+	return b.updateRecord(ctx, name, func(r *record) error { r.state = stateEnabled; return nil })
 }
 
 // updateRecord applies edit to the stored record of a key, and retries if a concurrent update
 // conflicts.
-func (b *Builtin) change(ctx context.Context, name string, edit func(*record) error) error {
+func (b *Builtin) updateRecord(ctx context.Context, name string, edit func(*record) error) error {
 	for try := 1; ; try++ {
 		if err := b.load(ctx, b.cfg.Now()); err != nil {
 			return err
@@ -104,31 +104,31 @@ func (b *Builtin) change(ctx context.Context, name string, edit func(*record) er
 		m := b.keys[name]
 		b.mu.RUnlock()
 		if m == nil {
-			return notFound(name)
+			return notFoundError(name)
 		}
-		if m.damaged != nil {
-			return &Error{Code: InvalidState, Message: fmt.Sprintf("%s is unavailable.", name), Err: m.damaged}
+		if m.loadErr != nil {
+			return &Error{Code: InvalidState, Message: fmt.Sprintf("%s is unavailable.", name), Err: m.loadErr}
 		}
-		r := m.dec
+		r := m.decoded
 		r.versions = slices.Clone(r.versions)
 		if err := edit(&r); err != nil {
 			return err
 		}
-		err := b.save(ctx, name, m.record, r)
-		if !kind.Is(err, kind.Conflict) || try == saveTries {
+		err := b.saveRecord(ctx, name, m.record, r)
+		if !kind.Is(err, kind.Conflict) || try == maxSaveAttempts {
 			return err
 		}
 	}
 }
 
-func (b *Builtin) save(ctx context.Context, name string, old []byte, r record) error {
+func (b *Builtin) saveRecord(ctx context.Context, name string, old []byte, r record) error {
 	if err := b.cfg.Store.Save(ctx, name, old, r.encode()); err != nil {
 		return fmt.Errorf("kms: save master key %q: %w", name, err)
 	}
 	// Invalidate the cache instead of reloading it, so that a failed read cannot fail a successful
 	// save.
 	b.mu.Lock()
-	b.loadedAt, b.tried = time.Time{}, time.Time{}
+	b.loadedAt, b.lastAttempt = time.Time{}, time.Time{}
 	b.mu.Unlock()
 	return nil
 }
@@ -148,7 +148,7 @@ func (b *Builtin) addVersion(r *record, now time.Time) error {
 		return fmt.Errorf("kms: read random bytes: %w", err)
 	}
 	b.mu.RLock() // keep Close from zeroing the wrapping key, which would make the saved key unrecoverable
-	wrapped, err := wrapping{domain: domainMaster, name: r.name, version: number}.wrap(b.wrapper, key, b.cfg.Rand)
+	wrapped, err := wrapParams{domain: domainMaster, name: r.name, version: number}.wrap(b.wrappingKey, key, b.cfg.Rand)
 	b.mu.RUnlock()
 	if err != nil {
 		return err

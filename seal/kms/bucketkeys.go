@@ -32,12 +32,12 @@ const (
 
 // BucketKeyCache caches per-bucket data keys, to avoid a KMS call for every object. It is safe for
 // concurrent use.
-type BucketKeys struct {
+type BucketKeyCache struct {
 	cfg BucketConfig
 
 	mu      sync.Mutex
 	entries map[bucketKeyID]*list.Element // values are *bucketEntry
-	recent  *list.List                    // most recently used first
+	lru     *list.List                    // most recently used first
 }
 
 // bucketKeyID is the cache key of an entry. The context includes the bucket's ARN, so buckets never
@@ -49,17 +49,17 @@ type bucketKeyID struct {
 
 // bucketEntry is a cached key or a pending KMS call.
 type bucketEntry struct {
-	id    bucketKeyID
-	ready chan struct{} // closed when the KMS call returns
-	err   error         // KMS error, shared with all waiters; nil if the fetching caller was canceled
-	key   *seal.KMSKey  // nil if the call failed or the entry was evicted
-	blob  []byte
-	until time.Time
-	uses  int
+	id      bucketKeyID
+	ready   chan struct{} // closed when the KMS call returns
+	err     error         // KMS error, shared with all waiters; nil if the fetching caller was canceled
+	key     *seal.KMSKey  // nil if the call failed or the entry was evicted
+	blob    []byte
+	expires time.Time
+	uses    int
 }
 
 // NewBucketKeyCache returns an empty cache.
-func NewBucketKeys(cfg BucketConfig) (*BucketKeys, error) {
+func NewBucketKeyCache(cfg BucketConfig) (*BucketKeyCache, error) {
 	if cfg.Now == nil {
 		return nil, errors.New("kms: BucketConfig.Now is required")
 	}
@@ -72,19 +72,19 @@ func NewBucketKeys(cfg BucketConfig) (*BucketKeys, error) {
 	if cfg.MaxKeys <= 0 {
 		cfg.MaxKeys = defaultBucketKeys
 	}
-	return &BucketKeys{cfg: cfg, entries: map[bucketKeyID]*list.Element{}, recent: list.New()}, nil
+	return &BucketKeyCache{cfg: cfg, entries: map[bucketKeyID]*list.Element{}, lru: list.New()}, nil
 }
 
 // ForWrite returns a copy of the data key for wrapping new objects. The caller must zero it.
-func (b *BucketKeys) ForWrite(ctx context.Context, k KMS, keyID string, c seal.Context) (DataKey, error) {
+func (b *BucketKeyCache) ForWrite(ctx context.Context, k KMS, keyID string, c seal.Context) (DataKey, error) {
 	id := bucketKeyID{keyID: keyID, context: string(c.Canonical())}
-	return b.get(ctx, id, func() (DataKey, error) { return k.GenerateDataKey(ctx, keyID, c) })
+	return b.getOrFetch(ctx, id, func() (DataKey, error) { return k.GenerateDataKey(ctx, keyID, c) })
 }
 
 // ForRead returns a copy of the bucket key that blob decrypts to. The caller must zero it.
-func (b *BucketKeys) ForRead(ctx context.Context, k KMS, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error) {
+func (b *BucketKeyCache) ForRead(ctx context.Context, k KMS, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error) {
 	id := bucketKeyID{keyID: keyID, context: string(c.Canonical()), blob: string(blob)}
-	d, err := b.get(ctx, id, func() (DataKey, error) {
+	d, err := b.getOrFetch(ctx, id, func() (DataKey, error) {
 		key, err := k.Decrypt(ctx, keyID, blob, c)
 		return DataKey{Key: key, Blob: blob}, err
 	})
@@ -93,11 +93,11 @@ func (b *BucketKeys) ForRead(ctx context.Context, k KMS, keyID string, blob []by
 
 // getOrFetch returns the cached key or calls fetch. Concurrent callers share one KMS call and its
 // result. If they tried in turn, an unresponsive KMS would block the last caller for minutes.
-func (b *BucketKeys) get(ctx context.Context, id bucketKeyID, fetch func() (DataKey, error)) (DataKey, error) {
+func (b *BucketKeyCache) getOrFetch(ctx context.Context, id bucketKeyID, fetch func() (DataKey, error)) (DataKey, error) {
 	for {
-		e, mine := b.entry(id)
-		if mine {
-			return b.fill(ctx, e, fetch)
+		e, created := b.findOrCreateEntry(id)
+		if created {
+			return b.fillEntry(ctx, e, fetch)
 		}
 		select {
 		case <-e.ready:
@@ -107,7 +107,7 @@ func (b *BucketKeys) get(ctx context.Context, id bucketKeyID, fetch func() (Data
 		if e.err != nil {
 			return DataKey{}, e.err
 		}
-		if d, ok := b.use(e); ok {
+		if d, ok := b.copyKey(e); ok {
 			return d, nil
 		}
 	}
@@ -115,65 +115,65 @@ func (b *BucketKeys) get(ctx context.Context, id bucketKeyID, fetch func() (Data
 
 // findOrCreateEntry returns the entry for id. If created is true, the entry is new and the caller
 // must fill it.
-func (b *BucketKeys) entry(id bucketKeyID) (e *bucketEntry, mine bool) {
+func (b *BucketKeyCache) findOrCreateEntry(id bucketKeyID) (e *bucketEntry, created bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if at := b.entries[id]; at != nil {
-		b.recent.MoveToFront(at)
+		b.lru.MoveToFront(at)
 		return at.Value.(*bucketEntry), false
 	}
 	e = &bucketEntry{id: id, ready: make(chan struct{})}
-	b.entries[id] = b.recent.PushFront(e)
+	b.entries[id] = b.lru.PushFront(e)
 	for len(b.entries) > b.cfg.MaxKeys {
-		b.drop(b.recent.Back().Value.(*bucketEntry))
+		b.evictLocked(b.lru.Back().Value.(*bucketEntry))
 	}
 	return e, true
 }
 
 // fillEntry calls fetch, stores the result in e and wakes the waiting callers.
-func (b *BucketKeys) fill(ctx context.Context, e *bucketEntry, fetch func() (DataKey, error)) (d DataKey, err error) {
+func (b *BucketKeyCache) fillEntry(ctx context.Context, e *bucketEntry, fetch func() (DataKey, error)) (d DataKey, err error) {
 	defer func() { // deferred so that waiters wake even if fetch panics
 		b.mu.Lock()
 		if e.key == nil {
-			b.drop(e)
+			b.evictLocked(e)
 		}
 		b.mu.Unlock()
 		close(e.ready)
 	}()
-	made, err := fetch()
+	fetched, err := fetch()
 	if err != nil {
 		if ctx.Err() == nil {
 			e.err = err
 		}
 		return DataKey{}, err
 	}
-	own, err := made.Key.Clone()
+	own, err := fetched.Key.Clone()
 	if err != nil {
 		return DataKey{}, err
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	e.key, e.blob, e.uses = own, append([]byte(nil), made.Blob...), 1
-	e.until = b.cfg.Now().Add(b.cfg.MaxAge)
+	e.key, e.blob, e.uses = own, append([]byte(nil), fetched.Blob...), 1
+	e.expires = b.cfg.Now().Add(b.cfg.MaxAge)
 	if b.entries[e.id] == nil || b.entries[e.id].Value != e { // evicted during the fetch
-		b.drop(e)
+		b.evictLocked(e)
 	}
-	return made, nil
+	return fetched, nil
 }
 
 // copyKey returns a copy of the entry's key. If the key is missing, has expired or has reached
 // MaxUses, it evicts the entry and returns false, and the caller retries.
-func (b *BucketKeys) use(e *bucketEntry) (DataKey, bool) {
+func (b *BucketKeyCache) copyKey(e *bucketEntry) (DataKey, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	spent := e.id.blob == "" && e.uses >= b.cfg.MaxUses
-	if e.key == nil || spent || !b.cfg.Now().Before(e.until) {
-		b.drop(e)
+	if e.key == nil || spent || !b.cfg.Now().Before(e.expires) {
+		b.evictLocked(e)
 		return DataKey{}, false
 	}
 	key, err := e.key.Clone()
 	if err != nil {
-		b.drop(e)
+		b.evictLocked(e)
 		return DataKey{}, false
 	}
 	e.uses++
@@ -181,10 +181,10 @@ func (b *BucketKeys) use(e *bucketEntry) (DataKey, bool) {
 }
 
 // evictLocked removes an entry and zeroes its key. b.mu must be held.
-func (b *BucketKeys) drop(e *bucketEntry) {
+func (b *BucketKeyCache) evictLocked(e *bucketEntry) {
 	if at := b.entries[e.id]; at != nil && at.Value == e {
 		delete(b.entries, e.id)
-		b.recent.Remove(at)
+		b.lru.Remove(at)
 	}
 	e.key.Zero()
 	e.key = nil
@@ -192,13 +192,13 @@ func (b *BucketKeys) drop(e *bucketEntry) {
 
 // Invalidate evicts all keys under the given master key, or every key if keyID is empty. Call it
 // after a master key is disabled or rotated on this node.
-func (b *BucketKeys) Forget(keyID string) {
+func (b *BucketKeyCache) Invalidate(keyID string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for at, next := b.recent.Front(), (*list.Element)(nil); at != nil; at = next {
+	for at, next := b.lru.Front(), (*list.Element)(nil); at != nil; at = next {
 		next = at.Next()
 		if e := at.Value.(*bucketEntry); keyID == "" || e.id.keyID == keyID {
-			b.drop(e)
+			b.evictLocked(e)
 		}
 	}
 }

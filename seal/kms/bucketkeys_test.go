@@ -15,15 +15,15 @@ import (
 )
 
 // countingKMS counts calls to a KMS, and can block them or make them fail.
-type counted struct {
+type countingKMS struct {
 	kms.KMS
-	made, opened atomic.Int64
-	hold         chan struct{}
-	fail         func() error
+	generateCalls, decryptCalls atomic.Int64
+	hold                        chan struct{}
+	fail                        func() error
 }
 
-func (c *counted) GenerateDataKey(ctx context.Context, keyID string, ec seal.Context) (kms.DataKey, error) {
-	c.made.Add(1)
+func (c *countingKMS) GenerateDataKey(ctx context.Context, keyID string, ec seal.Context) (kms.DataKey, error) {
+	c.generateCalls.Add(1)
 	if c.hold != nil {
 		<-c.hold
 	}
@@ -35,56 +35,56 @@ func (c *counted) GenerateDataKey(ctx context.Context, keyID string, ec seal.Con
 	return c.KMS.GenerateDataKey(ctx, keyID, ec)
 }
 
-func (c *counted) Decrypt(ctx context.Context, keyID string, blob []byte, ec seal.Context) (*seal.KMSKey, error) {
-	c.opened.Add(1)
+func (c *countingKMS) Decrypt(ctx context.Context, keyID string, blob []byte, ec seal.Context) (*seal.KMSKey, error) {
+	c.decryptCalls.Add(1)
 	return c.KMS.Decrypt(ctx, keyID, blob, ec)
 }
 
-func buckets(t testing.TB, cfg kms.BucketConfig) (*kms.BucketKeys, *counted, *clock) {
+func newTestCache(t testing.TB, cfg kms.BucketConfig) (*kms.BucketKeyCache, *countingKMS, *fakeClock) {
 	t.Helper()
-	c := newClock()
-	k := node(t, newMemory(), c, "a")
-	ok(t, k.Create(t.Context(), "one"))
+	c := newFakeClock()
+	k := newTestKMS(t, newMemStore(), c, "a")
+	noError(t, k.Create(t.Context(), "one"))
 	cfg.Now = c.Now
-	b, err := kms.NewBucketKeys(cfg)
-	ok(t, err)
-	return b, &counted{KMS: k}, c
+	b, err := kms.NewBucketKeyCache(cfg)
+	noError(t, err)
+	return b, &countingKMS{KMS: k}, c
 }
 
-func TestOneBucketKeyServesManyObjectsForABoundedTimeAndNumber(t *testing.T) {
-	b, k, c := buckets(t, kms.BucketConfig{MaxAge: time.Minute, MaxUses: 100})
+func TestBucketKeyMaxAgeAndMaxUses(t *testing.T) {
+	b, k, c := newTestCache(t, kms.BucketConfig{MaxAge: time.Minute, MaxUses: 100})
 	write := func() kms.DataKey {
 		t.Helper()
 		d, err := b.ForWrite(t.Context(), k, "one", contextA)
-		ok(t, err)
+		noError(t, err)
 		return d
 	}
 	first := write()
 	for range 99 {
 		write().Key.Zero() // zeroing a copy must not affect the cached key
 	}
-	if n := k.made.Load(); n != 1 {
+	if n := k.generateCalls.Load(); n != 1 {
 		t.Fatalf("%d calls for 100 objects", n)
 	}
-	if d := write(); k.made.Load() != 2 || same(t, d.Key, first.Key) {
+	if d := write(); k.generateCalls.Load() != 2 || keysEqual(t, d.Key, first.Key) {
 		t.Errorf("the bucket key was used more than MaxUses times")
 	}
-	c.pass(time.Minute)
+	c.advance(time.Minute)
 	write()
-	if k.made.Load() != 3 {
+	if k.generateCalls.Load() != 3 {
 		t.Error("the bucket key was used after MaxAge")
 	}
 	for range 10 {
 		got, err := b.ForRead(t.Context(), k, "one", first.Blob, contextA)
-		if err != nil || !same(t, got, first.Key) {
+		if err != nil || !keysEqual(t, got, first.Key) {
 			t.Fatal(err)
 		}
 		got.Zero()
 	}
-	if n := k.opened.Load(); n != 1 {
+	if n := k.decryptCalls.Load(); n != 1 {
 		t.Errorf("%d calls for 10 reads", n)
 	}
-	if d, err := b.ForWrite(t.Context(), k, "one", seal.Context{"aws:s3:arn": "arn:aws:s3:::other"}); err != nil || same(t, d.Key, first.Key) || k.made.Load() != 4 {
+	if d, err := b.ForWrite(t.Context(), k, "one", seal.Context{"aws:s3:arn": "arn:aws:s3:::other"}); err != nil || keysEqual(t, d.Key, first.Key) || k.generateCalls.Load() != 4 {
 		t.Errorf("two buckets share a key: %v", err)
 	}
 	if _, err := b.ForRead(t.Context(), k, "one", first.Blob, nil); kms.CodeOf(err) != kms.Internal {
@@ -92,32 +92,32 @@ func TestOneBucketKeyServesManyObjectsForABoundedTimeAndNumber(t *testing.T) {
 	}
 }
 
-func TestBucketKeysOfADisabledKeyEnd(t *testing.T) {
-	b, k, c := buckets(t, kms.BucketConfig{MaxAge: time.Minute})
+func TestBucketKeysExpireAfterDisable(t *testing.T) {
+	b, k, c := newTestCache(t, kms.BucketConfig{MaxAge: time.Minute})
 	d, err := b.ForWrite(t.Context(), k, "one", contextA)
-	ok(t, err)
-	ok(t, k.KMS.(*kms.Builtin).Disable(t.Context(), "one"))
+	noError(t, err)
+	noError(t, k.KMS.(*kms.Builtin).Disable(t.Context(), "one"))
 	if _, err := b.ForWrite(t.Context(), k, "one", contextA); err != nil {
 		t.Errorf("within MaxAge: %v", err)
 	}
-	c.pass(time.Minute)
+	c.advance(time.Minute)
 	_, err = b.ForWrite(t.Context(), k, "one", contextA)
 	wantCode(t, err, kms.Disabled)
 	_, err = b.ForRead(t.Context(), k, "one", d.Blob, contextA)
 	wantCode(t, err, kms.Disabled)
-	ok(t, k.KMS.(*kms.Builtin).Enable(t.Context(), "one"))
+	noError(t, k.KMS.(*kms.Builtin).Enable(t.Context(), "one"))
 	_, err = b.ForRead(t.Context(), k, "one", d.Blob, contextA)
-	ok(t, err)
-	ok(t, k.KMS.(*kms.Builtin).Disable(t.Context(), "one"))
-	b.Forget("two")
+	noError(t, err)
+	noError(t, k.KMS.(*kms.Builtin).Disable(t.Context(), "one"))
+	b.Invalidate("two")
 	_, err = b.ForRead(t.Context(), k, "one", d.Blob, contextA)
-	ok(t, err)
-	b.Forget("one")
+	noError(t, err)
+	b.Invalidate("one")
 	_, err = b.ForRead(t.Context(), k, "one", d.Blob, contextA)
 	wantCode(t, err, kms.Disabled)
 }
 
-func TestWhoAsksAtOnceSharesOneCallAndItsAnswer(t *testing.T) {
+func TestConcurrentCallersShareKMSCall(t *testing.T) {
 	down := errors.New("down")
 	for _, try := range []struct {
 		what          string
@@ -130,10 +130,10 @@ func TestWhoAsksAtOnceSharesOneCallAndItsAnswer(t *testing.T) {
 		{"first caller is canceled and the next one retries", context.Canceled, true, 2, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b, k, _ := buckets(t, kms.BucketConfig{})
+			b, k, _ := newTestCache(t, kms.BucketConfig{})
 			k.hold = make(chan struct{})
 			k.fail = func() error {
-				if k.made.Load() == 1 {
+				if k.generateCalls.Load() == 1 {
 					return try.fails
 				}
 				return nil
@@ -166,8 +166,8 @@ func TestWhoAsksAtOnceSharesOneCallAndItsAnswer(t *testing.T) {
 			}
 			close(k.hold)
 			wait.Wait()
-			if k.made.Load() != try.calls || errs.Load() != try.errors {
-				t.Errorf("%s: %d calls, %d errors, want %d and %d", try.what, k.made.Load(), errs.Load(), try.calls, try.errors)
+			if k.generateCalls.Load() != try.calls || errs.Load() != try.errors {
+				t.Errorf("%s: %d calls, %d errors, want %d and %d", try.what, k.generateCalls.Load(), errs.Load(), try.calls, try.errors)
 			}
 			if _, err := b.ForWrite(t.Context(), k, "one", contextA); err != nil {
 				t.Errorf("%s: afterwards: %v", try.what, err)
@@ -176,34 +176,34 @@ func TestWhoAsksAtOnceSharesOneCallAndItsAnswer(t *testing.T) {
 	}
 }
 
-func TestBucketKeysKeptAreBounded(t *testing.T) {
-	b, k, _ := buckets(t, kms.BucketConfig{MaxKeys: 8})
+func TestBucketKeyCacheEvictsLRU(t *testing.T) {
+	b, k, _ := newTestCache(t, kms.BucketConfig{MaxKeys: 8})
 	ask := func(n int) {
 		t.Helper()
 		_, err := b.ForWrite(t.Context(), k, "one", seal.Context{"n": fmt.Sprint(n)})
-		ok(t, err)
+		noError(t, err)
 	}
 	for n := range 100 {
 		ask(n)
 		ask(0) // used constantly, so never evicted
 	}
-	if n := k.made.Load(); n != 100 {
+	if n := k.generateCalls.Load(); n != 100 {
 		t.Errorf("%d calls", n)
 	}
 	for n := 99; n > 92; n-- {
 		ask(n)
 	}
-	if n := k.made.Load(); n != 100 {
+	if n := k.generateCalls.Load(); n != 100 {
 		t.Errorf("%d calls after requesting the most recent keys, want 100", n)
 	}
 	ask(92)
-	if n := k.made.Load(); n != 101 {
+	if n := k.generateCalls.Load(); n != 101 {
 		t.Errorf("%d calls, want 101: more than eight keys are cached", n)
 	}
 }
 
 func TestBucketKeysUnderLoad(t *testing.T) {
-	b, k, c := buckets(t, kms.BucketConfig{MaxUses: 7, MaxKeys: 3, MaxAge: 10 * time.Millisecond})
+	b, k, c := newTestCache(t, kms.BucketConfig{MaxUses: 7, MaxKeys: 3, MaxAge: 10 * time.Millisecond})
 	var wait sync.WaitGroup
 	for n := range 8 {
 		wait.Go(func() {
@@ -215,13 +215,13 @@ func TestBucketKeysUnderLoad(t *testing.T) {
 					return
 				}
 				got, err := b.ForRead(t.Context(), k, "one", d.Blob, ec)
-				if err != nil || !same(t, got, d.Key) {
+				if err != nil || !keysEqual(t, got, d.Key) {
 					t.Errorf("read: %v", err)
 					return
 				}
 				if i%10 == 0 {
-					b.Forget("")
-					c.pass(time.Millisecond)
+					b.Invalidate("")
+					c.advance(time.Millisecond)
 				}
 			}
 		})

@@ -45,7 +45,7 @@ const (
 
 	// minReloadInterval limits how often an unknown key triggers a reload, so that clients cannot
 	// overload the store by inventing key names.
-	missAge = 250 * time.Millisecond
+	minReloadInterval = 250 * time.Millisecond
 )
 
 func (c *Config) validate() error {
@@ -63,23 +63,23 @@ func (c *Config) validate() error {
 
 // Builtin is a KMS that needs no external service.
 type Builtin struct {
-	cfg     Config
-	wrapper *seal.KMSKey
-	loading chan struct{} // semaphore held while reading the store
+	cfg         Config
+	wrappingKey *seal.KMSKey
+	loading     chan struct{} // semaphore held while reading the store
 	// guards the fields below; read-locked while a master key is in use, so that it cannot be
 	// zeroed
-	mu       sync.RWMutex
-	keys     map[string]*master
-	loadedAt time.Time
-	tried    time.Time // time of the last load attempt, successful or not
+	mu          sync.RWMutex
+	keys        map[string]*masterKey
+	loadedAt    time.Time
+	lastAttempt time.Time // time of the last load attempt, successful or not
 }
 
 // masterKey is the in-memory form of a master key.
-type master struct {
-	record  []byte // as stored
-	dec     record
-	opened  map[uint32]*seal.KMSKey
-	damaged error // non-nil if the key is unusable
+type masterKey struct {
+	record      []byte // as stored
+	decoded     record
+	versionKeys map[uint32]*seal.KMSKey
+	loadErr     error // non-nil if the key is unusable
 }
 
 // NewBuiltin returns a built-in KMS. It does not read the store until first use.
@@ -95,15 +95,15 @@ func NewBuiltin(cfg Config) (*Builtin, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Builtin{cfg: cfg, wrapper: w, loading: make(chan struct{}, 1), keys: map[string]*master{}}, nil
+	return &Builtin{cfg: cfg, wrappingKey: w, loading: make(chan struct{}, 1), keys: map[string]*masterKey{}}, nil
 }
 
 // GenerateDataKey implements KMS. The reserved keys KeyS3 and KeyDefault are created on first use.
 func (b *Builtin) GenerateDataKey(ctx context.Context, keyID string, c seal.Context) (DataKey, error) {
-	if err := b.fresh(ctx, keyID); err != nil {
+	if err := b.refreshIfNeeded(ctx, keyID); err != nil {
 		return DataKey{}, err
 	}
-	d, err := b.generate(keyID, c)
+	d, err := b.generateWithCachedKey(keyID, c)
 	if CodeOf(err) != NotFound || keyID != KeyS3 && keyID != KeyDefault {
 		return d, err
 	}
@@ -113,92 +113,92 @@ func (b *Builtin) GenerateDataKey(ctx context.Context, keyID string, c seal.Cont
 	if err := b.load(ctx, b.cfg.Now()); err != nil { // another node may have created it
 		return DataKey{}, err
 	}
-	return b.generate(keyID, c)
+	return b.generateWithCachedKey(keyID, c)
 }
 
-func (b *Builtin) generate(keyID string, c seal.Context) (DataKey, error) {
+func (b *Builtin) generateWithCachedKey(keyID string, c seal.Context) (DataKey, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	m, err := b.usable(keyID)
+	m, err := b.usableKeyLocked(keyID)
 	if err != nil {
 		return DataKey{}, err
 	}
-	newest := m.dec.versions[len(m.dec.versions)-1].number
-	return newBlob(m.opened[newest], keyID, newest, c, b.cfg.Rand)
+	newest := m.decoded.versions[len(m.decoded.versions)-1].number
+	return newDataKey(m.versionKeys[newest], keyID, newest, c, b.cfg.Rand)
 }
 
 // Decrypt implements KMS.
 func (b *Builtin) Decrypt(ctx context.Context, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error) {
-	version, wrapped, err := splitBlob(blob)
+	version, wrapped, err := parseBlob(blob)
 	if err != nil {
-		return nil, undecryptable(keyID, "blob is not in the built-in KMS format")
+		return nil, decryptError(keyID, "blob is not in the built-in KMS format")
 	}
-	if err := b.fresh(ctx, keyID); err != nil {
+	if err := b.refreshIfNeeded(ctx, keyID); err != nil {
 		return nil, err
 	}
-	k, err := b.open(keyID, version, wrapped, c)
-	if CodeOf(err) != Internal || b.knows(keyID, version) {
+	k, err := b.decryptWithCachedKey(keyID, version, wrapped, c)
+	if CodeOf(err) != Internal || b.hasVersion(keyID, version) {
 		return k, err
 	}
 	// The version is unknown, so another node may have rotated the key.
-	if err := b.again(ctx); err != nil {
+	if err := b.reloadRateLimited(ctx); err != nil {
 		return nil, err
 	}
-	return b.open(keyID, version, wrapped, c)
+	return b.decryptWithCachedKey(keyID, version, wrapped, c)
 }
 
-func (b *Builtin) open(keyID string, version uint32, wrapped []byte, c seal.Context) (*seal.KMSKey, error) {
+func (b *Builtin) decryptWithCachedKey(keyID string, version uint32, wrapped []byte, c seal.Context) (*seal.KMSKey, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	m, err := b.usable(keyID)
+	m, err := b.usableKeyLocked(keyID)
 	if err != nil {
 		return nil, err
 	}
-	master := m.opened[version]
+	master := m.versionKeys[version]
 	if master == nil {
-		return nil, undecryptable(keyID, fmt.Sprintf("version %d does not exist", version))
+		return nil, decryptError(keyID, fmt.Sprintf("version %d does not exist", version))
 	}
-	k, err := wrapping{domainDataKey, keyID, version, c.Canonical()}.unwrap(master, wrapped)
+	k, err := wrapParams{domainDataKey, keyID, version, c.Canonical()}.unwrap(master, wrapped)
 	if err != nil {
-		return nil, undecryptable(keyID, "blob was modified or the encryption context differs")
+		return nil, decryptError(keyID, "blob was modified or the encryption context differs")
 	}
 	return k, nil
 }
 
 // usableKeyLocked returns the master key if it exists, is intact and is enabled. b.mu must be held.
-func (b *Builtin) usable(keyID string) (*master, error) {
+func (b *Builtin) usableKeyLocked(keyID string) (*masterKey, error) {
 	m := b.keys[keyID]
 	switch {
 	case m == nil:
-		return nil, notFound(keyID)
-	case m.damaged != nil:
-		return nil, &Error{Code: InvalidState, Message: fmt.Sprintf("%s is unavailable.", keyID), Err: m.damaged}
-	case m.dec.state != stateEnabled:
+		return nil, notFoundError(keyID)
+	case m.loadErr != nil:
+		return nil, &Error{Code: InvalidState, Message: fmt.Sprintf("%s is unavailable.", keyID), Err: m.loadErr}
+	case m.decoded.state != stateEnabled:
 		return nil, &Error{Code: Disabled, Message: fmt.Sprintf("%s is disabled.", keyID)}
 	}
 	return m, nil
 }
 
-func (b *Builtin) knows(keyID string, version uint32) bool {
+func (b *Builtin) hasVersion(keyID string, version uint32) bool {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	m := b.keys[keyID]
-	return m != nil && m.opened[version] != nil
+	return m != nil && m.versionKeys[version] != nil
 }
 
 // refreshIfNeeded reloads the store if the cache is too old or does not contain keyID.
-func (b *Builtin) fresh(ctx context.Context, keyID string) error {
+func (b *Builtin) refreshIfNeeded(ctx context.Context, keyID string) error {
 	now := b.cfg.Now()
 	b.mu.RLock()
-	age, never, sinceTry := now.Sub(b.loadedAt), b.loadedAt.IsZero(), now.Sub(b.tried)
+	age, never, sinceTry := now.Sub(b.loadedAt), b.loadedAt.IsZero(), now.Sub(b.lastAttempt)
 	b.mu.RUnlock()
 	if never || age > b.cfg.MaxStale || age < 0 {
 		return b.load(ctx, now)
 	}
-	if age > b.cfg.MaxAge && sinceTry > missAge {
+	if age > b.cfg.MaxAge && sinceTry > minReloadInterval {
 		select {
 		case b.loading <- struct{}{}: // one caller reloads while the others use the cache
-			_ = b.read(ctx) // on failure, the cache stays valid for MaxStale
+			_ = b.readStore(ctx) // on failure, the cache stays valid for MaxStale
 			<-b.loading
 		default:
 		}
@@ -209,16 +209,16 @@ func (b *Builtin) fresh(ctx context.Context, keyID string) error {
 	if known {
 		return nil
 	}
-	return b.again(ctx)
+	return b.reloadRateLimited(ctx)
 }
 
 // reloadRateLimited reloads the store unless the last attempt was within minReloadInterval.
-func (b *Builtin) again(ctx context.Context) error {
+func (b *Builtin) reloadRateLimited(ctx context.Context) error {
 	now := b.cfg.Now()
 	b.mu.RLock()
-	since := now.Sub(b.tried)
+	since := now.Sub(b.lastAttempt)
 	b.mu.RUnlock()
-	if since >= 0 && since <= missAge {
+	if since >= 0 && since <= minReloadInterval {
 		return nil
 	}
 	return b.load(ctx, now)
@@ -238,23 +238,23 @@ func (b *Builtin) load(ctx context.Context, since time.Time) error {
 	if done {
 		return nil
 	}
-	return b.read(ctx)
+	return b.readStore(ctx)
 }
 
 // readStore replaces the cache with the records in the store. The caller must hold b.loading.
-func (b *Builtin) read(ctx context.Context) error {
+func (b *Builtin) readStore(ctx context.Context) error {
 	now := b.cfg.Now()
 	records, err := b.cfg.Store.Load(ctx)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.tried = now
+	b.lastAttempt = now
 	if err != nil {
 		return &Error{Code: Unavailable, Message: "The key management service is not available.", Err: err}
 	}
 	b.loadedAt = now
-	keys := make(map[string]*master, len(records))
+	keys := make(map[string]*masterKey, len(records))
 	for _, raw := range records {
-		name := nameOf(raw)
+		name := recordName(raw)
 		if old := b.keys[name]; old != nil && bytes.Equal(old.record, raw) {
 			keys[name] = old
 			continue
@@ -271,32 +271,32 @@ func (b *Builtin) read(ctx context.Context) error {
 }
 
 // openRecord decodes a record and unwraps its versions. A failure makes only this key unusable.
-func (b *Builtin) openRecord(raw []byte) *master {
-	m := &master{record: bytes.Clone(raw), opened: map[uint32]*seal.KMSKey{}}
-	if m.dec, m.damaged = decodeRecord(raw); m.damaged != nil {
+func (b *Builtin) openRecord(raw []byte) *masterKey {
+	m := &masterKey{record: bytes.Clone(raw), versionKeys: map[uint32]*seal.KMSKey{}}
+	if m.decoded, m.loadErr = decodeRecord(raw); m.loadErr != nil {
 		return m
 	}
-	for _, v := range m.dec.versions {
-		k, err := wrapping{domain: domainMaster, name: m.dec.name, version: v.number}.unwrap(b.wrapper, v.wrapped[:])
+	for _, v := range m.decoded.versions {
+		k, err := wrapParams{domain: domainMaster, name: m.decoded.name, version: v.number}.unwrap(b.wrappingKey, v.wrapped[:])
 		if err != nil {
-			m.damaged = fmt.Errorf("master key %q version %d: %w (wrong cluster secret?)", m.dec.name, v.number, err)
+			m.loadErr = fmt.Errorf("master key %q version %d: %w (wrong cluster secret?)", m.decoded.name, v.number, err)
 			return m
 		}
-		m.opened[v.number] = k
+		m.versionKeys[v.number] = k
 	}
 	return m
 }
 
 // recordName extracts the key name from a record, even if the rest of the record is corrupt.
-func nameOf(raw []byte) string {
+func recordName(raw []byte) string {
 	if len(raw) < 3 || len(raw) < 3+int(raw[2]) {
 		return ""
 	}
 	return string(raw[3 : 3+int(raw[2])])
 }
 
-func (m *master) zero() {
-	for _, k := range m.opened {
+func (m *masterKey) zero() {
+	for _, k := range m.versionKeys {
 		k.Zero()
 	}
 }
@@ -308,6 +308,6 @@ func (b *Builtin) Close() {
 	for _, m := range b.keys {
 		m.zero()
 	}
-	b.wrapper.Zero()
-	b.keys, b.loadedAt = map[string]*master{}, time.Time{}
+	b.wrappingKey.Zero()
+	b.keys, b.loadedAt = map[string]*masterKey{}, time.Time{}
 }

@@ -20,14 +20,14 @@ import (
 
 var contextA = seal.Context{"aws:s3:arn": "arn:aws:s3:::b/a", "team": "x"}
 
-func TestDataKeyOpensUnderItsMasterKeyAndContextOnly(t *testing.T) {
-	k := node(t, newMemory(), newClock(), "a")
+func TestDecryptRequiresMasterKeyAndContext(t *testing.T) {
+	k := newTestKMS(t, newMemStore(), newFakeClock(), "a")
 	for _, name := range []string{"one", "two"} {
-		ok(t, k.Create(t.Context(), name))
+		noError(t, k.Create(t.Context(), name))
 	}
-	d := generate(t, k, "one", contextA)
+	d := mustGenerate(t, k, "one", contextA)
 	got, err := k.Decrypt(t.Context(), "one", d.Blob, contextA)
-	if err != nil || !same(t, got, d.Key) {
+	if err != nil || !keysEqual(t, got, d.Key) {
 		t.Fatal(err)
 	}
 	for what, c := range map[string]seal.Context{
@@ -38,7 +38,7 @@ func TestDataKeyOpensUnderItsMasterKeyAndContextOnly(t *testing.T) {
 		"case of names": {"aws:s3:arn": "arn:aws:s3:::b/a", "Team": "x"},
 		"swapped":       {"aws:s3:arn": "x", "team": "arn:aws:s3:::b/a"},
 	} {
-		if _, err := k.Decrypt(t.Context(), "one", d.Blob, c); kms.CodeOf(err) != kms.Internal || !kind.Is(err, kind.Damaged) {
+		if _, err := k.Decrypt(t.Context(), "one", d.Blob, c); kms.CodeOf(err) != kms.Internal || !kind.Is(err, kind.Corrupt) {
 			t.Errorf("context %s: %v", what, err)
 		}
 	}
@@ -57,33 +57,33 @@ func TestDataKeyOpensUnderItsMasterKeyAndContextOnly(t *testing.T) {
 		_, err := k.Decrypt(t.Context(), "one", f, contextA)
 		wantCode(t, err, kms.Internal)
 	}
-	if e := generate(t, k, "one", contextA); same(t, e.Key, d.Key) || bytes.Equal(e.Blob, d.Blob) {
+	if e := mustGenerate(t, k, "one", contextA); keysEqual(t, e.Key, d.Key) || bytes.Equal(e.Blob, d.Blob) {
 		t.Error("two data keys are equal")
 	}
 }
 
-func TestRotatedKeyWrapsAnewAndStillOpensWhatIsOld(t *testing.T) {
-	store, c := newMemory(), newClock()
-	k, other := node(t, store, c, "a"), node(t, store, c, "b")
-	ok(t, k.Create(t.Context(), "one"))
-	old := generate(t, k, "one", contextA)
-	generate(t, other, "one", contextA)
-	ok(t, k.Rotate(t.Context(), "one"))
-	fresh := generate(t, k, "one", contextA)
+func TestRotateKeepsOldVersions(t *testing.T) {
+	store, c := newMemStore(), newFakeClock()
+	k, other := newTestKMS(t, store, c, "a"), newTestKMS(t, store, c, "b")
+	noError(t, k.Create(t.Context(), "one"))
+	old := mustGenerate(t, k, "one", contextA)
+	mustGenerate(t, other, "one", contextA)
+	noError(t, k.Rotate(t.Context(), "one"))
+	fresh := mustGenerate(t, k, "one", contextA)
 	if old.Blob[4] != 1 || fresh.Blob[4] != 2 {
 		t.Fatalf("versions %d and %d", old.Blob[4], fresh.Blob[4])
 	}
 	// The other node has cached only the old version. A blob with the new version makes it reload.
-	c.pass(time.Second)
+	c.advance(time.Second)
 	for what, d := range map[string]kms.DataKey{"old": old, "new": fresh} {
 		for _, n := range []*kms.Builtin{k, other} {
-			if got, err := n.Decrypt(t.Context(), "one", d.Blob, contextA); err != nil || !same(t, got, d.Key) {
+			if got, err := n.Decrypt(t.Context(), "one", d.Blob, contextA); err != nil || !keysEqual(t, got, d.Key) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
 	}
-	again := node(t, store, c, "c") // simulates a restart
-	if got, err := again.Decrypt(t.Context(), "one", old.Blob, contextA); err != nil || !same(t, got, old.Key) {
+	again := newTestKMS(t, store, c, "c") // simulates a restart
+	if got, err := again.Decrypt(t.Context(), "one", old.Blob, contextA); err != nil || !keysEqual(t, got, old.Key) {
 		t.Errorf("after a restart: %v", err)
 	}
 	moved := bytes.Clone(old.Blob)
@@ -92,13 +92,13 @@ func TestRotatedKeyWrapsAnewAndStillOpensWhatIsOld(t *testing.T) {
 	wantCode(t, err, kms.Internal)
 }
 
-func TestDisabledKeyOpensAndMakesNothing(t *testing.T) {
-	store, c := newMemory(), newClock()
-	k, other := node(t, store, c, "a"), node(t, store, c, "b")
-	ok(t, k.Create(t.Context(), "one"))
-	d := generate(t, other, "one", contextA)
-	ok(t, k.Disable(t.Context(), "one"))
-	ok(t, k.Disable(t.Context(), "one"))
+func TestDisabledKeyIsUnusable(t *testing.T) {
+	store, c := newMemStore(), newFakeClock()
+	k, other := newTestKMS(t, store, c, "a"), newTestKMS(t, store, c, "b")
+	noError(t, k.Create(t.Context(), "one"))
+	d := mustGenerate(t, other, "one", contextA)
+	noError(t, k.Disable(t.Context(), "one"))
+	noError(t, k.Disable(t.Context(), "one"))
 	refused := func(n *kms.Builtin) {
 		t.Helper()
 		_, err := n.GenerateDataKey(t.Context(), "one", contextA)
@@ -110,12 +110,12 @@ func TestDisabledKeyOpensAndMakesNothing(t *testing.T) {
 		}
 	}
 	refused(k)
-	c.pass(5*time.Second + time.Millisecond) // Config.MaxAge
+	c.advance(5*time.Second + time.Millisecond) // Config.MaxAge
 	refused(other)
-	ok(t, k.Enable(t.Context(), "one"))
-	c.pass(5*time.Second + time.Millisecond)
+	noError(t, k.Enable(t.Context(), "one"))
+	c.advance(5*time.Second + time.Millisecond)
 	for _, n := range []*kms.Builtin{k, other} {
-		if got, err := n.Decrypt(t.Context(), "one", d.Blob, contextA); err != nil || !same(t, got, d.Key) {
+		if got, err := n.Decrypt(t.Context(), "one", d.Blob, contextA); err != nil || !keysEqual(t, got, d.Key) {
 			t.Error(err)
 		}
 	}
@@ -124,9 +124,9 @@ func TestDisabledKeyOpensAndMakesNothing(t *testing.T) {
 	}
 }
 
-func TestServersOwnKeysAreMadeWhenNeededAndOnce(t *testing.T) {
-	store, c := newMemory(), newClock()
-	nodes := []*kms.Builtin{node(t, store, c, "a"), node(t, store, c, "b"), node(t, store, c, "c")}
+func TestReservedKeysAreCreatedOnce(t *testing.T) {
+	store, c := newMemStore(), newFakeClock()
+	nodes := []*kms.Builtin{newTestKMS(t, store, c, "a"), newTestKMS(t, store, c, "b"), newTestKMS(t, store, c, "c")}
 	blobs := make([]kms.DataKey, 24)
 	var wait sync.WaitGroup
 	for n := range blobs {
@@ -141,7 +141,7 @@ func TestServersOwnKeysAreMadeWhenNeededAndOnce(t *testing.T) {
 	wait.Wait()
 	for n, d := range blobs {
 		got, err := nodes[(n+1)%3].Decrypt(t.Context(), []string{kms.KeyS3, kms.KeyDefault}[n%2], d.Blob, contextA)
-		if err != nil || !same(t, got, d.Key) {
+		if err != nil || !keysEqual(t, got, d.Key) {
 			t.Errorf("%d: %v", n, err)
 		}
 	}
@@ -155,12 +155,12 @@ func TestServersOwnKeysAreMadeWhenNeededAndOnce(t *testing.T) {
 	}
 }
 
-func TestChangesAtOnceAreAllKept(t *testing.T) {
-	store, c := newMemory(), newClock()
-	k, other := node(t, store, c, "a"), node(t, store, c, "b")
-	ok(t, k.Create(t.Context(), "one"))
-	store.before = func() { ok(t, other.Disable(t.Context(), "one")) }
-	ok(t, k.Rotate(t.Context(), "one"))
+func TestConcurrentUpdatesAreNotLost(t *testing.T) {
+	store, c := newMemStore(), newFakeClock()
+	k, other := newTestKMS(t, store, c, "a"), newTestKMS(t, store, c, "b")
+	noError(t, k.Create(t.Context(), "one"))
+	store.before = func() { noError(t, other.Disable(t.Context(), "one")) }
+	noError(t, k.Rotate(t.Context(), "one"))
 	list, err := other.List(t.Context())
 	if err != nil || len(list) != 1 || list[0].Enabled || list[0].Versions != 2 {
 		t.Fatalf("%+v, %v", list, err)
@@ -168,7 +168,7 @@ func TestChangesAtOnceAreAllKept(t *testing.T) {
 	if err := k.Create(t.Context(), "one"); !kind.Is(err, kind.Conflict) {
 		t.Errorf("duplicate Create: %v", err)
 	}
-	store.before = func() { ok(t, other.Create(t.Context(), "two")) }
+	store.before = func() { noError(t, other.Create(t.Context(), "two")) }
 	if err := k.Create(t.Context(), "two"); !kind.Is(err, kind.Conflict) {
 		t.Errorf("concurrent Create: %v", err)
 	}
@@ -182,21 +182,21 @@ func TestChangesAtOnceAreAllKept(t *testing.T) {
 	}
 }
 
-func TestListTellsAnOperatorWhatThereIs(t *testing.T) {
-	store, c := newMemory(), newClock()
-	k := node(t, store, c, "a")
+func TestList(t *testing.T) {
+	store, c := newMemStore(), newFakeClock()
+	k := newTestKMS(t, store, c, "a")
 	made := c.Now()
 	for _, name := range []string{"b", "a", "c"} {
-		ok(t, k.Create(t.Context(), name))
+		noError(t, k.Create(t.Context(), name))
 	}
-	c.pass(time.Hour)
-	ok(t, k.Rotate(t.Context(), "b"))
-	ok(t, k.Disable(t.Context(), "c"))
+	c.advance(time.Hour)
+	noError(t, k.Rotate(t.Context(), "b"))
+	noError(t, k.Disable(t.Context(), "c"))
 	broken := store.get("a")
 	broken[len(broken)-1] ^= 1
 	store.put("a", broken)
 	list, err := k.List(t.Context())
-	ok(t, err)
+	noError(t, err)
 	if len(list) != 3 || list[0].Name != "a" || list[0].Enabled || list[0].Damaged == "" ||
 		!list[1].Enabled || list[1].Versions != 2 || !list[1].Created.Equal(made) || !list[1].Rotated.Equal(made.Add(time.Hour)) ||
 		list[2].Enabled || list[2].Damaged != "" {
@@ -205,12 +205,12 @@ func TestListTellsAnOperatorWhatThereIs(t *testing.T) {
 }
 
 // A corrupt record makes its own key unusable, with a reason, and does not affect other keys.
-func TestDamagedRecordStopsItsOwnKeyOnly(t *testing.T) {
-	store, c := newMemory(), newClock()
-	k := node(t, store, c, "a")
-	ok(t, k.Create(t.Context(), "one"))
-	ok(t, k.Create(t.Context(), "two"))
-	d := generate(t, k, "two", contextA)
+func TestCorruptRecordAffectsOnlyItsKey(t *testing.T) {
+	store, c := newMemStore(), newFakeClock()
+	k := newTestKMS(t, store, c, "a")
+	noError(t, k.Create(t.Context(), "one"))
+	noError(t, k.Create(t.Context(), "two"))
+	d := mustGenerate(t, k, "two", contextA)
 	good := store.get("one")
 	more := append(bytes.Clone(good), good[len(good)-92:]...) // an extra version beyond the count
 	more[len(good)+3]++
@@ -225,7 +225,7 @@ func TestDamagedRecordStopsItsOwnKeyOnly(t *testing.T) {
 	at := bytes.Index(good, []byte("one")) + 3
 	for n, f := range edits {
 		store.put("one", f)
-		fresh := node(t, store, c, "fresh")
+		fresh := newTestKMS(t, store, c, "fresh")
 		if _, err := fresh.Decrypt(t.Context(), "two", d.Blob, contextA); err != nil {
 			t.Fatalf("edit %d: the other key: %v", n, err)
 		}
@@ -238,18 +238,18 @@ func TestDamagedRecordStopsItsOwnKeyOnly(t *testing.T) {
 	}
 	// A record that was copied to a different name must not open either.
 	store.put("one", bytes.Replace(store.get("two"), []byte("two"), []byte("one"), 1))
-	_, err := node(t, store, c, "x").GenerateDataKey(t.Context(), "one", contextA)
+	_, err := newTestKMS(t, store, c, "x").GenerateDataKey(t.Context(), "one", contextA)
 	wantCode(t, err, kms.InvalidState)
-	if err := node(t, store, c, "x").Rotate(t.Context(), "one"); kms.CodeOf(err) != kms.InvalidState {
+	if err := newTestKMS(t, store, c, "x").Rotate(t.Context(), "one"); kms.CodeOf(err) != kms.InvalidState {
 		t.Errorf("Rotate on a corrupt record: %v", err)
 	}
 }
 
-func TestRecordHasOneEncoding(t *testing.T) {
-	store := newMemory()
-	k := node(t, store, newClock(), "a")
-	ok(t, k.Create(t.Context(), "one"))
-	ok(t, k.Rotate(t.Context(), "one"))
+func TestRecordEncodingIsCanonical(t *testing.T) {
+	store := newMemStore()
+	k := newTestKMS(t, store, newFakeClock(), "a")
+	noError(t, k.Create(t.Context(), "one"))
+	noError(t, k.Rotate(t.Context(), "one"))
 	good := store.get("one")
 	if again, err := kms.Reencode(good); err != nil || !bytes.Equal(again, good) {
 		t.Fatal(err)
@@ -271,11 +271,11 @@ func TestRecordHasOneEncoding(t *testing.T) {
 	}
 }
 
-func TestAnotherClusterSecretOpensNothing(t *testing.T) {
-	store, c := newMemory(), newClock()
-	ok(t, node(t, store, c, "a").Create(t.Context(), "one"))
-	k, err := kms.NewBuiltin(kms.Config{Secret: clusterSecret(t, "other"), Store: store, Rand: newDice("x"), Now: c.Now})
-	ok(t, err)
+func TestWrongClusterSecret(t *testing.T) {
+	store, c := newMemStore(), newFakeClock()
+	noError(t, newTestKMS(t, store, c, "a").Create(t.Context(), "one"))
+	k, err := kms.NewBuiltin(kms.Config{Secret: clusterSecret(t, "other"), Store: store, Rand: newSeededRand("x"), Now: c.Now})
+	noError(t, err)
 	_, err = k.GenerateDataKey(t.Context(), "one", contextA)
 	wantCode(t, err, kms.InvalidState)
 	if !strings.Contains(err.Error(), "wrong cluster secret?") {
@@ -283,60 +283,60 @@ func TestAnotherClusterSecretOpensNothing(t *testing.T) {
 	}
 }
 
-func TestStoreThatDoesNotAnswerStopsTheKMSAfterAWhile(t *testing.T) {
-	store, c := newMemory(), newClock()
-	k := node(t, store, c, "a")
-	ok(t, k.Create(t.Context(), "one"))
-	d := generate(t, k, "one", contextA)
-	store.breaks(errors.New("no quorum"))
-	c.pass(4 * time.Minute)
+func TestStoreOutageFailsAfterMaxStale(t *testing.T) {
+	store, c := newMemStore(), newFakeClock()
+	k := newTestKMS(t, store, c, "a")
+	noError(t, k.Create(t.Context(), "one"))
+	d := mustGenerate(t, k, "one", contextA)
+	store.failWith(errors.New("no quorum"))
+	c.advance(4 * time.Minute)
 	if _, err := k.Decrypt(t.Context(), "one", d.Blob, contextA); err != nil {
 		t.Fatalf("within MaxStale: %v", err)
 	}
-	c.pass(2 * time.Minute)
+	c.advance(2 * time.Minute)
 	_, err := k.Decrypt(t.Context(), "one", d.Blob, contextA)
 	wantCode(t, err, kms.Unavailable)
 	if !kind.Is(err, kind.Unavailable) {
 		t.Error(err)
 	}
-	_, err = node(t, store, c, "b").GenerateDataKey(t.Context(), "one", contextA)
+	_, err = newTestKMS(t, store, c, "b").GenerateDataKey(t.Context(), "one", contextA)
 	wantCode(t, err, kms.Unavailable)
-	store.breaks(nil)
+	store.failWith(nil)
 	if _, err := k.Decrypt(t.Context(), "one", d.Blob, contextA); err != nil {
 		t.Errorf("after the store recovered: %v", err)
 	}
 }
 
-func TestNamesThatClientsMakeUpDoNotReachTheStoreEachTime(t *testing.T) {
-	store, c := newMemory(), newClock()
-	k := node(t, store, c, "a")
-	ok(t, k.Create(t.Context(), "one"))
-	generate(t, k, "one", contextA)
-	before := store.loaded()
+func TestUnknownKeyReloadsAreRateLimited(t *testing.T) {
+	store, c := newMemStore(), newFakeClock()
+	k := newTestKMS(t, store, c, "a")
+	noError(t, k.Create(t.Context(), "one"))
+	mustGenerate(t, k, "one", contextA)
+	before := store.loadCount()
 	for n := range 1000 {
 		_, err := k.GenerateDataKey(t.Context(), fmt.Sprintf("made-up-%d", n), contextA)
 		wantCode(t, err, kms.NotFound)
-		c.pass(time.Millisecond)
+		c.advance(time.Millisecond)
 	}
-	if n := store.loaded() - before; n < 1 || n > 5 {
+	if n := store.loadCount() - before; n < 1 || n > 5 {
 		t.Errorf("%d loads in a second", n)
 	}
-	other := node(t, store, c, "b")
-	ok(t, other.Create(t.Context(), "two"))
-	c.pass(300 * time.Millisecond)
-	generate(t, k, "two", contextA) // just created on another node
+	other := newTestKMS(t, store, c, "b")
+	noError(t, other.Create(t.Context(), "two"))
+	c.advance(300 * time.Millisecond)
+	mustGenerate(t, k, "two", contextA) // just created on another node
 }
 
-func TestUseWhileKeysRotateAndAreReadAnew(t *testing.T) {
-	store, c := newMemory(), newClock()
-	k, admin := node(t, store, c, "a"), node(t, store, c, "b")
-	ok(t, k.Create(t.Context(), "one"))
-	d := generate(t, k, "one", contextA)
+func TestConcurrentUseAndRotation(t *testing.T) {
+	store, c := newMemStore(), newFakeClock()
+	k, admin := newTestKMS(t, store, c, "a"), newTestKMS(t, store, c, "b")
+	noError(t, k.Create(t.Context(), "one"))
+	d := mustGenerate(t, k, "one", contextA)
 	var wait sync.WaitGroup
 	for range 4 {
 		wait.Go(func() {
 			for range 100 {
-				if got, err := k.Decrypt(t.Context(), "one", d.Blob, contextA); err != nil || !same(t, got, d.Key) {
+				if got, err := k.Decrypt(t.Context(), "one", d.Blob, contextA); err != nil || !keysEqual(t, got, d.Key) {
 					t.Error(err)
 					return
 				}
@@ -348,23 +348,23 @@ func TestUseWhileKeysRotateAndAreReadAnew(t *testing.T) {
 		})
 	}
 	for range 20 {
-		ok(t, admin.Rotate(t.Context(), "one"))
-		c.pass(6 * time.Second)
+		noError(t, admin.Rotate(t.Context(), "one"))
+		c.advance(6 * time.Second)
 	}
 	wait.Wait()
 }
 
-func TestBoundsOfKeysAndVersionsHold(t *testing.T) {
-	store, c := newMemory(), newClock()
-	k := node(t, store, c, "a")
-	ok(t, k.Create(t.Context(), "one"))
+func TestKeyAndVersionLimits(t *testing.T) {
+	store, c := newMemStore(), newFakeClock()
+	k := newTestKMS(t, store, c, "a")
+	noError(t, k.Create(t.Context(), "one"))
 	for range kms.MaxVersions - 1 {
-		ok(t, k.Rotate(t.Context(), "one"))
+		noError(t, k.Rotate(t.Context(), "one"))
 	}
 	if err := k.Rotate(t.Context(), "one"); !kind.Is(err, kind.InvalidArgument) {
 		t.Errorf("one version too many: %v", err)
 	}
-	generate(t, k, "one", contextA)
+	mustGenerate(t, k, "one", contextA)
 	for n := range kms.MaxKeys - 1 {
 		store.put(fmt.Sprintf("k%d", n), []byte(fmt.Sprintf("\x01\x01\x05k%04d", n)))
 	}
@@ -375,22 +375,22 @@ func TestBoundsOfKeysAndVersionsHold(t *testing.T) {
 
 // readerFunc adapts a function to io.Reader, which keeps the underlying bytes out of formatted
 // output.
-type source func([]byte) (int, error)
+type readerFunc func([]byte) (int, error)
 
-func (s source) Read(p []byte) (int, error) { return s(p) }
+func (s readerFunc) Read(p []byte) (int, error) { return s(p) }
 
-func TestNothingOfAKeyIsPrinted(t *testing.T) {
-	store, c := newMemory(), newClock()
+func TestKeysAreNeverPrinted(t *testing.T) {
+	store, c := newMemStore(), newFakeClock()
 	canary := "canary-canary-canary-canary-0123"
-	k, err := kms.NewBuiltin(kms.Config{Secret: clusterSecret(t, "cluster"), Store: store, Rand: source(strings.NewReader(strings.Repeat(canary, 100)).Read), Now: c.Now})
-	ok(t, err)
-	ok(t, k.Create(t.Context(), "one")) // the master key is the first read, so it equals the canary
-	d := generate(t, k, "one", contextA)
+	k, err := kms.NewBuiltin(kms.Config{Secret: clusterSecret(t, "cluster"), Store: store, Rand: readerFunc(strings.NewReader(strings.Repeat(canary, 100)).Read), Now: c.Now})
+	noError(t, err)
+	noError(t, k.Create(t.Context(), "one")) // the master key is the first read, so it equals the canary
+	d := mustGenerate(t, k, "one", contextA)
 	list, _ := k.List(t.Context())
-	buckets, err := kms.NewBucketKeys(kms.BucketConfig{Now: c.Now})
-	ok(t, err)
+	buckets, err := kms.NewBucketKeyCache(kms.BucketConfig{Now: c.Now})
+	noError(t, err)
 	kept, err := buckets.ForWrite(t.Context(), k, "one", contextA)
-	ok(t, err)
+	noError(t, err)
 	mux := kms.Mux{New: k, Open: map[byte]kms.KMS{1: k}}
 	_, failed := k.Decrypt(t.Context(), "one", d.Blob, nil)
 	var shown []string
@@ -414,8 +414,8 @@ func TestNothingOfAKeyIsPrinted(t *testing.T) {
 	}
 }
 
-func TestConfigIsChecked(t *testing.T) {
-	good := kms.Config{Secret: clusterSecret(t, "x"), Store: newMemory(), Rand: newDice("x"), Now: time.Now}
+func TestConfigValidation(t *testing.T) {
+	good := kms.Config{Secret: clusterSecret(t, "x"), Store: newMemStore(), Rand: newSeededRand("x"), Now: time.Now}
 	for what, edit := range map[string]func(*kms.Config){
 		"secret": func(c *kms.Config) { c.Secret = kms.Config{}.Secret },
 		"store":  func(c *kms.Config) { c.Store = nil },
@@ -428,17 +428,17 @@ func TestConfigIsChecked(t *testing.T) {
 			t.Errorf("config without %s was accepted", what)
 		}
 	}
-	if _, err := kms.NewBucketKeys(kms.BucketConfig{}); err == nil {
+	if _, err := kms.NewBucketKeyCache(kms.BucketConfig{}); err == nil {
 		t.Error("config without a clock was accepted")
 	}
 }
 
 // A request can outlive server shutdown. A key created concurrently with Close must either be
 // usable or not be saved. This test is most effective with the race detector.
-func TestAKeyThatIsMadeBesideCloseOpens(t *testing.T) {
+func TestCreateConcurrentWithClose(t *testing.T) {
 	for i := range 200 {
-		store, clock := newMemory(), newClock()
-		k := node(t, store, clock, "a")
+		store, clock := newMemStore(), newFakeClock()
+		k := newTestKMS(t, store, clock, "a")
 		var closing sync.WaitGroup
 		closing.Go(func() {
 			for range i {
@@ -448,7 +448,7 @@ func TestAKeyThatIsMadeBesideCloseOpens(t *testing.T) {
 		})
 		err := k.Create(t.Context(), "late")
 		if closing.Wait(); err == nil {
-			generate(t, node(t, store, clock, "a"), "late", contextA)
+			mustGenerate(t, newTestKMS(t, store, clock, "a"), "late", contextA)
 		}
 	}
 }

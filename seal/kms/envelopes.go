@@ -11,29 +11,29 @@ import (
 // Envelopes wraps and unwraps object keys for SSE-S3 and SSE-KMS. It selects the KMS and builds the
 // encryption context for each object. It is safe for concurrent use.
 type Envelopes struct {
-	S3      KMS         // for SSE-S3; always the built-in KMS
-	KMS     KMS         // for SSE-KMS; nil if not configured
-	Buckets *BucketKeys // if nil, every use of a bucket key calls the KMS
-	Rand    io.Reader   // source for salts and nonces
+	S3      KMS             // for SSE-S3; always the built-in KMS
+	KMS     KMS             // for SSE-KMS; nil if not configured
+	Buckets *BucketKeyCache // if nil, every use of a bucket key calls the KMS
+	Rand    io.Reader       // source for salts and nonces
 }
 
 // ObjectLocation identifies an object version. Its envelope is bound to the Binding, and its
 // encryption context to the bucket name and key.
-type Place struct {
+type ObjectLocation struct {
 	seal.Binding
 	BucketName string
 }
 
 // Wrap creates the envelope for an object key. s.KeyID is the name of the master key (see
 // Names.ParseKeyID). It is ignored for SSE-S3, which always uses KeyS3.
-func (e *Envelopes) Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p Place) (seal.Managed, error) {
+func (e *Envelopes) Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p ObjectLocation) (seal.ManagedEnvelope, error) {
 	r := seal.KeyRef{Method: s.Method, KeyID: s.KeyID, Context: s.Context, BucketKey: s.BucketKey}
 	if s.Method == seal.SSES3 {
 		r = seal.KeyRef{Method: s.Method, KeyID: KeyS3}
 	}
-	k, c, err := e.ask(r, p)
+	k, c, err := e.selectKMS(r, p)
 	if err != nil {
-		return seal.Managed{}, err
+		return seal.ManagedEnvelope{}, err
 	}
 	var d DataKey
 	if r.BucketKey && e.Buckets != nil {
@@ -42,7 +42,7 @@ func (e *Envelopes) Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p
 		d, err = k.GenerateDataKey(ctx, r.KeyID, c)
 	}
 	if err != nil {
-		return seal.Managed{}, err
+		return seal.ManagedEnvelope{}, err
 	}
 	defer d.Key.Zero()
 	r.Blob = d.Blob
@@ -50,9 +50,9 @@ func (e *Envelopes) Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p
 }
 
 // Unwrap decrypts the object key in an envelope. It returns an *Error if the KMS call fails, and
-// kind.Damaged if the envelope fails authentication.
-func (e *Envelopes) Unwrap(ctx context.Context, m seal.Managed, p Place) (*seal.ObjectKey, error) {
-	k, c, err := e.ask(m.KeyRef, p)
+// kind.Corrupt if the envelope fails authentication.
+func (e *Envelopes) Unwrap(ctx context.Context, m seal.ManagedEnvelope, p ObjectLocation) (*seal.ObjectKey, error) {
+	k, c, err := e.selectKMS(m.KeyRef, p)
 	if err != nil {
 		return nil, err
 	}
@@ -70,8 +70,8 @@ func (e *Envelopes) Unwrap(ctx context.Context, m seal.Managed, p Place) (*seal.
 }
 
 // selectKMS returns the KMS for r.Method and the encryption context to send to it.
-func (e *Envelopes) ask(r seal.KeyRef, p Place) (KMS, seal.Context, error) {
-	c, err := r.Context.At(p.BucketName, p.Key, r.BucketKey)
+func (e *Envelopes) selectKMS(r seal.KeyRef, p ObjectLocation) (KMS, seal.Context, error) {
+	c, err := r.Context.WithARN(p.BucketName, p.Key, r.BucketKey)
 	if err != nil {
 		return nil, nil, err
 	}

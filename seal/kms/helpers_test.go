@@ -21,16 +21,16 @@ import (
 )
 
 // seededRand is a deterministic random source that produces SHA-256(seed | counter).
-type dice struct {
+type seededRand struct {
 	mu    sync.Mutex
 	seed  string
 	block uint64
 	rest  []byte
 }
 
-func newDice(seed string) *dice { return &dice{seed: seed} }
+func newSeededRand(seed string) *seededRand { return &seededRand{seed: seed} }
 
-func (d *dice) Read(p []byte) (int, error) {
+func (d *seededRand) Read(p []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for n := range p {
@@ -43,18 +43,18 @@ func (d *dice) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func roll(seed string, n int) []byte {
+func seededBytes(seed string, n int) []byte {
 	b := make([]byte, n)
-	_, _ = newDice(seed).Read(b)
+	_, _ = newSeededRand(seed).Read(b)
 	return b
 }
 
 func clusterSecret(t testing.TB, seed string) secret.Cluster {
 	t.Helper()
-	return parsed(t, roll(seed, secret.Size))
+	return parseSecret(t, seededBytes(seed, secret.Size))
 }
 
-func parsed(t testing.TB, raw []byte) secret.Cluster {
+func parseSecret(t testing.TB, raw []byte) secret.Cluster {
 	t.Helper()
 	c, err := secret.Parse(base64.StdEncoding.EncodeToString(raw))
 	if err != nil {
@@ -64,27 +64,27 @@ func parsed(t testing.TB, raw []byte) secret.Cluster {
 }
 
 // fakeClock is a clock that tests advance manually.
-type clock struct {
+type fakeClock struct {
 	mu  sync.Mutex
 	now time.Time
 }
 
-func newClock() *clock { return &clock{now: time.UnixMilli(1_800_000_000_000)} }
+func newFakeClock() *fakeClock { return &fakeClock{now: time.UnixMilli(1_800_000_000_000)} }
 
-func (c *clock) Now() time.Time {
+func (c *fakeClock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.now
 }
 
-func (c *clock) pass(d time.Duration) {
+func (c *fakeClock) advance(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.now = c.now.Add(d)
 }
 
 // memStore is an in-memory Store that tests can inspect and make fail.
-type memory struct {
+type memStore struct {
 	mu      sync.Mutex
 	records map[string][]byte
 	loads   int
@@ -92,16 +92,16 @@ type memory struct {
 	before  func() // called once before the next Save, without the lock
 }
 
-func newMemory() *memory { return &memory{records: map[string][]byte{}} }
+func newMemStore() *memStore { return &memStore{records: map[string][]byte{}} }
 
-func (m *memory) Load(context.Context) ([][]byte, error) {
+func (m *memStore) Load(context.Context) ([][]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.loads++
 	return slices.Collect(maps.Values(m.records)), m.down
 }
 
-func (m *memory) Save(_ context.Context, name string, old, record []byte) error {
+func (m *memStore) Save(_ context.Context, name string, old, record []byte) error {
 	m.mu.Lock()
 	before := m.before
 	m.before = nil
@@ -121,34 +121,34 @@ func (m *memory) Save(_ context.Context, name string, old, record []byte) error 
 	return nil
 }
 
-func (m *memory) get(name string) []byte {
+func (m *memStore) get(name string) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return bytes.Clone(m.records[name])
 }
 
-func (m *memory) put(name string, b []byte) {
+func (m *memStore) put(name string, b []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.records[name] = bytes.Clone(b)
 }
 
-func (m *memory) breaks(err error) {
+func (m *memStore) failWith(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.down = err
 }
 
-func (m *memory) loaded() int {
+func (m *memStore) loadCount() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.loads
 }
 
 // newTestKMS returns the built-in KMS of one simulated node.
-func node(t testing.TB, store kms.Store, c *clock, seed string) *kms.Builtin {
+func newTestKMS(t testing.TB, store kms.Store, c *fakeClock, seed string) *kms.Builtin {
 	t.Helper()
-	b, err := kms.NewBuiltin(kms.Config{Secret: clusterSecret(t, "cluster"), Store: store, Rand: newDice(seed), Now: c.Now})
+	b, err := kms.NewBuiltin(kms.Config{Secret: clusterSecret(t, "cluster"), Store: store, Rand: newSeededRand(seed), Now: c.Now})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +156,7 @@ func node(t testing.TB, store kms.Store, c *clock, seed string) *kms.Builtin {
 	return b
 }
 
-func generate(t testing.TB, k kms.KMS, key string, c seal.Context) kms.DataKey {
+func mustGenerate(t testing.TB, k kms.KMS, key string, c seal.Context) kms.DataKey {
 	t.Helper()
 	d, err := k.GenerateDataKey(t.Context(), key, c)
 	if err != nil {
@@ -165,7 +165,7 @@ func generate(t testing.TB, k kms.KMS, key string, c seal.Context) kms.DataKey {
 	return d
 }
 
-func ok(t testing.TB, err error) {
+func noError(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -180,7 +180,7 @@ func wantCode(t testing.TB, err error, code kms.Code) {
 }
 
 // keysEqual compares two keys by deriving a value from each.
-func same(t testing.TB, a, b *seal.KMSKey) bool {
+func keysEqual(t testing.TB, a, b *seal.KMSKey) bool {
 	t.Helper()
 	x, errX := a.Derive(nil, 32, "test")
 	y, errY := b.Derive(nil, 32, "test")
@@ -190,7 +190,7 @@ func same(t testing.TB, a, b *seal.KMSKey) bool {
 	return bytes.Equal(x, y)
 }
 
-func place(name string) kms.Place {
-	return kms.Place{BucketName: "bucket-of-" + name, Binding: seal.Binding{
-		Bucket: id.Bucket(roll("bucket "+name, 16)), Key: "key of " + name, Version: id.Version(roll("version "+name, 16))}}
+func testLocation(name string) kms.ObjectLocation {
+	return kms.ObjectLocation{BucketName: "bucket-of-" + name, Binding: seal.Binding{
+		Bucket: id.Bucket(seededBytes("bucket "+name, 16)), Key: "key of " + name, Version: id.Version(seededBytes("version "+name, 16))}}
 }

@@ -17,7 +17,7 @@ const (
 // MaxName is the maximum length of a master key name in bytes.
 const MaxName = 128
 
-const maxKeyIDText = 2048 // bytes, as on AWS
+const maxKeyIDLen = 2048 // bytes, as on AWS
 
 // Names converts between the key IDs that clients send, master key names and ARNs. A key has a
 // single name, which serves as both its ID and its alias.
@@ -31,25 +31,25 @@ type Names struct {
 // alias/NAME, and arn:aws:kms:REGION:ACCOUNT: followed by key/NAME or alias/NAME. An empty ID
 // selects the default key. It does not check that the key exists. Errors have the code NotFound and
 // the AWS error message.
-func (n Names) ID(text string) (string, error) {
-	if text == "" {
+func (n Names) ParseKeyID(keyID string) (string, error) {
+	if keyID == "" {
 		return cmp.Or(n.Default, KeyDefault), nil
 	}
-	if len(text) > maxKeyIDText {
+	if len(keyID) > maxKeyIDLen {
 		return "", &Error{Code: NotFound, Message: "Invalid keyId"}
 	}
-	name := text
-	if strings.HasPrefix(text, "arn:") {
-		parts := strings.SplitN(text, ":", 6)
+	name := keyID
+	if strings.HasPrefix(keyID, "arn:") {
+		parts := strings.SplitN(keyID, ":", 6)
 		switch {
 		case len(parts) != 6 || parts[1] != "aws" || parts[2] != "kms":
-			return "", &Error{Code: NotFound, Message: fmt.Sprintf("Invalid arn %s", text)}
+			return "", &Error{Code: NotFound, Message: fmt.Sprintf("Invalid arn %s", keyID)}
 		case parts[3] != n.Region:
 			return "", &Error{Code: NotFound, Message: fmt.Sprintf("Invalid arn %s", parts[3])}
 		case parts[4] != n.Account:
-			return "", notFound(text)
+			return "", notFoundError(keyID)
 		case !strings.HasPrefix(parts[5], "key/") && !strings.HasPrefix(parts[5], "alias/"):
-			return "", &Error{Code: NotFound, Message: fmt.Sprintf("Invalid arn %s", text)}
+			return "", &Error{Code: NotFound, Message: fmt.Sprintf("Invalid arn %s", keyID)}
 		}
 		name = parts[5]
 	}
@@ -58,11 +58,11 @@ func (n Names) ID(text string) (string, error) {
 	} else if rest, ok := strings.CutPrefix(name, "alias/"); ok {
 		name = rest
 	}
-	if !ValidName(name) {
-		return "", &Error{Code: NotFound, Message: fmt.Sprintf("Invalid keyId '%s'", text)}
+	if !IsValidName(name) {
+		return "", &Error{Code: NotFound, Message: fmt.Sprintf("Invalid keyId '%s'", keyID)}
 	}
 	if name == KeyS3 {
-		return "", notFound(text)
+		return "", notFoundError(keyID)
 	}
 	return name, nil
 }
@@ -75,23 +75,23 @@ func (n Names) ARN(name string) string {
 // IsValidName reports whether name is a valid master key name. A name consists of 1 to 128 letters,
 // digits, '-', '_', '.' and '/', and starts and ends with a letter or digit. '.' and '/' must not
 // follow a '.' or '/'. The prefixes "key/" and "alias/" are reserved for key IDs.
-func ValidName(name string) bool {
+func IsValidName(name string) bool {
 	if name == "" || len(name) > MaxName || strings.HasPrefix(name, "key/") || strings.HasPrefix(name, "alias/") {
 		return false
 	}
-	mark := true // a separator cannot come first or follow another separator
+	afterSeparator := true // a separator cannot come first or follow another separator
 	for i := range len(name) {
 		c := name[i]
 		switch {
 		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9':
-			mark = false
+			afterSeparator = false
 		case c == '-' || c == '_':
 			if i == 0 || i == len(name)-1 {
 				return false
 			}
-			mark = false
-		case (c == '.' || c == '/') && !mark && i < len(name)-1:
-			mark = true
+			afterSeparator = false
+		case (c == '.' || c == '/') && !afterSeparator && i < len(name)-1:
+			afterSeparator = true
 		default:
 			return false
 		}

@@ -70,7 +70,7 @@ func (e *Error) Unwrap() error {
 	case Unavailable:
 		k = kind.Unavailable
 	case Internal:
-		k = kind.Damaged
+		k = kind.Corrupt
 	}
 	return &kind.Error{Kind: k, Message: e.Message, Err: e.Err}
 }
@@ -84,15 +84,15 @@ func CodeOf(err error) Code {
 	return ""
 }
 
-func notFound(keyID string) error {
+func notFoundError(keyID string) error {
 	return &Error{Code: NotFound, Message: fmt.Sprintf("Key '%s' does not exist", keyID)}
 }
 
 // decryptError returns the error for a blob that was modified, or that belongs to a different
 // context or master key.
-func undecryptable(keyID, why string) error {
+func decryptError(keyID, reason string) error {
 	return &Error{Code: Internal, Message: "We encountered an internal error. Please try again.",
-		Err: fmt.Errorf("cannot decrypt data key under master key %q: %s", keyID, why)}
+		Err: fmt.Errorf("cannot decrypt data key under master key %q: %s", keyID, reason)}
 }
 
 // Mux combines several KMS implementations. New generates all new data keys, and each blob is
@@ -114,7 +114,7 @@ func (m Mux) GenerateDataKey(ctx context.Context, keyID string, c seal.Context) 
 // Decrypt implements KMS.
 func (m Mux) Decrypt(ctx context.Context, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error) {
 	if len(blob) == 0 {
-		return nil, undecryptable(keyID, "blob is empty")
+		return nil, decryptError(keyID, "blob is empty")
 	}
 	k := m.Open[blob[0]]
 	if k == nil {

@@ -21,7 +21,7 @@ const (
 	stateDisabled = 2
 )
 
-var errRecord = errors.New("kms: master key record is corrupt")
+var errCorruptRecord = errors.New("kms: master key record is corrupt")
 
 // record is the stored form of a master key.
 type record struct {
@@ -60,21 +60,21 @@ func decodeRecord(b []byte) (record, error) {
 	}
 	const versionSize = 4 + 8 + wrappedSize
 	if len(b) < 3 || len(b) < 3+int(b[2])+8+2 {
-		return record{}, errRecord
+		return record{}, errCorruptRecord
 	}
 	r := record{state: b[1], name: string(b[3 : 3+int(b[2])])}
 	b = b[3+len(r.name):]
-	r.created = millis(b)
+	r.created = decodeMillis(b)
 	n := int(binary.BigEndian.Uint16(b[8:]))
 	b = b[10:]
-	if !ValidName(r.name) || r.state != stateEnabled && r.state != stateDisabled ||
+	if !IsValidName(r.name) || r.state != stateEnabled && r.state != stateDisabled ||
 		n == 0 || n > MaxVersions || len(b) != n*versionSize {
-		return record{}, errRecord
+		return record{}, errCorruptRecord
 	}
 	for last := uint32(0); len(b) > 0; b = b[versionSize:] {
-		v := wrappedVersion{number: binary.BigEndian.Uint32(b), created: millis(b[4:]), wrapped: [wrappedSize]byte(b[12:versionSize])}
+		v := wrappedVersion{number: binary.BigEndian.Uint32(b), created: decodeMillis(b[4:]), wrapped: [wrappedSize]byte(b[12:versionSize])}
 		if v.number <= last {
-			return record{}, errRecord
+			return record{}, errCorruptRecord
 		}
 		last = v.number
 		r.versions = append(r.versions, v)
@@ -82,4 +82,4 @@ func decodeRecord(b []byte) (record, error) {
 	return r, nil
 }
 
-func millis(b []byte) time.Time { return time.UnixMilli(int64(binary.BigEndian.Uint64(b))) }
+func decodeMillis(b []byte) time.Time { return time.UnixMilli(int64(binary.BigEndian.Uint64(b))) }

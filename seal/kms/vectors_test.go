@@ -18,40 +18,40 @@ import (
 // changed.
 var update = flag.Bool("update", false, "regenerate the files in testdata")
 
-type hexed []byte
+type hexBytes []byte
 
-func (h hexed) MarshalText() ([]byte, error) { return []byte(hex.EncodeToString(h)), nil }
+func (h hexBytes) MarshalText() ([]byte, error) { return []byte(hex.EncodeToString(h)), nil }
 
-func (h *hexed) UnmarshalText(b []byte) (err error) {
+func (h *hexBytes) UnmarshalText(b []byte) (err error) {
 	*h, err = hex.DecodeString(string(b))
 	return err
 }
 
 type vector struct {
-	Name    string `json:"name"`
-	Secret  hexed  `json:"cluster_secret"`
-	Record  hexed  `json:"record"` // record of the master key KeyID
-	KeyID   string `json:"key_id"`
-	Blob    hexed  `json:"blob"`
-	Context hexed  `json:"context"` // canonical encoding, as passed to the KMS
+	Name    string   `json:"name"`
+	Secret  hexBytes `json:"cluster_secret"`
+	Record  hexBytes `json:"record"` // record of the master key KeyID
+	KeyID   string   `json:"key_id"`
+	Blob    hexBytes `json:"blob"`
+	Context hexBytes `json:"context"` // canonical encoding, as passed to the KMS
 	// Proof is HKDF-SHA256(data key, no salt, LP("test"), 32). It stands in for the data key, which
 	// package kms never exposes.
-	Proof hexed  `json:"proof,omitempty"`
-	Error string `json:"error,omitempty"`
+	Proof hexBytes `json:"proof,omitempty"`
+	Error string   `json:"error,omitempty"`
 }
 
 func makeVectors(t *testing.T) []vector {
-	raw := roll("cluster", secret.Size)
+	raw := seededBytes("cluster", secret.Size)
 	makeOne := func(name, key string, rotations int, c seal.Context) vector {
-		store := newMemory()
-		k := node(t, store, newClock(), "vector "+name)
-		ok(t, k.Create(t.Context(), key))
+		store := newMemStore()
+		k := newTestKMS(t, store, newFakeClock(), "vector "+name)
+		noError(t, k.Create(t.Context(), key))
 		for range rotations {
-			ok(t, k.Rotate(t.Context(), key))
+			noError(t, k.Rotate(t.Context(), key))
 		}
-		d := generate(t, k, key, c)
+		d := mustGenerate(t, k, key, c)
 		proof, err := d.Key.Derive(nil, 32, "test")
-		ok(t, err)
+		noError(t, err)
 		return vector{Name: name, Secret: raw, Record: store.get(key), KeyID: key, Blob: d.Blob, Context: c.Canonical(), Proof: proof}
 	}
 	a := makeOne("one version", "payroll", 0, contextA)
@@ -65,7 +65,7 @@ func makeVectors(t *testing.T) []vector {
 		out = append(out, v)
 	}
 	internal, state := string(kms.Internal), string(kms.InvalidState)
-	bad("another cluster secret", state, func(v *vector) { v.Secret = roll("other", secret.Size) })
+	bad("another cluster secret", state, func(v *vector) { v.Secret = seededBytes("other", secret.Size) })
 	bad("another context", internal, func(v *vector) { v.Context = contextA.Canonical() })
 	bad("no context where there was one", internal, func(v *vector) { v.Context = seal.Context(nil).Canonical() })
 	bad("blob of an older version", internal, func(v *vector) { v.Blob[4] = 2 })
@@ -90,34 +90,34 @@ func makeVectors(t *testing.T) []vector {
 	return out
 }
 
-func TestWriterStillMakesTheVectors(t *testing.T) {
+func TestWriterReproducesVectors(t *testing.T) {
 	want, err := json.MarshalIndent(makeVectors(t), "", "  ")
-	ok(t, err)
+	noError(t, err)
 	want = append(want, '\n')
 	path := filepath.Join("testdata", "builtin.json")
 	if *update {
-		ok(t, os.WriteFile(path, want, 0o644))
+		noError(t, os.WriteFile(path, want, 0o644))
 	}
 	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%s differs from the current writer output: %v", path, err)
 	}
 }
 
-func TestVectorsOfTheBuiltinKMS(t *testing.T) {
+func TestBuiltinVectors(t *testing.T) {
 	b, err := os.ReadFile(filepath.Join("testdata", "builtin.json"))
-	ok(t, err)
+	noError(t, err)
 	var vectors []vector
-	ok(t, json.Unmarshal(b, &vectors))
+	noError(t, json.Unmarshal(b, &vectors))
 	if len(vectors) < 15 {
 		t.Fatalf("%d vectors", len(vectors))
 	}
 	for _, v := range vectors {
-		store := newMemory()
+		store := newMemStore()
 		store.put(v.KeyID, v.Record)
-		k, err := kms.NewBuiltin(kms.Config{Secret: parsed(t, v.Secret), Store: store, Rand: newDice("x"), Now: newClock().Now})
-		ok(t, err)
+		k, err := kms.NewBuiltin(kms.Config{Secret: parseSecret(t, v.Secret), Store: store, Rand: newSeededRand("x"), Now: newFakeClock().Now})
+		noError(t, err)
 		c, err := seal.DecodeContext(v.Context)
-		ok(t, err)
+		noError(t, err)
 		got, err := k.Decrypt(t.Context(), v.KeyID, v.Blob, c)
 		if string(kms.CodeOf(err)) != v.Error {
 			t.Errorf("%s: %v, want %q", v.Name, err, v.Error)
@@ -127,30 +127,30 @@ func TestVectorsOfTheBuiltinKMS(t *testing.T) {
 				t.Errorf("%s: wrong data key", v.Name)
 			}
 		}
-		ind, indErr := indBlob(v.Secret, v.Record, v.Blob, v.Context)
-		if name, _, _ := indMaster(v.Secret, v.Record, v.Blob[1:5]); indErr == nil && name != v.KeyID {
+		ind, indErr := refOpenBlob(v.Secret, v.Record, v.Blob, v.Context)
+		if name, _, _ := refOpenMasterKey(v.Secret, v.Record, v.Blob[1:5]); indErr == nil && name != v.KeyID {
 			indErr = errIndependent
 		}
-		if (indErr == nil) != (v.Error == "") || indErr == nil && !bytes.Equal(indHKDF(ind, nil, 32, indLP("test")), v.Proof) {
+		if (indErr == nil) != (v.Error == "") || indErr == nil && !bytes.Equal(refHKDF(ind, nil, 32, refLengthPrefix("test")), v.Proof) {
 			t.Errorf("%s: independent reader: %v, want %q", v.Name, indErr, v.Error)
 		}
 	}
 }
 
 // The independent reader alone must be able to get from the cluster secret to an object key.
-func TestIndependentReaderOpensAnObject(t *testing.T) {
-	store := newMemory()
-	k := node(t, store, newClock(), "chain")
-	e := &kms.Envelopes{S3: k, KMS: k, Rand: newDice("e")}
-	ok(t, k.Create(t.Context(), "one"))
-	for _, s := range choices() {
-		o, p := objectKey(t, "o"), place("a")
+func TestIndependentReaderUnwrapsObjectKey(t *testing.T) {
+	store := newMemStore()
+	k := newTestKMS(t, store, newFakeClock(), "chain")
+	e := &kms.Envelopes{S3: k, KMS: k, Rand: newSeededRand("e")}
+	noError(t, k.Create(t.Context(), "one"))
+	for _, s := range sseVariants() {
+		o, p := newObjectKey(t, "o"), testLocation("a")
 		m, err := e.Wrap(t.Context(), o, s, p)
-		ok(t, err)
-		c, err := m.Context.At(p.BucketName, p.Key, m.BucketKey)
-		ok(t, err)
-		data, err := indBlob(roll("cluster", 32), store.get(m.KeyID), m.Blob, c.Canonical())
-		ok(t, err)
+		noError(t, err)
+		c, err := m.Context.WithARN(p.BucketName, p.Key, m.BucketKey)
+		noError(t, err)
+		data, err := refOpenBlob(seededBytes("cluster", 32), store.get(m.KeyID), m.Blob, c.Canonical())
+		noError(t, err)
 		domain, flag := "holdfast/sse-s3/v1", "\x00"
 		if m.Method == seal.SSEKMS {
 			domain = "holdfast/sse-kms/v1"
@@ -158,9 +158,9 @@ func TestIndependentReaderOpensAnObject(t *testing.T) {
 		if m.BucketKey {
 			flag = "\x01"
 		}
-		got, err := indEnvelope(data, m.Salt, m.WrappedKey, m.Commitment, domain,
+		got, err := refOpenEnvelope(data, m.Salt, m.WrappedKey, m.Commitment, domain,
 			string(p.Bucket[:]), p.Key, string(p.Version[:]), m.KeyID, string(m.Blob), string(m.Context.Canonical()), flag)
-		if err != nil || !bytes.Equal(got, roll("o", 32)) {
+		if err != nil || !bytes.Equal(got, seededBytes("o", 32)) {
 			t.Errorf("%+v: %v", s, err)
 		}
 	}
@@ -169,9 +169,9 @@ func TestIndependentReaderOpensAnObject(t *testing.T) {
 // FuzzRecord checks that only canonical records decode, and that an invalid record does not break
 // the KMS.
 func FuzzRecord(f *testing.F) {
-	store := newMemory()
-	k := node(f, store, newClock(), "fuzz")
-	ok(f, k.Create(f.Context(), "one"))
+	store := newMemStore()
+	k := newTestKMS(f, store, newFakeClock(), "fuzz")
+	noError(f, k.Create(f.Context(), "one"))
 	f.Add(store.get("one"))
 	f.Add([]byte{})
 	f.Add([]byte{1, 1, 255})
@@ -180,9 +180,9 @@ func FuzzRecord(f *testing.F) {
 		if again, err := kms.Reencode(b); err == nil && !bytes.Equal(again, b) {
 			t.Fatalf("non-canonical encoding %x was accepted", b)
 		}
-		s := newMemory()
+		s := newMemStore()
 		s.put("one", b)
-		fresh := node(t, s, newClock(), "x")
+		fresh := newTestKMS(t, s, newFakeClock(), "x")
 		if _, err := fresh.List(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -192,9 +192,9 @@ func FuzzRecord(f *testing.F) {
 
 // FuzzBlob checks that only the original blob decrypts.
 func FuzzBlob(f *testing.F) {
-	k := node(f, newMemory(), newClock(), "fuzz")
-	ok(f, k.Create(f.Context(), "one"))
-	d := generate(f, k, "one", contextA)
+	k := newTestKMS(f, newMemStore(), newFakeClock(), "fuzz")
+	noError(f, k.Create(f.Context(), "one"))
+	d := mustGenerate(f, k, "one", contextA)
 	f.Add(d.Blob)
 	f.Add([]byte{1})
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -212,12 +212,12 @@ func FuzzKeyID(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		name, err := n.ID(s)
+		name, err := n.ParseKeyID(s)
 		if err != nil {
 			return
 		}
-		again, err := n.ID(n.ARN(name))
-		if !kms.ValidName(name) || name == kms.KeyS3 || err != nil || again != name {
+		again, err := n.ParseKeyID(n.ARN(name))
+		if !kms.IsValidName(name) || name == kms.KeyS3 || err != nil || again != name {
 			t.Fatalf("%q: %q, again %q, %v", s, name, again, err)
 		}
 	})

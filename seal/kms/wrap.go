@@ -27,10 +27,10 @@ const (
 
 // errAuthFailed carries no details, because the cause of an authentication failure cannot be
 // determined.
-var errNotAuthentic = errors.New("kms: wrapped key failed authentication")
+var errAuthFailed = errors.New("kms: wrapped key failed authentication")
 
 // wrapParams holds the values that a wrapped key is bound to.
-type wrapping struct {
+type wrapParams struct {
 	domain  string
 	name    string // master key name
 	version uint32
@@ -40,16 +40,16 @@ type wrapping struct {
 // wrap encrypts a 32-byte key under parent and returns salt | ciphertext | tag. Each call derives a
 // separate encryption key and nonce. The salt also depends on the key being wrapped, so a repeating
 // random source cannot give two keys the same salt.
-func (w wrapping) wrap(parent *seal.KMSKey, key []byte, rand io.Reader) ([]byte, error) {
-	var draw [saltSize]byte
-	if _, err := io.ReadFull(rand, draw[:]); err != nil {
+func (w wrapParams) wrap(parent *seal.KMSKey, key []byte, rand io.Reader) ([]byte, error) {
+	var random [saltSize]byte
+	if _, err := io.ReadFull(rand, random[:]); err != nil {
 		return nil, fmt.Errorf("kms: read random bytes: %w", err)
 	}
 	mac := hmac.New(sha256.New, key)
-	mac.Write(draw[:])
+	mac.Write(random[:])
 	mac.Write(w.aad)
 	salt := mac.Sum(nil)
-	aead, nonce, err := w.derive(parent, salt)
+	aead, nonce, err := w.deriveAEAD(parent, salt)
 	if err != nil {
 		return nil, err
 	}
@@ -60,22 +60,22 @@ func (w wrapping) wrap(parent *seal.KMSKey, key []byte, rand io.Reader) ([]byte,
 
 // unwrap decrypts a key that was wrapped with the same parameters. It returns errAuthFailed if
 // authentication fails.
-func (w wrapping) unwrap(parent *seal.KMSKey, wrapped []byte) (*seal.KMSKey, error) {
+func (w wrapParams) unwrap(parent *seal.KMSKey, wrapped []byte) (*seal.KMSKey, error) {
 	if len(wrapped) != wrappedSize {
-		return nil, errNotAuthentic
+		return nil, errAuthFailed
 	}
-	aead, nonce, err := w.derive(parent, wrapped[:saltSize])
+	aead, nonce, err := w.deriveAEAD(parent, wrapped[:saltSize])
 	if err != nil {
 		return nil, err
 	}
 	key, err := aead.Open(nil, nonce, wrapped[saltSize:], w.aad)
 	if err != nil {
-		return nil, errNotAuthentic
+		return nil, errAuthFailed
 	}
 	return seal.NewKMSKey(key)
 }
 
-func (w wrapping) derive(parent *seal.KMSKey, salt []byte) (cipher.AEAD, []byte, error) {
+func (w wrapParams) deriveAEAD(parent *seal.KMSKey, salt []byte) (cipher.AEAD, []byte, error) {
 	version := binary.BigEndian.AppendUint32(nil, w.version)
 	okm, err := parent.Derive(salt, seal.KeySize+nonceSize, w.domain, []byte(w.name), version)
 	if err != nil {
@@ -94,12 +94,12 @@ func (w wrapping) derive(parent *seal.KMSKey, salt []byte) (cipher.AEAD, []byte,
 }
 
 // newDataKey generates a data key and wraps it under one version of a master key.
-func newBlob(master *seal.KMSKey, name string, version uint32, c seal.Context, rand io.Reader) (DataKey, error) {
+func newDataKey(master *seal.KMSKey, name string, version uint32, c seal.Context, rand io.Reader) (DataKey, error) {
 	key := make([]byte, seal.KeySize)
 	if _, err := io.ReadFull(rand, key); err != nil {
 		return DataKey{}, fmt.Errorf("kms: read random bytes: %w", err)
 	}
-	wrapped, err := wrapping{domainDataKey, name, version, c.Canonical()}.wrap(master, key, rand)
+	wrapped, err := wrapParams{domainDataKey, name, version, c.Canonical()}.wrap(master, key, rand)
 	if err != nil {
 		clear(key)
 		return DataKey{}, err
@@ -110,9 +110,9 @@ func newBlob(master *seal.KMSKey, name string, version uint32, c seal.Context, r
 }
 
 // parseBlob splits a blob from the built-in KMS into the master key version and the wrapped key.
-func splitBlob(blob []byte) (version uint32, wrapped []byte, err error) {
+func parseBlob(blob []byte) (version uint32, wrapped []byte, err error) {
 	if len(blob) != blobSize || blob[0] != FormatBuiltin {
-		return 0, nil, errNotAuthentic
+		return 0, nil, errAuthFailed
 	}
 	return binary.BigEndian.Uint32(blob[1:5]), blob[5:], nil
 }

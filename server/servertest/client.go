@@ -21,14 +21,14 @@ var Root = sigv4.Credentials{AccessKey: "tester", SecretKey: "tester-password"}
 
 // SendRequest sends a request signed with c for the given service, and returns the status code and
 // body. If c is zero, the request is unsigned. headers holds alternating names and values.
-func (r *Server) Ask(t *testing.T, c sigv4.Credentials, service, method, target, body string, pairs ...string) (int, string) {
+func (r *Server) SendRequest(t *testing.T, c sigv4.Credentials, service, method, target, body string, headers ...string) (int, string) {
 	t.Helper()
 	q, err := http.NewRequest(method, "https://"+r.Address+target, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := 0; i < len(pairs); i += 2 {
-		q.Header.Set(pairs[i], pairs[i+1])
+	for i := 0; i < len(headers); i += 2 {
+		q.Header.Set(headers[i], headers[i+1])
 	}
 	if c.AccessKey != "" {
 		sum := sha256.Sum256([]byte(body))
@@ -48,13 +48,13 @@ func (r *Server) Ask(t *testing.T, c sigv4.Credentials, service, method, target,
 
 // CallIAM calls an IAM action as root and returns the response body. pairs holds alternating
 // parameter names and values.
-func (r *Server) IAM(t *testing.T, action string, pairs ...string) string {
+func (r *Server) CallIAM(t *testing.T, action string, pairs ...string) string {
 	t.Helper()
 	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
 	for i := 0; i < len(pairs); i += 2 {
 		form.Set(pairs[i], pairs[i+1])
 	}
-	code, text := r.Ask(t, Root, "iam", "POST", "/", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
+	code, text := r.SendRequest(t, Root, "iam", "POST", "/", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
 	if code != http.StatusOK {
 		t.Fatalf("%s: %d %s", action, code, text)
 	}
@@ -62,29 +62,29 @@ func (r *Server) IAM(t *testing.T, action string, pairs ...string) string {
 }
 
 // XMLElement returns the text of the first XML element with the given name.
-func Element(text, name string) string {
+func XMLElement(text, name string) string {
 	_, rest, _ := strings.Cut(text, "<"+name+">")
 	value, _, _ := strings.Cut(rest, "<")
 	return value
 }
 
 // CreateUser creates an IAM user with an inline policy and returns its credentials.
-func (r *Server) User(t *testing.T, name, policy string) sigv4.Credentials {
+func (r *Server) CreateUser(t *testing.T, name, policy string) sigv4.Credentials {
 	t.Helper()
-	r.IAM(t, "CreateUser", "UserName", name)
-	r.IAM(t, "PutUserPolicy", "UserName", name, "PolicyName", "p", "PolicyDocument", policy)
-	k := r.IAM(t, "CreateAccessKey", "UserName", name)
-	return sigv4.Credentials{AccessKey: Element(k, "AccessKeyId"), SecretKey: Element(k, "SecretAccessKey")}
+	r.CallIAM(t, "CreateUser", "UserName", name)
+	r.CallIAM(t, "PutUserPolicy", "UserName", name, "PolicyName", "p", "PolicyDocument", policy)
+	k := r.CallIAM(t, "CreateAccessKey", "UserName", name)
+	return sigv4.Credentials{AccessKey: XMLElement(k, "AccessKeyId"), SecretKey: XMLElement(k, "SecretAccessKey")}
 }
 
 // PolicyDocument returns a policy document that contains the given JSON statements.
-func Statements(list ...string) string {
+func PolicyDocument(list ...string) string {
 	return `{"Version":"2012-10-17","Statement":[` + strings.Join(list, ",") + `]}`
 }
 
 // ReserveAddress reserves a loopback address for TCP and UDP until the test ends. Use it where an
 // open listener cannot be passed, as for gossip. Otherwise, prefer Fixture.Listen.
-func Address(t *testing.T) string {
+func ReserveAddress(t *testing.T) string {
 	t.Helper()
 	address, release, err := ports.Reserve("127.0.0.1")
 	if err != nil {
@@ -96,9 +96,9 @@ func Address(t *testing.T) string {
 
 // Eventually polls cond until it returns true. It stops immediately if the test has already failed,
 // for example because a server exited.
-func Eventually(t *testing.T, what string, is func() bool) {
+func Eventually(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	for end := time.Now().Add(Patience); !is(); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(Timeout); !cond(); time.Sleep(50 * time.Millisecond) {
 		if t.Failed() {
 			t.Fatalf("stopped waiting for: %s", what)
 		}
@@ -109,4 +109,4 @@ func Eventually(t *testing.T, what string, is func() bool) {
 }
 
 // IsAccessDenied reports whether err is an S3 AccessDenied error.
-func Denied(err error) bool { return minio.ToErrorResponse(err).Code == "AccessDenied" }
+func IsAccessDenied(err error) bool { return minio.ToErrorResponse(err).Code == "AccessDenied" }

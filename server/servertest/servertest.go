@@ -29,7 +29,7 @@ import (
 )
 
 // Timeout is the maximum time that a test waits for one step.
-const Patience = 2 * time.Minute
+const Timeout = 2 * time.Minute
 
 // Fixture is a server configuration whose drives, certificates and cluster.secret are stored under
 // Dir.
@@ -54,7 +54,7 @@ func New(t *testing.T, drives int, scheme erasure.Scheme) *Fixture {
 	}
 	f.Config = server.Config{
 		Address: "127.0.0.1:0", CertsDir: filepath.Join(f.Dir, "certs"), Secret: shared, Root: root, Scheme: scheme, Region: "us-east-1",
-		ReclaimAfter: time.Second, ScrubInterval: -1, Drain: 5 * time.Second,
+		ReclaimAfter: time.Second, ScrubInterval: -1, DrainTimeout: 5 * time.Second,
 		Logger: slog.New(slog.NewTextHandler(f.Log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
 	for n := range drives {
@@ -72,41 +72,41 @@ type Server struct {
 	HTTP *http.Client
 	// Stop stops the server and returns the result of server.Run. It is nil if the server was not
 	// started through a Fixture.
-	End func() error
+	Stop func() error
 }
 
 // Start starts the server and waits until it is ready. The server runs until the test ends or Stop
 // is called.
 func (f *Fixture) Start(t *testing.T) *Server {
 	t.Helper()
-	return f.Boot(t).Ready(t)
+	return f.StartAsync(t).WaitReady(t)
 }
 
 // Process is a server that has been started but may not be ready yet.
 type Process struct {
-	up    chan server.Ready
-	ended chan struct{}
-	err   error // result of server.Run; valid once exited is closed
-	stop  context.CancelFunc
+	ready  chan server.Ready
+	exited chan struct{}
+	err    error // result of server.Run; valid once exited is closed
+	cancel context.CancelFunc
 }
 
 // StartAsync starts the server without waiting for it to be ready. If the server exits
 // unexpectedly, the test fails and the wait functions in this package stop waiting.
-func (f *Fixture) Boot(t *testing.T) *Process {
+func (f *Fixture) StartAsync(t *testing.T) *Process {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &Process{up: make(chan server.Ready, 1), ended: make(chan struct{}), stop: cancel}
+	p := &Process{ready: make(chan server.Ready, 1), exited: make(chan struct{}), cancel: cancel}
 	cfg := f.Config
 	go func() {
-		defer close(p.ended)
-		p.err = server.Run(ctx, cfg, func(s server.Ready) error { p.up <- s; return nil })
+		defer close(p.exited)
+		p.err = server.Run(ctx, cfg, func(s server.Ready) error { p.ready <- s; return nil })
 		if ctx.Err() == nil {
 			t.Errorf("server %s exited unexpectedly: %v\n%s", cmp.Or(cfg.Network.Name, cfg.Address), p.err, f.Log.Tail())
 			p.err = nil // already reported
 		}
 	}()
 	t.Cleanup(func() {
-		if err := p.End(); err != nil {
+		if err := p.Stop(); err != nil {
 			t.Errorf("the server did not stop cleanly: %v", err)
 		}
 	})
@@ -114,23 +114,23 @@ func (f *Fixture) Boot(t *testing.T) *Process {
 }
 
 // Stop stops the server and returns the result of server.Run.
-func (p *Process) End() error {
-	p.stop()
-	<-p.ended
+func (p *Process) Stop() error {
+	p.cancel()
+	<-p.exited
 	return p.err
 }
 
 // WaitReady waits until the server is ready and returns clients for it.
-func (p *Process) Ready(t *testing.T) *Server {
+func (p *Process) WaitReady(t *testing.T) *Server {
 	t.Helper()
 	select {
-	case ready := <-p.up:
+	case ready := <-p.ready:
 		r := Connect(t, ready)
-		r.End = p.End
+		r.Stop = p.Stop
 		return r
-	case <-p.ended: // the test has already failed
+	case <-p.exited: // the test has already failed
 		t.FailNow()
-	case <-time.After(Patience):
+	case <-time.After(Timeout):
 		t.Fatal("the server was not ready in time")
 	}
 	return nil
@@ -169,7 +169,7 @@ func (r *Server) Put(t *testing.T, key string, body []byte, sse encrypt.ServerSi
 
 // CheckObject reads an object from the bucket named "bucket" and fails the test if its content
 // differs from body.
-func (r *Server) Wants(t *testing.T, key string, body []byte, sse encrypt.ServerSide) {
+func (r *Server) CheckObject(t *testing.T, key string, body []byte, sse encrypt.ServerSide) {
 	t.Helper()
 	o, err := r.GetObject(t.Context(), "bucket", key, minio.GetObjectOptions{ServerSideEncryption: sse})
 	if err != nil {
@@ -197,7 +197,7 @@ func (r *Server) Fetch(t *testing.T, url string) (int, string) {
 }
 
 // WaitFullRedundancy waits until the server's metrics report full redundancy.
-func (r *Server) WaitWhole(t *testing.T) {
+func (r *Server) WaitFullRedundancy(t *testing.T) {
 	t.Helper()
 	Eventually(t, "full redundancy", func() bool {
 		_, text := r.Fetch(t, "https://"+r.Address+"/-/metrics")
@@ -213,9 +213,9 @@ func Payload(n int) []byte {
 }
 
 // CheckStartFails checks that the server fails to start with an error that contains want.
-func (f *Fixture) Refused(t *testing.T, want string) {
+func (f *Fixture) CheckStartFails(t *testing.T, want string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
 	err := server.Run(ctx, f.Config, func(server.Ready) error { cancel(); return nil })
 	if err == nil || !strings.Contains(err.Error(), want) {

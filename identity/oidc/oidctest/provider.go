@@ -27,7 +27,7 @@ type Provider struct {
 	// Handler, if set, replaces the default handler.
 	Handler atomic.Pointer[http.HandlerFunc]
 	// Requests counts the requests received.
-	Asked atomic.Int64
+	Requests atomic.Int64
 
 	key atomic.Pointer[jose.JSONWebKey]
 }
@@ -65,18 +65,18 @@ func (p *Provider) Rotate(t testing.TB) {
 }
 
 func (p *Provider) serve(w http.ResponseWriter, r *http.Request) {
-	p.Asked.Add(1)
+	p.Requests.Add(1)
 	if h := p.Handler.Load(); h != nil {
 		(*h)(w, r)
 		return
 	}
-	p.Answer(w, r)
+	p.ServeDefault(w, r)
 }
 
 const keySetType = "application/jwk-set+json"
 
 // ServeDefault serves the discovery document and the key set.
-func (p *Provider) Answer(w http.ResponseWriter, r *http.Request) {
+func (p *Provider) ServeDefault(w http.ResponseWriter, r *http.Request) {
 	var out any
 	switch strings.TrimPrefix(r.URL.Path, "/realms/Staff") {
 	case "/.well-known/openid-configuration":
@@ -100,10 +100,10 @@ type Claims map[string]any
 
 // Sign returns a token for the client "app" and the user "ann" that is valid for an hour from now.
 // overrides adds or replaces claims, and a nil value removes one.
-func (p *Provider) Sign(t testing.TB, now time.Time, change Claims) string {
+func (p *Provider) Sign(t testing.TB, now time.Time, overrides Claims) string {
 	t.Helper()
 	all := Claims{"iss": p.Issuer, "sub": "ann", "aud": "app", "iat": now.Unix(), "exp": now.Add(time.Hour).Unix()}
-	maps.Copy(all, change)
+	maps.Copy(all, overrides)
 	maps.DeleteFunc(all, func(_ string, v any) bool { return v == nil })
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: p.key.Load()}, nil)
 	if err != nil {

@@ -21,7 +21,7 @@ type Chain struct {
 }
 
 // NewChain returns a Chain that is seeded with the signature in the request's Authorization header.
-func ChainOf(r *http.Request, secretKey string) *Chain {
+func NewChain(r *http.Request, secretKey string) *Chain {
 	words := strings.FieldsFunc(r.Header.Get("Authorization"), func(r rune) bool { return r == '=' || r == ',' || r == ' ' })
 	_, scope, _ := strings.Cut(words[2], "/")
 	c := &Chain{key: []byte("AWS4" + secretKey), date: r.Header.Get("X-Amz-Date"), scope: scope, last: words[len(words)-1]}
@@ -42,15 +42,15 @@ func hash(text string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-func (c *Chain) sign(what string, hashes ...string) string {
-	text := append([]string{"AWS4-HMAC-SHA256-" + what, c.date, c.scope, c.last}, hashes...)
+func (c *Chain) sign(kind string, hashes ...string) string {
+	text := append([]string{"AWS4-HMAC-SHA256-" + kind, c.date, c.scope, c.last}, hashes...)
 	c.last = hex.EncodeToString(mac(c.key, strings.Join(text, "\n")))
 	return c.last
 }
 
 // EncodeChunks encodes body in chunks of size bytes. chain is nil for unsigned chunks, and trailers
 // is nil if the payload kind has none.
-func Chunks(body string, chain *Chain, size int, trailers map[string]string) string {
+func EncodeChunks(body string, chain *Chain, size int, trailers map[string]string) string {
 	var b strings.Builder
 	for more := true; more; {
 		data := body[:min(size, len(body))]

@@ -15,23 +15,23 @@ import (
 // directly from its source block and decrypted directly into gRPC's read buffer. TLS would copy
 // each byte twice more.
 const (
-	leadLen = 4
+	headerLen = 4
 	// maxRecord is the maximum plaintext size of a record. It equals gRPC's frame size.
 	maxRecord = 16 << 10
 	// minSeparateRecord is the size from which a write gets its own record. Smaller writes are
 	// coalesced.
-	ownRecord = 4 << 10
+	minSeparateRecord = 4 << 10
 	// writeLen is the number of bytes batched into one system call. It is half of a typical L2
 	// cache.
 	writeLen = 128 << 10
 	// writeBufferLen fits a full batch plus the record that crosses the limit.
-	writeRoom = writeLen + leadLen + maxRecord + tagLen
+	writeBufferLen = writeLen + headerLen + maxRecord + tagLen
 	// readLen is the read buffer size under load. idleLen is the size that an idle connection
 	// keeps.
 	readLen, idleLen = 128 << 10, 4 << 10
 	// flushDelay is how long to wait for an expected next frame, which flow control may be holding
 	// back.
-	flushAfter = time.Millisecond
+	flushDelay = time.Millisecond
 
 	frameHeaderLen = 9  // HTTP/2 frame header (RFC 9113, section 4.1)
 	prefaceLen     = 24 // HTTP/2 client preface (section 3.4)
@@ -43,34 +43,34 @@ var ErrRecord = errors.New("rpc: received a malformed or tampered record")
 // Conn encrypts a connection between two nodes.
 type Conn struct {
 	net.Conn
-	gone chan struct{} // closed once Write no longer reads caller memory
+	done chan struct{} // closed once Write no longer reads caller memory
 
 	// Read state. Only one goroutine may read.
-	theirs *Keys
-	pooled *[]byte // pooled buffer that backs in, or nil if idle does
-	idle   [idleLen]byte
-	in     []byte
-	r, w   int    // in[r:w] has been read but not decrypted
-	rest   []byte // decrypted but not yet returned by Read
+	readKeys *Keys
+	pooled   *[]byte // pooled buffer that backs in, or nil if idle does
+	idle     [idleLen]byte
+	in       []byte
+	r, w     int    // in[r:w] has been read but not decrypted
+	rest     []byte // decrypted but not yet returned by Read
 
-	mu     sync.Mutex
-	ours   *Keys
-	joined []byte  // small writes awaiting encryption
-	out    *[]byte // encrypted records awaiting a system call, or nil
-	due    int     // unwritten bytes of the current HTTP/2 frame
-	more   bool    // another frame is expected immediately
-	late   *time.Timer
-	held   bool // flushTimer is running
-	fault  error
+	mu             sync.Mutex
+	writeKeys      *Keys
+	coalesced      []byte  // small writes awaiting encryption
+	out            *[]byte // encrypted records awaiting a system call, or nil
+	frameRemaining int     // unwritten bytes of the current HTTP/2 frame
+	moreFrames     bool    // another frame is expected immediately
+	flushTimer     *time.Timer
+	timerArmed     bool // flushTimer is running
+	writeErr       error
 }
 
 // New wraps a connection whose TLS handshake is complete. isClient must be set on the client side,
 // where gRPC sends a preface before its first frame.
-func New(raw net.Conn, ours, theirs *Keys, isClient bool) *Conn {
-	c := &Conn{Conn: raw, gone: make(chan struct{}), ours: ours, theirs: theirs}
+func New(raw net.Conn, writeKeys, readKeys *Keys, isClient bool) *Conn {
+	c := &Conn{Conn: raw, done: make(chan struct{}), writeKeys: writeKeys, readKeys: readKeys}
 	c.in = c.idle[:]
 	if isClient {
-		c.due = prefaceLen
+		c.frameRemaining = prefaceLen
 	}
 	return c
 }
@@ -78,7 +78,7 @@ func New(raw net.Conn, ours, theirs *Keys, isClient bool) *Conn {
 // Read implements net.Conn. If the next record fits in p, it is decrypted directly into p.
 func (c *Conn) Read(p []byte) (int, error) {
 	if len(c.rest) == 0 && len(p) > 0 {
-		n, err := c.open(p)
+		n, err := c.decryptRecord(p)
 		if n > 0 || err != nil {
 			return n, err
 		}
@@ -89,25 +89,25 @@ func (c *Conn) Read(p []byte) (int, error) {
 }
 
 // decryptRecord decrypts the next record into p if it fits, and otherwise in place.
-func (c *Conn) open(p []byte) (int, error) {
-	if err := c.have(leadLen); err != nil {
+func (c *Conn) decryptRecord(p []byte) (int, error) {
+	if err := c.fill(headerLen); err != nil {
 		return 0, err
 	}
 	n := int(binary.BigEndian.Uint32(c.in[c.r:]))
 	if n < 1 || n > maxRecord {
 		return 0, ErrRecord
 	}
-	if err := c.have(leadLen + n + tagLen); err != nil {
+	if err := c.fill(headerLen + n + tagLen); err != nil {
 		return 0, err
 	}
-	lead := c.in[c.r : c.r+leadLen]
-	sealed := c.in[c.r+leadLen : c.r+leadLen+n+tagLen]
-	c.r += leadLen + n + tagLen
+	header := c.in[c.r : c.r+headerLen]
+	sealed := c.in[c.r+headerLen : c.r+headerLen+n+tagLen]
+	c.r += headerLen + n + tagLen
 	dst := p
 	if n > len(p) {
 		dst = sealed
 	}
-	plain, err := c.theirs.open(dst, sealed, lead)
+	plain, err := c.readKeys.open(dst, sealed, header)
 	if err != nil {
 		return 0, ErrRecord
 	}
@@ -120,7 +120,7 @@ func (c *Conn) open(p []byte) (int, error) {
 
 // fill reads until at least n bytes are buffered. EOF within a record is reported as
 // io.ErrUnexpectedEOF.
-func (c *Conn) have(n int) error {
+func (c *Conn) fill(n int) error {
 	if c.r == c.w {
 		c.r, c.w = 0, 0
 		if c.pooled != nil { // The buffer is empty, so return it to the pool until more data arrives.
@@ -153,21 +153,21 @@ func (c *Conn) have(n int) error {
 func (c *Conn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.due <= 0 && len(p) >= frameHeaderLen {
+	if c.frameRemaining <= 0 && len(p) >= frameHeaderLen {
 		length := int(p[0])<<16 | int(p[1])<<8 | int(p[2])
-		c.due, c.more = frameHeaderLen+length, p[3] == 0 && p[4] == 0 && length == maxRecord
+		c.frameRemaining, c.moreFrames = frameHeaderLen+length, p[3] == 0 && p[4] == 0 && length == maxRecord
 	}
-	c.due -= len(p)
-	c.add(p)
+	c.frameRemaining -= len(p)
+	c.appendData(p)
 	switch {
-	case c.due > 0: // gRPC is about to write the rest of the frame.
-	case !c.more:
+	case c.frameRemaining > 0: // gRPC is about to write the rest of the frame.
+	case !c.moreFrames:
 		c.flush()
-	case !c.held:
-		c.hold()
+	case !c.timerArmed:
+		c.scheduleFlush()
 	}
-	if c.fault != nil {
-		return 0, c.fault
+	if c.writeErr != nil {
+		return 0, c.writeErr
 	}
 	return len(p), nil
 }
@@ -177,40 +177,40 @@ func (c *Conn) WriteAll(parts ...[]byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range parts {
-		c.add(p)
+		c.appendData(p)
 	}
 	c.flush()
-	return c.fault
+	return c.writeErr
 }
 
 // appendData splits or coalesces p into records. The caller must hold c.mu.
-func (c *Conn) add(p []byte) {
-	for len(p) > 0 && c.fault == nil {
+func (c *Conn) appendData(p []byte) {
+	for len(p) > 0 && c.writeErr == nil {
 		part := p[:min(len(p), maxRecord)]
 		p = p[len(part):]
-		if len(c.joined)+len(part) > maxRecord || len(part) >= ownRecord {
-			c.seal(c.joined)
-			c.joined = c.joined[:0]
+		if len(c.coalesced)+len(part) > maxRecord || len(part) >= minSeparateRecord {
+			c.sealRecord(c.coalesced)
+			c.coalesced = c.coalesced[:0]
 		}
-		if len(part) >= ownRecord {
-			c.seal(part)
+		if len(part) >= minSeparateRecord {
+			c.sealRecord(part)
 		} else {
-			c.joined = append(c.joined, part...)
+			c.coalesced = append(c.coalesced, part...)
 		}
 	}
 }
 
 // sealRecord encrypts part into the output buffer, and writes the buffer once it is full.
-func (c *Conn) seal(part []byte) {
-	if len(part) == 0 || c.fault != nil {
+func (c *Conn) sealRecord(part []byte) {
+	if len(part) == 0 || c.writeErr != nil {
 		return
 	}
 	if c.out == nil {
-		c.out = buffer.Get(writeRoom)
+		c.out = buffer.Get(writeBufferLen)
 		*c.out = (*c.out)[:0]
 	}
 	out := binary.BigEndian.AppendUint32(*c.out, uint32(len(part)))
-	*c.out, c.fault = c.ours.seal(out, part, out[len(out)-leadLen:])
+	*c.out, c.writeErr = c.writeKeys.seal(out, part, out[len(out)-headerLen:])
 	if len(*c.out) >= writeLen {
 		c.write()
 	}
@@ -220,8 +220,8 @@ func (c *Conn) write() {
 	if c.out == nil {
 		return
 	}
-	if c.fault == nil {
-		_, c.fault = c.Conn.Write(*c.out)
+	if c.writeErr == nil {
+		_, c.writeErr = c.Conn.Write(*c.out)
 	}
 	buffer.Put(c.out)
 	c.out = nil
@@ -229,45 +229,45 @@ func (c *Conn) write() {
 
 // flush writes all buffered data. The caller must hold c.mu.
 func (c *Conn) flush() {
-	if c.held {
-		c.held = !c.late.Stop()
+	if c.timerArmed {
+		c.timerArmed = !c.flushTimer.Stop()
 	}
-	c.seal(c.joined)
-	c.joined = c.joined[:0]
+	c.sealRecord(c.coalesced)
+	c.coalesced = c.coalesced[:0]
 	c.write()
 }
 
 // scheduleFlush flushes after flushDelay unless the next frame arrives first.
-func (c *Conn) hold() {
-	c.held = true
-	if c.late != nil {
-		c.late.Reset(flushAfter)
+func (c *Conn) scheduleFlush() {
+	c.timerArmed = true
+	if c.flushTimer != nil {
+		c.flushTimer.Reset(flushDelay)
 		return
 	}
-	c.late = time.AfterFunc(flushAfter, func() {
+	c.flushTimer = time.AfterFunc(flushDelay, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.held = false
+		c.timerArmed = false
 		c.flush()
 	})
 }
 
 // Done returns a channel that is closed once the connection is closed and no longer reads memory
 // passed to Write.
-func (c *Conn) Gone() <-chan struct{} { return c.gone }
+func (c *Conn) Done() <-chan struct{} { return c.done }
 
 // Close implements net.Conn. After it returns, memory passed to Write is no longer read.
 func (c *Conn) Close() error {
 	err := c.Conn.Close() // unblocks a pending Write
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.fault == nil {
-		c.fault = net.ErrClosed
+	if c.writeErr == nil {
+		c.writeErr = net.ErrClosed
 	}
 	select {
-	case <-c.gone:
+	case <-c.done:
 	default:
-		close(c.gone)
+		close(c.done)
 	}
 	return err
 }

@@ -11,19 +11,19 @@ import (
 )
 
 // bufferConn is a net.Conn backed by a bytes.Buffer.
-type cable struct {
+type bufferConn struct {
 	net.Conn
 	bytes.Buffer
 	writes int
 }
 
-func (c *cable) Write(p []byte) (int, error) { c.writes++; return c.Buffer.Write(p) }
-func (c *cable) Read(p []byte) (int, error)  { return c.Buffer.Read(p) }
-func (c *cable) Close() error                { return nil }
+func (c *bufferConn) Write(p []byte) (int, error) { c.writes++; return c.Buffer.Write(p) }
+func (c *bufferConn) Read(p []byte) (int, error)  { return c.Buffer.Read(p) }
+func (c *bufferConn) Close() error                { return nil }
 
 // newTestConn returns a Conn with fixed keys, and its underlying bufferConn, which initially holds
 // sent.
-func sealedPair(t *testing.T, sent []byte) (*Conn, *cable) {
+func newTestConn(t *testing.T, sent []byte) (*Conn, *bufferConn) {
 	t.Helper()
 	ours, theirs := &Keys{}, &Keys{}
 	for _, k := range []*Keys{ours, theirs} {
@@ -31,20 +31,20 @@ func sealedPair(t *testing.T, sent []byte) (*Conn, *cable) {
 			t.Fatal(err)
 		}
 	}
-	w := &cable{Buffer: *bytes.NewBuffer(sent)}
+	w := &bufferConn{Buffer: *bytes.NewBuffer(sent)}
 	return New(w, ours, theirs, false), w
 }
 
 // http2Frame builds an HTTP/2 frame.
-func frame(kind, flags byte, payload []byte) []byte {
+func http2Frame(kind, flags byte, payload []byte) []byte {
 	n := len(payload)
 	return append([]byte{byte(n >> 16), byte(n >> 8), byte(n), kind, flags, 0, 0, 0, 1}, payload...)
 }
 
 // Flipping a bit, or dropping, replaying or reordering a record, must be detected. No plaintext may
 // be visible.
-func TestRecordsRefuseChanges(t *testing.T) {
-	sender, out := sealedPair(t, nil)
+func TestTamperingDetected(t *testing.T) {
+	sender, out := newTestConn(t, nil)
 	body := bytes.Repeat([]byte("canary of the payload "), 3000)
 	var want []byte
 	var ends []int
@@ -60,7 +60,7 @@ func TestRecordsRefuseChanges(t *testing.T) {
 		t.Fatal("what is sent can be read")
 	}
 	take := func(sent []byte) bool {
-		c, _ := sealedPair(t, slices.Clone(sent))
+		c, _ := newTestConn(t, slices.Clone(sent))
 		got, err := io.ReadAll(c)
 		return err == nil && bytes.Equal(got, want)
 	}
@@ -89,13 +89,13 @@ func TestRecordsRefuseChanges(t *testing.T) {
 }
 
 // io.EOF may be returned only at a record boundary.
-func TestRecordCutIsNoEnd(t *testing.T) {
-	sender, out := sealedPair(t, nil)
+func TestTruncatedRecordIsUnexpectedEOF(t *testing.T) {
+	sender, out := newTestConn(t, nil)
 	if err := sender.WriteAll(make([]byte, 1000)); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range []int{1, leadLen, 500, out.Len() - 1} {
-		c, _ := sealedPair(t, slices.Clone(out.Bytes()[:n]))
+	for _, n := range []int{1, headerLen, 500, out.Len() - 1} {
+		c, _ := newTestConn(t, slices.Clone(out.Bytes()[:n]))
 		if _, err := c.Read(make([]byte, 2000)); err != io.ErrUnexpectedEOF {
 			t.Errorf("after %d bytes: %v", n, err)
 		}
@@ -103,11 +103,11 @@ func TestRecordCutIsNoEnd(t *testing.T) {
 }
 
 // Both sides must rotate keys at the same record without losing data.
-func TestKeysChangeAtTheSameRecord(t *testing.T) {
-	sender, out := sealedPair(t, nil)
-	reader, _ := sealedPair(t, nil)
-	sender.ours.count, reader.theirs.count = maxKeyRecords-2, maxKeyRecords-2
-	before := slices.Clone(sender.ours.secret)
+func TestKeyRotation(t *testing.T) {
+	sender, out := newTestConn(t, nil)
+	reader, _ := newTestConn(t, nil)
+	sender.writeKeys.count, reader.readKeys.count = maxKeyRecords-2, maxKeyRecords-2
+	before := slices.Clone(sender.writeKeys.secret)
 	for n := range byte(5) {
 		if err := sender.WriteAll([]byte{n, n}); err != nil {
 			t.Fatal(err)
@@ -118,18 +118,18 @@ func TestKeysChangeAtTheSameRecord(t *testing.T) {
 	if err != nil || !bytes.Equal(got, []byte{0, 0, 1, 1, 2, 2, 3, 3, 4, 4}) {
 		t.Errorf("%v, %v", got, err)
 	}
-	if bytes.Equal(before, sender.ours.secret) || sender.ours.count != 3 {
-		t.Errorf("the keys are the same after %d records", sender.ours.count)
+	if bytes.Equal(before, sender.writeKeys.secret) || sender.writeKeys.count != 3 {
+		t.Errorf("the keys are the same after %d records", sender.writeKeys.count)
 	}
 }
 
 // The frames of a block must be written in few system calls. A full frame must be flushed even if
 // no other follows.
-func TestWritesAreJoined(t *testing.T) {
+func TestWritesCoalesced(t *testing.T) {
 	near, far := net.Pipe()
 	defer far.Close()
-	sender, out := sealedPair(t, nil)
-	sender.late = time.NewTimer(time.Hour) // Disable timed flushes, so that a slow machine does not affect the count.
+	sender, out := newTestConn(t, nil)
+	sender.flushTimer = time.NewTimer(time.Hour) // Disable timed flushes, so that a slow machine does not affect the count.
 	block := make([]byte, 512<<10)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(block)
 	var want []byte
@@ -139,7 +139,7 @@ func TestWritesAreJoined(t *testing.T) {
 		if len(part) == len(rest) {
 			last = 1 // END_STREAM
 		}
-		f := frame(0, last, part)
+		f := http2Frame(0, last, part)
 		for _, p := range [][]byte{f[:frameHeaderLen], f[frameHeaderLen : frameHeaderLen+5], f[frameHeaderLen+5:]} { // as gRPC does
 			if n, err := sender.Write(p); n != len(p) || err != nil {
 				t.Fatal(n, err)
@@ -150,17 +150,17 @@ func TestWritesAreJoined(t *testing.T) {
 	if out.writes > len(block)/writeLen+1 {
 		t.Errorf("%d system calls for %d bytes", out.writes, len(block))
 	}
-	reader, _ := sealedPair(t, out.Bytes())
+	reader, _ := newTestConn(t, out.Bytes())
 	if got, err := io.ReadAll(reader); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%d of %d bytes arrived, %v", len(got), len(want), err)
 	}
 
-	alone, _ := sealedPair(t, nil)
+	alone, _ := newTestConn(t, nil)
 	alone.Conn = near
-	if _, err := alone.Write(frame(0, 0, block[:maxRecord])); err != nil {
+	if _, err := alone.Write(http2Frame(0, 0, block[:maxRecord])); err != nil {
 		t.Fatal(err)
 	}
-	reader, _ = sealedPair(t, nil)
+	reader, _ = newTestConn(t, nil)
 	reader.Conn = far
 	_ = far.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := io.ReadFull(reader, make([]byte, frameHeaderLen+maxRecord)); err != nil {

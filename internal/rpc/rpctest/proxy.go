@@ -11,16 +11,16 @@ import (
 type Proxy struct {
 	Address string
 
-	mu    sync.Mutex
-	to    string
-	flow  sync.Cond
-	seen  *bytes.Buffer // nil until Record
-	moved int64
-	taken int // total connections accepted
-	open  int // active forwarding goroutines, two per connection
-	conns []net.Conn
-	held  bool
-	over  bool
+	mu       sync.Mutex
+	to       string
+	flow     sync.Cond
+	seen     *bytes.Buffer // nil until Record
+	moved    int64
+	accepted int // total connections accepted
+	open     int // active forwarding goroutines, two per connection
+	conns    []net.Conn
+	paused   bool
+	closed   bool
 }
 
 // NewProxy returns a proxy that listens on loopback and forwards all connections to the address to.
@@ -41,27 +41,27 @@ func NewProxy(t testing.TB, to string) *Proxy {
 				near.Close()
 				continue
 			}
-			if !p.keep(near, far) {
+			if !p.trackConns(near, far) {
 				return
 			}
-			all.Go(func() { p.pass(near, far) })
-			all.Go(func() { p.pass(far, near) })
+			all.Go(func() { p.forward(near, far) })
+			all.Go(func() { p.forward(far, near) })
 		}
 	})
 	t.Cleanup(func() {
 		p.mu.Lock()
-		p.over, p.held = true, false
+		p.closed, p.paused = true, false
 		p.flow.Broadcast()
 		p.mu.Unlock()
 		l.Close()
-		p.Break()
+		p.DropConnections()
 		all.Wait()
 	})
 	return p
 }
 
 // SetTarget forwards future connections to a different address.
-func (p *Proxy) Turn(to string) {
+func (p *Proxy) SetTarget(to string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.to = to
@@ -73,21 +73,21 @@ func (p *Proxy) target() string {
 	return p.to
 }
 
-func (p *Proxy) keep(conns ...net.Conn) bool {
+func (p *Proxy) trackConns(conns ...net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.conns = append(p.conns, conns...)
-	p.taken++
+	p.accepted++
 	p.open += 2
-	if p.over {
+	if p.closed {
 		for _, c := range conns {
 			c.Close()
 		}
 	}
-	return !p.over
+	return !p.closed
 }
 
-func (p *Proxy) pass(from, to net.Conn) {
+func (p *Proxy) forward(from, to net.Conn) {
 	defer func() {
 		from.Close()
 		to.Close()
@@ -102,7 +102,7 @@ func (p *Proxy) pass(from, to net.Conn) {
 			return
 		}
 		p.mu.Lock()
-		for p.held {
+		for p.paused {
 			p.flow.Wait()
 		}
 		if p.seen != nil {
@@ -118,15 +118,15 @@ func (p *Proxy) pass(from, to net.Conn) {
 
 // SetPaused stops or resumes all traffic without closing connections. This simulates a suspended
 // peer or packet loss.
-func (p *Proxy) Hold(held bool) {
+func (p *Proxy) SetPaused(paused bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.held = held
+	p.paused = paused
 	p.flow.Broadcast()
 }
 
 // DropConnections closes all current connections. New ones are still accepted.
-func (p *Proxy) Break() {
+func (p *Proxy) DropConnections() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.conns {
@@ -145,7 +145,7 @@ func (p *Proxy) Record() *Proxy {
 }
 
 // Recorded returns the traffic in both directions since Record was called.
-func (p *Proxy) Seen() []byte {
+func (p *Proxy) Recorded() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return bytes.Clone(p.seen.Bytes())
@@ -155,18 +155,18 @@ func (p *Proxy) Seen() []byte {
 func (p *Proxy) Accepted() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.taken
+	return p.accepted
 }
 
 // OpenConns returns the number of open connections.
-func (p *Proxy) Open() int {
+func (p *Proxy) OpenConns() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return (p.open + 1) / 2
 }
 
 // BytesForwarded returns the total number of bytes forwarded.
-func (p *Proxy) Moved() int64 {
+func (p *Proxy) BytesForwarded() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.moved
@@ -174,7 +174,7 @@ func (p *Proxy) Moved() int64 {
 
 // ListenSilent starts a loopback listener that accepts connections but never responds, and returns
 // its address.
-func Silent(t testing.TB) string {
+func ListenSilent(t testing.TB) string {
 	t.Helper()
 	l := Listen(t)
 	var (

@@ -52,7 +52,7 @@ func New(t testing.TB, edit func(*rpc.Config)) *Node {
 		Secret: Secret(t, 1), Node: node, Role: rpc.Storage, Cluster: func() id.Cluster { return id.Cluster{1} },
 		Rand: rand.Reader, Logger: slog.New(slog.NewTextHandler(n.Log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
-	cfg.Patience = Timeout(t)
+	cfg.PeerTimeout = Timeout(t)
 	if edit != nil {
 		edit(&cfg)
 	}
@@ -61,13 +61,13 @@ func New(t testing.TB, edit func(*rpc.Config)) *Node {
 	}
 	n.Pool = rpc.NewPool(n.Identity, dialer(t))
 	t.Cleanup(n.Pool.Close)
-	n.Renew(t, rpc.ServerConfig{})
+	n.ResetServer(t, rpc.ServerConfig{})
 	return n
 }
 
 // ResetServer replaces the node's server, which must not be serving, with a new one that has the
 // given limits.
-func (n *Node) Renew(t testing.TB, cfg rpc.ServerConfig) {
+func (n *Node) ResetServer(t testing.TB, cfg rpc.ServerConfig) {
 	t.Helper()
 	var err error
 	if n.Server, err = rpc.NewServer(n.Identity, cfg); err != nil {

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	memory = "/dev/shm"
+	tmpfsDir = "/dev/shm"
 	// minFreeBytes is the free space that tmpfs must have. Containers often provide only 64 MB,
 	// which would make unrelated tests fail with full drives.
-	enough = 4 << 30
+	minFreeBytes = 4 << 30
 )
 
 // MemoryDir returns a temporary directory on tmpfs, where syncs are free. If tmpfs is too small, it
@@ -21,10 +21,10 @@ const (
 // scripts/faults.
 func MemoryDir(t testing.TB) string {
 	t.Helper()
-	if space, err := (vfs.OS{}).Space(memory); err != nil || space.Free < enough {
+	if space, err := (vfs.OS{}).Space(tmpfsDir); err != nil || space.Free < minFreeBytes {
 		return t.TempDir()
 	}
-	parent, err := os.MkdirTemp(memory, "holdfast-test-")
+	parent, err := os.MkdirTemp(tmpfsDir, "holdfast-test-")
 	if err != nil {
 		return t.TempDir()
 	}

@@ -15,7 +15,7 @@ type Drive struct {
 	KV   *KV
 	Disk *Disk
 	// CatchUpLogBytes is copied to the drive's handle.
-	LogRoom int64
+	CatchUpLogBytes int64
 
 	mu     sync.Mutex
 	failed error
@@ -31,17 +31,17 @@ func NewDrive(n int) *Drive {
 // Handle returns the handle through which a replica.Host uses the drive.
 func (d *Drive) Handle() replica.DriveHandle {
 	return replica.DriveHandle{
-		ID: d.ID, KV: d.KV, OpenLog: d.Disk.Open, ResetLog: d.Disk.Reset, Fail: d.fail, Failed: d.Failed, LogRoom: d.LogRoom,
-		KeepSummary: d.keepSummary, ResumeLog: d.Disk.Resume,
+		ID: d.ID, KV: d.KV, OpenLog: d.Disk.Open, ResetLog: d.Disk.Reset, Fail: d.fail, Failed: d.Failed, CatchUpLogBytes: d.CatchUpLogBytes,
+		SaveSummary: d.saveSummary, ResumeLog: d.Disk.Resume,
 	}
 }
 
 // saveSummary stores the log summary, unless the drive has crashed.
-func (d *Drive) keepSummary(summary []byte) {
-	if d.Disk.crashed() {
+func (d *Drive) saveSummary(summary []byte) {
+	if d.Disk.hasCrashed() {
 		summary = nil
 	}
-	d.Disk.keep(summary)
+	d.Disk.saveSummary(summary)
 }
 
 func (d *Drive) fail(err error) {

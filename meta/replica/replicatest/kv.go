@@ -17,14 +17,14 @@ var ErrCrashed = errors.New("replicatest: crashed")
 
 // KV is an in-memory replica.KV. Like Badger, it loses unflushed transactions in a crash.
 type KV struct {
-	mu      sync.Mutex
-	values  map[string][]memVersion // versions of each key, oldest first
-	keys    []string                // sorted keys of values
-	unsort  bool
-	version uint64
-	flushed uint64
-	crashed bool
-	damage  error
+	mu         sync.Mutex
+	values     map[string][]memVersion // versions of each key, oldest first
+	keys       []string                // sorted keys of values
+	keysStale  bool
+	version    uint64
+	flushed    uint64
+	crashed    bool
+	corruptErr error
 
 	// AutoFlush is the number of versions by which the flushed version trails the latest one. Zero
 	// disables automatic flushing.
@@ -54,7 +54,7 @@ func (m *KV) Crash() {
 		}
 		if len(vs) == 0 {
 			delete(m.values, k)
-			m.unsort = true
+			m.keysStale = true
 		} else {
 			m.values[k] = vs
 		}
@@ -70,10 +70,10 @@ func (m *KV) Reopen() {
 }
 
 // Corrupt makes all later transactions fail with err, as if a table were corrupt.
-func (m *KV) Damage(err error) {
+func (m *KV) Corrupt(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.damage = err
+	m.corruptErr = err
 }
 
 // Flushed implements replica.KV.
@@ -99,20 +99,20 @@ func (m *KV) Flush(_ context.Context, version uint64) error {
 func (m *KV) Begin(write bool) replica.Txn {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return &memTxn{kv: m, at: m.version, write: write, writes: map[string][]byte{}, err: m.damage}
+	return &memTxn{kv: m, readVersion: m.version, write: write, writes: map[string][]byte{}, err: m.corruptErr}
 }
 
 type memTxn struct {
-	kv     *KV
-	at     uint64
-	write  bool
-	writes map[string][]byte
-	size   int
-	ended  bool
-	err    error
+	kv          *KV
+	readVersion uint64
+	write       bool
+	writes      map[string][]byte
+	size        int
+	ended       bool
+	err         error
 }
 
-func (t *memTxn) Version() uint64 { return t.at }
+func (t *memTxn) Version() uint64 { return t.readVersion }
 
 func (t *memTxn) Err() error { return t.err }
 
@@ -125,10 +125,10 @@ func (t *memTxn) Get(key []byte) ([]byte, error) {
 	if t.kv.crashed {
 		return nil, ErrCrashed
 	}
-	return t.kv.at(string(key), t.at), nil
+	return t.kv.valueAt(string(key), t.readVersion), nil
 }
 
-func (m *KV) at(key string, version uint64) []byte {
+func (m *KV) valueAt(key string, version uint64) []byte {
 	vs := m.values[key]
 	for i := len(vs) - 1; i >= 0; i-- {
 		if vs[i].version <= version {
@@ -168,7 +168,7 @@ func (t *memTxn) Commit() error {
 	for k, v := range t.writes {
 		if _, ok := m.values[k]; !ok {
 			m.keys = append(m.keys, k)
-			m.unsort = true
+			m.keysStale = true
 		}
 		m.values[k] = append(m.values[k], memVersion{m.version, v})
 	}
@@ -184,13 +184,13 @@ func (t *memTxn) Iterate(prefix []byte) fsm.Iterator {
 	m := t.kv
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.unsort {
+	if m.keysStale {
 		m.keys = m.keys[:0]
 		for k := range m.values {
 			m.keys = append(m.keys, k)
 		}
 		slices.Sort(m.keys)
-		m.unsort = false
+		m.keysStale = false
 	}
 	var keys []string
 	p := string(prefix)
@@ -199,7 +199,7 @@ func (t *memTxn) Iterate(prefix []byte) fsm.Iterator {
 		if !strings.HasPrefix(k, p) {
 			break
 		}
-		if _, own := t.writes[k]; !own && m.at(k, t.at) != nil {
+		if _, own := t.writes[k]; !own && m.valueAt(k, t.readVersion) != nil {
 			keys = append(keys, k)
 		}
 	}

@@ -13,19 +13,19 @@ import (
 
 // Disk is the simulated storage of a raft log. It persists across opens of the log.
 type Disk struct {
-	mu      sync.Mutex
-	records []memRecord
-	segment uint64
-	used    int64
-	opened  *memLog
-	watch   func(replay func(replica.Replay) error)
-	summary []byte      // summary saved at the last close
-	ended   []memRecord // records present at the last close
+	mu             sync.Mutex
+	records        []memRecord
+	segment        uint64
+	used           int64
+	opened         *memLog
+	watch          func(replay func(replica.Replay) error)
+	summary        []byte      // summary saved at the last close
+	recordsAtClose []memRecord // records present at the last close
 
 	// SegmentBytes is the size of a segment. The default is 1 GiB.
 	SegmentBytes int64
-	// Corrupt makes Open fail halfway through the replay with log.ErrDamaged.
-	Damaged bool
+	// Corrupt makes Open fail halfway through the replay with log.ErrCorrupt.
+	Corrupt bool
 	// SyncTime returns the duration of a sync. If it is nil, syncs are instantaneous. Use
 	// SetSyncTime to change it while the log is open.
 	SyncTime func() time.Duration
@@ -34,7 +34,7 @@ type Disk struct {
 	Torn func(n int) int
 	// AcksBeforeSync makes the log acknowledge records before it stores them. No protocol can
 	// tolerate this, so it verifies that the tests detect data loss.
-	Lies bool
+	AcksBeforeSync bool
 }
 
 type memRecord struct {
@@ -53,17 +53,17 @@ func (d *Disk) Open(replay replica.Replay) (replica.Log, error) {
 	if err := d.Replay(replay); err != nil {
 		return nil, err
 	}
-	return d.begin(), nil
+	return d.startLog(), nil
 }
 
 // Replay calls replay for each record on the disk.
 func (d *Disk) Replay(replay replica.Replay) error {
 	d.mu.Lock()
-	records, damaged := d.records, d.Damaged
+	records, damaged := d.records, d.Corrupt
 	d.mu.Unlock()
 	for i, r := range records {
 		if damaged && i >= len(records)/2 {
-			return fmt.Errorf("%w: injected by test", log.ErrDamaged)
+			return fmt.Errorf("%w: injected by test", log.ErrCorrupt)
 		}
 		if err := replay(r.pos, r.kind, bytes.Clone(r.payload)); err != nil {
 			return err
@@ -72,7 +72,7 @@ func (d *Disk) Replay(replay replica.Replay) error {
 	return nil
 }
 
-func (d *Disk) begin() *memLog {
+func (d *Disk) startLog() *memLog {
 	l := &memLog{disk: d, wake: make(chan struct{}, 1), stopped: make(chan struct{})}
 	d.mu.Lock()
 	d.opened, d.summary = l, nil
@@ -81,44 +81,44 @@ func (d *Disk) begin() *memLog {
 	return l
 }
 
-func (d *Disk) keep(summary []byte) {
+func (d *Disk) saveSummary(summary []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.summary, d.ended = summary, d.records
+	d.summary, d.recordsAtClose = summary, d.records
 }
 
 // Resume opens the log using the summary from the last close. It returns nil if the log has changed
 // since then.
 func (d *Disk) Resume(accept func(summary []byte) error) replica.Log {
 	d.mu.Lock()
-	summary, same := d.summary, !d.Damaged && len(d.records) == len(d.ended)
+	summary, same := d.summary, !d.Corrupt && len(d.records) == len(d.recordsAtClose)
 	d.mu.Unlock()
 	if summary == nil || !same || accept(summary) != nil {
 		return nil
 	}
-	return d.begin()
+	return d.startLog()
 }
 
 // Reset discards the log.
 func (d *Disk) Reset() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.records, d.Damaged = nil, false
+	d.records, d.Corrupt = nil, false
 	return nil
 }
 
 // DropLastRecords discards the last n acknowledged records. The log must not be open.
-func (d *Disk) Forget(n int) {
+func (d *Disk) DropLastRecords(n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.records = d.records[:max(0, len(d.records)-n)]
 }
 
 // SetSyncTime sets the duration of all later syncs.
-func (d *Disk) Slow(takes time.Duration) {
+func (d *Disk) SetSyncTime(duration time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.SyncTime = func() time.Duration { return takes }
+	d.SyncTime = func() time.Duration { return duration }
 }
 
 // Watch registers f to be called whenever a record is added or removed. f receives a function that
@@ -130,7 +130,7 @@ func (d *Disk) Watch(f func(replay func(replica.Replay) error)) {
 }
 
 // notifyWatcher calls the function registered with Watch. The caller must hold d.mu.
-func (d *Disk) changed() {
+func (d *Disk) notifyWatcher() {
 	if d.watch == nil {
 		return
 	}
@@ -157,7 +157,7 @@ func (d *Disk) Crash() {
 	}
 }
 
-func (d *Disk) crashed() bool {
+func (d *Disk) hasCrashed() bool {
 	d.mu.Lock()
 	l := d.opened
 	d.mu.Unlock()
@@ -205,7 +205,7 @@ func (l *memLog) Append(kind uint8, payload [][]byte, done func(log.Pos, error))
 }
 
 func (l *memLog) signal() {
-	beat.Poke(l.wake)
+	beat.Signal(l.wake)
 }
 
 func (l *memLog) run() {
@@ -226,20 +226,20 @@ func (l *memLog) run() {
 
 func (l *memLog) sync(all []memEntry) {
 	d := l.disk
-	if d.Lies {
-		go func() { time.Sleep(50 * time.Millisecond); l.keep(all) }()
+	if d.AcksBeforeSync {
+		go func() { time.Sleep(50 * time.Millisecond); l.persist(all) }()
 		for _, e := range all {
 			e.done(log.Pos{Segment: 1}, nil)
 		}
 		return
 	}
 	d.mu.Lock()
-	takes := d.SyncTime
+	syncTime := d.SyncTime
 	d.mu.Unlock()
-	if takes != nil {
-		time.Sleep(takes())
+	if syncTime != nil {
+		time.Sleep(syncTime())
 	}
-	positions, err := l.keep(all)
+	positions, err := l.persist(all)
 	for i, e := range all {
 		if err != nil {
 			e.done(log.Pos{}, err)
@@ -249,7 +249,7 @@ func (l *memLog) sync(all []memEntry) {
 	}
 }
 
-func (l *memLog) keep(all []memEntry) ([]log.Pos, error) {
+func (l *memLog) persist(all []memEntry) ([]log.Pos, error) {
 	l.mu.Lock()
 	dead, first := l.dead, l.dead && !l.torn
 	l.torn = l.dead
@@ -272,7 +272,7 @@ func (l *memLog) keep(all []memEntry) ([]log.Pos, error) {
 		d.records = append(d.records, memRecord{p, e.kind, e.payload})
 		d.used += int64(len(e.payload)) + 40
 		positions = append(positions, p)
-		d.changed()
+		d.notifyWatcher()
 	}
 	if dead {
 		return nil, ErrCrashed
@@ -309,7 +309,7 @@ func (l *memLog) RemoveBefore(segment uint64) error {
 	defer l.disk.mu.Unlock()
 	for len(l.disk.records) > 0 && l.disk.records[0].pos.Segment < segment {
 		l.disk.records = l.disk.records[1:]
-		l.disk.changed()
+		l.disk.notifyWatcher()
 	}
 	return nil
 }

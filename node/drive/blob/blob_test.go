@@ -13,7 +13,7 @@ import (
 	"holdfast/node/drive/shard"
 )
 
-func store(t testing.TB, fs vfs.FS, dir string) *Store {
+func openStore(t testing.TB, fs vfs.FS, dir string) *Store {
 	t.Helper()
 	s, err := Open(Config{FS: fs, Dir: dir})
 	if err != nil {
@@ -23,7 +23,7 @@ func store(t testing.TB, fs vfs.FS, dir string) *Store {
 	return s
 }
 
-func sample(n byte, blockLen uint32, length uint64) node.Spec {
+func testSpec(n byte, blockLen uint32, length uint64) node.Spec {
 	s := node.Spec{K: 4, M: 2, BlockLen: blockLen, Length: length}
 	s.Data[0] = n
 	return s
@@ -31,7 +31,7 @@ func sample(n byte, blockLen uint32, length uint64) node.Spec {
 
 // writeBlob writes a blob whose blocks are filled with their block number. The spare capacity of
 // each buffer holds bytes that must not reach the disk.
-func write(t testing.TB, s *Store, spec node.Spec, alloc func(n int) []byte) uint64 {
+func writeBlob(t testing.TB, s *Store, spec node.Spec, alloc func(n int) []byte) uint64 {
 	t.Helper()
 	w, err := s.Create(spec)
 	if err != nil {
@@ -44,7 +44,7 @@ func write(t testing.TB, s *Store, spec node.Spec, alloc func(n int) []byte) uin
 			room[i] = 's'
 		}
 		copy(block, bytes.Repeat([]byte{byte(n)}, len(block)))
-		if err := w.WriteBlock(block, node.SumOf(block)); err != nil {
+		if err := w.WriteBlock(block, node.Checksum(block)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -54,14 +54,14 @@ func write(t testing.TB, s *Store, spec node.Spec, alloc func(n int) []byte) uin
 	return w.Number()
 }
 
-func unaligned(n int) []byte { return make([]byte, n+1)[1:] }
+func allocUnaligned(n int) []byte { return make([]byte, n+1)[1:] }
 
-func TestBlobsReadBackFromAlignedAndOtherBuffers(t *testing.T) {
-	s := store(t, vfs.OS{}, t.TempDir())
-	for _, alloc := range []func(int) []byte{node.AllocBlock, unaligned} {
+func TestRoundTripWithAlignedAndUnalignedBuffers(t *testing.T) {
+	s := openStore(t, vfs.OS{}, t.TempDir())
+	for _, alloc := range []func(int) []byte{node.AllocBlock, allocUnaligned} {
 		for i, length := range []uint64{1, 4032, 4033, 65536, 200_000, 65536 * 3} {
-			spec := sample(byte(i+1), 65536, length)
-			number := write(t, s, spec, alloc)
+			spec := testSpec(byte(i+1), 65536, length)
+			number := writeBlob(t, s, spec, alloc)
 			if err := s.Verify(number, spec, nil); err != nil {
 				t.Fatal(err)
 			}
@@ -79,18 +79,18 @@ func TestBlobsReadBackFromAlignedAndOtherBuffers(t *testing.T) {
 					}
 				}
 			}
-			if got, err := s.Head(number); err != nil || got != spec {
+			if got, err := s.ReadHeader(number); err != nil || got != spec {
 				t.Errorf("head: %+v, %v", got, err)
 			}
 		}
 	}
 }
 
-func TestWhatABufferHeldBeforeNeverReachesTheDisk(t *testing.T) {
-	s := store(t, vfs.OS{}, t.TempDir())
-	for _, alloc := range []func(int) []byte{node.AllocBlock, unaligned} {
-		spec := sample(1, 5000, 12_000)
-		number := write(t, s, spec, alloc)
+func TestStaleBufferContentsAreNotWritten(t *testing.T) {
+	s := openStore(t, vfs.OS{}, t.TempDir())
+	for _, alloc := range []func(int) []byte{node.AllocBlock, allocUnaligned} {
+		spec := testSpec(1, 5000, 12_000)
+		number := writeBlob(t, s, spec, alloc)
 		b, err := os.ReadFile(s.path(number))
 		if err != nil {
 			t.Fatal(err)
@@ -104,59 +104,59 @@ func TestWhatABufferHeldBeforeNeverReachesTheDisk(t *testing.T) {
 	}
 }
 
-func TestDirectIOIsDoneWithoutWhereItIsRefused(t *testing.T) {
-	fs := refusing{vfs.NewMem()}
-	s := store(t, fs, "/blobs")
-	spec := sample(1, 5000, 12_000)
-	number := write(t, s, spec, node.AllocBlock)
+func TestFallbackWithoutDirectIO(t *testing.T) {
+	fs := noDirectFS{vfs.NewMem()}
+	s := openStore(t, fs, "/blobs")
+	spec := testSpec(1, 5000, 12_000)
+	number := writeBlob(t, s, spec, node.AllocBlock)
 	if err := s.Verify(number, spec, nil); err != nil {
 		t.Error(err)
 	}
 }
 
 // noDirectFS is a file system that does not support direct I/O.
-type refusing struct{ vfs.FS }
+type noDirectFS struct{ vfs.FS }
 
-func (r refusing) OpenFile(path string, flag int, perm os.FileMode) (vfs.File, error) {
+func (r noDirectFS) OpenFile(path string, flag int, perm os.FileMode) (vfs.File, error) {
 	if flag&vfs.Direct != 0 {
 		return nil, vfs.ErrNoDirect
 	}
 	return r.FS.OpenFile(path, flag, perm)
 }
 
-func TestCommitsShareTheSyncOfTheirDirectory(t *testing.T) {
+func TestCommitsShareDirectorySync(t *testing.T) {
 	fs := vfs.NewFaulty(vfs.NewMem(), nil)
-	s := store(t, fs, "/blobs")
+	s := openStore(t, fs, "/blobs")
 	const count = 64
 	for i := range count {
-		write(t, s, sample(byte(i+1), 100, 100), node.AllocBlock)
+		writeBlob(t, s, testSpec(byte(i+1), 100, 100), node.AllocBlock)
 	}
 	if n := fs.Count(vfs.OpSync); n != count {
 		t.Errorf("%d syncs of files for %d blobs", n, count)
 	}
-	if n := fs.Count(vfs.OpSyncDir); n > count/batch+2 {
+	if n := fs.Count(vfs.OpSyncDir); n > count/batchSize+2 {
 		t.Errorf("%d syncs of directories for %d blobs", n, count)
 	}
 }
 
-func TestABlobIsDurableWithItsNameWhenCommitReturns(t *testing.T) {
+func TestCommittedBlobSurvivesCrash(t *testing.T) {
 	m := vfs.NewMem()
-	s := store(t, m, "/blobs")
-	spec := sample(1, 5000, 12_000)
-	number := write(t, s, spec, node.AllocBlock)
+	s := openStore(t, m, "/blobs")
+	spec := testSpec(1, 5000, 12_000)
+	number := writeBlob(t, s, spec, node.AllocBlock)
 	for seed := range uint64(20) {
-		after := store(t, m.Crash(random(seed)), "/blobs")
+		after := openStore(t, m.Crash(newRand(seed)), "/blobs")
 		if err := after.Verify(number, spec, nil); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
 }
 
-func TestRemovedBlobsAreGoneAndAbortedOnesLeaveNothing(t *testing.T) {
+func TestRemoveAndAbortLeaveNoFiles(t *testing.T) {
 	m := vfs.NewMem()
-	s := store(t, m, "/blobs")
-	spec := sample(1, 100, 300)
-	number := write(t, s, spec, node.AllocBlock)
+	s := openStore(t, m, "/blobs")
+	spec := testSpec(1, 100, 300)
+	number := writeBlob(t, s, spec, node.AllocBlock)
 	if _, err := s.ReadBlock(number, spec, 0, 0, make([]byte, 10)); err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +165,7 @@ func TestRemovedBlobsAreGoneAndAbortedOnesLeaveNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := s.ReadBlock(number, spec, 0, 0, make([]byte, 10)); !errors.Is(err, ErrGone) {
+	if _, err := s.ReadBlock(number, spec, 0, 0, make([]byte, 10)); !errors.Is(err, ErrNotFound) {
 		t.Errorf("read of a removed blob: %v", err)
 	}
 	w, err := s.Create(spec)
@@ -175,16 +175,16 @@ func TestRemovedBlobsAreGoneAndAbortedOnesLeaveNothing(t *testing.T) {
 	w.Abort()
 	s.Close()
 	left := 0
-	if err := s.Numbers(func(uint64) error { left++; return nil }); err != nil || left != 0 {
+	if err := s.ForEachFile(func(uint64) error { left++; return nil }); err != nil || left != 0 {
 		t.Errorf("%d files left, %v", left, err)
 	}
 }
 
-func TestManyBlobsAreReadThroughFewHandles(t *testing.T) {
-	s := store(t, vfs.NewMem(), "/blobs")
-	spec := sample(1, 100, 100)
+func TestOpenHandlesAreLimited(t *testing.T) {
+	s := openStore(t, vfs.NewMem(), "/blobs")
+	spec := testSpec(1, 100, 100)
 	for range 3 * maxHandles {
-		n := write(t, s, spec, node.AllocBlock)
+		n := writeBlob(t, s, spec, node.AllocBlock)
 		if _, err := s.ReadBlock(n, spec, 0, 0, make([]byte, 100)); err != nil {
 			t.Fatal(err)
 		}
@@ -194,7 +194,7 @@ func TestManyBlobsAreReadThroughFewHandles(t *testing.T) {
 	}
 }
 
-func TestAFailedDirectorySyncIsASyncError(t *testing.T) {
+func TestFailedDirectorySyncReturnsSyncError(t *testing.T) {
 	fs := vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
 		if c.Op == vfs.OpSyncDir {
 			return vfs.Fault{Err: syscall.EIO}
@@ -202,23 +202,23 @@ func TestAFailedDirectorySyncIsASyncError(t *testing.T) {
 		return vfs.Fault{}
 	})
 	var want *SyncError
-	if _, err := store(t, fs, "/blobs").Create(sample(1, 100, 100)); !errors.As(err, &want) {
+	if _, err := openStore(t, fs, "/blobs").Create(testSpec(1, 100, 100)); !errors.As(err, &want) {
 		t.Errorf("create: %v", err)
 	}
 }
 
-func TestAFileThatIsTooShortIsDamage(t *testing.T) {
-	s := store(t, vfs.OS{}, t.TempDir())
-	spec := sample(1, 5000, 12_000)
-	number := write(t, s, spec, node.AllocBlock)
+func TestTruncatedFileIsCorrupt(t *testing.T) {
+	s := openStore(t, vfs.OS{}, t.TempDir())
+	spec := testSpec(1, 5000, 12_000)
+	number := writeBlob(t, s, spec, node.AllocBlock)
 	for size := Size(spec) - 1; size >= 0; size -= 3001 {
 		if err := os.Truncate(s.path(number), size); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Verify(number, spec, nil); !errors.Is(err, shard.ErrDamaged) {
+		if err := s.Verify(number, spec, nil); !errors.Is(err, shard.ErrCorrupt) {
 			t.Errorf("%d bytes: %v", size, err)
 		}
 	}
 }
 
-func random(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }
+func newRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }

@@ -11,27 +11,27 @@ const maxHandles = 128
 
 // handle is a reference-counted open blob file.
 type handle struct {
-	number uint64
-	file   vfs.File
-	refs   int
-	used   uint64
-	gone   bool // no longer cached; the file is closed when the last reference is released
+	number   uint64
+	file     vfs.File
+	refs     int
+	lastUsed uint64
+	removed  bool // no longer cached; the file is closed when the last reference is released
 }
 
 // handleCache keeps recently read blob files open, so that reading many blocks of a shard opens its
 // file only once.
-type handles struct {
+type handleCache struct {
 	open  func(number uint64) (vfs.File, error)
 	mu    sync.Mutex
 	byNum map[uint64]*handle
 	clock uint64
 }
 
-func (c *handles) init(open func(uint64) (vfs.File, error)) {
+func (c *handleCache) init(open func(uint64) (vfs.File, error)) {
 	c.open, c.byNum = open, make(map[uint64]*handle)
 }
 
-func (c *handles) acquire(number uint64) (*handle, error) {
+func (c *handleCache) acquire(number uint64) (*handle, error) {
 	if h := c.find(number); h != nil {
 		return h, nil
 	}
@@ -43,58 +43,58 @@ func (c *handles) acquire(number uint64) (*handle, error) {
 	defer c.mu.Unlock()
 	if h := c.byNum[number]; h != nil { // another reader opened it first
 		file.Close()
-		c.touch(h)
+		c.retain(h)
 		return h, nil
 	}
 	h := &handle{number: number, file: file}
-	c.touch(h)
+	c.retain(h)
 	c.byNum[number] = h
 	c.evict()
 	return h, nil
 }
 
-func (c *handles) find(number uint64) *handle {
+func (c *handleCache) find(number uint64) *handle {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.byNum[number]
 	if h != nil {
-		c.touch(h)
+		c.retain(h)
 	}
 	return h
 }
 
-func (c *handles) touch(h *handle) {
+func (c *handleCache) retain(h *handle) {
 	c.clock++
-	h.used = c.clock
+	h.lastUsed = c.clock
 	h.refs++
 }
 
 // evict closes the least recently used half of the handles once there are too many. Evicting in
 // bulk amortizes the cost of the scan.
-func (c *handles) evict() {
+func (c *handleCache) evict() {
 	if len(c.byNum) <= maxHandles {
 		return
 	}
 	limit := c.clock - maxHandles/2
 	for n, h := range c.byNum {
-		if h.refs == 0 && h.used < limit {
+		if h.refs == 0 && h.lastUsed < limit {
 			delete(c.byNum, n)
 			h.file.Close()
 		}
 	}
 }
 
-func (c *handles) release(h *handle) {
+func (c *handleCache) release(h *handle) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h.refs--
-	if h.refs == 0 && h.gone {
+	if h.refs == 0 && h.removed {
 		h.file.Close()
 	}
 }
 
 // remove drops the handle of a blob that is about to be deleted.
-func (c *handles) forget(number uint64) {
+func (c *handleCache) remove(number uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.byNum[number]
@@ -102,18 +102,18 @@ func (c *handles) forget(number uint64) {
 		return
 	}
 	delete(c.byNum, number)
-	h.gone = true
+	h.removed = true
 	if h.refs == 0 {
 		h.file.Close()
 	}
 }
 
-func (c *handles) close() {
+func (c *handleCache) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for n, h := range c.byNum {
 		delete(c.byNum, n)
-		h.gone = true
+		h.removed = true
 		if h.refs == 0 {
 			h.file.Close()
 		}

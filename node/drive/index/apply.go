@@ -15,7 +15,7 @@ import (
 var ErrClosed = errors.New("index: closed")
 
 // replayState holds the extra state needed to apply ops during a replay.
-type replay struct {
+type replayState struct {
 	from    log.Pos // records up to this position were already applied
 	deleted map[node.Shard]log.Pos
 }
@@ -29,11 +29,11 @@ func (x *Index) Replay(op Op) error {
 	if len(x.pending) < maxTxnOps {
 		return nil
 	}
-	return x.drain()
+	return x.applyPending()
 }
 
 // applyPending applies all pending ops on the calling goroutine.
-func (x *Index) drain() error {
+func (x *Index) applyPending() error {
 	for {
 		batch, ok := x.nextBatch()
 		if !ok {
@@ -52,31 +52,31 @@ func (x *Index) Submit(op Op) {
 	defer x.mu.Unlock()
 	switch op.Kind {
 	case Put:
-		x.overlay[op.Shard.Shard] = overlaid{op.Pos, op.entry()}
+		x.overlay[op.Shard.Shard] = overlayEntry{op.Pos, op.entry()}
 	case Delete:
 		for _, d := range op.Deleted {
 			if d.At == op.Pos { // otherwise it is a copy of an earlier deletion
-				x.overlay[d.Shard] = overlaid{op.Pos, nil}
+				x.overlay[d.Shard] = overlayEntry{op.Pos, nil}
 			}
 		}
 	}
 	x.pending = append(x.pending, op)
 	switch {
-	case len(x.pending) >= applyAt:
+	case len(x.pending) >= applyThreshold:
 		x.wake()
 	case !x.armed && x.timer != nil:
 		x.armed = true
-		x.timer.Reset(applyAfter)
+		x.timer.Reset(maxApplyDelay)
 	}
 }
 
 func (x *Index) wake() {
-	beat.Poke(x.kick)
+	beat.Signal(x.wakeup)
 }
 
 // WaitForCapacity blocks while too many ops are pending. Call it before appending a record to the
 // log.
-func (x *Index) Admit(ctx context.Context) error {
+func (x *Index) WaitForCapacity(ctx context.Context) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for len(x.pending) > maxPending && x.failed == nil && !x.closed {
@@ -120,7 +120,7 @@ func (x *Index) Close() error {
 // run applies pending ops until the index is closed or fails.
 func (x *Index) run() {
 	defer close(x.done)
-	for range x.kick {
+	for range x.wakeup {
 		x.mu.Lock()
 		x.armed = false
 		stop := x.closed || x.failed != nil
@@ -128,7 +128,7 @@ func (x *Index) run() {
 		if stop {
 			return
 		}
-		if err := x.drain(); err != nil {
+		if err := x.applyPending(); err != nil {
 			x.fail(err)
 			return
 		}
@@ -167,25 +167,27 @@ func (x *Index) nextBatch() ([]Op, bool) {
 }
 
 // batchChanges accumulates the effects of one transaction on the index's state and statistics.
-type changes struct {
-	txn     *kv.Txn
-	state   state
-	figures map[uint64]Figures // by segment
-	gone    []uint64
-	freed   []uint64
-	stale   []Deletion
-	bytes   int64 // total size of the records
-	dead    bool
+type batchChanges struct {
+	txn             *kv.Txn
+	state           state
+	statsDeltas     map[uint64]SegmentStats // by segment
+	removedSegments []uint64
+	freed           []uint64
+	stale           []Deletion
+	bytes           int64 // total size of the records
+	hasGarbage      bool
 }
 
-func (c *changes) count(segment uint64, d Figures) { c.figures[segment] = c.figures[segment].plus(d) }
+func (c *batchChanges) addStats(segment uint64, d SegmentStats) {
+	c.statsDeltas[segment] = c.statsDeltas[segment].add(d)
+}
 
 func (x *Index) apply(batch []Op) error {
 	txn := x.cfg.DB.Begin(true)
 	defer txn.Discard()
-	c := &changes{txn: txn, figures: make(map[uint64]Figures)}
+	c := &batchChanges{txn: txn, statsDeltas: make(map[uint64]SegmentStats)}
 	x.mu.Lock()
-	c.state, c.gone, x.gone = x.state, x.gone, nil
+	c.state, c.removedSegments, x.removedSegments = x.state, x.removedSegments, nil
 	x.mu.Unlock()
 	for i := range batch {
 		c.bytes += batch[i].Bytes
@@ -194,7 +196,7 @@ func (x *Index) apply(batch []Op) error {
 		}
 	}
 	c.state.applied = batch[len(batch)-1].Pos
-	if err := x.writeFigures(c); err != nil {
+	if err := x.writeStats(c); err != nil {
 		return err
 	}
 	for _, n := range c.freed {
@@ -205,22 +207,22 @@ func (x *Index) apply(batch []Op) error {
 	if err := txn.Commit(); err != nil {
 		return fmt.Errorf("index: commit: %w", err)
 	}
-	x.applied(batch, c)
+	x.finishBatch(batch, c)
 	return nil
 }
 
 // writeStats adds the updated segment statistics and index state to the transaction.
-func (x *Index) writeFigures(c *changes) error {
-	for _, segment := range c.gone {
-		if err := c.txn.Delete(figuresKey(segment)); err != nil {
+func (x *Index) writeStats(c *batchChanges) error {
+	for _, segment := range c.removedSegments {
+		if err := c.txn.Delete(statsKey(segment)); err != nil {
 			return fmt.Errorf("index: delete stats of segment %d: %w", segment, err)
 		}
 	}
-	for segment, d := range c.figures {
+	for segment, d := range c.statsDeltas {
 		x.mu.RLock()
-		f := x.figures[segment].plus(d)
+		f := x.stats[segment].add(d)
 		x.mu.RUnlock()
-		if err := c.txn.Set(figuresKey(segment), f.encode()); err != nil {
+		if err := c.txn.Set(statsKey(segment), f.encode()); err != nil {
 			return fmt.Errorf("index: write stats of segment %d: %w", segment, err)
 		}
 	}
@@ -232,22 +234,22 @@ func (x *Index) writeFigures(c *changes) error {
 
 // finishBatch publishes the state of a committed transaction, removes its ops from the overlay, and
 // runs the callbacks.
-func (x *Index) applied(batch []Op, c *changes) {
+func (x *Index) finishBatch(batch []Op, c *batchChanges) {
 	x.mu.Lock()
 	x.state = c.state
-	for segment, d := range c.figures {
-		x.figures[segment] = x.figures[segment].plus(d)
+	for segment, d := range c.statsDeltas {
+		x.stats[segment] = x.stats[segment].add(d)
 	}
 	for i := range batch {
 		op := &batch[i]
 		if op.Kind == Put {
-			x.uncover(op.Shard.Shard, op.Pos)
+			x.removeFromOverlay(op.Shard.Shard, op.Pos)
 		}
 		for _, d := range op.Deleted {
-			x.uncover(d.Shard, op.Pos)
+			x.removeFromOverlay(d.Shard, op.Pos)
 		}
 	}
-	x.recent.changed()
+	x.cache.invalidate()
 	x.busy = false
 	x.changed.Broadcast()
 	x.mu.Unlock()
@@ -255,27 +257,27 @@ func (x *Index) applied(batch []Op, c *changes) {
 		return
 	}
 	for _, s := range c.stale {
-		if x.cfg.OnStale != nil {
-			x.cfg.OnStale(s)
+		if x.cfg.OnStaleCopy != nil {
+			x.cfg.OnStaleCopy(s)
 		}
 	}
 	if x.cfg.OnApplied != nil {
 		x.cfg.OnApplied(c.bytes)
 	}
-	if c.dead && x.cfg.OnDead != nil {
-		x.cfg.OnDead()
+	if c.hasGarbage && x.cfg.OnGarbage != nil {
+		x.cfg.OnGarbage()
 	}
 }
 
-func (x *Index) uncover(s node.Shard, pos log.Pos) {
+func (x *Index) removeFromOverlay(s node.Shard, pos log.Pos) {
 	if o, ok := x.overlay[s]; ok && o.pos == pos {
 		delete(x.overlay, s)
 	}
 }
 
-func (x *Index) applyOp(c *changes, op *Op) error {
+func (x *Index) applyOp(c *batchChanges, op *Op) error {
 	if op.Kind == Delete {
-		c.count(op.Pos.Segment, Figures{Deletions: op.Bytes})
+		c.addStats(op.Pos.Segment, SegmentStats{Deletions: op.Bytes})
 		for _, d := range op.Deleted {
 			if err := x.applyDeletion(c, d); err != nil {
 				return err
@@ -285,20 +287,20 @@ func (x *Index) applyOp(c *changes, op *Op) error {
 	}
 	e := op.entry()
 	c.state.nextBlob = max(c.state.nextBlob, e.Blob+1)
-	old, err := get(c.txn, e.Shard)
+	old, err := getEntry(c.txn, e.Shard)
 	if err != nil {
 		return err
 	}
-	if op.Kind == Copy && !x.stands(e, old) {
+	if op.Kind == Copy && !x.isValidCopy(e, old) {
 		if old == nil {
 			c.stale = append(c.stale, Deletion{e.Shard, log.Pos{Segment: e.Origin.Segment, Offset: e.Origin.Offset + 1}})
 		}
 		return nil
 	}
 	if old != nil {
-		c.forget(old, e.Blob)
+		c.removeEntry(old, e.Blob)
 	}
-	c.count(e.Place.Segment, Figures{Shards: int64(e.Bytes)})
+	c.addStats(e.Location.Segment, SegmentStats{Shards: int64(e.Bytes)})
 	c.state.shards++
 	if err := c.txn.Set(entryKey(e.Shard), e.encode()); err != nil {
 		return fmt.Errorf("index: set %s: %w", e.Shard, err)
@@ -308,7 +310,7 @@ func (x *Index) applyOp(c *changes, op *Op) error {
 
 // isValidCopy reports whether the garbage collection copy e should be applied. See "Copies and
 // deletions" in the package comment.
-func (x *Index) stands(e, old *Entry) bool {
+func (x *Index) isValidCopy(e, old *Entry) bool {
 	r := x.replaying
 	if r == nil || !r.from.Less(e.Origin) {
 		return old != nil && old.Origin == e.Origin
@@ -316,15 +318,15 @@ func (x *Index) stands(e, old *Entry) bool {
 	return !e.Origin.Less(r.deleted[e.Shard]) && (old == nil || !e.Origin.Less(old.Origin))
 }
 
-func (x *Index) applyDeletion(c *changes, d Deletion) error {
+func (x *Index) applyDeletion(c *batchChanges, d Deletion) error {
 	if r := x.replaying; r != nil && r.deleted[d.Shard].Less(d.At) {
 		r.deleted[d.Shard] = d.At
 	}
-	old, err := get(c.txn, d.Shard)
+	old, err := getEntry(c.txn, d.Shard)
 	if err != nil || old == nil || !old.Origin.Less(d.At) {
 		return err
 	}
-	c.forget(old, 0)
+	c.removeEntry(old, 0)
 	if err := c.txn.Delete(entryKey(d.Shard)); err != nil {
 		return fmt.Errorf("index: delete %s: %w", d.Shard, err)
 	}
@@ -333,11 +335,11 @@ func (x *Index) applyDeletion(c *changes, d Deletion) error {
 
 // removeEntry subtracts an entry from the statistics, and schedules its blob for removal unless
 // that is keepBlob.
-func (c *changes) forget(e *Entry, keep uint64) {
-	c.count(e.Place.Segment, Figures{Shards: -int64(e.Bytes)})
-	c.dead = true
+func (c *batchChanges) removeEntry(e *Entry, keepBlob uint64) {
+	c.addStats(e.Location.Segment, SegmentStats{Shards: -int64(e.Bytes)})
+	c.hasGarbage = true
 	c.state.shards--
-	if e.Blob != 0 && e.Blob != keep {
+	if e.Blob != 0 && e.Blob != keepBlob {
 		c.freed = append(c.freed, e.Blob)
 	}
 }

@@ -14,10 +14,10 @@ import (
 // Entry describes a shard and its location on the drive.
 type Entry struct {
 	node.Spec
-	Blob   uint64  // blob file number, or 0 if the blocks are in the log record
-	Place  log.Pos // position of the current record
-	Origin log.Pos // position of the shard's first record
-	Bytes  uint32  // size of the log record
+	Blob     uint64  // blob file number, or 0 if the blocks are in the log record
+	Location log.Pos // position of the current record
+	Origin   log.Pos // position of the shard's first record
+	Bytes    uint32  // size of the log record
 }
 
 // Kind is the type of an Op.
@@ -47,7 +47,7 @@ type Deletion struct {
 
 // entry returns the Entry that a Put or Copy creates.
 func (o *Op) entry() *Entry {
-	e := &Entry{Spec: o.Shard.Spec, Blob: o.Shard.Blob, Place: o.Pos, Origin: o.Pos, Bytes: uint32(o.Bytes)}
+	e := &Entry{Spec: o.Shard.Spec, Blob: o.Shard.Blob, Location: o.Pos, Origin: o.Pos, Bytes: uint32(o.Bytes)}
 	if o.Kind == Copy {
 		e.Origin = o.Shard.Origin
 	}
@@ -55,14 +55,14 @@ func (o *Op) entry() *Entry {
 }
 
 const (
-	entryVersion  = 1
-	entryLen      = 64
-	stateLen      = 32
-	entryPrefix   = "se"
-	figuresPrefix = "sg"
-	stateKey      = "sp"
-	entryKeyLen   = len(entryPrefix) + id.Size + 1
-	figuresKeyLen = len(figuresPrefix) + 8
+	entryVersion = 1
+	entryLen     = 64
+	stateLen     = 32
+	entryPrefix  = "se"
+	statsPrefix  = "sg"
+	stateKey     = "sp"
+	entryKeyLen  = len(entryPrefix) + id.Size + 1
+	statsKeyLen  = len(statsPrefix) + 8
 )
 
 // ErrFormat means that a key or value in Badger has a format that this release does not recognize.
@@ -82,8 +82,8 @@ func decodeKey(k []byte) (node.Shard, bool) {
 	return node.Shard{Data: id.Data(k[2 : 2+id.Size]), Index: k[2+id.Size]}, true
 }
 
-func figuresKey(segment uint64) []byte {
-	return binary.BigEndian.AppendUint64([]byte(figuresPrefix), segment)
+func statsKey(segment uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte(statsPrefix), segment)
 }
 
 func (e *Entry) encode() []byte {
@@ -92,7 +92,7 @@ func (e *Entry) encode() []byte {
 	binary.LittleEndian.PutUint32(b[4:], e.BlockLen)
 	binary.LittleEndian.PutUint64(b[8:], e.Length)
 	binary.LittleEndian.PutUint64(b[16:], e.Blob)
-	putPos(b[24:], e.Place)
+	putPos(b[24:], e.Location)
 	putPos(b[40:], e.Origin)
 	binary.LittleEndian.PutUint32(b[56:], e.Bytes)
 	return b
@@ -108,10 +108,10 @@ func decodeEntry(s node.Shard, b []byte) (Entry, error) {
 			BlockLen: binary.LittleEndian.Uint32(b[4:]),
 			Length:   binary.LittleEndian.Uint64(b[8:]),
 		},
-		Blob:   binary.LittleEndian.Uint64(b[16:]),
-		Place:  getPos(b[24:]),
-		Origin: getPos(b[40:]),
-		Bytes:  binary.LittleEndian.Uint32(b[56:]),
+		Blob:     binary.LittleEndian.Uint64(b[16:]),
+		Location: getPos(b[24:]),
+		Origin:   getPos(b[40:]),
+		Bytes:    binary.LittleEndian.Uint32(b[56:]),
 	}, nil
 }
 
@@ -154,29 +154,29 @@ func decodeState(b []byte) (state, error) {
 }
 
 // SegmentStats holds the size in bytes of the live records in a log segment.
-type Figures struct {
+type SegmentStats struct {
 	Shards    int64
 	Deletions int64 // counts all deletion records, since their liveness depends on other segments
 }
 
-const figuresLen = 16
+const statsLen = 16
 
-func (f Figures) encode() []byte {
-	b := make([]byte, 0, figuresLen)
+func (f SegmentStats) encode() []byte {
+	b := make([]byte, 0, statsLen)
 	b = binary.LittleEndian.AppendUint64(b, uint64(f.Shards))
 	return binary.LittleEndian.AppendUint64(b, uint64(f.Deletions))
 }
 
-func decodeFigures(b []byte) (Figures, error) {
-	if len(b) != figuresLen {
-		return Figures{}, fmt.Errorf("%w: invalid segment stats length %d", ErrFormat, len(b))
+func decodeSegmentStats(b []byte) (SegmentStats, error) {
+	if len(b) != statsLen {
+		return SegmentStats{}, fmt.Errorf("%w: invalid segment stats length %d", ErrFormat, len(b))
 	}
-	return Figures{
+	return SegmentStats{
 		Shards:    int64(binary.LittleEndian.Uint64(b)),
 		Deletions: int64(binary.LittleEndian.Uint64(b[8:])),
 	}, nil
 }
 
-func (f Figures) plus(d Figures) Figures {
-	return Figures{f.Shards + d.Shards, f.Deletions + d.Deletions}
+func (f SegmentStats) add(d SegmentStats) SegmentStats {
+	return SegmentStats{f.Shards + d.Shards, f.Deletions + d.Deletions}
 }

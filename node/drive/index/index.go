@@ -17,10 +17,10 @@ import (
 
 const (
 	// applyThreshold is the number of pending ops at which they are applied immediately.
-	applyAt = 256
+	applyThreshold = 256
 	// maxApplyDelay is how long an op may wait to be batched with others. It is already visible and
 	// durable, so the only cost is a slightly longer replay after a crash.
-	applyAfter = 100 * time.Millisecond
+	maxApplyDelay = 100 * time.Millisecond
 	// maxPending is the number of pending ops above which WaitForCapacity blocks.
 	maxPending = 32 << 10
 	// maxTxnOps and maxTxnKeys limit the size of a transaction to well below Badger's maximum.
@@ -36,13 +36,13 @@ type Config struct {
 	// transaction commits, so it may be called again after a crash.
 	FreeBlob func(number uint64) error
 	// OnGarbage, if set, is called by the apply goroutine after log records have become garbage.
-	OnDead func()
+	OnGarbage func()
 	// OnApplied, if set, is called by the apply goroutine with the total size of the records
 	// applied.
 	OnApplied func(bytes int64)
 	// OnStaleCopy, if set, is called by the apply goroutine when a shard was deleted before its
 	// copy was applied. The callback must append the given deletion to the log, after the copy.
-	OnStale func(Deletion)
+	OnStaleCopy func(Deletion)
 	// OnFailure is called when Badger or FreeBlob fails. The index then stops applying ops.
 	OnFailure func(error)
 	// Logger receives warnings.
@@ -53,29 +53,29 @@ type Config struct {
 type Index struct {
 	cfg Config
 
-	mu      sync.RWMutex
-	overlay map[node.Shard]overlaid
-	recent  recent // consulted for shards that are not in the overlay
-	pending []Op
-	figures map[uint64]Figures
-	gone    []uint64 // segments whose stats must be deleted from Badger
-	state   state    // as last committed to Badger
-	busy    bool     // whether a batch is being applied
-	armed   bool     // whether the timer is running
-	failed  error
-	started bool
-	closed  bool
-	changed sync.Cond // signaled when pending, busy, failed or closed changes
+	mu              sync.RWMutex
+	overlay         map[node.Shard]overlayEntry
+	cache           entryCache // consulted for shards that are not in the overlay
+	pending         []Op
+	stats           map[uint64]SegmentStats
+	removedSegments []uint64 // segments whose stats must be deleted from Badger
+	state           state    // as last committed to Badger
+	busy            bool     // whether a batch is being applied
+	armed           bool     // whether the timer is running
+	failed          error
+	started         bool
+	closed          bool
+	changed         sync.Cond // signaled when pending, busy, failed or closed changes
 
-	replaying *replay // non-nil between Open and Start
-	kick      chan struct{}
+	replaying *replayState // non-nil between Open and Start
+	wakeup    chan struct{}
 	timer     *time.Timer
 	done      chan struct{}
 }
 
 // overlayEntry is the effect of the unapplied op at pos on a shard. A nil entry means that the
 // shard was deleted.
-type overlaid struct {
+type overlayEntry struct {
 	pos   log.Pos
 	entry *Entry
 }
@@ -85,18 +85,18 @@ type overlaid struct {
 func Open(cfg Config) (*Index, error) {
 	x := &Index{
 		cfg:     cfg,
-		overlay: make(map[node.Shard]overlaid),
-		figures: make(map[uint64]Figures),
-		kick:    make(chan struct{}, 1),
+		overlay: make(map[node.Shard]overlayEntry),
+		stats:   make(map[uint64]SegmentStats),
+		wakeup:  make(chan struct{}, 1),
 		done:    make(chan struct{}),
 	}
 	x.changed.L = &x.mu
 	txn := cfg.DB.Begin(false)
 	defer txn.Discard()
-	if err := errors.Join(x.readState(txn), x.readFigures(txn), txn.Err()); err != nil {
+	if err := errors.Join(x.readState(txn), x.readStats(txn), txn.Err()); err != nil {
 		return nil, fmt.Errorf("index: open: %w", err)
 	}
-	x.replaying = &replay{from: x.state.applied, deleted: make(map[node.Shard]log.Pos)}
+	x.replaying = &replayState{from: x.state.applied, deleted: make(map[node.Shard]log.Pos)}
 	return x, nil
 }
 
@@ -111,17 +111,17 @@ func (x *Index) readState(txn *kv.Txn) error {
 	})
 }
 
-func (x *Index) readFigures(txn *kv.Txn) error {
-	it := txn.Iterate([]byte(figuresPrefix))
+func (x *Index) readStats(txn *kv.Txn) error {
+	it := txn.Iterate([]byte(statsPrefix))
 	defer it.Close()
-	for it.Seek([]byte(figuresPrefix)); it.Valid(); it.Next() {
+	for it.Seek([]byte(statsPrefix)); it.Valid(); it.Next() {
 		key := it.Item().Key()
 		err := it.Item().Value(func(v []byte) error {
-			f, err := decodeFigures(v)
-			if len(key) != figuresKeyLen || err != nil {
+			f, err := decodeSegmentStats(v)
+			if len(key) != statsKeyLen || err != nil {
 				return fmt.Errorf("%w: invalid segment stats", ErrFormat)
 			}
-			x.figures[binary.BigEndian.Uint64(key[2:])] = f
+			x.stats[binary.BigEndian.Uint64(key[2:])] = f
 			return nil
 		})
 		if err != nil {
@@ -139,7 +139,7 @@ func (x *Index) Applied() log.Pos {
 }
 
 // ShardCount returns the number of shards, ignoring ops that have not been applied yet.
-func (x *Index) Shards() int64 {
+func (x *Index) ShardCount() int64 {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.state.shards
@@ -154,26 +154,26 @@ func (x *Index) NextBlob() uint64 {
 
 // SegmentStats returns the live record sizes by segment. Segments without live records may be
 // absent.
-func (x *Index) Figures() map[uint64]Figures {
+func (x *Index) SegmentStats() map[uint64]SegmentStats {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	return maps.Clone(x.figures)
+	return maps.Clone(x.stats)
 }
 
 // RetainSegments drops the statistics of all segments for which exists returns false. Missing
 // segments that still had live shards are returned instead. Their statistics are kept until those
 // shards are rewritten or deleted, so that the loss is detected again after a restart.
-func (x *Index) Retain(there func(segment uint64) bool) (lost []uint64) {
+func (x *Index) RetainSegments(exists func(segment uint64) bool) (lost []uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for segment := range x.figures {
-		if !there(segment) {
-			if x.figures[segment].Shards > 0 {
+	for segment := range x.stats {
+		if !exists(segment) {
+			if x.stats[segment].Shards > 0 {
 				lost = append(lost, segment)
 				continue
 			}
-			delete(x.figures, segment)
-			x.gone = append(x.gone, segment) // deleted by the next transaction; harmless if there is none
+			delete(x.stats, segment)
+			x.removedSegments = append(x.removedSegments, segment) // deleted by the next transaction; harmless if there is none
 		}
 	}
 	return lost
@@ -181,7 +181,7 @@ func (x *Index) Retain(there func(segment uint64) bool) (lost []uint64) {
 
 // Start finishes the replay and starts the apply goroutine.
 func (x *Index) Start() error {
-	if err := x.drain(); err != nil {
+	if err := x.applyPending(); err != nil {
 		return err
 	}
 	x.replaying = nil
@@ -196,8 +196,8 @@ func (x *Index) Start() error {
 func (x *Index) Get(s node.Shard) (Entry, bool, error) {
 	x.mu.RLock()
 	o, covered := x.overlay[s]
-	known, ok := x.recent.entries[s]
-	applied := x.recent.applied
+	known, ok := x.cache.entries[s]
+	applied := x.cache.generation
 	x.mu.RUnlock()
 	switch {
 	case covered && o.entry == nil:
@@ -209,18 +209,18 @@ func (x *Index) Get(s node.Shard) (Entry, bool, error) {
 	}
 	txn := x.cfg.DB.Begin(false)
 	defer txn.Discard()
-	e, err := get(txn, s)
+	e, err := getEntry(txn, s)
 	if err != nil || e == nil {
 		return Entry{}, false, err
 	}
 	x.mu.Lock()
-	x.recent.keep(e, applied)
+	x.cache.add(e, applied)
 	x.mu.Unlock()
 	return *e, true, nil
 }
 
 // getEntry reads a shard's entry from Badger. It returns nil if the shard does not exist.
-func get(txn *kv.Txn, s node.Shard) (*Entry, error) {
+func getEntry(txn *kv.Txn, s node.Shard) (*Entry, error) {
 	item, err := txn.Get(entryKey(s))
 	if err != nil {
 		return nil, fmt.Errorf("index: get %s: %w", s, err)

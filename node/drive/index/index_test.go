@@ -15,7 +15,7 @@ import (
 	"holdfast/node/drive/shard"
 )
 
-func database(t testing.TB) *kv.DB {
+func openTestDB(t testing.TB) *kv.DB {
 	t.Helper()
 	dir := t.TempDir()
 	b, err := badger.Open(badger.DefaultOptions(dir).WithLoggingLevel(badger.ERROR).
@@ -31,30 +31,30 @@ func database(t testing.TB) *kv.DB {
 	return db
 }
 
-func at(segment uint64, offset int64) log.Pos { return log.Pos{Segment: segment, Offset: offset} }
+func logPos(segment uint64, offset int64) log.Pos { return log.Pos{Segment: segment, Offset: offset} }
 
-func name(n byte) node.Shard {
+func testShard(n byte) node.Shard {
 	s := node.Shard{Index: n % 3}
 	s.Data[0], s.Data[15] = 1, n
 	return s
 }
 
-func header(n byte, blob uint64) shard.Header {
-	return shard.Header{Spec: node.Spec{Shard: name(n), K: 2, M: 1, BlockLen: 100, Length: 250}, Blob: blob}
+func testHeader(n byte, blob uint64) shard.Header {
+	return shard.Header{Spec: node.Spec{Shard: testShard(n), K: 2, M: 1, BlockLen: 100, Length: 250}, Blob: blob}
 }
 
-func put(p log.Pos, n byte, blob uint64) Op {
-	return Op{Kind: Put, Pos: p, Bytes: 400, Shard: header(n, blob)}
+func putOp(p log.Pos, n byte, blob uint64) Op {
+	return Op{Kind: Put, Pos: p, Bytes: 400, Shard: testHeader(n, blob)}
 }
 
-func copied(p log.Pos, n byte, blob uint64, origin log.Pos) Op {
-	h := header(n, blob)
+func copyOp(p log.Pos, n byte, blob uint64, origin log.Pos) Op {
+	h := testHeader(n, blob)
 	h.Origin = origin
 	return Op{Kind: Copy, Pos: p, Bytes: 400, Shard: h}
 }
 
-func deleted(p log.Pos, n byte, before log.Pos) Op {
-	return Op{Kind: Delete, Pos: p, Bytes: 80, Deleted: []Deletion{{name(n), before}}}
+func deleteOp(p log.Pos, n byte, before log.Pos) Op {
+	return Op{Kind: Delete, Pos: p, Bytes: 80, Deleted: []Deletion{{testShard(n), before}}}
 }
 
 // fixture wraps an Index and records the arguments of its callbacks.
@@ -65,14 +65,14 @@ type fixture struct {
 }
 
 // openIndex opens an index on db and replays ops.
-func reopen(t testing.TB, db *kv.DB, ops ...Op) *fixture {
+func openIndex(t testing.TB, db *kv.DB, ops ...Op) *fixture {
 	t.Helper()
 	f := &fixture{}
 	x, err := Open(Config{
-		DB:        db,
-		FreeBlob:  func(n uint64) error { f.freed = append(f.freed, n); return nil },
-		OnStale:   func(d Deletion) { f.stale = append(f.stale, d) },
-		OnFailure: func(err error) { t.Error(err) },
+		DB:          db,
+		FreeBlob:    func(n uint64) error { f.freed = append(f.freed, n); return nil },
+		OnStaleCopy: func(d Deletion) { f.stale = append(f.stale, d) },
+		OnFailure:   func(err error) { t.Error(err) },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -91,41 +91,41 @@ func reopen(t testing.TB, db *kv.DB, ops ...Op) *fixture {
 }
 
 // wantLocation checks the position of a shard. A zero position means that it must not exist.
-func (f *fixture) wantPlace(t testing.TB, n byte, want log.Pos) {
+func (f *fixture) wantLocation(t testing.TB, n byte, want log.Pos) {
 	t.Helper()
-	e, ok, err := f.Get(name(n))
-	if err != nil || ok == want.IsZero() || e.Place != want {
-		t.Errorf("shard %d is at %s (%v, %v), want %s", n, e.Place, ok, err, want)
+	e, ok, err := f.Get(testShard(n))
+	if err != nil || ok == want.IsZero() || e.Location != want {
+		t.Errorf("shard %d is at %s (%v, %v), want %s", n, e.Location, ok, err, want)
 	}
 }
 
-func TestAnOpIsSeenAtOnceAndStaysSeen(t *testing.T) {
-	f := reopen(t, database(t))
+func TestOpIsVisibleBeforeAndAfterFlush(t *testing.T) {
+	f := openIndex(t, openTestDB(t))
 	for _, flush := range []func() error{func() error { return nil }, f.Flush} {
-		f.Submit(put(at(1, 100), 1, 0))
-		f.Submit(put(at(1, 500), 2, 7))
-		f.wantPlace(t, 1, at(1, 100))
-		f.Submit(deleted(at(1, 900), 1, at(1, 900)))
-		f.wantPlace(t, 1, log.Pos{})
+		f.Submit(putOp(logPos(1, 100), 1, 0))
+		f.Submit(putOp(logPos(1, 500), 2, 7))
+		f.wantLocation(t, 1, logPos(1, 100))
+		f.Submit(deleteOp(logPos(1, 900), 1, logPos(1, 900)))
+		f.wantLocation(t, 1, log.Pos{})
 		if err := flush(); err != nil {
 			t.Fatal(err)
 		}
-		f.wantPlace(t, 1, log.Pos{})
-		f.wantPlace(t, 2, at(1, 500))
+		f.wantLocation(t, 1, log.Pos{})
+		f.wantLocation(t, 2, logPos(1, 500))
 	}
-	if f.Shards() != 1 || f.NextBlob() != 8 || f.Applied() != at(1, 900) {
-		t.Errorf("%d shards, next blob %d, applied %s", f.Shards(), f.NextBlob(), f.Applied())
+	if f.ShardCount() != 1 || f.NextBlob() != 8 || f.Applied() != logPos(1, 900) {
+		t.Errorf("%d shards, next blob %d, applied %s", f.ShardCount(), f.NextBlob(), f.Applied())
 	}
 }
 
-func TestABlobIsFreedWhenItsShardIsDeletedOrReplaced(t *testing.T) {
-	f := reopen(t, database(t))
-	f.Submit(put(at(1, 100), 1, 5))
-	f.Submit(put(at(1, 200), 1, 6))                // frees 5
-	f.Submit(copied(at(1, 300), 1, 6, at(1, 200))) // frees nothing
-	f.Submit(put(at(1, 400), 2, 9))                // blob 9 stays live
-	f.Submit(deleted(at(1, 500), 1, at(1, 500)))   // frees 6
-	f.Submit(deleted(at(1, 600), 3, at(1, 600)))   // deletes a shard that does not exist
+func TestBlobIsFreedOnDeleteOrReplace(t *testing.T) {
+	f := openIndex(t, openTestDB(t))
+	f.Submit(putOp(logPos(1, 100), 1, 5))
+	f.Submit(putOp(logPos(1, 200), 1, 6))                  // frees 5
+	f.Submit(copyOp(logPos(1, 300), 1, 6, logPos(1, 200))) // frees nothing
+	f.Submit(putOp(logPos(1, 400), 2, 9))                  // blob 9 stays live
+	f.Submit(deleteOp(logPos(1, 500), 1, logPos(1, 500)))  // frees 6
+	f.Submit(deleteOp(logPos(1, 600), 3, logPos(1, 600)))  // deletes a shard that does not exist
 	if err := f.Flush(); err != nil {
 		t.Fatal(err)
 	}
@@ -134,71 +134,71 @@ func TestABlobIsFreedWhenItsShardIsDeletedOrReplaced(t *testing.T) {
 	}
 }
 
-func TestFiguresCountWhatIsNeeded(t *testing.T) {
-	db := database(t)
-	f := reopen(t, db)
-	f.Submit(put(at(1, 100), 1, 0))
-	f.Submit(put(at(1, 500), 2, 0))
-	f.Submit(put(at(2, 100), 2, 0))
-	f.Submit(deleted(at(2, 500), 1, at(2, 500)))
-	f.Submit(copied(at(3, 100), 2, 0, at(2, 100)))
+func TestSegmentStatsCountLiveBytes(t *testing.T) {
+	db := openTestDB(t)
+	f := openIndex(t, db)
+	f.Submit(putOp(logPos(1, 100), 1, 0))
+	f.Submit(putOp(logPos(1, 500), 2, 0))
+	f.Submit(putOp(logPos(2, 100), 2, 0))
+	f.Submit(deleteOp(logPos(2, 500), 1, logPos(2, 500)))
+	f.Submit(copyOp(logPos(3, 100), 2, 0, logPos(2, 100)))
 	if err := f.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	want := "map[1:{0 0} 2:{0 80} 3:{400 0}]"
-	if got := fmt.Sprint(f.Figures()); got != want {
+	if got := fmt.Sprint(f.SegmentStats()); got != want {
 		t.Errorf("stats = %s, want %s", got, want)
 	}
 	f.Close()
-	f = reopen(t, db)
-	if got := fmt.Sprint(f.Figures()); got != want {
+	f = openIndex(t, db)
+	if got := fmt.Sprint(f.SegmentStats()); got != want {
 		t.Errorf("stats after reopen = %s, want %s", got, want)
 	}
-	f.Retain(func(segment uint64) bool { return segment == 3 })
-	f.Submit(put(at(3, 500), 9, 0))
+	f.RetainSegments(func(segment uint64) bool { return segment == 3 })
+	f.Submit(putOp(logPos(3, 500), 9, 0))
 	f.Close()
-	if got := fmt.Sprint(reopen(t, db).Figures()); got != "map[3:{800 0}]" {
+	if got := fmt.Sprint(openIndex(t, db).SegmentStats()); got != "map[3:{800 0}]" {
 		t.Errorf("stats after removing two segments: %s", got)
 	}
 }
 
-func TestALateCopyDoesNotBringADeletedShardBack(t *testing.T) {
-	f := reopen(t, database(t))
-	f.Submit(put(at(1, 100), 1, 0))
-	f.Submit(deleted(at(1, 500), 1, at(1, 500)))
-	f.Submit(copied(at(2, 100), 1, 0, at(1, 100)))
-	f.Submit(put(at(2, 500), 2, 0))
-	f.Submit(put(at(2, 900), 2, 0))
-	f.Submit(copied(at(3, 100), 2, 0, at(2, 500))) // a copy of the replaced record
+func TestLateCopyDoesNotResurrectShard(t *testing.T) {
+	f := openIndex(t, openTestDB(t))
+	f.Submit(putOp(logPos(1, 100), 1, 0))
+	f.Submit(deleteOp(logPos(1, 500), 1, logPos(1, 500)))
+	f.Submit(copyOp(logPos(2, 100), 1, 0, logPos(1, 100)))
+	f.Submit(putOp(logPos(2, 500), 2, 0))
+	f.Submit(putOp(logPos(2, 900), 2, 0))
+	f.Submit(copyOp(logPos(3, 100), 2, 0, logPos(2, 500))) // a copy of the replaced record
 	if err := f.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	f.wantPlace(t, 1, log.Pos{})
-	f.wantPlace(t, 2, at(2, 900))
-	if len(f.stale) != 1 || f.stale[0] != (Deletion{name(1), at(1, 101)}) {
+	f.wantLocation(t, 1, log.Pos{})
+	f.wantLocation(t, 2, logPos(2, 900))
+	if len(f.stale) != 1 || f.stale[0] != (Deletion{testShard(1), logPos(1, 101)}) {
 		t.Errorf("stale copies reported: %v", f.stale)
 	}
 }
 
 // The test replays a history with garbage-collected segments, starting from every position that
 // Badger could have stored.
-func TestAReplayGivesTheSameFromAnyStart(t *testing.T) {
+func TestReplayResultIsIndependentOfStart(t *testing.T) {
 	history := []Op{
-		put(at(1, 100), 1, 0),
-		put(at(1, 500), 2, 0),
-		put(at(1, 900), 3, 0),
-		put(at(2, 100), 4, 0),
-		deleted(at(2, 500), 2, at(2, 500)),
-		copied(at(3, 100), 1, 0, at(1, 100)), // segment 1 is collected
-		copied(at(3, 500), 3, 0, at(1, 900)),
-		deleted(at(3, 900), 3, at(3, 900)),
-		put(at(3, 950), 2, 0),                // shard 2 is repaired
-		copied(at(4, 100), 4, 0, at(2, 100)), // segment 2 is collected, and its deletion is copied
-		deleted(at(4, 500), 2, at(2, 500)),
+		putOp(logPos(1, 100), 1, 0),
+		putOp(logPos(1, 500), 2, 0),
+		putOp(logPos(1, 900), 3, 0),
+		putOp(logPos(2, 100), 4, 0),
+		deleteOp(logPos(2, 500), 2, logPos(2, 500)),
+		copyOp(logPos(3, 100), 1, 0, logPos(1, 100)), // segment 1 is collected
+		copyOp(logPos(3, 500), 3, 0, logPos(1, 900)),
+		deleteOp(logPos(3, 900), 3, logPos(3, 900)),
+		putOp(logPos(3, 950), 2, 0),                  // shard 2 is repaired
+		copyOp(logPos(4, 100), 4, 0, logPos(2, 100)), // segment 2 is collected, and its deletion is copied
+		deleteOp(logPos(4, 500), 2, logPos(2, 500)),
 	}
 	for start := range len(history) + 1 {
-		db := database(t)
-		f := reopen(t, db)
+		db := openTestDB(t)
+		f := openIndex(t, db)
 		for _, op := range history[:start] {
 			f.Submit(op)
 		}
@@ -211,22 +211,22 @@ func TestAReplayGivesTheSameFromAnyStart(t *testing.T) {
 				left = append(left, op)
 			}
 		}
-		f = reopen(t, db, left...)
-		f.wantPlace(t, 1, at(3, 100))
-		f.wantPlace(t, 2, at(3, 950))
-		f.wantPlace(t, 3, log.Pos{})
-		f.wantPlace(t, 4, at(4, 100))
-		if f.Shards() != 3 {
-			t.Errorf("start %d: %d shards", start, f.Shards())
+		f = openIndex(t, db, left...)
+		f.wantLocation(t, 1, logPos(3, 100))
+		f.wantLocation(t, 2, logPos(3, 950))
+		f.wantLocation(t, 3, log.Pos{})
+		f.wantLocation(t, 4, logPos(4, 100))
+		if f.ShardCount() != 3 {
+			t.Errorf("start %d: %d shards", start, f.ShardCount())
 		}
 		f.Close()
 	}
 }
 
 func TestListPagesInOrder(t *testing.T) {
-	f := reopen(t, database(t))
+	f := openIndex(t, openTestDB(t))
 	for n := byte(1); n <= 50; n++ {
-		f.Submit(put(at(1, int64(n)*1000), n, 0))
+		f.Submit(putOp(logPos(1, int64(n)*1000), n, 0))
 	}
 	var after node.Shard
 	seen := byte(0)
@@ -239,7 +239,7 @@ func TestListPagesInOrder(t *testing.T) {
 			break
 		}
 		for _, e := range page {
-			if seen++; e.Shard != name(seen) {
+			if seen++; e.Shard != testShard(seen) {
 				t.Fatalf("%s in place %d", e.Shard, seen)
 			}
 		}
@@ -250,34 +250,34 @@ func TestListPagesInOrder(t *testing.T) {
 	}
 }
 
-func TestCallersWaitWhenTooMuchIsPending(t *testing.T) {
-	x, err := Open(Config{DB: database(t), FreeBlob: func(uint64) error { return nil }})
+func TestWaitForCapacityBlocksWhenQueueIsFull(t *testing.T) {
+	x, err := Open(Config{DB: openTestDB(t), FreeBlob: func(uint64) error { return nil }})
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	for n := range maxPending {
-		x.Submit(put(at(1, int64(n+1)*1000), byte(n), 0)) // ops are not applied until Start
+		x.Submit(putOp(logPos(1, int64(n+1)*1000), byte(n), 0)) // ops are not applied until Start
 	}
-	if err := x.Admit(ctx); err != nil {
+	if err := x.WaitForCapacity(ctx); err != nil {
 		t.Errorf("%d pending: %v", maxPending, err)
 	}
-	x.Submit(put(at(2, 1), 1, 0))
-	if err := x.Admit(ctx); err == nil {
+	x.Submit(putOp(logPos(2, 1), 1, 0))
+	if err := x.WaitForCapacity(ctx); err == nil {
 		t.Error("admitted although too much is pending")
 	}
 	if err := x.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := x.Admit(context.Background()); err != nil {
+	if err := x.WaitForCapacity(context.Background()); err != nil {
 		t.Error(err)
 	}
 	x.Close()
 }
 
-func TestEntryFormatIsWhatItWas(t *testing.T) {
-	e := Entry{Spec: header(5, 0).Spec, Blob: 0x0102, Place: at(3, 4096), Origin: at(1, 200), Bytes: 400}
+func TestEntryFormatIsStable(t *testing.T) {
+	e := Entry{Spec: testHeader(5, 0).Spec, Blob: 0x0102, Location: logPos(3, 4096), Origin: logPos(1, 200), Bytes: 400}
 	got := hex.EncodeToString(e.encode())
 	if got != entryV1 {
 		t.Errorf("the format changed; it is now\n%s", got)
@@ -292,33 +292,33 @@ const entryV1 = "0102010064000000fa000000000000000201000000000000030000000000000
 	"00100000000000000100000000000000c8000000000000009001000000000000"
 
 // A cached entry must never be stale, regardless of when it was looked up.
-func TestWhatWasFoundIsForgottenWhenItMoves(t *testing.T) {
-	f := reopen(t, database(t))
-	f.Submit(put(at(1, 100), 1, 5))
+func TestEntryCacheIsInvalidatedWhenShardMoves(t *testing.T) {
+	f := openIndex(t, openTestDB(t))
+	f.Submit(putOp(logPos(1, 100), 1, 5))
 	if err := f.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	f.wantPlace(t, 1, at(1, 100))
-	if len(f.recent.entries) != 1 {
+	f.wantLocation(t, 1, logPos(1, 100))
+	if len(f.cache.entries) != 1 {
 		t.Fatal("the entry was not cached")
 	}
-	old, applied := f.recent.entries[name(1)], f.recent.applied
-	f.Submit(copied(at(2, 100), 1, 5, at(1, 100)))
+	old, applied := f.cache.entries[testShard(1)], f.cache.generation
+	f.Submit(copyOp(logPos(2, 100), 1, 5, logPos(1, 100)))
 	if err := f.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	f.wantPlace(t, 1, at(2, 100))
-	f.Submit(deleted(at(2, 200), 1, at(2, 200)))
+	f.wantLocation(t, 1, logPos(2, 100))
+	f.Submit(deleteOp(logPos(2, 200), 1, logPos(2, 200)))
 	if err := f.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	f.recent.keep(&old, applied) // simulate a slow reader
-	f.wantPlace(t, 1, log.Pos{})
-	for n := range 2 * maxRecent {
+	f.cache.add(&old, applied) // simulate a slow reader
+	f.wantLocation(t, 1, log.Pos{})
+	for n := range 2 * maxCachedEntries {
 		old.Shard.Data[3], old.Shard.Data[4] = byte(n), byte(n>>8)
-		f.recent.keep(&old, f.recent.applied)
+		f.cache.add(&old, f.cache.generation)
 	}
-	if n := len(f.recent.entries); n == 0 || n > maxRecent {
+	if n := len(f.cache.entries); n == 0 || n > maxCachedEntries {
 		t.Errorf("%d entries are kept", n)
 	}
 }

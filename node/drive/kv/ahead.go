@@ -18,23 +18,23 @@ import (
 
 // openConcurrency is the number of tables opened in parallel, to overlap the waits for uncached
 // disk reads.
-const openers = 4
+const openConcurrency = 4
 
 // Tables holds table handles that were opened before Badger, to be passed to New.
 type Tables struct {
 	mu      sync.Mutex
-	handles map[uint64]*handle
+	handles map[uint64]*tableHandle
 }
 
-// OpenTables opens the tables with the given numbers in dir. It returns a kind.Damaged error if the
+// OpenTables opens the tables with the given numbers in dir. It returns a kind.Corrupt error if the
 // index or last block of a table is corrupt. Missing tables are skipped, because Badger itself
 // fails to open without them.
 func OpenTables(ctx context.Context, dir string, numbers []uint64) (*Tables, error) {
-	t := &Tables{handles: make(map[uint64]*handle, len(numbers))}
+	t := &Tables{handles: make(map[uint64]*tableHandle, len(numbers))}
 	work := make(chan uint64)
-	errs := make([]error, openers)
+	errs := make([]error, openConcurrency)
 	var wg sync.WaitGroup
-	for n := range openers {
+	for n := range openConcurrency {
 		wg.Go(func() {
 			for id := range work {
 				if errs[n] == nil {
@@ -86,12 +86,12 @@ func (t *Tables) Close() {
 
 // initialTableSet builds the table set that a DB uses until its first refresh. It takes ownership
 // of the handles in t.
-func firstSet(t *Tables) (*set, map[uint64]*handle) {
-	s, tables := &set{users: 1}, map[uint64]*handle{}
+func initialTableSet(t *Tables) (*tableSet, map[uint64]*tableHandle) {
+	s, tables := &tableSet{refs: 1}, map[uint64]*tableHandle{}
 	if t == nil || len(t.handles) == 0 {
 		return s, tables
 	}
-	s.levels = make([][]*handle, 1)
+	s.levels = make([][]*tableHandle, 1)
 	for id, h := range t.handles {
 		h.sets = 1
 		tables[id] = h

@@ -28,7 +28,7 @@ const (
 	marginBytes = 1 << 20
 	// probeInterval is the delay before a failed allocation is retried. Each failure forces a btrfs
 	// commit.
-	probeEvery = time.Second
+	probeInterval = time.Second
 )
 
 // BallastConfig configures a Ballast.
@@ -63,14 +63,14 @@ type Ballast struct {
 	lending atomic.Bool           // whether writes must be charged to the loan
 	writing atomic.Int64          // total bytes of the writes in progress
 
-	mu       sync.Mutex
-	files    []*os.File // one file per allocated piece
-	keep     int64      // pieces needed to flush the current memtable; changed only by commits
-	filled   bool       // whether the last refill allocated all pieces
-	short    bool       // whether the last allocation stopped for lack of free space
-	failedAt time.Time  // when allocating the full ballast last failed
-	wantedAt time.Time  // when a commit or a write last had to wait for the loan
-	loan     loan
+	mu         sync.Mutex
+	files      []*os.File // one file per allocated piece
+	keep       int64      // pieces needed to flush the current memtable; changed only by commits
+	filled     bool       // whether the last refill allocated all pieces
+	short      bool       // whether the last allocation stopped for lack of free space
+	failedAt   time.Time  // when allocating the full ballast last failed
+	lastWaitAt time.Time  // when a commit or a write last had to wait for the loan
+	loan       loan
 }
 
 // NewBallast returns the ballast for a database, or nil if the file system cannot preallocate. It
@@ -88,9 +88,9 @@ func NewBallast(cfg BallastConfig) (*Ballast, error) {
 	b.keep = b.piecesFor(marginBytes)
 	f, err := createUnnamed(filepath.Dir(cfg.Dir)) // detects a lack of support even if no piece fits
 	if err != nil {
-		err = b.wrap(err, b.keep)
+		err = b.wrapAllocError(err, b.keep)
 	} else if err = b.probe(2 * ballastPieces); kind.Is(err, kind.Full) {
-		b.limit(err)
+		b.setLimited(err)
 		err = b.probe(b.keep)
 	}
 	if f != nil {
@@ -106,8 +106,8 @@ func NewBallast(cfg BallastConfig) (*Ballast, error) {
 	return nil, err
 }
 
-func (b *Ballast) wrap(err error, pieces int64) error {
-	what := fmt.Sprintf("kv: cannot allocate %s for tables in %s", quantity.Text(pieces*b.piece), b.cfg.Dir)
+func (b *Ballast) wrapAllocError(err error, pieces int64) error {
+	what := fmt.Sprintf("kv: cannot allocate %s for tables in %s", quantity.FormatBytes(pieces*b.piece), b.cfg.Dir)
 	if vfs.IsFull(err) {
 		return kind.Wrap(kind.Full, err, "%s; free space or raise the quota", what)
 	}
@@ -161,14 +161,14 @@ func (b *Ballast) refill() {
 // pieces. It returns errOnLoan while tables are being written, because refilling would take their
 // space.
 func (b *Ballast) reserve(pieces int64) error {
-	if !b.loanEnded() {
+	if !b.tryEndLoan() {
 		return errOnLoan
 	}
-	if b.Limited() != nil && time.Since(b.failedAt) >= probeEvery {
-		b.limit(b.probe(2 * ballastPieces))
+	if b.Limited() != nil && time.Since(b.failedAt) >= probeInterval {
+		b.setLimited(b.probe(2 * ballastPieces))
 	}
 	if b.Limited() == nil {
-		b.limit(b.grow(ballastPieces))
+		b.setLimited(b.grow(ballastPieces))
 		b.filled = b.pieces() >= ballastPieces
 	}
 	if b.Limited() != nil {
@@ -182,7 +182,7 @@ func (b *Ballast) reserve(pieces int64) error {
 }
 
 // setLimited records the result of an attempt to allocate the full ballast.
-func (b *Ballast) limit(err error) {
+func (b *Ballast) setLimited(err error) {
 	if err == nil {
 		b.limited.Store(nil)
 		return
@@ -207,7 +207,7 @@ func (b *Ballast) probe(pieces int64) error {
 	}
 	f, err := b.allocate(missing * b.piece)
 	if err != nil {
-		return b.wrap(err, pieces)
+		return b.wrapAllocError(err, pieces)
 	}
 	discard(f)
 	return nil
@@ -222,7 +222,7 @@ func (b *Ballast) grow(pieces int64) error {
 		f, err := b.allocate(b.piece)
 		if err != nil {
 			b.shrink(before)
-			return b.wrap(err, pieces)
+			return b.wrapAllocError(err, pieces)
 		}
 		b.files = append(b.files, f)
 	}
@@ -239,7 +239,7 @@ func (b *Ballast) shrink(pieces int64) {
 
 // allocate creates an unnamed file with n bytes allocated.
 func (b *Ballast) allocate(n int64) (f *os.File, err error) {
-	err = vfs.Patiently(func() error {
+	err = vfs.RetryOpen(func() error {
 		f, err = createUnnamed(filepath.Dir(b.cfg.Dir))
 		return err
 	})

@@ -40,7 +40,7 @@ func TestBallastShrinksNearHiddenQuota(t *testing.T) {
 			limited     bool
 		}{{ballastPieces - 1, 1, true}, {2*ballastPieces - 1, 1, true}, {2 * ballastPieces, ballastPieces, false}} {
 			quota = step.quota * b.piece
-			time.Sleep(probeEvery)
+			time.Sleep(probeInterval)
 			b.refill()
 			if got := files.bytes() / b.piece; got != step.want || kind.Is(b.Limited(), kind.Full) != step.limited {
 				t.Errorf("%+v: the ballast has %d pieces, and Limited = %v", step, got, b.Limited())

@@ -32,17 +32,17 @@ type memtable struct {
 //
 // Badger does not export this state, and logs a flush only after it has started it. An estimate
 // would release the space for the table long before the flush, so this reads the fields that
-// Badger's memTable.isFull reads. TestLibrariesAreAsReliedOn fails if that function changes.
+// Badger's memTable.isFull reads. TestDependencyAssumptionsHold fails if that function changes.
 func readMemtable(db *badger.DB) memtable {
-	mt := field(reflect.ValueOf(db), "mt")
+	mt := nestedField(reflect.ValueOf(db), "mt")
 	if mt.IsNil() { // Badger failed to create the memtable
 		return memtable{}
 	}
-	bytes, logged := int64(field(mt, "sl", "arena", "n", "v").Uint()), int64(field(mt, "wal", "writeAt").Uint())
-	return memtable{bytes: bytes, full: max(bytes, logged) >= db.Opts().MemTableSize, version: field(mt, "maxVersion").Uint()}
+	bytes, logged := int64(nestedField(mt, "sl", "arena", "n", "v").Uint()), int64(nestedField(mt, "wal", "writeAt").Uint())
+	return memtable{bytes: bytes, full: max(bytes, logged) >= db.Opts().MemTableSize, version: nestedField(mt, "maxVersion").Uint()}
 }
 
-func field(v reflect.Value, path ...string) reflect.Value {
+func nestedField(v reflect.Value, path ...string) reflect.Value {
 	for _, name := range path {
 		v = reflect.Indirect(v).FieldByName(name)
 	}
@@ -55,7 +55,7 @@ func field(v reflect.Value, path ...string) reflect.Value {
 // With a ballast, commits run one at a time, so that each knows whether it will rotate the
 // memtable. Badger applies them one at a time anyway.
 func (d *DB) commit(txn *badger.Txn, n int64) error {
-	if err := d.Room(); err != nil {
+	if err := d.CheckSpace(); err != nil {
 		return err
 	}
 	if d.ballast == nil || n == 0 {
@@ -63,7 +63,7 @@ func (d *DB) commit(txn *badger.Txn, n int64) error {
 	}
 	d.committing <- struct{}{}
 	defer func() { <-d.committing }()
-	mt, err := d.awaitSpace(n)
+	mt, err := d.waitForSpace(n)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (d *DB) commit(txn *badger.Txn, n int64) error {
 		if readMemtable(d.cfg.Badger) == mt {
 			d.ballast.cancelFlush(flushBytes(mt.bytes))
 		} else {
-			d.divertLog() // the loan covers only this commit's part of the new log
+			d.redirectNewestLog() // the loan covers only this commit's part of the new log
 		}
 	}
 	return err
@@ -80,7 +80,7 @@ func (d *DB) commit(txn *badger.Txn, n int64) error {
 
 // waitForSpace blocks until the ballast can cover a commit of n bytes, and returns the state of the
 // memtable.
-func (d *DB) awaitSpace(n int64) (memtable, error) {
+func (d *DB) waitForSpace(n int64) (memtable, error) {
 	for {
 		select {
 		case <-d.stop:
@@ -95,16 +95,16 @@ func (d *DB) awaitSpace(n int64) (memtable, error) {
 			}
 			return mt, err
 		}
-		if err := errors.Join(d.Damage(), d.Room()); err != nil {
+		if err := errors.Join(d.CorruptionErr(), d.CheckSpace()); err != nil {
 			return mt, err
 		}
-		time.Sleep(loanPoll)
+		time.Sleep(loanPollInterval)
 	}
 }
 
 func (d *DB) claimSpace(mt memtable, n int64) error {
 	if !mt.full {
-		return d.ballast.cover(flushBytes(mt.bytes + n))
+		return d.ballast.reserveForMemtable(flushBytes(mt.bytes + n))
 	}
 	// A flush that stalled on a full level 0 would hold its loan and block the compaction that it
 	// is waiting for, so stall the commit instead. Allow for one more table from the previous
@@ -115,7 +115,7 @@ func (d *DB) claimSpace(mt memtable, n int64) error {
 		}
 		return errOnLoan
 	}
-	return d.ballast.lendToFlush(flushBytes(mt.bytes)+n, flushBytes(n), func() bool { return d.inTables(mt.version) })
+	return d.ballast.lendToFlush(flushBytes(mt.bytes)+n, flushBytes(n), func() bool { return d.isFlushed(mt.version) })
 }
 
 // prepareLastFlush releases the space for the table that Badger writes on close.
@@ -126,11 +126,11 @@ func (d *DB) prepareLastFlush() {
 	d.committing <- struct{}{}
 	defer func() { <-d.committing }()
 	if mt := readMemtable(d.cfg.Badger); mt.version > 0 {
-		d.ballast.lendToClose(func() bool { return d.inTables(mt.version) })
+		d.ballast.lendToClose(func() bool { return d.isFlushed(mt.version) })
 	}
 }
 
 // isFlushed reports whether any table holds the given version or a newer one.
-func (d *DB) inTables(version uint64) bool {
+func (d *DB) isFlushed(version uint64) bool {
 	return slices.ContainsFunc(d.cfg.Badger.Tables(), func(t badger.TableInfo) bool { return t.MaxVersion >= version })
 }

@@ -16,7 +16,7 @@ type flushObserver struct {
 }
 
 func (o flushObserver) Debugf(format string, args ...any) {
-	if format == saysFull {
+	if format == logFormatFlush {
 		o.onFlush()
 	}
 	o.Compactions.Debugf(format, args...)
@@ -26,9 +26,9 @@ func TestSpaceIsReleasedBeforeFlushStarts(t *testing.T) {
 	t.Parallel()
 	set := func(entries, valueBytes int) func(*testing.T, *DB, int) {
 		return func(t *testing.T, d *DB, n int) {
-			write(t, d, func(txn *Txn) (err error) {
+			mustUpdate(t, d, func(txn *Txn) (err error) {
 				for i := 0; i < entries && err == nil; i++ {
-					err = txn.Set(key(n*entries+i), make([]byte, valueBytes))
+					err = txn.Set(testKey(n*entries+i), make([]byte, valueBytes))
 				}
 				return err
 			})
@@ -56,8 +56,8 @@ func TestSpaceIsReleasedBeforeFlushStarts(t *testing.T) {
 			}
 			cfg.Sync = func() { released.Store(allocated.Load() - files.bytes()) }
 			b := newBallast(t, cfg)
-			log := NewCompactions(quiet{}, func(int64) error { return nil }, b)
-			db, err := badger.Open(smallTables(cfg.Dir).WithLogger(flushObserver{log, func() {
+			log := NewCompactions(nopLogger{}, func(int64) error { return nil }, b)
+			db, err := badger.Open(smallTableOptions(cfg.Dir).WithLogger(flushObserver{log, func() {
 				flushes.Add(1)
 				if n := released.Load(); n < cfg.MemTableBytes {
 					t.Errorf("a flush started with %d bytes released, want at least %d", n, cfg.MemTableBytes)

@@ -27,10 +27,10 @@ import (
 // tables. The loss is detectable because Badger logs every table before writing it, and its
 // manifest lists the tables actually written.
 //
-// TestLibrariesAreAsReliedOn fails if a Badger update changes these log messages.
+// TestDependencyAssumptionsHold fails if a Badger update changes these log messages.
 type Compactions struct {
 	badger.Logger // receives all log messages
-	room          func(tableBytes int64) error
+	checkSpace    func(tableBytes int64) error
 	ballast       *Ballast
 	db            atomic.Pointer[DB] // nil while Badger is opening
 	beforeMerge   func()             // called by Flatten before each compaction
@@ -38,68 +38,68 @@ type Compactions struct {
 	closing       atomic.Bool        // disables checkSpace, which could otherwise block Badger's Close
 	rotated       chan struct{}      // signaled when Badger is about to start a new memtable
 
-	mu      sync.Mutex
-	making  map[int]int // tables written by running compactions, by worker
-	made    int         // tables written by successful compactions
-	lastEnd time.Time   // when the last compaction ended
+	mu         sync.Mutex
+	inProgress map[int]int // tables written by running compactions, by worker
+	completed  int         // tables written by successful compactions
+	lastEnd    time.Time   // when the last compaction ended
 }
 
 // Format strings of Badger's log messages. In compaction messages, the first argument is the worker
 // number.
 const (
-	saysTable  = "[%d] LOG Compact. Added %d keys. Skipped %d keys. Iteration took: %v"
-	saysDone   = "[Compactor: %d] Compaction for level: %d DONE"
-	saysFailed = "[Compactor: %d] LOG Compact FAILED with error: %+v: %+v"
+	logFormatTable  = "[%d] LOG Compact. Added %d keys. Skipped %d keys. Iteration took: %v"
+	logFormatDone   = "[Compactor: %d] Compaction for level: %d DONE"
+	logFormatFailed = "[Compactor: %d] LOG Compact FAILED with error: %+v: %+v"
 	// logFormatFlush is logged before the next memtable's log is opened. If opening it fails, the
 	// next commit crashes the process.
-	saysFull = "Flushing memtable, mt.size=%d size of flushChan: %d\n"
+	logFormatFlush = "Flushing memtable, mt.size=%d size of flushChan: %d\n"
 )
 
 // logFormatMerge is logged by Flatten before each compaction.
-const logsMerge = "Attempting to compact with %+v\n"
+const logFormatMerge = "Attempting to compact with %+v\n"
 
 // NewCompactions returns a logger for one Badger instance that forwards all messages to logger.
 // checkSpace must return an error if a table of the given size cannot be written now. The ballast
 // may be nil, and is closed by DB.
-func NewCompactions(to badger.Logger, room func(tableBytes int64) error, ballast *Ballast) *Compactions {
-	return &Compactions{Logger: to, room: room, ballast: ballast, rotated: make(chan struct{}, 1), making: map[int]int{}}
+func NewCompactions(logger badger.Logger, checkSpace func(tableBytes int64) error, ballast *Ballast) *Compactions {
+	return &Compactions{Logger: logger, checkSpace: checkSpace, ballast: ballast, rotated: make(chan struct{}, 1), inProgress: map[int]int{}}
 }
 
 // spacePollInterval is how often a delayed compaction checks the free space.
-const roomPoll = 100 * time.Millisecond
+const spacePollInterval = 100 * time.Millisecond
 
 // waitForResources blocks until disk space and a file descriptor are available for a table with the
 // given number of keys. Writing it without space would kill the process (see diskspace.go).
-func (c *Compactions) await(keys uint64) {
-	awaitFile()
+func (c *Compactions) waitForResources(keys uint64) {
+	waitForFileDescriptor()
 	// The table size is unknown until Badger has opened. The wait needs a deadline, because a
 	// failing Open waits for this compaction.
 	for deadline := time.Now().Add(loanTimeout); c.ballast != nil && c.db.Load() == nil && time.Now().Before(deadline); {
-		time.Sleep(loanPoll)
+		time.Sleep(loanPollInterval)
 	}
 	for {
-		switch err := c.claim(keys); {
+		switch err := c.claimSpace(keys); {
 		case err == nil:
 			return
 		case errors.Is(err, errOnLoan):
-			time.Sleep(loanPoll)
+			time.Sleep(loanPollInterval)
 		case c.ballast.Blocked() != nil:
-			time.Sleep(probeEvery)
-			awaitFile()
+			time.Sleep(probeInterval)
+			waitForFileDescriptor()
 		default:
-			time.Sleep(roomPoll)
-			awaitFile()
+			time.Sleep(spacePollInterval)
+			waitForFileDescriptor()
 		}
 	}
 }
 
-func (c *Compactions) claim(keys uint64) error {
+func (c *Compactions) claimSpace(keys uint64) error {
 	var n int64
 	if d := c.db.Load(); d != nil {
-		n = d.tableBytes(keys)
+		n = d.maxTableBytes(keys)
 	}
 	if !c.closing.Load() {
-		if err := c.room(n); err != nil {
+		if err := c.checkSpace(n); err != nil {
 			return err
 		}
 	}
@@ -107,8 +107,8 @@ func (c *Compactions) claim(keys uint64) error {
 }
 
 // waitForFileDescriptor blocks until the process can open a file, for at most a few seconds.
-func awaitFile() {
-	_ = vfs.Patiently(func() error { // Badger reports the error if it persists
+func waitForFileDescriptor() {
+	_ = vfs.RetryOpen(func() error { // Badger reports the error if it persists
 		f, err := os.Open(os.DevNull)
 		if err != nil {
 			return err
@@ -120,28 +120,28 @@ func awaitFile() {
 // Debugf implements badger.Logger.
 func (c *Compactions) Debugf(format string, args ...any) {
 	switch format {
-	case saysTable:
+	case logFormatTable:
 		c.ballast.checkLoan()
 		worker, _ := args[0].(int)
 		if keys, _ := args[1].(uint64); keys > 0 {
 			c.mu.Lock()
-			c.making[worker]++
+			c.inProgress[worker]++
 			c.mu.Unlock()
-			c.await(keys) // Badger writes the table when this returns
+			c.waitForResources(keys) // Badger writes the table when this returns
 		}
-	case saysDone:
-		c.ended(args, true)
-	case saysFull:
+	case logFormatDone:
+		c.recordEnd(args, true)
+	case logFormatFlush:
 		c.flushes.Add(1)
-		awaitFile()
-		beat.Poke(c.rotated)
+		waitForFileDescriptor()
+		beat.Signal(c.rotated)
 	}
 	c.Logger.Debugf(format, args...)
 }
 
 // Infof implements badger.Logger.
 func (c *Compactions) Infof(format string, args ...any) {
-	if format == logsMerge && c.beforeMerge != nil {
+	if format == logFormatMerge && c.beforeMerge != nil {
 		c.beforeMerge()
 	}
 	c.Logger.Infof(format, args...)
@@ -149,20 +149,20 @@ func (c *Compactions) Infof(format string, args ...any) {
 
 // Warningf implements badger.Logger.
 func (c *Compactions) Warningf(format string, args ...any) {
-	if format == saysFailed { // a failed compaction changes nothing
-		c.ended(args, false)
+	if format == logFormatFailed { // a failed compaction changes nothing
+		c.recordEnd(args, false)
 	}
 	c.Logger.Warningf(format, args...)
 }
 
-func (c *Compactions) ended(args []any, well bool) {
+func (c *Compactions) recordEnd(args []any, succeeded bool) {
 	worker, _ := args[0].(int)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if well {
-		c.made += c.making[worker]
+	if succeeded {
+		c.completed += c.inProgress[worker]
 	}
-	delete(c.making, worker)
+	delete(c.inProgress, worker)
 	c.lastEnd = time.Now()
 }
 
@@ -173,37 +173,37 @@ const releaseDelay = 3 * time.Second
 func (c *Compactions) Active() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.making) > 0 || time.Since(c.lastEnd) < releaseDelay
+	return len(c.inProgress) > 0 || time.Since(c.lastEnd) < releaseDelay
 }
 
 // tableCounts returns the number of tables that finished compactions should have written, and the
 // number that running compactions have started.
-func (c *Compactions) count() (made, making int) {
+func (c *Compactions) tableCounts() (completed, inProgress int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, n := range c.making {
-		making += n
+	for _, n := range c.inProgress {
+		inProgress += n
 	}
-	return c.made, making
+	return c.completed, inProgress
 }
 
 // manifestReader incrementally reads Badger's manifest, to which each compaction appends the tables
 // that it created and deleted.
-type manifest struct {
-	path string
-	file fs.FileInfo // the file that offset refers to
-	at   int64
-	made int // number of tables created by compactions
+type manifestReader struct {
+	path    string
+	file    fs.FileInfo // the file that offset refers to
+	offset  int64
+	created int // number of tables created by compactions
 }
 
 const (
-	manifestHead = 8 // magic number and versions
-	changeHead   = 8 // length and checksum of a change set
+	manifestHeaderLen = 8 // magic number and versions
+	changeHeaderLen   = 8 // length and checksum of a change set
 )
 
 // readNewRecords reads the records appended since the last call. It reports whether the manifest
 // was rewritten, which discards the compaction history.
-func (m *manifest) follow() (anew bool, err error) {
+func (m *manifestReader) readNewRecords() (rewritten bool, err error) {
 	f, err := os.Open(m.path)
 	if err != nil {
 		return false, err
@@ -214,69 +214,69 @@ func (m *manifest) follow() (anew bool, err error) {
 		return false, err
 	}
 	if m.file == nil || !os.SameFile(m.file, info) {
-		anew, m.at = true, manifestHead
+		rewritten, m.offset = true, manifestHeaderLen
 	}
 	m.file = info
-	b := make([]byte, max(0, info.Size()-m.at))
-	n, err := f.ReadAt(b, m.at)
+	b := make([]byte, max(0, info.Size()-m.offset))
+	n, err := f.ReadAt(b, m.offset)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err
 	}
-	for b = b[:n]; len(b) >= changeHead; {
+	for b = b[:n]; len(b) >= changeHeaderLen; {
 		changes, _, end := nextRecord(b)
 		if changes == nil {
 			break // the record is still being written
 		}
-		m.made += compacted(changes)
-		b, m.at = b[end:], m.at+int64(end)
+		m.created += countCompactionOutputs(changes)
+		b, m.offset = b[end:], m.offset+int64(end)
 	}
-	return anew, nil
+	return rewritten, nil
 }
 
 // countCompactionOutputs returns the number of tables that a change set creates. It returns 0 if
 // the set deletes no tables, because it is then a memtable flush.
-func compacted(changes *pb.ManifestChangeSet) (made int) {
+func countCompactionOutputs(changes *pb.ManifestChangeSet) (created int) {
 	deleted := false
 	for _, c := range changes.GetChanges() {
 		if c.GetOp() == pb.ManifestChange_DELETE {
 			deleted = true
 		} else {
-			made++
+			created++
 		}
 	}
 	if !deleted {
 		return 0
 	}
-	return made
+	return created
 }
 
 // checkCompactionOutputs reports corruption if a table that a compaction should have written is
 // missing from the manifest.
-func (d *DB) balance() error {
+func (d *DB) checkCompactionOutputs() error {
 	c := d.cfg.Compactions
 	if c == nil {
 		return nil
 	}
-	made, making := c.count() // read the counts first, so that every finished compaction is in the manifest
-	anew, err := d.history.follow()
+	made, making := c.tableCounts() // read the counts first, so that every finished compaction is in the manifest
+	rewritten, err := d.manifestLog.readNewRecords()
 	if err != nil {
-		return fmt.Errorf("kv: read %s: %w", d.history.path, err)
+		return fmt.Errorf("kv: read %s: %w", d.manifestLog.path, err)
 	}
-	if anew {
+	if rewritten {
 		// Assume that all earlier compactions were complete. This baseline is only valid if no
 		// compaction ran in the meantime.
-		d.history.made = made
-		if after, still := c.count(); making > 0 || still > 0 || after != made {
-			d.history.file = nil // retry on the next call
+		d.manifestLog.created = made
+		if after, still := c.tableCounts(); making > 0 || still > 0 || after != made {
+			d.manifestLog.file = nil // retry on the next call
 		}
 		return nil
 	}
-	if there := d.history.made; there < made {
-		return d.found(kind.New(kind.Damaged, "kv: compactions in %s should have written %d tables, but the manifest lists %d", d.cfg.Dir, made, there))
+	if found := d.manifestLog.created; found < made {
+		return d.recordCorruption(kind.New(kind.Corrupt, "kv: compactions in %s should have written %d tables, but the manifest lists %d", d.cfg.Dir, made, found))
 	}
 	return nil
 }
 
-func manifestOf(dir string) manifest {
-	return manifest{path: filepath.Join(dir, badger.ManifestFilename)}
+func newManifestReader(dir string) manifestReader {
+	return manifestReader{path: filepath.Join(dir, badger.ManifestFilename)}
 }

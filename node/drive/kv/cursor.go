@@ -12,7 +12,7 @@ import (
 )
 
 // cursorHead is the current entry of an entrySource. Its key is valid until the source moves.
-type head struct {
+type cursorHead struct {
 	key     []byte
 	ts      uint64
 	deleted bool
@@ -21,7 +21,7 @@ type head struct {
 
 // entrySource iterates over a snapshot of the keys with a given prefix, including tombstones. Keys
 // are in ascending order, and the versions of each key are newest first.
-type source interface {
+type entrySource interface {
 	// seek moves to the first entry whose key is greater than or equal to key.
 	seek(key []byte) error
 	next() error
@@ -32,36 +32,36 @@ type source interface {
 
 // badgerSource iterates over the entries that are newer than a table set: those in Badger's
 // memtables and in tables written since.
-type recent struct {
-	head
+type badgerSource struct {
+	cursorHead
 	it     *badger.Iterator
 	prefix []byte
-	at     uint64 // newer versions are skipped
+	readTs uint64 // newer versions are skipped
 }
 
-func newRecent(txn *badger.Txn, prefix []byte, since, at uint64) *recent {
+func newBadgerSource(txn *badger.Txn, prefix []byte, since, readTs uint64) *badgerSource {
 	opt := badger.DefaultIteratorOptions
 	opt.PrefetchValues, opt.AllVersions = false, true
 	opt.Prefix, opt.SinceTs = prefix, since
-	return &recent{it: txn.NewIterator(opt), prefix: prefix, at: at}
+	return &badgerSource{it: txn.NewIterator(opt), prefix: prefix, readTs: readTs}
 }
 
-func (r *recent) close() { r.it.Close() }
+func (r *badgerSource) close() { r.it.Close() }
 
-func (r *recent) seek(key []byte) error {
+func (r *badgerSource) seek(key []byte) error {
 	r.it.Seek(key)
-	r.settle()
+	r.advanceToVisible()
 	return nil
 }
 
-func (r *recent) next() error {
+func (r *badgerSource) next() error {
 	r.it.Next()
-	r.settle()
+	r.advanceToVisible()
 	return nil
 }
 
-func (r *recent) settle() {
-	for r.it.ValidForPrefix(r.prefix) && r.it.Item().Version() > r.at {
+func (r *badgerSource) advanceToVisible() {
+	for r.it.ValidForPrefix(r.prefix) && r.it.Item().Version() > r.readTs {
 		r.it.Next()
 	}
 	if r.valid = r.it.ValidForPrefix(r.prefix); r.valid {
@@ -70,24 +70,24 @@ func (r *recent) settle() {
 	}
 }
 
-func (r *recent) value(dst []byte) (value []byte, userMeta byte, err error) {
+func (r *badgerSource) value(dst []byte) (value []byte, userMeta byte, err error) {
 	item := r.it.Item()
 	err = item.Value(func(v []byte) error { value = append(dst, v...); return nil })
 	return value, item.UserMeta(), err
 }
 
 // tableCursor iterates over a sorted list of non-overlapping tables.
-type cursor struct {
-	head
-	tables []*handle
-	prefix []byte
-	at     uint64 // newer versions are skipped
-	n      int    // index of the current table
-	it     *table.Iterator
-	from   []byte // scratch buffer
+type tableCursor struct {
+	cursorHead
+	tables  []*tableHandle
+	prefix  []byte
+	readTs  uint64 // newer versions are skipped
+	n       int    // index of the current table
+	it      *table.Iterator
+	seekKey []byte // scratch buffer
 }
 
-func (c *cursor) close() {
+func (c *tableCursor) close() {
 	if c.it != nil {
 		c.it.Close()
 		c.it = nil
@@ -95,7 +95,7 @@ func (c *cursor) close() {
 }
 
 // open switches to table n. It returns false if n is past the last table.
-func (c *cursor) open(n int) bool {
+func (c *tableCursor) open(n int) bool {
 	if c.it != nil && n == c.n {
 		return true
 	}
@@ -108,23 +108,23 @@ func (c *cursor) open(n int) bool {
 	return true
 }
 
-func (c *cursor) seek(key []byte) error {
-	c.from = appendVersion(append(c.from[:0], key...), c.at)
-	n := sort.Search(len(c.tables), func(n int) bool { return y.CompareKeys(c.tables[n].t.Biggest(), c.from) >= 0 })
+func (c *tableCursor) seek(key []byte) error {
+	c.seekKey = appendVersion(append(c.seekKey[:0], key...), c.readTs)
+	n := sort.Search(len(c.tables), func(n int) bool { return y.CompareKeys(c.tables[n].t.Biggest(), c.seekKey) >= 0 })
 	if !c.open(n) {
 		return nil
 	}
-	c.it.Seek(c.from)
-	return c.settle()
+	c.it.Seek(c.seekKey)
+	return c.advanceToVisible()
 }
 
-func (c *cursor) next() error {
+func (c *tableCursor) next() error {
 	c.step()
-	return c.settle()
+	return c.advanceToVisible()
 }
 
 // step advances by one entry, moving to the next table if necessary.
-func (c *cursor) step() {
+func (c *tableCursor) step() {
 	if !bytes.Equal(c.it.Key(), c.tables[c.n].t.Biggest()) {
 		c.it.Next()
 	} else if c.open(c.n + 1) {
@@ -134,10 +134,10 @@ func (c *cursor) step() {
 
 // advanceToVisible moves to the next entry that has the prefix and is visible at readTs. The cursor
 // never steps past a table's last key, so an invalid iterator means that a block is corrupt.
-func (c *cursor) settle() error {
+func (c *tableCursor) advanceToVisible() error {
 	for c.it != nil {
 		if !c.it.Valid() {
-			return damaged(c.tables[c.n].path, errBlock)
+			return corruptTableError(c.tables[c.n].path, errUnreadableBlock)
 		}
 		key := c.it.Key()
 		c.key, c.ts = y.ParseKey(key), y.ParseTs(key)
@@ -146,7 +146,7 @@ func (c *cursor) settle() error {
 				c.valid = false
 				return nil
 			}
-		} else if c.ts <= c.at {
+		} else if c.ts <= c.readTs {
 			c.valid, c.deleted = true, c.it.Value().Meta&bitDelete != 0
 			return nil
 		}
@@ -156,7 +156,7 @@ func (c *cursor) settle() error {
 	return nil
 }
 
-func (c *cursor) value(dst []byte) (value []byte, userMeta byte, err error) {
+func (c *tableCursor) value(dst []byte) (value []byte, userMeta byte, err error) {
 	v := c.it.Value()
 	return append(dst, v.Value...), v.UserMeta, nil
 }

@@ -10,9 +10,9 @@ import (
 
 // Badger exits the process if it cannot open the next memtable log, and silently drops a table that
 // it cannot write.
-func TestTheDatabaseOutlivesAMomentWithoutFileDescriptors(t *testing.T) {
+func TestDatabaseSurvivesFileDescriptorShortage(t *testing.T) {
 	slowtest.Integration(t)
-	d := opened(t, t.TempDir())
+	d := openDB(t, t.TempDir())
 	var before syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before); err != nil {
 		t.Fatal(err)
@@ -23,14 +23,14 @@ func TestTheDatabaseOutlivesAMomentWithoutFileDescriptors(t *testing.T) {
 		t.Skip(err)
 	}
 	restored := make(chan error, 1)
-	time.AfterFunc(2*roomPoll, func() { restored <- syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before) })
+	time.AfterFunc(2*spacePollInterval, func() { restored <- syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before) })
 	for n := range 200 { // 10 MB, in memtables of 1 MiB
-		write(t, d, func(txn *Txn) error { return txn.Set(key(n), make([]byte, 50<<10)) })
+		mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(n), make([]byte, 50<<10)) })
 	}
 	if err := <-restored; err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Damage(); err != nil {
+	if err := d.CorruptionErr(); err != nil {
 		t.Error(err)
 	}
 }

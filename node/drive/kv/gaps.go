@@ -19,7 +19,7 @@ import (
 //
 // A second list holds ranges that callers have marked as containing no relevant keys. It follows
 // the same rules.
-type gaps struct {
+type gapCache struct {
 	mu sync.Mutex
 	// indexed by emptyRanges or skippableRanges; each list is sorted, and its ranges never overlap
 	// or touch
@@ -27,71 +27,71 @@ type gaps struct {
 
 	// writes is the sequence number of the next written key. A scan may miss keys committed after
 	// it started. Those keys are in latest, or in the iterator's writeWatch.
-	writes  uint64
-	latest  [latestWrites]written
-	watches []*watch
-	pending []uint64 // first sequence number of each transaction being committed
-	settled atomic.Uint64
+	writes         uint64
+	latest         [maxRecentWrites]recentWrite
+	watches        []*writeWatch
+	pending        []uint64 // first sequence number of each transaction being committed
+	committedBelow atomic.Uint64
 }
 
 // gap is an immutable range [from, to) that contains no keys, or no relevant keys.
 type gap struct {
-	from, to []byte
-	at       uint64
-	there    bool // whether to is itself a relevant key
+	from, to      []byte
+	version       uint64
+	endIsRelevant bool // whether to is itself a relevant key
 }
 
 // recentWrite is a key that was recently set or deleted.
-type written struct {
+type recentWrite struct {
 	key     []byte
 	deleted bool
 }
 
 const (
-	noKeys = iota
-	noInterest
+	emptyRanges = iota
+	skippableRanges
 )
 
 const (
 	// gapLookupInterval is the number of tombstones stepped over between lookups in the gap cache.
-	lookEvery = 32
+	gapLookupInterval = 32
 	// minGapTombstones is the minimum number of tombstones in a range worth caching. Stepping over
 	// that many costs about as much as a seek.
-	leastPassed = 32
+	minGapTombstones = 32
 	// maxGaps is the maximum number of ranges in each list. A listing of 1,000 common prefixes
 	// creates that many ranges in every group.
 	maxGaps = 32 << 10
 	// maxRecentWrites is the number of recent writes that a new range is checked against
 	// individually.
-	latestWrites = 4096
+	maxRecentWrites = 4096
 )
 
 // beginCommit updates the cache for keys that are about to be committed. The returned ticket must
 // be passed to endCommit.
-func (g *gaps) announce(sets [][]byte, deleted map[string]struct{}) (ticket uint64) {
+func (g *gapCache) beginCommit(sets [][]byte, deleted map[string]struct{}) (ticket uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	ticket = g.writes
 	g.pending = append(g.pending, ticket)
 	for _, key := range sets {
-		note(g, key, false)
-		g.split(noKeys, key)
-		g.split(noInterest, key)
+		recordWrite(g, key, false)
+		g.split(emptyRanges, key)
+		g.split(skippableRanges, key)
 	}
 	for name := range deleted {
-		key := note(g, name, true)
-		g.doubt(noInterest, key)
+		key := recordWrite(g, name, true)
+		g.clearRelevantEnd(skippableRanges, key)
 	}
-	g.settle()
+	g.updateCommittedBelow()
 	return ticket
 }
 
 // recordWrite adds a key to the ring of recent writes and returns the stored copy.
-func note[K string | []byte](g *gaps, key K, deleted bool) []byte {
-	w := &g.latest[g.writes%latestWrites]
-	if g.writes >= latestWrites && !w.deleted {
+func recordWrite[K string | []byte](g *gapCache, key K, deleted bool) []byte {
+	w := &g.latest[g.writes%maxRecentWrites]
+	if g.writes >= maxRecentWrites && !w.deleted {
 		for _, watch := range g.watches {
-			watch.keep(g.writes-latestWrites, w.key)
+			watch.recordSet(g.writes-maxRecentWrites, w.key)
 		}
 	}
 	w.key, w.deleted = append(w.key[:0], key...), deleted
@@ -100,68 +100,68 @@ func note[K string | []byte](g *gaps, key K, deleted bool) []byte {
 }
 
 // endCommit finishes a commit started with beginCommit, whether or not it succeeded.
-func (g *gaps) committed(ticket uint64) {
+func (g *gapCache) endCommit(ticket uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if n := slices.Index(g.pending, ticket); n >= 0 {
 		g.pending = slices.Delete(g.pending, n, n+1)
 	}
-	g.settle()
+	g.updateCommittedBelow()
 }
 
 // updateCommittedBelow recomputes the sequence number below which all commits have finished.
-func (g *gaps) settle() {
+func (g *gapCache) updateCommittedBelow() {
 	settled := g.writes
 	for _, n := range g.pending {
 		settled = min(settled, n)
 	}
-	g.settled.Store(settled)
+	g.committedBelow.Store(settled)
 }
 
 // find returns the index of the first range that ends after key.
-func (g *gaps) find(kind int, key []byte) int {
+func (g *gapCache) find(kind int, key []byte) int {
 	return sort.Search(len(g.ranges[kind]), func(n int) bool { return bytes.Compare(g.ranges[kind][n].to, key) > 0 })
 }
 
 // clearRelevantEnd clears endIsRelevant on the range that ends at key, if any. It returns the same
 // index as find.
-func (g *gaps) doubt(kind int, key []byte) (next int) {
+func (g *gapCache) clearRelevantEnd(kind int, key []byte) (next int) {
 	next = g.find(kind, key)
 	if next == 0 {
 		return next
 	}
-	if r := g.ranges[kind][next-1]; r.there && bytes.Equal(r.to, key) {
-		g.ranges[kind][next-1] = &gap{r.from, r.to, r.at, false}
+	if r := g.ranges[kind][next-1]; r.endIsRelevant && bytes.Equal(r.to, key) {
+		g.ranges[kind][next-1] = &gap{r.from, r.to, r.version, false}
 	}
 	return next
 }
 
 // split removes key from the range that contains it.
-func (g *gaps) split(kind int, key []byte) {
-	n := g.doubt(kind, key)
+func (g *gapCache) split(kind int, key []byte) {
+	n := g.clearRelevantEnd(kind, key)
 	if n == len(g.ranges[kind]) || bytes.Compare(g.ranges[kind][n].from, key) > 0 {
 		return
 	}
 	r := g.ranges[kind][n]
 	rest := make([]*gap, 0, 2)
 	if !bytes.Equal(r.from, key) {
-		rest = append(rest, &gap{r.from, bytes.Clone(key), r.at, false})
+		rest = append(rest, &gap{r.from, bytes.Clone(key), r.version, false})
 	}
 	if next := append(bytes.Clone(key), 0); !bytes.Equal(next, r.to) {
-		rest = append(rest, &gap{next, r.to, r.at, r.there})
+		rest = append(rest, &gap{next, r.to, r.version, r.endIsRelevant})
 	}
 	g.ranges[kind] = slices.Replace(g.ranges[kind], n, n+1, rest...)
 }
 
 // lookup returns the range that contains key, or nil if no such range is valid at readTs.
-func (g *gaps) behind(kind int, key []byte, at uint64) *gap {
+func (g *gapCache) lookup(kind int, key []byte, readTs uint64) *gap {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	n := g.find(kind, key)
 	if n == len(g.ranges[kind]) {
 		return nil
 	}
-	if r := g.ranges[kind][n]; r.at <= at && bytes.Compare(r.from, key) <= 0 {
+	if r := g.ranges[kind][n]; r.version <= readTs && bytes.Compare(r.from, key) <= 0 {
 		return r
 	}
 	return nil
@@ -170,31 +170,31 @@ func (g *gaps) behind(kind int, key []byte, at uint64) *gap {
 // add records a scanned range. committedBelow is the sequence number below which all writes were
 // visible to the scan. Keys set since then are excluded from the range, and nothing is recorded if
 // those keys are no longer known.
-func (g *gaps) add(kind int, r gap, settled uint64) {
+func (g *gapCache) add(kind int, r gap, committedBelow uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var set []span
-	if g.writes-settled > latestWrites {
-		w := g.watchOf(&r, settled)
+	if g.writes-committedBelow > maxRecentWrites {
+		w := g.findWatch(&r, committedBelow)
 		if w == nil {
 			return
 		}
-		set, settled = slices.Clone(w.set), g.writes-latestWrites
-		r.there = false // a writeWatch does not track deletions
+		set, committedBelow = slices.Clone(w.set), g.writes-maxRecentWrites
+		r.endIsRelevant = false // a writeWatch does not track deletions
 	}
-	for n := settled; n < g.writes; n++ {
-		w := &g.latest[n%latestWrites]
+	for n := committedBelow; n < g.writes; n++ {
+		w := &g.latest[n%maxRecentWrites]
 		if !w.deleted && bytes.Compare(w.key, r.from) >= 0 && bytes.Compare(w.key, r.to) < 0 {
-			set = append(set, spanOf(w.key))
+			set = append(set, singleKeySpan(w.key))
 		}
-		r.there = r.there && !bytes.Equal(w.key, r.to)
+		r.endIsRelevant = r.endIsRelevant && !bytes.Equal(w.key, r.to)
 	}
-	for _, s := range united(set) {
+	for _, s := range mergeOverlapping(set) {
 		if bytes.Compare(s.to, r.from) <= 0 || bytes.Compare(s.from, r.to) >= 0 {
 			continue
 		}
 		if bytes.Compare(r.from, s.from) < 0 {
-			g.insert(kind, gap{r.from, s.from, r.at, false})
+			g.insert(kind, gap{r.from, s.from, r.version, false})
 		}
 		r.from = s.to
 	}
@@ -204,85 +204,85 @@ func (g *gaps) add(kind int, r gap, settled uint64) {
 }
 
 // insert adds a valid range, merging it with any ranges that it overlaps or touches.
-func (g *gaps) insert(kind int, r gap) {
+func (g *gapCache) insert(kind int, r gap) {
 	ranges := g.ranges[kind]
 	first := sort.Search(len(ranges), func(n int) bool { return bytes.Compare(ranges[n].to, r.from) >= 0 })
 	last := first
 	for ; last < len(ranges) && bytes.Compare(ranges[last].from, r.to) <= 0; last++ {
 		o := ranges[last]
-		r.at = max(r.at, o.at)
+		r.version = max(r.version, o.version)
 		if bytes.Compare(o.from, r.from) < 0 {
 			r.from = o.from
 		}
 		switch order := bytes.Compare(o.to, r.to); {
 		case order > 0:
-			r.to, r.there = o.to, o.there
+			r.to, r.endIsRelevant = o.to, o.endIsRelevant
 		case order == 0:
-			r.there = r.there || o.there
+			r.endIsRelevant = r.endIsRelevant || o.endIsRelevant
 		}
 	}
 	g.ranges[kind] = slices.Replace(ranges, first, last, &r)
 	if len(g.ranges[kind]) > maxGaps {
-		g.thin(kind, &r)
+		g.evictHalf(kind, &r)
 	}
 }
 
 // evictHalf drops every second range, except for newest. Ranges that are still needed are soon
 // recorded again.
-func (g *gaps) thin(kind int, newest *gap) {
+func (g *gapCache) evictHalf(kind int, newest *gap) {
 	n := 0
 	g.ranges[kind] = slices.DeleteFunc(g.ranges[kind], func(r *gap) bool { n++; return n%2 == 0 && r != newest })
 }
 
 // skipKnownGap returns the first key at or after key that is not in a known empty range.
-func (i *Iterator) jump(key []byte) []byte {
-	r := i.t.db.gaps.behind(noKeys, key, i.t.ReadTs())
+func (i *Iterator) skipKnownGap(key []byte) []byte {
+	r := i.t.db.gaps.lookup(emptyRanges, key, i.t.ReadTs())
 	if r == nil {
 		return key
 	}
 	// an uncommitted write of this transaction
-	if own := i.t.ordered().first(key); own != nil && bytes.Compare(own, r.to) < 0 {
+	if own := i.t.sortedPendingKeys().ceiling(key); own != nil && bytes.Compare(own, r.to) < 0 {
 		return own
 	}
 	return r.to
 }
 
 // recordGap caches the empty range that ends at to, or at the end of the prefix if to is nil.
-func (i *Iterator) remember(to []byte) {
-	if i.passed < leastPassed || i.t.wrote() {
+func (i *Iterator) recordGap(to []byte) {
+	if i.tombstones < minGapTombstones || i.t.hasWrites() {
 		return
 	}
 	if to == nil {
-		if to = behind(i.prefix); to == nil {
+		if to = prefixEnd(i.prefix); to == nil {
 			return
 		}
 	}
-	i.t.db.gaps.add(noKeys, gap{from: bytes.Clone(i.empty), to: bytes.Clone(to), at: i.t.ReadTs()}, i.t.settled)
+	i.t.db.gaps.add(emptyRanges, gap{from: bytes.Clone(i.gapStart), to: bytes.Clone(to), version: i.t.ReadTs()}, i.t.committedBelow)
 }
 
 // SkippableUntil returns the end of the range that contains key and was passed to MarkSkippable, or
 // nil if there is none. endIsRelevant reports whether the end is itself a relevant key. The
 // transaction must not have written anything.
-func (t *Txn) Skip(key []byte) (to []byte, there bool) {
-	r := t.db.gaps.behind(noInterest, key, t.ReadTs())
+func (t *Txn) SkippableUntil(key []byte) (to []byte, endIsRelevant bool) {
+	r := t.db.gaps.lookup(skippableRanges, key, t.ReadTs())
 	if r == nil {
 		return nil, false
 	}
-	return r.to, r.there
+	return r.to, r.endIsRelevant
 }
 
 // MarkSkippable records that [from, to) contains no keys relevant to the caller, so that later
 // readers with the same criteria can skip it. Setting a key removes it from the range.
 // endIsRelevant specifies whether to is itself a relevant key.
-func (t *Txn) Skippable(from, to []byte, there bool) {
-	if t.err == nil && !t.wrote() {
-		t.db.gaps.add(noInterest, gap{bytes.Clone(from), bytes.Clone(to), t.ReadTs(), there}, t.settled)
+func (t *Txn) MarkSkippable(from, to []byte, endIsRelevant bool) {
+	if t.err == nil && !t.hasWrites() {
+		t.db.gaps.add(skippableRanges, gap{bytes.Clone(from), bytes.Clone(to), t.ReadTs(), endIsRelevant}, t.committedBelow)
 	}
 }
 
 // prefixEnd returns the smallest key greater than all keys with the given prefix, or nil if there
 // is none.
-func behind(prefix []byte) []byte {
+func prefixEnd(prefix []byte) []byte {
 	for n := len(prefix) - 1; n >= 0; n-- {
 		if prefix[n] != 0xff {
 			to := bytes.Clone(prefix[:n+1])

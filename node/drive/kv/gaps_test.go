@@ -15,24 +15,24 @@ import (
 )
 
 // countingSource counts the seek and next calls on an entrySource.
-type counted struct {
-	source
+type countingSource struct {
+	entrySource
 	steps *int
 }
 
-func (c counted) seek(key []byte) error { *c.steps++; return c.source.seek(key) }
-func (c counted) next() error           { *c.steps++; return c.source.next() }
+func (c countingSource) seek(key []byte) error { *c.steps++; return c.entrySource.seek(key) }
+func (c countingSource) next() error           { *c.steps++; return c.entrySource.next() }
 
 // countScanSteps scans up to the given number of keys starting at from, and returns them with the
 // number of source moves.
-func stepsOf(t *testing.T, d *DB, from []byte, keys int) (found []string, steps int) {
+func countScanSteps(t *testing.T, d *DB, from []byte, keys int) (found []string, steps int) {
 	t.Helper()
 	txn := d.Begin(false)
 	defer txn.Discard()
 	it := txn.Iterate([]byte("key"))
 	defer it.Close()
 	for n, s := range it.sources {
-		it.sources[n] = counted{s, &steps}
+		it.sources[n] = countingSource{s, &steps}
 	}
 	for it.Seek(from); it.Valid() && len(found) < keys; it.Next() {
 		found = append(found, string(it.Item().Key()))
@@ -45,14 +45,14 @@ func stepsOf(t *testing.T, d *DB, from []byte, keys int) (found []string, steps 
 
 // After one scan over many tombstones, later scans must skip them, whether they are in tables or in
 // memory and despite nearby writes.
-func TestDeletedKeysArePassedOnce(t *testing.T) {
+func TestTombstonesAreScannedOnce(t *testing.T) {
 	dir := t.TempDir()
-	d := opened(t, dir)
+	d := openDB(t, dir)
 	each := func(keys []int, f func(txn *Txn, key []byte) error) {
 		for part := range slices.Chunk(keys, 500) { // stay within the transaction size limit
-			write(t, d, func(txn *Txn) (err error) {
+			mustUpdate(t, d, func(txn *Txn) (err error) {
 				for _, n := range part {
-					err = errors.Join(err, f(txn, key(n)))
+					err = errors.Join(err, f(txn, testKey(n)))
 				}
 				return err
 			})
@@ -70,17 +70,17 @@ func TestDeletedKeysArePassedOnce(t *testing.T) {
 	if err := d.Close(); err != nil { // flushes the memtable to a table
 		t.Fatal(err)
 	}
-	d = opened(t, dir)
+	d = openDB(t, dir)
 	remove(all[:5000]...)
-	if found, steps := stepsOf(t, d, key(0), 2); len(found) != 1 || steps < 5000 {
+	if found, steps := countScanSteps(t, d, testKey(0), 2); len(found) != 1 || steps < 5000 {
 		t.Fatalf("%d steps to %q", steps, found)
 	}
 	few := func(want ...int) {
 		t.Helper()
-		found, steps := stepsOf(t, d, key(0), 10)
+		found, steps := countScanSteps(t, d, testKey(0), 10)
 		names := make([]string, len(want))
 		for n := range want {
-			names[n] = string(key(want[n]))
+			names[n] = string(testKey(want[n]))
 		}
 		if !slices.Equal(found, names) || steps > 100 {
 			t.Errorf("%d steps to %q, want %q", steps, found, names)
@@ -102,7 +102,7 @@ func TestDeletedKeysArePassedOnce(t *testing.T) {
 func TestGapsNeverHideAKey(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	d := opened(t, t.TempDir())
+	d := openDB(t, t.TempDir())
 	var mu sync.Mutex
 	type state struct {
 		at   uint64
@@ -117,7 +117,7 @@ func TestGapsNeverHideAKey(t *testing.T) {
 			defer readers.Done()
 			for rng := rand.New(rand.NewPCG(uint64(n), 1)); !done.Load(); {
 				txn := d.Begin(false)
-				from := string(key(rng.IntN(600)))
+				from := string(testKey(rng.IntN(600)))
 				var got []string
 				it := txn.Iterate([]byte("key"))
 				for it.Seek([]byte(from)); it.Valid(); it.Next() {
@@ -137,15 +137,15 @@ func TestGapsNeverHideAKey(t *testing.T) {
 		}()
 	}
 	rng := rand.New(rand.NewPCG(3, 3))
-	for range few(2000) {
+	for range scaleForShort(2000) {
 		txn := d.Begin(true)
 		from, fill := rng.IntN(600), rng.IntN(3) == 0
 		for n := from; n < from+rng.IntN(300); n++ {
-			if live[string(key(n))] = fill; fill {
-				_ = txn.Set(key(n), make([]byte, 100))
+			if live[string(testKey(n))] = fill; fill {
+				_ = txn.Set(testKey(n), make([]byte, 100))
 			} else {
-				_ = txn.Delete(key(n))
-				delete(live, string(key(n)))
+				_ = txn.Delete(testKey(n))
+				delete(live, string(testKey(n)))
 			}
 		}
 		mu.Lock() // publish the version and its expected state atomically
@@ -153,18 +153,18 @@ func TestGapsNeverHideAKey(t *testing.T) {
 			t.Error(err)
 		}
 		after := d.Begin(false)
-		states = append(states, state{after.ReadTs(), sorted(live)})
+		states = append(states, state{after.ReadTs(), sortedKeys(live)})
 		after.Discard()
 		mu.Unlock()
 	}
 	done.Store(true)
 	readers.Wait()
-	if len(d.gaps.ranges[noKeys]) == 0 {
+	if len(d.gaps.ranges[emptyRanges]) == 0 {
 		t.Error("no range was ever recorded")
 	}
 }
 
-func sorted(live map[string]bool) (keys []string) {
+func sortedKeys(live map[string]bool) (keys []string) {
 	for k := range live {
 		keys = append(keys, k)
 	}
@@ -173,34 +173,34 @@ func sorted(live map[string]bool) (keys []string) {
 }
 
 // The test compares the cached ranges with a set of individual keys.
-func TestGapsAreRanges(t *testing.T) {
+func TestGapCacheMatchesModel(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 1))
-	for range few(400) {
-		g, empty := &gaps{}, map[int]bool{}
+	for range scaleForShort(400) {
+		g, empty := &gapCache{}, map[int]bool{}
 		for range 60 {
 			if n := rng.IntN(60); rng.IntN(3) == 0 {
-				g.committed(g.announce([][]byte{key(n)}, nil))
+				g.endCommit(g.beginCommit([][]byte{testKey(n)}, nil))
 				delete(empty, n)
 			} else {
 				to := n + 1 + rng.IntN(20)
-				g.add(noKeys, gap{key(n), key(to), 1, false}, g.settled.Load())
+				g.add(emptyRanges, gap{testKey(n), testKey(to), 1, false}, g.committedBelow.Load())
 				for ; n < to; n++ {
 					empty[n] = true
 				}
 			}
 			for n := range 80 {
-				to := g.behind(noKeys, key(n), 1)
+				to := g.lookup(emptyRanges, testKey(n), 1)
 				if (to != nil) != empty[n] {
 					t.Fatalf("key %d: %v of %v", n, to, g)
 				}
-				if g.behind(noKeys, key(n), 0) != nil {
+				if g.lookup(emptyRanges, testKey(n), 0) != nil {
 					t.Fatal("a range is visible at a version before it was recorded")
 				}
 			}
-			for n := 1; n < len(g.ranges[noKeys]); n++ {
-				if bytes.Compare(g.ranges[noKeys][n-1].to, g.ranges[noKeys][n].from) >= 0 {
+			for n := 1; n < len(g.ranges[emptyRanges]); n++ {
+				if bytes.Compare(g.ranges[emptyRanges][n-1].to, g.ranges[emptyRanges][n].from) >= 0 {
 					t.Fatalf("ranges touch: %v", g)
 				}
 			}
@@ -208,69 +208,69 @@ func TestGapsAreRanges(t *testing.T) {
 	}
 }
 
-func (g *gaps) String() (s string) {
-	for _, r := range g.ranges[noKeys] {
+func (g *gapCache) String() (s string) {
+	for _, r := range g.ranges[emptyRanges] {
 		s += fmt.Sprintf("[%q, %q) ", r.from, r.to)
 	}
 	return s
 }
 
 // A scan does not see writes committed after it started, so its range must not cover them.
-func TestARangeIsNotRecordedOverALaterWrite(t *testing.T) {
-	g := &gaps{}
-	before := g.settled.Load()
-	ticket := g.announce([][]byte{key(5)}, nil)
-	during := g.settled.Load()
-	g.committed(ticket)
+func TestGapExcludesConcurrentWrite(t *testing.T) {
+	g := &gapCache{}
+	before := g.committedBelow.Load()
+	ticket := g.beginCommit([][]byte{testKey(5)}, nil)
+	during := g.committedBelow.Load()
+	g.endCommit(ticket)
 	for _, settled := range []uint64{before, during} {
-		if g.add(noKeys, gap{key(1), key(9), 1, false}, settled); g.behind(noKeys, key(5), 1) != nil {
+		if g.add(emptyRanges, gap{testKey(1), testKey(9), 1, false}, settled); g.lookup(emptyRanges, testKey(5), 1) != nil {
 			t.Errorf("recorded: %v", g)
 		}
 	}
-	if g.add(noKeys, gap{key(1), key(9), 1, false}, g.settled.Load()); len(g.ranges[noKeys]) != 1 {
+	if g.add(emptyRanges, gap{testKey(1), testKey(9), 1, false}, g.committedBelow.Load()); len(g.ranges[emptyRanges]) != 1 {
 		t.Errorf("not recorded: %v", g)
 	}
-	for n := range latestWrites + 1 {
-		g.committed(g.announce([][]byte{key(100 + n)}, nil))
+	for n := range maxRecentWrites + 1 {
+		g.endCommit(g.beginCommit([][]byte{testKey(100 + n)}, nil))
 	}
-	if g.add(noKeys, gap{key(20), key(30), 1, false}, before); len(g.ranges[noKeys]) != 1 {
+	if g.add(emptyRanges, gap{testKey(20), testKey(30), 1, false}, before); len(g.ranges[emptyRanges]) != 1 {
 		t.Errorf("a range was recorded although the recent writes overflowed: %v", g)
 	}
 }
 
 // Setting a key splits a range, and writing the end key clears its relevance.
-func TestSkippedRangesFollowWrites(t *testing.T) {
-	d := opened(t, t.TempDir())
+func TestWritesUpdateSkippableRanges(t *testing.T) {
+	d := openDB(t, t.TempDir())
 	skip := func(n int) (to []byte, there bool) {
 		txn := d.Begin(false)
 		defer txn.Discard()
-		return txn.Skip(key(n))
+		return txn.SkippableUntil(testKey(n))
 	}
 	record := func(from, to int) {
 		txn := d.Begin(false)
 		defer txn.Discard()
-		txn.Skippable(key(from), key(to), true)
+		txn.MarkSkippable(testKey(from), testKey(to), true)
 	}
 	old := d.Begin(false)
 	defer old.Discard()
-	write(t, d, func(txn *Txn) error { return txn.Set(key(9), []byte("v")) })
+	mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(9), []byte("v")) })
 	record(1, 9)
-	if to, there := skip(3); !bytes.Equal(to, key(9)) || !there {
+	if to, there := skip(3); !bytes.Equal(to, testKey(9)) || !there {
 		t.Errorf("%q, %v", to, there)
 	}
-	if to, _ := old.Skip(key(3)); to != nil {
+	if to, _ := old.SkippableUntil(testKey(3)); to != nil {
 		t.Errorf("an older reader sees the range up to %q", to)
 	}
-	write(t, d, func(txn *Txn) error { return txn.Delete(key(5)) })
-	if to, there := skip(3); !bytes.Equal(to, key(9)) || !there {
+	mustUpdate(t, d, func(txn *Txn) error { return txn.Delete(testKey(5)) })
+	if to, there := skip(3); !bytes.Equal(to, testKey(9)) || !there {
 		t.Errorf("after a deletion in the range: %q, %v", to, there)
 	}
-	write(t, d, func(txn *Txn) error { return txn.Delete(key(9)) })
-	if to, there := skip(3); !bytes.Equal(to, key(9)) || there {
+	mustUpdate(t, d, func(txn *Txn) error { return txn.Delete(testKey(9)) })
+	if to, there := skip(3); !bytes.Equal(to, testKey(9)) || there {
 		t.Errorf("after its end was deleted: %q, %v", to, there)
 	}
-	write(t, d, func(txn *Txn) error { return txn.Set(key(5), []byte("v")) })
-	if to, there := skip(3); !bytes.Equal(to, key(5)) || there {
+	mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(5), []byte("v")) })
+	if to, there := skip(3); !bytes.Equal(to, testKey(5)) || there {
 		t.Errorf("after a key was set in it: %q, %v", to, there)
 	}
 	if to, _ := skip(5); to != nil {
@@ -279,26 +279,26 @@ func TestSkippedRangesFollowWrites(t *testing.T) {
 }
 
 // A frequently written key has many versions in the memtable.
-func TestOldVersionsCostNoSteps(t *testing.T) {
-	d := opened(t, t.TempDir())
+func TestIteratorSeeksPastOldVersions(t *testing.T) {
+	d := openDB(t, t.TempDir())
 	for n := range 200 {
-		write(t, d, func(txn *Txn) error {
-			return errors.Join(txn.Set(key(1), fmt.Append(nil, n)), txn.Set(key(2), []byte("v")))
+		mustUpdate(t, d, func(txn *Txn) error {
+			return errors.Join(txn.Set(testKey(1), fmt.Append(nil, n)), txn.Set(testKey(2), []byte("v")))
 		})
 	}
-	if found, steps := stepsOf(t, d, key(0), 10); len(found) != 2 || steps > 50 {
+	if found, steps := countScanSteps(t, d, testKey(0), 10); len(found) != 2 || steps > 50 {
 		t.Errorf("%d steps to %q", steps, found)
 	}
 }
 
 // When there are too many ranges, old ones are evicted and the newest is kept.
-func TestRangesAreBounded(t *testing.T) {
-	g := &gaps{}
+func TestNumberOfGapsIsLimited(t *testing.T) {
+	g := &gapCache{}
 	wide := func(n int) []byte { return fmt.Appendf(nil, "key%08d", n) }
 	for n := range 2 * maxGaps {
-		g.add(noKeys, gap{wide(10 * n), wide(10*n + 5), 1, false}, 0)
-		if len(g.ranges[noKeys]) > maxGaps || g.behind(noKeys, wide(10*n), 1) == nil {
-			t.Fatalf("%d ranges after %d, and the newest is %v", len(g.ranges[noKeys]), n, g.behind(noKeys, wide(10*n), 1))
+		g.add(emptyRanges, gap{wide(10 * n), wide(10*n + 5), 1, false}, 0)
+		if len(g.ranges[emptyRanges]) > maxGaps || g.lookup(emptyRanges, wide(10*n), 1) == nil {
+			t.Fatalf("%d ranges after %d, and the newest is %v", len(g.ranges[emptyRanges]), n, g.lookup(emptyRanges, wide(10*n), 1))
 		}
 	}
 }

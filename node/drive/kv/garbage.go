@@ -16,9 +16,9 @@ const (
 )
 
 // entryPredicate reports whether a version of a key matches some condition.
-type entryTest func(key []byte, version uint64) (bool, error)
+type entryPredicate func(key []byte, version uint64) (bool, error)
 
-func totalBytes(tables []*handle) (n int64) {
+func totalBytes(tables []*tableHandle) (n int64) {
 	for _, h := range tables {
 		n += h.t.Size()
 	}
@@ -26,13 +26,13 @@ func totalBytes(tables []*handle) (n int64) {
 }
 
 // estimateBytes estimates the total size of the values in s for which test returns true.
-func (s *set) estimate(test entryTest) (int64, error) {
+func (s *tableSet) estimateBytes(test entryPredicate) (int64, error) {
 	tables := slices.Concat(s.levels...)
 	stride := totalBytes(tables)/sampleBlocks + 1
 	var sum float64
 	for _, h := range tables {
-		err := guard(h.path, func() error {
-			share, err := h.sampleShare(int(h.t.Size()/stride)+1, test)
+		err := catchFaults(h.path, func() error {
+			share, err := h.sampleFraction(int(h.t.Size()/stride)+1, test)
 			sum += share * float64(h.t.Size())
 			return err
 		})
@@ -45,7 +45,7 @@ func (s *set) estimate(test entryTest) (int64, error) {
 
 // sampleFraction samples about n blocks and returns the fraction of bytes for which test returns
 // true.
-func (h *handle) sampleShare(n int, test entryTest) (share float64, err error) {
+func (h *tableHandle) sampleFraction(n int, test entryPredicate) (share float64, err error) {
 	it := h.t.NewIterator(table.NOCACHE)
 	defer it.Close()
 	starts := h.t.KeySplits(n, nil)
@@ -73,21 +73,21 @@ func (h *handle) sampleShare(n int, test entryTest) (share float64, err error) {
 
 // isDroppable reports whether merging all tables of s would drop the given version of key. That
 // requires a newer version in the tables that is visible to the set's version hold.
-func (s *set) droppable(key []byte, version uint64) (bool, error) {
-	limit := s.since
+func (s *tableSet) isDroppable(key []byte, version uint64) (bool, error) {
+	limit := s.maxVersion
 	if s.hold != nil {
 		limit = s.hold.txn.ReadTs()
 	}
-	newer, err := s.newest(key, version, limit)
+	newer, err := s.newestVersion(key, version, limit)
 	return newer.ts > 0, err
 }
 
 // nextMerge returns the tables that the next compaction of Badger's Flatten will merge. These are
 // all of level 0, or else the oldest table of the first nonempty level, plus the tables that they
 // overlap in the next level.
-func (s *set) nextMerge(baseLevel int) *set {
-	merge := &set{levels: make([][]*handle, 2), since: s.since, hold: s.hold}
-	first := slices.IndexFunc(s.levels, func(tables []*handle) bool { return len(tables) > 0 })
+func (s *tableSet) nextMerge(baseLevel int) *tableSet {
+	merge := &tableSet{levels: make([][]*tableHandle, 2), maxVersion: s.maxVersion, hold: s.hold}
+	first := slices.IndexFunc(s.levels, func(tables []*tableHandle) bool { return len(tables) > 0 })
 	if first < 0 {
 		return merge
 	}
@@ -99,15 +99,15 @@ func (s *set) nextMerge(baseLevel int) *set {
 				oldest = h
 			}
 		}
-		top, next = []*handle{oldest}, first+1
+		top, next = []*tableHandle{oldest}, first+1
 	}
 	merge.levels[0] = top
 	if next >= len(s.levels) {
 		return merge
 	}
 	for _, h := range s.levels[next] {
-		startsBefore := func(t *handle) bool { return compareKeys(t.t.Smallest(), h.t.Biggest()) <= 0 }
-		endsAfter := func(t *handle) bool { return compareKeys(t.t.Biggest(), h.t.Smallest()) >= 0 }
+		startsBefore := func(t *tableHandle) bool { return compareKeys(t.t.Smallest(), h.t.Biggest()) <= 0 }
+		endsAfter := func(t *tableHandle) bool { return compareKeys(t.t.Biggest(), h.t.Smallest()) >= 0 }
 		if slices.ContainsFunc(top, startsBefore) && slices.ContainsFunc(top, endsAfter) {
 			merge.levels[1] = append(merge.levels[1], h)
 		}
@@ -119,7 +119,7 @@ func (s *set) nextMerge(baseLevel int) *set {
 func compareKeys(a, b []byte) int { return bytes.Compare(y.ParseKey(a), y.ParseKey(b)) }
 
 // mergedBytes estimates the output size of compacting all tables of s.
-func (s *set) mergedBytes() (int64, error) {
-	dropped, err := s.estimate(s.droppable)
+func (s *tableSet) mergedBytes() (int64, error) {
+	dropped, err := s.estimateBytes(s.isDroppable)
 	return totalBytes(slices.Concat(s.levels...)) - dropped, err
 }

@@ -13,9 +13,9 @@ import "github.com/dgraph-io/badger/v4"
 
 // versionHold is an open read transaction that keeps Badger from dropping newer versions. Several
 // table sets may share one.
-type hold struct {
+type versionHold struct {
 	txn  *badger.Txn
-	uses int // guarded by DB.mu
+	refs int // guarded by DB.mu
 }
 
 // maxHolds is the maximum number of candidate transactions kept open.
@@ -23,13 +23,13 @@ const maxHolds = 16
 
 // addVersionHold opens a candidate transaction for a future table set. If there are too many, every
 // second one is discarded. d.refreshing must be held.
-func (d *DB) sample() {
+func (d *DB) addVersionHold() {
 	txn := d.cfg.Badger.NewTransaction(false)
 	if n := len(d.holds); n > 0 && d.holds[n-1].txn.ReadTs() == txn.ReadTs() {
 		txn.Discard()
 		return
 	}
-	d.holds = append(d.holds, &hold{txn: txn})
+	d.holds = append(d.holds, &versionHold{txn: txn})
 	if len(d.holds) <= maxHolds {
 		return
 	}
@@ -47,7 +47,7 @@ func (d *DB) sample() {
 // takeVersionHold returns the newest hold at or below version since, possibly that of the current
 // set, and discards older candidates. It returns nil if Badger was opened with existing memtables
 // and no hold is old enough. d.refreshing must be held.
-func (d *DB) holdFor(since uint64) *hold {
+func (d *DB) takeVersionHold(since uint64) *versionHold {
 	newest, taken := d.current.hold, 0
 	for ; taken < len(d.holds) && d.holds[taken].txn.ReadTs() <= since; taken++ {
 		if taken > 0 {
@@ -60,7 +60,7 @@ func (d *DB) holdFor(since uint64) *hold {
 }
 
 // releaseVersionHolds discards all candidate transactions.
-func (d *DB) endHolds() {
+func (d *DB) releaseVersionHolds() {
 	for _, h := range d.holds {
 		h.txn.Discard()
 	}

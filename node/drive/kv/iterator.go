@@ -7,9 +7,9 @@ import "bytes"
 type Iterator struct {
 	t       *Txn
 	prefix  []byte
-	set     *set
-	sources []source
-	heads   []*head // current entry of each source
+	set     *tableSet
+	sources []entrySource
+	heads   []*cursorHead // current entry of each source
 
 	// low is the lower bound at which all sources are positioned. It is nil before the first Seek.
 	low   []byte
@@ -18,9 +18,9 @@ type Iterator struct {
 
 	// gapStart is the start of the empty range that ends at the current position. tombstones counts
 	// the deleted keys in that range.
-	empty  []byte
-	passed int
-	watch  watch
+	gapStart   []byte
+	tombstones int
+	watch      writeWatch
 }
 
 // Item is a key-value pair. It is valid until its iterator moves.
@@ -46,43 +46,43 @@ func (i *Item) UserMeta() byte { return i.userMeta }
 // may have only one iterator at a time, and must not write while it is open. Check the
 // transaction's Err after iterating.
 func (t *Txn) Iterate(prefix []byte) *Iterator {
-	i := &Iterator{t: t, prefix: prefix, set: t.db.acquire()}
+	i := &Iterator{t: t, prefix: prefix, set: t.db.acquireTableSet()}
 	if !t.write { // write transactions are short, and record no gaps once they have written
-		i.watch = watch{prefix: bytes.Clone(prefix), settled: t.settled}
+		i.watch = writeWatch{prefix: bytes.Clone(prefix), committedBelow: t.committedBelow}
 		t.db.gaps.startWatch(&i.watch)
 	}
-	since := i.set.since
+	since := i.set.maxVersion
 	if i.set.hold == nil {
 		since = 0
 	}
-	if t.wrote() {
-		o := newOwnSource(t, prefix) // must come first, because the earlier source wins when versions are equal
-		i.sources, i.heads = append(i.sources, o), append(i.heads, &o.head)
+	if t.hasWrites() {
+		o := newPendingSource(t, prefix) // must come first, because the earlier source wins when versions are equal
+		i.sources, i.heads = append(i.sources, o), append(i.heads, &o.cursorHead)
 	}
-	r := newRecent(t.reader(), prefix, since, t.ReadTs())
-	i.sources, i.heads = append(i.sources, r), append(i.heads, &r.head)
+	r := newBadgerSource(t.iteratorTxn(), prefix, since, t.ReadTs())
+	i.sources, i.heads = append(i.sources, r), append(i.heads, &r.cursorHead)
 	if since == 0 {
 		return i // Badger's iterator covers all versions
 	}
 	for level, tables := range i.set.levels {
-		tables = with(prefix, tables)
+		tables = tablesWithPrefix(prefix, tables)
 		if level > 0 {
-			i.add(tables)
+			i.addTableCursor(tables)
 			continue
 		}
 		for n := range tables {
-			i.add(tables[n : n+1])
+			i.addTableCursor(tables[n : n+1])
 		}
 	}
 	return i
 }
 
-func (i *Iterator) add(tables []*handle) {
+func (i *Iterator) addTableCursor(tables []*tableHandle) {
 	if len(tables) == 0 {
 		return
 	}
-	c := &cursor{tables: tables, prefix: i.prefix, at: i.t.ReadTs()}
-	i.sources, i.heads = append(i.sources, c), append(i.heads, &c.head)
+	c := &tableCursor{tables: tables, prefix: i.prefix, readTs: i.t.ReadTs()}
+	i.sources, i.heads = append(i.sources, c), append(i.heads, &c.cursorHead)
 }
 
 // Close releases the iterator's resources.
@@ -93,7 +93,7 @@ func (i *Iterator) Close() {
 	if !i.t.write {
 		i.t.db.gaps.endWatch(&i.watch)
 	}
-	i.t.db.release(i.set)
+	i.t.db.releaseTableSet(i.set)
 }
 
 // Item returns the current key-value pair, which is valid until the iterator moves.
@@ -105,34 +105,34 @@ func (i *Iterator) Valid() bool { return i.t.err == nil && i.valid }
 
 // Seek moves to the first key greater than or equal to key.
 func (i *Iterator) Seek(key []byte) {
-	i.move(func() error {
-		i.empty, i.passed = append(i.empty[:0], key...), 0
-		if err := i.seek(i.jump(key)); err != nil {
+	i.guardedMove(func() error {
+		i.gapStart, i.tombstones = append(i.gapStart[:0], key...), 0
+		if err := i.seek(i.skipKnownGap(key)); err != nil {
 			return err
 		}
-		return i.settle()
+		return i.advanceToLiveKey()
 	})
 }
 
 // Next advances to the next key.
 func (i *Iterator) Next() {
-	i.move(func() error {
-		if err := i.pass(i.item.key); err != nil {
+	i.guardedMove(func() error {
+		if err := i.skipKey(i.item.key); err != nil {
 			return err
 		}
-		i.empty, i.passed = append(i.empty[:0], i.low...), 0
-		return i.settle()
+		i.gapStart, i.tombstones = append(i.gapStart[:0], i.low...), 0
+		return i.advanceToLiveKey()
 	})
 }
 
 // FirstKeyOrTombstone returns the first key at or after key, even if it is deleted, or nil if there
 // is none. It never scans over tombstones. It leaves the iterator unpositioned.
-func (i *Iterator) Known(key []byte) (first []byte) {
-	i.move(func() error {
+func (i *Iterator) FirstKeyOrTombstone(key []byte) (first []byte) {
+	i.guardedMove(func() error {
 		if err := i.seek(key); err != nil {
 			return err
 		}
-		if n := i.least(); n >= 0 {
+		if n := i.minSource(); n >= 0 {
 			first = bytes.Clone(i.heads[n].key)
 		}
 		return nil
@@ -140,42 +140,42 @@ func (i *Iterator) Known(key []byte) (first []byte) {
 	return first
 }
 
-func (i *Iterator) move(f func() error) {
+func (i *Iterator) guardedMove(f func() error) {
 	i.valid = false
 	if i.t.err != nil {
 		return
 	}
-	if err := guard(i.t.db.cfg.Dir, f); err != nil && i.t.err == nil {
-		i.t.err = i.t.refused(err)
+	if err := catchFaults(i.t.db.cfg.Dir, f); err != nil && i.t.err == nil {
+		i.t.err = i.t.handleReadError(err)
 	}
 }
 
 // advanceToLiveKey moves to the next key that is not deleted.
-func (i *Iterator) settle() error {
+func (i *Iterator) advanceToLiveKey() error {
 	for {
-		n := i.least()
+		n := i.minSource()
 		if n < 0 {
-			i.remember(nil)
+			i.recordGap(nil)
 			return nil
 		}
 		h := i.heads[n]
 		i.item.key, i.item.version = append(i.item.key[:0], h.key...), h.ts
 		if !h.deleted {
-			i.remember(i.item.key)
+			i.recordGap(i.item.key)
 			var err error
 			i.item.value, i.item.userMeta, err = i.sources[n].value(i.item.value[:0])
 			i.valid = err == nil
 			return err
 		}
-		if i.passed++; i.passed%lookEvery == 1 {
-			if to := i.jump(i.item.key); len(to) != len(i.item.key) || !bytes.Equal(to, i.item.key) {
+		if i.tombstones++; i.tombstones%gapLookupInterval == 1 {
+			if to := i.skipKnownGap(i.item.key); len(to) != len(i.item.key) || !bytes.Equal(to, i.item.key) {
 				if err := i.seek(to); err != nil {
 					return err
 				}
 				continue
 			}
 		}
-		if err := i.pass(i.item.key); err != nil {
+		if err := i.skipKey(i.item.key); err != nil {
 			return err
 		}
 	}
@@ -183,7 +183,7 @@ func (i *Iterator) settle() error {
 
 // minSource returns the index of the source with the newest version of the smallest key, or -1 if
 // all sources are exhausted.
-func (i *Iterator) least() int {
+func (i *Iterator) minSource() int {
 	best := -1
 	for n, h := range i.heads {
 		if !h.valid {
@@ -202,14 +202,14 @@ func (i *Iterator) least() int {
 
 // maxVersionSteps is the number of versions of a key to step over before seeking instead. That many
 // steps cost about as much as a seek.
-const manyVersions = 8
+const maxVersionSteps = 8
 
 // skipKey advances all sources past key, which must be the smallest current key.
-func (i *Iterator) pass(key []byte) (err error) {
+func (i *Iterator) skipKey(key []byte) (err error) {
 	i.low = append(append(i.low[:0], key...), 0)
 	for n, h := range i.heads {
 		for passed := 0; err == nil && h.valid && bytes.Equal(h.key, key); passed++ {
-			if passed < manyVersions {
+			if passed < maxVersionSteps {
 				err = i.sources[n].next()
 			} else {
 				err = i.sources[n].seek(i.low)

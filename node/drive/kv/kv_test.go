@@ -21,28 +21,28 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-type quiet struct{}
+type nopLogger struct{}
 
-func (quiet) Errorf(string, ...any)   {}
-func (quiet) Warningf(string, ...any) {}
-func (quiet) Infof(string, ...any)    {}
-func (quiet) Debugf(string, ...any)   {}
+func (nopLogger) Errorf(string, ...any)   {}
+func (nopLogger) Warningf(string, ...any) {}
+func (nopLogger) Infof(string, ...any)    {}
+func (nopLogger) Debugf(string, ...any)   {}
 
-func opened(t *testing.T, dir string) *DB {
+func openDB(t *testing.T, dir string) *DB {
 	t.Helper()
-	return openedAs(t, smallTables(dir))
+	return openDBWithOptions(t, smallTableOptions(dir))
 }
 
 // smallTableOptions returns options under which a small amount of data produces many tables.
-func smallTables(dir string) badger.Options {
+func smallTableOptions(dir string) badger.Options {
 	return badger.DefaultOptions(dir).WithCompression(options.None).WithBlockCacheSize(0).WithMemTableSize(1 << 20).
 		WithValueLogFileSize(1 << 20).WithValueThreshold(100 << 10).WithBaseTableSize(256 << 10).WithNumCompactors(2).
 		WithChecksumVerificationMode(options.OnBlockRead).WithDetectConflicts(false)
 }
 
-func openedAs(t *testing.T, o badger.Options) *DB {
+func openDBWithOptions(t *testing.T, o badger.Options) *DB {
 	t.Helper()
-	log := NewCompactions(quiet{}, func(int64) error { return nil }, nil)
+	log := NewCompactions(nopLogger{}, func(int64) error { return nil }, nil)
 	b, err := badger.Open(o.WithLogger(log))
 	if err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func openedAs(t *testing.T, o badger.Options) *DB {
 	return d
 }
 
-func write(t *testing.T, d *DB, f func(txn *Txn) error) {
+func mustUpdate(t *testing.T, d *DB, f func(txn *Txn) error) {
 	t.Helper()
 	txn := d.Begin(true)
 	defer txn.Discard()
@@ -64,13 +64,13 @@ func write(t *testing.T, d *DB, f func(txn *Txn) error) {
 	}
 }
 
-func key(n int) []byte { return fmt.Appendf(nil, "key%05d", n) }
+func testKey(n int) []byte { return fmt.Appendf(nil, "key%05d", n) }
 
 // model holds the expected contents of a database.
 type model map[string]string
 
 // scaleForShort returns n, or n/4 in short mode, as used under the race detector.
-func few(n int) int {
+func scaleForShort(n int) int {
 	if testing.Short() {
 		return n / 4
 	}
@@ -78,13 +78,13 @@ func few(n int) int {
 }
 
 // applyRandomWrites applies the same random sets and deletions to the database and the model.
-func (m model) churn(t *testing.T, d *DB, rng *rand.Rand, rounds int) {
+func (m model) applyRandomWrites(t *testing.T, d *DB, rng *rand.Rand, rounds int) {
 	t.Helper()
 	for range rounds {
-		write(t, d, func(txn *Txn) error {
+		mustUpdate(t, d, func(txn *Txn) error {
 			var errs []error
 			for range 50 {
-				k := key(rng.IntN(2000))
+				k := testKey(rng.IntN(2000))
 				if rng.IntN(3) == 0 {
 					delete(m, string(k))
 					errs = append(errs, txn.Delete(k))
@@ -101,28 +101,28 @@ func (m model) churn(t *testing.T, d *DB, rng *rand.Rand, rounds int) {
 
 // check compares the database with the model using both Get and iterators. It returns any
 // corruption error, and fails the test on a wrong result.
-func (m model) check(t *testing.T, d *DB) (met error) {
+func (m model) check(t *testing.T, d *DB) (corruption error) {
 	t.Helper()
 	for n := range 2000 {
 		txn := d.Begin(false)
-		item, err := txn.Get(key(n))
-		want, there := m[string(key(n))]
+		item, err := txn.Get(testKey(n))
+		want, there := m[string(testKey(n))]
 		switch {
 		case err != nil:
-			met = err
+			corruption = err
 		case there != (item != nil):
-			t.Fatalf("%s: exists in model = %v, found by Get = %v", key(n), there, item != nil)
+			t.Fatalf("%s: exists in model = %v, found by Get = %v", testKey(n), there, item != nil)
 		case there:
 			if v, err := item.ValueCopy(nil); err != nil || string(v) != want {
-				t.Fatalf("%s: got %q, %v; want %q", key(n), v, err, want)
+				t.Fatalf("%s: got %q, %v; want %q", testKey(n), v, err, want)
 			}
 		}
 		txn.Discard()
 	}
-	return errors.Join(met, m.walk(t, d, "key", ""), m.walk(t, d, "key01", "key01500"))
+	return errors.Join(corruption, m.checkScan(t, d, "key", ""), m.checkScan(t, d, "key01", "key01500"))
 }
 
-func (m model) walk(t *testing.T, d *DB, prefix, from string) error {
+func (m model) checkScan(t *testing.T, d *DB, prefix, from string) error {
 	t.Helper()
 	txn := d.Begin(false)
 	defer txn.Discard()
@@ -151,31 +151,31 @@ func (m model) walk(t *testing.T, d *DB, prefix, from string) error {
 	return txn.Err()
 }
 
-func TestReadsWhatWasWrittenWhileTablesComeAndGo(t *testing.T) {
+func TestReadsMatchModelDuringCompactions(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	rng, m := rand.New(rand.NewPCG(1, 2)), model{}
-	d := opened(t, t.TempDir())
-	for range few(20) {
-		m.churn(t, d, rng, 30)
+	d := openDB(t, t.TempDir())
+	for range scaleForShort(20) {
+		m.applyRandomWrites(t, d, rng, 30)
 		if err := m.check(t, d); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if len(d.Badger().Tables()) == 0 || d.Damage() != nil {
-		t.Fatalf("%d tables, damage %v", len(d.Badger().Tables()), d.Damage())
+	if len(d.Badger().Tables()) == 0 || d.CorruptionErr() != nil {
+		t.Fatalf("%d tables, damage %v", len(d.Badger().Tables()), d.CorruptionErr())
 	}
 }
 
-func TestATransactionSeesItsOwnWritesAndDeletions(t *testing.T) {
+func TestTxnSeesOwnWritesAndDeletions(t *testing.T) {
 	dir := t.TempDir()
 	m := model{}
-	d := opened(t, dir)
-	m.churn(t, d, rand.New(rand.NewPCG(3, 4)), 20)
+	d := openDB(t, dir)
+	m.applyRandomWrites(t, d, rand.New(rand.NewPCG(3, 4)), 20)
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
-	d = opened(t, dir)
+	d = openDB(t, dir)
 	txn := d.Begin(true)
 	defer txn.Discard()
 	gone, kept := 0, 0
@@ -199,7 +199,7 @@ func TestATransactionSeesItsOwnWritesAndDeletions(t *testing.T) {
 		}
 	}
 	it.Close()
-	if err := txn.Commit(); err != nil || kept != len(m) || d.Damage() != nil {
+	if err := txn.Commit(); err != nil || kept != len(m) || d.CorruptionErr() != nil {
 		t.Fatalf("%v; scanned %d keys, want %d", err, kept, len(m))
 	}
 	if err := m.check(t, d); err != nil {
@@ -208,7 +208,7 @@ func TestATransactionSeesItsOwnWritesAndDeletions(t *testing.T) {
 }
 
 // flipByte corrupts one byte of a file while it is mapped, simulating bit rot.
-func flip(t *testing.T, path string, at int64) {
+func flipByte(t *testing.T, path string, at int64) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -227,17 +227,17 @@ func flip(t *testing.T, path string, at int64) {
 
 // createPopulatedDir creates a database with tables on several levels, and returns its directory
 // and contents.
-func filled(t *testing.T) (string, model) {
+func createPopulatedDir(t *testing.T) (string, model) {
 	dir, m := t.TempDir(), model{}
-	d := opened(t, dir)
-	m.churn(t, d, rand.New(rand.NewPCG(5, 6)), 400)
+	d := openDB(t, dir)
+	m.applyRandomWrites(t, d, rand.New(rand.NewPCG(5, 6)), 400)
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
 	return dir, m
 }
 
-func clone(t *testing.T, dir string) string {
+func cloneDir(t *testing.T, dir string) string {
 	t.Helper()
 	to := t.TempDir()
 	if err := os.CopyFS(to, os.DirFS(dir)); err != nil {
@@ -246,7 +246,7 @@ func clone(t *testing.T, dir string) string {
 	return to
 }
 
-func tablesIn(t *testing.T, dir string) []string {
+func tablePaths(t *testing.T, dir string) []string {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(dir, "*.sst"))
 	if err != nil || len(names) == 0 {
@@ -255,15 +255,15 @@ func tablesIn(t *testing.T, dir string) []string {
 	return names
 }
 
-func TestNoFlippedByteOfATableEverChangesAnAnswer(t *testing.T) {
+func TestFlippedTableByteNeverChangesResults(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	dir, m := filled(t)
-	rng, noticed, flips := rand.New(rand.NewPCG(7, 8)), 0, few(60)
+	dir, m := createPopulatedDir(t)
+	rng, noticed, flips := rand.New(rand.NewPCG(7, 8)), 0, scaleForShort(60)
 	for n := range flips {
-		at := clone(t, dir)
-		d := opened(t, at)
-		names := tablesIn(t, at)
+		at := cloneDir(t, dir)
+		d := openDB(t, at)
+		names := tablePaths(t, at)
 		name := names[rng.IntN(len(names))]
 		info, err := os.Stat(name)
 		if err != nil {
@@ -275,12 +275,12 @@ func TestNoFlippedByteOfATableEverChangesAnAnswer(t *testing.T) {
 		if n%2 == 1 {
 			offset = info.Size() - 1 - rng.Int64N(info.Size()/20)
 		}
-		flip(t, name, offset)
+		flipByte(t, name, offset)
 		met := m.check(t, d)
 		if met != nil {
 			noticed++
-			mark, err := os.ReadFile(filepath.Join(at, Mark))
-			if err != nil || !kind.Is(met, kind.Damaged) || !bytes.Contains(mark, []byte("kv: ")) || d.Damage() == nil {
+			mark, err := os.ReadFile(filepath.Join(at, CorruptionMarkerName))
+			if err != nil || !kind.Is(met, kind.Corrupt) || !bytes.Contains(mark, []byte("kv: ")) || d.CorruptionErr() == nil {
 				t.Fatalf("%s at %d: %v; mark %q, %v", name, offset, met, mark, err)
 			}
 		} else if n%2 == 0 {
@@ -291,37 +291,37 @@ func TestNoFlippedByteOfATableEverChangesAnAnswer(t *testing.T) {
 	t.Logf("%d of %d flips were noticed; the others hit what is not read", noticed, flips)
 }
 
-func TestDamageThatACompactionSwallowedIsFound(t *testing.T) {
+func TestCorruptionInCompactedTableIsDetected(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	dir, _ := filled(t)
-	d := opened(t, dir)
-	name := tablesIn(t, dir)[0]
-	flip(t, name, 5000)
+	dir, _ := createPopulatedDir(t)
+	d := openDB(t, dir)
+	name := tablePaths(t, dir)[0]
+	flipByte(t, name, 5000)
 	// The table is read only by the compactions that these writes trigger.
-	for n, end := 0, time.Now().Add(time.Minute); d.Damage() == nil; n++ {
+	for n, end := 0, time.Now().Add(time.Minute); d.CorruptionErr() == nil; n++ {
 		if time.Now().After(end) {
 			_, err := os.Stat(name)
 			t.Fatalf("corruption in %s was not detected; compacted: %v", name, err)
 		}
-		err := d.Badger().Update(func(txn *badger.Txn) error { return txn.Set(key(n%2000), make([]byte, 50<<10)) })
+		err := d.Badger().Update(func(txn *badger.Txn) error { return txn.Set(testKey(n%2000), make([]byte, 50<<10)) })
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	txn := d.Begin(false)
 	defer txn.Discard()
-	if _, err := txn.Get(key(1)); !kind.Is(err, kind.Damaged) {
+	if _, err := txn.Get(testKey(1)); !kind.Is(err, kind.Corrupt) {
 		t.Errorf("Get on the corrupt database = %v, want kind.Damaged", err)
 	}
 }
 
 // waitForNewTables waits until Badger has written new tables and the layout has stopped changing.
-func settle(t *testing.T, d *DB) {
+func waitForNewTables(t *testing.T, d *DB) {
 	t.Helper()
-	last, since := d.places(), time.Now()
-	for end := time.Now().Add(time.Minute); slices.Equal(last, d.shape) || time.Since(since) < 100*time.Millisecond; time.Sleep(5 * time.Millisecond) {
-		if now := d.places(); !slices.Equal(now, last) {
+	last, since := d.tableLayout(), time.Now()
+	for end := time.Now().Add(time.Minute); slices.Equal(last, d.layout) || time.Since(since) < 100*time.Millisecond; time.Sleep(5 * time.Millisecond) {
+		if now := d.tableLayout(); !slices.Equal(now, last) {
 			last, since = now, time.Now()
 		}
 		if time.Now().After(end) {
@@ -331,60 +331,60 @@ func settle(t *testing.T, d *DB) {
 }
 
 // After the clock is set back, new changes appear to be older than the last refresh.
-func TestTablesAreTakenInAfterTheClockWasSetBack(t *testing.T) {
+func TestRefreshAfterClockIsSetBack(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	dir, m := filled(t)
-	d := opened(t, dir)
+	dir, m := createPopulatedDir(t)
+	d := openDB(t, dir)
 	close(d.stop) // stop the background refresh
 	<-d.stopped
 	d.stop = make(chan struct{}) // Close needs an open channel
 	old := d.current
-	m.churn(t, d, rand.New(rand.NewPCG(4, 5)), 400)
-	settle(t, d)
-	d.looked = time.Now()
+	m.applyRandomWrites(t, d, rand.New(rand.NewPCG(4, 5)), 400)
+	waitForNewTables(t, d)
+	d.lastRefresh = time.Now()
 	if err := os.Chtimes(dir, time.Time{}, time.Now().Add(-time.Hour)); err != nil {
 		t.Fatal(err)
 	}
-	if d.look(); d.current == old {
+	if d.refreshIfChanged(); d.current == old {
 		t.Error("the new tables were not picked up")
 	}
 }
 
-func TestARefusedLookIsToldAndTriedAgain(t *testing.T) {
-	dir, m := filled(t)
-	var told bytes.Buffer
-	d := opened(t, dir)
+func TestFailedRefreshIsLoggedAndRetried(t *testing.T) {
+	dir, m := createPopulatedDir(t)
+	var logs bytes.Buffer
+	d := openDB(t, dir)
 	close(d.stop) // stop the background refresh
 	<-d.stopped
 	d.stop = make(chan struct{}) // Close needs an open channel
-	d.cfg.Logger = slog.New(slog.NewTextHandler(&told, nil))
+	d.cfg.Logger = slog.New(slog.NewTextHandler(&logs, nil))
 	var before syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before); err != nil {
 		t.Fatal(err)
 	}
-	m.churn(t, d, rand.New(rand.NewPCG(4, 4)), 400)
-	settle(t, d)
+	m.applyRandomWrites(t, d, rand.New(rand.NewPCG(4, 4)), 400)
+	waitForNewTables(t, d)
 	// Make the directory appear long unchanged, so that only the failure can trigger the next
 	// refresh.
 	info, err := os.Stat(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.looked, d.touched, d.changed = time.Time{}, info.ModTime(), time.Now().Add(-time.Hour)
+	d.lastRefresh, d.dirModTime, d.dirChangedAt = time.Time{}, info.ModTime(), time.Now().Add(-time.Hour)
 	old := d.current
 	none := before
 	none.Cur = 0 // makes every open fail
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &none); err != nil {
 		t.Skip(err)
 	}
-	d.look()
-	d.look()
+	d.refreshIfChanged()
+	d.refreshIfChanged()
 	err = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before)
-	if err != nil || d.current != old || strings.Count(told.String(), "metadata database") != 1 || d.Damage() != nil {
-		t.Fatalf("%v; log %q, corruption %v", err, told.String(), d.Damage())
+	if err != nil || d.current != old || strings.Count(logs.String(), "metadata database") != 1 || d.CorruptionErr() != nil {
+		t.Fatalf("%v; log %q, corruption %v", err, logs.String(), d.CorruptionErr())
 	}
-	if d.look(); d.current == old {
+	if d.refreshIfChanged(); d.current == old {
 		t.Error("the refresh was not retried")
 	}
 	if err := m.check(t, d); err != nil {
@@ -392,9 +392,9 @@ func TestARefusedLookIsToldAndTriedAgain(t *testing.T) {
 	}
 }
 
-func TestNoMappingIsLeftBehind(t *testing.T) {
-	dir, m := filled(t)
-	d := opened(t, dir)
+func TestMappingsAreNotLeaked(t *testing.T) {
+	dir, m := createPopulatedDir(t)
+	d := openDB(t, dir)
 	mapped := func() int {
 		b, err := os.ReadFile("/proc/self/maps")
 		if err != nil {
@@ -402,7 +402,7 @@ func TestNoMappingIsLeftBehind(t *testing.T) {
 		}
 		return strings.Count(string(b), dir)
 	}
-	m.churn(t, d, rand.New(rand.NewPCG(9, 1)), 400)
+	m.applyRandomWrites(t, d, rand.New(rand.NewPCG(9, 1)), 400)
 	if err := d.refresh(); err != nil || mapped() == 0 {
 		t.Fatalf("%v; %d mappings", err, mapped())
 	}
@@ -413,7 +413,7 @@ func TestNoMappingIsLeftBehind(t *testing.T) {
 		t.Errorf("%d mappings are left", n)
 	}
 
-	b, err := badger.Open(smallTables(dir).WithLogger(quiet{}))
+	b, err := badger.Open(smallTableOptions(dir).WithLogger(nopLogger{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -434,7 +434,7 @@ func TestNoMappingIsLeftBehind(t *testing.T) {
 
 func BenchmarkGet(b *testing.B) {
 	dir := b.TempDir()
-	bd, err := badger.Open(badger.DefaultOptions(dir).WithCompression(options.None).WithBlockCacheSize(0).WithLogger(quiet{}).WithMemTableSize(4 << 20).WithValueThreshold(100 << 10))
+	bd, err := badger.Open(badger.DefaultOptions(dir).WithCompression(options.None).WithBlockCacheSize(0).WithLogger(nopLogger{}).WithMemTableSize(4 << 20).WithValueThreshold(100 << 10))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -446,7 +446,7 @@ func BenchmarkGet(b *testing.B) {
 	for n := range 500 {
 		txn := d.Begin(true)
 		for k := range 100 {
-			if err := txn.Set(key(n*100+k), make([]byte, 400)); err != nil {
+			if err := txn.Set(testKey(n*100+k), make([]byte, 400)); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -461,7 +461,7 @@ func BenchmarkGet(b *testing.B) {
 	for _, c := range []struct {
 		name string
 		key  func(n int) []byte
-	}{{"there", func(n int) []byte { return key(n * 7919 % 50000) }}, {"missing", func(n int) []byte { return append(key(n*7919%50000), 'x') }}} {
+	}{{"there", func(n int) []byte { return testKey(n * 7919 % 50000) }}, {"missing", func(n int) []byte { return append(testKey(n*7919%50000), 'x') }}} {
 		b.Run(c.name+"/badger", func(b *testing.B) {
 			for n := range b.N {
 				txn := bd.NewTransaction(false)

@@ -23,10 +23,10 @@ const (
 	// failure to create one.
 	loanTimeout = 30 * time.Second
 	// loanPollInterval is how often a waiter checks whether a loan has ended.
-	loanPoll = 5 * time.Millisecond
+	loanPollInterval = 5 * time.Millisecond
 	// compactionYield is how long compactions may not borrow space after a commit or write had to
 	// wait.
-	yieldFor = 4 * loanPoll
+	compactionYield = 4 * loanPollInterval
 )
 
 // errOnLoan means that the ballast cannot be refilled until Badger has finished writing its tables.
@@ -43,7 +43,7 @@ type loan struct {
 }
 
 // reserveForMemtable ensures that the ballast can cover a memtable flush of n bytes.
-func (b *Ballast) cover(n int64) error {
+func (b *Ballast) reserveForMemtable(n int64) error {
 	keep := b.piecesFor(n + marginBytes)
 	if keep <= b.keep {
 		return nil
@@ -52,7 +52,7 @@ func (b *Ballast) cover(n int64) error {
 	defer b.mu.Unlock()
 	if b.pieces() < keep && !b.short {
 		if err := b.reserve(keep); err != nil {
-			b.wantedAt = time.Now()
+			b.lastWaitAt = time.Now()
 			return err
 		}
 	}
@@ -68,11 +68,11 @@ func (b *Ballast) lendToFlush(n, next int64, flushed func() bool) error {
 	defer b.mu.Unlock()
 	keep := b.piecesFor(next + marginBytes)
 	err := errOnLoan
-	if b.loanEnded() || b.loan.flushed == nil {
+	if b.tryEndLoan() || b.loan.flushed == nil {
 		err = b.lend(n, keep)
 	}
 	if err != nil {
-		b.wantedAt = time.Now()
+		b.lastWaitAt = time.Now()
 		return err
 	}
 	b.keep, b.loan.flushed = keep, flushed
@@ -96,9 +96,9 @@ func (b *Ballast) lendToClose(flushed func() bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.loan.tables == 0 {
-		b.loan.lastID = b.newestTable()
+		b.loan.lastID = b.maxTableID()
 	}
-	b.free(b.keep)
+	b.freePieces(b.keep)
 	b.keep, b.loan.flushed = 0, flushed
 	b.addTable()
 }
@@ -110,7 +110,7 @@ func (b *Ballast) lendToCompaction(n int64) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if time.Since(b.wantedAt) < yieldFor {
+	if time.Since(b.lastWaitAt) < compactionYield {
 		return errOnLoan
 	}
 	err := b.lend(n, max(b.keep, flushPieces))
@@ -125,11 +125,11 @@ func (b *Ballast) lendToCompaction(n int64) error {
 // lend releases space for a table of n bytes, keeping at least leave pieces in the ballast.
 func (b *Ballast) lend(n, leave int64) error {
 	n += marginBytes
-	if b.loan.tables > 0 && b.release(n, leave) {
+	if b.loan.tables > 0 && b.extendLoan(n, leave) {
 		b.addTable()
 		return nil
 	}
-	if !b.loanEnded() {
+	if !b.tryEndLoan() {
 		return errOnLoan
 	}
 	b.lending.Store(true) // set this first, so that each write either sees it or is counted in b.writing
@@ -138,9 +138,9 @@ func (b *Ballast) lend(n, leave int64) error {
 		b.endLoan()
 		return err
 	}
-	b.loan.lastID = b.newestTable()
-	if !b.release(n, leave) { // statfs shows that space is short
-		b.free(b.piecesFor(n))
+	b.loan.lastID = b.maxTableID()
+	if !b.extendLoan(n, leave) { // statfs shows that space is short
+		b.freePieces(b.piecesFor(n))
 	}
 	b.addTable()
 	return nil
@@ -152,21 +152,21 @@ func (b *Ballast) addTable() {
 }
 
 // extendLoan adds n bytes to the loan. It returns false if fewer than leave pieces would remain.
-func (b *Ballast) release(n, leave int64) bool {
+func (b *Ballast) extendLoan(n, leave int64) bool {
 	pieces := b.piecesFor(n - b.loan.credit)
 	if pieces > 0 && b.pieces()-pieces < leave {
 		return false
 	}
 	if pieces > 0 {
 		pieces = max(pieces, (b.pieces()-leave)/2) // Sync can be slow, so free some in advance
-		b.free(pieces)
+		b.freePieces(pieces)
 	}
 	b.loan.credit += pieces*b.piece - n
 	return true
 }
 
 // freePieces returns up to the given number of pieces to the file system.
-func (b *Ballast) free(pieces int64) {
+func (b *Ballast) freePieces(pieces int64) {
 	if b.pieces() > 0 {
 		b.shrink(max(0, b.pieces()-pieces))
 		b.cfg.Sync()
@@ -179,13 +179,13 @@ func (b *Ballast) checkLoan() {
 	if b != nil {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.loanEnded()
+		b.tryEndLoan()
 	}
 }
 
 // tryEndLoan ends the loan if all of its tables have been written. It returns true if no loan is
 // outstanding.
-func (b *Ballast) loanEnded() bool {
+func (b *Ballast) tryEndLoan() bool {
 	l := &b.loan
 	if l.tables == 0 {
 		return true
@@ -215,7 +215,7 @@ func (b *Ballast) endLoan() {
 
 // maxTableID returns the highest table ID. If the directory cannot be read, it returns the highest
 // possible ID, so that the loan can only end by timing out.
-func (b *Ballast) newestTable() uint64 {
+func (b *Ballast) maxTableID() uint64 {
 	ids := tableIDs(b.cfg.Dir)
 	if ids == nil {
 		return math.MaxUint64

@@ -15,13 +15,13 @@ import (
 )
 
 // Badger continues without the table and deletes the compaction's input.
-func TestATableThatACompactionCouldNotWriteIsNoticed(t *testing.T) {
+func TestMissingCompactionOutputIsDetected(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	dir, m := filled(t)
-	d := opened(t, dir)
+	dir, m := createPopulatedDir(t)
+	d := openDB(t, dir)
 	next := uint64(0)
-	for _, p := range d.places() {
+	for _, p := range d.tableLayout() {
 		next = max(next, p.id+1)
 	}
 	for n := next + 2; n < next+300; n += 3 { // directories keep Badger from creating these tables
@@ -30,19 +30,19 @@ func TestATableThatACompactionCouldNotWriteIsNoticed(t *testing.T) {
 		}
 	}
 	rng := rand.New(rand.NewPCG(8, 8))
-	for end := time.Now().Add(time.Minute); d.Damage() == nil; m.churnUntilDamage(t, d, rng) {
+	for end := time.Now().Add(time.Minute); d.CorruptionErr() == nil; m.writeIgnoringCorruption(t, d, rng) {
 		if time.Now().After(end) {
-			t.Fatalf("the missing table was not detected; tables: %v", d.places())
+			t.Fatalf("the missing table was not detected; tables: %v", d.tableLayout())
 		}
 	}
-	t.Log(d.Damage())
+	t.Log(d.CorruptionErr())
 }
 
 // Badger truncates their files, so they can no longer be verified.
-func TestTablesCompactedWhileOpeningAreNoDamage(t *testing.T) {
-	dir, m := filled(t)
+func TestTablesCompactedDuringOpenAreNotCorruption(t *testing.T) {
+	dir, m := createPopulatedDir(t)
 	var numbers []uint64
-	for _, name := range tablesIn(t, dir) {
+	for _, name := range tablePaths(t, dir) {
 		n, _ := table.ParseFileID(name)
 		numbers = append(numbers, n)
 	}
@@ -50,7 +50,7 @@ func TestTablesCompactedWhileOpeningAreNoDamage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := badger.Open(smallTables(dir).WithLogger(quiet{}).WithNumLevelZeroTables(1))
+	b, err := badger.Open(smallTableOptions(dir).WithLogger(nopLogger{}).WithNumLevelZeroTables(1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,22 +65,22 @@ func TestTablesCompactedWhileOpeningAreNoDamage(t *testing.T) {
 	if tables := b.Tables(); slices.ContainsFunc(tables, func(i badger.TableInfo) bool { return i.ID == numbers[0] }) {
 		t.Fatalf("nothing was compacted: %v", tables)
 	}
-	if err := errors.Join(d.Damage(), m.check(t, d)); err != nil {
+	if err := errors.Join(d.CorruptionErr(), m.check(t, d)); err != nil {
 		t.Error(err)
 	}
 }
 
 // writeIgnoringCorruption commits random writes, and tolerates a failure caused by corruption.
-func (m model) churnUntilDamage(t *testing.T, d *DB, rng *rand.Rand) {
+func (m model) writeIgnoringCorruption(t *testing.T, d *DB, rng *rand.Rand) {
 	t.Helper()
 	txn := d.Begin(true)
 	defer txn.Discard()
 	for range 50 {
-		if err := txn.Set(key(rng.IntN(2000)), make([]byte, 300)); err != nil {
+		if err := txn.Set(testKey(rng.IntN(2000)), make([]byte, 300)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := txn.Commit(); err != nil && d.Damage() == nil {
+	if err := txn.Commit(); err != nil && d.CorruptionErr() == nil {
 		t.Fatal(err)
 	}
 }

@@ -24,11 +24,11 @@ import (
 // removed only if the failure was observed and marked.
 
 // manifestFailedMarkerName is the name of the empty file that marks a failed manifest update.
-const failedManifestMark = "MANIFEST-FAILED"
+const manifestFailedMarkerName = "MANIFEST-FAILED"
 
 // MarkManifestFailed records that an update of the manifest in dir has failed.
 func MarkManifestFailed(dir string) error {
-	if err := os.WriteFile(filepath.Join(dir, failedManifestMark), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, manifestFailedMarkerName), nil, 0o600); err != nil {
 		return err
 	}
 	return vfs.OS{}.SyncDir(dir)
@@ -37,15 +37,15 @@ func MarkManifestFailed(dir string) error {
 // RepairManifest removes the records of failed updates from the manifest in dir, if
 // MarkManifestFailed was called. The database must be closed.
 func RepairManifest(dir string) error {
-	mark := filepath.Join(dir, failedManifestMark)
+	mark := filepath.Join(dir, manifestFailedMarkerName)
 	if _, err := os.Stat(mark); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
 	b, err := os.ReadFile(filepath.Join(dir, badger.ManifestFilename))
-	if err == nil && len(b) > manifestHead {
-		if b, err = withoutFailedRecords(dir, b); err == nil {
+	if err == nil && len(b) > manifestHeaderLen {
+		if b, err = dropFailedRecords(dir, b); err == nil {
 			err = vfs.ReplaceFile(vfs.OS{}, dir, badger.ManifestFilename, b)
 		}
 	}
@@ -58,16 +58,16 @@ func RepairManifest(dir string) error {
 	return vfs.OS{}.SyncDir(dir)
 }
 
-// withoutFailedRecords returns a manifest without incomplete records, and without those whose new
+// dropFailedRecords returns a manifest without incomplete records, and without those whose new
 // tables have all vanished although no later record deletes them.
-func withoutFailedRecords(dir string, manifest []byte) ([]byte, error) {
+func dropFailedRecords(dir string, manifest []byte) ([]byte, error) {
 	type record struct {
 		raw     []byte
 		created []uint64
 	}
 	var records []record
 	deletedBy := map[uint64]int{} // the last such record; Badger reuses IDs after it opens
-	for b := manifest[manifestHead:]; ; {
+	for b := manifest[manifestHeaderLen:]; ; {
 		set, start, end := nextRecord(b)
 		if set == nil {
 			break
@@ -82,7 +82,7 @@ func withoutFailedRecords(dir string, manifest []byte) ([]byte, error) {
 		}
 		records, b = append(records, r), b[end:]
 	}
-	kept := slices.Clone(manifest[:manifestHead])
+	kept := slices.Clone(manifest[:manifestHeaderLen])
 	for i, r := range records {
 		applied := len(r.created) == 0
 		for _, id := range r.created {
@@ -103,9 +103,9 @@ func withoutFailedRecords(dir string, manifest []byte) ([]byte, error) {
 // none. It skips what partial writes have left.
 func nextRecord(b []byte) (set *pb.ManifestChangeSet, start, end int) {
 	for start := range b {
-		if payload, ok := changesAt(b[start:]); ok && len(payload) > 0 {
+		if payload, ok := parseManifestRecord(b[start:]); ok && len(payload) > 0 {
 			if set := new(pb.ManifestChangeSet); proto.Unmarshal(payload, set) == nil {
-				return set, start, start + changeHead + len(payload)
+				return set, start, start + changeHeaderLen + len(payload)
 			}
 		}
 	}
@@ -114,10 +114,10 @@ func nextRecord(b []byte) (set *pb.ManifestChangeSet, start, end int) {
 
 // parseManifestRecord returns the payload of the manifest record at the start of b. ok is false if
 // the record is incomplete or fails its checksum.
-func changesAt(b []byte) (payload []byte, ok bool) {
-	if len(b) < changeHead || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-changeHead) {
+func parseManifestRecord(b []byte) (payload []byte, ok bool) {
+	if len(b) < changeHeaderLen || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-changeHeaderLen) {
 		return nil, false
 	}
-	payload = b[changeHead:][:binary.BigEndian.Uint32(b)]
+	payload = b[changeHeaderLen:][:binary.BigEndian.Uint32(b)]
 	return payload, crc32.Checksum(payload, crc32.MakeTable(crc32.Castagnoli)) == binary.BigEndian.Uint32(b[4:])
 }

@@ -35,19 +35,19 @@ func TestCompactionAfterPartialManifestRecordIsNotDamage(t *testing.T) {
 	failed, retry := manifestRecord(t, 2, 1), manifestRecord(t, 3, 1)
 	for written := range len(failed) {
 		dir := t.TempDir()
-		log := NewCompactions(quiet{}, func(int64) error { return nil }, nil)
-		d := &DB{cfg: Config{Dir: dir, Compactions: log}, history: manifestOf(dir)}
-		content := make([]byte, manifestHead)
+		log := NewCompactions(nopLogger{}, func(int64) error { return nil }, nil)
+		d := &DB{cfg: Config{Dir: dir, Compactions: log}, manifestLog: newManifestReader(dir)}
+		content := make([]byte, manifestHeaderLen)
 		appendAndCheck := func(b []byte, compactionEnds bool) {
 			content = append(content, b...)
-			if err := os.WriteFile(d.history.path, content, 0o600); err != nil {
+			if err := os.WriteFile(d.manifestLog.path, content, 0o600); err != nil {
 				t.Fatal(err)
 			}
 			if compactionEnds {
-				log.Debugf(saysTable, 0, uint64(1))
-				log.Debugf(saysDone, 0)
+				log.Debugf(logFormatTable, 0, uint64(1))
+				log.Debugf(logFormatDone, 0)
 			}
-			if err := d.balance(); err != nil {
+			if err := d.checkCompactionOutputs(); err != nil {
 				t.Fatalf("after %d bytes of a record: %v", written, err)
 			}
 		}
@@ -65,8 +65,8 @@ func TestRepairRemovesFailedRecordWithReusedTableID(t *testing.T) {
 	if err := os.WriteFile(table.NewFilename(1, dir), []byte("a table"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	want := slices.Concat(make([]byte, manifestHead), manifestRecord(t, 2), manifestRecord(t, 1, 2))
-	got, err := withoutFailedRecords(dir, slices.Concat(want, manifestRecord(t, 2)))
+	want := slices.Concat(make([]byte, manifestHeaderLen), manifestRecord(t, 2), manifestRecord(t, 1, 2))
+	got, err := dropFailedRecords(dir, slices.Concat(want, manifestRecord(t, 2)))
 	if err != nil || !bytes.Equal(got, want) {
 		t.Errorf("got the manifest %x, %v; want %x", got, err, want)
 	}

@@ -12,29 +12,29 @@ import (
 // only for committed data.
 
 // pendingKeys is the sorted set of keys that a transaction has set or deleted.
-type ownKeys struct {
+type pendingKeys struct {
 	chunks [][][]byte // every chunk is nonempty
 	sets   int        // number of elements of Txn.sets already added
 	dels   int        // number of elements of Txn.dels already added
 }
 
 // maxChunkLen limits the number of keys that an insertion has to move.
-const ownChunk = 256
+const maxChunkLen = 256
 
 // sortedPendingKeys adds any keys written since the last call, and returns the sorted set.
-func (t *Txn) ordered() *ownKeys {
-	for _, key := range t.sets[t.own.sets:] {
-		t.own.add(key)
+func (t *Txn) sortedPendingKeys() *pendingKeys {
+	for _, key := range t.sets[t.pending.sets:] {
+		t.pending.add(key)
 	}
-	for _, key := range t.dels[t.own.dels:] {
-		t.own.add(key)
+	for _, key := range t.dels[t.pending.dels:] {
+		t.pending.add(key)
 	}
-	t.own.sets, t.own.dels = len(t.sets), len(t.dels)
-	return &t.own
+	t.pending.sets, t.pending.dels = len(t.sets), len(t.dels)
+	return &t.pending
 }
 
 // find returns the position of the first key greater than or equal to key.
-func (o *ownKeys) find(key []byte) (chunk, at int, found bool) {
+func (o *pendingKeys) find(key []byte) (chunk, at int, found bool) {
 	chunk = sort.Search(len(o.chunks), func(n int) bool { c := o.chunks[n]; return bytes.Compare(c[len(c)-1], key) >= 0 })
 	if chunk == len(o.chunks) {
 		return chunk, 0, false
@@ -43,7 +43,7 @@ func (o *ownKeys) find(key []byte) (chunk, at int, found bool) {
 	return chunk, at, found
 }
 
-func (o *ownKeys) add(key []byte) {
+func (o *pendingKeys) add(key []byte) {
 	n, at, found := o.find(key)
 	switch {
 	case found:
@@ -57,14 +57,14 @@ func (o *ownKeys) add(key []byte) {
 	}
 	c := slices.Insert(o.chunks[n], at, key)
 	o.chunks[n] = c
-	if len(c) > ownChunk {
-		o.chunks[n] = c[: ownChunk/2 : ownChunk/2]
-		o.chunks = slices.Insert(o.chunks, n+1, slices.Clone(c[ownChunk/2:]))
+	if len(c) > maxChunkLen {
+		o.chunks[n] = c[: maxChunkLen/2 : maxChunkLen/2]
+		o.chunks = slices.Insert(o.chunks, n+1, slices.Clone(c[maxChunkLen/2:]))
 	}
 }
 
 // ceiling returns the first key greater than or equal to key, or nil if there is none.
-func (o *ownKeys) first(key []byte) []byte {
+func (o *pendingKeys) ceiling(key []byte) []byte {
 	n, at, _ := o.find(key)
 	if n == len(o.chunks) {
 		return nil
@@ -74,42 +74,42 @@ func (o *ownKeys) first(key []byte) []byte {
 
 // pendingSource iterates over a transaction's uncommitted writes. They have the transaction's
 // ReadTs as their version, and take precedence over committed entries with the same version.
-type ownSource struct {
-	head
-	t         *Txn
-	prefix    []byte
-	keys      *ownKeys
-	chunk, at int
+type pendingSource struct {
+	cursorHead
+	t            *Txn
+	prefix       []byte
+	keys         *pendingKeys
+	chunk, index int
 }
 
-func newOwnSource(t *Txn, prefix []byte) *ownSource {
-	return &ownSource{t: t, prefix: prefix, keys: t.ordered()}
+func newPendingSource(t *Txn, prefix []byte) *pendingSource {
+	return &pendingSource{t: t, prefix: prefix, keys: t.sortedPendingKeys()}
 }
 
-func (s *ownSource) close() {}
+func (s *pendingSource) close() {}
 
-func (s *ownSource) seek(key []byte) error {
-	s.chunk, s.at, _ = s.keys.find(key)
-	s.settle()
+func (s *pendingSource) seek(key []byte) error {
+	s.chunk, s.index, _ = s.keys.find(key)
+	s.loadCurrent()
 	return nil
 }
 
-func (s *ownSource) next() error {
-	if s.at++; s.at == len(s.keys.chunks[s.chunk]) {
-		s.chunk, s.at = s.chunk+1, 0
+func (s *pendingSource) next() error {
+	if s.index++; s.index == len(s.keys.chunks[s.chunk]) {
+		s.chunk, s.index = s.chunk+1, 0
 	}
-	s.settle()
+	s.loadCurrent()
 	return nil
 }
 
-func (s *ownSource) settle() {
-	if s.valid = s.chunk < len(s.keys.chunks) && bytes.HasPrefix(s.keys.chunks[s.chunk][s.at], s.prefix); s.valid {
-		s.key, s.ts = s.keys.chunks[s.chunk][s.at], s.t.ReadTs()
-		_, s.deleted = s.t.gone[string(s.key)]
+func (s *pendingSource) loadCurrent() {
+	if s.valid = s.chunk < len(s.keys.chunks) && bytes.HasPrefix(s.keys.chunks[s.chunk][s.index], s.prefix); s.valid {
+		s.key, s.ts = s.keys.chunks[s.chunk][s.index], s.t.ReadTs()
+		_, s.deleted = s.t.deleted[string(s.key)]
 	}
 }
 
-func (s *ownSource) value(dst []byte) (value []byte, userMeta byte, err error) {
+func (s *pendingSource) value(dst []byte) (value []byte, userMeta byte, err error) {
 	item, err := s.t.txn.Get(s.key)
 	if err != nil {
 		return nil, 0, err

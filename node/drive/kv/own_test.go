@@ -15,20 +15,20 @@ import (
 
 // Pending writes must override committed data, in both tables and memtables, while other
 // transactions commit.
-func TestAWalkSeesWhatItsTransactionHasWritten(t *testing.T) {
+func TestIteratorSeesPendingWrites(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	rng, m := rand.New(rand.NewPCG(5, 6)), model{}
-	d := opened(t, t.TempDir())
-	for range few(8) {
-		m.churn(t, d, rng, 20)
+	d := openDB(t, t.TempDir())
+	for range scaleForShort(8) {
+		m.applyRandomWrites(t, d, rng, 20)
 		mine := maps.Clone(m)
 		txn := d.Begin(true)
-		m.churn(t, d, rng, 2) // invisible to txn
+		m.applyRandomWrites(t, d, rng, 2) // invisible to txn
 		for range 20 {
 			var errs []error
 			for range rng.IntN(30) {
-				k := key(rng.IntN(2000))
+				k := testKey(rng.IntN(2000))
 				if rng.IntN(2) == 0 {
 					delete(mine, string(k))
 					errs = append(errs, txn.Delete(k))
@@ -40,7 +40,7 @@ func TestAWalkSeesWhatItsTransactionHasWritten(t *testing.T) {
 			if err := errors.Join(errs...); err != nil {
 				t.Fatal(err)
 			}
-			from := key(rng.IntN(2000))
+			from := testKey(rng.IntN(2000))
 			var want, got []string
 			for _, k := range slices.Sorted(maps.Keys(mine)) {
 				if k >= string(from) {
@@ -65,15 +65,15 @@ func TestAWalkSeesWhatItsTransactionHasWritten(t *testing.T) {
 }
 
 // Replicas put thousands of commands into one transaction, and many of them need an iterator.
-func TestAWalkCostsNoMoreAfterManyWrites(t *testing.T) {
+func TestIteratorCostIsIndependentOfPendingWrites(t *testing.T) {
 	// a transaction is limited to a fraction of the memtable
-	d := openedAs(t, smallTables(t.TempDir()).WithMemTableSize(16<<20))
+	d := openDBWithOptions(t, smallTableOptions(t.TempDir()).WithMemTableSize(16<<20))
 	const walks = 200
 	cost := func(writes int) uint64 {
 		txn := d.Begin(true)
 		defer txn.Discard()
 		for i := range writes {
-			if err := txn.Set(key(i), []byte("v")); err != nil {
+			if err := txn.Set(testKey(i), []byte("v")); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -82,11 +82,11 @@ func TestAWalkCostsNoMoreAfterManyWrites(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		for i := range walks {
 			it := txn.Iterate([]byte("key"))
-			if it.Seek(key(i)); !it.Valid() || !bytes.Equal(it.Item().Key(), key(i)) {
-				t.Fatalf("%s is not there", key(i))
+			if it.Seek(testKey(i)); !it.Valid() || !bytes.Equal(it.Item().Key(), testKey(i)) {
+				t.Fatalf("%s is not there", testKey(i))
 			}
 			it.Close()
-			if err := txn.Set(key(i), []byte("w")); err != nil {
+			if err := txn.Set(testKey(i), []byte("w")); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -14,12 +14,12 @@ import (
 func TestPinKeepsLogsAndTables(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	dir, _ := filled(t)
-	d := opened(t, dir)
+	dir, _ := createPopulatedDir(t)
+	d := openDB(t, dir)
 	close(d.stop) // stop the background refresh, whose table sets also pin tables
 	<-d.stopped
 	d.stop = make(chan struct{}) // Close needs an open channel
-	kept := []string{filepath.Join(dir, "00001"+logSuffix), tablesIn(t, dir)[0]}
+	kept := []string{filepath.Join(dir, "00001"+logSuffix), tablePaths(t, dir)[0]}
 	there := func() (n int) {
 		for _, path := range kept {
 			if info, err := os.Stat(path); err == nil && info.Size() > 0 {
@@ -28,10 +28,10 @@ func TestPinKeepsLogsAndTables(t *testing.T) {
 		}
 		return n
 	}
-	let := d.pin()
-	d.release(d.exchange(&set{users: 1}, nil, nil))
+	let := d.pinTables()
+	d.releaseTableSet(d.swapTableSet(&tableSet{refs: 1}, nil, nil))
 	for n := range 200 { // 10 MB, in memtables of 1 MiB
-		write(t, d, func(txn *Txn) error { return txn.Set(key(n), make([]byte, 50<<10)) })
+		mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(n), make([]byte, 50<<10)) })
 	}
 	if err := d.Badger().Flatten(1); err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func TestPinKeepsLogsAndTables(t *testing.T) {
 		t.Errorf("an open Badger iterator pins only %d of %v; redirectToMemory (sink_linux.go) and refresh (db.go) require all of them", n, kept)
 	}
 	let()
-	for end := time.Now().Add(time.Minute); there() > 0; time.Sleep(refreshEvery / 10) {
+	for end := time.Now().Add(time.Minute); there() > 0; time.Sleep(refreshInterval / 10) {
 		if time.Now().After(end) {
 			t.Fatalf("of %v, %d still exist although nothing pins them", kept, there())
 		}

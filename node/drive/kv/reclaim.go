@@ -18,7 +18,7 @@ import (
 
 const (
 	// reclaimInterval is the delay between garbage estimates while space is short.
-	reclaimEvery = 3 * time.Second
+	reclaimInterval = 3 * time.Second
 	// garbageShare requires at least 1/32 of the tables to be garbage before they are rewritten.
 	// The garbage must also amount to at least half a memtable.
 	garbageShare = 32
@@ -29,19 +29,19 @@ const (
 	// lowestKey and highestKey enclose all keys in use, which start with a letter. They are never set.
 	lowestKey, highestKey = "\x00", "\xff"
 	// flushPollInterval is how often waitFor checks its condition.
-	flushPoll = 20 * time.Millisecond
+	flushPollInterval = 20 * time.Millisecond
 )
 
 // errReclaimDone stops reclaiming early because there is enough space or the database is closing.
 var errReclaimDone = errors.New("kv: no need to reclaim space")
 
 // triggerReclaim wakes reclaimLoop if space is short and there may be new garbage.
-func (d *DB) checkSpace() {
+func (d *DB) triggerReclaim() {
 	if d.cfg.Spare == nil || !d.written.Load() {
 		return
 	}
 	if _, short := d.cfg.Spare(); short {
-		beat.Poke(d.short)
+		beat.Signal(d.lowSpace)
 	}
 }
 
@@ -50,22 +50,22 @@ func (d *DB) reclaimLoop() {
 	var warned time.Time
 	for {
 		select {
-		case <-d.short:
+		case <-d.lowSpace:
 		case <-d.stop:
 			return
 		}
 		d.written.Store(false)
-		if err := d.reclaim(); isDamage(err) {
-			d.Report(err)
+		if err := d.reclaim(); isCorruption(err) {
+			d.ReportCorruption(err)
 		} else if err != nil && !errors.Is(err, errReclaimDone) {
 			d.written.Store(true) // retry
-			if time.Since(warned) >= 10*tellEvery {
+			if time.Since(warned) >= 10*errorLogInterval {
 				warned = time.Now()
 				d.cfg.Logger.Warn("cannot free the space of deleted metadata yet", "error", err)
 			}
 		}
 		select {
-		case <-time.After(reclaimEvery):
+		case <-time.After(reclaimInterval):
 		case <-d.stop:
 			return
 		}
@@ -75,7 +75,7 @@ func (d *DB) reclaimLoop() {
 // reclaim compacts the tables if they hold enough garbage.
 func (d *DB) reclaim() error {
 	opts := d.cfg.Badger.Opts()
-	size, flushed, unflushed, err := d.garbage()
+	size, flushed, unflushed, err := d.estimateGarbage()
 	least := max(opts.MemTableSize/2, size/garbageShare)
 	if err != nil || flushed+unflushed < least {
 		return err
@@ -94,7 +94,7 @@ func (d *DB) reclaim() error {
 	if err := d.refresh(); err != nil {
 		return err
 	}
-	if _, flushed, _, err = d.garbage(); err != nil || flushed < least {
+	if _, flushed, _, err = d.estimateGarbage(); err != nil || flushed < least {
 		return err
 	}
 	return d.rewriteLastLevel()
@@ -107,16 +107,16 @@ func (d *DB) reclaim() error {
 //
 // That table can only be merged with the entire level, so it is created only if the result fits.
 func (d *DB) rewriteLastLevel() error {
-	s := d.acquire()
+	s := d.acquireTableSet()
 	n, err := s.mergedBytes()
-	d.release(s)
+	d.releaseTableSet(s)
 	if err != nil {
 		return err
 	}
-	if err := d.checkSpare(n + n/mergeMargin + d.tableBytes(0) + 2*d.cfg.Badger.Opts().MemTableSize); err != nil {
+	if err := d.checkSpareSpace(n + n/mergeMargin + d.maxTableBytes(0) + 2*d.cfg.Badger.Opts().MemTableSize); err != nil {
 		return err
 	}
-	err = d.writeUnused(2*entryBytes([]byte(lowestKey), nil), func(txn *badger.Txn) error {
+	err = d.writeFiller(2*entryBytes([]byte(lowestKey), nil), func(txn *badger.Txn) error {
 		return errors.Join(txn.Delete([]byte(lowestKey)), txn.Delete([]byte(highestKey)))
 	})
 	if err != nil {
@@ -129,13 +129,13 @@ func (d *DB) rewriteLastLevel() error {
 }
 
 func (d *DB) hasLowerLevel() bool {
-	return slices.ContainsFunc(d.places(), func(p place) bool { return p.level > 0 })
+	return slices.ContainsFunc(d.tableLayout(), func(p tableLevel) bool { return p.level > 0 })
 }
 
 // fillLevel0 adds tables to a new database until Badger compacts level 0, because Flatten does
 // nothing while only one level has tables.
 func (d *DB) fillLevel0() error {
-	for !d.hasLowerLevel() && len(d.places()) < d.cfg.Badger.Opts().NumLevelZeroTables {
+	for !d.hasLowerLevel() && len(d.tableLayout()) < d.cfg.Badger.Opts().NumLevelZeroTables {
 		if err := d.flush(); err != nil {
 			return err
 		}
@@ -151,7 +151,7 @@ func (d *DB) waitFor(what string, done func() bool) error {
 			return fmt.Errorf("kv: timed out waiting to %s", what)
 		}
 		select {
-		case <-time.After(flushPoll):
+		case <-time.After(flushPollInterval):
 		case <-d.stop:
 			return errReclaimDone
 		}
@@ -162,19 +162,19 @@ func (d *DB) waitFor(what string, done func() bool) error {
 // estimateGarbage returns the total size of the tables and estimates how much of it is deleted or
 // overwritten. flushed is the part that a compaction can drop now, and unflushed is the part made
 // obsolete by newer writes.
-func (d *DB) garbage() (size, flushed, unflushed int64, err error) {
-	s := d.acquire()
-	defer d.release(s)
-	if flushed, err = s.estimate(s.droppable); err != nil {
+func (d *DB) estimateGarbage() (size, flushed, unflushed int64, err error) {
+	s := d.acquireTableSet()
+	defer d.releaseTableSet(s)
+	if flushed, err = s.estimateBytes(s.isDroppable); err != nil {
 		return 0, 0, 0, err
 	}
 	txn := d.Begin(false)
 	defer txn.Discard()
-	unflushed, err = s.estimate(func(key []byte, version uint64) (bool, error) {
-		if counted, err := s.droppable(key, version); counted || err != nil || string(key) == fillerKey {
+	unflushed, err = s.estimateBytes(func(key []byte, version uint64) (bool, error) {
+		if counted, err := s.isDroppable(key, version); counted || err != nil || string(key) == fillerKey {
 			return false, err
 		}
-		item, err := txn.ask(key)
+		item, err := txn.getUnverified(key)
 		return item == nil || item.Version() > version, err
 	})
 	return totalBytes(slices.Concat(s.levels...)), flushed, unflushed, err
@@ -188,9 +188,9 @@ func (d *DB) FillMemtable() error {
 	before := d.cfg.Compactions.flushes.Load()
 	for range opts.MemTableSize/int64(len(filler)) + 2 {
 		d.refreshing.Lock()
-		d.sample() // an older hold would keep compactions from dropping the latest garbage
+		d.addVersionHold() // an older hold would keep compactions from dropping the latest garbage
 		d.refreshing.Unlock()
-		err := d.writeUnused(entryBytes([]byte(fillerKey), filler), func(txn *badger.Txn) error {
+		err := d.writeFiller(entryBytes([]byte(fillerKey), filler), func(txn *badger.Txn) error {
 			return txn.Set([]byte(fillerKey), filler)
 		})
 		if err != nil {
@@ -205,7 +205,7 @@ func (d *DB) FillMemtable() error {
 
 // writeFiller commits n bytes of entries that are never read. Unlike a Txn, it does not trigger
 // another garbage estimate.
-func (d *DB) writeUnused(n int64, write func(*badger.Txn) error) error {
+func (d *DB) writeFiller(n int64, write func(*badger.Txn) error) error {
 	txn := d.cfg.Badger.NewTransaction(true)
 	defer txn.Discard()
 	if err := write(txn); err != nil {
@@ -218,7 +218,7 @@ func (d *DB) writeUnused(n int64, write func(*badger.Txn) error) error {
 // committed before the call.
 func (d *DB) flush() error {
 	// Require twice the table size, so that there is space left to compact the filler away.
-	if err := d.checkSpare(2 * d.cfg.Badger.Opts().MemTableSize); err != nil {
+	if err := d.checkSpareSpace(2 * d.cfg.Badger.Opts().MemTableSize); err != nil {
 		return err
 	}
 	txn := d.Begin(false)
@@ -227,18 +227,18 @@ func (d *DB) flush() error {
 	if err := d.FillMemtable(); err != nil {
 		return err
 	}
-	return d.waitFor("flush the memtable", func() bool { return d.inTables(version) })
+	return d.waitFor("flush the memtable", func() bool { return d.isFlushed(version) })
 }
 
 // checkSpareSpace returns nil if reclaiming should continue with a step that writes n bytes.
-func (d *DB) checkSpare(n int64) error {
+func (d *DB) checkSpareSpace(n int64) error {
 	spare, short := d.cfg.Spare()
 	switch {
-	case !short || d.cfg.Compactions.closing.Load() || d.Damage() != nil:
+	case !short || d.cfg.Compactions.closing.Load() || d.CorruptionErr() != nil:
 		return errReclaimDone
 	case n > spare:
 		return fmt.Errorf("kv: compacting %s needs %s, but only %s can be used; delete more objects or add space",
-			d.cfg.Dir, quantity.Text(n), quantity.Text(max(0, spare)))
+			d.cfg.Dir, quantity.FormatBytes(n), quantity.FormatBytes(max(0, spare)))
 	}
 	return nil
 }
@@ -276,19 +276,19 @@ func (d *DB) checkNextMerge() error {
 	if err := d.refresh(); err != nil { // deletes the input of the previous compaction
 		return err
 	}
-	s := d.acquire()
-	defer d.release(s)
+	s := d.acquireTableSet()
+	defer d.releaseTableSet(s)
 	base := slices.IndexFunc(d.cfg.Badger.Levels(), func(l badger.LevelInfo) bool { return l.IsBaseLevel })
 	n, err := s.nextMerge(base).mergedBytes()
 	if err != nil {
 		return err
 	}
-	return d.checkSpare(n + n/mergeMargin + d.tableBytes(0))
+	return d.checkSpareSpace(n + n/mergeMargin + d.maxTableBytes(0))
 }
 
 // maxTableBytes estimates the largest table with the given number of keys that a compaction could
 // write now. Badger reports neither the size nor the level of the table.
-func (d *DB) tableBytes(keys uint64) int64 {
+func (d *DB) maxTableBytes(keys uint64) int64 {
 	levels := d.cfg.Badger.Levels()
 	n := levels[len(levels)-1].TargetFileSize
 	// A compaction within level 0 merges at least four tables into one of unlimited size.

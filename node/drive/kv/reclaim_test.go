@@ -15,15 +15,15 @@ func TestRewriteLastLevelWritesNothingUnlessResultFits(t *testing.T) {
 	t.Parallel()
 	const liveBytes, valueBytes = 3 << 20, 50 << 10
 	dir := t.TempDir()
-	d := opened(t, dir)
+	d := openDB(t, dir)
 	for n := range liveBytes / valueBytes {
-		write(t, d, func(txn *Txn) error { return txn.Set(key(n), make([]byte, valueBytes)) })
+		mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(n), make([]byte, valueBytes)) })
 	}
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
-	o := smallTables(dir)
-	log := NewCompactions(quiet{}, func(int64) error { return nil }, nil)
+	o := smallTableOptions(dir)
+	log := NewCompactions(nopLogger{}, func(int64) error { return nil }, nil)
 	db, err := badger.Open(o.WithLogger(log))
 	if err != nil {
 		t.Fatal(err)
@@ -32,8 +32,8 @@ func TestRewriteLastLevelWritesNothingUnlessResultFits(t *testing.T) {
 	attempted := errors.New("a commit was attempted")
 	d, err = New(Config{
 		Badger: db, Dir: dir, Compactions: log,
-		Spare: func() (int64, bool) { return spare.Load(), true },
-		Room:  func() error { return attempted },
+		Spare:      func() (int64, bool) { return spare.Load(), true },
+		CheckSpace: func() error { return attempted },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -23,20 +23,20 @@ import (
 const logSuffix = ".mem"
 
 // CheckSpace returns an error if there is too little free space to write to the database.
-func (d *DB) Room() error {
-	if d.cfg.Room == nil {
+func (d *DB) CheckSpace() error {
+	if d.cfg.CheckSpace == nil {
 		return nil
 	}
-	return d.cfg.Room()
+	return d.cfg.CheckSpace()
 }
 
 // logLimitChange reports whether the ballast is limited, and logs a message if that differs from
 // wasLimited.
-func (d *DB) logLimit(before bool) bool {
+func (d *DB) logLimitChange(wasLimited bool) bool {
 	err := d.ballast.Limited()
-	if err != nil && !before {
+	if err != nil && !wasLimited {
 		d.cfg.Logger.Warn("the drive is close to a quota and accepts only reads and deletions", "error", err)
-	} else if err == nil && before {
+	} else if err == nil && wasLimited {
 		d.cfg.Logger.Info("the drive is no longer close to a quota")
 	}
 	return err != nil
@@ -44,15 +44,15 @@ func (d *DB) logLimit(before bool) bool {
 
 // redirectLogsLoop redirects the log of each new memtable to memory. Compactions signals it just
 // before Badger creates the log.
-func (d *DB) followLogs() {
+func (d *DB) redirectLogsLoop() {
 	if d.cfg.Compactions == nil {
 		return
 	}
 	for {
 		select {
 		case <-d.cfg.Compactions.rotated:
-			d.pin()() // blocks until the new log exists
-			d.divertLog()
+			d.pinTables()() // blocks until the new log exists
+			d.redirectNewestLog()
 		case <-d.stop:
 			return
 		}
@@ -60,19 +60,19 @@ func (d *DB) followLogs() {
 }
 
 // redirectNewestLog redirects writes to the newest memtable's log to memory.
-func (d *DB) divertLog() {
-	err := vfs.Patiently(func() error {
-		newest, err := d.newestLog()
+func (d *DB) redirectNewestLog() {
+	err := vfs.RetryOpen(func() error {
+		newest, err := d.newestLogNumber()
 		if err != nil {
 			return err
 		}
-		let := d.pin() // this also pins the memtables
-		defer let()
+		unpin := d.pinTables() // this also pins the memtables
+		defer unpin()
 		// a newer log exists, which redirectLogsLoop will handle
-		if pinned, err := d.newestLog(); err != nil || newest != pinned {
+		if pinned, err := d.newestLogNumber(); err != nil || newest != pinned {
 			return err
 		}
-		return divert(filepath.Join(d.cfg.Dir, fmt.Sprintf("%05d%s", newest, logSuffix)))
+		return redirectToMemory(filepath.Join(d.cfg.Dir, fmt.Sprintf("%05d%s", newest, logSuffix)))
 	})
 	if err != nil {
 		d.cfg.Logger.Warn("failed to redirect a memtable log to memory; a hung disk could now stall the whole process", "dir", d.cfg.Dir, "error", err)
@@ -80,7 +80,7 @@ func (d *DB) divertLog() {
 }
 
 // newestLogNumber returns the highest memtable log number, or 0 if there are no logs.
-func (d *DB) newestLog() (newest int, err error) {
+func (d *DB) newestLogNumber() (newest int, err error) {
 	files, err := os.ReadDir(d.cfg.Dir)
 	if err != nil {
 		return 0, fmt.Errorf("kv: %w", err)

@@ -12,12 +12,12 @@ import (
 
 // Compactions run even when commits have stopped, and writing a table without space would kill the
 // process.
-func TestCompactionsWaitForRoom(t *testing.T) {
+func TestCompactionsWaitForSpace(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
 	full.Store(true)
 	asked := make(chan struct{}, 1)
-	log := NewCompactions(quiet{}, func(int64) error {
+	log := NewCompactions(nopLogger{}, func(int64) error {
 		if !full.Load() {
 			return nil
 		}
@@ -27,7 +27,7 @@ func TestCompactionsWaitForRoom(t *testing.T) {
 		}
 		return errors.New("full")
 	}, nil)
-	o := smallTables(t.TempDir())
+	o := smallTableOptions(t.TempDir())
 	b, err := badger.Open(o.WithLogger(log))
 	if err != nil {
 		t.Fatal(err)
@@ -38,22 +38,22 @@ func TestCompactionsWaitForRoom(t *testing.T) {
 	}
 	defer d.Close()
 	for n := range 200 { // 10 MB: enough tables for a compaction, and too few to stall
-		write(t, d, func(txn *Txn) error { return txn.Set(key(n), make([]byte, 50<<10)) })
+		mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(n), make([]byte, 50<<10)) })
 	}
 	merged := func() bool {
-		return slices.ContainsFunc(d.places(), func(p place) bool { return p.level > 0 })
+		return slices.ContainsFunc(d.tableLayout(), func(p tableLevel) bool { return p.level > 0 })
 	}
 	select {
 	case <-asked:
 	case <-time.After(time.Minute):
 		t.Fatal("no compaction checked for space")
 	}
-	time.Sleep(3 * roomPoll) // long enough for the compaction to have finished
+	time.Sleep(3 * spacePollInterval) // long enough for the compaction to have finished
 	if merged() {
 		t.Error("a table was written without free space")
 	}
 	full.Store(false)
-	for end := time.Now().Add(time.Minute); !merged(); time.Sleep(roomPoll / 10) {
+	for end := time.Now().Add(time.Minute); !merged(); time.Sleep(spacePollInterval / 10) {
 		if time.Now().After(end) {
 			t.Fatal("the compaction did not resume after space was freed")
 		}

@@ -9,30 +9,30 @@ import (
 
 // tableSet is a snapshot of Badger's tables. Level 0 tables may overlap and are in no particular
 // order. The tables of each other level are sorted and do not overlap.
-type set struct {
-	levels [][]*handle
-	users  int    // guarded by DB.mu; the current set has one extra reference
-	let    func() // allows Badger to delete the files
+type tableSet struct {
+	levels [][]*tableHandle
+	refs   int    // guarded by DB.mu; the current set has one extra reference
+	unpin  func() // allows Badger to delete the files
 
 	// The tables contain every transaction up to maxVersion. hold keeps Badger from dropping newer
 	// versions.
-	since uint64
-	hold  *hold
+	maxVersion uint64
+	hold       *versionHold
 }
 
 // newestVersion returns the newest version of key in the range (floor, readTs], or the zero value
 // if the tables hold none.
-func (s *set) newest(key []byte, floor, at uint64) (best version, err error) {
+func (s *tableSet) newestVersion(key []byte, floor, readTs uint64) (best keyVersion, err error) {
 	if len(s.levels) == 0 {
-		return version{}, nil
+		return keyVersion{}, nil
 	}
-	full, hash := y.KeyWithTs(key, at), y.Hash(key)
+	full, hash := y.KeyWithTs(key, readTs), y.Hash(key)
 	best.ts = floor
-	look := func(h *handle) error {
+	searchTable := func(h *tableHandle) error {
 		if h.t.MaxVersion() <= best.ts {
 			return nil
 		}
-		v, err := h.newest(full, hash)
+		v, err := h.newestVersion(full, hash)
 		if err == nil && v.ts > best.ts {
 			best = v
 		}
@@ -44,19 +44,19 @@ func (s *set) newest(key []byte, floor, at uint64) (best version, err error) {
 			tables = tables[n:min(n+1, len(tables))]
 		}
 		for _, h := range tables {
-			if err := look(h); err != nil {
-				return version{}, err
+			if err := searchTable(h); err != nil {
+				return keyVersion{}, err
 			}
 		}
 	}
 	if best.ts == floor {
-		return version{}, nil
+		return keyVersion{}, nil
 	}
 	return best, nil
 }
 
 // tablesWithPrefix returns the tables that may contain keys with the given prefix.
-func with(prefix []byte, tables []*handle) (out []*handle) {
+func tablesWithPrefix(prefix []byte, tables []*tableHandle) (out []*tableHandle) {
 	for _, h := range tables {
 		if comparePrefix(y.ParseKey(h.t.Biggest()), prefix) >= 0 && comparePrefix(y.ParseKey(h.t.Smallest()), prefix) <= 0 {
 			out = append(out, h)

@@ -21,8 +21,8 @@ const sinkBytes = 1 << 20
 //
 // The log must belong to the newest memtable and be pinned. Otherwise its address range may have
 // been reused.
-func divert(log string) error {
-	from, to, err := mapping(log)
+func redirectToMemory(log string) error {
+	from, to, err := findMapping(log)
 	if err != nil || from == to {
 		return err
 	}
@@ -48,8 +48,8 @@ func divert(log string) error {
 // releasePages removes the pages of a newly written table from the process's resident set. They
 // stay in the page cache. Otherwise the reported memory use would include everything that the
 // process ever wrote. The table must be pinned.
-func unload(table string) error {
-	from, to, err := mapping(table)
+func releasePages(table string) error {
+	from, to, err := findMapping(table)
 	if err != nil || from == to {
 		return err
 	}
@@ -61,7 +61,7 @@ func unload(table string) error {
 
 // findMapping returns the address range at which Badger has mapped a file, or zeros if it has not.
 // Badger's mappings are shared, whereas this package's are private.
-func mapping(path string) (from, to uintptr, err error) {
+func findMapping(path string) (from, to uintptr, err error) {
 	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
 	if err != nil {
 		return 0, 0, fmt.Errorf("kv: %w", err)

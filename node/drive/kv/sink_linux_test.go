@@ -9,9 +9,9 @@ import (
 )
 
 // If the disk hung, a thread writing to a mapping of it would stall the whole process.
-func TestNoMemtableWritesToTheDisk(t *testing.T) {
+func TestMemtableLogsAreRedirectedToMemory(t *testing.T) {
 	dir := t.TempDir()
-	d := opened(t, dir)
+	d := openDB(t, dir)
 	mapped := func() bool {
 		maps, err := os.ReadFile("/proc/self/maps")
 		if err != nil {
@@ -28,16 +28,16 @@ func TestNoMemtableWritesToTheDisk(t *testing.T) {
 		t.Error("the first memtable's log is mapped from the disk")
 	}
 	for n := range 100 { // 5 MB, in memtables of 1 MiB
-		write(t, d, func(txn *Txn) error { return txn.Set(key(n), make([]byte, 50<<10)) })
+		mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(n), make([]byte, 50<<10)) })
 	}
-	for end := time.Now().Add(time.Minute); mapped(); time.Sleep(refreshEvery / 10) {
+	for end := time.Now().Add(time.Minute); mapped(); time.Sleep(refreshInterval / 10) {
 		if time.Now().After(end) {
 			t.Fatal("the log of a later memtable stays mapped from the disk")
 		}
 	}
 	for n := range 100 {
 		txn := d.Begin(false)
-		if item, err := txn.Get(key(n)); err != nil || item == nil || item.ValueSize() != 50<<10 {
+		if item, err := txn.Get(testKey(n)); err != nil || item == nil || item.ValueSize() != 50<<10 {
 			t.Errorf("key %d: %v, %v", n, item, err)
 		}
 		txn.Discard()
@@ -45,14 +45,14 @@ func TestNoMemtableWritesToTheDisk(t *testing.T) {
 }
 
 // Otherwise the process's reported memory use would include everything that it ever wrote.
-func TestWrittenTablesLeaveTheProcess(t *testing.T) {
-	d := opened(t, t.TempDir())
+func TestWrittenTablesAreNotResident(t *testing.T) {
+	d := openDB(t, t.TempDir())
 	for n := range 100 { // 5 MB, in memtables of 1 MiB
-		write(t, d, func(txn *Txn) error { return txn.Set(key(n), make([]byte, 50<<10)) })
+		mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(n), make([]byte, 50<<10)) })
 	}
-	d.pin()() // blocks until any pending memtable rotation has finished
-	for end := time.Now().Add(time.Minute); ; time.Sleep(refreshEvery / 10) {
-		tables, loaded := loadedTables(t, d.cfg.Dir)
+	d.pinTables()() // blocks until any pending memtable rotation has finished
+	for end := time.Now().Add(time.Minute); ; time.Sleep(refreshInterval / 10) {
+		tables, loaded := residentTableBytes(t, d.cfg.Dir)
 		if tables > 0 && loaded < 256<<10 {
 			break
 		}
@@ -64,7 +64,7 @@ func TestWrittenTablesLeaveTheProcess(t *testing.T) {
 
 // residentTableBytes returns the number of tables that Badger has mapped, and how many bytes of
 // those mappings are resident.
-func loadedTables(t *testing.T, dir string) (tables, bytes int) {
+func residentTableBytes(t *testing.T, dir string) (tables, bytes int) {
 	t.Helper()
 	maps, err := os.ReadFile("/proc/self/smaps")
 	if err != nil {

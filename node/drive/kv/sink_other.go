@@ -3,7 +3,7 @@
 package kv
 
 // redirectToMemory is a no-op, because only Linux exposes where a file is mapped.
-func divert(string) error { return nil }
+func redirectToMemory(string) error { return nil }
 
 // releasePages is a no-op, because only Linux exposes where a file is mapped.
-func unload(string) error { return nil }
+func releasePages(string) error { return nil }

@@ -22,7 +22,7 @@ const bitDelete = 1
 
 // tableHandle is an open table. It never releases its reference to t, because that would delete the
 // file.
-type handle struct {
+type tableHandle struct {
 	t    *table.Table
 	path string
 	data []byte // the memory-mapped file
@@ -30,15 +30,15 @@ type handle struct {
 }
 
 // keyVersion describes one version of a key. The zero value means that no version was found.
-type version struct {
+type keyVersion struct {
 	ts      uint64
 	deleted bool
 }
 
-var errBlock = errors.New("unreadable block")
+var errUnreadableBlock = errors.New("unreadable block")
 
 // openTable maps a table into memory and verifies its index.
-func openTable(path string) (h *handle, err error) {
+func openTable(path string) (h *tableHandle, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func openTable(path string) (h *handle, err error) {
 		return nil, err
 	}
 	if info.Size() < 8 || int64(int(info.Size())) != info.Size() {
-		return nil, damaged(path, fmt.Errorf("invalid file size %d", info.Size()))
+		return nil, corruptTableError(path, fmt.Errorf("invalid file size %d", info.Size()))
 	}
 	data, err := syscall.Mmap(int(f.Fd()), 0, int(info.Size()), syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_PRIVATE)
 	if err != nil {
@@ -60,15 +60,15 @@ func openTable(path string) (h *handle, err error) {
 			err = errors.Join(err, syscall.Munmap(data))
 		}
 	}()
-	err = guard(path, func() error {
-		if err := own(f, data); err != nil {
-			return damaged(path, err)
+	err = catchFaults(path, func() error {
+		if err := copyIndexToMemory(f, data); err != nil {
+			return corruptTableError(path, err)
 		}
 		t, err := table.OpenTable(&z.MmapFile{Data: data, Fd: f}, table.Options{ReadOnly: true, ChkMode: options.OnBlockRead, Compression: options.None})
 		if err != nil {
-			return damaged(path, err)
+			return corruptTableError(path, err)
 		}
-		h = &handle{t: t, path: path, data: data}
+		h = &tableHandle{t: t, path: path, data: data}
 		return nil
 	})
 	return h, err
@@ -77,7 +77,7 @@ func openTable(path string) (h *handle, err error) {
 // copyIndexToMemory overwrites the end of a private mapping, from the index onward, with the file's
 // contents, so that later changes to the file do not affect it. A table ends with the index, the
 // index length, the checksum and the checksum length.
-func own(f *os.File, data []byte) error {
+func copyIndexToMemory(f *os.File, data []byte) error {
 	end := len(data) - 4
 	sum := int(binary.BigEndian.Uint32(data[end:]))
 	if sum > end-4 {
@@ -91,41 +91,43 @@ func own(f *os.File, data []byte) error {
 	// writing to a private mapping creates private copies of its pages
 	if _, err := f.ReadAt(data[end-index:], int64(end-index)); err != nil {
 		// not wrapped, so that it counts as corruption and not as a system error
-		return fmt.Errorf("%w: %s", errBlock, err.Error())
+		return fmt.Errorf("%w: %s", errUnreadableBlock, err.Error())
 	}
 	return nil
 }
 
-func damaged(path string, err error) error { return kind.Wrap(kind.Damaged, err, "kv: %s", path) }
+func corruptTableError(path string, err error) error {
+	return kind.Wrap(kind.Corrupt, err, "kv: %s", path)
+}
 
 // catchFaults calls f, converting a panic in Badger's reader or a memory fault into a corruption
 // error.
-func guard(path string, f func() error) (err error) {
+func catchFaults(path string, f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if v := recover(); v != nil {
-			err = damaged(path, fmt.Errorf("%w: %v", errBlock, v))
+			err = corruptTableError(path, fmt.Errorf("%w: %v", errUnreadableBlock, v))
 		}
 	}()
 	return f()
 }
 
-func (h *handle) close() error { return syscall.Munmap(h.data) }
+func (h *tableHandle) close() error { return syscall.Munmap(h.data) }
 
 // verify checks the checksums of all blocks in the table.
-func (h *handle) verify() error {
-	return guard(h.path, func() error {
+func (h *tableHandle) verify() error {
+	return catchFaults(h.path, func() error {
 		if err := h.t.VerifyChecksum(); err != nil {
-			return damaged(h.path, err)
+			return corruptTableError(h.path, err)
 		}
 		return nil
 	})
 }
 
-// VerifyTable verifies the entire table at path. It returns a kind.Damaged error if the table is
+// VerifyTable verifies the entire table at path. It returns a kind.Corrupt error if the table is
 // corrupt.
-func Verify(path string) error {
-	if err := fetch(path); err != nil {
+func VerifyTable(path string) error {
+	if err := prefetch(path); err != nil {
 		return err
 	}
 	h, err := openTable(path)
@@ -136,18 +138,18 @@ func Verify(path string) error {
 }
 
 // prefetchBufferBytes is the size of each read in prefetch.
-const fetchBytes = 256 << 10
+const prefetchBufferBytes = 256 << 10
 
 // prefetch reads a file into the page cache, so that a hung disk blocks a system call instead of a
 // page fault. The Go runtime cannot preempt a thread in a page fault, so the next garbage
 // collection would stall the whole process.
-func fetch(path string) error {
+func prefetch(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	for buf := make([]byte, fetchBytes); ; {
+	for buf := make([]byte, prefetchBufferBytes); ; {
 		if _, err := f.Read(buf); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
@@ -158,18 +160,18 @@ func fetch(path string) error {
 
 // newestVersion returns the newest version of a key in the table. key must end with the highest
 // version to consider, and hash is Badger's hash of the key without that suffix.
-func (h *handle) newest(key []byte, hash uint32) (v version, err error) {
+func (h *tableHandle) newestVersion(key []byte, hash uint32) (v keyVersion, err error) {
 	if y.CompareKeys(key, h.t.Biggest()) > 0 || h.t.DoesNotHave(hash) {
-		return version{}, nil
+		return keyVersion{}, nil
 	}
 	it := h.t.NewIterator(table.NOCACHE)
 	defer it.Close()
 	it.Seek(key)
 	if !it.Valid() { // the table's largest key is not below key, so Seek must find an entry
-		return version{}, damaged(h.path, errBlock)
+		return keyVersion{}, corruptTableError(h.path, errUnreadableBlock)
 	}
 	if y.SameKey(key, it.Key()) {
-		v = version{ts: y.ParseTs(it.Key()), deleted: it.Value().Meta&bitDelete != 0}
+		v = keyVersion{ts: y.ParseTs(it.Key()), deleted: it.Value().Meta&bitDelete != 0}
 	}
 	return v, nil
 }

@@ -10,29 +10,29 @@ import (
 
 // Txn is a transaction. It is not safe for concurrent use.
 type Txn struct {
-	db   *DB
-	txn  *badger.Txn
-	gone map[string]struct{} // keys that are currently deleted in this transaction
-	sets [][]byte            // keys passed to Set, in call order
-	dels [][]byte            // keys passed to Delete, in call order
-	own  ownKeys             // sets and dels in sorted order, built lazily for iterators
-	size int64               // upper bound on the memtable size of the writes
-	err  error
+	db      *DB
+	txn     *badger.Txn
+	deleted map[string]struct{} // keys that are currently deleted in this transaction
+	sets    [][]byte            // keys passed to Set, in call order
+	dels    [][]byte            // keys passed to Delete, in call order
+	pending pendingKeys         // sets and dels in sorted order, built lazily for iterators
+	size    int64               // upper bound on the memtable size of the writes
+	err     error
 
 	committed *badger.Txn // read transaction for iterators, created lazily after the first write
 
-	write   bool
-	settled uint64 // writes with a lower gapCache sequence number are visible
+	write          bool
+	committedBelow uint64 // writes with a lower gapCache sequence number are visible
 }
 
 // Begin starts a transaction. A write transaction sees its own writes.
 func (d *DB) Begin(write bool) *Txn {
-	settled := d.gaps.settled.Load() // must be read before the transaction starts
-	return &Txn{db: d, txn: d.cfg.Badger.NewTransaction(write), err: d.Damage(), write: write, settled: settled}
+	settled := d.gaps.committedBelow.Load() // must be read before the transaction starts
+	return &Txn{db: d, txn: d.cfg.Badger.NewTransaction(write), err: d.CorruptionErr(), write: write, committedBelow: settled}
 }
 
 // hasWrites reports whether the transaction has set or deleted any key.
-func (t *Txn) wrote() bool { return len(t.sets) > 0 || len(t.gone) > 0 }
+func (t *Txn) hasWrites() bool { return len(t.sets) > 0 || len(t.deleted) > 0 }
 
 // Err returns the corruption error that the transaction encountered, if any. If it is not nil,
 // nothing read in the transaction may be used.
@@ -50,9 +50,9 @@ func (t *Txn) Commit() error {
 	if !t.write {
 		return t.txn.Commit()
 	}
-	if t.wrote() {
+	if t.hasWrites() {
 		defer t.db.written.Store(true)
-		defer t.db.gaps.committed(t.db.gaps.announce(t.sets, t.gone))
+		defer t.db.gaps.endCommit(t.db.gaps.beginCommit(t.sets, t.deleted))
 	}
 	return t.db.commit(t.txn, t.size)
 }
@@ -68,8 +68,8 @@ func (t *Txn) Discard() {
 // iteratorTxn returns the Badger transaction in which to open iterators. After the first write this
 // is a separate read transaction, because Badger would sort all pending writes for each iterator.
 // It may see newer versions, which the caller must skip.
-func (t *Txn) reader() *badger.Txn {
-	if !t.wrote() {
+func (t *Txn) iteratorTxn() *badger.Txn {
+	if !t.hasWrites() {
 		return t.txn
 	}
 	if t.committed == nil {
@@ -83,7 +83,7 @@ func (t *Txn) Set(key, value []byte) error { return t.SetEntry(badger.NewEntry(k
 
 // SetEntry is like Set, but takes a Badger entry, which can carry user metadata.
 func (t *Txn) SetEntry(e *badger.Entry) error {
-	delete(t.gone, string(e.Key))
+	delete(t.deleted, string(e.Key))
 	t.sets = append(t.sets, e.Key)
 	t.size += entryBytes(e.Key, e.Value)
 	return t.txn.SetEntry(e)
@@ -94,10 +94,10 @@ func (t *Txn) Delete(key []byte) error {
 	if err := t.txn.Delete(key); err != nil {
 		return err
 	}
-	if t.gone == nil {
-		t.gone = make(map[string]struct{})
+	if t.deleted == nil {
+		t.deleted = make(map[string]struct{})
 	}
-	t.gone[string(key)] = struct{}{}
+	t.deleted[string(key)] = struct{}{}
 	t.dels = append(t.dels, key)
 	t.size += entryBytes(key, nil)
 	return nil
@@ -109,22 +109,22 @@ func (t *Txn) Get(key []byte) (*badger.Item, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
-	item, err := t.ask(key)
+	item, err := t.getUnverified(key)
 	if err != nil {
 		return nil, err
 	}
-	var answered uint64
+	var found uint64
 	if item != nil {
-		answered = item.Version()
-	} else if _, gone := t.gone[string(key)]; gone {
+		found = item.Version()
+	} else if _, gone := t.deleted[string(key)]; gone {
 		return nil, nil
 	}
-	held, err := t.held(key, answered)
+	inTables, err := t.newestInTables(key, found)
 	if err != nil {
-		return nil, t.met(err)
+		return nil, t.failCorrupt(err)
 	}
-	if held.ts > answered && (item != nil || !held.deleted) {
-		if err := t.sort(key, answered, held); err != nil {
+	if inTables.ts > found && (item != nil || !inTables.deleted) {
+		if err := t.resolveMismatch(key, found, inTables); err != nil {
 			return nil, err
 		}
 	}
@@ -132,68 +132,68 @@ func (t *Txn) Get(key []byte) (*badger.Item, error) {
 }
 
 // getUnverified returns Badger's result for key without checking it against the tables.
-func (t *Txn) ask(key []byte) (item *badger.Item, err error) {
-	err = guard(t.db.cfg.Dir, func() error {
+func (t *Txn) getUnverified(key []byte) (item *badger.Item, err error) {
+	err = catchFaults(t.db.cfg.Dir, func() error {
 		item, err = t.txn.Get(key)
 		return err
 	})
 	if errors.Is(err, badger.ErrKeyNotFound) {
 		return nil, nil
 	}
-	if isDamage(err) {
-		return nil, t.met(err)
+	if isCorruption(err) {
+		return nil, t.failCorrupt(err)
 	}
 	return item, err
 }
 
 // newestInTables returns the newest visible version of key in the tables that is higher than above.
-func (t *Txn) held(key []byte, above uint64) (v version, err error) {
-	s := t.db.acquire()
-	defer t.db.release(s)
-	err = guard(t.db.cfg.Dir, func() error {
-		v, err = s.newest(key, above, t.ReadTs())
+func (t *Txn) newestInTables(key []byte, above uint64) (v keyVersion, err error) {
+	s := t.db.acquireTableSet()
+	defer t.db.releaseTableSet(s)
+	err = catchFaults(t.db.cfg.Dir, func() error {
+		v, err = s.newestVersion(key, above, t.ReadTs())
 		return err
 	})
 	return v, err
 }
 
 // failCorrupt records a corruption error and fails the transaction with it.
-func (t *Txn) met(err error) error {
-	t.err = t.db.found(err)
+func (t *Txn) failCorrupt(err error) error {
+	t.err = t.db.recordCorruption(err)
 	return t.err
 }
 
 // maxResolveAttempts limits how often resolveMismatch retries while the tables are changing.
-const sortTries = 5
+const maxResolveAttempts = 5
 
 // resolveMismatch determines why the tables hold a newer version of key than Badger found (0 if it
 // found none). It returns nil if the key was deleted in a memtable or in a table that had no handle
 // yet. Otherwise Badger cannot read that version, which is reported as corruption.
-func (t *Txn) sort(key []byte, answered uint64, held version) error {
-	for range sortTries {
-		shown, err := t.shown(key)
+func (t *Txn) resolveMismatch(key []byte, found uint64, inTables keyVersion) error {
+	for range maxResolveAttempts {
+		shown, err := t.newestInBadger(key)
 		if err != nil {
-			return t.met(err)
+			return t.failCorrupt(err)
 		}
-		if answered == 0 && shown.deleted && shown.ts >= held.ts {
+		if found == 0 && shown.deleted && shown.ts >= inTables.ts {
 			return nil
 		}
 		if err := t.db.refresh(); err != nil {
-			return t.refused(err)
+			return t.handleReadError(err)
 		}
-		if held, err = t.held(key, answered); err != nil {
-			return t.met(err)
+		if inTables, err = t.newestInTables(key, found); err != nil {
+			return t.failCorrupt(err)
 		}
-		if held.ts <= answered || answered == 0 && held.deleted {
+		if inTables.ts <= found || found == 0 && inTables.deleted {
 			return nil
 		}
 	}
-	return t.met(kind.New(kind.Damaged, "kv: a table holds version %d of a key in %s, but the lookup returned version %d", held.ts, t.db.cfg.Dir, answered))
+	return t.failCorrupt(kind.New(kind.Corrupt, "kv: a table holds version %d of a key in %s, but the lookup returned version %d", inTables.ts, t.db.cfg.Dir, found))
 }
 
-func (t *Txn) refused(err error) error {
-	if isDamage(err) {
-		return t.met(err)
+func (t *Txn) handleReadError(err error) error {
+	if isCorruption(err) {
+		return t.failCorrupt(err)
 	}
 	return err
 }
@@ -201,17 +201,17 @@ func (t *Txn) refused(err error) error {
 // newestInBadger returns the newest visible version of key in Badger, including tombstones. It uses
 // a separate transaction, because a write transaction allows only one iterator. t itself keeps
 // Badger from dropping any version visible to it.
-func (t *Txn) shown(key []byte) (v version, err error) {
+func (t *Txn) newestInBadger(key []byte) (v keyVersion, err error) {
 	txn := t.db.cfg.Badger.NewTransaction(false)
 	defer txn.Discard()
-	err = guard(t.db.cfg.Dir, func() error {
+	err = catchFaults(t.db.cfg.Dir, func() error {
 		opt := badger.DefaultIteratorOptions
 		opt.PrefetchValues = false
 		it := txn.NewKeyIterator(key, opt)
 		defer it.Close()
 		for it.Rewind(); it.Valid(); it.Next() {
 			if ts := it.Item().Version(); ts <= t.ReadTs() {
-				v = version{ts, it.Item().IsDeletedOrExpired()}
+				v = keyVersion{ts, it.Item().IsDeletedOrExpired()}
 				return nil
 			}
 		}
@@ -220,4 +220,4 @@ func (t *Txn) shown(key []byte) (v version, err error) {
 	return v, err
 }
 
-func isDamage(err error) bool { return kind.Is(err, kind.Damaged) }
+func isCorruption(err error) bool { return kind.Is(err, kind.Corrupt) }

@@ -13,7 +13,7 @@ import (
 func BenchmarkVerify(b *testing.B) {
 	tables := benchTables(b)
 	for n := range b.N {
-		if err := Verify(tables[n%len(tables)]); err != nil {
+		if err := VerifyTable(tables[n%len(tables)]); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -36,7 +36,7 @@ func BenchmarkOpenTable(b *testing.B) {
 func benchTables(b *testing.B) (tables []string) {
 	b.Helper()
 	dir := b.TempDir()
-	bd, err := badger.Open(badger.DefaultOptions(dir).WithCompression(options.None).WithBlockCacheSize(0).WithLogger(quiet{}).WithMemTableSize(32 << 20).WithValueThreshold(100 << 10))
+	bd, err := badger.Open(badger.DefaultOptions(dir).WithCompression(options.None).WithBlockCacheSize(0).WithLogger(nopLogger{}).WithMemTableSize(32 << 20).WithValueThreshold(100 << 10))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func benchTables(b *testing.B) (tables []string) {
 			for i := range v {
 				v[i] = byte(rng.Uint32())
 			}
-			if err := txn.Set(key(n*100+k), v); err != nil {
+			if err := txn.Set(testKey(n*100+k), v); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -9,10 +9,10 @@ import (
 // iterator's prefix that were set since the transaction started and have dropped out of the recent
 // writes. To stay small it may also cover keys that were not set, which shrinks the recorded gaps
 // but never hides a key. It is guarded by gapCache.mu.
-type watch struct {
-	prefix  []byte
-	settled uint64 // copied from the iterator's transaction
-	set     []span
+type writeWatch struct {
+	prefix         []byte
+	committedBelow uint64 // copied from the iterator's transaction
+	set            []span
 }
 
 // span is an immutable range [from, to) in which keys were set.
@@ -23,21 +23,21 @@ type span struct{ from, to []byte }
 // never merges them.
 const maxSpans = 1024
 
-func spanOf(key []byte) span {
+func singleKeySpan(key []byte) span {
 	to := slices.Concat(key, []byte{0})
 	return span{to[:len(key):len(key)], to}
 }
 
 // startWatch registers w to receive writes, unless it has already missed one.
-func (g *gaps) startWatch(w *watch) {
+func (g *gapCache) startWatch(w *writeWatch) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.writes-w.settled <= latestWrites {
+	if g.writes-w.committedBelow <= maxRecentWrites {
 		g.watches = append(g.watches, w)
 	}
 }
 
-func (g *gaps) endWatch(w *watch) {
+func (g *gapCache) endWatch(w *writeWatch) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if n := slices.Index(g.watches, w); n >= 0 {
@@ -47,9 +47,9 @@ func (g *gaps) endWatch(w *watch) {
 
 // findWatch returns a watch that covers all of r and started at committedBelow, or nil if there is
 // none.
-func (g *gaps) watchOf(r *gap, settled uint64) *watch {
+func (g *gapCache) findWatch(r *gap, committedBelow uint64) *writeWatch {
 	for _, w := range g.watches {
-		if w.settled == settled && bytes.HasPrefix(r.from, w.prefix) && (bytes.HasPrefix(r.to, w.prefix) || bytes.Equal(r.to, behind(w.prefix))) {
+		if w.committedBelow == committedBelow && bytes.HasPrefix(r.from, w.prefix) && (bytes.HasPrefix(r.to, w.prefix) || bytes.Equal(r.to, prefixEnd(w.prefix))) {
 			return w
 		}
 	}
@@ -57,44 +57,44 @@ func (g *gaps) watchOf(r *gap, settled uint64) *watch {
 }
 
 // recordSet records the key set by write number n, just before it drops out of the recent writes.
-func (w *watch) keep(n uint64, key []byte) {
-	if n < w.settled || !bytes.HasPrefix(key, w.prefix) {
+func (w *writeWatch) recordSet(n uint64, key []byte) {
+	if n < w.committedBelow || !bytes.HasPrefix(key, w.prefix) {
 		return
 	}
-	if w.set = append(w.set, spanOf(key)); len(w.set) >= maxSpans {
-		w.set = coarsen(united(w.set))
+	if w.set = append(w.set, singleKeySpan(key)); len(w.set) >= maxSpans {
+		w.set = coarsenSpans(mergeOverlapping(w.set))
 	}
 }
 
 // mergeOverlapping sorts spans and merges those that overlap or touch.
-func united(spans []span) []span {
+func mergeOverlapping(spans []span) []span {
 	slices.SortFunc(spans, func(a, b span) int { return bytes.Compare(a.from, b.from) })
-	return join(spans, func(a, b span) bool { return bytes.Compare(a.to, b.from) >= 0 })
+	return mergeSpans(spans, func(a, b span) bool { return bytes.Compare(a.to, b.from) >= 0 })
 }
 
 // coarsenSpans halves a long list of sorted, disjoint spans. It merges the neighbors with the
 // longest common prefixes, such as keys in a busy directory, because a run of tombstones is more
 // likely to lie between the others.
-func coarsen(spans []span) []span {
+func coarsenSpans(spans []span) []span {
 	if len(spans) <= maxSpans*3/4 {
 		return spans
 	}
 	shared := make([]int, len(spans)-1)
 	for n := range shared {
-		shared[n] = common(spans[n].to, spans[n+1].from)
+		shared[n] = commonPrefixLen(spans[n].to, spans[n+1].from)
 	}
 	slices.Sort(shared)
 	median := shared[len(shared)/2]
-	return join(spans, func(a, b span) bool { return common(a.to, b.from) >= median })
+	return mergeSpans(spans, func(a, b span) bool { return commonPrefixLen(a.to, b.from) >= median })
 }
 
 // mergeSpans merges adjacent sorted spans for which shouldMerge returns true. The result also
 // covers the keys between them.
-func join(spans []span, near func(a, b span) bool) []span {
+func mergeSpans(spans []span, shouldMerge func(a, b span) bool) []span {
 	joined := spans[:0]
 	for _, s := range spans {
 		last := len(joined) - 1
-		if last < 0 || !near(joined[last], s) {
+		if last < 0 || !shouldMerge(joined[last], s) {
 			joined = append(joined, s)
 		} else if bytes.Compare(s.to, joined[last].to) > 0 {
 			joined[last].to = s.to
@@ -104,7 +104,7 @@ func join(spans []span, near func(a, b span) bool) []span {
 }
 
 // commonPrefixLen returns the length of the longest common prefix of a and b.
-func common(a, b []byte) (n int) {
+func commonPrefixLen(a, b []byte) (n int) {
 	for n < len(a) && n < len(b) && a[n] == b[n] {
 		n++
 	}

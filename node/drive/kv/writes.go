@@ -57,7 +57,7 @@ func (b *Ballast) startWrite(n int64) {
 	}
 	for deadline := time.Now().Add(loanTimeout); !b.chargeWrite(n) && time.Now().Before(deadline); {
 		b.writing.Add(-n)
-		time.Sleep(loanPoll)
+		time.Sleep(loanPollInterval)
 		b.writing.Add(n)
 	}
 }
@@ -66,9 +66,9 @@ func (b *Ballast) startWrite(n int64) {
 func (b *Ballast) chargeWrite(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.loan.tables == 0 || b.release(n, b.keep) || b.short || b.loanEnded() {
+	if b.loan.tables == 0 || b.extendLoan(n, b.keep) || b.short || b.tryEndLoan() {
 		return true
 	}
-	b.wantedAt = time.Now()
+	b.lastWaitAt = time.Now()
 	return false
 }

@@ -15,9 +15,9 @@ func BenchmarkAppend(b *testing.B) {
 		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) {
 			fs := vfs.NewFaulty(vfs.OS{}, nil)
 			l, _ := open(b, Config{FS: fs, Dir: b.TempDir()}, Pos{})
-			data := random(1, 5000)
+			data := randomBytes(1, 5000)
 			put(b, l, 1, data)
-			fs.Decide(nil)
+			fs.SetFaults(nil)
 			b.SetBytes(int64(len(data)))
 			b.ReportAllocs()
 			b.ResetTimer()

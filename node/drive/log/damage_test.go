@@ -19,22 +19,22 @@ func memConfig(fs vfs.FS) Config {
 }
 
 // writeSampleLog writes records of the given sizes, and returns them with the log's files.
-func sample(t testing.TB, sizes ...int) ([]rec, map[string][]byte) {
+func writeSampleLog(t testing.TB, sizes ...int) ([]testRecord, map[string][]byte) {
 	t.Helper()
 	m := vfs.NewMem()
 	l, _ := open(t, memConfig(m), Pos{})
-	var want []rec
+	var want []testRecord
 	for i, n := range sizes {
-		data := random(uint64(i), n)
-		want = append(want, rec{put(t, l, 7, data), 7, data})
+		data := randomBytes(uint64(i), n)
+		want = append(want, testRecord{put(t, l, 7, data), 7, data})
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	return want, contents(t, m)
+	return want, readLogFiles(t, m)
 }
 
-func contents(t testing.TB, fs vfs.FS) map[string][]byte {
+func readLogFiles(t testing.TB, fs vfs.FS) map[string][]byte {
 	t.Helper()
 	names, err := fs.ReadDir("/log")
 	if err != nil {
@@ -50,7 +50,7 @@ func contents(t testing.TB, fs vfs.FS) map[string][]byte {
 }
 
 // newMemFS creates an in-memory file system that contains the given log files.
-func restore(t testing.TB, files map[string][]byte) *vfs.Mem {
+func newMemFS(t testing.TB, files map[string][]byte) *vfs.Mem {
 	t.Helper()
 	m := vfs.NewMem()
 	if err := m.MkdirAll("/log", 0o700); err != nil {
@@ -75,7 +75,7 @@ func restore(t testing.TB, files map[string][]byte) *vfs.Mem {
 }
 
 // withFlippedByte returns a copy of files in which byte i of the named file is corrupt.
-func flipped(files map[string][]byte, name string, i int) map[string][]byte {
+func withFlippedByte(files map[string][]byte, name string, i int) map[string][]byte {
 	bad := map[string][]byte{}
 	for n, b := range files {
 		bad[n] = b
@@ -87,10 +87,10 @@ func flipped(files map[string][]byte, name string, i int) map[string][]byte {
 
 var sampleSizes = []int{50, 0, 110, 900, 1, 1700, 8, 9, 600, 2300, 40, 700, 1500, 300, 900}
 
-func TestEveryFlippedByteIsFoundOrHarmless(t *testing.T) {
+func TestEveryFlippedByteIsDetectedOrHarmless(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	want, files := sample(t, sampleSizes...)
+	want, files := writeSampleLog(t, sampleSizes...)
 	if len(files) < 2 {
 		t.Fatalf("%d segments", len(files))
 	}
@@ -100,14 +100,14 @@ func TestEveryFlippedByteIsFoundOrHarmless(t *testing.T) {
 			if files[name][i] != 0 {
 				used++
 			}
-			l, got, err := tryOpen(memConfig(restore(t, flipped(files, name, i))), Pos{})
+			l, got, err := tryOpen(memConfig(newMemFS(t, withFlippedByte(files, name, i))), Pos{})
 			switch {
 			case err == nil:
-				same(t, got, want)
+				wantRecords(t, got, want)
 				l.Close()
-			case errors.Is(err, ErrDamaged):
+			case errors.Is(err, ErrCorrupt):
 				found++
-				same(t, got, want[:len(got)])
+				wantRecords(t, got, want[:len(got)])
 			default:
 				t.Fatalf("byte %d of %s: %v", i, name, err)
 			}
@@ -118,15 +118,15 @@ func TestEveryFlippedByteIsFoundOrHarmless(t *testing.T) {
 	}
 }
 
-func TestSalvageGivesAllButTheDamagedRecords(t *testing.T) {
+func TestSalvageSkipsOnlyCorruptRecords(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
-	want, files := sample(t, sampleSizes...)
+	want, files := writeSampleLog(t, sampleSizes...)
 	for name := range files {
 		for i := 0; i < len(files[name]); i += 3 {
-			cfg := memConfig(restore(t, flipped(files, name, i)))
+			cfg := memConfig(newMemFS(t, withFlippedByte(files, name, i)))
 			reports := 0
-			cfg.Gaps = true
+			cfg.AllowGaps = true
 			cfg.Salvage = func(from, to Pos, err error) { reports++ }
 			l, got, err := tryOpen(cfg, Pos{})
 			if err != nil {
@@ -153,17 +153,17 @@ func TestSalvageGivesAllButTheDamagedRecords(t *testing.T) {
 	}
 }
 
-func TestAMissingOrForeignSegmentIsDamage(t *testing.T) {
-	_, files := sample(t, sampleSizes...)
+func TestMissingOrForeignSegmentIsRejected(t *testing.T) {
+	_, files := writeSampleLog(t, sampleSizes...)
 	missing := map[string][]byte{}
 	for n, b := range files {
 		missing[n] = b
 	}
 	delete(missing, "000002.log")
-	if _, _, err := tryOpen(memConfig(restore(t, missing)), Pos{}); !errors.Is(err, ErrDamaged) {
+	if _, _, err := tryOpen(memConfig(newMemFS(t, missing)), Pos{}); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("segment 2 missing: %v", err)
 	}
-	cfg := memConfig(restore(t, files))
+	cfg := memConfig(newMemFS(t, files))
 	cfg.Identity = "another drive"
 	if l, got, err := tryOpen(cfg, Pos{}); err == nil && len(got) > 0 {
 		t.Errorf("another drive's log was read: %d records", len(got))
@@ -174,20 +174,20 @@ func TestAMissingOrForeignSegmentIsDamage(t *testing.T) {
 		swapped[n] = b
 	}
 	swapped["000001.log"], swapped["000002.log"] = files["000002.log"], files["000001.log"]
-	if _, _, err := tryOpen(memConfig(restore(t, swapped)), Pos{}); !errors.Is(err, ErrDamaged) {
+	if _, _, err := tryOpen(memConfig(newMemFS(t, swapped)), Pos{}); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("segments swapped: %v", err)
 	}
 }
 
-func TestNoAcknowledgedRecordIsLostInAPowerCut(t *testing.T) {
+func TestAckedRecordsSurvivePowerCut(t *testing.T) {
 	for seed := range uint64(60) {
-		powerCut(t, seed)
+		runPowerCutTest(t, seed)
 	}
 }
 
 // runPowerCutTest repeatedly appends records and simulates a power failure partway through. After
 // each one, all acknowledged records must exist, and no record that was never written.
-func powerCut(t *testing.T, seed uint64) {
+func runPowerCutTest(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 2))
 	config := func(fs vfs.FS) Config {
 		cfg := memConfig(fs)
@@ -208,7 +208,7 @@ func powerCut(t *testing.T, seed uint64) {
 		crash := rand.New(rand.NewPCG(seed, uint64(round)))
 		ackedThen := map[Pos][]byte{}
 		var mu sync.Mutex
-		faulty.Decide(func(c vfs.Call) vfs.Fault {
+		faulty.SetFaults(func(c vfs.Call) vfs.Fault {
 			if c.Op == op && c.N == at {
 				mu.Lock() // snapshot first, because more records may be acknowledged during the crash
 				for p, d := range acked {
@@ -222,7 +222,7 @@ func powerCut(t *testing.T, seed uint64) {
 		l, _ := open(t, config(faulty), Pos{})
 		var all sync.WaitGroup
 		for i := range 20 {
-			data := random(seed*1000+uint64(round*100+i), r.IntN(1500))
+			data := randomBytes(seed*1000+uint64(round*100+i), r.IntN(1500))
 			written[string(data)] = true
 			all.Add(1)
 			l.Append(1, [][]byte{data}, func(p Pos, err error) {
@@ -272,7 +272,7 @@ func powerCut(t *testing.T, seed uint64) {
 	}
 }
 
-func TestAfterAFailedSyncNothingIsAcknowledged(t *testing.T) {
+func TestAppendsFailAfterSyncFailure(t *testing.T) {
 	for n := 1; n < 6; n++ {
 		faulty := vfs.NewFaulty(vfs.NewMem(), nil)
 		cfg := memConfig(faulty)
@@ -281,7 +281,7 @@ func TestAfterAFailedSyncNothingIsAcknowledged(t *testing.T) {
 		cfg.OnFailure = func(error) { failures++ }
 		l, _ := open(t, cfg, Pos{})
 		put(t, l, 1, []byte("fine"))
-		faulty.Decide(func(c vfs.Call) vfs.Fault {
+		faulty.SetFaults(func(c vfs.Call) vfs.Fault {
 			if c.Op == vfs.OpSync && c.N == n {
 				return vfs.Fault{Err: syscall.EIO}
 			}
@@ -302,33 +302,33 @@ func TestAfterAFailedSyncNothingIsAcknowledged(t *testing.T) {
 	}
 }
 
-func TestAFullFileSystemRefusesAndThenGoesOn(t *testing.T) {
+func TestLogResumesAfterFullFileSystem(t *testing.T) {
 	m := vfs.NewMem()
 	faulty := vfs.NewFaulty(m, nil)
 	cfg := memConfig(faulty)
 	cfg.OnFailure = func(err error) { t.Errorf("failure: %v", err) }
 	l, _ := open(t, cfg, Pos{})
-	want := []rec{{put(t, l, 1, []byte("before")), 1, []byte("before")}}
+	want := []testRecord{{put(t, l, 1, []byte("before")), 1, []byte("before")}}
 	full := true
-	faulty.Decide(func(c vfs.Call) vfs.Fault {
+	faulty.SetFaults(func(c vfs.Call) vfs.Fault {
 		if full && c.Op == vfs.OpWrite && c.Len > headerLen {
 			return vfs.Fault{Err: syscall.ENOSPC, Short: c.Len / 2}
 		}
 		return vfs.Fault{}
 	})
 	for range 5 {
-		if _, err := tryPut(l, 1, random(1, 2000)); !vfs.IsFull(err) {
+		if _, err := tryPut(l, 1, randomBytes(1, 2000)); !vfs.IsFull(err) {
 			t.Fatalf("append to a full file system: %v", err)
 		}
 	}
-	faulty.Decide(func(vfs.Call) vfs.Fault { return vfs.Fault{} })
+	faulty.SetFaults(func(vfs.Call) vfs.Fault { return vfs.Fault{} })
 	for i := range 10 {
-		data := random(uint64(i), 900)
-		want = append(want, rec{put(t, l, 2, data), 2, data})
+		data := randomBytes(uint64(i), 900)
+		want = append(want, testRecord{put(t, l, 2, data), 2, data})
 	}
 	l.Close()
 	_, got := open(t, memConfig(m), Pos{})
-	same(t, got, want)
+	wantRecords(t, got, want)
 }
 
 // putBatch appends records in a single write and returns the position of the last one.
@@ -340,7 +340,7 @@ func putBatch(l *Log, records ...[]byte) Pos {
 	for _, d := range records {
 		parts := [][]byte{d}
 		l.queue.entries = append(l.queue.entries, entry{kind: 1, parts: parts, size: len(d),
-			sum: payloadSum(parts), done: func(p Pos, err error) { at = p; wait.Done() }})
+			sum: payloadChecksum(parts), done: func(p Pos, err error) { at = p; wait.Done() }})
 	}
 	l.queue.mu.Unlock()
 	l.queue.wake <- struct{}{}
@@ -348,72 +348,72 @@ func putBatch(l *Log, records ...[]byte) Pos {
 	return at
 }
 
-func TestATornTailIsNeverTakenForARecordLater(t *testing.T) {
+func TestTornRecordNeverReappears(t *testing.T) {
 	// A batch of two records is torn so that only the second survives. The first is then rewritten
 	// byte for byte, and the second must not reappear after it. The first record ends on a page
 	// boundary, so that padding does not overwrite the second.
 	m := vfs.NewMem()
-	l, _ := open(t, pagesConfig(m), Pos{})
+	l, _ := open(t, multiPageConfig(m), Pos{})
 	put(t, l, 1, []byte("base"))
 	size := pageBytes - RecordSize(headInfoLen) - RecordSize(len("base"))
-	first, second := random(1, int(size)-headerLen), random(2, 480-headerLen)
+	first, second := randomBytes(1, int(size)-headerLen), randomBytes(2, 480-headerLen)
 	at := putBatch(l, first, second)
 	if at.Offset != pageBytes {
 		t.Fatalf("the second record is at %s", at)
 	}
 	l.Close()
-	files := contents(t, m)
+	files := readLogFiles(t, m)
 	torn := bytes.Clone(files["000001.log"])
 	clear(torn[at.Offset-size : at.Offset]) // the first record
 	clear(torn[at.Offset+480:])             // the mark
-	m = restore(t, map[string][]byte{"000001.log": torn})
-	l, got := open(t, pagesConfig(m), Pos{})
+	m = newMemFS(t, map[string][]byte{"000001.log": torn})
+	l, got := open(t, multiPageConfig(m), Pos{})
 	if len(got) != 1 {
 		t.Fatalf("%d records after the torn tail was cut, want 1", len(got))
 	}
-	cut := contents(t, m)["000001.log"]
+	cut := readLogFiles(t, m)["000001.log"]
 	put(t, l, 1, first)
 	l.Close()
-	again := bytes.Clone(contents(t, m)["000001.log"])
+	again := bytes.Clone(readLogFiles(t, m)["000001.log"])
 	copy(again[at.Offset:], cut[at.Offset:at.Offset+headerLen]) // the mark was not synced
-	_, got = open(t, pagesConfig(restore(t, map[string][]byte{"000001.log": again})), Pos{})
+	_, got = open(t, multiPageConfig(newMemFS(t, map[string][]byte{"000001.log": again})), Pos{})
 	if len(got) != 2 || !bytes.Equal(got[1].data, first) {
 		t.Fatalf("%d records, want base and the first", len(got))
 	}
 }
 
-func TestAStaleRecordInTheMiddleIsDamage(t *testing.T) {
+func TestStaleRecordBreaksChecksumChain(t *testing.T) {
 	// Splice in a record from a different history of the same log. It is intact and at the right
 	// position, but its successor does not reference it.
-	history := func(version uint64) ([]rec, map[string][]byte) {
+	history := func(version uint64) ([]testRecord, map[string][]byte) {
 		m := vfs.NewMem()
 		l, _ := open(t, memConfig(m), Pos{})
-		var all []rec
+		var all []testRecord
 		for i := range uint64(5) {
-			data := random(i, 100)
+			data := randomBytes(i, 100)
 			if i == 2 {
-				data = random(100+version, 100)
+				data = randomBytes(100+version, 100)
 			}
-			all = append(all, rec{put(t, l, 1, data), 1, data})
+			all = append(all, testRecord{put(t, l, 1, data), 1, data})
 		}
 		l.Close()
-		return all, contents(t, m)
+		return all, readLogFiles(t, m)
 	}
 	all, files := history(1)
 	_, stale := history(2)
 	at := all[2].pos.Offset
 	copy(files["000001.log"][at:at+RecordSize(100)], stale["000001.log"][at:])
-	_, got, err := tryOpen(memConfig(restore(t, files)), Pos{})
-	if !errors.Is(err, ErrDamaged) {
+	_, got, err := tryOpen(memConfig(newMemFS(t, files)), Pos{})
+	if !errors.Is(err, ErrCorrupt) {
 		t.Errorf("%d records, %v", len(got), err)
 	}
 }
 
-func TestSegmentsAreRemovedWhileTheyAreRead(t *testing.T) {
+func TestRemoveSegmentDuringRead(t *testing.T) {
 	l, _ := open(t, memConfig(vfs.NewMem()), Pos{})
 	var places []Pos
 	for i := range 40 {
-		places = append(places, put(t, l, 1, random(uint64(i), 1000)))
+		places = append(places, put(t, l, 1, randomBytes(uint64(i), 1000)))
 	}
 	segments := l.Segments()
 	if len(segments) < 5 {
@@ -444,10 +444,10 @@ func TestSegmentsAreRemovedWhileTheyAreRead(t *testing.T) {
 	l.Close()
 }
 
-func TestNewRecordsGoBehindWhatTheCallerHasSeen(t *testing.T) {
-	_, files := sample(t, 10, 20)
-	cfg := memConfig(restore(t, files))
-	cfg.Gaps = true
+func TestAppendsFollowReplayStartAfterTailLoss(t *testing.T) {
+	_, files := writeSampleLog(t, 10, 20)
+	cfg := memConfig(newMemFS(t, files))
+	cfg.AllowGaps = true
 	seen := Pos{Segment: 1, Offset: 3000}
 	l, got := open(t, cfg, seen)
 	if len(got) != 0 {

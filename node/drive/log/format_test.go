@@ -8,7 +8,7 @@ import (
 )
 
 // The test compares the bytes of a small log with the version 1 test vector.
-func TestFormatIsWhatItWas(t *testing.T) {
+func TestFormatIsStable(t *testing.T) {
 	m := vfs.NewMem()
 	l, _ := open(t, memConfig(m), Pos{})
 	put(t, l, 7, []byte("hello, "), []byte("log"))
@@ -16,7 +16,7 @@ func TestFormatIsWhatItWas(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	b := contents(t, m)["000001.log"]
+	b := readLogFiles(t, m)["000001.log"]
 	if got := hex.EncodeToString(b[:200]); got != vectorV1 {
 		t.Errorf("the format changed; it is now\n%s", got)
 	}
@@ -35,16 +35,16 @@ const vectorV1 = "48464c310001000018000000000000000e38cc89a4e6e01500000000000000
 	"48464c310003000000000000a0000000c294d3380580062d01e9234f71a37e17114f837e4b02e02a"
 
 func FuzzDecode(f *testing.F) {
-	_, files := sample(f, sampleSizes...)
+	_, files := writeSampleLog(f, sampleSizes...)
 	for _, b := range files {
 		f.Add(b, uint64(1))
 		f.Add(b[200:], uint64(2))
 	}
 	f.Fuzz(func(t *testing.T, b []byte, segment uint64) {
-		if h, err := decode(b, 1, Pos{segment, 0}); err == nil && h.length > MaxPayload {
+		if h, err := decodeHeader(b, 1, Pos{segment, 0}); err == nil && h.length > MaxPayload {
 			t.Error("a length over the limit")
 		}
-		cfg := memConfig(restore(t, map[string][]byte{"000001.log": b}))
+		cfg := memConfig(newMemFS(t, map[string][]byte{"000001.log": b}))
 		l, got, err := tryOpen(cfg, Pos{})
 		if err != nil {
 			return
@@ -53,6 +53,6 @@ func FuzzDecode(f *testing.F) {
 		l.Close()
 		l, again := open(t, cfg, Pos{})
 		defer l.Close()
-		same(t, again, append(got, rec{p, 1, []byte("next")}))
+		wantRecords(t, again, append(got, testRecord{p, 1, []byte("next")}))
 	})
 }

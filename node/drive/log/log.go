@@ -14,7 +14,7 @@ import (
 // Errors returned by a Log. All other errors come from the file system.
 var (
 	// ErrCorrupt means that data that had been synced is invalid or missing.
-	ErrDamaged = errors.New("log: corrupt data")
+	ErrCorrupt = errors.New("log: corrupt data")
 	// ErrClosed means that the log has been closed.
 	ErrClosed = errors.New("log: closed")
 	// ErrFailed means that an earlier write or fdatasync failed, so the log accepts no more
@@ -62,7 +62,7 @@ type Config struct {
 	QueueBytes int64
 	// AllowGaps permits missing segments, for a log whose segments are removed in any order.
 	// Otherwise a missing segment is treated as corruption.
-	Gaps bool
+	AllowGaps bool
 	// Contiguous is for records that depend on their predecessors. After one record is rejected for
 	// any reason, including a full file system, the log fails and rejects all later records until
 	// it is reopened. The stored records are therefore always a prefix of the appended ones.
@@ -114,8 +114,8 @@ type Log struct {
 	seed uint64
 
 	queue queue
-	files files
-	next  chan prepared // delivers the segment being prepared; see prepare.go
+	files segmentSet
+	next  chan preparedSegment // delivers the segment being prepared; see prepare.go
 
 	w       writer
 	stopped chan struct{} // closed when the writer goroutine exits
@@ -130,19 +130,19 @@ type Log struct {
 // set. A torn tail is discarded. On corruption, Open returns an error that wraps ErrCorrupt, after
 // replaying the preceding records.
 func Open(cfg Config, from Pos, replay func(p Pos, kind uint8, payload []byte) error) (*Log, error) {
-	return begin(cfg, func(l *Log) error { return l.recover(from, replay) })
+	return openLog(cfg, func(l *Log) error { return l.recover(from, replay) })
 }
 
 // openLog creates a Log, calls findEnd to position the writer after the last record, and starts the
 // writer goroutine.
-func begin(cfg Config, find func(*Log) error) (*Log, error) {
+func openLog(cfg Config, findEnd func(*Log) error) (*Log, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	l := &Log{
 		cfg:     cfg,
 		seed:    xxh3.HashString(cfg.Identity),
-		next:    make(chan prepared, 1),
+		next:    make(chan preparedSegment, 1),
 		stopped: make(chan struct{}),
 	}
 	l.queue.init(cfg.QueueBytes)
@@ -150,7 +150,7 @@ func begin(cfg Config, find func(*Log) error) (*Log, error) {
 	if err := cfg.FS.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("log: create %s: %w", cfg.Dir, err)
 	}
-	if err := find(l); err != nil {
+	if err := findEnd(l); err != nil {
 		l.files.closeAll()
 		return nil, err
 	}
@@ -169,8 +169,8 @@ func (l *Log) Append(kind uint8, payload [][]byte, done func(Pos, error)) {
 	for _, p := range payload {
 		size += len(p)
 	}
-	e := entry{kind: kind, parts: payload, size: size, sum: payloadSum(payload), done: done}
-	if !l.queue.put(e) {
+	e := entry{kind: kind, parts: payload, size: size, sum: payloadChecksum(payload), done: done}
+	if !l.queue.push(e) {
 		done(Pos{}, ErrClosed)
 	}
 }

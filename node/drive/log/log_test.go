@@ -11,18 +11,18 @@ import (
 )
 
 // testRecord is a record together with its position.
-type rec struct {
+type testRecord struct {
 	pos  Pos
 	kind uint8
 	data []byte
 }
 
-func config(dir string) Config {
+func testConfig(dir string) Config {
 	return Config{FS: vfs.OS{}, Dir: dir, Identity: "test", SegmentBytes: 64 << 10}
 }
 
 // open opens a log and returns the records that it replayed.
-func open(t testing.TB, cfg Config, from Pos) (*Log, []rec) {
+func open(t testing.TB, cfg Config, from Pos) (*Log, []testRecord) {
 	t.Helper()
 	l, got, err := tryOpen(cfg, from)
 	if err != nil {
@@ -31,10 +31,10 @@ func open(t testing.TB, cfg Config, from Pos) (*Log, []rec) {
 	return l, got
 }
 
-func tryOpen(cfg Config, from Pos) (*Log, []rec, error) {
-	var got []rec
+func tryOpen(cfg Config, from Pos) (*Log, []testRecord, error) {
+	var got []testRecord
 	l, err := Open(cfg, from, func(p Pos, kind uint8, payload []byte) error {
-		got = append(got, rec{p, kind, bytes.Clone(payload)})
+		got = append(got, testRecord{p, kind, bytes.Clone(payload)})
 		return nil
 	})
 	return l, got, err
@@ -61,7 +61,7 @@ func tryPut(l *Log, kind uint8, parts ...[]byte) (Pos, error) {
 	return a.p, a.err
 }
 
-func random(seed uint64, n int) []byte {
+func randomBytes(seed uint64, n int) []byte {
 	r := rand.New(rand.NewPCG(seed, 1))
 	b := make([]byte, n)
 	for i := range b {
@@ -70,7 +70,7 @@ func random(seed uint64, n int) []byte {
 	return b
 }
 
-func same(t testing.TB, got, want []rec) {
+func wantRecords(t testing.TB, got, want []testRecord) {
 	t.Helper()
 	if len(got) != len(want) {
 		t.Fatalf("replayed %d records, want %d", len(got), len(want))
@@ -82,16 +82,16 @@ func same(t testing.TB, got, want []rec) {
 	}
 }
 
-func TestRecordsComeBackInOrderOverSegmentsAndReopens(t *testing.T) {
+func TestReplayOrderAcrossSegmentsAndReopens(t *testing.T) {
 	dir := t.TempDir()
-	var want []rec
+	var want []testRecord
 	for round := range 4 {
-		l, got := open(t, config(dir), Pos{})
-		same(t, got, want)
+		l, got := open(t, testConfig(dir), Pos{})
+		wantRecords(t, got, want)
 		for i := range 40 {
-			data := random(uint64(round*100+i), i*397)
+			data := randomBytes(uint64(round*100+i), i*397)
 			p := put(t, l, uint8(i), data[:i], data[i:i*2], data[i*2:])
-			want = append(want, rec{p, uint8(i), data})
+			want = append(want, testRecord{p, uint8(i), data})
 		}
 		for _, w := range want {
 			kind, data, err := l.Read(w.pos, nil)
@@ -104,22 +104,22 @@ func TestRecordsComeBackInOrderOverSegmentsAndReopens(t *testing.T) {
 		}
 	}
 	for _, i := range []int{0, 1, 50, len(want) - 1} {
-		l, got := open(t, config(dir), want[i].pos)
-		same(t, got, want[i:])
+		l, got := open(t, testConfig(dir), want[i].pos)
+		wantRecords(t, got, want[i:])
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-func TestConcurrentAppendsAreAnsweredInOrderAndShareSyncs(t *testing.T) {
+func TestConcurrentAppendsAckInOrderAndShareSyncs(t *testing.T) {
 	faulty := vfs.NewFaulty(vfs.OS{}, nil)
-	cfg := config(t.TempDir())
+	cfg := testConfig(t.TempDir())
 	cfg.FS = faulty
 	cfg.SegmentBytes = 16 << 20
 	l, _ := open(t, cfg, Pos{})
 	put(t, l, 0)
-	faulty.Decide(nil)
+	faulty.SetFaults(nil)
 	var mu sync.Mutex
 	var last Pos
 	var all sync.WaitGroup

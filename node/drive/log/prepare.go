@@ -9,15 +9,15 @@ import (
 
 // zeroSyncBytes is the number of zeros written between syncs. It is small so that it barely delays
 // an fdatasync of another file that waits for the same journal commit.
-const fillStep = 1 << 20
+const zeroSyncBytes = 1 << 20
 
 // zeroWriteBytes is the number of zeros per write. The page cache uses folios as large as the
 // writes that created them (ext4 since Linux 6.16), and writing to a larger folio costs more CPU.
 // In measurements, writing and syncing 8 KiB cost 40% more after 1 MiB writes.
-const fillWrite = 64 << 10
+const zeroWriteBytes = 64 << 10
 
 // preparedSegment is a segment that is ready for use, or the error from preparing it.
-type prepared struct {
+type preparedSegment struct {
 	id   uint64
 	size int64
 	file vfs.File
@@ -25,21 +25,21 @@ type prepared struct {
 }
 
 // nextSegmentSize returns the size of the segment that follows one of prevSize bytes.
-func (l *Log) segmentSize(before int64) int64 {
-	if before == 0 {
+func (l *Log) nextSegmentSize(prevSize int64) int64 {
+	if prevSize == 0 {
 		return min(firstSegmentBytes, l.cfg.SegmentBytes)
 	}
-	return min(before*segmentGrowth, l.cfg.SegmentBytes)
+	return min(prevSize*segmentGrowth, l.cfg.SegmentBytes)
 }
 
 // prepareSegment creates a segment in the background and sends the result to l.next. Only one may
 // be in progress at a time.
-func (l *Log) prepare(id uint64, size int64) {
+func (l *Log) prepareSegment(id uint64, size int64) {
 	go func() {
-		p := prepared{id: id, size: size}
-		p.err = vfs.Patiently(func() (err error) { // safe to retry, because the segment holds no records yet
-			if p.file, err = l.files.reuse(id, size); p.file == nil && err == nil {
-				p.file, err = l.fill(id, size)
+		p := preparedSegment{id: id, size: size}
+		p.err = vfs.RetryOpen(func() (err error) { // safe to retry, because the segment holds no records yet
+			if p.file, err = l.files.reuseSpare(id, size); p.file == nil && err == nil {
+				p.file, err = l.createZeroedSegment(id, size)
 			}
 			return err
 		})
@@ -47,16 +47,16 @@ func (l *Log) prepare(id uint64, size int64) {
 	}()
 }
 
-func (l *Log) fill(id uint64, size int64) (vfs.File, error) {
+func (l *Log) createZeroedSegment(id uint64, size int64) (vfs.File, error) {
 	path := l.files.path(id)
 	f, err := l.cfg.FS.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("log: create segment %d: %w", id, err)
 	}
-	zeros := make([]byte, min(size, fillWrite))
-	for off := int64(0); off < size && err == nil; off += fillWrite {
-		_, err = f.WriteAt(zeros[:min(size-off, fillWrite)], off)
-		if end := off + fillWrite; err == nil && (end%fillStep == 0 || end >= size) {
+	zeros := make([]byte, min(size, zeroWriteBytes))
+	for off := int64(0); off < size && err == nil; off += zeroWriteBytes {
+		_, err = f.WriteAt(zeros[:min(size-off, zeroWriteBytes)], off)
+		if end := off + zeroWriteBytes; err == nil && (end%zeroSyncBytes == 0 || end >= size) {
 			err = f.Sync()
 		}
 	}

@@ -17,27 +17,27 @@ type entry struct {
 
 // queue passes entries from many goroutines to the writer. Its size is limited in bytes.
 type queue struct {
-	mu      sync.Mutex
-	room    sync.Cond // signaled when the writer takes the entries
-	wake    chan struct{}
-	entries []entry
-	spare   []entry // the writer's previous slice, kept for reuse
-	bytes   int64
-	limit   int64
-	closed  bool
+	mu       sync.Mutex
+	hasSpace sync.Cond // signaled when the writer takes the entries
+	wake     chan struct{}
+	entries  []entry
+	spare    []entry // the writer's previous slice, kept for reuse
+	bytes    int64
+	limit    int64
+	closed   bool
 }
 
 func (q *queue) init(limit int64) {
-	q.room.L = &q.mu
+	q.hasSpace.L = &q.mu
 	q.wake = make(chan struct{}, 1)
 	q.limit = limit
 }
 
 // push appends e, blocking while the queue is full. It returns false if the queue is closed.
-func (q *queue) put(e entry) bool {
+func (q *queue) push(e entry) bool {
 	q.mu.Lock()
 	for q.bytes > q.limit && !q.closed {
-		q.room.Wait()
+		q.hasSpace.Wait()
 	}
 	if q.closed {
 		q.mu.Unlock()
@@ -46,22 +46,22 @@ func (q *queue) put(e entry) bool {
 	q.entries = append(q.entries, e)
 	q.bytes += int64(e.size)
 	q.mu.Unlock()
-	beat.Poke(q.wake)
+	beat.Signal(q.wake)
 	return true
 }
 
 // takeAll removes and returns all entries, blocking until there is at least one. It returns nil
 // once the queue is closed and empty. The slice is valid until the next call.
-func (q *queue) take() []entry {
+func (q *queue) takeAll() []entry {
 	for {
-		if all, closed := q.tryTake(); len(all) > 0 || closed {
+		if all, closed := q.tryTakeAll(); len(all) > 0 || closed {
 			return all
 		}
 		<-q.wake
 	}
 }
 
-func (q *queue) tryTake() (all []entry, closed bool) {
+func (q *queue) tryTakeAll() (all []entry, closed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.entries) == 0 {
@@ -70,12 +70,12 @@ func (q *queue) tryTake() (all []entry, closed bool) {
 	all = q.entries
 	q.entries, q.spare = q.spare[:0], all
 	q.bytes = 0
-	q.room.Broadcast()
+	q.hasSpace.Broadcast()
 	return all, false
 }
 
 // isEmpty reports whether no entries are queued.
-func (q *queue) empty() bool {
+func (q *queue) isEmpty() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.entries) == 0
@@ -84,7 +84,7 @@ func (q *queue) empty() bool {
 func (q *queue) close() {
 	q.mu.Lock()
 	q.closed = true
-	q.room.Broadcast()
+	q.hasSpace.Broadcast()
 	q.mu.Unlock()
-	beat.Poke(q.wake)
+	beat.Signal(q.wake)
 }

@@ -33,12 +33,12 @@ func (l *Log) Read(p Pos, dst []byte) (kind uint8, payload []byte, err error) {
 	if err := readFull(s, head[:], p.Offset); err != nil {
 		return 0, nil, err
 	}
-	h, err := decode(head[:], l.seed, p)
+	h, err := decodeHeader(head[:], l.seed, p)
 	if err != nil {
 		return 0, nil, err
 	}
 	if h.form != formData {
-		return 0, nil, fmt.Errorf("%w: no data record at %s", ErrDamaged, p)
+		return 0, nil, fmt.Errorf("%w: no data record at %s", ErrCorrupt, p)
 	}
 	if cap(dst) < int(h.length) {
 		dst = make([]byte, h.length)
@@ -48,8 +48,8 @@ func (l *Log) Read(p Pos, dst []byte) (kind uint8, payload []byte, err error) {
 		return 0, nil, err
 	}
 	touch.Reads(dst)
-	if xxh3.Hash(dst) != h.payload {
-		return 0, nil, fmt.Errorf("%w: payload checksum mismatch at %s", ErrDamaged, p)
+	if xxh3.Hash(dst) != h.payloadSum {
+		return 0, nil, fmt.Errorf("%w: payload checksum mismatch at %s", ErrCorrupt, p)
 	}
 	return h.kind, dst, nil
 }
@@ -64,7 +64,7 @@ func (l *Log) ReadPart(p Pos, off int64, bufs ...[]byte) error {
 	defer l.files.release(s)
 	_, err = s.file.ReadVec(bufs, p.Offset+headerLen+off)
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return fmt.Errorf("%w: segment %d is truncated", ErrDamaged, s.id)
+		return fmt.Errorf("%w: segment %d is truncated", ErrCorrupt, s.id)
 	}
 	if err != nil {
 		return fmt.Errorf("log: read segment %d: %w", s.id, err)
@@ -78,7 +78,7 @@ func readFull(s *segment, dst []byte, off int64) error {
 		return nil
 	}
 	if err == io.EOF {
-		return fmt.Errorf("%w: segment %d is truncated at offset %d", ErrDamaged, s.id, off+int64(n))
+		return fmt.Errorf("%w: segment %d is truncated at offset %d", ErrCorrupt, s.id, off+int64(n))
 	}
 	return fmt.Errorf("log: read segment %d: %w", s.id, err)
 }
@@ -98,7 +98,7 @@ func (l *Log) Remove(segment uint64) error {
 // like corruption.
 func (l *Log) remove(pick func(uint64) bool) error {
 	for {
-		removed, err := l.files.remove(pick)
+		removed, err := l.files.removeFirst(pick)
 		if err != nil || !removed {
 			return err
 		}
@@ -122,23 +122,23 @@ func (l *Log) Scan(segment uint64, visit func(p Pos, kind uint8, payload []byte)
 	}
 	s := &scanner{file: seg.file, seed: l.seed, id: segment, size: size}
 	for off := int64(0); off >= 0; {
-		h, payload, err := s.record(off)
+		h, payload, err := s.readRecord(off)
 		switch {
 		case err == nil && h.form == formData:
 			if err := visit(Pos{segment, off}, h.kind, payload); err != nil {
 				return err
 			}
-			buffer.Spoil(payload)
+			buffer.Poison(payload)
 		case err == nil && h.form == formEnd:
 			return nil
-		case err != nil && !errors.Is(err, ErrDamaged):
+		case err != nil && !errors.Is(err, ErrCorrupt):
 			return err
 		}
 		if h.sum != 0 {
 			off += h.size()
 			continue
 		}
-		if off, err = s.find(off+align, s.size, func(h header) bool { return h.form != formMark }); err != nil {
+		if off, err = s.findHeader(off+recordAlign, s.size, func(h header) bool { return h.form != formMark }); err != nil {
 			return err
 		}
 	}

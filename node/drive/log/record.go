@@ -14,7 +14,7 @@ const (
 	headerLen = 40
 	// recordAlign is the alignment of records, which lets a search for a header step by that
 	// amount.
-	align = 8
+	recordAlign = 8
 	// magic is the first field of every header: "HFL1" in little-endian order.
 	magic = 0x314c4648
 	// MaxPayload is the maximum payload size in bytes. It also limits what a corrupt length can
@@ -32,13 +32,13 @@ const (
 
 // header is the fixed-size part of a record. The package comment describes its layout.
 type header struct {
-	kind     uint8
-	form     uint8
-	length   uint32 // payload length
-	synced   uint32 // offset up to which the segment was durable before this batch was written
-	payload  uint64 // checksum of the payload
-	previous uint64 // header checksum of the previous record
-	sum      uint64 // checksum of the header, its position and the log's identity
+	kind       uint8
+	form       uint8
+	length     uint32 // payload length
+	synced     uint32 // offset up to which the segment was durable before this batch was written
+	payloadSum uint64 // checksum of the payload
+	prevSum    uint64 // header checksum of the previous record
+	sum        uint64 // checksum of the header, its position and the log's identity
 }
 
 // size returns the size of the entire record on disk.
@@ -46,7 +46,7 @@ func (h header) size() int64 { return RecordSize(int(h.length)) }
 
 // RecordSize returns the size on disk of a record with the given payload length.
 func RecordSize(payload int) int64 {
-	return int64(headerLen+payload+align-1) / align * align
+	return int64(headerLen+payload+recordAlign-1) / recordAlign * recordAlign
 }
 
 // encode writes the header to b[:headerLen] and sets h.sum.
@@ -55,37 +55,37 @@ func (h *header) encode(b []byte, seed uint64, p Pos) {
 	b[4], b[5], b[6], b[7] = h.kind, h.form, 0, 0
 	binary.LittleEndian.PutUint32(b[8:], h.length)
 	binary.LittleEndian.PutUint32(b[12:], h.synced)
-	binary.LittleEndian.PutUint64(b[16:], h.payload)
-	binary.LittleEndian.PutUint64(b[24:], h.previous)
-	h.sum = headerSum(b, seed, p)
+	binary.LittleEndian.PutUint64(b[16:], h.payloadSum)
+	binary.LittleEndian.PutUint64(b[24:], h.prevSum)
+	h.sum = headerChecksum(b, seed, p)
 	binary.LittleEndian.PutUint64(b[32:], h.sum)
 }
 
 // decodeHeader decodes the header at p. It fails unless the header was written at that exact
 // position in this log.
-func decode(b []byte, seed uint64, p Pos) (header, error) {
+func decodeHeader(b []byte, seed uint64, p Pos) (header, error) {
 	var h header
 	if len(b) < headerLen {
-		return h, fmt.Errorf("%w: truncated header at %s", ErrDamaged, p)
+		return h, fmt.Errorf("%w: truncated header at %s", ErrCorrupt, p)
 	}
 	h.sum = binary.LittleEndian.Uint64(b[32:])
-	if binary.LittleEndian.Uint32(b) != magic || h.sum != headerSum(b, seed, p) {
-		return h, fmt.Errorf("%w: bad header magic or checksum at %s", ErrDamaged, p)
+	if binary.LittleEndian.Uint32(b) != magic || h.sum != headerChecksum(b, seed, p) {
+		return h, fmt.Errorf("%w: bad header magic or checksum at %s", ErrCorrupt, p)
 	}
 	h.kind, h.form = b[4], b[5]
 	h.length = binary.LittleEndian.Uint32(b[8:])
 	h.synced = binary.LittleEndian.Uint32(b[12:])
-	h.payload = binary.LittleEndian.Uint64(b[16:])
-	h.previous = binary.LittleEndian.Uint64(b[24:])
+	h.payloadSum = binary.LittleEndian.Uint64(b[16:])
+	h.prevSum = binary.LittleEndian.Uint64(b[24:])
 	if h.form > formMark || h.length > MaxPayload || b[6]|b[7] != 0 {
-		return h, fmt.Errorf("%w: invalid header fields at %s", ErrDamaged, p)
+		return h, fmt.Errorf("%w: invalid header fields at %s", ErrCorrupt, p)
 	}
 	return h, nil
 }
 
 // headerChecksum returns the checksum of a header and its position. A record that was copied to
 // another position or left by another log therefore fails verification.
-func headerSum(b []byte, seed uint64, p Pos) uint64 {
+func headerChecksum(b []byte, seed uint64, p Pos) uint64 {
 	var in [32 + 16]byte
 	copy(in[:32], b[:32])
 	binary.LittleEndian.PutUint64(in[32:], p.Segment)
@@ -94,7 +94,7 @@ func headerSum(b []byte, seed uint64, p Pos) uint64 {
 }
 
 // payloadChecksum returns the checksum of the concatenation of parts.
-func payloadSum(parts [][]byte) uint64 {
+func payloadChecksum(parts [][]byte) uint64 {
 	for _, p := range parts {
 		touch.Reads(p)
 	}
@@ -133,7 +133,7 @@ func (i headInfo) encode() []byte {
 
 func decodeHeadInfo(b []byte) (headInfo, error) {
 	if len(b) != headInfoLen {
-		return headInfo{}, fmt.Errorf("%w: invalid segment head size %d", ErrDamaged, len(b))
+		return headInfo{}, fmt.Errorf("%w: invalid segment head size %d", ErrCorrupt, len(b))
 	}
 	i := headInfo{
 		version: binary.LittleEndian.Uint32(b),

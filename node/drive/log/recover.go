@@ -9,11 +9,11 @@ import (
 )
 
 // maxTornBytes is the most that one interrupted write can leave after the last acknowledged record.
-const tornMax = max(maxBatch, MaxPayload) + 1<<20
+const maxTornBytes = max(maxBatchBytes, MaxPayload) + 1<<20
 
 // checksumChain holds the checksum that the next record's header must reference. It is unknown at
 // the start and after a corrupt range.
-type chain struct {
+type checksumChain struct {
 	sum   uint64
 	known bool
 }
@@ -24,7 +24,7 @@ type recovery struct {
 	ids    []uint64
 	from   Pos
 	replay func(Pos, uint8, []byte) error
-	chain  chain
+	chain  checksumChain
 	synced int64 // start offset of the batch that contains the last record
 }
 
@@ -32,31 +32,31 @@ type recovery struct {
 // the last one.
 func (l *Log) recover(from Pos, replay func(Pos, uint8, []byte) error) error {
 	r := &recovery{Log: l, from: from, replay: replay}
-	if err := r.find(); err != nil {
+	if err := r.listSegments(); err != nil {
 		return err
 	}
-	start, err := r.start()
+	start, err := r.firstSegmentIndex()
 	if err != nil {
 		return err
 	}
 	for i := start; i < len(r.ids); i++ {
 		if i > 0 && r.ids[i] != r.ids[i-1]+1 {
-			if !r.cfg.Gaps {
-				return fmt.Errorf("%w: a segment is missing between %d and %d", ErrDamaged, r.ids[i-1], r.ids[i])
+			if !r.cfg.AllowGaps {
+				return fmt.Errorf("%w: a segment is missing between %d and %d", ErrCorrupt, r.ids[i-1], r.ids[i])
 			}
 			r.chain.known = false
 		}
-		if err := r.segment(r.ids[i], i == len(r.ids)-1); err != nil {
+		if err := r.replaySegment(r.ids[i], i == len(r.ids)-1); err != nil {
 			return err
 		}
 	}
-	r.goBehind(from)
+	r.ensureAppendsAfter(from)
 	return nil
 }
 
 // ensureAppendsAfter handles a log whose end was lost. It makes the writer start a new segment, so
 // that new records come after from and every other position that the caller has seen.
-func (r *recovery) goBehind(from Pos) {
+func (r *recovery) ensureAppendsAfter(from Pos) {
 	w := &r.w
 	if w.seg == nil || from.IsZero() {
 		return
@@ -66,21 +66,21 @@ func (r *recovery) goBehind(from Pos) {
 		return
 	}
 	r.cfg.Logger.Error("the end of the log was lost", "dir", r.cfg.Dir, "found", end.String(), "seen", from.String())
-	w.sealed, w.before = true, from
+	w.sealed, w.prevEnd = true, from
 	r.files.update(w.seg, w.pos, true)
 	if r.cfg.Salvage != nil {
-		r.cfg.Salvage(end, Pos{from.Segment, from.Offset + headerLen}, fmt.Errorf("%w: the log ends at %s", ErrDamaged, end))
+		r.cfg.Salvage(end, Pos{from.Segment, from.Offset + headerLen}, fmt.Errorf("%w: the log ends at %s", ErrCorrupt, end))
 	}
 }
 
 // listSegments finds the segment files and deletes trailing ones that were prepared but never used.
-func (r *recovery) find() error {
+func (r *recovery) listSegments() error {
 	names, err := r.cfg.FS.ReadDir(r.cfg.Dir)
 	if err != nil {
 		return fmt.Errorf("log: list %s: %w", r.cfg.Dir, err)
 	}
 	for _, e := range names {
-		id, ok := parseName(e.Name())
+		id, ok := parseSegmentName(e.Name())
 		if !ok && !isSpare(e.Name()) {
 			continue
 		}
@@ -98,14 +98,14 @@ func (r *recovery) find() error {
 	slices.Sort(r.ids)
 	for len(r.ids) > 0 {
 		last := r.ids[len(r.ids)-1]
-		unused, err := r.unused(last)
+		unused, err := r.isUnused(last)
 		if err != nil {
 			return err
 		}
 		if !unused {
 			break
 		}
-		if err := r.files.drop(last); err != nil {
+		if err := r.files.deleteUnused(last); err != nil {
 			return err
 		}
 		r.ids = r.ids[:len(r.ids)-1]
@@ -115,22 +115,22 @@ func (r *recovery) find() error {
 
 // isUnused reports whether no record in a segment was ever acknowledged. That is the case if it has
 // no head record, and no other record proves that it once had one.
-func (r *recovery) unused(id uint64) (bool, error) {
-	s, done, err := r.scanner(id)
+func (r *recovery) isUnused(id uint64) (bool, error) {
+	s, done, err := r.openScanner(id)
 	if err != nil {
 		return false, err
 	}
 	defer done()
-	if _, _, err := s.record(0); err == nil {
+	if _, _, err := s.readRecord(0); err == nil {
 		return false, nil
-	} else if !errors.Is(err, ErrDamaged) {
+	} else if !errors.Is(err, ErrCorrupt) {
 		return false, err
 	}
-	at, err := s.find(0, s.size, func(h header) bool { return h.synced > 0 })
+	at, err := s.findHeader(0, s.size, func(h header) bool { return h.synced > 0 })
 	return at < 0, err
 }
 
-func (r *recovery) scanner(id uint64) (*scanner, func(), error) {
+func (r *recovery) openScanner(id uint64) (*scanner, func(), error) {
 	seg, err := r.files.acquire(id)
 	if err != nil {
 		return nil, nil, err
@@ -144,57 +144,57 @@ func (r *recovery) scanner(id uint64) (*scanner, func(), error) {
 }
 
 // firstSegmentIndex returns the index in r.ids of the segment where the replay starts.
-func (r *recovery) start() (int, error) {
+func (r *recovery) firstSegmentIndex() (int, error) {
 	i, found := slices.BinarySearch(r.ids, r.from.Segment)
 	if r.from.IsZero() || found {
 		return i, nil
 	}
 	// The caller has seen records from a segment that no longer exists.
-	if !r.cfg.Gaps {
-		return 0, fmt.Errorf("%w: segment %d is missing", ErrDamaged, r.from.Segment)
+	if !r.cfg.AllowGaps {
+		return 0, fmt.Errorf("%w: segment %d is missing", ErrCorrupt, r.from.Segment)
 	}
 	if i == len(r.ids) { // new records must come after those that the caller has seen
-		r.w.before = r.from
+		r.w.prevEnd = r.from
 	}
 	return i, nil
 }
 
 // replaySegment verifies and replays one segment. If last is true, the writer continues in it.
-func (r *recovery) segment(id uint64, last bool) error {
-	s, done, err := r.scanner(id)
+func (r *recovery) replaySegment(id uint64, last bool) error {
+	s, done, err := r.openScanner(id)
 	if err != nil {
 		return err
 	}
 	defer done()
 	for off := int64(0); ; {
-		h, payload, err := s.record(off)
+		h, payload, err := s.readRecord(off)
 		if err == nil {
-			err = r.check(h, payload, Pos{id, off})
+			err = r.checkSequence(h, payload, Pos{id, off})
 		}
 		switch {
-		case err != nil && !errors.Is(err, ErrDamaged):
+		case err != nil && !errors.Is(err, ErrCorrupt):
 			return err
 		case err != nil:
-			next, err := r.bad(s, off, h, last, err)
+			next, err := r.handleInvalidRecord(s, off, h, last, err)
 			if err != nil || next < 0 {
 				return err
 			}
 			off = next
 			continue
 		case h.form == formMark:
-			return r.tail(s, off, h, last)
+			return r.truncateTail(s, off, h, last)
 		case h.form == formData && !(Pos{id, off}).Less(r.from):
 			err = r.replay(Pos{id, off}, h.kind, payload)
-			buffer.Spoil(payload)
+			buffer.Poison(payload)
 			if err != nil {
 				return err
 			}
 		}
-		r.chain, r.synced = chain{h.sum, true}, int64(h.synced)
+		r.chain, r.synced = checksumChain{h.sum, true}, int64(h.synced)
 		off += h.size()
 		if h.form == formEnd {
 			if last {
-				r.resume(s, off, true, false)
+				r.positionWriter(s, off, true, false)
 				return r.rewriteLastBatch(s, off)
 			}
 			return nil
@@ -204,12 +204,12 @@ func (r *recovery) segment(id uint64, last bool) error {
 
 // checkSequence verifies that an intact record follows the previous one, and that a head record
 // appears only at the start of a segment.
-func (r *recovery) check(h header, payload []byte, p Pos) error {
-	if r.chain.known && h.previous != r.chain.sum {
-		return fmt.Errorf("%w: checksum chain broken at %s", ErrDamaged, p)
+func (r *recovery) checkSequence(h header, payload []byte, p Pos) error {
+	if r.chain.known && h.prevSum != r.chain.sum {
+		return fmt.Errorf("%w: checksum chain broken at %s", ErrCorrupt, p)
 	}
 	if (h.form == formHead) != (p.Offset == 0) {
-		return fmt.Errorf("%w: missing or misplaced segment head at %s", ErrDamaged, p)
+		return fmt.Errorf("%w: missing or misplaced segment head at %s", ErrCorrupt, p)
 	}
 	if h.form != formHead {
 		return nil
@@ -220,21 +220,21 @@ func (r *recovery) check(h header, payload []byte, p Pos) error {
 
 // handleInvalidRecord determines whether an invalid record is the end of the log, a torn tail, or
 // corruption. It returns the offset at which to continue, or -1 at the end of the segment.
-func (r *recovery) bad(s *scanner, off int64, h header, last bool, cause error) (int64, error) {
+func (r *recovery) handleInvalidRecord(s *scanner, off int64, h header, last bool, cause error) (int64, error) {
 	if last {
-		witness, err := s.find(off, s.size, func(h header) bool { return int64(h.synced) > off })
+		witness, err := s.findHeader(off, s.size, func(h header) bool { return int64(h.synced) > off })
 		if err != nil {
 			return 0, err
 		}
 		if witness < 0 {
-			return -1, r.tail(s, off, header{}, last)
+			return -1, r.truncateTail(s, off, header{}, last)
 		}
 	}
-	next := off + align
+	next := off + recordAlign
 	if h.sum != 0 { // the header is intact, so skip its payload
 		next = off + h.size()
 	}
-	next, err := s.find(next, s.size, func(h header) bool { return h.form != formMark || last })
+	next, err := s.findHeader(next, s.size, func(h header) bool { return h.form != formMark || last })
 	if err != nil {
 		return 0, err
 	}
@@ -256,26 +256,26 @@ func (r *recovery) bad(s *scanner, off int64, h header, last bool, cause error) 
 // truncateTail ends the log at off. It zeroes any headers left by an unacknowledged batch, so that
 // they cannot later be mistaken for new records. Other leftover bytes, such as partial records or
 // the contents of a reused segment, are harmless.
-func (r *recovery) tail(s *scanner, off int64, mark header, last bool) error {
+func (r *recovery) truncateTail(s *scanner, off int64, mark header, last bool) error {
 	if !last {
-		_, err := r.bad(s, off, header{}, last, fmt.Errorf("%w: segment %d ends prematurely at offset %d", ErrDamaged, s.id, off))
+		_, err := r.handleInvalidRecord(s, off, header{}, last, fmt.Errorf("%w: segment %d ends prematurely at offset %d", ErrCorrupt, s.id, off))
 		return err
 	}
 	keep := off
 	if mark.form == formMark {
 		keep += headerLen
 	}
-	end, err := s.leftover(keep, keep+tornMax)
+	end, err := s.lastHeaderEnd(keep, keep+maxTornBytes)
 	if err != nil {
 		return err
 	}
 	if end > keep {
 		r.cfg.Logger.Warn("discarded a torn write at the end of the log", "dir", r.cfg.Dir, "segment", s.id, "offset", off, "bytes", end-keep)
-		if err := zero(s, keep, end); err != nil {
+		if err := zeroRange(s, keep, end); err != nil {
 			return err
 		}
 	}
-	r.resume(s, off, false, mark.form == formMark)
+	r.positionWriter(s, off, false, mark.form == formMark)
 	if mark.form == formMark {
 		return nil
 	}
@@ -289,7 +289,7 @@ func (r *recovery) rewriteLastBatch(s *scanner, end int64) error {
 	if r.synced >= end {
 		return nil
 	}
-	batch := make([]byte, min(end-r.synced, tornMax))
+	batch := make([]byte, min(end-r.synced, maxTornBytes))
 	start := end - int64(len(batch))
 	_, err := s.file.ReadAt(batch, start)
 	if err == nil {
@@ -304,10 +304,10 @@ func (r *recovery) rewriteLastBatch(s *scanner, end int64) error {
 	return nil
 }
 
-func zero(s *scanner, from, to int64) error {
-	zeros := make([]byte, min(window, to-from))
-	for off := from; off < to; off += window {
-		if _, err := s.file.WriteAt(zeros[:min(window, to-off)], off); err != nil {
+func zeroRange(s *scanner, from, to int64) error {
+	zeros := make([]byte, min(scanBufferBytes, to-from))
+	for off := from; off < to; off += scanBufferBytes {
+		if _, err := s.file.WriteAt(zeros[:min(scanBufferBytes, to-off)], off); err != nil {
 			return fmt.Errorf("log: zero the torn tail of segment %d: %w", s.id, err)
 		}
 	}
@@ -318,13 +318,13 @@ func zero(s *scanner, from, to int64) error {
 }
 
 // positionWriter sets the writer to continue at offset off in the last segment.
-func (r *recovery) resume(s *scanner, off int64, sealed, marked bool) {
+func (r *recovery) positionWriter(s *scanner, off int64, sealed, marked bool) {
 	seg, err := r.files.acquire(s.id)
 	if err != nil { // cannot happen, because the scanner has the segment pinned
 		panic(err)
 	}
 	w := &r.w
 	w.seg, w.size, w.pos = seg, s.size, off
-	w.previous, w.sealed, w.marked = r.chain.sum, sealed, marked
+	w.prevSum, w.sealed, w.marked = r.chain.sum, sealed, marked
 	r.files.update(seg, off, sealed)
 }

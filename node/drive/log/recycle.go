@@ -20,13 +20,13 @@ import (
 // sparePrefix is the file name prefix of spare segments.
 const sparePrefix = "spare-"
 
-func (f *files) sparePath(name string) string { return filepath.Join(f.dir, name) }
+func (f *segmentSet) sparePath(name string) string { return filepath.Join(f.dir, name) }
 
 // adoptSpare keeps or removes a spare left by an earlier run. A power failure during a rename can
 // leave a file under both names. It is then still a live segment, and must not be overwritten.
-func (f *files) adoptSpare(name string, size int64) error {
+func (f *segmentSet) adoptSpare(name string, size int64) error {
 	_, err := f.fs.Stat(f.sparePath(strings.TrimPrefix(name, sparePrefix) + ".log"))
-	if twice := err == nil; !twice && len(f.spares) < f.maxSpares && size == f.spareSize {
+	if alsoSegment := err == nil; !alsoSegment && len(f.spares) < f.maxSpares && size == f.spareSize {
 		f.spares = append(f.spares, name)
 		return nil
 	}
@@ -40,7 +40,7 @@ func isSpare(name string) bool { return strings.HasPrefix(name, sparePrefix) }
 
 // recycleOrDelete turns a removed segment into a spare, or deletes its file. The caller must hold
 // f.mu and sync the directory.
-func (f *files) discard(s *segment) error {
+func (f *segmentSet) recycleOrDelete(s *segment) error {
 	path := f.path(s.id)
 	if len(f.spares) < f.maxSpares && s.refs == 0 {
 		if info, err := f.fs.Stat(path); err == nil && info.Size() == f.spareSize {
@@ -60,7 +60,7 @@ func (f *files) discard(s *segment) error {
 
 // reuseSpare renames a spare to segment id and opens it. It returns nil if there is no spare of the
 // given size.
-func (f *files) reuse(id uint64, size int64) (vfs.File, error) {
+func (f *segmentSet) reuseSpare(id uint64, size int64) (vfs.File, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.spares) == 0 || size != f.spareSize {

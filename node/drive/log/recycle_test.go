@@ -12,22 +12,22 @@ import (
 
 // A log that is truncated as it grows must stop creating files, and old records must never
 // reappear.
-func TestRemovedSegmentsAreUsedAgain(t *testing.T) {
+func TestRemovedSegmentsAreReused(t *testing.T) {
 	m := vfs.NewMem()
 	made := 0
 	faulty := vfs.NewFaulty(m, nil)
-	faulty.Decide(func(c vfs.Call) vfs.Fault {
+	faulty.SetFaults(func(c vfs.Call) vfs.Fault {
 		if c.Op == vfs.OpRename && strings.Contains(c.Path, sparePrefix) {
 			made++
 		}
 		return vfs.Fault{}
 	})
-	var want []rec
+	var want []testRecord
 	l, _ := open(t, memConfig(faulty), Pos{})
 	for i := range 200 {
-		data := random(uint64(i), 300)
+		data := randomBytes(uint64(i), 300)
 		p := put(t, l, 7, data)
-		want = append(want, rec{p, 7, data})
+		want = append(want, testRecord{p, 7, data})
 		if i%20 == 19 {
 			if err := l.RemoveBefore(p.Segment); err != nil {
 				t.Fatal(err)
@@ -38,24 +38,24 @@ func TestRemovedSegmentsAreUsedAgain(t *testing.T) {
 		}
 		if i%50 == 49 {
 			l.Close()
-			var got []rec
+			var got []testRecord
 			l, got = open(t, memConfig(faulty), Pos{})
-			same(t, got, want)
+			wantRecords(t, got, want)
 		}
 	}
 	l.Close()
 	if made < 10 {
 		t.Errorf("only %d renames of spares; segments are not being reused", made)
 	}
-	if n := len(contents(t, m)); n > 6 {
+	if n := len(readLogFiles(t, m)); n > 6 {
 		t.Errorf("%d files are left", n)
 	}
 }
 
 // In a reused segment, old data follows the last record. A torn batch must still be discarded,
 // however little of it was written, and later appends must be readable.
-func TestATailInAUsedSegmentIsCutLikeAnyOther(t *testing.T) {
-	files, last := usedSegment(t)
+func TestTornTailInReusedSegmentIsDiscarded(t *testing.T) {
+	files, last := writeLogWithReusedSegment(t)
 	name := fmt.Sprintf("%06d.log", last.pos.Segment)
 	if len(bytes.TrimRight(files[name][last.pos.Offset+pageBytes:], "\x00")) == 0 {
 		t.Fatal("no old data remains after the last record")
@@ -63,21 +63,21 @@ func TestATailInAUsedSegmentIsCutLikeAnyOther(t *testing.T) {
 	start := last.pos.Offset
 	for cut := start; cut < start+RecordSize(len(last.data)); cut += 8 {
 		torn := bytes.Clone(files[name])
-		copy(torn[cut:], random(uint64(cut), 64)) // tear the record, then erase the mark
+		copy(torn[cut:], randomBytes(uint64(cut), 64)) // tear the record, then erase the mark
 		clear(torn[start+RecordSize(len(last.data)):][:headerLen])
 		with := map[string][]byte{}
 		for n, b := range files {
 			with[n] = b
 		}
 		with[name] = torn
-		l, got := open(t, pagesConfig(restore(t, with)), Pos{})
+		l, got := open(t, multiPageConfig(newMemFS(t, with)), Pos{})
 		n := len(got)
 		again := put(t, l, 7, last.data)
 		if again != last.pos {
 			t.Fatalf("torn at %d: the log continued at %s, want %s", cut, again, last.pos)
 		}
 		l.Close()
-		_, got = open(t, pagesConfig(l.cfg.FS), Pos{})
+		_, got = open(t, multiPageConfig(l.cfg.FS), Pos{})
 		if len(got) != n+1 || !bytes.Equal(got[n].data, last.data) {
 			t.Fatalf("cut at %d: %d records, want %d", cut, len(got), n+1)
 		}
@@ -86,23 +86,23 @@ func TestATailInAUsedSegmentIsCutLikeAnyOther(t *testing.T) {
 
 // The segment's number is reused, so the remains of a torn first batch would be valid records in
 // it.
-func TestADroppedSegmentIsNotUsedAgain(t *testing.T) {
+func TestUnusedSegmentIsNotRecycled(t *testing.T) {
 	m := vfs.NewMem()
-	l, _ := open(t, pagesConfig(m), Pos{})
+	l, _ := open(t, multiPageConfig(m), Pos{})
 	size := pageBytes - RecordSize(headInfoLen)
-	first, second := random(1, int(size)-headerLen), random(2, 100)
+	first, second := randomBytes(1, int(size)-headerLen), randomBytes(2, 100)
 	if at := putBatch(l, first, second); at != (Pos{1, pageBytes}) {
 		t.Fatalf("the second record is at %s", at)
 	}
 	l.Close()
-	torn := bytes.Clone(contents(t, m)["000001.log"])
+	torn := bytes.Clone(readLogFiles(t, m)["000001.log"])
 	clear(torn[:pageBytes])                                     // only the second record of the batch was written
 	clear(torn[pageBytes+RecordSize(len(second)):][:headerLen]) // the mark was not written either
-	l, got := open(t, pagesConfig(restore(t, map[string][]byte{"000001.log": torn})), Pos{})
+	l, got := open(t, multiPageConfig(newMemFS(t, map[string][]byte{"000001.log": torn})), Pos{})
 	if len(got) != 0 {
 		t.Fatalf("%d records of a segment without a head", len(got))
 	}
-	if left := contents(t, l.cfg.FS); len(left) != 0 {
+	if left := readLogFiles(t, l.cfg.FS); len(left) != 0 {
 		t.Errorf("%d files were kept for reuse", len(left))
 	}
 	l.Close()
@@ -110,42 +110,42 @@ func TestADroppedSegmentIsNotUsedAgain(t *testing.T) {
 
 // writeLogWithReusedSegment returns the files of a log whose last segment is a reused one, and its
 // last record.
-func usedSegment(t *testing.T) (map[string][]byte, rec) {
+func writeLogWithReusedSegment(t *testing.T) (map[string][]byte, testRecord) {
 	m := vfs.NewMem()
-	l, _ := open(t, pagesConfig(m), Pos{})
-	var last rec
+	l, _ := open(t, multiPageConfig(m), Pos{})
+	var last testRecord
 	for i := 0; i < 200 || last.pos.Offset < 500 || last.pos.Offset > 1000; i++ {
-		data := random(uint64(i), 300)
-		last = rec{put(t, l, 7, data), 7, data}
+		data := randomBytes(uint64(i), 300)
+		last = testRecord{put(t, l, 7, data), 7, data}
 		if err := l.RemoveBefore(last.pos.Segment); err != nil {
 			t.Fatal(err)
 		}
 	}
 	l.Close()
-	return contents(t, m), last
+	return readLogFiles(t, m), last
 }
 
 // multiPageConfig returns a configuration whose segments span several pages.
-func pagesConfig(fs vfs.FS) Config {
+func multiPageConfig(fs vfs.FS) Config {
 	cfg := memConfig(fs)
 	cfg.SegmentBytes = 4 * pageBytes
 	return cfg
 }
 
 // Whichever removals are undone, no segment may survive without its successor.
-func TestAPowerCutAmongRemovalsLeavesNoGap(t *testing.T) {
+func TestPowerCutDuringRemovalLeavesNoGap(t *testing.T) {
 	for seed := range uint64(200) {
 		m := vfs.NewMem()
 		faulty := vfs.NewFaulty(m, nil)
 		l, _ := open(t, memConfig(faulty), Pos{})
-		var last rec
+		var last testRecord
 		for i := range 15 {
-			data := random(uint64(i), 1500)
-			last = rec{put(t, l, 7, data), 7, data}
+			data := randomBytes(uint64(i), 1500)
+			last = testRecord{put(t, l, 7, data), 7, data}
 		}
 		var after *vfs.Mem
 		calls := 0
-		faulty.Decide(func(c vfs.Call) vfs.Fault {
+		faulty.SetFaults(func(c vfs.Call) vfs.Fault {
 			if c.Op == vfs.OpRename || c.Op == vfs.OpRemove || c.Op == vfs.OpSyncDir {
 				if calls++; calls == 1+int(seed%8) {
 					after = m.Crash(rand.New(rand.NewPCG(seed, 3)))
@@ -156,7 +156,7 @@ func TestAPowerCutAmongRemovalsLeavesNoGap(t *testing.T) {
 		if err := l.RemoveBefore(last.pos.Segment); err != nil {
 			t.Fatal(err)
 		}
-		faulty.Decide(func(vfs.Call) vfs.Fault { return vfs.Fault{} })
+		faulty.SetFaults(func(vfs.Call) vfs.Fault { return vfs.Fault{} })
 		l.Close()
 		if after == nil {
 			t.Fatalf("seed %d: only %d calls", seed, calls)

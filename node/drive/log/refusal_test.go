@@ -54,11 +54,11 @@ func appendAcrossFailure(t *testing.T, what string, op vfs.Op, n int, errno erro
 	var reported error
 	cfg.OnFailure = func(err error) { reported = err }
 	l, _ := open(t, cfg, Pos{})
-	faulty.Decide(failOnce(op, n, errno))
+	faulty.SetFaults(failOnce(op, n, errno))
 	const records = 24
 	acked := 0
 	for i := range records {
-		p, err := tryPut(l, uint8(i), random(uint64(i), 900))
+		p, err := tryPut(l, uint8(i), randomBytes(uint64(i), 900))
 		if err != nil {
 			continue
 		}
@@ -104,9 +104,9 @@ func TestFailedPreparationIsRetriedWhenSegmentIsNeeded(t *testing.T) {
 	l, _ := open(t, contiguousConfig(faulty), Pos{})
 	defer l.Close()
 	put(t, l, 1, []byte("first"))
-	faulty.Decide(failOnce(vfs.OpOpen, 1, syscall.ENOSPC))
+	faulty.SetFaults(failOnce(vfs.OpOpen, 1, syscall.ENOSPC))
 	for i := range 10 {
-		put(t, l, 1, random(uint64(i), 900))
+		put(t, l, 1, randomBytes(uint64(i), 900))
 	}
 }
 
@@ -117,15 +117,15 @@ func TestOpenRewritesBatchWhoseSyncFailed(t *testing.T) {
 	faulty := vfs.NewFaulty(m, nil)
 	l, _ := open(t, contiguousConfig(faulty), Pos{})
 	first := put(t, l, 1, []byte("first"))
-	faulty.Decide(failOnce(vfs.OpSync, 1, syscall.ENOSPC))
-	data := random(1, 900)
+	faulty.SetFaults(failOnce(vfs.OpSync, 1, syscall.ENOSPC))
+	data := randomBytes(1, 900)
 	if _, err := tryPut(l, 1, data); err == nil {
 		t.Fatal("a record was acknowledged although its sync failed")
 	}
 	_ = l.Close() // returns the injected error
 
 	start, rewritten := first.Offset+RecordSize(len("first")), false
-	faulty.Decide(func(c vfs.Call) vfs.Fault {
+	faulty.SetFaults(func(c vfs.Call) vfs.Fault {
 		if c.Op == vfs.OpWrite && c.Off <= start && c.Off+int64(c.Len) >= start+RecordSize(len(data)) {
 			rewritten = true
 		}
@@ -139,6 +139,6 @@ func TestOpenRewritesBatchWhoseSyncFailed(t *testing.T) {
 	for seed := range uint64(20) {
 		crashed, got := open(t, contiguousConfig(m.Crash(rand.New(rand.NewPCG(seed, 0)))), Pos{})
 		crashed.Close()
-		same(t, got, replayed)
+		wantRecords(t, got, replayed)
 	}
 }

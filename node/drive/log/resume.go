@@ -6,7 +6,7 @@ import (
 )
 
 // ErrTailMismatch means that a log does not end at the expected Tail. Use Open to find its end.
-var ErrNoTail = errors.New("log: does not end at the expected position")
+var ErrTailMismatch = errors.New("log: does not end at the expected position")
 
 // Tail identifies the end of a closed log.
 type Tail struct {
@@ -20,42 +20,42 @@ type Tail struct {
 // false if the log has to be opened with Open.
 func (l *Log) Tail() (Tail, bool) {
 	w := &l.w
-	if w.failed != nil || w.seg == nil || w.fresh || w.sealed || !w.marked {
+	if w.failed != nil || w.seg == nil || w.needsHead || w.sealed || !w.marked {
 		return Tail{}, false
 	}
-	return Tail{Pos{w.seg.id, w.pos}, w.previous}, true
+	return Tail{Pos{w.seg.id, w.pos}, w.prevSum}, true
 }
 
 // Resume opens a log at a known end without replaying it. The caller must have saved any state that
 // it needs along with the Tail. The mark at that position proves that nothing has been appended
 // since. If the log ends elsewhere, the error wraps ErrTailMismatch.
 func Resume(cfg Config, end Tail) (*Log, error) {
-	return begin(cfg, func(l *Log) error { return l.resumeAt(end) })
+	return openLog(cfg, func(l *Log) error { return l.resumeAt(end) })
 }
 
 func (l *Log) resumeAt(end Tail) error {
-	r := &recovery{Log: l, chain: chain{end.Sum, true}}
-	if err := r.find(); err != nil {
+	r := &recovery{Log: l, chain: checksumChain{end.Sum, true}}
+	if err := r.listSegments(); err != nil {
 		return err
 	}
 	if len(r.ids) == 0 || r.ids[len(r.ids)-1] != end.At.Segment {
-		return fmt.Errorf("%w: the last segment is not %d", ErrNoTail, end.At.Segment)
+		return fmt.Errorf("%w: the last segment is not %d", ErrTailMismatch, end.At.Segment)
 	}
-	if n := uint64(len(r.ids)); !l.cfg.Gaps && r.ids[0]+n-1 != end.At.Segment {
-		return fmt.Errorf("%w: a segment is missing", ErrNoTail)
+	if n := uint64(len(r.ids)); !l.cfg.AllowGaps && r.ids[0]+n-1 != end.At.Segment {
+		return fmt.Errorf("%w: a segment is missing", ErrTailMismatch)
 	}
-	s, done, err := r.scanner(end.At.Segment)
+	s, done, err := r.openScanner(end.At.Segment)
 	if err != nil {
 		return err
 	}
 	defer done()
-	h, _, err := s.record(end.At.Offset)
-	if err != nil && !errors.Is(err, ErrDamaged) {
+	h, _, err := s.readRecord(end.At.Offset)
+	if err != nil && !errors.Is(err, ErrCorrupt) {
 		return err
 	}
-	if err != nil || h.form != formMark || h.previous != end.Sum || int64(h.synced) != end.At.Offset {
-		return fmt.Errorf("%w: no matching mark at %s", ErrNoTail, end.At)
+	if err != nil || h.form != formMark || h.prevSum != end.Sum || int64(h.synced) != end.At.Offset {
+		return fmt.Errorf("%w: no matching mark at %s", ErrTailMismatch, end.At)
 	}
-	r.resume(s, end.At.Offset, false, true)
+	r.positionWriter(s, end.At.Offset, false, true)
 	return nil
 }

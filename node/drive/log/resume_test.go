@@ -9,18 +9,18 @@ import (
 )
 
 // Resume must read very little, and new records must follow the existing ones.
-func TestResumeGoesOnAtTheEnd(t *testing.T) {
+func TestResumeContinuesAtTail(t *testing.T) {
 	slowtest.Integration(t)
 	read := 0
 	faulty := vfs.NewFaulty(vfs.OS{}, nil)
-	cfg := config(t.TempDir())
+	cfg := testConfig(t.TempDir())
 	cfg.FS = faulty
 	l, _ := open(t, cfg, Pos{})
-	var want []rec
+	var want []testRecord
 	add := func(n int) {
 		for i := range n {
-			data := random(uint64(len(want)), 100+i%900)
-			want = append(want, rec{put(t, l, 3, data), 3, data})
+			data := randomBytes(uint64(len(want)), 100+i%900)
+			want = append(want, testRecord{put(t, l, 3, data), 3, data})
 		}
 	}
 	add(300) // several segments
@@ -32,7 +32,7 @@ func TestResumeGoesOnAtTheEnd(t *testing.T) {
 		if !ok {
 			t.Fatal("a log that was closed has no tail")
 		}
-		faulty.Decide(func(c vfs.Call) vfs.Fault {
+		faulty.SetFaults(func(c vfs.Call) vfs.Fault {
 			if c.Op == vfs.OpRead {
 				read += c.Len
 			}
@@ -42,7 +42,7 @@ func TestResumeGoesOnAtTheEnd(t *testing.T) {
 		if l, err = Resume(cfg, end); err != nil {
 			t.Fatal(err)
 		}
-		faulty.Decide(nil)
+		faulty.SetFaults(nil)
 		if read > 3*int(cfg.SegmentBytes) {
 			t.Errorf("it has read %d bytes", read)
 		}
@@ -55,18 +55,18 @@ func TestResumeGoesOnAtTheEnd(t *testing.T) {
 	l.Close()
 	l, got := open(t, cfg, Pos{})
 	defer l.Close()
-	same(t, got, want)
+	wantRecords(t, got, want)
 }
 
 // An older release may have modified the log in the meantime.
-func TestResumeNoticesWhatItWasNotTold(t *testing.T) {
+func TestResumeDetectsChangedLog(t *testing.T) {
 	for name, change := range map[string]func(l *Log){
 		"nothing":            func(*Log) {},
 		"a record":           func(l *Log) { put(t, l, 3, []byte("x")) },
 		"a segment":          func(l *Log) { put(t, l, 3, make([]byte, 70<<10)); put(t, l, 3, make([]byte, 70<<10)) },
 		"a segment was lost": nil,
 	} {
-		cfg := config(t.TempDir())
+		cfg := testConfig(t.TempDir())
 		l, _ := open(t, cfg, Pos{})
 		for range 3 {
 			put(t, l, 3, make([]byte, 50<<10))
@@ -84,7 +84,7 @@ func TestResumeNoticesWhatItWasNotTold(t *testing.T) {
 			t.Fatal(err)
 		}
 		l, err := Resume(cfg, end)
-		if want := name != "nothing"; errors.Is(err, ErrNoTail) != want || (err != nil) != want {
+		if want := name != "nothing"; errors.Is(err, ErrTailMismatch) != want || (err != nil) != want {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err == nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // scanBufferBytes is the number of bytes that a scanner reads at a time.
-const window = 1 << 20
+const scanBufferBytes = 1 << 20
 
 // scanner reads the records of one segment through a buffer.
 type scanner struct {
@@ -27,7 +27,7 @@ type scanner struct {
 
 // peek returns n bytes at off, or fewer at the end of the file. The result is valid until the next
 // call.
-func (s *scanner) bytes(off int64, n int) ([]byte, error) {
+func (s *scanner) peek(off int64, n int) ([]byte, error) {
 	n = int(min(int64(n), s.size-off))
 	if n <= 0 {
 		return nil, nil
@@ -35,7 +35,7 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 	if off >= s.off && off+int64(n) <= s.off+int64(len(s.buf)) {
 		return s.buf[off-s.off:][:n], nil
 	}
-	want := int(min(int64(max(n, window)), s.size-off))
+	want := int(min(int64(max(n, scanBufferBytes)), s.size-off))
 	if cap(s.buf) < want {
 		s.buf = make([]byte, want)
 	}
@@ -51,38 +51,38 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 
 // readRecord reads the record at off. For a corrupt record it returns an error that wraps
 // ErrCorrupt, along with the header if that is intact.
-func (s *scanner) record(off int64) (h header, payload []byte, err error) {
-	b, err := s.bytes(off, headerLen)
+func (s *scanner) readRecord(off int64) (h header, payload []byte, err error) {
+	b, err := s.peek(off, headerLen)
 	if err != nil {
 		return h, nil, err
 	}
 	p := Pos{s.id, off}
-	if h, err = decode(b, s.seed, p); err != nil {
+	if h, err = decodeHeader(b, s.seed, p); err != nil {
 		return header{}, nil, err
 	}
-	payload, err = s.bytes(off+headerLen, int(h.length))
+	payload, err = s.peek(off+headerLen, int(h.length))
 	if err != nil {
 		return h, nil, err
 	}
-	if len(payload) != int(h.length) || xxh3.Hash(payload) != h.payload {
-		return h, nil, fmt.Errorf("%w: payload checksum mismatch at %s", ErrDamaged, p)
+	if len(payload) != int(h.length) || xxh3.Hash(payload) != h.payloadSum {
+		return h, nil, fmt.Errorf("%w: payload checksum mismatch at %s", ErrCorrupt, p)
 	}
 	return h, payload, nil
 }
 
 // findHeader returns the offset of the first intact header in [off, limit) for which want returns
 // true, or -1 if there is none.
-func (s *scanner) find(off, limit int64, want func(header) bool) (int64, error) {
+func (s *scanner) findHeader(off, limit int64, want func(header) bool) (int64, error) {
 	var mark [4]byte
 	binary.LittleEndian.PutUint32(mark[:], magic)
 	for off < limit && off+headerLen <= s.size {
-		b, err := s.bytes(off, window)
+		b, err := s.peek(off, scanBufferBytes)
 		if err != nil {
 			return -1, err
 		}
 		i := bytes.Index(b, mark[:])
 		if i < 0 {
-			if len(b) < window { // the end of the file
+			if len(b) < scanBufferBytes { // the end of the file
 				return -1, nil
 			}
 			off += int64(len(b) - len(mark) + 1)
@@ -93,14 +93,14 @@ func (s *scanner) find(off, limit int64, want func(header) bool) (int64, error) 
 		if at >= limit {
 			return -1, nil
 		}
-		if at%align != 0 {
+		if at%recordAlign != 0 {
 			continue
 		}
-		head, err := s.bytes(at, headerLen)
+		head, err := s.peek(at, headerLen)
 		if err != nil {
 			return -1, err
 		}
-		if h, err := decode(head, s.seed, Pos{s.id, at}); err == nil && want(h) {
+		if h, err := decodeHeader(head, s.seed, Pos{s.id, at}); err == nil && want(h) {
 			return at, nil
 		}
 	}
@@ -108,10 +108,10 @@ func (s *scanner) find(off, limit int64, want func(header) bool) (int64, error) 
 }
 
 // lastHeaderEnd returns the end of the last intact header in [off, limit), or off if there is none.
-func (s *scanner) leftover(off, limit int64) (int64, error) {
+func (s *scanner) lastHeaderEnd(off, limit int64) (int64, error) {
 	end := off
 	for {
-		at, err := s.find(end, limit, func(header) bool { return true })
+		at, err := s.findHeader(end, limit, func(header) bool { return true })
 		if err != nil || at < 0 {
 			return end, err
 		}

@@ -11,15 +11,15 @@ import (
 // error that wraps ErrCorrupt. The log remains usable, and records appended or removed during the
 // call may be skipped.
 func (l *Log) Verify(ctx context.Context) error {
-	if err := l.Deleted(); err != nil {
+	if err := l.CheckFilesExist(); err != nil {
 		return err
 	}
-	var c chain
+	var c checksumChain
 	for _, info := range l.Segments() {
 		last, err := l.verifySegment(ctx, info, c)
 		switch {
 		case errors.Is(err, ErrNoSegment): // removed since it was listed
-			c = chain{}
+			c = checksumChain{}
 			continue
 		case err != nil:
 			return err
@@ -31,16 +31,16 @@ func (l *Log) Verify(ctx context.Context) error {
 
 // CheckFilesExist returns an error that wraps ErrCorrupt if a segment file was deleted externally.
 // An open file keeps working after deletion, but its contents are gone after a restart.
-func (l *Log) Deleted() error {
+func (l *Log) CheckFilesExist() error {
 	for _, info := range l.Segments() {
-		if l.files.deleted(info.ID) {
-			return fmt.Errorf("%w: %s was deleted", ErrDamaged, l.files.path(info.ID))
+		if l.files.isFileDeleted(info.ID) {
+			return fmt.Errorf("%w: %s was deleted", ErrCorrupt, l.files.path(info.ID))
 		}
 	}
 	return nil
 }
 
-func (f *files) deleted(id uint64) bool {
+func (f *segmentSet) isFileDeleted(id uint64) bool {
 	gone := func() bool {
 		_, err := f.fs.Stat(f.path(id))
 		return errors.Is(err, fs.ErrNotExist)
@@ -55,7 +55,7 @@ func (f *files) deleted(id uint64) bool {
 
 // verifySegment verifies the synced part of a segment and returns the updated checksum chain. A
 // sealed segment must have an end record.
-func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, c chain) (chain, error) {
+func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, c checksumChain) (checksumChain, error) {
 	seg, err := l.files.acquire(info.ID)
 	if err != nil {
 		return c, err
@@ -67,29 +67,29 @@ func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, c chain) (cha
 			return c, ctx.Err()
 		}
 		p := Pos{info.ID, off}
-		h, payload, err := s.record(off)
+		h, payload, err := s.readRecord(off)
 		if err != nil {
 			return c, err
 		}
-		if c.known && h.previous != c.sum {
-			return c, fmt.Errorf("%w: checksum chain broken at %s", ErrDamaged, p)
+		if c.known && h.prevSum != c.sum {
+			return c, fmt.Errorf("%w: checksum chain broken at %s", ErrCorrupt, p)
 		}
 		if (h.form == formHead) != (off == 0) || h.form == formMark {
-			return c, fmt.Errorf("%w: unexpected record of form %d at %s", ErrDamaged, h.form, p)
+			return c, fmt.Errorf("%w: unexpected record of form %d at %s", ErrCorrupt, h.form, p)
 		}
 		if h.form == formHead {
 			if _, err := decodeHeadInfo(payload); err != nil {
 				return c, err
 			}
 		}
-		c = chain{h.sum, true}
+		c = checksumChain{h.sum, true}
 		off += h.size()
 		if h.form == formEnd {
 			return c, nil
 		}
 	}
 	if info.Sealed {
-		return c, fmt.Errorf("%w: sealed segment %d has no end record", ErrDamaged, info.ID)
+		return c, fmt.Errorf("%w: sealed segment %d has no end record", ErrCorrupt, info.ID)
 	}
 	return c, nil
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // openPopulatedLog returns a log with several sealed segments.
-func filled(t *testing.T) (*Log, Config) {
+func openPopulatedLog(t *testing.T) (*Log, Config) {
 	t.Helper()
 	cfg := Config{FS: vfs.OS{}, Dir: filepath.Join(t.TempDir(), "log"), Identity: "test", SegmentBytes: 4096}
 	l, err := Open(cfg, Pos{}, func(Pos, uint8, []byte) error { return nil })
@@ -40,8 +40,8 @@ func mustAppend(t *testing.T, l *Log, n int) {
 }
 
 // A scrub may be verifying a log while its drive is closed for reopening.
-func TestAReaderBesideCloseGetsAnError(t *testing.T) {
-	l, _ := filled(t)
+func TestReadDuringCloseReturnsError(t *testing.T) {
+	l, _ := openPopulatedLog(t)
 	seg, err := l.files.acquire(l.Segments()[0].ID)
 	if err != nil {
 		t.Fatal(err)
@@ -58,8 +58,8 @@ func TestAReaderBesideCloseGetsAnError(t *testing.T) {
 	}
 }
 
-func TestVerifyFindsAFlipAnywhereInWhatIsSynced(t *testing.T) {
-	l, cfg := filled(t)
+func TestVerifyDetectsAnyFlippedSyncedByte(t *testing.T) {
+	l, cfg := openPopulatedLog(t)
 	if err := l.Verify(t.Context()); err != nil {
 		t.Fatalf("intact log: %v", err)
 	}
@@ -71,12 +71,12 @@ func TestVerifyFindsAFlipAnywhereInWhatIsSynced(t *testing.T) {
 		}
 		// Only bytes up to the end record are verified, and Bytes is where that record ends.
 		for off := int64(0); off < seg.Bytes; off += 37 {
-			flip(t, f, off)
+			flipByte(t, f, off)
 			// Padding after a payload is not covered by a checksum and is never read.
-			if err := l.Verify(t.Context()); !errors.Is(err, ErrDamaged) && !isPadding(off) {
+			if err := l.Verify(t.Context()); !errors.Is(err, ErrCorrupt) && !isPadding(off) {
 				t.Errorf("segment %d (sealed %v), flip at %d of %d: %v", seg.ID, seg.Sealed, off, seg.Bytes, err)
 			}
-			flip(t, f, off)
+			flipByte(t, f, off)
 		}
 		if err := f.Close(); err != nil {
 			t.Fatal(err)
@@ -91,7 +91,7 @@ func TestVerifyFindsAFlipAnywhereInWhatIsSynced(t *testing.T) {
 // 344, and follow a 64-byte head.
 func isPadding(off int64) bool { return off >= 64 && (off-64)%344 >= 340 }
 
-func flip(t *testing.T, f *os.File, off int64) {
+func flipByte(t *testing.T, f *os.File, off int64) {
 	t.Helper()
 	var b [1]byte
 	if _, err := f.ReadAt(b[:], off); err != nil {
@@ -103,8 +103,8 @@ func flip(t *testing.T, f *os.File, off int64) {
 	}
 }
 
-func TestVerifyIsNotMisledByTheWriter(t *testing.T) {
-	l, _ := filled(t)
+func TestVerifyDuringAppendsAndRemovals(t *testing.T) {
+	l, _ := openPopulatedLog(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() {

@@ -11,10 +11,10 @@ import (
 const (
 	// maxBatchBytes limits the data covered by one write and fdatasync. It keeps the first record
 	// of a burst from waiting for all the others, and limits the size of a torn tail.
-	maxBatch = 4 << 20
+	maxBatchBytes = 4 << 20
 	// copyThreshold is the size below which a payload part is copied to the staging buffer instead
 	// of getting its own entry in the write vector.
-	copyBelow = 16 << 10
+	copyThreshold = 16 << 10
 	// pageBytes is the page size of the operating system's file cache.
 	pageBytes = 4096
 )
@@ -25,25 +25,25 @@ type writer struct {
 	seg       *segment // pinned; nil until the first segment exists
 	size      int64    // nominal segment size; no record starts beyond it
 	pos       int64    // offset of the next record; everything before it is synced
-	previous  uint64   // header checksum of the last record
-	fresh     bool     // whether the head record has yet to be written
-	before    Pos      // end of the previous segment
+	prevSum   uint64   // header checksum of the last record
+	needsHead bool     // whether the head record has yet to be written
+	prevEnd   Pos      // end of the previous segment
 	sealed    bool     // whether the end record has been written
 	preparing bool
 	marked    bool
 	failed    error
 
-	stage   []byte   // staging buffer for the headers and small parts of a batch
-	flushed int      // number of bytes of stage already in vec
-	vec     [][]byte // write vector of the current batch
-	places  []Pos
+	stage     []byte   // staging buffer for the headers and small parts of a batch
+	flushed   int      // number of bytes of stage already in vec
+	vec       [][]byte // write vector of the current batch
+	positions []Pos
 }
 
 // run is the main loop of the writer goroutine.
 func (l *Log) run() {
 	defer close(l.stopped)
 	for {
-		batch := l.queue.take()
+		batch := l.queue.takeAll()
 		if len(batch) == 0 {
 			break
 		}
@@ -51,50 +51,50 @@ func (l *Log) run() {
 			rest = l.commit(rest)
 		}
 		clear(batch)
-		if l.queue.empty() {
-			l.mark()
+		if l.queue.isEmpty() {
+			l.writeMark()
 		}
 	}
-	l.finish()
+	l.stopWriter()
 }
 
 // commit writes and syncs as many entries of batch as fit in one write, and returns the rest.
 func (l *Log) commit(batch []entry) []entry {
 	w := &l.w
 	if size := batch[0].size; size > MaxPayload { // planBatch never places such a record after another
-		refuse(batch[:1], l.reject(fmt.Errorf("log: record of %d bytes exceeds the limit of %d", size, MaxPayload)))
+		failEntries(batch[:1], l.reject(fmt.Errorf("log: record of %d bytes exceeds the limit of %d", size, MaxPayload)))
 		return batch[1:]
 	}
 	if w.failed == nil {
-		if err := l.room(); err != nil {
-			return refuse(batch, l.reject(err))
+		if err := l.ensureActiveSegment(); err != nil {
+			return failEntries(batch, l.reject(err))
 		}
 	}
 	if w.failed != nil {
-		return refuse(batch, w.failed)
+		return failEntries(batch, w.failed)
 	}
-	b := l.gather(batch)
+	b := l.encodeBatch(batch)
 	if _, err := w.seg.file.WriteVec(w.vec, w.pos); err != nil {
-		return l.unwritten(batch, b, err)
+		return l.handleWriteError(batch, b, err)
 	}
 	if err := w.seg.file.Sync(); err != nil {
 		w.failed = l.fail(err)
-		return refuse(batch, w.failed)
+		return failEntries(batch, w.failed)
 	}
-	w.pos, w.previous, w.fresh, w.marked = b.end, b.previous, false, false
+	w.pos, w.prevSum, w.needsHead, w.marked = b.end, b.prevSum, false, false
 	w.sealed = b.sealed
 	l.files.update(w.seg, w.pos, w.sealed)
 	for i := range batch[:b.entries] {
-		batch[i].done(w.places[i], nil)
+		batch[i].done(w.positions[i], nil)
 	}
 	if !w.preparing && (w.sealed || w.pos*2 >= w.size) {
 		w.preparing = true
-		l.prepare(w.seg.id+1, l.segmentSize(w.size))
+		l.prepareSegment(w.seg.id+1, l.nextSegmentSize(w.size))
 	}
 	return batch[b.entries:]
 }
 
-func refuse(batch []entry, err error) []entry {
+func failEntries(batch []entry, err error) []entry {
 	for i := range batch {
 		batch[i].done(Pos{}, err)
 	}
@@ -113,31 +113,31 @@ func (l *Log) reject(err error) error {
 
 // handleWriteError handles a failed write. Unless the log is contiguous, a full file system is not
 // fatal: the header is erased, the batch is rejected, and the next batch overwrites it.
-func (l *Log) unwritten(batch []entry, b gathered, err error) []entry {
+func (l *Log) handleWriteError(batch []entry, b encodedBatch, err error) []entry {
 	w := &l.w
 	if vfs.IsFull(err) && !l.cfg.Contiguous {
 		if _, eraseErr := w.seg.file.WriteAt(make([]byte, headerLen), w.pos); eraseErr == nil {
-			return refused(batch, b, err)
+			return failEncodedBatch(batch, b, err)
 		}
 	}
 	w.failed = l.fail(err)
-	return refuse(batch, w.failed)
+	return failEntries(batch, w.failed)
 }
 
 // failEncodedBatch fails the entries that were encoded in b, and returns the rest.
-func refused(batch []entry, b gathered, err error) []entry {
+func failEncodedBatch(batch []entry, b encodedBatch, err error) []entry {
 	n := max(b.entries, 1)
-	refuse(batch[:n], fmt.Errorf("log: write: %w", err))
+	failEntries(batch[:n], fmt.Errorf("log: write: %w", err))
 	return batch[n:]
 }
 
 // ensureActiveSegment switches to the next segment if there is no current one or it is sealed.
-func (l *Log) room() error {
+func (l *Log) ensureActiveSegment() error {
 	w := &l.w
 	if w.seg != nil && !w.sealed {
 		return nil
 	}
-	before := w.before
+	before := w.prevEnd
 	if w.seg != nil && before.Segment <= w.seg.id {
 		before = Pos{Segment: w.seg.id, Offset: w.pos}
 	}
@@ -145,11 +145,11 @@ func (l *Log) room() error {
 	ahead := w.preparing
 	if !ahead {
 		w.preparing = true
-		l.prepare(id, l.segmentSize(w.size))
+		l.prepareSegment(id, l.nextSegmentSize(w.size))
 	}
 	p := <-l.next
 	if ahead && vfs.IsFull(p.err) { // space may have been freed since the attempt
-		l.prepare(id, l.segmentSize(w.size))
+		l.prepareSegment(id, l.nextSegmentSize(w.size))
 		p = <-l.next
 	}
 	w.preparing = false
@@ -168,53 +168,53 @@ func (l *Log) room() error {
 	if err != nil {
 		return err
 	}
-	w.seg, w.size, w.pos, w.fresh, w.sealed, w.before = seg, p.size, 0, true, false, before
+	w.seg, w.size, w.pos, w.needsHead, w.sealed, w.prevEnd = seg, p.size, 0, true, false, before
 	return nil
 }
 
 // encodedBatch describes a batch that is ready to be written.
-type gathered struct {
-	entries  int
-	end      int64
-	previous uint64
-	sealed   bool
+type encodedBatch struct {
+	entries int
+	end     int64
+	prevSum uint64
+	sealed  bool
 }
 
 // encodeBatch encodes the first entries of batch into w.vec and w.positions. It takes as many as
 // fit in the segment and in maxBatchBytes, and at least one if the segment is empty.
-func (l *Log) gather(batch []entry) gathered {
+func (l *Log) encodeBatch(batch []entry) encodedBatch {
 	w := &l.w
-	b := gathered{end: w.pos, previous: w.previous}
-	n, stage, full := w.fit(batch)
+	b := encodedBatch{end: w.pos, prevSum: w.prevSum}
+	n, stage, full := w.planBatch(batch)
 	stage += 2*(headerLen+headInfoLen) + pageBytes
 	if cap(w.stage) < stage {
 		w.stage = make([]byte, 0, stage)
 	}
-	w.stage, w.flushed, w.vec, w.places = w.stage[:0], 0, w.vec[:0], w.places[:0]
-	if w.fresh {
-		info := headInfo{version: Version, previous: w.before}.encode()
-		l.lay(&b, header{form: formHead, payload: xxh3.Hash(info)}, [][]byte{info})
+	w.stage, w.flushed, w.vec, w.positions = w.stage[:0], 0, w.vec[:0], w.positions[:0]
+	if w.needsHead {
+		info := headInfo{version: Version, previous: w.prevEnd}.encode()
+		l.encodeRecord(&b, header{form: formHead, payloadSum: xxh3.Hash(info)}, [][]byte{info})
 	}
 	for i := range batch[:n] {
-		w.places = append(w.places, Pos{w.seg.id, b.end})
+		w.positions = append(w.positions, Pos{w.seg.id, b.end})
 		e := &batch[i]
-		l.lay(&b, header{kind: e.kind, payload: e.sum}, e.parts)
+		l.encodeRecord(&b, header{kind: e.kind, payloadSum: e.sum}, e.parts)
 	}
 	b.entries = n
 	if full {
-		l.lay(&b, header{form: formEnd, payload: xxh3.Hash(nil)}, nil)
+		l.encodeRecord(&b, header{form: formEnd, payloadSum: xxh3.Hash(nil)}, nil)
 		b.sealed = true
 	}
-	w.pad(b.end)
+	w.padToPage(b.end)
 	w.flushStage()
 	return b
 }
 
 // planBatch returns the number of entries that fit in the next write, the staging space that they
 // need, and whether they fill the segment.
-func (w *writer) fit(batch []entry) (n, stage int, full bool) {
-	pos, empty := w.pos, w.fresh
-	if w.fresh {
+func (w *writer) planBatch(batch []entry) (n, stage int, full bool) {
+	pos, empty := w.pos, w.needsHead
+	if w.needsHead {
 		pos += RecordSize(headInfoLen)
 	}
 	start := pos
@@ -223,15 +223,15 @@ func (w *writer) fit(batch []entry) (n, stage int, full bool) {
 		if !empty && pos+size+headerLen > w.size {
 			return n, stage, true
 		}
-		if n > 0 && pos+size-start > maxBatch {
+		if n > 0 && pos+size-start > maxBatchBytes {
 			return n, stage, false
 		}
 		empty = false
 		pos += size
 		n++
-		stage += headerLen + align
+		stage += headerLen + recordAlign
 		for _, p := range e.parts {
-			if len(p) < copyBelow {
+			if len(p) < copyThreshold {
 				stage += len(p)
 			}
 		}
@@ -241,17 +241,17 @@ func (w *writer) fit(batch []entry) (n, stage int, full bool) {
 
 // encodeRecord encodes one record at b.end. It must not reallocate w.stage, because the write
 // vector points into it.
-func (l *Log) lay(b *gathered, h header, parts [][]byte) {
+func (l *Log) encodeRecord(b *encodedBatch, h header, parts [][]byte) {
 	w := &l.w
 	for _, p := range parts {
 		h.length += uint32(len(p))
 	}
-	h.synced, h.previous = uint32(w.pos), b.previous
+	h.synced, h.prevSum = uint32(w.pos), b.prevSum
 	at := len(w.stage)
 	w.stage = w.stage[:at+headerLen]
 	h.encode(w.stage[at:], l.seed, Pos{w.seg.id, b.end})
 	for _, p := range parts {
-		if len(p) < copyBelow {
+		if len(p) < copyThreshold {
 			w.stage = append(w.stage, p...)
 			continue
 		}
@@ -262,12 +262,12 @@ func (l *Log) lay(b *gathered, h header, parts [][]byte) {
 		w.stage = append(w.stage, 0)
 	}
 	b.end += h.size()
-	b.previous = h.sum
+	b.prevSum = h.sum
 }
 
 // padToPage appends zeros up to the next page boundary, so that the kernel need not read the old
 // contents of a reused segment.
-func (w *writer) pad(end int64) {
+func (w *writer) padToPage(end int64) {
 	n := min((end+pageBytes-1)/pageBytes*pageBytes, w.size) - end
 	if n <= 0 {
 		return
@@ -288,13 +288,13 @@ func (w *writer) flushStage() {
 // writeMark writes a mark record, which proves that all earlier records were synced. It needs no
 // fdatasync of its own, because it only helps to detect later corruption and is flushed by a later
 // sync.
-func (l *Log) mark() {
+func (l *Log) writeMark() {
 	w := &l.w
-	if w.failed != nil || w.seg == nil || w.fresh || w.sealed || w.marked {
+	if w.failed != nil || w.seg == nil || w.needsHead || w.sealed || w.marked {
 		return
 	}
 	var b [headerLen]byte
-	h := header{form: formMark, payload: xxh3.Hash(nil), synced: uint32(w.pos), previous: w.previous}
+	h := header{form: formMark, payloadSum: xxh3.Hash(nil), synced: uint32(w.pos), prevSum: w.prevSum}
 	h.encode(b[:], l.seed, Pos{w.seg.id, w.pos})
 	if _, err := w.seg.file.WriteAt(b[:], w.pos); err != nil && !vfs.IsFull(err) {
 		w.failed = l.fail(err)
@@ -304,10 +304,10 @@ func (l *Log) mark() {
 }
 
 // stopWriter writes and syncs the final mark, and removes the segment that was prepared in advance.
-func (l *Log) finish() {
+func (l *Log) stopWriter() {
 	w := &l.w
-	l.mark()
-	if w.failed == nil && w.seg != nil && !w.fresh {
+	l.writeMark()
+	if w.failed == nil && w.seg != nil && !w.needsHead {
 		if err := w.seg.file.Sync(); err != nil {
 			w.failed = l.fail(err)
 		}

@@ -9,7 +9,7 @@ import (
 	"holdfast/node/drive/log"
 )
 
-func sample() Header {
+func sampleHeader() Header {
 	h := Header{Blob: 77, Origin: log.Pos{Segment: 3, Offset: 4096}}
 	h.Index, h.K, h.M, h.BlockLen, h.Length = 5, 4, 2, 1000, 2500
 	for i := range h.Data {
@@ -18,9 +18,9 @@ func sample() Header {
 	return h
 }
 
-func TestHeaderAndTrailerAreWhatTheyWere(t *testing.T) {
+func TestHeaderAndTrailerFormatsAreStable(t *testing.T) {
 	var b [HeaderLen]byte
-	h := sample()
+	h := sampleHeader()
 	h.Encode(b[:])
 	if got := hex.EncodeToString(b[:]); got != headerV1 {
 		t.Errorf("the header changed; it is now\n%s", got)
@@ -29,7 +29,7 @@ func TestHeaderAndTrailerAreWhatTheyWere(t *testing.T) {
 		t.Errorf("decoded %+v, %v", back, err)
 	}
 	var tr [TrailerLen]byte
-	if err := Seal(tr[:], h.Spec, 2, make([]byte, 500), node.SumOf(make([]byte, 500))); err != nil {
+	if err := WriteTrailer(tr[:], h.Spec, 2, make([]byte, 500), node.Checksum(make([]byte, 500))); err != nil {
 		t.Fatal(err)
 	}
 	if got := hex.EncodeToString(tr[:]); got != trailerV1 {
@@ -44,14 +44,14 @@ const (
 		"c409000000000000f401000000000000ce210c5f38f83158a0086783ec987244"
 )
 
-func TestATrailerFitsOneBlockOfOneShard(t *testing.T) {
-	s := sample().Spec
+func TestTrailerMatchesOnlyItsOwnBlock(t *testing.T) {
+	s := sampleHeader().Spec
 	payload := []byte("payload of block one")
 	var tr [TrailerLen]byte
-	if err := Seal(tr[:], s, 1, payload, node.SumOf(payload)); err != nil {
+	if err := WriteTrailer(tr[:], s, 1, payload, node.Checksum(payload)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(tr[:], s, 1, payload); err != nil {
+	if _, err := VerifyBlock(tr[:], s, 1, payload); err != nil {
 		t.Fatal(err)
 	}
 	others := map[string]func(s *node.Spec, n *int, p *[]byte){
@@ -68,20 +68,20 @@ func TestATrailerFitsOneBlockOfOneShard(t *testing.T) {
 	for what, change := range others {
 		s, n, p := s, 1, payload
 		change(&s, &n, &p)
-		if _, err := Open(tr[:], s, n, p); !errors.Is(err, ErrDamaged) {
+		if _, err := VerifyBlock(tr[:], s, n, p); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
 	for i := range tr {
 		tr[i] ^= 4
-		if _, err := Open(tr[:], s, 1, payload); !errors.Is(err, ErrDamaged) {
+		if _, err := VerifyBlock(tr[:], s, 1, payload); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("byte %d flipped: %v", i, err)
 		}
 		tr[i] ^= 4
 	}
 }
 
-func TestImpossibleShardsAreRefused(t *testing.T) {
+func TestInvalidSpecsAreRejected(t *testing.T) {
 	for what, change := range map[string]func(*node.Spec){
 		"no data ID":      func(s *node.Spec) { s.Data = node.Spec{}.Data },
 		"k of 0":          func(s *node.Spec) { s.K = 0 },
@@ -91,9 +91,9 @@ func TestImpossibleShardsAreRefused(t *testing.T) {
 		"large blocks":    func(s *node.Spec) { s.BlockLen = node.MaxBlockLen + 1 },
 		"too long":        func(s *node.Spec) { s.Length = MaxLength + 1 },
 	} {
-		s := sample().Spec
+		s := sampleHeader().Spec
 		change(&s)
-		if Check(s) == nil {
+		if ValidateSpec(s) == nil {
 			t.Errorf("%s is accepted", what)
 		}
 	}
@@ -101,7 +101,7 @@ func TestImpossibleShardsAreRefused(t *testing.T) {
 
 func FuzzDecodeHeader(f *testing.F) {
 	var b [HeaderLen]byte
-	sample().Encode(b[:])
+	sampleHeader().Encode(b[:])
 	f.Add(b[:])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		h, err := DecodeHeader(b)
@@ -110,7 +110,7 @@ func FuzzDecodeHeader(f *testing.F) {
 		}
 		var again [HeaderLen]byte
 		h.Encode(again[:])
-		if Check(h.Spec) != nil {
+		if ValidateSpec(h.Spec) != nil {
 			t.Error("an invalid spec was decoded")
 		}
 	})

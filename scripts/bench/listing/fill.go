@@ -11,8 +11,8 @@ import (
 
 // populateBucket creates a bucket with the given number of objects. An existing bucket is assumed
 // to have been populated by an earlier run.
-func (m *measurement) fill(ctx context.Context, bucket string, versioned bool, objects int, key func(n int) string) error {
-	if there, err := m.Client.BucketExists(ctx, bucket); there || err != nil {
+func (m *measurement) populateBucket(ctx context.Context, bucket string, versioned bool, objects int, key func(n int) string) error {
+	if exists, err := m.Client.BucketExists(ctx, bucket); exists || err != nil {
 		return err
 	}
 	if err := m.Client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}); err != nil {
@@ -23,7 +23,7 @@ func (m *measurement) fill(ctx context.Context, bucket string, versioned bool, o
 			return err
 		}
 	}
-	return spread(m.clients, objects, func(n int) error { return m.put(ctx, bucket, key(n)) })
+	return forEachParallel(m.clients, objects, func(n int) error { return m.put(ctx, bucket, key(n)) })
 }
 
 func (m *measurement) put(ctx context.Context, bucket, key string) error {
@@ -35,10 +35,10 @@ func (m *measurement) put(ctx context.Context, bucket, key string) error {
 const deleters = 6
 
 // deleteObjects deletes the generated objects in batches of 1,000.
-func (m *measurement) empty(ctx context.Context, bucket string, key func(n int) string) error {
+func (m *measurement) deleteObjects(ctx context.Context, bucket string, key func(n int) string) error {
 	const each = 1000
-	return spread(deleters, (m.objects+each-1)/each, func(part int) (err error) {
-		for range tries {
+	return forEachParallel(deleters, (m.objects+each-1)/each, func(part int) (err error) {
+		for range maxDeleteAttempts {
 			objects := make(chan minio.ObjectInfo, each)
 			for n := part * each; n < min((part+1)*each, m.objects); n++ {
 				objects <- minio.ObjectInfo{Key: key(n)}
@@ -58,11 +58,11 @@ func (m *measurement) empty(ctx context.Context, bucket string, key func(n int) 
 
 // maxDeleteAttempts limits the attempts per batch. Deletions can time out on a heavily loaded
 // machine.
-const tries = 10
+const maxDeleteAttempts = 10
 
 // forEachParallel calls f for 0 through n-1 from the given number of goroutines. It stops at the
 // first error.
-func spread(clients, n int, f func(n int) error) error {
+func forEachParallel(clients, n int, f func(n int) error) error {
 	var next atomic.Int64
 	var failed atomic.Pointer[error]
 	var wg sync.WaitGroup

@@ -46,7 +46,7 @@ func main() {
 }
 
 // restartCount is the number of restarts to measure.
-const starts = 3
+const restartCount = 3
 
 func run(ctx context.Context, binary, dir string, cases []string, objects, clients, pages int) (err error) {
 	if dir == "" {
@@ -63,7 +63,7 @@ func run(ctx context.Context, binary, dir string, cases []string, objects, clien
 	}
 	defer func() { s.Stop() }()
 	m := &measurement{Server: s, objects: objects, clients: clients, pages: pages}
-	steps := map[string]func(context.Context) error{"prefixes": m.prefixes, "deleted": m.deleted, "hidden": m.hidden}
+	steps := map[string]func(context.Context) error{"prefixes": m.measurePrefixes, "deleted": m.measureDeleted, "hidden": m.measureDeleteMarkers}
 	for _, name := range cases {
 		step := steps[name]
 		if step == nil {
@@ -76,7 +76,7 @@ func run(ctx context.Context, binary, dir string, cases []string, objects, clien
 			return err
 		}
 	}
-	for range starts {
+	for range restartCount {
 		s.Stop()
 		took, err := s.Start(ctx)
 		if err != nil {
@@ -94,22 +94,22 @@ type measurement struct {
 }
 
 // pageRequest is a listing request and the number of entries that it must return.
-type page struct {
-	name string
-	core func(c *minio.Core) (entries int, err error)
-	want int
+type pageRequest struct {
+	name  string
+	fetch func(c *minio.Core) (entries int, err error)
+	want  int
 }
 
-func list(bucket, prefix, delimiter string, limit, want int) page {
-	return page{name: bucket, want: want, core: func(c *minio.Core) (int, error) {
+func objectsPage(bucket, prefix, delimiter string, limit, want int) pageRequest {
+	return pageRequest{name: bucket, want: want, fetch: func(c *minio.Core) (int, error) {
 		r, err := c.ListObjectsV2(bucket, prefix, "", "", delimiter, limit)
 		return len(r.Contents) + len(r.CommonPrefixes), err
 	}}
 }
 
 // versionsPage returns a request for the first entry of a version listing.
-func versions(bucket, prefix string) page {
-	return page{name: bucket, want: 1, core: func(c *minio.Core) (entries int, err error) {
+func versionsPage(bucket, prefix string) pageRequest {
+	return pageRequest{name: bucket, want: 1, fetch: func(c *minio.Core) (entries int, err error) {
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		for o := range c.Client.ListObjects(ctx, bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true, WithVersions: true, MaxKeys: 1}) {
@@ -120,54 +120,54 @@ func versions(bucket, prefix string) page {
 }
 
 // compareCPU requests a and b alternately and prints the server's CPU time per page for each.
-func (m *measurement) compare(what string, a, b page) error {
+func (m *measurement) compareCPU(label string, a, b pageRequest) error {
 	var cpu [2]time.Duration
 	const turns = 10
 	for range turns {
-		for n, p := range []page{a, b} {
+		for n, p := range []pageRequest{a, b} {
 			before := m.CPU()
 			for range max(1, m.pages/turns) {
-				if got, err := p.core(m.Client); err != nil || got != p.want {
-					return fmt.Errorf("%s: page of %s has %d entries, want %d: %v", what, p.name, got, p.want, err)
+				if got, err := p.fetch(m.Client); err != nil || got != p.want {
+					return fmt.Errorf("%s: page of %s has %d entries, want %d: %v", label, p.name, got, p.want, err)
 				}
 			}
 			cpu[n] += m.CPU() - before
 		}
 	}
 	each := func(d time.Duration) float64 { return d.Seconds() * 1e3 / float64(turns*max(1, m.pages/turns)) }
-	fmt.Printf("%-48s %8.1f ms  versus %8.1f ms  %6.2f times\n", what, each(cpu[0]), each(cpu[1]), each(cpu[0])/max(each(cpu[1]), 0.01))
+	fmt.Printf("%-48s %8.1f ms  versus %8.1f ms  %6.2f times\n", label, each(cpu[0]), each(cpu[1]), each(cpu[0])/max(each(cpu[1]), 0.01))
 	return nil
 }
 
 // maxPrefixedObjects limits the number of objects under common prefixes. More would not change the
 // result, because a listing seeks past them.
-const prefixed = 100_000
+const maxPrefixedObjects = 100_000
 
-func (m *measurement) prefixes(ctx context.Context) error {
-	if err := m.fill(ctx, "prefixes", false, min(m.objects, prefixed), func(n int) string { return fmt.Sprintf("dir%04d/%08d", n%1000, n) }); err != nil {
+func (m *measurement) measurePrefixes(ctx context.Context) error {
+	if err := m.populateBucket(ctx, "prefixes", false, min(m.objects, maxPrefixedObjects), func(n int) string { return fmt.Sprintf("dir%04d/%08d", n%1000, n) }); err != nil {
 		return err
 	}
 	want := min(1000, m.objects)
-	return m.compare("1,000 common prefixes versus 1,000 keys", list("prefixes", "", "/", 1000, want), list("prefixes", "", "", 1000, want))
+	return m.compareCPU("1,000 common prefixes versus 1,000 keys", objectsPage("prefixes", "", "/", 1000, want), objectsPage("prefixes", "", "", 1000, want))
 }
 
-func (m *measurement) deleted(ctx context.Context) error {
-	return m.behind(ctx, "deleted", false)
+func (m *measurement) measureDeleted(ctx context.Context) error {
+	return m.measureAfterDeletion(ctx, "deleted", false)
 }
 
-func (m *measurement) hidden(ctx context.Context) error {
-	return m.behind(ctx, "hidden", true)
+func (m *measurement) measureDeleteMarkers(ctx context.Context) error {
+	return m.measureAfterDeletion(ctx, "hidden", true)
 }
 
 // measureAfterDeletion deletes all objects in a bucket except the last key, and measures listings
 // of that key during and after the deletion.
-func (m *measurement) behind(ctx context.Context, bucket string, versioned bool) error {
+func (m *measurement) measureAfterDeletion(ctx context.Context, bucket string, versioned bool) error {
 	fresh := bucket + "-fresh"
 	key := func(n int) string { return fmt.Sprintf("queue/%08d", n) }
-	if err := m.fill(ctx, bucket, versioned, m.objects, key); err != nil {
+	if err := m.populateBucket(ctx, bucket, versioned, m.objects, key); err != nil {
 		return err
 	}
-	if err := m.fill(ctx, fresh, versioned, 0, nil); err != nil {
+	if err := m.populateBucket(ctx, fresh, versioned, 0, nil); err != nil {
 		return err
 	}
 	for _, b := range []string{bucket, fresh} {
@@ -175,31 +175,31 @@ func (m *measurement) behind(ctx context.Context, bucket string, versioned bool)
 			return err
 		}
 	}
-	a, b := list(bucket, "queue/", "", 1, 1), list(fresh, "queue/", "", 1, 1)
-	if err := m.during(fmt.Sprintf("while %d clients delete, %s", deleters, bucket), a, b, func() error { return m.empty(ctx, bucket, key) }); err != nil {
+	a, b := objectsPage(bucket, "queue/", "", 1, 1), objectsPage(fresh, "queue/", "", 1, 1)
+	if err := m.compareLatencyDuring(fmt.Sprintf("while %d clients delete, %s", deleters, bucket), a, b, func() error { return m.deleteObjects(ctx, bucket, key) }); err != nil {
 		return err
 	}
-	for _, p := range []page{a, b} {
+	for _, p := range []pageRequest{a, b} {
 		before, start := m.CPU(), time.Now()
-		if _, err := p.core(m.Client); err != nil {
+		if _, err := p.fetch(m.Client); err != nil {
 			return err
 		}
 		fmt.Printf("%-48s %8.1f ms  CPU %8.1f ms\n", "first page after deletion, "+p.name, time.Since(start).Seconds()*1e3, (m.CPU()-before).Seconds()*1e3)
 	}
-	if err := m.compare(fmt.Sprintf("after %d objects, %s, versus fresh", m.objects, bucket), a, b); err != nil {
+	if err := m.compareCPU(fmt.Sprintf("after %d objects, %s, versus fresh", m.objects, bucket), a, b); err != nil {
 		return err
 	}
 	if versioned { // The deleted objects' versions still exist and sort first.
 		return nil
 	}
-	return m.compare(fmt.Sprintf("versions after %d objects, %s, versus fresh", m.objects, bucket), versions(bucket, "queue/"), versions(fresh, "queue/"))
+	return m.compareCPU(fmt.Sprintf("versions after %d objects, %s, versus fresh", m.objects, bucket), versionsPage(bucket, "queue/"), versionsPage(fresh, "queue/"))
 }
 
 // compareLatencyDuring requests a and b alternately while work runs, and prints their median
 // latencies.
-func (m *measurement) during(what string, a, b page, do func() error) error {
+func (m *measurement) compareLatencyDuring(label string, a, b pageRequest, work func() error) error {
 	done := make(chan error, 1)
-	go func() { done <- do() }()
+	go func() { done <- work() }()
 	var took [2][]time.Duration
 	for {
 		select {
@@ -210,14 +210,14 @@ func (m *measurement) during(what string, a, b page, do func() error) error {
 			slices.Sort(took[0])
 			slices.Sort(took[1])
 			x, y := took[0][len(took[0])/2].Seconds()*1e3, took[1][len(took[1])/2].Seconds()*1e3
-			fmt.Printf("%-48s %8.1f ms  versus %8.1f ms  %6.2f times (latency, not CPU)\n", what, x, y, x/y)
+			fmt.Printf("%-48s %8.1f ms  versus %8.1f ms  %6.2f times (latency, not CPU)\n", label, x, y, x/y)
 			return nil
 		default:
 		}
-		for n, p := range []page{a, b} {
+		for n, p := range []pageRequest{a, b} {
 			start := time.Now()
-			if got, err := p.core(m.Client); err != nil || got != p.want {
-				return fmt.Errorf("%s: page of %s has %d entries, want %d: %v", what, p.name, got, p.want, err)
+			if got, err := p.fetch(m.Client); err != nil || got != p.want {
+				return fmt.Errorf("%s: page of %s has %d entries, want %d: %v", label, p.name, got, p.want, err)
 			}
 			took[n] = append(took[n], time.Since(start))
 		}

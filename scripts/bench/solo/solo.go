@@ -65,7 +65,7 @@ func (s *Server) Start(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	for time.Since(begin) < readyTimeout && ctx.Err() == nil {
-		if s.ready(ctx, address) {
+		if s.isReady(ctx, address) {
 			return time.Since(begin), nil
 		}
 		time.Sleep(readyPoll)
@@ -74,8 +74,8 @@ func (s *Server) Start(ctx context.Context) (time.Duration, error) {
 	return 0, errors.New("the server did not become ready")
 }
 
-func (s *Server) ready(ctx context.Context, address string) bool {
-	ca, err := os.ReadFile(s.Certificate())
+func (s *Server) isReady(ctx context.Context, address string) bool {
+	ca, err := os.ReadFile(s.CAFile())
 	if err != nil {
 		return false
 	}
@@ -132,12 +132,12 @@ func (s *Server) Memory() int64 {
 }
 
 // Admin runs `holdfast admin` with args and returns its standard output.
-func (s *Server) Admin(ctx context.Context, words ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, s.Binary, append([]string{"admin"}, words...)...)
-	cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+User, "HOLDFAST_ROOT_PASSWORD="+Password, "HOLDFAST_ENDPOINT="+s.Client.EndpointURL().String(), "HOLDFAST_CA="+s.Certificate())
+func (s *Server) Admin(ctx context.Context, args ...string) ([]byte, error) {
+	cmd := exec.CommandContext(ctx, s.Binary, append([]string{"admin"}, args...)...)
+	cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+User, "HOLDFAST_ROOT_PASSWORD="+Password, "HOLDFAST_ENDPOINT="+s.Client.EndpointURL().String(), "HOLDFAST_CA="+s.CAFile())
 	out, err := cmd.Output()
 	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("holdfast admin %s: %w: %s", strings.Join(words, " "), err, bytes.TrimSpace(failed.Stderr))
+		err = fmt.Errorf("holdfast admin %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(failed.Stderr))
 	}
 	return out, err
 }
@@ -158,4 +158,4 @@ func (s *Server) CPU() time.Duration {
 }
 
 // CAFile returns the path of the CA certificate that clients must trust.
-func (s *Server) Certificate() string { return filepath.Join(s.Dir, "data", "certs", "ca.pem") }
+func (s *Server) CAFile() string { return filepath.Join(s.Dir, "data", "certs", "ca.pem") }

@@ -26,10 +26,10 @@ import (
 )
 
 const (
-	bucket = "stalled"
-	length = 5_000_000 // bytes
+	bucket     = "stalled"
+	uploadSize = 5_000_000 // bytes
 	// uploadInterval is the delay between timed uploads.
-	between = time.Second
+	uploadInterval = time.Second
 )
 
 func main() {
@@ -47,8 +47,8 @@ func main() {
 }
 
 func run(ctx context.Context, binary string, uploads, sent, measured int) error {
-	if sent < 0 || sent >= length {
-		return fmt.Errorf("--sent must be less than %d", length)
+	if sent < 0 || sent >= uploadSize {
+		return fmt.Errorf("--sent must be less than %d", uploadSize)
 	}
 	dir, err := os.MkdirTemp("", "holdfast-stalled-")
 	if err != nil {
@@ -63,10 +63,10 @@ func run(ctx context.Context, binary string, uploads, sent, measured int) error 
 	if err := s.Client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}); err != nil {
 		return err
 	}
-	if err := put(ctx, s, "alone"); err != nil {
+	if err := timeUpload(ctx, s, "alone"); err != nil {
 		return err
 	}
-	conns, err := stall(ctx, s, uploads, sent)
+	conns, err := startStalledUploads(ctx, s, uploads, sent)
 	defer func() {
 		for _, c := range conns {
 			_ = c.Close()
@@ -76,32 +76,32 @@ func run(ctx context.Context, binary string, uploads, sent, measured int) error 
 		return err
 	}
 	for n := range measured {
-		if err := put(ctx, s, fmt.Sprintf("upload %d with %d stalled uploads", n+1, uploads)); err != nil {
+		if err := timeUpload(ctx, s, fmt.Sprintf("upload %d with %d stalled uploads", n+1, uploads)); err != nil {
 			return err
 		}
-		time.Sleep(between)
+		time.Sleep(uploadInterval)
 	}
 	return nil
 }
 
 // timeUpload uploads one object and prints how long it took.
-func put(ctx context.Context, s *solo.Server, what string) error {
+func timeUpload(ctx context.Context, s *solo.Server, label string) error {
 	begin := time.Now()
-	_, err := s.Client.Client.PutObject(ctx, bucket, "normal", bytes.NewReader(make([]byte, length)), length, minio.PutObjectOptions{})
+	_, err := s.Client.Client.PutObject(ctx, bucket, "normal", bytes.NewReader(make([]byte, uploadSize)), uploadSize, minio.PutObjectOptions{})
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%-44s %8.2f s\n", what, time.Since(begin).Seconds())
+	fmt.Printf("%-44s %8.2f s\n", label, time.Since(begin).Seconds())
 	return nil
 }
 
 // dialConcurrency is the number of connections that are opened concurrently.
-const openers = 32
+const dialConcurrency = 32
 
 // startStalledUploads opens one connection per upload and sends a PUT request with an incomplete
 // body on each.
-func stall(ctx context.Context, s *solo.Server, uploads, sent int) (conns []net.Conn, err error) {
-	ca, err := os.ReadFile(s.Certificate())
+func startStalledUploads(ctx context.Context, s *solo.Server, uploads, sent int) (conns []net.Conn, err error) {
+	ca, err := os.ReadFile(s.CAFile())
 	if err != nil {
 		return nil, err
 	}
@@ -112,13 +112,13 @@ func stall(ctx context.Context, s *solo.Server, uploads, sent int) (conns []net.
 	if err != nil {
 		return nil, err
 	}
-	head := fmt.Sprintf("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n", u.RequestURI(), u.Host, length)
+	head := fmt.Sprintf("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n", u.RequestURI(), u.Host, uploadSize)
 	request := append([]byte(head), make([]byte, sent)...)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for n := range openers {
+	for n := range dialConcurrency {
 		wg.Go(func() {
-			for range (uploads + openers - 1 - n) / openers {
+			for range (uploads + dialConcurrency - 1 - n) / dialConcurrency {
 				c, failed := dialer.DialContext(ctx, "tcp", u.Host)
 				if failed == nil {
 					_ = c.SetWriteDeadline(time.Now().Add(time.Minute))

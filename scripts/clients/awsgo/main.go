@@ -29,10 +29,10 @@ import (
 
 // ssecKey holds an SSE-C key in the form that the SDK expects. All fields are nil if SSE-C is not
 // used.
-type customer struct{ algorithm, key, md5 *string }
+type ssecKey struct{ algorithm, key, md5 *string }
 
 // managedEncryption holds SSE-S3 or SSE-KMS settings. The zero value requests neither.
-type managed struct {
+type managedEncryption struct {
 	algorithm types.ServerSideEncryption
 	master    *string
 }
@@ -41,9 +41,9 @@ type client struct {
 	*s3.Client
 	http      *http.Client
 	bucket    *string
-	key, key2 customer
+	key, key2 ssecKey
 	// encryption applies to uploads, and encryption2 to copies.
-	encryption, encryption2 managed
+	encryption, encryption2 managedEncryption
 }
 
 func main() {
@@ -59,8 +59,8 @@ func run(ctx context.Context, step string) error {
 		return err
 	}
 	steps := map[string]func(context.Context) error{
-		"bucket": c.makeBucket, "put": c.put, "get": c.get, "range": c.ranged, "head": c.head, "copy": c.copy,
-		"multipart": c.multipart, "rotate": c.rotate, "list": c.list, "presign": c.presign,
+		"bucket": c.makeBucket, "put": c.put, "get": c.get, "range": c.getRange, "head": c.head, "copy": c.copy,
+		"multipart": c.multipart, "rotate": c.rotateKey, "list": c.list, "presign": c.presign,
 	}
 	if os.Getenv("HF_TRANSFER") != "" {
 		steps = transferSteps(c)
@@ -85,32 +85,32 @@ func connect() (*client, error) {
 		BaseEndpoint: aws.String(os.Getenv("HF_URL")), UsePathStyle: true, Region: "us-east-1", HTTPClient: c.http, RetryMaxAttempts: 1,
 		Credentials: credentials.NewStaticCredentialsProvider(os.Getenv("HF_ACCESS"), os.Getenv("HF_SECRET"), ""),
 	})
-	if c.key, err = parse(os.Getenv("HF_KEY")); err != nil {
+	if c.key, err = parseSSECKey(os.Getenv("HF_KEY")); err != nil {
 		return nil, err
 	}
-	c.encryption, c.encryption2 = managedBy("HF_ENCRYPTION", "HF_MASTER"), managedBy("HF_ENCRYPTION2", "HF_MASTER2")
-	c.key2, err = parse(os.Getenv("HF_KEY2"))
+	c.encryption, c.encryption2 = encryptionFromEnv("HF_ENCRYPTION", "HF_MASTER"), encryptionFromEnv("HF_ENCRYPTION2", "HF_MASTER2")
+	c.key2, err = parseSSECKey(os.Getenv("HF_KEY2"))
 	return c, err
 }
 
-func parse(text string) (customer, error) {
+func parseSSECKey(text string) (ssecKey, error) {
 	if text == "" {
-		return customer{}, nil
+		return ssecKey{}, nil
 	}
 	raw, err := base64.StdEncoding.DecodeString(text)
 	sum := md5.Sum(raw)
-	return customer{aws.String("AES256"), &text, aws.String(base64.StdEncoding.EncodeToString(sum[:]))}, err
+	return ssecKey{aws.String("AES256"), &text, aws.String(base64.StdEncoding.EncodeToString(sum[:]))}, err
 }
 
-func managedBy(algorithm, master string) managed {
-	m := managed{algorithm: types.ServerSideEncryption(os.Getenv(algorithm))}
+func encryptionFromEnv(algorithm, master string) managedEncryption {
+	m := managedEncryption{algorithm: types.ServerSideEncryption(os.Getenv(algorithm))}
 	if name := os.Getenv(master); name != "" {
 		m.master = &name
 	}
 	return m
 }
 
-func payload(name string) []byte {
+func readPayload(name string) []byte {
 	b, err := os.ReadFile(filepath.Join(os.Getenv("HF_FILES"), name))
 	if err != nil {
 		panic(err)
@@ -118,7 +118,7 @@ func payload(name string) []byte {
 	return b
 }
 
-func (c *client) read(ctx context.Context, key string, k customer, byteRange *string) ([]byte, error) {
+func (c *client) read(ctx context.Context, key string, k ssecKey, byteRange *string) ([]byte, error) {
 	r, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: c.bucket, Key: &key, Range: byteRange,
 		SSECustomerAlgorithm: k.algorithm, SSECustomerKey: k.key, SSECustomerKeyMD5: k.md5})
 	if err != nil {
@@ -128,7 +128,7 @@ func (c *client) read(ctx context.Context, key string, k customer, byteRange *st
 	return io.ReadAll(r.Body)
 }
 
-func (c *client) same(ctx context.Context, key string, k customer, want []byte) error {
+func (c *client) verifyObject(ctx context.Context, key string, k ssecKey, want []byte) error {
 	got, err := c.read(ctx, key, k, nil)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", key, err)
@@ -158,7 +158,7 @@ func (c *client) put(ctx context.Context) error {
 		if name == "empty" || name == "mid" {
 			body = name
 		}
-		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: c.bucket, Key: &name, Body: bytes.NewReader(payload(body)), ChecksumAlgorithm: sum,
+		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: c.bucket, Key: &name, Body: bytes.NewReader(readPayload(body)), ChecksumAlgorithm: sum,
 			Metadata: map[string]string{"colour": "green"}, ContentType: aws.String("text/x-test"),
 			ServerSideEncryption: c.encryption.algorithm, SSEKMSKeyId: c.encryption.master,
 			SSECustomerAlgorithm: c.key.algorithm, SSECustomerKey: c.key.key, SSECustomerKeyMD5: c.key.md5})
@@ -171,16 +171,16 @@ func (c *client) put(ctx context.Context) error {
 
 func (c *client) get(ctx context.Context) error {
 	for _, name := range []string{"empty", "tiny", "mid"} {
-		if err := c.same(ctx, name, c.key, payload(name)); err != nil {
+		if err := c.verifyObject(ctx, name, c.key, readPayload(name)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *client) ranged(ctx context.Context) error {
+func (c *client) getRange(ctx context.Context) error {
 	got, err := c.read(ctx, "mid", c.key, aws.String("bytes=65000-66199"))
-	if err == nil && !bytes.Equal(got, payload("mid")[65000:66200]) {
+	if err == nil && !bytes.Equal(got, readPayload("mid")[65000:66200]) {
 		err = fmt.Errorf("range: content mismatch (got %d bytes)", len(got))
 	}
 	return err
@@ -201,7 +201,7 @@ func (c *client) head(ctx context.Context) error {
 	return nil
 }
 
-func (c *client) copyTo(ctx context.Context, from string, k customer, to string, k2 customer, m managed) error {
+func (c *client) copyTo(ctx context.Context, from string, k ssecKey, to string, k2 ssecKey, m managedEncryption) error {
 	_, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: c.bucket, Key: &to, CopySource: aws.String(*c.bucket + "/" + from),
 		ServerSideEncryption: m.algorithm, SSEKMSKeyId: m.master,
 		CopySourceSSECustomerAlgorithm: k.algorithm, CopySourceSSECustomerKey: k.key, CopySourceSSECustomerKeyMD5: k.md5,
@@ -213,11 +213,11 @@ func (c *client) copy(ctx context.Context) error {
 	if err := c.copyTo(ctx, "mid", c.key, "copy", c.key2, c.encryption2); err != nil {
 		return err
 	}
-	return c.same(ctx, "copy", c.key2, payload("mid"))
+	return c.verifyObject(ctx, "copy", c.key2, readPayload("mid"))
 }
 
 func (c *client) multipart(ctx context.Context) error {
-	big, key := payload("big"), aws.String("big")
+	big, key := readPayload("big"), aws.String("big")
 	partSize := len(big) / 5
 	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: c.bucket, Key: key,
 		ServerSideEncryption: c.encryption.algorithm, SSEKMSKeyId: c.encryption.master,
@@ -242,15 +242,15 @@ func (c *client) multipart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.same(ctx, "big", c.key, big)
+	return c.verifyObject(ctx, "big", c.key, big)
 }
 
-func (c *client) rotate(ctx context.Context) error {
+func (c *client) rotateKey(ctx context.Context) error {
 	for _, name := range []string{"empty", "mid"} {
-		if err := c.copyTo(ctx, name, c.key, name, c.key2, managed{}); err != nil {
+		if err := c.copyTo(ctx, name, c.key, name, c.key2, managedEncryption{}); err != nil {
 			return err
 		}
-		if err := c.same(ctx, name, c.key2, payload(name)); err != nil {
+		if err := c.verifyObject(ctx, name, c.key2, readPayload(name)); err != nil {
 			return err
 		}
 		var refused smithy.APIError
@@ -284,14 +284,14 @@ func (c *client) list(ctx context.Context) error {
 }
 
 func (c *client) presign(ctx context.Context) error {
-	signer, body := s3.NewPresignClient(c.Client, s3.WithPresignExpires(time.Minute)), payload("mid")
+	signer, body := s3.NewPresignClient(c.Client, s3.WithPresignExpires(time.Minute)), readPayload("mid")
 	put, err := signer.PresignPutObject(ctx, &s3.PutObjectInput{Bucket: c.bucket, Key: aws.String("signed"),
 		ServerSideEncryption: c.encryption.algorithm, SSEKMSKeyId: c.encryption.master,
 		SSECustomerAlgorithm: c.key.algorithm, SSECustomerKey: c.key.key, SSECustomerKeyMD5: c.key.md5})
 	if err != nil {
 		return err
 	}
-	if _, err = c.do(put, body); err != nil {
+	if _, err = c.sendPresigned(put, body); err != nil {
 		return err
 	}
 	get, err := signer.PresignGetObject(ctx, &s3.GetObjectInput{Bucket: c.bucket, Key: aws.String("signed"),
@@ -299,7 +299,7 @@ func (c *client) presign(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	got, err := c.do(get, nil)
+	got, err := c.sendPresigned(get, nil)
 	if err == nil && !bytes.Equal(got, body) {
 		err = errors.New("presigned GET: content mismatch")
 	}
@@ -307,7 +307,7 @@ func (c *client) presign(ctx context.Context) error {
 }
 
 // sendPresigned sends a presigned request with its signed headers and returns the response body.
-func (c *client) do(signed *v4.PresignedHTTPRequest, body []byte) ([]byte, error) {
+func (c *client) sendPresigned(signed *v4.PresignedHTTPRequest, body []byte) ([]byte, error) {
 	req, err := http.NewRequest(signed.Method, signed.URL, bytes.NewReader(body))
 	if err != nil {
 		return nil, err

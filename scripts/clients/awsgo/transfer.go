@@ -20,24 +20,24 @@ import (
 // transferClient implements the steps with the SDK's transfer manager, which transfers checksummed
 // parts and ranges concurrently and can download whole directories. The manager adds nothing for
 // copies and presigned URLs, so those steps are omitted.
-type transfers struct {
+type transferClient struct {
 	*client
 	manager *tm.Client
 }
 
 func transferSteps(c *client) map[string]func(context.Context) error {
-	t := &transfers{client: c, manager: tm.New(c.Client, func(o *tm.Options) {
+	t := &transferClient{client: c, manager: tm.New(c.Client, func(o *tm.Options) {
 		o.PartSizeBytes, o.MultipartUploadThreshold, o.Concurrency = 10<<20, 16<<20, 4
 	})}
 	return map[string]func(context.Context) error{
-		"bucket": c.makeBucket, "put": t.put, "get": t.get, "range": t.ranged, "head": t.head, "multipart": t.multipart, "list": t.list,
+		"bucket": c.makeBucket, "put": t.put, "get": t.get, "range": t.getRange, "head": t.head, "multipart": t.multipart, "list": t.list,
 	}
 }
 
 // unseekableReader hides a reader's Seek method, so that it behaves like a pipe.
-type onlyReader struct{ io.Reader }
+type unseekableReader struct{ io.Reader }
 
-func (t *transfers) upload(ctx context.Context, key string, body io.Reader) (*tm.UploadObjectOutput, error) {
+func (t *transferClient) upload(ctx context.Context, key string, body io.Reader) (*tm.UploadObjectOutput, error) {
 	out, err := t.manager.UploadObject(ctx, &tm.UploadObjectInput{Bucket: t.bucket, Key: &key, Body: body,
 		Metadata: map[string]string{"colour": "green"}, ContentType: aws.String("text/x-test"),
 		ServerSideEncryption: tmtypes.ServerSideEncryption(t.encryption.algorithm), SSEKMSKeyID: t.encryption.master,
@@ -49,20 +49,20 @@ func (t *transfers) upload(ctx context.Context, key string, body io.Reader) (*tm
 }
 
 // download reads an object into memory, either by its uploaded parts or by ranges.
-func (t *transfers) download(ctx context.Context, key string, how tmtypes.GetObjectType, byteRange *string) ([]byte, error) {
+func (t *transferClient) download(ctx context.Context, key string, mode tmtypes.GetObjectType, byteRange *string) ([]byte, error) {
 	// Preallocate, or the buffer is reallocated for every block.
 	into := tmtypes.NewWriteAtBuffer(make([]byte, 0, 100<<20))
 	_, err := t.manager.DownloadObject(ctx, &tm.DownloadObjectInput{Bucket: t.bucket, Key: &key, WriterAt: into, Range: byteRange,
 		SSECustomerAlgorithm: t.key.algorithm, SSECustomerKey: t.key.key, SSECustomerKeyMD5: t.key.md5,
-	}, func(o *tm.Options) { o.GetObjectType = how })
+	}, func(o *tm.Options) { o.GetObjectType = mode })
 	if err != nil {
-		return nil, fmt.Errorf("download %s by %s: %w", key, how, err)
+		return nil, fmt.Errorf("download %s by %s: %w", key, mode, err)
 	}
 	return into.Bytes(), nil
 }
 
 // verifyDownloads downloads an object by parts and by ranges, and compares both results with want.
-func (t *transfers) both(ctx context.Context, key string, want []byte) error {
+func (t *transferClient) verifyDownloads(ctx context.Context, key string, want []byte) error {
 	for _, how := range []tmtypes.GetObjectType{tmtypes.GetObjectParts, tmtypes.GetObjectRanges} {
 		got, err := t.download(ctx, key, how, nil)
 		if err == nil && !bytes.Equal(got, want) {
@@ -75,34 +75,34 @@ func (t *transfers) both(ctx context.Context, key string, want []byte) error {
 	return nil
 }
 
-func (t *transfers) put(ctx context.Context) error {
+func (t *transferClient) put(ctx context.Context) error {
 	for _, name := range []string{"empty", "tiny", "mid"} {
-		if _, err := t.upload(ctx, name, onlyReader{bytes.NewReader(payload(name))}); err != nil {
+		if _, err := t.upload(ctx, name, unseekableReader{bytes.NewReader(readPayload(name))}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (t *transfers) get(ctx context.Context) error {
+func (t *transferClient) get(ctx context.Context) error {
 	for _, name := range []string{"empty", "tiny", "mid"} {
-		if err := t.both(ctx, name, payload(name)); err != nil {
+		if err := t.verifyDownloads(ctx, name, readPayload(name)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (t *transfers) ranged(ctx context.Context) error {
+func (t *transferClient) getRange(ctx context.Context) error {
 	got, err := t.download(ctx, "mid", tmtypes.GetObjectRanges, aws.String("bytes=65000-66199"))
-	if err == nil && !bytes.Equal(got, payload("mid")[65000:66200]) {
+	if err == nil && !bytes.Equal(got, readPayload("mid")[65000:66200]) {
 		err = fmt.Errorf("range: content mismatch (got %d bytes)", len(got))
 	}
 	return err
 }
 
 // head checks the metadata that the manager fetches with HeadObject before it reads the body.
-func (t *transfers) head(ctx context.Context) error {
+func (t *transferClient) head(ctx context.Context) error {
 	r, err := t.manager.GetObject(ctx, &tm.GetObjectInput{Bucket: t.bucket, Key: aws.String("mid"),
 		SSECustomerAlgorithm: t.key.algorithm, SSECustomerKey: t.key.key, SSECustomerKeyMD5: t.key.md5})
 	if err != nil {
@@ -116,16 +116,16 @@ func (t *transfers) head(ctx context.Context) error {
 
 // multipart uploads an unseekable stream and reads it back by parts, by ranges and as a stream. It
 // then reads a range that spans several parts.
-func (t *transfers) multipart(ctx context.Context) error {
-	big := payload("big")
-	out, err := t.upload(ctx, "big", onlyReader{bytes.NewReader(big)})
+func (t *transferClient) multipart(ctx context.Context) error {
+	big := readPayload("big")
+	out, err := t.upload(ctx, "big", unseekableReader{bytes.NewReader(big)})
 	if err != nil {
 		return err
 	}
 	if want := (len(big) + 10<<20 - 1) / (10 << 20); len(out.CompletedParts) != want {
 		return fmt.Errorf("uploaded %d parts, want %d", len(out.CompletedParts), want)
 	}
-	if err := t.both(ctx, "big", big); err != nil {
+	if err := t.verifyDownloads(ctx, "big", big); err != nil {
 		return err
 	}
 	r, err := t.manager.GetObject(ctx, &tm.GetObjectInput{Bucket: t.bucket, Key: aws.String("big"),
@@ -148,20 +148,20 @@ func (t *transfers) multipart(ctx context.Context) error {
 }
 
 // ssecRequestUpdater adds the SSE-C key to each request of a directory download.
-type customers struct{ customer }
+type ssecRequestUpdater struct{ ssecKey }
 
-func (k customers) UpdateRequest(in *tm.GetObjectInput) {
+func (k ssecRequestUpdater) UpdateRequest(in *tm.GetObjectInput) {
 	in.SSECustomerAlgorithm, in.SSECustomerKey, in.SSECustomerKeyMD5 = k.algorithm, k.key, k.md5
 }
 
 // list downloads one directory of the listing bucket, which requires the manager to list it.
-func (t *transfers) list(ctx context.Context) error {
+func (t *transferClient) list(ctx context.Context) error {
 	into, err := os.MkdirTemp(os.Getenv("HF_SCRATCH"), "dir-")
 	if err != nil {
 		return err
 	}
 	out, err := t.manager.DownloadDirectory(ctx, &tm.DownloadDirectoryInput{Bucket: aws.String(os.Getenv("HF_LIST_BUCKET")),
-		KeyPrefix: aws.String("dir-07/"), Destination: &into, Callback: customers{t.key}})
+		KeyPrefix: aws.String("dir-07/"), Destination: &into, Callback: ssecRequestUpdater{t.key}})
 	if err != nil {
 		return err
 	}

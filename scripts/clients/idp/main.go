@@ -23,7 +23,7 @@ import (
 )
 
 // tokenLifetime is the validity period of the issued tokens.
-const lifetime = 2 * time.Hour
+const tokenLifetime = 2 * time.Hour
 
 func main() {
 	address := flag.String("address", "127.0.0.1:0", "loopback `address` to listen on")
@@ -56,18 +56,18 @@ func run(address, path string, tokens []string) error {
 			return fmt.Errorf("token %s: %w", file, err)
 		}
 	}
-	answer := func(v any) http.HandlerFunc {
+	serveJSON := func(v any) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
 			_ = json.NewEncoder(w).Encode(v) // The client may have disconnected.
 		}
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET "+path+"/.well-known/openid-configuration", answer(map[string]any{
+	mux.Handle("GET "+path+"/.well-known/openid-configuration", serveJSON(map[string]any{
 		"issuer": issuer, "jwks_uri": issuer + "/keys", "response_types_supported": []string{"id_token"}, "subject_types_supported": []string{"public"},
 		"id_token_signing_alg_values_supported": []string{"RS256"},
 	}))
-	mux.Handle("GET "+path+"/keys", answer(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{key.Public()}}))
+	mux.Handle("GET "+path+"/keys", serveJSON(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{key.Public()}}))
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: time.Minute}
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
@@ -86,7 +86,7 @@ func writeToken(signer jose.Signer, issuer, file, text string) error {
 		return err
 	}
 	now := time.Now()
-	claims["iss"], claims["iat"], claims["exp"] = issuer, now.Unix(), now.Add(lifetime).Unix()
+	claims["iss"], claims["iat"], claims["exp"] = issuer, now.Unix(), now.Add(tokenLifetime).Unix()
 	payload, err := json.Marshal(claims)
 	if err != nil {
 		return err

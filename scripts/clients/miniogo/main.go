@@ -47,8 +47,8 @@ func run(ctx context.Context, step string) error {
 		return err
 	}
 	steps := map[string]func(context.Context) error{
-		"bucket": c.makeBucket, "put": c.put, "get": c.get, "range": c.ranged, "head": c.head, "copy": c.copy,
-		"multipart": c.multipart, "rotate": c.rotate, "list": c.list, "presign": c.presign,
+		"bucket": c.makeBucket, "put": c.put, "get": c.get, "range": c.getRange, "head": c.head, "copy": c.copy,
+		"multipart": c.multipart, "rotate": c.rotateKey, "list": c.list, "presign": c.presign,
 	}
 	return steps[step](ctx)
 }
@@ -69,21 +69,21 @@ func connect() (*client, error) {
 		return nil, err
 	}
 	c := &client{Core: core, http: &http.Client{Transport: transport}, bucket: os.Getenv("HF_BUCKET")}
-	if c.key, err = ssec(os.Getenv("HF_KEY")); err != nil {
+	if c.key, err = parseSSECKey(os.Getenv("HF_KEY")); err != nil {
 		return nil, err
 	}
-	if c.key2, err = ssec(os.Getenv("HF_KEY2")); err != nil {
+	if c.key2, err = parseSSECKey(os.Getenv("HF_KEY2")); err != nil {
 		return nil, err
 	}
-	if c.encryption, err = managed(c.key, os.Getenv("HF_ENCRYPTION"), os.Getenv("HF_MASTER")); err != nil {
+	if c.encryption, err = selectEncryption(c.key, os.Getenv("HF_ENCRYPTION"), os.Getenv("HF_MASTER")); err != nil {
 		return nil, err
 	}
-	c.encryption2, err = managed(c.key2, os.Getenv("HF_ENCRYPTION2"), os.Getenv("HF_MASTER2"))
+	c.encryption2, err = selectEncryption(c.key2, os.Getenv("HF_ENCRYPTION2"), os.Getenv("HF_MASTER2"))
 	return c, err
 }
 
 // selectEncryption returns SSE-S3 or SSE-KMS if algorithm is set, and the customer key otherwise.
-func managed(customer encrypt.ServerSide, algorithm, master string) (encrypt.ServerSide, error) {
+func selectEncryption(customer encrypt.ServerSide, algorithm, master string) (encrypt.ServerSide, error) {
 	switch algorithm {
 	case "":
 		return customer, nil
@@ -93,7 +93,7 @@ func managed(customer encrypt.ServerSide, algorithm, master string) (encrypt.Ser
 	return encrypt.NewSSEKMS(master, nil)
 }
 
-func ssec(text string) (encrypt.ServerSide, error) {
+func parseSSECKey(text string) (encrypt.ServerSide, error) {
 	if text == "" {
 		return nil, nil
 	}
@@ -104,7 +104,7 @@ func ssec(text string) (encrypt.ServerSide, error) {
 	return encrypt.NewSSEC(raw)
 }
 
-func payload(name string) []byte {
+func readPayload(name string) []byte {
 	b, err := os.ReadFile(filepath.Join(os.Getenv("HF_FILES"), name))
 	if err != nil {
 		panic(err)
@@ -128,7 +128,7 @@ func (c *client) read(ctx context.Context, key string, sse encrypt.ServerSide, f
 }
 
 // verifyObject reads an object and compares its content with want.
-func (c *client) same(ctx context.Context, key string, sse encrypt.ServerSide, want []byte) error {
+func (c *client) verifyObject(ctx context.Context, key string, sse encrypt.ServerSide, want []byte) error {
 	got, err := c.read(ctx, key, sse, 0, 0)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", key, err)
@@ -152,7 +152,7 @@ func (c *client) makeBucket(ctx context.Context) error {
 
 func (c *client) put(ctx context.Context) error {
 	for _, name := range []string{"empty", "tiny", "mid"} {
-		b := payload(name)
+		b := readPayload(name)
 		_, err := c.Client.PutObject(ctx, c.bucket, name, bytes.NewReader(b), int64(len(b)), minio.PutObjectOptions{
 			ServerSideEncryption: c.encryption, UserMetadata: map[string]string{"colour": "green"}, ContentType: "text/x-test",
 		})
@@ -165,16 +165,16 @@ func (c *client) put(ctx context.Context) error {
 
 func (c *client) get(ctx context.Context) error {
 	for _, name := range []string{"empty", "tiny", "mid"} {
-		if err := c.same(ctx, name, c.key, payload(name)); err != nil {
+		if err := c.verifyObject(ctx, name, c.key, readPayload(name)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *client) ranged(ctx context.Context) error {
+func (c *client) getRange(ctx context.Context) error {
 	got, err := c.read(ctx, "mid", c.key, 65000, 66199)
-	if err == nil && !bytes.Equal(got, payload("mid")[65000:66200]) {
+	if err == nil && !bytes.Equal(got, readPayload("mid")[65000:66200]) {
 		err = fmt.Errorf("range: content mismatch (got %d bytes)", len(got))
 	}
 	return err
@@ -205,11 +205,11 @@ func (c *client) copy(ctx context.Context) error {
 	if err := c.copyTo(ctx, "mid", c.key, "copy", c.encryption2); err != nil {
 		return err
 	}
-	return c.same(ctx, "copy", c.key2, payload("mid"))
+	return c.verifyObject(ctx, "copy", c.key2, readPayload("mid"))
 }
 
 func (c *client) multipart(ctx context.Context) error {
-	big := payload("big")
+	big := readPayload("big")
 	partSize := len(big) / 5
 	upload, err := c.NewMultipartUpload(ctx, c.bucket, "big", minio.PutObjectOptions{ServerSideEncryption: c.encryption})
 	if err != nil {
@@ -228,14 +228,14 @@ func (c *client) multipart(ctx context.Context) error {
 	if _, err = c.CompleteMultipartUpload(ctx, c.bucket, "big", upload, parts, minio.PutObjectOptions{ServerSideEncryption: c.encryption}); err != nil {
 		return err
 	}
-	if err = c.same(ctx, "big", c.key, big); err != nil {
+	if err = c.verifyObject(ctx, "big", c.key, big); err != nil {
 		return err
 	}
-	return c.composed(ctx, big)
+	return c.composeFromRanges(ctx, big)
 }
 
 // composeFromRanges tests UploadPartCopy by building an object from two ranges of another.
-func (c *client) composed(ctx context.Context, big []byte) error {
+func (c *client) composeFromRanges(ctx context.Context, big []byte) error {
 	part := func(first, last int64) minio.CopySrcOptions {
 		return minio.CopySrcOptions{Bucket: c.bucket, Object: "big", Encryption: c.key, MatchRange: true, Start: first, End: last}
 	}
@@ -244,15 +244,15 @@ func (c *client) composed(ctx context.Context, big []byte) error {
 	if err != nil {
 		return fmt.Errorf("compose: %w", err)
 	}
-	return c.same(ctx, "copy-composed", c.key2, slices.Concat(big[15<<20:25<<20], big[7:10<<20+1]))
+	return c.verifyObject(ctx, "copy-composed", c.key2, slices.Concat(big[15<<20:25<<20], big[7:10<<20+1]))
 }
 
-func (c *client) rotate(ctx context.Context) error {
+func (c *client) rotateKey(ctx context.Context) error {
 	for _, name := range []string{"empty", "mid"} {
 		if err := c.copyTo(ctx, name, c.key, name, c.key2); err != nil {
 			return err
 		}
-		if err := c.same(ctx, name, c.key2, payload(name)); err != nil {
+		if err := c.verifyObject(ctx, name, c.key2, readPayload(name)); err != nil {
 			return err
 		}
 		if _, err := c.read(ctx, name, c.key, 0, 0); minio.ToErrorResponse(err).Code != "AccessDenied" {
@@ -300,12 +300,12 @@ func (c *client) presign(ctx context.Context) error {
 	if c.encryption != nil {
 		c.encryption.Marshal(headers)
 	}
-	body := payload("mid")
+	body := readPayload("mid")
 	u, err := c.PresignHeader(ctx, "PUT", c.bucket, "signed", time.Minute, nil, headers)
 	if err != nil {
 		return err
 	}
-	if _, err = c.do("PUT", u, headers, body); err != nil {
+	if _, err = c.sendPresigned("PUT", u, headers, body); err != nil {
 		return err
 	}
 	if c.key == nil {
@@ -314,14 +314,14 @@ func (c *client) presign(ctx context.Context) error {
 	if u, err = c.PresignHeader(ctx, "GET", c.bucket, "signed", time.Minute, nil, headers); err != nil {
 		return err
 	}
-	got, err := c.do("GET", u, headers, nil)
+	got, err := c.sendPresigned("GET", u, headers, nil)
 	if err == nil && !bytes.Equal(got, body) {
 		err = errors.New("presigned GET: content mismatch")
 	}
 	return err
 }
 
-func (c *client) do(method string, u *url.URL, headers http.Header, body []byte) ([]byte, error) {
+func (c *client) sendPresigned(method string, u *url.URL, headers http.Header, body []byte) ([]byte, error) {
 	req, err := http.NewRequest(method, u.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err

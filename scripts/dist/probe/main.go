@@ -67,20 +67,20 @@ func probe(ctx context.Context, address, ca, file string) error {
 	if _, err := client.PutObject(ctx, "first", "object", bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{ServerSideEncryption: sse}); err != nil {
 		return fmt.Errorf("put object: %w", err)
 	}
-	got, err := read(ctx, client, sse)
+	got, err := readObject(ctx, client, sse)
 	if err != nil {
 		return fmt.Errorf("get object: %w", err)
 	}
 	if !bytes.Equal(got, body) {
 		return fmt.Errorf("content mismatch: read %d bytes, uploaded %d", len(got), len(body))
 	}
-	if _, err := read(ctx, client, nil); minio.ToErrorResponse(err).StatusCode != http.StatusBadRequest {
+	if _, err := readObject(ctx, client, nil); minio.ToErrorResponse(err).StatusCode != http.StatusBadRequest {
 		return errors.Join(errors.New("read without the SSE-C key did not fail with status 400"), err)
 	}
 	return nil
 }
 
-func read(ctx context.Context, client *minio.Client, sse encrypt.ServerSide) ([]byte, error) {
+func readObject(ctx context.Context, client *minio.Client, sse encrypt.ServerSide) ([]byte, error) {
 	o, err := client.GetObject(ctx, "first", "object", minio.GetObjectOptions{ServerSideEncryption: sse})
 	if err != nil {
 		return nil, err

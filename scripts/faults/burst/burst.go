@@ -34,31 +34,31 @@ type Config struct {
 type Load struct {
 	cfg        Config
 	generator  generator
-	kinds      []kind
+	kinds      []encryptionType
 	boundaries []int64
 	clients    []*client
-	aim        atomic.Pointer[load.Front]
+	hotFront   atomic.Pointer[load.Front]
 
-	mu     sync.Mutex
-	writes []*key         // key of each write, indexed by write number minus 1
-	wrong  []string       // descriptions of the first maxViolations violations
-	done   map[string]int // successful operations, by operation
-	failed map[string]int // failed operations, by operation and error
+	mu         sync.Mutex
+	writes     []*key         // key of each write, indexed by write number minus 1
+	violations []string       // descriptions of the first maxViolations violations
+	succeeded  map[string]int // successful operations, by operation
+	failed     map[string]int // failed operations, by operation and error
 
-	acked, refused, doubtful atomic.Int64 // writes, by outcome
+	acked, rejected, unknown atomic.Int64 // writes, by outcome
 	reads, objects, bytes    atomic.Int64 // reads verified during bursts; objects and bytes checked by Verify
-	lost                     atomic.Int64 // total number of violations
+	violationCount           atomic.Int64 // total number of violations
 	bursting, verifying      atomic.Int64 // nanoseconds
 }
 
 // New creates the bucket and the clients, but does not start them.
 func New(ctx context.Context, cfg Config) (*Load, error) {
-	l := &Load{cfg: cfg, boundaries: boundaries(cfg.DataShards), done: map[string]int{}, failed: map[string]int{}}
+	l := &Load{cfg: cfg, boundaries: sizeBoundaries(cfg.DataShards), succeeded: map[string]int{}, failed: map[string]int{}}
 	var err error
 	if l.generator, err = newGenerator(cfg.Seed); err != nil {
 		return nil, err
 	}
-	if l.kinds, err = kinds(cfg.Seed); err != nil {
+	if l.kinds, err = encryptionTypes(cfg.Seed); err != nil {
 		return nil, err
 	}
 	for n := range cfg.Clients {
@@ -75,18 +75,18 @@ func New(ctx context.Context, cfg Config) (*Load, error) {
 
 const (
 	// retryTimeout is how long a request is retried while no fault is active.
-	patience = 90 * time.Second
+	retryTimeout = 90 * time.Second
 	// retryInterval is the delay between attempts.
-	retryPause = 200 * time.Millisecond
+	retryInterval = 200 * time.Millisecond
 )
 
 // retry calls fn until it succeeds, is definitely rejected, or retryTimeout expires.
-func (l *Load) retry(ctx context.Context, do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (l *Load) retry(ctx context.Context, fn func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
 	for last := error(nil); ; {
-		err := do(ctx)
-		if err == nil || load.Refused(err) {
+		err := fn(ctx)
+		if err == nil || load.IsRejected(err) {
 			return err
 		}
 		if last == nil || ctx.Err() == nil { // the previous error is more informative than the timeout
@@ -95,7 +95,7 @@ func (l *Load) retry(ctx context.Context, do func(context.Context) error) error 
 		select {
 		case <-ctx.Done():
 			return last
-		case <-time.After(retryPause):
+		case <-time.After(retryInterval):
 		}
 	}
 }
@@ -103,14 +103,14 @@ func (l *Load) retry(ctx context.Context, do func(context.Context) error) error 
 // Start starts all clients at the same moment. Most requests go through the preferred node, so that
 // many of them share its buffers. If preferred is nil, requests rotate over all nodes. The returned
 // function waits for each client to finish its current operation.
-func (l *Load) Start(ctx context.Context, through *load.Front) (stop func()) {
-	l.aim.Store(through)
+func (l *Load) Start(ctx context.Context, preferred *load.Front) (stop func()) {
+	l.hotFront.Store(preferred)
 	began, over := time.Now(), atomic.Bool{}
 	var running sync.WaitGroup
 	for _, c := range l.clients {
 		running.Go(func() {
 			for n := 0; !over.Load() && ctx.Err() == nil; n++ {
-				c.next(ctx, n)
+				c.runOperation(ctx, n)
 			}
 		})
 	}
@@ -122,7 +122,7 @@ func (l *Load) Start(ctx context.Context, through *load.Front) (stop func()) {
 }
 
 // nextWriteNumber allocates a number for a new write to k.
-func (l *Load) write(k *key) uint64 {
+func (l *Load) nextWriteNumber(k *key) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.writes = append(l.writes, k)
@@ -130,7 +130,7 @@ func (l *Load) write(k *key) uint64 {
 }
 
 // keyOfWrite returns the name of the key that a write went to, or "" if there is no such write.
-func (l *Load) owner(write uint64) string {
+func (l *Load) keyOfWrite(write uint64) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if write == 0 || write > uint64(len(l.writes)) {
@@ -140,48 +140,48 @@ func (l *Load) owner(write uint64) string {
 }
 
 // maxViolations is the maximum number of violations that are described in detail.
-const maxWrong = 30
+const maxViolations = 30
 
 // recordViolation records that a key has invalid content. Each key is reported once and is never
 // written again.
-func (l *Load) violate(k *key, format string, args ...any) {
-	if !k.condemn() {
+func (l *Load) recordViolation(k *key, format string, args ...any) {
+	if !k.markInvalid() {
 		return
 	}
-	l.lost.Add(1)
+	l.violationCount.Add(1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.wrong) < maxWrong {
-		l.wrong = append(l.wrong, fmt.Sprintf(format, args...))
-		fmt.Println("  WRONG:", l.wrong[len(l.wrong)-1])
+	if len(l.violations) < maxViolations {
+		l.violations = append(l.violations, fmt.Sprintf(format, args...))
+		fmt.Println("  WRONG:", l.violations[len(l.violations)-1])
 	}
 }
 
 // recordOperation counts an operation as succeeded or failed.
-func (l *Load) count(op string, err error) {
+func (l *Load) recordOperation(op string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil {
-		l.done[op]++
+		l.succeeded[op]++
 	} else {
-		l.failed[op+": "+load.Label(err)]++
+		l.failed[op+": "+load.ErrorLabel(err)]++
 	}
 }
 
 // Err returns an error that lists the violations found so far, or nil if there are none.
-func (l *Load) Judge() error {
+func (l *Load) Err() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.wrong) == 0 {
+	if len(l.violations) == 0 {
 		return nil
 	}
-	return errors.New(strings.Join(l.wrong, "\n"))
+	return errors.New(strings.Join(l.violations, "\n"))
 }
 
 // OperationSummary returns the number of operations of each kind. It fails if every attempt of one
 // kind failed. A kind that was never attempted counts only as a missed limit, because slow clients
 // may not reach it.
-func (l *Load) Operations() (string, error) {
+func (l *Load) OperationSummary() (string, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	list := func(counts map[string]int) string {
@@ -192,31 +192,31 @@ func (l *Load) Operations() (string, error) {
 		return strings.Join(all, ", ")
 	}
 	for _, op := range []string{"put", "copy", "send part", "copy part", "complete", "delete", "get", "get range"} {
-		if l.done[op] > 0 {
+		if l.succeeded[op] > 0 {
 			continue
 		}
 		for failure := range l.failed {
 			if strings.HasPrefix(failure, op+": ") {
-				return list(l.done), fmt.Errorf("burst: no %q operation succeeded: %s", op, list(l.failed))
+				return list(l.succeeded), fmt.Errorf("burst: no %q operation succeeded: %s", op, list(l.failed))
 			}
 		}
 		if err := limit.Missed("burst: no %q operation was attempted", op); err != nil {
-			return list(l.done), err
+			return list(l.succeeded), err
 		}
 	}
-	return list(l.done) + "; failed: " + list(l.failed), nil
+	return list(l.succeeded) + "; failed: " + list(l.failed), nil
 }
 
 // Stats returns the client statistics for the report.
-func (l *Load) Done() report.Done {
-	return report.Done{
-		Writes: l.acked.Load(), Refused: l.refused.Load(), Doubtful: l.doubtful.Load(), Reads: l.reads.Load() + l.objects.Load(),
-		Wrong: int(l.lost.Load()), Under: time.Duration(l.bursting.Load()), Checked: time.Duration(l.verifying.Load()),
+func (l *Load) Stats() report.Stats {
+	return report.Stats{
+		Writes: l.acked.Load(), Rejected: l.rejected.Load(), Unknown: l.unknown.Load(), Reads: l.reads.Load() + l.objects.Load(),
+		Violations: int(l.violationCount.Load()), WriteTime: time.Duration(l.bursting.Load()), VerifyTime: time.Duration(l.verifying.Load()),
 	}
 }
 
 // VerifiedTotals returns the number of complete objects that Verify has checked, and their total
 // size.
-func (l *Load) Compared() (objects, bytes int64) { return l.objects.Load(), l.bytes.Load() }
+func (l *Load) VerifiedTotals() (objects, bytes int64) { return l.objects.Load(), l.bytes.Load() }
 
-func (l *Load) chance(n int) *rand.Rand { return rand.New(rand.NewPCG(l.cfg.Seed, uint64(n)+1)) }
+func (l *Load) newRand(n int) *rand.Rand { return rand.New(rand.NewPCG(l.cfg.Seed, uint64(n)+1)) }

@@ -16,31 +16,31 @@ import (
 
 const (
 	// keysPerClient is the number of keys that each client overwrites repeatedly.
-	slots = 16
+	keysPerClient = 16
 	// initialUploads is the number of uploads with which most clients start a burst.
-	opening = 8
+	initialUploads = 8
 	// requestTimeout is generous because many clients share the machine with the servers.
 	requestTimeout = 30 * time.Second
 	// maxCancelDelay is the maximum delay before a request chosen for cancellation is canceled. It
 	// is short enough that most such requests are still in flight.
-	breakOffWithin = 80 * time.Millisecond
+	maxCancelDelay = 80 * time.Millisecond
 )
 
 // A client performs operations back to back, without pausing.
 type client struct {
-	l     *Load
-	n     int
-	rand  *rand.Rand
-	names int // number of keys created so far
-	body  bytes.Buffer
+	l        *Load
+	n        int
+	rand     *rand.Rand
+	keyCount int // number of keys created so far
+	body     bytes.Buffer
 
 	mu   sync.Mutex
 	keys []*key // keysPerClient active keys, followed by retired keys
 }
 
 func newClient(l *Load, n int) *client {
-	c := &client{l: l, n: n, rand: l.chance(n)}
-	for range slots {
+	c := &client{l: l, n: n, rand: l.newRand(n)}
+	for range keysPerClient {
 		c.keys = append(c.keys, c.newKey())
 	}
 	return c
@@ -50,23 +50,23 @@ func newClient(l *Load, n int) *client {
 // because corrupt bytes can be traced to their source only there. In encrypted objects they just
 // cause read errors.
 func (c *client) newKey() *key {
-	c.names++
+	c.keyCount++
 	k := c.l.kinds[c.rand.IntN(2)*c.rand.IntN(len(c.l.kinds))]
-	return newKey(fmt.Sprintf("c%02d/%s/%05d", c.n, k.name, c.names), k)
+	return newKey(fmt.Sprintf("c%02d/%s/%05d", c.n, k.name, c.keyCount), k)
 }
 
 // runOperation performs the n-th operation of a burst. Most clients start with uploads, which are
 // the most sensitive to faults. The rest start with the other kinds of operation, so that every
 // burst includes them all.
-func (c *client) next(ctx context.Context, n int) {
+func (c *client) runOperation(ctx context.Context, n int) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if c.rand.IntN(8) == 0 {
-		defer time.AfterFunc(time.Duration(c.rand.Int64N(int64(breakOffWithin))), cancel).Stop()
+		defer time.AfterFunc(time.Duration(c.rand.Int64N(int64(maxCancelDelay))), cancel).Stop()
 	}
 	others := []func(context.Context){c.multipart, c.copy, c.get, c.remove}
 	switch choice := c.rand.IntN(100); {
-	case n < opening && c.n%4 > 0:
+	case n < initialUploads && c.n%4 > 0:
 		c.put(ctx)
 	case n == 0:
 		others[c.n/4%len(others)](ctx)
@@ -85,11 +85,11 @@ func (c *client) next(ctx context.Context, n int) {
 
 // pickWritableKey returns a random active key. A key whose last write had an unknown outcome is
 // replaced with a new key.
-func (c *client) slot() *key {
-	i := c.rand.IntN(slots)
+func (c *client) pickWritableKey() *key {
+	i := c.rand.IntN(keysPerClient)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if retired, _ := c.keys[i].closed(); retired {
+	if retired, _ := c.keys[i].status(); retired {
 		c.keys = append(c.keys, c.keys[i])
 		c.keys[i] = c.newKey()
 	}
@@ -97,17 +97,17 @@ func (c *client) slot() *key {
 }
 
 // allKeys returns the client's active and retired keys.
-func (c *client) all() []*key {
+func (c *client) allKeys() []*key {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.keys)
 }
 
 // dropKey removes a retired key whose object has been deleted.
-func (c *client) forget(k *key) {
+func (c *client) dropKey(k *key) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if i := slices.Index(c.keys, k); i >= slots {
+	if i := slices.Index(c.keys, k); i >= keysPerClient {
 		c.keys = slices.Delete(c.keys, i, i+1)
 	} else {
 		c.keys[i] = c.newKey()
@@ -115,45 +115,45 @@ func (c *client) forget(k *key) {
 }
 
 // pickFront returns the node for the next request, which is usually the burst's preferred node.
-func (c *client) front() *load.Front {
-	if f := c.l.aim.Load(); f != nil && c.rand.IntN(4) > 0 {
+func (c *client) pickFront() *load.Front {
+	if f := c.l.hotFront.Load(); f != nil && c.rand.IntN(4) > 0 {
 		return f
 	}
 	return c.l.cfg.Fronts.Next()
 }
 
 // newContent returns unique content of the given size for a write to k.
-func (c *client) fresh(k *key, size int64) content {
+func (c *client) newContent(k *key, size int64) content {
 	if size == 0 {
 		return content{}
 	}
-	return content{{write: c.l.write(k), len: size}}
+	return content{{write: c.l.nextWriteNumber(k), len: size}}
 }
 
 // write sends a request that modifies k and records its outcome.
-func (c *client) write(ctx context.Context, op string, k *key, o object, do func(context.Context, *minio.Core) error) {
-	o.through = c.front()
-	k.begin(&o)
-	err := do(ctx, o.through.Core())
-	k.end(err)
-	c.l.count(op, err)
+func (c *client) write(ctx context.Context, op string, k *key, o object, send func(context.Context, *minio.Core) error) {
+	o.front = c.pickFront()
+	k.beginWrite(&o)
+	err := send(ctx, o.front.Core())
+	k.endWrite(err)
+	c.l.recordOperation(op, err)
 	switch {
 	case err == nil:
 		c.l.acked.Add(1)
-	case load.Refused(err):
-		c.l.refused.Add(1)
-		c.l.violate(k, "REJECTED: %s %s through %s: %v", op, k.name, o.through.Name, err)
+	case load.IsRejected(err):
+		c.l.rejected.Add(1)
+		c.l.recordViolation(k, "REJECTED: %s %s through %s: %v", op, k.name, o.front.Name, err)
 	default:
-		c.l.doubtful.Add(1)
+		c.l.unknown.Add(1)
 	}
 }
 
 func (c *client) put(ctx context.Context) {
-	k := c.slot()
-	body := c.fresh(k, size(c.rand, c.l.boundaries))
+	k := c.pickWritableKey()
+	body := c.newContent(k, randomSize(c.rand, c.l.boundaries))
 	c.write(ctx, "put", k, object{content: body}, func(ctx context.Context, core *minio.Core) error {
 		opts := minio.PutObjectOptions{ServerSideEncryption: k.kind.sse, DisableContentSha256: true}
-		_, err := core.PutObject(ctx, c.l.cfg.Bucket, k.name, c.l.generator.reader(body), body.size(), "", "", opts)
+		_, err := core.PutObject(ctx, c.l.cfg.Bucket, k.name, c.l.generator.newReader(body), body.size(), "", "", opts)
 		return err
 	})
 }
@@ -161,13 +161,13 @@ func (c *client) put(ctx context.Context) {
 // copy copies one of the client's objects to another key, which may use a different encryption
 // type.
 func (c *client) copy(ctx context.Context) {
-	from, to := c.slot(), c.slot()
-	o := from.settled()
+	from, to := c.pickWritableKey(), c.pickWritableKey()
+	o := from.definiteObject()
 	if o == nil || from == to {
 		return
 	}
 	c.write(ctx, "copy", to, object{content: o.content}, func(ctx context.Context, core *minio.Core) error {
-		info, err := core.CopyObject(ctx, c.l.cfg.Bucket, from.name, c.l.cfg.Bucket, to.name, copying(from.kind, to.kind.sse), minio.CopySrcOptions{}, minio.PutObjectOptions{})
+		info, err := core.CopyObject(ctx, c.l.cfg.Bucket, from.name, c.l.cfg.Bucket, to.name, copyHeaders(from.kind, to.kind.sse), minio.CopySrcOptions{}, minio.PutObjectOptions{})
 		if err == nil && info.ETag == "" {
 			err = errInBody
 		}
@@ -176,7 +176,7 @@ func (c *client) copy(ctx context.Context) {
 }
 
 func (c *client) remove(ctx context.Context) {
-	k := c.slot()
+	k := c.pickWritableKey()
 	c.write(ctx, "delete", k, object{absent: true}, func(ctx context.Context, core *minio.Core) error {
 		return core.RemoveObject(ctx, c.l.cfg.Bucket, k.name, minio.RemoveObjectOptions{})
 	})
@@ -184,22 +184,22 @@ func (c *client) remove(ctx context.Context) {
 
 // get reads all or part of a random client's object, possibly while it is being overwritten.
 func (c *client) get(ctx context.Context) {
-	keys := c.l.clients[c.rand.IntN(len(c.l.clients))].all()
+	keys := c.l.clients[c.rand.IntN(len(c.l.clients))].allKeys()
 	k := keys[c.rand.IntN(len(keys))]
-	op, r := "get", span{to: -1}
-	if states := k.since(k.now()); c.rand.IntN(2) == 0 {
+	op, r := "get", byteRange{to: -1}
+	if states := k.statesSince(k.firstPossibleState()); c.rand.IntN(2) == 0 {
 		if size := states[0].content.size(); size > 1 {
 			op = "get range"
 			r.from = c.rand.Int64N(size)
 			r.to = r.from + 1 + c.rand.Int64N(size-r.from)
 		}
 	}
-	front := c.front()
-	_, err := c.l.read(ctx, &c.body, k, front, r)
-	c.l.count(op, err)
+	front := c.pickFront()
+	_, err := c.l.readAndCheck(ctx, &c.body, k, front, r)
+	c.l.recordOperation(op, err)
 	if err == nil {
 		c.l.reads.Add(1)
-	} else if load.Refused(err) {
-		c.l.violate(k, "REJECTED: %s %s through %s: %v", op, k.name, front.Name, err)
+	} else if load.IsRejected(err) {
+		c.l.recordViolation(k, "REJECTED: %s %s through %s: %v", op, k.name, front.Name, err)
 	}
 }

@@ -72,7 +72,7 @@ type reader struct {
 	rest content
 }
 
-func (g generator) reader(c content) io.Reader { return &reader{g, slices.Clone(c)} }
+func (g generator) newReader(c content) io.Reader { return &reader{g, slices.Clone(c)} }
 
 // Read implements io.Reader.
 func (r *reader) Read(dst []byte) (n int, err error) {
@@ -92,11 +92,11 @@ func (r *reader) Read(dst []byte) (n int, err error) {
 }
 
 // equal reports whether b is a prefix of the content or, if complete is set, all of it.
-func (g generator) equal(b []byte, c content, whole bool) bool {
-	if size := c.size(); int64(len(b)) > size || whole && int64(len(b)) != size {
+func (g generator) equal(b []byte, c content, complete bool) bool {
+	if size := c.size(); int64(len(b)) > size || complete && int64(len(b)) != size {
 		return false
 	}
-	r, want := g.reader(c), make([]byte, 32<<10)
+	r, want := g.newReader(c), make([]byte, 32<<10)
 	for len(b) > 0 {
 		n, _ := r.Read(want[:min(len(want), len(b))]) // cannot fall short, because the size was checked above
 		if !bytes.Equal(b[:n], want[:n]) {
@@ -109,9 +109,9 @@ func (g generator) equal(b []byte, c content, whole bool) bool {
 
 // describeMismatch describes where b differs from the content and which write the differing bytes
 // came from. keyOfWrite returns the key of a write, or "" if there is no such write.
-func (g generator) difference(b []byte, c content, owner func(write uint64) string) string {
+func (g generator) describeMismatch(b []byte, c content, keyOfWrite func(write uint64) string) string {
 	want := make([]byte, c.size())
-	_, _ = io.ReadFull(g.reader(c), want) // never fails
+	_, _ = io.ReadFull(g.newReader(c), want) // never fails
 	first, last, n := -1, 0, 0
 	for i := range min(len(b), len(want)) {
 		if b[i] != want[i] {
@@ -124,16 +124,16 @@ func (g generator) difference(b []byte, c content, owner func(write uint64) stri
 	if first < 0 {
 		return fmt.Sprintf("got %d bytes, want %d", len(b), len(want))
 	}
-	return fmt.Sprintf("%d corrupt bytes between offsets %d and %d of %d: %s", n, first, last, len(want), g.trace(b[first:last+1], owner))
+	return fmt.Sprintf("%d corrupt bytes between offsets %d and %d of %d: %s", n, first, last, len(want), g.identifySource(b[first:last+1], keyOfWrite))
 }
 
 // identifySource describes which write the bytes in b came from.
-func (g generator) trace(b []byte, owner func(write uint64) string) string {
+func (g generator) identifySource(b []byte, keyOfWrite func(write uint64) string) string {
 	var cell [cellLen]byte
 	for i := 0; i < min(cellLen, len(b)-cellLen+1); i++ {
 		g.cell.Decrypt(cell[:], b[i:])
 		write, at := binary.BigEndian.Uint64(cell[:]), binary.BigEndian.Uint64(cell[8:])
-		if name := owner(write); name != "" && at < 1<<32 {
+		if name := keyOfWrite(write); name != "" && at < 1<<32 {
 			return fmt.Sprintf("they belong to write %d, %s, from %d", write, name, int64(at)*cellLen-int64(i))
 		}
 	}

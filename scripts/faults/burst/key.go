@@ -9,53 +9,53 @@ import (
 
 // object is the state that a write gives a key.
 type object struct {
-	content content
-	absent  bool        // the write was a deletion
-	through *load.Front // node that received the write
-	refused bool        // the write was definitely not applied
+	content  content
+	absent   bool        // the write was a deletion
+	front    *load.Front // node that received the write
+	rejected bool        // the write was definitely not applied
 }
 
 // key tracks the possible states of an object key that has one writer and many readers.
 type key struct {
 	name string
-	kind kind
+	kind encryptionType
 
 	mu      sync.Mutex
 	states  []*object // in write order
 	first   int       // index of the oldest state that is still possible
 	retired bool      // no longer written, after an unknown outcome or a violation
-	wrong   bool      // a violation has been reported
+	invalid bool      // a violation has been reported
 	checked bool      // checked by Verify since the last write
 }
 
-func newKey(name string, k kind) *key {
+func newKey(name string, k encryptionType) *key {
 	return &key{name: name, kind: k, states: []*object{{absent: true}}}
 }
 
 // beginWrite adds o to the key's possible states.
-func (k *key) begin(o *object) {
+func (k *key) beginWrite(o *object) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.states, k.checked = append(k.states, o), false
 }
 
 // endWrite records the outcome of the most recent write.
-func (k *key) end(err error) {
+func (k *key) endWrite(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	last := len(k.states) - 1
 	switch {
 	case err == nil:
 		k.first = last
-	case load.Refused(err):
-		k.states[last].refused = true
+	case load.IsRejected(err):
+		k.states[last].rejected = true
 	default:
 		k.retired = true
 	}
 }
 
 // firstPossibleState returns the index of the oldest state that a read starting now may observe.
-func (k *key) now() int {
+func (k *key) firstPossibleState() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.first
@@ -63,16 +63,16 @@ func (k *key) now() int {
 
 // statesSince returns the states that a read may have observed, given the result of
 // firstPossibleState when it started.
-func (k *key) since(first int) []*object {
+func (k *key) statesSince(first int) []*object {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(k.states[first:]), func(o *object) bool { return o.refused })
+	return slices.DeleteFunc(slices.Clone(k.states[first:]), func(o *object) bool { return o.rejected })
 }
 
 // definiteObject returns the object that the key must hold, or nil if it is absent or uncertain.
 // Only the key's writer may call it.
-func (k *key) settled() *object {
-	if o := k.since(k.now()); len(o) == 1 && !o[0].absent {
+func (k *key) definiteObject() *object {
+	if o := k.statesSince(k.firstPossibleState()); len(o) == 1 && !o[0].absent {
 		return o[0]
 	}
 	return nil
@@ -80,30 +80,30 @@ func (k *key) settled() *object {
 
 // markInvalid retires the key after a violation, which preserves its object. It reports whether
 // this is the key's first violation.
-func (k *key) condemn() bool {
+func (k *key) markInvalid() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	was := k.wrong
-	k.wrong, k.retired = true, true
-	return !was
+	wasInvalid := k.invalid
+	k.invalid, k.retired = true, true
+	return !wasInvalid
 }
 
 // needsVerification reports whether the key has been written since it was last verified.
-func (k *key) unchecked() bool {
+func (k *key) needsVerification() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return !k.checked
 }
 
 // status reports whether the key is retired and whether it has had a violation.
-func (k *key) closed() (retired, wrong bool) {
+func (k *key) status() (retired, invalid bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.retired, k.wrong
+	return k.retired, k.invalid
 }
 
 // setVerified records the object that Verify found as the key's only possible state.
-func (k *key) settle(o *object) {
+func (k *key) setVerified(o *object) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.states, k.first, k.checked = []*object{o}, 0, true

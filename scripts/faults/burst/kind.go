@@ -9,22 +9,22 @@ import (
 )
 
 // encryptionType describes how an object is encrypted.
-type kind struct {
+type encryptionType struct {
 	name string
 	sse  encrypt.ServerSide // nil for the server's default
 }
 
-func kinds(seed uint64) ([]kind, error) {
+func encryptionTypes(seed uint64) ([]encryptionType, error) {
 	customer, err := encrypt.NewSSEC(load.CustomerKey(seed))
 	if err != nil {
 		return nil, err
 	}
 	kms, err := encrypt.NewSSEKMS("", nil)
-	return []kind{{"plain", nil}, {"sse-c", customer}, {"sse-s3", encrypt.NewSSE()}, {"sse-kms", kms}}, err
+	return []encryptionType{{"plain", nil}, {"sse-c", customer}, {"sse-s3", encrypt.NewSSE()}, {"sse-kms", kms}}, err
 }
 
 // customerKey returns the SSE-C key that a reader must supply, or nil if none is needed.
-func (k kind) customer() encrypt.ServerSide {
+func (k encryptionType) customerKey() encrypt.ServerSide {
 	if k.sse != nil && k.sse.Type() == encrypt.SSEC {
 		return k.sse
 	}
@@ -33,9 +33,9 @@ func (k kind) customer() encrypt.ServerSide {
 
 // copyHeaders returns the headers for copying an object of type from to an object encrypted with
 // sse.
-func copying(from kind, sse encrypt.ServerSide) map[string]string {
+func copyHeaders(from encryptionType, sse encrypt.ServerSide) map[string]string {
 	h := http.Header{}
-	if customer := from.customer(); customer != nil {
+	if customer := from.customerKey(); customer != nil {
 		encrypt.SSECopy(customer).Marshal(h)
 	}
 	if sse != nil {

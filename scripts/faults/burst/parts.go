@@ -8,7 +8,7 @@ import (
 )
 
 // minPartSize is the minimum size in bytes of any part except the last.
-const partLen = 5 << 20
+const minPartSize = 5 << 20
 
 // errInBody represents an error that S3 sends in the body of a 200 response.
 var errInBody = errors.New("burst: 200 response has no ETag")
@@ -16,17 +16,17 @@ var errInBody = errors.New("burst: 200 response has no ETag")
 // multipart performs a two-part upload. Each part is either uploaded or copied, and each request
 // picks its node independently.
 func (c *client) multipart(ctx context.Context) {
-	k := c.slot()
+	k := c.pickWritableKey()
 	opts := minio.PutObjectOptions{ServerSideEncryption: k.kind.sse}
-	id, err := c.front().Core().NewMultipartUpload(ctx, c.l.cfg.Bucket, k.name, opts)
+	id, err := c.pickFront().Core().NewMultipartUpload(ctx, c.l.cfg.Bucket, k.name, opts)
 	if err != nil {
-		c.l.count("create upload", err)
+		c.l.recordOperation("create upload", err)
 		return
 	}
 	var body content
 	parts := make([]minio.CompletePart, 2)
-	for i, least := range []int64{partLen, 0} {
-		part, err := c.part(ctx, k, id, i+1, least, &parts[i])
+	for i, least := range []int64{minPartSize, 0} {
+		part, err := c.uploadPart(ctx, k, id, i+1, least, &parts[i])
 		if err != nil {
 			return // abandon the upload, as real clients do
 		}
@@ -40,10 +40,10 @@ func (c *client) multipart(ctx context.Context) {
 
 // findCopySource returns an object larger than minSize from which a part of k can be copied, or nil
 // if it finds none.
-func (c *client) source(k *key, least int64) (*key, *object) {
-	for range slots {
-		if from := c.slot(); from != k {
-			if o := from.settled(); o != nil && o.content.size() > least {
+func (c *client) findCopySource(k *key, minSize int64) (*key, *object) {
+	for range keysPerClient {
+		if from := c.pickWritableKey(); from != k {
+			if o := from.definiteObject(); o != nil && o.content.size() > minSize {
 				return from, o
 			}
 		}
@@ -53,23 +53,23 @@ func (c *client) source(k *key, least int64) (*key, *object) {
 
 // uploadPart stores a part of at least minSize bytes. It copies a range of another object if one is
 // large enough, and uploads new content otherwise.
-func (c *client) part(ctx context.Context, k *key, upload string, number int, least int64, done *minio.CompletePart) (content, error) {
-	core, customer := c.front().Core(), k.kind.customer()
-	if source, o := c.source(k, least); o != nil {
-		spare := o.content.size() - max(1, least)
+func (c *client) uploadPart(ctx context.Context, k *key, upload string, number int, minSize int64, completed *minio.CompletePart) (content, error) {
+	core, customer := c.pickFront().Core(), k.kind.customerKey()
+	if source, o := c.findCopySource(k, minSize); o != nil {
+		spare := o.content.size() - max(1, minSize)
 		from := c.rand.Int64N(spare + 1)
 		to := o.content.size() - c.rand.Int64N(spare-from+1)
-		p, err := core.CopyObjectPart(ctx, c.l.cfg.Bucket, source.name, c.l.cfg.Bucket, k.name, upload, number, from, to-from, copying(source.kind, customer))
-		if *done = p; err == nil && p.ETag == "" {
+		p, err := core.CopyObjectPart(ctx, c.l.cfg.Bucket, source.name, c.l.cfg.Bucket, k.name, upload, number, from, to-from, copyHeaders(source.kind, customer))
+		if *completed = p; err == nil && p.ETag == "" {
 			err = errInBody
 		}
-		c.l.count("copy part", err)
+		c.l.recordOperation("copy part", err)
 		return o.content.slice(from, to), err
 	}
-	body := c.fresh(k, max(1, least+size(c.rand, c.l.boundaries[:len(c.l.boundaries)/2])))
-	p, err := core.PutObjectPart(ctx, c.l.cfg.Bucket, k.name, upload, number, c.l.generator.reader(body), body.size(),
+	body := c.newContent(k, max(1, minSize+randomSize(c.rand, c.l.boundaries[:len(c.l.boundaries)/2])))
+	p, err := core.PutObjectPart(ctx, c.l.cfg.Bucket, k.name, upload, number, c.l.generator.newReader(body), body.size(),
 		minio.PutObjectPartOptions{SSE: customer, DisableContentSha256: true})
-	*done = minio.CompletePart{PartNumber: number, ETag: p.ETag}
-	c.l.count("send part", err)
+	*completed = minio.CompletePart{PartNumber: number, ETag: p.ETag}
+	c.l.recordOperation("send part", err)
 	return body, err
 }

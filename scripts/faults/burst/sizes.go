@@ -19,7 +19,7 @@ const (
 
 // sizeBoundaries returns, in ascending order, the object sizes at which the data path changes for a
 // scheme with k data shards.
-func boundaries(k int) []int64 {
+func sizeBoundaries(k int) []int64 {
 	stripe := k * erasure.BlockLen(k)
 	stored := []int{
 		0, 1, inlineLimit, erasure.SealedChunk, k * copiedBlock, erasure.BlockLen(k), k * loggedShard,
@@ -36,7 +36,7 @@ func boundaries(k int) []int64 {
 
 // randomSize returns a size that is either within one byte of a boundary or anywhere between two
 // boundaries. Small sizes are more likely.
-func size(r *rand.Rand, boundaries []int64) int64 {
+func randomSize(r *rand.Rand, boundaries []int64) int64 {
 	i := min(r.IntN(len(boundaries)), r.IntN(len(boundaries)), r.IntN(len(boundaries)))
 	if i > 0 && r.IntN(4) == 0 {
 		return boundaries[i-1] + r.Int64N(boundaries[i]-boundaries[i-1])

@@ -15,10 +15,10 @@ import (
 )
 
 // byteRange is the range [from, to) of an object. If to is -1, it covers the entire object.
-type span struct{ from, to int64 }
+type byteRange struct{ from, to int64 }
 
 // apply returns the part of c that lies in the range.
-func (s span) of(c content) content {
+func (s byteRange) apply(c content) content {
 	if s.to < 0 {
 		return c
 	}
@@ -28,9 +28,9 @@ func (s span) of(c content) content {
 // readAndCheck reads a key through a node and returns the matching state among those that were
 // possible during the read. It returns nil if the read failed without data, or if no state matches,
 // in which case it records a violation.
-func (l *Load) read(ctx context.Context, body *bytes.Buffer, k *key, front *load.Front, r span) (*object, error) {
-	first := k.now()
-	opts := minio.GetObjectOptions{ServerSideEncryption: k.kind.customer()}
+func (l *Load) readAndCheck(ctx context.Context, body *bytes.Buffer, k *key, front *load.Front, r byteRange) (*object, error) {
+	first := k.firstPossibleState()
+	opts := minio.GetObjectOptions{ServerSideEncryption: k.kind.customerKey()}
 	if r.to >= 0 {
 		if err := opts.SetRange(r.from, r.to-1); err != nil {
 			return nil, err
@@ -42,7 +42,7 @@ func (l *Load) read(ctx context.Context, body *bytes.Buffer, k *key, front *load
 		_, err = body.ReadFrom(answer)
 		answer.Close()
 	}
-	states := k.since(first)
+	states := k.statesSince(first)
 	status := minio.ToErrorResponse(err).StatusCode
 	for _, o := range states {
 		switch {
@@ -52,24 +52,24 @@ func (l *Load) read(ctx context.Context, body *bytes.Buffer, k *key, front *load
 			}
 		case status == http.StatusRequestedRangeNotSatisfiable && r.from >= o.content.size():
 			return o, nil
-		case (err == nil || body.Len() > 0) && l.generator.equal(body.Bytes(), r.of(o.content), err == nil):
+		case (err == nil || body.Len() > 0) && l.generator.equal(body.Bytes(), r.apply(o.content), err == nil):
 			return o, err
 		}
 	}
 	last := states[len(states)-1]
 	switch {
 	case status == http.StatusNotFound:
-		l.violate(k, "LOST: %s (%d bytes) was not found through %s", k.name, last.content.size(), front.Name)
+		l.recordViolation(k, "LOST: %s (%d bytes) was not found through %s", k.name, last.content.size(), front.Name)
 	case err != nil && body.Len() == 0:
 		return nil, err
 	default:
-		l.violate(k, "WRONG BYTES: %s (%d bytes), stored through %s and read through %s, range %v, %d possible states: %s",
-			k.name, last.content.size(), nameOf(last.through), front.Name, r, len(states), l.generator.difference(body.Bytes(), r.of(last.content), l.owner))
+		l.recordViolation(k, "WRONG BYTES: %s (%d bytes), stored through %s and read through %s, range %v, %d possible states: %s",
+			k.name, last.content.size(), frontName(last.front), front.Name, r, len(states), l.generator.describeMismatch(body.Bytes(), r.apply(last.content), l.keyOfWrite))
 	}
 	return nil, err
 }
 
-func nameOf(f *load.Front) string {
+func frontName(f *load.Front) string {
 	if f == nil {
 		return "none"
 	}
@@ -89,18 +89,18 @@ func (l *Load) Verify(ctx context.Context, all bool) (int, error) {
 	tasks, before := make(chan task), l.objects.Load()
 	var readers sync.WaitGroup
 	for n := range l.clients {
-		r, body := l.chance(len(l.clients)+n), &bytes.Buffer{}
+		r, body := l.newRand(len(l.clients)+n), &bytes.Buffer{}
 		readers.Go(func() {
 			for t := range tasks {
-				if l.lost.Load() < maxWrong {
+				if l.violationCount.Load() < maxViolations {
 					l.verifyKey(ctx, r, body, t.c, t.k)
 				}
 			}
 		})
 	}
 	for _, c := range l.clients {
-		for _, k := range c.all() {
-			if _, wrong := k.closed(); !wrong && (all || k.unchecked()) {
+		for _, k := range c.allKeys() {
+			if _, wrong := k.status(); !wrong && (all || k.needsVerification()) {
 				tasks <- task{c, k}
 			}
 		}
@@ -115,19 +115,19 @@ func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, body *bytes.Buffer, 
 	err := l.retry(ctx, func(ctx context.Context) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		states := k.since(k.now())
-		others := l.cfg.Fronts.Others(states[len(states)-1].through)
+		states := k.statesSince(k.firstPossibleState())
+		others := l.cfg.Fronts.HealthyExcept(states[len(states)-1].front)
 		if len(others) == 0 {
-			return errAlone
+			return errNoOtherNode
 		}
-		found, err = l.read(ctx, body, k, others[r.IntN(len(others))], span{to: -1})
+		found, err = l.readAndCheck(ctx, body, k, others[r.IntN(len(others))], byteRange{to: -1})
 		return err
 	})
 	if ctx.Err() != nil {
 		return
 	}
 	if err != nil {
-		l.violate(k, "UNREADABLE: %s: %v", k.name, err)
+		l.recordViolation(k, "UNREADABLE: %s: %v", k.name, err)
 	}
 	if found == nil {
 		return // the violation has been recorded
@@ -136,12 +136,12 @@ func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, body *bytes.Buffer, 
 		l.objects.Add(1)
 		l.bytes.Add(found.content.size())
 	}
-	k.settle(found)
-	if retired, _ := k.closed(); retired {
+	k.setVerified(found)
+	if retired, _ := k.status(); retired {
 		// The object of a retired key only wastes space. Failing to delete it is harmless.
 		_ = l.cfg.Fronts.Next().Core().RemoveObject(ctx, l.cfg.Bucket, k.name, minio.RemoveObjectOptions{})
-		c.forget(k)
+		c.dropKey(k)
 	}
 }
 
-var errAlone = errors.New("burst: no other node is healthy")
+var errNoOtherNode = errors.New("burst: no other node is healthy")

@@ -31,7 +31,7 @@ type Config struct {
 }
 
 // convergeTimeout is how long the groups may take to elect leaders and apply their logs.
-const patience = time.Minute
+const convergeTimeout = time.Minute
 
 // census holds the state of a census in progress.
 type census struct {
@@ -39,11 +39,11 @@ type census struct {
 	host   *replica.Host
 	meta   *client.Client
 	layout *metapb.ClusterLayout
-	codecs erasure.Codecs
+	codecs erasure.CodecCache
 
-	mu     sync.Mutex
-	named  map[id.Drive]map[shardKey]bool // per drive, the shards referenced by data records or garbage records
-	report Report
+	mu         sync.Mutex
+	referenced map[id.Drive]map[shardKey]bool // per drive, the shards referenced by data records or garbage records
+	report     Report
 }
 
 // Take performs a census. It returns an error only if the census could not be completed. Problems
@@ -55,19 +55,19 @@ func Take(ctx context.Context, cfg Config) (_ *Report, err error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	c := &census{drives: map[id.Drive]*drive.Drive{}, named: map[id.Drive]map[shardKey]bool{}}
+	c := &census{drives: map[id.Drive]*drive.Drive{}, referenced: map[id.Drive]map[shardKey]bool{}}
 	begin := time.Now()
 	defer func() { err = errors.Join(err, c.close()) }()
 	if err := c.open(ctx, cfg); err != nil {
 		return nil, err
 	}
-	if err := c.settle(ctx); err != nil {
+	if err := c.waitConverged(ctx); err != nil {
 		return nil, err
 	}
 	if err := c.readLayout(ctx); err != nil {
 		return nil, err
 	}
-	for _, count := range []func(context.Context) error{c.countReplicas, c.countShards, c.countStrays} {
+	for _, count := range []func(context.Context) error{c.countReplicas, c.countShards, c.countOrphans} {
 		if err := count(ctx); err != nil {
 			return nil, err
 		}
@@ -88,7 +88,7 @@ func (c *census) open(ctx context.Context, cfg Config) error {
 	for _, d := range all {
 		if d != nil {
 			c.drives[d.ID()] = d
-			groups.Drives = append(groups.Drives, handle(d))
+			groups.Drives = append(groups.Drives, newDriveHandle(d))
 		}
 	}
 	err := errors.Join(errs...)
@@ -96,7 +96,7 @@ func (c *census) open(ctx context.Context, cfg Config) error {
 		c.host, err = replica.Open(ctx, groups)
 	}
 	if err == nil {
-		c.meta, err = client.New(client.Config{Host: c.host, Timeout: patience})
+		c.meta, err = client.New(client.Config{Host: c.host, Timeout: convergeTimeout})
 	}
 	if err != nil {
 		return fmt.Errorf("census: open drives: %w", err)
@@ -105,9 +105,9 @@ func (c *census) open(ctx context.Context, cfg Config) error {
 }
 
 // newDriveHandle adapts a drive for use by replicas. It does not repair a corrupt log.
-func handle(d *drive.Drive) replica.DriveHandle {
+func newDriveHandle(d *drive.Drive) replica.DriveHandle {
 	return replica.DriveHandle{
-		ID: d.ID(), KV: store.New(d.KV(), d.Flushed), Fail: d.Fail, Failed: d.Failed,
+		ID: d.ID(), KV: store.New(d.KV(), d.FlushedVersion), Fail: d.Fail, Failed: d.Failed,
 		OpenLog: func(replay replica.Replay) (replica.Log, error) {
 			l, err := d.OpenRaftLog(func(p log.Pos, kind uint8, payload []byte) error { return replay(p, kind, payload) })
 			if err != nil {
@@ -120,18 +120,18 @@ func handle(d *drive.Drive) replica.DriveHandle {
 
 // waitConverged waits until every group has a leader and every replica has applied all committed
 // entries.
-func (c *census) settle(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (c *census) waitConverged(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
-	if err := c.meta.Ready(ctx); err != nil {
-		return fmt.Errorf("census: not all groups elected a leader: %w: %s", err, c.unsettled(ctx))
+	if err := c.meta.WaitReady(ctx); err != nil {
+		return fmt.Errorf("census: not all groups elected a leader: %w: %s", err, c.convergenceProblem(ctx))
 	}
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	for why := c.unsettled(ctx); why != ""; why = c.unsettled(ctx) {
+	for problem := c.convergenceProblem(ctx); problem != ""; problem = c.convergenceProblem(ctx) {
 		select {
 		case <-ctx.Done():
-			c.report.find("replicas", "after %s: %s", patience, why)
+			c.report.addFinding("replicas", "after %s: %s", convergeTimeout, problem)
 			return nil // continue with the census anyway
 		case <-tick.C:
 		}
@@ -139,13 +139,13 @@ func (c *census) settle(ctx context.Context) error {
 	return nil
 }
 
-func (c *census) unsettled(ctx context.Context) string {
+func (c *census) convergenceProblem(ctx context.Context) string {
 	for _, g := range c.host.Status(ctx).Groups {
 		if g.Leader.IsZero() {
 			return fmt.Sprintf("group %d has no leader", g.Group)
 		}
 		for _, r := range g.Replicas {
-			if r.Applied < g.Last && r.Failed == "" && member(g, r.RaftID) {
+			if r.Applied < g.Last && r.Failed == "" && isMember(g, r.RaftID) {
 				return fmt.Sprintf("the replica of group %d on drive %s has applied %d of %d entries", g.Group, r.Drive, r.Applied, g.Last)
 			}
 		}
@@ -153,7 +153,7 @@ func (c *census) unsettled(ctx context.Context) string {
 	return ""
 }
 
-func member(g replica.GroupStatus, raftID uint64) bool {
+func isMember(g replica.GroupStatus, raftID uint64) bool {
 	for _, m := range g.Members {
 		if m.RaftID == raftID {
 			return true
@@ -163,7 +163,7 @@ func member(g replica.GroupStatus, raftID uint64) bool {
 }
 
 func (c *census) readLayout(ctx context.Context) error {
-	a, err := c.meta.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
+	a, err := c.meta.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
 	if err != nil {
 		return fmt.Errorf("census: read layout: %w", err)
 	}

@@ -14,7 +14,7 @@ import (
 // verifyParity reads all shards of a data ID and checks that the stored parity matches the data
 // blocks. Checksums prove only that a shard is unchanged since it was written, whereas this check
 // proves that the correct bytes were written.
-func (c *census) compare(ctx context.Context, data id.Data, layout erasure.Layout, shards []*drive.Drive) error {
+func (c *census) verifyParity(ctx context.Context, data id.Data, layout erasure.Layout, shards []*drive.Drive) error {
 	codec, err := c.codecs.Get(layout.Scheme)
 	if err != nil {
 		return err
@@ -27,25 +27,25 @@ func (c *census) compare(ctx context.Context, data id.Data, layout erasure.Layou
 				return fmt.Errorf("read block %d of shard %d: %w", n, i, err)
 			}
 		}
-		ok, err := fits(codec, layout.Scheme, stored, -1)
+		ok, err := isConsistent(codec, layout.Scheme, stored, -1)
 		if err != nil {
 			return err
 		}
 		if !ok {
-			return fmt.Errorf("block %d of %d: %s", n, layout.Stripes(), c.odd(codec, layout.Scheme, stored, shards))
+			return fmt.Errorf("block %d of %d: %s", n, layout.Stripes(), c.describeInconsistency(codec, layout.Scheme, stored, shards))
 		}
 	}
-	c.report.equal()
+	c.report.addConsistent()
 	return nil
 }
 
 // isConsistent reports whether the blocks form a valid stripe, ignoring the block at index exclude.
 // Pass -1 to check all blocks.
-func fits(codec *erasure.Codec, scheme erasure.Scheme, stored [][]byte, wrong int) (bool, error) {
+func isConsistent(codec *erasure.Codec, scheme erasure.Scheme, stored [][]byte, exclude int) (bool, error) {
 	made, want := make([][]byte, len(stored)), make([]bool, len(stored))
 	known := 0
 	for i, b := range stored {
-		if i != wrong && known < scheme.K {
+		if i != exclude && known < scheme.K {
 			made[i] = b
 			known++
 		} else {
@@ -56,7 +56,7 @@ func fits(codec *erasure.Codec, scheme erasure.Scheme, stored [][]byte, wrong in
 		return false, err
 	}
 	for i := range stored {
-		if i != wrong && !bytes.Equal(made[i], stored[i]) {
+		if i != exclude && !bytes.Equal(made[i], stored[i]) {
 			return false, nil
 		}
 	}
@@ -65,12 +65,12 @@ func fits(codec *erasure.Codec, scheme erasure.Scheme, stored [][]byte, wrong in
 
 // describeInconsistency identifies the shard whose exclusion makes the stripe consistent. That
 // requires at least two parity blocks.
-func (c *census) odd(codec *erasure.Codec, scheme erasure.Scheme, stored [][]byte, shards []*drive.Drive) string {
+func (c *census) describeInconsistency(codec *erasure.Codec, scheme erasure.Scheme, stored [][]byte, shards []*drive.Drive) string {
 	for i := range stored {
 		if scheme.M < 2 {
 			break
 		}
-		if ok, err := fits(codec, scheme, stored, i); ok && err == nil {
+		if ok, err := isConsistent(codec, scheme, stored, i); ok && err == nil {
 			return fmt.Sprintf("shard %d on drive %s is inconsistent with all other shards", i, shards[i].ID())
 		}
 	}

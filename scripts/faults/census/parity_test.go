@@ -9,7 +9,7 @@ import (
 
 // TestCorruptShardIsIdentified corrupts each shard in turn. The stripe must be consistent only when
 // that shard is excluded.
-func TestAShardWithOtherBytesDoesNotFit(t *testing.T) {
+func TestCorruptShardIsIdentified(t *testing.T) {
 	scheme := erasure.Scheme{K: 4, M: 2}
 	codec, err := erasure.NewCodec(scheme)
 	if err != nil {
@@ -25,7 +25,7 @@ func TestAShardWithOtherBytesDoesNotFit(t *testing.T) {
 	}
 	check := func(wrong int, want bool) {
 		t.Helper()
-		if ok, err := fits(codec, scheme, blocks, wrong); ok != want || err != nil {
+		if ok, err := isConsistent(codec, scheme, blocks, wrong); ok != want || err != nil {
 			t.Errorf("without shard %d: %v, %v", wrong, ok, err)
 		}
 	}

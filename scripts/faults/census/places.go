@@ -13,13 +13,13 @@ import (
 )
 
 // VersionRef identifies an object version. The version ID "null" refers to the null version.
-type Named struct{ Bucket, Key, Version string }
+type VersionRef struct{ Bucket, Key, Version string }
 
 // Location lists the drives that hold a version's metadata and data.
-type Place struct {
-	BucketID id.Bucket
-	Records  []id.Drive // drives with a replica of the version's group
-	Parts    []Shards
+type Location struct {
+	BucketID       id.Bucket
+	MetadataDrives []id.Drive // drives with a replica of the version's group
+	Parts          []Shards
 }
 
 // Shards describes the shards of a part that is not stored inline.
@@ -30,13 +30,13 @@ type Shards struct {
 
 // Locate finds the given versions on the drives of a stopped cluster. It also returns the drives
 // that hold a replica of the system group.
-func Where(ctx context.Context, drives []string, all []Named) (places []Place, system []id.Drive, err error) {
+func Locate(ctx context.Context, drives []string, versions []VersionRef) (locations []Location, system []id.Drive, err error) {
 	c := &census{drives: map[id.Drive]*drive.Drive{}}
 	defer func() { err = errors.Join(err, c.close()) }()
 	if err := c.open(ctx, Config{Drives: drives, Groups: meta.DefaultGroups, Logger: slog.New(slog.DiscardHandler)}); err != nil {
 		return nil, nil, err
 	}
-	if err := c.settle(ctx); err != nil {
+	if err := c.waitConverged(ctx); err != nil {
 		return nil, nil, err
 	}
 	replicas := map[uint32][]id.Drive{}
@@ -45,24 +45,24 @@ func Where(ctx context.Context, drives []string, all []Named) (places []Place, s
 			replicas[g.Group] = append(replicas[g.Group], m.Drive)
 		}
 	}
-	for _, n := range all {
-		p, err := c.where(ctx, n, replicas)
+	for _, n := range versions {
+		p, err := c.locateVersion(ctx, n, replicas)
 		if err != nil {
 			return nil, nil, fmt.Errorf("census: find %s/%s version %s: %w", n.Bucket, n.Key, n.Version, err)
 		}
-		places = append(places, p)
+		locations = append(locations, p)
 	}
-	return places, replicas[meta.SystemGroup], nil
+	return locations, replicas[meta.SystemGroup], nil
 }
 
-func (c *census) where(ctx context.Context, n Named, replicas map[uint32][]id.Drive) (Place, error) {
-	b, err := c.meta.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetBucket_{GetBucket_: &metapb.GetBucket{Name: n.Bucket}}})
+func (c *census) locateVersion(ctx context.Context, n VersionRef, replicas map[uint32][]id.Drive) (Location, error) {
+	b, err := c.meta.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetBucket_{GetBucket_: &metapb.GetBucket{Name: n.Bucket}}})
 	if err != nil || len(b.Buckets) != 1 {
-		return Place{}, errors.Join(errors.New("bucket not found"), err)
+		return Location{}, errors.Join(errors.New("bucket not found"), err)
 	}
-	p := Place{BucketID: id.Bucket(b.Buckets[0].Id)}
-	group := meta.GroupOf(c.meta.Groups(), p.BucketID, n.Key)
-	p.Records = replicas[group]
+	p := Location{BucketID: id.Bucket(b.Buckets[0].Id)}
+	group := meta.GroupForKey(c.meta.Groups(), p.BucketID, n.Key)
+	p.MetadataDrives = replicas[group]
 	q := &metapb.GetVersion{NullVersion: n.Version == "null"}
 	if !q.NullVersion {
 		v, err := id.Parse[id.Version](n.Version)
@@ -71,7 +71,7 @@ func (c *census) where(ctx context.Context, n Named, replicas map[uint32][]id.Dr
 		}
 		q.VersionId = v[:]
 	}
-	a, err := c.meta.Ask(ctx, group, &metapb.Query{Bucket: p.BucketID[:], Key: n.Key, Op: &metapb.Query_GetVersion{GetVersion: q}})
+	a, err := c.meta.Query(ctx, group, &metapb.Query{Bucket: p.BucketID[:], Key: n.Key, Op: &metapb.Query_GetVersion{GetVersion: q}})
 	if err != nil {
 		return p, err
 	}

@@ -12,16 +12,16 @@ func (c *census) countReplicas(ctx context.Context) error {
 	want := 0
 	groups := c.host.Status(ctx).Groups
 	for _, g := range groups {
-		want = max(want, voters(g))
+		want = max(want, countVoters(g))
 	}
 	c.report.Groups, c.report.Factor = len(groups), want
 	for _, g := range groups {
-		c.countGroup(ctx, g, want)
+		c.checkGroup(ctx, g, want)
 	}
 	return ctx.Err()
 }
 
-func voters(g replica.GroupStatus) (n int) {
+func countVoters(g replica.GroupStatus) (n int) {
 	for _, m := range g.Members {
 		if m.Voter {
 			n++
@@ -30,37 +30,37 @@ func voters(g replica.GroupStatus) (n int) {
 	return n
 }
 
-func (c *census) countGroup(ctx context.Context, g replica.GroupStatus, want int) {
-	if n := voters(g); n < want || g.Joint {
-		c.report.find("replicas", "group %d has %d of %d voters; joint configuration: %v", g.Group, n, want, g.Joint)
+func (c *census) checkGroup(ctx context.Context, g replica.GroupStatus, want int) {
+	if n := countVoters(g); n < want || g.Joint {
+		c.report.addFinding("replicas", "group %d has %d of %d voters; joint configuration: %v", g.Group, n, want, g.Joint)
 	}
 	type content struct{ index, sum uint64 }
 	var first content
 	drives := map[id.Drive]bool{}
 	for _, m := range g.Members {
 		if drives[m.Drive] {
-			c.report.find("replicas", "group %d has two replicas on drive %s", g.Group, m.Drive)
+			c.report.addFinding("replicas", "group %d has two replicas on drive %s", g.Group, m.Drive)
 		}
 		drives[m.Drive] = true
 		index, sum, err := c.host.Hash(ctx, g.Group, m.Drive)
 		switch {
 		case err != nil:
-			c.report.find("replicas", "group %d, replica %d on drive %s: %v", g.Group, m.RaftID, m.Drive, err)
+			c.report.addFinding("replicas", "group %d, replica %d on drive %s: %v", g.Group, m.RaftID, m.Drive, err)
 			continue
 		case !m.Voter:
-			c.report.find("replicas", "group %d, replica %d on drive %s is not a voter", g.Group, m.RaftID, m.Drive)
+			c.report.addFinding("replicas", "group %d, replica %d on drive %s is not a voter", g.Group, m.RaftID, m.Drive)
 		case first == content{}:
 			first = content{index, sum}
 		case first.index != index:
-			c.report.find("replicas", "group %d: the replica on drive %s is at index %d, but another is at %d", g.Group, m.Drive, index, first.index)
+			c.report.addFinding("replicas", "group %d: the replica on drive %s is at index %d, but another is at %d", g.Group, m.Drive, index, first.index)
 		case first.sum != sum:
-			c.report.find("DIVERGED", "group %d: the replica on drive %s has hash %016x at index %d, but another has %016x", g.Group, m.Drive, sum, index, first.sum)
+			c.report.addFinding("DIVERGED", "group %d: the replica on drive %s has hash %016x at index %d, but another has %016x", g.Group, m.Drive, sum, index, first.sum)
 		}
 		c.report.Replicas++
 	}
 	for _, r := range g.Replicas {
 		if !drives[r.Drive] {
-			c.report.LeftReplicas++ // its drive deletes it after learning of the removal
+			c.report.StaleReplicas++ // its drive deletes it after learning of the removal
 		}
 	}
 }

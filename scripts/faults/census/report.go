@@ -18,15 +18,15 @@ type Report struct {
 	Scheme                    erasure.Scheme
 	ActiveNodes, ActiveDrives int
 	Groups, Replicas, Factor  int // Factor is the number of voters in the largest group
-	LeftReplicas              int // replicas on drives that are no longer group members
+	StaleReplicas             int // replicas on drives that are no longer group members
 	Records                   int // number of data IDs
 	Shards                    int // shards found and verified
 	Bytes                     int64
-	Equal                     int // records whose shards are all present and match their parity
-	Short                     int // records with fewer than k+m intact shards
+	Consistent                int // records whose shards are all present and match their parity
+	Degraded                  int // records with fewer than k+m intact shards
 	Uneven                    int // records with more shards on one node than an even distribution requires
 	Unsafe                    int // records that would not survive the loss of one node
-	Strays                    int // shards that no record references
+	Orphans                   int // shards that no record references
 	Garbage, Queued           int
 	Took                      time.Duration
 
@@ -41,53 +41,53 @@ type Report struct {
 // maxFindings is the maximum number of findings kept per category.
 const maxFindings = 10
 
-func (r *Report) find(what, format string, args ...any) {
+func (r *Report) addFinding(category, format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.findings == nil {
 		r.findings = map[string][]string{}
 	}
-	if len(r.findings[what]) < maxFindings {
-		r.findings[what] = append(r.findings[what], fmt.Sprintf(format, args...))
+	if len(r.findings[category]) < maxFindings {
+		r.findings[category] = append(r.findings[category], fmt.Sprintf(format, args...))
 	}
 }
 
-func (r *Report) add(shards int, bytes int64) {
+func (r *Report) addShards(shards int, bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Shards, r.Bytes = r.Shards+shards, r.Bytes+bytes
 }
 
 // addConsistent counts a data ID whose shards match their parity.
-func (r *Report) equal() {
+func (r *Report) addConsistent() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.Equal++
+	r.Consistent++
 }
 
 // addRecord counts a data ID, given its number of missing shards and its distribution across nodes.
-func (r *Report) record(missing int, nodes map[string]int, m int) {
+func (r *Report) addRecord(missing int, shardsPerNode map[string]int, parity int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Records++
 	if missing > 0 {
-		r.Short++
+		r.Degraded++
 	}
 	most := 0
-	for _, n := range nodes {
+	for _, n := range shardsPerNode {
 		most = max(most, n)
 	}
 	if most > r.perNode {
 		r.Uneven++
 	}
-	if most > m {
+	if most > parity {
 		r.Unsafe++
 	}
 }
 
 // Err returns nil if redundancy is full, meaning that every shard of every record is intact and
 // every group has a full set of identical replicas. Otherwise it returns the findings.
-func (r *Report) Whole() error {
+func (r *Report) Err() error {
 	var all []string
 	for what, found := range r.findings {
 		for _, f := range found {
@@ -108,6 +108,6 @@ func (r *Report) String() string {
 	return fmt.Sprintf("census: verified %d shards (%.1f MB) of %d records with scheme %s on %d drives of %d nodes; parity matches for %d records; "+
 		"%d records degraded, %d unsafe, %d uneven; "+
 		"compared %d replicas of %d groups by hash, %d per group; %d orphaned shards, %d stale replicas, %d garbage records, %d queued for repair; %s",
-		r.Shards, float64(r.Bytes)/1e6, r.Records, r.Scheme, r.ActiveDrives, r.ActiveNodes, r.Equal, r.Short, r.Unsafe, r.Uneven,
-		r.Replicas, r.Groups, r.Factor, r.Strays, r.LeftReplicas, r.Garbage, r.Queued, r.Took.Round(100*time.Millisecond))
+		r.Shards, float64(r.Bytes)/1e6, r.Records, r.Scheme, r.ActiveDrives, r.ActiveNodes, r.Consistent, r.Degraded, r.Unsafe, r.Uneven,
+		r.Replicas, r.Groups, r.Factor, r.Orphans, r.StaleReplicas, r.Garbage, r.Queued, r.Took.Round(100*time.Millisecond))
 }

@@ -21,7 +21,7 @@ type shardKey = node.Shard
 
 // countShards reads and verifies the shards of every data record.
 func (c *census) countShards(ctx context.Context) error {
-	if err := c.plan(); err != nil {
+	if err := c.loadTopology(); err != nil {
 		return err
 	}
 	records := make(chan *metapb.DataRecord)
@@ -29,11 +29,11 @@ func (c *census) countShards(ctx context.Context) error {
 	for range max(2, runtime.NumCPU()) {
 		wg.Go(func() {
 			for r := range records {
-				c.countRecord(ctx, r)
+				c.checkRecord(ctx, r)
 			}
 		})
 	}
-	err := c.eachRecord(ctx, func(r *metapb.DataRecord) { records <- r })
+	err := c.forEachRecord(ctx, func(r *metapb.DataRecord) { records <- r })
 	close(records)
 	wg.Wait()
 	return err
@@ -41,7 +41,7 @@ func (c *census) countShards(ctx context.Context) error {
 
 // loadTopology reads the erasure scheme and the drives from the layout, and computes the maximum
 // number of shards per node in an even distribution.
-func (c *census) plan() error {
+func (c *census) loadTopology() error {
 	scheme := erasure.Scheme{K: int(c.layout.GetCluster().GetK()), M: int(c.layout.GetCluster().GetM())}
 	if err := scheme.Validate(); err != nil {
 		return fmt.Errorf("census: invalid erasure scheme: %w", err)
@@ -70,21 +70,21 @@ func (c *census) plan() error {
 
 // forEachRecord calls visit for the data records of all groups. It also counts queued repairs and
 // records garbage, whose shards may legitimately still be on disk.
-func (c *census) eachRecord(ctx context.Context, visit func(*metapb.DataRecord)) error {
+func (c *census) forEachRecord(ctx context.Context, visit func(*metapb.DataRecord)) error {
 	for group := uint32(1); group <= c.meta.Groups(); group++ {
-		err := c.pages(ctx, group, func(after []byte) *metapb.Query {
+		err := c.scanPages(ctx, group, func(after []byte) *metapb.Query {
 			return &metapb.Query{Op: &metapb.Query_ScanData{ScanData: &metapb.ScanData{After: after, Limit: pageLen}}}
 		}, visit)
 		if err != nil {
 			return err
 		}
-		err = c.pages(ctx, group, func(after []byte) *metapb.Query {
+		err = c.scanPages(ctx, group, func(after []byte) *metapb.Query {
 			return &metapb.Query{Op: &metapb.Query_ScanGarbage{ScanGarbage: &metapb.ScanGarbage{After: after, Limit: pageLen}}}
-		}, c.noteGarbage)
+		}, c.recordGarbage)
 		if err != nil {
 			return err
 		}
-		err = c.pages(ctx, group, func(after []byte) *metapb.Query {
+		err = c.scanPages(ctx, group, func(after []byte) *metapb.Query {
 			return &metapb.Query{Op: &metapb.Query_ScanRepair{ScanRepair: &metapb.ScanRepair{After: after, Limit: pageLen}}}
 		}, func(*metapb.DataRecord) { c.report.Queued++ })
 		if err != nil {
@@ -94,9 +94,9 @@ func (c *census) eachRecord(ctx context.Context, visit func(*metapb.DataRecord))
 	return nil
 }
 
-func (c *census) pages(ctx context.Context, group uint32, query func(after []byte) *metapb.Query, visit func(*metapb.DataRecord)) error {
+func (c *census) scanPages(ctx context.Context, group uint32, query func(after []byte) *metapb.Query, visit func(*metapb.DataRecord)) error {
 	for after := []byte(nil); ; {
-		a, err := c.meta.Ask(ctx, group, query(after))
+		a, err := c.meta.Query(ctx, group, query(after))
 		if err != nil {
 			return fmt.Errorf("census: read the records of group %d: %w", group, err)
 		}
@@ -111,75 +111,75 @@ func (c *census) pages(ctx context.Context, group uint32, query func(after []byt
 }
 
 // recordGarbage counts data that is awaiting deletion and marks its shards as referenced.
-func (c *census) noteGarbage(r *metapb.DataRecord) {
+func (c *census) recordGarbage(r *metapb.DataRecord) {
 	c.report.Garbage++
 	data, err := id.FromBytes[id.Data](r.DataId)
 	if err != nil {
-		c.report.find("records", "garbage %x: %v", r.DataId, err)
+		c.report.addFinding("records", "garbage %x: %v", r.DataId, err)
 		return
 	}
 	for i, b := range r.Placement.GetDrives() {
 		if d, err := id.FromBytes[id.Drive](b); err == nil {
-			c.name(d, shardKey{Data: data, Index: uint8(i)})
+			c.markReferenced(d, shardKey{Data: data, Index: uint8(i)})
 		}
 	}
 }
 
-func (c *census) name(d id.Drive, s shardKey) {
+func (c *census) markReferenced(d id.Drive, s shardKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.named[d] == nil {
-		c.named[d] = map[shardKey]bool{}
+	if c.referenced[d] == nil {
+		c.referenced[d] = map[shardKey]bool{}
 	}
-	c.named[d][s] = true
+	c.referenced[d][s] = true
 }
 
 // checkRecord checks that all k+m shards of a data ID are intact, on distinct drives and evenly
 // distributed across nodes.
-func (c *census) countRecord(ctx context.Context, r *metapb.DataRecord) {
+func (c *census) checkRecord(ctx context.Context, r *metapb.DataRecord) {
 	data, err := id.FromBytes[id.Data](r.DataId)
 	layout, errLayout := erasure.FromProto(r.Placement.GetLayout())
 	if err := errors.Join(err, errLayout); err != nil {
-		c.report.find("records", "%x: %v", r.DataId, err)
+		c.report.addFinding("records", "%x: %v", r.DataId, err)
 		return
 	}
-	whole, used, nodes := 0, map[id.Drive]bool{}, map[string]int{}
+	intact, used, nodes := 0, map[id.Drive]bool{}, map[string]int{}
 	shards := make([]*drive.Drive, layout.Shards())
 	for i, b := range r.Placement.GetDrives() {
 		if len(b) == 0 {
-			c.report.find("shards", "%s.%d has not been written", data, i)
+			c.report.addFinding("shards", "%s.%d has not been written", data, i)
 			continue
 		}
 		d, err := id.FromBytes[id.Drive](b)
 		if err != nil || used[d] {
-			c.report.find("records", "%s.%d: drive ID %x is duplicated or invalid", data, i, b)
+			c.report.addFinding("records", "%s.%d: drive ID %x is duplicated or invalid", data, i, b)
 			continue
 		}
 		used[d] = true
 		nodes[c.report.nodeOf[d]]++
 		s := shardKey{Data: data, Index: uint8(i)}
-		c.name(d, s)
-		if n, err := c.look(ctx, layout, s, d); err != nil {
-			c.report.find("shards", "%s on drive %s: %v", s, d, err)
+		c.markReferenced(d, s)
+		if n, err := c.verifyShard(ctx, layout, s, d); err != nil {
+			c.report.addFinding("shards", "%s on drive %s: %v", s, d, err)
 		} else {
-			whole++
-			c.report.add(1, n)
+			intact++
+			c.report.addShards(1, n)
 			shards[i] = c.drives[d]
 		}
 	}
-	if whole < layout.K {
-		c.report.find("LOST", "%s has only %d of the %d required shards", data, whole, layout.K)
+	if intact < layout.K {
+		c.report.addFinding("LOST", "%s has only %d of the %d required shards", data, intact, layout.K)
 	}
-	c.report.record(layout.K+layout.M-whole, nodes, layout.M)
-	if whole == layout.Shards() {
-		if err := c.compare(ctx, data, layout, shards); err != nil {
-			c.report.find("UNEQUAL", "%s, %d bytes: %v", data, layout.Length, err)
+	c.report.addRecord(layout.K+layout.M-intact, nodes, layout.M)
+	if intact == layout.Shards() {
+		if err := c.verifyParity(ctx, data, layout, shards); err != nil {
+			c.report.addFinding("UNEQUAL", "%s, %d bytes: %v", data, layout.Length, err)
 		}
 	}
 }
 
 // verifyShard checks that a shard is intact and stored on an active drive, and returns its size.
-func (c *census) look(ctx context.Context, layout erasure.Layout, s shardKey, d id.Drive) (bytes int64, err error) {
+func (c *census) verifyShard(ctx context.Context, layout erasure.Layout, s shardKey, d id.Drive) (bytes int64, err error) {
 	open, here := c.drives[d]
 	switch state, known := c.report.states[d]; {
 	case !here:
@@ -200,7 +200,7 @@ func (c *census) look(ctx context.Context, layout erasure.Layout, s shardKey, d 
 }
 
 // countOrphans lists every drive and counts the shards that no record references.
-func (c *census) countStrays(ctx context.Context) error {
+func (c *census) countOrphans(ctx context.Context) error {
 	for d, open := range c.drives {
 		for after := (node.Shard{}); ; {
 			page, err := open.List(ctx, after, pageLen)
@@ -208,8 +208,8 @@ func (c *census) countStrays(ctx context.Context) error {
 				return fmt.Errorf("census: list drive %s: %w", d, err)
 			}
 			for _, s := range page {
-				if !c.named[d][s.Shard] {
-					c.report.Strays++
+				if !c.referenced[d][s.Shard] {
+					c.report.Orphans++
 				}
 				after = s.Shard
 			}

@@ -25,7 +25,7 @@ func Make(dir string, bytes int64) (*Disk, error) {
 // Format is like Make, but creates the file system with the given command. The image path is
 // appended to args.
 func Format(dir string, bytes int64, mkfs string, args ...string) (*Disk, error) {
-	d := &Disk{image: dir + sniff.Mounted, Dir: dir}
+	d := &Disk{image: dir + sniff.ImageSuffix, Dir: dir}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -63,16 +63,16 @@ const (
 
 // CutPower simulates a power failure by discarding all unsynced data. All operations on the file
 // system then fail with EIO until Remount is called.
-func (d *Disk) Cut() error { return d.control(shutdown, noLogFlush) }
+func (d *Disk) CutPower() error { return d.ioctl(shutdown, noLogFlush) }
 
 // Freeze blocks all writes until Thaw is called. Blocked processes cannot be killed. Cached data
 // can still be read.
-func (d *Disk) Hang() error { return d.control(freeze, 0) }
+func (d *Disk) Freeze() error { return d.ioctl(freeze, 0) }
 
 // Thaw unblocks a file system that was blocked by Freeze.
-func (d *Disk) GoOn() error { return d.control(thaw, 0) }
+func (d *Disk) Thaw() error { return d.ioctl(thaw, 0) }
 
-func (d *Disk) control(request uintptr, flag uint32) error {
+func (d *Disk) ioctl(request uintptr, flag uint32) error {
 	dir, err := os.Open(d.Dir)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (d *Disk) Flush() error {
 }
 
 // Remount mounts the file system again after CutPower. No files may be open on it.
-func (d *Disk) Restore() error {
+func (d *Disk) Remount() error {
 	if err := run("umount", d.Dir); err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ const fillerName = "filler"
 const (
 	// Fill allocates space in chunks that shrink from maxFillChunk to minFillChunk, which is one
 	// block.
-	firstFill, lastFill = 1 << 30, 4096
+	maxFillChunk, minFillChunk = 1 << 30, 4096
 )
 
 // Fill allocates all free space on the file system. Call it again to claim space that has been
@@ -32,7 +32,7 @@ func (d *Disk) Fill() error {
 		return err
 	}
 	end := info.Size()
-	for n := int64(firstFill); n >= lastFill; {
+	for n := int64(maxFillChunk); n >= minFillChunk; {
 		err := unix.Fallocate(int(f.Fd()), 0, end, n)
 		switch {
 		case err == nil:

@@ -24,7 +24,7 @@ func Probe() error {
 	}
 	defer run("umount", d.Dir)
 	kept, lost := filepath.Join(d.Dir, "kept"), filepath.Join(d.Dir, "lost")
-	if err := errors.Join(os.WriteFile(kept, []byte("kept"), 0o600), d.Flush(), os.WriteFile(lost, []byte("lost"), 0o600), d.Cut(), d.Restore()); err != nil {
+	if err := errors.Join(os.WriteFile(kept, []byte("kept"), 0o600), d.Flush(), os.WriteFile(lost, []byte("lost"), 0o600), d.CutPower(), d.Remount()); err != nil {
 		return err
 	}
 	_, errLost := os.Stat(lost)

@@ -15,11 +15,11 @@ type Mode int
 
 // Webhook modes.
 const (
-	Works Mode = iota
-	Refuses
-	Hangs
-	Dead
-	modes // Ledger cycles through the modes above
+	Healthy Mode = iota
+	Rejecting
+	Hanging
+	Down
+	numLedgerModes // Ledger cycles through the modes above
 	Full
 	Slow
 )
@@ -29,13 +29,13 @@ func (m Mode) String() string {
 }
 
 // slowDelay is how long the webhook takes to handle a request in Slow mode.
-const lateBy = 200 * time.Millisecond
+const slowDelay = 200 * time.Millisecond
 
 // Webhook is an HTTP event receiver with configurable failure modes. It keeps its address across
 // restarts.
-type Hook struct {
+type Webhook struct {
 	Address string
-	take    func(body []byte) error
+	handle  func(body []byte) error
 
 	mu      sync.Mutex
 	server  *http.Server
@@ -45,7 +45,7 @@ type Hook struct {
 
 // NewWebhook starts a healthy webhook. It passes each request body to handle before acknowledging
 // it.
-func NewHook(ip string, take func(body []byte) error) (*Hook, error) {
+func NewWebhook(ip string, handle func(body []byte) error) (*Webhook, error) {
 	address, _, err := ports.Reserve(ip) // held until this process exits, because the webhook is restarted
 	if err != nil {
 		return nil, err
@@ -54,30 +54,30 @@ func NewHook(ip string, take func(body []byte) error) (*Hook, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Hook{Address: address, take: take, changed: make(chan struct{})}
+	h := &Webhook{Address: address, handle: handle, changed: make(chan struct{})}
 	h.serve(l)
 	return h, nil
 }
 
 // serve starts an HTTP server on l. The caller must hold mu or have exclusive access to h.
-func (h *Hook) serve(l net.Listener) {
+func (h *Webhook) serve(l net.Listener) {
 	h.server = &http.Server{Handler: h, ReadHeaderTimeout: time.Minute}
 	s := h.server
 	go func() { _ = s.Serve(l) }() // returns when the server is closed
 }
 
 // Set switches the webhook to mode m.
-func (h *Hook) Set(m Mode) error {
+func (h *Webhook) Set(m Mode) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	close(h.changed)
 	h.changed = make(chan struct{})
-	was := h.mode
+	prev := h.mode
 	h.mode = m
 	switch {
-	case m == Dead && was != Dead:
+	case m == Down && prev != Down:
 		return h.server.Close()
-	case m != Dead && was == Dead:
+	case m != Down && prev == Down:
 		l, err := net.Listen("tcp", h.Address)
 		if err != nil {
 			return err
@@ -88,24 +88,24 @@ func (h *Hook) Set(m Mode) error {
 }
 
 // ServeHTTP implements http.Handler.
-func (h *Hook) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+func (h *Webhook) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	body, err := io.ReadAll(req.Body)
 	h.mu.Lock()
 	mode, changed := h.mode, h.changed
 	h.mu.Unlock()
 	switch mode {
-	case Hangs:
+	case Hanging:
 		select {
 		case <-changed:
 		case <-req.Context().Done():
 		}
 	case Slow:
-		time.Sleep(lateBy)
+		time.Sleep(slowDelay)
 	case Full:
 		w.WriteHeader(http.StatusInsufficientStorage)
 		return
 	}
-	if err != nil || mode != Works && mode != Slow || h.take(body) != nil {
+	if err != nil || mode != Healthy && mode != Slow || h.handle(body) != nil {
 		w.WriteHeader(http.StatusInternalServerError)
 	}
 }

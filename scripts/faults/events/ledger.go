@@ -17,19 +17,19 @@ import (
 const (
 	writers = 8
 	// retryInterval is the delay before an unacknowledged write is retried.
-	retry = 100 * time.Millisecond
+	retryInterval = 100 * time.Millisecond
 	// targetName is the name under which the webhook is registered in the cluster.
-	target = "ledger"
+	targetName = "ledger"
 )
 
 // Config describes the cluster under test.
 type Config struct {
 	// Addresses lists the S3 endpoints of the nodes, as HOST:PORT.
-	Addresses []string
-	Client    *http.Client // must trust the cluster's CA
-	As        sigv4.Credentials
-	Bucket    string // created by Start
-	Listen    string // IP address for the webhook; must be reachable from the nodes
+	Addresses   []string
+	Client      *http.Client // must trust the cluster's CA
+	Credentials sigv4.Credentials
+	Bucket      string // created by Start
+	Listen      string // IP address for the webhook; must be reachable from the nodes
 }
 
 // Ledger writes objects and tracks the events that must be delivered.
@@ -50,14 +50,14 @@ func Start(ctx context.Context, cfg Config) (*Ledger, error) {
 		return nil, err
 	}
 	l := &Ledger{cfg: cfg, receiver: r, acked: map[string]int{}}
-	rule := "<NotificationConfiguration><QueueConfiguration><Queue>arn:aws:sqs:::" + target + "</Queue><Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>"
+	rule := "<NotificationConfiguration><QueueConfiguration><Queue>arn:aws:sqs:::" + targetName + "</Queue><Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>"
 	for _, step := range []struct{ method, path, body string }{
 		{http.MethodPut, "/" + cfg.Bucket, ""},
-		{http.MethodPost, "/-/admin/v1/targets/add?kind=webhook&target=" + target, `{"url": "http://` + r.Address + `"}`},
+		{http.MethodPost, "/-/admin/v1/targets/add?kind=webhook&target=" + targetName, `{"url": "http://` + r.Address + `"}`},
 		{http.MethodPut, "/" + cfg.Bucket + "?notification=", rule},
 	} {
-		if err := l.ask(ctx, step.method, step.path, []byte(step.body)); err != nil {
-			return nil, errors.Join(err, r.Set(Dead))
+		if err := l.sendRequest(ctx, step.method, step.path, []byte(step.body)); err != nil {
+			return nil, errors.Join(err, r.Set(Down))
 		}
 	}
 	ctx, l.cancel = context.WithCancel(ctx)
@@ -68,7 +68,7 @@ func Start(ctx context.Context, cfg Config) (*Ledger, error) {
 }
 
 // sendRequest sends a signed request to a random node.
-func (l *Ledger) ask(ctx context.Context, method, path string, body []byte) error {
+func (l *Ledger) sendRequest(ctx context.Context, method, path string, body []byte) error {
 	address := l.cfg.Addresses[rand.IntN(len(l.cfg.Addresses))]
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
@@ -76,7 +76,7 @@ func (l *Ledger) ask(ctx context.Context, method, path string, body []byte) erro
 	if err != nil {
 		return err
 	}
-	sigv4.Sign(req, l.cfg.As, "us-east-1", "s3", time.Now(), sigv4.UnsignedPayload)
+	sigv4.Sign(req, l.cfg.Credentials, "us-east-1", "s3", time.Now(), sigv4.UnsignedPayload)
 	res, err := l.cfg.Client.Do(req)
 	if err != nil {
 		return err
@@ -92,9 +92,9 @@ func (l *Ledger) ask(ctx context.Context, method, path string, body []byte) erro
 // write overwrites one key until ctx is done, retrying each write until it is acknowledged.
 func (l *Ledger) write(ctx context.Context, key string) {
 	for number := 1; ctx.Err() == nil; number++ {
-		for l.ask(ctx, http.MethodPut, "/"+l.cfg.Bucket+"/"+sigv4.EscapePath(key), make([]byte, number)) != nil {
+		for l.sendRequest(ctx, http.MethodPut, "/"+l.cfg.Bucket+"/"+sigv4.EscapePath(key), make([]byte, number)) != nil {
 			select {
-			case <-time.After(retry):
+			case <-time.After(retryInterval):
 			case <-ctx.Done():
 				return
 			}
@@ -107,37 +107,37 @@ func (l *Ledger) write(ctx context.Context, key string) {
 
 // CycleMode sets and returns the webhook's mode for round n. Successive values of n cycle through
 // the modes.
-func (l *Ledger) Behave(n int) (Mode, error) {
-	m := Mode(n % int(modes))
+func (l *Ledger) CycleMode(n int) (Mode, error) {
+	m := Mode(n % int(numLedgerModes))
 	return m, l.receiver.Set(m)
 }
 
 // Check stops the writers and waits until all events have been delivered. It returns a summary of
 // the counts, and an error if events are missing or out of order.
-func (l *Ledger) Check(ctx context.Context, limit time.Duration) (string, error) {
-	defer func() { _ = l.receiver.Set(Dead) }()
+func (l *Ledger) Check(ctx context.Context, timeout time.Duration) (string, error) {
+	defer func() { _ = l.receiver.Set(Down) }()
 	l.cancel()
 	l.all.Wait()
-	if err := l.receiver.Set(Works); err != nil {
+	if err := l.receiver.Set(Healthy); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	missing := l.receiver.await(ctx, l.acked)
+	missing := l.receiver.waitForEvents(ctx, l.acked)
 	l.receiver.mu.Lock()
 	defer l.receiver.mu.Unlock()
 	total := 0
 	for _, n := range l.acked {
 		total += n
 	}
-	said := fmt.Sprintf("%d changes, %d events", total, l.receiver.arrived)
+	summary := fmt.Sprintf("%d changes, %d events", total, l.receiver.arrived)
 	switch {
 	case len(missing) > 0:
-		return said, fmt.Errorf("%d events were not delivered within %s, for example %s", len(missing), limit, missing[0])
-	case len(l.receiver.wrong) > 0:
-		return said, fmt.Errorf("%d events arrived out of order, for example %s", len(l.receiver.wrong), l.receiver.wrong[0])
+		return summary, fmt.Errorf("%d events were not delivered within %s, for example %s", len(missing), timeout, missing[0])
+	case len(l.receiver.outOfOrder) > 0:
+		return summary, fmt.Errorf("%d events arrived out of order, for example %s", len(l.receiver.outOfOrder), l.receiver.outOfOrder[0])
 	case total == 0:
-		return said, errors.New("no write was acknowledged")
+		return summary, errors.New("no write was acknowledged")
 	}
-	return said, nil
+	return summary, nil
 }

@@ -14,21 +14,21 @@ import (
 // receiver records the events that the webhook has received. The size of an object encodes the
 // number of its change, starting at 1.
 type receiver struct {
-	*Hook
-	mu      sync.Mutex
-	seen    map[string]map[int]bool
-	newest  map[string]int
-	arrived int
-	wrong   []string // events that arrived after a newer event for the same key
+	*Webhook
+	mu         sync.Mutex
+	seen       map[string]map[int]bool
+	newest     map[string]int
+	arrived    int
+	outOfOrder []string // events that arrived after a newer event for the same key
 }
 
 func newReceiver(ip string) (r *receiver, err error) {
 	r = &receiver{seen: map[string]map[int]bool{}, newest: map[string]int{}}
-	r.Hook, err = NewHook(ip, r.take)
+	r.Webhook, err = NewWebhook(ip, r.handleMessage)
 	return r, err
 }
 
-func (r *receiver) take(body []byte) error {
+func (r *receiver) handleMessage(body []byte) error {
 	var m struct {
 		Records []struct {
 			S3 struct {
@@ -47,27 +47,27 @@ func (r *receiver) take(body []byte) error {
 	for i := range m.Records {
 		key, err := url.QueryUnescape(m.Records[i].S3.Object.Key)
 		if err == nil {
-			r.note(key, m.Records[i].S3.Object.Size)
+			r.recordEvent(key, m.Records[i].S3.Object.Size)
 		}
 	}
 	return nil
 }
 
 // recordEvent records the arrival of an event. The caller must hold mu.
-func (r *receiver) note(key string, number int) {
+func (r *receiver) recordEvent(key string, number int) {
 	r.arrived++
 	if r.seen[key] == nil {
 		r.seen[key] = map[int]bool{}
 	}
 	if !r.seen[key][number] && number < r.newest[key] {
-		r.wrong = append(r.wrong, fmt.Sprintf("%s: change %d arrived after change %d", key, number, r.newest[key]))
+		r.outOfOrder = append(r.outOfOrder, fmt.Sprintf("%s: change %d arrived after change %d", key, number, r.newest[key]))
 	}
 	r.seen[key][number] = true
 	r.newest[key] = max(r.newest[key], number)
 }
 
 // missingEvents returns the events in the ledger that have not been received.
-func (r *receiver) missing(ledger map[string]int) (all []string) {
+func (r *receiver) missingEvents(ledger map[string]int) (all []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for key, n := range ledger {
@@ -82,9 +82,9 @@ func (r *receiver) missing(ledger map[string]int) (all []string) {
 
 // waitForEvents polls until all events in the ledger have been received or ctx is done, and returns
 // the missing ones.
-func (r *receiver) await(ctx context.Context, ledger map[string]int) []string {
+func (r *receiver) waitForEvents(ctx context.Context, ledger map[string]int) []string {
 	for {
-		missing := r.missing(ledger)
+		missing := r.missingEvents(ledger)
 		if len(missing) == 0 {
 			return nil
 		}

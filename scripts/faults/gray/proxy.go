@@ -19,12 +19,12 @@ type Proxy struct {
 }
 
 // SetDelay sets the delay for all subsequent data, in both directions.
-func (p *Proxy) Slow(delay time.Duration) { p.delay.Store(int64(delay)) }
+func (p *Proxy) SetDelay(delay time.Duration) { p.delay.Store(int64(delay)) }
 
 const (
 	// chunkSize is the size of one read, and queueLen is the number of chunks in flight per
 	// direction. Their product is the window size, which limits throughput at a given delay.
-	chunk, queue = 64 << 10, 256
+	chunkSize, queueLen = 64 << 10, 256
 )
 
 // Serve accepts connections until ctx is done, and then closes them all.
@@ -41,11 +41,11 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 			}
 			return err
 		}
-		all.Go(func() { p.pass(ctx, client) })
+		all.Go(func() { p.handleConn(ctx, client) })
 	}
 }
 
-func (p *Proxy) pass(ctx context.Context, client net.Conn) {
+func (p *Proxy) handleConn(ctx context.Context, client net.Conn) {
 	defer client.Close()
 	server, err := p.Dial(ctx)
 	if err != nil {
@@ -55,31 +55,31 @@ func (p *Proxy) pass(ctx context.Context, client net.Conn) {
 	stop := context.AfterFunc(ctx, func() { client.Close(); server.Close() })
 	defer stop()
 	var both sync.WaitGroup
-	both.Go(func() { p.later(server, client) })
-	both.Go(func() { p.later(client, server) })
+	both.Go(func() { p.copyWithDelay(server, client) })
+	both.Go(func() { p.copyWithDelay(client, server) })
 	both.Wait()
 }
 
 // A delayedChunk holds data and the time at which to forward it.
-type piece struct {
+type delayedChunk struct {
 	bytes []byte
 	due   time.Time
 }
 
 // copyWithDelay copies from src to dst with the current delay, and propagates EOF.
-func (p *Proxy) later(to, from net.Conn) {
-	pieces := make(chan piece, queue)
+func (p *Proxy) copyWithDelay(dst, src net.Conn) {
+	pieces := make(chan delayedChunk, queueLen)
 	go func() {
 		defer close(pieces)
 		for {
-			b := make([]byte, chunk)
-			n, err := from.Read(b)
+			b := make([]byte, chunkSize)
+			n, err := src.Read(b)
 			if n > 0 {
-				pieces <- piece{b[:n], time.Now().Add(time.Duration(p.delay.Load()))}
+				pieces <- delayedChunk{b[:n], time.Now().Add(time.Duration(p.delay.Load()))}
 			}
 			if err != nil {
 				if !errors.Is(err, io.EOF) {
-					to.Close()
+					dst.Close()
 				}
 				return
 			}
@@ -87,11 +87,11 @@ func (p *Proxy) later(to, from net.Conn) {
 	}()
 	for next := range pieces {
 		time.Sleep(time.Until(next.due))
-		if _, err := to.Write(next.bytes); err != nil {
-			from.Close() // stops the reader; any queued data is dropped
+		if _, err := dst.Write(next.bytes); err != nil {
+			src.Close() // stops the reader; any queued data is dropped
 		}
 	}
-	if half, ok := to.(interface{ CloseWrite() error }); ok {
+	if half, ok := dst.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite()
 	}
 }

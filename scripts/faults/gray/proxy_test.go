@@ -10,7 +10,7 @@ import (
 )
 
 // TestProxyDelaysTraffic checks that data and EOF are forwarded, with a delay, in both directions.
-func TestEveryByteArrivesLater(t *testing.T) {
+func TestProxyDelaysTraffic(t *testing.T) {
 	listen := func() net.Listener {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -35,7 +35,7 @@ func TestEveryByteArrivesLater(t *testing.T) {
 	p := &Proxy{Dial: func(ctx context.Context) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", behind.Addr().String())
 	}}
-	p.Slow(delay)
+	p.SetDelay(delay)
 	go func() { done <- p.Serve(ctx, front) }()
 	c, err := net.Dial("tcp", front.Addr().String())
 	if err != nil {

@@ -30,7 +30,7 @@ func (c *client) run(ctx context.Context) {
 			return
 		default:
 		}
-		c.next(ctx)
+		c.runOperation(ctx)
 		if c.cfg.Gap > 0 {
 			time.Sleep(time.Duration(c.rand.Int64N(2 * int64(c.cfg.Gap)))) // think time
 		}
@@ -38,13 +38,13 @@ func (c *client) run(ctx context.Context) {
 }
 
 // runOperation performs one random operation and records it in the history.
-func (c *client) next(ctx context.Context) {
+func (c *client) runOperation(ctx context.Context) {
 	slot := c.rand.IntN(hotKeys)
-	name, known := c.use(slot)
-	in := input{key: name, kind: c.choose(len(known) > 0)}
-	var about version
+	name, known := c.acquireKey(slot)
+	in := input{key: name, kind: c.chooseOperation(len(known) > 0)}
+	var target version
 	if len(known) > 0 {
-		about = known[c.rand.IntN(len(known))]
+		target = known[c.rand.IntN(len(known))]
 	}
 	switch in.kind {
 	case put, putIfAbsent, putIfMatch:
@@ -52,24 +52,24 @@ func (c *client) next(ctx context.Context) {
 	}
 	switch in.kind {
 	case putIfMatch, getVersion, removeVersion:
-		in.want = about.value
+		in.want = target.value
 	}
-	ctx, cancel := context.WithTimeout(ctx, attemptLimit)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	core := c.cfg.Fronts.Some(c.rand).Core()
+	core := c.cfg.Fronts.RandomRunning(c.rand).Core()
 	call := c.history.now()
-	v, err := c.ask(ctx, core, in, about)
+	v, err := c.sendRequest(ctx, core, in, target)
 	out := output{value: 0}
 	switch code := minio.ToErrorResponse(err).Code; {
 	case err == nil:
-		c.learn(slot, name, v)
+		c.recordVersion(slot, name, v)
 		if in.kind == get || in.kind == getVersion {
 			out.value = v.value
 		}
 		if in.kind == getVersion && v.value != in.want {
 			out.failed = true // the server returned a different version, which is never valid
 		}
-	case !load.Refused(err):
+	case !load.IsRejected(err):
 		out.unknown = true
 	case code == "NoSuchKey" || code == "NoSuchVersion" || code == "PreconditionFailed" || code == "MethodNotAllowed":
 		out.failed = true
@@ -81,12 +81,12 @@ func (c *client) next(ctx context.Context) {
 
 // chooseOperation returns a random kind of operation. Some kinds are possible only if a version of
 // the key is known.
-func (c *client) choose(known bool) kind {
+func (c *client) chooseOperation(hasVersions bool) opKind {
 	n := c.rand.IntN(100)
 	switch {
 	case n < 30:
 		return get
-	case n < 58 || !known && n >= 66:
+	case n < 58 || !hasVersions && n >= 66:
 		return put
 	case n < 66:
 		return putIfAbsent
@@ -101,44 +101,44 @@ func (c *client) choose(known bool) kind {
 }
 
 // sendRequest performs the operation. Copies and multipart uploads take several requests.
-func (c *client) ask(ctx context.Context, core *minio.Core, in input, about version) (version, error) {
+func (c *client) sendRequest(ctx context.Context, core *minio.Core, in input, target version) (version, error) {
 	bucket := c.cfg.Bucket
 	switch in.kind {
 	case get, getVersion:
 		id := ""
 		if in.kind == getVersion {
-			id = about.id
+			id = target.id
 		}
-		value, v, err := read(ctx, core, bucket, in.key, id)
+		value, v, err := readVersion(ctx, core, bucket, in.key, id)
 		v.value = value
 		return v, err
 	case remove:
 		return version{}, core.RemoveObject(ctx, bucket, in.key, minio.RemoveObjectOptions{})
 	case removeVersion:
-		return version{}, core.RemoveObject(ctx, bucket, in.key, minio.RemoveObjectOptions{VersionID: about.id})
+		return version{}, core.RemoveObject(ctx, bucket, in.key, minio.RemoveObjectOptions{VersionID: target.id})
 	}
 	opts := minio.PutObjectOptions{DisableContentSha256: true}
 	switch in.kind {
 	case putIfAbsent:
 		opts.SetMatchETagExcept("*")
 	case putIfMatch:
-		opts.SetMatchETag(about.etag)
+		opts.SetMatchETag(target.etag)
 	default:
 		switch c.rand.IntN(8) {
 		case 0:
-			return c.copy(ctx, core, in)
+			return c.putByCopy(ctx, core, in)
 		case 1:
-			return c.complete(ctx, core, in)
+			return c.putMultipart(ctx, core, in)
 		}
 	}
-	body := c.body(in.value)
+	body := c.newBody(in.value)
 	up, err := core.PutObject(ctx, bucket, in.key, bytes.NewReader(body), int64(len(body)), "", "", opts)
 	return version{in.value, up.VersionID, up.ETag}, err
 }
 
 // putByCopy creates a version by copying from a private source object.
-func (c *client) copy(ctx context.Context, core *minio.Core, in input) (version, error) {
-	source, body := fmt.Sprintf("source/%d", in.value), c.body(in.value)
+func (c *client) putByCopy(ctx context.Context, core *minio.Core, in input) (version, error) {
+	source, body := fmt.Sprintf("source/%d", in.value), c.newBody(in.value)
 	if _, err := core.PutObject(ctx, c.cfg.Bucket, source, bytes.NewReader(body), int64(len(body)), "", "", minio.PutObjectOptions{}); err != nil {
 		return version{}, err
 	}
@@ -147,12 +147,12 @@ func (c *client) copy(ctx context.Context, core *minio.Core, in input) (version,
 }
 
 // putMultipart creates a version with a single-part multipart upload.
-func (c *client) complete(ctx context.Context, core *minio.Core, in input) (version, error) {
+func (c *client) putMultipart(ctx context.Context, core *minio.Core, in input) (version, error) {
 	id, err := core.NewMultipartUpload(ctx, c.cfg.Bucket, in.key, minio.PutObjectOptions{})
 	if err != nil {
 		return version{}, err
 	}
-	body := c.body(in.value)
+	body := c.newBody(in.value)
 	part, err := core.PutObjectPart(ctx, c.cfg.Bucket, in.key, id, 1, bytes.NewReader(body), int64(len(body)), minio.PutObjectPartOptions{})
 	if err != nil {
 		return version{}, err
@@ -168,7 +168,7 @@ const (
 )
 
 // newBody returns an object body that encodes value.
-func (c *client) body(value uint32) []byte {
+func (c *client) newBody(value uint32) []byte {
 	n := smallBody
 	if c.rand.IntN(100) < largePercent {
 		n = largeBody
@@ -177,7 +177,7 @@ func (c *client) body(value uint32) []byte {
 }
 
 // readVersion reads a version, or the current one if id is "", and decodes its value.
-func read(ctx context.Context, core *minio.Core, bucket, key, id string) (value uint32, v version, err error) {
+func readVersion(ctx context.Context, core *minio.Core, bucket, key, id string) (value uint32, v version, err error) {
 	body, info, _, err := core.GetObject(ctx, bucket, key, minio.GetObjectOptions{VersionID: id})
 	if err != nil {
 		return 0, v, err

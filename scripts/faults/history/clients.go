@@ -29,11 +29,11 @@ const (
 	hotKeys = 8
 	// maxOpsPerKey is the number of operations after which a key is replaced, because the cost of
 	// the search grows faster than the length of the history.
-	keyLife = 300
+	maxOpsPerKey = 300
 	// requestTimeout is the time after which a request's outcome is recorded as unknown.
-	attemptLimit = 5 * time.Second
+	requestTimeout = 5 * time.Second
 	// maxKnownVersions is the number of recent versions per key that clients choose from.
-	remembered = 6
+	maxKnownVersions = 6
 )
 
 // version is an object version known to the clients.
@@ -43,7 +43,7 @@ type version struct {
 }
 
 // A hotKey is a key that many clients access concurrently.
-type hot struct {
+type hotKey struct {
 	name     string
 	uses     int
 	versions []version // most recently observed versions
@@ -56,7 +56,7 @@ type Recorder struct {
 	values  atomic.Uint32 // value of the most recent body
 
 	mu      sync.Mutex
-	keys    [hotKeys]*hot
+	keys    [hotKeys]*hotKey
 	retired []string
 	byID    map[string]uint32 // version ID → value
 
@@ -72,9 +72,9 @@ func Start(ctx context.Context, cfg Config) (*Recorder, error) {
 	}
 	r := &Recorder{cfg: cfg, history: newHistory(), byID: map[string]uint32{}, stop: make(chan struct{}), client: cfg.Clients}
 	for i := range r.keys {
-		r.keys[i] = &hot{name: r.name(i, 0)}
+		r.keys[i] = &hotKey{name: r.keyName(i, 0)}
 	}
-	c := cfg.Fronts.Some(rand.New(rand.NewPCG(cfg.Seed, 0))).Core()
+	c := cfg.Fronts.RandomRunning(rand.New(rand.NewPCG(cfg.Seed, 0))).Core()
 	if err := c.MakeBucket(ctx, cfg.Bucket, minio.MakeBucketOptions{}); err != nil {
 		return nil, fmt.Errorf("history: create bucket: %w", err)
 	}
@@ -88,38 +88,38 @@ func Start(ctx context.Context, cfg Config) (*Recorder, error) {
 	return r, nil
 }
 
-func (r *Recorder) name(slot, n int) string { return fmt.Sprintf("key%d/%d", slot, n) }
+func (r *Recorder) keyName(slot, n int) string { return fmt.Sprintf("key%d/%d", slot, n) }
 
 // acquireKey returns the current key of a slot and its known versions. It replaces the key after
 // maxOpsPerKey uses.
-func (r *Recorder) use(slot int) (name string, known []version) {
+func (r *Recorder) acquireKey(slot int) (name string, known []version) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	k := r.keys[slot]
-	if k.uses++; k.uses > keyLife {
+	if k.uses++; k.uses > maxOpsPerKey {
 		r.retired = append(r.retired, k.name)
-		k = &hot{name: r.name(slot, len(r.retired)), uses: 1}
+		k = &hotKey{name: r.keyName(slot, len(r.retired)), uses: 1}
 		r.keys[slot] = k
 	}
 	return k.name, k.versions
 }
 
 // recordVersion records a version that was written or read successfully.
-func (r *Recorder) learn(slot int, name string, v version) {
+func (r *Recorder) recordVersion(slot int, name string, v version) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if v.id != "" {
 		r.byID[v.id] = v.value
 	}
 	if k := r.keys[slot]; k.name == name && v.etag != "" {
-		k.versions = append(k.versions[max(0, len(k.versions)-remembered+1):len(k.versions):len(k.versions)], v)
+		k.versions = append(k.versions[max(0, len(k.versions)-maxKnownVersions+1):len(k.versions):len(k.versions)], v)
 	}
 }
 
 // Finish stops the clients, lists all versions and checks the history for linearizability. It
 // writes any counterexample to path as an HTML page. All faults must have ended before it is
 // called.
-func (r *Recorder) Finish(ctx context.Context, path string) (Verdict, error) {
+func (r *Recorder) Finish(ctx context.Context, path string) (Result, error) {
 	close(r.stop)
 	r.running.Wait()
 	names := r.retired
@@ -128,15 +128,15 @@ func (r *Recorder) Finish(ctx context.Context, path string) (Verdict, error) {
 	}
 	chance := rand.New(rand.NewPCG(r.cfg.Seed, 0))
 	for _, name := range names {
-		if err := r.list(ctx, r.cfg.Fronts.Some(chance).Core(), name); err != nil {
-			return Verdict{}, fmt.Errorf("history: list the versions of %s: %w", name, err)
+		if err := r.recordListing(ctx, r.cfg.Fronts.RandomRunning(chance).Core(), name); err != nil {
+			return Result{}, fmt.Errorf("history: list the versions of %s: %w", name, err)
 		}
 	}
 	return r.history.check(path)
 }
 
 // recordListing lists all versions of a key and adds the result to the history.
-func (r *Recorder) list(ctx context.Context, c *minio.Core, name string) error {
+func (r *Recorder) recordListing(ctx context.Context, c *minio.Core, name string) error {
 	call, stack := r.history.now(), ""
 	for o := range c.Client.ListObjects(ctx, r.cfg.Bucket, minio.ListObjectsOptions{Prefix: name, WithVersions: true, Recursive: true}) {
 		if o.Err != nil {
@@ -148,26 +148,26 @@ func (r *Recorder) list(ctx context.Context, c *minio.Core, name string) error {
 		value, known := r.byID[o.VersionID]
 		if !known && !o.IsDeleteMarker { // the response to its write was lost
 			var err error
-			if value, _, err = read(ctx, c, r.cfg.Bucket, name, o.VersionID); err != nil {
+			if value, _, err = readVersion(ctx, c, r.cfg.Bucket, name, o.VersionID); err != nil {
 				return err
 			}
 		}
 		stack = stack + push("", value)
 	}
-	r.history.add(r.client, input{key: name, kind: versions}, output{stack: stack}, call)
+	r.history.add(r.client, input{key: name, kind: listVersions}, output{stack: stack}, call)
 	return nil
 }
 
 // Check calls Finish, and also fails if no operation had a definite outcome, because a cluster that
 // rejects everything is not correct. Fewer than minOps operations count as a missed limit.
-func (r *Recorder) Check(ctx context.Context, path string, least int) (Verdict, error) {
+func (r *Recorder) Check(ctx context.Context, path string, minOps int) (Result, error) {
 	v, err := r.Finish(ctx, path)
 	switch {
 	case err != nil:
 	case v.Operations-v.Unknown <= v.Keys: // Finish adds one listing per key
 		err = fmt.Errorf("history: no client operation had a definite outcome; %d had none", v.Unknown)
-	case v.Operations < least:
-		err = limit.Missed("history: %d operations were recorded; the minimum is %d", v.Operations, least)
+	case v.Operations < minOps:
+		err = limit.Missed("history: %d operations were recorded; the minimum is %d", v.Operations, minOps)
 	}
 	return v, err
 }

@@ -45,12 +45,12 @@ func (h *History) add(client int, in input, out output, call int64) {
 // annotateAndPrune annotates each write with the final position of its version. It drops writes
 // with an unknown outcome whose version was never observed and is not in the final listing, because
 // they cannot have been applied.
-func (h *History) settle() {
-	listed := map[uint32]place{}
+func (h *History) annotateAndPrune() {
+	listed := map[uint32]finalPosition{}
 	for i := range h.ops {
-		at := place{}
+		at := finalPosition{}
 		for s := h.ops[i].Output.(output).stack; s != ""; s = s[:len(s)-4] {
-			if v := top(s[len(s)-4:]); v == marker {
+			if v := top(s[len(s)-4:]); v == deleteMarker {
 				at.markers++
 			} else {
 				at.rank++
@@ -61,8 +61,8 @@ func (h *History) settle() {
 	kept := h.ops[:0]
 	for _, op := range h.ops {
 		in, out := op.Input.(input), op.Output.(output)
-		in.place = listed[in.value]
-		if out.unknown && in.value != 0 && in.place == (place{}) && !h.seen[in.value] {
+		in.position = listed[in.value]
+		if out.unknown && in.value != 0 && in.position == (finalPosition{}) && !h.seen[in.value] {
 			continue
 		}
 		op.Input = in
@@ -72,20 +72,20 @@ func (h *History) settle() {
 }
 
 // Result holds statistics about a linearizability check.
-type Verdict struct {
+type Result struct {
 	Operations, Unknown, Keys int
 	Took                      time.Duration
 }
 
 // checkTimeout limits the search. A search that times out is inconclusive and counts as a failure.
-const checkLimit = 10 * time.Minute
+const checkTimeout = 10 * time.Minute
 
 // check searches for a valid linearization. It writes any counterexample to path as an HTML page.
-func (h *History) check(path string) (Verdict, error) {
+func (h *History) check(path string) (Result, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.settle()
-	v := Verdict{Operations: len(h.ops)}
+	h.annotateAndPrune()
+	v := Result{Operations: len(h.ops)}
 	keys := map[string]bool{}
 	for i := range h.ops {
 		keys[h.ops[i].Input.(input).key] = true
@@ -95,13 +95,13 @@ func (h *History) check(path string) (Verdict, error) {
 	}
 	v.Keys = len(keys)
 	began := time.Now()
-	result, info := porcupine.CheckOperationsVerbose(model, h.ops, checkLimit)
+	result, info := porcupine.CheckOperationsVerbose(model, h.ops, checkTimeout)
 	v.Took = time.Since(began)
 	switch result {
 	case porcupine.Ok:
 		return v, nil
 	case porcupine.Unknown:
-		return v, fmt.Errorf("history: linearizability check of %d operations timed out after %s", v.Operations, checkLimit)
+		return v, fmt.Errorf("history: linearizability check of %d operations timed out after %s", v.Operations, checkTimeout)
 	}
 	if err := porcupine.VisualizePath(model, info, path); err != nil {
 		return v, fmt.Errorf("history: NOT LINEARIZABLE; cannot write the visualization: %w", err)

@@ -9,39 +9,39 @@ import (
 )
 
 // opKind is the type of an operation.
-type kind uint8
+type opKind uint8
 
 const (
-	put         kind = iota // includes copies and multipart uploads
-	putIfAbsent             // If-None-Match: *
-	putIfMatch              // If-Match with the ETag of input.want
+	put         opKind = iota // includes copies and multipart uploads
+	putIfAbsent               // If-None-Match: *
+	putIfMatch                // If-Match with the ETag of input.want
 	get
 	getVersion // reads the version with value input.want
 	remove     // creates a delete marker
 	removeVersion
-	versions // the final listing, with no other requests in flight
+	listVersions // the final listing, with no other requests in flight
 )
 
-func (k kind) String() string {
+func (k opKind) String() string {
 	return [...]string{"put", "put if absent", "put if match", "get", "get version", "delete", "delete version", "versions"}[k]
 }
 
 // deleteMarker is the value of a delete marker. Values of object bodies start at 1.
-const marker = 0
+const deleteMarker = 0
 
 // input describes a request.
 type input struct {
-	key   string
-	kind  kind
-	value uint32 // value of the body being written
-	want  uint32 // value that the condition or version ID refers to
-	place place  // position of value in the final listing
+	key      string
+	kind     opKind
+	value    uint32        // value of the body being written
+	want     uint32        // value that the condition or version ID refers to
+	position finalPosition // position of value in the final listing
 }
 
 // finalPosition is the position of a version in the final listing, or the zero value if it was
 // deleted. Attaching it to the write lets the checker reject a wrong order immediately, instead of
 // trying every order of all writes before it reaches the listing.
-type place struct {
+type finalPosition struct {
 	rank    uint32 // 1-based index from the bottom, not counting delete markers
 	markers uint32 // number of delete markers below the version
 }
@@ -56,16 +56,16 @@ type state struct {
 
 // push adds value to the top of the stack and reports whether that is consistent with its final
 // position.
-func (s state) push(value uint32, at place) (bool, any) {
+func (s state) push(value uint32, pos finalPosition) (bool, any) {
 	s.stack = push(s.stack, value)
 	switch {
-	case value == marker:
+	case value == deleteMarker:
 		s.markers++
-	case at != place{}:
-		if at.rank != s.rank+1 || at.markers != s.markers {
+	case pos != finalPosition{}:
+		if pos.rank != s.rank+1 || pos.markers != s.markers {
 			return false, s
 		}
-		s.rank = at.rank
+		s.rank = pos.rank
 	}
 	return true, s
 }
@@ -87,13 +87,13 @@ func push(stack string, value uint32) string {
 
 func top(stack string) uint32 {
 	if stack == "" {
-		return marker
+		return deleteMarker
 	}
 	return binary.BigEndian.Uint32([]byte(stack[:4]))
 }
 
 // indexInStack returns the byte offset of value in stack, or -1 if it is absent.
-func find(stack string, value uint32) int {
+func indexInStack(stack string, value uint32) int {
 	for i := 0; i < len(stack); i += 4 {
 		if binary.BigEndian.Uint32([]byte(stack[i:i+4])) == value {
 			return i
@@ -112,7 +112,7 @@ func step(before, in, out any) (bool, any) {
 		if o.failed {
 			return false, s
 		}
-		return s.push(i.value, i.place)
+		return s.push(i.value, i.position)
 	case putIfAbsent, putIfMatch:
 		holds := current == i.want // want is deleteMarker for putIfAbsent
 		if o.unknown {
@@ -121,17 +121,17 @@ func step(before, in, out any) (bool, any) {
 		if !holds || o.failed {
 			return holds != o.failed, s
 		}
-		return s.push(i.value, i.place)
+		return s.push(i.value, i.position)
 	case get:
-		return o.unknown || o.failed == (current == marker) && o.value == current, s
+		return o.unknown || o.failed == (current == deleteMarker) && o.value == current, s
 	case getVersion:
-		return o.unknown || o.failed == (find(stack, i.want) < 0), s
+		return o.unknown || o.failed == (indexInStack(stack, i.want) < 0), s
 	case removeVersion: // succeeds whether or not the version exists
-		if at := find(stack, i.want); at >= 0 {
+		if at := indexInStack(stack, i.want); at >= 0 {
 			s.stack = stack[:at] + stack[at+4:]
 		}
 		return true, s
-	case versions:
+	case listVersions:
 		return o.stack == stack, s
 	}
 	return false, s

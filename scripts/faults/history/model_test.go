@@ -7,13 +7,13 @@ import (
 
 // TestCheckRejectsNonLinearizableHistories uses histories that are linearizable only without their
 // last operation.
-func TestWrongHistoriesAreFound(t *testing.T) {
+func TestCheckRejectsNonLinearizableHistories(t *testing.T) {
 	type op struct {
 		in        input
 		out       output
 		from, end int64
 	}
-	in := func(k kind, value, want uint32) input { return input{key: "k", kind: k, value: value, want: want} }
+	in := func(k opKind, value, want uint32) input { return input{key: "k", kind: k, value: value, want: want} }
 	one, two := op{in(put, 1, 0), output{}, 1, 2}, op{in(put, 2, 0), output{}, 3, 4}
 	for name, ops := range map[string][]op{
 		"stale read":                     {one, two, {in(get, 0, 0), output{value: 1}, 5, 6}},
@@ -24,8 +24,8 @@ func TestWrongHistoriesAreFound(t *testing.T) {
 		"spurious precondition failure":  {one, {in(putIfMatch, 3, 1), output{failed: true}, 5, 6}},
 		"deletion undone":                {one, {in(remove, 0, 0), output{}, 3, 4}, {in(get, 0, 0), output{value: 1}, 5, 6}},
 		"deleted version reappears":      {one, two, {in(removeVersion, 0, 1), output{}, 5, 6}, {in(getVersion, 0, 1), output{}, 7, 8}},
-		"versions listed out of order":   {one, two, {in(versions, 0, 0), output{stack: push(push("", 2), 1)}, 9, 10}},
-		"version that was never written": {one, {in(versions, 0, 0), output{stack: push(push("", 1), 9)}, 9, 10}},
+		"versions listed out of order":   {one, two, {in(listVersions, 0, 0), output{stack: push(push("", 2), 1)}, 9, 10}},
+		"version that was never written": {one, {in(listVersions, 0, 0), output{stack: push(push("", 1), 9)}, 9, 10}},
 	} {
 		for cut := range 2 {
 			h := newHistory()
@@ -43,12 +43,12 @@ func TestWrongHistoriesAreFound(t *testing.T) {
 
 // TestCheckPrunesUnappliedWrites checks that writes with an unknown outcome are kept only if they
 // appear in the final listing.
-func TestWhatNeverHappenedIsLeftOut(t *testing.T) {
+func TestCheckPrunesUnappliedWrites(t *testing.T) {
 	h := newHistory()
 	for v := range uint32(50) {
 		h.add(0, input{key: "k", kind: put, value: v + 1}, output{unknown: true}, h.now())
 	}
-	h.add(0, input{key: "k", kind: versions}, output{stack: push(push("", 7), 30)}, h.now())
+	h.add(0, input{key: "k", kind: listVersions}, output{stack: push(push("", 7), 30)}, h.now())
 	v, err := h.check("")
 	if err != nil || v.Operations != 3 || v.Unknown != 2 {
 		t.Errorf("%+v %v", v, err)

@@ -17,13 +17,13 @@ const Env = "TEST_LIMITS"
 // slack is the factor by which Relaxed extends a duration.
 const slack = 6
 
-func enforced() bool { return os.Getenv(Env) == "1" }
+func isEnforced() bool { return os.Getenv(Env) == "1" }
 
 // Missed handles a measurement that is outside its limit. If limits are enforced, it returns the
 // message as an error. Otherwise it prints the message and returns nil.
 func Missed(format string, args ...any) error {
 	err := fmt.Errorf(format, args...)
-	if enforced() {
+	if isEnforced() {
 		return err
 	}
 	fmt.Printf("NOTE: %v (not enforced without %s=1)\n", err, Env)
@@ -33,7 +33,7 @@ func Missed(format string, args ...any) error {
 // Relaxed returns d if limits are enforced, and a generous multiple of d otherwise. Use it for a
 // timeout or tolerance that is also a promise about speed.
 func Relaxed(d time.Duration) time.Duration {
-	if enforced() {
+	if isEnforced() {
 		return d
 	}
 	return slack * d

@@ -16,7 +16,7 @@ import (
 
 const (
 	// The delay between attempts doubles from minBackoff to maxBackoff, with jitter.
-	firstPause, lastPause = 20 * time.Millisecond, 250 * time.Millisecond
+	minBackoff, maxBackoff = 20 * time.Millisecond, 250 * time.Millisecond
 )
 
 // attemptTimeout returns how long one request may take before it counts as hung and fails the run.
@@ -26,32 +26,32 @@ func attemptTimeout() time.Duration { return limit.Relaxed(10 * time.Second) }
 func retryTimeout() time.Duration { return limit.Relaxed(30 * time.Second) }
 
 // attemptResult classifies the result of one request.
-type verdict int
+type attemptResult int
 
 const (
-	done     verdict = iota
-	refused          // definitely not applied
-	unclear          // no response, or one that does not reveal whether it was applied
-	overload         // 503 SlowDown and similar; currently classified as indeterminate
+	succeeded     attemptResult = iota
+	rejected                    // definitely not applied
+	indeterminate               // no response, or one that does not reveal whether it was applied
+	overload                    // 503 SlowDown and similar; currently classified as indeterminate
 )
 
 // classifyError returns the result that an attempt's error represents.
-func judge(err error) verdict {
+func classifyError(err error) attemptResult {
 	if err == nil {
-		return done
+		return succeeded
 	}
-	if skewed(err) {
-		return unclear // caused by this node's clock, so retry on another node
+	if isClockSkew(err) {
+		return indeterminate // caused by this node's clock, so retry on another node
 	}
 	var resp minio.ErrorResponse
 	if errors.As(err, &resp) && resp.StatusCode >= 400 && resp.StatusCode < 500 && resp.StatusCode != http.StatusRequestTimeout {
-		return refused
+		return rejected
 	}
-	return unclear
+	return indeterminate
 }
 
 // ErrorLabel returns a short, low-cardinality name for an error, for use in summaries.
-func Label(err error) string {
+func ErrorLabel(err error) string {
 	var resp minio.ErrorResponse
 	var network net.Error
 	switch {
@@ -67,93 +67,93 @@ func Label(err error) string {
 
 // outcome is the result of an operation after all attempts.
 type outcome struct {
-	verdict  verdict
-	err      error
-	doubtful bool // an attempt had no definite response and may be applied later
+	result        attemptResult
+	err           error
+	mayStillApply bool // an attempt had no definite response and may be applied later
 }
 
 // runWithRetry calls f until it gets a definite response, retryTimeout expires or ctx is done. If
 // pinned is not nil, all attempts use that node. Otherwise each attempt uses the next healthy node.
-func (l *Load) operate(ctx context.Context, op string, r *rand.Rand, through *Front, f func(context.Context, *minio.Core) error) outcome {
+func (l *Load) runWithRetry(ctx context.Context, op string, r *rand.Rand, pinned *Front, f func(context.Context, *minio.Core) error) outcome {
 	begin := time.Now()
-	pause, out := firstPause, outcome{}
-	var story []string
+	backoff, out := minBackoff, outcome{}
+	var attempts []string
 	for n := 1; ; n++ {
-		front := through
+		front := pinned
 		if front == nil {
 			front = l.fronts.Next()
 		}
 		started := time.Now()
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout())
-		watch := l.watch(front)
+		watch := l.startSlowTimer(front)
 		out.err = f(attempt, front.core)
 		watch.Stop()
 		cancel()
 		took := time.Since(started)
-		out.verdict = judge(out.err)
-		story = append(story, tell(front, took, out.err))
-		how := l.fronts.since(front, started)
+		out.result = classifyError(out.err)
+		attempts = append(attempts, formatAttempt(front, took, out.err))
+		condition := l.fronts.worstConditionSince(front, started)
 		if ctx.Err() == nil {
-			l.stats.attempt(op, took, out, front, how)
+			l.stats.recordAttempt(op, took, out, front, condition)
 		}
-		if through == nil && (how == Cut || how == Dead || how == Gone) {
+		if pinned == nil && (condition == Partitioned || condition == Unresponsive || condition == Absent) {
 			// The latency limit applies only to healthy nodes, so restart the clock.
-			begin, story = time.Now(), nil
+			begin, attempts = time.Now(), nil
 		}
 		switch {
-		case out.verdict != unclear:
-			l.stats.operation(op, begin, story, out, through != nil)
+		case out.result != indeterminate:
+			l.stats.recordOperation(op, begin, attempts, out, pinned != nil)
 			return out
 		case ctx.Err() != nil:
-			out.doubtful = out.doubtful || !skewed(out.err)
+			out.mayStillApply = out.mayStillApply || !isClockSkew(out.err)
 			return out
 		}
-		out.doubtful = out.doubtful || !skewed(out.err)
-		if time.Since(begin) > retryTimeout() || through != nil && n == stubbornAttempts {
-			l.stats.operation(op, begin, story, out, through != nil)
+		out.mayStillApply = out.mayStillApply || !isClockSkew(out.err)
+		if time.Since(begin) > retryTimeout() || pinned != nil && n == maxFaultyNodeAttempts {
+			l.stats.recordOperation(op, begin, attempts, out, pinned != nil)
 			return out
 		}
-		wait(ctx, pause/2+time.Duration(r.Int64N(int64(pause))))
-		pause = min(2*pause, lastPause)
+		sleep(ctx, backoff/2+time.Duration(r.Int64N(int64(backoff))))
+		backoff = min(2*backoff, maxBackoff)
 	}
 }
 
 // startSlowTimer returns a timer that calls OnSlow if a request to a healthy node is still in
 // flight after slowRequestThreshold.
-func (l *Load) watch(front *Front) *time.Timer {
-	return time.AfterFunc(slowAttempt, func() {
-		if l.cfg.OnSlow != nil && l.fronts.condition(front) == Well {
+func (l *Load) startSlowTimer(front *Front) *time.Timer {
+	return time.AfterFunc(slowRequestThreshold, func() {
+		if l.cfg.OnSlow != nil && l.fronts.condition(front) == Healthy {
 			l.cfg.OnSlow(front.Name)
 		}
 	})
 }
 
 // slowRequestThreshold is the request duration after which OnSlow is called.
-const slowAttempt = 3 * time.Second
+const slowRequestThreshold = 3 * time.Second
 
 // formatAttempt describes one attempt, for explaining slow operations.
-func tell(front *Front, took time.Duration, err error) string {
+func formatAttempt(front *Front, took time.Duration, err error) string {
 	text := fmt.Sprintf("%s %dms", front.Name, took.Milliseconds())
 	if err != nil {
-		text += " " + Label(err)
+		text += " " + ErrorLabel(err)
 	}
 	return text
 }
 
 // maxFaultyNodeAttempts is the maximum number of attempts for an operation that is pinned to one
 // node.
-const stubbornAttempts = 3
+const maxFaultyNodeAttempts = 3
 
 // worseCondition returns the more severe of two conditions.
-func worst(a, b Condition) Condition {
-	rank := [...]int{Well: 0, Cut: 1, Going: 2, Gone: 3, Dead: 3}
+func worseCondition(a, b Condition) Condition {
+	rank := [...]int{Healthy: 0, Partitioned: 1, Stopping: 2, Absent: 3, Unresponsive: 3}
 	if rank[b] > rank[a] {
 		return b
 	}
 	return a
 }
 
-func wait(ctx context.Context, d time.Duration) {
+func sleep(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -164,10 +164,12 @@ func wait(ctx context.Context, d time.Duration) {
 
 // IsRejected reports whether err proves that the request was not applied. After any other error,
 // the outcome is unknown.
-func Refused(err error) bool { return err != nil && (judge(err) == refused || skewed(err)) }
+func IsRejected(err error) bool {
+	return err != nil && (classifyError(err) == rejected || isClockSkew(err))
+}
 
 // isClockSkew reports whether a node rejected the request's signature because of clock skew. Such a
 // request was not applied.
-func skewed(err error) bool {
+func isClockSkew(err error) bool {
 	return err != nil && minio.ToErrorResponse(err).Code == "RequestTimeTooSkewed"
 }

@@ -34,15 +34,15 @@ type Condition int
 
 // Node conditions.
 const (
-	Well  Condition = iota
-	Cut             // running but isolated from its peers; must respond, possibly with an error
-	Dead            // killed, stopped or paused; no response is expected
-	Gone            // not started yet, or shut down
-	Going           // shutting down; must finish the requests in flight
+	Healthy      Condition = iota
+	Partitioned            // running but isolated from its peers; must respond, possibly with an error
+	Unresponsive           // killed, stopped or paused; no response is expected
+	Absent                 // not started yet, or shut down
+	Stopping               // shutting down; must finish the requests in flight
 )
 
 // ClientConfig holds the credentials and TLS settings for connecting to nodes.
-type Access struct {
+type ClientConfig struct {
 	User, Password string
 	Roots          *x509.CertPool
 	// ServerName is the name to verify in certificates. If empty, each node's address is used.
@@ -51,24 +51,24 @@ type Access struct {
 
 // Fronts tracks the nodes that clients can use and their conditions.
 type Fronts struct {
-	access Access
-	mu     sync.Mutex
-	all    []*Front
-	how    map[*Front]Condition
-	ills   []ill
-	next   int
+	access     ClientConfig
+	mu         sync.Mutex
+	all        []*Front
+	conditions map[*Front]Condition
+	outages    []outage
+	next       int
 }
 
 // An outage records a past period during which a node was not healthy.
-type ill struct {
-	front *Front
-	how   Condition
-	until time.Time
+type outage struct {
+	front     *Front
+	condition Condition
+	until     time.Time
 }
 
 // NewFronts returns an empty set of nodes.
-func NewFronts(a Access) *Fronts {
-	return &Fronts{access: a, how: map[*Front]Condition{}}
+func NewFronts(a ClientConfig) *Fronts {
+	return &Fronts{access: a, conditions: map[*Front]Condition{}}
 }
 
 const dialTimeout = 2 * time.Second
@@ -106,16 +106,16 @@ func (f *Fronts) All() []*Front {
 
 // SetCondition records the condition of the named node. It closes idle connections to a node that
 // is unresponsive or absent.
-func (f *Fronts) Set(name string, how Condition) {
+func (f *Fronts) SetCondition(name string, condition Condition) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, x := range f.all {
 		if x.Name == name {
-			if was := f.how[x]; was != Well {
-				f.ills = append(f.ills, ill{x, was, time.Now()})
+			if prev := f.conditions[x]; prev != Healthy {
+				f.outages = append(f.outages, outage{x, prev, time.Now()})
 			}
-			f.how[x] = how
-			if how == Dead || how == Gone {
+			f.conditions[x] = condition
+			if condition == Unresponsive || condition == Absent {
 				x.transport.CloseIdleConnections()
 			}
 		}
@@ -124,13 +124,13 @@ func (f *Fronts) Set(name string, how Condition) {
 
 // worstConditionSince returns the worst condition that a node has been in since begin. It
 // determines whether a request that started then was allowed to fail.
-func (f *Fronts) since(x *Front, begin time.Time) Condition {
+func (f *Fronts) worstConditionSince(x *Front, begin time.Time) Condition {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	how := f.how[x]
-	for i := len(f.ills) - 1; i >= 0 && f.ills[i].until.After(begin); i-- {
-		if f.ills[i].front == x {
-			how = worst(how, f.ills[i].how)
+	how := f.conditions[x]
+	for i := len(f.outages) - 1; i >= 0 && f.outages[i].until.After(begin); i-- {
+		if f.outages[i].front == x {
+			how = worseCondition(how, f.outages[i].condition)
 		}
 	}
 	return how
@@ -140,7 +140,7 @@ func (f *Fronts) since(x *Front, begin time.Time) Condition {
 func (f *Fronts) condition(x *Front) Condition {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.how[x]
+	return f.conditions[x]
 }
 
 // Next returns the next healthy node in round-robin order, or any node if none is healthy.
@@ -149,7 +149,7 @@ func (f *Fronts) Next() *Front {
 	defer f.mu.Unlock()
 	for range f.all {
 		f.next++
-		if x := f.all[f.next%len(f.all)]; f.how[x] == Well {
+		if x := f.all[f.next%len(f.all)]; f.conditions[x] == Healthy {
 			return x
 		}
 	}
@@ -158,18 +158,18 @@ func (f *Fronts) Next() *Front {
 }
 
 // healthy returns all healthy nodes.
-func (f *Fronts) well() []*Front {
+func (f *Fronts) healthy() []*Front {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(f.all), func(x *Front) bool { return f.how[x] != Well })
+	return slices.DeleteFunc(slices.Clone(f.all), func(x *Front) bool { return f.conditions[x] != Healthy })
 }
 
 // RandomRunning returns a random node that is healthy or partitioned, or any node if there is none.
-func (f *Fronts) Some(r *rand.Rand) *Front {
+func (f *Fronts) RandomRunning(r *rand.Rand) *Front {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, i := range r.Perm(len(f.all)) {
-		if how := f.how[f.all[i]]; how == Well || how == Cut {
+		if how := f.conditions[f.all[i]]; how == Healthy || how == Partitioned {
 			return f.all[i]
 		}
 	}
@@ -177,21 +177,21 @@ func (f *Fronts) Some(r *rand.Rand) *Front {
 }
 
 // AllExcept returns all nodes except x.
-func (f *Fronts) Without(x *Front) []*Front {
+func (f *Fronts) AllExcept(x *Front) []*Front {
 	return slices.DeleteFunc(f.All(), func(other *Front) bool { return other == x })
 }
 
 // HealthyExcept returns all healthy nodes except x.
-func (f *Fronts) Others(x *Front) []*Front {
-	return slices.DeleteFunc(f.well(), func(other *Front) bool { return other == x })
+func (f *Fronts) HealthyExcept(x *Front) []*Front {
+	return slices.DeleteFunc(f.healthy(), func(other *Front) bool { return other == x })
 }
 
 // firstFaulty returns the first partitioned or unresponsive node, or nil if there is none.
-func (f *Fronts) struck() *Front {
+func (f *Fronts) firstFaulty() *Front {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, x := range f.all {
-		if how := f.how[x]; how == Cut || how == Dead {
+		if how := f.conditions[x]; how == Partitioned || how == Unresponsive {
 			return x
 		}
 	}
@@ -199,11 +199,11 @@ func (f *Fronts) struck() *Front {
 }
 
 // waitHealthy waits until at least one node is healthy.
-func (f *Fronts) await(ctx context.Context) error {
+func (f *Fronts) waitHealthy(ctx context.Context) error {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		if x := f.Next(); f.condition(x) == Well {
+		if x := f.Next(); f.condition(x) == Healthy {
 			return nil
 		}
 		select {

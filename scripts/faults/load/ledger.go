@@ -21,7 +21,7 @@ type state [32]byte
 // absent is the state of a key that has no object. No content hashes to it.
 var absent = state{}
 
-func stateOf(body []byte) state {
+func hashContent(body []byte) state {
 	h := sha256.New()
 	h.Write([]byte{1}) // keeps every hash distinct from absent
 	h.Write(body)
@@ -29,26 +29,26 @@ func stateOf(body []byte) state {
 }
 
 // keyRecord tracks the possible states of one key.
-type account struct {
-	acked   state
-	doubts  []state        // states from writes with an unknown outcome
-	sealed  map[state]bool // which states were written with SSE-C
-	retired bool           // never written again
-	seen    bool           // read since the last write
+type keyRecord struct {
+	acked     state
+	pending   []state        // states from writes with an unknown outcome
+	encrypted map[state]bool // which states were written with SSE-C
+	retired   bool           // never written again
+	verified  bool           // read since the last write
 }
 
 // observe reports whether s is a valid result of a read. If s comes from a write with an unknown
 // outcome, it becomes the acknowledged state.
-func (a *account) right(s state) bool {
+func (a *keyRecord) observe(s state) bool {
 	if s == a.acked {
 		return true
 	}
-	i := slices.Index(a.doubts, s)
+	i := slices.Index(a.pending, s)
 	if i < 0 {
 		return false
 	}
 	// The write was applied. From now on, only other pending writes may replace it.
-	a.acked, a.doubts = s, slices.Delete(a.doubts, i, i+1)
+	a.acked, a.pending = s, slices.Delete(a.pending, i, i+1)
 	return true
 }
 
@@ -58,17 +58,17 @@ type Ledger struct {
 	seed   uint64
 	key    encrypt.ServerSide
 
-	mu       sync.Mutex
-	accounts map[string]*account
-	wrong    []string
+	mu         sync.Mutex
+	records    map[string]*keyRecord
+	violations []string
 
 	// Acked, Rejected and Unknown count writes by outcome. Reads counts verified reads.
-	Acked, Refused, Doubtful, Reads atomic.Int64
+	Acked, Rejected, Unknown, Reads atomic.Int64
 }
 
 func newLedger(bucket string, seed uint64) (*Ledger, error) {
 	key, err := encrypt.NewSSEC(CustomerKey(seed))
-	return &Ledger{bucket: bucket, seed: seed, key: key, accounts: map[string]*account{}}, err
+	return &Ledger{bucket: bucket, seed: seed, key: key, records: map[string]*keyRecord{}}, err
 }
 
 // CustomerKey returns the SSE-C key for the given seed.
@@ -78,84 +78,84 @@ func CustomerKey(seed uint64) []byte {
 }
 
 // recordFor returns the record of a key, creating it if necessary. The caller must hold mu.
-func (l *Ledger) account(key string) *account {
-	a := l.accounts[key]
+func (l *Ledger) recordFor(key string) *keyRecord {
+	a := l.records[key]
 	if a == nil {
-		a = &account{sealed: map[state]bool{}}
-		l.accounts[key] = a
+		a = &keyRecord{encrypted: map[state]bool{}}
+		l.records[key] = a
 	}
 	return a
 }
 
 // recordWrite records the outcome of a write of state s, and reports whether the key may be written
 // again.
-func (l *Ledger) settle(key string, s state, sealed bool, out outcome) (again bool) {
+func (l *Ledger) recordWrite(key string, s state, encrypted bool, out outcome) (writable bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := l.account(key)
-	a.sealed[s], a.seen = sealed, false
+	a := l.recordFor(key)
+	a.encrypted[s], a.verified = encrypted, false
 	switch {
-	case out.verdict == done:
+	case out.result == succeeded:
 		l.Acked.Add(1)
 		a.acked = s
-	case !out.doubtful:
-		l.Refused.Add(1)
+	case !out.mayStillApply:
+		l.Rejected.Add(1)
 	default:
-		l.Doubtful.Add(1)
-		a.doubts = append(a.doubts, s)
+		l.Unknown.Add(1)
+		a.pending = append(a.pending, s)
 	}
-	a.retired = a.retired || out.doubtful
+	a.retired = a.retired || out.mayStillApply
 	return !a.retired
 }
 
 // recordViolation records a consistency violation.
-func (l *Ledger) violate(format string, args ...any) {
+func (l *Ledger) recordViolation(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.wrong = append(l.wrong, fmt.Sprintf(format, args...))
+	l.violations = append(l.violations, fmt.Sprintf(format, args...))
 }
 
 // Violations returns the consistency violations found so far.
 func (l *Ledger) Violations() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.wrong)
+	return slices.Clone(l.violations)
 }
 
 // KeyCount returns the number of keys in the ledger.
-func (l *Ledger) Keys() int {
+func (l *Ledger) KeyCount() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.accounts)
+	return len(l.records)
 }
 
 // checkRead records a violation if got is not a valid state of the key.
-func (l *Ledger) compare(when, key string, got state) {
+func (l *Ledger) checkRead(phase, key string, got state) {
 	l.Reads.Add(1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := l.account(key)
-	a.seen = true
-	if want := a.acked; !a.right(got) {
-		l.wrong = append(l.wrong, fmt.Sprintf("LOST or WRONG %s: %s has hash %x (zero means absent), want %x or one of %d unconfirmed writes", when, key, got[:4], want[:4], len(a.doubts)))
+	a := l.recordFor(key)
+	a.verified = true
+	if want := a.acked; !a.observe(got) {
+		l.violations = append(l.violations, fmt.Sprintf("LOST or WRONG %s: %s has hash %x (zero means absent), want %x or one of %d unconfirmed writes", phase, key, got[:4], want[:4], len(a.pending)))
 	}
 }
 
 // expectedState returns the acknowledged state of a key and whether it was written with SSE-C.
-func (l *Ledger) expected(key string) (s state, sealed bool) {
+func (l *Ledger) expectedState(key string) (s state, encrypted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := l.account(key)
-	return a.acked, a.sealed[a.acked]
+	a := l.recordFor(key)
+	return a.acked, a.encrypted[a.acked]
 }
 
 // readState reads the state of a key from a node. It first uses the encryption that the ledger
 // expects, and tries the other if the request is rejected.
-func (l *Ledger) read(ctx context.Context, c *minio.Core, key string) (state, error) {
-	_, sealed := l.expected(key)
-	s, err := l.readAs(ctx, c, key, sealed)
-	if code := minio.ToErrorResponse(err).Code; err != nil && code != "NoSuchKey" && judge(err) == refused {
-		s, err = l.readAs(ctx, c, key, !sealed)
+func (l *Ledger) readState(ctx context.Context, c *minio.Core, key string) (state, error) {
+	_, sealed := l.expectedState(key)
+	s, err := l.getObjectState(ctx, c, key, sealed)
+	if code := minio.ToErrorResponse(err).Code; err != nil && code != "NoSuchKey" && classifyError(err) == rejected {
+		s, err = l.getObjectState(ctx, c, key, !sealed)
 	}
 	if err != nil && minio.ToErrorResponse(err).Code == "NoSuchKey" {
 		return absent, nil
@@ -163,9 +163,9 @@ func (l *Ledger) read(ctx context.Context, c *minio.Core, key string) (state, er
 	return s, err
 }
 
-func (l *Ledger) readAs(ctx context.Context, c *minio.Core, key string, sealed bool) (state, error) {
+func (l *Ledger) getObjectState(ctx context.Context, c *minio.Core, key string, encrypted bool) (state, error) {
 	opts := minio.GetObjectOptions{}
-	if sealed {
+	if encrypted {
 		opts.ServerSideEncryption = l.key
 	}
 	// Core.GetObject sends exactly one request, whereas Client.GetObject would retry silently.
@@ -182,11 +182,11 @@ func (l *Ledger) readAs(ctx context.Context, c *minio.Core, key string, sealed b
 	if n != info.Size {
 		return absent, fmt.Errorf("load: %s has %d bytes, but only %d were received: %w", key, info.Size, n, io.ErrUnexpectedEOF)
 	}
-	return stateOf(b.Bytes()), nil
+	return hashContent(b.Bytes()), nil
 }
 
 // listKeys returns the set of keys with the given prefix, as listed by a node.
-func (l *Ledger) list(ctx context.Context, c *minio.Core, prefix string) (map[string]bool, error) {
+func (l *Ledger) listKeys(ctx context.Context, c *minio.Core, prefix string) (map[string]bool, error) {
 	listed := map[string]bool{}
 	for o := range c.Client.ListObjects(ctx, l.bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
 		if o.Err != nil {
@@ -198,19 +198,19 @@ func (l *Ledger) list(ctx context.Context, c *minio.Core, prefix string) (map[st
 }
 
 // keySummary is a snapshot of a key's expected state, used to check listings.
-type outline struct {
-	there, doubtful bool
-	seen            bool // read since the last write
+type keySummary struct {
+	exists, uncertain bool
+	verified          bool // read since the last write
 }
 
 // summarizeKeys returns a snapshot of all keys for which match returns true.
-func (l *Ledger) outlines(match func(string) bool) map[string]outline {
+func (l *Ledger) summarizeKeys(match func(string) bool) map[string]keySummary {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all := map[string]outline{}
-	for key, a := range l.accounts {
+	all := map[string]keySummary{}
+	for key, a := range l.records {
 		if match(key) {
-			all[key] = outline{a.acked != absent, len(a.doubts) > 0, a.seen}
+			all[key] = keySummary{a.acked != absent, len(a.pending) > 0, a.verified}
 		}
 	}
 	return all
@@ -218,15 +218,15 @@ func (l *Ledger) outlines(match func(string) bool) map[string]outline {
 
 // checkListing records a violation for each listed key that should not exist and each existing key
 // that is not listed.
-func (l *Ledger) compareListing(when string, known map[string]outline, listed map[string]bool) {
+func (l *Ledger) checkListing(phase string, known map[string]keySummary, listed map[string]bool) {
 	for key := range listed {
-		if o := known[key]; !o.there && !o.doubtful {
-			l.violate("GHOST %s: %s is listed, but was deleted or never written", when, key)
+		if o := known[key]; !o.exists && !o.uncertain {
+			l.recordViolation("GHOST %s: %s is listed, but was deleted or never written", phase, key)
 		}
 	}
 	for key, o := range known {
-		if o.there && !o.doubtful && !listed[key] {
-			l.violate("UNLISTED %s: %s exists but is not listed", when, key)
+		if o.exists && !o.uncertain && !listed[key] {
+			l.recordViolation("UNLISTED %s: %s exists but is not listed", phase, key)
 		}
 	}
 }

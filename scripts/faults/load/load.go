@@ -23,7 +23,7 @@ type Config struct {
 	Writers int
 	// TargetFaultyNode adds a writer that sends its requests to the node that currently has a
 	// fault.
-	Stubborn bool
+	TargetFaultyNode bool
 	// Gap is the mean delay between a writer's operations. Zero means no delay.
 	Gap time.Duration
 	// LargePercent is the percentage of bodies with a size of 1 to 10 MiB. Multipart uploads make
@@ -36,20 +36,20 @@ type Config struct {
 
 // Load runs writers against a bucket and records their results in a Ledger.
 type Load struct {
-	cfg    Config
-	fronts *Fronts
-	ledger *Ledger
-	stats  *stats
-	states []*writer
+	cfg     Config
+	fronts  *Fronts
+	ledger  *Ledger
+	stats   *stats
+	writers []*writer
 
-	reading atomic.Bool  // writers perform only reads
-	sdks    atomic.Int64 // number of SDK clients created, used for unique key prefixes
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	readOnly atomic.Bool  // writers perform only reads
+	sdks     atomic.Int64 // number of SDK clients created, used for unique key prefixes
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
 
-	read    atomic.Int64 // nanoseconds spent verifying keys
-	started time.Time    // time of the last call to Start
-	busy    atomic.Int64 // nanoseconds during which writers ran
+	verifyTime atomic.Int64 // nanoseconds spent verifying keys
+	started    time.Time    // time of the last call to Start
+	busy       atomic.Int64 // nanoseconds during which writers ran
 }
 
 // New creates the bucket and the writers, but does not start them.
@@ -60,17 +60,17 @@ func New(ctx context.Context, cfg Config) (*Load, error) {
 	}
 	l := &Load{cfg: cfg, fronts: cfg.Fronts, ledger: ledger, stats: newStats()}
 	writers := cfg.Writers
-	if cfg.Stubborn {
+	if cfg.TargetFaultyNode {
 		writers++
 	}
 	for n := range writers {
-		l.states = append(l.states, newWriter(l, n, n >= cfg.Writers))
+		l.writers = append(l.writers, newWriter(l, n, n >= cfg.Writers))
 	}
-	return l, l.makeBucket(ctx, cfg.Bucket)
+	return l, l.createBucket(ctx, cfg.Bucket)
 }
 
-func (l *Load) makeBucket(ctx context.Context, name string) error {
-	return l.operate(ctx, "make bucket", rand.New(rand.NewPCG(l.cfg.Seed, 0)), nil, func(ctx context.Context, c *minio.Core) error {
+func (l *Load) createBucket(ctx context.Context, name string) error {
+	return l.runWithRetry(ctx, "make bucket", rand.New(rand.NewPCG(l.cfg.Seed, 0)), nil, func(ctx context.Context, c *minio.Core) error {
 		err := c.MakeBucket(ctx, name, minio.MakeBucketOptions{})
 		if err != nil && minio.ToErrorResponse(err).Code == "BucketAlreadyOwnedByYou" {
 			return nil // created by an earlier attempt whose response was lost
@@ -83,44 +83,44 @@ func (l *Load) makeBucket(ctx context.Context, name string) error {
 func (l *Load) Ledger() *Ledger { return l.ledger }
 
 // StartPhase starts a new phase of the run and returns the statistics of the previous one.
-func (l *Load) Phase(name string) Report { return l.stats.phase(name) }
+func (l *Load) StartPhase(name string) Report { return l.stats.startPhase(name) }
 
 // Start runs the writers until Stop is called.
 func (l *Load) Start(ctx context.Context) {
 	ctx, l.cancel = context.WithCancel(ctx)
 	l.started = time.Now()
-	for _, w := range l.states {
+	for _, w := range l.writers {
 		l.running.Go(func() {
 			for ctx.Err() == nil && !w.stop.Load() {
-				w.next(ctx)
+				w.step(ctx)
 			}
 		})
 	}
 }
 
-func (l *Load) worked(since time.Time) { l.busy.Add(int64(time.Since(since))) }
+func (l *Load) addWriteTime(since time.Time) { l.busy.Add(int64(time.Since(since))) }
 
 // WriteTime returns the total time during which writers were running.
-func (l *Load) Busy() time.Duration { return time.Duration(l.busy.Load()) }
+func (l *Load) WriteTime() time.Duration { return time.Duration(l.busy.Load()) }
 
 // VerifyTime returns the total time spent verifying keys.
-func (l *Load) Verified() time.Duration { return time.Duration(l.read.Load()) }
+func (l *Load) VerifyTime() time.Duration { return time.Duration(l.verifyTime.Load()) }
 
 // SetReadOnly sets whether the writers are restricted to reads.
-func (l *Load) ReadOnly(only bool) { l.reading.Store(only) }
+func (l *Load) SetReadOnly(only bool) { l.readOnly.Store(only) }
 
 // Stop waits for every writer to finish its current operation. It does not cancel requests.
 func (l *Load) Stop() {
-	for _, w := range l.states {
+	for _, w := range l.writers {
 		w.stop.Store(true)
 	}
 	l.running.Wait()
 	if l.cancel != nil {
 		l.cancel()
-		l.worked(l.started)
+		l.addWriteTime(l.started)
 	}
 	l.cancel = nil
-	for _, w := range l.states {
+	for _, w := range l.writers {
 		w.stop.Store(false)
 	}
 }
@@ -128,12 +128,12 @@ func (l *Load) Stop() {
 // Write makes each writer perform the given number of operations. If ctx is done first, the
 // operations in flight are canceled.
 func (l *Load) Write(ctx context.Context, operations int) {
-	defer l.worked(time.Now())
+	defer l.addWriteTime(time.Now())
 	var wg sync.WaitGroup
-	for _, w := range l.states {
+	for _, w := range l.writers {
 		wg.Go(func() {
 			for n := 0; n < operations && ctx.Err() == nil; n++ {
-				w.next(ctx)
+				w.step(ctx)
 			}
 		})
 	}
@@ -141,35 +141,35 @@ func (l *Load) Write(ctx context.Context, operations int) {
 }
 
 // verifyConcurrency is the number of keys that are verified concurrently.
-const readers = 8
+const verifyConcurrency = 8
 
 // Verify reads every key and the bucket listing, and compares them with the ledger. The writers
 // must be stopped.
-func (l *Load) Verify(ctx context.Context, when string) error { return l.verify(ctx, when, 1) }
+func (l *Load) Verify(ctx context.Context, phase string) error { return l.verify(ctx, phase, 1) }
 
 // VerifyRecent is like Verify, but reads only a sample of the keys that are unchanged since they
 // were last read. Otherwise a long run would spend most of its time rereading old keys.
-func (l *Load) VerifyNews(ctx context.Context, when string) error {
-	return l.verify(ctx, when, oldShare)
+func (l *Load) VerifyRecent(ctx context.Context, phase string) error {
+	return l.verify(ctx, phase, resampleRatio)
 }
 
 // resampleRatio makes VerifyRecent reread one in this many unchanged keys.
-const oldShare = 20
+const resampleRatio = 20
 
-func (l *Load) verify(ctx context.Context, when string, share int) error {
-	defer func(began time.Time) { l.read.Add(int64(time.Since(began))) }(time.Now())
-	if l.fronts.await(ctx) != nil {
-		return fmt.Errorf("load: verify %s: no node is healthy: %w", when, ctx.Err())
+func (l *Load) verify(ctx context.Context, phase string, ratio int) error {
+	defer func(began time.Time) { l.verifyTime.Add(int64(time.Since(began))) }(time.Now())
+	if l.fronts.waitHealthy(ctx) != nil {
+		return fmt.Errorf("load: verify %s: no node is healthy: %w", phase, ctx.Err())
 	}
-	all := l.ledger.outlines(func(string) bool { return true })
+	all := l.ledger.summarizeKeys(func(string) bool { return true })
 	keys := make(chan string)
-	errs := make(chan error, readers)
+	errs := make(chan error, verifyConcurrency)
 	var wg sync.WaitGroup
-	for n := range readers {
+	for n := range verifyConcurrency {
 		r := rand.New(rand.NewPCG(l.cfg.Seed, uint64(n)))
 		wg.Go(func() {
 			for key := range keys {
-				if err := l.verifyKey(ctx, r, when, key); err != nil {
+				if err := l.verifyKey(ctx, r, phase, key); err != nil {
 					select {
 					case errs <- err:
 					default:
@@ -179,7 +179,7 @@ func (l *Load) verify(ctx context.Context, when string, share int) error {
 		})
 	}
 	for key, known := range all {
-		if !known.seen || known.doubtful || rand.IntN(share) == 0 {
+		if !known.verified || known.uncertain || rand.IntN(ratio) == 0 {
 			keys <- key
 		}
 	}
@@ -190,14 +190,14 @@ func (l *Load) verify(ctx context.Context, when string, share int) error {
 		return err
 	default:
 	}
-	if err := l.verifyListing(ctx, when, "", all); err != nil {
+	if err := l.verifyListing(ctx, phase, "", all); err != nil {
 		return err
 	}
-	return l.Judge()
+	return l.Err()
 }
 
 // Err returns an error that lists the violations found so far, or nil if there are none.
-func (l *Load) Judge() error {
+func (l *Load) Err() error {
 	wrong := l.ledger.Violations()
 	if len(wrong) == 0 {
 		return nil
@@ -206,39 +206,39 @@ func (l *Load) Judge() error {
 	return errors.New(strings.Join(wrong[:min(len(wrong), 20)], "\n"))
 }
 
-func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, when, key string) error {
+func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, phase, key string) error {
 	var got state
-	out := l.operate(ctx, "verify", r, nil, func(ctx context.Context, c *minio.Core) (err error) {
-		got, err = l.ledger.read(ctx, c, key)
+	out := l.runWithRetry(ctx, "verify", r, nil, func(ctx context.Context, c *minio.Core) (err error) {
+		got, err = l.ledger.readState(ctx, c, key)
 		return err
 	})
-	if out.verdict != done {
-		return fmt.Errorf("UNREADABLE %s: %s: %w", when, key, out.err)
+	if out.result != succeeded {
+		return fmt.Errorf("UNREADABLE %s: %s: %w", phase, key, out.err)
 	}
-	l.ledger.compare(when, key, got)
+	l.ledger.checkRead(phase, key, got)
 	return nil
 }
 
 // verifyListing lists the keys with the given prefix through every healthy node and checks that no
 // listing is stale.
-func (l *Load) verifyListing(ctx context.Context, when, prefix string, known map[string]outline) error {
+func (l *Load) verifyListing(ctx context.Context, phase, prefix string, known map[string]keySummary) error {
 	r := rand.New(rand.NewPCG(l.cfg.Seed, uint64(len(known))))
-	for _, front := range l.fronts.well() {
+	for _, front := range l.fronts.healthy() {
 		var listed map[string]bool
-		ask := func() outcome {
-			return l.operate(ctx, "list", r, front, func(ctx context.Context, c *minio.Core) (err error) {
-				listed, err = l.ledger.list(ctx, c, prefix)
+		list := func() outcome {
+			return l.runWithRetry(ctx, "list", r, front, func(ctx context.Context, c *minio.Core) (err error) {
+				listed, err = l.ledger.listKeys(ctx, c, prefix)
 				return err
 			})
 		}
-		out := ask()
-		for end := time.Now().Add(retryTimeout()); out.verdict == unclear && ctx.Err() == nil && time.Now().Before(end); out = ask() {
-			wait(ctx, lastPause)
+		out := list()
+		for end := time.Now().Add(retryTimeout()); out.result == indeterminate && ctx.Err() == nil && time.Now().Before(end); out = list() {
+			sleep(ctx, maxBackoff)
 		}
-		if out.verdict != done {
-			return fmt.Errorf("UNLISTABLE %s through %s: %w", when, front.Name, out.err)
+		if out.result != succeeded {
+			return fmt.Errorf("UNLISTABLE %s through %s: %w", phase, front.Name, out.err)
 		}
-		l.ledger.compareListing(when+" through "+front.Name, known, listed)
+		l.ledger.checkListing(phase+" through "+front.Name, known, listed)
 	}
 	return nil
 }

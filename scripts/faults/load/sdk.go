@@ -23,7 +23,7 @@ import (
 // SDKClients runs SDK clients with their default retry policies: three attempts for aws-sdk-go-v2
 // and ten for minio-go. All nodes share one host name, as with round-robin DNS, and the clients do
 // not know which nodes are healthy.
-type SDKs struct {
+type SDKClients struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	stop    atomic.Bool
@@ -44,23 +44,23 @@ func (r SDKReport) String() string {
 
 // The number of clients per SDK, and the mean delay between a client's operations.
 const (
-	clientsEach = 2
-	sdkGap      = 50 * time.Millisecond
+	clientsPerSDK = 2
+	sdkGap        = 50 * time.Millisecond
 	// commonName is a host name that appears in every node's certificate.
 	commonName = "localhost"
 )
 
 // StartSDKClients starts the SDK clients, each with its own key prefix.
-func (l *Load) SDKs(ctx context.Context) (*SDKs, error) {
-	if err := l.makeBucket(ctx, l.cfg.Bucket+"-sdk"); err != nil {
+func (l *Load) StartSDKClients(ctx context.Context) (*SDKClients, error) {
+	if err := l.createBucket(ctx, l.cfg.Bucket+"-sdk"); err != nil {
 		return nil, err
 	}
-	s := &SDKs{}
+	s := &SDKClients{}
 	ctx, s.cancel = context.WithCancel(ctx)
-	for n := range 2 * clientsEach {
-		put, get := l.aws()
+	for n := range 2 * clientsPerSDK {
+		put, get := l.newAWSClient()
 		if n%2 == 1 {
-			put, get = l.minio()
+			put, get = l.newMinIOClient()
 		}
 		s.running.Go(func() {
 			s.run(ctx, l, rand.New(rand.NewPCG(l.cfg.Seed, uint64(1000+n))), fmt.Sprintf("sdk-%d-%d", l.sdks.Add(1), n), put, get)
@@ -70,7 +70,7 @@ func (l *Load) SDKs(ctx context.Context) (*SDKs, error) {
 }
 
 // Stop waits for the clients to finish their current operations and returns their results.
-func (s *SDKs) Stop() SDKReport {
+func (s *SDKClients) Stop() SDKReport {
 	s.stop.Store(true)
 	s.running.Wait()
 	s.cancel()
@@ -82,26 +82,26 @@ type (
 	getFunc func(ctx context.Context, key string) ([]byte, error)
 )
 
-func (s *SDKs) run(ctx context.Context, l *Load, r *rand.Rand, prefix string, put putFunc, get getFunc) {
+func (s *SDKClients) run(ctx context.Context, l *Load, r *rand.Rand, prefix string, put putFunc, get getFunc) {
 	for n := 0; !s.stop.Load() && ctx.Err() == nil; n++ {
 		key, body := fmt.Sprintf("%s/%06d", prefix, n%200), make([]byte, 1+r.IntN(100<<10))
 		for i := range body {
 			body[i] = byte(n + i*i>>8)
 		}
 		err := put(ctx, key, body)
-		s.count("put", err)
+		s.recordOperation("put", err)
 		if err == nil {
 			got, err := get(ctx, key)
 			if err == nil && !bytes.Equal(got, body) {
 				err = fmt.Errorf("WRONG: content of %s differs from the upload", key)
 			}
-			s.count("get", err)
+			s.recordOperation("get", err)
 		}
-		wait(ctx, sdkGap/2+time.Duration(r.Int64N(int64(sdkGap))))
+		sleep(ctx, sdkGap/2+time.Duration(r.Int64N(int64(sdkGap))))
 	}
 }
 
-func (s *SDKs) count(op string, err error) {
+func (s *SDKClients) recordOperation(op string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.report.Operations++
@@ -112,7 +112,7 @@ func (s *SDKs) count(op string, err error) {
 
 // newRoundRobinTransport returns a transport that rotates over the nodes and tries the next one if
 // a connection fails.
-func (l *Load) transport() *http.Transport {
+func (l *Load) newRoundRobinTransport() *http.Transport {
 	var next atomic.Int64
 	return &http.Transport{
 		TLSClientConfig: &tls.Config{RootCAs: l.fronts.access.Roots, ServerName: commonName}, MaxIdleConnsPerHost: 4, DisableCompression: true,
@@ -141,11 +141,11 @@ func (f *Fronts) addresses() (all []string) {
 	return all
 }
 
-func (l *Load) aws() (putFunc, getFunc) {
+func (l *Load) newAWSClient() (putFunc, getFunc) {
 	a := l.fronts.access
 	c := s3.New(s3.Options{
 		BaseEndpoint: aws.String("https://" + commonName + ":9000"), UsePathStyle: true, Region: "us-east-1",
-		HTTPClient: &http.Client{Transport: l.transport()}, Credentials: awscredentials.NewStaticCredentialsProvider(a.User, a.Password, ""),
+		HTTPClient: &http.Client{Transport: l.newRoundRobinTransport()}, Credentials: awscredentials.NewStaticCredentialsProvider(a.User, a.Password, ""),
 	})
 	bucket := aws.String(l.cfg.Bucket + "-sdk")
 	put := func(ctx context.Context, key string, body []byte) error {
@@ -163,10 +163,10 @@ func (l *Load) aws() (putFunc, getFunc) {
 	return put, get
 }
 
-func (l *Load) minio() (putFunc, getFunc) {
+func (l *Load) newMinIOClient() (putFunc, getFunc) {
 	a := l.fronts.access
 	c, err := minio.New(commonName+":9000", &minio.Options{
-		Creds: credentials.NewStaticV4(a.User, a.Password, ""), Secure: true, Transport: l.transport(), Region: "us-east-1",
+		Creds: credentials.NewStaticV4(a.User, a.Password, ""), Secure: true, Transport: l.newRoundRobinTransport(), Region: "us-east-1",
 	})
 	if err != nil {
 		panic(err) // unreachable, because the endpoint is a valid constant

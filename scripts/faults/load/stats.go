@@ -11,88 +11,88 @@ import (
 
 // stats collects request statistics for each phase of a run.
 type stats struct {
-	mu  sync.Mutex
-	now *tally
+	mu      sync.Mutex
+	current *phaseStats
 }
 
 // phaseStats holds the statistics of one phase.
-type tally struct {
-	name        string
-	begin       time.Time
-	took        map[string][]time.Duration // per operation through healthy nodes, including retries
-	errors      map[string]int             // failed attempts by error, with those on faulty nodes labeled separately
-	failed      []string                   // operations that never got a definite response
-	hung        []string
-	attempts    int // highest number of attempts for one operation
-	longest     time.Duration
-	longestWhat string
-	lastDone    time.Time
-	silence     time.Duration // longest time without a completed operation
+type phaseStats struct {
+	name          string
+	begin         time.Time
+	latencies     map[string][]time.Duration // per operation through healthy nodes, including retries
+	errors        map[string]int             // failed attempts by error, with those on faulty nodes labeled separately
+	failed        []string                   // operations that never got a definite response
+	hung          []string
+	attempts      int // highest number of attempts for one operation
+	longest       time.Duration
+	longestDetail string
+	lastDone      time.Time
+	longestStall  time.Duration // longest time without a completed operation
 }
 
-func newTally(name string) *tally {
+func newPhaseStats(name string) *phaseStats {
 	now := time.Now()
-	return &tally{name: name, begin: now, lastDone: now, took: map[string][]time.Duration{}, errors: map[string]int{}}
+	return &phaseStats{name: name, begin: now, lastDone: now, latencies: map[string][]time.Duration{}, errors: map[string]int{}}
 }
 
-func newStats() *stats { return &stats{now: newTally("set up")} }
+func newStats() *stats { return &stats{current: newPhaseStats("set up")} }
 
 // recordAttempt records one request. The condition is the node's worst while the request was in
 // flight.
-func (s *stats) attempt(op string, took time.Duration, out outcome, front *Front, how Condition) {
+func (s *stats) recordAttempt(op string, elapsed time.Duration, out outcome, front *Front, condition Condition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if out.verdict == unclear {
-		what := Label(out.err)
-		if how != Well {
+	if out.result == indeterminate {
+		what := ErrorLabel(out.err)
+		if condition != Healthy {
 			what += " (faulty node)"
 		}
-		s.now.errors[what]++
+		s.current.errors[what]++
 	}
-	if took >= attemptTimeout() && how <= Cut {
-		s.now.hung = append(s.now.hung, fmt.Sprintf("%s through %s", op, front.Name))
+	if elapsed >= attemptTimeout() && condition <= Partitioned {
+		s.current.hung = append(s.current.hung, fmt.Sprintf("%s through %s", op, front.Name))
 	}
 }
 
 // recordOperation records the result of an operation after all of its attempts.
-func (s *stats) operation(op string, begin time.Time, story []string, out outcome, stubborn bool) {
+func (s *stats) recordOperation(op string, begin time.Time, attempts []string, out outcome, pinned bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if stubborn {
+	if pinned {
 		return // no guarantees apply to a pinned operation; only its attempts count
 	}
-	t, now := s.now, time.Now()
+	t, now := s.current, time.Now()
 	took := now.Sub(begin)
-	if out.verdict == unclear {
+	if out.result == indeterminate {
 		t.failed = append(t.failed, fmt.Sprintf("%s: %v", op, out.err))
 	} else {
-		t.silence = max(t.silence, now.Sub(t.lastDone))
+		t.longestStall = max(t.longestStall, now.Sub(t.lastDone))
 		t.lastDone = now
-		t.took[op] = append(t.took[op], took)
+		t.latencies[op] = append(t.latencies[op], took)
 	}
-	t.attempts = max(t.attempts, len(story))
+	t.attempts = max(t.attempts, len(attempts))
 	if took > t.longest {
-		if len(story) > toldAttempts {
-			story = append([]string{fmt.Sprintf("%d attempts, ending with", len(story))}, story[len(story)-toldAttempts:]...)
+		if len(attempts) > maxReportedAttempts {
+			attempts = append([]string{fmt.Sprintf("%d attempts, ending with", len(attempts))}, attempts[len(attempts)-maxReportedAttempts:]...)
 		}
-		t.longest, t.longestWhat = took, fmt.Sprintf("%s started at %+dms: %s", op, begin.Sub(t.begin).Milliseconds(), strings.Join(story, ", "))
+		t.longest, t.longestDetail = took, fmt.Sprintf("%s started at %+dms: %s", op, begin.Sub(t.begin).Milliseconds(), strings.Join(attempts, ", "))
 	}
 }
 
 // maxReportedAttempts is the number of attempts that are listed for the slowest operation.
-const toldAttempts = 6
+const maxReportedAttempts = 6
 
 // startPhase starts a new phase and returns the report for the previous one.
-func (s *stats) phase(name string) Report {
+func (s *stats) startPhase(name string) Report {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := s.now
-	s.now = newTally(name)
+	t := s.current
+	s.current = newPhaseStats(name)
 	r := Report{
-		Name: t.name, Lasted: time.Since(t.begin), Failed: t.failed, Hung: t.hung, Errors: t.errors, Attempts: t.attempts,
-		Longest: t.longest, LongestWhat: t.longestWhat, Silence: t.silence, P99: map[string]time.Duration{},
+		Name: t.name, Duration: time.Since(t.begin), Failed: t.failed, Hung: t.hung, Errors: t.errors, Attempts: t.attempts,
+		Longest: t.longest, LongestDetail: t.longestDetail, LongestStall: t.longestStall, P99: map[string]time.Duration{},
 	}
-	for op, all := range t.took {
+	for op, all := range t.latencies {
 		r.Operations += len(all)
 		slices.Sort(all)
 		r.P99[op] = all[(len(all)*99+99)/100-1]
@@ -103,7 +103,7 @@ func (s *stats) phase(name string) Report {
 // Report holds the statistics of one phase.
 type Report struct {
 	Name       string
-	Lasted     time.Duration
+	Duration   time.Duration
 	Operations int      // operations with a definite response
 	Failed     []string // operations without one, despite retries
 	Hung       []string // requests that exceeded attemptTimeout
@@ -111,14 +111,14 @@ type Report struct {
 	Attempts   int
 	// Longest is the highest latency of an operation, including retries. It is the longest pause
 	// that a user would have seen.
-	Longest     time.Duration
-	LongestWhat string
-	Silence     time.Duration // longest time without a completed operation
-	P99         map[string]time.Duration
+	Longest       time.Duration
+	LongestDetail string
+	LongestStall  time.Duration // longest time without a completed operation
+	P99           map[string]time.Duration
 }
 
 // FormatErrors returns the errors and their counts, most frequent first.
-func (r *Report) ErrorsText() string {
+func (r *Report) FormatErrors() string {
 	names := slices.SortedFunc(maps.Keys(r.Errors), func(a, b string) int { return r.Errors[b] - r.Errors[a] })
 	for i, n := range names {
 		names[i] = fmt.Sprintf("%d× %s", r.Errors[n], n)

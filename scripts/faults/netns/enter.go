@@ -11,14 +11,14 @@ import (
 )
 
 // envInside is the environment variable that marks the child process started by Enter.
-const inside = "HOLDFAST_FAULTS_INSIDE"
+const envInside = "HOLDFAST_FAULTS_INSIDE"
 
 // Enter re-executes this program in new namespaces, with the same arguments and the additional
 // environment variables, and waits for it to exit. In the child process, Enter returns true
 // immediately.
 func Enter(env ...string) (entered bool, err error) {
-	if os.Getenv(inside) != "" {
-		return true, settle()
+	if os.Getenv(envInside) != "" {
+		return true, setUpMounts()
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -28,9 +28,9 @@ func Enter(env ...string) (entered bool, err error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	cmd := exec.Command(self, os.Args[1:]...)
-	cmd.Env = append(append(os.Environ(), inside+"=1"), env...)
+	cmd.Env = append(append(os.Environ(), envInside+"=1"), env...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	cmd.SysProcAttr = own()
+	cmd.SysProcAttr = namespaceAttrs()
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
@@ -54,7 +54,7 @@ func Enter(env ...string) (entered bool, err error) {
 }
 
 // namespaceAttrs returns the attributes that start a process in new namespaces.
-func own() *syscall.SysProcAttr {
+func namespaceAttrs() *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID, Pdeathsig: syscall.SIGKILL, Setpgid: true,
 	}
@@ -68,13 +68,13 @@ func own() *syscall.SysProcAttr {
 
 // Probe returns an error if this machine cannot create virtual networks.
 func Probe() error {
-	for _, program := range programs() {
+	for _, program := range requiredPrograms() {
 		if _, err := exec.LookPath(program); err != nil {
 			return err
 		}
 	}
 	cmd := exec.Command("true")
-	cmd.SysProcAttr = own()
+	cmd.SysProcAttr = namespaceAttrs()
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("this user cannot create namespaces: %w", err)
 	}
@@ -82,14 +82,14 @@ func Probe() error {
 }
 
 // requiredPrograms returns the external commands that the package runs.
-func programs() []string { return []string{"ip", "iptables"} }
+func requiredPrograms() []string { return []string{"ip", "iptables"} }
 
 // ErrFailed is returned by Enter if the child process failed. The child has already printed the
 // reason.
 var ErrFailed = errors.New("failed")
 
 // setUpMounts isolates the mount namespace from the machine and mounts a private /proc and /run.
-func settle() error {
+func setUpMounts() error {
 	for _, m := range []struct {
 		source, target, kind string
 		flags                uintptr

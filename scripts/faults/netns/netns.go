@@ -36,10 +36,10 @@ type Host struct {
 
 // New creates a network without hosts. It must be called in the child process started by Enter.
 func New(ctx context.Context) (*Net, error) {
-	if os.Getenv(inside) == "" {
+	if os.Getenv(envInside) == "" {
 		return nil, errors.New("netns: Enter must be called before New")
 	}
-	for _, program := range programs() {
+	for _, program := range requiredPrograms() {
 		if _, err := exec.LookPath(program); err != nil {
 			return nil, fmt.Errorf("netns: %w (Debian: apt-get install iproute2 iptables)", err)
 		}
@@ -70,13 +70,13 @@ func (n *Net) Add(ctx context.Context, name string) (*Host, error) {
 }
 
 // DropTraffic silently drops all packets sent from one host to another.
-func (n *Net) Cut(ctx context.Context, from, to *Host) error {
+func (n *Net) DropTraffic(ctx context.Context, from, to *Host) error {
 	return run(ctx, fmt.Sprintf("ip netns exec %s iptables -w -A INPUT -s %s -j DROP", to.Name, from.IP))
 }
 
 // ResetConnections makes h reply with a TCP reset to all incoming packets whose source or
 // destination port is port, until Heal is called.
-func (n *Net) Reset(ctx context.Context, h *Host, port string) error {
+func (n *Net) ResetConnections(ctx context.Context, h *Host, port string) error {
 	reject := "ip netns exec " + h.Name + " iptables -w -A INPUT ! -i lo -p tcp --%s " + port + " -j REJECT --reject-with tcp-reset"
 	return run(ctx, fmt.Sprintf(reject, "dport"), fmt.Sprintf(reject, "sport"))
 }
@@ -102,23 +102,23 @@ func (n *Net) Redirect(ctx context.Context, h *Host, from, to string) error {
 }
 
 // ClearRules removes all of the host's redirections and packet filters.
-func (n *Net) Direct(ctx context.Context, h *Host) error {
+func (n *Net) ClearRules(ctx context.Context, h *Host) error {
 	return errors.Join(run(ctx, fmt.Sprintf("ip netns exec %s iptables -w -t nat -F PREROUTING", h.Name)), n.Heal(ctx, h))
 }
 
 // Dial connects from the host to an address.
 func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	// Disable parallel dialing, so that the dial stays on this thread.
-	return within(h, func() (net.Conn, error) { return (&net.Dialer{FallbackDelay: -1}).DialContext(ctx, network, address) })
+	return runInHost(h, func() (net.Conn, error) { return (&net.Dialer{FallbackDelay: -1}).DialContext(ctx, network, address) })
 }
 
 // Listen opens a listener in the host's network namespace.
 func (h *Host) Listen(ctx context.Context, network, address string) (net.Listener, error) {
-	return within(h, func() (net.Listener, error) { return (&net.ListenConfig{}).Listen(ctx, network, address) })
+	return runInHost(h, func() (net.Listener, error) { return (&net.ListenConfig{}).Listen(ctx, network, address) })
 }
 
 // runInHost calls fn on a thread in the host's network namespace.
-func within[T any](h *Host, do func() (T, error)) (T, error) {
+func runInHost[T any](h *Host, fn func() (T, error)) (T, error) {
 	type result struct {
 		value T
 		err   error
@@ -139,7 +139,7 @@ func within[T any](h *Host, do func() (T, error)) (T, error) {
 		if err := unix.Setns(int(space.Fd()), unix.CLONE_NEWNET); err != nil {
 			r.err = fmt.Errorf("netns: enter %s: %w", h.Name, err)
 		} else {
-			r.value, r.err = do()
+			r.value, r.err = fn()
 		}
 		done <- r
 	}()

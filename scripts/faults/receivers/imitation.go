@@ -9,61 +9,61 @@ import (
 )
 
 // An emulator is a fake server that runs as a subcommand of this program.
-type imitation struct {
+type emulator struct {
 	*Program
 	dir string
 }
 
 // newEmulator returns an emulator that has not been started. The subcommand receives dir followed
 // by args.
-func imitate(dir, address, verb string, args ...string) (imitation, error) {
+func newEmulator(dir, address, subcommand string, args ...string) (emulator, error) {
 	self, err := os.Executable()
-	return imitation{command(dir, address, self, append([]string{verb, dir}, args...)...), dir}, err
+	return emulator{newProgram(dir, address, self, append([]string{subcommand, dir}, args...)...), dir}, err
 }
 
 // ackFile is the file to which an emulator writes the name of the last signal after switching
 // modes.
-const toldFile = "told"
+const ackFile = "told"
 
 // SetMode applies the mode to the process, signals the emulator to switch to it, and waits for the
 // acknowledgment.
-func (i *imitation) Become(ctx context.Context, w Way) error {
-	if err := i.Program.Become(ctx, w); err != nil || w.Silent() {
+func (i *emulator) SetMode(ctx context.Context, w Mode) error {
+	if err := i.Program.SetMode(ctx, w); err != nil || w.IsUnreachable() {
 		return err
 	}
-	how := syscall.SIGHUP
+	sig := syscall.SIGHUP
 	switch w {
 	case Full:
-		how = syscall.SIGUSR1
-	case Refuses:
-		how = syscall.SIGUSR2
+		sig = syscall.SIGUSR1
+	case Rejecting:
+		sig = syscall.SIGUSR2
 	}
-	file := filepath.Join(i.dir, toldFile)
+	file := filepath.Join(i.dir, ackFile)
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		return err
 	}
-	if err := i.process.Signal(how); err != nil {
+	if err := i.process.Signal(sig); err != nil {
 		return err
 	}
-	return await(ctx, func() bool {
+	return pollUntil(ctx, func() bool {
 		text, err := os.ReadFile(file)
-		return err == nil && string(text) == how.String()
+		return err == nil && string(text) == sig.String()
 	})
 }
 
 // runEmulator starts an emulator's server and then switches it between the healthy, full and
 // rejecting modes in response to signals.
-func obey(dir string, start func() (behave func(Way), err error)) error {
-	told := make(chan os.Signal, 1)
+func runEmulator(dir string, start func() (behave func(Mode), err error)) error {
+	signals := make(chan os.Signal, 1)
 	// register before the server becomes reachable
-	signal.Notify(told, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
+	signal.Notify(signals, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	behave, err := start()
 	if err != nil {
 		return err
 	}
-	for s := range told {
-		behave(map[os.Signal]Way{syscall.SIGUSR1: Full, syscall.SIGUSR2: Refuses}[s])
-		if err := os.WriteFile(filepath.Join(dir, toldFile), []byte(s.String()), 0o600); err != nil {
+	for s := range signals {
+		behave(map[os.Signal]Mode{syscall.SIGUSR1: Full, syscall.SIGUSR2: Rejecting}[s])
+		if err := os.WriteFile(filepath.Join(dir, ackFile), []byte(s.String()), 0o600); err != nil {
 			return err
 		}
 	}

@@ -11,16 +11,16 @@ import (
 
 // Inbox records the events that a receiver has received. It is safe for concurrent use.
 type Inbox struct {
-	mu    sync.Mutex
-	keys  map[string][]event // sorted by sequencer
-	Count int                // number of events, including duplicates
-	wrong []string           // events that arrived after a newer event for the same key
+	mu         sync.Mutex
+	keys       map[string][]event // sorted by sequencer
+	Count      int                // number of events, including duplicates
+	outOfOrder []string           // events that arrived after a newer event for the same key
 }
 
 type event struct{ sequencer, name, version string }
 
 // AddMessage parses an S3 event notification and records its events.
-func (in *Inbox) Take(text []byte) error {
+func (in *Inbox) AddMessage(message []byte) error {
 	var m struct {
 		Records []struct {
 			EventName string
@@ -29,8 +29,8 @@ func (in *Inbox) Take(text []byte) error {
 			}
 		}
 	}
-	if err := json.Unmarshal(text, &m); err != nil {
-		return fmt.Errorf("invalid event message: %w: %s", err, text)
+	if err := json.Unmarshal(message, &m); err != nil {
+		return fmt.Errorf("invalid event message: %w: %s", err, message)
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -40,14 +40,14 @@ func (in *Inbox) Take(text []byte) error {
 		if err != nil {
 			return err
 		}
-		in.note(key, event{o.Sequencer, m.Records[i].EventName, o.VersionID})
+		in.recordEvent(key, event{o.Sequencer, m.Records[i].EventName, o.VersionID})
 	}
 	return nil
 }
 
 // recordEvent records an event. Duplicates are allowed, but the first delivery must not follow a
 // newer event. The caller must hold mu.
-func (in *Inbox) note(key string, e event) {
+func (in *Inbox) recordEvent(key string, e event) {
 	in.Count++
 	all := in.keys[key]
 	at, known := slices.BinarySearchFunc(all, e, func(a, b event) int { return strings.Compare(a.sequencer, b.sequencer) })
@@ -55,7 +55,7 @@ func (in *Inbox) note(key string, e event) {
 		return
 	}
 	if at < len(all) {
-		in.wrong = append(in.wrong, fmt.Sprintf("%s of %s (%s) arrived after %s (%s)", e.name, key, e.sequencer, all[len(all)-1].name, all[len(all)-1].sequencer))
+		in.outOfOrder = append(in.outOfOrder, fmt.Sprintf("%s of %s (%s) arrived after %s (%s)", e.name, key, e.sequencer, all[len(all)-1].name, all[len(all)-1].sequencer))
 	}
 	if in.keys == nil {
 		in.keys = map[string][]event{}
@@ -83,8 +83,8 @@ func (in *Inbox) Missing(all map[string][]Change) (missing []Change) {
 }
 
 // OutOfOrder returns descriptions of the events that arrived out of order.
-func (in *Inbox) Overtook() []string {
+func (in *Inbox) OutOfOrder() []string {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return slices.Clone(in.wrong)
+	return slices.Clone(in.outOfOrder)
 }

@@ -14,21 +14,21 @@ import (
 
 // Kafka is an emulated Kafka broker. Acknowledged messages survive when it is killed.
 type Kafka struct {
-	imitation
+	emulator
 	Inbox
-	address string
-	read    int64 // number of messages read so far
+	address  string
+	consumed int64 // number of messages read so far
 }
 
 // KafkaSubcommand is the first argument with which this program is re-executed as a Kafka emulator.
 // The main function must then call RunKafka.
-const KafkaVerb = "kafka-imitation"
+const KafkaSubcommand = "kafka-imitation"
 
 // NewKafka returns a Kafka emulator that has not been started.
 func NewKafka(dir, port string) (*Kafka, error) {
 	address := "127.0.0.1:" + port
-	i, err := imitate(dir, address, KafkaVerb, port)
-	return &Kafka{imitation: i, address: address}, err
+	i, err := newEmulator(dir, address, KafkaSubcommand, port)
+	return &Kafka{emulator: i, address: address}, err
 }
 
 // RunKafka runs the Kafka emulator until the process is killed.
@@ -37,15 +37,15 @@ func RunKafka(args []string) error {
 	if err != nil {
 		return err
 	}
-	return obey(args[0], func() (func(Way), error) {
+	return runEmulator(args[0], func() (func(Mode), error) {
 		cluster, err := kfake.NewCluster(kfake.Ports(port), kfake.NumBrokers(1), kfake.SeedTopics(1, Topic), kfake.DataDir(filepath.Join(args[0], "data")), kfake.SyncWrites())
 		var fault *kfake.FaultHandle
-		return func(w Way) {
+		return func(w Mode) {
 			if fault != nil {
 				fault.Remove()
 				fault = nil
 			}
-			if why := map[Way]*kerr.Error{Full: kerr.KafkaStorageError, Refuses: kerr.TopicAuthorizationFailed}[w]; why != nil {
+			if why := map[Mode]*kerr.Error{Full: kerr.KafkaStorageError, Rejecting: kerr.TopicAuthorizationFailed}[w]; why != nil {
 				fault = cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: why, Count: -1})
 			}
 		}, err
@@ -54,21 +54,21 @@ func RunKafka(args []string) error {
 
 // Missing implements Receiver.
 func (k *Kafka) Missing(ctx context.Context, all map[string][]Change) ([]Change, error) {
-	ctx, cancel := context.WithTimeout(ctx, readLimit)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	c, err := kgo.NewClient(kgo.SeedBrokers(k.address), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{Topic: {0: kgo.NewOffset().At(k.read)}}))
+	c, err := kgo.NewClient(kgo.SeedBrokers(k.address), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{Topic: {0: kgo.NewOffset().At(k.consumed)}}))
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	end, err := k.end(ctx, c)
-	for err == nil && k.read < end {
+	end, err := k.endOffset(ctx, c)
+	for err == nil && k.consumed < end {
 		fetched := c.PollFetches(ctx)
 		err = fetched.Err()
 		fetched.EachRecord(func(r *kgo.Record) {
 			if err == nil {
-				err = k.Take(r.Value)
-				k.read = r.Offset + 1
+				err = k.AddMessage(r.Value)
+				k.consumed = r.Offset + 1
 			}
 		})
 	}
@@ -79,7 +79,7 @@ func (k *Kafka) Missing(ctx context.Context, all map[string][]Change) ([]Change,
 }
 
 // endOffset returns the offset after the last message.
-func (k *Kafka) end(ctx context.Context, c *kgo.Client) (int64, error) {
+func (k *Kafka) endOffset(ctx context.Context, c *kgo.Client) (int64, error) {
 	partition := kmsg.NewListOffsetsRequestTopicPartition()
 	partition.Timestamp = -1
 	topic := kmsg.NewListOffsetsRequestTopic()

@@ -22,7 +22,7 @@ type Change struct {
 	Version string
 	Number  int // sequence number, increasing for each key and starting at 1
 	// Started is when the request was sent, and Acked is when the response was received.
-	Begun, Acked time.Time
+	Started, Acked time.Time
 }
 
 // Event names.
@@ -38,25 +38,25 @@ func (c Change) String() string {
 
 // Ledger records the changes that clients have made. It is safe for concurrent use.
 type Ledger struct {
-	mu    sync.Mutex
-	all   map[string][]Change // by key
-	begun map[string]Change   // most recently started change per key, even if unacknowledged
+	mu     sync.Mutex
+	all    map[string][]Change // by key
+	latest map[string]Change   // most recently started change per key, even if unacknowledged
 }
 
 func (l *Ledger) begin(c Change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.begun == nil {
-		l.begun = map[string]Change{}
+	if l.latest == nil {
+		l.latest = map[string]Change{}
 	}
-	l.begun[c.Key] = c
+	l.latest[c.Key] = c
 }
 
 // ChangesAfter returns the changes to the same key that follow c, including one that is in flight.
-func (l *Ledger) Newer(c Change) []Change {
+func (l *Ledger) ChangesAfter(c Change) []Change {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all := append(slices.Clone(l.all[c.Key]), l.begun[c.Key])
+	all := append(slices.Clone(l.all[c.Key]), l.latest[c.Key])
 	return slices.DeleteFunc(all, func(one Change) bool { return one.Number <= c.Number })
 }
 
@@ -70,7 +70,7 @@ func (l *Ledger) add(c Change) {
 }
 
 // ChangesByKey returns a snapshot of the acknowledged changes, by key.
-func (l *Ledger) Keys() map[string][]Change {
+func (l *Ledger) ChangesByKey() map[string][]Change {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := map[string][]Change{}
@@ -84,31 +84,31 @@ func (l *Ledger) Keys() map[string][]Change {
 const Topic = "events"
 
 // Mode selects the behavior of a receiver.
-type Way int
+type Mode int
 
 // Receiver modes.
 const (
-	Works Way = iota
-	Gone
-	Hangs
+	Healthy Mode = iota
+	Down
+	Hanging
 	Full
-	Refuses
+	Rejecting
 	Slow
-	Ways
+	NumModes
 )
 
-func (w Way) String() string {
+func (w Mode) String() string {
 	return [...]string{"works", "gone", "hanging", "full", "refusing", "slow"}[w]
 }
 
 // IsUnreachable reports whether a receiver in this mode can neither receive changes nor be
 // inspected.
-func (w Way) Silent() bool { return w == Gone || w == Hangs }
+func (w Mode) IsUnreachable() bool { return w == Down || w == Hanging }
 
 // Receiver is a destination for changes that supports fault injection.
 type Receiver interface {
 	// SetMode switches the receiver to the given mode.
-	Become(ctx context.Context, w Way) error
+	SetMode(ctx context.Context, w Mode) error
 	// Missing returns the given changes that have not been received. It must not be called while
 	// the receiver is unreachable.
 	Missing(ctx context.Context, all map[string][]Change) ([]Change, error)

@@ -18,8 +18,8 @@ type NATS struct {
 	*Program
 	Inbox
 	dir, address, config string
-	refuses              bool
-	read                 uint64 // number of messages read so far
+	rejecting            bool
+	consumed             uint64 // number of messages read so far
 }
 
 // The NATS user names and their shared password.
@@ -32,13 +32,13 @@ const (
 // NewNATS returns a NATS server that has not been started.
 func NewNATS(dir, port string) *NATS {
 	address, config := "127.0.0.1:"+port, filepath.Join(dir, "nats.conf")
-	return &NATS{Program: command(dir, address, "nats-server", "-c", config), dir: dir, address: address, config: config}
+	return &NATS{Program: newProgram(dir, address, "nats-server", "-c", config), dir: dir, address: address, config: config}
 }
 
 // SetMode implements Receiver.
-func (n *NATS) Become(ctx context.Context, w Way) error {
+func (n *NATS) SetMode(ctx context.Context, w Mode) error {
 	deny := ""
-	if w == Refuses {
+	if w == Rejecting {
 		deny = `, permissions: {publish: {deny: "` + Topic + `"}}`
 	}
 	text := fmt.Sprintf("listen: %q\njetstream: {store_dir: %q}\nauthorization: {users: [{user: %s, password: %s%s}, {user: %s, password: %s}]}\n",
@@ -46,15 +46,15 @@ func (n *NATS) Become(ctx context.Context, w Way) error {
 	if err := os.WriteFile(n.config, []byte(text), 0o600); err != nil {
 		return err
 	}
-	if err := n.Program.Become(ctx, w); err != nil || w.Silent() {
+	if err := n.Program.SetMode(ctx, w); err != nil || w.IsUnreachable() {
 		return err
 	}
-	if n.refuses != (w == Refuses) {
-		n.refuses = !n.refuses
+	if n.rejecting != (w == Rejecting) {
+		n.rejecting = !n.rejecting
 		if err := n.process.Signal(syscall.SIGHUP); err != nil { // reloads the configuration file
 			return err
 		}
-		if err := await(ctx, func() bool { return n.denies() == n.refuses }); err != nil {
+		if err := pollUntil(ctx, func() bool { return n.deniesPublish() == n.rejecting }); err != nil {
 			return fmt.Errorf("nats did not reload its configuration: %w", err)
 		}
 	}
@@ -63,7 +63,7 @@ func (n *NATS) Become(ctx context.Context, w Way) error {
 			return err
 		}
 	}
-	return n.ask(ctx, func(js jetstream.JetStream) error {
+	return n.withJetStream(ctx, func(js jetstream.JetStream) error {
 		most := int64(-1)
 		if w == Full {
 			stream, err := js.Stream(ctx, "s3")
@@ -78,23 +78,23 @@ func (n *NATS) Become(ctx context.Context, w Way) error {
 }
 
 // deniesPublish reports whether the server rejects events, by publishing a harmless empty one.
-func (n *NATS) denies() bool {
-	conn, err := nats.Connect("nats://"+n.address, nats.UserInfo(NATSUser, NATSPassword), nats.Timeout(readLimit), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+func (n *NATS) deniesPublish() bool {
+	conn, err := nats.Connect("nats://"+n.address, nats.UserInfo(NATSUser, NATSPassword), nats.Timeout(readTimeout), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	if err != nil {
-		return !n.refuses // makes the caller poll again
+		return !n.rejecting // makes the caller poll again
 	}
 	defer conn.Close()
-	if errors.Join(conn.Publish(Topic, []byte("{}")), conn.FlushTimeout(readLimit)) != nil {
-		return !n.refuses
+	if errors.Join(conn.Publish(Topic, []byte("{}")), conn.FlushTimeout(readTimeout)) != nil {
+		return !n.rejecting
 	}
 	return errors.Is(conn.LastError(), nats.ErrPermissionViolation)
 }
 
 // withJetStream calls fn with a JetStream client. It retries on errors, because the server closes
 // connections when it reloads its configuration.
-func (n *NATS) ask(ctx context.Context, do func(jetstream.JetStream) error) error {
-	for end := time.Now().Add(readLimit); ; {
-		err := n.askOnce(ctx, do)
+func (n *NATS) withJetStream(ctx context.Context, fn func(jetstream.JetStream) error) error {
+	for end := time.Now().Add(readTimeout); ; {
+		err := n.tryJetStream(ctx, fn)
 		if err == nil || time.Now().After(end) || ctx.Err() != nil {
 			return err
 		}
@@ -102,15 +102,15 @@ func (n *NATS) ask(ctx context.Context, do func(jetstream.JetStream) error) erro
 	}
 }
 
-func (n *NATS) askOnce(ctx context.Context, do func(jetstream.JetStream) error) error {
-	conn, err := nats.Connect("nats://"+n.address, nats.UserInfo(natsReader, NATSPassword), nats.Timeout(readLimit))
+func (n *NATS) tryJetStream(ctx context.Context, fn func(jetstream.JetStream) error) error {
+	conn, err := nats.Connect("nats://"+n.address, nats.UserInfo(natsReader, NATSPassword), nats.Timeout(readTimeout))
 	if err != nil {
 		return fmt.Errorf("nats: %w", err)
 	}
 	defer conn.Close()
-	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(readLimit))
+	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(readTimeout))
 	if err == nil {
-		err = do(js)
+		err = fn(js)
 	}
 	if err != nil {
 		return fmt.Errorf("nats: %w", err)
@@ -120,23 +120,23 @@ func (n *NATS) askOnce(ctx context.Context, do func(jetstream.JetStream) error) 
 
 // Missing implements Receiver.
 func (n *NATS) Missing(ctx context.Context, all map[string][]Change) ([]Change, error) {
-	err := n.ask(ctx, func(js jetstream.JetStream) error {
+	err := n.withJetStream(ctx, func(js jetstream.JetStream) error {
 		stream, err := js.Stream(ctx, "s3")
 		if err != nil {
 			return err
 		}
 		for {
-			m, err := stream.GetMsg(ctx, n.read+1)
+			m, err := stream.GetMsg(ctx, n.consumed+1)
 			if errors.Is(err, jetstream.ErrMsgNotFound) {
 				return nil
 			}
 			if err == nil {
-				err = n.Take(m.Data)
+				err = n.AddMessage(m.Data)
 			}
 			if err != nil {
 				return err
 			}
-			n.read++
+			n.consumed++
 		}
 	})
 	return n.Inbox.Missing(all), err

@@ -22,57 +22,57 @@ type Program struct {
 	// Kill kills the process and waits for it to exit.
 	Kill func()
 
-	process *os.Process
-	way     Way
-	calm    func() // ends Slow mode
+	process      *os.Process
+	mode         Mode
+	stopThrottle func() // ends Slow mode
 }
 
 const (
 	// A slow process alternates between being suspended for throttlePause and running for
 	// throttleRun.
-	halted, running = 150 * time.Millisecond, 50 * time.Millisecond
+	throttlePause, throttleRun = 150 * time.Millisecond, 50 * time.Millisecond
 	// startTimeout is generous because the machine may be busy with other work.
-	startLimit = 5 * time.Minute
+	startTimeout = 5 * time.Minute
 )
 
 // SetMode kills, suspends or throttles the process as the mode requires. For modes that the server
 // itself implements, it only ensures that the process is running.
-func (p *Program) Become(ctx context.Context, w Way) error {
-	if p.calm != nil {
-		p.calm()
-		p.calm = nil
+func (p *Program) SetMode(ctx context.Context, w Mode) error {
+	if p.stopThrottle != nil {
+		p.stopThrottle()
+		p.stopThrottle = nil
 	}
-	was := p.way
-	p.way = w
-	if was == Hangs {
+	prev := p.mode
+	p.mode = w
+	if prev == Hanging {
 		if err := p.process.Signal(syscall.SIGCONT); err != nil {
 			return err
 		}
 	}
-	if was == Gone || p.process == nil {
+	if prev == Down || p.process == nil {
 		var err error
 		if p.process, err = p.Start(ctx); err != nil {
 			return err
 		}
 	}
 	switch w {
-	case Gone:
+	case Down:
 		p.Kill()
-	case Hangs:
-		return p.halt(ctx)
+	case Hanging:
+		return p.suspend(ctx)
 	case Slow:
-		p.slow()
+		p.startThrottle()
 	}
 	return nil
 }
 
 // suspend sends SIGSTOP and waits until all threads have stopped, which can take a while on a busy
 // machine.
-func (p *Program) halt(ctx context.Context) error {
+func (p *Program) suspend(ctx context.Context) error {
 	if err := p.process.Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	return await(ctx, func() bool {
+	return pollUntil(ctx, func() bool {
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.process.Pid))
 		return err == nil && !slices.ContainsFunc(threads, func(path string) bool {
 			text, err := os.ReadFile(path)
@@ -83,10 +83,10 @@ func (p *Program) halt(ctx context.Context) error {
 }
 
 // pollUntil polls until cond returns true, for at most startTimeout.
-func await(ctx context.Context, ok func() bool) error {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+func pollUntil(ctx context.Context, cond func() bool) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	for !ok() {
+	for !cond() {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -96,33 +96,33 @@ func await(ctx context.Context, ok func() bool) error {
 }
 
 // startThrottle slows the process down by repeatedly suspending and resuming it.
-func (p *Program) slow() {
+func (p *Program) startThrottle() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup
 	done.Go(func() {
 		for ctx.Err() == nil {
 			_ = p.process.Signal(syscall.SIGSTOP) // the process's clients detect if it has exited
-			time.Sleep(halted)
+			time.Sleep(throttlePause)
 			_ = p.process.Signal(syscall.SIGCONT)
-			time.Sleep(running)
+			time.Sleep(throttleRun)
 		}
 	})
-	p.calm = func() { cancel(); done.Wait() }
+	p.stopThrottle = func() { cancel(); done.Wait() }
 }
 
 // End kills the process if it is running.
-func (p *Program) End() {
-	if p.calm != nil {
-		p.calm()
+func (p *Program) Abort() {
+	if p.stopThrottle != nil {
+		p.stopThrottle()
 	}
-	if p.process != nil && p.way != Gone {
+	if p.process != nil && p.mode != Down {
 		p.Kill()
 	}
 }
 
 // newProgram returns a Program that runs the named command in dir and logs to a file there. The
 // command must listen on address.
-func command(dir, address, name string, args ...string) *Program {
+func newProgram(dir, address, name string, args ...string) *Program {
 	var cmd *exec.Cmd
 	var ended chan struct{}
 	kill := func() { _ = cmd.Process.Kill(); <-ended }
@@ -138,7 +138,7 @@ func command(dir, address, name string, args ...string) *Program {
 			return nil, err
 		}
 		go func() { _ = cmd.Wait(); close(ended) }()
-		if err := answers(ctx, address, ended); err != nil {
+		if err := waitListening(ctx, address, ended); err != nil {
 			kill()
 			text, _ := os.ReadFile(log.Name())
 			return nil, fmt.Errorf("%s: %w\n%s", name, err, text[max(0, len(text)-2000):])
@@ -149,8 +149,8 @@ func command(dir, address, name string, args ...string) *Program {
 }
 
 // waitListening waits until address accepts connections. It fails if the process exits first.
-func answers(ctx context.Context, address string, ended <-chan struct{}) error {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+func waitListening(ctx context.Context, address string, exited <-chan struct{}) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
@@ -158,7 +158,7 @@ func answers(ctx context.Context, address string, ended <-chan struct{}) error {
 			return conn.Close()
 		}
 		select {
-		case <-ended:
+		case <-exited:
 			return errors.New("process exited during startup")
 		case <-ctx.Done():
 			return err

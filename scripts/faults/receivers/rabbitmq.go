@@ -20,7 +20,7 @@ type RabbitMQ struct {
 	*Program
 	Inbox
 	dir, address string
-	names        *Program // started explicitly, because Erlang would leave its own instance running
+	epmd         *Program // started explicitly, because Erlang would leave its own instance running
 	control      string   // address at which the server accepts Erlang expressions
 	stopped      bool
 }
@@ -44,8 +44,8 @@ func NewRabbitMQ(dir, port string) (*RabbitMQ, error) {
 	address, names, control := "127.0.0.1:"+port, more[0], more[1]
 	return &RabbitMQ{
 		dir: dir, address: address, control: "127.0.0.1:" + control,
-		names: command(dir, "127.0.0.1:"+names, "epmd", "-address", "127.0.0.1", "-port", names),
-		Program: command(dir, address, "env", "HOME="+dir, "ERL_EPMD_PORT="+names, "ERL_EPMD_ADDRESS=127.0.0.1",
+		epmd: newProgram(dir, "127.0.0.1:"+names, "epmd", "-address", "127.0.0.1", "-port", names),
+		Program: newProgram(dir, address, "env", "HOME="+dir, "ERL_EPMD_PORT="+names, "ERL_EPMD_ADDRESS=127.0.0.1",
 			"RUNNING_UNDER_SYSTEMD=true", // makes the script exec the server instead of leaving a shell in between
 			"RABBITMQ_NODE_PORT="+port, "RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", "RABBITMQ_DIST_PORT="+control, "RABBITMQ_NODENAME=events"+port+"@localhost",
 			"RABBITMQ_MNESIA_BASE="+dir, "RABBITMQ_LOG_BASE="+dir, "RABBITMQ_ENABLED_PLUGINS_FILE="+filepath.Join(dir, "plugins"),
@@ -55,15 +55,15 @@ func NewRabbitMQ(dir, port string) (*RabbitMQ, error) {
 
 // SetMode implements Receiver. In Down mode it stops the broker but keeps the Erlang process, which
 // is very slow to start. In Full mode it sets the memory watermark to zero.
-func (r *RabbitMQ) Become(ctx context.Context, w Way) error {
-	if r.names.process == nil {
-		if err := r.names.Become(ctx, Works); err != nil {
+func (r *RabbitMQ) SetMode(ctx context.Context, w Mode) error {
+	if r.epmd.process == nil {
+		if err := r.epmd.SetMode(ctx, Healthy); err != nil {
 			return err
 		}
 	}
-	if w == Gone {
+	if w == Down {
 		r.stopped = true
-		return errors.Join(r.Program.Become(ctx, Works), r.eval(ctx, "ok = rabbit:stop(), done."))
+		return errors.Join(r.Program.SetMode(ctx, Healthy), r.eval(ctx, "ok = rabbit:stop(), done."))
 	}
 	if r.stopped {
 		if err := r.eval(ctx, "ok = rabbit:start(), done."); err != nil {
@@ -71,14 +71,14 @@ func (r *RabbitMQ) Become(ctx context.Context, w Way) error {
 		}
 		r.stopped = false
 	}
-	if err := r.Program.Become(ctx, w); err != nil || w.Silent() {
+	if err := r.Program.SetMode(ctx, w); err != nil || w.IsUnreachable() {
 		return err
 	}
 	memory, write := "0.4", ".*"
 	switch w {
 	case Full:
 		memory = "0"
-	case Refuses:
+	case Rejecting:
 		write = "^$"
 	}
 	// Close the connections if the permissions change, because channels cache them for a minute.
@@ -89,18 +89,18 @@ func (r *RabbitMQ) Become(ctx context.Context, w Way) error {
 		done.`); err != nil {
 		return err
 	}
-	return r.open(func(ch *amqp.Channel) error {
+	return r.withChannel(func(ch *amqp.Channel) error {
 		_, err := ch.QueueDeclare(Topic, true, false, false, false, nil)
 		return err
 	})
 }
 
 // End kills the server and its port mapper.
-func (r *RabbitMQ) End() { r.Program.End(); r.names.End() }
+func (r *RabbitMQ) Abort() { r.Program.Abort(); r.epmd.Abort() }
 
 // eval evaluates an Erlang expression on the server. The expression must return the atom done.
 func (r *RabbitMQ) eval(ctx context.Context, expression string) error {
-	cmd := exec.CommandContext(ctx, "erl_call", "-address", r.control, "-timeout", fmt.Sprint(int(readLimit.Seconds())), "-e")
+	cmd := exec.CommandContext(ctx, "erl_call", "-address", r.control, "-timeout", fmt.Sprint(int(readTimeout.Seconds())), "-e")
 	cmd.Env, cmd.Stdin = append(os.Environ(), "HOME="+r.dir), strings.NewReader(expression+"\n")
 	out, err := cmd.CombinedOutput()
 	if err == nil && string(out) == "{ok, done}" {
@@ -109,15 +109,15 @@ func (r *RabbitMQ) eval(ctx context.Context, expression string) error {
 	return fmt.Errorf("rabbitmq: cannot change settings: %s: %v", out, err)
 }
 
-func (r *RabbitMQ) open(do func(*amqp.Channel) error) error {
-	conn, err := amqp.DialConfig("amqp://guest:guest@"+r.address, amqp.Config{Dial: amqp.DefaultDial(readLimit)})
+func (r *RabbitMQ) withChannel(fn func(*amqp.Channel) error) error {
+	conn, err := amqp.DialConfig("amqp://guest:guest@"+r.address, amqp.Config{Dial: amqp.DefaultDial(readTimeout)})
 	if err != nil {
 		return fmt.Errorf("rabbitmq: %w", err)
 	}
 	defer conn.Close()
 	ch, err := conn.Channel()
 	if err == nil {
-		err = do(ch)
+		err = fn(ch)
 	}
 	if err != nil {
 		return fmt.Errorf("rabbitmq: %w", err)
@@ -127,7 +127,7 @@ func (r *RabbitMQ) open(do func(*amqp.Channel) error) error {
 
 // Missing implements Receiver. It moves all messages from the queue to the inbox.
 func (r *RabbitMQ) Missing(_ context.Context, all map[string][]Change) ([]Change, error) {
-	err := r.open(func(ch *amqp.Channel) error {
+	err := r.withChannel(func(ch *amqp.Channel) error {
 		for last := uint64(0); ; {
 			m, ok, err := ch.Get(Topic, false)
 			if err == nil && !ok {
@@ -137,7 +137,7 @@ func (r *RabbitMQ) Missing(_ context.Context, all map[string][]Change) ([]Change
 				return ch.Ack(last, true)
 			}
 			if err == nil {
-				err = r.Take(m.Body)
+				err = r.AddMessage(m.Body)
 			}
 			if err != nil {
 				return err

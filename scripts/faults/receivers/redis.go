@@ -14,31 +14,31 @@ type Redis struct {
 	*Program
 	Inbox
 	endpoint string
-	read     int64 // number of messages read so far
+	consumed int64 // number of messages read so far
 }
 
 // readTimeout limits one inspection of a receiver, which may be in Slow mode.
-const readLimit = 30 * time.Second
+const readTimeout = 30 * time.Second
 
 // NewRedis returns a Redis server that has not been started.
 func NewRedis(dir, port string) *Redis {
 	address := "127.0.0.1:" + port
 	return &Redis{
-		Program:  command(dir, address, "redis-server", "--port", port, "--bind", "127.0.0.1", "--dir", dir, "--save", "", "--appendonly", "yes", "--appendfsync", "always"),
+		Program:  newProgram(dir, address, "redis-server", "--port", port, "--bind", "127.0.0.1", "--dir", dir, "--save", "", "--appendonly", "yes", "--appendfsync", "always"),
 		endpoint: address,
 	}
 }
 
 // SetMode implements Receiver.
-func (r *Redis) Become(ctx context.Context, w Way) error {
-	if err := r.Program.Become(ctx, w); err != nil || w.Silent() {
+func (r *Redis) SetMode(ctx context.Context, w Mode) error {
+	if err := r.Program.SetMode(ctx, w); err != nil || w.IsUnreachable() {
 		return err
 	}
 	memory, right := "0", "+rpush"
 	switch w {
 	case Full:
 		memory = "1" // the default noeviction policy then rejects writes
-	case Refuses:
+	case Rejecting:
 		right = "-rpush"
 	}
 	if _, err := r.do(ctx, "CONFIG", "SET", "maxmemory", memory); err != nil {
@@ -50,12 +50,12 @@ func (r *Redis) Become(ctx context.Context, w Way) error {
 
 // do runs a command on a new connection, because the server may have been restarted.
 func (r *Redis) do(ctx context.Context, name string, args ...any) (any, error) {
-	conn, err := redis.DialContext(ctx, "tcp", r.endpoint, redis.DialReadTimeout(readLimit))
+	conn, err := redis.DialContext(ctx, "tcp", r.endpoint, redis.DialReadTimeout(readTimeout))
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	for end := time.Now().Add(readLimit); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(readTimeout); ; time.Sleep(20 * time.Millisecond) {
 		reply, err := redis.DoContext(conn, ctx, name, args...)
 		// After a restart Redis accepts connections before it has loaded its data.
 		if err == nil || !strings.HasPrefix(err.Error(), "LOADING") || time.Now().After(end) {
@@ -66,15 +66,15 @@ func (r *Redis) do(ctx context.Context, name string, args ...any) (any, error) {
 
 // Missing implements Receiver.
 func (r *Redis) Missing(ctx context.Context, all map[string][]Change) ([]Change, error) {
-	messages, err := redis.Strings(r.do(ctx, "LRANGE", Topic, r.read, -1))
+	messages, err := redis.Strings(r.do(ctx, "LRANGE", Topic, r.consumed, -1))
 	if err != nil {
 		return nil, fmt.Errorf("redis: %w", err)
 	}
 	for _, m := range messages {
-		if err := r.Take([]byte(m)); err != nil {
+		if err := r.AddMessage([]byte(m)); err != nil {
 			return nil, err
 		}
-		r.read++
+		r.consumed++
 	}
 	return r.Inbox.Missing(all), nil
 }

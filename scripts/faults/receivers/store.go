@@ -25,27 +25,27 @@ import (
 // Store emulates a third-party S3 store. It is a proxy in front of a Holdfast server that strips
 // the Holdfast replication header. It receives only the newest version of each key.
 type Store struct {
-	imitation
-	behind *minio.Core
-	bucket string
-	ledger *Ledger
-	seen   map[string]int // highest change number observed per key
-	wrong  []string
+	emulator
+	backend    *minio.Core
+	bucket     string
+	ledger     *Ledger
+	seen       map[string]int // highest change number observed per key
+	outOfOrder []string
 }
 
 const (
 	// StoreSubcommand is the first argument with which this program is re-executed as a store
 	// emulator. The main function must then call RunStore.
-	StoreVerb = "store-imitation"
+	StoreSubcommand = "store-imitation"
 	// StoreRegion is the region for which requests must be signed.
 	StoreRegion = "us-east-1"
 )
 
 // NewStore returns a store emulator that has not been started. It forwards to the Holdfast server
 // at address, whose CA certificate is in the file ca.
-func NewStore(dir, port, address, ca, bucket string, behind *minio.Core, ledger *Ledger) (*Store, error) {
-	i, err := imitate(dir, "127.0.0.1:"+port, StoreVerb, port, address, ca)
-	return &Store{imitation: i, behind: behind, bucket: bucket, ledger: ledger, seen: map[string]int{}}, err
+func NewStore(dir, port, address, ca, bucket string, backend *minio.Core, ledger *Ledger) (*Store, error) {
+	i, err := newEmulator(dir, "127.0.0.1:"+port, StoreSubcommand, port, address, ca)
+	return &Store{emulator: i, backend: backend, bucket: bucket, ledger: ledger, seen: map[string]int{}}, err
 }
 
 // RunStore runs the store emulator until the process is killed. It signs forwarded requests with
@@ -69,13 +69,13 @@ func RunStore(args []string, user sigv4.Credentials) error {
 			sigv4.Sign(r.Out, user, StoreRegion, "s3", time.Now(), r.Out.Header.Get("X-Amz-Content-Sha256"))
 		},
 	}
-	return obey(args[0], func() (func(Way), error) {
+	return runEmulator(args[0], func() (func(Mode), error) {
 		l, err := net.Listen("tcp", "127.0.0.1:"+args[1])
 		if err != nil {
 			return nil, err
 		}
 		s := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			status, code := refusal(Way(way.Load()), r)
+			status, code := injectedError(Mode(way.Load()), r)
 			if status == 0 {
 				proxy.ServeHTTP(w, r)
 				return
@@ -84,20 +84,20 @@ func RunStore(args []string, user sigv4.Credentials) error {
 			_, _ = io.WriteString(w, "<Error><Code>"+code+"</Code><Message>as the test asks</Message></Error>")
 		})}
 		go func() { _ = s.Serve(l) }() // runs until the process is killed
-		return func(w Way) { way.Store(int32(w)) }, nil
+		return func(w Mode) { way.Store(int32(w)) }, nil
 	})
 }
 
 // injectedError returns the error response for a request, or status 0 if it should be forwarded. In
 // Rejecting mode, the error depends on the key.
-func refusal(w Way, r *http.Request) (status int, code string) {
+func injectedError(w Mode, r *http.Request) (status int, code string) {
 	_, key, _ := strings.Cut(strings.Trim(r.URL.Path, "/"), "/")
 	switch {
 	case !strings.Contains(r.Header.Get("Authorization"), "/"+StoreRegion+"/s3/"):
 		return http.StatusBadRequest, "AuthorizationHeaderMalformed"
 	case w == Full && r.Method == http.MethodPut:
 		return http.StatusInsufficientStorage, "StorageFull"
-	case w != Refuses || key == "" && r.URL.Path != "/":
+	case w != Rejecting || key == "" && r.URL.Path != "/":
 		return 0, ""
 	case strings.HasSuffix(key, "0"):
 		return http.StatusForbidden, "AccessDenied"
@@ -112,15 +112,15 @@ func refusal(w Way, r *http.Request) (status int, code string) {
 func (s *Store) Missing(ctx context.Context, all map[string][]Change) (missing []Change, err error) {
 	for key, changes := range all {
 		last := changes[len(changes)-1]
-		n, err := s.number(ctx, key)
+		n, err := s.storedChangeNumber(ctx, key)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
 		}
 		if n > 0 && n < s.seen[key] {
-			s.wrong = append(s.wrong, fmt.Sprintf("change %d of %s arrived after change %d", n, key, s.seen[key]))
+			s.outOfOrder = append(s.outOfOrder, fmt.Sprintf("change %d of %s arrived after change %d", n, key, s.seen[key]))
 		}
 		s.seen[key] = max(n, s.seen[key])
-		if n < last.Number && (n > 0 || last.Event != Deleted && !s.deleted(last)) {
+		if n < last.Number && (n > 0 || last.Event != Deleted && !s.maybeDeletedAfter(last)) {
 			missing = append(missing, last)
 		}
 	}
@@ -128,8 +128,8 @@ func (s *Store) Missing(ctx context.Context, all map[string][]Change) (missing [
 }
 
 // maybeDeletedAfter reports whether the key may have been deleted after the given change.
-func (s *Store) deleted(since Change) bool {
-	for _, c := range s.ledger.Newer(since) {
+func (s *Store) maybeDeletedAfter(since Change) bool {
+	for _, c := range s.ledger.ChangesAfter(since) {
 		if c.Event == Deleted {
 			return true
 		}
@@ -139,8 +139,8 @@ func (s *Store) deleted(since Change) bool {
 
 // storedChangeNumber returns the number of the change that the store holds for a key, or 0 if the
 // key does not exist.
-func (s *Store) number(ctx context.Context, key string) (int, error) {
-	set, err := s.behind.GetObjectTagging(ctx, s.bucket, key, minio.GetObjectTaggingOptions{})
+func (s *Store) storedChangeNumber(ctx context.Context, key string) (int, error) {
+	set, err := s.backend.GetObjectTagging(ctx, s.bucket, key, minio.GetObjectTaggingOptions{})
 	if minio.ToErrorResponse(err).StatusCode == http.StatusNotFound {
 		return 0, nil
 	}
@@ -151,4 +151,4 @@ func (s *Store) number(ctx context.Context, key string) (int, error) {
 }
 
 // OutOfOrder returns descriptions of the changes that arrived out of order.
-func (s *Store) Overtook() []string { return s.wrong }
+func (s *Store) OutOfOrder() []string { return s.outOfOrder }

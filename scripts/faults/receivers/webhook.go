@@ -8,20 +8,20 @@ import (
 
 // Webhook is a webhook receiver that runs in this process.
 type Webhook struct {
-	*events.Hook
+	*events.Webhook
 	Inbox
 }
 
 // NewWebhook starts a healthy webhook receiver.
 func NewWebhook() (w *Webhook, err error) {
 	w = &Webhook{}
-	w.Hook, err = events.NewHook("127.0.0.1", w.Take)
+	w.Webhook, err = events.NewWebhook("127.0.0.1", w.AddMessage)
 	return w, err
 }
 
 // SetMode implements Receiver.
-func (w *Webhook) Become(_ context.Context, way Way) error {
-	return w.Set(map[Way]events.Mode{Works: events.Works, Gone: events.Dead, Hangs: events.Hangs, Full: events.Full, Refuses: events.Refuses, Slow: events.Slow}[way])
+func (w *Webhook) SetMode(_ context.Context, mode Mode) error {
+	return w.Set(map[Mode]events.Mode{Healthy: events.Healthy, Down: events.Down, Hanging: events.Hanging, Full: events.Full, Rejecting: events.Rejecting, Slow: events.Slow}[mode])
 }
 
 // Missing implements Receiver.

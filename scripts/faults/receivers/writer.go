@@ -22,14 +22,14 @@ type Writer struct {
 }
 
 // writeTimeout limits one change. It is generous because the machine may be busy.
-const writeLimit = time.Minute
+const writeTimeout = time.Minute
 
 // Run writes, overwrites, tags and deletes objects until stop is closed.
 func (w *Writer) Run(ctx context.Context, seed uint64, stop <-chan struct{}) error {
 	r := rand.New(rand.NewPCG(seed, 5))
 	newest := map[string]string{} // newest version ID per key; "" after a deletion
 	for n := 1; ; n++ {
-		c := Change{Key: w.Keys[r.IntN(len(w.Keys))], Event: Put, Number: n, Begun: time.Now()}
+		c := Change{Key: w.Keys[r.IntN(len(w.Keys))], Event: Put, Number: n, Started: time.Now()}
 		switch kind := r.IntN(10); {
 		case newest[c.Key] == "" || kind < 6:
 		case kind < 9:
@@ -38,8 +38,8 @@ func (w *Writer) Run(ctx context.Context, seed uint64, stop <-chan struct{}) err
 			c.Event = Deleted
 		}
 		w.Ledger.begin(c)
-		one, cancel := context.WithTimeout(ctx, writeLimit)
-		err := w.change(one, &c, r.IntN(20<<10))
+		one, cancel := context.WithTimeout(ctx, writeTimeout)
+		err := w.applyChange(one, &c, r.IntN(20<<10))
 		cancel()
 		if err != nil {
 			// the server itself has no faults, so any error is fatal
@@ -65,7 +65,7 @@ const NumberTag = "number"
 
 func (c *Change) tags() map[string]string { return map[string]string{NumberTag: fmt.Sprint(c.Number)} }
 
-func (w *Writer) change(ctx context.Context, c *Change, size int) error {
+func (w *Writer) applyChange(ctx context.Context, c *Change, size int) error {
 	switch c.Event {
 	case Tagged:
 		return w.tag(ctx, c)

@@ -10,27 +10,27 @@ import (
 	"time"
 )
 
-func TestARunIsJudgedByWhatItShows(t *testing.T) {
-	busy := Done{Writes: 100, Reads: 50, Under: 10 * time.Second}
+func TestReportVerdict(t *testing.T) {
+	busy := Stats{Writes: 100, Reads: 50, WriteTime: 10 * time.Second}
 	for _, c := range []struct {
 		name  string
-		run   func(*Page)
+		run   func(*Report)
 		err   error
 		wants string // expected substring of the report
 		fails bool
 	}{
-		{name: "success", run: func(p *Page) { p.Struck("kill"); p.Struck("kill"); p.Done(busy) }, wants: "2: 2 × kill"},
-		{name: "all writes rejected", run: func(p *Page) { p.Done(Done{Refused: 1000, Under: time.Second}) }, wants: "not correct", fails: true},
-		{name: "load never started", run: func(*Page) {}, wants: "not correct", fails: true},
-		{name: "lost key", run: func(p *Page) { d := busy; d.Wrong = 1; p.Done(d) }, wants: "1 lost or corrupt", fails: true},
-		{name: "recorded failure", run: func(p *Page) { p.Done(busy); p.Fail("kill", "too slow") }, wants: "FAILED: kill: too slow", fails: true},
-		{name: "final error", run: func(p *Page) { p.Done(busy) }, err: errors.New("it broke"), wants: "it broke", fails: true},
-		{name: "entire run skipped", run: func(p *Page) { p.Skip("all of it", "no loop devices") }, wants: "all of it: no loop devices"},
-		{name: "one fault skipped", run: func(p *Page) { p.Skip("clocks", "none"); p.Done(busy) }, wants: "clocks: none"},
-		{name: "one fault skipped and no writes", run: func(p *Page) { p.Skip("clocks", "none"); p.Done(Done{Under: time.Second}) }, wants: "not correct", fails: true},
+		{name: "success", run: func(p *Report) { p.RecordFault("kill"); p.RecordFault("kill"); p.SetStats(busy) }, wants: "2: 2 × kill"},
+		{name: "all writes rejected", run: func(p *Report) { p.SetStats(Stats{Rejected: 1000, WriteTime: time.Second}) }, wants: "not correct", fails: true},
+		{name: "load never started", run: func(*Report) {}, wants: "not correct", fails: true},
+		{name: "lost key", run: func(p *Report) { d := busy; d.Violations = 1; p.SetStats(d) }, wants: "1 lost or corrupt", fails: true},
+		{name: "recorded failure", run: func(p *Report) { p.SetStats(busy); p.Fail("kill", "too slow") }, wants: "FAILED: kill: too slow", fails: true},
+		{name: "final error", run: func(p *Report) { p.SetStats(busy) }, err: errors.New("it broke"), wants: "it broke", fails: true},
+		{name: "entire run skipped", run: func(p *Report) { p.Skip("all of it", "no loop devices") }, wants: "all of it: no loop devices"},
+		{name: "one fault skipped", run: func(p *Report) { p.Skip("clocks", "none"); p.SetStats(busy) }, wants: "clocks: none"},
+		{name: "one fault skipped and no writes", run: func(p *Report) { p.Skip("clocks", "none"); p.SetStats(Stats{WriteTime: time.Second}) }, wants: "not correct", fails: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Setenv(MustRun, "")
+			t.Setenv(EnvMustRun, "")
 			summary := filepath.Join(t.TempDir(), "pages")
 			p := New("test", 7, 2)
 			p.out = io.Discard
@@ -46,8 +46,8 @@ func TestARunIsJudgedByWhatItShows(t *testing.T) {
 	}
 }
 
-func TestWhatMustRunIsNotSkipped(t *testing.T) {
-	t.Setenv(MustRun, "1")
+func TestSkipFailsWithMustRun(t *testing.T) {
+	t.Setenv(EnvMustRun, "1")
 	p := New("test", 7, 2)
 	p.out = io.Discard
 	p.Skip("all of it", "no loop devices")

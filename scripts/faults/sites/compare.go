@@ -14,22 +14,22 @@ import (
 )
 
 // readConcurrency is the number of versions that are read concurrently from a site.
-const readers = 8
+const readConcurrency = 8
 
 // Compare waits until both sites have the same versions, tags and locks in the same order,
 // including every acknowledged version. It returns the number of versions.
-func Compare(ctx context.Context, a, b *Site, limit time.Duration) (int, error) {
-	end := time.Now().Add(limit)
+func Compare(ctx context.Context, a, b *Site, timeout time.Duration) (int, error) {
+	end := time.Now().Add(timeout)
 	for {
-		x, err := a.versions(ctx)
+		x, err := a.describeVersions(ctx)
 		if err != nil {
 			return 0, err
 		}
-		y, err := b.versions(ctx)
+		y, err := b.describeVersions(ctx)
 		if err != nil {
 			return 0, err
 		}
-		err = difference(a, b, x, y)
+		err = diffSites(a, b, x, y)
 		if err == nil || time.Now().After(end) {
 			return len(x), err
 		}
@@ -43,7 +43,7 @@ func Compare(ctx context.Context, a, b *Site, limit time.Duration) (int, error) 
 
 // diffSites returns an error with the number of differences between the sites and one example, or
 // nil if they match.
-func difference(a, b *Site, x, y map[string]string) error {
+func diffSites(a, b *Site, x, y map[string]string) error {
 	var all []string
 	for name, text := range x {
 		if y[name] != text {
@@ -57,7 +57,7 @@ func difference(a, b *Site, x, y map[string]string) error {
 	}
 	for _, s := range []*Site{a, b} {
 		for n := 0; ; n++ {
-			v, ok := s.Ledger.at(n)
+			v, ok := s.Ledger.versionAt(n)
 			if !ok {
 				break
 			}
@@ -75,11 +75,11 @@ func difference(a, b *Site, x, y map[string]string) error {
 
 // describeVersions returns a description of every version on the site, indexed by key and version
 // ID.
-func (s *Site) versions(ctx context.Context) (map[string]string, error) {
+func (s *Site) describeVersions(ctx context.Context) (map[string]string, error) {
 	r := rand.New(rand.NewPCG(0, 3))
 	all := map[string]string{}
 	var list []minio.ObjectInfo
-	err := s.ask(ctx, r, func(ctx context.Context, c *minio.Core) error {
+	err := s.sendWithRetry(ctx, r, func(ctx context.Context, c *minio.Core) error {
 		clear(all)
 		list = nil
 		order := map[string]int{}
@@ -103,11 +103,11 @@ func (s *Site) versions(ctx context.Context) (map[string]string, error) {
 		wg     sync.WaitGroup
 		failed error
 	)
-	for n := range readers {
+	for n := range readConcurrency {
 		wg.Go(func() {
 			r := rand.New(rand.NewPCG(uint64(n), 4))
-			for i := n; i < len(list); i += readers {
-				text, err := s.describe(ctx, r, &list[i])
+			for i := n; i < len(list); i += readConcurrency {
+				text, err := s.describeAttributes(ctx, r, &list[i])
 				mu.Lock()
 				all[list[i].Key+" "+list[i].VersionID] += text
 				if err != nil && failed == nil {
@@ -125,8 +125,8 @@ func (s *Site) versions(ctx context.Context) (map[string]string, error) {
 }
 
 // describeAttributes describes the headers and tags of a version, which a listing does not include.
-func (s *Site) describe(ctx context.Context, r *rand.Rand, o *minio.ObjectInfo) (text string, err error) {
-	err = s.ask(ctx, r, func(ctx context.Context, c *minio.Core) error {
+func (s *Site) describeAttributes(ctx context.Context, r *rand.Rand, o *minio.ObjectInfo) (text string, err error) {
+	err = s.sendWithRetry(ctx, r, func(ctx context.Context, c *minio.Core) error {
 		info, err := c.StatObject(ctx, s.Bucket, o.Key, minio.StatObjectOptions{VersionID: o.VersionID, Checksum: true})
 		if err != nil {
 			return err
@@ -148,7 +148,7 @@ func (s *Site) describe(ctx context.Context, r *rand.Rand, o *minio.ObjectInfo) 
 				text += fmt.Sprintf(" %s returns version %q instead: %v", s.Name, newest.VersionID, err)
 			}
 		}
-		if !s.Waits && (info.ReplicationStatus == "PENDING" || info.ReplicationStatus == "FAILED") {
+		if !s.AllowPending && (info.ReplicationStatus == "PENDING" || info.ReplicationStatus == "FAILED") {
 			text += " " + s.Name + " reports " + info.ReplicationStatus
 		}
 		return nil

@@ -27,21 +27,21 @@ type Site struct {
 	Bucket string
 	// AllowPending permits versions with pending or failed replication, for use when the other site
 	// is or was down.
-	Waits  bool
-	Ledger Ledger
+	AllowPending bool
+	Ledger       Ledger
 }
 
 // Ledger records the versions that a site has acknowledged. It is safe for concurrent use.
 type Ledger struct {
-	mu   sync.Mutex
-	all  []version
-	asks int // number of requests that were retried
+	mu      sync.Mutex
+	all     []version
+	retries int // number of requests that were retried
 }
 
 // version is an acknowledged object version or delete marker.
 type version struct {
 	key, id string
-	begun   time.Time // when the request was sent
+	started time.Time // when the request was sent
 	acked   time.Time
 	marker  bool
 }
@@ -60,7 +60,7 @@ func (l *Ledger) Count() int {
 }
 
 // versionAt returns the n-th acknowledged version, if it exists.
-func (l *Ledger) at(n int) (version, bool) {
+func (l *Ledger) versionAt(n int) (version, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n >= len(l.all) {
@@ -70,7 +70,7 @@ func (l *Ledger) at(n int) (version, bool) {
 }
 
 // randomRecent returns one of the 50 newest versions at random.
-func (l *Ledger) any(r *rand.Rand) (version, bool) {
+func (l *Ledger) randomRecent(r *rand.Rand) (version, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.all) == 0 {
@@ -80,22 +80,22 @@ func (l *Ledger) any(r *rand.Rand) (version, bool) {
 }
 
 // maxAttempts is the number of times a request is sent before the run fails.
-const attempts = 60
+const maxAttempts = 60
 
 // sendWithRetry sends a request to random running nodes until it succeeds or fails with a 4xx
 // status.
-func (s *Site) ask(ctx context.Context, r *rand.Rand, do func(context.Context, *minio.Core) error) error {
+func (s *Site) sendWithRetry(ctx context.Context, r *rand.Rand, send func(context.Context, *minio.Core) error) error {
 	var err error
-	for range attempts {
+	for range maxAttempts {
 		one, cancel := context.WithTimeout(ctx, 20*time.Second)
-		err = do(one, s.Fronts.Some(r).Core())
+		err = send(one, s.Fronts.RandomRunning(r).Core())
 		cancel()
-		refused := minio.ToErrorResponse(err).StatusCode
-		if err == nil || refused >= http.StatusBadRequest && refused < http.StatusInternalServerError || ctx.Err() != nil {
+		status := minio.ToErrorResponse(err).StatusCode
+		if err == nil || status >= http.StatusBadRequest && status < http.StatusInternalServerError || ctx.Err() != nil {
 			return err
 		}
 		s.Ledger.mu.Lock()
-		s.Ledger.asks++
+		s.Ledger.retries++
 		s.Ledger.mu.Unlock()
 		select {
 		case <-ctx.Done():

@@ -15,7 +15,7 @@ import (
 )
 
 // sharedKeys is the number of keys that both sites write to.
-const shared = 12
+const sharedKeys = 12
 
 // Write makes random changes until stop is closed. It returns the first error that persists despite
 // retries.
@@ -31,7 +31,7 @@ func (s *Site) Write(ctx context.Context, seed uint64, gap time.Duration, stop <
 		case n < 92:
 			err = s.tag(ctx, r)
 		default:
-			err = s.hold(ctx, r)
+			err = s.setLegalHold(ctx, r)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.Name, err)
@@ -47,9 +47,9 @@ func (s *Site) Write(ctx context.Context, seed uint64, gap time.Duration, stop <
 }
 
 // randomKey returns either a key that both sites write to or a key specific to this site.
-func (s *Site) key(r *rand.Rand) string {
+func (s *Site) randomKey(r *rand.Rand) string {
 	if r.IntN(2) == 0 {
-		return fmt.Sprint("shared/", r.IntN(shared))
+		return fmt.Sprint("shared/", r.IntN(sharedKeys))
 	}
 	return fmt.Sprintf("%s/ä %d", s.Name, r.IntN(500))
 }
@@ -67,9 +67,9 @@ func (s *Site) put(ctx context.Context, r *rand.Rand) error {
 	if r.IntN(20) == 0 {
 		o.Mode, o.RetainUntilDate = minio.Governance, time.Now().Add(time.Hour).Truncate(time.Second)
 	}
-	key, v := s.key(r), version{}
-	err := s.ask(ctx, r, func(ctx context.Context, c *minio.Core) error {
-		v.begun = time.Now()
+	key, v := s.randomKey(r), version{}
+	err := s.sendWithRetry(ctx, r, func(ctx context.Context, c *minio.Core) error {
+		v.started = time.Now()
 		info, err := c.Client.PutObject(ctx, s.Bucket, key, bytes.NewReader(body), int64(size), o)
 		v.id = info.VersionID
 		return err
@@ -84,9 +84,9 @@ func (s *Site) put(ctx context.Context, r *rand.Rand) error {
 
 // remove creates a delete marker.
 func (s *Site) remove(ctx context.Context, r *rand.Rand) error {
-	key, v := s.key(r), version{marker: true}
-	err := s.ask(ctx, r, func(ctx context.Context, c *minio.Core) error {
-		v.begun = time.Now()
+	key, v := s.randomKey(r), version{marker: true}
+	err := s.sendWithRetry(ctx, r, func(ctx context.Context, c *minio.Core) error {
+		v.started = time.Now()
 		all, err := c.RemoveObjectsWithIter(ctx, s.Bucket, slices.Values([]minio.ObjectInfo{{Key: key}}), minio.RemoveObjectsOptions{})
 		if err != nil {
 			return err
@@ -106,7 +106,7 @@ func (s *Site) remove(ctx context.Context, r *rand.Rand) error {
 
 // tag changes the tags of a version that was written to this site.
 func (s *Site) tag(ctx context.Context, r *rand.Rand) error {
-	v, ok := s.Ledger.any(r)
+	v, ok := s.Ledger.randomRecent(r)
 	if !ok || v.marker {
 		return nil
 	}
@@ -114,7 +114,7 @@ func (s *Site) tag(ctx context.Context, r *rand.Rand) error {
 	if err != nil {
 		return err
 	}
-	err = s.ask(ctx, r, func(ctx context.Context, c *minio.Core) error {
+	err = s.sendWithRetry(ctx, r, func(ctx context.Context, c *minio.Core) error {
 		return c.PutObjectTagging(ctx, s.Bucket, v.key, set, minio.PutObjectTaggingOptions{VersionID: v.id})
 	})
 	if err != nil {
@@ -124,12 +124,12 @@ func (s *Site) tag(ctx context.Context, r *rand.Rand) error {
 }
 
 // setLegalHold sets or clears the legal hold on the newest version of a shared key.
-func (s *Site) hold(ctx context.Context, r *rand.Rand) error {
-	key, status := fmt.Sprint("shared/", r.IntN(shared)), minio.LegalHoldEnabled
+func (s *Site) setLegalHold(ctx context.Context, r *rand.Rand) error {
+	key, status := fmt.Sprint("shared/", r.IntN(sharedKeys)), minio.LegalHoldEnabled
 	if r.IntN(2) == 0 {
 		status = minio.LegalHoldDisabled
 	}
-	err := s.ask(ctx, r, func(ctx context.Context, c *minio.Core) error {
+	err := s.sendWithRetry(ctx, r, func(ctx context.Context, c *minio.Core) error {
 		return c.PutObjectLegalHold(ctx, s.Bucket, key, minio.PutObjectLegalHoldOptions{Status: &status})
 	})
 	switch res := minio.ToErrorResponse(err); {

@@ -15,7 +15,7 @@ const windowLen = 4 << 20
 
 // ImageSuffix is the file name suffix of mounted file system images. Search skips them, because it
 // reads their files through the mount point and the images are mostly empty.
-const Mounted = ".image"
+const ImageSuffix = ".image"
 
 // Search searches every file under dir for the named patterns. It returns the files that contain
 // each pattern, and the number of bytes read.
@@ -27,7 +27,7 @@ func Search(dir string, patterns map[string][]byte) (hits map[string][]string, s
 	}
 	window := make([]byte, windowLen)
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || !d.Type().IsRegular() || strings.HasSuffix(path, Mounted) {
+		if err != nil || !d.Type().IsRegular() || strings.HasSuffix(path, ImageSuffix) {
 			return err
 		}
 		f, err := os.Open(path)

@@ -29,7 +29,7 @@ type Report struct {
 // Sniffer captures packets and searches them for patterns.
 type Sniffer struct {
 	fd       int
-	between  map[netip.Addr]bool
+	hosts    map[netip.Addr]bool
 	patterns map[string][]byte
 	done     chan struct{}
 
@@ -48,14 +48,14 @@ const (
 
 // Start begins capturing all IPv4 packets between the given hosts. The patterns are keyed by name.
 // Each should be repeated often enough in the data that some packet contains it in full.
-func Start(between []netip.Addr, patterns map[string][]byte) (*Sniffer, error) {
+func Start(hosts []netip.Addr, patterns map[string][]byte) (*Sniffer, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, int(htons(unix.ETH_P_ALL)))
 	if err != nil {
 		return nil, fmt.Errorf("sniff: open packet socket: %w", err)
 	}
-	s := &Sniffer{fd: fd, between: map[netip.Addr]bool{}, patterns: patterns, done: make(chan struct{}), report: Report{Found: map[string]int{}, First: map[string]string{}}}
-	for _, a := range between {
-		s.between[a] = true
+	s := &Sniffer{fd: fd, hosts: map[netip.Addr]bool{}, patterns: patterns, done: make(chan struct{}), report: Report{Found: map[string]int{}, First: map[string]string{}}}
+	for _, a := range hosts {
+		s.hosts[a] = true
 	}
 	// Forcing the buffer size requires privileges. Otherwise use the largest size allowed.
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, bufferBytes) != nil {
@@ -84,18 +84,18 @@ func (s *Sniffer) Run(ctx context.Context) error {
 		if ll, ok := from.(*unix.SockaddrLinklayer); ok && ll.Pkttype == unix.PACKET_OUTGOING {
 			continue
 		}
-		s.look(packet[:n])
+		s.scanPacket(packet[:n])
 	}
 	return nil
 }
 
 // scanPacket searches one packet, which starts with its IP header.
-func (s *Sniffer) look(p []byte) {
+func (s *Sniffer) scanPacket(p []byte) {
 	if len(p) < 20 || p[0]>>4 != 4 {
 		return
 	}
 	from, to := netip.AddrFrom4([4]byte(p[12:16])), netip.AddrFrom4([4]byte(p[16:20]))
-	if !s.between[from] || !s.between[to] {
+	if !s.hosts[from] || !s.hosts[to] {
 		return
 	}
 	s.mu.Lock()
@@ -105,19 +105,19 @@ func (s *Sniffer) look(p []byte) {
 	for name, pattern := range s.patterns {
 		if bytes.Contains(p, pattern) {
 			if s.report.Found[name]++; s.report.First[name] == "" {
-				s.report.First[name] = fmt.Sprintf("%s to %s, port %d to %d", from, to, port(p, 0), port(p, 2))
+				s.report.First[name] = fmt.Sprintf("%s to %s, port %d to %d", from, to, readPort(p, 0), readPort(p, 2))
 			}
 		}
 	}
 }
 
 // readPort returns the port number at the given offset in a packet's TCP or UDP header.
-func port(p []byte, at int) uint16 {
+func readPort(p []byte, offset int) uint16 {
 	header := int(p[0]&0xf) * 4
 	if len(p) < header+4 {
 		return 0
 	}
-	return binary.BigEndian.Uint16(p[header+at:])
+	return binary.BigEndian.Uint16(p[header+offset:])
 }
 
 // Report returns the results so far.

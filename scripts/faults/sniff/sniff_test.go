@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestAStringAcrossTwoWindowsIsFound(t *testing.T) {
+func TestSearchFindsPatternAcrossWindows(t *testing.T) {
 	dir := t.TempDir()
 	body := bytes.Repeat([]byte{'.'}, 2*windowLen)
 	copy(body[windowLen-3:], "canary")
@@ -21,7 +21,7 @@ func TestAStringAcrossTwoWindowsIsFound(t *testing.T) {
 	}
 }
 
-func TestOnlyPacketsBetweenTheHostsCount(t *testing.T) {
+func TestSnifferIgnoresOtherHosts(t *testing.T) {
 	a, b, c := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
 	packet := func(from, to netip.Addr, body string) []byte {
 		p := make([]byte, 20, 64)
@@ -30,13 +30,13 @@ func TestOnlyPacketsBetweenTheHostsCount(t *testing.T) {
 		copy(p[16:], to.AsSlice())
 		return append(p, "\x00\x50\x23\x28"+body...)
 	}
-	s := &Sniffer{fd: -1, between: map[netip.Addr]bool{a: true, b: true}, patterns: map[string][]byte{"canary": []byte("canary")}}
+	s := &Sniffer{fd: -1, hosts: map[netip.Addr]bool{a: true, b: true}, patterns: map[string][]byte{"canary": []byte("canary")}}
 	s.report.Found, s.report.First = map[string]int{}, map[string]string{}
-	s.look(packet(a, c, "a canary"))
-	s.look(packet(c, a, "a canary"))
-	s.look(packet(a, b, "nothing"))
-	s.look(packet(b, a, "a canary"))
-	s.look(nil)
+	s.scanPacket(packet(a, c, "a canary"))
+	s.scanPacket(packet(c, a, "a canary"))
+	s.scanPacket(packet(a, b, "nothing"))
+	s.scanPacket(packet(b, a, "a canary"))
+	s.scanPacket(nil)
 	r := s.Report()
 	if r.Packets != 2 || r.Found["canary"] != 1 || r.First["canary"] != "10.0.0.2 to 10.0.0.1, port 80 to 9000" {
 		t.Errorf("%+v", r)

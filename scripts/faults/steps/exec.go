@@ -12,14 +12,14 @@ import (
 
 // Subcommand is the first argument with which Start re-executes this program. The main function
 // must then call Exec.
-const Verb = "under-watch"
+const Subcommand = "under-watch"
 
 // socketFD is the descriptor of the socket over which the child sends the seccomp listener to its
 // parent.
 const socketFD = 3
 
 // stepSyscalls maps the system calls that count as steps to their names.
-var calls = map[uint32]string{
+var stepSyscalls = map[uint32]string{
 	unix.SYS_PWRITE64: "pwrite", unix.SYS_PWRITEV: "pwritev", unix.SYS_PWRITEV2: "pwritev2", unix.SYS_FSYNC: "fsync", unix.SYS_FDATASYNC: "fdatasync", unix.SYS_MSYNC: "msync",
 	unix.SYS_SYNC_FILE_RANGE: "sync_file_range", unix.SYS_FTRUNCATE: "ftruncate", unix.SYS_FALLOCATE: "fallocate",
 	unix.SYS_RENAMEAT: "rename", unix.SYS_RENAMEAT2: "rename", unix.SYS_LINKAT: "link", unix.SYS_UNLINKAT: "unlink", unix.SYS_MKDIRAT: "mkdir",
@@ -33,7 +33,7 @@ func Exec(args []string) error {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("steps: %w", err)
 	}
-	listener, err := filter()
+	listener, err := installFilter()
 	if err != nil {
 		return err
 	}
@@ -46,9 +46,9 @@ func Exec(args []string) error {
 
 // installFilter installs a seccomp filter on this thread that reports stepSyscalls to the returned
 // listener and allows all other calls.
-func filter() (listener int, err error) {
+func installFilter() (listener int, err error) {
 	code := []unix.SockFilter{load(0)} // the first field of struct seccomp_data is the system call number
-	for nr := range calls {
+	for nr := range stepSyscalls {
 		rule := ruleFor(nr)
 		code = append(append(code, jump(unix.BPF_JEQ, nr, 0, uint8(len(rule)))), rule...)
 	}

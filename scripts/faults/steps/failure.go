@@ -25,16 +25,16 @@ type Failure struct {
 }
 
 // StartFailing is like Start, but fails a step instead of killing the program.
-func StartFailing(cmd *exec.Cmd, f Failure) (*Watch, error) {
-	return start(&Watch{cmd: cmd, failure: f})
+func StartFailing(cmd *exec.Cmd, f Failure) (*Tracer, error) {
+	return start(&Tracer{cmd: cmd, failure: f})
 }
 
 // Fail resets the step counters and arms f.
-func (w *Watch) Fail(f Failure) { w.arm(0, f) }
+func (w *Tracer) Fail(f Failure) { w.arm(0, f) }
 
 // Disarm cancels the failure if it has not occurred. Otherwise it waits until the program has
 // received the error, and returns a description of the step.
-func (w *Watch) Disarm() (failed string) {
+func (w *Tracer) Disarm() (failed string) {
 	w.mu.Lock()
 	failed, w.failed, w.failure = w.failed, "", Failure{}
 	w.mu.Unlock()
@@ -44,7 +44,7 @@ func (w *Watch) Disarm() (failed string) {
 
 // Kinds returns the number of steps of each kind since the counts were restarted. A kind consists
 // of the call, the parent directory and the file, with N for any number: "pwrite raft/N.log".
-func (w *Watch) Kinds() map[string]int {
+func (w *Tracer) Kinds() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return maps.Clone(w.kinds)
@@ -52,8 +52,8 @@ func (w *Watch) Kinds() map[string]int {
 
 // maybeFailStep counts a step by its kind and fails it if it matches the armed Failure. It reports
 // whether it did so. The caller must hold mu.
-func (w *Watch) fails(id uint64, call, path string) bool {
-	kind := kindOf(call, path)
+func (w *Tracer) maybeFailStep(id uint64, call, path string) bool {
+	kind := stepKind(call, path)
 	if w.kinds == nil {
 		w.kinds = map[string]int{}
 	}
@@ -75,7 +75,7 @@ func (w *Watch) fails(id uint64, call, path string) bool {
 // numbers matches decimal numbers, and hexadecimal ones that are a whole word.
 var numbers = regexp.MustCompile(`\b[0-9a-f]{2,}\b|[0-9]+`)
 
-func kindOf(call, path string) string {
+func stepKind(call, path string) string {
 	if path == "" {
 		return call
 	}
@@ -85,7 +85,7 @@ func kindOf(call, path string) string {
 
 // syscallPath returns the file that a system call operates on, or "" if it operates on something
 // else, such as a memory address.
-func pathOf(n *notification) string {
+func syscallPath(n *notification) string {
 	switch n.nr {
 	case unix.SYS_MSYNC:
 		return ""

@@ -18,14 +18,14 @@ const writesPerThread, threads = 50, 4
 
 func TestMain(m *testing.M) {
 	switch {
-	case len(os.Args) > 1 && os.Args[1] == Verb:
+	case len(os.Args) > 1 && os.Args[1] == Subcommand:
 		fmt.Fprintln(os.Stderr, Exec(os.Args[2:]))
 		os.Exit(1)
 	case os.Getenv("STEPS_TEST_DIR") != "":
 		replaceTwice(os.Getenv("STEPS_TEST_DIR"))
 		os.Exit(0)
 	case os.Getenv("STEPS_TEST_FILE") != "":
-		if err := write(os.Getenv("STEPS_TEST_FILE")); err != nil {
+		if err := writeConcurrently(os.Getenv("STEPS_TEST_FILE")); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 }
 
 // writeConcurrently writes single bytes from several threads, each at distinct offsets.
-func write(path string) error {
+func writeConcurrently(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func write(path string) error {
 	return errors.Join(errs...)
 }
 
-func TestAProgramEndsBeforeTheStepThatWasNamed(t *testing.T) {
+func TestProgramIsKilledBeforeArmedStep(t *testing.T) {
 	for _, at := range []int{0, 1, 7, threads * writesPerThread} {
 		path := filepath.Join(t.TempDir(), "file")
 		if err := os.WriteFile(path, nil, 0o600); err != nil {
@@ -81,8 +81,8 @@ func TestAProgramEndsBeforeTheStepThatWasNamed(t *testing.T) {
 		if at == 0 {
 			least, most = threads*writesPerThread, threads*writesPerThread
 		}
-		if written < least || written > most || (w.Struck() == "") != (at == 0) {
-			t.Errorf("killed before step %d (%s): %d bytes were written, want %d to %d", at, w.Struck(), written, least, most)
+		if written < least || written > most || (w.KilledAt() == "") != (at == 0) {
+			t.Errorf("killed before step %d (%s): %d bytes were written, want %d to %d", at, w.KilledAt(), written, least, most)
 		}
 	}
 }

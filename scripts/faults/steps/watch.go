@@ -14,15 +14,15 @@ import (
 )
 
 // Tracer intercepts the steps of one process.
-type Watch struct {
+type Tracer struct {
 	cmd      *exec.Cmd
 	listener int
 
-	mu     sync.Mutex
-	count  int // steps since Arm
-	last   time.Time
-	at     int // step before which to kill the process; 0 for none
-	struck string
+	mu       sync.Mutex
+	count    int // steps since Arm
+	last     time.Time
+	killAt   int // step before which to kill the process; 0 for none
+	killedAt string
 
 	kinds   map[string]int // steps per kind since Arm or Fail
 	failure Failure
@@ -32,9 +32,9 @@ type Watch struct {
 
 // Start starts cmd under a Tracer and kills it before its n-th step. If n is 0, the program is not
 // killed. cmd must not have ExtraFiles.
-func Start(cmd *exec.Cmd, n int) (*Watch, error) { return start(&Watch{cmd: cmd, at: n}) }
+func Start(cmd *exec.Cmd, n int) (*Tracer, error) { return start(&Tracer{cmd: cmd, killAt: n}) }
 
-func start(w *Watch) (*Watch, error) {
+func start(w *Tracer) (*Tracer, error) {
 	cmd := w.cmd
 	self, err := os.Executable()
 	if err != nil {
@@ -46,14 +46,14 @@ func start(w *Watch) (*Watch, error) {
 	}
 	defer unix.Close(pair[0])
 	theirs := os.NewFile(uintptr(pair[1]), "listener")
-	cmd.Args = append([]string{self, Verb, cmd.Path}, cmd.Args[1:]...)
+	cmd.Args = append([]string{self, Subcommand, cmd.Path}, cmd.Args[1:]...)
 	cmd.Path, cmd.ExtraFiles = self, []*os.File{theirs}
 	err = cmd.Start()
 	theirs.Close()
 	if err != nil {
 		return nil, err
 	}
-	if w.listener, err = receive(pair[0]); err != nil {
+	if w.listener, err = receiveListener(pair[0]); err != nil {
 		return nil, errors.Join(err, cmd.Process.Kill())
 	}
 	go w.serve()
@@ -61,7 +61,7 @@ func start(w *Watch) (*Watch, error) {
 }
 
 // receiveListener receives the seccomp listener descriptor from the child.
-func receive(socket int) (int, error) {
+func receiveListener(socket int) (int, error) {
 	rights := make([]byte, unix.CmsgSpace(4))
 	_, n, _, _, err := unix.Recvmsg(socket, make([]byte, 1), rights, unix.MSG_CMSG_CLOEXEC)
 	if err != nil {
@@ -97,7 +97,7 @@ type (
 )
 
 // serve handles one step at a time until the process exits.
-func (w *Watch) serve() {
+func (w *Tracer) serve() {
 	defer unix.Close(w.listener)
 	defer w.failing.Wait()
 	ready := []unix.PollFd{{Fd: int32(w.listener), Events: unix.POLLIN}}
@@ -115,21 +115,21 @@ func (w *Watch) serve() {
 		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(w.listener), unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&n))); errno != 0 {
 			continue // the process exited in the meantime
 		}
-		if w.pass(&n) { // otherwise the step blocks until it fails or the process is killed
+		if w.handleStep(&n) { // otherwise the step blocks until it fails or the process is killed
 			w.respond(response{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE})
 		}
 	}
 }
 
-func (w *Watch) respond(r response) {
+func (w *Tracer) respond(r response) {
 	// the process may have exited
 	_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(w.listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r)))
 }
 
 // handleStep counts a step and reports whether it may proceed. At the armed step it kills the
 // program, which may also interrupt steps that other threads have just started, as in a real crash.
-func (w *Watch) pass(n *notification) bool {
-	call, path := calls[uint32(n.nr)], pathOf(n)
+func (w *Tracer) handleStep(n *notification) bool {
+	call, path := stepSyscalls[uint32(n.nr)], syscallPath(n)
 	if n.nr == unix.SYS_WRITE && path == "" { // not a file
 		return true
 	}
@@ -139,29 +139,29 @@ func (w *Watch) pass(n *notification) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.count, w.last = w.count+1, time.Now()
-	if w.at == 0 || w.count < w.at {
-		return !w.fails(n.id, call, path)
+	if w.killAt == 0 || w.count < w.killAt {
+		return !w.maybeFailStep(n.id, call, path)
 	}
-	if w.struck == "" {
+	if w.killedAt == "" {
 		_ = w.cmd.Process.Kill() // the process may have exited
-		w.struck = strings.TrimSpace(call + " " + path)
+		w.killedAt = strings.TrimSpace(call + " " + path)
 	}
 	return false
 }
 
 // Arm resets the step counter and kills the program before the n-th step from now. If n is 0, the
 // program is not killed.
-func (w *Watch) Arm(n int) { w.arm(n, Failure{}) }
+func (w *Tracer) Arm(n int) { w.arm(n, Failure{}) }
 
-func (w *Watch) arm(n int, f Failure) {
+func (w *Tracer) arm(n int, f Failure) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.count, w.at, w.last = 0, n, time.Now()
+	w.count, w.killAt, w.last = 0, n, time.Now()
 	w.kinds, w.failure = nil, f
 }
 
 // Count returns the number of steps since Arm and the time since the last one.
-func (w *Watch) Count() (steps int, quiet time.Duration) {
+func (w *Tracer) Count() (steps int, idle time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.count, time.Since(w.last)
@@ -169,8 +169,8 @@ func (w *Watch) Count() (steps int, quiet time.Duration) {
 
 // KilledAt describes the step before which the program was killed, or returns "" if it was not
 // killed.
-func (w *Watch) Struck() string {
+func (w *Tracer) KilledAt() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.struck
+	return w.killedAt
 }

@@ -12,15 +12,15 @@ import (
 
 // VerifyVersion reads a version and returns an error if it is unreadable or corrupt. The boolean
 // result distinguishes the two cases.
-func (s *Stock) Same(ctx context.Context, core *minio.Core, v *Version) (wrong bool, err error) {
-	if v.Marker {
+func (s *Dataset) VerifyVersion(ctx context.Context, core *minio.Core, v *Version) (corrupt bool, err error) {
+	if v.DeleteMarker {
 		return false, nil
 	}
-	how := minio.GetObjectOptions{VersionID: v.ID}
-	if v.Sealed == "SSE-C" {
-		how.ServerSideEncryption = s.key
+	opts := minio.GetObjectOptions{VersionID: v.ID}
+	if v.Encryption == "SSE-C" {
+		opts.ServerSideEncryption = s.key
 	}
-	body, _, _, err := core.GetObject(ctx, v.Bucket, v.Key, how)
+	body, _, _, err := core.GetObject(ctx, v.Bucket, v.Key, opts)
 	if err != nil {
 		return false, err
 	}

@@ -29,7 +29,7 @@ const MasterKey = "payroll"
 // Version holds the expected attributes of an object version.
 type Version struct {
 	Bucket, Key, ID string // ID is "null" in an unversioned bucket
-	Marker          bool
+	DeleteMarker    bool
 	Newest          bool
 	Size            int
 	SHA256          string
@@ -38,11 +38,11 @@ type Version struct {
 	Mode            string // retention mode, in effect until Until
 	Until           time.Time
 	Hold            bool
-	Sealed          string // SSE-C, SSE-S3, SSE-KMS or ""
+	Encryption      string // SSE-C, SSE-S3, SSE-KMS or ""
 }
 
 // Dataset writes test objects to a cluster and tracks their expected state.
-type Stock struct {
+type Dataset struct {
 	core     *minio.Core
 	rand     *rand.Rand
 	key      encrypt.ServerSide // SSE-C key
@@ -50,8 +50,8 @@ type Stock struct {
 }
 
 // New creates the buckets. The key is used for SSE-C.
-func New(ctx context.Context, core *minio.Core, seed uint64, key []byte) (*Stock, error) {
-	s := &Stock{core: core, rand: rand.New(rand.NewPCG(seed, 7))}
+func New(ctx context.Context, core *minio.Core, seed uint64, key []byte) (*Dataset, error) {
+	s := &Dataset{core: core, rand: rand.New(rand.NewPCG(seed, 7))}
 	var err error
 	if s.key, err = encrypt.NewSSEC(key); err != nil {
 		return nil, err
@@ -65,11 +65,11 @@ func New(ctx context.Context, core *minio.Core, seed uint64, key []byte) (*Stock
 }
 
 // Versions returns all existing versions, including delete markers.
-func (s *Stock) Versions() []*Version { return s.versions }
+func (s *Dataset) Versions() []*Version { return s.versions }
 
 // testSizes returns object sizes around the thresholds of the data path: the 8 KiB inline limit,
 // the 64 KiB encryption chunk, and stripes whose blocks hold 4 or 8 chunks.
-func sizes() []int {
+func testSizes() []int {
 	all := []int{0, 1, 100, 300_000, 5_000_000}
 	for _, edge := range []int{8 << 10, 64 << 10, 4 * 4 * 65552, 4 * 8 * 65552, 8 * 8 * 65536} {
 		all = append(all, edge-17, edge-16, edge-1, edge, edge+1)
@@ -78,7 +78,7 @@ func sizes() []int {
 }
 
 // testKeys returns object keys, most of which are awkward as file names.
-func keys() []string {
+func testKeys() []string {
 	return []string{
 		"a", "a/b", "folder/", "../up", "x//y", "/root", ".", "ü/ö ä", "name with \\ and \"quotes\"", strings.Repeat("long", 256), "2026/report.pdf", "A", "new\nline",
 	}
@@ -86,14 +86,14 @@ func keys() []string {
 
 // Fill writes objects that cover every test size, test key and encryption type, and then makes the
 // given number of random changes.
-func (s *Stock) Fill(ctx context.Context, changes int) error {
+func (s *Dataset) Fill(ctx context.Context, changes int) error {
 	kinds := []string{"", "SSE-C", "SSE-S3", "SSE-KMS"}
-	for i, size := range sizes() {
+	for i, size := range testSizes() {
 		if err := s.put(ctx, Plain, fmt.Sprintf("size/%d", size), kinds[i%len(kinds)], size); err != nil {
 			return err
 		}
 	}
-	for _, key := range keys() {
+	for _, key := range testKeys() {
 		if err := s.put(ctx, Plain, key, kinds[s.rand.IntN(len(kinds))], 10_000*s.rand.IntN(3)); err != nil {
 			return err
 		}
@@ -104,14 +104,14 @@ func (s *Stock) Fill(ctx context.Context, changes int) error {
 		}
 	}
 	for range changes {
-		if err := s.change(ctx, kinds); err != nil {
+		if err := s.randomChange(ctx, kinds); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Stock) change(ctx context.Context, kinds []string) error {
+func (s *Dataset) randomChange(ctx context.Context, kinds []string) error {
 	bucket := []string{Plain, Versioned, Locked}[s.rand.IntN(3)]
 	key := fmt.Sprintf("changes/%d", s.rand.IntN(6))
 	switch s.rand.IntN(8) {
@@ -125,7 +125,7 @@ func (s *Stock) change(ctx context.Context, kinds []string) error {
 	return s.put(ctx, bucket, key, kinds[s.rand.IntN(len(kinds))], []int{s.rand.IntN(9000), s.rand.IntN(3_000_000)}[s.rand.IntN(2)])
 }
 
-func (s *Stock) body(size int) []byte {
+func (s *Dataset) randomBody(size int) []byte {
 	b := make([]byte, size)
 	for i := 0; i < len(b); i += 8 {
 		n := s.rand.Uint64()
@@ -136,7 +136,7 @@ func (s *Stock) body(size int) []byte {
 	return b
 }
 
-func (s *Stock) sealing(kind string) (encrypt.ServerSide, error) {
+func (s *Dataset) encryptionFor(kind string) (encrypt.ServerSide, error) {
 	switch kind {
 	case "SSE-C":
 		return s.key, nil
@@ -149,40 +149,40 @@ func (s *Stock) sealing(kind string) (encrypt.ServerSide, error) {
 }
 
 // newVersion generates random attributes for a version and the matching upload options.
-func (s *Stock) begin(bucket, key, kind string) (*Version, minio.PutObjectOptions, error) {
-	v := &Version{Bucket: bucket, Key: key, Sealed: kind, Metadata: fmt.Sprint("blue ", s.rand.IntN(9)), Tags: fmt.Sprint("n=", s.rand.IntN(9))}
-	sse, err := s.sealing(kind)
-	how := minio.PutObjectOptions{ServerSideEncryption: sse, UserMetadata: map[string]string{"colour": v.Metadata}, UserTags: map[string]string{"n": v.Tags[2:]}, ContentType: "text/x-stock"}
+func (s *Dataset) newVersion(bucket, key, kind string) (*Version, minio.PutObjectOptions, error) {
+	v := &Version{Bucket: bucket, Key: key, Encryption: kind, Metadata: fmt.Sprint("blue ", s.rand.IntN(9)), Tags: fmt.Sprint("n=", s.rand.IntN(9))}
+	sse, err := s.encryptionFor(kind)
+	opts := minio.PutObjectOptions{ServerSideEncryption: sse, UserMetadata: map[string]string{"colour": v.Metadata}, UserTags: map[string]string{"n": v.Tags[2:]}, ContentType: "text/x-stock"}
 	if bucket == Locked {
-		how.SendContentMd5 = true
+		opts.SendContentMd5 = true
 		switch s.rand.IntN(4) {
 		case 0:
 			v.Mode = "GOVERNANCE"
 		case 1:
 			v.Mode = "COMPLIANCE"
 		case 2:
-			v.Hold, how.LegalHold = true, minio.LegalHoldEnabled
+			v.Hold, opts.LegalHold = true, minio.LegalHoldEnabled
 		}
 		if v.Mode != "" {
 			v.Until = time.Now().Add(24 * time.Hour).UTC().Truncate(time.Second)
-			how.Mode, how.RetainUntilDate = minio.RetentionMode(v.Mode), v.Until
+			opts.Mode, opts.RetainUntilDate = minio.RetentionMode(v.Mode), v.Until
 		}
 	}
-	return v, how, err
+	return v, opts, err
 }
 
 // addVersion records v as the newest version of its key.
-func (s *Stock) add(v *Version, id string) {
+func (s *Dataset) addVersion(v *Version, id string) {
 	if v.ID = strings.ReplaceAll(id, "-", ""); id == "" {
 		v.ID = "null"
 		s.versions = slices.DeleteFunc(s.versions, func(o *Version) bool { return o.Bucket == v.Bucket && o.Key == v.Key })
 	}
 	s.versions = append(s.versions, v)
-	s.newest(v.Bucket, v.Key)
+	s.markNewest(v.Bucket, v.Key)
 }
 
 // markNewest updates the Newest flag of all versions of a key.
-func (s *Stock) newest(bucket, key string) {
+func (s *Dataset) markNewest(bucket, key string) {
 	var last *Version
 	for _, v := range s.versions {
 		if v.Bucket == bucket && v.Key == key {
@@ -194,7 +194,7 @@ func (s *Stock) newest(bucket, key string) {
 	}
 }
 
-func (s *Stock) of(bucket, key string) (all []*Version) {
+func (s *Dataset) versionsOf(bucket, key string) (all []*Version) {
 	for _, v := range s.versions {
 		if v.Bucket == bucket && v.Key == key {
 			all = append(all, v)
@@ -203,41 +203,41 @@ func (s *Stock) of(bucket, key string) (all []*Version) {
 	return all
 }
 
-func (s *Stock) put(ctx context.Context, bucket, key, kind string, size int) error {
-	v, how, err := s.begin(bucket, key, kind)
+func (s *Dataset) put(ctx context.Context, bucket, key, kind string, size int) error {
+	v, opts, err := s.newVersion(bucket, key, kind)
 	if err != nil {
 		return err
 	}
-	body := s.body(size)
+	body := s.randomBody(size)
 	sum := sha256.Sum256(body)
 	v.Size, v.SHA256 = size, hex.EncodeToString(sum[:])
-	info, err := s.core.Client.PutObject(ctx, bucket, key, bytes.NewReader(body), int64(size), how)
+	info, err := s.core.Client.PutObject(ctx, bucket, key, bytes.NewReader(body), int64(size), opts)
 	if err != nil {
 		return fmt.Errorf("put %s/%s: %w", bucket, key, err)
 	}
-	s.add(v, info.VersionID)
+	s.addVersion(v, info.VersionID)
 	return nil
 }
 
 const partBytes = 5 << 20
 
-func (s *Stock) multipart(ctx context.Context, bucket, key, kind string) error {
-	v, how, err := s.begin(bucket, key, kind)
+func (s *Dataset) multipart(ctx context.Context, bucket, key, kind string) error {
+	v, opts, err := s.newVersion(bucket, key, kind)
 	if err != nil {
 		return err
 	}
-	id, err := s.core.NewMultipartUpload(ctx, bucket, key, how)
+	id, err := s.core.NewMultipartUpload(ctx, bucket, key, opts)
 	if err != nil {
 		return fmt.Errorf("create multipart upload for %s/%s: %w", bucket, key, err)
 	}
 	var parts []minio.CompletePart
 	whole := sha256.New()
 	for n, size := range []int{partBytes, partBytes + 12345, 5000} {
-		body := s.body(size)
+		body := s.randomBody(size)
 		_, _ = whole.Write(body)
 		options := minio.PutObjectPartOptions{}
 		if kind == "SSE-C" {
-			options.SSE = how.ServerSideEncryption
+			options.SSE = opts.ServerSideEncryption
 		}
 		p, err := s.core.PutObjectPart(ctx, bucket, key, id, n+1, bytes.NewReader(body), int64(size), options)
 		if err != nil {
@@ -250,26 +250,26 @@ func (s *Stock) multipart(ctx context.Context, bucket, key, kind string) error {
 	if err != nil {
 		return fmt.Errorf("complete %s/%s: %w", bucket, key, err)
 	}
-	s.add(v, info.VersionID)
+	s.addVersion(v, info.VersionID)
 	return nil
 }
 
 // remove deletes a key, which creates a delete marker in a versioned bucket.
-func (s *Stock) remove(ctx context.Context, bucket, key string) error {
+func (s *Dataset) remove(ctx context.Context, bucket, key string) error {
 	if bucket == Plain {
 		s.versions = slices.DeleteFunc(s.versions, func(v *Version) bool { return v.Bucket == bucket && v.Key == key })
 		return s.core.Client.RemoveObject(ctx, bucket, key, minio.RemoveObjectOptions{})
 	}
-	for o := range s.core.Client.RemoveObjectsWithResult(ctx, bucket, one(key), minio.RemoveObjectsOptions{}) {
+	for o := range s.core.Client.RemoveObjectsWithResult(ctx, bucket, singleKeyChannel(key), minio.RemoveObjectsOptions{}) {
 		if o.Err != nil {
 			return o.Err
 		}
-		s.add(&Version{Bucket: bucket, Key: key, Marker: true}, o.DeleteMarkerVersionID)
+		s.addVersion(&Version{Bucket: bucket, Key: key, DeleteMarker: true}, o.DeleteMarkerVersionID)
 	}
 	return nil
 }
 
-func one(key string) <-chan minio.ObjectInfo {
+func singleKeyChannel(key string) <-chan minio.ObjectInfo {
 	c := make(chan minio.ObjectInfo, 1)
 	c <- minio.ObjectInfo{Key: key}
 	close(c)
@@ -277,8 +277,8 @@ func one(key string) <-chan minio.ObjectInfo {
 }
 
 // removeVersion deletes a random version of a key, unless that version is locked.
-func (s *Stock) removeVersion(ctx context.Context, bucket, key string) error {
-	all := s.of(bucket, key)
+func (s *Dataset) removeVersion(ctx context.Context, bucket, key string) error {
+	all := s.versionsOf(bucket, key)
 	if len(all) == 0 || bucket == Plain {
 		return nil
 	}
@@ -290,14 +290,14 @@ func (s *Stock) removeVersion(ctx context.Context, bucket, key string) error {
 		return fmt.Errorf("remove a version of %s/%s: %w", bucket, key, err)
 	}
 	s.versions = slices.DeleteFunc(s.versions, func(o *Version) bool { return o == v })
-	s.newest(bucket, key)
+	s.markNewest(bucket, key)
 	return nil
 }
 
 // tag changes the tags of the newest version.
-func (s *Stock) tag(ctx context.Context, bucket, key string) error {
-	all := s.of(bucket, key)
-	if len(all) == 0 || all[len(all)-1].Marker {
+func (s *Dataset) tag(ctx context.Context, bucket, key string) error {
+	all := s.versionsOf(bucket, key)
+	if len(all) == 0 || all[len(all)-1].DeleteMarker {
 		return nil
 	}
 	v := all[len(all)-1]

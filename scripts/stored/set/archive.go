@@ -20,10 +20,10 @@ const archiveSuffix = ".tar.zst"
 
 // fullSizeRecord is the PAX record that holds a file's original size. The archive omits trailing
 // zeros, because databases preallocate their files.
-const fullSize = "HOLDFAST.size"
+const fullSizeRecord = "HOLDFAST.size"
 
 // zstdWindowSize is large enough for the compressor to match identical shards on different drives.
-const window = 64 << 20
+const zstdWindowSize = 64 << 20
 
 // pack recursively writes the named entries of dir to the archive for path.
 func pack(path, dir string, names []string) (err error) {
@@ -32,7 +32,7 @@ func pack(path, dir string, names []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	z, err := zstd.NewWriter(f, zstd.WithEncoderLevel(zstd.SpeedBestCompression), zstd.WithWindowSize(window), zstd.WithEncoderConcurrency(1))
+	z, err := zstd.NewWriter(f, zstd.WithEncoderLevel(zstd.SpeedBestCompression), zstd.WithWindowSize(zstdWindowSize), zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func pack(path, dir string, names []string) (err error) {
 			if err != nil {
 				return err
 			}
-			return add(t, dir, p, d)
+			return addEntry(t, dir, p, d)
 		})
 		if err != nil {
 			return err
@@ -51,7 +51,7 @@ func pack(path, dir string, names []string) (err error) {
 	return errors.Join(t.Close(), z.Close())
 }
 
-func add(t *tar.Writer, dir, path string, d fs.DirEntry) error {
+func addEntry(t *tar.Writer, dir, path string, d fs.DirEntry) error {
 	info, err := d.Info()
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func add(t *tar.Writer, dir, path string, d fs.DirEntry) error {
 	if err != nil {
 		return err
 	}
-	h.PAXRecords = map[string]string{fullSize: strconv.Itoa(len(text))}
+	h.PAXRecords = map[string]string{fullSizeRecord: strconv.Itoa(len(text))}
 	text = bytes.TrimRight(text, "\x00")
 	h.Typeflag, h.Size = tar.TypeReg, int64(len(text))
 	if err := t.WriteHeader(h); err != nil {
@@ -85,7 +85,7 @@ func unpack(path, dir string) error {
 		return err
 	}
 	defer f.Close()
-	z, err := zstd.NewReader(bufio.NewReader(f), zstd.WithDecoderMaxWindow(window), zstd.WithDecoderConcurrency(1))
+	z, err := zstd.NewReader(bufio.NewReader(f), zstd.WithDecoderMaxWindow(zstdWindowSize), zstd.WithDecoderConcurrency(1))
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func extract(r io.Reader, h *tar.Header, path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	size, err := strconv.ParseInt(h.PAXRecords[fullSize], 10, 64)
+	size, err := strconv.ParseInt(h.PAXRecords[fullSizeRecord], 10, 64)
 	if err != nil {
 		return fmt.Errorf("%s: invalid size record: %w", h.Name, err)
 	}

@@ -98,10 +98,10 @@ func (u *Upload) Finish(ctx context.Context, c *Client) (*Object, error) {
 	query := "uploadId=" + url.QueryEscape(u.ID)
 	part := Request{
 		As: Root, Method: "PUT", Target: ObjectTarget(u.Bucket, u.Key, "", fmt.Sprintf("partNumber=%d", u.Missing), query),
-		Body: string(Text(u.Length)), CustomerKey: u.CustomerKey,
+		Body: string(Content(u.Length)), CustomerKey: u.CustomerKey,
 	}
 	r, err := c.Do(ctx, part)
-	if err := failure(r, err); err != nil {
+	if err := responseError(r, err); err != nil {
 		return nil, fmt.Errorf("upload part %d of %s: %w", u.Missing, u.Key, err)
 	}
 	tags := maps.Clone(u.Parts)
@@ -114,7 +114,7 @@ func (u *Upload) Finish(ctx context.Context, c *Client) (*Object, error) {
 		As: Root, Method: "POST", Target: ObjectTarget(u.Bucket, u.Key, "", query), CustomerKey: u.CustomerKey,
 		Body: "<CompleteMultipartUpload>" + b.String() + "</CompleteMultipartUpload>",
 	})
-	if err := failure(r, err); err != nil {
+	if err := responseError(r, err); err != nil {
 		return nil, fmt.Errorf("complete upload of %s: %w", u.Key, err)
 	}
 	return &Object{Bucket: u.Bucket, Key: u.Key, CustomerKey: u.CustomerKey, Size: u.Size, SHA256: u.SHA256}, nil
@@ -123,9 +123,9 @@ func (u *Upload) Finish(ctx context.Context, c *Client) (*Object, error) {
 // Put stores an SSE-C object with generated content of the given length, and returns its
 // description.
 func Put(ctx context.Context, c *Client, bucket, key string, length int) (*Object, error) {
-	text := Text(length)
+	text := Content(length)
 	r, err := c.Do(ctx, Request{As: Root, Method: "PUT", Target: ObjectTarget(bucket, key, ""), Body: string(text), CustomerKey: true})
-	if err := failure(r, err); err != nil {
+	if err := responseError(r, err); err != nil {
 		return nil, fmt.Errorf("PUT %s/%s: %w", bucket, key, err)
 	}
 	sum := sha256.Sum256(text)
@@ -135,7 +135,7 @@ func Put(ctx context.Context, c *Client, bucket, key string, length int) (*Objec
 // Level returns the active protocol level of the cluster.
 func (c *Client) Level(ctx context.Context) (int, error) {
 	r, err := c.Do(ctx, Request{As: Root, Method: "GET", Target: "/-/admin/v1/upgrade"})
-	if err := failure(r, err); err != nil {
+	if err := responseError(r, err); err != nil {
 		return 0, fmt.Errorf("read the protocol level: %w", err)
 	}
 	var upgrade struct {
@@ -146,7 +146,7 @@ func (c *Client) Level(ctx context.Context) (int, error) {
 }
 
 // responseError returns err if it is not nil, or an error if r reports a failure.
-func failure(r *Response, err error) error {
+func responseError(r *Response, err error) error {
 	// CompleteMultipartUpload can fail with status 200.
 	if err == nil && (r.Status != http.StatusOK || strings.Contains(string(r.Body), "<Error>")) {
 		err = fmt.Errorf("status %d: %s", r.Status, r.Body)

@@ -60,13 +60,13 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // maxReadAttempts limits the attempts for a read that fails with status 503, which can happen
 // during a leader election.
-const readTries = 5
+const maxReadAttempts = 5
 
 // Do signs and sends a request.
 func (c *Client) Do(ctx context.Context, r Request) (*Response, error) {
 	for try := 1; ; try++ {
 		resp, err := c.send(ctx, r)
-		if err != nil || resp.Status != http.StatusServiceUnavailable || r.Method != http.MethodGet && r.Method != http.MethodHead || try == readTries {
+		if err != nil || resp.Status != http.StatusServiceUnavailable || r.Method != http.MethodGet && r.Method != http.MethodHead || try == maxReadAttempts {
 			return resp, err
 		}
 	}
@@ -86,7 +86,7 @@ func (c *Client) send(ctx context.Context, r Request) (*Response, error) {
 		q.Header.Set("X-Amz-Server-Side-Encryption-Customer-Key", base64.StdEncoding.EncodeToString(CustomerKey()))
 		q.Header.Set("X-Amz-Server-Side-Encryption-Customer-Key-Md5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
-	who, ok := c.identities[r.As]
+	identity, ok := c.identities[r.As]
 	if !ok {
 		return nil, fmt.Errorf("unknown identity %q", r.As)
 	}
@@ -95,7 +95,7 @@ func (c *Client) send(ctx context.Context, r Request) (*Response, error) {
 		service = "s3"
 	}
 	sum := sha256.Sum256([]byte(r.Body))
-	sigv4.Sign(q, sigv4.Credentials{AccessKey: who.AccessKey, SecretKey: who.SecretKey}, "us-east-1", service, time.Now(), hex.EncodeToString(sum[:]))
+	sigv4.Sign(q, sigv4.Credentials{AccessKey: identity.AccessKey, SecretKey: identity.SecretKey}, "us-east-1", service, time.Now(), hex.EncodeToString(sum[:]))
 	resp, err := c.http.Do(q)
 	if err != nil {
 		return nil, err

@@ -98,7 +98,7 @@ type Start struct {
 
 // ReadStart reads the start.json of a drive directory.
 func ReadStart(drive string) (s Start, err error) {
-	err = read(filepath.Join(drive, "start.json"), &s)
+	err = readJSON(filepath.Join(drive, "start.json"), &s)
 	return s, err
 }
 
@@ -142,7 +142,7 @@ type Answer struct {
 
 // Content returns n bytes of test data. The data compresses well, but varies enough to reveal
 // reordered blocks.
-func Text(n int) []byte {
+func Content(n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
 		b[i] = 'a' + byte(i/1000%23)
@@ -168,10 +168,10 @@ func Open(path, dir string) (*Set, error) {
 		return nil, err
 	}
 	s := &Set{}
-	return s, errors.Join(read(path+".json", s), read(filepath.Join(dir, identitiesName), &s.Identities))
+	return s, errors.Join(readJSON(path+".json", s), readJSON(filepath.Join(dir, identitiesName), &s.Identities))
 }
 
-func read(path string, v any) error {
+func readJSON(path string, v any) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return err

@@ -23,16 +23,16 @@ type Client struct {
 	cfg  Config
 	http *http.Client
 
-	mu     sync.Mutex
-	token  secret.Text
-	since  time.Time // when the token was obtained
-	until  time.Time // when to log in again; zero if the expiry is unknown
-	logins chan struct{}
-	failed int   // number of failed logins
-	why    error // error from the last failed login
-	modes  map[string]keyMode
+	mu             sync.Mutex
+	token          secret.Text
+	tokenIssued    time.Time // when the token was obtained
+	tokenRefreshAt time.Time // when to log in again; zero if the expiry is unknown
+	loginSem       chan struct{}
+	loginFailures  int   // number of failed logins
+	lastLoginErr   error // error from the last failed login
+	modes          map[string]keyMode
 
-	inquiries map[string]*inquiry // keyed by master key name
+	modeLookups map[string]*modeLookup // keyed by master key name
 }
 
 // New returns a Client. It does not contact Vault.
@@ -40,11 +40,11 @@ func New(cfg Config) (*Client, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	h, err := cfg.httpClient()
+	h, err := cfg.newHTTPClient()
 	if err != nil {
 		return nil, err
 	}
-	return &Client{cfg: cfg, http: h, logins: make(chan struct{}, 1), modes: map[string]keyMode{}, inquiries: map[string]*inquiry{}}, nil
+	return &Client{cfg: cfg, http: h, loginSem: make(chan struct{}, 1), modes: map[string]keyMode{}, modeLookups: map[string]*modeLookup{}}, nil
 }
 
 // Close closes idle connections and discards the token.
@@ -57,43 +57,43 @@ func (c *Client) Close() {
 
 // statusError is an unsuccessful HTTP response from Vault.
 type statusError struct {
-	status int
-	text   string // error message from Vault
+	status  int
+	message string // error message from Vault
 }
 
-func (e *statusError) Error() string { return fmt.Sprintf("vault: status %d: %s", e.status, e.text) }
+func (e *statusError) Error() string { return fmt.Sprintf("vault: status %d: %s", e.status, e.message) }
 
 // callWithRetry sends an authenticated request. It retries with backoff after transient failures
 // and overload, and retries once with a new token if the token is rejected.
-func (c *Client) call(ctx context.Context, method, path string, in, out any) error {
+func (c *Client) callWithRetry(ctx context.Context, method, path string, in, out any) error {
 	renewed := false
-	pause := firstPause
+	backoff := minBackoff
 	for try := 1; ; try++ {
-		token, err := c.login(ctx, secret.Text{})
+		token, err := c.getToken(ctx, secret.Text{})
 		status := 0
 		if err == nil {
-			status, err = c.once(ctx, method, path, token, in, out)
+			status, err = c.doRequest(ctx, method, path, token, in, out)
 		}
 		if status == http.StatusForbidden && !renewed && c.cfg.Token.IsZero() {
 			renewed = true
-			if _, err := c.login(ctx, token); err != nil {
+			if _, err := c.getToken(ctx, token); err != nil {
 				return err
 			}
 			try-- // a rejected token does not count as an attempt
 			continue
 		}
-		if err == nil || !again(err) || try >= c.cfg.Tries {
+		if err == nil || !isRetryable(err) || try >= c.cfg.Tries {
 			return err
 		}
-		if err := beat.Pause(ctx, pause); err != nil {
-			return unavailable(err)
+		if err := beat.Sleep(ctx, backoff); err != nil {
+			return unavailableError(err)
 		}
-		pause = min(2*pause, maxPause)
+		backoff = min(2*backoff, maxBackoff)
 	}
 }
 
 // isRetryable reports whether err is transient.
-func again(err error) bool {
+func isRetryable(err error) bool {
 	var s *statusError
 	if errors.As(err, &s) {
 		return s.status == http.StatusTemporaryRedirect || s.status == http.StatusTooManyRequests || s.status >= http.StatusInternalServerError
@@ -101,12 +101,12 @@ func again(err error) bool {
 	return kms.CodeOf(err) == kms.Unavailable
 }
 
-func unavailable(err error) error {
+func unavailableError(err error) error {
 	return &kms.Error{Code: kms.Unavailable, Message: "The key management service is not available.", Err: err}
 }
 
 // doRequest sends a single request. It returns a *statusError for any status other than 200 and 204.
-func (c *Client) once(ctx context.Context, method, path string, token secret.Text, in, out any) (int, error) {
+func (c *Client) doRequest(ctx context.Context, method, path string, token secret.Text, in, out any) (int, error) {
 	var body []byte
 	if in != nil {
 		var err error
@@ -132,26 +132,26 @@ func (c *Client) once(ctx context.Context, method, path string, token secret.Tex
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return 0, unavailable(fmt.Errorf("vault: %w", err)) // net/http errors include the URL but no headers
+		return 0, unavailableError(fmt.Errorf("vault: %w", err)) // net/http errors include the URL but no headers
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
-	defer clear(answer)
+	respBody, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
+	defer clear(respBody)
 	switch {
 	case err != nil:
-		return 0, unavailable(fmt.Errorf("vault: read response: %w", err))
-	case len(answer) > maxResponse:
-		return 0, unavailable(fmt.Errorf("vault: response exceeds %d bytes", maxResponse))
+		return 0, unavailableError(fmt.Errorf("vault: read response: %w", err))
+	case len(respBody) > maxResponse:
+		return 0, unavailableError(fmt.Errorf("vault: response exceeds %d bytes", maxResponse))
 	case resp.StatusCode == http.StatusTemporaryRedirect:
-		return resp.StatusCode, c.standby(resp)
+		return resp.StatusCode, c.handleStandby(resp)
 	case resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNoContent:
-		return resp.StatusCode, &statusError{resp.StatusCode, sentences(answer)}
+		return resp.StatusCode, &statusError{resp.StatusCode, extractErrorMessage(respBody)}
 	case out == nil:
 		return resp.StatusCode, nil
 	}
-	if err := json.Unmarshal(answer, out); err != nil {
+	if err := json.Unmarshal(respBody, out); err != nil {
 		// Do not wrap err, because it may quote secrets from the response.
-		return resp.StatusCode, unavailable(errors.New("vault: response is not valid Vault API JSON"))
+		return resp.StatusCode, unavailableError(errors.New("vault: response is not valid Vault API JSON"))
 	}
 	return resp.StatusCode, nil
 }
@@ -162,7 +162,7 @@ func (c *Client) once(ctx context.Context, method, path string, token secret.Tex
 //
 // The redirect is not followed, because that would send the token to a host that the operator did
 // not configure.
-func (c *Client) standby(resp *http.Response) error {
+func (c *Client) handleStandby(resp *http.Response) error {
 	resp.Body.Close() // makes the connection idle, so that it is closed below
 	c.http.CloseIdleConnections()
 	text := "server is a standby node"
@@ -174,12 +174,12 @@ func (c *Client) standby(resp *http.Response) error {
 
 // extractErrorMessage returns the error messages in a response body, truncated and stripped of
 // control characters. The body is untrusted, because it may come from a proxy.
-func sentences(answer []byte) string {
-	const most = 300
+func extractErrorMessage(body []byte) string {
+	const maxLen = 300
 	var e struct {
 		Errors []string `json:"errors"`
 	}
-	if json.Unmarshal(answer, &e) != nil || len(e.Errors) == 0 {
+	if json.Unmarshal(body, &e) != nil || len(e.Errors) == 0 {
 		return "no reason given"
 	}
 	text := strings.Map(func(r rune) rune {
@@ -188,8 +188,8 @@ func sentences(answer []byte) string {
 		}
 		return r
 	}, strings.ToValidUTF8(strings.Join(e.Errors, "; "), "?"))
-	if len(text) > most {
-		text = strings.ToValidUTF8(text[:most], "") + "…"
+	if len(text) > maxLen {
+		text = strings.ToValidUTF8(text[:maxLen], "") + "…"
 	}
 	return text
 }
@@ -197,57 +197,57 @@ func sentences(answer []byte) string {
 // getToken returns a token from the configuration, the token file or an AppRole login, replacing
 // the cached token if it has expired or equals rejected. Concurrent callers that need a new token
 // share one login and its result.
-func (c *Client) login(ctx context.Context, refused secret.Text) (secret.Text, error) {
+func (c *Client) getToken(ctx context.Context, rejected secret.Text) (secret.Text, error) {
 	if !c.cfg.Token.IsZero() {
 		return c.cfg.Token, nil
 	}
 	c.mu.Lock()
-	seen := c.failed
+	seen := c.loginFailures
 	c.mu.Unlock()
 	select {
-	case c.logins <- struct{}{}:
-		defer func() { <-c.logins }()
+	case c.loginSem <- struct{}{}:
+		defer func() { <-c.loginSem }()
 	case <-ctx.Done():
-		return secret.Text{}, unavailable(ctx.Err())
+		return secret.Text{}, unavailableError(ctx.Err())
 	}
 	c.mu.Lock()
-	token, since, until, failed, why := c.token, c.since, c.until, c.failed, c.why
+	token, since, until, failed, loginErr := c.token, c.tokenIssued, c.tokenRefreshAt, c.loginFailures, c.lastLoginErr
 	c.mu.Unlock()
 	now := c.cfg.Now()
-	ended := !until.IsZero() && !now.Before(until)
+	expired := !until.IsZero() && !now.Before(until)
 	// If a token is rejected soon after it was obtained, the policy probably forbids the request.
 	// Keep the token, so that requests for forbidden keys do not each trigger a login.
-	other := token.Reveal() != refused.Reveal() || now.Sub(since) < loginPause
-	if !token.IsZero() && !ended && other {
+	reusable := token.Reveal() != rejected.Reveal() || now.Sub(since) < minLoginInterval
+	if !token.IsZero() && !expired && reusable {
 		return token, nil
 	}
 	if failed != seen { // a login failed while this caller was waiting
-		return secret.Text{}, why
+		return secret.Text{}, loginErr
 	}
-	token, until, err := c.newToken(ctx)
+	token, until, err := c.fetchToken(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {
 		if ctx.Err() == nil { // do not share this caller's cancellation with the waiters
-			c.failed, c.why = c.failed+1, err
+			c.loginFailures, c.lastLoginErr = c.loginFailures+1, err
 		}
 		return secret.Text{}, err
 	}
-	c.token, c.since, c.until = token, now, until
+	c.token, c.tokenIssued, c.tokenRefreshAt = token, now, until
 	return token, nil
 }
 
-func (c *Client) newToken(ctx context.Context) (secret.Text, time.Time, error) {
+func (c *Client) fetchToken(ctx context.Context) (secret.Text, time.Time, error) {
 	if c.cfg.TokenFile != "" {
-		text, err := secretFile(c.cfg.TokenFile)
+		text, err := readSecretFile(c.cfg.TokenFile)
 		if err != nil {
-			return secret.Text{}, time.Time{}, unavailable(err)
+			return secret.Text{}, time.Time{}, unavailableError(err)
 		}
 		return secret.NewText(text), time.Time{}, nil
 	}
-	id, err := secretFile(c.cfg.SecretIDFile)
+	id, err := readSecretFile(c.cfg.SecretIDFile)
 	if err != nil {
-		return secret.Text{}, time.Time{}, unavailable(err)
+		return secret.Text{}, time.Time{}, unavailableError(err)
 	}
 	in := struct {
 		RoleID   string `json:"role_id"`
@@ -259,14 +259,14 @@ func (c *Client) newToken(ctx context.Context) (secret.Text, time.Time, error) {
 			Seconds int64  `json:"lease_duration"`
 		} `json:"auth"`
 	}
-	if _, err := c.once(ctx, http.MethodPost, "auth/approle/login", secret.Text{}, in, &out); err != nil {
-		if s := (*statusError)(nil); errors.As(err, &s) && !again(err) {
+	if _, err := c.doRequest(ctx, http.MethodPost, "auth/approle/login", secret.Text{}, in, &out); err != nil {
+		if s := (*statusError)(nil); errors.As(err, &s) && !isRetryable(err) {
 			return secret.Text{}, time.Time{}, &kms.Error{Code: kms.AccessDenied, Message: "Access Denied", Err: fmt.Errorf("AppRole login: %w", err)}
 		}
 		return secret.Text{}, time.Time{}, err
 	}
 	if out.Auth.Token == "" {
-		return secret.Text{}, time.Time{}, unavailable(errors.New("vault: AppRole login returned no token"))
+		return secret.Text{}, time.Time{}, unavailableError(errors.New("vault: AppRole login returned no token"))
 	}
 	until := time.Time{}
 	if s := min(out.Auth.Seconds, int64(365*24*time.Hour/time.Second)); s > 0 {
@@ -277,7 +277,7 @@ func (c *Client) newToken(ctx context.Context) (secret.Text, time.Time, error) {
 
 // readSecretFile reads a token or secret ID from a file. The file must be writable only by its
 // owner and must not be world-readable.
-func secretFile(path string) (string, error) {
+func readSecretFile(path string) (string, error) {
 	text, err := keyfile.ReadGroupLine(path)
 	if err == nil && strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		err = fmt.Errorf("%s must contain only a token, but has whitespace or non-ASCII characters", path)
@@ -294,7 +294,7 @@ func (c *Config) CheckFiles() error {
 		if path == "" {
 			continue
 		}
-		if _, err := secretFile(path); err != nil {
+		if _, err := readSecretFile(path); err != nil {
 			return err
 		}
 	}

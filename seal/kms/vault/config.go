@@ -38,15 +38,15 @@ type Config struct {
 
 // Defaults and limits.
 const (
-	defaultTimeout = 5 * time.Second
-	defaultTries   = 3
-	maxTries       = 10
-	maxConns       = 32       // concurrent connections to Vault; further calls wait
-	maxResponse    = 64 << 10 // response body bytes; normal responses have a few hundred
-	maxHeader      = 16 << 10 // response header bytes
-	maxPause       = 2 * time.Second
-	firstPause     = 100 * time.Millisecond
-	loginPause     = 10 * time.Second // between logins caused by a rejected token
+	defaultTimeout   = 5 * time.Second
+	defaultTries     = 3
+	maxTries         = 10
+	maxConns         = 32       // concurrent connections to Vault; further calls wait
+	maxResponse      = 64 << 10 // response body bytes; normal responses have a few hundred
+	maxHeader        = 16 << 10 // response header bytes
+	maxBackoff       = 2 * time.Second
+	minBackoff       = 100 * time.Millisecond
+	minLoginInterval = 10 * time.Second // between logins caused by a rejected token
 )
 
 func (c *Config) validate() error {
@@ -59,24 +59,24 @@ func (c *Config) validate() error {
 	switch {
 	case err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || strings.Trim(u.Path, "/") != "":
 		return errors.New("vault: --vault-address is invalid; use https://HOST:PORT")
-	case u.Scheme != "https" && (u.Scheme != "http" || !loopback.Host(u.Hostname())):
+	case u.Scheme != "https" && (u.Scheme != "http" || !loopback.IsHost(u.Hostname())):
 		return errors.New("vault: --vault-address must start with https://, because keys are sent over this connection; http:// is allowed only for loopback addresses")
 	case c.Rand == nil || c.Now == nil:
 		return errors.New("vault: a random source and a clock are required")
 	}
-	ways := 0
+	authMethods := 0
 	for _, set := range []bool{!c.Token.IsZero(), c.TokenFile != "", c.RoleID != ""} {
 		if set {
-			ways++
+			authMethods++
 		}
 	}
-	if ways != 1 || (c.RoleID != "") != (c.SecretIDFile != "") {
+	if authMethods != 1 || (c.RoleID != "") != (c.SecretIDFile != "") {
 		return errors.New("vault: set either --vault-token-file, or --vault-role-id with --vault-secret-id-file")
 	}
 	c.Address = u.Scheme + "://" + u.Host
 	c.Mount = strings.Trim(c.Mount, "/")
 	c.Mount = cmp.Or(c.Mount, "transit")
-	if !validMount(c.Mount) || strings.ContainsFunc(c.Namespace, func(r rune) bool { return r <= ' ' || r > '~' }) {
+	if !isValidMount(c.Mount) || strings.ContainsFunc(c.Namespace, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return errors.New("vault: --vault-mount or --vault-namespace is invalid; use letters, digits and - _ . /")
 	}
 	if c.Timeout <= 0 {
@@ -91,9 +91,9 @@ func (c *Config) validate() error {
 
 // isValidMount reports whether m is a slash-separated path of valid segments, which excludes "."
 // and "..".
-func validMount(m string) bool {
+func isValidMount(m string) bool {
 	for s := range strings.SplitSeq(m, "/") {
-		if !validSegment(s) {
+		if !isValidSegment(s) {
 			return false
 		}
 	}
@@ -102,7 +102,7 @@ func validMount(m string) bool {
 
 // isValidSegment reports whether s is safe to use as one URL path segment, so that it cannot
 // address a different Vault path.
-func validSegment(s string) bool {
+func isValidSegment(s string) bool {
 	return s != "" && s[0] != '.' && !strings.ContainsFunc(s, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("-_.", r)
 	})
@@ -110,7 +110,7 @@ func validSegment(s string) bool {
 
 // newHTTPClient returns a client that never follows redirects, so the token is sent only to the
 // configured address.
-func (c *Config) httpClient() (*http.Client, error) {
+func (c *Config) newHTTPClient() (*http.Client, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CAFile != "" {
 		conf.RootCAs = x509.NewCertPool()

@@ -12,13 +12,13 @@ import (
 	"holdfast/seal/kms/vault"
 )
 
-func TestCertificateAndConfigurationAreChecked(t *testing.T) {
-	f := newFake(t)
-	good := f.config(t, newClock())
-	one, _ := contexts()
+func TestConfigAndCertificateValidation(t *testing.T) {
+	f := newFakeVault(t)
+	good := f.config(t, newFakeClock())
+	one, _ := testContexts()
 	stranger := good
 	stranger.CAFile, stranger.Tries = "", 1
-	_, err := client(t, stranger).GenerateDataKey(t.Context(), "derived", one)
+	_, err := newTestClient(t, stranger).GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.Unavailable)
 	if len(f.calls) > 0 {
 		t.Error("token was sent to a server with an untrusted certificate")
@@ -44,18 +44,18 @@ func TestCertificateAndConfigurationAreChecked(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	c := client(t, good)
+	c := newTestClient(t, good)
 	shown := fmt.Sprintf("%v %+v %#v %v %+v %#v", c, c, c, good, good, good)
 	if strings.Contains(shown, "canary") {
 		t.Errorf("token leaked in %s", shown)
 	}
 }
 
-func TestConfigErrorsNameTheMistake(t *testing.T) {
-	good := newFake(t).config(t, newClock())
+func TestConfigErrorMessages(t *testing.T) {
+	good := newFakeVault(t).config(t, newFakeClock())
 	empty, two := filepath.Join(t.TempDir(), "empty"), filepath.Join(t.TempDir(), "two")
-	write(t, empty, "\r\n")
-	write(t, two, "t-canary t-canary")
+	writeFile(t, empty, "\r\n")
+	writeFile(t, two, "t-canary t-canary")
 	for want, edit := range map[string]func(*vault.Config){
 		"use https://vault.example:8200":   func(c *vault.Config) { c.Address = "vault.example:8200" },
 		empty + " is empty":                func(c *vault.Config) { c.TokenFile = empty },

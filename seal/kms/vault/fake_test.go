@@ -21,17 +21,17 @@ import (
 )
 
 // fakeVault implements Vault's Transit engine and AppRole login according to their documentation.
-type fake struct {
+type fakeVault struct {
 	*httptest.Server
-	mu     sync.Mutex
-	keys   map[string]*fakeKey
-	tokens map[string]bool
-	role   [2]string // role ID, secret ID
-	logins int
-	calls  []string // method and path
-	sealed bool
-	old    bool                                              // behave like Vault before 1.13
-	trap   func(w http.ResponseWriter, r *http.Request) bool // returns true if it handled the request
+	mu         sync.Mutex
+	keys       map[string]*fakeKey
+	tokens     map[string]bool
+	role       [2]string // role ID, secret ID
+	logins     int
+	calls      []string // method and path
+	sealed     bool
+	ignoresAAD bool                                              // behave like Vault before 1.13
+	intercept  func(w http.ResponseWriter, r *http.Request) bool // returns true if it handled the request
 }
 
 type fakeKey struct {
@@ -40,9 +40,9 @@ type fakeKey struct {
 	key     [32]byte
 }
 
-func newFake(t testing.TB) *fake {
+func newFakeVault(t testing.TB) *fakeVault {
 	t.Helper()
-	f := &fake{keys: map[string]*fakeKey{
+	f := &fakeVault{keys: map[string]*fakeKey{
 		"derived": {kind: "aes256-gcm96", derived: true, key: sha256.Sum256([]byte("1"))},
 		"plain":   {kind: "aes256-gcm96", key: sha256.Sum256([]byte("2"))},
 		"rsa":     {kind: "rsa-4096"},
@@ -52,12 +52,12 @@ func newFake(t testing.TB) *fake {
 	return f
 }
 
-func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (f *fakeVault) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	path := strings.TrimPrefix(r.URL.Path, "/v1/")
 	f.calls = append(f.calls, r.Method+" "+path)
-	if f.trap != nil && f.trap(w, r) {
+	if f.intercept != nil && f.intercept(w, r) {
 		return
 	}
 	if path == "sys/health" {
@@ -65,7 +65,7 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if f.sealed {
-		refuse(w, 503, "Vault is sealed")
+		writeError(w, 503, "Vault is sealed")
 		return
 	}
 	var in struct {
@@ -81,56 +81,56 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if path == "auth/approle/login" {
 		f.logins++
 		if [2]string{in.RoleID, in.SecretID} != f.role {
-			refuse(w, 400, "invalid role or secret ID")
+			writeError(w, 400, "invalid role or secret ID")
 			return
 		}
 		f.tokens["t-login-canary"] = true
-		answer(w, map[string]any{"auth": map[string]any{"client_token": "t-login-canary", "lease_duration": 3600}})
+		writeJSON(w, map[string]any{"auth": map[string]any{"client_token": "t-login-canary", "lease_duration": 3600}})
 		return
 	}
 	if !f.tokens[r.Header.Get("X-Vault-Token")] || strings.Contains(path, "forbidden") {
-		refuse(w, 403, "permission denied")
+		writeError(w, 403, "permission denied")
 		return
 	}
-	if f.old {
+	if f.ignoresAAD {
 		in.AAD = nil
 	}
-	f.transit(w, path, in.Plaintext, in.Ciphertext, in.Context, in.AAD)
+	f.serveTransit(w, path, in.Plaintext, in.Ciphertext, in.Context, in.AAD)
 }
 
-func (f *fake) transit(w http.ResponseWriter, path string, plaintext []byte, ciphertext string, context, aad []byte) {
+func (f *fakeVault) serveTransit(w http.ResponseWriter, path string, plaintext []byte, ciphertext string, context, aad []byte) {
 	name := path[strings.LastIndexByte(path, '/')+1:]
 	k := f.keys[name]
 	if k == nil && strings.HasPrefix(path, "transit/keys/") {
-		refuse(w, 404)
+		writeError(w, 404)
 		return
 	}
 	if k == nil {
-		refuse(w, 400, "encryption key not found")
+		writeError(w, 400, "encryption key not found")
 		return
 	}
 	switch strings.TrimSuffix(path, name) {
 	case "transit/keys/":
-		answer(w, data{"type": k.kind, "derived": k.derived, "name": name})
+		writeJSON(w, data{"type": k.kind, "derived": k.derived, "name": name})
 	case "transit/datakey/plaintext/":
 		plaintext = make([]byte, 32)
 		_, _ = rand.Read(plaintext)
 		if k.derived && len(context) == 0 {
-			refuse(w, 400, "missing 'context' for key derivation")
+			writeError(w, 400, "missing 'context' for key derivation")
 			return
 		}
-		answer(w, data{"plaintext": plaintext, "ciphertext": k.seal(plaintext, context, nil)})
+		writeJSON(w, data{"plaintext": plaintext, "ciphertext": k.seal(plaintext, context, nil)})
 	case "transit/encrypt/":
-		answer(w, data{"ciphertext": k.seal(plaintext, context, aad)})
+		writeJSON(w, data{"ciphertext": k.seal(plaintext, context, aad)})
 	case "transit/decrypt/":
 		plain, err := k.open(ciphertext, context, aad)
 		if err != nil {
-			refuse(w, 400, "cipher: message authentication failed")
+			writeError(w, 400, "cipher: message authentication failed")
 			return
 		}
-		answer(w, data{"plaintext": plain})
+		writeJSON(w, data{"plaintext": plain})
 	default:
-		refuse(w, 404, "no handler for route")
+		writeError(w, 404, "no handler for route")
 	}
 }
 
@@ -160,26 +160,26 @@ func (k *fakeKey) open(text string, context, aad []byte) ([]byte, error) {
 
 type data map[string]any
 
-func answer(w http.ResponseWriter, v any) {
+func writeJSON(w http.ResponseWriter, v any) {
 	if d, ok := v.(data); ok {
 		v = map[string]any{"data": d, "request_id": "x"}
 	}
 	_ = json.NewEncoder(w).Encode(v)
 }
 
-func refuse(w http.ResponseWriter, status int, errors ...string) {
+func writeError(w http.ResponseWriter, status int, errors ...string) {
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(map[string]any{"errors": errors})
 }
 
 // update calls change with the lock held, so that it is safe while the server is running.
-func (f *fake) set(change func()) {
+func (f *fakeVault) update(change func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change()
 }
 
-func (f *fake) count(call string) (n int) {
+func (f *fakeVault) countCalls(call string) (n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range f.calls {
@@ -191,14 +191,14 @@ func (f *fake) count(call string) (n int) {
 }
 
 // config returns a valid configuration with a static token.
-func (f *fake) config(t testing.TB, c *clock) vault.Config {
+func (f *fakeVault) config(t testing.TB, c *fakeClock) vault.Config {
 	t.Helper()
 	ca := filepath.Join(t.TempDir(), "ca.pem")
-	write(t, ca, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: f.Certificate().Raw})))
+	writeFile(t, ca, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: f.Certificate().Raw})))
 	return vault.Config{Address: f.URL, CAFile: ca, Token: secret.NewText("t-root-canary"), Rand: rand.Reader, Now: c.Now}
 }
 
-func write(t testing.TB, path, text string) {
+func writeFile(t testing.TB, path, text string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)

@@ -14,65 +14,65 @@ import (
 // deleted and recreated. Rejections are cached just long enough to limit the load on Vault, so that
 // a fix takes effect quickly.
 const (
-	modeAge    = 5 * time.Minute
-	refusalAge = 10 * time.Second
-	maxModes   = 1024
+	modeCacheTTL      = 5 * time.Minute
+	rejectionCacheTTL = 10 * time.Second
+	maxCachedModes    = 1024
 )
 
 // keyMode records how a master key binds data keys to their context.
 type keyMode struct {
-	mode  byte
-	until time.Time
-	binds bool  // Vault is known to enforce associated data
-	err   error // non-nil if the key was rejected
+	mode        byte
+	expires     time.Time
+	aadVerified bool  // Vault is known to enforce associated data
+	err         error // non-nil if the key was rejected
 }
 
 // modeLookup is an in-flight query for the mode of a key. Concurrent callers share one lookup.
-type inquiry struct {
+type modeLookup struct {
 	done chan struct{}
 	mode byte
 	err  error
 }
 
 // getMode returns the context binding mode of a master key, from the cache if possible.
-func (c *Client) mode(ctx context.Context, keyID string) (byte, error) {
+func (c *Client) getMode(ctx context.Context, keyID string) (byte, error) {
 	c.mu.Lock()
 	known := c.modes[keyID]
-	if c.cfg.Now().Before(known.until) {
+	if c.cfg.Now().Before(known.expires) {
 		c.mu.Unlock()
 		return known.mode, known.err
 	}
-	q := c.inquiries[keyID]
+	q := c.modeLookups[keyID]
 	if q == nil {
-		q = &inquiry{done: make(chan struct{})}
-		c.inquiries[keyID] = q
+		q = &modeLookup{done: make(chan struct{})}
+		c.modeLookups[keyID] = q
 		// Detach the lookup from ctx, so that canceling the first caller does not fail the others.
 		// Each request has its own timeout.
-		go c.inquire(context.WithoutCancel(ctx), keyID, known.binds, q)
+		go c.runModeLookup(context.WithoutCancel(ctx), keyID, known.aadVerified, q)
 	}
 	c.mu.Unlock()
 	select {
 	case <-q.done:
 		return q.mode, q.err
 	case <-ctx.Done():
-		return 0, unavailable(ctx.Err())
+		return 0, unavailableError(ctx.Err())
 	}
 }
 
-func (c *Client) inquire(ctx context.Context, keyID string, binds bool, q *inquiry) {
-	m, err := c.look(ctx, keyID, binds)
+func (c *Client) runModeLookup(ctx context.Context, keyID string, aadVerified bool, q *modeLookup) {
+	m, err := c.fetchKeyMode(ctx, keyID, aadVerified)
 	q.mode, q.err = m.mode, err
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.inquiries, keyID)
+	delete(c.modeLookups, keyID)
 	close(q.done)
 	switch {
 	case kms.CodeOf(err) == kms.InvalidUsage:
-		m = keyMode{until: c.cfg.Now().Add(refusalAge), err: err}
+		m = keyMode{expires: c.cfg.Now().Add(rejectionCacheTTL), err: err}
 	case err != nil:
 		return
 	}
-	if len(c.modes) >= maxModes {
+	if len(c.modes) >= maxCachedModes {
 		clear(c.modes)
 	}
 	c.modes[keyID] = m
@@ -80,7 +80,7 @@ func (c *Client) inquire(ctx context.Context, keyID string, binds bool, q *inqui
 
 // fetchKeyMode reads a key's type from Vault and determines its mode. If aadVerified is set, an
 // earlier probe succeeded and is not repeated.
-func (c *Client) look(ctx context.Context, keyID string, binds bool) (keyMode, error) {
+func (c *Client) fetchKeyMode(ctx context.Context, keyID string, aadVerified bool) (keyMode, error) {
 	var out struct {
 		Data struct {
 			Type    string `json:"type"`
@@ -88,21 +88,21 @@ func (c *Client) look(ctx context.Context, keyID string, binds bool) (keyMode, e
 			Deleted bool   `json:"soft_deleted"` // OpenBao
 		} `json:"data"`
 	}
-	if err := c.call(ctx, http.MethodGet, c.cfg.Mount+"/keys/"+keyID, nil, &out); err != nil {
-		return keyMode{}, translate(err, keyID, false)
+	if err := c.callWithRetry(ctx, http.MethodGet, c.cfg.Mount+"/keys/"+keyID, nil, &out); err != nil {
+		return keyMode{}, toKMSError(err, keyID, false)
 	}
-	m := keyMode{mode: modeAssociated, until: c.cfg.Now().Add(modeAge), binds: binds}
+	m := keyMode{mode: modeAssociated, expires: c.cfg.Now().Add(modeCacheTTL), aadVerified: aadVerified}
 	switch {
 	case out.Data.Deleted:
 		return keyMode{}, &kms.Error{Code: kms.InvalidState, Message: fmt.Sprintf("%s is pending deletion.", keyID)}
-	case !aead(out.Data.Type):
+	case !isAEADKeyType(out.Data.Type):
 		return keyMode{}, &kms.Error{Code: kms.InvalidUsage, Message: fmt.Sprintf("%s cannot wrap data keys with an encryption context.", keyID),
 			Err: fmt.Errorf("vault: unsupported key type %.40q; create a key of type aes256-gcm96", out.Data.Type)}
 	case out.Data.Derived:
 		m.mode = modeDerived
-	case !binds:
+	case !aadVerified:
 		var err error
-		if m.binds, err = c.probe(ctx, keyID); err != nil {
+		if m.aadVerified, err = c.probeAssociatedData(ctx, keyID); err != nil {
 			return keyMode{}, err
 		}
 	}
@@ -112,13 +112,13 @@ func (c *Client) look(ctx context.Context, keyID string, binds bool) (keyMode, e
 // probeAssociatedData checks whether Vault enforces associated data. Vault before 1.13 silently
 // ignores it, so its ciphertexts would decrypt under any context. If the token may encrypt but not
 // decrypt, the check is impossible, and the key is accepted unverified.
-func (c *Client) probe(ctx context.Context, keyID string) (binds bool, err error) {
+func (c *Client) probeAssociatedData(ctx context.Context, keyID string) (verified bool, err error) {
 	const text = "holdfast probe"
-	ciphertext, err := c.wrap(ctx, keyID, []byte(text), []byte("one context"))
+	ciphertext, err := c.transitEncrypt(ctx, keyID, []byte(text), []byte("one context"))
 	if err != nil {
 		return false, err
 	}
-	plain, err := c.unwrap(ctx, keyID, wrapped{Ciphertext: ciphertext, AAD: []byte("another context")})
+	plain, err := c.transitDecrypt(ctx, keyID, decryptRequest{Ciphertext: ciphertext, AAD: []byte("another context")})
 	switch code := kms.CodeOf(err); {
 	case code == kms.Internal: // decryption failed, as it should
 		return true, nil
@@ -127,7 +127,7 @@ func (c *Client) probe(ctx context.Context, keyID string) (binds bool, err error
 	case err != nil:
 		return false, err
 	case string(plain) != text:
-		return false, unavailable(errors.New("vault: decrypt response does not match the probe plaintext"))
+		return false, unavailableError(errors.New("vault: decrypt response does not match the probe plaintext"))
 	}
 	return false, &kms.Error{Code: kms.InvalidUsage, Message: fmt.Sprintf("%s cannot wrap data keys with an encryption context: "+
 		"its Vault ignores associated data. Upgrade Vault to version 1.13 or later, or use a key with derived=true.", keyID)}

@@ -11,12 +11,12 @@ import (
 )
 
 // A Vault that ignores associated data would not bind data keys to their context.
-func TestVaultThatIgnoresAssociatedDataIsRefused(t *testing.T) {
-	f := newFake(t)
-	f.old = true
-	clk := newClock()
-	c := client(t, f.config(t, clk))
-	one, _ := contexts()
+func TestRejectsVaultIgnoringAssociatedData(t *testing.T) {
+	f := newFakeVault(t)
+	f.ignoresAAD = true
+	clk := newFakeClock()
+	c := newTestClient(t, f.config(t, clk))
+	one, _ := testContexts()
 	var err error
 	for range 10 {
 		_, err = c.GenerateDataKey(t.Context(), "plain", one)
@@ -31,42 +31,42 @@ func TestVaultThatIgnoresAssociatedDataIsRefused(t *testing.T) {
 	if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil {
 		t.Errorf("a derived key needs no associated data: %v", err)
 	}
-	f.set(func() { f.old = false }) // simulate an upgrade
-	clk.pass(time.Minute)
+	f.update(func() { f.ignoresAAD = false }) // simulate an upgrade
+	clk.advance(time.Minute)
 	if _, err := c.GenerateDataKey(t.Context(), "plain", one); err != nil {
 		t.Error(err)
 	}
 }
 
 // Earlier Holdfast releases wrapped data keys with Vault versions that ignored associated data.
-func TestKeysOfAnOldVaultOpenAfterItsUpgrade(t *testing.T) {
-	f := newFake(t)
-	c := client(t, f.config(t, newClock()))
-	one, two := contexts()
+func TestOldBlobsDecryptAfterVaultUpgrade(t *testing.T) {
+	f := newFakeVault(t)
+	c := newTestClient(t, f.config(t, newFakeClock()))
+	one, two := testContexts()
 	bound, err := c.GenerateDataKey(t.Context(), "plain", one) // the probe succeeds and is cached
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.set(func() { f.old = true })
+	f.update(func() { f.ignoresAAD = true })
 	d, err := c.GenerateDataKey(t.Context(), "plain", one)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.set(func() { f.old = false })
-	if got, err := c.Decrypt(t.Context(), "plain", d.Blob, one); err != nil || !same(t, got, d.Key) {
+	f.update(func() { f.ignoresAAD = false })
+	if got, err := c.Decrypt(t.Context(), "plain", d.Blob, one); err != nil || !keysEqual(t, got, d.Key) {
 		t.Errorf("decrypting the old blob: %v", err)
 	}
 	_, err = c.Decrypt(t.Context(), "plain", bound.Blob, two)
 	wantCode(t, err, kms.Internal)
 }
 
-func TestAKeyIsProbedOnce(t *testing.T) {
-	f, clk := newFake(t), newClock()
-	c := client(t, f.config(t, clk))
-	one, _ := contexts()
+func TestKeyIsProbedOnce(t *testing.T) {
+	f, clk := newFakeVault(t), newFakeClock()
+	c := newTestClient(t, f.config(t, clk))
+	one, _ := testContexts()
 	counts := func(looks, decrypts int) {
 		t.Helper()
-		if l, d := f.count("GET transit/keys/plain"), f.count("POST transit/decrypt/plain"); l != looks || d != decrypts {
+		if l, d := f.countCalls("GET transit/keys/plain"), f.countCalls("POST transit/decrypt/plain"); l != looks || d != decrypts {
 			t.Errorf("%d key reads and %d probes, want %d and %d", l, d, looks, decrypts)
 		}
 	}
@@ -80,7 +80,7 @@ func TestAKeyIsProbedOnce(t *testing.T) {
 	}
 	wait.Wait()
 	counts(1, 1)
-	clk.pass(time.Hour)
+	clk.advance(time.Hour)
 	if _, err := c.GenerateDataKey(t.Context(), "plain", one); err != nil {
 		t.Error(err)
 	}
@@ -89,17 +89,17 @@ func TestAKeyIsProbedOnce(t *testing.T) {
 
 // A token without decrypt permission cannot run the probe, but must still be able to generate data
 // keys.
-func TestANodeThatMayOnlyWriteGoesOn(t *testing.T) {
-	f := newFake(t)
-	f.trap = func(w http.ResponseWriter, r *http.Request) bool {
+func TestEncryptOnlyTokenSkipsProbe(t *testing.T) {
+	f := newFakeVault(t)
+	f.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 		forbidden := strings.Contains(r.URL.Path, "/decrypt/")
 		if forbidden {
-			refuse(w, http.StatusForbidden, "permission denied")
+			writeError(w, http.StatusForbidden, "permission denied")
 		}
 		return forbidden
 	}
-	one, _ := contexts()
-	if _, err := client(t, f.config(t, newClock())).GenerateDataKey(t.Context(), "plain", one); err != nil {
+	one, _ := testContexts()
+	if _, err := newTestClient(t, f.config(t, newFakeClock())).GenerateDataKey(t.Context(), "plain", one); err != nil {
 		t.Error(err)
 	}
 }

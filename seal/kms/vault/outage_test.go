@@ -19,29 +19,29 @@ import (
 
 // blackholeListener is a listener whose connections can silently stop responding, as if a firewall
 // had dropped their state.
-type mute struct {
+type blackholeListener struct {
 	net.Listener
 	mu    sync.Mutex
-	conns []*muteConn
+	conns []*blackholeConn
 }
 
-type muteConn struct {
+type blackholeConn struct {
 	net.Conn
 	dead atomic.Bool
 }
 
-func (m *mute) Accept() (net.Conn, error) {
+func (m *blackholeListener) Accept() (net.Conn, error) {
 	c, err := m.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.conns = append(m.conns, &muteConn{Conn: c})
+	m.conns = append(m.conns, &blackholeConn{Conn: c})
 	return m.conns[len(m.conns)-1], nil
 }
 
-func (c *muteConn) Write(b []byte) (int, error) {
+func (c *blackholeConn) Write(b []byte) (int, error) {
 	if c.dead.Load() {
 		return len(b), nil
 	}
@@ -49,7 +49,7 @@ func (c *muteConn) Write(b []byte) (int, error) {
 }
 
 // blackholeAll makes all existing connections discard their writes.
-func (m *mute) die() {
+func (m *blackholeListener) blackholeAll() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range m.conns {
@@ -60,12 +60,12 @@ func (m *mute) die() {
 // connKey is the context key for a request's connection.
 type connKey struct{}
 
-func TestAConnectionThatDiedSilentlyIsNotUsedAgain(t *testing.T) {
+func TestDeadConnectionIsNotReused(t *testing.T) {
 	slowtest.Integration(t)
-	f := newFake(t)
+	f := newFakeVault(t)
 	var onDead atomic.Int32 // requests received on dead connections
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Context().Value(connKey{}).(*muteConn).dead.Load() {
+		if r.Context().Value(connKey{}).(*blackholeConn).dead.Load() {
 			onDead.Add(1)
 		}
 		f.ServeHTTP(w, r)
@@ -73,20 +73,20 @@ func TestAConnectionThatDiedSilentlyIsNotUsedAgain(t *testing.T) {
 	s.Config.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		return context.WithValue(ctx, connKey{}, c.(*tls.Conn).NetConn())
 	}
-	line := &mute{Listener: s.Listener}
+	line := &blackholeListener{Listener: s.Listener}
 	s.Listener, s.EnableHTTP2 = line, true // Vault enables HTTP/2
 	s.StartTLS()
 	defer s.Close()
-	cfg := f.config(t, newClock())
+	cfg := f.config(t, newFakeClock())
 	// on a busy machine, even an attempt on a new connection may time out
 	cfg.Address, cfg.Timeout, cfg.Tries = s.URL, time.Second, 5
-	c := client(t, cfg)
-	one, _ := contexts()
+	c := newTestClient(t, cfg)
+	one, _ := testContexts()
 	for range 2 {
 		if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil {
 			t.Fatal(err)
 		}
-		line.die()
+		line.blackholeAll()
 	}
 	if n := onDead.Load(); n > 1 {
 		t.Errorf("%d requests were sent on connections that had died", n)
@@ -94,32 +94,32 @@ func TestAConnectionThatDiedSilentlyIsNotUsedAgain(t *testing.T) {
 }
 
 // notifyingContext calls onWait when a caller starts waiting on Done.
-type arriving struct {
+type notifyingContext struct {
 	context.Context
-	arrived func()
+	onWait func()
 }
 
-func (a arriving) Done() <-chan struct{} {
-	a.arrived()
+func (a notifyingContext) Done() <-chan struct{} {
+	a.onWait()
 	return a.Context.Done()
 }
 
-func TestWhoWaitsForALoginThatFailsIsAnsweredWithIt(t *testing.T) {
-	f := newFake(t)
-	cfg := f.config(t, newClock())
+func TestWaitersShareLoginFailure(t *testing.T) {
+	f := newFakeVault(t)
+	cfg := f.config(t, newFakeClock())
 	cfg.Token, cfg.RoleID, cfg.SecretIDFile, cfg.Tries = secret.Text{}, "role", filepath.Join(t.TempDir(), "id"), 1
-	write(t, cfg.SecretIDFile, "s-canary")
-	c := client(t, cfg)
+	writeFile(t, cfg.SecretIDFile, "s-canary")
+	c := newTestClient(t, cfg)
 	asked, fail := make(chan struct{}, 100), make(chan struct{})
-	f.set(func() {
-		f.trap = func(w http.ResponseWriter, _ *http.Request) bool {
+	f.update(func() {
+		f.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
 			asked <- struct{}{}
 			<-fail
-			refuse(w, http.StatusServiceUnavailable)
+			writeError(w, http.StatusServiceUnavailable)
 			return true
 		}
 	})
-	one, _ := contexts()
+	one, _ := testContexts()
 	var all, waiting sync.WaitGroup
 	ask := func(ctx context.Context) {
 		_, err := c.GenerateDataKey(ctx, "derived", one)
@@ -131,7 +131,7 @@ func TestWhoWaitsForALoginThatFailsIsAnsweredWithIt(t *testing.T) {
 	<-asked
 	for range 20 {
 		waiting.Add(1)
-		all.Go(func() { ask(arriving{t.Context(), sync.OnceFunc(waiting.Done)}) })
+		all.Go(func() { ask(notifyingContext{t.Context(), sync.OnceFunc(waiting.Done)}) })
 	}
 	waiting.Wait()
 	close(fail)
@@ -139,7 +139,7 @@ func TestWhoWaitsForALoginThatFailsIsAnsweredWithIt(t *testing.T) {
 	if n := len(asked); n != 0 {
 		t.Errorf("%d waiters attempted their own login", n)
 	}
-	f.set(func() { f.trap = nil })
+	f.update(func() { f.intercept = nil })
 	if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil {
 		t.Errorf("after the outage: %v", err)
 	}

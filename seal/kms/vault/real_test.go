@@ -22,7 +22,7 @@ func TestRealVault(t *testing.T) {
 	if address == "" {
 		t.Skip("HOLDFAST_TEST_VAULT is not set")
 	}
-	c := client(t, vault.Config{Address: address, Token: secret.NewText(token), Rand: rand.Reader, Now: time.Now, CAFile: os.Getenv("HOLDFAST_TEST_VAULT_CA")})
+	c := newTestClient(t, vault.Config{Address: address, Token: secret.NewText(token), Rand: rand.Reader, Now: time.Now, CAFile: os.Getenv("HOLDFAST_TEST_VAULT_CA")})
 	do := func(method, path, body string) string {
 		t.Helper()
 		req, _ := http.NewRequestWithContext(t.Context(), method, address+"/v1/"+path, strings.NewReader(body))
@@ -41,8 +41,8 @@ func TestRealVault(t *testing.T) {
 	do("POST", "transit/keys/"+derived, `{"derived":true}`)
 	do("POST", "transit/keys/"+plain, `{}`)
 	do("POST", "transit/keys/"+rsa, `{"type":"rsa-2048"}`)
-	conforms(t, c, derived, plain)
-	one, _ := contexts()
+	checkConformance(t, c, derived, plain)
+	one, _ := testContexts()
 	_, err := c.GenerateDataKey(t.Context(), rsa, one)
 	wantCode(t, err, kms.InvalidUsage)
 	d, err := c.GenerateDataKey(t.Context(), derived, one)
@@ -50,14 +50,14 @@ func TestRealVault(t *testing.T) {
 		t.Fatal(err)
 	}
 	do("POST", "transit/keys/"+derived+"/rotate", "")
-	if got, err := c.Decrypt(t.Context(), derived, d.Blob, one); err != nil || !same(t, got, d.Key) {
+	if got, err := c.Decrypt(t.Context(), derived, d.Blob, one); err != nil || !keysEqual(t, got, d.Key) {
 		t.Errorf("after a rotation: %v", err)
 	}
 	do("POST", "transit/keys/"+derived+"/config", `{"min_decryption_version":2}`)
 	_, err = c.Decrypt(t.Context(), derived, d.Blob, one)
 	wantCode(t, err, kms.InvalidState)
 	do("POST", "transit/keys/"+derived+"/config", `{"min_decryption_version":1}`)
-	bad := client(t, vault.Config{Address: address, Token: secret.NewText("canary"), Rand: rand.Reader, Now: time.Now, CAFile: os.Getenv("HOLDFAST_TEST_VAULT_CA")})
+	bad := newTestClient(t, vault.Config{Address: address, Token: secret.NewText("canary"), Rand: rand.Reader, Now: time.Now, CAFile: os.Getenv("HOLDFAST_TEST_VAULT_CA")})
 	_, err = bad.Decrypt(t.Context(), derived, d.Blob, one)
 	wantCode(t, err, kms.AccessDenied)
 
@@ -67,10 +67,10 @@ func TestRealVault(t *testing.T) {
 	do("PUT", "sys/policies/acl/hf", `{"policy":"`+policy+`"}`)
 	do("POST", "auth/approle/role/hf", `{"token_policies":"hf"}`)
 	dir := t.TempDir()
-	write(t, filepath.Join(dir, "id"), field(do("POST", "auth/approle/role/hf/secret-id", ""), `"secret_id":"`))
-	role := client(t, vault.Config{Address: address, RoleID: field(do("GET", "auth/approle/role/hf/role-id", ""), `"role_id":"`),
+	writeFile(t, filepath.Join(dir, "id"), extractJSONString(do("POST", "auth/approle/role/hf/secret-id", ""), `"secret_id":"`))
+	role := newTestClient(t, vault.Config{Address: address, RoleID: extractJSONString(do("GET", "auth/approle/role/hf/role-id", ""), `"role_id":"`),
 		SecretIDFile: filepath.Join(dir, "id"), Rand: rand.Reader, Now: time.Now, CAFile: os.Getenv("HOLDFAST_TEST_VAULT_CA")})
-	if got, err := role.Decrypt(t.Context(), derived, d.Blob, one); err != nil || !same(t, got, d.Key) {
+	if got, err := role.Decrypt(t.Context(), derived, d.Blob, one); err != nil || !keysEqual(t, got, d.Key) {
 		t.Errorf("AppRole: %v", err)
 	}
 	if _, err := role.GenerateDataKey(t.Context(), derived, one); err != nil {
@@ -80,7 +80,7 @@ func TestRealVault(t *testing.T) {
 	wantCode(t, err, kms.AccessDenied)
 }
 
-func field(text, name string) string {
+func extractJSONString(text, name string) string {
 	_, rest, _ := strings.Cut(text, name)
 	value, _, _ := strings.Cut(rest, `"`)
 	return value

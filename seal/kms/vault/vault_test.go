@@ -19,26 +19,26 @@ import (
 	"holdfast/seal/kms/vault"
 )
 
-type clock struct {
+type fakeClock struct {
 	mu  sync.Mutex
 	now time.Time
 }
 
-func newClock() *clock { return &clock{now: time.UnixMilli(1_800_000_000_000)} }
+func newFakeClock() *fakeClock { return &fakeClock{now: time.UnixMilli(1_800_000_000_000)} }
 
-func (c *clock) Now() time.Time {
+func (c *fakeClock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.now
 }
 
-func (c *clock) pass(d time.Duration) {
+func (c *fakeClock) advance(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.now = c.now.Add(d)
 }
 
-func client(t testing.TB, cfg vault.Config) *vault.Client {
+func newTestClient(t testing.TB, cfg vault.Config) *vault.Client {
 	t.Helper()
 	c, err := vault.New(cfg)
 	if err != nil {
@@ -58,7 +58,7 @@ func wantCode(t testing.TB, err error, code kms.Code) {
 	}
 }
 
-func same(t testing.TB, a, b *seal.KMSKey) bool {
+func keysEqual(t testing.TB, a, b *seal.KMSKey) bool {
 	t.Helper()
 	x, errX := a.Derive(nil, 32, "test")
 	y, errY := b.Derive(nil, 32, "test")
@@ -68,14 +68,14 @@ func same(t testing.TB, a, b *seal.KMSKey) bool {
 	return bytes.Equal(x, y)
 }
 
-func contexts() (a, b seal.Context) {
+func testContexts() (a, b seal.Context) {
 	return seal.Context{"aws:s3:arn": "arn:aws:s3:::b/a"}, seal.Context{"aws:s3:arn": "arn:aws:s3:::b/b"}
 }
 
 // checkConformance tests the behavior that both the fake and a real Vault must have.
-func conforms(t *testing.T, c *vault.Client, derived, plain string) {
+func checkConformance(t *testing.T, c *vault.Client, derived, plain string) {
 	t.Helper()
-	one, two := contexts()
+	one, two := testContexts()
 	var blobs [][]byte
 	for mode, key := range map[byte]string{1: derived, 2: plain} {
 		d, err := c.GenerateDataKey(t.Context(), key, one)
@@ -86,7 +86,7 @@ func conforms(t *testing.T, c *vault.Client, derived, plain string) {
 			t.Errorf("%s: blob %.12q", key, d.Blob)
 		}
 		blobs = append(blobs, d.Blob)
-		if got, err := c.Decrypt(t.Context(), key, d.Blob, one); err != nil || !same(t, got, d.Key) {
+		if got, err := c.Decrypt(t.Context(), key, d.Blob, one); err != nil || !keysEqual(t, got, d.Key) {
 			t.Errorf("%s: %v", key, err)
 		}
 		_, err = c.Decrypt(t.Context(), key, d.Blob, two)
@@ -102,7 +102,7 @@ func conforms(t *testing.T, c *vault.Client, derived, plain string) {
 		f[len(f)-10] = map[bool]byte{true: 'A', false: 'B'}[f[len(f)-10] != 'A']
 		_, err = c.Decrypt(t.Context(), key, f, one)
 		wantCode(t, err, kms.Internal)
-		if e, err := c.GenerateDataKey(t.Context(), key, one); err != nil || same(t, e.Key, d.Key) {
+		if e, err := c.GenerateDataKey(t.Context(), key, one); err != nil || keysEqual(t, e.Key, d.Key) {
 			t.Errorf("%s: two data keys are equal (%v)", key, err)
 		}
 	}
@@ -114,18 +114,18 @@ func conforms(t *testing.T, c *vault.Client, derived, plain string) {
 	wantCode(t, err, kms.NotFound)
 }
 
-func TestVaultWrapsDataKeysBoundToTheirContext(t *testing.T) {
-	f := newFake(t)
-	c := client(t, f.config(t, newClock()))
-	conforms(t, c, "derived", "plain")
-	one, _ := contexts()
+func TestDataKeysAreBoundToContext(t *testing.T) {
+	f := newFakeVault(t)
+	c := newTestClient(t, f.config(t, newFakeClock()))
+	checkConformance(t, c, "derived", "plain")
+	one, _ := testContexts()
 	_, err := c.GenerateDataKey(t.Context(), "rsa", one)
 	wantCode(t, err, kms.InvalidUsage)
 	for _, name := range []string{"a/b", "..", "", "a?b", "a%2fb", "../sys/seal", kms.KeyDefault} {
 		_, err := c.GenerateDataKey(t.Context(), name, one)
 		wantCode(t, err, kms.NotFound)
 	}
-	if f.count("GET transit/keys/derived") != 1 {
+	if f.countCalls("GET transit/keys/derived") != 1 {
 		t.Error("key mode was not cached")
 	}
 	for _, call := range f.calls {
@@ -135,13 +135,13 @@ func TestVaultWrapsDataKeysBoundToTheirContext(t *testing.T) {
 	}
 }
 
-func TestAppRoleLogsInOnceAndAgainWhenItsTokenEnds(t *testing.T) {
-	f, clk := newFake(t), newClock()
+func TestAppRoleLoginAndTokenExpiry(t *testing.T) {
+	f, clk := newFakeVault(t), newFakeClock()
 	cfg := f.config(t, clk)
 	cfg.Token, cfg.RoleID, cfg.SecretIDFile = secret.Text{}, "role", filepath.Join(t.TempDir(), "id")
-	write(t, cfg.SecretIDFile, "s-canary\n")
-	c := client(t, cfg)
-	one, _ := contexts()
+	writeFile(t, cfg.SecretIDFile, "s-canary\n")
+	c := newTestClient(t, cfg)
+	one, _ := testContexts()
 	use := func() {
 		t.Helper()
 		if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil {
@@ -162,11 +162,11 @@ func TestAppRoleLogsInOnceAndAgainWhenItsTokenEnds(t *testing.T) {
 	}
 	wait.Wait()
 	logins(1)
-	clk.pass(55 * time.Minute) // more than 90% of the one-hour lease
+	clk.advance(55 * time.Minute) // more than 90% of the one-hour lease
 	use()
 	logins(2)
-	clk.pass(time.Minute)
-	f.set(func() { f.tokens = map[string]bool{} }) // revoked
+	clk.advance(time.Minute)
+	f.update(func() { f.tokens = map[string]bool{} }) // revoked
 	use()
 	logins(3)
 	// Requests that the policy forbids must not each trigger a login.
@@ -175,8 +175,8 @@ func TestAppRoleLogsInOnceAndAgainWhenItsTokenEnds(t *testing.T) {
 		wantCode(t, err, kms.AccessDenied)
 	}
 	logins(3)
-	write(t, cfg.SecretIDFile, "wrong")
-	clk.pass(time.Hour)
+	writeFile(t, cfg.SecretIDFile, "wrong")
+	clk.advance(time.Hour)
 	_, err := c.GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.AccessDenied)
 	if err := os.Chmod(cfg.SecretIDFile, 0o644); err != nil {
@@ -186,46 +186,46 @@ func TestAppRoleLogsInOnceAndAgainWhenItsTokenEnds(t *testing.T) {
 	wantCode(t, err, kms.Unavailable)
 }
 
-func TestTokenFileIsReadAgainWhenItsTokenIsRefused(t *testing.T) {
-	f, clk := newFake(t), newClock()
+func TestTokenFileIsRereadOnRejection(t *testing.T) {
+	f, clk := newFakeVault(t), newFakeClock()
 	cfg := f.config(t, clk)
 	cfg.Token, cfg.TokenFile = secret.Text{}, filepath.Join(t.TempDir(), "token")
-	write(t, cfg.TokenFile, "t-root-canary\n")
-	c := client(t, cfg)
-	one, _ := contexts()
+	writeFile(t, cfg.TokenFile, "t-root-canary\n")
+	c := newTestClient(t, cfg)
+	one, _ := testContexts()
 	if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil {
 		t.Fatal(err)
 	}
-	f.set(func() { f.tokens = map[string]bool{"t-second-canary": true} })
-	clk.pass(time.Minute)
-	write(t, cfg.TokenFile, "t-second-canary")
+	f.update(func() { f.tokens = map[string]bool{"t-second-canary": true} })
+	clk.advance(time.Minute)
+	writeFile(t, cfg.TokenFile, "t-second-canary")
 	if err := os.Chmod(cfg.TokenFile, 0o640); err != nil { // Vault Agent's default file mode
 		t.Fatal(err)
 	}
 	if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil {
 		t.Fatal(err)
 	}
-	clk.pass(time.Minute)
-	f.set(func() { f.tokens = nil })
+	clk.advance(time.Minute)
+	f.update(func() { f.tokens = nil })
 	_, err := c.GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.AccessDenied)
 }
 
-func TestFaultsAreTriedAgainAFewTimes(t *testing.T) {
+func TestTransientErrorsAreRetried(t *testing.T) {
 	slowtest.Integration(t)
-	f := newFake(t)
-	c := client(t, f.config(t, newClock()))
-	one, _ := contexts()
+	f := newFakeVault(t)
+	c := newTestClient(t, f.config(t, newFakeClock()))
+	one, _ := testContexts()
 	if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil {
 		t.Fatal(err)
 	}
 	fails := func(times, status int) {
-		f.set(func() {
+		f.update(func() {
 			f.calls = nil
-			f.trap = func(w http.ResponseWriter, _ *http.Request) bool {
+			f.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
 				times--
 				if times >= 0 {
-					refuse(w, status, "later")
+					writeError(w, status, "later")
 				}
 				return times >= 0
 			}
@@ -234,24 +234,24 @@ func TestFaultsAreTriedAgainAFewTimes(t *testing.T) {
 	const call = "POST transit/datakey/plaintext/derived"
 	for _, status := range []int{429, 500, 502, 503} {
 		fails(2, status)
-		if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil || f.count(call) != 3 {
-			t.Errorf("%d: %d calls, %v", status, f.count(call), err)
+		if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil || f.countCalls(call) != 3 {
+			t.Errorf("%d: %d calls, %v", status, f.countCalls(call), err)
 		}
 	}
 	fails(100, 503)
 	_, err := c.GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.Unavailable)
-	if n := f.count(call); n != 3 {
+	if n := f.countCalls(call); n != 3 {
 		t.Errorf("%d calls", n)
 	}
 	fails(100, 400) // a client error is not retried
 	_, err = c.GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.InvalidUsage)
-	if n := f.count(call); n != 1 {
+	if n := f.countCalls(call); n != 1 {
 		t.Errorf("%d calls", n)
 	}
 	fails(0, 0)
-	f.set(func() { f.sealed = true })
+	f.update(func() { f.sealed = true })
 	_, err = c.GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.Unavailable)
 	gone, cancel := context.WithCancel(t.Context())
@@ -263,12 +263,12 @@ func TestFaultsAreTriedAgainAFewTimes(t *testing.T) {
 	wantCode(t, err, kms.Unavailable)
 }
 
-func TestAnswersThatAreNotTheAPIsAreRefused(t *testing.T) {
-	f := newFake(t)
-	cfg := f.config(t, newClock())
+func TestMalformedResponsesAreRejected(t *testing.T) {
+	f := newFakeVault(t)
+	cfg := f.config(t, newFakeClock())
 	cfg.Tries = 1
-	c := client(t, cfg)
-	one, _ := contexts()
+	c := newTestClient(t, cfg)
+	one, _ := testContexts()
 	d, err := c.GenerateDataKey(t.Context(), "plain", one)
 	if err != nil {
 		t.Fatal(err)
@@ -285,8 +285,8 @@ func TestAnswersThatAreNotTheAPIsAreRefused(t *testing.T) {
 		"no version":     `{"data":{"ciphertext":"vault:v:AAAA"}}`,
 		"long":           `{"data":{"ciphertext":"vault:v1:` + strings.Repeat("A", 1020) + `"}}`,
 	} {
-		f.set(func() {
-			f.trap = func(w http.ResponseWriter, r *http.Request) bool {
+		f.update(func() {
+			f.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 				if strings.Contains(r.URL.Path, "/keys/") {
 					return false
 				}
@@ -307,8 +307,8 @@ func TestAnswersThatAreNotTheAPIsAreRefused(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	f.set(func() {
-		f.trap = func(w http.ResponseWriter, r *http.Request) bool {
+	f.update(func() {
+		f.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 			http.Redirect(w, r, "/v1/elsewhere", http.StatusTemporaryRedirect)
 			return true
 		}
@@ -316,12 +316,12 @@ func TestAnswersThatAreNotTheAPIsAreRefused(t *testing.T) {
 	})
 	_, err = c.Decrypt(t.Context(), "plain", d.Blob, one)
 	wantCode(t, err, kms.Unavailable)
-	if f.count("POST elsewhere") != 0 {
+	if f.countCalls("POST elsewhere") != 0 {
 		t.Error("redirect was followed")
 	}
-	f.set(func() {
-		f.trap = func(w http.ResponseWriter, _ *http.Request) bool {
-			refuse(w, 400, strings.Repeat("x\x00\n", 1000))
+	f.update(func() {
+		f.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
+			writeError(w, 400, strings.Repeat("x\x00\n", 1000))
 			return true
 		}
 	})
@@ -330,13 +330,13 @@ func TestAnswersThatAreNotTheAPIsAreRefused(t *testing.T) {
 	}
 }
 
-func TestAnAnswerWithoutEndIsCutOff(t *testing.T) {
-	f := newFake(t)
-	cfg := f.config(t, newClock())
+func TestResponseSizeIsLimited(t *testing.T) {
+	f := newFakeVault(t)
+	cfg := f.config(t, newFakeClock())
 	cfg.Tries = 1
 	sent := make(chan int, 1)
-	f.set(func() {
-		f.trap = func(w http.ResponseWriter, _ *http.Request) bool {
+	f.update(func() {
+		f.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
 			n, block := 0, bytes.Repeat([]byte(" "), 1<<16)
 			for n < 256<<20 {
 				m, err := w.Write(block)
@@ -348,44 +348,44 @@ func TestAnAnswerWithoutEndIsCutOff(t *testing.T) {
 			return true
 		}
 	})
-	one, _ := contexts()
-	_, err := client(t, cfg).GenerateDataKey(t.Context(), "derived", one)
+	one, _ := testContexts()
+	_, err := newTestClient(t, cfg).GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.Unavailable)
 	if n := <-sent; n > 64<<20 { // allow for socket buffers
 		t.Errorf("client accepted %d bytes", n)
 	}
 }
 
-func TestASilentVaultIsGivenUp(t *testing.T) {
-	f := newFake(t)
-	cfg := f.config(t, newClock())
+func TestUnresponsiveVaultTimesOut(t *testing.T) {
+	f := newFakeVault(t)
+	cfg := f.config(t, newFakeClock())
 	cfg.Tries, cfg.Timeout = 2, 50*time.Millisecond
 	stop := make(chan struct{})
 	defer close(stop)
 	f.Config.Handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-stop })
-	one, _ := contexts()
-	_, err := client(t, cfg).GenerateDataKey(t.Context(), "derived", one)
+	one, _ := testContexts()
+	_, err := newTestClient(t, cfg).GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.Unavailable)
 }
 
 // FuzzAnswer checks that any response from Vault or a proxy results in either a KMS error or a
 // valid data key.
 func FuzzAnswer(f *testing.F) {
-	v := newFake(f)
-	cfg := v.config(f, newClock())
+	v := newFakeVault(f)
+	cfg := v.config(f, newFakeClock())
 	cfg.Tries = 1
-	c := client(f, cfg)
+	c := newTestClient(f, cfg)
 	f.Add(200, []byte(`{"data":{"plaintext":"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=","ciphertext":"vault:v1:AAAA","type":"aes256-gcm96","derived":true}}`))
 	f.Add(400, []byte(`{"errors":["encryption key not found"]}`))
 	f.Add(403, []byte(`[]`))
-	one, _ := contexts()
+	one, _ := testContexts()
 	f.Fuzz(func(t *testing.T, status int, body []byte) {
 		if status < 200 || status > 599 {
 			return
 		}
-		v.set(func() {
+		v.update(func() {
 			v.calls = nil
-			v.trap = func(w http.ResponseWriter, _ *http.Request) bool {
+			v.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
 				w.WriteHeader(status)
 				_, _ = w.Write(body)
 				return true
