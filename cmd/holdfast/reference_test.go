@@ -160,7 +160,7 @@ type errorCodeRow struct {
 // and the HTTP status that the API returns for it.
 func errorCodeRows(t *testing.T) (rows []errorCodeRow) {
 	t.Helper()
-	parsed, err := parser.ParseFile(token.NewFileSet(), "../../cluster/operate/refused.go", nil, parser.ParseComments|parser.SkipObjectResolution)
+	parsed, err := parser.ParseFile(token.NewFileSet(), "../../cluster/operate/errors.go", nil, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,7 +29,7 @@ func assumptions() []assumption {
 		{badgerModule, "levels.go", "defer inflightBuilders.Done(err)",
 			"Badger may now report a table that a compaction could not write: if so, remove balance, manifest and the counting from node/drive/kv/compactions.go"},
 		{badgerModule, "levels.go", `"Ignoring table %s"`,
-			"Badger may now refuse to open with a damaged table: if so, remove node/drive/kv/ahead.go"},
+			"Badger may now refuse to open with a damaged table: if so, remove node/drive/kv/opentables.go"},
 		{badgerModule, "level_handler.go", "if !it.Valid() {\n\t\t\tcontinue",
 			"a Get of Badger may now report a damaged block: if so, the second look in node/drive/kv/txn.go is not needed"},
 		{badgerModule, "table/table.go", "written := bd.Copy(mf.Data)",

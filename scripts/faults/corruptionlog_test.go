@@ -11,7 +11,7 @@ import (
 // and that firstMatchingLine finds them.
 func TestCorruptionMessagesMatchSource(t *testing.T) {
 	var source strings.Builder
-	for _, file := range []string{"erasure/fanout/stripes.go", "object/around.go", "cluster/repair/worker.go", "cluster/repair/scrub.go", "object/proof.go", "object/examine.go"} {
+	for _, file := range []string{"erasure/fanout/rawstripe.go", "object/corruption.go", "cluster/repair/worker.go", "cluster/repair/scrub.go", "object/verifywriter.go", "object/verify.go"} {
 		b, err := os.ReadFile(filepath.Join("..", "..", file))
 		if err != nil {
 			t.Fatal(err)
