@@ -11,8 +11,8 @@ import (
 
 	"holdfast/cluster/gossip"
 	"holdfast/cluster/placement"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 	"holdfast/meta/wire"
 	"holdfast/node"
 	"holdfast/node/client"
@@ -161,7 +161,7 @@ func (d *Directory) AddLocal(drive node.Drive) {
 	d.local = append(others, drive)
 	d.mu.Unlock()
 	d.cfg.Routes.Add(drive)
-	beat.Signal(d.wake)
+	wait.Signal(d.wake)
 }
 
 func (d *Directory) localDrives() []node.Drive {
@@ -204,7 +204,7 @@ func (d *Directory) remoteOwner(drive id.Drive) (id.Node, bool) {
 
 // NotifyLayoutChanged makes this node and all other nodes reload the layout immediately.
 func (d *Directory) NotifyLayoutChanged() {
-	beat.Signal(d.refreshLayout)
+	wait.Signal(d.refreshLayout)
 	if d.cfg.Gossip != nil {
 		d.cfg.Gossip.NotifyLayoutChanged()
 	}

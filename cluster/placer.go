@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"holdfast/cluster/placement"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -72,7 +72,7 @@ func (d *Directory) candidates() []placement.Candidate {
 		if healthy := !st.Out && !st.ReadOnly; healthy != l.healthy {
 			if !copied {
 				all, copied = slices.Clone(all), true
-				beat.Signal(d.wake)
+				wait.Signal(d.wake)
 			}
 			all[l.index].Healthy = healthy
 		}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"holdfast/cluster/gossip"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/node"
 	"holdfast/node/client"
@@ -79,7 +79,7 @@ func (s *directoryState) run(ctx context.Context, metadata Metadata) {
 			return
 		case <-gossiped:
 			gossiped = nil
-			beat.Signal(s.d.refreshLayout)
+			wait.Signal(s.d.refreshLayout)
 		case l := <-s.layouts:
 			s.layout = l
 			s.publish()
@@ -88,7 +88,7 @@ func (s *directoryState) run(ctx context.Context, metadata Metadata) {
 		case <-s.d.wake:
 			s.publish()
 		case <-tick.C:
-			tick.Reset(beat.NextTick(s.interval()))
+			tick.Reset(wait.NextTick(s.interval()))
 			s.pollNodes(ctx)
 			s.publish()
 		}
@@ -303,7 +303,7 @@ func (d *Directory) watchLayout(ctx context.Context, metadata Metadata, layouts 
 				return
 			}
 		}
-		timer.Reset(beat.NextTick(watchInterval))
+		timer.Reset(wait.NextTick(watchInterval))
 		select {
 		case <-time.After(minWatchInterval):
 		case <-ctx.Done():

@@ -15,7 +15,7 @@ import (
 
 	"holdfast/internal/buffer"
 	"holdfast/internal/id"
-	"holdfast/internal/touch"
+	"holdfast/internal/racecheck"
 	"holdfast/node/sketch"
 )
 
@@ -125,7 +125,7 @@ type Status struct {
 // Checksum returns the end-to-end checksum of a block, which accompanies it from the encoder to the
 // drive and back to the reader.
 func Checksum(block []byte) uint64 {
-	touch.Reads(block)
+	racecheck.Reads(block)
 	return xxh3.Hash(block)
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/minio/crc64nvme"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/touch"
+	"holdfast/internal/racecheck"
 	"holdfast/proto/metapb"
 )
 
@@ -46,7 +46,7 @@ func newDigests(withMD5, withCRC bool, c *Checksum) *digests {
 const digestChunkSize = 16 << 10
 
 func (d *digests) write(b []byte) {
-	touch.Reads(b)
+	racecheck.Reads(b)
 	for len(b) > 0 {
 		hot := b[:min(len(b), digestChunkSize)]
 		b = b[len(hot):]

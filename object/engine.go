@@ -13,10 +13,10 @@ import (
 	"holdfast/cluster/outbox"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
 	"holdfast/seal"
@@ -258,7 +258,7 @@ func (e *Engine) commit(ctx context.Context, t target, cmd *metapb.Command) (*me
 }
 
 func sleep(ctx context.Context, d time.Duration) error {
-	if err := beat.Sleep(ctx, d); err != nil {
+	if err := wait.Sleep(ctx, d); err != nil {
 		return kind.Wrap(kind.Canceled, err, "request canceled")
 	}
 	return nil

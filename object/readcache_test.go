@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
@@ -48,7 +48,7 @@ func TestCorruptCachedBlockIsEvicted(t *testing.T) {
 		ref := fanout.Ref{Data: data, Layout: l, Drives: s.placer.drives[:6]}
 		d.SetOffline(true)
 		must(t, f.Rebuild(t.Context(), ref, []int{0}, s.placer.drives[6:]))
-		must(t, upkeep.Swap(t.Context(), s.meta, time.Now().UnixMilli(), ref, []upkeep.Move{{Index: 0, To: s.placer.drives[6]}}))
+		must(t, shardmove.Swap(t.Context(), s.meta, time.Now().UnixMilli(), ref, []shardmove.Move{{Index: 0, To: s.placer.drives[6]}}))
 		var x VerifyStats
 		for g := range s.meta.Groups() {
 			a, err := s.VerifyObjects(t.Context(), g+1, io.Discard, func(float64) {})

@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/touch"
+	"holdfast/internal/racecheck"
 	"holdfast/proto/metapb"
 )
 
@@ -50,7 +50,7 @@ func (p *verifyingWriter) Write(b []byte) (int, error) {
 	if p.err != nil {
 		return 0, p.err
 	}
-	touch.Reads(b)
+	racecheck.Reads(b)
 	p.updateHash(b)
 	if p.remaining -= int64(len(b)); p.remaining == 0 && !bytes.Equal(p.checksum(), p.want) {
 		p.err = kind.New(kind.Corrupt, "the object's data does not match its stored checksum; its shards are being checked, retry the request")

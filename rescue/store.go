@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"holdfast/exchange/client"
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
 )
 
@@ -274,7 +274,7 @@ func withRetry(ctx context.Context, do func() error) (err error) {
 		if err = do(); !errors.Is(err, client.ErrUnavailable) {
 			break
 		}
-		if err := beat.Sleep(ctx, backoff); err != nil {
+		if err := wait.Sleep(ctx, backoff); err != nil {
 			return err
 		}
 		backoff *= 2

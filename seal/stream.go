@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/touch"
+	"holdfast/internal/racecheck"
 )
 
 // Stream format parameters.
@@ -127,14 +127,14 @@ func (c *chunkCipher) setNonce(n int64) {
 // tag.
 func (c *chunkCipher) seal(n int64, p []byte) {
 	c.setNonce(n)
-	touch.Writes(p)
+	racecheck.Writes(p)
 	c.gcm.Seal(p[:0], c.nonce[:], p[:len(p)-Overhead], c.aad[:])
 }
 
 // open decrypts chunk n in place. If authentication fails, it clears p and returns an error.
 func (c *chunkCipher) open(n int64, p []byte) ([]byte, error) {
 	c.setNonce(n)
-	touch.Writes(p)
+	racecheck.Writes(p)
 	plain, err := c.gcm.Open(p[:0], c.nonce[:], p, c.aad[:])
 	if err != nil {
 		clear(p)

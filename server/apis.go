@@ -9,7 +9,7 @@ import (
 	"holdfast/api/console"
 	"holdfast/api/minioadmin"
 	"holdfast/api/s3"
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/exchange/bootstrap"
 	"holdfast/exchange/client"
 	"holdfast/exchange/importer"
@@ -32,7 +32,7 @@ func (s *server) newAccessStore() (*access.Store, error) {
 }
 
 // newS3Server creates the S3 API server, including the supported subset of MinIO's admin API.
-func (s *server) newS3Server(engine *object.Engine, accessStore *access.Store, names kms.Names, operator *operate.Operator, replication *replicationService) (*s3.Server, error) {
+func (s *server) newS3Server(engine *object.Engine, accessStore *access.Store, names kms.Names, operator *operations.Operator, replication *replicationService) (*s3.Server, error) {
 	minio, err := minioadmin.New(minioadmin.Config{
 		Credentials: accessStore.Lookup, IsOperator: s.isOperator, Users: accessStore, Buckets: engine, Cluster: operator, Stores: replication, Scanner: replication, Rand: rand.Reader, Now: time.Now, Audit: s.audit, Logger: s.cfg.Logger,
 	})

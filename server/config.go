@@ -12,10 +12,10 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"holdfast/api/admin"
-	"holdfast/api/rights"
+	"holdfast/api/permissions"
 	"holdfast/bucket/acl"
 	"holdfast/cluster/keyring"
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/cluster/revive"
 	"holdfast/erasure"
 	"holdfast/exchange/bootstrap"
@@ -155,11 +155,11 @@ type Ready struct {
 	// Engine, Operator, Reviver and Lost give direct access to client and admin operations,
 	// bypassing HTTP.
 	Engine   *object.Engine
-	Operator *operate.Operator
+	Operator *operations.Operator
 	Reviver  *revive.Reviver
 	Lost     admin.Lost
 	// Permissions lists the permission that each route requires.
-	Permissions []rights.Row
+	Permissions []permissions.Row
 }
 
 // config extends Config with state that is determined during startup.

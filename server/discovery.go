@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/cluster/forming"
+	"holdfast/cluster/formation"
 	"holdfast/cluster/placement"
 	"holdfast/erasure"
 	"holdfast/internal/id"
@@ -22,7 +22,7 @@ import (
 // discovery is the result of finding or forming the cluster.
 type discovery struct {
 	clusterSetup
-	former *forming.Participant
+	former *formation.Participant
 	scheme erasure.Scheme // set only for a newly formed cluster
 }
 
@@ -34,7 +34,7 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 		return nil, err
 	}
 	s.cfg.keys.SetDirs(slices.Concat(p.open, p.format))
-	self, err := forming.LoadOrCreateNodeID(vfs.OS{}, s.cfg.Data, rand.Reader)
+	self, err := formation.LoadOrCreateNodeID(vfs.OS{}, s.cfg.Data, rand.Reader)
 	if err != nil {
 		return nil, err
 	}
@@ -69,14 +69,14 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 		expect, had = 0, b.path
 		s.cfg.Logger.Warn("all drives are empty, but this node previously belonged to a cluster; waiting for that cluster. Check that the drives are mounted, or delete the cluster file to form a new cluster", "cluster", b.cluster, "file", b.path)
 	}
-	files := forming.FileStore{FS: vfs.OS{}, Dirs: s.cfg.Data}
+	files := formation.FileStore{FS: vfs.OS{}, Dirs: s.cfg.Data}
 	b := &discovery{}
-	if b.former, err = forming.New(forming.Config{
-		Self: forming.Self{
+	if b.former, err = formation.New(formation.Config{
+		Self: formation.Self{
 			ID: self, Name: n.self.Name, Zone: n.self.Zone, PeerAddress: n.self.PeerAddress, GossipAddress: gossipAddress, S3Address: n.self.S3Address, Paths: s.cfg.Data,
 		},
 		Expect: expect, PreviousClusterFile: had, Scheme: s.cfg.Scheme, Join: s.cfg.Network.Join, Resolve: resolveHost, Cluster: p.cluster,
-		Caller: forming.NewCaller(n.pool), Store: files, ChooseParams: designCluster, Logger: s.cfg.Logger,
+		Caller: formation.NewCaller(n.pool), Store: files, ChooseParams: designCluster, Logger: s.cfg.Logger,
 		GenerateKeyring: s.cfg.keys.GenerateRecord, Keyring: s.cfg.keys.Record,
 	}); err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 // runFormation determines the cluster ID. If needsCluster is set, the node serves only formation
 // RPCs in the meantime. A node that was interrupted while formatting its drives resumes with the
 // saved plan.
-func (b *discovery) runFormation(ctx context.Context, n *network, needsCluster bool) (*forming.Plan, error) {
+func (b *discovery) runFormation(ctx context.Context, n *network, needsCluster bool) (*formation.Plan, error) {
 	if needsCluster {
 		if err := n.startRPCServer(b.former.Register); err != nil {
 			return nil, err
@@ -117,7 +117,7 @@ func (b *discovery) runFormation(ctx context.Context, n *network, needsCluster b
 
 // applyPlan takes the scheme, this node's drive IDs and the initial replica placement from the
 // formation plan.
-func (b *discovery) applyPlan(p *forming.Plan, self id.Node) {
+func (b *discovery) applyPlan(p *formation.Plan, self id.Node) {
 	b.scheme, b.drives = p.Scheme, map[string]id.Drive{}
 	for _, d := range p.Drives(self) {
 		b.drives[d.Path] = d.ID
@@ -136,7 +136,7 @@ func (b *discovery) applyPlan(p *forming.Plan, self id.Node) {
 
 // designCluster chooses the erasure scheme and the numbers of groups and replicas for a new
 // cluster.
-func designCluster(drivesPerNode []int, scheme erasure.Scheme) (d forming.ClusterParams, err error) {
+func designCluster(drivesPerNode []int, scheme erasure.Scheme) (d formation.ClusterParams, err error) {
 	total := 0
 	for _, n := range drivesPerNode {
 		total += n
@@ -158,7 +158,7 @@ func designCluster(drivesPerNode []int, scheme erasure.Scheme) (d forming.Cluste
 	for isDefault && len(drivesPerNode) >= 3 && replicas > minReducedReplicas && quorumOnOneNode(drivesPerNode, replicas) {
 		replicas -= 2
 	}
-	return forming.ClusterParams{Scheme: scheme, Groups: int(meta.DefaultGroups), Replicas: replicas}, nil
+	return formation.ClusterParams{Scheme: scheme, Groups: int(meta.DefaultGroups), Replicas: replicas}, nil
 }
 
 // minReducedReplicas is the lowest number of replicas to which designCluster reduces a group.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/disks"
 	"holdfast/internal/vfs"
 	"holdfast/node"
@@ -19,23 +19,23 @@ import (
 const mountsFile = "/proc/self/mountinfo"
 
 // checkNewDrivePath describes the file system on which a new drive at path would be created.
-func (s *server) checkNewDrivePath(path string) (operate.Location, error) {
+func (s *server) checkNewDrivePath(path string) (operations.Location, error) {
 	return describeLocation(path, s.core.storage.localDriveStatuses(), s.cfg.OneDisk)
 }
 
 // describeLocation describes the file system that contains path. It adds a warning if that is the
 // system disk, which often indicates a mistyped path, or if another drive uses it. oneDisk
 // suppresses both warnings.
-func describeLocation(path string, drives []node.Status, oneDisk bool) (operate.Location, error) {
+func describeLocation(path string, drives []node.Status, oneDisk bool) (operations.Location, error) {
 	existing := path
 	for !pathExists(existing) && existing != filepath.Dir(existing) {
 		existing = filepath.Dir(existing)
 	}
 	space, err := vfs.OS{}.Space(existing)
 	if err != nil {
-		return operate.Location{}, fmt.Errorf("cannot determine the free space in %s: %w", existing, err)
+		return operations.Location{}, fmt.Errorf("cannot determine the free space in %s: %w", existing, err)
 	}
-	p := operate.Location{Path: path, Mount: cmp.Or(mountPoint(existing), "/"), Total: space.Total, Free: space.Free}
+	p := operations.Location{Path: path, Mount: cmp.Or(mountPoint(existing), "/"), Total: space.Total, Free: space.Free}
 	if mounts, err := os.ReadFile(mountsFile); err == nil {
 		p.FileSystem = describeMount(string(mounts), p.Mount)
 	}

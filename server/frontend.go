@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"holdfast/api/admin"
-	"holdfast/api/audited"
+	"holdfast/api/auditing"
 	"holdfast/api/console"
 	"holdfast/api/iam"
 	"holdfast/api/s3"
-	"holdfast/cluster/forming"
+	"holdfast/cluster/formation"
 	"holdfast/internal/audit"
-	"holdfast/internal/underway"
+	"holdfast/internal/inflight"
 )
 
 // HTTP server limits. S3 bodies have no total timeout; instead, api/s3 closes a connection that
@@ -46,9 +46,9 @@ type frontend struct {
 	// be set before apis.
 	audit  *audit.Log // nil if auditing is disabled
 	client func(*http.Request) (address string, secure bool)
-	former atomic.Pointer[forming.Participant] // reports which nodes startup is waiting for; nil if standalone
+	former atomic.Pointer[formation.Participant] // reports which nodes startup is waiting for; nil if standalone
 
-	requests underway.Counter
+	requests inflight.Counter
 }
 
 type handlers struct {
@@ -70,7 +70,7 @@ func (f *frontend) serveAudited(w http.ResponseWriter, r *http.Request, api http
 		return
 	}
 	from, _ := f.client(r)
-	audited.Serve(f.audit, w, r, from, api)
+	auditing.Serve(f.audit, w, r, from, api)
 }
 
 func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {

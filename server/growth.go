@@ -7,7 +7,7 @@ import (
 
 	"holdfast/api/admin"
 	"holdfast/cluster/growth"
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/telemetry"
 	"holdfast/object"
 )
@@ -21,7 +21,7 @@ const (
 )
 
 // newGrowthRecorder creates the recorder that tracks the cluster's usage over time.
-func (s *server) newGrowthRecorder(engine *object.Engine, operator *operate.Operator) (*growth.Recorder, error) {
+func (s *server) newGrowthRecorder(engine *object.Engine, operator *operations.Operator) (*growth.Recorder, error) {
 	return growth.New(growth.Config{
 		Metadata: s.core.meta, Groups: s.core.storage.host, Now: time.Now, Logger: s.cfg.Logger,
 		BucketUsage: func(ctx context.Context) (all []growth.Bucket, err error) {
@@ -41,7 +41,7 @@ func (s *server) newGrowthRecorder(engine *object.Engine, operator *operate.Oper
 }
 
 // registerCapacityMetrics exports the cluster's usable capacity as metrics.
-func registerCapacityMetrics(m *telemetry.Metrics, operator *operate.Operator) error {
+func registerCapacityMetrics(m *telemetry.Metrics, operator *operations.Operator) error {
 	return errors.Join(
 		m.RegisterGauge("holdfast_cluster_usable_bytes", "Estimated total capacity of the cluster for object data, in bytes.",
 			func() float64 { return float64(operator.Capacity().Usable) }),

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 // mountPollInterval is the time between checks for drives that were missing at startup.
@@ -18,7 +18,7 @@ const mountPollInterval = 5 * time.Second
 func (s *server) awaitMounts(ctx context.Context) {
 	missing, before := slices.Clone(s.core.storage.missingPaths), readClusterFile(&s.cfg)
 	for len(missing) > 0 {
-		if beat.Sleep(ctx, mountPollInterval) != nil {
+		if wait.Sleep(ctx, mountPollInterval) != nil {
 			return
 		}
 		missing = slices.DeleteFunc(missing, func(path string) bool { return s.tryAttachLateDrive(ctx, path, before) })

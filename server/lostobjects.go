@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/id"
 	"holdfast/object"
 	"holdfast/proto/metapb"
@@ -36,7 +36,7 @@ func (l lostObjects) driveAvailability() object.DriveStatusFunc {
 func (l lostObjects) FindLostVersions(ctx context.Context, bucket string, from *object.LostCursor, confirm string) (*object.LostPage, error) {
 	e, serving, cluster := l.s.engine.Load(), l.driveAvailability(), l.s.core.storage.cluster.String()
 	if confirm != "" && confirm != cluster {
-		return nil, &operate.RejectedError{Code: operate.CodeInvalid, Reason: "to confirm that the data should be marked as lost, specify the cluster ID, " + cluster}
+		return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: "to confirm that the data should be marked as lost, specify the cluster ID, " + cluster}
 	}
 	page, err := e.FindLostVersions(ctx, bucket, from, serving)
 	for i := 0; err == nil && confirm != "" && i < len(page.Lost); i++ {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/release"
 	"holdfast/node/drive"
 )
@@ -86,11 +86,11 @@ const (
 
 // nextStep returns the action to take. Each node scrubs only some of the groups, so the search ends
 // only when every node has completed a scrub since the request.
-func (l *lossSearch) nextStep(st *operate.Status, now time.Time) searchStep {
-	silent := slices.ContainsFunc(st.Nodes, func(n operate.NodeStatus) bool { return n.Drives > 0 && !n.Answered })
+func (l *lossSearch) nextStep(st *operations.Status, now time.Time) searchStep {
+	silent := slices.ContainsFunc(st.Nodes, func(n operations.NodeStatus) bool { return n.Drives > 0 && !n.Answered })
 	// A resumed scrub does not count, because it may be an older scrub on a node that missed the
 	// request.
-	owes := func(n operate.NodeScrub) bool { return n.Resumed || !n.Last.After(l.lastScrubs[n.Node]) }
+	owes := func(n operations.NodeScrub) bool { return n.Resumed || !n.Last.After(l.lastScrubs[n.Node]) }
 	switch {
 	case st.Scrub.Running: // it may have started before the shards were lost
 		return stepWait
@@ -107,7 +107,7 @@ func (l *lossSearch) nextStep(st *operate.Status, now time.Time) searchStep {
 
 // lastScrubTimes returns the time at which each node last completed a scrub, according to that
 // node's clock.
-func lastScrubTimes(st *operate.Status) map[string]time.Time {
+func lastScrubTimes(st *operations.Status) map[string]time.Time {
 	all := map[string]time.Time{}
 	for _, n := range st.Scrub.Nodes {
 		all[n.Node] = n.Last

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
 // Each node scrubs only some of the groups, so the search must also wait for a node that is still
@@ -12,17 +12,17 @@ import (
 func TestLostShardSearchWaitsForAllNodes(t *testing.T) {
 	start := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	at := func(minutes int) time.Time { return start.Add(time.Duration(minutes) * time.Minute) }
-	status := func(answered bool, running bool, a, b time.Time) *operate.Status {
-		return &operate.Status{
-			Nodes: []operate.NodeStatus{{Name: "a", Drives: 2, Answered: true}, {Name: "b", Drives: 2, Answered: answered}, {Name: "front"}},
-			Scrub: operate.ScrubStatus{Running: running, Nodes: []operate.NodeScrub{{Node: "a", Last: a}, {Node: "b", Last: b}}},
+	status := func(answered bool, running bool, a, b time.Time) *operations.Status {
+		return &operations.Status{
+			Nodes: []operations.NodeStatus{{Name: "a", Drives: 2, Answered: true}, {Name: "b", Drives: 2, Answered: answered}, {Name: "front"}},
+			Scrub: operations.ScrubStatus{Running: running, Nodes: []operations.NodeScrub{{Node: "a", Last: a}, {Node: "b", Last: b}}},
 		}
 	}
 	search := lossSearch{backoff: lostShardsPollInterval}
 	for _, step := range []struct {
 		what   string
 		at     int
-		status *operate.Status
+		status *operations.Status
 		want   searchStep
 	}{
 		{"an earlier scrub is still running", 0, status(true, true, time.Time{}, time.Time{}), stepWait},
@@ -47,8 +47,8 @@ func TestLostShardSearchWaitsForAllNodes(t *testing.T) {
 func TestSearchIgnoresResumedScrub(t *testing.T) {
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	search := lossSearch{backoff: lostShardsPollInterval, lastScrubs: map[string]time.Time{"a": {}}}
-	nodes := []operate.NodeScrub{{Node: "a", Last: now}, {Node: "b", Last: now, Resumed: true}}
-	if got := search.nextStep(&operate.Status{Scrub: operate.ScrubStatus{Nodes: nodes}}, now); got != stepStartScrub {
+	nodes := []operations.NodeScrub{{Node: "a", Last: now}, {Node: "b", Last: now, Resumed: true}}
+	if got := search.nextStep(&operations.Status{Scrub: operations.ScrubStatus{Nodes: nodes}}, now); got != stepStartScrub {
 		t.Errorf("got step %v, want a new scrub request", got)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 // staleDNSTimeout is how long a node waits for its name to resolve to a local address. It exceeds
@@ -56,7 +56,7 @@ func (r nameResolver) resolve(ctx context.Context, host string) (string, error) 
 			logged = time.Now()
 			r.logger.Warn("waiting for this node's name to resolve to a local address; check DNS and --advertise", "name", host, "addresses", ips, "error", err)
 		}
-		if err := beat.Sleep(ctx, time.Second); err != nil {
+		if err := wait.Sleep(ctx, time.Second); err != nil {
 			return "", err
 		}
 	}
@@ -83,7 +83,7 @@ func (r nameResolver) watch(ctx context.Context, host, advertised string) error 
 	if host == advertised || r.isLocal(ip) {
 		return nil
 	}
-	for beat.Sleep(ctx, nameCheckInterval) == nil {
+	for wait.Sleep(ctx, nameCheckInterval) == nil {
 		all, local, _ := r.addresses(ctx, host) // a failed lookup is retried
 		// A name may resolve to a loopback address while DNS is unavailable.
 		if local != nil && !local.IsLoopback() && !slices.ContainsFunc(all, ip.Equal) {

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/cluster/broadcast"
 	"holdfast/cluster/gossip"
-	"holdfast/cluster/notice"
-	"holdfast/cluster/operate"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/operations"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/release"
 	"holdfast/internal/rpc"
@@ -42,8 +42,8 @@ type network struct {
 	directory   *cluster.Directory
 	transport   *wire.Transport
 	router      *wire.Router
-	broadcaster *notice.Broadcaster
-	operators   operate.Service
+	broadcaster *broadcast.Broadcaster
+	operators   operations.Service
 	driveServer *nodeserver.Server // serves the local drives to peers
 	stopWatch   func()
 
@@ -279,7 +279,7 @@ func (n *network) driveStatuses() []node.Status {
 // groupMembers returns the drives that hold a replica of each group, including groups led by other
 // nodes.
 func (n *network) groupMembers(ctx context.Context) map[uint32][]id.Drive {
-	return upkeep.MembersByGroup(n.router.Status(ctx).Groups)
+	return shardmove.MembersByGroup(n.router.Status(ctx).Groups)
 }
 
 // nodeSummary lists the reachable and unreachable nodes for a log message.

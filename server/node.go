@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/cluster/notice"
-	"holdfast/internal/beat"
+	"holdfast/cluster/broadcast"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	nodeclient "holdfast/node/client"
 	"holdfast/node/drive"
 	"holdfast/object"
@@ -41,7 +41,7 @@ func (s *server) openNode(ctx context.Context) error {
 		st.routes.Add(d)
 		n.directory.AddLocal(d)
 	}, n.driveStatuses)
-	if n.broadcaster, err = notice.New(notice.Config{
+	if n.broadcaster, err = broadcast.New(broadcast.Config{
 		Dialer: n.pool, View: n.directory.View, InvalidateBucket: s.invalidateBucket, InvalidateData: s.onDataRebuilt, MarkSuspect: s.markDataSuspect, ActiveReads: s.dataBeingRead, BucketCacheTTL: object.BucketCacheAge,
 	}); err != nil {
 		return errors.Join(err, st.close())
@@ -98,7 +98,7 @@ func (s *server) retryUntilReady(ctx context.Context, what string, try func(cont
 				s.cfg.Logger.Warn("waiting for "+what, "nodes", s.network.nodeSummary(), "error", err)
 			}
 		}
-		if err := beat.Sleep(ctx, startupRetryInterval); err != nil {
+		if err := wait.Sleep(ctx, startupRetryInterval); err != nil {
 			return err
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/node/drive"
 )
 
@@ -28,7 +28,7 @@ func (s *storage) awaitFirstDrive(ctx context.Context, configs []drive.Config, d
 		}
 	}
 	for !opened && len(pending) > 0 {
-		if err := beat.Sleep(ctx, openRetryInterval); err != nil {
+		if err := wait.Sleep(ctx, openRetryInterval); err != nil {
 			return err
 		}
 		for _, i := range pending {

@@ -3,14 +3,14 @@ package server
 import (
 	"google.golang.org/grpc"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
 // newOperator creates the backend of the admin API. The groups, repair and rebalancing must already
 // be running.
-func (s *server) newOperator() (*operate.Operator, error) {
+func (s *server) newOperator() (*operations.Operator, error) {
 	c, n := s.core, s.network
-	cfg := operate.Config{
+	cfg := operations.Config{
 		Metadata: c.meta, Layout: s.directory, Repair: c.repair, Rebalance: c.rebalance, Groups: c.storage.host, Healed: c.storage.opener.RepairCount,
 		Condition: s.condition, RepairAfter: s.cfg.Network.RepairAfter, Secrets: s.cfg.keys, History: s.metrics.History, Replicas: s.replicationStats, Version: s.cfg.Version, Audit: s.audit, Logger: s.cfg.Logger,
 	}
@@ -19,11 +19,11 @@ func (s *server) newOperator() (*operate.Operator, error) {
 	}
 	if n == nil {
 		cfg.Node = standaloneNodeID(c.storage.cluster)
-		return operate.New(cfg)
+		return operations.New(cfg)
 	}
 	cfg.Node, cfg.Groups = n.self.ID, n.router
 	cfg.Dial = func(address string) grpc.ClientConnInterface { return n.pool.Conn(address) }
-	o, err := operate.New(cfg)
+	o, err := operations.New(cfg)
 	if err == nil {
 		n.operators.Attach(o)
 	}

@@ -9,14 +9,14 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/pki"
 )
 
 // condition returns this node's problems for the cluster status.
-func (s *server) condition() operate.Condition {
+func (s *server) condition() operations.Condition {
 	now := time.Now()
-	c := operate.Condition{Started: s.startTime, Unopened: append(s.core.storage.unopened.list(), s.core.storage.outOfSpaceDrives()...), Corrupt: s.core.storage.corruptDrives()}
+	c := operations.Condition{Started: s.startTime, Unopened: append(s.core.storage.unopened.list(), s.core.storage.outOfSpaceDrives()...), Corrupt: s.core.storage.corruptDrives()}
 	if text := clockProblem(now, s.directory.Clocks()); text != "" {
 		c.Problems = append(c.Problems, text)
 	}
@@ -33,27 +33,27 @@ func (s *server) condition() operate.Condition {
 
 // outOfSpaceDrives returns the drives that were taken offline because other programs filled their
 // file systems.
-func (s *storage) outOfSpaceDrives() (all []operate.UnopenedDrive) {
+func (s *storage) outOfSpaceDrives() (all []operations.UnopenedDrive) {
 	s.mu.Lock()
 	drives := slices.Clone(s.drives)
 	s.mu.Unlock()
 	for _, d := range drives {
 		if d.IsOutOfSpace() {
 			st := d.Status()
-			all = append(all, operate.UnopenedDrive{Path: st.Path, Reason: st.Reason, Advice: adviceFreeSpace})
+			all = append(all, operations.UnopenedDrive{Path: st.Path, Reason: st.Reason, Advice: adviceFreeSpace})
 		}
 	}
 	return all
 }
 
 // corruptDrives returns the drives whose metadata is corrupt and waiting to be repaired.
-func (s *storage) corruptDrives() (all []operate.CorruptDrive) {
+func (s *storage) corruptDrives() (all []operations.CorruptDrive) {
 	for d, reason := range s.opener.PendingRepairs() {
 		if open := s.Find(d); open != nil {
-			all = append(all, operate.CorruptDrive{Path: open.Status().Path, Reason: reason.Error()})
+			all = append(all, operations.CorruptDrive{Path: open.Status().Path, Reason: reason.Error()})
 		}
 	}
-	slices.SortFunc(all, func(a, b operate.CorruptDrive) int { return cmp.Compare(a.Path, b.Path) })
+	slices.SortFunc(all, func(a, b operations.CorruptDrive) int { return cmp.Compare(a.Path, b.Path) })
 	return all
 }
 

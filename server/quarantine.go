@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 func (s *storage) watchQuarantine(ctx context.Context) {
 	for {
 		s.scanQuarantine()
-		if beat.Sleep(ctx, quarantinePollInterval) != nil {
+		if wait.Sleep(ctx, quarantinePollInterval) != nil {
 			return
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/erasure"
 	"holdfast/server/servertest"
 )
@@ -27,7 +27,7 @@ func TestQuarantinedDirectoriesAreReportedAndKept(t *testing.T) {
 		}
 	}
 	s := f.Start(t)
-	var status operate.Status
+	var status operations.Status
 	servertest.Eventually(t, "status and log report both directories", func() bool {
 		_, body := s.SendRequest(t, servertest.Root, "s3", "GET", "/-/admin/v1/status", "")
 		return json.Unmarshal([]byte(body), &status) == nil && len(status.Notes) == len(paths) &&

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
 	"holdfast/internal/vfs"
+	"holdfast/internal/wait"
 	"holdfast/node"
 )
 
@@ -45,7 +45,7 @@ func (s *server) restoreCheck(c *cluster.RestoreGuard, members *cluster.Membersh
 			if s.network != nil || !errors.As(err, &mixed) || !kind.Is(err, kind.Unavailable) {
 				return err
 			}
-			if beat.Sleep(ctx, startupRetryInterval) != nil {
+			if wait.Sleep(ctx, startupRetryInterval) != nil {
 				return ctx.Err()
 			}
 		}
@@ -55,7 +55,7 @@ func (s *server) restoreCheck(c *cluster.RestoreGuard, members *cluster.Membersh
 // recordStartJob returns a background job that records this start in the system group.
 func recordStartJob(c *cluster.RestoreGuard) func(context.Context) {
 	return func(ctx context.Context) {
-		for pause := recordStartDelay; beat.Sleep(ctx, pause) == nil && c.RecordTokens(ctx) != nil; {
+		for pause := recordStartDelay; wait.Sleep(ctx, pause) == nil && c.RecordTokens(ctx) != nil; {
 			pause = recordStartRetryInterval
 		}
 	}

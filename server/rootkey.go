@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"holdfast/cluster/forming"
+	"holdfast/cluster/formation"
 	"holdfast/cluster/keyring"
 	"holdfast/internal/id"
 	"holdfast/internal/rpc"
@@ -44,7 +44,7 @@ func openKeyring(cfg *config) (err error) {
 
 // awaitRootKey obtains the root key for a cluster node. It uses the formation plan of a new
 // cluster, and otherwise fetches the key from the other nodes.
-func (s *server) awaitRootKey(ctx context.Context, former *forming.Participant, cluster id.Cluster, plan *forming.Plan) error {
+func (s *server) awaitRootKey(ctx context.Context, former *formation.Participant, cluster id.Cluster, plan *formation.Plan) error {
 	k := s.cfg.keys
 	if plan != nil && k.Root().IsZero() {
 		if len(plan.Keyring) == 0 {

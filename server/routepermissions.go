@@ -5,23 +5,23 @@ import (
 	"net/http"
 	"slices"
 
-	"holdfast/api/rights"
+	"holdfast/api/permissions"
 )
 
 // permissionLister is an API handler that can list the permissions its routes require.
 type permissionLister interface {
 	http.Handler
-	Permissions() []rights.Row
+	Permissions() []permissions.Row
 }
 
 // routePermissions returns the permission required by each route on the client port.
-func (f *frontend) routePermissions() (rows []rights.Row) {
+func (f *frontend) routePermissions() (rows []permissions.Row) {
 	pages := f.operations.endpoints()
 	for _, name := range slices.Sorted(maps.Keys(pages)) {
-		rows = append(rows, rights.Row{API: "Operation", Route: "GET " + OperationsPrefix + name, Permission: pages[name].permission, Resource: "node"})
+		rows = append(rows, permissions.Row{API: "Operation", Route: "GET " + OperationsPrefix + name, Permission: pages[name].permission, Resource: "node"})
 	}
 	for _, from := range slices.Sorted(maps.Keys(minioHealthPaths)) {
-		rows = append(rows, rights.Row{API: "Operation", Route: "GET " + from, Permission: "everybody", Resource: "node"})
+		rows = append(rows, permissions.Row{API: "Operation", Route: "GET " + from, Permission: "everybody", Resource: "node"})
 	}
 	h := f.apis.Load()
 	if h == nil {

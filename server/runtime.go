@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 const (
@@ -98,7 +98,7 @@ func adjustMemoryLimit(ctx context.Context, maxHeap int64) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	for set := min(defaultMemoryLimit, maxHeap); ; {
 		select {
-		case <-time.After(beat.NextTick(memoryLimitInterval)):
+		case <-time.After(wait.NextTick(memoryLimitInterval)):
 			metrics.Read(live)
 			if want := min(memoryLimitFor(live[0].Value.Uint64()), maxHeap); want != set {
 				set = want

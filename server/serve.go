@@ -14,16 +14,16 @@ import (
 	"holdfast/api/accesslog"
 	"holdfast/api/admin"
 	"holdfast/api/iam"
-	"holdfast/api/rights"
+	"holdfast/api/permissions"
 	"holdfast/api/s3"
 	"holdfast/cluster"
 	"holdfast/cluster/growth"
 	"holdfast/cluster/lifecycle"
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/cluster/rebalance"
 	"holdfast/cluster/repair"
 	"holdfast/cluster/revive"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/exchange/bootstrap"
@@ -56,7 +56,7 @@ type server struct {
 	address              string         // the actual listen address
 	engine               atomic.Pointer[object.Engine]
 	api                  atomic.Pointer[s3.Server]
-	operator             *operate.Operator                                 // nil until the engine has started
+	operator             *operations.Operator                              // nil until the engine has started
 	reviver              *revive.Reviver                                   // recovers metadata groups that have lost their quorum
 	peers                atomic.Pointer[rpc.Identity]                      // nil if standalone, or until the network is created
 	register             func(context.Context) (cluster.JoinResult, error) // adds the local drives to the layout
@@ -328,7 +328,7 @@ func (s *server) startMaintenance(state cluster.JoinResult, members *cluster.Mem
 	}
 	c := s.core
 	groupMembers := func(ctx context.Context) map[uint32][]id.Drive {
-		return upkeep.MembersByGroup(c.storage.host.Status(ctx).Groups)
+		return shardmove.MembersByGroup(c.storage.host.Status(ctx).Groups)
 	} // a standalone server leads all groups
 	reading := func(_ context.Context, data []id.Data) ([]id.Data, error) { return s.dataBeingRead(data), nil }
 	if s.network != nil {
@@ -432,7 +432,7 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	}
 	s.onShutdown(stageJobs, startBackground(jobs...))
 	operators, err := admin.New(admin.Config{
-		Credentials: accessStore.Lookup, IsOperator: s.isOperator, Region: s.cfg.Region, Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, AuditLogs: operator, Growth: growthRecorder, Accounts: accessStore, Buckets: engine, ListBucketUsers: func(ctx context.Context, bucket string) (rights.BucketUsers, error) {
+		Credentials: accessStore.Lookup, IsOperator: s.isOperator, Region: s.cfg.Region, Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, AuditLogs: operator, Growth: growthRecorder, Accounts: accessStore, Buckets: engine, ListBucketUsers: func(ctx context.Context, bucket string) (permissions.BucketUsers, error) {
 			return api.ListBucketUsers(ctx, accessStore, bucket)
 		}, MasterKeys: masters, Secrets: operator, Tokens: accessStore, Imports: imports, Targets: receivers, Replication: replication, Sources: accessStore,
 		IsSecure: func(r *http.Request) bool { _, secure := api.Client(r); return secure }, CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger,

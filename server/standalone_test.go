@@ -14,7 +14,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/erasure"
 	"holdfast/internal/slowtest"
 	"holdfast/server"
@@ -30,10 +30,10 @@ func callAdminJSON(t *testing.T, r *servertest.Server, method, path string, resu
 }
 
 // waitForStatus polls the cluster status until cond returns true.
-func waitForStatus(t *testing.T, r *servertest.Server, what string, cond func(s operate.Status) bool) (s operate.Status) {
+func waitForStatus(t *testing.T, r *servertest.Server, what string, cond func(s operations.Status) bool) (s operations.Status) {
 	t.Helper()
 	for end := time.Now().Add(10 * servertest.Timeout); ; time.Sleep(200 * time.Millisecond) {
-		s = operate.Status{}
+		s = operations.Status{}
 		if callAdminJSON(t, r, "GET", "status", &s); cond(s) {
 			return s
 		}
@@ -76,12 +76,12 @@ func TestStandaloneAddsAndRemovesDrives(t *testing.T) {
 	defer close(stop)
 
 	added := filepath.Join(f.Dir, "added")
-	var c operate.Change
+	var c operations.Change
 	callAdminJSON(t, r, "POST", "drives/add?path="+url.QueryEscape(added), &c)
-	if c.State != operate.StateActive {
+	if c.State != operations.StateActive {
 		t.Fatalf("%+v", c)
 	}
-	s := waitForStatus(t, r, "the drive is listed", func(s operate.Status) bool { return len(s.Drives) == 4 })
+	s := waitForStatus(t, r, "the drive is listed", func(s operations.Status) bool { return len(s.Drives) == 4 })
 	var leaving string
 	for _, d := range s.Drives {
 		if d.Path == f.Config.Data[1] {
@@ -89,7 +89,7 @@ func TestStandaloneAddsAndRemovesDrives(t *testing.T) {
 		}
 	}
 	callAdminJSON(t, r, "POST", "drives/drain?drive="+leaving, &c)
-	at := func(s operate.Status) (d operate.DriveStatus) {
+	at := func(s operations.Status) (d operations.DriveStatus) {
 		for _, d = range s.Drives {
 			if d.ID == leaving {
 				break
@@ -97,12 +97,12 @@ func TestStandaloneAddsAndRemovesDrives(t *testing.T) {
 		}
 		return d
 	}
-	waitForStatus(t, r, "the drive is empty", func(s operate.Status) bool { return at(s).State == operate.StateRetired })
+	waitForStatus(t, r, "the drive is empty", func(s operations.Status) bool { return at(s).State == operations.StateRetired })
 	callAdminJSON(t, r, "POST", "drives/remove?drive="+leaving, &c)
-	if c.State != operate.StateRetired {
+	if c.State != operations.StateRetired {
 		t.Fatalf("%+v", c)
 	}
-	waitForStatus(t, r, "rebalancing is complete", func(s operate.Status) bool {
+	waitForStatus(t, r, "rebalancing is complete", func(s operations.Status) bool {
 		return s.Redundancy.Full && s.Rebalance.Surveyed && s.Rebalance.LeftShards == 0 && at(s).Shards == 0
 	})
 	body := bytes.Repeat([]byte{7}, 50_000)
@@ -125,7 +125,7 @@ func TestServerSurvivesDeletedDrive(t *testing.T) {
 	if err := os.RemoveAll(gone); err != nil {
 		t.Fatal(err)
 	}
-	waitForStatus(t, r, "the drive is offline", func(s operate.Status) bool {
+	waitForStatus(t, r, "the drive is offline", func(s operations.Status) bool {
 		for _, d := range s.Drives {
 			if d.Path == gone {
 				return d.Out && strings.Contains(d.Reason, "files of the drive are gone")

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 // Timers wake an idle server hundreds of times per second. Most belong to Badger, which runs two
@@ -45,7 +45,7 @@ func coalesceTimersWhenIdle(ctx context.Context, logger *slog.Logger) {
 			_ = setTimerSlack(defaultSlack, monitorSlack)
 		}
 	}()
-	for beat.Sleep(ctx, beat.NextTick(idleCheckInterval)) == nil {
+	for wait.Sleep(ctx, wait.NextTick(idleCheckInterval)) == nil {
 		written, err := writtenBytes()
 		if before := idle.isIdle(); err == nil && idle.observe(written) != before {
 			if before {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/kind"
 )
 
@@ -16,7 +16,7 @@ import (
 // opened.
 type unopenedDrives struct {
 	mu  sync.Mutex
-	all map[string]operate.UnopenedDrive
+	all map[string]operations.UnopenedDrive
 }
 
 const (
@@ -47,10 +47,10 @@ func (u *unopenedDrives) set(path string, reason error, advice string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.all == nil {
-		u.all = map[string]operate.UnopenedDrive{}
+		u.all = map[string]operations.UnopenedDrive{}
 	}
 	path = filepath.Clean(path)
-	u.all[path] = operate.UnopenedDrive{Path: path, Reason: reason.Error(), Advice: advice}
+	u.all[path] = operations.UnopenedDrive{Path: path, Reason: reason.Error(), Advice: advice}
 }
 
 // remove deletes the entry for path. Once a drive is open, it reports its own status.
@@ -61,10 +61,10 @@ func (u *unopenedDrives) remove(path string) {
 }
 
 // list returns all entries, sorted by path.
-func (u *unopenedDrives) list() []operate.UnopenedDrive {
+func (u *unopenedDrives) list() []operations.UnopenedDrive {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return slices.SortedFunc(maps.Values(u.all), func(a, b operate.UnopenedDrive) int { return cmp.Compare(a.Path, b.Path) })
+	return slices.SortedFunc(maps.Values(u.all), func(a, b operations.UnopenedDrive) int { return cmp.Compare(a.Path, b.Path) })
 }
 
 // recordMissingDrive records why a drive that was missing at startup is still unavailable.

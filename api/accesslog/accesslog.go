@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"holdfast/bucket/logging"
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 const (
@@ -132,7 +132,7 @@ func (l *Log) Add(config *logging.Config, document string, r *logging.Record) {
 
 // wakeUp signals Run to check for due batches.
 func (l *Log) wakeUp() {
-	beat.Signal(l.wake)
+	wait.Signal(l.wake)
 }
 
 // evictLines drops the oldest batches of the buckets with the largest backlog. It frees an eighth

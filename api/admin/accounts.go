@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"time"
 
-	"holdfast/api/audited"
-	"holdfast/cluster/operate"
+	"holdfast/api/auditing"
+	"holdfast/cluster/operations"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 )
@@ -68,7 +68,7 @@ func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, accou
 		}},
 		"POST accounts/create": withSecretResponse(mutatingCall([]string{"name", "email", "id"}, func(ctx context.Context, q url.Values) (any, error) {
 			a, key, err := accounts.CreateAccount(ctx, access.AccountSpec{Name: q.Get("name"), Email: q.Get("email"), ID: q.Get("id")})
-			audited.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
+			auditing.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
 			return NewAccount{toAccount(a), key.AccessKey, key.SecretKey}, err
 		})),
 		// The export is meant for import into another cluster and contains all current secret keys.
@@ -77,7 +77,7 @@ func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, accou
 		"POST accounts/export": withSecretResponse(mutatingCall([]string{"to"}, func(ctx context.Context, q url.Values) (any, error) {
 			to, err := base64.RawURLEncoding.DecodeString(q.Get("to"))
 			if err != nil {
-				return nil, &operate.RejectedError{Code: operate.CodeInvalid, Reason: "argument \"to\" must be a public key in unpadded base64url"}
+				return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: "argument \"to\" must be a public key in unpadded base64url"}
 			}
 			sealed, err := accounts.Export(ctx, to)
 			return Exported{sealed}, err
@@ -89,7 +89,7 @@ func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, accou
 				return nil, err
 			}
 			_, key, err := accounts.CreateKey(ctx, a.ID, "", nil, time.Time{})
-			audited.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
+			auditing.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
 			return NewAccount{toAccount(a), key.AccessKey, key.SecretKey}, err
 		})),
 		"POST accounts/set": mutatingCall([]string{"name", "email", "disabled"}, func(ctx context.Context, q url.Values) (any, error) {
@@ -119,7 +119,7 @@ func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, accou
 			}
 			if has, err := ownsBuckets(ctx, a.Canonical); err != nil || has {
 				if err == nil {
-					err = &operate.RejectedError{Code: access.CodeDeleteConflict, Reason: "The account still owns buckets."}
+					err = &operations.RejectedError{Code: access.CodeDeleteConflict, Reason: "The account still owns buckets."}
 				}
 				return nil, err
 			}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"net/url"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
-// Activity reports recent client activity. It is implemented by *operate.Operator.
+// Activity reports recent client activity. It is implemented by *operations.Operator.
 type Activity interface {
-	Activity(ctx context.Context) operate.Activity
+	Activity(ctx context.Context) operations.Activity
 }
 
 func activityCalls(a Activity) map[string]call {

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/api/audited"
+	"holdfast/api/auditing"
 	"holdfast/api/intake"
-	"holdfast/api/rights"
+	"holdfast/api/permissions"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
 )
@@ -64,7 +64,7 @@ type Config struct {
 	// Growth provides the storage usage history. If nil, that call is disabled.
 	Growth Growth
 	// ListBucketUsers lists the principals that can access a bucket. If nil, that call is disabled.
-	ListBucketUsers func(ctx context.Context, bucket string) (rights.BucketUsers, error)
+	ListBucketUsers func(ctx context.Context, bucket string) (permissions.BucketUsers, error)
 	// MasterKeys manages the keys of the built-in KMS. If nil, those calls are disabled.
 	MasterKeys MasterKeys
 	// Secrets rotates the cluster secret. If nil, those calls are disabled.
@@ -190,7 +190,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	read := s.calls[r.Method+" "+route].parseBody
 	identity, payload, err := s.verifier.Verify(r)
 	operator := err == nil && !identity.Anonymous && (s.cfg.IsOperator == nil || s.cfg.IsOperator(identity.AccessKey))
-	audited.SetAdminCall(r, audited.CallName("admin", route), identity, operator, s.cfg.Credentials)
+	auditing.SetAdminCall(r, auditing.CallName("admin", route), identity, operator, s.cfg.Credentials)
 	var refused *sigv4.Error
 	switch {
 	case errors.As(err, &refused):
@@ -205,7 +205,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusForbidden, "AccessDenied", "Sign the request with the root credentials (SigV4, service s3).")
 		return
 	case !operator:
-		writeError(w, http.StatusForbidden, "AccessDenied", rights.OperatorOnlyMessage)
+		writeError(w, http.StatusForbidden, "AccessDenied", permissions.OperatorOnlyMessage)
 		return
 	case read != nil:
 		if ctx, ok := s.readSecretBody(w, r, identity, payload, read); ok {
@@ -224,7 +224,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func writeError(w http.ResponseWriter, status int, code, message string) {
-	audited.SetError(w, code)
+	auditing.SetError(w, code)
 	writeJSON(w, status, map[string]string{"code": code, "message": message})
 }
 

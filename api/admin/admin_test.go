@@ -15,7 +15,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 )
@@ -31,66 +31,66 @@ func (f *fakeOperator) recordCall(format string, args ...any) error {
 	return f.err
 }
 
-func (f *fakeOperator) recordChange(format string, args ...any) (operate.Change, error) {
-	return operate.Change{Changed: true, What: "drive", ID: "d1", State: operate.StateDraining, Message: "done"}, f.recordCall(format, args...)
+func (f *fakeOperator) recordChange(format string, args ...any) (operations.Change, error) {
+	return operations.Change{Changed: true, What: "drive", ID: "d1", State: operations.StateDraining, Message: "done"}, f.recordCall(format, args...)
 }
 
-func (f *fakeOperator) recordSetting(format string, args ...any) (operate.Settings, error) {
-	return operate.Settings{Changed: true, Paused: true}, f.recordCall(format, args...)
+func (f *fakeOperator) recordSetting(format string, args ...any) (operations.Settings, error) {
+	return operations.Settings{Changed: true, Paused: true}, f.recordCall(format, args...)
 }
 
-func (f *fakeOperator) Status(context.Context) operate.Status {
-	return operate.Status{Scheme: "4+2", Healed: 2}
+func (f *fakeOperator) Status(context.Context) operations.Status {
+	return operations.Status{Scheme: "4+2", Healed: 2}
 }
-func (f *fakeOperator) AddDrive(_ context.Context, node, path string) (operate.Change, error) {
+func (f *fakeOperator) AddDrive(_ context.Context, node, path string) (operations.Change, error) {
 	return f.recordChange("add %s on %q", path, node)
 }
-func (f *fakeOperator) Locate(_ context.Context, node, path string) (operate.Location, error) {
-	return operate.Location{Path: path}, f.recordCall("place %s %s", node, path)
+func (f *fakeOperator) Locate(_ context.Context, node, path string) (operations.Location, error) {
+	return operations.Location{Path: path}, f.recordCall("place %s %s", node, path)
 }
-func (f *fakeOperator) PlanDrain(_ context.Context, drive, node string) (operate.DrainPlan, error) {
-	return operate.DrainPlan{Bytes: 1}, f.recordCall("plan %s%s", drive, node)
+func (f *fakeOperator) PlanDrain(_ context.Context, drive, node string) (operations.DrainPlan, error) {
+	return operations.DrainPlan{Bytes: 1}, f.recordCall("plan %s%s", drive, node)
 }
-func (f *fakeOperator) DrainDrive(_ context.Context, name string) (operate.Change, error) {
+func (f *fakeOperator) DrainDrive(_ context.Context, name string) (operations.Change, error) {
 	return f.recordChange("drain drive %s", name)
 }
-func (f *fakeOperator) UndrainDrive(_ context.Context, name string) (operate.Change, error) {
+func (f *fakeOperator) UndrainDrive(_ context.Context, name string) (operations.Change, error) {
 	return f.recordChange("undrain drive %s", name)
 }
-func (f *fakeOperator) RemoveDrive(_ context.Context, name string, force bool) (operate.Change, error) {
+func (f *fakeOperator) RemoveDrive(_ context.Context, name string, force bool) (operations.Change, error) {
 	return f.recordChange("remove drive %s %v", name, force)
 }
-func (f *fakeOperator) DrainNode(_ context.Context, name string) (operate.Change, error) {
+func (f *fakeOperator) DrainNode(_ context.Context, name string) (operations.Change, error) {
 	return f.recordChange("drain node %s", name)
 }
-func (f *fakeOperator) UndrainNode(_ context.Context, name string) (operate.Change, error) {
+func (f *fakeOperator) UndrainNode(_ context.Context, name string) (operations.Change, error) {
 	return f.recordChange("undrain node %s", name)
 }
-func (f *fakeOperator) RemoveNode(_ context.Context, name string, force bool) (operate.Change, error) {
+func (f *fakeOperator) RemoveNode(_ context.Context, name string, force bool) (operations.Change, error) {
 	return f.recordChange("remove node %s %v", name, force)
 }
-func (f *fakeOperator) PauseRebalance(context.Context) (operate.Settings, error) {
+func (f *fakeOperator) PauseRebalance(context.Context) (operations.Settings, error) {
 	return f.recordSetting("pause")
 }
-func (f *fakeOperator) ResumeRebalance(context.Context) (operate.Settings, error) {
+func (f *fakeOperator) ResumeRebalance(context.Context) (operations.Settings, error) {
 	return f.recordSetting("resume")
 }
-func (f *fakeOperator) SetRebalanceRate(_ context.Context, n int64) (operate.Settings, error) {
+func (f *fakeOperator) SetRebalanceRate(_ context.Context, n int64) (operations.Settings, error) {
 	return f.recordSetting("rate %d", n)
 }
-func (f *fakeOperator) SetRepairAfter(_ context.Context, d time.Duration) (operate.Settings, error) {
+func (f *fakeOperator) SetRepairAfter(_ context.Context, d time.Duration) (operations.Settings, error) {
 	return f.recordSetting("after %s", d)
 }
 func (f *fakeOperator) KickRebalance(context.Context) error { return f.recordCall("kick") }
-func (f *fakeOperator) StartScrub(_ context.Context, deep bool) (operate.StartResult, error) {
-	return operate.StartResult{Nodes: []string{"node1"}}, f.recordCall("scrub deep=%t", deep)
+func (f *fakeOperator) StartScrub(_ context.Context, deep bool) (operations.StartResult, error) {
+	return operations.StartResult{Nodes: []string{"node1"}}, f.recordCall("scrub deep=%t", deep)
 }
 
-func (f *fakeOperator) Upgrade(context.Context) operate.Upgrade {
-	return operate.Upgrade{Level: 1, Step: operate.StepNone}
+func (f *fakeOperator) Upgrade(context.Context) operations.Upgrade {
+	return operations.Upgrade{Level: 1, Step: operations.StepNone}
 }
-func (f *fakeOperator) FinishUpgrade(context.Context) (operate.FinishResult, error) {
-	return operate.FinishResult{Changed: true, Level: 2}, f.recordCall("finish the upgrade")
+func (f *fakeOperator) FinishUpgrade(context.Context) (operations.FinishResult, error) {
+	return operations.FinishResult{Changed: true, Level: 2}, f.recordCall("finish the upgrade")
 }
 
 type fixture struct {
@@ -243,11 +243,11 @@ func TestErrorCodeMapping(t *testing.T) {
 		status int
 		code   string
 	}{
-		{&operate.RejectedError{Code: operate.CodeTooFewDrives, Reason: "why"}, 409, operate.CodeTooFewDrives},
-		{&operate.RejectedError{Code: operate.CodeNotEmpty, Reason: "why"}, 409, operate.CodeNotEmpty},
-		{&operate.RejectedError{Code: operate.CodeUnknownDrive, Reason: "why"}, 404, operate.CodeUnknownDrive},
-		{&operate.RejectedError{Code: operate.CodeInvalid, Reason: "why"}, 400, operate.CodeInvalid},
-		{&operate.RejectedError{Code: operate.CodeUnsupported, Reason: "why"}, 501, operate.CodeUnsupported},
+		{&operations.RejectedError{Code: operations.CodeTooFewDrives, Reason: "why"}, 409, operations.CodeTooFewDrives},
+		{&operations.RejectedError{Code: operations.CodeNotEmpty, Reason: "why"}, 409, operations.CodeNotEmpty},
+		{&operations.RejectedError{Code: operations.CodeUnknownDrive, Reason: "why"}, 404, operations.CodeUnknownDrive},
+		{&operations.RejectedError{Code: operations.CodeInvalid, Reason: "why"}, 400, operations.CodeInvalid},
+		{&operations.RejectedError{Code: operations.CodeUnsupported, Reason: "why"}, 501, operations.CodeUnsupported},
 		{kind.New(kind.NotFound, "why"), 404, "NotFound"},
 		{kind.New(kind.Unavailable, "why"), 503, "ServiceUnavailable"},
 		{kind.New(kind.Timeout, "why"), 503, "ServiceUnavailable"},
@@ -276,7 +276,7 @@ func TestChangesAreLoggedWithCaller(t *testing.T) {
 		}
 	}
 	f.log.Reset()
-	f.fake.err = &operate.RejectedError{Code: operate.CodeNotEmpty, Reason: "it holds shards"}
+	f.fake.err = &operations.RejectedError{Code: operations.CodeNotEmpty, Reason: "it holds shards"}
 	f.request(t, "POST", Prefix+"drives/remove?drive=abcd", rootSecret, "")
 	if text := f.log.String(); !strings.Contains(text, "it holds shards") || !strings.Contains(text, "user=root") {
 		t.Errorf("rejected call not logged with its reason and user: %s", text)
@@ -295,9 +295,9 @@ func TestConfigValidation(t *testing.T) {
 	}
 }
 
-func (f *fakeOperator) RemoveDriveWithDataLoss(context.Context, string, string) (operate.Change, error) {
-	return operate.Change{}, nil
+func (f *fakeOperator) RemoveDriveWithDataLoss(context.Context, string, string) (operations.Change, error) {
+	return operations.Change{}, nil
 }
-func (f *fakeOperator) RemoveNodeWithDataLoss(context.Context, string, string) (operate.Change, error) {
-	return operate.Change{}, nil
+func (f *fakeOperator) RemoveNodeWithDataLoss(context.Context, string, string) (operations.Change, error) {
+	return operations.Change{}, nil
 }

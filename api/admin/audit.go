@@ -5,14 +5,14 @@ import (
 	"net/url"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
 )
 
-// Audit searches the audit logs of all nodes. It is implemented by *operate.Operator.
+// Audit searches the audit logs of all nodes. It is implemented by *operations.Operator.
 type Audit interface {
-	Audit(ctx context.Context, f audit.Filter) (operate.AuditPage, error)
+	Audit(ctx context.Context, f audit.Filter) (operations.AuditPage, error)
 }
 
 // createdKey returns the ID of the key that a call created, or "" if it failed or created no key.
@@ -44,7 +44,7 @@ func auditCalls(a Audit) map[string]call {
 			for name, t := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
 				if text := q.Get(name); text != "" {
 					if *t, err = time.Parse(time.RFC3339Nano, text); err != nil {
-						return nil, &operate.RejectedError{Code: operate.CodeInvalid, Reason: name + " must be an RFC 3339 time such as 2026-12-24T18:00:00Z"}
+						return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: name + " must be an RFC 3339 time such as 2026-12-24T18:00:00Z"}
 					}
 				}
 			}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/identity/sigv4"
 )
 
@@ -35,7 +35,7 @@ func (s *Server) readSecretBody(w http.ResponseWriter, r *http.Request, identity
 		value, err = parse(text)
 	}
 	if err != nil { // the error never quotes the body
-		writeError(w, http.StatusBadRequest, operate.CodeInvalid, err.Error())
+		writeError(w, http.StatusBadRequest, operations.CodeInvalid, err.Error())
 		return nil, false
 	}
 	return context.WithValue(r.Context(), bodyKey{}, value), true

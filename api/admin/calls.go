@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/api/audited"
-	"holdfast/cluster/operate"
+	"holdfast/api/auditing"
+	"holdfast/cluster/operations"
 	"holdfast/identity/access"
 	"holdfast/internal/kind"
 )
@@ -98,11 +98,11 @@ func withSecretResponse(c call) call {
 	return c
 }
 
-func namedTargetCall(arg string, do func(context.Context, string) (operate.Change, error)) call {
+func namedTargetCall(arg string, do func(context.Context, string) (operations.Change, error)) call {
 	return mutatingCall([]string{arg}, func(ctx context.Context, q url.Values) (any, error) { return do(ctx, q.Get(arg)) })
 }
 
-func removeCall(arg string, do func(context.Context, string, bool) (operate.Change, error)) call {
+func removeCall(arg string, do func(context.Context, string, bool) (operations.Change, error)) call {
 	return mutatingCall([]string{arg, "force"}, func(ctx context.Context, q url.Values) (any, error) {
 		force, err := boolParam(q, "force")
 		if err != nil {
@@ -112,7 +112,7 @@ func removeCall(arg string, do func(context.Context, string, bool) (operate.Chan
 	})
 }
 
-func dataLossCall(arg string, do func(ctx context.Context, name, cluster string) (operate.Change, error)) call {
+func dataLossCall(arg string, do func(ctx context.Context, name, cluster string) (operations.Change, error)) call {
 	return mutatingCall([]string{arg, "cluster"}, func(ctx context.Context, q url.Values) (any, error) {
 		return do(ctx, q.Get(arg), q.Get("cluster"))
 	})
@@ -120,7 +120,7 @@ func dataLossCall(arg string, do func(ctx context.Context, name, cluster string)
 
 // scrubCall returns the call that starts a scrub. It responds with 202 without waiting for the
 // scrub to finish.
-func scrubCall(startScrub func(ctx context.Context, deep bool) (operate.StartResult, error)) call {
+func scrubCall(startScrub func(ctx context.Context, deep bool) (operations.StartResult, error)) call {
 	c := mutatingCall([]string{"deep"}, func(ctx context.Context, q url.Values) (any, error) {
 		deep, err := boolParam(q, "deep")
 		if err != nil {
@@ -129,7 +129,7 @@ func scrubCall(startScrub func(ctx context.Context, deep bool) (operate.StartRes
 		s, err := startScrub(ctx, deep)
 		return struct {
 			Scrub string `json:"scrub"`
-			operate.StartResult
+			operations.StartResult
 		}{"under way", s}, err
 	})
 	c.status = http.StatusAccepted
@@ -139,7 +139,7 @@ func scrubCall(startScrub func(ctx context.Context, deep bool) (operate.StartRes
 func nonNegativeParam(q url.Values, name string) (int64, error) {
 	n, err := strconv.ParseInt(q.Get(name), 10, 64)
 	if err != nil || n < 0 {
-		return 0, &operate.RejectedError{Code: operate.CodeInvalid, Reason: name + " must be a non-negative integer"}
+		return 0, &operations.RejectedError{Code: operations.CodeInvalid, Reason: name + " must be a non-negative integer"}
 	}
 	return n, nil
 }
@@ -150,7 +150,7 @@ func boolParam(q url.Values, name string) (bool, error) {
 	}
 	b, err := strconv.ParseBool(q.Get(name))
 	if err != nil {
-		return false, &operate.RejectedError{Code: operate.CodeInvalid, Reason: name + " must be true or false"}
+		return false, &operations.RejectedError{Code: operations.CodeInvalid, Reason: name + " must be true or false"}
 	}
 	return b, nil
 }
@@ -172,7 +172,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, user string) {
 		err = checkParams(query, c.params)
 	}
 	if err != nil {
-		writeError(w, http.StatusBadRequest, operate.CodeInvalid, err.Error())
+		writeError(w, http.StatusBadRequest, operations.CodeInvalid, err.Error())
 		return
 	}
 	if c.returnsSecret && !s.cfg.CanSendSecrets(r) {
@@ -185,7 +185,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, user string) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
-	e := audited.EntryFromContext(ctx)
+	e := auditing.EntryFromContext(ctx)
 	e.Changes, e.Request = c.mutates, loggableParams(query)
 	result, err := c.handle(ctx, query)
 	if c.mutates {
@@ -250,7 +250,7 @@ func (s *Server) logCall(r *http.Request, route, user string, q url.Values, resu
 	for name, value := range loggableParams(q) {
 		attrs = append(attrs, slog.String(name, value))
 	}
-	if c, ok := result.(operate.Change); ok && err == nil {
+	if c, ok := result.(operations.Change); ok && err == nil {
 		attrs = append(attrs, slog.Bool("changed", c.Changed), slog.String("id", c.ID), slog.String("state", c.State))
 	}
 	if err != nil {
@@ -262,14 +262,14 @@ func (s *Server) logCall(r *http.Request, route, user string, q url.Values, resu
 
 // errorResponse maps err to an HTTP status, error code and message.
 func errorResponse(err error) (status int, code, message string) {
-	var r *operate.RejectedError
+	var r *operations.RejectedError
 	if errors.As(err, &r) {
 		switch r.Code {
-		case operate.CodeInvalid, operate.CodeAmbiguous:
+		case operations.CodeInvalid, operations.CodeAmbiguous:
 			return http.StatusBadRequest, r.Code, r.Reason
-		case operate.CodeUnknownDrive, operate.CodeUnknownNode:
+		case operations.CodeUnknownDrive, operations.CodeUnknownNode:
 			return http.StatusNotFound, r.Code, r.Reason
-		case operate.CodeUnsupported:
+		case operations.CodeUnsupported:
 			return http.StatusNotImplemented, r.Code, r.Reason
 		}
 		return http.StatusConflict, r.Code, r.Reason
@@ -286,7 +286,7 @@ func errorResponse(err error) (status int, code, message string) {
 	case kind.NotFound:
 		return http.StatusNotFound, "NotFound", err.Error()
 	case kind.InvalidArgument:
-		return http.StatusBadRequest, operate.CodeInvalid, err.Error()
+		return http.StatusBadRequest, operations.CodeInvalid, err.Error()
 	case kind.Unavailable, kind.NotLeader, kind.Timeout, kind.Canceled, kind.Full:
 		return http.StatusServiceUnavailable, "ServiceUnavailable", "The cluster is temporarily unavailable. The operation may or may not have been applied, and is safe to retry: " + err.Error()
 	}

@@ -1,5 +1,5 @@
 // Package admin implements the JSON API for operators under /-/admin/v1/. It exposes
-// cluster/operate and exchange/importer over HTTP. Requests are signed with SigV4, like S3
+// cluster/operations and exchange/importer over HTTP. Requests are signed with SigV4, like S3
 // requests. Arguments are passed in the query string, and only secrets are sent in the body.
 //
 //	GET  status                                    nodes, drives, groups, redundancy, running tasks
@@ -30,7 +30,7 @@
 //	POST oidc/test                                 roles that the token in the body may assume
 //
 // A drive is identified by its ID, an ID prefix, or NODE:PATH. A node is identified by its name or
-// ID. Errors have the form {"code": …, "message": …}. The codes are defined in cluster/operate and
+// ID. Errors have the form {"code": …, "message": …}. The codes are defined in cluster/operations and
 // are stable.
 //
 // Every mutating call is logged with its caller and its result, and is safe to retry.

@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"net/url"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/object"
 )
 
@@ -32,7 +32,7 @@ func lostCalls(l Lost) map[string]call {
 		if text := q.Get("after"); text != "" {
 			raw, err := base64.RawURLEncoding.DecodeString(text)
 			if err != nil || json.Unmarshal(raw, &from) != nil {
-				return nil, &operate.RejectedError{Code: operate.CodeInvalid, Reason: "argument \"after\" must be the cursor returned with the previous page"}
+				return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: "argument \"after\" must be the cursor returned with the previous page"}
 			}
 		}
 		found, err := l.FindLostVersions(ctx, q.Get("bucket"), from, q.Get("cluster"))

@@ -4,70 +4,70 @@ import (
 	"context"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
 // StatusReader reports the status of the cluster.
 type StatusReader interface {
-	Status(ctx context.Context) operate.Status
+	Status(ctx context.Context) operations.Status
 }
 
 // Drives adds and removes drives.
 type Drives interface {
-	AddDrive(ctx context.Context, node, path string) (operate.Change, error)
-	RemoveDrive(ctx context.Context, name string, force bool) (operate.Change, error)
-	RemoveDriveWithDataLoss(ctx context.Context, name, cluster string) (operate.Change, error)
+	AddDrive(ctx context.Context, node, path string) (operations.Change, error)
+	RemoveDrive(ctx context.Context, name string, force bool) (operations.Change, error)
+	RemoveDriveWithDataLoss(ctx context.Context, name, cluster string) (operations.Change, error)
 }
 
 // Planner previews the effect of a change without applying it.
 type Planner interface {
-	Locate(ctx context.Context, node, path string) (operate.Location, error)
-	PlanDrain(ctx context.Context, drive, node string) (operate.DrainPlan, error)
+	Locate(ctx context.Context, node, path string) (operations.Location, error)
+	PlanDrain(ctx context.Context, drive, node string) (operations.DrainPlan, error)
 }
 
 // Nodes removes nodes from the cluster.
 type Nodes interface {
-	RemoveNode(ctx context.Context, name string, force bool) (operate.Change, error)
-	RemoveNodeWithDataLoss(ctx context.Context, name, cluster string) (operate.Change, error)
+	RemoveNode(ctx context.Context, name string, force bool) (operations.Change, error)
+	RemoveNodeWithDataLoss(ctx context.Context, name, cluster string) (operations.Change, error)
 }
 
 // Drainer starts moving all data off a drive or node.
 type Drainer interface {
-	DrainDrive(ctx context.Context, name string) (operate.Change, error)
-	DrainNode(ctx context.Context, name string) (operate.Change, error)
+	DrainDrive(ctx context.Context, name string) (operations.Change, error)
+	DrainNode(ctx context.Context, name string) (operations.Change, error)
 }
 
 // Undrainer cancels the drain of a drive or node.
 type Undrainer interface {
-	UndrainDrive(ctx context.Context, name string) (operate.Change, error)
-	UndrainNode(ctx context.Context, name string) (operate.Change, error)
+	UndrainDrive(ctx context.Context, name string) (operations.Change, error)
+	UndrainNode(ctx context.Context, name string) (operations.Change, error)
 }
 
 // Pauser pauses and resumes rebalancing.
 type Pauser interface {
-	PauseRebalance(ctx context.Context) (operate.Settings, error)
-	ResumeRebalance(ctx context.Context) (operate.Settings, error)
+	PauseRebalance(ctx context.Context) (operations.Settings, error)
+	ResumeRebalance(ctx context.Context) (operations.Settings, error)
 }
 
 // SettingsUpdater changes cluster settings.
 type SettingsUpdater interface {
-	SetRebalanceRate(ctx context.Context, bytesPerSecond int64) (operate.Settings, error)
-	SetRepairAfter(ctx context.Context, d time.Duration) (operate.Settings, error)
+	SetRebalanceRate(ctx context.Context, bytesPerSecond int64) (operations.Settings, error)
+	SetRepairAfter(ctx context.Context, d time.Duration) (operations.Settings, error)
 }
 
 // TaskStarter starts background tasks on demand.
 type TaskStarter interface {
 	KickRebalance(ctx context.Context) error
-	StartScrub(ctx context.Context, deep bool) (operate.StartResult, error)
+	StartScrub(ctx context.Context, deep bool) (operations.StartResult, error)
 }
 
 // Upgrader reports the progress of an upgrade and finalizes it.
 type Upgrader interface {
-	Upgrade(ctx context.Context) operate.Upgrade
-	FinishUpgrade(ctx context.Context) (operate.FinishResult, error)
+	Upgrade(ctx context.Context) operations.Upgrade
+	FinishUpgrade(ctx context.Context) (operations.FinishResult, error)
 }
 
-// Operator combines all cluster operations. It is implemented by *operate.Operator.
+// Operator combines all cluster operations. It is implemented by *operations.Operator.
 type Operator interface {
 	StatusReader
 	Drives
@@ -81,4 +81,4 @@ type Operator interface {
 	Upgrader
 }
 
-var _ Operator = (*operate.Operator)(nil)
+var _ Operator = (*operations.Operator)(nil)

@@ -5,15 +5,15 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/api/rights"
+	"holdfast/api/permissions"
 )
 
 // Permissions lists the permission required by each call.
-func (s *Server) Permissions() []rights.Row {
-	var rows []rights.Row
+func (s *Server) Permissions() []permissions.Row {
+	var rows []permissions.Row
 	for _, name := range slices.Sorted(maps.Keys(s.calls)) {
 		method, route, _ := strings.Cut(name, " ")
-		rows = append(rows, rights.Row{API: "Administration", Route: method + " " + Prefix + route, Permission: rights.Operator, Resource: "cluster"})
+		rows = append(rows, permissions.Row{API: "Administration", Route: method + " " + Prefix + route, Permission: permissions.Operator, Resource: "cluster"})
 	}
 	return rows
 }

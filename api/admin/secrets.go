@@ -4,19 +4,19 @@ import (
 	"context"
 	"net/url"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/secret"
 )
 
-// Secrets rotates the cluster secret. It is implemented by *operate.Operator.
+// Secrets rotates the cluster secret. It is implemented by *operations.Operator.
 type Secrets interface {
-	SecretStatus(ctx context.Context) (operate.SecretStatus, error)
-	RotateSecret(ctx context.Context, next secret.Cluster) (operate.SecretStatus, error)
-	FinishSecret(ctx context.Context, force, endSessions bool) (operate.SecretStatus, error)
-	CancelSecret(ctx context.Context, force bool) (operate.SecretStatus, error)
+	SecretStatus(ctx context.Context) (operations.SecretStatus, error)
+	RotateSecret(ctx context.Context, next secret.Cluster) (operations.SecretStatus, error)
+	FinishSecret(ctx context.Context, force, endSessions bool) (operations.SecretStatus, error)
+	CancelSecret(ctx context.Context, force bool) (operations.SecretStatus, error)
 }
 
-var _ Secrets = (*operate.Operator)(nil)
+var _ Secrets = (*operations.Operator)(nil)
 
 func secretCalls(s Secrets) map[string]call {
 	rotate := mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/secret"
 )
 
@@ -17,23 +17,23 @@ type fakeSecrets struct {
 	calls        []string
 }
 
-func (v *fakeSecrets) SecretStatus(context.Context) (operate.SecretStatus, error) {
-	return operate.SecretStatus{Current: "abc"}, nil
+func (v *fakeSecrets) SecretStatus(context.Context) (operations.SecretStatus, error) {
+	return operations.SecretStatus{Current: "abc"}, nil
 }
 
-func (v *fakeSecrets) RotateSecret(_ context.Context, next secret.Cluster) (operate.SecretStatus, error) {
+func (v *fakeSecrets) RotateSecret(_ context.Context, next secret.Cluster) (operations.SecretStatus, error) {
 	v.fingerprints = append(v.fingerprints, next.Fingerprint())
-	return operate.SecretStatus{New: next.Fingerprint()}, nil
+	return operations.SecretStatus{New: next.Fingerprint()}, nil
 }
 
-func (v *fakeSecrets) FinishSecret(_ context.Context, force, endSessions bool) (operate.SecretStatus, error) {
+func (v *fakeSecrets) FinishSecret(_ context.Context, force, endSessions bool) (operations.SecretStatus, error) {
 	v.calls = append(v.calls, fmt.Sprint("finish ", force, endSessions))
-	return operate.SecretStatus{}, nil
+	return operations.SecretStatus{}, nil
 }
 
-func (v *fakeSecrets) CancelSecret(_ context.Context, force bool) (operate.SecretStatus, error) {
+func (v *fakeSecrets) CancelSecret(_ context.Context, force bool) (operations.SecretStatus, error) {
 	v.calls = append(v.calls, fmt.Sprint("cancel ", force))
-	return operate.SecretStatus{}, nil
+	return operations.SecretStatus{}, nil
 }
 
 func TestSecretAppearsOnlyInRequestBody(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/url"
 
-	"holdfast/api/audited"
+	"holdfast/api/auditing"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
@@ -55,7 +55,7 @@ func sourceCalls(sources Sources, headBucket func(ctx context.Context, bucket st
 			return nil, kind.New(kind.InvalidArgument, "Specify at least one bucket that the source may replicate to.")
 		}
 		one, key, err := sources.AddSource(ctx, q.Get("source"), owners, lift)
-		audited.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
+		auditing.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
 		return AddedSource{one, key.SecretKey}, err
 	})
 	add.returnsSecret = true

@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/exchange/replicator"
 	"holdfast/exchange/targets"
 )
@@ -70,7 +70,7 @@ func targetCalls(t Targets) map[string]call {
 		batch := 0
 		if text := q.Get("batch"); text != "" {
 			if batch, err = strconv.Atoi(text); err != nil {
-				return nil, &operate.RejectedError{Code: operate.CodeInvalid, Reason: "batch must be an integer"}
+				return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: "batch must be an integer"}
 			}
 		}
 		return t.Add(ctx, targets.Target{Name: q.Get("target"), Kind: q.Get("kind"), URL: s.URL, Format: q.Get("format"), Topic: q.Get("topic"),

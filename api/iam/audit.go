@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"holdfast/api/audited"
+	"holdfast/api/auditing"
 	"holdfast/identity/access"
 	"holdfast/internal/kind"
 )
@@ -14,7 +14,7 @@ func (c *call) runMutation(op *operation) error {
 	if c.s.cfg.Audit.RejectsChanges() {
 		return apiError(codeUnavailable, "Changes are rejected because the audit log cannot be written. Free disk space for it.")
 	}
-	e := audited.EntryFromContext(c.ctx)
+	e := auditing.EntryFromContext(c.ctx)
 	e.Changes, e.Before = true, c.entitySnapshot()
 	err := op.handle(c)
 	e.After = c.entitySnapshot()
@@ -70,15 +70,15 @@ func (c *call) fillAuditEntry(err error) {
 	if !c.s.cfg.Audit.Enabled() {
 		return
 	}
-	e := audited.EntryFromContext(c.ctx)
+	e := auditing.EntryFromContext(c.ctx)
 	e.RequestID = c.out.requestID
 	if c.action != "" {
-		e.API.Name = audited.CallName(c.service, c.action)
+		e.API.Name = auditing.CallName(c.service, c.action)
 	}
 	if c.accessKey != "" {
-		audited.SetCaller(e, c.accessKey, c.caller)
+		auditing.SetCaller(e, c.accessKey, c.caller)
 	} else {
-		audited.SetClaimedKey(e, c.r, c.s.cfg.Store.Lookup)
+		auditing.SetClaimedKey(e, c.r, c.s.cfg.Store.Lookup)
 	}
 	for _, name := range auditedParams {
 		if v := c.form.Get(name); v != "" {
@@ -89,18 +89,18 @@ func (c *call) fillAuditEntry(err error) {
 		}
 	}
 	if given := c.form.Get(parameterKey); err != nil && given != "" {
-		e.Request[parameterKey], _ = audited.RedactKeyArgument(c.ctx, c.s.cfg.Store.Lookup, given, err)
+		e.Request[parameterKey], _ = auditing.RedactKeyArgument(c.ctx, c.s.cfg.Store.Lookup, given, err)
 	}
 }
 
 // recordBearer adds the issuer and subject of a verified identity provider token to the audit
 // entry.
 func (c *call) recordBearer(b *access.Bearer) {
-	e, from := audited.EntryFromContext(c.ctx), b.Lineage()
+	e, from := auditing.EntryFromContext(c.ctx), b.Lineage()
 	e.Issuer, e.Subject = from.Issuer, from.Subject
 }
 
 // recordNewKey adds the ID of a newly created access key or session to the audit entry.
 func (c *call) recordNewKey(accessKey string) {
-	audited.EntryFromContext(c.ctx).NewAccessKey = accessKey
+	auditing.EntryFromContext(c.ctx).NewAccessKey = accessKey
 }

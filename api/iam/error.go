@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 
-	"holdfast/api/audited"
+	"holdfast/api/auditing"
 	"holdfast/identity/access"
 	"holdfast/identity/oidc"
 	"holdfast/identity/sigv4"
@@ -55,7 +55,7 @@ func (s *Server) writeError(w http.ResponseWriter, c *call, err error) {
 		s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "IAM request failed: cannot read or update metadata; check the groups with holdfast admin status",
 			slog.String("action", c.action), slog.String("request", c.out.requestID), slog.Any("error", err))
 	}
-	audited.EntryFromContext(c.ctx).Error = code
+	auditing.EntryFromContext(c.ctx).Error = code
 	status := statusByCode[code]
 	status = cmp.Or(status, http.StatusBadRequest)
 	c.out.sendError(w, c.service, status, code, message)

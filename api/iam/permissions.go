@@ -5,16 +5,16 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/api/rights"
+	"holdfast/api/permissions"
 )
 
 // Permissions lists the permission required by each operation.
-func (s *Server) Permissions() []rights.Row {
-	var rows []rights.Row
+func (s *Server) Permissions() []permissions.Row {
+	var rows []permissions.Row
 	for _, name := range slices.Sorted(maps.Keys(s.ops)) {
 		op := s.ops[name]
 		service, action, _ := strings.Cut(name, " ")
-		row := rights.Row{API: strings.ToUpper(service), Route: action, Permission: service + ":NAME of the operation", Resource: "the requested resource, in the caller's account"}
+		row := permissions.Row{API: strings.ToUpper(service), Route: action, Permission: service + ":NAME of the operation", Resource: "the requested resource, in the caller's account"}
 		switch {
 		case op.allowUnsigned:
 			row.Permission, row.Resource = "an identity provider token that the role's trust policy accepts", "role"

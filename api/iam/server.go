@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/api/audited"
+	"holdfast/api/auditing"
 	"holdfast/api/intake"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
@@ -317,7 +317,7 @@ func (c *call) logChange(err error) {
 	for _, name := range []string{"UserName", "GroupName", "RoleName", "PolicyName", "PolicyArn", "RoleArn", parameterKey, "Status", parameterProvider, "Url", "ClientID"} {
 		v := c.form.Get(name)
 		if name == parameterKey && v != "" && err != nil {
-			v, err = audited.RedactKeyArgument(c.ctx, c.s.cfg.Store.Lookup, v, err)
+			v, err = auditing.RedactKeyArgument(c.ctx, c.s.cfg.Store.Lookup, v, err)
 		}
 		if v != "" && len(v) <= 256 {
 			attrs = append(attrs, slog.String(name, v))

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/api/audited"
+	"holdfast/api/auditing"
 	"holdfast/api/minioadmin"
 	"holdfast/api/storetest"
 	"holdfast/identity/access"
@@ -37,7 +37,7 @@ func TestAuditRecordsNewKeys(t *testing.T) {
 		r := httptest.NewRequest(http.MethodPut, "https://store/minio/admin/v3/"+c.call, strings.NewReader(body))
 		sum := sha256.Sum256([]byte(body))
 		sigv4.Sign(r, sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}, "us-east-1", "s3", time.Now(), hex.EncodeToString(sum[:]))
-		audited.Serve(log, httptest.NewRecorder(), r, "127.0.0.1", b.api)
+		auditing.Serve(log, httptest.NewRecorder(), r, "127.0.0.1", b.api)
 		found, err := log.Search(audit.Filter{Limit: 1})
 		if err != nil || len(found.Lines) != 1 || !strings.Contains(string(found.Lines[0]), c.want) {
 			t.Errorf("%s: got %s, %v; want a line with %s", c.call, found.Lines, err, c.want)

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
 // callTable returns all calls, keyed by method and path relative to v3/.
@@ -121,7 +121,7 @@ func (s *Server) clusterInfo(ctx context.Context, _ *request) (any, error) {
 	serverIndex := map[string]int{}
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
-		if n.State == operate.StateGone || n.State == operate.StateRetired {
+		if n.State == operations.StateGone || n.State == operations.StateRetired {
 			continue
 		}
 		state := "offline"
@@ -142,7 +142,7 @@ func (s *Server) clusterInfo(ctx context.Context, _ *request) (any, error) {
 	for i := range st.Drives {
 		d := &st.Drives[i]
 		x, ok := serverIndex[d.Node]
-		if !ok || d.State == operate.StateGone || d.State == operate.StateRetired {
+		if !ok || d.State == operations.StateGone || d.State == operations.StateRetired {
 			continue
 		}
 		state := "offline"

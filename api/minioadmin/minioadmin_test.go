@@ -15,7 +15,7 @@ import (
 	"holdfast/api/minioadmin"
 	"holdfast/api/s3"
 	"holdfast/api/storetest"
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/exchange/replicator"
 	"holdfast/exchange/targets"
 	"holdfast/identity/access"
@@ -27,9 +27,9 @@ import (
 
 type fakeCluster struct{}
 
-func (fakeCluster) Status(context.Context) operate.Status {
-	return operate.Status{Cluster: "c", Scheme: "4+2", Nodes: []operate.NodeStatus{{ID: "n", Name: "node1", State: operate.StateActive, Alive: true, Since: time.Now(), Started: time.Now().Add(-time.Hour)}},
-		Drives: []operate.DriveStatus{{ID: "d", Node: "n", Path: "/mnt/a", State: operate.StateActive, Alive: true, Total: 100, Free: 60}, {ID: "e", Node: "n", Path: "/mnt/b", State: operate.StateGone}}}
+func (fakeCluster) Status(context.Context) operations.Status {
+	return operations.Status{Cluster: "c", Scheme: "4+2", Nodes: []operations.NodeStatus{{ID: "n", Name: "node1", State: operations.StateActive, Alive: true, Since: time.Now(), Started: time.Now().Add(-time.Hour)}},
+		Drives: []operations.DriveStatus{{ID: "d", Node: "n", Path: "/mnt/a", State: operations.StateActive, Alive: true, Total: 100, Free: 60}, {ID: "e", Node: "n", Path: "/mnt/b", State: operations.StateGone}}}
 }
 
 func (fakeCluster) ReplicationStats(context.Context) []telemetry.Replicas { return nil }

@@ -5,19 +5,19 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/api/rights"
+	"holdfast/api/permissions"
 )
 
 // Permissions lists the permission required by each call.
-func (s *Server) Permissions() []rights.Row {
-	var rows []rights.Row
+func (s *Server) Permissions() []permissions.Row {
+	var rows []permissions.Row
 	for _, name := range slices.Sorted(maps.Keys(s.calls)) {
 		method, route, _ := strings.Cut(name, " ")
 		path := Prefix + "v3/" + route
 		if strings.HasPrefix(route, "?") {
 			path = "/BUCKET" + route
 		}
-		rows = append(rows, rights.Row{API: "MinIO's administration", Route: method + " " + path, Permission: rights.Operator, Resource: "cluster"})
+		rows = append(rows, permissions.Row{API: "MinIO's administration", Route: method + " " + path, Permission: permissions.Operator, Resource: "cluster"})
 	}
 	return rows
 }

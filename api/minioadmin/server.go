@@ -14,10 +14,10 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/api/audited"
+	"holdfast/api/auditing"
 	"holdfast/api/intake"
-	"holdfast/api/rights"
-	"holdfast/cluster/operate"
+	"holdfast/api/permissions"
+	"holdfast/cluster/operations"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
@@ -87,7 +87,7 @@ type Buckets interface {
 
 // Cluster reports the cluster's status and replication stats.
 type Cluster interface {
-	Status(ctx context.Context) operate.Status
+	Status(ctx context.Context) operations.Status
 	ReplicationStats(ctx context.Context) []telemetry.Replicas
 }
 
@@ -220,7 +220,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	e := s.toAPIError(err)
-	audited.EntryFromContext(ctx).Error = e.code
+	auditing.EntryFromContext(ctx).Error = e.code
 	if r.PathValue(PathBucket) != "" { // S3 clients expect XML errors
 		w.Header().Set("Content-Type", "application/xml")
 		w.WriteHeader(e.status)
@@ -243,7 +243,7 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	}
 	identity, payload, err := s.verifier.Verify(r)
 	operator := err == nil && !identity.Anonymous && (s.cfg.IsOperator == nil || s.cfg.IsOperator(identity.AccessKey))
-	audited.SetAdminCall(r, audited.CallName("minio", strings.TrimPrefix(route, "v3/")), identity, operator, s.cfg.Credentials)
+	auditing.SetAdminCall(r, auditing.CallName("minio", strings.TrimPrefix(route, "v3/")), identity, operator, s.cfg.Credentials)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -251,7 +251,7 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		return nil, 0, newAPIError(http.StatusForbidden, "AccessDenied", "Sign the request with the root credentials.")
 	}
 	if !operator {
-		return nil, 0, newAPIError(http.StatusForbidden, "AccessDenied", rights.OperatorOnlyMessage)
+		return nil, 0, newAPIError(http.StatusForbidden, "AccessDenied", permissions.OperatorOnlyMessage)
 	}
 	q := &request{Values: r.URL.Query(), root: identity.AccessKey, host: r.Host}
 	if bucket != "" {
@@ -294,12 +294,12 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	if c.mutates && s.cfg.Audit.RejectsChanges() {
 		return nil, 0, newAPIError(http.StatusServiceUnavailable, "ServiceUnavailable", "Changes are rejected because the audit log cannot be written. Free disk space for it.")
 	}
-	e := audited.EntryFromContext(ctx)
+	e := auditing.EntryFromContext(ctx)
 	e.Changes, e.Request = c.mutates, q.auditParams()
 	result, err := c.handle(ctx, q)
 	logged := err
 	if given := e.Request["accessKey"]; err != nil && given != "" {
-		e.Request["accessKey"], logged = audited.RedactKeyArgument(ctx, s.cfg.Credentials, given, err)
+		e.Request["accessKey"], logged = auditing.RedactKeyArgument(ctx, s.cfg.Credentials, given, err)
 	}
 	if c.mutates {
 		s.cfg.Logger.Info("MinIO admin call", "call", route, "user", identity.AccessKey, "peer", r.RemoteAddr, "error", logged)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/api/audited"
+	"holdfast/api/auditing"
 	"holdfast/identity/access"
 )
 
@@ -115,7 +115,7 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 		_ = s.cfg.Users.Delete(ctx, s.operatorAccountID(), access.User, name, true)
 	}
 	if err == nil {
-		audited.EntryFromContext(ctx).NewAccessKey = name
+		auditing.EntryFromContext(ctx).NewAccessKey = name
 	}
 	return nil, err
 }
@@ -251,7 +251,7 @@ func (s *Server) addServiceAccount(ctx context.Context, r *request) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	audited.EntryFromContext(ctx).NewAccessKey = c.AccessKey
+	auditing.EntryFromContext(ctx).NewAccessKey = c.AccessKey
 	return map[string]any{"credentials": map[string]any{"accessKey": c.AccessKey, "secretKey": c.SecretKey, "expiration": expires}}, nil
 }
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/api/audited"
+	"holdfast/api/auditing"
 	"holdfast/identity/access"
 	"holdfast/internal/audit"
 	"holdfast/internal/kind"
@@ -82,7 +82,7 @@ func (c *call) auditEntry() *audit.Entry {
 		}
 	}
 	e := &audit.Entry{
-		Trigger: audit.Incoming, Changes: c.isMutating(), API: api, RemoteHost: c.s.sourceIP(c.r), RequestID: c.id, UserAgent: audited.UserAgent(c.r),
+		Trigger: audit.Incoming, Changes: c.isMutating(), API: api, RemoteHost: c.s.sourceIP(c.r), RequestID: c.id, UserAgent: auditing.UserAgent(c.r),
 	}
 	if c.err != nil {
 		e.Error = toAPIError(c.err).code
@@ -91,9 +91,9 @@ func (c *call) auditEntry() *audit.Entry {
 	case c.sourceCluster != nil:
 		e.AccessKey, e.User = c.identity.AccessKey, "replication-source/"+c.sourceCluster.Name
 	case c.identity.AccessKey != "":
-		audited.SetCaller(e, c.identity.AccessKey, access.From(c.identity))
+		auditing.SetCaller(e, c.identity.AccessKey, access.From(c.identity))
 	case c.s.cfg.Audit.Enabled():
-		audited.SetClaimedKey(e, c.r, c.s.cfg.Credentials)
+		auditing.SetClaimedKey(e, c.r, c.s.cfg.Credentials)
 	}
 	return e
 }

@@ -3,7 +3,7 @@ package s3
 import (
 	"context"
 
-	"holdfast/api/rights"
+	"holdfast/api/permissions"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 )
@@ -15,8 +15,8 @@ type PrincipalLister interface {
 
 // ListBucketUsers returns the users and roles in the owner's account that can read or write objects
 // in a bucket. The root user always has access.
-func (s *Server) ListBucketUsers(ctx context.Context, lister PrincipalLister, bucket string) (rights.BucketUsers, error) {
-	found := rights.BucketUsers{Users: []rights.BucketUser{}}
+func (s *Server) ListBucketUsers(ctx context.Context, lister PrincipalLister, bucket string) (permissions.BucketUsers, error) {
+	found := permissions.BucketUsers{Users: []permissions.BucketUser{}}
 	b, err := s.cfg.Engine.HeadBucket(ctx, bucket)
 	if err != nil {
 		return found, err
@@ -37,7 +37,7 @@ func (s *Server) ListBucketUsers(ctx context.Context, lister PrincipalLister, bu
 			return found, ctx.Err()
 		}
 		if list := accessFor(people[i].Identity); len(list) > 0 {
-			found.Users = append(found.Users, rights.BucketUser{Kind: people[i].Kind, Name: people[i].Name, Access: list})
+			found.Users = append(found.Users, permissions.BucketUser{Kind: people[i].Kind, Name: people[i].Name, Access: list})
 		}
 	}
 	return found, nil

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/api/audited"
+	"holdfast/api/auditing"
 	"holdfast/internal/kind"
 )
 
@@ -56,12 +56,12 @@ func (c *call) serveMinIO() error {
 		c.r.SetPathValue("bucket", c.bucket)
 		c.r.SetPathValue("call", name)
 		c.delegated = true
-		audited.Serve(c.s.cfg.Audit, c.w, c.r, c.s.sourceIP(c.r), c.s.cfg.MinIO)
+		auditing.Serve(c.s.cfg.Audit, c.w, c.r, c.s.sourceIP(c.r), c.s.cfg.MinIO)
 		return nil
 	}
 	if c.s.cfg.MinIO != nil && strings.HasPrefix(c.key, "admin/") {
 		c.delegated = true
-		audited.Serve(c.s.cfg.Audit, c.w, c.r, c.s.sourceIP(c.r), c.s.cfg.MinIO)
+		auditing.Serve(c.s.cfg.Audit, c.w, c.r, c.s.sourceIP(c.r), c.s.cfg.MinIO)
 		return nil
 	}
 	return kind.New(kind.NotImplemented, `This server is Holdfast, which does not implement this MinIO API. Use "holdfast admin"; metrics are at /-/metrics.`)

@@ -4,30 +4,30 @@ import (
 	"maps"
 	"slices"
 
-	"holdfast/api/rights"
+	"holdfast/api/permissions"
 	"holdfast/identity/policy"
 )
 
 const apiS3 = "S3"
 
 // Permissions lists the permissions that each operation requires, for the manual.
-func (s *Server) Permissions() []rights.Row {
-	var rows []rights.Row
+func (s *Server) Permissions() []permissions.Row {
+	var rows []permissions.Row
 	for _, r := range routes() {
 		for i := range s.requirements[r.op] {
 			rows = append(rows, s.requirements[r.op][i].permissionRow(r.op))
 		}
 	}
-	rows = append(rows, rights.Row{API: apiS3, Route: "PreflightRequest", Permission: "none: the response depends on the CORS rules", Resource: scopeNames[scopeBucket]})
+	rows = append(rows, permissions.Row{API: apiS3, Route: "PreflightRequest", Permission: "none: the response depends on the CORS rules", Resource: scopeNames[scopeBucket]})
 	rows = append(rows, conditionalPermissions...)
 	for _, method := range slices.Sorted(maps.Keys(controlRoutes)) {
 		r := controlRoutes[method]
-		rows = append(rows, rights.Row{API: "S3 Control", Route: r.op, Permission: controlAction(r), Resource: scopeNames[scopeBucket]})
+		rows = append(rows, permissions.Row{API: "S3 Control", Route: r.op, Permission: controlAction(r), Resource: scopeNames[scopeBucket]})
 	}
 	for _, op := range sourceOperations {
-		rows = append(rows, rights.Row{API: "Replication", Route: op, Permission: "replication source", Resource: "its buckets"})
+		rows = append(rows, permissions.Row{API: "Replication", Route: op, Permission: "replication source", Resource: "its buckets"})
 	}
-	if minio, ok := s.cfg.MinIO.(interface{ Permissions() []rights.Row }); ok {
+	if minio, ok := s.cfg.MinIO.(interface{ Permissions() []permissions.Row }); ok {
 		rows = append(rows, minio.Permissions()...)
 	}
 	return rows
@@ -35,8 +35,8 @@ func (s *Server) Permissions() []rights.Row {
 
 var scopeNames = map[scope]string{scopeAccount: "own account", scopeBucket: "bucket", scopeObject: "object", scopeKey: "object", scopeCopySource: "copy source"}
 
-func (n *requirement) permissionRow(op string) rights.Row {
-	row := rights.Row{API: apiS3, Route: op, Permission: n.action, Resource: scopeNames[n.scope], Headers: n.headers}
+func (n *requirement) permissionRow(op string) permissions.Row {
+	row := permissions.Row{API: apiS3, Route: op, Permission: n.action, Resource: scopeNames[n.scope], Headers: n.headers}
 	if n.versionAction != "" && n.versionAction != n.action {
 		row.Permission += ", or " + n.versionAction + " with a version ID"
 	}
@@ -48,7 +48,7 @@ func (n *requirement) permissionRow(op string) rights.Row {
 
 // conditionalPermissions lists the permissions that depend on more than the request, which
 // operationRequirements cannot express.
-var conditionalPermissions = []rights.Row{
+var conditionalPermissions = []permissions.Row{
 	{API: apiS3, Route: "deletes and retention reductions", Permission: policy.BypassGovernanceRetention, Resource: "object", Headers: []string{headerLockBypass}},
 	{API: apiS3, Route: "CopyObject with tags", Permission: policy.GetObjectTagging + " on the source, " + policy.PutObjectTagging, Resource: "object", Headers: []string{"X-Amz-Tagging-Directive"}},
 	{API: apiS3, Route: "SSE-KMS uploads, including by bucket default", Permission: policy.KMSGenerateDataKey, Resource: "master key", Headers: []string{headerSSE, "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"}},

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 // joinBackoff holds the retry state for one address.
@@ -54,7 +54,7 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(beat.NextTick(minJoinBackoff)):
+		case <-time.After(wait.NextTick(minJoinBackoff)):
 		}
 	}
 }

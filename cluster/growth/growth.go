@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/meta/documents"
 	"holdfast/proto/metapb"
@@ -101,7 +101,7 @@ func (r *Recorder) Buckets() []Bucket {
 
 // Run samples usage periodically until ctx is done.
 func (r *Recorder) Run(ctx context.Context) {
-	for due := r.cfg.Now(); beat.Sleep(ctx, beat.NextTick(10*time.Second)) == nil; {
+	for due := r.cfg.Now(); wait.Sleep(ctx, wait.NextTick(10*time.Second)) == nil; {
 		if !r.cfg.Groups.IsLeader(meta.SystemGroup) {
 			r.latest.Store(nil)
 			due = r.cfg.Now()

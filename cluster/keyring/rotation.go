@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
 	"holdfast/internal/secret"
+	"holdfast/internal/wait"
 	"holdfast/meta/documents"
 	"holdfast/proto/metapb"
 )
@@ -91,7 +91,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		}
 		cancel()
 		select {
-		case <-time.After(beat.NextTick(refreshInterval)):
+		case <-time.After(wait.NextTick(refreshInterval)):
 		case <-ctx.Done():
 			return
 		}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"holdfast/internal/audit"
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
 )
 
@@ -44,7 +44,7 @@ func (w *groupScan) throttle(ctx context.Context, entries int) error {
 	if acted := int(w.commands.Swap(0)); !w.isOverdue() {
 		weight += acted * actionCost
 	}
-	if beat.Sleep(ctx, time.Duration(weight)*time.Duration(w.cfg.concurrency)*time.Second/time.Duration(w.cfg.scanRate)) != nil {
+	if wait.Sleep(ctx, time.Duration(weight)*time.Duration(w.cfg.concurrency)*time.Second/time.Duration(w.cfg.scanRate)) != nil {
 		return ctx.Err()
 	}
 	return nil

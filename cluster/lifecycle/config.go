@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holdfast/bucket/lifecycle"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/audit"
 	"holdfast/internal/release"
 )
@@ -20,7 +20,7 @@ type Groups interface {
 
 // Config configures a Runner.
 type Config struct {
-	Metadata upkeep.Metadata
+	Metadata shardmove.Metadata
 	// Groups restricts scanning to the groups that this node leads. If it is nil, all groups are
 	// scanned.
 	Groups Groups

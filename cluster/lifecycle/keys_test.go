@@ -7,12 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/proto/metapb"
 )
 
 // slowMetadata adds latency to every commit.
-type slowMetadata struct{ upkeep.Metadata }
+type slowMetadata struct{ shardmove.Metadata }
 
 func (d slowMetadata) Apply(ctx context.Context, group uint32, c *metapb.Command) (*metapb.Result, error) {
 	time.Sleep(5 * time.Millisecond)

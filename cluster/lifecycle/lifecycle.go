@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 )
 
@@ -65,7 +65,7 @@ func (r *Runner) Run(ctx context.Context) {
 				})
 			}
 		}
-		if beat.Sleep(ctx, beat.NextTick(r.cfg.pollInterval)) != nil {
+		if wait.Sleep(ctx, wait.NextTick(r.cfg.pollInterval)) != nil {
 			return
 		}
 	}
@@ -113,7 +113,7 @@ func (r *Runner) runGroup(ctx context.Context, group uint32) {
 			backoff = min(maxBackoff, max(minBackoff, 2*backoff))
 			r.cfg.Logger.Debug("lifecycle scan failed; retrying", "group", group, "error", err)
 		}
-		if beat.Sleep(ctx, max(backoff, r.cfg.pollInterval)) != nil {
+		if wait.Sleep(ctx, max(backoff, r.cfg.pollInterval)) != nil {
 			return
 		}
 	}

@@ -46,7 +46,7 @@ func newFixture(t *testing.T, state metapb.Versioning, rule string) *fixture {
 	return w
 }
 
-// Apply implements upkeep.Metadata.
+// Apply implements shardmove.Metadata.
 func (w *fixture) Apply(ctx context.Context, group uint32, c *metapb.Command) (*metapb.Result, error) {
 	if f := w.before; f != nil && c.GetDeleteVersion() != nil {
 		w.before = nil
@@ -55,7 +55,7 @@ func (w *fixture) Apply(ctx context.Context, group uint32, c *metapb.Command) (*
 	return w.groups.Apply(ctx, group, c)
 }
 
-// Ask implements upkeep.Metadata.
+// Ask implements shardmove.Metadata.
 func (w *fixture) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if w.onQuery != nil {
 		w.onQuery(q)

@@ -5,7 +5,7 @@ import (
 	"context"
 	"strings"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
 )
 
@@ -17,7 +17,7 @@ type targetUpdate struct {
 
 // requestAck triggers an acknowledgment without waiting for the next interval.
 func (g *group) requestAck() {
-	beat.Signal(g.ackNow)
+	wait.Signal(g.ackNow)
 }
 
 // acknowledge removes delivered events from the outboxes and stores the state of their targets.

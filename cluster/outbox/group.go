@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 	"holdfast/meta/fsm"
 	"holdfast/proto/metapb"
 )
@@ -49,7 +49,7 @@ func (g *group) run(ctx context.Context) {
 			break
 		}
 		g.r.cfg.Logger.Debug("cannot read the outboxes of a group; will retry", "group", g.number, "error", err)
-		if beat.Sleep(g.ctx, beat.NextTick(leaderPollInterval)) != nil || !g.isLeader() {
+		if wait.Sleep(g.ctx, wait.NextTick(leaderPollInterval)) != nil || !g.isLeader() {
 			return
 		}
 	}
@@ -61,7 +61,7 @@ func (g *group) run(ctx context.Context) {
 // waitForNextAck blocks until the next acknowledgment is due. It returns false if the group's
 // context is done.
 func (g *group) waitForNextAck() bool {
-	t := time.NewTimer(beat.NextTick(g.r.cfg.AckInterval))
+	t := time.NewTimer(wait.NextTick(g.r.cfg.AckInterval))
 	defer t.Stop()
 	select {
 	case <-g.ackNow:

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/meta/fsm"
 )
@@ -55,7 +55,7 @@ func (r *Runner) Run(ctx context.Context) {
 				})
 			}
 		}
-		if beat.Sleep(ctx, beat.NextTick(leaderPollInterval)) != nil {
+		if wait.Sleep(ctx, wait.NextTick(leaderPollInterval)) != nil {
 			return
 		}
 	}

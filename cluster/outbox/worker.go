@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
 )
 
@@ -72,7 +72,7 @@ func (g *group) runWorker(l *targetWorker) {
 			continue
 		}
 		pause = g.nextBackoff(pause)
-		if beat.Sleep(g.ctx, pause) != nil {
+		if wait.Sleep(g.ctx, pause) != nil {
 			return
 		}
 	}

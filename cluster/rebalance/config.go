@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 )
@@ -19,12 +19,12 @@ type Shards interface {
 
 // Config holds the dependencies and settings of a Rebalancer.
 type Config struct {
-	Metadata upkeep.Metadata
+	Metadata shardmove.Metadata
 	Shards   Shards
-	Drives   upkeep.DriveResolver
-	Layout   upkeep.Layout
+	Drives   shardmove.DriveResolver
+	Layout   shardmove.Layout
 	// Groups manages the metadata replicas and reports which groups this node leads.
-	Groups upkeep.Groups
+	Groups shardmove.Groups
 	// Members returns the drives that hold a replica of each group in the cluster. Groups that do
 	// not respond are omitted.
 	Members func(ctx context.Context) map[uint32][]id.Drive

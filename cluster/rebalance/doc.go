@@ -29,7 +29,7 @@
 //     that placement selects for the group, so the moves converge.
 //  5. If a previous leader started a move and its learner exists, the move is completed unless it
 //     would make the drives less balanced. The group's leader removes learners that no move needs.
-//  6. A hung drive delays only its own shards. It is skipped until it recovers (see upkeep.HungCalls).
+//  6. A hung drive delays only its own shards. It is skipped until it recovers (see shardmove.HungCalls).
 //  7. Large groups are processed one at a time. The shards of each are moved right after its
 //     survey, even if drives join or leave in the meantime.
 package rebalance

@@ -14,12 +14,12 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/cluster/placement"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/meta/metatest"
 	"holdfast/meta/replica"
@@ -65,7 +65,7 @@ func (l *fakeLayout) updateDrive(d id.Drive, edit func(d *cluster.DriveView)) {
 
 // Place implements object.Placer. It chooses among the drives that accept shards.
 func (l *fakeLayout) Place(data id.Data, n int) (chosen, spares []id.Drive) {
-	f := upkeep.NewDriveSet(l.View())
+	f := shardmove.NewDriveSet(l.View())
 	return placement.Choose(f.Candidates(f.AcceptsShards), data, n, f.View.Scheme.M)
 }
 
@@ -170,13 +170,13 @@ func (w *testEnv) putObjects(n, size int) {
 func (w *testEnv) read(ctx context.Context, key string) error { return w.readAfterDelay(ctx, key, 0) }
 
 // readAfterDelay looks up an object, waits, and then reads and verifies it.
-func (w *testEnv) readAfterDelay(ctx context.Context, key string, wait time.Duration) error {
+func (w *testEnv) readAfterDelay(ctx context.Context, key string, delay time.Duration) error {
 	r, err := w.engine.Get(ctx, object.GetRequest{Bucket: "b", Key: key})
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	if err := beat.Sleep(ctx, wait); err != nil {
+	if err := wait.Sleep(ctx, delay); err != nil {
 		return err
 	}
 	var out bytes.Buffer
@@ -200,8 +200,8 @@ func (w *testEnv) readAll() {
 func (w *testEnv) refs() (refs []fanout.Ref) {
 	w.t.Helper()
 	for g := uint32(1); g <= testGroups; g++ {
-		_, err := upkeep.EachRecord(w.t.Context(), w.meta, g, upkeep.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
-			ref, err := upkeep.RefFromRecord(d)
+		_, err := shardmove.EachRecord(w.t.Context(), w.meta, g, shardmove.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
+			ref, err := shardmove.RefFromRecord(d)
 			refs = append(refs, ref)
 			return err
 		})
@@ -262,8 +262,8 @@ func (w *testEnv) checkShards() (orphans int) {
 
 // countMisplaced returns the number of shards on drives that placement does not select.
 func (w *testEnv) countMisplaced() (n int) {
-	f := upkeep.NewDriveSet(w.layout.View())
-	stay := f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == upkeep.Staying })
+	f := shardmove.NewDriveSet(w.layout.View())
+	stay := f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == shardmove.Staying })
 	for _, ref := range w.refs() {
 		wanted, _ := placement.Choose(stay, ref.Data, len(ref.Drives), ref.Layout.M)
 		for _, d := range ref.Drives {
@@ -294,7 +294,7 @@ func (staticGroups) Status(context.Context) (s replica.Status) {
 }
 
 func (r staticGroups) members(ctx context.Context) map[uint32][]id.Drive {
-	return upkeep.MembersByGroup(r.Status(ctx).Groups)
+	return shardmove.MembersByGroup(r.Status(ctx).Groups)
 }
 
 func (staticGroups) MoveReplica(context.Context, uint32, id.Drive, id.Drive) error {

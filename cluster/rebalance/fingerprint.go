@@ -4,7 +4,7 @@ import (
 	"hash/maphash"
 
 	"holdfast/cluster/placement"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 )
 
@@ -37,7 +37,7 @@ func (p *driveSnapshot) isSupersetOf(old map[id.Drive]uint64) bool {
 // fingerprintInput is the state of one drive that is hashed into a fingerprint.
 type fingerprintInput struct {
 	placement.Candidate // Healthy means that the drive is online
-	disposition         upkeep.Disposition
+	disposition         shardmove.Disposition
 	// Including the time of the last liveness change detects even brief outages, during which
 	// shards may have been written elsewhere.
 	since int64

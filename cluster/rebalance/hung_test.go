@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/node/nodetest"
 )
@@ -46,7 +46,7 @@ func TestHungDriveDoesNotBlockOtherMoves(t *testing.T) {
 
 // countMisplacedExcept counts the misplaced shards, ignoring moves from or to the hung drive.
 func (w *testEnv) countMisplacedExcept(hung id.Drive) (n int) {
-	p := newPlanner(upkeep.NewDriveSet(w.layout.View()), func(id.Drive) bool { return true })
+	p := newPlanner(shardmove.NewDriveSet(w.layout.View()), func(id.Drive) bool { return true })
 	for _, ref := range w.refs() {
 		for _, m := range p.plan(ref).moves {
 			if m.from != hung && m.to != hung {

@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/proto/metapb"
 )
 
 // smallPages limits the page size, so that scans of few records take many queries.
-type smallPages struct{ upkeep.Metadata }
+type smallPages struct{ shardmove.Metadata }
 
 func (m smallPages) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if s := q.GetScanData(); s != nil {

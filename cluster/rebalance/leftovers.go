@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -69,7 +69,7 @@ func (l *leftoverSet) remove(page []leftover) {
 }
 
 func (b *Rebalancer) leftoverLoop(ctx context.Context) {
-	for beat.Sleep(ctx, b.cfg.pollInterval) == nil {
+	for wait.Sleep(ctx, b.cfg.pollInterval) == nil {
 		b.deleteLeftovers(ctx)
 	}
 }
@@ -78,7 +78,7 @@ func (b *Rebalancer) leftoverLoop(ctx context.Context) {
 // drive and that drive has the shard. If either cannot be confirmed, the leftover is left to the
 // sweep.
 func (b *Rebalancer) deleteLeftovers(ctx context.Context) {
-	for page := range slices.Chunk(b.leftovers.listExpired(b.cfg.Now()), upkeep.PageSize) {
+	for page := range slices.Chunk(b.leftovers.listExpired(b.cfg.Now()), shardmove.PageSize) {
 		byGroup := map[uint32][]leftover{}
 		for _, x := range page {
 			byGroup[x.shard.Data.Group()] = append(byGroup[x.shard.Data.Group()], x)
@@ -98,7 +98,7 @@ func (b *Rebalancer) deleteGroupLeftovers(ctx context.Context, group uint32, lis
 		moved[i] = list[i].shard
 	}
 	queriedAt := b.cfg.Now()
-	records, err := upkeep.LookupRecords(ctx, b.cfg.Metadata, group, moved)
+	records, err := shardmove.LookupRecords(ctx, b.cfg.Metadata, group, moved)
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (b *Rebalancer) canDeleteLeftover(ctx context.Context, x leftover, rec *met
 	if rec.GetPlacement().GetLayout() == nil || rec.SinceMs != 0 {
 		return true, nil // The data was deleted. Any remaining readers use the drives in the record.
 	}
-	ref, err := upkeep.RefFromRecord(rec)
+	ref, err := shardmove.RefFromRecord(rec)
 	if err != nil {
 		return false, err
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/node"
 	"holdfast/proto/metapb"
@@ -14,7 +14,7 @@ import (
 
 // hookedMetadata calls one-shot hooks after a GetData query and before a swap.
 type hookedMetadata struct {
-	upkeep.Metadata
+	shardmove.Metadata
 	afterGetData, beforeSwap func()
 }
 
@@ -50,7 +50,7 @@ func TestShardMovedBackDuringDeletionIsQueuedForRepair(t *testing.T) {
 			}
 		}
 		must(t, w.shards.Rebuild(t.Context(), ref, []int{0}, []id.Drive{now}))
-		must(t, upkeep.Swap(t.Context(), w.meta, 1, ref, []upkeep.Move{{Index: 0, To: now}}))
+		must(t, shardmove.Swap(t.Context(), w.meta, 1, ref, []shardmove.Move{{Index: 0, To: now}}))
 		ref.Drives = slices.Clone(ref.Drives)
 		ref.Drives[0] = now // the copy on the old drive is now a leftover
 		cfg := w.config()
@@ -61,7 +61,7 @@ func TestShardMovedBackDuringDeletionIsQueuedForRepair(t *testing.T) {
 		back := relocation{index: 0, from: now, to: old}
 		if swapFirst {
 			b.leftovers.add(leftover{s, old}, time.Time{})
-			meta.afterGetData = func() { must(t, upkeep.Swap(t.Context(), w.meta, 1, ref, []upkeep.Move{{Index: 0, To: old}})) }
+			meta.afterGetData = func() { must(t, shardmove.Swap(t.Context(), w.meta, 1, ref, []shardmove.Move{{Index: 0, To: old}})) }
 			b.deleteLeftovers(t.Context())
 		} else {
 			meta.beforeSwap = func() { must(t, w.drives[old].Delete(t.Context(), []node.Shard{s})) }
@@ -72,7 +72,7 @@ func TestShardMovedBackDuringDeletionIsQueuedForRepair(t *testing.T) {
 			t.Fatal("the shard was not deleted")
 		}
 		queued := 0
-		_, err = upkeep.EachRecord(t.Context(), w.meta, ref.Data.Group(), upkeep.ScanRepair, func(d *metapb.DataRecord) error {
+		_, err = shardmove.EachRecord(t.Context(), w.meta, ref.Data.Group(), shardmove.ScanRepair, func(d *metapb.DataRecord) error {
 			queued++
 			return nil
 		})

@@ -4,23 +4,23 @@ import (
 	"slices"
 
 	"holdfast/cluster/placement"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 )
 
 // planner determines which shards must move, based on a snapshot of the cluster.
 type planner struct {
-	drives  *upkeep.DriveSet
+	drives  *shardmove.DriveSet
 	accepts func(id.Drive) bool   // reports whether a drive accepts shards now
 	staying []placement.Candidate // candidates for the final placement
 	usable  []placement.Candidate // candidates that accept shards now
 }
 
-func newPlanner(f *upkeep.DriveSet, accepts func(id.Drive) bool) *planner {
+func newPlanner(f *shardmove.DriveSet, accepts func(id.Drive) bool) *planner {
 	return &planner{
 		drives: f, accepts: accepts,
-		staying: f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == upkeep.Staying }),
+		staying: f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == shardmove.Staying }),
 		usable:  f.Candidates(accepts),
 	}
 }
@@ -49,10 +49,10 @@ func (p *planner) plan(ref fanout.Ref) (out movePlan) {
 	leaving := 0 // shards on draining drives get targets first
 	for i, d := range ref.Drives {
 		switch fate := p.drives.Disposition(d); {
-		case d.IsZero() || fate == upkeep.Lost:
+		case d.IsZero() || fate == shardmove.Lost:
 			out.missing++
-		case fate == upkeep.Unknown || slices.Contains(out.wanted, d):
-		case fate == upkeep.Leaving:
+		case fate == shardmove.Unknown || slices.Contains(out.wanted, d):
+		case fate == shardmove.Leaving:
 			out.moves = slices.Insert(out.moves, leaving, relocation{index: i, from: d, draining: true})
 			leaving++
 		default:

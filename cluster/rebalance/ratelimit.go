@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 // rateLimiter is a token bucket whose rate can change at any time. Its capacity is one second of
@@ -20,7 +20,7 @@ type rateLimiter struct {
 
 // waitN blocks until n bytes may be transferred.
 func (p *rateLimiter) waitN(ctx context.Context, n int) error {
-	return beat.Sleep(ctx, p.reserve(n))
+	return wait.Sleep(ctx, p.reserve(n))
 }
 
 func (p *rateLimiter) reserve(n int) time.Duration {

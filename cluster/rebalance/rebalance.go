@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/cluster/upkeep"
-	"holdfast/internal/beat"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
 )
@@ -20,11 +20,11 @@ import (
 // Rebalancer runs the background loops described in the package comment.
 type Rebalancer struct {
 	cfg       Config
-	driveSets *upkeep.DriveSetCache
+	driveSets *shardmove.DriveSetCache
 	kick      chan struct{}
 	limiter   *rateLimiter
 	leftovers *leftoverSet
-	hung      upkeep.HungCalls
+	hung      shardmove.HungCalls
 	seed      maphash.Seed            // seed for fingerprints
 	surveys   map[uint32]surveyResult // last survey of each group that this node leads; accessed only by moveLoop
 	// batchRecords counts the records scanned for the current batch. Only moveLoop accesses it.
@@ -79,7 +79,7 @@ func New(cfg Config) (*Rebalancer, error) {
 		return nil, err
 	}
 	b := &Rebalancer{
-		cfg: cfg, driveSets: &upkeep.DriveSetCache{Layout: cfg.Layout}, kick: make(chan struct{}, 1), leftovers: &leftoverSet{deleteAt: map[leftover]time.Time{}},
+		cfg: cfg, driveSets: &shardmove.DriveSetCache{Layout: cfg.Layout}, kick: make(chan struct{}, 1), leftovers: &leftoverSet{deleteAt: map[leftover]time.Time{}},
 		surveys: map[uint32]surveyResult{}, remaining: map[id.Drive]Remaining{}, replicasLeft: map[id.Drive]int64{}, fullAt: map[id.Drive]time.Time{},
 	}
 	b.limiter, b.seed = &rateLimiter{rate: b.rateLimit}, maphash.MakeSeed()
@@ -99,11 +99,11 @@ func (b *Rebalancer) Run(ctx context.Context) {
 
 // Kick triggers an immediate survey of all groups that this node leads.
 func (b *Rebalancer) Kick() {
-	beat.Signal(b.kick)
+	wait.Signal(b.kick)
 }
 
-func (b *Rebalancer) coordinator() upkeep.Coordinator {
-	return upkeep.Coordinator{Metadata: b.cfg.Metadata, Drives: b.cfg.Drives, HungCalls: &b.hung, Now: b.cfg.Now, Logger: b.cfg.Logger}
+func (b *Rebalancer) coordinator() shardmove.Coordinator {
+	return shardmove.Coordinator{Metadata: b.cfg.Metadata, Drives: b.cfg.Drives, HungCalls: &b.hung, Now: b.cfg.Now, Logger: b.cfg.Logger}
 }
 
 func (b *Rebalancer) settings() *metapb.Settings { return b.driveSets.Current().View.Settings }
@@ -124,11 +124,11 @@ func (b *Rebalancer) leads(group uint32) bool { return b.cfg.Groups.IsLeader(gro
 func (b *Rebalancer) ledGroups() []uint32 { return b.ledGroupsFrom(meta.SystemGroup + 1) }
 
 func (b *Rebalancer) ledGroupsFrom(first uint32) []uint32 {
-	return upkeep.LedGroups(b.cfg.Groups, first, b.cfg.Metadata.Groups())
+	return shardmove.LedGroups(b.cfg.Groups, first, b.cfg.Metadata.Groups())
 }
 
 // acceptsShardsFunc returns a function that reports whether a drive can currently receive a shard.
-func (b *Rebalancer) acceptsShardsFunc(f *upkeep.DriveSet) func(id.Drive) bool {
+func (b *Rebalancer) acceptsShardsFunc(f *shardmove.DriveSet) func(id.Drive) bool {
 	return func(d id.Drive) bool {
 		drive, ok := b.cfg.Drives.Drive(d)
 		if !ok || !f.AcceptsShards(d) || b.hung.IsHung(d) {
@@ -217,7 +217,7 @@ func (s *debouncer) poll(b *Rebalancer) (fingerprint, bool) {
 // discards the results for groups that this node no longer leads.
 func (b *Rebalancer) groupsToSurvey(now fingerprint) (groups []uint32) {
 	led, paused, maxAge := b.ledGroups(), b.paused(), surveyInterval
-	if f := b.driveSets.Current(); slices.ContainsFunc(f.View.Drives, func(d cluster.DriveView) bool { return f.Disposition(d.ID) == upkeep.Leaving }) {
+	if f := b.driveSets.Current(); slices.ContainsFunc(f.View.Drives, func(d cluster.DriveView) bool { return f.Disposition(d.ID) == shardmove.Leaving }) {
 		// A write that started before the drain may have referenced the drive since the last
 		// survey.
 		maxAge = min(maxAge, maxRetryInterval)

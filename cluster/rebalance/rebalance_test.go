@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
@@ -138,7 +138,7 @@ func TestLostDriveIsRetiredWhenUnreferenced(t *testing.T) {
 		}
 		for _, r := range w.refs() { // leave only one record that references the drive
 			if i := slices.Index(r.Drives, lost); i >= 0 && r.Data != ref.Data {
-				must(t, upkeep.Swap(t.Context(), w.meta, 1, r, []upkeep.Move{{Index: i}}))
+				must(t, shardmove.Swap(t.Context(), w.meta, 1, r, []shardmove.Move{{Index: i}}))
 			}
 		}
 		w.setDriveState(lost, metapb.Drive_GONE)
@@ -161,7 +161,7 @@ func TestLostDriveIsRetiredWhenUnreferenced(t *testing.T) {
 		has[2] = append(slices.Clone(has[2]), lost)
 		members.Store(&has)
 		waits("a record and a group reference it")
-		must(t, upkeep.Swap(t.Context(), w.meta, 1, ref, []upkeep.Move{{Index: 0, To: to}}))
+		must(t, shardmove.Swap(t.Context(), w.meta, 1, ref, []shardmove.Move{{Index: 0, To: to}}))
 		waits("a group has a replica there")
 		delete(silent, 3)
 		members.Store(&silent)
@@ -176,7 +176,7 @@ func TestLostDriveIsRetiredWhenUnreferenced(t *testing.T) {
 
 // slowScanMetadata makes scans for a drive time out after eight seconds, as in a very large group.
 type slowScanMetadata struct {
-	upkeep.Metadata
+	shardmove.Metadata
 	walks *atomic.Int64
 }
 
@@ -232,12 +232,12 @@ func TestDriveIsNotRetiredAfterLayoutChange(t *testing.T) {
 	d, other := w.layout.View().Drives[0].ID, w.layout.View().Drives[1].ID
 	looked := w.setDriveState(d, metapb.Drive_DRAINING)
 	now := w.setDriveState(d, metapb.Drive_ACTIVE)
-	if _, err := upkeep.CompleteRemoval(t.Context(), w.meta, 1, d, metapb.Drive_RETIRED, looked); !kind.Is(err, kind.Conflict) || w.driveRecord(d).State != metapb.Drive_ACTIVE {
+	if _, err := shardmove.CompleteRemoval(t.Context(), w.meta, 1, d, metapb.Drive_RETIRED, looked); !kind.Is(err, kind.Conflict) || w.driveRecord(d).State != metapb.Drive_ACTIVE {
 		t.Errorf("%v, and it is %s", err, w.driveRecord(d).State)
 	}
-	if next, err := upkeep.CompleteRemoval(t.Context(), w.meta, 1, d, metapb.Drive_RETIRED, now); err != nil || w.driveRecord(d).State != metapb.Drive_RETIRED {
+	if next, err := shardmove.CompleteRemoval(t.Context(), w.meta, 1, d, metapb.Drive_RETIRED, now); err != nil || w.driveRecord(d).State != metapb.Drive_RETIRED {
 		t.Errorf("%v, and it is %s", err, w.driveRecord(d).State)
-	} else if _, err := upkeep.CompleteRemoval(t.Context(), w.meta, 1, other, metapb.Drive_RETIRED, next); err != nil {
+	} else if _, err := shardmove.CompleteRemoval(t.Context(), w.meta, 1, other, metapb.Drive_RETIRED, next); err != nil {
 		t.Errorf("the returned layout version was rejected by the next call: %v", err)
 	}
 }
@@ -566,7 +566,7 @@ func TestShardMovedBackIsKept(t *testing.T) {
 		for n, ref := range w.refs() {
 			for i := range ref.Drives {
 				if before[n].Drives[i] == leaving {
-					must(t, upkeep.Swap(t.Context(), w.meta, 1, ref, []upkeep.Move{{Index: i, To: leaving}}))
+					must(t, shardmove.Swap(t.Context(), w.meta, 1, ref, []shardmove.Move{{Index: i, To: leaving}}))
 				}
 			}
 		}
@@ -638,7 +638,7 @@ func (m *conflictInjector) injectConflict(ctx context.Context, group uint32, c *
 	if err != nil {
 		return err
 	}
-	ref, err := upkeep.RefFromRecord(a.Data[0])
+	ref, err := shardmove.RefFromRecord(a.Data[0])
 	if err != nil {
 		return err
 	}
@@ -654,7 +654,7 @@ func (m *conflictInjector) injectConflict(ctx context.Context, group uint32, c *
 		return err
 	}
 	m.conflicts++
-	return upkeep.Swap(ctx, m.meta, 1, ref, []upkeep.Move{{Index: stays, To: to}})
+	return shardmove.Swap(ctx, m.meta, 1, ref, []shardmove.Move{{Index: stays, To: to}})
 }
 
 func containsShard(all []node.Shard, s node.Shard) bool {

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
@@ -87,14 +87,14 @@ func relocatedShard(ref fanout.Ref, m relocation) node.Shard {
 func (b *Rebalancer) relocate(ctx context.Context, p *planner, ref fanout.Ref, m relocation) error {
 	size := ref.Layout.ShardLen()
 	throttleTime := time.Duration(float64(size) * float64(maxConcurrentMoves) / float64(max(1, b.rateLimit())) * float64(time.Second))
-	ctx, cancel := context.WithTimeout(ctx, upkeep.TransferTimeout(size)+2*throttleTime) // allow extra time for rate limiting
+	ctx, cancel := context.WithTimeout(ctx, shardmove.TransferTimeout(size)+2*throttleTime) // allow extra time for rate limiting
 	defer cancel()
 	waitingOn := new(atomic.Pointer[id.Drive]) // the drive to mark as hung if the transfer blocks
 	err := b.hung.Do(ctx, func() []id.Drive { return []id.Drive{*waitingOn.Load()} }, func(ctx context.Context) error { return b.transferShard(ctx, p, ref, m, waitingOn) })
 	if err != nil {
 		return err
 	}
-	swapped, err := b.coordinator().SwapIn(ctx, ref, []upkeep.Move{{Index: m.index, To: m.to}})
+	swapped, err := b.coordinator().SwapIn(ctx, ref, []shardmove.Move{{Index: m.index, To: m.to}})
 	if swapped {
 		b.leftovers.add(leftover{relocatedShard(ref, m), m.from}, b.cfg.Now().Add(b.cfg.ReclaimAfter))
 	}

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"holdfast/cluster/placement"
-	"holdfast/cluster/upkeep"
-	"holdfast/internal/beat"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/meta/replica"
 )
@@ -27,7 +27,7 @@ func (b *Rebalancer) replicaLoop(ctx context.Context) {
 	var delay time.Duration
 	debounce := debouncer{}
 	var led []uint32
-	for beat.Sleep(ctx, b.cfg.pollInterval) == nil {
+	for wait.Sleep(ctx, b.cfg.pollInterval) == nil {
 		before := led
 		led = b.ledGroupsFrom(meta.SystemGroup)
 		// This node has gained a group. The previous leader may have transferred leadership so that
@@ -101,11 +101,11 @@ func (b *Rebalancer) balanceReplicas(ctx context.Context, key fingerprint) (move
 }
 
 // countDrainingReplicas records the number of replicas on each draining drive.
-func (b *Rebalancer) countDrainingReplicas(f *upkeep.DriveSet, groups []replica.GroupStatus) {
+func (b *Rebalancer) countDrainingReplicas(f *shardmove.DriveSet, groups []replica.GroupStatus) {
 	leaving := map[id.Drive]int64{}
 	for _, g := range groups {
 		for _, m := range g.Members {
-			if f.Disposition(m.Drive) == upkeep.Leaving {
+			if f.Disposition(m.Drive) == shardmove.Leaving {
 				leaving[m.Drive]++
 			}
 		}
@@ -123,9 +123,9 @@ type replicaStep struct {
 
 // nextReplicaStep returns the next action for a group. It resumes a move started by a previous
 // leader if the move is still beneficial.
-func nextReplicaStep(f *upkeep.DriveSet, g *replica.GroupStatus, current *replicaCounts, accepts func(id.Drive) bool) replicaStep {
+func nextReplicaStep(f *shardmove.DriveSet, g *replica.GroupStatus, current *replicaCounts, accepts func(id.Drive) bool) replicaStep {
 	var s replicaStep
-	learner, begun := upkeep.Learner(g)
+	learner, begun := shardmove.Learner(g)
 	switch {
 	case g.Joint: // wait for the membership change to finish
 	case !g.Stable(): // Wait until the group recovers or is repaired. A move may be needed afterwards.
@@ -145,7 +145,7 @@ func nextReplicaStep(f *upkeep.DriveSet, g *replica.GroupStatus, current *replic
 
 func (b *Rebalancer) moveReplica(ctx context.Context, group uint32, from, to id.Drive) error {
 	begin := b.cfg.Now()
-	if err := upkeep.MoveReplica(ctx, b.cfg.Groups, group, from, to, func() bool { return b.acceptsShardsFunc(b.driveSets.Current())(to) }); err != nil {
+	if err := shardmove.MoveReplica(ctx, b.cfg.Groups, group, from, to, func() bool { return b.acceptsShardsFunc(b.driveSets.Current())(to) }); err != nil {
 		// after a leader change, the new leader takes over the move
 		if ctx.Err() == nil && !kind.Is(err, kind.NotLeader) {
 			b.cfg.Logger.Warn("cannot move a metadata replica yet; retrying", "group", group, "from", from, "to", to, "error", err)
@@ -165,30 +165,30 @@ func (b *Rebalancer) moveReplica(ctx context.Context, group uint32, from, to id.
 // chooseReplicaMove returns the source and target drives for a group's next replica move. The
 // source is zero if no replica should move, and the target is zero if no drive is currently
 // available. Learners are not counted.
-func chooseReplicaMove(f *upkeep.DriveSet, g *replica.GroupStatus, current *replicaCounts, minGain int, accepts func(id.Drive) bool) (from, to id.Drive) {
-	members := upkeep.Voters(g)
-	learner, _ := upkeep.Learner(g)
+func chooseReplicaMove(f *shardmove.DriveSet, g *replica.GroupStatus, current *replicaCounts, minGain int, accepts func(id.Drive) bool) (from, to id.Drive) {
+	members := shardmove.Voters(g)
+	learner, _ := shardmove.Learner(g)
 	count := func(d id.Drive) int {
 		if d == learner {
 			return current.counts[d] - 1
 		}
 		return current.counts[d]
 	}
-	stay := f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == upkeep.Staying })
+	stay := f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == shardmove.Staying })
 	for _, d := range members {
-		if f.Disposition(d) == upkeep.Leaving {
-			fit := f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == upkeep.Staying && accepts(d) })
-			to, _ = upkeep.ReplicaTarget(fit, g.Group, members, d)
+		if f.Disposition(d) == shardmove.Leaving {
+			fit := f.Candidates(func(d id.Drive) bool { return f.Disposition(d) == shardmove.Staying && accepts(d) })
+			to, _ = shardmove.ReplicaTarget(fit, g.Group, members, d)
 			return d, to
 		}
 	}
 	wanted := placement.Replicas(stay, g.Group, len(members))
-	dist := upkeep.CrowdingScorer(stay)
+	dist := shardmove.CrowdingScorer(stay)
 	before := dist(members)
 	type choice struct{ spread, gain int }
 	best := choice{spread: before}
 	for _, x := range members {
-		if slices.Contains(wanted, x) || f.Disposition(x) != upkeep.Staying {
+		if slices.Contains(wanted, x) || f.Disposition(x) != shardmove.Staying {
 			continue
 		}
 		for _, y := range wanted {

@@ -13,7 +13,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/cluster/placement"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/slowtest"
@@ -145,7 +145,7 @@ func (w *testEnv) driveIDs() (names []id.Drive) {
 }
 
 // manyGroups reports as many groups as a real cluster has. None of them has data.
-type manyGroups struct{ upkeep.Metadata }
+type manyGroups struct{ shardmove.Metadata }
 
 func (manyGroups) Groups() uint32 { return 16 }
 func (m manyGroups) Query(ctx context.Context, _ uint32, q *metapb.Query) (*metapb.Answer, error) {
@@ -192,7 +192,7 @@ func TestReplicasRebalanceWhenNodeJoins(t *testing.T) {
 			w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, c.nodes, c.drives)
 			r := newFakeReplicas(t, 17, c.factor, w.interleavedDriveIDs(c.nodes))
 			if c.planned {
-				f := upkeep.NewDriveSet(w.layout.View())
+				f := shardmove.NewDriveSet(w.layout.View())
 				r.members = placement.ReplicaPlan(f.Candidates(f.AcceptsShards), 17, c.factor)
 			}
 			_, stop := w.startLeaders(r, c.nodes)
@@ -305,7 +305,7 @@ func TestReplicasSpreadAcrossNewZones(t *testing.T) {
 		_, stop := w.startLeaders(r, 3)
 		defer stop()
 		time.Sleep(3 * time.Hour)
-		f := upkeep.NewDriveSet(w.layout.View())
+		f := shardmove.NewDriveSet(w.layout.View())
 		for g, members := range r.allMembers(t.Context()) {
 			zones := map[string]bool{}
 			for _, d := range members {
@@ -331,7 +331,7 @@ func TestReplicaMoveNeverReducesSpread(t *testing.T) {
 				v.Drives[i].Zone = fmt.Sprint(v.Drives[i].Node[0] % 3)
 			}
 		})
-		f := upkeep.NewDriveSet(w.layout.View())
+		f := shardmove.NewDriveSet(w.layout.View())
 		names := w.driveIDs()
 		rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 		g := replica.GroupStatus{Group: uint32(rng.IntN(17)), Leader: names[0]}
@@ -347,7 +347,7 @@ func TestReplicaMoveNeverReducesSpread(t *testing.T) {
 		}
 		chosen++
 		members := slices.Clone(names[:5])
-		dist := upkeep.CrowdingScorer(f.Candidates(func(id.Drive) bool { return true }))
+		dist := shardmove.CrowdingScorer(f.Candidates(func(id.Drive) bool { return true }))
 		before := dist(members)
 		if i := slices.Index(members, from); i < 0 || slices.Contains(members, to) || !f.AcceptsShards(to) {
 			t.Fatalf("from %s to %s", from, to)
@@ -379,7 +379,7 @@ func TestPlanIsValidForRandomClusters(t *testing.T) {
 				d.Zone = fmt.Sprint(rng.IntN(3))
 			}
 		})
-		f := upkeep.NewDriveSet(w.layout.View())
+		f := shardmove.NewDriveSet(w.layout.View())
 		p := newPlanner(f, f.AcceptsShards)
 		ref := refs[rng.IntN(len(refs))]
 		ref.Drives = slices.Clone(ref.Drives)
@@ -396,7 +396,7 @@ func TestPlanIsValidForRandomClusters(t *testing.T) {
 			if m.to.IsZero() {
 				continue
 			}
-			if ref.Drives[m.index] != m.from || slices.Contains(ref.Drives, m.to) || !f.AcceptsShards(m.to) || f.Disposition(m.from) == upkeep.Lost {
+			if ref.Drives[m.index] != m.from || slices.Contains(ref.Drives, m.to) || !f.AcceptsShards(m.to) || f.Disposition(m.from) == shardmove.Lost {
 				t.Fatalf("%+v of %v", m, ref.Drives)
 			}
 			if slices.Contains(plan.wanted, m.from) {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"holdfast/cluster/upkeep"
-	"holdfast/internal/beat"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
 )
@@ -34,7 +34,7 @@ func (b *Rebalancer) retireLoop(ctx context.Context) {
 	waits := map[id.Drive]emptyCheckState{} // drives that were not yet empty
 	verified := map[id.Drive]bool{}         // retired drives that passed the check for late writes
 	var next time.Time
-	for beat.Sleep(ctx, b.cfg.pollInterval) == nil {
+	for wait.Sleep(ctx, b.cfg.pollInterval) == nil {
 		if !b.leads(meta.SystemGroup) {
 			continue
 		}
@@ -58,10 +58,10 @@ func (b *Rebalancer) checkRetiredDrives(ctx context.Context, verified map[id.Dri
 		if verified[d.ID] || age < lateWriteCheckDelay {
 			continue
 		}
-		referenced, err := upkeep.AnyGroupReferencesDrive(ctx, b.cfg.Metadata, d.ID, map[id.Drive]uint32{})
+		referenced, err := shardmove.AnyGroupReferencesDrive(ctx, b.cfg.Metadata, d.ID, map[id.Drive]uint32{})
 		if err == nil && referenced {
 			b.cfg.Logger.Warn("a drive received data during its drain; rebuilding that data on other drives", "drive", d.ID)
-			err = upkeep.SetDriveState(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, d.Removed, metapb.Drive_GONE, metapb.Drive_RETIRED)
+			err = shardmove.SetDriveState(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, d.Removed, metapb.Drive_GONE, metapb.Drive_RETIRED)
 		}
 		verified[d.ID] = err == nil
 	}
@@ -78,7 +78,7 @@ func (b *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Dri
 	for i := range f.View.Drives {
 		d := &f.View.Drives[i]
 		lost := d.State == metapb.Drive_GONE
-		if !lost && f.Disposition(d.ID) != upkeep.Leaving {
+		if !lost && f.Disposition(d.ID) != shardmove.Leaving {
 			delete(lastGroup, d.ID)
 			delete(waits, d.ID)
 			continue
@@ -100,14 +100,14 @@ func (b *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Dri
 		switch {
 		case err != nil || !empty:
 		case lost: // The drive may register again unless an operator has removed it, so read the latest flag.
-			err = upkeep.SetDriveState(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, b.driveSets.Current().Removed(d.ID), metapb.Drive_RETIRED, metapb.Drive_GONE)
+			err = shardmove.SetDriveState(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, b.driveSets.Current().Removed(d.ID), metapb.Drive_RETIRED, metapb.Drive_GONE)
 			if err == nil {
 				b.cfg.Logger.Info("all data of a lost drive is rebuilt", "drive", d.ID)
 				return // the layout has changed, so the remaining checks would be stale
 			}
 		default: // mark the drive as removed, or it would register again
 			var now uint64
-			if now, err = upkeep.CompleteRemoval(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, metapb.Drive_RETIRED, version); err == nil {
+			if now, err = shardmove.CompleteRemoval(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, metapb.Drive_RETIRED, version); err == nil {
 				version = now
 				b.cfg.Logger.Info("a drive is drained; you can unplug it", "drive", d.ID, "path", d.Status.Path)
 			}
@@ -120,9 +120,9 @@ func (b *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Dri
 
 // isDriveEmpty reports whether drive d has no referenced shards and no metadata replicas.
 func (b *Rebalancer) isDriveEmpty(ctx context.Context, d id.Drive, members map[uint32][]id.Drive, lastGroup map[id.Drive]uint32) (bool, error) {
-	if has, err := upkeep.HasReplica(members, b.cfg.Metadata.Groups(), d); has || err != nil {
+	if has, err := shardmove.HasReplica(members, b.cfg.Metadata.Groups(), d); has || err != nil {
 		return false, err
 	}
-	named, err := upkeep.AnyGroupReferencesDrive(ctx, b.cfg.Metadata, d, lastGroup)
+	named, err := shardmove.AnyGroupReferencesDrive(ctx, b.cfg.Metadata, d, lastGroup)
 	return !named && err == nil, err
 }

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
 )
 
@@ -50,7 +50,7 @@ func (b *Rebalancer) isLongBatch() bool { return b.batchRecords >= batchSeconds*
 // space never abort it, because that can recur indefinitely.
 func (b *Rebalancer) scanGroup(ctx context.Context, group uint32, key fingerprint, fn func(*planner, fanout.Ref) error) (seen fingerprint, err error) {
 	seen = key
-	err = upkeep.EachPage(ctx, b.cfg.Metadata, group, upkeep.ScanData(id.Drive{}), func(page []*metapb.DataRecord) error {
+	err = shardmove.EachPage(ctx, b.cfg.Metadata, group, shardmove.ScanData(id.Drive{}), func(page []*metapb.DataRecord) error {
 		now := b.currentFingerprint()
 		switch {
 		case !b.leads(group):
@@ -64,7 +64,7 @@ func (b *Rebalancer) scanGroup(ctx context.Context, group uint32, key fingerprin
 		f := b.driveSets.Current()
 		p := newPlanner(f, b.acceptsShardsFunc(f))
 		for _, d := range page {
-			ref, err := upkeep.RefFromRecord(d)
+			ref, err := shardmove.RefFromRecord(d)
 			if err != nil {
 				b.cfg.Logger.Error("a data record is corrupt", "group", group, "error", err)
 				continue
@@ -73,7 +73,7 @@ func (b *Rebalancer) scanGroup(ctx context.Context, group uint32, key fingerprin
 				return err
 			}
 		}
-		return beat.Sleep(ctx, time.Duration(len(page))*time.Second/time.Duration(b.cfg.recordsPerSecond))
+		return wait.Sleep(ctx, time.Duration(len(page))*time.Second/time.Duration(b.cfg.recordsPerSecond))
 	})
 	return seen, err
 }

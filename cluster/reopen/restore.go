@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/meta/replica"
 	"holdfast/node"
@@ -47,7 +47,7 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 		defer o.recordRecovery(t.drive, backoff)
 		if backoff > 0 {
 			o.cfg.Logger.Warn("a drive failed again soon after it was reopened; backing off", "drive", t.drive, "for", backoff.String())
-			if err := beat.Sleep(ctx, backoff); err != nil {
+			if err := wait.Sleep(ctx, backoff); err != nil {
 				return err
 			}
 		}
@@ -69,7 +69,7 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 			warned = time.Now()
 			o.cfg.Logger.Warn("metadata on a drive is corrupt; it will be rebuilt once the drive can safely be taken offline", "drive", t.drive, "waiting", err)
 		}
-		if err := beat.Sleep(ctx, pause); err != nil {
+		if err := wait.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}

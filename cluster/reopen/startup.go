@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/node/drive"
 )
 
@@ -28,7 +28,7 @@ func (o *Opener) OpenInBackground(cfg drive.Config, open func(context.Context) (
 				continue
 			case drive.IsTemporary(err):
 				backoff = nextBackoff(backoff)
-				if beat.Sleep(o.ctx, backoff) == nil {
+				if wait.Sleep(o.ctx, backoff) == nil {
 					continue
 				}
 			case o.ctx.Err() == nil:

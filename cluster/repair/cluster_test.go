@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/meta"
@@ -396,7 +396,7 @@ func TestSwapConflictsWithConcurrentMove(t *testing.T) {
 			rec = a.Data[0]
 		}
 	}
-	old, err := upkeep.RefFromRecord(rec)
+	old, err := shardmove.RefFromRecord(rec)
 	must(t, err)
 	var free []id.Drive
 	for _, d := range w.drives {
@@ -405,7 +405,7 @@ func TestSwapConflictsWithConcurrentMove(t *testing.T) {
 		}
 	}
 	swap := func(i int, to id.Drive) error {
-		return upkeep.Swap(t.Context(), w.meta, 1, old, []upkeep.Move{{Index: i, To: to}})
+		return shardmove.Swap(t.Context(), w.meta, 1, old, []shardmove.Move{{Index: i, To: to}})
 	}
 	must(t, swap(0, free[0]))
 	must(t, swap(0, free[0])) // idempotent
@@ -497,19 +497,19 @@ func TestReplicaTargetMaximizesSpread(t *testing.T) {
 		l.view.Drives[i].Node = id.Node{byte(i/3 + 1)}
 	}
 	l.view.Nodes = l.view.Nodes[:3]
-	f := upkeep.NewDriveSet(l.View())
+	f := shardmove.NewDriveSet(l.View())
 	name := func(i int) id.Drive { return w.drives[i].Status().ID }
 	// The members are on nodes 1, 1, 2, 3 and 3. The member on node 2 is lost.
 	members := []id.Drive{name(0), name(1), name(3), name(6), name(7)}
 	for group := range uint32(17) {
-		to, ok := upkeep.ReplicaTarget(f.Candidates(func(d id.Drive) bool { return d != name(3) }), group, members, name(3))
+		to, ok := shardmove.ReplicaTarget(f.Candidates(func(d id.Drive) bool { return d != name(3) }), group, members, name(3))
 		if !ok || f.Drive(to).Node != (id.Node{2}) {
 			t.Fatalf("group %d: to %s on node %v", group, to, f.Drive(to).Node)
 		}
 	}
 	counts := map[id.Drive]int{}
 	for group := range uint32(17) {
-		to, _ := upkeep.ReplicaTarget(f.Candidates(f.AcceptsShards), group, members[:4], name(9-1))
+		to, _ := shardmove.ReplicaTarget(f.Candidates(f.AcceptsShards), group, members[:4], name(9-1))
 		counts[to]++
 	}
 	if len(counts) < 2 {

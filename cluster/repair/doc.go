@@ -33,5 +33,5 @@
 // aborted.
 //
 // A hung drive blocks only the operations issued to it. Callers time out, and skip the drive until
-// those operations return (see upkeep.HungCalls).
+// those operations return (see shardmove.HungCalls).
 package repair

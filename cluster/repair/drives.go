@@ -1,16 +1,16 @@
 package repair
 
 import (
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/proto/metapb"
 )
 
 // driveSet returns the current state of the cluster's drives.
-func (r *Repairer) driveSet() *upkeep.DriveSet { return r.driveSets.Current() }
+func (r *Repairer) driveSet() *shardmove.DriveSet { return r.driveSets.Current() }
 
 // isLost reports whether drive d and its shards are permanently gone.
-func (r *Repairer) isLost(d id.Drive) bool { return r.driveSet().Disposition(d) == upkeep.Lost }
+func (r *Repairer) isLost(d id.Drive) bool { return r.driveSet().Disposition(d) == shardmove.Lost }
 
 // isRetired reports whether drive d is retired, in which case no record should reference it.
 func (r *Repairer) isRetired(d id.Drive) bool {

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
@@ -114,7 +114,7 @@ func TestScrubCompletesDespiteLostData(t *testing.T) {
 		w.enableDeepScrub()
 		refs := w.refs()
 		// abandon three shards
-		must(t, upkeep.Swap(t.Context(), w.meta, 1, refs[0], []upkeep.Move{{Index: 0}, {Index: 1}, {Index: 2}}))
+		must(t, shardmove.Swap(t.Context(), w.meta, 1, refs[0], []shardmove.Move{{Index: 0}, {Index: 1}, {Index: 2}}))
 		for _, d := range w.drives[:3] {
 			for _, s := range w.shards(d) {
 				if s.Data == refs[1].Data {

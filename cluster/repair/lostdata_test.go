@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
@@ -12,7 +12,7 @@ import (
 
 func TestAbandonedDataStaysReported(t *testing.T) {
 	w := newTestEnv(t, 12)
-	must(t, upkeep.Swap(t.Context(), w.meta, 1, w.refs()[0], []upkeep.Move{{Index: 0}, {Index: 1}, {Index: 2}}))
+	must(t, shardmove.Swap(t.Context(), w.meta, 1, w.refs()[0], []shardmove.Move{{Index: 0}, {Index: 1}, {Index: 2}}))
 	for range 2 {
 		w.repairUntilIdle()
 		if s := w.repair.Stats(); s.Lost != 1 || s.Queued != 0 {

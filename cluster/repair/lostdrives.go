@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/proto/metapb"
 )
@@ -107,7 +107,7 @@ func (r *Repairer) currentScan(key driveGroup) *lostDriveScan {
 // repairable data. The scrub and readers still report damage to its other shards.
 func (r *Repairer) advanceScan(ctx context.Context, d id.Drive, group uint32, s *lostDriveScan) error {
 	for n := 0; n < maxPagesPerIteration && s.finishedAt.IsZero(); n++ {
-		a, err := r.cfg.Metadata.Query(ctx, group, upkeep.ScanData(d)(s.after))
+		a, err := r.cfg.Metadata.Query(ctx, group, shardmove.ScanData(d)(s.after))
 		if err != nil {
 			return err
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/proto/metapb"
@@ -19,8 +19,8 @@ import (
 func (w *testEnv) refs() (refs []fanout.Ref) {
 	w.t.Helper()
 	for g := uint32(1); g <= w.meta.Groups(); g++ {
-		_, err := upkeep.EachRecord(w.t.Context(), w.meta, g, upkeep.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
-			ref, err := upkeep.RefFromRecord(d)
+		_, err := shardmove.EachRecord(w.t.Context(), w.meta, g, shardmove.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
+			ref, err := shardmove.RefFromRecord(d)
 			refs = append(refs, ref)
 			return err
 		})
@@ -81,7 +81,7 @@ func TestLateReferenceToLostDriveIsRepaired(t *testing.T) {
 	w.markLost(l, lost)
 	w.repairUntilIdle()
 	ref := w.refs()[0]
-	must(t, upkeep.Swap(t.Context(), w.meta, 1, ref, []upkeep.Move{{Index: 0, To: lost}}))
+	must(t, shardmove.Swap(t.Context(), w.meta, 1, ref, []shardmove.Move{{Index: 0, To: lost}}))
 	for range 10 {
 		w.repair.runIteration(t.Context())
 		w.clock.advance(rescanInterval / 5)
@@ -116,7 +116,7 @@ func TestWipeAdviceIsLoggedOnlyAfterRetirement(t *testing.T) {
 func TestAbandonedDataReleasesLostDrive(t *testing.T) {
 	w := newTestEnv(t, 12)
 	ref := w.refs()[0]
-	must(t, upkeep.Swap(t.Context(), w.meta, 1, ref, []upkeep.Move{{Index: 0}, {Index: 1}, {Index: 2}}))
+	must(t, shardmove.Swap(t.Context(), w.meta, 1, ref, []shardmove.Move{{Index: 0}, {Index: 1}, {Index: 2}}))
 	lost := ref.Drives[3]
 	w.markLost(w.layout, lost)
 	w.repairUntilIdle()

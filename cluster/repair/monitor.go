@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/cluster/upkeep"
-	"holdfast/internal/beat"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
 )
@@ -25,7 +25,7 @@ type downtimeTracker struct {
 const maxGapIntervals = 3
 
 func (r *Repairer) monitorLoop(ctx context.Context) {
-	for sleepOrWake(ctx, beat.NextTick(pollInterval), nil) {
+	for sleepOrWake(ctx, wait.NextTick(pollInterval), nil) {
 		r.checkOfflineMembers(ctx)
 	}
 }
@@ -38,7 +38,7 @@ func (r *Repairer) checkOfflineMembers(ctx context.Context) {
 	for i := range f.View.Drives {
 		d := &f.View.Drives[i]
 		switch disposition := f.Disposition(d.ID); {
-		case disposition == upkeep.Lost:
+		case disposition == shardmove.Lost:
 			r.warnRemovedDrive(f, d.ID)
 		case r.downtime(d.ID) >= r.repairAfter() && r.leads(meta.SystemGroup):
 			r.markLost(ctx, f, d.ID)
@@ -66,7 +66,7 @@ func (r *Repairer) removeFrontNode(ctx context.Context, n *cluster.NodeView) {
 	r.cfg.Logger.Info("removed a front node that was unreachable for a long time", "node", n.ID, "name", n.Name)
 }
 
-func (r *Repairer) updateDowntime(f *upkeep.DriveSet) {
+func (r *Repairer) updateDowntime(f *shardmove.DriveSet) {
 	now := r.cfg.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -76,7 +76,7 @@ func (r *Repairer) updateDowntime(f *upkeep.DriveSet) {
 	a.lastCheck = now
 	for i := range f.View.Drives {
 		d := f.View.Drives[i].ID
-		if f.Disposition(d) == upkeep.Lost || f.Alive(d) {
+		if f.Disposition(d) == shardmove.Lost || f.Alive(d) {
 			delete(a.byDrive, d)
 			continue
 		}
@@ -106,7 +106,7 @@ func (r *Repairer) repairAfter() time.Duration {
 // markLost marks an offline drive as lost, so that its shards are rebuilt on other drives. If there
 // are too few other drives, it only logs a warning, because marking the drive would merely make its
 // shards stale.
-func (r *Repairer) markLost(ctx context.Context, f *upkeep.DriveSet, d id.Drive) {
+func (r *Repairer) markLost(ctx context.Context, f *shardmove.DriveSet, d id.Drive) {
 	if !f.CanRebuild(d) {
 		r.warnRateLimited(d, "a drive is offline and its shards cannot be rebuilt; add a drive or bring it back online", "path", f.Drive(d).Status.Path,
 			"for", r.downtime(d).Round(time.Second).String(), "scheme", f.View.Scheme.String())
@@ -115,7 +115,7 @@ func (r *Repairer) markLost(ctx context.Context, f *upkeep.DriveSet, d id.Drive)
 	// A draining drive must stay removed if it comes back. The update is conditional on the state
 	// read here.
 	state := f.Drive(d).State
-	err := upkeep.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d, state == metapb.Drive_DRAINING, metapb.Drive_GONE, state)
+	err := shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d, state == metapb.Drive_DRAINING, metapb.Drive_GONE, state)
 	switch {
 	case err == nil:
 		r.cfg.Logger.Warn("a drive was unreachable for too long; rebuilding its data on other drives", "drive", d, "path", f.Drive(d).Status.Path,
@@ -129,7 +129,7 @@ func (r *Repairer) markLost(ctx context.Context, f *upkeep.DriveSet, d id.Drive)
 // warnRemovedDrive logs instructions for a local drive that was removed from the cluster. Such a
 // drive receives no new shards, and the sweep deletes its shards once they are unreferenced. Until
 // then they may be the only source for a rebuild.
-func (r *Repairer) warnRemovedDrive(f *upkeep.DriveSet, d id.Drive) {
+func (r *Repairer) warnRemovedDrive(f *shardmove.DriveSet, d id.Drive) {
 	v := f.Drive(d)
 	// A drive that was marked as lost only for being offline registers again.
 	if !v.Local || !v.Alive || !v.Removed || v.State == metapb.Drive_RETIRED && v.Status.Shards == 0 {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/proto/metapb"
@@ -129,7 +129,7 @@ func (r *Repairer) isDue(d *metapb.DataRecord) bool {
 // that the data is still recoverable and no drive can receive any of them. Otherwise it returns 0.
 // Reading such data repairs nothing unless another shard is also bad.
 func (r *Repairer) countUnplaceable(d *metapb.DataRecord) int {
-	ref, err := upkeep.RefFromRecord(d)
+	ref, err := shardmove.RefFromRecord(d)
 	if err != nil {
 		return 0
 	}
@@ -171,7 +171,7 @@ func (r *Repairer) postpone(d *metapb.DataRecord, reason error) {
 	q.overflow.since = cmp.Or(q.overflow.since, p.since)
 	if reason == errDataLost {
 		q.overflow.lost++
-	} else if ref, err := upkeep.RefFromRecord(d); err == nil {
+	} else if ref, err := shardmove.RefFromRecord(d); err == nil {
 		q.overflow.bytes += ref.Layout.ShardLen() * int64(len(ref.Drives))
 	}
 }

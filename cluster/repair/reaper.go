@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/node"
 	"holdfast/proto/metapb"
@@ -52,7 +52,7 @@ const maxReadDuration = 24 * time.Hour
 func (r *Repairer) reapGroup(ctx context.Context, group uint32) (left int64, err error) {
 	limit := r.cfg.Now().Add(-r.cfg.ReclaimAfter).UnixMilli()
 	reaped := 0
-	err = upkeep.EachPage(ctx, r.cfg.Metadata, group, upkeep.ScanGarbage, func(page []*metapb.DataRecord) error {
+	err = shardmove.EachPage(ctx, r.cfg.Metadata, group, shardmove.ScanGarbage, func(page []*metapb.DataRecord) error {
 		left += int64(len(page))
 		ids, err := r.deleteGarbagePage(ctx, page, limit)
 		if err != nil || len(ids) == 0 {
@@ -78,7 +78,7 @@ func (r *Repairer) deleteGarbagePage(ctx context.Context, page []*metapb.DataRec
 	byDrive := map[id.Drive][]node.Shard{}
 	for _, d := range r.selectReclaimable(ctx, page, cutoffMs) {
 		ids = append(ids, d.DataId)
-		ref, err := upkeep.RefFromRecord(d)
+		ref, err := shardmove.RefFromRecord(d)
 		if err != nil {
 			r.cfg.Logger.Warn("cannot decode the record of deleted data; leaving its shards to the orphan sweep", "error", err)
 			continue

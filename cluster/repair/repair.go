@@ -11,17 +11,17 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/node/sketch"
 )
 
 // Metadata is the interface to the metadata groups.
-type Metadata = upkeep.Metadata
+type Metadata = shardmove.Metadata
 
 // Shards checks and rebuilds erasure-coded data.
 type Shards interface {
@@ -54,7 +54,7 @@ type Config struct {
 	// local.
 	LocalDrives func() []node.Drive
 	// Layout provides the cluster's drives and their states.
-	Layout upkeep.Layout
+	Layout shardmove.Layout
 	// Groups manages the metadata replicas. Only the queues of the groups that this node leads are
 	// processed.
 	Groups Groups
@@ -157,7 +157,7 @@ type ObjectCounts struct {
 // Repairer runs the background loops described in the package comment.
 type Repairer struct {
 	cfg         Config
-	driveSets   upkeep.DriveSetCache
+	driveSets   shardmove.DriveSetCache
 	kick        chan struct{}
 	scrubSignal chan struct{}
 	// lastBacklogFlush records when each group was last prompted to process its backlog. Only the
@@ -168,7 +168,7 @@ type Repairer struct {
 	scans  map[driveGroup]*lostDriveScan // accessed only by the worker
 	// emptyQueues caches which repair queues are empty. Only the worker accesses it.
 	emptyQueues emptyListCache
-	hung        upkeep.HungCalls
+	hung        shardmove.HungCalls
 
 	mu       sync.Mutex
 	stats    Stats
@@ -245,7 +245,7 @@ func (r *Repairer) ReportDamage(s node.Shard, d id.Drive, err error) {
 }
 
 // Kick wakes the worker immediately.
-func (r *Repairer) Kick() { beat.Signal(r.kick) }
+func (r *Repairer) Kick() { wait.Signal(r.kick) }
 
 // Stats returns a snapshot of the counters.
 func (r *Repairer) Stats() Stats {
@@ -293,11 +293,11 @@ func sleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) boo
 
 // ledGroups returns the object groups that this node leads.
 func (r *Repairer) ledGroups() []uint32 {
-	return upkeep.LedGroups(r.cfg.Groups, 1, r.cfg.Metadata.Groups())
+	return shardmove.LedGroups(r.cfg.Groups, 1, r.cfg.Metadata.Groups())
 }
 
 func (r *Repairer) leads(group uint32) bool { return r.cfg.Groups.IsLeader(group) }
 
-func (r *Repairer) coordinator() upkeep.Coordinator {
-	return upkeep.Coordinator{Metadata: r.cfg.Metadata, Drives: r.cfg.Drives, HungCalls: &r.hung, Now: r.cfg.Now, Logger: r.cfg.Logger}
+func (r *Repairer) coordinator() shardmove.Coordinator {
+	return shardmove.Coordinator{Metadata: r.cfg.Metadata, Drives: r.cfg.Drives, HungCalls: &r.hung, Now: r.cfg.Now, Logger: r.cfg.Logger}
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
@@ -160,7 +160,7 @@ func (w *testEnv) checkShardsMatchRecords() {
 		a, err := w.meta.Query(w.t.Context(), g, &metapb.Query{Op: &metapb.Query_ScanData{ScanData: &metapb.ScanData{Limit: 1000}}})
 		must(w.t, err)
 		for _, rec := range a.Data {
-			ref, err := upkeep.RefFromRecord(rec)
+			ref, err := shardmove.RefFromRecord(rec)
 			must(w.t, err)
 			for i, name := range ref.Drives {
 				d, ok := w.routes.Drive(name)
@@ -387,7 +387,7 @@ func TestSweepSparesWriteWithDelayedCommit(t *testing.T) {
 
 // delayedCommitMetadata hides all records until the next command is applied.
 type delayedCommitMetadata struct {
-	upkeep.Metadata
+	shardmove.Metadata
 	committed bool
 }
 
@@ -411,7 +411,7 @@ func (s *delayedCommitMetadata) Query(ctx context.Context, group uint32, q *meta
 
 // slowMetadata advances the clock by a minute on each query.
 type slowMetadata struct {
-	upkeep.Metadata
+	shardmove.Metadata
 	clock *fakeClock
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/meta/replica"
@@ -17,7 +17,7 @@ import (
 
 // Groups provides access to the metadata groups hosted on this node.
 type Groups interface {
-	upkeep.Groups
+	shardmove.Groups
 	// LeaderState returns the current term and the applied index of a group that this node leads.
 	// It returns zeros if this node is not the leader.
 	LeaderState(group uint32) (term, applied uint64)
@@ -75,11 +75,11 @@ func (r *Repairer) markAbandonedDrives(ctx context.Context, missing []missingRep
 	f, seen := r.driveSet(), map[id.Drive]bool{}
 	for _, m := range missing {
 		d := f.Drive(m.Drive)
-		if !m.Abandoned || d == nil || seen[d.ID] || f.Alive(d.ID) || f.Disposition(d.ID) == upkeep.Lost {
+		if !m.Abandoned || d == nil || seen[d.ID] || f.Alive(d.ID) || f.Disposition(d.ID) == shardmove.Lost {
 			continue
 		}
 		seen[d.ID] = true
-		err := upkeep.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, d.State == metapb.Drive_DRAINING, metapb.Drive_GONE, d.State)
+		err := shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, d.State == metapb.Drive_DRAINING, metapb.Drive_GONE, d.State)
 		if err == nil {
 			r.cfg.Logger.Warn("an operator declared a drive lost; rebuilding its data on other drives", "drive", d.ID, "path", d.Status.Path)
 			r.Kick()
@@ -95,7 +95,7 @@ func (r *Repairer) missingReplicas(ctx context.Context) (missing []missingReplic
 	for _, g := range r.cfg.Groups.Status(ctx).Groups {
 		for _, m := range g.Members {
 			reason := m.UnavailableReason()
-			if reason == "" && f.Disposition(m.Drive) == upkeep.Lost {
+			if reason == "" && f.Disposition(m.Drive) == shardmove.Lost {
 				reason = "drive was marked as lost"
 			}
 			if m.Voter && reason != "" {
@@ -113,7 +113,7 @@ func (r *Repairer) shouldWaitForReplica(d id.Drive, since time.Time, lost bool) 
 	f := r.driveSet()
 	v := f.Drive(d)
 	switch {
-	case f.Disposition(d) == upkeep.Lost, lost:
+	case f.Disposition(d) == shardmove.Lost, lost:
 		return false
 	case v != nil && v.Local, v != nil && v.Status.Out && nodeAlive(f, v.Node):
 		return waited < reopenGracePeriod // taken offline by an error
@@ -123,7 +123,7 @@ func (r *Repairer) shouldWaitForReplica(d id.Drive, since time.Time, lost bool) 
 	return r.downtime(d) < r.repairAfter()
 }
 
-func nodeAlive(f *upkeep.DriveSet, n id.Node) bool {
+func nodeAlive(f *shardmove.DriveSet, n id.Node) bool {
 	return slices.ContainsFunc(f.View.Nodes, func(v cluster.NodeView) bool { return v.ID == n && v.Alive })
 }
 
@@ -136,15 +136,15 @@ func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
 		return nil // this node is no longer the leader
 	}
 	// A bug in 0.2.0 could put two voters on one drive, where only one can run.
-	votersOnDrive := slices.DeleteFunc(upkeep.Voters(&groups[i]), func(d id.Drive) bool { return d != to })
-	if f := r.driveSet(); len(votersOnDrive) > 1 || !r.reachable(to) || f.Disposition(to) != upkeep.Staying || !f.Alive(to) {
+	votersOnDrive := slices.DeleteFunc(shardmove.Voters(&groups[i]), func(d id.Drive) bool { return d != to })
+	if f := r.driveSet(); len(votersOnDrive) > 1 || !r.reachable(to) || f.Disposition(to) != shardmove.Staying || !f.Alive(to) {
 		var ok bool
 		if to, ok = r.replicaTarget(&groups[i], to); !ok {
 			return nil // every healthy drive already has a replica; wait for a new drive
 		}
 	}
 	begin := r.cfg.Now()
-	if err := upkeep.MoveReplica(ctx, r.cfg.Groups, m.group, m.Drive, to, func() bool { return r.reachable(to) && r.driveSet().Alive(to) }); err != nil {
+	if err := shardmove.MoveReplica(ctx, r.cfg.Groups, m.group, m.Drive, to, func() bool { return r.reachable(to) && r.driveSet().Alive(to) }); err != nil {
 		return err
 	}
 	r.cfg.Logger.Info("a metadata replica was rebuilt", "group", m.group, "from", m.Drive, "to", to, "why", m.reason, "took", r.cfg.Now().Sub(begin).Round(time.Millisecond).String())
@@ -157,8 +157,8 @@ func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
 func (r *Repairer) replicaTarget(g *replica.GroupStatus, from id.Drive) (id.Drive, bool) {
 	f := r.driveSet()
 	takes := func(d id.Drive) bool { return f.AcceptsShards(d) && r.reachable(d) }
-	if learner, begun := upkeep.Learner(g); begun && takes(learner) && !slices.Contains(upkeep.Voters(g), learner) {
+	if learner, begun := shardmove.Learner(g); begun && takes(learner) && !slices.Contains(shardmove.Voters(g), learner) {
 		return learner, true
 	}
-	return upkeep.ReplicaTarget(f.Candidates(takes), g.Group, upkeep.MembersByGroup([]replica.GroupStatus{*g})[g.Group], from)
+	return shardmove.ReplicaTarget(f.Candidates(takes), g.Group, shardmove.MembersByGroup([]replica.GroupStatus{*g})[g.Group], from)
 }

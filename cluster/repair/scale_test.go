@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/cluster"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/meta"
@@ -45,7 +45,7 @@ func newLargeGroup(t *testing.T, n int) (*testEnv, *largeGroup) {
 	c := &largeGroup{Metadata: w.meta, Shards: w.repair.cfg.Shards, groups: 3, reads: map[id.Data]int{}}
 	placement := &metapb.Placement{}
 	for g := range w.meta.Groups() {
-		_, err := upkeep.EachRecord(t.Context(), w.meta, g+1, upkeep.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
+		_, err := shardmove.EachRecord(t.Context(), w.meta, g+1, shardmove.ScanData(id.Drive{}), func(d *metapb.DataRecord) error {
 			placement = proto.CloneOf(d.Placement)
 			return nil
 		})
@@ -140,7 +140,7 @@ func (c *largeGroup) totalReads() (n int) {
 
 // slowRate returns a scrub rate of four data IDs per ten minutes.
 func (c *largeGroup) slowRate(t *testing.T) int64 {
-	ref, err := upkeep.RefFromRecord(c.records[0])
+	ref, err := shardmove.RefFromRecord(c.records[0])
 	must(t, err)
 	return ref.Layout.ShardLen() * 4 / 600
 }

@@ -15,10 +15,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/cluster"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
 )
 
@@ -50,7 +50,7 @@ func (r *Repairer) Scrub(deep bool) {
 		return
 	}
 	s.requested, s.requestedDeep = true, s.requestedDeep || deep
-	beat.Signal(r.scrubSignal)
+	wait.Signal(r.scrubSignal)
 }
 
 // ScrubProgress returns the progress of the current scrub. A scrub that has been requested counts
@@ -294,7 +294,7 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, report fu
 		return r.queueReports(ctx, group)
 	}
 	slots := make(chan struct{}, r.cfg.concurrency)
-	_, err := upkeep.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(pos.After, upkeep.ScanData(id.Drive{})), func(d *metapb.DataRecord) error {
+	_, err := shardmove.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(pos.After, shardmove.ScanData(id.Drive{})), func(d *metapb.DataRecord) error {
 		slots <- struct{}{}
 		tasks.Go(func() {
 			defer func() { <-slots }()
@@ -336,7 +336,7 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, report fu
 	})
 	for _, d := range undecided { // Reading the objects may have identified and repaired the corrupt shards.
 		if d = r.reloadRecord(ctx, d); d != nil {
-			if ref, refErr := upkeep.RefFromRecord(d); refErr != nil {
+			if ref, refErr := shardmove.RefFromRecord(d); refErr != nil {
 				continue
 			} else if found, checkErr := r.checkAllShards(ctx, ref); checkErr != nil || found.tooFewToCompare {
 				continue
@@ -383,7 +383,7 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (intact,
 		err   error
 	)
 	for d != nil {
-		if ref, err = upkeep.RefFromRecord(d); err != nil {
+		if ref, err = shardmove.RefFromRecord(d); err != nil {
 			r.cfg.Logger.Error("invalid data record", "data", fmt.Sprintf("%x", d.DataId), "error", err)
 			return true, true
 		}

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
@@ -102,7 +102,7 @@ const maxVerificationWait = 15 * time.Minute
 // computes its sketch.
 func (r *Repairer) checkShard(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error {
 	name := ref.Drives[i]
-	err := r.hung.Call(ctx, name, upkeep.TransferTimeout(ref.Layout.ShardLen()), func(ctx context.Context) error {
+	err := r.hung.Call(ctx, name, shardmove.TransferTimeout(ref.Layout.ShardLen()), func(ctx context.Context) error {
 		return r.cfg.Shards.CheckShard(ctx, ref, i, to)
 	})
 	if k := kind.Of(err); k == kind.Corrupt || k == kind.NotFound {
@@ -132,9 +132,9 @@ func (r *Repairer) rebuild(ctx context.Context, ref fanout.Ref, missing []int, t
 // rebuildWithTimeout rebuilds shards from the drives that are not hung. If the operation blocks,
 // the drives in suspects are marked as hung.
 func (r *Repairer) rebuildWithTimeout(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive, suspects ...id.Drive) error {
-	ctx, cancel := context.WithTimeout(ctx, upkeep.TransferTimeout(ref.Layout.ShardLen()))
+	ctx, cancel := context.WithTimeout(ctx, shardmove.TransferTimeout(ref.Layout.ShardLen()))
 	defer cancel()
-	return r.hung.Do(ctx, upkeep.FixedDrives(suspects...), func(ctx context.Context) error {
+	return r.hung.Do(ctx, shardmove.FixedDrives(suspects...), func(ctx context.Context) error {
 		return r.cfg.Shards.Rebuild(ctx, r.hung.ExcludeHung(ref), missing, to)
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/node"
@@ -118,7 +118,7 @@ func (r *Repairer) sweepDrive(ctx context.Context, d id.Drive, budget time.Durat
 	for end := r.cfg.Now().Add(budget); len(found) < capacity && r.cfg.Now().Before(end); {
 		var page []node.Spec
 		after := node.Shard{Data: pos.Data, Index: pos.Index}
-		err := r.hung.Call(ctx, d, upkeep.TransferTimeout(0), func(ctx context.Context) (err error) {
+		err := r.hung.Call(ctx, d, shardmove.TransferTimeout(0), func(ctx context.Context) (err error) {
 			page, err = drive.List(ctx, after, pageSize)
 			return err
 		})
@@ -188,12 +188,12 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 
 // unreferencedShards returns the shards that no record in the group references on drive d.
 func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uint32, shards []node.Shard) (all []node.Shard, err error) {
-	records, err := upkeep.LookupRecords(ctx, r.cfg.Metadata, group, shards)
+	records, err := shardmove.LookupRecords(ctx, r.cfg.Metadata, group, shards)
 	if err != nil {
 		return nil, err
 	}
 	for i, s := range shards {
-		if !upkeep.References(records[i], s, d) {
+		if !shardmove.References(records[i], s, d) {
 			all = append(all, s)
 		}
 	}

@@ -10,23 +10,23 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/node/sketch"
 	"holdfast/proto/metapb"
 )
 
 // pageSize is the maximum number of data IDs per command.
-const pageSize = upkeep.PageSize
+const pageSize = shardmove.PageSize
 
 func (r *Repairer) workLoop(ctx context.Context) {
 	for {
 		r.runIteration(ctx)
-		if !sleepOrWake(ctx, beat.NextTick(pollInterval), r.kick) {
+		if !sleepOrWake(ctx, wait.NextTick(pollInterval), r.kick) {
 			return
 		}
 	}
@@ -147,7 +147,7 @@ func (r *Repairer) runBatch(ctx context.Context, group uint32, after []byte) (la
 	var skipped atomic.Int64
 	last, end := after, r.cfg.Now().Add(batchDuration)
 	var retained int64
-	visited, err = upkeep.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(after, upkeep.ScanRepair), func(d *metapb.DataRecord) error {
+	visited, err = shardmove.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(after, shardmove.ScanRepair), func(d *metapb.DataRecord) error {
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -157,7 +157,7 @@ func (r *Repairer) runBatch(ctx context.Context, group uint32, after []byte) (la
 			return errBatchDone
 		}
 		last = d.DataId
-		if ref, err := upkeep.RefFromRecord(d); err == nil && isAbandoned(ref) && r.retainAbandoned(d) {
+		if ref, err := shardmove.RefFromRecord(d); err == nil && isAbandoned(ref) && r.retainAbandoned(d) {
 			retained++
 			if err := r.unlinkLostDrives(ctx, ref); err != nil {
 				r.cfg.Logger.Debug("cannot remove lost drives from a record; retrying", "data", ref.Data, "error", err)
@@ -196,7 +196,7 @@ func (r *Repairer) runBatch(ctx context.Context, group uint32, after []byte) (la
 }
 
 // scanStartingAfter wraps scan so that it starts after the given data ID.
-func scanStartingAfter(start []byte, scan upkeep.Scan) upkeep.Scan {
+func scanStartingAfter(start []byte, scan shardmove.Scan) shardmove.Scan {
 	return func(after []byte) *metapb.Query {
 		if after == nil {
 			after = start
@@ -286,16 +286,16 @@ func isAbandoned(ref fanout.Ref) bool {
 // unlinkLostDrives removes lost drives from the record of abandoned data, so that they can be
 // retired.
 func (r *Repairer) unlinkLostDrives(ctx context.Context, ref fanout.Ref) error {
-	var moves []upkeep.Move
+	var moves []shardmove.Move
 	for i, d := range ref.Drives {
 		if !d.IsZero() && r.isLost(d) {
-			moves = append(moves, upkeep.Move{Index: i})
+			moves = append(moves, shardmove.Move{Index: i})
 		}
 	}
 	if len(moves) == 0 {
 		return nil
 	}
-	return upkeep.Swap(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), ref, moves)
+	return shardmove.Swap(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), ref, moves)
 }
 
 // repairData checks all shards of a data ID and rebuilds the bad ones. It returns intact as false
@@ -304,7 +304,7 @@ func (r *Repairer) repairData(ctx context.Context, d *metapb.DataRecord) (intact
 	if d.Placement == nil || d.Placement.Layout == nil {
 		return true, nil // deleted since it was queued
 	}
-	ref, err := upkeep.RefFromRecord(d)
+	ref, err := shardmove.RefFromRecord(d)
 	if err != nil {
 		return false, err
 	}
@@ -383,10 +383,10 @@ func (r *Repairer) chooseTargets(ref fanout.Ref, bad []int) (missing []int, to [
 
 // swapInRebuilt updates the data record for the shards that were rebuilt on a different drive.
 func (r *Repairer) swapInRebuilt(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
-	var moves []upkeep.Move
+	var moves []shardmove.Move
 	for n, i := range missing {
 		if to[n] != ref.Drives[i] {
-			moves = append(moves, upkeep.Move{Index: i, To: to[n]})
+			moves = append(moves, shardmove.Move{Index: i, To: to[n]})
 		}
 	}
 	if len(moves) == 0 {

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/meta/replica"
 )
@@ -263,7 +263,7 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) 
 		return nil, errCodeMismatch
 	}
 	// an election may be in progress, or a node may still be connecting
-	if err := beat.Sleep(ctx, electionTimeout); err != nil {
+	if err := wait.Sleep(ctx, electionTimeout); err != nil {
 		return nil, err
 	}
 	confirmed, err := verifyPlanUnchanged(lost.Lost, r.assessGroups(ctx).Lost)
@@ -293,7 +293,7 @@ func (r *Reviver) recoverGroups(ctx context.Context, confirmed []LostGroup) (*Lo
 		if over {
 			return now, kind.New(kind.Timeout, "some groups have not recovered yet; try again: %v", cmp.Or(err, resetErr, errNoElection))
 		}
-		if err := beat.Sleep(ctx, pollInterval); err != nil {
+		if err := wait.Sleep(ctx, pollInterval); err != nil {
 			return now, err
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"holdfast/api/admin"
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/secret"
@@ -49,19 +49,19 @@ var testTime = time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC)
 
 // healthyStatus returns the status of a healthy cluster with one front node and four storage nodes
 // of two drives each.
-func healthyStatus() *operate.Status {
-	s := &operate.Status{
+func healthyStatus() *operations.Status {
+	s := &operations.Status{
 		Version: "0.3.0", Cluster: "3f2a91c07b1d4e5f8a9b0c1d2e3f4a5b", Scheme: "5+3", Layout: 412, At: testTime, Asked: "node1",
-		Redundancy: operate.Redundancy{Full: true, MayFail: operate.MayFail{Drives: operate.Tolerance{Reads: 3, Writes: 2}, Nodes: &operate.Tolerance{Reads: 1, Writes: 1}}},
-		Repair:     operate.RepairStatus{FullRedundancy: true, Rebuilt: 12, Reclaimed: 4_210, AfterSeconds: 900},
-		Rebalance:  operate.RebalanceStatus{LimitPerNode: 64 << 20, LimitDefault: true, Surveyed: true, Scanned: 12_000, MovedReplicas: 3},
-		Scrub:      operate.ScrubStatus{ScrubFindings: operate.ScrubFindings{Verified: 96_000}, Oldest: testTime.Add(-26 * time.Hour)},
-		Capacity:   operate.Capacity{Total: 8 << 40, Free: 5 << 40, Usable: 5 << 40, UsableFree: 25 << 40 / 8},
+		Redundancy: operations.Redundancy{Full: true, MayFail: operations.MayFail{Drives: operations.Tolerance{Reads: 3, Writes: 2}, Nodes: &operations.Tolerance{Reads: 1, Writes: 1}}},
+		Repair:     operations.RepairStatus{FullRedundancy: true, Rebuilt: 12, Reclaimed: 4_210, AfterSeconds: 900},
+		Rebalance:  operations.RebalanceStatus{LimitPerNode: 64 << 20, LimitDefault: true, Surveyed: true, Scanned: 12_000, MovedReplicas: 3},
+		Scrub:      operations.ScrubStatus{ScrubFindings: operations.ScrubFindings{Verified: 96_000}, Oldest: testTime.Add(-26 * time.Hour)},
+		Capacity:   operations.Capacity{Total: 8 << 40, Free: 5 << 40, Usable: 5 << 40, UsableFree: 25 << 40 / 8},
 	}
 	for n := 1; n <= 5; n++ {
-		node := operate.NodeStatus{
+		node := operations.NodeStatus{
 			ID: fmt.Sprintf("%d%031x", n, 0xabc), Name: fmt.Sprintf("node%d", n), Zone: fmt.Sprintf("rack%d", n), S3: fmt.Sprintf("10.0.0.%d:9000", n), Peer: fmt.Sprintf("10.0.0.%d:9001", n),
-			State: operate.StateActive, Alive: true, Storage: n < 5, Since: testTime.Add(-time.Hour), Version: "0.3.0", Answered: true,
+			State: operations.StateActive, Alive: true, Storage: n < 5, Since: testTime.Add(-time.Hour), Version: "0.3.0", Answered: true,
 		}
 		if n == 5 {
 			node.Name = "front1"
@@ -74,39 +74,39 @@ func healthyStatus() *operate.Status {
 		}
 		s.Nodes = append(s.Nodes, node)
 		for d := range 2 {
-			s.Drives = append(s.Drives, operate.DriveStatus{
-				ID: fmt.Sprintf("%d%d%030x", n, d, 0xd0d0), Node: node.ID, NodeName: node.Name, Zone: node.Zone, Path: fmt.Sprintf("/mnt/%c", 'a'+d), State: operate.StateActive,
+			s.Drives = append(s.Drives, operations.DriveStatus{
+				ID: fmt.Sprintf("%d%d%030x", n, d, 0xd0d0), Node: node.ID, NodeName: node.Name, Zone: node.Zone, Path: fmt.Sprintf("/mnt/%c", 'a'+d), State: operations.StateActive,
 				Alive: true, Since: testTime.Add(-time.Hour), Total: 1 << 40, Free: 5 << 37, Shards: 12_000, Replicas: 11,
 			})
 		}
-		s.Scrub.Nodes = append(s.Scrub.Nodes, operate.NodeScrub{Node: node.ID, Name: node.Name, Total: 24_000, ScrubFindings: operate.ScrubFindings{Verified: 24_000}, Complete: 1, Last: testTime.Add(-26 * time.Hour)})
+		s.Scrub.Nodes = append(s.Scrub.Nodes, operations.NodeScrub{Node: node.ID, Name: node.Name, Total: 24_000, ScrubFindings: operations.ScrubFindings{Verified: 24_000}, Complete: 1, Last: testTime.Add(-26 * time.Hour)})
 	}
 	for g := range uint32(17) {
 		n := int(g % 4)
-		s.Groups = append(s.Groups, operate.GroupStatus{Number: g, Leader: s.Drives[2*n].ID, LeaderNode: s.Nodes[n].Name, Term: 7, Members: 5, Healthy: 5, Replicas: 5})
+		s.Groups = append(s.Groups, operations.GroupStatus{Number: g, Leader: s.Drives[2*n].ID, LeaderNode: s.Nodes[n].Name, Term: 7, Members: 5, Healthy: 5, Replicas: 5})
 	}
 	return s
 }
 
 // degradedStatus returns healthyStatus with several problems added, including an unreachable node
 // and draining drives.
-func degradedStatus() *operate.Status {
+func degradedStatus() *operations.Status {
 	s := healthyStatus()
-	s.Redundancy = operate.Redundancy{Below: 1_234, AwayDrives: 2, AwayShards: 24_000, LostDrives: 1,
-		MayFail: operate.MayFail{Drives: operate.Tolerance{Reads: 1, Writes: 0}, Nodes: &operate.Tolerance{Reads: 0, Writes: 0}, Zones: &operate.Tolerance{Reads: -1, Writes: -1}}}
+	s.Redundancy = operations.Redundancy{Below: 1_234, AwayDrives: 2, AwayShards: 24_000, LostDrives: 1,
+		MayFail: operations.MayFail{Drives: operations.Tolerance{Reads: 1, Writes: 0}, Nodes: &operations.Tolerance{Reads: 0, Writes: 0}, Zones: &operations.Tolerance{Reads: -1, Writes: -1}}}
 	s.Nodes[3].Alive, s.Nodes[3].Answered, s.Nodes[3].Since, s.Nodes[3].Version = false, false, testTime.Add(-95*time.Second), ""
 	for i := 6; i < 8; i++ {
 		s.Drives[i].Alive, s.Drives[i].Since = false, testTime.Add(-95*time.Second)
-		s.Repair.Waiting = append(s.Repair.Waiting, operate.OfflineDrive{Drive: s.Drives[i].ID, Node: "node4", Path: s.Drives[i].Path, Since: testTime.Add(-95 * time.Second), GivenUp: testTime.Add(805 * time.Second), Shards: 12_000})
+		s.Repair.Waiting = append(s.Repair.Waiting, operations.OfflineDrive{Drive: s.Drives[i].ID, Node: "node4", Path: s.Drives[i].Path, Since: testTime.Add(-95 * time.Second), GivenUp: testTime.Add(805 * time.Second), Shards: 12_000})
 	}
-	s.Repair.Lost = []operate.LostDrive{{Drive: "ffff0000", Node: "node2", Path: "/mnt/x"}, {Drive: "eeee0000", Node: "node2", Path: "/mnt/y", Removed: true}}
+	s.Repair.Lost = []operations.LostDrive{{Drive: "ffff0000", Node: "node2", Path: "/mnt/x"}, {Drive: "eeee0000", Node: "node2", Path: "/mnt/y", Removed: true}}
 	s.Repair.Queued, s.Repair.Failed, s.Repair.FullRedundancy = 1_234, 1, false
 	d := &s.Drives[1]
-	d.State, d.ShardsLeft, d.BytesLeft, d.ReplicasLeft = operate.StateDraining, new(int64(3_210)), new(int64(7<<30)), new(int64(2))
-	s.Drives[2].State = operate.StateDraining
+	d.State, d.ShardsLeft, d.BytesLeft, d.ReplicasLeft = operations.StateDraining, new(int64(3_210)), new(int64(7<<30)), new(int64(2))
+	s.Drives[2].State = operations.StateDraining
 	s.Drives[3].Out, s.Drives[3].Reason = true, "input/output error"
 	s.Drives[4].ReadOnly = true
-	s.Drives[5].State = operate.StateRetired
+	s.Drives[5].State = operations.StateRetired
 	s.Rebalance.LeftShards, s.Rebalance.LeftBytes, s.Rebalance.MovedShards, s.Rebalance.MovedBytes, s.Rebalance.LeastBytes = 3_210, 7<<30, 1_000, 2<<30, 9<<30
 	s.Rebalance.LeftReplicas, s.Rebalance.BytesPerSecond, s.Rebalance.EtaSeconds, s.Rebalance.WaitingShards, s.Rebalance.Surveyed = 2, 128<<20, 56, 10, false
 	s.Scrub.Running, s.Scrub.Done, s.Scrub.Total, s.Scrub.Damaged = true, 6_000, 24_000, 3
@@ -119,7 +119,7 @@ func degradedStatus() *operate.Status {
 	return s
 }
 
-func renderStatus(t *testing.T, print func(io.Writer, *operate.Status) error, s *operate.Status) string {
+func renderStatus(t *testing.T, print func(io.Writer, *operations.Status) error, s *operations.Status) string {
 	t.Helper()
 	var b bytes.Buffer
 	if err := print(&b, s); err != nil {
@@ -129,8 +129,8 @@ func renderStatus(t *testing.T, print func(io.Writer, *operate.Status) error, s 
 }
 
 func TestStatusOutputMatchesGolden(t *testing.T) {
-	status := func(l statusOptions) func(io.Writer, *operate.Status) error {
-		return func(w io.Writer, s *operate.Status) error { return printStatus(w, s, l) }
+	status := func(l statusOptions) func(io.Writer, *operations.Status) error {
+		return func(w io.Writer, s *operations.Status) error { return printStatus(w, s, l) }
 	}
 	checkGolden(t, "admin-status", renderStatus(t, status(statusOptions{}), healthyStatus()))
 	checkGolden(t, "admin-status-trouble", renderStatus(t, status(statusOptions{all: true, groups: true}), degradedStatus()))
@@ -143,7 +143,7 @@ func TestStatusOutputMatchesGolden(t *testing.T) {
 }
 
 func TestTableRowsMatchHeaders(t *testing.T) {
-	for _, s := range []*operate.Status{healthyStatus(), degradedStatus()} {
+	for _, s := range []*operations.Status{healthyStatus(), degradedStatus()} {
 		for _, tab := range []*table{nodeTable(s, statusOptions{all: true}), driveTable(s, statusOptions{all: true}), groupTable(s)} {
 			for _, row := range tab.rows {
 				if len(row) != len(tab.headers) {
@@ -192,7 +192,7 @@ func TestFormatTolerance(t *testing.T) {
 		{2, -1, "loss of any 2 nodes for reads; writes already fail"}, {0, -1, "no node failure: writes already fail"},
 		{-1, 2, "no node failure: some data may already be unreadable"}, {0, 1, "loss of any 1 node for writes, none for reads"},
 	} {
-		if got := formatTolerance("node", operate.Tolerance{Reads: c.r, Writes: c.w}); got != c.want {
+		if got := formatTolerance("node", operations.Tolerance{Reads: c.r, Writes: c.w}); got != c.want {
 			t.Errorf("%d, %d: %s", c.r, c.w, got)
 		}
 	}
@@ -204,61 +204,61 @@ type fakeCluster struct {
 	mu          sync.Mutex
 	calls       []string
 	statusCalls int
-	status      func(look int) *operate.Status
-	change      operate.Change
+	status      func(look int) *operations.Status
+	change      operations.Change
 	err         error
 	// allNodesUp makes StartScrub succeed on every node.
 	allNodesUp bool
 }
 
-func (f *fakeCluster) Locate(context.Context, string, string) (operate.Location, error) {
-	return operate.Location{}, nil
+func (f *fakeCluster) Locate(context.Context, string, string) (operations.Location, error) {
+	return operations.Location{}, nil
 }
 
-func (f *fakeCluster) Status(context.Context) operate.Status {
+func (f *fakeCluster) Status(context.Context) operations.Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.statusCalls++
 	return *f.status(f.statusCalls)
 }
 
-func (f *fakeCluster) recordCall(format string, args ...any) (operate.Change, error) {
+func (f *fakeCluster) recordCall(format string, args ...any) (operations.Change, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.calls = append(f.calls, fmt.Sprintf(format, args...))
 	return f.change, f.err
 }
 
-func (f *fakeCluster) AddDrive(_ context.Context, node, path string) (operate.Change, error) {
+func (f *fakeCluster) AddDrive(_ context.Context, node, path string) (operations.Change, error) {
 	return f.recordCall("add %s to %q", path, node)
 }
-func (f *fakeCluster) DrainDrive(_ context.Context, name string) (operate.Change, error) {
+func (f *fakeCluster) DrainDrive(_ context.Context, name string) (operations.Change, error) {
 	return f.recordCall("drain drive %s", name)
 }
-func (f *fakeCluster) DrainNode(_ context.Context, name string) (operate.Change, error) {
+func (f *fakeCluster) DrainNode(_ context.Context, name string) (operations.Change, error) {
 	return f.recordCall("drain node %s", name)
 }
-func (f *fakeCluster) UndrainNode(_ context.Context, name string) (operate.Change, error) {
+func (f *fakeCluster) UndrainNode(_ context.Context, name string) (operations.Change, error) {
 	return f.recordCall("undrain node %s", name)
 }
-func (f *fakeCluster) RemoveDrive(_ context.Context, name string, force bool) (operate.Change, error) {
+func (f *fakeCluster) RemoveDrive(_ context.Context, name string, force bool) (operations.Change, error) {
 	return f.recordCall("remove drive %s force %v", name, force)
 }
-func (f *fakeCluster) SetRebalanceRate(_ context.Context, n int64) (operate.Settings, error) {
+func (f *fakeCluster) SetRebalanceRate(_ context.Context, n int64) (operations.Settings, error) {
 	_, err := f.recordCall("rate %d", n)
-	return operate.Settings{Changed: true, RebalanceRate: n}, err
+	return operations.Settings{Changed: true, RebalanceRate: n}, err
 }
-func (f *fakeCluster) PauseRebalance(context.Context) (operate.Settings, error) {
+func (f *fakeCluster) PauseRebalance(context.Context) (operations.Settings, error) {
 	_, err := f.recordCall("pause")
-	return operate.Settings{Changed: true, Paused: true}, err
+	return operations.Settings{Changed: true, Paused: true}, err
 }
-func (f *fakeCluster) SetRepairAfter(_ context.Context, d time.Duration) (operate.Settings, error) {
+func (f *fakeCluster) SetRepairAfter(_ context.Context, d time.Duration) (operations.Settings, error) {
 	_, err := f.recordCall("after %s", d)
-	return operate.Settings{Changed: true, RepairAfterSeconds: int64(d / time.Second)}, err
+	return operations.Settings{Changed: true, RepairAfterSeconds: int64(d / time.Second)}, err
 }
-func (f *fakeCluster) StartScrub(_ context.Context, deep bool) (operate.StartResult, error) {
+func (f *fakeCluster) StartScrub(_ context.Context, deep bool) (operations.StartResult, error) {
 	_, err := f.recordCall("scrub deep=%t", deep)
-	out := operate.StartResult{Nodes: []string{"node1", "node2"}}
+	out := operations.StartResult{Nodes: []string{"node1", "node2"}}
 	if !f.allNodesUp {
 		out.Failed = []string{"node3: it is not there"}
 	}
@@ -270,7 +270,7 @@ func (f *fakeCluster) StartScrub(_ context.Context, deep bool) (operate.StartRes
 func startFakeAdminServer(t *testing.T, f *fakeCluster) *httptest.Server {
 	t.Helper()
 	if f.status == nil {
-		f.status = func(int) *operate.Status { return healthyStatus() }
+		f.status = func(int) *operations.Status { return healthyStatus() }
 	}
 	api, err := admin.New(admin.Config{Operator: f, Credentials: func(_ context.Context, key string) (sigv4.Credentials, bool, error) {
 		return sigv4.Credentials{AccessKey: "operator", SecretKey: "operator-password"}, key == "operator", nil
@@ -306,7 +306,7 @@ func runAdmin(t *testing.T, args ...string) (code int, stdout, stderr string) {
 }
 
 func TestAdminCommandsCallOperator(t *testing.T) {
-	f := &fakeCluster{change: operate.Change{Changed: true, What: "drive", ID: "x", Message: "drive x is fine", Warnings: []string{"mind the gap"}}}
+	f := &fakeCluster{change: operations.Change{Changed: true, What: "drive", ID: "x", Message: "drive x is fine", Warnings: []string{"mind the gap"}}}
 	startFakeAdminServer(t, f)
 	for _, c := range []struct {
 		args string
@@ -354,7 +354,7 @@ func TestStatusTextAndJSONOutput(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "scheme 5+3") || !strings.Contains(out, "node4") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
-	var s operate.Status
+	var s operations.Status
 	if code, out, errs = runAdmin(t, "status", "--json"); code != 0 || json.Unmarshal([]byte(out), &s) != nil || len(s.Drives) != 8 || !s.Redundancy.Full {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
@@ -387,7 +387,7 @@ func TestListDrivesAndNodes(t *testing.T) {
 }
 
 func TestAPIErrorIncludesMessageAndCode(t *testing.T) {
-	startFakeAdminServer(t, &fakeCluster{err: &operate.RejectedError{Code: operate.CodeNotEmpty, Reason: "this drive still holds 5 shards"}})
+	startFakeAdminServer(t, &fakeCluster{err: &operations.RejectedError{Code: operations.CodeNotEmpty, Reason: "this drive still holds 5 shards"}})
 	code, out, errs := runAdmin(t, "drive", "remove", "abcd")
 	if code != 1 || out != "" || !strings.Contains(errs, "this drive still holds 5 shards (NotEmpty)") {
 		t.Errorf("exit %d %q %q", code, out, errs)
@@ -397,7 +397,7 @@ func TestAPIErrorIncludesMessageAndCode(t *testing.T) {
 		Status        int
 		Code, Message string
 	}
-	if code != 1 || json.Unmarshal([]byte(out), &e) != nil || e.Code != operate.CodeNotEmpty || e.Status != 409 || e.Message == "" {
+	if code != 1 || json.Unmarshal([]byte(out), &e) != nil || e.Code != operations.CodeNotEmpty || e.Status != 409 || e.Message == "" {
 		t.Errorf("exit %d %q", code, out)
 	}
 }
@@ -487,16 +487,16 @@ func TestStatusReportsServerNotReady(t *testing.T) {
 // drainingStatusFunc returns a status function that simulates a drain. Each poll reports the next
 // value of shardsLeft, where a negative value means not counted yet. After the last value, the
 // drive is retired.
-func drainingStatusFunc(drive int, shardsLeft ...int64) func(int) *operate.Status {
-	return func(poll int) *operate.Status {
+func drainingStatusFunc(drive int, shardsLeft ...int64) func(int) *operations.Status {
+	return func(poll int) *operations.Status {
 		s := healthyStatus()
 		s.At = testTime.Add(time.Duration(poll) * time.Second)
 		d := &s.Drives[drive]
 		if poll > len(shardsLeft) {
-			d.State = operate.StateRetired
+			d.State = operations.StateRetired
 			return s
 		}
-		d.State = operate.StateDraining
+		d.State = operations.StateDraining
 		if left := shardsLeft[poll-1]; left >= 0 {
 			d.ShardsLeft, d.BytesLeft, d.ReplicasLeft = new(left), new(left<<20), new(int64(1))
 		}
@@ -507,7 +507,7 @@ func drainingStatusFunc(drive int, shardsLeft ...int64) func(int) *operate.Statu
 func TestDrainWaitShowsRateAndETA(t *testing.T) {
 	slowtest.Integration(t)
 	f := &fakeCluster{status: drainingStatusFunc(1, -1, 300, 200, 100)}
-	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
+	f.change = operations.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
 	startFakeAdminServer(t, f)
 	code, out, errs := runAdmin(t, "drive", "drain", "node1:/mnt/b", "--wait")
 	want := `it is being emptied
@@ -531,12 +531,12 @@ the drive is empty: you can unplug it
 
 func TestNodeDrainWaitsForAllDrives(t *testing.T) {
 	f := &fakeCluster{}
-	f.status = func(look int) *operate.Status {
+	f.status = func(look int) *operations.Status {
 		s := drainingStatusFunc(0, 50, 20)(look)
-		s.Drives[1].State = operate.StateRetired
+		s.Drives[1].State = operations.StateRetired
 		return s
 	}
-	f.change = operate.Change{Changed: true, What: "node", ID: healthyStatus().Nodes[0].ID, Message: "it is being emptied"}
+	f.change = operations.Change{Changed: true, What: "node", ID: healthyStatus().Nodes[0].ID, Message: "it is being emptied"}
 	startFakeAdminServer(t, f)
 	code, out, errs := runAdmin(t, "node", "drain", "node1", "--wait")
 	if code != 0 || f.statusCalls != 3 || !strings.Contains(out, "the node is empty") {
@@ -545,13 +545,13 @@ func TestNodeDrainWaitsForAllDrives(t *testing.T) {
 }
 
 func TestDrainWaitFailsWhenCanceled(t *testing.T) {
-	f := &fakeCluster{status: func(look int) *operate.Status {
+	f := &fakeCluster{status: func(look int) *operations.Status {
 		if look < 2 {
 			return drainingStatusFunc(1, 100)(1)
 		}
 		return healthyStatus()
 	}}
-	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID}
+	f.change = operations.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID}
 	startFakeAdminServer(t, f)
 	if code, _, errs := runAdmin(t, "drive", "drain", "x", "--wait"); code != 1 || !strings.Contains(errs, "canceled") {
 		t.Errorf("exit %d %s", code, errs)
@@ -561,13 +561,13 @@ func TestDrainWaitFailsWhenCanceled(t *testing.T) {
 // TestDrainWaitToleratesStaleStatus checks that --wait keeps polling a node that has not seen the
 // drain yet, as can happen when the node that accepted the request crashes.
 func TestDrainWaitToleratesStaleStatus(t *testing.T) {
-	f := &fakeCluster{status: func(look int) *operate.Status {
+	f := &fakeCluster{status: func(look int) *operations.Status {
 		if look < 3 {
 			return healthyStatus()
 		}
 		return drainingStatusFunc(1, 100)(look - 2)
 	}}
-	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
+	f.change = operations.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
 	startFakeAdminServer(t, f)
 	if code, out, errs := runAdmin(t, "drive", "drain", "x", "--wait"); code != 0 || !strings.Contains(out, "you can unplug it") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
@@ -578,7 +578,7 @@ func TestDrainWaitToleratesStaleStatus(t *testing.T) {
 // first node crashes.
 func TestDrainWaitFailsOverToNextEndpoint(t *testing.T) {
 	f := &fakeCluster{status: drainingStatusFunc(1, 300, 200)}
-	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
+	f.change = operations.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
 	srv := startFakeAdminServer(t, f)
 	var asked int
 	dying := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -598,7 +598,7 @@ func TestDrainWaitFailsOverToNextEndpoint(t *testing.T) {
 
 func TestDrainWaitRetriesUnavailableServer(t *testing.T) {
 	f := &fakeCluster{status: drainingStatusFunc(1, 300)}
-	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
+	f.change = operations.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
 	srv := startFakeAdminServer(t, f)
 	var asked int
 	flaky := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -620,14 +620,14 @@ func TestDrainWaitRetriesUnavailableServer(t *testing.T) {
 // drives is being rebuilt, because the drive may still be needed.
 func TestNodeDrainWaitsForDriveRebuild(t *testing.T) {
 	f := &fakeCluster{}
-	f.status = func(look int) *operate.Status {
+	f.status = func(look int) *operations.Status {
 		s := drainingStatusFunc(0, 50)(look)
-		if s.Drives[1].State = operate.StateRetired; look < 4 {
-			s.Drives[1].State = operate.StateGone
+		if s.Drives[1].State = operations.StateRetired; look < 4 {
+			s.Drives[1].State = operations.StateGone
 		}
 		return s
 	}
-	f.change = operate.Change{Changed: true, What: "node", ID: healthyStatus().Nodes[0].ID, Message: "it is being emptied"}
+	f.change = operations.Change{Changed: true, What: "node", ID: healthyStatus().Nodes[0].ID, Message: "it is being emptied"}
 	startFakeAdminServer(t, f)
 	code, out, errs := runAdmin(t, "node", "drain", "node1", "--wait")
 	if code != 0 || f.statusCalls != 4 || !strings.Contains(out, "1 drive failed; the data is being rebuilt") || !strings.HasPrefix(out[strings.LastIndex(strings.TrimSpace(out), "\n")+1:], "the node is empty") {
@@ -652,8 +652,8 @@ func TestDriveAddRequiresNodeWithMultipleEndpoints(t *testing.T) {
 // TestInterruptedWaitExitsNonZero checks that an interrupted --wait fails and reports that the
 // drain continues. A script must not proceed as if the drive were empty.
 func TestInterruptedWaitExitsNonZero(t *testing.T) {
-	f := &fakeCluster{status: func(int) *operate.Status { return drainingStatusFunc(1, 100)(1) }}
-	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID}
+	f := &fakeCluster{status: func(int) *operations.Status { return drainingStatusFunc(1, 100)(1) }}
+	f.change = operations.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID}
 	startFakeAdminServer(t, f)
 	ctx, cancel := context.WithCancel(t.Context())
 	out := &triggerWriter{trigger: "100 shards", onTrigger: cancel}
@@ -677,20 +677,20 @@ func TestStatusWatchRunsUntilInterrupted(t *testing.T) {
 func TestScrubWait(t *testing.T) {
 	slowtest.Integration(t)
 	// The node is back up and idle, and has not completed a scrub since it restarted.
-	restarted := func(s *operate.Status) {
+	restarted := func(s *operations.Status) {
 		s.Scrub.Oldest, s.Scrub.Nodes[0].Last, s.Scrub.Nodes[0].Complete = time.Time{}, time.Time{}, 0
 	}
 	for name, c := range map[string]struct {
 		allThere bool
-		end      func(*operate.Status)
+		end      func(*operations.Status)
 		code     int
 		says     string
 	}{
-		"complete":                {true, func(*operate.Status) {}, 0, "completed on all nodes"},
+		"complete":                {true, func(*operations.Status) {}, 0, "completed on all nodes"},
 		"a node was restarted":    {true, restarted, 1, "a node was restarted before its scrub finished"},
-		"a node does not respond": {false, func(*operate.Status) {}, 1, "1 node did not start the scrub"},
+		"a node does not respond": {false, func(*operations.Status) {}, 1, "1 node did not start the scrub"},
 	} {
-		f := &fakeCluster{allNodesUp: c.allThere, status: func(look int) *operate.Status {
+		f := &fakeCluster{allNodesUp: c.allThere, status: func(look int) *operations.Status {
 			s := healthyStatus()
 			s.At = testTime.Add(time.Duration(look) * time.Second)
 			if look < 3 {
@@ -711,7 +711,7 @@ func TestScrubWait(t *testing.T) {
 // TestScrubWaitFailsIfIncomplete checks that scripts get a non-zero exit status if a scrub could
 // not read all data.
 func TestScrubWaitFailsIfIncomplete(t *testing.T) {
-	f := &fakeCluster{status: func(int) *operate.Status {
+	f := &fakeCluster{status: func(int) *operations.Status {
 		s := healthyStatus()
 		s.Scrub.Incomplete, s.Scrub.Unread = true, 7
 		return s
@@ -727,16 +727,16 @@ func TestScrubWaitFailsIfIncomplete(t *testing.T) {
 func TestScrubWaitFailsOnUnrepairedCorruption(t *testing.T) {
 	for _, c := range []struct {
 		args  string
-		found operate.ScrubFindings
+		found operations.ScrubFindings
 		code  int
 		says  string
 	}{
-		{"--deep", operate.ScrubFindings{DamagedObjects: 2}, 1, "found 2 corrupt objects (listed in the node logs): restore them"},
-		{"--deep", operate.ScrubFindings{Undecided: 1, ClosedObjects: 1}, 1, "read the SSE-C objects with their keys"},
-		{"start", operate.ScrubFindings{Undecided: 1}, 1, `run "holdfast admin scrub --deep --wait"`},
-		{"--deep", operate.ScrubFindings{Damaged: 3, Wrong: 3, ClosedObjects: 5}, 0, ""},
+		{"--deep", operations.ScrubFindings{DamagedObjects: 2}, 1, "found 2 corrupt objects (listed in the node logs): restore them"},
+		{"--deep", operations.ScrubFindings{Undecided: 1, ClosedObjects: 1}, 1, "read the SSE-C objects with their keys"},
+		{"start", operations.ScrubFindings{Undecided: 1}, 1, `run "holdfast admin scrub --deep --wait"`},
+		{"--deep", operations.ScrubFindings{Damaged: 3, Wrong: 3, ClosedObjects: 5}, 0, ""},
 	} {
-		startFakeAdminServer(t, &fakeCluster{allNodesUp: true, status: func(int) *operate.Status {
+		startFakeAdminServer(t, &fakeCluster{allNodesUp: true, status: func(int) *operations.Status {
 			s := healthyStatus()
 			s.Scrub.ScrubFindings = c.found
 			return s
@@ -775,11 +775,11 @@ func (w *triggerWriter) String() string {
 	return w.b.String()
 }
 
-func (f *fakeCluster) RemoveDriveWithDataLoss(context.Context, string, string) (operate.Change, error) {
-	return operate.Change{}, nil
+func (f *fakeCluster) RemoveDriveWithDataLoss(context.Context, string, string) (operations.Change, error) {
+	return operations.Change{}, nil
 }
-func (f *fakeCluster) RemoveNodeWithDataLoss(context.Context, string, string) (operate.Change, error) {
-	return operate.Change{}, nil
+func (f *fakeCluster) RemoveNodeWithDataLoss(context.Context, string, string) (operations.Change, error) {
+	return operations.Change{}, nil
 }
 
 // TestDrainProgressReportsBlockers checks that the progress message explains when a drain is

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/audit"
 )
 
@@ -69,7 +69,7 @@ matching entries. With --json, prints the full entries.
 
 // searchAudit fetches pages of matching audit entries, newest first, until it has q.limit entries
 // or there are no more.
-func (s *session) searchAudit(ctx context.Context, q *auditQuery, now time.Time) (*operate.AuditPage, error) {
+func (s *session) searchAudit(ctx context.Context, q *auditQuery, now time.Time) (*operations.AuditPage, error) {
 	if q.limit < 1 {
 		return nil, fmt.Errorf("--limit %d is too low: use at least 1", q.limit)
 	}
@@ -92,11 +92,11 @@ func (s *session) searchAudit(ctx context.Context, q *auditQuery, now time.Time)
 		}
 		args.Set(name, t.UTC().Format(time.RFC3339Nano))
 	}
-	all := &operate.AuditPage{Lines: []json.RawMessage{}}
+	all := &operations.AuditPage{Lines: []json.RawMessage{}}
 	seen := map[string]bool{} // Entries with the last timestamp of a page are repeated on the next page.
 	for {
 		args.Set("limit", strconv.Itoa(min(audit.MaxResults, q.limit-len(all.Lines)+len(seen))))
-		var page operate.AuditPage
+		var page operations.AuditPage
 		if err := s.client.get(ctx, "audit", args, &page); err != nil {
 			return nil, err
 		}
@@ -144,7 +144,7 @@ func parseAuditEntry(line json.RawMessage) *audit.Entry {
 
 // printAuditEntries prints the search results as a table. For multi-object requests, it shows only
 // the objects whose keys have the prefix key.
-func (s *session) printAuditEntries(found *operate.AuditPage, key string) error {
+func (s *session) printAuditEntries(found *operations.AuditPage, key string) error {
 	t := newTable("TIME", "ACCOUNT", "USER", "OPERATION", "OBJECT", "VERSION", ">STATUS", "FROM", "NODE")
 	for _, line := range found.Lines {
 		e := parseAuditEntry(line)

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"holdfast/api/admin"
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/identity/sigv4"
 	"holdfast/server"
 )
@@ -114,7 +114,7 @@ func parseEndpoint(text string) (*url.URL, error) {
 }
 
 // status fetches the cluster status.
-func (c *adminClient) status(ctx context.Context) (s operate.Status, err error) {
+func (c *adminClient) status(ctx context.Context) (s operations.Status, err error) {
 	return s, c.get(ctx, "status", nil, &s)
 }
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
 const (
@@ -25,14 +25,14 @@ const (
 // checkNodeCredentials returns a warning that lists the nodes that reject this machine's root
 // credentials, or "" if there are none. Each package installation generates its own credentials. A
 // cluster still forms if they differ, but some of its nodes then reject clients.
-func (c *adminClient) checkNodeCredentials(ctx context.Context, nodes []operate.NodeStatus) string {
+func (c *adminClient) checkNodeCredentials(ctx context.Context, nodes []operations.NodeStatus) string {
 	ctx, cancel := context.WithTimeout(ctx, statusCheckTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var mismatched []string
 	var wg sync.WaitGroup
 	for _, n := range nodes[:min(len(nodes), maxCredentialCheckNodes)] {
-		if !n.Alive || n.S3 == "" || n.State == operate.StateGone {
+		if !n.Alive || n.S3 == "" || n.State == operations.StateGone {
 			continue
 		}
 		wg.Go(func() {

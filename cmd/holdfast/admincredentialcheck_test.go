@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"holdfast/api/admin"
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/sim"
 )
@@ -32,7 +32,7 @@ func TestCheckNodeCredentialsReportsMismatch(t *testing.T) {
 	// Use a fake clock, so that the one-second timeout cannot expire on a busy machine.
 	synctest.Test(t, func(t *testing.T) {
 		host := sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1")
-		node := func(name, address string, h http.Handler) operate.NodeStatus {
+		node := func(name, address string, h http.Handler) operations.NodeStatus {
 			l, err := host.Listen(address)
 			if err != nil {
 				t.Fatal(err)
@@ -40,7 +40,7 @@ func TestCheckNodeCredentialsReportsMismatch(t *testing.T) {
 			s := &httptest.Server{Listener: l, Config: &http.Server{Handler: h, ReadHeaderTimeout: time.Minute}}
 			s.StartTLS()
 			t.Cleanup(s.Close)
-			return operate.NodeStatus{Name: name, Alive: true, S3: address}
+			return operations.NodeStatus{Name: name, Alive: true, S3: address}
 		}
 		node1, node2 := node("node1", "127.0.0.1:9001", same.Config.Handler), node("node2", "127.0.0.1:9002", api)
 		flags := &adminFlags{endpoints: []string{same.URL}, region: "us-east-1", ca: os.Getenv("HOLDFAST_CA")}
@@ -50,11 +50,11 @@ func TestCheckNodeCredentialsReportsMismatch(t *testing.T) {
 		}
 		defer c.close()
 		c.http.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) }
-		away := operate.NodeStatus{Name: "away", Alive: true, S3: "127.0.0.1:1"}
-		if text := c.checkNodeCredentials(t.Context(), []operate.NodeStatus{node1, away}); text != "" {
+		away := operations.NodeStatus{Name: "away", Alive: true, S3: "127.0.0.1:1"}
+		if text := c.checkNodeCredentials(t.Context(), []operations.NodeStatus{node1, away}); text != "" {
 			t.Error(text)
 		}
-		text := c.checkNodeCredentials(t.Context(), []operate.NodeStatus{node1, node2, away})
+		text := c.checkNodeCredentials(t.Context(), []operations.NodeStatus{node1, node2, away})
 		if !strings.Contains(text, " on node2: ") {
 			t.Errorf("%q", text)
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
 func (f *adminFlags) newDriveCmd() *cobra.Command {
@@ -30,7 +30,7 @@ To replace a failed drive, mount an empty drive at the same path and restart the
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(f.newDriveAddCmd(), f.newDrainCmd("drive"), f.newUndrainCmd("drive"), f.newRemoveCmd("drive"),
-		f.newStatusListCmd("drive", driveTable, func(s *operate.Status) any { return s.Drives }))
+		f.newStatusListCmd("drive", driveTable, func(s *operations.Status) any { return s.Drives }))
 	return cmd
 }
 
@@ -46,13 +46,13 @@ To add a node, start it with --join.`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(f.newDrainCmd("node"), f.newUndrainCmd("node"), f.newRemoveCmd("node"),
-		f.newStatusListCmd("node", nodeTable, func(s *operate.Status) any { return s.Nodes }))
+		f.newStatusListCmd("node", nodeTable, func(s *operations.Status) any { return s.Nodes }))
 	return cmd
 }
 
 // newStatusListCmd returns a "list" command that prints only the node table or the drive table of
 // "admin status".
-func (f *adminFlags) newStatusListCmd(kind string, buildTable func(*operate.Status, statusOptions) *table, jsonValue func(*operate.Status) any) *cobra.Command {
+func (f *adminFlags) newStatusListCmd(kind string, buildTable func(*operations.Status, statusOptions) *table, jsonValue func(*operations.Status) any) *cobra.Command {
 	var l statusOptions
 	cmd := &cobra.Command{
 		Use:   "list",
@@ -61,7 +61,7 @@ func (f *adminFlags) newStatusListCmd(kind string, buildTable func(*operate.Stat
 			"  holdfast admin " + kind + " list --json | jq -r '.[].id'",
 		Args: cobra.NoArgs,
 		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
-			return s.pollStatus(ctx, false, func(st *operate.Status) (bool, error) {
+			return s.pollStatus(ctx, false, func(st *operations.Status) (bool, error) {
 				if s.json {
 					return true, s.printJSON(jsonValue(st))
 				}
@@ -205,8 +205,8 @@ func argExample(kind string) string {
 }
 
 // changeLayout requests a drive or node operation and prints the result and any warnings.
-func (s *session) changeLayout(ctx context.Context, path string, args url.Values) (operate.Change, error) {
-	var c operate.Change
+func (s *session) changeLayout(ctx context.Context, path string, args url.Values) (operations.Change, error) {
+	var c operations.Change
 	if err := s.client.post(ctx, path, args, &c); err != nil {
 		return c, err
 	}
@@ -221,11 +221,11 @@ func (s *session) changeLayout(ctx context.Context, path string, args url.Values
 }
 
 // waitForDrain shows the progress of a drive or node drain until it finishes.
-func (s *session) waitForDrain(ctx context.Context, c *operate.Change) error {
+func (s *session) waitForDrain(ctx context.Context, c *operations.Change) error {
 	d := &drainTracker{kind: c.What, id: c.ID}
 	line := &progressLine{s: s}
 	defer line.finish()
-	return s.waitUntil(ctx, func(st *operate.Status) (bool, error) {
+	return s.waitUntil(ctx, func(st *operations.Status) (bool, error) {
 		text, end, err := d.update(st)
 		if s.json {
 			if printed := s.printJSON(d.latest); printed != nil {
@@ -266,7 +266,7 @@ type drainProgress struct {
 
 // update records the drain's progress from st. It returns a progress message and reports whether
 // the drain has ended.
-func (d *drainTracker) update(st *operate.Status) (text string, done bool, err error) {
+func (d *drainTracker) update(st *operations.Status) (text string, done bool, err error) {
 	current := drainProgress{What: d.kind, ID: d.id, Counted: true}
 	defer func() { d.latest = current }()
 	left, staying, gone := 0, 0, 0
@@ -276,8 +276,8 @@ func (d *drainTracker) update(st *operate.Status) (text string, done bool, err e
 			continue
 		}
 		switch v.State {
-		case operate.StateRetired:
-		case operate.StateDraining:
+		case operations.StateRetired:
+		case operations.StateDraining:
 			left++
 			if v.ShardsLeft == nil || v.BytesLeft == nil || v.ReplicasLeft == nil {
 				current.Counted = false
@@ -286,7 +286,7 @@ func (d *drainTracker) update(st *operate.Status) (text string, done bool, err e
 			current.ShardsLeft += *v.ShardsLeft
 			current.BytesLeft += *v.BytesLeft
 			current.ReplicasLeft += *v.ReplicasLeft
-		case operate.StateGone:
+		case operations.StateGone:
 			if d.kind == "drive" {
 				return "", true, fmt.Errorf("the drive failed before the drain was complete; its data is being rebuilt on other drives (see \"holdfast admin repair status\")")
 			}
@@ -316,7 +316,7 @@ func (d *drainTracker) update(st *operate.Status) (text string, done bool, err e
 	return d.formatProgress(st, &current), false, nil
 }
 
-func (d *drainTracker) formatProgress(st *operate.Status, progress *drainProgress) string {
+func (d *drainTracker) formatProgress(st *operations.Status, progress *drainProgress) string {
 	switch {
 	case st.Rebalance.Paused:
 		return `waiting: data movement is paused; run "holdfast admin rebalance resume"`

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/exchange/importer"
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 func (f *adminFlags) newImportStatusCmd() *cobra.Command {
@@ -94,7 +94,7 @@ func (s *session) watchImport(ctx context.Context, source string, done func(*imp
 		if err != nil || ended {
 			return err
 		}
-		if beat.Sleep(ctx, s.interval) != nil {
+		if wait.Sleep(ctx, s.interval) != nil {
 			return nil
 		}
 	}

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/object"
 )
 
@@ -18,7 +18,7 @@ func TestLostGiveUpExitStatus(t *testing.T) {
 }
 
 func TestStatusOmitsUnknownShardCount(t *testing.T) {
-	s := &operate.Status{Redundancy: operate.Redundancy{AwayDrives: 2}}
+	s := &operations.Status{Redundancy: operations.Redundancy{AwayDrives: 2}}
 	if got, want := formatRedundancy(s), "NOT full: 2 drives offline"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

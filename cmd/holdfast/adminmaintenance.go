@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/quantity"
 )
 
@@ -39,7 +39,7 @@ limit the rate. The limit does not apply to repairs.`,
 
 // newTaskStatusCmd returns the "status" subcommand for a background task (rebalance, repair or
 // scrub). It formats the output with print and supports --watch.
-func (f *adminFlags) newTaskStatusCmd(task, short string, print func(io.Writer, *operate.Status) error) *cobra.Command {
+func (f *adminFlags) newTaskStatusCmd(task, short string, print func(io.Writer, *operations.Status) error) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:     "status",
@@ -101,7 +101,7 @@ func parseRate(text string) (int64, error) {
 
 // updateSetting changes a cluster setting and prints the resulting settings.
 func (s *session) updateSetting(ctx context.Context, path string, args url.Values) error {
-	var settings operate.Settings
+	var settings operations.Settings
 	if err := s.client.post(ctx, path, args, &settings); err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (s *session) updateSetting(ctx context.Context, path string, args url.Value
 	return nil
 }
 
-func formatRebalanceSummary(r *operate.RebalanceStatus) string {
+func formatRebalanceSummary(r *operations.RebalanceStatus) string {
 	switch {
 	case r.Paused:
 		return "PAUSED; " + pluralize(r.LeftShards, "shard") + " to move"
@@ -142,7 +142,7 @@ func formatRebalanceSummary(r *operate.RebalanceStatus) string {
 	return text
 }
 
-func printRebalance(w io.Writer, s *operate.Status) error {
+func printRebalance(w io.Writer, s *operations.Status) error {
 	r := &s.Rebalance
 	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, printable(text)) }
 	line("Rebalance", formatRebalanceSummary(r))
@@ -167,7 +167,7 @@ func printRebalance(w io.Writer, s *operate.Status) error {
 	}
 	t := newTable("DRIVE", "NODE", "PATH", ">SHARDS", ">LEFT")
 	for i := range s.Drives {
-		if d := &s.Drives[i]; d.State == operate.StateDraining {
+		if d := &s.Drives[i]; d.State == operations.StateDraining {
 			t.addRow(shortID(d.ID), orDash(d.NodeName), d.Path, formatCount(d.Shards), formatDrainRemaining(d))
 		}
 	}
@@ -215,7 +215,7 @@ or 2h. The setting applies to the whole cluster. Use "default" to return to each
 	return cmd
 }
 
-func printRepair(w io.Writer, s *operate.Status) error {
+func printRepair(w io.Writer, s *operations.Status) error {
 	r := &s.Repair
 	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, printable(text)) }
 	line("Redundancy", formatRedundancy(s))
@@ -309,7 +309,7 @@ inconsistent; 0 otherwise.`,
 }
 
 func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
-	var started operate.StartResult
+	var started operations.StartResult
 	var q url.Values
 	if deep {
 		q = url.Values{"deep": {"true"}}
@@ -332,7 +332,7 @@ func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
 	line := &progressLine{s: s}
 	defer line.finish()
 	var speed rateEstimator
-	return s.waitUntil(ctx, func(st *operate.Status) (bool, error) {
+	return s.waitUntil(ctx, func(st *operations.Status) (bool, error) {
 		var failed error
 		if !st.Scrub.Running {
 			failed = errors.Join(checkScrubComplete(st, &started), checkScrubCorruption(&st.Scrub.ScrubFindings, deep))
@@ -351,9 +351,9 @@ func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
 }
 
 // checkScrubComplete returns an error if a finished scrub did not cover all data.
-func checkScrubComplete(st *operate.Status, started *operate.StartResult) error {
+func checkScrubComplete(st *operations.Status, started *operations.StartResult) error {
 	switch r := &st.Scrub; {
-	case r.Incomplete && slices.ContainsFunc(st.Nodes, func(n operate.NodeStatus) bool { return strings.HasPrefix(n.Version, "0.2.0") }):
+	case r.Incomplete && slices.ContainsFunc(st.Nodes, func(n operations.NodeStatus) bool { return strings.HasPrefix(n.Version, "0.2.0") }):
 		return errors.New("the scrub cannot compare shards on nodes running 0.2.0; run it again after all nodes are upgraded")
 	case r.Incomplete:
 		return errors.New("the scrub could not read all data: a drive did not respond, or its corrupt metadata was repaired during the scrub " +
@@ -370,7 +370,7 @@ func checkScrubComplete(st *operate.Status, started *operate.StartResult) error 
 
 // checkScrubCorruption returns an error if a scrub found corruption that the cluster cannot repair
 // automatically.
-func checkScrubCorruption(r *operate.ScrubFindings, deep bool) error {
+func checkScrubCorruption(r *operations.ScrubFindings, deep bool) error {
 	var damaged, undecided error
 	if r.DamagedObjects > 0 {
 		damaged = fmt.Errorf("the last deep scrub found %s (listed in the node logs): restore them from a backup, upload them again, or delete them, then run the deep scrub again",
@@ -387,7 +387,7 @@ func checkScrubCorruption(r *operate.ScrubFindings, deep bool) error {
 	return errors.Join(damaged, undecided)
 }
 
-func formatScrubSummary(r *operate.ScrubStatus) string {
+func formatScrubSummary(r *operations.ScrubStatus) string {
 	findings := ""
 	if r.Damaged > 0 {
 		findings = "; " + pluralize(r.Damaged, "shard") + " found corrupt or missing since the nodes started"
@@ -426,7 +426,7 @@ func formatScrubSummary(r *operate.ScrubStatus) string {
 	return "completed on all nodes, last at " + formatTimestamp(r.Oldest) + findings
 }
 
-func printScrub(w io.Writer, s *operate.Status) error {
+func printScrub(w io.Writer, s *operations.Status) error {
 	fmt.Fprintf(w, "%-12s%s\n", "Scrub", formatScrubSummary(&s.Scrub))
 	t := newTable("NODE", "STATE", ">DONE", ">SHARDS", ">DAMAGED", "TIME LEFT", "LAST COMPLETED")
 	for _, n := range s.Scrub.Nodes {

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
 // prompter asks the user for confirmation on a terminal.
@@ -65,7 +65,7 @@ func (a prompter) confirm(ctx context.Context, question string) (bool, error) {
 // confirmDriveLocation warns if a directory looks unsuitable for a drive, and asks the user for
 // confirmation. Non-interactive runs only print the warning.
 func (s *session) confirmDriveLocation(ctx context.Context, query url.Values) error {
-	var p operate.Location
+	var p operations.Location
 	if err := s.client.get(ctx, "drives/add", query, &p); err != nil || len(p.Doubts) == 0 {
 		return nil //nolint:nilerr // older servers lack this check, and the add request reports any other error
 	}

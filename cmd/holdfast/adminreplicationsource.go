@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/api/admin"
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/exchange/targets"
 	"holdfast/internal/release"
 	"holdfast/internal/shell"
@@ -115,7 +115,7 @@ func rejectedSourceWarnings(sources *admin.SourceList) (warnings []string) {
 // pendingUpgradeWarning returns a warning if the cluster cannot accept replicas until its upgrade
 // is finished, and "" otherwise.
 func (s *session) pendingUpgradeWarning(ctx context.Context) string {
-	var u operate.Upgrade
+	var u operations.Upgrade
 	if s.client.get(ctx, "upgrade", nil, &u) != nil || u.Level >= uint32(release.Replication) {
 		return ""
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/keyfile"
 	"holdfast/internal/secret"
 )
@@ -68,7 +68,7 @@ Exit status:
 		Example: "  holdfast admin secret status\n  holdfast admin secret status --json | jq -r '.nodes[] | select(.secret != \"new\") | .name'",
 		Args:    cobra.NoArgs,
 		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
-			var st operate.SecretStatus
+			var st operations.SecretStatus
 			if err := s.client.get(ctx, "secret", nil, &st); err != nil {
 				return err
 			}
@@ -104,7 +104,7 @@ If restarting all nodes takes longer than a week, run the command again. It is s
 			if err != nil {
 				return err
 			}
-			var st operate.SecretStatus
+			var st operations.SecretStatus
 			if err := s.client.postSecret(ctx, "secret/rotate", nil, text, &st); err != nil {
 				return err
 			}
@@ -124,7 +124,7 @@ func (f *adminFlags) newSecretEndRotationCmd(verb, short, long, forceHelp string
 	cmd := &cobra.Command{
 		Use: verb, Short: short, Long: long, Example: "  holdfast admin secret " + verb, Args: cobra.NoArgs,
 		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
-			var st operate.SecretStatus
+			var st operations.SecretStatus
 			args := url.Values{"force": {strconv.FormatBool(force)}}
 			if endSessions {
 				args.Set("end_sessions", "true")
@@ -142,7 +142,7 @@ func (f *adminFlags) newSecretEndRotationCmd(verb, short, long, forceHelp string
 	return cmd
 }
 
-func (s *session) printSecretStatus(st *operate.SecretStatus) error {
+func (s *session) printSecretStatus(st *operations.SecretStatus) error {
 	if s.json {
 		return s.printJSON(st)
 	}
@@ -150,7 +150,7 @@ func (s *session) printSecretStatus(st *operate.SecretStatus) error {
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
 		word := n.Secret
-		if !st.Changing && word == operate.SecretNew {
+		if !st.Changing && word == operations.SecretNew {
 			word = "current"
 		}
 		t.addRow(n.Name, word, n.Fingerprint, n.Error)

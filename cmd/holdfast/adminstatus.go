@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
 // errReducedRedundancy makes "admin status" exit with a non-zero status if the cluster lacks full
@@ -43,7 +43,7 @@ Exit status: 0 if the cluster has full redundancy; 1 if it does not, or if no no
 		Args: cobra.NoArgs,
 		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
 			full := true
-			err := s.showStatus(ctx, watch, func(w io.Writer, st *operate.Status) error {
+			err := s.showStatus(ctx, watch, func(w io.Writer, st *operations.Status) error {
 				full = st.Redundancy.Full
 				if !watch {
 					st.Trouble = append(st.Trouble, s.replicationProblems(ctx)...)
@@ -69,11 +69,11 @@ Exit status: 0 if the cluster has full redundancy; 1 if it does not, or if no no
 	return cmd
 }
 
-func printStatus(w io.Writer, s *operate.Status, opts statusOptions) error {
+func printStatus(w io.Writer, s *operations.Status, opts statusOptions) error {
 	fronts := 0
 	nodes := 0
 	for _, n := range s.Nodes {
-		if n.State != operate.StateGone {
+		if n.State != operations.StateGone {
 			nodes++
 			if !n.Storage {
 				fronts++
@@ -82,7 +82,7 @@ func printStatus(w io.Writer, s *operate.Status, opts statusOptions) error {
 	}
 	drives := 0
 	for _, d := range s.Drives {
-		if d.State == operate.StateActive || d.State == operate.StateDraining {
+		if d.State == operations.StateActive || d.State == operations.StateDraining {
 			drives++
 		}
 	}
@@ -113,7 +113,7 @@ func printStatus(w io.Writer, s *operate.Status, opts statusOptions) error {
 }
 
 // printHealthSummary prints a short summary of the cluster's health.
-func printHealthSummary(w io.Writer, s *operate.Status) {
+func printHealthSummary(w io.Writer, s *operations.Status) {
 	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, printable(text)) }
 	line("Redundancy", formatRedundancy(s))
 	line("Tolerates", formatTolerance("drive", s.Redundancy.MayFail.Drives))
@@ -134,7 +134,7 @@ func printHealthSummary(w io.Writer, s *operate.Status) {
 	line("Leaders", formatLeaders(s.Groups))
 }
 
-func formatRedundancy(s *operate.Status) string {
+func formatRedundancy(s *operations.Status) string {
 	r := &s.Redundancy
 	if r.Full {
 		return "full"
@@ -176,7 +176,7 @@ func formatRedundancy(s *operate.Status) string {
 
 // unresponsiveNodes returns the names of the storage nodes that did not respond to the status
 // request.
-func unresponsiveNodes(s *operate.Status) (names []string) {
+func unresponsiveNodes(s *operations.Status) (names []string) {
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Drives > 0 && !n.Answered {
 			names = append(names, cmp.Or(n.Name, shortID(n.ID)))
@@ -187,7 +187,7 @@ func unresponsiveNodes(s *operate.Status) (names []string) {
 
 // formatTolerance describes how many failures the cluster can tolerate. unit is "drive", "node" or
 // "zone".
-func formatTolerance(unit string, t operate.Tolerance) string {
+func formatTolerance(unit string, t operations.Tolerance) string {
 	lossOf := func(n int) string { return "loss of any " + pluralize(n, unit) }
 	switch {
 	case t.Reads < 0 && t.Writes < 0:
@@ -210,7 +210,7 @@ func formatTolerance(unit string, t operate.Tolerance) string {
 	return fmt.Sprintf("%s for reads, any %d for writes", lossOf(t.Reads), t.Writes)
 }
 
-func formatLeaders(groups []operate.GroupStatus) string {
+func formatLeaders(groups []operations.GroupStatus) string {
 	led := map[string]int{}
 	none := 0
 	for _, g := range groups {
@@ -230,10 +230,10 @@ func formatLeaders(groups []operate.GroupStatus) string {
 	return orDash(strings.Join(parts, ", "))
 }
 
-func nodeTable(s *operate.Status, opts statusOptions) *table {
+func nodeTable(s *operations.Status, opts statusOptions) *table {
 	t := newTable("NODE", "ID", "ZONE", "STATE", "HEALTH", ">DRIVES", ">LEADS", "S3", "PEERS", "VERSION")
 	for _, n := range s.Nodes {
-		if n.State == operate.StateGone && !n.Alive && !opts.all {
+		if n.State == operations.StateGone && !n.Alive && !opts.all {
 			continue
 		}
 		drives := "front"
@@ -265,23 +265,23 @@ func formatElapsed(now, since time.Time) string {
 
 func formatState(state string, removed bool) string {
 	switch {
-	case state == operate.StateGone && removed:
+	case state == operations.StateGone && removed:
 		return "removed"
-	case state == operate.StateGone:
+	case state == operations.StateGone:
 		return "lost"
 	}
 	return state
 }
 
-func driveTable(s *operate.Status, opts statusOptions) *table {
+func driveTable(s *operations.Status, opts statusOptions) *table {
 	head := []string{"DRIVE", "NODE", "PATH", "STATE", "HEALTH", ">SIZE", ">USED", ">SHARDS", ">REPLICAS"}
-	leaving := slices.ContainsFunc(s.Drives, func(d operate.DriveStatus) bool { return d.State == operate.StateDraining })
+	leaving := slices.ContainsFunc(s.Drives, func(d operations.DriveStatus) bool { return d.State == operations.StateDraining })
 	if leaving {
 		head = append(head, ">LEFT")
 	}
 	t := newTable(head...)
 	for _, d := range s.Drives {
-		if d.State == operate.StateRetired && !d.Alive && !opts.all {
+		if d.State == operations.StateRetired && !d.Alive && !opts.all {
 			continue
 		}
 		used := "-"
@@ -304,11 +304,11 @@ func driveTable(s *operate.Status, opts statusOptions) *table {
 	return t
 }
 
-func formatDriveHealth(now time.Time, d *operate.DriveStatus) string {
+func formatDriveHealth(now time.Time, d *operations.DriveStatus) string {
 	switch {
-	case d.State == operate.StateRetired:
+	case d.State == operations.StateRetired:
 		return "safe to unplug"
-	case d.State == operate.StateGone && !d.Alive:
+	case d.State == operations.StateGone && !d.Alive:
 		return "unreachable" + formatElapsed(now, d.Since)
 	case d.Out: // its node reports it as offline
 		return "OFFLINE"
@@ -322,9 +322,9 @@ func formatDriveHealth(now time.Time, d *operate.DriveStatus) string {
 
 // formatDrainRemaining describes the data that remains on a draining drive. It returns "" for other
 // drives.
-func formatDrainRemaining(d *operate.DriveStatus) string {
+func formatDrainRemaining(d *operations.DriveStatus) string {
 	switch {
-	case d.State != operate.StateDraining:
+	case d.State != operations.StateDraining:
 		return ""
 	case d.ShardsLeft == nil || d.BytesLeft == nil || d.ReplicasLeft == nil:
 		return "counting"
@@ -332,7 +332,7 @@ func formatDrainRemaining(d *operate.DriveStatus) string {
 	return fmt.Sprintf("%s, %s, %s", pluralize(*d.ShardsLeft, "shard"), formatBytes(*d.BytesLeft), pluralize(*d.ReplicasLeft, "replica"))
 }
 
-func groupTable(s *operate.Status) *table {
+func groupTable(s *operations.Status) *table {
 	t := newTable(">GROUP", "LEADER", "NODE", ">TERM", ">REPLICAS", ">HEALTHY", "PROBLEMS")
 	for _, g := range s.Groups {
 		t.addRow(strconv.FormatUint(uint64(g.Number), 10), orDash(shortID(g.Leader)), orDash(g.LeaderNode), strconv.FormatUint(g.Term, 10),
@@ -342,8 +342,8 @@ func groupTable(s *operate.Status) *table {
 }
 
 // showStatus prints the cluster status once or, if watch is set, repeatedly until ctx is canceled.
-func (s *session) showStatus(ctx context.Context, watch bool, print func(io.Writer, *operate.Status) error) error {
-	return s.pollStatus(ctx, watch, func(st *operate.Status) (bool, error) {
+func (s *session) showStatus(ctx context.Context, watch bool, print func(io.Writer, *operations.Status) error) error {
+	return s.pollStatus(ctx, watch, func(st *operations.Status) (bool, error) {
 		if s.json {
 			return false, s.printJSON(st)
 		}

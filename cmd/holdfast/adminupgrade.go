@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
 // errUnsafeToStop makes "admin upgrade status" exit with a non-zero status after it has explained
@@ -46,7 +46,7 @@ Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node 
   holdfast admin upgrade status --json | jq -r .step`,
 		Args: cobra.NoArgs,
 		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
-			var u operate.Upgrade
+			var u operations.Upgrade
 			if err := s.client.get(ctx, "upgrade", nil, &u); err != nil {
 				return err
 			}
@@ -70,7 +70,7 @@ with older versions cannot join. Fails if any node, even a stopped one, still ha
 		Example: "  holdfast admin upgrade finish",
 		Args:    cobra.NoArgs,
 		RunE: f.withSession(func(ctx context.Context, s *session, _ []string) error {
-			var done operate.FinishResult
+			var done operations.FinishResult
 			if err := s.client.post(ctx, "upgrade/finish", nil, &done); err != nil {
 				return err
 			}
@@ -88,7 +88,7 @@ with older versions cannot join. Fails if any node, even a stopped one, still ha
 	return cmd
 }
 
-func printUpgradeStatus(out io.Writer, u *operate.Upgrade) error {
+func printUpgradeStatus(out io.Writer, u *operations.Upgrade) error {
 	var w bytes.Buffer
 	t := newTable("NODE", "HEALTH", "VERSION", ">LEVELS", "UPGRADED")
 	for _, n := range u.Nodes {

@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
 func TestUpgradeStatusMatchesGolden(t *testing.T) {
-	u := operate.Upgrade{
-		Level: 3, Common: 3, Step: operate.StepReplace, Advice: "stop node2 (0.3.0+0123456789ab), start it with 0.4.0, and ask again before the next node", MayStop: true,
-		Nodes: []operate.ProgramStatus{
+	u := operations.Upgrade{
+		Level: 3, Common: 3, Step: operations.StepReplace, Advice: "stop node2 (0.3.0+0123456789ab), start it with 0.4.0, and ask again before the next node", MayStop: true,
+		Nodes: []operations.ProgramStatus{
 			{Name: "node1", Storage: true, Alive: true, Version: "0.4.0", MinLevel: 3, MaxLevel: 4, Replaced: testTime},
 			{Name: "node2", Storage: true, Alive: true, Version: "0.3.0+0123456789ab", MinLevel: 2, MaxLevel: 3, Replaced: testTime.Add(-90 * 24 * time.Hour)},
 			{Name: "node3", Storage: true, Version: "0.4.0", MinLevel: 4, MaxLevel: 4},

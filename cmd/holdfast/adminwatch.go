@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"time"
 
-	"holdfast/cluster/operate"
-	"holdfast/internal/beat"
+	"holdfast/cluster/operations"
+	"holdfast/internal/wait"
 )
 
 // pollStatus fetches the cluster status and passes it to fn. If repeat is set, it keeps polling
 // until fn reports that it is done or ctx is canceled. Transient errors are then retried, because
 // the operation being watched continues in the cluster.
-func (s *session) pollStatus(ctx context.Context, repeat bool, fn func(*operate.Status) (done bool, err error)) error {
+func (s *session) pollStatus(ctx context.Context, repeat bool, fn func(*operations.Status) (done bool, err error)) error {
 	lastMessage := ""
 	for {
 		st, err := s.client.status(ctx)
@@ -34,7 +34,7 @@ func (s *session) pollStatus(ctx context.Context, repeat bool, fn func(*operate.
 				return err
 			}
 		}
-		if beat.Sleep(ctx, s.interval) != nil {
+		if wait.Sleep(ctx, s.interval) != nil {
 			return nil
 		}
 	}
@@ -46,9 +46,9 @@ var errInterrupted = errors.New("interrupted; the operation continues in the clu
 
 // waitUntil polls the cluster status until fn reports that it is done. It returns errInterrupted if
 // ctx is canceled first.
-func (s *session) waitUntil(ctx context.Context, fn func(*operate.Status) (done bool, err error)) error {
+func (s *session) waitUntil(ctx context.Context, fn func(*operations.Status) (done bool, err error)) error {
 	ended := false
-	err := s.pollStatus(ctx, true, func(st *operate.Status) (done bool, err error) {
+	err := s.pollStatus(ctx, true, func(st *operations.Status) (done bool, err error) {
 		ended, err = fn(st)
 		return ended, err
 	})

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"holdfast/api/admin"
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/cluster/revive"
 	"holdfast/erasure"
 	"holdfast/exchange/importer"
@@ -349,7 +349,7 @@ func TestReleasedAdminResponsesAreUnchanged(t *testing.T) {
 	setAdminEnv(t, r)
 	given := startExternalServices(t, r)
 	given["added"] = filepath.Join(f.Dir, "added")
-	var status operate.Status
+	var status operations.Status
 	if _, text := r.SendRequest(t, servertest.Root, "s3", "GET", admin.Prefix+"status", ""); json.Unmarshal([]byte(text), &status) != nil || len(status.Drives) == 0 {
 		t.Fatal(text)
 	}
@@ -375,11 +375,11 @@ func TestReleasedAdminResponsesAreUnchanged(t *testing.T) {
 	}
 	lines = append(lines, probeQueryParams(t, r, slices.Sorted(maps.Keys(calls)))...)
 	for name, v := range map[string]any{ // also covers fields that are omitted when empty
-		"status": operate.Status{}, "change": operate.Change{}, "settings": operate.Settings{}, "scrub": operate.StartResult{}, "upgrade": operate.Upgrade{},
-		"activity": operate.Activity{}, "secret status": operate.SecretStatus{}, "token test": admin.TokenTest{}, "target": targets.Status{}, "replication": replicator.Scan{},
+		"status": operations.Status{}, "change": operations.Change{}, "settings": operations.Settings{}, "scrub": operations.StartResult{}, "upgrade": operations.Upgrade{},
+		"activity": operations.Activity{}, "secret status": operations.SecretStatus{}, "token test": admin.TokenTest{}, "target": targets.Status{}, "replication": replicator.Scan{},
 		"import source": importer.Source{}, "import plan": importer.PlannedBucket{}, "import job": importer.Job{}, "import": importer.Status{}, "imported users": importer.ImportedUsers{},
 		"account": admin.Account{}, "buckets": admin.BucketPage{}, "usage": admin.BucketUsage{}, "master key": admin.MasterKey{}, "drain --wait": drainProgress{},
-		"audit page": operate.AuditPage{}, "audit line": audit.Entry{}, "audit verify": audit.Report{},
+		"audit page": operations.AuditPage{}, "audit line": audit.Entry{}, "audit verify": audit.Report{},
 		"usage page": admin.UsagePage{}, "usage days": admin.UsageDays{}, "usage growth": usageGrowth{},
 		"usage row": usageRow{}, "user usage row": userUsageRow{}, "replication sources": admin.SourceList{},
 		"lost": admin.LostPage{}, "revive": revive.LossReport{}, "restore": restore.Report{},

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/api/admin"
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/server/servertest"
 )
 
@@ -127,7 +127,7 @@ func stripVolatileStatus(v any) any {
 		return v
 	}
 	short := map[string]any{}
-	for i, t := 0, reflect.TypeFor[operate.Status](); i < t.NumField(); i++ {
+	for i, t := 0, reflect.TypeFor[operations.Status](); i < t.NumField(); i++ {
 		name, options, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
 		switch e := m[name].(type) {
 		case map[string]any:

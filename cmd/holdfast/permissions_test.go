@@ -9,7 +9,7 @@ import (
 	"testing"
 	"text/template"
 
-	"holdfast/api/rights"
+	"holdfast/api/permissions"
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
 	"holdfast/server/servertest"
@@ -53,7 +53,7 @@ func TestRightsPageIsUpToDate(t *testing.T) {
 	checkOperatorRoutesDenied(t, r)
 }
 
-func buildPermissionTables(t *testing.T, rows []rights.Row) (tables []permissionTable) {
+func buildPermissionTables(t *testing.T, rows []permissions.Row) (tables []permissionTable) {
 	for _, row := range rows {
 		if row.API == "" || row.Route == "" || row.Permission == "" || row.Resource == "" {
 			t.Errorf("route is missing its permission or resource: %+v", row)
@@ -89,7 +89,7 @@ func buildPermissionTables(t *testing.T, rows []rights.Row) (tables []permission
 func checkOperatorRoutesDenied(t *testing.T, r *servertest.Server) {
 	user := r.CreateUser(t, "all", servertest.PolicyDocument(`{"Effect":"Allow","Action":"*","Resource":"*"}`))
 	for _, row := range r.Permissions {
-		if row.Permission != rights.Operator {
+		if row.Permission != permissions.Operator {
 			continue
 		}
 		method, target, _ := strings.Cut(row.Route, " ")

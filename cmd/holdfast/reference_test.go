@@ -19,7 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
 const referencePage = "../../docs/reference.md"
@@ -160,7 +160,7 @@ type errorCodeRow struct {
 // and the HTTP status that the API returns for it.
 func errorCodeRows(t *testing.T) (rows []errorCodeRow) {
 	t.Helper()
-	parsed, err := parser.ParseFile(token.NewFileSet(), "../../cluster/operate/errors.go", nil, parser.ParseComments|parser.SkipObjectResolution)
+	parsed, err := parser.ParseFile(token.NewFileSet(), "../../cluster/operations/errors.go", nil, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,7 +176,7 @@ func errorCodeRows(t *testing.T) (rows []errorCodeRow) {
 		if !found || err != nil {
 			t.Fatalf("%s must have a doc comment that starts with its name and a colon", v.Names[0].Name)
 		}
-		f.err = &operate.RejectedError{Code: code, Reason: "no"}
+		f.err = &operations.RejectedError{Code: code, Reason: "no"}
 		var apiErr apiError
 		if _, out, errs := runAdmin(t, "drive", "remove", "x", "--json"); json.Unmarshal([]byte(out), &apiErr) != nil || apiErr.Code != code {
 			t.Fatalf("%s: %s%s", code, out, errs)

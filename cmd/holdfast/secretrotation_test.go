@@ -25,7 +25,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/keyfile"
@@ -193,13 +193,13 @@ func checkClientResources(t *testing.T, r *servertest.Server, b clientResources)
 // waitForSecretStatus runs "secret status" until it reaches every node and exits with status want,
 // and returns the last result. Retries are needed because gossip takes a moment to discover a
 // restarted node.
-func waitForSecretStatus(t *testing.T, want int) (s operate.SecretStatus) {
+func waitForSecretStatus(t *testing.T, want int) (s operations.SecretStatus) {
 	t.Helper()
 	servertest.Eventually(t, fmt.Sprintf("the exit status %d of secret status", want), func() bool {
 		code, out, _ := runAdmin(t, "secret", "status", "--json")
-		s = operate.SecretStatus{}
+		s = operations.SecretStatus{}
 		err := json.Unmarshal([]byte(out), &s)
-		return err == nil && code == want && !slices.ContainsFunc(s.Nodes, func(n operate.SecretNode) bool { return n.Error != "" })
+		return err == nil && code == want && !slices.ContainsFunc(s.Nodes, func(n operations.SecretNode) bool { return n.Error != "" })
 	})
 	return s
 }
@@ -237,7 +237,7 @@ func TestClusterSecretRotationUnderLoad(t *testing.T) {
 	}
 	all[2].boot(t) // this node missed the start of the rotation
 	all[2].waitReady(t)
-	if s := waitForSecretStatus(t, int(exitRestartNeeded)); !s.Changing || s.Ready || len(s.Nodes) != 4 || slices.ContainsFunc(s.Nodes, func(n operate.SecretNode) bool { return n.Secret != operate.SecretOld }) {
+	if s := waitForSecretStatus(t, int(exitRestartNeeded)); !s.Changing || s.Ready || len(s.Nodes) != 4 || slices.ContainsFunc(s.Nodes, func(n operations.SecretNode) bool { return n.Secret != operations.SecretOld }) {
 		t.Errorf("with all nodes on the old secret: %+v", s)
 	}
 	if code, _, errs := runAdmin(t, "secret", "finish"); code != 1 || !strings.Contains(errs, "node1 (old)") || !strings.Contains(errs, "SecretInUse") {
@@ -355,7 +355,7 @@ func TestNodeRejoinsAfterMissingSecretFinish(t *testing.T) {
 	servertest.Eventually(t, "the change is finished", func() bool {
 		code, _, errs := runAdmin(t, "secret", "finish", "--force")
 		switch {
-		case code == 0, unanswered && strings.Contains(errs, operate.CodeNotChanging):
+		case code == 0, unanswered && strings.Contains(errs, operations.CodeNotChanging):
 			return true
 		case !strings.Contains(errs, "ServiceUnavailable"):
 			t.Fatal(errs)
@@ -375,7 +375,7 @@ func TestNodeRejoinsAfterMissingSecretFinish(t *testing.T) {
 	// waitForSecretStatus would block on node2
 	servertest.Eventually(t, "the node has learned that the rotation finished", func() bool {
 		code, out, _ := runAdmin(t, "secret", "status", "--json")
-		var s operate.SecretStatus
-		return code == 0 && json.Unmarshal([]byte(out), &s) == nil && s.Nodes[2].Secret == operate.SecretNew
+		var s operations.SecretStatus
+		return code == 0 && json.Unmarshal([]byte(out), &s) == nil && s.Nodes[2].Secret == operations.SecretNew
 	})
 }

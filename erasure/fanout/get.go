@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"holdfast/erasure"
-	"holdfast/internal/beat"
 	"holdfast/internal/budget"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 )
 
 // getOp is the state of one Get, or of the read side of a rebuild.
@@ -219,7 +219,7 @@ func (g *getOp) startFetch(st *stripeFetch) {
 }
 
 func (g *getOp) notify() {
-	beat.Signal(g.wake)
+	wait.Signal(g.wake)
 }
 
 // awaitStripe blocks until a stripe is ready, hedging reads that are late.

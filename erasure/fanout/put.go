@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"holdfast/erasure"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/node"
 )
 
@@ -286,7 +286,7 @@ func (p *putOp) findStripe(n int) *stripe {
 }
 
 func (p *putOp) notify() {
-	beat.Signal(p.wake)
+	wait.Signal(p.wake)
 }
 
 func (p *putOp) runEncoder() {

@@ -19,7 +19,7 @@ import (
 	"holdfast/exchange/client"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
 )
@@ -101,7 +101,7 @@ func (a *Applier) Run(ctx context.Context) {
 		if a.Apply(ctx) && last != nil && last.text == a.file.text && (a.Source.Path == "" || strings.TrimSpace(a.file.text) != "") {
 			return
 		}
-		if beat.Sleep(ctx, retryInterval) != nil {
+		if wait.Sleep(ctx, retryInterval) != nil {
 			return
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/api/admin"
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/exchange/client"
 	"holdfast/exchange/importer"
 	"holdfast/identity/access"
@@ -21,7 +21,7 @@ import (
 // serveAdminAPI makes the store serve the admin API as well, like a Holdfast cluster.
 func (s *store) serveAdminAPI(t *testing.T) {
 	t.Helper()
-	operators, err := admin.New(admin.Config{Credentials: s.Access.Lookup, Region: "us-east-1", Operator: &operate.Operator{}, Accounts: s.Access, Buckets: s.Engine})
+	operators, err := admin.New(admin.Config{Credentials: s.Access.Lookup, Region: "us-east-1", Operator: &operations.Operator{}, Accounts: s.Access, Buckets: s.Engine})
 	must(t, err)
 	s.intercept(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, admin.Prefix) {

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
 	"holdfast/internal/shell"
+	"holdfast/internal/wait"
 	"holdfast/meta/documents"
 	"holdfast/proto/metapb"
 )
@@ -194,7 +194,7 @@ const featureWaitTimeout = 20 * time.Second
 // waitForStubSupport waits until all nodes are known to support versions without data. It returns
 // false on timeout or cancellation.
 func (i *Importer) waitForStubSupport(ctx context.Context) bool {
-	for end := time.Now().Add(featureWaitTimeout); !i.cfg.Engine.SupportsRemoteVersions(); _ = beat.Sleep(ctx, i.cfg.PollInterval) {
+	for end := time.Now().Add(featureWaitTimeout); !i.cfg.Engine.SupportsRemoteVersions(); _ = wait.Sleep(ctx, i.cfg.PollInterval) {
 		if ctx.Err() != nil || time.Now().After(end) {
 			return false
 		}

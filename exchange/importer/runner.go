@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"holdfast/exchange/client"
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/object"
 )
 
@@ -51,7 +51,7 @@ func (r *jobRunner) updateJob(j Job) {
 		r.cancel() // start the final pass immediately, or stop writing to a skipped bucket
 	}
 	if !j.Verify.Equal(r.job.Verify) || len(j.Buckets) > len(r.job.Buckets) {
-		beat.Signal(r.wake)
+		wait.Signal(r.wake)
 	}
 	r.job = j
 	r.limit.setRate(j.Rate)
@@ -114,7 +114,7 @@ func (r *jobRunner) loop(ctx context.Context) {
 		case job.State == Switching && (failed == 0 || job.Force):
 			if err := r.completeSwitch(round, &job); err != nil {
 				log.Warn("import switch failed; will retry", "error", err)
-				_ = beat.Sleep(round, initialBackoff)
+				_ = wait.Sleep(round, initialBackoff)
 				break
 			}
 			log.Info("imported buckets opened for writes")
@@ -193,7 +193,7 @@ func (r *jobRunner) runRound(ctx context.Context, job *Job) (failed int64, err e
 // retryWhileUnavailable calls try up to maxAttempts times while the source is unreachable, and
 // records each error in the bucket's status.
 func (r *jobRunner) retryWhileUnavailable(ctx context.Context, m *BucketState, try func() error) error {
-	for n, wait := 1, initialBackoff; ; n, wait = n+1, 2*wait {
+	for n, backoff := 1, initialBackoff; ; n, backoff = n+1, 2*backoff {
 		err := try()
 		if err != nil && ctx.Err() == nil {
 			m.Waiting = err.Error()
@@ -202,7 +202,7 @@ func (r *jobRunner) retryWhileUnavailable(ctx context.Context, m *BucketState, t
 		if !errors.Is(err, client.ErrUnavailable) || n == maxAttempts {
 			return err
 		}
-		_ = beat.Sleep(ctx, wait)
+		_ = wait.Sleep(ctx, backoff)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -354,11 +354,11 @@ func (l *limiter) wait(ctx context.Context, n int64) error {
 	if l.nextStart.Before(now) {
 		l.nextStart = now
 	}
-	wait := l.nextStart.Sub(now)
+	delay := l.nextStart.Sub(now)
 	l.nextStart = l.nextStart.Add(time.Duration(float64(n) / float64(l.rate) * float64(time.Second)))
 	l.mu.Unlock()
-	if wait > 0 {
-		_ = beat.Sleep(ctx, wait)
+	if delay > 0 {
+		_ = wait.Sleep(ctx, delay)
 	}
 	return ctx.Err()
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 // completeSwitch opens the buckets for writes after the final pass. It first persists that the
@@ -40,7 +40,7 @@ func (r *jobRunner) completeSwitch(ctx context.Context, passed *Job) error {
 			return err
 		}
 		r.i.cfg.Logger.Warn("cannot open all imported buckets for writes; will retry", "source", job.Source, "error", err)
-		_ = beat.Sleep(ctx, initialBackoff)
+		_ = wait.Sleep(ctx, initialBackoff)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holdfast/exchange/client"
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/object"
 )
 
@@ -78,7 +78,7 @@ func (p *Peer) sendPartsAndComplete(ctx context.Context, destBucket string, i *o
 func retryWhileUnavailable(ctx context.Context, fn func() error) error {
 	for try := 1; ; try++ {
 		err := fn()
-		if !errors.Is(err, client.ErrUnavailable) || try == maxPartAttempts || beat.Sleep(ctx, partRetryDelay) != nil {
+		if !errors.Is(err, client.ErrUnavailable) || try == maxPartAttempts || wait.Sleep(ctx, partRetryDelay) != nil {
 			return err
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"holdfast/exchange/client"
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/seal"
 )
 
@@ -240,7 +240,7 @@ func (r *restorer) withFailover(ctx context.Context, fn func(*client.Client) err
 			until = time.Now().Add(retryTimeout)
 		}
 		r.node.CompareAndSwap(n, n+1)
-		if beat.Sleep(ctx, pause) != nil {
+		if wait.Sleep(ctx, pause) != nil {
 			return err
 		}
 	}

@@ -12,8 +12,8 @@ import (
 
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/meta/documents"
 	"holdfast/proto/metapb"
@@ -117,7 +117,7 @@ func (s *Store) Run(ctx context.Context) {
 			s.saveUsage(pollCtx)
 		}
 		cancel()
-		if beat.Sleep(ctx, beat.NextTick(pollInterval)) != nil {
+		if wait.Sleep(ctx, wait.NextTick(pollInterval)) != nil {
 			return
 		}
 	}

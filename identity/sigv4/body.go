@@ -11,7 +11,7 @@ import (
 	"net/http"
 
 	"holdfast/internal/kind"
-	"holdfast/internal/touch"
+	"holdfast/internal/racecheck"
 )
 
 // Body returns a reader for the decoded body of a request. id and p must be the results of a
@@ -75,7 +75,7 @@ func (f *plainReader) Read(p []byte) (int, error) {
 	n, err := f.src.Read(p)
 	f.remaining -= int64(n)
 	if f.hash != nil {
-		touch.Reads(p[:n])
+		racecheck.Reads(p[:n])
 		f.hash.Write(p[:n])
 	}
 	if f.remaining == 0 {

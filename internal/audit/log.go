@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 // ErrNotWritten is returned if Config.Required is set and the line for a change is not durable.
@@ -201,7 +201,7 @@ func (l *Log) encodeWithin(e *Entry, limit int) (err error) {
 }
 
 func (l *Log) signal() {
-	beat.Signal(l.wake)
+	wait.Signal(l.wake)
 }
 
 // takeBatch removes and returns the pending batch, along with the counts of lines dropped before

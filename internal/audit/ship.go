@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 const (
@@ -42,7 +42,7 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 				at.Seq = found - 1
 			}
 		} else if !known {
-			if beat.Sleep(ctx, pause) != nil {
+			if wait.Sleep(ctx, pause) != nil {
 				return
 			}
 			continue
@@ -79,7 +79,7 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 				continue
 			}
 		}
-		if beat.Sleep(ctx, pause) != nil {
+		if wait.Sleep(ctx, pause) != nil {
 			return
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/secret"
 	"holdfast/internal/vfs"
 	"holdfast/node/drive"
@@ -196,7 +196,7 @@ func (c *cluster) engine(n int) *object.Engine {
 }
 
 // status returns the cluster status as an operator would see it, or nil if no node is ready.
-func (c *cluster) status() *operate.Status {
+func (c *cluster) status() *operations.Status {
 	for _, n := range c.nodes {
 		if r := n.readyServer(); r != nil {
 			s := r.Operator.Status(c.t.Context())
@@ -209,7 +209,7 @@ func (c *cluster) status() *operate.Status {
 // isHealthy reports whether all nodes are ready, redundancy is full, and every group has a leader.
 func (c *cluster) isHealthy() bool {
 	s := c.status()
-	return s != nil && s.Redundancy.Full && c.allServing() && !slices.ContainsFunc(s.Groups, func(g operate.GroupStatus) bool { return g.Leader == "" })
+	return s != nil && s.Redundancy.Full && c.allServing() && !slices.ContainsFunc(s.Groups, func(g operations.GroupStatus) bool { return g.Leader == "" })
 }
 
 // shutdown stops all nodes, because synctest waits for every goroutine to exit.

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/internal/vfs"
 	"holdfast/object"
 )
@@ -190,7 +190,7 @@ func (c *cluster) driveProblem() string {
 		}
 		drives := server.Operator.Status(c.t.Context()).Drives
 		for _, name := range n.data {
-			if !slices.ContainsFunc(drives, func(d operate.DriveStatus) bool {
+			if !slices.ContainsFunc(drives, func(d operations.DriveStatus) bool {
 				return d.Path == filepath.Join(n.home, name) && d.Alive && !d.Out && !d.ReadOnly
 			}) {
 				return fmt.Sprintf("%s of %s does not accept writes: %+v", name, n.name, drives)

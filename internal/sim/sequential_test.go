@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 )
 
 // With odd seeds, faults are injected one at a time, each as soon as all metadata groups report
@@ -80,7 +80,7 @@ func (c *cluster) awaitGroups() *node {
 	for end := time.Now().Add(recoveryTimeout); time.Now().Before(end) && !c.t.Failed(); {
 		pause := slowPollInterval
 		if s := c.status(); s != nil && c.allServing() {
-			troubled := slices.DeleteFunc(s.Groups, func(g operate.GroupStatus) bool { return g.Leader != "" && len(g.Trouble) == 0 })
+			troubled := slices.DeleteFunc(s.Groups, func(g operations.GroupStatus) bool { return g.Leader != "" && len(g.Trouble) == 0 })
 			if len(troubled) == 0 {
 				return c.nodeByNameOrRandom(last)
 			}

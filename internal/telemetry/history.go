@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 const (
@@ -82,7 +82,7 @@ func (m *Metrics) RecordHistory(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case now := <-time.After(beat.NextTick(SampleInterval)):
+		case now := <-time.After(wait.NextTick(SampleInterval)):
 			m.takeSample(now.Round(SampleInterval))
 		}
 	}

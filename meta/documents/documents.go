@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
 )
@@ -107,7 +107,7 @@ const maxAttempts = 24
 // delay is random and grows with each attempt, so that slower writers eventually succeed.
 func WaitToRetry(ctx context.Context, attempt int) bool {
 	maxDelay := time.Millisecond << min(attempt, 8)
-	return attempt < maxAttempts && beat.Sleep(ctx, rand.N(maxDelay)) == nil //nolint:gosec // jitter does not need a secure random source
+	return attempt < maxAttempts && wait.Sleep(ctx, rand.N(maxDelay)) == nil //nolint:gosec // jitter does not need a secure random source
 }
 
 // Update modifies a JSON document, and retries if it was changed concurrently. edit may be called

@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/meta/fsm"
 	"holdfast/proto/metapb"
 )
@@ -70,12 +70,12 @@ func (a *applier) push(jobs ...applyJob) {
 	a.mu.Lock()
 	a.queue = append(a.queue, jobs...)
 	a.mu.Unlock()
-	beat.Signal(a.wake)
+	wait.Signal(a.wake)
 }
 
 // close stops the applier and abandons its queued jobs. The loop must already have exited.
 func (a *applier) close() {
-	beat.Signal(a.wake)
+	wait.Signal(a.wake)
 	<-a.done
 	abandonJobs(a.takeJobs()...)
 }

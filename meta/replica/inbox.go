@@ -3,7 +3,7 @@ package replica
 import (
 	"sync"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 // inbox queues work for a drive's loop. Adding work never blocks. When the inbox is full, messages
@@ -74,7 +74,7 @@ func (in *inbox) addWork(add func(*workSet) bool) bool {
 	ok := !in.closed && add(&in.pending)
 	in.mu.Unlock()
 	if ok {
-		beat.Signal(in.wake)
+		wait.Signal(in.wake)
 	}
 	return ok
 }

@@ -8,8 +8,8 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/loglevel"
+	"holdfast/internal/wait"
 )
 
 // Leadership transfer. Once per second, and on request, each leader decides whether another member
@@ -176,7 +176,7 @@ func (h *Host) resignLoops(ctx context.Context, loops ...*loop) {
 			n, _ := runOnLoop(ctx, l, (*loop).resignGroups)
 			left += n
 		}
-		if left == 0 || beat.Sleep(ctx, tickInterval) != nil {
+		if left == 0 || wait.Sleep(ctx, tickInterval) != nil {
 			return
 		}
 	}

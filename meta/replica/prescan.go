@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/meta/fsm"
 	"holdfast/proto/metapb"
 )
@@ -88,10 +88,10 @@ func (h *Host) runPrescanner() {
 		case d := <-queue:
 			start := time.Now()
 			h.prescanDeletion(d)
-			_ = beat.Sleep(h.ctx, prescanIdleFactor*time.Since(start))
+			_ = wait.Sleep(h.ctx, prescanIdleFactor*time.Since(start))
 		}
 		// no new deletions were queued during the quiet period
-		if len(queue) == 0 && beat.Sleep(h.ctx, prescanQuietPeriod) == nil && len(queue) == 0 {
+		if len(queue) == 0 && wait.Sleep(h.ctx, prescanQuietPeriod) == nil && len(queue) == 0 {
 			h.rescanAllRuns()
 		}
 	}

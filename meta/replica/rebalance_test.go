@@ -10,7 +10,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/cluster/rebalance"
-	"holdfast/cluster/upkeep"
+	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/slowtest"
@@ -87,7 +87,7 @@ func newRebalanceSim(t *testing.T, seed uint64, hosts, initialHosts, factor int,
 	for i := range hosts {
 		b, err := rebalance.New(rebalance.Config{
 			Metadata: noShards{groups}, Shards: noShards{}, Drives: e.routes, Layout: e, Groups: e.host(i),
-			Members: func(ctx context.Context) map[uint32][]id.Drive { return upkeep.MembersByGroup(e.groupStatuses(ctx)) }, Logger: testLogger(t),
+			Members: func(ctx context.Context) map[uint32][]id.Drive { return shardmove.MembersByGroup(e.groupStatuses(ctx)) }, Logger: testLogger(t),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -113,12 +113,12 @@ func (e *rebalanceSim) isBalanced() bool {
 // group in interrupted.
 func (e *rebalanceSim) interruptMoves(interrupted map[uint32]bool) {
 	for g, st := range e.groupStatuses(e.t.Context()) {
-		learner, begun := upkeep.Learner(&st)
+		learner, begun := shardmove.Learner(&st)
 		if !begun || interrupted[uint32(g)] || st.Joint {
 			continue
 		}
 		interrupted[uint32(g)] = true
-		for _, d := range upkeep.Voters(&st) {
+		for _, d := range shardmove.Voters(&st) {
 			if d != st.Leader && d != learner {
 				e.host(e.hostIndex(st.Leader)).TransferTo(uint32(g), d)
 				break
@@ -147,7 +147,7 @@ func TestRebalanceAfterJoinSurvivesLeaderChanges(t *testing.T) {
 			})
 			took, arrived := time.Since(begin), 0
 			for _, st := range e.groupStatuses(t.Context()) {
-				if slices.Contains(upkeep.Voters(&st), e.drives[4].ID) {
+				if slices.Contains(shardmove.Voters(&st), e.drives[4].ID) {
 					arrived++
 				}
 			}

@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 	"holdfast/node/drive/log"
 )
 
@@ -43,7 +43,7 @@ func (l *loop) runMaintenance() {
 	if l.tick%maintenanceTicks != 1 { // offset by 1, so that the tasks also run on the first tick
 		return
 	}
-	beat.Signal(l.checks) // does not block if the janitor is still busy with the previous check
+	wait.Signal(l.checks) // does not block if the janitor is still busy with the previous check
 	l.sweepOrphans()
 	l.updateFullGroups()
 	l.findSlowDrives()

@@ -4,14 +4,14 @@ import (
 	"context"
 	"encoding/binary"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/meta/replica"
 )
 
 // checkIsolatedReplicas periodically checks whether local replicas that receive no messages have
 // been removed from their groups. It runs until the Router is closed.
 func (r *Router) checkIsolatedReplicas() {
-	for interval := r.cfg.IsolationCheckInterval; waitForChange(r.ctx, nil, beat.NextTick(interval)) == nil; {
+	for interval := r.cfg.IsolationCheckInterval; waitForChange(r.ctx, nil, wait.NextTick(interval)) == nil; {
 		ctx, cancel := context.WithTimeout(r.ctx, interval)
 		for _, isolated := range r.host.IsolatedReplicas(ctx) {
 			if !r.host.IsLeader(isolated.Group) { // a local leader notifies the replica directly

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/meta/replica"
 )
 
@@ -81,7 +81,7 @@ func (l *peerQueue) enqueue(msgs []replica.Message) {
 		l.dropOldest()
 	}
 	l.mu.Unlock()
-	beat.Signal(l.wake)
+	wait.Signal(l.wake)
 }
 
 // dropOldest shrinks the queue to three quarters of its limits, so that a full queue is not shifted

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 )
 
 // Startup time must not depend on the amount of stored data, so Open defers such work until the
@@ -78,7 +78,7 @@ func (d *Drive) verifyTablesAfterOpen(ctx context.Context) {
 
 // sleep waits for the given duration. It returns a kind.Canceled error if ctx is done first.
 func sleep(ctx context.Context, duration time.Duration) error {
-	if err := beat.Sleep(ctx, duration); err != nil {
+	if err := wait.Sleep(ctx, duration); err != nil {
 		return kind.Wrap(kind.Canceled, err, "drive: background work")
 	}
 	return nil

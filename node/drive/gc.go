@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/node/drive/index"
 	"holdfast/node/drive/log"
 )
@@ -58,7 +58,7 @@ func (c *collector) stop() {
 
 // wake notifies the collector that there may be garbage to collect.
 func (c *collector) wake() {
-	beat.Signal(c.wakeup)
+	wait.Signal(c.wakeup)
 }
 
 func (c *collector) run(ctx context.Context) {

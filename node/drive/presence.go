@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 )
 
 // presenceCheckInterval is how often a drive checks that its directory is still in place.
@@ -49,7 +49,7 @@ func deviceID(info fs.FileInfo) uint64 {
 func (d *Drive) watchPresence() {
 	for {
 		select {
-		case <-time.After(beat.NextTick(presenceCheckInterval)):
+		case <-time.After(wait.NextTick(presenceCheckInterval)):
 		case <-d.offline:
 			return
 		case <-d.closeDone:

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/identity/sigv4"
 	"holdfast/scripts/faults/load"
 	"holdfast/scripts/faults/report"
@@ -141,7 +141,7 @@ func (c *composeCluster) waitFullRedundancy(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		var s operate.Status
+		var s operations.Status
 		if err := json.Unmarshal(body, &s); err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/identity/sigv4"
 	"holdfast/scripts/faults/load"
 )
@@ -85,7 +85,7 @@ func (c *composeCluster) checkSameVersion(ctx context.Context) error {
 }
 
 // upgradeState returns the upgrade status from the first node that responds.
-func (c *composeCluster) upgradeState(ctx context.Context) (u operate.Upgrade, err error) {
+func (c *composeCluster) upgradeState(ctx context.Context) (u operations.Upgrade, err error) {
 	for _, f := range c.all {
 		var body []byte
 		if body, err = callAdminAPI(ctx, f.HTTP(), sigv4.Credentials{AccessKey: c.user, SecretKey: c.secret}, http.MethodGet, f.Address, "upgrade"); err == nil {

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/scripts/faults/limit"
 )
 
@@ -110,7 +110,7 @@ func (s *scenarioRunner) corruptAndHeal(ctx context.Context, title string, m *me
 }
 
 // driveIDByPath returns the ID of the live drive at path, or "" if there is none.
-func driveIDByPath(status *operate.Status, path string) string {
+func driveIDByPath(status *operations.Status, path string) string {
 	for i := range status.Drives {
 		if d := &status.Drives[i]; d.Alive && d.Path == path {
 			return d.ID

@@ -40,8 +40,8 @@ type operation struct {
 	prepare func(context.Context, *crashWalk) (*keyOperation, error)
 }
 
-// operations lists the operations that the walk command interrupts.
-var operations = []operation{
+// crashOperations lists the operations that the walk command interrupts.
+var crashOperations = []operation{
 	{"put small", func(ctx context.Context, w *crashWalk) (*keyOperation, error) {
 		return w.preparePut(ctx, versionedBucket, nil, smallBody)
 	}},

@@ -196,7 +196,7 @@ type crashPoint struct {
 func (w *crashWalk) findCrashPoints(ctx context.Context) ([]crashPoint, error) {
 	var of [][]crashPoint
 	total, most := 0, 0
-	for _, o := range operations {
+	for _, o := range crashOperations {
 		if !w.isSelected(o.name) {
 			continue
 		}

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/scripts/faults/limit"
 )
 
@@ -171,7 +171,7 @@ func (s *server) offlineReason(ctx context.Context, drive string) string {
 		return ""
 	}
 	body, err := callAdminAPI(ctx, c, rootCredentials(), http.MethodGet, s.address, "status")
-	var status operate.Status
+	var status operations.Status
 	if err != nil || json.Unmarshal(body, &status) != nil {
 		return ""
 	}

@@ -67,7 +67,7 @@ type spacePoint struct {
 }
 
 func (w *crashWalk) activities() (all []activity) {
-	for _, o := range operations {
+	for _, o := range crashOperations {
 		all = append(all, activity{name: o.name, serves: true, run: func(ctx context.Context, f steps.Failure) (*keyOperation, error) {
 			d, err := o.prepare(ctx, w)
 			if err != nil {

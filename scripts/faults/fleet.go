@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/scripts/faults/disk"
 	"holdfast/scripts/faults/load"
 	"holdfast/scripts/faults/netns"
@@ -257,7 +257,7 @@ func (f *fleet) redundancyProblem() string {
 // describeProblems returns the repair backlog and the problems listed in the node's status.
 func (m *member) describeProblems() string {
 	body, err := callAdminAPI(context.Background(), m.front.HTTP(), rootCredentials(), http.MethodGet, m.address(), "status")
-	var s operate.Status
+	var s operations.Status
 	if err == nil {
 		err = json.Unmarshal(body, &s)
 	}
@@ -327,18 +327,18 @@ func (f *fleet) runAdmin(ctx context.Context, args ...string) ([]byte, error) {
 }
 
 // status returns the output of "holdfast admin status".
-func (f *fleet) status(ctx context.Context) (*operate.Status, error) {
+func (f *fleet) status(ctx context.Context) (*operations.Status, error) {
 	out, err := f.runAdmin(ctx, "status", "--json")
 	if err != nil {
 		return nil, err
 	}
-	s := &operate.Status{}
+	s := &operations.Status{}
 	return s, json.Unmarshal(out, s)
 }
 
 // waitRebalanced waits until there has been nothing left to move for stableFor, and returns the
 // final status.
-func (f *fleet) waitRebalanced(ctx context.Context, timeout, stableFor time.Duration) (*operate.Status, error) {
+func (f *fleet) waitRebalanced(ctx context.Context, timeout, stableFor time.Duration) (*operations.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for since := time.Now(); ; {
@@ -361,7 +361,7 @@ func (f *fleet) waitRebalanced(ctx context.Context, timeout, stableFor time.Dura
 // isRebalanced reports whether the rebalancer has completed its survey and has nothing left to
 // move. It also requires the status to list all drives, because a node learns about new drives with
 // a delay of one second.
-func (f *fleet) isRebalanced(s *operate.Status) bool {
+func (f *fleet) isRebalanced(s *operations.Status) bool {
 	alive := map[string]int{}
 	for i := range s.Drives {
 		if s.Drives[i].Alive {
@@ -403,8 +403,8 @@ func (f *fleet) waitDrivesRetired(ctx context.Context, m *member, timeout time.D
 	defer cancel()
 	for {
 		s, err := f.status(ctx)
-		if err == nil && s.Redundancy.Full && !slices.ContainsFunc(s.Drives, func(d operate.DriveStatus) bool {
-			return d.NodeName == m.host.Name && d.State != operate.StateRetired
+		if err == nil && s.Redundancy.Full && !slices.ContainsFunc(s.Drives, func(d operations.DriveStatus) bool {
+			return d.NodeName == m.host.Name && d.State != operations.StateRetired
 		}) {
 			return nil
 		}

@@ -81,7 +81,7 @@ var plantedBugs = []plantedBug{
 	{"repair writes a shard at the wrong index", "erasure/fanout/rebuild.go", "b.want[i] = true", "b.want[(i+1)%len(b.want)] = true", "./erasure/fanout", "TestRebuildRestoresEveryShard"},
 	{"repair finishes while a shard is still missing", "cluster/repair/worker.go", "return len(found.bad) == 0 && len(found.silent) == 0, nil", "return true, nil", "./cluster/repair", "TestSecondFaultDuringRepairIsRepaired"},
 	{"repair omits the last byte of a block", "erasure/fanout/rebuild.go", "st.hull = span{0, st.size}", "st.hull = span{0, max(0, st.size-1)}", "./cluster/repair", "TestSecondFaultDuringRepairIsRepaired"},
-	{"repair resurrects shards of deleted data", "cluster/upkeep/coordinator.go", "return false, errors.Join(err, k.Held.DeleteShards(ctx, k.Drives, made))", "return false, err", "./cluster/repair", "TestRepairDoesNotResurrectDeletedData"},
+	{"repair resurrects shards of deleted data", "cluster/shardmove/coordinator.go", "return false, errors.Join(err, k.Held.DeleteShards(ctx, k.Drives, made))", "return false, err", "./cluster/repair", "TestRepairDoesNotResurrectDeletedData"},
 	{"drive that is still starting counts as lost", "cluster/repair/shards.go", "k == kind.Damaged || k == kind.NotFound", "k == kind.Damaged || k == kind.NotFound || k == kind.Unavailable", "./cluster/repair", "TestSlowDriveStartupTriggersNoRepair"},
 	{"stale shard is accepted as current", "erasure/fanout/check.go", "if have != want {", "if false && have != want {", "./erasure/fanout", "TestToleratesAnyMFaults/^1$"},
 	{"part in use is deleted with the unused parts", "meta/fsm/completeupload.go", "&& !bitSet(kept, p.Number)", "", "./cluster/repair", "TestCleanupDoesNotDeleteLiveParts"},

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/scripts/faults/gray"
 	"holdfast/scripts/faults/load"
 )
@@ -164,8 +164,8 @@ func (f *fleet) busiestLeader(ctx context.Context) (leader *member, n int, err e
 }
 
 // countLedGroups returns the number of metadata groups that a node leads.
-func countLedGroups(s *operate.Status, m *member) int {
-	i := slices.IndexFunc(s.Nodes, func(n operate.NodeStatus) bool { return n.Name == m.host.Name })
+func countLedGroups(s *operations.Status, m *member) int {
+	i := slices.IndexFunc(s.Nodes, func(n operations.NodeStatus) bool { return n.Name == m.host.Name })
 	if i < 0 {
 		return 0
 	}

@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"holdfast/cluster/operate"
+	"holdfast/cluster/operations"
 	"holdfast/scripts/faults/history"
 	"holdfast/scripts/faults/load"
 	"holdfast/scripts/faults/report"
@@ -251,9 +251,9 @@ func (u *upgradeTest) finishUpgrade(ctx context.Context, extraLevel bool) error 
 }
 
 // upgradeState returns the output of "holdfast admin upgrade status".
-func (f *fleet) upgradeState(ctx context.Context) (*operate.Upgrade, error) {
+func (f *fleet) upgradeState(ctx context.Context) (*operations.Upgrade, error) {
 	out, err := f.runAdmin(ctx, "upgrade", "status", "--json")
-	u := &operate.Upgrade{}
+	u := &operations.Upgrade{}
 	if json.Unmarshal(out, u) == nil { // ignore err: the command exits with 1 while it is unsafe to stop a node
 		return u, nil
 	}

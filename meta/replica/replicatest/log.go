@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/meta/replica"
 	"holdfast/node/drive/log"
 )
@@ -205,7 +205,7 @@ func (l *memLog) Append(kind uint8, payload [][]byte, done func(log.Pos, error))
 }
 
 func (l *memLog) signal() {
-	beat.Signal(l.wake)
+	wait.Signal(l.wake)
 }
 
 func (l *memLog) run() {

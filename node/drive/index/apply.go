@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/node/drive/kv"
 	"holdfast/node/drive/log"
@@ -71,7 +71,7 @@ func (x *Index) Submit(op Op) {
 }
 
 func (x *Index) wake() {
-	beat.Signal(x.wakeup)
+	wait.Signal(x.wakeup)
 }
 
 // WaitForCapacity blocks while too many ops are pending. Call it before appending a record to the

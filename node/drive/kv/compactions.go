@@ -14,9 +14,9 @@ import (
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/pb"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
 	"holdfast/internal/vfs"
+	"holdfast/internal/wait"
 )
 
 // Compactions is a Badger logger that delays compactions while space is short, and counts the
@@ -134,7 +134,7 @@ func (c *Compactions) Debugf(format string, args ...any) {
 	case logFormatFlush:
 		c.flushes.Add(1)
 		waitForFileDescriptor()
-		beat.Signal(c.rotated)
+		wait.Signal(c.rotated)
 	}
 	c.Logger.Debugf(format, args...)
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 )
 
 // refreshInterval is how often DB checks whether its table handles need updating.
@@ -124,7 +124,7 @@ func (d *DB) run() {
 	defer logs.Wait()
 	for limited := false; ; {
 		select {
-		case <-time.After(beat.NextTick(refreshInterval)):
+		case <-time.After(wait.NextTick(refreshInterval)):
 		case <-d.stop:
 			return
 		}

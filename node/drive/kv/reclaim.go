@@ -8,8 +8,8 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/quantity"
+	"holdfast/internal/wait"
 )
 
 // A deletion frees space only when a compaction merges it with the deleted value. Badger compacts
@@ -41,7 +41,7 @@ func (d *DB) triggerReclaim() {
 		return
 	}
 	if _, short := d.cfg.Spare(); short {
-		beat.Signal(d.lowSpace)
+		wait.Signal(d.lowSpace)
 	}
 }
 

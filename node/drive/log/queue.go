@@ -3,7 +3,7 @@ package log
 import (
 	"sync"
 
-	"holdfast/internal/beat"
+	"holdfast/internal/wait"
 )
 
 // entry is a record waiting to be written.
@@ -46,7 +46,7 @@ func (q *queue) push(e entry) bool {
 	q.entries = append(q.entries, e)
 	q.bytes += int64(e.size)
 	q.mu.Unlock()
-	beat.Signal(q.wake)
+	wait.Signal(q.wake)
 	return true
 }
 
@@ -86,5 +86,5 @@ func (q *queue) close() {
 	q.closed = true
 	q.hasSpace.Broadcast()
 	q.mu.Unlock()
-	beat.Signal(q.wake)
+	wait.Signal(q.wake)
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"holdfast/internal/touch"
+	"holdfast/internal/racecheck"
 )
 
 const (
@@ -96,7 +96,7 @@ func headerChecksum(b []byte, seed uint64, p Pos) uint64 {
 // payloadChecksum returns the checksum of the concatenation of parts.
 func payloadChecksum(parts [][]byte) uint64 {
 	for _, p := range parts {
-		touch.Reads(p)
+		racecheck.Reads(p)
 	}
 	switch len(parts) {
 	case 0:

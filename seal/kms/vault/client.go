@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/internal/beat"
 	"holdfast/internal/keyfile"
 	"holdfast/internal/secret"
+	"holdfast/internal/wait"
 	"holdfast/seal/kms"
 )
 
@@ -85,7 +85,7 @@ func (c *Client) callWithRetry(ctx context.Context, method, path string, in, out
 		if err == nil || !isRetryable(err) || try >= c.cfg.Tries {
 			return err
 		}
-		if err := beat.Sleep(ctx, backoff); err != nil {
+		if err := wait.Sleep(ctx, backoff); err != nil {
 			return unavailableError(err)
 		}
 		backoff = min(2*backoff, maxBackoff)

@@ -1,0 +1,75 @@
+// Package auditing writes audit log entries for APIs that do not write their own.
+package auditing
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"holdfast/internal/audit"
+)
+
+type contextKey struct{}
+
+// EntryFromContext returns the audit entry of a request that is handled by Serve, so that the API
+// can fill in the details. For other requests it returns a throwaway entry.
+func EntryFromContext(ctx context.Context) *audit.Entry {
+	if e, ok := ctx.Value(contextKey{}).(*audit.Entry); ok {
+		return e
+	}
+	return &audit.Entry{API: &audit.API{}}
+}
+
+// responseRecorder records the status and size of a response.
+type responseRecorder struct {
+	http.ResponseWriter
+	entry  *audit.Entry
+	status int
+	sent   int64
+}
+
+// Unwrap returns the underlying writer, for http.ResponseController.
+func (w *responseRecorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w *responseRecorder) WriteHeader(status int) {
+	w.status = status
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w *responseRecorder) Write(b []byte) (int, error) {
+	if w.status == 0 {
+		w.status = http.StatusOK
+	}
+	n, err := w.ResponseWriter.Write(b)
+	w.sent += int64(n)
+	return n, err
+}
+
+// Serve passes a request to h and writes an audit entry for it.
+func Serve(l *audit.Log, w http.ResponseWriter, r *http.Request, clientAddr string, h http.Handler) {
+	if !l.Enabled() {
+		h.ServeHTTP(w, r)
+		return
+	}
+	e := &audit.Entry{Trigger: audit.Incoming, RemoteHost: clientAddr, UserAgent: UserAgent(r), API: &audit.API{Name: r.Method, Received: max(0, r.ContentLength)}}
+	out, start := &responseRecorder{ResponseWriter: w, entry: e}, time.Now()
+	h.ServeHTTP(out, r.WithContext(context.WithValue(r.Context(), contextKey{}, e)))
+	took := time.Since(start)
+	e.API.Status, e.API.StatusCode, e.API.Sent, e.API.Took, e.API.TookNS = http.StatusText(out.status), out.status, out.sent, audit.Duration(took), audit.Nanoseconds(took)
+	if !e.Changes {
+		l.RecordRead(e)
+		return
+	}
+	if l.RecordChange(e) != nil {
+		panic(http.ErrAbortHandler) // do not acknowledge a change whose audit entry is not durable
+	}
+}
+
+// maxUserAgentLen is the maximum number of User-Agent bytes in an audit entry.
+const maxUserAgentLen = 200
+
+// UserAgent returns the User-Agent header of r, truncated for the audit log.
+func UserAgent(r *http.Request) string {
+	name := r.UserAgent()
+	return name[:min(len(name), maxUserAgentLen)] // JSON encoding replaces a truncated UTF-8 sequence
+}

@@ -1,0 +1,96 @@
+package auditing
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"holdfast/identity/access"
+	"holdfast/identity/policy"
+	"holdfast/identity/sigv4"
+	"holdfast/internal/audit"
+)
+
+const (
+	// lookupTimeout limits how long a failed request spends checking whether an access key exists.
+	lookupTimeout = 200 * time.Millisecond
+	// maxCallName is the longest call name that is logged, in bytes. Real names are shorter.
+	maxCallName = 64
+	// redacted replaces text that may be a secret key.
+	redacted = "REDACTED"
+)
+
+// SetCaller records a caller whose signature was verified. It ignores anonymous callers.
+func SetCaller(e *audit.Entry, accessKey string, caller *access.Identity) {
+	if caller.Type == policy.Anonymous {
+		return
+	}
+	e.AccessKey, e.User, e.Account = accessKey, caller.CallerARN(), caller.Account.ID
+	e.ParentKeys, e.Issuer, e.Subject = caller.Lineage.Keys, caller.Lineage.Issuer, caller.Lineage.Subject
+}
+
+// SetClaimedKey records the access key specified in a request whose signature was not verified.
+func SetClaimedKey(e *audit.Entry, r *http.Request, lookup sigv4.Lookup) {
+	e.ClaimedAccessKey = redactKeyID(r.Context(), lookup, sigv4.ClaimedKey(r))
+}
+
+// SetAdminCall records the name and the caller of a request to an admin API, whether or not it will
+// be carried out. id is zero if authentication failed.
+func SetAdminCall(r *http.Request, name string, id sigv4.Identity, operator bool, lookup sigv4.Lookup) {
+	e, on := r.Context().Value(contextKey{}).(*audit.Entry)
+	if !on {
+		return
+	}
+	e.API.Name = name
+	switch {
+	case operator:
+		e.SetOperator(id.AccessKey)
+	case id.AccessKey != "":
+		SetCaller(e, id.AccessKey, access.From(id))
+	default:
+		SetClaimedKey(e, r, lookup)
+	}
+}
+
+// redactKeyID returns text, which a client sent as an access key ID, in a form that is safe to log.
+// A client that swaps its two keys sends its secret key there, so unknown text becomes "REDACTED".
+func redactKeyID(ctx context.Context, lookup sigv4.Lookup, text string) string {
+	if text == "" {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTimeout)
+	defer cancel()
+	if access.IsKeyID(ctx, lookup, text) {
+		return text
+	}
+	return redacted
+}
+
+// RedactKeyArgument returns the access key ID that was passed to a failed call, and the call's
+// error, in forms that are safe to log.
+func RedactKeyArgument(ctx context.Context, lookup sigv4.Lookup, text string, err error) (string, error) {
+	id := redactKeyID(ctx, lookup, text)
+	if id != text {
+		err = errors.New(strings.ReplaceAll(err.Error(), text, id))
+	}
+	return id, err
+}
+
+// CallName returns "api:call". The client chooses call, so text that cannot be the name of a call
+// is replaced by "Unknown".
+func CallName(api, call string) string {
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/-_?"
+	if call == "" || len(call) > maxCallName || strings.Trim(call, allowed) != "" {
+		call = "Unknown"
+	}
+	return api + ":" + call
+}
+
+// SetError records the error code of a response. It does nothing unless Serve created w.
+func SetError(w http.ResponseWriter, code string) {
+	if out, ok := w.(*responseRecorder); ok {
+		out.entry.Error = code
+	}
+}

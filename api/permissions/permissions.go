@@ -1,0 +1,38 @@
+// Package permissions describes the permissions that API routes require. Each API generates its
+// rows from its routing and authorization tables.
+package permissions
+
+import "holdfast/identity/policy"
+
+// Row is one permission that a route requires. A route that requires several has several rows.
+type Row struct {
+	API        string   // name used in the manual, such as S3 or IAM
+	Route      string   // operation name, or method and path
+	Permission string   // policy action, or a description of the allowed callers
+	Resource   string   // resource that the permission applies to
+	Headers    []string // the permission is required only if one of these is present; nil means always
+}
+
+// OperatorOnlyMessage is the error message for callers that are not the cluster operator.
+const OperatorOnlyMessage = "Only the root credentials of the server may do this."
+
+// Operator describes the only caller that may administer the cluster.
+const Operator = "root of the first account"
+
+// BucketUser is a user or role that has access to a bucket.
+type BucketUser struct {
+	Kind   string          `json:"kind"` // "user" or "role"
+	Name   string          `json:"name"`
+	Access []policy.Access `json:"access"`
+}
+
+// BucketUsers lists the principals that have access to a bucket. It does not account for request
+// conditions such as source address or time.
+type BucketUsers struct {
+	// Everyone is the access granted to anonymous callers.
+	Everyone []policy.Access `json:"everyone,omitempty"`
+	Users    []BucketUser    `json:"users"`
+	// Others is true if the bucket has a policy or ACL, which may also grant access to other
+	// accounts.
+	Others bool `json:"others,omitempty"`
+}

@@ -1,0 +1,137 @@
+package formation
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"log/slog"
+	"time"
+
+	"holdfast/erasure"
+	"holdfast/internal/id"
+	"holdfast/proto/formpb"
+)
+
+// Self describes the local node.
+type Self struct {
+	ID         id.Node
+	Name, Zone string
+	// PeerAddress, GossipAddress and S3Address are the host:port addresses advertised to other
+	// nodes.
+	PeerAddress, GossipAddress, S3Address string
+	// Paths lists the node's data directories. It is empty for a front node, which can join a
+	// cluster but not form one.
+	Paths []string
+}
+
+// Caller sends formation requests to other nodes. NewCaller returns an RPC implementation.
+type Caller interface {
+	Hello(ctx context.Context, address string, h *formpb.Hello) (*formpb.Hello, error)
+	Accept(ctx context.Context, address string, p *formpb.Plan) (*formpb.Outcome, error)
+	Decide(ctx context.Context, address string, d *formpb.Decision) (*formpb.Outcome, error)
+}
+
+// Store persists the formation state. Save must not return until the state is durable.
+type Store interface {
+	Load() (*formpb.Saved, error) // returns nil if nothing was saved
+	Save(*formpb.Saved) error
+}
+
+// ClusterParams holds the parameters of a new cluster that depend on the number of drives.
+type ClusterParams struct {
+	Scheme           erasure.Scheme
+	Groups, Replicas int // number of groups for object keys, and replicas per group
+}
+
+// Config configures a Former.
+type Config struct {
+	Self Self
+	// Expect is the number of storage nodes required to form the cluster. If it is 0, the node only
+	// joins an existing cluster.
+	Expect int
+	// PreviousClusterFile is set if the drives are empty but a file shows that this node belonged
+	// to a cluster. It is the path of that file, and Expect is then 0.
+	PreviousClusterFile string
+	// Scheme is the requested erasure scheme, or zero to choose one from the number of drives. It
+	// must be the same on all nodes.
+	Scheme erasure.Scheme
+	// Join lists the gRPC addresses (host:port) of other nodes. It may include this node's own
+	// address.
+	Join []string
+	// Resolve expands an entry of Join into host:port addresses, because one name may resolve to
+	// many nodes. If it is nil, each entry is treated as one node.
+	Resolve func(ctx context.Context, address string) []string
+	// Cluster is the cluster that this node already belongs to, if any. A member only responds to
+	// other nodes.
+	Cluster id.Cluster
+	Caller  Caller
+	Store   Store
+	// ChooseParams is called on the coordinator to choose the cluster's parameters. The scheme
+	// argument is Config.Scheme.
+	ChooseParams func(drivesPerNode []int, scheme erasure.Scheme) (ClusterParams, error)
+	// GenerateKeyring creates the sealed root key for a new cluster's plan. If it is nil, the plan
+	// has no root key.
+	GenerateKeyring func(cluster id.Cluster) ([]byte, error)
+	// Keyring returns the cluster's sealed root key for joining nodes, or nil if it is not known
+	// yet. The field is optional.
+	Keyring func() []byte
+	// Rand is the source of random IDs. It defaults to crypto/rand.
+	Rand   io.Reader
+	Logger *slog.Logger
+}
+
+// Protocol timeouts and limits.
+const (
+	// roundInterval is the time between rounds of Hello requests.
+	roundInterval = time.Second
+	// peerTTL is how long a node counts as reachable after its last message.
+	peerTTL = 5 * time.Second
+	// callTimeout is the timeout for a single RPC.
+	callTimeout = 2 * time.Second
+	// acceptTimeout is how long the coordinator waits for unresponsive nodes before it aborts a
+	// plan.
+	acceptTimeout = 20 * time.Second
+	// commitTimeout is how long the coordinator retries commit notifications. Nodes that miss the
+	// notification learn the outcome by polling.
+	commitTimeout = 5 * time.Second
+	// maxBackoff is the maximum delay after an aborted plan. The delay is random so that two
+	// coordinators do not collide repeatedly.
+	maxBackoff = 3 * time.Second
+	// logInterval is the minimum time between log messages that explain what the node is waiting
+	// for.
+	logInterval = 10 * time.Second
+	// repeatLogInterval is the time before an unchanged message is logged again.
+	repeatLogInterval = time.Minute
+	// maxConcurrentCalls is the maximum number of concurrent RPCs.
+	maxConcurrentCalls = 16
+	// maxAddresses limits the number of addresses that peers can make this node contact.
+	maxAddresses = 1024
+	// maxExpect and maxPaths limit the number of nodes in a plan and of drives per node.
+	maxExpect = 1024
+	maxPaths  = 256
+)
+
+func (c *Config) validate() error {
+	switch {
+	case c.Self.ID == (id.Node{}) || c.Self.PeerAddress == "":
+		return errors.New("formation: Config requires a node ID and a peer address")
+	case c.Caller == nil:
+		return errors.New("formation: Config requires a Caller")
+	case c.Expect < 0 || c.Expect > maxExpect || len(c.Self.Paths) > maxPaths:
+		return errors.New("formation: --expect or the number of drives is out of range")
+	case c.Expect > 0 && len(c.Self.Paths) == 0:
+		return errors.New("formation: --expect cannot be used on a node without drives, which can only join a cluster")
+	case c.Cluster.IsZero() && len(c.Self.Paths) > 0 && c.Store == nil:
+		return errors.New("formation: Config requires a Store")
+	case c.Expect > 0 && c.ChooseParams == nil:
+		return errors.New("formation: Config requires ChooseParams")
+	}
+	if c.Rand == nil {
+		c.Rand = rand.Reader
+	}
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	return nil
+}

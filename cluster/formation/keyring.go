@@ -1,0 +1,93 @@
+package formation
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"holdfast/internal/id"
+	"holdfast/internal/rpc"
+)
+
+// maxRejectedRounds is the number of consecutive rounds in which all reachable nodes must reject
+// this node's secret before AwaitKeyring fails. The nodes may not have learned of a secret rotation
+// yet.
+const maxRejectedRounds = 10
+
+// AwaitKeyring requests the sealed root key from the cluster's nodes until accept succeeds for one
+// of the responses. It fails if the reachable nodes keep rejecting this node's cluster secret.
+func (f *Participant) AwaitKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) error {
+	refused, loggedAt := 0, time.Time{}
+	for {
+		found, err := f.fetchKeyring(ctx, cluster, accept)
+		if found || ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if !errors.Is(err, rpc.ErrSecret) && !errors.Is(err, rpc.ErrSecretReplaced) {
+			refused = 0
+		} else if refused++; refused == maxRejectedRounds {
+			return fmt.Errorf("formation: fetch the cluster's root key: %w", err)
+		}
+		if now := time.Now(); now.Sub(loggedAt) >= logInterval {
+			loggedAt = now
+			f.cfg.Logger.Warn("waiting for a node of the cluster to send the root key", "error", err)
+		}
+		select {
+		case <-time.After(roundInterval):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// FetchKeyring requests the sealed root key once from every known node, and passes each response to
+// accept.
+func (f *Participant) FetchKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) error {
+	_, err := f.fetchKeyring(ctx, cluster, accept)
+	return err
+}
+
+// fetchKeyring queries every known address once. Of the errors, it prefers one from a node that may
+// have the key soon, then a rejected secret, then a connection failure.
+func (f *Participant) fetchKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) (found bool, err error) {
+	f.resolveJoinAddresses(ctx)
+	f.mu.Lock()
+	h := f.buildHello()
+	var addresses []string
+	for a, t := range f.addresses {
+		if !t.self {
+			addresses = append(addresses, a)
+		}
+	}
+	f.mu.Unlock()
+	var mu sync.Mutex
+	var notReady, refused, unreachable error
+	forEachAddress(ctx, addresses, func(ctx context.Context, address string) {
+		a, failed := f.cfg.Caller.Hello(ctx, address, h)
+		mu.Lock()
+		defer mu.Unlock()
+		switch {
+		case errors.Is(failed, rpc.ErrSecret) || errors.Is(failed, rpc.ErrSecretReplaced):
+			refused = failed
+		case failed != nil:
+			unreachable = failed
+		case !bytes.Equal(a.Cluster, cluster[:]) || len(a.Keyring) == 0:
+			notReady = fmt.Errorf("%s does not have the root key yet", address)
+		default: // pass on every response, because some may be newer than others
+			if failed = accept(a.Keyring); failed == nil {
+				found = true
+			} else {
+				notReady = failed
+			}
+		}
+	})
+	for _, err := range []error{notReady, refused, unreachable} {
+		if err != nil {
+			return found, err
+		}
+	}
+	return found, errors.New("no cluster node is known; specify one with --join")
+}

@@ -1,0 +1,260 @@
+package formation
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/internal/id"
+	"holdfast/internal/wait"
+	"holdfast/proto/formpb"
+)
+
+// Participant runs the formation protocol on one node. Once the cluster exists, it reports the
+// cluster ID to joining nodes. It is safe for concurrent use.
+type Participant struct {
+	cfg  Config
+	wake chan struct{} // capacity 1; signals a phase change
+
+	mu            sync.Mutex
+	saved         *formpb.Saved // mirrors the state on stable storage
+	member        id.Cluster
+	peers         map[id.Node]*peerState
+	addresses     map[string]*addressState
+	joinAddresses []string                         // the --join addresses and the addresses they resolve to
+	resolvedAt    time.Time                        // when joinAddresses was last resolved
+	verdicts      map[id.Node]formpb.Hello_Verdict // responses about the accepted plan, received after accepting it
+	acceptedAt    time.Time                        // when the plan was accepted
+	notBefore     time.Time                        // earliest time at which this node may propose a plan
+	lastEligible  string                           // IDs of the eligible nodes in the previous round
+	loggedAt      time.Time
+	lastLogged    string
+}
+
+// peerState holds the latest Hello from a node and the time it arrived.
+type peerState struct {
+	hello *formpb.Hello
+	at    time.Time
+}
+
+// addressState holds the result of the last call to an address.
+type addressState struct {
+	err  error
+	self bool // the address belongs to this node
+	node id.Node
+	// gossip is the node's gossip address, and next is when to refresh it.
+	gossip string
+	next   time.Time
+}
+
+// New returns a Participant that resumes from the saved state. It can respond to requests
+// immediately, but initiates nothing until Run is called.
+func New(cfg Config) (*Participant, error) {
+	if err := cfg.validate(); err != nil {
+		return nil, err
+	}
+	f := &Participant{cfg: cfg, wake: make(chan struct{}, 1), saved: &formpb.Saved{}, member: cfg.Cluster,
+		peers: map[id.Node]*peerState{}, addresses: map[string]*addressState{}, verdicts: map[id.Node]formpb.Hello_Verdict{}}
+	f.setJoinAddresses(cfg.Join)
+	if cfg.Store == nil {
+		return f, nil
+	}
+	saved, err := cfg.Store.Load()
+	if err != nil {
+		return nil, err
+	}
+	if saved != nil {
+		f.saved = saved
+	}
+	return f, f.resume()
+}
+
+// resume restores the in-memory state from the saved plan.
+func (f *Participant) resume() error {
+	p := f.saved.Plan
+	if p == nil {
+		return nil
+	}
+	plan, err := parsePlan(p)
+	if err != nil {
+		return fmt.Errorf("formation: invalid saved plan: %w", err)
+	}
+	if f.saved.Phase == formpb.Phase_COMMITTED && plan.Cluster == f.member {
+		f.member = id.Cluster{} // the drives are formatted, but MarkJoined was not called
+	}
+	f.acceptedAt = time.Now()
+	for _, n := range p.Nodes {
+		f.addAddress(n.Info.GetPeerAddress())
+	}
+	return nil
+}
+
+// addAddress adds an address to contact. f.mu must be held, except during construction.
+func (f *Participant) addAddress(address string) {
+	if address == "" || address == f.cfg.Self.PeerAddress || len(f.addresses) >= maxAddresses || len(address) > 261 {
+		return
+	}
+	if f.addresses[address] == nil {
+		f.addresses[address] = &addressState{}
+	}
+}
+
+// resolveJoinAddresses resolves the --join names again. It does nothing if they were resolved
+// recently, because gossip requests seeds frequently.
+func (f *Participant) resolveJoinAddresses(ctx context.Context) {
+	f.mu.Lock()
+	recent := time.Since(f.resolvedAt) < seedRetryInterval
+	f.mu.Unlock()
+	if recent {
+		return
+	}
+	all := slices.Clone(f.cfg.Join)
+	if f.cfg.Resolve != nil {
+		for _, a := range f.cfg.Join {
+			if behind := f.cfg.Resolve(ctx, a); len(behind) > 1 {
+				all = append(all, behind...)
+			}
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.resolvedAt = time.Now()
+	f.setJoinAddresses(all)
+}
+
+// setJoinAddresses replaces the set of --join addresses. f.mu must be held, except during
+// construction.
+func (f *Participant) setJoinAddresses(addresses []string) {
+	for _, a := range f.joinAddresses {
+		if !slices.Contains(addresses, a) {
+			delete(f.addresses, a)
+		}
+	}
+	for _, a := range addresses {
+		f.addAddress(a)
+	}
+	f.joinAddresses = addresses
+}
+
+// unreachableAddresses returns the --join addresses whose last call failed. f.mu must be held.
+func (f *Participant) unreachableAddresses() (all []string) {
+	for _, a := range f.joinAddresses {
+		if t := f.addresses[a]; t != nil && t.err != nil {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+// phase returns this node's protocol phase. f.mu must be held.
+func (f *Participant) phase() formpb.Phase {
+	if !f.member.IsZero() {
+		return formpb.Phase_MEMBER
+	}
+	if f.saved.Phase == formpb.Phase_MEMBER { // saved by a cluster whose drives are no longer here
+		return formpb.Phase_IDLE
+	}
+	return f.saved.Phase
+}
+
+// buildHello returns a Hello that describes this node's current state. f.mu must be held.
+func (f *Participant) buildHello() *formpb.Hello {
+	s := f.cfg.Self
+	h := &formpb.Hello{
+		Self:   &formpb.Info{Id: s.ID[:], Name: s.Name, Zone: s.Zone, PeerAddress: s.PeerAddress, GossipAddress: s.GossipAddress, S3Address: s.S3Address, Paths: s.Paths},
+		Expect: uint32(f.cfg.Expect), K: uint32(f.cfg.Scheme.K), M: uint32(f.cfg.Scheme.M), Phase: f.phase(),
+	}
+	switch h.Phase {
+	case formpb.Phase_MEMBER:
+		h.Cluster = f.member[:]
+	case formpb.Phase_ACCEPTED, formpb.Phase_COMMITTED:
+		h.PlanId, h.Cluster = f.saved.Plan.Id, f.saved.Plan.Cluster
+	}
+	for a := range f.addresses {
+		h.Known = append(h.Known, a)
+	}
+	slices.Sort(h.Known)
+	return h
+}
+
+// planVerdict returns what this node knows about a plan that a peer has accepted. f.mu must be
+// held.
+func (f *Participant) planVerdict(planID, cluster []byte) formpb.Hello_Verdict {
+	phase := f.phase()
+	switch {
+	case len(planID) == 0:
+		return formpb.Hello_UNASKED
+	case phase == formpb.Phase_MEMBER && bytes.Equal(f.member[:], cluster):
+		return formpb.Hello_HOLDS
+	case phase != formpb.Phase_ACCEPTED && phase != formpb.Phase_COMMITTED, !bytes.Equal(f.saved.Plan.Id, planID):
+		return formpb.Hello_UNKNOWN
+	case phase == formpb.Phase_COMMITTED:
+		return formpb.Hello_HOLDS
+	}
+	return formpb.Hello_PENDING
+}
+
+// recordHello validates and stores a peer's Hello, and returns the peer's ID. f.mu must be held.
+func (f *Participant) recordHello(h *formpb.Hello) (id.Node, error) {
+	n, err := id.FromBytes[id.Node](h.GetSelf().GetId())
+	if err != nil || len(h.Self.Paths) > maxPaths || len(h.Known) > maxAddresses {
+		return n, fmt.Errorf("formation: invalid Hello message")
+	}
+	if n == f.cfg.Self.ID {
+		return n, nil
+	}
+	if f.peers[n] == nil && len(f.peers) >= maxAddresses {
+		return n, fmt.Errorf("formation: more than %d nodes", maxAddresses)
+	}
+	f.peers[n] = &peerState{hello: h, at: time.Now()}
+	f.addAddress(h.Self.PeerAddress)
+	if f.phase() != formpb.Phase_MEMBER { // a member does not contact further nodes
+		for _, a := range h.Known {
+			f.addAddress(a)
+		}
+	}
+	return n, nil
+}
+
+// savePhase durably stores the phase and the plan. f.mu must be held.
+func (f *Participant) savePhase(phase formpb.Phase, plan *formpb.Plan) error {
+	next := &formpb.Saved{Sequence: f.saved.Sequence + 1, Phase: phase, Plan: plan}
+	if err := f.cfg.Store.Save(proto.CloneOf(next)); err != nil {
+		return fmt.Errorf("formation: save plan: %w", err)
+	}
+	f.saved = next
+	if phase == formpb.Phase_ACCEPTED {
+		f.acceptedAt = time.Now()
+		clear(f.verdicts)
+	}
+	wait.Signal(f.wake)
+	return nil
+}
+
+// MarkJoined records that this node belongs to the cluster. Call it once the drives are formatted
+// and their groups have started. The node then reports the cluster to joining nodes, and skips
+// formation on later starts.
+func (f *Participant) MarkJoined(cluster id.Cluster) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.saved.Phase == formpb.Phase_COMMITTED {
+		if err := f.savePhase(formpb.Phase_MEMBER, nil); err != nil {
+			return err
+		}
+	}
+	f.member = cluster
+	return nil
+}
+
+func nodeName(i *formpb.Info) string {
+	name := i.GetName()
+	if name == "" {
+		name = fmt.Sprintf("%x", i.GetId())
+	}
+	return fmt.Sprintf("%s (%s)", name, i.GetPeerAddress())
+}

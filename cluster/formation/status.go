@@ -1,0 +1,201 @@
+package formation
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/id"
+	"holdfast/internal/rpc"
+	"holdfast/proto/formpb"
+)
+
+// logWaitReason logs what formation is waiting for, at most once per logInterval.
+func (f *Participant) logWaitReason() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := time.Now()
+	if now.Sub(f.loggedAt) < logInterval || f.hasCluster() {
+		return
+	}
+	text := f.waitReason(now)
+	if text == f.lastLogged && now.Sub(f.loggedAt) < repeatLogInterval {
+		return
+	}
+	f.loggedAt, f.lastLogged = now, text
+	f.cfg.Logger.Warn(text)
+}
+
+// hasCluster reports whether this node has formed or joined a cluster. f.mu must be held.
+func (f *Participant) hasCluster() bool {
+	return f.phase() == formpb.Phase_MEMBER || f.phase() == formpb.Phase_COMMITTED
+}
+
+// WaitReason describes which nodes formation is waiting for and what an operator can do. It returns
+// "" once this node has a cluster.
+func (f *Participant) WaitReason() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.hasCluster() {
+		return ""
+	}
+	return f.waitReason(time.Now())
+}
+
+// UnreachableNodes returns the shortest unambiguous names of the --join addresses whose last call
+// failed.
+func (f *Participant) UnreachableNodes() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return shortNames(f.unreachableAddresses())
+}
+
+func (f *Participant) waitReason(now time.Time) string {
+	silent := f.unreachableAddresses()
+	text := "waiting for " + FormatMissing(1, shortNames(silent), "node") + " to join its cluster; to form a new cluster, set --expect"
+	if f.cfg.PreviousClusterFile != "" {
+		text = "all drives are empty, but this node previously belonged to a cluster: waiting for " + FormatMissing(1, shortNames(silent), "node") + " of that cluster. Check that the drives are mounted; to form a new cluster, delete " + f.cfg.PreviousClusterFile + " on all nodes and restart them"
+	}
+	switch {
+	case f.phase() == formpb.Phase_ACCEPTED:
+		text = f.planWaitReason(now)
+	case f.cfg.Expect > 0:
+		var here []string
+		in := f.eligibleNodes(now)
+		for _, i := range in {
+			here = append(here, cmp.Or(i.GetName(), i.GetPeerAddress()))
+		}
+		switch missing := f.cfg.Expect - len(in); {
+		case missing > 0:
+			text = "waiting for " + FormatMissing(missing, shortNames(silent), "node") + " to form the cluster; here: " + strings.Join(here, ", ")
+		case len(silent) >= f.cfg.Expect:
+			text = "waiting for " + strings.Join(shortNames(silent), ", ") + " to respond, because a cluster may already exist there. Start the missing nodes, or remove them from --join"
+		default:
+			text = fmt.Sprintf("all %d nodes are here; waiting for %s to form the cluster", f.cfg.Expect, here[0])
+		}
+	}
+	if problems := f.problems(now); len(problems) > 0 {
+		text += "; " + strings.Join(problems, "; ")
+	}
+	return text
+}
+
+// FormatMissing describes n missing items, given the names of the candidates, for example "2 of
+// node3, node4, node5". If there are no names, it uses noun instead, as in "2 more nodes".
+func FormatMissing(n int, names []string, noun string) string {
+	list := strings.Join(names, ", ")
+	switch more := n - len(names); {
+	case more == 1 && list == "":
+		return "1 more " + noun
+	case more > 0 && list == "":
+		return fmt.Sprintf("%d more %ss", more, noun)
+	case more > 0:
+		return fmt.Sprintf("%s and %d more", list, more)
+	case more == 0:
+		return list
+	}
+	return fmt.Sprintf("%d of %s", n, list)
+}
+
+// shortNames strips the ports from addresses if the hosts alone are unique.
+func shortNames(addresses []string) (hosts []string) {
+	for _, a := range addresses {
+		host, _, err := net.SplitHostPort(a)
+		if err != nil || slices.Contains(hosts, host) {
+			return addresses
+		}
+		hosts = append(hosts, host)
+	}
+	return hosts
+}
+
+// problems describes the obstacles to formation, other than nodes that have not started yet. f.mu
+// must be held.
+func (f *Participant) problems(now time.Time) (all []string) {
+	causes := map[string][]string{} // addresses by reason
+	var mismatched []string
+	peers := 0 // peers with the same secret
+	for a, t := range f.addresses {
+		switch {
+		case t.self:
+		case t.err == nil:
+			if t.node != (id.Node{}) {
+				peers++
+			}
+		case errors.Is(t.err, rpc.ErrSecret) && !errors.Is(t.err, rpc.ErrFormerSecret):
+			mismatched = append(mismatched, a)
+		default:
+			if reason := failureReason(t.err, a); reason != "" {
+				causes[reason] = append(causes[reason], a)
+			}
+		}
+	}
+	for reason, at := range causes {
+		slices.Sort(at)
+		all = append(all, strings.Join(at, ", ")+": "+reason)
+	}
+	if len(mismatched) > 0 {
+		slices.Sort(mismatched)
+		all = append(all, secretMismatchAdvice(shortNames(mismatched), peers))
+	}
+	for _, s := range f.peers {
+		if now.Sub(s.at) <= peerTTL && s.hello.Phase == formpb.Phase_IDLE && len(s.hello.Self.Paths) > 0 && f.cfg.Expect > 0 {
+			if m := f.configMismatch(s.hello); m != "" {
+				all = append(all, m)
+			}
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+// secretMismatchAdvice explains how to fix nodes whose cluster secret differs from this node's. It
+// recommends changing the minority. matching is the number of other nodes that share this node's
+// secret.
+func secretMismatchAdvice(mismatched []string, matching int) string {
+	names := strings.Join(mismatched, ", ")
+	switch {
+	case matching >= len(mismatched):
+		return fmt.Sprintf("a different cluster secret is in use on %s: copy %s from this node to %[1]s, and restart the server there", names, rpc.SecretFiles)
+	case matching == 0 && len(mismatched) > 1:
+		return fmt.Sprintf("this node has a different cluster secret from %s: copy %s from %s to this node, and restart the server here", names, rpc.SecretFiles, mismatched[0])
+	}
+	return fmt.Sprintf("this node has a different cluster secret from %s: copy %s from a node of the cluster to the nodes that differ, and restart the server there", names, rpc.SecretFiles)
+}
+
+// failureReason returns a short description of a failed call. It returns "" for a refused
+// connection, which is normal before a node has started.
+func failureReason(err error, address string) string {
+	text := err.Error()
+	if strings.HasSuffix(text, "connection refused") {
+		return ""
+	}
+	if _, reason, found := strings.Cut(text, " at "+address+": "); found { // strip the name of the RPC
+		text = strings.TrimPrefix(strings.TrimPrefix(reason, "rpc: "), "not sent, ")
+		text = strings.TrimPrefix(text, "rpc: peer "+address+": ")
+	}
+	return text
+}
+
+func (f *Participant) planWaitReason(now time.Time) string {
+	p := f.saved.Plan
+	if bytes.Equal(p.Coordinator, f.cfg.Self.ID[:]) {
+		return "waiting for all nodes to accept the plan for the new cluster"
+	}
+	name := fmt.Sprintf("%x", p.Coordinator)
+	for _, n := range p.Nodes {
+		if bytes.Equal(n.Info.Id, p.Coordinator) {
+			name = nodeName(n.Info)
+		}
+	}
+	text := "waiting for " + name + " to confirm the new cluster"
+	if now.Sub(f.acceptedAt) > time.Minute {
+		text += "; no data is stored yet. If that node has failed permanently, stop all nodes, delete node.json and forming.json in their data directories, and start them again"
+	}
+	return text
+}

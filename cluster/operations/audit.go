@@ -1,0 +1,129 @@
+package operations
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"time"
+
+	"holdfast/cluster"
+	"holdfast/internal/audit"
+	"holdfast/internal/kind"
+	"holdfast/proto/metapb"
+)
+
+// auditTimeout is the timeout for searching one node's audit files, which may be gigabytes in size.
+const auditTimeout = 50 * time.Second
+
+// AuditPage is a page of audit log entries from all nodes, newest first.
+type AuditPage struct {
+	Lines []json.RawMessage `json:"lines"`
+	// More is set if there are older matching entries. To fetch them, repeat the search with the
+	// time of the last entry as "until".
+	More bool `json:"more"`
+	// Complete is the earliest time from which all searched logs still have every entry.
+	Complete time.Time `json:"complete_since"`
+	// ChangesComplete is like Complete, but considers only entries for changes.
+	ChangesComplete time.Time `json:"changes_since,omitzero"`
+	// Missing lists the nodes that did not respond or have no audit log.
+	Missing []string `json:"missing,omitempty"`
+}
+
+// Audit searches the audit logs of all nodes.
+func (o *Operator) Audit(ctx context.Context, f audit.Filter) (AuditPage, error) {
+	if f.Limit <= 0 || f.Limit > audit.MaxResults {
+		f.Limit = audit.MaxResults
+	}
+	var all []audit.SearchResult
+	var missing []string
+	if o.cfg.Audit == nil {
+		missing = append(missing, o.localNodeName())
+	} else {
+		found, err := o.cfg.Audit.Search(f)
+		if err != nil {
+			return AuditPage{}, kind.Wrap(kind.Unavailable, err, "operations: search the audit log")
+		}
+		all = append(all, found)
+	}
+	var mu sync.Mutex
+	forEachNodeWithTimeout(ctx, o.otherLiveNodes(), auditTimeout, func(ctx context.Context, _ int, n *cluster.NodeView) {
+		found, err := callNode[audit.SearchResult](ctx, o, n, methodAudit, f)
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil { // the node is down, runs an older release, or has no audit log
+			missing = append(missing, cmp.Or(n.Name, n.ID.String()))
+			return
+		}
+		all = append(all, found)
+	})
+	for _, n := range o.cfg.Layout.View().Nodes {
+		if !n.Alive && !n.Local && n.ID != o.cfg.Node && !n.Removed && n.State != metapb.Node_GONE {
+			missing = append(missing, cmp.Or(n.Name, n.ID.String()))
+		}
+	}
+	page := mergeAuditResults(all, f.Limit)
+	slices.Sort(missing)
+	page.Missing = missing
+	return page, nil
+}
+
+func (o *Operator) localNodeName() string {
+	for _, n := range o.cfg.Layout.View().Nodes {
+		if n.ID == o.cfg.Node || n.Local {
+			return n.Name
+		}
+	}
+	return o.cfg.Node.String()
+}
+
+// searchLocalAudit searches this node's audit log on behalf of another node.
+func (o *Operator) searchLocalAudit(f *audit.Filter) (audit.SearchResult, error) {
+	if o.cfg.Audit == nil {
+		return audit.SearchResult{}, kind.New(kind.NotFound, "operations: this node has no audit log")
+	}
+	return o.cfg.Audit.Search(*f)
+}
+
+// mergeAuditResults merges the nodes' entries, newest first. If a node's result was truncated,
+// entries older than its last one are deferred to the next page so that none are skipped.
+func mergeAuditResults(all []audit.SearchResult, limit int) AuditPage {
+	type line struct {
+		at   time.Time
+		text json.RawMessage
+	}
+	var lines []line
+	var until time.Time
+	page := AuditPage{Lines: []json.RawMessage{}}
+	for _, found := range all {
+		if found.Begins.After(page.Complete) {
+			page.Complete = found.Begins
+		}
+		if since := cmp.Or(found.ChangesBegin, found.Begins); since.After(page.ChangesComplete) {
+			page.ChangesComplete = since
+		}
+		var last time.Time
+		for _, text := range found.Lines {
+			var e struct {
+				Time time.Time `json:"time"`
+			}
+			if json.Unmarshal(text, &e) == nil {
+				lines, last = append(lines, line{e.Time, text}), e.Time
+			}
+		}
+		if found.More && last.After(until) {
+			until, page.More = last, true
+		}
+	}
+	slices.SortStableFunc(lines, func(a, b line) int { return cmp.Or(b.at.Compare(a.at), bytes.Compare(a.text, b.text)) })
+	for _, l := range lines {
+		if len(page.Lines) == limit || l.at.Before(until) {
+			page.More = true
+			break
+		}
+		page.Lines = append(page.Lines, l.text)
+	}
+	return page
+}

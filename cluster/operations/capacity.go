@@ -1,0 +1,117 @@
+package operations
+
+import (
+	"fmt"
+
+	"holdfast/cluster"
+	"holdfast/cluster/placement"
+	"holdfast/cluster/shardmove"
+	"holdfast/internal/quantity"
+)
+
+const (
+	// largeWrite is the size in bytes of an object or part that the cluster should be able to store.
+	largeWrite = 64 << 20
+	// largeWriteDivisor reduces largeWrite to this fraction of a very small cluster.
+	largeWriteDivisor = 100
+)
+
+// Capacity returns the capacity of the cluster from this node's view, without querying other nodes.
+func (o *Operator) Capacity() Capacity {
+	p := clusterState{DriveSet: shardmove.NewDriveSet(withStandaloneNode(o.cfg.Layout.View()))}
+	return p.capacity()
+}
+
+func (p *clusterState) capacity() (c Capacity) {
+	total, free := fileSystemSet{}, fileSystemSet{}
+	online := int64(0)
+	for _, d := range p.filterDrives(isInUse) {
+		if p.Disposition(d.ID) != shardmove.Staying {
+			continue
+		}
+		if !total.testAndAdd(d) {
+			c.Total += d.Status.TotalBytes
+		}
+		if p.Alive(d.ID) && !free.testAndAdd(d) { // One drive of a file system can fail alone.
+			c.Free += d.Status.FreeBytes
+			online += d.Status.TotalBytes
+		}
+	}
+	c.Away = c.Total - online
+	if s := p.View.Scheme; s.K > 0 {
+		pools, width := p.placementPools()
+		c.UsableFree = p.objectBytes(pools, width)
+		// The growth forecast uses Usable minus UsableFree, which must therefore depend only on
+		// used space.
+		c.Usable = c.UsableFree + (c.Total-c.Free)/int64(s.Shards())*int64(s.K)
+	}
+	return c
+}
+
+// availableBytes returns the free space of a drive above its reserve.
+func availableBytes(d *cluster.DriveView) int64 {
+	if d.Status.ReadOnly {
+		return 0
+	}
+	return max(0, d.Status.FreeBytes-d.Status.ReserveBytes)
+}
+
+// placementPools groups the online, non-draining drives by file system. width is the number of
+// shards that a write places while no drive is full. It is less than the scheme's shard count if
+// too many drives are offline.
+func (p *clusterState) placementPools() (pools []placement.Pool, width int) {
+	index := map[fileSystem]int{}
+	for _, c := range p.candidates(nil) {
+		if !c.Healthy || !p.Alive(c.ID) {
+			continue
+		}
+		d := p.Drive(c.ID)
+		key := fileSystem{d.Node, d.Status.FileSystem}
+		i, ok := index[key]
+		if !ok || key.fsID == 0 {
+			i, pools = len(pools), append(pools, placement.Pool{})
+			index[key] = i
+		}
+		c.Healthy = !d.Status.ReadOnly
+		pools[i].Drives, pools[i].Free = append(pools[i].Drives, c), max(pools[i].Free, availableBytes(d))
+		width++
+	}
+	return pools, max(min(width, p.View.Scheme.Shards()), p.View.Scheme.WriteQuorum())
+}
+
+// objectBytes returns how many bytes of objects fit into pools if each write places width shards.
+func (p *clusterState) objectBytes(pools []placement.Pool, width int) int64 {
+	return placement.Capacity(pools, width, p.View.Scheme.M) * int64(p.View.Scheme.K)
+}
+
+// spaceProblems reports when large writes can no longer be placed. Drives need not be marked as
+// full for that: a drive rejects any shard that would reach into its reserve.
+func (p *clusterState) spaceProblems(c Capacity) []string {
+	s, large := p.View.Scheme, min(largeWrite, c.Total/largeWriteDivisor)
+	// Unavailable drives are reported by listProblems.
+	if c.UsableFree >= large || s.K == 0 || p.writeTolerance(driveDomain) < 0 {
+		return nil
+	}
+	const advice = "Delete objects or add drives"
+	if pools, _ := p.placementPools(); p.objectBytes(pools, s.WriteQuorum()) < large {
+		return []string{fmt.Sprintf("large writes fail, because too few drives have free space above their reserve: scheme %s needs %d. %s",
+			s, s.WriteQuorum(), advice)}
+	}
+	return []string{fmt.Sprintf("large objects are written with reduced redundancy, because fewer than %d drives have free space above their reserve. %s",
+		s.Shards(), advice)}
+}
+
+// strandedSpace reports when placement cannot use more than half of the free space.
+func (p *clusterState) strandedSpace(c Capacity) []string {
+	pools, width := p.placementPools()
+	free := int64(0)
+	for _, pool := range pools {
+		free += pool.Free
+	}
+	stranded := free - c.UsableFree/int64(p.View.Scheme.K)*int64(width)
+	if stranded <= max(free/2, largeWrite) || p.writeTolerance(driveDomain) < 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s of free space cannot be used, because each object needs %d drives and the others fill up first. "+
+		"Give drives, nodes and zones similar capacities", quantity.FormatBytes(stranded), width)}
+}

@@ -1,0 +1,157 @@
+package operations
+
+import (
+	"context"
+	"fmt"
+
+	"holdfast/cluster"
+	"holdfast/cluster/shardmove"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/internal/quantity"
+	"holdfast/meta"
+	"holdfast/proto/metapb"
+)
+
+// Change is the result of an operation on a drive or node.
+type Change struct {
+	// Changed is false if the drive or node was already in the requested state.
+	Changed bool   `json:"changed"`
+	What    string `json:"what"` // "drive" or "node"
+	ID      string `json:"id"`
+	State   string `json:"state"` // state after the operation
+	Message string `json:"message"`
+	// Warnings lists risks and follow-up steps for the operator.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// newDriveChange returns a Change whose message is the drive's name followed by the formatted text.
+func (p *clusterState) newDriveChange(d *cluster.DriveView, changed bool, state, format string, args ...any) Change {
+	name := fmt.Sprintf("drive %s (%s:%s) ", d.ID.String()[:shortIDLen], p.nodeName(d.Node), d.Status.Path)
+	return Change{Changed: changed, What: "drive", ID: d.ID.String(), State: state, Message: name + fmt.Sprintf(format, args...)}
+}
+
+func (p *clusterState) newNodeChange(n *cluster.NodeView, changed bool, state, format string, args ...any) Change {
+	return Change{Changed: changed, What: "node", ID: n.ID.String(), State: state, Message: "node " + p.nodeName(n.ID) + " " + fmt.Sprintf(format, args...)}
+}
+
+// applyChange calls decide with the latest layout, and retries if it conflicts with a concurrent
+// change.
+func (o *Operator) applyChange(ctx context.Context, decide func(p *clusterState) (Change, error)) (Change, error) {
+	for try := 1; ; try++ {
+		p, err := o.latestState(ctx)
+		if err != nil {
+			return Change{}, err
+		}
+		c, err := decide(p)
+		if kind.Is(err, kind.Conflict) && try < maxAttempts {
+			continue
+		}
+		if err == nil && c.Changed {
+			o.awaitLayoutChange(ctx)
+		}
+		return c, asRejection(err)
+	}
+}
+
+// awaitLayoutChange announces a layout change to all nodes and waits until this node's View
+// includes it, so that the caller can read its own write.
+func (o *Operator) awaitLayoutChange(ctx context.Context) {
+	o.cfg.Layout.NotifyLayoutChanged()
+	ctx, cancel := context.WithTimeout(ctx, layoutWaitTimeout)
+	defer cancel()
+	a, err := o.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
+	if err == nil {
+		err = o.cfg.Layout.WaitLayout(ctx, a.GetLayout().GetVersion())
+	}
+	if err != nil { // the change is committed and will become visible shortly
+		o.cfg.Logger.DebugContext(ctx, "layout change is not visible on this node yet", "error", err)
+	}
+}
+
+// checkCanMoveData returns an error on a standalone server without a rebalancer, where a drain
+// would never finish.
+func (o *Operator) checkCanMoveData() error {
+	if o.cfg.Dial == nil && o.cfg.Rebalance == nil {
+		return reject(CodeUnsupported, "a standalone server cannot move data between nodes: start it as a node of a cluster (--join or --expect)")
+	}
+	return nil
+}
+
+// checkEnoughDrives returns an error if the drives that remain without leaving are too few for the
+// erasure scheme or for a group's replicas.
+func (p *clusterState) checkEnoughDrives(leaving map[id.Drive]bool) error {
+	before := len(p.filterDrives(func(d *cluster.DriveView) bool { return p.Disposition(d.ID) == shardmove.Staying }))
+	after := len(p.filterDrives(func(d *cluster.DriveView) bool { return p.Disposition(d.ID) == shardmove.Staying && !leaving[d.ID] }))
+	if n := p.View.Scheme.Shards(); after < n {
+		return reject(CodeTooFewDrives, "scheme %s needs %d drives; there are %d now, and only %d would remain. Add %s first, with `holdfast admin drive add` or another node",
+			p.View.Scheme, n, before, after, pluralize(n-after, "drive"))
+	}
+	if n := p.maxVoters(); after < n {
+		return reject(CodeTooFewDrives, "each metadata group needs %d drives; there are %d now, and only %d would remain. Add %s first", n, before, after, pluralize(n-after, "drive"))
+	}
+	return nil
+}
+
+func pluralize(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// drainWarnings returns warnings about draining the given drives.
+func (p *clusterState) drainWarnings(leaving map[id.Drive]bool) (all []string) {
+	warn := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+	for i := range p.View.Drives {
+		if d := &p.View.Drives[i]; leaving[d.ID] && !p.Alive(d.ID) {
+			warn("drive %s is unreachable: its data is rebuilt from the other drives, not copied", d.ID.String()[:shortIDLen])
+		}
+	}
+	takers, free, used := p.drainSpace(leaving)
+	if n := p.View.Scheme.Shards(); takers < n {
+		warn("only %s can take data now, and scheme %s needs %d: some data waits until more drives are available", pluralize(takers, "other drive"), p.View.Scheme, n)
+	}
+	if used > free {
+		warn("the other drives may fill up: up to %s must move, and they have %s free. Add drives", quantity.FormatBytes(used), quantity.FormatBytes(free))
+	}
+	if p.View.Settings.GetRebalancePaused() {
+		warn("data movement is paused; to start, run `holdfast admin rebalance resume`")
+	}
+	had := map[string]bool{}
+	for _, s := range p.placementProblems(nil) {
+		had[s] = true
+	}
+	for _, s := range p.placementProblems(leaving) {
+		if !had[s] {
+			warn("after the drain: %s", s)
+		}
+	}
+	return all
+}
+
+func (o *Operator) setDriveState(ctx context.Context, d id.Drive, removed bool, to metapb.Drive_State, from ...metapb.Drive_State) error {
+	return shardmove.SetDriveState(ctx, o.cfg.Metadata, o.cfg.Now().UnixMilli(), d, removed, to, from...)
+}
+
+func (o *Operator) setNodeState(ctx context.Context, n id.Node, removed bool, to metapb.Node_State, from ...metapb.Node_State) error {
+	_, err := o.cfg.Metadata.Apply(ctx, meta.SystemGroup, &metapb.Command{NowMs: o.cfg.Now().UnixMilli(), Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{
+		Node: &metapb.Node{Id: n[:], State: to, Removed: removed}, StateOnly: true, IfState: from}}})
+	return err
+}
+
+// recheckEnoughDrives repeats checkEnoughDrives after a drain was recorded, and calls undo if the
+// check fails. Of two concurrent drains, the later one sees both.
+func (o *Operator) recheckEnoughDrives(ctx context.Context, undo func() error) error {
+	p, err := o.latestState(ctx)
+	if err != nil {
+		return nil // the first check passed, and any concurrent change rechecks too
+	}
+	if err := p.checkEnoughDrives(nil); err != nil {
+		if undone := undo(); undone != nil {
+			return fmt.Errorf("operations: %w; rollback also failed: %w", err, undone)
+		}
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+package operations
+
+import (
+	"context"
+	"slices"
+
+	"holdfast/cluster"
+	"holdfast/cluster/placement"
+	"holdfast/cluster/shardmove"
+	"holdfast/erasure"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/meta"
+	"holdfast/meta/fsm"
+	"holdfast/meta/replica"
+	"holdfast/proto/metapb"
+)
+
+// clusterState is the snapshot of the cluster on which an operation is based.
+type clusterState struct {
+	*shardmove.DriveSet
+	groups []replica.GroupStatus
+	advice map[id.Drive]string // operator advice for drives that failed to open
+}
+
+// latestState reads the current layout from the system group and combines it with the liveness
+// information in the View.
+func (o *Operator) latestState(ctx context.Context) (*clusterState, error) {
+	a, err := o.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
+	if err != nil {
+		return nil, err
+	}
+	l := a.GetLayout()
+	if l.GetCluster() == nil {
+		return nil, kind.New(kind.Unavailable, "operations: the cluster is not formed yet")
+	}
+	v := withStandaloneNode(mergeLayout(*o.cfg.Layout.View(), l))
+	return &clusterState{DriveSet: shardmove.NewDriveSet(v), groups: o.cfg.Groups.Status(ctx).Groups}, nil
+}
+
+// cachedState returns the cluster state from this node's View, which may be slightly stale.
+func (o *Operator) cachedState(ctx context.Context) *clusterState {
+	return &clusterState{DriveSet: shardmove.NewDriveSet(withStandaloneNode(o.cfg.Layout.View())), groups: o.cfg.Groups.Status(ctx).Groups}
+}
+
+// withStandaloneNode assigns drives that have no node to the only node in v. A standalone server
+// does not record a node in the layout.
+func withStandaloneNode(v *cluster.View) *cluster.View {
+	hasNoNode := func(d cluster.DriveView) bool { return d.Node == id.Node{} }
+	if len(v.Nodes) != 1 || !slices.ContainsFunc(v.Drives, hasNoNode) {
+		return v
+	}
+	c := *v
+	c.Drives = slices.Clone(v.Drives)
+	for i := range c.Drives {
+		if hasNoNode(c.Drives[i]) {
+			c.Drives[i].Node = v.Nodes[0].ID
+		}
+	}
+	return &c
+}
+
+// mergeLayout returns a copy of v, updated with a layout that may be newer.
+func mergeLayout(v cluster.View, l *metapb.ClusterLayout) *cluster.View {
+	v.Version, v.Level = l.Version, fsm.ClusterLevel(l.Cluster)
+	v.Scheme = erasure.Scheme{K: int(l.Cluster.K), M: int(l.Cluster.M)}
+	v.Settings = l.Settings
+	v.Nodes, v.Drives = slices.Clone(v.Nodes), slices.Clone(v.Drives)
+	for _, n := range l.Nodes {
+		name, err := id.FromBytes[id.Node](n.Id)
+		if err != nil {
+			continue
+		}
+		i := slices.IndexFunc(v.Nodes, func(x cluster.NodeView) bool { return x.ID == name })
+		if i < 0 {
+			v.Nodes = append(v.Nodes, cluster.NewNodeView(name, n))
+			i = len(v.Nodes) - 1
+		}
+		v.Nodes[i].State, v.Nodes[i].Removed = n.State, n.Removed
+	}
+	for _, d := range l.Drives {
+		name, err := id.FromBytes[id.Drive](d.Id)
+		if err != nil {
+			continue
+		}
+		i := slices.IndexFunc(v.Drives, func(x cluster.DriveView) bool { return x.ID == name })
+		if i < 0 {
+			view := cluster.DriveView{ID: name, Zone: d.Zone, CapacityBytes: int64(d.CapacityBytes)}
+			view.Node, _ = id.FromBytes[id.Node](d.Node)
+			view.Status.ID, view.Status.Path, view.Status.TotalBytes = name, d.Path, int64(d.CapacityBytes)
+			v.Drives = append(v.Drives, view)
+			i = len(v.Drives) - 1
+		}
+		v.Drives[i].State, v.Drives[i].Removed = d.State, d.Removed
+	}
+	return &v
+}
+
+func (p *clusterState) nodeByID(n id.Node) *cluster.NodeView {
+	for i := range p.View.Nodes {
+		if p.View.Nodes[i].ID == n {
+			return &p.View.Nodes[i]
+		}
+	}
+	return nil
+}
+
+// nodeName returns a node's display name, or its short ID if it has no name.
+func (p *clusterState) nodeName(n id.Node) string {
+	if v := p.nodeByID(n); v != nil && v.Name != "" {
+		return v.Name
+	}
+	return n.String()[:shortIDLen]
+}
+
+// drivesOf returns the drives of a node.
+func (p *clusterState) drivesOf(n id.Node) (all []*cluster.DriveView) {
+	for i := range p.View.Drives {
+		if d := &p.View.Drives[i]; d.Node == n {
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+// filterDrives returns the drives for which match returns true.
+func (p *clusterState) filterDrives(match func(d *cluster.DriveView) bool) (all []*cluster.DriveView) {
+	for i := range p.View.Drives {
+		if d := &p.View.Drives[i]; match(d) {
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+// candidates returns the placement candidates that are neither leaving the cluster nor excluded.
+func (p *clusterState) candidates(excluded map[id.Drive]bool) []placement.Candidate {
+	return p.Candidates(func(d id.Drive) bool { return p.Disposition(d) == shardmove.Staying && !excluded[d] })
+}
+
+// maxVoters returns the largest number of voters in any group.
+func (p *clusterState) maxVoters() (n int) {
+	for i := range p.groups {
+		n = max(n, len(voters(&p.groups[i])))
+	}
+	return n
+}
+
+func voters(g *replica.GroupStatus) (all []replica.MemberStatus) {
+	for _, m := range g.Members {
+		if m.Voter {
+			all = append(all, m)
+		}
+	}
+	return all
+}

@@ -1,0 +1,378 @@
+package operations
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"holdfast/cluster"
+	"holdfast/cluster/placement"
+	"holdfast/cluster/shardmove"
+	"holdfast/internal/id"
+	"holdfast/meta/replica"
+	"holdfast/proto/metapb"
+)
+
+// collectStatus queries all nodes once and combines their reports.
+func (o *Operator) collectStatus(ctx context.Context) Status {
+	p := o.cachedState(ctx)
+	v := p.View
+	s := Status{Version: o.cfg.Version, Cluster: v.Cluster.String(), Scheme: v.Scheme.String(), Layout: v.Version, At: o.cfg.Now().UTC()}
+	if n := p.nodeByID(o.cfg.Node); n != nil {
+		s.Asked = p.nodeName(n.ID)
+	}
+	reports := o.collectReports(ctx, p)
+	unplaced := p.applyNodeConditions(reports)
+	s.Groups = p.groupStatus()
+	s.Nodes = p.nodeStatus(reports, s.Groups)
+	s.Drives = p.driveStatus(reports)
+	s.Capacity = p.capacity()
+	s.Repair = o.repairStatus(p, reports)
+	s.Rebalance = p.rebalanceStatus(reports, s.Drives)
+	s.Scrub = p.scrubStatus(reports)
+	for i := range reports {
+		s.Healed += reports[i].Healed
+		for _, note := range reports[i].Notes {
+			s.Notes = append(s.Notes, "node "+p.nodeName(reports[i].node.ID)+": "+note)
+		}
+	}
+	s.Redundancy = p.redundancy(s.Repair.Queued)
+	for _, t := range []*Tolerance{s.Redundancy.MayFail.Nodes, s.Redundancy.MayFail.Zones} {
+		if t != nil && s.Rebalance.CrowdedData > 0 {
+			t.Reads = min(t.Reads, 0)
+		}
+	}
+	if v.Scheme.K > 0 {
+		s.Placement = append(p.placementProblems(nil), p.strandedSpace(s.Capacity)...)
+	}
+	s.dataProblems = o.listProblems(p, reports, &s)
+	s.Trouble = slices.Concat(s.dataProblems, p.spaceProblems(s.Capacity), unplaced, versionMismatch(p, reports))
+	redundant := isFullyRedundant(p, reports, &s)
+	s.moving = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
+		_, learner := shardmove.Learner(&g)
+		return learner || !g.Stable()
+	})
+	s.repaired = redundant && !s.moving
+	s.Redundancy.Full = redundant && s.Scrub.Undecided+s.Scrub.DamagedObjects+s.Repair.LostData == 0
+	s.Repair.FullRedundancy = s.Redundancy.Full
+	return s
+}
+
+// isFullyRedundant reports whether all data and metadata have full redundancy, and all nodes agree
+// on that.
+func isFullyRedundant(p *clusterState, reports []nodeReport, s *Status) bool {
+	for i := range reports {
+		r := &reports[i]
+		if r.err != nil || r.Unreached > 0 || !r.Idle && (r.Works || slices.ContainsFunc(p.drivesOf(r.node.ID), isInUse)) {
+			return false
+		}
+	}
+	for i := range s.Groups {
+		if len(s.Groups[i].Trouble) > 0 {
+			return false
+		}
+	}
+	return len(s.Groups) > 0 && len(p.View.Drives) > 0 && s.Repair.Queued == 0 && s.Redundancy.AwayDrives == 0 && s.Redundancy.LostDrives == 0
+}
+
+func (p *clusterState) nodeStatus(reports []nodeReport, groups []GroupStatus) []NodeStatus {
+	at := map[id.Node]*nodeReport{}
+	for i := range reports {
+		at[reports[i].node.ID] = &reports[i]
+	}
+	leads := map[id.Node]int{}
+	for i := range p.groups {
+		if d := p.Drive(p.groups[i].Leader); d != nil {
+			leads[d.Node]++
+		}
+	}
+	all := make([]NodeStatus, 0, len(p.View.Nodes))
+	for i := range p.View.Nodes {
+		n := &p.View.Nodes[i]
+		if !n.Storage && n.State == metapb.Node_GONE { // a removed front node, or a record from an earlier run of one
+			continue
+		}
+		s := NodeStatus{
+			ID: n.ID.String(), Name: n.Name, Zone: n.Zone, Peer: n.PeerAddress, S3: n.S3Address, State: nodeStateName(n.State), Removed: n.Removed,
+			Alive: n.Alive, Since: n.Since.UTC(), Storage: n.Storage, Leads: leads[n.ID],
+		}
+		s.Empty = s.Storage && n.State == metapb.Node_DRAINING
+		for _, d := range p.drivesOf(n.ID) {
+			s.Empty = s.Empty && d.State == metapb.Drive_RETIRED // a lost drive's data is still being rebuilt
+			if isInUse(d) {
+				s.Drives++
+			}
+		}
+		if r := at[n.ID]; r != nil && r.err == nil {
+			s.Version, s.Started, s.Answered = r.Version, r.Started.UTC(), true
+		}
+		all = append(all, s)
+	}
+	slices.SortStableFunc(all, func(a, b NodeStatus) int {
+		return cmp.Or(-compareBool(a.Storage, b.Storage), cmp.Compare(a.Name, b.Name))
+	})
+	return all
+}
+
+func compareBool(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+func nodeStateName(s metapb.Node_State) string {
+	switch s {
+	case metapb.Node_DRAINING:
+		return StateDraining
+	case metapb.Node_GONE:
+		return StateGone
+	}
+	return StateActive
+}
+
+// driveStateName returns the state to display for a drive. All drives of a draining node are shown
+// as draining.
+func (p *clusterState) driveStateName(d *cluster.DriveView) string {
+	switch {
+	case d.State == metapb.Drive_RETIRED:
+		return StateRetired
+	case d.State == metapb.Drive_GONE:
+		return StateGone
+	case p.Disposition(d.ID) == shardmove.Leaving:
+		return StateDraining
+	}
+	return StateActive
+}
+
+func (p *clusterState) driveStatus(reports []nodeReport) []DriveStatus {
+	replicas := p.replicaCounts()
+	left, counted := map[string]DrainRemainder{}, true
+	for i := range reports {
+		r := &reports[i]
+		counted = counted && p.hasSurveyed(r)
+		for d, l := range r.Leaving {
+			sum := left[d]
+			left[d] = DrainRemainder{sum.Shards + l.Shards, sum.Bytes + l.Bytes, sum.Replicas + l.Replicas}
+		}
+	}
+	all := make([]DriveStatus, 0, len(p.View.Drives))
+	for i := range p.View.Drives {
+		d := &p.View.Drives[i]
+		s := DriveStatus{
+			ID: d.ID.String(), Node: d.Node.String(), NodeName: p.nodeName(d.Node), Zone: d.Zone, Path: d.Status.Path, State: p.driveStateName(d), Removed: d.Removed,
+			Alive: d.Alive, Since: d.Since.UTC(), Out: d.Status.Out, Reason: d.Status.Reason, ReadOnly: d.Status.ReadOnly,
+			Total: d.Status.TotalBytes, Free: d.Status.FreeBytes, Shards: d.Status.Shards, Replicas: replicas[d.ID],
+		}
+		if s.State == StateDraining && counted {
+			l := left[s.ID]
+			l.Replicas = max(l.Replicas, int64(s.Replicas))
+			s.ShardsLeft, s.BytesLeft, s.ReplicasLeft = &l.Shards, &l.Bytes, &l.Replicas
+		}
+		all = append(all, s)
+	}
+	slices.SortStableFunc(all, func(a, b DriveStatus) int {
+		return cmp.Or(cmp.Compare(a.NodeName, b.NodeName), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Path, b.Path))
+	})
+	return all
+}
+
+// replicaCounts returns the number of metadata replicas on each drive.
+func (p *clusterState) replicaCounts() map[id.Drive]int {
+	n := map[id.Drive]int{}
+	for i := range p.groups {
+		for _, m := range p.groups[i].Members {
+			n[m.Drive]++
+		}
+	}
+	return n
+}
+
+func (p *clusterState) groupStatus() []GroupStatus {
+	all := make([]GroupStatus, 0, len(p.groups))
+	for i := range p.groups {
+		g := &p.groups[i]
+		s := GroupStatus{Number: g.Group, Term: g.Term, Replicas: len(g.Replicas), Joint: g.Joint, Trouble: p.groupProblems(g)}
+		if !g.Leader.IsZero() {
+			s.Leader = g.Leader.String()
+			if d := p.Drive(g.Leader); d != nil {
+				s.LeaderNode = p.nodeName(d.Node)
+			}
+		}
+		for _, m := range voters(g) {
+			s.Members++
+			if m.Healthy() {
+				s.Healthy++
+			}
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+func (p *clusterState) redundancy(queued int64) Redundancy {
+	r := Redundancy{Below: queued, MayFail: p.faultTolerance(queued > 0)}
+	for i := range p.View.Drives {
+		d := &p.View.Drives[i]
+		switch {
+		case d.State == metapb.Drive_GONE:
+			r.LostDrives++
+		case isInUse(d) && !p.Alive(d.ID):
+			r.AwayDrives++
+			r.AwayShards += d.Status.Shards
+		}
+	}
+	return r
+}
+
+// repairDelay returns how long a drive may be offline before it is marked as lost.
+func (o *Operator) repairDelay(s *metapb.Settings) time.Duration {
+	if ms := s.GetRepairAfterMs(); ms > 0 {
+		return time.Duration(ms) * time.Millisecond
+	}
+	return o.cfg.RepairAfter
+}
+
+func (o *Operator) repairStatus(p *clusterState, reports []nodeReport) RepairStatus {
+	after := o.repairDelay(p.View.Settings)
+	s := RepairStatus{AfterSeconds: int64(after / time.Second)}
+	for i := range reports {
+		r := &reports[i].Repair
+		s.Queued += r.Queued
+		s.LostData += r.LostData
+		s.DisputedData += r.DisputedData
+		s.Rebuilt += r.Rebuilt
+		s.Failed += r.Failed
+		s.Garbage += r.Garbage
+		s.Reclaimed += r.Reclaimed
+		s.Orphans += r.Orphans
+	}
+	for i := range p.View.Drives {
+		d := &p.View.Drives[i]
+		switch {
+		case d.State == metapb.Drive_GONE:
+			s.Lost = append(s.Lost, LostDrive{Drive: d.ID.String(), Node: p.nodeName(d.Node), Path: d.Status.Path, Removed: d.Removed})
+		case isInUse(d) && !p.Alive(d.ID):
+			s.Waiting = append(s.Waiting, OfflineDrive{Drive: d.ID.String(), Node: p.nodeName(d.Node), Path: d.Status.Path, Since: d.Since.UTC(),
+				GivenUp: d.Since.Add(after).UTC(), Stays: !p.CanRebuild(d.ID), Shards: d.Status.Shards, Error: d.Status.Reason})
+		}
+	}
+	return s
+}
+
+// hasSurveyed reports whether a node has determined what remains to be moved in the groups that it
+// leads.
+func (p *clusterState) hasSurveyed(r *nodeReport) bool {
+	if r.err != nil {
+		return false
+	}
+	leads := slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
+		d := p.Drive(g.Leader)
+		return d != nil && d.Node == r.node.ID
+	})
+	// Older releases do not report the layout version.
+	return !r.Moves || !leads || r.Rebalance.Surveyed && (r.Layout == 0 || r.Layout >= p.View.Version)
+}
+
+func (p *clusterState) rebalanceStatus(reports []nodeReport, drives []DriveStatus) RebalanceStatus {
+	s := RebalanceStatus{Paused: p.View.Settings.GetRebalancePaused(), LimitDefault: p.View.Settings.GetRebalanceBytesPerSecond() == 0, Surveyed: true}
+	left := int64(0) // at most one per group, including replicas on draining drives
+	for i := range reports {
+		r := &reports[i]
+		s.Surveyed = s.Surveyed && p.hasSurveyed(r)
+		if r.err != nil || !r.Moves {
+			continue
+		}
+		b := &r.Rebalance
+		s.LimitPerNode = max(s.LimitPerNode, b.LimitPerNode)
+		s.Scanned += b.Scanned
+		s.MovedShards += b.MovedShards
+		s.MovedBytes += b.MovedBytes
+		s.LeastBytes += b.LeastBytes
+		s.LeftShards += b.LeftShards
+		s.LeftBytes += b.LeftBytes
+		s.WaitingShards += b.WaitingShards
+		s.CrowdedData += b.CrowdedData
+		s.MovedReplicas += b.MovedReplicas
+		left += b.LeftReplicas
+		s.BytesPerSecond += b.BytesPerSecond
+	}
+	for i := range drives {
+		if drives[i].State == StateDraining {
+			s.LeftReplicas += int64(drives[i].Replicas)
+		}
+	}
+	s.LeftReplicas = max(s.LeftReplicas, left)
+	if s.BytesPerSecond > 0 && !s.Paused {
+		s.EtaSeconds = (s.LeftBytes + s.BytesPerSecond - 1) / s.BytesPerSecond
+	}
+	return s
+}
+
+func (f *ScrubFindings) add(o *ScrubFindings) {
+	f.Verified += o.Verified
+	f.Damaged += o.Damaged
+	f.Wrong += o.Wrong
+	f.Undecided += o.Undecided
+	f.Unread += o.Unread
+	f.ReadObjects += o.ReadObjects
+	f.DamagedObjects += o.DamagedObjects
+	f.ClosedObjects += o.ClosedObjects
+	f.UnreadObjects += o.UnreadObjects
+}
+
+func (p *clusterState) scrubStatus(reports []nodeReport) ScrubStatus {
+	var s ScrubStatus
+	never, working := false, p.activeStorageNodes()
+	for i := range reports {
+		r := &reports[i]
+		// front nodes do not scrub
+		if r.err != nil || !r.Works || !slices.ContainsFunc(working, func(n *cluster.NodeView) bool { return n.ID == r.node.ID }) {
+			continue
+		}
+		n := r.Scrub
+		n.Node, n.Name = r.node.ID.String(), p.nodeName(r.node.ID)
+		s.Nodes = append(s.Nodes, n)
+		s.add(&n.ScrubFindings)
+		s.Incomplete = s.Incomplete || n.Incomplete
+		s.Running = s.Running || n.Running
+		never = never || n.Last.IsZero()
+		if s.Oldest.IsZero() || n.Last.Before(s.Oldest) {
+			s.Oldest = n.Last.UTC()
+		}
+	}
+	s.Done, s.Total = scrubProgress(s.Nodes)
+	if never {
+		s.Oldest = time.Time{}
+	}
+	slices.SortStableFunc(s.Nodes, func(a, b NodeScrub) int { return cmp.Compare(a.Name, b.Name) })
+	return s
+}
+
+// placementProblems describes what would prevent proper placement of data without the excluded
+// drives.
+func (p *clusterState) placementProblems(excluded map[id.Drive]bool) []string {
+	s := p.View.Scheme
+	return placement.RedundancyWarnings(p.candidates(excluded), s.K, s.M, p.maxVoters(), p.nodeName)
+}
+
+// fileSystem identifies a file system on a node.
+type fileSystem struct {
+	node id.Node
+	fsID uint64
+}
+
+// fileSystemSet tracks which file systems have been counted, because several drives may share one.
+type fileSystemSet map[fileSystem]bool
+
+// testAndAdd adds the drive's file system to the set and reports whether it was already present.
+func (s fileSystemSet) testAndAdd(d *cluster.DriveView) bool {
+	f := fileSystem{d.Node, d.Status.FileSystem}
+	known := s[f]
+	s[f] = f.fsID != 0 // an unknown file system is never treated as shared
+	return known
+}

@@ -1,0 +1,145 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"holdfast/cluster"
+	"holdfast/cluster/rebalance"
+	"holdfast/cluster/repair"
+	"holdfast/cluster/shardmove"
+	"holdfast/internal/audit"
+	"holdfast/internal/id"
+	"holdfast/internal/release"
+	"holdfast/internal/telemetry"
+	"holdfast/meta/replica"
+)
+
+// Layout provides the current view of the cluster. It is implemented by *cluster.Directory.
+type Layout interface {
+	View() *cluster.View
+	// NotifyLayoutChanged makes all nodes reload the layout immediately.
+	NotifyLayoutChanged()
+	// WaitLayout blocks until the View has a layout of at least the given version.
+	WaitLayout(ctx context.Context, version uint64) error
+}
+
+// Groups reports the status of all metadata groups, wherever their leaders are. It is implemented
+// by *wire.Router, and by *replica.Host in single-process mode.
+type Groups interface {
+	Status(ctx context.Context) replica.Status
+}
+
+// Repair controls this node's repair and scrub. It is implemented by *repair.Repairer.
+type Repair interface {
+	Stats() repair.Stats
+	Idle() bool
+	Scrub(deep bool)
+	ScrubProgress() repair.ScrubProgress
+}
+
+// Rebalance controls this node's rebalancing. It is implemented by *rebalance.Rebalancer.
+type Rebalance interface {
+	Progress() rebalance.Progress
+	Kick()
+}
+
+// Config configures an Operator.
+type Config struct {
+	// Node is the ID of the local node.
+	Node     id.Node
+	Metadata shardmove.Metadata
+	Layout   Layout
+	Groups   Groups
+	// Repair and Rebalance are nil on a node that does not run them, such as a front node.
+	Repair    Repair
+	Rebalance Rebalance
+	// AddDrive opens a local directory as a drive, formats it if it is empty, and registers it. It
+	// is nil on a front node.
+	AddDrive func(ctx context.Context, path string) (id.Drive, error)
+	// Locate describes the file system that contains a local directory. It is nil on a front node.
+	Locate func(path string) (Location, error)
+	// Dial returns a connection to another node (see rpc.Pool.Conn). It is nil in single-process
+	// mode.
+	Dial func(address string) grpc.ClientConnInterface
+	// Secrets rotates the cluster secret. It is nil if this node does not support rotation.
+	Secrets Secrets
+	// Healed, if not nil, returns the number of local drives whose metadata tables or Raft log were
+	// replaced.
+	Healed func() int64
+	// Condition, if not nil, returns this node's health details.
+	Condition func() Condition
+	// History, if not nil, returns this node's request samples for the last hour.
+	History func() []telemetry.Sample
+	// Replicas, if not nil, returns this node's bucket replication counters since startup.
+	Replicas func() []telemetry.Replicas
+	// Audit is this node's audit log, or nil if it has none.
+	Audit *audit.Log
+	// RepairAfter is how long a drive may be offline before it is marked as lost, unless the
+	// cluster settings override it. It defaults to 15 minutes.
+	RepairAfter time.Duration
+	// Version is the software version, and Levels is the range of protocol levels it supports.
+	// Levels defaults to release.Levels.
+	Version string
+	Levels  release.Range
+	Now     func() time.Time
+	Logger  *slog.Logger
+}
+
+const (
+	// nodeTimeout is the timeout for a request to one node. It is short so that a slow node does
+	// not delay the combined response.
+	nodeTimeout = 3 * time.Second
+	// layoutWaitTimeout is how long to wait for a change to appear in this node's View.
+	layoutWaitTimeout = 3 * time.Second
+	// maxConcurrentCalls is the maximum number of nodes queried concurrently.
+	maxConcurrentCalls = 32
+	// maxAttempts is the maximum number of attempts for a change that conflicts with concurrent
+	// changes.
+	maxAttempts = 5
+)
+
+func (c *Config) validate() error {
+	if c.Metadata == nil || c.Layout == nil || c.Groups == nil {
+		return errors.New("operations: Config requires Metadata, Layout and Groups")
+	}
+	if c.RepairAfter <= 0 {
+		c.RepairAfter = 15 * time.Minute
+	}
+	if c.Levels.IsZero() {
+		c.Levels = release.Levels()
+	}
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	return nil
+}
+
+// Operator inspects and changes a cluster. It is safe for concurrent use.
+type Operator struct {
+	cfg Config
+	// standaloneUpgradedMs is when a standalone server's version last changed, in Unix
+	// milliseconds, or 0 if it never has.
+	standaloneUpgradedMs atomic.Int64
+	hasLostShards        atomic.Pointer[func() bool]
+}
+
+// New returns an Operator.
+func New(cfg Config) (*Operator, error) {
+	if err := cfg.validate(); err != nil {
+		return nil, err
+	}
+	return &Operator{cfg: cfg}, nil
+}
+
+// SetLostShardsCheck sets a function that reports whether local drives have lost shards that no
+// scrub has identified yet. While it returns true, redundancy is not reported as full.
+func (o *Operator) SetLostShardsCheck(lost func() bool) { o.hasLostShards.Store(&lost) }

@@ -1,0 +1,38 @@
+package operations
+
+import (
+	"context"
+
+	"holdfast/cluster"
+)
+
+// removalCheck decides whether drives may be marked as lost. It returns an error to reject the
+// removal, and otherwise any warnings for the operator.
+type removalCheck func(ctx context.Context, p *clusterState, drives []*cluster.DriveView) (warnings []string, err error)
+
+// RemoveDriveWithDataLoss removes a permanently failed drive even if that loses data. The operator
+// must confirm by supplying the cluster ID.
+func (o *Operator) RemoveDriveWithDataLoss(ctx context.Context, name, clusterID string) (Change, error) {
+	return o.removeDrive(ctx, name, true, o.requireConfirmation(clusterID))
+}
+
+// RemoveNodeWithDataLoss is like RemoveDriveWithDataLoss, but removes a node and all its drives.
+func (o *Operator) RemoveNodeWithDataLoss(ctx context.Context, name, clusterID string) (Change, error) {
+	return o.removeNode(ctx, name, true, o.requireConfirmation(clusterID))
+}
+
+// requireConfirmation returns a removalCheck that passes if id is the cluster's ID and none of the
+// drives is alive.
+func (o *Operator) requireConfirmation(id string) removalCheck {
+	return func(_ context.Context, p *clusterState, drives []*cluster.DriveView) ([]string, error) {
+		if want := p.View.Cluster.String(); id != want {
+			return nil, reject(CodeInvalid, "this can permanently lose data; to confirm, specify the ID of this cluster, %s", want)
+		}
+		for _, d := range drives {
+			if d.Alive {
+				return nil, reject(CodeStillRunning, "drive %s still responds: drain it instead, which moves its data first", d.ID.String()[:shortIDLen])
+			}
+		}
+		return nil, nil
+	}
+}

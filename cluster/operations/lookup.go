@@ -1,0 +1,137 @@
+package operations
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"holdfast/cluster"
+	"holdfast/proto/metapb"
+)
+
+const (
+	// shortIDLen is the number of hex digits of an ID shown in messages.
+	shortIDLen = 8
+	// minIDPrefixLen is the minimum number of hex digits accepted as an ID prefix.
+	minIDPrefixLen = 4
+)
+
+// lookupDrive finds a drive by ID, ID prefix or NODE:PATH. A path selects the drive that is in use,
+// not one that it replaced.
+func (p *clusterState) lookupDrive(name string) (*cluster.DriveView, error) {
+	return p.findDrive(name, isInUse)
+}
+
+// lookupDriveForRemoval is like lookupDrive, but treats a path shared by a failed drive and its
+// replacement as ambiguous, because removal is irreversible.
+func (p *clusterState) lookupDriveForRemoval(name string) (*cluster.DriveView, error) {
+	return p.findDrive(name, func(d *cluster.DriveView) bool { return d.State != metapb.Drive_RETIRED || !d.Removed })
+}
+
+// findDrive returns the only drive that matches name. If several drives have the same path, it
+// considers only those that satisfy prefer, unless none does.
+func (p *clusterState) findDrive(name string, prefer func(*cluster.DriveView) bool) (*cluster.DriveView, error) {
+	name = strings.TrimSpace(name)
+	if name == "" {
+		return nil, reject(CodeInvalid, "a drive is required: specify its ID or NODE:PATH")
+	}
+	node, path, byPath := strings.Cut(name, ":")
+	found := p.filterDrives(func(d *cluster.DriveView) bool {
+		if byPath {
+			return (p.nodeName(d.Node) == node || hasIDPrefix(d.Node.String(), node)) && filepath.Clean(d.Status.Path) == filepath.Clean(path)
+		}
+		return hasIDPrefix(d.ID.String(), name)
+	})
+	if byPath {
+		found = filterOrAll(found, prefer)
+	}
+	switch len(found) {
+	case 0:
+		return nil, reject(CodeUnknownDrive, "drive %q does not exist: use its ID, the first digits of the ID, or NODE:PATH, as in `holdfast admin status`", name)
+	case 1:
+		return found[0], nil
+	}
+	var all []string
+	for _, d := range found {
+		all = append(all, formatCandidate(d.ID, p.driveStateName(d), p.Alive(d.ID)))
+	}
+	return nil, reject(CodeAmbiguous, "%d drives match %q: specify one by ID, either %s", len(found), name, strings.Join(all, " or "))
+}
+
+// lookupNode finds a node by name, ID or ID prefix. A name selects the node that is in use, not a
+// predecessor that lost all its drives.
+func (p *clusterState) lookupNode(name string) (*cluster.NodeView, error) {
+	return p.findNode(name, p.isNodeInUse)
+}
+
+// lookupNodeForRemoval is like lookupNode, but treats a name shared by a dead node and its
+// replacement as ambiguous, because removal is irreversible.
+func (p *clusterState) lookupNodeForRemoval(name string) (*cluster.NodeView, error) {
+	// a front node has one record per start
+	return p.findNode(name, func(n *cluster.NodeView) bool { return n.Storage || n.State != metapb.Node_GONE })
+}
+
+func (p *clusterState) findNode(name string, prefer func(*cluster.NodeView) bool) (*cluster.NodeView, error) {
+	name = strings.TrimSpace(name)
+	if name == "" {
+		return nil, reject(CodeInvalid, "a node is required: specify its name or ID")
+	}
+	var named, byID []*cluster.NodeView
+	var removed []string // the name of a removed node can be reused
+	for i := range p.View.Nodes {
+		n := &p.View.Nodes[i]
+		if n.Name == name && !n.Removed {
+			named = append(named, n)
+		} else if n.Name == name && n.Storage {
+			removed = append(removed, n.ID.String()[:shortIDLen])
+		}
+		if hasIDPrefix(n.ID.String(), name) {
+			byID = append(byID, n)
+		}
+	}
+	found := named
+	if len(found) == 0 {
+		found = byID
+	}
+	found = filterOrAll(found, prefer)
+	switch len(found) {
+	case 0:
+		if len(removed) > 0 {
+			return nil, reject(CodeUnknownNode, "node %q was removed: its ID is %s", name, strings.Join(removed, " or "))
+		}
+		return nil, reject(CodeUnknownNode, "node %q does not exist: use its name or ID, as in `holdfast admin status`", name)
+	case 1:
+		return found[0], nil
+	}
+	var all []string
+	for _, n := range found {
+		all = append(all, formatCandidate(n.ID, nodeStateName(n.State), n.Alive))
+	}
+	return nil, reject(CodeAmbiguous, "%d nodes match %q: specify one by ID, either %s", len(found), name, strings.Join(all, " or "))
+}
+
+// filterOrAll returns the elements that satisfy keep, or all elements if none does.
+func filterOrAll[T any](all []*T, keep func(*T) bool) []*T {
+	if some := slices.DeleteFunc(slices.Clone(all), func(one *T) bool { return !keep(one) }); len(some) > 0 {
+		return some
+	}
+	return all
+}
+
+// formatCandidate describes one of the matches of an ambiguous name.
+func formatCandidate(id fmt.Stringer, state string, alive bool) string {
+	if !alive {
+		state += ", unreachable"
+	}
+	return fmt.Sprintf("%s (%s)", id.String()[:shortIDLen], state)
+}
+
+// isNodeInUse reports whether a node is alive or still has drives in use.
+func (p *clusterState) isNodeInUse(n *cluster.NodeView) bool {
+	return n.Alive || len(p.filterDrives(func(d *cluster.DriveView) bool { return d.Node == n.ID && isInUse(d) })) > 0
+}
+
+func hasIDPrefix(full, prefix string) bool {
+	return len(prefix) >= minIDPrefixLen && strings.HasPrefix(full, strings.ToLower(prefix))
+}

@@ -1,0 +1,209 @@
+package operations
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"holdfast/cluster"
+	"holdfast/cluster/keyring"
+	"holdfast/internal/audit"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/internal/rpc"
+	"holdfast/internal/telemetry"
+)
+
+// service is the gRPC service name. Requests and responses are JSON wrapped in a BytesValue,
+// because they are rare and small, and their fields change often.
+const service = "holdfast.Operate"
+
+// RPC method names.
+const (
+	methodProgress = "Progress"
+	methodScrub    = "ScrubStart"
+	methodKick     = "Kick"
+	methodAddDrive = "AddDrive"
+	methodPlace    = "Place"
+	methodSecret   = "Secret"
+	methodHistory  = "History"
+	methodReplicas = "Replicas"
+	methodAudit    = "Audit"
+)
+
+// addRequest identifies a directory on the receiving node.
+type addRequest struct {
+	Path string `json:"path"`
+}
+
+// addResponse returns the ID of the added drive.
+type addResponse struct {
+	Drive id.Drive `json:"drive"`
+}
+
+// emptyMessage is a request or response with no fields.
+type emptyMessage struct{}
+
+// Service handles administrative requests from other nodes. It must be registered before the RPC
+// server starts, which is before an Operator exists, because groups need the same server to elect
+// their leaders.
+type Service struct{ operator atomic.Pointer[Operator] }
+
+// Attach sets the Operator that handles requests. Until it is called, requests fail with kind
+// Unavailable.
+func (s *Service) Attach(o *Operator) { s.operator.Store(o) }
+
+// Register adds the service to a server. Any node of the cluster may call it.
+func (s *Service) Register(r *rpc.Server) error {
+	desc := &grpc.ServiceDesc{
+		ServiceName: service,
+		HandlerType: (*any)(nil),
+		Methods: []grpc.MethodDesc{
+			jsonMethod(methodProgress, func(o *Operator, _ context.Context, _ *emptyMessage) (Progress, error) { return o.Progress(), nil }),
+			jsonMethod(methodScrub, func(o *Operator, _ context.Context, q *scrubRequest) (emptyMessage, error) {
+				return emptyMessage{}, o.startLocalScrub(*q)
+			}),
+			jsonMethod(methodKick, func(o *Operator, _ context.Context, _ *emptyMessage) (emptyMessage, error) {
+				return emptyMessage{}, o.kickLocalRebalance()
+			}),
+			jsonMethod(methodAddDrive, func(o *Operator, ctx context.Context, q *addRequest) (addResponse, error) {
+				d, err := o.addLocalDrive(ctx, q.Path)
+				return addResponse{d}, err
+			}),
+			jsonMethod(methodPlace, func(o *Operator, _ context.Context, q *addRequest) (Location, error) { return o.locateLocal(q.Path) }),
+			jsonMethod(methodHistory, func(o *Operator, _ context.Context, _ *emptyMessage) ([]telemetry.Sample, error) {
+				return o.localHistory(), nil
+			}),
+			jsonMethod(methodReplicas, func(o *Operator, _ context.Context, _ *emptyMessage) ([]telemetry.Replicas, error) {
+				return o.localReplicationStats(), nil
+			}),
+			jsonMethod(methodAudit, func(o *Operator, _ context.Context, f *audit.Filter) (audit.SearchResult, error) {
+				return o.searchLocalAudit(f)
+			}),
+			jsonMethod(methodSecret, func(o *Operator, ctx context.Context, _ *emptyMessage) (keyring.State, error) {
+				return o.localSecretState(ctx)
+			}),
+		},
+	}
+	roles := map[string]rpc.Roles{}
+	for _, m := range desc.Methods {
+		roles[m.MethodName] = rpc.Members
+	}
+	return r.Handle(desc, s, roles)
+}
+
+// jsonMethod returns a gRPC method descriptor for a handler with a JSON request and response.
+func jsonMethod[Q, A any](name string, call func(*Operator, context.Context, *Q) (A, error)) grpc.MethodDesc {
+	return rpc.Unary(name, func(s *Service, ctx context.Context, q *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
+		o := s.operator.Load()
+		if o == nil {
+			return nil, kind.New(kind.Unavailable, "operations: the node is starting")
+		}
+		request := new(Q)
+		if err := json.Unmarshal(q.Value, request); err != nil {
+			return nil, kind.Wrap(kind.InvalidArgument, err, "operations: %s", name)
+		}
+		a, err := call(o, ctx, request)
+		if err != nil {
+			return nil, toWireError(err)
+		}
+		text, err := json.Marshal(a)
+		return wrapperspb.Bytes(text), err
+	})
+}
+
+// callNode invokes a method on another node and decodes the JSON response.
+func callNode[A any](ctx context.Context, o *Operator, n *cluster.NodeView, name string, request any) (response A, err error) {
+	if o.cfg.Dial == nil || n.PeerAddress == "" {
+		return response, kind.New(kind.Unavailable, "operations: node %s has no known address", n.ID)
+	}
+	text, err := json.Marshal(request)
+	if err != nil {
+		return response, err
+	}
+	a, err := rpc.Call[wrapperspb.BytesValue](ctx, o.cfg.Dial(n.PeerAddress), "/"+service+"/"+name, wrapperspb.Bytes(text))
+	if err != nil {
+		return response, err
+	}
+	if err := json.Unmarshal(a.Value, &response); err != nil {
+		return response, kind.Wrap(kind.Unavailable, err, "operations: invalid response from node %s", n.ID)
+	}
+	return response, nil
+}
+
+// forEachNode invokes call for every node, with limited concurrency and a timeout of nodeTimeout
+// per call.
+func forEachNode(ctx context.Context, nodes []*cluster.NodeView, call func(ctx context.Context, i int, n *cluster.NodeView)) {
+	forEachNodeWithTimeout(ctx, nodes, nodeTimeout, call)
+}
+
+func forEachNodeWithTimeout(ctx context.Context, nodes []*cluster.NodeView, timeout time.Duration, call func(ctx context.Context, i int, n *cluster.NodeView)) {
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, maxConcurrentCalls)
+	for i, n := range nodes {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			ctx, cancel := context.WithTimeout(ctx, timeout)
+			defer cancel()
+			call(ctx, i, n)
+		})
+	}
+	wg.Wait()
+}
+
+// nodeReport holds a node's Progress, or the error that prevented fetching it.
+type nodeReport struct {
+	node *cluster.NodeView
+	Progress
+	err error
+}
+
+// collectReports fetches the Progress of every node that is alive or has drives in use.
+func (o *Operator) collectReports(ctx context.Context, p *clusterState) []nodeReport {
+	nodes := p.activeStorageNodes()
+	for i := range p.View.Nodes { // add front nodes and drained nodes
+		if n := &p.View.Nodes[i]; (n.Alive || n.Local) && !slices.Contains(nodes, n) {
+			nodes = append(nodes, n)
+		}
+	}
+	working := len(p.activeStorageNodes())
+	all := make([]nodeReport, len(nodes))
+	forEachNode(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
+		all[i].node = n
+		switch {
+		case n.ID == o.cfg.Node || n.Local:
+			all[i].Progress = o.Progress()
+		case !n.Alive:
+			all[i].err = kind.New(kind.Unavailable, "operations: node %s is unreachable", n.ID)
+		default:
+			all[i].Progress, all[i].err = callNode[Progress](ctx, o, n, methodProgress, emptyMessage{})
+		}
+	})
+	for i := working; i < len(all); {
+		if all[i].err != nil { // a node without drives in use is optional
+			all = slices.Delete(all, i, i+1)
+		} else {
+			i++
+		}
+	}
+	return all
+}
+
+// activeStorageNodes returns the nodes that have drives in use. The stats are incomplete without
+// any of them.
+func (p *clusterState) activeStorageNodes() (all []*cluster.NodeView) {
+	for i := range p.View.Nodes {
+		n := &p.View.Nodes[i]
+		if slices.ContainsFunc(p.drivesOf(n.ID), isInUse) {
+			all = append(all, n)
+		}
+	}
+	return all
+}

@@ -1,0 +1,139 @@
+package operations
+
+import (
+	"context"
+	"path/filepath"
+
+	"holdfast/cluster"
+	"holdfast/cluster/shardmove"
+	"holdfast/internal/id"
+)
+
+// Location describes the file system that contains a directory, or would contain it once created.
+type Location struct {
+	Path string `json:"path"`
+	// Mount is the mount point. FileSystem is the file system's type and device, if the operating
+	// system reports them.
+	Mount      string `json:"mount_point"`
+	FileSystem string `json:"file_system,omitempty"`
+	Total      int64  `json:"total_bytes"`
+	Free       int64  `json:"free_bytes"`
+	// Doubts lists human-readable reasons why the directory may be unsuitable for a drive.
+	Doubts []string `json:"doubts,omitempty"`
+}
+
+// Locate describes a directory on the named node before it is added as a drive. An empty node name
+// means this node.
+func (o *Operator) Locate(ctx context.Context, node, path string) (Location, error) {
+	n, _, path, err := o.resolveNodePath(ctx, node, path)
+	if err != nil {
+		return Location{}, err
+	}
+	if n.Local || n.ID == o.cfg.Node {
+		return o.locateLocal(path)
+	}
+	place, err := callNode[Location](ctx, o, n, methodPlace, addRequest{path})
+	return place, asRejection(err)
+}
+
+func (o *Operator) locateLocal(path string) (Location, error) {
+	if o.cfg.Locate == nil {
+		return Location{}, reject(CodeUnsupported, "this is a front node and has no drives")
+	}
+	return o.cfg.Locate(filepath.Clean(path))
+}
+
+// resolveNodePath looks up the named node, or this node if the name is empty. It also returns the
+// cluster state and the cleaned path, which must be absolute.
+func (o *Operator) resolveNodePath(ctx context.Context, node, path string) (*cluster.NodeView, *clusterState, string, error) {
+	path = filepath.Clean(path)
+	if !filepath.IsAbs(path) {
+		return nil, nil, "", reject(CodeInvalid, "%q is not an absolute path; use the absolute path of the directory on the node", path)
+	}
+	p, err := o.latestState(ctx)
+	if err != nil {
+		return nil, nil, "", err
+	}
+	n := p.nodeByID(o.cfg.Node)
+	if node != "" {
+		if n, err = p.lookupNode(node); err != nil {
+			return nil, nil, "", err
+		}
+	}
+	if n == nil {
+		return nil, nil, "", reject(CodeUnknownNode, "set --node to the node that has the directory")
+	}
+	return n, p, path, nil
+}
+
+// DrainPlan estimates the cost of draining a drive or node.
+type DrainPlan struct {
+	// Bytes is an upper bound on the data to move, taken from the used space of the file systems.
+	// Free is the space available on the target drives.
+	Bytes    int64    `json:"bytes"`
+	Free     int64    `json:"free_bytes"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// PlanDrain estimates the cost of draining a drive or, if drive is empty, a node. It returns an
+// error if the drain would be rejected.
+func (o *Operator) PlanDrain(ctx context.Context, drive, node string) (DrainPlan, error) {
+	if err := o.checkCanMoveData(); err != nil {
+		return DrainPlan{}, err
+	}
+	p, err := o.latestState(ctx)
+	if err != nil {
+		return DrainPlan{}, err
+	}
+	leaving := map[id.Drive]bool{}
+	if drive != "" {
+		d, err := p.lookupDrive(drive)
+		if err != nil {
+			return DrainPlan{}, err
+		}
+		leaving[d.ID] = p.Disposition(d.ID) == shardmove.Staying
+	} else {
+		n, err := p.lookupNode(node)
+		if err != nil {
+			return DrainPlan{}, err
+		}
+		leaving = p.drainableDrives(n)
+	}
+	if err := p.checkEnoughDrives(leaving); err != nil {
+		return DrainPlan{}, err
+	}
+	_, free, used := p.drainSpace(leaving)
+	return DrainPlan{Bytes: used, Free: free, Warnings: p.drainWarnings(leaving)}, nil
+}
+
+// drainableDrives returns the drives that draining the node would empty.
+func (p *clusterState) drainableDrives(n *cluster.NodeView) map[id.Drive]bool {
+	all := map[id.Drive]bool{}
+	for _, d := range p.drivesOf(n.ID) {
+		if p.Disposition(d.ID) == shardmove.Staying {
+			all[d.ID] = true
+		}
+	}
+	return all
+}
+
+// drainSpace returns the number of drives that could receive data from the leaving drives, their
+// available space, and the used space on the leaving drives.
+func (p *clusterState) drainSpace(leaving map[id.Drive]bool) (targets int, free, used int64) {
+	emptied, filled := fileSystemSet{}, fileSystemSet{}
+	for i := range p.View.Drives {
+		d := &p.View.Drives[i]
+		switch {
+		case leaving[d.ID]:
+			if !emptied.testAndAdd(d) {
+				used += d.Status.TotalBytes - d.Status.FreeBytes
+			}
+		case p.AcceptsShards(d.ID):
+			targets++
+			if !filled.testAndAdd(d) {
+				free += availableBytes(d)
+			}
+		}
+	}
+	return targets, free, used
+}

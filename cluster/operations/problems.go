@@ -1,0 +1,195 @@
+package operations
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/cluster"
+	"holdfast/cluster/shardmove"
+	"holdfast/internal/id"
+	"holdfast/meta/replica"
+	"holdfast/proto/metapb"
+)
+
+// groupProblems describes the problems of one metadata group.
+func (p *clusterState) groupProblems(g *replica.GroupStatus) (all []string) {
+	addProblem := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+	if g.Leader.IsZero() {
+		addProblem("no leader")
+	}
+	for i := range g.Members {
+		m := &g.Members[i]
+		where := "drive " + m.Drive.String()[:shortIDLen]
+		if d := p.Drive(m.Drive); d != nil {
+			where = fmt.Sprintf("drive %s (%s:%s)", m.Drive.String()[:shortIDLen], p.nodeName(d.Node), d.Status.Path)
+		}
+		switch {
+		case !m.Voter: // the target of a move, which the group does not depend on yet
+		case m.Lost:
+			addProblem("the replica on %s is lost and is being rebuilt", where)
+		case !m.Active:
+			addProblem("the replica on %s is not responding", where)
+		case m.Restoring:
+			addProblem("the replica on %s is being restored from another replica", where)
+		case !m.Healthy():
+			addProblem("the replica on %s is catching up", where)
+		}
+	}
+	for _, r := range g.Replicas {
+		// A failed replica does not matter if it has already been replaced.
+		needed := len(g.Members) == 0 || slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return m.Drive == r.Drive })
+		if r.Failed != "" && needed {
+			addProblem("the replica on drive %s has failed: %s", r.Drive.String()[:shortIDLen], r.Failed)
+		}
+	}
+	return all
+}
+
+// groupsWithoutQuorum counts the leaderless groups that have too few voters on online drives to
+// elect a leader.
+func (p *clusterState) groupsWithoutQuorum() (n int) {
+	var online []id.Drive
+	for _, d := range p.filterDrives(func(d *cluster.DriveView) bool { return p.Alive(d.ID) }) {
+		online = append(online, d.ID)
+	}
+	for i := range p.groups {
+		g := &p.groups[i]
+		hasQuorum := func(r replica.ReplicaStatus) bool {
+			return len(r.Voters) == 0 || g.CanElect(r.Voters, slices.Concat(online, r.VotesFor))
+		}
+		if g.Leader.IsZero() && len(g.Replicas) > 0 && !slices.ContainsFunc(g.Replicas, hasQuorum) {
+			n++
+		}
+	}
+	return n
+}
+
+// maxGroupLines limits the number of per-group messages, because one cause usually affects many
+// groups.
+const maxGroupLines = 6
+
+// summarizeGroupProblems describes the problems of all groups. Replicas on offline drives are only
+// counted, because those drives are reported separately.
+func (p *clusterState) summarizeGroupProblems() (lines []string) {
+	short, more := 0, 0
+	for i := range p.groups {
+		g := p.groups[i]
+		away := slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return !p.Alive(m.Drive) })
+		if away {
+			short++
+			g.Members = slices.DeleteFunc(slices.Clone(g.Members), func(m replica.MemberStatus) bool { return !p.Alive(m.Drive) })
+		}
+		for _, t := range p.groupProblems(&g) {
+			if len(lines) < maxGroupLines {
+				lines = append(lines, fmt.Sprintf("metadata group %d: %s", g.Group, t))
+			} else {
+				more++
+			}
+		}
+	}
+	if more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more metadata group problems, see `holdfast admin status --groups`", more))
+	}
+	if short > 0 {
+		lines = append(lines, fmt.Sprintf("%d of %d metadata groups have replicas on unreachable or lost drives", short, len(p.groups)))
+	}
+	return lines
+}
+
+// formatDuration formats d without trailing zero units, for example "15m" instead of "15m0s".
+func formatDuration(d time.Duration) string {
+	text := d.Round(time.Second).String()
+	if strings.HasSuffix(text, "m0s") {
+		text = strings.TrimSuffix(text, "0s")
+	}
+	if strings.HasSuffix(text, "h0m") {
+		text = strings.TrimSuffix(text, "0m")
+	}
+	return text
+}
+
+// formatReason returns reason in parentheses with a leading space, or "" if reason is empty.
+func formatReason(reason string) string {
+	if reason == "" {
+		return ""
+	}
+	return " (" + reason + ")"
+}
+
+// diskAdvice is the default advice for a failed drive.
+const diskAdvice = "Check the disk, then replace it or restart the node"
+
+// listProblems returns human-readable descriptions of the cluster's problems and their remedies,
+// most severe first.
+func (o *Operator) listProblems(p *clusterState, reports []nodeReport, s *Status) (all []string) {
+	addProblem := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+	if n := p.groupsWithoutQuorum(); n > 0 {
+		addProblem("%d of %d metadata groups have lost their quorum: bring the missing nodes and drives back. Only if they are permanently lost, see `holdfast admin revive`", n, len(p.groups))
+	} else if t := s.Redundancy.MayFail.Drives; t.Reads < 0 && len(p.View.Drives) > 0 {
+		if p.metadataTolerance(driveDomain) < 0 && p.readTolerance(driveDomain, false) >= 0 {
+			addProblem("requests for some objects are blocked, because their metadata group has no leader. An election takes seconds if a quorum of its replicas is reachable; otherwise bring the missing nodes and drives back")
+		} else {
+			addProblem("too many drives are missing: some data may be unreadable until they are back")
+		}
+	} else if t.Writes < 0 && len(p.View.Drives) > 0 {
+		addProblem("writes fail, because too few drives can accept data: scheme %[2]s needs %[1]d. Bring drives back, or add more", p.View.Scheme.WriteQuorum(), p.View.Scheme)
+	}
+	if n := s.Repair.LostData; n > 0 {
+		addProblem("%d objects or parts cannot be read, because too few of their shards are left: `holdfast admin lost` lists them. Bring their drives back, or restore or delete them", n)
+	}
+	if n := s.Scrub.DamagedObjects; n > 0 {
+		addProblem("the last deep scrub found %d corrupt objects, which are listed in the logs: restore or delete them, and run `holdfast admin scrub --deep` again", n)
+	}
+	if n := max(s.Scrub.Undecided, s.Repair.DisputedData); n > 0 {
+		addProblem("%d objects or parts have inconsistent shards, so they cannot be repaired and may not survive the loss of a drive. "+
+			"Run `holdfast admin scrub --deep`; if the logs list SSE-C objects, read them with their keys and run it again", n)
+	}
+	for i := range reports {
+		if r := &reports[i]; r.err != nil {
+			cause := "is unreachable"
+			if r.node.Alive {
+				cause = "did not respond in time"
+			}
+			addProblem("node %s %s: start it, or check its log and its network. The stats shown here do not include it", p.nodeName(r.node.ID), cause)
+		} else if r.Losses {
+			addProblem("a drive of node %s has lost shards. A scrub is identifying them so that they can be rebuilt from other drives", p.nodeName(r.node.ID))
+		}
+		if n := reports[i].Unreached - countUnreachableDrives(p.View); n > 0 {
+			addProblem("node %s cannot reach %d drives that other nodes can. This is normal for a few seconds after their node restarts; otherwise check the network", p.nodeName(reports[i].node.ID), n)
+		}
+		for _, c := range reports[i].Corrupt {
+			addProblem("metadata on drive %s:%s is corrupt and waiting to be rebuilt: %s. If this persists, bring missing drives back; if none is missing, check the disk and restart the node",
+				p.nodeName(reports[i].node.ID), c.Path, c.Reason)
+		}
+	}
+	for i := range p.View.Drives {
+		d := &p.View.Drives[i]
+		name := fmt.Sprintf("drive %s (%s:%s)", d.ID.String()[:shortIDLen], p.nodeName(d.Node), d.Status.Path)
+		n := p.nodeByID(d.Node)
+		switch {
+		case d.State == metapb.Drive_GONE && !d.Removed:
+			addProblem("%s is lost%s; its data is being rebuilt on other drives", name, formatReason(d.Status.Reason))
+		case !isInUse(d):
+		case d.Status.Out && n != nil && n.Alive:
+			addProblem("%s is offline: %s. %s", name, d.Status.Reason, cmp.Or(p.advice[d.ID], diskAdvice))
+		case !d.Alive:
+			then := fmt.Sprintf("if it is not back within %s, its data will be rebuilt on other drives", formatDuration(o.repairDelay(p.View.Settings)))
+			if !p.CanRebuild(d.ID) {
+				then = fmt.Sprintf("bring it back or replace it, because too few other drives are left to rebuild its data with scheme %s", p.View.Scheme)
+			}
+			addProblem("%s is unreachable since %s UTC%s; %s", name, d.Since.UTC().Format(time.DateTime), formatReason(d.Status.Reason), then)
+		case d.Status.ReadOnly:
+			addProblem("%s is full: %s. Delete objects, add drives, or move other files off its file system", name, d.Status.Reason)
+		case p.Disposition(d.ID) == shardmove.Leaving && p.View.Settings.GetRebalancePaused():
+			addProblem("%s cannot be drained, because data movement is paused; run `holdfast admin rebalance resume`", name)
+		}
+	}
+	all = append(all, p.summarizeGroupProblems()...)
+	if n := s.Rebalance.WaitingShards; n > 0 {
+		addProblem("%d shards cannot move, because no drive can accept them: bring drives back, or add more", n)
+	}
+	return all
+}

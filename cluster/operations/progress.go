@@ -1,0 +1,127 @@
+package operations
+
+import (
+	"time"
+
+	"holdfast/cluster"
+	"holdfast/cluster/repair"
+)
+
+// Progress is one node's report on its background work. It is sent between nodes as JSON.
+type Progress struct {
+	Version string `json:"version"`
+	Healed  int64  `json:"healed"`
+	Works   bool   `json:"works"` // the node runs repair, so it is not a front node
+	Moves   bool   `json:"moves"` // the node runs rebalancing
+	// no pending repairs, unidentified lost shards or corrupt drives
+	Idle bool `json:"idle"`
+	// its drives have lost shards that no scrub has identified yet
+	Losses    bool                      `json:"losses,omitempty"`
+	Unreached int                       `json:"unreached,omitempty"` // drives in use that this node considers down
+	Repair    RepairStatus              `json:"repair"`
+	Rebalance RebalanceStatus           `json:"rebalance"`
+	Layout    uint64                    `json:"layout,omitempty"`  // layout version that rebalancing is using
+	Leaving   map[string]DrainRemainder `json:"leaving,omitempty"` // by drive
+	Scrub     NodeScrub                 `json:"scrub"`
+	Condition
+}
+
+// Condition holds the health details of a node that are not covered by its open drives or its
+// background work.
+type Condition struct {
+	// Started is when the process started. It is zero for releases that do not report it.
+	Started time.Time `json:"started,omitzero"`
+	// Unopened lists the data directories that could not be opened, or were closed for lack of
+	// space.
+	Unopened []UnopenedDrive `json:"unopened,omitempty"`
+	// Corrupt lists the drives whose metadata is corrupt and awaiting repair.
+	Corrupt []CorruptDrive `json:"corrupt,omitempty"`
+	// Problems describes the node's problems and how to fix each one.
+	Problems []string `json:"problems,omitempty"`
+	// Notes are cleanup tasks for the operator that do not affect the node's health.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// UnopenedDrive is a data directory whose drive is not open.
+type UnopenedDrive struct {
+	Path   string `json:"path"`
+	Reason string `json:"reason"`
+	// Advice explains how to fix the problem. If it is empty, the default advice for a failing disk
+	// applies.
+	Advice string `json:"advice,omitempty"`
+}
+
+// CorruptDrive is a drive whose metadata is awaiting repair.
+type CorruptDrive struct {
+	Path   string `json:"path"`
+	Reason string `json:"reason"` // why the repair has not happened yet
+}
+
+// DrainRemainder counts what still has to move off a drive, for the groups that one node leads.
+type DrainRemainder struct {
+	Shards   int64 `json:"shards"`
+	Bytes    int64 `json:"bytes"`
+	Replicas int64 `json:"replicas"`
+}
+
+// Progress returns this node's report.
+func (o *Operator) Progress() Progress {
+	p := Progress{Version: o.cfg.Version, Unreached: countUnreachableDrives(o.cfg.Layout.View())}
+	if o.cfg.Condition != nil {
+		p.Condition = o.cfg.Condition()
+	}
+	if o.cfg.Healed != nil {
+		p.Healed = o.cfg.Healed()
+	}
+	if o.cfg.Repair != nil {
+		st := o.cfg.Repair.Stats()
+		if lost := o.hasLostShards.Load(); lost != nil {
+			p.Losses = (*lost)()
+		}
+		p.Works, p.Idle = true, o.cfg.Repair.Idle() && !p.Losses && len(p.Corrupt) == 0
+		p.Repair = RepairStatus{Queued: st.Queued, LostData: st.Lost, DisputedData: st.Disputed, Rebuilt: st.Rebuilt, Failed: st.Failed, Garbage: st.Garbage, Reclaimed: st.Reclaimed, Orphans: st.Orphans}
+		p.Scrub = o.localScrubStatus(st)
+	}
+	if o.cfg.Rebalance == nil {
+		return p
+	}
+	r := o.cfg.Rebalance.Progress()
+	p.Moves = true
+	p.Rebalance = RebalanceStatus{
+		Paused: r.Paused, LimitPerNode: r.Limit, Surveyed: r.Surveyed, Scanned: r.Scanned, MovedShards: r.MovedShards, MovedBytes: r.MovedBytes,
+		LeastBytes: r.MinBytes, LeftShards: r.LeftShards, LeftBytes: r.LeftBytes, WaitingShards: r.WaitingShards, CrowdedData: r.Crowded, MovedReplicas: r.MovedReplicas, LeftReplicas: r.LeftReplicas,
+		BytesPerSecond: r.BytesPerSecond,
+	}
+	p.Layout = r.Layout
+	p.Leaving = make(map[string]DrainRemainder, len(r.Drives))
+	for d, l := range r.Drives {
+		p.Leaving[d.String()] = DrainRemainder{Shards: l.Shards, Bytes: l.Bytes, Replicas: l.Replicas}
+	}
+	return p
+}
+
+func countUnreachableDrives(v *cluster.View) (drives int) {
+	for i := range v.Drives {
+		if d := &v.Drives[i]; isInUse(d) && !d.Alive {
+			drives++
+		}
+	}
+	return drives
+}
+
+// localScrubStatus returns the state of this node's scrub. It estimates the total from the shards
+// on the local drives, which is about the number in the node's share of the groups.
+func (o *Operator) localScrubStatus(st repair.Stats) NodeScrub {
+	now := o.cfg.Repair.ScrubProgress()
+	s := NodeScrub{Node: o.cfg.Node.String(), Running: now.Running, Deep: now.Deep, Began: now.Began, Complete: st.Scrubs, Last: st.LastScrub, Resumed: st.Resumed, Incomplete: st.Incomplete,
+		ScrubFindings: ScrubFindings{Verified: st.Verified, Damaged: st.Damaged, Wrong: st.Inconsistent, Undecided: st.Undecided, Unread: st.Unread,
+			ReadObjects: st.Objects.Read, DamagedObjects: st.Objects.Damaged, ClosedObjects: st.Objects.Closed, UnreadObjects: st.Objects.Unread}}
+	v := o.cfg.Layout.View()
+	for i := range v.Drives {
+		if d := &v.Drives[i]; d.Local && d.Alive {
+			s.Total += d.Status.Shards
+		}
+	}
+	s.Done = int64(now.Done * float64(s.Total))
+	return s
+}

@@ -1,0 +1,30 @@
+package operations
+
+import (
+	"context"
+	"time"
+
+	"holdfast/internal/wait"
+)
+
+const (
+	// maxRechecks and recheckDelay limit how long Status waits for a new leader to check its
+	// repair queue.
+	maxRechecks  = 4
+	recheckDelay = 250 * time.Millisecond
+)
+
+// Status queries all nodes and combines their reports. Moving a replica can transfer leadership,
+// which briefly leaves redundancy unknown. In that case Status retries a few times before
+// returning.
+func (o *Operator) Status(ctx context.Context) Status {
+	s := o.collectStatus(ctx)
+	for range maxRechecks {
+		unknown := !s.Redundancy.Full && len(s.dataProblems) == 0 && s.Repair.Queued == 0 && s.Redundancy.LostDrives == 0
+		if !unknown || s.Rebalance.LeftReplicas+s.Rebalance.MovedReplicas == 0 || wait.Sleep(ctx, recheckDelay) != nil {
+			break
+		}
+		s = o.collectStatus(ctx)
+	}
+	return s
+}

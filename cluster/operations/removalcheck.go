@@ -1,0 +1,115 @@
+package operations
+
+import (
+	"context"
+	"errors"
+
+	"holdfast/cluster/shardmove"
+	"holdfast/erasure/fanout"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/proto/metapb"
+)
+
+var errDrivesNeeded = errors.New("operations: data cannot be read without these drives")
+
+// checkNoDataDependsOn returns an error if losing the unreachable drives would lose data that is
+// spread less evenly than checkLossTolerance assumes. Such data was written while other drives were
+// offline.
+//
+// A large cluster has too many records to check in time. In that case the removal is allowed with a
+// warning if the scheme is designed to survive the loss, and no node knows of data that is missing
+// shards or is concentrated on one node. Otherwise the operator must confirm the risk.
+func (o *Operator) checkNoDataDependsOn(ctx context.Context, p *clusterState, lost map[id.Drive]bool, reports []nodeReport) (warnings []string, err error) {
+	scheme := p.View.Scheme
+	drives, nodes := p.countUnavailable(lost)
+	if unwritten := scheme.Shards() - scheme.WriteQuorum(); drives+unwritten <= scheme.M {
+		return nil, nil // a drive never holds two shards of the same data
+	}
+	limited, cancel := context.WithTimeout(ctx, metadataScanTimeout)
+	defer cancel()
+	switch err := o.scanForDependentData(limited, p, lost); {
+	case err == nil:
+		return nil, nil
+	case errors.Is(err, errDrivesNeeded):
+		return nil, reject(CodeWouldLoseData, "data would be lost: some objects were written while other drives were offline, and cannot be read without the drives being removed. "+
+			"Bring the drives back, for example by moving the disks to another machine. If they are permanently lost, confirm the loss with --lose-data")
+	case limited.Err() == nil || ctx.Err() != nil:
+		return nil, kind.Wrap(kind.Unavailable, err, "cannot check whether any objects depend on the drives being removed; try again")
+	}
+	if risk := p.dataLossRisk(drives, nodes, reports); risk != "" {
+		return nil, reject(CodeWouldLoseData, "data could be lost: there are too many objects to check them all, and %s. "+
+			"Bring missing drives back, or wait for the repair (`holdfast admin repair status`). If they are permanently lost, accept the risk with --lose-data", risk)
+	}
+	return []string{"there are too many objects to check them all. None is known to depend on the removed drives, but objects written while other drives were offline might. " +
+		"Keep the disks until `holdfast admin status` shows full redundancy"}, nil
+}
+
+// countUnavailable returns the number of non-retired drives that are in lost or unreachable, and
+// the number of nodes they are on.
+func (p *clusterState) countUnavailable(lost map[id.Drive]bool) (drives, nodes int) {
+	on := map[id.Node]bool{}
+	for i := range p.View.Drives {
+		if d := &p.View.Drives[i]; d.State != metapb.Drive_RETIRED && (lost[d.ID] || !p.Alive(d.ID)) {
+			on[d.Node] = true
+			drives++
+		}
+	}
+	return drives, len(on)
+}
+
+// dataLossRisk returns a reason why unchecked data might depend on the unavailable drives, or "" if
+// there is none.
+func (p *clusterState) dataLossRisk(drives, nodes int, reports []nodeReport) string {
+	beyond := drives > p.View.Scheme.M
+	if beyond && nodes > 1 {
+		return "drives are missing on several nodes"
+	}
+	for i := range reports {
+		switch r := &reports[i]; {
+		case r.err != nil && r.node.Alive:
+			return "node " + p.nodeName(r.node.ID) + " did not report its repair status"
+		case r.Repair.Queued > 0:
+			return "some are waiting for repair"
+		case beyond && r.Rebalance.CrowdedData > 0:
+			return "some have too many shards on one node"
+		}
+	}
+	return ""
+}
+
+// scanForDependentData scans the records that reference unreachable drives in lost. It returns
+// errDrivesNeeded at the first record that depends on them, and nil only after a complete scan.
+func (o *Operator) scanForDependentData(ctx context.Context, p *clusterState, lost map[id.Drive]bool) error {
+	checkPage := func(page []*metapb.DataRecord) error {
+		for _, d := range page {
+			if ref, err := shardmove.RefFromRecord(d); err == nil && p.dependsOn(ref, lost) {
+				return errDrivesNeeded
+			}
+		}
+		return nil
+	}
+	for d := range lost {
+		for group := uint32(1); group <= o.cfg.Metadata.Groups() && !p.Alive(d); group++ {
+			if err := shardmove.EachPage(ctx, o.cfg.Metadata, group, shardmove.ScanData(d), checkPage); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// dependsOn reports whether ref is unreadable without the drives that are in lost or unreachable.
+// It returns false if drives that were marked as lost earlier already make it unreadable.
+func (p *clusterState) dependsOn(ref fanout.Ref, lost map[id.Drive]bool) bool {
+	gone, missing := 0, 0
+	for _, d := range ref.Drives {
+		switch fate := p.Disposition(d); {
+		case fate != shardmove.Staying && fate != shardmove.Leaving && !p.Alive(d):
+			gone++
+		case lost[d] || !p.Alive(d):
+			missing++
+		}
+	}
+	return gone <= ref.Layout.M && gone+missing > ref.Layout.M
+}

@@ -1,0 +1,192 @@
+package operations
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/cluster"
+	"holdfast/cluster/keyring"
+	"holdfast/internal/kind"
+	"holdfast/internal/secret"
+	"holdfast/proto/metapb"
+)
+
+// Secrets rotates the cluster secret. It is implemented by *keyring.Keeper.
+type Secrets interface {
+	State(ctx context.Context) (keyring.State, error)
+	Rotate(ctx context.Context, next secret.Cluster) error
+	Finish(ctx context.Context, sequence uint64, endSessions bool) error
+	Cancel(ctx context.Context, sequence uint64) error
+}
+
+// SecretStatus reports which cluster secret each node has. Secrets are identified by their
+// fingerprints.
+type SecretStatus struct {
+	// Changing is set during a rotation, when both the current and the new secret are accepted.
+	Changing bool   `json:"changing"`
+	Current  string `json:"current"`
+	New      string `json:"new,omitempty"`
+	// Ready is set if every node is configured with the newest secret, so that the old one is no
+	// longer needed.
+	Ready   bool         `json:"ready"`
+	Since   time.Time    `json:"since,omitzero"`   // when the current rotation started
+	Changed time.Time    `json:"changed,omitzero"` // when the last rotation finished
+	Nodes   []SecretNode `json:"nodes"`
+	Message string       `json:"message"`
+}
+
+// Values of SecretNode.Secret.
+const (
+	SecretNew     = "new"     // the newest secret that the cluster accepts
+	SecretOld     = "old"     // a secret that is being or has been replaced
+	SecretUnknown = "unknown" // the node is unreachable
+)
+
+// SecretNode reports which secret a node is configured with.
+type SecretNode struct {
+	ID          string `json:"id"`
+	Name        string `json:"name"`
+	Secret      string `json:"secret"`
+	Fingerprint string `json:"fingerprint,omitempty"`
+	Error       string `json:"error,omitempty"`
+}
+
+// SecretStatus queries the secret of every node. Each node first refreshes its keyring record.
+func (o *Operator) SecretStatus(ctx context.Context) (SecretStatus, error) {
+	s, _, err := o.secretStatus(ctx)
+	return s, asRejection(err)
+}
+
+func (o *Operator) secretStatus(ctx context.Context) (SecretStatus, keyring.State, error) {
+	own, err := o.localSecretState(ctx)
+	if err != nil {
+		return SecretStatus{}, own, err
+	}
+	p, err := o.latestState(ctx)
+	if err != nil {
+		return SecretStatus{}, own, err
+	}
+	s := SecretStatus{Changing: own.Next != "", Current: own.Current, New: own.Next, Since: own.Since, Changed: own.Changed, Ready: true}
+	var nodes []*cluster.NodeView
+	for i := range p.View.Nodes {
+		if n := &p.View.Nodes[i]; n.State != metapb.Node_GONE || p.View.StillNeeded(n) {
+			nodes = append(nodes, n)
+		}
+	}
+	s.Nodes = make([]SecretNode, len(nodes))
+	forEachNode(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
+		var state keyring.State
+		err := error(nil)
+		switch {
+		case n.ID == o.cfg.Node || n.Local:
+			state = own
+		case !n.Alive:
+			err = kind.New(kind.Unavailable, "the node is unreachable")
+		default:
+			state, err = callNode[keyring.State](ctx, o, n, methodSecret, emptyMessage{})
+		}
+		s.Nodes[i] = SecretNode{ID: n.ID.String(), Name: p.nodeName(n.ID), Secret: SecretOld, Fingerprint: state.Own}
+		if err != nil {
+			s.Nodes[i].Secret, s.Nodes[i].Error = SecretUnknown, err.Error()
+		} else if state.Own == cmp.Or(own.Next, own.Current) {
+			s.Nodes[i].Secret = SecretNew
+		}
+	})
+	slices.SortStableFunc(s.Nodes, func(a, b SecretNode) int { return cmp.Compare(a.Name, b.Name) })
+	s.Ready = len(s.nodesWithout(SecretNew)) == 0
+	s.Message = s.nextStep()
+	return s, own, nil
+}
+
+func (o *Operator) localSecretState(ctx context.Context) (keyring.State, error) {
+	if o.cfg.Secrets == nil {
+		return keyring.State{}, reject(CodeUnsupported, "this node cannot change the cluster secret")
+	}
+	return o.cfg.Secrets.State(ctx)
+}
+
+// nodesWithout lists the nodes whose Secret is not label, each formatted as "name (secret)".
+func (s *SecretStatus) nodesWithout(label string) (names []string) {
+	for _, n := range s.Nodes {
+		if n.Secret != label {
+			names = append(names, fmt.Sprintf("%s (%s)", n.Name, n.Secret))
+		}
+	}
+	return names
+}
+
+// nextStep returns a message that tells the operator what to do next.
+func (s *SecretStatus) nextStep() string {
+	missing := s.nodesWithout(SecretNew)
+	switch list := strings.Join(missing, ", "); {
+	case s.Changing && s.Ready:
+		return "All nodes have the new secret. To reject the old one, run: holdfast admin secret finish"
+	case s.Changing:
+		return fmt.Sprintf("%d of %d nodes have the new secret. Restart these with it: %s", len(s.Nodes)-len(missing), len(s.Nodes), list)
+	case s.Ready && !s.Changed.IsZero():
+		return "All nodes have the current secret. You can delete the old one."
+	case s.Ready:
+		return "All nodes have the current secret."
+	default:
+		return "Some nodes have a secret that the cluster rejects. Restart these with the current one: " + list
+	}
+}
+
+// RotateSecret starts a rotation, after which next is accepted in addition to the current secret.
+// It is idempotent.
+func (o *Operator) RotateSecret(ctx context.Context, next secret.Cluster) (SecretStatus, error) {
+	if _, err := o.localSecretState(ctx); err != nil {
+		return SecretStatus{}, asRejection(err)
+	}
+	err := o.cfg.Secrets.Rotate(ctx, next)
+	switch {
+	case errors.Is(err, keyring.ErrSameSecret), errors.Is(err, keyring.ErrSecretMismatch):
+		return SecretStatus{}, reject(CodeInvalid, "%v", err)
+	case errors.Is(err, keyring.ErrRotationInProgress):
+		return SecretStatus{}, reject(CodeConflict, "%v", err)
+	case err != nil:
+		return SecretStatus{}, asRejection(err)
+	}
+	return o.SecretStatus(ctx)
+}
+
+// FinishSecret completes a rotation by dropping the old secret. Nodes without the new secret would
+// be locked out, so it fails if there are any unless force is set. If endSessions is set, existing
+// client sessions are revoked. Otherwise they remain valid until they expire.
+func (o *Operator) FinishSecret(ctx context.Context, force, endSessions bool) (SecretStatus, error) {
+	return o.endRotation(ctx, force, SecretNew, "holdfast admin secret finish", func(ctx context.Context, sequence uint64) error {
+		return o.cfg.Secrets.Finish(ctx, sequence, endSessions)
+	})
+}
+
+// CancelSecret aborts a rotation by dropping the new secret.
+func (o *Operator) CancelSecret(ctx context.Context, force bool) (SecretStatus, error) {
+	return o.endRotation(ctx, force, SecretOld, "holdfast admin secret cancel", func(ctx context.Context, sequence uint64) error {
+		return o.cfg.Secrets.Cancel(ctx, sequence)
+	})
+}
+
+// endRotation calls drop after checking that all nodes have the secret identified by keep. force
+// skips the check.
+func (o *Operator) endRotation(ctx context.Context, force bool, keep, command string, drop func(context.Context, uint64) error) (SecretStatus, error) {
+	s, own, err := o.secretStatus(ctx)
+	switch {
+	case err != nil:
+		return s, asRejection(err)
+	case !s.Changing:
+		return s, reject(CodeNotChanging, "the cluster secret is not being changed; to change it, run: holdfast admin secret rotate")
+	}
+	if missing := s.nodesWithout(keep); len(missing) > 0 && !force {
+		return s, reject(CodeSecretInUse, "the cluster would reject these nodes: %s. Restart them with the %s secret, and try again. To proceed and lock them out until then, run: %s --force",
+			strings.Join(missing, ", "), keep, command)
+	}
+	if err := drop(ctx, own.Sequence); err != nil {
+		return s, asRejection(err)
+	}
+	return o.SecretStatus(ctx)
+}

@@ -1,0 +1,167 @@
+package operations
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/cluster"
+	"holdfast/internal/kind"
+	"holdfast/meta"
+	"holdfast/proto/metapb"
+)
+
+// Settings holds the cluster-wide settings that an operator can change.
+type Settings struct {
+	Changed bool `json:"changed"`
+	Paused  bool `json:"rebalance_paused"`
+	// RebalanceRate is the limit per node in bytes per second. If it is 0, each node uses its
+	// default.
+	RebalanceRate int64 `json:"rebalance_bytes_per_second"`
+	// RepairAfterSeconds is how long a drive may be offline before it is marked as lost. If it is
+	// 0, each node uses its default.
+	RepairAfterSeconds int64 `json:"repair_after_seconds"`
+}
+
+const (
+	// minRate prevents a mistyped unit from stalling all data movement. Use PauseRebalance to stop
+	// it deliberately.
+	minRate = 64 << 10
+	// maxRate is higher than any node can achieve.
+	maxRate = 1 << 40
+	// minRepairAfter leaves a node enough time to restart.
+	minRepairAfter = 10 * time.Second
+	// maxRepairAfter is the longest allowed repair delay.
+	maxRepairAfter = 365 * 24 * time.Hour
+)
+
+// PauseRebalance stops moving shards and replicas until ResumeRebalance is called. Repair is not
+// affected.
+func (o *Operator) PauseRebalance(ctx context.Context) (Settings, error) {
+	return o.updateSettings(ctx, func(s *metapb.Settings) { s.RebalancePaused = true })
+}
+
+// ResumeRebalance resumes data movement and wakes the rebalancer on all nodes.
+func (o *Operator) ResumeRebalance(ctx context.Context) (Settings, error) {
+	s, err := o.updateSettings(ctx, func(s *metapb.Settings) { s.RebalancePaused = false })
+	if err == nil {
+		_ = o.KickRebalance(ctx) // best effort; nodes also poll the setting
+	}
+	return s, err
+}
+
+// SetRebalanceRate limits data movement on each node to rate bytes per second. A rate of 0 restores
+// the default.
+func (o *Operator) SetRebalanceRate(ctx context.Context, rate int64) (Settings, error) {
+	if rate != 0 && (rate < minRate || rate > maxRate) {
+		return Settings{}, reject(CodeInvalid, "the rate is out of range: use %d to %d bytes per second, or 0 for the default; to stop data movement, pause it", minRate, int64(maxRate))
+	}
+	return o.updateSettings(ctx, func(s *metapb.Settings) { s.RebalanceBytesPerSecond = uint64(rate) })
+}
+
+// SetRepairAfter sets how long a drive may be offline before it is marked as lost. A duration of 0
+// restores the default.
+func (o *Operator) SetRepairAfter(ctx context.Context, d time.Duration) (Settings, error) {
+	if d != 0 && (d < minRepairAfter || d > maxRepairAfter) {
+		return Settings{}, reject(CodeInvalid, "the duration is out of range: use %s to %s, or 0 for the default", minRepairAfter, maxRepairAfter)
+	}
+	return o.updateSettings(ctx, func(s *metapb.Settings) { s.RepairAfterMs = d.Milliseconds() })
+}
+
+// updateSettings applies edit to the cluster settings, retrying if the layout changes concurrently.
+func (o *Operator) updateSettings(ctx context.Context, edit func(*metapb.Settings)) (Settings, error) {
+	for try := 1; ; try++ {
+		a, err := o.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
+		if err != nil {
+			return Settings{}, err
+		}
+		old := a.GetLayout().GetSettings()
+		if old == nil {
+			old = &metapb.Settings{}
+		}
+		next := proto.CloneOf(old)
+		edit(next)
+		out := Settings{Changed: !proto.Equal(old, next), Paused: next.RebalancePaused, RebalanceRate: int64(next.RebalanceBytesPerSecond), RepairAfterSeconds: next.RepairAfterMs / 1000}
+		if !out.Changed {
+			return out, nil
+		}
+		_, err = o.cfg.Metadata.Apply(ctx, meta.SystemGroup, &metapb.Command{NowMs: o.cfg.Now().UnixMilli(),
+			Op: &metapb.Command_PutSettings{PutSettings: &metapb.PutSettings{Settings: next, IfVersion: a.GetLayout().GetVersion()}}})
+		if kind.Is(err, kind.Conflict) && try < maxAttempts {
+			continue
+		}
+		if err == nil {
+			o.awaitLayoutChange(ctx)
+		}
+		return out, asRejection(err)
+	}
+}
+
+// KickRebalance makes all nodes rescan for data to move immediately.
+func (o *Operator) KickRebalance(ctx context.Context) error {
+	_, err := o.runOnStorageNodes(ctx, methodKick, emptyMessage{}, o.kickLocalRebalance)
+	return err
+}
+
+func (o *Operator) kickLocalRebalance() error {
+	if o.cfg.Rebalance != nil {
+		o.cfg.Rebalance.Kick()
+	}
+	return nil
+}
+
+// StartResult lists the nodes on which a task was started and those on which it failed.
+type StartResult struct {
+	Nodes  []string `json:"nodes"`            // node names
+	Failed []string `json:"failed,omitempty"` // node names, each with its error
+}
+
+// scrubRequest holds the options for a scrub. Releases without deep scrubs ignore it.
+type scrubRequest struct {
+	Deep bool `json:"deep,omitempty"`
+}
+
+// StartScrub makes all nodes read, verify and cross-check every shard. A deep scrub also reads
+// every object that does not require a client's key.
+func (o *Operator) StartScrub(ctx context.Context, deep bool) (StartResult, error) {
+	request := scrubRequest{Deep: deep}
+	return o.runOnStorageNodes(ctx, methodScrub, request, func() error { return o.startLocalScrub(request) })
+}
+
+func (o *Operator) startLocalScrub(request scrubRequest) error {
+	if r := o.cfg.Repair; r != nil {
+		r.Scrub(request.Deep)
+	}
+	return nil
+}
+
+// runOnStorageNodes invokes the named method on every node with drives in use, calling local for
+// this node. It fails only if all nodes fail.
+func (o *Operator) runOnStorageNodes(ctx context.Context, name string, request any, local func() error) (StartResult, error) {
+	p := o.cachedState(ctx)
+	nodes := p.activeStorageNodes()
+	errs := make([]error, len(nodes))
+	forEachNode(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
+		switch {
+		case n.Local || n.ID == o.cfg.Node:
+			errs[i] = local()
+		case !n.Alive:
+			errs[i] = kind.New(kind.Unavailable, "unreachable")
+		default:
+			_, errs[i] = callNode[emptyMessage](ctx, o, n, name, request)
+		}
+	})
+	var out StartResult
+	for i, n := range nodes {
+		if errs[i] != nil {
+			out.Failed = append(out.Failed, p.nodeName(n.ID)+": "+errs[i].Error())
+		} else {
+			out.Nodes = append(out.Nodes, p.nodeName(n.ID))
+		}
+	}
+	if len(out.Nodes) == 0 {
+		return out, kind.New(kind.Unavailable, "the request failed on all nodes: %v", out.Failed)
+	}
+	return out, nil
+}

@@ -1,0 +1,265 @@
+package operations
+
+import "time"
+
+// Status is a snapshot of the cluster's state. Its JSON encoding is a stable interface, so field
+// names and meanings must not change.
+type Status struct {
+	Version string    `json:"version"`
+	Cluster string    `json:"cluster"`
+	Scheme  string    `json:"scheme"` // data+parity, such as 4+2
+	Layout  uint64    `json:"layout_version"`
+	At      time.Time `json:"at"`
+	Asked   string    `json:"asked,omitempty"` // name of the node that produced this status
+
+	Nodes      []NodeStatus    `json:"nodes"`
+	Drives     []DriveStatus   `json:"drives"`
+	Groups     []GroupStatus   `json:"groups"`
+	Redundancy Redundancy      `json:"redundancy"`
+	Repair     RepairStatus    `json:"repair"`
+	Rebalance  RebalanceStatus `json:"rebalance"`
+	Scrub      ScrubStatus     `json:"scrub"`
+	Capacity   Capacity        `json:"capacity"`
+	// Placement lists the reasons why data cannot be spread as intended.
+	Placement []string `json:"placement,omitempty"`
+	// Notes are cleanup tasks for the operator that do not affect the cluster's health.
+	Notes []string `json:"notes,omitempty"`
+	// Healed is the number of drives whose metadata tables or Raft log were replaced since their
+	// node started.
+	Healed int64 `json:"healed"`
+	// Trouble describes the cluster's problems and how to fix them, in human-readable form.
+	Trouble []string `json:"trouble,omitempty"`
+	// dataProblems is the subset of Trouble that affects stored data.
+	dataProblems []string
+	// repaired is set if no automatic repairs remain. Some objects may still be corrupt.
+	repaired bool
+	// moving is set if only the move of a metadata replica keeps repaired false.
+	moving bool
+}
+
+// States of nodes and drives.
+const (
+	StateActive   = "active"
+	StateDraining = "draining" // being emptied
+	StateGone     = "gone"     // marked as lost; its data is being rebuilt elsewhere
+	StateRetired  = "retired"  // no longer holds any data
+)
+
+// NodeStatus describes one node.
+type NodeStatus struct {
+	ID      string    `json:"id"`
+	Name    string    `json:"name,omitempty"`
+	Zone    string    `json:"zone,omitempty"`
+	Peer    string    `json:"peer,omitempty"`
+	S3      string    `json:"s3,omitempty"`
+	State   string    `json:"state"`
+	Removed bool      `json:"removed,omitempty"` // removed by an operator
+	Alive   bool      `json:"alive"`
+	Since   time.Time `json:"since,omitzero"` // when the reporting node last saw Alive change
+	Storage bool      `json:"storage"`        // false for a front node
+	Drives  int       `json:"drives"`         // number of drives in use
+	Empty   bool      `json:"empty"`          // the drain has finished and the node can be stopped
+	Leads   int       `json:"leads"`          // number of metadata groups that it leads
+	Version string    `json:"version,omitempty"`
+	// Started is when the node's process started. It is omitted if the node did not respond or its
+	// release does not report it.
+	Started time.Time `json:"started,omitzero"`
+	// Answered is set if the node responded, so that the cluster-wide stats include it.
+	Answered bool `json:"answered"`
+}
+
+// DriveStatus describes one drive.
+type DriveStatus struct {
+	ID       string    `json:"id"`
+	Node     string    `json:"node"`
+	NodeName string    `json:"node_name,omitempty"`
+	Zone     string    `json:"zone,omitempty"`
+	Path     string    `json:"path"`
+	State    string    `json:"state"` // also "draining" if the whole node is draining
+	Removed  bool      `json:"removed,omitempty"`
+	Alive    bool      `json:"alive"`
+	Since    time.Time `json:"since,omitzero"`
+	Out      bool      `json:"out,omitempty"` // taken offline after an error
+	Reason   string    `json:"reason,omitempty"`
+	ReadOnly bool      `json:"read_only,omitempty"` // only reserved space is left
+	Total    int64     `json:"total_bytes"`
+	Free     int64     `json:"free_bytes"`
+	Shards   int64     `json:"shards"` // as of the drive's last report
+	Replicas int       `json:"replicas"`
+	// ShardsLeft, BytesLeft and ReplicasLeft count what still has to move off a draining drive.
+	// They are omitted until known.
+	ShardsLeft   *int64 `json:"shards_left,omitempty"`
+	BytesLeft    *int64 `json:"bytes_left,omitempty"`
+	ReplicasLeft *int64 `json:"replicas_left,omitempty"`
+}
+
+// GroupStatus describes one metadata group.
+type GroupStatus struct {
+	Number     uint32   `json:"number"` // 0 is the system group
+	Leader     string   `json:"leader,omitempty"`
+	LeaderNode string   `json:"leader_node,omitempty"` // name of the leader's node
+	Term       uint64   `json:"term"`
+	Members    int      `json:"members"`         // number of voters
+	Healthy    int      `json:"healthy"`         // number of healthy voters
+	Replicas   int      `json:"replicas"`        // number of replicas on reachable drives
+	Joint      bool     `json:"joint,omitempty"` // a membership change is in progress
+	Trouble    []string `json:"trouble,omitempty"`
+}
+
+// Redundancy describes the cluster's current redundancy and fault tolerance.
+type Redundancy struct {
+	// Full is set if all nodes responded and none knows of missing or corrupt data.
+	Full bool `json:"full"`
+	// Below is the number of objects or parts that are waiting for repair.
+	Below int64 `json:"below"`
+	// AwayDrives is the number of drives that are unreachable but not yet marked as lost.
+	// AwayShards is the number of shards on them.
+	AwayDrives int   `json:"away_drives"`
+	AwayShards int64 `json:"away_shards"`
+	// LostDrives is the number of drives marked as lost whose data is not fully rebuilt.
+	LostDrives int     `json:"lost_drives"`
+	MayFail    MayFail `json:"may_fail"`
+}
+
+// MayFail gives the number of additional simultaneous failures that the cluster tolerates in the
+// worst case. Nodes and Zones are nil if there is only one node or zone.
+type MayFail struct {
+	Drives Tolerance  `json:"drives"`
+	Nodes  *Tolerance `json:"nodes,omitempty"`
+	Zones  *Tolerance `json:"zones,omitempty"`
+}
+
+// Tolerance is the number of failures that reads and writes can survive. A value of -1 means that
+// they may already be failing.
+type Tolerance struct {
+	Reads  int `json:"reads"`
+	Writes int `json:"writes"`
+}
+
+// RepairStatus combines the repair stats of all nodes. Each node's counters start at zero when it
+// starts.
+type RepairStatus struct {
+	FullRedundancy bool  `json:"full_redundancy"`
+	Queued         int64 `json:"queued"` // objects or parts waiting for repair
+	// objects or parts with too few shards left, queued or abandoned
+	LostData     int64          `json:"lost_data,omitempty"`
+	DisputedData int64          `json:"disputed_data,omitempty"` // queued objects or parts whose shards are inconsistent
+	Rebuilt      int64          `json:"rebuilt_shards"`
+	Failed       int64          `json:"failed_rebuilds"` // failed rebuilds are retried later
+	Garbage      int64          `json:"garbage_data"`    // deleted data whose shards still exist
+	Reclaimed    int64          `json:"reclaimed_data"`
+	Orphans      int64          `json:"orphan_shards"`
+	AfterSeconds int64          `json:"repair_after_seconds"`
+	Waiting      []OfflineDrive `json:"waiting,omitempty"` // unreachable drives not yet marked as lost
+	Lost         []LostDrive    `json:"lost,omitempty"`    // drives whose data is being rebuilt elsewhere
+}
+
+// OfflineDrive describes an unreachable drive that has not been marked as lost yet.
+type OfflineDrive struct {
+	Drive   string    `json:"drive"`
+	Since   time.Time `json:"since"`       // as seen by the reporting node
+	GivenUp time.Time `json:"given_up_at"` // when it will be marked as lost, by that node's clock
+	// it will not be marked as lost, because too few other drives remain
+	Stays  bool   `json:"too_few_drives,omitempty"`
+	Shards int64  `json:"shards"`         // last known shard count
+	Node   string `json:"node,omitempty"` // node name
+	Path   string `json:"path,omitempty"`
+	Error  string `json:"error,omitempty"` // the error that took it offline
+}
+
+// LostDrive describes a drive that was marked as lost.
+type LostDrive struct {
+	Drive   string `json:"drive"`
+	Node    string `json:"node,omitempty"`
+	Path    string `json:"path,omitempty"`
+	Removed bool   `json:"removed,omitempty"` // removed by an operator
+}
+
+// RebalanceStatus combines the rebalancing stats of all nodes.
+type RebalanceStatus struct {
+	Paused bool `json:"paused"`
+	// LimitPerNode is the rate limit in bytes per second. LimitDefault is set if no operator has
+	// changed it.
+	LimitPerNode int64 `json:"limit_bytes_per_second"`
+	LimitDefault bool  `json:"limit_is_default,omitempty"`
+	// Surveyed is set once all nodes have scanned their records and replicas, so that the remaining
+	// work is known.
+	Surveyed      bool  `json:"surveyed"`
+	Scanned       int64 `json:"scanned_records"`
+	MovedShards   int64 `json:"moved_shards"`
+	MovedBytes    int64 `json:"moved_bytes"`
+	LeastBytes    int64 `json:"least_bytes"` // minimum that the current layout change must move
+	LeftShards    int64 `json:"left_shards"`
+	LeftBytes     int64 `json:"left_bytes"`
+	WaitingShards int64 `json:"waiting_shards"` // remaining shards that no drive can accept now
+	// CrowdedData is the number of objects or parts that have so many shards on one node that they
+	// cannot be read without it.
+	CrowdedData    int64 `json:"crowded_data,omitempty"`
+	MovedReplicas  int64 `json:"moved_replicas"` // since each node started
+	LeftReplicas   int64 `json:"left_replicas"`  // on draining drives, or next to move in their group
+	BytesPerSecond int64 `json:"bytes_per_second"`
+	EtaSeconds     int64 `json:"eta_seconds,omitempty"`
+}
+
+// ScrubStatus combines the scrub state of all nodes.
+type ScrubStatus struct {
+	Running bool  `json:"running"`
+	Done    int64 `json:"done_shards"`  // in running scrubs and those that finished alongside them
+	Total   int64 `json:"total_shards"` // total for the same scrubs
+	ScrubFindings
+	// Incomplete is set if the last scrub of any node could not read everything.
+	Incomplete bool `json:"incomplete,omitempty"`
+	// Oldest is the earliest of the times at which each node last completed a scrub. It is omitted
+	// if any node has never completed one.
+	Oldest time.Time   `json:"last_complete,omitzero"`
+	Nodes  []NodeScrub `json:"nodes,omitempty"`
+}
+
+// ScrubFindings holds scrub results. Verified, Damaged and Wrong count shards since each node
+// started. The other fields refer to the last scrub.
+type ScrubFindings struct {
+	Verified int64 `json:"verified_shards"`
+	Damaged  int64 `json:"damaged_shards"`
+	// silently corrupted, detected by comparing shards; also counted in Damaged
+	Wrong int64 `json:"wrong_shards,omitempty"`
+	// objects or parts with inconsistent shards, where the corrupt shard cannot be identified
+	Undecided int64 `json:"undecided_data,omitempty"`
+	Unread    int64 `json:"unread_shards,omitempty"` // shards on drives that did not respond
+	// Deep scrub results: the objects that were intact, failed their checksum, require a client's
+	// key, or could not be read.
+	ReadObjects    int64 `json:"read_objects,omitempty"`
+	DamagedObjects int64 `json:"damaged_objects,omitempty"`
+	ClosedObjects  int64 `json:"client_key_objects,omitempty"`
+	UnreadObjects  int64 `json:"unread_objects,omitempty"`
+}
+
+// NodeScrub describes one node's scrub of its share of the metadata groups.
+type NodeScrub struct {
+	Node    string    `json:"node"`
+	Name    string    `json:"name,omitempty"`
+	Running bool      `json:"running"`
+	Deep    bool      `json:"deep,omitempty"` // the scrub also reads whole objects
+	Began   time.Time `json:"began,omitzero"`
+	Done    int64     `json:"done_shards"`
+	Total   int64     `json:"total_shards"`
+	ScrubFindings
+	Complete int64 `json:"complete"` // number of completed scrubs
+	// Incomplete is set if the last scrub could not read everything.
+	Incomplete bool      `json:"incomplete,omitempty"`
+	Last       time.Time `json:"last,omitzero"`
+	// Resumed is set if the last completed scrub began before the node was restarted.
+	Resumed bool `json:"resumed,omitempty"`
+}
+
+// Capacity holds the combined size of all drives in use, in bytes.
+type Capacity struct {
+	Total int64 `json:"total_bytes"`
+	Free  int64 `json:"free_bytes"`
+	// Away is the size of the unreachable drives, whose free space is unknown.
+	Away int64 `json:"away_bytes"`
+	// UsableFree estimates how many more bytes of objects can be stored at full redundancy, given
+	// placement and reserves. Usable is UsableFree plus the rest of Total, converted to object
+	// bytes.
+	Usable     int64 `json:"usable_bytes"`
+	UsableFree int64 `json:"usable_free_bytes"`
+}

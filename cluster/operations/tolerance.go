@@ -1,0 +1,218 @@
+package operations
+
+import (
+	"slices"
+
+	"holdfast/cluster"
+	"holdfast/cluster/placement"
+	"holdfast/cluster/shardmove"
+	"holdfast/internal/id"
+	"holdfast/meta/replica"
+	"holdfast/proto/metapb"
+)
+
+// Fault tolerance is derived from the placement rules, without inspecting individual objects. It
+// assumes that no object has more shards on a node or in a zone than an even distribution would put
+// there, and that one object had a shard on every offline or lost drive. Until rebalancing
+// finishes, the result may be optimistic, because data written while a node was offline is spread
+// over fewer nodes.
+
+// failureDomain maps a drive to the unit that fails together with it: the drive itself, its node or
+// its zone.
+type failureDomain func(d *cluster.DriveView) string
+
+func driveDomain(d *cluster.DriveView) string { return d.ID.String() }
+func nodeDomain(d *cluster.DriveView) string  { return d.Node.String() }
+func zoneDomain(d *cluster.DriveView) string  { return d.Zone }
+
+func isInUse(d *cluster.DriveView) bool {
+	return d.State != metapb.Drive_GONE && d.State != metapb.Drive_RETIRED
+}
+
+// faultTolerance returns how many more drives, nodes and zones may fail. queued indicates that some
+// data is waiting for repair.
+func (p *clusterState) faultTolerance(queued bool) MayFail {
+	f := MayFail{Drives: p.tolerance(driveDomain, queued)}
+	nodes, zones := map[string]bool{}, map[string]bool{}
+	for _, d := range p.filterDrives(isInUse) {
+		nodes[nodeDomain(d)], zones[zoneDomain(d)] = true, true
+	}
+	if len(nodes) > 1 {
+		t := p.tolerance(nodeDomain, queued)
+		f.Nodes = &t
+	}
+	if len(zones) > 1 {
+		t := p.tolerance(zoneDomain, queued)
+		f.Zones = &t
+	}
+	return f
+}
+
+func (p *clusterState) tolerance(domain failureDomain, queued bool) Tolerance {
+	groups := p.metadataTolerance(domain)
+	return Tolerance{Reads: min(groups, p.readTolerance(domain, queued)), Writes: min(groups, p.writeTolerance(domain))}
+}
+
+// readTolerance returns how many failure domains may fail with all data still readable.
+func (p *clusterState) readTolerance(domain failureDomain, queued bool) int {
+	spread := p.shardSpread()
+	missing, onNode := p.maxMissingShards(spread, nil)
+	if queued {
+		missing = max(missing, 1)
+	}
+	held, inZone := map[string]int{}, map[string]int{} // shard counts for a worst-case object
+	for _, d := range p.filterDrives(isInUse) {
+		if !p.Alive(d.ID) || onNode[d.Node] >= max(1, spread.MaxOnNode) || inZone[d.Zone] >= max(1, spread.MaxInZone) {
+			continue
+		}
+		onNode[d.Node]++
+		inZone[d.Zone]++
+		held[domain(d)]++
+	}
+	return worstCaseFailures(held, p.View.Scheme.M-missing)
+}
+
+// maxMissingShards returns how many shards of one object could be missing, in total and per node,
+// if the drives in alsoLost failed too.
+func (p *clusterState) maxMissingShards(spread placement.Spread, alsoLost map[id.Drive]bool) (n int, onNode map[id.Node]int) {
+	onNode = map[id.Node]int{}
+	for i := range p.View.Drives {
+		d := &p.View.Drives[i]
+		if d.State == metapb.Drive_RETIRED || isInUse(d) && p.Alive(d.ID) && !alsoLost[d.ID] {
+			continue
+		}
+		if onNode[d.Node] < max(1, spread.MaxOnNode) {
+			onNode[d.Node]++
+			n++
+		}
+	}
+	return n + max(0, p.View.Scheme.Shards()-spread.Placed), onNode
+}
+
+// shardSpread returns how placement distributes an object's shards over the active drives, whether
+// or not they are reachable.
+func (p *clusterState) shardSpread() placement.Spread {
+	all := p.Candidates(func(d id.Drive) bool { return p.Disposition(d) == shardmove.Staying })
+	return placement.ComputeSpread(all, p.View.Scheme.Shards(), p.View.Scheme.M)
+}
+
+// writeTolerance returns how many failure domains may fail with enough drives left for writes.
+func (p *clusterState) writeTolerance(domain failureDomain) int {
+	usable, total := map[string]int{}, 0
+	for _, d := range p.filterDrives(func(d *cluster.DriveView) bool { return p.AcceptsShards(d.ID) }) {
+		usable[domain(d)]++
+		total++
+	}
+	return worstCaseFailures(usable, total-p.View.Scheme.WriteQuorum())
+}
+
+// metadataTolerance returns how many failure domains may fail with every group keeping its quorum.
+func (p *clusterState) metadataTolerance(domain failureDomain) int {
+	if len(p.groups) == 0 {
+		return -1
+	}
+	least := -1
+	for i := range p.groups {
+		n := p.groupTolerance(&p.groups[i], domain)
+		if i == 0 || n < least {
+			least = n
+		}
+	}
+	return least
+}
+
+func (p *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDomain) int {
+	if g.Leader.IsZero() {
+		return -1
+	}
+	well, total, unheard := map[string]int{}, 0, 0
+	all := voters(g)
+	for i := range all {
+		if m := all[i]; !m.Ready() {
+			// A new leader has not heard from its followers yet. The group is available, but no
+			// failure tolerance can be assumed.
+			if m.Uninformed = false; m.Ready() {
+				unheard++
+			}
+			continue
+		}
+		total++
+		name := all[i].Drive.String()
+		if d := p.Drive(all[i].Drive); d != nil {
+			name = domain(d)
+		}
+		well[name]++
+	}
+	quorum := len(all)/2 + 1
+	if total < quorum && total+unheard >= quorum {
+		return 0
+	}
+	return worstCaseFailures(well, total-quorum)
+}
+
+// worstCaseFailures returns how many domains may fail, largest first, before their total size
+// exceeds spare. It returns -1 if spare is negative.
+func worstCaseFailures(domainSizes map[string]int, spare int) (n int) {
+	if spare < 0 {
+		return -1
+	}
+	sizes := make([]int, 0, len(domainSizes))
+	for _, size := range domainSizes {
+		sizes = append(sizes, size)
+	}
+	slices.Sort(sizes)
+	slices.Reverse(sizes)
+	for _, size := range sizes {
+		if spare -= size; spare < 0 {
+			return n
+		}
+		n++
+	}
+	return n
+}
+
+// checkLossTolerance returns an error if losing the given drives, in addition to those already
+// missing, would lose data or a group's quorum. queued is the amount of data waiting for repair.
+// reportsMissing indicates that a node did not report its repair queue, and balanced that all data
+// is known to be placed correctly.
+func (p *clusterState) checkLossTolerance(lost map[id.Drive]bool, queued int64, reportsMissing, balanced bool) error {
+	m, alive, instead := p.View.Scheme.M, false, "bring other missing drives back first, or wait for the repair (`holdfast admin repair status`)"
+	for d := range lost {
+		if p.Alive(d) {
+			alive, instead = true, "drain it instead, which moves the data first"
+		}
+	}
+	spread := p.shardSpread()
+	// a live node may hold more than its share of an object's shards; a dead node's are already
+	// missing
+	if alive && !balanced {
+		spread.MaxOnNode = p.View.Scheme.Shards()
+	}
+	after, _ := p.maxMissingShards(spread, lost)
+	// queued data is on drives that responded, so removing dead drives does not affect it
+	if alive && (queued > 0 || reportsMissing) {
+		after++
+	}
+	if after > m {
+		if alive && queued > 0 {
+			return reject(CodeWouldLoseData, "data could be lost: %d objects are waiting for repair, and scheme %s tolerates %d missing shards per object. Wait for the repair (`holdfast admin repair status`), or drain instead", queued, p.View.Scheme, m)
+		}
+		if alive && !balanced {
+			return reject(CodeWouldLoseData, "data could be lost: rebalancing has not finished (`holdfast admin rebalance status`), so up to %d shards per object would be missing, and scheme %s tolerates %d. Drain instead, which moves the data first", after, p.View.Scheme, m)
+		}
+		return reject(CodeWouldLoseData, "data would be lost: up to %d shards per object would be missing, and scheme %s tolerates %d. To avoid this, %s", after, p.View.Scheme, m, instead)
+	}
+	for i := range p.groups {
+		g := &p.groups[i]
+		all, left := voters(g), 0
+		for j := range all {
+			if all[j].Ready() && !lost[all[j].Drive] {
+				left++
+			}
+		}
+		if quorum := len(all)/2 + 1; left < quorum {
+			return reject(CodeWouldLoseMajority, "metadata would be lost: only %d of %d replicas of metadata group %d would remain, and it needs %d. To avoid this, %s", left, len(all), g.Group, quorum, instead)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,150 @@
+package shardmove
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"holdfast/erasure/fanout"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/node"
+	"holdfast/proto/metapb"
+)
+
+// DriveResolver looks up drives by ID.
+type DriveResolver interface {
+	Drive(d id.Drive) (node.Drive, bool)
+}
+
+// Coordinator keeps data records and drives consistent while shards are swapped in and deleted.
+//
+// A shard is deleted when its record references another drive. Between that query and the deletion,
+// a concurrent move can copy the shard back and then update the record, leaving the shard missing
+// unnoticed. To detect this race, Delete queries the group again after deleting, and SwapIn checks
+// the drive after the swap. Whichever finishes last queues the shard for repair.
+type Coordinator struct {
+	Metadata  Metadata
+	Drives    DriveResolver
+	HungCalls *HungCalls
+	Now       func() time.Time
+	Logger    *slog.Logger
+}
+
+const (
+	// recheckTimeout is the timeout for the checks that follow a deletion or a swap.
+	recheckTimeout = 10 * time.Second
+	// maxResponseAge is the maximum age of a group response on which a deletion may be based. The
+	// process may have been paused since the query, and the record may reference the shard by now.
+	maxResponseAge = 10 * time.Second
+)
+
+// QueueRepair adds data IDs to the repair queue of a group, so that their shards are checked and
+// rebuilt if missing.
+func (k Coordinator) QueueRepair(ctx context.Context, group uint32, ids [][]byte) error {
+	for page := range slices.Chunk(ids, PageSize) {
+		cmd := &metapb.Command{NowMs: k.Now().UnixMilli(), Op: &metapb.Command_QueueRepair{QueueRepair: &metapb.QueueRepair{DataIds: page, Numbered: true}}}
+		if _, err := k.Metadata.Apply(ctx, group, cmd); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Stat returns the spec of a shard on drive d. It does not block on a hung drive.
+func (k Coordinator) Stat(ctx context.Context, d id.Drive, s node.Shard) (node.Spec, error) {
+	drive, ok := k.Drives.Drive(d)
+	if !ok {
+		return node.Spec{}, kind.New(kind.Unavailable, "shardmove: drive %s is unreachable", d)
+	}
+	var have node.Spec
+	err := k.HungCalls.Call(ctx, d, TransferTimeout(0), func(ctx context.Context) (err error) {
+		have, err = drive.Stat(ctx, s)
+		return err
+	})
+	if err != nil {
+		return node.Spec{}, err // the abandoned call may still write to have
+	}
+	return have, nil
+}
+
+// Delete deletes shards that were unreferenced on their drives when the group was queried at
+// queriedAt.
+func (k Coordinator) Delete(ctx context.Context, group uint32, queriedAt time.Time, shards map[id.Drive][]node.Shard) error {
+	if k.Now().Sub(queriedAt) > maxResponseAge {
+		return kind.New(kind.Timeout, "shardmove: response from group %d is too old to delete shards safely", group)
+	}
+	err := k.HungCalls.DeleteShards(ctx, k.Drives, shards)
+	for on, deleted := range shards {
+		err = errors.Join(err, k.recheckDeleted(ctx, group, on, deleted))
+	}
+	return err
+}
+
+// recheckDeleted queues a repair for each shard that was deleted from drive but is now referenced
+// there.
+func (k Coordinator) recheckDeleted(ctx context.Context, group uint32, drive id.Drive, deleted []node.Shard) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recheckTimeout) // must run even during shutdown
+	defer cancel()
+	records, err := LookupRecords(ctx, k.Metadata, group, deleted)
+	if err != nil {
+		return err
+	}
+	var missing [][]byte
+	for i, s := range deleted {
+		if References(records[i], s, drive) {
+			missing = append(missing, s.Data[:])
+		}
+	}
+	if len(missing) > 0 {
+		k.Logger.Warn("shards were moved back to a drive during their deletion; rebuilding them", "group", group, "drive", drive, "shards", len(missing))
+	}
+	return k.QueueRepair(ctx, group, missing)
+}
+
+// References reports whether the data record d places shard s on the given drive.
+func References(d *metapb.DataRecord, s node.Shard, drive id.Drive) bool {
+	p := d.GetPlacement()
+	return p.GetLayout() != nil && int(s.Index) < len(p.Drives) && string(p.Drives[s.Index]) == string(drive[:])
+}
+
+// SwapIn updates a data record to reference shards that were copied or rebuilt. If the data has
+// been deleted in the meantime, it deletes the new shards. If the record has only changed, it
+// leaves them to the sweep, because another node performing the same move may be about to reference
+// them.
+//
+// If swapped is true, the record was definitely updated, even if err is not nil.
+func (k Coordinator) SwapIn(ctx context.Context, ref fanout.Ref, moves []Move) (swapped bool, err error) {
+	created := map[id.Drive][]node.Shard{}
+	for _, mv := range moves {
+		created[mv.To] = []node.Shard{{Data: ref.Data, Index: uint8(mv.Index)}}
+	}
+	switch err = Swap(ctx, k.Metadata, k.Now().UnixMilli(), ref, moves); {
+	case err == nil:
+		return true, k.recheckSwapped(ctx, ref.Data, created)
+	case kind.Is(err, kind.NotFound):
+		return false, errors.Join(err, k.HungCalls.DeleteShards(ctx, k.Drives, created))
+	case !kind.Is(err, kind.Conflict): // the swap may have been applied
+		err = errors.Join(err, k.recheckSwapped(ctx, ref.Data, created))
+	}
+	return false, fmt.Errorf("shardmove: swap shards of %s: %w", ref.Data, err)
+}
+
+// recheckSwapped checks that the shards just swapped in, one per drive, exist on the reachable
+// drives. It queues the data for repair if a check fails.
+func (k Coordinator) recheckSwapped(ctx context.Context, data id.Data, created map[id.Drive][]node.Shard) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recheckTimeout)
+	defer cancel()
+	for on, shards := range created {
+		if _, ok := k.Drives.Drive(on); !ok {
+			continue
+		}
+		if _, err := k.Stat(ctx, on, shards[0]); err != nil {
+			return k.QueueRepair(ctx, data.Group(), [][]byte{data[:]})
+		}
+	}
+	return nil
+}

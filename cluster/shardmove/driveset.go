@@ -1,0 +1,154 @@
+package shardmove
+
+import (
+	"context"
+	"sync/atomic"
+
+	"holdfast/cluster"
+	"holdfast/cluster/placement"
+	"holdfast/internal/id"
+	"holdfast/meta"
+	"holdfast/proto/metapb"
+)
+
+// Layout provides the current view of the cluster. It is implemented by *cluster.Directory.
+type Layout interface {
+	View() *cluster.View
+}
+
+// Disposition classifies a drive by whether it stays in the cluster.
+type Disposition uint8
+
+const (
+	// Unknown means that the drive is not in the layout, or that the layout is not yet known.
+	// Callers must draw no conclusion from it.
+	Unknown Disposition = iota
+	// Staying means that the drive and its node are both active.
+	Staying
+	// Leaving means that the drive or its node is being drained.
+	Leaving
+	// Lost means that the drive was marked as lost or removed. Its data must be rebuilt on other
+	// drives.
+	Lost
+)
+
+// DriveSet is an immutable index of the drives in a View.
+type DriveSet struct {
+	View   *cluster.View
+	drives map[id.Drive]driveEntry
+}
+
+type driveEntry struct {
+	drive       *cluster.DriveView
+	disposition Disposition
+	state       cluster.DriveState
+}
+
+// NewDriveSet returns the DriveSet for v.
+func NewDriveSet(v *cluster.View) *DriveSet {
+	leaving := map[id.Node]bool{}
+	for i := range v.Nodes { // This includes lost nodes, whose drives are marked as lost one at a time.
+		leaving[v.Nodes[i].ID] = v.Nodes[i].State != metapb.Node_ACTIVE
+	}
+	f := &DriveSet{View: v, drives: make(map[id.Drive]driveEntry, len(v.Drives))}
+	for i := range v.Drives {
+		d := &v.Drives[i]
+		disposition := Staying
+		switch {
+		case d.State == metapb.Drive_GONE || d.State == metapb.Drive_RETIRED:
+			disposition = Lost
+		case d.State == metapb.Drive_DRAINING || leaving[d.Node]:
+			disposition = Leaving
+		}
+		f.drives[d.ID] = driveEntry{d, disposition, cluster.EffectiveDriveState(d, leaving[d.Node])}
+	}
+	return f
+}
+
+// Disposition returns the disposition of drive d.
+func (f *DriveSet) Disposition(d id.Drive) Disposition { return f.drives[d].disposition }
+
+// Drive returns the View's entry for d, or nil if there is none.
+func (f *DriveSet) Drive(d id.Drive) *cluster.DriveView { return f.drives[d].drive }
+
+// Alive reports whether d is reachable and in service.
+func (f *DriveSet) Alive(d id.Drive) bool {
+	v := f.drives[d].drive
+	return v != nil && v.Alive && !v.Status.Out
+}
+
+// AcceptsShards reports whether d can receive new shards and replicas. The drive must be staying,
+// healthy and not full.
+func (f *DriveSet) AcceptsShards(d id.Drive) bool {
+	return f.drives[d].state == cluster.DriveActive
+}
+
+// CanRebuild reports whether enough other drives accept shards to rebuild the contents of d.
+func (f *DriveSet) CanRebuild(d id.Drive) bool {
+	others := 0
+	for other := range f.drives {
+		if other != d && f.AcceptsShards(other) {
+			others++
+		}
+	}
+	return others >= f.View.Scheme.Shards()
+}
+
+// Candidates returns all placement candidates. A candidate is marked healthy if eligible returns
+// true for it.
+func (f *DriveSet) Candidates(eligible func(id.Drive) bool) []placement.Candidate {
+	all := f.View.Candidates()
+	for i := range all {
+		all[i].Healthy = eligible(all[i].ID)
+	}
+	return all
+}
+
+// DriveSetCache caches the DriveSet of the latest View. It is safe for concurrent use.
+type DriveSetCache struct {
+	Layout Layout
+	latest atomic.Pointer[DriveSet]
+}
+
+// Current returns the DriveSet of the latest View.
+func (e *DriveSetCache) Current() *DriveSet {
+	v := e.Layout.View()
+	if f := e.latest.Load(); f != nil && f.View == v {
+		return f
+	}
+	f := NewDriveSet(v)
+	e.latest.Store(f)
+	return f
+}
+
+// SetDriveState changes the state of drive d. It returns kind.Conflict unless the current state is
+// listed in from. If removed is true, an operator requested the removal, and the drive does not
+// rejoin automatically.
+func SetDriveState(ctx context.Context, m Metadata, nowMs int64, d id.Drive, removed bool, to metapb.Drive_State, from ...metapb.Drive_State) error {
+	for _, old := range from {
+		if err := cluster.CheckDriveTransition(old, to); err != nil {
+			return err
+		}
+	}
+	cmd := &metapb.Command{NowMs: nowMs, Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
+		Drive: &metapb.Drive{Id: d[:], State: to, Removed: removed}, StateOnly: true, IfState: from}}}
+	_, err := m.Apply(ctx, meta.SystemGroup, cmd)
+	return err
+}
+
+// CompleteRemoval records that an operator's removal of a drive is complete, and returns the new
+// layout version. The new state is retired if the drive is empty, or gone if it is lost.
+//
+// It returns kind.Conflict if the layout has changed since the given version, because the operator
+// may have canceled the removal or another drive may have been lost.
+func CompleteRemoval(ctx context.Context, m Metadata, nowMs int64, d id.Drive, to metapb.Drive_State, version uint64) (uint64, error) {
+	done, err := m.Apply(ctx, meta.SystemGroup, &metapb.Command{NowMs: nowMs, Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
+		Drive: &metapb.Drive{Id: d[:], State: to, Removed: true}, StateOnly: true, IfVersion: version}}})
+	return done.GetLayoutVersion(), err
+}
+
+// Removed reports whether an operator has requested the removal of d.
+func (f *DriveSet) Removed(d id.Drive) bool {
+	v := f.drives[d].drive
+	return v != nil && v.Removed
+}

@@ -1,0 +1,188 @@
+package shardmove
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"holdfast/erasure/fanout"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/internal/wait"
+	"holdfast/node"
+	"holdfast/proto/metapb"
+)
+
+// Metadata is the interface to the metadata groups.
+type Metadata interface {
+	Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error)
+	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
+	Groups() uint32
+}
+
+const (
+	// PageSize is the number of records requested per query.
+	PageSize = 256
+	// maxRecordsExamined is the number of records that a group examines per page of a filtered
+	// scan, which takes a few milliseconds. Without this limit, a scan of a very large group would
+	// time out.
+	maxRecordsExamined = 4096
+	// pageRetries is the number of times a failed page is retried, pageRetryDelay apart. This is
+	// enough to outlast a leader change or brief overload. A longer outage of one group must not
+	// delay work on the others.
+	pageRetries    = 2
+	pageRetryDelay = time.Second
+)
+
+// Scan builds the query for the page of at most PageSize data records that follows the given data
+// ID.
+type Scan func(after []byte) *metapb.Query
+
+// ScanData returns a Scan over the data records of a group. If onDrive is not zero, the scan is
+// limited to records that reference that drive.
+func ScanData(onDrive id.Drive) Scan {
+	var on []byte
+	if !onDrive.IsZero() {
+		on = onDrive[:]
+	}
+	return func(after []byte) *metapb.Query {
+		return &metapb.Query{Op: &metapb.Query_ScanData{ScanData: &metapb.ScanData{After: after, Limit: PageSize, OnDrive: on, Look: maxRecordsExamined}}}
+	}
+}
+
+// ScanGarbage is a Scan over the data that is no longer in use.
+func ScanGarbage(after []byte) *metapb.Query {
+	return &metapb.Query{Op: &metapb.Query_ScanGarbage{ScanGarbage: &metapb.ScanGarbage{After: after, Limit: PageSize}}}
+}
+
+// ScanRepair is a Scan over the repair queue.
+func ScanRepair(after []byte) *metapb.Query {
+	return &metapb.Query{Op: &metapb.Query_ScanRepair{ScanRepair: &metapb.ScanRepair{After: after, Limit: PageSize}}}
+}
+
+// EachPage calls fn for each non-empty page of a scan. Because a scan can take hours, failed pages
+// are retried, with two exceptions. The first page is not retried, since no progress is lost. No
+// page is retried if ctx has a deadline, since a caller is then waiting for the result.
+func EachPage(ctx context.Context, m Metadata, group uint32, scan Scan, fn func([]*metapb.DataRecord) error) error {
+	for after, more := []byte(nil), true; more; {
+		a, err := m.Query(ctx, group, scan(after))
+		_, hasDeadline := ctx.Deadline()
+		for try := 0; err != nil && after != nil && !hasDeadline && try < pageRetries && wait.Sleep(ctx, pageRetryDelay) == nil; try++ {
+			a, err = m.Query(ctx, group, scan(after))
+		}
+		if err != nil {
+			return err
+		}
+		if n := len(a.Data); n > 0 {
+			after = a.Data[n-1].DataId
+			if err := fn(a.Data); err != nil {
+				return err
+			}
+		}
+		if len(a.LookedTo) > 0 { // A leader running 0.2.0 never sets LookedTo. It scans until the page is full.
+			after = a.LookedTo
+		}
+		more = a.Truncated
+	}
+	return nil
+}
+
+// EachRecord calls fn for each record of a scan and returns the number of records processed.
+func EachRecord(ctx context.Context, m Metadata, group uint32, scan Scan, fn func(*metapb.DataRecord) error) (n int64, err error) {
+	err = EachPage(ctx, m, group, scan, func(page []*metapb.DataRecord) error {
+		for _, d := range page {
+			if err := fn(d); err != nil {
+				return err
+			}
+			n++
+		}
+		return nil
+	})
+	return n, err
+}
+
+// LookupRecords queries a group for the data record of each shard. The record for an unknown data
+// ID has no placement.
+func LookupRecords(ctx context.Context, m Metadata, group uint32, shards []node.Shard) ([]*metapb.DataRecord, error) {
+	ids := make([][]byte, len(shards))
+	for i := range shards {
+		ids[i] = shards[i].Data[:]
+	}
+	a, err := m.Query(ctx, group, &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: ids}}})
+	if err != nil {
+		return nil, err
+	}
+	if len(a.Data) != len(ids) {
+		return nil, kind.New(kind.Corrupt, "shardmove: group %d returned %d records for %d data IDs", group, len(a.Data), len(ids))
+	}
+	return a.Data, nil
+}
+
+// RefFromRecord returns the fanout.Ref described by a data record.
+func RefFromRecord(d *metapb.DataRecord) (fanout.Ref, error) {
+	data, err := id.FromBytes[id.Data](d.DataId)
+	if err != nil {
+		return fanout.Ref{}, kind.Wrap(kind.Corrupt, err, "invalid data record")
+	}
+	return fanout.NewRef(data, d.Placement)
+}
+
+// GroupReferencesDrive reports whether any record in the group references drive d.
+func GroupReferencesDrive(ctx context.Context, m Metadata, group uint32, d id.Drive) (bool, error) {
+	one := func(after []byte) *metapb.Query {
+		q := ScanData(d)(after)
+		q.GetScanData().Limit = 1
+		return q
+	}
+	found := errors.New("shardmove: drive is referenced by a record") // stops the scan
+	err := EachPage(ctx, m, group, one, func([]*metapb.DataRecord) error { return found })
+	if errors.Is(err, found) {
+		return true, nil
+	}
+	return false, err
+}
+
+// AnyGroupReferencesDrive reports whether a record in any group references drive d. Querying all
+// groups scans every record, so the group that matched is cached in lastGroup and queried first on
+// the next call.
+func AnyGroupReferencesDrive(ctx context.Context, m Metadata, d id.Drive, lastGroup map[id.Drive]uint32) (bool, error) {
+	first := max(1, lastGroup[d])
+	for n := range m.Groups() {
+		g := (first-1+n)%m.Groups() + 1
+		if referenced, err := GroupReferencesDrive(ctx, m, g, d); referenced || err != nil {
+			lastGroup[d] = g
+			return referenced, err
+		}
+	}
+	return false, nil
+}
+
+// Move assigns the shard at Index to the drive To.
+type Move struct {
+	Index int
+	To    id.Drive
+}
+
+// Swap applies moves to the data record, provided that the record still matches ref. It returns
+// kind.Conflict if the record has changed, and kind.NotFound if it has been deleted. Swap is
+// idempotent.
+func Swap(ctx context.Context, m Metadata, nowMs int64, ref fanout.Ref, moves []Move) error {
+	to := append([]id.Drive(nil), ref.Drives...)
+	for _, mv := range moves {
+		to[mv.Index] = mv.To
+	}
+	swaps := make([]*metapb.Swap, len(to))
+	for i := range to { // Include the shards that do not move, so that the swap is conditional on them too.
+		swaps[i] = &metapb.Swap{Index: uint32(i), From: driveIDBytes(&ref.Drives[i]), To: driveIDBytes(&to[i])}
+	}
+	cmd := &metapb.Command{NowMs: nowMs, Op: &metapb.Command_SwapDrives{SwapDrives: &metapb.SwapDrives{DataId: ref.Data[:], Swaps: swaps}}}
+	_, err := m.Apply(ctx, ref.Data.Group(), cmd)
+	return err
+}
+
+func driveIDBytes(d *id.Drive) []byte {
+	if d.IsZero() {
+		return nil
+	}
+	return d[:]
+}

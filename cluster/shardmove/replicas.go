@@ -1,0 +1,155 @@
+package shardmove
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"holdfast/cluster/placement"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/internal/wait"
+	"holdfast/meta/replica"
+)
+
+// unhealthyTargetTimeout is how long the target of a move may be unhealthy before the move is
+// canceled so that other moves can proceed. The leader then removes the learner, and the move has
+// to start over.
+const unhealthyTargetTimeout = 10 * time.Second
+
+// Mover moves replicas of the groups that this node leads. It is implemented by *replica.Host.
+type Mover interface {
+	// MoveReplica moves a replica, resuming an interrupted move with the same target. It fails if
+	// the move stops making progress.
+	MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error
+}
+
+// Groups provides access to the metadata groups hosted on this node.
+type Groups interface {
+	// IsLeader reports whether this node is the leader of the group.
+	IsLeader(group uint32) bool
+	// Status returns the status of the groups that this node leads.
+	Status(ctx context.Context) replica.Status
+	Mover
+}
+
+// LedGroups returns the groups in the range [first, last] that this node leads.
+func LedGroups(groups Groups, first, last uint32) (led []uint32) {
+	for g := first; g <= last; g++ {
+		if groups.IsLeader(g) {
+			led = append(led, g)
+		}
+	}
+	return led
+}
+
+// MoveReplica moves a replica, and cancels the move if its target stays unhealthy for
+// unhealthyTargetTimeout.
+func MoveReplica(ctx context.Context, groups Mover, group uint32, from, to id.Drive, targetHealthy func() bool) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		for last := time.Now(); time.Since(last) < unhealthyTargetTimeout && wait.Sleep(ctx, time.Second) == nil; {
+			if targetHealthy() {
+				last = time.Now()
+			}
+		}
+		cancel()
+	}()
+	return groups.MoveReplica(ctx, group, from, to)
+}
+
+// MembersByGroup returns the drives of each group's members, as reported by the group's leader.
+func MembersByGroup(groups []replica.GroupStatus) map[uint32][]id.Drive {
+	members := map[uint32][]id.Drive{}
+	for _, g := range groups {
+		for _, m := range g.Members {
+			members[g.Group] = append(members[g.Group], m.Drive)
+		}
+	}
+	return members
+}
+
+// HasReplica reports whether any group has a member on drive d. It returns an error if it
+// encounters a group whose members are unknown, because that group might have one.
+func HasReplica(members map[uint32][]id.Drive, groups uint32, d id.Drive) (bool, error) {
+	for g := range groups + 1 {
+		if len(members[g]) == 0 {
+			return false, kind.New(kind.Unavailable, "members of group %d are unknown", g)
+		}
+		if slices.Contains(members[g], d) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// Voters returns the drives of the group's voting members.
+func Voters(g *replica.GroupStatus) (drives []id.Drive) {
+	for _, m := range g.Members {
+		if m.Voter {
+			drives = append(drives, m.Drive)
+		}
+	}
+	return drives
+}
+
+// Learner returns the drive of the group's non-voting member, if there is one. A learner is the
+// target of a move that is in progress or was interrupted, for example by a leader change.
+func Learner(g *replica.GroupStatus) (d id.Drive, ok bool) {
+	i := slices.IndexFunc(g.Members, func(m replica.MemberStatus) bool { return !m.Voter })
+	if i < 0 {
+		return d, false
+	}
+	return g.Members[i].Drive, true
+}
+
+// ReplicaTarget returns a healthy candidate to replace the group's replica on drive from. Among the
+// drives that placement selects for the group, it picks the one that shares the fewest zones and
+// nodes with the other members. If all selected drives are already members, it tries again with a
+// higher replication factor.
+func ReplicaTarget(candidates []placement.Candidate, group uint32, members []id.Drive, from id.Drive) (best id.Drive, ok bool) {
+	var others []id.Drive
+	for _, c := range candidates {
+		if c.ID != from && slices.Contains(members, c.ID) {
+			others = append(others, c.ID)
+		}
+	}
+	crowding := CrowdingScorer(candidates)
+	for factor := max(1, len(members)); factor <= len(candidates) && !ok; factor++ {
+		for _, d := range placement.Replicas(candidates, group, factor) {
+			if d == from || slices.Contains(members, d) {
+				continue
+			}
+			if !ok || crowding(append(others, d)) < crowding(append(others, best)) {
+				best, ok = d, true
+			}
+		}
+	}
+	return best, ok
+}
+
+// CrowdingScorer returns a function that scores how concentrated a set of drives is in zones and
+// nodes. A lower score is better, and zones outweigh nodes.
+func CrowdingScorer(candidates []placement.Candidate) func([]id.Drive) int {
+	at := make(map[id.Drive]*placement.Candidate, len(candidates))
+	for i := range candidates {
+		at[candidates[i].ID] = &candidates[i]
+	}
+	return func(drives []id.Drive) (sum int) {
+		zones, nodes := map[string]int{}, map[id.Node]int{}
+		for _, d := range drives {
+			if c := at[d]; c != nil {
+				zones[c.Zone]++
+				nodes[c.Node]++
+			}
+		}
+		for _, n := range zones {
+			sum += n * n << 16
+		}
+		for _, n := range nodes {
+			sum += n * n
+		}
+		return sum
+	}
+}

@@ -1,0 +1,114 @@
+package repolint
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+const (
+	badgerModule = "github.com/dgraph-io/badger/v4"
+	xxh3Module   = "github.com/zeebo/xxh3"
+	goRuntime    = "" // the Go distribution's source
+)
+
+// assumption is a source line of a dependency whose undocumented behavior Holdfast relies on or
+// works around.
+type assumption struct {
+	module, file, line string
+	advice             string // what to check if the line disappears
+}
+
+// assumptions must match the table in docs/decisions/badger.md.
+func assumptions() []assumption {
+	return []assumption{
+		{badgerModule, "levels.go", "defer inflightBuilders.Done(err)",
+			"Badger may now report a table that a compaction could not write: if so, remove balance, manifest and the counting from node/drive/kv/compactions.go"},
+		{badgerModule, "levels.go", `"Ignoring table %s"`,
+			"Badger may now refuse to open with a damaged table: if so, remove node/drive/kv/opentables.go"},
+		{badgerModule, "level_handler.go", "if !it.Valid() {\n\t\t\tcontinue",
+			"a Get of Badger may now report a damaged block: if so, the second look in node/drive/kv/txn.go is not needed"},
+		{badgerModule, "table/table.go", "written := bd.Copy(mf.Data)",
+			"Badger may now write its tables without a mapping: if so, compactions need not wait for room (node/drive/kv/compactions.go)"},
+		{badgerModule, "table/table.go", "os.O_CREATE|os.O_RDWR|os.O_EXCL, bd.Size)",
+			"it may now be possible to preallocate a table itself: if so, remove node/drive/kv/ballast.go"},
+		{badgerModule, "memtable.go", "if mt.sl.MemSize() >= mt.opt.MemTableSize {",
+			"a memtable may be full by another rule: see readMemtable in node/drive/kv/commit.go"},
+		{badgerModule, "memtable.go", "return int64(mt.wal.writeAt) >= mt.opt.MemTableSize",
+			"the log of a memtable may be full by another rule: see readMemtable in node/drive/kv/commit.go"},
+		{badgerModule, "db.go", "if !db.mt.isFull() {\n\t\treturn nil",
+			"a commit may start a flush at another moment: see commit in node/drive/kv/commit.go"},
+		{badgerModule, "db.go", `db.opt.Infof("Attempting to compact with %+v\n", cp)`,
+			"Flatten may log another line before each compaction: see logsMerge and flatten in node/drive/kv"},
+		{badgerModule, "db.go", "db.stopCompactions()\n\tdefer db.startCompactions()\n\n\tcompactAway :=",
+			"it may no longer be safe to leave Flatten by a panic: see flatten in node/drive/kv/reclaim.go"},
+		{badgerModule, "levels.go", "return tables[i].MaxVersion() < tables[j].MaxVersion()",
+			"Badger may choose another table to compact: see nextMerge in node/drive/kv/garbage.go"},
+		{badgerModule, "memtable.go", "mt.wal.open(filepath, flags, 2*db.opt.MemTableSize)",
+			"the log of a memtable may no longer be a mapped file, or may be optional: see divert in node/drive/kv/sink_linux.go"},
+		{badgerModule, "db.go", "db.mt.IncrRef()",
+			"an iterator may no longer keep the log of the memtable mapped: divert in node/drive/kv/sink_linux.go must not run then, because it maps memory over that log"},
+		{badgerModule, "db.go", "_ = tbl.DecrRef()               // Releases our ref.\n\treturn err",
+			"Badger may now undo a failed update of its manifest: if so, remove node/drive/kv/manifestrepair.go"},
+		{badgerModule, "value.go", "InitDiscardStats(vlog.opt)\n\ty.Check(err)",
+			"Badger may now return an error if it cannot create DISCARD: if so, remove createDiscardFile in node/drive"},
+		{xxh3Module, "accum_stubs_amd64.go", "hasAVX512 = cpuid.CPU.Has(cpuid.AVX512F)",
+			"the checksum library may now have an option to do without AVX-512: see cmd/holdfast/vector_amd64.go"},
+		{goRuntime, "src/runtime/proc.go", "newm(sysmon, nil, -1)",
+			"the runtime may start its monitor thread in another way: see monitorThread in server/runtime.go"},
+	}
+}
+
+func TestDependencyAssumptionsHold(t *testing.T) {
+	for _, r := range append(assumptions(), badgerLogAssumptions(t)...) {
+		if text := readModuleFile(t, r.module, r.file); !strings.Contains(text, r.line) {
+			t.Errorf("%s of %s no longer has the line\n\t%s\n%s.\nThen update docs/decisions/badger.md and assumptions() in this test.", r.file, r.module, r.line, r.advice)
+		}
+	}
+}
+
+// badgerLogAssumptions returns the Badger log messages that package kv reacts to.
+func badgerLogAssumptions(t *testing.T) (list []assumption) {
+	t.Helper()
+	const path = "node/drive/kv/compactions.go"
+	text, err := os.ReadFile(filepath.Join(repoRoot(t), path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range regexp.MustCompile(`(?m)^\tlogFormat\w+ += (".*")$`).FindAllSubmatch(text, -1) {
+		file := "levels.go"
+		if strings.Contains(string(m[1]), "memtable") {
+			file = "db.go"
+		}
+		list = append(list, assumption{badgerModule, file, string(m[1]),
+			"Badger has reworded a message that " + path + " reacts to: check when it is logged and with which arguments"})
+	}
+	if len(list) == 0 {
+		t.Errorf("%s no longer reacts to any message; remove this part of the test", path)
+	}
+	return list
+}
+
+// readModuleFile returns a file of a module at the version required by go.mod.
+func readModuleFile(t *testing.T, module, file string) string {
+	t.Helper()
+	args := []string{"list", "-m", "-f", "{{.Dir}}", module}
+	if module == goRuntime {
+		args = []string{"env", "GOROOT"}
+	}
+	cmd := exec.Command("go", args...)
+	cmd.Dir = repoRoot(t)
+	dir, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("go %s: %v", strings.Join(args, " "), err)
+	}
+	text, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(dir)), filepath.FromSlash(file)))
+	if err != nil {
+		t.Fatalf("%s: %v", strconv.Quote(module), err)
+	}
+	return string(text)
+}
