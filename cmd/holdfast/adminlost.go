@@ -29,10 +29,10 @@ they were on drives that have been removed.
 
 The metadata of lost objects still references the removed drives. As a result, those drives never
 become "retired", and they count as missing when you remove other drives. To drop the references,
-pass the cluster ID to --give-up. The objects remain in listings and keep their locks, but their
+pass the cluster ID to --mark-lost. The objects remain in listings and keep their locks, but their
 data cannot be recovered even if the drives come back.
 
-Exit status: 0 if all versions are readable; 1 otherwise. With --give-up: 0 if all unreadable
+Exit status: 0 if all versions are readable; 1 otherwise. With --mark-lost: 0 if all unreadable
 versions were marked as lost; 1 if some are "away".`,
 		Example: `  holdfast admin lost
   holdfast admin lost --bucket photos --json | jq -r '.versions[].key'`,
@@ -54,16 +54,18 @@ versions were marked as lost; 1 if some are "away".`,
 		}),
 	}
 	cmd.Flags().StringVar(&bucket, "bucket", "", "only scan this `bucket`")
-	cmd.Flags().StringVar(&cluster, "give-up", "", "permanently abandon the data of lost objects; pass the cluster `ID` to confirm")
+	cmd.Flags().StringVar(&cluster, "mark-lost", "", "permanently abandon the data of lost objects; pass the cluster `ID` to confirm")
+	cmd.Flags().StringVar(&cluster, "give-up", "", "alias for --mark-lost, which releases up to 0.3.0 lack")
+	_ = cmd.Flags().MarkHidden("give-up")
 	return cmd
 }
 
-// summarizeLostVersions prints how many versions --give-up marked as permanently lost. It returns
+// summarizeLostVersions prints how many versions --mark-lost marked as permanently lost. It returns
 // errUnreadable if any unreadable version was not marked.
-func (s *session) summarizeLostVersions(versions []object.LostVersion, giveUp bool) error {
+func (s *session) summarizeLostVersions(versions []object.LostVersion, markLost bool) error {
 	marked := 0
 	for _, v := range versions {
-		if giveUp && !v.Away {
+		if markLost && !v.Away {
 			marked++
 		}
 	}
