@@ -16,7 +16,7 @@ function remedy(text, status, can) {
   if (text.includes('admin rebalance resume')) {
     return html`<${Button} onClick=${can.resume}>Resume</${Button}>`;
   }
-  if (/\badd (drives|some)\b/i.test(text)) {
+  if (/\badd (drives|more|some)\b/i.test(text)) {
     return html`<${Button} onClick=${can.add}>Add drive</${Button}>`;
   }
   const [, id] = text.match(/^drive ([0-9a-f]+) .*is (?:unreachable|offline)/) ?? [];
