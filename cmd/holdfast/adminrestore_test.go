@@ -133,7 +133,7 @@ func TestBucketRestore(t *testing.T) {
 	if err := r.MakeBucket(ctx, "plain", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, errs := runAdmin(t, "bucket", "restore", "plain", "--to", time.Now().Format(time.DateTime)); code == 0 || !strings.Contains(out+errs, "no versioning") {
+	if code, out, errs := runAdmin(t, "bucket", "restore", "plain", "--to", time.Now().Format(time.DateTime)); code == 0 || !strings.Contains(out+errs, "is not versioned") {
 		t.Errorf("%d %s%s", code, out, errs)
 	}
 }

@@ -89,7 +89,7 @@ func TestAttack_A12_OperationalRoutesAreListedAndProtected(t *testing.T) {
 		}
 		if method == http.MethodGet {
 			code, text := r.SendRequest(t, servertest.Root, "s3", method, admin.Prefix+what, "")
-			if check(c, text); code == http.StatusForbidden || code == http.StatusNotFound && !strings.Contains(text, "NoSuchBucket") && !strings.Contains(text, "There is no source") {
+			if check(c, text); code == http.StatusForbidden || code == http.StatusNotFound && !strings.Contains(text, "NoSuchBucket") && !strings.Contains(text, "holdfast admin import source add") {
 				t.Errorf("%s by the root: %d %s", c, code, text)
 			}
 		}

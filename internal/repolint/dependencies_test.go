@@ -27,7 +27,7 @@ type assumption struct {
 func assumptions() []assumption {
 	return []assumption{
 		{badgerModule, "levels.go", "defer inflightBuilders.Done(err)",
-			"Badger may now report a table that a compaction could not write: if so, remove balance, manifest and the counting from node/drive/kv/compactions.go"},
+			"Badger may now report a table that a compaction could not write: if so, remove checkCompactionOutputs, manifestReader and the counting from node/drive/kv/compactions.go"},
 		{badgerModule, "levels.go", `"Ignoring table %s"`,
 			"Badger may now refuse to open with a damaged table: if so, remove node/drive/kv/opentables.go"},
 		{badgerModule, "level_handler.go", "if !it.Valid() {\n\t\t\tcontinue",
@@ -43,15 +43,15 @@ func assumptions() []assumption {
 		{badgerModule, "db.go", "if !db.mt.isFull() {\n\t\treturn nil",
 			"a commit may start a flush at another moment: see commit in node/drive/kv/commit.go"},
 		{badgerModule, "db.go", `db.opt.Infof("Attempting to compact with %+v\n", cp)`,
-			"Flatten may log another line before each compaction: see logsMerge and flatten in node/drive/kv"},
+			"Flatten may log another line before each compaction: see logFormatMerge and flatten in node/drive/kv"},
 		{badgerModule, "db.go", "db.stopCompactions()\n\tdefer db.startCompactions()\n\n\tcompactAway :=",
 			"it may no longer be safe to leave Flatten by a panic: see flatten in node/drive/kv/reclaim.go"},
 		{badgerModule, "levels.go", "return tables[i].MaxVersion() < tables[j].MaxVersion()",
 			"Badger may choose another table to compact: see nextMerge in node/drive/kv/garbage.go"},
 		{badgerModule, "memtable.go", "mt.wal.open(filepath, flags, 2*db.opt.MemTableSize)",
-			"the log of a memtable may no longer be a mapped file, or may be optional: see divert in node/drive/kv/sink_linux.go"},
+			"the log of a memtable may no longer be a mapped file, or may be optional: see redirectToMemory in node/drive/kv/sink_linux.go"},
 		{badgerModule, "db.go", "db.mt.IncrRef()",
-			"an iterator may no longer keep the log of the memtable mapped: divert in node/drive/kv/sink_linux.go must not run then, because it maps memory over that log"},
+			"an iterator may no longer keep the log of the memtable mapped: redirectToMemory in node/drive/kv/sink_linux.go must not run then, because it maps memory over that log"},
 		{badgerModule, "db.go", "_ = tbl.DecrRef()               // Releases our ref.\n\treturn err",
 			"Badger may now undo a failed update of its manifest: if so, remove node/drive/kv/manifestrepair.go"},
 		{badgerModule, "value.go", "InitDiscardStats(vlog.opt)\n\ty.Check(err)",
@@ -59,7 +59,7 @@ func assumptions() []assumption {
 		{xxh3Module, "accum_stubs_amd64.go", "hasAVX512 = cpuid.CPU.Has(cpuid.AVX512F)",
 			"the checksum library may now have an option to do without AVX-512: see cmd/holdfast/vector_amd64.go"},
 		{goRuntime, "src/runtime/proc.go", "newm(sysmon, nil, -1)",
-			"the runtime may start its monitor thread in another way: see monitorThread in server/runtime.go"},
+			"the runtime may start its monitor thread in another way: see monitorThreadID in server/runtime.go"},
 	}
 }
 

@@ -18,12 +18,12 @@ import (
 func allowedUnreachable() map[string]string {
 	const rebuilt = "being removed"
 	return map[string]string{
-		"api/intake.Intake.InUse": "API tests check that memory is released",
-		"identity/sigv4.Presign":  "tests of several packages sign URLs as clients do",
-		"internal/vfs":            "the fault-injecting file systems are used by the tests of all packages",
-		"meta/fsm":                rebuilt,
-		"node/drive":              rebuilt,
-		"object.NewReading":       "API tests construct their own responses",
+		"api/intake.Intake.InUse":         "API tests check that memory is released",
+		"identity/sigv4.Presign":          "tests of several packages sign URLs as clients do",
+		"internal/listen.Listener.Counts": "tests check which connections are open and which were shed",
+		"internal/vfs":                    "the fault-injecting file systems are used by the tests of all packages",
+		"meta/fsm":                        rebuilt,
+		"node/drive":                      rebuilt,
 	}
 }
 

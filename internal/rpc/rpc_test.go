@@ -155,7 +155,7 @@ func TestClusterMismatchRejected(t *testing.T) {
 		}
 	}
 	for name, n := range map[string]*rpctest.Node{"server": a, "client": b} {
-		if log := n.Log.String(); strings.Count(log, "belongs to cluster") != 1 {
+		if log := n.Log.String(); strings.Count(log, "but this node belongs to cluster") != 1 {
 			t.Errorf("the %s's log: %s", name, log)
 		}
 	}
