@@ -3,9 +3,7 @@ package fanout
 import (
 	"context"
 	"fmt"
-	"iter"
 	"math/bits"
-	"slices"
 	"sync"
 	"time"
 
@@ -142,9 +140,9 @@ func (s *RawStripe) readableMask() (set uint32) {
 	return set
 }
 
-// DecodeByMajority returns the data on which more than K blocks agree. If there is no such data, ok
+// decodeByMajority returns the data on which more than K blocks agree. If there is no such data, ok
 // is false.
-func (s *RawStripe) DecodeByMajority() (data []byte, v Verdict, ok bool) {
+func (s *RawStripe) decodeByMajority() (data []byte, v Verdict, ok bool) {
 	readable := s.readableMask()
 	if bits.OnesCount32(readable) <= s.layout.K {
 		return nil, v, false
@@ -157,68 +155,25 @@ func (s *RawStripe) DecodeByMajority() (data []byte, v Verdict, ok bool) {
 	for _, i := range wrong {
 		readable &^= 1 << i
 	}
-	data, v, err = s.DecodeFrom(erasure.Members(readable)[:s.layout.K])
+	data, v, err = s.decodeFrom(erasure.Members(readable)[:s.layout.K])
 	return data, v, err == nil
 }
 
-// DecodeUnambiguous returns the data of the stripe if only one decoding is possible, either because
+// decodeUnambiguous returns the data of the stripe if only one decoding is possible, either because
 // all blocks agree or because only K are readable. If allowMajority is true, it also accepts data
 // on which more than K blocks agree.
-func (s *RawStripe) DecodeUnambiguous(allowMajority bool) (data []byte, v Verdict, ok bool) {
+func (s *RawStripe) decodeUnambiguous(allowMajority bool) (data []byte, v Verdict, ok bool) {
 	if readable := s.readableMask(); bits.OnesCount32(readable) == s.layout.K {
-		data, v, err := s.DecodeFrom(erasure.Members(readable))
+		data, v, err := s.decodeFrom(erasure.Members(readable))
 		return data, v, err == nil
 	}
-	data, v, ok = s.DecodeByMajority()
+	data, v, ok = s.decodeByMajority()
 	return data, v, ok && (allowMajority || len(v.Corrupt) == 0)
 }
 
-// Candidates yields each distinct decoding of the stripe from K of its blocks, with the
-// corresponding verdict. The majority decoding, if any, comes first.
-func (s *RawStripe) Candidates() iter.Seq2[[]byte, Verdict] {
-	return func(yield func([]byte, Verdict) bool) {
-		var seen [][]int
-		try := func(set []int) (more bool) {
-			data, v, err := s.DecodeFrom(set)
-			if err != nil || slices.ContainsFunc(seen, func(w []int) bool { return slices.Equal(w, v.Corrupt) }) {
-				return true
-			}
-			seen = append(seen, v.Corrupt)
-			return yield(data, v)
-		}
-		if data, v, sure := s.DecodeByMajority(); sure {
-			seen = append(seen, v.Corrupt)
-			if !yield(data, v) {
-				return
-			}
-		}
-		for set := range ShardSubsets(s.layout.Scheme) {
-			if !try(set) {
-				return
-			}
-		}
-	}
-}
-
-// maxShardSubsets is the maximum number of shard combinations tried. It covers all combinations of
-// 12+4 and takes a few seconds of CPU time.
-const maxShardSubsets = 2000
-
-// ShardSubsets yields the subsets of K shards of a scheme, up to maxShardSubsets.
-func ShardSubsets(s erasure.Scheme) iter.Seq[[]int] {
-	return func(yield func([]int) bool) {
-		left := maxShardSubsets
-		for set := range erasure.Subsets(1<<s.Shards()-1, s.K) {
-			if left--; left < 0 || !yield(erasure.Members(set)) {
-				return
-			}
-		}
-	}
-}
-
-// DecodeFrom decodes the stripe from the blocks in set. The verdict reports which of the readable
+// decodeFrom decodes the stripe from the blocks in set. The verdict reports which of the readable
 // blocks match the result.
-func (s *RawStripe) DecodeFrom(set []int) (data []byte, v Verdict, err error) {
+func (s *RawStripe) decodeFrom(set []int) (data []byte, v Verdict, err error) {
 	blocks, want := make([][]byte, len(s.blocks)), make([]bool, len(s.blocks))
 	for i := range want {
 		want[i] = true

@@ -146,7 +146,7 @@ func (f *Fanout) reconstructBlock(ctx context.Context, ref Ref, n, i int, intact
 	}
 	defer s.Close()
 	if intact == nil {
-		if _, v, one := s.DecodeUnambiguous(false); one {
+		if _, v, one := s.decodeUnambiguous(false); one {
 			intact = v.Intact
 		}
 	}
