@@ -12,6 +12,12 @@ func ReplaceFile(fsys FS, dir, name string, content []byte) error {
 	if err := mkdirAllSync(fsys, dir); err != nil {
 		return err
 	}
+	return ReplaceInExistingDir(fsys, dir, name, content)
+}
+
+// ReplaceInExistingDir is like ReplaceFile, but fails if dir does not exist. The file has mode 0600
+// and is first written as name+".new", so callers must not write the same file concurrently.
+func ReplaceInExistingDir(fsys FS, dir, name string, content []byte) error {
 	path := filepath.Join(dir, name)
 	f, err := fsys.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {

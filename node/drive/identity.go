@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -142,25 +141,8 @@ func (d *Drive) format() (Identity, error) {
 	return made, nil
 }
 
-// writeFile atomically and durably replaces a small file in the drive's directory.
+// writeFile atomically and durably replaces a small file in the drive's directory. It does not
+// recreate the directory of a drive that has been removed.
 func (d *Drive) writeFile(name string, content []byte) error {
-	path := filepath.Join(d.cfg.Path, name)
-	f, err := d.cfg.FS.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteAt(content, 0)
-	if err == nil {
-		err = f.Sync()
-	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err == nil {
-		err = d.cfg.FS.Rename(path+".new", path)
-	}
-	if err == nil {
-		err = d.cfg.FS.SyncDir(d.cfg.Path)
-	}
-	return err
+	return vfs.ReplaceInExistingDir(d.cfg.FS, d.cfg.Path, name, content)
 }
