@@ -81,8 +81,8 @@ func DecodeContext(b []byte) (Context, error) {
 // returns kind.InvalidArgument with the AWS error message.
 func ParseContext(header string) (Context, error) {
 	errInvalid := kind.New(kind.InvalidArgument, msgContext)
-	// Allow extra length for JSON escapes, which take up to six bytes per character. Reject line
-	// breaks explicitly, because the base64 decoder ignores them.
+	// Allow twice the canonical limit, to leave room for JSON escapes. Reject line breaks
+	// explicitly, because the base64 decoder ignores them.
 	if len(header) > base64.StdEncoding.EncodedLen(2*MaxContext) || strings.ContainsAny(header, "\r\n") {
 		return nil, errInvalid
 	}

@@ -25,9 +25,9 @@
 // one.
 //
 // A shard that is rebuilt from exactly k others cannot be verified, and is corrupt if any source is
-// corrupt. Only this package performs such rebuilds. It first waits up to Config.RepairAfter for
-// offline drives that could supply another shard. After that, restoring redundancy takes priority,
-// even though a drive that returns later may be outvoted.
+// corrupt. Only this package performs such rebuilds. It first waits up to Config.RepairAfter, but
+// at most maxVerificationWait, for offline drives that could supply another shard. After that,
+// restoring redundancy takes priority, even though a drive that returns later may be outvoted.
 //
 // Nothing is deleted on incomplete information. If a group or drive is unreachable, the step is
 // aborted.

@@ -96,7 +96,8 @@ func (r *Repairer) deleteGarbagePage(ctx context.Context, page []*metapb.DataRec
 }
 
 // selectReclaimable returns the records in page that became garbage before cutoffMs and are not
-// being read. If a node fails to report its active reads, all recent data is assumed to be in use.
+// being read. If a node fails to report its active reads, the data is assumed to be in use. Data
+// that has been garbage for maxReadDuration is returned even if it is being read.
 //
 // SinceMs comes from the clock of the node that handled the deletion, so a slow clock shortens the
 // grace period. This does not affect reads in progress, which are queried explicitly. The grace

@@ -65,8 +65,9 @@ type Config struct {
 	// that have already looked it up. The default is 1 minute.
 	ReclaimAfter time.Duration
 	// ActiveReads returns the subset of data that is being read on any node, or an error if a node
-	// does not respond. Such data is not deleted until the reads finish. If ActiveReads is nil,
-	// reads are assumed to finish within ReclaimAfter.
+	// does not respond. Such data is not deleted until the reads finish, or until it has been
+	// garbage for maxReadDuration. If ActiveReads is nil, reads are assumed to finish within
+	// ReclaimAfter.
 	ActiveReads func(ctx context.Context, data []id.Data) ([]id.Data, error)
 	// concurrency is the number of data IDs repaired concurrently. The default is only 4, because
 	// each repair keeps all of its drives busy.
@@ -112,8 +113,8 @@ func (c *Config) validate() error {
 }
 
 const (
-	// pollInterval is the time between polls of the garbage lists and repair queues. A damage
-	// report or Kick triggers a poll immediately.
+	// pollInterval is the time between polls of the repair queues, and the minimum for the garbage
+	// lists. A damage report or Kick triggers a poll of the queues immediately.
 	pollInterval = 2 * time.Second
 	// sweepInterval is the pause between rounds of the orphan sweep, and therefore the minimum time
 	// between the two checks of a shard.

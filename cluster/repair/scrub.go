@@ -138,7 +138,8 @@ func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration)
 		return scrubPosition{}, next
 	}
 	due := time.UnixMilli(pos.DueMs).Sub(r.cfg.Now())
-	// Otherwise the interval was shortened or the clock was wrong.
+	// A due time more than one period ahead means that the interval was shortened or the clock was
+	// wrong, so it is replaced.
 	if pos.Group != 0 || pos.DueMs != 0 && due <= period {
 		return pos, max(due, min(scrubStartupDelay, next))
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // applier holds the state of one call to Apply. Its methods validate before they write, so a
-// rejected command changes nothing.
+// rejected command changes nothing. Invariant 6 in the package comment lists the two exceptions.
 type applier struct {
 	s     Store
 	group uint32
@@ -29,10 +29,11 @@ type applier struct {
 	usage         *metapb.Usage // usage before the command; loaded lazily
 }
 
-// Apply applies cmd to the store. A rejected command changes nothing and returns a result with a
-// nonzero kind. An error indicates corruption, a store failure or a command from a newer release
-// (ErrUnsupportedLevel), and the replica must then stop without committing. Apply does not modify
-// cmd, but the result may share memory with it.
+// Apply applies cmd to the store. A rejected command returns a result with a nonzero kind and
+// changes nothing, except as described in invariant 6 of the package comment. An error indicates
+// corruption, a store failure or a command from a newer release (ErrUnsupportedLevel), and the
+// replica must then stop without committing. Apply does not modify cmd, but the result may share
+// memory with it.
 //
 // index is the command's Raft log index. It becomes the sequence of any version that is created.
 func Apply(s Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error) {

@@ -76,8 +76,10 @@
 //     parts and Release records. Data IDs start with the group number.
 //  4. No data ID is both live and garbage. The repair queue holds only live data.
 //  5. A closed bucket has no versions, so a command that found a version need not check for 'x'.
-//  6. A rejected command (Result.kind is not 0) has written nothing. The exception is a CloseBucket
-//     that returns Unavailable after aborting the maximum number of uploads for one command.
+//  6. A rejected command (Result.kind is not 0) has written nothing. There are two exceptions,
+//     which return Unavailable so that a retry continues their work: a CloseBucket that has aborted
+//     the maximum number of uploads for one command, and the insertion of a replicated version that
+//     has shifted newer versions to make room (see allocateSequence).
 //  7. A command writes at most 2.4 MiB and 20,000 records, because it must fit in one Badger
 //     transaction with 16 MiB memtables. Excess work goes into Release records. Each later command
 //     processes one batch of them, and AckGarbage processes several, even if it lists no data.

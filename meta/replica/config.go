@@ -39,8 +39,8 @@ type DriveHandle struct {
 	IsFull func() bool
 	// CatchUpLogBytes is the size to which the log may grow to retain the entries that a member
 	// needs after its snapshot. The limit rises as the snapshot is copied (see loop.logSizeLimit).
-	// If the log exceeds it, the snapshot becomes useless and a new one is started. Zero means four
-	// times LogBytes.
+	// If the log exceeds it, the snapshot becomes useless and a new one is started. Values below
+	// four times LogBytes, including zero, are raised to that.
 	CatchUpLogBytes int64
 	// Crashed is true if the drive was not closed cleanly. Its replicas then do not vote for a
 	// short time (see votedelay.go).
@@ -96,7 +96,7 @@ type Config struct {
 	// follower that needs older entries gets a snapshot. The default is 4096.
 	KeepEntries uint64
 	// ChunkBytes is the approximate size of a snapshot chunk. The receiver writes each chunk in one
-	// transaction, so it should not exceed the transaction size limit. The default is 512 KiB.
+	// transaction, or in several if it does not fit. The default is 512 KiB.
 	ChunkBytes int
 	// LogBytes is the total size of sealed log segments above which old segments are removed. The
 	// default is 64 MiB. The log can grow larger while a member catches up (see

@@ -16,8 +16,9 @@
 //
 // # Invariants
 //
-//  1. A loop never blocks on disk I/O, except to read an entry that is no longer cached. That
-//     happens after a restart or when a follower is far behind.
+//  1. A loop waits for the disk in only two cases. It reads entries that are no longer cached,
+//     after a restart or when a follower is far behind. It also blocks in Log.Append while the
+//     log's queue is full (log.Config.QueueBytes).
 //  2. In each iteration, the loop empties its inbox, steps all groups, and sends the messages that
 //     do not depend on a write. It then appends one log record with the entries and hard states of
 //     all groups. Several records can be in flight, and the log combines them into one fdatasync.
@@ -132,9 +133,9 @@
 // # Leaders
 //
 // A leader checks whether another member should lead its group once per second, and immediately
-// when it is asked to step down (leadership.go). A group is stable if it has a leader and all
-// members are responsive, have their state and know the current membership (GroupStatus.Stable,
-// MemberStatus.Ready).
+// when it is asked to step down (leadership.go). A group is stable if it has a leader, is not in a
+// joint configuration, and all voters are responsive, have their state and know the current
+// membership (GroupStatus.Stable, MemberStatus.Ready).
 //
 // A snapshot and the catch-up after it have no time limit as long as they make progress
 // (transfer.go). During that time, the leader transfers leadership only if it has to. It cancels

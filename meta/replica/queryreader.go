@@ -14,7 +14,7 @@ type queryReader struct {
 	*fsm.DeletedCache
 }
 
-// Skip implements fsm.Skipper.
+// SkippableUntil implements fsm.Skipper.
 func (r queryReader) SkippableUntil(key []byte) (to []byte, exists bool) {
 	if skipper, ok := r.txn.(fsm.Skipper); ok {
 		to, exists = skipper.SkippableUntil(r.scratchKey(key))
@@ -25,7 +25,7 @@ func (r queryReader) SkippableUntil(key []byte) (to []byte, exists bool) {
 	return to[len(r.prefix):], exists
 }
 
-// Skippable implements fsm.Skipper.
+// MarkSkippable implements fsm.Skipper.
 func (r queryReader) MarkSkippable(from, to []byte, exists bool) {
 	if skipper, ok := r.txn.(fsm.Skipper); ok {
 		skipper.MarkSkippable(r.newKey(from), r.newKey(to), exists)

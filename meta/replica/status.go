@@ -78,8 +78,8 @@ func (m *MemberStatus) UnavailableReason() string {
 func (m *MemberStatus) isReplicating() bool { return m.State == tracker.StateReplicate.String() }
 
 // Stable reports whether the group has a leader, is not in a joint configuration, and has only
-// ready voters. A member may only be removed from a stable group. Learners are ignored, because
-// they can be left over from an interrupted move.
+// ready voters. A healthy replica should be moved only in a stable group. Learners are ignored,
+// because they can be left over from an interrupted move.
 func (g *GroupStatus) Stable() bool {
 	return !g.Leader.IsZero() && !g.Joint && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.Voter && !m.Ready() })
 }

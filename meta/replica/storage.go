@@ -188,7 +188,7 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 }
 
 // readEntries returns the leading entries of [lo, hi) that are all in the cache or all in the same
-// record. It is the only place where a loop blocks on disk I/O, which happens after a restart or
+// record. It is the only place where a loop reads from the disk, which happens after a restart or
 // when a follower is far behind.
 func (s *storage) readEntries(lo, hi uint64) ([]*pb.Entry, error) {
 	cached := s.firstCachedIndex()

@@ -14,8 +14,9 @@ import (
 const offlineCloseTimeout = 2 * time.Second
 
 // Close finishes pending writes, flushes Badger's memtables and writes the clean shutdown marker.
-// If the drive is or goes offline, Close waits only a few seconds. After ErrStillOpen, call Close
-// again to finish. Any other result is final and is also returned by later calls.
+// If the drive is or goes offline, Close waits only a few seconds, unless the cause is corruption
+// or a lack of space. After ErrStillOpen, call Close again to finish. Any other result is final and
+// is also returned by later calls.
 func (d *Drive) Close() error {
 	select {
 	case d.closing <- struct{}{}:

@@ -84,8 +84,9 @@ func sleep(ctx context.Context, duration time.Duration) error {
 	return nil
 }
 
-// sweepOrphanBlobs removes the files left by unfinished uploads. It can run in the background,
-// because every acknowledged shard is already in the log and the index.
+// sweepOrphanBlobs removes the files left by unfinished uploads, and indexes those that are intact
+// (see reconcileBlobs). It can run in the background, because every acknowledged shard is already
+// in the log and the index.
 func (d *Drive) sweepOrphanBlobs(ctx context.Context) {
 	err := d.reconcileBlobs(ctx, d.deferred.orphanLimit, sweepPageDelay)
 	switch {

@@ -27,9 +27,9 @@
 // Open reads little data, regardless of how much is stored. After a clean shutdown it reads only
 // the index of each Badger table and the tail of both logs, because the clean shutdown marker holds
 // the replicas' summary of the Raft log (shutdownmarker.go). The rest is verified in the background
-// while the drive serves requests (deferred.go). After a crash, both logs are replayed from the
-// last position stored in the tables. If the database was lost, they are replayed from the
-// beginning.
+// while the drive serves requests (deferred.go). After a crash, the Raft log is replayed in full,
+// and the shard log from the last position stored in the tables. If the database was lost, the
+// shard log is replayed from the beginning.
 //
 // # The shard log
 //
@@ -75,7 +75,8 @@
 //     nothing to replay.
 //   - If the database is missing, or fails to open for a reason other than a system error, it is
 //     replaced with an empty one and Fresh returns true. The shard index is then rebuilt from
-//     shards/ and blobs/, and each replica must start from scratch with a new Raft ID.
+//     shards/ and blobs/, and each replica recovers its state from its log or from a snapshot. A
+//     replica keeps its Raft ID as long as its log is intact (see package replica).
 //   - Treat any Badger error that the caller did not cause as a drive failure, and call Fail.
 //
 // # Failures
@@ -85,13 +86,14 @@
 // start or by package reopen if the cause is recoverable. The drive also checks its directory every
 // two seconds, and goes offline if it was deleted, replaced or unmounted (presence.go).
 //
-// A full file system is not a failure. When free space falls below Config.ReserveBytes, the drive
+// Low free space is not a failure. When free space falls below Config.ReserveBytes, the drive
 // rejects new shards with kind.Full but still serves reads and deletes, whose log and Badger writes
 // use the reserve. Space for an accepted shard is set aside until it is written, but the write
 // fails with kind.Full if other writers have used a quarter of the reserve. Once half of the
 // reserve is used, for example by another process, the drive goes offline so that Badger never runs
-// out of space (reserve.go), and calls Config.OnCorruption. It can be reopened without data loss
-// when space is available.
+// out of space (reserve.go), and calls Config.OnCorruption. The same happens if the Raft log cannot
+// store a record for lack of space. The drive can be reopened without data loss when space is
+// available.
 //
 // Corruption in the shard log affects only the shards in the corrupt range. Open skips the range,
 // reads of those shards return kind.Corrupt or kind.NotFound, and the cluster rebuilds them.

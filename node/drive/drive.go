@@ -74,16 +74,18 @@ type Config struct {
 	// BlobBytes is the minimum size of a shard that is stored in its own file. The default is 256
 	// KiB.
 	BlobBytes int64
-	// SegmentBytes is the size of a log segment. The default is 64 MiB.
+	// SegmentBytes is the size of a log segment. The default is 64 MiB for the shard log and 16 MiB
+	// for the Raft log.
 	SegmentBytes int64
 	// MemTableBytes is the minimum size of Badger's memtables. A memtable is only flushed once it
 	// is full. The default is 16 MiB.
 	MemTableBytes int64
 	// FS is the file system used for everything except Badger. The default is vfs.OS.
 	FS vfs.FS
-	// OnCorruption, if set, is called once, on a separate goroutine, when the database is found to
-	// be corrupt. The database then rejects reads and writes until the drive is reopened. It is
-	// also called when the drive goes offline for lack of space.
+	// OnCorruption, if set, is called on a background goroutine when the drive needs to be
+	// reopened: the database or the Raft log is corrupt, or the drive went offline for a
+	// recoverable reason (see IsRecoverable). It may be called more than once. A corrupt database
+	// rejects reads and writes until the drive is reopened.
 	OnCorruption func(id.Drive, error)
 	// Logger receives messages for operators. By default, nothing is logged.
 	Logger *slog.Logger

@@ -14,8 +14,8 @@ import (
 )
 
 // Fail takes the drive offline, so that all further operations are rejected. Only the first error
-// is recorded. The drive stays offline until the process restarts or, if it ran out of space, until
-// it is reopened.
+// is recorded. The drive stays offline until the process restarts or, if the cause is recoverable
+// (see IsRecoverable), until it is reopened.
 func (d *Drive) Fail(err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		if gone := d.checkDirIdentity(); gone != nil {

@@ -25,7 +25,7 @@ type Store interface {
 
 // Config configures the built-in KMS.
 type Config struct {
-	Secret secret.Cluster   // wraps the master keys
+	Secret secret.Cluster   // the root key (package keyring), which wraps the master keys
 	Store  Store            // persists the master key records
 	Rand   io.Reader        // source for master keys and data keys
 	Now    func() time.Time // returns the current time

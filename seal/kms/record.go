@@ -31,8 +31,7 @@ type record struct {
 	versions []wrappedVersion
 }
 
-// wrappedVersion is one version of a master key, wrapped under a key derived from the cluster
-// secret.
+// wrappedVersion is one version of a master key, wrapped under a key derived from the root key.
 type wrappedVersion struct {
 	number  uint32
 	created time.Time

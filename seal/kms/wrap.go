@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	domainMaster  = "holdfast/kms-master-key/v1" // wraps a master key under the cluster secret
+	domainMaster  = "holdfast/kms-master-key/v1" // wraps a master key under the wrapping key
 	domainDataKey = "holdfast/kms-data-key/v1"   // wraps a data key under a master key
-	purposeMaster = "kms/master-keys/v1"         // derives the wrapping key from the cluster secret
+	purposeMaster = "kms/master-keys/v1"         // derives the wrapping key from the root key
 
 	saltSize    = 32
 	nonceSize   = 12

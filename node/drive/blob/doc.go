@@ -20,7 +20,9 @@
 //
 // # Invariants
 //
-//   - A number is never reused, and a file is never modified after Writer.Commit.
+//   - A file is never modified after Writer.Commit, and its number is not assigned again while the
+//     file exists. The numbers of files that never reached the shard log may be reused after a
+//     restart.
 //   - A file that lacks a complete header or any of its blocks was never committed.
 //   - The padding after a trailer is explicitly zeroed, because reused buffers may contain other
 //     data.

@@ -13,8 +13,8 @@ type entryCache struct {
 // concurrently.
 const maxCachedEntries = 1024
 
-// invalidate clears the cache. On a drive that is receiving writes, this happens up to ten times
-// per second (see maxApplyDelay).
+// invalidate clears the cache. This happens after every transaction: about ten times per second on
+// a drive that is receiving writes (see maxApplyDelay), and more often under heavy load.
 func (r *entryCache) invalidate() {
 	clear(r.entries)
 	r.generation++
