@@ -24,7 +24,7 @@ const (
 		InvalidBucketState QuotaExceeded`
 	// inconclusiveKinds leave the outcome open, or are never the result of a commit.
 	inconclusiveKinds = `
-		Unknown Unavailable NotLeader Unbuilt Timeout Damaged NotFound Canceled Exists NotModified
+		Unknown Unavailable NotLeader NotImplemented Timeout Corrupt NotFound Canceled Exists NotModified
 		InvalidRange IncompleteBody BadDigest InvalidDigest ContentSHA256 SignatureMismatch
 		ConditionalConflict MalformedTrailer InvalidAccessKeyID TimeTooSkewed AuthHeaderMalformed
 		AuthQueryMalformed InvalidToken SignatureNotImplemented ExpiredToken SSECAlgorithm
