@@ -39,8 +39,8 @@ func buildPackage(ctx context.Context, pkg, binary string, flags ...string) erro
 // currentLevelSource with nextLevelSource in it.
 const (
 	levelFile          = "internal/release/release.go"
-	currentLevelSource = "newest = "
-	nextLevelSource    = "newest = 1 + "
+	currentLevelSource = "maxLevel = "
+	nextLevelSource    = "maxLevel = 1 + "
 )
 
 // buildWithExtraLevel is like build, but adds one protocol level, so that an upgrade raises the

@@ -15,6 +15,6 @@ func TestBuildEnablesBufferPoisoning(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out, err := exec.Command(binary).Output(); err != nil || string(out) != "true" {
-		t.Errorf("buffer.Hostile() = %q, %v; want true", out, err)
+		t.Errorf("buffer.Poisoning() = %q, %v; want true", out, err)
 	}
 }

@@ -5,18 +5,31 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 )
 
 // corruptionMessages holds substrings of the messages that a node logs when it detects silent
 // corruption.
-var corruptionMessages = []string{"wrong bytes", "another checksum than it was stored with"}
+var corruptionMessages = []string{
+	"silently corrupted",
+	"silent corruption",
+	"shards are inconsistent",
+	"corrupt data from intact shards",
+	"checksum revealed corrupt shards",
+	"corrupt shards are still being rebuilt",
+	"checksum mismatch while reading object",
+	"does not match its stored checksum",
+}
+
+// releasedCorruptionMessages is the equivalent of corruptionMessages for releases up to 0.3.0.
+var releasedCorruptionMessages = []string{"wrong bytes", "another checksum than it was stored with"}
 
 // checkCorruptionLogs returns an error if any node has logged silent corruption. The logs are the
 // only evidence, because comparing the drives reveals nothing once the data has been repaired.
 func (f *fleet) checkCorruptionLogs() (err error) {
 	for _, m := range f.allNodes() {
-		line, readErr := firstMatchingLine(m.logPath(), corruptionMessages)
+		line, readErr := firstMatchingLine(m.logPath(), slices.Concat(corruptionMessages, releasedCorruptionMessages))
 		if line != "" {
 			readErr = fmt.Errorf("%s detected corrupt data: %s", m.host.Name, line)
 		}

@@ -1,30 +1,68 @@
 package main
 
 import (
+	"go/scanner"
+	"go/token"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// TestCorruptionMessagesMatchSource checks that the server still logs each of corruptionMessages,
-// and that firstMatchingLine finds them.
-func TestCorruptionMessagesMatchSource(t *testing.T) {
-	var source strings.Builder
-	for _, file := range []string{"erasure/fanout/rawstripe.go", "object/corruption.go", "cluster/repair/worker.go", "cluster/repair/scrub.go", "object/verifywriter.go", "object/verify.go"} {
-		b, err := os.ReadFile(filepath.Join("..", "..", file))
+// TestExpectedMessagesMatchSource checks that the server still produces the texts that the harness
+// searches for. A check for the absence of an outdated text would otherwise always pass.
+func TestExpectedMessagesMatchSource(t *testing.T) {
+	t.Chdir("../..")
+	for _, c := range []struct{ dirs, messages []string }{
+		{[]string{"erasure/fanout", "object", "cluster/repair"}, corruptionMessages},
+		{[]string{"meta/replica"}, []string{gapMessage, leaderMessage}},
+		{[]string{"node/drive"}, []string{replacedMessage, removalReason}},
+		{[]string{"node/drive/kv"}, []string{lostTableMessage}},
+		{[]string{"cluster"}, []string{mixedBackupsMessage}},
+		{[]string{"cmd/holdfast"}, []string{importIncompleteMessage}},
+		{[]string{"server"}, []string{`json:"` + degradedField + ","}},
+	} {
+		literals := stringLiterals(t, c.dirs)
+		for _, message := range c.messages {
+			if !slices.ContainsFunc(literals, func(s string) bool { return strings.Contains(s, message) }) {
+				t.Errorf("no string in %v contains %q", c.dirs, message)
+			}
+		}
+	}
+}
+
+// stringLiterals returns the string literals of the Go files in dirs, excluding test files.
+func stringLiterals(t *testing.T, dirs []string) (literals []string) {
+	t.Helper()
+	for _, dir := range dirs {
+		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		source.Write(b)
-	}
-	for _, w := range corruptionMessages {
-		if !strings.Contains(source.String(), w) {
-			t.Errorf("no log message contains %q", w)
+		for _, file := range files {
+			if strings.HasSuffix(file, "_test.go") {
+				continue
+			}
+			source, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var s scanner.Scanner
+			s.Init(token.NewFileSet().AddFile(file, -1, len(source)), source, nil, 0)
+			for _, tok, text := s.Scan(); tok != token.EOF; _, tok, text = s.Scan() {
+				if tok == token.STRING {
+					literals = append(literals, text)
+				}
+			}
 		}
 	}
+	return literals
+}
+
+func TestFirstMatchingLineFindsCorruptionMessage(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "log")
-	if err := os.WriteFile(log, []byte("level=INFO msg=ready\nlevel=INFO msg=\"put a shard right that was stored with wrong bytes\" shard=1\n"), 0o600); err != nil {
+	if err := os.WriteFile(log, []byte("level=INFO msg=ready\nlevel=INFO msg=\"repaired a silently corrupted shard\" shard=1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if line, err := firstMatchingLine(log, corruptionMessages); err != nil || !strings.Contains(line, "shard=1") {

@@ -19,6 +19,9 @@ import (
 	"holdfast/scripts/faults/stock"
 )
 
+// mixedBackupsMessage is part of the startup error of a node that was restored from an old backup.
+const mixedBackupsMessage = "different backups were mixed"
+
 // worstMain implements the worst command, which tests disaster recovery: losing the cluster secret,
 // restoring a node from an old backup, and permanently losing half of the nodes.
 func worstMain(args []string) error {
@@ -144,9 +147,8 @@ func (d *disasterTest) testStaleRestore(ctx context.Context) error {
 	case <-time.After(startTimeout):
 		return fmt.Errorf("%s started from an outdated backup", m.host.Name)
 	}
-	const reason = "copies from different times were mixed"
-	if text := tailFile(m.logPath(), 4000); !strings.Contains(text, reason) {
-		return fmt.Errorf("the log of %s does not contain %q:\n%s", m.host.Name, reason, text)
+	if text := tailFile(m.logPath(), 4000); !strings.Contains(text, mixedBackupsMessage) {
+		return fmt.Errorf("the log of %s does not contain %q:\n%s", m.host.Name, mixedBackupsMessage, text)
 	}
 	if err := errors.Join(os.RemoveAll(m.drives[0]), m.start(ctx), f.waitFullRedundancy(ctx, redundancyTimeout)); err != nil {
 		return err

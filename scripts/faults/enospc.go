@@ -48,7 +48,7 @@ const (
 	replacedMessage = "metadata on the drive cannot be opened"
 	// lostTableMessage identifies the only acceptable reason for discarding a database: Badger
 	// ignores a failure to write a table during compaction. See docs/decisions/badger.md.
-	lostTableMessage = "were to make"
+	lostTableMessage = "tables, but the manifest lists"
 )
 
 // An activity is an operation, a shutdown or a startup of the server.

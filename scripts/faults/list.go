@@ -46,7 +46,7 @@ var guarantees = []guarantee{
 	{"rescue", "The rescue command recovers, byte for byte, exactly those versions whose metadata and enough shards are on the remaining drives of a dead cluster.",
 		harnessCommand + "rescue --rounds 4 --changes 60", harnessCommand + "rescue --rounds 100 --changes 1000"},
 	{"listings", "A paginated listing includes every key that was written and no key that was deleted.",
-		"go test -tags integration ./object ./meta/fsm -run 'TestListingsIncludeCompletedWrites|EqualsTheNaiveListing'", "go test -tags integration ./meta/fsm -run TestListMatchesNaiveListing -timeout 0 -rapid.checks 100000"},
+		"go test -tags integration ./object ./meta/fsm -run 'TestListingsIncludeCompletedWrites|MatchesNaiveListing'", "go test -tags integration ./meta/fsm -run TestListMatchesNaiveListing -timeout 0 -rapid.checks 100000"},
 	{"stale-reads", "A leader that was paused or partitioned never serves stale reads.",
 		"go test -tags integration ./meta/replica -run TestReadsFailWithoutQuorum", harnessCommand + "cluster --only pause,cut,clock,linear"},
 	{"membership", "Nodes can be added, removed, wiped and drained under load, without data loss or unnecessary data movement.",
@@ -58,31 +58,31 @@ var guarantees = []guarantee{
 	{"every-byte", "Data that many clients write concurrently right after a fault reads back byte for byte through another node, and its shards are consistent.",
 		harnessCommand + "bytes", harnessCommand + "bytes --for 1h"},
 	{"two-faults", "Every object reads correctly with any two of six drives missing, corrupt, stale, failing or slow. With more faults, reads return an error.",
-		"go test -tags integration ./erasure/fanout ./object -run 'TestAnyMFaults|TestMoreThanMFaultsFailCleanly|TestTwoFaultsOnRealDrives'", "go test -tags integration ./object -run TestTwoFaultsOnRealDrives -timeout 0 -faults.all"},
+		"go test -tags integration ./erasure/fanout ./object -run 'ToleratesAnyMFaults|TolerateMFaults|TestMoreThanMFaultsFailCleanly|TestReadsSurviveAnyTwoDriveFaults'", "go test -tags integration ./object -run TestReadsSurviveAnyTwoDriveFaults -timeout 0 -faults.all"},
 	{"redundancy", "After drives are lost, every shard is rebuilt, as verified on the disks.",
 		harnessCommand + "drives --rounds 2", harnessCommand + "drives --rounds 15"},
 	{"gone-drives", "A drive whose files are deleted, replaced or unmounted is taken offline within seconds. The server keeps running and shuts down normally.",
 		harnessCommand + "gone --rounds 3", harnessCommand + "gone --rounds 300"},
 	{"full-drives", "A full drive rejects writes, serves reads and deletes, and resumes writes when space is freed.",
-		"go test -tags integration ./node/drive/... ./erasure/fanout ./meta/replica -run Full", harnessCommand + "cluster --disks --only full"},
+		"go test -tags integration ./node/drive/... ./erasure/fanout ./meta/replica -run 'TestFullDrive|AreFull|TreatedAsFull|FullFileSystem|AllDrivesFull|TestNoSpace|RunsOutOfSpace|TestLogSizeLimitFallsBack'", harnessCommand + "cluster --disks --only full"},
 	{"refill", "A cluster on ext4 and btrfs, also with quotas, can be filled and emptied repeatedly without a restart.",
 		harnessCommand + "refill --rounds 1", harnessCommand + "refill"},
 	{"io-errors", "A drive is taken offline immediately when a read or fsync fails, and loses no acknowledged data.",
-		"go test -tags integration ./node/drive/... -run 'FailedSync|TestReadErrorTakesDriveOffline'", harnessCommand + "cluster --disks --only fails,lies"},
+		"go test -tags integration ./node/drive/... -run 'SyncFailure|TestIOFailureTakesDriveOffline|TestReadErrorTakesDriveOffline'", harnessCommand + "cluster --disks --only fails,lies"},
 	{"slow-parts", "One slow drive or node does not slow down the others.",
-		"go test -tags integration ./erasure/fanout -run Slow", harnessCommand + "cluster --only slow"},
+		"go test -tags integration ./erasure/fanout -run 'Slow|TestAbandonedWriteBuffer'", harnessCommand + "cluster --only slow"},
 	{"upload-race", "When clients concurrently complete, abort and add parts to an upload, exactly one wins, and any resulting object is intact.",
 		"go test -tags integration ./object -run TestConcurrentCompleteAndAbortHaveOneWinner", "go test -tags integration ./object -run TestConcurrentCompleteAndAbortHaveOneWinner -count 1000 -timeout 0"},
 	{"raft-log-damage", "A replica with a corrupt Raft log does not vote and is rebuilt from its peers, wherever the corruption is.",
-		"go test -tags integration ./meta/replica ./node/drive/log -run 'Damage|Flipped'", harnessCommand + "cluster --only damage,killed"},
+		"go test -tags integration ./meta/replica ./node/drive/log -run 'Corrupt|Flipped|BitFlip|ForeignSegment|TestStaleRecord'", harnessCommand + "cluster --only damage,killed"},
 	{"attacks", "Published attacks on other S3 servers do not succeed.",
 		"go test -tags integration ./api/... ./server ./cmd/holdfast -run Attack", "go test -tags integration ./api/... ./server ./cmd/holdfast -run Attack -count 100 -timeout 0"},
 	{"fuzzing", "Malformed input causes an error, never a panic.",
 		"go test -tags integration ./... -run Fuzz", harnessCommand + "fuzz --for 24h"},
 	{"references", "Parity and encrypted objects match independent implementations or the format specifications.",
-		"go test -tags integration ./erasure ./seal/... -run 'OfTheDoc|Vectors|IndependentReader'", "go test -tags integration ./erasure ./seal/... -run 'OfTheDoc|AnyKBlocks|Vectors|IndependentReader' -count 1000 -timeout 0"},
+		"go test -tags integration ./erasure ./seal/... -run 'MatchesReference|TestStreamRoundTrip|Vectors|IndependentReader'", "go test -tags integration ./erasure ./seal/... -run 'MatchesReference|TestStreamRoundTrip|AnyKBlocks|Vectors|IndependentReader' -count 1000 -timeout 0"},
 	{"simulation", "Raft groups with simulated networks, drives and clocks never diverge or lose data.",
-		"go test -tags integration ./meta/replica -run 'TestNoFault|TestMovesUnderFaults'", "go test -tags integration ./meta/replica -run 'TestNoFault|TestMovesUnderFaults' -timeout 0 -seeds 100000"},
+		"go test -tags integration ./meta/replica -run 'TestLinearizableUnderRandomFaults|TestLinearizableUnderMovesAndFaults'", "go test -tags integration ./meta/replica -run 'TestLinearizableUnderRandomFaults|TestLinearizableUnderMovesAndFaults' -timeout 0 -seeds 100000"},
 	{"leaks", "There are no data races, and a server leaks no goroutines or file descriptors under load and faults.",
 		harnessCommand + "kill --rounds 3", "make race"},
 	{"containers", "A cluster of containers stays available when one is killed, and keeps all data when all are restarted.",
@@ -90,6 +90,9 @@ var guarantees = []guarantee{
 	{"planted-bugs", "These tests detect bugs known from other object stores when the bugs are injected into this code.",
 		harnessCommand + "plants --few", harnessCommand + "plants"},
 }
+
+// powerCutTest is the Go test that cuts the power of a real file system.
+const powerCutTest = "TestAckedWritesSurvivePowerCuts"
 
 // requirementsFor returns the machine capabilities that a command requires.
 func requirementsFor(command string) (all []requirement) {
@@ -103,7 +106,7 @@ func requirementsFor(command string) (all []requirement) {
 		return clusterRequirements(strings.Contains(args, "--disks"))
 	case strings.HasPrefix(command, "scripts/compose/"):
 		return []requirement{needDocker}
-	case strings.Contains(command, "InPowerCuts"):
+	case strings.Contains(command, powerCutTest):
 		return []requirement{needPowerCuts}
 	}
 	return nil

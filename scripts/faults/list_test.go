@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -50,6 +51,13 @@ func TestEveryListedCommandExists(t *testing.T) {
 				t.Errorf("%s: unrecognized command %q", p.name, command)
 			}
 		}
+	}
+}
+
+// TestPowerCutTestIsListed checks that requirementsFor still recognizes the power cut test.
+func TestPowerCutTestIsListed(t *testing.T) {
+	if !slices.ContainsFunc(guarantees, func(g guarantee) bool { return strings.Contains(g.short, powerCutTest) }) {
+		t.Errorf("no guarantee runs %s", powerCutTest)
 	}
 }
 

@@ -34,6 +34,9 @@
 //	                                             (--upgrade: upgrade them from the previous release, one at a time)
 //	go run ./scripts/faults rescue --rounds 8    kill a cluster, remove drives, and recover objects from the rest
 //	                                             (--old release: use drives written by the previous release)
+//	go run ./scripts/faults worst                recover a cluster from losing half of its nodes, losing its secret, and
+//	                                             restoring a node from an old backup
+//	go run ./scripts/faults compose              test a cluster of containers; start it through scripts/compose/run
 //	go run ./scripts/faults plants               inject known bugs one at a time and check that a test catches each
 //	go run ./scripts/faults fuzz   --for 1m      run each fuzz target for the given time
 //	go run ./scripts/faults census DRIVE…        verify the contents of all drives of a stopped cluster
@@ -122,7 +125,7 @@ func runCommand() error {
 		return do(os.Args[2:])
 	}
 	if serverTests[name].play == nil {
-		return errors.New("expected a command: kill, drives, gone, flip, events, receivers, lost, cluster, bytes, refill, upgrade, sites, rescue, walk, plants, fuzz or census; add --help for its flags, or use --list to see what each test checks")
+		return errors.New("expected a command: kill, drives, gone, flip, events, receivers, lost, cluster, bytes, refill, upgrade, sites, rescue, worst, compose, walk, plants, fuzz or census; add --help for its flags, or use --list to see what each test checks")
 	}
 	fs := flag.NewFlagSet(name, flag.ExitOnError)
 	fs.IntVar(&o.rounds, "rounds", 10, "number of times to inject the fault")

@@ -22,6 +22,9 @@ import (
 	"holdfast/scripts/faults/netns"
 )
 
+// degradedField is the field of the readiness response that lists cluster-wide problems.
+const degradedField = "degraded"
+
 // A member is a cluster node that runs on its own network host, with or without drives.
 type member struct {
 	baseline     usageBaseline
@@ -99,7 +102,7 @@ func (m *member) start(ctx context.Context) error {
 func (m *member) waitReady(ctx context.Context) error {
 	err := m.waitUntil(ctx, "ready", startTimeout, func() bool {
 		code, body := m.fetch("/-/ready")
-		return code == http.StatusOK && !bytes.Contains(body, []byte("degraded"))
+		return code == http.StatusOK && !bytes.Contains(body, []byte(degradedField))
 	})
 	if err == nil {
 		m.setCondition(load.Healthy)

@@ -243,12 +243,15 @@ func (l *siteLossTest) importFromSurvivor(ctx context.Context) error {
 	return nil
 }
 
+// importIncompleteMessage is printed by "import verify" if anything is missing on the new site.
+const importIncompleteMessage = "The import is incomplete"
+
 // runImportCommand runs an import subcommand on the new site. It retries "verify" for up to
 // convergenceTimeout while data is still being copied in the background.
 func (l *siteLossTest) runImportCommand(ctx context.Context, args ...string) error {
 	for deadline := time.Now().Add(convergenceTimeout); ; {
 		out, err := l.servers[0].runAdmin(ctx, append([]string{"import"}, args...)...)
-		if err != nil || args[0] != "verify" || !strings.Contains(string(out), "Not everything") {
+		if err != nil || args[0] != "verify" || !strings.Contains(string(out), importIncompleteMessage) {
 			return err
 		}
 		if !strings.Contains(string(out), "still being copied") || time.Now().After(deadline) {

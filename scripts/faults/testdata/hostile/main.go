@@ -7,4 +7,4 @@ import (
 	"holdfast/internal/buffer"
 )
 
-func main() { fmt.Print(buffer.Hostile()) }
+func main() { fmt.Print(buffer.Poisoning()) }
