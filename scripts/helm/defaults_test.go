@@ -9,9 +9,9 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// TestANameWithNothingBehindItIsTheDefault checks that an empty value, such as "replicas:", selects
+// TestNullValueSelectsDefault checks that an empty value, such as "replicas:", selects
 // the default at every level of values.yaml.
-func TestANameWithNothingBehindItIsTheDefault(t *testing.T) {
+func TestNullValueSelectsDefault(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(chart, "values.yaml"))
 	must(t, err)
 	var defaults map[string]any
@@ -32,7 +32,7 @@ func TestANameWithNothingBehindItIsTheDefault(t *testing.T) {
 		for name, value := range section {
 			if path := prefix + name; path != "image" && path != "tls" && path != "monitoring" {
 				names++
-				if got := rendered(path + "=null"); !maps.Equal(got, want) && !turnsOff(path) {
+				if got := rendered(path + "=null"); !maps.Equal(got, want) && !disablesFeature(path) {
 					t.Errorf("%s: null does not select the default %v", path, value)
 				}
 			}
@@ -47,8 +47,8 @@ func TestANameWithNothingBehindItIsTheDefault(t *testing.T) {
 	}
 }
 
-// turnsOff reports whether setting path to null disables a feature that the test enabled.
-func turnsOff(path string) bool {
+// disablesFeature reports whether setting path to null disables a feature that the test enabled.
+func disablesFeature(path string) bool {
 	switch path {
 	case "tls.issuer", "tls.issuer.name", "monitoring.serviceMonitor", "monitoring.serviceMonitor.enabled", "monitoring.rules",
 		"monitoring.rules.enabled", "monitoring.dashboard", "monitoring.dashboard.enabled":

@@ -28,8 +28,8 @@ type pod struct {
 
 // Mode bits that a kubelet adds to volumes for the fsGroup.
 const (
-	groupReads  fs.FileMode = 0o440
-	groupWrites             = fs.ModeSetgid | 0o770
+	groupReadMode  fs.FileMode = 0o440
+	groupWriteMode             = fs.ModeSetgid | 0o770
 )
 
 func must(t *testing.T, err error) {
@@ -70,14 +70,14 @@ func (p *pod) volume(t *testing.T, name string) string {
 			path := filepath.Join(dir, file)
 			must(t, os.WriteFile(path, content, 0o600))
 			must(t, os.Chown(path, 0, group))
-			must(t, os.Chmod(path, mode|groupReads))
+			must(t, os.Chmod(path, mode|groupReadMode))
 		}
 		return dir
 	}
 	if _, err := os.Stat(dir); err != nil { // A new claim starts as an empty file system.
 		must(t, os.MkdirAll(filepath.Join(dir, "lost+found"), 0o700))
 		must(t, os.Chown(dir, 0, group))
-		must(t, os.Chmod(dir, groupWrites))
+		must(t, os.Chmod(dir, groupWriteMode))
 	}
 	return dir
 }

@@ -40,8 +40,8 @@ func command(t *testing.T, name string, args ...string) {
 	}
 }
 
-// missing returns the reason why this machine cannot run pods, or "" if it can.
-func missing(programs ...string) string {
+// skipReason returns the reason why this machine cannot run pods, or "" if it can.
+func skipReason(programs ...string) string {
 	if os.Getuid() != 0 {
 		return "creating network namespaces requires root"
 	}
@@ -56,7 +56,7 @@ func missing(programs ...string) string {
 // newPods creates the network: one namespace with a bridge, and one namespace per pod.
 func newPods(t *testing.T, r *release) *pods {
 	t.Helper()
-	if reason := missing("ip", "curl", "unshare", "hostname"); reason != "" {
+	if reason := skipReason("ip", "curl", "unshare", "hostname"); reason != "" {
 		if os.Getenv("HOLDFAST_MUST_RUN") == "1" { // set in CI
 			t.Fatal(reason)
 		}
@@ -116,14 +116,14 @@ func (c *pods) connect(t *testing.T, p *pod) {
 	must(t, os.WriteFile(c.hosts, []byte(lines), 0o644)) // Write in place, because the file is bind-mounted.
 }
 
-// patience is the timeout for state changes. It is much longer than a start takes on a busy
+// waitTimeout is the timeout for state changes. It is much longer than a start takes on a busy
 // machine.
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 // ready waits until the readiness probe of each pod succeeds.
 func (c *pods) ready(t *testing.T) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	for _, p := range c.all {
 		probe := p.template().Containers[0].ReadinessProbe.HTTPGet
 		for {
@@ -194,9 +194,9 @@ func (c *pods) sign(method, host, path string, headers map[string]string) string
 	return fmt.Sprintf("AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=%x", root[1], strings.Join(scope, "/"), signed, key)
 }
 
-// TestPodsServe runs the rendered pods. It checks that they form a cluster, store an SSE-C object,
-// and keep serving it after a pod restarts with a new address or an empty volume.
-func TestPodsServe(t *testing.T) {
+// TestPodsServeAcrossRestarts runs the rendered pods. It checks that they form a cluster, store an
+// SSE-C object, and keep serving it after a pod restarts with a new address or an empty volume.
+func TestPodsServeAcrossRestarts(t *testing.T) {
 	c := newPods(t, render(t, values(t, "", "shutdownDelay=0")))
 	for i, p := range c.all {
 		p.start(t, fmt.Sprintf("10.0.0.%d", 10+i))
@@ -212,11 +212,11 @@ func TestPodsServe(t *testing.T) {
 	_, _ = rand.Read(object)
 	sum := md5.Sum(key)
 	const prefix = "x-amz-server-side-encryption-customer-"
-	sealed := map[string]string{
+	sseHeaders := map[string]string{
 		prefix + "algorithm": "AES256", prefix + "key": base64.StdEncoding.EncodeToString(key), prefix + "key-md5": base64.StdEncoding.EncodeToString(sum[:]),
 	}
 	c.request(t, c.all[0], "PUT", "/vault", nil, map[string]string{})
-	c.request(t, c.all[1], "PUT", "/vault/object", object, sealed)
+	c.request(t, c.all[1], "PUT", "/vault/object", object, sseHeaders)
 	last := c.all[len(c.all)-1]
 	for _, wiped := range []bool{false, true} {
 		last.stop(t)
@@ -228,20 +228,20 @@ func TestPodsServe(t *testing.T) {
 		last.start(t, address)
 		c.ready(t)
 		for _, p := range c.all {
-			if !bytes.Equal(c.request(t, p, "GET", "/vault/object", nil, sealed), object) {
+			if !bytes.Equal(c.request(t, p, "GET", "/vault/object", nil, sseHeaders), object) {
 				t.Errorf("%s returned different content", p.name)
 			}
 		}
 	}
-	last.removeFormer(t)
+	last.removePreviousNode(t)
 }
 
-// removeFormer removes the pod's previous node identity after the loss of its volume, as described
-// in docs/kubernetes.md.
-func (p *pod) removeFormer(t *testing.T) {
+// removePreviousNode removes the pod's previous node identity after the loss of its volume, as
+// described in docs/kubernetes.md.
+func (p *pod) removePreviousNode(t *testing.T) {
 	t.Helper()
 	var former [][]byte
-	for deadline := time.Now().Add(patience); former == nil; time.Sleep(200 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); former == nil; time.Sleep(200 * time.Millisecond) {
 		// exits with 1 while a node is unreachable
 		status, _ := p.command(t, "/holdfast", "admin", "status", "--all").Output()
 		former = regexp.MustCompile(p.name + ` +(\w+) +zone-3 +active +UNREACHABLE`).FindSubmatch(status)

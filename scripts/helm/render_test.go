@@ -64,7 +64,7 @@ func values(t *testing.T, file string, set ...string) map[string]any {
 
 // templates renders the chart under the given release name. The trailing arguments are existing
 // objects that Helm's lookup function can find.
-func templates(t *testing.T, name string, values map[string]any, there ...runtime.Object) (map[string]string, error) {
+func templates(t *testing.T, name string, values map[string]any, existing ...runtime.Object) (map[string]string, error) {
 	t.Helper()
 	c, err := loader.LoadDir(chart)
 	must(t, err)
@@ -72,7 +72,7 @@ func templates(t *testing.T, name string, values map[string]any, there ...runtim
 	if err != nil {
 		return nil, err
 	}
-	return engine.RenderWithClientProvider(c, full, cluster{dynamic.NewSimpleDynamicClient(scheme.Scheme, there...)})
+	return engine.RenderWithClientProvider(c, full, cluster{dynamic.NewSimpleDynamicClient(scheme.Scheme, existing...)})
 }
 
 // cluster is a fake Kubernetes API for Helm's lookup function.
@@ -85,9 +85,9 @@ func (c cluster) GetClientFor(version, kind string) (client.NamespaceableResourc
 }
 
 // render renders the chart and strictly decodes the resulting objects.
-func render(t *testing.T, values map[string]any, there ...runtime.Object) *release {
+func render(t *testing.T, values map[string]any, existing ...runtime.Object) *release {
 	t.Helper()
-	files, err := templates(t, "holdfast", values, there...)
+	files, err := templates(t, "holdfast", values, existing...)
 	must(t, err)
 	r := &release{
 		map[string]*core.Secret{}, map[string]*core.ConfigMap{}, map[string]*core.Service{}, map[string]*apps.StatefulSet{},
