@@ -30,7 +30,7 @@ func TestPlanDrives(t *testing.T) {
 		{name: "second start", dirs: []dirState{drive("a", ours, 1), drive("b", ours, 2)}, open: []string{"a", "b"}},
 		{name: "a lost drive was replaced", dirs: []dirState{drive("a", ours, 1), empty("b"), drive("c", ours, 3)}, format: []string{"b"}, open: []string{"a", "c"}},
 		{name: "a foreign drive", dirs: []dirState{drive("a", ours, 1), drive("b", theirs, 2)}, refuse: "b belongs to cluster 02"},
-		{name: "a copied drive", dirs: []dirState{drive("a", ours, 1), drive("b", ours, 1)}, refuse: "same drive"},
+		{name: "a copied drive", dirs: []dirState{drive("a", ours, 1), drive("b", ours, 1)}, refuse: "both contain drive"},
 		{name: "a drive that fails", dirs: []dirState{drive("a", ours, 1), {path: "b", err: errors.New("I/O error"), deviceFailed: true}}, open: []string{"a"}},
 		{name: "all drives fail", dirs: []dirState{{path: "b", err: errors.New("I/O error"), deviceFailed: true}}, refuse: "I/O error"},
 		{name: "a different secret", dirs: []dirState{{path: "a", cluster: ours, secretMismatch: true}}, refuse: "different cluster secret"},
