@@ -162,7 +162,7 @@ func TestAttack_A1_MalformedAuthIsNotAnonymous(t *testing.T) {
 func amzHeadersInSource(t *testing.T) []string {
 	t.Helper()
 	known := map[string]bool{}
-	for _, dir := range []string{".", "../../identity/sigv4", "../../bucket/*", "../../seal"} {
+	for _, dir := range []string{".", "./*", "../../identity/sigv4", "../../bucket/*", "../../seal"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		if err != nil || len(files) == 0 {
 			t.Fatal(dir, len(files), err)

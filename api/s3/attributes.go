@@ -2,13 +2,12 @@ package s3
 
 import (
 	"net/http"
-	"sort"
 	"strconv"
 	"strings"
 
+	"holdfast/api/s3/s3xml"
 	"holdfast/bucket/notification"
 	"holdfast/identity/policy"
-	"holdfast/internal/xmlio"
 	"holdfast/object"
 )
 
@@ -50,30 +49,8 @@ func (c *call) getObjectAttributes() error {
 	if rd.VersionID != "" {
 		h.set("x-amz-version-id", rd.VersionID)
 	}
-	x := xmlio.New(min(smallXMLWriter+256*min(limit, len(rd.PartList)), maxListWriter))
-	defer x.Free()
-	x.Root("GetObjectAttributesResponse")
-	if wanted["ETag"] {
-		x.Elem("ETag", rd.ETag) // unquoted, unlike in other responses
-	}
-	if wanted["Checksum"] && rd.Checksum != nil {
-		x.Open("Checksum")
-		sum := *rd.Checksum
-		sum.Value, _, _ = strings.Cut(sum.Value, "-") // unlike other responses, omit the part count
-		writeChecksum(x, &sum)
-		x.Close("Checksum")
-	}
-	if len(rd.PartList) > 0 {
-		writeParts(x, rd.PartList, limit, after)
-	}
-	if wanted["StorageClass"] {
-		x.Elem("StorageClass", storageClass(rd.StorageClass))
-	}
-	if wanted["ObjectSize"] {
-		x.Number("ObjectSize", rd.Size)
-	}
-	x.Close("GetObjectAttributesResponse")
-	c.sendXML(http.StatusOK, x)
+	doc := s3xml.ObjectAttributes{Wanted: wanted, Object: &rd.Info, Checksum: rd.Checksum, Parts: rd.PartList, Marker: after, MaxParts: limit}
+	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }
 
@@ -92,29 +69,6 @@ func (c *call) parsePartsPage() (limit, after int, err error) {
 		}
 	}
 	return limit, after, nil
-}
-
-// writeParts writes one page of an object's parts to the XML response.
-func writeParts(x *xmlio.Writer, parts []object.PartInfo, limit, after int) {
-	x.Open("ObjectParts")
-	x.Number("PartsCount", int64(len(parts)))
-	from := sort.Search(len(parts), func(i int) bool { return parts[i].Number > after })
-	page := parts[from:min(from+limit, len(parts))]
-	x.Number("PartNumberMarker", int64(after))
-	if n := len(page); n > 0 {
-		x.Number("NextPartNumberMarker", int64(page[n-1].Number))
-	}
-	x.Number("MaxParts", int64(limit))
-	x.Boolean("IsTruncated", from+len(page) < len(parts))
-	for i := range page {
-		p := &page[i]
-		x.Open("Part")
-		x.Number("PartNumber", int64(p.Number))
-		x.Number("Size", p.Size)
-		writePartChecksum(x, p.Checksum)
-		x.Close("Part")
-	}
-	x.Close("ObjectParts")
 }
 
 func (c *call) requestedAttributes() (map[string]bool, error) {

@@ -4,11 +4,10 @@ import (
 	"bytes"
 	"encoding/base64"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 
-	"holdfast/bucket/tagging"
+	"holdfast/api/s3/s3xml"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
@@ -46,32 +45,16 @@ func (c *call) listBuckets() error {
 	}
 	h := newHeaders(c.w.Header())
 	c.setReplicaSupportHeader(&h)
-	x := xmlio.New(smallXMLWriter)
-	defer x.Free()
-	x.Root("ListAllMyBucketsResult")
-	x.Open("Buckets")
+	doc := s3xml.ListBuckets{Buckets: make([]s3xml.Bucket, len(list)), Prefix: prefix, Owner: c.s.aclUser(c.principal.Account.Canonical)}
 	folders := c.folderAccess()
 	for i := range list {
-		x.Open("Bucket")
-		x.Elem("Name", list[i].Name)
-		x.Time("CreationDate", list[i].Created)
-		x.Elem("BucketRegion", list[i].Region)
-		x.Elem("BucketArn", bucketARN(list[i].Name))
-		for _, folder := range folders.listableFolders(list[i].Name) {
-			// Holdfast extension: lets the console open folders of a bucket whose root cannot be
-			// listed
-			x.Elem("Folder", url.QueryEscape(folder))
-		}
-		x.Close("Bucket")
+		b := &list[i]
+		doc.Buckets[i] = s3xml.Bucket{Name: b.Name, Region: b.Region, ARN: bucketARN(b.Name), Created: b.Created, Folders: folders.listableFolders(b.Name)}
 	}
-	x.Close("Buckets")
-	c.s.writeUser(x, "Owner", c.principal.Account.Canonical)
 	if more && len(list) > 0 {
-		x.Elem("ContinuationToken", base64.RawURLEncoding.EncodeToString([]byte(list[len(list)-1].Name)))
+		doc.NextToken = base64.RawURLEncoding.EncodeToString([]byte(list[len(list)-1].Name))
 	}
-	x.ElemIfNotEmpty("Prefix", prefix)
-	x.Close("ListAllMyBucketsResult")
-	c.sendXML(http.StatusOK, x)
+	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }
 
@@ -194,7 +177,7 @@ func (c *call) readBucketConfiguration(req *object.CreateBucketRequest) error {
 		case "Location", "Bucket":
 			return notImplemented("A directory bucket")
 		case "Tags":
-			set, err := parseCreateBucketTags(doc, i)
+			set, err := s3xml.ParseBucketTags(doc, i)
 			if err != nil {
 				return err
 			}
@@ -226,25 +209,6 @@ func (c *call) locationConditionKey() []string {
 		}
 	}
 	return nil
-}
-
-// parseCreateBucketTags parses the tags in element i of doc and validates them like a Tagging
-// document.
-func parseCreateBucketTags(doc xmlio.Doc, i int) (tagging.Set, error) {
-	var given tagging.Set
-	for j := range doc.Children(i) {
-		var t tagging.Tag
-		for _, n := range doc.Children(j) {
-			switch n.Name {
-			case "Key":
-				t.Key = n.Text
-			case "Value":
-				t.Value = n.Text
-			}
-		}
-		given = append(given, t)
-	}
-	return tagging.ParseBucket(xmlio.Marshal(given))
 }
 
 // headBucket implements HeadBucket.
@@ -284,13 +248,10 @@ func (c *call) getBucketLocation() error {
 	if err != nil {
 		return err
 	}
-	x := xmlio.New(smallXMLWriter)
-	defer x.Free()
-	x.Root("LocationConstraint")
+	var doc s3xml.BucketLocation
 	if b.Region != defaultRegion {
-		x.Text(b.Region)
+		doc.Region = b.Region
 	}
-	x.Close("LocationConstraint")
-	c.sendXML(http.StatusOK, x)
+	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"net/http"
 
+	"holdfast/api/s3/s3xml"
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
-	"holdfast/internal/xmlio"
 	"holdfast/object"
 )
 
@@ -195,11 +195,7 @@ func (c *call) getBucketPolicyStatus() error {
 	if r.policy == nil && !byList {
 		return standardError(kind.NoBucketPolicy)
 	}
-	x := xmlio.New(smallXMLWriter)
-	defer x.Free()
-	x.Root("PolicyStatus")
-	x.Boolean("IsPublic", byList || r.policy != nil && r.policy.IsPublic() && !r.block.RestrictPublicBuckets)
-	x.Close("PolicyStatus")
-	c.sendXML(http.StatusOK, x)
+	doc := s3xml.PolicyStatus{Public: byList || r.policy != nil && r.policy.IsPublic() && !r.block.RestrictPublicBuckets}
+	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }

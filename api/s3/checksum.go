@@ -4,29 +4,11 @@ import (
 	"encoding/base64"
 	"strings"
 
+	"holdfast/api/s3/checksums"
 	"holdfast/internal/kind"
-	"holdfast/internal/xmlio"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )
-
-// algorithm describes an S3 checksum algorithm and its names.
-type algorithm struct {
-	id       metapb.Checksum_Algorithm
-	name     string // name in header values and XML
-	header   string // canonical header name
-	wireName string // header name in responses and trailers
-	element  string
-	size     int // length of the raw checksum in bytes
-}
-
-var algorithms = [...]*algorithm{
-	{metapb.Checksum_CRC32, "CRC32", "X-Amz-Checksum-Crc32", "x-amz-checksum-crc32", "ChecksumCRC32", 4},
-	{metapb.Checksum_CRC32C, "CRC32C", "X-Amz-Checksum-Crc32c", "x-amz-checksum-crc32c", "ChecksumCRC32C", 4},
-	{metapb.Checksum_CRC64NVME, "CRC64NVME", "X-Amz-Checksum-Crc64nvme", "x-amz-checksum-crc64nvme", "ChecksumCRC64NVME", 8},
-	{metapb.Checksum_SHA1, "SHA1", "X-Amz-Checksum-Sha1", "x-amz-checksum-sha1", "ChecksumSHA1", 20},
-	{metapb.Checksum_SHA256, "SHA256", "X-Amz-Checksum-Sha256", "x-amz-checksum-sha256", "ChecksumSHA256", 32},
-}
 
 // unsupportedAlgorithms lists the S3 checksum algorithms that are not implemented.
 var unsupportedAlgorithms = []string{"SHA512", "MD5", "XXHASH64", "XXHASH3", "XXHASH128"}
@@ -38,20 +20,11 @@ const (
 	headerSDKChecksumAlgorithm = "X-Amz-Sdk-Checksum-Algorithm"
 )
 
-func algorithmByID(id metapb.Checksum_Algorithm) *algorithm {
-	for i := range algorithms {
-		if algorithms[i].id == id {
-			return algorithms[i]
-		}
-	}
-	return nil
-}
-
 // algorithmByName returns the algorithm with the given name. header is used in the error message.
-func algorithmByName(name, header string) (*algorithm, error) {
-	for i := range algorithms {
-		if strings.EqualFold(algorithms[i].name, name) {
-			return algorithms[i], nil
+func algorithmByName(name, header string) (*checksums.Algorithm, error) {
+	for i := range checksums.All {
+		if strings.EqualFold(checksums.All[i].Name, name) {
+			return checksums.All[i], nil
 		}
 	}
 	for _, later := range unsupportedAlgorithms {
@@ -63,18 +36,12 @@ func algorithmByName(name, header string) (*algorithm, error) {
 }
 
 // parseChecksumAlgorithm parses the value of x-amz-checksum-algorithm.
-func parseChecksumAlgorithm(name string) (*algorithm, error) {
+func parseChecksumAlgorithm(name string) (*checksums.Algorithm, error) {
 	a, err := algorithmByName(name, "x-amz-checksum-algorithm")
 	if kind.Is(err, kind.InvalidRequest) {
 		err = badRequest("Checksum algorithm provided is unsupported. Please try again with any of the valid types: [CRC32, CRC32C, CRC64NVME, SHA1, SHA256]")
 	}
 	return a, err
-}
-
-// valid reports whether v is a base64-encoded checksum of the right length.
-func (a *algorithm) valid(v string) bool {
-	raw, err := base64.StdEncoding.DecodeString(v)
-	return err == nil && len(raw) == a.size
 }
 
 // rejectUnsupportedChecksums returns an error if the request has a checksum that the server cannot
@@ -90,11 +57,11 @@ func (c *call) rejectUnsupportedChecksums() error {
 
 // declaredChecksum returns the checksum that the request sends in a header, declares as a trailer,
 // or both. At most one algorithm is allowed.
-func (c *call) declaredChecksum() (a *algorithm, value string, trailer bool, err error) {
+func (c *call) declaredChecksum() (a *checksums.Algorithm, value string, trailer bool, err error) {
 	n := 0
-	for i := range algorithms {
-		if v, ok := c.r.Header[algorithms[i].header]; ok {
-			a, value, n = algorithms[i], firstValue(v), n+len(v)
+	for i := range checksums.All {
+		if v, ok := c.r.Header[checksums.All[i].Header]; ok {
+			a, value, n = checksums.All[i], firstValue(v), n+len(v)
 		}
 	}
 	inHeader := a
@@ -113,8 +80,8 @@ func (c *call) declaredChecksum() (a *algorithm, value string, trailer bool, err
 	if n > 1 {
 		return nil, "", false, badRequest("Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
 	}
-	if inHeader != nil && !a.valid(value) {
-		return nil, "", false, badRequest("Value for %s header is invalid.", a.wireName)
+	if inHeader != nil && !a.Valid(value) {
+		return nil, "", false, badRequest("Value for %s header is invalid.", a.WireName)
 	}
 	return a, value, trailer, nil
 }
@@ -141,18 +108,18 @@ func (c *call) bodyChecksum() (want func(trailers func() map[string]string) *obj
 		if a == nil {
 			return nil
 		}
-		return &object.Checksum{Algorithm: a.id, Type: metapb.Checksum_FULL_OBJECT, Want: func() (string, error) {
+		return &object.Checksum{Algorithm: a.ID, Type: metapb.Checksum_FULL_OBJECT, Want: func() (string, error) {
 			if !trailer {
 				return value, nil
 			}
-			v, ok := trailers()[a.wireName]
+			v, ok := trailers()[a.WireName]
 			switch {
 			case !ok:
 				return "", standardError(kind.MalformedTrailer)
-			case !a.valid(v):
-				return "", badRequest("Value for %s trailing header is invalid.", a.wireName)
+			case !a.Valid(v):
+				return "", badRequest("Value for %s trailing header is invalid.", a.WireName)
 			case value != "" && value != v: // the header and the trailer cannot both match the body
-				return "", kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", a.name)
+				return "", kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", a.Name)
 			}
 			return v, nil
 		}}
@@ -177,23 +144,10 @@ func setChecksumHeaders(h *headers, v *object.ChecksumValue) {
 	if v == nil {
 		return
 	}
-	if a := algorithmByID(v.Algorithm); a != nil {
-		h.set(a.wireName, v.Value)
+	if a := checksums.ByID(v.Algorithm); a != nil {
+		h.set(a.WireName, v.Value)
 		if v.Type != metapb.Checksum_UNSET {
 			h.set("x-amz-checksum-type", v.Type.String())
-		}
-	}
-}
-
-// writeChecksum adds a stored checksum to an XML response.
-func writeChecksum(x *xmlio.Writer, v *object.ChecksumValue) {
-	if v == nil {
-		return
-	}
-	if a := algorithmByID(v.Algorithm); a != nil {
-		x.Elem(a.element, v.Value)
-		if v.Type != metapb.Checksum_UNSET {
-			x.Elem("ChecksumType", v.Type.String())
 		}
 	}
 }

@@ -2,7 +2,6 @@ package s3
 
 import (
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -96,10 +95,7 @@ func TestCompatibilityPageListsAllErrors(t *testing.T) {
 // The page must mention every x-amz- header that the package reads or writes.
 func TestCompatibilityPageListsAllHeaders(t *testing.T) {
 	page := strings.ToLower(readCompatibilityPage(t))
-	files, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := packageSources(t, ".")
 	n := 0
 	for _, f := range files {
 		if strings.HasSuffix(f, "_test.go") {

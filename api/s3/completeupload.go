@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"strings"
 
+	"holdfast/api/s3/checksums"
+	"holdfast/api/s3/s3xml"
 	"holdfast/bucket/notification"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
@@ -21,7 +23,7 @@ func (c *call) completeUpload() error {
 	if err != nil {
 		return err
 	}
-	if req.Parts, err = parseParts(doc); err != nil {
+	if req.Parts, err = s3xml.ParseParts(doc); err != nil {
 		return err
 	}
 	var res object.PutResult
@@ -29,18 +31,13 @@ func (c *call) completeUpload() error {
 		req.OnPreview = onPreview
 		res, err = c.s.cfg.Engine.CompleteUpload(c.ctx, req)
 		return err
-	}, func(x *xmlio.Writer) {
+	}, func() *xmlio.Writer {
 		c.setVersionHeader(res.VersionID)
 		h := newHeaders(c.w.Header())
 		c.setEncryptionHeaders(&h, res.SSE)
 		c.setExpirationHeader(&h, &res)
-		x.Root("CompleteMultipartUploadResult")
-		x.Elem("Location", c.objectURL())
-		x.Elem("Bucket", c.bucket)
-		x.Elem("Key", c.key)
-		x.ETag(res.ETag)
-		writeChecksum(x, res.Checksum)
-		x.Close("CompleteMultipartUploadResult")
+		doc := s3xml.CompleteUpload{Location: c.objectURL(), Bucket: c.bucket, Key: c.key, ETag: res.ETag, Checksum: res.Checksum}
+		return doc.Encode()
 	})
 }
 
@@ -81,87 +78,21 @@ func (c *call) parseObjectChecksum(typ metapb.Checksum_Type) (*object.ChecksumVa
 		return nil, err
 	}
 	var v *object.ChecksumValue
-	for i := range algorithms {
-		a := algorithms[i]
-		text := c.header(a.header)
+	for i := range checksums.All {
+		a := checksums.All[i]
+		text := c.header(a.Header)
 		if text == "" {
 			continue
 		}
 		if v != nil {
 			return nil, badRequest("Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
 		}
-		if sum, _, _ := strings.Cut(text, "-"); !a.valid(sum) { // a malformed checksum cannot match the object
-			return nil, kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", strings.ToLower(a.name))
+		if sum, _, _ := strings.Cut(text, "-"); !a.Valid(sum) { // a malformed checksum cannot match the object
+			return nil, kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", strings.ToLower(a.Name))
 		}
-		v = &object.ChecksumValue{Algorithm: a.id, Type: typ, Value: text}
+		v = &object.ChecksumValue{Algorithm: a.ID, Type: typ, Value: text}
 	}
 	return v, nil
-}
-
-// parseParts parses the part list of CompleteMultipartUpload. It returns nil for an empty body, so
-// that the engine can report a missing upload before it rejects the empty list.
-func parseParts(doc xmlio.Doc) ([]object.CompletePart, error) {
-	if doc == nil {
-		return nil, nil
-	}
-	parts := make([]object.CompletePart, 0, len(doc)/3)
-	for i, n := range doc.Children(0) {
-		if n.Name != "Part" {
-			continue
-		}
-		if len(parts) == object.MaxParts {
-			return nil, standardError(kind.MalformedXML)
-		}
-		p, err := parsePart(doc, i)
-		if err != nil {
-			return nil, err
-		}
-		parts = append(parts, p)
-	}
-	if len(parts) == 0 {
-		return nil, standardError(kind.MalformedXML)
-	}
-	return parts, nil
-}
-
-func parsePart(doc xmlio.Doc, i int) (object.CompletePart, error) {
-	var p object.CompletePart
-	for _, n := range doc.Children(i) {
-		switch {
-		case n.Name == "PartNumber":
-			number, err := strconv.Atoi(strings.TrimSpace(n.Text))
-			if err != nil {
-				return p, standardError(kind.MalformedXML)
-			}
-			if p.Number, err = parsePartNumber(strconv.Itoa(number)); err != nil {
-				return p, err
-			}
-		case n.Name == "ETag":
-			p.ETag = unquoteETag(strings.TrimSpace(n.Text))
-		case strings.HasPrefix(n.Name, "Checksum"):
-			a := algorithmByElement(n.Name)
-			if a == nil || p.Checksum != "" {
-				return p, badRequest("Expecting a single Checksum element of a known algorithm in each part.")
-			}
-			p.Checksum, p.ChecksumAlgorithm = strings.TrimSpace(n.Text), a.id
-			if !a.valid(p.Checksum) {
-				return p, badRequest("Value for %s is invalid.", a.element)
-			}
-		}
-	}
-	if p.Number == 0 || p.ETag == "" {
-		return p, standardError(kind.MalformedXML)
-	}
-	return p, nil
-}
-
-func algorithmByElement(name string) *algorithm {
-	for i := range algorithms {
-		if algorithms[i].element == name {
-			return algorithms[i]
-		}
-	}
-	return nil
 }
 
 // objectURL returns the URL of the new object, using the scheme and host of the request.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/api/s3/s3xml"
 	"holdfast/internal/kind"
 	"holdfast/object"
 )
@@ -60,7 +61,7 @@ func parseETagList(values []string, weak bool) []string {
 				tag = rest
 			}
 			if tag = strings.TrimSpace(tag); tag != "" {
-				list = append(list, unquoteETag(tag))
+				list = append(list, s3xml.UnquoteETag(tag))
 			}
 		}
 	}
@@ -80,15 +81,6 @@ func nextETag(v string) (tag, rest string) {
 		}
 	}
 	return v, ""
-}
-
-// unquoteETag removes the quotes around an ETag. A quoted "*" keeps its quotes so that it is not
-// mistaken for the wildcard.
-func unquoteETag(tag string) string {
-	if len(tag) >= 2 && tag[0] == '"' && tag[len(tag)-1] == '"' && tag != `"*"` {
-		return tag[1 : len(tag)-1]
-	}
-	return tag
 }
 
 // Conditional headers of writes and deletes.

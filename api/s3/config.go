@@ -27,9 +27,7 @@ const (
 	defaultRegion    = "us-east-1"
 	defaultIdle      = time.Minute
 	defaultKeepAlive = 5 * time.Second
-	deadlineSlack    = 8       // extend a deadline after 1/8 of the timeout, not on every read
-	maxListWriter    = 1 << 20 // largest XML buffer that is reused, in bytes
-	smallXMLWriter   = 4 << 10 // initial size of an XML buffer
+	deadlineSlack    = 8 // extend a deadline after 1/8 of the timeout, not on every read
 )
 
 // Observer records metrics for finished requests. It receives the S3 operation name ("Unknown" if

@@ -1,12 +1,12 @@
 package s3
 
 import (
-	"errors"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
 
+	"holdfast/api/s3/s3xml"
 	"holdfast/bucket/tagging"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
@@ -18,10 +18,9 @@ import (
 
 // S3 Control is the account-level S3 API. Terraform uses it to read and write bucket tags.
 const (
-	controlPrefix    = "/v20180820/"
-	controlTags      = controlPrefix + "tags/"
-	headerAccountID  = "X-Amz-Account-Id"
-	controlNamespace = ` xmlns="http://awss3control.amazonaws.com/doc/2018-08-20/"`
+	controlPrefix   = "/v20180820/"
+	controlTags     = controlPrefix + "tags/"
+	headerAccountID = "X-Amz-Account-Id"
 
 	// maxTagAttempts is the maximum number of attempts for a tag update that conflicts with
 	// another.
@@ -57,20 +56,8 @@ func (c *call) serveControl() error {
 	}
 	c.err = err
 	c.w.dropObjectHeaders()
-	x := xmlio.New(smallXMLWriter)
-	defer x.Free()
-	x.Open("ErrorResponse")
-	x.Open("Error")
-	x.Elem("Code", r.code)
-	x.Elem("Message", r.message)
-	if e := (*sigv4.Error)(nil); errors.As(err, &e) {
-		x.ElemIfNotEmpty("Region", e.Region)
-	}
-	x.Close("Error")
-	x.Elem("RequestId", c.id)
-	x.Elem("HostId", hostID)
-	x.Close("ErrorResponse")
-	c.sendXML(r.status, x)
+	doc := c.errorDocument(r, err)
+	c.sendEncoded(r.status, doc.EncodeControl())
 	return nil
 }
 
@@ -151,16 +138,8 @@ func (c *call) listResourceTags() error {
 	if err != nil {
 		return err
 	}
-	x := xmlio.New(smallXMLWriter)
-	defer x.Free()
-	x.Open("ListTagsForResourceResult" + controlNamespace)
-	x.Open("Tags")
-	for _, t := range set {
-		t.WriteXML(x)
-	}
-	x.Close("Tags")
-	x.Close("ListTagsForResourceResult")
-	c.sendXML(http.StatusOK, x)
+	doc := s3xml.ResourceTags{Tags: set}
+	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }
 

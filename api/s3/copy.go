@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"holdfast/api/s3/s3xml"
 	"holdfast/bucket/notification"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
@@ -22,17 +23,14 @@ func (c *call) copyObject() error {
 		req.OnPreview = onPreview
 		res, err = c.s.cfg.Engine.Copy(c.ctx, req)
 		return err
-	}, func(x *xmlio.Writer) {
+	}, func() *xmlio.Writer {
 		h := newHeaders(c.w.Header())
 		c.setVersionHeader(res.VersionID)
 		setSourceVersionHeader(&h, res.SourceVersionID)
 		c.setExpirationHeader(&h, &res)
 		c.setEncryptionHeaders(&h, c.sse)
-		x.Root("CopyObjectResult")
-		x.Time("LastModified", res.Modified)
-		x.ETag(res.ETag)
-		writeChecksum(x, res.Checksum)
-		x.Close("CopyObjectResult")
+		doc := s3xml.CopyObject{Modified: res.Modified, ETag: res.ETag, Checksum: res.Checksum}
+		return doc.Encode()
 	})
 }
 
@@ -76,7 +74,7 @@ func (c *call) parseCopyRequest() (object.CopyRequest, error) {
 		if err != nil {
 			return req, err
 		}
-		req.ChecksumAlgorithm = a.id
+		req.ChecksumAlgorithm = a.ID
 	}
 	req.Customer, req.SSE = c.customer, c.sse
 	return req, nil

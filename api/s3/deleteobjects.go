@@ -2,12 +2,10 @@ package s3
 
 import (
 	"net/http"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
+	"holdfast/api/s3/s3xml"
 	"holdfast/bucket/notification"
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
@@ -50,14 +48,11 @@ func (c *call) deleteObjects() error {
 			c.deleteOne(d)
 		}
 	}
-	x := xmlio.New(smallXMLWriter)
-	defer x.Free()
-	x.Root("DeleteResult")
+	result := s3xml.DeleteResult{Quiet: quiet, Entries: make([]s3xml.DeleteOutcome, len(list))}
 	for i := range list {
-		c.writeDeleteResult(x, &list[i], quiet)
+		result.Entries[i] = c.deleteOutcome(&list[i])
 	}
-	x.Close("DeleteResult")
-	c.sendXML(http.StatusOK, x)
+	c.sendEncoded(http.StatusOK, result.Encode())
 	return nil
 }
 
@@ -107,95 +102,32 @@ func (c *call) deleteOne(d *deleteEntry) {
 	}
 }
 
-func (c *call) writeDeleteResult(x *xmlio.Writer, d *deleteEntry, quiet bool) {
-	switch {
-	case d.err != nil:
+// deleteOutcome returns the response entry for d. It logs server errors.
+func (c *call) deleteOutcome(d *deleteEntry) s3xml.DeleteOutcome {
+	out := s3xml.DeleteOutcome{Key: d.Key, VersionID: d.VersionID, Result: d.result}
+	if d.err != nil {
 		r := toAPIError(d.err)
 		if r.status >= http.StatusInternalServerError {
 			c.s.logFailure(c, d.err)
 		}
-		x.Open("Error")
-		x.Elem("Key", d.Key)
-		x.ElemIfNotEmpty("VersionId", d.VersionID)
-		x.Elem("Code", r.code)
-		x.Elem("Message", r.message)
-		x.Close("Error")
-	case !quiet:
-		x.Open("Deleted")
-		x.Elem("Key", d.Key)
-		x.ElemIfNotEmpty("VersionId", d.VersionID)
-		if d.result.DeleteMarker {
-			x.Boolean("DeleteMarker", true)
-			x.ElemIfNotEmpty("DeleteMarkerVersionId", d.result.VersionID)
-		}
-		x.Close("Deleted")
+		out.Code, out.Message = r.code, r.message
 	}
+	return out
 }
 
 // parseDelete parses a DeleteObjects body. A key that is too long fails only its own entry.
 func (c *call) parseDelete(doc xmlio.Doc) (list []deleteEntry, quiet bool, err error) {
-	if doc == nil {
-		return nil, false, standardError(kind.MalformedXML)
+	entries, quiet, err := s3xml.ParseDelete(doc)
+	if err != nil {
+		return nil, false, err
 	}
-	for i, n := range doc.Children(0) {
-		switch n.Name {
-		case "Quiet":
-			quiet = strings.TrimSpace(n.Text) == "true"
-		case "Object":
-			if len(list) == object.MaxDeleteKeys {
-				return nil, false, standardError(kind.MalformedXML)
-			}
-			d, err := c.parseDeleteEntry(doc, i)
-			if err != nil {
-				return nil, false, err
-			}
-			list = append(list, d)
+	list = make([]deleteEntry, len(entries))
+	for i, e := range entries {
+		list[i].DeleteRequest = object.DeleteRequest{Bucket: c.bucket, Key: e.Key, VersionID: e.VersionID, Condition: e.Condition}
+		list[i].etag = e.ETag
+		if len(e.Key) > object.MaxKeyLen {
+			list[i].err = standardError(kind.KeyTooLong)
 		}
-	}
-	if len(list) == 0 {
-		return nil, false, standardError(kind.MalformedXML)
 	}
 	return list, quiet, nil
-}
-
-func (c *call) parseDeleteEntry(doc xmlio.Doc, i int) (deleteEntry, error) {
-	d := deleteEntry{DeleteRequest: object.DeleteRequest{Bucket: c.bucket}}
-	for _, n := range doc.Children(i) {
-		switch n.Name {
-		case "Key":
-			d.Key = n.Text
-		case "VersionId":
-			d.VersionID = n.Text
-		case "ETag":
-			d.etag = strings.TrimSpace(n.Text)
-			d.Condition.IfMatch = unquoteETag(d.etag)
-		case "LastModifiedTime":
-			d.Condition.IfLastModified = parseXMLTime(strings.TrimSpace(n.Text))
-			if d.Condition.IfLastModified.IsZero() {
-				return d, standardError(kind.MalformedXML)
-			}
-		case "Size":
-			size, err := strconv.ParseInt(strings.TrimSpace(n.Text), 10, 64)
-			if err != nil || size < 0 {
-				return d, standardError(kind.MalformedXML)
-			}
-			d.Condition.IfSize = &size
-		}
-	}
-	switch {
-	case d.Key == "":
-		return d, standardError(kind.MalformedXML)
-	case len(d.Key) > object.MaxKeyLen:
-		d.err = standardError(kind.KeyTooLong)
-	}
-	return d, nil
-}
-
-// parseXMLTime parses the two time formats that SDKs use in XML, RFC 3339 and HTTP date. It returns
-// the zero time if s is invalid.
-func parseXMLTime(s string) time.Time {
-	if t, err := time.Parse(time.RFC3339, s); err == nil {
-		return t
-	}
-	return parseHTTPTime(s)
 }

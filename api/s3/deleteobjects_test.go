@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/api/s3/checksums"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 )
@@ -56,10 +57,10 @@ func TestDeleteObjectsRejectsInvalidRequests(t *testing.T) {
 	if len(b.engineCalls()) > 0 {
 		t.Errorf("the engine was called: %v", b.engineCalls())
 	}
-	for i := range algorithms {
-		a := algorithms[i]
-		b.wantError(400, "BadDigest", b.do("POST", "/docs?delete", body, a.wireName, checksumOf(a, "other")))
-		b.wantStatus(200, b.do("POST", "/docs?delete", body, a.wireName, checksumOf(a, body)))
+	for i := range checksums.All {
+		a := checksums.All[i]
+		b.wantError(400, "BadDigest", b.do("POST", "/docs?delete", body, a.WireName, checksumOf(a, "other")))
+		b.wantStatus(200, b.do("POST", "/docs?delete", body, a.WireName, checksumOf(a, body)))
 	}
 	got := b.do("POST", "/none?delete", body, "Content-MD5", md5Of(body))
 	b.wantError(404, "NoSuchBucket", got)

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"holdfast/api/s3/s3xml"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
@@ -214,25 +215,21 @@ func (c *call) sendError(err error) {
 			c.w.Header()["x-amz-delete-marker"] = []string{"false"}
 		}
 	}
-	x := xmlio.New(smallXMLWriter)
-	defer x.Free()
-	c.writeErrorXML(x, r, err)
-	c.sendXML(r.status, x)
+	c.sendEncoded(r.status, c.encodeError(r, err))
 }
 
-// writeErrorXML writes the XML body of an error response.
-func (c *call) writeErrorXML(x *xmlio.Writer, r apiError, err error) {
-	x.Open("Error")
-	x.Elem("Code", r.code)
-	x.Elem("Message", r.message)
-	if e := (*sigv4.Error)(nil); errors.As(err, &e) && e.Region != "" {
-		x.Elem("Region", e.Region) // clients retry with a signature for this region
+// encodeError returns the XML body of an error response.
+func (c *call) encodeError(r apiError, err error) *xmlio.Writer {
+	doc := c.errorDocument(r, err)
+	return doc.Encode(func(x *xmlio.Writer) { c.writeErrorDetails(x, err) })
+}
+
+func (c *call) errorDocument(r apiError, err error) s3xml.Error {
+	doc := s3xml.Error{Code: r.code, Message: r.message, Resource: c.r.URL.Path, RequestID: c.id, HostID: hostID}
+	if e := (*sigv4.Error)(nil); errors.As(err, &e) {
+		doc.Region = e.Region
 	}
-	c.writeErrorDetails(x, err)
-	x.Elem("Resource", c.r.URL.Path)
-	x.Elem("RequestId", c.id)
-	x.Elem("HostId", hostID)
-	x.Close("Error")
+	return doc
 }
 
 // allowHeader returns the Allow header for a 405 response. The request either addressed a delete

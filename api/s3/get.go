@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"holdfast/api/s3/s3xml"
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
 	"holdfast/object"
@@ -80,7 +81,7 @@ func (c *call) parseGetRequest() (object.GetRequest, error) {
 		req.Range = parseRange(v[0])
 	}
 	if c.query.has("partNumber") {
-		if req.PartNumber, err = parsePartNumber(c.query.get("partNumber")); err != nil {
+		if req.PartNumber, err = s3xml.ParsePartNumber(c.query.get("partNumber")); err != nil {
 			return req, err
 		}
 		if req.Range != nil {
@@ -100,14 +101,6 @@ func (c *call) versionID() (string, error) {
 		return "", invalidArgumentValue("versionId", v, "Invalid version id specified")
 	}
 	return v, nil
-}
-
-func parsePartNumber(s string) (int, error) {
-	n, err := strconv.Atoi(s)
-	if err != nil || n < 1 || n > object.MaxParts {
-		return 0, invalidArgumentValue("partNumber", s, "Part number must be an integer between 1 and %d, inclusive", object.MaxParts)
-	}
-	return n, nil
 }
 
 // headerOverride is a response header whose value replaces the default.
@@ -252,5 +245,5 @@ func ifRangeMatches(v string, i *object.Info) bool {
 	if t, err := http.ParseTime(v); err == nil {
 		return i.Modified.Unix() == t.Unix()
 	}
-	return unquoteETag(v) == i.ETag
+	return s3xml.UnquoteETag(v) == i.ETag
 }

@@ -330,27 +330,6 @@ func TestAttributes(t *testing.T) {
 	b.wantError(400, "InvalidArgument", b.do("GET", "/docs/ten?attributes", "", "x-amz-object-attributes", "Colour"))
 }
 
-func TestAttributesListParts(t *testing.T) {
-	parts := []object.PartInfo{{Number: 1, Size: 5 << 20, Checksum: &object.ChecksumValue{Algorithm: metapb.Checksum_CRC32, Type: metapb.Checksum_FULL_OBJECT, Value: "AAAAAA=="}}, {Number: 3, Size: 6 << 20}, {Number: 9, Size: 7}}
-	for _, row := range []struct {
-		limit, after int
-		want         string
-	}{
-		{1000, 0, "<PartsCount>3</PartsCount><PartNumberMarker>0</PartNumberMarker><NextPartNumberMarker>9</NextPartNumberMarker><MaxParts>1000</MaxParts><IsTruncated>false</IsTruncated>" +
-			"<Part><PartNumber>1</PartNumber><Size>5242880</Size><ChecksumCRC32>AAAAAA==</ChecksumCRC32></Part><Part><PartNumber>3</PartNumber><Size>6291456</Size></Part><Part><PartNumber>9</PartNumber><Size>7</Size></Part>"},
-		{1, 1, "<PartsCount>3</PartsCount><PartNumberMarker>1</PartNumberMarker><NextPartNumberMarker>3</NextPartNumberMarker><MaxParts>1</MaxParts><IsTruncated>true</IsTruncated><Part><PartNumber>3</PartNumber><Size>6291456</Size></Part>"},
-		{1, 9, "<PartsCount>3</PartsCount><PartNumberMarker>9</PartNumberMarker><MaxParts>1</MaxParts><IsTruncated>false</IsTruncated>"},
-		{0, 0, "<PartsCount>3</PartsCount><PartNumberMarker>0</PartNumberMarker><MaxParts>0</MaxParts><IsTruncated>true</IsTruncated>"},
-	} {
-		x := xmlio.New(smallXMLWriter)
-		writeParts(x, parts, row.limit, row.after)
-		if got := string(x.B); got != xmlio.Header+"<ObjectParts>"+row.want+"</ObjectParts>" {
-			t.Errorf("%d after %d: %s", row.limit, row.after, got)
-		}
-		x.Free()
-	}
-}
-
 func FuzzRange(f *testing.F) {
 	for _, s := range []string{"bytes=0-0", "bytes=-5", "bytes=5-", "bytes=9-1", "bytes=--1", "bytes=1-2,3-4", "bytes=99999999999999999999-"} {
 		f.Add(s)

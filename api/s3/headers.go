@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"holdfast/api/s3/checksums"
 	"holdfast/internal/kind"
 	"holdfast/object"
 )
@@ -119,9 +120,9 @@ func (c *call) copyQueryToHeaders() error {
 // isEmptyBodyChecksum reports whether a query parameter is the checksum of an empty body. SDKs add
 // it when they presign a PUT without a body. AWS ignores it and accepts any body.
 func isEmptyBodyChecksum(name, value string) bool {
-	for _, a := range algorithms {
-		if a.header == name {
-			return value == base64.StdEncoding.EncodeToString(a.id.NewHash().Sum(nil))
+	for _, a := range checksums.All {
+		if a.Header == name {
+			return value == base64.StdEncoding.EncodeToString(a.ID.NewHash().Sum(nil))
 		}
 	}
 	return false

@@ -9,25 +9,25 @@ import (
 )
 
 // respondWithKeepAlive runs the potentially slow operation do and responds with the XML that result
-// writes. If do takes longer than Config.keepAlive, it sends status 200, the XML declaration and
+// returns. If do takes longer than Config.keepAlive, it sends status 200, the XML declaration and
 // periodic spaces, so that clients and proxies do not time out. As on AWS, a later error is
 // reported in the body.
 //
 // In that case the headers that result sets are too late. The early response uses the preview that
 // do reports instead, and does not start until a preview is available.
-func (c *call) respondWithKeepAlive(do func(object.PreviewFunc) error, result func(*xmlio.Writer)) error {
+func (c *call) respondWithKeepAlive(do func(object.PreviewFunc) error, result func() *xmlio.Writer) error {
 	err := c.runWithKeepAlive(do)
 	if err != nil && (!c.w.started || c.w.writeErr != nil) {
 		return err
 	}
-	x := xmlio.New(smallXMLWriter)
-	defer x.Free()
+	var x *xmlio.Writer
 	if err != nil {
 		c.err = c.hideNotFound(err)
-		c.writeErrorXML(x, toAPIError(c.err), c.err)
+		x = c.encodeError(toAPIError(c.err), c.err)
 	} else {
-		result(x)
+		x = result()
 	}
+	defer x.Free()
 	if c.w.started {
 		_, _ = c.w.Write(x.B[len(xmlio.Header):])
 		return nil

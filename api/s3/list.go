@@ -5,28 +5,19 @@ import (
 	"net/http"
 	"strings"
 
+	"holdfast/api/s3/s3xml"
 	"holdfast/internal/kind"
-	"holdfast/internal/xmlio"
 	"holdfast/object"
 )
 
-// listing holds the parameters and the result that both versions of ListObjects share.
-type listing struct {
-	prefix, delimiter string
-	encode            bool // percent-encode keys and prefixes
-	owner             bool // include the owner of each key
-	limit             int
-	page              object.ListPage
-}
-
 // parseListing parses the query parameters common to both versions of ListObjects.
-func (c *call) parseListing() (listing, error) {
-	l := listing{prefix: c.query.get("prefix"), delimiter: c.query.get("delimiter")}
+func (c *call) parseListing() (s3xml.Listing, error) {
+	l := s3xml.Listing{Bucket: c.bucket, Prefix: c.query.get("prefix"), Delimiter: c.query.get("delimiter")}
 	var err error
-	if l.limit, _, err = c.parsePageSize("max-keys", object.MaxListKeys); err != nil {
+	if l.MaxKeys, _, err = c.parsePageSize("max-keys", object.MaxListKeys); err != nil {
 		return l, err
 	}
-	l.encode, err = c.parseEncodingType()
+	l.EncodeKeys, err = c.parseEncodingType()
 	return l, err
 }
 
@@ -39,13 +30,13 @@ func (c *call) parseEncodingType() (bool, error) {
 }
 
 // fetchPage loads one page into l. With a limit of zero, it only checks that the bucket exists.
-func (c *call) fetchPage(l *listing, after string, afterPrefix bool) (err error) {
-	if l.limit == 0 {
+func (c *call) fetchPage(l *s3xml.Listing, after string, afterPrefix bool) (err error) {
+	if l.MaxKeys == 0 {
 		_, err = c.bucketInfo()
 		return err
 	}
-	l.page, err = c.s.cfg.Engine.List(c.ctx, object.ListRequest{Bucket: c.bucket, Prefix: l.prefix, Delimiter: l.delimiter,
-		After: after, AfterPrefix: afterPrefix, Limit: l.limit})
+	l.Page, err = c.s.cfg.Engine.List(c.ctx, object.ListRequest{Bucket: c.bucket, Prefix: l.Prefix, Delimiter: l.Delimiter,
+		After: after, AfterPrefix: afterPrefix, Limit: l.MaxKeys})
 	return err
 }
 
@@ -56,27 +47,14 @@ func (c *call) listObjects() error {
 	if err != nil {
 		return err
 	}
-	l.owner = true
+	l.Owners = c.displayOwner
 	marker := c.query.get("marker")
-	after, rolled := positionAfterMarker(marker, l.prefix, l.delimiter)
+	after, rolled := positionAfterMarker(marker, l.Prefix, l.Delimiter)
 	if err := c.fetchPage(&l, after, rolled); err != nil {
 		return err
 	}
-	x := xmlio.New(l.sizeHint())
-	defer x.Free()
-	x.Root("ListBucketResult")
-	x.Elem("Name", c.bucket)
-	x.Key("Prefix", l.prefix, l.encode)
-	x.Key("Marker", marker, l.encode)
-	x.Number("MaxKeys", int64(l.limit))
-	l.writeDelimiter(x)
-	x.Boolean("IsTruncated", l.page.More)
-	if n := len(l.page.Entries); l.page.More && l.delimiter != "" && n > 0 {
-		x.Key("NextMarker", l.page.Entries[n-1].Key, l.encode)
-	}
-	c.writeEntries(x, &l)
-	x.Close("ListBucketResult")
-	c.sendXML(http.StatusOK, x)
+	doc := s3xml.ListObjects{Listing: l, Marker: marker}
+	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }
 
@@ -86,11 +64,12 @@ func (c *call) listObjectsV2() error {
 	if err != nil {
 		return err
 	}
-	l.owner = c.query.get("fetch-owner") == "true"
+	if c.query.get("fetch-owner") == "true" {
+		l.Owners = c.displayOwner
+	}
 	token, startAfter := c.query.get("continuation-token"), c.query.get("start-after")
 	after, afterPrefix := startAfter, false
-	given := c.query.has("continuation-token")
-	if given { // reject an empty token, or a client that lost its token would loop forever
+	if c.query.has("continuation-token") { // reject an empty token, or a client that lost its token would loop forever
 		if after, afterPrefix, err = parseToken(token); err != nil {
 			return err
 		}
@@ -98,82 +77,12 @@ func (c *call) listObjectsV2() error {
 	if err := c.fetchPage(&l, after, afterPrefix); err != nil {
 		return err
 	}
-	x := xmlio.New(l.sizeHint())
-	defer x.Free()
-	x.Root("ListBucketResult")
-	x.Elem("Name", c.bucket)
-	x.Key("Prefix", l.prefix, l.encode)
-	switch {
-	case given:
-		x.Elem("ContinuationToken", token)
-	case startAfter != "":
-		x.Key("StartAfter", startAfter, l.encode)
+	doc := s3xml.ListObjectsV2{Listing: l, Token: token, StartAfter: startAfter}
+	if n := len(l.Page.Entries); l.Page.More && n > 0 {
+		doc.NextToken = formatToken(&l.Page.Entries[n-1])
 	}
-	x.Number("KeyCount", int64(len(l.page.Entries)))
-	x.Number("MaxKeys", int64(l.limit))
-	l.writeDelimiter(x)
-	x.Boolean("IsTruncated", l.page.More)
-	if n := len(l.page.Entries); l.page.More && n > 0 {
-		x.Elem("NextContinuationToken", formatToken(&l.page.Entries[n-1]))
-	}
-	c.writeEntries(x, &l)
-	x.Close("ListBucketResult")
-	c.sendXML(http.StatusOK, x)
+	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
-}
-
-// sizeHint estimates the size of the response, so that the buffer grows at most once.
-func (l *listing) sizeHint() int { return min(smallXMLWriter+400*len(l.page.Entries), maxListWriter) }
-
-func (l *listing) writeDelimiter(x *xmlio.Writer) {
-	if l.delimiter != "" {
-		x.Key("Delimiter", l.delimiter, l.encode)
-	}
-	if l.encode {
-		x.Elem("EncodingType", "url")
-	}
-}
-
-// writeEntries writes the keys and then the common prefixes, in the same order as AWS.
-func (c *call) writeEntries(x *xmlio.Writer, l *listing) {
-	prefixes := false
-	for i := range l.page.Entries {
-		e := &l.page.Entries[i]
-		if e.CommonPrefix {
-			prefixes = true
-			continue
-		}
-		x.B = append(x.B, "<Contents>"...)
-		x.Key("Key", e.Key, l.encode)
-		x.Time("LastModified", e.Modified)
-		x.ETag(e.ETag)
-		writeEntryChecksum(x, e)
-		x.Number("Size", e.Size)
-		if l.owner {
-			c.writeOwner(x, "Owner", e.Owner)
-		}
-		x.Elem("StorageClass", storageClass(e.StorageClass))
-		x.B = append(x.B, "</Contents>"...)
-	}
-	if !prefixes {
-		return
-	}
-	for i := range l.page.Entries {
-		if e := &l.page.Entries[i]; e.CommonPrefix {
-			x.B = append(x.B, "<CommonPrefixes>"...)
-			x.Key("Prefix", e.Key, l.encode)
-			x.B = append(x.B, "</CommonPrefixes>"...)
-		}
-	}
-}
-
-func writeEntryChecksum(x *xmlio.Writer, e *object.ListEntry) {
-	if a := algorithmByID(e.ChecksumAlgorithm); a != nil {
-		x.Elem("ChecksumAlgorithm", a.name)
-		if e.ChecksumType != 0 {
-			x.Elem("ChecksumType", e.ChecksumType.String())
-		}
-	}
 }
 
 // positionAfterMarker returns the position at which a listing resumes. If the marker falls within a

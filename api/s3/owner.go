@@ -3,27 +3,19 @@ package s3
 import (
 	"strings"
 
+	"holdfast/bucket/acl"
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
-	"holdfast/internal/xmlio"
 	"holdfast/object"
 )
 
-// writeOwner writes an owner element for a canonical ID. It uses the bucket owner if the ID is
+// displayOwner returns the user to list for a canonical ID. It uses the bucket owner if the ID is
 // empty or ACLs are disabled.
-func (c *call) writeOwner(x *xmlio.Writer, element, canonical string) {
+func (c *call) displayOwner(canonical string) acl.User {
 	if b, err := c.bucketInfo(); err == nil && (canonical == "" || !c.s.rulesFor(b).aclsEnabled()) {
 		canonical = b.Owner
 	}
-	c.s.writeUser(x, element, canonical)
-}
-
-func (s *Server) writeUser(x *xmlio.Writer, element, canonical string) {
-	u := s.aclUser(canonical)
-	x.Open(element)
-	x.Elem("ID", u.ID)
-	x.Elem("DisplayName", u.Name)
-	x.Close(element)
+	return c.s.aclUser(canonical)
 }
 
 // ownerID returns the ID to store for the caller as an owner or initiator. It is "" for the bucket

@@ -4,7 +4,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -94,14 +93,10 @@ func TestPermissionsCoverAllRoutes(t *testing.T) {
 	}
 }
 
-// walkPackage calls visit for every AST node in the non-test files of dir.
+// walkPackage calls visit for every AST node in the non-test files of dir and its subpackages.
 func walkPackage(t *testing.T, dir string, visit func(ast.Node)) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range files {
+	for _, f := range packageSources(t, dir) {
 		if strings.HasSuffix(f, "_test.go") {
 			continue
 		}

@@ -7,11 +7,11 @@ import (
 	"net/url"
 	"strings"
 
+	"holdfast/api/s3/s3xml"
 	"holdfast/bucket/notification"
 	"holdfast/bucket/tagging"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
-	"holdfast/internal/xmlio"
 	"holdfast/object"
 )
 
@@ -270,15 +270,8 @@ func (c *call) sendFormResponse(f *postForm, res object.PutResult) error {
 	case "200":
 		c.sendEmpty(http.StatusOK)
 	case "201":
-		x := xmlio.New(smallXMLWriter)
-		defer x.Free()
-		x.Open("PostResponse")
-		x.Elem("Location", location)
-		x.Elem("Bucket", c.bucket)
-		x.Elem("Key", c.key)
-		x.Elem("ETag", quoteETag(res.ETag))
-		x.Close("PostResponse")
-		c.sendXML(http.StatusCreated, x)
+		doc := s3xml.PostObject{Location: location, Bucket: c.bucket, Key: c.key, QuotedETag: quoteETag(res.ETag)}
+		c.sendEncoded(http.StatusCreated, doc.Encode())
 	default:
 		c.sendEmpty(http.StatusNoContent)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/api/s3/checksums"
 	"holdfast/internal/kind"
 	"holdfast/object"
 )
@@ -231,7 +232,7 @@ func isExemptField(name string) bool {
 	if strings.HasPrefix(name, "x-ignore-") {
 		return true
 	}
-	return slices.ContainsFunc(algorithms[:], func(a *algorithm) bool { return a.wireName == name })
+	return slices.ContainsFunc(checksums.All[:], func(a *checksums.Algorithm) bool { return a.WireName == name })
 }
 
 // checkSize checks the file size n against content-length-range and the maximum upload size. The

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/api/s3/checksums"
 	"holdfast/identity/sigv4"
 	"holdfast/identity/sigv4/sigv4test"
 	"holdfast/internal/xmlio"
@@ -20,8 +21,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-func checksumOf(a *algorithm, body string) string {
-	h := a.id.NewHash()
+func checksumOf(a *checksums.Algorithm, body string) string {
+	h := a.ID.NewHash()
 	h.Write([]byte(body))
 	return base64.StdEncoding.EncodeToString(h.Sum(nil))
 }
@@ -148,30 +149,30 @@ func TestConditionalWritesReachTheEngine(t *testing.T) {
 
 func TestPutChecksums(t *testing.T) {
 	const body = "some bytes"
-	for i := range algorithms {
-		a := algorithms[i]
-		t.Run(a.name, func(t *testing.T) {
+	for i := range checksums.All {
+		a := checksums.All[i]
+		t.Run(a.Name, func(t *testing.T) {
 			b := newTestServer(t).createDocsBucket()
 			sum, other := checksumOf(a, body), checksumOf(a, "other")
-			got := b.wantStatus(200, b.do("PUT", "/docs/k", body, a.wireName, sum, "x-amz-sdk-checksum-algorithm", a.name))
-			if got.Header.Get(a.wireName) != sum || got.Header.Get("x-amz-checksum-type") != "FULL_OBJECT" {
+			got := b.wantStatus(200, b.do("PUT", "/docs/k", body, a.WireName, sum, "x-amz-sdk-checksum-algorithm", a.Name))
+			if got.Header.Get(a.WireName) != sum || got.Header.Get("x-amz-checksum-type") != "FULL_OBJECT" {
 				t.Errorf("answer %v", got.Header)
 			}
 			back := b.do("GET", "/docs/k", "", "x-amz-checksum-mode", "enabled")
-			if back.Header.Get(a.wireName) != sum {
+			if back.Header.Get(a.WireName) != sum {
 				t.Errorf("read back %v", back.Header)
 			}
-			b.wantError(400, "BadDigest", b.do("PUT", "/docs/n", body, a.wireName, other))
+			b.wantError(400, "BadDigest", b.do("PUT", "/docs/n", body, a.WireName, other))
 			for _, malformed := range []string{"AAAA", "*", ""} {
-				if got := b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.wireName, malformed)); got.message() != "Value for "+a.wireName+" header is invalid." {
+				if got := b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.WireName, malformed)); got.message() != "Value for "+a.WireName+" header is invalid." {
 					t.Errorf("%q: %s", malformed, got.message())
 				}
 			}
-			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.wireName, sum, a.wireName, sum))
-			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, "x-amz-sdk-checksum-algorithm", a.name))
-			next := algorithms[(i+1)%len(algorithms)]
-			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.wireName, sum, next.wireName, checksumOf(next, body)))
-			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.wireName, sum, "x-amz-sdk-checksum-algorithm", next.name))
+			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.WireName, sum, a.WireName, sum))
+			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, "x-amz-sdk-checksum-algorithm", a.Name))
+			next := checksums.All[(i+1)%len(checksums.All)]
+			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.WireName, sum, next.WireName, checksumOf(next, body)))
+			b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, a.WireName, sum, "x-amz-sdk-checksum-algorithm", next.Name))
 			if _, stored := b.engine.objects["docs/n"]; stored {
 				t.Error("a refused body was stored")
 			}
@@ -203,23 +204,23 @@ func (b *testServer) putChunked(target, body string, declared int64, trailers ma
 func TestChecksumsInTrailers(t *testing.T) {
 	b := newTestServer(t).createDocsBucket()
 	body := strings.Repeat("0123456789abcdef", 2000)
-	crc := algorithms[0]
+	crc := checksums.All[0]
 	sum := checksumOf(crc, body)
-	got := b.wantStatus(200, b.putChunked("/docs/k", body, int64(len(body)), map[string]string{crc.wireName: sum}, crc.wireName, "x-amz-sdk-checksum-algorithm", "CRC32"))
-	if got.Header.Get(crc.wireName) != sum || len(b.engine.objects["docs/k"].data) != len(body) {
+	got := b.wantStatus(200, b.putChunked("/docs/k", body, int64(len(body)), map[string]string{crc.WireName: sum}, crc.WireName, "x-amz-sdk-checksum-algorithm", "CRC32"))
+	if got.Header.Get(crc.WireName) != sum || len(b.engine.objects["docs/k"].data) != len(body) {
 		t.Errorf("answer %v", got.Header)
 	}
 	if b.engine.lastPut.Headers["Content-Encoding"] != "" {
 		t.Error("aws-chunked was stored as a content encoding")
 	}
-	b.wantError(400, "BadDigest", b.putChunked("/docs/n", body, int64(len(body)), map[string]string{crc.wireName: checksumOf(crc, "x")}, crc.wireName))
-	if got := b.wantError(400, "InvalidRequest", b.putChunked("/docs/n", body, int64(len(body)), map[string]string{crc.wireName: "AAAA"}, crc.wireName)); got.message() != "Value for x-amz-checksum-crc32 trailing header is invalid." {
+	b.wantError(400, "BadDigest", b.putChunked("/docs/n", body, int64(len(body)), map[string]string{crc.WireName: checksumOf(crc, "x")}, crc.WireName))
+	if got := b.wantError(400, "InvalidRequest", b.putChunked("/docs/n", body, int64(len(body)), map[string]string{crc.WireName: "AAAA"}, crc.WireName)); got.message() != "Value for x-amz-checksum-crc32 trailing header is invalid." {
 		t.Error(got.message())
 	}
-	b.wantStatus(400, b.putChunked("/docs/n", body, int64(len(body)), nil, crc.wireName))
-	b.wantStatus(400, b.putChunked("/docs/n", body, int64(len(body))-1, map[string]string{crc.wireName: sum}, crc.wireName))
-	b.wantStatus(400, b.putChunked("/docs/n", body, int64(len(body))+1, map[string]string{crc.wireName: sum}, crc.wireName))
-	b.wantError(400, "InvalidRequest", b.putChunked("/docs/n", body, int64(len(body)), map[string]string{crc.wireName: sum}, crc.wireName, "x-amz-checksum-sha1", checksumOf(algorithms[3], body)))
+	b.wantStatus(400, b.putChunked("/docs/n", body, int64(len(body)), nil, crc.WireName))
+	b.wantStatus(400, b.putChunked("/docs/n", body, int64(len(body))-1, map[string]string{crc.WireName: sum}, crc.WireName))
+	b.wantStatus(400, b.putChunked("/docs/n", body, int64(len(body))+1, map[string]string{crc.WireName: sum}, crc.WireName))
+	b.wantError(400, "InvalidRequest", b.putChunked("/docs/n", body, int64(len(body)), map[string]string{crc.WireName: sum}, crc.WireName, "x-amz-checksum-sha1", checksumOf(checksums.All[3], body)))
 	if _, stored := b.engine.objects["docs/n"]; stored {
 		t.Error("a refused body was stored")
 	}
@@ -229,7 +230,7 @@ func TestChecksumsInTrailers(t *testing.T) {
 // x-amz-trailer, but sends no trailer.
 func TestChecksumInHeaderDeclaredAsTrailer(t *testing.T) {
 	b := newTestServer(t).createDocsBucket()
-	body, crc, sha := "0123456789", algorithms[0], algorithms[4]
+	body, crc, sha := "0123456789", checksums.All[0], checksums.All[4]
 	right, wrong := checksumOf(crc, body), checksumOf(crc, "other")
 	announced := func(kind, announce string, headers ...string) reply {
 		r := b.request("PUT", "/docs/k", "", headers...)
@@ -246,25 +247,25 @@ func TestChecksumInHeaderDeclaredAsTrailer(t *testing.T) {
 		return b.send(r)
 	}
 	for _, kind := range []string{sigv4.StreamingPayload, sigv4.UnsignedPayload} {
-		if got := b.wantStatus(200, announced(kind, crc.wireName, crc.wireName, right)); got.Header.Get(crc.wireName) != right {
+		if got := b.wantStatus(200, announced(kind, crc.WireName, crc.WireName, right)); got.Header.Get(crc.WireName) != right {
 			t.Errorf("%s: answer %v", kind, got.Header)
 		}
-		b.wantError(400, "BadDigest", announced(kind, crc.wireName, crc.wireName, wrong))
+		b.wantError(400, "BadDigest", announced(kind, crc.WireName, crc.WireName, wrong))
 		// the declared trailer is never sent
-		b.wantError(400, "InvalidRequest", announced(kind, sha.wireName, crc.wireName, right))
+		b.wantError(400, "InvalidRequest", announced(kind, sha.WireName, crc.WireName, right))
 	}
 	size := int64(len(body))
 	for _, row := range []struct {
 		header, trailer string
 		status          int
 	}{{right, right, 200}, {wrong, right, 400}, {right, wrong, 400}, {wrong, wrong, 400}} {
-		got := b.putChunked("/docs/k", body, size, map[string]string{crc.wireName: row.trailer}, crc.wireName, crc.wireName, row.header)
+		got := b.putChunked("/docs/k", body, size, map[string]string{crc.WireName: row.trailer}, crc.WireName, crc.WireName, row.header)
 		if b.wantStatus(row.status, got); row.status != 200 {
 			b.wantError(400, "BadDigest", got)
 		}
 	}
 	// this payload type requires a trailer
-	b.wantStatus(400, b.putChunked("/docs/k", body, size, nil, crc.wireName, crc.wireName, right))
+	b.wantStatus(400, b.putChunked("/docs/k", body, size, nil, crc.WireName, crc.WireName, right))
 }
 
 func TestPutBodySizeLimits(t *testing.T) {
@@ -328,7 +329,7 @@ func TestWrongSHA256StoresNothing(t *testing.T) {
 
 func TestMultipart(t *testing.T) {
 	b := newTestServer(t).createDocsBucket("src")
-	sha := algorithms[4]
+	sha := checksums.All[4]
 	got := b.wantStatus(200, b.do("POST", "/docs/big%20one?uploads", "", "x-amz-checksum-algorithm", "SHA256", "x-amz-meta-a", "1"))
 	id := fmt.Sprintf("%032x", 1)
 	if want := xmlio.Header + `<InitiateMultipartUploadResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Bucket>docs</Bucket><Key>big one</Key><UploadId>` + id +
@@ -341,8 +342,8 @@ func TestMultipart(t *testing.T) {
 	etags := map[int]string{}
 	for _, n := range []int{2, 1} {
 		body := fmt.Sprintf("part %d", n)
-		got := b.wantStatus(200, b.do("PUT", fmt.Sprintf("/docs/big%%20one?partNumber=%d&uploadId=%s", n, id), body, sha.wireName, checksumOf(sha, body)))
-		if got.Header.Get(sha.wireName) != checksumOf(sha, body) || got.Header.Get("x-amz-checksum-type") != "" {
+		got := b.wantStatus(200, b.do("PUT", fmt.Sprintf("/docs/big%%20one?partNumber=%d&uploadId=%s", n, id), body, sha.WireName, checksumOf(sha, body)))
+		if got.Header.Get(sha.WireName) != checksumOf(sha, body) || got.Header.Get("x-amz-checksum-type") != "" {
 			t.Errorf("part %d: %v", n, got.Header)
 		}
 		etags[n] = got.Header.Get("ETag")
@@ -361,7 +362,7 @@ func TestMultipart(t *testing.T) {
   <Part><PartNumber>2</PartNumber><ETag>%s</ETag></Part><Part><PartNumber>3</PartNumber><ETag>&quot;%s&quot;</ETag></Part>
 </CompleteMultipartUpload>`, etags[1], checksumOf(sha, "part 1"), etags[2], third)
 	b.wantError(501, "NotImplemented", b.do("POST", "/docs/big%20one?uploadId="+id, complete, "x-amz-checksum-sha512", "AAAA"))
-	got = b.wantStatus(200, b.do("POST", "/docs/big%20one?uploadId="+id, complete, sha.wireName, checksumOf(sha, "all")+"-3", "x-amz-checksum-type", "COMPOSITE",
+	got = b.wantStatus(200, b.do("POST", "/docs/big%20one?uploadId="+id, complete, sha.WireName, checksumOf(sha, "all")+"-3", "x-amz-checksum-type", "COMPOSITE",
 		"x-amz-mp-object-size", "14", "If-None-Match", "*"))
 	done := b.engine.lastDone
 	if len(done.Parts) != 3 || done.Parts[0] != (object.CompletePart{Number: 1, ETag: strings.Trim(etags[1], `"`), ChecksumAlgorithm: metapb.Checksum_SHA256, Checksum: checksumOf(sha, "part 1")}) ||

@@ -12,20 +12,30 @@ import (
 )
 
 // sourceIndex finds the string literals that a handler can compare a request with. They come from
-// the handler and from all functions, constants and tables that it references, in this package and
-// under bucket/.
+// the handler and from all functions, constants and tables that it references, in this package, its
+// subpackages and bucket/.
 type sourceIndex struct {
 	decls   map[string][]ast.Node          // by package and name; methods are indexed without their receiver type
 	imports map[ast.Node]map[string]string // imports of each declaration's file, by local name
 }
 
+// packageSources returns the Go files of the package in dir and of its direct subpackages.
+func packageSources(t *testing.T, dir string) []string {
+	var all []string
+	for _, pattern := range []string{"*.go", "*/*.go"} {
+		files, err := filepath.Glob(filepath.Join(dir, pattern))
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, files...)
+	}
+	return all
+}
+
 func indexSources(t *testing.T) *sourceIndex {
 	t.Helper()
 	x := &sourceIndex{decls: map[string][]ast.Node{}, imports: map[ast.Node]map[string]string{}}
-	files, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := packageSources(t, ".")
 	more, err := filepath.Glob("../../bucket/*/*.go")
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"holdfast/api/s3/s3xml"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
 )
@@ -13,18 +14,9 @@ func getEmptySetting(root string) func(*call) error {
 		if _, err := c.bucketInfo(); err != nil {
 			return err
 		}
-		c.sendDocument([]byte(xmlio.Marshal(emptyDocument(root))))
+		c.sendDocument([]byte(xmlio.Marshal(s3xml.Empty(root))))
 		return nil
 	}
-}
-
-// emptyDocument is an XML document that consists of only the named root element.
-type emptyDocument string
-
-// WriteXML writes the document to x.
-func (e emptyDocument) WriteXML(x *xmlio.Writer) {
-	x.Root(string(e))
-	x.Close(string(e))
 }
 
 // getBucketWebsite returns NoSuchWebsiteConfiguration. Unlike other unused settings, AWS reports

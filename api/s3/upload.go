@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"strings"
 
+	"holdfast/api/s3/checksums"
+	"holdfast/api/s3/s3xml"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
@@ -29,20 +31,14 @@ func (c *call) createUpload() error {
 		return err
 	}
 	h := newHeaders(c.w.Header())
-	if a := algorithmByID(req.ChecksumAlgorithm); a != nil {
-		h.set("x-amz-checksum-algorithm", a.name)
+	if a := checksums.ByID(req.ChecksumAlgorithm); a != nil {
+		h.set("x-amz-checksum-algorithm", a.Name)
 		h.set("x-amz-checksum-type", req.ChecksumType.String())
 	}
 	c.setAbortHeaders(&h, up.Initiated)
 	c.setEncryptionHeaders(&h, c.sse)
-	x := xmlio.New(smallXMLWriter)
-	defer x.Free()
-	x.Root("InitiateMultipartUploadResult")
-	x.Elem("Bucket", c.bucket)
-	x.Elem("Key", c.key)
-	x.Elem("UploadId", up.UploadID)
-	x.Close("InitiateMultipartUploadResult")
-	c.sendXML(http.StatusOK, x)
+	doc := s3xml.InitiateUpload{Bucket: c.bucket, Key: c.key, UploadID: up.UploadID}
+	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }
 
@@ -64,17 +60,17 @@ func (c *call) parseUploadChecksum() (metapb.Checksum_Algorithm, metapb.Checksum
 	if err != nil {
 		return 0, 0, err
 	}
-	full := a.id == metapb.Checksum_CRC64NVME
-	sha := a.id == metapb.Checksum_SHA1 || a.id == metapb.Checksum_SHA256
+	full := a.ID == metapb.Checksum_CRC64NVME
+	sha := a.ID == metapb.Checksum_SHA1 || a.ID == metapb.Checksum_SHA256
 	switch {
 	case typ == metapb.Checksum_UNSET && full:
 		typ = metapb.Checksum_FULL_OBJECT
 	case typ == metapb.Checksum_UNSET:
 		typ = metapb.Checksum_COMPOSITE
 	case typ == metapb.Checksum_FULL_OBJECT && sha, typ == metapb.Checksum_COMPOSITE && full:
-		return 0, 0, badRequest("The %s checksum type cannot be used with the %s checksum algorithm.", typ, strings.ToLower(a.name))
+		return 0, 0, badRequest("The %s checksum type cannot be used with the %s checksum algorithm.", typ, strings.ToLower(a.Name))
 	}
-	return a.id, typ, nil
+	return a.ID, typ, nil
 }
 
 func parseChecksumType(s string) (metapb.Checksum_Type, error) {
@@ -119,8 +115,8 @@ func (c *call) uploadPart() error {
 	h := newHeaders(c.w.Header())
 	h.set("ETag", quoteETag(res.ETag))
 	if v := res.Checksum; v != nil { // the checksum type applies only to whole objects
-		if a := algorithmByID(v.Algorithm); a != nil {
-			h.set(a.wireName, v.Value)
+		if a := checksums.ByID(v.Algorithm); a != nil {
+			h.set(a.WireName, v.Value)
 		}
 	}
 	c.setEncryptionHeaders(&h, res.SSE)
@@ -133,7 +129,7 @@ func (c *call) parsePartParams() (id string, number int, err error) {
 	if id, err = c.uploadID(); err != nil {
 		return "", 0, err
 	}
-	number, err = parsePartNumber(c.query.get("partNumber"))
+	number, err = s3xml.ParsePartNumber(c.query.get("partNumber"))
 	return id, number, err
 }
 
@@ -160,19 +156,12 @@ func (c *call) uploadPartCopy() error {
 		res, err = c.s.cfg.Engine.CopyPart(c.ctx, object.PartCopyRequest{Source: src, Bucket: c.bucket, Key: c.key, UploadID: id,
 			Number: number, Customer: c.customer, OnPreview: onPreview})
 		return err
-	}, func(x *xmlio.Writer) {
+	}, func() *xmlio.Writer {
 		h := newHeaders(c.w.Header())
 		setSourceVersionHeader(&h, res.SourceVersionID)
 		c.setEncryptionHeaders(&h, res.SSE)
-		x.Root("CopyPartResult")
-		x.Time("LastModified", res.Modified)
-		x.ETag(res.ETag)
-		if v := res.Checksum; v != nil {
-			if a := algorithmByID(v.Algorithm); a != nil {
-				x.Elem(a.element, v.Value)
-			}
-		}
-		x.Close("CopyPartResult")
+		doc := s3xml.CopyPart{Modified: res.Modified, ETag: res.ETag, Checksum: res.Checksum}
+		return doc.Encode()
 	})
 }
 

@@ -4,9 +4,9 @@ import (
 	"net/http"
 	"strconv"
 
+	"holdfast/api/s3/s3xml"
 	"holdfast/identity/policy"
 	"holdfast/internal/id"
-	"holdfast/internal/xmlio"
 	"holdfast/object"
 )
 
@@ -43,63 +43,9 @@ func (c *call) listParts() error {
 	}
 	h := newHeaders(c.w.Header())
 	c.setAbortHeaders(&h, page.Initiated)
-	x := xmlio.New(min(smallXMLWriter+256*len(page.Parts), maxListWriter))
-	defer x.Free()
-	x.Root("ListPartsResult")
-	x.Elem("Bucket", c.bucket)
-	x.Elem("Key", c.key)
-	x.Elem("UploadId", id)
-	c.writeOwner(x, "Initiator", page.Initiator)
-	c.writeOwner(x, "Owner", page.Owner)
-	x.Elem("StorageClass", storageClass(page.StorageClass))
-	x.Number("PartNumberMarker", int64(after))
-	next := 0 // AWS returns this marker even on the last page
-	if n := len(page.Parts); n > 0 {
-		next = page.Parts[n-1].Number
-	}
-	x.Number("NextPartNumberMarker", int64(next))
-	x.Number("MaxParts", int64(limit))
-	x.Boolean("IsTruncated", page.More)
-	writeUploadChecksum(x, &page.UploadInfo)
-	for i := range page.Parts {
-		writePart(x, &page.Parts[i])
-	}
-	x.Close("ListPartsResult")
-	c.sendXML(http.StatusOK, x)
+	doc := s3xml.ListParts{Bucket: c.bucket, Key: c.key, UploadID: id, Marker: after, MaxParts: limit, Page: page, Owners: c.displayOwner}
+	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
-}
-
-func writePart(x *xmlio.Writer, p *object.PartInfo) {
-	x.Open("Part")
-	x.Number("PartNumber", int64(p.Number))
-	x.Time("LastModified", p.Modified)
-	x.ETag(p.ETag)
-	x.Number("Size", p.Size)
-	writePartChecksum(x, p.Checksum)
-	x.Close("Part")
-}
-
-func writePartChecksum(x *xmlio.Writer, v *object.ChecksumValue) {
-	if v == nil {
-		return
-	}
-	if a := algorithmByID(v.Algorithm); a != nil {
-		x.Elem(a.element, v.Value)
-	}
-}
-
-func writeUploadChecksum(x *xmlio.Writer, u *object.UploadInfo) {
-	if a := algorithmByID(u.ChecksumAlgorithm); a != nil {
-		x.Elem("ChecksumAlgorithm", a.name)
-		x.Elem("ChecksumType", u.ChecksumType.String())
-	}
-}
-
-func storageClass(class string) string {
-	if class == "" {
-		return "STANDARD"
-	}
-	return class
 }
 
 // listUploads lists unfinished multipart uploads.
@@ -121,32 +67,12 @@ func (c *call) listUploads() error {
 	if err != nil {
 		return err
 	}
-	x := xmlio.New(min(smallXMLWriter+400*len(page.Entries), maxListWriter))
-	defer x.Free()
-	x.Root("ListMultipartUploadsResult")
-	x.Elem("Bucket", c.bucket)
-	x.Key("KeyMarker", c.query.get("key-marker"), encode)
-	x.Elem("UploadIdMarker", marker)
-	var last object.UploadEntry // AWS returns the next markers even on the last page
-	if n := len(page.Entries); n > 0 {
-		last = page.Entries[n-1]
+	doc := s3xml.ListUploads{
+		Bucket: c.bucket, Prefix: req.Prefix, Delimiter: req.Delimiter, EncodeKeys: encode,
+		KeyMarker: c.query.get("key-marker"), UploadMarker: marker,
+		MaxUploads: limit, Page: page, Owners: c.displayOwner,
 	}
-	x.Key("NextKeyMarker", last.Key, encode)
-	x.Elem("NextUploadIdMarker", last.UploadID)
-	if req.Prefix != "" {
-		x.Key("Prefix", req.Prefix, encode)
-	}
-	if req.Delimiter != "" {
-		x.Key("Delimiter", req.Delimiter, encode)
-	}
-	if encode {
-		x.Elem("EncodingType", "url")
-	}
-	x.Number("MaxUploads", int64(limit))
-	x.Boolean("IsTruncated", page.More)
-	c.writeUploads(x, page.Entries, encode)
-	x.Close("ListMultipartUploadsResult")
-	c.sendXML(http.StatusOK, x)
+	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }
 
@@ -169,29 +95,4 @@ func (c *call) parseListUploadsRequest() (req object.ListUploadsRequest, encode 
 	req.Limit = limit
 	encode, err = c.parseEncodingType()
 	return req, encode, limit, err
-}
-
-func (c *call) writeUploads(x *xmlio.Writer, entries []object.UploadEntry, encode bool) {
-	for i := range entries {
-		e := &entries[i]
-		if e.CommonPrefix {
-			continue
-		}
-		x.Open("Upload")
-		x.Key("Key", e.Key, encode)
-		x.Elem("UploadId", e.UploadID)
-		c.writeOwner(x, "Initiator", e.Initiator)
-		c.writeOwner(x, "Owner", e.Owner)
-		x.Elem("StorageClass", storageClass(e.StorageClass))
-		x.Time("Initiated", e.Initiated)
-		writeUploadChecksum(x, &e.UploadInfo)
-		x.Close("Upload")
-	}
-	for i := range entries {
-		if entries[i].CommonPrefix {
-			x.Open("CommonPrefixes")
-			x.Key("Prefix", entries[i].Key, encode)
-			x.Close("CommonPrefixes")
-		}
-	}
 }

@@ -3,6 +3,7 @@ package s3
 import (
 	"net/http"
 
+	"holdfast/api/s3/s3xml"
 	"holdfast/bucket/versioning"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
@@ -126,28 +127,12 @@ func (c *call) listVersions() error {
 	if err != nil {
 		return err
 	}
-	x := xmlio.New(min(smallXMLWriter+450*len(page.Entries), maxListWriter))
-	defer x.Free()
-	x.Root("ListVersionsResult")
-	x.Elem("Name", c.bucket)
-	x.Key("Prefix", req.Prefix, encode)
-	x.Key("KeyMarker", c.query.get("key-marker"), encode)
-	x.Elem("VersionIdMarker", c.query.get("version-id-marker"))
-	if n := len(page.Entries); page.More && n > 0 {
-		x.Key("NextKeyMarker", page.Entries[n-1].Key, encode)
-		x.ElemIfNotEmpty("NextVersionIdMarker", page.NextVersion)
+	doc := s3xml.ListVersions{
+		Bucket: c.bucket, Prefix: req.Prefix, Delimiter: req.Delimiter, EncodeKeys: encode,
+		KeyMarker: c.query.get("key-marker"), VersionMarker: c.query.get("version-id-marker"),
+		MaxKeys: req.Limit, Page: page, Owners: c.displayOwner,
 	}
-	x.Number("MaxKeys", int64(req.Limit))
-	if req.Delimiter != "" {
-		x.Key("Delimiter", req.Delimiter, encode)
-	}
-	if encode {
-		x.Elem("EncodingType", "url")
-	}
-	x.Boolean("IsTruncated", page.More)
-	c.writeVersions(x, page.Entries, encode)
-	x.Close("ListVersionsResult")
-	c.sendXML(http.StatusOK, x)
+	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }
 
@@ -172,37 +157,4 @@ func (c *call) parseListVersionsRequest() (req object.ListVersionsRequest, encod
 	}
 	encode, err = c.parseEncodingType()
 	return req, encode, err
-}
-
-func (c *call) writeVersions(x *xmlio.Writer, entries []object.VersionEntry, encode bool) {
-	for i := range entries {
-		e := &entries[i]
-		if e.CommonPrefix {
-			continue
-		}
-		element := "Version"
-		if e.DeleteMarker {
-			element = "DeleteMarker"
-		}
-		x.Open(element)
-		x.Key("Key", e.Key, encode)
-		x.Elem("VersionId", e.VersionID)
-		x.Boolean("IsLatest", e.Latest)
-		x.Time("LastModified", e.Modified)
-		if !e.DeleteMarker {
-			x.ETag(e.ETag)
-			writeEntryChecksum(x, &e.ListEntry)
-			x.Number("Size", e.Size)
-			x.Elem("StorageClass", storageClass(e.StorageClass))
-		}
-		c.writeOwner(x, "Owner", e.Owner)
-		x.Close(element)
-	}
-	for i := range entries {
-		if entries[i].CommonPrefix {
-			x.Open("CommonPrefixes")
-			x.Key("Prefix", entries[i].Key, encode)
-			x.Close("CommonPrefixes")
-		}
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"holdfast/api/s3/checksums"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
@@ -150,11 +151,11 @@ func verifyBody(b, md5sum []byte, expected *object.Checksum) error {
 	if err != nil {
 		return err
 	}
-	a := algorithmByID(expected.Algorithm)
-	h := a.id.NewHash()
+	a := checksums.ByID(expected.Algorithm)
+	h := a.ID.NewHash()
 	h.Write(b)
 	if base64.StdEncoding.EncodeToString(h.Sum(nil)) != want {
-		return kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", a.name)
+		return kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", a.Name)
 	}
 	return nil
 }

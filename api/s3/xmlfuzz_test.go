@@ -4,6 +4,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"holdfast/api/s3/s3xml"
 	"holdfast/internal/xmlio"
 )
 
@@ -22,6 +23,6 @@ func FuzzBodies(f *testing.F) {
 			return
 		}
 		_, _, _ = (&call{r: httptest.NewRequest("POST", "/", nil)}).parseDelete(doc)
-		_, _ = parseParts(doc)
+		_, _ = s3xml.ParseParts(doc)
 	})
 }

@@ -1,0 +1,128 @@
+package s3xml
+
+import (
+	"net/url"
+	"time"
+
+	"holdfast/bucket/acl"
+	"holdfast/bucket/tagging"
+	"holdfast/internal/xmlio"
+)
+
+// Bucket is one entry of ListBuckets.
+type Bucket struct {
+	Name, Region, ARN string
+	Created           time.Time
+	// Folders is a Holdfast extension. It lets the console open folders of a bucket whose root
+	// cannot be listed.
+	Folders []string
+}
+
+// ListBuckets is the response to ListBuckets.
+type ListBuckets struct {
+	Buckets   []Bucket
+	Owner     acl.User
+	Prefix    string
+	NextToken string // empty on the last page
+}
+
+// Encode returns the document.
+func (d *ListBuckets) Encode() *xmlio.Writer {
+	x := xmlio.New(smallSize)
+	x.Root("ListAllMyBucketsResult")
+	x.Open("Buckets")
+	for i := range d.Buckets {
+		b := &d.Buckets[i]
+		x.Open("Bucket")
+		x.Elem("Name", b.Name)
+		x.Time("CreationDate", b.Created)
+		x.Elem("BucketRegion", b.Region)
+		x.Elem("BucketArn", b.ARN)
+		for _, folder := range b.Folders {
+			x.Elem("Folder", url.QueryEscape(folder))
+		}
+		x.Close("Bucket")
+	}
+	x.Close("Buckets")
+	writeUser(x, "Owner", d.Owner)
+	x.ElemIfNotEmpty("ContinuationToken", d.NextToken)
+	x.ElemIfNotEmpty("Prefix", d.Prefix)
+	x.Close("ListAllMyBucketsResult")
+	return x
+}
+
+// BucketLocation is the response to GetBucketLocation.
+type BucketLocation struct {
+	Region string
+}
+
+// Encode returns the document.
+func (d *BucketLocation) Encode() *xmlio.Writer {
+	x := xmlio.New(smallSize)
+	x.Root("LocationConstraint")
+	x.Text(d.Region)
+	x.Close("LocationConstraint")
+	return x
+}
+
+// PolicyStatus is the response to GetBucketPolicyStatus.
+type PolicyStatus struct {
+	Public bool
+}
+
+// Encode returns the document.
+func (d *PolicyStatus) Encode() *xmlio.Writer {
+	x := xmlio.New(smallSize)
+	x.Root("PolicyStatus")
+	x.Boolean("IsPublic", d.Public)
+	x.Close("PolicyStatus")
+	return x
+}
+
+const controlNamespace = ` xmlns="http://awss3control.amazonaws.com/doc/2018-08-20/"`
+
+// ResourceTags is the response to ListTagsForResource of S3 Control.
+type ResourceTags struct {
+	Tags tagging.Set
+}
+
+// Encode returns the document.
+func (d *ResourceTags) Encode() *xmlio.Writer {
+	x := xmlio.New(smallSize)
+	x.Open("ListTagsForResourceResult" + controlNamespace)
+	x.Open("Tags")
+	for _, t := range d.Tags {
+		t.WriteXML(x)
+	}
+	x.Close("Tags")
+	x.Close("ListTagsForResourceResult")
+	return x
+}
+
+// Empty is an XML document that consists of only the named root element.
+type Empty string
+
+// WriteXML writes the document to x.
+func (e Empty) WriteXML(x *xmlio.Writer) {
+	x.Root(string(e))
+	x.Close(string(e))
+}
+
+// ParseBucketTags parses the tags in element i of doc and validates them like a Tagging
+// document.
+func ParseBucketTags(doc xmlio.Doc, i int) (tagging.Set, error) {
+	var given tagging.Set
+	for j := range doc.Children(i) {
+		var t tagging.Tag
+		for _, n := range doc.Children(j) {
+			switch n.Name {
+			case "Key":
+				t.Key = n.Text
+			case "Value":
+				t.Value = n.Text
+			}
+		}
+		given = append(given, t)
+	}
+	return tagging.ParseBucket(xmlio.Marshal(given))
+}

@@ -1,0 +1,41 @@
+package s3xml
+
+import "holdfast/internal/xmlio"
+
+// Error is the body of an error response.
+type Error struct {
+	Code, Message               string
+	Region                      string // if set, clients retry with a signature for this region
+	Resource, RequestID, HostID string
+}
+
+// Encode returns the document. details writes the elements that are specific to the error.
+func (d *Error) Encode(details func(*xmlio.Writer)) *xmlio.Writer {
+	x := xmlio.New(smallSize)
+	d.open(x)
+	details(x)
+	x.Elem("Resource", d.Resource)
+	x.Elem("RequestId", d.RequestID)
+	x.Elem("HostId", d.HostID)
+	x.Close("Error")
+	return x
+}
+
+// EncodeControl returns the document in the envelope of S3 Control, which has no resource.
+func (d *Error) EncodeControl() *xmlio.Writer {
+	x := xmlio.New(smallSize)
+	x.Open("ErrorResponse")
+	d.open(x)
+	x.Close("Error")
+	x.Elem("RequestId", d.RequestID)
+	x.Elem("HostId", d.HostID)
+	x.Close("ErrorResponse")
+	return x
+}
+
+func (d *Error) open(x *xmlio.Writer) {
+	x.Open("Error")
+	x.Elem("Code", d.Code)
+	x.Elem("Message", d.Message)
+	x.ElemIfNotEmpty("Region", d.Region)
+}

@@ -1,0 +1,226 @@
+package s3xml
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"holdfast/api/s3/checksums"
+	"holdfast/internal/kind"
+	"holdfast/internal/xmlio"
+	"holdfast/object"
+)
+
+// InitiateUpload is the response to CreateMultipartUpload.
+type InitiateUpload struct {
+	Bucket, Key, UploadID string
+}
+
+// Encode returns the document.
+func (d *InitiateUpload) Encode() *xmlio.Writer {
+	x := xmlio.New(smallSize)
+	x.Root("InitiateMultipartUploadResult")
+	x.Elem("Bucket", d.Bucket)
+	x.Elem("Key", d.Key)
+	x.Elem("UploadId", d.UploadID)
+	x.Close("InitiateMultipartUploadResult")
+	return x
+}
+
+// CopyPart is the response to UploadPartCopy.
+type CopyPart struct {
+	Modified time.Time
+	ETag     string
+	Checksum *object.ChecksumValue
+}
+
+// Encode returns the document.
+func (d *CopyPart) Encode() *xmlio.Writer {
+	x := xmlio.New(smallSize)
+	x.Root("CopyPartResult")
+	x.Time("LastModified", d.Modified)
+	x.ETag(d.ETag)
+	writePartChecksum(x, d.Checksum)
+	x.Close("CopyPartResult")
+	return x
+}
+
+// CompleteUpload is the response to CompleteMultipartUpload.
+type CompleteUpload struct {
+	Location, Bucket, Key, ETag string
+	Checksum                    *object.ChecksumValue
+}
+
+// Encode returns the document.
+func (d *CompleteUpload) Encode() *xmlio.Writer {
+	x := xmlio.New(smallSize)
+	x.Root("CompleteMultipartUploadResult")
+	x.Elem("Location", d.Location)
+	x.Elem("Bucket", d.Bucket)
+	x.Elem("Key", d.Key)
+	x.ETag(d.ETag)
+	writeChecksum(x, d.Checksum)
+	x.Close("CompleteMultipartUploadResult")
+	return x
+}
+
+// ParseParts parses the part list of CompleteMultipartUpload. It returns nil for an empty body, so
+// that the engine can report a missing upload before it rejects the empty list.
+func ParseParts(doc xmlio.Doc) ([]object.CompletePart, error) {
+	if doc == nil {
+		return nil, nil
+	}
+	parts := make([]object.CompletePart, 0, len(doc)/3)
+	for i, n := range doc.Children(0) {
+		if n.Name != "Part" {
+			continue
+		}
+		if len(parts) == object.MaxParts {
+			return nil, xmlio.Malformed()
+		}
+		p, err := parsePart(doc, i)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, p)
+	}
+	if len(parts) == 0 {
+		return nil, xmlio.Malformed()
+	}
+	return parts, nil
+}
+
+func parsePart(doc xmlio.Doc, i int) (object.CompletePart, error) {
+	var p object.CompletePart
+	for _, n := range doc.Children(i) {
+		switch {
+		case n.Name == "PartNumber":
+			number, err := strconv.Atoi(strings.TrimSpace(n.Text))
+			if err != nil {
+				return p, xmlio.Malformed()
+			}
+			if p.Number, err = ParsePartNumber(strconv.Itoa(number)); err != nil {
+				return p, err
+			}
+		case n.Name == "ETag":
+			p.ETag = UnquoteETag(strings.TrimSpace(n.Text))
+		case strings.HasPrefix(n.Name, "Checksum"):
+			a := checksums.ByElement(n.Name)
+			if a == nil || p.Checksum != "" {
+				return p, kind.New(kind.InvalidRequest, "Expecting a single Checksum element of a known algorithm in each part.")
+			}
+			p.Checksum, p.ChecksumAlgorithm = strings.TrimSpace(n.Text), a.ID
+			if !a.Valid(p.Checksum) {
+				return p, kind.New(kind.InvalidRequest, "Value for %s is invalid.", a.Element)
+			}
+		}
+	}
+	if p.Number == 0 || p.ETag == "" {
+		return p, xmlio.Malformed()
+	}
+	return p, nil
+}
+
+// ListParts is the response to ListParts.
+type ListParts struct {
+	Bucket, Key, UploadID string
+	Marker, MaxParts      int
+	Page                  object.PartsPage
+	Owners                OwnerFunc
+}
+
+// Encode returns the document.
+func (d *ListParts) Encode() *xmlio.Writer {
+	x := xmlio.New(listSize(256 * len(d.Page.Parts)))
+	x.Root("ListPartsResult")
+	x.Elem("Bucket", d.Bucket)
+	x.Elem("Key", d.Key)
+	x.Elem("UploadId", d.UploadID)
+	writeUser(x, "Initiator", d.Owners(d.Page.Initiator))
+	writeUser(x, "Owner", d.Owners(d.Page.Owner))
+	x.Elem("StorageClass", storageClass(d.Page.StorageClass))
+	x.Number("PartNumberMarker", int64(d.Marker))
+	next := 0 // AWS returns this marker even on the last page
+	if n := len(d.Page.Parts); n > 0 {
+		next = d.Page.Parts[n-1].Number
+	}
+	x.Number("NextPartNumberMarker", int64(next))
+	x.Number("MaxParts", int64(d.MaxParts))
+	x.Boolean("IsTruncated", d.Page.More)
+	writeUploadChecksum(x, &d.Page.UploadInfo)
+	for i := range d.Page.Parts {
+		writePart(x, &d.Page.Parts[i])
+	}
+	x.Close("ListPartsResult")
+	return x
+}
+
+func writePart(x *xmlio.Writer, p *object.PartInfo) {
+	x.Open("Part")
+	x.Number("PartNumber", int64(p.Number))
+	x.Time("LastModified", p.Modified)
+	x.ETag(p.ETag)
+	x.Number("Size", p.Size)
+	writePartChecksum(x, p.Checksum)
+	x.Close("Part")
+}
+
+// ListUploads is the response to ListMultipartUploads.
+type ListUploads struct {
+	Bucket, Prefix, Delimiter string
+	KeyMarker, UploadMarker   string
+	EncodeKeys                bool // percent-encode keys and prefixes
+	MaxUploads                int
+	Page                      object.UploadsPage
+	Owners                    OwnerFunc
+}
+
+// Encode returns the document.
+func (d *ListUploads) Encode() *xmlio.Writer {
+	x := xmlio.New(listSize(400 * len(d.Page.Entries)))
+	x.Root("ListMultipartUploadsResult")
+	x.Elem("Bucket", d.Bucket)
+	x.Key("KeyMarker", d.KeyMarker, d.EncodeKeys)
+	x.Elem("UploadIdMarker", d.UploadMarker)
+	var last object.UploadEntry // AWS returns the next markers even on the last page
+	if n := len(d.Page.Entries); n > 0 {
+		last = d.Page.Entries[n-1]
+	}
+	x.Key("NextKeyMarker", last.Key, d.EncodeKeys)
+	x.Elem("NextUploadIdMarker", last.UploadID)
+	if d.Prefix != "" {
+		x.Key("Prefix", d.Prefix, d.EncodeKeys)
+	}
+	writeDelimiter(x, d.Delimiter, d.EncodeKeys)
+	x.Number("MaxUploads", int64(d.MaxUploads))
+	x.Boolean("IsTruncated", d.Page.More)
+	d.writeEntries(x)
+	x.Close("ListMultipartUploadsResult")
+	return x
+}
+
+func (d *ListUploads) writeEntries(x *xmlio.Writer) {
+	entries := d.Page.Entries
+	for i := range entries {
+		e := &entries[i]
+		if e.CommonPrefix {
+			continue
+		}
+		x.Open("Upload")
+		x.Key("Key", e.Key, d.EncodeKeys)
+		x.Elem("UploadId", e.UploadID)
+		writeUser(x, "Initiator", d.Owners(e.Initiator))
+		writeUser(x, "Owner", d.Owners(e.Owner))
+		x.Elem("StorageClass", storageClass(e.StorageClass))
+		x.Time("Initiated", e.Initiated)
+		writeUploadChecksum(x, &e.UploadInfo)
+		x.Close("Upload")
+	}
+	for i := range entries {
+		if entries[i].CommonPrefix {
+			x.Open("CommonPrefixes")
+			x.Key("Prefix", entries[i].Key, d.EncodeKeys)
+			x.Close("CommonPrefixes")
+		}
+	}
+}
