@@ -25,6 +25,7 @@ const (
 	// doubles after each attempt.
 	maxAttempts    = 7
 	initialBackoff = 500 * time.Millisecond
+	maxBackoff     = initialBackoff << (maxAttempts - 1)
 	// maxKeyLen is the maximum length of an S3 key, in bytes.
 	maxKeyLen = 1024
 )
@@ -269,15 +270,13 @@ func (s *Store) doRequest(ctx context.Context, method, bucket, key string, query
 // errors other than authentication and permission failures affect only one version, and are
 // returned as a *RejectedError.
 func withRetry(ctx context.Context, do func() error) (err error) {
-	backoff := initialBackoff
-	for range maxAttempts {
+	for attempt := 1; attempt <= maxAttempts; attempt++ {
 		if err = do(); !errors.Is(err, client.ErrUnavailable) {
 			break
 		}
-		if err := wait.Sleep(ctx, backoff); err != nil {
+		if err := wait.Sleep(ctx, wait.Backoff(attempt, initialBackoff, maxBackoff)); err != nil {
 			return err
 		}
-		backoff *= 2
 	}
 	var apiErr *client.Error
 	if errors.As(err, &apiErr) && !errors.Is(err, client.ErrUnavailable) && !client.IsCode(err, "InvalidAccessKeyId", "SignatureDoesNotMatch", "AccessDenied") {

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/cluster/operations"
 	"holdfast/internal/release"
+	"holdfast/internal/wait"
 	"holdfast/node/drive"
 )
 
@@ -38,7 +39,7 @@ func (s *server) hasLostShards(st *storage) bool {
 func (s *server) findLostShards(ctx context.Context) {
 	st := s.currentCore().storage
 	s.operator.SetLostShardsCheck(func() bool { return s.hasLostShards(st) })
-	search := lossSearch{backoff: lostShardsPollInterval}
+	var search lossSearch
 	tick := time.NewTicker(lostShardsPollInterval)
 	defer tick.Stop()
 	for {
@@ -62,7 +63,7 @@ func (s *server) findLostShards(ctx context.Context) {
 			for _, d := range search.drives {
 				d.ClearLostShards()
 			}
-			search = lossSearch{backoff: lostShardsPollInterval}
+			search = lossSearch{}
 		}
 	}
 }
@@ -72,7 +73,7 @@ type lossSearch struct {
 	drives      []*drive.Drive       // drives that had lost shards when the scrub was requested
 	lastScrubs  map[string]time.Time // each node's last completed scrub at that time; nil before the first request
 	nextAttempt time.Time            // earliest time for another scrub request
-	backoff     time.Duration
+	attempts    int
 }
 
 // searchStep is the next action of a lossSearch.
@@ -101,7 +102,8 @@ func (l *lossSearch) nextStep(st *operations.Status, now time.Time) searchStep {
 	case now.Before(l.nextAttempt):
 		return stepWait
 	}
-	l.nextAttempt, l.backoff = now.Add(l.backoff), min(2*l.backoff, maxScrubBackoff)
+	l.attempts++
+	l.nextAttempt = now.Add(wait.Backoff(l.attempts, lostShardsPollInterval, maxScrubBackoff))
 	return stepStartScrub
 }
 

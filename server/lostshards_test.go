@@ -18,7 +18,7 @@ func TestLostShardSearchWaitsForAllNodes(t *testing.T) {
 			Scrub: operations.ScrubStatus{Running: running, Nodes: []operations.NodeScrub{{Node: "a", Last: a}, {Node: "b", Last: b}}},
 		}
 	}
-	search := lossSearch{backoff: lostShardsPollInterval}
+	var search lossSearch
 	for _, step := range []struct {
 		what   string
 		at     int
@@ -46,7 +46,7 @@ func TestLostShardSearchWaitsForAllNodes(t *testing.T) {
 // shards.
 func TestSearchIgnoresResumedScrub(t *testing.T) {
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-	search := lossSearch{backoff: lostShardsPollInterval, lastScrubs: map[string]time.Time{"a": {}}}
+	search := lossSearch{lastScrubs: map[string]time.Time{"a": {}}}
 	nodes := []operations.NodeScrub{{Node: "a", Last: now}, {Node: "b", Last: now, Resumed: true}}
 	if got := search.nextStep(&operations.Status{Scrub: operations.ScrubStatus{Nodes: nodes}}, now); got != stepStartScrub {
 		t.Errorf("got step %v, want a new scrub request", got)

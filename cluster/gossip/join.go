@@ -3,7 +3,6 @@ package gossip
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"net"
 	"strings"
 	"sync"
@@ -14,8 +13,8 @@ import (
 
 // joinBackoff holds the retry state for one address.
 type joinBackoff struct {
-	next  time.Time
-	delay time.Duration
+	next     time.Time
+	failures int
 }
 
 // joinLoop retries seeds and dead nodes until ctx is done. memberlist eventually discards dead
@@ -37,17 +36,17 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 		for address, left := range targets {
 			a := attempts[address]
 			if a == nil {
-				a = &joinBackoff{delay: minJoinBackoff}
+				a = &joinBackoff{}
 				if left { // it rejoins on its own if it has a seed
-					a.next, a.delay = now.Add(maxJoinBackoff), maxJoinBackoff
+					a.next, a.failures = now.Add(maxJoinBackoff), int(maxJoinBackoff/minJoinBackoff) // enough for the maximum delay
 				}
 				attempts[address] = a
 			}
 			if now.Before(a.next) || ctx.Err() != nil {
 				continue
 			}
-			a.next = now.Add(a.delay + time.Duration(rand.Int64N(int64(a.delay/4))))
-			a.delay = min(2*a.delay, maxJoinBackoff)
+			a.failures++ // an address that joins is removed from attempts
+			a.next = now.Add(wait.Backoff(a.failures, minJoinBackoff, maxJoinBackoff))
 			wg.Go(func() { g.join(address, left) })
 		}
 		wg.Wait()

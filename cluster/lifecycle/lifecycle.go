@@ -101,19 +101,19 @@ const (
 // runGroup scans a group whenever a scan is due, for as long as this node is its leader.
 func (r *Runner) runGroup(ctx context.Context, group uint32) {
 	w := &groupScan{Runner: r, group: group}
-	var backoff time.Duration
+	failures := 0
 	for {
 		err := w.scanIfDue(ctx)
 		switch {
 		case ctx.Err() != nil || errors.Is(err, errNotLeader):
 			return
 		case err == nil:
-			backoff = 0
+			failures = 0
 		default:
-			backoff = min(maxBackoff, max(minBackoff, 2*backoff))
+			failures++
 			r.cfg.Logger.Debug("lifecycle scan failed; retrying", "group", group, "error", err)
 		}
-		if wait.Sleep(ctx, max(backoff, r.cfg.pollInterval)) != nil {
+		if wait.Sleep(ctx, max(wait.Backoff(failures, minBackoff, maxBackoff), r.cfg.pollInterval)) != nil {
 			return
 		}
 	}

@@ -1,8 +1,6 @@
 package outbox
 
 import (
-	"time"
-
 	"holdfast/internal/id"
 	"holdfast/meta/fsm"
 	"holdfast/proto/metapb"
@@ -23,9 +21,9 @@ type outboxState struct {
 	oldestMs int64           // Unix milliseconds of the oldest undelivered event, or 0 if unknown
 	dropped  uint64          // last known count of events dropped by the group
 
-	queued     bool          // in its worker's queue
-	backoff    time.Duration // current delay after the target rejected the bucket, or 0
-	backingOff bool          // waiting for the backoff to end
+	queued     bool // in its worker's queue
+	rejections int  // consecutive times that the target rejected the bucket
+	backingOff bool // waiting for the backoff to end
 }
 
 // addEvent records a newly applied event, and buffers it if canBuffer is set and the event is next

@@ -53,7 +53,7 @@ func (g *group) dequeue(l *targetWorker) *outboxState {
 
 // runWorker delivers events until the worker's queue is empty.
 func (g *group) runWorker(l *targetWorker) {
-	var pause time.Duration
+	failures := 0
 	for b := g.dequeue(l); b != nil; b = g.dequeue(l) {
 		arrived, more, err := g.deliverPage(b)
 		refused := errors.Is(err, ErrBucketRejected)
@@ -66,27 +66,28 @@ func (g *group) runWorker(l *targetWorker) {
 		}
 		g.mu.Unlock()
 		if arrived > 0 {
-			pause = 0
+			failures = 0
 		}
 		if err == nil || refused {
 			continue
 		}
-		pause = g.nextBackoff(pause)
-		if wait.Sleep(g.ctx, pause) != nil {
+		failures++
+		if wait.Sleep(g.ctx, g.backoff(failures)) != nil {
 			return
 		}
 	}
 }
 
-// nextBackoff doubles backoff, within the configured limits.
-func (g *group) nextBackoff(backoff time.Duration) time.Duration {
-	return min(g.r.cfg.MaxBackoff, max(g.r.cfg.MinBackoff, 2*backoff))
+// backoff returns the delay after the given number of consecutive failures.
+func (g *group) backoff(failures int) time.Duration {
+	return wait.Backoff(failures, g.r.cfg.MinBackoff, g.r.cfg.MaxBackoff)
 }
 
 // backOffOutbox delays one outbox without blocking the target's other outboxes. g.mu must be held.
 func (g *group) backOffOutbox(b *outboxState) {
-	b.backingOff, b.backoff = true, g.nextBackoff(b.backoff)
-	time.AfterFunc(b.backoff, func() {
+	b.backingOff = true
+	b.rejections++
+	time.AfterFunc(g.backoff(b.rejections), func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		b.backingOff = false
@@ -116,7 +117,7 @@ func (g *group) deliverPage(b *outboxState) (delivered int, more bool, err error
 		denied, err = err, nil
 	}
 	if delivered > 0 {
-		b.backoff = 0
+		b.rejections = 0
 		g.buffered -= b.advanceTo(page[delivered-1].Position + 1)
 		if g.unacked += delivered; g.unacked >= maxAcked/2 {
 			g.requestAck()

@@ -148,17 +148,17 @@ func (b *Rebalancer) acceptsShardsFunc(f *shardmove.DriveSet) func(id.Drive) boo
 // retries unfinished work with backoff.
 func (b *Rebalancer) moveLoop(ctx context.Context) {
 	var retryAt time.Time
-	var delay time.Duration
+	failures := 0
 	debounce := debouncer{}
 	for ctx.Err() == nil {
 		if key, ok := debounce.poll(b); ok {
 			if debounce.changed {
-				retryAt, delay, debounce.changed = time.Time{}, 0, false
+				retryAt, failures, debounce.changed = time.Time{}, 0, false
 			}
 			if groups := b.groupsToSurvey(key); len(groups) > 0 && !b.cfg.Now().Before(retryAt) {
 				if b.runRound(ctx, groups, key) {
-					delay = min(maxRetryInterval, max(minRetryInterval, 2*delay))
-					retryAt = b.cfg.Now().Add(delay)
+					failures++
+					retryAt = b.cfg.Now().Add(wait.Backoff(failures, minRetryInterval, maxRetryInterval))
 				}
 			}
 		}
@@ -166,7 +166,7 @@ func (b *Rebalancer) moveLoop(ctx context.Context) {
 		case <-ctx.Done():
 		case <-b.kick:
 			clear(b.surveys)
-			retryAt, delay, debounce.skipWait = time.Time{}, 0, true
+			retryAt, failures, debounce.skipWait = time.Time{}, 0, true
 		case <-time.After(b.cfg.pollInterval):
 		}
 	}

@@ -24,7 +24,7 @@ const (
 
 func (b *Rebalancer) replicaLoop(ctx context.Context) {
 	var next time.Time
-	var delay time.Duration
+	failures := 0
 	debounce := debouncer{}
 	var led []uint32
 	for wait.Sleep(ctx, b.cfg.pollInterval) == nil {
@@ -33,7 +33,7 @@ func (b *Rebalancer) replicaLoop(ctx context.Context) {
 		// This node has gained a group. The previous leader may have transferred leadership so that
 		// its own replica can move, or may have failed during a move.
 		if !isSubset(led, before) {
-			next, delay = time.Time{}, 0
+			next, failures = time.Time{}, 0
 		}
 		key, ok := debounce.poll(b)
 		if !ok || !debounce.changed && b.cfg.Now().Before(next) {
@@ -42,12 +42,12 @@ func (b *Rebalancer) replicaLoop(ctx context.Context) {
 		debounce.changed = false
 		switch moved, left := b.balanceReplicas(ctx, key); {
 		case moved: // a move may enable further moves, so check again without delay
-			next, delay = time.Time{}, 0
+			next, failures = time.Time{}, 0
 		case left:
-			delay = min(drainCheckInterval, max(b.cfg.pollInterval, 2*delay))
-			next = b.cfg.Now().Add(delay)
+			failures++
+			next = b.cfg.Now().Add(wait.Backoff(failures, b.cfg.pollInterval, drainCheckInterval))
 		default:
-			next, delay = b.cfg.Now().Add(maxRetryInterval), 0
+			next, failures = b.cfg.Now().Add(maxRetryInterval), 0
 		}
 	}
 }

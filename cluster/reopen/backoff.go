@@ -14,32 +14,30 @@ const (
 	stablePeriod = time.Minute
 )
 
-// nextBackoff returns the delay that follows d, which is 0 before the first retry.
-func nextBackoff(d time.Duration) time.Duration { return min(max(2*d, minBackoff), maxBackoff) }
-
 // recovery records the last time that a drive was reopened after a transient error.
 type recovery struct {
 	at      time.Time
-	backoff time.Duration // delay before that reopen
+	repeats int // result of repeatedFailures before that reopen
 }
 
-// repeatedFailureBackoff returns how long to wait before reopening a drive that has just failed.
-func (o *Opener) repeatedFailureBackoff(d id.Drive) time.Duration {
+// repeatedFailures returns how many times in a row a drive that has just failed did so within
+// stablePeriod of being reopened.
+func (o *Opener) repeatedFailures(d id.Drive) int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	last, ok := o.recoveries[d]
 	if !ok || time.Since(last.at) >= stablePeriod {
 		return 0
 	}
-	return nextBackoff(last.backoff)
+	return last.repeats + 1
 }
 
-// recordRecovery starts the stable period of a drive that was reopened after the given backoff.
-func (o *Opener) recordRecovery(d id.Drive, backoff time.Duration) {
+// recordRecovery starts the stable period of a drive that was reopened.
+func (o *Opener) recordRecovery(d id.Drive, repeats int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.recoveries == nil {
 		o.recoveries = map[id.Drive]recovery{}
 	}
-	o.recoveries[d] = recovery{time.Now(), backoff}
+	o.recoveries[d] = recovery{time.Now(), repeats}
 }

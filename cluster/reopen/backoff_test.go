@@ -48,8 +48,8 @@ func TestReopenBacksOffWhileDriveKeepsFailing(t *testing.T) {
 		for range 8 {
 			last = outage()
 		}
-		if last < 30*time.Second || last > 35*time.Second {
-			t.Errorf("the ninth outage in a row lasted %s, want about 30s", last)
+		if last < 24*time.Second || last > 35*time.Second {
+			t.Errorf("the ninth outage in a row lasted %s, want about 30s, less up to a fifth for jitter", last)
 		}
 		time.Sleep(5 * time.Minute)
 		if got := outage(); got > first+time.Second {

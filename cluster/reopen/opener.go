@@ -43,7 +43,7 @@ type recoveryTask struct {
 
 	cause      error                 // the corruption that was detected
 	nextGroup  uint32                // next group to query
-	backoff    time.Duration         // delay after the last failed reopen; 0 if none has failed
+	failures   int                   // consecutive failed reopens
 	rerun      bool                  // the drive was reported again during this run; guarded by Opener.mu
 	waitReason atomic.Pointer[error] // reason the repair of a corrupt drive is delayed
 }
@@ -135,7 +135,7 @@ func (o *Opener) runTask(t *recoveryTask) {
 		if again = t.rerun && !o.stopped; !again {
 			delete(o.suspected, t.drive)
 		}
-		t.rerun, t.cause, t.backoff = false, nil, 0
+		t.rerun, t.cause, t.failures = false, nil, 0
 		o.mu.Unlock()
 	}
 }

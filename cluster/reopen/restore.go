@@ -43,10 +43,10 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 		return t.cause
 	}
 	if !corrupt && !old.IsOutOfSpace() { // a full drive waits for free space instead
-		backoff := o.repeatedFailureBackoff(t.drive)
-		defer o.recordRecovery(t.drive, backoff)
-		if backoff > 0 {
-			o.cfg.Logger.Warn("a drive failed again soon after it was reopened; backing off", "drive", t.drive, "for", backoff.String())
+		repeats := o.repeatedFailures(t.drive)
+		defer o.recordRecovery(t.drive, repeats)
+		if backoff := wait.Backoff(repeats, minBackoff, maxBackoff); backoff > 0 {
+			o.cfg.Logger.Warn("a drive failed again soon after it was reopened; backing off", "drive", t.drive, "for", backoff.Round(time.Millisecond).String())
 			if err := wait.Sleep(ctx, backoff); err != nil {
 				return err
 			}
@@ -61,7 +61,7 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 		if corrupt {
 			t.waitReason.Store(&err)
 		}
-		if corrupt && t.backoff == 0 && time.Since(warned) > maxRepairWait {
+		if corrupt && t.failures == 0 && time.Since(warned) > maxRepairWait {
 			// The corruption was a transient read error, or the file has been deleted.
 			if !warned.IsZero() && verifyMetadata(ctx, old) == nil && old.Failed() == nil {
 				return nil
@@ -94,7 +94,7 @@ func (o *Opener) tryReopen(ctx context.Context, t *recoveryTask, old *drive.Driv
 		return 0, err
 	}
 	defer release()
-	if t.backoff == 0 { // after a failed attempt the drive is already closed
+	if t.failures == 0 { // after a failed attempt the drive is already closed
 		// confirm the corruption before discarding replicas
 		if err := verifyMetadata(ctx, old); !kind.Is(err, kind.Corrupt) && !old.IsRecoverable() {
 			return 0, err
@@ -107,12 +107,13 @@ func (o *Opener) tryReopen(ctx context.Context, t *recoveryTask, old *drive.Driv
 	case err == nil, ctx.Err() != nil, isPermanent(err):
 		return 0, err
 	case kind.Is(err, kind.Full) && old.IsOutOfSpace(): // the next attempt waits for free space
-		t.backoff = minReopenBackoff
-	default:
-		t.backoff = min(max(2*t.backoff, minReopenBackoff), maxReopenBackoff)
-		o.cfg.Logger.Error("cannot reopen a drive; retrying", "drive", t.drive, "in", t.backoff.String(), "error", err)
+		t.failures = 1
+		return minReopenBackoff, err
 	}
-	return t.backoff, err
+	t.failures++
+	retryAfter = wait.Backoff(t.failures, minReopenBackoff, maxReopenBackoff)
+	o.cfg.Logger.Error("cannot reopen a drive; retrying", "drive", t.drive, "in", retryAfter.Round(time.Millisecond).String(), "error", err)
+	return retryAfter, err
 }
 
 // acquireSlot blocks until no other drive on this node is being reopened. The slot is released by

@@ -2,7 +2,6 @@ package reopen
 
 import (
 	"context"
-	"time"
 
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
@@ -14,7 +13,7 @@ import (
 // errors in the background.
 func (o *Opener) OpenInBackground(cfg drive.Config, open func(context.Context) (*drive.Drive, error)) {
 	o.wg.Go(func() {
-		for backoff := time.Duration(0); ; {
+		for failures := 0; ; {
 			var d *drive.Drive
 			err := drive.WaitForSpace(o.ctx, cfg)
 			if err == nil {
@@ -27,8 +26,8 @@ func (o *Opener) OpenInBackground(cfg drive.Config, open func(context.Context) (
 			case kind.Is(err, kind.Full):
 				continue
 			case drive.IsTemporary(err):
-				backoff = nextBackoff(backoff)
-				if wait.Sleep(o.ctx, backoff) == nil {
+				failures++
+				if wait.Sleep(o.ctx, wait.Backoff(failures, minBackoff, maxBackoff)) == nil {
 					continue
 				}
 			case o.ctx.Err() == nil:

@@ -9,6 +9,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
 )
 
@@ -35,12 +36,12 @@ type queueState struct {
 }
 
 type postponement struct {
-	since   time.Time // start of the wait for a shard to verify against; zero if not waiting
-	until   time.Time
-	backoff time.Duration
-	pass    int    // last pass that visited the entry
-	mark    uint64 // queue mark at the last attempt
-	reason  error  // errDataLost, errNoTargetDrive, errAwaitingVerification, erasure.ErrInconsistentShards or nil
+	since    time.Time // start of the wait for a shard to verify against; zero if not waiting
+	until    time.Time
+	failures int
+	pass     int    // last pass that visited the entry
+	mark     uint64 // queue mark at the last attempt
+	reason   error  // errDataLost, errNoTargetDrive, errAwaitingVerification, erasure.ErrInconsistentShards or nil
 }
 
 type overflow struct {
@@ -82,7 +83,7 @@ func (r *Repairer) refreshQueues() {
 	for _, q := range r.queues {
 		q.notBefore = time.Time{}
 		for data, p := range q.postponed {
-			p.until, p.backoff = time.Time{}, 0
+			p.until, p.failures = time.Time{}, 0
 			q.postponed[data] = p
 		}
 	}
@@ -163,8 +164,9 @@ func (r *Repairer) postpone(d *metapb.DataRecord, reason error) {
 		p.since = time.Time{}
 	}
 	if known || !r.postponedLimitReached(q) {
-		p.backoff = min(maxBackoff, max(minBackoff, 2*p.backoff))
-		p.until, p.pass, p.mark, p.reason = now.Add(p.backoff), q.passes, d.Mark, reason
+		p.failures++
+		p.until = now.Add(wait.Backoff(p.failures, minBackoff, maxBackoff))
+		p.pass, p.mark, p.reason = q.passes, d.Mark, reason
 		q.postponed[string(d.DataId)] = p
 		return
 	}

@@ -18,7 +18,7 @@ import (
 const (
 	// While the source is unreachable, each bucket is tried maxAttempts times before the job moves
 	// on to the next. The delay starts at initialBackoff and doubles after each attempt.
-	initialBackoff, maxAttempts = time.Second, 3
+	initialBackoff, maxBackoff, maxAttempts = time.Second, 2 * time.Second, 3
 	// saveTimeout is the timeout for saving the progress of a bucket.
 	saveTimeout = 20 * time.Second
 )
@@ -193,7 +193,7 @@ func (r *jobRunner) runRound(ctx context.Context, job *Job) (failed int64, err e
 // retryWhileUnavailable calls try up to maxAttempts times while the source is unreachable, and
 // records each error in the bucket's status.
 func (r *jobRunner) retryWhileUnavailable(ctx context.Context, m *BucketState, try func() error) error {
-	for n, backoff := 1, initialBackoff; ; n, backoff = n+1, 2*backoff {
+	for n := 1; ; n++ {
 		err := try()
 		if err != nil && ctx.Err() == nil {
 			m.Waiting = err.Error()
@@ -202,7 +202,7 @@ func (r *jobRunner) retryWhileUnavailable(ctx context.Context, m *BucketState, t
 		if !errors.Is(err, client.ErrUnavailable) || n == maxAttempts {
 			return err
 		}
-		_ = wait.Sleep(ctx, backoff)
+		_ = wait.Sleep(ctx, wait.Backoff(n, initialBackoff, maxBackoff))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

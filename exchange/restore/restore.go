@@ -23,8 +23,8 @@ import (
 const (
 	// retryTimeout is how long a request is retried while no node responds.
 	retryTimeout = 2 * time.Minute
-	// maxBackoff is the maximum delay between retries.
-	maxBackoff = 10 * time.Second
+	// minBackoff and maxBackoff limit the delay between retries.
+	minBackoff, maxBackoff = 100 * time.Millisecond, 10 * time.Second
 	// maxConsecutiveTimeouts is the number of objects in a row that may time out before the restore
 	// is aborted.
 	maxConsecutiveTimeouts = 3
@@ -230,7 +230,7 @@ func (r *restorer) parseLifecycleRules(text []byte) error {
 // elapsed.
 func (r *restorer) withFailover(ctx context.Context, fn func(*client.Client) error) error {
 	var until time.Time // deadline, set at the first failure
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, maxBackoff) {
+	for attempt := 1; ; attempt++ {
 		n := r.node.Load()
 		err := fn(r.cfg.Nodes[int(n)%len(r.cfg.Nodes)])
 		if !errors.Is(err, client.ErrUnavailable) || !until.IsZero() && time.Now().After(until) {
@@ -240,7 +240,7 @@ func (r *restorer) withFailover(ctx context.Context, fn func(*client.Client) err
 			until = time.Now().Add(retryTimeout)
 		}
 		r.node.CompareAndSwap(n, n+1)
-		if wait.Sleep(ctx, pause) != nil {
+		if wait.Sleep(ctx, wait.Backoff(attempt, minBackoff, maxBackoff)) != nil {
 			return err
 		}
 	}

@@ -33,7 +33,7 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 	if err := l.cfg.loadState(stateFile, &at); err != nil {
 		l.cfg.Logger.Error("cannot read audit target position; resending all lines", "target", name, "file", stateFile, "error", err)
 	}
-	pause, failing, known := shipPollInterval, false, l.markShipping(name)
+	pause, failures, known := shipPollInterval, 0, l.markShipping(name)
 	for {
 		if found := l.writer.initialSeq.Load(); found > 0 && !known {
 			known = true
@@ -67,15 +67,16 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			if !failing {
+			if failures == 0 {
 				l.cfg.Logger.Warn("cannot send audit log to target; will retry", "target", name, "error", err)
 			}
-			failing, pause = true, min(2*pause, maxShipBackoff)
+			failures++
+			pause = wait.Backoff(failures, 2*shipPollInterval, maxShipBackoff)
 		default:
-			if failing {
+			if failures > 0 {
 				l.cfg.Logger.Info("audit target is accepting lines again", "target", name)
 			}
-			if failing, pause = false, shipPollInterval; len(lines) > 0 {
+			if failures, pause = 0, shipPollInterval; len(lines) > 0 {
 				continue
 			}
 		}

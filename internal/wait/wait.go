@@ -1,6 +1,8 @@
-// Package wait aligns periodic tasks to wall-clock boundaries, so that they share one wake-up.
-// Wake-ups are most of the CPU cost of an idle node. Ticks are also aligned across nodes, which
-// lets a Raft leader serve many polls with one round trip to its followers.
+// Package wait provides cancelable sleeps, retry backoff and aligned ticks.
+//
+// Aligned ticks fall on wall-clock boundaries, so that periodic tasks share one wake-up. Wake-ups
+// are most of the CPU cost of an idle node. Ticks are also aligned across nodes, which lets a Raft
+// leader serve many polls with one round trip to its followers.
 //
 // Use aligned ticks for polling only. Do not use them for work on a shared resource, because all
 // nodes would start at the same instant.

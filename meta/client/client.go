@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -198,12 +199,13 @@ const (
 // retry calls f until it succeeds, fails with an error that is not retryable, or ctx is done.
 func (c *Client) retry(ctx context.Context, f func() error) error {
 	var timer *time.Timer
-	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
+	for attempt := 1; ; attempt++ {
 		changed := c.cfg.Host.LeaderChanged()
 		err := f()
 		if err == nil || !isRetryable(err) {
 			return err
 		}
+		pause := wait.Backoff(attempt, minBackoff, maxBackoff)
 		if timer == nil {
 			timer = time.NewTimer(pause)
 			defer timer.Stop()

@@ -124,7 +124,7 @@ func (l *peerQueue) closeIfEmpty() bool {
 // run sends messages until ctx is done, or until it has been idle for idleTimeout and tryClose
 // succeeds.
 func (l *peerQueue) run(ctx context.Context, idleTimeout time.Duration, tryClose func() bool) {
-	s := sender{queue: l, backoff: l.limits.minBackoff}
+	s := sender{queue: l}
 	defer s.closeStream()
 	timer := time.NewTimer(idleTimeout)
 	defer timer.Stop()
@@ -153,7 +153,7 @@ type sender struct {
 	opened     time.Time
 	shortLived bool // the previous stream failed soon after it was opened
 	enc        messageEncoder
-	backoff    time.Duration
+	failures   int // consecutive failed or short-lived streams
 }
 
 // closeStream closes the current stream, and resets the backoff unless the stream was short-lived.
@@ -163,7 +163,7 @@ func (s *sender) closeStream() {
 		s.cancel()
 		s.stream = nil
 		if s.shortLived = time.Since(s.opened) < s.queue.limits.maxBackoff; !s.shortLived {
-			s.backoff = s.queue.limits.minBackoff
+			s.failures = 0
 		}
 	}
 }
@@ -242,9 +242,6 @@ func (s *sender) connect(ctx context.Context) bool {
 }
 
 func (s *sender) sleepBackoff(ctx context.Context) {
-	select {
-	case <-time.After(s.backoff):
-	case <-ctx.Done():
-	}
-	s.backoff = min(2*s.backoff, s.queue.limits.maxBackoff)
+	s.failures++
+	_ = wait.Sleep(ctx, wait.Backoff(s.failures, s.queue.limits.minBackoff, s.queue.limits.maxBackoff))
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"strings"
 	"sync"
@@ -67,7 +68,6 @@ func (e *statusError) Error() string { return fmt.Sprintf("vault: status %d: %s"
 // and overload, and retries once with a new token if the token is rejected.
 func (c *Client) callWithRetry(ctx context.Context, method, path string, in, out any) error {
 	renewed := false
-	backoff := minBackoff
 	for try := 1; ; try++ {
 		token, err := c.getToken(ctx, secret.Text{})
 		status := 0
@@ -85,11 +85,17 @@ func (c *Client) callWithRetry(ctx context.Context, method, path string, in, out
 		if err == nil || !isRetryable(err) || try >= c.cfg.Tries {
 			return err
 		}
-		if err := wait.Sleep(ctx, backoff); err != nil {
+		if err := wait.Sleep(ctx, c.backoff(try)); err != nil {
 			return unavailableError(err)
 		}
-		backoff = min(2*backoff, maxBackoff)
 	}
+}
+
+// backoff returns the delay after the given number of consecutive failures.
+func (c *Client) backoff(failures int) time.Duration {
+	var random [1]byte
+	_, _ = io.ReadFull(c.cfg.Rand, random[:]) // on failure, there is no jitter
+	return wait.BackoffWithJitter(failures, minBackoff, maxBackoff, float64(random[0])/math.MaxUint8)
 }
 
 // isRetryable reports whether err is transient.

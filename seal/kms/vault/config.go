@@ -32,7 +32,7 @@ type Config struct {
 
 	Timeout time.Duration    // per request; defaults to 5 seconds
 	Tries   int              // attempts per operation, with backoff; defaults to 3
-	Rand    io.Reader        // source for data keys under non-derived master keys
+	Rand    io.Reader        // source for retry jitter, and for data keys under non-derived master keys
 	Now     func() time.Time // returns the current time
 }
 
