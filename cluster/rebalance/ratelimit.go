@@ -2,40 +2,47 @@ package rebalance
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"holdfast/internal/wait"
 )
 
 // rateLimiter is a token bucket whose rate can change at any time. Its capacity is one second of
-// tokens.
+// tokens, and it starts full.
 type rateLimiter struct {
 	rate func() int64 // bytes per second
 
-	mu     sync.Mutex
-	tokens float64 // negative if tokens are reserved in advance
-	last   time.Time
+	mu     sync.Mutex // makes the calls in reserve atomic
+	bucket *rate.Limiter
 }
 
-// waitN blocks until n bytes may be transferred.
+// waitN blocks until n bytes may be transferred. It does not use [rate.Limiter.WaitN], which fails
+// if n exceeds the capacity, and fails early if the wait would outlast the deadline of ctx.
 func (p *rateLimiter) waitN(ctx context.Context, n int) error {
 	return wait.Sleep(ctx, p.reserve(n))
 }
 
+// reserve takes n tokens and returns the time until they are available.
 func (p *rateLimiter) reserve(n int) time.Duration {
-	rate := float64(max(1, p.rate()))
+	perSecond := max(1, p.rate())
+	limit, capacity := rate.Limit(perSecond), int(min(perSecond, math.MaxInt))
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now := time.Now()
-	// The bucket starts full, because last is initially the zero time.
-	p.tokens = min(rate, p.tokens+rate*max(0, now.Sub(p.last).Seconds()))
-	p.last = now
-	p.tokens -= float64(n)
-	if p.tokens >= 0 {
-		return 0
+	if p.bucket == nil {
+		p.bucket = rate.NewLimiter(limit, capacity)
 	}
-	return time.Duration(-p.tokens / rate * float64(time.Second))
+	now := time.Now()
+	p.bucket.SetLimitAt(now, limit)
+	p.bucket.SetBurstAt(now, capacity)
+	// A shard can be larger than the capacity, and ReserveN rejects more than the burst size. No
+	// time passes while the burst size is raised, so the bucket gains no tokens.
+	p.bucket.SetBurstAt(now, max(capacity, n))
+	defer p.bucket.SetBurstAt(now, capacity)
+	return p.bucket.ReserveN(now, n).DelayFrom(now)
 }
 
 // meterWindowSeconds is the length of the window over which the transfer rate is averaged.
