@@ -8,8 +8,9 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
@@ -311,31 +312,20 @@ func (e *Engine) completeAdoptionUpload(ctx context.Context, t target, a *Adopti
 // adoptAllParts stores the parts of a concurrently. It returns them in order, along with their MD5
 // digests.
 func (e *Engine) adoptAllParts(ctx context.Context, t target, a *Adoption, u *metapb.Upload, key *seal.ObjectKey) ([]*metapb.Part, [][]byte, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	parts, sums := make([]*metapb.Part, len(a.Parts)), make([][]byte, len(a.Parts))
-	next := make(chan int)
-	var wg sync.WaitGroup
-	for range min(maxConcurrentAdoptedParts, len(a.Parts)) {
-		wg.Go(func() {
-			for i := range next {
-				var err error
-				if parts[i], sums[i], err = e.adoptPart(ctx, t, &a.Parts[i], u, key); err != nil {
-					cancel(err)
-				}
-			}
-		})
-	}
+	g, groupCtx := errgroup.WithContext(ctx)
+	g.SetLimit(maxConcurrentAdoptedParts)
 	for i := range a.Parts {
-		if ctx.Err() != nil {
+		if groupCtx.Err() != nil {
 			break
 		}
-		next <- i
+		g.Go(func() (err error) {
+			parts[i], sums[i], err = e.adoptPart(groupCtx, t, &a.Parts[i], u, key)
+			return err
+		})
 	}
-	close(next)
-	wg.Wait()
-	if ctx.Err() != nil {
-		return nil, nil, context.Cause(ctx)
+	if g.Wait() != nil || ctx.Err() != nil {
+		return nil, nil, context.Cause(groupCtx)
 	}
 	return parts, sums, nil
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/secret"
@@ -246,37 +247,23 @@ type job struct {
 
 // runWorkers rescues up to cfg.Parallel keys concurrently. It stops at the first error.
 func (r *run) runWorkers(ctx context.Context) error {
-	inner, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	jobs := make(chan job)
-	var workers sync.WaitGroup
-	for range r.cfg.Parallel {
-		workers.Go(func() {
-			for j := range jobs {
-				if err := r.rescueKey(inner, j); err != nil {
-					cancel(err)
-				}
-			}
-		})
-	}
+	workers, inner := errgroup.WithContext(ctx)
+	workers.SetLimit(r.cfg.Parallel)
 	err := r.metadata.forEachKey(true, func(versions []*version, gone bool) error {
 		if !r.includesVersion(versions[0]) {
 			return nil
 		}
-		select {
-		case jobs <- job{versions, gone}:
-			return nil
-		case <-inner.Done():
-			return context.Cause(inner)
-		}
+		workers.Go(func() error {
+			if err := inner.Err(); err != nil {
+				return err
+			}
+			return r.rescueKey(inner, job{versions, gone})
+		})
+		return context.Cause(inner)
 	})
-	close(jobs)
-	workers.Wait()
+	err = cmp.Or(workers.Wait(), err)
 	if ctx.Err() != nil {
 		return errInterrupted
-	}
-	if cause := context.Cause(inner); cause != nil {
-		return cause
 	}
 	return err
 }

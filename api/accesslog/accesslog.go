@@ -17,6 +17,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/bucket/logging"
 	"holdfast/internal/wait"
 )
@@ -250,14 +252,13 @@ func (l *Log) deliver(ctx context.Context, store func(context.Context, *Batch) e
 		lanes[to] = append(lanes[to], b)
 	}
 	var hanging sync.Map // target buckets that timed out
-	slots, all := make(chan struct{}, maxConcurrentTargets), sync.WaitGroup{}
+	var all errgroup.Group
+	all.SetLimit(maxConcurrentTargets)
 	for _, list := range lanes {
-		slots <- struct{}{}
-		all.Go(func() {
-			defer func() { <-slots }()
+		all.Go(func() error {
 			for _, b := range list {
 				if _, hangs := hanging.Load(b.Config.Bucket); hangs {
-					return
+					return nil
 				}
 				storeCtx, cancel := context.WithTimeout(ctx, storeTimeout)
 				err := store(storeCtx, b)
@@ -266,12 +267,13 @@ func (l *Log) deliver(ctx context.Context, store func(context.Context, *Batch) e
 				}
 				cancel()
 				if l.recordResult(b, err); err != nil || ctx.Err() != nil {
-					return
+					return nil
 				}
 			}
+			return nil
 		})
 	}
-	all.Wait()
+	_ = all.Wait()
 }
 
 // takeDueBatches returns the batches that are due by the given time and closes them to new lines.

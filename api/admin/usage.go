@@ -6,7 +6,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"holdfast/cluster/growth"
 	"holdfast/identity/access"
@@ -110,30 +111,26 @@ func listUsage(ctx context.Context, buckets Buckets, accounts Accounts, prefix, 
 		return nil, err
 	}
 	sums, errs, users := make([]object.Usage, len(list)), make([]error, len(list)), make([][]UserUsage, len(list))
-	slots := make(chan struct{}, maxConcurrentUsage)
-	ctx, stop := context.WithCancelCause(ctx) // an unavailable group affects every bucket, so stop at the first error
-	defer stop(nil)
-	var wg sync.WaitGroup
+	g, groupCtx := errgroup.WithContext(ctx) // an unavailable group affects every bucket, so stop at the first error
+	g.SetLimit(maxConcurrentUsage)
 	for i := range list {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			if ctx.Err() != nil {
-				return
+		g.Go(func() error {
+			if err := groupCtx.Err(); err != nil {
+				return err
 			}
 			if accounts == nil {
-				sums[i], errs[i] = buckets.Usage(ctx, list[i].Name)
+				sums[i], errs[i] = buckets.Usage(groupCtx, list[i].Name)
 			} else {
-				sums[i], users[i], errs[i] = usageByUser(ctx, buckets, accounts, list[i].Name)
+				sums[i], users[i], errs[i] = usageByUser(groupCtx, buckets, accounts, list[i].Name)
 			}
-			if errs[i] != nil && !kind.Is(errs[i], kind.NoSuchBucket) {
-				stop(errs[i])
+			if kind.Is(errs[i], kind.NoSuchBucket) {
+				return nil
 			}
+			return errs[i]
 		})
 	}
-	wg.Wait()
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
+	if g.Wait() != nil || ctx.Err() != nil {
+		return nil, context.Cause(groupCtx)
 	}
 	page := &UsagePage{Buckets: make([]OwnedUsage, 0, len(list))}
 	for i, u := range sums {

@@ -3,8 +3,9 @@ package minioadmin
 import (
 	"context"
 	"encoding/hex"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"holdfast/bucket/replication"
 	"holdfast/internal/kind"
@@ -110,12 +111,10 @@ func (s *Server) replicationDiff(ctx context.Context, r *request, emit func(any)
 // include.
 func (s *Server) replicationStatuses(ctx context.Context, bucket string, versions []object.VersionEntry) ([]string, error) {
 	states, errs := make([]string, len(versions)), make([]error, len(versions))
-	slots := make(chan struct{}, diffConcurrency)
-	var wg sync.WaitGroup
+	var g errgroup.Group
+	g.SetLimit(diffConcurrency)
 	for i := range versions {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
+		g.Go(func() error {
 			info, err := s.cfg.Buckets.Stat(ctx, bucket, versions[i].Key, versions[i].VersionID)
 			switch {
 			case err == nil || info.DeleteMarker:
@@ -124,9 +123,10 @@ func (s *Server) replicationStatuses(ctx context.Context, bucket string, version
 			case !kind.Is(err, kind.NoSuchVersion) && !kind.Is(err, kind.NoSuchKey):
 				errs[i] = err
 			}
+			return nil
 		})
 	}
-	wg.Wait()
+	_ = g.Wait()
 	for _, err := range errs {
 		if err != nil {
 			return nil, err

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/internal/id"
 	"holdfast/proto/formpb"
 )
@@ -109,18 +111,17 @@ func (f *Participant) sendHellos(ctx context.Context) {
 // forEachAddress invokes call for every address, with limited concurrency and a timeout of
 // callTimeout per call.
 func forEachAddress(ctx context.Context, addresses []string, call func(ctx context.Context, address string)) {
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, maxConcurrentCalls)
+	var g errgroup.Group
+	g.SetLimit(maxConcurrentCalls)
 	for _, a := range addresses {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
+		g.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
 			call(ctx, a)
+			return nil
 		})
 	}
-	wg.Wait()
+	_ = g.Wait()
 }
 
 // step performs the next protocol action for the current phase.

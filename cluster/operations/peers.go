@@ -4,10 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
@@ -144,18 +144,17 @@ func forEachNode(ctx context.Context, nodes []*cluster.NodeView, call func(ctx c
 }
 
 func forEachNodeWithTimeout(ctx context.Context, nodes []*cluster.NodeView, timeout time.Duration, call func(ctx context.Context, i int, n *cluster.NodeView)) {
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, maxConcurrentCalls)
+	var g errgroup.Group
+	g.SetLimit(maxConcurrentCalls)
 	for i, n := range nodes {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
+		g.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			call(ctx, i, n)
+			return nil
 		})
 	}
-	wg.Wait()
+	_ = g.Wait()
 }
 
 // nodeReport holds a node's Progress, or the error that prevented fetching it.

@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
@@ -20,8 +21,8 @@ import (
 func (b *Rebalancer) moveGroups(ctx context.Context, groups []uint32, key fingerprint) (moved int64, err error) {
 	var done atomic.Int64
 	for _, g := range groups {
-		var tasks sync.WaitGroup
-		slots := make(chan struct{}, maxConcurrentMoves)
+		var tasks errgroup.Group
+		tasks.SetLimit(maxConcurrentMoves)
 		_, err := b.scanGroup(ctx, g, key, func(p *planner, ref fanout.Ref) error {
 			moves := p.plan(ref).moves
 			if !slices.ContainsFunc(moves, func(m relocation) bool { return !m.to.IsZero() }) {
@@ -33,14 +34,13 @@ func (b *Rebalancer) moveGroups(ctx context.Context, groups []uint32, key finger
 			case !b.leads(g):
 				return errNotLeader
 			}
-			slots <- struct{}{}
-			tasks.Go(func() {
-				defer func() { <-slots }()
+			tasks.Go(func() error {
 				done.Add(b.moveData(ctx, p, ref, moves))
+				return nil
 			})
 			return ctx.Err()
 		})
-		tasks.Wait()
+		_ = tasks.Wait()
 		if err != nil && !errors.Is(err, errNotLeader) {
 			return done.Load(), err
 		}

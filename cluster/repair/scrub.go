@@ -9,9 +9,9 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/cluster"
@@ -289,16 +289,14 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, report fu
 		share = 0.5
 	}
 	var undecided []*metapb.DataRecord
-	var tasks sync.WaitGroup
+	var tasks errgroup.Group
+	tasks.SetLimit(r.cfg.concurrency)
 	flush := func() error {
-		tasks.Wait()
+		_ = tasks.Wait()
 		return r.queueReports(ctx, group)
 	}
-	slots := make(chan struct{}, r.cfg.concurrency)
 	_, err := shardmove.EachRecord(ctx, r.cfg.Metadata, group, scanStartingAfter(pos.After, shardmove.ScanData(id.Drive{})), func(d *metapb.DataRecord) error {
-		slots <- struct{}{}
-		tasks.Go(func() {
-			defer func() { <-slots }()
+		tasks.Go(func() error {
 			intact, decided := r.scrubData(ctx, d)
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -308,6 +306,7 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, report fu
 			if !decided && len(undecided) < maxUndecided {
 				undecided = append(undecided, d)
 			}
+			return nil
 		})
 		report(share * keyspaceFraction(d.DataId))
 		if r.cfg.Now().Sub(pos.savedAt) < checkpointInterval {

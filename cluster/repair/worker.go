@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
@@ -142,8 +144,8 @@ const maxQueueEstimate = 1e9
 func (r *Repairer) runBatch(ctx context.Context, group uint32, after []byte) (last []byte, visited, acked int64, err error) {
 	var mu sync.Mutex
 	var done []*metapb.DataRecord // size is limited by batchDuration
-	var tasks sync.WaitGroup
-	slots := make(chan struct{}, r.cfg.concurrency)
+	var tasks errgroup.Group
+	tasks.SetLimit(r.cfg.concurrency)
 	var skipped atomic.Int64
 	last, end := after, r.cfg.Now().Add(batchDuration)
 	var retained int64
@@ -171,20 +173,19 @@ func (r *Repairer) runBatch(ctx context.Context, group uint32, after []byte) (la
 		}
 		// the previous iteration may have found an empty queue
 		r.updateStats(func(s *Stats) { s.Queued = max(1, s.Queued) })
-		slots <- struct{}{}
-		tasks.Go(func() {
-			defer func() { <-slots }()
+		tasks.Go(func() error {
 			if !r.repairOrPostpone(ctx, d) {
 				skipped.Add(1)
-				return
+				return nil
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			done = append(done, d)
+			return nil
 		})
 		return nil
 	})
-	tasks.Wait()
+	_ = tasks.Wait()
 	visited -= retained
 	for page := range slices.Chunk(done, pageSize) {
 		if ackErr := r.ackRepair(ctx, group, page); ackErr != nil {

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/exchange/client"
 	"holdfast/internal/kind"
 	"holdfast/object"
@@ -99,17 +101,16 @@ func (r *jobRunner) waitForNextBackfill(ctx context.Context, source string) (don
 // backfill copies the data of all stubs, except for SSE-C objects, which cannot be read without the
 // client's key.
 func (c *copier) backfill(ctx context.Context, parallel int, left Remaining, report func(Remaining)) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	b := &backfiller{copier: c, report: report, slots: make(chan struct{}, parallel), stop: cancel, left: left}
-	err := forEachStub(ctx, c.to, c.bucket, func(e *object.VersionEntry) {
+	running, groupCtx := errgroup.WithContext(ctx)
+	running.SetLimit(parallel)
+	b := &backfiller{copier: c, report: report, running: running, left: left}
+	err := forEachStub(groupCtx, c.to, c.bucket, func(e *object.VersionEntry) {
 		if !e.Customer {
-			b.start(ctx, e)
+			b.start(groupCtx, e)
 		}
 	})
-	b.running.Wait()
-	if cause := context.Cause(ctx); cause != nil {
-		err = cause
+	if running.Wait() != nil || ctx.Err() != nil {
+		err = context.Cause(groupCtx)
 	}
 	report(b.left)
 	return err
@@ -149,9 +150,7 @@ func forEachStub(ctx context.Context, engine Engine, bucket string, fn func(*obj
 // backfiller copies the data of several stubs concurrently.
 type backfiller struct {
 	*copier
-	slots   chan struct{}
-	running sync.WaitGroup
-	stop    context.CancelCauseFunc
+	running *errgroup.Group
 	report  func(Remaining)
 
 	mu         sync.Mutex
@@ -160,19 +159,16 @@ type backfiller struct {
 }
 
 func (b *backfiller) start(ctx context.Context, e *object.VersionEntry) {
-	select {
-	case b.slots <- struct{}{}:
-	case <-ctx.Done():
-		return
-	}
-	b.running.Go(func() {
-		defer func() { <-b.slots }()
+	b.running.Go(func() error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		err := b.copyData(ctx, e)
 		if errors.Is(err, client.ErrUnavailable) && !b.from.isObjectUnreadable(ctx, err) || ctx.Err() != nil {
-			b.stop(err)
-			return
+			return err
 		}
 		b.recordResult(e, err)
+		return nil
 	})
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/exchange/client"
 	"holdfast/object"
 )
@@ -22,10 +24,10 @@ const (
 
 // runPass synchronizes a bucket with the source and calls report periodically. It resumes after the
 // key p.After and clears p.After on success.
-func (c *copier) runPass(ctx context.Context, p *Pass, parallel int, report func(Pass)) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	w := &passRunner{copier: c, pass: p, report: report, slots: make(chan struct{}, parallel), stop: cancel}
+func (c *copier) runPass(parent context.Context, p *Pass, parallel int, report func(Pass)) error {
+	running, ctx := errgroup.WithContext(parent)
+	running.SetLimit(parallel)
+	w := &passRunner{copier: c, pass: p, report: report, running: running}
 	lister := &localLister{engine: c.to, bucket: c.bucket, after: p.After}
 	err := c.from.walkKeys(ctx, c.bucket, p.After, func(h keyHistory) error {
 		gone, local, err := lister.advanceTo(ctx, h.key)
@@ -46,9 +48,8 @@ func (c *copier) runPass(ctx context.Context, p *Pass, parallel int, report func
 			}
 		}
 	}
-	w.running.Wait()
-	if cause := context.Cause(ctx); cause != nil {
-		err = cause
+	if running.Wait() != nil || parent.Err() != nil {
+		err = context.Cause(ctx)
 	}
 	if err == nil {
 		p.After = ""
@@ -60,9 +61,7 @@ func (c *copier) runPass(ctx context.Context, p *Pass, parallel int, report func
 // passRunner copies keys concurrently and tracks the key up to which all of them are done.
 type passRunner struct {
 	*copier
-	slots   chan struct{}
-	running sync.WaitGroup
-	stop    context.CancelCauseFunc
+	running *errgroup.Group
 	report  func(Pass)
 
 	mu         sync.Mutex
@@ -78,24 +77,24 @@ type pendingKey struct {
 
 // start waits for a free slot and then copies a key in the background.
 func (w *passRunner) start(ctx context.Context, h keyHistory, local []object.VersionEntry) {
-	select {
-	case w.slots <- struct{}{}:
-	case <-ctx.Done():
+	if ctx.Err() != nil {
 		return
 	}
 	u := &pendingKey{key: h.key}
 	w.mu.Lock()
 	w.order = append(w.order, u)
 	w.mu.Unlock()
-	w.running.Go(func() {
-		defer func() { <-w.slots }()
+	w.running.Go(func() error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		out := w.syncKey(ctx, h, local)
 		// abort the pass; the job later resumes at this key
 		if errors.Is(out.err, client.ErrUnavailable) && !w.from.isObjectUnreadable(ctx, out.err) || ctx.Err() != nil {
-			w.stop(out.err)
-			return
+			return out.err
 		}
 		w.recordResult(u, &h, &out)
+		return nil
 	})
 }
 

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/bucket/replication"
 	"holdfast/internal/kind"
 	"holdfast/object"
@@ -70,29 +72,29 @@ func (s *Scanner) Tally(ctx context.Context, bucket, after string) (*Tally, erro
 
 // tallyPage reads the replication status of each version in page and adds it to t.
 func (s *Scanner) tallyPage(ctx context.Context, t *Tally, page []object.VersionEntry) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	var mu sync.Mutex
-	var all sync.WaitGroup
+	g, groupCtx := errgroup.WithContext(ctx)
 	for n := range tallyConcurrency {
-		all.Go(func() {
-			for at := n; at < len(page) && ctx.Err() == nil; at += tallyConcurrency {
-				i, err := s.cfg.Store.Stat(ctx, t.Bucket, page[at].Key, page[at].VersionID)
+		g.Go(func() error {
+			for at := n; at < len(page) && groupCtx.Err() == nil; at += tallyConcurrency {
+				i, err := s.cfg.Store.Stat(groupCtx, t.Bucket, page[at].Key, page[at].VersionID)
 				if kind.Is(err, kind.NoSuchVersion) || kind.Is(err, kind.NoSuchKey) { // deleted since it was listed
 					continue
 				}
 				if err != nil && !i.DeleteMarker {
-					cancel(err)
-					return
+					return err
 				}
 				mu.Lock()
 				t.add(&page[at], &i)
 				mu.Unlock()
 			}
+			return nil
 		})
 	}
-	all.Wait()
-	return context.Cause(ctx)
+	if g.Wait() != nil || ctx.Err() != nil {
+		return context.Cause(groupCtx)
+	}
+	return nil
 }
 
 func (t *Tally) add(e *object.VersionEntry, i *object.Info) {

@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/exchange/client"
 	"holdfast/internal/wait"
 	"holdfast/seal"
@@ -107,20 +109,18 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	if err := r.checkBucket(ctx); err != nil {
 		return r.report, err
 	}
-	slots, all := make(chan struct{}, cfg.Parallel), sync.WaitGroup{}
+	var all errgroup.Group
+	all.SetLimit(cfg.Parallel)
 	err := r.walkObjects(ctx, func(versions []client.Version) error {
-		select {
-		case slots <- struct{}{}:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		all.Go(func() {
-			defer func() { <-slots }()
-			r.restoreObject(ctx, versions)
+		all.Go(func() error {
+			if ctx.Err() == nil {
+				r.restoreObject(ctx, versions)
+			}
+			return nil
 		})
-		return nil
+		return ctx.Err()
 	})
-	all.Wait()
+	_ = all.Wait()
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
 	}
