@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"holdfast/api/s3"
+	"holdfast/api/s3/authz"
 	"holdfast/cluster/outbox"
 	"holdfast/exchange/replicator"
 	"holdfast/exchange/targets"
@@ -45,7 +45,7 @@ func (s *server) newEventDelivery(engine *object.Engine, accessStore *access.Sto
 func newDecryptCheck(accessStore *access.Store, names kms.Names) func(ctx context.Context, principal, key string) (bool, error) {
 	return func(ctx context.Context, principal, key string) (bool, error) {
 		i, err := accessStore.Principal(ctx, principal)
-		return err == nil && i != nil && s3.CanDecrypt(names, i, key, time.Now()), err
+		return err == nil && i != nil && authz.CanDecrypt(names, i, key, time.Now()), err
 	}
 }
 

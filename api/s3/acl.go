@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 
+	"holdfast/api/s3/authz"
 	"holdfast/bucket/acl"
 	"holdfast/bucket/notification"
 	"holdfast/internal/kind"
@@ -13,16 +14,14 @@ import (
 
 // ACL request headers.
 const (
-	headerACL              = "X-Amz-Acl"
-	headerGrantRead        = "X-Amz-Grant-Read"
-	headerGrantWrite       = "X-Amz-Grant-Write"
-	headerGrantReadACP     = "X-Amz-Grant-Read-Acp"
-	headerGrantWriteACP    = "X-Amz-Grant-Write-Acp"
-	headerGrantFullControl = "X-Amz-Grant-Full-Control"
-	headerOwnership        = "X-Amz-Object-Ownership"
+	headerACL              = authz.HeaderACL
+	headerGrantRead        = authz.HeaderGrantRead
+	headerGrantWrite       = authz.HeaderGrantWrite
+	headerGrantReadACP     = authz.HeaderGrantReadACP
+	headerGrantWriteACP    = authz.HeaderGrantWriteACP
+	headerGrantFullControl = authz.HeaderGrantFullControl
+	headerOwnership        = authz.HeaderOwnership
 )
-
-var aclHeaderNames = []string{headerACL, headerGrantRead, headerGrantWrite, headerGrantReadACP, headerGrantWriteACP, headerGrantFullControl}
 
 func (c *call) aclHeaders() acl.Headers {
 	return acl.Headers{Canned: c.header(headerACL), Read: c.header(headerGrantRead), Write: c.header(headerGrantWrite),
@@ -211,7 +210,7 @@ func (c *call) getObjectACL() error {
 	if !c.s.rulesFor(b).aclsEnabled() {
 		i.Owner, i.ACL = "", nil
 	}
-	l := c.objectACL(b, &i)
+	l := c.objectACL(b.Owner, &i)
 	if l == nil {
 		return kind.New(kind.Corrupt, "the ACL of an object in bucket %q is corrupt; set it again", b.Name)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/api/s3/authz"
 	"holdfast/identity/policy"
 	"holdfast/object"
 )
@@ -18,14 +19,14 @@ const headerAllowedActions = "X-Holdfast-May"
 const maxAllowedActionsLen = 400
 
 // queryableActions maps the actions that headerAllowedActions supports to their requirements.
-var queryableActions = map[string]requirement{
-	"s3:CreateBucket":               {action: policy.CreateBucket},
-	"s3:DeleteBucket":               {action: policy.DeleteBucket, scope: scopeBucket},
-	"s3:GetBucketPolicy":            {action: policy.GetBucketPolicy, scope: scopeBucket},
-	"s3:GetEncryptionConfiguration": {action: policy.GetEncryptionConfiguration, scope: scopeBucket},
-	"s3:GetLifecycleConfiguration":  {action: policy.GetLifecycleConfiguration, scope: scopeBucket},
-	"s3:PutObject":                  {action: policy.PutObject, scope: scopeKey},
-	"s3:DeleteObject":               {action: policy.DeleteObject, scope: scopeKey},
+var queryableActions = map[string]authz.Requirement{
+	"s3:CreateBucket":               {Action: policy.CreateBucket},
+	"s3:DeleteBucket":               {Action: policy.DeleteBucket, Scope: authz.ScopeBucket},
+	"s3:GetBucketPolicy":            {Action: policy.GetBucketPolicy, Scope: authz.ScopeBucket},
+	"s3:GetEncryptionConfiguration": {Action: policy.GetEncryptionConfiguration, Scope: authz.ScopeBucket},
+	"s3:GetLifecycleConfiguration":  {Action: policy.GetLifecycleConfiguration, Scope: authz.ScopeBucket},
+	"s3:PutObject":                  {Action: policy.PutObject, Scope: authz.ScopeKey},
+	"s3:DeleteObject":               {Action: policy.DeleteObject, Scope: authz.ScopeKey},
 }
 
 // setAllowedActionsHeader sets headerAllowedActions in the response if the request has it.
@@ -48,12 +49,24 @@ func (c *call) setAllowedActionsHeader() {
 	c.w.Header().Set(headerAllowedActions, strings.Join(allowed, ","))
 }
 
+// folderAccess returns the evaluator for the Folder elements of ListBuckets, an extension that the
+// console requests. It returns nil for other clients.
+func (c *call) folderAccess() *authz.BucketFilter {
+	switch {
+	case c.header(headerAllowedActions) == "" || c.identity.Presigned || c.principal.IsRoot():
+		return nil
+	case c.bucketFilter != nil:
+		return c.bucketFilter
+	}
+	return c.s.authorizer.NewBucketFilter(c.authzRequest(), policy.ListAllMyBuckets)
+}
+
 // isActionAllowed evaluates n for a sample key under the request's prefix. An account-level action
 // is allowed if the policies permit it for any bucket name.
-func (c *call) isActionAllowed(n *requirement, b *object.BucketInfo) bool {
-	if n.scope != scopeAccount {
-		return b != nil && c.authorizeKey(*n, b, c.query.get("prefix")+"x", "") == nil
+func (c *call) isActionAllowed(n *authz.Requirement, b *object.BucketInfo) bool {
+	if n.Scope != authz.ScopeAccount {
+		return b != nil && c.authorizeKeyAction(n.Action, n.Scope, c.query.get("prefix")+"x") == nil
 	}
-	own := c.newIdentityAccess(n.action)
-	return c.evaluatePolicies(n.action, policy.Resource{}, nil, false, conditionInput{}) == nil || policy.IsAllowedOnAnyBucket(&own.request, &own.policies)
+	own := c.s.authorizer.NewBucketFilter(c.authzRequest(), n.Action)
+	return c.authorizeResource(n.Action, policy.Resource{}, nil, false) == nil || own.AllowsAnyBucket()
 }

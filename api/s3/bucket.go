@@ -41,7 +41,7 @@ func (c *call) listBuckets() error {
 		}
 	}
 	if c.bucketFilter != nil && len(list) == 0 {
-		return c.bucketFilter.denial
+		return c.bucketFilter.Denial
 	}
 	h := newHeaders(c.w.Header())
 	c.setReplicaSupportHeader(&h)
@@ -49,7 +49,7 @@ func (c *call) listBuckets() error {
 	folders := c.folderAccess()
 	for i := range list {
 		b := &list[i]
-		doc.Buckets[i] = s3xml.Bucket{Name: b.Name, Region: b.Region, ARN: bucketARN(b.Name), Created: b.Created, Folders: folders.listableFolders(b.Name)}
+		doc.Buckets[i] = s3xml.Bucket{Name: b.Name, Region: b.Region, ARN: bucketARN(b.Name), Created: b.Created, Folders: folders.ListableFolders(b.Name)}
 	}
 	if more && len(list) > 0 {
 		doc.NextToken = base64.RawURLEncoding.EncodeToString([]byte(list[len(list)-1].Name))
@@ -68,7 +68,7 @@ func (c *call) listVisibleBuckets(prefix, after string, limit int) (own []object
 		}
 		for i := range page {
 			switch {
-			case !c.isBucketVisible(&page[i]) || !c.bucketFilter.canAccessBucket(&page[i]):
+			case !c.isBucketVisible(&page[i]) || !c.bucketFilter.Includes(page[i].Name):
 			case len(own) == limit:
 				return own, true, nil
 			default:

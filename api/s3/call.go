@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/api/s3/authz"
 	"holdfast/bucket/acl"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
@@ -51,21 +52,19 @@ type call struct {
 	recordedKeys map[string][]string // condition keys of an earlier request; see CheckReplication
 
 	secure         bool
-	sse            seal.SSE           // server-managed encryption of the object or copy destination
-	customer       *seal.CustomerKey  // SSE-C key of the object or copy destination, or nil
-	sourceCustomer *seal.CustomerKey  // SSE-C key of the copy source, or nil
-	customerSent   bool               // the request has an SSE-C header
-	errorHeaders   []headerOverride   // headers to include in an error response
-	cachedBucket   *object.BucketInfo // result of bucketInfo
-	principal      *access.Identity   // nil until authorization starts
-	bucketFilter   *identityAccess    // set if the caller cannot list all buckets
-	conditions     *policy.Cache      // nil unless the request is authorized for many keys
-	missingKey     string             // value of s3:prefix during canSeeNotFound
-	byACL          bool               // access was granted by an ACL, not by a policy
-	version        string             // version ID being authorized
-	objectLookup   objectLookup       // the object, if authorization looked it up
-	sourceLookup   objectLookup       // the copy source, if authorization looked it up
-	newACL         struct {           // result of newObjectACL
+	sse            seal.SSE            // server-managed encryption of the object or copy destination
+	customer       *seal.CustomerKey   // SSE-C key of the object or copy destination, or nil
+	sourceCustomer *seal.CustomerKey   // SSE-C key of the copy source, or nil
+	customerSent   bool                // the request has an SSE-C header
+	errorHeaders   []headerOverride    // headers to include in an error response
+	cachedBucket   *object.BucketInfo  // result of bucketInfo
+	principal      *access.Identity    // nil until authorization starts
+	bucketFilter   *authz.BucketFilter // set if the caller cannot list all buckets
+	conditions     *policy.Cache       // nil unless the request is authorized for many keys
+	byACL          bool                // access was granted by an ACL, not by a policy
+	objectLookup   authz.Lookup        // the object, if authorization looked it up
+	sourceLookup   authz.Lookup        // the copy source, if authorization looked it up
+	newACL         struct {            // result of newObjectACL
 		list *acl.List
 		err  error
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/api/s3/authz"
 	"holdfast/api/s3/s3xml"
 	"holdfast/internal/kind"
 	"holdfast/object"
@@ -85,10 +86,10 @@ func nextETag(v string) (tag, rest string) {
 
 // Conditional headers of writes and deletes.
 const (
-	ifMatch     = "If-Match"
+	ifMatch     = authz.HeaderIfMatch
 	ifNoneMatch = "If-None-Match"
-	ifModified  = "X-Amz-If-Match-Last-Modified-Time"
-	ifSize      = "X-Amz-If-Match-Size"
+	ifModified  = authz.HeaderIfModified
+	ifSize      = authz.HeaderIfSize
 )
 
 // unsupportedCondition returns the AWS error for a conditional header that writes do not support.

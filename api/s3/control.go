@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/api/s3/authz"
 	"holdfast/api/s3/s3xml"
 	"holdfast/bucket/tagging"
 	"holdfast/identity/access"
@@ -123,7 +124,7 @@ func (c *call) authorizeTagging(set tagging.Set, names []string) error {
 		who.Tags["aws:tagkeys"] = names
 	}
 	c.principal = &who
-	return c.checkRequirement(&requirement{action: controlAction(c.route), scope: scopeBucket})
+	return c.authorizeKeyAction(controlAction(c.route), authz.ScopeBucket, "")
 }
 
 func (c *call) listResourceTags() error {

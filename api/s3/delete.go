@@ -21,7 +21,7 @@ func (c *call) deleteObject() error {
 	if err != nil {
 		return err
 	}
-	c.objectLookup.restrictCondition(&cond)
+	restrictCondition(&cond, &c.objectLookup)
 	res, err := c.s.cfg.Engine.Delete(c.ctx, object.DeleteRequest{Bucket: c.bucket, Key: c.key, VersionID: version, Condition: cond,
 		BypassGovernance: c.canBypassGovernance(c.key), Owner: c.ownerID(), Events: c.announceFunc(c.key, notification.ObjectRemovedDelete, notification.ObjectRemovedMarker)})
 	switch {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"holdfast/api/s3/authz"
 	"holdfast/api/s3/s3xml"
 	"holdfast/bucket/notification"
 	"holdfast/identity/policy"
@@ -62,9 +63,9 @@ func (c *call) authorizeDeletes(list []deleteEntry) {
 		d := &list[i]
 		d.Owner = c.ownerID()
 		if d.err == nil {
-			c.objectLookup = objectLookup{}
+			c.objectLookup = authz.Lookup{}
 			d.err = c.authorizeDeleteEntry(d)
-			c.objectLookup.restrictCondition(&d.Condition)
+			restrictCondition(&d.Condition, &c.objectLookup)
 			d.BypassGovernance = c.canBypassGovernance(d.Key)
 			d.Events = c.announceFunc(d.Key, notification.ObjectRemovedDelete, notification.ObjectRemovedMarker)
 		}

@@ -12,7 +12,8 @@
 //
 // For each request, server.go assigns a request ID, parses the target, finds the route,
 // authenticates, authorizes and runs the handler. No operation reaches the engine before it is
-// authorized.
+// authorized. Package authz makes the decision, with the inputs that resolver.go provides. Package
+// s3xml encodes the responses.
 //
 // Browser POST uploads (post.go) are an exception. Their signature is in the body, so the handler
 // does its own authentication and authorization. The form fields replace the request headers.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"holdfast/api/s3/authz"
 	"holdfast/bucket/lock"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
@@ -14,10 +15,10 @@ import (
 
 // Object lock request headers.
 const (
-	headerLockEnabled = "X-Amz-Bucket-Object-Lock-Enabled"
-	headerLockMode    = "X-Amz-Object-Lock-Mode"
-	headerLockUntil   = "X-Amz-Object-Lock-Retain-Until-Date"
-	headerLockHold    = "X-Amz-Object-Lock-Legal-Hold"
+	headerLockEnabled = authz.HeaderLockEnabled
+	headerLockMode    = authz.HeaderLockMode
+	headerLockUntil   = authz.HeaderLockUntil
+	headerLockHold    = authz.HeaderLockHold
 	headerLockBypass  = "X-Amz-Bypass-Governance-Retention"
 )
 
@@ -255,4 +256,8 @@ func (c *call) lockConditionKey(key string) []string {
 	}
 	days := (r.Until.Sub(now) + 24*time.Hour - 1) / (24 * time.Hour)
 	return []string{strconv.FormatInt(int64(days), 10)}
+}
+
+func (c *call) lockHeaders() lock.Headers {
+	return lock.Headers{Mode: c.header(headerLockMode), Until: c.header(headerLockUntil), Hold: c.header(headerLockHold)}
 }

@@ -45,9 +45,9 @@ func onPutLogging(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.Bu
 		}
 	}
 	to.Documents[settingLogging] = []byte(xmlio.Marshal(config))
-	r := c.s.rulesFor(d.cachedBucket)
+	r, target := c.s.rulesFor(d.cachedBucket), c.s.authzBucket(d.cachedBucket)
 	// required for any upload with grants
-	if err := c.evaluatePolicies(policy.PutObjectAcl, policy.Resource{Bucket: config.Bucket, Key: d.key, BucketOwner: r.account}, r, false, conditionInput{}); err != nil {
+	if err := c.authorizeResource(policy.PutObjectAcl, policy.Resource{Bucket: config.Bucket, Key: d.key, BucketOwner: r.account}, &target, false); err != nil {
 		return err
 	}
 	if err := r.ownership.CheckACLsEnabled(); err != nil {
@@ -81,9 +81,9 @@ func (s *Server) newLogDeliveryCall(ctx context.Context, config *logging.Config,
 		Principal: policy.Principal{Type: policy.Service, Name: policy.LogDelivery, ID: policy.LogDelivery}, Account: account,
 		Tags: map[string][]string{"aws:sourcearn": {"arn:aws:s3:::" + source.Bucket}, "aws:sourceaccount": {source.Account}},
 	}
-	own := s.rulesFor(b)
-	granted := own.aclsEnabled() && own.acl.AllowsLogDelivery()
-	if c.evaluatePolicies(policy.PutObject, policy.Resource{Bucket: b.Name, Key: key, BucketOwner: own.account}, own, granted, conditionInput{}) != nil {
+	own := s.authzBucket(b)
+	granted := own.ACLsEnabled && own.ACL.AllowsLogDelivery()
+	if c.authorizeResource(policy.PutObject, policy.Resource{Bucket: b.Name, Key: key, BucketOwner: own.Account}, &own, granted) != nil {
 		return nil, kind.New(kind.InvalidLogTarget, "You must either provide the necessary permissions to the logging service using a bucket policy or give the log-delivery group WRITE and READ_ACP permissions to the target bucket")
 	}
 	return c, nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast/api/permissions"
+	"holdfast/api/s3/authz"
 	"holdfast/identity/policy"
 )
 
@@ -14,15 +15,15 @@ const apiS3 = "S3"
 func (s *Server) Permissions() []permissions.Row {
 	var rows []permissions.Row
 	for _, r := range routes() {
-		for i := range s.requirements[r.op] {
-			rows = append(rows, s.requirements[r.op][i].permissionRow(r.op))
+		for _, n := range s.authorizer.Requirements(r.op) {
+			rows = append(rows, permissionRow(&n, r.op))
 		}
 	}
-	rows = append(rows, permissions.Row{API: apiS3, Route: "PreflightRequest", Permission: "none: the response depends on the CORS rules", Resource: scopeNames[scopeBucket]})
+	rows = append(rows, permissions.Row{API: apiS3, Route: "PreflightRequest", Permission: "none: the response depends on the CORS rules", Resource: scopeNames[authz.ScopeBucket]})
 	rows = append(rows, conditionalPermissions...)
 	for _, method := range slices.Sorted(maps.Keys(controlRoutes)) {
 		r := controlRoutes[method]
-		rows = append(rows, permissions.Row{API: "S3 Control", Route: r.op, Permission: controlAction(r), Resource: scopeNames[scopeBucket]})
+		rows = append(rows, permissions.Row{API: "S3 Control", Route: r.op, Permission: controlAction(r), Resource: scopeNames[authz.ScopeBucket]})
 	}
 	for _, op := range sourceOperations {
 		rows = append(rows, permissions.Row{API: "Replication", Route: op, Permission: "replication source", Resource: "its buckets"})
@@ -33,21 +34,21 @@ func (s *Server) Permissions() []permissions.Row {
 	return rows
 }
 
-var scopeNames = map[scope]string{scopeAccount: "own account", scopeBucket: "bucket", scopeObject: "object", scopeKey: "object", scopeCopySource: "copy source"}
+var scopeNames = map[authz.Scope]string{authz.ScopeAccount: "own account", authz.ScopeBucket: "bucket", authz.ScopeObject: "object", authz.ScopeKey: "object", authz.ScopeCopySource: "copy source"}
 
-func (n *requirement) permissionRow(op string) permissions.Row {
-	row := permissions.Row{API: apiS3, Route: op, Permission: n.action, Resource: scopeNames[n.scope], Headers: n.headers}
-	if n.versionAction != "" && n.versionAction != n.action {
-		row.Permission += ", or " + n.versionAction + " with a version ID"
+func permissionRow(n *authz.Requirement, op string) permissions.Row {
+	row := permissions.Row{API: apiS3, Route: op, Permission: n.Action, Resource: scopeNames[n.Scope], Headers: n.Headers}
+	if n.VersionAction != "" && n.VersionAction != n.Action {
+		row.Permission += ", or " + n.VersionAction + " with a version ID"
 	}
-	if n.ownerOnly {
+	if n.OwnerOnly {
 		row.Resource += " in the caller's account"
 	}
 	return row
 }
 
 // conditionalPermissions lists the permissions that depend on more than the request, which
-// operationRequirements cannot express.
+// an authz.Requirement cannot express.
 var conditionalPermissions = []permissions.Row{
 	{API: apiS3, Route: "deletes and retention reductions", Permission: policy.BypassGovernanceRetention, Resource: "object", Headers: []string{headerLockBypass}},
 	{API: apiS3, Route: "CopyObject with tags", Permission: policy.GetObjectTagging + " on the source, " + policy.PutObjectTagging, Resource: "object", Headers: []string{"X-Amz-Tagging-Directive"}},

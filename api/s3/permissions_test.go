@@ -87,7 +87,7 @@ func TestPermissionsCoverAllActions(t *testing.T) {
 func TestPermissionsCoverAllRoutes(t *testing.T) {
 	s := newTestServer(t).server
 	for _, r := range routes() {
-		if r.run != nil && !r.public && len(s.requirements[r.op]) == 0 {
+		if r.run != nil && !r.public && len(s.authorizer.Requirements(r.op)) == 0 {
 			t.Errorf("%s requires no permission; add it to operationRequirements", r.op)
 		}
 	}

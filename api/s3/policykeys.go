@@ -3,63 +3,13 @@ package s3
 import (
 	"cmp"
 	"crypto/tls"
-	"slices"
 	"strconv"
 	"strings"
 
+	"holdfast/api/s3/authz"
 	"holdfast/bucket/tagging"
 	"holdfast/identity/policy"
-	"holdfast/object"
 )
-
-const existingTag = "s3:existingobjecttag/"
-
-// policiesUseObjectTags reports whether an applicable policy has a condition on the object's
-// existing tags.
-func (c *call) policiesUseObjectTags(r *bucketRules) bool {
-	asks := func(p *policy.Policy) bool {
-		return p != nil && slices.ContainsFunc(p.ConditionKeys(), func(k string) bool { return strings.HasPrefix(k, existingTag) })
-	}
-	return asks(r.policy) || slices.ContainsFunc(c.principal.Policies, asks) || slices.ContainsFunc(c.principal.Session, asks)
-}
-
-// conditionInput holds the inputs to condition keys that are not part of the request.
-type conditionInput struct {
-	info  *object.Info // the object, if it was looked up
-	entry *deleteEntry // the DeleteObjects entry being authorized
-}
-
-// conditionKeys returns the values of the condition keys that the policies use and the action
-// supports. info is the object, if it was looked up.
-func (c *call) conditionKeys(req *policy.Request, p *policy.Policies, info *object.Info) map[string][]string {
-	return c.collectConditionKeys(req, p, conditionInput{info: info})
-}
-
-func (c *call) collectConditionKeys(req *policy.Request, p *policy.Policies, input conditionInput) map[string][]string {
-	var keys map[string][]string
-	gather := func(of *policy.Policy) {
-		for _, key := range of.ConditionKeys() {
-			if _, done := keys[key]; done || strings.HasPrefix(key, "s3:") && !policy.SupportsConditionKey(req.Action, key) {
-				continue
-			}
-			if v := c.conditionKey(key, input); len(v) > 0 {
-				if keys == nil {
-					keys = map[string][]string{}
-				}
-				keys[key] = v
-			}
-		}
-	}
-	for _, list := range [][]*policy.Policy{p.Identity, p.Session} {
-		for _, one := range list {
-			gather(one)
-		}
-	}
-	if p.Bucket != nil {
-		gather(p.Bucket)
-	}
-	return keys
-}
 
 // keyHeaders maps condition keys to the request headers that supply their values.
 var keyHeaders = map[string]string{
@@ -74,18 +24,18 @@ var keyHeaders = map[string]string{
 }
 
 // conditionKey returns the values of a condition key, or nil if the request has none.
-func (c *call) conditionKey(key string, input conditionInput) []string {
+func (c *call) conditionKey(key string, input authz.ConditionInput) []string {
 	if values, ok := c.recordedKeys[key]; ok {
 		return values
 	}
 	if header, ok := keyHeaders[key]; ok {
 		return c.r.Header[header]
 	}
-	if tag, ok := strings.CutPrefix(key, existingTag); ok {
-		if input.info == nil {
+	if tag, ok := strings.CutPrefix(key, authz.ExistingTagPrefix); ok {
+		if input.Object == nil {
 			return nil
 		}
-		return findStoredTag(input.info.Tags, tag)
+		return findStoredTag(input.Object.Tags, tag)
 	}
 	if tag, ok := strings.CutPrefix(key, "s3:requestobjecttag/"); ok {
 		return findStoredTag(c.requestTags(), tag)
@@ -103,10 +53,7 @@ func (c *call) conditionKey(key string, input conditionInput) []string {
 		if c.route.op != "DeleteObjects" {
 			return c.r.Header[ifMatch]
 		}
-		if input.entry == nil { // the request header does not apply to the entries
-			return nil
-		}
-		return sliceIfNotEmpty(input.entry.etag)
+		return sliceIfNotEmpty(input.ETag) // the request header does not apply to the entries
 	case "aws:sourceip":
 		return []string{cmp.Or(c.s.sourceIP(c.r), policy.UnknownAddress)}
 	case "aws:securetransport":
@@ -114,9 +61,9 @@ func (c *call) conditionKey(key string, input conditionInput) []string {
 	case "aws:requestedregion":
 		return sliceIfNotEmpty(c.s.cfg.Region)
 	case "s3:versionid":
-		return sliceIfNotEmpty(c.version)
+		return sliceIfNotEmpty(input.Version)
 	case "s3:prefix", "s3:delimiter", "s3:max-keys":
-		return c.queryConditionKey(strings.TrimPrefix(key, "s3:"))
+		return c.queryConditionKey(strings.TrimPrefix(key, "s3:"), input.Prefix)
 	case "s3:authtype", "s3:signatureversion", "s3:signatureage":
 		return c.signatureConditionKey(key)
 	case "s3:tlsversion":
@@ -142,10 +89,11 @@ func sliceIfNotEmpty(v string) []string {
 	return []string{v}
 }
 
-// queryConditionKey returns the value of a condition key that comes from a query parameter.
-func (c *call) queryConditionKey(name string) []string {
-	if name == "prefix" && c.missingKey != "" {
-		return []string{c.missingKey}
+// queryConditionKey returns the value of a condition key that comes from a query parameter. If
+// prefix is set, it replaces the parameter of that name.
+func (c *call) queryConditionKey(name, prefix string) []string {
+	if name == "prefix" && prefix != "" {
+		return []string{prefix}
 	}
 	if !c.query.has(name) {
 		return nil

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/api/s3/authz"
 	"holdfast/identity/access"
 	"holdfast/internal/kind"
 )
@@ -39,7 +40,7 @@ func (c *call) onBodyReceived() error {
 		return err
 	}
 	c.authorizedAt = time.Now()
-	c.cachedBucket, c.objectLookup, c.sourceLookup = nil, objectLookup{}, objectLookup{}
+	c.cachedBucket, c.objectLookup, c.sourceLookup = nil, authz.Lookup{}, authz.Lookup{}
 	return c.authorize()
 }
 

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"holdfast/api/s3/authz"
 	"holdfast/bucket/lock"
 	"holdfast/bucket/notification"
 	"holdfast/bucket/replication"
@@ -248,21 +249,21 @@ func (c *call) authorizeReplicationRule(b *object.BucketInfo, r *replication.Rul
 	req := policy.Request{Principal: c.principal.Principal, Time: c.s.cfg.Now()}
 	keys := slices.Concat([]string{r.Filter.Prefix + "*"}, policy.DeniedKeyCandidates(&req, &p, b.Name, r.Filter.Prefix), policy.DeniedKeyCandidates(&req, &p, r.Destination.BucketName(), r.Filter.Prefix))
 	for _, key := range keys {
-		if err := c.authorizeReplicationKey(b, r, key); err != nil {
+		if err := c.authorizeReplicationKey(r, key); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *call) authorizeReplicationKey(b *object.BucketInfo, r *replication.Rule, key string) error {
+func (c *call) authorizeReplicationKey(r *replication.Rule, key string) error {
 	destination := policy.Resource{Bucket: r.Destination.BucketName(), Key: key, BucketOwner: c.principal.Account.ID}
-	err := c.authorizeKey(requirement{action: policy.GetObjectVersion, scope: scopeKey}, b, key, "")
+	err := c.authorizeKeyAction(policy.GetObjectVersion, authz.ScopeKey, key)
 	if err == nil {
-		err = c.evaluatePolicies(policy.ReplicateObject, destination, nil, false, conditionInput{})
+		err = c.authorizeResource(policy.ReplicateObject, destination, nil, false)
 	}
 	if err == nil && (r.DeleteMarkers == replication.On || r.Legacy) {
-		err = c.evaluatePolicies(policy.ReplicateDelete, destination, nil, false, conditionInput{})
+		err = c.authorizeResource(policy.ReplicateDelete, destination, nil, false)
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"holdfast/api/s3/authz"
 	"holdfast/bucket/replication"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
@@ -46,7 +47,7 @@ func (c *call) recordAuthor(to *object.BucketChange) (err error) {
 		Request:     map[string][]string{},
 	}
 	for _, key := range authorRequestKeys {
-		author.Request[key] = c.conditionKey(key, conditionInput{})
+		author.Request[key] = c.conditionKey(key, authz.ConditionInput{})
 	}
 	to.Documents[settingReplicationAuthor], err = json.Marshal(author)
 	return err
@@ -90,8 +91,10 @@ func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *obj
 			s: s, ctx: ctx, r: &http.Request{Method: get, URL: &url.URL{}}, route: &route{op: "GetObject"},
 			target: target{levelObject, b.Name, i.Key}, cachedBucket: b, principal: who, recordedKeys: r.author.Request,
 		}
-		read := requireRead
-		if c.authorizeObjectInfo(&read, b, r, i.Key, cmp.Or(i.VersionID, "null"), &objectLookup{done: true, info: *i}) != nil {
+		c.objectLookup = authz.Lookup{Done: true, Info: *i}
+		read := c.authzRequest()
+		read.Version = cmp.Or(i.VersionID, "null")
+		if s.authorizer.Authorize(ctx, read).Err != nil {
 			return newAuthorDenial(replication.ReadDenied, policy.GetObjectVersion, "this version")
 		}
 		action, code := policy.ReplicateObject, replication.WriteDenied
@@ -99,7 +102,7 @@ func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *obj
 			action, code = policy.ReplicateDelete, replication.DeleteDenied
 		}
 		replica := policy.Resource{Bucket: destination, Key: i.Key, BucketOwner: who.Account.ID}
-		if c.evaluatePolicies(action, replica, nil, false, conditionInput{}) != nil {
+		if c.authorizeResource(action, replica, nil, false) != nil {
 			return newAuthorDenial(code, action, "this key in the destination bucket")
 		}
 		return nil

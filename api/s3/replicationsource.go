@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/api/s3/authz"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
@@ -68,7 +69,7 @@ func (c *call) sourceDeniedError() error {
 // rejectUserReplica rejects a replica sent with a user's access key, as clusters of release 0.2.0
 // do. It reports the fix to the operators of both clusters.
 func (c *call) rejectUserReplica() error {
-	if allowed := c.checkRequirement(&requirement{action: policy.ReplicateObject, scope: scopeKey}) == nil; allowed && c.s.cfg.Sources != nil {
+	if allowed := c.authorizeKeyAction(policy.ReplicateObject, authz.ScopeKey, c.key) == nil; allowed && c.s.cfg.Sources != nil {
 		c.s.cfg.Sources.RecordRejectedSource(c.ctx, c.bucket, c.identity.AccessKey)
 	}
 	return kind.New(kind.AccessDenied, "Replicas are accepted only from replication sources, but this access key belongs to a user. "+

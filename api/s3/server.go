@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"holdfast/api/s3/authz"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/budget"
 	"holdfast/internal/telemetry"
@@ -21,7 +22,7 @@ type Server struct {
 	router         router
 	verifier       *sigv4.Verifier
 	sourceVerifier *sigv4.Verifier // verifies replication sources; nil if none are allowed
-	requirements   map[string][]requirement
+	authorizer     *authz.Authorizer
 	rules          ruleCache
 	largeBodies    budget.Senders // bodies larger than maxSmallBody or of unknown length
 	failures       failureLogLimiter
@@ -37,10 +38,10 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		cfg:          cfg,
-		router:       newRouter(routes()),
-		requirements: operationRequirements(),
-		failures:     failureLogLimiter{all: map[failureKey]*failureCount{}},
+		cfg:        cfg,
+		router:     newRouter(routes()),
+		authorizer: authz.New(cfg.Logger, cfg.KMSNames, cfg.Now),
+		failures:   failureLogLimiter{all: map[failureKey]*failureCount{}},
 	}
 	s.documents = budget.New(budget.Config{Bytes: documentMemory, MaxWait: documentWaitTimeout, OnContention: func() { s.senders.AbortSlowest(time.Now()) }})
 	s.verifier = sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Regions: []string{cfg.Region}, Now: cfg.Now, QueryV2: s.queryV2()})

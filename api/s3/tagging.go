@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 
+	"holdfast/api/s3/authz"
 	"holdfast/bucket/notification"
 	"holdfast/bucket/tagging"
 	"holdfast/internal/kind"
@@ -11,7 +12,7 @@ import (
 	"holdfast/object"
 )
 
-const headerTagging = "X-Amz-Tagging"
+const headerTagging = authz.HeaderTagging
 
 // getObjectTagging implements GetObjectTagging. A version without tags yields an empty set.
 func (c *call) getObjectTagging() error {

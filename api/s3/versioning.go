@@ -89,13 +89,13 @@ func (c *call) updateObject(r object.UpdateRequest) error {
 		return err
 	}
 	switch at := &c.objectLookup; {
-	case at.err != nil:
-		return at.err
-	case at.done && !at.info.Identity.IsZero():
-		r.VersionID = at.info.Identity.String()
+	case at.Err != nil:
+		return at.Err
+	case at.Done && !at.Info.Identity.IsZero():
+		r.VersionID = at.Info.Identity.String()
 	}
 	i, err := c.s.cfg.Engine.Update(c.ctx, r)
-	if c.objectLookup.done && kind.Is(err, kind.NoSuchVersion) {
+	if c.objectLookup.Done && kind.Is(err, kind.NoSuchVersion) {
 		return errReplaced
 	}
 	if err != nil {

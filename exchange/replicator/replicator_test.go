@@ -22,6 +22,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 
 	"holdfast/api/s3"
+	"holdfast/api/s3/authz"
 	"holdfast/api/storetest"
 	"holdfast/cluster/outbox"
 	"holdfast/exchange/client"
@@ -97,7 +98,7 @@ func (s *site) Deliver(ctx context.Context, target string, events []*metapb.Even
 
 func (s *site) canDecrypt(ctx context.Context, principal, key string) (bool, error) {
 	who, err := s.Access.Principal(ctx, principal)
-	return err == nil && who != nil && s3.CanDecrypt(kms.Names{}, who, key, time.Now()), err
+	return err == nil && who != nil && authz.CanDecrypt(kms.Names{}, who, key, time.Now()), err
 }
 
 func (s *site) checkAuthor(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error {

@@ -17,7 +17,7 @@ func layers() [][]string {
 		{"api/console"},
 		{"api/storetest"},
 		{"api/s3", "api/admin", "api/iam", "api/minioadmin"},
-		{"api/s3/s3xml"},
+		{"api/s3/authz", "api/s3/s3xml"},
 		{"api/s3/checksums"},
 		{"api/accesslog", "api/auditing", "api/intake", "api/permissions"},
 		{"exchange/importer", "exchange/restore", "exchange/bootstrap", "exchange/targets", "rescue"},

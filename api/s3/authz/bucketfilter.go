@@ -1,0 +1,79 @@
+package authz
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"holdfast/identity/policy"
+)
+
+// BucketFilter evaluates the caller's identity and session policies. A caller without
+// s3:ListAllMyBuckets sees the buckets that these policies give access to. This matches MinIO,
+// whose clients start by listing buckets.
+type BucketFilter struct {
+	request  policy.Request
+	policies policy.Policies
+	Denial   error // returned if no bucket is accessible
+}
+
+// fallBackToFilteredList turns an implicit denial of ListBuckets into a filtered listing. In all
+// other cases it returns denial.
+func (e *evaluation) fallBackToFilteredList(denial error) error {
+	if e.Operation != "ListBuckets" || e.Principal.Type == policy.Anonymous || len(e.Principal.Policies) == 0 {
+		return denial
+	}
+	r := e.NewBucketFilter(e.Request, policy.ListAllMyBuckets)
+	r.Denial = denial
+	if policy.Evaluate(&r.request, &r.policies).Effect == policy.ExplicitDeny {
+		return denial
+	}
+	e.decision.Filter = r
+	return nil
+}
+
+// NewBucketFilter prepares the evaluation of action against the caller's identity and session
+// policies.
+func (a *Authorizer) NewBucketFilter(req Request, action string) *BucketFilter {
+	r := &BucketFilter{policies: policy.Policies{Identity: req.Principal.Policies, Session: req.Principal.Session}}
+	r.request = policy.Request{Action: action, Principal: req.Principal.Principal, Time: a.now(), Cache: new(policy.Cache)}
+	r.request.Keys = collectConditionKeys(req.Resolver, action, &r.policies, ConditionInput{})
+	return r
+}
+
+// Includes reports whether ListBuckets should include a bucket. A nil receiver includes every
+// bucket.
+func (r *BucketFilter) Includes(bucket string) bool {
+	return r == nil || policy.IsBucketVisible(&r.request, &r.policies, bucket)
+}
+
+// ListableFolders returns the prefixes that the caller can list, for the console to open. It
+// returns nil if the caller can list the whole bucket.
+func (r *BucketFilter) ListableFolders(bucket string) (all []string) {
+	if r == nil {
+		return nil
+	}
+	q := r.request
+	q.Action, q.Resource = policy.ListBucket, policy.Resource{Bucket: bucket, BucketOwner: q.Principal.Account}
+	lists := func(prefix string) bool {
+		q.Keys = map[string][]string{"s3:prefix": {prefix}}
+		maps.Copy(q.Keys, r.request.Keys)
+		return policy.Evaluate(&q, &r.policies).Allowed()
+	}
+	if lists("") {
+		return nil
+	}
+	for _, a := range policy.ListAccess(&r.request, &r.policies, bucket) {
+		begin, _, _ := strings.Cut(a.Keys, "*")
+		folder := begin[:strings.LastIndexByte(begin, '/')+1]
+		if folder != "" && !slices.Contains(all, folder) && lists(folder) {
+			all = append(all, folder)
+		}
+	}
+	return all
+}
+
+// AllowsAnyBucket reports whether the policies allow the action for at least one bucket name.
+func (r *BucketFilter) AllowsAnyBucket() bool {
+	return policy.IsAllowedOnAnyBucket(&r.request, &r.policies)
+}

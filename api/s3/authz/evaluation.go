@@ -1,0 +1,284 @@
+package authz
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"holdfast/bucket/acl"
+	"holdfast/identity/policy"
+	"holdfast/internal/kind"
+	"holdfast/object"
+)
+
+// evaluation holds the state of one decision. It must stay on the stack, because every request
+// creates one.
+type evaluation struct {
+	*Authorizer
+	Request
+	decision Decision
+}
+
+func (e *evaluation) decide(err error) Decision {
+	e.decision.Err = err
+	return e.decision
+}
+
+func accessDenied() error { return &kind.Error{Kind: kind.AccessDenied, Message: "Access Denied"} }
+
+func (e *evaluation) checkOperation(ctx context.Context) error {
+	list := e.requirements[e.Operation]
+	if e.Principal.Type == policy.Anonymous {
+		if sentence := anonymousDenials[e.Operation]; sentence != "" {
+			return kind.New(kind.AccessDenied, "%s", sentence)
+		}
+		if len(list) == 0 {
+			return accessDenied()
+		}
+	}
+	for i := range list {
+		if n := &list[i]; e.applies(n) {
+			if err := e.checkRequirement(ctx, n); err != nil {
+				if err = e.fallBackToFilteredList(err); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// applies reports whether the request must meet requirement n.
+func (e *evaluation) applies(n *Requirement) bool {
+	present := func(header string) bool { v := e.Header[header]; return len(v) > 0 && v[0] != "" }
+	if n.Headers != nil && !slices.ContainsFunc(n.Headers, present) {
+		return false
+	}
+	switch n.when {
+	case whenComparingContent:
+		return e.Resolver.ComparesContent()
+	case whenGrantingToOthers:
+		return e.Resolver.GrantsToOthers()
+	case whenAnonymousWithoutPolicy:
+		return e.isAnonymousWithoutPolicy()
+	default:
+		return true
+	}
+}
+
+// isAnonymousWithoutPolicy reports whether the caller is anonymous and the bucket has no policy. In
+// that case only the bucket ACL can allow a delete, so DeleteObjects can be denied without reading
+// its body.
+func (e *evaluation) isAnonymousWithoutPolicy() bool {
+	if e.Principal.Type != policy.Anonymous {
+		return false
+	}
+	b, err := e.Resolver.Bucket()
+	return err != nil || b.Policy == nil
+}
+
+// checkRequirement returns nil if the caller meets requirement n.
+func (e *evaluation) checkRequirement(ctx context.Context, n *Requirement) error {
+	switch n.Scope {
+	case ScopeAccount:
+		return e.evaluatePolicies(ctx, n.Action, policy.Resource{Bucket: e.Bucket}, nil, false, ConditionInput{})
+	case ScopeCopySource:
+		return e.checkCopySource(ctx, n)
+	}
+	b, err := e.Resolver.Bucket()
+	if err != nil {
+		return err
+	}
+	if n.Scope == ScopeObject {
+		return e.checkObject(ctx, n, &b, e.Key, ConditionInput{Version: e.Version}, e.Object)
+	}
+	return e.checkKey(ctx, n, &b, e.Key, ConditionInput{Version: e.Version})
+}
+
+// checkKey authorizes an action on a bucket or on a key in it. It uses the bucket's ACL, not the
+// ACL of an object.
+func (e *evaluation) checkKey(ctx context.Context, n *Requirement, b *Bucket, key string, input ConditionInput) error {
+	action, grant := n.Action, n.grant
+	if input.Version != "" && n.VersionAction != "" {
+		action = n.VersionAction
+		if n.Scope == ScopeKey {
+			grant = "" // WRITE permission does not allow deleting specific versions
+		}
+	}
+	res := policy.Resource{Bucket: b.Name, BucketOwner: b.Account}
+	if n.Scope == ScopeKey {
+		res.Key = key
+	}
+	granted := e.aclAllows(b, b.ACL, grant)
+	if granted && n.Action == policy.DeleteObject && key != "" {
+		granted = e.ownsObject(b, key)
+	}
+	err := e.evaluatePolicies(ctx, action, res, b, granted, input)
+	if err == nil && n.OwnerOnly && e.Principal.Account.Canonical != b.Owner {
+		err = kind.New(kind.MethodNotAllowed, "The specified method is not allowed against this resource.")
+		return kind.WithDetails(err, "ResourceType", "BUCKETPOLICY")
+	}
+	return err
+}
+
+// checkObject authorizes an action on an existing object. If ACLs are enabled, the object and the
+// bucket may belong to different accounts. A missing object is reported only to callers who can
+// list the bucket.
+func (e *evaluation) checkObject(ctx context.Context, n *Requirement, b *Bucket, key string, input ConditionInput, lookup *Lookup) error {
+	if !lookup.Done && (b.ACLsEnabled || e.policiesUseObjectTags(b)) {
+		lookup.Load(e.Resolver, b.Name, key, input.Version)
+		if lookup.Err != nil && !IsObjectMissing(lookup.Err) {
+			return lookup.Err
+		}
+	}
+	err := e.checkObjectInfo(ctx, n, b, key, input, lookup)
+	if err != nil && lookup.Err != nil && e.checkNotFound(ctx, b, key) == nil {
+		e.decision.Missing = &lookup.Info
+		return lookup.Err
+	}
+	return err
+}
+
+// checkObjectInfo authorizes an action on an object, using the metadata in lookup if there is any.
+func (e *evaluation) checkObjectInfo(ctx context.Context, n *Requirement, b *Bucket, key string, input ConditionInput, lookup *Lookup) error {
+	action := n.Action
+	if input.Version != "" && n.VersionAction != "" {
+		action = n.VersionAction
+	}
+	res := policy.Resource{Bucket: b.Name, Key: key, BucketOwner: b.Account}
+	granted := false
+	if lookup.Done && lookup.Err == nil {
+		info := &lookup.Info
+		input.Object = info
+		// The bucket owner controls the actions that ACLs cannot grant (tags and locks), regardless
+		// of who owns the object.
+		if b.ACLsEnabled && n.grant != "" {
+			if info.Owner != "" && info.Owner != b.Owner {
+				res.ObjectOwner = e.Resolver.AccountID(info.Owner)
+			}
+			granted = e.aclAllows(b, e.Resolver.ObjectACL(b.Owner, info), n.grant)
+		}
+	}
+	return e.evaluatePolicies(ctx, action, res, b, granted, input)
+}
+
+// checkCopySource authorizes reading the source of a copy, and copying its tags.
+func (e *evaluation) checkCopySource(ctx context.Context, n *Requirement) error {
+	src, err := e.Resolver.CopySource()
+	if err != nil {
+		return err
+	}
+	input := ConditionInput{Version: src.Version}
+	if err := e.checkObject(ctx, n, &src.Bucket, src.Key, input, e.Source); err != nil {
+		return err
+	}
+	if err := e.checkSourceMasterKey(&src); err != nil || !e.CopiesTags {
+		return err
+	}
+	read, set := requireSourceTags, requireTagging
+	if err = e.checkObject(ctx, &read, &src.Bucket, src.Key, input, e.Source); err == nil {
+		err = e.checkRequirement(ctx, &set)
+	}
+	if err == nil || e.statSource(&src).Tags == "" { // a source without tags needs no tagging permissions
+		return nil
+	}
+	return err
+}
+
+// statSource returns the metadata of the copy source, or a zero Info if it does not exist.
+func (e *evaluation) statSource(src *CopySource) *object.Info {
+	e.Source.Load(e.Resolver, src.Bucket.Name, src.Key, src.Version)
+	return &e.Source.Info
+}
+
+// checkNotFound returns nil if the caller gets NoSuchKey instead of AccessDenied for a missing key.
+// This requires s3:ListBucket, evaluated with the key as s3:prefix.
+func (e *evaluation) checkNotFound(ctx context.Context, b *Bucket, key string) error {
+	list := requireList
+	return e.checkKey(ctx, &list, b, "", ConditionInput{Prefix: key})
+}
+
+// aclAllows reports whether ACL l grants permission p to the caller's account.
+func (e *evaluation) aclAllows(b *Bucket, l *acl.List, p acl.Permission) bool {
+	return p != "" && b.ACLsEnabled && l.Allows(e.Principal.CanonicalID, p, b.Block.IgnorePublicACLs)
+}
+
+// ownsObject reports whether the object belongs to the caller's account or does not exist. As on
+// AWS, WRITE permission in the bucket ACL allows deleting only such objects. It is always true for
+// the bucket owner. For other callers, it records the object in e.Object.
+func (e *evaluation) ownsObject(b *Bucket, key string) bool {
+	caller := cmp.Or(e.Principal.CanonicalID, acl.AnonymousID)
+	if caller == b.Owner {
+		return true
+	}
+	i, err := e.Resolver.Stat(b.Name, key, "")
+	if err != nil && !IsObjectMissing(err) {
+		return false
+	}
+	*e.Object = Lookup{Done: true, Info: i, Err: err}
+	return err != nil || i.Owner == caller
+}
+
+// evaluatePolicies returns AccessDenied unless the policies or an ACL grant allow action on res. b
+// is nil if the action does not involve an existing bucket.
+func (e *evaluation) evaluatePolicies(ctx context.Context, action string, res policy.Resource, b *Bucket, granted bool, input ConditionInput) error {
+	p := policy.Policies{Identity: e.Principal.Policies, Session: e.Principal.Session, ACL: granted}
+	if b != nil {
+		p.Bucket, p.RestrictPublicBuckets, p.RootAccessRemoved = b.Policy, b.Block.RestrictPublicBuckets, b.BindsRoot
+	}
+	req := policy.Request{Action: action, Resource: res, Principal: e.Principal.Principal, Time: e.Resolver.Time(), Cache: e.Cache}
+	req.Keys = collectConditionKeys(e.Resolver, action, &p, input)
+	d := policy.Evaluate(&req, &p)
+	if d.Allowed() {
+		e.decision.ByACL = e.decision.ByACL || d.By == policy.ByACL
+		return nil
+	}
+	e.logger.LogAttrs(ctx, slog.LevelDebug, "denied", slog.String("action", action), slog.String("resource", res.String()),
+		slog.String("principal", e.Principal.ARN), slog.String("effect", d.Effect.String()), slog.String("by", d.By), slog.String("sid", d.Sid))
+	if e.Principal.Type == policy.Anonymous || e.Principal.Account.ID != res.BucketOwner {
+		return accessDenied()
+	}
+	return kind.New(kind.AccessDenied, "User: %s is not authorized to perform: %s on resource: %q %s", e.Principal.ARN, action, res.String(), d.Reason(action))
+}
+
+// ExistingTagPrefix is the prefix of the condition keys for the tags of an existing object.
+const ExistingTagPrefix = "s3:existingobjecttag/"
+
+// policiesUseObjectTags reports whether an applicable policy has a condition on the object's
+// existing tags.
+func (e *evaluation) policiesUseObjectTags(b *Bucket) bool {
+	usesTags := func(p *policy.Policy) bool {
+		return p != nil && slices.ContainsFunc(p.ConditionKeys(), func(k string) bool { return strings.HasPrefix(k, ExistingTagPrefix) })
+	}
+	return usesTags(b.Policy) || slices.ContainsFunc(e.Principal.Policies, usesTags) || slices.ContainsFunc(e.Principal.Session, usesTags)
+}
+
+// collectConditionKeys returns the values of the condition keys that the policies use and the
+// action supports.
+func collectConditionKeys(r Resolver, action string, p *policy.Policies, input ConditionInput) map[string][]string {
+	var keys map[string][]string
+	gather := func(of *policy.Policy) {
+		for _, key := range of.ConditionKeys() {
+			if _, done := keys[key]; done || strings.HasPrefix(key, "s3:") && !policy.SupportsConditionKey(action, key) {
+				continue
+			}
+			if v := r.ConditionKey(key, input); len(v) > 0 {
+				if keys == nil {
+					keys = map[string][]string{}
+				}
+				keys[key] = v
+			}
+		}
+	}
+	for _, list := range [][]*policy.Policy{p.Identity, p.Session} {
+		for _, one := range list {
+			gather(one)
+		}
+	}
+	if p.Bucket != nil {
+		gather(p.Bucket)
+	}
+	return keys
+}
