@@ -41,12 +41,13 @@ type Gossip interface {
 type DirectoryConfig struct {
 	// Self describes this node as it is advertised to other nodes.
 	Self gossip.Node
-	// Routes is the routing table that the Directory maintains. Local drives are added directly,
-	// and other drives are created with Remote.
+	// Routes is the routing table that the Directory maintains. Local drives are added to it
+	// directly. For each drive on another node, the Directory adds a client created by the Remote
+	// function.
 	Routes *client.Drives
 	// Gossip is nil in single-process mode, where Poll and Remote are not used.
 	Gossip Gossip
-	// Poll fetches the status of the node at address and of its drives.
+	// Poll fetches the status of the node at the given address, including its drives.
 	Poll func(ctx context.Context, address string) (client.Report, error)
 	// Remote returns a client for a drive on the node at address.
 	Remote func(address string, drive id.Drive) RemoteDrive
@@ -56,15 +57,15 @@ type DirectoryConfig struct {
 }
 
 const (
-	// watchInterval is the time between reads of the layout, and so the longest delay for a node
-	// that missed a change notification. Each read costs one round of Raft heartbeats.
+	// watchInterval is the time between reads of the layout. It limits how long a node that missed
+	// a change notification uses a stale layout. Each read costs one round of Raft heartbeats.
 	watchInterval = 5 * time.Second
 	// pollInterval is the time between polls of a node. It is longer in clusters of more than 100
 	// nodes; see maxPollsPerSecond.
 	pollInterval = 2 * time.Second
-	// pollTimeout is the timeout for one poll. It is halved if gossip has declared the node dead. A
-	// hung node is therefore marked dead 0.5 s after gossip reports it, or otherwise after two
-	// failed polls, which take 2.5 s.
+	// pollTimeout is the timeout for one poll. It is halved if gossip has declared the node dead,
+	// so a hung node is marked dead 0.5 s after that report. Without a report from gossip,
+	// detection takes two failed polls, or 2.5 s.
 	pollTimeout = time.Second
 	// pollRetryDelay is the delay before a failed poll is retried.
 	pollRetryDelay = 500 * time.Millisecond
@@ -73,7 +74,8 @@ const (
 	deadPollInterval = 10 * time.Second
 	// maxConcurrentPolls is the maximum number of nodes polled concurrently.
 	maxConcurrentPolls = 32
-	// maxPollsPerSecond limits the cost of polling in a large cluster.
+	// maxPollsPerSecond is the maximum rate at which this node polls others. It limits the cost of
+	// polling in a large cluster.
 	maxPollsPerSecond = 50
 	// maxDrivesPerNode is the maximum number of drives accepted from one poll response.
 	maxDrivesPerNode = 1024
@@ -131,7 +133,7 @@ type snapshot struct {
 // clockSample pairs a reading of another node's clock with the local time at which it was received.
 type clockSample struct{ remoteTime, localTime time.Time }
 
-// localCandidate is a placement candidate that belongs to this process.
+// localCandidate is a local drive that is a candidate for shard placement.
 type localCandidate struct {
 	drive   node.Drive
 	index   int
@@ -177,7 +179,7 @@ func (d *Directory) View() *View { return d.latest.Load().view }
 // space of drives.
 func (d *Directory) Changed() <-chan struct{} { return d.latest.Load().changed }
 
-// NodeOf returns the address of the remote node that has the drive.
+// NodeAddress returns the address of the remote node to which the drive is attached.
 func (d *Directory) NodeOf(drive id.Drive) (address string, ok bool) {
 	address, ok = d.latest.Load().address[drive]
 	return address, ok
@@ -196,7 +198,8 @@ func (d *Directory) Clocks() []time.Time {
 	return all
 }
 
-// remoteOwner returns the live remote node that reports the drive, if there is one.
+// remoteOwner returns the ID of the live remote node that reports having the drive, if there is
+// one.
 func (d *Directory) remoteOwner(drive id.Drive) (id.Node, bool) {
 	n, ok := d.latest.Load().remoteOwner[drive]
 	return n, ok

@@ -32,8 +32,8 @@ const (
 	DriveRetired
 )
 
-// String returns the name used in the documentation. JSON and the layout use different names; see
-// storedStates.
+// String returns the name of the state as used in the documentation. JSON output and the layout use
+// different names; see storedStates.
 func (s DriveState) String() string {
 	return [...]string{"unknown", "active", "full", "down", "draining", "lost", "retired"}[s]
 }
@@ -63,8 +63,8 @@ type DriveTransition struct {
 	When string
 }
 
-// DriveTransitions returns all valid drive state transitions. A test keeps the table in
-// docs/cluster.md identical.
+// DriveTransitions returns all valid drive state transitions. A test checks that the table in
+// docs/cluster.md matches this list.
 func DriveTransitions() []DriveTransition {
 	return []DriveTransition{
 		{[]DriveState{DriveUnknown}, DriveActive, "its node registers it"},
@@ -84,8 +84,8 @@ func DriveTransitions() []DriveTransition {
 	}
 }
 
-// CheckDriveTransition returns an error unless DriveTransitions allows the stored state to change
-// from one value to the other. Writing the same state again is always allowed.
+// CheckDriveTransition returns an error unless DriveTransitions allows the given change of a
+// drive's stored state. Writing the same state again is always allowed.
 func CheckDriveTransition(from, to metapb.Drive_State) error {
 	for _, c := range DriveTransitions() {
 		leads := func(s DriveState) bool { return slices.Contains(s.storedStates(), from) }

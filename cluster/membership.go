@@ -34,7 +34,8 @@ type Membership struct {
 	Cluster id.Cluster
 	// Node is the local node. It is zero in single-process mode, where only drives are registered.
 	Node gossip.Node
-	// Directory is used to detect drives that other nodes report. It is nil in single-process mode.
+	// Directory is used to detect local drives that are also in use on another node. It is nil in
+	// single-process mode.
 	Directory *Directory
 	// Scheme is the erasure scheme for a new cluster. An existing cluster keeps its scheme.
 	Scheme erasure.Scheme
@@ -59,8 +60,8 @@ type JoinResult struct {
 const maxJoinAttempts = 5
 
 // Join registers this node and any of its drives that are new or were moved here. On the first
-// start it also creates the cluster record. A drive whose path is now used by another drive is
-// marked as lost, whereas a drive that is merely absent may return. Join is idempotent.
+// start it also creates the cluster record. A missing drive is marked as lost if another drive now
+// uses its path. Otherwise its state is unchanged, because it may return. Join is idempotent.
 func (m Membership) Join(ctx context.Context) (JoinResult, error) {
 	scheme, err := m.ensureClusterRecord(ctx)
 	if err != nil {
@@ -136,8 +137,9 @@ func (m Membership) registerNode(ctx context.Context, st *JoinResult, nodes []*m
 	return m.apply(ctx, st, &metapb.Command{Op: &metapb.Command_PutNode{PutNode: want}})
 }
 
-// removeStaleFrontNodes deletes the records left by earlier runs of this front node. A front node
-// has no drive on which to persist its ID, so the records are matched by address.
+// removeStaleFrontNodes deletes the node records left by earlier runs of this front node. A front
+// node has no drive on which to store its ID and gets a new one on every start, so the old records
+// are identified by address.
 func (m Membership) removeStaleFrontNodes(ctx context.Context, st *JoinResult, nodes []*metapb.Node) error {
 	for _, old := range nodes {
 		if m.Node.Storage || old.Storage || old.Removed || old.PeerAddress != m.Node.PeerAddress || string(old.Id) == string(m.Node.ID[:]) {
@@ -155,8 +157,8 @@ func RemoveFrontNodeCommand(node []byte) *metapb.Command {
 	return &metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: node}, Forget: true}}}
 }
 
-// Leave removes a stopping front node from the layout so that other nodes do not wait for it. It
-// does nothing on a storage node.
+// Leave removes this node from the layout if it is a front node, so that other nodes do not wait
+// for it after it shuts down. It does nothing on a storage node.
 func (m Membership) Leave(ctx context.Context) error {
 	if m.Node.Storage || m.Node.ID == (id.Node{}) {
 		return nil
@@ -199,8 +201,8 @@ func (m Membership) registerDrive(ctx context.Context, st *JoinResult, s node.St
 	return removed, m.apply(ctx, st, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: want}})
 }
 
-// classifyMissingDrives adds drives that are in the layout but not present locally to st.Absent or
-// st.Lost, and marks replaced drives as lost.
+// classifyMissingDrives finds the drives that are in the layout but not present locally, and adds
+// them to result.Absent or result.Lost. It marks drives that were replaced as lost in the layout.
 func (m Membership) classifyMissingDrives(ctx context.Context, st *JoinResult, known map[id.Drive]*metapb.Drive, present map[id.Drive]bool, usedPaths map[string]bool) error {
 	for drive, old := range known {
 		if present[drive] || old.State == metapb.Drive_RETIRED {
@@ -233,7 +235,7 @@ func (m Membership) setState(ctx context.Context, st *JoinResult, drive id.Drive
 		Drive: &metapb.Drive{Id: drive[:], State: state}, StateOnly: true, IfState: []metapb.Drive_State{from}}}})
 }
 
-// apply executes cmd in the system group and records the resulting layout version in st.
+// apply executes cmd in the system group and records the new layout version in result.Version.
 func (m Membership) apply(ctx context.Context, st *JoinResult, cmd *metapb.Command) error {
 	cmd.NowMs = m.Now().UnixMilli()
 	done, err := m.Metadata.Apply(ctx, meta.SystemGroup, cmd)

@@ -39,9 +39,10 @@ func (p Placer) Place(data id.Data, n int) (chosen, spares []id.Drive) {
 	return placement.Choose(candidates, data, n, 0) // all drives are on one node
 }
 
-// Full reports whether any drive has only its reserved space left. Shards can go to other drives,
-// but metadata replicas cannot, so inline data would use up the reserve. Badger writes through a
-// memory mapping and crashes if the file system fills up completely.
+// Full reports whether any drive has only its reserved space left. New shards can be placed on
+// other drives, but metadata is always written to the drives that hold the group's replicas, so
+// inline objects would use up the reserve. That must be avoided because Badger writes through a
+// memory mapping and crashes if the file system fills up.
 func (p Placer) Full() bool {
 	if p.Directory != nil {
 		s := p.Directory.latest.Load()

@@ -95,14 +95,15 @@ func (s *directoryState) run(ctx context.Context, metadata Metadata) {
 	}
 }
 
-// interval returns the time between polls of a node, which grows with the number of nodes.
+// currentPollInterval returns the time between polls of a node, which grows with the number of
+// nodes.
 func (s *directoryState) interval() time.Duration {
 	return max(pollInterval, time.Duration(len(s.nodes))*time.Second/maxPollsPerSecond)
 }
 
-// pollNodes polls every storage node that is due and has no poll in flight. A node that gossip has
-// just declared dead is polled immediately. Gossip alone is not trusted, because only its packets
-// may be getting lost.
+// pollNodes polls every storage node that is due and has no poll in flight. If gossip has just
+// declared a node dead, that node is polled immediately for confirmation, because the network may
+// be dropping only gossip packets.
 func (s *directoryState) pollNodes(ctx context.Context) {
 	now := s.d.cfg.Now()
 	targets := s.pollTargets()
@@ -151,7 +152,7 @@ type pollTarget struct {
 }
 
 // pollTargets returns the storage nodes known from gossip or the layout. It excludes nodes that
-// recently announced their shutdown, which may still respond but must not be used.
+// recently announced their shutdown. Such nodes may still respond, but must not be used.
 func (s *directoryState) pollTargets() map[id.Node]pollTarget {
 	all := map[id.Node]pollTarget{}
 	if s.d.cfg.Poll == nil { // single-process mode; the layout may still list former nodes
@@ -177,8 +178,9 @@ func (s *directoryState) pollTargets() map[id.Node]pollTarget {
 	return all
 }
 
-// dropReplacedNodes removes targets whose address now belongs to another node. A wiped node
-// restarts with a new ID, and its responses must not be attributed to the old one.
+// dropReplacedNodes removes the poll targets whose address now belongs to another node. A node
+// whose drives were wiped restarts with a new ID, and its responses must not be attributed to its
+// old ID.
 func (s *directoryState) dropReplacedNodes(all map[id.Node]pollTarget) {
 	now, here := map[string]bool{}, s.d.cfg.Self.PeerAddress
 	for _, t := range all {
@@ -231,12 +233,14 @@ func (s *directoryState) handlePollResult(result pollResult) {
 		p.confirmingDeath = false
 	} else {
 		p.polling = false
-		// Nodes are polled on every tick, or less often if both the poll and gossip failed.
+		// Poll again on the next tick, unless the poll failed and gossip also considers the node
+		// dead.
 		if p.nextPoll = now; result.err != nil && !p.gossipAlive {
 			p.nextPoll = now.Add(deadPollInterval)
 		}
 	}
-	// stale result: the node moved or recovered during the poll
+	// Ignore a stale result: the node was removed, changed its address or recovered during the
+	// poll.
 	if p.removed || p.address != result.address || result.err != nil && result.urgent && p.gossipAlive {
 		return
 	}
@@ -278,7 +282,7 @@ func sameDrives(a, b []node.Status) bool {
 }
 
 // watchLayout reads the layout every watchInterval and after each change notification, and sends it
-// to layouts.
+// on the layouts channel.
 func (d *Directory) watchLayout(ctx context.Context, metadata Metadata, layouts chan<- *metapb.ClusterLayout) {
 	var known uint64
 	timer := time.NewTimer(0)

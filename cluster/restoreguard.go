@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// startsCollection holds one document per drive, containing the token of the drive's last
-	// start.
+	// startsCollection is the document collection that holds the most recently recorded start token
+	// of each drive.
 	startsCollection = "drive-starts"
 	// startFile is the file in each data directory that stores the drive's copy of the token.
 	startFile       = "start.json"
@@ -42,8 +42,8 @@ type RestoreGuard struct {
 	FS       vfs.FS
 	Rand     io.Reader
 	Logger   *slog.Logger
-	// GracePeriod is how long a mismatch is treated as temporary. Revived metadata may accept nodes
-	// before ResetStartTokens has been called.
+	// GracePeriod is how long a token mismatch is treated as a temporary error. After a forced
+	// quorum recovery, nodes may reach the system group before ResetStartTokens has been called.
 	GracePeriod time.Duration
 
 	firstMismatch time.Time         // when a mismatch was first detected
@@ -51,12 +51,13 @@ type RestoreGuard struct {
 	driveByPath   map[string]id.Drive
 }
 
-// tokenResetDocument names the document written by ResetStartTokens. Tokens with an older revision
-// are not checked. The name cannot collide with a drive ID.
+// tokenResetDocument is the name of the document that ResetStartTokens writes. Tokens recorded
+// before this document are not checked. The name cannot collide with a drive ID.
 const tokenResetDocument = "forgiven"
 
-// ResetStartTokens allows every drive to start once even if it is newer than the metadata. It is
-// needed after a forced quorum recovery, which may lose recent tokens.
+// ResetStartTokens disables the token check for the next start of every drive. It is needed after a
+// forced quorum recovery, which may lose recently recorded tokens and so make drives appear newer
+// than the metadata.
 func ResetStartTokens(ctx context.Context, m Metadata) error {
 	_, err := documents.ApplyChanges(ctx, m, &metapb.DocumentChange{Collection: startsCollection, Name: tokenResetDocument, Value: []byte("by revive")})
 	return err
@@ -74,14 +75,15 @@ type startTokens struct {
 // maxPendingTokens is the maximum number of unconfirmed tokens kept in startFile.
 const maxPendingTokens = 100
 
-// matches reports whether the token recorded in the system group is valid for this drive. Any token
-// matches if there are no stored tokens, because the file was lost or the drive was written by an
-// older release.
+// matches reports whether the token recorded in the system group is valid for this drive. If s is
+// empty, any token matches. That happens if the start file was lost or the drive was last used by
+// an older release.
 func (s *startTokens) matches(token string) bool {
 	return s.Last == "" && len(s.Next) == 0 || token == s.Last || slices.Contains(s.Next, token)
 }
 
-// confirm returns the file content to store after a matching token was found in the system group.
+// confirm returns the new content of the start file, given the token recorded in the system group.
+// That token becomes Last, and older tokens are dropped.
 func (s *startTokens) confirm(token string) startTokens {
 	next := s.Next
 	if i := slices.Index(next, token); i >= 0 {
@@ -102,7 +104,7 @@ func (e *MixedBackupsError) Error() string {
 
 // Verify checks the tokens on this node's drives against the system group and generates new ones.
 // It may be retried after an error. On a mismatch it changes nothing and returns a
-// *MixedBackupsError, which has kind Unavailable until GracePeriod has passed.
+// *MixedBackupsError. Until GracePeriod has passed, that error is wrapped as kind.Unavailable.
 func (c *RestoreGuard) Verify(ctx context.Context, drives []node.Status) error {
 	known, err := c.loadRecordedTokens(ctx)
 	if err != nil {

@@ -92,7 +92,7 @@ func (s *directoryState) nodeViews() []NodeView {
 			continue
 		case !known:
 			n = nodeViewFromGossip(m.Node)
-		case m.Alive: // a live node's own addresses are the most current
+		case m.Alive: // a live node advertises more recent addresses than the layout has
 			n.PeerAddress, n.S3Address = m.PeerAddress, m.S3Address
 			n.Program.Version, n.Program.Levels = m.Version, m.Levels
 		}
@@ -217,7 +217,7 @@ func (s *directoryState) driveViews(nodes map[id.Node]*NodeView, claims map[id.D
 		if c, ok := claims[name]; ok {
 			v.Node, v.Status, v.Local = c.node, c.status, c.local != nil
 			v.Alive = !c.status.Out && nodes[c.node] != nil && nodes[c.node].Alive
-		} else { // its node started without it, so the earlier failure reason is stale
+		} else { // the node started without this drive, so any earlier failure reason is stale
 			v.Status.Out, v.Status.ReadOnly, v.Status.Reason = false, false, ""
 		}
 		if n := nodes[v.Node]; n != nil {
@@ -267,7 +267,8 @@ func (s *directoryState) setAddresses(next *snapshot, nodes map[id.Node]*NodeVie
 	for i := range next.view.Nodes {
 		n := &next.view.Nodes[i]
 		removed := n.State == metapb.Node_GONE
-		// a removed node may hold the last replica of a group
+		// Keep a removed node as a peer while it is still needed, because it may hold the last
+		// replica of a group.
 		if n.Storage && !n.Local && n.PeerAddress != "" && (!removed || next.view.StillNeeded(n)) {
 			next.peers = append(next.peers, wire.Node{ID: n.ID, Address: n.PeerAddress, Alive: n.Alive, Removed: removed})
 		}

@@ -18,8 +18,8 @@ type View struct {
 	// Version is the layout version, which is the log index of the last command that changed the
 	// layout.
 	Version uint64
-	// Level is the cluster's active protocol level. It is 0 while unknown, in which case no feature
-	// may be used that an older node would misinterpret.
+	// Level is the cluster's active protocol level, or 0 if it is not known yet. While it is 0,
+	// callers must avoid features that older nodes do not understand.
 	Level    release.Level
 	Cluster  id.Cluster
 	Scheme   erasure.Scheme

@@ -32,8 +32,8 @@ const (
 	// all buffered lines.
 	maxObjectBytes   = 4 << 20
 	maxBufferedBytes = 32 << 20
-	// maxChunkSize is the most memory that a batch allocates at a time, unless a single line is
-	// longer.
+	// maxChunkSize is the maximum size of one chunk of a batch, in bytes. A longer line gets a
+	// chunk of its own.
 	maxChunkSize = 64 << 10
 	// maxAge is how long a batch is retried before it is dropped.
 	maxAge = 24 * time.Hour
@@ -54,14 +54,17 @@ type Batch struct {
 	Owner  string // canonical ID of the source bucket's owner
 	Config *logging.Config
 	Day    time.Time // UTC date of the requests
-	// Key is the object key, which the store callback sets. A retry must reuse it, because the
-	// previous attempt may have succeeded.
+	// Key is the name of the log object. The callback passed to Run sets it on the first attempt.
+	// Retries must use the same key, because an attempt that returned an error may still have
+	// stored the object.
 	Key string
 
 	batchKey
-	chunks       [][]byte // chunked, because growing one buffer would block requests during the copy
-	size         int      // total bytes in chunks
-	count        uint64   // number of lines
+	// chunks holds the lines. A single buffer would have to be copied as it grows, which would
+	// block requests.
+	chunks       [][]byte
+	size         int    // total bytes in chunks
+	count        uint64 // number of lines
 	created, due time.Time
 }
 
@@ -287,7 +290,7 @@ func (l *Log) takeDueBatches(until time.Time) (list []*Batch) {
 		if l.open[b.batchKey] == b {
 			delete(l.open, b.batchKey)
 		}
-		b.due = time.Now().Add(retryInterval) // applies if this attempt fails
+		b.due = time.Now().Add(retryInterval) // retry time, in case this attempt fails
 		list = append(list, b)
 	}
 	return list

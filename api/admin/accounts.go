@@ -71,9 +71,9 @@ func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, accou
 			auditing.EntryFromContext(ctx).NewAccessKey = createdKey(key, err)
 			return NewAccount{toAccount(a), key.AccessKey, key.SecretKey}, err
 		})),
-		// The export is meant for import into another cluster and contains all current secret keys.
-		// Root can always create keys for any user, but this is the only call that reveals existing
-		// secrets.
+		// The export contains all current secret keys, for import into another cluster. This is the
+		// only call that reveals existing secret keys. Other calls only let the root user create
+		// new ones.
 		"POST accounts/export": withSecretResponse(mutatingCall([]string{"to"}, func(ctx context.Context, q url.Values) (any, error) {
 			to, err := base64.RawURLEncoding.DecodeString(q.Get("to"))
 			if err != nil {

@@ -26,7 +26,7 @@ const (
 	// secret, or the credentials and certificates of an import source.
 	maxBody = 256 << 10
 	// bodyMemory limits the total memory for request bodies, in bytes. bodyMemoryTimeout is how
-	// long a request waits for its share.
+	// long a request waits for memory to become available.
 	bodyMemory        = 8 << 20
 	bodyMemoryTimeout = 10 * time.Second
 	// maxQuery is the maximum length of the query string in bytes, enough for a path and a name.
@@ -40,45 +40,47 @@ const (
 type Config struct {
 	// Credentials looks up the secret for an access key. Required.
 	Credentials sigv4.Lookup
-	// IsOperator reports whether an access key may use this API. Other correctly signed requests
-	// get an error that explains the restriction. If nil, every key known to Credentials is
-	// allowed.
+	// IsOperator reports whether an access key may use this API. Requests signed with any other
+	// valid key get an error that explains the restriction. If nil, every key known to Credentials
+	// is allowed.
 	IsOperator func(accessKey string) bool
 	// Region is the signing region. The default is us-east-1.
 	Region string
 	// Operator executes the cluster operations. It is required unless the server offers only the
 	// Revival calls.
 	Operator Operator
-	// Revival recovers metadata groups that have lost their quorum. If nil, those calls are
+	// Revival recovers metadata groups that have lost their quorum. If nil, the recovery calls are
 	// disabled.
 	Revival Revival
-	// Lost finds unreadable object versions. If nil, those calls are disabled.
+	// Lost finds unreadable object versions. If nil, the calls for lost versions are disabled.
 	Lost Lost
-	// Activity reports client activity in the last hour. If nil, that call is disabled.
+	// Activity reports client activity in the last hour. If nil, the activity call is disabled.
 	Activity Activity
-	// Accounts manages the cluster's accounts. If nil, those calls are disabled.
+	// Accounts manages the cluster's accounts. If nil, the account calls are disabled.
 	Accounts Accounts
 	// Buckets gives access to the buckets of all accounts. It is required if Accounts is set. If
 	// nil, the bucket calls are disabled.
 	Buckets Buckets
-	// Growth provides the storage usage history. If nil, that call is disabled.
+	// Growth provides the storage usage history. If nil, the usage/days call is disabled.
 	Growth Growth
-	// ListBucketUsers lists the principals that can access a bucket. If nil, that call is disabled.
+	// ListBucketUsers lists the principals that can access a bucket. If nil, the buckets/access
+	// call is disabled.
 	ListBucketUsers func(ctx context.Context, bucket string) (permissions.BucketUsers, error)
-	// MasterKeys manages the keys of the built-in KMS. If nil, those calls are disabled.
+	// MasterKeys manages the keys of the built-in KMS. If nil, the master key calls are disabled.
 	MasterKeys MasterKeys
-	// Secrets rotates the cluster secret. If nil, those calls are disabled.
+	// Secrets rotates the cluster secret. If nil, the secret rotation calls are disabled.
 	Secrets Secrets
 	// Tokens verifies identity provider tokens. If nil, the oidc/test call is disabled.
 	Tokens Tokens
-	// Imports copies buckets from other stores. If nil, those calls are disabled.
+	// Imports copies buckets from other stores. If nil, the import calls are disabled.
 	Imports Imports
-	// Targets manages event targets. If nil, those calls are disabled.
+	// Targets manages event targets. If nil, the target calls are disabled.
 	Targets Targets
-	// Replication scans buckets for objects to replicate. If nil, those calls are disabled.
+	// Replication reports the progress of bucket replication. If nil, the replication progress
+	// calls are disabled.
 	Replication Replication
 	// Sources manages the clusters that may replicate to this cluster. It requires Buckets. If nil,
-	// those calls are disabled.
+	// the replication/sources calls are disabled.
 	Sources Sources
 	// IsSecure reports whether a request arrived over TLS, which is required for requests that
 	// contain secrets. The default checks the connection.
@@ -86,9 +88,10 @@ type Config struct {
 	// CanSendSecrets reports whether the response to a request may contain a new secret key. The
 	// default is IsSecure.
 	CanSendSecrets func(*http.Request) bool
-	// AuditLogs searches the audit logs of all nodes. If nil, that call is disabled.
+	// AuditLogs searches the audit logs of all nodes. If nil, the audit call is disabled.
 	AuditLogs Audit
-	// Audit, if set, causes changes to be rejected while a required audit log cannot be written.
+	// Audit is the node's audit log, or nil. If audit logging is required, mutating calls are
+	// rejected while the log cannot be written.
 	Audit *audit.Log
 	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
@@ -130,7 +133,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{cfg: cfg, calls: map[string]call{}}
-	// the raw body plus its parsed form
+	// The factor of 3 in MemoryFor covers the raw body and its parsed form.
 	s.bodies = intake.New(intake.Config{TotalBytes: bodyMemory, MaxBodySize: maxBody, MemoryFor: func(n int64) int64 { return 3 * n }, MaxWait: bodyMemoryTimeout})
 	if cfg.Operator != nil {
 		maps.Copy(s.calls, operatorCalls(cfg.Operator))

@@ -15,7 +15,8 @@ type Audit interface {
 	Audit(ctx context.Context, f audit.Filter) (operations.AuditPage, error)
 }
 
-// createdKey returns the ID of the key that a call created, or "" if it failed or created no key.
+// createdKeyID returns the access key ID of a newly created key. It returns "" if err is not nil or
+// no key was created.
 func createdKey(key sigv4.Credentials, err error) string {
 	if err != nil || key.SecretKey == "" {
 		return ""

@@ -34,7 +34,7 @@ func (s *Server) readSecretBody(w http.ResponseWriter, r *http.Request, identity
 	if err == nil {
 		value, err = parse(text)
 	}
-	if err != nil { // the error never quotes the body
+	if err != nil { // safe to send, because the error never quotes the body
 		writeError(w, http.StatusBadRequest, operations.CodeInvalid, err.Error())
 		return nil, false
 	}

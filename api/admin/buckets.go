@@ -43,7 +43,7 @@ type BucketUsage struct {
 	DeleteMarkers int64  `json:"delete_markers"`
 	Bytes         int64  `json:"bytes"`                 // logical size of all versions
 	Quota         int64  `json:"quota_bytes,omitempty"` // 0 means no quota
-	UploadBytes   int64  `json:"upload_bytes"`          // incomplete multipart uploads; not included in Bytes
+	UploadBytes   int64  `json:"upload_bytes"`          // size of incomplete multipart uploads; not included in Bytes
 }
 
 func newBucketUsage(name string, u object.Usage) BucketUsage {

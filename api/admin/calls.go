@@ -24,8 +24,9 @@ type call struct {
 	// parameter is not silently ignored.
 	params  []string
 	mutates bool // mutating calls are logged
-	// parseBody parses the request body, and is nil if the call has none. Secrets are sent in the
-	// body because query parameters are logged. Its errors must not quote the body.
+	// parseBody parses the request body. It is nil if the call takes no body. Secrets are sent in
+	// the body because query parameters are logged, so the errors that parseBody returns must not
+	// quote the body.
 	parseBody     func(text []byte) (any, error)
 	status        int  // HTTP status on success; 0 means 200
 	returnsSecret bool // the response contains a new secret key
@@ -85,7 +86,8 @@ func operatorCalls(o Operator) map[string]call {
 	}
 }
 
-// maxSeconds caps a number of seconds so that it fits in a time.Duration.
+// maxSeconds is the upper limit for parameters in seconds. It prevents overflow in the conversion
+// to time.Duration.
 const maxSeconds = 1 << 33
 
 func mutatingCall(params []string, handle func(context.Context, url.Values) (any, error)) call {

@@ -10,7 +10,7 @@ import (
 	"holdfast/object"
 )
 
-// Lost finds unreadable object versions.
+// LostVersionFinder finds unreadable object versions.
 type Lost interface {
 	// FindLostVersions scans the next page of versions in bucket, or in all buckets if bucket is
 	// empty. If confirmClusterID is the cluster's ID, it also marks unrecoverable versions as lost,

@@ -23,7 +23,8 @@ type Sources interface {
 // SourceList is the response to GET replication/sources.
 type SourceList struct {
 	Sources []*access.Source `json:"sources"`
-	// clusters rejected in the last hour for replicating with a user's key
+	// Refused lists the clusters whose replication requests were rejected in the last hour because
+	// they were signed with an ordinary user's key.
 	Refused []access.RejectedSource `json:"refused"`
 }
 

@@ -30,7 +30,7 @@ type TokenTest struct {
 	Claims   map[string][]string `json:"claims"`
 	// Roles lists the roles whose trust policies reference the token's provider.
 	Roles []access.TrustCheck `json:"roles"`
-	// Policies lists the policies named in the claim that --oidc-policy-claim selects.
+	// Policies lists the policy names in the token's policy claim (see --oidc-policy-claim).
 	Policies []string `json:"policies,omitempty"`
 }
 

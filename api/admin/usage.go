@@ -20,7 +20,7 @@ import (
 type OwnedUsage struct {
 	BucketUsage
 	Owner string      `json:"owner"`           // canonical ID of an account
-	Users []UserUsage `json:"users,omitempty"` // set only on request
+	Users []UserUsage `json:"users,omitempty"` // set only if per-user usage was requested
 }
 
 // UserUsage is the amount of data that one user has stored in a bucket.

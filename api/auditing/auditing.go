@@ -1,4 +1,5 @@
-// Package auditing writes audit log entries for APIs that do not write their own.
+// Package auditing provides HTTP middleware and helpers that record API requests in the audit log.
+// The middleware is for APIs that have no audit logging of their own.
 package auditing
 
 import (
@@ -11,8 +12,8 @@ import (
 
 type contextKey struct{}
 
-// EntryFromContext returns the audit entry of a request that is handled by Serve, so that the API
-// can fill in the details. For other requests it returns a throwaway entry.
+// EntryFromContext returns the audit entry that Serve attached to ctx, so that a handler can fill
+// in the details. If ctx has no entry, it returns a new one that is never logged.
 func EntryFromContext(ctx context.Context) *audit.Entry {
 	if e, ok := ctx.Value(contextKey{}).(*audit.Entry); ok {
 		return e
@@ -71,5 +72,6 @@ const maxUserAgentLen = 200
 // UserAgent returns the User-Agent header of r, truncated for the audit log.
 func UserAgent(r *http.Request) string {
 	name := r.UserAgent()
-	return name[:min(len(name), maxUserAgentLen)] // JSON encoding replaces a truncated UTF-8 sequence
+	// if this splits a UTF-8 sequence, the JSON encoder substitutes U+FFFD
+	return name[:min(len(name), maxUserAgentLen)]
 }

@@ -36,8 +36,8 @@ func SetClaimedKey(e *audit.Entry, r *http.Request, lookup sigv4.Lookup) {
 	e.ClaimedAccessKey = redactKeyID(r.Context(), lookup, sigv4.ClaimedKey(r))
 }
 
-// SetAdminCall records the name and the caller of a request to an admin API, whether or not it will
-// be carried out. id is zero if authentication failed.
+// SetAdminCall records the call name and the caller in the audit entry of an admin API request,
+// even if the request will be rejected. id is the zero value if authentication failed.
 func SetAdminCall(r *http.Request, name string, id sigv4.Identity, operator bool, lookup sigv4.Lookup) {
 	e, on := r.Context().Value(contextKey{}).(*audit.Entry)
 	if !on {
@@ -54,8 +54,8 @@ func SetAdminCall(r *http.Request, name string, id sigv4.Identity, operator bool
 	}
 }
 
-// redactKeyID returns text, which a client sent as an access key ID, in a form that is safe to log.
-// A client that swaps its two keys sends its secret key there, so unknown text becomes "REDACTED".
+// redactKeyID returns text if it is empty or recognized as an access key ID, and "REDACTED"
+// otherwise. This protects clients that send their secret key in place of the ID by mistake.
 func redactKeyID(ctx context.Context, lookup sigv4.Lookup, text string) string {
 	if text == "" {
 		return ""
@@ -68,8 +68,9 @@ func redactKeyID(ctx context.Context, lookup sigv4.Lookup, text string) string {
 	return redacted
 }
 
-// RedactKeyArgument returns the access key ID that was passed to a failed call, and the call's
-// error, in forms that are safe to log.
+// RedactKeyArgument prepares the access key argument of a failed call for logging. It returns text
+// and err unchanged if text is recognized as an access key ID. Otherwise text may be a secret key,
+// and it is redacted in both results.
 func RedactKeyArgument(ctx context.Context, lookup sigv4.Lookup, text string, err error) (string, error) {
 	id := redactKeyID(ctx, lookup, text)
 	if id != text {
@@ -78,8 +79,8 @@ func RedactKeyArgument(ctx context.Context, lookup sigv4.Lookup, text string, er
 	return id, err
 }
 
-// CallName returns "api:call". The client chooses call, so text that cannot be the name of a call
-// is replaced by "Unknown".
+// CallName returns the name of a call for the audit log, in the form "api:call". Because the call
+// argument comes from the client, an invalid value is replaced by "Unknown".
 func CallName(api, call string) string {
 	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/-_?"
 	if call == "" || len(call) > maxCallName || strings.Trim(call, allowed) != "" {
@@ -88,7 +89,8 @@ func CallName(api, call string) string {
 	return api + ":" + call
 }
 
-// SetError records the error code of a response. It does nothing unless Serve created w.
+// SetError records the error code of a response in its audit entry. It does nothing unless w is the
+// writer that Serve passed to the handler.
 func SetError(w http.ResponseWriter, code string) {
 	if out, ok := w.(*responseRecorder); ok {
 		out.entry.Error = code

@@ -25,7 +25,7 @@ const Prefix = "/-/console/"
 //go:embed web
 var web embed.FS
 
-// Config holds the settings that the page needs.
+// Config holds the settings of the web console.
 type Config struct {
 	// Region is the signing region. The default is us-east-1.
 	Region string

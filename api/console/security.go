@@ -24,7 +24,7 @@ func consoleSource(host string) string {
 	if !cspHostPattern.MatchString(host) {
 		return "'self'"
 	}
-	return host + Prefix // the scheme defaults to the page's
+	return host + Prefix // a source without a scheme uses the scheme of the page
 }
 
 // setSecurityHeaders sets the security headers of a response. If provider is not empty, the page
@@ -33,7 +33,7 @@ func setSecurityHeaders(h http.Header, host, provider string) {
 	h.Set("Content-Security-Policy", strings.TrimSpace(strings.ReplaceAll(contentSecurityPolicy, "OWN", consoleSource(host))+" "+provider))
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
-	// prevents a same-host page that opened the console from scripting it
+	// If another page on the same host opens the console, that page must not be able to script it.
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Permissions-Policy", "camera=(), geolocation=(), microphone=()")

@@ -57,8 +57,8 @@ var auditedParams = []string{
 	"RoleArn", "RoleSessionName", "DurationSeconds", parameterProvider, "Url", "ClientID",
 }
 
-// parameterKey is the parameter that holds an access key ID. In a failed call, it may hold a secret
-// key by mistake.
+// parameterKey is the name of the parameter that holds an access key ID. If a call fails, the
+// client may have sent a secret key in it by mistake.
 const parameterKey = "AccessKeyId"
 
 // maxAuditParamLen is the length in bytes to which audited parameters are truncated, so that an

@@ -11,8 +11,8 @@ import (
 )
 
 // conditionKeys returns the policy condition keys for a request on a resource with the given tags.
-// It must include every key that an operation can have, because a Deny statement that tests a
-// missing key has no effect.
+// The result must include every key that applies to the operation, because a Deny statement that
+// tests a missing key has no effect.
 func (c *call) conditionKeys(tags []access.Tag) map[string][]string {
 	address, secure := c.s.cfg.ClientInfo(c.r)
 	keys := map[string][]string{"aws:securetransport": {strconv.FormatBool(secure)}}
@@ -33,7 +33,7 @@ func (c *call) conditionKeys(tags []access.Tag) map[string][]string {
 }
 
 // addRequestTagKeys adds the condition keys for tags that the request sets or removes. It ignores
-// errors, because an oversized tag list fails the operation later.
+// the error for an oversized tag list, because the handler rejects such a request later.
 func (c *call) addRequestTagKeys(keys map[string][]string) {
 	set, _ := c.tagsParam()
 	for _, t := range set {

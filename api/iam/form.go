@@ -15,7 +15,8 @@ import (
 const (
 	defaultItems = 100
 	maxItems     = 1000
-	// maxMembers is the maximum length of a list parameter. No valid request has that many members.
+	// maxMembers is the maximum length of a list parameter. It is higher than any valid request
+	// needs.
 	maxMembers = 100
 )
 
@@ -119,8 +120,9 @@ func writePage[T any](c *call, element string, all []T, name func(T) string, wri
 	return nil
 }
 
-// paginate sorts n items case-insensitively by name and returns the indexes of up to MaxItems items
-// after Marker. next is the marker for the following page, or "" on the last page.
+// paginate sorts n items case-insensitively by name and returns the indexes of the items on the
+// page selected by the Marker and MaxItems parameters. nextMarker identifies the following page,
+// and is empty on the last page.
 func (c *call) paginate(n int, name func(i int) string) (indexes []int, next string, err error) {
 	limit := defaultItems
 	if v := c.param("MaxItems"); v != "" {

@@ -9,7 +9,7 @@ import (
 )
 
 // keyOwner returns the name of the user whose keys the request refers to, or "" for the account's
-// root.
+// root user.
 func (c *call) keyOwner() (string, error) {
 	switch name := c.param("UserName"); {
 	case name != "":
@@ -88,7 +88,7 @@ func (c *call) listAccessKeys() error {
 		c.out.Elem("Status", c.keyStatus(k))
 		c.out.writeDate("CreateDate", k.Created)
 		c.out.writeDate(parameterExpiration, k.Expires)
-		c.out.Elem("HasPolicy", strconv.FormatBool(k.Policy != "")) // an extension, like Expiration
+		c.out.Elem("HasPolicy", strconv.FormatBool(k.Policy != "")) // HasPolicy is a Holdfast extension
 		c.out.Close("member")
 	})
 }
@@ -129,8 +129,8 @@ func (c *call) deleteAccessKey() error {
 	return c.s.cfg.Store.DeleteKey(c.ctx, c.account, user, key)
 }
 
-// requestedKey loads the access key specified by AccessKeyId and its owner, which is nil for the
-// root. Keys of other accounts are reported as not found.
+// requestedKey returns the access key specified by AccessKeyId and the user who owns it. The owner
+// is nil for a key of the root user. Keys of other accounts are reported as not found.
 func (c *call) requestedKey() (*access.Key, *access.Entity, error) {
 	name, err := c.requiredParam("AccessKeyId")
 	if err != nil {
@@ -147,12 +147,13 @@ func (c *call) requestedKey() (*access.Key, *access.Entity, error) {
 	return k, owner, err
 }
 
-// keyOwnerResource returns the owner of the requested access key as the resource to authorize, so
-// that users who manage their own keys can see when they were last used. A denial does not reveal
-// the owner.
+// keyOwnerResource returns the owner of the requested access key as the resource to authorize. This
+// lets users who manage their own keys look up when a key was last used. An AccessDenied error does
+// not reveal the owner.
 func keyOwnerResource(c *call) (resource, error) {
 	k, owner, err := c.requestedKey()
-	// the handler reports the error to callers that are allowed on "*"
+	// If the key is invalid or unknown, authorize against "*". The handler then reports the error,
+	// but only to callers that have permission on all resources.
 	if _, refused := access.AsError(err); refused {
 		return resource{arn: anyResource}, nil
 	}

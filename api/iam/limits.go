@@ -21,8 +21,8 @@ import (
 // keys that it creates expire with the credentials that assumed the role, not with the session.
 // Otherwise an administrator who signs in with OpenID Connect could not give a user a lasting key.
 
-// checkIAMCaller returns an error if the caller's type of credentials may not call the IAM
-// operation.
+// checkIAMCaller returns an error if op is not allowed with the type of credentials that signed the
+// request.
 func (c *call) checkIAMCaller(op *operation) error {
 	switch {
 	case isOwnSession(c.caller):
@@ -36,10 +36,12 @@ func (c *call) checkIAMCaller(op *operation) error {
 	return nil
 }
 
-// issuerTrustActions lists the operations that extend the set of tokens that the account accepts.
+// issuerTrustActions lists the operations that make an account trust additional OpenID Connect
+// tokens.
 var issuerTrustActions = []string{"CreateOpenIDConnectProvider", "AddClientIDToOpenIDConnectProvider", "UpdateOpenIDConnectProviderThumbprint"}
 
-// isOwnSession reports whether caller is a session that a user or a root created for itself.
+// isOwnSession reports whether caller is a session that an IAM user or root user created for
+// itself, without assuming a role.
 func isOwnSession(caller *access.Identity) bool {
 	return caller.Temporary && (caller.Type == policy.User || caller.IsRoot())
 }
@@ -54,8 +56,8 @@ func (c *call) policyLimitError() error {
 		"be limited by that policy. Use a user or role with the required permissions instead.", c.action)
 }
 
-// keyDeadline returns the latest expiry of access keys that derive from the caller, or zero for
-// none.
+// maxKeyExpiry returns the latest expiry time allowed for access keys that the caller creates,
+// directly or through a role. It returns the zero time if there is no limit.
 func (c *call) keyDeadline() time.Time {
 	if who := c.caller; isOwnSession(who) && (who.Ends.IsZero() || who.Expires.Before(who.Ends)) {
 		return who.Expires
@@ -63,7 +65,7 @@ func (c *call) keyDeadline() time.Time {
 	return c.caller.Ends
 }
 
-// checkEnable returns an error if the caller tries to enable an access key that outlives its own
+// checkCanEnableKey returns an error if the given access key would outlive the caller's
 // credentials.
 func (c *call) checkEnable(user, accessKey string) error {
 	deadline := c.keyDeadline()

@@ -12,14 +12,15 @@ func operationTable() map[string]operation {
 	all := map[string]operation{
 		"sts GetCallerIdentity": {handle: (*call).getCallerIdentity, skipAuthorization: true},
 		"sts GetSessionToken":   {handle: (*call).getSessionToken, skipAuthorization: true, returnsSecret: true},
-		// authorized by the trust policy and the caller's policies
+		// The handler checks the role's trust policy and the caller's policies.
 		"sts AssumeRole": {handle: (*call).assumeRole, skipAuthorization: true, returnsSecret: true},
-		// authorized by the trust policy only
+		// The handler checks only the role's trust policy.
 		"sts " + actionWebIdentity: {handle: (*call).assumeRoleWithWebIdentity, skipAuthorization: true, allowUnsigned: true, returnsSecret: true},
 
 		"iam GetAccountSummary":  {handle: (*call).getAccountSummary},
 		"iam ListAccountAliases": {handle: (*call).listAccountAliases},
-		// These resources cannot be created, but tools query them before deleting a user or role.
+		// Holdfast does not support these resources, but tools query them before deleting a user or
+		// role.
 		"iam ListInstanceProfilesForRole":    {handle: emptyListHandler(access.Role, "InstanceProfiles"), resource: entityResource(access.Role)},
 		"iam ListMFADevices":                 {handle: emptyListHandler(access.User, "MFADevices"), resource: userOrCallerResource},
 		"iam ListVirtualMFADevices":          {handle: emptyListHandler(access.User, "VirtualMFADevices")},
@@ -69,8 +70,8 @@ func operationTable() map[string]operation {
 	return all
 }
 
-// emptyListHandler returns a handler that responds with an empty list. If the request specifies a
-// user or role, it must exist.
+// emptyListHandler returns a handler that responds with an empty list. The handler fails if the
+// request specifies a user or role that does not exist.
 func emptyListHandler(k access.Kind, element string) func(*call) error {
 	return func(c *call) error {
 		if c.param(kindTitle(k)+"Name") != "" {
@@ -143,8 +144,8 @@ func (c *call) resolveEntityResource(k access.Kind, name string) (resource, erro
 	return resource{arn: access.ARN(c.account, k.String(), pathOrRoot(c.param("Path")), name)}, nil
 }
 
-// userOrCallerResource returns the user specified in the request, or else the caller, who may be
-// the root.
+// userOrCallerResource returns the resource for the user specified in the request. If no user is
+// specified, it returns the resource for the caller, who may be the root user.
 func userOrCallerResource(c *call) (resource, error) {
 	name := cmp.Or(c.param("UserName"), c.caller.Name)
 	if name == "" {

@@ -22,7 +22,8 @@ func (c *call) assumeWithoutRole() error {
 		return apiError(codeAccessDenied, "Cannot call AssumeRole without RoleArn with session credentials")
 	}
 	for name := range c.form.Values {
-		// tags affect authorization, so only a role's trust policy can allow them
+		// Session tags affect authorization. They require permission from a trust policy, which
+		// only roles have.
 		if strings.HasPrefix(name, "Tags.") {
 			return apiError(codeInvalidParameter, "Only role sessions can have tags. Remove the parameter %.40s.", name)
 		}
@@ -47,9 +48,9 @@ func (c *call) assumeWithoutRole() error {
 	return err
 }
 
-// claimedService returns the service named in the request's unverified signature. STS requests may
-// be presigned, with the signature in the query string, which the console's share links rely on.
-// IAM requests may not.
+// claimedService returns the service named in the request's signature, without verifying the
+// signature. A signature in the query string is accepted for STS but not for IAM. The console's
+// share links rely on presigned STS requests.
 func claimedService(r *http.Request) string {
 	if service := sigv4.ClaimedService(r); service != "" || r.Method != http.MethodPost {
 		return service

@@ -168,8 +168,8 @@ func (c *call) getPolicy() error {
 	return err
 }
 
-// boundariesOnly reports whether the request filters for permissions boundaries. Those are not
-// supported, so such a list is always empty.
+// filtersForBoundaries reports whether the request lists only policies used as permissions
+// boundaries. Holdfast does not support permissions boundaries, so such a list is always empty.
 func (c *call) boundariesOnly() (bool, error) {
 	switch v := c.param("PolicyUsageFilter"); v {
 	case "", "PermissionsPolicy":

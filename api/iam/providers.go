@@ -127,7 +127,7 @@ func (c *call) getProvider() error {
 		})
 	}
 	c.out.hasResult = true
-	c.out.Elem("Url", strings.TrimPrefix(p.Issuer, "https://")) // as on AWS
+	c.out.Elem("Url", strings.TrimPrefix(p.Issuer, "https://")) // AWS omits the scheme
 	writeList("ClientIDList", p.ClientIDs)
 	writeList("ThumbprintList", p.Thumbprints)
 	c.out.writeDate("CreateDate", p.Created)

@@ -84,7 +84,7 @@ func writeXML(w http.ResponseWriter, status int, requestID string, body []byte) 
 	_, _ = w.Write(body) // a write error means that the client disconnected
 }
 
-// writeElement writes an element whose content is produced by f.
+// writeElement writes an XML element, calling writeContent between its start and end tags.
 func (a *response) writeElement(name string, f func()) {
 	a.hasResult = true
 	a.Open(name)

@@ -29,18 +29,19 @@ const (
 )
 
 const (
-	// maxBody is the maximum size of a form in bytes. A managed policy is up to 6 KiB, URL encoding
-	// can triple that, and a session request can also carry ten tags and policies.
+	// maxBody is the maximum size of a form in bytes. It leaves space for a 6 KiB managed policy,
+	// which URL encoding can triple in size, and for the ten tags and policies of a session
+	// request.
 	maxBody = 256 << 10
 	// callTimeout limits the duration of an operation.
 	callTimeout = 30 * time.Second
-	// maxParameters is the maximum number of parameters in a form. For scale, 50 tags take 100
-	// parameters.
+	// maxParameters is the maximum number of parameters in a form. A request with 50 tags needs
+	// about 100.
 	maxParameters = 1000
 	// parameterOverhead is the memory used by a parsed parameter in addition to its text, in bytes.
 	parameterOverhead = 256
 	// formMemory limits the total memory for request forms, in bytes. formMemoryTimeout is how long
-	// a request waits for its share.
+	// a request waits for memory to become available.
 	formMemory        = 32 << 20
 	formMemoryTimeout = 10 * time.Second
 )
@@ -52,12 +53,14 @@ type Config struct {
 	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
 	// ClientInfo returns the client's address and whether it used TLS, taking trusted proxies into
-	// account. Policy conditions use both. The default inspects the connection.
+	// account. Both values are used in policy conditions. By default they are taken from the
+	// connection.
 	ClientInfo func(r *http.Request) (address string, secure bool)
 	// CanSendSecrets reports whether the response to a request may contain a new secret key. The
 	// default allows TLS and loopback connections.
 	CanSendSecrets func(r *http.Request) bool
-	// Audit, if set, causes changes to be rejected while a required audit log cannot be written.
+	// Audit is the node's audit log, or nil. If audit logging is required, mutating operations are
+	// rejected while the log cannot be written.
 	Audit *audit.Log
 	// Logger receives an entry for each change and each internal error.
 	Logger *slog.Logger

@@ -10,7 +10,7 @@ import (
 	"holdfast/identity/policy"
 )
 
-// maxSimulatedPairs is the maximum number of action and resource pairs evaluated per request.
+// maxSimulatedPairs is the maximum number of (action, resource) pairs evaluated per request.
 const maxSimulatedPairs = 1000
 
 // unsupportedSimulationParams lists unimplemented parameters that would affect the result.

@@ -153,7 +153,8 @@ func (c *call) assumeRole() error {
 	terms.KeyExpires, terms.NotAfter = c.keyDeadline(), c.caller.Expires
 	terms.Lineage = c.caller.Lineage.Extend(c.accessKey)
 	s, err := c.s.cfg.Store.NewRoleSession(c.ctx, role, terms)
-	// IAM's code for an invalid tag; STS uses a different one
+	// The store reports an invalid tag with IAM's error code. Translate it to the code that STS
+	// uses.
 	if e, refused := access.AsError(err); refused && e.Code == access.CodeInvalidInput {
 		return apiError(codeInvalidParameter, "%s", e.Message)
 	}
@@ -171,7 +172,7 @@ func (c *call) assumeRole() error {
 	return nil
 }
 
-// parseSessionTerms parses the name, policies, tags and token size of the requested session.
+// parseSessionOptions parses the name, policies, tags and token size of the requested session.
 func (c *call) parseSessionTerms() (t access.SessionOptions, err error) {
 	if t.Name, err = c.requiredParam("RoleSessionName"); err != nil {
 		return t, err

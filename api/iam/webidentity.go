@@ -18,9 +18,9 @@ const (
 	maxClaimSessionDuration = 7 * 24 * time.Hour
 )
 
-// IsUnsignedSTSRequest reports whether r is unsigned and may be an STS request. That is the case
-// for a URL-encoded form posted to /, which S3 does not use, and for a query string that names the
-// operation.
+// IsUnsignedSTSRequest reports whether r is unsigned and looks like an STS request. It matches a
+// POST of a URL-encoded form, which S3 does not use, and a request whose query string has
+// Action=AssumeRoleWithWebIdentity.
 func IsUnsignedSTSRequest(r *http.Request) bool {
 	if r.Header.Get("Authorization") != "" {
 		return false

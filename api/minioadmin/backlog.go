@@ -23,7 +23,9 @@ const (
 
 // pendingVersion is a version that has not yet been replicated to a remote bucket.
 type pendingVersion struct {
-	Node    string `json:"nodeName"` // holds the target name, because any node reports for the whole cluster
+	// Node holds the name of the target instead of a node name, because the backlog covers the
+	// whole cluster.
+	Node    string `json:"nodeName"`
 	Bucket  string `json:"bucket"`
 	Object  string `json:"object"`
 	Version string `json:"versionId"`

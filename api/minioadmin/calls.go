@@ -133,7 +133,7 @@ func (s *Server) clusterInfo(ctx context.Context, _ *request) (any, error) {
 		network[name] = state
 		serverIndex[n.ID] = len(servers)
 		x := serverInfo{State: state, Endpoint: name, Version: n.Version, Network: network, Drives: []driveInfo{}, Pool: 1}
-		if n.Alive && !n.Started.IsZero() { // not Since, which is when this node first saw n
+		if n.Alive && !n.Started.IsZero() { // use Started; Since is only when the local node first saw n
 			x.Uptime = int64(s.cfg.Now().Sub(n.Started).Seconds())
 		}
 		servers = append(servers, x)

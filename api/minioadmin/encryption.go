@@ -41,7 +41,8 @@ const (
 
 var errDecrypt = errors.New("cannot decrypt request body: check the client's secret key")
 
-// deriveCipher derives a key from secret and salt, and returns the cipher that kind selects.
+// deriveCipher derives a key from secret and salt, and returns a cipher that uses it. The algorithm
+// byte selects the key derivation function and the cipher.
 func deriveCipher(kind byte, secret string, salt []byte) (cipher.AEAD, error) {
 	switch kind {
 	case argonAES, argonChaCha:
@@ -82,7 +83,7 @@ func newChunkCipher(aead cipher.AEAD, nonce []byte) *chunkCipher {
 	return c
 }
 
-// next updates the nonce and additional data for the next chunk.
+// advance updates the nonce and additional data for the next chunk.
 func (c *chunkCipher) next(last bool) {
 	c.n++
 	binary.LittleEndian.PutUint32(c.nonce[nonceLen:], c.n)
@@ -114,7 +115,7 @@ func openBody(secret string, body []byte) ([]byte, error) {
 	}
 }
 
-// sealBody encrypts a body. kind selects the key derivation function and cipher.
+// sealBody encrypts a body. The algorithm byte selects the key derivation function and the cipher.
 func sealBody(kind byte, secret string, plain []byte, rand io.Reader) ([]byte, error) {
 	out := make([]byte, headerLen, headerLen+len(plain)+(len(plain)/chunkLen+1)*tagLen)
 	if _, err := io.ReadFull(rand, out); err != nil {

@@ -112,7 +112,7 @@ func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 		if name = storeFromARN(b.ARN); name == "" {
 			return nil, remoteNotFoundError(b.ARN)
 		}
-		if r.Get("creds") != "true" { // Holdfast stores none of the other updatable settings
+		if r.Get("creds") != "true" { // credentials and address are the only settings that Holdfast can update
 			return b.ARN, nil
 		}
 	}
@@ -128,7 +128,7 @@ func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 	return remoteARNPrefix + ":" + name + ":" + b.Bucket, nil
 }
 
-// storeFromARN returns the target name in a remote bucket ARN.
+// targetNameFromARN returns the target name in a remote bucket ARN.
 func storeFromARN(arn string) string {
 	d := replication.Destination{Bucket: arn}
 	return d.TargetName()
@@ -138,8 +138,8 @@ func remoteNotFoundError(arn string) error {
 	return newAPIError(http.StatusNotFound, "XMinioAdminRemoteTargetNotFoundError", "The bucket has no replication rule for remote target %q. Run \"mc replicate ls\" to list the ARNs.", arn)
 }
 
-// removeRemote removes a store that no rule references any longer. Stores that the operator
-// registered explicitly are kept.
+// removeRemote removes a remote store if no replication rule references it. Stores that the
+// operator registered explicitly are kept.
 func (s *Server) removeRemote(ctx context.Context, r *request) (any, error) {
 	return nil, s.cfg.Stores.Release(ctx, storeFromARN(r.Get("arn")))
 }
@@ -164,7 +164,7 @@ func (s *Server) listRemotes(ctx context.Context, r *request) (any, error) {
 		if at := slices.IndexFunc(known, func(t targets.Status) bool { return t.Name == d.store }); at >= 0 {
 			scheme, host, _ := strings.Cut(known[at].URL, "://")
 			one.Endpoint, one.Secure, one.Region = host, scheme == "https", known[at].Region
-			// estimated from the age of the oldest pending version
+			// Estimate when the store was last online from the age of the oldest pending version.
 			one.LastOnline = s.cfg.Now().Add(-time.Duration(known[at].BacklogSeconds) * time.Second)
 		}
 		all = append(all, one)
@@ -201,7 +201,7 @@ type destination struct {
 	existing bool   // an enabled rule also replicates existing objects
 }
 
-// uniqueStores returns the distinct target names of dests.
+// uniqueTargetNames returns the distinct target names of dests.
 func uniqueStores(dests []destination) (all []string) {
 	for i := range dests {
 		if !slices.Contains(all, dests[i].store) {

@@ -34,8 +34,8 @@ type failureStats struct {
 	All    versionCount `json:"totals"`
 }
 
-// replicationStats counts the versions replicated to one or all remote buckets since the nodes
-// started.
+// replicationStats counts the versions replicated since the nodes started, either to one remote
+// bucket or to all of them.
 type replicationStats struct {
 	Count  uint64       `json:"replicationCount"`
 	Bytes  uint64       `json:"completedReplicationSize"`
@@ -79,7 +79,8 @@ func (s *Server) replicationMetrics(ctx context.Context, r *request) (any, error
 		all.Targets[to[i].Bucket] = &replicationStats{}
 	}
 	for _, one := range s.cfg.Cluster.ReplicationStats(ctx) {
-		// stats are per store, so attribute them to its first bucket
+		// Statistics are kept per remote store, not per remote bucket. Attribute them to the first
+		// destination bucket in that store.
 		at := slices.IndexFunc(to, func(d destination) bool { return d.store == one.Target })
 		if at < 0 || one.Bucket != bucket {
 			continue
@@ -107,7 +108,8 @@ func (s *Server) replicationMetrics(ctx context.Context, r *request) (any, error
 	return map[string]any{"uptime": uptime, "currStats": all, "queueStats": map[string]any{"nodes": nodes}}, nil
 }
 
-// countPending returns the number of versions in bucket that are waiting for replication to store.
+// countPending returns the number of versions in a bucket that are waiting to be replicated to the
+// named store.
 func countPending(statuses []targets.Status, store, bucket string) (n uint64) {
 	for i := range statuses {
 		for _, b := range statuses[i].Buckets {
@@ -119,7 +121,7 @@ func countPending(statuses []targets.Status, store, bucket string) (n uint64) {
 	return n
 }
 
-// resyncInfo describes the replication of a bucket's existing objects.
+// resyncInfo describes the progress of replicating a bucket's existing objects.
 type resyncInfo struct {
 	ARN       string    `json:"arn"`
 	ID        string    `json:"resetid"`
@@ -154,8 +156,8 @@ func (s *Server) requestedDestinations(ctx context.Context, r *request) ([]desti
 	return to, nil
 }
 
-// startResync replicates all versions of a bucket again. A Holdfast destination stores only the
-// versions that it lacks.
+// startResync starts replicating all versions of a bucket again. If the destination is a Holdfast
+// cluster, it stores only the versions that it does not have yet.
 func (s *Server) startResync(ctx context.Context, r *request) (any, error) {
 	to, err := s.requestedDestinations(ctx, r)
 	if err != nil {

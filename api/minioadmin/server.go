@@ -30,8 +30,8 @@ import (
 // Prefix is the URL path prefix of the API.
 const Prefix = "/minio/admin/"
 
-// Names of the path values that api/s3 sets when it forwards a MinIO call that was sent to a
-// bucket's S3 URL instead of Prefix.
+// Names of path values (see http.Request.PathValue). Some MinIO admin calls are sent to a bucket's
+// S3 URL instead of a path under Prefix. Package s3 sets these values when it forwards such a call.
 const (
 	PathBucket = "bucket"
 	PathCall   = "call" // the query parameter that selects the call
@@ -41,7 +41,7 @@ const (
 	// maxBody is the maximum size of a request body in bytes. The largest bodies are policies.
 	maxBody = 256 << 10
 	// bodyMemory limits the total memory for request bodies, in bytes. bodyMemoryTimeout is how
-	// long a request waits for its share.
+	// long a request waits for memory to become available.
 	bodyMemory        = 8 << 20
 	bodyMemoryTimeout = 10 * time.Second
 	// callTimeout limits the duration of a call, including the wait for key derivation.
@@ -107,7 +107,8 @@ type Config struct {
 	Rand io.Reader
 	// Now returns the current time.
 	Now func() time.Time
-	// Audit, if set, causes changes to be rejected while a required audit log cannot be written.
+	// Audit is the node's audit log, or nil. If audit logging is required, mutating calls are
+	// rejected while the log cannot be written.
 	Audit *audit.Log
 	// Logger receives one entry per mutating call.
 	Logger *slog.Logger
@@ -129,7 +130,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	s := &Server{cfg: cfg, deriving: make(chan struct{}, 1), verifier: sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Now: cfg.Now})}
-	// the encrypted, decrypted and parsed forms
+	// The factor of 4 in MemoryFor covers the encrypted, decrypted and parsed forms of the body.
 	s.bodies = intake.New(intake.Config{TotalBytes: bodyMemory, MaxBodySize: maxBody, MemoryFor: func(n int64) int64 { return 4 * n }, MaxWait: bodyMemoryTimeout})
 	s.calls = s.callTable()
 	return s, nil
@@ -138,7 +139,7 @@ func New(cfg Config) (*Server, error) {
 // call describes one endpoint of the API.
 type call struct {
 	handle func(ctx context.Context, r *request) (any, error)
-	// replaces handle for calls that respond with a stream of JSON values
+	// stream is set instead of handle for calls that respond with a stream of JSON values.
 	stream            func(ctx context.Context, r *request, emit func(any) error) error
 	hasBody           bool // the request has a plaintext body
 	encryptedRequest  bool // the request has an encrypted body
@@ -264,7 +265,9 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	if c.stream != nil {
 		return nil, 0, s.streamResponse(r.Context(), w, c, q)
 	}
-	if c.hasBody || c.encryptedRequest { // for other calls, clients send an empty body without a Content-Length
+	// Read the body only if the call has one. For other calls, clients send an empty body without a
+	// Content-Length.
+	if c.hasBody || c.encryptedRequest {
 		reserved, err := s.bodies.Reserve(ctx, w, r)
 		if err != nil {
 			return nil, 0, err
@@ -317,8 +320,9 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	return text, status, err
 }
 
-// streamResponse writes each value as it is produced. After the first value, an error can only
-// truncate the response.
+// streamResponse runs a streaming call and writes each value as it is produced. An error that
+// occurs after the first value cannot be sent to the client, so it is logged and the response is
+// truncated.
 func (s *Server) streamResponse(ctx context.Context, w http.ResponseWriter, c call, q *request) error {
 	out, started := json.NewEncoder(w), false
 	err := c.stream(ctx, q, func(v any) error {

@@ -38,7 +38,8 @@ func attachedPolicyNames(e *access.Entity) string {
 	return strings.Join(names, ",")
 }
 
-// groupInfo describes a group. mc requests it for the groups of every user that it displays.
+// groupInfo returns a group in MinIO's format. When mc displays a user, it makes this call for each
+// of the user's groups.
 func (s *Server) groupInfo(ctx context.Context, r *request) (any, error) {
 	g, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), access.Group, r.Get("group"))
 	if err != nil {
@@ -52,8 +53,8 @@ func (s *Server) groupInfo(ctx context.Context, r *request) (any, error) {
 	return map[string]any{"name": g.Name, "status": enabled, "members": names, "policy": attachedPolicyNames(g), "updatedAt": g.Created}, err
 }
 
-// describeUser converts a user to MinIO's format. A user is enabled if the access key with the same
-// name is active.
+// describeUser converts a user to MinIO's format. The user is reported as enabled if it has an
+// active access key whose ID is the user name.
 func (s *Server) describeUser(ctx context.Context, u *access.Entity) (userInfo, error) {
 	info := userInfo{PolicyName: attachedPolicyNames(u), Status: disabled, UpdatedAt: u.Created}
 	groups, err := s.cfg.Users.GroupsOf(ctx, u)
@@ -91,8 +92,8 @@ func (s *Server) userInfo(ctx context.Context, r *request) (any, error) {
 	return s.describeUser(ctx, u)
 }
 
-// addUser creates a user with an access key of the same name, or sets a new secret for an existing
-// user.
+// addUser creates a user and an access key whose ID is the user name. If the user exists, it
+// replaces the secret key.
 func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 	var body struct {
 		SecretKey string `json:"secretKey"`
@@ -120,8 +121,8 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 	return nil, err
 }
 
-// checkNameCase returns an error if name matches an existing user only when case is ignored. MinIO
-// treats such names as different users, but Holdfast does not.
+// checkNameCase returns an error if name differs from the name of an existing user only in case.
+// MinIO treats such names as different users, but Holdfast does not.
 func (s *Server) checkNameCase(ctx context.Context, name string) error {
 	u, err := s.cfg.Users.Get(ctx, s.operatorAccountID(), access.User, name)
 	if err == nil && u.Name != name {
@@ -169,8 +170,8 @@ func describeKey(k *access.Key, parent string) serviceAccountInfo {
 	return i
 }
 
-// storeUserName converts a MinIO user name to the form used by package access, where the root (the
-// caller) has an empty name.
+// toIAMUserName converts a MinIO user name to the form used by package access. MinIO identifies the
+// root user by its access key, whereas package access uses the empty string.
 func (r *request) storeUserName(name string) string {
 	if name == r.root {
 		return ""
@@ -178,8 +179,8 @@ func (r *request) storeUserName(name string) string {
 	return name
 }
 
-// serviceAccountsForUser returns all access keys of a user except the one with the user's name,
-// which MinIO treats as the user itself.
+// serviceAccountsForUser returns the access keys of a user as MinIO service accounts. It omits the
+// key whose ID is the user name, because MinIO treats that key as the user itself.
 func (s *Server) serviceAccountsForUser(ctx context.Context, r *request, user string) ([]serviceAccountInfo, error) {
 	keys, err := s.cfg.Users.Keys(ctx, s.operatorAccountID(), r.storeUserName(user))
 	out := []serviceAccountInfo{}
@@ -255,8 +256,8 @@ func (s *Server) addServiceAccount(ctx context.Context, r *request) (any, error)
 	return map[string]any{"credentials": map[string]any{"accessKey": c.AccessKey, "secretKey": c.SecretKey, "expiration": expires}}, nil
 }
 
-// lookupKeyAndOwner returns the requested access key and the name of its owner, which is empty for
-// the root.
+// lookupKeyAndOwner returns the requested access key and the name of its owner. The name is empty
+// for the root user.
 func (s *Server) lookupKeyAndOwner(ctx context.Context, r *request) (*access.Key, string, error) {
 	k, err := s.cfg.Users.Key(ctx, r.Get("accessKey"))
 	if err != nil || k.User == "" {

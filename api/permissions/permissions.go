@@ -6,17 +6,19 @@ import "holdfast/identity/policy"
 
 // Row is one permission that a route requires. A route that requires several has several rows.
 type Row struct {
-	API        string   // name used in the manual, such as S3 or IAM
-	Route      string   // operation name, or method and path
-	Permission string   // policy action, or a description of the allowed callers
-	Resource   string   // resource that the permission applies to
-	Headers    []string // the permission is required only if one of these is present; nil means always
+	API        string // name used in the manual, such as S3 or IAM
+	Route      string // operation name, or method and path
+	Permission string // policy action, or a description of the allowed callers
+	Resource   string // resource that the permission applies to
+	// Headers lists the request headers that make the permission necessary. If it is nil, the
+	// permission is always required.
+	Headers []string
 }
 
 // OperatorOnlyMessage is the error message for callers that are not the cluster operator.
 const OperatorOnlyMessage = "Only the root credentials of the server may do this."
 
-// Operator describes the only caller that may administer the cluster.
+// Operator is the value of Row.Permission for routes that only the cluster operator may call.
 const Operator = "root of the first account"
 
 // BucketUser is a user or role that has access to a bucket.

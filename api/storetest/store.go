@@ -45,13 +45,13 @@ type Store struct {
 	Engine  *object.Engine
 	API     *s3.Server
 	Meta    *metatest.Groups
-	Secret  secret.Cluster // the root key
+	Secret  secret.Cluster // the cluster secret
 	Access  *access.Store
 	Keys    *kms.Builtin                     // SSE-KMS master keys
 	Handler atomic.Pointer[http.HandlerFunc] // if set, handles requests instead of API
 }
 
-// New returns a Store. The edit functions can modify the configuration of its S3 API.
+// New returns a Store. Each option can modify the configuration of the S3 API before it is created.
 func New(t *testing.T, edit ...func(*s3.Config)) *Store {
 	t.Helper()
 	s := &Store{Meta: metatest.New(4)}
@@ -111,8 +111,8 @@ func (s *Store) AddReplicationSource(t *testing.T, name string, liftLocks bool, 
 	return creds
 }
 
-// ServeSourceAdminCalls makes the store emulate the api/admin calls that add and remove replication
-// sources. They require the root's access key and TLS.
+// ServeSourceAdminCalls makes the store emulate the admin API calls that add and remove replication
+// sources. The emulated calls require TLS and the root user's access key.
 func (s *Store) ServeSourceAdminCalls() {
 	const calls = "/-/admin/v1/replication/sources/"
 	answer := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -84,7 +84,7 @@ func sortGroupsFirst(grants []Grant) []Grant {
 func (l *List) Add(grants ...Grant) { l.Grants = sortGroupsFirst(append(l.Grants, grants...)) }
 
 // Parse parses an AccessControlPolicy document. If dir is nil, IDs are not verified and email
-// addresses are rejected; use this for stored documents.
+// addresses are rejected. Pass nil when parsing a stored document.
 func Parse(doc string, dir Directory) (*List, error) {
 	root, err := xmlio.Decode(doc, "AccessControlPolicy", MaxBytes)
 	if err != nil {
@@ -155,8 +155,8 @@ func ParseGrant(e xmlio.Element, dir Directory) (g Grant, err error) {
 // elementID is the argument name reported in errors about a user ID in a document.
 const elementID = "CanonicalUser/ID"
 
-// resolveID looks up u by ID. The display name from dir replaces the name sent by the client.
-// argument is the argument name to report in errors.
+// resolveID looks up u.ID in dir and returns the user found there, ignoring the display name that
+// the client sent. If dir is nil, it returns u. argumentName is reported in errors.
 func resolveID(u User, dir Directory, argument string) (User, error) {
 	if u.ID == "" {
 		return User{}, invalidArgumentError(argument, u.ID, "Invalid id")
@@ -194,8 +194,8 @@ func invalidGroupError(argument, uri string) error {
 	return invalidArgumentError(argument, uri, "Invalid group uri")
 }
 
-// CheckOwner returns AccessDenied if the ACL specifies a different owner. Ownership of a bucket or
-// object cannot be transferred.
+// CheckOwner returns AccessDenied if the owner in the ACL is not the given owner. Ownership of a
+// bucket or object cannot be transferred.
 func (l *List) CheckOwner(owner User) error {
 	if l.Owner.ID != owner.ID {
 		return kind.New(kind.AccessDenied, "Access Denied")

@@ -59,7 +59,7 @@ type PublicAccessBlock struct {
 	BlockPublicACLs       bool // reject requests that set a public ACL
 	IgnorePublicACLs      bool // ignore public grants
 	BlockPublicPolicy     bool // reject requests that set a public policy
-	RestrictPublicBuckets bool // apply a public policy only to the owner's users
+	RestrictPublicBuckets bool // a public policy grants access only to users in the owner's account
 }
 
 // ParsePublicAccessBlock parses a PublicAccessBlockConfiguration document. Omitted settings default

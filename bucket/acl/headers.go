@@ -28,7 +28,7 @@ func (h Headers) IsSet() bool { return h != Headers{} }
 func (h Headers) hasGrants() bool { return h.IsSet() && h != (Headers{Canned: h.Canned}) }
 
 // ToACL builds the ACL that the headers specify, or the private ACL if no header is present. owner
-// is the future owner of the target. bucketOwner is used only for objects.
+// is the user who will own the bucket or object. bucketOwner is used only for objects.
 func (h Headers) ToACL(target Target, owner, bucketOwner User, dir Directory) (*List, error) {
 	if !h.hasGrants() {
 		canned := h.Canned
@@ -101,7 +101,8 @@ func Canned(name string, target Target, owner, bucketOwner User) (*List, error) 
 		}
 	}
 	userGrants := []Grant{{User: owner, Permission: FullControl}}
-	grantBucketOwner := func(p Permission) { // no-op for buckets, and for objects that the bucket owner owns
+	// has no effect for a bucket, or if the bucket owner also owns the object
+	grantBucketOwner := func(p Permission) {
 		if target == Object && bucketOwner.ID != owner.ID {
 			userGrants = append(userGrants, Grant{User: bucketOwner, Permission: p})
 		}

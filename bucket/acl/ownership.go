@@ -10,9 +10,10 @@ type Ownership string
 
 // Object ownership settings.
 const (
-	Enforced  Ownership = "BucketOwnerEnforced"  // the bucket owner; ACLs are disabled
-	Preferred Ownership = "BucketOwnerPreferred" // the bucket owner, if the writer grants it full control
-	Writer    Ownership = "ObjectWriter"         // the writer
+	Enforced Ownership = "BucketOwnerEnforced" // the bucket owner owns all objects; ACLs are disabled
+	// the bucket owner owns objects uploaded with bucket-owner-full-control
+	Preferred Ownership = "BucketOwnerPreferred"
+	Writer    Ownership = "ObjectWriter" // the uploader owns the object
 )
 
 // IsValid reports whether o is one of the defined settings.
@@ -82,8 +83,8 @@ func (o Ownership) CheckACLsEnabled() error {
 const AnonymousID = "65a011a29cdf8ec533ec3d1ccaae921c"
 
 // NewObjectACL returns the ACL, including the owner, for an object that is about to be written. An
-// empty Ownership is treated as Enforced, so callers with a different default must pass it
-// explicitly. A writer without an ID is anonymous.
+// empty Ownership is treated as Enforced, so a caller that wants another default must substitute it
+// first. If writer.ID is empty, the upload is anonymous.
 func (o Ownership) NewObjectACL(h Headers, writer, bucketOwner User, dir Directory) (*List, error) {
 	if o == Enforced || o == "" {
 		l, err := h.ToACL(Object, bucketOwner, bucketOwner, dir)

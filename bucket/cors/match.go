@@ -10,16 +10,16 @@ import (
 
 // Limits on CORS request headers. Browsers stay well below them.
 const (
-	maxOrigin         = 2048 // bytes
-	maxRequestHeaders = 256  // names
+	maxOrigin         = 2048 // maximum length of Origin in bytes
+	maxRequestHeaders = 256  // maximum number of header names
 )
 
 // Header is an HTTP response header.
 type Header struct{ Name, Value string }
 
 // ResponseHeaders returns the CORS headers for a request that is not a preflight, or nil if no rule
-// matches. As on AWS, method is the value of Access-Control-Request-Method if the request has that
-// header. A nil Config has no rules.
+// matches. To match AWS, the caller should pass the value of Access-Control-Request-Method as the
+// method if that header is present. A nil Config has no rules.
 func (c *Config) ResponseHeaders(origin, method string) []Header {
 	r, allowed := c.match(origin, method, nil)
 	if r == nil {
@@ -115,8 +115,9 @@ func isValidOrigin(origin string) bool {
 	return origin != "" && len(origin) <= maxOrigin && !strings.ContainsFunc(origin, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
-// responseHeaders returns the same headers as AWS. Credentials are allowed unless the origin is
-// "*", and Vary lists the request headers that affect the response.
+// responseHeaders returns the CORS response headers for a request that matches r, as AWS would send
+// them. Credentials are allowed unless the origin is "*", and Vary lists the request headers that
+// affect the response.
 func (r *Rule) responseHeaders(origin string, requested []string) []Header {
 	h := []Header{{"Access-Control-Allow-Origin", origin}, {"Access-Control-Allow-Methods", strings.Join(r.AllowedMethods, ", ")}}
 	if len(requested) > 0 {

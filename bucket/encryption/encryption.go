@@ -117,7 +117,7 @@ func (c *Config) parseBlocked(e xmlio.Element) error {
 }
 
 // BlocksSSEC reports whether SSE-C uploads are rejected. It returns clusterDefault if c is nil or
-// does not specify blocking.
+// has no setting for SSE-C.
 func (c *Config) BlocksSSEC(clusterDefault bool) bool {
 	if c == nil || c.Blocked == BlockUnset {
 		return clusterDefault
@@ -125,16 +125,16 @@ func (c *Config) BlocksSSEC(clusterDefault bool) bool {
 	return c.Blocked == BlockSSEC
 }
 
-// InheritBlocking copies the SSE-C setting from previous if c does not specify one. Only an
-// explicit NONE removes a block.
+// InheritBlocking copies the SSE-C setting from the previous configuration if c has none. A bucket
+// that blocks SSE-C therefore continues to do so until a configuration explicitly specifies NONE.
 func (c *Config) InheritBlocking(previous *Config) {
 	if c.Blocked == BlockUnset && previous != nil {
 		c.Blocked = previous.Blocked
 	}
 }
 
-// Reset returns the configuration that remains after the bucket's encryption settings are deleted:
-// the SSE-C block if there is one, and nil otherwise.
+// AfterDelete returns the configuration that remains after the bucket's encryption settings are
+// deleted. If c blocks SSE-C, the result contains only that setting. Otherwise it is nil.
 func (c *Config) Reset() *Config {
 	if c == nil || c.Blocked != BlockSSEC {
 		return nil

@@ -35,9 +35,9 @@ func FromPrefix(prefix string) (Filter, error) {
 	return Filter{HasPrefix: true, Prefix: prefix, Greater: NoSize, Less: NoSize}, nil
 }
 
-// Parse parses a Filter element. AWS accepts multiple conditions only inside an And element. Parse
-// also accepts them outside it, for compatibility with s3-tests and other servers. All conditions
-// apply.
+// Parse parses a Filter element. AWS accepts multiple conditions only inside an And element. For
+// compatibility with s3-tests and other servers, Parse also accepts them at the top level. In
+// either case, an object must satisfy all conditions.
 func Parse(e xmlio.Element, allowSizes bool) (Filter, error) {
 	fl := Filter{Greater: NoSize, Less: NoSize}
 	insideAnd, topLevel := []string{"Prefix?", "Tag/*"}, []string{"Prefix?", "Tag/?", "And/?"}

@@ -37,8 +37,8 @@ type Rule struct {
 	AbortDays       int64 // days from the start of a multipart upload
 }
 
-// MarkerPolicy specifies how a rule handles expired delete markers, which are markers with no
-// remaining versions.
+// MarkerPolicy specifies how a rule handles expired delete markers. A delete marker is expired if
+// it is the only remaining version of its key.
 type MarkerPolicy uint8
 
 // Values of ExpiredObjectDeleteMarker: absent, false and true.

@@ -8,8 +8,8 @@ import (
 	"holdfast/bucket/tagging"
 )
 
-// Day is the length of a day. Tests may pass a different length, in which case due times are not
-// rounded to midnight.
+// Day is the normal length of a day in lifecycle rules. Tests may evaluate rules with a different
+// day length, in which case due times are not rounded to midnight.
 const Day = 24 * time.Hour
 
 // Version holds the attributes of an object version that lifecycle rules depend on.
@@ -50,7 +50,8 @@ type Decision struct {
 // IsDue reports whether d has an action whose due time has been reached.
 func (d Decision) IsDue(now time.Time) bool { return d.Action != NoAction && !now.Before(d.Due) }
 
-// keepEarliest replaces d if the given action is due earlier. On a tie, d is unchanged.
+// keepEarliest sets d to the given action if d has no action yet or the new action is due earlier.
+// On a tie, d is unchanged.
 func (d *Decision) keepEarliest(a Action, due time.Time, rule *Rule) {
 	if d.Action == NoAction || due.Before(d.Due) {
 		*d = Decision{a, due, rule.ID}
@@ -62,7 +63,7 @@ func (c *Config) Evaluate(v *Version, day time.Duration) Decision {
 	var d Decision
 	for i := range c.Rules {
 		r := &c.Rules[i]
-		// a delete marker has no size
+		// Delete markers have no size, so they never match a filter with a size limit.
 		if !r.Enabled || !r.Filter.Matches(v.Key, v.Size, v.Tags) || v.DeleteMarker && r.Filter.HasSizeLimit() {
 			continue
 		}
@@ -115,8 +116,8 @@ func (c *Config) HasActiveRules() bool {
 	return false
 }
 
-// dueTime returns the time n days after t. If day equals Day, the result is rounded up to midnight
-// UTC.
+// dueTime returns the time that is the given number of days after t. If dayLength equals Day, the
+// result is rounded up to midnight UTC.
 func dueTime(t time.Time, n int64, day time.Duration) time.Time {
 	t = t.UTC()
 	if day <= 0 || n > math.MaxInt64/int64(day) { // invalid day length, or the duration would overflow

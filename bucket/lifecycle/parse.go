@@ -200,8 +200,8 @@ func invalidDateError(s string) error {
 	return xmlio.Invalid("Date is %.64q, must be a date such as 2030-01-31", s)
 }
 
-// checkTransition validates a Transition element. Transitions are not supported, but a validation
-// error takes precedence over NotImplemented.
+// checkTransition validates a Transition element. Transitions are not supported, but an invalid
+// element must be reported as invalid instead of NotImplemented.
 func checkTransition(e xmlio.Element) error {
 	f, err := e.Fields("Days?", "Date?", "StorageClass")
 	if err != nil {

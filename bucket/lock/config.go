@@ -120,9 +120,9 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 	x.Close("ObjectLockConfiguration")
 }
 
-// Retention returns the retention for a new version. The period starts at now or at latest, the
-// latest time ever observed, whichever is later. If no default is configured, it returns the zero
-// Retention.
+// Retention returns the retention for a new version, or the zero Retention if no default is
+// configured. The period starts at the current time or at latestObserved, whichever is later.
+// latestObserved is the highest clock reading seen so far.
 func (d Default) Retention(now, latest time.Time) Retention {
 	if d.Mode == NoMode {
 		return Retention{}

@@ -38,8 +38,8 @@ func ParseRetention(doc string, now time.Time) (Retention, error) {
 	return r, r.checkInFuture(now, "RetainUntilDate")
 }
 
-// checkInFuture returns an error if the retention has already expired. argument is the name of the
-// element or header that supplied the date.
+// checkInFuture returns an error if the retention has already expired. argumentName is the element
+// or header that supplied the date.
 func (r Retention) checkInFuture(now time.Time, argument string) error {
 	if !r.Until.After(now) {
 		return invalidArgumentError(argument, r.Date(), "The retain until date must be in the future!")

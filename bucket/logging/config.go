@@ -17,7 +17,8 @@ const (
 	// MaxPrefix is the maximum length in bytes of the log object prefix. The prefix and the
 	// generated name must together fit in an object key.
 	MaxPrefix = 800
-	// maxGrants reserves one grant in the ACL of a log object for the bucket owner.
+	// maxGrants is the maximum number of target grants. It is one less than the ACL limit, because
+	// the ACL of a log object also has a grant for the bucket owner.
 	maxGrants = acl.MaxGrants - 1
 )
 

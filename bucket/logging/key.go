@@ -5,8 +5,8 @@ import "time"
 // Source identifies a bucket whose requests are logged.
 type Source struct{ Account, Region, Bucket string }
 
-// Key returns the key of a log object that holds requests from the given day. unique distinguishes
-// objects with the same timestamp.
+// Key returns the key of a log object that holds requests from the given day. uniqueSuffix
+// distinguishes objects with the same timestamp.
 func (c *Config) Key(source Source, day, delivered time.Time, unique string) string {
 	at := delivered.UTC()
 	if c.Names == EventTime {

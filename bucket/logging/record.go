@@ -16,19 +16,21 @@ const Unknown = -1
 // Record holds the fields of one access log line. Strings may come from clients, so they are
 // escaped: no value can add a line or change the number of fields.
 type Record struct {
-	Owner, Bucket     string // Owner is a canonical ID
-	Time              time.Time
-	RemoteIP          string
-	Requester         string // canonical account ID or ARN; empty for anonymous requests
-	RequestID         string
-	Operation         string
-	Key               string
-	Method, URI       string // as received; secrets in URI are redacted in the log
-	Protocol          string
-	Status            int
-	Error             string // S3 error code
-	Sent, Size        int64  // response size and object size in bytes
-	Total, TurnAround int64  // total time, and time from end of request to start of response, in milliseconds
+	Owner, Bucket string // Owner is a canonical ID
+	Time          time.Time
+	RemoteIP      string
+	Requester     string // canonical account ID or ARN; empty for anonymous requests
+	RequestID     string
+	Operation     string
+	Key           string
+	Method, URI   string // as received; secrets in URI are redacted in the log
+	Protocol      string
+	Status        int
+	Error         string // S3 error code
+	Sent, Size    int64  // response size and object size in bytes
+	// Total is the duration of the request. TurnAround is the time from the end of the request to
+	// the start of the response. Both are in milliseconds.
+	Total, TurnAround int64
 	Referer           string
 	UserAgent         string
 	VersionID         string

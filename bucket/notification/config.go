@@ -56,8 +56,10 @@ func (k Kind) elementNames() elementNames {
 // Filter is one FilterRule.
 type Filter struct {
 	Suffix bool
-	Name   string // original spelling; AWS normalizes it, but MinIO clients look up rules by the name they sent
-	Value  string
+	// Name keeps the client's spelling. AWS normalizes it, but MinIO clients look up rules by the
+	// name that they sent.
+	Name  string
+	Value string
 }
 
 // valueVariants returns the filter value and, if different, its URL-decoded form. AWS expects
@@ -93,7 +95,7 @@ func (c *Config) Match(event, key string) *Rule {
 	return nil
 }
 
-// matchesEvent reports whether the rule subscribes to event.
+// matchesEvent reports whether the rule subscribes to the given event.
 func (r *Rule) matchesEvent(event string) bool {
 	return slices.ContainsFunc(r.Events, func(pattern string) bool {
 		pattern = strings.TrimPrefix(pattern, eventPrefix)

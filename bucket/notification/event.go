@@ -35,7 +35,8 @@ var supportedEvents = []string{
 	ObjectAccessedGet, ObjectAccessedHead, ObjectAccessedAttributes,
 }
 
-// unsupportedEvents maps the name prefixes of AWS events that Holdfast never emits to the reason.
+// unsupportedEvents lists the AWS events that Holdfast never emits. Each key is a prefix of an
+// event name, and the value explains why the event is not supported.
 var unsupportedEvents = map[string]string{
 	"ReducedRedundancyLostObject": "no storage class has reduced redundancy",
 	"ObjectRestore:":              "there are no archive storage classes",
@@ -52,8 +53,8 @@ func parseWildcard(pattern string) (family string, ok bool) {
 	return family, all && strings.HasSuffix(family, ":") && family != eventPrefix
 }
 
-// expandEvent returns the events that an event name or wildcard in a document matches. The result
-// is empty for an unknown name.
+// expandEvent returns the supported events that match name, which is an event name or wildcard from
+// a configuration document. The result is empty for an unknown name.
 func expandEvent(name string) []string {
 	event, ok := strings.CutPrefix(name, eventPrefix)
 	if !ok {

@@ -12,7 +12,7 @@ import (
 
 const (
 	maxID    = 255  // characters
-	maxValue = 1024 // bytes of a prefix or suffix
+	maxValue = 1024 // maximum length of a prefix or suffix in bytes
 	maxARN   = 2048 // bytes
 )
 
@@ -117,7 +117,7 @@ func parseTargetARN(arn, service string) (name string, ok bool) {
 		name = part[4]
 	case part[1] == "minio" || part[1] == "" || part[2] != service:
 		return "", false
-	// the version suffix is optional
+	// A Lambda ARN may end with a function version.
 	case service == "lambda" && (len(part) == 7 || len(part) == 8) && part[5] == "function":
 		name = part[6]
 	case service != "lambda" && len(part) == 6:
@@ -204,8 +204,8 @@ func (r *Rule) overlaps(other *Rule) bool {
 	return shared && anyOverlap(r.filterValues(false), other.filterValues(false), strings.HasPrefix) && anyOverlap(r.filterValues(true), other.filterValues(true), strings.HasSuffix)
 }
 
-// filterValues returns the variants of the rule's prefix filter or, if suffix is true, its suffix
-// filter.
+// filterValues returns the literal and URL-decoded values of the rule's prefix filter, or of its
+// suffix filter if suffix is true.
 func (r *Rule) filterValues(suffix bool) []string {
 	for i := range r.Filters {
 		if r.Filters[i].Suffix == suffix {

@@ -1,5 +1,5 @@
-// Package payer parses a bucket's RequestPaymentConfiguration. Holdfast does no billing. It only
-// keeps the AWS rule that other accounts must acknowledge the charge in each request.
+// Package payer parses a bucket's RequestPaymentConfiguration. Holdfast does no billing. As on AWS,
+// however, requests from other accounts to a Requester Pays bucket must acknowledge the charge.
 package payer
 
 import (

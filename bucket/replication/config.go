@@ -64,9 +64,9 @@ type TimeThreshold struct {
 	Minutes int64 // 0 if unset
 }
 
-// TargetName returns the name of the operator-defined replication target, which is given in the
-// account field of the ARN (arn:aws:s3::TARGET:BUCKET). It returns "" if that field is empty, as it
-// is on AWS.
+// TargetName returns the name of the replication target, which is given in the account field of the
+// destination ARN (arn:aws:s3::TARGET:BUCKET). It returns "" for a standard AWS bucket ARN, in
+// which that field is empty.
 func (d *Destination) TargetName() string {
 	fields := strings.SplitN(d.Bucket, ":", 6)
 	if len(fields) != 6 {

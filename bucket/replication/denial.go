@@ -1,7 +1,7 @@
 package replication
 
-// Failure codes for versions that the author of the replication rules has no permission to
-// replicate.
+// Failure codes for a Denial. Each identifies the permission that the author of the replication
+// rules lacks.
 const (
 	ReadDenied   = "SrcGetObjectNotPermitted"
 	WriteDenied  = "DstPutObjectNotPermitted"

@@ -197,7 +197,7 @@ func parseSwitch(f xmlio.Fields) (Switch, error) {
 }
 
 // parseStatus parses an element that contains only a Status. It returns Unset if the element is
-// absent, or if the Status is empty, as MinIO clients send it.
+// absent or its Status is empty. MinIO clients send empty Status elements.
 func parseStatus(f xmlio.Fields, name string) (Switch, error) {
 	if !f.Has(name) {
 		return Unset, nil

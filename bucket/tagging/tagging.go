@@ -109,9 +109,9 @@ func isValidTagText(s string, minLen, maxLen int) bool {
 	})
 }
 
-// ParseHeader parses the x-amz-tagging header, which has the syntax of a URL query. The pairs are
-// unordered, so the result is sorted by key. An empty header yields no tags, and empty pairs are
-// skipped.
+// ParseHeader parses the x-amz-tagging header, which has the syntax of a URL query. The order of
+// tags in the header is not significant, so the result is sorted by key. An empty header yields no
+// tags, and empty pairs are skipped.
 func ParseHeader(header string) (Set, error) {
 	if header == "" {
 		return nil, nil
@@ -124,8 +124,8 @@ func ParseHeader(header string) (Set, error) {
 		rawKey, rawValue, _ := strings.Cut(pair, "=")
 		key, err1 := url.QueryUnescape(rawKey)
 		value, err2 := url.QueryUnescape(rawValue)
-		// An unencoded comma is not a separator. Reject it, because the client probably meant two
-		// pairs.
+		// Reject an unencoded comma. The client probably meant to separate two tags, but the
+		// separator is "&".
 		if _, twice := s.Get(key); twice || err1 != nil || err2 != nil || strings.Contains(pair, ",") {
 			return nil, kind.WithDetails(kind.New(kind.InvalidArgument, "The header 'x-amz-tagging' shall be encoded as UTF-8 then URLEncoded URL query parameters without tag name duplicates."),
 				"ArgumentName", "x-amz-tagging", "ArgumentValue", header)

@@ -22,8 +22,8 @@ const (
 // Config is the versioning configuration of a bucket.
 type Config struct {
 	State State
-	// NoMFADelete records that the document explicitly disabled MFA delete. MFA delete is always
-	// off, but tools that send the element expect to read it back.
+	// NoMFADelete is set if the document explicitly disabled MFA delete. MFA delete is always off,
+	// but tools that send the MfaDelete element expect to read it back.
 	NoMFADelete bool
 }
 

@@ -1,5 +1,5 @@
-// Package broadcast broadcasts cache invalidations to the nodes of a cluster, and queries which data
-// they are reading.
+// Package broadcast sends cache invalidations to the nodes of a cluster, and queries the nodes for
+// reads in progress.
 //
 // Every node caches bucket records for a short time. A node that deletes a bucket notifies all
 // others. It responds to its client only when every node has dropped the record or, for nodes that
@@ -45,12 +45,14 @@ type Config struct {
 	View func() *cluster.View
 	// InvalidateBucket is called when another node has changed or deleted a bucket.
 	InvalidateBucket func(bucket string)
-	// InvalidateData is called when silently corrupted shards of the given data have been rebuilt.
+	// InvalidateData is called with the IDs of data whose silently corrupted shards have been
+	// rebuilt.
 	InvalidateData func(data []id.Data)
-	// MarkSuspect is called for data whose shards are inconsistent, when the corrupt shard cannot
-	// be identified.
+	// MarkSuspect is called with the IDs of data whose shards are inconsistent but whose corrupt
+	// shard could not be identified.
 	MarkSuspect func(data []id.Data)
-	// ActiveReads returns the subset of data that requests in this process are currently reading.
+	// ActiveReads returns those of the given data IDs that requests in this process are currently
+	// reading.
 	ActiveReads func(data []id.Data) []id.Data
 	// BucketCacheTTL is the longest time for which a node caches a bucket record.
 	BucketCacheTTL time.Duration
@@ -94,7 +96,7 @@ func (b *Broadcaster) handleBucketChanged(_ context.Context, name *wrapperspb.St
 func (b *Broadcaster) BucketChanged(ctx context.Context, bucket string) error {
 	until := time.NewTimer(b.cfg.BucketCacheTTL)
 	defer until.Stop()
-	// an unreachable node may still be serving clients
+	// An unreachable node may still be serving clients from its cache.
 	missed := slices.ContainsFunc(b.otherNodes(), func(n cluster.NodeView) bool { return !n.Alive })
 	if err := b.callAll(ctx, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		_, err := rpc.Call[emptypb.Empty](ctx, conn, "/"+service+"/BucketChanged", wrapperspb.String(bucket))
@@ -110,8 +112,9 @@ func (b *Broadcaster) BucketChanged(ctx context.Context, bucket string) error {
 	}
 }
 
-// DataChanged invalidates the given data on all other nodes after corrupt shards were repaired.
-// Nodes with an older release keep their cached blocks until they are evicted.
+// DataChanged notifies all other nodes to drop their cached blocks for the given data IDs, after
+// corrupt shards were repaired. Nodes that run an older release ignore the call and keep the blocks
+// until normal eviction.
 func (b *Broadcaster) DataChanged(ctx context.Context, data []id.Data) error {
 	return b.broadcastIDs(ctx, "DataChanged", data)
 }
@@ -153,8 +156,8 @@ func handleDataIDs(data *wrapperspb.BytesValue, handle func([]id.Data)) (*emptyp
 	return &emptypb.Empty{}, err
 }
 
-// ActiveReads returns the subset of data that any node is currently reading for a client. It fails
-// if a live node does not respond.
+// ActiveReads returns those of the given data IDs that any node is currently reading for a client.
+// It fails if a live node does not respond.
 func (b *Broadcaster) ActiveReads(ctx context.Context, data []id.Data) ([]id.Data, error) {
 	read := b.cfg.ActiveReads(data)
 	question := wrapperspb.Bytes(encodeIDs(data))

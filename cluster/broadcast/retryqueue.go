@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// retryInterval and maxAttempts make a broadcast retry for one hour. A node that is unreachable
-	// for longer may keep stale data.
+	// A failed broadcast is retried every retryInterval, up to maxAttempts times, which adds up to
+	// one hour. A node that is unreachable for longer may keep stale data.
 	retryInterval = 10 * time.Second
 	maxAttempts   = 360
 	// maxPendingIDs is the maximum number of data IDs that are retried. Further IDs are sent only
@@ -109,7 +109,7 @@ func (t *retryQueue) run() {
 
 // send broadcasts a batch once and reports whether all nodes received it.
 func (t *retryQueue) send(batch map[id.Data]int) bool {
-	// an unreachable node may still be serving clients
+	// An unreachable node may still be serving clients, so it counts as a failed delivery.
 	delivered := !slices.ContainsFunc(t.broadcaster.otherNodes(), func(n cluster.NodeView) bool { return !n.Alive })
 	for some := range slices.Chunk(slices.Collect(maps.Keys(batch)), maxIDsPerCall) {
 		delivered = t.call(context.Background(), some) == nil && delivered // each call has its own timeout

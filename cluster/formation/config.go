@@ -44,14 +44,14 @@ type ClusterParams struct {
 	Groups, Replicas int // number of groups for object keys, and replicas per group
 }
 
-// Config configures a Former.
+// Config configures a Participant.
 type Config struct {
 	Self Self
 	// Expect is the number of storage nodes required to form the cluster. If it is 0, the node only
 	// joins an existing cluster.
 	Expect int
-	// PreviousClusterFile is set if the drives are empty but a file shows that this node belonged
-	// to a cluster. It is the path of that file, and Expect is then 0.
+	// PreviousClusterFile is the path of a file that shows that this node once belonged to a
+	// cluster. It is set only if the node's drives are now empty. In that case Expect is 0.
 	PreviousClusterFile string
 	// Scheme is the requested erasure scheme, or zero to choose one from the number of drives. It
 	// must be the same on all nodes.
@@ -62,19 +62,19 @@ type Config struct {
 	// Resolve expands an entry of Join into host:port addresses, because one name may resolve to
 	// many nodes. If it is nil, each entry is treated as one node.
 	Resolve func(ctx context.Context, address string) []string
-	// Cluster is the cluster that this node already belongs to, if any. A member only responds to
-	// other nodes.
+	// Cluster is the ID of the cluster that this node already belongs to, if any. If it is set, the
+	// node does not form or join a cluster, but still responds to requests from other nodes.
 	Cluster id.Cluster
 	Caller  Caller
 	Store   Store
 	// ChooseParams is called on the coordinator to choose the cluster's parameters. The scheme
 	// argument is Config.Scheme.
 	ChooseParams func(drivesPerNode []int, scheme erasure.Scheme) (ClusterParams, error)
-	// GenerateKeyring creates the sealed root key for a new cluster's plan. If it is nil, the plan
-	// has no root key.
+	// GenerateKeyring creates the sealed root key for a new cluster. If it is nil, the plan for the
+	// cluster has no root key.
 	GenerateKeyring func(cluster id.Cluster) ([]byte, error)
-	// Keyring returns the cluster's sealed root key for joining nodes, or nil if it is not known
-	// yet. The field is optional.
+	// Keyring returns the cluster's sealed root key, which is sent to joining nodes. It returns nil
+	// if the key is not known yet. The field is optional.
 	Keyring func() []byte
 	// Rand is the source of random IDs. It defaults to crypto/rand.
 	Rand   io.Reader

@@ -25,7 +25,8 @@ const (
 	maxFileSize = 16 << 20
 )
 
-// errUnreadable indicates that a file could not be read, as opposed to having invalid content.
+// errUnreadable is wrapped by errors from reading a file, to distinguish them from errors about
+// invalid content.
 var errUnreadable = errors.New("formation: read")
 
 type nodeFile struct {
@@ -33,9 +34,9 @@ type nodeFile struct {
 	Node   string `json:"node"`
 }
 
-// LoadOrCreateNodeID returns the ID stored in a majority of the data directories that have one, or
-// a new ID if there is no majority. It writes the ID to all directories, so a directory moved here
-// from another node is adopted.
+// LoadOrCreateNodeID returns this node's ID. Among the data directories that contain an ID, it
+// chooses the ID that a majority agree on, and generates a new one if there is no majority. It
+// writes the result to all directories, so a directory moved here from another node is adopted.
 func LoadOrCreateNodeID(fsys vfs.FS, dirs []string, rand io.Reader) (id.Node, error) {
 	named := make([]id.Node, len(dirs))
 	votes := map[id.Node]int{}
@@ -58,7 +59,7 @@ func LoadOrCreateNodeID(fsys vfs.FS, dirs []string, rand io.Reader) (id.Node, er
 		voters += n
 	}
 	for n, count := range votes {
-		if 2*count > voters { // on a tie, either ID may still be in use by another node
+		if 2*count > voters { // require a strict majority; after a tie, another node may be using either ID
 			best = n
 		}
 	}
@@ -117,9 +118,9 @@ type FileStore struct {
 
 var _ Store = FileStore{}
 
-// Load returns the newest copy and updates older ones, which an interrupted Save may have left. It
-// treats an unreadable directory as a failed drive and skips it, unless all directories are
-// unreadable.
+// Load returns the newest copy of the state, and overwrites any older copies left by an interrupted
+// Save. It treats an unreadable directory as a failed drive and skips it. It returns an error if
+// all directories are unreadable.
 func (f FileStore) Load() (*formpb.Saved, error) {
 	copies := make([]*formpb.Saved, len(f.Dirs))
 	var newest *formpb.Saved

@@ -13,12 +13,13 @@ import (
 )
 
 // maxRejectedRounds is the number of consecutive rounds in which all reachable nodes must reject
-// this node's secret before AwaitKeyring fails. The nodes may not have learned of a secret rotation
-// yet.
+// this node's secret before AwaitKeyring fails. A single rejection is not enough, because the other
+// nodes may not have learned of a secret rotation yet.
 const maxRejectedRounds = 10
 
-// AwaitKeyring requests the sealed root key from the cluster's nodes until accept succeeds for one
-// of the responses. It fails if the reachable nodes keep rejecting this node's cluster secret.
+// AwaitKeyring requests the sealed root key from the cluster's nodes until the accept callback
+// returns nil for one of the responses. It fails if the reachable nodes keep rejecting this node's
+// cluster secret.
 func (f *Participant) AwaitKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) error {
 	refused, loggedAt := 0, time.Time{}
 	for {
@@ -44,14 +45,15 @@ func (f *Participant) AwaitKeyring(ctx context.Context, cluster id.Cluster, acce
 }
 
 // FetchKeyring requests the sealed root key once from every known node, and passes each response to
-// accept.
+// the accept callback.
 func (f *Participant) FetchKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) error {
 	_, err := f.fetchKeyring(ctx, cluster, accept)
 	return err
 }
 
-// fetchKeyring queries every known address once. Of the errors, it prefers one from a node that may
-// have the key soon, then a rejected secret, then a connection failure.
+// fetchKeyring requests the sealed root key once from every known address, and reports whether a
+// key was accepted. If several requests fail, it returns the most relevant error, in this order: a
+// node does not have a usable key yet, a node rejected the cluster secret, a node is unreachable.
 func (f *Participant) fetchKeyring(ctx context.Context, cluster id.Cluster, accept func([]byte) error) (found bool, err error) {
 	f.resolveJoinAddresses(ctx)
 	f.mu.Lock()

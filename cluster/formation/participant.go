@@ -26,14 +26,16 @@ type Participant struct {
 	member        id.Cluster
 	peers         map[id.Node]*peerState
 	addresses     map[string]*addressState
-	joinAddresses []string                         // the --join addresses and the addresses they resolve to
-	resolvedAt    time.Time                        // when joinAddresses was last resolved
-	verdicts      map[id.Node]formpb.Hello_Verdict // responses about the accepted plan, received after accepting it
-	acceptedAt    time.Time                        // when the plan was accepted
-	notBefore     time.Time                        // earliest time at which this node may propose a plan
-	lastEligible  string                           // IDs of the eligible nodes in the previous round
-	loggedAt      time.Time
-	lastLogged    string
+	joinAddresses []string  // the --join addresses and the addresses they resolve to
+	resolvedAt    time.Time // when joinAddresses was last resolved
+	// verdicts holds the peers' reports on the accepted plan. It includes only reports received
+	// after this node accepted the plan.
+	verdicts     map[id.Node]formpb.Hello_Verdict
+	acceptedAt   time.Time // when the plan was accepted
+	notBefore    time.Time // earliest time at which this node may propose a plan
+	lastEligible string    // IDs of the eligible nodes in the previous round
+	loggedAt     time.Time
+	lastLogged   string
 }
 
 // peerState holds the latest Hello from a node and the time it arrived.
@@ -47,13 +49,14 @@ type addressState struct {
 	err  error
 	self bool // the address belongs to this node
 	node id.Node
-	// gossip is the node's gossip address, and next is when to refresh it.
+	// gossipAddress is the node's gossip address. nextRefresh is the time at which to request it
+	// again.
 	gossip string
 	next   time.Time
 }
 
-// New returns a Participant that resumes from the saved state. It can respond to requests
-// immediately, but initiates nothing until Run is called.
+// New returns a Participant that resumes from the saved state. The Participant can respond to
+// requests immediately, but sends none until Run is called.
 func New(cfg Config) (*Participant, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -104,8 +107,8 @@ func (f *Participant) addAddress(address string) {
 	}
 }
 
-// resolveJoinAddresses resolves the --join names again. It does nothing if they were resolved
-// recently, because gossip requests seeds frequently.
+// resolveJoinAddresses resolves the host names in --join again, unless that was done recently. The
+// rate limit is needed because gossip calls Seeds frequently.
 func (f *Participant) resolveJoinAddresses(ctx context.Context) {
 	f.mu.Lock()
 	recent := time.Since(f.resolvedAt) < seedRetryInterval
@@ -156,7 +159,7 @@ func (f *Participant) phase() formpb.Phase {
 	if !f.member.IsZero() {
 		return formpb.Phase_MEMBER
 	}
-	if f.saved.Phase == formpb.Phase_MEMBER { // saved by a cluster whose drives are no longer here
+	if f.saved.Phase == formpb.Phase_MEMBER { // the saved state is stale: the drives no longer belong to that cluster
 		return formpb.Phase_IDLE
 	}
 	return f.saved.Phase
@@ -182,8 +185,8 @@ func (f *Participant) buildHello() *formpb.Hello {
 	return h
 }
 
-// planVerdict returns what this node knows about a plan that a peer has accepted. f.mu must be
-// held.
+// planVerdict reports the status of a peer's accepted plan as this node sees it: committed, pending
+// or unknown. f.mu must be held.
 func (f *Participant) planVerdict(planID, cluster []byte) formpb.Hello_Verdict {
 	phase := f.phase()
 	switch {
@@ -213,7 +216,8 @@ func (f *Participant) recordHello(h *formpb.Hello) (id.Node, error) {
 	}
 	f.peers[n] = &peerState{hello: h, at: time.Now()}
 	f.addAddress(h.Self.PeerAddress)
-	if f.phase() != formpb.Phase_MEMBER { // a member does not contact further nodes
+	// a node that already belongs to a cluster does not need to discover more peers
+	if f.phase() != formpb.Phase_MEMBER {
 		for _, a := range h.Known {
 			f.addAddress(a)
 		}
@@ -237,8 +241,8 @@ func (f *Participant) savePhase(phase formpb.Phase, plan *formpb.Plan) error {
 }
 
 // MarkJoined records that this node belongs to the cluster. Call it once the drives are formatted
-// and their groups have started. The node then reports the cluster to joining nodes, and skips
-// formation on later starts.
+// and their Raft groups have started. The node then reports the cluster ID to joining nodes, and
+// skips formation on later starts.
 func (f *Participant) MarkJoined(cluster id.Cluster) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -85,7 +85,7 @@ func newPlan(nodes []*formpb.Info, self id.Node, cfg *Config, now time.Time) (*f
 	return p, err
 }
 
-// parsePlan validates a plan from any source and converts it to a Plan.
+// parsePlan validates a plan in protobuf form and converts it to a Plan.
 func parsePlan(p *formpb.Plan) (*Plan, error) {
 	bad := func(what string) (*Plan, error) { return nil, fmt.Errorf("formation: invalid plan: %s", what) }
 	plan := &Plan{Scheme: erasure.Scheme{K: int(p.GetK()), M: int(p.GetM())}, Groups: int(p.GetGroups()), Replicas: int(p.GetReplicas()),

@@ -20,15 +20,15 @@ import (
 // Result is the outcome of Run.
 type Result struct {
 	Cluster id.Cluster
-	// Plan is set if this node helped to form the cluster, and nil if it joined an existing one.
-	// Until MarkJoined is called, Run returns the plan again after a crash, even if its groups have
-	// already started.
+	// Plan is set if this node helped to form the cluster, and nil if it joined an existing one. If
+	// the node restarts before MarkJoined is called, Run returns the same plan again, even if the
+	// Raft groups had already started.
 	Plan *Plan
 }
 
-// Run blocks until this node has formed a new cluster or found an existing one. It fails if the
-// addresses belong to two different clusters, if the state cannot be persisted, or if no erasure
-// scheme fits the drives.
+// Run blocks until this node has formed a new cluster or found an existing one. It fails if its
+// peers belong to different clusters, if the state cannot be persisted, or if no erasure scheme
+// fits the drives.
 func (f *Participant) Run(ctx context.Context) (Result, error) {
 	for {
 		if r, done, err := f.checkResult(ctx); done || err != nil {
@@ -108,8 +108,8 @@ func (f *Participant) sendHellos(ctx context.Context) {
 	})
 }
 
-// forEachAddress invokes call for every address, with limited concurrency and a timeout of
-// callTimeout per call.
+// forEachAddress runs the given function for every address, with limited concurrency. Each call has
+// a timeout of callTimeout.
 func forEachAddress(ctx context.Context, addresses []string, call func(ctx context.Context, address string)) {
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentCalls)
@@ -168,8 +168,8 @@ func (f *Participant) joinOrPropose() error {
 	return f.savePhase(formpb.Phase_ACCEPTED, p)
 }
 
-// joinExistingCluster adopts the cluster that reachable peers belong to, and reports whether there
-// is one.
+// joinExistingCluster joins the cluster that the reachable peers belong to, if any, and reports
+// whether it did so.
 func (f *Participant) joinExistingCluster() (bool, error) {
 	now := time.Now()
 	var found id.Cluster

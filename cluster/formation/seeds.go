@@ -9,14 +9,14 @@ import (
 
 const (
 	// seedRefreshInterval is the time between requests for a node's gossip address.
-	// seedRetryInterval applies instead after a failed request.
+	// seedRetryInterval is the delay before a failed request is retried.
 	seedRefreshInterval = 15 * time.Second
 	seedRetryInterval   = 3 * time.Second
 )
 
-// Seeds returns the gossip addresses of the cluster members that respond at the --join addresses,
-// and of the nodes that formed the cluster with this one. Its requests are rate-limited, so it may
-// be called frequently.
+// Seeds returns the gossip addresses of other cluster members: those that respond at the --join
+// addresses, and those that formed the cluster together with this node. Seeds limits the rate of
+// its own requests, so it may be called frequently.
 func (f *Participant) Seeds(ctx context.Context) []string {
 	f.resolveJoinAddresses(ctx)
 	now := time.Now()

@@ -47,8 +47,8 @@ func (f *Participant) WaitReason() string {
 	return f.waitReason(time.Now())
 }
 
-// UnreachableNodes returns the shortest unambiguous names of the --join addresses whose last call
-// failed.
+// UnreachableNodes returns the --join addresses whose last call failed. Ports are omitted if the
+// host names are unique.
 func (f *Participant) UnreachableNodes() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -85,8 +85,8 @@ func (f *Participant) waitReason(now time.Time) string {
 	return text
 }
 
-// FormatMissing describes n missing items, given the names of the candidates, for example "2 of
-// node3, node4, node5". If there are no names, it uses noun instead, as in "2 more nodes".
+// FormatMissing describes n missing items out of the given candidates, for example "2 of node3,
+// node4, node5". If there are no candidates, it uses the given noun, as in "2 more nodes".
 func FormatMissing(n int, names []string, noun string) string {
 	list := strings.Join(names, ", ")
 	switch more := n - len(names); {
@@ -114,8 +114,8 @@ func shortNames(addresses []string) (hosts []string) {
 	return hosts
 }
 
-// problems describes the obstacles to formation, other than nodes that have not started yet. f.mu
-// must be held.
+// listProblems returns a description of each problem that prevents the cluster from forming. Nodes
+// that have not started yet are not reported. f.mu must be held.
 func (f *Participant) problems(now time.Time) (all []string) {
 	causes := map[string][]string{} // addresses by reason
 	var mismatched []string
@@ -154,9 +154,9 @@ func (f *Participant) problems(now time.Time) (all []string) {
 	return all
 }
 
-// secretMismatchAdvice explains how to fix nodes whose cluster secret differs from this node's. It
-// recommends changing the minority. matching is the number of other nodes that share this node's
-// secret.
+// secretMismatchAdvice returns instructions for fixing a cluster secret mismatch between this node
+// and the given nodes. It recommends changing the secret on whichever side has fewer nodes.
+// numMatching is the number of other nodes that share this node's secret.
 func secretMismatchAdvice(mismatched []string, matching int) string {
 	names := strings.Join(mismatched, ", ")
 	switch {

@@ -20,8 +20,8 @@ type Config struct {
 	// derived from them; see SetSecrets.
 	Secrets []secret.Cluster
 	// Listen is the host:port to bind for TCP and UDP. Advertise is the host:port that other nodes
-	// connect to. It defaults to Listen, with a private address of this machine if Listen has no
-	// host.
+	// connect to, and defaults to Listen. If Listen has no host, the default uses a private IP
+	// address of this machine.
 	Listen, Advertise string
 	// Seeds returns the gossip addresses (host:port) of other nodes. It is called repeatedly and
 	// may block for a few seconds. Host names are resolved after every call.
@@ -65,21 +65,21 @@ const (
 	// indirectChecks is the number of nodes that probe indirectly, so that one bad link does not
 	// mark a node dead.
 	indirectChecks = 3
-	// maxAwareness limits how much an overloaded node stretches its probe interval. A higher factor
-	// would make detection too slow.
+	// maxAwareness is the maximum factor by which an overloaded node lengthens its probe interval.
+	// A higher factor would make failure detection too slow.
 	maxAwareness = 2
 	// gossipInterval is the time between rounds of updates. Each round goes to gossipNodes nodes.
 	gossipInterval = 100 * time.Millisecond
 	gossipNodes    = 3
-	// gossipToDeadTime is how long a dead node keeps receiving updates. This lets a node that was
-	// only paused refute its death without rejoining.
+	// gossipToDeadTime is how long updates are still sent to a node after it was declared dead.
+	// This lets a node that was only paused announce that it is alive, without rejoining.
 	gossipToDeadTime = 30 * time.Second
 	// retransmitMult, multiplied by log10 of the node count, is the number of times an update is
 	// retransmitted. With memberlist's default of 4, updates sometimes miss a node when five nodes
 	// start together.
 	retransmitMult = 8
-	// pushPullInterval is the time between full state syncs with one other node, which repair
-	// missed updates. It is longer in clusters of more than 32 nodes.
+	// pushPullInterval is the time between full state syncs with one other node. These syncs
+	// recover missed updates. memberlist lengthens the interval in clusters of more than 32 nodes.
 	pushPullInterval = 5 * time.Second
 	// streamTimeout is the timeout for connecting to, reading from and writing to a stream.
 	streamTimeout = 3 * time.Second
@@ -95,8 +95,8 @@ const (
 	maxJoins = 16
 	// resolveTimeout is the timeout for one DNS lookup.
 	resolveTimeout = 2 * time.Second
-	// maxSeeds and maxKnown limit the number of seeds and tracked members. The members that have
-	// been dead the longest are evicted first.
+	// maxSeeds is the maximum number of seeds, and maxKnown the maximum number of tracked members.
+	// The members that have been dead the longest are evicted first.
 	maxSeeds = 256
 	maxKnown = 4096
 	// logInterval is the minimum time between log messages with the same peer and cause.

@@ -55,8 +55,8 @@ func (g *Gossip) logMemberChange(m *memberlist.Node, n Node, alive, left bool) {
 	}
 }
 
-// pruneDeadMembers drops the dead incarnations of nodes that are alive. If more than maxKnown
-// entries remain, it also drops the one that has been dead the longest.
+// pruneDeadMembers removes the entries for earlier runs of nodes that are alive again. If more than
+// maxKnown entries remain, it also removes the entry that has been dead the longest.
 func (g *Gossip) pruneDeadMembers() {
 	living := map[id.Node]bool{}
 	for _, s := range g.incarnations {
@@ -155,8 +155,8 @@ func (g *Gossip) NotifyLayoutChanged() {
 	text = binary.BigEndian.AppendUint64(text, g.layoutSeq)
 	g.relayOnce(text)
 	g.mu.Unlock()
-	// Gossip occasionally misses a node in a small cluster, where sending a packet to every node is
-	// cheap.
+	// Gossip occasionally misses a node in a small cluster, so also send the message directly. This
+	// is cheap when there are few nodes.
 	members := g.list.Members()
 	for _, n := range members[:min(len(members), maxDirectSends)] {
 		if n.Name != g.name {

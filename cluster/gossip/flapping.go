@@ -6,7 +6,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// maxLoggedChanges is how many state changes of a node in quick succession are logged one by one.
+// maxLoggedChanges is the number of rapid state changes of a node that are logged individually.
+// Further changes are summarized.
 const maxLoggedChanges = 4
 
 // streak counts consecutive state changes of a node that were less than logInterval apart.
@@ -15,8 +16,8 @@ type streak struct {
 	last    time.Time
 }
 
-// recordStateChange counts a state change, and reports whether the node is flapping, in which case
-// the change should not be logged. g.mu must be held.
+// recordStateChange counts a state change of a node and reports whether the node is flapping.
+// Changes of a flapping node should not be logged. g.mu must be held.
 func (g *Gossip) recordStateChange(node id.Node, now time.Time) bool {
 	changes := g.streaks[node].changes + 1
 	g.streaks[node] = streak{changes, now}
@@ -26,7 +27,8 @@ func (g *Gossip) recordStateChange(node id.Node, now time.Time) bool {
 	return changes > maxLoggedChanges
 }
 
-// endStreaks logs a summary for each flapping node whose state has stopped changing.
+// logFlappingSummaries logs a summary for each flapping node whose state has stopped changing, and
+// discards the change counts of all stable nodes.
 func (g *Gossip) endStreaks(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -90,7 +90,7 @@ func Start(cfg Config) (*Gossip, error) {
 	return g, nil
 }
 
-// configureAddresses sets the bind and advertise addresses in o. It resolves host names, because
+// configureAddresses sets the bind and advertise addresses in cfg. It resolves host names, because
 // memberlist requires IP addresses.
 func configureAddresses(o *memberlist.Config, listen, advertise string) error {
 	host, port, err := net.SplitHostPort(listen)
@@ -186,8 +186,8 @@ func (g *Gossip) Update(self Node) error {
 	return nil
 }
 
-// leaveTimeout is how long Leave retransmits each of its two messages. It is enough for five
-// packets to a single peer.
+// leaveTimeout is how long Leave waits for each of its two broadcasts. It allows five transmissions
+// to a single peer.
 const leaveTimeout = 500 * time.Millisecond
 
 // Leave announces that this node is shutting down, so that peers do not have to detect its failure.
@@ -206,7 +206,7 @@ func (g *Gossip) Leave() error {
 	if err := g.list.UpdateNode(leaveTimeout); err != nil {
 		g.cfg.Logger.Debug("could not finish broadcasting the leaving flag", "error", err)
 	}
-	if err := g.list.Leave(leaveTimeout); err != nil { // fewer retransmissions than memberlist wants
+	if err := g.list.Leave(leaveTimeout); err != nil { // timed out before all retransmissions were sent
 		g.cfg.Logger.Debug("could not finish broadcasting the leave message", "error", err)
 	}
 	return nil

@@ -37,7 +37,7 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 			a := attempts[address]
 			if a == nil {
 				a = &joinBackoff{}
-				if left { // it rejoins on its own if it has a seed
+				if left { // a node that left gracefully rejoins through its own seeds, so retry rarely
 					a.next, a.failures = now.Add(maxJoinBackoff), int(maxJoinBackoff/minJoinBackoff) // enough for the maximum delay
 				}
 				attempts[address] = a
@@ -80,8 +80,8 @@ func (g *Gossip) resolveSeeds(ctx context.Context, seeds []string) (addresses []
 	return addresses[:min(len(addresses), maxSeeds)]
 }
 
-// joinTargets returns up to maxJoins addresses of seeds and known nodes that are not alive. The
-// value for each address reports whether its node left gracefully.
+// joinTargets returns up to maxJoins addresses to join, chosen from the seeds and known nodes that
+// are not currently alive. The map value is true if the node at that address left gracefully.
 func (g *Gossip) joinTargets(seeds []string) map[string]bool {
 	self := g.Address()
 	g.mu.Lock()
@@ -114,8 +114,8 @@ func (g *Gossip) joinTargets(seeds []string) map[string]bool {
 	return targets
 }
 
-// errClosed replaces the EOF that a join returns both when the peer cannot decrypt the request and
-// when it is shutting down.
+// errClosed is logged in place of an EOF from a join attempt. memberlist returns EOF both when the
+// peer cannot decrypt the request and when the peer is shutting down.
 var errClosed = errors.New("the peer closed the connection without responding; it may be shutting down, use a different cluster secret, or run another service on that port")
 
 // join tries to join the node at address. Failures are not logged if the node left gracefully.

@@ -11,8 +11,9 @@ import (
 	"holdfast/internal/secret"
 )
 
-// keyGracePeriod is how long a removed key is still accepted. Other nodes learn of a rotation
-// slightly later, and would otherwise appear dead until then.
+// keyGracePeriod is how long a key is still accepted after it was removed. Other nodes learn of a
+// rotation slightly later than this node, and would appear dead in the meantime if their key were
+// rejected.
 const keyGracePeriod = 30 * time.Second
 
 func deriveKeys(secrets []secret.Cluster) (keys [][]byte, err error) {

@@ -15,7 +15,8 @@ type logLimiter struct {
 	last map[string]time.Time
 }
 
-// maxLimiterKeys limits the size of a logLimiter, whose keys contain addresses of untrusted peers.
+// maxLimiterKeys is the maximum number of keys in a logLimiter. The limit is needed because the
+// keys contain addresses of untrusted peers.
 const maxLimiterKeys = 1024
 
 func (l *logLimiter) allow(key string, now time.Time) bool {

@@ -12,32 +12,35 @@ import (
 	"time"
 )
 
-// Limits on gossip streams. A stream carries one message, which memberlist buffers completely
-// before it can authenticate it. Its own limit is 20 MiB per stream, for any number of streams.
+// Limits on gossip streams. A stream carries one message, and memberlist buffers the whole message
+// before authenticating it. memberlist itself allows 20 MiB per stream and does not limit the
+// number of streams.
 const (
 	// maxStreamBytes is the maximum size of a message. The largest message is the member list,
 	// which takes less than 1 KiB per member.
 	maxStreamBytes = maxKnown << 10
-	// maxBufferedBytes is the maximum size of all messages that are being received.
+	// maxBufferedBytes is the maximum combined size of all messages that are being received.
 	maxBufferedBytes = 2 * maxStreamBytes
-	// maxStreams is the maximum number of open streams. A peer needs one for a round trip every few
-	// seconds, so only a flood or the start of a very large cluster reaches it.
+	// maxStreams is the maximum number of open streams. Each peer opens a stream briefly every few
+	// seconds, so the limit is reached only during a flood or when a very large cluster starts.
 	maxStreams = 256
-	// maxRead is the maximum size of one read, which limits the bytes received before they are
-	// counted.
+	// maxRead is the maximum size of one read. Bytes are counted only after a read returns, so this
+	// bounds how far a stream can exceed the limits.
 	maxRead = 32 << 10
 
-	// The buffers of a rejected message are garbage, so the rate of large messages is limited too.
-	// After the first unmeteredBytes of each stream, a host may send one byte per timePerByte, in
-	// bursts of maxBufferedBytes. That allows the largest member list once per pushPullInterval.
+	// Rate limit for large messages. Even a rejected message allocates buffers that must be garbage
+	// collected. The first unmeteredBytes of each stream are exempt. Beyond that, a host may send
+	// one byte per timePerByte, in bursts of up to maxBufferedBytes. This rate allows the largest
+	// member list to be sent once per pushPullInterval.
 	unmeteredBytes = 32 << 10
 	timePerByte    = pushPullInterval / maxStreamBytes
-	// maxMeteredHosts is the number of hosts with their own rate limit. All others share one.
+	// maxMeteredHosts is the maximum number of hosts that are rate-limited individually. Any
+	// further hosts share a single limit.
 	maxMeteredHosts = 256
 )
 
-// An encrypted message starts with its type and its length (4 bytes, big-endian). memberlist rejects
-// all other streams without buffering them.
+// An encrypted message starts with its type and its length (4 bytes, big-endian). memberlist
+// rejects all other streams without buffering them.
 const (
 	encryptedType = 10
 	headerBytes   = 5
@@ -47,11 +50,11 @@ var errStreamRate = errors.New("gossip: the host sends too many large messages")
 
 var errStreamTooLarge = fmt.Errorf("gossip: the message exceeds %d bytes", maxStreamBytes)
 
-// streamLimiter enforces the limits on a set of streams. Safe for concurrent use.
+// streamLimiter enforces the limits on a set of streams. It is safe for concurrent use.
 //
-// It never rejects a new stream, because anyone could then lock out the peers by holding idle
-// connections. It closes a stream of the host that uses the most instead. Peers send little and
-// finish quickly, so their streams are the last to be chosen.
+// It never rejects a new stream, because an attacker could then lock out peers by holding idle
+// connections open. Instead, it closes a stream from the host with the highest usage. Legitimate
+// peers send little data and finish quickly, so their streams are closed last.
 type streamLimiter struct {
 	onDrop func(host string) // called after a stream was closed to enforce a limit
 
@@ -62,7 +65,8 @@ type streamLimiter struct {
 	refilledAt map[string]time.Time
 }
 
-// stream is a connection whose reads are charged to a streamLimiter until it is closed.
+// stream is a connection whose reads count against the limits of a streamLimiter until it is
+// closed.
 type stream struct {
 	net.Conn
 	limiter *streamLimiter
@@ -74,7 +78,7 @@ type stream struct {
 	removed  bool
 }
 
-// add returns conn with the limits applied.
+// add starts tracking conn and returns a wrapper that enforces the limits.
 func (l *streamLimiter) add(conn net.Conn) net.Conn {
 	s := &stream{Conn: conn, limiter: l, host: conn.RemoteAddr().String()}
 	if host, _, err := net.SplitHostPort(s.host); err == nil {
@@ -91,8 +95,9 @@ func (l *streamLimiter) add(conn net.Conn) net.Conn {
 	return s
 }
 
-// evict removes and returns the costliest stream of the host with the highest total cost. Among
-// equals it chooses the oldest. l.mu must be held.
+// evict finds the host whose streams have the highest total cost, and removes and returns that
+// host's most costly stream. Ties are broken in favor of evicting the oldest stream. l.mu must be
+// held.
 func (l *streamLimiter) evict(cost func(*stream) int) *stream {
 	byHost := map[string]int{}
 	for _, s := range l.streams {
@@ -105,7 +110,7 @@ func (l *streamLimiter) evict(cost func(*stream) int) *stream {
 	return victim
 }
 
-// remove stops charging for s. l.mu must be held.
+// remove stops tracking s and releases its share of the limits. l.mu must be held.
 func (l *streamLimiter) remove(s *stream) {
 	if i := slices.Index(l.streams, s); i >= 0 {
 		l.streams = slices.Delete(l.streams, i, i+1)
@@ -114,7 +119,8 @@ func (l *streamLimiter) remove(s *stream) {
 	}
 }
 
-// drop closes removed streams. l.mu must not be held, because Close waits for a running Read.
+// closeStreams closes streams that were evicted. l.mu must not be held, because Close waits for any
+// Read in progress.
 func (l *streamLimiter) drop(victims []*stream) {
 	for _, s := range victims {
 		_ = s.Conn.Close() // the stream's reader reports the failure
@@ -122,8 +128,8 @@ func (l *streamLimiter) drop(victims []*stream) {
 	}
 }
 
-// allow reports whether the rate limit of host permits n more bytes, and deducts them if it does.
-// l.mu must be held.
+// allow reports whether the host may send n more bytes under its rate limit, and if so counts them
+// against the limit. l.mu must be held.
 func (l *streamLimiter) allow(host string, n int) bool {
 	now := time.Now()
 	if l.refilledAt == nil {
@@ -143,13 +149,16 @@ func (l *streamLimiter) allow(host string, n int) bool {
 	return true
 }
 
-// oversized reports whether s has received or declared more than maxStreamBytes.
+// isOversized reports whether the message on s exceeds maxStreamBytes, according to either its
+// header or the bytes received so far.
 func (s *stream) oversized() bool {
 	return s.received > maxStreamBytes ||
 		s.header[0] == encryptedType && binary.BigEndian.Uint32(s.header[1:]) > maxStreamBytes-headerBytes
 }
 
-// charge accounts for data that s has received, and returns an error if s must not use it.
+// charge counts the data that s has received against the limits. It returns the streams that were
+// evicted as a result, which the caller must close. It returns an error if s itself was evicted or
+// closed, in which case the data must be discarded.
 func (l *streamLimiter) charge(s *stream, data []byte) (victims []*stream, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 // UDP.
 const maxBindAttempts = 10
 
-// listen opens the TCP and UDP sockets that o specifies. If the port is 0, it stores the chosen
-// port in o.
+// listen opens the TCP and UDP sockets for the given configuration. If the configured port is 0, it
+// updates the configuration with the port that was chosen.
 func listen(o *memberlist.Config) (memberlist.Transport, error) {
 	cfg := &memberlist.NetTransportConfig{BindAddrs: []string{o.BindAddr}, BindPort: o.BindPort, Logger: log.New(o.LogOutput, "", log.LstdFlags)}
 	t, err := memberlist.NewNetTransport(cfg)
@@ -52,8 +52,9 @@ func newLimitedTransport(inner memberlist.Transport, onDrop func(host string)) *
 	return t
 }
 
-// forward passes incoming streams to memberlist. Between closing and closed it discards them,
-// because the inner transport cannot shut down while it is blocked on delivering one.
+// forwardStreams passes incoming streams to memberlist until shutdown is complete. While shutdown
+// is in progress, it accepts and closes new streams, because the inner transport cannot shut down
+// while it is blocked delivering one.
 func (t *limitedTransport) forward(closing, closed <-chan struct{}) {
 	for {
 		select {
@@ -85,7 +86,7 @@ func (t *limitedTransport) DialTimeout(address string, timeout time.Duration) (n
 // Shutdown implements memberlist.Transport.
 func (t *limitedTransport) Shutdown() error { return t.shutdown() }
 
-// logDroppedStream warns of a stream that was closed to enforce a limit.
+// logDroppedStream logs a warning that a stream was closed to enforce a limit.
 func (g *Gossip) logDroppedStream(host string) {
 	if g.logLimiter.allow("dropped stream", time.Now()) {
 		g.cfg.Logger.Warn("closing gossip connections that exceed the count or size limit; allow only the cluster's nodes to reach the gossip port", "host", host)

@@ -22,16 +22,16 @@ import (
 )
 
 const (
-	// collection holds one document per day, named by its date.
+	// collection is the name of the document collection that holds the history. It has one document
+	// per day, named by its date.
 	collection = "growth"
 	// retentionDays is the number of days of history to keep.
 	retentionDays = 31
 	// maxBuckets is the maximum number of buckets recorded individually per day. The largest are
 	// kept.
 	maxBuckets = 500
-	// sampleInterval is the minimum time between samples. The actual interval is at least
-	// idleFactor times the duration of the last sample, which limits the cost when there are many
-	// buckets.
+	// sampleInterval is the minimum time between samples. To limit the cost when there are many
+	// buckets, the recorder also waits at least idleFactor times as long as the last sample took.
 	sampleInterval = 10 * time.Minute
 	idleFactor     = 100
 	// sampleTimeout is the timeout for one sample.
@@ -45,8 +45,8 @@ type Bucket struct {
 	UploadBytes              int64 // bytes in incomplete multipart uploads
 }
 
-// Capacity holds the cluster's total and free capacity in bytes of object data. It is zero while
-// drives are offline.
+// Capacity holds the cluster's total and free capacity, measured in bytes of object data. Both
+// values are zero while drives are offline.
 type Capacity struct {
 	Usable int64 `json:"usable_bytes"`
 	Free   int64 `json:"usable_free_bytes"`
@@ -205,8 +205,8 @@ func Rate(earlier, later *Day) (bytesPerDay int64, full time.Time) {
 	return bytesPerDay, later.At.Add(time.Duration(left * 24 * float64(time.Hour)))
 }
 
-// SplitLargest returns the first n buckets of all, which must be sorted by size, and the total
-// usage of the rest.
+// SplitLargest returns the n largest buckets and the combined usage of the rest. The buckets must
+// be sorted by size, largest first.
 func SplitLargest(all []Bucket, n int) (largest []Bucket, others Bucket) {
 	largest = all[:min(n, len(all))]
 	for _, b := range all[len(largest):] {
@@ -219,5 +219,6 @@ func SplitLargest(all []Bucket, n int) (largest []Bucket, others Bucket) {
 // BucketBytes returns the size of a bucket on that day, and whether the size is known.
 func (d *Day) BucketBytes(bucket string) (bytes int64, known bool) {
 	bytes, known = d.Buckets[bucket]
-	return bytes, known || len(d.Buckets) < maxBuckets // a full list may have omitted a small bucket
+	// if the map is at its size limit, small buckets may have been omitted
+	return bytes, known || len(d.Buckets) < maxBuckets
 }
