@@ -218,7 +218,7 @@ func (f *Participant) configMismatch(h *formpb.Hello) string {
 	case int(h.Expect) != f.cfg.Expect:
 		return fmt.Sprintf("%s was started with --expect %d, this node with --expect %d", nodeName(h.Self), h.Expect, f.cfg.Expect)
 	case int(h.K) != f.cfg.Scheme.K || int(h.M) != f.cfg.Scheme.M:
-		return fmt.Sprintf("%s was started with --scheme %d+%d, this node with %d+%d (0+0: none)", nodeName(h.Self), h.K, h.M, f.cfg.Scheme.K, f.cfg.Scheme.M)
+		return fmt.Sprintf("%s was started with --scheme %d+%d, this node with %d+%d (0+0 means not set)", nodeName(h.Self), h.K, h.M, f.cfg.Scheme.K, f.cfg.Scheme.M)
 	}
 	return ""
 }

@@ -72,11 +72,11 @@ func (f *Participant) waitReason(now time.Time) string {
 		}
 		switch missing := f.cfg.Expect - len(in); {
 		case missing > 0:
-			text = "waiting for " + FormatMissing(missing, shortNames(silent), "node") + " to form the cluster; here: " + strings.Join(here, ", ")
+			text = "waiting for " + FormatMissing(missing, shortNames(silent), "node") + " to form the cluster; available nodes: " + strings.Join(here, ", ")
 		case len(silent) >= f.cfg.Expect:
 			text = "waiting for " + strings.Join(shortNames(silent), ", ") + " to respond, because a cluster may already exist there. Start the missing nodes, or remove them from --join"
 		default:
-			text = fmt.Sprintf("all %d nodes are here; waiting for %s to form the cluster", f.cfg.Expect, here[0])
+			text = fmt.Sprintf("all %d nodes are available; waiting for %s to form the cluster", f.cfg.Expect, here[0])
 		}
 	}
 	if problems := f.problems(now); len(problems) > 0 {

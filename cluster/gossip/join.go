@@ -133,7 +133,7 @@ func (g *Gossip) join(address string, left bool) {
 			err = errors.New(text)
 		}
 		if g.logLimiter.allow("join "+address, time.Now()) {
-			g.cfg.Logger.Warn("cannot connect to the gossip of a node; retrying", "address", address, "error", err)
+			g.cfg.Logger.Warn("cannot connect to the gossip port of a node; retrying", "address", address, "error", err)
 		}
 	}
 }

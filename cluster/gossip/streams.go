@@ -46,7 +46,7 @@ const (
 	headerBytes   = 5
 )
 
-var errStreamRate = errors.New("gossip: the host sends too many large messages")
+var errStreamRate = errors.New("gossip: host exceeded the rate limit for large messages")
 
 var errStreamTooLarge = fmt.Errorf("gossip: the message exceeds %d bytes", maxStreamBytes)
 
