@@ -15,8 +15,9 @@ import (
 // has the suffix ".new".
 const FileName = "keyring.json"
 
-// loadRecord returns the newest copy of the record, or nil if there is none. It treats an
-// unreadable directory as a failed drive and skips it if another directory has a copy.
+// loadRecord returns the newest copy of the record in dirs, or nil if there is none. A copy that
+// cannot be read is assumed to be on a failed drive, and is an error only if no other copy is
+// readable.
 func loadRecord(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err error) {
 	var unread []error
 	for _, dir := range dirs {
@@ -46,8 +47,8 @@ func loadRecord(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err err
 // background.
 const writeTimeout = 5 * time.Second
 
-// saveRecord writes the record to every directory that does not have it yet. It returns individual
-// failures in failed, and an error only if all directories failed.
+// saveRecord writes the record to every directory that does not have it yet. If only some writes
+// fail, it returns their errors in dirErrs. If all fail, it returns err.
 func saveRecord(fsys vfs.FS, dirs []string, raw []byte) (failed []error, err error) {
 	type result struct {
 		dir string

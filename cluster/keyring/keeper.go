@@ -128,8 +128,8 @@ func (k *Keeper) Record() []byte {
 	return k.raw
 }
 
-// UseSecretAsRoot makes the cluster secret the root key if there is no record. This is how clusters
-// created by release 0.1.0 work.
+// UseSecretAsRoot uses the cluster secret as the root key if there is no record, as clusters
+// created by release 0.1.0 do.
 func (k *Keeper) UseSecretAsRoot() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -151,8 +151,8 @@ func (k *Keeper) GenerateRecord(cluster id.Cluster) ([]byte, error) {
 	return r.encode()
 }
 
-// Cluster returns the cluster ID in the record, or zero if there is no usable record. An
-// interrupted first start resumes with this ID.
+// Cluster returns the cluster ID in the record, or the zero ID if there is no usable record. A node
+// that was interrupted during its first start reuses this ID.
 func (k *Keeper) Cluster() id.Cluster {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -163,8 +163,8 @@ func (k *Keeper) Cluster() id.Cluster {
 	return c
 }
 
-// EnsureRecord makes sure that a record for the cluster exists and is persisted, and returns the
-// root key. If newCluster is set and there is no root key yet, it generates one.
+// EnsureRecord ensures that a record for the cluster exists and is persisted, and returns the root
+// key. If newCluster is set and there is no root key yet, it generates one.
 func (k *Keeper) EnsureRecord(cluster id.Cluster, newCluster bool) (secret.Cluster, error) {
 	k.mu.Lock()
 	root, record, raw := k.opened.root, k.record, k.raw
@@ -189,8 +189,8 @@ func (k *Keeper) EnsureRecord(cluster id.Cluster, newCluster bool) (secret.Clust
 	return k.Root(), err
 }
 
-// OnTrustChange calls trust with the currently trusted secrets, and again whenever the record
-// changes.
+// OnTrustChange registers a callback that receives the trusted secrets. The callback runs once
+// immediately, and again whenever the record changes.
 func (k *Keeper) OnTrustChange(trust func(rpc.Trust, []secret.Cluster) error) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -14,8 +14,8 @@ import (
 
 const (
 	formatVersion = 1
-	// maxRecordSize is the maximum size of an encoded record, which contains only a few boxes and
-	// certificates.
+	// maxRecordSize is the maximum size of an encoded record in bytes. A record contains only a few
+	// sealed keys and certificates.
 	maxRecordSize = 64 << 10
 )
 
@@ -30,12 +30,12 @@ type Record struct {
 	Current  Sealed `json:"current"`
 	// Next describes the new secret during a rotation.
 	Next *Next `json:"next,omitempty"`
-	// Successor is a voucher signed with the previous secret. It lets nodes that still use that
-	// secret verify why they are rejected.
+	// Successor is a voucher signed with the previous secret. It proves to nodes that still use the
+	// previous secret that it has been replaced.
 	Successor []byte    `json:"successor,omitempty"`
 	Changed   time.Time `json:"changed,omitzero"` // when the last rotation finished
-	// Former is the previous secret, sealed under Current. Its sessions stay valid for
-	// SessionLifetime.
+	// Former is the previous secret, sealed under the current one. Session tokens that were issued
+	// with the previous secret stay valid for SessionLifetime.
 	Former []byte `json:"former,omitempty"`
 }
 
@@ -127,8 +127,8 @@ func (r *Record) open(s secret.Cluster) (o unsealedKeys, err error) {
 	return o, err
 }
 
-// sessionSecrets returns the secrets that are valid for session tokens. The first one, which all
-// nodes have, is used for new tokens.
+// sessionSecrets returns the secrets that are valid for session tokens. New tokens are sealed with
+// the first secret, because every node knows it.
 func (r *Record) sessionSecrets(s secret.Cluster, o unsealedKeys, now time.Time) (all []secret.Cluster) {
 	if !o.former.IsZero() {
 		all = append(all, o.former)
@@ -149,8 +149,8 @@ func (r *Record) formatFingerprints() string {
 	return r.Current.Secret
 }
 
-// rotate returns a copy of r with the new secret added. If it was added before, its vouchers are
-// renewed.
+// rotate returns a copy of r to which the secret next has been added. If r already contains next,
+// the copy has renewed vouchers.
 func (r *Record) rotate(current, next, root secret.Cluster, now time.Time, rand io.Reader) (*Record, error) {
 	n := &Next{Since: now.UTC().Truncate(time.Second)}
 	if r.Next != nil {

@@ -20,8 +20,8 @@ const (
 )
 
 const (
-	// refreshInterval is the time between background reads of the record. Operator commands always
-	// read it first.
+	// refreshInterval is the time between background reads of the record. Operator commands do not
+	// depend on it, because they always reread the record.
 	refreshInterval = 5 * time.Second
 	// refreshTimeout is the timeout for one background read.
 	refreshTimeout = 10 * time.Second
@@ -59,8 +59,8 @@ func (k *Keeper) Attach(m Metadata) {
 }
 
 // SetPeerFetcher sets a function that fetches the record directly from other nodes during a
-// rotation. A node that was down when the rotation ended needs it, because its peers no longer
-// accept its gossip key and it cannot find the system group.
+// rotation. A node that was down when the rotation ended has no other way to get the record: its
+// peers no longer accept its gossip key, so it cannot find the system group.
 func (k *Keeper) SetPeerFetcher(fetch func(ctx context.Context) error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -162,8 +162,8 @@ func (k *Keeper) writeDocument(ctx context.Context, d *metapb.DocumentChange) er
 	return err
 }
 
-// updateRecord replaces the record with the result of edit, retrying on conflicts. If edit returns
-// nil, the record is left unchanged.
+// updateRecord replaces the record with the one that the edit function returns, retrying on
+// conflicts. If edit returns nil, the record is left unchanged.
 func (k *Keeper) updateRecord(ctx context.Context, edit func(*Record, unsealedKeys) (*Record, error)) error {
 	for try := 1; ; try++ {
 		revision, err := k.refresh(ctx)
@@ -192,8 +192,8 @@ func (k *Keeper) updateRecord(ctx context.Context, edit func(*Record, unsealedKe
 	}
 }
 
-// Rotate starts a rotation, after which next is accepted in addition to the current secret. Calling
-// it again with the same secret renews the vouchers, which expire.
+// Rotate starts a rotation, after which the secret next is accepted in addition to the current
+// secret. Vouchers expire, and calling Rotate again with the same secret renews them.
 func (k *Keeper) Rotate(ctx context.Context, next secret.Cluster) error {
 	return k.updateRecord(ctx, func(r *Record, o unsealedKeys) (*Record, error) {
 		current := k.cfg.Secret
@@ -212,10 +212,11 @@ func (k *Keeper) Rotate(ctx context.Context, next secret.Cluster) error {
 	})
 }
 
-// Finish completes a rotation by dropping the old secret. sequence must come from the State on
-// which the caller based the decision. Client sessions sealed under the old secret stay valid
-// unless endSessions is set. Set it if that secret has leaked, because it can be used to forge
-// sessions.
+// Finish completes a rotation by dropping the old secret. It fails with kind.Conflict unless
+// sequence equals the current State.Sequence.
+//
+// Client sessions sealed under the old secret stay valid unless endSessions is set. Set endSessions
+// if the old secret has leaked, because anyone who has the secret can forge sessions.
 func (k *Keeper) Finish(ctx context.Context, sequence uint64, endSessions bool) error {
 	return k.endRotation(ctx, sequence, func(r *Record) *Record { return r.finish(endSessions, k.cfg.Now()) })
 }

@@ -11,9 +11,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// actionCost is the cost of one command relative to scanning one version, because a command is
-// written to the log of every replica. Commands are free in an overdue scan, which would otherwise
-// never catch up with new writes.
+// actionCost is the number of scanned versions that one command counts as for rate limiting.
+// Commands are expensive because they are written to the log of every replica. An overdue scan does
+// not count its commands, or it would never catch up with new writes.
 const actionCost = 10
 
 // queryBucket runs q against bucket b in the scan's group.
@@ -50,9 +50,10 @@ func (w *groupScan) throttle(ctx context.Context, entries int) error {
 	return nil
 }
 
-// applyAction applies cmd to a key and, on success, adds tally to the stats. cmd.NowMs must be the
-// time at which the rule was evaluated. done reports whether the target no longer exists. A command
-// rejected because of a concurrent change or object lock is counted, but is not an error.
+// applyAction applies cmd to a key and reports whether the version or upload is now deleted. On
+// success it adds delta to the stats. cmd.NowMs must be the time at which the rule was evaluated. A
+// command that is rejected because of a concurrent change or object lock is counted, but is not an
+// error.
 func (w *groupScan) applyAction(ctx context.Context, b *bucket, key string, cmd *metapb.Command, tally *Stats) (done bool, err error) {
 	if !w.isLeader(w.group) {
 		return false, errNotLeader
@@ -109,7 +110,7 @@ func (w *groupScan) auditAction(b *bucket, key string, cmd *metapb.Command) erro
 	return w.cfg.Audit.RecordChange(&audit.Entry{Trigger: audit.Internal, Changes: true, User: "lifecycle", API: api})
 }
 
-// warnOnce logs a failed action, at most once per bucket and scan.
+// warnOnce logs a failed action. It logs at most one warning per bucket in each scan.
 func (w *groupScan) warnOnce(b *bucket, err error) {
 	w.mu.Lock()
 	alreadyWarned := w.warnedBucket == b.Name

@@ -14,7 +14,8 @@ const (
 	clockWarningInterval = time.Hour
 )
 
-// errUntrustedClock is transient, so the scan later resumes from its cursor.
+// errUntrustedClock suspends a scan while the clock is unreliable. The error is transient, so the
+// scan later resumes from its cursor.
 var errUntrustedClock error = kind.New(kind.Unavailable, "lifecycle: this node's clock is not trusted")
 
 // clockGuard detects jumps of the wall clock. A clock that is far ahead would make every rule due
@@ -29,7 +30,8 @@ func newClockGuard(now time.Time) clockGuard {
 	return clockGuard{wallStart: now.Round(0), monotonicStart: time.Now()}
 }
 
-// checkClock returns errUntrustedClock if now is not reliable enough to delete data by.
+// checkClock returns errUntrustedClock if the system clock, whose reading is now, has jumped or
+// disagrees with most other nodes. No data may be deleted in that case.
 func (r *Runner) checkClock(now time.Time) error {
 	moved := now.Sub(r.clock.wallStart) - time.Since(r.clock.monotonicStart)
 	alone := r.disagreesWithMajority(now)
@@ -51,8 +53,9 @@ func (r *Runner) checkClock(now time.Time) error {
 	return errUntrustedClock
 }
 
-// disagreesWithMajority reports whether the clocks within maxSkew of now, including the local one,
-// fail to form a majority of the reachable nodes.
+// disagreesWithMajority reports whether the local time, now, lacks the support of a majority of the
+// reachable nodes. A node supports it if the node's clock is within maxSkew. The local node counts
+// as a supporter.
 func (r *Runner) disagreesWithMajority(now time.Time) bool {
 	if r.cfg.Clocks == nil {
 		return false

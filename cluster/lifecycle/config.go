@@ -30,11 +30,12 @@ type Config struct {
 	// Clocks returns the current time on each of the other nodes. It is nil if there are no other
 	// nodes.
 	Clocks func() []time.Time
-	// Interval is the time between the starts of scans, which are aligned to the Unix epoch. The
-	// default of 24 h starts them at midnight UTC, when rules become due. If a scan takes longer,
-	// the next one starts immediately.
+	// Interval is the time between the starts of two scans. Start times are aligned to the Unix
+	// epoch, so with the default of 24 h, scans start at midnight UTC, when rules become due. If a
+	// scan takes longer than Interval, the next one starts immediately.
 	Interval time.Duration
-	// Day is the length of a day in rules. It defaults to 24 h and should be changed only in tests.
+	// Day is the duration that counts as one day in lifecycle rules. It defaults to 24 h and should
+	// be changed only in tests.
 	Day time.Duration
 	// scanRate is the maximum number of versions and uploads that this node scans per second
 	// (default 5000). A command counts as actionCost entries unless the scan is overdue.

@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// collection holds one document per group, containing its cursor as JSON.
+// collection is the name of the document collection that stores each group's cursor as JSON.
 const collection = "lifecycle"
 
 // phase identifies which part of a bucket is being scanned.
@@ -33,13 +33,13 @@ type cursor struct {
 	Key     string `json:"key,omitempty"` // last key whose versions or uploads were all processed
 }
 
-// intervalIndex returns the number of whole intervals between the Unix epoch and at.
+// intervalIndex returns the number of whole intervals between the Unix epoch and t.
 func intervalIndex(at time.Time, interval time.Duration) int64 {
 	return at.UnixNano() / int64(interval)
 }
 
-// isDue reports whether a scan should start or continue now. A cursor dated in the future, left by
-// a wrong clock, does not block scanning.
+// isDue reports whether a scan should start or continue now. A start time in the future, which an
+// incorrect clock may have recorded, does not prevent a new scan.
 func (c *cursor) isDue(now time.Time, interval time.Duration) bool {
 	return !c.Done || intervalIndex(now, interval) != intervalIndex(time.UnixMilli(c.BeganMs), interval)
 }

@@ -22,8 +22,8 @@ import (
 // nearly all their time waiting for commits.
 const catchUpWorkers = 8
 
-// processKeys applies the rules to the pending versions of keys, stopping at the first error. more
-// indicates that the last key may have further versions on the next page.
+// processKeys applies the rules to the pending versions of each key, and stops at the first error.
+// If truncated is set, the last key may have more versions on the next page.
 func (w *groupScan) processKeys(ctx context.Context, keys []*keyScan, more bool) error {
 	var (
 		mu     sync.Mutex
@@ -66,7 +66,7 @@ type keyScan struct {
 	pending         []*metapb.Entry // versions not yet evaluated, newest first
 	latestMarker    *metapb.Entry   // current delete marker, evaluated after the key's last version
 	successorTime   time.Time       // modification time of the next newer version
-	newerNoncurrent int64           // newer noncurrent versions that still exist
+	newerNoncurrent int64           // number of newer noncurrent versions that still exist
 }
 
 // processPending evaluates the pending versions. After the key's last version, it also evaluates
@@ -117,7 +117,7 @@ func versionFromEntry(e *metapb.Entry) lifecycle.Version {
 }
 
 // applyRules performs the action that is due for a version, if any, and reports whether the version
-// is gone.
+// was deleted.
 func (k *keyScan) applyRules(ctx context.Context, e *metapb.Entry, v *lifecycle.Version) (gone bool, err error) {
 	now := k.cfg.Now()
 	d := k.b.rules.Evaluate(v, k.cfg.Day)
@@ -168,8 +168,8 @@ func (k *keyScan) applyRules(ctx context.Context, e *metapb.Entry, v *lifecycle.
 	return k.applyAction(ctx, k.b, e.Key, cmd, tally)
 }
 
-// isReplicated reports whether an enabled replication rule covers v. A version left pending by a
-// rule that no longer exists would otherwise be kept forever.
+// isReplicated reports whether an enabled replication rule covers v. Without this check, a version
+// whose replication is still pending would be kept forever after its rule was removed.
 func (b *bucket) isReplicated(v *lifecycle.Version) bool {
 	return slices.ContainsFunc(b.replicationRules, func(r replication.Rule) bool { return r.Enabled && r.Matches(v.Key, v.Size, v.Tags, v.DeleteMarker) })
 }
@@ -179,7 +179,7 @@ func (b *bucket) isReplicated(v *lifecycle.Version) bool {
 func (b *bucket) expirationEvents(key string) *metapb.Outgoing {
 	o := outbox.MatchSubscribers(b.events, key, notification.LifecycleExpired, notification.LifecycleMarker)
 	if o != nil {
-		// the principal that AWS uses
+		// AWS reports this principal in lifecycle events.
 		o.Source = &metapb.EventSource{Bucket: b.Name, BucketOwner: b.Owner, Region: b.Region, Principal: "s3.amazonaws.com"}
 	}
 	return o

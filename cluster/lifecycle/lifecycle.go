@@ -19,11 +19,12 @@ type Runner struct {
 	mu           sync.Mutex
 	stats        Stats
 	clock        clockGuard
-	ruleless     map[string]uint64 // bucket ID to the revision at which it had no rules
+	ruleless     map[string]uint64 // maps a bucket ID to the revision at which the bucket had no rules
 	activeGroups map[uint32]bool
 }
 
-// maxRuleless limits the cache of buckets without rules. A cache miss costs one query.
+// maxRuleless is the maximum number of entries in the cache of buckets that have no rules. A cache
+// miss costs one query.
 const maxRuleless = 10_000
 
 var (
@@ -75,7 +76,7 @@ func (r *Runner) isLeader(group uint32) bool {
 	return r.cfg.Groups == nil || r.cfg.Groups.IsLeader(group)
 }
 
-// claimGroup marks a group as active, and reports false if it already was.
+// claimGroup marks a group as active. It returns false if the group was already active.
 func (r *Runner) claimGroup(group uint32) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

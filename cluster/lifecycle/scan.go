@@ -29,7 +29,8 @@ const replicationDocument = "replication"
 const (
 	// bucketPageSize is the number of buckets listed per query.
 	bucketPageSize = 100
-	// maxBucketAge is the maximum age of a cached bucket record when an action is based on it.
+	// maxBucketAge is how long a cached bucket record may be used for lifecycle actions before it
+	// must be fetched again.
 	maxBucketAge = time.Second
 	// maxBucketAttempts is the number of non-transient failures after which a bucket is skipped.
 	maxBucketAttempts = 5
@@ -202,7 +203,7 @@ func (w *groupScan) loadBucket(ctx context.Context, name string) (*bucket, error
 	}
 	var rules *lifecycle.Config
 	if doc := rec.Documents[rulesDocument]; len(doc) > 0 {
-		// unexpected, because rules are validated when stored
+		// A parse error is unexpected, because rules are validated before they are stored.
 		if rules, err = lifecycle.Parse(string(doc)); err != nil {
 			w.updateStats(func(s *Stats) { s.Failed++ })
 			w.cfg.Logger.Warn("ignoring a bucket's unreadable lifecycle rules; set them again", "bucket", name, "error", err)
@@ -266,7 +267,7 @@ func (w *groupScan) checkBucketUnchanged(ctx context.Context, b *bucket) error {
 	return nil
 }
 
-// markRuleless caches that the bucket has no rules at its current revision.
+// markRuleless records in the cache that the bucket has no rules at its current revision.
 func (r *Runner) markRuleless(rec *metapb.Bucket) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

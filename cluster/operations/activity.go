@@ -13,7 +13,7 @@ import (
 // Activity summarizes the client requests of the last hour across all nodes.
 type Activity struct {
 	IntervalSeconds int `json:"interval_seconds"`
-	// oldest first; excludes the time before the nodes started
+	// Points is ordered oldest first. It has no entries for the time before the nodes started.
 	Points  []ActivityPoint `json:"points"`
 	Missing []string        `json:"missing,omitempty"` // names of nodes that did not respond
 }

@@ -24,9 +24,9 @@ type AuditPage struct {
 	// More is set if there are older matching entries. To fetch them, repeat the search with the
 	// time of the last entry as "until".
 	More bool `json:"more"`
-	// Complete is the earliest time from which all searched logs still have every entry.
+	// Complete is the time since which none of the searched logs has discarded an entry.
 	Complete time.Time `json:"complete_since"`
-	// ChangesComplete is like Complete, but considers only entries for changes.
+	// ChangesComplete is like Complete, but considers only the entries that record changes.
 	ChangesComplete time.Time `json:"changes_since,omitzero"`
 	// Missing lists the nodes that did not respond or have no audit log.
 	Missing []string `json:"missing,omitempty"`

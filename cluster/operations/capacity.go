@@ -12,7 +12,8 @@ import (
 const (
 	// largeWrite is the size in bytes of an object or part that the cluster should be able to store.
 	largeWrite = 64 << 20
-	// largeWriteDivisor reduces largeWrite to this fraction of a very small cluster.
+	// largeWriteDivisor limits the size of a large write in a very small cluster to the total
+	// capacity divided by this value.
 	largeWriteDivisor = 100
 )
 
@@ -32,7 +33,8 @@ func (p *clusterState) capacity() (c Capacity) {
 		if !total.testAndAdd(d) {
 			c.Total += d.Status.TotalBytes
 		}
-		if p.Alive(d.ID) && !free.testAndAdd(d) { // One drive of a file system can fail alone.
+		// A drive can fail while others on the same file system stay online.
+		if p.Alive(d.ID) && !free.testAndAdd(d) {
 			c.Free += d.Status.FreeBytes
 			online += d.Status.TotalBytes
 		}
@@ -41,8 +43,8 @@ func (p *clusterState) capacity() (c Capacity) {
 	if s := p.View.Scheme; s.K > 0 {
 		pools, width := p.placementPools()
 		c.UsableFree = p.objectBytes(pools, width)
-		// The growth forecast uses Usable minus UsableFree, which must therefore depend only on
-		// used space.
+		// The growth forecast uses the difference between Usable and UsableFree, so that difference
+		// must depend only on the used space.
 		c.Usable = c.UsableFree + (c.Total-c.Free)/int64(s.Shards())*int64(s.K)
 	}
 	return c
@@ -56,9 +58,9 @@ func availableBytes(d *cluster.DriveView) int64 {
 	return max(0, d.Status.FreeBytes-d.Status.ReserveBytes)
 }
 
-// placementPools groups the online, non-draining drives by file system. width is the number of
-// shards that a write places while no drive is full. It is less than the scheme's shard count if
-// too many drives are offline.
+// placementPools groups the online, non-draining drives by file system. It also returns the width,
+// which is the number of shards that a write stores as long as no drive is full. The width is less
+// than the scheme's shard count if too many drives are offline.
 func (p *clusterState) placementPools() (pools []placement.Pool, width int) {
 	index := map[fileSystem]int{}
 	for _, c := range p.candidates(nil) {
@@ -79,13 +81,15 @@ func (p *clusterState) placementPools() (pools []placement.Pool, width int) {
 	return pools, max(min(width, p.View.Scheme.Shards()), p.View.Scheme.WriteQuorum())
 }
 
-// objectBytes returns how many bytes of objects fit into pools if each write places width shards.
+// objectBytes returns how many bytes of object data fit into the pools. width is the number of
+// shards that each write stores.
 func (p *clusterState) objectBytes(pools []placement.Pool, width int) int64 {
 	return placement.Capacity(pools, width, p.View.Scheme.M) * int64(p.View.Scheme.K)
 }
 
-// spaceProblems reports when large writes can no longer be placed. Drives need not be marked as
-// full for that: a drive rejects any shard that would reach into its reserve.
+// spaceProblems returns a message if there is too little free space to store all shards of a large
+// write. This can happen before any drive is marked as full, because a drive rejects a shard that
+// would use its reserved space.
 func (p *clusterState) spaceProblems(c Capacity) []string {
 	s, large := p.View.Scheme, min(largeWrite, c.Total/largeWriteDivisor)
 	// Unavailable drives are reported by listProblems.
@@ -101,7 +105,8 @@ func (p *clusterState) spaceProblems(c Capacity) []string {
 		s.Shards(), advice)}
 }
 
-// strandedSpace reports when placement cannot use more than half of the free space.
+// strandedSpaceProblems returns a message if more than half of the free space is unusable because
+// of the placement rules.
 func (p *clusterState) strandedSpace(c Capacity) []string {
 	pools, width := p.placementPools()
 	free := int64(0)

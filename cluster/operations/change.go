@@ -35,8 +35,8 @@ func (p *clusterState) newNodeChange(n *cluster.NodeView, changed bool, state, f
 	return Change{Changed: changed, What: "node", ID: n.ID.String(), State: state, Message: "node " + p.nodeName(n.ID) + " " + fmt.Sprintf(format, args...)}
 }
 
-// applyChange calls decide with the latest layout, and retries if it conflicts with a concurrent
-// change.
+// applyChange calls the decide function with the latest cluster state. It retries the call if the
+// change conflicts with a concurrent one.
 func (o *Operator) applyChange(ctx context.Context, decide func(p *clusterState) (Change, error)) (Change, error) {
 	for try := 1; ; try++ {
 		p, err := o.latestState(ctx)
@@ -69,8 +69,8 @@ func (o *Operator) awaitLayoutChange(ctx context.Context) {
 	}
 }
 
-// checkCanMoveData returns an error on a standalone server without a rebalancer, where a drain
-// would never finish.
+// checkCanMoveData returns an error if this is a standalone server without a rebalancer. A drain
+// would never finish on such a server.
 func (o *Operator) checkCanMoveData() error {
 	if o.cfg.Dial == nil && o.cfg.Rebalance == nil {
 		return reject(CodeUnsupported, "a standalone server cannot move data between nodes: start it as a node of a cluster (--join or --expect)")
@@ -78,8 +78,8 @@ func (o *Operator) checkCanMoveData() error {
 	return nil
 }
 
-// checkEnoughDrives returns an error if the drives that remain without leaving are too few for the
-// erasure scheme or for a group's replicas.
+// checkEnoughDrives returns an error if removing the leaving drives would leave too few drives for
+// the erasure scheme or for a group's replicas.
 func (p *clusterState) checkEnoughDrives(leaving map[id.Drive]bool) error {
 	before := len(p.filterDrives(func(d *cluster.DriveView) bool { return p.Disposition(d.ID) == shardmove.Staying }))
 	after := len(p.filterDrives(func(d *cluster.DriveView) bool { return p.Disposition(d.ID) == shardmove.Staying && !leaving[d.ID] }))
@@ -140,8 +140,8 @@ func (o *Operator) setNodeState(ctx context.Context, n id.Node, removed bool, to
 	return err
 }
 
-// recheckEnoughDrives repeats checkEnoughDrives after a drain was recorded, and calls undo if the
-// check fails. Of two concurrent drains, the later one sees both.
+// recheckEnoughDrives repeats checkEnoughDrives after a drain was recorded, and calls the undo
+// function if the check fails. If two drains run concurrently, the later recheck sees both of them.
 func (o *Operator) recheckEnoughDrives(ctx context.Context, undo func() error) error {
 	p, err := o.latestState(ctx)
 	if err != nil {

@@ -43,8 +43,8 @@ func (o *Operator) cachedState(ctx context.Context) *clusterState {
 	return &clusterState{DriveSet: shardmove.NewDriveSet(withStandaloneNode(o.cfg.Layout.View())), groups: o.cfg.Groups.Status(ctx).Groups}
 }
 
-// withStandaloneNode assigns drives that have no node to the only node in v. A standalone server
-// does not record a node in the layout.
+// withStandaloneNode returns a view in which drives without a node belong to the only node in v.
+// This is needed because a standalone server does not record its node in the layout.
 func withStandaloneNode(v *cluster.View) *cluster.View {
 	hasNoNode := func(d cluster.DriveView) bool { return d.Node == id.Node{} }
 	if len(v.Nodes) != 1 || !slices.ContainsFunc(v.Drives, hasNoNode) {
@@ -113,7 +113,7 @@ func (p *clusterState) nodeName(n id.Node) string {
 	return n.String()[:shortIDLen]
 }
 
-// drivesOf returns the drives of a node.
+// nodeDrives returns the drives of a node.
 func (p *clusterState) drivesOf(n id.Node) (all []*cluster.DriveView) {
 	for i := range p.View.Drives {
 		if d := &p.View.Drives[i]; d.Node == n {

@@ -59,8 +59,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	return s
 }
 
-// isFullyRedundant reports whether all data and metadata have full redundancy, and all nodes agree
-// on that.
+// isFullyRedundant reports whether all nodes agree that all data and metadata have full redundancy.
 func isFullyRedundant(p *clusterState, reports []nodeReport, s *Status) bool {
 	for i := range reports {
 		r := &reports[i]
@@ -90,7 +89,8 @@ func (p *clusterState) nodeStatus(reports []nodeReport, groups []GroupStatus) []
 	all := make([]NodeStatus, 0, len(p.View.Nodes))
 	for i := range p.View.Nodes {
 		n := &p.View.Nodes[i]
-		if !n.Storage && n.State == metapb.Node_GONE { // a removed front node, or a record from an earlier run of one
+		// a front node that was removed, or a stale record from before it restarted
+		if !n.Storage && n.State == metapb.Node_GONE {
 			continue
 		}
 		s := NodeStatus{
@@ -264,8 +264,8 @@ func (o *Operator) repairStatus(p *clusterState, reports []nodeReport) RepairSta
 	return s
 }
 
-// hasSurveyed reports whether a node has determined what remains to be moved in the groups that it
-// leads.
+// hasSurveyed reports whether the node that sent r has finished counting the data to be moved in
+// the groups that it leads.
 func (p *clusterState) hasSurveyed(r *nodeReport) bool {
 	if r.err != nil {
 		return false
@@ -280,7 +280,7 @@ func (p *clusterState) hasSurveyed(r *nodeReport) bool {
 
 func (p *clusterState) rebalanceStatus(reports []nodeReport, drives []DriveStatus) RebalanceStatus {
 	s := RebalanceStatus{Paused: p.View.Settings.GetRebalancePaused(), LimitDefault: p.View.Settings.GetRebalanceBytesPerSecond() == 0, Surveyed: true}
-	left := int64(0) // at most one per group, including replicas on draining drives
+	left := int64(0) // replicas left to move, including those on draining drives; at most one per group
 	for i := range reports {
 		r := &reports[i]
 		s.Surveyed = s.Surveyed && p.hasSurveyed(r)
@@ -353,8 +353,8 @@ func (p *clusterState) scrubStatus(reports []nodeReport) ScrubStatus {
 	return s
 }
 
-// placementProblems describes what would prevent proper placement of data without the excluded
-// drives.
+// placementProblems describes the placement problems that the cluster would have without the
+// excluded drives.
 func (p *clusterState) placementProblems(excluded map[id.Drive]bool) []string {
 	s := p.View.Scheme
 	return placement.RedundancyWarnings(p.candidates(excluded), s.K, s.M, p.maxVoters(), p.nodeName)

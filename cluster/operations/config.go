@@ -29,8 +29,8 @@ type Layout interface {
 	WaitLayout(ctx context.Context, version uint64) error
 }
 
-// Groups reports the status of all metadata groups, wherever their leaders are. It is implemented
-// by *wire.Router, and by *replica.Host in single-process mode.
+// Groups reports the status of all metadata groups, including those led by other nodes. It is
+// implemented by *wire.Router, and by *replica.Host in single-process mode.
 type Groups interface {
 	Status(ctx context.Context) replica.Status
 }
@@ -76,7 +76,7 @@ type Config struct {
 	Condition func() Condition
 	// History, if not nil, returns this node's request samples for the last hour.
 	History func() []telemetry.Sample
-	// Replicas, if not nil, returns this node's bucket replication counters since startup.
+	// ReplicationStats, if not nil, returns this node's bucket replication counters since startup.
 	Replicas func() []telemetry.Replicas
 	// Audit is this node's audit log, or nil if it has none.
 	Audit *audit.Log
@@ -140,6 +140,7 @@ func New(cfg Config) (*Operator, error) {
 	return &Operator{cfg: cfg}, nil
 }
 
-// SetLostShardsCheck sets a function that reports whether local drives have lost shards that no
-// scrub has identified yet. While it returns true, redundancy is not reported as full.
+// SetLostShardsCheck sets a function that reports whether local drives are missing shards that no
+// scrub has identified yet. As long as the function returns true, redundancy is not reported as
+// full.
 func (o *Operator) SetLostShardsCheck(lost func() bool) { o.hasLostShards.Store(&lost) }

@@ -21,8 +21,8 @@ func (o *Operator) RemoveNodeWithDataLoss(ctx context.Context, name, clusterID s
 	return o.removeNode(ctx, name, true, o.requireConfirmation(clusterID))
 }
 
-// requireConfirmation returns a removalCheck that passes if id is the cluster's ID and none of the
-// drives is alive.
+// requireConfirmation returns a removalCheck that passes if clusterID is the ID of this cluster and
+// none of the drives is alive.
 func (o *Operator) requireConfirmation(id string) removalCheck {
 	return func(_ context.Context, p *clusterState, drives []*cluster.DriveView) ([]string, error) {
 		if want := p.View.Cluster.String(); id != want {

@@ -99,11 +99,11 @@ func (o *Operator) removeDrive(ctx context.Context, name string, force bool, che
 		}
 		empty, err := o.isDriveEmpty(ctx, p, d)
 		switch {
-		case empty && !force && p.Disposition(d.ID) == shardmove.Staying: // writes to it may be in flight
+		case empty && !force && p.Disposition(d.ID) == shardmove.Staying: // writes to the drive may be in flight
 			return Change{}, reject(CodeNotEmpty, "this drive is still in use, although it is empty now. Drain it first: `holdfast admin drive drain %s --wait`", shell.Word(d.ID.String()[:shortIDLen], "DRIVE"))
 		case empty && p.Disposition(d.ID) == shardmove.Leaving:
-			// Conditional on the layout version, because the node's drain may have been canceled in
-			// the meantime.
+			// The removal is conditional on the layout version, because the node's drain may have
+			// been canceled in the meantime.
 			_, err := shardmove.CompleteRemoval(ctx, o.cfg.Metadata, o.cfg.Now().UnixMilli(), d.ID, metapb.Drive_RETIRED, p.View.Version)
 			return p.newDriveChange(d, true, StateRetired, "was empty and is removed; you can unplug it"), err
 		case !force:
@@ -129,8 +129,8 @@ func (p *clusterState) notEmptyError(d *cluster.DriveView, checkErr error) error
 }
 
 // metadataScanTimeout limits how long a command scans the metadata for references to a drive. A
-// full scan of a large cluster takes minutes. A drain is not affected, because drained drives are
-// retired in the background.
+// full scan of a large cluster takes minutes. The limit does not apply to drains, because drained
+// drives are retired in the background.
 const metadataScanTimeout = 10 * time.Second
 
 // isDriveEmpty reports whether no data record references the drive and no group has a replica on

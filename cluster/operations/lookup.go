@@ -17,8 +17,8 @@ const (
 	minIDPrefixLen = 4
 )
 
-// lookupDrive finds a drive by ID, ID prefix or NODE:PATH. A path selects the drive that is in use,
-// not one that it replaced.
+// lookupDrive finds a drive by ID, ID prefix or NODE:PATH. If a drive and its replacement have the
+// same path, it returns the one that is in use.
 func (p *clusterState) lookupDrive(name string) (*cluster.DriveView, error) {
 	return p.findDrive(name, isInUse)
 }
@@ -29,8 +29,8 @@ func (p *clusterState) lookupDriveForRemoval(name string) (*cluster.DriveView, e
 	return p.findDrive(name, func(d *cluster.DriveView) bool { return d.State != metapb.Drive_RETIRED || !d.Removed })
 }
 
-// findDrive returns the only drive that matches name. If several drives have the same path, it
-// considers only those that satisfy prefer, unless none does.
+// findDrive returns the only drive that matches name. If several drives have the same path, the
+// prefer function selects among them. It is ignored if it selects none.
 func (p *clusterState) findDrive(name string, prefer func(*cluster.DriveView) bool) (*cluster.DriveView, error) {
 	name = strings.TrimSpace(name)
 	if name == "" {
@@ -59,8 +59,8 @@ func (p *clusterState) findDrive(name string, prefer func(*cluster.DriveView) bo
 	return nil, reject(CodeAmbiguous, "%d drives match %q: specify one by ID, either %s", len(found), name, strings.Join(all, " or "))
 }
 
-// lookupNode finds a node by name, ID or ID prefix. A name selects the node that is in use, not a
-// predecessor that lost all its drives.
+// lookupNode finds a node by name, ID or ID prefix. If a node that lost all its drives has the same
+// name as its replacement, lookupNode returns the replacement.
 func (p *clusterState) lookupNode(name string) (*cluster.NodeView, error) {
 	return p.findNode(name, p.isNodeInUse)
 }
@@ -68,7 +68,7 @@ func (p *clusterState) lookupNode(name string) (*cluster.NodeView, error) {
 // lookupNodeForRemoval is like lookupNode, but treats a name shared by a dead node and its
 // replacement as ambiguous, because removal is irreversible.
 func (p *clusterState) lookupNodeForRemoval(name string) (*cluster.NodeView, error) {
-	// a front node has one record per start
+	// A front node gets a new record each time it starts, so skip its old records.
 	return p.findNode(name, func(n *cluster.NodeView) bool { return n.Storage || n.State != metapb.Node_GONE })
 }
 
@@ -111,7 +111,8 @@ func (p *clusterState) findNode(name string, prefer func(*cluster.NodeView) bool
 	return nil, reject(CodeAmbiguous, "%d nodes match %q: specify one by ID, either %s", len(found), name, strings.Join(all, " or "))
 }
 
-// filterOrAll returns the elements that satisfy keep, or all elements if none does.
+// filterOrAll returns the items for which keep returns true, or all items if there are no such
+// items.
 func filterOrAll[T any](all []*T, keep func(*T) bool) []*T {
 	if some := slices.DeleteFunc(slices.Clone(all), func(one *T) bool { return !keep(one) }); len(some) > 0 {
 		return some

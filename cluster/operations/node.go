@@ -88,7 +88,7 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, chec
 		}
 		var holding []*cluster.DriveView
 		var warnings []string
-		left := 0 // drives not yet retired; a lost drive may be needed until it is rebuilt
+		left := 0 // drives not yet retired; a lost drive may be needed until its data is rebuilt
 		for _, d := range p.drivesOf(n.ID) {
 			if isInUse(d) {
 				holding = append(holding, d)
@@ -132,9 +132,9 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, chec
 	})
 }
 
-// removalAdvice tells the operator what to do with a removed node. left is the number of its drives
-// that are not retired, and unchecked is the number that were marked as lost without a safety
-// check.
+// removalAdvice returns instructions for the operator about a removed node. numUnretired is the
+// number of the node's drives that are not retired. numUnchecked is the number of drives that were
+// marked as lost without a safety check.
 func removalAdvice(n *cluster.NodeView, left, unchecked int) []string {
 	const again = "To use the machine again, delete the contents of the data directories and start it; it will join as a new node"
 	switch {

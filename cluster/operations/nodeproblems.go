@@ -14,9 +14,10 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// applyNodeConditions records in p why drives are not open. Only a drive's own node knows the
-// reason, because such a drive does not appear in polls. It returns messages for unopened
-// directories that are not in the layout, and for the nodes' other problems.
+// applyNodeConditions copies the reasons why drives are not open from the node reports into p. Only
+// a drive's own node knows the reason, because status polls do not include unopened drives. It
+// returns messages about unopened directories that are not in the layout, and about the nodes'
+// other problems.
 func (p *clusterState) applyNodeConditions(reports []nodeReport) (rest []string) {
 	v := *p.View // copy, because the View is shared
 	v.Drives = slices.Clone(v.Drives)
@@ -55,7 +56,7 @@ func findOfflineDrive(drives []cluster.DriveView, n id.Node, path string) (found
 	return found
 }
 
-// versionMismatch returns a message listing each node's version if the versions differ.
+// versionMismatchProblems returns a message listing each node's version if the versions differ.
 func versionMismatch(p *clusterState, reports []nodeReport) []string {
 	names := map[string][]string{}
 	for i := range reports {

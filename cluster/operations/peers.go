@@ -42,7 +42,7 @@ type addRequest struct {
 	Path string `json:"path"`
 }
 
-// addResponse returns the ID of the added drive.
+// addResponse holds the ID of the added drive.
 type addResponse struct {
 	Drive id.Drive `json:"drive"`
 }
@@ -50,9 +50,9 @@ type addResponse struct {
 // emptyMessage is a request or response with no fields.
 type emptyMessage struct{}
 
-// Service handles administrative requests from other nodes. It must be registered before the RPC
-// server starts, which is before an Operator exists, because groups need the same server to elect
-// their leaders.
+// Service handles administrative requests from other nodes. It is separate from Operator because it
+// must be registered before the RPC server starts. An Operator cannot exist that early, since the
+// groups need the RPC server to elect their leaders.
 type Service struct{ operator atomic.Pointer[Operator] }
 
 // Attach sets the Operator that handles requests. Until it is called, requests fail with kind
@@ -137,8 +137,8 @@ func callNode[A any](ctx context.Context, o *Operator, n *cluster.NodeView, name
 	return response, nil
 }
 
-// forEachNode invokes call for every node, with limited concurrency and a timeout of nodeTimeout
-// per call.
+// forEachNode calls fn for every node, with limited concurrency and a timeout of nodeTimeout per
+// call.
 func forEachNode(ctx context.Context, nodes []*cluster.NodeView, call func(ctx context.Context, i int, n *cluster.NodeView)) {
 	forEachNodeWithTimeout(ctx, nodes, nodeTimeout, call)
 }
@@ -186,7 +186,7 @@ func (o *Operator) collectReports(ctx context.Context, p *clusterState) []nodeRe
 		}
 	})
 	for i := working; i < len(all); {
-		if all[i].err != nil { // a node without drives in use is optional
+		if all[i].err != nil { // ignore errors from nodes that have no drives in use
 			all = slices.Delete(all, i, i+1)
 		} else {
 			i++
@@ -195,8 +195,8 @@ func (o *Operator) collectReports(ctx context.Context, p *clusterState) []nodeRe
 	return all
 }
 
-// activeStorageNodes returns the nodes that have drives in use. The stats are incomplete without
-// any of them.
+// activeStorageNodes returns the nodes that have drives in use. Cluster-wide stats are complete
+// only if all of these nodes respond.
 func (p *clusterState) activeStorageNodes() (all []*cluster.NodeView) {
 	for i := range p.View.Nodes {
 		n := &p.View.Nodes[i]

@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/id"
 )
 
-// Location describes the file system that contains a directory, or would contain it once created.
+// Location describes the file system of a directory. The directory does not have to exist yet.
 type Location struct {
 	Path string `json:"path"`
 	// Mount is the mount point. FileSystem is the file system's type and device, if the operating
@@ -75,8 +75,8 @@ type DrainPlan struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// PlanDrain estimates the cost of draining a drive or, if drive is empty, a node. It returns an
-// error if the drain would be rejected.
+// PlanDrain estimates the cost of draining the named drive, or the named node if drive is "". It
+// returns an error if the drain would be rejected.
 func (o *Operator) PlanDrain(ctx context.Context, drive, node string) (DrainPlan, error) {
 	if err := o.checkCanMoveData(); err != nil {
 		return DrainPlan{}, err
@@ -117,8 +117,8 @@ func (p *clusterState) drainableDrives(n *cluster.NodeView) map[id.Drive]bool {
 	return all
 }
 
-// drainSpace returns the number of drives that could receive data from the leaving drives, their
-// available space, and the used space on the leaving drives.
+// drainSpace returns the number of target drives that could receive data from the leaving drives,
+// the free space on the targets, and the used space on the leaving drives.
 func (p *clusterState) drainSpace(leaving map[id.Drive]bool) (targets int, free, used int64) {
 	emptied, filled := fileSystemSet{}, fileSystemSet{}
 	for i := range p.View.Drives {

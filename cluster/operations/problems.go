@@ -27,7 +27,7 @@ func (p *clusterState) groupProblems(g *replica.GroupStatus) (all []string) {
 			where = fmt.Sprintf("drive %s (%s:%s)", m.Drive.String()[:shortIDLen], p.nodeName(d.Node), d.Status.Path)
 		}
 		switch {
-		case !m.Voter: // the target of a move, which the group does not depend on yet
+		case !m.Voter: // a learner that is being added; the group does not depend on it yet
 		case m.Lost:
 			addProblem("the replica on %s is lost and is being rebuilt", where)
 		case !m.Active:

@@ -13,21 +13,23 @@ type Progress struct {
 	Healed  int64  `json:"healed"`
 	Works   bool   `json:"works"` // the node runs repair, so it is not a front node
 	Moves   bool   `json:"moves"` // the node runs rebalancing
-	// no pending repairs, unidentified lost shards or corrupt drives
+	// Idle is set if the node has no pending repairs, no unidentified lost shards and no corrupt
+	// drives.
 	Idle bool `json:"idle"`
-	// its drives have lost shards that no scrub has identified yet
-	Losses    bool                      `json:"losses,omitempty"`
-	Unreached int                       `json:"unreached,omitempty"` // drives in use that this node considers down
+	// Losses is set if the node's drives are missing shards that no scrub has identified yet.
+	Losses bool `json:"losses,omitempty"`
+	// number of drives in use that this node cannot reach
+	Unreached int                       `json:"unreached,omitempty"`
 	Repair    RepairStatus              `json:"repair"`
 	Rebalance RebalanceStatus           `json:"rebalance"`
 	Layout    uint64                    `json:"layout,omitempty"`  // layout version that rebalancing is using
-	Leaving   map[string]DrainRemainder `json:"leaving,omitempty"` // by drive
+	Leaving   map[string]DrainRemainder `json:"leaving,omitempty"` // keyed by drive ID
 	Scrub     NodeScrub                 `json:"scrub"`
 	Condition
 }
 
-// Condition holds the health details of a node that are not covered by its open drives or its
-// background work.
+// Condition holds health information about a node, in addition to the status of its open drives and
+// its background work.
 type Condition struct {
 	// Started is when the process started. It is zero for releases that do not report it.
 	Started time.Time `json:"started,omitzero"`
@@ -57,7 +59,8 @@ type CorruptDrive struct {
 	Reason string `json:"reason"` // why the repair has not happened yet
 }
 
-// DrainRemainder counts what still has to move off a drive, for the groups that one node leads.
+// DrainRemainder counts the shards, bytes and replicas that still have to move off a drive. It
+// covers only the groups that one node leads.
 type DrainRemainder struct {
 	Shards   int64 `json:"shards"`
 	Bytes    int64 `json:"bytes"`
@@ -109,8 +112,8 @@ func countUnreachableDrives(v *cluster.View) (drives int) {
 	return drives
 }
 
-// localScrubStatus returns the state of this node's scrub. It estimates the total from the shards
-// on the local drives, which is about the number in the node's share of the groups.
+// localScrubStatus returns the state of this node's scrub. It uses the number of shards on the
+// local drives as an estimate of the number of shards that the node has to scrub.
 func (o *Operator) localScrubStatus(st repair.Stats) NodeScrub {
 	now := o.cfg.Repair.ScrubProgress()
 	s := NodeScrub{Node: o.cfg.Node.String(), Running: now.Running, Deep: now.Deep, Began: now.Began, Complete: st.Scrubs, Last: st.LastScrub, Resumed: st.Resumed, Incomplete: st.Incomplete,

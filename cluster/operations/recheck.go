@@ -15,8 +15,8 @@ const (
 )
 
 // Status queries all nodes and combines their reports. Moving a replica can transfer leadership,
-// which briefly leaves redundancy unknown. In that case Status retries a few times before
-// returning.
+// after which the redundancy is briefly unknown. In that case Status retries up to maxRechecks
+// times.
 func (o *Operator) Status(ctx context.Context) Status {
 	s := o.collectStatus(ctx)
 	for range maxRechecks {

@@ -13,13 +13,14 @@ import (
 
 var errDrivesNeeded = errors.New("operations: data cannot be read without these drives")
 
-// checkNoDataDependsOn returns an error if losing the unreachable drives would lose data that is
-// spread less evenly than checkLossTolerance assumes. Such data was written while other drives were
-// offline.
+// checkNoDataDependsOn returns an error if any data would become unreadable without the unreachable
+// drives in the lost set. It complements checkLossTolerance, which assumes that shards are spread
+// evenly. That is not true of data that was written while other drives were offline.
 //
-// A large cluster has too many records to check in time. In that case the removal is allowed with a
-// warning if the scheme is designed to survive the loss, and no node knows of data that is missing
-// shards or is concentrated on one node. Otherwise the operator must confirm the risk.
+// A large cluster has too many records to check before the timeout. The removal is then allowed
+// with a warning, provided that the scheme is designed to survive the loss and that no node knows
+// of data that is missing shards or is concentrated on one node. Otherwise the operator must
+// confirm the risk.
 func (o *Operator) checkNoDataDependsOn(ctx context.Context, p *clusterState, lost map[id.Drive]bool, reports []nodeReport) (warnings []string, err error) {
 	scheme := p.View.Scheme
 	drives, nodes := p.countUnavailable(lost)
@@ -45,8 +46,8 @@ func (o *Operator) checkNoDataDependsOn(ctx context.Context, p *clusterState, lo
 		"Keep the disks until `holdfast admin status` shows full redundancy"}, nil
 }
 
-// countUnavailable returns the number of non-retired drives that are in lost or unreachable, and
-// the number of nodes they are on.
+// countUnavailable counts the non-retired drives that are unreachable or in the lost set, and the
+// nodes that those drives belong to.
 func (p *clusterState) countUnavailable(lost map[id.Drive]bool) (drives, nodes int) {
 	on := map[id.Node]bool{}
 	for i := range p.View.Drives {
@@ -78,8 +79,9 @@ func (p *clusterState) dataLossRisk(drives, nodes int, reports []nodeReport) str
 	return ""
 }
 
-// scanForDependentData scans the records that reference unreachable drives in lost. It returns
-// errDrivesNeeded at the first record that depends on them, and nil only after a complete scan.
+// scanForDependentData scans the data records that reference an unreachable drive in the lost set.
+// It returns errDrivesNeeded at the first record that depends on those drives. It returns nil only
+// after a complete scan.
 func (o *Operator) scanForDependentData(ctx context.Context, p *clusterState, lost map[id.Drive]bool) error {
 	checkPage := func(page []*metapb.DataRecord) error {
 		for _, d := range page {
@@ -99,8 +101,9 @@ func (o *Operator) scanForDependentData(ctx context.Context, p *clusterState, lo
 	return nil
 }
 
-// dependsOn reports whether ref is unreadable without the drives that are in lost or unreachable.
-// It returns false if drives that were marked as lost earlier already make it unreadable.
+// dependsOn reports whether the data of ref would be unreadable without the unreachable drives and
+// the drives in the lost set. It returns false if the data is already unreadable because of drives
+// that were marked as lost earlier.
 func (p *clusterState) dependsOn(ref fanout.Ref, lost map[id.Drive]bool) bool {
 	gone, missing := 0, 0
 	for _, d := range ref.Drives {

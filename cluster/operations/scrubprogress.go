@@ -2,8 +2,9 @@ package operations
 
 import "slices"
 
-// scrubProgress adds up the running scrubs and those that finished while they were running.
-// Including the latter keeps the progress from dropping when a node finishes.
+// scrubProgress returns the combined progress of the running scrubs. It includes scrubs that
+// finished while others were still running, so that the progress does not drop when a node
+// finishes.
 func scrubProgress(nodes []NodeScrub) (done, total int64) {
 	for _, n := range nodes {
 		switch {

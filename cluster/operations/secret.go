@@ -110,7 +110,8 @@ func (o *Operator) localSecretState(ctx context.Context) (keyring.State, error) 
 	return o.cfg.Secrets.State(ctx)
 }
 
-// nodesWithout lists the nodes whose Secret is not label, each formatted as "name (secret)".
+// nodesWithoutSecret returns the nodes whose Secret field differs from label, each formatted as
+// "name (secret)".
 func (s *SecretStatus) nodesWithout(label string) (names []string) {
 	for _, n := range s.Nodes {
 		if n.Secret != label {
@@ -137,8 +138,8 @@ func (s *SecretStatus) nextStep() string {
 	}
 }
 
-// RotateSecret starts a rotation, after which next is accepted in addition to the current secret.
-// It is idempotent.
+// RotateSecret starts a rotation, after which the secret next is accepted in addition to the
+// current secret. It is idempotent.
 func (o *Operator) RotateSecret(ctx context.Context, next secret.Cluster) (SecretStatus, error) {
 	if _, err := o.localSecretState(ctx); err != nil {
 		return SecretStatus{}, asRejection(err)
@@ -155,9 +156,9 @@ func (o *Operator) RotateSecret(ctx context.Context, next secret.Cluster) (Secre
 	return o.SecretStatus(ctx)
 }
 
-// FinishSecret completes a rotation by dropping the old secret. Nodes without the new secret would
-// be locked out, so it fails if there are any unless force is set. If endSessions is set, existing
-// client sessions are revoked. Otherwise they remain valid until they expire.
+// FinishSecret completes a rotation by dropping the old secret. Unless force is set, it fails if
+// any node lacks the new secret, because that node would be locked out. If endSessions is set,
+// existing client sessions are revoked. Otherwise they remain valid until they expire.
 func (o *Operator) FinishSecret(ctx context.Context, force, endSessions bool) (SecretStatus, error) {
 	return o.endRotation(ctx, force, SecretNew, "holdfast admin secret finish", func(ctx context.Context, sequence uint64) error {
 		return o.cfg.Secrets.Finish(ctx, sequence, endSessions)
@@ -171,8 +172,8 @@ func (o *Operator) CancelSecret(ctx context.Context, force bool) (SecretStatus, 
 	})
 }
 
-// endRotation calls drop after checking that all nodes have the secret identified by keep. force
-// skips the check.
+// endRotation checks that all nodes have the secret identified by keepLabel, and then calls the
+// drop function to drop the other secret. If force is set, the check is skipped.
 func (o *Operator) endRotation(ctx context.Context, force bool, keep, command string, drop func(context.Context, uint64) error) (SecretStatus, error) {
 	s, own, err := o.secretStatus(ctx)
 	switch {

@@ -25,12 +25,12 @@ type Settings struct {
 }
 
 const (
-	// minRate prevents a mistyped unit from stalling all data movement. Use PauseRebalance to stop
-	// it deliberately.
+	// minRate is the lowest allowed rate limit, in bytes per second. It prevents a mistyped unit
+	// from stalling all data movement. Use PauseRebalance to stop data movement deliberately.
 	minRate = 64 << 10
-	// maxRate is higher than any node can achieve.
+	// maxRate is the highest allowed rate limit, in bytes per second. No node can reach it.
 	maxRate = 1 << 40
-	// minRepairAfter leaves a node enough time to restart.
+	// minRepairAfter is the shortest allowed repair delay. It gives a node enough time to restart.
 	minRepairAfter = 10 * time.Second
 	// maxRepairAfter is the longest allowed repair delay.
 	maxRepairAfter = 365 * 24 * time.Hour
@@ -69,7 +69,8 @@ func (o *Operator) SetRepairAfter(ctx context.Context, d time.Duration) (Setting
 	return o.updateSettings(ctx, func(s *metapb.Settings) { s.RepairAfterMs = d.Milliseconds() })
 }
 
-// updateSettings applies edit to the cluster settings, retrying if the layout changes concurrently.
+// updateSettings modifies the cluster settings with the edit function, and retries if the layout
+// changes concurrently.
 func (o *Operator) updateSettings(ctx context.Context, edit func(*metapb.Settings)) (Settings, error) {
 	for try := 1; ; try++ {
 		a, err := o.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
@@ -117,7 +118,8 @@ type StartResult struct {
 	Failed []string `json:"failed,omitempty"` // node names, each with its error
 }
 
-// scrubRequest holds the options for a scrub. Releases without deep scrubs ignore it.
+// scrubRequest holds the options for a scrub. Releases that do not support deep scrubs ignore these
+// options.
 type scrubRequest struct {
 	Deep bool `json:"deep,omitempty"`
 }
@@ -136,8 +138,8 @@ func (o *Operator) startLocalScrub(request scrubRequest) error {
 	return nil
 }
 
-// runOnStorageNodes invokes the named method on every node with drives in use, calling local for
-// this node. It fails only if all nodes fail.
+// runOnStorageNodes invokes an RPC method on every node that has drives in use. For this node it
+// calls runLocal instead. It returns an error only if all nodes fail.
 func (o *Operator) runOnStorageNodes(ctx context.Context, name string, request any, local func() error) (StartResult, error) {
 	p := o.cachedState(ctx)
 	nodes := p.activeStorageNodes()

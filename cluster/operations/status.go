@@ -33,7 +33,7 @@ type Status struct {
 	dataProblems []string
 	// repaired is set if no automatic repairs remain. Some objects may still be corrupt.
 	repaired bool
-	// moving is set if only the move of a metadata replica keeps repaired false.
+	// moving is set if repaired is false only because a metadata replica is being moved.
 	moving bool
 }
 
@@ -86,8 +86,8 @@ type DriveStatus struct {
 	Free     int64     `json:"free_bytes"`
 	Shards   int64     `json:"shards"` // as of the drive's last report
 	Replicas int       `json:"replicas"`
-	// ShardsLeft, BytesLeft and ReplicasLeft count what still has to move off a draining drive.
-	// They are omitted until known.
+	// ShardsLeft, BytesLeft and ReplicasLeft are the amounts that still have to move off a draining
+	// drive. They are omitted until they are known.
 	ShardsLeft   *int64 `json:"shards_left,omitempty"`
 	BytesLeft    *int64 `json:"bytes_left,omitempty"`
 	ReplicasLeft *int64 `json:"replicas_left,omitempty"`
@@ -129,8 +129,8 @@ type MayFail struct {
 	Zones  *Tolerance `json:"zones,omitempty"`
 }
 
-// Tolerance is the number of failures that reads and writes can survive. A value of -1 means that
-// they may already be failing.
+// Tolerance holds the number of failures that reads and writes can each survive. A value of -1
+// means that those requests may already be failing.
 type Tolerance struct {
 	Reads  int `json:"reads"`
 	Writes int `json:"writes"`
@@ -141,7 +141,8 @@ type Tolerance struct {
 type RepairStatus struct {
 	FullRedundancy bool  `json:"full_redundancy"`
 	Queued         int64 `json:"queued"` // objects or parts waiting for repair
-	// objects or parts with too few shards left, queued or abandoned
+	// LostData is the number of objects or parts that have too few shards left, whether their
+	// repair is still queued or was abandoned.
 	LostData     int64          `json:"lost_data,omitempty"`
 	DisputedData int64          `json:"disputed_data,omitempty"` // queued objects or parts whose shards are inconsistent
 	Rebuilt      int64          `json:"rebuilt_shards"`
@@ -158,8 +159,8 @@ type RepairStatus struct {
 type OfflineDrive struct {
 	Drive   string    `json:"drive"`
 	Since   time.Time `json:"since"`       // as seen by the reporting node
-	GivenUp time.Time `json:"given_up_at"` // when it will be marked as lost, by that node's clock
-	// it will not be marked as lost, because too few other drives remain
+	GivenUp time.Time `json:"given_up_at"` // when the drive will be marked as lost, by the reporting node's clock
+	// Stays is set if the drive will not be marked as lost, because too few other drives remain.
 	Stays  bool   `json:"too_few_drives,omitempty"`
 	Shards int64  `json:"shards"`         // last known shard count
 	Node   string `json:"node,omitempty"` // node name
@@ -188,24 +189,26 @@ type RebalanceStatus struct {
 	Scanned       int64 `json:"scanned_records"`
 	MovedShards   int64 `json:"moved_shards"`
 	MovedBytes    int64 `json:"moved_bytes"`
-	LeastBytes    int64 `json:"least_bytes"` // minimum that the current layout change must move
+	LeastBytes    int64 `json:"least_bytes"` // minimum number of bytes that the current layout change must move
 	LeftShards    int64 `json:"left_shards"`
 	LeftBytes     int64 `json:"left_bytes"`
 	WaitingShards int64 `json:"waiting_shards"` // remaining shards that no drive can accept now
-	// CrowdedData is the number of objects or parts that have so many shards on one node that they
-	// cannot be read without it.
-	CrowdedData    int64 `json:"crowded_data,omitempty"`
-	MovedReplicas  int64 `json:"moved_replicas"` // since each node started
-	LeftReplicas   int64 `json:"left_replicas"`  // on draining drives, or next to move in their group
+	// CrowdedData is the number of objects or parts that would be unreadable if one node failed,
+	// because that node holds too many of their shards.
+	CrowdedData   int64 `json:"crowded_data,omitempty"`
+	MovedReplicas int64 `json:"moved_replicas"` // since each node started
+	// replicas that are on draining drives or are next to move in their group
+	LeftReplicas   int64 `json:"left_replicas"`
 	BytesPerSecond int64 `json:"bytes_per_second"`
 	EtaSeconds     int64 `json:"eta_seconds,omitempty"`
 }
 
 // ScrubStatus combines the scrub state of all nodes.
 type ScrubStatus struct {
-	Running bool  `json:"running"`
-	Done    int64 `json:"done_shards"`  // in running scrubs and those that finished alongside them
-	Total   int64 `json:"total_shards"` // total for the same scrubs
+	Running bool `json:"running"`
+	// shards checked by running scrubs and by scrubs that finished while those were running
+	Done  int64 `json:"done_shards"`
+	Total int64 `json:"total_shards"` // total number of shards in the scrubs that Done covers
 	ScrubFindings
 	// Incomplete is set if the last scrub of any node could not read everything.
 	Incomplete bool `json:"incomplete,omitempty"`
@@ -220,13 +223,15 @@ type ScrubStatus struct {
 type ScrubFindings struct {
 	Verified int64 `json:"verified_shards"`
 	Damaged  int64 `json:"damaged_shards"`
-	// silently corrupted, detected by comparing shards; also counted in Damaged
+	// Wrong counts silently corrupted shards, which are detected by comparing shards. They are also
+	// counted in Damaged.
 	Wrong int64 `json:"wrong_shards,omitempty"`
-	// objects or parts with inconsistent shards, where the corrupt shard cannot be identified
+	// Undecided counts the objects or parts whose shards are inconsistent and whose corrupt shard
+	// cannot be identified.
 	Undecided int64 `json:"undecided_data,omitempty"`
 	Unread    int64 `json:"unread_shards,omitempty"` // shards on drives that did not respond
-	// Deep scrub results: the objects that were intact, failed their checksum, require a client's
-	// key, or could not be read.
+	// The results of a deep scrub. In order, these fields count the objects that were intact, that
+	// failed their checksum, that require a client's key, and that could not be read.
 	ReadObjects    int64 `json:"read_objects,omitempty"`
 	DamagedObjects int64 `json:"damaged_objects,omitempty"`
 	ClosedObjects  int64 `json:"client_key_objects,omitempty"`

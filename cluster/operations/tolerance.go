@@ -29,8 +29,8 @@ func isInUse(d *cluster.DriveView) bool {
 	return d.State != metapb.Drive_GONE && d.State != metapb.Drive_RETIRED
 }
 
-// faultTolerance returns how many more drives, nodes and zones may fail. queued indicates that some
-// data is waiting for repair.
+// faultTolerance returns how many more drives, nodes and zones may fail. repairsQueued indicates
+// that some data is waiting for repair.
 func (p *clusterState) faultTolerance(queued bool) MayFail {
 	f := MayFail{Drives: p.tolerance(driveDomain, queued)}
 	nodes, zones := map[string]bool{}, map[string]bool{}
@@ -53,7 +53,7 @@ func (p *clusterState) tolerance(domain failureDomain, queued bool) Tolerance {
 	return Tolerance{Reads: min(groups, p.readTolerance(domain, queued)), Writes: min(groups, p.writeTolerance(domain))}
 }
 
-// readTolerance returns how many failure domains may fail with all data still readable.
+// readTolerance returns how many failure domains can fail without making any data unreadable.
 func (p *clusterState) readTolerance(domain failureDomain, queued bool) int {
 	spread := p.shardSpread()
 	missing, onNode := p.maxMissingShards(spread, nil)
@@ -96,7 +96,8 @@ func (p *clusterState) shardSpread() placement.Spread {
 	return placement.ComputeSpread(all, p.View.Scheme.Shards(), p.View.Scheme.M)
 }
 
-// writeTolerance returns how many failure domains may fail with enough drives left for writes.
+// writeTolerance returns how many failure domains can fail without leaving too few drives for
+// writes.
 func (p *clusterState) writeTolerance(domain failureDomain) int {
 	usable, total := map[string]int{}, 0
 	for _, d := range p.filterDrives(func(d *cluster.DriveView) bool { return p.AcceptsShards(d.ID) }) {
@@ -106,7 +107,7 @@ func (p *clusterState) writeTolerance(domain failureDomain) int {
 	return worstCaseFailures(usable, total-p.View.Scheme.WriteQuorum())
 }
 
-// metadataTolerance returns how many failure domains may fail with every group keeping its quorum.
+// metadataTolerance returns how many failure domains can fail without any group losing its quorum.
 func (p *clusterState) metadataTolerance(domain failureDomain) int {
 	if len(p.groups) == 0 {
 		return -1
@@ -129,8 +130,8 @@ func (p *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDoma
 	all := voters(g)
 	for i := range all {
 		if m := all[i]; !m.Ready() {
-			// A new leader has not heard from its followers yet. The group is available, but no
-			// failure tolerance can be assumed.
+			// A new leader has not received responses from its followers yet. The group is
+			// available, but cannot be assumed to tolerate any failure.
 			if m.Uninformed = false; m.Ready() {
 				unheard++
 			}
@@ -150,8 +151,8 @@ func (p *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDoma
 	return worstCaseFailures(well, total-quorum)
 }
 
-// worstCaseFailures returns how many domains may fail, largest first, before their total size
-// exceeds spare. It returns -1 if spare is negative.
+// worstCaseFailures returns how many failure domains can fail without their combined size exceeding
+// spare, assuming that the largest ones fail first. It returns -1 if spare is negative.
 func worstCaseFailures(domainSizes map[string]int, spare int) (n int) {
 	if spare < 0 {
 		return -1
@@ -172,9 +173,9 @@ func worstCaseFailures(domainSizes map[string]int, spare int) (n int) {
 }
 
 // checkLossTolerance returns an error if losing the given drives, in addition to those already
-// missing, would lose data or a group's quorum. queued is the amount of data waiting for repair.
-// reportsMissing indicates that a node did not report its repair queue, and balanced that all data
-// is known to be placed correctly.
+// missing, would cause data loss or cost a group its quorum. numQueued is the number of objects or
+// parts waiting for repair. reportsMissing is set if a node did not report its repair queue.
+// balanced is set if all data is known to be placed correctly.
 func (p *clusterState) checkLossTolerance(lost map[id.Drive]bool, queued int64, reportsMissing, balanced bool) error {
 	m, alive, instead := p.View.Scheme.M, false, "bring other missing drives back first, or wait for the repair (`holdfast admin repair status`)"
 	for d := range lost {
@@ -183,13 +184,14 @@ func (p *clusterState) checkLossTolerance(lost map[id.Drive]bool, queued int64, 
 		}
 	}
 	spread := p.shardSpread()
-	// a live node may hold more than its share of an object's shards; a dead node's are already
-	// missing
+	// Until the data is balanced, a live node may hold more than its share of an object's shards.
+	// This does not matter for a dead node, whose shards are already missing.
 	if alive && !balanced {
 		spread.MaxOnNode = p.View.Scheme.Shards()
 	}
 	after, _ := p.maxMissingShards(spread, lost)
-	// queued data is on drives that responded, so removing dead drives does not affect it
+	// Data that is queued for repair is on drives that responded, so removing dead drives does not
+	// affect it.
 	if alive && (queued > 0 || reportsMissing) {
 		after++
 	}

@@ -23,8 +23,8 @@ type Upgrade struct {
 	Advice string `json:"advice"` // human-readable description of Step
 	// MayStop is set if any one node can safely be stopped now and restarted with another version.
 	MayStop bool `json:"may_stop"`
-	// WritesPause is set if stopping a node would leave too few drives for writes, which would then
-	// block until it is back.
+	// WritesPause is set if stopping a node would leave too few drives for writes. Writes would
+	// then block until the node is back.
 	WritesPause bool     `json:"writes_pause"`
 	Wait        []string `json:"wait,omitempty"` // reasons why no node may be stopped now
 	// FinishesAt is when the upgrade will be finished automatically. It is set only if Step is
@@ -97,7 +97,8 @@ func (o *Operator) upgradeState(v *cluster.View) Upgrade {
 // change.
 func (u *Upgrade) setNextStep(newest cluster.Program, latest time.Time) {
 	target := newest.Version
-	// builds without a commit hash may share a version string
+	// Compare the levels too, because builds without a commit hash may have the same version
+	// string.
 	old := slices.IndexFunc(u.Nodes, func(n ProgramStatus) bool {
 		return n.Version != target || n.MaxLevel < uint32(newest.Levels.Max)
 	})
@@ -131,7 +132,7 @@ func newestProgram(all []cluster.Program, own string) cluster.Program {
 	return newest
 }
 
-// checkMayStop sets u.MayStop, u.Wait and u.WritesPause according to whether one more node can be
+// setMayStop sets u.MayStop, u.Wait and u.WritesPause according to whether one more node can be
 // offline now.
 func (u *Upgrade) checkMayStop(s *Status) {
 	nodes := s.Redundancy.MayFail.Nodes
@@ -207,9 +208,9 @@ func (o *Operator) raiseLevel(ctx context.Context, from, to uint32) error {
 // upgradeCheckInterval is the time between checks for an upgrade that is due to be finished.
 const upgradeCheckInterval = 5 * time.Second
 
-// AutoFinishUpgrades runs until ctx is done, and finishes each upgrade rollbackWindow after its
-// last node was upgraded. If the nodes have never run another version, there is nothing to roll
-// back to and the level is raised immediately.
+// AutoFinishUpgrades finishes upgrades automatically until ctx is done. An upgrade is finished when
+// rollbackWindow has passed since the last node was upgraded. If the nodes have never run another
+// version, no rollback is possible, so the level is raised immediately.
 func (o *Operator) AutoFinishUpgrades(ctx context.Context) {
 	for recorded := o.cfg.Dial != nil; ; {
 		var err error

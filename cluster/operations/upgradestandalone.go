@@ -25,7 +25,8 @@ type versionRecord struct {
 }
 
 // newClusterAge is the age below which a cluster without a versionRecord is assumed to be newly
-// created. An older one is assumed to be upgraded from 0.1.0, which wrote no such record.
+// created. An older cluster is assumed to have been upgraded from 0.1.0, which wrote no such
+// record.
 const newClusterAge = 10 * time.Minute
 
 // recordStandaloneVersion loads the time at which a standalone server's version last changed, and

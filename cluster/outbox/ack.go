@@ -38,7 +38,7 @@ func (g *group) acknowledge(ctx context.Context) {
 	}
 }
 
-// buildAck collects as many pending acknowledgments as fit in one command. more reports whether any
+// buildAck collects as many pending acknowledgments as fit in one command, and reports whether more
 // remain.
 func (g *group) buildAck() (ack *metapb.AckEvents, boxes []*outboxState, more bool) {
 	g.mu.Lock()
@@ -90,8 +90,8 @@ func (g *group) markAcked(ack *metapb.AckEvents, boxes []*outboxState) {
 // maxErrorBytes is the maximum length of a stored error message.
 const maxErrorBytes = 500
 
-// recordDelivery records the result of a delivery attempt. denied is nil or wraps ErrDenied. g.mu
-// must be held.
+// recordDelivery records the result of a delivery attempt. deniedErr must be nil or wrap ErrDenied.
+// g.mu must be held.
 func (g *group) recordDelivery(target string, delivered int, err, denied error) {
 	n := g.targetUpdates[target]
 	if n == nil {

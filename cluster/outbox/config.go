@@ -24,9 +24,9 @@ type Groups interface {
 
 // Receiver sends events to targets.
 type Receiver interface {
-	// Deliver sends events of one bucket, oldest first, and returns the number delivered. The rest
-	// are retried later. If the target was removed, it returns ErrNoTarget and the events are
-	// dropped.
+	// Deliver sends events of one bucket, oldest first, and returns the number that were delivered.
+	// The caller retries the rest later. If the target was removed, Deliver returns ErrNoTarget and
+	// the events are dropped.
 	Deliver(ctx context.Context, target string, events []*metapb.Event) (arrived int, err error)
 }
 
@@ -37,8 +37,8 @@ var ErrNoTarget = errors.New("the target was removed")
 // for other buckets continues.
 var ErrBucketRejected = errors.New("the target rejects events from this bucket")
 
-// ErrDenied means that some events were discarded for lack of permission. They count as arrived and
-// are not retried, but the error is stored as the target's last error.
+// ErrDenied means that some events were discarded for lack of permission. They count as delivered
+// and are not retried, but the error is stored as the target's last error.
 var ErrDenied = errors.New("permission denied")
 
 // Config configures a Runner.

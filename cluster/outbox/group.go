@@ -105,8 +105,8 @@ func (g *group) loadOutboxes(ctx context.Context) error {
 	return nil
 }
 
-// expireDropCounts deletes empty outboxes that last dropped events more than dropCountRetention
-// ago.
+// expireDropCounts deletes the empty outboxes whose most recent drop of events is older than
+// dropCountRetention.
 func (g *group) expireDropCounts(ctx context.Context, all []*metapb.Outbox) {
 	ack := &metapb.AckEvents{}
 	before := g.r.cfg.Now().Add(-dropCountRetention).UnixMilli()

@@ -5,9 +5,9 @@ import (
 	"sync"
 )
 
-// SendInKeyOrder calls send for n events. Events with the same key are sent in order, and others
-// concurrently. It returns the number of leading events that were delivered, and the error of the
-// first one that failed.
+// SendInKeyOrder calls the send function for each event index from 0 to n-1. Events with the same
+// key are sent in order, and events with different keys may be sent concurrently. It returns the
+// number of events that precede the first failed event, and that event's error.
 func SendInKeyOrder(n, concurrency int, key func(int) string, send func(int) error) (int, error) {
 	lanes := make([][]int, concurrency)
 	for i := range n {

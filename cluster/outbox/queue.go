@@ -18,7 +18,7 @@ type outboxState struct {
 	acked    uint64          // all earlier positions are acknowledged
 	tail     uint64          // position after the newest known event
 	buffered []*metapb.Event // consecutive events starting at next; the rest are only in the group's tables
-	oldestMs int64           // Unix milliseconds of the oldest undelivered event, or 0 if unknown
+	oldestMs int64           // time of the oldest undelivered event in Unix milliseconds, or 0 if unknown
 	dropped  uint64          // last known count of events dropped by the group
 
 	queued     bool // in its worker's queue
@@ -29,7 +29,7 @@ type outboxState struct {
 // addEvent records a newly applied event, and buffers it if canBuffer is set and the event is next
 // in sequence. It returns the change in the number of buffered events.
 func (b *outboxState) addEvent(e *metapb.Event, canBuffer bool) (delta int) {
-	if fsm.IsFirstEvent(e) { // the outbox was empty, so all earlier events are done
+	if fsm.IsFirstEvent(e) { // the outbox was empty, so no earlier event is pending
 		delta = -b.clearBuffer()
 		b.next, b.acked = e.Position, e.Position
 	}
@@ -49,8 +49,8 @@ func (b *outboxState) bufferedPage() []*metapb.Event {
 	return b.buffered[:min(len(b.buffered), pageEvents)]
 }
 
-// advanceTo marks all events before position next as delivered. It returns the number of events
-// released from the buffer.
+// advanceTo marks all events before the given position as delivered. It returns the number of
+// events released from the buffer.
 func (b *outboxState) advanceTo(next uint64) (freed int) {
 	b.next = max(b.next, next)
 	b.tail = max(b.tail, b.next)
@@ -67,7 +67,7 @@ func (b *outboxState) advanceTo(next uint64) (freed int) {
 }
 
 // clearBuffer discards the buffered events, so that the next page is read from the group's tables.
-// It returns their number.
+// It returns the number of events discarded.
 func (b *outboxState) clearBuffer() (freed int) {
 	freed = len(b.buffered)
 	b.buffered = nil

@@ -15,7 +15,7 @@ type Runner struct {
 	cfg Config
 
 	mu     sync.RWMutex
-	groups map[uint32]*group // groups with delivery running
+	groups map[uint32]*group // groups whose events are being delivered
 	counts statsByTarget
 }
 
@@ -27,12 +27,13 @@ func New(cfg Config) (*Runner, error) {
 	return &Runner{cfg: cfg, groups: map[uint32]*group{}, counts: statsByTarget{targets: map[string]*TargetStats{}, failing: map[string]bool{}}}, nil
 }
 
-// Posted accepts events that were just applied by a group that this node leads. It does not block.
+// Posted schedules the delivery of events that were just applied in a group that this node leads.
+// It does not block.
 func (r *Runner) Posted(number uint32, events []fsm.EventRecord) {
 	r.mu.RLock()
 	g := r.groups[number]
 	r.mu.RUnlock()
-	if g != nil { // otherwise loadOutboxes finds them later
+	if g != nil { // if delivery has not started yet, loadOutboxes finds the events later
 		g.addEvents(events)
 	}
 }

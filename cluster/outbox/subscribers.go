@@ -10,14 +10,14 @@ const (
 	// MaxEventsPerOutbox is the capacity of an outbox in one group. With 16 groups, a bucket can
 	// queue 320,000 events per target, or about 150 MB.
 	MaxEventsPerOutbox = 20_000
-	// MaxEventsPerGroup is the combined capacity of a group's outboxes, about 500 MB. It is divided
-	// equally among them.
+	// MaxEventsPerGroup is the combined capacity of a group's outboxes, about 500 MB. The capacity
+	// is divided equally among the outboxes.
 	MaxEventsPerGroup = 1_000_000
 )
 
 // MatchSubscribers returns the subscribers that a bucket's notification rules define for a change
-// to key, or nil if no rule matches. event is the event name, and marker is the name to use if the
-// command creates a delete marker instead.
+// to key, or nil if no rule matches. markerEventName is used instead of eventName if the command
+// creates a delete marker.
 func MatchSubscribers(rules *notification.Config, key, event, marker string) *metapb.Outgoing {
 	var to []*metapb.Subscriber
 	if r := rules.Match(event, key); r != nil {
@@ -32,8 +32,8 @@ func MatchSubscribers(rules *notification.Config, key, event, marker string) *me
 	return &metapb.Outgoing{Subscribers: to, Keep: MaxEventsPerOutbox, KeepAll: MaxEventsPerGroup}
 }
 
-// Attach adds the subscribers in o to cmd, so that applying cmd queues their events. It does
-// nothing if o is nil.
+// Attach adds the subscribers to cmd, so that applying cmd queues their events. It does nothing if
+// outgoing is nil.
 func Attach(cmd *metapb.Command, o *metapb.Outgoing) {
 	if o != nil {
 		cmd.Outgoing, cmd.Needs = o, max(cmd.Needs, uint32(release.Outbox))

@@ -9,8 +9,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// targetWorker delivers one group's outboxes to one target, round-robin. It is guarded by the
-// group's mutex.
+// targetWorker delivers the events in one group's outboxes to one target, visiting the outboxes in
+// round-robin order. It is guarded by the group's mutex.
 type targetWorker struct {
 	target  string
 	waiting []*outboxState
@@ -95,8 +95,8 @@ func (g *group) backOffOutbox(b *outboxState) {
 	})
 }
 
-// deliverPage sends one page of an outbox's events. more reports whether further events are
-// waiting.
+// deliverPage sends one page of an outbox's events. It returns the number of events delivered, and
+// reports whether more are waiting.
 func (g *group) deliverPage(b *outboxState) (delivered int, more bool, err error) {
 	if !g.isLeader() {
 		return 0, false, nil
@@ -165,8 +165,8 @@ func (g *group) nextPage(b *outboxState) ([]*metapb.Event, error) {
 	return a.Events, nil
 }
 
-// recordOverflow counts the events that a full outbox has dropped. It logs a warning only once
-// until the outbox is empty again.
+// recordOverflow counts the events that a full outbox has dropped. It logs a warning for the first
+// drop, and no further warning until the outbox has been empty.
 func (g *group) recordOverflow(b *outboxState, o *metapb.Outbox, remaining []*metapb.Event) {
 	if o.Dropped <= b.dropped {
 		return

@@ -12,13 +12,14 @@ type Pool struct {
 	Free   int64 // bytes available for shards
 }
 
-// batchDivisor limits the cost of Capacity in large clusters: each step fills one pool, plus this
-// fraction of the pools that exceed the number of shards.
+// batchDivisor limits the number of steps that Capacity takes in large clusters. With p pools and n
+// shards, each step fills 1 + (p-n)/batchDivisor pools.
 const batchDivisor = 16
 
-// Capacity estimates how many bytes per shard can be written before fewer than n drives have free
-// space. Of the n shards, m may be lost. It fills the pools at the average rates at which Choose
-// selects their drives, and recomputes the rates when pools become full.
+// Capacity estimates how many bytes per shard can be written before there are fewer drives with
+// free space than shards. shards is the number of shards per write, and parity is how many of them
+// may be lost. Capacity fills the pools at the average rates at which Choose selects their drives,
+// and recomputes the rates when pools become full.
 func Capacity(pools []Pool, n, m int) int64 {
 	free := make([]float64, len(pools))
 	for i := range pools {
@@ -67,7 +68,7 @@ type domain struct {
 }
 
 // shardShares returns the probability with which Choose selects each drive. All drives must be
-// healthy, and there must be at least n.
+// healthy, and there must be at least as many drives as shards.
 func shardShares(drives []Candidate, n, m int) []float64 {
 	var zoneCounts, nodeCounts []domainCount
 	var nodes []*domain
@@ -103,8 +104,8 @@ func shardShares(drives []Candidate, n, m int) []float64 {
 	return shares
 }
 
-// distribute spreads shards over the children of d. It assigns full rounds of one shard per child,
-// and then the remainder by weight.
+// distribute spreads shards over the children of d. It gives every child the same whole number of
+// shards, up to the child's limit, and divides the remainder by weight.
 func (d *domain) distribute(shards float64) {
 	open := slices.Clone(d.children)
 	for len(open) > 0 && shards > float64(len(open))-1e-6 {
@@ -122,9 +123,11 @@ func (d *domain) distribute(shards float64) {
 	}
 }
 
-// distributeByWeight distributes fewer shards than there are domains. It models an exponential
-// race, in which a domain has finished by time t with probability 1-exp(-weight·t). Newton's method
-// finds the time at which these probabilities add up to shards.
+// distributeByWeight divides shards among the domains by weight. shards must be less than the
+// number of domains.
+//
+// It models an exponential race, in which a domain has finished by time t with probability
+// 1-exp(-weight·t). Newton's method finds the time at which these probabilities add up to shards.
 func distributeByWeight(domains []*domain, shards float64) {
 	if shards <= 1 { // The probability of finishing first is exactly proportional to the weight.
 		total := 0.0

@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// MaxSpares is the maximum number of spare drives that Choose returns. If more drives fail during a
-// single write, there is an outage, and further spares would not help.
+// MaxSpares is the maximum number of spare drives that Choose returns. If more drives than that
+// fail during a single write, the cluster has an outage, and further spares would not help.
 const MaxSpares = 4
 
 // Candidate is a drive that may receive a shard.
@@ -28,8 +28,9 @@ type scoredDrive struct {
 	zone, node int32   // indexes into the zone and node counts
 }
 
-// Choose selects drives for the n shards of data, of which m may be lost. chosen is in shard order,
-// and ends with zero IDs if too few drives are healthy. spares lists the next best drives in order.
+// Choose selects drives for the n shards of a data ID, of which m may be lost. It returns the
+// chosen drives in shard order, padded with zero IDs if too few drives are healthy. It also returns
+// the next best drives as spares, best first.
 func Choose(drives []Candidate, data id.Data, n, m int) (chosen, spares []id.Drive) {
 	if n <= 0 {
 		return nil, nil
@@ -74,13 +75,13 @@ func Choose(drives []Candidate, data id.Data, n, m int) (chosen, spares []id.Dri
 	return picked[:n:n], picked[n:]
 }
 
-// maxPerNode returns the maximum number of n pieces that one node receives while other nodes have
-// capacity. This is tolerance, the number of pieces that may be lost, or more if not all pieces
-// would fit otherwise.
+// maxPerNode returns how many of n shards or replicas one node may receive while other nodes have
+// capacity. The limit equals tolerance, the number that may be lost, unless it has to be higher for
+// all n to fit.
 //
-// The limit has no effect if the loss of any zone is already tolerated. It matters when a single
-// node forms one of only a few zones. That node would otherwise get as many pieces as a whole zone,
-// and its failure would make the data unreadable.
+// The limit has no effect if the loss of any zone is already tolerated. It matters when there are
+// few zones and one of them consists of a single node. That node would otherwise get as many shards
+// as a whole zone, and its failure would make the data unreadable.
 func maxPerNode(nodes []domainCount, n, tolerance int) int {
 	for limit := max(1, tolerance); limit < n; limit++ {
 		capacity := 0
@@ -94,9 +95,9 @@ func maxPerNode(nodes []domainCount, n, tolerance int) int {
 	return n
 }
 
-// ranksHigher reports whether a is preferred over b. nodeLimit is the result of maxPerNode. Equal
-// scores require a 53-bit hash collision. Such ties are broken by position, so that each node at
-// least gets a repeatable result.
+// ranksHigher reports whether drive a is preferred over drive b. nodeLimit is the result of
+// maxPerNode. Scores are equal only if their 53-bit hashes collide. Such ties are broken by
+// position in the candidate list, so the result is at least repeatable on each node.
 func ranksHigher(a, b *scoredDrive, zones, nodes []domainCount, nodeLimit int) bool {
 	if x, y := nodes[a.node].shards >= nodeLimit, nodes[b.node].shards >= nodeLimit; x != y {
 		return y

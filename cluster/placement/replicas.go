@@ -10,18 +10,19 @@ import (
 	"holdfast/internal/id"
 )
 
-// groupsPerRound is the number of groups after which the drives must be balanced again. It equals
-// the default number of groups, including the system group. Within a round the hash decides, so few
-// replicas move when a drive is added or removed.
+// groupsPerRound is the number of groups in one round of replica assignment. It equals the default
+// number of groups, including the system group. The drives must be evenly loaded at the end of each
+// round. Within a round, drives are chosen by hash, so few replicas move when a drive is added or
+// removed.
 const groupsPerRound = 17
 
 // Replicas returns the drives for a group's replicas, with the preferred leader first. It returns
-// fewer than factor drives if too few are healthy.
+// fewer than replicationFactor drives if too few are healthy.
 //
 // Like shards, replicas are spread across zones, then nodes, then drives. Rendezvous hashing breaks
-// ties, but drives that have reached their share for the round are skipped. Shares are equal
-// regardless of drive size, because all replicas cost about the same. The order of the candidates
-// does not matter.
+// ties, but drives that already have their share of replicas are skipped (see groupsPerRound).
+// Shares are equal regardless of drive size, because all replicas cost about the same. The order of
+// the candidates does not matter.
 func Replicas(drives []Candidate, group uint32, factor int) []id.Drive {
 	plan := ReplicaPlan(drives, group+1, factor)
 	return plan[group]
@@ -131,8 +132,9 @@ func (d *replicaAssigner) ranksHigher(i, j int) bool {
 	return i < j
 }
 
-// loadPriority returns 1 if drive i must join every remaining group of the round to reach its
-// share, -1 if it has already reached its share, and 0 otherwise.
+// loadPriority ranks drive i by its progress toward its share of replicas for this round. It
+// returns 1 if the drive needs a replica of every remaining group, -1 if the drive already has its
+// share, and 0 otherwise.
 func (d *replicaAssigner) loadPriority(i int) int {
 	switch n := len(d.drives); {
 	case d.load[i]*n >= d.roundTotal:
@@ -143,8 +145,8 @@ func (d *replicaAssigner) loadPriority(i int) int {
 	return 0
 }
 
-// chooseLeader moves the preferred leader to the front of taken. It prefers the node that leads the
-// fewest groups, and then the drive that leads the fewest.
+// chooseLeader moves the preferred leader to the front of driveIndexes. It prefers the node that
+// leads the fewest groups, and then the drive that leads the fewest.
 func (d *replicaAssigner) chooseLeader(taken []int) {
 	best := 0
 	for k := range taken {

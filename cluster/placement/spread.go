@@ -10,15 +10,16 @@ import (
 // Spread describes how evenly a number of shards or replicas can be placed on a set of drives.
 type Spread struct {
 	Zones, Nodes, Drives int // numbers of healthy zones, nodes and drives
-	Placed               int // number of pieces that were assigned a drive
-	// MaxInZone and MaxOnNode are the largest numbers of pieces in one zone and on one node. Zone
-	// and Node identify that zone and node.
+	Placed               int // number of shards or replicas that were assigned a drive
+	// MaxInZone and MaxOnNode are the largest numbers of shards or replicas in one zone and on one
+	// node. Zone and Node identify that zone and node.
 	MaxInZone, MaxOnNode int
 	Zone                 string
 	Node                 id.Node
 }
 
-// ComputeSpread simulates how Choose and Replicas place n pieces, of which tolerance may be lost.
+// ComputeSpread simulates how Choose and Replicas place n shards or replicas. tolerance is the
+// number of them that may be lost.
 func ComputeSpread(drives []Candidate, n, tolerance int) Spread {
 	var (
 		s            Spread
@@ -56,9 +57,9 @@ func ComputeSpread(drives []Candidate, n, tolerance int) Spread {
 	return s
 }
 
-// RedundancyWarnings returns a human-readable warning for each reason why k+m shards and factor
-// replicas cannot be placed to survive the loss of any one zone or node. The name function returns
-// the display name of a node.
+// RedundancyWarnings returns a human-readable warning for each reason why the cluster would not
+// survive the loss of one zone or node. It assumes k+m shards per object and replicationFactor
+// replicas per group. nodeName returns the display name of a node.
 func RedundancyWarnings(drives []Candidate, k, m, factor int, name func(id.Node) string) []string {
 	var out []string
 	warn := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
@@ -93,7 +94,7 @@ func RedundancyWarnings(drives []Candidate, k, m, factor int, name func(id.Node)
 	return out
 }
 
-// largestNode returns the node with the most healthy drives, and their number.
+// largestNode returns the node with the most healthy drives, and the number of those drives.
 func largestNode(drives []Candidate) (node id.Node, driveCount int) {
 	has := map[id.Node]int{}
 	for i := range drives {

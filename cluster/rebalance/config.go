@@ -34,8 +34,8 @@ type Config struct {
 	// pollInterval is how often the layout and the pause setting are checked for changes. The
 	// default is 1 second.
 	pollInterval time.Duration
-	// recordsPerSecond limits the scan rate. The default of 20,000 uses about a tenth of a core,
-	// including the work of the group leader in the same process.
+	// recordsPerSecond limits the scan rate. At the default of 20,000, a scan uses about a tenth of
+	// a CPU core, including the time that the group's leader spends serving it.
 	recordsPerSecond int
 	Now              func() time.Time
 	Logger           *slog.Logger
@@ -59,16 +59,16 @@ const (
 	// defaultBytesPerSecond is the rate at which this node moves shards unless the cluster settings
 	// override it. It is about a third of the throughput of a disk.
 	defaultBytesPerSecond = 64 << 20
-	// maxConcurrentMoves is the number of shards moved concurrently, each with a one-block buffer.
-	// Concurrency matters for small shards, which mostly wait for a drive commit and a group
-	// commit.
+	// maxConcurrentMoves is the number of shards moved concurrently. Each move buffers one block.
+	// Concurrency matters for small shards, whose moves spend most of their time waiting for the
+	// drive and the group to commit.
 	maxConcurrentMoves = 8
 	// debounceDelay is how long the cluster must be unchanged before anything moves, so that a node
 	// restart causes no moves. maxDebounceDelay limits the total wait, because a drive can flap or
 	// fill up repeatedly.
 	debounceDelay, maxDebounceDelay = 10 * time.Second, 100 * time.Second
 	// newDriveDebounceDelay replaces debounceDelay if the only change is that drives were added.
-	// The drives of a node register one after another.
+	// Some delay is still needed, because the drives of a node register one after another.
 	newDriveDebounceDelay = 3 * time.Second
 	// batchSeconds is how long groups are surveyed before their shards start to move. A small
 	// cluster is fully surveyed within this time, so the total work is known from the start. In a
@@ -76,11 +76,11 @@ const (
 	batchSeconds = 60
 	// maxRetryInterval is the maximum delay before failed work is retried.
 	maxRetryInterval = 10 * time.Minute
-	// surveyInterval is how often records are surveyed when nothing has changed. This is needed
-	// because writes place shards elsewhere when a drive is slow. While a drive is draining,
-	// maxRetryInterval applies instead.
+	// surveyInterval is how often records are surveyed when the cluster has not changed. Periodic
+	// surveys are needed because a write uses a substitute drive when the selected drive is slow.
+	// While a drive is draining, maxRetryInterval applies instead.
 	surveyInterval = 24 * time.Hour
-	// drainCheckInterval is how often a draining drive is checked for being empty. It is also the
-	// maximum delay between attempts to move pending replicas.
+	// drainCheckInterval is the time between checks of whether a draining drive is empty. It is
+	// also the maximum delay between attempts to move pending replicas.
 	drainCheckInterval = 10 * time.Second
 )

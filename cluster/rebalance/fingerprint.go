@@ -8,8 +8,9 @@ import (
 	"holdfast/internal/id"
 )
 
-// fingerprint is a hash of the cluster state that determines where shards belong and whether they
-// can move there. While it is unchanged, a new survey would give the same result as the last one.
+// fingerprint is a hash of the parts of the cluster state that determine where shards belong and
+// whether they can move there. As long as the fingerprint is unchanged, a new survey would give the
+// same result as the last one.
 type fingerprint struct {
 	topology uint64 // hash of the drives, their dispositions and their liveness
 	writable uint64 // hash of the drives that accept shards
@@ -38,8 +39,8 @@ func (p *driveSnapshot) isSupersetOf(old map[id.Drive]uint64) bool {
 type fingerprintInput struct {
 	placement.Candidate // Healthy means that the drive is online
 	disposition         shardmove.Disposition
-	// Including the time of the last liveness change detects even brief outages, during which
-	// shards may have been written elsewhere.
+	// since is the time of the last liveness change. Hashing it reveals even brief outages, during
+	// which shards may have been written to other drives.
 	since int64
 }
 

@@ -22,8 +22,8 @@ type leftover struct {
 	drive id.Drive
 }
 
-// maxLeftovers is the maximum number of leftovers awaiting deletion. Any beyond that are left to
-// the sweep.
+// maxLeftovers is the maximum number of leftovers that are tracked for deletion. The orphan sweep
+// deletes any others.
 const maxLeftovers = 200_000
 
 // leftoverSet tracks leftovers and the earliest time at which each may be deleted.
@@ -40,8 +40,8 @@ func (l *leftoverSet) add(x leftover, due time.Time) {
 	}
 }
 
-// pendingOnTarget reports whether the target of a move still has an old copy of the shard that is
-// about to be deleted. If so, the move must wait.
+// pendingOnTarget reports whether the target drive of a move still has an old copy of the shard. If
+// so, the move must wait until that copy has been deleted.
 func (l *leftoverSet) pendingOnTarget(ref fanout.Ref, m relocation) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -40,10 +40,12 @@ type movePlan struct {
 	blocked int        // number of moves that must wait for repair
 }
 
-// plan compares the current drives of a data ID with the drives that placement selects.
+// plan returns the moves needed to get the shards of a data ID onto the drives that placement
+// selects.
 //
 // If a shard is missing or lost, repair has priority, because it will use one of the selected
-// drives. Until then only shards on draining drives move, since repair may depend on those moves.
+// drives. Until the repair is done, only shards on draining drives are moved, since the repair may
+// depend on those moves.
 func (p *planner) plan(ref fanout.Ref) (out movePlan) {
 	out.wanted, _ = placement.Choose(p.staying, ref.Data, len(ref.Drives), ref.Layout.M)
 	leaving := 0 // shards on draining drives get targets first
@@ -81,8 +83,8 @@ func (p *planner) exceedsNodeTolerance(ref fanout.Ref) bool {
 	return false
 }
 
-// assignTargets assigns each move a wanted drive that has no shard of the data. A shard on a
-// draining drive falls back to any other drive if no wanted drive is available.
+// assignTargets sets the target of each move to one of the wanted drives that has no shard of the
+// data yet. If none is available, a shard on a draining drive may move to any other drive.
 func (p *planner) assignTargets(ref fanout.Ref, moves []relocation, wanted []id.Drive) {
 	used := slices.Clone(ref.Drives)
 	next := func(from []id.Drive) id.Drive {

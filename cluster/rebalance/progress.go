@@ -12,8 +12,8 @@ import (
 type Progress struct {
 	// Scanned is the number of records scanned by the current or most recent survey.
 	Scanned int64
-	// Surveyed reports whether the counts below are up to date for all groups that this node leads,
-	// as of the version in Layout.
+	// Surveyed reports whether the counts below are up to date for all groups that this node leads.
+	// Layout is the layout version that the counts refer to.
 	Surveyed bool
 	Layout   uint64
 	Paused   bool
@@ -38,7 +38,8 @@ type Progress struct {
 	// MovedReplicas counts the replicas moved since startup. LeftReplicas counts the groups led by
 	// this node that have a replica move pending or in progress.
 	MovedReplicas, LeftReplicas int64
-	// Drives holds the remaining work for each drive that shards or replicas must move off.
+	// Drives holds the remaining work for each drive from which shards or replicas have to be
+	// moved.
 	Drives map[id.Drive]Remaining
 }
 

@@ -30,16 +30,18 @@ type Rebalancer struct {
 	// batchRecords counts the records scanned for the current batch. Only moveLoop accesses it.
 	batchRecords int
 
-	mu              sync.Mutex
-	progress        Progress
-	remaining       map[id.Drive]Remaining
-	crowded         map[uint32]int64 // per group
-	replicasLeft    map[id.Drive]int64
-	meter           rateMeter
-	fullAt          map[id.Drive]time.Time // when each drive last rejected a shard as full
-	busy            bool                   // a rebalance is in progress
-	shardCoverage   surveyCoverage         // scope of the shard counts in progress
-	replicaCoverage surveyCoverage         // scope of the replica counts in progress
+	mu           sync.Mutex
+	progress     Progress
+	remaining    map[id.Drive]Remaining
+	crowded      map[uint32]int64 // per group
+	replicasLeft map[id.Drive]int64
+	meter        rateMeter
+	fullAt       map[id.Drive]time.Time // when each drive last rejected a shard as full
+	busy         bool                   // a rebalance is in progress
+	// cluster state and groups for which the progress field's shard counts are valid
+	shardCoverage surveyCoverage
+	// cluster state and groups for which the progress field's replica counts are valid
+	replicaCoverage surveyCoverage
 }
 
 // surveyCoverage identifies the cluster state and the groups for which progress counts are valid.
@@ -182,8 +184,8 @@ type debouncer struct {
 	key      fingerprint
 	skipWait bool // skip the delay on the next poll
 	changed  bool // the cluster has changed since it was last stable
-	// drive hashes when the cluster was last stable or an existing drive changed; nil before the
-	// first poll
+	// base holds the hash of each drive at the time when the cluster was last stable or an existing
+	// drive last changed. It is nil before the first poll.
 	base     map[id.Drive]uint64
 	until    time.Time // end of the current delay
 	deadline time.Time // end of the wait regardless of further changes; zero while stable
@@ -212,13 +214,13 @@ func (s *debouncer) poll(b *Rebalancer) (fingerprint, bool) {
 	return s.key, ok
 }
 
-// groupsToSurvey returns the groups led by this node that need a survey. The least recently
-// surveyed group comes first, so that repeatedly interrupted rounds starve no group. It also
-// discards the results for groups that this node no longer leads.
+// groupsToSurvey returns the groups that this node leads and that need a survey. The least recently
+// surveyed group comes first, so that no group starves if rounds are interrupted repeatedly. It
+// also discards the survey results of groups that this node no longer leads.
 func (b *Rebalancer) groupsToSurvey(now fingerprint) (groups []uint32) {
 	led, paused, maxAge := b.ledGroups(), b.paused(), surveyInterval
 	if f := b.driveSets.Current(); slices.ContainsFunc(f.View.Drives, func(d cluster.DriveView) bool { return f.Disposition(d.ID) == shardmove.Leaving }) {
-		// A write that started before the drain may have referenced the drive since the last
+		// A write that started before the drain may have stored a shard on the drive since the last
 		// survey.
 		maxAge = min(maxAge, maxRetryInterval)
 	}
@@ -260,8 +262,8 @@ func (b *Rebalancer) runRound(ctx context.Context, groups []uint32, key fingerpr
 	return failed
 }
 
-// updateProgress recomputes the progress counters from the latest surveys. It excludes outdated
-// surveys of the groups in pending.
+// updateProgress recomputes the progress counters from the latest surveys. It ignores the outdated
+// surveys of pending groups, which are still to be surveyed in this round.
 func (b *Rebalancer) updateProgress(key fingerprint, pending []uint32) {
 	t := newSurveyCounts()
 	outdated := func(g uint32) bool {

@@ -48,8 +48,9 @@ func (b *Rebalancer) moveGroups(ctx context.Context, groups []uint32, key finger
 	return done.Load(), nil
 }
 
-// moveData moves the shards of one data ID sequentially. Each swap is conditional on the whole
-// record, and sequential moves minimize the impact on readers that hold an older record.
+// moveData moves the shards of one data ID and returns the number moved. It moves them one at a
+// time, because each swap is conditional on the whole record. This also minimizes the impact on
+// readers that hold an older record.
 func (b *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, moves []relocation) (moved int64) {
 	for _, m := range moves {
 		if m.to.IsZero() || b.leftovers.pendingOnTarget(ref, m) || b.hung.IsHung(m.to) || b.hung.IsHung(m.from) && !m.draining {
@@ -62,7 +63,7 @@ func (b *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, m
 			ref.Drives = append([]id.Drive(nil), ref.Drives...)
 			ref.Drives[m.index] = m.to
 			moved++
-		// changed or deleted concurrently
+		// The move was canceled, or the data was changed or deleted concurrently.
 		case ctx.Err() != nil, kind.Is(err, kind.Conflict), kind.Is(err, kind.NotFound):
 			return moved
 		case kind.Is(err, kind.Full):
@@ -116,14 +117,15 @@ func (b *Rebalancer) transferShard(ctx context.Context, p *planner, ref fanout.R
 		return err
 	}
 	err := b.cfg.Shards.RebuildVerified(ctx, b.hung.ExcludeHung(ref), []int{m.index}, []id.Drive{m.to})
-	if err != nil && sourceOnline { // If the source is offline, its data is queued when it is marked as lost.
+	// If the source is offline, its data is queued for repair when the drive is marked as lost.
+	if err != nil && sourceOnline {
 		err = errors.Join(err, b.coordinator().QueueRepair(ctx, ref.Data.Group(), [][]byte{ref.Data[:]}))
 	}
 	return err
 }
 
 // copyShard streams a shard to another drive one block at a time, preserving each block's original
-// checksum. It returns readable as false if the source could not be read.
+// checksum. The readable result is false if the source could not be read.
 func (b *Rebalancer) copyShard(ctx context.Context, ref fanout.Ref, m relocation, waitingOn *atomic.Pointer[id.Drive]) (readable bool, err error) {
 	from, ok := b.cfg.Drives.Drive(m.from)
 	if !ok {

@@ -30,8 +30,9 @@ func (b *Rebalancer) replicaLoop(ctx context.Context) {
 	for wait.Sleep(ctx, b.cfg.pollInterval) == nil {
 		before := led
 		led = b.ledGroupsFrom(meta.SystemGroup)
-		// This node has gained a group. The previous leader may have transferred leadership so that
-		// its own replica can move, or may have failed during a move.
+		// If this node has become the leader of another group, check immediately. The previous
+		// leader may have transferred leadership so that its own replica can move, or may have
+		// failed during a move.
 		if !isSubset(led, before) {
 			next, failures = time.Time{}, 0
 		}

@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	// lateWriteCheckDelay is the time after retirement at which a drive is checked again for
-	// references. Nodes with a stale view may have written to the drive as it was retired, and
-	// those writes have committed by then. Longer writes omit the drive from their records.
+	// lateWriteCheckDelay is how long after its retirement a drive is checked again for references.
+	// Nodes with a stale view may have written to the drive while it was being retired. When the
+	// delay is over, each such write has either committed or will omit the drive from its record.
 	lateWriteCheckDelay = time.Minute
-	// emptyCheckBackoffFactor is the minimum delay between checks whether a drive is empty, as a
-	// multiple of the duration of the last check.
+	// emptyCheckBackoffFactor sets the minimum delay between two checks of whether a drive is
+	// empty. The delay is this factor times the duration of the last check.
 	emptyCheckBackoffFactor = 9
-	// lateWriteCheckWindow is the time after retirement at which checks for late writes stop, even
-	// if the leader has changed.
+	// lateWriteCheckWindow is how long after its retirement a drive may still be checked for late
+	// writes. A leader change does not extend the window.
 	lateWriteCheckWindow = time.Hour
 )
 
-// emptyCheckState holds the time of the first check whether a drive is empty, and the earliest time
+// emptyCheckState records when a drive was first checked for remaining data, and the earliest time
 // for the next check.
 type emptyCheckState struct{ since, until time.Time }
 
@@ -99,7 +99,9 @@ func (b *Rebalancer) retireEmptyDrives(ctx context.Context, lastGroup map[id.Dri
 		waits[d.ID] = wait
 		switch {
 		case err != nil || !empty:
-		case lost: // The drive may register again unless an operator has removed it, so read the latest flag.
+		// Read the latest Removed flag, because the drive may register again unless an operator has
+		// removed it.
+		case lost:
 			err = shardmove.SetDriveState(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, b.driveSets.Current().Removed(d.ID), metapb.Drive_RETIRED, metapb.Drive_GONE)
 			if err == nil {
 				b.cfg.Logger.Info("all data of a lost drive is rebuilt", "drive", d.ID)

@@ -12,9 +12,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// survey counts the shards to move in the given groups. It stops early if the batch becomes long,
-// and returns the number of groups surveyed. It returns an error if a group does not respond or the
-// cluster changes during the survey.
+// survey counts the shards to move in the given groups, and returns the number of groups that it
+// surveyed. It stops early once isLongBatch returns true. It returns an error if a group does not
+// respond or the cluster changes during the survey.
 func (b *Rebalancer) survey(ctx context.Context, groups []uint32, key fingerprint) (n int, found *surveyCounts, err error) {
 	found = newSurveyCounts()
 	for b.batchRecords = 0; n < len(groups) && !b.isLongBatch(); n++ {
@@ -40,14 +40,16 @@ func (b *Rebalancer) survey(ctx context.Context, groups []uint32, key fingerprin
 	return n, found, nil
 }
 
-// isLongBatch reports whether the current batch has run too long to be worth restarting.
+// isLongBatch reports whether the current batch has scanned so many records that restarting it
+// would be too expensive.
 func (b *Rebalancer) isLongBatch() bool { return b.batchRecords >= batchSeconds*b.cfg.recordsPerSecond }
 
-// scanGroup calls fn for each data record of a group, with a planner for the current cluster state.
-// It returns key, or the zero fingerprint if the state changed during the scan.
+// scanGroup calls fn for each data record of a group, passing it a planner for the current cluster
+// state. It returns the fingerprint for which the scan is valid: key, or the zero value if the
+// state changed during the scan.
 //
-// A topology change aborts the scan unless the batch is long. Drives filling up or regaining free
-// space never abort it, because that can recur indefinitely.
+// A topology change aborts the scan unless isLongBatch returns true. A drive that fills up or
+// regains free space never aborts the scan, because that can happen again and again.
 func (b *Rebalancer) scanGroup(ctx context.Context, group uint32, key fingerprint, fn func(*planner, fanout.Ref) error) (seen fingerprint, err error) {
 	seen = key
 	err = shardmove.EachPage(ctx, b.cfg.Metadata, group, shardmove.ScanData(id.Drive{}), func(page []*metapb.DataRecord) error {

@@ -8,7 +8,8 @@ import (
 
 const (
 	// minBackoff and maxBackoff limit the delay between attempts to use a drive that keeps failing
-	// with transient errors. The maximum is short, because the drive itself is healthy.
+	// with transient errors. The maximum is short, because such errors do not indicate a faulty
+	// disk.
 	minBackoff, maxBackoff = time.Second, 30 * time.Second
 	// stablePeriod is how long a reopened drive must stay online to reset its backoff.
 	stablePeriod = time.Minute

@@ -37,6 +37,6 @@ type Config struct {
 	DriveStatuses func() []node.Status
 	// Serve puts an open drive into service, replacing the drive with the same ID.
 	Serve func(*drive.Drive)
-	// Logger receives a message for each repair, its cause and any reason for its delay.
+	// Logger receives messages about each repair, including its cause and the reason for any delay.
 	Logger *slog.Logger
 }

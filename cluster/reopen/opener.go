@@ -14,8 +14,8 @@ import (
 	"holdfast/node/drive"
 )
 
-// Opener repairs the drives of this node by reopening them. The zero value records suspect drives,
-// and processes them after Start is called. It is safe for concurrent use.
+// Opener repairs the drives of this node by reopening them. The zero value is ready to record
+// suspect drives, but does not process them until Start is called. It is safe for concurrent use.
 type Opener struct {
 	cfg      Config
 	scheme   atomic.Pointer[erasure.Scheme] // nil until loaded from the system group
@@ -48,9 +48,9 @@ type recoveryTask struct {
 	waitReason atomic.Pointer[error] // reason the repair of a corrupt drive is delayed
 }
 
-// maxRepairWait is how long a scrub waits for the repair of a corrupt drive. The repair can be
-// delayed, for example, while the replicas of another reopened drive are being rebuilt. The Opener
-// itself keeps retrying, and logs a warning at this interval.
+// maxRepairWait is how long a scrub waits for the repair of a corrupt drive. A repair may have to
+// wait, for example, until the replicas of another reopened drive have been rebuilt. The Opener
+// keeps retrying after this time, and logs a warning every maxRepairWait.
 const maxRepairWait = 15 * time.Minute
 
 // Start starts the Opener and processes the drives that have already been marked as suspect.

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// readinessPollInterval is the average time between checks whether a drive can be closed.
+	// readinessPollInterval is the average time between checks of whether a drive can be closed.
 	// Jitter is added so that two drives that block each other do not poll in lockstep.
 	readinessPollInterval = time.Second
 	// minReopenBackoff and maxReopenBackoff limit the delay after a failed reopen. The delay
@@ -25,9 +25,9 @@ const (
 	minReopenBackoff, maxReopenBackoff = 100 * time.Millisecond, 10 * time.Minute
 	// closeTimeout is the timeout for closing a drive, which includes flushing its database.
 	closeTimeout = time.Minute
-	// maxSlotHoldTime is how long one drive can block the reopening of the node's other drives,
-	// since its disk may hang forever. Reopening two drives concurrently is safe, because each
-	// checks just before closing that the cluster can tolerate it.
+	// maxSlotHoldTime limits how long one drive can block the reopening of the node's other drives.
+	// The limit is needed because a disk may hang forever. It is safe to reopen two drives
+	// concurrently, because checkSafeToClose runs just before each drive is closed.
 	maxSlotHoldTime = 2 * time.Minute
 )
 
@@ -62,7 +62,8 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 			t.waitReason.Store(&err)
 		}
 		if corrupt && t.failures == 0 && time.Since(warned) > maxRepairWait {
-			// The corruption was a transient read error, or the file has been deleted.
+			// Stop if the metadata is intact now: either the corruption was a transient read error,
+			// or the corrupt file has been deleted.
 			if !warned.IsZero() && verifyMetadata(ctx, old) == nil && old.Failed() == nil {
 				return nil
 			}
@@ -75,8 +76,8 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 	}
 }
 
-// tryReopen reopens a drive if that is currently safe. A nonzero retryAfter means that the caller
-// should retry, and err gives the reason. Other drives can be repaired in the meantime.
+// tryReopen reopens a drive if that is currently safe. If retryAfter is nonzero, the caller should
+// retry after that delay, and err gives the reason. Other drives can be repaired during the delay.
 func (o *Opener) tryReopen(ctx context.Context, t *recoveryTask, old *drive.Drive) (retryAfter time.Duration, err error) {
 	poll := readinessPollInterval/2 + rand.N(readinessPollInterval)
 	if old.IsRecoverable() { // this also keeps reopens at least half a second apart
@@ -116,8 +117,8 @@ func (o *Opener) tryReopen(ctx context.Context, t *recoveryTask, old *drive.Driv
 	return retryAfter, err
 }
 
-// acquireSlot blocks until no other drive on this node is being reopened. The slot is released by
-// calling release, or after maxSlotHoldTime.
+// acquireSlot blocks until no other drive on this node is being reopened. The slot is freed when
+// the returned function is called, or after maxSlotHoldTime.
 func (o *Opener) acquireSlot(ctx context.Context) (release func(), err error) {
 	select {
 	case o.reopenSlot <- struct{}{}:
@@ -129,7 +130,7 @@ func (o *Opener) acquireSlot(ctx context.Context) (release func(), err error) {
 	}
 }
 
-// isPermanent reports whether err is an open error that retrying cannot fix.
+// isPermanent reports whether err, returned from opening a drive, cannot be fixed by retrying.
 func isPermanent(err error) bool {
 	reasons := []error{replica.ErrClosed, drive.ErrLocked, drive.ErrNotFormatted, drive.ErrWrongCluster, drive.ErrFormat}
 	return slices.ContainsFunc(reasons, func(reason error) bool { return errors.Is(err, reason) })
@@ -156,12 +157,13 @@ func (o *Opener) checkSafeToClose(ctx context.Context, t *recoveryTask, old *dri
 			writable++
 		}
 	}
-	// waiting only helps if an offline drive can return
+	// Wait for more writable drives only if there is an offline drive that can return.
 	if want := scheme.WriteQuorum(); writable < want && missing > 0 {
 		return fmt.Errorf("only %d other drives are writable, but %d are required for scheme %s", writable, want, scheme)
 	}
-	// After a group allows one drive to close, it rejects other drives for a few seconds. To avoid
-	// needless reservations, start with the group that rejected the last request.
+	// After a group allows one drive to close, it rejects requests to close other drives for a few
+	// seconds. To avoid blocking other drives needlessly, start with the group that rejected the
+	// last request.
 	for range meta.DefaultGroups + 1 {
 		if err := o.cfg.Groups.CheckRemovable(ctx, t.nextGroup, t.drive); err != nil {
 			return err

@@ -12,7 +12,7 @@ func (r *Repairer) driveSet() *shardmove.DriveSet { return r.driveSets.Current()
 // isLost reports whether drive d and its shards are permanently gone.
 func (r *Repairer) isLost(d id.Drive) bool { return r.driveSet().Disposition(d) == shardmove.Lost }
 
-// isRetired reports whether drive d is retired, in which case no record should reference it.
+// isRetired reports whether drive d is retired. No record should reference a retired drive.
 func (r *Repairer) isRetired(d id.Drive) bool {
 	v := r.driveSet().Drive(d)
 	return v != nil && v.State == metapb.Drive_RETIRED

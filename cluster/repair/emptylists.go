@@ -1,12 +1,13 @@
 package repair
 
-// emptyListCache maps each group whose list was empty to its applied index at that time. The list
-// stays empty until the group applies another entry, so a query would only waste a round of
-// heartbeats. Each loop has its own cache.
+// emptyListCache records which groups have an empty garbage list or repair queue. It maps each such
+// group to its applied index at the time of the scan. The list stays empty until the group applies
+// another entry, so querying it again would waste a round of heartbeats. Each loop has its own
+// cache.
 type emptyListCache map[uint32]uint64
 
-// scanUnlessEmpty calls list, which returns the length of the group's list, unless the list is
-// known to be empty.
+// scanUnlessEmpty calls the scan function and returns the list length that it reports. If the
+// group's list is known to be empty, it returns 0 without scanning.
 func (b emptyListCache) scanUnlessEmpty(groups Groups, group uint32, list func() (int64, error)) (int64, error) {
 	// Read the index first, so that entries added during the scan trigger another scan.
 	term, applied := groups.LeaderState(group)

@@ -20,8 +20,9 @@ type driveGroup struct {
 }
 
 // lostDriveScan is the state of the latest scan of a group for records that reference a lost drive.
-// It is kept so that the scan is not repeated in every iteration. Only the group's leader scans,
-// normally twice per drive and then periodically until the drive is retired.
+// The state is kept so that the worker does not repeat the scan in every iteration. Only the
+// group's leader scans. It normally scans twice per drive, and then periodically until the drive is
+// retired.
 type lostDriveScan struct {
 	startedAt, finishedAt time.Time  // finishedAt is zero while the scan is in progress
 	after                 []byte     // last data ID scanned
@@ -33,9 +34,9 @@ type lostDriveScan struct {
 }
 
 const (
-	// rescanInterval is the minimum time before a scan is repeated if it found nothing or the queue
-	// is not yet empty. New references can only come from writers that had not yet learned that the
-	// drive is lost.
+	// rescanInterval is the minimum time before a scan is repeated, if the scan found nothing or
+	// the repair queue is not yet empty. Rescans can be rare because only writers that have not yet
+	// learned of the loss can add new references to the drive.
 	rescanInterval = 10 * time.Minute
 	// maxPagesPerIteration is the number of pages that a scan reads from a group in one worker
 	// iteration.
@@ -63,7 +64,7 @@ func (r *Repairer) scanLostDrives(ctx context.Context) (unplaceable int64) {
 	maps.DeleteFunc(r.scans, func(k driveGroup, _ *lostDriveScan) bool { return !slices.Contains(lost, k.drive) || !r.leads(k.group) })
 	idle := true
 	for _, g := range r.ledGroups() {
-		var most int64 // a maximum, because one data ID may reference several lost drives
+		var most int64 // take the maximum instead of the sum, because one data ID may reference several lost drives
 		for _, d := range lost {
 			s := r.currentScan(driveGroup{d, g})
 			if err := r.advanceScan(ctx, d, g, s); err != nil {
@@ -102,9 +103,10 @@ func (r *Repairer) currentScan(key driveGroup) *lostDriveScan {
 	return r.scans[key]
 }
 
-// advanceScan continues a scan that adds the group's data with a shard on drive d to the repair
-// queue. Unplaceable data is not queued, because it would be read for nothing and would delay
-// repairable data. The scrub and readers still report damage to its other shards.
+// advanceScan continues a scan of the group for data that has a shard on drive d, and queues that
+// data for repair. Data is not queued if no drive can receive its shard, because reading it would
+// achieve nothing and would delay other repairs. The scrub and readers still report damage to the
+// other shards of such data.
 func (r *Repairer) advanceScan(ctx context.Context, d id.Drive, group uint32, s *lostDriveScan) error {
 	for n := 0; n < maxPagesPerIteration && s.finishedAt.IsZero(); n++ {
 		a, err := r.cfg.Metadata.Query(ctx, group, shardmove.ScanData(d)(s.after))

@@ -30,8 +30,9 @@ func (r *Repairer) monitorLoop(ctx context.Context) {
 	}
 }
 
-// checkOfflineMembers updates the downtime of all drives. It marks drives as lost, and removes
-// front nodes, if they have been offline for too long.
+// checkOfflineMembers updates the downtime of all drives. Drives that have been offline for longer
+// than repairAfter are marked as lost, and front nodes that have been offline that long are
+// removed.
 func (r *Repairer) checkOfflineMembers(ctx context.Context) {
 	f := r.driveSet()
 	r.updateDowntime(f)
@@ -71,7 +72,7 @@ func (r *Repairer) updateDowntime(f *shardmove.DriveSet) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a := &r.offline
-	// On the first check no drive is tracked yet, so the value is unused.
+	// On the first check, elapsed is meaningless but unused, because no drive is tracked yet.
 	elapsed := max(0, min(now.Sub(a.lastCheck), maxGapIntervals*pollInterval))
 	a.lastCheck = now
 	for i := range f.View.Drives {
@@ -95,7 +96,8 @@ func (r *Repairer) downtime(d id.Drive) time.Duration {
 	return r.offline.byDrive[d]
 }
 
-// repairAfter returns the cluster-wide setting if there is one, and Config.RepairAfter otherwise.
+// repairAfter returns how long a drive may be offline before it is marked as lost. The cluster-wide
+// setting takes precedence over Config.RepairAfter.
 func (r *Repairer) repairAfter() time.Duration {
 	if f := r.driveSet(); f.View.Settings.GetRepairAfterMs() > 0 {
 		return time.Duration(f.View.Settings.GetRepairAfterMs()) * time.Millisecond
@@ -104,8 +106,8 @@ func (r *Repairer) repairAfter() time.Duration {
 }
 
 // markLost marks an offline drive as lost, so that its shards are rebuilt on other drives. If there
-// are too few other drives, it only logs a warning, because marking the drive would merely make its
-// shards stale.
+// are too few other drives for a rebuild, it only logs a warning. Marking the drive as lost would
+// then invalidate its shards without replacing them.
 func (r *Repairer) markLost(ctx context.Context, f *shardmove.DriveSet, d id.Drive) {
 	if !f.CanRebuild(d) {
 		r.warnRateLimited(d, "a drive is offline and its shards cannot be rebuilt; add a drive or bring it back online", "path", f.Drive(d).Status.Path,
@@ -128,10 +130,11 @@ func (r *Repairer) markLost(ctx context.Context, f *shardmove.DriveSet, d id.Dri
 
 // warnRemovedDrive logs instructions for a local drive that was removed from the cluster. Such a
 // drive receives no new shards, and the sweep deletes its shards once they are unreferenced. Until
-// then they may be the only source for a rebuild.
+// then, those shards may be the only source for a rebuild.
 func (r *Repairer) warnRemovedDrive(f *shardmove.DriveSet, d id.Drive) {
 	v := f.Drive(d)
-	// A drive that was marked as lost only for being offline registers again.
+	// No warning is needed for a drive that was marked as lost only because it was offline, since
+	// it registers again automatically.
 	if !v.Local || !v.Alive || !v.Removed || v.State == metapb.Drive_RETIRED && v.Status.Shards == 0 {
 		return
 	}

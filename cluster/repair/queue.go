@@ -14,21 +14,22 @@ import (
 )
 
 // queueState is the worker's progress through the repair queue of a group that this node leads. A
-// pass over the queue can take days, so it is split into batches. It is guarded by Repairer.mu.
+// pass over the queue can take days, so each pass is split into batches. All fields are guarded by
+// Repairer.mu.
 type queueState struct {
 	after     []byte    // last data ID visited in this pass; nil between passes
 	passes    int       // number of completed passes
 	remaining int64     // data IDs that this pass has left on the queue
-	length    int64     // as of the last batch; an estimate during a pass
+	length    int64     // queue length after the last batch; an estimate during a pass
 	busy      bool      // the last batch was productive, so the next one starts immediately
 	notBefore time.Time // earliest start of the next batch
 
 	// postponed holds the data IDs that cannot be repaired until a drive returns or is added.
-	// Checking them reads every shard, so they are not retried in each pass, but only with backoff
-	// or when the set of drives changes.
+	// Checking a data ID reads all of its shards, so these are not retried in every pass. They are
+	// retried with backoff, or when the set of drives changes.
 	postponed map[string]postponement
-	// overflow and prevOverflow summarize the data IDs that did not fit into postponed during this
-	// pass and the previous one.
+	// overflow and prevOverflow summarize the data IDs that did not fit into the postponed map, in
+	// this pass and in the previous one respectively.
 	overflow, prevOverflow overflow
 	// abandoned and prevAbandoned count the abandoned data IDs that this pass and the previous one
 	// left on the queue.
@@ -45,7 +46,9 @@ type postponement struct {
 }
 
 type overflow struct {
-	since time.Time // start of the wait for a shard to verify against; zero if no data is waiting
+	// when a rebuild first started waiting for an extra shard for verification; zero if none is
+	// waiting
+	since time.Time
 	lost  int64
 	bytes int64 // bytes read in this batch
 }
@@ -53,9 +56,10 @@ type overflow struct {
 const (
 	minBackoff = 2 * time.Second
 	maxBackoff = 5 * time.Minute
-	// noTargetRecheckInterval is how often data that only lacks a target drive is checked again. A
-	// new drive or damage report normally ends the wait sooner, but reports from 0.2.0 carry no
-	// mark and cannot be recognized as new.
+	// noTargetRecheckInterval is how often data is checked again if its repair is waiting only for
+	// a target drive. A new drive or a new damage report normally ends the wait sooner. The
+	// periodic check is needed because reports from release 0.2.0 have no mark, so they cannot be
+	// recognized as new.
 	noTargetRecheckInterval = 24 * time.Hour
 	// maxPostponed is the maximum number of postponed data IDs tracked across all groups.
 	maxPostponed = 100_000
@@ -126,9 +130,10 @@ func (r *Repairer) isDue(d *metapb.DataRecord) bool {
 	return !r.cfg.Now().Before(p.until) || p.reason == erasure.ErrInconsistentShards && p.mark != d.Mark
 }
 
-// countUnplaceable returns the number of shards that have no drive or are on a lost one, provided
-// that the data is still recoverable and no drive can receive any of them. Otherwise it returns 0.
-// Reading such data repairs nothing unless another shard is also bad.
+// countUnplaceable returns the number of shards that need a new drive when no drive can receive any
+// of them. A shard needs a new drive if it has none or its drive is lost. The result is 0 if a
+// drive is available or the data is unrecoverable. If the result is nonzero, reading the data
+// repairs nothing unless another shard is also bad.
 func (r *Repairer) countUnplaceable(d *metapb.DataRecord) int {
 	ref, err := shardmove.RefFromRecord(d)
 	if err != nil {
@@ -178,8 +183,8 @@ func (r *Repairer) postpone(d *metapb.DataRecord, reason error) {
 	}
 }
 
-// verificationWait returns how long a data ID has been waiting for a shard to verify its rebuild
-// against.
+// verificationWait returns how long the rebuild of a data ID has been waiting for the extra shard
+// that is needed to verify it.
 func (r *Repairer) verificationWait(data id.Data) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -200,8 +205,9 @@ func (r *Repairer) clearPostponed(d *metapb.DataRecord) {
 	delete(r.queueLocked(recordGroup(d)).postponed, string(d.DataId))
 }
 
-// maxAbandoned is the maximum number of abandoned data IDs kept on a group's queue, since every
-// pass reads them. The rest are dequeued, and the next scrub queues them again.
+// maxAbandoned is the maximum number of abandoned data IDs kept on a group's queue. The number is
+// limited because every pass reads them. Any others are dequeued, and the next scrub queues them
+// again.
 const maxAbandoned = 4 * pageSize
 
 // retainAbandoned reports whether abandoned data should stay on the queue. Retained data counts as
@@ -218,8 +224,8 @@ func (r *Repairer) retainAbandoned(d *metapb.DataRecord) bool {
 	return true
 }
 
-// endPass resets the state for the next pass. Postponed data IDs that the pass did not visit have
-// been deleted, so it drops them.
+// endPass resets the state for the next pass. It drops the postponed data IDs that the pass did not
+// visit, because their data has been deleted.
 func (q *queueState) endPass() {
 	maps.DeleteFunc(q.postponed, func(_ string, p postponement) bool { return p.pass != q.passes })
 	q.after, q.remaining, q.passes = nil, 0, q.passes+1

@@ -11,8 +11,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// reapsPerGracePeriod is the number of times the garbage lists are polled per ReclaimAfter. Each
-// poll costs every group a round of heartbeats, and garbage has to wait for ReclaimAfter anyway.
+// reapsPerGracePeriod is the number of times the garbage lists are polled in each ReclaimAfter
+// period. It is small because each poll costs every group a round of heartbeats, and garbage cannot
+// be deleted before ReclaimAfter anyway.
 const reapsPerGracePeriod = 6
 
 func (r *Repairer) reapLoop(ctx context.Context) {
@@ -33,9 +34,9 @@ func (r *Repairer) reapLoop(ctx context.Context) {
 	}
 }
 
-// backlogFlushInterval is how often an empty acknowledgment is sent to a group to make it continue
-// dropping references. Otherwise the backlog left by one large command would not drain without
-// traffic.
+// backlogFlushInterval is how often an empty acknowledgment is sent to each group. A group works
+// off its backlog of references to drop only when it applies commands, so an idle group would
+// otherwise keep the backlog left by a large command.
 const backlogFlushInterval = 10 * time.Minute
 
 func (r *Repairer) backlogFlushDue(group uint32) bool {
@@ -72,8 +73,8 @@ func (r *Repairer) reapGroup(ctx context.Context, group uint32) (left int64, err
 	return left, err
 }
 
-// deleteGarbagePage deletes the shards of the data in page that became garbage before cutoffMs and
-// is not being read. It makes one call per drive and returns the deleted data IDs.
+// deleteGarbagePage deletes the shards of each record in page that became garbage before cutoffMs
+// and is not being read. It makes one call per drive and returns the deleted data IDs.
 func (r *Repairer) deleteGarbagePage(ctx context.Context, page []*metapb.DataRecord, cutoffMs int64) (ids [][]byte, err error) {
 	byDrive := map[id.Drive][]node.Shard{}
 	for _, d := range r.selectReclaimable(ctx, page, cutoffMs) {

@@ -70,7 +70,7 @@ type Config struct {
 	// ReclaimAfter.
 	ActiveReads func(ctx context.Context, data []id.Data) ([]id.Data, error)
 	// concurrency is the number of data IDs repaired concurrently. The default is only 4, because
-	// each repair keeps all of its drives busy.
+	// one repair is enough to keep the drives that it uses busy.
 	concurrency int
 	// ScrubInterval is the time between full scrubs. The default is 7 days. A negative value
 	// disables periodic scrubs.
@@ -78,11 +78,12 @@ type Config struct {
 	// scrubBytesPerSecond limits the read rate per drive when all nodes scrub. The default is 32
 	// MiB/s.
 	scrubBytesPerSecond int64
-	// ReadObjects is used by deep scrubs to read and verify all objects of a group that do not
-	// require a customer key. It writes the data to sink, which limits the rate. It may be nil.
+	// ReadObjects reads and verifies all objects of a group that do not require a customer key.
+	// Deep scrubs call it with a sink that limits the rate at which it can write the data.
+	// ReadObjects may be nil.
 	ReadObjects func(ctx context.Context, group uint32, sink io.Writer, report func(part float64)) (ObjectCounts, error)
-	// MarkSuspect is called for data with inconsistent shards when the corrupt ones cannot be
-	// identified. A later read with the object's key can identify them. It may be nil.
+	// MarkSuspect is called for data whose shards are inconsistent, if the corrupt shards cannot be
+	// identified. A later read with the object's key can identify them. MarkSuspect may be nil.
 	MarkSuspect func(data id.Data)
 	// ScrubDrive verifies the metadata stored on a drive. It may be nil.
 	ScrubDrive func(ctx context.Context, d id.Drive) error
@@ -127,7 +128,7 @@ const (
 // Stats holds the repair counters accumulated since the process started.
 type Stats struct {
 	Queued       int64        // data IDs queued or waiting for a drive at the last poll; estimated for long queues
-	Lost         int64        // data IDs with too few shards left; includes abandoned data, which Queued does not
+	Lost         int64        // data IDs with too few shards left; unlike Queued, this includes abandoned data
 	Disputed     int64        // queued data IDs whose shards are inconsistent
 	Garbage      int64        // data IDs on the garbage lists at the last poll
 	Rebuilt      int64        // shards rebuilt
@@ -175,15 +176,16 @@ type Repairer struct {
 	stats    Stats
 	reported map[id.Data]struct{}  // damage reports not yet added to a queue
 	recent   map[id.Data]time.Time // damage reports from the last minute
-	// unverified holds, per data ID, the shards that were unreadable during a rebuild that could
-	// not be verified.
+	// unverified maps each data ID that was rebuilt without verification to the indexes of the
+	// shards that were unreadable at the time.
 	unverified     map[id.Data][]int
 	queues         map[uint32]*queueState
 	writableDrives []id.Drive // drives that accepted shards in the last iteration
 	offline        downtimeTracker
 	scrubs         scrubState
 	unresolved     unresolvedFindings
-	// Idle returns false until this time, so that leaders can see the repairs queued by this node.
+	// idleFrom is the earliest time at which Idle may return true. The delay gives the group
+	// leaders time to see the repairs that this node has queued.
 	idleFrom      time.Time
 	idle          bool     // the last iteration found no references to lost drives
 	checkedGroups []uint32 // groups checked in the last iteration
@@ -193,8 +195,8 @@ type Repairer struct {
 // and the scrub finds that damage later.
 const maxReports = 10_000
 
-// reportDedupWindow is how long repeated reports for the same data are ignored, because its repair
-// is already in progress.
+// reportDedupWindow is how long further damage reports for a data ID are ignored after the first
+// one, which has already started a repair.
 const reportDedupWindow = time.Minute
 
 // New creates a Repairer. Call Run to start it.
@@ -230,7 +232,7 @@ func (r *Repairer) ReportDamage(s node.Shard, d id.Drive, err error) {
 	now := r.cfg.Now()
 	r.mu.Lock()
 	at, known := r.recent[s.Data]
-	// A postponed repair may be waiting for this read repair.
+	// Never ignore the report of a read repair, because a postponed repair may be waiting for it.
 	known = known && now.Sub(at) < reportDedupWindow && !errors.Is(err, fanout.ErrReadRepaired)
 	if !known && len(r.reported) < maxReports {
 		if len(r.recent) >= maxReports {

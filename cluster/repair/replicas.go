@@ -23,13 +23,13 @@ type Groups interface {
 	LeaderState(group uint32) (term, applied uint64)
 }
 
-// reopenGracePeriod is how long replicas stay on a drive that was taken offline by an error. Its
-// node reopens the drive if its tables or log were corrupt, and moving the replicas in the meantime
-// would cause needless membership changes.
+// reopenGracePeriod is how long to wait before moving replicas off a drive that was taken offline
+// by an error. The drive's node reopens it if its tables or log were corrupt, and moving the
+// replicas in the meantime would cause needless membership changes.
 const reopenGracePeriod = time.Minute
 
-// missingReplica is a group member that is inactive or whose drive is lost. The latter can still
-// appear active, because a replica on a hung disk responds to heartbeats.
+// missingReplica is a group member that is inactive or whose drive is lost. A member on a lost
+// drive can still appear active, because a replica on a hung disk responds to heartbeats.
 type missingReplica struct {
 	replica.MemberStatus
 	group  uint32
@@ -151,9 +151,9 @@ func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
 	return nil
 }
 
-// replicaTarget returns the drive for a new replica. It prefers the drive on which a previous
-// leader started one. Otherwise it follows placement, so that the replica does not have to move
-// again.
+// replicaTarget returns the drive for a new replica. If a previous leader already started creating
+// a replica, it prefers that replica's drive. Otherwise it returns a drive that placement selects,
+// so that the replica does not have to move again.
 func (r *Repairer) replicaTarget(g *replica.GroupStatus, from id.Drive) (id.Drive, bool) {
 	f := r.driveSet()
 	takes := func(d id.Drive) bool { return f.AcceptsShards(d) && r.reachable(d) }

@@ -44,7 +44,9 @@ func (r *Repairer) Scrub(deep bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := &r.scrubs
-	if s.stopResumed != nil { // A resumed scrub may already be past the shards that were lost in the restart.
+	// Cancel a resumed scrub, because it may already have passed shards that were lost in the
+	// restart.
+	if s.stopResumed != nil {
 		s.stopResumed()
 	} else if s.Running && (s.Deep || !deep) {
 		return
@@ -69,14 +71,15 @@ const (
 	// scrubRetryDelay is the delay before an incomplete scrub is repeated. A scrub can be
 	// incomplete, for example, because a drive was being reopened.
 	scrubRetryDelay = 10 * time.Second
-	// retryBackoffFactor is the delay after two consecutive incomplete scrubs, as a multiple of the
-	// scrub's duration. The delay is long because a drive can be offline for days.
+	// retryBackoffFactor sets the delay after two consecutive incomplete scrubs, which is this
+	// factor times the duration of the last scrub. The delay is long because a drive can be offline
+	// for days.
 	retryBackoffFactor = 9
-	// scrubStartupDelay is the time after startup before an interrupted or overdue scrub runs,
-	// since other nodes may still be starting.
+	// scrubStartupDelay is how long after startup an interrupted or overdue scrub starts. The delay
+	// gives the other nodes time to start.
 	scrubStartupDelay = 5 * time.Minute
-	// checkpointInterval is how often a scrub saves its position, which limits the work repeated
-	// after a restart.
+	// checkpointInterval is how often a scrub saves its position. It limits the work that is
+	// repeated after a restart.
 	checkpointInterval = time.Minute
 )
 
@@ -84,7 +87,8 @@ const (
 type scrubPosition struct {
 	DueMs int64 `json:"due_ms,omitempty"` // start of the next scrub in Unix milliseconds; set between scrubs
 	Deep  bool  `json:"deep,omitempty"`
-	// groups assigned at the start; the assignment may differ after a restart
+	// Share lists the groups that were assigned to this node when the scrub started. The assignment
+	// may be different after a restart.
 	Share     []uint32           `json:"share,omitempty"`
 	Group     uint32             `json:"group,omitempty"` // current group; lower ones are done, and 0 means not started
 	After     []byte             `json:"after,omitempty"` // last completed data ID in Group
@@ -129,7 +133,8 @@ func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration)
 	// the same time.
 	next = period/2 + rand.N(period/4+1)
 	pos, err := loadPosition[scrubPosition](ctx, r.cfg.Metadata, r.scrubPositionName())
-	// Requested scrubs also wait for the load, or they would overwrite earlier findings.
+	// Retry until the position is loaded. Even a requested scrub has to wait, or it would overwrite
+	// earlier findings.
 	for err != nil && sleepOrWake(ctx, pollInterval, nil) {
 		pos, err = loadPosition[scrubPosition](ctx, r.cfg.Metadata, r.scrubPositionName())
 	}
@@ -186,8 +191,8 @@ func (r *Repairer) scrubLoop(ctx context.Context) {
 	}
 }
 
-// scrubFrom verifies and compares all shards in the groups assigned to this node, starting at pos
-// and advancing it. It reports whether everything could be read.
+// scrubFrom verifies and compares all shards in the groups assigned to this node. It starts at pos
+// and updates pos as it proceeds. It reports whether all data could be read.
 func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 	begin, before, resumed := r.cfg.Now(), r.Stats(), pos.Group != 0
 	r.updateStats(func(s *Stats) {
@@ -373,9 +378,9 @@ func (r *Repairer) reloadRecord(ctx context.Context, d *metapb.DataRecord) *meta
 	return a.Data[0]
 }
 
-// scrubData reads and compares the shards of a data ID. It returns intact as false if a shard needs
-// to be rebuilt, and conclusive as false if the shards are inconsistent and the corrupt ones cannot
-// be identified.
+// scrubData reads and compares the shards of a data ID. The intact result is false if a shard needs
+// to be rebuilt. The conclusive result is false if the shards are inconsistent and the corrupt ones
+// cannot be identified.
 func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (intact, conclusive bool) {
 	var (
 		ref   fanout.Ref
@@ -406,8 +411,8 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (intact,
 		s.Damaged += int64(len(found.bad))
 		s.Inconsistent += int64(len(found.inconsistent))
 		if s.Unread += int64(len(found.unreachable) + found.notCompared); len(found.unreachable)+found.notCompared == 0 && found.tooFewToCompare && len(found.bad) <= ref.Layout.M {
-			// They can be compared once the bad shards are rebuilt. Lost data is excluded because
-			// it never can be.
+			// Count the shards as unread, because they can be compared once the bad shards are
+			// rebuilt. Lost data is not counted, because its shards can never be compared.
 			s.Unread += int64(len(ref.Drives))
 		}
 		if err != nil {
@@ -418,8 +423,8 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (intact,
 		r.reportInconsistent(ref.Data, err)
 	}
 	r.throttleScrub(ctx, float64(ref.Layout.ShardLen())*float64(len(ref.Drives)*r.cfg.concurrency))
-	// Unplaceable data need not be queued, because it is found again when a drive is added. The
-	// exception is data on a retired drive, which nothing else scans for.
+	// Data that is waiting for a target drive need not be queued, because it is found again when a
+	// drive is added. Data on a retired drive must be queued, because no other scan would find it.
 	return len(found.bad) == 0 || len(found.bad) == r.countUnplaceable(d) && !slices.ContainsFunc(ref.Drives, r.isRetired), err == nil
 }
 

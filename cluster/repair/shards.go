@@ -21,7 +21,7 @@ type checkResult struct {
 	bad             []int // sorted indexes of the shards that are missing, corrupt or on a lost drive
 	inconsistent    []int // the subset of bad that was detected only by comparing shards
 	unreachable     []int // shards whose drives did not respond
-	notCompared     int   // number of shards read on nodes too old to compute sketches
+	notCompared     int   // number of shards read on nodes whose release cannot compute sketches
 	tooFewToCompare bool  // the data has parity, but too few shards were readable to compare
 }
 
@@ -63,9 +63,9 @@ func (r *Repairer) checkAllShards(ctx context.Context, ref fanout.Ref) (f checkR
 	return f, err
 }
 
-// selectShardsToRebuild returns the bad shards to rebuild in this attempt. If too few other shards
-// can be read and compared, shards on lost drives that still respond are needed as sources. They
-// are rebuilt in a later attempt.
+// selectShardsToRebuild returns the bad shards to rebuild in this attempt. If too few good shards
+// can be read and compared, it omits shards that can still be read from lost drives, because they
+// are needed as sources. The omitted shards are rebuilt in a later attempt.
 func (r *Repairer) selectShardsToRebuild(ctx context.Context, ref fanout.Ref, bad []int, unreachable int) []int {
 	needed := len(bad) + unreachable - ref.Layout.M
 	if needed+1 < len(bad) {
@@ -81,8 +81,9 @@ func (r *Repairer) selectShardsToRebuild(ctx context.Context, ref fanout.Ref, ba
 }
 
 // shouldWaitForVerification reports whether a rebuild should wait for drives that may return soon.
-// Without them the sources cannot be compared. A corrupt source would then produce corrupt shards,
-// which together could outvote the intact shards on the returning drives.
+// Without those drives, the source shards cannot be checked against each other. A corrupt source
+// would then produce corrupt shards, and together these could outvote the intact shards on the
+// returning drives.
 func (r *Repairer) shouldWaitForVerification(ref fanout.Ref, missing int, unreachable []int) bool {
 	if ref.Layout.M == 0 || ref.Layout.Length == 0 || len(ref.Drives)-missing-len(unreachable) > ref.Layout.K {
 		return false
@@ -94,12 +95,12 @@ func (r *Repairer) shouldWaitForVerification(ref fanout.Ref, missing int, unreac
 	return slices.ContainsFunc(unreachable, func(i int) bool { return r.driveSet().Alive(ref.Drives[i]) || r.downtime(ref.Drives[i]) < limit })
 }
 
-// maxVerificationWait is the longest time that a rebuild waits for a shard to verify against,
-// regardless of RepairAfter.
+// maxVerificationWait is the longest time that a rebuild waits for the extra shard needed to verify
+// it, regardless of RepairAfter.
 const maxVerificationWait = 15 * time.Minute
 
-// checkShard checks shard i on its drive. If to is not nil, the drive reads the whole shard and
-// computes its sketch.
+// checkShard checks shard i on its drive. If dst is not nil, the drive reads the whole shard and
+// its sketch is stored in dst.
 func (r *Repairer) checkShard(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error {
 	name := ref.Drives[i]
 	err := r.hung.Call(ctx, name, shardmove.TransferTimeout(ref.Layout.ShardLen()), func(ctx context.Context) error {

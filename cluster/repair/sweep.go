@@ -95,7 +95,7 @@ func throttleSweep(ctx context.Context, shards int) error {
 }
 
 // sweepDrive continues to scan the shards of a drive in ascending order, and adds unreferenced
-// shards to found. It stops when found is full or the time budget is used up.
+// shards to the suspects set. It stops when the set is full or the time budget is used up.
 func (r *Repairer) sweepDrive(ctx context.Context, d id.Drive, budget time.Duration, found map[suspectedOrphan]struct{}) error {
 	drive, ok := r.cfg.Drives.Drive(d)
 	if !ok || drive.Status().Out {
@@ -137,8 +137,8 @@ func (r *Repairer) sweepDrive(ctx context.Context, d id.Drive, budget time.Durat
 	return nil
 }
 
-// collectSuspects performs the first check on a page of shards from drive d, and adds the
-// unreferenced ones to found.
+// collectSuspects performs the first of the two orphan checks on a page of shards from drive d. It
+// adds the unreferenced shards to the suspects set.
 func (r *Repairer) collectSuspects(ctx context.Context, d id.Drive, page []node.Spec, found map[suspectedOrphan]struct{}) error {
 	byGroup := map[uint32][]node.Shard{}
 	for _, s := range page {
@@ -168,9 +168,9 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 	if err != nil || len(orphans) == 0 {
 		return err
 	}
-	// A write that timed out may still be in the Raft logs of hung disks, and commit when they
-	// recover. Use an empty command as a barrier: an earlier write that has not committed before it
-	// never will.
+	// A write that timed out may still be in the Raft logs of hung disks, and could commit when the
+	// disks recover. Apply an empty command as a barrier: once the barrier has committed, no
+	// earlier write can commit anymore.
 	if err := r.ackGarbage(ctx, group, nil); err != nil {
 		return err
 	}
@@ -186,7 +186,8 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 	return nil
 }
 
-// unreferencedShards returns the shards that no record in the group references on drive d.
+// unreferencedShards returns the given shards of drive d that are not referenced by any record in
+// the group.
 func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uint32, shards []node.Shard) (all []node.Shard, err error) {
 	records, err := shardmove.LookupRecords(ctx, r.cfg.Metadata, group, shards)
 	if err != nil {
@@ -200,8 +201,8 @@ func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uin
 	return all, nil
 }
 
-// existingShards returns the shards that still exist on drive d. Moves and failed writes usually
-// delete their own leftovers.
+// existingShards returns those of the given shards that still exist on drive d. Many suspected
+// orphans no longer exist, because moves and failed writes try to delete their own leftovers.
 func (r *Repairer) existingShards(ctx context.Context, d id.Drive, shards []node.Shard) (all []node.Shard, err error) {
 	for _, s := range shards {
 		_, err := r.coordinator().Stat(ctx, d, s)

@@ -17,8 +17,8 @@ func (r *Repairer) throttleScrub(ctx context.Context, bytes float64) {
 	sleepOrWake(ctx, time.Duration(bytes/r.scrubRate()*float64(time.Second)), nil)
 }
 
-// throttledSink is an io.Writer that discards the object data read by a deep scrub. It calls itself
-// with the size of each write to enforce the rate limit.
+// throttledSink is an io.Writer that discards the object data read by a deep scrub. The function is
+// called with the size of each write, and sleeps to enforce the rate limit.
 type throttledSink func(bytes float64)
 
 // Write implements io.Writer.

@@ -18,8 +18,9 @@ func (r *Repairer) recordUnverifiedRebuild(data id.Data, unreachable []int) {
 }
 
 // outvotedByUnverified reports whether any of the inconsistent shards was unreadable during an
-// unverified rebuild. In that case a majority vote is unreliable. Only the object's checksum can
-// decide, in a deep scrub or when a client reads the object with its key.
+// unverified rebuild. If so, the majority of the shards may be corrupt. Only the object's checksum
+// can then identify the corrupt shards, either in a deep scrub or when a client reads the object
+// with its key.
 func (r *Repairer) outvotedByUnverified(data id.Data, inconsistent []int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

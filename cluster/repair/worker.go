@@ -44,7 +44,7 @@ func (r *Repairer) runIteration(ctx context.Context) {
 	}
 	r.refreshQueues()
 	total := r.scanLostDrives(ctx)
-	var checked []uint32 // the queue length of all other groups is unknown
+	var checked []uint32 // groups whose queue length is known
 	for _, g := range r.ledGroups() {
 		n, err := r.emptyQueues.scanUnlessEmpty(r.cfg.Groups, g, func() (int64, error) { return r.processQueue(ctx, g) })
 		if err != nil {
@@ -59,9 +59,9 @@ func (r *Repairer) runIteration(ctx context.Context) {
 	r.checkedGroups, r.stats.Queued = checked, total
 }
 
-// queueReports moves the damage reported by readers and the scrub to the group's repair queue,
-// which is durable and is processed by the group's leader. A report stays in memory until it has
-// been queued.
+// queueReports moves the damage reports from readers and the scrub to the group's repair queue. The
+// queue is durable, and the group's leader processes it. A report stays in memory until it has been
+// queued.
 func (r *Repairer) queueReports(ctx context.Context, group uint32) error {
 	var ids [][]byte
 	r.mu.Lock()
@@ -117,7 +117,9 @@ func (r *Repairer) processQueue(ctx context.Context, group uint32) (int64, error
 	if q.busy = useful >= pageSize || useful > 0 && r.cfg.Now().Sub(began) >= batchDuration; q.busy {
 		r.Kick()
 	}
-	if useful == 0 { // Overflow data is read in every pass, so limit it to the scrub rate.
+	// Data IDs that did not fit into the postponed map are read in every pass, so limit those reads
+	// to the scrub rate.
+	if useful == 0 {
 		q.notBefore = r.cfg.Now().Add(min(maxBackoff, time.Duration(float64(q.overflow.bytes)/rate)*time.Second))
 	}
 	q.overflow.bytes = 0
@@ -135,12 +137,12 @@ func (r *Repairer) processQueue(ctx context.Context, group uint32) (int64, error
 	return q.length, err
 }
 
-// maxQueueEstimate caps the estimated queue length, which a few closely spaced data IDs could
-// otherwise inflate.
+// maxQueueEstimate caps the estimated queue length. Without a cap, a few closely spaced data IDs
+// could inflate the estimate.
 const maxQueueEstimate = 1e9
 
-// runBatch repairs the queued data IDs that follow after. It returns the last data ID visited, the
-// number visited and the number dequeued.
+// runBatch repairs a batch of queued data IDs, starting with the first one after startAfter. It
+// returns the last data ID visited, the number visited and the number dequeued.
 func (r *Repairer) runBatch(ctx context.Context, group uint32, after []byte) (last []byte, visited, acked int64, err error) {
 	var mu sync.Mutex
 	var done []*metapb.DataRecord // size is limited by batchDuration
@@ -163,7 +165,7 @@ func (r *Repairer) runBatch(ctx context.Context, group uint32, after []byte) (la
 			retained++
 			if err := r.unlinkLostDrives(ctx, ref); err != nil {
 				r.cfg.Logger.Debug("cannot remove lost drives from a record; retrying", "data", ref.Data, "error", err)
-				retained-- // counts as queued until it succeeds
+				retained-- // count the data as queued until its lost drives are unlinked
 			}
 			return nil
 		}
@@ -171,7 +173,8 @@ func (r *Repairer) runBatch(ctx context.Context, group uint32, after []byte) (la
 			skipped.Add(1)
 			return nil
 		}
-		// the previous iteration may have found an empty queue
+		// Report a non-empty queue now, because the previous iteration may have set the count to
+		// zero.
 		r.updateStats(func(s *Stats) { s.Queued = max(1, s.Queued) })
 		tasks.Go(func() error {
 			if !r.repairOrPostpone(ctx, d) {
@@ -299,7 +302,7 @@ func (r *Repairer) unlinkLostDrives(ctx context.Context, ref fanout.Ref) error {
 	return shardmove.Swap(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), ref, moves)
 }
 
-// repairData checks all shards of a data ID and rebuilds the bad ones. It returns intact as false
+// repairData checks all shards of a data ID and rebuilds the bad ones. The intact result is false
 // if a shard has no target drive yet, or is on an unresponsive drive that may return.
 func (r *Repairer) repairData(ctx context.Context, d *metapb.DataRecord) (intact bool, err error) {
 	if d.Placement == nil || d.Placement.Layout == nil {
@@ -382,7 +385,8 @@ func (r *Repairer) chooseTargets(ref fanout.Ref, bad []int) (missing []int, to [
 	return missing, to
 }
 
-// swapInRebuilt updates the data record for the shards that were rebuilt on a different drive.
+// swapInRebuiltShards updates the data record for the shards that were rebuilt on a different
+// drive.
 func (r *Repairer) swapInRebuilt(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
 	var moves []shardmove.Move
 	for n, i := range missing {

@@ -36,8 +36,8 @@ type Config struct {
 	Groups  Groups
 	// View returns the current view of the cluster, which may be incomplete.
 	View func() *cluster.View
-	// ResetStartTokens makes the system group accept drives that are newer than its recovered
-	// state.
+	// ResetStartTokens makes the system group accept drives whose start tokens are newer than the
+	// ones in the group's recovered state.
 	ResetStartTokens func(ctx context.Context) error
 	Logger           *slog.Logger
 }
@@ -69,9 +69,10 @@ type LossReport struct {
 	// Code is the confirmation code for exactly these losses. It is empty if no group is lost.
 	Code string `json:"code,omitempty"`
 
-	// forced lists the replicas that already vote on behalf of lost members. Their status does not
-	// show whether that decision is durable. forcedLeaders is the subset that leads its group, and
-	// forcedCandidates the subset whose group is electing a leader.
+	// forced lists the replicas that already vote on behalf of lost members. A replica's status
+	// does not show whether its decision to do so is durable. forcedLeaders lists the forced
+	// replicas that lead their group, and forcedCandidates lists those whose group is electing a
+	// leader.
 	forced, forcedLeaders, forcedCandidates []LostGroup
 }
 
@@ -80,8 +81,8 @@ type LostGroup struct {
 	Number   uint32 `json:"group"`
 	Replicas int    `json:"replicas"` // number of voters before the loss
 	Left     int    `json:"left"`     // voters that are online with intact state
-	// From is the drive whose replica the group will be recovered from. It is zero if no replica
-	// survives.
+	// From is the drive of the replica from which the group will be recovered. It is zero if no
+	// replica survives.
 	From id.Drive `json:"from,omitzero"`
 	// Gone lists the drives whose replicas will be abandoned.
 	Gone []id.Drive `json:"gone"`
@@ -206,7 +207,7 @@ func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
 	}
 	gone := slices.DeleteFunc(slices.Clone(best.Voters), func(d id.Drive) bool { return slices.Contains(vote, d) })
 	// Other replicas with a gap in their log may withhold their votes. If the election needs those
-	// votes, the replicas are abandoned too, and rebuilt from best.
+	// votes, the replicas are abandoned too, and are rebuilt from the best replica.
 	blocks := func(d id.Drive) bool { return d != best.Drive && g.HasGap(d) }
 	if !replica.HasQuorum(best.Voters, slices.DeleteFunc(slices.Clone(best.Voters), blocks)) {
 		gone = append(gone, slices.DeleteFunc(slices.Clone(best.Voters), func(d id.Drive) bool { return !blocks(d) })...)
@@ -315,12 +316,12 @@ func verifyPlanUnchanged(shown, current []LostGroup) ([]LostGroup, error) {
 }
 
 // forceQuorums makes the best replica of each group that is still lost vote on behalf of the
-// abandoned replicas. pending reports whether any group still needed work. A call that took effect
-// but returned an error is repeated, because the decision may not be durable. stored holds the
-// groups whose last call succeeded.
+// abandoned replicas. It reports whether any group still needed work. The stored map tracks the
+// groups for which the last ForceQuorum call succeeded. A call that took effect but returned an
+// error is repeated, because its effect may not be durable.
 //
-// A decision from an earlier attempt is repeated only once its replica is the leader, because the
-// call then does nothing but flush. Until then, pending is true.
+// A call from an earlier recovery attempt is repeated only once its replica is the leader, because
+// the call then only flushes the decision to disk. Until then, the group counts as pending.
 func (r *Reviver) forceQuorums(ctx context.Context, confirmed []LostGroup, current *LossReport, stored map[uint32]bool) (pending bool, failed error) {
 	pending = slices.ContainsFunc(current.forcedCandidates, func(g LostGroup) bool { return !stored[g.Number] })
 	earlier := slices.DeleteFunc(slices.Clone(current.forcedLeaders), func(g LostGroup) bool {

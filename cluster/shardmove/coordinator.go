@@ -66,7 +66,7 @@ func (k Coordinator) Stat(ctx context.Context, d id.Drive, s node.Shard) (node.S
 		return err
 	})
 	if err != nil {
-		return node.Spec{}, err // the abandoned call may still write to have
+		return node.Spec{}, err // do not return the result variable, because the abandoned call may still write to it
 	}
 	return have, nil
 }
@@ -84,8 +84,8 @@ func (k Coordinator) Delete(ctx context.Context, group uint32, queriedAt time.Ti
 	return err
 }
 
-// recheckDeleted queues a repair for each shard that was deleted from drive but is now referenced
-// there.
+// recheckDeleted queues a repair for each deleted shard that its record now places on the drive
+// from which it was deleted.
 func (k Coordinator) recheckDeleted(ctx context.Context, group uint32, drive id.Drive, deleted []node.Shard) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recheckTimeout) // must run even during shutdown
 	defer cancel()
@@ -105,7 +105,7 @@ func (k Coordinator) recheckDeleted(ctx context.Context, group uint32, drive id.
 	return k.QueueRepair(ctx, group, missing)
 }
 
-// References reports whether the data record d places shard s on the given drive.
+// References reports whether the data record rec places shard s on the given drive.
 func References(d *metapb.DataRecord, s node.Shard, drive id.Drive) bool {
 	p := d.GetPlacement()
 	return p.GetLayout() != nil && int(s.Index) < len(p.Drives) && string(p.Drives[s.Index]) == string(drive[:])

@@ -122,7 +122,7 @@ func (e *DriveSetCache) Current() *DriveSet {
 }
 
 // SetDriveState changes the state of drive d. It returns kind.Conflict unless the current state is
-// listed in from. If removed is true, an operator requested the removal, and the drive does not
+// one of oldStates. If removed is true, an operator requested the removal, and the drive does not
 // rejoin automatically.
 func SetDriveState(ctx context.Context, m Metadata, nowMs int64, d id.Drive, removed bool, to metapb.Drive_State, from ...metapb.Drive_State) error {
 	for _, old := range from {
@@ -137,10 +137,11 @@ func SetDriveState(ctx context.Context, m Metadata, nowMs int64, d id.Drive, rem
 }
 
 // CompleteRemoval records that an operator's removal of a drive is complete, and returns the new
-// layout version. The new state is retired if the drive is empty, or gone if it is lost.
+// layout version. newState must be Drive_RETIRED if the drive is empty, or Drive_GONE if it is
+// lost.
 //
-// It returns kind.Conflict if the layout has changed since the given version, because the operator
-// may have canceled the removal or another drive may have been lost.
+// It returns kind.Conflict if the layout has changed since layoutVersion, because the operator may
+// have canceled the removal or another drive may have been lost.
 func CompleteRemoval(ctx context.Context, m Metadata, nowMs int64, d id.Drive, to metapb.Drive_State, version uint64) (uint64, error) {
 	done, err := m.Apply(ctx, meta.SystemGroup, &metapb.Command{NowMs: nowMs, Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
 		Drive: &metapb.Drive{Id: d[:], State: to, Removed: true}, StateOnly: true, IfVersion: version}}})

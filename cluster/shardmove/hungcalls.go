@@ -48,9 +48,9 @@ func (h *HungCalls) IsHung(d id.Drive) bool {
 	return h.byDrive[d] > 0
 }
 
-// Do runs work and waits until it returns, or until shortly after ctx is done. In the latter case
-// work keeps running in the background, and the caller must not access any memory that it writes.
-// The drives returned by blockedOn count as hung until work returns.
+// Do calls fn and waits until it returns, or until shortly after ctx is done. In the latter case fn
+// keeps running in the background, and the caller must not access any memory that fn writes. The
+// drives returned by blockedOn count as hung until fn returns.
 func (h *HungCalls) Do(ctx context.Context, blockedOn func() []id.Drive, work func(context.Context) error) error {
 	var err error // owned by the goroutine until done is closed
 	done := make(chan struct{})

@@ -27,9 +27,9 @@ const (
 	// scan, which takes a few milliseconds. Without this limit, a scan of a very large group would
 	// time out.
 	maxRecordsExamined = 4096
-	// pageRetries is the number of times a failed page is retried, pageRetryDelay apart. This is
-	// enough to outlast a leader change or brief overload. A longer outage of one group must not
-	// delay work on the others.
+	// pageRetries is the number of times a failed page query is retried, and pageRetryDelay is the
+	// time between attempts. The retries outlast a leader change or a brief overload. There are few
+	// of them, so that a longer outage of one group does not delay work on the others.
 	pageRetries    = 2
 	pageRetryDelay = time.Second
 )
@@ -60,9 +60,10 @@ func ScanRepair(after []byte) *metapb.Query {
 	return &metapb.Query{Op: &metapb.Query_ScanRepair{ScanRepair: &metapb.ScanRepair{After: after, Limit: PageSize}}}
 }
 
-// EachPage calls fn for each non-empty page of a scan. Because a scan can take hours, failed pages
-// are retried, with two exceptions. The first page is not retried, since no progress is lost. No
-// page is retried if ctx has a deadline, since a caller is then waiting for the result.
+// EachPage calls fn for each non-empty page of a scan. Because a scan can take hours, failed page
+// queries are retried, with two exceptions. The first page is not retried, because there is no
+// progress to lose. No page is retried if ctx has a deadline, because a caller is then waiting for
+// the result.
 func EachPage(ctx context.Context, m Metadata, group uint32, scan Scan, fn func([]*metapb.DataRecord) error) error {
 	for after, more := []byte(nil), true; more; {
 		a, err := m.Query(ctx, group, scan(after))
@@ -142,9 +143,9 @@ func GroupReferencesDrive(ctx context.Context, m Metadata, group uint32, d id.Dr
 	return false, err
 }
 
-// AnyGroupReferencesDrive reports whether a record in any group references drive d. Querying all
-// groups scans every record, so the group that matched is cached in lastGroup and queried first on
-// the next call.
+// AnyGroupReferencesDrive reports whether a record in any group references drive d. It caches the
+// matching group in lastGroup and queries that group first on the next call, because querying all
+// groups scans every record.
 func AnyGroupReferencesDrive(ctx context.Context, m Metadata, d id.Drive, lastGroup map[id.Drive]uint32) (bool, error) {
 	first := max(1, lastGroup[d])
 	for n := range m.Groups() {

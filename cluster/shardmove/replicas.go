@@ -12,9 +12,9 @@ import (
 	"holdfast/meta/replica"
 )
 
-// unhealthyTargetTimeout is how long the target of a move may be unhealthy before the move is
-// canceled so that other moves can proceed. The leader then removes the learner, and the move has
-// to start over.
+// unhealthyTargetTimeout is how long the target of a replica move may be unhealthy. After that time
+// the move is canceled, so that other moves can proceed. The leader then removes the learner, and
+// the move has to start over.
 const unhealthyTargetTimeout = 10 * time.Second
 
 // Mover moves replicas of the groups that this node leads. It is implemented by *replica.Host.
@@ -104,7 +104,7 @@ func Learner(g *replica.GroupStatus) (d id.Drive, ok bool) {
 	return g.Members[i].Drive, true
 }
 
-// ReplicaTarget returns a healthy candidate to replace the group's replica on drive from. Among the
+// ReplicaTarget returns a healthy candidate to replace the group's replica on oldDrive. Among the
 // drives that placement selects for the group, it picks the one that shares the fewest zones and
 // nodes with the other members. If all selected drives are already members, it tries again with a
 // higher replication factor.

@@ -88,7 +88,8 @@ func (f *adminFlags) withSession(fn func(ctx context.Context, s *session, args [
 		if err := applyEnv(connection); err != nil {
 			return err
 		}
-		// A misspelled endpoint variable could send the command to the wrong cluster.
+		// Warn about unknown variables, because a misspelled endpoint variable could send the
+		// command to the wrong cluster.
 		for _, text := range envWarnings(os.Environ(), true) {
 			fmt.Fprintln(cmd.ErrOrStderr(), "holdfast: warning:", text)
 		}

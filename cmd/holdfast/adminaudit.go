@@ -143,7 +143,7 @@ func parseAuditEntry(line json.RawMessage) *audit.Entry {
 }
 
 // printAuditEntries prints the search results as a table. For multi-object requests, it shows only
-// the objects whose keys have the prefix key.
+// the objects whose keys start with keyPrefix.
 func (s *session) printAuditEntries(found *operations.AuditPage, key string) error {
 	t := newTable("TIME", "ACCOUNT", "USER", "OPERATION", "OBJECT", "VERSION", ">STATUS", "FROM", "NODE")
 	for _, line := range found.Lines {

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// newCACmd returns the command that prints the CA certificates for clients to trust. The container
-// image has no shell, so there is no other way to print the file.
+// newCACmd returns the command that prints the CA certificates that clients should trust. The
+// command exists because the container image has no shell with which to print the file.
 func (f *adminFlags) newCACmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "ca",

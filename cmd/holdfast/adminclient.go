@@ -140,7 +140,7 @@ func (c *adminClient) call(ctx context.Context, timeout time.Duration, method, p
 	return c.tryEndpoints(ctx, func(endpoint *url.URL) error { return c.callEndpoint(ctx, endpoint, method, path, args, "", result) })
 }
 
-// tryEndpoints calls try with each endpoint in turn, starting with the one that responded last,
+// tryEndpoints calls fn with each endpoint in turn, starting with the one that responded last,
 // until a call succeeds or fails with a permanent API error.
 func (c *adminClient) tryEndpoints(ctx context.Context, try func(endpoint *url.URL) error) error {
 	var bestErr error

@@ -23,8 +23,8 @@ const (
 )
 
 // checkNodeCredentials returns a warning that lists the nodes that reject this machine's root
-// credentials, or "" if there are none. Each package installation generates its own credentials. A
-// cluster still forms if they differ, but some of its nodes then reject clients.
+// credentials, or "" if there are none. Each package installation generates its own credentials.
+// Nodes with different credentials still form a cluster, but some of them then reject clients.
 func (c *adminClient) checkNodeCredentials(ctx context.Context, nodes []operations.NodeStatus) string {
 	ctx, cancel := context.WithTimeout(ctx, statusCheckTimeout)
 	defer cancel()

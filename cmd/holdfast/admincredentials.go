@@ -73,7 +73,7 @@ func (f *adminFlags) loadCredentials() (sigv4.Credentials, error) {
 	return sigv4.Credentials{AccessKey: root.User, SecretKey: root.Password()}, nil
 }
 
-// fileContains reports whether the file at path is readable and contains word.
+// fileContains reports whether the file at path is readable and contains substr.
 func fileContains(path, word string) bool {
 	b, err := os.ReadFile(path)
 	return err == nil && strings.Contains(string(b), word)

@@ -94,7 +94,9 @@ Also add the directory to the node's --data setting, so that the node finds it a
 			switch {
 			case node != "":
 				q.Set("node", node)
-			case len(s.client.endpoints) > 1: // Any of the endpoints might handle the request.
+			// The default node would be ambiguous, because any of the endpoints might handle the
+			// request.
+			case len(s.client.endpoints) > 1:
 				return errors.New("--node is required with multiple endpoints: set it to the node that has the directory")
 			}
 			if !skipConfirm {
@@ -247,8 +249,9 @@ type drainTracker struct {
 	latest     drainProgress
 }
 
-// maxEarlyPolls is the number of initial polls that may show no drain before it is considered
-// canceled. The polled node may lag behind the node that accepted the drain request.
+// maxEarlyPolls is how many status polls may fail to show a new drain before the drain is
+// considered canceled. Some tolerance is needed because the polled node may lag behind the node
+// that accepted the drain request.
 const maxEarlyPolls = 5
 
 // drainProgress is the JSON form of a drain's progress.

@@ -80,7 +80,7 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 		return s.printResult(&added, "Added source %s (%s).", added.Name, added.URL)
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		// Read the shared flags that this command's flags shadow from the environment.
+		// This command's flags shadow some of the shared flags, so read those from the environment.
 		for up := cmd.Parent(); up != nil; up = up.Parent() {
 			if err := applyEnv(up.PersistentFlags()); err != nil {
 				return err
@@ -203,7 +203,7 @@ administrative permissions.`,
 		Example: "  holdfast admin import users old\n  holdfast admin import users old --root minioadmin", Args: cobra.ExactArgs(1),
 		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			q := url.Values{"source": args}
-			if root != "" { // Send it only when set, because 0.2.0 nodes do not support this parameter.
+			if root != "" { // Send the parameter only when it is set, because 0.2.0 nodes do not support it.
 				q.Set("root", root)
 			}
 			var u importer.ImportedUsers
@@ -281,8 +281,8 @@ them.`,
 	return cmd
 }
 
-// newImportActionCmd returns a command that applies verb to an import and prints the resulting
-// state.
+// newImportActionCmd returns a command that performs the action named by verb on an import, and
+// prints the resulting state.
 func (f *adminFlags) newImportActionCmd(verb, short, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " SOURCE", Short: short, Long: long, Example: "  holdfast admin import " + verb + " old", Args: cobra.ExactArgs(1),
@@ -339,7 +339,7 @@ If some keys cannot be copied, the command lists them and waits while further pa
 		RunE: f.withSession(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
 			q := url.Values{"source": args, "force": {strconv.FormatBool(force)}}
-			if compare { // Send it only when set, because older nodes do not support this parameter.
+			if compare { // Send the parameter only when it is set, because older nodes do not support it.
 				q.Set("compare", "true")
 			}
 			if err := s.client.post(ctx, "imports/switch", q, &j); err != nil {

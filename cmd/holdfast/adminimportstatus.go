@@ -63,7 +63,7 @@ func (s *session) fetchImports(ctx context.Context, source string) (all []import
 	return all, s.client.get(ctx, "imports", q, &all)
 }
 
-// watchImport prints the status of the imports periodically, until done returns true for all of
+// watchImport prints the status of the imports periodically, until isDone returns true for all of
 // them or ctx is canceled.
 func (s *session) watchImport(ctx context.Context, source string, done func(*importer.Status) bool) error {
 	estimators := map[string]*rateEstimator{}
@@ -100,8 +100,8 @@ func (s *session) watchImport(ctx context.Context, source string, done func(*imp
 	}
 }
 
-// printImport prints the status of one import. p estimates the transfer rate across calls, and is
-// nil if the status is printed only once.
+// printImport prints the status of one import. The estimator tracks the transfer rate across calls.
+// It is nil if the status is printed only once.
 func printImport(w io.Writer, st *importer.Status, p *rateEstimator) error {
 	state := st.State
 	switch st.State {

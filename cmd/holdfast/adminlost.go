@@ -14,8 +14,8 @@ import (
 	"holdfast/object"
 )
 
-// errUnreadable makes the command exit with a non-zero status after it has listed unreadable
-// versions.
+// errUnreadable is returned after unreadable versions have been listed, so that the command exits
+// with a non-zero status.
 var errUnreadable = errors.New("some versions cannot be read")
 
 func (f *adminFlags) newLostCmd() *cobra.Command {
@@ -78,8 +78,8 @@ func (s *session) summarizeLostVersions(versions []object.LostVersion, markLost 
 	return nil
 }
 
-// fetchLostVersions collects all pages of the scan for unreadable versions. If the cluster ID is
-// not empty, it also marks the lost versions as permanently lost.
+// fetchLostVersions collects all pages of the scan for unreadable versions. If clusterID is not
+// empty, it also marks the versions whose drives were removed as permanently lost.
 func (s *session) fetchLostVersions(ctx context.Context, bucket, cluster string) (*admin.LostPage, error) {
 	all := &admin.LostPage{Versions: []object.LostVersion{}}
 	line := &progressLine{s: s}

@@ -38,7 +38,7 @@ limit the rate. The limit does not apply to repairs.`,
 }
 
 // newTaskStatusCmd returns the "status" subcommand for a background task (rebalance, repair or
-// scrub). It formats the output with print and supports --watch.
+// scrub). The subcommand prints its output with printFn and supports --watch.
 func (f *adminFlags) newTaskStatusCmd(task, short string, print func(io.Writer, *operations.Status) error) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
@@ -235,7 +235,7 @@ func printRepair(w io.Writer, s *operations.Status) error {
 			if d.Stays {
 				begins = "too few drives"
 			}
-			shards := "-" // the count is unknown since the node started
+			shards := "-" // the drive has not reported a shard count since the node started
 			if d.Shards > 0 {
 				shards = formatCount(d.Shards)
 			}

@@ -22,8 +22,8 @@ type prompter struct {
 	out io.Writer // receives prompts and warnings
 }
 
-// isInteractive reports whether both input and output are terminals. It queries the window size,
-// which fails for other files such as /dev/null.
+// isInteractive reports whether both input and output are terminals. It tests this by querying the
+// window size, which fails for non-terminals such as /dev/null.
 func (a prompter) isInteractive() bool {
 	for _, end := range []any{a.in, a.out} {
 		f, ok := end.(*os.File)

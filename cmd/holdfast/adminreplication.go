@@ -54,7 +54,7 @@ s3:ListBucket, s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.`,
 			if t.Region != "" {
 				q.Set("region", t.Region)
 			}
-			if t.AllowHTTP { // Send it only when set, because 0.2.0 nodes do not support this parameter.
+			if t.AllowHTTP { // Send the parameter only when it is set, because 0.2.0 nodes do not support it.
 				q.Set("allow_http", "true")
 			}
 			var added targets.Status

@@ -127,8 +127,8 @@ func (s *session) restoreBucket(ctx context.Context, bucket string, q *restoreFl
 	return nil
 }
 
-// checkBucketExistedAt returns an error if the bucket was created after the given time. Restoring
-// to such a time would treat every object as new and delete it.
+// checkBucketExistedAt returns an error if the bucket was created after restoreTime. Restoring to
+// such a time would treat every object as new and delete it.
 func (s *session) checkBucketExistedAt(ctx context.Context, bucket string, to time.Time) error {
 	var page admin.BucketPage
 	if err := s.client.get(ctx, "buckets", url.Values{"prefix": {bucket}}, &page); err != nil {

@@ -16,8 +16,8 @@ import (
 	"holdfast/internal/shell"
 )
 
-// errLeaderlessGroups makes the command exit with a non-zero status after it has reported metadata
-// groups without a leader.
+// errLeaderlessGroups is returned after metadata groups without a leader have been reported, so
+// that the command exits with a non-zero status.
 var errLeaderlessGroups = errors.New("some metadata groups have no leader")
 
 func (f *adminFlags) newReviveCmd() *cobra.Command {

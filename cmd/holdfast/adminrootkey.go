@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// withRootFlag adds --root to a key command whose first argument is USER. The flag replaces that
-// argument with an empty name, which IAM interprets as the caller.
+// withRootFlag adds --root to a key command whose first argument is USER. With the flag, that
+// argument is omitted and an empty user name is sent, which IAM interprets as the calling user.
 func (f *adminFlags) withRootFlag(cmd *cobra.Command) *cobra.Command {
 	root := cmd.Flags().Bool("root", false, "manage the keys of the account's root user; omit USER")
 	checkArgs, run := cmd.Args, cmd.RunE

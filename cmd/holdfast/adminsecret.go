@@ -175,8 +175,8 @@ func (c *adminClient) postSecret(ctx context.Context, path string, args url.Valu
 	})
 }
 
-// exitStatus is an error that makes the command exit with a specific status, so that scripts can
-// distinguish the outcome from a failure. No error message is printed for it.
+// exitStatus is an error that sets the command's exit status, so that scripts can distinguish a
+// particular outcome from a general failure. No error message is printed for it.
 type exitStatus int
 
 func (e exitStatus) Error() string { return "exit status " + strconv.Itoa(int(e)) }

@@ -18,8 +18,8 @@ import (
 	"holdfast/cluster/operations"
 )
 
-// errReducedRedundancy makes "admin status" exit with a non-zero status if the cluster lacks full
-// redundancy.
+// errReducedRedundancy is returned by "admin status" if the cluster lacks full redundancy, so that
+// the command exits with a non-zero status.
 var errReducedRedundancy = errors.New("redundancy is not full")
 
 // statusOptions selects the optional parts of the status output.
@@ -48,8 +48,9 @@ Exit status: 0 if the cluster has full redundancy; 1 if it does not, or if no no
 				if !watch {
 					st.Trouble = append(st.Trouble, s.replicationProblems(ctx)...)
 				}
-				// Without the cluster CA, the nodes use custom certificates that do not cover their
-				// IP addresses.
+				// Check the credentials only if the cluster CA exists. Otherwise the nodes use
+				// custom certificates, which do not cover the IP addresses that the check connects
+				// to.
 				if !watch && s.usesPackageCredentials && fileExists(s.installed.ca) {
 					if text := s.client.checkNodeCredentials(ctx, st.Nodes); text != "" {
 						st.Trouble = append(st.Trouble, text)
@@ -148,7 +149,7 @@ func formatRedundancy(s *operations.Status) string {
 	}
 	if r.AwayDrives > 0 {
 		text := pluralize(r.AwayDrives, "drive") + " offline"
-		if r.AwayShards > 0 { // 0 means that the count is unknown since the node started
+		if r.AwayShards > 0 { // 0 means that the drives have not reported a shard count since the node started
 			text += " with " + pluralize(r.AwayShards, "shard")
 		}
 		reasons = append(reasons, text)
@@ -292,7 +293,7 @@ func driveTable(s *operations.Status, opts statusOptions) *table {
 		if d.Total == 0 { // The drive has not reported since the responding node started.
 			size, shards = "-", "-"
 		}
-		if !d.Alive && d.Shards == 0 { // the count is unknown since the node started
+		if !d.Alive && d.Shards == 0 { // the drive has not reported a shard count since the node started
 			shards = "-"
 		}
 		row := []string{shortID(d.ID), orDash(d.NodeName), orDash(d.Path), formatState(d.State, d.Removed), formatDriveHealth(s.At, &d), size, used, shards, strconv.Itoa(d.Replicas)}
@@ -310,7 +311,7 @@ func formatDriveHealth(now time.Time, d *operations.DriveStatus) string {
 		return "safe to unplug"
 	case d.State == operations.StateGone && !d.Alive:
 		return "unreachable" + formatElapsed(now, d.Since)
-	case d.Out: // its node reports it as offline
+	case d.Out: // the drive's node reports it as offline
 		return "OFFLINE"
 	case !d.Alive:
 		return "UNREACHABLE" + formatElapsed(now, d.Since)

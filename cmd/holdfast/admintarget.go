@@ -69,7 +69,7 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 			}
 			q := url.Values{"target": args, "kind": {t.Kind}, "format": {t.Format}, "topic": {t.Topic}, "exchange": {t.Exchange},
 				"batch": {strconv.Itoa(t.Batch)}, "core": {strconv.FormatBool(t.Core)}}
-			if t.AllowHTTP { // Send it only when set, because 0.2.0 nodes do not support this parameter.
+			if t.AllowHTTP { // Send the parameter only when it is set, because 0.2.0 nodes do not support it.
 				q.Set("allow_http", "true")
 			}
 			var added targets.Status
@@ -132,8 +132,9 @@ func (t *targetFiles) marshalSecrets(target *targets.Target) ([]byte, error) {
 	return json.Marshal(s)
 }
 
-// loadS3Keys reads the keys of an S3 target. It accepts USER and PASSWORD, as for the other kinds
-// of target, but only as a fallback: an environment file may use these names for something else.
+// loadS3Keys reads the access key and secret key of an S3 target from a file. The variables USER
+// and PASSWORD, which other kinds of target use, are accepted only as a fallback, because an
+// environment file may use those names for something else.
 func loadS3Keys(path string) (accessKey, secretKey string, err error) {
 	if accessKey, secretKey, err = secret.LoadKeys(path); err == nil {
 		return accessKey, secretKey, nil

@@ -13,8 +13,8 @@ import (
 	"holdfast/cluster/operations"
 )
 
-// errUnsafeToStop makes "admin upgrade status" exit with a non-zero status after it has explained
-// why no node can be stopped.
+// errUnsafeToStop is returned by "admin upgrade status" if no node can be stopped safely, so that
+// the command exits with a non-zero status.
 var errUnsafeToStop = errors.New("do not stop a node now")
 
 func (f *adminFlags) newUpgradeCmd() *cobra.Command {

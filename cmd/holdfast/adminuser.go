@@ -16,8 +16,9 @@ func newCommandGroup(use, short, long, example string, subcommands ...*cobra.Com
 	return cmd
 }
 
-// newIAMActionCmd returns a command that calls one IAM action, passing its positional arguments as
-// the named parameters. On success, it prints successFormat, formatted with the same arguments.
+// newIAMActionCmd returns a command that calls one IAM action. The command's positional arguments
+// become the values of the IAM parameters in paramNames. On success, it prints successFormat,
+// formatted with the same arguments.
 func (f *adminFlags) newIAMActionCmd(use, short, long, example, action, successFormat string, parameters ...string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(parameters)),
@@ -111,9 +112,9 @@ func (f *adminFlags) newIAMDeleteCmd(noun, example, kind, long, forceHelp string
 	return cmd
 }
 
-// iamDependency describes a kind of resource that blocks the deletion of a user or role. The list
-// action returns each resource's identifier in element, and action removes the resource given in
-// parameter.
+// iamDependency describes a kind of resource that blocks the deletion of a user or role. The IAM
+// action listAction returns each resource's identifier in the XML element idElement. The IAM action
+// removeAction takes that identifier in the parameter idParam.
 type iamDependency struct{ list, element, action, parameter string }
 
 var (
@@ -130,7 +131,7 @@ var (
 )
 
 // removeDependencies removes all resources that block the deletion of a user or role. nameParam is
-// the IAM parameter that identifies it: "UserName" or "RoleName".
+// the IAM parameter that holds the name: "UserName" or "RoleName".
 func (s *session) removeDependencies(ctx context.Context, nameParam, name string, deps []iamDependency) error {
 	for _, dep := range deps {
 		members, _, err := s.client.callIAM(ctx, dep.list, url.Values{nameParam: {name}})

@@ -11,8 +11,8 @@ import (
 )
 
 // pollStatus fetches the cluster status and passes it to fn. If repeat is set, it keeps polling
-// until fn reports that it is done or ctx is canceled. Transient errors are then retried, because
-// the operation being watched continues in the cluster.
+// until fn returns true or ctx is canceled. While polling, it retries after transient errors,
+// because the operation being watched continues in the cluster.
 func (s *session) pollStatus(ctx context.Context, repeat bool, fn func(*operations.Status) (done bool, err error)) error {
 	lastMessage := ""
 	for {

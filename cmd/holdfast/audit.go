@@ -14,8 +14,8 @@ import (
 	"holdfast/internal/audit"
 )
 
-// errAuditVerifyFailed makes "holdfast audit verify" exit with status 1 after it has printed the
-// details.
+// errAuditVerifyFailed is returned by "holdfast audit verify" after it has printed the problems, so
+// that the command exits with status 1.
 var errAuditVerifyFailed = errors.New("the audit log is incomplete or has been modified")
 
 func newAuditCmd() *cobra.Command {
@@ -131,8 +131,8 @@ func printAuditReports(w io.Writer, reports []*audit.Report) error {
 	return nil
 }
 
-// printMissingStart prints a note if the log does not start at line 1, and reports whether the node
-// recorded deleting the earlier lines.
+// printMissingStartNote prints a note if the log does not start at line 1. The note states whether
+// the node recorded that it deleted the earlier lines.
 func printMissingStart(w io.Writer, r *audit.Report) {
 	if r.First <= 1 {
 		return

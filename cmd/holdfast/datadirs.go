@@ -41,8 +41,9 @@ func resolveDataDirs(paths []string) ([]string, error) {
 	return all, nil
 }
 
-// expandDataDirs expands ranges such as {1...4} in paths. A path that already exists is kept as is,
-// because release 0.1.0 did not expand ranges and may have created it.
+// expandDataDirs expands ranges such as {1...4} in paths. A path that already exists is not
+// expanded, because release 0.1.0 did not support ranges and may have created a directory with that
+// literal name.
 func expandDataDirs(paths []string) (all []string, err error) {
 	for _, d := range paths {
 		names := []string{d}

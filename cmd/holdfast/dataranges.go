@@ -43,7 +43,7 @@ func expandRanges(path string) ([]string, error) {
 	return all, nil
 }
 
-// rangeValues returns the numbers or letters in the inclusive range [from, to].
+// rangeValues returns the numbers or letters in the inclusive range [first, last].
 func rangeValues(from, to string) (names []string, err error) {
 	low, err := strconv.ParseUint(from, 10, 31)
 	high, err2 := strconv.ParseUint(to, 10, 31)

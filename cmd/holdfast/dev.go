@@ -67,13 +67,14 @@ All drives are directories on the same disk, so the data is lost if that disk fa
 	flags.IntVar(&f.drives, "drives", defaultDevDrives, "`number` of drives; cannot be changed after the first start")
 	pathVar(flags, &f.dir, "dir", "holdfast-data", "`directory` for data, credentials and certificates")
 	addressVar(flags, &f.address, "address", "127.0.0.1:9000", "listen `address` for S3 clients, HTTPS and HTTP")
-	f.console = true // on by default for dev only
+	f.console = true // the console is on by default only for "holdfast dev"
 	f.bind(flags)
 	return cmd
 }
 
-// config returns the server configuration, and creates any missing files in the directory.
-// drivesSet indicates that the user passed --drives.
+// config returns the server configuration and reports whether the root credentials came from the
+// environment. It creates any files that are missing from the --dir directory. drivesSet indicates
+// that the user passed --drives.
 func (f *devFlags) config(drivesSet bool) (cfg server.Config, fromEnvironment bool, err error) {
 	if f.drives < 1 || f.drives > maxDevDrives {
 		return server.Config{}, false, fmt.Errorf("--drives %d is out of range: use 1 to %d", f.drives, maxDevDrives)
@@ -107,7 +108,8 @@ func (f *devFlags) config(drivesSet bool) (cfg server.Config, fromEnvironment bo
 func (f *devFlags) syncDriveCount(drivesSet bool) error {
 	path := filepath.Join(f.dir, "drives")
 	text, err := os.ReadFile(path)
-	// an earlier first start may have failed
+	// Also save the count if no drive is formatted yet, because a previous attempt at the first
+	// start may have failed.
 	if made, _ := filepath.Glob(filepath.Join(f.dir, "drive*", "drive.json")); errors.Is(err, fs.ErrNotExist) || len(made) == 0 {
 		return keyfile.Replace(path, fmt.Appendln(nil, f.drives), keyfile.Public)
 	}

@@ -23,7 +23,7 @@ type devBanner struct {
 	Secret          string
 	FromEnvironment bool
 	// InFile makes the banner refer to the credentials file instead of printing the password. It is
-	// set if the output is not a terminal and may end up in a log.
+	// set if the output is not a terminal, because the output may then end up in a log.
 	InFile          bool
 	CredentialsFile string
 	CA              string

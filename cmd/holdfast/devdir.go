@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// confirmNewDir asks for confirmation before a --dir that looks mistyped is created as a new, empty
-// server. Without a terminal it only prints a warning, so that scripts continue.
+// confirmNewDir asks for confirmation if --dir does not exist and looks mistyped, because starting
+// would create a new, empty server there. Without a terminal it only prints a warning, so that
+// scripts continue.
 func (f *devFlags) confirmNewDir(ctx context.Context, prompt prompter) error {
 	dir, err := filepath.Abs(f.dir)
 	if err != nil || fileExists(dir) {

@@ -32,7 +32,8 @@ func applyEnv(f *pflag.FlagSet) error {
 		values := []string{unquote(value)}
 		if _, many := flag.Value.(pflag.SliceValue); many {
 			values = splitCommaList(value)
-			// keep quotes in paths that release 0.1.0 created
+			// Strip the quotes, unless they are part of an existing data path that release 0.1.0
+			// created.
 			if flag.Name != dataFlag || !slices.ContainsFunc(values, fileExists) {
 				values = splitCommaList(unquote(value))
 			}
@@ -118,8 +119,8 @@ func knownEnvVars() []string {
 // limits the cost, because a key in a configuration file can be a megabyte long.
 const maxSuggestionInput = 64
 
-// closestName returns the entry of names with the smallest edit distance to name, or "" if none is
-// similar enough.
+// closestName returns the candidate in names that has the smallest edit distance to name, or "" if
+// none is similar enough.
 func closestName(name string, names []string) string {
 	name = strings.TrimPrefix(name, envPrefix)
 	if len(name) > maxSuggestionInput {

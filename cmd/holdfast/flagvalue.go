@@ -121,7 +121,8 @@ func (p *pathFlag) Set(text string) error {
 	}
 	if path != "" && !filepath.IsAbs(path) {
 		if dir, err := os.Getwd(); err == nil {
-			// Do not clean the path, because that would skip a symbolic link that precedes "..".
+			// Do not clean the path, because removing ".." lexically gives the wrong result after a
+			// symbolic link.
 			path = dir + "/" + path
 		}
 	}

@@ -24,8 +24,8 @@ type usageGrowth struct {
 	Days   []growth.Day `json:"days"`
 }
 
-// fetchGrowth sets the growth of each row from the oldest daily sample, and returns the growth of
-// the whole cluster. It returns nil if there is less than a day of history, or if prefix selects a
+// fetchGrowth sets each row's growth since the oldest daily sample, and returns the growth of the
+// whole cluster. It returns nil if there is less than a day of history, or if prefix selects a
 // subset of the buckets.
 func (s *session) fetchGrowth(ctx context.Context, rows []usageRow, prefix string) (*usageGrowth, error) {
 	var history admin.UsageDays

@@ -13,8 +13,8 @@ import (
 	"holdfast/api/s3"
 )
 
-// splitHosts splits the values of a repeatable flag into host names or addresses. Commas,
-// semicolons and white space are all separators, because none can occur in a host.
+// splitHosts splits the values of a repeatable flag into host names or addresses. It splits at
+// commas, semicolons and white space, none of which can occur in a host name or address.
 func splitHosts(values []string) []string {
 	var all []string
 	for _, text := range values {

@@ -25,7 +25,7 @@ const (
 // stream.
 const envJournal = "JOURNAL_STREAM"
 
-// isJournalStream reports whether f is the journal stream identified by stream, the value of
+// isJournalStream reports whether f is the systemd journal stream. streamID is the value of
 // JOURNAL_STREAM.
 func isJournalStream(f *os.File, stream string) bool {
 	info, err := f.Stat()

@@ -21,8 +21,8 @@ func (l *lifecycleFlags) bind(f *pflag.FlagSet) {
 		"for testing only: sets the length of a \"day\" in lifecycle rules and the interval between runs, so objects expire early")
 }
 
-// minLifecycleInterval is the minimum time between lifecycle runs, each of which lists every
-// bucket.
+// minLifecycleInterval is the minimum time between lifecycle runs. Runs are expensive because each
+// one lists every bucket.
 const minLifecycleInterval = time.Second
 
 // intervals returns the LifecycleInterval and LifecycleDay for server.Config. A negative interval

@@ -83,7 +83,8 @@ func (n *networkFlags) networkConfig() (server.Network, error) {
 	return out, err
 }
 
-// withDefaultPort validates a HOST or HOST:PORT value, and appends port if it has none.
+// withDefaultPort validates an address of the form HOST or HOST:PORT, and appends defaultPort if
+// the address has no port.
 func withDefaultPort(text, port string) (string, error) {
 	if strings.Contains(text, "/") || isPort(text) {
 		return "", errors.New("specify the peer address as HOST or HOST:PORT, without https://")
@@ -98,8 +99,8 @@ func withDefaultPort(text, port string) (string, error) {
 	return text, nil
 }
 
-// resolveAdvertiseHost returns the host that other nodes use to reach this one. It is the first
-// available of --advertise, the host of the listen address, and a local IP address chosen by
+// resolveAdvertiseHost returns the host that other nodes use to reach this one. It uses --advertise
+// if that is set, then the host of the listen address, and finally a local IP address chosen by
 // pickLocalAddress.
 func resolveAdvertiseHost(advertise, listen string, peers []string) (string, error) {
 	if _, _, err := net.SplitHostPort(advertise); err == nil || strings.Contains(advertise, "/") {
@@ -128,8 +129,8 @@ func resolveAdvertiseHost(advertise, listen string, peers []string) (string, err
 	return pickLocalAddress(own, peers, sourceIPFor)
 }
 
-// pickLocalAddress returns the machine's address if it has exactly one. Otherwise it returns the
-// source address of the route to the first peer for which sourceIP finds one.
+// pickLocalAddress returns the machine's address if it has exactly one. Otherwise it calls sourceIP
+// for each peer in turn, and returns the first non-loopback source address.
 func pickLocalAddress(local, peers []string, sourceIP func(other string) net.IP) (string, error) {
 	if len(local) == 1 {
 		return local[0], nil

@@ -11,8 +11,8 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// maxPolicyFile is the maximum size of a policy file, in bytes. The server's own limits are much
-// lower, but exclude white space.
+// maxPolicyFile is the maximum size of a policy file, in bytes. It is much higher than the server's
+// limits, because those do not count white space.
 const maxPolicyFile = 1 << 20
 
 // readPolicy reads a JSON policy document from path. It checks the syntax locally, because the IAM

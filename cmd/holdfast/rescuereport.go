@@ -88,7 +88,8 @@ func (r *rescueFlags) stateDescriptions() [][2]string {
 // maxProblemsShown is the maximum number of problem versions that the report lists individually.
 const maxProblemsShown = 30
 
-// printReport prints the result of a rescue. done indicates that the run completed.
+// printReport prints the result of a rescue. The completed argument is false if the rescue ended
+// with an error.
 func (r *rescueFlags) printReport(w io.Writer, report *rescue.Report, done bool) error {
 	if r.json {
 		return json.NewEncoder(w).Encode(report)

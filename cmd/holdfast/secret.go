@@ -87,8 +87,8 @@ func writeSecret(stdout io.Writer, text, file string) error {
 		}
 		return err
 	}
-	// If stdout is redirected to a file, the shell created it according to the umask, and other
-	// users may be able to read it.
+	// If stdout is redirected to a file, restrict its mode. The shell created the file according to
+	// the umask, so other users may be able to read it.
 	if f, ok := stdout.(*os.File); ok {
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
 			if err := f.Chmod(keyfile.Private); err != nil {

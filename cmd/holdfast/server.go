@@ -81,7 +81,8 @@ func (f *serverFlags) serve(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	// Certificate renewal tools send SIGHUP, but the server reloads the files automatically.
+	// Ignore SIGHUP, which certificate renewal tools send. The server reloads the certificate files
+	// automatically.
 	signal.Ignore(syscall.SIGHUP)
 	return server.Run(cmd.Context(), cfg, nil)
 }
