@@ -119,7 +119,7 @@ func (r *Record) open(s secret.Cluster) (o unsealedKeys, err error) {
 			current = o.former
 		}
 	default:
-		return o, fmt.Errorf("%w (fingerprint %s) from the rest of the cluster (%s); set the correct one with --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecretMismatch, own, r.formatFingerprints())
+		return o, fmt.Errorf("%w: its fingerprint is %s, but the cluster uses %s; set the correct secret with --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecretMismatch, own, r.formatFingerprints())
 	}
 	if err == nil && len(r.Former) > 0 {
 		o.dropped, err = current.Open(r.Former, contextFormer+r.Cluster)

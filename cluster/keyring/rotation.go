@@ -202,7 +202,7 @@ func (k *Keeper) Rotate(ctx context.Context, next secret.Cluster) error {
 		}
 		switch fresh := next.Fingerprint(); {
 		case current.Fingerprint() != r.Current.Secret:
-			return nil, fmt.Errorf("%w from the rest of the cluster; use another node", ErrSecretMismatch)
+			return nil, fmt.Errorf("%w; run the command on another node", ErrSecretMismatch)
 		case fresh == r.Current.Secret:
 			return nil, ErrSameSecret
 		case r.Next != nil && fresh != r.Next.Secret:

@@ -211,7 +211,7 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) erro
 		return nil
 	}
 	o.repaired.Add(1)
-	log.Info("a corrupt drive is online again; rebuilding its lost metadata replicas from other drives", "drive", d, "path", path, "took", took)
+	log.Info("a repaired drive is online again; rebuilding its lost metadata replicas from other drives", "drive", d, "path", path, "took", took)
 	return nil
 }
 

@@ -55,7 +55,7 @@ versions were marked as lost; 1 if some are "away".`,
 	}
 	cmd.Flags().StringVar(&bucket, "bucket", "", "only scan this `bucket`")
 	cmd.Flags().StringVar(&cluster, "mark-lost", "", "permanently abandon the data of lost objects; pass the cluster `ID` to confirm")
-	cmd.Flags().StringVar(&cluster, "give-up", "", "alias for --mark-lost, which releases up to 0.3.0 lack")
+	cmd.Flags().StringVar(&cluster, "give-up", "", "alias for --mark-lost, for compatibility with release 0.3.0 and earlier")
 	_ = cmd.Flags().MarkHidden("give-up")
 	return cmd
 }
