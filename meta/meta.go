@@ -18,8 +18,8 @@ const (
 	DefaultGroups uint32 = 16
 )
 
-// GroupForKey returns the group, from 1 to groups, that owns a key in a bucket. It takes the
-// XXH3-64 hash of the bucket ID and the key, modulo groups. The mapping is part of the storage
+// GroupForKey returns the group, from 1 to numGroups, that owns a key in a bucket. It uses the
+// XXH3-64 hash of the bucket ID and the key, modulo numGroups. The mapping is part of the storage
 // format, so the number of groups in a cluster never changes.
 func GroupForKey(groups uint32, bucket id.Bucket, key string) uint32 {
 	var buf [256]byte

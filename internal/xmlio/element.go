@@ -19,8 +19,8 @@ func Invalid(format string, args ...any) error {
 	return kind.New(kind.MalformedXML, "%s: %s", msgMalformed, fmt.Sprintf(format, args...))
 }
 
-// Decode parses a document of at most limit bytes, and returns its root element, which must be
-// named root.
+// Decode parses a document of at most maxBytes bytes and returns its root element. The name of that
+// element must be rootName.
 func Decode(s, root string, limit int) (Element, error) {
 	if len(s) > limit {
 		return Element{}, Invalid("the document has %d bytes, but the limit for %s is %d", len(s), root, limit)
@@ -64,9 +64,10 @@ func (e Element) Attr(local string) string {
 // Fields holds the children of an element, by name.
 type Fields map[string][]Element
 
-// Fields validates the children of e against a list of permitted names, in any order, and returns
-// them. A plain name requires exactly one text-only element. The suffix "?" makes it optional, "+"
-// repeatable, and "*" both. A slash before the suffix allows child elements, as in "Rule/+".
+// Fields validates the children of e against a schema and returns them. The schema lists the
+// permitted names, which may occur in any order. A plain name requires exactly one text-only
+// element. The suffix "?" makes the element optional, "+" makes it repeatable, and "*" does both. A
+// slash before the suffix allows child elements, as in "Rule/+".
 func (e Element) Fields(list ...string) (Fields, error) {
 	self := e.doc[e.at].Name
 	if text := strings.TrimSpace(e.Text()); text != "" {
@@ -102,8 +103,8 @@ func (e Element) Fields(list ...string) (Fields, error) {
 	return f, nil
 }
 
-// missingError returns the error for a missing element. If the name occurs with different case, it
-// reports that misspelling instead.
+// missingError returns the error for a missing element. If an element has the same name in a
+// different case, it reports that element as unknown instead.
 func (f Fields) missingError(parent, name string, list []string) error {
 	for there := range f {
 		if strings.EqualFold(there, name) {
@@ -113,7 +114,7 @@ func (f Fields) missingError(parent, name string, list []string) error {
 	return Invalid("%s has no %s", parent, name)
 }
 
-// unknownError returns the error for an element that is not in list.
+// unknownError returns the error for an element that is not in the schema.
 func (f Fields) unknownError(parent string, list []string) error {
 	var unexpected []string
 	for name := range f {
@@ -155,8 +156,8 @@ func (f Fields) Text(name string) string {
 // TrimmedText is like Text, but removes surrounding white space.
 func (f Fields) TrimmedText(name string) string { return strings.TrimSpace(f.Text(name)) }
 
-// OneOf returns the trimmed text of the named element, which must be one of words. It returns "" if
-// the element is absent.
+// OneOf returns the trimmed text of the named element, which must be one of the allowed values. It
+// returns "" if the element is absent.
 func (f Fields) OneOf(name string, words ...string) (string, error) {
 	word := f.TrimmedText(name)
 	if f.Has(name) && !slices.Contains(words, word) {
@@ -187,8 +188,8 @@ func (f Fields) Int(name string) (int64, error) {
 	return n, nil
 }
 
-// Bool parses the named element as a boolean, ignoring case because Python writes True. It returns
-// false if the element is absent.
+// Bool parses the named element as a boolean. It ignores case, because Python clients write True.
+// It returns false if the element is absent.
 func (f Fields) Bool(name string) (bool, error) {
 	switch strings.ToLower(f.TrimmedText(name)) {
 	case "true":
@@ -205,7 +206,7 @@ func (f Fields) Bool(name string) (bool, error) {
 // Writable is a value that can write itself as an XML document.
 type Writable interface{ WriteXML(x *Writer) }
 
-// Marshal returns the canonical XML of w, as it is stored and sent.
+// Marshal returns the canonical XML of v, as it is stored and sent.
 func Marshal(w Writable) string {
 	x := New(0)
 	defer x.Free()

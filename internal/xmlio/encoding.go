@@ -8,7 +8,7 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// maxDeclaration is the number of bytes searched for the encoding in an XML declaration.
+// maxDeclarationLen is the number of bytes searched for the encoding in an XML declaration.
 const maxDeclaration = 256
 
 // toUTF8 converts a document to UTF-8. It supports UTF-16, which PowerShell writes, and
@@ -38,7 +38,9 @@ func toUTF8(s string) (string, error) {
 		}
 		return s, nil
 	case "iso-8859-1", "iso8859-1", "latin1", "latin-1", "windows-1252", "cp1252":
-		if valid { // Copied declarations often precede UTF-8, and real Latin-1 text is rarely valid UTF-8.
+		// Treat the text as UTF-8. The declaration was probably copied from another document, since
+		// real Latin-1 text is rarely valid UTF-8.
+		if valid {
 			return s, nil
 		}
 		return decodeWindows1252(s), nil
@@ -97,8 +99,8 @@ func declaredEncoding(s string) string {
 	return ""
 }
 
-// decodeWindows1252 converts windows-1252 to UTF-8. As in browsers, it is also used for ISO-8859-1,
-// which differs only in control characters.
+// decodeWindows1252 converts windows-1252 to UTF-8. Like browsers, this package also uses it for
+// ISO-8859-1, which differs only in control characters.
 func decodeWindows1252(s string) string {
 	b := make([]byte, 0, len(s)+len(s)/8)
 	for i := 0; i < len(s); i++ {

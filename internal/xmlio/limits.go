@@ -9,13 +9,13 @@ import (
 const maxDepth = 16
 
 // Maximum number of elements per document, by root element. A size limit alone is not enough,
-// because a 4-byte tag takes 15 times as much memory.
+// because a 4-byte tag takes 15 times its size in memory once parsed.
 const (
-	maxDeleteElements      = 10_000 // 1,000 keys with version, ETag, size and time need 6,002
+	maxDeleteElements      = 10_000 // 1,000 keys with version, ETag, size and time need 6,002 elements
 	maxElements            = 80_001 // 10,000 parts with all checksums; the largest document
 	maxLifecycleElements   = 50_000 // 1,000 rules, each with ten tags
 	maxReplicationElements = 60_000 // like lifecycle rules, plus a destination
-	maxOtherElements       = 5_000  // settings with few rules; 64 KiB of CORS rules need 2,000
+	maxOtherElements       = 5_000  // settings with few rules; 64 KiB of CORS rules need 2,000 elements
 )
 
 // elementLimit returns the maximum number of elements in a document with the given root.

@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// Node is an element. It holds the local name, the character data if there are no child elements,
-// and the index that follows its last descendant.
+// Node is an element of a parsed document. It holds the element's local name, its character data if
+// it has no child elements, and the index that follows its last descendant.
 type Node struct {
 	Name, Text string
 	attrs      string // the raw attribute text, including quotes
@@ -31,9 +31,9 @@ func (d Doc) Children(i int) iter.Seq2[int, *Node] {
 	}
 }
 
-// Parse parses a document whose root element must be named root. It supports elements, attributes
-// (see Element.Attr), comments, processing instructions, CDATA, predefined entities and character
-// references. It rejects DTDs, which prevents entity expansion attacks.
+// Parse parses a document whose root element must have the name rootName. It supports elements,
+// attributes (see Element.Attr), comments, processing instructions, CDATA, predefined entities and
+// character references. It rejects DTDs, to prevent entity expansion attacks.
 func Parse(s, root string) (Doc, error) {
 	s, err := toUTF8(s)
 	if err != nil {
@@ -57,7 +57,8 @@ func (p *parser) syntaxError() error {
 	return Invalid("line %d: %s", line, p.reason)
 }
 
-// fail records the reason for a parse error, unless there already is one, and returns false.
+// fail records the reason for a parse error, unless a reason is already recorded. It always returns
+// false.
 func (p *parser) fail(format string, args ...any) bool {
 	if p.reason == "" {
 		p.reason = fmt.Sprintf(format, args...)
@@ -164,7 +165,7 @@ func (p *parser) parseText(inside bool) bool {
 		ref, after, found := strings.Cut(after, ";")
 		text, ok := resolveReference(ref)
 		if !found || !ok {
-			p.pos -= len(raw) // The line of the preceding tag is close enough.
+			p.pos -= len(raw) // Report the error at the line of the preceding tag, which is close enough.
 			return p.fail("invalid character reference; write &amp; for the character &")
 		}
 		p.chars = append(p.characterBuffer(), text...)

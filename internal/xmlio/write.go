@@ -11,17 +11,18 @@ import (
 // Header is the first line of every document.
 const Header = `<?xml version="1.0" encoding="UTF-8"?>` + "\n"
 
-// namespace is the root attribute of all responses except errors.
+// namespace is the xmlns attribute on the root element of all responses except errors.
 const namespace = ` xmlns="http://s3.amazonaws.com/doc/2006-03-01/"`
 
-// maxPooledSize is the largest buffer that is reused. It fits one page of a listing.
+// maxPooledSize is the capacity in bytes of the largest buffer that is reused. It is enough for one
+// page of a listing.
 const maxPooledSize = 1 << 20
 
 // TimeLayout is ISO 8601 with milliseconds, as in all of S3's XML.
 const TimeLayout = "2006-01-02T15:04:05.000Z"
 
-// Writer builds an XML response in a pooled buffer. It is hand-written because encoding a listing
-// with encoding/xml costs more than the rest of the request.
+// Writer builds an XML response in a pooled buffer. It avoids encoding/xml, because encoding a
+// listing with that package costs more than the rest of the request.
 type Writer struct{ B []byte }
 
 var pool = sync.Pool{New: func() any { return new(Writer) }}
@@ -100,8 +101,8 @@ func (x *Writer) Time(name string, t time.Time) {
 	x.Close(name)
 }
 
-// appendTime is equivalent to t.AppendFormat(b, TimeLayout), but three times as fast. A listing
-// page has a thousand timestamps.
+// appendTime is equivalent to t.AppendFormat(b, TimeLayout), but three times as fast. This matters
+// because a listing page has a thousand timestamps.
 func appendTime(b []byte, t time.Time) []byte {
 	year, month, day := t.Date()
 	if year < 0 || year > 9999 {
@@ -168,7 +169,8 @@ func (x *Writer) Text(s string) {
 	x.B = append(x.B, s[from:]...)
 }
 
-// Key writes an element with a key or prefix, which is percent-encoded if encode is set.
+// Key writes an element that contains an object key or prefix. The text is percent-encoded if
+// urlEncode is true.
 func (x *Writer) Key(name, text string, encode bool) {
 	x.Open(name)
 	if encode {

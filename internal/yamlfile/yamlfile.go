@@ -68,8 +68,8 @@ func Parse(text []byte) (Value, error) {
 // trimErrorPrefix removes the "yaml: " prefix from a parser error.
 func trimErrorPrefix(err error) error { return errors.New(strings.TrimPrefix(err.Error(), "yaml: ")) }
 
-// validateNode rejects recursive aliases, duplicate keys, and documents that exceed the budget of
-// values.
+// validateNode rejects recursive aliases, duplicate keys, and documents with too many values. It
+// decrements *remaining for each value that it visits.
 func validateNode(n *yaml.Node, ancestors []*yaml.Node, budget *int) error {
 	if *budget--; *budget < 0 {
 		return fmt.Errorf("the file has more than %d values after expanding aliases", maxValues)
@@ -229,9 +229,9 @@ func (v Value) Count() (int64, error) {
 	return n, nil
 }
 
-// Any converts the value for encoding as JSON. Only canonical decimal integers become numbers.
-// Other scalars, such as the date 2012-10-17 or an account ID with a leading 0, remain strings,
-// except for booleans.
+// Any converts the value to a form that can be encoded as JSON. Booleans and canonical decimal
+// integers keep their types. All other scalars, such as the date 2012-10-17 or an account ID with a
+// leading 0, become strings.
 func (v Value) Any() any {
 	n := v.node()
 	switch {

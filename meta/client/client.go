@@ -21,10 +21,10 @@ import (
 // *wire.Router.
 type Host interface {
 	Groups() uint32
-	// Propose makes one attempt on the last known leader. An error of kind NotLeader, or
+	// Propose submits a command once to the last known leader. An error of kind NotLeader, or
 	// replica.ErrOverloaded, guarantees that the command was not applied. After a
-	// *replica.UnknownError or a context error, it may have been applied. ResolveOutcome cannot
-	// resolve an UnknownError that has neither an index nor a term.
+	// *replica.UnknownError or a context error, the command may have been applied. ResolveOutcome
+	// cannot resolve an UnknownError that has neither an index nor a term.
 	Propose(ctx context.Context, group uint32, command []byte) (*metapb.Result, error)
 	Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 	// ResolveOutcome determines the outcome of a proposal that failed with an UnknownError.
@@ -158,7 +158,7 @@ func (c *Client) proposeOnce(ctx context.Context, p *proposal) (*metapb.Result, 
 	})
 	switch {
 	case errors.Is(err, replica.ErrOverloaded): // only the lookup was rejected; the command may have been applied
-		// not an UnknownError, because there is no time left to resolve it
+		// Do not return an UnknownError, because there is no time left to resolve it.
 		return nil, kind.New(kind.Unavailable, "%v", u)
 	case err != nil:
 		return nil, err
@@ -190,8 +190,9 @@ func (c *Client) Query(ctx context.Context, group uint32, q *metapb.Query) (*met
 }
 
 const (
-	// minBackoff and maxBackoff limit the delay between attempts. A leader change ends the delay
-	// early. An overloaded group recovers quickly, while an election can take about two seconds.
+	// minBackoff and maxBackoff limit the delay between attempts. The delay starts short because an
+	// overloaded group recovers quickly, and grows because an election can take about two seconds.
+	// A leader change ends the delay early.
 	minBackoff = 2 * time.Millisecond
 	maxBackoff = 100 * time.Millisecond
 )
@@ -230,8 +231,8 @@ func isRetryable(err error) bool {
 	return kind.Is(err, kind.NotLeader) || errors.Is(err, replica.ErrOverloaded)
 }
 
-// wrapContextError gives err the kind Canceled if ctx was canceled, or Timeout if a deadline
-// expired.
+// wrapContextError wraps err in an error of kind Canceled if ctx was canceled, or of kind Timeout
+// if a deadline expired.
 func wrapContextError(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled):

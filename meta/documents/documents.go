@@ -110,8 +110,9 @@ func WaitToRetry(ctx context.Context, attempt int) bool {
 	return attempt < maxAttempts && wait.Sleep(ctx, rand.N(maxDelay)) == nil //nolint:gosec // jitter does not need a secure random source
 }
 
-// Update modifies a JSON document, and retries if it was changed concurrently. edit may be called
-// several times. It receives the zero value if the document does not exist.
+// Update modifies a JSON document by calling the edit function, and retries if the document was
+// changed concurrently. The function may therefore be called several times. It receives the zero
+// value if the document does not exist.
 func Update[T any](ctx context.Context, m Group, collection, name string, edit func(value *T, exists bool) error) (*T, error) {
 	for attempt := 1; ; attempt++ {
 		stored, _, err := List(ctx, m, collection, 0)

@@ -16,8 +16,9 @@ type applier struct {
 	group uint32
 	index uint64
 	cmd   *metapb.Command
-	// current is the key of the object's Current record. object is the same key without the table
-	// byte: the encoded bucket and S3 key that the other tables use.
+	// current is the store key of the object's Current record. The object field is the same key
+	// without its leading table byte. It holds the encoded bucket and S3 key, which the keys of
+	// other tables embed.
 	current, object []byte
 	batch           int // releaseBatch, except in tests
 	maxRecordBytes  int // maxPartBytes, except in tests

@@ -13,12 +13,12 @@ import (
 )
 
 // A version or upload can have 10,000 parts. Dropping all their references in one command would
-// exceed the transaction size and stall the group. Larger sets than releaseBatch are therefore
-// stored in a backlog of Release records, and later commands each process one batch, oldest first.
-// The references stay counted until then.
+// exceed the transaction size and stall the group. Sets of more than releaseBatch references are
+// therefore stored in a backlog of Release records. Each later command processes one batch, oldest
+// first. The references are still counted until their batch is processed.
 
-// releaseData drops one reference to each data ID. If there is more than one batch, it adds them to
-// the backlog instead.
+// releaseData drops one reference to each data ID. If the IDs do not fit in one batch, it adds them
+// to the backlog instead.
 func (a *applier) releaseData(dataIDs [][]byte) error {
 	if len(dataIDs) <= a.batch {
 		for _, dataID := range dataIDs {
@@ -119,8 +119,9 @@ func (a *applier) oldestRelease() ([]byte, *metapb.Release, error) {
 	return slices.Clone(it.Key()), r, nil
 }
 
-// dropParts deletes up to releaseBatch part records of a completed or aborted upload, and releases
-// the data of parts not in the bitmap kept. It reports whether all parts have been deleted.
+// dropParts deletes up to releaseBatch part records of a completed or aborted upload. It releases
+// the data of each part whose bit is not set in keptParts. It reports whether all parts have been
+// deleted.
 func (a *applier) dropParts(upload, kept []byte) (done bool, err error) {
 	parts, more, err := readParts(a.s, upload, 0, a.batch)
 	if err != nil {

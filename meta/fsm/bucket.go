@@ -78,8 +78,8 @@ func (a *applier) bucketUploadKeys() (keys [][]byte, err error) {
 	return keys, nil
 }
 
-// openBucket reverts closeBucket. It does nothing if a later turn closed the bucket, because that
-// turn has superseded the caller's.
+// openBucket reverts closeBucket. It does nothing if the bucket was closed by a deletion attempt
+// with a later turn number (see markBucket), because that attempt has superseded the caller's.
 func (a *applier) openBucket(c *metapb.OpenBucket) (*metapb.Result, error) {
 	turn, err := a.closingTurn()
 	if err != nil || turn > c.Turn {
@@ -88,8 +88,9 @@ func (a *applier) openBucket(c *metapb.OpenBucket) (*metapb.Result, error) {
 	return &metapb.Result{}, a.s.Delete(tableKey(tableClosed, a.cmd.Bucket))
 }
 
-// closingTurn returns the turn that closed the bucket. It returns 0 if the bucket is open or was
-// closed by a release that predates turns.
+// closingTurn returns the turn number of the deletion attempt that closed the bucket (see
+// markBucket). It returns 0 if the bucket is open or was closed by a release that predates turn
+// numbers.
 func (a *applier) closingTurn() (uint64, error) {
 	return loadMark(a.s, tableKey(tableClosed, a.cmd.Bucket), "closed bucket")
 }
@@ -141,7 +142,8 @@ func (a *applier) createBucket(c *metapb.CreateBucket) (*metapb.Result, error) {
 	return &metapb.Result{Bucket: rec}, saveRecord(a.s, bucketKey(b.Name), rec)
 }
 
-// bucketExistsResult returns the result of creating bucket b when its name is taken by old.
+// bucketExistsResult returns the result of a request to create a bucket whose name is already
+// taken.
 func bucketExistsResult(old, b *metapb.Bucket) *metapb.Result {
 	res := &metapb.Result{Bucket: old}
 	switch {
@@ -166,8 +168,10 @@ func countKeys(r Reader, prefix []byte, limit int) (n int, err error) {
 	return n, nil
 }
 
-// markBucket either starts a new turn, which entitles the caller to close or reopen the bucket, or
-// marks the bucket as deleting if the caller holds the latest turn.
+// markBucket performs one of two steps in deleting a bucket. A command with the state ACTIVE
+// assigns the caller a new turn number, which supersedes earlier numbers and entitles the caller to
+// close or reopen the bucket. Any other command marks the bucket as being deleted, provided that
+// the caller has the latest turn number.
 func (a *applier) markBucket(c *metapb.MarkBucket) (*metapb.Result, error) {
 	b, err := loadBucket(a.s, c.Name)
 	if err != nil {
@@ -177,7 +181,7 @@ func (a *applier) markBucket(c *metapb.MarkBucket) (*metapb.Result, error) {
 		return nil, reject(kind.NoSuchBucket, "The specified bucket does not exist")
 	}
 	switch {
-	case len(c.Id) == 0: // sent by a release that predates turns
+	case len(c.Id) == 0: // sent by a release that predates turn numbers
 		b.State, b.Turn = c.State, 0
 	case b.State == metapb.Bucket_DELETING && b.Turn != 0: // deletion cannot be undone
 		return &metapb.Result{Bucket: b}, nil

@@ -4,8 +4,9 @@ import "math"
 
 // BucketCounter caches the number of buckets, so that creating a bucket does not scan the table.
 //
-// The count is local to one replica and is not replicated. A replica without it scans the table and
-// gets the same number. The zero value is ready to use. It is not safe for concurrent use.
+// The count is local to one replica and is not replicated. A replica without a cached count scans
+// the table and gets the same number. The zero value is ready to use. A BucketCounter is not safe
+// for concurrent use.
 type BucketCounter struct {
 	valid bool
 	n     int

@@ -137,8 +137,8 @@ func manifestFromUpload(u *metapb.Upload, c *metapb.CompleteUpload, parts []*met
 	return m
 }
 
-// consumeUpload deletes a completed upload and releases its parts, except for those in the bitmap
-// kept, which now belong to a version.
+// consumeUpload deletes a completed upload and releases its parts. Parts whose bits are set in
+// keptParts are not released, because they now belong to a version.
 func (a *applier) consumeUpload(upload []byte, stored []*metapb.Part, kept []byte) error {
 	if err := a.s.Delete(uploadKey(a.object, upload)); err != nil {
 		return err

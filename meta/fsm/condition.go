@@ -7,8 +7,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// checkCondition evaluates a write's conditions against cur, the version that it would replace or
-// delete, or nil if there is none. A delete marker is treated as a missing object. See
+// checkCondition evaluates a write's conditions against cur, the version that the write would
+// replace or delete. cur is nil if there is no such version. A delete marker is treated as a
+// missing object. See
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html.
 func checkCondition(c *metapb.Condition, cur *metapb.Current) error {
 	if c == nil {

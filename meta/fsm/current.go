@@ -7,10 +7,10 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// decodeCurrent is a fast equivalent of proto.Unmarshal for Current records, of which a LIST page
-// reads a thousand. It takes a third of the time and allocations because all strings share one copy
-// of the record. It falls back to proto.Unmarshal if it finds an unknown field, which a newer
-// release may have written.
+// decodeCurrent is a fast equivalent of proto.Unmarshal for Current records. Speed matters because
+// a LIST page reads a thousand of them. All strings share one copy of the record, which cuts time
+// and allocations to a third. If the record has an unknown field, which a newer release may have
+// written, decodeCurrent falls back to proto.Unmarshal.
 func decodeCurrent(b []byte, c *metapb.Current) error {
 	var text string
 	for rest := b; len(rest) > 0; {

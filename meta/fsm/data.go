@@ -25,8 +25,8 @@ func loadPlacement(r Reader, dataID []byte) (*metapb.Placement, error) {
 }
 
 // checkNewData rejects data that is malformed, belongs to another group, or has an ID that is
-// already recorded. The last case is a retry of a command whose result has since been replaced, so
-// its shards may be deleted at any time.
+// already recorded. A recorded ID indicates a retried command whose result has since been replaced,
+// so the shards of that data may be deleted at any time.
 func (a *applier) checkNewData(p *metapb.Part) error {
 	if err := a.checkDataID(p.DataId); err != nil {
 		return err
@@ -119,12 +119,12 @@ func (a *applier) addRef(dataID []byte) error {
 	return saveRecord(a.s, dataKey(dataID), p)
 }
 
-// dropRef decrements the reference count of stored data. At zero the data becomes garbage and is
-// removed from the repair queue.
+// dropRef decrements the reference count of stored data. When the count reaches zero, the data
+// becomes garbage and is removed from the repair queue.
 //
-// Release 0.2.0 could store a count that was too low, so the data may already be garbage. This is
-// not reported as corruption, which would permanently stop every replica of the group and make its
-// other objects unavailable.
+// Release 0.2.0 could store a count that was too low, so the data may already be garbage. dropRef
+// ignores this case. Reporting it as corruption would permanently stop every replica of the group
+// and make the group's other objects unavailable.
 func (a *applier) dropRef(dataID []byte) error {
 	p, err := loadPlacement(a.s, dataID)
 	if err != nil {
@@ -208,7 +208,7 @@ func (a *applier) checkDataIDs(ids [][]byte) error {
 }
 
 // ackGarbage deletes the garbage records of data whose shards have been deleted. It also processes
-// up to ackBatches batches of the release backlog, even if it lists no data.
+// up to ackBatches batches of the release backlog, even if the command lists no data.
 func (a *applier) ackGarbage(c *metapb.AckGarbage) (*metapb.Result, error) {
 	if err := a.checkDataIDs(c.DataIds); err != nil {
 		return nil, err

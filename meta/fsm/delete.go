@@ -119,8 +119,8 @@ func (a *applier) deleteCurrent(cur *metapb.Current, c *metapb.DeleteVersion) (*
 	return &metapb.Result{Found: cur != nil && !cur.DeleteMarker, DeleteMarker: true, Manifest: marker}, a.emitEvents(marker, true)
 }
 
-// checkTags returns Conflict if the version's tags differ from want. It does nothing if want or
-// target is nil.
+// checkTags returns a Conflict rejection if the version's tags differ from the expected tags. It
+// does nothing if either argument is nil.
 func (a *applier) checkTags(target *metapb.Current, want *string) error {
 	if want == nil || target == nil {
 		return nil
@@ -132,7 +132,8 @@ func (a *applier) checkTags(target *metapb.Current, want *string) error {
 	return err
 }
 
-// removeVersion removes target. If it is the current version, the next older one becomes current.
+// removeVersion removes the target version. If that is the current version, the next older version
+// becomes current.
 func (a *applier) removeVersion(cur, target *metapb.Current) error {
 	if target.Sequence != cur.Sequence {
 		return a.removeNoncurrent(cur, target)

@@ -8,12 +8,13 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// DeletedCache holds the sequences of versions that were recently deleted by ID. A client that
-// deletes versions while it lists them passes a deleted version as the marker for its next page.
+// DeletedCache holds the sequence numbers of versions that were recently deleted by ID. They are
+// needed when a client deletes versions while it lists them, and so passes a deleted version as the
+// marker for its next page.
 //
-// The cache is local to one replica and is not replicated. Without it a listing is still complete,
-// but repeats the newer versions of the key. The zero value is ready to use, and it is safe for
-// concurrent use.
+// The cache is local to one replica and is not replicated. After a cache miss, the listing is still
+// complete, but it repeats the newer versions of the key. The zero value is ready to use. A
+// DeletedCache is safe for concurrent use.
 type DeletedCache struct {
 	mu   sync.Mutex
 	hash maphash.Hash // reused so that the seed stays the same
@@ -24,13 +25,14 @@ type DeletedCache struct {
 // deletedVersion is a cache entry, identified by a hash of the bucket, key and version ID.
 type deletedVersion struct{ hash, sequence uint64 }
 
-// deletedCacheSize is the number of 16-byte entries in a DeletedCache: 16 list pages per group.
+// deletedCacheSize is the number of 16-byte entries in a DeletedCache. It is enough for 16 pages of
+// a listing in each group.
 const deletedCacheSize = 16 << 10
 
 // DeletedVersions is implemented by a Reader that has a DeletedCache.
 type DeletedVersions interface {
-	// DeletedVersion returns the sequence of a deleted version, or 0 if it is not cached. version
-	// is nil for a null version.
+	// DeletedVersion returns the sequence number of a deleted version, or 0 if it is not cached.
+	// versionID is nil for a null version.
 	DeletedVersion(bucket []byte, key string, version []byte) uint64
 }
 

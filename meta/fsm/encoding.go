@@ -34,8 +34,9 @@ func encodeManifest(m *metapb.Manifest) ([]byte, error) {
 	return appendMap(appendMap(b, fieldHeaders, headers), fieldMetadata, metadata), nil
 }
 
-// encodeVersion returns the values to store for a manifest: the main record, followed by overflow
-// records for the parts beyond about limit bytes. It sets m.PartRecords.
+// encodeVersion returns the values to store for a manifest. The first is the main record, which
+// holds about maxBytes bytes of parts. The rest are overflow records for the remaining parts. It
+// sets m.PartRecords.
 func encodeVersion(m *metapb.Manifest, limit int) (values [][]byte, err error) {
 	groups := splitParts(m.Parts, limit)
 	all := m.Parts
@@ -59,7 +60,7 @@ func encodeVersion(m *metapb.Manifest, limit int) (values [][]byte, err error) {
 	return values, nil
 }
 
-// splitParts splits parts into groups of at most limit bytes. A larger part forms its own group.
+// splitParts splits parts into groups of at most maxBytes bytes. A larger part forms its own group.
 // The result has at least one group.
 func splitParts(parts []*metapb.Part, limit int) (groups [][]*metapb.Part) {
 	begin, size := 0, 0

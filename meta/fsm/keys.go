@@ -49,7 +49,7 @@ const (
 	endByte    = 0x01
 )
 
-// markValue is the value of records whose only information is that they exist.
+// markValue is the value of a mark, which is a record whose existence is its only information.
 var markValue = []byte{1}
 
 // numberedMark returns a mark value that carries n. For 0 it returns the plain mark that older
@@ -61,7 +61,8 @@ func numberedMark(n uint64) []byte {
 	return encodeSequence(n)
 }
 
-// loadMark returns the number stored in a mark, or 0 if the mark is missing or unnumbered.
+// loadMark returns the number that numberedMark stored in a record, or 0 if the record is missing
+// or has no number.
 func loadMark(r Reader, key []byte, recordName string) (uint64, error) {
 	b, err := r.Get(key)
 	if err != nil {
@@ -100,8 +101,9 @@ func currentKey(bucket []byte, key string) []byte {
 	return append(appendEscaped(b, key), 0, endByte)
 }
 
-// splitKey decodes the S3 key at the start of b and returns it with the remaining bytes. b must
-// start after the bucket ID. The key aliases b unless it contains a zero byte.
+// splitKey decodes the S3 key at the start of b, which must be the part of a store key after the
+// bucket ID. It returns the S3 key and the remaining bytes. The returned key aliases b unless it
+// contains a zero byte.
 func splitKey(b []byte) (key, rest []byte, ok bool) {
 	i := bytes.IndexByte(b, 0)
 	if i >= 0 && i+1 < len(b) && b[i+1] == endByte {

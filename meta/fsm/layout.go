@@ -158,8 +158,9 @@ func (a *applier) putNode(c *metapb.PutNode) (*metapb.Result, error) {
 	return a.putLayoutRecord(key, rec)
 }
 
-// deleteFrontNode deletes the record of a front node, which gets a new ID at each start. It keeps
-// the record if an operator removed the node, so that the removal is remembered.
+// deleteFrontNode deletes the record of a front node. Such records would otherwise accumulate,
+// because a front node gets a new ID at each start. If an operator removed the node, the record is
+// kept to preserve that fact.
 func (a *applier) deleteFrontNode(key []byte, old *metapb.Node, exists bool) (*metapb.Result, error) {
 	if old.Storage {
 		return nil, reject(kind.InvalidArgument, "cannot delete the record of a storage node")
@@ -249,8 +250,8 @@ func (a *applier) putSettings(c *metapb.PutSettings) (*metapb.Result, error) {
 	return a.putLayoutRecord([]byte{tableSettings}, s)
 }
 
-// checkLayoutVersion returns Conflict if the layout version is not want. A want of 0 matches any
-// version.
+// checkLayoutVersion returns a Conflict rejection if the layout version differs from wantVersion.
+// It skips the check if wantVersion is 0.
 func (a *applier) checkLayoutVersion(want uint64) error {
 	if want == 0 {
 		return nil

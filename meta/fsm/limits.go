@@ -3,15 +3,16 @@ package fsm
 // Limits on commands. The API layer enforces S3's limits earlier and with better error messages.
 // These checks ensure that the effect of any command is limited, regardless of its sender.
 const (
-	maxKeyLen        = 1024            // bytes in an S3 key
-	maxParts         = 10_000          // parts per version, and the highest part number
-	maxPartSize      = 5 << 30         // plaintext bytes
-	maxObjectSize    = 5 << 40         // plaintext bytes
-	maxShards        = 32              // k+m
-	maxInline        = 64 << 10        // bytes in an inlined part; well above the inlining threshold
-	maxDetails       = 32 << 10        // bytes in a manifest or upload, excluding its parts
-	maxManifest      = 2150 << 10      // bytes in all records of a version; see TestCommandsFitInOneTransaction
-	maxPartBytes     = 256 << 10       // bytes of parts per record; Badger keeps values under 1 MiB in its tables
+	maxKeyLen     = 1024       // bytes in an S3 key
+	maxParts      = 10_000     // parts per version, and the highest part number
+	maxPartSize   = 5 << 30    // plaintext bytes
+	maxObjectSize = 5 << 40    // plaintext bytes
+	maxShards     = 32         // k+m
+	maxInline     = 64 << 10   // bytes in an inlined part; well above the inlining threshold
+	maxDetails    = 32 << 10   // bytes in a manifest or upload, excluding its parts
+	maxManifest   = 2150 << 10 // bytes in all records of a version; see TestCommandsFitInOneTransaction
+	// bytes of parts per record; below 1 MiB so that Badger stores the value in its tables
+	maxPartBytes     = 256 << 10
 	maxNewParts      = 1000            // parts with new data per PutVersion; a simple PUT has one
 	maxSharedParts   = 2048            // parts shared with a source version that is not being replaced
 	maxIDs           = 10_000          // data IDs per Ack, Queue or GetData
@@ -27,8 +28,8 @@ const (
 	maxRepairAfterMs = int64(1) << 36  // about two years
 	maxPage          = 10_000          // entries per response
 	maxChanges       = 100             // documents changed per command
-	// bytes per document, unless UpdateBucket sets its own limit; Badger keeps values under 1 MiB
-	// in its tables
+	// maxDocument is the size limit of a document in bytes, unless UpdateBucket sets its own limit.
+	// It is below 1 MiB so that Badger stores the value in its tables.
 	maxDocument      = 256 << 10
 	maxChangeBytes   = 1 << 20           // bytes of documents per command
 	maxDocumentPage  = 2 << 20           // bytes of documents per response, which must fit in one 4 MiB message

@@ -57,7 +57,8 @@ func listObjects(r Reader, bucket []byte, q *metapb.ListObjects) (*metapb.Answer
 	return p.answer(), nil
 }
 
-// listEntry holds an entry and its record. They are allocated in slabs of listSlabSize.
+// listEntry holds a listing entry and its Current record. Values of this type are allocated
+// listSlabSize at a time.
 type listEntry struct {
 	entry   metapb.Entry
 	current metapb.Current

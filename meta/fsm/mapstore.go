@@ -16,7 +16,8 @@ type MapStore struct {
 	chunks [][]string
 }
 
-// maxChunkLen limits the number of keys that an insertion has to move.
+// maxChunkLen is the maximum number of keys in a chunk. It limits how many keys an insertion has to
+// move.
 const maxChunkLen = 512
 
 // NewMapStore returns an empty store.

@@ -22,8 +22,8 @@ func isRetentionActive(r *metapb.Retention, nowMs int64) bool {
 	return r.GetMode() != metapb.Retention_NONE && nowMs < r.UntilMs
 }
 
-// checkUnlocked returns errLocked if the version is protected from deletion. bypass overrides
-// governance retention only.
+// checkUnlocked returns errLocked if the version is protected from deletion. If bypassGovernance is
+// true, retention in governance mode is ignored.
 func checkUnlocked(m *metapb.Manifest, nowMs int64, bypass bool) error {
 	switch {
 	case m.LegalHold:
@@ -34,8 +34,8 @@ func checkUnlocked(m *metapb.Manifest, nowMs int64, bypass bool) error {
 	return nil
 }
 
-// checkRetentionChange returns errLocked if next would shorten an active retention or change its
-// mode. bypass allows this for governance retention.
+// checkRetentionChange returns errLocked if the update would shorten an active retention or change
+// its mode. If bypassGovernance is true, a retention in governance mode may be changed freely.
 func checkRetentionChange(old, next *metapb.Retention, nowMs int64, bypass bool) error {
 	switch {
 	case !isRetentionActive(old, nowMs):
@@ -81,8 +81,9 @@ func (a *applier) checkNullReplaceable(cur *metapb.Current) error {
 	return checkUnlocked(m, a.cmd.NowMs, false)
 }
 
-// mergeReplicatedLocks returns c adjusted so that an update replicated from another cluster weakens
-// the version's active locks no more than c.Locks allows. Other updates are returned unchanged.
+// mergeReplicatedLocks adjusts an update that was replicated from another cluster, so that it
+// weakens the version's active locks only as far as c.Locks allows. It returns the adjusted copy.
+// Other updates are returned unchanged.
 func mergeReplicatedLocks(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int64) *metapb.UpdateVersion {
 	if !c.Replica || c.Locks == metapb.Locks_REPLACE {
 		return c

@@ -24,7 +24,7 @@ func checkOrigin(m *metapb.Manifest) error {
 	return nil
 }
 
-// fillVersion stores the data of an imported version that so far has only an origin.
+// fillVersion stores the data of an imported version that so far only references its source store.
 func (a *applier) fillVersion(cur *metapb.Current, c *metapb.PutVersion) (*metapb.Result, error) {
 	m := c.Manifest
 	w := versionWrite{m: &metapb.Manifest{
@@ -45,8 +45,8 @@ func (a *applier) fillVersion(cur *metapb.Current, c *metapb.PutVersion) (*metap
 	return &metapb.Result{Manifest: rec}, nil
 }
 
-// findFilledVersion detects a retried fill. It returns a result if the version already has the data
-// of m, and nil otherwise.
+// findFilledVersion detects a retried call of fillVersion. It returns a result if the version
+// already has the data of m, and nil otherwise.
 func (a *applier) findFilledVersion(cur *metapb.Current, m *metapb.Manifest) (*metapb.Result, error) {
 	sequence, ok, err := findVersion(a.s, a.object, cur, m.VersionId)
 	if err != nil || !ok {
@@ -60,9 +60,9 @@ func (a *applier) findFilledVersion(cur *metapb.Current, m *metapb.Manifest) (*m
 	return &metapb.Result{Manifest: old}, nil
 }
 
-// fillManifest replaces an imported version's manifest with w.m, which has the data, and returns
-// the new manifest. It preserves the attributes that clients can change independently of the data,
-// such as tags and locks.
+// fillManifest replaces an imported version's manifest with write.m, which references the imported
+// data, and returns the new manifest. It preserves the attributes that clients can change
+// independently of the data, such as tags and locks.
 func (a *applier) fillManifest(cur *metapb.Current, w *versionWrite) (*metapb.Manifest, error) {
 	m := w.m
 	sequence, ok, err := findVersion(a.s, a.object, cur, m.VersionId)
@@ -84,7 +84,8 @@ func (a *applier) fillManifest(cur *metapb.Current, w *versionWrite) (*metapb.Ma
 	}
 	m.Sequence, m.NullVersion, m.ModifiedMs, m.Owner, m.Writer = old.Sequence, old.NullVersion, old.ModifiedMs, old.Owner, old.Writer
 	m.Tags, m.Retention, m.LegalHold, m.HoldReleased, m.Acl, m.Replication = old.Tags, old.Retention, old.LegalHold, old.HoldReleased, old.Acl, old.Replication
-	// 0.2.0 drops these fields, but never receives commands of this level
+	// Release 0.2.0 would drop these fields, so copy them only for commands at a protocol level
+	// that it never receives.
 	if a.cmd.Needs >= uint32(release.Replication) {
 		m.ChangedMs, m.Stores, m.ReplicationError = old.ChangedMs, old.Stores, old.ReplicationError
 	}

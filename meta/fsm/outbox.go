@@ -29,12 +29,13 @@ const (
 	maxTargetError  = 1 << 10   // bytes in a target's error message
 	maxOutboxEvents = 1_000_000 // events per outbox, even if the command allows more
 	maxEventPage    = 1 << 20   // bytes of events per response
-	// minShareDivisor guarantees each outbox 1/minShareDivisor of its own limit, however many
-	// outboxes share the group's capacity.
+	// minShareDivisor sets the minimum capacity of an outbox. Each outbox can hold at least
+	// 1/minShareDivisor of its configured limit, regardless of how many outboxes share the group's
+	// capacity.
 	minShareDivisor = 256
-	// positionShift derives the first position of a previously empty outbox from the log index. No
-	// command posts more than 1 << positionShift events, so positions always increase and a late
-	// AckEvents never removes newer events.
+	// positionShift is the number of bits by which the log index is shifted to get the position of
+	// the first event in an empty outbox. No command posts more than 1 << positionShift events, so
+	// positions always increase and a late AckEvents never removes newer events.
 	positionShift = 12
 )
 
@@ -55,8 +56,8 @@ func checkTarget(target string) error {
 	return nil
 }
 
-// checkOutgoing validates a command's event subscribers. It must run before the first write, after
-// which the command can no longer be rejected.
+// checkOutgoing validates a command's event subscribers. It must run before the command writes
+// anything, because a command cannot be rejected after its first write.
 func checkOutgoing(o *metapb.Outgoing) error {
 	if o == nil {
 		return nil

@@ -83,7 +83,8 @@ func IsOutboxCounterKey(key []byte) bool {
 	return len(key) > 0 && (key[0] == tableOutbox || key[0] == tableEventCount)
 }
 
-// Event decodes the record and returns the event with the bucket and target of its outbox.
+// Event decodes the record. It returns the bucket and target that identify the outbox, and the
+// event.
 func (p EventRecord) Event() (bucket id.Bucket, target string, e *metapb.Event, err error) {
 	end := len(p.Key) - sequenceLen - 1
 	if !IsEventKey(p.Key) || end <= bucketTableLen {

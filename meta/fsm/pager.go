@@ -7,19 +7,19 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Skipper is implemented by a Reader that caches key ranges with nothing to list. It must
-// invalidate a range when a key in that range is written.
+// Skipper is implemented by a Reader that caches key ranges that contain nothing to list. The
+// Reader must invalidate a range when a key in that range is written.
 type Skipper interface {
-	// Skip returns the end of a cached empty range [key, to), or nil if there is none. listable
-	// reports whether to is itself the key of a listable record.
+	// SkippableUntil returns the end of the cached empty range [key, end), or nil if there is no
+	// such range. listable reports whether end is itself the key of a listable record.
 	SkippableUntil(key []byte) (to []byte, listable bool)
-	// MarkSkippable caches that [from, to) has nothing to list.
+	// MarkSkippable records that the range [from, end) contains nothing to list.
 	MarkSkippable(from, to []byte, listable bool)
 }
 
 // pager iterates over a bucket's S3 keys in one table and groups them into common prefixes by the
-// delimiter. Its cost is proportional to the page size, because it seeks past the keys under a
-// common prefix. If the Skipper knows the next key, even the seek is avoided.
+// delimiter. It seeks past the keys under a common prefix, so its cost is proportional to the page
+// size. If the Skipper has cached the next key, even the seek is avoided.
 type pager struct {
 	it          Iterator
 	storePrefix []byte // prefix of all store keys in the listing
@@ -51,9 +51,10 @@ func newPager(r Reader, table byte, bucket []byte, prefix, delimiter string, lim
 	return p, nil
 }
 
-// pageStartKey returns the store key at which the page following after starts, or nil if no key can
-// follow. If afterPrefix is set, the page starts after all keys with that prefix. Otherwise it
-// starts after the key's record with suffix tail, or after all its records if tail is nil.
+// pageStartKey returns the store key at which a page starts, given that the previous page ended at
+// afterKey. It returns nil if no key can follow. If afterPrefix is true, the page starts after all
+// keys that have afterKey as a prefix. Otherwise it starts after the record of afterKey that ends
+// in afterSuffix, or after all its records if afterSuffix is nil.
 func pageStartKey(table byte, bucket []byte, prefix, after string, afterPrefix bool, tail []byte) []byte {
 	first := appendEscaped(tableKey(table, bucket), prefix)
 	b := tableKey(table, bucket)
@@ -73,8 +74,8 @@ func pageStartKey(table byte, bucket []byte, prefix, after string, afterPrefix b
 	return b
 }
 
-// seek moves to the first key at or after from that may need to be listed individually. It adds any
-// cached common prefixes that it passes to the page.
+// seek moves to the first key at or after start that may need to be listed individually. Cached
+// common prefixes that lie before that key are added to the page.
 func (p *pager) seek(from []byte) {
 	for p.emptyFrom, p.hidden = from, 0; from != nil; p.emptyFrom = from {
 		to, listable := p.cachedSkip(from)
@@ -127,8 +128,8 @@ func (p *pager) cachedSkip(key []byte) (to []byte, listable bool) {
 	return p.skipper.SkippableUntil(key)
 }
 
-// recordEmptyRange caches the empty range that ends at to, if that would save a seek per common
-// prefix or a scan over many keys.
+// recordEmptyRange caches the current empty range, up to the given end key. It does so only if that
+// would save a seek per common prefix or a scan over many keys.
 func (p *pager) recordEmptyRange(to []byte, listable bool) {
 	if p.skipper != nil && (p.didSeek && len(p.delimiter) > 0 || p.hidden >= minHiddenRun) {
 		p.skipper.MarkSkippable(p.emptyFrom, to, listable)
@@ -181,8 +182,8 @@ func (p *pager) addCommonPrefix(common string) []byte {
 	return prefixSuccessor(appendEscaped(bytes.Clone(p.storePrefix[:p.base]), common))
 }
 
-// foldIntoPrefix adds key's common prefix to the page and seeks past it. It returns false if key
-// has no common prefix.
+// foldIntoPrefix adds the common prefix of key to the page and seeks past all keys with that
+// prefix. It returns false if key has no common prefix.
 func (p *pager) foldIntoPrefix(key []byte) (folded bool) {
 	common := p.commonPrefix(key)
 	if common != "" {

@@ -12,9 +12,9 @@ import (
 // A ranged read of an object with thousands of parts needs full details only for the parts that
 // overlap the range. For the other parts, the number and size are enough.
 
-// maxNarrowRange is the longest range, in plaintext bytes, that gets this optimization. For very
-// long ranges the caller requests only some placements, and needs the data IDs of the other parts
-// to look them up later.
+// maxNarrowRange is the longest range, in plaintext bytes, for which the details of parts outside
+// the range are omitted. For very long ranges the caller requests only some placements, and needs
+// the data IDs of the other parts to look up their placements later.
 const maxNarrowRange = 1 << 30
 
 // isNarrowRange reports whether q is a ranged read of at most maxNarrowRange bytes. It excludes
@@ -69,7 +69,8 @@ const (
 	fieldPartSize   = 2
 )
 
-// extractParts adds the parts in an encoded manifest and returns its remaining fields.
+// extractParts adds the parts of the encoded manifest b to the collector, and returns the
+// manifest's other fields, still encoded.
 func (p *partCollector) extractParts(b []byte) (rest []byte, err error) {
 	for len(b) > 0 {
 		field, wire, n := protowire.ConsumeTag(b)

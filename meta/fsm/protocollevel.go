@@ -61,8 +61,8 @@ func (a *applier) setLevel(c *metapb.SetLevel) (*metapb.Result, error) {
 }
 
 // MustSupportLevel reports whether a node must support the cluster's protocol level. Removed nodes
-// are exempt because they never return, and so are stopped front nodes, which get a new record at
-// their next start.
+// are exempt, because they never rejoin. Stopped front nodes are also exempt, because they get a
+// new record at their next start.
 func MustSupportLevel(n *metapb.Node) bool {
 	return !n.Removed && (n.Storage || n.State != metapb.Node_GONE)
 }

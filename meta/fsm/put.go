@@ -81,7 +81,9 @@ type versionWrite struct {
 // and nil otherwise.
 func (a *applier) findRetriedVersion(cur *metapb.Current, version []byte, v metapb.Versioning) (*metapb.Result, error) {
 	if cur != nil && cur.NullVersion && v != metapb.Versioning_ENABLED && !bytes.Equal(cur.VersionId, version) {
-		return nil, nil // the version would be the current null version, not an older one
+		// an earlier attempt would have created the current null version, so there is no need to
+		// search older versions
+		return nil, nil
 	}
 	sequence, ok, err := findVersion(a.s, a.object, cur, version)
 	if err != nil || !ok {
@@ -165,8 +167,8 @@ func checkPart(p *metapb.Part) error {
 	return nil
 }
 
-// collectNewData validates the data of new parts, adds them to w.newParts, and strips their
-// placements from the manifest. It does not modify the command's parts.
+// collectNewData validates the data of new parts, adds the parts to write.newParts, and strips
+// their placements from the manifest. It does not modify the command's parts.
 func (a *applier) collectNewData(w *versionWrite) error {
 	ids := manifestDataIDs(w.m)
 	if len(ids) == 0 {
@@ -195,8 +197,8 @@ func (a *applier) collectNewData(w *versionWrite) error {
 }
 
 // storedParts returns parts in their stored form. It omits placements, which have their own
-// records, and stream IDs that equal the data ID, so that the 10,000 parts of an encrypted object
-// fit within maxManifest.
+// records, and stream IDs that equal the data ID. These savings let the 10,000 parts of an
+// encrypted object fit within maxManifest.
 func storedParts(parts []*metapb.Part) []*metapb.Part {
 	out := make([]*metapb.Part, len(parts))
 	for i, p := range parts {

@@ -148,8 +148,8 @@ func getVersion(r Reader, current []byte, q *metapb.GetVersion) (*metapb.Answer,
 	return &metapb.Answer{Manifest: m}, attachPlacements(r, m.Parts, q.PlaceFrom, q.PlaceTo)
 }
 
-// attachPlacements loads the placements of the parts that overlap the plaintext range [from, to).
-// If to is 0, it loads all of them.
+// attachPlacements loads the placements of the parts that overlap the plaintext range [start,
+// limit). If limit is 0, it loads the placements of all parts.
 func attachPlacements(r Reader, parts []*metapb.Part, from, to uint64) error {
 	first := uint64(0)
 	for _, p := range parts {

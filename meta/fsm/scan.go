@@ -13,9 +13,10 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// scanTable calls visit for each record with the given prefix and a key greater than after, in key
-// order, until visit has accepted limit records. It then continues with fits set to false, to
-// report whether another record would be accepted. Keys are passed without the table byte.
+// scanTable calls visit, in key order, for each record that has the given prefix and a key greater
+// than afterKey. Keys are passed without the table byte. The callback reports whether it accepts
+// the record. Once it has accepted limit records, scanTable calls it with fits set to false, only
+// to find out whether more records would be accepted.
 func scanTable(r Reader, table byte, prefix, after []byte, limit uint32, visit func(key, value []byte, fits bool) (took bool, err error)) (more bool, err error) {
 	if limit == 0 {
 		limit = defaultScanLimit
@@ -49,9 +50,9 @@ func scanTable(r Reader, table byte, prefix, after []byte, limit uint32, visit f
 	return false, nil
 }
 
-// getData returns one record per data ID, in order. Unknown IDs have no placement. Unreferenced
-// data may still be in use by a read, so it keeps its placement until its shards are deleted, and
-// SinceMs is the time when it became garbage.
+// getData returns one record per data ID, in order. The record for an unknown ID has no placement.
+// Unreferenced data keeps its placement until its shards are deleted, because a read may still be
+// using it. For such data, SinceMs is the time when it became garbage.
 func getData(r Reader, q *metapb.GetData) (*metapb.Answer, error) {
 	if len(q.DataIds) > maxIDs {
 		return nil, reject(kind.InvalidArgument, "more than %d data IDs in one query", maxIDs)
@@ -78,9 +79,9 @@ func getData(r Reader, q *metapb.GetData) (*metapb.Answer, error) {
 // errScanLimit stops a scan that has examined the maximum number of records for its query.
 var errScanLimit = errors.New("fsm: scan limit reached")
 
-// scanData lists data records, optionally only those with a shard on a given drive or with a
-// missing shard. The filters examine every record, so unless q.Look is set, the cost depends on the
-// size of the group and not of the page.
+// scanData lists data records. It can filter for records that have a shard on a given drive or a
+// missing shard. A filter examines every record, so the cost depends on the size of the group
+// rather than the page, unless q.Look limits the number of records examined.
 func scanData(r Reader, q *metapb.ScanData) (*metapb.Answer, error) {
 	a := &metapb.Answer{}
 	var err error

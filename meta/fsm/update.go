@@ -120,8 +120,9 @@ func applyUpdate(m *metapb.Manifest, c *metapb.UpdateVersion) {
 	}
 }
 
-// selectVersion returns the sequence of the null version if null is set, of the given version ID if
-// there is one, and otherwise of the current version.
+// selectVersion returns the sequence number of the requested version. That is the null version if
+// nullVersion is true, the version with versionID if an ID is given, and otherwise the current
+// version.
 func selectVersion(r Reader, object []byte, cur *metapb.Current, version []byte, null bool) (uint64, error) {
 	sequence, found, err := uint64(0), false, error(nil)
 	switch {

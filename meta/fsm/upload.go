@@ -99,8 +99,9 @@ func isSameAttempt(old, p *metapb.Part) bool {
 	return bytes.Equal(old.StreamId, p.StreamId) && bytes.Equal(old.Inline, p.Inline) && old.Etag == p.Etag
 }
 
-// abortUpload aborts an upload. A small upload's parts are deleted immediately, and a large one's
-// through the backlog. It only deletes records, so it is allowed on a closed bucket.
+// abortUpload aborts an upload. The parts of a small upload are deleted immediately, and those of a
+// large upload are deleted through the backlog. The command only deletes records, so it is allowed
+// on a closed bucket.
 func (a *applier) abortUpload(c *metapb.AbortUpload) (*metapb.Result, error) {
 	if err := a.checkUploadExists(c.UploadId); err != nil {
 		return nil, err
@@ -125,8 +126,8 @@ func loadPart(r Reader, key []byte, p *metapb.Part) (bool, error) {
 	return ok, err
 }
 
-// readParts returns up to limit parts of an upload with numbers greater than after, in ascending
-// order, and reports whether there are more.
+// readParts returns up to limit parts of an upload whose numbers are greater than afterNumber, in
+// ascending order. It also reports whether there are more.
 func readParts(r Reader, upload []byte, after uint32, limit int) (parts []*metapb.Part, more bool, err error) {
 	it := r.Iterate(tableKey(tablePart, upload))
 	defer it.Close()

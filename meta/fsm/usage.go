@@ -16,8 +16,8 @@ func (d *usageDelta) addTo(u *metapb.Usage) {
 	u.DeleteMarkers, u.Bytes = addClamped(u.DeleteMarkers, d.markers), addClamped(u.Bytes, d.bytes)
 }
 
-// updateUsage applies change to the bucket's usage, and to the writer's usage if the version has a
-// writer.
+// updateUsage calls update on the pending change to the bucket's usage. If the version has a
+// writer, it also calls update on the pending change to that writer's usage.
 func (a *applier) updateUsage(c *metapb.Current, change func(*usageDelta)) {
 	change(&a.usageChange)
 	if c.Writer != "" {
@@ -37,8 +37,8 @@ func (a *applier) countVersion(c *metapb.Current, sign int64) {
 	})
 }
 
-// countCurrentChange updates the object count when a key's current version changes from cur to
-// next. Either may be nil.
+// countCurrentChange updates the object count when a key's current version is replaced. Either
+// argument may be nil.
 func (a *applier) countCurrentChange(cur, next *metapb.Current) {
 	if cur != nil && !cur.DeleteMarker {
 		a.updateUsage(cur, func(d *usageDelta) { d.objects-- })
@@ -78,8 +78,8 @@ func (a *applier) saveUsage() error {
 	return a.putUsage(u)
 }
 
-// addClamped returns n+by, clamped at 0, so that an inaccurate counter cannot wrap around or stop
-// the group.
+// addClamped returns n+delta, or 0 if the sum would be negative, so that an inaccurate counter
+// cannot wrap around or stop the group.
 func addClamped(n uint64, by int64) uint64 {
 	if by < 0 && uint64(-by) > n {
 		return 0
@@ -92,7 +92,7 @@ func (a *applier) putUsage(u *metapb.Usage) error {
 	return saveUnlessEmpty(a.s, usageKey(a.cmd.Bucket), u)
 }
 
-// checkQuota returns errQuota if adding bytes would exceed this group's share of the bucket's
+// checkQuota returns errQuota if adding size bytes would exceed this group's share of the bucket's
 // quota. As on other S3 servers, an overwrite needs space for both the old and the new version.
 func (a *applier) checkQuota(bytes uint64) error {
 	if bytes == 0 {

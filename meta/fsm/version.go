@@ -149,9 +149,9 @@ func manifestDataIDs(m *metapb.Manifest) [][]byte {
 	return ids
 }
 
-// putCurrent stores w.m as the key's current version in place of cur. If versioning is off or
-// suspended, it replaces the null version and releases its data. New references are added before
-// old ones are dropped, and any rejection occurs before the first write.
+// putCurrent stores write.m as the key's current version in place of cur. If versioning is off or
+// suspended, it replaces the null version and releases that version's data. New references are
+// added before old ones are dropped, and any rejection occurs before anything is written.
 func (a *applier) putCurrent(cur *metapb.Current, w *versionWrite, v metapb.Versioning) error {
 	m := w.m
 	m.Sequence = a.index
@@ -214,7 +214,8 @@ func (a *applier) writeVersionRecords(sequence uint64, values [][]byte) error {
 }
 
 // displaceCurrent prepares for a new current version by removing cur or making it noncurrent. If
-// null is set, it removes the existing null version. It reports whether older versions remain.
+// replaceNull is true, it removes the existing null version. It reports whether older versions
+// remain.
 func (a *applier) displaceCurrent(cur *metapb.Current, null, keepData bool) (older bool, err error) {
 	if cur == nil {
 		return false, nil
@@ -292,8 +293,9 @@ func (a *applier) dropNoncurrentNull(cur *metapb.Current, keepData bool) error {
 	return a.dropVersion(currentFromManifest(m, false), keepData)
 }
 
-// nextOlderVersion returns the newest version older than sequence, or nil if there is none, and
-// reports whether even older versions exist. It ignores the version with sequence skip, if nonzero.
+// nextOlderVersion returns the newest version that precedes the given sequence number, or nil if
+// there is none. It also reports whether even older versions exist. If skipSequence is not zero,
+// the version with that number is ignored.
 func (a *applier) nextOlderVersion(sequence, skip uint64) (next *metapb.Manifest, more bool, err error) {
 	it := a.s.Iterate(tableKey(tableVersion, a.object))
 	defer it.Close()

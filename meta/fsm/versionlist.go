@@ -15,8 +15,8 @@ func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answ
 		return nil, reject(kind.InvalidArgument, "a version marker requires a key marker")
 	}
 	// The first version listed for a key is its latest, unless the page starts in the middle of
-	// that key's versions. Even then it may be the latest, if the newer versions were deleted since
-	// the previous page.
+	// that key's versions. In that case the first version is the latest only if the newer versions
+	// were deleted since the previous page.
 	var newest uint64 // applies to KeyAfter only; another key may use the same sequence
 	var tail []byte
 	if q.SequenceAfter > 0 {

@@ -14,13 +14,14 @@ const (
 	// maxNewerVersions is the maximum number of versions of a key that may be newer than an
 	// incoming replicated version.
 	maxNewerVersions = 10_000
-	// maxRewriteBytes limits the total bytes that one command moves and stores, so that it fits in
-	// one transaction. A larger version is moved or stored by a command that does nothing else.
+	// maxRewriteBytes limits the total bytes that one command moves and stores, so that the command
+	// fits in one transaction. A larger version is moved or stored by a command that does nothing
+	// else.
 	maxRewriteBytes = 1 << 20
 )
 
-// addVersion stores w.m at the position in the key's history that o selects. cur is the key's
-// current version.
+// addVersion stores write.m in the key's history, at the position that the given order specifies.
+// cur is the key's current version.
 func (a *applier) addVersion(cur *metapb.Current, w *versionWrite, v metapb.Versioning, o metapb.Order) error {
 	m := w.m
 	switch {
@@ -37,7 +38,7 @@ func isNewerThan(modifiedMs int64, version []byte, m *metapb.Manifest) bool {
 	return cmp.Or(cmp.Compare(modifiedMs, m.ModifiedMs), bytes.Compare(version, m.VersionId)) > 0
 }
 
-// insertNoncurrent inserts w.m among the older versions of the key, ordered by time.
+// insertNoncurrent inserts write.m among the older versions of the key, ordered by time.
 func (a *applier) insertNoncurrent(cur *metapb.Current, w *versionWrite) error {
 	m := w.m
 	newer, err := a.newerSequences(m)
@@ -108,9 +109,10 @@ func (a *applier) newerSequences(m *metapb.Manifest) ([]uint64, error) {
 	return append(all, 0), nil
 }
 
-// allocateSequence returns an unused sequence between the last two elements of newer, for a version
-// of size bytes. If those two are consecutive, it shifts the newer versions up by one. The sequence
-// above the current version is always free.
+// allocateSequence returns an unused sequence number between the last two elements of newerSeqs,
+// for a version of the given size in bytes. If those two numbers are consecutive, it shifts the
+// newer versions up by one. This is always possible, because the number above the current version
+// is unused.
 //
 // If the shift is too large for one command, it returns Unavailable, and a retry continues where
 // this command stopped.
@@ -143,9 +145,10 @@ func (a *applier) allocateSequence(cur *metapb.Current, newer []uint64, size int
 // movedRecord is a value with its old and new keys.
 type movedRecord struct{ from, to, value []byte }
 
-// incrementSequence moves a version to the next sequence, which must be unused, and returns the
-// number of bytes written. If that plus moved would exceed maxRewriteBytes, it does nothing and
-// returns 0, unless moved is 0.
+// incrementSequence moves a version to the next sequence number, which must be unused, and returns
+// the number of bytes written. movedBytes is the amount that the command has already moved. If that
+// is not zero and the total would exceed maxRewriteBytes, incrementSequence does nothing and
+// returns 0.
 func (a *applier) incrementSequence(cur *metapb.Current, sequence uint64, moved int) (size int, err error) {
 	m, err := loadManifestRecord(a.s, a.object, sequence)
 	if err != nil {

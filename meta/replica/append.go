@@ -11,13 +11,15 @@ import (
 
 // appendBatch holds one pending log record and the actions to take when it is durable.
 type appendBatch struct {
-	seq              uint64
-	submitTick       uint64 // tick at which the batch was submitted to the log
-	record           recordWriter
-	replicas         []*replica // replicas that have a section in the record
-	entries          []batchEntry
-	remote           sendBuffer // messages to other drives, sent from the log's goroutine
-	responses        []response // responses that the loop delivers: those for this drive, and those queued after the write
+	seq        uint64
+	submitTick uint64 // tick at which the batch was submitted to the log
+	record     recordWriter
+	replicas   []*replica // replicas that have a section in the record
+	entries    []batchEntry
+	remote     sendBuffer // messages to other drives, sent from the log's goroutine
+	// Responses that the loop delivers itself. They are either for this drive, or were queued after
+	// the batch was submitted.
+	responses        []response
 	hasAllTombstones bool       // whether the record contains all of the drive's tombstones
 	applyJobs        []applyJob // jobs to pass to the applier
 
@@ -38,9 +40,9 @@ type response struct {
 	m *pb.Message
 }
 
-// onStorageAppend handles a request from Raft to persist entries, hard state or a snapshot. A
-// change to the commit index alone is not worth an fdatasync. It is written with the next record,
-// and can be recovered after a restart.
+// onStorageAppend handles a request from Raft to persist entries, hard state or a snapshot. If only
+// the commit index has changed, it writes nothing, to save an fdatasync. The index is written with
+// the next record, and can be recovered after a restart.
 func (l *loop) onStorageAppend(r *replica, m *pb.Message) {
 	if r.installing {
 		r.queuedAppends = append(r.queuedAppends, m)

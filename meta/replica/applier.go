@@ -38,8 +38,8 @@ type applyJob struct {
 	responses []*pb.Message
 	install   *installJob
 	drop      bool         // delete the replica from the KV
-	forced    []byte       // record to store; see saveForced
-	flushed   chan<- error // receives the result of flushing that record; may be nil
+	forced    []byte       // encoded list of lost members to store; see saveLostMembers
+	flushed   chan<- error // if not nil, receives the result of flushing the forced record
 
 	next   int // position in entries of the first unapplied entry
 	failed error
@@ -143,7 +143,8 @@ func (a *applier) runJobs(jobs []applyJob) (err error) {
 }
 
 // applyJobs applies the entries of jobs. If a command overflows the transaction, the commands
-// before it are reapplied in a new one. This is safe because the state machine is pure.
+// before it are reapplied in a new transaction. This is safe because the state machine has no side
+// effects outside the transaction.
 func (a *applier) applyJobs(jobs []applyJob) error {
 	limit := math.MaxInt
 	for len(jobs) > 0 {
@@ -170,10 +171,10 @@ func (a *applier) applyJobs(jobs []applyJob) error {
 	return nil
 }
 
-// applyInTxn applies up to limit entries, or fewer if the transaction fills up, and commits them
-// together with the applied index of each group. It returns the number of entries applied. If the
-// error is ErrTxnTooBig, nothing was committed and the count is the number of entries that would
-// have fit.
+// applyInTxn applies up to maxEntries entries, or fewer if the transaction fills up, and commits
+// them together with the applied index of each group. It returns the number of entries applied. If
+// the error is ErrTxnTooBig, nothing was committed and the count is the number of entries that
+// would have fit.
 func (a *applier) applyInTxn(jobs []applyJob, limit int) (int, error) {
 	txn := a.kv.Begin(true)
 	committed := false
@@ -259,8 +260,8 @@ func (a *applier) publishResults(jobs []applyJob) {
 	}
 }
 
-// applyEntry runs the state machine on one entry. A panic stops only the replica. If it crashed the
-// process, the same entry would crash it again after a restart.
+// applyEntry runs the state machine on one entry. It converts a panic into an error that stops only
+// the replica. Otherwise the same entry would crash the process again after every restart.
 func (a *applier) applyEntry(s *rangeStore, j *applyJob, e *pb.Entry) (res *metapb.Result, err error) {
 	defer func() {
 		if p := recover(); p != nil {

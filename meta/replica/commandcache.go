@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// commandCacheSlots is the size of the command cache. The replicas of a group are about one
-	// message apart, so even 5,000 commands per second need far fewer slots.
+	// commandCacheSlots is the number of commands in the cache. The replicas of a group lag each
+	// other by only about one message, so this is ample even at 5,000 commands per second.
 	commandCacheSlots = 512
-	// maxEffectsBytes is the maximum total size of a command's writes that is cached for other
-	// replicas.
+	// maxEffectsBytes limits the total size of a command's writes. Larger writes are not cached for
+	// other replicas.
 	maxEffectsBytes = 32 << 10
 )
 
@@ -42,7 +42,7 @@ type commandEffects struct {
 	result *metapb.Result
 }
 
-// kvWrite is one Set, or a Delete if value is nil. Stored values are never empty.
+// kvWrite records one call to Set, or to Delete if value is nil. Stored values are never empty.
 type kvWrite struct{ key, value []byte }
 
 func (d *commandCache) get(group uint32, e *pb.Entry) (*cachedCommand, error) {

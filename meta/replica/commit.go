@@ -96,8 +96,8 @@ func (l *loop) applyConfChange(r *replica, e *pb.Entry) *groupConfig {
 	r.config = old.withConfState(r.node.ApplyConfChange(cc), added)
 	l.host.updateLeadership(r, func(now *leadership) { now.config = r.config })
 	if r.trackPlaceholders(old, added) {
-		// write this first, so that every placeholder in the stored configuration is also in the
-		// stored list
+		// Store the list of lost members first, so that it includes every placeholder in the stored
+		// configuration.
 		l.saveForced(r, nil)
 	}
 	r.onMembershipChange(old)

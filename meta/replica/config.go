@@ -22,9 +22,9 @@ type DriveHandle struct {
 	OpenLog func(replay Replay) (Log, error)
 	// SaveSummary, if set, is called with a summary of the raft log after the log is closed.
 	//
-	// ResumeLog, if set, passes the saved summary to accept and opens the log without replaying it.
-	// This requires that the drive was closed cleanly and has not been used since. If ResumeLog
-	// returns nil, OpenLog is called instead.
+	// ResumeLog, if set, passes the saved summary to the accept callback and opens the log without
+	// replaying it. This requires that the drive was closed cleanly and has not been used since. If
+	// ResumeLog returns nil, OpenLog is called instead.
 	SaveSummary func(summary []byte)
 	ResumeLog   func(accept func(summary []byte) error) Log
 	// ResetLog moves a corrupt raft log aside, so that OpenLog creates an empty one. If it is nil,
@@ -66,11 +66,11 @@ type Config struct {
 	// Transport carries messages to the drives of other processes. It is nil if there are no other
 	// processes.
 	Transport Transport
-	// OnCorruption, if set, is called on a new goroutine when a replica finds corrupt data, or when
-	// an error stops all replicas on a drive.
+	// OnFailure, if set, is called on a new goroutine when a replica finds corrupt data, or when
+	// any error stops all replicas on a drive.
 	OnCorruption func(drive id.Drive, err error)
-	// OnEvents, if set, is called in order with the events that each transaction adds to the
-	// outboxes of a group with a local leader. It must not block.
+	// OnEvents, if set, is called after each transaction that adds events to the outboxes of a
+	// group whose leader is local. Calls are made in commit order. It must not block.
 	OnEvents func(group uint32, events []fsm.EventRecord)
 	// IsFull, if set, reports whether a remote drive has only its reserved space left.
 	IsFull func(drive id.Drive) bool
@@ -80,9 +80,10 @@ type Config struct {
 	// Logger receives log messages. By default they are discarded.
 	Logger *slog.Logger
 
-	// HeartbeatTicks is the heartbeat interval in ticks. The default of 5 makes idle groups very
-	// cheap, but leaves no slack. If all followers miss one heartbeat, the next is due just as the
-	// shortest election timeout expires, which can trigger an election.
+	// HeartbeatTicks is the heartbeat interval in ticks. The default of 5 keeps the cost of idle
+	// groups low, but leaves no safety margin. If all followers miss one heartbeat, the next
+	// heartbeat is due just as the shortest election timeout expires, which can trigger an
+	// election.
 	HeartbeatTicks int
 	// ElectionTicks is the election timeout in ticks. A follower campaigns after one to two times
 	// this period without a heartbeat. A leader steps down after this period without contact with a
@@ -100,8 +101,8 @@ type Config struct {
 	ChunkBytes int
 	// LogBytes is the total size of sealed log segments above which old segments are removed. The
 	// default is 64 MiB. The log can grow larger while a member catches up (see
-	// DriveHandle.CatchUpLogBytes). It can also grow to four times the size of the entries that
-	// groups without a quorum cannot commit.
+	// DriveHandle.CatchUpLogBytes). It can also grow to four times the size of the uncommitted
+	// entries, which accumulate in groups that have no quorum.
 	LogBytes int64
 }
 

@@ -33,7 +33,7 @@ const (
 	// RemovalCheckReply is the response to a RemovalCheckRequest.
 	RemovalCheckReply
 	// StateRequest requests a snapshot for a replica that has lost its state; see refill.go. The
-	// leader acknowledges it with a StateRequest of its own.
+	// leader acknowledges the request by sending a StateRequest back.
 	StateRequest
 )
 
@@ -41,8 +41,8 @@ const (
 	// reportTTLTicks is how long a replica's report remains valid on the leader. The replica
 	// repeats it every maintenanceTicks.
 	reportTTLTicks = 3 * maintenanceTicks
-	// declineTTLTicks is how long a LeadershipDecline remains valid. Release 0.2.0 repeats it only
-	// every 100 ticks.
+	// declineTTLTicks is how long a LeadershipDecline remains valid. It is long because release
+	// 0.2.0 repeats the message only every 100 ticks.
 	declineTTLTicks = 200
 )
 
@@ -74,8 +74,8 @@ func (l *loop) onControl(m *Message) {
 	}
 }
 
-// onLeadershipDecline records that a drive should not lead any group, and redirects pending
-// leadership transfers to that drive.
+// onLeadershipDecline records that a drive should not lead any group. Pending leadership transfers
+// to that drive are aborted, and another target is chosen.
 func (l *loop) onLeadershipDecline(drive id.Drive) {
 	repeated := l.declined[drive]+2*maintenanceTicks > l.tick+declineTTLTicks // a longer gap between two declines means a new crash
 	if l.declined[drive] = l.tick + declineTTLTicks; repeated {
@@ -104,7 +104,8 @@ func (l *loop) reportToLeader(r *replica) {
 		}
 	}
 	sendIf(l.inVoteDelay() || l.tick < l.declined[l.drive.ID], LeadershipDecline)
-	// repeated during the transfer, so that the leader does not consider r healthy too early
+	// Repeat the request during the snapshot transfer, so that the leader does not consider r
+	// healthy too early.
 	sendIf(r.stateless, StateRequest)
 	sendIf(r.hasInvalidState() || r.stateless && l.tick-r.refillWaitTick >= refillTimeoutTicks, ReplicaLost)
 	sendIf(l.slow[drive] && r.config.isVoter(r.id) && !l.isDraining(l.drive.ID) && !l.inVoteDelay(), LeadershipOffer)

@@ -46,8 +46,8 @@ func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
 	return nil
 }
 
-// beginDriveChange marks a drive as being added or removed until done is called. No lock is held
-// during that time, because the disk may hang.
+// beginDriveChange marks a drive as being added or removed, until the caller invokes the returned
+// function. No lock is held during that time, because the disk may hang.
 func (h *Host) beginDriveChange(drive id.Drive, removing bool) (done func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -98,7 +98,7 @@ func (h *Host) detachDrive(drive id.Drive) error {
 		<-l.stopped
 		h.forgetLeadersOn(l)
 		err = l.releaseDrive()
-		h.forgetLeadersOn(l) // a final message may have made the old leader known again
+		h.forgetLeadersOn(l) // a late message from the drive may have made a follower recognize the old leader again
 	}
 	h.mu.Lock()
 	h.driveErrors.Delete(drive)
@@ -130,7 +130,7 @@ func (l *loop) releaseDrive() error {
 	return nil
 }
 
-// notifyCorruption calls Config.OnCorruption, if set, on a new goroutine.
+// notifyFailure calls Config.OnFailure, if set, on a new goroutine.
 func (h *Host) notifyCorruption(drive id.Drive, err error) {
 	if h.cfg.OnCorruption != nil {
 		go h.cfg.OnCorruption(drive, err)

@@ -13,7 +13,8 @@ import (
 var (
 	// ErrNotLeader is returned if no local replica leads the group.
 	ErrNotLeader = kind.New(kind.NotLeader, "not the leader of the group")
-	// ErrOverloaded is returned if a request queue or Raft's uncommitted tail is full.
+	// ErrOverloaded is returned if a request queue is full or Raft has too many uncommitted
+	// entries.
 	ErrOverloaded = kind.New(kind.Unavailable, "too many pending requests for the group")
 	// ErrClosed is returned if the host is closing or the drive is offline.
 	ErrClosed = errors.New("replica: closed")

@@ -10,14 +10,15 @@ import (
 	"holdfast/meta/fsm"
 )
 
-// keyForced is the prefix of the KV record that lists the members a replica votes for after a
-// forced quorum recovery; see doc.go. Raft IDs are never reused, so stale entries are harmless.
+// keyForced is the key prefix of the KV record that lists the lost members on whose behalf a
+// replica votes after a forced quorum recovery; see doc.go. Raft IDs are never reused, so stale
+// entries are harmless.
 const keyForced = "rf"
 
 func forcedKey(group uint32) []byte { return binary.BigEndian.AppendUint32([]byte(keyForced), group) }
 
-// saveForced queues a write of r.lostMembers, ordered with the entries that r applies. If flushed
-// is not nil, it receives the result once the record is durable.
+// saveLostMembers queues a write of r.lostMembers, in order with the entries that r applies. If the
+// flushed channel is not nil, it receives the result once the record is durable.
 func (l *loop) saveForced(r *replica, flushed chan<- error) {
 	record := binary.LittleEndian.AppendUint64(nil, r.id)
 	for _, raftID := range slices.Sorted(maps.Keys(r.lostMembers)) {
@@ -45,7 +46,7 @@ func (a *applier) storeForced(j *applyJob) error {
 	return nil
 }
 
-// loadForced returns the members that a replica votes for, or nil if there are none.
+// loadLostMembers returns the members on whose behalf a replica votes, or nil if there are none.
 func loadForced(kv fsm.Reader, group uint32, st *kvState) (map[uint64]bool, error) {
 	record, err := kv.Get(forcedKey(group))
 	if err != nil || record == nil {

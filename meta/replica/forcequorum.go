@@ -24,9 +24,9 @@ import (
 // that the lost member was removed, and ignore it if it returns. Placeholders are later replaced
 // like any other unresponsive member.
 
-// forcedTermJump is the amount by which the survivor raises its term. It keeps the survivor ahead
-// of the lost members, which can elect their own leader if they return together and have not yet
-// learned of their removal.
+// forcedTermJump is the amount by which the surviving replica raises its term when a quorum is
+// forced. The jump keeps its term above those of the lost members. If they come back together
+// before they learn of their removal, they can hold elections among themselves.
 const forcedTermJump = 1 << 20
 
 // ForceQuorum makes the group's replica on a local drive vote on behalf of the members on the lost
@@ -95,12 +95,12 @@ func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) 
 	return nil
 }
 
-// votesFor reports whether r votes on behalf of raftID, which is then a lost member or its
-// placeholder.
+// votesOnBehalfOf reports whether r votes on behalf of raftID, that is, whether raftID is a lost
+// member or the placeholder for one.
 func (r *replica) votesFor(raftID uint64) bool { _, yes := r.lostMembers[raftID]; return yes }
 
-// replayAsLostMembers steps a copy of the replica's own vote or acknowledgment on behalf of each
-// lost member.
+// replayAsLostMembers passes Raft a copy of the replica's own vote or acknowledgment for each lost
+// member, as if that member had sent it.
 func (l *loop) replayAsLostMembers(r *replica, m *pb.Message) {
 	if m.GetFrom() != r.id { // skip responses from Raft's local storage threads
 		return
@@ -139,7 +139,7 @@ func (l *loop) proposePlaceholder(r *replica) {
 
 // trackPlaceholders updates r.lostMembers after a membership change, and reports whether the change
 // added a placeholder. A placeholder is a member that is added directly as a voter, on the drive of
-// a member that r already votes for.
+// a member on whose behalf r already votes.
 func (r *replica) trackPlaceholders(old *groupConfig, added map[uint64]id.Drive) (addedPlaceholder bool) {
 	for raftID, drive := range added {
 		if r.config.isVoter(raftID) && r.votesFor(old.voterOnDrive(drive)) {

@@ -26,16 +26,18 @@ import (
 type logGap struct {
 	floor    entryID            // the newest entry that may have been acknowledged
 	reported map[uint64]entryID // the last entries of other members, by raft ID
-	ledSince uint64             // the tick since which the group has a leader; 0 if it has none
+	ledSince uint64             // the tick at which the group was first seen with its leader; 0 if it has no leader
 	warned   bool               // whether the warning about an oversized log has been logged
 }
 
-// gapFillTicks is how long a leader has to fill a gap that prevents truncation of an oversized log.
+// gapFillTicks is how long a leader is given to fill a gap in a replica's log. After that, the
+// replica is marked as lost if the log is over its size limit.
 const gapFillTicks = 300
 
 var errGapUnfilled = errors.New("replica: no leader filled a gap in the raft log before the log reached its size limit")
 
-// olderThan compares the last entries of two logs by Raft's election rule.
+// olderThan reports whether a log that ends at e is less up to date than a log that ends at other,
+// by Raft's election rule.
 func (e entryID) olderThan(other entryID) bool {
 	return e.term < other.term || e.term == other.term && e.index < other.index
 }
@@ -45,7 +47,8 @@ func (s *storage) lastID() entryID {
 	return entryID{s.last(), term}
 }
 
-// skipAfterGap records that replay dropped the entries up to last.
+// recordSkippedEntries records that replay dropped the entries after a gap, up to and including the
+// given entry.
 func (g *recoveredReplica) skipAfterGap(last entryID) {
 	if g.gap == nil {
 		g.gap = &logGap{reported: map[uint64]entryID{}}
@@ -55,8 +58,8 @@ func (g *recoveredReplica) skipAfterGap(last entryID) {
 	}
 }
 
-// gapBlocks reports whether m must be dropped because it could elect a leader that lacks entries
-// from the gap. It records the last entry of a candidate.
+// dropBecauseOfGap reports whether m must be dropped because it could elect a leader that lacks
+// entries from the gap. If m requests a vote, it also records the candidate's last entry.
 func (r *replica) gapBlocks(m *pb.Message) bool {
 	if r.gap == nil {
 		return false
@@ -74,8 +77,9 @@ func (r *replica) gapBlocks(m *pb.Message) bool {
 	return false
 }
 
-// updateGap lowers the floor if all voters have reported their last entries. It lifts the voting
-// restriction once the log has reached the floor or an operator has forced a quorum.
+// updateGap lowers r.gap.floor if all voters have reported their last entries. It clears r.gap,
+// which lifts the voting restriction, once the log has reached that floor or an operator has forced
+// a quorum.
 func (r *replica) updateGap() {
 	if r.gap == nil {
 		return
@@ -88,7 +92,8 @@ func (r *replica) updateGap() {
 	}
 }
 
-// newestReported returns the newest last entry of all other voters, if all have reported theirs.
+// newestReported returns the newest of the last log entries that the other voters have reported. ok
+// is false until all of them have reported.
 func (r *replica) newestReported() (newest entryID, ok bool) {
 	if !r.config.isVoter(r.id) || r.raftApplied < r.hard.commit { // the configuration may be outdated
 		return newest, false
@@ -112,10 +117,12 @@ func (r *replica) newestReported() (newest entryID, ok bool) {
 	return newest, true
 }
 
-// gapPreventsTruncation reports whether the log must be kept so that the next replay detects a gap
-// again. If the log is over its size limit and a leader fails to fill the gap in time, the replica
-// is marked as lost. A replica without a leader may be the last usable one, so it is kept and the
-// log continues to grow.
+// checkLogGaps handles replicas whose logs have a gap, and reports whether it found any. If so, the
+// log must not be truncated, so that the next replay detects the gap again.
+//
+// If the log is over its size limit and a leader fails to fill a gap in time, checkLogGaps stops
+// the replica and marks it as lost. A replica without a leader may be the last usable one, so it is
+// kept and the log continues to grow.
 func (l *loop) gapPreventsTruncation() (pins bool) {
 	for _, r := range l.replicas {
 		if r.updateGap(); r.gap == nil {

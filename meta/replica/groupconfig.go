@@ -81,8 +81,8 @@ func (c *groupConfig) memberDrives(raftIDs []uint64) (all []id.Drive) {
 	return all
 }
 
-// withConfState returns a new configuration for the Raft state conf. added holds the drives of the
-// new members.
+// withConfState returns a new configuration for the given Raft state. The added map holds the drive
+// of each new member.
 func (c *groupConfig) withConfState(conf *pb.ConfState, added map[uint64]id.Drive) *groupConfig {
 	n := &groupConfig{next: c.next, members: make(map[uint64]id.Drive, len(c.members)+1), conf: conf}
 	for _, raftID := range slices.Concat(conf.Voters, conf.Learners, conf.VotersOutgoing, conf.LearnersNext) {

@@ -21,7 +21,7 @@ type groupView struct {
 }
 
 // maxPromotionLag is the maximum number of entries by which a learner may lag when it is promoted.
-// It receives them as a voter.
+// It receives the remaining entries after it has become a voter.
 const maxPromotionLag = 256
 
 // member returns the status of raftID, or the zero value if it is not a member.
@@ -89,8 +89,8 @@ func (l *loop) memberStatus(r *replica, raftID uint64, p *tracker.Progress) Memb
 	case l.host.driveError(drive) != nil, other == nil && l.cfg.Transport == nil:
 		m.Active = false
 	case other != nil && m.Voter: // a local member can be inspected directly
-		// order matters: a loop sets exited before it stops its replicas, which must not be
-		// reported as lost
+		// Read exited last. A loop sets it before stopping its replicas, and a replica that was
+		// stopped this way must not be reported as lost.
 		local, exited := other.runningReplica(r.group), other.exited.Load()
 		m.Active, m.Lost = m.Active && !exited, !exited && (local == nil || local.id != raftID || local.hasInvalidState())
 		m.Restoring = !exited && !m.Lost && local.applied.Load() == 0

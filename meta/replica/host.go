@@ -197,8 +197,8 @@ func (h *Host) clearLeader(l *loop, r *replica) {
 	}
 }
 
-// updateLeadership applies change to the published leadership of r's group, if r is still the
-// leader.
+// updateLeadership calls update on a copy of the leadership of r's group and publishes the result.
+// It does nothing if r is no longer the leader.
 func (h *Host) updateLeadership(r *replica, change func(now *leadership)) {
 	g := &h.groups[r.group]
 	if old := g.leader.Load(); old != nil && old.r == r {
@@ -223,8 +223,8 @@ func (h *Host) onLoopExit(exited *loop, err error) {
 // Groups returns the number of object groups.
 func (h *Host) Groups() uint32 { return h.cfg.Groups }
 
-// IsFull reports whether so many of a group's drives are full that commands that add data should be
-// rejected. The remaining space is reserved for commands that delete data.
+// IsFull reports whether a group should reject commands that add data, because too many of its
+// drives are full. The remaining space is reserved for commands that delete data.
 func (h *Host) IsFull(group uint32) bool {
 	return int(group) < len(h.groups) && h.groups[group].full.Load()
 }

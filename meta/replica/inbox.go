@@ -8,7 +8,7 @@ import (
 
 // inbox queues work for a drive's loop. Adding work never blocks. When the inbox is full, messages
 // from other replicas are dropped and client requests are rejected. Completions from the log and
-// the applier are limited by the work that the loop has submitted.
+// the applier are always accepted, because there is only one for each job that the loop submitted.
 type inbox struct {
 	mu      sync.Mutex
 	pending workSet
@@ -67,8 +67,8 @@ func trySend[T any](c chan<- T, v T) bool {
 	}
 }
 
-// addWork calls add with the lock held and wakes the loop. It returns false if the inbox is closed
-// or add rejects the work.
+// addWork calls the add function with the lock held, and wakes the loop. It returns false if the
+// inbox is closed or the function returns false.
 func (in *inbox) addWork(add func(*workSet) bool) bool {
 	in.mu.Lock()
 	ok := !in.closed && add(&in.pending)
@@ -114,8 +114,8 @@ func (in *inbox) addCall(f func(*loop)) bool {
 	return in.addWork(func(w *workSet) bool { w.calls = append(w.calls, f); return true })
 }
 
-// addTick queues a tick, up to a maximum of two. If a stalled loop processed all missed ticks, it
-// would start elections even though heartbeats are waiting in its inbox.
+// addTick queues a tick, unless two are already queued. If a stalled loop processed all missed
+// ticks, it would start elections even though heartbeats are waiting in its inbox.
 func (in *inbox) addTick() {
 	in.addWork(func(w *workSet) bool { w.ticks = min(w.ticks+1, 2); return true })
 }

@@ -7,8 +7,8 @@ import (
 )
 
 // IsolatedReplica identifies a local replica that has had no contact with a leader for some time.
-// It may have been removed from its group while it was offline. It cannot rely on the members it
-// knows to tell, because they may have been removed too, or may not be the leader.
+// It may have been removed from its group while it was offline. It cannot find out from the members
+// in its own configuration, because they may have been removed too, or may not include the leader.
 type IsolatedReplica struct {
 	Group  uint32
 	RaftID uint64
@@ -53,8 +53,8 @@ func (l *loop) checkIsolatedReplicas() {
 	}
 }
 
-// notifyIfRemoved queues a removal notification if ir is no longer a member. It runs on the loop of
-// the leader r.
+// notifyIfRemoved queues a removal notification if the isolated replica is no longer a member. It
+// runs on the loop of the leader r.
 func (ir IsolatedReplica) notifyIfRemoved(_ *loop, r *replica) {
 	if r.config.wasRemoved(ir.RaftID) {
 		r.queueRemovalNotice(ir.RaftID, ir.Drive)

@@ -8,10 +8,10 @@ import (
 	"holdfast/internal/id"
 )
 
-// Slow node detection. Raft only reacts to missing responses, so a slow node keeps its leaderships
-// and delays every read. The node cannot determine on its own whether another leader would be
-// faster. Other nodes can, because they measure its latency in the groups that they lead. They then
-// offer to take over its groups.
+// Slow node detection. Raft only reacts to missing responses, so a slow node remains the leader of
+// its groups and delays every read. The node cannot determine on its own whether another leader
+// would be faster. Other nodes can, because they measure its latency in the groups that they lead.
+// They then offer to take over its groups.
 
 // latencyWindow holds the most recent latency samples for a drive.
 type latencyWindow struct {
@@ -44,7 +44,7 @@ func (g latencyWindow) withSample(latency time.Duration, tick uint64) latencyWin
 // minimum returns the lowest sample, or 0 if the window is not yet full.
 func (g latencyWindow) minimum() time.Duration { return slices.Min(g.last[:]) }
 
-// probeHistory holds the send times of a sample of a leader's recent ReadIndex heartbeats. Raft
+// probeHistory holds the send times of some of a leader's recent ReadIndex heartbeats. Raft
 // includes a sequence number in each such heartbeat and in its responses.
 type probeHistory struct {
 	ring [16]latencyProbe
@@ -82,7 +82,8 @@ func (l *loop) recordLatency(r *replica, from id.Drive, number uint64) {
 	}
 }
 
-// findSlowDrives updates the set of drives that respond much more slowly than the others.
+// refreshDriveHealth discards expired leadership declines and latency samples. It then recomputes
+// the set of drives that respond much more slowly than the others.
 func (l *loop) findSlowDrives() {
 	clear(l.slow)
 	maps.DeleteFunc(l.declined, func(_ id.Drive, until uint64) bool { return until <= l.tick })
@@ -106,8 +107,8 @@ func (l *loop) findSlowDrives() {
 }
 
 // onLeadershipOffer transfers the leadership of all groups whose quorum responds slowly. It ignores
-// the offer if only the link to the sender is slow, because the two nodes would then pass
-// leadership back and forth.
+// the offer if only the link to the sender is slow. Otherwise the two nodes would pass leadership
+// back and forth.
 func (l *loop) onLeadershipOffer(r *replica) {
 	if !r.isLeader() || !l.hasSlowQuorum(r) {
 		return

@@ -20,8 +20,9 @@ import (
 // evenly over the drives. While an eager follower is behind, the leader sends entries to all
 // followers immediately.
 
-// eagerQuorumTimeout is how long the eager followers have to acknowledge an entry. It is longer
-// than a normal write and short compared with a disk stall.
+// eagerQuorumTimeout is how long the leader waits for the eager followers to acknowledge an entry
+// before it sends the entry to all followers. It is longer than a normal write and short compared
+// with a disk stall.
 const eagerQuorumTimeout = 50 * time.Millisecond
 
 // followerPlan specifies how a leader replicates to each follower until the next tick.
@@ -119,8 +120,8 @@ func (l *loop) startDelayTimer(after time.Duration) {
 	}
 }
 
-// sendOverdueAppends sends the delayed entries of groups that did not reach a quorum within
-// eagerQuorumTimeout. It disables delays for those groups until the next tick.
+// sendOverdueAppends sends the delayed entries that were not committed within eagerQuorumTimeout.
+// It disables delays for their groups until the next tick.
 func (l *loop) sendOverdueAppends() {
 	l.delayed.timerSet = false
 	now, next := time.Now(), time.Duration(0)
@@ -160,9 +161,9 @@ func (l *loop) sendDelayedAppends(match func(*replica) bool) {
 func everyReplica(*replica) bool { return true }
 
 // holdCommitUpdate delays an append message that has no entries and only updates the commit index.
-// The next append usually supersedes it, which halves the number of messages per write. A message
-// to a follower that is being probed is held only until the next tick. Heartbeat responses share
-// the same queue and are sent with the next outgoing heartbeats.
+// The next append usually supersedes the message, so delaying it halves the number of messages per
+// write. A message to a follower that is being probed is held only until the next tick. Heartbeat
+// responses share the same queue and are sent with the next outgoing heartbeats.
 func (r *replica) holdCommitUpdate(m *pb.Message) {
 	r.discardHeld(m.GetTo())
 	r.held = append(r.held, m)

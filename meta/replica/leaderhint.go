@@ -6,7 +6,7 @@ import (
 	"holdfast/internal/id"
 )
 
-// leaderHint identifies the leader that a replica follows, and the term.
+// leaderHint holds the drive and the term of the leader that a replica follows.
 type leaderHint struct {
 	term  uint64
 	drive id.Drive
@@ -29,7 +29,8 @@ func (h *Host) LeaderHint(group uint32) (drive id.Drive, ok bool) {
 	return newest.drive, !newest.drive.IsZero()
 }
 
-// setLeaderHint records the drive of the leader that r follows. The zero drive means no leader.
+// setLeaderHint records the drive of the leader that r follows. A zero drive ID means that there is
+// no leader.
 func (h *Host) setLeaderHint(r *replica, drive id.Drive) {
 	if before := r.hint.Swap(&leaderHint{r.hard.term, drive}); before == nil || before.drive != drive {
 		h.notifyLeaderChange()
@@ -59,10 +60,10 @@ func (r *replica) memberDrive(raftID uint64) (id.Drive, bool) {
 	return drive, ok
 }
 
-// SuspectDrives reports that drives have probably failed, which gossip can detect sooner than Raft.
-// Followers of a leader on one of these drives campaign early, in rank order, unless they receive a
-// message from that leader first. A false report costs at most one election, because PreVote and
-// CheckQuorum still apply.
+// SuspectDrives notifies the host that the given drives have probably failed. Gossip can detect
+// this sooner than Raft. Followers of a leader on one of these drives campaign early, in rank
+// order, unless they receive a message from that leader first. A false report costs at most one
+// election, because PreVote and CheckQuorum still apply.
 func (h *Host) SuspectDrives(drives []id.Drive) {
 	suspected := make(map[id.Drive]bool, len(drives))
 	for _, d := range drives {
@@ -93,8 +94,8 @@ func (h *Host) forEachReplica(f func(*loop, *replica)) {
 	}
 }
 
-// forgetOfflineLeader clears the leader of r and schedules a campaign if the leader's drive is
-// offline.
+// forgetOfflineLeader checks whether the leader of r is on an offline drive. If so, it clears the
+// leader and schedules a campaign.
 func (l *loop) forgetOfflineLeader(r *replica, offline map[id.Drive]bool) {
 	drive, ok := r.memberDrive(r.lead)
 	if !ok || !offline[drive] || r.isLeader() || r.node.ForgetLeader() != nil {
@@ -104,8 +105,8 @@ func (l *loop) forgetOfflineLeader(r *replica, offline map[id.Drive]bool) {
 	l.markDirty(r)
 }
 
-// checkSuspectedLeader forgets a leader on a suspected drive once it has missed a heartbeat. Until
-// then, the leader may still be alive.
+// checkSuspectedLeader makes r forget a leader on a suspected drive once a heartbeat from that
+// leader is overdue. Until then, the leader may still be alive.
 func (l *loop) checkSuspectedLeader(r *replica) {
 	if r.suspects != nil && l.tick-r.leaderContactTick > uint64(l.cfg.HeartbeatTicks) {
 		l.forgetOfflineLeader(r, r.suspects)

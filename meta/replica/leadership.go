@@ -22,13 +22,14 @@ const (
 	// This leaves time to finish the operation that caused the change, such as moving the previous
 	// leader's replica.
 	minTenureTicks = 600
-	// crashGraceTicks is how long a member is excluded from transfers after its first
-	// LeadershipDecline. It exceeds the vote delay after a crash, during which a transfer would
-	// block proposals. A member that declines for longer has a slow disk, and does accept a
-	// transfer.
+	// crashGraceTicks is how long a member is not chosen as the target of a leadership transfer
+	// after its first LeadershipDecline. It exceeds the vote delay after a crash, during which a
+	// transfer would block proposals. A member that keeps declining for longer has a slow disk
+	// instead, and does accept a transfer.
 	crashGraceTicks = 25
-	// stallTicks is how long a leader may go without applying committed entries. It is longer than
-	// two syncs on a slow disk and shorter than the request timeout.
+	// stallTicks is how long a leader may go without applying committed entries before it is
+	// considered stalled. It is longer than two syncs on a slow disk and shorter than the request
+	// timeout.
 	stallTicks = 50
 )
 
@@ -55,7 +56,8 @@ func (l *loop) maybeTransferLeadership(r *replica, forceReason string) {
 }
 
 // stepDownReason returns the reason why the leader r should step down, or "" if there is none. If
-// required is true, any eligible member may take over. Otherwise the target must have no penalty.
+// required is true, any eligible member may take over. Otherwise only a member whose leaderPenalty
+// is zero may.
 func (l *loop) stepDownReason(r *replica) (reason string, required bool) {
 	switch stuck := l.isApplyStalled(r); {
 	case stuck:
@@ -115,8 +117,9 @@ func (l *loop) eligibleLeaders(r *replica) map[uint64]uint64 {
 }
 
 // leaderPenalty returns a score for how unsuitable a member is as leader, or 0 if it is suitable. A
-// member that has declined may ignore a transfer. Declines are repeated every second and outlast
-// their cause, so the most recent one gets the highest penalty.
+// member that has declined leadership may ignore a transfer. A decline is repeated every second and
+// stays valid after its cause has ended, so the member that declined most recently gets the highest
+// penalty.
 func (l *loop) leaderPenalty(r *replica, raftID uint64) uint64 {
 	switch drive := r.config.members[raftID]; {
 	case l.declined[drive] > l.tick:
@@ -127,9 +130,10 @@ func (l *loop) leaderPenalty(r *replica, raftID uint64) uint64 {
 	return 0
 }
 
-// preferredLeader returns the voter with the lowest raft ID and no penalty, which rebalances
-// leaders after a drive returns. It returns raft.None if that voter is r itself or has not fully
-// caught up, so that a transfer takes only one message.
+// preferredLeader returns the voter that has the lowest raft ID among those without a penalty.
+// Transferring leadership to it rebalances the leaders after a drive comes back online. The result
+// is raft.None if that voter is r itself or has not fully caught up. Waiting for it to catch up
+// keeps the transfer to one message.
 func (l *loop) preferredLeader(r *replica) uint64 {
 	r.preferred = raft.None
 	// after a forced quorum, no other member can win an election
@@ -157,10 +161,10 @@ func (h *Host) requestStepDown(group uint32) {
 	h.postToLeader(group, func(l *loop, r *replica) { l.maybeTransferLeadership(r, "step-down was requested") })
 }
 
-// Resign transfers the leadership of all local leaders to other processes, so that closing the host
-// does not make their groups wait for an election timeout. It returns when no local leader has an
-// eligible target left, or when ctx is done. Any remaining groups recover as they would after a
-// crash.
+// Resign transfers the leadership of all locally led groups to other processes, so that those
+// groups need not wait for an election timeout when the host closes. It returns when no local
+// leader has an eligible target left, or when ctx is done. Any remaining groups recover as they
+// would after a crash.
 func (h *Host) Resign(ctx context.Context) {
 	h.resignLoops(ctx, slices.Collect(maps.Values(h.allLoops()))...)
 }
@@ -198,14 +202,15 @@ func (l *loop) resignGroups() (n int) {
 // applyProgress holds an applied index and the tick at which a replica reached it.
 type applyProgress struct{ applied, since uint64 }
 
-// isApplyStalled reports whether a leader has stopped applying the entries that its group commits.
-// Heartbeats need no disk I/O, so a leader with a hung disk stays in office while its clients time
-// out.
+// probeApplyStall reports whether a leader has stopped applying the entries that its group commits.
+// Heartbeats need no disk I/O, so a leader with a hung disk remains the leader while its clients
+// time out. If the group is idle and the drive's log is stalled, probeApplyStall proposes an empty
+// entry, so that a later call can detect the stall.
 //
-// A leader is not stalled if all disks are equally slow, or if the group has no quorum without it,
-// because the commit index does not run ahead in either case. If the log is already known to be
-// stalled, the per-group timeout is skipped. Otherwise a client of many groups would wait for each
-// in turn.
+// A leader does not count as stalled if all disks are equally slow, or if the group has no quorum
+// without it. In both cases the commit index does not run ahead of the applied index. If the log is
+// already known to be stalled, the per-group timeout is skipped. Otherwise a client that uses many
+// groups would wait for each timeout in turn.
 func (l *loop) isApplyStalled(r *replica) bool {
 	applied := r.applied.Load()
 	if applied >= r.hard.commit || applied != r.applyProgress.applied {

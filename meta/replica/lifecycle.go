@@ -113,8 +113,8 @@ func (a *applier) deleteState(r *replica) error {
 }
 
 // createLearner creates an empty replica if m is from a leader to a new learner, and otherwise
-// returns nil. old is the group's existing replica on this drive, if any, which has a lower raft
-// ID.
+// returns nil. If the group already has a replica with a lower raft ID on this drive, the caller
+// passes it as old.
 func (l *loop) createLearner(m *Message, old *replica) *replica {
 	to := m.Raft.GetTo()
 	// The commit index in a heartbeat shows how much the learner has acknowledged. Create an empty
@@ -123,7 +123,7 @@ func (l *loop) createLearner(m *Message, old *replica) *replica {
 	if m.Raft.GetType() != pb.MsgHeartbeat || m.Raft.GetCommit() != 0 {
 		return nil
 	}
-	// a leader may hold the last copy
+	// Never replace a leader, because it may hold the last copy of the state.
 	if !m.Learner || to <= l.tombstones[m.Group].raftID || m.Group > l.cfg.Groups || old != nil && old.isLeader() {
 		return nil
 	}

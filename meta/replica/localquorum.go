@@ -10,9 +10,9 @@ func (r *replica) publishHardState() {
 	r.committed.Store(r.hard.commit)
 }
 
-// confirmLocally reports whether local members alone confirm the leadership, and the leader has
-// applied all entries it knows to be committed. A newer leader would need votes from a quorum, so
-// at least one of these members would have a higher term.
+// confirmLocally reports whether a quorum of local members confirms the leadership, and the leader
+// has applied all entries that it knows to be committed. If a newer leader existed, it would have
+// needed votes from a quorum, so at least one of these members would have a higher term.
 //
 // It returns false in a joint configuration. A concurrent membership change is safe, because the
 // quorums of consecutive configurations overlap.

@@ -7,7 +7,7 @@ type Log interface {
 	// Append writes a record and calls done when it is durable. Callbacks run in append order on
 	// the writer's goroutine. The payload must not be modified until done is called.
 	Append(kind uint8, payload [][]byte, done func(log.Pos, error))
-	// Read returns the record at p after verifying its checksum. The payload may reuse the memory
+	// Read returns the record at pos after verifying its checksum. The payload may reuse the memory
 	// of dst.
 	Read(p log.Pos, dst []byte) (kind uint8, payload []byte, err error)
 	Segments() []log.SegmentInfo

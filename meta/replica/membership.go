@@ -12,8 +12,8 @@ import (
 
 const (
 	// jointTimeoutTicks is how long a leader waits for Raft to leave a joint configuration
-	// automatically. Raft only proposes that when it applies an entry. If the proposal is dropped
-	// during a leadership transfer and the group is idle, Raft never retries.
+	// automatically. Raft proposes leaving only when it applies an entry. If that proposal is
+	// dropped during a leadership transfer and the group is idle, Raft never retries.
 	jointTimeoutTicks = 10
 	// learnerTimeoutTicks is how long a learner is kept while no move is running. It is longer than
 	// the time it takes to retry an interrupted MoveReplica.
@@ -22,7 +22,9 @@ const (
 
 // membershipState is a leader's record of membership changes in progress.
 type membershipState struct {
-	joint, learner uint64 // ticks since which the group has been joint or had a learner; 0 if not
+	// ticks at which the group was first seen in a joint configuration and with a learner,
+	// respectively; 0 if it is not in that state
+	joint, learner uint64
 	// unannounced is set while a quorum of voters may not know that the current configuration is
 	// committed.
 	unannounced bool

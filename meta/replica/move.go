@@ -23,10 +23,10 @@ var (
 // run. It allows for several snapshot attempts.
 const moveStallTimeout = 5 * transferStallTimeout
 
-// MoveReplica moves a group's replica from one drive to another. If the replica is lost, from and
-// to may be the same drive. The new replica joins as a learner with a new raft ID, catches up, and
-// replaces the old one in a single joint configuration change. MoveReplica returns when the old
-// replica has been removed.
+// MoveReplica moves a group's replica from one drive to another. If the replica is lost, the source
+// and the target may be the same drive. The new replica joins as a learner with a new raft ID,
+// catches up, and replaces the old one in a single joint configuration change. MoveReplica returns
+// when the old replica has been removed.
 //
 // It must be called on the leader's host, and returns an error of kind NotLeader if leadership
 // moves to another host. If it is interrupted by ctx, a crash or a leader change, call it again on
@@ -64,8 +64,9 @@ func (h *Host) MoveReplica(ctx context.Context, group uint32, from, to id.Drive)
 	return h.stepUntilDone(ctx, group, func(v *groupView) (bool, error) { return v.announced, nil })
 }
 
-// stepUntilDone calls step once per tick with the leader's view of the group, until step reports
-// completion or fails with an error that cannot be retried on this host.
+// stepUntilDone calls the step function once per tick with the leader's view of the group. It
+// returns when the function reports completion or fails with an error that cannot be retried on
+// this host.
 func (h *Host) stepUntilDone(ctx context.Context, group uint32, step func(*groupView) (done bool, err error)) error {
 	for poll := time.Tick(tickInterval); ; {
 		done := false
@@ -90,8 +91,9 @@ func (h *Host) stepUntilDone(ctx context.Context, group uint32, step func(*group
 }
 
 // recheckLearners requires existing learners to acknowledge a new entry before they are promoted.
-// The leader's recorded progress is not enough, because their drives may have been lost since. New
-// learners, and the learners of a new leader, have to do this anyway.
+// The progress that the leader has recorded is not enough, because their drives may have been lost
+// in the meantime. A new learner, or any learner after a leader change, must acknowledge a new
+// entry in any case.
 func (h *Host) recheckLearners(group uint32) {
 	h.postToLeader(group, func(_ *loop, r *replica) {
 		if len(r.config.conf.Learners) > 0 {
@@ -157,7 +159,7 @@ func singleChange(t pb.ConfChangeType, raftID uint64) []*pb.ConfChangeSingle {
 	return []*pb.ConfChangeSingle{{Type: t.Enum(), NodeId: new(raftID)}}
 }
 
-// newConfProposal returns a proposal for a membership change. added is the result of
+// newConfProposal returns a proposal for a membership change. addedMember is the result of
 // encodeAddedMember, or nil.
 func newConfProposal(group uint32, changes []*pb.ConfChangeSingle, added []byte) *proposal {
 	p := newProposal(group, nil)

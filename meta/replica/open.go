@@ -77,7 +77,7 @@ func (o *openedDrive) restoreReplicas() {
 		// flushed.
 		st.rangeID = l.newRangeID()
 		if err := l.storeState(group, *st); err != nil {
-			// stops the loop before it does any work
+			// Report a drive error, which stops the loop before it does any work.
 			l.apply.reportResult(applyResult{driveErr: fmt.Errorf("replica: drive %s: store replica state: %w", l.drive.ID, err)})
 			return
 		}
@@ -118,8 +118,8 @@ func (l *loop) markReplicaLost(group uint32, raftID uint64, err error) {
 	l.writeTombstone(group, raftID, true)
 }
 
-// replaceLog replaces a corrupt log with an empty one. All replicas on the drive become lost,
-// because their votes can no longer be determined.
+// replaceLog replaces a corrupt log with an empty one. All replicas on the drive are marked as
+// lost, because their earlier votes are no longer known.
 func (l *loop) replaceLog(rec *recovery, cause error) (Log, error) {
 	d := l.drive
 	if d.ResetLog == nil || !errors.Is(cause, log.ErrCorrupt) {

@@ -9,11 +9,11 @@ import (
 // This file tracks the other members of a group, local or remote, based on the messages they send.
 
 // peerContact holds the tick of a member's last message to the leader, and the index that the
-// member must reach to catch up after its last absence.
+// member must reach to count as caught up after it was last inactive.
 type peerContact struct{ tick, catchUpIndex uint64 }
 
-// recordContact records a message from a raft ID on a drive. It returns false if the sender has
-// been removed from the group or declared lost.
+// recordContact records that r has received a message from the given member and drive. It returns
+// false if the sender has been removed from the group or declared lost.
 func (l *loop) recordContact(r *replica, from uint64, drive id.Drive) bool {
 	if from == r.lead {
 		r.leaderContactTick, r.suspects = l.tick, nil
@@ -66,9 +66,9 @@ func (r *replica) onReplicaLost(m *Message) {
 	}
 }
 
-// replyReplicaLost notifies a leader that the recipient of m is permanently unavailable. This is
-// the case if the replica has a tombstone or is halted, or if it does not exist although the leader
-// considers it a voter or has received acknowledgments from it.
+// replyReplicaLost notifies a leader that the recipient of m is permanently unavailable. It does so
+// if the recipient has a tombstone or is halted. It also does so if the recipient does not exist,
+// although the leader considers it a voter or has received acknowledgments from it.
 func (l *loop) replyReplicaLost(m *Message) {
 	switch m.Raft.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:

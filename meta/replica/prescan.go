@@ -10,16 +10,17 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Prescanning of deleted keys. The first listing that passes many deleted objects is slow. After
-// that, the KV has cached the span as empty. To keep this cost away from clients, the leader of a
-// group periodically runs such a listing itself while objects are being deleted.
+// Prescanning of deleted keys. The first listing that has to skip many deleted objects is slow.
+// After that, the KV has cached the span as empty. To keep this cost away from clients, the leader
+// of a group periodically runs such a listing itself while objects are being deleted.
 
 const (
-	// prescanSampleRate is the number of deletions in a group per prescan. A prescan costs a few
-	// short listings.
+	// prescanSampleRate is the number of deletions in a group that trigger one prescan. A prescan
+	// costs a few short listings.
 	prescanSampleRate = 16
-	// prescanIdleFactor is the ratio of idle time to scan time. It limits the cost when clients
-	// delete in many places concurrently, which makes each scan long.
+	// prescanIdleFactor is the ratio of the pause after a scan to the duration of that scan. It
+	// limits the cost of the long scans that occur when clients delete keys in many parts of a
+	// bucket concurrently.
 	prescanIdleFactor = 9
 	// maxQueuedPrescans is the maximum number of queued deletions. Further ones can be dropped,
 	// because later scans cover them.
@@ -51,7 +52,7 @@ type deletionRuns struct {
 	scans  int      // number of scans since the last rescanAllRuns
 }
 
-// sampleDeletion selects every prescanSampleRate-th deletion for a prescan, together with the
+// sampleDeletion selects one in every prescanSampleRate deletions for a prescan, together with the
 // lowest key deleted so far. It runs on the applier before the transaction commits.
 func (a *applier) sampleDeletion(r *replica, cmd *metapb.Command) {
 	if cmd.GetDeleteVersion() == nil {
@@ -144,8 +145,8 @@ func (h *Host) rescanAllRuns() {
 	}
 }
 
-// scanRun scans from the start of run n to the next existing object, and merges the runs in
-// between. ok is false if the read failed.
+// scanRun scans from the start of the run at runIndex to the next existing object, and merges the
+// runs in between. ok is false if the read failed.
 func (h *Host) scanRun(d deletion, t *deletionRuns, n int) (next string, ok bool) {
 	if next, ok = h.nextObjectAfter(d, t.starts[n]); !ok {
 		return "", false

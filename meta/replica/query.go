@@ -51,9 +51,8 @@ func (h *Host) ProposeInTerm(ctx context.Context, group uint32, term uint64, dat
 	}
 }
 
-// confirmLeadership verifies that a local replica still leads the group, and returns its
-// leadership. It waits until the replica has applied every entry that was committed before the
-// call.
+// confirmLeadership verifies that a local replica still leads the group, and returns that leader.
+// It waits until the replica has applied every entry that was committed before the call.
 func (h *Host) confirmLeadership(ctx context.Context, group uint32) (*leadership, error) {
 	lead := h.localLeader(group)
 	if lead == nil {
@@ -106,8 +105,10 @@ const readFailureWindow = 10 * time.Second
 // reads that fail during that time return ErrReadLost and are retried.
 const readFailureGrace = time.Second
 
-// handleReadFailure starts a leadership transfer when the leader cannot read its own state, because
-// other replicas have a copy. It usually returns ErrReadLost, so that the caller retries.
+// handleReadFailure handles a leader's failure to read its own state, and returns the error for the
+// caller. It starts a leadership transfer, because other replicas have a copy of the state, and
+// returns ErrReadLost so that the caller retries. If reads still fail after readFailureGrace, it
+// returns an error of kind Unavailable until readFailureWindow has passed.
 func (h *Host) handleReadFailure(lead *leadership, err error) error {
 	r := lead.r
 	now := time.Now()
@@ -184,8 +185,8 @@ func (h *Host) ResolveOutcome(ctx context.Context, u *UnknownError) (result *met
 	case found:
 		return nil, true, nil // a different entry was committed at this index
 	case lead.r.applied.Load() < u.Index:
-		// The leader has committed an entry of its own, later term at a lower index, and no entry
-		// of an earlier term can follow that one.
+		// The leader has committed an entry from a later term at a lower index. An entry from an
+		// earlier term cannot follow it, so the proposal can never be committed.
 		return nil, true, nil
 	}
 	return nil, false, nil

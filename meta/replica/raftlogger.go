@@ -6,8 +6,8 @@ import (
 	"log/slog"
 )
 
-// raftLogger adapts slog to Raft's logger interface. Raft logs every election and vote at info
-// level, so its levels are lowered.
+// raftLogger adapts slog to Raft's logger interface. It lowers the level of each message, because
+// Raft logs every election and vote at info level.
 type raftLogger struct {
 	log   *slog.Logger
 	group uint32

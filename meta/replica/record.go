@@ -30,9 +30,9 @@ const (
 	// inlineDataThreshold is the size in bytes below which entry data is copied into the header
 	// buffer. This keeps the number of parts low for a record with many small entries.
 	inlineDataThreshold = 512
-	// maxRecordBytes is the size at which a new record is started. A record can exceed it by one
-	// entry and still stays below the log's limit of 8 MiB. It also limits the cost of reading one
-	// old entry.
+	// maxRecordBytes is the size at which a new record is started. A record can exceed this size by
+	// one entry and still stay below the log's limit of 8 MiB. Keeping records small also limits
+	// the cost of reading one old entry.
 	maxRecordBytes = 2 << 20
 	// MaxCommand is the maximum size of a command in bytes. It ensures that any entry fits in a
 	// record.
@@ -93,7 +93,8 @@ func (w *recordWriter) flushHeaders() {
 	}
 }
 
-// beginSection writes a section, except for its entries. The caller must then write n entries.
+// beginSection writes a section, except for its entries. The caller must then call writeEntry
+// numEntries times.
 func (w *recordWriter) beginSection(s *section, n int) {
 	flags := s.flags &^ hasEntries
 	if n > 0 {

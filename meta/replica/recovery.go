@@ -25,8 +25,9 @@ type recoveredReplica struct {
 	logBehindSnapshot bool
 	// stateless is set if the log is intact but the state in the KV is lost. See refill.go.
 	stateless bool
-	// gap is set while entries are missing (see gap.go). The commit index of later records may
-	// cover entries that the missing record replaced, so appendCommit is used instead.
+	// gap is set while entries are missing (see gap.go). The missing record may have replaced
+	// earlier entries, so the commit index in later records cannot be trusted, and appendCommit is
+	// used instead.
 	gap          *logGap
 	appendCommit uint64 // the commit index when entries were last appended
 }
@@ -139,8 +140,8 @@ const initialTerm = 1
 var errReplicaLost = errors.New("replica: log or state lost")
 
 // reconcile combines the recovered log with the state in the KV, and returns the state from which
-// the replica resumes. If the replica's state was never flushed to the KV, that is the base of its
-// log.
+// the replica resumes. If the replica's state was never flushed to the KV, it resumes from the base
+// of its log.
 func (g *recoveredReplica) reconcile(kv *kvState) (*kvState, error) {
 	st := kv
 	if st == nil || st.raftID != g.raftID {
@@ -184,7 +185,7 @@ func (g *recoveredReplica) reconcile(kv *kvState) (*kvState, error) {
 }
 
 // reconcileStateless is the variant of reconcile for a replica that has a log but no usable state.
-// old is the group's stale state in the KV, if any.
+// Its argument is the group's stale state in the KV, or nil.
 func (g *recoveredReplica) reconcileStateless(old *kvState) (*kvState, error) {
 	st := &kvState{raftID: g.raftID, config: emptyConfig()}
 	if old != nil {
@@ -197,8 +198,8 @@ func (g *recoveredReplica) reconcileStateless(old *kvState) (*kvState, error) {
 	return st, g.reconcileHardState(g.st.base.index)
 }
 
-// reconcileHardState validates the hard state against the entries. It raises the commit index to
-// applied, because the stored commit index can lag.
+// reconcileHardState validates the hard state against the entries. It raises the commit index to at
+// least the applied index, because the stored commit index can lag.
 func (g *recoveredReplica) reconcileHardState(applied uint64) error {
 	if last, _ := g.st.Term(g.st.last()); g.hard.term < last {
 		return fmt.Errorf("%w: hard state term %d is lower than the last entry's term %d", errReplicaLost, g.hard.term, last)

@@ -16,14 +16,14 @@ import (
 // member has sent it a snapshot, which is called a refill. Raft is not involved, because from its
 // point of view the follower is up to date.
 
-// refillTimeoutTicks is how long a replica requests a refill without a response before it reports
-// itself as lost. Leaders that run release 0.2 do not support refills.
+// refillTimeoutTicks is how long a replica waits for a response to its refill requests before it
+// reports itself as lost. Leaders that run release 0.2 do not support refills and never respond.
 const refillTimeoutTicks = 300
 
 // restoreStateless registers a replica that has a log but no state.
 func (l *loop) restoreStateless(r *replica, st *kvState) error {
 	r.stateless, r.refillWaitTick = true, l.tick
-	r.rangeID.Store(st.rangeID) // deleted when a snapshot replaces it
+	r.rangeID.Store(st.rangeID) // the stale range is deleted when a snapshot replaces it
 	// Keep the entire log, because a candidate's snapshot can be older than the local commit index.
 	r.raftApplied, r.flushed = r.hard.commit, r.st.base.index
 	if err := r.initRaftNode(l.cfg, r.hard.commit); err != nil {
@@ -46,9 +46,9 @@ func (l *loop) skipApply(r *replica, m *pb.Message) {
 	}
 }
 
-// acceptsAppend reports whether a stateless replica may accept an append message. A learner must
-// not, because it would appear caught up and replace a member that has state. A replica that is
-// installing a refill must not either; see startRefill.
+// acceptsAppend reports whether a stateless replica may accept an append message. A stateless
+// learner must reject it, or the learner would appear caught up and could replace a member that has
+// state. A replica that is installing a refill must also reject it; see startRefill.
 func (r *replica) acceptsAppend(m *Message) bool {
 	if m.Learner || r.refilling {
 		return false
@@ -60,8 +60,8 @@ func (r *replica) acceptsAppend(m *Message) bool {
 }
 
 // requestStateFromCandidate requests a snapshot from a candidate whose log is older than the local
-// one. Raft denies such a candidate the vote, and the group may have no other. With the snapshot,
-// this replica can become leader itself.
+// one. Raft refuses to vote for such a candidate, and the group may have no other candidate. With
+// the snapshot, this replica can become leader itself.
 func (l *loop) requestStateFromCandidate(r *replica, m *Message) {
 	last := r.st.last()
 	term, err := r.st.Term(last)
@@ -97,9 +97,10 @@ func (l *loop) onStateRequest(r *replica, from uint64) {
 	}
 }
 
-// startRefill installs a requested snapshot if the local log continues from it. Otherwise it
-// returns false, and Raft installs the snapshot and resets the log. No entries are accepted until
-// the snapshot is in the KV, so no entry is applied that a power failure could remove from the log.
+// startRefill starts to install a requested snapshot if the local log continues from it. Otherwise
+// it returns false, and Raft installs the snapshot and resets the log. The replica accepts no
+// entries until the snapshot is in the KV. This prevents it from applying an entry that a power
+// failure could still remove from the log.
 func (l *loop) startRefill(r *replica, m *Message) bool {
 	if r.refilling || m.staged == nil {
 		return r.refilling

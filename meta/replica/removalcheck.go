@@ -15,8 +15,8 @@ const removalApprovalTicks = 50
 
 // CheckRemovable returns an error if the group might lose its quorum without the replica on drive.
 // The leader, local or remote, makes the decision and approves drives one at a time. An error of
-// kind NotLeader means that no leader could be reached, or that a later call for the same group and
-// drive received the reply.
+// kind NotLeader means that no leader could be reached, or that the leader's reply went to a later
+// call for the same group and drive.
 func (h *Host) CheckRemovable(ctx context.Context, group uint32, drive id.Drive) error {
 	if int(group) >= len(h.groups) {
 		return fmt.Errorf("replica: group %d does not exist", group)
@@ -86,8 +86,8 @@ func (l *loop) onRemovalCheck(r *replica, m *Message) {
 	}
 }
 
-// approveRemoval decides on the leader whether drive can be removed. It returns "" if so, and
-// otherwise the reason why not.
+// approveRemoval decides whether drive can be removed, and must run on the leader. If so, it
+// records the approval and returns "". Otherwise it returns the reason for the refusal.
 func (l *loop) approveRemoval(r *replica, drive id.Drive) string {
 	v := l.leaderView(r)
 	member := false

@@ -65,8 +65,8 @@ type replica struct {
 	removalApproved   map[id.Drive]uint64 // drives approved for removal, and the tick at which each approval expires
 	membership        membershipState
 	applyProgress     applyProgress
-	// members this replica votes for, mapped to true until they have a placeholder; see
-	// forcequorum.go
+	// lostMembers holds the members on whose behalf this replica votes; see forcequorum.go. The
+	// value is true for a lost member and false for a placeholder.
 	lostMembers     map[uint64]bool
 	pendingRemovals map[uint64]id.Drive        // removed members to notify once that is safe
 	removalReplies  map[id.Drive]chan<- string // follower only: reply channel of the latest removal check for each drive
@@ -150,8 +150,8 @@ func decodeReadSeq(b []byte) uint64 {
 	return binary.LittleEndian.Uint64(b)
 }
 
-// resultCacheSize is the number of results that a replica caches, for proposers whose leader failed
-// before it responded.
+// resultCacheSize is the number of results that a replica caches. A proposer can look up its result
+// there if the leader failed before responding.
 const resultCacheSize = 512
 
 // resultCache holds the results of the most recently applied entries.

@@ -65,7 +65,7 @@ func finishReads(o readResult, reads ...*readRequest) {
 	}
 }
 
-// confirmedReads holds reads that are waiting for the replica to apply index.
+// confirmedReads holds reads that can complete once the replica has applied the entry at index.
 type confirmedReads struct {
 	index uint64
 	reads []*readRequest
@@ -94,7 +94,8 @@ func (l *loop) onProposals(all []*proposal) {
 	}
 }
 
-// proposeBatch proposes as many of ps as fit in one message, and returns the number consumed.
+// proposeBatch passes Raft as many proposals as fit in one message, and returns the number
+// consumed.
 func (l *loop) proposeBatch(r *replica, ps []*proposal) int {
 	n, size := 0, 0
 	for n < len(ps) && (n == 0 || size+len(ps[n].data) <= maxProposalBytes) {
@@ -142,8 +143,8 @@ func (r *replica) assignIndexes(entries []*pb.Entry, cache *commandCache) {
 	r.unindexed = slices.Delete(r.unindexed, 0, n)
 }
 
-// takeProposals removes and returns the proposals for the committed entries. The result is parallel
-// to entries, or nil if there are none.
+// takeProposals removes and returns the proposals for the committed entries. Element i of the
+// result belongs to entries[i]. The result is nil if no entry has a proposal.
 func (r *replica) takeProposals(entries []*pb.Entry) []*proposal {
 	var out []*proposal
 	first, last := entries[0].GetIndex(), entries[len(entries)-1].GetIndex()

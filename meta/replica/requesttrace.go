@@ -11,10 +11,10 @@ import (
 )
 
 // Resolving a command by request ID. If a leader fails before it reports a command's log index, the
-// command can still be traced. It was proposed in one known term, after a known index. On a later
-// leader, every committed entry of that term precedes the first entry of its own term, so a command
-// that is not found there will never be applied. If the original leader is still in office, it
-// first fences the request ID, so that a delayed copy of the command is rejected.
+// command can still be traced. It was proposed in one known term, after a known index. In the log
+// of a later leader, every committed entry of that term precedes the leader's own first entry, so a
+// command that is not found there will never be applied. If the original leader is still the
+// leader, it first fences the request ID, so that a delayed copy of the command is rejected.
 
 // requestID is the request ID of a command. The zero value means none.
 type requestID [id.Size]byte
@@ -66,7 +66,7 @@ func (h *Host) resolveByRequestID(ctx context.Context, u *UnknownError) (result 
 }
 
 // fenceRequest makes the leader reject a request from now on. It returns false if the command is
-// still pending, the list is full, or r does not lead in term.
+// still pending, too many requests are already fenced, or r is not the leader in the given term.
 func (r *replica) fenceRequest(term uint64, request requestID) bool {
 	if !r.isLeader() || r.hard.term != term {
 		return false

@@ -58,7 +58,8 @@ func (l *loop) sendRaftMessage(r *replica, m *pb.Message) {
 			return
 		}
 	case pb.MsgHeartbeat:
-		// this heartbeat creates the learner, which drops the voter on the same drive
+		// This heartbeat would create the learner and thereby drop the voter on the same drive.
+		// Send it only if the group has a quorum without that voter.
 		if _, started := r.contacts[to]; !started && m.GetCommit() == 0 && r.isLeader() && r.config.isLearner(to) {
 			if old := r.config.voterOnDrive(r.config.members[to]); old != 0 && !l.leaderView(r).hasQuorumWithout(old, true) {
 				return

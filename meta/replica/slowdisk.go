@@ -15,7 +15,8 @@ import (
 // another chance.
 const slowDiskPenaltyTicks = 6000
 
-// pendingCommit is a committed index that may not be on the leader's disk yet.
+// pendingCommit holds the index and commit time of an entry that may not be on the leader's disk
+// yet.
 type pendingCommit struct {
 	index uint64
 	since time.Time
@@ -28,8 +29,8 @@ func (r *replica) startDiskLagSample(index uint64) {
 	}
 }
 
-// finishDiskLagSample completes the current sample if entries, which are now in the local log,
-// include the sampled index.
+// finishDiskLagSample completes the current sample if the sampled index is among the given entries,
+// which are now durable in the local log.
 func (l *loop) finishDiskLagSample(r *replica, entries []*pb.Entry) {
 	if n := len(entries); n > 0 && r.isLeader() && r.pendingCommit.index != 0 && entries[n-1].GetIndex() >= r.pendingCommit.index {
 		l.diskLatency = l.diskLatency.withSample(time.Since(r.pendingCommit.since), l.tick)

@@ -240,8 +240,8 @@ func (h *Host) ReceiveSnapshot(ctx context.Context, head SnapshotHeader, next fu
 	return nil
 }
 
-// stageSnapshot writes all chunks to the staged range. It holds the gate for only one chunk at a
-// time, so that the local drive can stop while next is blocked on the sender's disk.
+// stageSnapshot writes all chunks to the staged range. It holds the loop's gate for only one chunk
+// at a time, so that the local drive can stop while nextChunk is blocked on the sender's disk.
 func (l *loop) stageSnapshot(ctx context.Context, group uint32, staged *stagedRange, next func() ([]byte, error)) error {
 	var c rowChecksum
 	for size := int64(0); ctx.Err() == nil; {
@@ -265,9 +265,10 @@ func (l *loop) stageSnapshot(ctx context.Context, group uint32, staged *stagedRa
 	return context.Cause(ctx)
 }
 
-// writeChunkOrAbandon writes a chunk, but stops waiting when ctx is done, because the caller holds
-// the sender's gate or one of the node's few snapshot slots. The drive rejects further chunks until
-// an abandoned write returns, so that retries do not pile up blocked goroutines.
+// writeChunkOrAbandon writes a chunk, but stops waiting when ctx is done. It must not block
+// indefinitely, because the caller holds either the gate of the sending drive or one of the node's
+// few snapshot slots. The drive rejects further chunks until an abandoned write returns, so that
+// retries do not accumulate blocked goroutines.
 func (l *loop) writeChunkOrAbandon(ctx context.Context, staged *stagedRange, c *rowChecksum, chunk []byte) error {
 	if l.abandonedWrites.Load() > 0 {
 		return fmt.Errorf("replica: drive %s is still writing a chunk of an earlier snapshot", l.drive.ID)
@@ -320,8 +321,8 @@ func (l *loop) stepSnapshot(r *replica, m *Message) {
 	if r.stateless && l.startRefill(r, m) {
 		return
 	}
-	// Raft would accept it, but the data would be deleted before it is installed; the leader
-	// resends what is missing
+	// Ignore the snapshot while another is being installed. Raft would accept it, but its data
+	// would be deleted before it could be installed. The leader resends whatever is missing.
 	if r.installing {
 		return
 	}
@@ -377,7 +378,8 @@ func (a *applier) installRange(j *applyJob) error {
 	r, job := j.r, j.install
 	job.old = r.rangeID.Load()
 	r.values.reset()
-	// a refill keeps the existing log, so recovery must not accept a log that ends earlier
+	// A refill keeps the existing log, so do not record it as an installed snapshot. Otherwise
+	// recovery would accept a log that ends before the snapshot.
 	if r.installed = 0; job.message != nil {
 		r.installed = job.staged.at.index
 	}

@@ -41,7 +41,7 @@ type kvState struct {
 	// installed is the index of the latest installed snapshot.
 	installed uint64
 	config    *groupConfig
-	forced    map[uint64]bool // see loadForced; loaded only when the drive is opened
+	forced    map[uint64]bool // see loadLostMembers; loaded only when the drive is opened
 }
 
 func saveConfig(s fsm.Store, group uint32, st kvState) error {
@@ -90,8 +90,8 @@ func loadState(r fsm.Reader, group uint32) (*kvState, error) {
 	return st, nil
 }
 
-// rawSeeker is an iterator that can seek without scanning past deleted keys, of which a range may
-// have millions.
+// rawSeeker is an iterator that can seek without skipping deleted keys. Skipping them can be slow,
+// because a range may have millions.
 type rawSeeker interface {
 	// FirstKeyOrTombstone returns the first key at or after key, even if it is deleted, or nil if
 	// there is none.

@@ -40,8 +40,9 @@ type MemberStatus struct {
 	// Restoring is set if the member has its log and votes, but is waiting for a snapshot of the
 	// state.
 	Restoring bool
-	// Uninformed is set if the member has not caught up since the last leader change, membership
-	// change or absence, or if its drive was just approved for removal.
+	// Uninformed is set if the member has not caught up since the last leader change or membership
+	// change, or since it was last inactive. It is also set if the member's drive was just approved
+	// for removal.
 	Uninformed bool
 	// Reconfiguring is set if the member is Uninformed only because of a membership change.
 	Reconfiguring bool
@@ -63,8 +64,8 @@ func (g *GroupStatus) Redundant() bool {
 // Ready reports whether the member is responsive, has its state and has caught up.
 func (m *MemberStatus) Ready() bool { return m.Active && !m.Lost && !m.Restoring && !m.Uninformed }
 
-// UnavailableReason returns the reason why the member is unavailable, or "" if it is available.
-// MoveReplica replaces such a member, on the same drive if the drive is healthy.
+// UnavailableReason returns the reason why the member is unavailable, or "" if it is available. An
+// unavailable member can be replaced with MoveReplica, on the same drive if that drive is healthy.
 func (m *MemberStatus) UnavailableReason() string {
 	switch {
 	case m.Lost:
@@ -95,7 +96,7 @@ type ReplicaStatus struct {
 	LastTerm    uint64     // term of the last entry
 	Stateless   bool       // whether the replica has a log but no state
 	Voters      []id.Drive // drives of the voters in the replica's configuration
-	VotesFor    []id.Drive // drives of the lost members that the replica votes for
+	VotesFor    []id.Drive // drives of the lost members on whose behalf the replica votes
 	Gap         bool       // whether the log has a gap, which restricts voting; see gap.go
 	Failed      string     // the error that stopped the replica, if any
 }
@@ -246,8 +247,9 @@ func (l *loop) groupStatuses() (all []GroupStatus) {
 	return all
 }
 
-// UnstableGroups returns the groups with a local leader that are not stable or still have a
-// learner, and the groups whose local replicas know no leader.
+// UnstableGroups returns the groups that need attention from this host. These are the locally led
+// groups that are not stable or still have a learner, and the groups whose local replicas know of
+// no leader.
 func (h *Host) UnstableGroups(ctx context.Context) []GroupStatus {
 	return slices.DeleteFunc(h.Status(ctx).Groups, func(g GroupStatus) bool {
 		if !g.Leader.IsZero() {

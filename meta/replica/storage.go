@@ -116,7 +116,8 @@ func (s *storage) compact(index uint64) {
 	s.evictThrough(index)
 	n := index - s.base.index
 	s.base = entryID{index, s.refs[n-1].term}
-	// otherwise the unused prefix is freed when append next reallocates the slice
+	// Copy the slice if at least half of it was discarded. Otherwise the unused prefix is freed
+	// when append next reallocates the slice.
 	if s.refs = s.refs[n:]; int(n) >= len(s.refs) {
 		s.refs = slices.Clone(s.refs)
 	}
@@ -132,9 +133,9 @@ func (s *storage) hasEntry(e entryID) bool {
 	return e.index > s.base.index && e.index <= s.last() && s.ref(e.index).term == e.term
 }
 
-// replayBase applies a base during log replay. If the log already contains base, the replica was
-// being rewritten, and the entries after base are kept, because a power failure may have
-// interrupted the rewrite. A current base with term 0 matches any term; see
+// replayBase applies a base during log replay. If the log already contains the base entry, the
+// record is part of a rewrite of the replica. The later entries are then kept, because a power
+// failure may have interrupted the rewrite. A current base with term 0 matches any term; see
 // recoveredReplica.baseTruncated.
 func (s *storage) replayBase(base entryID) {
 	switch {

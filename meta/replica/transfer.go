@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// transferStallTimeout is how long a transfer may go without progress. There is no overall time
-// limit, because a replica can be arbitrarily large.
+// transferStallTimeout is how long a snapshot transfer may go without progress. There is no overall
+// time limit, because a replica can be arbitrarily large.
 const transferStallTimeout = time.Minute
 
 var (
@@ -17,7 +17,8 @@ var (
 	errObsolete = kind.New(kind.Canceled, "the leader changed or the replica was removed from the group")
 )
 
-// transfer tracks, on the sender, an outgoing snapshot and the recipient's catch-up after it.
+// transfer holds the sender's record of an outgoing snapshot and of the recipient's progress in
+// catching up afterward.
 type transfer struct {
 	copyProgress
 	cancel       context.CancelCauseFunc
@@ -36,8 +37,8 @@ func (c *copyProgress) set(rows uint64, bytes int64) {
 }
 
 // snapshotProgress returns the total progress of the snapshots for which the drive retains its log.
-// Outgoing snapshots always count. All incoming snapshots count while any replica is stateless,
-// because that replica retains the log from startup until its own turn.
+// Outgoing snapshots always count. If any replica is stateless, all incoming snapshots count too,
+// because that replica retains the log from startup until its own snapshot arrives.
 func (l *loop) snapshotProgress() (rows, bytes int64) {
 	anyStateless := false
 	for _, r := range l.replicas {

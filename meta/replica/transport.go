@@ -16,8 +16,8 @@ type Message struct {
 	// Learner is set if the recipient is a learner in the sender's configuration. Only then may the
 	// receiving drive create an empty replica for the recipient's raft ID.
 	Learner bool
-	// Gone notifies the drive To that this raft ID was permanently removed from the group. Exactly
-	// one of Gone, Raft and Control is set.
+	// Gone, if not zero, is the raft ID of a replica on the receiving drive that was permanently
+	// removed from the group. Exactly one of Gone, Raft and Control is set.
 	Gone uint64
 	// Raft is a Raft protocol message.
 	Raft *pb.Message
@@ -32,9 +32,9 @@ type Transport interface {
 	// Send sends messages that are all addressed to the same drive. It must not block or retain the
 	// slice, and must be safe for concurrent use. It may drop, duplicate or reorder messages.
 	Send(msgs []Message)
-	// Stream sends a snapshot, which consists of head and the chunks that next returns before
-	// io.EOF. It returns when the receiver has stored all chunks and passed the message in head to
-	// its replica.
+	// Stream sends a snapshot, which consists of the header and the chunks that nextChunk returns
+	// before io.EOF. It returns when the receiver has stored all chunks and passed header.Message
+	// to its replica.
 	Stream(ctx context.Context, head SnapshotHeader, next func() ([]byte, error)) error
 }
 

@@ -23,12 +23,12 @@ type truncationState struct {
 const (
 	// maintenanceTicks is the interval of periodic maintenance, including log truncation.
 	maintenanceTicks = 10
-	// maxRewriteBytes is the maximum amount of data rewritten in one pass to free old segments, not
-	// counting the last replica. Committed entries are also limited to a quarter of LogBytes, so
-	// that rewrites do not fill the log.
+	// maxRewriteBytes limits the data that is rewritten in one pass to free old segments. The last
+	// replica in a pass may exceed the limit. Rewritten committed entries are also limited to a
+	// quarter of LogBytes, so that rewrites do not fill the log.
 	maxRewriteBytes = 4 << 20
-	// maxBlockedChecks is the number of checks for which unflushed KV data may block truncation
-	// before a flush is forced.
+	// maxBlockedChecks is the number of consecutive checks at which unflushed KV data may block
+	// truncation before a flush is forced.
 	maxBlockedChecks = 3
 	// catchUpLogFactor is the default log size limit while members catch up, as a multiple of
 	// LogBytes.
@@ -96,9 +96,10 @@ func (l *loop) checkStorage() {
 // up. A full drive gets only the default limit.
 //
 // The size and entry limits both grow as snapshot data is copied. A replica of any size can
-// therefore be transferred if it is copied faster than its group is written to, while a stalled
-// snapshot does not raise the limits. Snapshot bytes are counted once per replica on the drive,
-// because retaining one replica's entries retains those of all others.
+// therefore be transferred, provided that copying outpaces the writes to its group. A stalled
+// snapshot does not raise the limits. Snapshot bytes are multiplied by the number of replicas on
+// the drive, because they share the log: retaining the entries of one replica retains those of all
+// others.
 func (l *loop) logSizeLimit() int64 {
 	var entries int64
 	for _, r := range l.replicas {
@@ -119,7 +120,8 @@ func (l *loop) compactReplicas(flushed map[*replica]uint64) {
 		r.flushed = max(r.flushed, index)
 	}
 	for _, r := range l.replicas {
-		// below the limit, keep the log so that it continues from the expected snapshot
+		// A stateless replica keeps its entries while the log is below the size limit, so that they
+		// continue from the expected snapshot.
 		if r.stateless && !r.refilling && l.trim.overLimit {
 			r.flushed = r.raftApplied
 		}
@@ -130,9 +132,9 @@ func (l *loop) compactReplicas(flushed map[*replica]uint64) {
 }
 
 // retentionIndex returns the index after which entries must be retained for members that are active
-// or have a transfer in progress. Without this, any snapshot during which more than KeepEntries
-// entries are written would be outdated on arrival. Retention is limited by the size of the whole
-// log, because all replicas on the drive share it.
+// or have a transfer in progress. Without this, a snapshot would be outdated on arrival if more
+// than KeepEntries entries were written while it was sent. Retention is limited by the size of the
+// whole log, because all replicas on the drive share it.
 func (l *loop) retentionIndex(r *replica) uint64 {
 	index := uint64(math.MaxUint64)
 	if !r.isLeader() || l.trim.overLimit {
@@ -150,8 +152,8 @@ func (l *loop) retentionIndex(r *replica) uint64 {
 	return index
 }
 
-// truncateLog removes old segments. If an idle replica still has its hard state or a few entries in
-// them, these are first rewritten at the end of the log.
+// truncateLog removes old segments. If they still hold the hard state or a few entries of an idle
+// replica, it first rewrites that data at the end of the log.
 func (l *loop) truncateLog(segments []log.SegmentInfo) {
 	if l.gapPreventsTruncation() || l.trim.rewriteSeq > l.durable {
 		return
@@ -211,8 +213,8 @@ func (l *loop) sealedSizeLimit() int64 {
 // without a quorum retains them indefinitely, so only a rewrite can free their segments.
 func (r *replica) uncommittedBytes() int64 { return r.st.bytesAfter(r.hard.commit) }
 
-// pinningReplicas compacts flushed entries, and then returns the replicas that still need a segment
-// before cut and the total size of their committed entries.
+// pinningReplicas discards flushed entries, and then returns the replicas that still need a segment
+// before firstKeptSegment. It also returns the total size of their committed entries.
 func (l *loop) pinningReplicas(cut uint64) ([]*replica, int64) {
 	var out []*replica
 	var size int64

@@ -11,14 +11,14 @@ import (
 
 const (
 	tmpfsDir = "/dev/shm"
-	// minFreeBytes is the free space that tmpfs must have. Containers often provide only 64 MB,
-	// which would make unrelated tests fail with full drives.
+	// minFreeBytes is the free space that tmpfs must have for MemoryDir to use it. Containers often
+	// provide only 64 MB, which would make unrelated tests fail with full drives.
 	minFreeBytes = 4 << 30
 )
 
-// MemoryDir returns a temporary directory on tmpfs, where syncs are free. If tmpfs is too small, it
-// falls back to t.TempDir. Power failures are tested with vfs.Mem, and on real disks by
-// scripts/faults.
+// MemoryDir returns a temporary directory on tmpfs, where syncs take no time. If tmpfs is too
+// small, it falls back to t.TempDir. It is not suitable for testing power failures; use vfs.Mem, or
+// scripts/faults for real disks.
 func MemoryDir(t testing.TB) string {
 	t.Helper()
 	if space, err := (vfs.OS{}).Space(tmpfsDir); err != nil || space.Free < minFreeBytes {

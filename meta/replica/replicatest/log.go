@@ -33,7 +33,7 @@ type Disk struct {
 	// none do.
 	Torn func(n int) int
 	// AcksBeforeSync makes the log acknowledge records before it stores them. No protocol can
-	// tolerate this, so it verifies that the tests detect data loss.
+	// tolerate this, so the option is used to verify that the tests detect data loss.
 	AcksBeforeSync bool
 }
 
