@@ -224,7 +224,7 @@ func (v Value) Count() (int64, error) {
 	}
 	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
 	if err != nil || n < 0 {
-		return 0, v.typeError("a whole number from 0")
+		return 0, v.typeError("a non-negative whole number")
 	}
 	return n, nil
 }
