@@ -19,15 +19,15 @@ import (
 	"holdfast/seal"
 )
 
-// Adoption describes a version from another store that is to be recreated in this cluster with the
-// same ID, modification time and ETag.
+// Adoption describes a version to be copied from another store into this cluster. The copy keeps
+// the version's ID, modification time and ETag.
 type Adoption struct {
 	Bucket, Key string
 	ID          id.Version
 	Null        bool // the version is addressed by the ID "null"
-	// After is the expected newest version of the key, or zero if the key must have none. A
-	// mismatch fails with kind.Conflict, which keeps versions in order when several callers adopt
-	// concurrently.
+	// After is the version that must currently be the newest one for the key, or zero if the key
+	// must have no versions. Otherwise the adoption fails with kind.Conflict. This keeps versions
+	// in order when several callers adopt them concurrently.
 	After        id.Version
 	DeleteMarker bool // if set, Modified is the only field below that is used
 	Modified     time.Time
@@ -65,8 +65,9 @@ type AdoptedPart struct {
 // maxConcurrentAdoptedParts is the number of parts of one object that are copied in parallel.
 const maxConcurrentAdoptedParts = 4
 
-// AdoptionInitiator is the initiator of the temporary uploads used to adopt multipart objects. Such
-// an upload is normally left behind only if the process that created it crashes.
+// AdoptionInitiator is the Initiator recorded on the temporary uploads that Adopt creates for
+// multipart objects. Such an upload is normally left behind only if the process that created it
+// crashes.
 const AdoptionInitiator = "adoption"
 
 // Adopt stores a version from another store. The version becomes visible once all of its data is
@@ -111,8 +112,8 @@ func (a *Adoption) configureOrdering(t *target) *metapb.Condition {
 		t.versioning = metapb.Versioning_SUSPENDED
 	}
 	t.order = metapb.Order_COMMIT
-	// This includes null versions, because a newer delete marker may have arrived first and would
-	// still satisfy the condition below.
+	// Order null replicas by time as well. A newer delete marker may have arrived first, and the
+	// condition below would not detect it.
 	if a.replica {
 		t.order = metapb.Order_TIME
 	}
@@ -125,10 +126,12 @@ func (a *Adoption) configureOrdering(t *target) *metapb.Condition {
 	return &metapb.Condition{IfNoneMatch: "*"}
 }
 
-// newBackdatedCommand creates a command for a version that keeps its original modification time.
+// newBackdatedCommand creates a command for a version that keeps its original modification time. It
+// also returns the modification time to set in the command's operation.
+//
 // Older nodes use the command's timestamp as the modification time, so until the cluster is
-// upgraded the command itself is backdated. It is never dated in the future, because object locks
-// are evaluated against its timestamp.
+// upgraded the command itself is backdated and modifiedMs is 0. The command is never dated in the
+// future, because object locks are evaluated against its timestamp.
 func (e *Engine) newBackdatedCommand(t target, a *Adoption) (cmd *metapb.Command, modifiedMs int64) {
 	cmd, modifiedMs = e.newCommand(t), a.Modified.UnixMilli()
 	if e.protocolLevel() < release.Replication {
@@ -264,7 +267,8 @@ func (e *Engine) copyPartsAndComplete(ctx context.Context, t target, a *Adoption
 	return e.completeAdoptionUpload(ctx, t, a, u, parts, key, c)
 }
 
-// newAdoptionUpload returns the record of the upload that receives the parts of a.
+// newAdoptionUpload returns the record of the multipart upload that receives the parts of an
+// adopted object.
 func (e *Engine) newAdoptionUpload(a *Adoption, upload id.Upload, envelope *metapb.Envelope, initiator string) *metapb.Upload {
 	u := &metapb.Upload{
 		UploadId: upload[:], VersionId: a.ID[:], Envelope: envelope, InitiatedMs: e.cfg.Now().UnixMilli(), Initiator: initiator,
@@ -303,14 +307,15 @@ func (e *Engine) completeAdoptionUpload(ctx context.Context, t target, a *Adopti
 	complete.ModifiedMs = modifiedMs
 	cmd.Op = &metapb.Command_CompleteUpload{CompleteUpload: complete}
 	var size uint64
-	if u.Initiator == AdoptionInitiator { // parts of other uploads already count toward the quota
+	// the parts of all other uploads were counted toward the quota when they were stored
+	if u.Initiator == AdoptionInitiator {
 		size = bytesAdded(cmd)
 	}
 	return e.commitWithinQuota(ctx, t, cmd, size)
 }
 
-// adoptAllParts stores the parts of a concurrently. It returns them in order, along with their MD5
-// digests.
+// adoptAllParts stores the parts of the adopted object concurrently. It returns the part records in
+// order, along with the MD5 digests of the parts.
 func (e *Engine) adoptAllParts(ctx context.Context, t target, a *Adoption, u *metapb.Upload, key *seal.ObjectKey) ([]*metapb.Part, [][]byte, error) {
 	parts, sums := make([]*metapb.Part, len(a.Parts)), make([][]byte, len(a.Parts))
 	g, groupCtx := errgroup.WithContext(ctx)

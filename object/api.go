@@ -24,10 +24,10 @@ const (
 	MaxSetting    = 384 << 10 // bytes per bucket configuration document; fits 1,000 typical lifecycle rules
 )
 
-// AnonymousWriter is the writer recorded for objects uploaded by unsigned requests.
+// AnonymousWriter is the value of Attributes.Writer for objects uploaded by unsigned requests.
 const AnonymousWriter = "anonymous"
 
-// Attributes holds the properties of an object that its writer supplies along with the data.
+// Attributes holds the properties of an object that the client supplies along with the data.
 type Attributes struct {
 	Headers      map[string]string // Content-Type, Content-Encoding, Content-Disposition, Content-Language, Cache-Control, Expires
 	Metadata     map[string]string // x-amz-meta-*, lower case, without the prefix
@@ -50,8 +50,8 @@ type Protection struct {
 	HoldReleased bool
 }
 
-// Retention protects a version until a given time. In an update, the zero Mode removes the
-// retention.
+// Retention protects a version until a given time. In an UpdateRequest, a Retention with a zero
+// Mode removes the existing retention.
 type Retention struct {
 	Mode  metapb.Retention_Mode
 	Until time.Time
@@ -64,8 +64,8 @@ type Condition struct {
 	IfNoneMatch    string
 	IfLastModified time.Time // Delete only
 	IfSize         *int64    // Delete only
-	// IfIdentity is the version that the request was authorized against. If that version has been
-	// replaced, the write fails with kind.Conflict.
+	// IfIdentity is the internal ID of the version that the request was authorized against. If that
+	// version has been replaced, the write fails with kind.Conflict.
 	IfIdentity id.Version
 }
 
@@ -75,8 +75,9 @@ type ReadCondition struct {
 	IfModifiedSince, IfUnmodifiedSince time.Time
 }
 
-// Checksum requests an S3 additional checksum. Want is called after the whole body has been read.
-// It returns the base64 value that the client sent in a header or trailer, or "" if there is none.
+// Checksum specifies an additional S3 checksum to compute for a body. Want is called after the
+// whole body has been read. It returns the base64 value that the client sent in a header or
+// trailer, or "" if there is none.
 type Checksum struct {
 	Algorithm metapb.Checksum_Algorithm
 	Type      metapb.Checksum_Type
@@ -108,25 +109,28 @@ type Info struct {
 	Replication string
 	// ReplicationError is the reason that replication failed.
 	ReplicationError string
-	Identity         id.Version // internal version ID, which null versions also have
+	Identity         id.Version // internal version ID; set even for null versions
 	ExactModified    time.Time  // Modified with millisecond precision
 	Changed          time.Time  // last change to tags, locks or ACL in a replicated bucket; zero if none
 }
 
-// Range is a byte range as in RFC 9110: First-Last, First- (Last < 0), or the last Suffix bytes.
+// Range is an RFC 9110 byte range. It selects the bytes from First through Last, or from First to
+// the end of the object if Last is negative. If IsSuffix is set, it selects the last Suffix bytes
+// instead.
 type Range struct {
 	First, Last int64
 	Suffix      int64
 	IsSuffix    bool
 }
 
-// EventsFunc returns the subscribers to the events of a write, or nil if there are none. It is
-// called with the current bucket settings after all data has been received, so rules added during
-// the upload also apply.
+// EventsFunc returns the subscribers to notify of a write, or nil if there are none. It is called
+// with the current bucket settings after all data has been received, so rules added during the
+// upload also apply.
 type EventsFunc func(b *BucketInfo) *metapb.Outgoing
 
-// PutRequest holds the parameters of Put. Body must yield exactly Size bytes. If it returns an
-// error, such as a bad chunk signature or a client disconnect, no version is created.
+// PutRequest holds the parameters of Put. Body must yield exactly Size bytes. If reading Body
+// fails, for example because of a bad chunk signature or a client disconnect, no version is
+// created.
 type PutRequest struct {
 	Bucket, Key string
 	Body        io.Reader
@@ -158,25 +162,27 @@ type GetRequest struct {
 	Bucket, Key, VersionID string
 	Range                  *Range
 	PartNumber             int  // 0 for the whole object; mutually exclusive with Range
-	WithParts              bool // makes Head fill in Reader.PartList
-	Checksums              bool // makes Head return checksums encrypted with a server key, which requires a KMS call
-	Customer               *seal.CustomerKey
-	Condition              ReadCondition
+	WithParts              bool // if set, Head fills in Reader.PartList
+	// if set, Head also returns checksums that are encrypted with a server-managed key; this
+	// requires a KMS call
+	Checksums bool
+	Customer  *seal.CustomerKey
+	Condition ReadCondition
 }
 
-// Reader is an open object. WriteTo sends the selected bytes, and authenticates encrypted data
-// before sending it. The caller must always call Close.
+// Reader reads an open object. Its WriteTo method writes the selected bytes, and authenticates
+// encrypted data before writing it. The caller must always call Close.
 type Reader struct {
 	Info
 	First, Length int64      // selected byte range
-	Ranged        bool       // the response status is 206
+	Ranged        bool       // whether the response is partial content (status 206)
 	PartList      []PartInfo // parts in ascending order, if GetRequest.WithParts was set
 	key           *seal.ObjectKey
 	body          func(ctx context.Context, w io.Writer) (int64, error)
 }
 
-// NewReader returns a Reader whose data is produced by body instead of the engine. It is intended
-// for the tests of package api/s3.
+// NewReader returns a Reader that gets its data from the body callback instead of the engine. It is
+// intended for the tests of package api/s3.
 func NewReader(info Info, first, length int64, ranged bool, body func(ctx context.Context, w io.Writer) (int64, error)) *Reader {
 	return &Reader{Info: info, First: first, Length: length, Ranged: ranged, body: body}
 }
@@ -321,8 +327,8 @@ type ListPartsRequest struct {
 	Customer              *seal.CustomerKey // required to return the checksums of an SSE-C upload
 }
 
-// ListRequest selects a page of keys. The page starts after the key After, or after the common
-// prefix After if AfterPrefix is set.
+// ListRequest selects a page of keys. The page starts after the key in After. If AfterPrefix is
+// set, After is a common prefix, and all keys under it are skipped.
 type ListRequest struct {
 	Bucket, Prefix, Delimiter, After string
 	AfterPrefix                      bool
@@ -349,9 +355,9 @@ type ListPage struct {
 	More    bool
 }
 
-// ListVersionsRequest selects a page of versions. The page starts after all versions of KeyAfter,
-// or after the single version VersionAfter, which is a NextVersion marker or a version ID. If
-// AfterPrefix is set, KeyAfter is a common prefix.
+// ListVersionsRequest selects a page of versions. If VersionAfter is set, the page starts after
+// that version of KeyAfter; the value is a version ID or a NextVersion marker. Otherwise the page
+// starts after all versions of KeyAfter. If AfterPrefix is set, KeyAfter is a common prefix.
 type ListVersionsRequest struct {
 	Bucket, Prefix, Delimiter, KeyAfter, VersionAfter string
 	AfterPrefix                                       bool
@@ -430,5 +436,5 @@ type BucketChange struct {
 	Documents  map[string][]byte
 	Versioning *metapb.Versioning
 	ObjectLock bool   // enables Object Lock
-	IfRevision uint64 // if not 0, a different bucket revision fails with kind.Conflict
+	IfRevision uint64 // if not 0, the update fails with kind.Conflict unless the bucket has this revision
 }

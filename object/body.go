@@ -37,18 +37,20 @@ type storedPart struct {
 	part *metapb.Part
 	sum  []byte    // raw checksum bytes
 	md5  []byte    // plaintext MD5, if computed
-	end  time.Time // when the body ended; no shard was durable before this time
+	end  time.Time // when the last byte of the body was read; no shard was durable before this time
 }
 
-// maxCommitDelay is the longest time allowed between the end of a body and the proposal of the
-// record that references its shards. The orphan sweep deletes shards that are unreferenced in two
-// checks 15 minutes apart (repair.Config.SweepInterval), and a later commit would still succeed. A
-// write delayed by slow drives or a paused process must therefore fail. The rest of the 15 minutes
-// is reserved for the proposal.
+// maxCommitDelay is the longest time allowed between reading the last byte of a body and proposing
+// the record that references its shards.
+//
+// The orphan sweep deletes shards that it finds unreferenced in two checks 15 minutes apart
+// (repair.Config.SweepInterval). Nothing would stop a later commit from referencing the deleted
+// shards, so a write that was delayed by slow drives or a paused process must fail. The rest of the
+// 15 minutes is reserved for the proposal.
 const maxCommitDelay = 5 * time.Minute
 
-// checkCommitDeadline deletes the shards of s and returns an error if the orphan sweep could remove
-// them before they are committed.
+// checkCommitDeadline checks that the stored part can still be committed before the orphan sweep
+// might delete its shards. If not, it deletes the shards and returns an error.
 func (e *Engine) checkCommitDeadline(ctx context.Context, s storedPart) error {
 	now := time.Now()
 	// Check both clocks. The monotonic clock stops while a virtual machine is paused, and the wall
@@ -98,10 +100,12 @@ type partWriter struct {
 }
 
 func (e *Engine) writePartData(ctx context.Context, w *partWriter) error {
-	// New shards go to drives with free space, but metadata replicas cannot move, so small bodies
-	// are also written as shards while a drive is full. An empty body is always inlined. The
-	// encrypting reader would never read it, which would skip the signature and checksum
-	// verification that happens at EOF.
+	// While a drive is full, even small bodies are written as shards: shards can be placed on
+	// drives with free space, whereas inline data must go to the drives that hold the metadata
+	// replicas.
+	//
+	// An empty body is always inlined. The encrypting reader would never read from it, so the
+	// signature and checksum verification at EOF would be skipped.
 	if w.size == 0 || w.length <= int64(e.cfg.inlineLimit) && !e.cfg.Placer.Full() {
 		stream, err := id.Random[id.Data](e.cfg.Rand)
 		if err != nil {
@@ -198,8 +202,8 @@ func (e *Engine) writeShards(ctx context.Context, w *partWriter, data id.Data) e
 }
 
 // dropRemovedDrives clears the placement entries of drives that left the cluster during the write,
-// which may have taken hours. Their drain has already finished scanning, and they may have been
-// unplugged. Committing the record queues the missing shards for repair.
+// which may have taken hours. The drain of such a drive has already finished its scan, and the
+// drive may have been unplugged. Committing the record queues the missing shards for repair.
 func (e *Engine) dropRemovedDrives(p *metapb.Placement, drives []id.Drive, maxMissing int) error {
 	var removed []int
 	for i, d := range drives {
@@ -303,8 +307,9 @@ func classifyBodyError(err error) error {
 }
 
 // exactReader reads a fixed number of bytes from src. Before it returns the last bytes, it reads
-// src to EOF. Readers that verify signatures and digests report failures only at EOF, which a
-// caller that knows the length would never reach. Errors are sticky.
+// src to EOF, because readers that verify signatures and digests report failures only at EOF. A
+// caller that knows the length would otherwise stop too early to see them. After an error, every
+// Read returns that error.
 type exactReader struct {
 	src       io.Reader
 	remaining int64

@@ -21,13 +21,13 @@ type bucketRecord struct {
 	fetchedAt time.Time
 }
 
-// bucketCache caches bucket records for a short time. A stale record is safe for writes, because
-// groups reject commands for a bucket ID that has been closed.
+// bucketCache caches bucket records for a short time. Writing with the stale record of a deleted
+// bucket is safe, because the groups reject commands for that bucket's ID.
 type bucketCache struct {
 	mu sync.RWMutex
 	m  map[string]bucketRecord
-	// invalidatedAt records when each bucket was last invalidated, so that the result of an earlier
-	// query is not cached.
+	// invalidatedAt records when each bucket was last invalidated, so that the result of a query
+	// that started before then is not cached.
 	invalidatedAt map[string]time.Time
 }
 
@@ -54,13 +54,14 @@ func (c *bucketCache) put(b bucketRecord) {
 	c.m[b.Name] = b
 }
 
-// invalidate removes a bucket's record and prevents queries started up to now from caching it
-// again.
+// invalidate removes a bucket's record from the cache. The results of queries that are already in
+// flight will not be cached.
 func (c *bucketCache) invalidate(name string, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.m, name)
-	if len(c.invalidatedAt) >= maxCachedBuckets { // queries older than most of these entries have long returned
+	// Most of these entries are old, and the queries they guard against returned long ago.
+	if len(c.invalidatedAt) >= maxCachedBuckets {
 		clear(c.invalidatedAt)
 		clear(c.m)
 	}
@@ -130,7 +131,7 @@ func (e *Engine) CreateBucket(ctx context.Context, r CreateBucketRequest) error 
 			ObjectLock: r.ObjectLock, Documents: r.Documents},
 	}}}
 	res, err := e.applySystemCommand(ctx, cmd)
-	// a deletion is in progress, and its node may have crashed
+	// A deletion of the bucket is in progress, and the node that started it may have crashed.
 	if kind.Is(err, kind.Conflict) && res.GetBucket() != nil {
 		if err := e.resolvePendingDeletion(ctx, r.Name, res.Bucket.Id); err != nil {
 			return err
@@ -180,8 +181,8 @@ func (e *Engine) HeadBucket(ctx context.Context, name string) (BucketInfo, error
 	return b.BucketInfo, err
 }
 
-// ListBuckets returns up to limit buckets whose names start with prefix and sort after the given
-// name, in name order. It also reports whether more buckets follow.
+// ListBuckets returns up to limit buckets, sorted by name. It includes only names that start with
+// prefix and sort later than startAfter. It also reports whether more buckets follow.
 func (e *Engine) ListBuckets(ctx context.Context, prefix, after string, limit int) ([]BucketInfo, bool, error) {
 	a, err := e.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListBuckets{
 		ListBuckets: &metapb.ListBuckets{Prefix: prefix, After: after, Limit: uint32(limit)}}})

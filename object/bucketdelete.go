@@ -12,20 +12,20 @@ import (
 // are spread over all other groups, so deletion takes four steps:
 //
 //  1. Acquire a turn, which is an increasing fencing token issued by the system group.
-//  2. Close the bucket in every group. A group rejects this if it holds objects or was closed by a
-//     later turn. Uploads are kept.
+//  2. Close the bucket to writes in every group. A group rejects this if it holds objects, or if
+//     the bucket was closed with a later turn. Incomplete uploads are kept.
 //  3. Commit the deletion in the system group, provided the turn is still the latest. This step
 //     cannot be undone.
 //  4. Abort the remaining uploads in every group, then remove the record, which frees the name.
 //
-// If step 2 or 3 is rejected, the bucket is reopened in every group that a later turn has not
-// closed.
+// If step 2 or 3 is rejected, the bucket is reopened in every group, except where it was closed
+// with a later turn.
 //
 // A deletion can crash at any point, and a client can retry it while it is still running. Before
-// step 3, a write that keeps finding the bucket closed acquires a turn to fence off the deletion
-// and reopens its own group, and a second deletion simply starts over. After step 3, acquiring a
-// turn reveals that the deletion is committed, and both DeleteBucket and CreateBucket continue with
-// step 4.
+// step 3, a second deletion simply starts over. A write that repeatedly finds the bucket closed
+// acquires a turn, which fences off the deletion, and then reopens the bucket in its own group.
+// After step 3, acquiring a turn reveals that the deletion is committed, and both DeleteBucket and
+// CreateBucket continue with step 4.
 func (e *Engine) DeleteBucket(ctx context.Context, name string) error {
 	pb, err := e.queryBucket(ctx, name)
 	if err != nil {
@@ -77,7 +77,7 @@ func (e *Engine) markBucket(ctx context.Context, m *metapb.MarkBucket) (*metapb.
 	return res.Bucket, nil
 }
 
-// commitBucketDeletion performs steps 2 and 3 of DeleteBucket using the turn in b.
+// commitBucketDeletion performs steps 2 and 3 of DeleteBucket, with b.Turn as the fencing token.
 func (e *Engine) commitBucketDeletion(ctx context.Context, b *metapb.Bucket) (*metapb.Bucket, error) {
 	err := e.closeBucket(ctx, b, true)
 	if err == nil {
@@ -119,8 +119,8 @@ func (e *Engine) closeBucket(ctx context.Context, b *metapb.Bucket, keepUploads 
 			var res *metapb.Result
 			res, err = e.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: b.Id,
 				Op: &metapb.Command_CloseBucket{CloseBucket: &metapb.CloseBucket{KeepUploads: keepUploads, Turn: b.Turn}}})
-			// Repeat only if the group responded that it has more uploads. Do not wait for an
-			// unreachable group.
+			// Repeat the command only if the group responded that it has more uploads to abort. Do
+			// not wait for an unreachable group.
 			if res == nil || !kind.Is(err, kind.Unavailable) || ctx.Err() != nil {
 				return err
 			}

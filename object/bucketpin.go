@@ -33,8 +33,9 @@ func (m *bucketPinContext) Value(key any) any {
 }
 
 // WithPinnedBuckets returns a request context that binds each bucket name to the first bucket it
-// resolves to. If that bucket is deleted and recreated, operations with this context report that it
-// does not exist. This prevents permissions checked for one bucket from being applied to another.
+// resolves to. If that bucket is deleted and recreated, operations that use the context fail with
+// kind.NoSuchBucket. This prevents permissions checked for one bucket from being applied to
+// another.
 func WithPinnedBuckets(ctx context.Context) context.Context {
 	m := &bucketPinContext{Context: ctx}
 	m.pinned = m.initial[:0]

@@ -16,8 +16,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// digests computes the hashes of a plaintext: the requested checksum, and the MD5 if it is the ETag
-// or the client sent Content-MD5. A nil *digests has nothing to compute.
+// digests computes the hashes of a plaintext body. It computes the requested checksum, and also the
+// MD5 if that is needed for the ETag or to verify Content-MD5. A nil *digests has nothing to
+// compute.
 type digests struct {
 	md5 hash.Hash
 	sum hash.Hash

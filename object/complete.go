@@ -17,7 +17,9 @@ import (
 func (e *Engine) CompleteUpload(ctx context.Context, r CompleteRequest) (PutResult, error) {
 	for try := 1; ; try++ {
 		res, err := e.tryCompleteUpload(ctx, r)
-		if err == nil { // an earlier request may have completed the upload under a different versioning state
+		// Report the final result, because an earlier request may have completed the upload while
+		// the bucket had a different versioning state.
+		if err == nil {
 			err = r.OnPreview.report(Preview{VersionID: res.VersionID, SSE: res.SSE})
 		}
 		if !kind.Is(err, kind.Conflict) || try == maxCommitAttempts {
@@ -141,8 +143,8 @@ func toCompleteParts(chosen []*metapb.Part) []*metapb.CompletePart {
 	return out
 }
 
-// multipartETag returns the MD5 of the parts' MD5s, or a random value if sealed is set. It appends
-// the number of parts, as clients expect for a multipart object.
+// multipartETag returns the ETag of a multipart object: the MD5 of the parts' MD5s, or a random
+// value if sealed is set. The ETag ends with the number of parts, as clients expect.
 func multipartETag(parts []*metapb.Part, sealed bool, rand io.Reader) (string, error) {
 	if sealed {
 		etag, err := randomETag(rand)

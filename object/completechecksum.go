@@ -128,9 +128,9 @@ func combinePartChecksums(u *metapb.Upload, chosen []*metapb.Part, key *seal.Obj
 	return c, sum, err
 }
 
-// verifyObjectChecksum compares the object checksum sent by the client with the computed one. It
-// rejects a value that it cannot verify, because the client would otherwise assume that it had been
-// verified.
+// verifyObjectChecksum compares the object checksum sent by the client with the computed one. A
+// checksum that cannot be verified is rejected, because the client would take success to mean that
+// it matched.
 func verifyObjectChecksum(u *metapb.Upload, want *ChecksumValue, c *metapb.Checksum, sum []byte) error {
 	if want == nil {
 		return nil

@@ -9,12 +9,12 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Copy copies an object. If an object is copied onto itself and its data need not change, for
-// example to replace its metadata or SSE-C key, the new version shares the existing data and no
+// Copy copies an object. An object may be copied onto itself, for example to replace its metadata
+// or SSE-C key. If the stored data need not change in that case, the new version shares it, and no
 // data is read or written.
 func (e *Engine) Copy(ctx context.Context, r CopyRequest) (PutResult, error) {
-	// All attempts use one version ID, because the client may have received it already. A conflict
-	// proves that the previous attempt was not applied.
+	// All attempts use the same version ID, because it may already have been sent to the client.
+	// Reusing the ID is safe, because a conflict proves that the previous attempt was not applied.
 	version, err := id.Random[id.Version](e.cfg.Rand)
 	if err != nil {
 		return PutResult{}, err
@@ -46,7 +46,8 @@ func (e *Engine) tryCopy(ctx context.Context, r CopyRequest, version id.Version)
 	var p Preview
 	preview := func(t target) error {
 		p = Preview{VersionID: formatNewVersionID(version[:], t.versioning), SourceVersionID: src.VersionID, SSE: r.SSE}
-		if t.versioning == metapb.Versioning_SUSPENDED { // AWS returns it for a copy, but not for a put
+		// AWS returns the "null" version ID for CopyObject, but not for PutObject.
+		if t.versioning == metapb.Versioning_SUSPENDED {
 			p.VersionID = nullVersion
 		}
 		return r.OnPreview.report(p)
@@ -140,8 +141,8 @@ func (e *Engine) copyData(ctx context.Context, t target, src resolvedVersion, r 
 		Condition: r.Condition, Attributes: r.Attributes, Checksum: requestChecksum(algorithm), Events: r.Events}, version, beforeCommit)
 }
 
-// requestChecksum returns a Checksum that computes algorithm a without verifying it against a
-// client value.
+// requestChecksum returns a Checksum that requests the given algorithm but has no client value to
+// verify against. It returns nil if the algorithm is NONE.
 func requestChecksum(a metapb.Checksum_Algorithm) *Checksum {
 	if a == metapb.Checksum_NONE {
 		return nil

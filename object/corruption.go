@@ -12,12 +12,12 @@ import (
 )
 
 // readAroundCorruption writes plaintext bytes [off, off+n) of an encrypted part to w, stopping at
-// the end of the stripe. It is used when a stripe fails authentication or is suspect. A shard that
-// was corrupted before it was checksummed still looks valid, so combinations of shards are tried
-// until every chunk of the stripe authenticates.
+// the end of the stripe. It is used when a stripe fails authentication or is suspected to be
+// corrupt. A shard that was corrupted before it was checksummed still looks valid, so the function
+// tries combinations of shards until every chunk of the stripe authenticates.
 //
-// The resulting verdict is stored in verdicts under the stripe number. The function returns the
-// number of bytes written, which is 0 if no combination is authentic.
+// It records which shards are corrupt in the verdicts map, keyed by stripe number. It returns the
+// number of bytes written, which is 0 if no combination authenticates.
 func (e *Engine) readAroundCorruption(ctx context.Context, k *seal.DataKey, stream [16]byte, p *metapb.Part, off, n int64, w io.Writer, verdicts map[int]fanout.Verdict) (int64, error) {
 	ref, err := shardRefForPart(p)
 	if err != nil || ref.Layout.BlockLen%seal.SealedChunkSize != 0 {
@@ -60,7 +60,7 @@ func (e *Engine) readAroundCorruption(ctx context.Context, k *seal.DataKey, stre
 type corruptDataIDs []id.Data
 
 // repairShards starts rebuilding the shards that an authentication or checksum failure revealed to
-// be corrupt. It appends the data ID to repairing unless that is nil.
+// be corrupt. If corruptIDs is not nil, the data ID is appended to it.
 func (e *Engine) repairShards(ref fanout.Ref, stripes map[int]fanout.Verdict, repairing *corruptDataIDs) {
 	if repairing != nil {
 		*repairing = append(*repairing, ref.Data)

@@ -1,6 +1,6 @@
 package object
 
-// nvmePolynomial is CRC-64/NVME's polynomial 0xad93d23594c93659, reflected.
+// nvmePolynomial is the bit-reversed form of the CRC-64/NVME polynomial, 0xad93d23594c93659.
 const nvmePolynomial = 0x9a6c9329ac4bc9b5
 
 // combineCRC returns the CRC of the concatenation of two byte strings, given their CRCs a and b and

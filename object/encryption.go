@@ -36,8 +36,8 @@ func (t target) kmsBinding(v id.Version) kms.ObjectLocation {
 	return kms.ObjectLocation{Binding: seal.Binding{Bucket: t.bucket, Key: t.key, Version: v}, BucketName: t.bucketName}
 }
 
-// newEnvelope generates an object key and wraps it for version v. It returns a nil key and envelope
-// if s specifies no encryption.
+// newEnvelope generates an object key and wraps it for the given version. It returns a nil key and
+// envelope if spec specifies no encryption.
 func (e *Engine) newEnvelope(ctx context.Context, s encryptionSpec, t target, v id.Version) (*seal.ObjectKey, *metapb.Envelope, error) {
 	if s.isUnencrypted() {
 		return nil, nil, nil
@@ -77,9 +77,9 @@ func errSSENotConfigured() error {
 	return kind.New(kind.NotImplemented, "Encryption with server-managed keys is not configured")
 }
 
-// unwrapObjectKey unwraps the object key in env with the SSE-C key c or with a server-managed key.
-// It returns the S3 errors for reads if c is missing or not applicable. For an unencrypted object
-// the key is nil.
+// unwrapObjectKey unwraps the object key in env with the given SSE-C key or with a server-managed
+// key. If the SSE-C key is missing or not applicable, it returns the error that S3 uses for reads.
+// For an unencrypted object it returns a nil key.
 func (e *Engine) unwrapObjectKey(ctx context.Context, env *metapb.Envelope, c *seal.CustomerKey, t target, version []byte) (*seal.ObjectKey, error) {
 	managed := env.GetMethod() != 0
 	switch {

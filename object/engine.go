@@ -22,12 +22,12 @@ import (
 	"holdfast/seal"
 )
 
-// DefaultInlineLimit is the largest body, in stored bytes, that is kept inline in the manifest. As
-// long as Badger keeps values in its tables, one record of up to 8 KiB is cheaper than six shards
-// plus a record.
+// DefaultInlineLimit is the size in stored bytes of the largest body that is kept inline in the
+// manifest. One record of up to 8 KiB costs less than six shards plus a record, provided that
+// Badger stores the value in its LSM tree.
 const DefaultInlineLimit = 8 << 10
 
-// BucketCacheAge is how long a node uses a cached bucket record unless it is invalidated.
+// BucketCacheAge is the maximum time for which a node uses a cached bucket record.
 const BucketCacheAge = 2 * time.Second
 
 // Metadata is the engine's interface to the metadata groups.
@@ -43,10 +43,10 @@ type Shards interface {
 	BlockLen(erasure.Scheme) int
 	Put(ctx context.Context, spec fanout.PutSpec, src io.Reader) ([]id.Drive, error)
 	Get(ctx context.Context, ref fanout.Ref, off, n int64, sink func(b []byte) error) error
-	// ReadStripe reads one stripe from all of its drives.
+	// ReadStripe reads the given stripe from every drive that holds one of its shards.
 	ReadStripe(ctx context.Context, ref fanout.Ref, n int) (*fanout.RawStripe, error)
 	StartReadRepair(ref fanout.Ref, stripes map[int]fanout.Verdict) // rebuilds corrupt shards in the background
-	// Mended waits for any rebuild of data that is in progress.
+	// WaitForReadRepair waits for any rebuild of the given data that is in progress.
 	WaitForReadRepair(ctx context.Context, data id.Data) error
 	// Discard deletes shards that no record will reference. It waits only briefly for the deletion.
 	Discard(ctx context.Context, data id.Data, drives []id.Drive)
@@ -56,7 +56,7 @@ type Shards interface {
 // than n drives are healthy, the remaining entries are zero.
 type Placer interface {
 	Place(data id.Data, n int) (chosen, spares []id.Drive)
-	// Full reports whether space is too low to store data inline in the metadata.
+	// Full reports whether free space is too low to store data inline in the metadata.
 	Full() bool
 	// IsRetiredOrLost reports whether a drive is permanently out of service, so that no new record
 	// may reference it.
@@ -82,8 +82,8 @@ type Config struct {
 	// Level returns the cluster's protocol level, or 0 while that is unknown. If nil, the highest
 	// level supported by this binary is used.
 	Level func() release.Level
-	// Rand is the source of randomness. It defaults to crypto/rand.Reader with a guard against
-	// repeated output, and is overridden only in tests.
+	// Rand is the source of randomness. It defaults to crypto/rand.Reader, wrapped in a check for
+	// repeated output. Only tests override it.
 	Rand io.Reader
 	// Now defaults to time.Now and is overridden only in tests.
 	Now    func() time.Time
@@ -148,8 +148,8 @@ type target struct {
 	lockable   bool
 	// events lists the subscribers to notify of commands on the key. It is nil if there are none.
 	events *metapb.Outgoing
-	// order determines where new versions are inserted. It differs for buckets that can be
-	// replicated.
+	// order determines where a new version is inserted among the versions of the key. Buckets that
+	// can be replicated use a different order from other buckets.
 	order metapb.Order
 	// quota is the bucket's quota in bytes, or 0 if it has none.
 	quota uint64
@@ -170,10 +170,10 @@ func (e *Engine) resolveTarget(ctx context.Context, bucket, key string) (target,
 		order: e.versionOrder(&b), quota: uint64(b.quota())}, nil
 }
 
-// refreshTarget returns t with the bucket's current settings and event subscribers. An upload can
-// take hours, and if versioning was enabled in the meantime, the version it replaces must be kept.
-// If the bucket was recreated, t is returned unchanged, and the group will reject its old bucket
-// ID.
+// refreshTarget returns t with the bucket's current settings and event subscribers. The settings
+// can change during a long upload: if versioning was enabled in the meantime, for example, the
+// previous version must be kept. If the bucket was recreated, t is returned unchanged, and the
+// group will reject the old bucket ID.
 func (e *Engine) refreshTarget(ctx context.Context, t target, events EventsFunc) (target, error) {
 	b, err := e.lookupBucket(ctx, t.bucketName)
 	if err != nil || b.id != t.bucket {
@@ -198,7 +198,8 @@ func (e *Engine) refreshEvents(ctx context.Context, t target, events EventsFunc)
 
 // newCommand returns a command for the key of t. The caller sets its operation.
 func (e *Engine) newCommand(t target) *metapb.Command {
-	if e.protocolLevel() < release.Outbox { // events would halt the metadata replicas on older nodes
+	// A command with events would halt the metadata replicas on nodes that run an older release.
+	if e.protocolLevel() < release.Outbox {
 		t.events = nil
 	}
 	cmd := &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: t.bucket[:], Key: t.key}
@@ -206,7 +207,8 @@ func (e *Engine) newCommand(t target) *metapb.Command {
 	return cmd
 }
 
-// annotateCommand attaches the events of t to cmd and raises its required protocol level as needed.
+// annotateCommand attaches the events of t to cmd and raises the protocol level that cmd requires,
+// if necessary.
 func (t *target) annotateCommand(cmd *metapb.Command) {
 	outbox.Attach(cmd, t.events)
 	if t.order != metapb.Order_COMMIT {
@@ -214,13 +216,13 @@ func (t *target) annotateCommand(cmd *metapb.Command) {
 	}
 }
 
-// maxCommitAttempts limits the retries of a command whose bucket is being deleted, or whose version
-// changed during a key rewrap.
+// maxCommitAttempts limits the attempts to commit a command. A command is retried if its bucket is
+// being deleted, or if the version changed during a key rewrap.
 const maxCommitAttempts = 5
 
-// commit proposes a command for a key. A group that has closed the bucket returns
-// kind.NoSuchBucket. If the bucket still exists because its deletion was canceled or crashed, the
-// command is retried.
+// commit proposes a command for a key. If the key's group has closed the bucket for deletion, the
+// command fails with kind.NoSuchBucket. It is retried if the bucket still exists, because the
+// deletion may have been canceled or interrupted by a crash.
 func (e *Engine) commit(ctx context.Context, t target, cmd *metapb.Command) (*metapb.Result, error) {
 	for try := 1; ; try++ {
 		res, err := e.cfg.Metadata.Apply(ctx, t.group, cmd)

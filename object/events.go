@@ -30,9 +30,9 @@ const (
 	levelPollInterval = 100 * time.Millisecond
 )
 
-// documentLevel is the name of the bucket setting that records the protocol level at which event or
-// replication rules were set. A node therefore learns the level together with the rules, even if
-// its view of the cluster is stale.
+// documentLevel is the name of the bucket setting that records the cluster's protocol level at the
+// time the event or replication rules were set. A node that reads the rules therefore also learns
+// the level, even if its view of the cluster is stale.
 const documentLevel = "rules-level"
 
 // protocolLevel returns the highest cluster protocol level known to this node.
@@ -47,9 +47,9 @@ func (e *Engine) recordBucketLevel(b *bucketRecord) {
 	}
 }
 
-// requireLevelForRules rejects a change that configures event notifications, replication or access
-// logging while some nodes run a version that would lose events or log lines. If it accepts such a
-// change, it adds the current protocol level to c.
+// requireLevelForRules checks a change that configures event notifications, replication or access
+// logging. It returns an error if any node still runs a release that would lose events or log
+// lines. Otherwise it adds the current protocol level to the change.
 func (e *Engine) requireLevelForRules(ctx context.Context, c *BucketChange) error {
 	required := release.Outbox
 	switch {
@@ -77,13 +77,14 @@ func (e *Engine) requireLevelForRules(ctx context.Context, c *BucketChange) erro
 }
 
 // MatchEventRules returns the subscribers whose notification rules match key, or nil if there are
-// none. The event name is marker if the command creates a delete marker, and event otherwise.
+// none. The rules are matched against markerEvent if the command creates a delete marker, and
+// against eventName otherwise.
 func MatchEventRules(rules *notification.Config, key, event, marker string) *metapb.Outgoing {
 	return outbox.MatchSubscribers(rules, key, event, marker)
 }
 
 const (
-	// maxPendingReadEvents limits the number of buffered read events. They are flushed after
+	// maxPendingReadEvents limits the number of buffered read events. The buffer is flushed after
 	// readEventFlushInterval.
 	maxPendingReadEvents   = 10_000
 	readEventFlushInterval = 200 * time.Millisecond
@@ -93,8 +94,8 @@ const (
 	readEventFlushTimeout = 10 * time.Second
 )
 
-// readEventBuffer collects the events of read requests. They are stored on a best-effort basis, and
-// reads never wait for them.
+// readEventBuffer collects the events of read requests. The events are stored on a best-effort
+// basis, so a read never waits for them.
 type readEventBuffer struct {
 	mu     sync.Mutex
 	events map[outboxKey][]*metapb.Event
@@ -107,7 +108,8 @@ type outboxKey struct {
 	target string
 }
 
-// QueueReadEvent queues an event for each subscriber in o, reporting that a version was read.
+// QueueReadEvent queues an event that reports a read of the given version to each subscriber in
+// outgoing.
 func (e *Engine) QueueReadEvent(ctx context.Context, i *Info, o *metapb.Outgoing) {
 	t, err := e.resolveTarget(ctx, i.Bucket, i.Key)
 	if err != nil {

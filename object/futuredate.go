@@ -7,20 +7,22 @@ import (
 )
 
 const (
-	// maxClockSkew is how far the date of a replicated or imported version may be ahead of the clock.
-	// S3 allows the same for signed requests.
+	// maxClockSkew is how far the timestamp of a replicated or imported version may be ahead of the
+	// local clock. S3 allows the same skew for signed requests.
 	maxClockSkew = 15 * time.Minute
 
-	// maxReportedMs is the latest Last-Modified that clients see, 9999-01-01 in Unix milliseconds.
-	// Earlier releases stored later dates, and clients cannot parse a five-digit year. The margin
-	// allows for conversion to any time zone.
+	// maxReportedMs is the latest Last-Modified time that is reported to clients: 9999-01-01, in
+	// Unix milliseconds. Earlier releases could store later dates, but clients cannot parse a
+	// five-digit year. Using the start of the year leaves a margin for conversion to any time zone.
 	maxReportedMs = 253_370_764_800_000
 )
 
-// checkNotFuture returns an error if a date from another store is too far ahead of the clock. Every
-// later write to the key is dated after its newest version, so a wrong date would spread.
+// checkNotFuture returns an error if a timestamp from another store is too far ahead of the local
+// clock. Each write to a key is dated later than the key's newest version, so a wrong timestamp
+// would carry over to all subsequent versions.
 //
-// The error is kind.InvalidBucketState because senders of all releases retry that error.
+// The error has kind.InvalidBucketState, because the sending cluster retries that error regardless
+// of which release it runs.
 func (e *Engine) checkNotFuture(subject string, date time.Time) error {
 	if date.Sub(e.cfg.Now()) <= maxClockSkew {
 		return nil

@@ -23,7 +23,7 @@ type resolvedVersion struct {
 	Info                     // an encrypted checksum is omitted until the key is loaded
 
 	remote  *RemoteObject   // set if the data is read from another store
-	corrupt *corruptDataIDs // if not nil, collects the data that reads find to be corrupt
+	corrupt *corruptDataIDs // if not nil, collects the IDs of data that reads find to be corrupt
 }
 
 // Head returns the metadata of a version. It checks the SSE-C key and the conditions in the same
@@ -38,9 +38,9 @@ func (e *Engine) Head(ctx context.Context, r GetRequest) (*Reader, error) {
 	return reader, nil
 }
 
-// Get opens an object or a range of it. If the version is a delete marker, or the error is
-// kind.NotModified, kind.PreconditionFailed or kind.InvalidRange, Get also returns a closed Reader
-// that holds the object's Info.
+// Get opens an object or a range of it. For some errors, Get also returns a closed Reader that
+// holds the object's Info. It does so if the version is a delete marker, or if the error is
+// kind.NotModified, kind.PreconditionFailed or kind.InvalidRange.
 func (e *Engine) Get(ctx context.Context, r GetRequest) (*Reader, error) {
 	q := &metapb.GetVersion{}
 	if rg := r.Range; rg != nil && !rg.IsSuffix && rg.Last >= rg.First && rg.First >= 0 {
@@ -182,12 +182,12 @@ func (r *Range) resolve(size int64) (first, length int64, err error) {
 	return r.First, last - r.First + 1, nil
 }
 
-// findVersion looks up a version in its group. It returns nothing about an SSE-C object unless c is
-// the correct key. Server-managed keys stay wrapped until loadManagedKey is called. For a delete
-// marker, it returns the Info along with the error.
+// findVersion looks up a version in its group. For an SSE-C object, it returns no information
+// unless customerKey is correct. Server-managed keys stay wrapped until loadManagedKey is called.
+// For a delete marker, it returns the Info along with the error.
 //
-// If requireLocal is set, the caller needs the parts, so an object that is being imported is copied
-// to this cluster first.
+// A caller that needs the parts sets requireLocal. An object that is still being imported is then
+// copied to this cluster first.
 func (e *Engine) findVersion(ctx context.Context, bucket, key, version string, c *seal.CustomerKey, q *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
 	t, err := e.resolveTarget(ctx, bucket, key)
 	if err != nil {
@@ -220,7 +220,8 @@ func (e *Engine) resolveLocalVersion(ctx context.Context, t target, m *metapb.Ma
 	return f, nil
 }
 
-// loadManagedKey unwraps the object key of f through the KMS if f uses SSE-S3 or SSE-KMS.
+// loadManagedKey unwraps the version's object key through the KMS if the version uses SSE-S3 or
+// SSE-KMS.
 func (e *Engine) loadManagedKey(ctx context.Context, f *resolvedVersion) error {
 	if f.SSE.Method == 0 {
 		return nil
@@ -228,7 +229,7 @@ func (e *Engine) loadManagedKey(ctx context.Context, f *resolvedVersion) error {
 	return e.loadObjectKey(ctx, f, nil)
 }
 
-// loadObjectKey unwraps the object key of f and uses it to decrypt the checksum.
+// loadObjectKey unwraps the version's object key and uses it to decrypt the checksum.
 func (e *Engine) loadObjectKey(ctx context.Context, f *resolvedVersion, c *seal.CustomerKey) error {
 	m := f.manifest
 	key, err := e.unwrapObjectKey(ctx, m.Envelope, c, f.target, m.VersionId)
@@ -309,7 +310,7 @@ func (e *Engine) streamObject(ctx context.Context, f resolvedVersion, off, n int
 }
 
 // streamPart writes bytes [off, off+n) of a part to w. If it finds corrupt shards, it appends the
-// part's data ID to corrupt.
+// part's data ID to corruptIDs.
 func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.Part, off, n int64, w io.Writer, corrupt *corruptDataIDs) error {
 	k, stream, err := unwrapDataKey(key, p)
 	if err != nil {
@@ -369,8 +370,9 @@ func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.
 	}
 }
 
-// maxPlacementLookups limits how often a read looks up the placement of a part. Moved shards stay
-// at their old location for a minute, and reading a large part can take longer.
+// maxPlacementLookups limits how many times a read looks up the placement of a part. More than one
+// lookup may be needed, because moved shards stay at their old location for only a minute, and
+// reading a large part can take longer than that.
 const maxPlacementLookups = 4
 
 // refreshPlacement returns a copy of p with its current placement, or nil if the shards have not

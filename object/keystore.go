@@ -29,8 +29,8 @@ func (s KeyStore) Load(ctx context.Context) ([][]byte, error) {
 	return records, nil
 }
 
-// Save writes the named record if its current value equals old, where nil means that it must not
-// exist. Otherwise it returns kind.Conflict.
+// Save writes the named record if its current value equals old. A nil old means that the record
+// must not exist. If the value differs, Save returns kind.Conflict.
 func (s KeyStore) Save(ctx context.Context, name string, old, record []byte) error {
 	change := &metapb.DocumentChange{Collection: keyCollection, Name: name, Value: record, IfAbsent: old == nil}
 	if old != nil {

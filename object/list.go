@@ -74,7 +74,7 @@ func (e *Engine) ListUploads(ctx context.Context, r ListUploadsRequest) (Uploads
 	return page, nil
 }
 
-// fetchPageFunc fetches up to limit entries from one group, starting after last.
+// fetchPageFunc fetches up to limit entries from one group, starting after the entry lastEntry.
 type fetchPageFunc func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error)
 
 // groupCursor tracks the position of a listing in one group.
@@ -82,13 +82,16 @@ type groupCursor struct {
 	group   uint32
 	entries []*metapb.Entry
 	last    *metapb.Entry // last entry fetched
-	more    bool          // the group has entries after last
+	more    bool          // whether the group has more entries to fetch
 }
 
-// mergeListings merges the listings of all groups into a page of at most limit entries. Keys are
-// spread evenly, so each group is queried for its share of the page plus a margin, and rarely needs
-// a second query. A single group can hold all common prefixes, however. If its batch ends with one,
-// the next query requests the whole rest of the page.
+// mergeListings merges the listings of all groups into a page of at most limit entries, and reports
+// whether more entries follow.
+//
+// Keys are spread evenly, so each group is queried for its share of the page plus a margin, and
+// rarely needs a second query. Common prefixes are an exception, because a single group can hold
+// all of them. If a group's batch ends with a common prefix, the next query to that group requests
+// enough entries to fill the page.
 func (e *Engine) mergeListings(ctx context.Context, limit int, fetch fetchPageFunc) ([]*metapb.Entry, bool, error) {
 	if limit <= 0 {
 		return nil, false, nil

@@ -14,8 +14,8 @@ import (
 // as lost.
 var ErrDataLost = errors.New("the object's data was on failed drives and has been marked as lost")
 
-// checkDataNotLost returns ErrDataLost if bytes [off, off+n) include a part whose record references
-// too few drives to ever be read again.
+// checkDataNotLost returns ErrDataLost if bytes [off, off+n) overlap a part that is permanently
+// unreadable because its record references too few drives.
 func checkDataNotLost(parts []*metapb.Part, off, n int64) error {
 	for _, p := range parts {
 		if layout := p.Placement.GetLayout(); layout != nil && n > 0 && off < int64(p.Size) && off+n > 0 {
@@ -68,7 +68,7 @@ type LostPage struct {
 // DriveStatusFunc reports whether a drive is online, and whether it may come back online later.
 type DriveStatusFunc func(d id.Drive) (online, mayReturn bool)
 
-// FindLostVersions scans one page of versions for those that cannot be read. If bucket is empty,
+// FindLostVersions scans one page of versions and returns the unreadable ones. If bucket is empty,
 // the scan covers all buckets.
 func (e *Engine) FindLostVersions(ctx context.Context, bucket string, from *LostCursor, driveStatus DriveStatusFunc) (*LostPage, error) {
 	if from == nil {

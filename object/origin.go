@@ -13,9 +13,10 @@ import (
 
 // Origins provides access to the stores that still hold the data of imported versions.
 type Origins interface {
-	// Fetch copies the data of a version into this cluster with Engine.FillData and returns nil. If
-	// that would take long and requireLocal is false, it may instead return a RemoteObject to read
-	// from. The customer argument is the request's SSE-C key, or nil.
+	// Fetch copies the data of a version into this cluster with Engine.FillData and returns a nil
+	// RemoteObject. If the copy would be slow and requireLocal is false, Fetch may instead return a
+	// RemoteObject that reads from the other store. The customer argument is the request's SSE-C
+	// key, or nil.
 	Fetch(ctx context.Context, v *RemoteVersion, customer *seal.CustomerKey, requireLocal bool) (*RemoteObject, error)
 }
 

@@ -12,9 +12,10 @@ import (
 // 10,000 parts would not fit in a message between nodes.
 const maxPlacementsPerQuery = 4000
 
-// clampPlacementRange returns an end offset for the range [from, to) that covers no more than about
-// maxPlacementsPerQuery parts. It relies on every part except the last being at least MinPartSize.
-// If to is 0, the range extends to the end of the object.
+// clampPlacementRange shortens the byte range [from, to) so that it covers at most about
+// maxPlacementsPerQuery parts, and returns the new end offset. It assumes that every part except
+// the last has at least MinPartSize bytes. An end offset of 0 means that the range extends to the
+// end of the object.
 func clampPlacementRange(from, to uint64) uint64 {
 	limit := from + maxPlacementsPerQuery*MinPartSize
 	if to == 0 {

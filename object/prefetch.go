@@ -7,10 +7,11 @@ import "io"
 // nothing.
 const prefetchSize = 4 << 10
 
-// prefetch waits for the first bytes of a client's body. Otherwise, thousands of clients that
-// declare a body and never send it could hold all shard buffers and block other requests.
+// prefetch waits for the first bytes of a client's body. Without this wait, thousands of clients
+// that declare a body but never send it could hold all shard buffers and block other requests.
 func (r *exactReader) prefetch() {
-	if _, copied := r.src.(*sourcePipe); copied { // a copy source needs buffers of its own to read from the drives
+	// Do not prefetch from a copy source, which needs shard buffers itself to read from the drives.
+	if _, copied := r.src.(*sourcePipe); copied {
 		return
 	}
 	b := &prefetchedReader{src: r.src, first: make([]byte, min(prefetchSize, r.remaining))}

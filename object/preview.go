@@ -11,7 +11,8 @@ type Preview struct {
 
 // PreviewFunc receives the Preview of a copy or a multipart completion before the slow part of the
 // write starts. It is called again before every commit, because the Preview changes if the bucket's
-// versioning changes or a retry reads a newer source. An error aborts the write.
+// versioning state changes or a retry reads a newer source. If it returns an error, the write is
+// aborted.
 type PreviewFunc func(Preview) error
 
 // report calls f unless it is nil.

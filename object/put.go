@@ -21,7 +21,7 @@ func (e *Engine) Put(ctx context.Context, r PutRequest) (PutResult, error) {
 }
 
 // putVersion stores an object under the given version ID. It calls beforeCommit with the bucket's
-// final settings; an error from it aborts the write.
+// final settings, and aborts the write if beforeCommit returns an error.
 func (e *Engine) putVersion(ctx context.Context, r PutRequest, version id.Version, beforeCommit func(target) error) (PutResult, error) {
 	if r.Size > MaxPutSize {
 		return PutResult{}, kind.New(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size")

@@ -12,24 +12,29 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// The groups' shares of a quota (usage.go) cover only versions, and they add up to more than the
-// quota if it was set below the usage. So before a node commits a version or a part, it also checks
-// the quota against the bucket's total size, which it measures by querying all groups.
-// docs/decisions/quotas.md explains how exact this is.
+// The groups' shares of a quota (usage.go) are not enough to enforce it. They count only versions,
+// and they add up to more than the quota if the quota was set below the current usage. Before a
+// node commits a version or a part, it therefore also checks the quota against the bucket's total
+// size, which it measures by querying all groups. See docs/decisions/quotas.md for the accuracy of
+// this check.
 
 const (
-	// quotaCreditDivisor limits a node to this fraction of the free quota between two measurements,
-	// because it does not see the writes of other nodes until it measures again.
+	// quotaCreditDivisor limits a node's writes between two measurements to 1/quotaCreditDivisor of
+	// the remaining quota. The limit is needed because a node does not see the writes of other
+	// nodes until it measures again.
 	quotaCreditDivisor = 32
-	// A measurement expires after minMeasurementTTL, or after measurementTTLFactor times its own
-	// duration if that is longer, so that a bucket with many parts is not scanned continuously.
+	// A measurement of a bucket's size expires after minMeasurementTTL, or after
+	// measurementTTLFactor times as long as the measurement took, whichever is longer. This keeps a
+	// bucket with many parts from being scanned continuously.
 	minMeasurementTTL    = 2 * time.Second
 	measurementTTLFactor = 10
-	// measurementTimeout is how long a group without a leader can delay writes to other groups.
+	// measurementTimeout limits the wait for each group's usage, so that a group without a leader
+	// delays writes to other groups only briefly.
 	measurementTimeout = 2 * time.Second
-	// quotaPollInterval is the wait for writes in flight whose outcome decides whether another fits.
+	// quotaPollInterval is how often a write rechecks the quota when its admission depends on the
+	// outcome of other writes in flight.
 	quotaPollInterval = 10 * time.Millisecond
-	// maxQuotaGates is the number of gates at which the unused ones are discarded.
+	// maxQuotaGates is the number of cached gates that triggers the removal of unused gates.
 	maxQuotaGates = 1024
 )
 
@@ -41,8 +46,8 @@ type quotaGate struct {
 	mu                sync.Mutex
 	measured          []uint64 // per group: bytes of versions and parts at the last measurement
 	committed         []uint64 // per group: bytes committed since that measurement started
-	inFlight          uint64   // bytes admitted whose commit has not returned
-	started, finished uint64   // sequence numbers of measurements
+	inFlight          uint64   // bytes of admitted writes that are still being committed
+	started, finished uint64   // sequence numbers of the last measurement to start and the last to finish
 	expires           time.Time
 }
 
@@ -79,8 +84,8 @@ func (q *quotaGates) release(g *quotaGate) {
 	g.users--
 }
 
-// commitWithinQuota commits a command that adds size bytes to its bucket, or returns
-// kind.QuotaExceeded if the versions and incomplete uploads leave too little of the quota.
+// commitWithinQuota commits a command that adds size bytes to its bucket. It returns
+// kind.QuotaExceeded if the bucket's versions and incomplete uploads would then exceed the quota.
 func (e *Engine) commitWithinQuota(ctx context.Context, t target, cmd *metapb.Command, size uint64) error {
 	if t.quota == 0 || size == 0 {
 		_, err := e.commit(ctx, t, cmd)
@@ -101,8 +106,8 @@ func (e *Engine) commitWithinQuota(ctx context.Context, t target, cmd *metapb.Co
 	return err
 }
 
-// admitWrite adds size to g.inFlight if it fits. It rejects a write only after a measurement that
-// started during the call, so freed space is available immediately.
+// admitWrite adds size to g.inFlight if the write fits within the quota. It rejects a write only on
+// the basis of a measurement that started during the call, so freed space is available immediately.
 func (e *Engine) admitWrite(ctx context.Context, g *quotaGate, t target, size uint64) error {
 	if g.admitOnCredit(t.quota, size) {
 		return nil
@@ -120,7 +125,8 @@ func (e *Engine) admitWrite(ctx context.Context, g *quotaGate, t target, size ui
 	return kind.Wrap(kind.Unavailable, ctx.Err(), "cannot check the quota of bucket %s; retry the request", t.bucketName)
 }
 
-// admitOnCredit admits a write that is far from the quota according to a recent measurement.
+// admitOnCredit admits a write without a new measurement if a recent one shows that the bucket is
+// far below its quota. It reports whether the write was admitted.
 func (g *quotaGate) admitOnCredit(quota, size uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -132,8 +138,9 @@ func (g *quotaGate) admitOnCredit(quota, size uint64) bool {
 	return true
 }
 
-// admit decides on a write after a new measurement. It returns false and no error if the decision
-// depends on concurrent writes, which the measurement may or may not include.
+// admit reports whether a write fits within the quota after a new measurement. It returns false and
+// no error if the answer depends on concurrent writes, which the measurement may or may not
+// include.
 func (g *quotaGate) admit(quota, size uint64) (bool, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -147,9 +154,10 @@ func (g *quotaGate) admit(quota, size uint64) (bool, error) {
 	return true, nil
 }
 
-// measureBucket updates g with a measurement that starts after the call, and reports false if ctx
-// is done first. Concurrent callers share one measurement. For a group that does not respond, the
-// result is its previous size plus this node's writes.
+// measureBucket measures the size of the bucket and stores the result in g. It never uses a
+// measurement that started before the call, but concurrent callers can share one. It returns false
+// if ctx is done first. If a group does not respond, its size is estimated as its previous size
+// plus this node's writes.
 func (e *Engine) measureBucket(ctx context.Context, g *quotaGate, bucket id.Bucket) bool {
 	g.mu.Lock()
 	previous := g.started

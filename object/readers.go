@@ -10,8 +10,8 @@ import (
 )
 
 // activeReads tracks the requests that are currently reading shards, so that they can finish even
-// if their object is replaced or deleted. Each entry only points to the part list that the request
-// already holds.
+// if their object is replaced or deleted. An entry is cheap, because it only points to the part
+// list that the request already holds.
 type activeReads struct {
 	mu    sync.Mutex
 	reads map[*activeRead]struct{}

@@ -46,8 +46,9 @@ func (e *Engine) onChecksumMismatch(ctx context.Context, f resolvedVersion) {
 	}
 }
 
-// start runs work in the background, unless a repair of the same data is already running or the
-// concurrency limit is reached. The returned channel is closed when no repair of data is running.
+// start runs the repair function in the background, unless a repair of the same data is already
+// running or the concurrency limit is reached. The returned channel is closed when no repair of
+// that data is running.
 func (h *readRepair) start(data id.Data, work func(context.Context)) <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()

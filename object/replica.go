@@ -28,9 +28,9 @@ const DocumentReplicaBy = "replication-by"
 // ReplicaEvent is the name prefix of the events that queue a version for replication.
 const ReplicaEvent = "Replica:"
 
-// versionOrder returns the ordering rule for new versions in a bucket. Any versioned bucket may be
-// replicated later, and the destination sorts versions by time, so their timestamps must follow the
-// commit order.
+// versionOrder returns the ordering rule for new versions in a bucket. In a versioned bucket, the
+// timestamps of versions must follow the commit order, because the bucket may be replicated later
+// and the destination sorts versions by time.
 func (e *Engine) versionOrder(b *bucketRecord) metapb.Order {
 	if b.Versioning != metapb.Versioning_ENABLED || e.protocolLevel() < release.Outbox {
 		return metapb.Order_COMMIT
@@ -38,8 +38,8 @@ func (e *Engine) versionOrder(b *bucketRecord) metapb.Order {
 	return metapb.Order_AFTER
 }
 
-// initialReplicationStatus returns replication.Pending if any subscriber in o is a replication
-// target, and "" otherwise.
+// initialReplicationStatus returns replication.Pending if any subscriber in outgoing is a
+// replication target, and "" otherwise.
 func initialReplicationStatus(o *metapb.Outgoing) string {
 	for _, s := range o.GetSubscribers() {
 		if strings.HasPrefix(s.Name, ReplicaEvent) {
@@ -56,7 +56,8 @@ func (a *Adoption) replicationStatus() string {
 	return ""
 }
 
-// AddSubscriber appends s to the subscribers in o and returns o, allocating it if it is nil.
+// AddSubscriber appends s to the subscribers in outgoing and returns outgoing. If outgoing is nil,
+// a new value is allocated.
 func AddSubscriber(o *metapb.Outgoing, s *metapb.Subscriber) *metapb.Outgoing {
 	if o == nil {
 		o = &metapb.Outgoing{Keep: outbox.MaxEventsPerOutbox, KeepAll: outbox.MaxEventsPerGroup}
@@ -65,7 +66,8 @@ func AddSubscriber(o *metapb.Outgoing, s *metapb.Subscriber) *metapb.Outgoing {
 	return o
 }
 
-// ReplicaExisting is the event for an existing version that a bucket scan queued for replication.
+// ReplicaExisting is the name of the event with which a bucket scan queues an existing version for
+// replication.
 const ReplicaExisting = ReplicaEvent + "Existing"
 
 // QueueForReplication adds existing versions of a bucket to the outbox of a replication target.
@@ -119,7 +121,8 @@ type Replica struct {
 	LiftLocks bool
 }
 
-// lockPolicy returns whether the replica may remove the locks of the local version.
+// lockPolicy returns the policy that determines whether the replica may remove the locks of the
+// local version.
 func (r *Replica) lockPolicy() metapb.Locks {
 	if r.LiftLocks {
 		return metapb.Locks_LIFT
@@ -143,9 +146,9 @@ func stricterRetention(a, b *Retention) *Retention {
 	return both
 }
 
-// AcceptReplica creates or updates a local version to match a version from another cluster. If r
-// lacks data that is required, it returns the number of the first missing part. It returns 0 once
-// the version is stored.
+// AcceptReplica creates or updates a local version to match a version from another cluster. If more
+// data is needed than r provides, it returns the number of the first missing part. It returns 0
+// once the version is stored.
 //
 // Versions are ordered by modification time, and the latest change to a version wins, so clusters
 // that replicate to each other converge.

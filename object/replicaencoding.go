@@ -47,8 +47,9 @@ type replicaJSON struct {
 // XML dates can represent.
 const maxTimestampMs = 253_402_300_799_999
 
-// EncodeReplica encodes the description of a version for another cluster. The count is its total
-// number of parts, or 0 if it is not multipart, and parts lists the parts sent in the same request.
+// EncodeReplica encodes the description of a version for another cluster. totalParts is the
+// version's number of parts, or 0 if it is not multipart. The parts slice lists the parts that are
+// sent in the same request.
 func EncodeReplica(i *Info, count int, parts []PartInfo) (string, error) {
 	t := replicaJSON{
 		Count: count,
@@ -125,7 +126,8 @@ func ParseReplica(bucket, key, encoded string, body io.Reader) (*Replica, error)
 	return r, nil
 }
 
-// splitIntoParts divides body into parts of the given sizes, which must be read in order.
+// splitIntoParts divides body into parts of the given sizes, numbered from firstNumber. The
+// returned parts must be read in order.
 func splitIntoParts(body io.Reader, first int, sizes []int64) []AdoptedPart {
 	parts := make([]AdoptedPart, len(sizes))
 	for i, n := range sizes {

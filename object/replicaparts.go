@@ -9,12 +9,12 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// ReplicationInitiator is the initiator of the uploads that receive multipart objects from other
-// clusters. These uploads survive a broken connection, so that no part is sent twice.
+// ReplicationInitiator is the Initiator recorded on the uploads that receive multipart objects from
+// other clusters. These uploads survive a broken connection, so that no part has to be sent twice.
 const ReplicationInitiator = "replication"
 
-// uploadLookupPageSize is the number of uploads fetched per query. Each record can take 32 KiB, and
-// the response must fit in a 4 MiB message.
+// uploadLookupPageSize is the number of uploads fetched per query. Each record can be as large as
+// 32 KiB, and the response must fit in a 4 MiB message.
 const uploadLookupPageSize = 100
 
 // acceptReplicaParts stores the parts included in r and creates the version once all parts have
@@ -66,18 +66,20 @@ func (e *Engine) acceptReplicaParts(ctx context.Context, t target, r *Replica) (
 	}
 	condition := r.configureOrdering(&t)
 	err = e.completeAdoptionUpload(ctx, t, &r.Adoption, u, parts, key, condition)
-	// a part differs from the source, so all must be resent
+	// At least one part differs from the source, so all parts must be resent.
 	if kind.Is(err, kind.BadDigest) || kind.Is(err, kind.IncompleteBody) {
 		return 1, e.AbortUpload(ctx, r.Bucket, r.Key, uploadID)
 	}
 	return 0, err
 }
 
-// findReplicaUpload returns the ID of the upload that is receiving version, or "" if there is none.
-// If concurrent requests created several uploads, it keeps the first and aborts the rest.
+// findReplicaUpload returns the ID of the upload that is receiving the given version, or "" if
+// there is none. If concurrent requests created several uploads, it keeps the first and aborts the
+// rest.
 //
-// It also aborts an upload created by release 0.2.0, whose ID equals the version ID. An earlier
-// upload may have had the same ID, and its pending cleanup would delete parts of the current one.
+// It also aborts uploads created by release 0.2.0, which used the version ID as the upload ID. An
+// earlier upload may have had the same ID, and the pending cleanup of that upload would delete
+// parts of the current one.
 func (e *Engine) findReplicaUpload(ctx context.Context, t target, version id.Version) (uploadID string, err error) {
 	for q := (&metapb.ListUploads{Prefix: t.key, Limit: uploadLookupPageSize}); ; {
 		a, err := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_ListUploads{ListUploads: q}})
@@ -85,7 +87,7 @@ func (e *Engine) findReplicaUpload(ctx context.Context, t target, version id.Ver
 			return "", err
 		}
 		for _, entry := range a.Entries {
-			if entry.Key != t.key { // longer keys with this prefix sort last
+			if entry.Key != t.key { // longer keys with the same prefix sort after t.key, so the search is over
 				return uploadID, nil
 			}
 			u := entry.Upload
@@ -105,7 +107,7 @@ func (e *Engine) findReplicaUpload(ctx context.Context, t target, version id.Ver
 	}
 }
 
-// createReplicaUpload creates an upload with a new ID to receive the parts of a.
+// createReplicaUpload creates an upload with a new ID to receive the parts of a replicated version.
 func (e *Engine) createReplicaUpload(ctx context.Context, t target, a *Adoption) error {
 	upload, err := id.NewUpload(e.cfg.Now(), e.cfg.Rand)
 	if err != nil {

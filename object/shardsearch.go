@@ -10,10 +10,10 @@ import (
 )
 
 // findCorruptShards uses the MD5 of unencrypted parts to identify their corrupt shards, and starts
-// rebuilding them. For inconsistent stripes it first tries a majority vote among the shards. If
-// there is no majority or the MD5 does not match, it tries every combination of shards, using the
-// same one for all inconsistent stripes of a part. The md5Matched argument reports whether a normal
-// read of the parts matched the MD5.
+// rebuilding those shards. For inconsistent stripes it first tries a majority vote among the
+// shards. If there is no majority or the MD5 does not match, it tries every combination of shards.
+// Each combination is applied to all inconsistent stripes of a part. The md5Matched argument
+// indicates whether a normal read of the parts matched the MD5.
 func (e *Engine) findCorruptShards(ctx context.Context, span md5Span, md5Matched bool, sink io.Writer, repairing *corruptDataIDs) error {
 	var refs []fanout.Ref
 	for _, useMajority := range []bool{true, false} {
@@ -26,7 +26,8 @@ func (e *Engine) findCorruptShards(ctx context.Context, span md5Span, md5Matched
 		}
 		if corrupt, ok := search.Match(span.matches); ok {
 			for _, ref := range refs {
-				// If intact shards produced a bad read, the corruption is in a cache.
+				// If a read returned corrupt data although all shards are intact, the corruption
+				// must be in a cache.
 				if stripes := corrupt[ref.Data]; len(stripes) > 0 || len(corrupt) == 0 && !md5Matched {
 					e.repairShards(ref, stripes, repairing)
 				}
@@ -37,7 +38,7 @@ func (e *Engine) findCorruptShards(ctx context.Context, span md5Span, md5Matched
 			break
 		}
 	}
-	if md5Matched { // the data is still readable, and the scrub reports it as unresolved
+	if md5Matched { // The data is still readable. The scrub will report the inconsistency as unresolved.
 		return nil
 	}
 	if len(refs) == 0 {

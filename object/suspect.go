@@ -7,13 +7,13 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxSuspectData limits the number of data IDs tracked as suspect. The next scrub reports any
-// dropped IDs again.
+// maxSuspectData limits the number of data IDs tracked as suspect. IDs that are dropped because of
+// the limit are reported again by the next scrub.
 const maxSuspectData = 100_000
 
 // suspectData is the set of data IDs whose shards are inconsistent but whose corrupt shards could
-// not be identified. A read that has the object's encryption key can identify them, so it checks
-// all shards.
+// not be identified. Reads of such data check all shards, because a read that has the object's
+// encryption key can identify the corrupt ones.
 type suspectData struct {
 	mu  sync.Mutex
 	ids map[id.Data]struct{}

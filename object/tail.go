@@ -12,10 +12,10 @@ import (
 	"holdfast/seal"
 )
 
-// PutWithTail is like Put for a body whose exact length is not known in advance, such as a browser
-// form upload. It stores r.Size bytes, a lower bound on the length, and then calls tail for the
-// short remainder. The object is stored in up to two parts but appears to readers as a single-part
-// object.
+// PutWithTail is like Put, but for a body whose exact length is not known in advance, such as a
+// browser form upload. It stores the first r.Size bytes, where r.Size is a lower bound on the
+// length, and then calls readTail to get the short remainder. The object is stored in up to two
+// parts but appears to readers as a single-part object.
 func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, tail func() ([]byte, error)) (PutResult, error) {
 	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
 	if err != nil {
@@ -58,8 +58,8 @@ func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, tail func() ([]b
 	return e.commitVersion(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.toProto(), Versioning: t.versioning}, sum)
 }
 
-// buildJoinedManifest returns the manifest and checksum of the object formed by pieces, after
-// verifying the digests sent by the client.
+// buildJoinedManifest verifies the digests sent by the client, and returns the manifest and
+// checksum of the object that consists of the given parts.
 func (e *Engine) buildJoinedManifest(version id.Version, pieces []storedPart, r *PutRequest, objectDigests *digests, key *seal.ObjectKey, etagIsMD5 bool) (*metapb.Manifest, []byte, error) {
 	m := newManifest(version, r.Attributes, pieces[0].part)
 	for _, s := range pieces[1:] {

@@ -12,8 +12,8 @@ import (
 )
 
 // CreateUpload starts a multipart upload. The upload ID also becomes the version ID of the
-// completed object. It must be chosen now because the keys of the parts are bound to it, and it
-// lets a repeated completion request find its result.
+// completed object, which lets a repeated completion request find its result. The version ID must
+// be chosen now because the encryption keys of the parts are bound to it.
 func (e *Engine) CreateUpload(ctx context.Context, r CreateUploadRequest) (UploadInfo, error) {
 	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
 	if err != nil {
@@ -125,7 +125,7 @@ func (e *Engine) putPart(ctx context.Context, r PartRequest, onPreview PreviewFu
 
 // commitPart adds a stored part to an upload. It deletes the part's shards if the part is rejected.
 func (e *Engine) commitPart(ctx context.Context, t target, u *metapb.Upload, p *metapb.Part) error {
-	t, err := e.refreshTarget(ctx, t, nil) // a quota may have been set while the body arrived
+	t, err := e.refreshTarget(ctx, t, nil) // a quota may have been set while the body was being received
 	var size uint64
 	if err == nil {
 		size, err = e.partGrowth(ctx, t, u, p)
@@ -141,7 +141,8 @@ func (e *Engine) commitPart(ctx context.Context, t target, u *metapb.Upload, p *
 	return err
 }
 
-// partGrowth returns how much of the bucket's quota p needs in addition to the part it replaces.
+// partGrowth returns the number of bytes by which storing p increases the bucket's quota usage. If
+// p replaces an existing part, only the increase in size counts.
 func (e *Engine) partGrowth(ctx context.Context, t target, u *metapb.Upload, p *metapb.Part) (uint64, error) {
 	if t.quota == 0 || u.Initiator == AdoptionInitiator { // see groupUsage
 		return 0, nil
@@ -155,8 +156,9 @@ func (e *Engine) partGrowth(ctx context.Context, t target, u *metapb.Upload, p *
 }
 
 // choosePartChecksum returns the checksum to compute for a part. The upload's algorithm applies to
-// all of its parts. If the upload has none, the object gets a CRC64NVME, and combine reports
-// whether the part needs one in addition to the client's checksum.
+// all of its parts. If the upload has no algorithm, the completed object gets a CRC64NVME. In that
+// case, needCRC reports whether a CRC64NVME must be computed for the part in addition to the
+// checksum that the client requested.
 func choosePartChecksum(u *metapb.Upload, c *Checksum) (_ *Checksum, combine bool, _ error) {
 	none := u.ChecksumAlgorithm == metapb.Checksum_NONE
 	switch {
@@ -207,7 +209,8 @@ func (e *Engine) CopyPart(ctx context.Context, r PartCopyRequest) (PartInfo, err
 	part, u, err := e.putPart(ctx, PartRequest{Bucket: r.Bucket, Key: r.Key, UploadID: r.UploadID, Number: r.Number,
 		Body: body, Size: length, Customer: r.Customer}, preview)
 	part.SourceVersionID = src.VersionID
-	// in this case AWS returns a checksum only for uploaded parts
+	// If the upload has no checksum algorithm, AWS returns a checksum for uploaded parts but not
+	// for copied parts.
 	if u.GetChecksumAlgorithm() == metapb.Checksum_NONE {
 		part.Checksum = nil
 	}

@@ -30,10 +30,10 @@ const (
 	quotaDocument = "quota"
 	// MaxQuota is the largest quota of a bucket in bytes.
 	MaxQuota = int64(1) << 60
-	// maxQuotaTransfers limits how often one request moves quota between groups.
+	// maxQuotaTransfers limits how many times one request moves quota between groups.
 	maxQuotaTransfers = 3
-	// quotaTimeout limits one quota operation. It must stay well below the 15 minutes after which
-	// unreferenced shards are deleted (see checkCommitDeadline).
+	// quotaTimeout limits the duration of one quota operation. It must stay well below 15 minutes,
+	// the time after which unreferenced shards are deleted (see checkCommitDeadline).
 	quotaTimeout = 30 * time.Second
 )
 
@@ -62,9 +62,9 @@ func (e *Engine) Usage(ctx context.Context, bucket string) (Usage, error) {
 	return sum, nil
 }
 
-// groupUsage returns the usage of a bucket in one group. The timeout applies to each page of
-// uploads. Uploads started by AdoptionInitiator are omitted, because they either fill a version
-// that is already counted or are counted on completion.
+// groupUsage returns the usage of a bucket in one group. The timeout applies to the query for each
+// page of uploads. Uploads started by AdoptionInitiator are omitted: such an upload either supplies
+// the data of a version that is already counted, or is counted when it completes.
 func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32, timeout time.Duration) (Usage, error) {
 	var sum Usage
 	for after := []byte(nil); ; {
@@ -87,8 +87,9 @@ func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32,
 	}
 }
 
-// writerForCommand returns the writer to record in cmd and raises the command's required protocol
-// level. It returns "" while older nodes, which do not track usage per writer, are in the cluster.
+// writerForCommand returns the writer ID to record in cmd, and raises the protocol level that the
+// command requires. It returns "" if the cluster still has nodes whose release does not track usage
+// per writer.
 func (e *Engine) writerForCommand(cmd *metapb.Command, writer string) string {
 	if writer == "" || e.protocolLevel() < release.Writers {
 		return ""
@@ -112,7 +113,8 @@ func (e *Engine) UsageByWriter(ctx context.Context, bucket string) (all Usage, b
 	if err != nil {
 		return all, nil, err
 	}
-	// Read the other totals again along with the writers, so that both come from the same snapshot.
+	// Query the object totals again together with the per-writer usage, so that both come from the
+	// same snapshot.
 	all, byWriter = Usage{UploadBytes: total.UploadBytes, Quota: total.Quota}, map[string]Usage{}
 	var mu sync.Mutex
 	err = e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
@@ -175,8 +177,9 @@ func (e *Engine) applyQuotaGrant(ctx context.Context, b bucketRecord, group uint
 // transferred from other groups. If a node crashes during a transfer, that amount is unavailable
 // until the quota is set again, so a failure can only make the limit stricter.
 
-// SetQuota limits the total size of a bucket's versions and incomplete uploads; 0 removes the
-// limit. A larger bucket keeps its data, and rejects writes until it is below the quota.
+// SetQuota limits the total size of a bucket's versions and incomplete uploads. A quota of 0
+// removes the limit. A bucket that already exceeds the quota keeps its data, but rejects writes
+// until its size falls below the quota.
 func (e *Engine) SetQuota(ctx context.Context, bucket string, bytes int64) error {
 	if bytes < 0 || bytes > MaxQuota {
 		return kind.New(kind.InvalidArgument, "quota must be between 0 (unlimited) and %d bytes", MaxQuota)
@@ -230,8 +233,8 @@ func (e *Engine) initQuotaShares(ctx context.Context, b bucketRecord, revision u
 	return granted, err
 }
 
-// transferQuota moves unused quota to the group of t so that it can store the given number of
-// bytes. It returns kind.QuotaExceeded if all groups together have too little.
+// transferQuota moves unused quota to the group of t, so that the group can store the given number
+// of bytes. It returns kind.QuotaExceeded if all groups together have too little unused quota.
 func (e *Engine) transferQuota(ctx context.Context, t target, bytes uint64) error {
 	b, err := e.lookupBucket(ctx, t.bucketName)
 	if err != nil {
@@ -274,9 +277,9 @@ func (e *Engine) transferQuota(ctx context.Context, t target, bytes uint64) erro
 	return err
 }
 
-// reclaimQuota takes at least need bytes of quota from the other groups, starting with those that
-// have the most unused. It takes at least half of a group's unused share, so that the next request
-// does not need another transfer.
+// reclaimQuota takes at least neededBytes of quota from the groups other than exceptGroup, starting
+// with the group that has the most unused quota. It takes at least half of a group's unused share,
+// so that the next request does not need another transfer.
 func (e *Engine) reclaimQuota(ctx context.Context, b bucketRecord, except uint32, shares []*metapb.Usage, revision, need uint64) (taken uint64, err error) {
 	order := make([]int, len(shares))
 	for i := range order {
@@ -313,8 +316,8 @@ func errQuotaExceeded() error {
 	return kind.New(kind.QuotaExceeded, "The bucket's quota does not allow this request.")
 }
 
-// bytesAdded returns the number of bytes that cmd adds to the versions of its bucket. Filling in
-// the data of a remote version adds none.
+// bytesAdded returns the number of bytes that cmd adds to the versions of its bucket. It returns 0
+// for a command that fills in the data of a remote version.
 func bytesAdded(cmd *metapb.Command) uint64 {
 	switch op := cmd.Op.(type) {
 	case *metapb.Command_PutVersion:

@@ -19,17 +19,17 @@ const versionScanPageSize = 1000
 
 // VerifyStats counts the versions that VerifyObjects has processed, by outcome.
 type VerifyStats struct {
-	Read           int64 // verified, possibly after shards were rebuilt
+	Read           int64 // read and verified, possibly after shards were rebuilt
 	Damaged        int64 // data does not match its checksum
-	KeyUnavailable int64 // skipped because it needs an SSE-C key, or the KMS denied access to its key
+	KeyUnavailable int64 // skipped because the SSE-C key is required, or the KMS denied access to the key
 	Unreadable     int64 // temporarily unreadable
 	Remote         int64 // skipped because the data is still at the import source
 }
 
-// VerifyObjects reads every object in a group that does not need an SSE-C key and verifies it
-// against its checksum. If parity alone cannot identify the corrupt shards of an object, it uses
-// the checksum to find them and has them rebuilt. All data is also written to sink, which can
-// throttle the scan.
+// VerifyObjects reads the objects in a group and verifies each against its checksum. It skips
+// objects that need an SSE-C key. If parity alone cannot identify the corrupt shards of an object,
+// VerifyObjects uses the checksum to find them and starts rebuilding them. All data is also written
+// to sink, which can throttle the scan.
 func (e *Engine) VerifyObjects(ctx context.Context, group uint32, sink io.Writer, onProgress func(part float64)) (VerifyStats, error) {
 	var stats VerifyStats
 	for after := ""; ; {
@@ -163,8 +163,8 @@ func (e *Engine) waitForRepairs(ctx context.Context, dataIDs corruptDataIDs) err
 // limit is needed because a drive can hang.
 const repairWaitTimeout = 10 * time.Minute
 
-// maxVerifyAttempts limits how often an object with corrupt shards is read. Each attempt rebuilds a
-// few of them.
+// maxVerifyAttempts limits how many times an object with corrupt shards is read. Each attempt
+// rebuilds a few of those shards.
 const maxVerifyAttempts = 10
 
 // verifyUnencrypted verifies an unencrypted object against its MD5. A multipart object is verified
@@ -173,8 +173,9 @@ func (e *Engine) verifyUnencrypted(ctx context.Context, f resolvedVersion, sink 
 	m := f.manifest
 	defer e.readers.register(m.Parts)()
 	if !m.Multipart {
-		// Accept either ETag. Parts written by PutWithTail have random ETags, and an adopted object
-		// keeps the ETag of its source, which may not be an MD5.
+		// Accept the ETag of either the object or its part, because neither is always an MD5. Parts
+		// written by PutWithTail have random ETags, and an adopted object keeps the ETag of its
+		// source.
 		etags := []string{m.Etag}
 		if len(m.Parts) == 1 {
 			etags = append(etags, m.Parts[0].Etag)

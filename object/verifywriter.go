@@ -27,9 +27,9 @@ type verifyingWriter struct {
 	partOffset uint64 // bytes of parts[0] written so far
 }
 
-// newVerifyingWriter returns a writer that verifies f against its checksum. It returns nil for
-// range reads, for objects without a checksum, and for encrypted objects, which are verified by
-// their authentication tags.
+// newVerifyingWriter returns a writer that verifies the version's data against its checksum. It
+// returns nil for range reads and for objects without a checksum. It also returns nil for encrypted
+// objects, which are verified by their authentication tags.
 func (f *resolvedVersion) newVerifyingWriter(off, n int64, w io.Writer) *verifyingWriter {
 	c := f.manifest.Checksum
 	p := &verifyingWriter{w: w, sum: c.GetAlgorithm().NewHash(), want: c.GetValue(), remaining: n}

@@ -16,8 +16,8 @@ import (
 
 const nullVersion = "null"
 
-// formatVersionID returns the version ID as shown by the S3 API. It is empty in a bucket that has
-// never had versioning enabled.
+// formatVersionID returns the version ID as shown by the S3 API. It returns "" for a bucket that
+// has never had versioning enabled.
 func formatVersionID(m *metapb.Manifest, v metapb.Versioning) string {
 	switch {
 	case m == nil || v == metapb.Versioning_UNVERSIONED && m.NullVersion:
@@ -37,8 +37,8 @@ func formatNewVersionID(version []byte, v metapb.Versioning) string {
 	return hex.EncodeToString(version)
 }
 
-// formatCommittedVersionID returns what formatNewVersionID returned when m was committed,
-// regardless of the bucket's current versioning state.
+// formatCommittedVersionID returns the version ID that was reported to the client when m was
+// committed, regardless of the bucket's current versioning state.
 func formatCommittedVersionID(m *metapb.Manifest) string {
 	if m.GetNullVersion() {
 		return ""
@@ -142,8 +142,8 @@ func (e *Engine) Stat(ctx context.Context, bucket, key, version string) (Info, e
 	return infoFromManifest(t, m), err
 }
 
-// ListVersions returns a page of versions, delete markers and common prefixes, by key, newest
-// first.
+// ListVersions returns a page of versions, delete markers and common prefixes, sorted by key and
+// then from newest to oldest.
 func (e *Engine) ListVersions(ctx context.Context, r ListVersionsRequest) (VersionsPage, error) {
 	b, err := e.lookupBucket(ctx, r.Bucket)
 	if err != nil {
@@ -187,8 +187,9 @@ func newVersionEntry(en *metapb.Entry) VersionEntry {
 }
 
 // resolveVersionMarker returns the position among the versions of r.KeyAfter at which a page
-// starts. A marker from a previous page encodes the position, because its version may have been
-// deleted since. A plain version ID is looked up in the group.
+// starts. A marker from a previous page contains the position, so it stays valid even if its
+// version has been deleted. If the marker is a plain version ID, the position is looked up in the
+// group.
 func (e *Engine) resolveVersionMarker(ctx context.Context, b bucketRecord, r ListVersionsRequest) (sequence uint64, version []byte, err error) {
 	if r.VersionAfter == "" {
 		return 0, nil, nil

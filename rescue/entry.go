@@ -12,8 +12,8 @@ import (
 )
 
 // maxModifiedMs is the end of the year 9999 in Unix milliseconds, the latest time that the version
-// list can encode. A version that was written on top of a replicated version with that date has a
-// later timestamp.
+// list can encode. Stored timestamps can exceed it: if a replicated version has this date, the next
+// version of the same key is dated even later.
 const maxModifiedMs = 253_402_300_799_999
 
 // State is the outcome of rescuing a version. The package comment describes each state.
@@ -56,8 +56,8 @@ type Entry struct {
 	Encryption   string            `json:"encryption,omitempty"` // SSE-C, SSE-S3 or SSE-KMS
 	KeyID        string            `json:"key_id,omitempty"`     // SSE-KMS only
 	Checksum     string            `json:"checksum,omitempty"`   // algorithm, type and value
-	// Record is the encoded metapb.Manifest of a version in the Sealed state. Decrypting the file
-	// later requires both the manifest and the key.
+	// Record is the encoded metapb.Manifest of a version in the Sealed state. The manifest is
+	// needed, along with the encryption key, to decrypt the file later.
 	Record   []byte `json:"record,omitempty"`
 	BucketID string `json:"bucket_id,omitempty"` // set only together with Record
 

@@ -36,7 +36,7 @@ type Folder struct {
 	root            *os.Root
 	lock            *os.File
 	tempCounter     atomic.Uint64
-	plainPathOwners map[xxh3.Uint128]pathOwner // keyed by path hash; written only by Has
+	plainPathOwners map[xxh3.Uint128]pathOwner // keyed by the hash of the path; only the Has method modifies it
 	usedNames       nameSet                    // files in the version list, and paths that Put has tried
 }
 
@@ -107,7 +107,8 @@ func (f *Folder) Put(ctx context.Context, v *Item) error {
 	return fmt.Errorf("cannot create a file for %s/%s: %w", v.Bucket, v.Key, err)
 }
 
-// removeSealedCopy removes the encrypted copy of v that an earlier run saved without the key.
+// removeSealedCopy removes the encrypted copy of a version that an earlier run saved because it
+// lacked the key.
 func (f *Folder) removeSealedCopy(v *Item) {
 	if v.Encryption == "" || v.State == Sealed {
 		return
@@ -119,9 +120,9 @@ func (f *Folder) removeSealedCopy(v *Item) {
 	}
 }
 
-// candidatePaths returns the paths at which v can be saved, in order of preference. Fallbacks are
-// needed because a path can be invalid or taken: a file cannot also be a directory, and some file
-// systems ignore case.
+// candidatePaths returns the paths at which a version can be saved, in order of preference.
+// Fallbacks are needed because a path can be invalid or already in use. For example, a file cannot
+// also be a directory, and some file systems ignore case.
 func candidatePaths(v *Entry) (all []string) {
 	if isValidFilePath(v.Key) {
 		if v.Newest && v.State != Sealed {
@@ -145,7 +146,7 @@ func isValidFilePath(key string) bool {
 	return len(key) <= maxPathLen
 }
 
-// linkNoReplace makes the file name available at the path to. It fails if a file with different
+// linkNoReplace makes the file src available at the path dst. It fails if a file with different
 // content already exists there.
 func (f *Folder) linkNoReplace(name, to string) error {
 	if err := f.root.MkdirAll(path.Dir(to), privateDirMode); err != nil {
@@ -204,12 +205,12 @@ func (f *Folder) Has(e *Entry) bool {
 	return true
 }
 
-// Sync implements Target. It uses the descriptor that was opened before the first write, because
-// syncfs reports only the write errors since then.
+// Sync implements Target. It uses a file descriptor that was opened before the first write, because
+// syncfs reports only the write errors that occurred after the descriptor was opened.
 func (f *Folder) Sync() error { return syncFileSystem(f.lock) }
 
-// CheckNoOverlap returns an error if dir is inside one of the drives or contains one. A rescue must
-// never write to a drive.
+// CheckNoOverlap returns an error if dir is inside one of the drive directories or contains one of
+// them. A rescue must never write to a drive.
 func CheckNoOverlap(dir string, drives []string) error {
 	target, err := realPath(dir)
 	if err != nil {

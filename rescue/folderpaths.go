@@ -31,7 +31,7 @@ func noncurrentPath(e *Entry) string {
 }
 
 // reconcilePath updates e.File if the file was moved to its noncurrent path after the entry was
-// written. If e is the newest version and the plain path is free, it moves the file there.
+// written. If e is the newest version and the path BUCKET/KEY is free, it moves the file there.
 func (f *Folder) reconcilePath(e *Entry) {
 	if e.State != Recovered {
 		return
@@ -46,14 +46,14 @@ func (f *Folder) reconcilePath(e *Entry) {
 	if err != nil {
 		return
 	}
-	// a run stopped between link and unlink
+	// If both paths refer to the same file, an earlier run stopped between the link and the unlink.
 	if plain, err := f.root.Stat(e.File); err == nil && os.SameFile(plain, moved) {
 		_ = f.root.Remove(e.File)
 	}
 	e.File, e.Newest = noncurrentPath(e), false
 }
 
-// promoteToPlainPath moves the file of e to its plain path if that path is free.
+// promoteToPlainPath moves the file of e to BUCKET/KEY if that path is free.
 func (f *Folder) promoteToPlainPath(e *Entry) {
 	_, taken := f.root.Lstat(plainPath(e))
 	if _, err := f.root.Stat(e.File); err != nil || !errors.Is(taken, fs.ErrNotExist) || !isValidFilePath(e.Key) {
@@ -65,7 +65,8 @@ func (f *Folder) promoteToPlainPath(e *Entry) {
 	}
 }
 
-// Withdraw implements Target. It keeps the version's file, but moves it away from the plain path.
+// Withdraw implements Target. It keeps the version's file, but moves it from BUCKET/KEY to its
+// noncurrent path.
 func (f *Folder) Withdraw(e *Entry) error {
 	h, ok := f.plainPathOwners[xxh3.HashString128(plainPath(e))]
 	if !ok || h.version != e.Version || !h.modified.Equal(e.Modified) {
@@ -77,22 +78,23 @@ func (f *Folder) Withdraw(e *Entry) error {
 	if err := f.linkNoReplace(plainPath(e), noncurrentPath(e)); err != nil {
 		return err
 	}
-	// without hard links, the file was already renamed
+	// On a file system without hard links, the file was renamed and no longer exists at this path.
 	if err := f.root.Remove(plainPath(e)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// vacatePlainPath moves an older version's file away from the plain path so that v can use it.
-// Files that the rescue did not create are never moved.
+// vacatePlainPath moves an older version's file away from BUCKET/KEY, so that the given version can
+// be saved there. Files that the rescue did not create are never moved.
 func (f *Folder) vacatePlainPath(v *Entry) {
 	h, ok := f.plainPathOwners[xxh3.HashString128(plainPath(v))]
 	if !ok || !v.Newest || h.modified.After(v.Modified) {
 		return
 	}
 	old := Entry{Bucket: v.Bucket, Key: v.Key, Version: h.version, Modified: h.modified}
-	if f.linkNoReplace(plainPath(v), noncurrentPath(&old)) == nil { // on failure, Put saves v at a fallback path
+	// on failure, Put saves the version at a fallback path
+	if f.linkNoReplace(plainPath(v), noncurrentPath(&old)) == nil {
 		_ = f.root.Remove(plainPath(v))
 		v.movedOlderFile = true
 	}

@@ -18,8 +18,9 @@ type Target interface {
 	// Put stores a version and records its location in the item's Entry. A *RejectedError affects
 	// only this version; any other error aborts the run.
 	Put(ctx context.Context, v *Item) error
-	// Withdraw retracts a version that an earlier run stored, but that newer metadata shows to be
-	// deleted. A *RejectedError describes what the operator must do manually.
+	// Withdraw retracts a version that an earlier run stored, after newer metadata has shown that
+	// the version was deleted. If the operator must do this manually, Withdraw returns a
+	// *RejectedError with instructions.
 	Withdraw(e *Entry) error
 	// Sync makes all stored versions durable.
 	Sync() error
@@ -98,7 +99,8 @@ type sourceError struct{ error }
 
 func (e *sourceError) Unwrap() error { return e.error }
 
-// verifyMD5 reads w from offset start to the end and compares the MD5 of that data with want.
+// verifyMD5 reads the sink from offset start to the end and checks that the data has the expected
+// MD5.
 func verifyMD5(w Sink, start int64, want string) error {
 	if _, err := w.Seek(start, io.SeekStart); err != nil {
 		return targetError{err}

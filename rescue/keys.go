@@ -32,8 +32,8 @@ type keyUnwrapper struct {
 	hasVault  bool
 }
 
-// RootKey uses the cluster secret s to decrypt the root key stored on the drives at paths. It is
-// safe to call while the servers are running.
+// RootKey uses the cluster secret to decrypt the root key that is stored on the drives at the given
+// paths. It is safe to call while the servers are running.
 func RootKey(s secret.Cluster, paths []string) (secret.Cluster, error) {
 	var drives []*disk.Drive
 	for _, path := range paths {
@@ -61,8 +61,9 @@ func verifyRootKey(root secret.Cluster, drives []*disk.Drive) error {
 // corrupt.
 var errRootKeyCorrupt = errors.New("all copies of the root key (keyring.json) are corrupt, so data encrypted with the cluster's keys cannot be decrypted: copy the file from any other drive of the cluster")
 
-// decryptRootKey decrypts the root key with the cluster secret s. It tries systemCopy, the optional
-// copy from the system group, and then the copy on each drive. See FORMATS.md, "The root key".
+// decryptRootKey decrypts the root key with the cluster secret. It first tries systemCopy, the
+// optional copy from the system group, and then the copy on each drive. See FORMATS.md, "The root
+// key".
 func decryptRootKey(s secret.Cluster, drives []*disk.Drive, systemCopy []byte) (secret.Cluster, error) {
 	if s.IsZero() {
 		return s, nil
@@ -113,8 +114,8 @@ func (readOnlyKeyStore) Save(context.Context, string, []byte, []byte) error {
 	return errors.New("master keys cannot be modified during a rescue")
 }
 
-// newKeyUnwrapper returns a keyUnwrapper for the given root, master and SSE-C keys. vault may be
-// nil.
+// newKeyUnwrapper returns a keyUnwrapper for the given root key, master keys and SSE-C keys. The
+// vault argument may be nil.
 func newKeyUnwrapper(root secret.Cluster, master [][]byte, vault kms.KMS, customer []*seal.CustomerKey) (*keyUnwrapper, error) {
 	k := &keyUnwrapper{customer: customer, hasVault: vault != nil}
 	if root.IsZero() {

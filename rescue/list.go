@@ -20,8 +20,9 @@ import (
 const (
 	// ListFileName is the name of the version list, which has one JSON-encoded Entry per line.
 	ListFileName = "versions.jsonl"
-	// The target and the list are synced after maxPendingEntries entries or flushInterval,
-	// whichever comes first. This limits the work that is repeated after a crash.
+	// The target and the list are synced when maxPendingEntries entries are pending or
+	// flushInterval has elapsed, whichever comes first. This limits the work that is repeated after
+	// a crash.
 	maxPendingEntries = 10_000
 	flushInterval     = 5 * time.Second
 	maxLineSize       = 64 << 20 // large enough for a manifest with 10,000 encrypted parts
@@ -35,12 +36,14 @@ type versionList struct {
 	file           *os.File
 	lock           *os.File
 
-	mu              sync.Mutex
-	recovered       map[xxh3.Uint128]int    // number of newer versions, according to the file
-	newer           map[xxh3.Uint128]int    // updated counts, where they differ from recovered
-	reasons         map[xxh3.Uint128]string // why a version was only partially recovered
-	nullModTimes    map[xxh3.Uint128]int64  // by key: modification time of the latest recovered null version
-	newNullModTimes map[xxh3.Uint128]int64  // like nullModTimes, for replacements recovered in this run
+	mu sync.Mutex
+	// for each recovered version, the number of newer versions that the list file records
+	recovered    map[xxh3.Uint128]int
+	newer        map[xxh3.Uint128]int    // updated numbers of newer versions, where they differ from the list file
+	reasons      map[xxh3.Uint128]string // why a version was only partially recovered
+	nullModTimes map[xxh3.Uint128]int64  // by key: modification time of the latest recovered null version
+	// like nullModTimes, but for null versions that this run recovered in place of earlier ones
+	newNullModTimes map[xxh3.Uint128]int64
 	sealed          map[xxh3.Uint128]bool
 	decrypted       map[xxh3.Uint128]bool   // previously sealed versions that this run decrypted
 	deleted         map[xxh3.Uint128]*Entry // previously saved versions that turned out to be deleted
@@ -61,8 +64,8 @@ func versionHash(e *Entry) xxh3.Uint128 {
 
 func keyHash(e *Entry) xxh3.Uint128 { return xxh3.HashString128(e.Bucket + "\x00" + e.Key) }
 
-// openList opens or creates the version list in dir. It keeps the entries of previously saved
-// versions for which has returns true.
+// openList opens or creates the version list in dir. It keeps the entry of a previously saved
+// version only if existsInTarget returns true for it.
 func openList(dir string, ident listIdentity, target Target, has func(*Entry) bool) (*versionList, error) {
 	if err := os.MkdirAll(dir, privateDirMode); err != nil {
 		return nil, err
@@ -103,8 +106,8 @@ func lockDir(dir string) (*os.File, error) {
 	return f, nil // ignore other errors: some file systems do not support locks
 }
 
-// rewrite atomically replaces the list file with the entries for which keep returns true, and
-// leaves the file open for appending.
+// rewrite atomically replaces the list file with a copy that has only the entries accepted by the
+// keep callback. It leaves the file open for appending.
 func (l *versionList) rewrite(keep func(*Entry) bool) error {
 	path := filepath.Join(l.dir, ListFileName)
 	next, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, privateFileMode)
@@ -171,8 +174,8 @@ func (l *versionList) indexEntry(e *Entry) {
 	}
 }
 
-// wasRecovered reports whether an earlier run recovered e or, if e is a null version, a later null
-// version of the same key.
+// wasRecovered reports whether an earlier run recovered e. For a null version, it also returns true
+// if an earlier run recovered a later null version of the same key.
 func (l *versionList) wasRecovered(e *Entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -209,7 +212,8 @@ func (l *versionList) isInTarget(e *Entry) bool {
 	return (recovered || l.sealed[versionHash(e)]) && !replaced
 }
 
-// markWithdrawn schedules an update of a previously saved version's entry to the state of e.
+// markWithdrawn records that a previously saved version was withdrawn. When the list is closed, the
+// version's entry is updated to the state of e.
 func (l *versionList) markWithdrawn(e *Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -279,7 +283,9 @@ func (l *versionList) close() error {
 			return e.State != Sealed || !l.decrypted[versionHash(e)]
 		})
 	}
-	if err == nil { // files may have moved without a new entry, and the list file was renamed
+	// Sync both directories: files in the target may have moved without a new list entry, and the
+	// list file was renamed.
+	if err == nil {
 		err = errors.Join(l.target.Sync(), vfs.OS{}.SyncDir(l.dir))
 	}
 	return errors.Join(err, l.file.Close(), l.lock.Close())

@@ -18,15 +18,16 @@ import (
 // objects.
 const systemGroup = 0
 
-// group is the latest recoverable state of a metadata group.
+// group holds the latest recoverable state of a metadata group.
 type group struct {
 	number       uint32
 	latest       *history.Group
 	fullReplicas []*disk.Replica // all replicas that have records; older ones may include deleted versions
-	baseReplica  *disk.Replica   // the replica whose records are the base of latest
+	baseReplica  *disk.Replica   // the replica whose records were used to build the latest state
 	lastIndex    uint64          // index of the last command
-	// corrupt means that records are missing, so versions from older replicas are merged in.
-	// incomplete means that records or the most recent commands are missing.
+	// The corrupt flag is set if records are missing, in which case versions from older replicas
+	// are merged in. The incomplete flag is set if either records or the most recent commands are
+	// missing.
 	corrupt, incomplete bool
 }
 
@@ -74,8 +75,8 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 	return m, nil
 }
 
-// mayMissCommits reports whether the replicas that are not in all could form a quorum, and could
-// therefore hold commits that none of the available replicas has.
+// mayMissCommits reports whether the missing replicas of a group could form a quorum. If so, they
+// may hold commits that none of the available replicas has.
 func mayMissCommits(all []*disk.Replica) bool {
 	voters := 0
 	for _, r := range all {
@@ -84,9 +85,9 @@ func mayMissCommits(all []*disk.Replica) bool {
 	return len(all) <= voters-(voters/2+1)
 }
 
-// selectReplicas returns the replica with the most recent usable log (commands), and a replica on
-// whose records that log can be replayed (records). upToDate reports whether no replica has seen a
-// later command.
+// selectReplicas chooses the replicas from which a group is reconstructed. logSource is the replica
+// with the most recent usable log, and base is a replica on whose records that log can be replayed.
+// upToDate reports whether the log includes the latest command that any replica has seen.
 func selectReplicas(all []*disk.Replica) (records, commands *disk.Replica, upToDate bool) {
 	all = slices.SortedFunc(slices.Values(all), func(a, b *disk.Replica) int {
 		return cmp.Or(compareLogPositions(b.Last, a.Last), cmp.Compare(b.Applied, a.Applied))
@@ -115,8 +116,8 @@ func compareLogPositions(a, b func() (term, index uint64)) int {
 	return cmp.Or(cmp.Compare(termA, termB), cmp.Compare(indexA, indexB))
 }
 
-// replayCommands calls apply for each command in the log of commands that has not yet been applied
-// to records.
+// replayCommands calls the apply callback for each command in the log of logSource that the base
+// replica has not yet applied.
 func replayCommands(records, commands *disk.Replica, apply func(index uint64, cmd *metapb.Command) error) error {
 	return commands.Commands(records.Applied, func(index uint64, b []byte) error {
 		cmd := &metapb.Command{}
@@ -169,7 +170,7 @@ func readGroup(number uint32, all []*disk.Replica) *group {
 // placeholderPrefix starts the generated name of a bucket whose metadata is lost.
 const placeholderPrefix = "bucket-"
 
-// bucketByID returns the metadata of bucket b, or a placeholder with a generated name if the
+// bucketByID returns the metadata of a bucket, or a placeholder with a generated name if the
 // metadata is lost.
 func (m *metadata) bucketByID(b id.Bucket) *metapb.Bucket {
 	if m.buckets[b] == nil {
@@ -178,8 +179,9 @@ func (m *metadata) bucketByID(b id.Bucket) *metapb.Bucket {
 	return m.buckets[b]
 }
 
-// forEachKey calls visit with the versions of each key, newest first. If includeDeleted is set, it
-// also visits versions that exist only on older replicas, passing deleted as true.
+// forEachKey calls the visit callback with the versions of each key, newest first. If
+// includeDeleted is set, it also visits versions that exist only on older replicas, and sets the
+// callback's deleted argument for them.
 func (m *metadata) forEachKey(includeDeleted bool, visit func(versions []*version, deleted bool) error) error {
 	for _, g := range m.groups {
 		if g.corrupt {
@@ -246,8 +248,8 @@ func (m *metadata) visitMerged(g *group, visit func(versions []*version, deleted
 	return nil
 }
 
-// mergeVersions adds to all the versions that exist only in older, keeping the newest first. Only
-// the latest null version is kept.
+// mergeVersions returns the union of two version lists, newest first. Only the latest null version
+// is kept.
 func mergeVersions(all, older []*metapb.Manifest) []*metapb.Manifest {
 	all = slices.Clone(all)
 	in := func(list []*metapb.Manifest, v *metapb.Manifest) int {

@@ -65,7 +65,7 @@ func (r *reader) readPart(ctx context.Context, v *version, i int, w Sink) error 
 	return first
 }
 
-// tryReadPart reads and verifies a part without using the shards in exclude.
+// tryReadPart reads and verifies a part without using the excluded shards.
 func (r *reader) tryReadPart(ctx context.Context, v *version, p *metapb.Part, d *shardSet, exclude []int, check *partVerifier, w io.Writer) error {
 	out := io.MultiWriter(check.reset(), targetWriter{w})
 	if v.objectKey == nil {
@@ -132,7 +132,7 @@ func (t targetWriter) Write(b []byte) (int, error) {
 
 // partVerifier compares the plaintext of a part or an object with the stored digests.
 type partVerifier struct {
-	md5      hash.Hash // nil if no MD5 is stored, or the data is encrypted and thus authenticated
+	md5      hash.Hash // nil if no MD5 is stored, or if the data is encrypted and therefore already authenticated
 	wantMD5s []string  // acceptable MD5 values
 	sum      hash.Hash // nil if no checksum is stored
 	want     []byte

@@ -97,8 +97,8 @@ type progressMeter struct {
 }
 
 const (
-	// versionOverheadBytes is the fixed cost of one version in the time estimate, expressed in
-	// bytes.
+	// versionOverheadBytes is the fixed cost of processing one version, expressed as an equivalent
+	// number of bytes. It is used to estimate the remaining time.
 	versionOverheadBytes = 64 << 10
 	minEstimateTime      = 3 * time.Second
 )

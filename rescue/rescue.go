@@ -40,8 +40,8 @@ type Config struct {
 	// Store identifies the store, bucket and prefix that Target writes to. It is empty for a
 	// directory. A version list is valid for only one Store value.
 	Store string
-	// List is the directory of the version list, and Has reports whether a listed version exists in
-	// the target. Both are required if Target is set.
+	// List is the directory that holds the version list. Has reports whether a listed version
+	// exists in the target. Both fields are required if Target is set.
 	List string
 	Has  func(*Entry) bool
 	// Parallel is the number of keys to rescue concurrently. The default is 4.
@@ -218,7 +218,7 @@ func (r *run) withdrawDeleted(ctx context.Context) error {
 	return nil
 }
 
-// startProgressReports calls cfg.Progress periodically until stop is called.
+// startProgressReports calls cfg.Progress periodically until the returned function is called.
 func (r *run) startProgressReports() (stop func()) {
 	if r.cfg.Progress == nil {
 		return func() {}
@@ -270,7 +270,8 @@ func (r *run) runWorkers(ctx context.Context) error {
 
 // rescueKey recovers the versions of one key, oldest first.
 func (r *run) rescueKey(ctx context.Context, j job) error {
-	newest := slices.IndexFunc(j.versions, func(v *version) bool { // newest previously recovered version
+	// Find the newest version that an earlier run recovered.
+	newest := slices.IndexFunc(j.versions, func(v *version) bool {
 		e := v.toEntry()
 		return !j.deleted && r.list != nil && r.list.wasRecovered(&e)
 	})
@@ -306,9 +307,9 @@ func (r *run) rescueKey(ctx context.Context, j job) error {
 	return nil
 }
 
-// rescueVersion recovers v and records the outcome in e. outOfOrder indicates that an earlier run
-// recovered a newer version. stillSealed is true if an earlier run saved v encrypted and its key is
-// still unavailable.
+// rescueVersion recovers v and records the outcome in e. The outOfOrder argument indicates that an
+// earlier run recovered a newer version. The stillSealed result is true if an earlier run saved v
+// in encrypted form and its key is still unavailable.
 func (r *run) rescueVersion(ctx context.Context, v *version, e *Entry, outOfOrder bool) (stillSealed bool, err error) {
 	if v.manifest.Origin != nil {
 		e.State, e.Reason = NotImported, fmt.Sprintf("the data has not yet been imported from %q", v.manifest.Origin.Source)
@@ -337,8 +338,8 @@ func (r *run) rescueVersion(ctx context.Context, v *version, e *Entry, outOfOrde
 	return false, r.classifyResult(ctx, e, err)
 }
 
-// classifyResult sets the state of e according to err, the result of writing it to the target. It
-// returns an error only if the run must be aborted.
+// classifyResult sets the state of e according to err, which is the result of writing the version
+// to the target. It returns an error only if the run must be aborted.
 func (r *run) classifyResult(ctx context.Context, e *Entry, err error) error {
 	if ctx.Err() != nil {
 		return errInterrupted

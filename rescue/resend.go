@@ -38,7 +38,7 @@ func IsRescueDir(dir string) bool {
 }
 
 // Resend copies the versions that an earlier run saved in dir to another target. Versions that were
-// saved encrypted are decrypted if cfg has their key.
+// saved in encrypted form are decrypted if cfg has their key.
 func Resend(ctx context.Context, dir string, cfg Config) (*Report, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -105,7 +105,8 @@ func (s *savedDir) load(path string) (all []Entry, err error) {
 			recovered[versionHash(&all[i])] = true
 		}
 	}
-	// stale entries left by a killed run
+	// Drop the Sealed entries of versions that were later decrypted. A run that was killed can
+	// leave such entries behind.
 	all = slices.DeleteFunc(all, func(e Entry) bool { return e.State == Sealed && recovered[versionHash(&e)] })
 	slices.SortStableFunc(all, func(a, b Entry) int {
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Key, b.Key), cmp.Compare(b.Newer, a.Newer), a.Modified.Compare(b.Modified))
@@ -192,8 +193,8 @@ func (s *savedDir) newItem(ctx context.Context, e *Entry) (*Item, error) {
 	return i, nil
 }
 
-// unwrapKey decodes the manifest of a version that was saved encrypted, and decrypts its object
-// key.
+// unwrapKey decodes the manifest of a version that was saved in encrypted form, and decrypts its
+// object key.
 func (s *savedDir) unwrapKey(ctx context.Context, e *Entry) (*version, error) {
 	m := &metapb.Manifest{}
 	if err := proto.Unmarshal(e.Record, m); err != nil {

@@ -25,7 +25,7 @@ type sentKeys struct {
 }
 
 // loadLocked reads the file and opens it for writing, unless it is already open. The caller must
-// hold c.mu.
+// hold the mutex.
 func (c *sentKeys) loadLocked() error {
 	if c.file != nil {
 		return nil
@@ -44,7 +44,7 @@ func (c *sentKeys) loadLocked() error {
 		c.hashes[hashFromBytes(h)] = true
 	}
 	c.file, err = os.OpenFile(path, os.O_CREATE|os.O_WRONLY, privateFileMode)
-	if err == nil { // overwrite a truncated final hash
+	if err == nil { // If the last hash is truncated, seek to its start so that it is overwritten.
 		_, err = c.file.Seek(int64(len(b)/16*16), 0)
 	}
 	return err

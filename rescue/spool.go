@@ -13,15 +13,17 @@ import (
 )
 
 // spool is a Sink that holds an object part in an unlinked file until the part is verified and
-// sent. The file is encrypted with AES-256-CTR under a random key that exists only in memory,
-// because the blocks of an unlinked file stay on the disk.
+// sent. Because the blocks of an unlinked file stay on the disk, the file is encrypted with
+// AES-256-CTR under a random key that exists only in memory.
 //
-// Writes must append. Truncate switches to a new key stream, so that bytes written at the same
-// offset never share one. ReadAt may be called concurrently while nothing is written.
+// Writes must append. Truncate switches to a new key stream, so that two writes to the same offset
+// never use the same key stream. ReadAt may be called concurrently as long as no write is in
+// progress.
 type spool struct {
 	file  *os.File
 	block cipher.Block
-	// starts[i] is the offset from which key stream i is used, until a later one takes over.
+	// starts[i] is the offset at which key stream i starts. Each key stream overrides all earlier
+	// ones from that offset on.
 	starts       []int64
 	offset, size int64
 	buffer       []byte // used by Write, which must not modify its argument
@@ -77,7 +79,8 @@ func (s *spool) Write(p []byte) (written int, err error) {
 		s.buffer = append(s.buffer[:0], chunk...)
 		s.xorKeyStream(s.buffer, s.size)
 		if _, err := s.file.WriteAt(s.buffer, s.size); err != nil {
-			s.starts = append(s.starts, s.size) // some of the bytes may be on the disk
+			// some bytes may have reached the disk, so do not reuse the key stream
+			s.starts = append(s.starts, s.size)
 			return written, err
 		}
 		written += len(chunk)

@@ -50,13 +50,13 @@ type targetBucket struct {
 	err        error
 	versioned  bool
 	objectLock bool
-	created    bool // created by this run, so it has no foreign objects
+	created    bool // created by this run, so it has no objects from other writers
 }
 
-// NewStore returns a Store that uploads with c. If bucket is empty, each version goes to a bucket
-// with its original name, which is created if necessary. Otherwise all versions go to bucket, and
-// each key is prefixed with prefix and the original bucket name. The keys that were sent are
-// recorded in the directory scratch.
+// NewStore returns a Store that uploads with the given client. If the bucket argument is empty,
+// each version goes to a bucket with its original name, which is created if necessary. Otherwise
+// all versions go to that bucket, and each key is prefixed with the given prefix and the original
+// bucket name. The keys that were sent are recorded in scratchDir.
 func NewStore(c *client.Client, region, bucket, prefix, scratch string) *Store {
 	return &Store{client: c, region: region, bucket: bucket, prefix: prefix, scratch: scratch, sent: sentKeys{dir: scratch}, buckets: map[string]*targetBucket{}}
 }
@@ -79,7 +79,7 @@ func (s *Store) Withdraw(*Entry) error {
 // Put implements Target.
 func (s *Store) Put(ctx context.Context, v *Item) error {
 	if v.State == Sealed {
-		return nil // another store could not decrypt it
+		return nil // the version is still encrypted, and another store could not decrypt it
 	}
 	bucket, key := v.Bucket, v.Key
 	if s.bucket != "" {
@@ -136,8 +136,8 @@ func (s *Store) checkKeyAvailable(ctx context.Context, bucket, key string, b *ta
 	return err
 }
 
-// buildHeaders returns the request headers for uploading v. secret holds the SSE-C headers, which
-// must also be sent with every part.
+// buildHeaders returns the request headers for uploading an item. The SSE-C headers are returned
+// separately, because they must also be sent with every part.
 func (s *Store) buildHeaders(v *Item, b *targetBucket) (header, secret http.Header, err error) {
 	header, secret = http.Header{}, http.Header{}
 	for name, value := range v.Headers {
@@ -185,8 +185,8 @@ func (s *Store) buildHeaders(v *Item, b *targetBucket) (header, secret http.Head
 	return header, secret, err
 }
 
-// sendParts uploads the parts of v in the range [from, to) in one request. It spools them to a file
-// first, so that only fully verified data is sent.
+// sendParts uploads the item's parts in the range [from, to) in one request. It spools them to a
+// file first, so that only fully verified data is sent.
 func (s *Store) sendParts(ctx context.Context, bucket, key string, query url.Values, header http.Header, v *Item, from, to int) (etag string, err error) {
 	f, err := newSpool(s.scratch)
 	if err != nil {
@@ -219,7 +219,7 @@ func (s *Store) sendParts(ctx context.Context, bucket, key string, query url.Val
 	return etag, err
 }
 
-// multipartUpload uploads v with its original part boundaries, which preserves its ETag.
+// multipartUpload uploads an item with its original part boundaries, which preserves its ETag.
 func (s *Store) multipartUpload(ctx context.Context, bucket, key string, v *Item, header, secret http.Header) error {
 	maps.Copy(header, secret)
 	var upload *client.Upload
@@ -266,7 +266,7 @@ func (s *Store) doRequest(ctx context.Context, method, bucket, key string, query
 	})
 }
 
-// withRetry calls do, and retries with exponential backoff while the store is unavailable. S3
+// withRetry calls fn, and retries with exponential backoff while the store is unavailable. S3
 // errors other than authentication and permission failures affect only one version, and are
 // returned as a *RejectedError.
 func withRetry(ctx context.Context, do func() error) (err error) {
@@ -343,7 +343,8 @@ func (s *Store) createBucket(ctx context.Context, name string, v *Item) error {
 		}
 		return res.Body.Close()
 	})
-	// a shared target bucket may also receive versioned objects
+	// Always enable versioning on a shared target bucket, because it may also receive objects from
+	// versioned buckets.
 	plain := v.Source.GetVersioning() == metapb.Versioning_UNVERSIONED && s.bucket == ""
 	if err != nil || plain || v.Source.GetObjectLock() {
 		return err

@@ -80,8 +80,8 @@ func (d *shardSet) numAvailable() (n int) {
 // readAheadStripes is the number of stripes to prefetch.
 const readAheadStripes = 2
 
-// read decodes the data stripe by stripe and passes it to write. It does not use the shards in
-// exclude.
+// read decodes the data stripe by stripe and passes it to the write callback. It does not use the
+// excluded shards.
 func (d *shardSet) read(ctx context.Context, exclude []int, write func([]byte) error) error {
 	type stripe struct {
 		blocks [][]byte

@@ -35,8 +35,8 @@ func (s *nameSet) add(name string) bool {
 	return !found
 }
 
-// publish links the finished temporary file temp to its final path. It overwrites an existing file
-// only if that file is a torn copy of temp.
+// publish links a finished temporary file to its final path. It overwrites an existing file only if
+// that file is a partially written copy of the same data.
 func (f *Folder) publish(temp, to string) error {
 	unused := f.usedNames.add(to)
 	err := f.linkNoReplace(temp, to)
@@ -46,8 +46,9 @@ func (f *Folder) publish(temp, to string) error {
 	return err
 }
 
-// isTornCopy reports whether name is a partially written copy of the file complete: it has the same
-// modification time, and differs only by truncation or zeroed bytes.
+// isTornCopy reports whether the named file is a partially written copy of the file at
+// completePath. Such a copy has the same modification time, and differs only by truncation or
+// zeroed bytes.
 func (f *Folder) isTornCopy(name, complete string) bool {
 	got, err := f.root.Lstat(name)
 	want, errWant := f.root.Lstat(complete)

@@ -24,7 +24,7 @@ const Len = 4096
 // no-ops on a nil Sketch.
 type Sketch struct {
 	Seed    uint64
-	sum     []byte // nil if no block was added, or if the remote node is too old to compute sketches
+	sum     []byte // nil if no block was added, or if the remote node's release does not compute sketches
 	weights *rand.PCG
 	field   reedsolomon.LowLevel // GF(2^8) with the polynomial 0x11d, as in package erasure
 }

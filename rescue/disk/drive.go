@@ -44,7 +44,7 @@ type Drive struct {
 }
 
 // Open opens the drive at path for reading. It creates temporary files in a new subdirectory of
-// scratch, which Close removes.
+// scratchDir. Close removes that subdirectory.
 func Open(path, scratch string) (d *Drive, err error) {
 	d = &Drive{Path: path, unindexed: map[id.Data][]shardLocation{}}
 	defer func() {
@@ -139,7 +139,7 @@ func (d *Drive) openDatabase() {
 // skips corrupt blocks when iterating.
 func verifyTables(db *badger.DB) (err error) {
 	defer func() {
-		if v := recover(); v != nil { // Badger can panic while formatting the error
+		if v := recover(); v != nil { // Badger can panic while it formats a checksum error.
 			err = errors.New("a database table is corrupt")
 		}
 	}()

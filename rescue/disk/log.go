@@ -38,7 +38,7 @@ func (p logPosition) less(q logPosition) bool {
 type logReader struct {
 	dir            string
 	seed           uint64
-	corruptRegions int // number of unreadable segments and corrupt regions followed by valid records
+	corruptRegions int // number of unreadable segments, plus corrupt regions that are followed by valid records
 }
 
 // newLogReader returns a reader for the named log of the drive at path. The drive ID, in string
@@ -68,7 +68,8 @@ func (l *logReader) listSegments() ([]uint64, error) {
 	return all, err
 }
 
-// walk calls visit for each record, starting at segment from. It skips corrupt regions.
+// walk calls the visit callback for each record, starting at firstSegment. It skips corrupt
+// regions.
 func (l *logReader) walk(from uint64, visit func(p logPosition, kind uint8, payload []byte)) error {
 	all, err := l.listSegments()
 	if err != nil {

@@ -31,15 +31,15 @@ type entry struct {
 // raftLog holds the entries of one replica in a drive's Raft log.
 type raftLog struct {
 	raftID uint64
-	voters int // number of voters at the base
+	voters int // number of voters in the group as of the log's base entry
 	entryRun
 	earlierRuns []entryRun // runs that precede gaps in the log, oldest first
 }
 
 // entryRun is a sequence of consecutive log entries.
 type entryRun struct {
-	hasStart   bool   // the run starts at a known base
-	base, term uint64 // the entry before the first, if hasStart is set
+	hasStart   bool   // whether the run starts at a known base entry
+	base, term uint64 // index and term of the entry that precedes the run, if hasStart is set
 	entries    []entry
 }
 
@@ -58,7 +58,8 @@ func (d *Drive) readRaftLog() (map[uint32]*raftLog, error) {
 	return groups, nil
 }
 
-// applySection decodes one section of a log record and applies it to groups and dead.
+// applySection decodes one section of a log record and updates the groups' logs. If the section
+// marks a replica as removed, its Raft ID is recorded in removedIDs.
 func (r *decoder) applySection(pos logPosition, groups map[uint32]*raftLog, dead map[uint32]uint64) {
 	flags, group, raftID := r.u8(), r.u32(), r.u64()
 	if flags&isDead != 0 {
@@ -95,13 +96,13 @@ func (r *decoder) applySection(pos logPosition, groups map[uint32]*raftLog, dead
 	}
 }
 
-// search returns the position of the first entry whose index is at least index.
+// search returns the slice position of the first entry at or after the given log index.
 func (g *entryRun) search(index uint64) int {
 	return sort.Search(len(g.entries), func(i int) bool { return g.entries[i].index >= index })
 }
 
-// setBase discards all entries up to and including the given one. If the log does not contain that
-// entry, all entries are discarded.
+// setBase discards all entries up to and including the entry with the given index and term. If the
+// log does not contain that entry, all entries are discarded.
 func (g *raftLog) setBase(index, term uint64) {
 	i := g.search(index)
 	if i < len(g.entries) && g.entries[i].index == index && g.entries[i].term == term {
@@ -122,7 +123,7 @@ func (g *raftLog) add(e entry) {
 		g.entries = append(g.entries[:i], e)
 		return
 	}
-	g.earlierRuns = append(g.earlierRuns, g.entryRun) // the entries in between are lost
+	g.earlierRuns = append(g.earlierRuns, g.entryRun) // there is a gap before e, so start a new run
 	g.entryRun = entryRun{}
 	for n := len(g.earlierRuns) - 1; n >= 0; n-- {
 		last := &g.earlierRuns[n]
@@ -139,7 +140,7 @@ func (g *raftLog) add(e entry) {
 	g.entries = append(g.entries, e)
 }
 
-// isRedundant reports whether e is already in the log or is covered by its base.
+// isRedundant reports whether e is already in the log, or is at or before the log's base entry.
 func (g *raftLog) isRedundant(e entry) bool {
 	same := func(r *entryRun) bool {
 		i := r.search(e.index)
@@ -169,7 +170,8 @@ func (g *entryRun) continuesFrom(index, term uint64) bool {
 	return i == 0 && len(g.entries) > 0 && g.entries[0].index == index+1 && g.entries[0].term >= term
 }
 
-// Commands calls visit for each command in the replica's log whose index is greater than after.
+// Commands calls the visit callback for each command in the replica's log whose index is greater
+// than afterIndex.
 func (r *Replica) Commands(after uint64, visit func(index uint64, command []byte) error) error {
 	if r.log == nil {
 		return nil
@@ -200,7 +202,8 @@ func (r *Replica) Commands(after uint64, visit func(index uint64, command []byte
 	return nil
 }
 
-// decoder reads little-endian integers from a buffer. It sets truncated if the buffer is too short.
+// decoder reads little-endian integers from a buffer. It sets its truncated field if the buffer is
+// too short.
 type decoder struct {
 	b         []byte
 	offset    int

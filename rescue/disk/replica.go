@@ -57,7 +57,7 @@ func (d *Drive) Replicas() map[uint32]*Replica {
 	return all
 }
 
-// loadStoredReplicas adds the replicas that have records in the database to all.
+// loadStoredReplicas adds the replicas that have records in the database to the given map.
 func (d *Drive) loadStoredReplicas(all map[uint32]*Replica) {
 	if d.txn == nil {
 		return
@@ -113,13 +113,13 @@ func (r *Replica) selectUsableRun() {
 }
 
 // LastSeen returns the term and index of the last command that the replica ever received. If that
-// is later than Last, part of the log is lost.
+// command is later than the one that Last returns, part of the log is lost.
 func (r *Replica) LastSeen() (term, index uint64) { return r.lastSeen.term, r.lastSeen.index }
 
 // firstIndex is the base index of a new group's log.
 const firstIndex = 1
 
-// loadStoredReplica adds one group's records from the database to all.
+// loadStoredReplica adds one group's replica from the database to the given map.
 func (d *Drive) loadStoredReplica(all map[uint32]*Replica, number, config []byte) {
 	applied, err := d.get(append([]byte(appliedPrefix), number...))
 	if err != nil || len(applied) != 24 {
@@ -151,7 +151,8 @@ func (r *Replica) Last() (term, index uint64) {
 	return term, index
 }
 
-// ContinuesFrom reports whether the log of r can be replayed on top of the given replica's records.
+// ContinuesFrom reports whether the log of r can be replayed on top of the records of the base
+// replica.
 func (r *Replica) ContinuesFrom(records *Replica) bool {
 	if r.Applied == records.Applied && r.term == records.term {
 		return true

@@ -41,9 +41,11 @@ type Spec struct {
 // shardLocation records where a shard is stored on the drive.
 type shardLocation struct {
 	Spec
-	blob   uint64      // blob file number, or 0 if the data is in the log
-	pos    logPosition // position of the shard's log record
-	origin logPosition // position of the original record; the copy with the highest origin wins
+	blob uint64      // blob file number, or 0 if the data is in the log
+	pos  logPosition // position of the shard's log record
+	// position of the record that first stored the shard; among copies, the one with the latest
+	// origin is used
+	origin logPosition
 }
 
 // BlockSize returns the length of block n in bytes.
@@ -110,8 +112,9 @@ func (d *Drive) readShardLog() error {
 	return d.scanBlobFiles()
 }
 
-// addUnindexed records a shard that was found outside the index. If there are several copies, the
-// one with the highest origin wins, and ties go to the copy added last.
+// addUnindexed records a shard that was found outside the index. If there are several copies, it
+// keeps the one with the latest origin. Among copies with the same origin, it keeps the one added
+// last.
 func (d *Drive) addUnindexed(p shardLocation) {
 	list := d.unindexed[p.Data]
 	for i := range list {
@@ -157,15 +160,15 @@ func (d *Drive) hasUnindexed(s Spec) bool {
 	return false
 }
 
-// Shard is a shard that a drive has a record of. Its data may still be missing or corrupt, which
-// only ReadBlock detects.
+// Shard is a shard that is listed in a drive's index or log, or found in a blob file. Its data may
+// still be missing or corrupt; only ReadBlock detects that.
 type Shard struct {
 	Spec
 	Drive    *Drive
 	location shardLocation
 }
 
-// Shards returns the shards of the given data ID that the drive has a record of.
+// Shards returns the drive's shards for the given data ID.
 func (d *Drive) Shards(data id.Data) []Shard {
 	var all []Shard
 	for _, p := range d.shardLocations(data) {

@@ -18,7 +18,7 @@ const (
 	corruptionMarkerName = "DAMAGED" // created in the database directory when a server detects corruption
 )
 
-// openTables opens a drive's database without modifying it. It builds a copy in scratch, using
+// openTables opens a drive's database without modifying it. It builds a copy in scratchDir, using
 // symbolic links for the large table files. The *.mem files are omitted because they never hold
 // data.
 func openTables(path, scratch string) (db *badger.DB, err error) {

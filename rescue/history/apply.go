@@ -15,11 +15,11 @@ const (
 	// maxDetailsSize is the maximum size of a manifest excluding its parts, in bytes.
 	maxDetailsSize = 32 << 10
 	maxObjectSize  = 5 << 40
-	// maxSharedParts is the maximum number of parts that a copy can share with a source version
-	// that it does not replace.
+	// maxSharedParts is the maximum number of parts that a copy can share with its source version.
+	// It does not apply if the copy replaces the source.
 	maxSharedParts = 2048
-	// maxNewerVersions is the maximum number of newer versions below which a replicated version can
-	// be inserted.
+	// maxNewerVersions is the maximum number of newer versions that a key may already have when a
+	// replicated version is inserted.
 	maxNewerVersions = 10_000
 )
 
@@ -140,8 +140,9 @@ func (c *command) putVersion(p *metapb.PutVersion) {
 	}
 }
 
-// hasOnlyNewData reports whether none of the parts' data IDs has been used before. A used ID means
-// that the command is a duplicate whose version has since been replaced.
+// hasOnlyNewData reports whether all data IDs of the given parts are unused. A data ID that is
+// already in use means that the command is a duplicate, and that the version it created has since
+// been replaced.
 func (c *command) hasOnlyNewData(parts []*metapb.Part) bool {
 	for _, p := range parts {
 		if len(p.DataId) == 0 {
@@ -154,7 +155,7 @@ func (c *command) hasOnlyNewData(parts []*metapb.Part) bool {
 	return true
 }
 
-// markDataUsed records the data IDs of parts as used.
+// markDataUsed marks the data IDs of the given parts as used.
 func (c *command) markDataUsed(parts []*metapb.Part) {
 	for _, p := range parts {
 		if len(p.DataId) > 0 {
@@ -217,7 +218,8 @@ func (c *command) fillImported(m *metapb.Manifest) bool {
 	return true
 }
 
-// insertVersion inserts m at the position that o specifies, and reports whether it succeeded.
+// insertVersion inserts m at the position determined by the ordering rule, and reports whether it
+// succeeded.
 func (c *command) insertVersion(m *metapb.Manifest, v metapb.Versioning, o metapb.Order) bool {
 	at, cur := 0, c.current()
 	if o == metapb.Order_AFTER && cur != nil {
@@ -249,8 +251,8 @@ func isNewerVersion(a, b *metapb.Manifest) bool {
 	return cmp.Or(cmp.Compare(a.ModifiedMs, b.ModifiedMs), bytes.Compare(a.VersionId, b.VersionId)) > 0
 }
 
-// conditionHolds evaluates c against m, the version that a command would replace or remove. A
-// delete marker is treated as a missing object.
+// conditionHolds reports whether the condition holds for m, the version that a command would
+// replace or remove. A delete marker is treated as a missing object.
 func conditionHolds(c *metapb.Condition, m *metapb.Manifest) bool {
 	switch {
 	case c == nil:
@@ -266,13 +268,13 @@ func conditionHolds(c *metapb.Condition, m *metapb.Manifest) bool {
 		(c.IfSize == 0 || uint64(c.IfSize-1) == m.Size)
 }
 
-// isRetentionActive reports whether r is in effect at time now.
+// isRetentionActive reports whether the retention is in effect at the given time.
 func isRetentionActive(r *metapb.Retention, now int64) bool {
 	return r.GetMode() != metapb.Retention_NONE && now < r.UntilMs
 }
 
-// isLocked reports whether object lock prevents the removal of m. bypass overrides only
-// governance-mode retention.
+// isLocked reports whether Object Lock prevents the removal of m. Setting bypassGovernance
+// overrides only governance-mode retention.
 func isLocked(m *metapb.Manifest, now int64, bypass bool) bool {
 	return m.LegalHold || isRetentionActive(m.Retention, now) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypass)
 }

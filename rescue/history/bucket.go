@@ -88,7 +88,8 @@ func (g *Group) updateUsage(bucket []byte, m *metapb.Manifest, sign int) {
 	}
 }
 
-// fitsQuota reports whether size more bytes fit in the group's share of the bucket's quota.
+// fitsQuota reports whether the group's share of the bucket's quota allows the given number of
+// additional bytes.
 func (g *Group) fitsQuota(bucket []byte, size uint64) bool {
 	u := g.bucketUsage(bucket)
 	return size == 0 || !u.Limited || u.Bytes <= u.GrantedBytes && size <= u.GrantedBytes-u.Bytes

@@ -43,7 +43,8 @@ type closeState struct {
 	uploadsAborted bool
 }
 
-// NewGroup returns a Group whose initial state is r. If r is nil, the group starts empty.
+// NewGroup returns a Group whose initial state is the given records. If records is nil, the group
+// starts empty.
 func NewGroup(number uint32, r Records) *Group {
 	if r == nil {
 		r = emptyRecords{}
@@ -170,7 +171,7 @@ func (g *Group) setErr(err error) {
 	}
 }
 
-// loadRecord decodes the record at key into m and reports whether it exists.
+// loadRecord decodes the record with the given key into m, and reports whether the record exists.
 func (g *Group) loadRecord(key []byte, m proto.Message) bool {
 	b, err := g.records.Get(key)
 	if err == nil && b != nil {

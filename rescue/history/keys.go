@@ -29,12 +29,13 @@ const (
 type Records interface {
 	// Get returns the value for key, or nil if the key does not exist.
 	Get(key []byte) ([]byte, error)
-	// Walk calls visit in key order for each record whose key starts with prefix. visit must not
-	// retain the key or the value.
+	// Walk calls the visit callback in key order for each record whose key starts with prefix. The
+	// callback must not retain the key or the value.
 	Walk(prefix []byte, visit func(key, value []byte) error) error
 }
 
-// emptyRecords is the Records of a group whose entire history is still in its log.
+// emptyRecords implements Records for a group that has no stored records, because its entire
+// history is still in its log.
 type emptyRecords struct{}
 
 func (emptyRecords) Get([]byte) ([]byte, error)                       { return nil, nil }

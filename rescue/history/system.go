@@ -10,8 +10,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// The document collections that a rescue needs. They hold the master keys of the built-in KMS and
-// the root key.
+// Names of the document collections that a rescue needs. One holds the master keys of the built-in
+// KMS, and the other holds the root key.
 const (
 	masterKeys = "master-keys"
 	keyring    = "keyring"
@@ -156,9 +156,9 @@ func (s *System) updateBucket(index uint64, c *metapb.UpdateBucket) {
 	}
 }
 
-// putDocuments applies changes if all their conditions hold. It ignores commands for collections
-// other than masterKeys and keyring, which is safe because no command mixes those two with other
-// collections.
+// putDocuments applies the changes if all their conditions hold. It ignores commands for
+// collections other than masterKeys and keyring. This is safe because a command that changes either
+// of those two collections never changes any other.
 func (s *System) putDocuments(index uint64, changes []*metapb.DocumentChange) {
 	for _, c := range changes {
 		old := s.documents[c.Collection+"/"+c.Name]

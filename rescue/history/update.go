@@ -60,8 +60,8 @@ func applyUpdate(m *metapb.Manifest, u *metapb.UpdateVersion) {
 	}
 }
 
-// weakensRetention reports whether replacing old with next would weaken a retention that is in
-// effect.
+// weakensRetention reports whether replacing the old retention with the new one would weaken a
+// retention that is in effect.
 func weakensRetention(old, next *metapb.Retention, now int64, bypass bool) bool {
 	if !isRetentionActive(old, now) || old.Mode == metapb.Retention_GOVERNANCE && bypass {
 		return false

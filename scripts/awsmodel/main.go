@@ -67,8 +67,8 @@ func run(dir string, out io.Writer) error {
 	return w.Flush()
 }
 
-// readModel reads the model from path, or from path.gz, because newer versions of botocore compress
-// it.
+// readModel reads the service model from path. It falls back to path.gz, because newer versions of
+// botocore compress the file.
 func readModel(path string) (m model, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -127,7 +127,7 @@ func (m *model) memberLines() []string {
 	return slices.Compact(all)
 }
 
-// appendBodyMembers appends the path of each leaf element of an XML body to all.
+// appendBodyMembers appends the path of each leaf element of an XML body to lines.
 func (m *model) appendBodyMembers(all []string, op, path string, mem member, ancestors []string) []string {
 	s := m.Shapes[mem.Shape]
 	if slices.Contains(ancestors, mem.Shape) {
@@ -156,8 +156,8 @@ func (m *model) appendBodyMembers(all []string, op, path string, mem member, anc
 	return append(all, op+" body "+path)
 }
 
-// appendFormMembers appends the name of each form field to all. List indexes are omitted, so list
-// elements end in ".member".
+// appendFormMembers appends the name of each form field to lines. List indexes are omitted, so the
+// names of list elements end in ".member".
 func (m *model) appendFormMembers(all []string, op, path string, mem member, ancestors []string) []string {
 	s := m.Shapes[mem.Shape]
 	if slices.Contains(ancestors, mem.Shape) {

@@ -19,8 +19,8 @@ import (
 // baselineCommand is the subcommand that runs the baseline server: `bench floor ADDRESS CERTS`.
 const baselineCommand = "floor"
 
-// baselineServer is a minimal Go server for the benchmark's requests. It uses net/http over TLS and
-// keeps all objects in memory, with no signature checks, encryption at rest or disk I/O.
+// baselineServer is a minimal server that handles the benchmark's requests. It uses net/http over
+// TLS and keeps all objects in memory, with no signature checks, encryption at rest or disk I/O.
 type baselineServer struct {
 	mu      sync.RWMutex
 	objects map[string][]byte // by path

@@ -26,7 +26,7 @@ type benchCase struct {
 	name    string
 	op      operation
 	size    int64
-	sealed  bool // SSE-C
+	sealed  bool // whether the objects are encrypted with SSE-C
 	clients int
 }
 
@@ -150,7 +150,7 @@ func (w *worker) stat(key string) error {
 	return wrapError("stat", key, err)
 }
 
-// list lists all keys under the case's prefix, in pages of 1000, and returns their number.
+// list lists all keys under the case's prefix, in pages of 1000, and returns the number of keys.
 func (w *worker) list() (int64, error) {
 	var keys int64
 	token := ""

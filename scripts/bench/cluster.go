@@ -18,8 +18,8 @@ import (
 const (
 	s3Port   = "9000"
 	maxNodes = 50
-	// envDir is the environment variable that passes the working directory to the child process in
-	// the namespaces.
+	// envDir is the name of the environment variable that passes the working directory to the child
+	// process that runs in the new namespaces.
 	envDir = "BENCH_CLUSTER_DIR"
 	// clusterArgs is the default value of --start-args for cluster nodes.
 	clusterArgs = "--log-level warn"
@@ -69,7 +69,7 @@ func (o *options) enterNamespaces() (inside bool, err error) {
 }
 
 // startClusters starts the nodes of both clusters, each on a separate host, and creates another
-// host for the client. It returns the started processes even if it fails.
+// host for the client. On error, it still returns the processes that were started.
 func (o *options) startClusters(ctx context.Context, dir string) (started []*process, err error) {
 	network, err := netns.New(ctx)
 	if err != nil {

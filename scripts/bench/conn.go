@@ -30,8 +30,8 @@ type dialer struct {
 	config        *tls.Config
 }
 
-// bufferedConn is a TCP connection that buffers reads, and also writes while buffering is set.
-// Without it, crypto/tls makes one system call per 16 KiB record.
+// bufferedConn is a TCP connection with buffered reads. Writes are also buffered while the
+// buffering field is set. Without buffering, crypto/tls makes one system call per 16 KiB record.
 type bufferedConn struct {
 	net.Conn
 	in        *bufio.Reader
@@ -129,7 +129,7 @@ func (c *conn) call(q *call, sink func([]byte) error) (int64, error) {
 	}
 	if err := c.send(q); err != nil {
 		if _, answer := c.receive(q, nil); errors.As(answer, new(*statusError)) {
-			return 0, answer // The server sent an error response before closing.
+			return 0, answer // The server sent an error response before it closed the connection.
 		}
 		return 0, err
 	}
@@ -189,7 +189,7 @@ func (c *conn) send(q *call) error {
 	return c.wire.flush()
 }
 
-// receive reads the response to q and checks its status.
+// receive reads the response to a request and checks its status.
 func (c *conn) receive(q *call, sink func([]byte) error) (int64, error) {
 	status, length, err := c.readHead()
 	if err != nil {

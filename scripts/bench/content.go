@@ -18,8 +18,8 @@ import (
 // headLen is the number of leading bytes of an object that are derived from its key.
 const headLen = sha256.Size
 
-// content generates object bodies of one size. Each body is a hash of the key followed by
-// pseudorandom bytes that all objects share.
+// content generates object bodies of a fixed size. Each body consists of a hash of the key,
+// followed by pseudorandom bytes that are the same for all objects.
 type content struct {
 	noise   []byte
 	trailer bool // send as aws-chunked with a CRC32C trailer

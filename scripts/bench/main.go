@@ -222,7 +222,7 @@ func writeJSON(path string, out io.Writer, r *result) error {
 }
 
 // openTargets starts or connects to the endpoints and waits until they are ready. The caller must
-// call closeAll, even on error.
+// call closeAll, even if openTargets returns an error.
 func (o *options) openTargets(ctx context.Context) (_ []*target, closeAll func(), err error) {
 	var started []*process
 	dir, temporary := o.dir, false
@@ -290,6 +290,6 @@ type target struct {
 	pids                       []int
 	dialers                    []*dialer // one per endpoint, used round-robin
 	nextDialer                 atomic.Uint64
-	// nil means dial directly
+	// dialContext opens connections to the target. If it is nil, a default net.Dialer is used.
 	dialContext func(ctx context.Context, network, address string) (net.Conn, error)
 }

@@ -17,7 +17,7 @@ const ticksPerSecond = 100
 
 const memorySampleInterval = 100 * time.Millisecond
 
-// processTree returns pids and all their current descendants.
+// processTree returns the given process IDs and the IDs of all their current descendants.
 func processTree(pids []int) []int {
 	children := map[int][]int{}
 	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
@@ -35,8 +35,8 @@ func processTree(pids []int) []int {
 	return all
 }
 
-// statFields returns the fields of a stat file, starting with the third (the state). It skips the
-// process name, which may contain spaces and parentheses.
+// statFields returns the fields of a /proc/PID/stat file, starting with the third field (the
+// process state). It skips the process name, which may contain spaces and parentheses.
 func statFields(path string) []string {
 	b, err := os.ReadFile(path)
 	if err != nil {

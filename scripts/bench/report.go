@@ -144,8 +144,8 @@ func median(all []float64) float64 {
 	return (all[n/2-1] + all[n/2]) / 2
 }
 
-// units returns the rate and CPU units of the case. They are based on bytes for large transfers,
-// keys for listings, and operations otherwise.
+// units returns the units in which the case's rate and CPU cost are reported. They are based on
+// bytes for large transfers, on keys for listings, and on operations otherwise.
 func (k benchCase) units() (rate, cpu string) {
 	switch {
 	case k.op == opList:
@@ -180,8 +180,8 @@ func (s *sample) formatProgress(k benchCase) string {
 	return fmt.Sprintf("%s %s  server %s %s  p50 %.2f ms  p99 %.2f ms  RSS %.0f MiB", formatNumber(f.Rate), rate, formatNumber(f.ServerCPU), cpu, f.P50ms, f.P99ms, f.ResidentMiB)
 }
 
-// maxOtherCores is the unrelated load, in cores, above which the report prints a warning. It
-// includes interrupts and kernel threads.
+// maxOtherCores is the CPU load from other processes, in cores, above which the report prints a
+// warning. The load includes interrupts and kernel threads.
 const maxOtherCores = 0.25
 
 // otherCores returns the median number of cores used by processes other than the client and the

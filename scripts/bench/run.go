@@ -139,7 +139,7 @@ func (b *bench) populateBucket(ctx context.Context, t *target) error {
 	return nil
 }
 
-// objectCount returns the number of objects that case k reads from.
+// objectCount returns the number of objects that a benchmark case reads from.
 func (b *bench) objectCount(k benchCase) int {
 	if k.size == b.large {
 		return b.largeN
@@ -199,9 +199,10 @@ func (b *bench) measure(ctx context.Context, t *target, k benchCase, putPrefix s
 	failed := make(chan error, len(workers))
 	took := make([][]time.Duration, len(workers))
 	bytes, entries := make([]int64, len(workers)), make([]int64, len(workers))
-	// After one operation each, the workers are no longer in lockstep.
+	// Wait for each worker to finish one operation, so that the workers are no longer in lockstep.
 	warmed := newCountdown(int64(len(workers)))
-	// Limits the error from operations at the edges of the interval.
+	// Require a minimum number of operations, to limit the error caused by operations that cross
+	// the start or end of the interval.
 	enough := newCountdown(minOperations * int64(len(workers)))
 	var wait sync.WaitGroup
 	for i, w := range workers {
@@ -281,8 +282,8 @@ func sleepOrFail(ctx context.Context, d time.Duration, failed <-chan error) erro
 	}
 }
 
-// minOperations is the minimum average number of operations per client in a measurement. The
-// measurement is extended until it is reached.
+// minOperations is the minimum average number of operations per client in a measurement. A
+// measurement is extended until it reaches this number.
 const minOperations = 2
 
 // countdown closes a channel when its counter reaches zero.

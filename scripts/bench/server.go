@@ -31,7 +31,7 @@ type process struct {
 	done   chan struct{}
 }
 
-// startProcess starts cmd in a new process group and appends its output to the file log.
+// startProcess starts cmd in a new process group and appends its output to the file at logPath.
 func startProcess(t *target, cmd *exec.Cmd, log string) (*process, error) {
 	f, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -71,8 +71,8 @@ func (p *process) stop() {
 	}
 }
 
-// startStandalone starts the single-process servers. It returns the started processes even if it
-// fails.
+// startStandalone starts the single-process servers. On error, it still returns the processes that
+// were started.
 func (o *options) startStandalone(dir string) (started []*process, err error) {
 	if o.start != "" {
 		o.a.pids = nil
@@ -113,7 +113,8 @@ func (t *target) rootEnv() []string {
 	return append(os.Environ(), "HOLDFAST_ROOT_USER="+t.creds.AccessKey, "HOLDFAST_ROOT_PASSWORD="+t.creds.SecretKey)
 }
 
-// startHoldfast starts `holdfast dev` with its data in prefix-data and its log in prefix.log.
+// startHoldfast starts `holdfast dev`. The data directory is pathPrefix+"-data", and the log file
+// is pathPrefix+".log".
 func startHoldfast(t *target, binary, args, prefix string) (*process, error) {
 	address, _, err := ports.Reserve("127.0.0.1")
 	if err != nil {

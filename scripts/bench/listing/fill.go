@@ -60,8 +60,8 @@ func (m *measurement) deleteObjects(ctx context.Context, bucket string, key func
 // machine.
 const maxDeleteAttempts = 10
 
-// forEachParallel calls f for 0 through n-1 from the given number of goroutines. It stops at the
-// first error.
+// forEachParallel calls f for each integer from 0 through n-1, using the given number of
+// goroutines. It stops at the first error.
 func forEachParallel(clients, n int, f func(n int) error) error {
 	var next atomic.Int64
 	var failed atomic.Pointer[error]

@@ -119,7 +119,8 @@ func versionsPage(bucket, prefix string) pageRequest {
 	}}
 }
 
-// compareCPU requests a and b alternately and prints the server's CPU time per page for each.
+// compareCPU alternates between two page requests and prints the server's CPU time per page for
+// each.
 func (m *measurement) compareCPU(label string, a, b pageRequest) error {
 	var cpu [2]time.Duration
 	const turns = 10
@@ -139,8 +140,8 @@ func (m *measurement) compareCPU(label string, a, b pageRequest) error {
 	return nil
 }
 
-// maxPrefixedObjects limits the number of objects under common prefixes. More would not change the
-// result, because a listing seeks past them.
+// maxPrefixedObjects limits the number of objects under common prefixes. Adding more objects would
+// not change the result, because a listing skips over them with a seek.
 const maxPrefixedObjects = 100_000
 
 func (m *measurement) measurePrefixes(ctx context.Context) error {
@@ -195,8 +196,8 @@ func (m *measurement) measureAfterDeletion(ctx context.Context, bucket string, v
 	return m.compareCPU(fmt.Sprintf("versions after %d objects, %s, versus fresh", m.objects, bucket), versionsPage(bucket, "queue/"), versionsPage(fresh, "queue/"))
 }
 
-// compareLatencyDuring requests a and b alternately while work runs, and prints their median
-// latencies.
+// compareLatencyDuring alternates between two page requests while the background function runs, and
+// prints the median latency of each.
 func (m *measurement) compareLatencyDuring(label string, a, b pageRequest, work func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- work() }()

@@ -42,7 +42,7 @@ type client struct {
 	http      *http.Client
 	bucket    *string
 	key, key2 ssecKey
-	// encryption applies to uploads, and encryption2 to copies.
+	// The encryption field applies to uploads, and encryption2 applies to copies.
 	encryption, encryption2 managedEncryption
 }
 

@@ -17,9 +17,9 @@ import (
 	tmtypes "github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager/types"
 )
 
-// transferClient implements the steps with the SDK's transfer manager, which transfers checksummed
-// parts and ranges concurrently and can download whole directories. The manager adds nothing for
-// copies and presigned URLs, so those steps are omitted.
+// transferClient implements the test steps with the SDK's transfer manager, which transfers
+// checksummed parts and ranges concurrently and can download whole directories. The steps for
+// copies and presigned URLs are omitted, because the manager adds no behavior of its own to them.
 type transferClient struct {
 	*client
 	manager *tm.Client
@@ -50,7 +50,7 @@ func (t *transferClient) upload(ctx context.Context, key string, body io.Reader)
 
 // download reads an object into memory, either by its uploaded parts or by ranges.
 func (t *transferClient) download(ctx context.Context, key string, mode tmtypes.GetObjectType, byteRange *string) ([]byte, error) {
-	// Preallocate, or the buffer is reallocated for every block.
+	// Preallocate the buffer to avoid a reallocation for every block.
 	into := tmtypes.NewWriteAtBuffer(make([]byte, 0, 100<<20))
 	_, err := t.manager.DownloadObject(ctx, &tm.DownloadObjectInput{Bucket: t.bucket, Key: &key, WriterAt: into, Range: byteRange,
 		SSECustomerAlgorithm: t.key.algorithm, SSECustomerKey: t.key.key, SSECustomerKeyMD5: t.key.md5,
@@ -154,7 +154,8 @@ func (k ssecRequestUpdater) UpdateRequest(in *tm.GetObjectInput) {
 	in.SSECustomerAlgorithm, in.SSECustomerKey, in.SSECustomerKeyMD5 = k.algorithm, k.key, k.md5
 }
 
-// list downloads one directory of the listing bucket, which requires the manager to list it.
+// list tests listing by downloading one directory of the listing bucket, because the manager must
+// list a directory to download it.
 func (t *transferClient) list(ctx context.Context) error {
 	into, err := os.MkdirTemp(os.Getenv("HF_SCRATCH"), "dir-")
 	if err != nil {
